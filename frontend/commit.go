@@ -27,7 +27,7 @@ func (t *Transaction) CommitAndWait(ctx context.Context, spec CommitSpec) error 
 		if err := t.publishAndWait(ctx, spec.OnPublished); err != nil {
 			return err
 		}
-		return t.channel.SettleAndWait(ctx, spec.Settlements, spec.OnSettled)
+		return t.channel.settleAndWait(ctx, spec.Settlements, spec.OnSettled)
 	}
 	return t.CommitAtomically(ctx, spec.Settlements, func(ctx context.Context, p *mq.Publish) error {
 		outcome, err := t.Publish(ctx, p)
@@ -62,9 +62,9 @@ func (t *Transaction) publishAndWait(ctx context.Context, onPublished func(*mq.P
 	return w.wait(ctx)
 }
 
-// SettleAndWait counts and applies settlements, and returns once they are replicated. It calls onSettled when the
-// broker has taken the deliveries. Any goroutine may call it.
-func (ch *Channel) SettleAndWait(ctx context.Context, settlements []mq.Settlement, onSettled func()) error {
+// settleAndWait counts and applies settlements, and returns once they are replicated. It calls onSettled when the
+// broker has taken the deliveries.
+func (ch *Channel) settleAndWait(ctx context.Context, settlements []mq.Settlement, onSettled func()) error {
 	if len(settlements) == 0 {
 		return nil
 	}

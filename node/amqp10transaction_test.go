@@ -49,10 +49,13 @@ func (w *transactedWorker) expectResults(want int) {
 
 func withBothKindsOfCommit(t *testing.T, test func(*testing.T, amqp091.Table)) {
 	for _, atomic := range []bool{false, true} {
-		t.Run(fmt.Sprint("atomic=", atomic), func(t *testing.T) { test(t, amqp091.Table{queuearg.AtomicTransactions: atomic}) })
+		t.Run(fmt.Sprint("atomic=", atomic), func(t *testing.T) {
+			test(t, amqp091.Table{"x-queue-type": "classic", queuearg.AtomicTransactions: atomic})
+		})
 	}
 }
 
+// A classic queue counts no other attempts.
 func TestAMQP10RollbackRedeliversFirstAndCountsAnAttempt(t *testing.T) {
 	withBothKindsOfCommit(t, func(t *testing.T, args amqp091.Table) {
 		withReceiver(t, args, 2, func(t *testing.T, f *receiverFixture) {
@@ -86,7 +89,7 @@ func TestAMQP10CommitOutlivesItsLeader(t *testing.T) {
 	})
 }
 
-func TestAMQP10CommitFailsWithoutMajority(t *testing.T) {
+func TestAMQP10CommitIsInDoubtWithoutMajority(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		_, nodes := startOnOwnHosts(t, 3)
 		w := newTransactedWorker(newReceiverFixture(t, nodes[0], nil, 1))
@@ -94,9 +97,9 @@ func TestAMQP10CommitFailsWithoutMajority(t *testing.T) {
 		txn := w.process(w.receive("m0")[0])
 		nodes[1].kill()
 		nodes[2].kill()
-		id := w.Transfer(wire.Transfer{Handle: w.coordinator.Handle}, v10test.Discharge(txn, false))
+		w.Transfer(wire.Transfer{Handle: w.coordinator.Handle}, v10test.Discharge(txn, false))
 		mustSucceed(t, w.Client.SetReadDeadline(time.Now().Add(time.Hour)))
-		if d, err := v10test.Await[*wire.Disposition](w.Client); err != nil || d.First != id || d.State.Kind != wire.Rejected {
+		if d, err := v10test.Await[*wire.Detach](w.Client); err != nil || d.Handle != w.coordinator.Handle || d.Error.Condition != wire.InternalError {
 			t.Fatalf("got %+v, %v", d, err)
 		}
 	})

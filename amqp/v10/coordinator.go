@@ -99,7 +99,7 @@ func (k *coordinator) discharge(id, fail codec.Value) (complete func() (wire.Sta
 	t.end()
 	if fail.IsTrue() {
 		return func() (wire.State, error) {
-			t.rollBack(k.ctx)
+			t.rollBack(mq.Fail)
 			return wire.State{Kind: wire.Accepted}, nil
 		}, nil
 	}
@@ -126,12 +126,16 @@ func (k *coordinator) respondInOrder(id uint32, complete func() (wire.State, err
 	}()
 }
 
+// respond settles a request. Clients take a rejected commit for a rollback, so one whose outcome is unknown ends
+// the link instead.
 func (k *coordinator) respond(id uint32, outcome *wire.State) {
 	k.conn.out.Lock()
 	defer k.conn.out.Unlock()
 	k.unanswered--
-	if outcome.Error != nil && !k.canReject {
-		k.fail(outcome.Error)
+	if e := outcome.Error; e != nil && (!k.canReject || e.Condition == wire.InternalError) {
+		k.fail(e)
+	}
+	if k.failing.Load() {
 		return
 	}
 	k.session.queueDispositionLocked(wire.Receiver, id, id, outcome)
@@ -148,7 +152,7 @@ func (k *coordinator) release() {
 	}
 	for _, t := range sortedValues(k.open) {
 		t.end()
-		t.abandon(verdict)
+		t.rollBack(verdict)
 	}
 	k.conn.flushPending()
 	defer k.cancel()

@@ -10,6 +10,7 @@ import (
 	"warren/amqp/v10/wire"
 	"warren/frontend"
 	"warren/mq"
+	"warren/mq/amqp10/codec"
 )
 
 // actionDischarge names a coordinator's request in the log and the audit trail.
@@ -75,8 +76,8 @@ func (t *transaction) addAnswer(key deliveryKey, v mq.Verdict) {
 // commit applies the transaction, and returns once all of it is replicated. After an error, its deliveries are
 // back in their queues, unless the broker has taken their outcomes.
 //
-// The error has the condition amqp:transaction:rollback only if the transaction has certainly had no effect. JMS
-// reports any other as a transaction in doubt.
+// The error has the condition amqp:transaction:rollback if the transaction has certainly had no effect, and
+// otherwise amqp:internal-error.
 func (t *transaction) commit(ctx context.Context) error {
 	err, inDoubt := t.failure, false
 	if err == nil {
@@ -85,7 +86,7 @@ func (t *transaction) commit(ctx context.Context) error {
 	result := mq.Confirmed
 	if err != nil {
 		result = mq.Rejected
-		t.rollBack(ctx)
+		t.rollBack(mq.Fail)
 	} else {
 		t.discard()
 	}
@@ -128,37 +129,26 @@ func (t *transaction) apply(ctx context.Context) (inDoubt bool, err error) {
 	return settled || routed && !atomic || !ok || e.Code == mq.InternalError, err
 }
 
-// rollBack drops the transaction's messages, and requeues the deliveries that it has taken. That counts as a failed
-// attempt, as JMS requires. It waits until they are back in position, so that the client receives them before later
-// messages.
-func (t *transaction) rollBack(ctx context.Context) {
-	t.discard()
-	k := t.coordinator
-	if err := k.session.channel.SettleAndWait(ctx, t.requeuedAs(mq.Fail), func() {}); err != nil && ctx.Err() == nil {
-		k.conn.Log.Warn("failed to confirm the requeuing of a transaction's deliveries", "err", err)
-	}
-}
+// rollbackAnnotation marks a message that a rollback has requeued. Every queue counts the attempts of an annotated
+// return, and JMS reports a redelivery only if the delivery-count has risen.
+const rollbackAnnotation = "x-opt-rolled-back"
 
-// abandon is like rollBack, for a transaction whose coordinator has ended. It does not wait.
-func (t *transaction) abandon(v mq.Verdict) {
+// rollBack drops the transaction's messages, and requeues the deliveries that it has taken. They are back in
+// position before their queue learns of the client's next credit.
+func (t *transaction) rollBack(v mq.Verdict) {
 	t.discard()
-	k := t.coordinator
-	for _, s := range t.requeuedAs(v) {
-		k.session.channel.CountSettled(v, len(s.Held))
-		if err := k.conn.broker.Settle(context.WithoutCancel(k.ctx), s); err != nil {
-			k.conn.Log.Warn("failed to requeue a transaction's deliveries", "err", err)
-		}
-	}
-}
-
-// requeuedAs returns one settlement for all deliveries that the transaction has taken, or none if there are none.
-func (t *transaction) requeuedAs(v mq.Verdict) []mq.Settlement {
 	all := mq.Settlement{Verdict: v, Redeliver: true}
 	for _, s := range t.settlements {
 		all.Held = append(all.Held, s.Held...)
 	}
 	if len(all.Held) == 0 {
-		return nil
+		return
 	}
-	return []mq.Settlement{all}
+	all.Annotations = codec.AppendBool(codec.AppendSymbol(nil, rollbackAnnotation), true)
+	k := t.coordinator
+	k.session.channel.CountSettled(v, len(all.Held))
+	if err := k.conn.broker.Settle(context.WithoutCancel(k.ctx), all); err != nil {
+		k.conn.Log.Warn("failed to requeue a transaction's deliveries", "err", err)
+	}
+	k.conn.broker.Flush()
 }

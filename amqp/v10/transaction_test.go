@@ -148,17 +148,19 @@ func TestCommitWaitsForConfirmsWithoutStoppingTheConnection(t *testing.T) {
 	})
 }
 
-func TestRefusedMessageLeavesCommitInDoubtAndRequeues(t *testing.T) {
+// Another queue may have taken the message, so the commit must not appear to be rolled back.
+func TestRefusedMessageDetachesCoordinatorAndRequeues(t *testing.T) {
 	runWithCoordinator(t, func(t *testing.T, f *txFixture) {
 		_, delivery := f.receiveOne()
 		txn := f.coordinator.Declare()
 		f.mustStage(txn, "m")
 		f.Settle(delivery, v10test.InTransaction(txn, wire.Accepted))
 		f.broker.HoldConfirms()
-		discharge := f.discharge(txn, false)
+		f.discharge(txn, false)
+		f.Transfer(wire.Transfer{Handle: f.coordinator.Handle}, v10test.Declare())
 		synctest.Wait()
 		f.broker.Decide(0, mq.Refused)
-		f.wantOutcome(discharge, wire.Rejected, wire.InternalError)
+		f.wantDetach(wire.InternalError)
 		f.wantVerdicts(mq.Fail)
 	})
 }
@@ -304,10 +306,9 @@ func TestDetachEndsStalledCommit(t *testing.T) {
 		txn := f.coordinator.Declare()
 		f.mustStage(txn, "m")
 		f.stallFirstPublish()
-		discharge := f.discharge(txn, false)
-		f.Send(&wire.Detach{Handle: f.coordinator.Handle, Closed: true}, nil)
-		f.wantOutcome(discharge, wire.Rejected, wire.InternalError)
-		v10test.Expect[*wire.Detach](f.Session)
+		f.discharge(txn, false)
+		f.detach(f.coordinator.Handle)
+		f.wantBodies("")
 	})
 }
 

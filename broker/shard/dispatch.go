@@ -433,12 +433,13 @@ func (dv *deliveries) prepareContent(q *leaderQueue, seq mq.Seq, redelivered boo
 	return format.WithCounts(c, n.Failed, n.Acquired)
 }
 
+// visibleCounts returns the counts that a delivery shows. A return with annotations is counted in every queue.
 func (dv *deliveries) visibleCounts(q *leaderQueue, seq mq.Seq, redelivered bool) queue.Note {
-	if !redelivered || !q.rules.CountsAttempts() {
+	if !redelivered {
 		return queue.Note{}
 	}
 	st := dv.state.Queue(q.id)
-	if st == nil {
+	if st == nil || !q.rules.CountsAttempts() && st.Annotations(seq) == "" {
 		return queue.Note{}
 	}
 	return st.Note(seq)
