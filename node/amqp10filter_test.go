@@ -65,7 +65,7 @@ func TestAMQP10StreamFilters(t *testing.T) {
 		sender := f.AttachSender("/queues/q")
 		var sentAt []time.Time
 		for i, colour := range []string{"red", "blue", "red"} {
-			time.Sleep(10 * time.Millisecond)
+			<-time.After(10 * time.Millisecond) // on the simulated clock
 			sentAt = append(sentAt, time.Now())
 			f.Transfer(wire.Transfer{Handle: sender}, slices.Concat(
 				codec.AppendDescriptor(nil, annotations), encodeMap(textEntry("x-stream-filter-value", colour)),

@@ -46,7 +46,7 @@ func applyFilters(source *wire.Source, spec *mq.ConsumeSpec) error {
 			return wire.Errorf(wire.NotImplemented, "filter %.64q is not supported; on a stream, use amqp:sql-filter or a property filter", key.Data)
 		}
 		var err error
-		switch kind := &filterKinds[i]; {
+		switch kind := filterKinds[i]; {
 		case used[i]:
 			err = errors.New("the source has another " + kind.name)
 		case kind.parseArgument != nil:
@@ -72,7 +72,7 @@ func applyFilters(source *wire.Source, spec *mq.ConsumeSpec) error {
 
 // describes reports whether an entry of a filter set is of this kind. The key of an entry is the client's choice,
 // but some clients put the filter's name there instead of a descriptor.
-func (k *filterKind) describes(key, v codec.Value) bool {
+func (k filterKind) describes(key, v codec.Value) bool {
 	switch d := v.Descriptor(); {
 	case d.IsNull():
 		return key.EqualsText(k.name)
