@@ -154,7 +154,7 @@ func (l *link) appendPartial(payload []byte) error {
 	c, in, m := l.conn, &l.input, &l.input.message
 	if !in.isPartial {
 		in.isPartial = true
-		c.partialCount++
+		l.session.countPartial(1)
 		m.state = wire.State{Transactional: m.state.Transactional, TxnID: bytes.Clone(m.state.TxnID)}
 	}
 	if size := len(m.payload) + len(payload); size > in.reserved {
@@ -225,7 +225,7 @@ func (l *link) discardPartial() {
 	in := &l.input
 	if in.isPartial {
 		in.isPartial = false
-		l.conn.partialCount--
+		l.session.countPartial(-1)
 		l.releaseInput()
 		in.message = incomingMessage{}
 	}

@@ -45,6 +45,7 @@ type incomingWindow struct {
 	remoteOutgoing atomic.Uint32 // the outgoing window that the client last announced, for lists
 	// The numbers of attached links to queues and exchanges, and to the coordinator.
 	publishers, coordinators atomic.Int32
+	partials                 atomic.Int32 // the messages of which only some frames have arrived
 }
 
 func (c *connection) beginSession(number uint16, b *wire.Begin) error {
@@ -160,8 +161,18 @@ func (s *session) countIncomingTransfer() error {
 // isWindowClosed reports whether a resource alarm closes the incoming window. Requests to the management node
 // and the coordinator are transfers too, and may free what ends the alarm. So the window stays open in a
 // session without publishers, and in one with a coordinator, whose publishers only run out of link credit.
+// It also stays open for the rest of a message, whose memory is reserved already.
 func (s *session) isWindowClosed() bool {
-	return s.conn.Alarmed() && s.incoming.publishers.Load() > 0 && s.incoming.coordinators.Load() == 0
+	w := &s.incoming
+	return s.conn.Alarmed() && w.publishers.Load() > 0 && w.coordinators.Load() == 0 && w.partials.Load() == 0
+}
+
+// countPartial counts a message of several frames that starts (1) or ends (-1).
+func (s *session) countPartial(delta int32) {
+	s.conn.partialCount += int(delta)
+	if s.incoming.partials.Add(delta); s.conn.Alarmed() {
+		s.queue(itemFlow)
+	}
 }
 
 // announceWindow returns the incoming window for a flow. Only the encoder calls it.
@@ -180,10 +191,8 @@ func (c *connection) NotifyAlarm() {
 	hasPublishers := false
 	c.out.Lock()
 	for _, s := range sortedValues(c.sessions) {
-		if s.incoming.publishers.Load() > 0 {
-			hasPublishers = true
-			s.queueLocked(&item{kind: itemFlow})
-		}
+		hasPublishers = hasPublishers || s.incoming.publishers.Load() > 0
+		s.queueLocked(&item{kind: itemFlow})
 	}
 	c.out.Unlock()
 	if hasPublishers {

@@ -224,6 +224,23 @@ func TestAlarmClosesOnlyThePublishersWindow(t *testing.T) {
 	})
 }
 
+func TestAlarmLetsAMessageUnderWayFinish(t *testing.T) {
+	runWithServer(t, frontend.Config{}, Config{}, func(t *testing.T, s *pipeServer) {
+		publisher := v10test.Begin(t, s.dial())
+		link, message := publisher.AttachSender("/queues/q"), v10test.Data([]byte("body"))
+		s.Block("low on memory")
+		v10test.Expect[*wire.Flow](publisher)
+		publisher.Send(&wire.Transfer{Handle: link, DeliveryID: wire.Some(0), Settled: true, More: true}, message[:2])
+		if v10test.Expect[*wire.Flow](publisher).IncomingWindow == 0 {
+			t.Error("the window is closed in the middle of a message")
+		}
+		publisher.Send(&wire.Transfer{Handle: link}, message[2:])
+		if v10test.Expect[*wire.Flow](publisher).IncomingWindow != 0 {
+			t.Error("the window stays open after the message")
+		}
+	})
+}
+
 func TestWidenID(t *testing.T) {
 	const newest = 2<<32 + 1
 	for n, want := range map[uint32]uint64{1: newest, 0: newest - 1, math.MaxUint32: newest - 2, 5: newest + 4} {
