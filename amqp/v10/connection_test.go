@@ -158,8 +158,10 @@ func TestOpenAnnouncesLimitsAndVersion(t *testing.T) {
 		if open.MaxFrameSize != 131072 || open.ChannelMax != 63 || open.IdleTimeoutMs != 30_000 || !open.OfferedCapabilities.HasSymbol("ANONYMOUS-RELAY") {
 			t.Errorf("got %+v", open)
 		}
-		if !open.Properties.Lookup("version").EqualsText(mq.RabbitMQVersion) || !open.Properties.Lookup("node").EqualsText("n1") {
-			t.Errorf("properties: %q", open.Properties.Data)
+		for key, want := range map[string]string{"product": "RabbitMQ", "version": mq.RabbitMQVersion, "information": "Warren", "node": "n1"} {
+			if got := open.Properties.Lookup(key); !got.EqualsText(want) {
+				t.Errorf("%s is %q, want %q", key, got.Data, want)
+			}
 		}
 	})
 }

@@ -173,11 +173,13 @@ func (c *connection) openVHost(hostname string) (err error) {
 	return err
 }
 
-// serverOpen returns the response to the client's open. RabbitMQ's clients select features by its version.
+// serverOpen returns the response to the client's open. RabbitMQ's clients select features by its version, and
+// the one for Python refuses any other product.
 func (c *connection) serverOpen() *wire.Open {
 	properties := [...][2]string{
 		{"node", c.Config.Node}, {"cluster_name", c.config.ClusterName()}, {"platform", "Go " + runtime.Version()},
-		{"product", c.Config.Product}, {"version", mq.RabbitMQVersion}, {"warren_version", c.Config.Version},
+		{"product", "RabbitMQ"}, {"information", c.Config.Product},
+		{"version", mq.RabbitMQVersion}, {"warren_version", c.Config.Version},
 	}
 	b, start := codec.Begin(nil, codec.Map)
 	for _, p := range properties {
