@@ -20,6 +20,7 @@ import (
 	"warren/frontend"
 	"warren/frontend/frontendtest"
 	"warren/internal/budget"
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/amqp10/codec"
 )
@@ -35,7 +36,7 @@ type pipeServer struct {
 
 // runWithServer runs a test in a synctest bubble, and fails it if a connection panics.
 func runWithServer(t *testing.T, shared frontend.Config, config Config, test func(t *testing.T, s *pipeServer)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		s := &pipeServer{t: t, broker: frontendtest.New(), protocol: New(func() Config { return config })}
 		s.Server = frontend.New(s.broker, shared, slog.New(slog.DiscardHandler))
 		admin, _ := s.broker.Open(t.Context(), mq.User{}, "/", nil)
