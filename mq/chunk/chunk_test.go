@@ -104,6 +104,15 @@ func TestFilterOnChunkWithoutFilterValues(t *testing.T) {
 	}
 }
 
+func TestEmptyFilterValueCountsAsUnfiltered(t *testing.T) {
+	c := buildChunk(0, Record{Data: subBatch, Filter: []byte{}})
+	for _, unfiltered := range []bool{false, true} {
+		if got := c.Matches(Filter{Values: []string{"eu"}, Unfiltered: unfiltered}); got != unfiltered {
+			t.Errorf("Matches with Unfiltered=%v = %v", unfiltered, got)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(sampleChunk(0)))
 	f.Add(AppendFooter(nil, []Mark{{}}))

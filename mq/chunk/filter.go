@@ -10,17 +10,17 @@ const (
 // chunks.
 type Filter struct {
 	Values     []string
-	Unfiltered bool // with Values: also select chunks that have a message without a filter value
+	Unfiltered bool // with Values: also select chunks that have a message whose filter value is absent or empty
 }
 
 // Matches reports whether f selects the chunk. It has false positives, and no false negatives.
 func (c Chunk) Matches(f Filter) bool {
 	b := bloom(c[prefixBytes:][:c[5]])
-	if len(f.Values) == 0 || len(b) == 0 || f.Unfiltered && b.has(unfilteredBit) {
+	if len(f.Values) == 0 || len(b) == 0 || f.Unfiltered && (b.has(unfilteredBit) || b.mayContain("")) {
 		return true
 	}
 	for _, v := range f.Values {
-		if first, second := b.bitPositions([]byte(v)); b.has(first) && b.has(second) {
+		if b.mayContain(v) {
 			return true
 		}
 	}
@@ -43,6 +43,11 @@ func (b bloom) add(value []byte) {
 		b.set(first)
 		b.set(second)
 	}
+}
+
+func (b bloom) mayContain(value string) bool {
+	first, second := b.bitPositions([]byte(value))
+	return b.has(first) && b.has(second)
 }
 
 func (b bloom) set(bit uint32)      { b[bit/8] |= 1 << (bit % 8) }
