@@ -84,9 +84,10 @@ func wireErrorOf(e *mq.Error) *wire.Error {
 	case mq.NotAllowed, mq.CommandInvalid:
 		condition = wire.NotAllowed
 	case mq.ConnectionForced:
-		condition = wire.ConnectionForced
-		if strings.HasSuffix(text, "' have expired") { // RabbitMQ's clients look for its text
-			condition, text = wire.UnauthorizedAccess, "credential expired: "+text
+		// RabbitMQ's clients look for these prefixes.
+		condition, text = wire.ConnectionForced, "Connection forced: "+e.Text
+		if strings.HasSuffix(e.Text, "' have expired") {
+			condition, text = wire.UnauthorizedAccess, "credential expired: "+e.Text
 		}
 	}
 	switch e.Cause {
