@@ -14,7 +14,10 @@ import (
 
 // appendAnnotations appends the sections that precede the bare message.
 func appendAnnotations(dst []byte, m *history.Message) []byte {
-	var ttl any
+	var priority, ttl any
+	if m.Priority > 0 {
+		priority = uint8(m.Priority)
+	}
 	if m.TTLMs > 0 {
 		ttl = uint32(m.TTLMs)
 	}
@@ -26,7 +29,7 @@ func appendAnnotations(dst []byte, m *history.Message) []byte {
 			annotations = append(annotations, amqp10.Symbol(f.Key), f.Value)
 		}
 	}
-	dst = amqp10.Append(dst, amqp10.Composite(amqp10.Header, !m.Transient, uint8(m.Priority), ttl))
+	dst = amqp10.Append(dst, amqp10.Composite(amqp10.Header, !m.Transient, priority, ttl))
 	if len(annotations) > 0 {
 		dst = amqp10.Append(dst, amqp10.Described{Code: amqp10.MessageAnnotations, Value: annotations})
 	}
