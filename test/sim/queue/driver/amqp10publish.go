@@ -101,6 +101,10 @@ func (c *amqp10Protocol) handleOutcomes(f *amqp10.Frame) error {
 }
 
 func (c *amqp10Protocol) handleSenderDetach(f *amqp10.Frame) error {
+	if call := c.channel.pendingCall; f.Link == c.coordinator && call != nil && call.request.Op == ops.Commit { // it is in doubt
+		c.failDischarge(f.Error())
+		return nil
+	}
 	for _, l := range c.senders {
 		if l.Link == f.Link && l.Attached {
 			c.recordDetach(l.exchange, l.queue, l.since, f.Error())
@@ -130,16 +134,20 @@ func (c *amqp10Protocol) declare(onDeclared func()) {
 	})
 }
 
+// failDischarge ends the connection, as a failed tx.commit ends its channel.
+func (c *amqp10Protocol) failDischarge(e amqp10.Error) {
+	r := c.channel.pendingCall.request
+	r.Code, r.Error, c.record.Error = replyCodeOf(e), e.Error(), e.Error()
+	c.end(history.Crashed)
+}
+
 // discharge ends the open transaction, and declares the next.
 func (c *amqp10Protocol) discharge(fail bool) {
 	ch, settled := c.channel, c.settledInTransaction
 	c.settledInTransaction = nil
 	c.control(func() []byte { return amqp10.DischargeMessage(c.transaction, fail) }, func(outcome codec.Value) error {
 		if amqp10.CodeOf(outcome) != amqp10.Accepted {
-			e := rejectionOf(outcome)
-			ch.pendingCall.request.Code, ch.pendingCall.request.Error = replyCodeOf(e), e.Error()
-			c.record.Error = e.Error()
-			c.end(history.Crashed)
+			c.failDischarge(rejectionOf(outcome))
 			return nil
 		}
 		if !fail {
