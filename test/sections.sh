@@ -364,8 +364,8 @@ section_stomp() {
 # The Go clients' tests mostly wait, so they run beside the others, in a network namespace of their own.
 section_amqp10() {
 	local failed=0 folder=test/compat/amqp10 suites=
-	once install_pika && once build_warren && installs gcc gcc && installs ip iproute2 || return
-	pip_install -r $folder/requirements.txt || "$PYTHON" -c 'import proton' || return
+	once install_pika && once build_warren && installs gcc gcc && installs python3-config python3-dev && installs ip iproute2 || return
+	pip_install -r $folder/requirements.txt || "$PYTHON" -c 'import rabbitmq_amqp_python_client' || return
 	optionally npm_install $folder/drivers/rhea && optionally maven_install $folder/drivers/jms || return
 	if unshare --map-root-user --net true 2>/dev/null; then
 		with_module_cache "$PYTHON" -B $folder/suites.py || return

@@ -43,6 +43,18 @@ def test_a_library_receives_what_pika_published(connect, channel, new_queue, lib
     assert [connection.expect("message") for _ in range(WINDOW)] == [[str(number), "invoice", "blue"] for number in range(WINDOW)]
 
 
+def test_rabbitmqs_python_client_declares_and_publishes(nodes, channel):
+    client = pytest.importorskip("rabbitmq_amqp_python_client")
+    environment = client.Environment(uri=nodes.urls[0])
+    connection = environment.connection()
+    connection.dial()
+    connection.management().declare_queue(client.QuorumQueueSpecification(name="declared"))
+    delivery = connection.publisher("/queues/declared").publish(client.Message(body=b"hello"))
+    assert delivery.remote_state == client.OutcomeState.ACCEPTED
+    environment.close()
+    assert drain(channel, "declared") == ["hello"]
+
+
 def test_a_transacted_session_sends_only_what_it_commits(connect, channel, new_queue):
     queue = new_queue()
     session = connect("jms", 0, "transacted")

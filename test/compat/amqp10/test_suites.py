@@ -16,18 +16,17 @@ import suites
 
 import cluster
 
-PATIENCE = 600  # seconds for one suite
+PATIENCE = 300  # seconds for one suite
+GINKGO_FLAGS = ["-ginkgo.no-color", "-ginkgo.seed=1", f"-ginkgo.timeout={PATIENCE - 40}s"]  # its own timeout still writes a report
 
 SHARED_SECRET = "its token is signed with a shared secret (HS256), which Warren refuses"
 RABBITMQ_EXCEPTIONS = {
-    "AMQP SASLTypePlain connection should succeed": 'it requires the product name "RabbitMQ"',
     "OAuth2 Connection should success": SHARED_SECRET,
     "OAuth2 Connection should disconnect after the timeout": SHARED_SECRET,
     "OAuth2 Connection should be alive after token refresh": SHARED_SECRET,
     "OAuth2 Connection should use the new token to reconnect": SHARED_SECRET,
     "Setting OAuth2 on the Environment should work": SHARED_SECRET,
 }
-AZURE_EXCEPTIONS = {}
 
 
 class DefaultPorts(clusters.Nodes):
@@ -42,10 +41,12 @@ class DefaultPorts(clusters.Nodes):
     def _options(self, node):
         files = suites.RABBITMQ.root / ".ci"
         settings = {
+            "anonymous_login": "true",
             "auth_mechanisms.1": "PLAIN",
             "auth_mechanisms.2": "ANONYMOUS",
             "auth_mechanisms.3": "EXTERNAL",
             "deprecated_features.permit.amqp_address_v1": str(node == 1).lower(),
+            "session_max_per_connection": 128,  # one of Azure's tests exceeds the default, which is RabbitMQ's
             "load_definitions": files / "ubuntu" / "definitions.json",
         }
         if node == 0:
@@ -100,7 +101,7 @@ def failed_go_tests(output, names):
 def test_rabbitmq_amqp_go_client(tmp_path):
     def run_half(name, *flags):
         report = tmp_path / f"{name}.json"
-        output = run(suites.RABBITMQ, "-ginkgo.no-color", "-ginkgo.seed=1", f"-ginkgo.json-report={report}", f"-ginkgo.{name}-file=recovery", *flags)
+        output = run(suites.RABBITMQ, *GINKGO_FLAGS, f"-ginkgo.json-report={report}", f"-ginkgo.{name}-file=recovery", *flags)
         assert report.exists(), output[-5000:]
         return output, json.loads(report.read_text())[0]["SpecReports"]
 
@@ -122,4 +123,4 @@ def test_rabbitmq_amqp_go_client(tmp_path):
 def test_azure_go_amqp():
     names = re.findall(r"^func (Test\w+)", (suites.AZURE.root / "integration_test.go").read_text(), re.MULTILINE)
     assert names
-    check(failed_go_tests(run(suites.AZURE, f"-test.run=^({'|'.join(names)})$"), names), AZURE_EXCEPTIONS)
+    check(failed_go_tests(run(suites.AZURE, f"-test.run=^({'|'.join(names)})$"), names), {})

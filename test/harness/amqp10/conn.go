@@ -16,9 +16,9 @@ const (
 	saslInit, saslOutcome = 0x41, 0x44
 	saslFrame             = 1
 
-	// Heartbeat is an empty frame. A client writes it every HeartbeatInterval, to stay within the broker's
-	// idle timeout.
-	Heartbeat         = "\x00\x00\x00\x08\x02\x00\x00\x00"
+	// Heartbeat is an empty frame.
+	Heartbeat = "\x00\x00\x00\x08\x02\x00\x00\x00"
+	// HeartbeatInterval keeps a connection within the broker's idle timeout.
 	HeartbeatInterval = 10 * time.Second
 
 	// Unauthorized is the condition of a refused login or a missing permission.
