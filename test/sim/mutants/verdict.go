@@ -16,7 +16,7 @@ const (
 )
 
 // violationLine matches the checker's report of a failed schedule: the seed, and the start of the violation.
-var violationLine = regexp.MustCompile(`(?m)^--- seed-(?:[a-z]+-)?(\d+) violates (.{1,100})`)
+var violationLine = regexp.MustCompile(`(?m)^--- seed-(?:[a-z][a-z0-9]*-)?(\d+) violates (.{1,100})`)
 
 // result is the outcome of the checker's run with one fault.
 type result struct {
