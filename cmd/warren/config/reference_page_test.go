@@ -128,7 +128,7 @@ func formatSentence(text string) string {
 }
 
 func headingLink(heading string) string {
-	return "[" + heading + "](#" + strings.ReplaceAll(strings.ToLower(heading), " ", "-") + ")"
+	return "[" + heading + "](#" + strings.NewReplacer(" ", "-", ".", "").Replace(strings.ToLower(heading)) + ")"
 }
 
 func referencePage() string {
