@@ -3,6 +3,7 @@ package v10
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"warren/amqp/v10/manage"
 	"warren/amqp/v10/wire"
@@ -16,9 +17,10 @@ const (
 	requestBytesMax = 128 << 10
 )
 
-// managementState holds the link pairs of a connection. The handler owns it.
+// managementState holds the link pairs of a connection. The handler owns the map.
 type managementState struct {
-	pairs map[pairKey]*linkPair
+	pairs   map[pairKey]*linkPair
+	running atomic.Int32 // the requests that are being served, also for pairs that are detached
 }
 
 type pairKey struct {
@@ -55,8 +57,8 @@ func attachManagement(l *link, a *wire.Attach) (linkHandler, error) {
 	}
 	pair := c.management.pairs[key]
 	if pair == nil {
-		if len(c.management.pairs) >= pairsMax {
-			return nil, wire.Errorf(wire.ResourceLimitExceeded, "a connection may have at most %d pairs of management links", pairsMax)
+		if len(c.management.pairs) >= pairsMax || c.management.running.Load() >= pairsMax {
+			return nil, wire.Errorf(wire.ResourceLimitExceeded, "a connection may have at most %d pairs of management links, including detached ones whose request still runs", pairsMax)
 		}
 		pair = &linkPair{conn: c}
 	}
@@ -145,6 +147,7 @@ func (p *linkPair) advanceLocked() {
 	}
 	if !p.serving && p.credit > 0 && len(p.pending) > 0 {
 		p.serving = true
+		p.conn.management.running.Add(1)
 		go p.serve(p.takeRequestLocked(), p.responses)
 	}
 	if p.drain && !p.serving {
@@ -167,6 +170,7 @@ func (p *linkPair) takeRequestLocked() []byte {
 func (p *linkPair) serve(request []byte, responses *link) {
 	c := p.conn
 	defer c.Recover("management")
+	defer c.management.running.Add(-1)
 	response, err := c.serveManagement(request)
 	if err != nil {
 		c.post(func() { responses.session.fail(err, "management") }) // no later request is served

@@ -8,6 +8,9 @@ import (
 
 	"warren/amqp/v10/v10test"
 	"warren/amqp/v10/wire"
+	"warren/mq"
+	"warren/mq/amqp10"
+	"warren/mq/amqp10/codec"
 )
 
 func TestRequestsWaitForCreditAndKeepTheirOwn(t *testing.T) {
@@ -82,5 +85,32 @@ func TestMessageThatIsNoRequestEndsTheSession(t *testing.T) {
 		if e := v10test.Expect[*wire.End](f.Session).Error; e.Condition != wire.InvalidField {
 			t.Errorf("the session ends with %v", e)
 		}
+	})
+}
+
+func TestDetachedPairsCountWhileTheirRequestsRun(t *testing.T) {
+	runWithPublisher(t, Config{}, func(t *testing.T, f *publishFixture) {
+		resume := make(chan struct{})
+		f.broker.BeforeCall = func(_ context.Context, call string) error {
+			if call == "change" {
+				<-resume
+			}
+			return nil
+		}
+		defer close(resume)
+		for range pairsMax {
+			m := f.AttachManagement()
+			f.Grant(m.Responses, 1)
+			m.Post("PUT", "/queues/slow", nil)
+			for _, handle := range []uint32{m.Requests, m.Responses} {
+				f.Send(&wire.Detach{Handle: handle, Closed: true}, nil)
+				v10test.Expect[*wire.Detach](f.Session)
+			}
+		}
+		paired := codec.ValueOf(amqp10.AppendArguments(nil, mq.Table{{Key: "paired", Value: true}}))
+		if f.Attach(&wire.Attach{Target: &wire.Target{Terminus: wire.Terminus{Address: "/management"}}, Properties: paired}).Target != nil {
+			t.Fatal("another pair was attached")
+		}
+		f.wantDetach(wire.ResourceLimitExceeded)
 	})
 }
