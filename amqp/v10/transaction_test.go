@@ -343,3 +343,13 @@ func TestCoordinatorRefusesBadRequests(t *testing.T) {
 		f.wantDetach(wire.TransactionUnknownID)
 	})
 }
+
+// Each link keeps the ID until its message is complete, outside the memory budget.
+func TestLongTransactionIDIsRefused(t *testing.T) {
+	runWithCoordinator(t, func(t *testing.T, f *txFixture) {
+		f.Send(&wire.Transfer{Handle: f.sender, DeliveryID: wire.Some(0), More: true, State: v10test.InTransaction(make([]byte, 33), 0)}, nil)
+		if e := v10test.Expect[*wire.Close](f.Session).Error; e.Condition != wire.DecodeError {
+			t.Errorf("the connection ends with %v", e)
+		}
+	})
+}

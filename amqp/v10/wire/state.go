@@ -15,6 +15,9 @@ const (
 	Declared StateKind = 0x33
 )
 
+// txnIDBytesMax is the size of the longest transaction-id (§4.5.4).
+const txnIDBytesMax = 32
+
 // State is the state of a delivery. The zero value is null.
 type State struct {
 	Kind StateKind
@@ -35,6 +38,9 @@ func (r *fieldReader) readState(name string, s *State) {
 		return
 	}
 	s.Transactional, s.TxnID = true, f.read("txn-id", codec.Binary).Data
+	if len(s.TxnID) > txnIDBytesMax {
+		f.fail("txn-id", "is longer than 32 bytes")
+	}
 	code, outcome := f.readComposite("outcome")
 	f.readOutcome("outcome", code, &outcome, s)
 	r.finishComposite(name, &f, true)
