@@ -110,7 +110,9 @@ func (c *connection) serve() {
 
 func (c *connection) runWriter(tick <-chan struct{}) {
 	defer c.Recover("writer")
-	if c.out.Run(newEncoder(c).encode, frontend.Keepalive{Frame: []byte(wire.Heartbeat), Tick: tick, Always: true}) != nil {
+	w := newEncoder(c)
+	defer w.clearAllSpools()
+	if c.out.Run(w.encode, frontend.Keepalive{Frame: []byte(wire.Heartbeat), Tick: tick, Always: true}) != nil {
 		c.CloseSocket()                         // the reader logs the failure,
 		time.AfterFunc(lingerTimeout, c.Cancel) // unless it is waiting for the broker
 	}

@@ -59,20 +59,21 @@ func (k *consumerLink) beginTransfer(it *item, id uint64, scratch []byte) (m out
 	m = outgoingMessage{head: head, body: body, footer: footer, settled: k.presettled}
 	k.conn.out.Lock()
 	defer k.conn.out.Unlock()
-	if size := uint64(len(head) + len(body) + len(footer)); k.maxMessageSize > 0 && size > k.maxMessageSize && !k.stopped {
+	if size := uint64(m.size()); k.maxMessageSize > 0 && size > k.maxMessageSize && !k.stopped {
 		k.stopped = true
 		k.fail(wire.Errorf(wire.MessageSizeExceeded, "the next message has %d bytes, and the link's max-message-size is %d", size, k.maxMessageSize))
 	}
 	k.queuedBytes -= len(d.Content)
-	if k.stopped || k.detached || k.conn.out.IsClosingLocked() {
+	if k.isEndingLocked() {
 		return m, false
 	}
+	m.mayAbort = k.presettled && !k.directReplies && m.size() > k.conn.outgoingFrameMax-transferBytesMax
 	var taken [1]mq.Held
-	recalled := len(k.queued.Take(it.tag, taken[:0])) == 0
+	recalled := !m.mayAbort && len(k.queued.Take(it.tag, taken[:0])) == 0
 	deliveries := &k.session.deliveries
 	deliveries.newestID = id
 	switch {
-	case k.directReplies:
+	case k.directReplies, m.mayAbort:
 	case k.presettled:
 		k.written.held = append(k.written.held, d.Held())
 	case recalled:
@@ -85,9 +86,25 @@ func (k *consumerLink) beginTransfer(it *item, id uint64, scratch []byte) (m out
 	return m, true
 }
 
+func (k *consumerLink) isEndingLocked() bool {
+	return k.stopped || k.detached || k.conn.out.IsClosingLocked()
+}
+
+// completeTransfer records that the client has a settled message of several frames. Until then the delivery stays
+// in queued, so that it goes back to its queue if the link ends while the session's window is closed.
+func (k *consumerLink) completeTransfer(it *item) bool {
+	k.conn.out.Lock()
+	defer k.conn.out.Unlock()
+	if k.isEndingLocked() {
+		return false
+	}
+	k.written.held = k.queued.Take(it.tag, k.written.held)
+	return true
+}
+
 // endTransfer counts a delivery that has left the write queue.
 func (k *consumerLink) endTransfer(w *encoder, it *item, sent bool) {
-	w.CountDelivery(&k.linkCredit, it.delivery.Consumer, len(it.delivery.Content))
+	w.CountDelivery(&k.linkCredit, it.delivery.Consumer, len(it.delivery.Content)+it.spooledBytes)
 	if sent && k.presettled && !k.directReplies && !k.written.flushPending {
 		k.written.flushPending = true
 		w.afterWrite(afterWrite{&k.written})

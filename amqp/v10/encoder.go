@@ -14,9 +14,12 @@ type encoder struct {
 	flushers      []flusher // see afterWrite
 	encodedMemory int64     // of the items that the encoder has finished since the last write
 	waitingBytes  int       // the uncredited output that waits for a session's window
+	spools        map[*link]*linkSpool
 }
 
-func newEncoder(c *connection) *encoder { return &encoder{Writer: c.out.Writer(), conn: c} }
+func newEncoder(c *connection) *encoder {
+	return &encoder{Writer: c.out.Writer(), conn: c, spools: map[*link]*linkSpool{}}
+}
 
 // encode encodes a batch, and writes whenever the buffer is full.
 func (w *encoder) encode(batch []item) error {
@@ -50,6 +53,8 @@ func (w *encoder) encodeItem(it *item) error {
 		return w.encodeOrHold(it)
 	case itemResume:
 		return w.resume(it.session)
+	case itemSpoolCheck:
+		w.checkSpool(it.session)
 	case itemFlow:
 		if it.link != nil && it.link.waitingCount > 0 {
 			w.hold(it)

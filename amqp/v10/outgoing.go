@@ -19,6 +19,8 @@ const (
 	waitingBytesMax = 4 * frontend.UncreditedBytesMax
 	// scratchBytesMax is the largest buffer for the heads of messages that a connection retains.
 	scratchBytesMax = 4 << 10
+	// transferBytesMax bounds the part of an outgoing frame that precedes its payload.
+	transferBytesMax = 64
 )
 
 var errWindowClosed = wire.Errorf(wire.ResourceLimitExceeded, "too many responses wait for the client to open a session's incoming window")
@@ -29,6 +31,9 @@ type deliverySender interface {
 	// beginTransfer returns the message for it.delivery, just before its first frame. It appends the message's
 	// head to scratch. If it returns false, the delivery is skipped and id stays unused.
 	beginTransfer(it *item, id uint64, scratch []byte) (m outgoingMessage, ok bool)
+	// completeTransfer is called before the last frame of a message with mayAbort. If it returns false, that frame
+	// aborts the delivery.
+	completeTransfer(it *item) bool
 	// endTransfer is called once for each queued delivery, unless the socket fails. sent reports whether all its
 	// frames were encoded.
 	endTransfer(w *encoder, it *item, sent bool)
@@ -37,7 +42,13 @@ type deliverySender interface {
 // outgoingMessage is an encoded message in three parts, so that its body need not be copied.
 type outgoingMessage struct {
 	head, body, footer []byte
+	spooledBytes       int // replaces the three parts after they have moved to linkSpool.remainder
 	settled            bool
+	mayAbort           bool // see deliverySender.completeTransfer
+}
+
+func (m *outgoingMessage) size() int {
+	return len(m.head) + len(m.body) + len(m.footer) + m.spooledBytes
 }
 
 // widenID returns the delivery id that has the low bits n and is nearest to newest.
@@ -56,6 +67,8 @@ type sessionOutput struct {
 	// remainder is the part of the current message that is not encoded yet, if inProgress is set.
 	remainder  outgoingMessage
 	inProgress bool
+
+	spoolCheckScheduled bool
 }
 
 // setWindow records the client's incoming window, and reports whether the encoder waits for that.
@@ -95,11 +108,18 @@ func (w *encoder) encodeOrHold(it *item) error {
 func (w *encoder) encodeMessage(it *item) (done bool, err error) {
 	o := &it.session.output
 	for o.mayTransfer() {
+		if !o.inProgress && it.spooledBytes > 0 {
+			if err := w.loadDelivery(it); err != nil {
+				return false, err
+			}
+		}
 		if !o.inProgress && !w.beginMessage(it) {
 			w.endMessage(it, false)
 			return true, nil
 		}
-		if o.inProgress = w.appendTransfer(it.link, o); !o.inProgress {
+		if o.inProgress, err = w.appendTransfer(it); err != nil {
+			return false, err
+		} else if !o.inProgress {
 			o.remainder = outgoingMessage{}
 			w.endMessage(it, true)
 			return true, nil
@@ -145,7 +165,8 @@ func (w *encoder) endMessage(it *item, sent bool) {
 }
 
 // appendTransfer encodes the next frame of the current message, and reports whether more follow.
-func (w *encoder) appendTransfer(l *link, o *sessionOutput) (more bool) {
+func (w *encoder) appendTransfer(it *item) (more bool, err error) {
+	l, o := it.link, &it.session.output
 	m, id := &o.remainder, uint32(o.nextDeliveryID-1)
 	var tag [4]byte
 	binary.BigEndian.PutUint32(tag[:], id)
@@ -153,16 +174,24 @@ func (w *encoder) appendTransfer(l *link, o *sessionOutput) (more bool) {
 	header, start := wire.BeginFrame(w.Buf, l.session.number)
 	buf := t.Append(header)
 	space := w.conn.outgoingFrameMax - (len(buf) - start)
-	if t.More = len(m.head)+len(m.body)+len(m.footer) > space; t.More {
+	if t.More = m.size() > space; t.More {
 		buf = t.Append(buf[:len(header)])
+	} else if t.Aborted = m.mayAbort && !l.sender().completeTransfer(it); t.Aborted {
+		buf, *m = t.Append(buf[:len(header)]), outgoingMessage{}
 	}
 	for _, part := range [...]*[]byte{&m.head, &m.body, &m.footer} {
 		n := min(space, len(*part))
 		buf, *part, space = append(buf, (*part)[:n]...), (*part)[n:], space-n
 	}
+	if n := min(space, m.spooledBytes); n > 0 {
+		if buf, err = appendSpooled(buf, w.spools[l].remainder, n); err != nil {
+			return false, err
+		}
+		m.spooledBytes -= n
+	}
 	w.Buf = wire.FinishFrame(buf, start)
 	o.nextTransferID.Add(1)
-	return t.More
+	return t.More, nil
 }
 
 // hold appends an item to those that wait for the session's window.
@@ -173,11 +202,14 @@ func (w *encoder) hold(it *item) {
 	o := &it.session.output
 	o.waiting = append(o.waiting, *it)
 	w.countWaiting(it, 1)
+	w.scheduleSpoolCheck(it.session)
 }
 
 // countWaiting counts an item that starts (1) or ends (-1) to wait.
 func (w *encoder) countWaiting(it *item, sign int) {
-	it.link.waitingCount += sign
+	if it.link.waitingCount += sign; it.link.waitingCount == 0 {
+		w.clearSpool(it.link)
+	}
 	w.waitingBytes += sign * it.uncreditedBytes
 	if sign > 0 {
 		w.conn.OutputMemory().Add(it.memoryBytes())

@@ -22,6 +22,7 @@ const (
 	itemDelivery                    // a message from the broker
 	itemMessage                     // an encoded message, which is sent settled
 	itemResume                      // the client has opened its incoming window
+	itemSpoolCheck                  // see encoder.checkSpool
 )
 
 // item is an entry of the connection's WriteQueue.
@@ -36,12 +37,16 @@ type item struct {
 	encoded         []byte
 	flow            *wire.Flow // the link's fields, or nil
 	delivery        mq.Delivery
+	spooledBytes    int    // the size of delivery.Content while that is in a linkSpool
 	tag             uint64 // for the deliverySender
 	uncreditedBytes int    // charged against frontend.UncreditedBytesMax until the encoder takes the item
 }
 
-// memoryBytes returns the item's size in the node's memory budget.
+// memoryBytes returns the item's size in the node's memory budget. A spooled delivery counts as written.
 func (it *item) memoryBytes() int64 {
+	if it.spooledBytes > 0 {
+		return 0
+	}
 	return int64(frontend.ItemBytes + len(it.encoded) + len(it.delivery.Content))
 }
 
