@@ -73,6 +73,21 @@ func (c *amqp10Protocol) appendMessage(frames []byte, m *history.Message) []byte
 	return c.conn.TakeOutput(frames)
 }
 
+// doubtReleases is called when the connection ends. A message without an outcome may have made its link fail.
+// The broker then releases the messages behind it, although they may be routable.
+func (c *amqp10Protocol) doubtReleases() {
+	mayFollowFailure := false
+	for _, m := range c.driver.history.Messages {
+		switch {
+		case m.Channel != c.channel.record:
+		case m.To == history.Never:
+			mayFollowFailure = true
+		case m.Returned && mayFollowFailure:
+			m.Returned, m.Outcome = false, history.Unknown
+		}
+	}
+}
+
 // handleTransactionalOutcome gives up a transaction that lacks one of its messages.
 func (c *amqp10Protocol) handleTransactionalOutcome(outcome codec.Value) error {
 	if amqp10.CodeOf(outcome) == amqp10.Transactional {

@@ -169,6 +169,9 @@ func (c *connection) end(ending history.Ending) {
 	}
 	c.record.End = history.Span{From: min(c.record.End.From, from), To: now}
 	if c.channel != nil {
+		if links, ok := c.protocol.(*amqp10Protocol); ok {
+			links.doubtReleases()
+		}
 		c.channel.end(ending, c.record.End.From)
 	}
 	if c.client != nil {
