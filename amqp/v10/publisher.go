@@ -87,11 +87,8 @@ func (p *publisher) resolveTarget(ctx context.Context, t *wire.Target) (err erro
 }
 
 func terminusOf(t *wire.Terminus) address.Terminus {
-	result := address.Terminus{Address: t.Address, Durable: t.Durable > 0, Dynamic: t.Dynamic}
-	if t.Capabilities.HasSymbol(address.TemporaryQueue) {
-		result.Capabilities = []string{address.TemporaryQueue}
-	}
-	return result
+	otherKind := !t.Capabilities.IsNull() && !t.Capabilities.HasSymbol(address.TemporaryQueue)
+	return address.Terminus{Address: t.Address, Durable: t.Durable > 0, Dynamic: t.Dynamic, OtherKind: otherKind}
 }
 
 // escalateRefusal makes a missing permission end the session, as in RabbitMQ.

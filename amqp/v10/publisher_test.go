@@ -246,6 +246,17 @@ func TestDynamicTargetEndsWithItsLink(t *testing.T) {
 	})
 }
 
+func TestDynamicTerminusIsAQueueUnlessItAsksForAnotherKind(t *testing.T) {
+	runWithPublisher(t, Config{}, func(t *testing.T, f *publishFixture) {
+		a := &wire.Attach{Target: &wire.Target{Terminus: wire.Terminus{Dynamic: true}}}
+		if target := f.Attach(a).Target; target == nil || !strings.HasPrefix(target.Address, "/queues/") {
+			t.Fatalf("without capabilities, the target is %+v, want a queue", target)
+		}
+		f.Attach(&wire.Attach{Target: &wire.Target{Terminus: wire.Terminus{Dynamic: true, Capabilities: codec.ValueOf(codec.AppendSymbol(nil, "temporary-topic"))}}})
+		f.wantDetach(wire.NotImplemented)
+	})
+}
+
 func TestMalformedMessageIsRejectedAndAnAbortedOneIgnored(t *testing.T) {
 	runWithPublisher(t, Config{}, func(t *testing.T, f *publishFixture) {
 		link := f.AttachSender("/queues/q")

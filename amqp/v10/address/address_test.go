@@ -119,8 +119,8 @@ func TestSourcesThatAreRefused(t *testing.T) {
 		{Terminus{Address: "/exchanges/amq.topic/k"}, mq.InvalidPath},
 		{Terminus{Address: "/queue"}, mq.InvalidPath},
 		{Terminus{Address: "/exchange/missing/k"}, mq.NotFound},
-		{Terminus{Dynamic: true}, mq.NotImplemented},
-		{Terminus{Dynamic: true, Address: "q", Capabilities: []string{TemporaryQueue}}, mq.InvalidPath},
+		{Terminus{Dynamic: true, OtherKind: true}, mq.NotImplemented},
+		{Terminus{Dynamic: true, Address: "q"}, mq.InvalidPath},
 	} {
 		if n, err := newResolver(t, true).Source(t.Context(), c.terminus); codeOf(err) != c.want {
 			t.Errorf("%+v: node %+v, %v; want code %d", c.terminus, n, err, c.want)

@@ -3,22 +3,22 @@ package address
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 
 	"warren/frontend"
 	"warren/mq"
 )
 
-// TemporaryQueue is the capability with which a client asks for a dynamic queue.
+// TemporaryQueue is the capability of a dynamic queue.
 const TemporaryQueue = "temporary-queue"
 
 // Terminus holds the fields of a source or a target that select its node.
 type Terminus struct {
-	Address      string
-	Durable      bool // a queue that the address declares is durable
-	Dynamic      bool
-	Capabilities []string
+	Address string
+	Durable bool // a queue that the address declares is durable
+	Dynamic bool
+	// OtherKind means that the terminus has capabilities, and TemporaryQueue is not among them.
+	OtherKind bool
 }
 
 // Node is the queue or the exchange at the broker's end of a link.
@@ -105,8 +105,8 @@ func (r Resolver) createDynamic(ctx context.Context, t Terminus) (Node, error) {
 	switch {
 	case t.Address != "":
 		return Node{}, invalid(t.Address, "a dynamic terminus must not have an address")
-	case !slices.Contains(t.Capabilities, TemporaryQueue):
-		return Node{}, mq.Errorf(mq.NotImplemented, "a dynamic terminus needs the capability '%s'", TemporaryQueue)
+	case t.OtherKind:
+		return Node{}, mq.Errorf(mq.NotImplemented, "only queues can be dynamic; ask for the capability '%s', or for none", TemporaryQueue)
 	}
 	declared, err := r.Session.Change(ctx, mq.QueueDeclare{Exclusive: true, Dynamic: true})
 	if err != nil {
