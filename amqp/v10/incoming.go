@@ -126,7 +126,7 @@ func (l *link) checkTransfer(t *wire.Transfer, payloadBytes int) error {
 	case t.Resume:
 		return wire.Errorf(wire.NotImplemented, "resuming a delivery is not supported: send the message again")
 	case int64(len(in.message.payload)+payloadBytes) > limit+headBytesMax:
-		return sessionError(wire.Errorf(wire.MessageSizeExceeded, "message size exceeds the maximum of %d bytes", limit))
+		return wire.Errorf(wire.MessageSizeExceeded, "message size exceeds the maximum of %d bytes", limit)
 	case in.isPartial:
 		if t.DeliveryID.Or(in.message.id) != in.message.id {
 			return wire.Errorf(wire.InvalidField, "delivery %d starts before delivery %d is complete", t.DeliveryID.Value, in.message.id)

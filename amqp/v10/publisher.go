@@ -184,7 +184,7 @@ func (p *publisher) buildPublish(m *incomingMessage, pooled bool) error {
 		return err
 	}
 	if err := c.InterceptAMQP10(message); err != nil {
-		return sessionError(wire.Errorf(wire.MessageSizeExceeded, "%s", c.ClientError(err, actionPublish).Text))
+		return wire.Errorf(wire.MessageSizeExceeded, "%s", c.ClientError(err, actionPublish).Text)
 	}
 	route, err := p.routeOf(message)
 	if err != nil {

@@ -272,15 +272,17 @@ func TestMalformedMessageIsRejectedAndAnAbortedOneIgnored(t *testing.T) {
 	})
 }
 
-func TestOversizedMessageEndsTheSession(t *testing.T) {
-	for _, bytes := range []int{fixtureMessageBytesMax + 1, 2 * fixtureMessageBytesMax} {
-		runWithPublisher(t, Config{}, func(t *testing.T, f *publishFixture) {
-			f.send(f.AttachSender("/queues/q"), v10test.Addressing{}, strings.Repeat("m", bytes))
-			if e := v10test.Expect[*wire.End](f.Session).Error; e.Condition != wire.MessageSizeExceeded {
-				t.Errorf("%d bytes: the session ends with %v", bytes, e)
-			}
-		})
-	}
+func TestOversizedMessageLeavesTheOtherLinksOfItsSession(t *testing.T) {
+	runWithPublisher(t, Config{}, func(t *testing.T, f *publishFixture) {
+		link, other := f.AttachSender("/queues/q"), f.AttachSender("/queues/q")
+		f.wantOutcome(f.send(link, v10test.Addressing{}, strings.Repeat("m", fixtureMessageBytesMax+1)), wire.Rejected, wire.MessageSizeExceeded)
+		f.send(link, v10test.Addressing{}, strings.Repeat("m", 2*fixtureMessageBytesMax)) // too large to be read to its end
+		f.wantDetach(wire.MessageSizeExceeded)
+		f.wantOutcome(f.send(other, v10test.Addressing{}, "small"), wire.Accepted, "")
+		if got := f.takeBodies("q"); got != "small" {
+			t.Errorf("the queue holds %.20q, want only the small message", got)
+		}
+	})
 }
 
 func TestStalledLinkLosesItsCreditAndDelaysNoOtherLink(t *testing.T) {
