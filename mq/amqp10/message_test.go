@@ -169,6 +169,20 @@ func TestDeathsAreCountedByQueueAndReason(t *testing.T) {
 	}
 }
 
+// The broker trusts the x-death of its dead letters, for example when it moves one to its origin.
+func TestPublisherCannotSupplyTheDeathsOfADeadLetter(t *testing.T) {
+	cc := encodeCompound(codec.List, encodeString(string(make([]byte, headerBytesMax)))) // the real x-death exceeds the limit
+	c := mustStore(t, slices.Concat(
+		encodeSection(sectionAnnotations, encodeCompound(codec.Map, encodeSymbol("x-cc"), cc)),
+		encodeSection(sectionApplication, encodeCompound(codec.Map, encodeString("x-death"), encodeString("forged"))),
+	), "x", "k")
+	c, _ = WithDeath(c, &Death{Queue: "q", Reason: "rejected"})
+	h := ReadHead(c)
+	if got, _ := h.Convert().Headers.Get("x-death"); got == "forged" {
+		t.Error("x-death is the publisher's application property")
+	}
+}
+
 func TestReturnAnnotations(t *testing.T) {
 	a, large := encodeString("a"), encodeString(strings.Repeat("l", ReturnBytesMax-20))
 	for name, c := range map[string]struct {

@@ -45,8 +45,9 @@ func (h *Head) Convert() basic.Properties {
 	c.readHeader(h)
 	c.readProperties(codec.ValueOf(h.properties))
 	for key, v := range h.ApplicationProperties().Pairs() {
-		// Only x-cc selects routing keys.
-		if key.Kind() == codec.String && isShortText(key) && !key.EqualsText("CC") && !key.EqualsText("BCC") {
+		// Only x-cc selects routing keys, and only the broker writes the x-death of a dead letter.
+		isReserved := key.EqualsText("CC") || key.EqualsText("BCC") || h.isDeadLetter && key.EqualsText("x-death")
+		if key.Kind() == codec.String && isShortText(key) && !isReserved {
 			c.headers.add(string(key.Data), v)
 		}
 	}
