@@ -10,6 +10,7 @@ import (
 	"warren/broker/admin/move"
 	"warren/broker/route/address"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/mq"
 	"warren/mq/amqp10"
 	"warren/mq/amqp10/codec"
@@ -251,6 +252,43 @@ func TestReturnAnnotationsStayWithMessage(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnnotatedReturnDuringRelocation(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h := newRelocationCluster(t, 3, 2).withNewestLevel(t)
+		s := h.nodes[2].open(t)
+		h.nodes[0].open(t).fillQueue(t, 1, nil) // this node leads group 1
+		d := s.mustGet(t, "q")
+		delayedStep := h.delayStep(queue.StepActivate)
+		relocationDone := h.startRelocation(t, h.nodes[0], 2)
+		activate := <-delayedStep
+		s.modify(t, mq.Fail, d, "x-a", "kept")
+		activate()
+		if err := <-relocationDone; err != nil {
+			t.Fatal(err)
+		}
+		elapse(time.Second)
+		wantHeaders(t, "relocated", s.mustGet(t, "q"), "x-a", "kept", "x-delivery-count", int64(1))
+	})
+}
+
+func TestAtomicCommitKeepsAnnotationsOfRejects(t *testing.T) {
+	withAtomicCluster(t, func(t *testing.T, h *atomicCluster) {
+		var settlements []mq.Settlement
+		reasons := []string{"first", "second"}
+		for _, reason := range reasons {
+			s := settling(mq.Discard, h.worker.mustGet(t, "in"))[0]
+			s.Annotations = amqp10.AppendAnnotation(nil, "x-reason", reason)
+			settlements = append(settlements, s)
+		}
+		h.wantCommitted(<-h.startCommit(h.worker, append(settlements, settling(mq.Ack, h.worker.mustGet(t, "in"))...), nil))
+		advanceTime(time.Second)
+		for _, reason := range reasons {
+			wantHeaders(t, "dead-lettered", h.s.mustGet(t, "q"), "x-reason", reason)
+		}
+		h.wantQueue("in")
+	})
 }
 
 func TestDeliveryTimeDelaysReturnedMessage(t *testing.T) {

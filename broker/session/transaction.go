@@ -29,6 +29,8 @@ const (
 	atomicSettlementsMax = 1 << 20
 	// addressBytesMax bounds the distinct addresses of a transaction, which every replica keeps in memory.
 	addressBytesMax = 1 << 20
+	// annotationsBytesMax keeps the annotations of a transaction's rejects within that frame.
+	annotationsBytesMax = 4 << 20
 
 	waitsForDestination = "a committed transaction waits for a queue that is full or unavailable"
 	waitsForPublishes   = "a transaction waits for earlier messages, whose queue is unavailable"
@@ -85,7 +87,7 @@ func (s *Session) CommitAtomically(ctx context.Context, t *mq.AtomicTransaction)
 
 // addSettlements fills in the messages that the transaction removes from its source.
 func (c *atomicCommit) addSettlements(settlements []mq.Settlement) error {
-	op := &c.op
+	op, annotationsBytes := &c.op, 0
 	for _, s := range settlements {
 		if !s.Verdict.Removes() {
 			continue
@@ -100,6 +102,14 @@ func (c *atomicCommit) addSettlements(settlements []mq.Settlement) error {
 			}
 			op.Source, *seqs = h.Queue, append(*seqs, h.Seq)
 		}
+		if s.Verdict == mq.Discard && len(s.Annotations) > 0 {
+			if err := meta.CheckFeature(c.session.home.meta.View(), "annotating a message", meta.LevelAMQP10); err != nil {
+				return err
+			}
+			annotated := slices.Sorted(slices.Values(op.Rejected[len(op.Rejected)-len(s.Held):]))
+			op.Annotated = append(op.Annotated, queue.AnnotatedRejects{Seqs: annotated, Annotations: s.Annotations})
+			annotationsBytes += len(s.Annotations)
+		}
 	}
 	slices.Sort(op.Acknowledged)
 	slices.Sort(op.Rejected)
@@ -108,6 +118,8 @@ func (c *atomicCommit) addSettlements(settlements []mq.Settlement) error {
 	switch n := len(all); {
 	case n > atomicSettlementsMax:
 		return mq.NotCommitted("it settles too many messages; commit earlier")
+	case annotationsBytes > annotationsBytesMax:
+		return mq.NotCommitted("the annotations of its rejected messages are too large; commit earlier")
 	case len(slices.Compact(all)) < n: // the client has received, and processed, a message twice
 		return errConflict
 	}

@@ -325,6 +325,11 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 	for i := range fx.Committed { // before the rejections and removals, which would release the keys
 		l.keyOrders.applyCommitted(&fx.Committed[i])
 	}
+	for _, id := range fx.Unannotated {
+		if q := l.queues[id]; q != nil {
+			l.returns.warnOfDroppedAnnotations(q)
+		}
+	}
 	for i := range fx.Staged {
 		l.handovers.applyStaged(&fx.Staged[i])
 	}

@@ -182,12 +182,19 @@ func (rt *returns) annotate(q *leaderQueue, st *queue.Queue, returned []queue.Re
 		case growth <= *space:
 			*space -= growth
 			annotated = append(annotated, queue.Annotated{Seq: r.Seq, Acquired: r.Acquired, Annotations: all})
-		case !q.pendingReturns.hasDroppedAnnotations:
-			q.pendingReturns.hasDroppedAnnotations = true
-			rt.slog.Warn("dropping the annotations of returned messages, because too many messages have some", "vhost", q.rec.VHost, "queue", q.rec.Name)
+		default:
+			rt.warnOfDroppedAnnotations(q)
 		}
 	}
 	return annotated
+}
+
+// warnOfDroppedAnnotations logs, once for each queue and leader, that a return or a reject has lost its annotations.
+func (rt *returns) warnOfDroppedAnnotations(q *leaderQueue) {
+	if !q.pendingReturns.hasDroppedAnnotations {
+		q.pendingReturns.hasDroppedAnnotations = true
+		rt.slog.Warn("dropping the annotations of returned messages, because too many messages have some", "vhost", q.rec.VHost, "queue", q.rec.Name)
+	}
 }
 
 // applyReturned handles the committed counts of a message, which is then requeued, delayed, or withdrawn for

@@ -115,15 +115,15 @@ func (s *State) annotateReturns(payload []byte) {
 }
 
 // annotateRejects prepends annotations to those of the messages that a reject of first..last will affect.
-func (s *State) annotateRejects(id mq.QueueID, first, last mq.Seq, annotations []byte) {
+func (s *State) annotateRejects(id mq.QueueID, first, last mq.Seq, annotations []byte, fx *Effects) {
 	q := s.mutableQueue(id)
 	if q == nil {
 		return
 	}
 	space, latest := s.AnnotationSpace(q), string(annotations)
 	for seq, ok := q.Next(first); ok && seq <= last; seq, ok = q.Next(seq + 1) {
-		if _, hasRecord := q.Handover(seq); !hasRecord {
-			q.annotateIfSpace(seq, latest+q.Annotations(seq), &space)
+		if _, hasRecord := q.Handover(seq); !hasRecord && !q.annotateIfSpace(seq, latest+q.Annotations(seq), &space) && !slices.Contains(fx.Unannotated, id) {
+			fx.Unannotated = append(fx.Unannotated, id)
 		}
 	}
 }
@@ -170,16 +170,17 @@ func (c *noteChunk) annotationsAt(k int) string {
 }
 
 // annotateIfSpace replaces the annotations of a live message if they fit, and updates *space.
-func (q *Queue) annotateIfSpace(seq mq.Seq, annotations string, space *int) {
+func (q *Queue) annotateIfSpace(seq mq.Seq, annotations string, space *int) (fit bool) {
 	growth := AnnotationsCost(annotations) - AnnotationsCost(q.Annotations(seq))
 	if growth > *space || len(annotations) > annotationsBytesMax {
-		return
+		return false
 	}
 	*space -= growth
 	oldDigest := q.noteDigestOf(seq)
 	q.ensureNote(seq)
 	q.setAnnotations(seq, annotations)
 	q.notes.sum += q.noteDigestOf(seq) - oldDigest
+	return true
 }
 
 // setAnnotations sets the annotations of a message that has a note.

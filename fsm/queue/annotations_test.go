@@ -75,6 +75,17 @@ func TestOnlyFirstRejectPrependsAnnotations(t *testing.T) {
 	wantAnnotations(t, restoreCopy(t, l.s), "new old", "new ", "")
 }
 
+func TestOnlyCommitThatSucceedsAnnotatesItsRejects(t *testing.T) {
+	l := newLogWithMessages(t, 4)
+	op := CommitOp{ID: 1, Source: 1, Acknowledged: []mq.Seq{9}, Rejected: []mq.Seq{1, 2, 3}}
+	op.Annotated = []AnnotatedRejects{{[]mq.Seq{1, 3}, []byte("a\x00")}, {[]mq.Seq{2}, []byte("b")}}
+	l.applyBatch(AppendCommit(nil, &op))
+	wantAnnotations(t, l.s, "", "", "", "")
+	op.Acknowledged = nil
+	l.applyBatch(AppendCommit(nil, &op))
+	wantAnnotations(t, restoreCopy(t, l.s), "a\x00", "b", "a\x00", "")
+}
+
 func TestRelocationKeepsAnnotations(t *testing.T) {
 	l, destination := newLogWithMessages(t, 2), New()
 	l.apply(annotatedReturn(1, 2, 1, "kept"), AppendRequireView(nil, 1, 7))
@@ -95,8 +106,8 @@ func TestAnnotationsAreLimited(t *testing.T) {
 	l := &testLog{t: t, s: New(), term: 1}
 	for id := mq.QueueID(1); id <= queues; id++ {
 		l.applyBatch(enqueueOps(perQueue+1, id))
-		if staged := l.applyBatch(AppendRejectAnnotated(nil, id, 1, perQueue+1, large)).Staged; len(staged) != perQueue+1 {
-			t.Errorf("queue %d: %d messages were rejected, want all", id, len(staged))
+		if fx := l.applyBatch(AppendRejectAnnotated(nil, id, 1, perQueue+1, large)); len(fx.Staged) != perQueue+1 || !slices.Equal(fx.Unannotated, []mq.QueueID{id}) {
+			t.Errorf("queue %d: %d messages were rejected, want all; the queues %v are reported as full", id, len(fx.Staged), fx.Unannotated)
 		}
 		q := l.s.Queue(id)
 		if hasSpace := id < queues; (q.Annotations(1) != "") != hasSpace || (q.Annotations(perQueue) != "") != hasSpace || q.Annotations(perQueue+1) != "" {

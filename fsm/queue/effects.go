@@ -90,7 +90,8 @@ type Effects struct {
 	Returned    []Returned
 	Restored    []Restored
 	Moving      []Moving
-	Staged      []Staged // changes of handovers
+	Staged      []Staged     // changes of handovers
+	Unannotated []mq.QueueID // queues that had no space for the annotations of a reject
 	Committed   []Committed
 	Completed   []Completed
 	Purged      []Purged
@@ -129,6 +130,7 @@ func (fx *Effects) Reset() {
 	clear(fx.Moving)
 	clear(fx.Staged)
 	clear(fx.Committed)
+	fx.Unannotated = fx.Unannotated[:0]
 	fx.Committed, fx.Completed = fx.Committed[:0], fx.Completed[:0]
 	fx.Moving, fx.Staged, fx.Removed = fx.Moving[:0], fx.Staged[:0], fx.Removed[:0]
 	fx.Results, fx.Enqueued, fx.Settled = fx.Results[:0], fx.Enqueued[:0], fx.Settled[:0]

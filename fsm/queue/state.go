@@ -233,7 +233,7 @@ func (s *State) applyNonEnqueue(n *homeNode, kind OpKind, payload []byte, enqueu
 		id, first, last, _ := parseRange(payload)
 		s.startCounting()
 		if annotations != nil {
-			s.annotateRejects(id, first, last, annotations)
+			s.annotateRejects(id, first, last, annotations, fx)
 		}
 		s.reject(id, first, last, fx)
 	default:

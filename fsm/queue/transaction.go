@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -47,6 +48,13 @@ type CommitOp struct {
 	Staged uint64 // the number of its publishes
 	// Acknowledged and Rejected are ascending, and have no seq in common.
 	Acknowledged, Rejected []mq.Seq
+	Annotated              []AnnotatedRejects // from feature level 19 on
+}
+
+// AnnotatedRejects holds the annotations that a commit prepends to those of some of its rejected messages.
+type AnnotatedRejects struct {
+	Seqs        []mq.Seq // ascending
+	Annotations []byte
 }
 
 // Committed reports a transaction that took effect.
@@ -109,12 +117,20 @@ func AppendStage(dst []byte, id TransactionID, address []byte) []byte {
 // resent batch therefore gets the first result.
 //
 //	uvarint len | ...: uvarint transaction | uvarint source | uvarint staged | uvarint len | rejected | acknowledged
+//	                   | with Annotated: 0 | n x (uvarint len | annotations | uvarint len | seqs)
 //
-// Each list is a sequence of uvarint seq distances.
+// Each list is a sequence of uvarint seq distances. No distance is 0, so a list has no zero byte.
 func AppendCommit(dst []byte, op *CommitOp) []byte {
 	head := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(op.ID)), uint64(op.Source))
 	rejected := appendSeqs(nil, 0, nil, op.Rejected)[1:]
-	return appendSeqs(dst, byte(Commit), append(binary.AppendUvarint(head, op.Staged), rejected...), op.Acknowledged)
+	_, b, _, _ := nextPart(appendSeqs(nil, byte(Commit), append(binary.AppendUvarint(head, op.Staged), rejected...), op.Acknowledged))
+	if len(op.Annotated) > 0 {
+		b = append(b, 0)
+	}
+	for _, a := range op.Annotated {
+		b = append(appendAnnotations(b, string(a.Annotations)), appendSeqs(nil, 0, nil, a.Seqs)[1:]...)
+	}
+	return append(binary.AppendUvarint(append(dst, byte(Commit)), uint64(len(b))), b...)
 }
 
 var errTransaction = errors.New("operation of a transaction is malformed")
@@ -138,11 +154,30 @@ func parseCommit(b []byte) (op CommitOp, err error) {
 	}
 	var rejectedOK, acknowledgedOK bool
 	op.Rejected, rejectedOK = parseSeqs(b[:n])
-	op.Acknowledged, acknowledgedOK = parseSeqs(b[n:])
+	acknowledged, annotated, _ := bytes.Cut(b[n:], []byte{0})
+	op.Acknowledged, acknowledgedOK = parseSeqs(acknowledged)
 	if !rejectedOK || !acknowledgedOK {
 		return op, errTransaction
 	}
-	return op, nil
+	op.Annotated, err = parseAnnotatedRejects(annotated)
+	return op, err
+}
+
+// parseAnnotatedRejects decodes the end of a Commit. The annotations alias b.
+func parseAnnotatedRejects(b []byte) (all []AnnotatedRejects, _ error) {
+	for len(b) > 0 {
+		annotations, rest := parseAnnotations(b)
+		n, rest := uvarint(rest)
+		if rest == nil || n > uint64(len(rest)) {
+			return nil, errTransaction
+		}
+		seqs, ok := parseSeqs(rest[:n])
+		if !ok {
+			return nil, errTransaction
+		}
+		all, b = append(all, AnnotatedRejects{seqs, annotations}), rest[n:]
+	}
+	return all, nil
 }
 
 // stage adds the message that the previous operation enqueued, if any, to a transaction of n.
@@ -198,6 +233,10 @@ func (s *State) commit(op *CommitOp, fx *Effects) EnqueueResult {
 		return result
 	}
 	eachRun(op.Acknowledged, func(first, last mq.Seq) { s.settle(op.Source, first, last, mq.Acknowledged, fx) })
+	for _, a := range op.Annotated { // before the rejects, whose handover records would exclude the messages
+		eachRun(a.Seqs, func(first, last mq.Seq) { s.annotateRejects(op.Source, first, last, a.Annotations, fx) })
+	}
+	op.Annotated = nil // the effect must not alias the entry
 	eachRun(op.Rejected, func(first, last mq.Seq) { s.reject(op.Source, first, last, fx) })
 	committed := Committed{CommitOp: *op}
 	if t != nil {
