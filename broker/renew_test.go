@@ -81,3 +81,41 @@ func TestRefusedConnectionHasNoExpiry(t *testing.T) {
 		}
 	})
 }
+
+// slowToken calls duringUse while it checks a permission.
+type slowToken struct {
+	fakeToken
+	duringUse func()
+}
+
+func (k *slowToken) Use(vhost, kind, name, permission string) error {
+	k.duringUse()
+	return k.fakeToken.Use(vhost, kind, name, permission)
+}
+
+// The links of an AMQP 1.0 connection publish and renew concurrently.
+func TestRouteCheckedBeforeRenewalIsNotCached(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		first := &slowToken{fakeToken: fakeToken{exchanges: map[string]bool{"amq.direct": true}}}
+		s, err := newCluster(t, 1, 1).nodes[0].Open(t.Context(), mq.User{Name: "someone", Rights: first}, "/", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		mayPublish := func() bool {
+			_, err := s.Publish(t.Context(), &mq.Publish{Content: mq.NewContent("amq.direct", "k", []byte{0, 0}, 0), ExpirationMs: -1})
+			return err == nil
+		}
+		first.duringUse = func() {
+			if err := s.Renew(mq.User{Name: "someone", Rights: &fakeToken{}}); err != nil || mayPublish() {
+				t.Errorf("the second login's rights are not in effect: %v", err)
+			}
+		}
+		if !mayPublish() {
+			t.Error("the publish that began under the first login was refused")
+		}
+		if mayPublish() {
+			t.Error("the first login's rights are still in effect")
+		}
+	})
+}

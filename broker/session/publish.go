@@ -236,7 +236,7 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 // RabbitMQ's order, the user's permissions, the exchange, and the message's properties. Unless upToDate is
 // set, the metadata leader must confirm that a mandatory message is unroutable.
 func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (result route.Result, senderKeys format.SenderKeys, err error) {
-	v := s.home.meta.View()
+	v, resets := s.home.meta.View(), s.routes.resets.Load()
 	result, cached := s.routes.get(v, p)
 	if !cached { // a cached route has passed checkExchange under the same rules
 		if p.NoWait && v.Exchange(s.vhost, string(exchangeOf(p))) == nil {
@@ -250,7 +250,7 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (resu
 		return result, senderKeys, err
 	}
 	if !cached || len(senderKeys.Keys) > 0 {
-		result, err = s.findRoute(v, p, senderKeys.Keys)
+		result, err = s.findRoute(v, resets, p, senderKeys.Keys)
 	}
 	if err != nil || len(result.Targets) > 0 || upToDate || !p.Mandatory || isReply(p, senderKeys.Keys) {
 		return result, senderKeys, err
@@ -267,13 +267,14 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (resu
 	if senderKeys, err = s.checkPublish(v, p, false); err != nil {
 		return result, senderKeys, err
 	}
-	result, err = s.findRoute(v, p, senderKeys.Keys)
+	result, err = s.findRoute(v, resets, p, senderKeys.Keys)
 	return result, senderKeys, err
 }
 
 // findRoute routes a message from its exchange, which must exist. The message must have passed its checks
 // under v, because the route is cached, and a cache hit skips the checks of the exchange and the routing key.
-func (s *Session) findRoute(v *meta.View, p *mq.Publish, extraKeys [][]byte) (route.Result, error) {
+// For resets, see routeCache.put.
+func (s *Session) findRoute(v *meta.View, resets uint64, p *mq.Publish, extraKeys [][]byte) (route.Result, error) {
 	x, key := v.Exchange(s.vhost, string(exchangeOf(p))), routingKeyOf(p)
 	var seed [16]byte // a link's retry must reach the queues that have its claim
 	if p.Mark != nil {
@@ -284,7 +285,7 @@ func (s *Session) findRoute(v *meta.View, p *mq.Publish, extraKeys [][]byte) (ro
 		return t, err
 	}
 	if byKey && len(extraKeys) == 0 {
-		s.routes.put(v, p, t)
+		s.routes.put(v, resets, p, t)
 	}
 	return t, nil
 }

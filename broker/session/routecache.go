@@ -2,6 +2,7 @@ package session
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"warren/broker/route"
 	"warren/fsm/meta"
@@ -15,6 +16,8 @@ const maxCachedRoutes = 1024
 // a change of queues or bindings, each route is checked at its next use, and dropped only if it passes an exchange
 // or names a queue that has changed.
 type routeCache struct {
+	resets atomic.Uint64 // the calls of reset; written with mu held
+
 	mu         sync.Mutex
 	view       *meta.View
 	generation uint64                  // incremented with each change of view
@@ -62,12 +65,15 @@ func (c *routeCache) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.view, c.results = nil, nil
+	c.resets.Add(1)
 }
 
-func (c *routeCache) put(v *meta.View, p *mq.Publish, t route.Result) {
+// put caches a route. resets is the value of c.resets before the message's permissions were checked, so that a
+// check that a renewal has overtaken is not reused.
+func (c *routeCache) put(v *meta.View, resets uint64, p *mq.Publish, t route.Result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.view != v {
+	if c.view != v || c.resets.Load() != resets {
 		return
 	}
 	if len(c.results) >= maxCachedRoutes || c.results == nil {

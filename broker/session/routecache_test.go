@@ -47,7 +47,7 @@ func TestRouteCacheDropsOnlyAffectedRoutes(t *testing.T) {
 			if _, cached := cache.get(base, publish(r)); err != nil || cached {
 				t.Fatal(cached, err)
 			}
-			cache.put(base, publish(r), result)
+			cache.put(base, 0, publish(r), result)
 		}
 		next := with(base, c.op)
 		for r := range routes {

@@ -136,7 +136,7 @@ func (s *Session) publishOrHold(ctx context.Context, p *mq.Publish) (mq.Outcome,
 // holdMessage queues a message for routeHeld. It returns false if there is no memory for it, or if the last known
 // metadata would refuse or return it; the publisher must then wait for the result.
 func (s *Session) holdMessage(ctx context.Context, p *mq.Publish) (bool, error) {
-	v := s.home.meta.View()
+	v, resets := s.home.meta.View(), s.routes.resets.Load()
 	if permit.Exchange(s.topology.Access(), v, string(exchangeOf(p))) != nil {
 		return false, nil
 	}
@@ -144,7 +144,7 @@ func (s *Session) holdMessage(ctx context.Context, p *mq.Publish) (bool, error) 
 	if err != nil {
 		return false, nil
 	}
-	routed, err := s.findRoute(v, p, senderKeys.Keys)
+	routed, err := s.findRoute(v, resets, p, senderKeys.Keys)
 	if err != nil || p.Mandatory && len(routed.Targets) == 0 {
 		return false, nil
 	}
