@@ -39,20 +39,21 @@ type connection struct {
 	outgoingFrameMax int
 	channelMax       uint16
 
-	mu             handlerLock
-	frames         *wire.Reader
-	parser         wire.Parser
-	sessions       map[uint16]*session // changed under both locks
-	flushers       []flusher           // see beforeRead
-	partialCount   int                 // the messages of which only some frames have arrived
-	needsQuickAck  bool                // the last frame gets no response
-	closedByClient bool                // the client sent close
-	disconnected   bool                // no more frames are expected from the client
-	releaseCtx     context.Context     // see callBroker
-	released       bool                // the sessions have ended
-	management     managementState
-	backlogs       backlogSet
-	transactions   transactionTable
+	mu                handlerLock
+	frames            *wire.Reader
+	parser            wire.Parser
+	sessions          map[uint16]*session // changed under both locks
+	flushers          []flusher           // see beforeRead
+	partialCount      int                 // the messages of which only some frames have arrived
+	spooledInputBytes int                 // the bytes of those messages that are on disk
+	needsQuickAck     bool                // the last frame gets no response
+	closedByClient    bool                // the client sent close
+	disconnected      bool                // no more frames are expected from the client
+	releaseCtx        context.Context     // see callBroker
+	released          bool                // the sessions have ended
+	management        managementState
+	backlogs          backlogSet
+	transactions      transactionTable
 
 	// Any goroutine may access these.
 	closeReason     atomic.Pointer[closeReason] // why the server closes the connection

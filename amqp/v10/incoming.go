@@ -6,6 +6,7 @@ import (
 
 	"warren/amqp/v10/wire"
 	"warren/frontend"
+	"warren/frontend/spool"
 )
 
 // headBytesMax is how far a message may exceed the limit on bodies, with its other sections.
@@ -45,6 +46,9 @@ type linkInput struct {
 	isPartial   bool                 // more frames of the message follow
 	reservation frontend.Reservation // for a message of several frames
 	reserved    int                  // its size
+
+	spooled      *spool.Buffer // if not nil, holds the payload in place of message
+	spooledBytes int
 }
 
 // credit returns how many more messages the client may send. Any goroutine may call it.
@@ -125,7 +129,7 @@ func (l *link) checkTransfer(t *wire.Transfer, payloadBytes int) error {
 		return sessionError(wire.Errorf(wire.IllegalState, "transfer on handle %d, on which the client is the receiver", l.handle))
 	case t.Resume:
 		return wire.Errorf(wire.NotImplemented, "resuming a delivery is not supported: send the message again")
-	case int64(len(in.message.payload)+payloadBytes) > limit+headBytesMax:
+	case int64(len(in.message.payload)+in.spooledBytes+payloadBytes) > limit+headBytesMax:
 		return wire.Errorf(wire.MessageSizeExceeded, "message size exceeds the maximum of %d bytes", limit)
 	case in.isPartial:
 		if t.DeliveryID.Or(in.message.id) != in.message.id {
@@ -157,13 +161,11 @@ func (l *link) appendPartial(payload []byte) error {
 		l.session.countPartial(1)
 		m.state = wire.State{Transactional: m.state.Transactional, TxnID: bytes.Clone(m.state.TxnID)}
 	}
-	if size := len(m.payload) + len(payload); size > in.reserved {
-		if err := l.reserveInput(size); err != nil {
-			return connectionError(err)
-		}
-		if l.detached { // while the pending work was flushed
-			l.releaseInput()
-			return nil
+	if size := len(m.payload) + len(payload); l.mustSpool(size) {
+		return l.spoolPartial(payload)
+	} else if size > in.reserved {
+		if err := l.reserveInput(size); err != nil || l.detached {
+			return err
 		}
 	}
 	m.payload = append(c.buffers.Grow(m.payload, len(payload)), payload...)
@@ -188,10 +190,13 @@ func (l *link) reserveInput(size int) (err error) {
 		c.flushPending()
 		c.frames.Shrink()
 	})
-	if err == nil {
-		in.reserved = reserved
+	if err != nil {
+		return connectionError(err)
 	}
-	return err
+	if in.reserved = reserved; l.detached { // while the pending work was flushed
+		l.releaseInput()
+	}
+	return nil
 }
 
 func (l *link) releaseInput() {
@@ -204,8 +209,8 @@ func (l *link) releaseInput() {
 
 // receivePartial passes a message whose last frame has arrived to the link's handler.
 func (l *link) receivePartial() error {
-	if l.detached {
-		return nil
+	if err := l.loadPartial(); err != nil || l.detached {
+		return err
 	}
 	c, in := l.conn, &l.input
 	m, reservation := in.message, in.reservation
@@ -227,6 +232,7 @@ func (l *link) discardPartial() {
 		in.isPartial = false
 		l.session.countPartial(-1)
 		l.releaseInput()
+		l.clearSpooledInput()
 		in.message = incomingMessage{}
 	}
 }

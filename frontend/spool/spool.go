@@ -7,7 +7,8 @@
 // to the client.
 //
 // The spool is the lowest layer of a connection, so the bytes of a TLS connection are stored encrypted. The
-// same file stores open transactions that do not fit into memory. The package is independent of protocols.
+// same file stores open transactions and incomplete messages that do not fit into memory. The package is
+// independent of protocols.
 package spool
 
 import (
