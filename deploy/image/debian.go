@@ -20,7 +20,7 @@ const suite = "trixie"
 // packageFiles has the patterns of the files that the image takes from each Debian package, besides the
 // copyright file. No version is pinned, so a build has the suite's security updates.
 var packageFiles = map[string][]string{
-	"base-files":      {"etc/debian_version", "etc/os-release", "usr/lib/os-release", "usr/share/common-licenses/*"},
+	"base-files":      {"etc/debian_version", "etc/os-release", "usr/lib/os-release", licenseDir + "GPL*", licenseDir + "LGPL*", licenseDir + "GFDL-1.3", licenseDir + "MPL-2.0", licenseDir + "Apache-2.0"},
 	"bash":            {"usr/bin/bash"},
 	"busybox":         {"usr/bin/busybox"},
 	"ca-certificates": {caDir + "*.crt"},
@@ -30,6 +30,9 @@ var packageFiles = map[string][]string{
 	"libtinfo6":       {"usr/lib/*/libtinfo.so.*"},
 	"netcat-openbsd":  {"usr/bin/nc.openbsd"}, // the nc of Debian's BusyBox has no -z
 }
+
+// licenseDir has the texts to which the copyright files refer.
+const licenseDir = "usr/share/common-licenses/"
 
 // caDir has one file for each CA certificate. The image contains them as one bundle.
 const caDir = "usr/share/ca-certificates/mozilla/"

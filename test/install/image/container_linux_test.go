@@ -58,7 +58,7 @@ func unpackImage(t *testing.T) *image {
 	}
 	if archive == "build" {
 		archive = dir + "/image.tar"
-		runOnHost(t, "../../../deploy/package/go-build", "-ldflags=-s -w", "-o", dir, "warren/cmd/warren", "warren/cmd/own-volume")
+		runOnHost(t, "../../../deploy/package/go-build", "-o", dir, "warren/cmd/warren", "warren/cmd/own-volume")
 		arch := strings.TrimSpace(runOnHost(t, "go", "env", "GOARCH"))
 		runOnHost(t, "go", "-C", "../../../deploy/image", "run", ".", "-binary", dir+"/warren", "-own-volume", dir+"/own-volume", "-arch", arch, "-to", archive)
 	}
