@@ -55,7 +55,9 @@ func (m *model) drainsEmptyQueue(r *history.Request) bool {
 func (m *model) checkCredit(queue string, delivered []*stay) {
 	for _, c := range m.consumers[queue] {
 		for _, credited := range c.Credited {
-			credited = credited.Intersect(m.certainSubscriptionSpan(c))
+			if credited = credited.Intersect(m.certainSubscriptionSpan(c)); credited.To-credited.From < creditUseTime {
+				continue
+			}
 			for _, s := range delivered {
 				w := readyPeriod{s, nil, m.deliveries[s.location][0]}
 				waiting := credited.Intersect(span{From: w.arrival.To, To: w.next.earliestDispatch})
