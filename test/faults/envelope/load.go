@@ -237,7 +237,9 @@ func (l Load) allowedRemovalReasons() (reasons []string) {
 	add("expired", l.TTL > 0 && l.DeadLetterKind == none)
 	add("max_length", l.Limit > 0 && l.Overflow == dropHead && l.DeadLetterKind == none)
 	add("purged", l.Event == eventPurge)
-	add("delivered_without_ack", l.AckMode == ackAuto && (l.failsNode() || l.disconnects()))
+	mayLoseDeliveries := l.AckMode == ackAuto && (l.failsNode() || l.disconnects())
+	add("delivered_without_ack", mayLoseDeliveries && l.ConsumeProtocol != amqpV10)
+	add("acknowledged", mayLoseDeliveries && l.ConsumeProtocol == amqpV10) // the node acknowledges what it writes to a settled link
 	return reasons
 }
 
