@@ -126,6 +126,28 @@ func TestFooterFollowsABodyOfSeveralFrames(t *testing.T) {
 	})
 }
 
+func TestNoFlowCountsASkippedDelivery(t *testing.T) {
+	runWithConsumer(t, 0, func(t *testing.T, f *consumerFixture) {
+		f.enqueue("q", v10test.Data([]byte("too large")))
+		source := &wire.Source{Terminus: wire.Terminus{Address: "/queues/q", HasAddress: true}}
+		attach := &wire.Attach{Name: "small", Role: wire.Receiver, Source: source, MaxMessageSize: 1}
+		f.Attach(attach)
+		f.Flow(wire.Flow{Handle: wire.Some(attach.Handle), DeliveryCount: wire.Some(0), LinkCredit: wire.Some(2), Drain: true})
+		synctest.Wait()
+		f.openWindow()
+		for {
+			switch frame := f.Next().Body.(type) {
+			case *wire.Flow:
+				if frame.Handle.Set {
+					t.Fatalf("got the delivery count %d without a transfer", frame.DeliveryCount.Value)
+				}
+			case *wire.Detach:
+				return
+			}
+		}
+	})
+}
+
 func TestDeliveryRecalledBehindTheWindowIsReleased(t *testing.T) {
 	runWithConsumer(t, 0, func(t *testing.T, f *consumerFixture) {
 		f.enqueue("q", v10test.Data([]byte("m")))

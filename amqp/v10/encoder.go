@@ -84,6 +84,9 @@ func (w *encoder) appendEncoded(frame []byte) {
 }
 
 func (w *encoder) appendFlow(it *item) {
+	if it.link != nil && it.link.skipped { // its delivery count includes a delivery that the client never gets
+		return
+	}
 	s := it.session
 	var f wire.Flow
 	if it.flow != nil {

@@ -27,7 +27,8 @@ type link struct {
 	failing      atomic.Bool   // fail was called
 	windowCount  *atomic.Int32 // the counter of the session's incomingWindow that includes the link, or nil
 	input        linkInput
-	waitingCount int // the link's items in sessionOutput.waiting; belongs to the encoder
+	waitingCount int  // the link's items in sessionOutput.waiting; belongs to the encoder
+	skipped      bool // a delivery was not sent, because the link is ending; belongs to the encoder
 }
 
 // linkHandler implements one kind of link. If the server is the receiver, it is also a messageReceiver. If it

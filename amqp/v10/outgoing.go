@@ -114,6 +114,7 @@ func (w *encoder) encodeMessage(it *item) (done bool, err error) {
 			}
 		}
 		if !o.inProgress && !w.beginMessage(it) {
+			it.link.skipped = true
 			w.endMessage(it, false)
 			return true, nil
 		}
