@@ -32,6 +32,8 @@ func Run(s *schedule.Schedule) search.Result {
 				DeadLetterWait:        time.Duration(cmp.Or(limits.RefusedWaitMs, defaultDeadLetterWaitMs)) * time.Millisecond,
 				WaitingDeadLettersMax: cmp.Or(limits.RefusedMax, defaultWaitingDeadLetters),
 				UncountedDeadLetters:  cmp.Or(limits.WithdrawnMax, defaultUncountedDeadLetters),
+				PartBytes:             limits.PartBytes,
+				PartTime:              4 * time.Duration(s.LatencyMs) * time.Millisecond, // two round trips
 				LookAhead:             cmp.Or(limits.LookAheadMessages, defaultLookAhead),
 			})
 		case schedule.Stream:

@@ -115,10 +115,23 @@ func (m *model) rejectArrivalDeadline(s *stay) (deadline timestamp) {
 	}
 	for _, d := range m.deliveries[s.location] {
 		if d.Settlement == ops.Reject {
-			deadline = max(deadline, m.faults.deadlineAfter(d.settlementDeadline, handoverTime))
+			deadline = max(deadline, m.faults.deadlineAfter(d.settlementDeadline, handoverTime+m.partsTimeUntil(d.settlementDeadline)))
 		}
 	}
 	return deadline
+}
+
+// partsTimeUntil bounds the time for sending the parts of the large messages that were rejected until t.
+func (m *model) partsTimeUntil(t timestamp) (total time.Duration) {
+	if m.broker.PartBytes == 0 {
+		return 0
+	}
+	for _, d := range m.Deliveries {
+		if d.Settlement == ops.Reject && d.SettledAt <= t && d.Message >= 0 {
+			total += time.Duration(m.Messages[d.Message].Bytes/m.broker.PartBytes) * m.broker.PartTime
+		}
+	}
+	return total
 }
 
 // anyQueueRejectsPublishes reports whether any queue uses reject-publish, in which case a dead letter may

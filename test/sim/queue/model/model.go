@@ -24,6 +24,9 @@ type Broker struct {
 	// UncountedDeadLetters is how many waiting at-least-once dead letters do not count towards the length of
 	// their source queue.
 	UncountedDeadLetters int
+	// If PartBytes is set, a larger dead letter is sent in parts of that size, and each may take PartTime.
+	PartBytes int
+	PartTime  time.Duration
 	// LookAhead is how many keyed messages a queue with x-group-header examines at least.
 	LookAhead int
 	// ReordersRequests is set if a basic.get, a purge, a basic.cancel or a close may overtake the unconfirmed
