@@ -27,6 +27,7 @@ type consumerFixture struct {
 	admin frontend.BrokerSession
 
 	losesGrants, revoked atomic.Bool
+	inTransit            chan func() // see distantSink
 }
 
 // faultySession applies the faults of its fixture.

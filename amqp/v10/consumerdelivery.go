@@ -36,7 +36,7 @@ func (k *consumerLink) canSendLocked() bool {
 	case k.directReplies: // their sender is not slowed down, and they wait for the window in memory
 		return k.queuedBytes < waitingRepliesBytesMax || k.session.output.remainingWindow() > 0
 	}
-	return len(k.flow.surplus) == 0 // a delivery must not overtake the surplus
+	return !k.flow.stopping && len(k.flow.surplus) == 0 // a delivery must not overtake the surplus
 }
 
 // Recalled implements mq.Recaller. The client is told that the deliveries are released.

@@ -24,6 +24,10 @@ type consumerFlow struct {
 	// returns them to their queue.
 	surplus      []mq.Held
 	surplusBytes int
+	// The deliveries in transit behind a surplus must not overtake it, even if the client renews its credit. They
+	// join the surplus until the broker has answered a drain without credit, which follows the last of them.
+	stopping   bool
+	stopNumber uint64 // of that drain; 0 until it is sent
 
 	started              bool // the attach is answered
 	singleActive, active bool
@@ -60,9 +64,27 @@ func (f *consumerFlow) changeGrant() (schedule bool) {
 func (k *consumerLink) addSurplusLocked(d *mq.Delivery) {
 	k.flow.surplus = append(k.flow.surplus, d.Held())
 	k.flow.surplusBytes += len(d.Content)
+	k.flow.stopping = !k.directReplies
+	k.scheduleFlushLocked()
+}
+
+// scheduleFlushLocked has the handler send a new grant.
+func (k *consumerLink) scheduleFlushLocked() {
 	if k.flow.changeGrant() {
 		k.conn.post(k.flush)
 	}
+}
+
+// nextGrant returns the grant to send, or false while the answer to a stop is outstanding.
+func (f *consumerFlow) nextGrant() (_ mq.Grant, ok bool) {
+	switch {
+	case !f.stopping:
+		return mq.Grant{Number: f.grantNumber, Limit: f.received + uint64(f.credit), Drain: f.drain, Echo: f.echo && !f.drain}, true
+	case f.stopNumber == 0:
+		f.stopNumber = f.grantNumber
+		return mq.Grant{Number: f.stopNumber, Limit: f.received, Drain: true}, true
+	}
+	return mq.Grant{}, false
 }
 
 // flush returns the surplus to its queue, and then sends the grant. It runs on the handler.
@@ -71,13 +93,14 @@ func (k *consumerLink) flush() {
 	f := &k.flow
 	surplus, surplusBytes := f.surplus, f.surplusBytes
 	f.surplus, f.surplusBytes, f.flushPending = nil, 0, false
-	grant := mq.Grant{Number: f.grantNumber, Limit: f.received + uint64(f.credit), Drain: f.drain, Echo: f.echo && !f.drain}
+	grant, hasGrant := f.nextGrant()
 	k.conn.out.Unlock()
 	if len(surplus) > 0 {
 		k.logFailure("return deliveries without credit", k.settle(k.conn.Context(), mq.Unsent, surplus))
 		k.conn.broker.Drained(k.id, len(surplus), surplusBytes)
+		k.conn.broker.Flush()
 	}
-	if !k.directReplies && !k.detached {
+	if hasGrant && !k.directReplies && !k.detached {
 		k.conn.broker.Grant(k.id, grant)
 	}
 }
@@ -93,7 +116,11 @@ func (k *consumerLink) Report(r mq.GrantReport) {
 // also answers an echo.
 func (k *consumerLink) applyReportLocked(r mq.GrantReport) {
 	f := &k.flow
-	isCurrent := r.Number == f.grantNumber
+	isCurrent := r.Number == f.grantNumber && !f.stopping
+	if f.stopping && r.Drained && r.Number == f.stopNumber {
+		f.stopping, f.stopNumber = false, 0
+		k.scheduleFlushLocked()
+	}
 	drained, echoed := isCurrent && r.Drained, isCurrent && r.Echoed
 	changed := r.SingleActive && (!f.singleActive || r.Active != f.active)
 	f.singleActive, f.active, f.available = r.SingleActive, r.Active, uint32(min(r.Available, math.MaxUint32))
