@@ -88,7 +88,7 @@ func (p *publisher) resolveTarget(ctx context.Context, t *wire.Target) (err erro
 
 func terminusOf(t *wire.Terminus) address.Terminus {
 	otherKind := !t.Capabilities.IsNull() && !t.Capabilities.HasSymbol(address.TemporaryQueue)
-	return address.Terminus{Address: t.Address, Durable: t.Durable > 0, Dynamic: t.Dynamic, OtherKind: otherKind}
+	return address.Terminus{Address: t.Address, Durable: t.Durable > 0, Dynamic: t.Dynamic, OtherKind: otherKind, Topic: t.Capabilities.HasSymbol("topic")}
 }
 
 // escalateRefusal makes a missing permission end the session, as in RabbitMQ.
@@ -209,6 +209,9 @@ func (p *publisher) routeOf(m *amqp10.Message) (address.Address, error) {
 		if err := p.parseTo(m.Property(amqp10.FieldTo)); err != nil {
 			return route, err
 		}
+		if p.lastTo[0] != '/' && isForJMSTopic(m) {
+			return route, address.CheckTopic(p.lastTo)
+		}
 		route = p.lastRoute
 	}
 	if route.KeyFromSubject {
@@ -222,6 +225,13 @@ func (p *publisher) routeOf(m *amqp10.Message) (address.Address, error) {
 		route.Key = p.lastSubject
 	}
 	return route, nil
+}
+
+// isForJMSTopic reports whether a JMS client has marked a message's "to" as a topic.
+func isForJMSTopic(m *amqp10.Message) bool {
+	const topic = 1
+	kind, ok := m.Lookup("x-opt-jms-dest").Integer()
+	return ok && kind == topic
 }
 
 // parseTo sets lastRoute to the address of a message on the anonymous relay.

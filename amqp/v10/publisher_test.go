@@ -346,3 +346,39 @@ func TestCloseDoesNotWaitForUnsettledMessagesInABacklog(t *testing.T) {
 		}
 	})
 }
+
+func TestTopicIsNotMistakenForTheQueueOfItsName(t *testing.T) {
+	topic := wire.Terminus{Address: "q", Capabilities: codec.ValueOf(codec.AppendArray(nil, codec.Symbol, "topic"))}
+	runWithPublisher(t, Config{}, func(t *testing.T, f *publishFixture) {
+		for _, a := range []*wire.Attach{{Role: wire.Receiver, Source: &wire.Source{Terminus: topic}}, {Target: &wire.Target{Terminus: topic}}} {
+			if answer := f.Attach(a); answer.Source != nil || answer.Target != nil {
+				t.Fatalf("the link is attached: %+v", answer)
+			}
+			f.wantDetach(wire.InvalidField)
+		}
+		topic.Address = "/exchanges/amq.topic/k"
+		if f.Attach(&wire.Attach{Target: &wire.Target{Terminus: topic}}).Target == nil {
+			t.Error("an exchange is refused as a topic")
+		}
+	})
+}
+
+// annotated returns a message with one annotation, whose value is encoded.
+func annotated(key string, value []byte, a v10test.Addressing) []byte {
+	const annotationsSection = 0x72
+	b, start := codec.Begin(codec.AppendDescriptor(nil, annotationsSection), codec.Map)
+	b = codec.Finish(append(codec.AppendSymbol(b, key), value...), start, 2)
+	return append(append(b, a.Section()...), v10test.Data([]byte("m"))...)
+}
+
+func TestRelayDoesNotMistakeATopicForAQueue(t *testing.T) {
+	runWithPublisher(t, Config{}, func(t *testing.T, f *publishFixture) {
+		const byteCode = 0x51
+		relay := &wire.Attach{Target: &wire.Target{}}
+		f.Attach(relay)
+		for kind, want := range []wire.StateKind{wire.Accepted, wire.Rejected} {
+			message := annotated("x-opt-jms-dest", []byte{byteCode, byte(kind)}, v10test.Addressing{To: "q"})
+			f.wantOutcome(f.Transfer(wire.Transfer{Handle: relay.Handle}, message), want, "")
+		}
+	})
+}

@@ -65,6 +65,15 @@ func Parse(text string, permitV1 bool) (Address, error) {
 	return a, nil
 }
 
+// CheckTopic checks an address that the client has marked as a topic. It refuses a bare name, which would select
+// the queue of that name.
+func CheckTopic(text string) error {
+	if strings.HasPrefix(text, "/") {
+		return nil
+	}
+	return invalid(text, "a topic needs a path; publish to /exchanges/amq.topic/KEY, and consume from /queues/QUEUE after binding that queue")
+}
+
 const usage = "use /queues/QUEUE or, to publish, /exchanges/EXCHANGE/KEY, with percent-encoded names"
 
 func invalid(text, reason string) error {

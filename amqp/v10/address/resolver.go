@@ -19,6 +19,7 @@ type Terminus struct {
 	Dynamic bool
 	// OtherKind means that the terminus has capabilities, and TemporaryQueue is not among them.
 	OtherKind bool
+	Topic     bool // see CheckTopic
 }
 
 // Node is the queue or the exchange at the broker's end of a link.
@@ -37,13 +38,21 @@ type Resolver struct {
 	PermitV1 bool
 }
 
+func (r Resolver) parse(t Terminus) (Address, error) {
+	a, err := Parse(t.Address, r.PermitV1)
+	if err == nil && t.Topic {
+		err = CheckTopic(t.Address)
+	}
+	return a, err
+}
+
 // Source returns the queue from which a link consumes. The caller must pass the result to Release. Starting the
 // consumer checks that the queue exists and that the user may read it.
 func (r Resolver) Source(ctx context.Context, t Terminus) (Node, error) {
 	if t.Dynamic {
 		return r.createDynamic(ctx, t)
 	}
-	a, err := Parse(t.Address, r.PermitV1)
+	a, err := r.parse(t)
 	switch {
 	case err != nil:
 		return Node{}, err
@@ -70,7 +79,7 @@ func (r Resolver) Target(ctx context.Context, t Terminus) (Node, error) {
 		}
 		return r.createDynamic(ctx, t)
 	}
-	a, err := Parse(t.Address, r.PermitV1)
+	a, err := r.parse(t)
 	if err == nil {
 		err = r.Session.CheckTarget(ctx, a.Exchange)
 	}
