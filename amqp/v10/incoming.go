@@ -12,8 +12,9 @@ import (
 // headBytesMax is how far a message may exceed the limit on bodies, with its other sections.
 const headBytesMax = 128 << 10
 
-// A message of several frames does not declare its size, so its memory is reserved in these steps, and finally
-// for the largest message.
+// A message of several frames does not declare its size, so it reserves twice what has arrived, and at first
+// firstReservationBytes. Without a spool it must wait for each step with its memory uncounted, so it takes few: these,
+// and finally the largest message.
 const firstReservationBytes, secondReservationBytes = 256 << 10, 16<<20 + headBytesMax
 
 // messageReceiver is the handler of a link on which the client sends.
@@ -49,6 +50,7 @@ type linkInput struct {
 
 	spooled      *spool.Buffer // if not nil, holds the payload in place of message
 	spooledBytes int
+	spoolFailed  bool // for the current message
 }
 
 // credit returns how many more messages the client may send. Any goroutine may call it.
@@ -161,10 +163,13 @@ func (l *link) appendPartial(payload []byte) error {
 		l.session.countPartial(1)
 		m.state = wire.State{Transactional: m.state.Transactional, TxnID: bytes.Clone(m.state.TxnID)}
 	}
-	if size := len(m.payload) + len(payload); l.mustSpool(size) {
-		return l.spoolPartial(payload)
-	} else if size > in.reserved {
-		if err := l.reserveInput(size); err != nil || l.detached {
+	if l.mustSpool(len(m.payload) + len(payload)) {
+		if stored, err := l.spoolPartial(payload); stored || err != nil || l.detached {
+			return err
+		}
+	}
+	if size := len(m.payload) + len(payload); size > in.reserved {
+		if err := l.reserveInput(l.reservationFor(size)); err != nil || l.detached {
 			return err
 		}
 	}
@@ -172,20 +177,26 @@ func (l *link) appendPartial(payload []byte) error {
 	return nil
 }
 
-// reserveInput replaces the message's reservation by one of at least size bytes. It releases the old one first,
-// because connections that wait for memory while they hold some could block each other forever.
-func (l *link) reserveInput(size int) (err error) {
+// reservationFor returns the memory to reserve for an incomplete message of size bytes.
+func (l *link) reservationFor(size int) int {
+	c := l.conn
+	largest := int(c.Config.MaxMessageBytes) + headBytesMax
+	switch {
+	case c.partialCount == 1 && size <= firstReservationBytes:
+		return min(largest, firstReservationBytes)
+	case c.partialCount > 1, l.canSpool():
+		return min(largest, 2*size)
+	case size <= secondReservationBytes:
+		return min(largest, secondReservationBytes)
+	}
+	return largest
+}
+
+// reserveInput replaces the message's reservation. It releases the old one first, because connections that wait
+// for memory while they hold some could block each other forever.
+func (l *link) reserveInput(reserved int) (err error) {
 	c, in := l.conn, &l.input
 	l.releaseInput()
-	reserved := int(c.Config.MaxMessageBytes) + headBytesMax
-	switch {
-	case c.partialCount > 1: // the connection cannot wait, so it takes no more than it needs
-		reserved = min(reserved, 2*size)
-	case size <= firstReservationBytes:
-		reserved = min(reserved, firstReservationBytes)
-	case size <= secondReservationBytes:
-		reserved = min(reserved, secondReservationBytes)
-	}
 	in.reservation, err = c.ReserveInput(int64(reserved), func() {
 		c.flushPending()
 		c.frames.Shrink()
@@ -229,7 +240,7 @@ func (l *link) receivePartial() error {
 func (l *link) discardPartial() {
 	in := &l.input
 	if in.isPartial {
-		in.isPartial = false
+		in.isPartial, in.spoolFailed = false, false
 		l.session.countPartial(-1)
 		l.releaseInput()
 		l.clearSpooledInput()
