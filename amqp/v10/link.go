@@ -71,7 +71,8 @@ func (l *link) countInWindow(count *atomic.Int32) {
 func (s *session) handleAttach(a *wire.Attach) error {
 	switch {
 	case a.Handle > s.handleMax:
-		return connectionError(wire.Errorf(wire.FramingError, "link handle value (%d) exceeds maximum link handle value (%d)", a.Handle, s.handleMax))
+		return connectionError(wire.Errorf(wire.FramingError, "link handle value (%d) exceeds maximum link handle value (%d); "+
+			"use another session, or raise link_max_per_session and the client's handle-max", a.Handle, s.handleMax))
 	case len(a.Name) > nameBytesMax:
 		return wire.Errorf(wire.InvalidField, "the name of a link must not exceed %d bytes", nameBytesMax)
 	case s.links[a.Handle] != nil:

@@ -382,3 +382,19 @@ func TestRelayDoesNotMistakeATopicForAQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestErrorsOfLimitsNameTheirSettings(t *testing.T) {
+	runWithPublisher(t, Config{LinkMax: 1}, func(t *testing.T, f *publishFixture) {
+		f.Send(&wire.Attach{Handle: 1}, nil)
+		if e := v10test.Expect[*wire.Close](f.Session).Error; !strings.Contains(e.Description, "link_max_per_session") {
+			t.Error(e)
+		}
+	})
+	runWithPublisher(t, Config{SessionMax: 1}, func(t *testing.T, f *publishFixture) {
+		f.Channel = 1
+		f.Send(&wire.Begin{}, nil)
+		if e := v10test.Expect[*wire.Close](f.Session).Error; !strings.Contains(e.Description, "session_max_per_connection") {
+			t.Error(e)
+		}
+	})
+}

@@ -51,7 +51,8 @@ type incomingWindow struct {
 func (c *connection) beginSession(number uint16, b *wire.Begin) error {
 	switch {
 	case number > c.channelMax:
-		return wire.Errorf(wire.FramingError, "channel number (%d) exceeds maximum channel number (%d)", number, c.channelMax)
+		return wire.Errorf(wire.FramingError, "channel number (%d) exceeds maximum channel number (%d); "+
+			"use another connection, or raise session_max_per_connection and the client's channel-max", number, c.channelMax)
 	case c.sessions[number] != nil:
 		return wire.Errorf(wire.IllegalState, "channel %d already has a session", number)
 	case b.RemoteChannel.Set:
