@@ -200,3 +200,18 @@ func TestRepliesBehindAClosedWindowAreBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestBackwardRangeSettlesNothing(t *testing.T) {
+	runWithConsumer(t, math.MaxInt32, func(t *testing.T, f *consumerFixture) {
+		f.enqueue("q", v10test.Data([]byte("a")))
+		f.enqueue("q", v10test.Data([]byte("b")))
+		f.Grant(f.AttachReceiver("/queues/q"), 2)
+		f.Receive()
+		f.Receive()
+		f.Send(&wire.Disposition{Role: wire.Receiver, First: 1, Last: 0, Settled: true, State: wire.State{Kind: wire.Accepted}}, nil)
+		if synctest.Wait(); slices.Contains(f.Settled(), mq.Ack) {
+			t.Fatal("a message was acknowledged")
+		}
+		wantCondition(t, v10test.Expect[*wire.End](f.Session).Error, wire.InvalidField)
+	})
+}

@@ -77,6 +77,9 @@ func settlementOf(outcome *wire.State) (s mq.Settlement, err error) {
 // handleDisposition settles the deliveries that a receiver's disposition covers. It ignores IDs that are not in
 // use, because a link's end or a timeout may have settled them.
 func (s *session) handleDisposition(d *wire.Disposition) error {
+	if d.Last < d.First && int32(d.Last-d.First) < 0 { // otherwise the range wraps around
+		return wire.Errorf(wire.InvalidField, "a disposition's last (%d) precedes its first (%d)", d.Last, d.First)
+	}
 	hasOutcome := isOutcome(&d.State)
 	if !hasOutcome && !d.Settled {
 		return nil // the client reports progress
