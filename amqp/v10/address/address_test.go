@@ -1,10 +1,12 @@
 package address
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 
+	"warren/frontend"
 	"warren/frontend/frontendtest"
 	"warren/mq"
 )
@@ -125,5 +127,29 @@ func TestSourcesThatAreRefused(t *testing.T) {
 		if n, err := newResolver(t, true).Source(t.Context(), c.terminus); codeOf(err) != c.want {
 			t.Errorf("%+v: node %+v, %v; want code %d", c.terminus, n, err, c.want)
 		}
+	}
+}
+
+// unauthorizedSession has no permission for any queue.
+type unauthorizedSession struct{ frontend.Session }
+
+func (unauthorizedSession) InspectQueue(context.Context, string) (mq.QueueDetails, error) {
+	return mq.QueueDetails{}, mq.Errorf(mq.AccessRefused, "no permission")
+}
+
+func (unauthorizedSession) Change(context.Context, mq.Op) (mq.Reply, error) {
+	return mq.Reply{}, mq.Errorf(mq.AccessRefused, "no permission to configure")
+}
+
+func TestRefusedSourceDoesNotRevealWhetherItsQueueExists(t *testing.T) {
+	r := newResolver(t, true)
+	if _, err := r.Session.Change(t.Context(), mq.QueueDeclare{Name: "present"}); err != nil {
+		t.Fatal(err)
+	}
+	r.Session = unauthorizedSession{r.Session}
+	_, present := r.Source(t.Context(), Terminus{Address: "/queue/present"})
+	_, missing := r.Source(t.Context(), Terminus{Address: "/queue/missing"})
+	if present == nil || missing == nil || present.Error() != missing.Error() {
+		t.Errorf("got %v and %v", present, missing)
 	}
 }

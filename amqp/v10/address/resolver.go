@@ -57,6 +57,9 @@ func (r Resolver) Source(ctx context.Context, t Terminus) (Node, error) {
 	case err != nil:
 		return Node{}, err
 	case a.IsQueue():
+		if err := r.checkAccess(ctx, a); err != nil {
+			return Node{}, err
+		}
 		return Node{Queue: a.Key, Address: t.Address}, r.declareIfMissing(ctx, a, t.Durable)
 	case a.Exchange == "" || strings.HasPrefix(t.Address, exchangePrefix):
 		return Node{}, invalid(t.Address, "a source must be a queue; use /queues/QUEUE")
@@ -122,6 +125,19 @@ func (r Resolver) createDynamic(ctx context.Context, t Terminus) (Node, error) {
 		return Node{}, err
 	}
 	return Node{Queue: declared.Queue, Address: OfQueue(declared.Queue), Temporary: true, Route: Address{Key: declared.Queue}}, nil
+}
+
+// checkAccess refuses a user without any permission for a queue that the address declares. The later refusals
+// depend on whether the queue exists, which that user must not learn.
+func (r Resolver) checkAccess(ctx context.Context, a Address) error {
+	if !a.declares {
+		return nil
+	}
+	_, err := r.Session.InspectQueue(ctx, a.Key)
+	if e, ok := errors.AsType[*mq.Error](err); ok && e.Code == mq.AccessRefused {
+		return err
+	}
+	return nil
 }
 
 // declareIfMissing creates the queue of an address that declares it. An existing queue is used as it is, whatever
