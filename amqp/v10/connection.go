@@ -46,6 +46,7 @@ type connection struct {
 	flushers          []flusher           // see beforeRead
 	partialCount      int                 // the messages of which only some frames have arrived
 	spooledInputBytes int                 // the bytes of those messages that are on disk
+	filterBytes       int                 // the encoded filters of all links
 	needsQuickAck     bool                // the last frame gets no response
 	closedByClient    bool                // the client sent close
 	disconnected      bool                // no more frames are expected from the client

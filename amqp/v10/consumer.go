@@ -37,6 +37,7 @@ type consumerLink struct {
 	directReplies  bool // the deliveries come from no queue, and cannot be settled or returned
 	defaultOutcome mq.Settlement
 	maxMessageSize uint64 // the client's limit; 0 for none
+	filterBytes    int
 
 	// The write queue's lock guards these.
 	id             mq.ConsumerID
@@ -68,7 +69,10 @@ func attachConsumer(l *link, a *wire.Attach) (linkHandler, error) {
 		return nil, err
 	}
 	k := &consumerLink{link: l, presettled: a.SenderSettleMode == wire.SenderSettled, defaultOutcome: defaultOutcome, maxMessageSize: a.MaxMessageSize}
-	k.written.link = k
+	k.written.link, k.filterBytes = k, len(source.Filter.Data)
+	if l.conn.filterBytes+k.filterBytes > filterBytesMax {
+		return nil, wire.Errorf(wire.ResourceLimitExceeded, "the filters of this connection's links exceed %d bytes; use another connection", filterBytesMax)
+	}
 	if source.Dynamic && source.Capabilities.HasSymbol(volatileQueueCapability) {
 		err = k.consumeReplies(&source)
 	} else {
@@ -83,6 +87,7 @@ func attachConsumer(l *link, a *wire.Attach) (linkHandler, error) {
 	}
 	source.Address = k.node.Address
 	source.Outcomes = codec.ValueOf(codec.AppendArray(nil, codec.Symbol, "amqp:accepted:list", "amqp:rejected:list", "amqp:released:list", "amqp:modified:list"))
+	l.conn.filterBytes += k.filterBytes
 	l.accept(answer)
 	k.startFlow()
 	return k, nil

@@ -215,3 +215,24 @@ func TestBackwardRangeSettlesNothing(t *testing.T) {
 		wantCondition(t, v10test.Expect[*wire.End](f.Session).Error, wire.InvalidField)
 	})
 }
+
+func TestFiltersOfAConnectionAreBounded(t *testing.T) {
+	runWithConsumer(t, 0, func(t *testing.T, f *consumerFixture) {
+		const valueBytes = 100_000
+		set, start := codec.Begin(nil, codec.Map)
+		set = codec.Finish(codec.AppendString(codec.AppendSymbol(set, "rabbitmq:stream-filter"), string(make([]byte, valueBytes))), start, 2)
+		attach := func() bool {
+			return f.Attach(&wire.Attach{Role: wire.Receiver, Source: &wire.Source{Terminus: wire.Terminus{Address: "q"}, Filter: codec.ValueOf(set)}}).Source != nil
+		}
+		for links := 1; attach(); links++ {
+			if links*valueBytes > 4<<20 {
+				t.Fatalf("%d links are attached", links)
+			}
+		}
+		wantCondition(t, v10test.Expect[*wire.Detach](f.Session).Error, wire.ResourceLimitExceeded)
+		f.Send(&wire.Detach{Handle: 0, Closed: true}, nil)
+		if v10test.Expect[*wire.Detach](f.Session); !attach() {
+			t.Error("a detached link's filter still counts")
+		}
+	})
+}

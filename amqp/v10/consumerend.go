@@ -17,6 +17,7 @@ const pauseTimeout = 4 * time.Second
 // cancelled, so the next single active consumer starts with them.
 func (k *consumerLink) release() {
 	c := k.conn
+	c.filterBytes -= k.filterBytes
 	defer k.session.channel.RemoveConsumer(k.id)
 	if !k.paused {
 		c.pauseConsumers(k.endingWith())

@@ -2,6 +2,7 @@ package v10
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"warren/amqp/v10/wire"
@@ -18,8 +19,8 @@ const coordinatorCredit = 64
 
 // coordinator is a link on which the client declares and discharges local transactions (part 4 of the standard).
 //
-// The handler never waits for a commit, so the connection's other sessions go on meanwhile. Each request is
-// completed by a goroutine that first waits for the previous one. Transactions therefore take effect, and requests
+// The handler never waits for a commit, so the connection's other sessions go on meanwhile. A goroutine
+// completes the requests one by one, and ends when none is left. Transactions therefore take effect, and requests
 // get their responses, in the client's order.
 type coordinator struct {
 	*link
@@ -31,7 +32,12 @@ type coordinator struct {
 	open     map[uint64]*transaction
 	lastDone chan struct{} // closed when the latest request is complete
 
-	unanswered uint32 // guarded by the write queue's lock
+	unanswered []coordinatorRequest // guarded by the write queue's lock
+}
+
+type coordinatorRequest struct {
+	id       uint32
+	complete func() (wire.State, error)
 }
 
 func attachCoordinator(l *link, a *wire.Attach) (linkHandler, error) {
@@ -110,38 +116,47 @@ func (k *coordinator) discharge(id, fail codec.Value) (complete func() (wire.Sta
 // respondInOrder calls complete after the earlier requests are complete, and settles the request with its result.
 func (k *coordinator) respondInOrder(id uint32, complete func() (wire.State, error)) {
 	k.conn.out.Lock()
-	k.unanswered++
-	k.conn.out.Unlock()
-	previous, done := k.lastDone, make(chan struct{})
-	k.lastDone = done
-	go func() {
-		defer close(done)
-		defer k.conn.Recover("transaction")
-		<-previous
-		outcome, err := complete()
+	defer k.conn.out.Unlock()
+	if k.unanswered = append(k.unanswered, coordinatorRequest{id, complete}); len(k.unanswered) == 1 {
+		k.lastDone = make(chan struct{})
+		go k.completeRequests(k.unanswered[0], k.lastDone)
+	}
+}
+
+// completeRequests completes r and the requests behind it, and then closes done.
+func (k *coordinator) completeRequests(r coordinatorRequest, done chan struct{}) {
+	defer close(done)
+	defer k.conn.Recover("transaction")
+	for more := true; more; {
+		outcome, err := r.complete()
 		if err != nil {
 			outcome = wire.State{Kind: wire.Rejected, Error: k.conn.toWireError(err, actionDischarge)}
 		}
-		k.respond(id, &outcome)
-	}()
+		r, more = k.respond(&outcome)
+	}
 }
 
-// respond settles a request. Clients take a rejected commit for a rollback, so one whose outcome is unknown ends
-// the link instead.
-func (k *coordinator) respond(id uint32, outcome *wire.State) {
+// respond settles the oldest request, and returns the next one. Clients take a rejected commit for a rollback, so
+// one whose outcome is unknown ends the link instead.
+func (k *coordinator) respond(outcome *wire.State) (next coordinatorRequest, ok bool) {
 	k.conn.out.Lock()
 	defer k.conn.out.Unlock()
-	k.unanswered--
+	id := k.unanswered[0].id
+	k.unanswered = slices.Delete(k.unanswered, 0, 1)
 	if e := outcome.Error; e != nil && (!k.canReject || e.Condition == wire.InternalError) {
 		k.fail(e)
 	}
-	if k.failing.Load() {
-		return
+	waiting := uint32(len(k.unanswered))
+	if !k.failing.Load() {
+		k.session.queueDispositionLocked(wire.Receiver, id, id, outcome)
+		if k.credit()+waiting <= coordinatorCredit/2 {
+			k.grantLocked(coordinatorCredit - waiting)
+		}
 	}
-	k.session.queueDispositionLocked(wire.Receiver, id, id, outcome)
-	if k.credit()+k.unanswered <= coordinatorCredit/2 {
-		k.grantLocked(coordinatorCredit - k.unanswered)
+	if waiting == 0 {
+		return next, false
 	}
+	return k.unanswered[0], true
 }
 
 // release rolls back the open transactions. It gives those that are discharged Config.CloseTimeout to complete.

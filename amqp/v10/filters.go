@@ -31,6 +31,9 @@ var filterKinds = []filterKind{
 	{name: "amqp:sql-filter", code: 0x120, parseCondition: parseSQL},
 }
 
+// filterBytesMax limits the encoded filters of a connection's links, which the memory budget does not count.
+const filterBytesMax = 4 << 20
+
 // applyFilters adds the filters of a source to a consumer's parameters. It refuses a filter that it cannot apply,
 // because most clients do not check the answering attach, and would take every message for a match. That attach
 // therefore lists all of the client's filters.

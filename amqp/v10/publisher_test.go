@@ -398,3 +398,14 @@ func TestErrorsOfLimitsNameTheirSettings(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeCCIsRejected(t *testing.T) {
+	runWithPublisher(t, Config{}, func(t *testing.T, f *publishFixture) {
+		keys, start := codec.Begin(nil, codec.List)
+		for range 1000 {
+			keys = codec.AppendString(keys, strings.Repeat("k", 200))
+		}
+		message := annotated("x-cc", codec.Finish(keys, start, 1000), v10test.Addressing{})
+		f.wantOutcome(f.Transfer(wire.Transfer{Handle: f.AttachSender("/queues/q")}, message), wire.Rejected, wire.MessageSizeExceeded)
+	})
+}

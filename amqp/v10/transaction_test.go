@@ -3,6 +3,7 @@ package v10
 import (
 	"bytes"
 	"math"
+	"runtime"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -350,6 +351,27 @@ func TestLongTransactionIDIsRefused(t *testing.T) {
 		f.Send(&wire.Transfer{Handle: f.sender, DeliveryID: wire.Some(0), More: true, State: v10test.InTransaction(make([]byte, 33), 0)}, nil)
 		if e := v10test.Expect[*wire.Close](f.Session).Error; e.Condition != wire.DecodeError {
 			t.Errorf("the connection ends with %v", e)
+		}
+	})
+}
+
+func TestRequestsBehindAStalledCommitNeedNoGoroutines(t *testing.T) {
+	runWithCoordinator(t, func(t *testing.T, f *txFixture) {
+		txn := f.coordinator.Declare()
+		f.mustStage(txn, "m")
+		resume := f.stallFirstPublish()
+		ids := []uint32{f.discharge(txn, false)}
+		synctest.Wait()
+		before := runtime.NumGoroutine()
+		for range coordinatorCredit - 4 {
+			ids = append(ids, f.Transfer(wire.Transfer{Handle: f.coordinator.Handle}, v10test.Declare()))
+		}
+		if synctest.Wait(); runtime.NumGoroutine()-before > len(ids)/2 {
+			t.Errorf("%d more goroutines", runtime.NumGoroutine()-before)
+		}
+		resume()
+		for _, id := range ids {
+			f.coordinator.Outcome(id)
 		}
 	})
 }
