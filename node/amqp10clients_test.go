@@ -128,6 +128,11 @@ func TestAMQP10ClientIsListedAndClosedThroughAnotherNode(t *testing.T) {
 				t.Errorf("%s is %d for amqp10, and %d for amqp091", metric, own, others)
 			}
 		}
+		const routed = "rabbitmq_global_messages_routed_total"
+		both := []*testNode{one, two} // the queue's leader counts it
+		if own, others := sumMetric(t, both, "/metrics", routed+`{protocol="amqp10"}`), sumMetric(t, both, "/metrics", routed+`{protocol="amqp091"}`); own != 1 || others != 0 {
+			t.Errorf("%s is %d for amqp10, and %d for amqp091", routed, own, others)
+		}
 		one.api("guest").Do(t, "DELETE", path, nil)
 		wantAMQP10Error(t, v10test.Expect[*wire.Close](s).Error, wire.ConnectionForced, "Closed via management plugin")
 	})

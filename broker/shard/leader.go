@@ -12,6 +12,7 @@ import (
 	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
+	"warren/mq/format"
 )
 
 // leader makes the decisions for a group's queues during one term. It holds the queues and routes events to
@@ -394,6 +395,9 @@ func (l *leader) applyEnqueued(m *queue.Enqueued) {
 		return
 	}
 	l.stats.Enqueued++
+	if c, ok := mq.ParseContent(m.Content); ok && format.IsAMQP10(c) {
+		l.stats.EnqueuedAMQP10++
+	}
 	q := l.findQueue(m.Queue)
 	if q == nil {
 		return // if the queue appears later, its messages are examined then

@@ -12,6 +12,7 @@ import (
 // Stats counts a shard's work as a leader.
 type Stats struct {
 	Enqueued, Delivered, Redelivered, Settled, Returned, Expired uint64
+	EnqueuedAMQP10                                               uint64         // the part of Enqueued that clients of AMQP 1.0 have published
 	Overflowed                                                   uint64         // removed from a full queue
 	Refused                                                      uint64         // refused by a full queue; counted once per queue
 	DeadLettered                                                 uint64         // dead letters accepted by their destinations
@@ -25,6 +26,7 @@ type Stats struct {
 // Add adds the counts of another shard.
 func (a *Stats) Add(b Stats) {
 	a.Enqueued += b.Enqueued
+	a.EnqueuedAMQP10 += b.EnqueuedAMQP10
 	a.Delivered += b.Delivered
 	a.Redelivered += b.Redelivered
 	a.Settled += b.Settled

@@ -194,7 +194,7 @@ func (r *Reporter) Stats() api.Stats {
 	if v.Level() >= meta.LevelHandovers {
 		s.Removed = &brokerStats.Shards.Removed
 	}
-	s.AMQP10 = new(api.Stats)
+	s.AMQP10 = &api.Stats{Routed: brokerStats.Shards.EnqueuedAMQP10}
 	setClientStats(&s, &clientStats)
 	setClientStats(s.AMQP10, clientStats.Alternative)
 	log := r.Cluster.LogStats()
