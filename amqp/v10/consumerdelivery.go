@@ -16,11 +16,14 @@ func (k *consumerLink) Deliver(d mq.Delivery) {
 	defer k.conn.out.Unlock()
 	f := &k.flow
 	f.received++
-	if k.canSendLocked() && k.queueDeliveryLocked(&d, f.received) {
-		f.credit, f.deliveryCount = f.credit-1, f.deliveryCount+1
-		k.queuedBytes += len(d.Content)
-		k.queued.Add(f.received, d.Held(), false, struct{}{})
-		return
+	if k.canSendLocked() {
+		if k.queueDeliveryLocked(&d, f.received) {
+			f.credit, f.deliveryCount = f.credit-1, f.deliveryCount+1
+			k.queuedBytes += len(d.Content)
+			k.queued.Add(f.received, d.Held(), false, struct{}{})
+			return
+		}
+		f.credit = 0 // the link has ended; a further grant would fetch the returned delivery again and again
 	}
 	k.addSurplusLocked(&d)
 	if d.Memory != nil {
