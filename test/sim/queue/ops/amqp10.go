@@ -125,6 +125,12 @@ func (c *AMQP10Converter) CreditedQueue() LeaderScenario {
 		publish.Async, publish.Count = true, 8
 		s.After = append(s.After, publish)
 	}
+	if g.chance(0.3) { // without publishes, only the new leader's answer can end a drain
+		s.After = nil
+		for client := len(w.Clients) - nodes; client < len(w.Clients); client++ {
+			s.After = append(s.After, Step{Op: Drain, Client: client, Async: true, PauseMs: pick(g, 0, 5)})
+		}
+	}
 	// A settlement renews credit, so the final drain must not begin until the model can require the deliveries.
 	s.After = append(s.After, Step{Op: Qos, Client: first, PauseMs: 11_000})
 	c.Clients = w.Clients
