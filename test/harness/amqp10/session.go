@@ -110,6 +110,9 @@ func (l *Link) Detach() {
 // Credit returns the link's credit, as far as the client knows it.
 func (l *Link) Credit() uint32 { return l.limit - min(l.count, l.limit) }
 
+// HasPartialDelivery reports whether a delivery has used its credit, but not all its transfers have arrived.
+func (l *Link) HasPartialDelivery() bool { return l.incomplete }
+
 // Grant sets the credit of an attached receiving link. It must not be lower than Credit.
 func (l *Link) Grant(credit uint32, drain bool) {
 	if !l.Detaching {

@@ -98,6 +98,9 @@ func (c *amqp10Protocol) detachOrDrain(tag string) {
 // renewCredit restores the credit that a link's window permits.
 func (c *amqp10Protocol) renewCredit(l *receivingLink) {
 	credit := l.window - l.unsettled
+	if l.HasPartialDelivery() && !l.record.Start.NoAck && credit > 0 {
+		credit--
+	}
 	if l.draining || l.stopped || credit <= l.Credit() || l.Credit() > unlimitedWindow/2 {
 		return
 	}
