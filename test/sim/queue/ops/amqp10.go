@@ -125,10 +125,10 @@ func (c *AMQP10Converter) CreditedQueue() LeaderScenario {
 		publish.Async, publish.Count = true, 8
 		s.After = append(s.After, publish)
 	}
-	if g.chance(0.3) { // without publishes, only the new leader's answer can end a drain
+	if g.chance(0.4) { // without publishes, only the new leader's answer can end a drain
 		s.After = nil
-		for client := len(w.Clients) - nodes; client < len(w.Clients); client++ {
-			s.After = append(s.After, Step{Op: Drain, Client: client, Async: true, PauseMs: pick(g, 0, 5)})
+		for i := range 4 * nodes {
+			s.After = append(s.After, Step{Op: Drain, Client: len(w.Clients) - 1 - i%nodes, Async: true, PauseMs: 8})
 		}
 	}
 	// A settlement renews credit, so the final drain must not begin until the model can require the deliveries.
