@@ -72,9 +72,9 @@ func TestLateEntriesAreFenced(t *testing.T) {
 
 // isolateWithPendingEntries isolates a node that holds uncommitted messages with the publishing IDs 2 to 4
 // from the publisher named "p". The isolation lasts another 30 seconds. It returns a client that is connected
-// to another node.
-func (f *fixture) isolateWithPendingEntries() *wire.Client {
-	_, second, third := f.createSuperStream()
+// to another node, and the stream's leader, which is the remaining one.
+func (f *fixture) isolateWithPendingEntries() (_ *wire.Client, leader int) {
+	leader, second, third := f.createSuperStream()
 	oldClient, socket := f.login(second, "guest")
 	must(oldClient.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 	send := func(id uint64) {
@@ -89,7 +89,7 @@ func (f *fixture) isolateWithPendingEntries() *wire.Client {
 	}
 	socket.Close()
 	<-time.After(30 * time.Second)
-	return f.connect(third)
+	return f.connect(third), leader
 }
 
 func querySequence(c *wire.Client) uint64 {
@@ -99,10 +99,11 @@ func querySequence(c *wire.Client) uint64 {
 // The Go client queries the sequence first, and continues after it once the declaration has succeeded.
 func TestDeclareFailsAfterStaleSequence(t *testing.T) {
 	simulate(t, 3, func(f *fixture) {
-		c, declare := f.isolateWithPendingEntries(), &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}
+		c, leader := f.isolateWithPendingEntries()
+		declare := &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}
 		<-time.After(29 * time.Second)
 		f.checkEqual("the sequence during the isolation", querySequence(c), 1)
-		for other := f.connect(f.leader("s-1")); querySequence(other) < 4; {
+		for other := f.connect(leader); querySequence(other) < 4; {
 			<-time.After(100 * time.Millisecond)
 		}
 		f.checkEqual("the first declaration", responseCode(c, declare), wire.StreamNotAvailable)
@@ -135,7 +136,7 @@ func TestLateFramesOnSameNodeAreFenced(t *testing.T) {
 
 func TestFenceOutlastsOtherReferences(t *testing.T) {
 	simulate(t, 3, func(f *fixture) {
-		c := f.isolateWithPendingEntries()
+		c, _ := f.isolateWithPendingEntries()
 		must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 		for i := range 1100 {
 			must(c.Call(&wire.DeclarePublisher{Publisher: 1, Stream: "s-1", Reference: strconv.Itoa(i)}))
