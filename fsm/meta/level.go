@@ -39,7 +39,8 @@ import (
 //	18: max-delivery-rate; x-group-header; atomic transactions; QueuePause, snapshot version 6,
 //	    queue.AppendRequireView; Reserve, Release
 //	19: AMQP 1.0: messages in that format, grants, annotations of returns
-const LevelNewest = 19
+//	20: MQTT: compacted queues, filter tables, consumer epochs, released messages
+const LevelNewest = 20
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -150,6 +151,10 @@ const LevelAtomicTransactions = 18
 // LevelAMQP10 enables AMQP 1.0 connections. An older node would pass their messages to AMQP 0-9-1 clients
 // unconverted, and cannot read grants or the annotations of a return.
 const LevelAMQP10 = 19
+
+// LevelMQTT enables MQTT connections. An older node cannot read the operations of compacted queues, and would not
+// route its messages to MQTT subscribers.
+const LevelMQTT = 20
 
 // CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.
 func CheckFeature(v *View, feature string, level int) error {
