@@ -43,7 +43,9 @@ func liveHeap() int {
 
 func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
 	const n, bytesPerLetterMax = 100_000, 8 // the limit covers all three replicas
-	const fixedBytesMax = 2 << 20           // for the dead letters in an outbox, and for buffers
+	// A full outbox takes 2 MiB, and scheduling decides whether pooled buffers of up to 1 MiB more are in use.
+	// One record for each letter would add 4.8 MB.
+	const fixedBytesMax = 4 << 20
 	for _, reason := range []string{"full", "missing", "leaderless"} {
 		t.Run(reason, func(t *testing.T) {
 			withSmallBudget(t, 2, tuning.Limits{WithdrawnMax: 512}, func(t *testing.T, h *testCluster) {
