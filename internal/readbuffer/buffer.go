@@ -4,7 +4,7 @@ package readbuffer
 import "io"
 
 const (
-	bufferBytesMin = 4 << 10   // for a new or idle connection
+	bufferBytesMin = 4 << 10   // for a new or idle connection, by default
 	bufferBytesMax = 128 << 10 // for a busy connection; only a larger frame grows the buffer further
 	// smallReadsMax is the number of consecutive reads that leave the buffer mostly unused before it is
 	// halved.
@@ -21,10 +21,16 @@ type Buffer struct {
 	buf        []byte
 	start, end int // bounds of the unconsumed bytes in buf
 	smallReads int
+	bytesMin   int // the size of a new or idle buffer
 }
 
 // New returns an empty Buffer that reads from r.
-func New(r io.Reader) Buffer { return Buffer{r: r, buf: make([]byte, bufferBytesMin)} }
+func New(r io.Reader) Buffer { return NewSize(r, bufferBytesMin) }
+
+// NewSize is like New, for a buffer that starts with bytesMin bytes and never has fewer.
+func NewSize(r io.Reader, bytesMin int) Buffer {
+	return Buffer{r: r, buf: make([]byte, bytesMin), bytesMin: bytesMin}
+}
 
 // Bytes returns the unconsumed bytes.
 func (r *Buffer) Bytes() []byte { return r.buf[r.start:r.end] }
@@ -83,14 +89,14 @@ func (r *Buffer) prepareBuffer(frameBytes int) {
 	switch {
 	case r.end == len(r.buf): // the buffer is full with part of a larger frame
 		r.resize(min(2*len(r.buf), max(frameBytes, bufferBytesMin)))
-	case r.smallReads >= smallReadsMax && len(r.buf) > bufferBytesMin && r.end <= len(r.buf)/4:
+	case r.smallReads >= smallReadsMax && len(r.buf) > r.bytesMin && r.end <= len(r.buf)/4:
 		r.resize(len(r.buf) / 2)
 	}
 }
 
 // Shrink makes the buffer as small as its unread bytes allow. Earlier frames stay valid.
 func (r *Buffer) Shrink() {
-	if n := max(r.Len(), bufferBytesMin); n < len(r.buf) {
+	if n := max(r.Len(), r.bytesMin); n < len(r.buf) {
 		r.resize(n)
 	}
 }
