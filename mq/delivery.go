@@ -85,6 +85,8 @@ type Publish struct {
 	// Mark holds the target queue and the deduplication key of a link's message. It is nil for other
 	// publishers.
 	Mark *Mark
+	// MQTT is set for a message of an MQTT client. The broker removes the header x-mqtt from all others.
+	MQTT bool
 	// Copied is set by Publish if it returns Pending and retains no part of Content.
 	// The caller may then reuse that memory.
 	Copied bool

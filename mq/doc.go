@@ -6,5 +6,5 @@
 // Removal are stored in logs and snapshots, and must not change.
 //
 // The subpackages are codecs and tables: format for message properties, fieldtable for field tables, amqp10
-// for AMQP 1.0 messages, chunk for stream files, and queuearg for queue arguments.
+// for AMQP 1.0 messages, mqtt for MQTT's topics and messages, chunk for stream files, and queuearg for queue arguments.
 package mq
