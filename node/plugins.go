@@ -44,6 +44,7 @@ func (n *Node) ApplyPlugins() error {
 	if err != nil {
 		return fmt.Errorf("the configuration cannot be loaded: %w", err)
 	}
+	next.MQTT.Optional = false // the operator waits for the result
 	cfg := *n.liveCfg.Load()
 	var added []listener.Endpoint
 	var removed []*listener.Listener
@@ -51,7 +52,8 @@ func (n *Node) ApplyPlugins() error {
 		open := n.ports.For(kind.use)
 		wanted := slices.DeleteFunc(next.Places(), func(e listener.Endpoint) bool { return e.Use != kind.use })
 		sameListing := plugins.Enables(cfg.Plugins.Names, kind.plugin) == plugins.Enables(next.Plugins.Names, kind.plugin)
-		if kind.plugin == "" || sameListing && (len(open) == 0) == (len(wanted) == 0) {
+		wasWanted := slices.ContainsFunc(n.liveCfg.Load().Places(), func(e listener.Endpoint) bool { return e.Use == kind.use }) // an optional port may be closed
+		if kind.plugin == "" || sameListing && wasWanted == (len(wanted) > 0) {
 			continue
 		}
 		kind.adopt(&cfg, &next)

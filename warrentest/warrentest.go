@@ -51,9 +51,10 @@ type Node struct {
 	URL     string `json:"amqp_url"`
 	HTTPURL string `json:"http_url"`
 
-	// These need the flags --tls, --stomp and --streams.
+	// These need the flags --tls, --stomp, --mqtt and --streams.
 	TLSURL       string `json:"amqps_url"`
 	STOMPAddress string `json:"stomp_address"`
+	MQTTAddress  string `json:"mqtt_address"`
 	StreamURL    string `json:"stream_url"`
 }
 

@@ -18,6 +18,7 @@ const pongsMax = 16
 
 var (
 	errInvalidText    = errors.New("a text message is not valid UTF-8; send other data in binary messages")
+	errText           = errors.New("this protocol needs binary messages, but the client sent text")
 	errLengthEncoding = errors.New("the length of a frame is not in its shortest encoding")
 )
 
@@ -100,6 +101,9 @@ func (c *Conn) nextFrame() error {
 	}
 	if h.OpCode.IsControl() {
 		return c.readControlFrame(h, len(head))
+	}
+	if h.OpCode == ws.OpText && c.listener.options.BinaryOnly {
+		return c.fail(ws.StatusUnsupportedData, errText)
 	}
 	c.frame, c.offset, c.fragmented = h, 0, !h.Fin
 	if h.OpCode != ws.OpContinuation {

@@ -93,7 +93,10 @@ func (r *requestReader) Read(b []byte) (n int, _ error) {
 // checkUpgrade checks a request against the listener's options and RFC 6455, section 4.2.1.
 func checkUpgrade(r *http.Request, o *Options) error {
 	path := cmp.Or(o.Path, DefaultPath)
-	isPath := func(p string) bool { return strings.TrimSuffix(p, "/") == strings.TrimSuffix(path, "/") }
+	isPath := func(p string) bool {
+		p = strings.TrimSuffix(p, "/")
+		return p == strings.TrimSuffix(path, "/") || p != "" && p == o.OtherPath
+	}
 	key, keyErr := base64.StdEncoding.DecodeString(r.Header.Get("Sec-WebSocket-Key"))
 	switch {
 	case r.ProtoMajor != 1 || r.ProtoMinor < 1:

@@ -22,13 +22,17 @@ const (
 
 // Options are the settings of a WebSocket listener.
 type Options struct {
-	// Path is the only URL path that is served. The default is DefaultPath.
+	// Path is the URL path that is served. The default is DefaultPath.
 	Path string
+	// OtherPath is served too, unless it is empty.
+	OtherPath string
 	// AllowOrigins lists the web origins whose pages may connect. If it is empty, all may.
 	// Requests without an Origin header do not come from a browser, and are always accepted.
 	AllowOrigins []string
 	// Binary sends all messages as binary. Otherwise, a message is text if it is valid UTF-8.
 	Binary bool
+	// BinaryOnly closes a connection on which the client sends a text message.
+	BinaryOnly bool
 	// HTTPAuth makes the request's Basic credentials available to the protocol.
 	HTTPAuth bool
 	// ConnectionMax limits the connections of the listener. 0 means no limit.

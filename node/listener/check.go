@@ -16,7 +16,7 @@ import (
 const privilegedPorts = 1024
 
 // Check returns the error that opening the endpoints in order would cause, without listening on any. A port
-// that is in use is not an error, because the node itself may be using it.
+// that is in use is not an error, because the node itself may be using it. Optional endpoints cause none.
 func Check(ctx context.Context, endpoints []Endpoint) error {
 	type boundEndpoint struct {
 		*Endpoint
@@ -25,6 +25,9 @@ func Check(ctx context.Context, endpoints []Endpoint) error {
 	var checked []boundEndpoint
 	for i := range endpoints {
 		p := &endpoints[i]
+		if p.Optional {
+			continue
+		}
 		if p.TLS != nil {
 			if _, err := certificate.NewReloader(*p.TLS, slog.New(slog.DiscardHandler)); err != nil {
 				return p.listenError(fmt.Errorf("TLS: %w", err))

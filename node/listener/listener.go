@@ -26,6 +26,8 @@ const (
 	STOMP      Use = "STOMP"
 	WebSTOMP   Use = "Web STOMP"
 	WebAMQP    Use = "Web AMQP"
+	MQTT       Use = "MQTT"
+	WebMQTT    Use = "Web MQTT"
 	Stream     Use = "stream"
 	HTTP       Use = "HTTP"
 	PublicHTTP Use = "public HTTP"
@@ -47,6 +49,8 @@ type Endpoint struct {
 	Proxied bool                 // connections start with a PROXY header, before TLS
 	HTTP    api.HTTPPort         // options of an HTTP port
 	Network Network              // nil selects the OS network; a custom one must refuse clients until Admit
+	// Optional turns a failure to open the port into a warning.
+	Optional bool
 }
 
 // Network opens ports.
@@ -60,7 +64,8 @@ type Listener struct {
 	net.Listener
 	reloader *certificate.Reloader // nil for plaintext
 	admit    func() error          // set while the listener refuses clients
-	unwatch  func()                // set while its certificate files are watched
+	log      *slog.Logger
+	unwatch  func() // set while its certificate files are watched
 }
 
 // Secure wraps ln in TLS if this is a TLS port. ln may be the Listener itself or a wrapper that limits its
@@ -115,7 +120,7 @@ func (s *Set) Add(endpoints []Endpoint, log *slog.Logger) error {
 			log.Warn("the metrics port is in use by another process; metrics remain available on the HTTP port", "address", p.Address)
 			continue
 		}
-		if err == nil {
+		if err == nil || p.tolerate(err, log) {
 			continue
 		}
 		for _, l := range s.listeners[before:] {
@@ -136,10 +141,22 @@ func (s *Set) Add(endpoints []Endpoint, log *slog.Logger) error {
 	return nil
 }
 
+// tolerate reports whether the node runs without a port that has failed to open, and if so logs the error.
+func (e *Endpoint) tolerate(err error, log *slog.Logger) bool {
+	if e.Optional {
+		log.Warn("running without a port for "+string(e.Use)+" connections", "address", e.Address, "error", err)
+	}
+	return e.Optional
+}
+
 // Remove closes a listener.
 func (s *Set) Remove(l *Listener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.removeLocked(l)
+}
+
+func (s *Set) removeLocked(l *Listener) {
 	s.listeners = slices.DeleteFunc(s.listeners, func(other *Listener) bool { return other == l })
 	if l.unwatch != nil {
 		l.unwatch()
@@ -155,7 +172,7 @@ func (s *Set) all() []*Listener {
 }
 
 func (s *Set) open(p Endpoint, log *slog.Logger) error {
-	l := &Listener{Endpoint: p}
+	l := &Listener{Endpoint: p, log: log}
 	var err error
 	if p.TLS != nil {
 		if l.reloader, err = certificate.NewReloader(*p.TLS, log.With("port", p.Address)); err != nil {
@@ -192,12 +209,15 @@ func PortTaken(err error) bool {
 func (s *Set) Admit() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, l := range s.listeners {
+	for _, l := range slices.Clone(s.listeners) {
 		if l.admit == nil {
 			continue
 		}
 		if err := l.admit(); err != nil {
-			return err
+			if !l.tolerate(err, l.log) {
+				return err
+			}
+			s.removeLocked(l)
 		}
 		l.admit = nil
 	}

@@ -26,14 +26,16 @@ const (
 	STOMP    = "rabbitmq_stomp"
 	WebSTOMP = "rabbitmq_web_stomp"
 	Stream   = "rabbitmq_stream"
+	MQTT     = "rabbitmq_mqtt"
+	WebMQTT  = "rabbitmq_web_mqtt"
 )
 
 // Enables reports whether a list enables a plugin, directly or as a dependency.
 func Enables(list []string, name string) bool {
 	return slices.ContainsFunc(list, func(listed string) bool {
 		p, _ := Find(listed)
-		if listed == WebSTOMP+"_examples" { // not built in
-			p.Needs = []string{WebSTOMP}
+		if served, ok := strings.CutSuffix(listed, "_examples"); ok { // not built in
+			p.Needs = []string{served}
 		}
 		return listed == name || Enables(p.Needs, name)
 	})
@@ -68,6 +70,7 @@ func BuiltIn() []Plugin {
 		{Name: "rabbitmq_management_agent", Description: "Statistics for the HTTP API"},
 		{Name: "rabbitmq_message_deduplication", Description: "Deduplication in exchanges and queues"},
 		{Name: "rabbitmq_message_timestamp", Description: "Adds the arrival time to messages", Key: TimestampKey, Value: "false"},
+		{Name: MQTT, Description: "MQTT 3.1, 3.1.1 and 5.0", Listens: true},
 		{Name: "rabbitmq_peer_discovery_common", Description: "Cluster formation"},
 		{Name: "rabbitmq_peer_discovery_k8s", Description: "Cluster formation in a StatefulSet", Needs: discovery},
 		{Name: prometheus, Description: "Metrics for Prometheus", Needs: http},
@@ -83,6 +86,7 @@ func BuiltIn() []Plugin {
 		{Name: Stream, Description: "The stream protocol", Listens: true},
 		{Name: Stream + "_management", Description: "Stream clients in the HTTP API", Needs: []string{Stream, management}, Listens: true},
 		{Name: "rabbitmq_web_dispatch", Description: "The HTTP listeners"},
+		{Name: WebMQTT, Description: "MQTT over WebSocket", Needs: []string{MQTT}, Listens: true},
 		{Name: WebSTOMP, Description: "STOMP over WebSocket", Needs: []string{STOMP}, Listens: true},
 	}
 }
@@ -125,9 +129,8 @@ func Active(on []string) (names []string) {
 // Consequence returns a sentence that tells the user what is missing because a plugin is not built in.
 func Consequence(name string) string {
 	for _, row := range [][2]string{
-		{"mqtt web_mqtt", "MQTT clients cannot connect"},
 		{"web_amqp", "set web_amqp.tcp.port to open a WebSocket port for AMQP"},
-		{"web_stomp_examples", "the example pages are not served"},
+		{"web_stomp_examples web_mqtt_examples", "the example pages are not served"},
 		{"sharding", "exchanges of the type x-modulus-hash work, but their queues must be declared and bound by clients"},
 		{"jms_topic_exchange lvc_exchange", "its exchange type cannot be declared"},
 		{"peer_discovery", "nodes discover each other only through cluster.join, DNS or a StatefulSet"},

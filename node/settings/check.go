@@ -21,7 +21,7 @@ type tlsLists struct {
 
 func (c *Config) allTLSLists() (lists []tlsLists) {
 	for _, l := range c.tlsListeners() {
-		enabled := l.Listen != "" || l.Secure == &c.AMQPTLS && c.STOMP.TLSListen+c.Stream.TLSListen != ""
+		enabled := l.Listen != "" || l.Secure == &c.AMQPTLS && c.STOMP.TLSListen+c.Stream.TLSListen+c.MQTT.TLSListen != ""
 		lists = append(lists, tlsLists{l.prefix, enabled, &l.Versions, l.Ciphers})
 	}
 	h, l := &c.HTTPLogins, &c.LDAPLogins

@@ -51,11 +51,13 @@ type Config struct {
 	Restrictions api.Restrictions
 	// ProxyProtocol requires a PROXY protocol header from AMQP clients.
 	ProxyProtocol bool
-	// Stream, STOMP, WebSTOMP and WebAMQP are the other client protocols.
+	// These are the other client protocols.
 	Stream            Stream
 	STOMP             STOMP
 	WebSTOMP, WebAMQP WebSocket
 	AMQP10            AMQP10
+	MQTT              MQTT
+	WebMQTT           WebSocket
 
 	Anonymous Anonymous
 	// Mechanisms are the SASL mechanisms; none means PLAIN and AMQPLAIN. EXTERNAL takes the user

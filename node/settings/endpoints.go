@@ -15,13 +15,13 @@ import (
 func (c *Config) Places() (endpoints []listener.Endpoint) {
 	proxied := map[listener.Use]bool{
 		listener.AMQP: c.ProxyProtocol, listener.STOMP: c.STOMP.ProxyProtocol, listener.WebSTOMP: c.WebSTOMP.ProxyProtocol, listener.WebAMQP: c.WebAMQP.ProxyProtocol,
-		listener.Stream: c.Stream.ProxyProtocol,
+		listener.Stream: c.Stream.ProxyProtocol, listener.MQTT: c.MQTT.ProxyProtocol, listener.WebMQTT: c.WebMQTT.ProxyProtocol,
 	}
 	add := func(use listener.Use, addresses string, tlsOptions *certificate.Options) {
 		for address := range strings.SplitSeq(addresses, ",") {
 			if address != "" {
 				endpoints = append(endpoints, listener.Endpoint{Use: use, Address: address, TLS: tlsOptions, Proxied: proxied[use], Network: c.Network,
-					HTTP: c.HTTP.Port(use, tlsOptions != nil)})
+					HTTP: c.HTTP.Port(use, tlsOptions != nil), Optional: c.MQTT.Optional && (use == listener.MQTT || use == listener.WebMQTT)})
 			}
 		}
 	}
@@ -41,6 +41,11 @@ func (c *Config) Places() (endpoints []listener.Endpoint) {
 	add(listener.Stream, c.Stream.TLSListen, &c.AMQPTLS.Options)
 	add(listener.Metrics, c.MetricsListen, nil)
 	add(listener.Metrics, c.MetricsTLS.Listen, &c.MetricsTLS.Options)
+	// The optional ports come last, so that they take no port from another listener.
+	add(listener.MQTT, c.MQTT.Listen, nil)
+	add(listener.MQTT, c.MQTT.TLSListen, &c.AMQPTLS.Options)
+	add(listener.WebMQTT, c.WebMQTT.Listen, nil)
+	add(listener.WebMQTT, c.WebMQTT.TLS.Listen, &c.WebMQTT.TLS.Options)
 	return endpoints
 }
 

@@ -100,11 +100,11 @@ func (r *Reader) webSocketOptionRows(prefix string, w *WebSocket, port string) [
 	}
 	return withPrefix(prefix, []Row{
 		{Key: "tcp.ip", Value: hostValue(&w.Listen, port), Unset: "all interfaces", Example: "127.0.0.1",
-			Text: "Sets only the IP address of `tcp.listen`. The port is then 15674 for STOMP and 15678 for AMQP, unless it is set."},
+			Text: "Sets only the IP address of `tcp.listen`. The port is then 15674 for STOMP, 15675 for MQTT and 15678 for AMQP, unless it is set."},
 		{Key: "ssl.port", Value: portValue(&w.TLS.Listen), Example: "8443",
-			Text: "Sets only the port of `ssl.listen`. If only `ssl.ip` is set, the port is 15673 for STOMP and 15677 for AMQP."},
+			Text: "Sets only the port of `ssl.listen`. If only `ssl.ip` is set, the port is 15673 for STOMP, 15676 for MQTT and 15677 for AMQP."},
 		{Key: "ws_path", Value: parsedValue(&w.Path, parseWebSocketPath), Default: websocket.DefaultPath, Example: "/messages",
-			Text: "The URL path of the WebSocket endpoint."},
+			Text: "The URL path of the WebSocket endpoint. With the default, MQTT is also served at `/mqtt`."},
 		{Key: "allow_origins", Value: noneValue(&w.AllowOrigins, "; add an origin with "+origins+".1").afterSet(func() { delete(r.lists, origins) }), Example: "none",
 			Text: "The only value is `none`, which clears the list, and so allows all origins."},
 		{Key: "allow_origins.N", Value: listValue(r, origins, &w.AllowOrigins, withKeywords("null", "null", parseOrigin)).afterSet(allowAllForStar), Unset: "all origins", Example: "https://app.example.com",

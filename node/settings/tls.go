@@ -38,6 +38,7 @@ func (c *Config) tlsListeners() []tlsListener {
 	return []tlsListener{
 		{&c.AMQPTLS, "ssl_options.", "", false}, c.managementTLS(), c.metricsTLS(),
 		{&c.WebSTOMP.TLS, "web_stomp.ssl.", "15673", false}, {&c.WebAMQP.TLS, "web_amqp.ssl.", "15677", false},
+		{&c.WebMQTT.TLS, "web_mqtt.ssl.", "15676", false},
 	}
 }
 
@@ -87,7 +88,7 @@ func (r *Reader) tlsRows(c *Config) []Row {
 			Text: "The legacy form of the TLS options under `management.ssl`. It needs `management.listener.ssl = true`."},
 		{Key: "ssl_cert_login_from", Value: parsedValue(&naming.From, parseLoginFrom).printAs(string(cmp.Or(naming.From, certificate.DistinguishedName))), Effect: ForNewConnections, Default: "distinguished_name", Example: "common_name",
 			Text: "The part of a client certificate that is used as the user name: `distinguished_name` (in RFC 2253 form, such as `CN=app,O=Example`), `common_name` or `subject_alternative_name`. With `distinguished_name`, a certificate without a subject is refused."},
-		{Key: "ssl_cert_login_san_type", Value: choice(&naming.Alternative, "dns ip email uri", certificate.DNS, certificate.IP, certificate.Email, certificate.URI), Effect: ForNewConnections, Default: "dns", Example: "email",
+		{Key: "ssl_cert_login_san_type", Value: alternativeValue(&naming.Alternative), Effect: ForNewConnections, Default: "dns", Example: "email",
 			Text: "The type of subject alternative name that is used as the user name: `dns`, `ip`, `email` or `uri`."},
 		{Key: "ssl_cert_login_san_index", Value: integer(&naming.Index, 16), Effect: ForNewConnections, Default: "0", Example: "1",
 			Text: "The position of the user name among the subject alternative names of that type, starting at 0."},
@@ -210,6 +211,10 @@ func (s *Secure) pairValue(index int, part func(*certificate.Pair) *string) valu
 		return v.printAs(*part(&s.Pairs[index]))
 	}
 	return v
+}
+
+func alternativeValue(p *certificate.Alternative) value {
+	return choice(p, "dns ip email uri", certificate.DNS, certificate.IP, certificate.Email, certificate.URI)
 }
 
 func parseLoginFrom(v string) (certificate.Part, error) {

@@ -58,9 +58,8 @@ func Print(out io.Writer, cfg *node.Config) error {
 // bootstrap a cluster.
 const expectUnset = -1
 
-// Load builds a node's Config from the defaults, the files, the environment and the flags, in increasing
-// order of precedence.
-func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error) {
+// load implements Load. withoutMQTT ignores what the files and the list of plugins say about MQTT.
+func load(flags *pflag.FlagSet, getenv func(string) string, withoutMQTT bool) (node.Config, error) {
 	defaults := node.Default()
 	cfg := defaults
 	cfg.Name = defaultName()
@@ -78,7 +77,7 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 		return cfg, err
 	}
 	r := newConfigReader(&cfg, getenv)
-	r.flags = flags
+	r.flags, r.withoutMQTT = flags, withoutMQTT
 	if err := r.readConfig(path); err != nil {
 		return cfg, err
 	}
@@ -101,6 +100,7 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 		return cfg, err
 	}
 	r.readFormation().setJoinAddresses(&cfg, localHost(getenv))
+	cfg.MQTT.Optional = cfg.ServesMQTT() && !r.hasFlagOrVariable("mqtt.listeners.") && !r.hasFlagOrVariable("web_mqtt.")
 	applyTLSDefaults(&cfg, &defaults)
 	r.finalizeLog()
 	r.warnIgnoredNodeName()

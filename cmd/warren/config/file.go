@@ -28,6 +28,7 @@ type configReader struct {
 	values    map[string]string // the last value of each key
 	rawValues map[string]string // like values, but filled when a file is parsed
 
+	withoutMQTT    bool               // see load
 	tlsVersions    []string           // the default TLS versions of Erlang's ssl application
 	needsSecret    bool               // RabbitMQ's inter-node traffic was encrypted, so a cluster secret is required
 	protocolErrors map[string][]error // errors in Erlang parameters, by the key prefix of their protocol
@@ -67,7 +68,7 @@ func (r *configReader) applyKey(key, value string) error {
 
 // strictPrefixPattern matches the key prefixes under which an unknown key is an error. The error suggests a
 // known key with the same prefix.
-var strictPrefixPattern = regexp.MustCompile(`^(ssl_options|(management|prometheus)\.ssl|stream|stomp|web_stomp|web_amqp|auth_(backends|cache|http|ldap|oauth2))\.`)
+var strictPrefixPattern = regexp.MustCompile(`^(ssl_options|(management|prometheus)\.ssl|stream|stomp|web_stomp|mqtt|web_mqtt|web_amqp|auth_(backends|cache|http|ldap|oauth2))\.`)
 
 // keysWithSamePrefix returns the documented keys that share key's prefix, as matched by strictPrefixPattern.
 // Their placeholders are replaced by the corresponding parts of key.

@@ -25,7 +25,7 @@ default_pass = a$(b c)$
 consumer_timeout = 900000
 log.file = false
 log.console = true
-mqtt.listeners.tcp.default = 1883
+mqtt.num_acceptors.tcp = 10
 `)
 
 	if err != nil {
@@ -34,7 +34,7 @@ mqtt.listeners.tcp.default = 1883
 	if c.AMQPListen != "127.0.0.1:5673,[::1]:5672" || c.DefaultUser != "bob" || c.DefaultPass != "a$(b c)$" || c.ConsumerTimeoutMs != 900000 || c.LogFile != "" || c.NoConsoleLog {
 		t.Errorf("got %+v", c)
 	}
-	want := []string{"cluster_formation.k8s.host", "mqtt.listeners.tcp.default"}
+	want := []string{"cluster_formation.k8s.host", "mqtt.num_acceptors.tcp"}
 	if !slices.Equal(c.Unused, want) {
 		t.Errorf("unused keys = %q, want %q", c.Unused, want)
 	}

@@ -46,22 +46,15 @@ raft.segment_max_entries raft.wal_max_size_bytes raft.wal_max_entries raft.wal_h
 raft.snapshot_chunk_size raft.data_dir raft.adaptive_failure_detector.*
 classic_queue.** quorum_queue.** runtime_parameters.limits.* message_interceptors.** amqp1_0.** amqp_client.**
 amqp10_client.** channel_interceptor.priorities.* credentials_obfuscation.* event_exchange.protocol
-mqtt.** web_mqtt.** web_stomp_examples.** web_mqtt_examples.**
+web_stomp_examples.** web_mqtt_examples.**
+mqtt.num_acceptors.ssl mqtt.num_acceptors.tcp mqtt.login_timeout mqtt.tcp_listen_options mqtt.durable_queue_type mqtt.mailbox_soft_limit
+mqtt.retained_message_store mqtt.retained_message_store.max_messages mqtt.retained_message_store.max_size_bytes
+mqtt.retained_message_store_dets_sync_interval mqtt.message_interceptors.** mqtt.sparkplug
+web_mqtt.num_acceptors.ssl web_mqtt.num_acceptors.tcp web_mqtt.tcp.backlog web_mqtt.hsts.policy
+web_mqtt.cowboy_opts.* web_mqtt.ws_opts.* web_mqtt.use_file_handle_cache
 stomp.num_acceptors.ssl stomp.num_acceptors.tcp stomp.login_timeout stomp.max_frame_size_unauthenticated stomp.tcp_listen_options
-stomp.tcp_listen_options.backlog stomp.tcp_listen_options.buffer stomp.tcp_listen_options.delay_send stomp.tcp_listen_options.dontroute
-stomp.tcp_listen_options.exit_on_close stomp.tcp_listen_options.fd stomp.tcp_listen_options.port stomp.tcp_listen_options.priority
-stomp.tcp_listen_options.tos stomp.tcp_listen_options.high_msgq_watermark stomp.tcp_listen_options.high_watermark
-stomp.tcp_listen_options.low_msgq_watermark stomp.tcp_listen_options.low_watermark stomp.tcp_listen_options.send_timeout
-stomp.tcp_listen_options.send_timeout_close stomp.tcp_listen_options.keepalive stomp.tcp_listen_options.nodelay
-stomp.tcp_listen_options.linger.* stomp.tcp_listen_options.recbuf stomp.tcp_listen_options.sndbuf
 stream.num_acceptors.ssl stream.num_acceptors.tcp stream.initial_credits stream.credits_required_for_unblocking stream.ssl_cert_login
 stream.data_dir stream.read_ahead stream.read_ahead_limit stream.replication.** stream.tcp_listen_options
-stream.tcp_listen_options.backlog stream.tcp_listen_options.buffer stream.tcp_listen_options.delay_send stream.tcp_listen_options.dontroute
-stream.tcp_listen_options.exit_on_close stream.tcp_listen_options.fd stream.tcp_listen_options.port stream.tcp_listen_options.priority
-stream.tcp_listen_options.tos stream.tcp_listen_options.high_msgq_watermark stream.tcp_listen_options.high_watermark
-stream.tcp_listen_options.low_msgq_watermark stream.tcp_listen_options.low_watermark stream.tcp_listen_options.send_timeout
-stream.tcp_listen_options.send_timeout_close stream.tcp_listen_options.keepalive stream.tcp_listen_options.nodelay
-stream.tcp_listen_options.linger.* stream.tcp_listen_options.recbuf stream.tcp_listen_options.sndbuf
 web_stomp.num_acceptors.ssl web_stomp.num_acceptors.tcp web_stomp.tcp.backlog web_stomp.hsts.policy
 web_stomp.cowboy_opts.* web_stomp.ws_opts.* web_stomp.use_file_handle_cache
 federation.** shovel.** tracing.** aws.**
@@ -80,7 +73,19 @@ prometheus.tcp.shutdown_timeout
 auth_cache.cache_module auth_http.authorization_failure_disclosure auth_http.ssl_options auth_ldap.log auth_ldap.ssl_options
 auth_http.ssl_options.hostname_verification auth_http.ssl_options.fail_if_no_peer_cert
 auth_ldap.ssl_options.hostname_verification auth_ldap.ssl_options.fail_if_no_peer_cert
-`)
+` + socketOptionKeys("mqtt", "stomp", "stream"))
+
+// socketOptionKeys returns RabbitMQ's keys for the socket options of single protocols, separated by spaces.
+func socketOptionKeys(protocols ...string) (keys string) {
+	const options = `backlog buffer delay_send dontroute exit_on_close fd port priority tos high_msgq_watermark high_watermark
+		low_msgq_watermark low_watermark send_timeout send_timeout_close keepalive nodelay linger.* recbuf sndbuf`
+	for _, protocol := range protocols {
+		for option := range strings.FieldsSeq(options) {
+			keys += " " + protocol + ".tcp_listen_options." + option
+		}
+	}
+	return keys
+}
 
 func isIgnoredKey(key string) bool { return matchesAnyPattern(ignoredKeys, key) }
 
@@ -102,12 +107,18 @@ func ignoredKeyWarnings() []struct{ keys, values, text string } {
 		{"default_policies.operator.*.classic_queues.ha_mode", "", "every durable queue is replicated, regardless of its policy"},
 		{"cluster_partition_handling", "ignore autoheal", "in a partition, only the side with a majority serves durable queues"},
 		{"shovel.topology.predeclared", "true", "shovels declare missing queues, unless they have src-predeclared and dest-predeclared"},
-		{"mqtt.listeners.** web_mqtt.*.port", "", "this port is not opened"},
-		{"stomp.tcp_listen_options.** stream.tcp_listen_options.**", "", "the keys under tcp_listen_options apply to all client protocols"},
-		{"stomp.login_timeout", "", "handshake_timeout applies to all client protocols"},
+		{"mqtt.durable_queue_type", "classic", "the queue of every persistent session is replicated"},
+		{"mqtt.sparkplug", "true", "topics keep their dots, and the routing key of spBv1.0/a is spBv1.0.a"},
+		{"mqtt.mailbox_soft_limit", "", "mqtt.max_queued_bytes limits the messages that wait for a client"},
+		{"mqtt.retained_message_store mqtt.retained_message_store.*", "", "retained messages are replicated, and mqtt.retained_max_bytes limits them"},
+		{"mqtt.message_interceptors.**", "", "MQTT messages get no annotation with the client ID"},
+		{"mqtt.tcp_listen_options.** stomp.tcp_listen_options.** stream.tcp_listen_options.**", "", "the keys under tcp_listen_options apply to all client protocols"},
+		{"mqtt.login_timeout stomp.login_timeout", "", "handshake_timeout applies to all client protocols"},
 		{"stomp.max_frame_size_unauthenticated", "", "frames are limited to 64 KiB before the login"},
-		{"web_stomp.hsts.policy", "", "the WebSocket handshake has no Strict-Transport-Security header"},
-		{"web_stomp.ws_opts.compress", "true", "messages over WebSocket are not compressed"},
+		{"web_mqtt.hsts.policy web_stomp.hsts.policy", "", "the WebSocket handshake has no Strict-Transport-Security header"},
+		{"web_mqtt.ws_opts.compress web_stomp.ws_opts.compress", "true", "messages over WebSocket are not compressed"},
+		{"web_mqtt.ws_opts.max_frame_size", "", "mqtt.max_packet_size_authenticated limits the size of packets"},
+		{"web_mqtt.ws_opts.idle_timeout", "", "only MQTT's keep-alive closes an idle connection"},
 		{"web_stomp.ws_opts.max_frame_size", "", "stomp.max_frame_size limits the size of frames"},
 		{"web_stomp.ws_opts.idle_timeout", "", "only STOMP heartbeats close an idle connection"},
 	}

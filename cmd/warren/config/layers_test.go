@@ -107,7 +107,7 @@ func TestFileLookupMatchesRabbitMQ(t *testing.T) {
 			files: stringMap{"advanced.config": `[{rabbitmq_shovel, [{shovels, [{s, [{source, [{uris, ["amqp://u:p@a"]}]}]}]}]}].`},
 			want:  "# rabbitmq_shovel.shovels in DIR/advanced.config:1 has no effect: static shovels do not run",
 		},
-		"unsupported plugin": {files: stringMap{"enabled_plugins": "[rabbitmq_management,rabbitmq_mqtt]."}, want: "# the plugin rabbitmq_mqtt in DIR/enabled_plugins is not supported: MQTT clients cannot connect"},
+		"unsupported plugin": {files: stringMap{"enabled_plugins": "[rabbitmq_management,rabbitmq_top]."}, want: "# the plugin rabbitmq_top in DIR/enabled_plugins is not supported: there are no Erlang processes"},
 		"plugin enables a feature": {
 			files: stringMap{"enabled_plugins": "[rabbitmq_message_timestamp]."}, want: "message_interceptors.incoming.set_header_timestamp.overwrite = false",
 		},

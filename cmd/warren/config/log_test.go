@@ -33,7 +33,7 @@ log.connection.level = warning`
 func TestIgnoredKeyAdviceDependsOnValue(t *testing.T) {
 	for text, want := range map[string]int{
 		"deprecated_features.permit.global_qos = false": 1, "deprecated_features.permit.global_qos = true": 0,
-		"mqtt.listeners.tcp.1 = 1883": 1, "mqtt.listeners.tcp = none": 0, "hipe_compile = true": 0,
+		"ranch_connection_max = 9": 1, "ranch_connection_max = infinity": 0, "hipe_compile = true": 0,
 	} {
 		if c, err := loadText(t, text, nil); err != nil || len(c.Advice) != want {
 			t.Errorf("%s: warnings = %q, err = %v", text, c.Advice, err)

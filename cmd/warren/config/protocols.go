@@ -32,6 +32,14 @@ var protocols = []protocol{
 		defaultPort: entry{key: "stomp.listeners.tcp.default", value: "61613"}, replacedBy: "stomp.listeners.tcp",
 	},
 	{
+		plugin: plugins.WebMQTT, prefix: "web_mqtt.", portKeys: "web_mqtt.*.port web_mqtt.*.ip web_mqtt.*.listen web_mqtt.*.listener",
+		defaultPort: entry{key: "web_mqtt.tcp.port", value: "15675"}, replacedBy: "web_mqtt.tcp.listen",
+	},
+	{
+		plugin: plugins.MQTT, prefix: "mqtt.", portKeys: "mqtt.listeners.*.**", servedBy: "web_mqtt.",
+		defaultPort: entry{key: "mqtt.listeners.tcp.default", value: "1883"}, replacedBy: "mqtt.listeners.tcp",
+	},
+	{
 		plugin: plugins.Stream, prefix: "stream.", portKeys: "stream.listeners.*.**",
 		defaultPort: entry{key: "stream.listeners.tcp.default", value: "5552"}, replacedBy: "stream.listeners.tcp",
 	},
@@ -43,9 +51,14 @@ var protocols = []protocol{
 // no such list, the keys do open their ports. All entries of a protocol without any port are dropped, so that
 // an error in them cannot keep the node from starting.
 func (r *configReader) selectProtocols(all []entry, enabled pluginList) ([]entry, error) {
-	all = r.dropDisabledWebSTOMPKeys(all)
+	all = r.dropDisabledWebSocketKeys(r.dropDisabledWebSocketKeys(all, "web_stomp."), "web_mqtt.")
 	served := map[string]bool{}
 	for _, p := range protocols {
+		hasPrefix := func(e entry) bool { return strings.HasPrefix(e.key, p.prefix) }
+		if r.withoutMQTT && isMQTTKey(p.prefix) {
+			all = r.ignoreEntries(all, hasPrefix)
+			continue
+		}
 		opensPort := func(e entry) bool { return matchesAnyPattern(strings.Fields(p.portKeys), e.key) && e.value != "none" }
 		r.describeProtocol(&p, all, enabled.origin == "" && slices.ContainsFunc(all, opensPort))
 		switch listed := plugins.Enables(enabled.names, p.plugin); {
@@ -56,7 +69,7 @@ func (r *configReader) selectProtocols(all []entry, enabled pluginList) ([]entry
 			all = r.ignoreEntries(all, opensPort)
 		}
 		if served[p.prefix] = slices.ContainsFunc(all, opensPort) || served[p.servedBy] || r.hasFlagOrVariable(p.prefix); !served[p.prefix] {
-			all = r.ignoreEntries(all, func(e entry) bool { return strings.HasPrefix(e.key, p.prefix) })
+			all = r.ignoreEntries(all, hasPrefix)
 		} else if err := errors.Join(r.protocolErrors[p.prefix]...); err != nil {
 			return nil, err
 		}
@@ -90,17 +103,17 @@ func PluginList(getenv func(string) string) api.PluginList {
 	return cfg.Plugins
 }
 
-// dropDisabledWebSTOMPKeys drops the Web STOMP keys for the port and IP address if "web_stomp.tcp.listener = none" is
+// dropDisabledWebSocketKeys drops a WebSocket protocol's keys for the port and IP address if "tcp.listener = none" is
 // set. As in RabbitMQ, the order of the keys does not matter.
-func (r *configReader) dropDisabledWebSTOMPKeys(all []entry) []entry {
+func (r *configReader) dropDisabledWebSocketKeys(all []entry, prefix string) []entry {
 	disabled := false
 	for _, e := range all {
-		if strings.HasPrefix(e.key, "web_stomp.tcp.listen") {
-			disabled = e.key == "web_stomp.tcp.listener" && e.value == "none"
+		if strings.HasPrefix(e.key, prefix+"tcp.listen") {
+			disabled = e.key == prefix+"tcp.listener" && e.value == "none"
 		}
 	}
 	return r.ignoreEntries(all, func(e entry) bool {
-		return disabled && slices.Contains([]string{"web_stomp.port", "web_stomp.tcp.port", "web_stomp.tcp.ip"}, e.key)
+		return disabled && slices.Contains([]string{prefix + "port", prefix + "tcp.port", prefix + "tcp.ip"}, e.key)
 	})
 }
 

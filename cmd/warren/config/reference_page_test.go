@@ -59,7 +59,9 @@ func sections() []section {
 		{"STOMP", "STOMP has no port unless one is configured, or `enabled_plugins` lists `rabbitmq_stomp` or `rabbitmq_web_stomp`. " +
 			"If there is such a list and it omits both, the files open no port, as in RabbitMQ. A flag or a variable always opens one. " +
 			"Without a port, these keys are ignored. The options also apply to STOMP over WebSocket."},
-		{"WebSocket", "`web_stomp` configures STOMP over WebSocket. As for [STOMP](#stomp), its keys open no port if `enabled_plugins` omits `rabbitmq_web_stomp`. " +
+		{"MQTT", "[MQTT](../develop/mqtt.md) gets its ports as [STOMP](#stomp) does, with the plugins `rabbitmq_mqtt` and `rabbitmq_web_mqtt`. " +
+			"Unless a flag or a variable names a port, the node starts despite an error, with a warning: an invalid key turns MQTT off, and a port that cannot be opened stays closed."},
+		{"WebSocket", "`web_stomp` and `web_mqtt` configure STOMP and MQTT over WebSocket. As for [STOMP](#stomp), their keys open no port if `enabled_plugins` omits `rabbitmq_web_stomp` or `rabbitmq_web_mqtt`. " +
 			"`web_amqp` configures AMQP 0-9-1 over WebSocket, and does not depend on a plugin. The options under `ssl` are in [TLS](#tls)."},
 		{"Memory and disk", "A size has a decimal unit, such as `2GB` or `2G`, or a binary unit, such as `2GiB` or `2Gi`. " +
 			"A reload discards thresholds that were set with `warren ctl set_vm_memory_high_watermark` or `set_disk_free_limit`."},
@@ -67,7 +69,7 @@ func sections() []section {
 		{"HTTP", "Set the same values on all nodes. The public port (`management.public.listen`) uses the limits under `management.tcp`. " +
 			"An invalid path, origin, limit or timeout is ignored with a warning. " +
 			"The web UI always sends its own content security policy, `nosniff` and `no-referrer`. See also [Reverse proxies](../operate/proxies.md)."},
-		{"TLS", "`ssl_options` configures AMQP, STOMP and the stream protocol, `management.ssl` the management port, `prometheus.ssl` the metrics port, and `web_stomp.ssl` and `web_amqp.ssl` the WebSocket ports. They share no settings except the default certificate. " +
+		{"TLS", "`ssl_options` configures AMQP, MQTT, STOMP and the stream protocol, `management.ssl` the management port, `prometheus.ssl` the metrics port, and `web_stomp.ssl`, `web_mqtt.ssl` and `web_amqp.ssl` the WebSocket ports. They share no settings except the default certificate. " +
 			"All files are in PEM format. Changing a path needs a restart, but a running node picks up new contents of the files. See [TLS](../security/tls.md)."},
 		{"Users and passwords", "Each node applies its own password settings, so set the same values on all nodes. See [Access control](../security/access-control.md)."},
 		{"Authentication backends", "AMQP and HTTP logins use the same backends. Set the same values on all nodes. See [LDAP and HTTP backends](../security/backends.md)."},
@@ -249,7 +251,7 @@ func (p *markdownPage) writeIgnoredKeys() {
 	groups := map[string][]string{}
 	for _, key := range documentedIgnoredKeys() {
 		group, _, _ := strings.Cut(key, ".")
-		if !slices.Contains(strings.Fields("log management prometheus raft tcp_listen_options auth_oauth2 stream stomp web_stomp"), group) {
+		if !slices.Contains(strings.Fields("log management prometheus raft tcp_listen_options auth_oauth2 stream stomp web_stomp mqtt web_mqtt"), group) {
 			group = "other"
 		}
 		groups[group] = append(groups[group], strings.TrimPrefix(key, group+"."))

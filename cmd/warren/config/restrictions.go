@@ -21,7 +21,7 @@ func restrictions() []restriction {
 	return []restriction{
 		{
 			`ssl_options.crl_check management.ssl.crl_check prometheus.ssl.crl_check management.listener.ssl_opts.crl_check
-			web_stomp.ssl.crl_check web_amqp.ssl.crl_check`,
+			web_stomp.ssl.crl_check web_amqp.ssl.crl_check web_mqtt.ssl.crl_check`,
 			"false", "certificate revocation lists are not checked: remove the CA of the revoked certificates from cacertfile, and remove this key",
 		},
 		{

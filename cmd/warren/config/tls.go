@@ -29,10 +29,10 @@ func applyTLSDefaults(c, defaults *node.Config) {
 			c.MetricsListen = ""
 		}
 	}
-	if c.AMQPTLS.Enabled() && c.AMQPTLS.Listen+c.HTTPTLS.Listen+c.STOMP.TLSListen+c.Stream.TLSListen+c.WebSTOMP.TLS.Listen+c.WebAMQP.TLS.Listen == "" {
+	if c.AMQPTLS.Enabled() && c.AMQPTLS.Listen+c.HTTPTLS.Listen+c.STOMP.TLSListen+c.Stream.TLSListen+c.WebSTOMP.TLS.Listen+c.WebAMQP.TLS.Listen+c.MQTT.TLSListen+c.WebMQTT.TLS.Listen == "" {
 		c.Advice = append(c.Advice, "a TLS certificate is configured, but no TLS listener: set listeners.ssl.default = 5671 to enable AMQP over TLS")
 	}
-	for _, s := range []*settings.Secure{&c.HTTPTLS, &c.MetricsTLS, &c.WebSTOMP.TLS, &c.WebAMQP.TLS} {
+	for _, s := range []*settings.Secure{&c.HTTPTLS, &c.MetricsTLS, &c.WebSTOMP.TLS, &c.WebAMQP.TLS, &c.WebMQTT.TLS} {
 		if s.Listen != "" && !s.Enabled() {
 			s.Pairs, s.IssuersFile = c.AMQPTLS.Pairs, c.AMQPTLS.CAFile
 		}

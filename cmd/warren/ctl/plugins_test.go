@@ -55,9 +55,9 @@ func TestPluginCommands(t *testing.T) {
 		{"is_enabled rabbitmq_management rabbitmq_prometheus", 69, ""},
 		{"enable rabbitmq_prometheus rabbitmq_top", 70, ""},
 		{"enable --offline rabbitmq_trust_store", 70, ""},
-		{"enable --offline rabbitmq_top rabbitmq_mqtt", 0, ""},
+		{"enable --offline rabbitmq_top rabbitmq_tracing", 0, ""},
 		{"is_enabled rabbitmq_top", 69, ""},
-		{"disable rabbitmq_mqtt", 0, ""},
+		{"disable rabbitmq_tracing", 0, ""},
 		{"", 64, ""}, {"dig", 64, ""}, {"enable", 64, ""}, {"list (", 64, ""},
 	})
 	if b, err := os.ReadFile(filepath.Join(dir, "enabled_plugins")); string(b) != "[rabbitmq_management,rabbitmq_top].\n" {

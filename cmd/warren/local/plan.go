@@ -20,6 +20,7 @@ type Options struct {
 	DataDir    string // contains a directory for each node
 	BasePort   int    // the first node's AMQP port
 	STOMPPort  int    // the first node's STOMP port; 0 for none
+	MQTTPort   int    // the first node's MQTT port; 0 for none
 	StreamPort int    // the first node's stream protocol port; 0 for none
 	LogLevel   string
 	TLS        bool
@@ -55,6 +56,9 @@ type Node struct {
 	HTTPS    string
 	STOMP    string // STOMP and WebSTOMP are "" without STOMP
 	WebSTOMP string
+	MQTT     string // MQTT and WebMQTT are "" without MQTT
+	mqtt6    string // like amqp6
+	WebMQTT  string
 	Stream   string   // "" without the stream protocol
 	args     []string // the node's command-line arguments
 	defaults []string // environment variables
@@ -78,6 +82,9 @@ func (o Options) validate() error {
 	}
 	if highest := 65535 - webSTOMPOffset - (o.Nodes - 1); o.STOMPPort < 0 || o.STOMPPort > highest {
 		return fmt.Errorf("--stomp=%d: must be between 1 and %d, because the Web STOMP ports are %d higher", o.STOMPPort, highest, webSTOMPOffset)
+	}
+	if highest := 65535 - (o.Nodes - 1); o.MQTTPort < 0 || o.MQTTPort > highest {
+		return fmt.Errorf("--mqtt=%d: must be between 1 and %d", o.MQTTPort, highest)
 	}
 	if highest := 65535 - (o.Nodes - 1); o.StreamPort < 0 || o.StreamPort > highest {
 		return fmt.Errorf("--streams=%d: must be between 1 and %d", o.StreamPort, highest)
@@ -107,6 +114,12 @@ func planNodes(o Options, assigned []ports, tls *TLS) []Node {
 		}
 		if o.STOMPPort != 0 {
 			plan[i].STOMP, plan[i].WebSTOMP = loopback(port.stomp), loopback(port.webSTOMP)
+		}
+		if o.MQTTPort != 0 {
+			plan[i].MQTT, plan[i].WebMQTT = loopback(port.mqtt), loopback(port.webMQTT)
+			if ipv6 {
+				plan[i].mqtt6 = loopback6(port.mqtt)
+			}
 		}
 		if o.StreamPort != 0 {
 			plan[i].Stream = loopback(port.stream)
@@ -141,6 +154,9 @@ func planNodes(o Options, assigned []ports, tls *TLS) []Node {
 		if p.STOMP != "" {
 			p.args = append(p.args, "--stomp-listen", p.STOMP, "--web-stomp-listen", p.WebSTOMP)
 		}
+		if p.MQTT != "" {
+			p.args = append(p.args, "--mqtt-listen", strings.TrimSuffix(p.MQTT+","+p.mqtt6, ","), "--web-mqtt-listen", p.WebMQTT)
+		}
 		if p.Stream != "" {
 			p.args = append(p.args, "--stream-listen", p.Stream)
 		}
@@ -166,7 +182,7 @@ func checkPorts(plan []Node) error {
 	for _, p := range plan {
 		for _, l := range []struct{ protocol, addr string }{
 			{"AMQP", p.AMQP}, {"AMQP", p.amqp6}, {"HTTP", p.http}, {"cluster", p.cluster}, {"AMQP over TLS", p.AMQPS}, {"HTTP over TLS", p.HTTPS},
-			{"STOMP", p.STOMP}, {"Web STOMP", p.WebSTOMP}, {"streams", p.Stream},
+			{"STOMP", p.STOMP}, {"Web STOMP", p.WebSTOMP}, {"streams", p.Stream}, {"MQTT", p.MQTT}, {"MQTT", p.mqtt6}, {"Web MQTT", p.WebMQTT},
 		} {
 			if l.addr == "" {
 				continue
@@ -188,6 +204,8 @@ func portError(protocol, name, addr string, err error) error {
 		flag := "--base-port"
 		if strings.HasSuffix(protocol, "STOMP") {
 			flag = "--stomp=PORT"
+		} else if protocol == "MQTT" {
+			flag = "--mqtt=PORT"
 		} else if protocol == "streams" {
 			flag = "--streams=PORT"
 		}

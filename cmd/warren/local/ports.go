@@ -18,12 +18,12 @@ import (
 // neither to outgoing connections nor to listeners on port 0. They also avoid a node's default ports.
 const (
 	blocksFirstPort = 17000
-	blockPorts      = 10
-	blockCount      = 800
+	blockPorts      = 12
+	blockCount      = 660
 )
 
 // ports are the ports of one node. Those of protocols that are turned off are not used.
-type ports struct{ amqp, http, metrics, cluster, amqps, https, stomp, webSTOMP, stream int }
+type ports struct{ amqp, http, metrics, cluster, amqps, https, stomp, webSTOMP, stream, mqtt, webMQTT int }
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
@@ -33,7 +33,13 @@ func (o Options) fixedPorts(i int) ports {
 	p := ports{
 		amqp: amqp, http: amqp + listener.HTTPPortOffset, cluster: amqp + listener.ClusterPortOffset,
 		amqps: amqps, https: amqps + listener.HTTPPortOffset,
-		stomp: o.STOMPPort + i, webSTOMP: o.STOMPPort + i + webSTOMPOffset, stream: o.StreamPort + i,
+		stomp: o.STOMPPort + i, webSTOMP: o.STOMPPort + i + webSTOMPOffset, stream: o.StreamPort + i, mqtt: o.MQTTPort + i,
+	}
+	// The Web MQTT ports follow the HTTP ports, so the first is RabbitMQ's 15675 for up to three nodes. If there is
+	// no room, they follow the metrics ports.
+	p.webMQTT = p.http + max(3, o.Nodes)
+	if room := listener.MetricsPortOffset - listener.HTTPPortOffset; 2*o.Nodes > room {
+		p.webMQTT += room
 	}
 	if o.Nodes <= listener.MetricsPortOffset-listener.HTTPPortOffset { // otherwise they would collide with other nodes' HTTP ports
 		p.metrics = amqp + listener.MetricsPortOffset
@@ -48,7 +54,7 @@ func claimPorts() (p ports, claim io.Closer, err error) {
 	for i := range blockCount {
 		first := blocksFirstPort + (start+i)%blockCount*blockPorts
 		if claim, err = claimBlock(first); err == nil {
-			return ports{first + 1, first + 2, first + 3, first + 4, first + 5, first + 6, first + 7, first + 8, first + 9}, claim, nil
+			return ports{first + 1, first + 2, first + 3, first + 4, first + 5, first + 6, first + 7, first + 8, first + 9, first + 10, first + 11}, claim, nil
 		}
 	}
 	return p, nil, fmt.Errorf("no free ports between %d and %d: %w", blocksFirstPort, blocksFirstPort+blockCount*blockPorts, err)

@@ -38,6 +38,8 @@ type nodeAddresses struct {
 	HTTPSURL    string `json:"https_url,omitempty"`
 	STOMP       string `json:"stomp_address,omitempty"`
 	WebSTOMPURL string `json:"web_stomp_url,omitempty"`
+	MQTT        string `json:"mqtt_address,omitempty"`
+	WebMQTTURL  string `json:"web_mqtt_url,omitempty"`
 	StreamURL   string `json:"stream_url,omitempty"`
 }
 
@@ -75,6 +77,7 @@ func addressesOf(c *local.Cluster) (a addresses, err error) {
 			AMQPURL: amqp, HTTPURL: n.URL(), MetricsURL: join("http://", n.Metrics, "/metrics"),
 			AMQPSURL: join("amqps://"+login, n.AMQPS, vhost), HTTPSURL: join("https://", n.HTTPS, ""),
 			STOMP: n.STOMP, WebSTOMPURL: join("ws://", n.WebSTOMP, "/ws"), StreamURL: join("rabbitmq-stream://"+login, n.Stream, vhost),
+			MQTT: n.MQTT, WebMQTTURL: join("ws://", n.WebMQTT, "/ws"),
 		})
 	}
 	a.AMQPURL = a.AMQPURLs[0]
@@ -122,6 +125,12 @@ func printNodes(out io.Writer, nodes []*local.Process, tlsFiles *local.TLS) {
 		fmt.Fprintln(w, "\nNODE\tSTOMP\tSTOMP OVER WEBSOCKET")
 		for _, n := range nodes {
 			fmt.Fprintf(w, "%s\t%s\tws://%s/ws\n", n.Name, n.STOMP, n.WebSTOMP)
+		}
+	}
+	if nodes[0].MQTT != "" {
+		fmt.Fprintln(w, "\nNODE\tMQTT\tMQTT OVER WEBSOCKET")
+		for _, n := range nodes {
+			fmt.Fprintf(w, "%s\tmqtt://%s\tws://%s/ws\n", n.Name, n.MQTT, n.WebMQTT)
 		}
 	}
 	w.Flush()

@@ -36,6 +36,12 @@ With --stomp, the nodes also use these ports. --stomp=PORT shifts them.
   STOMP                 61613  61614  61615
   STOMP over WebSocket  61713  61714  61715
 
+With --mqtt, the nodes also use these ports. --mqtt=PORT shifts the first row.
+The second row follows the ports of the web UI.
+
+  MQTT                  1883   1884   1885
+  MQTT over WebSocket   15675  15676  15677
+
 With --streams, the nodes also use these ports. --streams=PORT shifts them.
 
   Stream protocol       5552   5553   5554
@@ -83,9 +89,10 @@ const upExamples = `  # Run three nodes.
   # Run a second cluster next to the first.
   warren up --nodes 5 --base-port 6672 --data-dir other-data`
 
-// The default ports of --stomp and --streams.
+// The default ports of --stomp, --mqtt and --streams.
 const (
 	stompPort  = 61613
+	mqttPort   = 1883
 	streamPort = 5552
 )
 
@@ -129,6 +136,8 @@ func Command() *cobra.Command {
 	c.Flags().BoolVar(&o.TLS, "tls", false, "also listen with TLS, using certificates that are generated at each start")
 	c.Flags().IntVar(&o.STOMPPort, "stomp", 0, "also serve STOMP, from this `port` upwards, and STOMP over WebSocket")
 	c.Flags().Lookup("stomp").NoOptDefVal = strconv.Itoa(stompPort)
+	c.Flags().IntVar(&o.MQTTPort, "mqtt", 0, "also serve MQTT, from this `port` upwards, and MQTT over WebSocket")
+	c.Flags().Lookup("mqtt").NoOptDefVal = strconv.Itoa(mqttPort)
 	c.Flags().IntVar(&o.StreamPort, "streams", 0, "also serve the stream protocol, from this `port` upwards")
 	c.Flags().Lookup("streams").NoOptDefVal = strconv.Itoa(streamPort)
 	return c
@@ -147,8 +156,8 @@ func (o options) check(c *cobra.Command) error {
 		return nil
 	case c.Flags().Changed("data-dir"):
 		return errors.New("--temp cannot be used with --data-dir. To choose where the temporary directory is created, set TMPDIR")
-	case c.Flags().Changed("base-port"), o.STOMPPort != 0 && o.STOMPPort != stompPort, o.StreamPort != 0 && o.StreamPort != streamPort:
-		return errors.New("--temp chooses free ports: remove --base-port, and give --stomp and --streams without a port")
+	case c.Flags().Changed("base-port"), o.STOMPPort != 0 && o.STOMPPort != stompPort, o.MQTTPort != 0 && o.MQTTPort != mqttPort, o.StreamPort != 0 && o.StreamPort != streamPort:
+		return errors.New("--temp chooses free ports: remove --base-port, and give --stomp, --mqtt and --streams without a port")
 	}
 	return nil
 }

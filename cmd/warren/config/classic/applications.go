@@ -35,9 +35,18 @@ const LinkProtocol = "amqp_client."
 const ignoredApplications = `amqp10_client aten cowboy credentials_obfuscation khepri lager logger mnesia os_mon osiris
 	prometheus ra ranch sasl stdlib syslog sysmon_handler autocluster rabbitmq_clusterer rabbitmq_amqp1_0 rabbitmq_aws
 	rabbitmq_consistent_hash_exchange rabbitmq_delayed_message_exchange rabbitmq_exchange_federation
-	rabbitmq_federation* rabbitmq_message_deduplication rabbitmq_message_timestamp rabbitmq_mqtt rabbitmq_peer_discovery_*
+	rabbitmq_federation* rabbitmq_message_deduplication rabbitmq_message_timestamp rabbitmq_peer_discovery_*
 	rabbitmq_queue_federation rabbitmq_sharding rabbitmq_shovel* rabbitmq_stream_* rabbitmq_top rabbitmq_tracing
-	rabbitmq_web_mqtt* rabbitmq_web_stomp_examples`
+	rabbitmq_web_mqtt_examples rabbitmq_web_stomp_examples`
+
+const ignoredWebSocketParameters = "num_tcp_acceptors num_ssl_acceptors num_conns_sup cowboy_opts cowboy_ws_opts sockjs_opts use_file_handle_cache"
+
+func webSocketRules(prefix string) map[string]rule {
+	return map[string]rule{
+		"tcp_config": {prefix + "tcp", convertOptionalListener}, "ssl_config": {prefix + "ssl", convertOptionalListener},
+		"allow_origins": {prefix + "allow_origins", orNone(numberedList(scalar))}, "strict_transport_security": {prefix + "hsts.policy", scalar},
+	}
+}
 
 // applications returns the applications whose parameters can restrict access.
 func applications() map[string]application {
@@ -90,11 +99,23 @@ func applications() map[string]application {
 		},
 		"rabbitmq_web_stomp": {
 			prefix: "web_stomp.", optional: true, scalars: "port ws_path ws_frame use_http_auth proxy_protocol max_connections",
+			rules: webSocketRules("web_stomp."), ignored: ignoredWebSocketParameters,
+		},
+		"rabbitmq_mqtt": {
+			prefix: "mqtt.", optional: true,
+			scalars: `vhost exchange allow_anonymous default_user default_pass ssl_cert_login ssl_cert_client_id_from ssl_cert_login_san_type
+				ssl_cert_login_san_index disconnect_on_unauthorized sparkplug prefetch topic_alias_maximum max_connections proxy_protocol
+				max_packet_size_unauthenticated max_packet_size_authenticated max_session_expiry_interval_seconds subscription_ttl
+				login_timeout durable_queue_type mailbox_soft_limit`,
 			rules: map[string]rule{
-				"tcp_config": {"web_stomp.tcp", convertOptionalListener}, "ssl_config": {"web_stomp.ssl", convertOptionalListener},
-				"allow_origins": {"web_stomp.allow_origins", orNone(numberedList(scalar))}, "strict_transport_security": {"web_stomp.hsts.policy", scalar},
+				"tcp_listeners": {"mqtt.listeners.tcp", orNone(numberedList(convertListener))}, "ssl_listeners": {"mqtt.listeners.ssl", orNone(numberedList(convertListener))},
+				"tcp_listen_options": {"mqtt.tcp_listen_options", convertSocketOptions},
 			},
-			ignored: "num_tcp_acceptors num_ssl_acceptors num_conns_sup cowboy_opts cowboy_ws_opts sockjs_opts use_file_handle_cache",
+			ignored: "num_tcp_acceptors num_ssl_acceptors num_conns_sups retained_message_store* message_interceptors",
+		},
+		"rabbitmq_web_mqtt": {
+			prefix: "web_mqtt.", optional: true, scalars: "ws_path proxy_protocol max_connections",
+			rules: webSocketRules("web_mqtt."), ignored: ignoredWebSocketParameters,
 		},
 		"amqp_client": {
 			prefix: LinkProtocol, optional: true, ignored: "*",
