@@ -8,7 +8,8 @@ type Delivery struct {
 	Group       GroupID
 	Queue       QueueID
 	Seq         Seq
-	Redelivered bool // false guarantees that the message was never delivered before
+	Redelivered bool  // false guarantees that the message was never delivered before
+	Note        uint8 // the highest Settlement.Note that was committed before this delivery
 	Content     Content
 	// Memory, if set, is the buffer that holds Content. The sink may release it once, after its last read.
 	Memory Memory
@@ -39,11 +40,16 @@ const (
 	Discard                // dead-letter or drop it (nack or reject without requeue)
 	Unsent                 // requeue it without marking it redelivered: the client never received it
 	Fail                   // requeue it and count a failed attempt (reject with requeue, a closed channel)
+	Keep                   // keep it unacknowledged, with Settlement.Note; only for a consumer with an epoch
 )
+
+// NoteMax is the highest Settlement.Note.
+const NoteMax = 3
 
 // Settlement settles deliveries of one session.
 type Settlement struct {
 	Verdict Verdict
+	Note    uint8  // for Keep: how far the delivery has progressed, from 1 to NoteMax; its meaning is the consumer's
 	Held    []Held // the broker does not retain the slice
 	// Redeliver makes a stream deliver the messages again after Requeue or Fail, as other queues always do.
 	Redeliver bool
@@ -148,6 +154,11 @@ type ConsumeSpec struct {
 	Args      Table
 	// Grant, if set, is the first grant of a consumer whose deliveries are limited by grants. It excludes NoAck.
 	Grant *Grant
+	// Epoch, if not 0, orders the successive consumers of a queue that belongs to one client. A consumer
+	// replaces those with a lower epoch, and first receives what they held. These are cancelled, or refused, with
+	// ResourceLocked. Such a queue keeps a message that it may have delivered until it is settled, regardless of
+	// TTLs, limits and timeouts. An epoch excludes NoAck and Exclusive.
+	Epoch uint64
 
 	// Only streams use these.
 	Tag             string // the client's name of the consumer

@@ -30,6 +30,7 @@ type Consumer struct {
 	Timeout   uint32 // how long it may hold a delivery, in the unit of Queue.SetTime; 0 means no limit
 	Grant     Grant
 	Delivered uint64 // the deliveries that count against Grant
+	Epoch     uint64 // see mq.ConsumeSpec
 }
 
 // Latest orders a consumer's latest delivery relative to those of other consumers. The seq alone is not

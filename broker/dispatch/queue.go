@@ -31,6 +31,7 @@ type Queue struct {
 
 	singleActive       bool
 	cursor             mq.Seq // all fresh (never handed out) seqs are at or after it
+	undeliveredCursor  mq.Seq // see FirstUndelivered
 	inheritedHighWater mq.Seq // an earlier leader may have handed out seqs up to this one
 	highestHandedOut   mq.Seq // highest seq checked out to a client
 	slots              slotTable

@@ -27,6 +27,7 @@ type hold struct {
 type Settled struct {
 	First, Last mq.Seq
 	Rejected    bool   // rejected without requeue rather than acknowledged; from feature level 9 on
+	Note        uint8  // if not 0, the messages are kept with this mq.Settlement.Note; from feature level 20 on
 	Annotations []byte // of a reject; from feature level 19 on
 	Waiter      Waiter
 }
@@ -121,7 +122,9 @@ func (b *Sender) EachHeldSettlement(f func(q mq.QueueID, s *Settled)) {
 	defer b.mu.Unlock()
 	for q, h := range b.holds {
 		for i := range h.settlements {
-			f(q, &h.settlements[i])
+			if s := &h.settlements[i]; s.Note == 0 { // otherwise its consumer still holds the messages
+				f(q, s)
+			}
 		}
 	}
 }

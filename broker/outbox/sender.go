@@ -321,6 +321,8 @@ func (b *Sender) Add(q mq.QueueID, s Settled) bool {
 func (b *Sender) appendSettlement(q mq.QueueID, s Settled) {
 	sizeBefore := b.size()
 	switch {
+	case s.Note != 0:
+		b.settlements = queue.AppendKeep(b.settlements, q, s.First, s.Last, s.Note)
 	case s.Rejected && len(s.Annotations) > 0:
 		b.settlements = queue.AppendRejectAnnotated(b.settlements, q, s.First, s.Last, s.Annotations)
 	case s.Rejected:

@@ -39,6 +39,7 @@ const (
 	FrameUnloggedAck              // any to owner: acknowledges a FrameUnlogged, or asks the owner to log its changes
 	FrameGrant                    // home to leader: a consumer's grant
 	FrameGrantReport              // leader to home: answers a drain or an echo, or tells a consumer whether it is active
+	FrameSuperseded               // leader to home: a consumer with a higher epoch has replaced one of the home's
 )
 
 // SomeRefused is a flag in a result's code: queue.AppendSpans follows the result. With both of the bits in
@@ -47,6 +48,15 @@ const (
 	SomeRefused      = 0x80
 	SomeRefusedTyped = 0xC0
 )
+
+// A delivery in a FrameDeliver or FrameBodyRef has one byte of marks. It is 0 for a first delivery, and otherwise
+// 1 plus mq.Delivery.Note. Notes exist since meta.LevelMQTT.
+
+// RedeliveryMarks returns the marks of a redelivery.
+func RedeliveryMarks(note uint8) byte { return 1 + note }
+
+// NoteOfMarks returns the note in the marks of a delivery.
+func NoteOfMarks(marks byte) uint8 { return max(marks, 1) - 1 }
 
 // BatchUnreadable is a result code in addition to those of queue.Code. It means that the leader cannot decode
 // the batch. Nodes support it from meta.LevelFenced on.
@@ -118,9 +128,10 @@ type Unacked struct {
 	Consumer mq.ConsumerID
 	Seqs     []mq.Seq
 	Timeout  uint32 // the consumer's timeout in TimeoutUnit; set only in a resume
+	Epoch    uint64 // the consumer's epoch; set only in a resume
 }
 
-// Append encodes the list, without Timeout.
+// Append encodes the list, without Timeout and Epoch.
 func (h Unacked) Append(b []byte) []byte {
 	b = fields.AppendUint(b, uint64(h.Queue))
 	b = fields.AppendUint(b, uint64(h.Consumer))
@@ -155,6 +166,17 @@ func ReadUnacked(p *fields.Reader) []Unacked {
 func ReadTimeouts(p *fields.Reader, held []Unacked) {
 	for i := 0; i < len(held) && p.More(); i++ {
 		held[i].Timeout = timeoutUnits(p.Uint())
+	}
+}
+
+// ReadEpochs reads the last part of a resume: the epoch of each consumer, and of each holder in held. It is
+// omitted if none has an epoch.
+func ReadEpochs(p *fields.Reader, consumers []Attachment, held []Unacked) {
+	for i := 0; i < len(consumers) && p.More(); i++ {
+		consumers[i].Epoch = p.Uint()
+	}
+	for i := 0; i < len(held) && p.More(); i++ {
+		held[i].Epoch = p.Uint()
 	}
 }
 

@@ -17,8 +17,8 @@ func ReadGrant(p *fields.Reader) dispatch.Grant {
 	return dispatch.Grant{Version: p.Uint(), Limit: p.Uint(), Drain: p.Bool(), Echo: p.Bool()}
 }
 
-// AppendGrantState encodes the consumer's grant and how much of it is used. It comes last in an attach request
-// or a resume, and is omitted if no consumer in the frame has a grant.
+// AppendGrantState encodes the consumer's grant and how much of it is used. Only epochs follow it in an attach
+// request or a resume. It is omitted if no consumer in the frame has a grant or an epoch.
 func (a *Attachment) AppendGrantState(b []byte) []byte {
 	return fields.AppendUint(AppendGrant(b, a.Grant), a.Delivered)
 }

@@ -19,6 +19,9 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink
 	if err := s.checkGrant(&spec); err != nil {
 		return 0, err
 	}
+	if err := s.checkEpoch(&spec); err != nil {
+		return 0, err
+	}
 	for {
 		q, err := s.topology.Readable(ctx, spec.Queue)
 		if err != nil {
@@ -41,6 +44,9 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink
 		timeoutMs, err := arguments.ConsumerTimeout(&spec, q, s.home.rules.Load().ConsumerTimeoutMs)
 		if err != nil {
 			return 0, err
+		}
+		if spec.Epoch != 0 {
+			timeoutMs = 0
 		}
 		id, err := s.attach(ctx, &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, credit: spec.Credit, sink: sink, timeoutMs: timeoutMs, settingsSem: make(chan struct{}, 1)})
 		if !s.topology.WasDeleted(q, err) {
@@ -67,6 +73,9 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 	s.consumers[c.id] = c
 	s.mu.Unlock()
 	err := c.requestAttach(ctx, false)
+	if c.hasFlag(&c.superseded) && err != nil {
+		err = c.queue.SupersededError()
+	}
 	s.mu.Lock()
 	closed := s.closed
 	s.mu.Unlock()
@@ -96,8 +105,11 @@ func (c *consumer) requestAttach(ctx context.Context, updateOnly bool) error {
 	request := func(incarnation mq.IncarnationID) []byte {
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(c.queue.ID)), uint64(incarnation))
 		a := c.attachment()
-		if body = fields.AppendBool(a.Append(body), updateOnly); a.Grant.Version > 0 {
+		if body = fields.AppendBool(a.Append(body), updateOnly); a.Grant.Version > 0 || a.Epoch != 0 {
 			body = a.AppendGrantState(body)
+		}
+		if a.Epoch != 0 {
+			body = fields.AppendUint(body, a.Epoch)
 		}
 		return body
 	}

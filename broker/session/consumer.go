@@ -49,6 +49,7 @@ type consumer struct {
 	ended             bool   // no delivery may reach the sink any more
 	paused            bool   // the consumer is about to end, so its leader must send nothing more
 	refusesDeliveries bool
+	superseded        bool // a consumer with a higher epoch has replaced it
 	cancelling        bool // the consumer is being cancelled, so a new leader need not attach it
 
 	// sinkMu is held from adding a pending delivery to unacked until the sink has it. A recall takes the same
@@ -254,7 +255,7 @@ func (c *consumer) attachment() peer.Attachment {
 	a := peer.Attachment{Queue: c.queue.ID, TimeoutMs: c.timeoutMs, UnreadMessages: c.unread.Messages, UnreadBytes: c.unread.Bytes, Latest: c.lastDelivery}
 	a.Key.Consumer, a.Prefetch = c.id, c.prefetchLimitLocked()
 	a.NoAck, a.Exclusive, a.Priority = c.spec.NoAck, c.spec.Exclusive, c.spec.Priority
-	a.Grant, a.Delivered = c.grant.forLeader(), c.grant.arrived
+	a.Grant, a.Delivered, a.Epoch = c.grant.forLeader(), c.grant.arrived, c.spec.Epoch
 	return a
 }
 

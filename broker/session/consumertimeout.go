@@ -27,7 +27,7 @@ func (h *Home) updateTimeouts(match func(*consumer) bool) {
 // refreshTimeout takes the timeout from q, unless the consumer has its own, and reports whether it changed.
 func (c *consumer) refreshTimeout(q *meta.Queue) bool {
 	ms, err := arguments.ConsumerTimeout(&c.spec, q, c.session.home.rules.Load().ConsumerTimeoutMs)
-	if err != nil || c.sink == nil || c.stream != nil {
+	if err != nil || c.sink == nil || c.stream != nil || c.spec.Epoch != 0 {
 		return false
 	}
 	c.mu.Lock()

@@ -24,7 +24,7 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 	now := time.Now()
 	for p.More() {
 		q, id, seq := mq.QueueID(p.Uint()), mq.ConsumerID(p.Uint()), mq.Seq(p.Uint())
-		redelivered, content := p.Bool(), p.Bytes()
+		marks, content := p.Byte(), p.Bytes()
 		body, valid := mq.ParseContent(content)
 		if p.Err() != nil || !valid {
 			t.slog.Error("dropped a malformed delivery", "peer", from, "group", g)
@@ -37,7 +37,7 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 		if isStale && !c.acceptsFromFormerLeader() {
 			continue // the resume to the queue's current leader did not list the message
 		}
-		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: redelivered || isStale, Content: body}
+		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: marks != 0 || isStale, Note: peer.NoteOfMarks(marks), Content: body}
 		if c != nil && c.noteDeliveryAndCheckStall(now) {
 			d.Content = slices.Clone(body) // otherwise a small message would pin the whole frame
 		} else {
@@ -58,8 +58,8 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 // refused message is sent back to the leader.
 func (t *tracker) handleBodyRef(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
-	d := mq.Delivery{Group: g, Queue: mq.QueueID(p.Uint()), Consumer: mq.ConsumerID(p.Uint()), Seq: mq.Seq(p.Uint()), Redelivered: p.Bool()}
-	body := peer.ReadBody(from, p)
+	d := mq.Delivery{Group: g, Queue: mq.QueueID(p.Uint()), Consumer: mq.ConsumerID(p.Uint()), Seq: mq.Seq(p.Uint())}
+	marks, body := p.Byte(), peer.ReadBody(from, p)
 	if p.Err() != nil {
 		t.slog.Error("dropped a malformed delivery", "peer", from, "group", g)
 		return
@@ -68,7 +68,7 @@ func (t *tracker) handleBodyRef(from mq.NodeID, p *fields.Reader) {
 	defer t.resumeMu.RUnlock()
 	c := t.consumers.get(d.Consumer)
 	isStale := t.isFormerLeader(g, from, term) || c != nil && c.group() != g
-	d.Redelivered = d.Redelivered || isStale
+	d.Redelivered, d.Note = marks != 0 || isStale, peer.NoteOfMarks(marks)
 	if c != nil && (!isStale || c.acceptsFromFormerLeader()) && c.deliverRef(d, term, body) {
 		return
 	}

@@ -173,6 +173,8 @@ func (h *Home) Frame(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) 
 		h.tracker.handleBodyRef(from, p)
 	case peer.FrameRecall:
 		h.tracker.handleRecall(from, p)
+	case peer.FrameSuperseded:
+		h.tracker.handleSuperseded(p)
 	case peer.FrameGrantReport:
 		h.tracker.handleGrantReport(from, p)
 	case peer.FrameAlarm:

@@ -22,6 +22,9 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 			return err
 		}
 	}
+	if st.Verdict == mq.Keep && len(st.Held) > 0 {
+		return s.keep(st)
+	}
 	if s.readsStreams.Load() {
 		st = s.settleStreams(st)
 	}
@@ -126,7 +129,7 @@ func (t *tracker) settle(c *consumer, first *mq.Held, r outbox.Settled) *outbox.
 	if err != nil || !o.Add(first.Queue, r) {
 		o = nil
 	}
-	if c != nil {
+	if c != nil && r.Note == 0 {
 		c.removeUnacked(r.First, r.Last)
 	}
 	t.resumeMu.RUnlock()

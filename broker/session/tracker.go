@@ -186,15 +186,17 @@ func (t *tracker) unsentSettlements(g mq.GroupID) (all []peer.Unacked) {
 //
 // The results unread and tail belong at the end of the frame, which an older leader does not read. unread
 // holds the counts of deliveries not yet written to clients. tail holds which consumers have had a delivery,
-// the timeouts of those that hold messages, and each consumer's latest delivery and grant.
+// the timeouts of those that hold messages, and each consumer's latest delivery, grant and epoch.
 func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []peer.Unacked) (frame, unread, tail []byte) {
 	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
-	var attachments, heldLists, servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants []byte
-	attachedCount, holderCount, hasGrants := 0, 0, false
+	var attachments, heldLists, servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants, epochs, heldEpochs []byte
+	attachedCount, holderCount, hasGrants, hasEpochs := 0, 0, false, false
 	for _, c := range consumers {
 		active, seqs := c.prepareResume()
 		a := c.attachment()
+		hasEpochs = hasEpochs || a.Epoch != 0
 		if active {
+			epochs = fields.AppendUint(epochs, a.Epoch)
 			attachments = a.Append(fields.AppendUint(attachments, uint64(a.Queue)))
 			unread, servedFlags = a.AppendUnread(unread), fields.AppendBool(servedFlags, a.Latest.Seq > 0)
 			latestSeqs = fields.AppendUint(latestSeqs, uint64(a.Latest.Seq))
@@ -205,7 +207,7 @@ func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []pee
 		}
 		if len(seqs) > 0 {
 			heldLists = peer.Unacked{Queue: a.Queue, Consumer: c.id, Seqs: seqs}.Append(heldLists)
-			timeouts = fields.AppendUint(timeouts, a.TimeoutMs)
+			timeouts, heldEpochs = fields.AppendUint(timeouts, a.TimeoutMs), fields.AppendUint(heldEpochs, a.Epoch)
 			holderCount++
 		}
 	}
@@ -213,9 +215,12 @@ func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []pee
 		heldLists, timeouts = u.Append(heldLists), fields.AppendUint(timeouts, 0)
 		holderCount++
 	}
-	if !hasGrants {
+	if !hasEpochs {
+		epochs, heldEpochs = nil, nil
+	}
+	if !hasGrants && !hasEpochs {
 		grants = nil
 	}
 	f = append(fields.AppendUint(f, uint64(attachedCount)), attachments...)
-	return append(fields.AppendUint(f, uint64(holderCount)), heldLists...), unread, slices.Concat(servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants)
+	return append(fields.AppendUint(f, uint64(holderCount)), heldLists...), unread, slices.Concat(servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants, epochs, heldEpochs)
 }

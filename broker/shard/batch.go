@@ -232,7 +232,7 @@ func (in *batchReceiver) deferBatch(from mq.NodeID, o queue.Origin, ops []byte) 
 // leave the group.
 func (in *batchReceiver) hitsBlockedQueue(ops []byte) (hit bool) {
 	err := queue.CheckOps(ops, func(op queue.Op) {
-		hit = hit || op.Kind == queue.Settle && in.l.relocations.blockedQueues[op.Queue]
+		hit = hit || (op.Kind == queue.Settle || op.Kind == queue.Keep) && in.l.relocations.blockedQueues[op.Queue]
 		for _, id := range op.Queues {
 			if q := in.l.queues[id]; q != nil && (q.blocked || in.l.lengths.isCapacityUnknown(q)) || in.l.relocations.blockedQueues[id] {
 				hit = true

@@ -37,6 +37,7 @@ func (cs *consumers) applyCredit(incarnation mq.IncarnationID, p *fields.Reader)
 }
 
 func (cs *consumers) attach(q *leaderQueue, c dispatch.Consumer) error {
+	cs.l.epochs.raise(q, c.Epoch)
 	err := q.dispatcher.Attach(c)
 	q.deletion.consumerEnded, q.idleTimer.hadConsumer = q.deletion.consumerEnded && err != nil, q.idleTimer.hadConsumer || err == nil
 	if err == nil {
@@ -67,7 +68,9 @@ func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Read
 	incarnation := mq.IncarnationID(p.Uint())
 	at := peer.ReadAttachment(p)
 	isUpdate := p.More() && p.Bool()
-	at.ReadGrantState(p)
+	if at.ReadGrantState(p); p.More() {
+		at.Epoch = p.Uint()
+	}
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return
@@ -86,6 +89,10 @@ func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Read
 		a.TryAgain() // retried until the queue has moved or is deleted
 		return
 	}
+	if !isUpdate && q.epoch.isStale(at.Epoch) {
+		a.Fail(rec.SupersededError())
+		return
+	}
 	if isUpdate {
 		q.setPrefetch(at.Key, at.Prefetch)
 		cs.l.timeouts.setTimeout(q, at.Key, at.Timeout)
@@ -93,7 +100,11 @@ func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Read
 		a.Fail(rec.ExclusiveUseError())
 		return
 	}
-	a.OK(nil)
+	if !isUpdate && at.Epoch != 0 && q.epoch.uncommitted {
+		cs.l.requests.add(q.id, attachRequest, request{Request: a, key: at.Epoch})
+	} else {
+		a.OK(nil)
+	}
 	cs.l.markDirty(q)
 	cs.l.dispatch()
 }
@@ -141,6 +152,10 @@ func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Read
 // refused and waits until the exclusive one has left.
 func (cs *consumers) reattach(q *leaderQueue, a *peer.Attachment, from mq.NodeID) {
 	q.forgetRefused(a.Key)
+	if q.epoch.isStale(a.Epoch) {
+		cs.l.epochs.cancel(a.Key)
+		return
+	}
 	if err := cs.attach(q, a.Consumer); err != nil {
 		cs.slog.Warn("cannot resume a consumer because another consumer has exclusive use of the queue", "queue", q.rec.Name, "peer", from)
 		q.refusedConsumers = append(q.refusedConsumers, refusedConsumer{*a, from})
@@ -181,9 +196,13 @@ func (cs *consumers) reconcile(q *leaderQueue, incarnation mq.IncarnationID, rep
 	}
 	if st != nil {
 		for consumer, h := range held {
+			if q.epoch.isStale(h.Epoch) {
+				continue
+			}
 			k := dispatch.Key{Incarnation: incarnation, Consumer: consumer}
 			cs.l.timeouts.noteTimeout(q, h.Timeout) // before Claim, so that the timeout of the claimed messages starts now
 			q.dispatcher.Claim(k, h.Seqs, st)
+			q.dispatcher.SetEpoch(k, h.Epoch)
 			if h.Timeout > 0 {
 				q.dispatcher.SetTimeout(k, h.Timeout)
 			}

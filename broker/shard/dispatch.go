@@ -130,11 +130,11 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 		dv.l.internalQueues.dispatchQueue(q, st)
 		return
 	}
-	if dv.l.relocations.isInTransit(q.id) || dv.l.isPurging(q) || q.deletion.closing != nil {
+	if dv.l.relocations.isInTransit(q.id) || dv.l.isPurging(q) || q.deletion.closing != nil || q.epoch.blocksDeliveries() {
 		if !dv.l.relocations.isAway(q.id) {
 			dv.l.exits.commit(q) // relocation waits for the withdrawn messages
 		}
-		return // dispatched again when the relocation or purge ends, or the closing fails
+		return // dispatched again when the relocation, the purge or the wait for a commit ends, or the closing fails
 	}
 	if required := st.RequiredView(); required > q.pause.recordIndex && !dv.l.pauses.catchUp(q, required) {
 		dv.l.exits.commit(q)
@@ -202,7 +202,7 @@ func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
 			break
 		}
 		rec := mustExist(dv.bodies.Peek(uint64(q.id), uint64(seq))) // the body stays in memory until deliver has copied it
-		if isExpired(rec.ExpiryMs, now, redelivered) {
+		if q.hasExpired(rec.ExpiryMs, now, redelivered) {
 			q.dispatcher.AddLinkCredit(k, 1, 0) // return the credit of the unsent message
 			if !dv.l.expiries.expire(q, k, seq) {
 				break
@@ -259,7 +259,7 @@ func (dv *deliveries) sendBodyRef(out *output, q *leaderQueue, k dispatch.Key, s
 	f = fields.AppendUint(f, uint64(q.id))
 	f = fields.AppendUint(f, uint64(k.Consumer))
 	f = fields.AppendUint(f, uint64(seq))
-	f = fields.AppendBool(f, redelivered)
+	f = append(f, dv.deliveryMarks(q, seq, redelivered))
 	bodyRef := peer.Body{Number: dv.lentBodies.LendWithin(&out.Loans, out.node, c), Head: head, BodyBytes: bodyBytes}
 	if !dv.lane.Send(out.node, bodyRef.Append(f)) {
 		dv.lentBodies.Release(out.node, bodyRef.Number)
@@ -278,7 +278,7 @@ func (dv *deliveries) appendDelivery(out *output, q *leaderQueue, k dispatch.Key
 	f = fields.AppendUint(f, uint64(q.id))
 	f = fields.AppendUint(f, uint64(k.Consumer))
 	f = fields.AppendUint(f, uint64(seq))
-	f = fields.AppendBool(f, redelivered)
+	f = append(f, dv.deliveryMarks(q, seq, redelivered))
 	out.frame = fields.AppendBytes(f, content)
 	out.messages++
 	if len(out.frame) >= frameFlushBytes {
@@ -317,7 +317,7 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 			continue
 		}
 		rec := dv.loadRecord(q, seq)
-		if isExpired(rec.ExpiryMs, dv.nowMs(), redelivered) {
+		if q.hasExpired(rec.ExpiryMs, dv.nowMs(), redelivered) {
 			dv.l.requests.set(q.id, getRequest, gets)
 			if !dv.l.expiries.expire(q, g.consumer, seq) {
 				break
@@ -389,7 +389,7 @@ func (dv *deliveries) newDispatcher(q *leaderQueue) *dispatch.Queue {
 		N: int(q.rules.Priorities.Max) + 1, Default: defaultRank,
 		Of: func(seq mq.Seq) uint8 {
 			if flags, priority, ok := dv.bodies.FlagsAndPriority(uint64(q.id), uint64(seq)); ok {
-				return q.rules.Priorities.Rank(flags, priority)
+				return q.rankOf(flags, priority)
 			}
 			return defaultRank // the message was removed, so its rank is unused
 		},
@@ -405,7 +405,7 @@ func (dv *deliveries) rankAll(q *leaderQueue, st *queue.Queue) {
 	if dv.prioritizedQueues[q.id] {
 		for seq, ok := st.Next(1); ok; seq, ok = st.Next(seq + 1) {
 			flags, priority, _ := dv.bodies.FlagsAndPriority(uint64(q.id), uint64(seq))
-			q.dispatcher.Enqueued(seq, q.rules.Priorities.Rank(flags, priority))
+			q.dispatcher.Enqueued(seq, q.rankOf(flags, priority))
 		}
 	}
 	q.dispatcher.Enqueued(st.Last(), q.rules.Priorities.Rank(0, 0)) // without a scan, this gives all messages the default rank

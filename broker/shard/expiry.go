@@ -82,7 +82,7 @@ func (ex *expiries) expireHeads(q *leaderQueue, st *queue.Queue, nowMs int64, de
 		if ex.l.exits.isThrottled(q) {
 			return 0 // the queue is dispatched again when its withdrawals are committed
 		}
-		seq, at, ok := q.dispatcher.FirstFrom(st, rank)
+		seq, at, ok := q.removableHead(st, rank)
 		if !ok {
 			q.expiry.mayExpire = foundHead || st.Count() > 0
 			break

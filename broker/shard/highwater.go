@@ -43,6 +43,7 @@ func (r *deliveryRate) update(total uint64, nowMs int64) uint64 {
 // message that may have been delivered is flagged as redelivered. Dispatch never passes the committed mark.
 func (dv *deliveries) advanceHighWater(q *leaderQueue, st *queue.Queue, nowMs int64) {
 	if q.dispatcher.Consumers() == 0 && len(dv.l.requests.list(q.id, getRequest)) == 0 {
+		dv.l.epochs.unreserve(q, st)
 		return
 	}
 	// If no message is beyond the committed mark, the proposal is not urgent, and can share a log entry with

@@ -41,6 +41,7 @@ type leader struct {
 	lag            *metadataLag
 	consumers      *consumers
 	grants         *grants
+	epochs         *epochs
 	deliveries     *deliveries
 	pauses         *pauses
 	rates          *rates
@@ -101,6 +102,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.lag = addFeature(l, &metadataLag{aheadNodes: map[mq.NodeID]*aheadNode{}})
 	l.consumers = addFeature(l, &consumers{})
 	l.grants = addFeature(l, &grants{})
+	l.epochs = addFeature(l, &epochs{})
 	l.deliveries = addFeature(l, &deliveries{outputs: map[mq.NodeID]*output{}})
 	l.pauses = addFeature(l, &pauses{})
 	l.rates = addFeature(l, &rates{})
@@ -147,6 +149,7 @@ type leaderQueue struct {
 
 	blocked          bool              // batchReceiver: batches for the queue are deferred
 	refusedConsumers []refusedConsumer // consumers
+	epoch            queueEpoch        // epochs
 	highWater        highWaterProposal // deliveries
 	turns            windowTurns       // deliveries
 	pause            queuePause        // pauses
@@ -287,6 +290,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 	st := l.state.Queue(rec.ID)
 	if st != nil {
 		q.expiry.mayExpire = st.Count() > 0 // assumed until the messages have been examined
+		q.epoch.number = st.Epoch()
 		l.deliveries.rankAll(q, st)
 		// Messages that an earlier leader may have delivered are flagged as redelivered. The high-water mark
 		// can be beyond the last message, but that leader cannot have delivered messages that did not exist
@@ -408,7 +412,7 @@ func (l *leader) applyEnqueued(m *queue.Enqueued) {
 		q.expiry.mayExpire = true
 	}
 	if q.rules.Priorities.Max > 0 {
-		q.dispatcher.Enqueued(m.Seq, q.rules.Priorities.Rank(m.Flags, m.Priority))
+		q.dispatcher.Enqueued(m.Seq, q.rankOf(m.Flags, m.Priority))
 	}
 	if q.delays != nil {
 		q.delays.add(delayedMessage{m.ExpiryMs, m.Seq})
@@ -448,6 +452,10 @@ func (l *leader) activateQueues() {
 func (l *leader) activateQueue(rec *meta.Queue) {
 	st := l.state.Queue(rec.ID)
 	if st == nil || l.queues[rec.ID] != nil {
+		return
+	}
+	if st.Epoch() != 0 && st.HighWater() > st.Last() { // see epochs.unreserve
+		l.markDirty(l.ensureQueue(rec))
 		return
 	}
 	seq, ok := st.Next(1)

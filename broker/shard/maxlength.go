@@ -320,6 +320,9 @@ func (ll *lengthLimits) releaseAllAdmissions() {
 // The outboxes bound the arrivals that are ahead of these drops in the log.
 func (ll *lengthLimits) dropHead(q *leaderQueue, st *queue.Queue, over *excess) bool {
 	seq, ok := q.dispatcher.First(st)
+	if q.epoch.number != 0 {
+		seq, ok = q.dispatcher.FirstUndelivered(st)
+	}
 	if !ok || q.length.arrivals == 0 && ll.l.exits.isThrottled(q) {
 		return false
 	}

@@ -210,6 +210,7 @@ func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 	peer.ReadTimeouts(p, x.held)
 	readLatest(p, x.consumers)
 	readGrants(p, x.consumers)
+	peer.ReadEpochs(p, x.consumers, x.held)
 	if p.Err() != nil {
 		s.slog.Warn("dropped a malformed consumer state report for a moved queue", "peer", from)
 		return

@@ -190,6 +190,7 @@ const (
 	detachRequest                    // the outcome of the auto-deletion that it has caused
 	stepRequest                      // the commit of the queue.RelocationResult in detail
 	viewRequest                      // the commit of the required metadata index; key is its token
+	attachRequest                    // the commit of the consumer's epoch, which is its key
 )
 
 // request is a request that has no response yet.

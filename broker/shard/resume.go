@@ -91,6 +91,7 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 	peer.ReadTimeouts(p, held)
 	readLatest(p, consumers)
 	readGrants(p, consumers)
+	peer.ReadEpochs(p, consumers, held)
 	if p.Err() != nil {
 		s.slog.Warn("dropped a malformed consumer state report", "peer", from)
 		return

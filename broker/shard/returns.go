@@ -98,7 +98,7 @@ func (q *leaderQueue) awaitsReturn(st *queue.Queue) bool {
 // requeue makes those of seqs that k holds ready again. If the queue counts delivery attempts, or the
 // return has annotations, it proposes the new counts first.
 func (rt *returns) requeue(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, how peer.Return) {
-	if !q.rules.CountsAttempts() && len(how.Annotations) == 0 || rt.l.relocations.isAway(q.id) {
+	if !q.countsAttempts() && len(how.Annotations) == 0 || rt.l.relocations.isAway(q.id) {
 		q.dispatcher.Return(k, seqs)
 		return
 	}
@@ -107,7 +107,7 @@ func (rt *returns) requeue(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, how pe
 
 // countConsumerReturns counts the return of all unsettled messages of a consumer that has ended.
 func (rt *returns) countConsumerReturns(q *leaderQueue, k dispatch.Key, failed bool) {
-	if q.rules.CountsAttempts() {
+	if q.countsAttempts() {
 		rt.proposeCounts(q, failed, nil, func(each func(mq.Seq)) { q.dispatcher.WithdrawAll(k, each) })
 	}
 }
@@ -115,7 +115,7 @@ func (rt *returns) countConsumerReturns(q *leaderQueue, k dispatch.Key, failed b
 // countIncarnationReturns calls countConsumerReturns for each consumer of an incarnation. The end of a node
 // does not count as a failed attempt.
 func (rt *returns) countIncarnationReturns(q *leaderQueue, incarnation mq.IncarnationID) {
-	if !q.rules.CountsAttempts() {
+	if !q.countsAttempts() {
 		return
 	}
 	for _, k := range q.dispatcher.Keys(incarnation) {

@@ -47,6 +47,11 @@ func (q *Queue) ExclusiveUseError() *mq.Error {
 	return mq.Errorf(mq.AccessRefused, "queue '%s' in vhost '%s' in exclusive use", q.Name, q.VHost)
 }
 
+// SupersededError returns the error for a consumer that one with a higher epoch has replaced.
+func (q *Queue) SupersededError() *mq.Error {
+	return mq.Errorf(mq.ResourceLocked, "a later connection has taken over queue '%s' in vhost '%s'", q.Name, q.VHost)
+}
+
 // InUseError returns the error for deleting a queue that has consumers.
 func (q *Queue) InUseError() *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' in use", q.Name, q.VHost)

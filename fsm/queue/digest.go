@@ -140,6 +140,9 @@ func (r *extraState) digest(h uint64) uint64 {
 			}
 		}
 	}
+	if r.epoch != 0 {
+		h = mix(mix(h, r.epoch), 1)
+	}
 	if r.requiredView != 0 {
 		h = mix(h, r.requiredView)
 	}
@@ -219,6 +222,9 @@ func (q *Queue) computeHoles() (holes, live uint64) {
 // noteDigest returns a note's contribution to notes.sum.
 func noteDigest(seq mq.Seq, n Note, dueMs int64) uint64 {
 	h := mix(mix(seedNote, uint64(seq)), uint64(n.Failed)<<32|uint64(n.Acquired))
+	if n.Progress != 0 {
+		h = mix(h, 1+uint64(n.Progress))
+	}
 	if n.Buried {
 		h = mix(h, 1)
 	}

@@ -19,8 +19,8 @@ const (
 )
 
 // The opcodes of parts. Step defines more. The purges, partClose, partMove, partCancelMove,
-// partHandover and StepFreeze take effect only if they are logged in the term in which the leader decided
-// them. All other parts are idempotent and valid in any term. "Level" means the cluster's feature level.
+// partHandover, partUnreserve and StepFreeze take effect only if they are logged in the term in which the leader
+// decided them. All other parts are idempotent and valid in any term. "Level" means the cluster's feature level.
 const (
 	partBatch              = 0x10 // uvarint node | uvarint incarnation | uvarint seq | operations
 	partRefusalBatch       = 0x12 // uvarint node | uvarint incarnation | uvarint seq | uvarint n | n x (uvarint message distance | uvarint queue<<1|bury) | operations
@@ -42,6 +42,8 @@ const (
 	partPurgeReady         = 0x3D // as partPurge; see AppendPurgeReady. Since level 15
 	partRequireView        = 0x48 // uvarint queue | uvarint metadata index. Since level 18
 	partAnnotate           = 0x49 // see AppendAnnotate. Since level 19
+	partEpoch              = 0x4A // uvarint queue | uvarint epoch. Since level 20
+	partUnreserve          = 0x4B // uvarint queue | uvarint upTo. Since level 20
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
@@ -74,10 +76,7 @@ func AppendBatch(dst []byte, o Origin, ops []byte) []byte {
 
 // AppendReserve appends a reservation, which raises the delivered high-water mark of q to at least upTo.
 func AppendReserve(dst []byte, q mq.QueueID, upTo mq.Seq) []byte {
-	dst = append(dst, partReserve)
-	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(q))+uvarintLen(uint64(upTo))))
-	dst = binary.AppendUvarint(dst, uint64(q))
-	return binary.AppendUvarint(dst, uint64(upTo))
+	return appendQueueNumber(dst, partReserve, q, uint64(upTo))
 }
 
 // AppendPurge appends a purge of the live messages of q up to and including upTo, apart from those in except.
@@ -189,8 +188,8 @@ func checkPart(opcode byte, payload []byte) error {
 	case partClose:
 		_, err := parseClose(payload)
 		return err
-	case partReserve:
-		_, _, err := parseReserve(payload)
+	case partReserve, partUnreserve, partEpoch:
+		_, _, err := parseQueueNumber(payload)
 		return err
 	case partRequireView:
 		_, _, err := parseRequireView(payload)
@@ -257,19 +256,24 @@ func parsePurge(b []byte) (purge, error) {
 	return p, nil
 }
 
-func parseReserve(b []byte) (mq.QueueID, mq.Seq, error) {
-	q, b := uvarint(b)
-	upTo, b := uvarint(b)
-	if b == nil || len(b) != 0 {
-		return 0, 0, errors.New("reservation is malformed")
-	}
-	return mq.QueueID(q), mq.Seq(upTo), nil
-}
-
 func parseDelete(b []byte) (mq.QueueID, error) {
 	q, b := uvarint(b)
 	if b == nil || len(b) != 0 {
 		return 0, errors.New("deletion is malformed")
 	}
 	return mq.QueueID(q), nil
+}
+
+func appendQueueNumber(dst []byte, opcode byte, q mq.QueueID, n uint64) []byte {
+	dst = binary.AppendUvarint(append(dst, opcode), uint64(uvarintLen(uint64(q))+uvarintLen(n)))
+	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(q)), n)
+}
+
+func parseQueueNumber(b []byte) (mq.QueueID, uint64, error) {
+	q, b := uvarint(b)
+	n, b := uvarint(b)
+	if b == nil || len(b) != 0 {
+		return 0, 0, errors.New("queue and number are malformed")
+	}
+	return mq.QueueID(q), n, nil
 }

@@ -57,6 +57,7 @@ type extraState struct {
 	closure       *Closure         // nil while the queue is open
 	transactions  transactions     // only a transaction queue has them
 	requiredView  uint64           // see RequiredView
+	epoch         uint64           // see Epoch
 }
 
 func (q *Queue) ensureExtra() *extraState {

@@ -17,6 +17,7 @@ type noteEntry struct {
 // Note is extra replicated state that only few live messages have. It is removed with the message.
 type Note struct {
 	Buried           bool   // the message was refused, and is enqueued only to be dead-lettered
+	Progress         uint8  // see mq.Settlement.Note
 	Failed, Acquired uint32 // failed deliveries, and all deliveries that ended in a return
 }
 
@@ -175,8 +176,11 @@ func (q *Queue) eachNote(f func(seq mq.Seq, n Note, dueMs int64)) {
 const (
 	noteBuried      = 1
 	noteCounts      = 2
-	noteDue         = 4 // since snapshotVersionDue
-	noteAnnotations = 8 // since snapshotVersionAnnotations
+	noteDue         = 4                             // since snapshotVersionDue
+	noteAnnotations = 8                             // since snapshotVersionAnnotations
+	noteProgress    = mq.NoteMax * noteProgressUnit // since snapshotVersionEpochs
+
+	noteProgressUnit = 16
 )
 
 // appendNotes appends the notes of a queue:
@@ -191,7 +195,7 @@ func (q *Queue) appendNotes(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(n))
 	prev := mq.Seq(0)
 	q.eachNote(func(seq mq.Seq, n Note, due int64) {
-		bits := uint64(0)
+		bits := uint64(n.Progress) * noteProgressUnit
 		if n.Buried {
 			bits |= noteBuried
 		}
@@ -230,6 +234,9 @@ func (q *Queue) restoreNotes(b []byte, version byte) ([]byte, error) {
 	if version >= snapshotVersionAnnotations {
 		knownBits |= noteAnnotations
 	}
+	if version >= snapshotVersionEpochs {
+		knownBits |= noteProgress
+	}
 	n, b := uvarint(b)
 	seq := mq.Seq(0)
 	for range n {
@@ -257,7 +264,7 @@ func (q *Queue) restoreNotes(b []byte, version byte) ([]byte, error) {
 // malformed.
 func (q *Queue) restoreNote(seq mq.Seq, bits uint64, b []byte) (rest []byte) {
 	n := q.ensureNote(seq)
-	n.Buried = bits&noteBuried != 0
+	n.Buried, n.Progress = bits&noteBuried != 0, uint8(bits&noteProgress/noteProgressUnit)
 	if bits&noteCounts != 0 {
 		if n.Failed, n.Acquired, b = parseCounts(b); n.Failed|n.Acquired == 0 {
 			return nil

@@ -34,6 +34,8 @@ const (
 	Reject OpKind = 0x22
 	// RejectAnnotated is a Reject with annotations (annotations.go). Since level 19.
 	RejectAnnotated OpKind = 0x23
+	// Keep raises Note.Progress for a range of one queue (epoch.go). Since level 20.
+	Keep OpKind = 0x2D
 	// EnqueuedFor adds the preceding message to an atomic transaction, and Commit decides one (transaction.go). Both
 	// need feature level 18.
 	EnqueuedFor OpKind = 0x40
@@ -61,7 +63,7 @@ type Op struct {
 	Content         mq.Content    // nil for a multipart message, which only Apply assembles
 	stagedBodyBytes int64         // body size of a multipart message
 	guard           *enqueueGuard // nil unless the message is deduplicated
-	// Queue, First and Last are the range of a Settle. First > Last is empty.
+	// Queue, First and Last are the range of a Settle or a Keep. First > Last is empty.
 	Queue       mq.QueueID
 	First, Last mq.Seq
 	Rejected    bool // the operation is a Reject
@@ -188,6 +190,10 @@ func checkOpsPrefix(ops []byte, each func(op Op)) (invalid []byte, err error) {
 			}
 			queues = append(queues[:0], c.Source)
 			op.Queues = queues
+		case Keep:
+			if op.Queue, op.First, op.Last, _, err = parseKeep(payload); err != nil {
+				return ops, err
+			}
 		case Settle, Reject, RejectAnnotated:
 			_, payload = splitAnnotations(op.Kind, payload)
 			op.Kind, op.Rejected = Settle, op.Kind != Settle
@@ -226,6 +232,8 @@ func checkOpsForApply(ops []byte) error {
 			_, _, err = parseStage(payload)
 		case Commit:
 			_, err = parseCommit(payload)
+		case Keep:
+			_, _, _, _, err = parseKeep(payload)
 		case Settle, Reject, RejectAnnotated:
 			_, payload = splitAnnotations(OpKind(opcode), payload)
 			_, _, _, err = parseRange(payload)

@@ -57,6 +57,9 @@ const (
 	snapshotVersionRequiredView = 13
 	// Version 14 adds annotations to notes. It is written only while a message has some (feature level 19).
 	snapshotVersionAnnotations = 14
+	// Version 15 adds each queue's Epoch after its RequiredView, and noteProgress. It is written only while a queue
+	// has an epoch (feature level 20).
+	snapshotVersionEpochs = 15
 )
 
 const (
@@ -144,6 +147,9 @@ func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 	if version >= snapshotVersionRequiredView {
 		dst = binary.AppendUvarint(dst, q.RequiredView())
 	}
+	if version >= snapshotVersionEpochs {
+		dst = binary.AppendUvarint(dst, q.Epoch())
+	}
 	return dst
 }
 
@@ -176,6 +182,11 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 			err = errSnapshot
 		}
 	}
+	if err == nil && version >= snapshotVersionEpochs {
+		if b = q.restoreEpoch(b); b == nil {
+			err = errSnapshot
+		}
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -185,6 +196,9 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
+	if slices.ContainsFunc(s.sortedQueues, (*Queue).hasEpoch) {
+		return snapshotVersionEpochs
+	}
 	if slices.ContainsFunc(s.sortedQueues, (*Queue).hasAnnotations) { // annotations imply counting
 		return snapshotVersionAnnotations
 	}
@@ -304,8 +318,8 @@ func restore(b []byte) (*State, error) {
 		return nil, errSnapshot
 	}
 	version := b[0]
-	if version < snapshotVersion || version > snapshotVersionAnnotations {
-		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionAnnotations)
+	if version < snapshotVersion || version > snapshotVersionEpochs {
+		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionEpochs)
 	}
 	s, b := New(), b[1:]
 	if s.countsRemovals = version >= snapshotVersionCounting; s.countsRemovals {

@@ -93,11 +93,18 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 				s.close(&op, fx)
 			}
 		case partReserve:
-			id, upTo, _ := parseReserve(payload)
+			id, upTo, _ := parseQueueNumber(payload)
 			if q := s.ensureQueue(id); q.phase == phaseResident {
-				q.highWater = max(q.highWater, upTo)
+				q.highWater = max(q.highWater, mq.Seq(upTo))
 				fx.Reserved = append(fx.Reserved, Reserved{id, q.highWater})
 			}
+		case partUnreserve:
+			if id, upTo, _ := parseQueueNumber(payload); decidedTerm == term {
+				s.unreserve(id, mq.Seq(upTo))
+			}
+		case partEpoch:
+			id, epoch, _ := parseQueueNumber(payload)
+			s.raiseEpoch(id, epoch)
 		case partRequireView:
 			id, index, _ := parseRequireView(payload)
 			s.requireView(id, index)
@@ -228,6 +235,9 @@ func (s *State) applyNonEnqueue(n *homeNode, kind OpKind, payload []byte, enqueu
 	case EnqueuedFor:
 		id, address, _ := parseStage(payload)
 		s.stage(n, id, address, fx.Enqueued[enqueuedStart:])
+	case Keep:
+		id, first, last, progress, _ := parseKeep(payload)
+		s.keep(id, first, last, progress)
 	case Reject, RejectAnnotated:
 		annotations, payload := splitAnnotations(kind, payload)
 		id, first, last, _ := parseRange(payload)
