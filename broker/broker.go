@@ -15,6 +15,8 @@ import (
 	"warren/broker/admin/deadletter"
 	"warren/broker/admin/move"
 	"warren/broker/admin/relocate"
+	"warren/broker/compacted"
+	"warren/broker/compacted/retained"
 	"warren/broker/metadata"
 	"warren/broker/outbox/alarm"
 	"warren/broker/outbox/forward"
@@ -42,6 +44,9 @@ type Broker struct {
 	*queueclient.Client
 	*alarm.Table
 	*session.ExchangeCounters
+	Compacted *compacted.Store
+	Retained  *retained.Store
+
 	slog            *slog.Logger
 	nowMs           func() int64
 	stopping        func() bool    // may be nil
@@ -100,6 +105,8 @@ type Options struct {
 	CPUScarcity func() float64
 	// Zone is recorded in the metadata whenever the node registers. It may be empty.
 	Zone string
+	// RetainedMaxBytes limits the retained MQTT messages of each vhost; 0 is unlimited.
+	RetainedMaxBytes int64
 }
 
 // Watcher observes the metadata. Its methods must not block.
@@ -129,6 +136,7 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.transit = &handover.Transit{Account: o.Budget.Account(budget.Handovers), LowOnMemory: b.Alarms.LowOnMemory}
 	b.Client, b.Table, b.ExchangeCounters = b.Queues, b.Alarms, b.Exchanges
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Queues, Placement: b.Placer, Incarnation: b.peers.IncarnationID, VHosts: o.VHosts}
+	b.openCompactedQueues(&o)
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
 	b.captures = backup.NewServer(b.backupGroup, b.peers.Lent, o.Limits)
 	b.relocator = relocate.New(relocateHost{b}, b.peers, o.Log)
@@ -162,7 +170,7 @@ func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streaml
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
 		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
-		Stopping: b.stopping, CPUScarcity: b.cpuScarcity,
+		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, Rewrite: b.Compacted.StartRewrite,
 	})
 }
 
@@ -315,6 +323,7 @@ func (b *Broker) Sweep() {
 		s.Sweep()
 	}
 	b.Home.Sweep()
+	b.Retained.Sweep()
 }
 
 // Metadata returns this node's metadata replica.
@@ -358,6 +367,7 @@ func (b *Broker) Close() {
 	for _, g := range streamGroups {
 		b.stopRetention(g)
 	}
+	b.Compacted.Close()
 	b.mover.Close()
 	b.relocator.Close()
 	b.captures.Close()

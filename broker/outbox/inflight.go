@@ -123,6 +123,9 @@ func (b *Sender) releaseBatch(s *sentBatch) {
 
 func (s *sentBatch) notify(queueName func(mq.QueueID) string) {
 	notifyWaiters(s.settlementWaiters, mq.Confirmed)
+	if len(s.outcomes) > 0 {
+		s.passOutcomes()
+	}
 	if len(s.refused) == 0 {
 		notifyWaiters(s.messageWaiters, mq.Confirmed)
 		return

@@ -122,6 +122,7 @@ type sentBatch struct {
 	sentAt    time.Time // set only if the batch has messages
 	hasResult bool
 	refused   []queue.Span // its refused messages, from the result
+	outcomes  []byte       // see recordOutcomes
 }
 
 // urgentFlag returns peer.Urgent if a client waits for one of the batch's settlements.
@@ -169,7 +170,7 @@ type Message struct {
 	Identity        *queue.Identity        // set for a handover from another group
 	Claim           *mq.Claim              // set for a message that a link publishes exactly once
 	History         *queue.DeliveryHistory // set for a message restored from a backup
-	Stage           []byte                 // from queue.AppendStage; set for a message of an atomic transaction
+	Stage           []byte                 // from queue.AppendStage for a message of an atomic transaction, or from queue.AppendWrite
 	Chain           *Chain                 // set if a stream message must not be committed after an earlier one is dropped; Enqueue only
 	Admitted        bool                   // Set.HasSpace has admitted the message, so Enqueue does not wait for space
 }
@@ -278,8 +279,8 @@ func appendMessage(dst []byte, m *Message, content []byte) []byte {
 	return queue.AppendEnqueueOnce(dst, m.NowMs, m.Windows, m.Queues, m.Flags, m.Priority, m.ExpiryMs, content)
 }
 
-// appendTrailer appends the message's transaction or delivery history, which must directly follow it in the same
-// batch.
+// appendTrailer appends the message's transaction, write or delivery history, which must directly follow it in the
+// same batch.
 func appendTrailer(dst []byte, m *Message) []byte {
 	if m.History == nil {
 		return append(dst, m.Stage...)

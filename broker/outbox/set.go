@@ -143,6 +143,10 @@ func (s *Set) Results(p *fields.Reader, onUnreadable func(mq.GroupID)) {
 		if code&peer.SomeRefused != 0 {
 			refused = readRefused(p, code)
 		}
+		var outcomes []byte
+		if code != peer.BatchUnreadable && code&peer.HasOutcomes != 0 {
+			code, outcomes = code&^peer.HasOutcomes, p.Bytes()
+		}
 		switch {
 		case p.Err() != nil:
 			return
@@ -153,6 +157,9 @@ func (s *Set) Results(p *fields.Reader, onUnreadable func(mq.GroupID)) {
 			o.Unreadable(seq)
 			onUnreadable(g)
 		default:
+			if outcomes != nil {
+				o.recordOutcomes(seq, outcomes)
+			}
 			o.Result(seq, queue.Code(code&^peer.SomeRefusedTyped), refused)
 		}
 	}

@@ -49,6 +49,10 @@ const (
 	SomeRefusedTyped = 0xC0
 )
 
+// HasOutcomes is a flag in a result's code: queue.Result.Outcomes follows the result and its spans. Only a batch with
+// writes to compacted queues has it.
+const HasOutcomes = 0x20
+
 // A delivery in a FrameDeliver or FrameBodyRef has one byte of marks. It is 0 for a first delivery, and otherwise
 // 1 plus mq.Delivery.Note. Notes exist since meta.LevelMQTT.
 

@@ -49,6 +49,8 @@ const (
 	CallResigned                 // any node: the sender has stopped leading the group; there is no response
 	CallArrival                  // respond when the messages of a committed transaction are in their queues
 	CallRequireView              // commit the metadata index below which no leader may deliver from a queue
+	CallReadKeys                 // read a page of a compacted queue
+	CallKeyArrival               // respond when a message of a compacted queue is in the queues that it was handed over to
 )
 
 // The first byte of a response.

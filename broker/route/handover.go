@@ -109,7 +109,7 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	switch {
 	case x.To != nil:
 		m, err = buildMovedMessage(x.To, x.Flags, content)
-	case x.Why == address.Committed:
+	case x.Why == address.Committed, x.Why == address.Published:
 		m = buildCommittedMessage(x.Flags, content)
 	case x.Why == address.DelayOver:
 		m, err = buildDelayedMessage(x.Queue, x.Flags, content)
@@ -146,8 +146,8 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	return p, nil
 }
 
-// buildCommittedMessage returns a message of an atomic transaction, unchanged. Its queues are fixed, and it is routed
-// only to find the deduplication exchanges on their paths.
+// buildCommittedMessage returns a message of an atomic transaction or a compacted queue, unchanged. The queues of the
+// former are fixed, and it is routed only to find the deduplication exchanges on their paths.
 func buildCommittedMessage(flags uint8, c mq.Content) rewrittenMessage {
 	senderKeys, _ := format.ReadSenderKeys(c) // the client's node has checked them
 	return rewrittenMessage{content: c, exchange: string(c.Exchange()), keys: append([][]byte{c.RoutingKey()}, senderKeys.Keys...), flags: flags, ttlMs: format.TTL(c)}

@@ -316,6 +316,7 @@ func (in *batchReceiver) addResult(r *queue.Result) {
 	f := in.results[node]
 	f = fields.AppendUint(f, uint64(r.Origin.Incarnation))
 	f = fields.AppendUint(f, r.Origin.Seq)
+	codeAt := len(f)
 	switch {
 	case len(r.Refused) == 0:
 		f = fields.AppendUint(append(f, byte(r.Code)), r.Last)
@@ -323,6 +324,10 @@ func (in *batchReceiver) addResult(r *queue.Result) {
 		f = queue.AppendTypedSpans(fields.AppendUint(append(f, byte(r.Code)|peer.SomeRefusedTyped), r.Last), r.Refused)
 	default:
 		f = queue.AppendSpans(fields.AppendUint(append(f, byte(r.Code)|peer.SomeRefused), r.Last), r.Refused)
+	}
+	if len(r.Outcomes) > 0 {
+		f[codeAt] |= peer.HasOutcomes
+		f = fields.AppendBytes(f, r.Outcomes)
 	}
 	in.results[node] = f
 }

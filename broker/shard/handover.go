@@ -54,7 +54,7 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 	case x.Why == address.Moved && outcome != handover.Arrived:
 		hs.l.moves.proposeCancel(x, outcome)
 		return
-	case x.Why == address.Moved, x.Why == address.Committed:
+	case x.Why == address.Moved, x.Why == address.Committed, x.Why == address.Published:
 	case outcome != handover.Arrived:
 		hs.stats.LettersDropped++
 		why = mq.Undelivered

@@ -25,6 +25,8 @@ func (iq *internalQueues) dispatchQueue(q *leaderQueue, st *queue.Queue) {
 		iq.releaseDue(q, st)
 	case meta.RoleRecentHistory:
 		iq.trimHistory(q, st)
+	case meta.RoleCompacted:
+		iq.l.compacted.dispatchQueue(q, st)
 	}
 	iq.l.requests.remove(q.id, listRequest, func(r request) bool { return r.detail.(func() bool)() })
 	iq.l.exits.commit(q)

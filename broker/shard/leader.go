@@ -58,6 +58,7 @@ type leader struct {
 	backupHolds    *backupHolds
 	moves          *moves
 	internalQueues *internalQueues
+	compacted      *compactedQueues
 	deletions      *deletions
 	closings       *closings
 	queueTTL       *queueTTL
@@ -119,6 +120,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.backupHolds = addFeature(l, &backupHolds{byNumber: map[uint64]*backupHold{}})
 	l.moves = addFeature(l, &moves{activeJobs: map[uint64]*moveJob{}, jobByMessage: map[messageKey]*moveJob{}, cancelOutcomes: map[messageKey]byte{}})
 	l.internalQueues = addFeature(l, &internalQueues{})
+	l.compacted = addFeature(l, &compactedQueues{})
 	l.deletions = addFeature(l, &deletions{})
 	l.closings = addFeature(l, &closings{metadataWaiters: map[mq.QueueID][]deletionCallback{}, finalLetters: map[mq.QueueID]*finalLetters{}})
 	l.queueTTL = addFeature(l, &queueTTL{})
@@ -341,6 +343,9 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 	for i := range fx.Committed {
 		l.transactions.applyCommitted(&fx.Committed[i])
 	}
+	for _, h := range fx.HandedOver {
+		l.compacted.applyHandedOver(h)
+	}
 	for _, r := range fx.Removed {
 		l.exits.applyRemoved(r)
 	}
@@ -350,8 +355,11 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 		if r.Queue.IsTransactionQueue() {
 			continue
 		}
-		l.stats.Settled += uint64(r.Last-r.First) + 1
-		if q := l.queues[r.Queue]; q != nil {
+		q := l.queues[r.Queue]
+		if q == nil || q.rec.Role != meta.RoleCompacted {
+			l.stats.Settled += uint64(r.Last-r.First) + 1
+		}
+		if q != nil {
 			q.dispatcher.Settled(r.First, r.Last)
 			q.forgetReturns(r.First, r.Last)
 			l.internalQueues.applySettled(q, r.First, r.Last)
@@ -398,11 +406,15 @@ func (l *leader) applyEnqueued(m *queue.Enqueued) {
 	if m.Queue.IsTransactionQueue() {
 		return
 	}
+	q := l.findQueue(m.Queue)
+	if q != nil && q.rec.Role == meta.RoleCompacted { // a write is not a client's message
+		l.markDirty(q)
+		return
+	}
 	l.stats.Enqueued++
 	if c, ok := mq.ParseContent(m.Content); ok && format.IsAMQP10(c) {
 		l.stats.EnqueuedAMQP10++
 	}
-	q := l.findQueue(m.Queue)
 	if q == nil {
 		return // if the queue appears later, its messages are examined then
 	}

@@ -511,5 +511,5 @@ func (s *Replica) IsEmpty(id mq.QueueID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q := s.state.Queue(id)
-	return s.lastLedTerm > 0 && s.damageErr == nil && (q == nil || q.Count() == 0 && !q.HasHandovers())
+	return s.lastLedTerm > 0 && s.damageErr == nil && (q == nil || q.Count() == 0 && !q.HasHandovers() && q.Index().Len() == 0)
 }

@@ -65,6 +65,8 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		a.TryAgain() // the requester looks up the queue's group again
 	case rec.Role != meta.ClientQueue && !l.log.Lease():
 		a.TryAgain() // another leader may have committed later entries
+	case rec.Role == meta.RoleCompacted:
+		l.compacted.serveRequest(a, kind, rec, p)
 	case rec.Role != meta.ClientQueue:
 		l.internalQueues.serveRequest(a, kind, rec, p)
 	case kind == peer.CallStream:
@@ -182,15 +184,16 @@ func (l *leader) isPurging(q *leaderQueue) bool {
 type requestKind uint8
 
 const (
-	getRequest    requestKind = iota // its turn in dispatch
-	moveRequest                      // the outcome for each message; key is the move's id
-	listRequest                      // bodies from disk; detail is the tryRespond function of serveListing
-	cancelRequest                    // the removal of a delayed message; key is its sequence number
-	purgeRequest                     // the commit of the purge; key is its token
-	detachRequest                    // the outcome of the auto-deletion that it has caused
-	stepRequest                      // the commit of the queue.RelocationResult in detail
-	viewRequest                      // the commit of the required metadata index; key is its token
-	attachRequest                    // the commit of the consumer's epoch, which is its key
+	getRequest     requestKind = iota // its turn in dispatch
+	moveRequest                       // the outcome for each message; key is the move's id
+	listRequest                       // bodies from disk; detail is the tryRespond function of serveListing
+	cancelRequest                     // the removal of a delayed message; key is its sequence number
+	purgeRequest                      // the commit of the purge; key is its token
+	detachRequest                     // the outcome of the auto-deletion that it has caused
+	stepRequest                       // the commit of the queue.RelocationResult in detail
+	viewRequest                       // the commit of the required metadata index; key is its token
+	attachRequest                     // the commit of the consumer's epoch, which is its key
+	arrivalRequest                    // the end of a compacted queue's handover; key is its sequence number
 )
 
 // request is a request that has no response yet.
@@ -271,6 +274,7 @@ func (t requestTable) failQueue(rec *meta.Queue) {
 	noExchange := func(a peer.Request) { a.Fail(meta.NoExchange(rec.VHost, rec.Name)) }
 	t.respond(rec.ID, getRequest, nil, noQueue)
 	t.respond(rec.ID, moveRequest, nil, noQueue)
+	t.respond(rec.ID, arrivalRequest, nil, noQueue)
 	t.respond(rec.ID, listRequest, nil, noExchange)
 	t.respond(rec.ID, cancelRequest, nil, noExchange)
 }

@@ -69,8 +69,9 @@ type core struct {
 	host        Host
 	slog        *slog.Logger
 	nowMs       func() int64
-	stopping    func() bool    // may be nil
-	cpuScarcity func() float64 // may be nil
+	stopping    func() bool       // may be nil
+	cpuScarcity func() float64    // may be nil
+	rewrite     func(*meta.Queue) // may be nil
 	limits      tuning.Limits
 	budget      *budget.Budget     // shared by the node's shards
 	transit     *handover.Transit  // shared by the node's shards
@@ -117,13 +118,15 @@ type Options struct {
 	Stopping func() bool
 	// CPUScarcity, if set, is cpuload.Sampler.Scarcity.
 	CPUScarcity func() float64
+	// Rewrite, if set, is compacted.Store.StartRewrite.
+	Rewrite func(*meta.Queue)
 }
 
 // New returns a Replica with no messages. Start must be called to give it a log.
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, staging: staging{account: o.Staging}, core: core{
 		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, stopping: o.Stopping, cpuScarcity: o.CPUScarcity, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
-		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
+		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, rewrite: o.Rewrite, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
 	}}
 	s.bodies, s.effects.Flush = s.newBodies(), s.flushEffectsLocked
 	if o.Streams != nil {

@@ -89,7 +89,7 @@ func (st *stalls) handovers() (all []Stall) {
 			x.Kind = Delayed
 		case address.Moved:
 			x.Kind = Moved
-		case address.Committed:
+		case address.Committed, address.Published:
 			x.Kind = Committed
 		}
 		all = append(all, x)

@@ -60,6 +60,9 @@ func (s *State) vhostDelete(op VHostDelete) Result {
 	for _, q := range s.queues.list(vhostPrefix(op.Name)) {
 		s.removeQueue(q)
 	}
+	for _, q := range s.compactedQueues.list(vhostPrefix(op.Name)) {
+		s.removeQueue(q)
+	}
 	for _, x := range s.exchanges.list(vhostPrefix(op.Name)) {
 		s.removeExchange(x)
 	}

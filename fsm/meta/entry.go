@@ -66,6 +66,7 @@ const (
 	opIfSameExchange   opcode = 45
 	opIfUninitialized  opcode = 46
 	opDeclareWithQueue opcode = 48
+	opCompactedDeclare opcode = 49
 	opQueuePause       opcode = 56
 	opReserve          opcode = 57
 	opRelease          opcode = 58
@@ -254,6 +255,8 @@ func (d *decoder) op(code opcode) Op {
 		return d.exchangeDeclare()
 	case opDeclareWithQueue:
 		return d.exchangeDeclareWithQueue()
+	case opCompactedDeclare:
+		return CompactedQueueDeclare{VHost: d.Text(), Name: d.Text(), Group: mq.GroupID(d.Uint())}
 	case opExchangeDelete:
 		return d.exchangeDelete()
 	case opQueueDeclare:

@@ -18,6 +18,7 @@ const (
 	RoleDelayed                   // holds messages until their delay ends (x-delayed-message)
 	RoleRecentHistory             // holds copies of the latest messages (x-recent-history)
 	RoleDeduplication             // holds no messages; its ID identifies the exchange's keys (x-message-deduplication)
+	RoleCompacted                 // belongs to its vhost instead of an exchange; see CompactedQueueDeclare
 )
 
 // ExchangeDeclareWithQueue is an ExchangeDeclare for an exchange that has an internal queue in Group.

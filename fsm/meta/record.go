@@ -177,8 +177,9 @@ func (q *Queue) appendTo(dst []byte) []byte {
 	dst = fields.AppendString(dst, q.VHost)
 	dst = fields.AppendString(dst, q.Name)
 	// The flags for Role, Leaving and Arrived are 0 in older records. Leaving and Arrived add fields that
-	// older builds cannot read, so QueueLeave needs a feature level.
-	dst = appendFlags(dst, q.Durable, q.Exclusive, q.AutoDelete, q.Role == RoleDelayed, q.Role == RoleRecentHistory, q.Role == RoleDeduplication, q.Leaving != nil, q.Arrived != 0)
+	// older builds cannot read, so QueueLeave needs a feature level. No flag is free, so RoleCompacted sets two.
+	compacted := q.Role == RoleCompacted
+	dst = appendFlags(dst, q.Durable, q.Exclusive, q.AutoDelete, q.Role == RoleDelayed || compacted, q.Role == RoleRecentHistory || compacted, q.Role == RoleDeduplication, q.Leaving != nil, q.Arrived != 0)
 	dst = appendTable(dst, q.Args)
 	dst = fields.AppendUint(dst, uint64(q.Group))
 	dst = fields.AppendUint(dst, uint64(q.Owner))
@@ -197,6 +198,8 @@ func (d *decoder) queue() *Queue {
 	var delayed, recentHistory, deduplication, relocating, relocated bool
 	d.flags(&q.Durable, &q.Exclusive, &q.AutoDelete, &delayed, &recentHistory, &deduplication, &relocating, &relocated)
 	switch {
+	case delayed && recentHistory:
+		q.Role = RoleCompacted
 	case delayed:
 		q.Role = RoleDelayed
 	case recentHistory:

@@ -58,7 +58,7 @@ func (v *View) AppendTo(dst []byte) []byte {
 	dst = appendRecords(dst, v.users)
 	dst = appendRecords(dst, v.permissions)
 	dst = appendRecords(dst, v.exchanges)
-	dst = appendRecords(dst, v.queues, v.internalQueues)
+	dst = appendRecords(dst, v.queues, v.internalQueues, v.compactedQueues)
 	dst = appendRecords(dst, v.bindings)
 	dst = appendRecords(dst, v.nodes)
 	dst = appendRecords(dst, v.incarnations)

@@ -28,6 +28,7 @@ type State struct {
 	queues           table[*Queue]
 	queueIDs         queueSet
 	internalQueues   table[*Queue] // by exchange name
+	compactedQueues  table[*Queue]
 	queueGroups      queueSet
 	relocatingQueues queueSet // queues with a pending relocation
 	bindings         table[*Binding]
@@ -69,6 +70,7 @@ func New() *State {
 		permissions:      newTable[*Permission](),
 		exchanges:        newTable[*Exchange](),
 		queues:           newTable[*Queue](),
+		compactedQueues:  newTable[*Queue](),
 		queueIDs:         newQueueSet(),
 		internalQueues:   newTable[*Queue](),
 		queueGroups:      newQueueSet(),
@@ -100,7 +102,8 @@ func (s *State) View() *View {
 			vhosts: s.vhosts.freeze(), users: s.users.freeze(), oldPasswords: s.oldPasswords.freeze(), permissions: s.permissions.freeze(),
 			exchanges: s.exchanges.freeze(),
 			queues:    s.queues.freeze(), queueIDs: s.queueIDs, queueGroups: s.queueGroups, relocatingQueues: s.relocatingQueues, internalQueues: s.internalQueues.freeze(),
-			bindings: s.bindings.freeze(), bindingsByDest: s.bindingsByDest.freeze(),
+			compactedQueues: s.compactedQueues.freeze(),
+			bindings:        s.bindings.freeze(), bindingsByDest: s.bindingsByDest.freeze(),
 			nodes: s.nodes.freeze(), incarnations: s.incarnations.freeze(), incarnationIDs: s.incarnationIDs.freeze(),
 			groups: s.groups.freeze(), settings: s.settings.freeze(),
 			topicPermissions: s.topicPermissions.freeze(), policies: s.policies.freeze(), rankedPolicies: s.rankedPolicies.freeze(), tracing: s.tracing.freeze(),
@@ -213,6 +216,8 @@ func (s *State) apply(op Op) Result {
 		return s.exchangeDeclare(op)
 	case ExchangeDeclareWithQueue:
 		return s.exchangeDeclareWithQueue(op)
+	case CompactedQueueDeclare:
+		return s.compactedQueueDeclare(op)
 	case ExchangeDelete:
 		return s.exchangeDelete(op)
 	case QueueDeclare:

@@ -174,10 +174,13 @@ func (s *State) indexQueue(q *Queue) {
 
 // nameTable returns the table that indexes q by name.
 func (s *State) nameTable(q *Queue) *table[*Queue] {
-	if q.Role != ClientQueue {
-		return &s.internalQueues
+	switch q.Role {
+	case ClientQueue:
+		return &s.queues
+	case RoleCompacted:
+		return &s.compactedQueues
 	}
-	return &s.queues
+	return &s.internalQueues
 }
 
 // queueRedeclare records the index of a declare in Queue.Redeclared. A QueueDeleteIf carries the value that

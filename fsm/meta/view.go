@@ -26,6 +26,7 @@ type View struct {
 	queues           tree[*Queue]
 	queueIDs         queueSet // including internal queues
 	internalQueues   tree[*Queue]
+	compactedQueues  tree[*Queue]
 	queueGroups      queueSet
 	relocatingQueues queueSet
 	bindings         tree[*Binding] // by source
@@ -254,7 +255,8 @@ func (v *View) thaw() *State {
 		edit: new(cow.Edit), index: v.index, nowMs: v.nowMs, clusterID: v.clusterID, lastNodeNumber: v.lastNodeNumber, rulesIndex: v.rulesIndex,
 		vhosts: tableFromTree(v.vhosts), users: tableFromTree(v.users), oldPasswords: tableFromTree(v.oldPasswords), permissions: tableFromTree(v.permissions), exchanges: tableFromTree(v.exchanges),
 		queues: tableFromTree(v.queues), queueIDs: v.queueIDs, queueGroups: v.queueGroups, relocatingQueues: v.relocatingQueues, internalQueues: tableFromTree(v.internalQueues),
-		bindings: tableFromTree(v.bindings), bindingsByDest: tableFromTree(v.bindingsByDest), nodes: tableFromTree(v.nodes), incarnations: tableFromTree(v.incarnations), incarnationIDs: tableFromTree(v.incarnationIDs),
+		compactedQueues: tableFromTree(v.compactedQueues),
+		bindings:        tableFromTree(v.bindings), bindingsByDest: tableFromTree(v.bindingsByDest), nodes: tableFromTree(v.nodes), incarnations: tableFromTree(v.incarnations), incarnationIDs: tableFromTree(v.incarnationIDs),
 		groups: tableFromTree(v.groups), settings: tableFromTree(v.settings),
 		topicPermissions: tableFromTree(v.topicPermissions), policies: tableFromTree(v.policies), rankedPolicies: tableFromTree(v.rankedPolicies), tracing: tableFromTree(v.tracing),
 		parameters: tableFromTree(v.parameters), links: tableFromTree(v.links),

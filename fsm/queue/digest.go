@@ -3,6 +3,7 @@ package queue
 import (
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"math/bits"
 
 	"warren/mq"
@@ -105,6 +106,9 @@ func (n *homeNode) digest() uint64 {
 // digest returns the batch's contribution to its node's digest.
 func (r *refusedBatch) digest() uint64 {
 	h := mix(seedNode, r.seq)
+	if len(r.outcomes) > 0 {
+		h = mix(h, uint64(crc32.Checksum(r.outcomes, castagnoli)))
+	}
 	for _, run := range r.spans {
 		h = mix(h, uint64(run.First)<<32|uint64(run.Last))
 		if run.Result != Unspecified {
@@ -145,6 +149,9 @@ func (r *extraState) digest(h uint64) uint64 {
 	}
 	if r.requiredView != 0 {
 		h = mix(h, r.requiredView)
+	}
+	if r.index != nil {
+		h = mix(mix(h, r.index.sum), r.index.garbage)
 	}
 	if r.closure != nil {
 		h = mix(h, r.closure.digest())
@@ -343,6 +350,9 @@ func (q *Queue) findInconsistentPart() string {
 	}
 	if q.HasHandovers() && sum != q.extra.handovers.sum {
 		return "handovers"
+	}
+	if !q.hasConsistentIndex() {
+		return "entries"
 	}
 	if !q.dirty && q.summedDigest != q.digest() {
 		return "counters"

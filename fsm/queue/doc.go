@@ -2,8 +2,8 @@
 //
 // For each queue, the state holds the last seq, the delivered high-water mark, the set of live messages,
 // their return counts, the handovers in progress, removal counters, deduplication keys and the metadata index
-// that its leader needs. For each home node, it holds the last applied batch, the recent refusals and a partly
-// received large message.
+// that its leader needs. A compacted queue also has an index of its keys. For each home node, the state holds the
+// last applied batch, the recent refusals and outcomes, and a partly received large message.
 //
 // The package has no clock and does no I/O. It knows nothing of Raft, consumers, body storage or the
 // topology. Apply executes what the leader proposed and reports the outcome as Effects. A State has no locks:

@@ -26,6 +26,8 @@ type Result struct {
 	Last uint64 // the last applied batch of that incarnation; 0 if Ended
 	// Refused lists the results other than Stored of an Applied or Duplicate batch. It must not be modified.
 	Refused []Span
+	// Outcomes holds those of its writes to compacted queues; see ReadOutcome. It must not be modified.
+	Outcomes []byte
 }
 
 // Enqueued is one message that entered one queue.
@@ -94,6 +96,7 @@ type Effects struct {
 	Unannotated []mq.QueueID // queues that had no space for the annotations of a reject
 	Committed   []Committed
 	Completed   []Completed
+	HandedOver  []HandedOver
 	Purged      []Purged
 	Relocations []RelocationResult
 	Closed      []mq.QueueID
@@ -130,7 +133,7 @@ func (fx *Effects) Reset() {
 	clear(fx.Moving)
 	clear(fx.Staged)
 	clear(fx.Committed)
-	fx.Unannotated = fx.Unannotated[:0]
+	fx.Unannotated, fx.HandedOver = fx.Unannotated[:0], fx.HandedOver[:0]
 	fx.Committed, fx.Completed = fx.Committed[:0], fx.Completed[:0]
 	fx.Moving, fx.Staged, fx.Removed = fx.Moving[:0], fx.Staged[:0], fx.Removed[:0]
 	fx.Results, fx.Enqueued, fx.Settled = fx.Results[:0], fx.Enqueued[:0], fx.Settled[:0]

@@ -58,6 +58,7 @@ type extraState struct {
 	transactions  transactions     // only a transaction queue has them
 	requiredView  uint64           // see RequiredView
 	epoch         uint64           // see Epoch
+	index         *Index           // only a compacted queue has one
 }
 
 func (q *Queue) ensureExtra() *extraState {

@@ -157,7 +157,7 @@ func TestMultipartWithRefusals(t *testing.T) {
 			}
 			m := x.refusals[0].Message
 			y.checkRefused(&fx, Span{First: m, Last: m})
-			if got := y.s.ensureNode(1).refusedSpansOf(y.origin.Seq); !slices.Equal(got, []Span{{First: m, Last: m}}) {
+			if got, _ := y.s.ensureNode(1).resultOf(y.origin.Seq); !slices.Equal(got, []Span{{First: m, Last: m}}) {
 				t.Errorf("recorded refusals = %v", got)
 			}
 		})

@@ -40,6 +40,8 @@ const (
 	// need feature level 18.
 	EnqueuedFor OpKind = 0x40
 	Commit      OpKind = 0x41
+	// EnqueuedAs makes the preceding message a write to a compacted queue (compacted.go). It needs feature level 20.
+	EnqueuedAs OpKind = 0x42
 )
 
 // isEnqueue reports whether the operation enqueues a message.
@@ -183,6 +185,10 @@ func checkOpsPrefix(ops []byte, each func(op Op)) (invalid []byte, err error) {
 			if _, _, err = parseStage(payload); err != nil {
 				return ops, err
 			}
+		case EnqueuedAs:
+			if _, err = parseWrite(payload); err != nil {
+				return ops, err
+			}
 		case Commit:
 			c, err := parseCommit(payload)
 			if err != nil {
@@ -230,6 +236,8 @@ func checkOpsForApply(ops []byte) error {
 			_, err = parseHistory(payload)
 		case EnqueuedFor:
 			_, _, err = parseStage(payload)
+		case EnqueuedAs:
+			_, err = parseWrite(payload)
 		case Commit:
 			_, err = parseCommit(payload)
 		case Keep:

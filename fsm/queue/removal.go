@@ -91,6 +91,9 @@ func (s *State) remove(q *Queue, first, last mq.Seq, reason mq.Removal, fx *Effe
 		q.trimTransactions(first, last, fx)
 		return
 	}
+	if q.isCompacted() { // its messages are not those of clients
+		return
+	}
 	if len(s.moves) > 0 {
 		s.forgetMoves(q.id, first, last)
 	}

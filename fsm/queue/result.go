@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -77,36 +78,37 @@ func (b *spanBuilder) finishMessage(message, queueCount uint32) {
 	b.pending = b.pending[:0]
 }
 
-// refusedBatch records the refused messages of a batch.
+// refusedBatch records the refused messages of a batch, and the outcomes of its writes.
 type refusedBatch struct {
-	seq   uint64
-	spans []Span // immutable, because results share it
-	sum   uint64
+	seq      uint64
+	spans    []Span // immutable, because results share it
+	outcomes []byte // immutable too
+	sum      uint64
 }
 
-// recordRefusedSpans records the refusals of the node's newest batch. A resent batch gets the same result, so no
+// recordResult records the result of the node's newest batch. A resent batch gets the same result, so no
 // later leader confirms a refused message or refuses a confirmed one. RefusalsKept explains why dropping the
 // oldest record is safe.
-func (n *homeNode) recordRefusedSpans(seq uint64, spans []Span) {
-	if len(spans) == 0 {
+func (n *homeNode) recordResult(seq uint64, spans []Span, outcomes []byte) {
+	if len(spans)+len(outcomes) == 0 {
 		return
 	}
 	if len(n.refusedBatches) == RefusalsKept {
 		n.refusedBatches = append(n.refusedBatches[:0], n.refusedBatches[1:]...)
 	}
-	r := refusedBatch{seq: seq, spans: spans}
+	r := refusedBatch{seq: seq, spans: spans, outcomes: outcomes}
 	r.sum = r.digest()
 	n.refusedBatches = append(n.refusedBatches, r)
 }
 
-// refusedSpansOf returns which messages of a batch were refused.
-func (n *homeNode) refusedSpansOf(seq uint64) []Span {
+// resultOf returns which messages of a batch were refused, and the outcomes of its writes.
+func (n *homeNode) resultOf(seq uint64) (_ []Span, outcomes []byte) {
 	for i := len(n.refusedBatches) - 1; i >= 0; i-- {
 		if n.refusedBatches[i].seq == seq {
-			return n.refusedBatches[i].spans
+			return n.refusedBatches[i].spans, n.refusedBatches[i].outcomes
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // HasSeenBatch reports whether a batch was already applied, or belongs to an incarnation that has ended.
@@ -123,9 +125,14 @@ func (n *homeNode) hasTypedSpans() bool {
 	return slices.ContainsFunc(n.refusedBatches, func(b refusedBatch) bool { return AreTyped(b.spans) })
 }
 
+func (n *homeNode) hasOutcomes() bool {
+	return slices.ContainsFunc(n.refusedBatches, func(b refusedBatch) bool { return len(b.outcomes) > 0 })
+}
+
 // appendRefusedBatches appends a node's refusals in a snapshot version:
 //
 //	uvarint batches, each: uvarint seq | AppendSpans or, from snapshotVersionClosing, AppendTypedSpans
+//	                       | from snapshotVersionCompacted: uvarint len | outcomes
 func appendRefusedBatches(dst []byte, batches []refusedBatch, version byte) []byte {
 	appendSpans := AppendSpans
 	if version >= snapshotVersionClosing {
@@ -134,6 +141,9 @@ func appendRefusedBatches(dst []byte, batches []refusedBatch, version byte) []by
 	dst = binary.AppendUvarint(dst, uint64(len(batches)))
 	for _, batch := range batches {
 		dst = appendSpans(binary.AppendUvarint(dst, batch.seq), batch.spans)
+		if version >= snapshotVersionCompacted {
+			dst = fields.AppendBytes(dst, batch.outcomes)
+		}
 	}
 	return dst
 }
@@ -153,7 +163,14 @@ func (n *homeNode) restoreRefusedBatches(b []byte, version byte) ([]byte, error)
 		if k := len(n.refusedBatches); b == nil || r.seq > n.lastBatch || k > 0 && n.refusedBatches[k-1].seq >= r.seq {
 			return nil, errSnapshot
 		}
-		if r.spans, b = parseSpans(b); len(r.spans) == 0 {
+		if r.spans, b = parseSpans(b); version >= snapshotVersionCompacted {
+			p := fields.Read(b)
+			if r.outcomes = slices.Clone(p.Bytes()); p.Err() != nil {
+				return nil, errSnapshot
+			}
+			b = b[len(b)-len(p.Rest()):]
+		}
+		if len(r.spans)+len(r.outcomes) == 0 {
 			return nil, errSnapshot
 		}
 		r.sum = r.digest()

@@ -60,6 +60,9 @@ const (
 	// Version 15 adds each queue's Epoch after its RequiredView, and noteProgress. It is written only while a queue
 	// has an epoch (feature level 20).
 	snapshotVersionEpochs = 15
+	// Version 16 adds the outcomes of each node's batches, and each queue's index at its end. They come from an
+	// EnqueuedAs (feature level 20).
+	snapshotVersionCompacted = 16
 )
 
 const (
@@ -150,6 +153,9 @@ func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 	if version >= snapshotVersionEpochs {
 		dst = binary.AppendUvarint(dst, q.Epoch())
 	}
+	if version >= snapshotVersionCompacted {
+		dst = q.appendIndex(dst)
+	}
 	return dst
 }
 
@@ -187,6 +193,11 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 			err = errSnapshot
 		}
 	}
+	if err == nil && version >= snapshotVersionCompacted {
+		if b = q.restoreIndex(b); b == nil {
+			err = errSnapshot
+		}
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -196,6 +207,10 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
+	hasOutcomes := func(n homeNode) bool { return n.hasOutcomes() }
+	if slices.ContainsFunc(s.sortedQueues, (*Queue).isCompacted) || slices.ContainsFunc(s.nodes, hasOutcomes) { // writes imply counting
+		return snapshotVersionCompacted
+	}
 	if slices.ContainsFunc(s.sortedQueues, (*Queue).hasEpoch) {
 		return snapshotVersionEpochs
 	}
@@ -318,8 +333,8 @@ func restore(b []byte) (*State, error) {
 		return nil, errSnapshot
 	}
 	version := b[0]
-	if version < snapshotVersion || version > snapshotVersionEpochs {
-		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionEpochs)
+	if version < snapshotVersion || version > snapshotVersionCompacted {
+		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionCompacted)
 	}
 	s, b := New(), b[1:]
 	if s.countsRemovals = version >= snapshotVersionCounting; s.countsRemovals {

@@ -65,8 +65,8 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			batch, _ := parseBatchPart(opcode, payload)
 			result, n := s.admitBatch(batch.origin)
 			if n != nil {
-				result.Refused = s.applyOps(n, batch.ops, &batch.refusals, fx)
-				n.recordRefusedSpans(batch.origin.Seq, result.Refused)
+				result.Refused, result.Outcomes = s.applyOps(n, batch.ops, &batch.refusals, fx)
+				n.recordResult(batch.origin.Seq, result.Refused, result.Outcomes)
 			}
 			fx.Results = append(fx.Results, result)
 		case partDrop:
@@ -146,7 +146,8 @@ func (s *State) admitBatch(o Origin) (Result, *homeNode) {
 	case o.Incarnation < n.incarnation:
 		r.Code, r.Last = Ended, 0
 	case o.Seq <= n.lastBatch:
-		r.Code, r.Refused = Duplicate, n.refusedSpansOf(o.Seq)
+		r.Code = Duplicate
+		r.Refused, r.Outcomes = n.resultOf(o.Seq)
 	case o.Seq > n.lastBatch+1:
 		r.Code = Gap
 	default:
@@ -160,8 +161,8 @@ func (s *State) admitBatch(o Origin) (Result, *homeNode) {
 }
 
 // applyOps applies the operations of a batch from n, with the leader's refusals. It returns the results other
-// than Stored.
-func (s *State) applyOps(n *homeNode, ops []byte, refusals *refusalReader, fx *Effects) []Span {
+// than Stored, and the outcomes of writes.
+func (s *State) applyOps(n *homeNode, ops []byte, refusals *refusalReader, fx *Effects) (_ []Span, outcomes []byte) {
 	results := spanBuilder{typed: refusals.format == FormatTyped}
 	message, enqueuedStart := uint32(0), len(fx.Enqueued)
 	for len(ops) > 0 {
@@ -178,7 +179,11 @@ func (s *State) applyOps(n *homeNode, ops []byte, refusals *refusalReader, fx *E
 			continue
 		}
 		if !kind.isEnqueue() {
-			s.applyNonEnqueue(n, kind, payload, enqueuedStart, fx)
+			if kind == EnqueuedAs {
+				outcomes = s.applyEnqueuedAs(outcomes, message-1, payload, fx.Enqueued[enqueuedStart:], fx)
+			} else {
+				s.applyNonEnqueue(n, kind, payload, enqueuedStart, fx)
+			}
 			enqueuedStart = len(fx.Enqueued)
 			continue
 		}
@@ -219,7 +224,7 @@ func (s *State) applyOps(n *homeNode, ops []byte, refusals *refusalReader, fx *E
 		}
 		message++
 	}
-	return results.spans
+	return results.spans, outcomes
 }
 
 // applyNonEnqueue applies an operation that enqueues no message. fx.Enqueued[enqueuedStart:] holds the
@@ -368,6 +373,9 @@ func (s *State) delete(id mq.QueueID, fx *Effects) {
 		s.markDirty(q)
 		for _, r := range q.rangesBetweenHandovers() {
 			s.remove(q, r.First, r.Last, mq.QueueDeleted, fx)
+		}
+		if q.isCompacted() {
+			q.extra.index = newIndex()
 		}
 		if q.count > 0 {
 			return

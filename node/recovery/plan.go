@@ -44,7 +44,8 @@ type Group struct {
 type Queue struct {
 	VHost string `json:"vhost"`
 	Name  string `json:"name"`
-	// Kind is "stream", "exchange" for the internal queue of the exchange of that name, or "" for any other.
+	// Kind is "stream", "exchange" for the internal queue of the exchange of that name, "MQTT state" for a
+	// compacted queue, or "" for any other.
 	Kind string `json:"kind,omitempty"`
 }
 

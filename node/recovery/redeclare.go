@@ -9,8 +9,12 @@ import (
 
 // redeclareQueueOps returns the operations that redeclare a queue and its bindings after all replicas of its
 // group were lost. The queue gets a new ID, because other queues track what they received from it by ID and
-// would treat its new messages as duplicates. An exchange's internal queue is redeclared with the exchange.
+// would treat its new messages as duplicates. An exchange's internal queue is redeclared with the exchange,
+// and a compacted queue by its next write.
 func redeclareQueueOps(v *meta.View, q *meta.Queue) []meta.Op {
+	if q.Role == meta.RoleCompacted {
+		return []meta.Op{meta.QueueDelete{IfID: q.ID}}
+	}
 	if q.Role != meta.ClientQueue {
 		return redeclareExchangeOps(v, q)
 	}

@@ -68,6 +68,8 @@ func Inspect(ctx context.Context, dir string, fatal func(error), log *slog.Logge
 func describeQueue(q *meta.Queue) Queue {
 	x := Queue{VHost: q.VHost, Name: q.Name}
 	switch {
+	case q.Role == meta.RoleCompacted:
+		x.Kind = "MQTT state"
 	case q.Role != meta.ClientQueue:
 		x.Kind = "exchange"
 	case q.IsStream():

@@ -29,6 +29,7 @@ const (
 	Moved     Reason = "moved"
 	Copied    Reason = "copied"    // the original stays in its queue
 	Committed Reason = "committed" // a client published it in an atomic transaction
+	Published Reason = "published" // a compacted queue kept it for its publisher; needs feature level 20
 )
 
 // Address is the reason and destination of a handover. It is fixed when the handover begins, and does not
@@ -65,6 +66,11 @@ func Delay(q *meta.Queue) *Address {
 // routed it, so it is encoded with its queues, and is never routed anew.
 func Transaction(q *meta.Queue) *Address {
 	return &Address{Why: Committed, VHost: q.VHost, Queue: q.Name, Narrowed: true}
+}
+
+// Publish returns the address of a message that leaves a compacted queue for its own exchange and routing key.
+func Publish(q *meta.Queue) *Address {
+	return &Address{Why: Published, VHost: q.VHost, Queue: q.Name}
 }
 
 // Move returns the address of a message of q that an operator moves or copies.

@@ -3,7 +3,6 @@ package queueclient
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"warren/broker/browse"
@@ -52,40 +51,15 @@ func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Query) 
 
 func (c *Client) browsePage(ctx context.Context, q *meta.Queue, query *browse.Query) (browse.Page, error) {
 	request := query.Append(fields.AppendUint(nil, uint64(q.ID)))
-	var page []byte
-	var body *peer.Body
-	_, err := c.CallQueueFunc(ctx, peer.CallBrowse, q, func(mq.IncarnationID) []byte { return request }, &peer.OnReply{
-		Accept: func(from mq.NodeID, r []byte) bool {
-			page, body = readPageResponse(from, r)
-			return true
-		},
-		Late: func(from mq.NodeID, r []byte) {
-			if _, body := readPageResponse(from, r); body != nil {
-				c.peers.Release(body)
-			}
-		},
-	})
+	if err := c.AwaitReturns(ctx, q); err != nil {
+		return browse.Page{}, err
+	}
+	page, err := c.peers.CallLeaderLarge(ctx, peer.CallBrowse, func() mq.GroupID { return c.GroupOf(q) }, request)
 	if e, ok := errors.AsType[*mq.Error](err); ok && e.Text == peer.ErrFrame.Error() {
 		err = errOldLeader
 	}
 	if err != nil {
 		return browse.Page{}, err
 	}
-	if body != nil {
-		content, err := c.peers.Fetch(ctx, body)
-		if err != nil {
-			return browse.Page{}, fmt.Errorf("messages of a queue: %w", err)
-		}
-		page = content.Body()
-	}
 	return browse.ReadPage(page)
-}
-
-// readPageResponse returns either an encoded page or a reference to one.
-func readPageResponse(from mq.NodeID, response []byte) ([]byte, *peer.Body) {
-	p := fields.Read(response)
-	if p.Byte() == peer.GotLent {
-		return nil, peer.ReadBody(from, &p)
-	}
-	return p.Rest(), nil
 }

@@ -60,7 +60,7 @@ func (x *Transfer) Blocked() bool { return x.blocked }
 
 // isDroppable reports whether x is a dead letter with the at-most-once strategy.
 func (x *Transfer) isDroppable() bool {
-	return x.To == nil && x.Why != address.DelayOver && x.Why != address.Committed && !x.AtLeastOnce
+	return x.To == nil && x.Why != address.DelayOver && x.Why != address.Committed && x.Why != address.Published && !x.AtLeastOnce
 }
 
 // Outcome is how a handover ends.
