@@ -18,6 +18,7 @@ import (
 	"warren/broker/compacted"
 	"warren/broker/compacted/retained"
 	"warren/broker/metadata"
+	"warren/broker/mqttsession"
 	"warren/broker/outbox/alarm"
 	"warren/broker/outbox/forward"
 	"warren/broker/peer"
@@ -44,8 +45,9 @@ type Broker struct {
 	*queueclient.Client
 	*alarm.Table
 	*session.ExchangeCounters
-	Compacted *compacted.Store
-	Retained  *retained.Store
+	Compacted    *compacted.Store
+	Retained     *retained.Store
+	MQTTSessions *mqttsession.Manager
 
 	slog            *slog.Logger
 	nowMs           func() int64
@@ -137,6 +139,9 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.Client, b.Table, b.ExchangeCounters = b.Queues, b.Alarms, b.Exchanges
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Queues, Placement: b.Placer, Incarnation: b.peers.IncarnationID, VHosts: o.VHosts}
 	b.openCompactedQueues(&o)
+	b.MQTTSessions = mqttsession.New(mqttsession.Options{
+		Peers: b.peers, Meta: b.meta, Store: b.Compacted, Retained: b.Retained, Queues: b.Queues, Alarms: b.Alarms, NowMs: o.NowMs, Log: o.Log,
+	})
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
 	b.captures = backup.NewServer(b.backupGroup, b.peers.Lent, o.Limits)
 	b.relocator = relocate.New(relocateHost{b}, b.peers, o.Log)
@@ -299,6 +304,7 @@ func (b *Broker) startIncarnation(number uint32, id mq.IncarnationID) {
 	}
 	b.Home.Begin(number, id)
 	local.StartLocal(uint64(id))
+	b.MQTTSessions.Start()
 	b.slog.Debug("node session opened", "session", uint64(id), "number", number)
 	if b.meta.IsGroupGone(local.Group()) {
 		b.reportIncarnationLost() // the incarnation ended before this node started to use it
@@ -367,6 +373,7 @@ func (b *Broker) Close() {
 	for _, g := range streamGroups {
 		b.stopRetention(g)
 	}
+	b.MQTTSessions.Close()
 	b.Compacted.Close()
 	b.mover.Close()
 	b.relocator.Close()

@@ -85,6 +85,7 @@ func (b *Broker) applyChanges(changes []meta.Change) {
 			for _, s := range b.allShards() {
 				s.IncarnationEnded(c.Incarnation)
 			}
+			b.MQTTSessions.IncarnationEnded(c.Incarnation)
 		case meta.GroupsChanged:
 			select {
 			case b.groupsChanged <- struct{}{}:

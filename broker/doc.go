@@ -3,6 +3,7 @@
 //
 // The subsystems, in import order:
 //
+//   - mqttsession: the owners of MQTT client ids, session expiry, wills and inbound QoS 2
 //   - session: this node's clients, and their publishes, consumers and settlements
 //   - shard: the replica of a queue group, and its leader
 //   - admin: backups, dead-letter scans, message moves and queue relocations

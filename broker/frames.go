@@ -105,6 +105,8 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 		b.captures.ServeStreams(req, p)
 	case kind == peer.CallRelocate:
 		b.relocator.Serve(req, g, p)
+	case kind == peer.CallMQTTClose:
+		b.MQTTSessions.Serve(req, p)
 	case b.Home.Serve(req, kind, p):
 	case g == mq.MetadataGroup:
 		b.meta.Serve(req, kind, p)

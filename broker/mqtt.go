@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"warren/broker/session"
-	"warren/mq"
 	"warren/mq/mqtt"
 )
 
@@ -16,5 +15,9 @@ type MQTTSession struct {
 
 // ConnectMQTT gives a connection the session of an MQTT client id.
 func (b *Broker) ConnectMQTT(ctx context.Context, s *session.Session, c mqtt.Connect) (*MQTTSession, error) {
-	return &MQTTSession{connection: s}, mq.Errorf(mq.NotImplemented, "MQTT sessions are not available")
+	client, err := b.MQTTSessions.Connect(ctx, s.Access(), s.User(), c)
+	if err != nil {
+		return nil, err
+	}
+	return &MQTTSession{Session: client, connection: s}, nil
 }

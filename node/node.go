@@ -347,6 +347,7 @@ func (n *Node) shutdown(stopClients func(), serveDone <-chan struct{}) {
 	case <-time.After(closeClientsTimeout):
 		n.slog.Warn("timed out waiting for client connections to close")
 	}
+	n.broker.MQTTSessions.Finish(shutdownContext(finishPublishesTimeout))
 	n.broker.FinishPublishes(shutdownContext(finishPublishesTimeout))
 	close(clientsClosed)
 	evacuation.Wait()

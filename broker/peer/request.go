@@ -51,6 +51,7 @@ const (
 	CallRequireView              // commit the metadata index below which no leader may deliver from a queue
 	CallReadKeys                 // read a page of a compacted queue
 	CallKeyArrival               // respond when a message of a compacted queue is in the queues that it was handed over to
+	CallMQTTClose                // any node: close an MQTT connection, and release its session
 )
 
 // The first byte of a response.

@@ -253,5 +253,11 @@ func (s *Session) deleteExclusive(ctx context.Context) error {
 	return h.sessions.deleteQueues(ctx, queues)
 }
 
+// User returns the name of the session's user.
+func (s *Session) User() string { return s.user }
+
+// Access returns the permissions of the session's user.
+func (s *Session) Access() *topology.Access { return s.topology.Access() }
+
 // ID returns the session's number, which is unique on this node and never 0.
 func (s *Session) ID() uint64 { return s.conn }

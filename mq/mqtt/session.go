@@ -3,6 +3,7 @@ package mqtt
 import (
 	"context"
 	"math"
+	"strings"
 	"time"
 
 	"warren/mq"
@@ -68,6 +69,15 @@ type Session interface {
 	// Close gives up the session. The connection must call it once, after it has ended its consumers. It does
 	// not block.
 	Close(Disconnect)
+}
+
+// ClientOfQueue is the inverse of SessionQueue and ImportedQueue, for the client ids that they do not shorten.
+func ClientOfQueue(name string) (clientID string, ok bool) {
+	rest, ok := strings.CutPrefix(name, queuePrefix)
+	if !ok || !strings.HasSuffix(rest, sessionSuffix) && !strings.HasSuffix(rest, importedSuffix) {
+		return "", false
+	}
+	return rest[:len(rest)-len(sessionSuffix)], true
 }
 
 // SessionInfo describes a session to an operator.

@@ -1,0 +1,110 @@
+package mqttsession
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"warren/broker/compacted"
+	"warren/broker/topology"
+	"warren/fsm/meta"
+	"warren/mq"
+	"warren/mq/mqtt"
+)
+
+// connectTimeout is how long a client waits for its session. It is longer than an election.
+const connectTimeout = 5 * time.Second
+
+var (
+	errLevel       = mq.Errorf(mq.NotImplemented, "MQTT is not available until all nodes are upgraded")
+	errUnavailable = mq.Errorf(mq.InternalError, "the MQTT session is unavailable: check that a majority of the cluster's nodes is running")
+)
+
+// Connect gives a connection the session of its client id. access holds the permissions of its user.
+func (m *Manager) Connect(ctx context.Context, access *topology.Access, user string, request mqtt.Connect) (*Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	e := newEntry(access.VHost(), request.ClientID)
+	if err := m.authorize(ctx, access, &e, request.CleanStart || request.Expiry == 0); err != nil {
+		return nil, clientError(err)
+	}
+	c := &Client{manager: m, ended: request.Ended, cancelBusy: cancel, released: make(chan struct{})}
+	m.register(c)
+	err := errConflict
+	for errors.Is(err, errConflict) {
+		err = c.claim(ctx, &e, user, &request)
+	}
+	switch {
+	case err == nil:
+		c.endBusy(&e)
+		return c, nil
+	case e.owner == c.id: // the claim may still be committed, and must then be released
+		c.Close(mqtt.Disconnect{DiscardWill: true})
+		c.endBusy(&entry{partition: e.partition, key: e.key, version: unknownVersion, modified: true})
+	default:
+		m.unregister(c)
+	}
+	return nil, clientError(err)
+}
+
+// authorize checks that the user may use the queues that a client id has, before its client is disturbed.
+func (m *Manager) authorize(ctx context.Context, access *topology.Access, e *entry, deletes bool) error {
+	current, err := m.Meta.Leased(ctx)
+	if err != nil {
+		return err
+	}
+	if current.View().Level() < meta.LevelMQTT {
+		return errLevel
+	}
+	check := access.Read
+	if deletes {
+		check = access.Configure
+	}
+	for _, q := range sessionQueues(current, e) {
+		if err := check(current, topology.QueueResource, q.Name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// claim makes one attempt to become the owner of a client id.
+func (c *Client) claim(ctx context.Context, e *entry, user string, request *mqtt.Connect) error {
+	m := c.manager
+	takeovers, err := m.evict(ctx, e, mqtt.TakenOver)
+	c.takeovers = max(c.takeovers, takeovers)
+	if err != nil {
+		return err
+	}
+	if request.CleanStart {
+		e.expiry = 0
+	}
+	if err := m.settle(ctx, e); err != nil {
+		return err
+	}
+	if hasEnded(m.Meta.View(), c.id.incarnation) {
+		return errUnavailable
+	}
+	c.present, c.persistent = e.exists, e.exists || request.Expiry > 0
+	e.exists, e.record = true, record{
+		owner: c.id, user: strings.ToValidUTF8(user[:min(len(user), userBytesMax)], ""), online: true, persistent: c.persistent,
+		hasQueue: e.hasQueue, takeovers: c.takeovers, sinceMs: m.NowMs(), expiry: request.Expiry,
+	}
+	e.willContent = nil
+	w := compacted.Write{Action: compacted.Put} // it replaces a will whose delay is not over
+	if will := request.Will; will != nil {
+		e.will, e.willDelay, w.Content = willArmed, will.Delay, will.Content
+	}
+	err = m.swap(ctx, e, w)
+	c.epoch = e.version
+	return err
+}
+
+// clientError returns an error that a client may see. Only a missing majority causes other errors.
+func clientError(err error) error {
+	if _, ok := errors.AsType[*mq.Error](err); ok {
+		return err
+	}
+	return mq.Errorf(mq.InternalError, "%s", errUnavailable.Text).Because("%v", err)
+}

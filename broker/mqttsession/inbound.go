@@ -1,0 +1,242 @@
+package mqttsession
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"warren/broker/compacted"
+	"warren/broker/route"
+	"warren/mq"
+	"warren/mq/mqtt"
+)
+
+const (
+	// inboundBytesMax bounds the unreleased messages of a client that has more than one. The packet ids bound
+	// their number.
+	inboundBytesMax = 256 << 20
+	// releasesMax is how many releases of a client may await their outcome.
+	releasesMax = 1024
+	// retainHeader is the header of the entry of a message that has the retain flag.
+	retainHeader = "r"
+)
+
+// inbound is the owner's copy of the index of a session's unreleased QoS 2 messages.
+type inbound struct {
+	keyPrefix string
+	// Only the connection's goroutine uses these.
+	messages map[uint16]inboundMessage
+	bytes    int
+
+	slots    chan struct{} // holds a value for each release that awaits its outcome
+	releases []*release    // guarded by Client.mu; a goroutine confirms them while there are any
+}
+
+type inboundMessage struct {
+	bytes  int
+	retain bool
+}
+
+// release is a PUBREL whose write is committed.
+type release struct {
+	confirm    mq.Confirmer
+	tag        uint64
+	outcome    mq.Outcome
+	handedOver mq.Seq
+}
+
+// inboundKeyPrefix returns the start of the keys of a client's messages. A client id contains no NUL.
+func inboundKeyPrefix(clientID string) string { return inboundPrefix + clientID + "\x00" }
+
+func (in *inbound) key(packetID uint16) string {
+	return in.keyPrefix + string(binary.BigEndian.AppendUint16(nil, packetID))
+}
+
+func (in *inbound) add(packetID uint16, m inboundMessage) {
+	in.messages[packetID] = m
+	in.bytes += m.bytes
+}
+
+// openInbound returns the client's messages, and the record that guards its writes.
+func (c *Client) openInbound(ctx context.Context) (*inbound, entry, error) {
+	c.mu.Lock()
+	in, e, open := c.inbound, c.entry, c.ended != nil
+	c.mu.Unlock()
+	if !open {
+		return nil, e, errLost
+	}
+	if in != nil {
+		return in, e, nil
+	}
+	in = &inbound{keyPrefix: inboundKeyPrefix(e.clientID()), messages: map[uint16]inboundMessage{}, slots: make(chan struct{}, releasesMax)}
+	if c.present {
+		for stored, err := range c.manager.Store.Scan(ctx, e.partition, compacted.Query{Prefix: in.keyPrefix}) {
+			if err != nil {
+				return nil, e, err
+			}
+			in.add(binary.BigEndian.Uint16([]byte(stored.Key[len(in.keyPrefix):])), inboundMessage{stored.ContentBytes, stored.Header == retainHeader})
+		}
+	}
+	c.mu.Lock()
+	c.inbound = in
+	c.mu.Unlock()
+	return in, e, nil
+}
+
+// Store implements mqtt.Session.
+func (c *Client) Store(ctx context.Context, packetID uint16, p *mq.Publish) error {
+	m, confirm, tag := c.manager, p.Confirm, p.Tag
+	in, e, err := c.openInbound(ctx)
+	if err != nil {
+		return err
+	}
+	message := inboundMessage{len(p.Content), mqtt.Decode(p.Content).Retain}
+	_, repeated := in.messages[packetID]
+	if !repeated && in.bytes > 0 && in.bytes+message.bytes > inboundBytesMax {
+		confirm.Confirm(tag, mq.Refused)
+		return nil
+	}
+	if err := m.awaitAlarms(ctx, e.partition, p.Waits); err != nil {
+		return err
+	}
+	if !repeated {
+		in.add(packetID, message)
+	}
+	w := compacted.Write{Action: compacted.Put, Key: in.key(packetID), Content: p.Content, Conditional: true, GuardKey: e.key, GuardVersion: e.version}
+	if message.retain {
+		w.Header = retainHeader
+	}
+	return m.Store.Submit(ctx, e.partition, &w, func(o compacted.Outcome, err error) {
+		confirm.Confirm(tag, c.outcomeOf(&o, err))
+	})
+}
+
+// awaitAlarms waits until no alarm blocks messages for a partition. onBlocked may be nil.
+func (m *Manager) awaitAlarms(ctx context.Context, partition compacted.Name, onBlocked func(reason string)) error {
+	if !m.Alarms.Raised() {
+		return nil
+	}
+	var targets []route.Target
+	if q := m.Meta.View().CompactedQueue(partition.VHost, partition.Queue); q != nil {
+		targets = []route.Target{{Group: q.Group}}
+	}
+	if onBlocked == nil {
+		onBlocked = func(string) {}
+	}
+	return m.Alarms.AwaitAlarms(ctx, targets, onBlocked)
+}
+
+// outcomeOf converts the result of a guarded write. After a failure, the client must ask again on a new connection.
+func (c *Client) outcomeOf(o *compacted.Outcome, err error) mq.Outcome {
+	switch {
+	case err == nil && (o.Status == compacted.Applied || o.Status == compacted.Conflict):
+		return mq.Confirmed
+	case err == nil && o.Status == compacted.Fenced:
+		c.end(mqtt.TakenOver)
+	default:
+		c.end(mqtt.Unavailable)
+	}
+	return mq.Rejected
+}
+
+// Release implements mqtt.Session.
+func (c *Client) Release(ctx context.Context, packetID uint16, confirm mq.Confirmer, tag uint64) error {
+	m := c.manager
+	in, e, err := c.openInbound(ctx)
+	if err != nil {
+		return err
+	}
+	key, message := in.key(packetID), in.messages[packetID]
+	if message.retain {
+		// The client may not have waited for PUBREC. This write changes nothing, and follows that of Store.
+		barrier := compacted.Write{Action: compacted.Delete, Key: key, Conditional: true, IfVersion: unknownVersion, GuardKey: e.key, GuardVersion: e.version}
+		o, err := m.Store.Write(ctx, e.partition, &barrier)
+		if c.outcomeOf(&o, err) != mq.Confirmed {
+			return errLost
+		}
+		if err := m.retainInbound(ctx, e.partition, key, o.Previous.Version); err != nil {
+			return err
+		}
+	}
+	select {
+	case in.slots <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	delete(in.messages, packetID)
+	in.bytes -= message.bytes
+	w := compacted.Write{Action: compacted.Delete, Key: key, HandOver: true, GuardKey: e.key, GuardVersion: e.version}
+	return m.Store.Submit(ctx, e.partition, &w, func(o compacted.Outcome, err error) {
+		r := &release{confirm, tag, c.outcomeOf(&o, err), o.HandedOver}
+		if r.outcome == mq.Confirmed && o.Previous.Version == 0 {
+			r.outcome = mq.Gone
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if in.releases = append(in.releases, r); len(in.releases) == 1 {
+			go c.confirmReleases(e.partition, in, r)
+		}
+	})
+}
+
+// confirmReleases confirms each release when its message has arrived. That slows a client down to the speed of the
+// queues, and keeps its later messages of a lower QoS behind this one.
+func (c *Client) confirmReleases(partition compacted.Name, in *inbound, r *release) {
+	for r != nil {
+		if r.outcome == mq.Confirmed {
+			ctx, cancel := context.WithTimeout(c.manager.ctx, attemptTimeout)
+			_ = c.manager.Store.AwaitArrival(ctx, partition, r.handedOver) // it is committed, and arrives in any case
+			cancel()
+		}
+		r.confirm.Confirm(r.tag, r.outcome)
+		<-in.slots
+		c.mu.Lock()
+		if r, in.releases = nil, in.releases[1:]; len(in.releases) > 0 {
+			r = in.releases[0]
+		}
+		c.mu.Unlock()
+	}
+}
+
+// retainInbound retains one version of a stored message, unless it has been released.
+func (m *Manager) retainInbound(ctx context.Context, partition compacted.Name, key string, version uint64) error {
+	stored, err := m.Store.Get(ctx, partition, key)
+	if err != nil || version == 0 || stored.Version != version {
+		return err
+	}
+	return m.retainOnce(ctx, partition.VHost, stored.Content, fmt.Sprint(partition.Queue, " ", version))
+}
+
+// releaseAll publishes the messages of a session that has ended, in the order of their arrival. Their PUBREC has
+// told the client that the broker is responsible for them.
+func (m *Manager) releaseAll(ctx context.Context, e *entry) error {
+	var messages []compacted.Entry
+	for stored, err := range m.Store.Scan(ctx, e.partition, compacted.Query{Prefix: inboundKeyPrefix(e.clientID())}) {
+		if err != nil {
+			return err
+		}
+		messages = append(messages, stored)
+	}
+	if len(messages) == 0 {
+		return nil
+	}
+	// The messages are this session's only if the record has not changed since before they were listed.
+	if err := m.save(ctx, e); err != nil {
+		return err
+	}
+	slices.SortFunc(messages, func(a, b compacted.Entry) int { return cmp.Compare(a.Version, b.Version) })
+	for _, stored := range messages {
+		if stored.Header == retainHeader {
+			if err := m.retainInbound(ctx, e.partition, stored.Key, stored.Version); err != nil {
+				return err
+			}
+		}
+		w := compacted.Write{Action: compacted.Delete, Key: stored.Key, HandOver: true, Conditional: true, IfVersion: stored.Version}
+		if _, err := m.Store.Write(ctx, e.partition, &w); err != nil {
+			return err
+		}
+	}
+	return nil
+}
