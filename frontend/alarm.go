@@ -51,12 +51,12 @@ func (c *Conn) MarkBlocked(reason string) { c.setBlocked(true, reason) }
 func (c *Conn) MarkBlockedIfAlarmed() {
 	if reason := c.server.alarmReason.Load(); reason != nil {
 		c.MarkBlocked(*reason)
-		c.unblockUnlessAlarm() // the alarm may have cleared meanwhile
+		c.UnblockUnlessAlarm() // the alarm may have cleared meanwhile
 	}
 }
 
-// unblockUnlessAlarm reverses MarkBlocked, unless this node has an alarm.
-func (c *Conn) unblockUnlessAlarm() {
+// UnblockUnlessAlarm reverses MarkBlocked, unless this node has an alarm.
+func (c *Conn) UnblockUnlessAlarm() {
 	if c.blockedByAlarm.Load() && c.server.alarmReason.Load() == nil {
 		c.setBlocked(false, "")
 	}

@@ -129,6 +129,9 @@ func (c *Conn) Cancel() { c.cancel() }
 // Shutdown returns a context that is cancelled when the connection's listener stops.
 func (c *Conn) Shutdown() context.Context { return c.shutdownCtx }
 
+// ServerStopping reports whether the connection's listener has stopped, or the Server is draining.
+func (c *Conn) ServerStopping() bool { return c.shutdownCtx.Err() != nil || c.server.Draining() }
+
 // TLS returns the state of TLS, or nil for a connection without it.
 func (c *Conn) TLS() *tls.ConnectionState { return c.info.TLS }
 
@@ -250,7 +253,7 @@ func (c *Conn) Audit(e *mq.Error, action string) slog.Attr {
 // error code that the broker sent, or 0 if it sent none. Only the client's own failure counts as a failed
 // delivery; a shutdown, a drain, an operator's command or an error of the broker does not.
 func (c *Conn) VerdictAtClose(code mq.Code) mq.Verdict {
-	if code == mq.ConnectionForced || code == mq.InternalError || c.shutdownCtx.Err() != nil || c.server.Draining() {
+	if code == mq.ConnectionForced || code == mq.InternalError || c.ServerStopping() {
 		return mq.Requeue
 	}
 	return mq.Fail

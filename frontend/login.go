@@ -23,6 +23,19 @@ func (c *Conn) User() string { return c.info.User }
 // VHost returns the virtual host that the client opened, or tried to.
 func (c *Conn) VHost() string { return c.info.VHost }
 
+// Identify records the identifier and the virtual host that a client has named before its login. The
+// authentication backends receive both, and topic permissions may refer to the identifier.
+func (c *Conn) Identify(clientID, vhost string) { c.info.ClientID, c.info.VHost = clientID, vhost }
+
+// IsLoopback reports whether the client is on this machine.
+func (c *Conn) IsLoopback() bool {
+	if internal, ok := c.nc.(Internal); ok {
+		return internal.IsLoopback()
+	}
+	peer, isTCP := c.nc.RemoteAddr().(*net.TCPAddr)
+	return !isTCP || peer.IP.IsLoopback() // a pipe is local
+}
+
 // Login authenticates the client with a password or a token. Any error is an *mq.Error that is already logged
 // and audited. The protocol must send it to the client and end the connection.
 func (c *Conn) Login(mechanism, user, password string) error {
@@ -63,10 +76,8 @@ func (c *Conn) certificateUser() (string, error) {
 }
 
 func (c *Conn) login(creds mq.Credentials) error {
-	peer, isTCP := c.nc.RemoteAddr().(*net.TCPAddr)
-	creds.Loopback = !isTCP || peer.IP.IsLoopback() // a pipe is local
-	if internal, ok := c.nc.(Internal); ok {
-		creds.Loopback = internal.IsLoopback()
+	if creds.Loopback = c.IsLoopback(); c.info.ClientID != "" {
+		creds.ClientID, creds.VHost = c.info.ClientID, c.info.VHost
 	}
 	if a := addressOf(c.nc.RemoteAddr()); a.IsValid() {
 		creds.Address = a.String()
@@ -87,7 +98,9 @@ func (c *Conn) authenticate(ctx context.Context, creds mq.Credentials) (mq.User,
 	if creds.Mechanism == Anonymous {
 		creds.Mechanism = "PLAIN"
 	}
-	return c.server.broker.Login(ctx, creds)
+	user, err := c.server.broker.Login(ctx, creds)
+	user.ClientID = creds.ClientID
+	return user, err
 }
 
 func (c *Conn) recordLogin(user mq.User, creds mq.Credentials) {

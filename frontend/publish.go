@@ -61,7 +61,12 @@ func (ch *Channel) Stage(ctx context.Context, p *mq.Publish) error {
 	return ch.conn.session.Check(ctx, p)
 }
 
-// PublishStaged publishes a message for which Publish returned mq.Postponed.
+// Check returns the error that Publish would return. It neither publishes nor counts the message.
+func (ch *Channel) Check(ctx context.Context, p *mq.Publish) error {
+	return ch.conn.session.Check(ctx, p)
+}
+
+// PublishStaged publishes a message that is already counted, such as one for which Publish returned mq.Postponed.
 func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
 	return ch.publish(ctx, p, nil)
 }
@@ -84,7 +89,7 @@ func (ch *Channel) publish(ctx context.Context, p *mq.Publish, stage mq.StageFun
 		c.ReportAbandoned()
 	}
 	if outcome != mq.Postponed {
-		c.unblockUnlessAlarm()
+		c.UnblockUnlessAlarm()
 	}
 	if outcome == mq.Unroutable && err == nil && !p.Mandatory {
 		ch.serverCounters.unroutableDropped.Add(1)

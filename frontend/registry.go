@@ -37,6 +37,7 @@ type ConnectionInfo struct {
 	PeerPort, Port int
 
 	User, VHost string
+	ClientID    string               // see Conn.Identify
 	Mechanism   string               // the SASL mechanism of the login
 	TLS         *tls.ConnectionState // nil without TLS; read-only
 	OpenedAt    time.Time

@@ -39,8 +39,10 @@ func (c *Conn) OfferMechanisms(configured []string) []string {
 
 // LoginAnonymously logs in with the credentials of Config.Anonymous, to which the same backends and restrictions
 // apply as to a client's own. Errors are as for Login.
-func (c *Conn) LoginAnonymously() error {
-	login := c.Config.Anonymous
+func (c *Conn) LoginAnonymously() error { return c.LoginAnonymouslyAs(c.Config.Anonymous) }
+
+// LoginAnonymouslyAs is LoginAnonymously for a protocol that has its own setting for the credentials.
+func (c *Conn) LoginAnonymouslyAs(login *AnonymousLogin) error {
 	if login == nil {
 		return c.RejectLogin(Anonymous, mq.Errorf(mq.AccessRefused, "anonymous login is turned off"))
 	}

@@ -31,6 +31,7 @@ type Server struct {
 	log                 *slog.Logger
 	counters            counters
 	alternativeCounters counters // see Stats.Alternative
+	partCounters        sync.Map // *counters by label; see Stats.Parts
 	nextID              atomic.Uint64
 	alarmReason         atomic.Pointer[string]   // why publishers are blocked, or nil
 	drainReason         atomic.Pointer[mq.Error] // why clients are refused, or nil

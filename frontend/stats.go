@@ -29,6 +29,8 @@ type Stats struct {
 	// Alternative is the part of the counters that is due to protocols that ChooseByHeader chose as its alternative.
 	// It has no counts of connections.
 	Alternative *Stats
+	// Parts has the parts of the counters that are due to each label of Conn.CountAs, likewise.
+	Parts map[string]*Stats
 }
 
 // SizeBounds are the upper bounds of the buckets in RabbitMQ's histogram of message sizes.
@@ -62,7 +64,25 @@ func (s *Server) Stats() Stats {
 	total := alternative
 	s.counters.addTo(&total)
 	total.Alternative = &alternative
+	for label, n := range s.partCounters.Range {
+		if total.Parts == nil {
+			total.Parts = map[string]*Stats{}
+		}
+		part := new(Stats)
+		n.(*counters).addTo(part)
+		n.(*counters).addTo(&total) // second, so that the total is never less than a part
+		total.Parts[label.(string)] = part
+	}
 	return total
+}
+
+// CountAs counts the connection's login, channels and messages in Stats.Parts. It must precede the login.
+func (c *Conn) CountAs(label string) {
+	n, ok := c.server.partCounters.Load(label)
+	if !ok {
+		n, _ = c.server.partCounters.LoadOrStore(label, new(counters))
+	}
+	c.counters = n.(*counters)
 }
 
 func (n *counters) addTo(st *Stats) {

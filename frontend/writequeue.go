@@ -145,7 +145,7 @@ func (q *queueState) WaitNotFull(ctx context.Context) {
 	q.Lock()
 	defer q.Unlock()
 	q.blockedWaiters++
-	_ = q.waitLocked(ctx, func() bool { return !q.IsFull() || q.closing || q.sealed }) // the caller checks ctx
+	_ = q.WaitLocked(ctx, func() bool { return !q.IsFull() || q.closing || q.sealed }) // the caller checks ctx
 	q.blockedWaiters--
 }
 
@@ -154,10 +154,11 @@ func (q *queueState) WaitNotFull(ctx context.Context) {
 func (q *queueState) WaitQueuedBelow(ctx context.Context, limit int) error {
 	q.Lock()
 	defer q.Unlock()
-	return q.waitLocked(ctx, func() bool { return !q.outputSpooled && q.queuedBytes < limit })
+	return q.WaitLocked(ctx, func() bool { return !q.outputSpooled && q.queuedBytes < limit })
 }
 
-func (q *queueState) waitLocked(ctx context.Context, done func() bool) error {
+// WaitLocked waits on Changed until done returns true, or ctx ends.
+func (q *queueState) WaitLocked(ctx context.Context, done func() bool) error {
 	if done() {
 		return nil
 	}

@@ -58,8 +58,9 @@ type Error struct {
 type Cause uint8
 
 const (
-	QueueLimit  Cause = iota + 1 // the vhost or the cluster has its maximum number of queues
-	WrongUserID                  // the user-id of a message names another user
+	QueueLimit   Cause = iota + 1 // the vhost or the cluster has its maximum number of queues
+	WrongUserID                   // the user-id of a message names another user
+	LoginExpired                  // the token of a connection has expired
 )
 
 // WithCause sets e.Cause and returns e.

@@ -107,4 +107,6 @@ type Credentials struct {
 	// Loopback reports that the client is on this machine, which is required for guest.
 	Loopback bool
 	Address  string // the client's address without a port; empty if unknown
+	// ClientID and VHost are set if the protocol names them before the login, as MQTT does.
+	ClientID, VHost string
 }

@@ -10,6 +10,8 @@ import (
 type User struct {
 	Name string
 	Tags []string
+	// ClientID is Credentials.ClientID of a client's login. Topic permissions may refer to it.
+	ClientID string
 	// Rights holds the user's permissions if an external backend decides them. If nil, the cluster's own
 	// permissions apply.
 	Rights Rights

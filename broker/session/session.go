@@ -96,7 +96,7 @@ func (s *Session) scheduleExpiry(user mq.User) {
 		return
 	}
 	s.expiry = time.AfterFunc(time.Until(user.Rights.Until()), func() {
-		s.forceClose(mq.Errorf(mq.ConnectionForced, "the credentials of user '%s' have expired", s.user))
+		s.forceClose(mq.Errorf(mq.ConnectionForced, "the credentials of user '%s' have expired", s.user).WithCause(mq.LoginExpired))
 	})
 }
 

@@ -25,9 +25,9 @@ type Config struct {
 	RemoteAnonymous bool
 	// CertificateLogin takes the user from the client's certificate, if it presents one.
 	CertificateLogin bool
-	// CertificateClientID, if not nil, returns the only client identifier that a certificate login may use.
+	// CertificateClientID, if not nil, returns the only client identifier that a client with that certificate may use.
 	CertificateClientID func(*x509.Certificate) (string, error)
-	// KeepUnauthorized leaves a 5.0 connection open after it was refused a publish or a subscription.
+	// KeepUnauthorized leaves a connection open after it was refused a publish or a subscription.
 	KeepUnauthorized bool
 
 	// Prefetch limits the unacknowledged deliveries to a client. The default is 128.

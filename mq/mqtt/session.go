@@ -66,6 +66,9 @@ type Session interface {
 	// Release publishes a stored message once, and frees its packet id. confirm gets mq.Confirmed, mq.Gone if
 	// the packet id is unknown, or mq.Rejected if the client must repeat the request on a new connection.
 	Release(ctx context.Context, packetID uint16, confirm mq.Confirmer, tag uint64) error
+	// Retain starts to retain a message, and does not route it. The caller has checked that the user may publish it.
+	// Requests take effect in order. Retain blocks as a publish does, and does not call r.Done if it fails.
+	Retain(ctx context.Context, r Retained) error
 	// Close gives up the session. The connection must call it once, after it has ended its consumers. It does
 	// not block.
 	Close(Disconnect)

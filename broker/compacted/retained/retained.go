@@ -5,19 +5,19 @@ package retained
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"sync/atomic"
 
 	"warren/broker/compacted"
 	"warren/mq"
+	"warren/mq/mqtt"
 )
 
 // QueueName is the name of a vhost's compacted queue.
 const QueueName = "mqtt-retained"
 
 // ErrFull means that a message was not retained, because its vhost would exceed the limit.
-var ErrFull = errors.New("the retained messages of the vhost exceed mqtt.retained_max_bytes: delete some, or raise the limit")
+var ErrFull = mqtt.ErrRetainedFull
 
 // Message is a retained message.
 type Message struct {

@@ -1,0 +1,335 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"warren/frontend"
+	"warren/frontend/mqtt/wire"
+	"warren/internal/buffer"
+	"warren/mq"
+	core "warren/mq/mqtt"
+)
+
+const (
+	// handshakesMax limits the connections that log in and claim their session at the same time, so that a wave of
+	// reconnects leaves the broker time for the clients that are connected.
+	handshakesMax = 1024
+	// orderTimeout is how long a packet waits for the client's earlier publishes. Ordinarily they take effect
+	// first, but a blocked publisher must still be able to ping and to subscribe.
+	orderTimeout = time.Second
+	// busyReadBytesMax is the size of the largest read buffer that a connection keeps after a large packet.
+	busyReadBytesMax = 128 << 10
+)
+
+// Protocol serves MQTT connections, on any number of listeners. It implements frontend.Protocol.
+type Protocol struct {
+	config      Config
+	broker      Broker
+	handshakes  chan struct{} // a semaphore; see handshakesMax
+	connections atomic.Int64  // those past the check of Config.ConnectionsMax
+	buffers     buffer.Pool   // for messages that the broker copies
+	itemPool    sync.Pool     // *[]item for write queues
+
+	vhostsByPort, vhostsByCertificate vhostMapping
+}
+
+// New returns the protocol with its settings.
+func New(c Config, b Broker) *Protocol {
+	p := &Protocol{config: c.withDefaults(), broker: b, handshakes: make(chan struct{}, handshakesMax)}
+	p.vhostsByPort.parameter, p.vhostsByCertificate.parameter = "mqtt_port_to_vhost_mapping", "mqtt_default_vhosts"
+	return p
+}
+
+// Name implements frontend.Protocol.
+func (*Protocol) Name() string { return "mqtt" }
+
+// Serve implements frontend.Protocol.
+func (p *Protocol) Serve(conn *frontend.Conn) {
+	c := &connection{conn: conn, protocol: p, config: &p.config}
+	c.packets = wire.NewReader(c, p.config.PacketBytesMaxUnauthenticated)
+	defer c.release()
+	if !c.handshake() {
+		return
+	}
+	var writer sync.WaitGroup
+	allWritten := false
+	writer.Go(func() { allWritten = c.runWriter() })
+	c.readLoop()
+	c.finish()
+	writer.Wait()
+	if allWritten && !c.disconnected {
+		conn.Linger()
+	}
+}
+
+// connection handles the packets of one client. Unless noted otherwise, its fields belong to the reader.
+type connection struct {
+	// These do not change after the handshake.
+	conn           *frontend.Conn
+	protocol       *Protocol
+	config         *Config
+	session        frontend.Session
+	mqttSession    Session
+	channel        *frontend.Channel
+	out            *writeQueue
+	version        wire.Version
+	clientID       string
+	persistent     bool   // see core.Session.Persistent
+	epoch          uint64 // see core.Session.Epoch
+	receiveMaximum uint16 // the client's limit of unacknowledged deliveries
+	hasExpiry      bool   // CONNECT asked for a session that outlives the connection
+	hasToken       bool   // CONNECT named tokenMethod
+	counted        bool   // the connection counts in Protocol.connections
+
+	packets       *wire.Reader
+	packetType    wire.Type            // of the current packet
+	reservation   frontend.Reservation // for the current packet
+	needsQuickAck bool                 // the last packet gets no response
+	publisher     publisher
+	subscriber    subscriber
+	disconnected  bool            // the client sent DISCONNECT
+	disconnect    core.Disconnect // what that packet asks for
+	sessionClosed bool
+
+	closeReason     atomic.Pointer[fault] // why the server closes the connection
+	refusalLogged   atomic.Bool
+	readBufferBytes atomic.Int64
+}
+
+// Read flushes the batched publishes and settlements to the broker, and then reads from the socket.
+func (c *connection) Read(b []byte) (int, error) {
+	if c.mqttSession != nil {
+		c.flush()
+	}
+	if c.needsQuickAck {
+		c.conn.QuickAck()
+	}
+	c.readBufferBytes.Store(int64(c.packets.BufferBytes()))
+	return c.conn.Read(b)
+}
+
+// flush sends what the reader has batched for the broker. The reader calls it before it waits.
+func (c *connection) flush() {
+	c.flushSubscriber()
+	c.session.Flush()
+}
+
+// readLoop handles packets until the connection closes.
+func (c *connection) readLoop() {
+	defer c.conn.Recover("reader")
+	for !c.conn.Closing() && !c.disconnected {
+		p, err := c.readPacket()
+		if err != nil {
+			c.handleReadError(err)
+			return
+		}
+		if err := c.handlePacket(p); err != nil {
+			c.close(err)
+		}
+		c.conn.ReleaseInput(&c.reservation)
+		if c.packets.BufferBytes() > busyReadBytesMax {
+			c.packets.Shrink()
+		}
+		if c.out.IsFull() {
+			c.flush()
+			c.out.WaitNotFull(c.conn.Context())
+		}
+	}
+}
+
+// readPacket returns the next packet. For a large one, it first reserves memory for the packet and for the message
+// that is copied from it.
+func (c *connection) readPacket() (wire.Packet, error) {
+	h, err := c.packets.Peek()
+	if err != nil {
+		return nil, err
+	}
+	if c.packetType = h.Type; h.Size > frontend.ReserveAbove {
+		c.reservation, err = c.conn.ReserveInput(2*int64(h.Size), func() {
+			c.flush()
+			c.packets.Shrink()
+		})
+		if err != nil {
+			return nil, err
+		}
+		defer c.conn.InputArrived()
+	}
+	return c.packets.Next()
+}
+
+func (c *connection) handleReadError(err error) {
+	_, isProtocolError := errors.AsType[*wire.Error](err)
+	switch {
+	case isProtocolError:
+		c.close(err)
+	case errors.Is(err, frontend.ErrInterrupted), errors.Is(err, context.Canceled):
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		c.close(wire.Errorf(wire.KeepAliveTimeout, "the client was silent for one and a half times its keep-alive"))
+	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed):
+		c.conn.Log.Info("client closed the connection without a DISCONNECT", "user", c.conn.User(), "client_id", c.clientID)
+	default:
+		c.conn.Log.Warn("failed to read from the client connection", "err", err, "user", c.conn.User(), "client_id", c.clientID)
+	}
+}
+
+// handlePacket executes a packet. An error ends the connection.
+func (c *connection) handlePacket(packet wire.Packet) error {
+	c.needsQuickAck = false
+	switch p := packet.(type) {
+	case *wire.Publish:
+		c.needsQuickAck = p.QoS == 0
+		return c.handlePublish(p)
+	case *wire.Ack:
+		if p.Kind == wire.TypePubrel {
+			return c.handleRelease(p.ID)
+		}
+		c.needsQuickAck = p.Kind != wire.TypePubrec
+		return c.handleDeliveryAck(p)
+	case *wire.Subscribe:
+		if err := c.prepareSessionChange(); err != nil {
+			return err
+		}
+		return c.handleSubscribe(p)
+	case *wire.Unsubscribe:
+		if err := c.prepareSessionChange(); err != nil {
+			return err
+		}
+		return c.handleUnsubscribe(p)
+	case *wire.Pingreq:
+		c.handlePing()
+		return nil
+	case *wire.Auth:
+		return c.handleAuth(p)
+	case *wire.Disconnect:
+		return c.handleDisconnect(p)
+	}
+	return wire.Errorf(wire.ProtocolError, "a connected client must not send %v", packet.Type())
+}
+
+// prepareSessionChange lets the client's earlier messages take effect before its subscriptions or permissions change.
+// For a persistent session it awaits the whole backlog, because the calls of its Session must not overlap.
+func (c *connection) prepareSessionChange() error {
+	c.awaitPublishes(orderTimeout)
+	c.out.Lock()
+	defer c.out.Unlock()
+	return c.out.WaitLocked(c.conn.Context(), func() bool { return !c.persistent || !c.out.backlog.running })
+}
+
+// handlePing responds to a PINGREQ. A client that pings is idle, so its buffers shrink.
+func (c *connection) handlePing() {
+	c.awaitPublishes(orderTimeout / 4) // the shortest keep-alive is a second
+	c.out.send(&wire.Pingresp{})
+	c.packets.Shrink()
+	c.out.releaseAckMemory()
+}
+
+func (c *connection) handleDisconnect(p *wire.Disconnect) error {
+	if seconds, ok := p.Properties.Int(wire.SessionExpiryInterval); ok {
+		if seconds > 0 && !c.hasExpiry {
+			return wire.Errorf(wire.ProtocolError, "DISCONNECT cannot set a Session Expiry Interval if that of CONNECT was 0")
+		}
+		c.disconnect.Expiry = new(c.config.limitExpiry(seconds))
+	}
+	c.disconnected, c.disconnect.DiscardWill = true, p.Reason == wire.NormalDisconnection
+	return nil
+}
+
+// callBroker runs a call that may wait for the cluster, with a timeout.
+func (c *connection) callBroker(call func(ctx context.Context) error) error {
+	c.session.Flush()
+	ctx, cancel := context.WithTimeout(c.conn.Context(), c.conn.Config.SlowTimeout)
+	defer cancel()
+	return call(ctx)
+}
+
+// close ends the connection because of an error; see faultOf. The first error counts. Any goroutine may call it,
+// and it does not block.
+func (c *connection) close(err error) {
+	if c.closeReason.Load() == nil && c.closeReason.CompareAndSwap(nil, c.faultOf(err, "MQTT")) {
+		c.conn.InterruptWithTimeout()
+		c.out.BeginClosing()
+	}
+}
+
+// Close implements frontend.Client.
+func (c *connection) Close(reason *mq.Error) { c.close(reason) }
+
+// Buffers implements frontend.Client.
+func (c *connection) Buffers() (allocated, pending int) {
+	pending, busy := c.out.PendingBytes()
+	if allocated = int(c.readBufferBytes.Load()); busy {
+		allocated += frontend.WriteBytes
+	}
+	return allocated, pending
+}
+
+func (c *connection) fillChannelState(s *frontend.ChannelState) {
+	c.out.Lock()
+	defer c.out.Unlock()
+	s.Confirm, s.Unconfirmed = c.out.acks.total > 0, len(c.out.acks.pending())
+	c.subscriber.fillChannelState(s)
+}
+
+// finish ends the session and queues the last packet. The messages that the client has sent are published first,
+// so that they precede its will.
+func (c *connection) finish() {
+	var last wire.Packet
+	defer func() { c.out.finish(last) }()
+	defer c.conn.Recover("finish")
+	c.conn.Interrupt()
+	defer context.AfterFunc(c.conn.Shutdown(), c.conn.InterruptWithTimeout)() // the Server skips an interrupted connection
+	c.drainBacklog()
+	if !c.disconnect.DiscardWill {
+		c.awaitPublishes(c.conn.Config.CloseTimeout)
+	}
+	c.closeSession()
+	c.awaitPublishes(c.conn.Config.CloseTimeout)
+	c.conn.CloseSession()
+	c.conn.SetWriteDeadline(time.Now().Add(c.conn.Config.CloseTimeout))
+	if f := c.closeReason.Load(); f != nil && !c.disconnected {
+		c.conn.ReportError(f.cause, c.packetType.String(), "client_id", c.clientID)
+		if c.version == wire.V5 {
+			last = &wire.Disconnect{Reason: f.reasonIn(wire.TypeDisconnect), Properties: f.properties()}
+		}
+	}
+}
+
+// closeSession ends the deliveries and gives up the MQTT session, if the connection still has it.
+func (c *connection) closeSession() {
+	if c.mqttSession != nil && !c.sessionClosed {
+		c.sessionClosed = true
+		defer c.mqttSession.Close(c.disconnect)
+		c.closeSubscriber()
+	}
+}
+
+// release frees what the connection holds, also after a failed handshake or a panic.
+func (c *connection) release() {
+	if c.counted {
+		c.protocol.connections.Add(-1)
+	}
+	c.closeSession()
+}
+
+// runWriter writes the queued output until the queue is finished, and reports whether all of it reached the
+// socket.
+func (c *connection) runWriter() (ok bool) {
+	defer func() {
+		if !ok { // the reader still handles what it has read, and then fails
+			c.out.BeginClosing()
+			c.conn.SetWriteDeadline(time.Now())
+			time.AfterFunc(c.conn.Config.CloseTimeout, c.conn.CloseSocket)
+			time.AfterFunc(c.conn.Config.SlowTimeout, c.conn.Cancel) // the reader may be waiting for the backlog
+		}
+	}()
+	defer c.conn.Recover("writer")
+	e := encoder{Writer: c.out.Writer(), c: c}
+	return c.out.Run(e.encode, frontend.Keepalive{}) == nil
+}

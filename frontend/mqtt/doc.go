@@ -1,0 +1,10 @@
+// Package mqtt serves MQTT 3.1, 3.1.1 and 5.0 as a frontend.Protocol. Package mq/mqtt maps its messages to the
+// broker's, and Broker keeps everything that outlives a connection.
+//
+// A connection has a reader, which handles packets in order, and a writer, which encodes the write queue. The
+// reader never waits for the broker to accept a message: a message that would wait goes to the backlog, which has
+// a goroutine while it is not empty. Acknowledgements and pings therefore work during a resource alarm, until the
+// backlog is full.
+//
+// The write queue's lock guards all state that these goroutines and the broker's callbacks share.
+package mqtt

@@ -1,0 +1,196 @@
+package mqtt
+
+import (
+	"time"
+
+	"warren/frontend/mqtt/wire"
+	"warren/mq"
+	core "warren/mq/mqtt"
+)
+
+const (
+	// pooledBytesMax is the size of the largest message that uses a pooled buffer.
+	pooledBytesMax = 256 << 10
+	// userPropertiesMax limits the user properties of a message, which take more memory decoded than encoded.
+	userPropertiesMax = 10_000
+)
+
+// publisher is the reader's state for the messages of the client.
+type publisher struct {
+	aliases    []string // the topic of alias i+1, or ""
+	topic, key string   // the last topic and its routing key, because a client tends to repeat it
+	properties []byte   // scratch
+	publish    mq.Publish
+}
+
+// handlePublish passes a message to the broker, or else to the backlog.
+//
+// A QoS 2 message of a transient session is published at once, and only its packet identifier is kept until the
+// PUBREL. That of a persistent session is stored until the PUBREL, so that any node can complete it.
+func (c *connection) handlePublish(p *wire.Publish) error {
+	m := core.Message{Payload: p.Payload, QoS: p.QoS, Retain: p.Retain}
+	if err := c.readMessage(&m, p); err != nil {
+		return err
+	}
+	if c.subscriber.hasNoLocal() {
+		m.Publisher = c.clientID
+	}
+	step := stepRoute
+	if p.QoS == 2 && c.persistent {
+		step = stepStore
+	} else if p.Retain {
+		step = stepRetain
+	}
+	content, err := c.encodeMessage(&m, step == stepRoute)
+	if err != nil {
+		return err
+	}
+	tag, isDuplicate, hasBacklog, err := c.out.expectPublish(p.QoS, p.ID)
+	if err != nil || isDuplicate {
+		return err
+	}
+	c.channel.CountPublishes(1, len(p.Payload), p.QoS > 0)
+	publish := &c.publisher.publish
+	defer func() { *publish = mq.Publish{} }() // so that an idle connection does not retain the message
+	*publish = m.Publish(content)
+	publish.Confirm, publish.Tag, publish.Unconfirmed = c.out, tag, p.QoS == 0
+	if step == stepRoute && !hasBacklog && c.route(publish, true) {
+		return nil
+	}
+	r := &request{step: step, publish: *publish, packetID: p.ID, topic: m.Topic}
+	if m.HasExpiry {
+		r.expiresMs = m.ReceivedMs + max(int64(m.ExpirySeconds), 1)*1000
+	}
+	c.addToBacklog(r)
+	return nil
+}
+
+// handleRelease responds to a PUBREL.
+func (c *connection) handleRelease(id uint16) error {
+	if tag, isDone := c.out.expectRelease(id); !isDone {
+		c.addToBacklog(&request{step: stepRelease, packetID: id, publish: mq.Publish{Tag: tag}})
+	}
+	return nil
+}
+
+// route publishes a message, whose outcome goes to its acknowledgement. With noWait, it returns false instead of
+// waiting for the broker.
+func (c *connection) route(p *mq.Publish, noWait bool) bool {
+	p.NoWait = noWait
+	content := p.Content
+	switch outcome, err := c.channel.PublishStaged(c.conn.Context(), p); {
+	case err != nil:
+		c.failPublish(p.Tag, err)
+	case outcome == mq.Postponed:
+		return false
+	case outcome != mq.Pending:
+		c.out.Confirm(p.Tag, outcome)
+	case p.Copied && noWait && len(content) <= pooledBytesMax: // the backlog also has buffers that are not pooled
+		c.protocol.buffers.Put(content)
+	}
+	return true
+}
+
+// failPublish reports that the broker has returned an error for a message or a PUBREL. Unless the connection
+// stays open, no later message is published.
+func (c *connection) failPublish(tag uint64, err error) {
+	f := c.faultOf(err, "PUBLISH")
+	if f.reason == wire.NotAuthorized && c.config.KeepUnauthorized {
+		c.reportRefusal(f, "PUBLISH")
+	} else {
+		c.close(f)
+		c.out.discardBacklog()
+	}
+	c.out.resolve(tag, f.reason, f)
+}
+
+// readMessage sets the topic and the properties of a message.
+func (c *connection) readMessage(m *core.Message, p *wire.Publish) error {
+	if s := &c.publisher; string(p.Topic) == s.topic {
+		m.Topic = s.topic
+	} else {
+		m.Topic = string(p.Topic)
+	}
+	if len(p.Properties) == 0 {
+		return nil
+	}
+	if _, ok := p.Properties.Int(wire.SubscriptionIdentifier); ok {
+		return wire.Errorf(wire.ProtocolError, "the PUBLISH of a client cannot have a Subscription Identifier")
+	}
+	if alias, ok := p.Properties.Int(wire.TopicAlias); ok {
+		if err := c.resolveAlias(m, int(alias)); err != nil {
+			return err
+		}
+	}
+	return readProperties(m, p.Properties)
+}
+
+// resolveAlias assigns the alias to the message's topic, or gives a message without a topic that of the alias.
+func (c *connection) resolveAlias(m *core.Message, alias int) error {
+	s := &c.publisher
+	if alias > c.config.TopicAliasMax {
+		return wire.Errorf(wire.TopicAliasInvalid, "the Topic Alias %d exceeds the Topic Alias Maximum of %d", alias, c.config.TopicAliasMax)
+	}
+	s.aliases = append(s.aliases, make([]string, max(alias-len(s.aliases), 0))...)
+	switch topic := &s.aliases[alias-1]; {
+	case m.Topic != "":
+		c.conn.OutputMemory().Add(int64(len(m.Topic)))
+		c.conn.OutputMemory().Release(int64(len(*topic)))
+		*topic = m.Topic
+	case *topic == "":
+		return wire.Errorf(wire.ProtocolError, "the Topic Alias %d has no topic on this connection", alias)
+	default:
+		m.Topic = *topic
+	}
+	return nil
+}
+
+// readProperties copies the properties of a PUBLISH or a will that subscribers receive.
+func readProperties(m *core.Message, properties wire.Properties) error {
+	for p := range properties.All() {
+		switch p.ID {
+		case wire.PayloadFormatIndicator:
+			m.HasPayloadFormat, m.PayloadFormat = true, uint8(p.Int)
+		case wire.MessageExpiryInterval:
+			m.HasExpiry, m.ExpirySeconds, m.ReceivedMs = true, p.Int, time.Now().UnixMilli()
+		case wire.ContentType:
+			m.HasContentType, m.ContentType = true, string(p.Bytes)
+		case wire.ResponseTopic:
+			m.ResponseTopic = string(p.Bytes)
+		case wire.CorrelationData:
+			m.CorrelationData = p.Bytes
+		case wire.UserProperty:
+			if len(m.UserProperties) == userPropertiesMax {
+				return wire.Errorf(wire.QuotaExceeded, "a message may have at most %d user properties", userPropertiesMax)
+			}
+			m.UserProperties = append(m.UserProperties, core.UserProperty{Name: string(p.Name), Value: string(p.Bytes)})
+		}
+	}
+	return nil
+}
+
+// encodeMessage returns the broker's form of a message. One that the broker is likely to copy is in a pooled buffer.
+func (c *connection) encodeMessage(m *core.Message, pooled bool) (mq.Content, error) {
+	s := &c.publisher
+	key := s.key
+	if m.Topic != s.topic {
+		if key = core.RoutingKey(m.Topic); len(m.Topic) <= scratchBytesMax {
+			s.topic, s.key = m.Topic, key
+		}
+	}
+	properties := m.AppendProperties(s.properties[:0])
+	if cap(properties) <= scratchBytesMax {
+		s.properties = properties
+	}
+	properties, err := c.conn.Intercept(properties, uint64(len(m.Payload)))
+	if int64(len(m.Payload)) > c.conn.Config.MaxMessageBytes {
+		return nil, &fault{wire.PacketTooLarge, c.conn.ClientError(err, "PUBLISH")}
+	} else if err != nil {
+		return nil, err
+	}
+	size := mq.HeadBytes(c.config.Exchange, key, properties) + len(m.Payload)
+	if pooled && size <= pooledBytesMax {
+		return append(mq.ContentIn(c.protocol.buffers.Get(size), c.config.Exchange, key, properties), m.Payload...), nil
+	}
+	return mq.Joined(size, mq.NewContent(c.config.Exchange, key, properties, 0), m.Payload), nil
+}
