@@ -24,6 +24,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/peer/consistency"
 	"warren/broker/session"
+	"warren/broker/session/fanout"
 	"warren/broker/session/queueclient"
 	"warren/broker/shard"
 	"warren/broker/shard/handover"
@@ -133,7 +134,7 @@ func New(lane peer.Lane, o Options) *Broker {
 	})
 	b.Home = session.New(b.peers, b.meta, session.Options{
 		NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Budget: o.Budget, Streams: b.streamReplica, AddStreamGroups: o.AddStreamGroups,
-		Pacer: streamclient.NewPacer(streamclient.Contention(b.appliedEntries)),
+		Pacer: streamclient.NewPacer(streamclient.Contention(b.appliedEntries)), LocalShard: b.fanoutShard,
 	})
 	b.transit = &handover.Transit{Account: o.Budget.Account(budget.Handovers), LowOnMemory: b.Alarms.LowOnMemory}
 	b.Client, b.Table, b.ExchangeCounters = b.Queues, b.Alarms, b.Exchanges
@@ -175,7 +176,7 @@ func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streaml
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
 		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
-		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, Rewrite: b.Compacted.StartRewrite,
+		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, WakeFanout: b.Fanout.Wake, Rewrite: b.Compacted.StartRewrite,
 	})
 }
 
@@ -224,6 +225,14 @@ func (b *Broker) Shard(g mq.GroupID) *shard.Replica {
 func (b *Broker) streamReplica(g mq.GroupID) *streamlog.Replica {
 	if s := b.Shard(g); s != nil {
 		return s.Streams()
+	}
+	return nil
+}
+
+// fanoutShard returns this node's replica of an in-memory group, or nil.
+func (b *Broker) fanoutShard(g mq.GroupID) fanout.Shard {
+	if s := b.Shard(g); s != nil {
+		return s
 	}
 	return nil
 }

@@ -34,6 +34,7 @@ func (b *Sender) Leaderless(node mq.NodeID) {
 	b.mu.Lock()
 	if b.leader == node {
 		b.leader = ""
+		b.stateChanged.Broadcast() // for EnqueueLossy
 	}
 	b.mu.Unlock()
 }

@@ -72,16 +72,22 @@ func (l *partsQueue) remove(x *largeMessage) {
 // so that the publisher's later messages follow it. If ctx ends first, the message is dropped. Runs with mu
 // held.
 func (b *Sender) enqueueLarge(ctx context.Context, m *Message, w Waiter) error {
-	x := b.queueLarge(m, w)
+	_, err := b.awaitParts(ctx, b.queueLarge(m, w), func() bool { return true })
+	return err // if the outbox has ended, w has been notified
+}
+
+// awaitParts sends a queued message and reports whether it is done. It drops the message if ctx ends or mayWait
+// returns false before that. Runs with mu held.
+func (b *Sender) awaitParts(ctx context.Context, x *largeMessage, mayWait func() bool) (done bool, err error) {
 	b.sendParts()
 	b.sendBatches(false)
-	if err := b.waitWhile(ctx, func() bool { return !x.done }); err != nil {
+	if err := b.waitWhile(ctx, func() bool { return !x.done && mayWait() }); !x.done {
 		b.largeQueue.remove(x)
 		b.sendParts()
 		b.sendBatches(false)
-		return err
+		return false, err
 	}
-	return nil // if the outbox has ended, w has been notified
+	return true, nil
 }
 
 // queueLarge adds a message to the parts queue. The caller must then call sendParts. Runs with mu held.

@@ -19,6 +19,8 @@ type Waiter struct {
 	// Unconfirmed is set if the publisher does not use confirms. Such a waiter has no deadline either.
 	Unconfirmed bool
 	IfDeleted   IfDeleted
+	// ConfirmIfGone reports mq.Gone as mq.Confirmed, for a queue whose messages are not needed after its node ends.
+	ConfirmIfGone bool
 }
 
 // IfDeleted is the outcome of a message that no queue has stored, because all of them were deleted after the
@@ -80,9 +82,17 @@ func (w Waiter) Refuse(refusals []queue.Span, content mq.Content) {
 
 func notifyWaiters(ws []Waiter, o mq.Outcome) {
 	for _, w := range ws {
-		if w.Confirm != nil { // nil after a timeout
-			w.Confirm.Confirm(w.Tag, o)
-		}
+		w.Notify(o)
+	}
+}
+
+// Notify reports an outcome, unless there is no Confirmer, as after a timeout.
+func (w Waiter) Notify(o mq.Outcome) {
+	if o == mq.Gone && w.ConfirmIfGone {
+		o = mq.Confirmed
+	}
+	if w.Confirm != nil {
+		w.Confirm.Confirm(w.Tag, o)
 	}
 }
 

@@ -42,6 +42,12 @@ const (
 	FrameSuperseded               // leader to home: a consumer with a higher epoch has replaced one of the home's
 )
 
+// The frames of package fanout. They need meta.LevelMQTT.
+const (
+	FrameFilters    = 30 + iota // any to all: changes of the filters of the sender's transient MQTT sessions
+	FrameFiltersAck             // acknowledges a FrameFilters
+)
+
 // SomeRefused is a flag in a result's code: queue.AppendSpans follows the result. With both of the bits in
 // SomeRefusedTyped, it is queue.AppendTypedSpans.
 const (

@@ -23,7 +23,8 @@ type router struct {
 	exchange      *meta.Exchange // the version that was compiled
 	rules         routingRules
 	matcher       exchange.Matcher[*meta.Binding]
-	byKey         bool // routing depends only on the keys
+	exact         exactBindings // of a topic exchange; they are not in matcher
+	byKey         bool          // routing depends only on the keys
 	costlyMatches costlyMatchCache
 }
 
@@ -67,12 +68,15 @@ func compile(x *meta.Exchange, previous *router) (next *router, err error) {
 	next = &router{exchange: x, rules: routingRulesOf(x), byKey: exchange.ByKey(arguments.RoutedAs(x), x.Args)}
 	var base *meta.Exchange
 	if previous != nil && previous.rules == next.rules {
-		base, next.matcher = previous.exchange, previous.matcher
+		base, next.matcher, next.exact = previous.exchange, previous.matcher, previous.exact
 	} else if next.matcher, err = exchange.New(next.rules.kind, x.Args, meta.CompareBindings); err != nil {
 		return nil, err
 	}
 	next.matcher = next.matcher.Change(func(yield func(exchange.Binding[*meta.Binding], bool) bool) {
 		for b, bound := range x.BindingsSince(base) {
+			if next.rules.kind == "topic" && next.exact.change(b, bound) {
+				continue
+			}
 			if !yield(exchange.Binding[*meta.Binding]{Key: b.Key, Args: b.Args, Dest: b, To: destinationName(b)}, bound) {
 				return
 			}

@@ -175,6 +175,8 @@ func (w *walk) restrictTargets(queues []mq.QueueID) {
 	for _, id := range queues {
 		if q := w.view.QueueByID(id); q != nil && q.Role == meta.ClientQueue {
 			w.addQueue(q)
+		} else if q != nil && q.Role == meta.RoleFanout {
+			w.addFanoutQueue(q, Subscribed)
 		} else if q != nil {
 			w.applyInternalQueue(w.view.Exchange(q.VHost, q.Name))
 		}

@@ -92,10 +92,11 @@ func (m *Message) Expiry(t *Target, nowMs func() int64) int64 {
 	return max(1, mq.AddMs(nowMs(), ttlMs))
 }
 
-// HistoryOnly reports whether all targets are history queues, in which case the message is unroutable.
+// HistoryOnly reports whether all targets are history queues, or fan-out queues that probably do not need the
+// message. The message is then unroutable.
 func HistoryOnly(targets []Target) bool {
 	for i := range targets {
-		if targets[i].KeepMs != keepForever {
+		if targets[i].KeepMs != keepForever && targets[i].Fanout != MaybeSubscribed {
 			return false
 		}
 	}

@@ -22,6 +22,7 @@ type Why string
 const (
 	ByBinding      Why = "binding"
 	ByName         Why = "name"                     // from the default exchange
+	ToMQTTClients  Why = "mqtt-clients"             // transient MQTT sessions subscribe to the topic
 	ByAlternate    Why = "alternate-exchange"       // nothing else matched
 	NoMatch        Why = "no-match"                 // no binding matches, and there is no alternate exchange
 	NoAlternate    Why = "no-such-alternate"        // its alternate exchange does not exist

@@ -1,6 +1,10 @@
 package route
 
-import "warren/fsm/meta"
+import (
+	"sync/atomic"
+
+	"warren/fsm/meta"
+)
 
 // Result is the outcome of routing a message. It is immutable.
 type Result struct {
@@ -14,6 +18,9 @@ type Trail struct {
 	first  visit
 	others map[string]visit // by the exchange's name
 	named  *meta.Queue      // the queue that the default exchange has found, or nil
+	// filters is FilterTables.Version if the route depends on those tables, and filtersSeen its value then.
+	filters     *atomic.Uint64
+	filtersSeen uint64
 }
 
 // visit is an exchange that a message has passed, and how it left it.
@@ -35,6 +42,16 @@ func (t *Trail) Holds(v *meta.View, key []byte) bool {
 		}
 	}
 	return isSame(t.first.exchange)
+}
+
+// FiltersChanged reports whether the route depends on MQTT filters that may have changed.
+func (t *Trail) FiltersChanged() bool { return t.filters != nil && t.filters.Load() != t.filtersSeen }
+
+// dependOn records the version of the filter tables that the route first reads.
+func (t *Trail) dependOn(version *atomic.Uint64) {
+	if t.filters == nil {
+		t.filters, t.filtersSeen = version, version.Load()
+	}
 }
 
 // At reports whether the message has passed an exchange, and how it left it.

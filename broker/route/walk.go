@@ -19,6 +19,8 @@ type Target struct {
 	ttlMs  int64 // x-message-ttl of the queues; negative means none
 	KeepMs int64 // how long an internal queue retains the message; keepNone for client queues
 	Flags  uint8 // added to the message's flags: queue.Refusable if a queue may be full
+	// Fanout is set if the target is the fan-out queue of a node's transient MQTT sessions.
+	Fanout Interest
 	Queues []mq.QueueID
 	// Windows are the deduplication windows of the queues and of the exchanges on the path. Usually there are
 	// none.
@@ -27,9 +29,10 @@ type Target struct {
 
 // Router finds the queues that messages reach. It is safe for concurrent use.
 type Router struct {
-	nowMs     func() int64
-	locality  func(*meta.Queue) exchange.Locality // a queue's last known location
-	exchanges routerCache
+	nowMs        func() int64
+	locality     func(*meta.Queue) exchange.Locality // a queue's last known location
+	exchanges    routerCache
+	filterTables FilterTables // may be nil
 }
 
 // New returns a Router with an empty cache.
@@ -162,7 +165,7 @@ func (w *walk) followBindings(x *meta.Exchange) error {
 	}
 	w.byKey = w.byKey && r.byKey
 	matched := false
-	r.matchKeys(w, func(b *meta.Binding) {
+	onMatch := func(b *meta.Binding) {
 		matched = true
 		if w.onStep != nil {
 			w.onStep(Step{From: x, Why: ByBinding, Binding: b, To: b.Destination, ToExchange: b.ToExchange})
@@ -170,8 +173,9 @@ func (w *walk) followBindings(x *meta.Exchange) error {
 		if e := w.followBinding(b); e != nil {
 			err = e
 		}
-	})
-	if err == nil && !matched {
+	}
+	r.matchKeys(w, onMatch)
+	if subscribed := w.matchMQTT(x, &r.exact, onMatch); err == nil && !matched && !subscribed {
 		err = w.followAlternate(x)
 	}
 	return err
@@ -239,7 +243,7 @@ const targetsScanned = 32
 // targetFor returns the target for a client's queue, and adds it if necessary.
 func (w *walk) targetFor(class targetClass, windows []queue.Window) *Target {
 	matches := func(t Target) bool {
-		return class == targetClass{t.Group, t.ttlMs} && t.KeepMs == keepNone && slices.Equal(t.Windows, windows)
+		return class == targetClass{t.Group, t.ttlMs} && t.KeepMs == keepNone && t.Fanout == NotSubscribed && slices.Equal(t.Windows, windows)
 	}
 	if at := slices.IndexFunc(w.targets[:min(len(w.targets), targetsScanned)], matches); at >= 0 {
 		return &w.targets[at]

@@ -15,5 +15,6 @@
 //   - A message is routed only with metadata that was current after it arrived (see metadata.ViewLease).
 //   - A session's requests do not overtake its earlier publishes.
 //
-// Subpackage queueclient sends requests to queue leaders, and directreply implements Direct Reply-To.
+// Subpackage queueclient sends requests to queue leaders, directreply implements Direct Reply-To, and fanout
+// serves transient MQTT sessions.
 package session

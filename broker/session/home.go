@@ -13,6 +13,7 @@ import (
 	"warren/broker/route"
 	"warren/broker/route/tail"
 	"warren/broker/session/directreply"
+	"warren/broker/session/fanout"
 	"warren/broker/session/queueclient"
 	"warren/broker/stream/streamactive"
 	"warren/broker/stream/streamclient"
@@ -35,6 +36,7 @@ type Home struct {
 	Forwarder *forward.Forwarder
 	Exchanges *ExchangeCounters
 	Replies   *directreply.Hub
+	Fanout    *fanout.Hub
 	Tails     *tail.Hub
 	Streams   *streamclient.Client
 
@@ -68,6 +70,8 @@ type Options struct {
 	Budget  *budget.Budget
 	Streams streamclient.Replicas
 	Pacer   *streamclient.Pacer // for readers of streams
+	// LocalShard returns the replica of an in-memory group, or nil.
+	LocalShard func(mq.GroupID) fanout.Shard
 	// AddStreamGroups returns once this node's View has a stream group.
 	AddStreamGroups func(context.Context) error
 }
@@ -103,6 +107,8 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.StreamGroups = streamactive.NewClient(peers, h.Outboxes.AwaitResults)
 	h.Placer = &Placer{peers: peers, view: m.View, watch: m.Watch, rules: &h.rules, addStreamGroups: o.AddStreamGroups}
 	h.router = route.New(o.NowMs, h.Placer.queueLocality)
+	h.Fanout = fanout.New(fanout.Options{Peers: peers, Meta: m, Shard: o.LocalShard, NowMs: o.NowMs, Budget: o.Budget})
+	h.router.UseFilterTables(h.Fanout)
 	h.Streams = streamclient.New(streamclient.Options{
 		Peers: peers, Meta: m, Outboxes: h.Outboxes, Alarms: h.Alarms, Replicas: o.Streams, Pacer: o.Pacer, Log: o.Log,
 		Account: o.Budget.Account(budget.StreamReads),
@@ -152,6 +158,7 @@ func (h *Home) PeerDown(id mq.NodeID) {
 	h.peers.FailCalls(id)
 	h.Alarms.ForgetAlarm(id)
 	h.Replies.PeerDown(id)
+	h.Fanout.PeerDown(id)
 }
 
 // Frame handles a frame for the client side, and returns false for any other. p reads the frame
@@ -177,6 +184,10 @@ func (h *Home) Frame(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) 
 		h.tracker.handleSuperseded(p)
 	case peer.FrameGrantReport:
 		h.tracker.handleGrantReport(from, p)
+	case peer.FrameFilters:
+		h.Fanout.HandleFilters(from, p)
+	case peer.FrameFiltersAck:
+		h.Fanout.HandleAck(from, p)
 	case peer.FrameAlarm:
 		h.Alarms.ReceiveAlarm(from, p)
 	case peer.FrameDirect, peer.FrameDirectBodyRef, peer.FrameDirectTaken:
@@ -211,6 +222,7 @@ func (h *Home) Changed(c meta.Change) {
 	switch c := c.(type) {
 	case meta.QueueCreated:
 		h.sessions.queueCreated(c.Queue)
+		h.Fanout.QueueCreated(c.Queue)
 	case meta.QueueDeleted:
 		q := c.Queue
 		h.Outboxes.Forget(q.ID)
@@ -221,6 +233,7 @@ func (h *Home) Changed(c meta.Change) {
 		}
 		h.sessions.queueDeleted(q)
 		h.watches.notify(q.ID)
+		h.Fanout.QueueDeleted(q)
 	case meta.QueueRelocated:
 		h.tracker.handleMoveEnded(&c)
 	case meta.IncarnationEnded:
@@ -255,6 +268,7 @@ func (h *Home) Sweep() { h.sessions.sweepOrphans() }
 func (h *Home) Close() {
 	h.sessions.close()
 	h.unrouted.cancel()
+	h.Fanout.Close()
 	h.StreamGroups.Close()
 }
 

@@ -15,6 +15,7 @@ import (
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/mq/format"
+	"warren/mq/mqtt"
 )
 
 // Publish routes a message and puts it into the outbox of every group that it
@@ -174,6 +175,10 @@ func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, onBlo
 
 // sendToTarget adds a message to the outbox of a target. For admitted, see outbox.Message.
 func (s *Session) sendToTarget(ctx context.Context, t *route.Target, m *route.Message, w outbox.Waiter, admitted bool) error {
+	if isLossy(t, m) {
+		return s.sendLossy(ctx, t, m, w, admitted)
+	}
+	w.ConfirmIfGone = t.Fanout != route.NotSubscribed
 	o, err := s.home.Outboxes.Open(t.Group)
 	if err == nil && s.home.Outboxes.Large(m.Content) {
 		s.Flush() // earlier messages must not wait for this one
@@ -188,9 +193,7 @@ func (s *Session) sendToTarget(ctx context.Context, t *route.Target, m *route.Me
 	}
 	switch {
 	case errors.Is(err, peer.ErrGroupGone): // the queue has just ended with its node
-		if w.Confirm != nil {
-			w.Confirm.Confirm(w.Tag, mq.Gone)
-		}
+		w.Notify(mq.Gone)
 	case errors.Is(err, outbox.ErrLeaderUnresponsive):
 		w.Confirm.Confirm(w.Tag, mq.Rejected)
 	case err != nil:
@@ -236,6 +239,9 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 // RabbitMQ's order, the user's permissions, the exchange, and the message's properties. Unless upToDate is
 // set, the metadata leader must confirm that a mandatory message is unroutable.
 func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (result route.Result, senderKeys format.SenderKeys, err error) {
+	if !p.MQTT {
+		p.Content = mqtt.WithoutHeader(p.Content)
+	}
 	v, resets := s.home.meta.View(), s.routes.resets.Load()
 	result, cached := s.routes.get(v, p)
 	if !cached { // a cached route has passed checkExchange under the same rules

@@ -8,9 +8,15 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
+	"warren/mq/format"
+	"warren/mq/mqtt"
 )
 
-const maxCachedRoutes = 1024
+const (
+	maxCachedRoutes = 1024
+	// maxRouteKeyBytes excludes long MQTT topics from the cache.
+	maxRouteKeyBytes = 1024
+)
 
 // routeCache holds the routes of a session's recent messages. A change of permissions or policies clears it. After
 // a change of queues or bindings, each route is checked at its next use, and dropped only if it passes an exchange
@@ -41,22 +47,26 @@ func (c *routeCache) get(v *meta.View, p *mq.Publish) (route.Result, bool) {
 		c.generation++
 	}
 	r := c.results[string(c.keyOf(p))]
-	if r == nil || r.generation != c.generation && !r.Trail.Holds(v, routingKeyOf(p)) {
+	if r == nil || r.Trail.FiltersChanged() || r.generation != c.generation && !r.Trail.Holds(v, routingKeyOf(p)) {
 		return route.Result{}, false
 	}
 	r.generation = c.generation
 	return r.Result, true
 }
 
-// keyOf returns the cache key of a message: the queue name of a direct publish, the exchange and the routing
-// key. Each may contain any byte, so the first two have a length prefix. It runs with mu held, and the result
-// is valid until the next call.
+// keyOf returns the cache key of a message: the queue name of a direct publish, the exchange, the routing
+// key, and what MQTT routes by in addition. Each may contain any byte, so it has a length prefix. It runs with mu
+// held, and the result is valid until the next call.
 func (c *routeCache) keyOf(p *mq.Publish) []byte {
 	direct := ""
 	if p.Mark != nil {
 		direct = p.Mark.Queue
 	}
-	c.key = append(fields.AppendBytes(fields.AppendString(c.key[:0], direct), p.Content.Exchange()), p.Content.RoutingKey()...)
+	c.key = fields.AppendBytes(fields.AppendBytes(fields.AppendString(c.key[:0], direct), p.Content.Exchange()), p.Content.RoutingKey())
+	if p.MQTT && format.MayContain(p.Content, mqtt.Header) {
+		topic, publisher := mqtt.Origin(p.Content)
+		c.key = append(fields.AppendString(c.key, topic), publisher...)
+	}
 	return c.key
 }
 
@@ -73,11 +83,12 @@ func (c *routeCache) reset() {
 func (c *routeCache) put(v *meta.View, resets uint64, p *mq.Publish, t route.Result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.view != v || c.resets.Load() != resets {
+	key := c.keyOf(p)
+	if c.view != v || c.resets.Load() != resets || len(key) > maxRouteKeyBytes {
 		return
 	}
 	if len(c.results) >= maxCachedRoutes || c.results == nil {
 		c.results = map[string]*cachedRoute{}
 	}
-	c.results[string(c.keyOf(p))] = &cachedRoute{t, c.generation}
+	c.results[string(key)] = &cachedRoute{t, c.generation}
 }

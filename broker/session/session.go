@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/broker/outbox"
+	"warren/broker/session/fanout"
 	"warren/broker/topology"
 	"warren/mq"
 )
@@ -46,6 +47,7 @@ type Session struct {
 	getters         map[mq.QueueID]*consumer   // pseudo-consumers that hold the messages of basic.get
 	requesters      map[mq.ConsumerID]struct{} // consumers of direct replies
 	exclusiveQueues map[mq.QueueID]struct{}    // nil once Close deletes them
+	subscriber      *fanout.Subscriber         // of a transient MQTT session; may be nil
 	closed          bool
 }
 
@@ -216,7 +218,11 @@ func (s *Session) Close() error {
 	}
 	consumers := slices.Collect(maps.Values(s.consumers))
 	requesters := slices.Collect(maps.Keys(s.requesters))
+	subscriber := s.subscriber
 	s.mu.Unlock()
+	if subscriber != nil {
+		subscriber.Close()
+	}
 	for _, id := range requesters {
 		s.removeRequester(id)
 	}

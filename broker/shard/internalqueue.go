@@ -25,6 +25,10 @@ func (iq *internalQueues) dispatchQueue(q *leaderQueue, st *queue.Queue) {
 		iq.releaseDue(q, st)
 	case meta.RoleRecentHistory:
 		iq.trimHistory(q, st)
+	case meta.RoleFanout:
+		if _, ok := q.dispatcher.First(st); ok {
+			iq.wakeFanout(q.id)
+		}
 	case meta.RoleCompacted:
 		iq.l.compacted.dispatchQueue(q, st)
 	}

@@ -72,6 +72,7 @@ type core struct {
 	stopping    func() bool       // may be nil
 	cpuScarcity func() float64    // may be nil
 	rewrite     func(*meta.Queue) // may be nil
+	wakeFanout  func(mq.QueueID)
 	limits      tuning.Limits
 	budget      *budget.Budget     // shared by the node's shards
 	transit     *handover.Transit  // shared by the node's shards
@@ -108,10 +109,12 @@ type Options struct {
 	// Streams is set for a stream group. The shard closes it.
 	Streams *streamlog.Replica
 	Tails   *tail.Hub // shared by the node's shards; may be nil
-	Log     *slog.Logger
-	Limits  tuning.Limits
-	Budget  *budget.Budget    // shared by the node's shards
-	Transit *handover.Transit // shared by the node's shards; may be nil
+	// WakeFanout is called, with the shard's lock held, when a fan-out queue has messages; see TakeFanout.
+	WakeFanout func(mq.QueueID)
+	Log        *slog.Logger
+	Limits     tuning.Limits
+	Budget     *budget.Budget    // shared by the node's shards
+	Transit    *handover.Transit // shared by the node's shards; may be nil
 	// Staging limits the large messages that the node's followers assemble at once. It may be nil.
 	Staging *budget.Account
 	// Stopping, if set, reports whether the node has begun to shut down. It must not block.
@@ -125,7 +128,7 @@ type Options struct {
 // New returns a Replica with no messages. Start must be called to give it a log.
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, staging: staging{account: o.Staging}, core: core{
-		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, stopping: o.Stopping, cpuScarcity: o.CPUScarcity, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
+		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, stopping: o.Stopping, cpuScarcity: o.CPUScarcity, wakeFanout: o.WakeFanout, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
 		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, rewrite: o.Rewrite, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
 	}}
 	s.bodies, s.effects.Flush = s.newBodies(), s.flushEffectsLocked

@@ -67,6 +67,7 @@ const (
 	opIfUninitialized  opcode = 46
 	opDeclareWithQueue opcode = 48
 	opCompactedDeclare opcode = 49
+	opFanoutDeclare    opcode = 50
 	opQueuePause       opcode = 56
 	opReserve          opcode = 57
 	opRelease          opcode = 58
@@ -213,6 +214,8 @@ func (d *decoder) op(code opcode) Op {
 		return IncarnationEnd{Incarnation: d.incarnationID()}
 	case opGroupSet:
 		return GroupSet(*d.group())
+	case opFanoutDeclare:
+		return FanoutDeclare{VHost: d.Text(), Exchange: d.Text(), Owner: d.incarnationID()}
 	case opStreamGroupAdd:
 		return StreamGroupAdd(*d.group())
 	case opSettingPut:

@@ -19,6 +19,7 @@ const (
 	RoleRecentHistory             // holds copies of the latest messages (x-recent-history)
 	RoleDeduplication             // holds no messages; its ID identifies the exchange's keys (x-message-deduplication)
 	RoleCompacted                 // belongs to its vhost instead of an exchange; see CompactedQueueDeclare
+	RoleFanout                    // one of several for an exchange; see FanoutDeclare
 )
 
 // ExchangeDeclareWithQueue is an ExchangeDeclare for an exchange that has an internal queue in Group.

@@ -47,6 +47,7 @@ type Exchange struct {
 	Version uint64 // index << 12 | number of the operation
 
 	bindings      cow.SetField[*Binding] // outgoing; see BindingsSince
+	fanoutQueues  []*Queue               // see FanoutQueues
 	policies      appliedPolicies
 	effectiveArgs mq.Table // set only if a policy applies
 }
@@ -177,9 +178,9 @@ func (q *Queue) appendTo(dst []byte) []byte {
 	dst = fields.AppendString(dst, q.VHost)
 	dst = fields.AppendString(dst, q.Name)
 	// The flags for Role, Leaving and Arrived are 0 in older records. Leaving and Arrived add fields that
-	// older builds cannot read, so QueueLeave needs a feature level. No flag is free, so RoleCompacted sets two.
-	compacted := q.Role == RoleCompacted
-	dst = appendFlags(dst, q.Durable, q.Exclusive, q.AutoDelete, q.Role == RoleDelayed || compacted, q.Role == RoleRecentHistory || compacted, q.Role == RoleDeduplication, q.Leaving != nil, q.Arrived != 0)
+	// older builds cannot read, so QueueLeave needs a feature level. No flag is free, so the later roles set two.
+	compacted, fanout := q.Role == RoleCompacted, q.Role == RoleFanout
+	dst = appendFlags(dst, q.Durable, q.Exclusive, q.AutoDelete, q.Role == RoleDelayed || compacted, q.Role == RoleRecentHistory || compacted || fanout, q.Role == RoleDeduplication || fanout, q.Leaving != nil, q.Arrived != 0)
 	dst = appendTable(dst, q.Args)
 	dst = fields.AppendUint(dst, uint64(q.Group))
 	dst = fields.AppendUint(dst, uint64(q.Owner))
@@ -202,6 +203,8 @@ func (d *decoder) queue() *Queue {
 		q.Role = RoleCompacted
 	case delayed:
 		q.Role = RoleDelayed
+	case recentHistory && deduplication:
+		q.Role = RoleFanout
 	case recentHistory:
 		q.Role = RoleRecentHistory
 	case deduplication:

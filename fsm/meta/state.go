@@ -220,6 +220,8 @@ func (s *State) apply(op Op) Result {
 		return s.compactedQueueDeclare(op)
 	case ExchangeDelete:
 		return s.exchangeDelete(op)
+	case FanoutDeclare:
+		return s.fanoutDeclare(op)
 	case QueueDeclare:
 		return s.queueDeclare(op, mq.QueueID(s.opStamp))
 	case QueueDelete:

@@ -104,6 +104,9 @@ func (s *State) removeExchange(x *Exchange) {
 	s.exchanges.delete(nameKey(x.VHost, x.Name))
 	s.recordDeletedExchange(x)
 	s.removeInternalQueue(x)
+	for _, q := range x.fanoutQueues {
+		s.removeQueue(q)
+	}
 	for _, b := range s.bindings.list(sourcePrefix(x.VHost, x.Name)) {
 		s.removeBinding(b)
 	}
@@ -164,7 +167,10 @@ func (s *State) checkPlacement(g mq.GroupID, owner mq.IncarnationID, stream bool
 }
 
 func (s *State) indexQueue(q *Queue) {
-	s.nameTable(q).put(nameKey(q.VHost, q.Name), q)
+	s.nameTable(q).put(queueKey(q), q)
+	if q.Role == RoleFanout {
+		s.listFanoutQueue(q, true)
+	}
 	cow.Of(&s.queueIDs).Put(s.edit, queueSetItem{id: q.ID, queue: q})
 	cow.Of(&s.queueGroups).Put(s.edit, queueSetItem{q.Group, q.ID, q})
 	if q.Leaving != nil {
@@ -211,7 +217,10 @@ func (s *State) queueDelete(op QueueDelete) Result {
 }
 
 func (s *State) removeQueue(q *Queue) {
-	s.nameTable(q).delete(nameKey(q.VHost, q.Name))
+	s.nameTable(q).delete(queueKey(q))
+	if q.Role == RoleFanout {
+		s.listFanoutQueue(q, false)
+	}
 	cow.Of(&s.queueIDs).Delete(s.edit, queueSetItem{id: q.ID})
 	cow.Of(&s.queueGroups).Delete(s.edit, queueSetItem{group: q.Group, id: q.ID})
 	cow.Of(&s.relocatingQueues).Delete(s.edit, queueSetItem{group: q.Group, id: q.ID})
@@ -239,7 +248,7 @@ func (s *State) bind(b *Binding) Result {
 		return Result{Value: false}
 	}
 	s.indexBinding(b)
-	cow.Of(&s.mutableSource(b).bindings).Put(s.edit, b)
+	cow.Of(&s.mutableExchange(b.VHost, b.Source).bindings).Put(s.edit, b)
 	return Result{Value: true}
 }
 
@@ -260,7 +269,7 @@ func (s *State) unbind(b *Binding) Result {
 func (s *State) removeBinding(b *Binding) {
 	s.bindings.delete(sourceKey(b))
 	s.bindingsByDest.delete(destinationKey(b))
-	x := s.mutableSource(b)
+	x := s.mutableExchange(b.VHost, b.Source)
 	if x == nil {
 		return
 	}
@@ -270,10 +279,10 @@ func (s *State) removeBinding(b *Binding) {
 	}
 }
 
-// mutableSource updates the Version of b's source exchange and returns a record that no View shares. It
+// mutableExchange updates the Version of an exchange and returns a record that no View shares. It
 // returns nil if the exchange does not exist. An unlogged change has no stamp, and keeps the Version.
-func (s *State) mutableSource(b *Binding) *Exchange {
-	key := nameKey(b.VHost, b.Source)
+func (s *State) mutableExchange(vhost, name string) *Exchange {
+	key := nameKey(vhost, name)
 	x, ok := s.exchanges.get(key)
 	if !ok {
 		return nil

@@ -80,6 +80,7 @@ func Decode(c mq.Content) Message {
 		retain, _ := fields.Get(fieldRetain)
 		m.Retain = retain == true
 		m.Publisher, _ = fields.String(fieldPublisher)
+		m.RetainedFor, _ = fields.String(fieldRetainedFor)
 	}
 	if ms, err := strconv.ParseUint(cmp.Or(p.Expiration, "0"), 10, 64); err == nil && p.Has(format.HasExpiration) {
 		m.HasExpiry, m.ExpirySeconds = true, uint32(min(ms/1000, math.MaxUint32))

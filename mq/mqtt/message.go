@@ -26,6 +26,7 @@ const (
 	fieldResponseTopic  = "response-topic"
 	fieldUserProperties = "user-properties" // alternating names and values
 	fieldReceivedMs     = "received-ms"
+	fieldRetainedFor    = "retained-for"
 	fieldPublisher      = "publisher"
 )
 
@@ -58,6 +59,8 @@ type Message struct {
 	ReceivedMs int64
 	// Publisher is the client ID of a publisher that has a No Local subscription. It is empty for all others.
 	Publisher string
+	// RetainedFor is the filter for which a retained message was copied into the queue of a persistent session.
+	RetainedFor string
 }
 
 // Remaining returns the rest of the expiry interval, rounded up, and reports whether the message has expired.
@@ -93,7 +96,7 @@ func (m *Message) AppendProperties(dst []byte) []byte {
 	e := encoder{Properties: basic.Properties{Present: basic.HasDeliveryMode, DeliveryMode: 1 + min(m.QoS, 1)}}
 	e.addUserProperties(m.UserProperties)
 	e.addProperties(m)
-	if len(m.Topic) > fieldtable.ShortStringMax || strings.Contains(m.Topic, ".") {
+	if len(m.Topic) > fieldtable.ShortStringMax || strings.ContainsFunc(m.Topic, isLostInKey) {
 		e.addField(fieldTopic, m.Topic)
 	}
 	if m.QoS > 1 {
@@ -105,11 +108,17 @@ func (m *Message) AppendProperties(dst []byte) []byte {
 	if m.Publisher != "" {
 		e.addField(fieldPublisher, m.Publisher)
 	}
+	if m.RetainedFor != "" {
+		e.addField(fieldRetainedFor, m.RetainedFor)
+	}
 	if e.fields != nil {
 		e.addHeader(Header, e.fields)
 	}
 	return basic.Append(dst, e.Properties)
 }
+
+// isLostInKey reports whether TopicOfKey would not restore a character of a topic.
+func isLostInKey(r rune) bool { return r == '.' || needsEscape(r) }
 
 // encoder collects the properties of a stored message, and the fields of its Header.
 type encoder struct {

@@ -97,8 +97,8 @@ type SubscriberSpec struct {
 	ClientID, Exchange string
 	// Queue is the name of the session's queue in RabbitMQ. Permissions are checked against it.
 	Queue string
-	// MaxQueuedBytes is the size at which the buffer is full. The buffer may exceed it while the client keeps
-	// reading and the node has memory to spare.
+	// MaxQueuedBytes is the size at which the buffer is full; 0 is unlimited. The buffer may exceed it while the
+	// client keeps reading and the node has memory to spare.
 	MaxQueuedBytes int
 	// Ready is called when the buffer stops being empty. It may call Next, and must not block.
 	Ready func()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"warren/mq/fieldtable"
@@ -143,20 +144,29 @@ func TopicOfKey(key string) string {
 		return "/"
 	}
 	topic := strings.ReplaceAll(key, ".", "/")
-	if isText(topic) && !HasWildcard(topic) {
+	if !strings.ContainsFunc(topic, needsEscape) {
 		return topic
 	}
 	var b []byte
 	for topic != "" {
 		r, size := utf8.DecodeRuneInString(topic)
-		if r == 0 || r == '+' || r == '#' || r == utf8.RuneError && size == 1 {
+		if needsEscape(r) {
 			b = fmt.Appendf(b, "%%%02X", topic[0])
+			for _, c := range []byte(topic[1:size]) {
+				b = fmt.Appendf(b, "%%%02X", c)
+			}
 		} else {
 			b = append(b, topic[:size]...)
 		}
 		topic = topic[size:]
 	}
 	return string(b)
+}
+
+// needsEscape reports whether r is a wildcard, or a character for which a client may close its connection (MQTT 5.0
+// §1.5.4). Invalid UTF-8 appears as utf8.RuneError.
+func needsEscape(r rune) bool {
+	return r == '+' || r == '#' || r == utf8.RuneError || unicode.IsControl(r) || 0xFDD0 <= r && r <= 0xFDEF || r&0xFFFE == 0xFFFE
 }
 
 // FilterOfKey returns the filter of a binding key. It is not valid for every key, such as "#.a".

@@ -82,7 +82,12 @@ func (f *Forwarder) enqueue(t *transfer, toFlush *[]*outbox.Sender) bool {
 	o, err := f.outboxes.Open(t.target.Group)
 	if err == nil {
 		m := ToTarget(&t.message, &t.target, f.nowMs)
-		err = o.Forward(&m, outbox.Waiter{Confirm: confirmer, NoDeadline: true})
+		if t.target.Fanout == route.MaybeSubscribed { // its node is probably unreachable
+			o.Offer(&m)
+			confirmer.Confirm(0, mq.Confirmed)
+		} else {
+			err = o.Forward(&m, outbox.Waiter{Confirm: confirmer, NoDeadline: true})
+		}
 	}
 	switch {
 	case errors.Is(err, outbox.ErrRelocated):
