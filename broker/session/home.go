@@ -261,8 +261,12 @@ func (h *Home) Stats() Stats {
 	return Stats{h.Replies.Stats(), h.sessions.size(), h.consumers.count(), h.queuesDeclared.Load()}
 }
 
-// Sweep deletes the exclusive queues of connections that closed while the metadata were unavailable.
-func (h *Home) Sweep() { h.sessions.sweepOrphans() }
+// Sweep deletes the exclusive queues of connections that closed while the metadata were unavailable, and the
+// queues of shared MQTT subscriptions that have no members.
+func (h *Home) Sweep() {
+	h.sessions.sweepOrphans()
+	h.sweepSharedQueues()
+}
 
 // Close refuses further sessions, and ends retries in the background.
 func (h *Home) Close() {

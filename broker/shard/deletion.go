@@ -130,7 +130,7 @@ func (ds *deletions) checkConditions(r *conditionalDelete) *mq.Error {
 	st := ds.l.queueCounts(r.q.id)
 	r.readyCount = st.Ready - min(st.Ready, uint64(r.q.dispatcher.Expired())) // dead letters outlive the queue
 	switch {
-	case r.ifUnused && st.Consumers > 0:
+	case r.ifUnused && (st.Consumers > 0 || arguments.HasSharedMember(ds.host.View(), r.q.rec)):
 		return r.q.rec.InUseError()
 	case r.ifEmpty && (r.readyCount > 0 || r.q.dispatcher.Deferred() > 0 || ds.l.moves.isMoving(r.q.id)): // delayed and moving messages are not held by a client, so they count too
 		return r.q.rec.NotEmptyError()

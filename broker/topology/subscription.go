@@ -50,10 +50,13 @@ func (t *Editor) checkReceive(c meta.Current, queue, exchange, key string) error
 	return t.access.Read(c, QueueResource, queue)
 }
 
-// Rebind adds a binding to a queue and removes others in one entry, so that every View has either the old
+// Rebind removes bindings of queues and then adds one, in one entry, so that every View has either the old
 // bindings or the new one. added may be nil. The caller has checked the permissions.
 func (t *Editor) Rebind(ctx context.Context, added *meta.Binding, removed []*meta.Binding) error {
 	var ops []meta.Op
+	for _, b := range removed {
+		ops = append(ops, meta.Unbind{Binding: *b})
+	}
 	if added != nil {
 		x, err := t.lookupExchange(added.Source)
 		if err != nil {
@@ -68,15 +71,15 @@ func (t *Editor) Rebind(ctx context.Context, added *meta.Binding, removed []*met
 		}
 		ops = append(ops, meta.Bind{Binding: *added})
 	}
-	for _, b := range removed {
-		ops = append(ops, meta.Unbind{Binding: *b})
-	}
 	if len(ops) == 0 {
 		return nil
 	}
 	if len(ops) > meta.OpsMax {
 		return mq.Errorf(mq.PreconditionFailed, "queue '%s' has too many bindings for one subscription: remove them", removed[0].Destination)
 	}
-	_, err := t.propose(ctx, ops[0], ops[1:]...)
-	return err
+	results, err := proposeAll(ctx, t.meta, ops...)
+	if err != nil {
+		return err
+	}
+	return results[len(ops)-1].Error()
 }

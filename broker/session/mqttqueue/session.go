@@ -1,0 +1,164 @@
+package mqttqueue
+
+import (
+	"context"
+	"errors"
+
+	"warren/broker/topology"
+	"warren/fsm/meta"
+	"warren/mq"
+	"warren/mq/mqtt"
+)
+
+// Cluster is a node's access to the metadata and the queue leaders.
+type Cluster struct {
+	Meta   topology.Catalog
+	Queues topology.Queues
+}
+
+// Sender appends messages to a queue without routing them, and waits for their commit.
+type Sender interface {
+	SendDirectly(ctx context.Context, queue string, messages []mq.Publish) error
+}
+
+// Client implements mqtt.Queues for one connection.
+type Client struct {
+	Cluster
+	Editor             *topology.Editor
+	Sender             Sender
+	ClientID, Exchange string
+}
+
+func (c *Client) vhost() string { return c.Editor.Access().VHost() }
+
+// Load implements mqtt.Queues.
+func (c *Client) Load(ctx context.Context) (stored mqtt.Stored, err error) {
+	current, err := c.Meta.Leased(ctx)
+	if err != nil {
+		return stored, err
+	}
+	v, own, imported := current.View(), mqtt.SessionQueue(c.ClientID), mqtt.ImportedQueue(c.ClientID)
+	stored.HasQueue, stored.HasImported = v.Queue(c.vhost(), own) != nil, v.Queue(c.vhost(), imported) != nil
+	for _, b := range append(c.listBindings(v, imported), c.listBindings(v, own)...) {
+		stored.Subscriptions = append(stored.Subscriptions, subscriptionOf(b))
+	}
+	return stored, nil
+}
+
+// listBindings returns the bindings of a queue that are subscriptions.
+func (c *Client) listBindings(v *meta.View, queue string) (found []*meta.Binding) {
+	for b := range v.BindingsToQueue(c.vhost(), queue) {
+		if b.Source != c.Exchange {
+			continue
+		}
+		if _, _, err := mqtt.SplitShared(subscriptionOf(b).Filter); err == nil {
+			found = append(found, b)
+		}
+	}
+	return found
+}
+
+func subscriptionOf(b *meta.Binding) mqtt.Subscription { return mqtt.SubscriptionOf(b.Key, b.Args) }
+
+// Adopt implements mqtt.Queues.
+func (c *Client) Adopt(ctx context.Context) error {
+	imported := mqtt.ImportedQueue(c.ClientID)
+	for _, b := range c.listBindings(c.Meta.View(), imported) {
+		if err := c.Declare(ctx); err != nil {
+			return err
+		}
+		moved := *b
+		moved.Destination = mqtt.SessionQueue(c.ClientID)
+		if err := c.Editor.Rebind(ctx, &moved, []*meta.Binding{b}); err != nil {
+			return err
+		}
+	}
+	return c.deleteIfUnused(ctx, c.Meta.View().Queue(c.vhost(), imported), true)
+}
+
+// deleteIfUnused deletes a queue that is unused and, if onlyEmpty is set, empty. q may be nil.
+func (c Cluster) deleteIfUnused(ctx context.Context, q *meta.Queue, onlyEmpty bool) error {
+	if q == nil {
+		return nil
+	}
+	_, err := c.Queues.DeleteIf(ctx, q, true, onlyEmpty)
+	if hasCode(err, mq.PreconditionFailed) || hasCode(err, mq.NotFound) {
+		return nil
+	}
+	return err
+}
+
+func hasCode(err error, code mq.Code) bool {
+	e, ok := errors.AsType[*mq.Error](err)
+	return ok && e.Code == code
+}
+
+// CheckSubscribe implements mqtt.Queues.
+func (c *Client) CheckSubscribe(ctx context.Context, filter string) error {
+	queue, key := c.resourcesOf(filter)
+	return c.Editor.CheckSubscription(ctx, queue, c.Exchange, key)
+}
+
+// CheckReceive implements mqtt.Queues.
+func (c *Client) CheckReceive(ctx context.Context, filter string) error {
+	queue, key := c.resourcesOf(filter)
+	return c.Editor.CheckReceive(ctx, queue, c.Exchange, key)
+}
+
+// resourcesOf returns the queue and the binding key by which the messages of a filter reach the client.
+func (c *Client) resourcesOf(filter string) (queue, key string) {
+	if group, inner, _ := mqtt.SplitShared(filter); group != "" {
+		return mqtt.SharedQueue(filter), mqtt.RoutingKey(inner)
+	}
+	return mqtt.SessionQueue(c.ClientID), mqtt.RoutingKey(filter)
+}
+
+// Declare implements mqtt.Queues.
+func (c *Client) Declare(ctx context.Context) error {
+	return c.declare(ctx, mqtt.SessionQueue(c.ClientID))
+}
+
+// declare creates a durable queue. It accepts an existing one with any arguments, such as an imported one.
+func (c *Client) declare(ctx context.Context, name string) error {
+	if c.Meta.View().Queue(c.vhost(), name) != nil {
+		return nil
+	}
+	args := mq.Table{{Key: "x-queue-type", Value: "classic"}} // the vhost's default may be a stream
+	_, err := c.Editor.Change(ctx, mq.QueueDeclare{Name: name, Durable: true, Args: args})
+	return err
+}
+
+// Bind implements mqtt.Queues.
+func (c *Client) Bind(ctx context.Context, s mqtt.Subscription) error {
+	return c.Editor.Rebind(ctx, c.newBinding(mqtt.SessionQueue(c.ClientID), s), c.findBindings(c.Meta.View(), s.Filter))
+}
+
+// Unbind implements mqtt.Queues.
+func (c *Client) Unbind(ctx context.Context, filter string) error {
+	return c.Editor.Rebind(ctx, nil, c.findBindings(c.Meta.View(), filter))
+}
+
+func (c *Client) newBinding(queue string, s mqtt.Subscription) *meta.Binding {
+	key, args := s.Binding(c.ClientID)
+	return &meta.Binding{VHost: c.vhost(), Source: c.Exchange, Destination: queue, Key: key, Args: args}
+}
+
+// findBindings returns the bindings of the session's queue that have a filter. An import can leave several.
+func (c *Client) findBindings(v *meta.View, filter string) (found []*meta.Binding) {
+	key := mqtt.RoutingKey(filter)
+	for b := range v.BindingsToQueue(c.vhost(), mqtt.SessionQueue(c.ClientID)) {
+		if b.Key == key && b.Source == c.Exchange && subscriptionOf(b).Filter == filter {
+			found = append(found, b)
+		}
+	}
+	return found
+}
+
+// Enqueue implements mqtt.Queues.
+func (c *Client) Enqueue(ctx context.Context, messages []mqtt.Message) error {
+	publishes := make([]mq.Publish, len(messages))
+	for i := range messages {
+		publishes[i] = messages[i].Publish(messages[i].Encode(c.Exchange))
+	}
+	return c.Sender.SendDirectly(ctx, mqtt.SessionQueue(c.ClientID), publishes)
+}
