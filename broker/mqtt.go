@@ -3,7 +3,9 @@ package broker
 import (
 	"context"
 
+	"warren/broker/compacted/retained"
 	"warren/broker/session"
+	"warren/mq"
 	"warren/mq/mqtt"
 )
 
@@ -11,6 +13,7 @@ import (
 type MQTTSession struct {
 	mqtt.Session
 	connection *session.Session
+	retained   *retained.Store
 }
 
 // ConnectMQTT gives a connection the session of an MQTT client id.
@@ -19,5 +22,24 @@ func (b *Broker) ConnectMQTT(ctx context.Context, s *session.Session, c mqtt.Con
 	if err != nil {
 		return nil, err
 	}
-	return &MQTTSession{Session: client, connection: s}, nil
+	return &MQTTSession{Session: client, connection: s, retained: b.Retained}, nil
+}
+
+// OpenSubscriber returns the subscriber of a transient session.
+func (s *MQTTSession) OpenSubscriber(spec mqtt.SubscriberSpec) mqtt.Subscriber {
+	return s.connection.OpenSubscriber(spec)
+}
+
+// OpenQueues returns the queues of the client's persistent and shared subscriptions.
+func (s *MQTTSession) OpenQueues(clientID, exchange string) mqtt.Queues {
+	return s.connection.OpenQueues(clientID, exchange)
+}
+
+// ReadRetained returns a page of the vhost's retained messages; see retained.Store.Page.
+func (s *MQTTSession) ReadRetained(ctx context.Context, filter, from string, limit int) (page []mq.Content, next string, err error) {
+	messages, next, err := s.retained.Page(ctx, s.connection.Access().VHost(), filter, from, limit, true)
+	for _, m := range messages {
+		page = append(page, m.Content)
+	}
+	return page, next, err
 }

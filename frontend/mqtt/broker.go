@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"warren/frontend"
+	"warren/mq"
 	core "warren/mq/mqtt"
 )
 
@@ -18,4 +19,12 @@ type Broker interface {
 // Session is the MQTT-specific state of one connection in the broker.
 type Session interface {
 	core.Session
+	// OpenSubscriber returns the subscriber of a transient session. It does not block.
+	OpenSubscriber(spec core.SubscriberSpec) core.Subscriber
+	// OpenQueues returns the queues of the client's persistent and shared subscriptions. It does not block.
+	OpenQueues(clientID, exchange string) core.Queues
+	// ReadRetained returns up to limit retained messages that match a filter, in the order of their topics,
+	// beginning at the topic from. The next page begins at next, which is empty after the last page. It checks no
+	// permission, and may be called concurrently.
+	ReadRetained(ctx context.Context, filter, from string, limit int) (page []mq.Content, next string, err error)
 }

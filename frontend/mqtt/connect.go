@@ -94,8 +94,8 @@ func (c *connection) connect(p *wire.Connect) (*wire.Connack, error) {
 		}
 		c.mqttSession, c.persistent, c.epoch = session, session.Persistent(), session.Epoch()
 		c.disconnect.DiscardWill = true // a client that is refused has no will
-		connack.SessionPresent, err = c.openSubscriber(ctx, session.Present())
-		return err
+		connack.SessionPresent = session.Present()
+		return c.openSubscriber(ctx)
 	})
 	if err == nil {
 		c.disconnect.DiscardWill = false

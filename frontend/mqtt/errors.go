@@ -102,11 +102,6 @@ func (c *connection) reportRefusal(err error, action string) *fault {
 	return f
 }
 
-// reasonOf calls reportRefusal, and returns the reason code for a SUBACK or an UNSUBACK.
-func (c *connection) reasonOf(err error, action string) wire.Reason {
-	return c.reportRefusal(err, action).reasonIn(wire.TypeSuback)
-}
-
 // disconnectsOn reports whether the connection must close after it has refused a request for a reason.
 func (c *connection) disconnectsOn(r wire.Reason) bool {
 	return r == wire.NotAuthorized && !c.config.KeepUnauthorized

@@ -2,29 +2,197 @@ package mqtt
 
 import (
 	"context"
+	"sync"
+	"time"
 
 	"warren/frontend"
 	"warren/frontend/mqtt/wire"
+	"warren/mq"
+	core "warren/mq/mqtt"
 )
 
-// subscriber is the state of a connection's subscriptions and deliveries.
-type subscriber struct{}
+// leaveTimeout is how long a closing connection waits for the leaders of its queues.
+const leaveTimeout = 2 * time.Second
 
-// deliverySource identifies where an outgoing message came from.
-type deliverySource struct{}
+// subscriber is the part of a connection that receives messages. All messages take one path, from a source
+// through the window to the writeQueue. The sources are
+//   - the queue of a persistent session, and the queue of each shared subscription;
+//   - the buffer of a transient session, and the retained messages that precede it.
+//
+// A message stays in its source, which is bounded, until the client can take it.
+type subscriber struct {
+	// The reader owns these.
+	queues core.Queues // nil until it is needed
+	acked  []mq.Held   // acknowledged deliveries that are not settled yet
 
-var errNoSubscriptions = wire.Errorf(wire.ImplementationSpecificError, "subscriptions are not available")
+	// The writer owns these.
+	written     []mq.Held // deliveries with QoS 0 that are encoded, but not settled yet
+	afterOutput func()    // connection.continueDelivering, allocated once
 
-func (c *connection) openSubscriber(_ context.Context, sessionPresent bool) (present bool, err error) {
-	return sessionPresent, nil
+	// Only the reader changes these. It holds the writeQueue's lock, or has paused the deliveries.
+	subscriptions subscriptionSet
+	buffer        core.Subscriber // nil for a persistent session, and before the first subscription
+	consumers     []*consumer
+	own           *consumer // the consumer of the session's queue, or nil
+
+	// The writeQueue's lock guards these.
+	paused, closed bool
+	window         window
+	turn           int           // the source that is asked next
+	outputBytes    int           // see outputBytesMax
+	retained       *retainedFeed // nil while no retained message is due
+	dropped        []*queued     // see dropLocked
+	isDropping     bool
 }
 
-func (c *connection) handleSubscribe(*wire.Subscribe) error         { return errNoSubscriptions }
-func (c *connection) handleUnsubscribe(*wire.Unsubscribe) error     { return errNoSubscriptions }
-func (c *connection) handleDeliveryAck(*wire.Ack) error             { return errNoSubscriptions }
-func (c *connection) recheckSubscriptions() error                   { return nil }
-func (c *connection) flushSubscriber()                              {}
-func (c *connection) closeSubscriber()                              {}
-func (c *connection) deliveryEncoded(*frontend.Writer, *outgoing)   {}
-func (s *subscriber) hasNoLocal() bool                              { return false }
-func (s *subscriber) fillChannelState(state *frontend.ChannelState) {}
+func (s *subscriber) hasNoLocal() bool { return s.subscriptions.noLocalCount > 0 }
+
+func (s *subscriber) fillChannelState(state *frontend.ChannelState) { state.Unacked = s.window.used }
+
+func (c *connection) queues() core.Queues {
+	if c.subscriber.queues == nil {
+		c.subscriber.queues = c.mqttSession.OpenQueues(c.clientID, c.config.Exchange)
+	}
+	return c.subscriber.queues
+}
+
+// openSubscriber resumes the subscriptions of a persistent session. It changes no metadata, unless the session
+// was imported or a shared queue was deleted.
+func (c *connection) openSubscriber(ctx context.Context) error {
+	c.subscriber.window = newWindow(min(c.config.Prefetch, int(c.receiveMaximum)), c.persistent)
+	if !c.persistent {
+		return nil
+	}
+	c.pauseDeliveries()
+	stored, err := c.loadSubscriptions(ctx)
+	if err != nil {
+		return err
+	}
+	if stored.HasQueue {
+		if err := c.consumeOwnQueue(ctx); err != nil {
+			return err
+		}
+	}
+	if stored.HasImported {
+		if err := c.consume(ctx, &consumer{kind: importedQueue}, core.ImportedQueue(c.clientID)); err != nil {
+			return err
+		}
+	}
+	for filter, s := range c.subscriber.subscriptions.byFilter.All() {
+		if core.IsShared(filter) && !s.forbidden {
+			if err := c.joinShared(ctx, s.Subscription); err != nil {
+				return err
+			}
+		}
+	}
+	c.resumeDeliveries()
+	return nil
+}
+
+// loadSubscriptions reads the session's subscriptions, and checks them against the permissions of this user, who
+// may not have made them. Refusing the connection loses no message, so that is the default. With
+// Config.KeepUnauthorized, the messages of such a subscription are dropped instead.
+func (c *connection) loadSubscriptions(ctx context.Context) (core.Stored, error) {
+	stored, err := c.queues().Load(ctx)
+	if err != nil {
+		return stored, err
+	}
+	for _, s := range stored.Subscriptions {
+		err := c.queues().CheckReceive(ctx, s.Filter)
+		if err != nil && !(c.config.KeepUnauthorized && hasCode(err, mq.AccessRefused)) {
+			return stored, err
+		}
+		if err != nil {
+			c.reportRefusal(err, "CONNECT")
+		}
+		c.subscriber.subscriptions.put(&subscription{Subscription: s, forbidden: err != nil})
+	}
+	if !stored.HasImported {
+		return stored, nil
+	}
+	if err := c.mqttSession.Edit(ctx, c.queues().Adopt); err != nil {
+		return stored, err
+	}
+	return c.queues().Load(ctx)
+}
+
+// recheckSubscriptions returns an error if the user's new credentials do not cover a running subscription.
+func (c *connection) recheckSubscriptions() error {
+	return c.callBroker(func(ctx context.Context) error {
+		for filter, s := range c.subscriber.subscriptions.byFilter.All() {
+			if s.forbidden {
+				continue
+			}
+			if err := c.queues().CheckReceive(ctx, filter); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// openBuffer returns the buffer of a transient session.
+func (c *connection) openBuffer() core.Subscriber {
+	s := &c.subscriber
+	if s.buffer == nil {
+		s.buffer = c.mqttSession.OpenSubscriber(core.SubscriberSpec{
+			ClientID: c.clientID, Exchange: c.config.Exchange, Queue: core.SessionQueue(c.clientID),
+			MaxQueuedBytes: int(c.config.QueuedBytesMax), Ready: c.deliver, Ended: c.bufferEnded,
+		})
+	}
+	return s.buffer
+}
+
+func (c *connection) bufferEnded(err error) {
+	if err == core.ErrQuotaExceeded {
+		err = wire.Errorf(wire.QuotaExceeded, "%v", err)
+	}
+	c.close(err)
+}
+
+// closeSubscriber stops the deliveries, and returns the unacknowledged messages to their queues.
+func (c *connection) closeSubscriber() {
+	s := &c.subscriber
+	c.out.Lock()
+	s.paused, s.closed = true, true
+	c.discardRetainedLocked()
+	isIdle := len(s.consumers) == 0 && s.window.used == 0
+	c.out.Unlock()
+	c.flush()
+	if s.buffer != nil {
+		s.buffer.Close()
+	}
+	if isIdle {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.conn.Context()), leaveTimeout)
+	defer cancel()
+	c.forEachConsumer(func(q *consumer) error { return c.session.Pause(ctx, q.id) })
+	c.out.Lock()
+	unacked := s.window.takeUnacked()
+	c.out.Unlock()
+	c.channel.CountSettled(mq.Requeue, len(unacked))
+	c.settle(ctx, mq.Settlement{Verdict: mq.Requeue, Held: unacked})
+	c.forEachConsumer(func(q *consumer) error {
+		if q.kind == sharedQueue {
+			return c.leaveShared(ctx, q)
+		}
+		q.returnUnsent(ctx)
+		return nil
+	})
+}
+
+// forEachConsumer runs a step of the closing for all consumers concurrently. A failure delays nothing but the
+// redelivery, because the broker repeats the cleanup.
+func (c *connection) forEachConsumer(step func(*consumer) error) {
+	var wg sync.WaitGroup
+	for _, q := range c.subscriber.consumers {
+		wg.Go(func() {
+			defer c.conn.Recover("unsubscribe")
+			if err := step(q); err != nil {
+				c.conn.Log.Debug("failed to stop a consumer of a closed connection", "err", err)
+			}
+		})
+	}
+	wg.Wait()
+}

@@ -1,0 +1,103 @@
+package mqtt
+
+import (
+	"bytes"
+	"context"
+
+	core "warren/mq/mqtt"
+)
+
+// A persistent session gets retained messages as copies in its queue, so that they have derived packet ids and
+// survive a failure. All copies are committed before the SUBACK.
+//
+// A newer message of the topic may enter the queue between the read and the copy. So before a copy is sent, it is
+// compared with the store again. A retained message is stored before it is routed: if the copy is current, all
+// newer messages follow it in the queue. Otherwise the newer message reaches the client by the subscription,
+// which was visible before the first read, and the copy is dropped.
+
+// standing is the result of comparing a copy with the store.
+type standing uint8
+
+const (
+	unchecked standing = iota
+	current
+	superseded
+)
+
+// copyRetained copies the retained messages of a subscription to the session's queue. If the queue cannot take
+// them, the request is refused, so that the client knows.
+func (c *connection) copyRetained(r *subscribeRequest) error {
+	for from := ""; ; {
+		page, next, err := c.readRetained(r.Filter, from, retainedPageMax)
+		if err != nil {
+			return err
+		}
+		for i := range page {
+			page[i].RetainedFor = r.Filter
+		}
+		err = c.callBroker(func(ctx context.Context) error { return c.queues().Enqueue(ctx, page) })
+		switch {
+		case isRefusal(err) && r.previous == nil:
+			r.err = err
+			return c.removeSubscription(r.Filter)
+		case isRefusal(err):
+			r.err = err
+			return nil
+		case err != nil || next == "":
+			return err
+		}
+		from = next
+	}
+}
+
+// needsCheck reports whether m is a copy that must be compared with the store. A delivery that may have begun is
+// completed regardless.
+func (m *queued) needsCheck() bool {
+	return m.message.RetainedFor != "" && m.standing == unchecked && !m.Redelivered
+}
+
+// checkRetainedLocked starts to compare the consumer's first message with the store, and as many later copies as
+// the same page covers.
+func (q *consumer) checkRetainedLocked() {
+	if q.isChecking {
+		return
+	}
+	q.isChecking = true
+	c, filter, from := q.c, q.first.message.RetainedFor, q.first.message.Topic
+	var copies []*queued // only those that were queued before the read
+	for m := q.first; m != nil; m = m.next {
+		if m.needsCheck() && m.message.RetainedFor == filter && m.message.Topic >= from {
+			copies = append(copies, m)
+		}
+	}
+	c.runTask(func() error {
+		page, next, err := c.readRetained(filter, from, min(len(copies), retainedPageMax))
+		if err != nil {
+			return err
+		}
+		c.out.Lock()
+		defer c.out.Unlock()
+		if !c.subscriber.closed { // otherwise the contents of the copies are released
+			compareCopies(copies, page, next)
+			q.isChecking = false
+			c.deliverLocked()
+		}
+		return nil
+	})
+}
+
+// compareCopies sets the standing of the copies whose topics precede the next page.
+func compareCopies(copies []*queued, page []core.Message, next string) {
+	payloads := make(map[string][]byte, len(page))
+	for i := range page {
+		payloads[page[i].Topic] = page[i].Payload
+	}
+	for _, m := range copies {
+		switch payload, ok := payloads[m.message.Topic]; {
+		case ok && bytes.Equal(payload, m.message.Payload):
+			m.standing = current
+		case ok || next == "" || m.message.Topic < next:
+			m.standing = superseded
+		}
+	}
+}

@@ -1,0 +1,113 @@
+package mqtt
+
+import (
+	"warren/mq"
+	core "warren/mq/mqtt"
+)
+
+// The limits of one session's subscriptions. A shared subscription costs a consumer, with its own credit.
+const (
+	subscriptionsMax       = 10_000
+	sharedSubscriptionsMax = 256
+	filterBytesMax         = 4 << 20
+)
+
+// subscription is immutable.
+type subscription struct {
+	core.Subscription
+	forbidden bool // the user may not read its messages
+}
+
+// subscriptionSet holds the subscriptions of a session, including the shared ones. The zero value is empty.
+type subscriptionSet struct {
+	byFilter                               core.Trie[*subscription]
+	filterBytes, sharedCount, noLocalCount int
+}
+
+// get returns the subscription with a filter, or nil.
+func (set *subscriptionSet) get(filter string) *subscription {
+	s, _ := set.byFilter.Get(filter)
+	return s
+}
+
+// checkRoom returns an error unless the set can take a subscription with a filter.
+func (set *subscriptionSet) checkRoom(filter string) error {
+	switch {
+	case set.get(filter) != nil:
+		return nil
+	case set.byFilter.Len() >= subscriptionsMax, set.filterBytes+len(filter) > filterBytesMax:
+		return mq.Errorf(mq.ResourceError, "a session may have %d subscriptions, with %d bytes of filters; use wildcards", subscriptionsMax, filterBytesMax)
+	case core.IsShared(filter) && set.sharedCount >= sharedSubscriptionsMax:
+		return mq.Errorf(mq.ResourceError, "a session may have %d shared subscriptions; use wildcards", sharedSubscriptionsMax)
+	}
+	return nil
+}
+
+// put adds or replaces a subscription.
+func (set *subscriptionSet) put(s *subscription) {
+	set.remove(s.Filter)
+	set.byFilter.Put(s.Filter, s)
+	set.count(s, 1)
+}
+
+func (set *subscriptionSet) remove(filter string) {
+	if s := set.get(filter); s != nil {
+		set.byFilter.Delete(filter)
+		set.count(s, -1)
+	}
+}
+
+func (set *subscriptionSet) count(s *subscription, sign int) {
+	set.filterBytes += sign * len(s.Filter)
+	if core.IsShared(s.Filter) {
+		set.sharedCount += sign
+	}
+	if s.NoLocal {
+		set.noLocalCount += sign
+	}
+}
+
+// match merges the unshared subscriptions that want a message. known reports whether any filter matches, even
+// if its subscription excludes the message.
+func (set *subscriptionSet) match(m *core.Message, clientID string) (d core.Delivery, wanted, known bool) {
+	d.Message = m
+	if m.RetainedFor != "" {
+		s := set.get(m.RetainedFor)
+		if s == nil || s.forbidden {
+			return d, false, true
+		}
+		return retainedDelivery(m, s.Subscription), true, true
+	}
+	set.byFilter.Match(m.Topic, func(s *subscription) {
+		if core.IsShared(s.Filter) {
+			return
+		}
+		if known = true; !s.forbidden && !(s.NoLocal && m.Publisher == clientID) {
+			wanted = true
+			addOptions(&d, s.Subscription)
+		}
+	})
+	return d, wanted, known
+}
+
+// addOptions applies one more matching subscription to a delivery.
+func addOptions(d *core.Delivery, s core.Subscription) {
+	d.QoS = max(d.QoS, min(d.Message.QoS, s.QoS))
+	d.Retain = d.Retain || s.RetainAsPublished && d.Message.Retain
+	if s.ID != 0 {
+		d.IDs = append(d.IDs, s.ID)
+	}
+}
+
+// retainedDelivery returns the delivery of a retained message to a new subscription.
+func retainedDelivery(m *core.Message, s core.Subscription) core.Delivery {
+	d := core.Delivery{Message: m, Retain: true}
+	addOptions(&d, s)
+	return d
+}
+
+// forbids reports whether a message matches a subscription that the user may not read.
+func (set *subscriptionSet) forbids(m *core.Message) (forbidden bool) {
+	set.byFilter.Match(m.Topic, func(s *subscription) { forbidden = forbidden || s.forbidden })
+	return forbidden
+}
