@@ -29,6 +29,7 @@ type clientListener struct {
 	use           listener.Use
 	name, tlsName string // RabbitMQ's protocol names in listener lists
 	protocol      func(*Node) frontend.Protocol
+	sharesWith    listener.Use                             // if set, one Protocol serves the ports of both uses
 	wrap          func(*Config, net.Listener) net.Listener // adds a transport above TLS; may be nil
 	// plugin opens and closes the ports while the node runs, and adopt copies their settings. Both are
 	// unset for a protocol that is no plugin.
@@ -46,6 +47,10 @@ var clientListeners = []clientListener{
 	{use: listener.WebAMQP, name: "http/web-amqp", tlsName: "https/web-amqp", protocol: amqpProtocol, wrap: wrapWebAMQP},
 	{use: listener.Stream, name: "stream", tlsName: "stream/ssl", protocol: streamProtocol,
 		plugin: plugins.Stream, adopt: func(c, from *Config) { c.Stream = from.Stream }},
+	{use: listener.MQTT, name: "mqtt", tlsName: "mqtt/ssl", protocol: mqttProtocol,
+		plugin: plugins.MQTT, adopt: func(c, from *Config) { c.MQTT = from.MQTT }},
+	{use: listener.WebMQTT, name: "http/web-mqtt", tlsName: "https/web-mqtt", protocol: mqttProtocol, sharesWith: listener.MQTT, wrap: wrapWebMQTT,
+		plugin: plugins.WebMQTT, adopt: func(c, from *Config) { c.WebMQTT, c.MQTT = from.WebMQTT, from.MQTT }},
 }
 
 func amqpProtocol(n *Node) frontend.Protocol {
@@ -164,18 +169,19 @@ func (n *Node) serveNewPortsLocked() {
 	if s == nil {
 		return
 	}
+	previous := s.protocols // one without a port is dropped, because its settings may differ when it gets one again
+	s.protocols = map[listener.Use]frontend.Protocol{}
 	for _, kind := range clientListeners {
-		ports := n.ports.For(kind.use)
-		if len(ports) == 0 {
-			delete(s.protocols, kind.use) // the settings may differ when a port is opened again
-		} else if s.protocols[kind.use] == nil {
-			s.protocols[kind.use] = kind.protocol(n)
-		}
-		for _, l := range ports {
+		use := cmp.Or(kind.sharesWith, kind.use)
+		for _, l := range n.ports.For(kind.use) {
+			if previous[use] == nil {
+				previous[use] = kind.protocol(n)
+			}
+			s.protocols[use] = previous[use]
 			if s.stop[l] != nil {
 				continue
 			}
-			ln, protocol := l.Secure(n.spool.Listener(l)), s.protocols[kind.use]
+			ln, protocol := l.Secure(n.spool.Listener(l)), s.protocols[use]
 			if kind.wrap != nil {
 				ln = kind.wrap(n.liveCfg.Load(), ln)
 			}

@@ -80,6 +80,11 @@ func (n *Node) ApplyPlugins() error {
 	for _, e := range added {
 		n.slog.Info("listening for "+string(e.Use)+" connections", "address", e.Address, "tls", e.TLS != nil)
 	}
+	for _, advice := range next.Advice { // such as the reason for which MQTT stays off
+		if !slices.Contains(cfg.Advice, advice) {
+			n.slog.Warn("configuration warning", "advice", advice)
+		}
+	}
 	cfg.Plugins, cfg.Events, cfg.Stamps = next.Plugins, next.Events, next.Stamps
 	n.liveCfg.Store(&cfg)
 	n.clients.Configure(n.frontendConfig(&cfg))

@@ -9,6 +9,12 @@ func Protocol(name string) string {
 		return "amqp"
 	case "amqps":
 		return "amqp/ssl"
+	case "mqtt3.1", "mqtt3-1", "mqtt31", "mqtt310", "mqtt3.1.1", "mqtt3-1-1", "mqtt311", "mqtt5", "mqtt5.0", "mqtt5-0", "mqtt50":
+		return "mqtt"
+	case "mqtts", "mqtt+tls", "mqtt+ssl":
+		return "mqtt/ssl"
+	case "web-mqtt", "web_mqtt":
+		return "http/web-mqtt"
 	case "management", "management_ui", "ui", "http_api":
 		return "http"
 	case "prometheus":

@@ -75,6 +75,7 @@ var listenerPurposes = map[string]string{
 	"http/prometheus": "Prometheus exporter API over HTTP", "https/prometheus": "Prometheus exporter API over TLS (HTTPS)",
 	"stomp": "STOMP", "stomp/ssl": "STOMP over TLS", "stream": "stream", "stream/ssl": "stream/ssl",
 	"http/web-stomp": "STOMP over WebSocket", "https/web-stomp": "STOMP over WebSocket and TLS (HTTPS)",
+	"mqtt": "MQTT", "mqtt/ssl": "MQTT over TLS", "http/web-mqtt": "MQTT over WebSocket", "https/web-mqtt": "MQTT over WebSocket and TLS (HTTPS)",
 	"http/web-amqp": "AMQP 0-9-1 and AMQP 1.0 over WebSocket", "https/web-amqp": "AMQP 0-9-1 and AMQP 1.0 over WebSocket and TLS (HTTPS)",
 }
 

@@ -116,5 +116,5 @@ func protocolTerm(protocol string) string {
 	if strings.Contains(strings.ToUpper(protocol), "AMQP") {
 		return "{0,9,1}"
 	}
-	return strings.Replace(protocol, "stomp", "STOMP", 1)
+	return strings.Replace(strings.Replace(protocol, "stomp", "STOMP", 1), "mqtt", "MQTT", 1)
 }
