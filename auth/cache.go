@@ -76,7 +76,7 @@ func (c *Cache) lookupUser(backend Backend, operation string, creds mq.Credentia
 	if _, ok := backend.(Uncached); ok {
 		return load()
 	}
-	key := c.keyFor(operation, creds.Mechanism, creds.User, creds.Password, strconv.FormatBool(creds.Loopback))
+	key := c.keyFor(operation, creds.Mechanism, creds.User, creds.Password, strconv.FormatBool(creds.Loopback), creds.ClientID, creds.VHost)
 	user, err := c.getOrLoad(key, load)
 	if err != nil || user.Rights == nil {
 		return user, err

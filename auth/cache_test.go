@@ -64,6 +64,9 @@ func TestCacheHitsAndExpiry(t *testing.T) {
 			{"the same password from another address", func() { annRights = login("ann", "a", "10.0.0.2") }, 0},
 			{"another password", func() { login("ann", "b", "") }, 1},
 			{"a name and a password with the same concatenation", func() { login("anna", "", "") }, 1},
+			{"an MQTT client id", func() {
+				c.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a", ClientID: "c"})
+			}, 1},
 			{"a vhost", func() { annRights.Enter("v") }, 1},
 			{"the same vhost", func() { annRights.Enter("v") }, 0},
 			{"the same vhost from another address", func() { login("ann", "a", "10.0.0.3").Enter("v") }, 1},

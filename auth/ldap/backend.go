@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/go-ldap/ldap/v3"
@@ -42,7 +43,7 @@ type directoryUser struct {
 func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	user, err := b.authenticate(ctx, &c)
 	if err == nil {
-		return mq.User{Name: user.name, Tags: b.queryTags(ctx, user), Rights: &rights{b, user}}, nil
+		return mq.User{Name: user.name, Tags: b.queryTags(ctx, user), Rights: &rights{b, user, c.ClientID}}, nil
 	}
 	var denial auth.Denial
 	var bindErr bindRejectedError
@@ -179,8 +180,9 @@ func (b *Backend) newEnv(ctx context.Context, user *directoryUser, extra map[str
 
 // rights implements mq.Rights by querying the directory for each check.
 type rights struct {
-	b    *Backend
-	user *directoryUser
+	b        *Backend
+	user     *directoryUser
+	clientID string // empty unless the client uses MQTT
 }
 
 // Enter checks access to a vhost.
@@ -204,6 +206,9 @@ func (r *rights) Until() time.Time { return time.Time{} }
 func (r *rights) evalQuery(key string, q *Query, variables map[string]string) error {
 	if q.root == nil {
 		return nil
+	}
+	if r.clientID != "" && !strings.ContainsAny(r.clientID, "*#") { // a wildcard in a binding key would match the keys of other clients
+		variables["client_id"] = r.clientID
 	}
 	// mq.Rights has no context. Each search has its own timeout.
 	reason, err := q.root.eval(r.b.newEnv(context.Background(), r.user, variables))

@@ -173,6 +173,21 @@ func TestResourceTopicAndTagQueries(t *testing.T) {
 	}
 }
 
+func TestClientIDInTopicQuery(t *testing.T) {
+	b := realOrFakeDirectory(t).newBackend(func(c *Config) {
+		c.OtherBind, c.Topic = serviceAccountBind, mustParseQuery(t, `{match, "${routing_key}", "^${client_id}\\."}`)
+	})
+	for clientID, want := range map[string]bool{"c1": true, "#": false, "": false} {
+		u, err := b.Authorize(t.Context(), mq.User{Name: "ann"}, mq.Credentials{ClientID: clientID})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if own, other := u.Rights.Route("v", "x", clientID+".a", "read"), u.Rights.Route("v", "x", "c2.a", "read"); (own == nil) != want || other == nil {
+			t.Errorf("client %q: own key: %v, want allowed = %v; another client's key: %v", clientID, own, want, other)
+		}
+	}
+}
+
 func TestPoolReusesAndReplacesConnections(t *testing.T) {
 	d := startDirectory(t, nil, false)
 	b := d.newBackend(func(c *Config) { c.VHost = mustParseQuery(t, `{exists, "ou=${vhost},ou=VHosts,dc=example,dc=com"}`) })

@@ -15,7 +15,7 @@ import (
 type pattern string
 
 // variableNames lists all variables. Which of them are set depends on the query.
-var variableNames = strings.Fields("username user_dn ad_domain ad_user vhost resource name permission routing_key")
+var variableNames = strings.Fields("username user_dn ad_domain ad_user vhost resource name permission routing_key client_id")
 
 var variableRegexp = regexp.MustCompile(`\$\{([^}]*)\}`)
 

@@ -78,10 +78,15 @@ func New(c Config, tlsConfig *tls.Config) *Backend {
 func (b *Backend) Close() { b.client.CloseIdleConnections() }
 
 // Login sends the username and password to the server. For a login by certificate it sends only the username.
+// For an MQTT client it adds the client id and the vhost.
 func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	q := url.Values{"username": {c.User}}
 	if c.Mechanism != "EXTERNAL" {
 		q.Set("password", c.Password)
+	}
+	if c.ClientID != "" {
+		q.Set("client_id", c.ClientID)
+		q.Set("vhost", c.VHost)
 	}
 	tags, err := b.query(ctx, b.config.User, q)
 	var denial auth.Denial
@@ -91,7 +96,7 @@ func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) 
 	if err != nil {
 		return mq.User{}, err
 	}
-	r := &rights{Backend: b, user: c.User, tags: strings.Join(tags, " ")}
+	r := &rights{Backend: b, user: c.User, tags: strings.Join(tags, " "), clientID: c.ClientID}
 	return mq.User{Name: c.User, Tags: tags, Rights: r.From(c.Address)}, nil
 }
 

@@ -74,6 +74,22 @@ func TestRequestsMatchRabbitMQ(t *testing.T) {
 	}
 }
 
+func TestRequestsHaveClientID(t *testing.T) {
+	server := newFakeServer(t, nil)
+	u, err := New(server.config(), nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "u", ClientID: "c&1", VHost: "v"})
+	if err == nil {
+		err = errors.Join(u.Rights.Enter("v"), u.Rights.Use("v", "queue", "q", "read"), u.Rights.Route("v", "x", "k", "write"))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []string{"/user client_id=c%261&password=&username=u&vhost=v", "/vhost client_id=c%261&", "/resource client_id=c%261&", "&variable_map.client_id=c%261&"} {
+		if !strings.Contains(server.requests[i], want) {
+			t.Errorf("request %q does not contain %q", server.requests[i], want)
+		}
+	}
+}
+
 func TestCertificateLoginOmitsPassword(t *testing.T) {
 	server := newFakeServer(t, nil)
 	if _, err := New(server.config(), nil).Login(t.Context(), mq.Credentials{Mechanism: "EXTERNAL", User: "ann"}); err != nil {

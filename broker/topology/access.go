@@ -100,7 +100,8 @@ func checkVHost(v *meta.View, user mq.User, vhost string) error {
 // effect with the next View.
 type Access struct {
 	user, vhost  string
-	unrestricted bool // allows everything, for operators
+	clientID     string // empty unless the connection uses MQTT
+	unrestricted bool   // allows everything, for operators
 	grants       atomic.Pointer[grants]
 	backend      atomic.Pointer[backendCache] // nil for internal users
 
@@ -109,7 +110,7 @@ type Access struct {
 }
 
 func newAccess(user mq.User, vhost string) *Access {
-	a := &Access{user: user.Name, vhost: vhost}
+	a := &Access{user: user.Name, vhost: vhost, clientID: user.ClientID}
 	a.Renew(user)
 	return a
 }

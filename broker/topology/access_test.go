@@ -121,6 +121,34 @@ func TestPermissionChangeAppliesWithNextView(t *testing.T) {
 	checkErrorText(t, a.Read(meta.Certify(f.catalog.View()), QueueResource, "q"), refusalTextForBob("read", "queue", "q"))
 }
 
+func TestClientIDNeverWidensTopicPermission(t *testing.T) {
+	f := newFixture(t)
+	const pattern = `^devices\.{client_id}\.|^public$`
+	if _, err := f.catalog.ProposeOnce(t.Context(), meta.TopicPermissionSet{User: "bob", VHost: "/", Exchange: "amq.topic", Read: pattern}); err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct {
+		clientID, key string
+		want          bool
+	}{
+		{"a", "devices.a.#", true},
+		{"a", "devices.b.#", false},
+		{"host.local", "devices.host.local.x", true},
+		{"a|", "devices.b.x", false},
+		{".", "devices.b.x", false},
+		{"{username}", "devices.bob.x", false},
+		{"*", "devices.*.x", false},
+		{"#", "devices.#.x", false},
+		{"#", "public", true},
+		{"", "devices..x", false},
+	} {
+		err := newAccess(mq.User{Name: "bob", ClientID: tt.clientID}, "/").AllowTopic(f.catalog.View(), "read", "amq.topic", tt.key)
+		if (err == nil) != tt.want {
+			t.Errorf("client %q reads %q: err = %v, want allowed = %v", tt.clientID, tt.key, err, tt.want)
+		}
+	}
+}
+
 func TestPublishCheckAllocatesNothing(t *testing.T) {
 	f := newFixture(t)
 	a := newAccess(mq.User{Name: "bob"}, "/")

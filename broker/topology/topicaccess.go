@@ -57,10 +57,16 @@ func (a *Access) topicGrant(exchange string, topicPermission *meta.TopicPermissi
 	return g
 }
 
-// expandVariables replaces {username} and {vhost} in a pattern with the connection's values, quoted as literals.
+// expandVariables replaces {username}, {vhost} and {client_id} in a pattern with the connection's values, quoted as
+// literals. A client chooses its id, and with the id "#" its own binding key would match the keys of all others. So
+// for an id with a wildcard, {client_id} matches nothing.
 func (a *Access) expandVariables(pattern string) string {
 	if !strings.Contains(pattern, "{") {
 		return pattern
 	}
-	return strings.NewReplacer("{username}", regexp.QuoteMeta(a.user), "{vhost}", regexp.QuoteMeta(a.vhost)).Replace(pattern)
+	clientID := "(?:" + regexp.QuoteMeta(a.clientID) + ")"
+	if a.clientID == "" || strings.ContainsAny(a.clientID, "*#") {
+		clientID = `(?:\b\B)`
+	}
+	return strings.NewReplacer("{username}", regexp.QuoteMeta(a.user), "{vhost}", regexp.QuoteMeta(a.vhost), "{client_id}", clientID).Replace(pattern)
 }
