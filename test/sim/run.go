@@ -5,6 +5,7 @@ import (
 	"time"
 
 	linkdriver "warren/test/sim/link/driver"
+	mqttdriver "warren/test/sim/mqtt/driver"
 	queuedriver "warren/test/sim/queue/driver"
 	queuemodel "warren/test/sim/queue/model"
 	"warren/test/sim/runner"
@@ -40,6 +41,8 @@ func Run(s *schedule.Schedule) search.Result {
 			workloads[name] = streamdriver.New(w)
 		case schedule.Link:
 			workloads[name] = linkdriver.New(w)
+		case schedule.MQTT:
+			workloads[name] = mqttdriver.New(w)
 		}
 	}
 	return runner.Run(w, workloads)

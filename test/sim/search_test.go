@@ -35,6 +35,8 @@ func TestSchedules(t *testing.T) { searchSeeds(t, "simulate", schedule.Default) 
 
 func TestAMQP10Schedules(t *testing.T) { searchSeeds(t, "simulate-amqp10", schedule.WithAMQP10) }
 
+func TestMQTTSchedules(t *testing.T) { searchSeeds(t, "simulate-mqtt", schedule.WithMQTT) }
+
 func TestLinkSchedules(t *testing.T) {
 	var mu sync.Mutex
 	kinds := map[linkops.Kind]int{}

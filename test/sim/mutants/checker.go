@@ -48,6 +48,8 @@ func workloadOf(fault string) (test string, lastSeed int) {
 		return "TestAMQP10Schedules", 60
 	case "link":
 		return "TestLinkSchedules", 56
+	case "mqtt":
+		return "TestMQTTSchedules", 60
 	case "stream":
 		return "TestStreamSchedules", 24
 	}

@@ -7,6 +7,7 @@ import (
 
 	"warren/test/harness/fault"
 	linkops "warren/test/sim/link/ops"
+	mqttops "warren/test/sim/mqtt/ops"
 	queueops "warren/test/sim/queue/ops"
 	streamops "warren/test/sim/stream/ops"
 )
@@ -41,7 +42,7 @@ func (g *generator) addFaults(p profile) {
 	}
 	if len(g.Links) > 0 {
 		g.targetLinks()
-	} else {
+	} else if len(g.MQTT) == 0 {
 		g.addLatency()
 	}
 	if g.queues != nil {
@@ -60,13 +61,15 @@ func (g *generator) pickFaultPosition() int {
 	return at
 }
 
-// isPublishBurst reports whether a step publishes to a stream or a link.
+// isPublishBurst reports whether a step publishes to a stream, a link or a topic.
 func isPublishBurst(step Step) bool {
 	switch s := step.(type) {
 	case *streamops.Step:
 		return s.Op == streamops.Publish
 	case *linkops.Step:
 		return s.Op == linkops.Publish
+	case *mqttops.Step:
+		return s.Op == mqttops.Publish
 	}
 	return false
 }

@@ -7,6 +7,7 @@ import (
 	"warren/internal/tuning"
 	"warren/test/harness/fault"
 	linkops "warren/test/sim/link/ops"
+	mqttops "warren/test/sim/mqtt/ops"
 	queueops "warren/test/sim/queue/ops"
 	streamops "warren/test/sim/stream/ops"
 )
@@ -40,6 +41,15 @@ func profileOf(w Workload) profile {
 				fault.Isolate, fault.LagGroup, fault.ResetLinks, fault.Forget, fault.Grow,
 			},
 			triggerProbability: 0.25, longIsolationProbability: 0.25,
+		}
+	case MQTT:
+		return profile{
+			nodes: []int{1, 3, 3, 3, 3, 3, 3}, groups: []int{2}, tuningProbability: 0.6,
+			programs: []int{1, 1, 2}, mixedPrograms: []int{1}, faults: []int{0, 1, 1, 2, 2, 3, 4},
+			preferredFaults: []fault.Kind{
+				fault.Kill, fault.Kill, fault.PowerOff, fault.Restart, fault.Isolate, fault.Isolate, fault.LagGroup, fault.LagMetadata, fault.Drain,
+			},
+			triggerProbability: 0.15, longIsolationProbability: 0.3,
 		}
 	case Link: // the preferred faults are injected into the node that hosts a link
 		return profile{
@@ -113,6 +123,9 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 		case Stream:
 			streams := streamops.Generate(g.rnd, programs)
 			g.Streams, deferred, lists = streams.Programs, toSteps(streams.DuringRestore), append(lists, toSteps(streams.Steps))
+		case MQTT:
+			mqtt := mqttops.Generate(g.rnd, programs)
+			g.MQTT, lists = mqtt.Programs, append(lists, toSteps(mqtt.Steps))
 		case Link:
 			g.addCluster(Link)
 			links := linkops.Generate(g.rnd, programs, len(workloads) == 1)

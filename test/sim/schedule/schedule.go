@@ -8,6 +8,7 @@ import (
 	"warren/internal/tuning"
 	"warren/test/harness/fault"
 	linkops "warren/test/sim/link/ops"
+	mqttops "warren/test/sim/mqtt/ops"
 	queueops "warren/test/sim/queue/ops"
 	streamops "warren/test/sim/stream/ops"
 )
@@ -20,6 +21,7 @@ const (
 	Queue  Workload = "queue"
 	Stream Workload = "stream"
 	Link   Workload = "link"
+	MQTT   Workload = "mqtt"
 )
 
 // Schedule is the input of one run. Each program has its own vhost. All programs share the clusters and the faults.
@@ -39,6 +41,7 @@ type Schedule struct {
 	QuietMs int                 `json:",omitempty"`
 	Streams []streamops.Program `json:",omitempty"`
 	Links   []linkops.Program   `json:"Programs,omitempty"`
+	MQTT    []mqttops.Program   `json:",omitempty"`
 
 	Steps []Step `json:"-"`
 }
@@ -100,6 +103,8 @@ func (s *Schedule) ProgramOf(step Step) Program {
 		return Program{Stream, step.Program}
 	case *linkops.Step:
 		return Program{Link, step.Program}
+	case *mqttops.Step:
+		return Program{MQTT, step.Program}
 	}
 	return Program{}
 }
@@ -114,6 +119,9 @@ func (s *Schedule) Workloads() (workloads []Workload) {
 	}
 	if len(s.Links) > 0 {
 		workloads = append(workloads, Link)
+	}
+	if len(s.MQTT) > 0 {
+		workloads = append(workloads, MQTT)
 	}
 	return workloads
 }

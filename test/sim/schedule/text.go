@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	linkops "warren/test/sim/link/ops"
+	mqttops "warren/test/sim/mqtt/ops"
 	queueops "warren/test/sim/queue/ops"
 	streamops "warren/test/sim/stream/ops"
 )
@@ -80,7 +81,7 @@ func parseHeader(line []byte) (*Schedule, error) {
 	}
 	switch {
 	case len(s.Workloads()) == 0:
-		return nil, errors.New("there are no Clients, Streams or Programs")
+		return nil, errors.New("there are no Clients, Streams, Programs or MQTT")
 	case len(s.Clusters) == 0 || len(s.Links) > 0 && len(s.Clusters) != 2:
 		return nil, errors.New("links need two Clusters, and the other workloads need Nodes")
 	}
@@ -99,13 +100,15 @@ func (s *Schedule) parseStep(line []byte) (Step, error) {
 	case peek.Op == Inject || peek.Op == injectAlias || peek.Op == Impair:
 		step = new(Fault)
 	case start == 0 && len(s.Workloads()) > 1:
-		return nil, errors.New("a step of a mixed schedule must begin with queue, stream or link")
+		return nil, errors.New("a step of a mixed schedule must begin with queue, stream, link or mqtt")
 	case workload == Queue:
 		step = new(queueops.Step)
 	case workload == Stream:
 		step = new(streamops.Step)
 	case workload == Link:
 		step = new(linkops.Step)
+	case workload == MQTT:
+		step = new(mqttops.Step)
 	default:
 		return nil, fmt.Errorf("there is no workload %q", workload)
 	}
@@ -134,6 +137,11 @@ func (s *Schedule) validate(step Step) error {
 		return checkIndex("program", step.Program, len(s.Streams))
 	case *linkops.Step:
 		return cmp.Or(checkIndex("program", step.Program, len(s.Links)), checkIndex("side", step.Side, len(s.Clusters)))
+	case *mqttops.Step:
+		if err := checkIndex("program", step.Program, len(s.MQTT)); err != nil {
+			return err
+		}
+		return checkIndex("device", step.Device, len(s.MQTT[step.Program].Devices))
 	case *Fault:
 		if step.Op == Impair && len(s.Clusters) != 2 {
 			return errors.New("impair needs two clusters")
