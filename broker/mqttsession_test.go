@@ -1,0 +1,466 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/mq"
+	"warren/mq/mqtt"
+)
+
+func TestMQTTSessionPresent(t *testing.T) {
+	hour := mqtt.Connect{Expiry: time.Hour}
+	for name, c := range map[string]struct {
+		first, second mqtt.Connect
+		disconnect    mqtt.Disconnect
+		pause         time.Duration
+		present       bool
+	}{
+		"resumed":                {first: hour, second: hour, present: true},
+		"resumed without expiry": {first: hour, present: true},
+		"clean start":            {first: hour, second: mqtt.Connect{CleanStart: true, Expiry: time.Hour}},
+		"before its expiry":      {first: mqtt.Connect{Expiry: time.Second}, pause: 999 * time.Millisecond, present: true},
+		"at its expiry":          {first: mqtt.Connect{Expiry: time.Second}, pause: time.Second},
+		"ended by DISCONNECT":    {first: hour, disconnect: mqtt.Disconnect{Expiry: new(time.Duration(0))}},
+		"extended by DISCONNECT": {first: mqtt.Connect{Expiry: time.Second}, disconnect: mqtt.Disconnect{Expiry: new(mqtt.Forever)}, pause: 5 * time.Second, present: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+				first := h.nodes[1].connectDevice(t, c.first).checkPresent(false).subscribe()
+				first.Close(c.disconnect)
+				time.Sleep(c.pause)
+				second := h.nodes[2].connectDevice(t, c.second).checkPresent(c.present)
+				if h.hasQueue() != c.present || second.Epoch() <= first.Epoch() {
+					t.Errorf("has a queue: %v; epochs %d and %d", h.hasQueue(), first.Epoch(), second.Epoch())
+				}
+			})
+		})
+	}
+}
+
+func TestMQTTSessionExpiresUnderNewLeader(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		d := h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: 5 * time.Second}).subscribe()
+		d.Close(mqtt.Disconnect{})
+		time.Sleep(time.Second)
+		h.kill(h.nodes[0])
+		if time.Sleep(3900 * time.Millisecond); !h.hasQueue() {
+			t.Fatal("the session has expired early")
+		}
+		time.Sleep(300 * time.Millisecond)
+		h.checkNoSession()
+	})
+}
+
+func TestMQTTReconnectWritesNoMetadata(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		c := mqtt.Connect{Expiry: time.Hour, Will: offlineWill(time.Minute)}
+		h.nodes[2].connectDevice(t, c).subscribe().Close(mqtt.Disconnect{})
+		time.Sleep(time.Second)
+		index, applied := h.nodes[0].View().Index(), h.nodes[0].Shard(1).Applied()
+		h.nodes[1].connectDevice(t, c).checkPresent(true)
+		if changes, entries := h.nodes[0].View().Index()-index, h.nodes[0].Shard(1).Applied()-applied; changes != 0 || entries != 1 {
+			t.Errorf("%d metadata entries and %d others, want 0 and 1", changes, entries)
+		}
+	})
+}
+
+func TestMQTTSessionFollowsItsQueue(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		queue := mqtt.SessionQueue(deviceID)
+		h.observer.mustDeclare(t, mq.QueueDeclare{Name: queue, Durable: true}) // as an import does
+		h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: time.Hour}).checkPresent(true).Close(mqtt.Disconnect{})
+		h.observer.mustChange(t, mq.QueueDelete{Name: queue})
+		h.nodes[2].connectDevice(t, mqtt.Connect{}).checkPresent(false).Close(mqtt.Disconnect{})
+		time.Sleep(time.Second)
+		h.observer.mustDeclare(t, mq.QueueDeclare{Name: queue, Durable: true})
+		h.nodes[2].connectDevice(t, mqtt.Connect{CleanStart: true}).checkPresent(false).Close(mqtt.Disconnect{})
+		time.Sleep(time.Second)
+		h.checkNoSession()
+	})
+}
+
+func TestMQTTSessionNeedsPermissionForItsQueue(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		owner := h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: time.Hour}).subscribe()
+		if _, err := h.nodes[0].Propose(t.Context(), meta.UserPut{Name: "other"}, meta.PermissionPut{User: "other", VHost: "/", Write: ".*"}); err != nil {
+			t.Fatal(err)
+		}
+		for _, c := range []mqtt.Connect{{CleanStart: true}, {Expiry: time.Second}} {
+			_, err := h.nodes[1].tryConnect(t, "other", c)
+			checkMQTTError(t, err, mq.AccessRefused)
+		}
+		owner.checkEnd(0)
+	})
+}
+
+func checkMQTTError(t *testing.T, err error, want mq.Code) {
+	t.Helper()
+	if e, ok := errors.AsType[*mq.Error](err); !ok || e.Code != want {
+		t.Fatalf("error %v, want code %d", err, want)
+	}
+}
+
+func TestMQTTRefusedBelowItsLevel(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h := buildCluster(t, 1, 1, 0, func(_ int, o *Options) { o.Level = meta.LevelMQTT - 1 })
+		_, err := h.nodes[0].tryConnect(t, "guest", mqtt.Connect{})
+		checkMQTTError(t, err, mq.NotImplemented)
+	})
+}
+
+func TestMQTTWill(t *testing.T) {
+	hour := mqtt.Connect{Expiry: time.Hour}
+	drop := func(_ *deviceCluster, d *device) { d.Close(mqtt.Disconnect{}) }
+	takeOver := func(c mqtt.Connect) func(*deviceCluster, *device) {
+		return func(h *deviceCluster, d *device) {
+			h.nodes[1].connectDevice(h.t, c)
+			d.checkEnd(mqtt.TakenOver)
+		}
+	}
+	const never = -1
+	for name, c := range map[string]struct {
+		expiry, delay, publishedAfter time.Duration
+		end                           func(*deviceCluster, *device)
+	}{
+		"lost connection":        {end: drop},
+		"delay":                  {time.Hour, 3 * time.Second, 3 * time.Second, drop},
+		"expiry before delay":    {2 * time.Second, time.Hour, 2 * time.Second, drop},
+		"delay without expiry":   {0, time.Hour, 0, drop},
+		"killed node":            {end: func(h *deviceCluster, _ *device) { h.kill(h.nodes[2]) }},
+		"killed node, and delay": {time.Hour, 3 * time.Second, 3 * time.Second, func(h *deviceCluster, _ *device) { h.kill(h.nodes[2]) }},
+		"takeover":               {time.Hour, 0, 0, takeOver(hour)},
+		"takeover in the delay":  {time.Hour, 3 * time.Second, never, takeOver(hour)},
+		"clean start":            {time.Hour, time.Hour, 0, takeOver(mqtt.Connect{CleanStart: true})},
+		"DISCONNECT, and an immediate CONNECT": {0, 0, never, func(h *deviceCluster, d *device) {
+			h.setCommitDelay(1, 100*time.Millisecond)
+			d.Close(mqtt.Disconnect{DiscardWill: true})
+			h.nodes[1].connectDevice(h.t, hour)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+				time.Sleep(time.Second)
+				c.end(h, h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: c.expiry, Will: offlineWill(c.delay)}))
+				if c.publishedAfter == never {
+					h.checkObserved(10 * time.Second)
+					return
+				}
+				if c.publishedAfter > 0 {
+					h.checkObserved(c.publishedAfter - time.Millisecond)
+				}
+				h.checkObserved(1500*time.Millisecond, "offline")
+				h.checkObserved(10*time.Second, "offline")
+				if got := h.retainedPayload(); got != "offline" {
+					t.Errorf("retained %q", got)
+				}
+			})
+		})
+	}
+}
+
+func TestMQTTWillExpiresFromItsPublication(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		will := mqtt.Message{Topic: deviceTopic, Payload: []byte("offline"), HasExpiry: true, ExpirySeconds: 3, ReceivedMs: time.Now().UnixMilli()}
+		d := h.nodes[2].connectDevice(t, mqtt.Connect{Will: &mqtt.Will{Content: will.Encode("amq.topic")}})
+		time.Sleep(5 * time.Second)
+		d.Close(mqtt.Disconnect{})
+		h.checkObserved(time.Second, "offline")
+		will = mqtt.Decode(h.observed.all()[0].Content)
+		if seconds, _ := will.Remaining(time.Now().UnixMilli()); seconds != 2 {
+			t.Errorf("%d seconds remain, want 2", seconds)
+		}
+	})
+}
+
+// forEachInterruption runs test once for each frame that the last node sends after test has called arm. That frame
+// and all later ones are held back until test calls resume.
+func forEachInterruption(t *testing.T, test func(t *testing.T, h *deviceCluster, arm, resume func())) {
+	for frames, interrupted := 0, true; interrupted && !t.Failed(); frames++ {
+		t.Run(fmt.Sprint("after ", frames, " frames"), func(t *testing.T) {
+			runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+				held := &heldMQTTFrames{deviceCluster: h, passing: frames}
+				test(t, h, held.arm, held.resume)
+				h.mu.Lock()
+				defer h.mu.Unlock()
+				interrupted = held.passing < 0
+			})
+		})
+	}
+}
+
+type heldMQTTFrames struct {
+	*deviceCluster
+	passing int
+	sends   []func()
+}
+
+func (h *heldMQTTFrames) arm() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	passing := h.passing
+	deadline := time.Now().Add(time.Millisecond) // later frames are periodic
+	h.holdFrame = func(from, to mq.NodeID, frame []byte) bool {
+		if from != h.nodes[2].id || to == from {
+			return false
+		}
+		if passing--; passing >= 0 || h.sends == nil && time.Now().After(deadline) {
+			return false
+		}
+		frame, h.passing = append([]byte(nil), frame...), -1
+		h.sends = append(h.sends, func() { h.node(to).enqueueFrame(testFrame{from: from, frame: frame}) })
+		return true
+	}
+}
+
+func (h *heldMQTTFrames) resume() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.holdFrame = nil
+	for _, send := range h.sends {
+		send()
+	}
+}
+
+func TestMQTTSessionEndSurvivesCrashAtAnyStep(t *testing.T) {
+	forEachInterruption(t, func(t *testing.T, h *deviceCluster, arm, _ func()) {
+		d := h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: time.Second, Will: offlineWill(0)}).subscribe()
+		d.checkOutcome(d.store(2, deviceMessage("a", false)), mq.Confirmed)
+		d.checkOutcome(d.store(1, deviceMessage("b", true)), mq.Confirmed)
+		arm()
+		d.Close(mqtt.Disconnect{Expiry: new(time.Duration(0))})
+		time.Sleep(10 * time.Millisecond)
+		h.kill(h.nodes[2])
+		h.checkObserved(5*time.Second, "offline", "a", "b")
+		h.checkNoSession()
+	})
+}
+
+// The node of a closed connection stalls, and goes on after the device has a new session on another node.
+func TestMQTTStalledNodeLeavesNextSessionAlone(t *testing.T) {
+	forEachInterruption(t, func(t *testing.T, h *deviceCluster, arm, resume func()) {
+		old := h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: time.Second, Will: offlineWill(0)}).subscribe()
+		if err := h.nodes[1].Retained.Set(t.Context(), "/", deviceTopic, deviceMessage("first", true), 0); err != nil {
+			t.Fatal(err)
+		}
+		arm()
+		old.Close(mqtt.Disconnect{Expiry: new(time.Duration(0))})
+		time.Sleep(10 * time.Millisecond)
+		d := h.nodes[1].connectDevice(t, mqtt.Connect{CleanStart: true, Expiry: time.Hour}).subscribe()
+		d.checkOutcome(d.store(1, deviceMessage("online", true)), mq.Confirmed)
+		d.checkOutcome(d.release(1), mq.Confirmed)
+		d.checkOutcome(d.store(2, deviceMessage("unreleased", false)), mq.Confirmed)
+		resume()
+		h.checkObserved(5*time.Second, "offline", "online")
+		if got := h.retainedPayload(); got != "online" || !h.hasQueue() {
+			t.Errorf("retained %q; the session has a queue: %v", got, h.hasQueue())
+		}
+		d.checkOutcome(d.release(2), mq.Confirmed)
+	})
+}
+
+func TestMQTTReleaseSurvivesCrashAtAnyStep(t *testing.T) {
+	forEachInterruption(t, func(t *testing.T, h *deviceCluster, arm, _ func()) {
+		c, message := mqtt.Connect{Expiry: time.Hour}, deviceMessage("once", true)
+		d := h.nodes[2].connectDevice(t, c)
+		arm()
+		received := d.store(7, message) == mq.Confirmed
+		var releasing sync.WaitGroup
+		if received {
+			releasing.Go(func() { d.release(7) })
+			defer releasing.Wait()
+		}
+		time.Sleep(10 * time.Millisecond)
+		h.kill(h.nodes[2])
+		next := h.nodes[1].connectDevice(t, c)
+		if !received {
+			next.checkOutcome(next.store(7, message), mq.Confirmed)
+		}
+		if o := next.release(7); o != mq.Confirmed && o != mq.Gone {
+			t.Fatalf("outcome %d", o)
+		}
+		h.checkObserved(time.Second, "once")
+		if got := h.retainedPayload(); got != "once" {
+			t.Errorf("retained %q", got)
+		}
+	})
+}
+
+func TestMQTTMessageIsPublishedAtItsRelease(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		d := h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: time.Hour})
+		d.checkOutcome(d.store(1, deviceMessage("a", false)), mq.Confirmed)
+		d.checkOutcome(d.store(1, deviceMessage("repeated", false)), mq.Confirmed)
+		h.checkObserved(time.Second)
+		h.kill(h.nodes[0])
+		d.checkOutcome(d.release(1), mq.Confirmed)
+		d.checkOutcome(d.release(1), mq.Gone)
+		d.checkOutcome(d.store(1, deviceMessage("b", false)), mq.Confirmed)
+		d.checkOutcome(d.release(1), mq.Confirmed)
+		h.checkObserved(10*time.Second, "a", "b")
+	})
+}
+
+func TestMQTTFormerOwnerIsFenced(t *testing.T) {
+	for name, act := range map[string]func(*device) bool{
+		"store":   func(d *device) bool { return d.store(2, deviceMessage("late", false)) == mq.Confirmed },
+		"release": func(d *device) bool { return d.release(1) == mq.Confirmed },
+		"edit":    func(d *device) bool { return d.Edit(d.t.Context(), d.declareQueue) == nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+				c := mqtt.Connect{Expiry: time.Hour}
+				old := h.nodes[2].connectDevice(t, c)
+				old.checkOutcome(old.store(1, deviceMessage("a", true)), mq.Confirmed)
+				h.disconnect(h.nodes[1], h.nodes[2])
+				d := h.nodes[1].connectDevice(t, c)
+				old.checkEnd(0)
+				if act(old) {
+					t.Error("the former owner has succeeded")
+				}
+				old.checkEnd(mqtt.TakenOver)
+				old.Close(mqtt.Disconnect{Expiry: new(time.Duration(0))})
+				h.checkObserved(time.Second)
+				d.checkOutcome(d.release(2), mq.Gone)
+				d.checkOutcome(d.release(1), mq.Confirmed)
+			})
+		})
+	}
+}
+
+func TestMQTTTakeoverWaitsForEdit(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		old := h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: time.Hour})
+		var editing sync.WaitGroup
+		editing.Go(func() {
+			_ = old.Edit(t.Context(), func(ctx context.Context) error { // the new session shows the result
+				time.Sleep(3 * time.Second)
+				return old.declareQueue(ctx)
+			})
+		})
+		time.Sleep(time.Millisecond)
+		h.nodes[1].connectDevice(t, mqtt.Connect{CleanStart: true})
+		if editing.Wait(); h.hasQueue() {
+			t.Error("the former owner has declared a queue for the new session")
+		}
+	})
+}
+
+func TestMQTTFightOverClientIDIsSlowed(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		connectRepeatedly := func(closes bool) time.Duration {
+			start := time.Now()
+			for i := range 10 {
+				d := h.nodes[i%3].connectDevice(t, mqtt.Connect{})
+				if closes {
+					d.Close(mqtt.Disconnect{})
+				}
+			}
+			return time.Since(start)
+		}
+		if took := connectRepeatedly(true); took > 100*time.Millisecond {
+			t.Errorf("one device took %v", took)
+		}
+		if took := connectRepeatedly(false); took < 10*time.Second { // each takeover also waits for the connection
+			t.Errorf("two devices took only %v", took)
+		}
+	})
+}
+
+func TestMQTTNodeWithoutMajority(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		n := h.nodes[2]
+		d := n.connectDevice(t, mqtt.Connect{})
+		late := n.open(t)
+		h.disconnect(n, h.nodes[0])
+		h.disconnect(n, h.nodes[1])
+		start := time.Now()
+		_, err := n.ConnectMQTT(t.Context(), late.Session, mqtt.Connect{ClientID: "late", Ended: func(mqtt.End) {}})
+		if checkMQTTError(t, err, mq.InternalError); time.Since(start) > 5*time.Second {
+			t.Errorf("the refusal took %v", time.Since(start))
+		}
+		d.checkEnd(0)
+		time.Sleep(7 * time.Second)
+		d.checkEnd(mqtt.Unavailable)
+	})
+}
+
+// A CONNECT times out, and its write is committed afterwards.
+func TestMQTTRefusedClientOwnsNothing(t *testing.T) {
+	forEachInterruption(t, func(t *testing.T, h *deviceCluster, arm, resume func()) {
+		h.nodes[2].connectDevice(t, mqtt.Connect{}).Close(mqtt.Disconnect{})
+		time.Sleep(time.Second)
+		s := h.nodes[2].open(t)
+		arm()
+		if d, err := h.nodes[2].ConnectMQTT(t.Context(), s.Session, mqtt.Connect{ClientID: deviceID, Will: offlineWill(0), Ended: func(mqtt.End) {}}); err == nil {
+			d.Close(mqtt.Disconnect{DiscardWill: true})
+		}
+		resume()
+		h.checkObserved(5 * time.Second)
+		if h.checkNoSession(); h.nodes[2].MQTTSessions.Connected() != 0 {
+			t.Error("the node still has the client")
+		}
+	})
+}
+
+func TestMQTTSessionsAreListedInPages(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		var want, got []string
+		for i := range 40 {
+			id, node := fmt.Sprintf("c%02d", i), ""
+			switch i % 3 {
+			case 0:
+				h.observer.mustDeclare(t, mq.QueueDeclare{Name: mqtt.ImportedQueue(id), Durable: true})
+			case 1:
+				h.nodes[2].connectDevice(t, mqtt.Connect{ClientID: id, Expiry: time.Hour}).Close(mqtt.Disconnect{})
+			default:
+				node = "node3"
+				h.nodes[2].connectDevice(t, mqtt.Connect{ClientID: id})
+			}
+			want = append(want, id+"@"+node)
+		}
+		time.Sleep(time.Second)
+		for after := ""; ; {
+			page, err := h.nodes[1].MQTTSessions.List(t.Context(), "/", after, 2)
+			if err != nil || len(page) > 2 {
+				t.Fatal(page, err)
+			} else if len(page) == 0 {
+				break
+			}
+			for _, s := range page {
+				got, after = append(got, s.ClientID+"@"+s.Node), s.ClientID
+			}
+		}
+		if fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("listed %v, want %v", got, want)
+		}
+	})
+}
+
+func TestMQTTSessionIsDeletedWhileConnected(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		d := h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: time.Hour, Will: offlineWill(time.Hour)}).subscribe()
+		if err := h.nodes[1].MQTTSessions.Delete(t.Context(), "/", deviceID); err != nil {
+			t.Fatal(err)
+		}
+		d.checkEnd(mqtt.Deleted)
+		h.checkNoSession()
+		h.checkObserved(time.Second, "offline")
+		checkMQTTError(t, h.nodes[1].MQTTSessions.Delete(t.Context(), "/", deviceID), mq.NotFound)
+	})
+}
+
+func TestMQTTWillForFullQueueDoesNotLockDeviceOut(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		args := mq.Table{{Key: "x-max-length", Value: int32(0)}, {Key: "x-overflow", Value: "reject-publish"}}
+		h.observer.mustChange(t, mq.QueueDeclare{Name: "full", Durable: true, Args: args}, mq.QueueBind{Queue: "full", Exchange: "amq.topic", RoutingKey: "#"})
+		h.nodes[2].connectDevice(t, mqtt.Connect{Will: offlineWill(0)}).Close(mqtt.Disconnect{})
+		h.nodes[1].connectDevice(t, mqtt.Connect{})
+		h.checkObserved(time.Second, "offline")
+	})
+}
