@@ -22,7 +22,7 @@ type deviceCluster struct {
 func runWithDevices(t *testing.T, test func(*testing.T, *deviceCluster)) {
 	t.Helper()
 	runSimulated(t, func(t *testing.T) {
-		h := &deviceCluster{testCluster: newCluster(t, 3, 1), observed: newInbox()}
+		h := &deviceCluster{testCluster: newCluster(t, 3, 1).withNewestLevel(t), observed: newInbox()}
 		h.awaitLeaders(t)
 		h.observer = h.nodes[1].open(t)
 		h.observer.mustChange(t, mq.QueueDeclare{Name: "observed", Durable: true}, mq.QueueBind{Queue: "observed", Exchange: "amq.topic", RoutingKey: "#"})

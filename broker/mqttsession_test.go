@@ -88,7 +88,7 @@ func TestMQTTSessionFollowsItsQueue(t *testing.T) {
 func TestMQTTSessionNeedsPermissionForItsQueue(t *testing.T) {
 	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
 		owner := h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: time.Hour}).subscribe()
-		if _, err := h.nodes[0].Propose(t.Context(), meta.UserPut{Name: "other"}, meta.PermissionPut{User: "other", VHost: "/", Write: ".*"}); err != nil {
+		if _, err := h.nodes[0].Propose(t.Context(), meta.UserPut{Name: "other"}, meta.PermissionSet{User: "other", VHost: "/", Write: ".*"}); err != nil {
 			t.Fatal(err)
 		}
 		for _, c := range []mqtt.Connect{{CleanStart: true}, {Expiry: time.Second}} {
@@ -137,6 +137,10 @@ func TestMQTTWill(t *testing.T) {
 		"takeover":               {time.Hour, 0, 0, takeOver(hour)},
 		"takeover in the delay":  {time.Hour, 3 * time.Second, never, takeOver(hour)},
 		"clean start":            {time.Hour, time.Hour, 0, takeOver(mqtt.Connect{CleanStart: true})},
+		"DISCONNECT, and a slow close": {0, 0, never, func(h *deviceCluster, d *device) {
+			d.AnnounceClose(mqtt.Disconnect{DiscardWill: true})
+			h.nodes[1].connectDevice(h.t, hour)
+		}},
 		"DISCONNECT, and an immediate CONNECT": {0, 0, never, func(h *deviceCluster, d *device) {
 			h.setCommitDelay(1, 100*time.Millisecond)
 			d.Close(mqtt.Disconnect{DiscardWill: true})
@@ -347,6 +351,22 @@ func TestMQTTTakeoverWaitsForEdit(t *testing.T) {
 		h.nodes[1].connectDevice(t, mqtt.Connect{CleanStart: true})
 		if editing.Wait(); h.hasQueue() {
 			t.Error("the former owner has declared a queue for the new session")
+		}
+	})
+}
+
+func TestMQTTStoreDuringEdit(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		d := h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: time.Hour})
+		var storing sync.WaitGroup
+		var outcome mq.Outcome
+		err := d.Edit(t.Context(), func(context.Context) error {
+			storing.Go(func() { outcome = d.store(1, deviceMessage("a", false)) })
+			time.Sleep(100 * time.Millisecond)
+			return nil
+		})
+		if storing.Wait(); err != nil || outcome != mq.Confirmed {
+			t.Errorf("the edit returned %v, and the message's outcome is %d", err, outcome)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package mqttsession
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -22,14 +23,17 @@ type Client struct {
 	epoch               uint64
 	present, persistent bool
 	takeovers           uint8
+	// writing is a semaphore. It keeps an edit from changing the record's version while a write that is guarded by
+	// that version is submitted.
+	writing chan struct{}
 
 	mu         sync.Mutex
 	entry      entry
 	ended      func(mqtt.End)     // nil once it was called, or the client is closed
 	cancelBusy context.CancelFunc // set while Connect or Edit has a copy of entry
 	closed     bool
-	disconnect mqtt.Disconnect
-	inbound    *inbound // nil before the first QoS 2 packet
+	disconnect *mqtt.Disconnect // set by AnnounceClose or Close
+	inbound    *inbound         // nil before the first QoS 2 packet
 }
 
 // Present implements mqtt.Session.
@@ -44,6 +48,10 @@ func (c *Client) Epoch() uint64 { return c.epoch }
 // Edit implements mqtt.Session. The metadata and the record are in different logs, so no write can check one and
 // change the other. The record is marked for the duration of the change instead.
 func (c *Client) Edit(ctx context.Context, change func(context.Context) error) error {
+	if err := c.lockWrites(ctx); err != nil {
+		return err
+	}
+	defer c.unlockWrites()
 	m := c.manager
 	changeCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -63,6 +71,17 @@ func (c *Client) Edit(ctx context.Context, change func(context.Context) error) e
 	}
 	return err
 }
+
+func (c *Client) lockWrites(ctx context.Context) error {
+	select {
+	case c.writing <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (c *Client) unlockWrites() { <-c.writing }
 
 // saveOrEnd stores the owner's record. If that fails, the connection does not know its version, and must end.
 func (c *Client) saveOrEnd(ctx context.Context, e *entry) error {
@@ -101,7 +120,7 @@ func (c *Client) endBusy(e *entry) {
 // end asks the connection to close, and reports whether it was open.
 func (c *Client) end(reason mqtt.End) (wasOpen bool) {
 	c.mu.Lock()
-	ended := c.ended
+	ended, announced := c.ended, c.disconnect != nil
 	c.ended = nil
 	if reason == mqtt.Unavailable && c.cancelBusy != nil {
 		c.cancelBusy() // the mark of an edit does not outlast the incarnation
@@ -110,16 +129,23 @@ func (c *Client) end(reason mqtt.End) (wasOpen bool) {
 	if ended != nil {
 		ended(reason)
 	}
-	return ended != nil
+	return ended != nil && !announced
 }
 
-// Close implements mqtt.Session. Only the first call has an effect.
+// AnnounceClose implements mqtt.Session.
+func (c *Client) AnnounceClose(d mqtt.Disconnect) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.disconnect = &d
+	}
+}
+
+// Close implements mqtt.Session. Only the first call has an effect, and an announcement takes precedence.
 func (c *Client) Close(d mqtt.Disconnect) {
 	c.mu.Lock()
 	releases, partition := !c.closed && c.cancelBusy == nil, c.entry.partition
-	if !c.closed {
-		c.closed, c.ended, c.disconnect = true, nil, d
-	}
+	c.closed, c.ended, c.disconnect = true, nil, cmp.Or(c.disconnect, &d)
 	c.mu.Unlock()
 	if releases {
 		c.manager.schedule(partition, c.release)

@@ -29,7 +29,7 @@ func (m *Manager) Connect(ctx context.Context, access *topology.Access, user str
 	if err := m.authorize(ctx, access, &e, request.CleanStart || request.Expiry == 0); err != nil {
 		return nil, clientError(err)
 	}
-	c := &Client{manager: m, ended: request.Ended, cancelBusy: cancel, released: make(chan struct{})}
+	c := &Client{manager: m, ended: request.Ended, cancelBusy: cancel, released: make(chan struct{}), writing: make(chan struct{}, 1)}
 	m.register(c)
 	err := errConflict
 	for errors.Is(err, errConflict) {

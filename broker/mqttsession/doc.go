@@ -15,7 +15,8 @@
 // A connected client has one Client in its node's Manager, and no goroutine or timer.
 //
 // Manager.mu guards the tables of clients and workers. Client.mu guards one client, and janitor.mu the
-// janitor's progress. None is held while another is taken, or while a call waits.
+// janitor's progress. None is held while another is taken, or while a call waits. The semaphore Client.writing
+// orders a client's edits and QoS 2 writes, and is taken before Client.mu.
 //
 // Invariants:
 //   - At most one connection owns a client id. A later owner has a higher epoch.

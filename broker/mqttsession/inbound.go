@@ -25,8 +25,9 @@ const (
 
 // inbound is the owner's copy of the index of a session's unreleased QoS 2 messages.
 type inbound struct {
+	partition compacted.Name
 	keyPrefix string
-	// Only the connection's goroutine uses these.
+	// Only Store and Release use these.
 	messages map[uint16]inboundMessage
 	bytes    int
 
@@ -59,22 +60,22 @@ func (in *inbound) add(packetID uint16, m inboundMessage) {
 	in.bytes += m.bytes
 }
 
-// openInbound returns the client's messages, and the record that guards its writes.
-func (c *Client) openInbound(ctx context.Context) (*inbound, entry, error) {
+// openInbound returns the client's messages, which it reads at the first call.
+func (c *Client) openInbound(ctx context.Context) (*inbound, error) {
 	c.mu.Lock()
 	in, e, open := c.inbound, c.entry, c.ended != nil
 	c.mu.Unlock()
 	if !open {
-		return nil, e, errLost
+		return nil, errLost
 	}
 	if in != nil {
-		return in, e, nil
+		return in, nil
 	}
-	in = &inbound{keyPrefix: inboundKeyPrefix(e.clientID()), messages: map[uint16]inboundMessage{}, slots: make(chan struct{}, releasesMax)}
+	in = &inbound{partition: e.partition, keyPrefix: inboundKeyPrefix(e.clientID()), messages: map[uint16]inboundMessage{}, slots: make(chan struct{}, releasesMax)}
 	if c.present {
 		for stored, err := range c.manager.Store.Scan(ctx, e.partition, compacted.Query{Prefix: in.keyPrefix}) {
 			if err != nil {
-				return nil, e, err
+				return nil, err
 			}
 			in.add(binary.BigEndian.Uint16([]byte(stored.Key[len(in.keyPrefix):])), inboundMessage{stored.ContentBytes, stored.Header == retainHeader})
 		}
@@ -82,13 +83,13 @@ func (c *Client) openInbound(ctx context.Context) (*inbound, entry, error) {
 	c.mu.Lock()
 	c.inbound = in
 	c.mu.Unlock()
-	return in, e, nil
+	return in, nil
 }
 
 // Store implements mqtt.Session.
 func (c *Client) Store(ctx context.Context, packetID uint16, p *mq.Publish) error {
 	m, confirm, tag := c.manager, p.Confirm, p.Tag
-	in, e, err := c.openInbound(ctx)
+	in, err := c.openInbound(ctx)
 	if err != nil {
 		return err
 	}
@@ -98,17 +99,17 @@ func (c *Client) Store(ctx context.Context, packetID uint16, p *mq.Publish) erro
 		confirm.Confirm(tag, mq.Refused)
 		return nil
 	}
-	if err := m.awaitAlarms(ctx, e.partition, p.Waits); err != nil {
+	if err := m.awaitAlarms(ctx, in.partition, p.Waits); err != nil {
 		return err
 	}
 	if !repeated {
 		in.add(packetID, message)
 	}
-	w := compacted.Write{Action: compacted.Put, Key: in.key(packetID), Content: p.Content, Conditional: true, GuardKey: e.key, GuardVersion: e.version}
+	w := compacted.Write{Action: compacted.Put, Key: in.key(packetID), Content: p.Content, Conditional: true}
 	if message.retain {
 		w.Header = retainHeader
 	}
-	return m.Store.Submit(ctx, e.partition, &w, func(o compacted.Outcome, err error) {
+	return c.submitAsOwner(ctx, &w, func(o compacted.Outcome, err error) {
 		confirm.Confirm(tag, c.outcomeOf(&o, err))
 	})
 }
@@ -128,6 +129,22 @@ func (m *Manager) awaitAlarms(ctx context.Context, partition compacted.Name, onB
 	return m.Alarms.AwaitAlarms(ctx, targets, onBlocked)
 }
 
+// submitAsOwner submits a write that has no effect if the connection has lost the record.
+func (c *Client) submitAsOwner(ctx context.Context, w *compacted.Write, done func(compacted.Outcome, error)) error {
+	if err := c.lockWrites(ctx); err != nil {
+		return err
+	}
+	defer c.unlockWrites()
+	c.mu.Lock()
+	partition, open := c.entry.partition, c.ended != nil
+	w.GuardKey, w.GuardVersion = c.entry.key, c.entry.version
+	c.mu.Unlock()
+	if !open { // a failed edit may have left the next owner's version
+		return errLost
+	}
+	return c.manager.Store.Submit(ctx, partition, w, done)
+}
+
 // outcomeOf converts the result of a guarded write. After a failure, the client must ask again on a new connection.
 func (c *Client) outcomeOf(o *compacted.Outcome, err error) mq.Outcome {
 	switch {
@@ -143,20 +160,13 @@ func (c *Client) outcomeOf(o *compacted.Outcome, err error) mq.Outcome {
 
 // Release implements mqtt.Session.
 func (c *Client) Release(ctx context.Context, packetID uint16, confirm mq.Confirmer, tag uint64) error {
-	m := c.manager
-	in, e, err := c.openInbound(ctx)
+	in, err := c.openInbound(ctx)
 	if err != nil {
 		return err
 	}
 	key, message := in.key(packetID), in.messages[packetID]
 	if message.retain {
-		// The client may not have waited for PUBREC. This write changes nothing, and follows that of Store.
-		barrier := compacted.Write{Action: compacted.Delete, Key: key, Conditional: true, IfVersion: unknownVersion, GuardKey: e.key, GuardVersion: e.version}
-		o, err := m.Store.Write(ctx, e.partition, &barrier)
-		if c.outcomeOf(&o, err) != mq.Confirmed {
-			return errLost
-		}
-		if err := m.retainInbound(ctx, e.partition, key, o.Previous.Version); err != nil {
+		if err := c.retainBeforeRelease(ctx, in, key); err != nil {
 			return err
 		}
 	}
@@ -167,8 +177,8 @@ func (c *Client) Release(ctx context.Context, packetID uint16, confirm mq.Confir
 	}
 	delete(in.messages, packetID)
 	in.bytes -= message.bytes
-	w := compacted.Write{Action: compacted.Delete, Key: key, HandOver: true, GuardKey: e.key, GuardVersion: e.version}
-	return m.Store.Submit(ctx, e.partition, &w, func(o compacted.Outcome, err error) {
+	w := compacted.Write{Action: compacted.Delete, Key: key, HandOver: true}
+	return c.submitAsOwner(ctx, &w, func(o compacted.Outcome, err error) {
 		r := &release{confirm, tag, c.outcomeOf(&o, err), o.HandedOver}
 		if r.outcome == mq.Confirmed && o.Previous.Version == 0 {
 			r.outcome = mq.Gone
@@ -176,18 +186,43 @@ func (c *Client) Release(ctx context.Context, packetID uint16, confirm mq.Confir
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if in.releases = append(in.releases, r); len(in.releases) == 1 {
-			go c.confirmReleases(e.partition, in, r)
+			go c.confirmReleases(in, r)
 		}
 	})
 }
 
+// retainBeforeRelease retains a stored message. The client may not have waited for its PUBREC, so the message's
+// version is read by a write, which follows that of Store and changes nothing.
+func (c *Client) retainBeforeRelease(ctx context.Context, in *inbound, key string) error {
+	versions := make(chan uint64, 1)
+	w := compacted.Write{Action: compacted.Delete, Key: key, Conditional: true, IfVersion: unknownVersion}
+	err := c.submitAsOwner(ctx, &w, func(o compacted.Outcome, err error) {
+		if c.outcomeOf(&o, err) == mq.Confirmed {
+			versions <- o.Previous.Version
+		}
+		close(versions)
+	})
+	if err != nil {
+		return err
+	}
+	select {
+	case version, ok := <-versions:
+		if !ok {
+			return errLost
+		}
+		return c.manager.retainInbound(ctx, in.partition, key, version)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 // confirmReleases confirms each release when its message has arrived. That slows a client down to the speed of the
 // queues, and keeps its later messages of a lower QoS behind this one.
-func (c *Client) confirmReleases(partition compacted.Name, in *inbound, r *release) {
+func (c *Client) confirmReleases(in *inbound, r *release) {
 	for r != nil {
 		if r.outcome == mq.Confirmed {
 			ctx, cancel := context.WithTimeout(c.manager.ctx, attemptTimeout)
-			_ = c.manager.Store.AwaitArrival(ctx, partition, r.handedOver) // it is committed, and arrives in any case
+			_ = c.manager.Store.AwaitArrival(ctx, in.partition, r.handedOver) // it is committed, and arrives in any case
 			cancel()
 		}
 		r.confirm.Confirm(r.tag, r.outcome)

@@ -238,6 +238,7 @@ func (c *connection) handleDisconnect(p *wire.Disconnect) error {
 		c.disconnect.Expiry = new(c.config.limitExpiry(seconds))
 	}
 	c.disconnected, c.disconnect.DiscardWill = true, p.Reason == wire.NormalDisconnection
+	c.mqttSession.AnnounceClose(c.disconnect)
 	return nil
 }
 

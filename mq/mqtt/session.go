@@ -46,7 +46,8 @@ type Disconnect struct {
 	Expiry      *time.Duration // if set, it replaces Connect.Expiry
 }
 
-// Session is a connection's ownership of the session of its client id. The connection makes one call at a time.
+// Session is a connection's ownership of the session of its client id. Calls of Store and Release must
+// not overlap each other.
 type Session interface {
 	// Present reports whether the connection has resumed a session.
 	Present() bool
@@ -69,6 +70,9 @@ type Session interface {
 	// Retain starts to retain a message, and does not route it. The caller has checked that the user may publish it.
 	// Requests take effect in order. Retain blocks as a publish does, and does not call r.Done if it fails.
 	Retain(ctx context.Context, r Retained) error
+	// AnnounceClose reports a DISCONNECT at once. If the client reconnects while the connection is still closing,
+	// the broker ends the ownership with these values.
+	AnnounceClose(Disconnect)
 	// Close gives up the session. The connection must call it once, after it has ended its consumers. It does
 	// not block.
 	Close(Disconnect)
