@@ -105,6 +105,7 @@ func offlineWill(delay time.Duration) *mqtt.Will {
 type device struct {
 	*MQTTSession
 	t        *testing.T
+	ctx      context.Context // ends with the test, or after a minute
 	client   *client
 	end      atomic.Uint32 // an mqtt.End
 	confirms *confirms
@@ -113,6 +114,9 @@ type device struct {
 
 func (n *testNode) tryConnect(t *testing.T, user string, c mqtt.Connect) (_ *device, err error) {
 	d := &device{t: t, client: n.openAs(t, user, "/"), confirms: newConfirms()}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(cancel)
+	d.ctx = ctx
 	if c.ClientID == "" {
 		c.ClientID = deviceID
 	}
@@ -137,7 +141,7 @@ func (d *device) declareQueue(ctx context.Context) error {
 
 func (d *device) subscribe() *device {
 	d.t.Helper()
-	if err := d.Edit(d.t.Context(), d.declareQueue); err != nil {
+	if err := d.Edit(d.ctx, d.declareQueue); err != nil {
 		d.t.Fatal(err)
 	}
 	return d
@@ -161,12 +165,12 @@ func (d *device) checkEnd(want mqtt.End) {
 // store returns the outcome of a QoS 2 PUBLISH, or mq.Pending if it has none after a second.
 func (d *device) store(packetID uint16, c mq.Content) mq.Outcome {
 	d.lastTag++
-	return d.await(d.Store(d.t.Context(), packetID, &mq.Publish{Content: c, Confirm: d.confirms, Tag: d.lastTag}))
+	return d.await(d.Store(d.ctx, packetID, &mq.Publish{Content: c, Confirm: d.confirms, Tag: d.lastTag}))
 }
 
 func (d *device) release(packetID uint16) mq.Outcome {
 	d.lastTag++
-	return d.await(d.Release(d.t.Context(), packetID, d.confirms, d.lastTag))
+	return d.await(d.Release(d.ctx, packetID, d.confirms, d.lastTag))
 }
 
 func (d *device) await(err error) mq.Outcome {

@@ -78,8 +78,8 @@ func (s *Store) readSlotsOf(g mq.GroupID) chan struct{} {
 	return s.readSlots[g]
 }
 
-// AwaitArrival waits until the destinations of Outcome.HandedOver have the message. That takes as long as one of them
-// is full or unavailable. A seq of 0 needs no wait.
+// AwaitArrival waits until the destinations of Outcome.HandedOver have the message, except for those that are full,
+// which get it later. That takes as long as one of them is unavailable. A seq of 0 needs no wait.
 func (s *Store) AwaitArrival(ctx context.Context, name Name, seq mq.Seq) error {
 	q := s.options.Meta.View().CompactedQueue(name.VHost, name.Queue)
 	if q == nil || seq == 0 {

@@ -60,13 +60,13 @@ func (cq *compactedQueues) serveRead(a peer.Request, rec *meta.Queue, p *fields.
 	respondIfComplete()
 }
 
-// serveArrival responds when a message that is handed over has left its queue.
+// serveArrival responds when a message that is handed over has left its queue, or waits only for full queues.
 func (cq *compactedQueues) serveArrival(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	seq := p.Uint()
 	switch st := cq.state.Queue(rec.ID); {
 	case p.Err() != nil:
 		a.Fail(peer.ErrFrame)
-	case st == nil || !st.Live(mq.Seq(seq)):
+	case st == nil || !st.Live(mq.Seq(seq)) || cq.l.sender.WasRefused(rec.ID, mq.Seq(seq)):
 		a.OK(nil)
 	default:
 		cq.l.requests.add(cq.l.ensureQueue(rec).id, arrivalRequest, request{Request: a, key: seq})
@@ -74,8 +74,8 @@ func (cq *compactedQueues) serveArrival(a peer.Request, rec *meta.Queue, p *fiel
 }
 
 func (cq *compactedQueues) dispatchQueue(q *leaderQueue, st *queue.Queue) {
-	hasLeft := func(r request) bool { return !st.Live(mq.Seq(r.key)) }
-	cq.l.requests.respond(q.id, arrivalRequest, hasLeft, func(a peer.Request) { a.OK(nil) })
+	isDone := func(r request) bool { return !st.Live(mq.Seq(r.key)) || cq.l.sender.WasRefused(q.id, mq.Seq(r.key)) }
+	cq.l.requests.respond(q.id, arrivalRequest, isDone, func(a peer.Request) { a.OK(nil) })
 	if cq.rewrite != nil && st.Index().NeedsRewrite() {
 		cq.rewrite(q.rec)
 	}

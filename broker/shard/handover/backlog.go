@@ -42,6 +42,22 @@ func (c *Sender) mustBacklog(x *Transfer, l *retryQueue) bool {
 	return l != nil && x.canBundle() && (l.nBundled > 0 || c.nParked >= c.limits.transfers)
 }
 
+// WasRefused reports whether a message's handover waits only for queues that have refused it, or that have refused
+// the messages before it.
+func (c *Sender) WasRefused(id mq.QueueID, seq mq.Seq) bool {
+	if x := c.Lookup(id, seq); x != nil {
+		return x.refusals > 0 || x.Narrowed
+	}
+	for _, l := range c.retryQueueByTarget {
+		for _, b := range slices.Backward(l.bundles) {
+			if b.Source == id && b.bundle.seqs.contains(seq) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // backlogFor returns the retry queue in whose backlog x must wait, or nil.
 func (c *Sender) backlogFor(x *Transfer, targets []route.Target) *retryQueue {
 	if len(c.retryQueueByTarget) == 0 || c.isOverdue(x) {

@@ -48,3 +48,12 @@ func (l *SeqList) All() iter.Seq2[mq.Seq, int] {
 		}
 	}
 }
+
+func (l *SeqList) contains(seq mq.Seq) bool {
+	for member := range l.All() {
+		if member == seq {
+			return true
+		}
+	}
+	return false
+}
