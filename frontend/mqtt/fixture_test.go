@@ -156,6 +156,8 @@ func (s fakeSession) Retain(_ context.Context, r core.Retained) error {
 	return nil
 }
 
+func (fakeSession) AnnounceClose(core.Disconnect) {}
+
 func (s fakeSession) Close(d core.Disconnect) {
 	s.b.locked(func() { s.b.events, s.b.disconnects = append(s.b.events, "close"), append(s.b.disconnects, d) })
 }
