@@ -27,6 +27,7 @@ section long python 'kombu, aio-pika and rstream'
 section long celery 'Celery, with killed workers and nodes'
 section long stomp "STOMP: stomp.py, stomp.js in Chromium and Spring's relay, with killed nodes"
 section long amqp10 'AMQP 1.0: Qpid JMS, Qpid Proton, rhea, and the tests of two Go clients'
+section long mqtt "MQTT: conformance beside Mosquitto, Paho, MQTT.js in Chromium and Mosquitto's clients, with killed nodes"
 section long examples 'the programs in examples/, with a killed node'
 section long fixtures 'warrentest and the pytest fixture, with a killed node'
 section long conform 'AMQP conformance, and the integration tests of amqp091-go'
@@ -58,10 +59,10 @@ CLIENTS=test/compat/clients
 
 # The unit sections omit the following tests, so that any skip that they report is a real gap.
 # Packages whose tests start real nodes, except for the tests in SHORT_TESTS and the unit tests of envelope:
-PROCESS_PACKAGES='(bench|compat|faults|install)/(amplification|chaos|conform|contract|envelope|failover|growth|image|links|migration|partition|pipe|rabbitmq|scale|torture|up|upgrade)|harness/nemesis'
+PROCESS_PACKAGES='(bench|compat|faults|install)/(amplification|chaos|conform|contract|envelope|failover|growth|image|links|migration|mqtt/conform|partition|pipe|rabbitmq|scale|torture|up|upgrade)|harness/nemesis'
 SHORT_TESTS='^(TestShiftWallClock|TestManifestMatchesChart)$'
-# Entry points of child processes, and a test that needs a RabbitMQ server:
-INDIRECT_TESTS='^(TestWorker|TestFatalChild|TestTortureChild|TestModelAgainstRabbitMQ)$'
+# Entry points of child processes, and tests that need another broker's address:
+INDIRECT_TESTS='^(TestWorker|TestFatalChild|TestTortureChild|TestModelAgainstRabbitMQ|TestAddresses)$'
 # Tests that another section runs:
 SECTION_TESTS='^(TestTorture.*|Test(Stored|AMQP10|Link)?Schedules|TestFlippedBitsInEveryFile.*|TestRecipes)$'
 EXHAUSTIVE_TESTS='^(TestRestoreDefinitionsLargerThanRequest|TestRefusalsBeforeDelayedRedeliveryCauseNoDuplicates)$'
@@ -320,7 +321,7 @@ section_page() {
 	npm_install test/page
 	case $? in
 	0)
-		test/page/node_modules/.bin/eslint --config test/page/eslint.config.js management/page/files examples/node test/compat/stomp/drivers/browser || failed=1
+		test/page/node_modules/.bin/eslint --config test/page/eslint.config.js management/page/files examples/node test/compat/{stomp,mqtt}/drivers/browser || failed=1
 		test/page/node_modules/.bin/tsc --project test/page || failed=1
 		;;
 	"$SKIP") ;;
@@ -382,6 +383,23 @@ section_amqp10() {
 	return $failed
 }
 
+# The conformance cases mostly wait, so they run beside the clients.
+section_mqtt() {
+	local failed=0 folder=test/compat/mqtt cases
+	PATH=$PATH:/usr/sbin
+	once install_pika && once build_warren && once build_report && installs openssl openssl || return
+	pip_install -r $folder/requirements.txt || "$PYTHON" -c 'import paho.mqtt' || return
+	optionally installs mosquitto mosquitto && optionally installs mosquitto_sub mosquitto-clients &&
+		optionally installs chromium chromium && optionally npm_install $folder/drivers/browser &&
+		with_module_cache go build -C $folder/drivers/go . || return
+	go_test -count=1 -timeout 10m -skip "$INDIRECT_TESTS" ./$folder/conform >"$SCRATCH/conform.output" 2>&1 &
+	cases=$!
+	pytest_in $folder || failed=1
+	wait "$cases" || failed=1
+	cat "$SCRATCH/conform.output"
+	return $failed
+}
+
 section_examples() {
 	optionally npm_install $CLIENTS/node && optionally maven_install $CLIENTS/java && pytest_in $CLIENTS test_examples.py
 }
@@ -408,7 +426,7 @@ section_systems() {
 
 # Each recipe runs up to five nodes. More than three recipes at once overload two CPUs.
 section_manual() {
-	installs ip iproute2 && installs openssl openssl && installs curl curl || return
+	installs ip iproute2 && installs openssl openssl && installs curl curl && installs mosquitto_sub mosquitto-clients || return
 	process_test -parallel 3 -timeout 10m -run TestRecipes ./test/install/manual
 }
 

@@ -12,6 +12,11 @@ import time
 PATIENCE = 90  # seconds that a condition may take to become true
 POLL = 0.02  # seconds between two looks at it
 PR_SET_PDEATHSIG = 1
+CHROMIUM_FLAGS = [
+    *("--headless", "--no-first-run", "--disable-gpu", "--no-proxy-server", "--disable-background-networking"),
+    *("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--enable-logging=stderr"),
+    "--no-sandbox",  # the sandbox refuses to run as root
+]
 
 
 def until(condition, what, patience=PATIENCE):

@@ -59,10 +59,7 @@ class Browser:
         self._events: queue.Queue[str] = queue.Queue()
         self._server = http.server.ThreadingHTTPServer(("127.0.0.1", port), lambda *request: _Page(self._commands, self._events, *request))
         threading.Thread(target=self._server.serve_forever, daemon=True).start()
-        flags = ["--headless", "--no-first-run", "--disable-gpu", "--no-proxy-server", "--disable-background-networking"]
-        flags += ["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--enable-logging=stderr"]
-        flags += ["--no-sandbox"]  # the sandbox refuses to run as root
-        self._program = programs.Program([chromium, *flags, f"--user-data-dir={profile}", f"http://127.0.0.1:{port}/"])
+        self._program = programs.Program([chromium, *programs.CHROMIUM_FLAGS, f"--user-data-dir={profile}", f"http://127.0.0.1:{port}/"])
 
     def write(self, line: str) -> None:
         self._commands.put(line)
