@@ -70,7 +70,7 @@ replay: ## run the saved schedule SCHEDULE=file in the model checker, RUNS=3 tim
 mutants: ## count the planted faults that the model checker detects with CI's seeds, or in SCHEDULES=n; FAULTS='ttl-halved wal-no-fsync'
 	SCHEDULES=$(SCHEDULES) go run ./test/sim/mutants $(FAULTS)
 
-envelope: ## run loads on nodes of 256 MiB from SEED=1, for TIME=2m or LOADS=n, JOBS=3 at a time; LOAD='…', ONLY=amqp10, OLD=revision or WARREN_BINARY=
+envelope: ## run loads on nodes of 256 MiB from SEED=1, for TIME=2m or LOADS=n, JOBS=3 at a time; LOAD='…', ONLY=mqtt, OLD=revision or WARREN_BINARY=
 envelope-growth: ## like envelope, and check that ten times a dimension costs at most 15 times the CPU time
 envelope envelope-growth: TIME = $(if $(LOADS)$(LOAD),,2m)
 envelope envelope-growth: $(if $(WARREN_BINARY),,build)
@@ -152,6 +152,9 @@ bench-streams: build ## measure streams, with one of LENGTH=2000000000 bytes; PA
 bench-amqp10: ## measure a quorum queue over AMQP 1.0 on the running Warren or RabbitMQ nodes BROKER='host:5672 host2:5672'; options in BENCH='-publishers 4'
 	go run ./test/bench/amqp10 $(BENCH) $(BROKER)
 
+bench-mqtt: ## measure MODE=rate, fanout, idle or reconnect on the running MQTT nodes BROKER='host:1883 host2:1883'; options in BENCH='-clients 1000'
+	go run ./test/bench/mqtt $(BENCH) $(or $(MODE),rate) $(BROKER)
+
 bench-network: ROUNDS = 3
 bench-network: TIME = 4s
 bench-network: RTT = 0,1ms,10ms
@@ -222,4 +225,4 @@ fuzz: ## run every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help docs screenshot ansible simulate simulate-amqp10 simulate-links simulate-mqtt simulate-streams simulate-rabbitmq replay mutants alerts build test test-all fresh nightly failover bench bench-startup bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-amqp10 bench-compare clients-full chaos envelope envelope-growth partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz
+.PHONY: help docs screenshot ansible simulate simulate-amqp10 simulate-links simulate-mqtt simulate-streams simulate-rabbitmq replay mutants alerts build test test-all fresh nightly failover bench bench-startup bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-amqp10 bench-mqtt bench-compare clients-full chaos envelope envelope-growth partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz
