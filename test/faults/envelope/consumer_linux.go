@@ -36,7 +36,7 @@ type delivery struct {
 	token        string // the STOMP ack ID, used instead of tag
 }
 
-var receiverFactories = map[string]func(io.ReadWriter, *consumer) (receiver, error){amqp: newAMQPReceiver, amqpV10: newAMQP10Receiver, stomp: newSTOMPReceiver, stream: newStreamReceiver}
+var receiverFactories = map[string]func(io.ReadWriter, *consumer) (receiver, error){amqp: newAMQPReceiver, amqpV10: newAMQP10Receiver, stomp: newSTOMPReceiver, stream: newStreamReceiver, mqtt: newMQTTReceiver}
 
 // subscription identifies the queue to consume from, and the sink (a queue or a stream reader) that its
 // deliveries count for.
@@ -51,7 +51,7 @@ func (s subscription) queueName() string {
 
 type consumer struct {
 	run                  *run
-	node                 int
+	index, node          int
 	protocol, acks       string
 	prefetch             int
 	subscriptions        []subscription
@@ -73,7 +73,7 @@ func (r *run) startConsumers() {
 	l := r.load
 	for i := range l.consumerConnections() {
 		// The offset puts a single consumer on a different node from a single publisher.
-		r.consumers = append(r.consumers, &consumer{run: r, node: (i + 1) % l.Nodes, protocol: l.ConsumeProtocol, acks: l.AckMode, prefetch: l.Prefetch})
+		r.consumers = append(r.consumers, &consumer{run: r, index: i, node: (i + 1) % l.Nodes, protocol: l.ConsumeProtocol, acks: l.AckMode, prefetch: l.Prefetch})
 	}
 	for i := range l.consumerCount() {
 		s, owner := subscription{queue: i % l.Queues, sink: i % l.sinkCount()}, i
@@ -128,6 +128,13 @@ func (c *consumer) consume(ctx context.Context) error {
 }
 
 func (c *consumer) subscribe(ctx context.Context) error {
+	if l := c.run.load; l.usesMQTT() && l.Start == startLate && l.Subscribers != retained && !c.run.consumeGate.isOpen() {
+		if err := c.subscribeOffline(ctx); err != nil {
+			return err
+		}
+		c.signalReady()
+		c.run.consumeGate.wait(ctx)
+	}
 	socket, err := c.run.dial(ctx, c.node, c.protocol)
 	if err != nil {
 		return err
@@ -211,7 +218,7 @@ func (c *consumer) heldLimit() int {
 func (c *consumer) applyReadMode(ctx context.Context, received int, wasDraining bool) error {
 	r, l := c.run, &c.run.load
 	switch {
-	case wasDraining || l.ReadMode == readFast:
+	case wasDraining || l.ReadMode == readFast || l.hasFastSink() && c.subscriptions[0].sink == 0:
 	case r.drainGate.isOpen():
 		if l.ReadMode == readThenReconnect {
 			return errReconnect

@@ -67,6 +67,7 @@ func Generate(seed uint64) Load {
 	if g := (generator{rand.New(rand.NewPCG(seed, 0x616d71703130))}); g.oneIn(3) {
 		l.PublishProtocol, l.ConsumeProtocol = g.pick(amqpV10, amqpV10, l.PublishProtocol), g.pick(amqpV10, amqpV10, amqpV10, l.ConsumeProtocol)
 	}
+	l = addMQTT(l, seed)
 	for _, d := range dimensions {
 		*d.field(&l) = g.logUniform(1, d.smallMax)
 	}
@@ -191,6 +192,7 @@ func (g generator) randomOptions() Load {
 // nearestFeasible returns the load that is closest to l among those that the protocols can express and a correct
 // broker can complete.
 func (l Load) nearestFeasible() Load {
+	l.fitMQTT()
 	l.fitQueues()
 	l.fitPublishers()
 	l.fitConsumers()

@@ -9,6 +9,7 @@ import (
 )
 
 // Load describes one run. Publishers send Messages to an exchange that copies each message to all Queues.
+// In an MQTT load, Queues is the number of subscribers, or of the groups of shared subscriptions.
 //
 // The peak of a run is the moment when the backlog and the nodes' buffers are largest. Event is injected
 // then, and afterwards the consumers drain the queues.
@@ -29,8 +30,10 @@ type Load struct {
 	Limit       int // maximum length of each queue; 0 for none
 	Delay       int // in milliseconds; 0 for none
 	Rate        int // deliveries per second of each queue; 0 for no limit
+	QoS         int // of MQTT subscriptions; confirmed publishes have at least QoS 1
 
 	Kind            string
+	Subscribers     string // the kind of MQTT subscribers; none in loads of other protocols
 	Overflow        string
 	DeadLetterKind  string // the kind of the dead-letter queue
 	Link            string // the kind of link that feeds each queue from another vhost
@@ -52,7 +55,8 @@ const (
 	dropHead, rejectPublish, rejectPublishDLX      = "drop-head", "reject-publish", "reject-publish-dlx"
 	shovel, federation                             = "shovel", "federation"
 	publishConfirms, publishUnconfirmed, publishTx = "confirms", "unconfirmed", "transactions"
-	amqp, amqpV10, stomp                           = "amqp", "amqp10", "stomp"
+	amqp, amqpV10, stomp, mqtt                     = "amqp", "amqp10", "stomp", "mqtt"
+	persistent, shared, retained                   = "persistent", "shared", "retained"
 	startEarly, startLate                          = "early", "late" // before or after publishing
 
 	pausedEarly, pausedAtPeak = "early", "peak" // before publishing, or just before the event
@@ -86,14 +90,15 @@ func (l *Load) fields() []field {
 	}
 	return []field{
 		number("nodes", &l.Nodes, 1), number("messages", &l.Messages, 1), number("size", &l.Size, 0),
-		number("publishers", &l.Publishers, 1), option("via", &l.PublishProtocol, amqp, amqpV10, stomp, stream),
+		number("publishers", &l.Publishers, 1), option("via", &l.PublishProtocol, amqp, amqpV10, stomp, stream, mqtt),
 		option("publishing", &l.PublishMode, publishConfirms, publishUnconfirmed, publishTx), number("batch", &l.Batch, 1),
 		number("relay", &l.Relay, 0), number("delay", &l.Delay, 0), option("link", &l.Link, none, shovel, federation),
 		number("queues", &l.Queues, 1), option("kind", &l.Kind, durable, transient, exclusive, stream),
 		number("urgent", &l.UrgentEvery, 0), number("keys", &l.Keys, 0), number("ttl", &l.TTL, 0), number("limit", &l.Limit, 0),
 		option("overflow", &l.Overflow, dropHead, rejectPublish, rejectPublishDLX), option("dead", &l.DeadLetterKind, none, durable, transient),
 		number("consumers", &l.Consumers, 1), number("connections", &l.Connections, 1),
-		option("protocol", &l.ConsumeProtocol, amqp, amqpV10, stomp, stream), number("prefetch", &l.Prefetch, 0),
+		option("protocol", &l.ConsumeProtocol, amqp, amqpV10, stomp, stream, mqtt), number("prefetch", &l.Prefetch, 0),
+		option("subscribers", &l.Subscribers, none, persistent, transient, shared, retained), number("qos", &l.QoS, 0),
 		option("start", &l.Start, startEarly, startLate), option("reading", &l.ReadMode, readFast, readSlow, readStalled, readThenReconnect, readThenDisconnect),
 		option("acks", &l.AckMode, ackSingle, ackMultiple, ackAuto, ackReversed, ackReject, ackHolding),
 		number("rate", &l.Rate, 0), option("paused", &l.Paused, none, pausedEarly, pausedAtPeak),
@@ -154,6 +159,9 @@ func (l Load) consumerCount() int { return max(l.Consumers, l.Queues) }
 
 // consumerConnections returns the number of connections that have consumers.
 func (l Load) consumerConnections() int {
+	if l.usesMQTT() {
+		return l.consumerCount()
+	}
 	if l.Kind == exclusive {
 		return min(l.Connections, l.Queues)
 	}
@@ -202,7 +210,7 @@ func (l Load) deletesQueue(queue int) bool { return l.Event == eventDelete && qu
 
 // expectsOrder reports whether each consumer must receive a publisher's messages in order. It is false if anything can requeue them.
 func (l Load) expectsOrder() bool {
-	if l.Delay > 0 || l.Link != none || l.Relay > 0 || l.UrgentEvery > 0 {
+	if l.Delay > 0 || l.Link != none || l.Relay > 0 || l.UrgentEvery > 0 || l.Subscribers == retained {
 		return false
 	}
 	if l.Kind == stream {
@@ -268,6 +276,15 @@ func (l Load) estimatedCost() time.Duration {
 	if l.Relay > 0 { // the relay queue and its transaction queue both store each message
 		total += messages*(transfer*hops+2*stored+hops*(deliver+size*deliverByte)) + messages/float64(l.Relay)*4*roundTrip*nodes
 	}
+	if l.QoS == 2 { // each delivery has a second exchange and a note
+		total += (messages + deliveries) * (deliver*hops + nodes*store)
+	}
+	if l.Subscribers == retained { // a message is stored and cleared, and each subscriber reads it
+		total += messages*2*(transfer*hops+stored) + deliveries*deliver*hops
+	}
+	if l.usesMQTT() { // a session is stored, resumed and ended
+		total += float64(max(l.consumerCount(), l.Connections)+l.Publishers) * connection * nodes
+	}
 	if l.PublishMode == publishTx {
 		total += messages / float64(l.Batch) * roundTrip * nodes
 	}
@@ -282,6 +299,9 @@ func (l Load) estimatedCost() time.Duration {
 func (l Load) messagesPerRoundTrip() int {
 	if l.Overflow == rejectPublish && (l.Prefetch == 0 || l.Limit < l.Prefetch) {
 		return l.Limit
+	}
+	if l.QoS > 0 && (l.Prefetch == 0 || l.Prefetch > mqttPrefetch) {
+		return mqttPrefetch
 	}
 	return l.Prefetch
 }

@@ -63,6 +63,10 @@ func (r *run) createNodes(binary string) {
 			n.Flags("--join", "")
 		}
 		n.Flags("--stomp-listen", n.listeners[stomp], "--stream-listen", n.listeners[stream], "--pprof-listen", n.pprofAddress)
+		if r.load.usesMQTT() {
+			n.listeners[mqtt] = harness.FreeAddress(r)
+			n.Flags("--mqtt-listen", n.listeners[mqtt])
+		}
 		n.down.Store(true)
 		r.nodes = append(r.nodes, n)
 	}

@@ -104,7 +104,11 @@ func (r *run) openIdleConnections() (closeAll func()) {
 	ctx, cancel := context.WithCancel(r.ctx)
 	var err error
 	for i := r.load.consumerConnections(); i < r.load.Connections && err == nil; i++ {
-		_, err = r.dialAMQP(ctx, i%r.load.Nodes, "/")
+		if r.load.usesMQTT() {
+			_, err = r.dialMQTT(ctx, i%r.load.Nodes, "")
+		} else {
+			_, err = r.dialAMQP(ctx, i%r.load.Nodes, "/")
+		}
 		r.recordProgress()
 	}
 	return func() {
@@ -135,6 +139,9 @@ func (r *run) fillBuffers() {
 	r.consumeGate.open()
 	if l.ReadMode == readFast {
 		return
+	}
+	if l.hasFastSink() {
+		r.awaitFastSink()
 	}
 	r.awaitLowCPU()
 	if !l.hasInMemoryQueues() {

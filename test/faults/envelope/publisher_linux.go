@@ -26,7 +26,7 @@ type receipt struct {
 	cumulative, refused bool
 }
 
-var senderFactories = map[string]func(io.ReadWriter, messageCodec) (sender, error){amqp: newAMQPSender, amqpV10: newAMQP10Sender, stomp: newSTOMPSender, stream: newStreamSender}
+var senderFactories = map[string]func(io.ReadWriter, messageCodec) (sender, error){amqp: newAMQPSender, amqpV10: newAMQP10Sender, stomp: newSTOMPSender, stream: newStreamSender, mqtt: newMQTTSender}
 
 // publisher sends a range of messages as fast as its socket allows. After a failure it continues with the next message.
 type publisher struct {
@@ -127,7 +127,7 @@ type receiptTracker struct {
 func (rt *receiptTracker) readReceipts(s sender) error {
 	r, hasReceipt, nextCumulative := rt.run, newBitset(rt.count+1), 1
 	// Closing a channel does not guarantee that its unconfirmed messages survive a crash.
-	guaranteesDurability := r.load.PublishMode != publishUnconfirmed || !r.load.killsNode()
+	guaranteesDelivery := (r.load.PublishMode != publishUnconfirmed || !r.load.killsNode()) && !r.load.mayDropMessages()
 	for int(rt.receiptCount.Load()) < rt.count {
 		got, err := s.nextReceipt()
 		switch {
@@ -145,7 +145,7 @@ func (rt *receiptTracker) readReceipts(s sender) error {
 		var added int64
 		for sequence := from; sequence <= got.sequence; sequence++ {
 			if hasReceipt.add(sequence) {
-				if added++; guaranteesDurability && !got.refused {
+				if added++; guaranteesDelivery && !got.refused {
 					r.tracker.accepted.add(rt.first + sequence - 1)
 				}
 			}

@@ -65,6 +65,9 @@ func (l Load) declarations(queue int) []wire.Method {
 // declareTopology creates the exchanges, and the queues that are not exclusive.
 func (r *run) declareTopology() {
 	l := r.load
+	if l.usesMQTT() {
+		return
+	}
 	if l.Link != none {
 		r.mustRequest(http.MethodPut, "vhosts/"+linkVHost, object{}, nil)
 		r.mustRequest(http.MethodPut, "permissions/"+linkVHost+"/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
@@ -145,6 +148,10 @@ func (r *run) startFederation() {
 // deleteAll removes the links and queues that remain after the clients have disconnected.
 func (r *run) deleteAll() {
 	l := r.load
+	if l.usesMQTT() {
+		r.deleteMQTTState()
+		return
+	}
 	if l.Link == federation {
 		r.mustRequest(http.MethodDelete, "policies/%2F/federate", nil, nil)
 	}
