@@ -34,6 +34,8 @@ class Warren(nodes.Nodes):
         settings: dict[str, object] = {
             "mqtt.listeners.tcp.1": f"127.0.0.1:{self.mqtt_port(node)}",
             "web_mqtt.allow_origins.1": f"http://127.0.0.1:{self.page_port()}",
+            # Paho for Python sends the server's own address as its origin.
+            "web_mqtt.allow_origins.2": f"http{'s' * (node == SCHEMES['wss'])}://127.0.0.1:{self.mqtt_port(node, 'ws')}",
         }
         if node == SCHEMES["ws"]:
             settings |= {"web_mqtt.tcp.ip": "127.0.0.1", "web_mqtt.tcp.port": self.mqtt_port(node, "ws")}

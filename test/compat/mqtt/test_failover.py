@@ -35,7 +35,7 @@ class Flow:
             self.sent += 1
 
     def _on_publish(self, _client, _data, _id, reason, _properties):
-        if reason.is_failure:
+        if reason.is_failure and reason != "Packet identifier not found":  # the answer to a repeated PUBREL
             self.refusals.append(reason)
         self.acknowledged += 1
         self._window.release()
