@@ -1,15 +1,22 @@
 package broker
 
 import (
+	"context"
+
 	"warren/broker/compacted"
 	"warren/broker/compacted/retained"
+	"warren/broker/route"
 	"warren/fsm/meta"
+	"warren/mq"
 )
 
 // openCompactedQueues creates the clients of compacted queues.
 func (b *Broker) openCompactedQueues(o *Options) {
 	b.Compacted = compacted.New(compacted.Options{
 		Peers: b.peers, Meta: b.meta, Outboxes: b.Outboxes, Log: o.Log, Place: b.Placer.GroupFor, LeadOf: b.leadOf,
+		AwaitAlarms: func(ctx context.Context, g mq.GroupID) error {
+			return b.Alarms.AwaitAlarms(ctx, []route.Target{{Group: g}}, func(string) {})
+		},
 	})
 	b.Retained = retained.New(b.Compacted, o.NowMs, o.RetainedMaxBytes)
 }
@@ -19,4 +26,21 @@ func (b *Broker) leadOf(q *meta.Queue) (compacted.Lead, bool) {
 		return s.LeadOf(q)
 	}
 	return compacted.Lead{}, false
+}
+
+// RestoreEntries is like Restore for the entries of a compacted queue.
+func (b *Broker) RestoreEntries(ctx context.Context, name compacted.Name, sourceID uint64, messages []mq.Stored) (int, error) {
+	entries := make([]compacted.Restored, len(messages))
+	for i := range messages {
+		e, err := compacted.FromStored(&messages[i])
+		if err != nil {
+			return 0, err
+		}
+		entries[i] = compacted.Restored{Entry: e, Position: messages[i].Seq}
+	}
+	entries, err := b.MQTTSessions.PrepareRestore(ctx, name, entries)
+	if err != nil {
+		return 0, err
+	}
+	return b.Compacted.Restore(ctx, name, sourceID, entries)
 }

@@ -36,6 +36,8 @@ type Options struct {
 	Log      *slog.Logger
 	// Place picks an available group for a new queue.
 	Place func(context.Context, mq.Table) (mq.GroupID, error)
+	// AwaitAlarms waits until no resource alarm blocks messages for a group.
+	AwaitAlarms func(context.Context, mq.GroupID) error
 	// LeadOf describes a queue if this node leads it.
 	LeadOf func(*meta.Queue) (Lead, bool)
 }

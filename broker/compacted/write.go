@@ -89,10 +89,15 @@ func (s *Store) WriteAll(ctx context.Context, name Name, writes []Write) ([]Outc
 	return s.writeAll(ctx, q, writes, nil)
 }
 
+// writeAll implements WriteAll. windows is nil, or has a deduplication window for each write.
 func (s *Store) writeAll(ctx context.Context, q *meta.Queue, writes []Write, windows []queue.Window) ([]Outcome, error) {
 	outcomes, errs := make([]Outcome, len(writes)), make(chan error, len(writes))
 	for i := range writes {
-		err := s.submit(ctx, q, &writes[i], windows, func(o Outcome, err error) {
+		window := windows
+		if windows != nil {
+			window = windows[i : i+1]
+		}
+		err := s.submit(ctx, q, &writes[i], window, func(o Outcome, err error) {
 			outcomes[i] = o
 			errs <- err
 		})
@@ -129,7 +134,9 @@ func (s *Store) submit(ctx context.Context, q *meta.Queue, w *Write, windows []q
 	}
 	sender, err := s.options.Outboxes.Open(q.Group)
 	if err == nil {
-		err = sender.Enqueue(ctx, &m, outbox.Waiter{Confirm: &pendingWrite{vhost: q.VHost, key: w.Key, done: done}})
+		// If a write of a restore timed out and a later one was applied, the retry would skip the former.
+		isRestore := windows != nil && windows[0].Term != 0
+		err = sender.Enqueue(ctx, &m, outbox.Waiter{Confirm: &pendingWrite{vhost: q.VHost, key: w.Key, done: done}, NoDeadline: isRestore})
 		sender.Flush()
 	}
 	return s.options.Peers.ClientError(ctx, q.Group, err)
@@ -162,11 +169,14 @@ func (p *pendingWrite) Confirm(_ uint64, o mq.Outcome) {
 
 // Refuse implements outbox.QueueConfirmer.
 func (p *pendingWrite) Refuse(tag uint64, refusals []queue.Span, _ mq.Content) {
-	if refusals[0].Result == queue.Closed {
+	switch refusals[0].Result {
+	case queue.Closed:
 		p.done(Outcome{}, meta.NoVHost(p.vhost))
-		return
+	case queue.Fenced: // a restore has passed this position
+		p.done(Outcome{Status: Duplicate}, nil)
+	default:
+		p.Confirm(tag, mq.Rejected)
 	}
-	p.Confirm(tag, mq.Rejected)
 }
 
 // StartRewrite moves the messages of a queue to its end, in the background, so that the chunks that they have pinned

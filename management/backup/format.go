@@ -39,7 +39,8 @@ const (
 	versionWithStreams        = 2
 	versionPartial            = 3
 	versionPartialWithStreams = 4
-	version                   = versionPartialWithStreams // the newest
+	versionMQTTOffset         = 4                                             // added to the above for a backup with MQTT state
+	version                   = versionPartialWithStreams + versionMQTTOffset // the newest
 )
 
 // The kinds of records. The order is: definitions, omitted queues, then streams and queues, each followed by
@@ -89,6 +90,7 @@ type Header struct {
 	CreatedMs int64 // Unix time in milliseconds
 	Streams   bool  // the backup has streams
 	Partial   bool  // the backup omits the messages of some queues
+	MQTT      bool  // the backup has compacted queues
 }
 
 func (h *Header) append(dst []byte) []byte {
@@ -100,6 +102,9 @@ func (h *Header) append(dst []byte) []byte {
 		v = versionPartial
 	case h.Streams:
 		v = versionWithStreams
+	}
+	if h.MQTT {
+		v += versionMQTTOffset
 	}
 	dst = binary.LittleEndian.AppendUint32(append(dst, magic...), v)
 	dst = binary.LittleEndian.AppendUint64(append(dst, h.ID[:]...), uint64(h.CreatedMs))
@@ -131,6 +136,9 @@ func readHeader(b []byte) (h Header, err error) {
 		return h, damagedErrorf("checksum mismatch in its header")
 	}
 	rest := b[len(magic)+4:]
+	if h.MQTT = v > versionMQTTOffset; h.MQTT {
+		v -= versionMQTTOffset
+	}
 	h.Streams, h.Partial = v == versionWithStreams || v == versionPartialWithStreams, v >= versionPartial
 	copy(h.ID[:], rest)
 	h.CreatedMs = int64(binary.LittleEndian.Uint64(rest[IDBytes:]))
@@ -156,6 +164,7 @@ const (
 	KindRecentHistory                  // the history of the x-recent-history exchange of that name
 	KindStream                         // a stream
 	KindGroup                          // the dead letters of deleted queues in the Raft group ID; only as an omitted record
+	KindMQTT                           // the entries of the compacted queue of that name: sessions or retained messages
 )
 
 // IsQueueOrStream reports whether the name is that of a queue or a stream, and not of an exchange.
@@ -185,6 +194,9 @@ func (q *Queue) String() string {
 	if q.Kind == KindGroup {
 		return fmt.Sprintf("any dead letters of deleted queues in Raft group %d", q.ID)
 	}
+	if q.Kind == KindMQTT {
+		return fmt.Sprintf("MQTT state '%s' in vhost '%s'", q.Name, q.VHost)
+	}
 	kind := [...]string{"queue", "delayed exchange", "history of exchange", "stream"}[min(q.Kind, KindStream)]
 	return fmt.Sprintf("%s '%s' in vhost '%s'", kind, q.Name, q.VHost)
 }
@@ -204,7 +216,7 @@ func (q *Queue) append(dst []byte) []byte {
 func (h *Header) readQueue(b []byte, kindMax QueueKind) (q Queue, err error) {
 	p := fields.Read(b)
 	q = Queue{ID: p.Uint(), VHost: p.Text(), Name: p.Text(), Kind: QueueKind(p.Byte())}
-	if p.Done() != nil || q.Kind > kindMax || q.Kind == KindStream && !h.Streams {
+	if p.Done() != nil || q.Kind > kindMax && !(q.Kind == KindMQTT && h.MQTT) || q.Kind == KindStream && !h.Streams {
 		return q, damagedErrorf("a queue record is malformed")
 	}
 	return q, nil

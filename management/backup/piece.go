@@ -29,6 +29,7 @@ const (
 func NewPiece(h *Header, q *Queue) *Piece {
 	header := *h
 	header.Partial = false // a piece omits nothing, so that a node of an older build accepts it
+	header.MQTT = q.Kind == KindMQTT
 	return &Piece{b: appendRecord(header.append(nil), recordQueue, q.append)}
 }
 

@@ -62,7 +62,7 @@ func (s *Snapshot) Close(ctx context.Context) { s.captured.Close(ctx) }
 // Write writes the backup. After an error the output has no end record, so a Reader rejects it.
 func (s *Snapshot) Write(ctx context.Context, out io.Writer) (messages uint64, err error) {
 	h := NewHeader(time.Now().UnixMilli(), hasStreams(s.view))
-	h.Partial = len(s.Omitted) > 0
+	h.Partial, h.MQTT = len(s.Omitted) > 0, hasCompactedQueues(s.view)
 	w := h.Writer(out)
 	if err := w.Definitions(s.definitions); err != nil {
 		return 0, err
@@ -116,6 +116,13 @@ func hasStreams(v *meta.View) bool {
 	return false
 }
 
+func hasCompactedQueues(v *meta.View) bool {
+	for range v.CompactedQueues() {
+		return true
+	}
+	return false
+}
+
 // queueRecord returns the backup's record for a queue, or nil if its messages are not backed up.
 func queueRecord(q *meta.Queue) *Queue {
 	if q == nil {
@@ -131,6 +138,8 @@ func queueRecord(q *meta.Queue) *Queue {
 		x.Kind = KindDelayed
 	case meta.RoleRecentHistory:
 		x.Kind = KindRecentHistory
+	case meta.RoleCompacted:
+		x.Kind = KindMQTT
 	default:
 		return nil
 	}
@@ -138,8 +147,14 @@ func queueRecord(q *meta.Queue) *Queue {
 }
 
 // Find returns the queue in v that receives the messages of q, or nil. It may be a stream where the backup
-// has a queue, or the reverse.
+// has a queue, or the reverse. A compacted queue is created by its first write, so its record has only names.
 func (q *Queue) Find(v *meta.View) *meta.Queue {
+	if q.Kind == KindMQTT {
+		if v.VHost(q.VHost) == nil {
+			return nil
+		}
+		return &meta.Queue{VHost: q.VHost, Name: q.Name, Role: meta.RoleCompacted}
+	}
 	if q.Kind.IsQueueOrStream() {
 		x := v.Queue(q.VHost, q.Name)
 		if x != nil && (!x.Durable || x.Exclusive) {

@@ -143,17 +143,23 @@ func (l *Line) warnAboutOmitted(omitted []backup.Queue) {
 
 // describeSources counts the queues and streams that have messages in a backup.
 func describeSources(contents *backup.Contents) string {
-	var queues, streams uint64
+	var queues, streams, entries uint64
 	for _, q := range contents.Queues {
-		if q.Kind != backup.KindStream {
+		switch {
+		case q.Kind == backup.KindMQTT:
+			entries += q.Messages
+		case q.Kind != backup.KindStream:
 			queues++
-		} else if q.Messages > 0 {
+		case q.Messages > 0:
 			streams++
 		}
 	}
 	text := formatCount(queues, "non-empty queue")
 	if contents.Streams {
 		text += " and " + formatCount(streams, "non-empty stream")
+	}
+	if entries > 0 {
+		text += ", including " + formatCount(entries, "MQTT record")
 	}
 	return text
 }

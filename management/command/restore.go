@@ -83,7 +83,12 @@ func restoreBackup(ctx context.Context, l *Line) error {
 		return err
 	}
 	if contents.Streams {
-		if err := l.awaitStreamSupport(ctx); err != nil {
+		if err := l.awaitFeatureLevel(ctx, meta.LevelStreams, "streams"); err != nil {
+			return err
+		}
+	}
+	if contents.MQTT {
+		if err := l.awaitFeatureLevel(ctx, meta.LevelMQTT, "MQTT sessions or retained messages"); err != nil {
 			return err
 		}
 	}
@@ -112,6 +117,9 @@ func restoreBackup(ctx context.Context, l *Line) error {
 		return err
 	}
 	l.Print.Summaryf("%d messages restored; %d skipped as already restored.", r.enqueuedCount, r.sentCount-r.enqueuedCount)
+	if r.mqttSent > 0 {
+		l.Print.Summaryf("%d MQTT records restored; %d skipped as transient, superseded or already restored.", r.mqttAdded, r.mqttSent-r.mqttAdded)
+	}
 	l.summarizeOmitted(omitted)
 	r.warnAboutGuestUser(ctx, contents.Definitions)
 	if err := r.restoreLinks(ctx, contents.Definitions); err != nil {
@@ -175,17 +183,17 @@ func (l *Line) awaitStartingNode(ctx context.Context) error {
 	return nil
 }
 
-// awaitStreamSupport waits for a new cluster to reach the feature level that supports streams. At a lower level,
-// the import of the definitions would skip the streams.
-func (l *Line) awaitStreamSupport(ctx context.Context) error {
+// awaitFeatureLevel waits for a new cluster to reach the level that some contents of the backup need. At a lower
+// level, the restore would skip them, or fail midway.
+func (l *Line) awaitFeatureLevel(ctx context.Context, level int, contents string) error {
 	waitCtx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
 	var fetchErr error
 	err := Await(waitCtx, func() error {
 		var st api.Status
 		var text []byte
-		if text, fetchErr = l.fetchStatus(ctx, 0); fetchErr == nil && (json.Unmarshal(text, &st) != nil || st.Level < meta.LevelStreams) {
-			return client.Fail(api.ExitUnavailable, "The backup has streams, which are unavailable until all nodes are upgraded.\nNothing was changed.")
+		if text, fetchErr = l.fetchStatus(ctx, 0); fetchErr == nil && (json.Unmarshal(text, &st) != nil || st.Level < level) {
+			return client.Fail(api.ExitUnavailable, "The backup has %s, which are unavailable until all nodes are upgraded.\nNothing was changed.", contents)
 		}
 		return nil
 	})
@@ -246,6 +254,7 @@ type restore struct {
 	allVHosts                bool // if false, the named queues of one vhost are restored, or all its queues if none are named
 	queueNames               []string
 	sentCount, enqueuedCount int
+	mqttSent, mqttAdded      int // sessions, inbound QoS 2 messages and retained messages
 	missingQueues            []string
 	conflicts                []string // queues and streams that cannot accept their messages, with the reasons
 }
@@ -464,6 +473,10 @@ func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Pi
 	var result api.Restored
 	if err := json.Unmarshal(response, &result); err != nil {
 		return false, client.Fail(api.ExitSoftware, "the node's response is malformed: %v", err)
+	}
+	if q.Kind == backup.KindMQTT && !result.Missing {
+		r.mqttSent, r.mqttAdded = r.mqttSent+p.Messages, r.mqttAdded+result.Entered
+		return true, nil
 	}
 	r.enqueuedCount += result.Entered
 	switch {

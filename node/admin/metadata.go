@@ -9,6 +9,7 @@ import (
 
 	"warren/broker"
 	capture "warren/broker/admin/backup"
+	"warren/broker/compacted"
 	"warren/broker/topology"
 	"warren/fsm/meta"
 	"warren/fsm/stream"
@@ -61,6 +62,9 @@ func (m Metadata) Capture(ctx context.Context, partial bool) (backup.Captured, e
 
 // RestoreMessages imports messages from a backup into a queue.
 func (m Metadata) RestoreMessages(ctx context.Context, to *meta.Queue, from uint64, messages []mq.Stored) (int, error) {
+	if to.Role == meta.RoleCompacted {
+		return m.Broker.RestoreEntries(ctx, compacted.NameOf(to), from, messages)
+	}
 	return m.Broker.Restore(ctx, to, from, messages)
 }
 

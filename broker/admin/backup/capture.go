@@ -31,8 +31,9 @@ type Capture struct {
 	summary      []byte
 	addresses    addressCache
 
-	bodies *segment.View
-	queues map[mq.QueueID]queueState
+	bodies  *segment.View
+	queues  map[mq.QueueID]queueState
+	indexes map[mq.QueueID]*capturedIndex
 	// onDamage is called when a message cannot be read.
 	onDamage func(error)
 	// queue and seq are the read position. chunk holds the messages there, or is nil if they are not loaded.
@@ -44,10 +45,11 @@ type Capture struct {
 
 // queueState is the delivery state of a queue's messages, which is not stored with their bodies.
 type queueState struct {
-	highWater mq.Seq
-	notes     map[mq.Seq]deliveryHistory
-	handovers queue.HandoverCopy
-	isAtomic  bool // the queue has x-atomic-transactions
+	highWater   mq.Seq
+	notes       map[mq.Seq]deliveryHistory
+	handovers   queue.HandoverCopy
+	isAtomic    bool // the queue has x-atomic-transactions
+	isCompacted bool
 }
 
 type deliveryHistory struct {
@@ -61,13 +63,17 @@ type deliveryHistory struct {
 // proportional to the number of chunks and notes. onDamage is called later, without that lock, if a message
 // cannot be read.
 func NewCapture(index uint64, state *queue.State, inGroup func(mq.QueueID) bool, bodies *segment.Store, onDamage func(error)) *Capture {
-	c := &Capture{Index: index, bodies: bodies.View(), queues: map[mq.QueueID]queueState{}, onDamage: onDamage}
+	c := &Capture{Index: index, bodies: bodies.View(), queues: map[mq.QueueID]queueState{}, indexes: map[mq.QueueID]*capturedIndex{}, onDamage: onDamage}
 	for _, id := range state.Queues() {
 		q := state.Queue(id)
-		if q.Count() == 0 || !inGroup(id) {
+		index := q.Index()
+		if index != nil {
+			c.indexes[id] = &capturedIndex{index: index.Clone()}
+		}
+		if q.Count() == 0 || !inGroup(id) || index != nil && !q.HasHandovers() {
 			continue
 		}
-		s := queueState{highWater: q.HighWater()}
+		s := queueState{highWater: q.HighWater(), isCompacted: index != nil}
 		if q.HasNotes() {
 			s.notes = map[mq.Seq]deliveryHistory{}
 			q.EachNote(func(seq mq.Seq, n queue.Note) { s.notes[seq] = deliveryHistory{n, q.DueTime(seq), q.Annotations(seq)} })
@@ -115,6 +121,9 @@ func (c *Capture) seek(q mq.QueueID, seq mq.Seq, which selection) {
 
 // next returns the next message. ok is false at the end.
 func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
+	if c.which == selectEntries {
+		return c.nextEntry()
+	}
 	for {
 		for c.chunk != nil {
 			_, last := c.chunk.Span()
@@ -155,7 +164,7 @@ func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 }
 
 func (c *Capture) isSelected(q mq.QueueID, seq mq.Seq) bool {
-	if c.which == selectDeparting {
+	if c.which == selectDeparting || c.queues[q].isCompacted {
 		return c.isDeparting(q, seq)
 	}
 	return c.hasHandovers || !c.queues[q].notes[seq].Buried // without its record, it would be taken for a queued message

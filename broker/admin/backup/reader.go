@@ -227,6 +227,9 @@ func (r *Reader) Each(ctx context.Context, f func(mq.QueueID, *mq.Stored) error)
 		if c.group.Streams() || isTransient(c.group) {
 			continue
 		}
+		if err := r.emitEntries(ctx, c, f); err != nil {
+			return err
+		}
 		which := selectOnce
 		if pl != nil && slices.ContainsFunc(pl.sources, func(s source) bool { return s.capture == c }) {
 			which = selectAll

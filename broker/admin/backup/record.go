@@ -18,6 +18,7 @@ const (
 	selectAll                 // all queues, whose messages may be read again
 	selectQueue               // one queue
 	selectDeparting           // the departing messages of one queue
+	selectEntries             // the entries of one compacted queue; needs meta.LevelMQTT
 )
 
 // record is the state of a message's handover. The zero value means that it has none.
@@ -25,7 +26,8 @@ type record struct {
 	buried   bool
 	rejected bool // its handover has not begun
 	// settled is set for a rejected message of a queue with atomic transactions. The backup may have the results of
-	// the transaction that rejected it, so a restore must not deliver it again.
+	// the transaction that rejected it, so a restore must not deliver it again. It is also set for a message that
+	// a compacted queue hands over, whose key is free.
 	settled bool
 	ticket  queue.Ticket
 	address []byte // nil until its handover has begun
@@ -44,7 +46,7 @@ func (c *Capture) recordOf(q mq.QueueID, seq mq.Seq) record {
 	s := c.queues[q]
 	h, ok := s.handovers.Get(seq)
 	x := record{buried: s.notes[seq].Buried, rejected: ok && h.Address == nil, ticket: h.Ticket, address: h.Address}
-	x.settled = s.isAtomic && x.rejected
+	x.settled = s.isAtomic && x.rejected || s.isCompacted && ok
 	if s.isAtomic && x.address != nil {
 		to, _, err := c.addresses.parse(x.address) // the Reader reports an error
 		x.settled = err == nil && to.Why == address.Rejected

@@ -105,7 +105,7 @@ func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 	case opPage:
 		q, seq = mq.QueueID(p.Uint()), mq.Seq(p.Uint())
 	case opSelectedPage:
-		q, seq, which = mq.QueueID(p.Uint()), mq.Seq(p.Uint()), selection(p.UpTo(uint64(selectDeparting)))
+		q, seq, which = mq.QueueID(p.Uint()), mq.Seq(p.Uint()), selection(p.UpTo(uint64(selectEntries)))
 	case opSummary:
 		offset = p.Uint()
 	}

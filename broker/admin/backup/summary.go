@@ -50,6 +50,7 @@ func (c *Capture) AddHandovers(state *queue.State, inGroup func(mq.QueueID) bool
 			if declared := v.QueueByID(id); declared != nil && arguments.AtomicTransactions(declared.Args) {
 				s.isAtomic, summary.hasDeparting = true, true
 			}
+			summary.hasDeparting = summary.hasDeparting || s.isCompacted
 			c.queues[id] = s
 		}
 		if hasMessages || summary.closed || summary.receipts != nil {
