@@ -5,7 +5,8 @@
 #   docker compose up
 #
 # AMQP is on ports 5672, 5673 and 5674, the web UI on 15672, Grafana on 3000 and Prometheus on
-# 9090. All ports are bound to localhost. The data is kept in volumes.
+# 9090. All ports are bound to localhost. The data is kept in volumes. For MQTT, add
+# WARREN_MQTT_LISTEN: "1883" to the environment, and "127.0.0.1:1883:1883" to a node's ports.
 name: warren
 
 x-node: &node

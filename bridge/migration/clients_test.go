@@ -9,7 +9,7 @@ import (
 )
 
 func TestPlanWarnsOnlyOfUnsupportedProtocols(t *testing.T) {
-	for protocol, warnings := range map[string]int{"AMQP 0-9-1": 0, "AMQP 1-0": 0, "AMQP 1.0": 0, "Web AMQP 1-0": 0, "STOMP 1.2": 0, "MQTT 5-0": 1} {
+	for protocol, warnings := range map[string]int{"AMQP 0-9-1": 0, "AMQP 1-0": 0, "AMQP 1.0": 0, "Web AMQP 1-0": 0, "STOMP 1.2": 0, "MQTT 5-0": 0, "XMPP": 1} {
 		var p plan
 		p.Clients = []api.MigrationClient{{Protocol: protocol}}
 		if p.checkClients(); strings.Count(fmt.Sprint(p.Obstacles), "does not support") != warnings {

@@ -299,6 +299,8 @@ func (p *plan) checkClients() {
 		switch {
 		case strings.EqualFold(c.Protocol, "stream"):
 			p.warn("%s uses the stream protocol: enable that listener on Warren", describeClient(c))
+		case strings.Contains(c.Protocol, "MQTT"):
+			p.warn("%s uses MQTT: enable that listener on Warren, and publish the retained messages again, because they do not move", describeClient(c))
 		case !strings.Contains(c.Protocol, "0-9-1") && !strings.Contains(c.Protocol, "AMQP 1") && !strings.Contains(c.Protocol, "STOMP") && c.Protocol != "":
 			p.warn("%s uses %s, which Warren does not support", describeClient(c), c.Protocol)
 		}

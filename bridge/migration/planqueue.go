@@ -53,6 +53,9 @@ func (p *plan) checkQueue(q remoteQueue, broker product, consumers []remoteConsu
 	}
 	p.Queues = append(p.Queues, api.MigrationBacklog{VHost: q.VHost, Name: q.Name, Messages: q.Messages, Bytes: q.Bytes, Consumers: len(consumers)})
 	p.checkRules(q, broker)
+	if strings.HasPrefix(q.Name, "mqtt-subscription-") {
+		p.remarks.add(key, "the queue belongs to an MQTT session: disconnect its client, switch the queue, and then connect the client to Warren")
+	}
 	if q.hasSetting("overflow", "reject-publish") {
 		p.remarks.add(key, "the queue refuses messages when it is full, so a cut connection towards RabbitMQ can duplicate messages")
 	}

@@ -28,6 +28,8 @@ tlsSecret: ""
 # Serve the stream protocol on port 5552, and with tlsSecret also on port 5551. For clients outside
 # Kubernetes, set stream.advertised_host in the configuration.
 streams: false
+# Serve MQTT on port 1883, and with tlsSecret also on port 8883.
+mqtt: false
 
 # Additional configuration, in the syntax of rabbitmq.conf. The ports of listeners that it or extraEnv
 # enables are added to the pods, the Service and the NetworkPolicy.

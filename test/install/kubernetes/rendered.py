@@ -62,6 +62,10 @@ class Ports(unittest.TestCase):
             "web_amqp.tcp.listen": ("web-amqp", 8003),
             "web_amqp.ssl.port": ("web-amqps", 8004),
             "management.ssl.port": ("https", 8005),
+            "mqtt.listeners.tcp.1": ("mqtt", 1883),
+            "mqtt.listeners.ssl.1": ("mqtts", 8883),
+            "web_mqtt.tcp.port": ("web-mqtt", 8006),
+            "web_mqtt.ssl.port": ("web-mqtts", 8007),
         }
         self.check(dict(ports.values()), configuration="".join(f"{k} = {port}\n" for k, (_, port) in ports.items()))
 
@@ -96,6 +100,10 @@ class Ports(unittest.TestCase):
         extra = env(RABBITMQ_ENABLED_PLUGINS="rabbitmq_web_stomp,rabbitmq_stream")
         added = {"stomp": 61613, "web-stomp": 15674, "stream": 6552}
         self.check(added, extraEnv=extra, configuration="stream.listeners.tcp.1 = 6552")
+
+    def test_mqtt(self):
+        self.check({"amqps": 5671, "mqtt": 1883, "mqtts": 8883}, mqtt=True, tlsSecret="tls")
+        self.check({"mqtt": 1883, "web-mqtt": 15675}, extraEnv=env(RABBITMQ_ENABLED_PLUGINS="rabbitmq_web_mqtt"))
 
     def test_extra_ports(self):
         self.check({"stomp": 61613}, extraPorts={"stomp": 61613})

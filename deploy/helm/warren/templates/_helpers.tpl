@@ -30,6 +30,12 @@ stream.listeners.tcp.default = 5552
 stream.listeners.ssl.default = 5551
 {{- end }}
 {{- end }}
+{{- if .Values.mqtt }}
+mqtt.listeners.tcp.default = 1883
+{{- if .Values.tlsSecret }}
+mqtt.listeners.ssl.default = 8883
+{{- end }}
+{{- end }}
 {{- if .Values.ingress.host }}
 management.public.listen = 15680
 {{- end }}

@@ -10,8 +10,8 @@ the node does not open, which is harmless.
   {{- $line := splitn "=" 2 (regexReplaceAll "#.*" . "") }}
   {{- $key := trim $line._0 | replace "web_stomp.port" "web_stomp.tcp.port" }}
   {{- $value := $line._1 | default "" | trim | trimAll "'" }}
-  {{- $list := regexFind `^((stomp|stream)\.)?listeners\.(tcp|ssl)` $key }}
-  {{- $single := regexFind `^(web_(stomp|amqp)\.(tcp|ssl)|management\.(ssl|public))` $key }}
+  {{- $list := regexFind `^((mqtt|stomp|stream)\.)?listeners\.(tcp|ssl)` $key }}
+  {{- $single := regexFind `^(web_(mqtt|stomp|amqp)\.(tcp|ssl)|management\.(ssl|public))` $key }}
   {{- if and $list (eq $list $key) }}
     {{- $_ := set $listeners $list dict }}
   {{- else if $list }}
@@ -24,8 +24,10 @@ the node does not open, which is harmless.
   {{- end }}
 {{- end }}
 {{- $variables := dict "WARREN_AMQP_LISTEN" "listeners.tcp" "WARREN_AMQPS_LISTEN" "listeners.ssl" "WARREN_STOMP_LISTEN" "stomp.listeners.tcp"
-  "WARREN_STREAM_LISTEN" "stream.listeners.tcp" "WARREN_WEB_STOMP_LISTEN" "web_stomp.tcp" "WARREN_HTTPS_LISTEN" "management.ssl" }}
-{{- $plugins := dict "stomp.listeners.tcp" "rabbitmq_(web_)?stomp" "web_stomp.tcp" "rabbitmq_web_stomp" "stream.listeners.tcp" "rabbitmq_stream" }}
+  "WARREN_STREAM_LISTEN" "stream.listeners.tcp" "WARREN_WEB_STOMP_LISTEN" "web_stomp.tcp" "WARREN_HTTPS_LISTEN" "management.ssl"
+  "WARREN_MQTT_LISTEN" "mqtt.listeners.tcp" "WARREN_WEB_MQTT_LISTEN" "web_mqtt.tcp" }}
+{{- $plugins := dict "stomp.listeners.tcp" "rabbitmq_(web_)?stomp" "web_stomp.tcp" "rabbitmq_web_stomp" "stream.listeners.tcp" "rabbitmq_stream"
+  "mqtt.listeners.tcp" "rabbitmq_(web_)?mqtt" "web_mqtt.tcp" "rabbitmq_web_mqtt" }}
 {{- range $variable := .Values.extraEnv }}
   {{- if and .value (hasKey $variables .name) }}
     {{- $_ := set $listeners (get $variables .name) (dict "" .value) }}
@@ -55,7 +57,9 @@ the node does not open, which is harmless.
   "stomp stomp.listeners.tcp 61613" "stomps stomp.listeners.ssl 61614"
   "web-stomp web_stomp.tcp 15674" "web-stomps web_stomp.ssl 15673"
   "web-amqp web_amqp.tcp 15678" "web-amqps web_amqp.ssl 15677"
-  "https management.ssl 15671" "public management.public 15680" }}
+  "https management.ssl 15671" "public management.public 15680"
+  "mqtt mqtt.listeners.tcp 1883" "mqtts mqtt.listeners.ssl 8883"
+  "web-mqtt web_mqtt.tcp 15675" "web-mqtts web_mqtt.ssl 15676" }}
   {{- $kind := split " " . }}
   {{- $count := ternary 1 0 (has $kind._0 $names) }}
   {{- range $addresses := get $listeners $kind._1 | default dict }}
