@@ -13,7 +13,7 @@ import (
 )
 
 // operatorPages are the prefixes of the pages whose blocks must run.
-var operatorPages = []string{"docs/operate/", "docs/security/", "docs/start/install.md", "docs/start/from-rabbitmq.md", "docs/develop/testing.md", "docs/develop/pipes.md"}
+var operatorPages = []string{"docs/operate/", "docs/security/", "docs/start/install.md", "docs/start/from-rabbitmq.md", "docs/develop/testing.md", "docs/develop/pipes.md", "docs/develop/mqtt.md"}
 
 // recipes lists the scenarios, slowest first. Each runs in its own lab.
 var recipes = []struct {
@@ -38,6 +38,7 @@ var recipes = []struct {
 	{"Migration", migrate},
 	{"Testing", testApplication},
 	{"Pipes", usePipes},
+	{"MQTT", useMQTT},
 	{"Service", installService},
 }
 

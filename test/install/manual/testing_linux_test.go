@@ -1,5 +1,7 @@
 package manual
 
+import "os/exec"
+
 // testApplication runs the page on testing. A script takes the place of an application's test suite.
 func testApplication(l *lab) {
 	l.sh(workstation, `printf '#!/bin/sh\necho "$AMQP_URLS"\n' | install /dev/stdin /usr/local/bin/pytest`)
@@ -15,4 +17,11 @@ func usePipes(l *lab) {
 	l.section("develop/pipes.md#publish-and-consume-in-a-shell").run("node1").wantOutput(`\Ahello\n1\n2\n3\n\z`)
 	l.section("develop/pipes.md#follow-a-trace-through-retries").run("node1").
 		wantOutput(`\A("traceparent":"`+traceparent+`"\n){3}`, `^1\s+ready\s.*`+traceparent+`.*"count":1,.*"queue":"jobs.wait".*always fails$`)
+}
+
+func useMQTT(l *lab) {
+	if _, err := exec.LookPath("mosquitto_sub"); err != nil {
+		l.t.Skip("mosquitto_sub is not installed")
+	}
+	l.section("develop/mqtt.md#try-it").run(workstation).wantOutput(`^home/door open$`)
 }
