@@ -86,6 +86,13 @@ var nodeMetrics = append(expandMessageMetrics(), []metric{
 	{"warren_deliveries_recalled_total", counter, "", "Deliveries requeued because the consumer did not acknowledge them in time", nil, func(s *api.Stats) float64 { return float64(s.Recalled) }},
 	{"warren_dead_letters_dropped_total", counter, "", "Dead-lettered or delayed messages that were lost because no queue accepted them", nil, func(s *api.Stats) float64 { return float64(s.LettersDropped) }},
 	{"warren_direct_replies_dropped_total", counter, "", "Direct reply-to messages dropped because the requester had disconnected or was not reading, or too many replies waited for a large one", nil, func(s *api.Stats) float64 { return float64(s.RepliesDropped) }},
+	{"warren_mqtt_sessions_connected", gauge, "", "MQTT sessions whose clients are connected to this node", nil, func(s *api.Stats) float64 { return float64(s.MQTT.Sessions) }},
+	{"warren_mqtt_retained_messages", gauge, "", "Retained messages in the vhosts for which this node leads them", nil, func(s *api.Stats) float64 { return float64(s.MQTT.Retained) }},
+	{"warren_mqtt_retained_bytes", gauge, "bytes", "Size of those retained messages, as mqtt.retained_max_bytes counts it", nil, func(s *api.Stats) float64 { return float64(s.MQTT.RetainedBytes) }},
+	{"warren_mqtt_transient_subscriptions", gauge, "", "Subscriptions of transient sessions", nil, func(s *api.Stats) float64 { return float64(s.MQTT.Subscriptions) }},
+	{"warren_mqtt_transient_queued_bytes", gauge, "bytes", "Size of the messages that wait for clients of transient sessions", nil, func(s *api.Stats) float64 { return float64(s.MQTT.QueuedBytes) }},
+	{"warren_mqtt_messages_dropped_total", counter, "", "QoS 0 messages for transient sessions that were dropped because a client or a node was too slow", nil, func(s *api.Stats) float64 { return float64(s.MQTT.Dropped) }},
+	{"warren_mqtt_slow_clients_disconnected_total", counter, "", "Clients of transient sessions disconnected because QoS 1 or 2 messages filled their buffers", nil, func(s *api.Stats) float64 { return float64(s.MQTT.Disconnected) }},
 	{"warren_body_memory_bytes", gauge, "bytes", "Memory used by messages in durable queues", nil, func(s *api.Stats) float64 { return float64(s.BodyMemory) }},
 	{"warren_body_memory_limit_bytes", gauge, "bytes", "Message memory above which messages are paged out to disk", nil, func(s *api.Stats) float64 { return float64(s.BodyMemoryLimit) }},
 	{"warren_bodies_paged_out_bytes_total", counter, "bytes", "Message data paged out to disk", nil, func(s *api.Stats) float64 { return float64(s.PagedOutBytes) }},
@@ -309,26 +316,42 @@ func collectDeadLetters(out chan<- prometheus.Metric, s *api.Stats) {
 }
 
 // collectNode adds nodeMetrics and the message sizes. A metric with the label protocol has a series for AMQP 1.0,
-// and one for all other protocols.
+// one for each of s.Parts, and one for all other protocols.
 func (c *collector) collectNode(out chan<- prometheus.Metric, s *api.Stats) {
-	amqp10 := cmp.Or(s.AMQP10, new(api.Stats))
-	otherSizes, amqp10Sizes := map[float64]uint64{}, map[float64]uint64{}
-	for upTo, count := range s.ReceivedSizes {
-		otherSizes[float64(upTo)], amqp10Sizes[float64(upTo)] = count-amqp10.ReceivedSizes[upTo], amqp10.ReceivedSizes[upTo]
-	}
-	out <- prometheus.MustNewConstHistogram(c.sizesDesc, s.Received-amqp10.Received, float64(s.ReceivedBytes-amqp10.ReceivedBytes), otherSizes, "amqp091")
-	out <- prometheus.MustNewConstHistogram(c.sizesDesc, amqp10.Received, float64(amqp10.ReceivedBytes), amqp10Sizes, "amqp10")
+	parts := map[string]*api.Stats{"amqp10": cmp.Or(s.AMQP10, new(api.Stats))}
+	maps.Copy(parts, s.Parts)
+	c.collectSizes(out, s, parts)
 	for i, m := range nodeMetrics {
-		switch {
-		case m.labels["protocol"] != "":
-			labels := maps.Clone(m.labels)
-			labels["protocol"] = "amqp10"
-			out <- prometheus.MustNewConstMetric(c.nodeDescs[i], m.kind, m.value(s)-m.value(amqp10))
-			out <- newConstMetric(m.name, helpText(m), m.kind, m.value(amqp10), labels)
-		case !m.isMisleadingZero(s):
-			out <- prometheus.MustNewConstMetric(c.nodeDescs[i], m.kind, m.value(s))
+		value := m.value(s)
+		if m.labels["protocol"] != "" {
+			for protocol, part := range parts {
+				labels := maps.Clone(m.labels)
+				labels["protocol"] = protocol
+				out <- newConstMetric(m.name, helpText(m), m.kind, m.value(part), labels)
+				value -= m.value(part)
+			}
+		}
+		if !m.isMisleadingZero(s) {
+			out <- prometheus.MustNewConstMetric(c.nodeDescs[i], m.kind, value)
 		}
 	}
+}
+
+func (c *collector) collectSizes(out chan<- prometheus.Metric, total *api.Stats, parts map[string]*api.Stats) {
+	otherCount, otherBytes, others := total.Received, total.ReceivedBytes, map[float64]uint64{}
+	for upTo, count := range total.ReceivedSizes {
+		others[float64(upTo)] = count
+	}
+	for protocol, part := range parts {
+		sizes := map[float64]uint64{}
+		for upTo := range total.ReceivedSizes {
+			sizes[float64(upTo)] = part.ReceivedSizes[upTo]
+			others[float64(upTo)] -= part.ReceivedSizes[upTo]
+		}
+		otherCount, otherBytes = otherCount-part.Received, otherBytes-part.ReceivedBytes
+		out <- prometheus.MustNewConstHistogram(c.sizesDesc, part.Received, float64(part.ReceivedBytes), sizes, protocol)
+	}
+	out <- prometheus.MustNewConstHistogram(c.sizesDesc, otherCount, float64(otherBytes), others, "amqp091")
 }
 
 // Collect implements prometheus.Collector.

@@ -112,11 +112,12 @@ func (p *preparedNode) build() (*Node, error) {
 	n.broker = broker.New(lane{c, n.metadataLedFor}, broker.Options{
 		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits, Budget: n.alarm.Budget, SpooledBytes: n.spool.Bytes,
 		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Record, Watcher: n.events,
-		AddStreamGroups: func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
-		Absent:          func(ctx context.Context, id mq.NodeID) bool { return c.IsAbsent(ctx, string(id)) },
-		Stopping:        n.stopping.Load,
-		Zone:            cfg.Zone,
-		CPUScarcity:     cfg.CPUScarcity,
+		AddStreamGroups:  func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
+		Absent:           func(ctx context.Context, id mq.NodeID) bool { return c.IsAbsent(ctx, string(id)) },
+		Stopping:         n.stopping.Load,
+		Zone:             cfg.Zone,
+		RetainedMaxBytes: cfg.MQTT.RetainedBytesMax,
+		CPUScarcity:      cfg.CPUScarcity,
 	})
 	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})
@@ -186,6 +187,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	moves := &admin.Mover{ID: mq.NodeID(c.ID()), Name: n.cfg.Name, Broker: b, Peers: network, Audit: n.audit.Record, Log: n.slog}
 	tails := admin.Tails{ID: mq.NodeID(c.ID()), Broker: b, Peers: network}
 	logins := &login.Operators{Backends: n.logins, Config: config, Starting: n.isStarting, HasMetadataLeader: n.hasMetadataLeader}
+	mqtt := admin.MQTT{Broker: b, Exchange: func() string { return config().MQTT.Exchange }}
 	refusals := n.audit.ShareRefusals(network)
 	n.streamDirectory = &advertise.Directory{Transport: c, Own: n.streamAddresses}
 	for _, service := range []interface{ HandlePeers() }{n.recovery, n.members, n.reporter, history, clients, flows, moves, tails, n.links, streamReports, n.streamDirectory} {
@@ -195,12 +197,12 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		Commands: command.Node{
 			Status: n.reporter, Logins: logins, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
 			Explainer: explainer, Members: n.members, Maintenance: n.maintenance, Alarms: n.alarm, Process: n, Refusals: refusals, Links: n.links,
-			Streams: streamReports, ConsumerGroups: queues.ConsumerGroups, Resetter: n.resetter,
+			Streams: streamReports, ConsumerGroups: queues.ConsumerGroups, Resetter: n.resetter, MQTT: mqtt,
 		},
 		API: resource.Node{
 			Status: n.reporter, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
 			Explainer: explainer, Environment: n.Environment, Restrictions: n.Restrictions, Note: n.audit.Record, Refusals: refusals, Flows: flows.List,
-			Links: n.links, Streams: streamReports,
+			Links: n.links, Streams: streamReports, MQTT: mqtt,
 		},
 		Metadata: n.metadata, Logins: logins, Backups: n.metadata,
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},

@@ -87,6 +87,7 @@ func (n *Node) ApplyPlugins() error {
 	}
 	cfg.Plugins, cfg.Events, cfg.Stamps = next.Plugins, next.Events, next.Stamps
 	n.liveCfg.Store(&cfg)
+	n.broker.Retained.SetMaxBytes(cfg.MQTT.RetainedBytesMax)
 	n.clients.Configure(n.frontendConfig(&cfg))
 	n.serveNewPortsLocked()
 	return nil

@@ -38,6 +38,7 @@ func allExpectations() expectations {
 	all.addMessageRoutes()
 	all.addClientRoutes()
 	all.addStreamRoutes()
+	all.addMQTTRoutes()
 	all.addLinkRoutes()
 	all.addCommands()
 	return all
@@ -163,6 +164,15 @@ func (all expectations) addStreamRoutes() {
 	all.add(expectation{needs: persona.canSeeObjects, shows: "{user}", shownTo: persona.canSeeClients}, "GET "+stream+"readers")
 }
 
+func (all expectations) addMQTTRoutes() {
+	const sessions, retained = "warren/mqtt/sessions/{vhost}", "warren/mqtt/retained/{vhost}"
+	canUseTopics := func(r persona, p scope) bool { return p.vhost != "farvh" && !r.isRestricted() }
+	all.add(expectation{needs: persona.canAudit, shows: "{user}"}, "GET "+sessions)
+	all.add(expectation{needs: persona.canAdminister}, "DELETE "+sessions+"/{client_id}")
+	all.add(expectation{needs: canUseTopics, shows: "retained text"}, "GET "+retained)
+	all.add(expectation{needs: canUseTopics}, "DELETE "+retained+"/{topic}")
+}
+
 func (all expectations) addLinkRoutes() {
 	const vhostField = `"vhost":"{vhost}"`
 	canSeeLinks := func(r persona, p scope) bool { return r.canAudit(p) || r.canSetPolicies(p) }
@@ -209,6 +219,7 @@ set_permissions_globally set_replicas set_user_limits set_user_tags set_vhost_ta
 join_cluster reset force_reset
 stop_app tail trace_off trace_on trace_route update_vhost_metadata version wait why
 activate_stream_consumer list_plugins list_stomp_connections reload_plugins
+delete_mqtt_session delete_retained_messages list_mqtt_connections list_mqtt_sessions list_retained_messages
 delete_shovel federation_status restart_federation_link restart_shovel shovel_status
 add_super_stream delete_super_stream list_stream_consumer_groups list_stream_group_consumers
 list_stream_connections list_stream_consumers list_stream_publishers list_stream_tracking reset_offset stream_status`

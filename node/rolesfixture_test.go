@@ -103,7 +103,7 @@ func startRolesFixture(t *testing.T) *rolesFixture {
 	cfg.CachedLogins.Backend = settings.AuthStep{Authn: settings.AuthHTTP}
 	cfg.HTTPLogins.User, cfg.HTTPLogins.VHost = backend.URL+"/user", backend.URL+"/vhost"
 	cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = backend.URL+"/resource", backend.URL+"/topic"
-	cfg.Stream.Listen = "127.0.0.1:0"
+	cfg.Stream.Listen, cfg.MQTT.Listen = "127.0.0.1:0", "127.0.0.1:0"
 	b := &rolesFixture{start(t, cfg).awaitReady(), map[string]*amqp091.Connection{}, map[string]string{}, map[string]net.Conn{}}
 	b.populate(primaryScope())
 	b.populate(secondaryScope())
@@ -203,6 +203,21 @@ func (b *rolesFixture) populate(p scope) {
 	if b.streams[p.firstPrefix] == nil {
 		b.streams[p.firstPrefix] = b.openStreamClient(p)
 	}
+	if !strings.Contains(must("GET", "/api/warren/mqtt/sessions/{vhost}", ""), "device") || !strings.Contains(must("GET", "/api/warren/mqtt/retained/{vhost}", ""), "text") {
+		b.populateMQTT(p)
+	}
+}
+
+// populateMQTT leaves an offline session and a retained message in a scope's vhost.
+func (b *rolesFixture) populateMQTT(p scope) {
+	user := p.vhost + "-client"
+	c := mustConnectMQTT(b.t, b.dialMQTT(), persistentConnect("device", p.vhost+":"+user, user))
+	retainMQTT(b.t, c, "a", "retained text")
+	c.Conn.Close()
+	await(b.t, "the MQTT client to be offline", func() bool {
+		return !strings.Contains(b.mustSend("GET", "/api/warren/mqtt/sessions/"+p.vhost, ""), `"connected":true`) &&
+			!strings.Contains(b.mustSend("GET", "/api/connections", ""), "MQTT")
+	})
 }
 
 // runMove runs a move from a scope's queue to completion.
@@ -277,7 +292,7 @@ func (b *rolesFixture) expand(text string, p scope) string {
 		"{queue}", p.secondPrefix+".q", "{exchange}", p.firstPrefix+".x", "{source}", p.firstPrefix+".x", "{destination}", p.secondPrefix+".y", "{key}", "k",
 		"connections/{name}", "connections/"+connection, "channels/{name}", "channels/"+connection+"%20(1)",
 		"{stream}", p.secondPrefix+".s", "{connection}", url.PathEscape(streamConnectionName(b.streams[p.firstPrefix])),
-		"{component}", "vhost-limits", "{limit}", "max-queues",
+		"{client_id}", "device", "{topic}", "a", "{component}", "vhost-limits", "{limit}", "max-queues",
 		"{link}", link.Handle(api.LinkID{Kind: link.ExchangeFederation, VHost: p.vhost, Name: "amq.match", Upstream: "up"}),
 		"global-parameters/{name}", "global-parameters/shared", "{name}", p.vhost+"-policy",
 		"{node}", "one", "{port}", port, "{protocol}", "amqp", "{within}", "1", "{unit}", "days", "{size}", "1", "{pattern}", "q", "{password}", "x",

@@ -58,7 +58,7 @@ var exemptFunctions = map[string]string{
 	"broker/topology/permit.Direct":      "the same",
 	"broker/topology/permit.routingKeys": "the same",
 	"broker/topology/permit.Write":       "a Grant has a meta.Current",
-	"broker/topology/permit.ReadsTopic":  "the same",
+	"broker/topology/permit.ReadTopic":   "the same",
 }
 
 // Certificates reports code outside certifiers that constructs a meta.Current. The zero value may be returned

@@ -102,6 +102,8 @@ type Connection struct {
 	ImplicitConnect bool   `json:"implicit_connect,omitempty"`
 	// ContainerID is the name that a client of AMQP 1.0 gives itself.
 	ContainerID string `json:"container_id,omitempty"`
+	// ClientID identifies the session of an MQTT client.
+	ClientID string `json:"client_id,omitempty"`
 	ConnectionTLS
 }
 

@@ -55,11 +55,14 @@ type Logins struct {
 	// The parts of these counts that are due to clients of AMQP 1.0.
 	AMQP10Succeeded uint64 `json:"amqp10_succeeded,omitempty"`
 	AMQP10Failed    uint64 `json:"amqp10_failed,omitempty"`
+	// The parts that are due to MQTT clients.
+	MQTTSucceeded uint64 `json:"mqtt_succeeded,omitempty"`
+	MQTTFailed    uint64 `json:"mqtt_failed,omitempty"`
 }
 
 // ProtocolLogins are the Logins of one protocol.
 type ProtocolLogins struct {
-	Protocol string // amqp10, or amqp091 for all others
+	Protocol string // amqp10, mqtt, or amqp091 for all others
 	Logins
 }
 
@@ -68,10 +71,14 @@ func (l *Logins) ByProtocol() []ProtocolLogins {
 	if l == nil {
 		return nil
 	}
-	return []ProtocolLogins{
-		{"amqp091", Logins{Succeeded: l.Succeeded - l.AMQP10Succeeded, Failed: l.Failed - l.AMQP10Failed}},
+	all := []ProtocolLogins{
+		{"amqp091", Logins{Succeeded: l.Succeeded - l.AMQP10Succeeded - l.MQTTSucceeded, Failed: l.Failed - l.AMQP10Failed - l.MQTTFailed}},
 		{"amqp10", Logins{Succeeded: l.AMQP10Succeeded, Failed: l.AMQP10Failed}},
 	}
+	if l.MQTTSucceeded+l.MQTTFailed > 0 {
+		all = append(all, ProtocolLogins{"mqtt", Logins{Succeeded: l.MQTTSucceeded, Failed: l.MQTTFailed}})
+	}
+	return all
 }
 
 // LedQueue holds the statistics of a queue that the reporting node leads.

@@ -8,7 +8,7 @@ type Refusal struct {
 	Node    string `json:"node"`
 	User    string `json:"user"`
 	Address string `json:"address"`
-	Via     string `json:"via"`    // amqp, amqp10, stomp, stream, http or ctl
+	Via     string `json:"via"`    // amqp, amqp10, mqtt, stomp, stream, http or ctl
 	Action  string `json:"action"` // login, request, or a method such as queue.declare
 	VHost   string `json:"vhost"`
 	Name    string `json:"name"` // the queue, exchange or request

@@ -68,6 +68,9 @@ type Stats struct {
 
 	// AMQP10 is the part of the counts of channels and messages that is due to clients of AMQP 1.0. It may be nil.
 	AMQP10 *Stats `json:"-"`
+	// Parts has the corresponding parts of further protocols, by their labels in metrics.
+	Parts map[string]*Stats `json:"-"`
+	MQTT  MQTTStats         `json:"-"`
 
 	// LogWrites counts the writes to the queues' log, each with an fsync. LogWriteTime is their total
 	// duration.

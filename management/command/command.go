@@ -131,7 +131,7 @@ func All() []Command {
 		policyCommands(), vhostLimitCommands(), userLimitCommands(), parameterCommands(), vhostEditCommands(), vhostLifecycleCommands(), tracingCommands(),
 		queueListCommands(), queueChangeCommands(), exchangeCommands(), messageCommands(), tailCommands(), moveCommands(), delayedMessageCommands(), connectionCommands(), closeCommands(),
 		linkCommands(), backupCommands(), restoreCommands(), definitionCommands(), upgradeCommands(), diagnosisCommands(), explainCommands(), historyCommands(),
-		streamCommands(), streamClientCommands(), superStreamCommands(), consumerGroupCommands(), stompCommands(),
+		streamCommands(), streamClientCommands(), superStreamCommands(), consumerGroupCommands(), stompCommands(), mqttCommands(),
 	)
 }
 

@@ -57,7 +57,7 @@ func connectionCommands() []Command {
 				{"peer_port", "Client port"},
 				{"state", "Connection state, such as running or blocked"},
 			},
-			Optional: append(connectionColumns(), Term{"container_id", "Container ID of an AMQP 1.0 client"}),
+			Optional: append(connectionColumns(), Term{"container_id", "Container ID of an AMQP 1.0 client"}, Term{"client_id", "Client ID of an MQTT client"}),
 			Empty:    slices.Concat(connectionNumericColumns(), connectionTLSColumns()),
 			Banner:   bannerf("Listing connections ..."),
 		},

@@ -26,6 +26,7 @@ type Node struct {
 	Moves       Mover
 	Links       api.Links
 	Streams     api.Streams
+	MQTT        api.MQTT
 	Clients     Clients
 	Explainer   Explainer
 	Members     Members

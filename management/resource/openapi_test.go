@@ -40,6 +40,7 @@ func TestSchemasMatchGoTypes(t *testing.T) {
 		"MigrationSource": api.MigrationSource{}, "MigrationSelection": api.MigrationSelection{}, "MigrationPlan": api.MigrationPlan{},
 		"MigrationBacklog": api.MigrationBacklog{}, "MigrationClient": api.MigrationClient{}, "MigrationObstacle": api.MigrationObstacle{},
 		"MigrationStatus": api.MigrationStatus{}, "MigrationQueue": api.MigrationQueue{}, "MigrationResult": api.MigrationResult{},
+		"MQTTSessionPage": api.MQTTSessionPage{}, "MQTTSession": api.MQTTSession{}, "RetainedPage": api.RetainedPage{}, "RetainedMessage": api.RetainedMessage{},
 		"StreamPage": api.StreamPage{}, "StreamMessage": api.StreamMessage{},
 		"PolicyChange": command.PolicyChange{}, "ArgumentChange": command.ArgumentChange{},
 	} {

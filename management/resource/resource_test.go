@@ -43,7 +43,7 @@ func servicesOf(n fakeNode) Node {
 	return Node{
 		Metadata: n, Clients: n, Moves: n, Explainer: n, Status: n, History: n, Queues: n, Messages: n, Doctor: n.Doctor(),
 		Environment: n.Environment, Restrictions: n.Restrictions, Note: n.Note, Refusals: n.Refusals,
-		Links: n.Commands().Links, Streams: n.Commands().Streams,
+		Links: n.Commands().Links, Streams: n.Commands().Streams, MQTT: n.Commands().MQTT,
 		Tails: echoTails{}, Flows: func(context.Context, string) ([]flowmap.Client, bool) { return nil, true },
 	}
 }

@@ -22,6 +22,7 @@ type Node struct {
 	Moves     command.Mover
 	Links     api.Links
 	Streams   api.Streams
+	MQTT      api.MQTT
 	Tails     command.Tails
 	Explainer command.Explainer
 	Status    Status
@@ -95,7 +96,7 @@ func routes() []route {
 	return slices.Concat(
 		overviewRoutes(), nodeRoutes(), healthRoutes(), vhostRoutes(), userRoutes(), permissionRoutes(), exchangeRoutes(), queueRoutes(), bindingRoutes(), messageRoutes(), browseRoutes(), tailRoutes(), moveRoutes(),
 		policyRoutes(), explainRoutes(), delayedMessageRoutes(), parameterRoutes(), limitRoutes(), clientRoutes(), definitionRoutes(), featureRoutes(), replicaRoutes(), internalRoutes(),
-		groupRoutes(), linkRoutes(), streamRoutes(), superStreamRoutes(),
+		groupRoutes(), linkRoutes(), streamRoutes(), superStreamRoutes(), mqttRoutes(),
 	)
 }
 

@@ -109,7 +109,7 @@ func (s Tails) Tail(ctx context.Context, caller api.Caller, req api.Tail) (out a
 		// tap's count of skipped messages would reveal the contents of messages that the user may not read.
 		r.Filter = tail.Filter{}
 		isVisible = func(c mq.Content) (bool, error) {
-			return matcher.Match(c) && topicGrant.ReadsTopic(req.Exchange, string(c.RoutingKey())), ctx.Err()
+			return matcher.Match(c) && topicGrant.ReadTopic(req.Exchange.Name, string(c.RoutingKey())) == nil, ctx.Err()
 		}
 	}
 	nodes := s.Broker.View().Nodes()

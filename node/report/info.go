@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"runtime/metrics"
 	"slices"
+	"strings"
 	"time"
 
 	"warren/broker/shard"
@@ -67,6 +68,12 @@ func (r *Reporter) Info() api.NodeInfo {
 	info.Logins = &api.Logins{
 		Succeeded: clients.Logins, Failed: clients.LoginsFailed,
 		AMQP10Succeeded: clients.Alternative.Logins, AMQP10Failed: clients.Alternative.LoginsFailed,
+	}
+	for label, part := range clients.Parts {
+		if strings.HasPrefix(label, "mqtt") {
+			info.Logins.MQTTSucceeded += part.Logins
+			info.Logins.MQTTFailed += part.LoginsFailed
+		}
 	}
 	info.Mechanisms, info.DefaultQueueType = config.UsableMechanisms(), config.NewVHosts.QueueType
 	if config.LogFile != "" {
@@ -197,6 +204,12 @@ func (r *Reporter) Stats() api.Stats {
 	s.AMQP10 = &api.Stats{Routed: brokerStats.Shards.EnqueuedAMQP10}
 	setClientStats(&s, &clientStats)
 	setClientStats(s.AMQP10, clientStats.Alternative)
+	s.Parts = map[string]*api.Stats{}
+	for label, part := range clientStats.Parts {
+		s.Parts[label] = new(api.Stats)
+		setClientStats(s.Parts[label], part)
+	}
+	s.MQTT = r.mqttStats()
 	log := r.Cluster.LogStats()
 	s.LogWrites, s.LogWriteTime = log.Rounds, log.Time
 	p := r.Pager.Stats()
@@ -226,6 +239,16 @@ func (r *Reporter) Stats() api.Stats {
 		s.Outboxes = append(s.Outboxes, api.OutboxStats{Group: uint64(o.Group), Bytes: uint64(o.Bytes), Oldest: o.Age})
 	}
 	s.Rebuilds = r.Replicas.Rebuilds()
+	return s
+}
+
+func (r *Reporter) mqttStats() api.MQTTStats {
+	transient := r.Broker.Fanout.Stats()
+	s := api.MQTTStats{
+		Sessions: uint64(r.Broker.MQTTSessions.Connected()), Subscriptions: transient.Subscriptions, QueuedBytes: transient.QueuedBytes,
+		Dropped: transient.Dropped, Disconnected: transient.Disconnected,
+	}
+	s.Retained, s.RetainedBytes = r.Broker.Retained.LedUsage()
 	return s
 }
 

@@ -84,7 +84,7 @@ func TestAllViewsEscapeNames(t *testing.T) {
 		{"#/vhosts", xssName}, {"#/vhosts/" + escapedName, xssName}, {"#/definitions", "Upload"}, {"#/changes", xssName}, {"#/refusals", "the password is wrong"}, {"#/exchanges/%2F/" + escapedName, xssName}, {"#/connections/" + escapedConn, xssName},
 		{"#/channels/" + escapedConn + "%20(1)", xssName}, {"#/queues/%2F/" + escapedName, xssName}, {"#/queues/%2F/" + escapedName + "?at=1", "onerror"},
 		{"#/queues/%2F/" + escapedName + "?tab=consumers", xssName}, {"#/queues/%2F/" + escapedName + "?tab=bindings", xssName}, {"#/queues/%2F/" + escapedName + "?tab=settings", xssName},
-		{"#/queues/%2F/" + escapedName + "?tab=replicas", "follower"},
+		{"#/queues/%2F/" + escapedName + "?tab=replicas", "follower"}, {"#/mqtt", "Retained messages"},
 	} {
 		b.runActions(chromedp.EmulateViewport(1280, 800))
 		b.visit(view.address)

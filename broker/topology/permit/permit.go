@@ -133,14 +133,14 @@ func (g *Grant) TakeKept(exchange string) error {
 	return g.access.ReadExchange(g.current, exchange)
 }
 
-// LimitsTopics reports whether ReadsTopic may refuse some routing keys of an exchange.
+// LimitsTopics reports whether ReadTopic may refuse some routing keys of an exchange.
 func (g *Grant) LimitsTopics(x *meta.Exchange) bool {
 	return x.Type == "topic" && (g.user.Rights != nil || g.View().TopicPermission(g.user.Name, x.VHost, x.Name) != nil)
 }
 
-// ReadsTopic reports whether the user may bind to a topic exchange with a routing key.
-func (g *Grant) ReadsTopic(x *meta.Exchange, key string) bool {
-	return g.access.AllowTopic(g.View(), "read", x.Name, key) == nil
+// ReadTopic checks that the user may bind to a topic exchange with a routing key.
+func (g *Grant) ReadTopic(exchange, key string) error {
+	return g.access.AllowTopic(g.View(), "read", exchange, key)
 }
 
 // Write checks only the permission to write to an exchange.

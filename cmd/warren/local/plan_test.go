@@ -25,3 +25,18 @@ func TestCommandLineShellQuoting(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestFixedPortsAreDistinct(t *testing.T) {
+	for nodes := 1; nodes <= nodesMax; nodes++ {
+		o, used := Options{Nodes: nodes, BasePort: 5672, MQTTPort: 1883}, map[int]bool{}
+		for i := range nodes {
+			p := o.fixedPorts(i)
+			for _, port := range []int{p.amqp, p.http, p.metrics, p.cluster, p.amqps, p.https, p.mqtt, p.webMQTT} {
+				if used[port] && port != 0 {
+					t.Errorf("%d nodes use the port %d twice", nodes, port)
+				}
+				used[port] = true
+			}
+		}
+	}
+}

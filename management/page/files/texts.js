@@ -14,6 +14,7 @@ const subjects = [
 	'links',
 	'map',
 	'messages',
+	'mqtt',
 	'overview',
 	'policies',
 	'queues',

@@ -26,6 +26,7 @@ export const views = [
 	{ at: 'connections', files: { 0: 'connections', 1: 'connection' }, name: () => t('Connections'), group: 'clients', icon: 'M7 13l6-6M8 5l2-2a4 4 0 0 1 6 6l-2 2M12 15l-2 2a4 4 0 0 1-6-6l2-2' },
 	{ at: 'channels', files: { 0: 'channels', 1: 'channel' }, name: () => t('Channels'), group: 'clients', icon: 'M4 3v14M10 3v14M16 3v14' },
 	{ at: 'consumers', files: { 0: 'consumers' }, name: () => t('Consumers'), group: 'clients', icon: 'M3 10h10M9 6l4 4-4 4M17 4v12' },
+	{ at: 'mqtt', files: { 0: 'mqtt' }, name: () => 'MQTT', group: 'clients', icon: 'M4 16h.01M4 10a6 6 0 0 1 6 6M4 4a12 12 0 0 1 12 12' },
 
 	{ at: 'nodes', files: { 0: 'nodes', 1: 'node' }, name: () => t('Nodes'), group: 'cluster', tag: 'monitoring', icon: 'M3 4h14v5H3zM3 11h14v5H3zM6 6.5h1M6 13.5h1' },
 	{ at: 'policies', files: { 0: 'policies' }, name: () => t('Policies'), group: 'cluster', tag: 'policymaker', ofVHost: true, icon: 'M5 3h10v14H5zM8 7h4M8 10h4' },

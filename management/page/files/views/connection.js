@@ -81,6 +81,7 @@ export function show(c, { connection: x, channels, findings, sessions }) {
 		[t('Sent'), size(x.send_oct)],
 	];
 	if (x.container_id) facts.push([t('Container ID'), x.container_id]);
+	if (x.client_id) facts.push([t('Client ID'), x.client_id]);
 	return [
 		h(
 			'div.heads',

@@ -18,7 +18,7 @@ export const title = () => t('Connections');
 export const load = (c) => list(c, c.query.vhost ? at`vhosts/${c.query.vhost}/connections` : 'connections');
 
 /** The name that a client gave itself, or else its address. @param {Obj} x a connection, or the details of one */
-export const clientName = (x) => x.user_provided_name || x.name.split(' -> ')[0];
+export const clientName = (x) => x.user_provided_name || x.client_id || x.name.split(' -> ')[0];
 
 /** @param {Obj} x */
 export function client(x) {
@@ -44,7 +44,7 @@ export function show(c, data) {
 					sort: 'user_provided_name',
 					show: (x) => [
 						h('a', { href: link(['connections', x.name]) }, clientName(x)),
-						x.user_provided_name && h('small', null, `${x.peer_host}:${x.peer_port}`),
+						(x.user_provided_name || x.client_id) && h('small', null, `${x.peer_host}:${x.peer_port}`),
 					],
 				},
 				{ id: 'user', label: t('User'), phone: false, sort: 'user', show: (x) => x.user },
@@ -67,6 +67,7 @@ export function show(c, data) {
 				},
 				{ id: 'node', label: t('Node'), sort: 'node', show: (x) => x.node },
 				{ id: 'since', label: t('Connected for'), phone: false, sort: 'connected_at', show: (x) => duration(Date.now() - x.connected_at) },
+				{ id: 'protocol', label: t('Protocol'), off: true, sort: 'protocol', show: (x) => x.protocol },
 				{ id: 'client', label: t('Library'), off: true, sort: 'client_properties.product', show: client },
 				{ id: 'tls', label: 'TLS', off: true, sort: 'ssl', show: (x) => (x.ssl ? t('yes') : t('no')) },
 				{ id: 'received', label: t('Received'), off: true, number: true, sort: 'recv_oct', show: (x) => size(x.recv_oct) },

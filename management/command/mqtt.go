@@ -1,0 +1,169 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"warren/management/api"
+	"warren/mq"
+)
+
+// mqttCountMax bounds the reply of a list of sessions or retained messages.
+const mqttCountMax = 10_000
+
+// mqttTask runs the commands for MQTT sessions and retained messages.
+type mqttTask struct {
+	messageTask
+	mqtt api.MQTT
+}
+
+func (mqttTask) Bind(t *task, n *Node) mqttTask { return mqttTask{messageTask{}.Bind(t, n), n.MQTT} }
+
+func mqttCommands() []Command {
+	paging := []Option{
+		{Name: "from", Value: "<name>", Help: "Start at this value of the first column"},
+		{Name: "count", Default: mqttCountMax, Value: "<n>", Help: "List at most n rows (default and maximum 10000)"},
+	}
+	return []Command{
+		{
+			Name: "list_mqtt_connections", Group: GroupConnections, Args: "[<column> ...]",
+			Help:     "List the MQTT connections on all nodes",
+			Details:  "The list includes MQTT over WebSocket.",
+			Examples: []string{"list_mqtt_connections client_id user protocol"},
+			NumArgs:  Count{0, -1},
+			Do:       newAction(clientTask.listMQTTConnections),
+			Columns:  []Term{{"client_id", "Client ID"}, {"conn_name", "Connection name (client and server addresses), for close_connection"}},
+			Optional: slices.Concat([]Term{{"connection_state", "running or blocked"}, {"connection", "Same as pid"}},
+				slices.DeleteFunc(connectionColumns(), func(c Term) bool { return c.Name == "name" })),
+			Empty: append(connectionTextColumns(), "clean_sess", "will_msg", "exchange", "prefetch", "ssl_login_name", "retainer_pid",
+				"messages_unconfirmed", "messages_unacknowledged"),
+			Banner: bannerf("Listing MQTT connections ..."),
+		},
+		{
+			Name: "list_mqtt_sessions", Group: GroupConnections, Args: "[<prefix>]",
+			Help:     "List the MQTT sessions whose client IDs have a prefix, or all",
+			Examples: []string{"list_mqtt_sessions sensor-"},
+			NumArgs:  Count{0, 1}, Options: paging,
+			Do: newAction(mqttTask.listSessions, requireVHost),
+			Columns: []Term{
+				{"client_id", "Client ID"}, {"user", "User of the latest connection"}, {"node", "Node of the connection; empty if the client is offline"},
+				{"persistent", "Whether the session outlives its connection"}, {"has_will", "Whether a will is set"},
+				{"expires", "Time at which an offline session ends, in UTC"}, {"subscriptions", "Topic filters of a persistent session"},
+			},
+			Banner: bannerf(`Listing MQTT sessions in vhost "%s" ...`, vhostName),
+		},
+		{
+			Name: "delete_mqtt_session", Group: GroupConnections, Args: "<client-id>",
+			Help:     "Delete an MQTT session with its subscriptions and messages, and disconnect its client",
+			Examples: []string{"delete_mqtt_session sensor-7"},
+			NumArgs:  Count{1, 1},
+			Do:       newAction(mqttTask.deleteSession, requireVHost),
+			Banner:   bannerf(`Deleting MQTT session "%s" in vhost "%s" ...`, bannerArg(0), vhostName),
+		},
+		{
+			Name: "list_retained_messages", Group: GroupMessages, Args: "[<filter>]",
+			Help:     "List the retained MQTT messages that match a topic filter, or all",
+			Examples: []string{"list_retained_messages 'home/+/temperature'"},
+			NumArgs:  Count{0, 1}, Options: paging,
+			Do: newAction(mqttTask.listRetained, requireVHost),
+			Columns: []Term{
+				{"topic", "Topic"}, {"qos", "QoS of the publish"}, {"expires", "Time at which the message expires, in UTC"},
+				{"payload_bytes", "Payload size in bytes"}, {"payload", "First 256 bytes of the payload"},
+			},
+			Banner: bannerf(`Listing retained messages in vhost "%s" ...`, vhostName),
+		},
+		{
+			Name: "delete_retained_messages", Group: GroupMessages, Args: "<filter>",
+			Help:     "Delete the retained MQTT messages that match a topic filter",
+			Details:  "Subscribers are not notified.",
+			Examples: []string{"delete_retained_messages 'home/garage/#'"},
+			NumArgs:  Count{1, 1}, LongRunning: true,
+			Do:     newAction(mqttTask.deleteRetained, requireVHost),
+			Banner: bannerf(`Deleting retained messages of "%s" in vhost "%s" ...`, bannerArg(0), vhostName),
+		},
+	}
+}
+
+func (t clientTask) listMQTTConnections(ctx context.Context) (api.Reply, error) {
+	r, err := t.listConnections(ctx)
+	r.Rows = slices.DeleteFunc(r.Rows, func(row api.Row) bool {
+		protocol, _ := row["protocol"].(string)
+		return !strings.Contains(protocol, "MQTT")
+	})
+	for _, row := range r.Rows {
+		row["conn_name"], row["connection_state"], row["connection"] = row["name"], row["state"], row["pid"]
+	}
+	return r, err
+}
+
+func (t mqttTask) query() (api.MQTTQuery, error) {
+	count, err := t.intOption("count")
+	return api.MQTTQuery{
+		VHost: t.VHost, Filter: t.arg(0), From: t.Options["from"], Count: min(cmp.Or(count, mqttCountMax), mqttCountMax), BodyBytes: listPayloadBytes,
+	}, err
+}
+
+// pageReply returns an empty reply, with a warning if another page begins at next.
+func pageReply(next string) (r api.Reply) {
+	if next != "" {
+		r.Warning = fmt.Sprintf("the list is incomplete: continue with --from %q", next)
+	}
+	return r
+}
+
+func formatExpiry(ms int64) string {
+	if ms == 0 {
+		return ""
+	}
+	return time.UnixMilli(ms).UTC().Format(time.RFC3339)
+}
+
+func (t mqttTask) listSessions(ctx context.Context) (api.Reply, error) {
+	q, err := t.query()
+	if err != nil {
+		return api.Reply{}, err
+	}
+	page, err := t.mqtt.Sessions(ctx, q)
+	r := pageReply(page.Next)
+	for _, s := range page.Items {
+		r.Rows = append(r.Rows, api.Row{
+			"client_id": s.ClientID, "user": s.User, "node": s.Node, "persistent": s.Persistent, "has_will": s.HasWill,
+			"expires": formatExpiry(s.ExpiresMs), "subscriptions": s.Subscriptions,
+		})
+	}
+	return r, err
+}
+
+func (t mqttTask) deleteSession(ctx context.Context) (api.Reply, error) {
+	err := t.mqtt.DeleteSession(ctx, t.VHost, t.arg(0))
+	if e, ok := errors.AsType[*mq.Error](err); ok && e.Code == mq.NotFound {
+		err = api.Refused(api.ExitUnavailable, "%s", e.Text)
+	}
+	return api.Reply{}, err
+}
+
+func (t mqttTask) listRetained(ctx context.Context) (api.Reply, error) {
+	q, err := t.query()
+	if err != nil {
+		return api.Reply{}, err
+	}
+	page, err := t.mqtt.Retained(ctx, t.caller(), q)
+	r := pageReply(page.Next)
+	for _, m := range page.Items {
+		if m.Truncated {
+			m.Payload += "…"
+		}
+		r.Rows = append(r.Rows, api.Row{"topic": m.Topic, "qos": m.QoS, "expires": formatExpiry(m.ExpiresMs), "payload_bytes": m.PayloadBytes, "payload": m.Payload})
+	}
+	return r, err
+}
+
+func (t mqttTask) deleteRetained(ctx context.Context) (api.Reply, error) {
+	deleted, err := t.mqtt.DeleteAllRetained(ctx, t.VHost, t.arg(0))
+	return api.Reply{Message: fmt.Sprintf("Retained messages deleted: %d", deleted)}, err
+}

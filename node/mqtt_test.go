@@ -1,0 +1,249 @@
+package node
+
+import (
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gobwas/ws"
+	"github.com/gobwas/ws/wsutil"
+
+	"warren/frontend/mqtt/mqtttest"
+	"warren/frontend/mqtt/wire"
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/node/listener"
+)
+
+func (r *testNode) portAddress(use listener.Use, index int) string {
+	return r.ports.For(use)[index].Addr().String()
+}
+
+func (r *testNode) dialMQTT() net.Conn {
+	r.t.Helper()
+	nc, err := r.dialTCP("tcp", r.portAddress(listener.MQTT, 0))
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { nc.Close() })
+	return nc
+}
+
+// tryMQTT sends a CONNECT of version 5.0 on a connection, and returns the reason in the CONNACK.
+func tryMQTT(t *testing.T, nc net.Conn, p *wire.Connect) (*mqtttest.Client, wire.Reason) {
+	t.Helper()
+	_ = nc.SetDeadline(time.Now().Add(waitTimeout))
+	c := mqtttest.New(nc, wire.V5)
+	p.Version = wire.V5
+	ack, err := c.Connect(p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c, ack.Reason
+}
+
+func mustConnectMQTT(t *testing.T, nc net.Conn, p *wire.Connect) *mqtttest.Client {
+	t.Helper()
+	c, reason := tryMQTT(t, nc, p)
+	if reason != wire.Success {
+		t.Fatalf("client %q was refused: %v", p.ClientID, reason)
+	}
+	return c
+}
+
+// persistentConnect returns a CONNECT for a session that lasts an hour.
+func persistentConnect(clientID, user, password string) *wire.Connect {
+	return &wire.Connect{ClientID: clientID, User: user, Password: password, Properties: wire.Properties{}.WithInt(wire.SessionExpiryInterval, 3600)}
+}
+
+// exchangeMQTT sends a packet, and returns the response.
+func exchangeMQTT[P wire.Packet](t *testing.T, c *mqtttest.Client, p wire.Packet) P {
+	t.Helper()
+	if err := c.Send(p); err != nil {
+		t.Fatal(err)
+	}
+	response, err := mqtttest.Expect[P](c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return response
+}
+
+func retainMQTT(t *testing.T, c *mqtttest.Client, topic, payload string) {
+	t.Helper()
+	ack := exchangeMQTT[*wire.Ack](t, c, &wire.Publish{Topic: []byte(topic), Payload: []byte(payload), QoS: 1, ID: 1, Retain: true})
+	if ack.Reason != wire.Success && ack.Reason != wire.NoMatchingSubscribers {
+		t.Fatalf("the publish to %q was refused: %v", topic, ack.Reason)
+	}
+}
+
+func TestMQTTOverTLSAndWebSocket(t *testing.T) {
+	t.Parallel()
+	n := startTLSNodeWith(t, func(c *Config) {
+		c.MQTT.TLSListen, c.MQTT.CertificateLogin, c.WebMQTT.Listen, c.WebMQTT.TLS = "127.0.0.1:0", true, "127.0.0.1:0", c.AMQPTLS
+	})
+	n.addUser("ann")
+	secure, err := tls.Dial("tcp", n.portAddress(listener.MQTT, 0), n.clientConfig(n.ann))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer secure.Close()
+	mustConnectMQTT(t, secure, &wire.Connect{ClientID: "secure"})
+	for i, c := range []struct{ url, subprotocol string }{
+		{"ws://" + n.portAddress(listener.WebMQTT, 0) + "/ws", "mqtt"}, {"wss://" + n.portAddress(listener.WebMQTT, 1) + "/mqtt", "mqttv3.1"},
+	} {
+		socket := dialWebSocket(t, n, c.url, c.subprotocol).(*webSocketClient)
+		client := mustConnectMQTT(t, socket, &wire.Connect{ClientID: fmt.Sprint("web", i)})
+		ping := wire.Append(nil, wire.V5, &wire.Pingreq{})
+		_, _ = socket.Write(append(ping, ping[0])) // a message with one packet and a half
+		_, _ = socket.Write(ping[1:])
+		for range 2 {
+			if _, err := mqtttest.Expect[*wire.Pingresp](client); err != nil {
+				t.Fatalf("%s: %v", c.url, err)
+			}
+		}
+	}
+	wantRows(t, n.testNode, api.Request{Verb: "list_mqtt_connections"}, "client_id user protocol",
+		"secure ann MQTT 5-0", "web0 guest Web MQTT 5-0", "web1 guest Web MQTT 5-0")
+	n.api("guest").Want(t, 200, "GET", "/api/health/checks/protocol-listener/web-mqtt", nil)
+
+	socket := dialWebSocket(t, n, "ws://"+n.portAddress(listener.WebMQTT, 0)+"/ws", "mqtt").(*webSocketClient)
+	_ = socket.SetDeadline(time.Now().Add(waitTimeout))
+	_ = wsutil.WriteClientText(socket.Conn, wire.Append(nil, wire.V311, &wire.Connect{Version: wire.V311, ClientID: "text"}))
+	if _, err := io.ReadAll(socket); err == nil || !strings.Contains(err.Error(), fmt.Sprint(ws.StatusUnsupportedData)) {
+		t.Errorf("after a text message: got %v, want the status %d", err, ws.StatusUnsupportedData)
+	}
+}
+
+func TestRemoteAnonymousMQTTClientsNeedTheirOwnKey(t *testing.T) {
+	for allowed, want := range map[bool]wire.Reason{false: wire.NotAuthorized, true: wire.Success} {
+		runSimulated(t, func(t *testing.T) {
+			cfg := singleNodeConfig(t, "one")
+			cfg.LoopbackUsers, cfg.Anonymous.Enabled = nil, true
+			cfg.MQTT.Listen, cfg.MQTT.ProxyProtocol, cfg.MQTT.AllowRemoteAnonymous = "127.0.0.1:0", true, allowed
+			n := start(t, cfg).awaitReady()
+			dialRemotely := func() net.Conn {
+				nc := n.dialMQTT()
+				_, _ = io.WriteString(nc, remoteProxyHeader)
+				return nc
+			}
+			mustConnectMQTT(t, dialRemotely(), &wire.Connect{ClientID: "known", User: "guest", Password: "guest"})
+			if _, got := tryMQTT(t, dialRemotely(), &wire.Connect{ClientID: "anonymous"}); got != want {
+				t.Errorf("with AllowRemoteAnonymous = %t: got %v, want %v", allowed, got, want)
+			}
+		})
+	}
+}
+
+func TestNodeStartsWithoutOptionalMQTTPort(t *testing.T) {
+	t.Parallel()
+	other, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	cfg := singleNodeConfig(t, "one")
+	cfg.MQTT.Listen, cfg.MQTT.Optional = other.Addr().String(), true
+	cfg.Reread = func() (Config, error) { return cfg, nil }
+	n := start(t, cfg).awaitReady()
+	if ports := n.ports.For(listener.MQTT); len(ports) > 0 {
+		t.Errorf("the node has %d MQTT ports, want none", len(ports))
+	}
+	if err := n.ApplyPlugins(); err != nil {
+		t.Errorf("the closed port prevents changes to other plugins: %v", err)
+	}
+}
+
+// wantRows runs a command in the vhost "/", and compares some columns of its rows, in any order.
+func wantRows(t *testing.T, n *testNode, r api.Request, columns string, want ...string) (reply api.Reply) {
+	t.Helper()
+	r.VHost = "/"
+	n.api("guest").Decode(t, 200, "POST", api.ControlPath, r, &reply)
+	var got []string
+	for _, row := range reply.Rows {
+		var cells []string
+		for column := range strings.FieldsSeq(columns) {
+			cells = append(cells, fmt.Sprint(row[column]))
+		}
+		got = append(got, strings.Join(cells, " "))
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Errorf("%s %v: got %q, want %q", r.Verb, r.Args, got, want)
+	}
+	return reply
+}
+
+func startMQTTNode(t *testing.T) *testNode {
+	cfg := singleNodeConfig(t, "one")
+	cfg.MQTT.Listen = "127.0.0.1:0"
+	return start(t, cfg).awaitReady()
+}
+
+func TestOperatorListsAndDeletesMQTTSessions(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		n := startMQTTNode(t)
+		lamp := mustConnectMQTT(t, n.dialMQTT(), persistentConnect("lamp/1", "guest", "guest"))
+		exchangeMQTT[*wire.Suback](t, lamp, &wire.Subscribe{ID: 1, Subscriptions: []wire.Subscription{{Filter: "a.b/+", QoS: 1}}})
+		for _, id := range []string{"door", "lamp", "oven"} {
+			mustConnectMQTT(t, n.dialMQTT(), &wire.Connect{ClientID: id, User: "guest", Password: "guest"})
+		}
+		const columns = "client_id node persistent subscriptions"
+		list := api.Request{Verb: "list_mqtt_sessions", Args: []string{"lamp"}, Options: map[string]string{"count": "1"}}
+		if reply := wantRows(t, n, list, columns, "lamp one false []"); !strings.Contains(reply.Warning, `--from "lamp/1"`) {
+			t.Errorf("the warning %q does not name the next page", reply.Warning)
+		}
+		list.Options = map[string]string{"from": "lamp/1"}
+		wantRows(t, n, list, columns, "lamp/1 one true [a.b/+]")
+		if got := sumMetric(t, []*testNode{n}, "/metrics", "warren_mqtt_sessions_connected"); got != 4 {
+			t.Errorf("the metric counts %d sessions, want 4", got)
+		}
+
+		n.api("guest").Want(t, 204, "DELETE", "/api/warren/mqtt/sessions/%2F/lamp%2F1", nil)
+		if _, err := mqtttest.Expect[*wire.Disconnect](lamp); err != nil {
+			t.Error(err)
+		}
+		wantRows(t, n, api.Request{Verb: "delete_mqtt_session", Args: []string{"door"}}, "")
+		wantRows(t, n, api.Request{Verb: "list_mqtt_sessions"}, "client_id", "lamp", "oven")
+	})
+}
+
+func TestTopicPermissionsApplyToRetainedMessages(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		const path = "/api/warren/mqtt/retained/%2F"
+		n := startMQTTNode(t)
+		c := mustConnectMQTT(t, n.dialMQTT(), &wire.Connect{ClientID: "c", User: "guest", Password: "guest"})
+		for _, topic := range []string{"a/open/../1", "b/secret", "c/secret", "d/secret", "e/open", "f/secret"} {
+			retainMQTT(t, c, topic, "text")
+		}
+		n.addUserWithAllPermissions(meta.UserPut{Name: "bob", Tags: []string{"management"}, PasswordHash: meta.HashPassword([4]byte{1}, "bob")})
+		n.api("guest").Must(t, "PUT", "/api/topic-permissions/%2F/bob", `{"exchange":"amq.topic","read":"open","write":"^a|secret"}`)
+
+		bob, from := n.api("bob"), ""
+		for _, want := range []string{"a/open/../1 te, then e/open", "e/open te, then "} {
+			var page api.RetainedPage
+			bob.Decode(t, 200, "GET", path+"?count=1&truncate=2&from="+url.QueryEscape(from), nil, &page)
+			if from = page.Next; len(page.Items) != 1 || page.Items[0].Topic+" "+page.Items[0].Payload+", then "+from != want {
+				t.Fatalf("got %+v, want %s", page, want)
+			}
+		}
+		for topic, status := range map[string]int{"a/open/../1": 204, "a/open/none": 404, "e/open": 401, "b/secret": 401, "none/secret": 401} {
+			bob.Want(t, status, "DELETE", path+"/"+url.PathEscape(topic), nil)
+		}
+
+		wantRows(t, n, api.Request{Verb: "delete_retained_messages", Args: []string{"+/secret"}}, "")
+		wantRows(t, n, api.Request{Verb: "list_retained_messages"}, "topic qos payload", "e/open 1 text")
+		for series, want := range map[string]uint64{
+			"warren_mqtt_retained_messages": 1, `rabbitmq_global_messages_received_total{protocol="mqtt50"}`: 6, `rabbitmq_global_messages_received_total{protocol="amqp091"}`: 0,
+		} {
+			if got := sumMetric(t, []*testNode{n}, "/metrics", series); got != want {
+				t.Errorf("%s = %d, want %d", series, got, want)
+			}
+		}
+	})
+}
