@@ -41,6 +41,9 @@ type Conn struct {
 	ctx         context.Context
 	cancel      context.CancelFunc
 
+	next func() // see Continue
+	end  func() // closes the connection after its last step
+
 	nc        net.Conn // the connection that the listener returned
 	in        input
 	out       output
@@ -116,6 +119,27 @@ func (c *Conn) Start(client Client, d Details) {
 	if reason != nil {
 		c.forceClose(reason)
 		c.cancel()
+	}
+}
+
+// Continue replaces the reader's goroutine. The protocol calls it just before Protocol.Serve returns, and next then
+// takes the place of Serve. A goroutine keeps most of the stack that its deepest call needed, so a connection that
+// is about to be idle takes less memory on a new one.
+func (c *Conn) Continue(next func()) { c.next = next }
+
+// run runs one step of the protocol, and then starts the next or ends the connection.
+func (c *Conn) run(step func()) {
+	defer c.endStep()
+	defer c.Recover("connection")
+	step()
+}
+
+func (c *Conn) endStep() {
+	next := c.next
+	if c.next = nil; next != nil {
+		go c.run(next)
+	} else {
+		c.end()
 	}
 }
 

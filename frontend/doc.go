@@ -8,7 +8,8 @@
 //
 // The Server owns the list of connections and the totals. Each Conn has a reader goroutine, which runs
 // Protocol.Serve and owns the input, and a writer goroutine, which runs WriteQueue.Run and owns the Writer.
-// Any goroutine adds output to the WriteQueue.
+// Any goroutine adds output to the WriteQueue. A protocol with many idle clients saves their stacks with
+// Conn.Continue and WriteQueue.RunOnDemand.
 //
 // Locks:
 //   - Server.mu guards the list of connections.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,7 +21,8 @@ import (
 type Protocol interface {
 	// Name is the protocol's name in the audit trail, such as "amqp".
 	Name() string
-	// Serve runs one connection until it ends. The Server then closes its session and its socket.
+	// Serve runs one connection until it ends. The Server then closes its session and its socket, unless Serve
+	// has called Conn.Continue.
 	Serve(c *Conn)
 }
 
@@ -82,7 +84,8 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, p Protocol) error {
 			nc.Close()
 		case err == nil:
 			delay = 0
-			conns.Go(func() { s.ServeConn(ctx, nc, p) })
+			conns.Add(1)
+			go s.startConn(ctx, nc, p, conns.Done)
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, net.ErrClosed):
@@ -104,9 +107,44 @@ var errShutdown = mq.Errorf(mq.ConnectionForced, "broker forced connection closu
 // ServeConn runs one connection until it ends or ctx does, and closes it. A panic ends only
 // this connection.
 func (s *Server) ServeConn(ctx context.Context, nc net.Conn, p Protocol) {
-	defer nc.Close()
-	if s.Draining() {
+	ended := make(chan struct{})
+	s.startConn(ctx, nc, p, func() { close(ended) })
+	<-ended
+}
+
+// startConn runs a connection until it ends or its protocol calls Conn.Continue. It calls ended when the connection is
+// closed.
+func (s *Server) startConn(ctx context.Context, nc net.Conn, p Protocol, ended func()) {
+	c, address := s.admit(ctx, nc, p)
+	if c == nil {
+		nc.Close()
+		ended()
 		return
+	}
+	stopWatching := context.AfterFunc(ctx, func() { c.forceClose(errShutdown) })
+	c.end = func() {
+		c.release()
+		stopWatching()
+		c.CloseSocket()
+		s.counters.connectionsClosed.Add(1)
+		s.acceptLimiter.Release(address)
+		nc.Close()
+		ended()
+	}
+	c.run(func() {
+		if err := c.handshakeTransport(); err != nil {
+			c.LogHandshakeFailure(err)
+			return
+		}
+		c.RestartHandshakeTimeout()
+		p.Serve(c)
+	})
+}
+
+// admit returns a new Conn and the address under which it counts in the limits, or nil if it is refused.
+func (s *Server) admit(ctx context.Context, nc net.Conn, p Protocol) (*Conn, netip.Addr) {
+	if s.Draining() {
+		return nil, netip.Addr{}
 	}
 	config := s.config.Load()
 	config.Socket.apply(rawSocket(nc))
@@ -118,22 +156,10 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn, p Protocol) {
 	}
 	if reason := s.acceptLimiter.Acquire(address, limits, time.Now()); reason != "" {
 		s.recordRefusal(peer, reason)
-		return
+		return nil, address
 	}
-	defer s.acceptLimiter.Release(address)
 	s.counters.connectionsOpened.Add(1)
-	defer s.counters.connectionsClosed.Add(1)
-	c := newConn(ctx, s, config, nc, p.Name(), deadline)
-	defer c.CloseSocket()
-	defer context.AfterFunc(ctx, func() { c.forceClose(errShutdown) })()
-	defer c.release()
-	defer c.Recover("connection")
-	if err := c.handshakeTransport(); err != nil {
-		c.LogHandshakeFailure(err)
-		return
-	}
-	c.RestartHandshakeTimeout()
-	p.Serve(c)
+	return newConn(ctx, s, config, nc, p.Name(), deadline), address
 }
 
 // recordRefusal counts and logs a connection that is closed before its handshake.

@@ -46,11 +46,12 @@ type queueState struct {
 	// also use it for its own state.
 	Changed sync.Cond
 
-	queuedBytes, batchBytes int   // message bytes in the items, and in the writer's batch
-	queuedMemory            int64 // the memory charged for the queued items
-	blockedWaiters          int   // goroutines in WaitNotFull
-	writerIdle              bool  // the writer sleeps until wake
-	outputSpooled           bool  // earlier output was on disk when the writer last took a batch
+	queuedBytes, batchBytes int    // message bytes in the items, and in the writer's batch
+	queuedMemory            int64  // the memory charged for the queued items
+	blockedWaiters          int    // goroutines in WaitNotFull
+	writerIdle              bool   // the writer sleeps until wake, or has no goroutine
+	startWriter             func() // set by RunOnDemand
+	outputSpooled           bool   // earlier output was on disk when the writer last took a batch
 	closing                 bool
 	sealed                  bool
 	finished                bool
@@ -101,7 +102,13 @@ func (q *queueState) CountLocked(messageBytes int, memory int64) {
 }
 
 func (q *queueState) wakeWriterLocked() {
-	q.writerIdle = false
+	wasIdle := q.writerIdle
+	if q.writerIdle = false; q.startWriter != nil {
+		if wasIdle {
+			go q.startWriter()
+		}
+		return
+	}
 	select {
 	case q.wake <- struct{}{}:
 	default: // the previous signal is still pending
@@ -253,6 +260,7 @@ func (q *WriteQueue[T]) recycleSlice(items []T) (kept []T) {
 
 // discard seals the queue and drops its items and the writer's batch. It releases all waiting goroutines.
 func (q *WriteQueue[T]) discard() {
+	q.writer.releaseBuffer()
 	q.Lock()
 	defer q.Unlock()
 	q.memory.Release(q.queuedMemory + q.writer.batchMemory)

@@ -47,18 +47,57 @@ func (q *WriteQueue[T]) Writer() *Writer { return q.writer }
 
 // Run passes batches of items to encode until the queue is finished or a write fails. When it returns, the queue
 // is sealed and empty. encode must release the memory of all items, unless it fails.
-func (q *WriteQueue[T]) Run(encode func(batch []T) error, k Keepalive) (err error) {
-	w := q.writer
-	defer w.releaseBuffer()
+func (q *WriteQueue[T]) Run(encode func(batch []T) error, k Keepalive) error {
 	defer q.discard()
+	for {
+		idle, err := q.writeUntilIdle(encode)
+		if idle {
+			err = q.writer.waitWhileIdle(k)
+		}
+		if !idle || err != nil {
+			return err
+		}
+	}
+}
+
+// RunOnDemand is like Run without heartbeats, but returns at once. The writer has a goroutine only while there is
+// output. It calls done in place of Run's return, with false after a failed write or a panic.
+func (q *WriteQueue[T]) RunOnDemand(encode func(batch []T) error, done func(allWritten bool)) {
+	q.Lock()
+	defer q.Unlock()
+	q.startWriter = func() {
+		idle, allWritten := false, false
+		defer func() {
+			if !idle {
+				q.discard()
+				done(allWritten)
+			}
+		}()
+		defer q.writer.conn.Recover("writer")
+		var err error
+		idle, err = q.writeUntilIdle(encode)
+		allWritten = err == nil
+	}
+	if q.writerIdle = true; len(q.items) > 0 || q.finished {
+		q.wakeWriterLocked()
+	}
+}
+
+// writeUntilIdle writes until the queue is empty or a write fails. idle reports whether more output may follow. The
+// caller has then given up the Writer, which the next item may pass to another goroutine.
+func (q *WriteQueue[T]) writeUntilIdle(encode func(batch []T) error) (idle bool, err error) {
+	w := q.writer
 	var batch []T
-	for err == nil {
-		var idle, finished bool
-		switch batch, idle, finished = q.takeBatch(batch, !w.hasPendingOutput()); {
+	for finished := false; err == nil; {
+		maySleep := !w.hasPendingOutput()
+		if maySleep {
+			w.releaseBuffer()
+		}
+		switch batch, idle, finished = q.takeBatch(batch, maySleep); {
 		case len(batch) > 0:
 			err = encode(batch)
 		case idle:
-			err = w.waitWhileIdle(k)
+			return true, nil
 		default:
 			err = w.finishPendingOutput()
 			if err == nil && w.conn.isSpooled() {
@@ -66,11 +105,11 @@ func (q *WriteQueue[T]) Run(encode func(batch []T) error, k Keepalive) (err erro
 				q.releaseSlices()
 				err = w.conn.flushSpool()
 			} else if finished {
-				return err
+				return false, err
 			}
 		}
 	}
-	return err
+	return false, err
 }
 
 // WriteQueued is like Run, but returns when the queue is empty and leaves it open. It lets tests and benchmarks
@@ -108,7 +147,6 @@ func (w *Writer) finishPendingOutput() error {
 
 // waitWhileIdle blocks until the queue changes or a heartbeat is due.
 func (w *Writer) waitWhileIdle(k Keepalive) (err error) {
-	w.releaseBuffer()
 	select {
 	case <-w.queue.wake:
 	case <-k.Tick:

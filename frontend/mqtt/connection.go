@@ -24,6 +24,9 @@ const (
 	// orderTimeout is how long a packet waits for the client's earlier publishes. Ordinarily they take effect
 	// first, but a blocked publisher must still be able to ping and to subscribe.
 	orderTimeout = time.Second
+	// idleWaitsMax is the number of waits per second up to which the reader moves to a new goroutine for each; see
+	// frontend.Conn.Continue. A busier connection keeps its stack.
+	idleWaitsMax = 16
 	// busyReadBytesMax is the size of the largest read buffer that a connection keeps after a large packet.
 	busyReadBytesMax = 128 << 10
 )
@@ -54,18 +57,16 @@ func (*Protocol) Name() string { return "mqtt" }
 func (p *Protocol) Serve(conn *frontend.Conn) {
 	c := &connection{conn: conn, protocol: p, config: &p.config}
 	c.packets = wire.NewReader(c, p.config.PacketBytesMaxUnauthenticated)
-	defer c.release()
-	if !c.handshake() {
-		return
-	}
-	var writer sync.WaitGroup
-	allWritten := false
-	writer.Go(func() { allWritten = c.runWriter() })
-	c.readLoop()
-	c.finish()
-	writer.Wait()
-	if allWritten && !c.disconnected {
-		conn.Linger()
+	accepted := false
+	defer func() {
+		if !accepted {
+			c.release()
+		}
+	}()
+	if accepted = c.handshake(); accepted {
+		c.writer.Add(1)
+		c.out.RunOnDemand((&encoder{Writer: c.out.Writer(), c: c}).encode, c.writerEnded)
+		c.serve(nil)
 	}
 }
 
@@ -97,22 +98,32 @@ type connection struct {
 	disconnected  bool            // the client sent DISCONNECT
 	disconnect    core.Disconnect // what that packet asks for
 	sessionClosed bool
+	unflushed     bool  // a packet was handled since prepareToWait
+	waits         int32 // see isIdle
+	waitSecond    int64
+
+	writer     sync.WaitGroup // done when the writer has ended
+	allWritten bool           // the writer's result
 
 	closeReason     atomic.Pointer[fault] // why the server closes the connection
 	refusalLogged   atomic.Bool
 	readBufferBytes atomic.Int64
 }
 
-// Read flushes the batched publishes and settlements to the broker, and then reads from the socket.
+// Read reads from the socket, after sending what the reader has batched.
 func (c *connection) Read(b []byte) (int, error) {
-	if c.mqttSession != nil {
-		c.flush()
-	}
-	if c.needsQuickAck {
-		c.conn.QuickAck()
+	if c.unflushed {
+		c.prepareToWait()
 	}
 	c.readBufferBytes.Store(int64(c.packets.BufferBytes()))
 	return c.conn.Read(b)
+}
+
+func (c *connection) prepareToWait() {
+	c.unflushed = false
+	if c.flush(); c.needsQuickAck {
+		c.conn.QuickAck()
+	}
 }
 
 // flush sends what the reader has batched for the broker. The reader calls it before it waits.
@@ -121,15 +132,53 @@ func (c *connection) flush() {
 	c.session.Flush()
 }
 
-// readLoop handles packets until the connection closes.
-func (c *connection) readLoop() {
+// serve handles packets until the connection is idle or has ended. readErr is the result of awaitPacket.
+func (c *connection) serve(readErr error) {
+	if readErr != nil {
+		c.handleReadError(readErr)
+	} else if c.readUntilIdle() {
+		c.conn.Continue(c.awaitPacket)
+		return
+	}
+	defer c.release()
+	c.finish()
+	if c.writer.Wait(); c.allWritten && !c.disconnected {
+		c.conn.Linger()
+	}
+}
+
+// awaitPacket is the start of a new reader goroutine. It needs little stack until the next packet begins.
+func (c *connection) awaitPacket() {
+	_, err := c.packets.Peek()
+	c.serve(err)
+}
+
+// isIdle reports whether the reader is about to wait, and has rarely done so in the last second.
+func (c *connection) isIdle() bool {
+	if c.packets.Buffered() > 0 {
+		return false
+	}
+	if second := time.Now().Unix(); second != c.waitSecond {
+		c.waitSecond, c.waits = second, 0
+	}
+	c.waits++
+	return c.waits <= idleWaitsMax
+}
+
+// readUntilIdle handles packets. It returns false if the connection must close.
+func (c *connection) readUntilIdle() bool {
 	defer c.conn.Recover("reader")
 	for !c.conn.Closing() && !c.disconnected {
+		if c.isIdle() {
+			c.prepareToWait()
+			return true
+		}
 		p, err := c.readPacket()
 		if err != nil {
 			c.handleReadError(err)
-			return
+			return false
 		}
+		c.unflushed = true
 		if err := c.handlePacket(p); err != nil {
 			c.close(err)
 		}
@@ -142,6 +191,7 @@ func (c *connection) readLoop() {
 			c.out.WaitNotFull(c.conn.Context())
 		}
 	}
+	return false
 }
 
 // readPacket returns the next packet. For a large one, it first reserves memory for the packet and for the message
@@ -319,18 +369,13 @@ func (c *connection) release() {
 	c.closeSession()
 }
 
-// runWriter writes the queued output until the queue is finished, and reports whether all of it reached the
-// socket.
-func (c *connection) runWriter() (ok bool) {
-	defer func() {
-		if !ok { // the reader still handles what it has read, and then fails
-			c.out.BeginClosing()
-			c.conn.SetWriteDeadline(time.Now())
-			time.AfterFunc(c.conn.Config.CloseTimeout, c.conn.CloseSocket)
-			time.AfterFunc(c.conn.Config.SlowTimeout, c.conn.Cancel) // the reader may be waiting for the backlog
-		}
-	}()
-	defer c.conn.Recover("writer")
-	e := encoder{Writer: c.out.Writer(), c: c}
-	return c.out.Run(e.encode, frontend.Keepalive{}) == nil
+// writerEnded is called when the last packet is written, or a write has failed. After a failure, the reader still
+// gets some time for the packets that have arrived.
+func (c *connection) writerEnded(allWritten bool) {
+	if c.allWritten = allWritten; !allWritten {
+		c.out.BeginClosing()
+		time.AfterFunc(c.conn.Config.CloseTimeout, c.conn.CloseSocket)
+		time.AfterFunc(c.conn.Config.SlowTimeout, c.conn.Cancel) // the reader may be waiting for the backlog
+	}
+	c.writer.Done()
 }

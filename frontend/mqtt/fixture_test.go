@@ -39,6 +39,8 @@ type fakeBroker struct {
 	messages    []core.Message
 	held        []func(mq.Outcome)
 	retaining   []func(error)
+	feed        []core.Delivery // see fakeSubscriber
+	feedReady   func()
 	alarm       chan struct{} // if not nil, publishes wait until it is closed
 }
 
@@ -129,7 +131,6 @@ func (s fakeConnection) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome,
 	return mq.Pending, nil
 }
 
-// fakeSession has no subscriptions.
 type fakeSession struct {
 	Session
 	b          *fakeBroker
@@ -152,7 +153,9 @@ func (s fakeSession) Release(_ context.Context, _ uint16, c mq.Confirmer, tag ui
 }
 
 func (s fakeSession) Retain(_ context.Context, r core.Retained) error {
-	s.b.locked(func() { s.b.events, s.b.retaining = append(s.b.events, "retain "+r.Topic), append(s.b.retaining, r.Done) })
+	s.b.locked(func() {
+		s.b.events, s.b.retaining = append(s.b.events, "retain "+r.Topic), append(s.b.retaining, r.Done)
+	})
 	return nil
 }
 
@@ -163,6 +166,10 @@ func (s fakeSession) Close(d core.Disconnect) {
 }
 
 type fakeQueues struct{ core.Queues }
+
+func (fakeQueues) CheckSubscribe(context.Context, string) error {
+	return mq.Errorf(mq.NotImplemented, "no queues")
+}
 
 func (fakeQueues) Load(context.Context) (core.Stored, error) { return core.Stored{}, nil }
 

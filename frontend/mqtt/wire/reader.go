@@ -8,7 +8,7 @@ import (
 )
 
 // idleBufferBytes is the size of the smallest read buffer. Most clients are idle, and most packets are small.
-const idleBufferBytes = 512
+const idleBufferBytes = 256
 
 // Reader decodes the packets of a stream. Its buffer grows with the bytes that have arrived, never with a declared
 // size. It is not safe for concurrent use.
@@ -64,6 +64,9 @@ func (r *Reader) Next() (Packet, error) {
 	r.Version = cmp.Or(r.Version, d.version)
 	return p, err
 }
+
+// Buffered returns the number of bytes that have arrived and are not decoded yet.
+func (r *Reader) Buffered() int { return r.buffer.Len() }
 
 // BufferBytes returns the size of the read buffer.
 func (r *Reader) BufferBytes() int { return r.buffer.Size() }

@@ -1,0 +1,86 @@
+//go:build !race
+
+package mqtt_test
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"warren/frontend/mqtt/mqtttest"
+	"warren/frontend/mqtt/wire"
+	"warren/internal/simtime"
+	"warren/node"
+	"warren/test/sim/cluster"
+)
+
+// liveMemory returns the size of the live heap and of all stacks.
+func liveMemory() (heap, stacks int) {
+	for range 4 { // each collection halves an oversized stack, and the second empties the pools
+		runtime.GC()
+	}
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int(m.HeapAlloc), int(m.StackInuse)
+}
+
+// The measurement covers a whole node, with the client's record and subscription, and also both ends of a
+// simulated socket. The race detector would enlarge the stacks.
+func TestIdleConnectionTakesAtMost20KiB(t *testing.T) {
+	const clients, port = 600, 1883
+	simtime.Test(t, func(t *testing.T) {
+		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: 1, Groups: 1, Configure: func(cfg *node.Config) {
+			cfg.MQTT.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", port), 1)
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Stop()
+		done := make(chan error)
+		connect := func(first, n int) {
+			for i := range n {
+				go func() { done <- connectAndUse(t, c, port, fmt.Sprint("device-", first+i)) }()
+			}
+			for range n {
+				if err := <-done; err != nil {
+					t.Error(err)
+				}
+			}
+			time.Sleep(5 * time.Second)
+		}
+		connect(0, 100) // allocates what the first clients share
+		heapBefore, stacksBefore := liveMemory()
+		for first := 100; first < 100+clients; first += 100 {
+			connect(first, 100)
+		}
+		heap, stacks := liveMemory()
+		heap, stacks = (heap-heapBefore)/clients, (stacks-stacksBefore)/clients
+		if t.Logf("%d bytes of heap and %d of stacks", heap, stacks); heap+stacks > 20<<10 {
+			t.Errorf("an idle connection takes %d bytes", heap+stacks)
+		}
+	})
+}
+
+// connectAndUse leaves a client connected that has a will and a subscription, and has sent and received a message.
+func connectAndUse(t *testing.T, c *cluster.Cluster, port uint16, id string) error {
+	nc, err := c.Dial(t.Context(), 1, port)
+	if err != nil {
+		return err
+	}
+	client := mqtttest.New(nc, wire.V5)
+	err = client.Send(
+		&wire.Connect{ClientID: id, CleanStart: true, KeepAlive: 600, User: "guest", Password: "guest", Will: &wire.Will{Topic: id + "/offline"}},
+		&wire.Subscribe{ID: 1, Subscriptions: []wire.Subscription{{Filter: id + "/#", QoS: 1}}},
+		&wire.Publish{Topic: []byte(id + "/online"), QoS: 1, ID: 2},
+	)
+	for i := 0; i < 4 && err == nil; i++ { // CONNACK, SUBACK, PUBACK and PUBLISH
+		var p wire.Packet
+		p, err = client.Next()
+		if publish, ok := p.(*wire.Publish); ok {
+			err = client.Send(&wire.Ack{Kind: wire.TypePuback, ID: publish.ID})
+		}
+	}
+	return err
+}
