@@ -122,7 +122,7 @@ func ReadFields(c mq.Content, scratch *[]byte) Fields {
 		h := ReadHead(c)
 		return Fields{h.Priority, h.HasPriority, codec.ValueOf(h.properties), h.ApplicationProperties()}
 	}
-	p, _ := basic.Parse(c.Properties())
+	p := readSource(c)
 	b := appendProperties((*scratch)[:0], &p)
 	*scratch = appendApplicationProperties(b, p.Headers)
 	return Fields{p.Priority, p.Has(basic.HasPriority), codec.ValueOf(b), codec.ValueOf((*scratch)[len(b):])}

@@ -14,7 +14,7 @@ import (
 // appendConvertedHead appends the sections of an AMQP 0-9-1 message up to its body. Headers that begin with
 // "x-" become annotations. The others become application properties, which cannot be tables, arrays or decimals.
 func appendConvertedHead(dst []byte, c mq.Content, redelivered bool) []byte {
-	p, _ := basic.Parse(c.Properties()) // malformed properties count as absent
+	p := readSource(c)
 	h := Head{Durable: p.DeliveryMode == 2, HasPriority: p.Has(basic.HasPriority), Priority: p.Priority, TTLMs: -1}
 	if ms, err := strconv.ParseInt(p.Expiration, 10, 64); err == nil && ms >= 0 {
 		h.TTLMs = min(ms, math.MaxUint32)
@@ -31,7 +31,7 @@ func appendConvertedHead(dst []byte, c mq.Content, redelivered bool) []byte {
 			past.failed, _ = mq.Int(f.Value)
 		}
 	}
-	dst = appendAnnotations(h.appendHeader(dst, past), c, &p)
+	dst = appendAnnotations(h.appendHeader(dst, past), c, &p.Properties)
 	dst = appendApplicationProperties(appendProperties(dst, &p), p.Headers)
 	if p.Type == encodedType && hasOnlyBodySections(c.Body()) {
 		return dst
@@ -80,7 +80,7 @@ func appendAnnotations(dst []byte, c mq.Content, p *basic.Properties) []byte {
 	return codec.Finish(dst, start, count)
 }
 
-func appendProperties(dst []byte, p *basic.Properties) []byte {
+func appendProperties(dst []byte, p *source) []byte {
 	sectionStart := len(dst)
 	dst, start := codec.Begin(codec.AppendDescriptor(dst, sectionProperties), codec.List)
 	count := 0
@@ -103,9 +103,13 @@ func appendProperties(dst []byte, p *basic.Properties) []byte {
 		dst = codec.AppendBytes(dst, codec.Binary, p.UserID)
 	}
 	if beginField(FieldReplyTo, basic.HasReplyTo) {
-		dst = codec.AppendBytes(dst, codec.String, queueAddress(p.ReplyTo))
+		dst = codec.AppendBytes(dst, codec.String, p.replyAddress)
 	}
-	if beginField(FieldCorrelationID, basic.HasCorrelationID) {
+	switch {
+	case !beginField(FieldCorrelationID, basic.HasCorrelationID):
+	case p.correlationData != nil && !strings.HasPrefix(p.CorrelationID, uuidPrefix):
+		dst = codec.AppendBytes(dst, codec.Binary, p.correlationData)
+	default:
 		dst = appendID(dst, p.CorrelationID)
 	}
 	if beginField(FieldContentType, basic.HasContentType) {

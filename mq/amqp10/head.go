@@ -183,11 +183,3 @@ func valueText(v codec.Value, scratch *[]byte) []byte {
 	c.headers.add("", v)
 	return fieldtable.Text(fieldtable.Append(nil, c.headers.table), "", scratch)
 }
-
-// ValueText returns the text of a string, symbol, number, boolean or null. It returns false for other values.
-func ValueText(v codec.Value) (text []byte, ok bool) {
-	if _, isScalar := convertScalar(v); v.Code == 0 || !isScalar && !v.IsText() {
-		return nil, false
-	}
-	return valueText(v, new([]byte)), true
-}

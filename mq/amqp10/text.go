@@ -9,6 +9,8 @@ import (
 const (
 	uuidPrefix  = "urn:uuid:"
 	queuePrefix = "/queues/"
+	// ExchangePrefix starts the address of an exchange.
+	ExchangePrefix = "/exchanges/"
 )
 
 func formatUUID(b []byte) string {
@@ -24,10 +26,9 @@ func parseUUID(urn string) (uuid []byte, ok bool) {
 	return uuid, err == nil
 }
 
-// queueAddress returns the address of a queue, in which the name is percent-encoded (RFC 3986).
-func queueAddress(name string) []byte {
+// appendEscaped appends a name to an address, percent-encoded (RFC 3986).
+func appendEscaped(address []byte, name string) []byte {
 	const digits = "0123456789ABCDEF"
-	address := []byte(queuePrefix)
 	for _, c := range []byte(name) {
 		if 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("-._~", c) >= 0 {
 			address = append(address, c)

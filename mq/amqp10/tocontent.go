@@ -45,8 +45,8 @@ func (h *Head) Convert() basic.Properties {
 	c.readHeader(h)
 	c.readProperties(codec.ValueOf(h.properties))
 	for key, v := range h.ApplicationProperties().Pairs() {
-		// Only x-cc selects routing keys, and only the broker writes the x-death of a dead letter.
-		isReserved := key.EqualsText("CC") || key.EqualsText("BCC") || h.isDeadLetter && key.EqualsText("x-death")
+		// Only x-cc selects routing keys, and only the broker writes x-mqtt and the x-death of a dead letter.
+		isReserved := key.EqualsText("CC") || key.EqualsText("BCC") || key.EqualsText(MQTTKey) || h.isDeadLetter && key.EqualsText("x-death")
 		if key.Kind() == codec.String && isShortText(key) && !isReserved {
 			c.headers.add(string(key.Data), v)
 		}
@@ -82,7 +82,7 @@ func (c *converter) readAnnotation(symbol, v codec.Value) {
 		return
 	}
 	switch key := string(symbol.Data); key {
-	case annotationExchange, annotationRoutingKey:
+	case annotationExchange, annotationRoutingKey, MQTTKey:
 	case annotationType:
 		c.setText(basic.HasType, &c.Type, v)
 	case annotationCC:
@@ -120,7 +120,7 @@ func (c *converter) readProperties(properties codec.Value) {
 	var f [FieldCount]codec.Value
 	properties.ReadFields(f[:])
 	c.setID(basic.HasMessageID, &c.MessageID, "x-message-id", f[FieldMessageID])
-	c.setID(basic.HasCorrelationID, &c.CorrelationID, "x-correlation-id", f[FieldCorrelationID])
+	c.setID(basic.HasCorrelationID, &c.CorrelationID, CorrelationIDKey, f[FieldCorrelationID])
 	c.setText(basic.HasContentType, &c.ContentType, f[FieldContentType])
 	c.setText(basic.HasContentEncoding, &c.ContentEncoding, f[FieldContentEncoding])
 	c.setText(basic.HasAppID, &c.AppID, f[FieldGroupID])

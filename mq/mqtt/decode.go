@@ -1,18 +1,15 @@
 package mqtt
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"net/url"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"warren/mq"
 	"warren/mq/amqp10"
-	"warren/mq/amqp10/codec"
 	"warren/mq/format"
 )
 
@@ -35,20 +32,18 @@ func Origin(c mq.Content) (topic, publisher string) {
 	if format.MayContain(c, Header) {
 		headers = format.Headers(c)
 	}
-	fields := readFields(c, headers)
+	fields := readFields(headers)
 	if !isDeadLetter(headers) {
 		publisher, _ = fields.String(fieldPublisher)
 	}
 	return refineTopic(string(c.RoutingKey()), fields, fieldTopic), publisher
 }
 
-// readFields returns the fields of Header. An MQTT client never publishes in the encoding of AMQP 1.0.
-func readFields(c mq.Content, headers mq.Table) mq.Table {
+// readFields returns the fields of Header.
+func readFields(headers mq.Table) mq.Table {
 	value, _ := headers.Get(Header)
-	if fields, ok := value.(mq.Table); ok && !format.IsAMQP10(c) {
-		return fields
-	}
-	return nil
+	fields, _ := value.(mq.Table)
+	return fields
 }
 
 func isDeadLetter(headers mq.Table) bool {
@@ -68,7 +63,7 @@ func refineTopic(key string, fields mq.Table, field string) string {
 // hold. The payload may alias c.
 func Decode(c mq.Content) Message {
 	p, _ := format.Decode(c) // malformed properties count as absent
-	fields := readFields(c, p.Headers)
+	fields := readFields(p.Headers)
 	m := Message{Topic: refineTopic(string(c.RoutingKey()), fields, fieldTopic), Payload: c.Body()}
 	if p.DeliveryMode == 2 {
 		m.QoS = 1
@@ -82,8 +77,8 @@ func Decode(c mq.Content) Message {
 		m.Publisher, _ = fields.String(fieldPublisher)
 		m.RetainedFor, _ = fields.String(fieldRetainedFor)
 	}
-	if ms, err := strconv.ParseUint(cmp.Or(p.Expiration, "0"), 10, 64); err == nil && p.Has(format.HasExpiration) {
-		m.HasExpiry, m.ExpirySeconds = true, uint32(min(ms/1000, math.MaxUint32))
+	if ms := format.TTL(c); ms >= 0 {
+		m.HasExpiry, m.ExpirySeconds = true, uint32(min((uint64(ms)+999)/1000, math.MaxUint32))
 		m.ReceivedMs, _ = fields.Int(fieldReceivedMs)
 	}
 	m.readPayloadType(&p, fields)
@@ -92,28 +87,19 @@ func Decode(c mq.Content) Message {
 	return m
 }
 
-// readPayloadType sets the payload format and the content type, and unwraps an AMQP 1.0 value.
+// readPayloadType sets the payload format and the content type.
 func (m *Message) readPayloadType(p *format.Properties, fields mq.Table) {
 	if indicator, ok := fields.Int(fieldPayloadFormat); ok {
 		m.HasPayloadFormat, m.PayloadFormat = true, uint8(indicator&1)
 	}
 	contentType, ok := p.ContentType, p.Has(format.HasContentType)
-	if !ok {
+	if p.Type == encodedType {
+		contentType, ok = encodedContentType, true
+	} else if !ok {
 		contentType, ok = fields.String(fieldContentType)
 	}
 	if ok && isText(contentType) {
 		m.HasContentType, m.ContentType = true, contentType
-	}
-	var sections amqp10.Message
-	if p.Type != encodedType || sections.Parse(m.Payload) != nil {
-		return
-	}
-	if v := sections.Value(); v.Kind() == codec.Binary {
-		m.Payload = v.Data
-	} else if text, ok := amqp10.ValueText(v); ok {
-		m.Payload, m.HasPayloadFormat, m.PayloadFormat = text, utf8.Valid(text), 1
-	} else {
-		m.HasContentType, m.ContentType = true, encodedContentType
 	}
 }
 
@@ -145,7 +131,7 @@ func (m *Message) readRequest(exchange string, p *format.Properties, fields mq.T
 
 // keyOfAddress returns the routing key of an AMQP 1.0 address, if the address names the given exchange.
 func keyOfAddress(address, exchange string) (key string, ok bool) {
-	rest, isExchange := strings.CutPrefix(address, "/exchanges/")
+	rest, isExchange := strings.CutPrefix(address, amqp10.ExchangePrefix)
 	name, key, hasKey := strings.Cut(rest, "/")
 	name, nameErr := url.PathUnescape(name)
 	key, keyErr := url.PathUnescape(key)

@@ -14,7 +14,7 @@ import (
 )
 
 // Header is the header that holds what RabbitMQ's mapping loses. Its value is a table.
-const Header = "x-mqtt"
+const Header = amqp10.MQTTKey
 
 // The fields of Header. They are stored with messages, and must not change.
 const (
@@ -32,8 +32,8 @@ const (
 
 // RabbitMQ's headers for MQTT properties.
 const (
-	responseTopicHeader = "x-reply-to-topic"
-	correlationHeader   = "x-correlation-id"
+	responseTopicHeader = amqp10.ResponseTopicKey
+	correlationHeader   = amqp10.CorrelationIDKey
 )
 
 // UserProperty is a user property. A message may have several with one name, and their order matters.
@@ -78,8 +78,7 @@ func (m *Message) Remaining(nowMs int64) (seconds uint32, expired bool) {
 
 // Encode returns the stored form of the message, with a copy of its payload.
 func (m *Message) Encode(exchange string) mq.Content {
-	var scratch [64]byte
-	return append(mq.NewContent(exchange, RoutingKey(m.Topic), m.AppendProperties(scratch[:0]), len(m.Payload)), m.Payload...)
+	return append(mq.NewContent(exchange, RoutingKey(m.Topic), m.AppendProperties(nil), len(m.Payload)), m.Payload...)
 }
 
 // Publish returns the publish of the message, whose stored form is c.
@@ -111,7 +110,7 @@ func (m *Message) AppendProperties(dst []byte) []byte {
 	if m.RetainedFor != "" {
 		e.addField(fieldRetainedFor, m.RetainedFor)
 	}
-	if e.fields != nil {
+	if e.fields != nil || m.CorrelationData != nil { // the header also tells AMQP 1.0 that the ID is binary
 		e.addHeader(Header, e.fields)
 	}
 	return basic.Append(dst, e.Properties)
