@@ -7,7 +7,7 @@ import "encoding/json"
 type Step struct {
 	Exchange        string          `json:"exchange"`
 	Type            string          `json:"type"`
-	Why             string          `json:"why"` // binding, name, alternate-exchange, no-match, no-such-alternate, been-there, delayed, destination-is-not-there
+	Why             string          `json:"why"` // binding, name, mqtt-clients, alternate-exchange, no-match, no-such-alternate, been-there, delayed, destination-is-not-there
 	RoutingKey      string          `json:"routing_key,omitempty"`
 	Arguments       json.RawMessage `json:"arguments,omitempty"`
 	Destination     string          `json:"destination,omitempty"`

@@ -115,6 +115,7 @@ function ending(why) {
 		'no-match': t('No binding matches, and the exchange has no alternate exchange.'),
 		'no-such-alternate': t('No binding matches, and the alternate exchange does not exist.'),
 		'destination-is-not-there': t('No queue has that name.'),
+		'mqtt-clients': t('MQTT clients with transient sessions subscribe to this topic.'),
 		delayed: t('The exchange holds the message until its delay ends.'),
 	};
 	return all[why] ?? why;

@@ -32,6 +32,7 @@ export default {
 	' (already visited)': '（已经过）',
 	' (does not exist)': '（不存在）',
 	'No binding matches, and the exchange has no alternate exchange.': '没有匹配的绑定，且该交换机没有备用交换机。',
+	'MQTT clients with transient sessions subscribe to this topic.': '有使用临时会话的 MQTT 客户端订阅了该主题。',
 	'No binding matches, and the alternate exchange does not exist.': '没有匹配的绑定，且备用交换机不存在。',
 	'No queue has that name.': '没有该名称的队列。',
 	'The exchange holds the message until its delay ends.': '交换机会保留该消息，直到延迟结束。',
