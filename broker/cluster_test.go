@@ -410,6 +410,7 @@ func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 		for _, b := range h.nodes {
 			if a != b {
 				a.connectedTo[b.id] = true
+				a.Fanout.PeerUp(b.id)
 			}
 		}
 	}

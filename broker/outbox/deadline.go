@@ -39,7 +39,8 @@ func (b *Sender) registerWaiter(w Waiter) Waiter {
 
 // recordProgress records that a leader has made progress. Runs with mu held.
 func (b *Sender) recordProgress() {
-	b.leaderProgressed, b.leaderUnresponsive = true, false
+	b.leaderProgressed, b.leaderUnresponsive, b.leaderSilent = true, false, false
+	b.progressCount++
 	b.endStall()
 }
 

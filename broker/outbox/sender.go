@@ -98,6 +98,8 @@ type Sender struct {
 	deadlineTimer      *time.Timer                  // created on first use
 	leaderProgressed   bool                         // a leader has responded since the last check
 	leaderUnresponsive bool                         // no leader has responded for peer.ResponseTimeout
+	leaderSilent       bool                         // no leader has responded for lossyWaitMax
+	progressCount      uint32                       // the calls of recordProgress
 	lastGap            uint64                       // the group's last applied batch at the latest gap
 	checkpoints        []checkpoint                 // oldest first; at most peer.ResponseTimeout / peer.DeadlineCheckInterval + 1
 }

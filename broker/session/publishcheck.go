@@ -11,6 +11,10 @@ import (
 	"warren/mq/format"
 )
 
+// mqttPropertiesBytesMax bounds the stored properties of an MQTT message. Unlike a body, they must fit in one frame
+// between nodes, and no frame of the protocol bounds them.
+const mqttPropertiesBytesMax = 1 << 20
+
 // checkExchange checks with permit.Exchange that the session may publish to an exchange. If the exchange is
 // not found, it catches up with the metadata leader and checks again. It returns the View that it used last.
 func (s *Session) checkExchange(ctx context.Context, v *meta.View, exchange string) (*meta.View, error) {
@@ -36,6 +40,9 @@ func (s *Session) checkPublish(v *meta.View, p *mq.Publish, keyChecked bool) (fo
 	}
 	if len(p.Content) > outbox.WholeBytesMax && s.home.meta.View().Level() < meta.LevelParts {
 		return format.SenderKeys{}, mq.Errorf(mq.PreconditionFailed, "message size %d is larger than configured max size %d", len(p.Content.Body()), outbox.WholeBytesMax)
+	}
+	if p.MQTT && format.PropertiesBytes(p.Content) > mqttPropertiesBytesMax {
+		return format.SenderKeys{}, mq.Errorf(mq.PreconditionFailed, "the properties of the message take more than %d bytes; put the data into its payload", mqttPropertiesBytesMax)
 	}
 	if format.IsAMQP10(p.Content) {
 		if err := meta.CheckFeature(v, "AMQP 1.0", meta.LevelAMQP10); err != nil {
