@@ -484,3 +484,42 @@ func TestMQTTWillForFullQueueDoesNotLockDeviceOut(t *testing.T) {
 		h.checkObserved(time.Second, "offline")
 	})
 }
+
+func TestMQTTCrowdReturnsAfterKill(t *testing.T) {
+	const devices, concurrency = 1500, 500
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		h.setCommitDelay(1, 5*time.Millisecond)
+		connectAll := func(n *testNode) {
+			s := n.open(t)
+			var connecting sync.WaitGroup
+			for first := range concurrency {
+				connecting.Go(func() {
+					for i := first; i < devices; i += concurrency {
+						id := fmt.Sprint(i)
+						will := mqtt.Message{Topic: id, Payload: []byte(id), QoS: 1, Retain: i%2 == 0}
+						c := mqtt.Connect{ClientID: id, Expiry: time.Hour, Will: &mqtt.Will{Content: will.Encode("amq.topic")}, Ended: func(mqtt.End) {}}
+						if _, err := n.ConnectMQTT(t.Context(), s.Session, c); err != nil {
+							t.Error(err)
+						}
+					}
+				})
+			}
+			connecting.Wait()
+		}
+		connectAll(h.nodes[2])
+		h.kill(h.nodes[2])
+		start := time.Now()
+		connectAll(h.nodes[1])
+		if took := time.Since(start); took > 5*time.Second {
+			t.Errorf("the devices were back after %v", took)
+		}
+		time.Sleep(10 * time.Second)
+		wills, distinct := h.observed.all(), map[string]bool{}
+		for _, d := range wills {
+			distinct[string(d.Content.Body())] = true
+		}
+		if len(wills) != devices || len(distinct) != devices {
+			t.Errorf("%d wills of %d devices, want %d", len(wills), len(distinct), devices)
+		}
+	})
+}

@@ -20,8 +20,8 @@ const (
 	// rescanAfter is the delay of a second search for the clients of an ended incarnation. It finds the records
 	// that were not yet committed during the first.
 	rescanAfter = 5 * time.Second
-	// isolationLimit is how long a node keeps its clients without a metadata leader. The other nodes end a silent
-	// node's incarnation after about as long, and publish the wills of its clients.
+	// isolationLimit is how long a node keeps its clients without a metadata leader or a majority. The other nodes
+	// end a silent node's incarnation after about as long, and publish the wills of its clients.
 	isolationLimit = 10 * time.Second
 )
 
@@ -35,7 +35,7 @@ type janitor struct {
 
 	mu              sync.Mutex
 	partitions      map[compacted.Name]*ledPartition
-	leaderlessSince time.Time
+	lastContact time.Time
 }
 
 // ledPartition is the janitor's progress in one term.
@@ -82,14 +82,18 @@ func (j *janitor) tick() {
 	time.AfterFunc(interval, j.tick)
 }
 
+// isIsolated reports whether the node has been cut off for isolationLimit. A long election is no reason to close
+// clients: they would find no better node, and their reconnects would prolong it.
 func (j *janitor) isIsolated() bool {
-	_, led := j.manager.Peers.ActiveLeader(mq.MetadataGroup)
+	m := j.manager
+	_, led := m.Peers.ActiveLeader(mq.MetadataGroup)
+	inContact := led || 2*(len(m.Peers.Peers())+1) > len(m.Meta.View().Nodes())
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if led || j.leaderlessSince.IsZero() {
-		j.leaderlessSince = time.Now()
+	if inContact || j.lastContact.IsZero() {
+		j.lastContact = time.Now()
 	}
-	return time.Since(j.leaderlessSince) >= isolationLimit
+	return time.Since(j.lastContact) >= isolationLimit
 }
 
 func (j *janitor) startWorkLocked(p *ledPartition, nextDueMs int64) {
