@@ -1,0 +1,94 @@
+package mqttdelivery
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"warren/frontend/mqtt/wire"
+)
+
+func TestRetainHandling(t *testing.T) {
+	forEachKind(t, func(f *fixture, open func(...option) *client) {
+		f.connect(1).publish(retained("a/1", "x", 2), retained("a/2", "y", 0), retained("b", "z", 1), retained("$a/1", "hidden", 1))
+		c := open()
+		c.trySubscribe(0, wire.Subscription{Filter: "#", QoS: 2, RetainHandling: 2})
+		c.expectNothing()
+		ifNew := wire.Subscription{Filter: "+/+", QoS: 1, RetainHandling: 1}
+		c.trySubscribe(5, ifNew)
+		c.expectOnly("a/1=x q1 retain [5]", "a/2=y q0 retain [5]")
+		c.trySubscribe(5, ifNew)
+		c.expectNothing()
+		for range 2 {
+			c.subscribe("a/1", 2).expectOnly("a/1=x q2 retain")
+		}
+		c.subscribe("$share/g/b", 1).expectNothing()
+	})
+}
+
+func TestRetainedMessageSurvivesKill(t *testing.T) {
+	simulate(t, 3, func(f *fixture) {
+		f.connect(2).publish(retained("a", "m", 2))
+		id := f.resume(1, "c").subscribe("a", 2).expect("a=m q2 retain").ID
+		f.Kill(1)
+		checkEqual(t, "packet id", f.resume(2, "c").expect("a=m q2 dup retain").ID, id)
+	})
+}
+
+// The values change while a slow reader gets several pages.
+func TestRetainedMessagesOfManyPagesAreNeverStale(t *testing.T) {
+	forEachKind(t, func(f *fixture, open func(...option) *client) {
+		const count = 3000
+		topic := func(i int) string { return fmt.Sprintf("a/%04d", i) }
+		p, c := f.connect(1), open(with(wire.ReceiveMaximum, 50))
+		var messages []*wire.Publish
+		for i := range count {
+			messages = append(messages, retained(topic(i), "0", 1))
+		}
+		p.publish(messages...)
+		want := slices.Repeat([]int{0}, count)
+		c.send(&wire.Subscribe{ID: 1, Subscriptions: []wire.Subscription{{Filter: "#", QoS: 1}}})
+		for version := 1; version <= 200; version++ {
+			i := version * 1021 % count
+			p.publish(retained(topic(i), fmt.Sprint(version), 0))
+			want[i] = version
+			<-time.After(500 * time.Microsecond)
+		}
+		receive[*wire.Suback](c)
+		<-time.After(10 * time.Second)
+		got := slices.Repeat([]int{-1}, count)
+		for packet := c.next(quietPeriod); packet != nil; packet = c.next(quietPeriod) {
+			m := packet.(*wire.Publish)
+			i, version := must(strconv.Atoi(string(m.Topic[2:]))), must(strconv.Atoi(string(m.Payload)))
+			if version < got[i] {
+				f.t.Fatalf("%s after version %d", describe(m), got[i])
+			}
+			got[i] = version
+			c.answer(m)
+		}
+		checkEqual(f.t, "versions", got, want)
+	})
+}
+
+func TestSupersededCopyIsDropped(t *testing.T) {
+	simulate(t, 1, func(f *fixture) {
+		p, c := f.connect(1), f.resume(1, "c", with(wire.ReceiveMaximum, 1)).subscribe("block", 1)
+		p.publish(retained("a/1", "old", 1), retained("a/2", "old", 1), retained("a/3", "old", 1), message("block", "1", 1), message("block", "2", 1))
+		c.expect("block=1 q1")
+		c.subscribe("a/+", 1).leave()
+		p.publish(retained("a/1", "new", 1), retained("a/3", "", 1))
+		f.resume(1, "c").expectOnly("block=1 q1 dup", "block=2 q1", "a/2=old q1 retain", "a/1=new q1", "a/3= q1")
+	})
+}
+
+func TestSubscriptionIsRefusedIfQueueCannotTakeRetainedMessages(t *testing.T) {
+	simulate(t, 1, func(f *fixture) {
+		f.request("PUT", "policies/%2f/full", `{"pattern":"^mqtt-subscription-","definition":{"max-length":0,"overflow":"reject-publish"}}`)
+		f.connect(1).publish(retained("a/1", "m", 1), retained("a/2", "m", 1))
+		c := f.resume(1, "c")
+		checkEqual(t, "SUBACK", c.trySubscribe(0, wire.Subscription{Filter: "a/+"}, wire.Subscription{Filter: "b"}), []wire.Reason{wire.QuotaExceeded, wire.Success})
+		checkEqual(t, "bindings", f.list("exchanges/%2f/amq.topic/bindings/source", "routing_key"), []string{"b"})
+	})
+}
