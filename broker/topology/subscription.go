@@ -1,11 +1,11 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
-	"warren/mq"
 )
 
 // CheckSubscription checks, in RabbitMQ's order, that the user may declare a queue, bind it to an exchange with
@@ -50,36 +50,33 @@ func (t *Editor) checkReceive(c meta.Current, queue, exchange, key string) error
 	return t.access.Read(c, QueueResource, queue)
 }
 
-// Rebind removes bindings of queues and then adds one, in one entry, so that every View has either the old
-// bindings or the new one. added may be nil. The caller has checked the permissions.
-func (t *Editor) Rebind(ctx context.Context, added *meta.Binding, removed []*meta.Binding) error {
+// Rebind removes bindings of queues and then adds others, in one entry, so that every View has either the old
+// bindings or the new ones. The caller has checked the permissions.
+func (t *Editor) Rebind(ctx context.Context, removed, added []*meta.Binding) error {
 	var ops []meta.Op
 	for _, b := range removed {
 		ops = append(ops, meta.Unbind{Binding: *b})
 	}
-	if added != nil {
-		x, err := t.lookupExchange(added.Source)
+	for _, b := range added {
+		x, err := t.lookupExchange(b.Source)
 		if err != nil {
 			return err
 		}
-		q, err := t.usableQueue(ctx, added.Destination)
+		q, err := t.usableQueue(ctx, b.Destination)
 		if err != nil {
 			return err
 		}
-		if err := arguments.CheckBinding(x, added, q); err != nil {
+		if err := arguments.CheckBinding(x, b, q); err != nil {
 			return err
 		}
-		ops = append(ops, meta.Bind{Binding: *added})
+		ops = append(ops, meta.Bind{Binding: *b})
 	}
 	if len(ops) == 0 {
 		return nil
 	}
-	if len(ops) > meta.OpsMax {
-		return mq.Errorf(mq.PreconditionFailed, "queue '%s' has too many bindings for one subscription: remove them", removed[0].Destination)
-	}
 	results, err := proposeAll(ctx, t.meta, ops...)
-	if err != nil {
-		return err
+	for _, r := range results {
+		err = cmp.Or(err, r.Error())
 	}
-	return results[len(ops)-1].Error()
+	return err
 }

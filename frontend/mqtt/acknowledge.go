@@ -49,7 +49,7 @@ func (c *connection) advanceFlightLocked(p *wire.Ack) (flight, error) {
 	switch {
 	case !ok || f.state == completing:
 		// A PUBREC from before a resume may precede the repeated PUBLISH, which the client must still recognize.
-		if p.Kind == wire.TypePubrec && !isFailure && !(c.mqttSession.Present() && p.ID <= derivedIDs) {
+		if p.Kind == wire.TypePubrec && !isFailure && !(c.subscriber.isResumed && p.ID <= derivedIDs) {
 			c.out.sendAckLocked(wire.TypePubrel, p.ID, wire.PacketIdentifierNotFound)
 		}
 		return flight{}, nil

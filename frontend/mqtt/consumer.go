@@ -180,9 +180,9 @@ func (q *consumer) prepare(m *queued) (outgoing, deliveryAction) {
 	d, wanted := q.match(m)
 	o := newOutgoing(d)
 	o.source, o.bytes = m, len(m.Content)
-	// Only the session's own queue repeats a packet id. For the others, each delivery is a first attempt.
+	// A shared queue repeats a message to any member, so only the session's own queue has deliveries to complete.
 	mayHaveBegun := q.kind == ownQueue && m.Redelivered
-	o.dup = mayHaveBegun && o.qos > 0
+	o.dup = m.Redelivered && o.qos > 0 && (mayHaveBegun || q.c.subscriber.isResumed)
 	switch {
 	case !wanted || !q.c.fits(&o):
 		if mayHaveBegun && m.message.QoS == 2 && m.Note != 1 {

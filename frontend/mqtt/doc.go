@@ -8,5 +8,9 @@
 // a goroutine while it is not empty. Acknowledgements and pings therefore work during a resource alarm, until the
 // backlog is full.
 //
+// Messages for the client wait in bounded sources, and enter the write queue as the window and the socket allow; see
+// subscriber. A persistent session keeps no delivery state in the connection that its queue could not restore: packet
+// ids follow from positions in the queue, and the queue notes what else a later connection must know.
+//
 // The write queue's lock guards all state that these goroutines and the broker's callbacks share.
 package mqtt

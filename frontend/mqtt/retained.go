@@ -106,16 +106,17 @@ func (c *connection) requestRetained(r *subscribeRequest) error {
 	return nil
 }
 
-// cancelRetained stops reading for a subscription that has ended.
-func (c *connection) cancelRetained(filter string) {
+// cancelRetained stops reading for the subscriptions that have ended.
+func (c *connection) cancelRetained() {
 	c.out.Lock()
 	defer c.out.Unlock()
 	if feed := c.subscriber.retained; feed != nil {
 		feed.cursors = slices.DeleteFunc(feed.cursors, func(r *retainedCursor) bool {
-			if r.subscription.Filter == filter {
+			hasEnded := c.subscriber.subscriptions.get(r.subscription.Filter) == nil
+			if hasEnded {
 				feed.cursorBytes -= r.bytes()
 			}
-			return r.subscription.Filter == filter
+			return hasEnded
 		})
 	}
 }

@@ -27,7 +27,7 @@ const (
 // copyRetained copies the retained messages of a subscription to the session's queue. If the queue cannot take
 // them, the request is refused, so that the client knows.
 func (c *connection) copyRetained(r *subscribeRequest) error {
-	for from := ""; ; {
+	for from := ""; !c.conn.Closing(); {
 		page, next, err := c.readRetained(r.Filter, from, retainedPageMax)
 		if err != nil {
 			return err
@@ -36,18 +36,17 @@ func (c *connection) copyRetained(r *subscribeRequest) error {
 			page[i].RetainedFor = r.Filter
 		}
 		err = c.callBroker(func(ctx context.Context) error { return c.queues().Enqueue(ctx, page) })
-		switch {
-		case isRefusal(err) && r.previous == nil:
-			r.err = err
-			return c.removeSubscription(r.Filter)
-		case isRefusal(err):
-			r.err = err
-			return nil
-		case err != nil || next == "":
+		if isRefusal(err) {
+			if r.err, err = err, nil; r.previous == nil {
+				_, err = c.removeSubscriptions(r.Filter)
+			}
 			return err
 		}
-		from = next
+		if from = next; err != nil || next == "" {
+			return err
+		}
 	}
+	return context.Canceled
 }
 
 // needsCheck reports whether m is a copy that must be compared with the store. A delivery that may have begun is

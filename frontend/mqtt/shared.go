@@ -3,8 +3,6 @@ package mqtt
 import (
 	"context"
 	"slices"
-
-	core "warren/mq/mqtt"
 )
 
 // sharedQoSMax is the highest QoS of a shared subscription. A delivery with QoS 2 would have to wait for the
@@ -17,15 +15,15 @@ func (s *subscriber) findShared(filter string) int {
 }
 
 // joinShared starts the consumer of a shared subscription, unless it is running.
-func (c *connection) joinShared(ctx context.Context, s core.Subscription) error {
-	if c.subscriber.findShared(s.Filter) >= 0 {
+func (c *connection) joinShared(ctx context.Context, filter string) error {
+	if c.subscriber.findShared(filter) >= 0 {
 		return nil
 	}
-	err := c.queues().Join(ctx, s.Filter, func(queue string) error {
-		return c.consume(ctx, &consumer{kind: sharedQueue, filter: s.Filter}, queue)
+	err := c.queues().Join(ctx, filter, func(queue string) error {
+		return c.consume(ctx, &consumer{kind: sharedQueue, filter: filter}, queue)
 	})
 	if isRefusal(err) {
-		if err := c.unsubscribeShared(ctx, s.Filter); err != nil {
+		if err := c.unsubscribeShared(ctx, filter); err != nil {
 			return err
 		}
 	}

@@ -17,11 +17,6 @@ type subscribeRequest struct {
 	err      error
 }
 
-// changesSubscription reports whether the request differs from the stored subscription.
-func (r *subscribeRequest) changesSubscription() bool {
-	return r.previous == nil || r.previous.Subscription != r.Subscription
-}
-
 // wantsRetained applies the Retain Handling option (MQTT 5.0 §3.8.3.1).
 func (r *subscribeRequest) wantsRetained() bool {
 	return !core.IsShared(r.Filter) && (r.RetainHandling == 0 || r.RetainHandling == 1 && r.previous == nil)
@@ -115,31 +110,34 @@ func (c *connection) beginChange(changesQoS bool) error {
 	})
 }
 
-// addSubscriptions applies the requests, and records their refusals. The subscriptions of a transient session
-// become visible together, because each announcement waits for the other nodes.
+// addSubscriptions applies the requests, and records their refusals. The subscriptions are stored or announced
+// together, because that step waits for the other nodes.
 func (c *connection) addSubscriptions(requests []subscribeRequest) error {
 	set := &c.subscriber.subscriptions
-	var batch []*subscribeRequest
+	var buffered []*subscribeRequest
+	stored := map[string]*core.Subscription{}
 	for i := range requests {
 		r := &requests[i]
-		r.previous = set.get(r.Filter)
-		switch r.err = set.checkRoom(r.Filter); {
+		usesQueue := c.persistent || core.IsShared(r.Filter)
+		if r.previous, r.err = set.get(r.Filter), set.checkRoom(r.Filter); r.err == nil && usesQueue {
+			r.err = c.callBroker(func(ctx context.Context) error { return c.prepareQueues(ctx, r.Filter) })
+		}
+		switch {
+		case isRefusal(r.err):
+			continue
 		case r.err != nil:
-		case core.IsShared(r.Filter) || c.persistent:
-			r.err = c.callBroker(func(ctx context.Context) error { return c.addQueueSubscription(ctx, r) })
-		default:
-			batch = append(batch, r)
-		}
-		if r.err == nil {
-			set.put(&subscription{Subscription: r.Subscription})
-		} else if !isRefusal(r.err) {
 			return r.err
+		case !usesQueue:
+			buffered = append(buffered, r)
+		case r.previous == nil || r.previous.Subscription != r.Subscription:
+			stored[r.Filter] = &r.Subscription
 		}
+		set.put(&subscription{Subscription: r.Subscription})
 	}
-	if len(batch) == 0 {
-		return nil
+	if len(buffered) > 0 {
+		return c.callBroker(func(ctx context.Context) error { return c.addBufferSubscriptions(ctx, buffered) })
 	}
-	return c.callBroker(func(ctx context.Context) error { return c.addBufferSubscriptions(ctx, batch) })
+	return c.storeSubscriptions(stored)
 }
 
 // addBufferSubscriptions adds subscriptions of a transient session, and takes the refused ones out of the set.
@@ -164,9 +162,9 @@ func (c *connection) addBufferSubscriptions(ctx context.Context, requests []*sub
 	return nil
 }
 
-// addQueueSubscription adds a subscription that is shared, or belongs to a persistent session.
-func (c *connection) addQueueSubscription(ctx context.Context, r *subscribeRequest) error {
-	if err := c.queues().CheckSubscribe(ctx, r.Filter); err != nil {
+// prepareQueues checks the permissions for a filter, and starts the consumers that it needs.
+func (c *connection) prepareQueues(ctx context.Context, filter string) error {
+	if err := c.queues().CheckSubscribe(ctx, filter); err != nil {
 		return err
 	}
 	if c.persistent && c.subscriber.own == nil {
@@ -177,21 +175,20 @@ func (c *connection) addQueueSubscription(ctx context.Context, r *subscribeReque
 			return err
 		}
 	}
-	if core.IsShared(r.Filter) {
-		if err := c.joinShared(ctx, r.Subscription); err != nil {
-			return err
-		}
+	if core.IsShared(filter) {
+		return c.joinShared(ctx, filter)
 	}
-	if !c.persistent || !r.changesSubscription() {
+	return nil
+}
+
+// storeSubscriptions applies changes to the bindings of a persistent session; see core.Queues.Store.
+func (c *connection) storeSubscriptions(changes map[string]*core.Subscription) error {
+	if !c.persistent || len(changes) == 0 {
 		return nil
 	}
-	err := c.mqttSession.Edit(ctx, func(ctx context.Context) error { return c.queues().Bind(ctx, r.Subscription) })
-	if isRefusal(err) && r.previous == nil {
-		if err := c.unsubscribeShared(ctx, r.Filter); err != nil {
-			return err
-		}
-	}
-	return err
+	return c.callBroker(func(ctx context.Context) error {
+		return c.mqttSession.Edit(ctx, func(ctx context.Context) error { return c.queues().Store(ctx, changes) })
+	})
 }
 
 // handleUnsubscribe handles UNSUBSCRIBE. Deliveries that have begun are completed.
@@ -206,32 +203,38 @@ func (c *connection) handleUnsubscribe(p *wire.Unsubscribe) error {
 	if err := c.beginChange(changesQoS); err != nil {
 		return err
 	}
-	unsuback := &wire.Unsuback{ID: p.ID, Reasons: make([]wire.Reason, len(p.Filters))}
-	for i, filter := range p.Filters {
-		if set.get(filter) == nil {
-			unsuback.Reasons[i] = wire.NoSubscriptionExisted
-		} else if err := c.removeSubscription(filter); err != nil {
-			return err
-		}
+	reasons, err := c.removeSubscriptions(p.Filters...)
+	if err != nil {
+		return err
 	}
-	c.out.send(unsuback)
+	c.out.send(&wire.Unsuback{ID: p.ID, Reasons: reasons})
 	c.resumeDeliveries()
 	return nil
 }
 
-// removeSubscription needs no permission, so that a client can always give up a subscription.
-func (c *connection) removeSubscription(filter string) error {
-	c.subscriber.subscriptions.remove(filter)
-	if c.subscriber.buffer != nil {
-		c.subscriber.buffer.Unsubscribe(filter)
-		c.cancelRetained(filter)
+// removeSubscriptions needs no permission, so that a client can always give up a subscription.
+func (c *connection) removeSubscriptions(filters ...string) ([]wire.Reason, error) {
+	s, reasons, removed := &c.subscriber, make([]wire.Reason, len(filters)), map[string]*core.Subscription{}
+	for i, filter := range filters {
+		if s.subscriptions.get(filter) == nil {
+			reasons[i] = wire.NoSubscriptionExisted
+			continue
+		}
+		s.subscriptions.remove(filter)
+		if removed[filter] = nil; s.buffer != nil {
+			s.buffer.Unsubscribe(filter)
+		}
 	}
-	return c.callBroker(func(ctx context.Context) error {
-		if c.persistent {
-			if err := c.mqttSession.Edit(ctx, func(ctx context.Context) error { return c.queues().Unbind(ctx, filter) }); err != nil {
+	c.cancelRetained()
+	if err := c.storeSubscriptions(removed); err != nil {
+		return nil, err
+	}
+	return reasons, c.callBroker(func(ctx context.Context) error {
+		for filter := range removed {
+			if err := c.unsubscribeShared(ctx, filter); err != nil {
 				return err
 			}
 		}
-		return c.unsubscribeShared(ctx, filter)
+		return nil
 	})
 }

@@ -21,6 +21,8 @@ const leaveTimeout = 2 * time.Second
 //
 // A message stays in its source, which is bounded, until the client can take it.
 type subscriber struct {
+	isResumed bool // an earlier connection may have begun deliveries
+
 	// The reader owns these.
 	queues core.Queues // nil until it is needed
 	acked  []mq.Held   // acknowledged deliveries that are not settled yet
@@ -63,6 +65,7 @@ func (c *connection) openSubscriber(ctx context.Context) error {
 	if !c.persistent {
 		return nil
 	}
+	c.subscriber.isResumed = c.mqttSession.Present()
 	c.pauseDeliveries()
 	stored, err := c.loadSubscriptions(ctx)
 	if err != nil {
@@ -80,7 +83,7 @@ func (c *connection) openSubscriber(ctx context.Context) error {
 	}
 	for filter, s := range c.subscriber.subscriptions.byFilter.All() {
 		if core.IsShared(filter) && !s.forbidden {
-			if err := c.joinShared(ctx, s.Subscription); err != nil {
+			if err := c.joinShared(ctx, filter); err != nil {
 				return err
 			}
 		}
@@ -158,6 +161,7 @@ func (c *connection) closeSubscriber() {
 	c.discardRetainedLocked()
 	isIdle := len(s.consumers) == 0 && s.window.used == 0
 	c.out.Unlock()
+	c.settleDropped()
 	c.flush()
 	if s.buffer != nil {
 		s.buffer.Close()

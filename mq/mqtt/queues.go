@@ -80,10 +80,9 @@ type Queues interface {
 	CheckReceive(ctx context.Context, filter string) error
 	// Declare creates the session's queue, unless it exists.
 	Declare(ctx context.Context) error
-	// Bind stores a subscription of a persistent session. It atomically replaces one with the same filter.
-	Bind(ctx context.Context, s Subscription) error
-	// Unbind removes a subscription of a persistent session.
-	Unbind(ctx context.Context, filter string) error
+	// Store changes the subscriptions of a persistent session, by filter. A nil value removes one. Each change is
+	// atomic, so a replaced subscription misses no message.
+	Store(ctx context.Context, changes map[string]*Subscription) error
 	// Enqueue appends messages to the session's queue, and waits for their commit. It returns mq.ResourceError if
 	// the queue is full, or during an alarm.
 	Enqueue(ctx context.Context, messages []Message) error

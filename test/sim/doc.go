@@ -25,6 +25,6 @@
 //
 // To add a workload, write its three packages, then add it to Run, to the models that internal/tidy lists,
 // and in package schedule to Schedule, ProgramOf, Workloads, parseStep, validate, profileOf and Default.
-// Packages linktest, roundtrip and streamgroup hold hand-written tests on simulated clusters, or support them.
+// Packages linktest, mqttdelivery, roundtrip and streamgroup hold hand-written tests on simulated clusters, or support them.
 // Command mutants measures the checker with planted faults.
 package sim

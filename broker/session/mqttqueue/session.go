@@ -3,12 +3,18 @@ package mqttqueue
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"warren/broker/topology"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/mqtt"
 )
+
+// Store starts a new metadata entry when its changes reach entryBytesMax. Each counts bindingBytes in addition to
+// its strings.
+const entryBytesMax, bindingBytes = 256 << 10, 1 << 10
 
 // Cluster is a node's access to the metadata and the queue leaders.
 type Cluster struct {
@@ -69,7 +75,7 @@ func (c *Client) Adopt(ctx context.Context) error {
 		}
 		moved := *b
 		moved.Destination = mqtt.SessionQueue(c.ClientID)
-		if err := c.Editor.Rebind(ctx, &moved, []*meta.Binding{b}); err != nil {
+		if err := c.Editor.Rebind(ctx, []*meta.Binding{b}, []*meta.Binding{&moved}); err != nil {
 			return err
 		}
 	}
@@ -128,30 +134,33 @@ func (c *Client) declare(ctx context.Context, name string) error {
 	return err
 }
 
-// Bind implements mqtt.Queues.
-func (c *Client) Bind(ctx context.Context, s mqtt.Subscription) error {
-	return c.Editor.Rebind(ctx, c.newBinding(mqtt.SessionQueue(c.ClientID), s), c.findBindings(c.Meta.View(), s.Filter))
-}
-
-// Unbind implements mqtt.Queues.
-func (c *Client) Unbind(ctx context.Context, filter string) error {
-	return c.Editor.Rebind(ctx, nil, c.findBindings(c.Meta.View(), filter))
+// Store implements mqtt.Queues.
+func (c *Client) Store(ctx context.Context, changes map[string]*mqtt.Subscription) error {
+	queue, replaced := mqtt.SessionQueue(c.ClientID), map[string][]*meta.Binding{} // an import can leave several for a filter
+	for _, b := range c.listBindings(c.Meta.View(), queue) {
+		filter := subscriptionOf(b).Filter
+		replaced[filter] = append(replaced[filter], b)
+	}
+	var removed, added []*meta.Binding
+	bytes := 0
+	for i, filter := range slices.Sorted(maps.Keys(changes)) {
+		if removed = append(removed, replaced[filter]...); changes[filter] != nil {
+			added = append(added, c.newBinding(queue, *changes[filter]))
+		}
+		if bytes += bindingBytes + len(filter) + len(c.ClientID); bytes < entryBytesMax && i < len(changes)-1 {
+			continue
+		}
+		if err := c.Editor.Rebind(ctx, removed, added); err != nil {
+			return err
+		}
+		removed, added, bytes = nil, nil, 0
+	}
+	return nil
 }
 
 func (c *Client) newBinding(queue string, s mqtt.Subscription) *meta.Binding {
 	key, args := s.Binding(c.ClientID)
 	return &meta.Binding{VHost: c.vhost(), Source: c.Exchange, Destination: queue, Key: key, Args: args}
-}
-
-// findBindings returns the bindings of the session's queue that have a filter. An import can leave several.
-func (c *Client) findBindings(v *meta.View, filter string) (found []*meta.Binding) {
-	key := mqtt.RoutingKey(filter)
-	for b := range v.BindingsToQueue(c.vhost(), mqtt.SessionQueue(c.ClientID)) {
-		if b.Key == key && b.Source == c.Exchange && subscriptionOf(b).Filter == filter {
-			found = append(found, b)
-		}
-	}
-	return found
 }
 
 // Enqueue implements mqtt.Queues.

@@ -37,14 +37,17 @@ func (c *Client) Join(ctx context.Context, filter string, consume func(queue str
 	if v := c.Meta.View(); v.HasBinding(*b) {
 		return c.Meta.AwaitVisible(ctx, v.Exchange(b.VHost, b.Source).ChangedAt()) // another member may still be binding it
 	}
-	return c.Editor.Rebind(ctx, b, nil)
+	return c.Editor.Rebind(ctx, nil, []*meta.Binding{b})
 }
 
 // Leave implements mqtt.Queues.
 func (c *Client) Leave(ctx context.Context, filter string) error {
 	v := c.Meta.View()
-	if len(c.findBindings(v, filter)) > 0 { // this session is still a member
-		return nil
+	key := mqtt.RoutingKey(filter)
+	for b := range v.BindingsToQueue(c.vhost(), mqtt.SessionQueue(c.ClientID)) {
+		if b.Key == key && subscriptionOf(b).Filter == filter {
+			return nil // this session is still a member
+		}
 	}
 	return c.deleteIfUnused(ctx, v.Queue(c.vhost(), mqtt.SharedQueue(filter)), false)
 }

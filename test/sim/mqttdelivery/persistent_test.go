@@ -1,6 +1,7 @@
 package mqttdelivery
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -130,15 +131,43 @@ func TestPacketIDIsNotReusedWhileInFlight(t *testing.T) {
 	})
 }
 
+func (f *fixture) metadataIndex() uint64 {
+	var groups []struct {
+		ID          uint64
+		CommitIndex uint64 `json:"commit_index"`
+	}
+	must(0, json.Unmarshal(f.request("GET", "warren/groups", ""), &groups))
+	checkEqual(f.t, "first group", groups[0].ID, 0)
+	return groups[0].CommitIndex
+}
+
+func TestManySubscriptionsAreStored(t *testing.T) {
+	simulate(t, 1, func(f *fixture) {
+		var subscriptions []wire.Subscription
+		var filters []string
+		for i := range 1000 {
+			filters = append(filters, fmt.Sprint("a/", i))
+			subscriptions = append(subscriptions, wire.Subscription{Filter: filters[i], RetainHandling: 2})
+		}
+		c := f.resume(1, "c")
+		c.trySubscribe(0, append(subscriptions, wire.Subscription{Filter: "a/0", QoS: 1})...)
+		c.unsubscribe(filters[1:999]...)
+		c.leave()
+		f.connect(1).publish(message("a/0", "m", 1), message("a/1", "m", 1), message("a/999", "m", 1))
+		f.resume(1, "c").expectOnly("a/0=m q1", "a/999=m q0")
+		checkEqual(t, "bindings", f.list("exchanges/%2f/amq.topic/bindings/source", "routing_key"), []string{"a.0", "a.999"})
+	})
+}
+
 func TestResumeAndRepeatedSubscribeChangeNoMetadata(t *testing.T) {
 	simulate(t, 1, func(f *fixture) {
 		subscriptions := []wire.Subscription{{Filter: "a.b/+", QoS: 2, NoLocal: true, RetainHandling: 1}, {Filter: "$share/g/a", QoS: 1}}
 		c := f.resume(1, "c")
 		c.trySubscribe(7, subscriptions...)
 		c.leave()
-		before := f.request("GET", "audit", "")
+		before := f.metadataIndex()
 		f.resume(1, "c").trySubscribe(7, subscriptions...)
-		checkEqual(t, "audit trail", string(f.request("GET", "audit", "")), string(before))
+		checkEqual(t, "metadata index", f.metadataIndex(), before)
 		checkEqual(t, "bindings", f.list("exchanges/%2f/amq.topic/bindings/source", "routing_key"), []string{"$share.g.a", "a", "a.b.*"})
 	})
 }
@@ -165,6 +194,9 @@ func TestDeletionOfQueueEndsSession(t *testing.T) {
 		c.subscribe("a", 1)
 		f.connect(1).publish(message("a", "m", 1))
 		c.expectOnly("a=m q1")
+		c.leave()
+		f.request("DELETE", queuePath("mqtt-subscription-cqos1"), "")
+		checkEqual(t, "Session Present", f.resume(1, "c").connack.SessionPresent, false)
 	})
 }
 

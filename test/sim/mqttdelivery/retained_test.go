@@ -86,9 +86,13 @@ func TestSupersededCopyIsDropped(t *testing.T) {
 func TestSubscriptionIsRefusedIfQueueCannotTakeRetainedMessages(t *testing.T) {
 	simulate(t, 1, func(f *fixture) {
 		f.request("PUT", "policies/%2f/full", `{"pattern":"^mqtt-subscription-","definition":{"max-length":0,"overflow":"reject-publish"}}`)
-		f.connect(1).publish(retained("a/1", "m", 1), retained("a/2", "m", 1))
+		p := f.connect(1)
+		for i := range 200 { // more than the consumer takes at once
+			p.publish(retained(fmt.Sprint("a/", i), "m", 1))
+		}
 		c := f.resume(1, "c")
 		checkEqual(t, "SUBACK", c.trySubscribe(0, wire.Subscription{Filter: "a/+"}, wire.Subscription{Filter: "b"}), []wire.Reason{wire.QuotaExceeded, wire.Success})
+		c.expectNothing()
 		checkEqual(t, "bindings", f.list("exchanges/%2f/amq.topic/bindings/source", "routing_key"), []string{"b"})
 	})
 }

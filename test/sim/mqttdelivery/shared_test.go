@@ -100,3 +100,27 @@ func TestSharedQueueOfEndedSessionsIsSwept(t *testing.T) {
 		f.expectQueues()
 	})
 }
+
+// Each client that finds no member deletes the queue, possibly while another is about to consume from it.
+func TestConcurrentFirstMembersShareOneQueue(t *testing.T) {
+	simulate(t, 3, func(f *fixture) {
+		var members []*client
+		for i := range 12 {
+			members = append(members, f.connect(i%3+1))
+		}
+		for _, c := range members {
+			c.send(&wire.Subscribe{ID: 1, Subscriptions: []wire.Subscription{{Filter: sharedFilter, QoS: 1}}})
+			<-time.After(time.Millisecond)
+		}
+		for _, c := range members {
+			checkEqual(t, "SUBACK", receive[*wire.Suback](c).Reasons, []wire.Reason{wire.GrantedQoS1})
+		}
+		p := f.connect(1)
+		for range members {
+			p.publish(message("a/b", "m", 1))
+		}
+		for _, c := range members {
+			c.expectOnly("a/b=m q1")
+		}
+	})
+}
