@@ -76,7 +76,8 @@ func (d *distributor) distribute(c mq.Content, seq mq.Seq) {
 	d.pushes += len(d.matches)
 	d.matches = truncate(d.matches)
 	if isFull := h.exceeds(100); isFull || d.pushes >= pushesPerNotice {
-		if d.notify(); isFull {
+		d.notify()
+		if isFull {
 			h.relieve()
 		}
 	}
