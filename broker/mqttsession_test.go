@@ -355,6 +355,21 @@ func TestMQTTTakeoverWaitsForEdit(t *testing.T) {
 	})
 }
 
+func TestMQTTOwnerFinishesItsPacketsDuringTakeover(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		old := h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: time.Hour, Will: offlineWill(0)})
+		var connecting sync.WaitGroup
+		defer connecting.Wait()
+		connecting.Go(func() { h.nodes[1].connectDevice(t, mqtt.Connect{Expiry: time.Hour}) })
+		time.Sleep(100 * time.Millisecond)
+		old.checkEnd(mqtt.TakenOver)
+		old.subscribe().checkOutcome(old.store(1, deviceMessage("last", false)), mq.Confirmed)
+		old.checkOutcome(old.release(1), mq.Confirmed)
+		old.Close(mqtt.Disconnect{DiscardWill: true})
+		h.checkObserved(5*time.Second, "last")
+	})
+}
+
 func TestMQTTStoreDuringEdit(t *testing.T) {
 	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
 		d := h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: time.Hour})
@@ -386,7 +401,7 @@ func TestMQTTFightOverClientIDIsSlowed(t *testing.T) {
 		if took := connectRepeatedly(true); took > 100*time.Millisecond {
 			t.Errorf("one device took %v", took)
 		}
-		if took := connectRepeatedly(false); took < 10*time.Second { // each takeover also waits for the connection
+		if took := connectRepeatedly(false); took < 12*time.Second { // each takeover also waits for the connection
 			t.Errorf("two devices took only %v", took)
 		}
 	})

@@ -31,6 +31,7 @@ type Client struct {
 	entry      entry
 	ended      func(mqtt.End)     // nil once it was called, or the client is closed
 	cancelBusy context.CancelFunc // set while Connect or Edit has a copy of entry
+	lost       bool               // the connection may not be the owner any more
 	closed     bool
 	disconnect *mqtt.Disconnect // set by AnnounceClose or Close
 	inbound    *inbound         // nil before the first QoS 2 packet
@@ -101,10 +102,10 @@ func (c *Client) saveOrEnd(ctx context.Context, e *entry) error {
 func (c *Client) beginBusy(cancel context.CancelFunc) (e entry, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ended != nil {
+	if !c.lost {
 		c.cancelBusy = cancel
 	}
-	return c.entry, c.ended != nil
+	return c.entry, !c.lost
 }
 
 func (c *Client) endBusy(e *entry) {
@@ -117,14 +118,23 @@ func (c *Client) endBusy(e *entry) {
 	}
 }
 
-// end asks the connection to close, and reports whether it was open.
-func (c *Client) end(reason mqtt.End) (wasOpen bool) {
+// end refuses the connection's further requests, and asks it to close.
+func (c *Client) end(reason mqtt.End) {
 	c.mu.Lock()
-	ended, announced := c.ended, c.disconnect != nil
-	c.ended = nil
+	c.lost = true
 	if reason == mqtt.Unavailable && c.cancelBusy != nil {
 		c.cancelBusy() // the mark of an edit does not outlast the incarnation
 	}
+	c.mu.Unlock()
+	c.notify(reason)
+}
+
+// notify asks the connection to close, and reports whether it was open. The connection remains the owner, so it can
+// still handle the packets that it has received.
+func (c *Client) notify(reason mqtt.End) (wasOpen bool) {
+	c.mu.Lock()
+	ended, announced := c.ended, c.disconnect != nil
+	c.ended = nil
 	c.mu.Unlock()
 	if ended != nil {
 		ended(reason)
@@ -145,7 +155,7 @@ func (c *Client) AnnounceClose(d mqtt.Disconnect) {
 func (c *Client) Close(d mqtt.Disconnect) {
 	c.mu.Lock()
 	releases, partition := !c.closed && c.cancelBusy == nil, c.entry.partition
-	c.closed, c.ended, c.disconnect = true, nil, cmp.Or(c.disconnect, &d)
+	c.closed, c.lost, c.ended, c.disconnect = true, true, nil, cmp.Or(c.disconnect, &d)
 	c.mu.Unlock()
 	if releases {
 		c.manager.schedule(partition, c.release)

@@ -63,7 +63,7 @@ func (in *inbound) add(packetID uint16, m inboundMessage) {
 // openInbound returns the client's messages, which it reads at the first call.
 func (c *Client) openInbound(ctx context.Context) (*inbound, error) {
 	c.mu.Lock()
-	in, e, open := c.inbound, c.entry, c.ended != nil
+	in, e, open := c.inbound, c.entry, !c.lost
 	c.mu.Unlock()
 	if !open {
 		return nil, errLost
@@ -136,7 +136,7 @@ func (c *Client) submitAsOwner(ctx context.Context, w *compacted.Write, done fun
 	}
 	defer c.unlockWrites()
 	c.mu.Lock()
-	partition, open := c.entry.partition, c.ended != nil
+	partition, open := c.entry.partition, !c.lost
 	w.GuardKey, w.GuardVersion = c.entry.key, c.entry.version
 	c.mu.Unlock()
 	if !open { // a failed edit may have left the next owner's version

@@ -33,8 +33,8 @@ type janitor struct {
 	once              sync.Once
 	endedIncarnations atomic.Uint64 // counts them
 
-	mu              sync.Mutex
-	partitions      map[compacted.Name]*ledPartition
+	mu          sync.Mutex
+	partitions  map[compacted.Name]*ledPartition
 	lastContact time.Time
 }
 

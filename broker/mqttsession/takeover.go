@@ -12,7 +12,7 @@ import (
 
 const (
 	// closeWait is how long a connection may take to close before its node releases the record without it.
-	closeWait = 500 * time.Millisecond
+	closeWait = time.Second
 	// ownerWait is how long the owner's node may take to release the record before another node takes it.
 	ownerWait = 2 * time.Second
 
@@ -104,7 +104,7 @@ func (m *Manager) Serve(request peer.Request, p *fields.Reader) {
 		return
 	}
 	go func() { // ends within ownerWait
-		wasOpen := c.end(reason)
+		wasOpen := c.notify(reason)
 		if !c.awaitRelease(closeWait) {
 			c.Close(mqtt.Disconnect{})
 			c.awaitRelease(ownerWait - closeWait)
