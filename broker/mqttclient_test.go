@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"warren/broker/compacted"
@@ -47,6 +48,7 @@ func (h *deviceCluster) kill(n *testNode) {
 func (h *deviceCluster) checkObserved(after time.Duration, want ...string) {
 	h.t.Helper()
 	time.Sleep(after)
+	synctest.Wait()
 	var got []string
 	for _, d := range h.observed.all() {
 		got = append(got, string(d.Content.Body()))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"warren/fsm/meta"
@@ -347,7 +348,7 @@ func TestMQTTTakeoverWaitsForEdit(t *testing.T) {
 				return old.declareQueue(ctx)
 			})
 		})
-		time.Sleep(time.Millisecond)
+		synctest.Wait()
 		h.nodes[1].connectDevice(t, mqtt.Connect{CleanStart: true})
 		if editing.Wait(); h.hasQueue() {
 			t.Error("the former owner has declared a queue for the new session")
