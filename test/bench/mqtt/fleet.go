@@ -27,6 +27,11 @@ type workerProcess struct {
 
 // withFleet connects all clients, calls measure, and ends their sessions.
 func (b *benchmark) withFleet(measure func(fleet) error) (err error) {
+	probe, err := b.connectPublisher("probe") // the workers would retry a wrong address or password
+	if err != nil {
+		return err
+	}
+	probe.endSession()
 	var f fleet
 	defer func() {
 		for _, w := range f {

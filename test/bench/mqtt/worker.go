@@ -19,7 +19,7 @@ const (
 	setupHandshakes = 100 // at once, except in a reconnect
 	idleReadBytes   = 256
 	retryPauseMax   = time.Second
-	reconnectMax    = 5 * time.Minute
+	retryTimeMax    = 5 * time.Minute
 
 	// A worker reads commands from its standard input, and answers each with a report.
 	commandConnect   = "connect"
@@ -53,7 +53,7 @@ func (b *benchmark) runWorker(index int) error {
 	for commands := bufio.NewScanner(os.Stdin); commands.Scan(); {
 		switch commands.Text() {
 		case commandConnect:
-			w.forEachClient(setupHandshakes, func(i int) error { return w.open(i, w.addresses) })
+			w.forEachClient(setupHandshakes, func(i int) error { return w.openWithRetry(i, w.addresses) })
 		case commandReconnect:
 			w.forEachClient(count, w.reconnect)
 		case commandReceive:
@@ -62,7 +62,7 @@ func (b *benchmark) runWorker(index int) error {
 		if len(w.failed) > 0 {
 			return <-w.failed
 		}
-		if err := json.NewEncoder(os.Stdout).Encode(report{w.retries.Load(), w.resumed.Load()}); err != nil {
+		if err := json.NewEncoder(os.Stdout).Encode(report{w.retries.Swap(0), w.resumed.Swap(0)}); err != nil {
 			return err
 		}
 	}
@@ -126,9 +126,13 @@ func (w *worker) open(i int, addresses []string) error {
 
 func (w *worker) reconnect(i int) error {
 	w.connections[i].socket.Close()
+	return w.openWithRetry(i, w.addresses[1:])
+}
+
+func (w *worker) openWithRetry(i int, addresses []string) error {
 	for start := time.Now(); ; time.Sleep(rand.N(retryPauseMax)) {
-		err := w.open(i, w.addresses[1:])
-		if err == nil || time.Since(start) > reconnectMax {
+		err := w.open(i, addresses)
+		if err == nil || time.Since(start) > retryTimeMax {
 			return err
 		}
 		w.retries.Add(1)
