@@ -276,14 +276,11 @@ func (l Load) estimatedCost() time.Duration {
 	if l.Relay > 0 { // the relay queue and its transaction queue both store each message
 		total += messages*(transfer*hops+2*stored+hops*(deliver+size*deliverByte)) + messages/float64(l.Relay)*4*roundTrip*nodes
 	}
-	if l.QoS == 2 { // each delivery has a second exchange and a note
-		total += (messages + deliveries) * (deliver*hops + nodes*store)
+	if l.usesMQTT() { // each message has its own acknowledgements, and each session is stored, resumed and ended
+		total += (messages+deliveries)*float64(l.QoS*l.QoS)*2*deliver*hops + float64(max(l.consumerCount(), l.Connections)+l.Publishers)*2*queue*nodes
 	}
-	if l.Subscribers == retained { // a message is stored and cleared, and each subscriber reads it
-		total += messages*2*(transfer*hops+stored) + deliveries*deliver*hops
-	}
-	if l.usesMQTT() { // a session is stored, resumed and ended
-		total += float64(max(l.consumerCount(), l.Connections)+l.Publishers) * connection * nodes
+	if l.Subscribers == retained { // a message is stored and cleared, and copied for each subscriber
+		total += messages*2*(transfer*hops+stored) + deliveries*transfer*hops
 	}
 	if l.PublishMode == publishTx {
 		total += messages / float64(l.Batch) * roundTrip * nodes
