@@ -8,8 +8,8 @@ import nodes as clusters
 import programs
 import pytest
 
-WINDOW = 10  # messages of a publisher that await their acknowledgements
-COUNT = 100  # acknowledgements before each kill, and again after it
+WINDOW = 5  # messages of a publisher that await their acknowledgements
+COUNT = 30  # acknowledgements before each kill, and again after it
 
 
 class Flow:

@@ -14,6 +14,7 @@ const (
 	V5
 )
 
+// String returns the number of the specification.
 func (v Version) String() string { return [...]string{V31: "3.1", V311: "3.1.1", V5: "5.0"}[v] }
 
 // Type is the type of a control packet.
@@ -38,6 +39,7 @@ const (
 	Auth
 )
 
+// String returns the name in the specification.
 func (t Type) String() string {
 	return [...]string{"reserved", "CONNECT", "CONNACK", "PUBLISH", "PUBACK", "PUBREC", "PUBREL", "PUBCOMP", "SUBSCRIBE", "SUBACK",
 		"UNSUBSCRIBE", "UNSUBACK", "PINGREQ", "PINGRESP", "DISCONNECT", "AUTH"}[t]
@@ -75,6 +77,7 @@ type Packet struct {
 	Reasons []byte // one for each filter
 }
 
+// String describes the packet in a failure message.
 func (p Packet) String() string {
 	if p.Type == Publish {
 		return fmt.Sprintf("PUBLISH(%.80q, %.40q, QoS %d, id %d, retain %t, dup %t, %v)", p.Topic, p.Payload, p.QoS, p.ID, p.Retain, p.Dup, p.Properties)

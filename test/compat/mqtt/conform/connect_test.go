@@ -1,6 +1,7 @@
 package conform
 
 import (
+	"slices"
 	"strings"
 
 	"warren/test/harness/mqtt"
@@ -31,6 +32,27 @@ var connectCases = []testCase{
 		c.send(m)
 		c.socket.Close()
 		subscriber.receiveLike(m)
+	}},
+	{"requests before the end of the input are answered", since311, func(t *tester) {
+		c, m := t.dial(), t.message("a", "m", 1)
+		m.ID = 2
+		c.send(mqtt.Packet{Type: mqtt.Connect, ClientID: t.newID(), Clean: true}, mqtt.Packet{Type: mqtt.Subscribe, ID: 1, Filters: []mqtt.Filter{{Text: t.topic("b")}}},
+			m, mqtt.Packet{Type: mqtt.PingReq}, mqtt.Packet{Type: mqtt.Disconnect})
+		var types []mqtt.Type
+		for _, p := range c.awaitClose() {
+			types = append(types, p.Type)
+		}
+		t.equal("the responses", slices.Sorted(slices.Values(types)), []mqtt.Type{mqtt.ConnAck, mqtt.PubAck, mqtt.SubAck, mqtt.PingResp})
+	}},
+	{"a repeated SUBSCRIBE may have DUP", []mqtt.Version{mqtt.V31}, func(t *tester) {
+		c := t.connect()
+		c.write(frame(0x8a, "\x00\x01", text(t.topic("a")), "\x00"))
+		c.expect(mqtt.SubAck)
+	}},
+	{"an empty user name is anonymous", only311, func(t *tester) {
+		c := t.dial()
+		c.write(frame(0x10, text("MQTT"), "\x04\xc2\x00\x00", text(t.newID()), text(""), text("")))
+		t.equal("the return code", c.expect(mqtt.ConnAck).Reason, byte(0))
 	}},
 	{"a packet may arrive byte by byte", since311, func(t *tester) {
 		c := t.dial()

@@ -98,6 +98,7 @@ var mosquittoDeviations = []string{
 	"invalid packet: (PUBLISH with (DUP|a subscription ID)|.*share|a payload format|a wildcard in the response topic)",
 	"invalid first packet: authentication data",
 	"a takeover is reported",
+	"another member gets",
 	"a client above the server's receive maximum",
 	"the client's packet size includes the fixed header",
 	"a discarded message frees",

@@ -2,6 +2,7 @@ package conform
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"warren/test/harness/mqtt"
@@ -49,7 +50,7 @@ var publishCases = []testCase{
 	})},
 	{"topics are unchanged", since311, bothSessions(func(t *tester, connect connector) {
 		subscriber, publisher := connect().subscribe(t.topic("#"), 1), t.connect()
-		for _, suffix := range []string{"", "/", "a//b/", "a.b", "*", " ", "Ü/\U0002A6D4", "\ufeffa", "$a", strings.Repeat("ü", 200), strings.Repeat("x", 65535-len(t.topic("")))} {
+		for _, suffix := range []string{"", "/", "a//b/", "a.b", "*", " ", "Ü/\U0002A6D4", "\ufeffa", "$a", strings.Repeat("/", 150), strings.Repeat("ü", 200), strings.Repeat("x", 65535-len(t.topic("")))} {
 			m := t.message(suffix, "m", 1)
 			publisher.publish(m)
 			subscriber.receiveLike(m)
@@ -77,6 +78,31 @@ var publishCases = []testCase{
 				subscriber.receiveLike(m)
 			}
 		}
+	})},
+	{"a burst at QoS 0 arrives", since311, bothSessions(func(t *tester, connect connector) {
+		m := t.message("a", "m", 0)
+		subscriber, publisher := connect().subscribe(m.Topic, 0), t.connect()
+		publisher.send(slices.Repeat([]mqtt.Packet{m}, 500)...)
+		t.equal("the number of deliveries", len(subscriber.drain(publisher)), 500)
+	})},
+	{"a client may have many publishes in flight", only311, bothSessions(func(t *tester, connect connector) {
+		c, burst := connect(), make([]mqtt.Packet, 1500)
+		for qos, want := range map[byte]mqtt.Type{1: mqtt.PubAck, 2: mqtt.PubRec} {
+			for i := range burst {
+				burst[i] = t.message("a", "", qos)
+				burst[i].ID = uint16(int(qos)*len(burst) + i)
+			}
+			c.send(burst...)
+			for _, m := range burst {
+				t.equal("the packet ID", c.expect(want).ID, m.ID)
+			}
+		}
+	})},
+	{"empty properties are forwarded", only5, bothSessions(func(t *tester, connect connector) {
+		m := t.message("a", "", 1, mqtt.Text(mqtt.ContentType, ""), mqtt.Text(mqtt.CorrelationData, ""))
+		subscriber := connect().subscribe(m.Topic, 1)
+		t.connect().publish(m)
+		t.expectProperties(subscriber.receiveLike(m), m.Properties)
 	})},
 	{"a repeated QoS 2 publish is delivered once", allVersions, bothSessions(func(t *tester, connect connector) {
 		m := t.message("a", "once", 2)
@@ -140,12 +166,17 @@ var publishCases = []testCase{
 	})},
 	{"a live message keeps its expiry", only5, bothSessions(func(t *tester, connect connector) {
 		subscriber, publisher := connect().subscribe(t.topic("a"), 1), t.connect()
-		for _, expiry := range []int64{100, 1<<31 - 1} {
+		for _, expiry := range []int64{100, 1<<32 - 1} {
 			publisher.publish(t.message("a", "m", 1, mqtt.Number(mqtt.MessageExpiry, expiry)))
 			if left := subscriber.receive().Properties.Number(mqtt.MessageExpiry, 0); left > expiry || left < expiry-60 {
 				t.Fatalf("an expiry of %d s arrives as %d s", expiry, left)
 			}
 		}
+	})},
+	{"a message with an expiry of 0 reaches a waiting subscriber", only5, bothSessions(func(t *tester, connect connector) {
+		subscriber, publisher := connect().subscribe(t.topic("a"), 1), t.connect()
+		publisher.publish(t.message("a", "m", 1, mqtt.Number(mqtt.MessageExpiry, 0)))
+		subscriber.expectOnly(publisher, "m")
 	})},
 	{"a request gets its response", only5, func(t *tester) {
 		requester, responder := t.connect().subscribe(t.topic("reply"), 1), t.connect().subscribe(t.topic("request"), 1)

@@ -25,6 +25,12 @@ var sessionCases = []testCase{
 		c.disconnect()
 		t.resume(id).expectOnly(publisher)
 	}},
+	{"a session can be resumed in another version", before5, func(t *tester) {
+		id, m := t.newID(), t.message("a", "queued", 2)
+		t.resume(id).subscribe(m.Topic, 2).disconnect()
+		t.connect().publish(m)
+		newTester(t.T, mqtt.V5, t.addresses).resume(id).expectSession(true).receiveLike(m)
+	}},
 	{"a session keeps the order of a backlog", since311, func(t *tester) {
 		id := t.newID()
 		t.resume(id).subscribe(t.topic("a"), 1).socket.Close()
@@ -246,6 +252,13 @@ var timedCases = []testCase{
 		c.socket.Close()
 		watcher.receiveLike(will)
 		t.equal("the delay has passed, in whole seconds", time.Since(start) > time.Second, true)
+	}},
+	{"a will's expiry starts with its publication", only5, func(t *tester) {
+		will := t.message("will", "fresh", 1, mqtt.Number(mqtt.MessageExpiry, 3))
+		c, watcher := t.connectWithWill(t.newID(), will)
+		pass(4 * time.Second)
+		c.socket.Close()
+		watcher.receiveLike(will)
 	}},
 	{"a will is published when its session expires", only5, func(t *tester) {
 		id, will := t.newID(), t.message("will", "expired", 1, mqtt.Number(mqtt.WillDelay, 1000))

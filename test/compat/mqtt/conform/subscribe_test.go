@@ -62,6 +62,15 @@ var subscribeCases = []testCase{
 		c.publish(t.message("a", "m", 2))
 		c.receiveLike(t.message("a", "m", 1))
 	})},
+	{"SUBSCRIBE may have many filters", only311, bothSessions(func(t *tester, connect connector) {
+		c, request := connect(), mqtt.Packet{Type: mqtt.Subscribe}
+		for i := range 130 { // SUBACK needs two bytes for its length
+			request.Filters = append(request.Filters, mqtt.Filter{Text: t.topic(fmt.Sprint(i)), Options: 1})
+		}
+		t.equal("the granted QoS", c.call(request, mqtt.SubAck).Reasons, slices.Repeat([]byte{1}, len(request.Filters)))
+		c.publish(t.message("129", "m", 1))
+		c.expectOnly(c, "m")
+	})},
 	{"a subscription replaces one with the same filter", allVersions, bothSessions(func(t *tester, connect connector) {
 		c, publisher := connect(), t.connect()
 		for _, qos := range []byte{0, 2, 1} {
@@ -228,6 +237,22 @@ var sharedCases = []testCase{
 		c.unsubscribe(t.shared("g", "a"))
 		publisher.publish(t.message("a", "without members", 1))
 		c.subscribe(t.shared("g", "a"), 1)
+		publisher.publish(t.message("a", "live", 1))
+		c.receiveLike(t.message("a", "live", 1))
+	})},
+	{"another member gets what an ended session has not acknowledged", only5, func(t *tester) {
+		first, m := t.connect().subscribe(t.shared("g", "a"), 1), t.message("a", "m", 1)
+		t.connect().publish(m)
+		first.expect(mqtt.Publish)
+		second := t.connect().subscribe(t.shared("g", "a"), 1)
+		first.socket.Close()
+		second.receiveLike(m)
+	}},
+	{"a group ends with its last session", only5, bothSessions(func(t *tester, connect connector) {
+		connect().subscribe(t.shared("g", "a"), 1).disconnect(mqtt.Number(mqtt.SessionExpiry, 0))
+		publisher := t.connect()
+		publisher.publish(t.message("a", "without members", 1))
+		c := connect().subscribe(t.shared("g", "a"), 1)
 		publisher.publish(t.message("a", "live", 1))
 		c.receiveLike(t.message("a", "live", 1))
 	})},
