@@ -2,14 +2,17 @@ package node
 
 import (
 	"cmp"
+	"errors"
 	"math"
 	"net"
+	"slices"
 	"time"
 
 	"warren/frontend"
 	"warren/frontend/mqtt"
 	"warren/frontend/websocket"
 	"warren/fsm/meta"
+	"warren/node/listener"
 )
 
 func mqttProtocol(n *Node) frontend.Protocol {
@@ -30,6 +33,21 @@ func mqttProtocol(n *Node) frontend.Protocol {
 	}
 	n.slog.Info("MQTT is on, because the configuration or the list of plugins gives it a port: " + c.MQTTNotice())
 	return mqtt.New(config, mqttBroker{n.broker})
+}
+
+// keepMQTTOptions restores the options in cfg to those of the running Protocol, if there is one. It fails if a
+// port is to be added and they differ, because that port would lack a restriction that its operator has set.
+func (n *Node) keepMQTTOptions(cfg *Config, added []listener.Endpoint) error {
+	if len(n.ports.For(listener.MQTT))+len(n.ports.For(listener.WebMQTT)) == 0 {
+		return nil
+	}
+	running, wanted := n.liveCfg.Load().MQTT, cfg.MQTT
+	running.Listen, running.TLSListen, running.ProxyProtocol, running.Optional = wanted.Listen, wanted.TLSListen, wanted.ProxyProtocol, wanted.Optional
+	if running != wanted && slices.ContainsFunc(added, func(e listener.Endpoint) bool { return e.Use == listener.MQTT || e.Use == listener.WebMQTT }) {
+		return errors.New("the mqtt.* keys have changed since MQTT started: add --offline, and restart the node")
+	}
+	cfg.MQTT = running
+	return nil
 }
 
 // globalParameter returns the JSON value of a global parameter, or nil.

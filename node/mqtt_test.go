@@ -160,6 +160,23 @@ func TestNodeStartsWithoutOptionalMQTTPort(t *testing.T) {
 	}
 }
 
+func TestAddedMQTTPortSkipsNoRestriction(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.MQTT.Listen = "127.0.0.1:0"
+		next := cfg
+		cfg.Reread = func() (Config, error) { return next, nil }
+		n := start(t, cfg).awaitReady()
+		next.WebMQTT.Listen = "127.0.0.1:0"
+		for _, unchanged := range []bool{false, true} {
+			next.MQTT.AllowAnonymous = unchanged
+			if err := n.ApplyPlugins(); (err == nil) != unchanged || (len(n.ports.For(listener.WebMQTT)) > 0) != unchanged {
+				t.Errorf("with unchanged options = %t: got %d ports and the error %v", unchanged, len(n.ports.For(listener.WebMQTT)), err)
+			}
+		}
+	})
+}
+
 // wantRows runs a command in the vhost "/", and compares some columns of its rows, in any order.
 func wantRows(t *testing.T, n *testNode, r api.Request, columns string, want ...string) (reply api.Reply) {
 	t.Helper()

@@ -70,6 +70,9 @@ func (n *Node) ApplyPlugins() error {
 	if err := adoptSharedTLS(&cfg, &next, added); err != nil {
 		return err
 	}
+	if err := n.keepMQTTOptions(&cfg, added); err != nil {
+		return err
+	}
 	if err := n.ports.Add(added, n.slog); err != nil {
 		return err
 	}
