@@ -32,7 +32,7 @@ func readSource(c mq.Content) (s source) {
 	}
 	if key, ok := s.Headers.String(ResponseTopicKey); ok {
 		s.Present |= basic.HasReplyTo
-		s.replyAddress = appendEscaped(append(appendEscaped([]byte(ExchangePrefix), string(c.Exchange())), '/'), key)
+		s.replyAddress = appendEscaped(append(appendEscaped([]byte(exchangePrefix), string(c.Exchange())), '/'), key)
 	}
 	if id, ok := s.Headers.String(CorrelationIDKey); ok || s.Has(basic.HasCorrelationID) {
 		s.Present |= basic.HasCorrelationID

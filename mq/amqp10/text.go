@@ -7,10 +7,9 @@ import (
 )
 
 const (
-	uuidPrefix  = "urn:uuid:"
-	queuePrefix = "/queues/"
-	// ExchangePrefix starts the address of an exchange.
-	ExchangePrefix = "/exchanges/"
+	uuidPrefix     = "urn:uuid:"
+	queuePrefix    = "/queues/"
+	exchangePrefix = "/exchanges/"
 )
 
 func formatUUID(b []byte) string {
@@ -46,6 +45,21 @@ func parseReplyTo(address string) (name string, ok bool) {
 	if !isQueue {
 		return address, true
 	}
+	return unescape(s)
+}
+
+// KeyOfAddress returns the routing key of an address, if the address names the given exchange.
+func KeyOfAddress(address, exchange string) (key string, ok bool) {
+	rest, isExchange := strings.CutPrefix(address, exchangePrefix)
+	name, key, hasKey := strings.Cut(rest, "/")
+	if name, ok = unescape(name); !ok || !isExchange || !hasKey || name != exchange {
+		return "", false
+	}
+	return unescape(key)
+}
+
+// unescape decodes one segment of an address.
+func unescape(s string) (name string, ok bool) {
 	var b []byte
 	for i := 0; i < len(s); i++ {
 		switch s[i] {

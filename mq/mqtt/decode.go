@@ -3,9 +3,7 @@ package mqtt
 import (
 	"fmt"
 	"math"
-	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"warren/mq"
@@ -107,7 +105,7 @@ func (m *Message) readPayloadType(p *format.Properties, fields mq.Table) {
 func (m *Message) readRequest(exchange string, p *format.Properties, fields mq.Table) {
 	key, ok := p.Headers.String(responseTopicHeader)
 	if !ok && p.ReplyTo != "" {
-		key, ok = keyOfAddress(p.ReplyTo, exchange)
+		key, ok = amqp10.KeyOfAddress(p.ReplyTo, exchange)
 	}
 	if ok {
 		if topic := refineTopic(key, fields, fieldResponseTopic); isText(topic) {
@@ -127,15 +125,6 @@ func (m *Message) readRequest(exchange string, p *format.Properties, fields mq.T
 	if len(m.CorrelationData) > textBytesMax {
 		m.CorrelationData = nil
 	}
-}
-
-// keyOfAddress returns the routing key of an AMQP 1.0 address, if the address names the given exchange.
-func keyOfAddress(address, exchange string) (key string, ok bool) {
-	rest, isExchange := strings.CutPrefix(address, amqp10.ExchangePrefix)
-	name, key, hasKey := strings.Cut(rest, "/")
-	name, nameErr := url.PathUnescape(name)
-	key, keyErr := url.PathUnescape(key)
-	return key, isExchange && hasKey && nameErr == nil && keyErr == nil && name == exchange
 }
 
 func (m *Message) readUserProperties(headers, fields mq.Table) {
