@@ -1,0 +1,98 @@
+package mqttdelivery
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"warren/frontend/mqtt/wire"
+	"warren/test/harness/fault"
+)
+
+func withWill(p *wire.Connect) {
+	p.Will = &wire.Will{Topic: "state", Payload: []byte("offline"), QoS: 1, Retain: true}
+}
+
+func TestWillIsPublishedOnceAfterFault(t *testing.T) {
+	for _, kind := range []fault.Kind{fault.Kill, fault.Restart, fault.Isolate, fault.KillAll, fault.PowerOffAll, fault.RestartAll} {
+		t.Run(string(kind), func(t *testing.T) {
+			simulate(t, 3, func(f *fixture) {
+				f.resume(2, "observer").subscribe("state", 1).leave()
+				f.connect(1, withWill)
+				polite := f.connect(1, withWill)
+				polite.send(&wire.Disconnect{})
+				polite.leave()
+				f.Inject(fault.Fault{Kind: kind, Lasts: 15 * time.Second})
+				must(0, f.Heal())
+				<-time.After(10 * time.Second)
+				f.resume(2, "observer").expectOnly("state=offline q1")
+				f.connect(3).subscribe("state", 1).expectOnly("state=offline q1 retain")
+			})
+		})
+	}
+}
+
+func TestTakeoverFromCutOffNode(t *testing.T) {
+	simulate(t, 3, func(f *fixture) {
+		f.resume(2, "observer").subscribe("state", 1).leave()
+		old := f.resume(1, "device", withWill)
+		var isolation sync.WaitGroup
+		defer isolation.Wait()
+		start := time.Now()
+		isolation.Go(func() { f.Inject(fault.Fault{Kind: fault.Isolate, Lasts: 40 * time.Second}) })
+		<-time.After(time.Second)
+		f.resume(3, "device").publish(retained("state", "online", 1))
+
+		asked := time.Now()
+		refused := must(f.tryResume(1, "other"))
+		checkEqual(t, "CONNACK of the isolated node", refused.connack.Reason, wire.ServerUnavailable)
+		if took := time.Since(asked); took > 6*time.Second {
+			t.Errorf("the refusal took %v", took)
+		}
+		receive[*wire.Disconnect](old)
+		if took := time.Since(start); took > 25*time.Second {
+			t.Errorf("the isolated node kept its client for %v", took)
+		}
+
+		isolation.Wait()
+		must(0, f.Heal())
+		f.resume(2, "observer").expectOnly("state=offline q1", "state=online q1")
+		f.connect(1).subscribe("state", 1).expectOnly("state=online q1 retain")
+	})
+}
+
+func TestPipelinedQoS2PublishesSurviveKill(t *testing.T) {
+	for victim := 1; victim <= 3; victim++ {
+		t.Run(fmt.Sprint("node ", victim), func(t *testing.T) {
+			simulate(t, 3, func(f *fixture) {
+				survivor := victim%3 + 1
+				f.resume(survivor, "observer").subscribe("t", 1).leave()
+				var publishes, releases []wire.Packet
+				var want []string
+				for id := uint16(1); id <= 50; id++ {
+					p := retained("t", fmt.Sprint(id), 2)
+					p.ID, p.Retain = id, id%10 == 5
+					publishes, releases = append(publishes, p), append(releases, &wire.Ack{Kind: wire.TypePubrel, ID: id})
+					want = append(want, fmt.Sprintf("t=%d q1", id))
+				}
+				c := f.resume(victim, "publisher")
+				c.send(publishes...)
+				for range publishes {
+					checkEqual(t, "PUBREC", receive[*wire.Ack](c).Reason, wire.Success)
+				}
+				c.send(releases...)
+				receive[*wire.Ack](c)
+				f.Kill(victim)
+
+				c = f.resume(survivor, "publisher")
+				c.send(releases[1:]...)
+				for range releases[1:] {
+					checkEqual(t, "response", receive[*wire.Ack](c).Kind, wire.TypePubcomp)
+				}
+				f.resume(survivor, "observer").expectOnly(want...)
+				f.connect(survivor).subscribe("t", 1).expectOnly("t=45 q1 retain")
+			})
+		})
+	}
+}
