@@ -298,6 +298,7 @@ section_simulate() {
 		SEED=300 SCHEDULES=11 SHRINK=0s go_test -v -race -count=1 -timeout 10m -run TestSchedules ./test/sim &&
 		SEED=1 SCHEDULES=60 SHRINK=0s go_test -v -count=1 -timeout 10m -run TestAMQP10Schedules ./test/sim &&
 		SEED=7 SCHEDULES=50 SHRINK=0s go_test -v -count=1 -timeout 10m -run TestLinkSchedules ./test/sim &&
+		SEED=1 SCHEDULES=50 SHRINK=0s go_test -v -count=1 -timeout 10m -run TestMQTTSchedules ./test/sim &&
 		SEED=1 SCHEDULES=24 SHRINK=0s go_test -v -count=1 -timeout 10m -run TestStreamSchedules ./test/sim &&
 		go_test -count=1 -timeout 10m -skip "$INDIRECT_TESTS|$RACE_TESTS" ./test/sim/cluster ./test/sim/search
 }

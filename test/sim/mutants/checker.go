@@ -49,7 +49,7 @@ func workloadOf(fault string) (test string, lastSeed int) {
 	case "link":
 		return "TestLinkSchedules", 56
 	case "mqtt":
-		return "TestMQTTSchedules", 60
+		return "TestMQTTSchedules", 50
 	case "stream":
 		return "TestStreamSchedules", 24
 	}

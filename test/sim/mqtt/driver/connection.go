@@ -28,8 +28,11 @@ type connection struct {
 	request *model.Subscription // awaits its response
 	// inFlight holds the packet ids of the deliveries on this connection that await PUBREL.
 	inFlight map[uint16]bool
-	changed  chan struct{} // signals the step that waits for a response
-	ended    chan struct{} // closed when the device stops using the connection
+	// While isMuting is set, only sendsLeft more packets reach the broker.
+	isMuting  bool
+	sendsLeft int
+	changed   chan struct{} // signals the step that waits for a response
+	ended     chan struct{} // closed when the device stops using the connection
 }
 
 // dial opens a socket to the member at an index.
@@ -90,8 +93,24 @@ func (d *device) connect(node int, cleanStart bool) *connection {
 	return c
 }
 
-// send sends a packet. The next read reports a failure.
-func (c *connection) send(p wire.Packet) { _ = c.client.Send(p) }
+// sendLocked sends a packet. The next read reports a failure.
+func (c *connection) sendLocked(p wire.Packet) {
+	if c.sendsLeft--; !c.isMuting || c.sendsLeft >= 0 {
+		_ = c.client.Send(p)
+	}
+}
+
+// mute executes a Mute step.
+func (c *connection) mute(s ops.Step) {
+	c.mu.Lock()
+	c.isMuting, c.sendsLeft = true, s.Count
+	c.mu.Unlock()
+	time.Sleep(min(runner.Milliseconds(s.GapMs), stallMax))
+	if s.Ending != ops.Abandon {
+		s.Ending = ops.Abort
+	}
+	c.disconnect(s.Ending)
+}
 
 func (c *connection) hasEndedLocked() bool { return c.record.Ended != model.Never }
 
@@ -132,9 +151,9 @@ func (c *connection) disconnect(how ops.Ending) {
 		return
 	case how == ops.Clean:
 		c.record.Disconnected = true
-		c.send(&wire.Disconnect{})
+		c.sendLocked(&wire.Disconnect{})
 	case how == ops.WithWill && c.V5:
-		c.send(&wire.Disconnect{Reason: wire.DisconnectWithWill})
+		c.sendLocked(&wire.Disconnect{Reason: wire.DisconnectWithWill})
 	default:
 		c.closeLocked(nil)
 		return
@@ -169,9 +188,9 @@ func (c *connection) subscribe(s ops.Step) {
 		r := &model.Subscription{Connection: c.record, Filter: s.Topic, QoS: s.QoS, NoLocal: s.NoLocal && c.V5, Remove: s.Op == ops.Unsubscribe, Sent: c.Now(), Acked: model.Never}
 		c.request, c.history.Subscriptions = r, append(c.history.Subscriptions, r)
 		if r.Remove {
-			c.send(&wire.Unsubscribe{ID: subscribeID, Filters: []string{r.Filter}})
+			c.sendLocked(&wire.Unsubscribe{ID: subscribeID, Filters: []string{r.Filter}})
 		} else {
-			c.send(&wire.Subscribe{ID: subscribeID, Subscriptions: []wire.Subscription{{Filter: r.Filter, QoS: r.QoS, NoLocal: r.NoLocal}}})
+			c.sendLocked(&wire.Subscribe{ID: subscribeID, Subscriptions: []wire.Subscription{{Filter: r.Filter, QoS: r.QoS, NoLocal: r.NoLocal}}})
 		}
 	}
 	c.mu.Unlock()
@@ -202,10 +221,10 @@ func (c *connection) publishLocked(s ops.Step) {
 func (c *connection) transmitLocked(p *publish) {
 	p.Connections = append(p.Connections, c.record)
 	if p.released {
-		c.send(&wire.Ack{Kind: wire.TypePubrel, ID: p.packetID})
+		c.sendLocked(&wire.Ack{Kind: wire.TypePubrel, ID: p.packetID})
 		return
 	}
-	c.send(&wire.Publish{Topic: []byte(p.Topic), Payload: c.payloads[p.ID], QoS: p.QoS, Retain: p.Retain, ID: p.packetID, Dup: len(p.Connections) > 1})
+	c.sendLocked(&wire.Publish{Topic: []byte(p.Topic), Payload: c.payloads[p.ID], QoS: p.QoS, Retain: p.Retain, ID: p.packetID, Dup: len(p.Connections) > 1})
 }
 
 func (c *connection) ping() {
@@ -216,7 +235,9 @@ func (c *connection) ping() {
 		case <-c.ended:
 			return
 		case <-ticker.C:
-			c.send(&wire.Pingreq{})
+			c.mu.Lock()
+			c.sendLocked(&wire.Pingreq{})
+			c.mu.Unlock()
 		}
 	}
 }
@@ -306,7 +327,7 @@ func (c *connection) receiveLocked(p *wire.Publish) {
 	switch {
 	case d.Unread:
 	case p.QoS == 1:
-		c.send(&wire.Ack{Kind: wire.TypePuback, ID: p.ID})
+		c.sendLocked(&wire.Ack{Kind: wire.TypePuback, ID: p.ID})
 	case p.QoS == 2:
 		if earlier, isRepeat := c.received[p.ID]; isRepeat {
 			d.Repeats = earlier
@@ -316,7 +337,7 @@ func (c *connection) receiveLocked(p *wire.Publish) {
 		if c.inFlight[p.ID] = true; c.ReceiveMaximum > 0 && len(c.inFlight) > c.ReceiveMaximum {
 			c.reportLocked("protocol", "%v has %d deliveries in flight, above its Receive Maximum", c.record, len(c.inFlight))
 		}
-		c.send(&wire.Ack{Kind: wire.TypePubrec, ID: p.ID})
+		c.sendLocked(&wire.Ack{Kind: wire.TypePubrec, ID: p.ID})
 	}
 	if d.Message != nil {
 		c.history.Deliveries = append(c.history.Deliveries, d)
@@ -327,7 +348,7 @@ func (c *connection) handleAckLocked(a *wire.Ack) {
 	if a.Kind == wire.TypePubrel {
 		delete(c.received, a.ID)
 		delete(c.inFlight, a.ID)
-		c.send(&wire.Ack{Kind: wire.TypePubcomp, ID: a.ID})
+		c.sendLocked(&wire.Ack{Kind: wire.TypePubcomp, ID: a.ID})
 		return
 	}
 	i := c.findUnfinishedLocked(a.ID)
@@ -340,7 +361,7 @@ func (c *connection) handleAckLocked(a *wire.Ack) {
 		p.Refused = true
 	case a.Kind == wire.TypePubrec:
 		p.released = true
-		c.send(&wire.Ack{Kind: wire.TypePubrel, ID: a.ID})
+		c.sendLocked(&wire.Ack{Kind: wire.TypePubrel, ID: a.ID})
 		return
 	default:
 		p.Acked = c.Now()

@@ -46,6 +46,10 @@ func (d *device) run(s ops.Step) {
 		d.connect(s.Node, s.CleanStart)
 	case ops.Disconnect:
 		d.disconnect(s.Ending)
+	case ops.Mute:
+		if c := d.currentConnection(); c != nil {
+			c.mute(s)
+		}
 	case ops.Stall:
 		d.mu.Lock()
 		d.stalledUntil = d.Now() + min(runner.Milliseconds(s.GapMs), stallMax)
@@ -68,20 +72,21 @@ func (d *device) run(s ops.Step) {
 
 // ensureConnection returns the device's connection. Without one it tries two nodes, and may return nil.
 func (d *device) ensureConnection(node int) *connection {
-	d.mu.Lock()
-	c := d.current
-	d.mu.Unlock()
+	c := d.currentConnection()
 	for i := 0; c == nil && i < 2; i++ {
 		c = d.connect(node+i, false)
 	}
 	return c
 }
 
-func (d *device) disconnect(how ops.Ending) {
+func (d *device) currentConnection() *connection {
 	d.mu.Lock()
-	c := d.current
-	d.mu.Unlock()
-	if c != nil {
+	defer d.mu.Unlock()
+	return d.current
+}
+
+func (d *device) disconnect(how ops.Ending) {
+	if c := d.currentConnection(); c != nil {
 		c.disconnect(how)
 	}
 }

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// endWait lets the wills and the short expiry intervals of all ended connections become due.
-	endWait = keepAlive*3/2 + 3*time.Second + 3*model.Grace
+	// shortExpiryMax is the longest expiry interval that a run waits for.
+	shortExpiryMax = 5 * time.Second
 	// retryWait is how long a phase repeats a request. It covers the broker's periodic sweep.
 	retryWait = 90 * time.Second
 )
@@ -51,7 +51,8 @@ func retry(what string, request func(node int) error) error {
 // verify first observes what the broker does for absent devices. It then connects all devices, so that they finish
 // their publishes and receive the rest, and finally reads the retained messages and the AMQP queue.
 func (p *program) verify() error {
-	time.Sleep(endWait)
+	time.Sleep(2 * pingInterval) // the devices notice the connections that ended with a fault
+	time.Sleep(p.timeUntilDue())
 	if err := retry("list the queues", p.recordStored); err != nil {
 		return err
 	}
@@ -71,6 +72,34 @@ func (p *program) verify() error {
 		return err
 	}
 	return retry("read the AMQP queue", p.readAudit)
+}
+
+// timeUntilDue returns how long it takes until the model requires the wills and the expiries of absent devices.
+func (p *program) timeUntilDue() (wait time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var healedAt time.Duration
+	for _, f := range p.FaultsWithin(0) {
+		healedAt = max(healedAt, f.To)
+	}
+	last := map[int]*model.Connection{}
+	for _, c := range p.history.Connections {
+		last[c.Device] = c
+	}
+	for _, c := range last {
+		if c.Ended == model.Never || (c.Will == nil || c.Disconnected) && (c.Expiry == 0 || c.Expiry > shortExpiryMax) {
+			continue
+		}
+		due := max(c.Ended, healedAt) + 2*model.Grace + c.WillDelay + pingInterval
+		if c.Expiry <= shortExpiryMax {
+			due += c.Expiry
+		}
+		if c.Abandoned {
+			due += keepAlive*3/2 + model.Grace
+		}
+		wait = max(wait, due-p.Now())
+	}
+	return wait
 }
 
 func (p *program) eachDevice(do func(*device) error) error {

@@ -84,7 +84,7 @@ func (c *checker) checkReads(topic string, writes []*write) {
 }
 
 // checkLatest checks that a subscriber gets the final value of a topic, whenever it has subscribed, and that a
-// retained message does not leave it with an older value than it had.
+// retained message never follows a newer value.
 func (c *checker) checkLatest(s *session, writes []*write) {
 	writeOf := func(m *Message) *write {
 		if i := slices.IndexFunc(writes, func(w *write) bool { return w.Message == m }); i >= 0 {
@@ -93,12 +93,13 @@ func (c *checker) checkLatest(s *session, writes []*write) {
 		return nil
 	}
 	received := slices.DeleteFunc(slices.Clone(s.deliveries), func(d Delivery) bool { return !d.reachedApplication() || writeOf(d.Message) == nil })
-	hasClears := slices.ContainsFunc(writes, func(w *write) bool { return w.Empty })
-	if n := len(received); n > 0 && !hasClears {
-		last := received[n-1]
-		isNewer := func(d Delivery) bool { return d.QoS == last.QoS && writeOf(last.Message).precedes(writeOf(d.Message)) }
-		if i := slices.IndexFunc(received, isNewer); i >= 0 && last.Retained && c.idleAt(last.Connection, last.At) != Never {
-			c.report("retained", "%v ends with the retained %v, after the newer %v", s, last.Message, received[i].Message)
+	for at, d := range received {
+		isRepeat := func(earlier Delivery) bool { return earlier.Retained && earlier.Message == d.Message }
+		isNewer := func(earlier Delivery) bool {
+			return earlier.QoS == d.QoS && writeOf(d.Message).precedes(writeOf(earlier.Message))
+		}
+		if i := slices.IndexFunc(received[:at], isNewer); i >= 0 && d.Retained && !slices.ContainsFunc(received[:at], isRepeat) {
+			c.report("retained", "%v has received the retained %v after the newer %v", d.Connection, d.Message, received[i].Message)
 		}
 	}
 	if c.Audit == nil {

@@ -129,13 +129,42 @@ func (g *generator) addMoveUnderLoad(s Step) {
 	}
 	g.add(publish)
 	s.PauseMs = g.rnd.IntN(1 + pick(g, 4, 15, 40))
-	if g.chance(0.5) {
-		s.Op, s.Ending = Disconnect, pick(g, Abort, Abort, Clean)
-		g.add(s)
-		s.PauseMs = 0
+	end := s
+	switch n := g.rnd.IntN(4); {
+	case n == 0:
+		end.Op, end.Ending, s.PauseMs = Disconnect, pick(g, Abort, Abort, Clean), 0
+		g.add(end)
+	case n < 3:
+		end.Op, end.Ending, end.PauseMs, s.PauseMs = Mute, pick(g, Abort, Abandon), 0, 0
+		end.Count, end.GapMs = g.rnd.IntN(publish.Count+2), pick(g, 20, 50, 150)
+		g.add(end)
 	}
-	s.Op, s.Ending = Connect, ""
+	s.Op = Connect
 	g.add(s)
+}
+
+// Failover returns steps around a fault of a node. Before it, a persistent session on that node has messages in
+// flight in both directions. Afterwards it moves to the next node, and both directions continue.
+func Failover(rnd *rand.Rand, programs []Program, node int) (before, after []Step) {
+	g := &generator{rnd: rnd}
+	s := Step{Program: rnd.IntN(len(programs)), Node: node}
+	devices := programs[s.Program].Devices
+	for range 3 {
+		if s.Device = rnd.IntN(len(devices)); devices[s.Device].ExpirySeconds > 0 {
+			break
+		}
+	}
+	connect, subscribe, stall := s, s, s
+	connect.Op, stall.Op, stall.GapMs = Connect, Stall, pick(g, 0, 20, 600)
+	subscribe.Op, subscribe.Topic, subscribe.QoS = Subscribe, "t/#", pick[uint8](g, 1, 2, 2)
+	own := g.drawPublish(s)
+	own.Topic, own.QoS, own.Count, own.Bytes, own.Async = "t/a", pick[uint8](g, 1, 2, 2), 5, 10, true
+	other := own
+	other.Device, other.Node = (s.Device+1)%len(devices), node+1
+	moveOther := Step{Op: Connect, Program: s.Program, Device: other.Device, Node: other.Node}
+	before = []Step{connect, subscribe, moveOther, stall, other, own}
+	connect.Node, connect.PauseMs, own.Node, own.Async, other.Async = node+1, pick(g, 10, 300, 1500, 2500), node+1, false, false
+	return before, []Step{connect, own, other}
 }
 
 // addRetainedRace subscribes a device while another one replaces a retained message.
@@ -143,7 +172,7 @@ func (g *generator) addRetainedRace(s Step) {
 	s.Async, s.Topic, s.QoS = true, pick(g, "t/a", "t/b"), pick[uint8](g, 1, 2)
 	publish := s
 	publish.Op, publish.Device = Publish, g.rnd.IntN(len(g.Programs[s.Program].Devices))
-	publish.Retain, publish.Count, publish.GapMs, publish.Bytes = true, 4, pick(g, 2, 6), 10
+	publish.Retain, publish.Count, publish.GapMs, publish.Bytes = true, 8, pick(g, 1, 3, 6), 10
 	g.add(publish)
 	s.Op, s.PauseMs = Subscribe, g.rnd.IntN(20)
 	g.add(s)

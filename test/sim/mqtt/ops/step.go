@@ -14,7 +14,10 @@ const (
 	Subscribe   Op = "subscribe"
 	Unsubscribe Op = "unsubscribe"
 	Publish     Op = "publish"
-	Stall       Op = "stall" // the device reads nothing for GapMs
+	// Mute loses all that the device sends after Count more packets. After GapMs, the connection ends as Ending
+	// says, which is Abort or Abandon.
+	Mute  Op = "mute"
+	Stall Op = "stall" // the device reads nothing for GapMs
 )
 
 // The steps that use a connection of their own.
