@@ -185,6 +185,9 @@ func (s *Store) StartRewrite(q *meta.Queue) {
 	s.StartTask(NameOf(q), "rewrite", func(ctx context.Context) error {
 		query, garbage := Query{WithContent: true}, uint64(0)
 		for more := true; more; {
+			if err := s.options.AwaitAlarms(ctx, q.Group); err != nil { // the copies need space first
+				return err
+			}
 			page, err := s.readPage(ctx, q, &query)
 			if err != nil {
 				return err

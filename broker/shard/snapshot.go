@@ -20,6 +20,7 @@ import (
 
 type capturedSnapshot struct {
 	snapshot.Capture
+	state *queue.Captured
 	shard *Replica
 }
 
@@ -54,7 +55,7 @@ func (s *Replica) Snapshot() (peer.LogSnapshot, error) {
 	if s.streams != nil {
 		return s.captureStreamsLocked()
 	}
-	return &capturedSnapshot{snapshot.Capture{State: s.state.Capture(), Prioritized: slices.Collect(maps.Keys(s.prioritizedQueues)), Bodies: s.bodies.View()}, s}, nil
+	return &capturedSnapshot{snapshot.Capture{Prioritized: slices.Collect(maps.Keys(s.prioritizedQueues)), Bodies: s.bodies.View()}, s.state.Capture(), s}, nil
 }
 
 // Capture captures the queues for a backup. It requires a leader with a lease, because only such a leader is
@@ -104,8 +105,12 @@ func (c *capturedSnapshot) WriteTo(w io.Writer) (n int64, err error) {
 	if err := c.shard.checkUndamaged(); err != nil {
 		return 0, err
 	}
-	n, err = c.Write(w, c.shard.folder != nil)
-	if errors.Is(err, segment.ErrDamaged) {
+	c.State, err = c.state.Encode()
+	isCorrupt := err != nil
+	if !isCorrupt {
+		n, err = c.Write(w, c.shard.folder != nil)
+	}
+	if isCorrupt || errors.Is(err, segment.ErrDamaged) {
 		c.shard.mu.Lock()
 		c.shard.markDamaged(err)
 		c.shard.mu.Unlock()

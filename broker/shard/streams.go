@@ -91,11 +91,15 @@ type capturedStreams struct {
 }
 
 func (s *Replica) captureStreamsLocked() (peer.LogSnapshot, error) {
+	state, err := s.state.Capture().Encode()
+	if err != nil {
+		return nil, err
+	}
 	streams, err := s.streams.Capture()
 	if err != nil {
 		return nil, err
 	}
-	return &capturedStreams{s.state.Capture(), streams, s}, nil
+	return &capturedStreams{state, streams, s}, nil
 }
 
 // WriteTo implements peer.Snapshot.

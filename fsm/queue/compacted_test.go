@@ -210,16 +210,6 @@ func TestDeletedCompactedQueueKeepsOnlyHandovers(t *testing.T) {
 	}
 }
 
-func TestClonedIndexIgnoresLaterWrites(t *testing.T) {
-	l := &testLog{t: t, s: New(), term: 1}
-	l.applyBatch(writeOps(Write{Key: "a"}))
-	clone := l.s.Queue(1).Index().Clone()
-	l.applyBatch(writeOps(Write{Key: "b"}, Write{Action: Delete, Key: "a"}))
-	if got := slices.Collect(clone.From("")); len(got) != 1 || got[0].Key != "a" {
-		t.Errorf("the clone has %v, want only key a", got)
-	}
-}
-
 func TestMalformedWritesAreRefused(t *testing.T) {
 	for name, w := range map[string]Write{
 		"unknown action":        {Action: EndRewrite + 1},
@@ -242,5 +232,33 @@ func TestTruncatedSnapshotWithIndexIsRefused(t *testing.T) {
 		if New().Restore(b[:n]) == nil {
 			t.Errorf("%d of %d bytes were accepted", n, len(b))
 		}
+	}
+}
+
+func encodeCaptured(t *testing.T, c *Captured) [][]byte {
+	t.Helper()
+	pieces, err := c.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pieces
+}
+
+func TestCaptureIgnoresLaterWrites(t *testing.T) {
+	l := &testLog{t: t, s: New(), term: 1}
+	l.applyBatch(append(writeOps(Write{Key: "a", Content: testContent("x")}), enqueueOps(1, 2)...))
+	want, captured := l.s.AppendTo(nil), l.s.Capture()
+	l.applyBatch(writeOps(Write{Key: "b"}, Write{Action: Delete, Key: "a"}))
+	if !bytes.Equal(slices.Concat(encodeCaptured(t, captured)...), want) {
+		t.Error("the capture differs from the state at its time")
+	}
+}
+
+func TestCorruptIndexIsNotEncoded(t *testing.T) {
+	l := &testLog{t: t, s: New(), term: 1}
+	l.applyBatch(writeOps(Write{Key: "a", Header: "h"}))
+	l.s.Queue(1).Index().find("a").Header = "H"
+	if _, err := l.s.Capture().Encode(); err == nil {
+		t.Error("Encode has succeeded")
 	}
 }

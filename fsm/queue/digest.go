@@ -304,7 +304,7 @@ func (q *Queue) recomputeDigest() {
 }
 
 // Audit checks the incremental sums against the state. An error means memory corruption or a bug in Apply,
-// and the state must not be written to a snapshot. It takes about as long as AppendTo.
+// and the state must not be written to a snapshot. It takes about as long as Capture.
 func (s *State) Audit() error {
 	for _, q := range s.sortedQueues {
 		if part := q.findInconsistentPart(); part != "" {

@@ -69,13 +69,14 @@ func readValue(p *fields.Reader, key string) Entry {
 
 // Index holds the entries of a compacted queue, which are immutable. A nil Index is empty.
 type Index struct {
-	byKey   cow.SetField[*Entry]
-	byDue   cow.SetField[*Entry] // the entries that have a due time
-	edit    *cow.Edit
-	bytes   uint64
-	garbage uint64 // see Garbage
-	sum     uint64 // of the entries' digests
-	scratch []byte // not part of the state
+	byKey    cow.SetField[*Entry]
+	byDue    cow.SetField[*Entry] // the entries that have a due time
+	edit     *cow.Edit
+	bytes    uint64
+	messages uint64 // the number of entries that have one
+	garbage  uint64 // see Garbage
+	sum      uint64 // of the entries' digests
+	scratch  []byte // not part of the state
 }
 
 func newIndex() *Index {
@@ -99,7 +100,7 @@ func (q *Queue) isCompacted() bool { return q.Index() != nil }
 // Clone returns a copy in constant time. Another goroutine may read it while x changes.
 func (x *Index) Clone() *Index {
 	x.edit = new(cow.Edit)
-	return &Index{byKey: x.byKey, byDue: x.byDue, bytes: x.bytes, garbage: x.garbage}
+	return &Index{byKey: x.byKey, byDue: x.byDue, bytes: x.bytes, messages: x.messages, garbage: x.garbage, sum: x.sum}
 }
 
 // Len returns the number of keys.
@@ -178,7 +179,7 @@ func (x *Index) versionOf(key string) uint64 {
 func (x *Index) replace(previous, next *Entry) {
 	x.bytes += next.size() - previous.size()
 	if previous != nil {
-		x.sum -= x.digestOf(previous)
+		x.sum, x.messages = x.sum-x.digestOf(previous), x.messages-min(uint64(previous.seq), 1)
 		if previous.DueMs != 0 {
 			cow.Of(&x.byDue).Delete(x.edit, previous)
 		}
@@ -187,7 +188,7 @@ func (x *Index) replace(previous, next *Entry) {
 		cow.Of(&x.byKey).Delete(x.edit, previous)
 		return
 	}
-	x.sum += x.digestOf(next)
+	x.sum, x.messages = x.sum+x.digestOf(next), x.messages+min(uint64(next.seq), 1)
 	cow.Of(&x.byKey).Put(x.edit, next)
 	if next.DueMs != 0 {
 		cow.Of(&x.byDue).Put(x.edit, next)
@@ -195,37 +196,39 @@ func (x *Index) replace(previous, next *Entry) {
 }
 
 func (x *Index) digestOf(e *Entry) uint64 {
-	x.scratch = e.AppendTo(x.scratch[:0])
-	return mix(mix(seedNote, uint64(e.seq)), uint64(crc32.Checksum(x.scratch, castagnoli)))
+	x.scratch = e.appendRecord(x.scratch[:0])
+	return recordDigest(x.scratch)
 }
 
-// hasConsistentIndex reports whether the index, if there is one, agrees with its sum and with the queue's messages.
+func (e *Entry) appendRecord(dst []byte) []byte {
+	return fields.AppendUint(e.AppendTo(dst), uint64(e.seq))
+}
+
+func recordDigest(record []byte) uint64 {
+	return mix(seedNote, uint64(crc32.Checksum(record, castagnoli)))
+}
+
+// hasConsistentIndex reports whether each message of a compacted queue has either a key or a handover.
 func (q *Queue) hasConsistentIndex() bool {
-	x, sum := q.Index(), uint64(0)
-	for e := range x.From("") {
-		if sum += x.digestOf(e); e.seq != 0 && !q.Live(e.seq) {
-			return false
-		}
-	}
-	return x == nil || sum == x.sum
+	return !q.isCompacted() || q.Index().messages+uint64(q.HandoverCount()) == q.count
 }
 
-// appendIndex appends the queue's index:
+// appendTo appends the index, and reports whether its entries agree with its sum:
 //
-//	bool compacted | if so: uvarint garbage | uvarint n | n x (Entry.AppendTo | uvarint seq)
-func (q *Queue) appendIndex(dst []byte) []byte {
-	x := q.Index()
-	if dst = fields.AppendBool(dst, x != nil); x == nil {
-		return dst
-	}
+//	uvarint garbage | uvarint n | n x (Entry.AppendTo | uvarint seq)
+func (x *Index) appendTo(dst []byte) (_ []byte, consistent bool) {
 	dst = fields.AppendUint(fields.AppendUint(dst, x.garbage), uint64(x.Len()))
+	sum := uint64(0)
 	for e := range x.From("") {
-		dst = fields.AppendUint(e.AppendTo(dst), uint64(e.seq))
+		start := len(dst)
+		dst = e.appendRecord(dst)
+		sum += recordDigest(dst[start:])
 	}
-	return dst
+	return dst, sum == x.sum
 }
 
-// restoreIndex reads the output of appendIndex. It returns the rest of b, or nil if b is malformed.
+// restoreIndex reads whether the queue is compacted and, if so, its index. It returns the rest of b, or nil if b is
+// malformed.
 func (q *Queue) restoreIndex(b []byte) []byte {
 	p := fields.Read(b)
 	if p.Bool() {

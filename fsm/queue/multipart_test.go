@@ -172,7 +172,7 @@ func TestRestoreBetweenParts(t *testing.T) {
 	y.send(parts[0])
 	for i, p := range append(parts, wholeOp(c, 1)) {
 		r := New()
-		if err := r.Restore(slices.Concat(x.s.Capture()...)); err != nil {
+		if err := r.Restore(slices.Concat(encodeCaptured(t, x.s.Capture())...)); err != nil {
 			t.Fatal(err)
 		}
 		if r.Digest() != x.s.Digest() || r.Hash() != x.s.Hash() {
@@ -195,7 +195,7 @@ func TestCaptureUnaffectedByLaterParts(t *testing.T) {
 	parts := partOps(c, 10)
 	x := &batchSender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
 	x.send(parts[0], parts[1])
-	captured := x.s.Capture()
+	captured := encodeCaptured(t, x.s.Capture())
 	want := slices.Concat(captured...)
 	if !bytes.Equal(want, x.s.AppendTo(nil)) {
 		t.Fatal("Capture differs from AppendTo")

@@ -7,6 +7,7 @@ import (
 	"hash/crc64"
 	"slices"
 
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -81,15 +82,44 @@ const (
 // AppendTo appends the state.
 func (s *State) AppendTo(dst []byte) []byte { return s.appendInVersion(dst, s.version()) }
 
-// Capture returns the output of AppendTo in pieces. All but the first are partial messages that alias the
-// state, so they are not copied. Later entries do not modify them; see stagingBuffer.
-func (s *State) Capture() [][]byte {
-	return append([][]byte{s.appendHead(nil, s.version())}, s.partialBuffers()...)
+// Captured is a State at one moment. Later entries do not affect it, and another goroutine may encode it.
+type Captured struct {
+	pieces  [][]byte       // partial messages alias the state; see stagingBuffer
+	indexes map[int]*Index // by the position of their piece, which is nil
+}
+
+// Capture captures the state. It copies neither partial messages nor the indexes of compacted queues.
+func (s *State) Capture() *Captured {
+	c := &Captured{indexes: map[int]*Index{}}
+	last := s.appendHead(nil, s.version(), func(dst []byte, x *Index) []byte {
+		c.pieces = append(c.pieces, dst, nil)
+		c.indexes[len(c.pieces)-1] = x.Clone()
+		return nil
+	})
+	c.pieces = append(append(c.pieces, last), s.partialBuffers()...)
+	return c
+}
+
+// Encode returns the output of AppendTo in pieces. It completes Audit, and its error means the same.
+func (c *Captured) Encode() ([][]byte, error) {
+	pieces := slices.Clone(c.pieces)
+	for i := range pieces {
+		if x := c.indexes[i]; x != nil {
+			var consistent bool
+			if pieces[i], consistent = x.appendTo(nil); !consistent {
+				return nil, errors.New("entries of a compacted queue are not what the log has made of them")
+			}
+		}
+	}
+	return pieces, nil
 }
 
 // appendInVersion appends the state in the given version, which must be able to represent it.
 func (s *State) appendInVersion(dst []byte, version byte) []byte {
-	dst = s.appendHead(dst, version)
+	dst = s.appendHead(dst, version, func(dst []byte, x *Index) []byte {
+		dst, _ = x.appendTo(dst)
+		return dst
+	})
 	for _, b := range s.partialBuffers() {
 		dst = append(dst, b...)
 	}
@@ -97,7 +127,7 @@ func (s *State) appendInVersion(dst []byte, version byte) []byte {
 }
 
 // appendHead appends everything except the bytes of partial messages.
-func (s *State) appendHead(dst []byte, version byte) []byte {
+func (s *State) appendHead(dst []byte, version byte, appendIndex func([]byte, *Index) []byte) []byte {
 	dst = append(dst, version)
 	if version >= snapshotVersionCounting {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.sourceID), uint64(s.lastTicket))
@@ -113,7 +143,9 @@ func (s *State) appendHead(dst []byte, version byte) []byte {
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(s.sortedQueues)))
 	for _, q := range s.sortedQueues {
-		dst = q.appendInVersion(dst, version)
+		if dst = q.appendInVersion(dst, version); q.isCompacted() {
+			dst = appendIndex(dst, q.Index())
+		}
 	}
 	if version >= snapshotVersionAttempts {
 		dst = s.appendRelocationState(dst)
@@ -154,7 +186,7 @@ func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 		dst = binary.AppendUvarint(dst, q.Epoch())
 	}
 	if version >= snapshotVersionCompacted {
-		dst = q.appendIndex(dst)
+		dst = fields.AppendBool(dst, q.isCompacted()) // appendHead adds the index
 	}
 	return dst
 }

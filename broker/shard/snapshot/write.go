@@ -47,7 +47,7 @@ type linker interface {
 
 // Capture is a shard's state at one moment.
 type Capture struct {
-	State       [][]byte // in pieces: see queue.State.Capture
+	State       [][]byte // in pieces: see queue.Captured.Encode
 	Prioritized []mq.QueueID
 	Bodies      *segment.View
 }
