@@ -182,6 +182,21 @@ func TestReadOfCompactedQueueNeedsLease(t *testing.T) {
 	})
 }
 
+func TestLaggingNodeDoesNotMissFirstWrite(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		lagging := h.nodes[2]
+		lagging.wantRetained(t, "#", "") // requests a View lease
+		advanceTime(time.Millisecond)
+		defer h.lag(mq.MetadataGroup, lagging)()
+		go h.nodes[0].Compacted.Write(t.Context(), mapName(), &compacted.Write{Key: "declares"})
+		advanceTime(time.Millisecond)
+		h.nodes[1].mustWrite(t, compacted.Write{Key: "k"})
+		if e, err := lagging.Compacted.Get(shortContext(t), mapName(), "k"); err == nil && e.Version == 0 {
+			t.Error("a committed key is absent")
+		}
+	})
+}
+
 func TestCompactedQueueNeedsFeatureLevel(t *testing.T) {
 	h := buildCluster(t, 1, 1, 0, func(_ int, o *Options) { o.Level = meta.LevelMQTT - 1 })
 	_, err := h.nodes[0].Compacted.Write(t.Context(), mapName(), &compacted.Write{Key: "k"})
