@@ -31,8 +31,8 @@ func (s *MQTTSession) OpenSubscriber(spec mqtt.SubscriberSpec) mqtt.Subscriber {
 }
 
 // OpenQueues returns the queues of the client's persistent and shared subscriptions.
-func (s *MQTTSession) OpenQueues(clientID, exchange string) mqtt.Queues {
-	return s.connection.OpenQueues(clientID, exchange)
+func (s *MQTTSession) OpenQueues(clientID, exchange string, keys mqtt.KeyFormat) mqtt.Queues {
+	return s.connection.OpenQueues(clientID, exchange, keys)
 }
 
 // ReadRetained returns a page of the vhost's retained messages; see retained.Store.Page.

@@ -188,6 +188,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	tails := admin.Tails{ID: mq.NodeID(c.ID()), Broker: b, Peers: network}
 	logins := &login.Operators{Backends: n.logins, Config: config, Starting: n.isStarting, HasMetadataLeader: n.hasMetadataLeader}
 	mqtt := admin.MQTT{Broker: b, Exchange: func() string { return config().MQTT.Exchange }}
+	mqtt.Keys.Sparkplug = config().MQTT.Sparkplug
 	refusals := n.audit.ShareRefusals(network)
 	n.streamDirectory = &advertise.Directory{Transport: c, Own: n.streamAddresses}
 	for _, service := range []interface{ HandlePeers() }{n.recovery, n.members, n.reporter, history, clients, flows, moves, tails, n.links, streamReports, n.streamDirectory} {

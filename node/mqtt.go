@@ -12,6 +12,7 @@ import (
 	"warren/frontend/mqtt"
 	"warren/frontend/websocket"
 	"warren/fsm/meta"
+	core "warren/mq/mqtt"
 	"warren/node/listener"
 )
 
@@ -19,7 +20,7 @@ func mqttProtocol(n *Node) frontend.Protocol {
 	c := n.liveCfg.Load()
 	m := &c.MQTT
 	config := mqtt.Config{
-		VHost: m.VHost, Exchange: m.Exchange, GlobalParameter: n.globalParameter,
+		VHost: m.VHost, Exchange: m.Exchange, Keys: core.KeyFormat{Sparkplug: m.Sparkplug}, GlobalParameter: n.globalParameter,
 		Anonymous: c.MQTTAnonymousLogin(), RemoteAnonymous: m.AllowRemoteAnonymous, CertificateLogin: m.CertificateLogin, KeepUnauthorized: m.KeepUnauthorized,
 		Prefetch: int(m.Prefetch), QueuedBytesMax: m.QueuedBytesMax, TopicAliasMax: cmp.Or(int(m.TopicAliasMax), -1), ConnectionsMax: m.ConnectionMax,
 		PacketBytesMaxUnauthenticated: m.ConnectBytesMax, PacketBytesMax: m.PacketBytesMax, KeepAliveMax: time.Duration(m.KeepAliveMaxSeconds) * time.Second,

@@ -14,8 +14,8 @@ import (
 )
 
 // OpenQueues returns the queues of an MQTT client's subscriptions to an exchange.
-func (s *Session) OpenQueues(clientID, exchange string) mqtt.Queues {
-	return &mqttqueue.Client{Cluster: s.home.mqttCluster(), Editor: s.topology, Sender: s, ClientID: clientID, Exchange: exchange}
+func (s *Session) OpenQueues(clientID, exchange string, keys mqtt.KeyFormat) mqtt.Queues {
+	return &mqttqueue.Client{Cluster: s.home.mqttCluster(), Editor: s.topology, Sender: s, ClientID: clientID, Exchange: exchange, Keys: keys}
 }
 
 func (h *Home) mqttCluster() mqttqueue.Cluster {

@@ -22,7 +22,7 @@ type Session interface {
 	// OpenSubscriber returns the subscriber of a transient session. It does not block.
 	OpenSubscriber(spec core.SubscriberSpec) core.Subscriber
 	// OpenQueues returns the queues of the client's persistent and shared subscriptions. It does not block.
-	OpenQueues(clientID, exchange string) core.Queues
+	OpenQueues(clientID, exchange string, keys core.KeyFormat) core.Queues
 	// ReadRetained returns up to limit retained messages that match a filter, in the order of their topics,
 	// beginning at the topic from. The next page begins at next, which is empty after the last page. It checks no
 	// permission, and may be called concurrently.

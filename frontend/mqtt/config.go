@@ -7,6 +7,7 @@ import (
 
 	"warren/frontend"
 	"warren/frontend/mqtt/wire"
+	core "warren/mq/mqtt"
 )
 
 // Config holds the settings of the protocol. A zero field selects its default.
@@ -18,6 +19,8 @@ type Config struct {
 	GlobalParameter func(name string) []byte
 	// Exchange is the topic exchange of all messages. The default is "amq.topic".
 	Exchange string
+	// Keys is the format of its routing keys, which topic permissions see too.
+	Keys core.KeyFormat
 
 	// Anonymous, if not nil, is the login of a client that sends no user name. It applies only to loopback
 	// clients, unless RemoteAnonymous is set.

@@ -137,10 +137,10 @@ type fakeSession struct {
 	persistent bool
 }
 
-func (s fakeSession) Present() bool                       { return s.b.present }
-func (s fakeSession) Persistent() bool                    { return s.persistent }
-func (fakeSession) Epoch() uint64                         { return 1 }
-func (fakeSession) OpenQueues(string, string) core.Queues { return fakeQueues{} }
+func (s fakeSession) Present() bool                                       { return s.b.present }
+func (s fakeSession) Persistent() bool                                    { return s.persistent }
+func (fakeSession) Epoch() uint64                                         { return 1 }
+func (fakeSession) OpenQueues(string, string, core.KeyFormat) core.Queues { return fakeQueues{} }
 
 func (s fakeSession) Store(_ context.Context, _ uint16, p *mq.Publish) error {
 	s.b.accept("store "+core.Topic(p.Content), p.Confirm, p.Tag)

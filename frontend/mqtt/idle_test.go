@@ -5,13 +5,11 @@ package mqtt_test
 import (
 	"fmt"
 	"runtime"
-	"strings"
 	"testing"
 	"time"
 
 	"warren/frontend/mqtt/mqtttest"
 	"warren/frontend/mqtt/wire"
-	"warren/internal/simtime"
 	"warren/node"
 	"warren/test/sim/cluster"
 )
@@ -29,19 +27,12 @@ func liveMemory() (heap, stacks int) {
 // The measurement covers a whole node, with the client's record and subscription, and also both ends of a
 // simulated socket. The race detector would enlarge the stacks.
 func TestIdleConnectionTakesAtMost20KiB(t *testing.T) {
-	const clients, port = 600, 1883
-	simtime.Test(t, func(t *testing.T) {
-		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: 1, Groups: 1, Configure: func(cfg *node.Config) {
-			cfg.MQTT.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", port), 1)
-		}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Stop()
+	const clients = 600
+	withNode(t, func(*node.Config) {}, func(t *testing.T, c *cluster.Cluster) {
 		done := make(chan error)
 		connect := func(first, n int) {
 			for i := range n {
-				go func() { done <- connectAndUse(t, c, port, fmt.Sprint("device-", first+i)) }()
+				go func() { done <- connectAndUse(t, c, fmt.Sprint("device-", first+i)) }()
 			}
 			for range n {
 				if err := <-done; err != nil {
@@ -64,7 +55,7 @@ func TestIdleConnectionTakesAtMost20KiB(t *testing.T) {
 }
 
 // connectAndUse leaves a client connected that has a will and a subscription, and has sent and received a message.
-func connectAndUse(t *testing.T, c *cluster.Cluster, port uint16, id string) error {
+func connectAndUse(t *testing.T, c *cluster.Cluster, id string) error {
 	nc, err := c.Dial(t.Context(), 1, port)
 	if err != nil {
 		return err

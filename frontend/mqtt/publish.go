@@ -174,7 +174,7 @@ func (c *connection) encodeMessage(m *core.Message, pooled bool) (mq.Content, er
 	s := &c.publisher
 	key := s.key
 	if m.Topic != s.topic {
-		if key = core.RoutingKey(m.Topic); len(m.Topic) <= scratchBytesMax {
+		if key = c.config.Keys.RoutingKey(m.Topic); len(m.Topic) <= scratchBytesMax {
 			s.topic, s.key = m.Topic, key
 		}
 	}

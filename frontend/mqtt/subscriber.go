@@ -53,7 +53,7 @@ func (s *subscriber) fillChannelState(state *frontend.ChannelState) { state.Unac
 
 func (c *connection) queues() core.Queues {
 	if c.subscriber.queues == nil {
-		c.subscriber.queues = c.mqttSession.OpenQueues(c.clientID, c.config.Exchange)
+		c.subscriber.queues = c.mqttSession.OpenQueues(c.clientID, c.config.Exchange, c.config.Keys)
 	}
 	return c.subscriber.queues
 }
@@ -139,7 +139,7 @@ func (c *connection) openBuffer() core.Subscriber {
 	s := &c.subscriber
 	if s.buffer == nil {
 		s.buffer = c.mqttSession.OpenSubscriber(core.SubscriberSpec{
-			ClientID: c.clientID, Exchange: c.config.Exchange, Queue: core.SessionQueue(c.clientID),
+			ClientID: c.clientID, Exchange: c.config.Exchange, Keys: c.config.Keys, Queue: core.SessionQueue(c.clientID),
 			MaxQueuedBytes: int(c.config.QueuedBytesMax), Ready: c.deliver, Ended: c.bufferEnded,
 		})
 	}

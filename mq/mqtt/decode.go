@@ -51,7 +51,7 @@ func isDeadLetter(headers mq.Table) bool {
 
 // refineTopic returns the topic in a field if key is still its routing key, and otherwise the topic of key.
 func refineTopic(key string, fields mq.Table, field string) string {
-	if topic, ok := fields.String(field); ok && RoutingKey(topic) == key && CheckTopic(topic) == nil {
+	if topic, ok := fields.String(field); ok && IsKeyOf(key, topic) && CheckTopic(topic) == nil {
 		return topic
 	}
 	return TopicOfKey(key)

@@ -95,7 +95,7 @@ func (m *Message) AppendProperties(dst []byte) []byte {
 	e := encoder{Properties: basic.Properties{Present: basic.HasDeliveryMode, DeliveryMode: 1 + min(m.QoS, 1)}}
 	e.addUserProperties(m.UserProperties)
 	e.addProperties(m)
-	if len(m.Topic) > fieldtable.ShortStringMax || strings.ContainsFunc(m.Topic, isLostInKey) {
+	if len(m.Topic) > fieldtable.ShortStringMax || strings.ContainsFunc(m.Topic, isLostInKey) || hasNamespace(m.Topic, sparkplugDot) {
 		e.addField(fieldTopic, m.Topic)
 	}
 	if m.QoS > 1 {

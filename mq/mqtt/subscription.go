@@ -26,7 +26,12 @@ type Subscription struct {
 
 // Binding returns the key and the arguments of the binding that stores a client's subscription.
 func (s Subscription) Binding(clientID string) (key string, args mq.Table) {
-	key = RoutingKey(s.Filter)
+	return KeyFormat{}.Binding(s, clientID)
+}
+
+// Binding is Subscription.Binding for a format.
+func (f KeyFormat) Binding(s Subscription, clientID string) (key string, args mq.Table) {
+	key = f.RoutingKey(s.Filter)
 	options := mq.Table{
 		{Key: "no-local", Value: s.NoLocal}, {Key: "qos", Value: s.QoS},
 		{Key: "retain-as-published", Value: s.RetainAsPublished}, {Key: "retain-handling", Value: s.RetainHandling},
@@ -69,7 +74,7 @@ func SubscriptionOf(key string, args mq.Table) Subscription {
 // key, so a filter that has another key is ignored.
 func ExactFilter(key string, args mq.Table) (filter string, ok bool) {
 	filter, ok = args.String(filterArg)
-	return filter, ok && RoutingKey(filter) == key && CheckFilter(filter) == nil
+	return filter, ok && IsKeyOf(key, filter) && CheckFilter(filter) == nil
 }
 
 // IsLocal reports whether No Local excludes a message with the given Publisher from a binding.
@@ -95,6 +100,7 @@ var ErrQuotaExceeded = errors.New("the client reads too slowly, and its buffer i
 // SubscriberSpec holds the parameters of a Subscriber.
 type SubscriberSpec struct {
 	ClientID, Exchange string
+	Keys               KeyFormat
 	// Queue is the name of the session's queue in RabbitMQ. Permissions are checked against it.
 	Queue string
 	// MaxQueuedBytes is the size at which the buffer is full; 0 is unlimited. The buffer may exceed it while the

@@ -143,7 +143,7 @@ func TopicOfKey(key string) string {
 	if key == "" {
 		return "/"
 	}
-	topic := strings.ReplaceAll(key, ".", "/")
+	topic := restoreNamespace(strings.ReplaceAll(key, ".", "/"))
 	if !strings.ContainsFunc(topic, needsEscape) {
 		return topic
 	}
@@ -177,5 +177,5 @@ func FilterOfKey(key string) string {
 			words[i] = oneLevel
 		}
 	}
-	return strings.Join(words, "/")
+	return restoreNamespace(strings.Join(words, "/"))
 }

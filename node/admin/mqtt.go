@@ -21,6 +21,7 @@ type MQTT struct {
 	Broker *broker.Broker
 	// Exchange returns the exchange whose permissions apply to retained messages.
 	Exchange func() string
+	Keys     mqtt.KeyFormat
 }
 
 func isNotFound(err error) bool {
@@ -102,7 +103,7 @@ func (s MQTT) Retained(ctx context.Context, caller api.Caller, q api.MQTTQuery) 
 	}
 	mayRead := func(string) bool { return true }
 	err := Messages{s.Broker}.authorize(ctx, caller, q.VHost, func(g *permit.Grant) error {
-		mayRead = func(topic string) bool { return g.ReadTopic(exchange, mqtt.RoutingKey(topic)) == nil }
+		mayRead = func(topic string) bool { return g.ReadTopic(exchange, s.Keys.RoutingKey(topic)) == nil }
 		return g.TakeKept(exchange)
 	})
 	if err != nil {
@@ -142,7 +143,7 @@ func (s MQTT) DeleteRetained(ctx context.Context, caller api.Caller, vhost, topi
 	if err := mqtt.CheckTopic(topic); err != nil {
 		return false, mq.Errorf(mq.PreconditionFailed, "invalid topic: %v", err)
 	}
-	exchange, key := s.Exchange(), mqtt.RoutingKey(topic)
+	exchange, key := s.Exchange(), s.Keys.RoutingKey(topic)
 	err := Messages{s.Broker}.authorize(ctx, caller, vhost, func(g *permit.Grant) error {
 		return cmp.Or(g.TakeKept(exchange), g.ReadTopic(exchange, key), g.Publish(exchange, key, nil))
 	})

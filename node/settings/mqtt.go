@@ -26,6 +26,7 @@ type MQTT struct {
 	// CertificateClientID selects the part of a certificate that a client's ID must equal, unless From is empty.
 	CertificateClientID certificate.Naming
 	KeepUnauthorized    bool
+	Sparkplug           bool
 
 	Prefetch, TopicAliasMax          uint16
 	KeepAliveMaxSeconds              uint16
@@ -117,6 +118,8 @@ func (r *Reader) mqttRows(c *Config) []Row {
 			Text: "The longest keep-alive of an MQTT 5.0 client in seconds, or 0 for no limit. RabbitMQ does not have this key."},
 		{Key: "prefetch", Value: number(&m.Prefetch, clamp(zeroMeans(prefetchMax, parseNatural), 1, prefetchMax)), Default: "128", Example: "10",
 			Text: "The most unacknowledged messages that a client receives. RabbitMQ's default is 10."},
+		{Key: "sparkplug", Value: boolean(&m.Sparkplug), Default: "false", Example: "true",
+			Text: "Writes the dot of Sparkplug's namespace `spBv1.0` as `___` in routing keys."},
 		{Key: "topic_alias_maximum", Value: integer(&m.TopicAliasMax, 16), Default: "16", Example: "0",
 			Text: "The most topic aliases of a connection, in each direction."},
 		{Key: "max_connections", Value: limitValue(&m.ConnectionMax), Default: "infinity", Example: "1000",

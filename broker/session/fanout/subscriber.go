@@ -69,7 +69,7 @@ func (s *Subscriber) Subscribe(ctx context.Context, subscriptions ...mqtt.Subscr
 	errs, allowed := make([]error, len(subscriptions)), false
 	for i, sub := range subscriptions {
 		if errs[i] = mqtt.CheckFilter(sub.Filter); errs[i] == nil {
-			errs[i] = s.conn.CheckSubscription(ctx, s.spec.Queue, s.spec.Exchange, mqtt.RoutingKey(sub.Filter))
+			errs[i] = s.conn.CheckSubscription(ctx, s.spec.Queue, s.spec.Exchange, s.spec.Keys.RoutingKey(sub.Filter))
 		}
 		allowed = allowed || errs[i] == nil
 	}

@@ -33,6 +33,7 @@ type Client struct {
 	Editor             *topology.Editor
 	Sender             Sender
 	ClientID, Exchange string
+	Keys               mqtt.KeyFormat
 }
 
 func (c *Client) vhost() string { return c.Editor.Access().VHost() }
@@ -114,9 +115,9 @@ func (c *Client) CheckReceive(ctx context.Context, filter string) error {
 // resourcesOf returns the queue and the binding key by which the messages of a filter reach the client.
 func (c *Client) resourcesOf(filter string) (queue, key string) {
 	if group, inner, _ := mqtt.SplitShared(filter); group != "" {
-		return mqtt.SharedQueue(filter), mqtt.RoutingKey(inner)
+		return mqtt.SharedQueue(filter), c.Keys.RoutingKey(inner)
 	}
-	return mqtt.SessionQueue(c.ClientID), mqtt.RoutingKey(filter)
+	return mqtt.SessionQueue(c.ClientID), c.Keys.RoutingKey(filter)
 }
 
 // Declare implements mqtt.Queues.
@@ -159,7 +160,7 @@ func (c *Client) Store(ctx context.Context, changes map[string]*mqtt.Subscriptio
 }
 
 func (c *Client) newBinding(queue string, s mqtt.Subscription) *meta.Binding {
-	key, args := s.Binding(c.ClientID)
+	key, args := c.Keys.Binding(s, c.ClientID)
 	return &meta.Binding{VHost: c.vhost(), Source: c.Exchange, Destination: queue, Key: key, Args: args}
 }
 

@@ -49,7 +49,7 @@ amqp10_client.** channel_interceptor.priorities.* credentials_obfuscation.* even
 web_stomp_examples.** web_mqtt_examples.**
 mqtt.num_acceptors.ssl mqtt.num_acceptors.tcp mqtt.login_timeout mqtt.tcp_listen_options mqtt.durable_queue_type mqtt.mailbox_soft_limit
 mqtt.retained_message_store mqtt.retained_message_store.max_messages mqtt.retained_message_store.max_size_bytes
-mqtt.retained_message_store_dets_sync_interval mqtt.message_interceptors.** mqtt.sparkplug
+mqtt.retained_message_store_dets_sync_interval mqtt.message_interceptors.**
 web_mqtt.num_acceptors.ssl web_mqtt.num_acceptors.tcp web_mqtt.tcp.backlog web_mqtt.hsts.policy
 web_mqtt.cowboy_opts.* web_mqtt.ws_opts.* web_mqtt.use_file_handle_cache
 stomp.num_acceptors.ssl stomp.num_acceptors.tcp stomp.login_timeout stomp.max_frame_size_unauthenticated stomp.tcp_listen_options
@@ -108,7 +108,6 @@ func ignoredKeyWarnings() []struct{ keys, values, text string } {
 		{"cluster_partition_handling", "ignore autoheal", "in a partition, only the side with a majority serves durable queues"},
 		{"shovel.topology.predeclared", "true", "shovels declare missing queues, unless they have src-predeclared and dest-predeclared"},
 		{"mqtt.durable_queue_type", "classic", "the queue of every persistent session is replicated"},
-		{"mqtt.sparkplug", "true", "topics keep their dots, and the routing key of spBv1.0/a is spBv1.0.a"},
 		{"mqtt.mailbox_soft_limit", "", "mqtt.max_queued_bytes limits the messages that wait for a client"},
 		{"mqtt.retained_message_store mqtt.retained_message_store.*", "", "retained messages are replicated, and mqtt.retained_max_bytes limits them"},
 		{"mqtt.message_interceptors.**", "", "MQTT messages get no annotation with the client ID"},
