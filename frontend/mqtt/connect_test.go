@@ -22,7 +22,9 @@ import (
 )
 
 func TestConnectResults(t *testing.T) {
-	method := func(name string) wire.Properties { return noProperties.WithString(wire.AuthenticationMethod, name) }
+	method := func(name string) wire.Properties {
+		return wire.Properties{}.WithString(wire.AuthenticationMethod, name)
+	}
 	for name, tt := range map[string]struct {
 		version wire.Version
 		connect wire.Connect
@@ -43,8 +45,8 @@ func TestConnectResults(t *testing.T) {
 		"will without permission":       {wire.V5, wire.Connect{Will: &wire.Will{Topic: "denied"}}, wire.NotAuthorized},
 		"invalid will":                  {wire.V5, wire.Connect{Will: &wire.Will{Topic: "#"}}, wire.ProtocolError},
 		"no majority":                   {wire.V311, wire.Connect{ClientID: "unavailable"}, wire.ServerUnavailable},
-		"no space for the assigned id":  {wire.V5, wire.Connect{Properties: noProperties.WithInt(wire.MaximumPacketSize, 10)}, wire.PacketTooLarge},
-		"space for the shortest accept": {wire.V5, wire.Connect{ClientID: "c", Properties: noProperties.WithInt(wire.MaximumPacketSize, 5)}, wire.Success},
+		"no space for the assigned id":  {wire.V5, wire.Connect{Properties: wire.Properties{}.WithInt(wire.MaximumPacketSize, 10)}, wire.PacketTooLarge},
+		"space for the shortest accept": {wire.V5, wire.Connect{ClientID: "c", Properties: wire.Properties{}.WithInt(wire.MaximumPacketSize, 5)}, wire.Success},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, Config{}, func(f *fixture) {
@@ -98,7 +100,7 @@ func TestPacketsBehindConnect(t *testing.T) {
 func TestConnackStatesServerLimits(t *testing.T) {
 	withFixture(t, Config{KeepAliveMax: time.Minute, PacketBytesMax: 1000}, func(f *fixture) {
 		f.broker.present = true
-		connack := f.dial(wire.V5).expectConnack(wire.Connect{Properties: noProperties.WithInt(wire.SessionExpiryInterval, math.MaxUint32)}, wire.Success)
+		connack := f.dial(wire.V5).expectConnack(wire.Connect{Properties: wire.Properties{}.WithInt(wire.SessionExpiryInterval, math.MaxUint32)}, wire.Success)
 		for id, want := range map[wire.PropertyID]uint32{
 			wire.SessionExpiryInterval: 86400, wire.ServerKeepAlive: 60, wire.ReceiveMaximum: receiveMaximum, wire.TopicAliasMaximum: 16, wire.MaximumPacketSize: 1000,
 		} {
@@ -198,7 +200,7 @@ func TestCertificateLogin(t *testing.T) {
 
 func TestReauthentication(t *testing.T) {
 	token := func(s string) wire.Properties {
-		return noProperties.WithString(wire.AuthenticationMethod, tokenMethod).WithString(wire.AuthenticationData, s)
+		return wire.Properties{}.WithString(wire.AuthenticationMethod, tokenMethod).WithString(wire.AuthenticationData, s)
 	}
 	withFixture(t, Config{}, func(f *fixture) {
 		c := f.connect(wire.V5, wire.Connect{Properties: token("ann")})
@@ -256,7 +258,9 @@ func TestKeepAlive(t *testing.T) {
 }
 
 func TestDisconnectOfClient(t *testing.T) {
-	expiry := func(seconds uint32) wire.Properties { return noProperties.WithInt(wire.SessionExpiryInterval, seconds) }
+	expiry := func(seconds uint32) wire.Properties {
+		return wire.Properties{}.WithInt(wire.SessionExpiryInterval, seconds)
+	}
 	withFixture(t, Config{}, func(f *fixture) {
 		for i, tt := range []struct {
 			connect     wire.Properties
@@ -314,9 +318,22 @@ func TestDisconnectOfServer(t *testing.T) {
 	}
 }
 
+func TestTakeoverHonoursPacketsUnderWay(t *testing.T) {
+	withFixture(t, Config{}, func(f *fixture) {
+		c := f.connect(wire.V5, wire.Connect{})
+		f.broker.connects[0].Ended(core.TakenOver)
+		time.Sleep(takeoverGrace / 2)
+		c.send(publishTo("a", 0, 0), &wire.Disconnect{})
+		c.expectEOF()
+		if f.expectEvents("publish a", "close"); !f.broker.disconnects[0].DiscardWill {
+			f.Error("the will is published despite the DISCONNECT")
+		}
+	})
+}
+
 func TestWillReachesBroker(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {
-		properties := noProperties.WithInt(wire.WillDelayInterval, 7).WithString(wire.ContentType, "text/plain")
+		properties := wire.Properties{}.WithInt(wire.WillDelayInterval, 7).WithString(wire.ContentType, "text/plain")
 		f.connect(wire.V5, wire.Connect{Will: &wire.Will{Topic: "a.b/c", Payload: []byte("offline"), QoS: 2, Retain: true, Properties: properties}})
 		will := f.broker.connects[0].Will
 		if m := core.Decode(will.Content); will.Delay != 7*time.Second || m.Topic != "a.b/c" || string(m.Payload) != "offline" || m.QoS != 2 || !m.Retain || m.ContentType != "text/plain" {

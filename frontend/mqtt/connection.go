@@ -243,14 +243,10 @@ func (c *connection) handlePacket(packet wire.Packet) error {
 		c.needsQuickAck = p.Kind != wire.TypePubrec
 		return c.handleDeliveryAck(p)
 	case *wire.Subscribe:
-		if err := c.prepareSessionChange(); err != nil {
-			return err
-		}
+		c.awaitPublishes(orderTimeout)
 		return c.handleSubscribe(p)
 	case *wire.Unsubscribe:
-		if err := c.prepareSessionChange(); err != nil {
-			return err
-		}
+		c.awaitPublishes(orderTimeout)
 		return c.handleUnsubscribe(p)
 	case *wire.Pingreq:
 		c.handlePing()
@@ -261,15 +257,6 @@ func (c *connection) handlePacket(packet wire.Packet) error {
 		return c.handleDisconnect(p)
 	}
 	return wire.Errorf(wire.ProtocolError, "a connected client must not send %v", packet.Type())
-}
-
-// prepareSessionChange lets the client's earlier messages take effect before its subscriptions or permissions change.
-// For a persistent session it awaits the whole backlog, because the calls of its Session must not overlap.
-func (c *connection) prepareSessionChange() error {
-	c.awaitPublishes(orderTimeout)
-	c.out.Lock()
-	defer c.out.Unlock()
-	return c.out.WaitLocked(c.conn.Context(), func() bool { return !c.persistent || !c.out.backlog.running })
 }
 
 // handlePing responds to a PINGREQ. A client that pings is idle, so its buffers shrink.

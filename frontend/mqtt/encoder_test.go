@@ -62,7 +62,7 @@ func TestOutboundTopicAliases(t *testing.T) {
 		for _, topic := range []string{"a", "b", "a", "c", "c", "b"} {
 			messages = append(messages, core.Message{Topic: topic})
 		}
-		c := f.subscribeTo(noProperties.WithInt(wire.TopicAliasMaximum, 2), messages...)
+		c := f.subscribeTo(wire.Properties{}.WithInt(wire.TopicAliasMaximum, 2), messages...)
 		for i, want := range []struct {
 			topic string
 			alias uint32
@@ -78,7 +78,7 @@ func TestOutboundTopicAliases(t *testing.T) {
 func TestMaximumPacketSizeOfClient(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {
 		const limit, headBytes = 30, 6
-		properties := noProperties.WithInt(wire.MaximumPacketSize, limit).WithInt(wire.TopicAliasMaximum, 1)
+		properties := wire.Properties{}.WithInt(wire.MaximumPacketSize, limit).WithInt(wire.TopicAliasMaximum, 1)
 		c := f.subscribeTo(properties, core.Message{Topic: "a", Payload: make([]byte, limit-headBytes+1)}, core.Message{Topic: "b", Payload: make([]byte, limit-headBytes)})
 		if p := expectPacket[*wire.Publish](c); string(p.Topic) != "b" || p.Size(wire.V5) != limit {
 			f.Errorf("got %+v with %d bytes", p, p.Size(wire.V5))
@@ -93,7 +93,7 @@ func TestMaximumPacketSizeOfClient(t *testing.T) {
 func TestPropertiesReachSubscriber(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {
 		properties := func(expiry uint32) wire.Properties {
-			return noProperties.WithInt(wire.PayloadFormatIndicator, 1).WithInt(wire.MessageExpiryInterval, expiry).WithString(wire.ContentType, "").
+			return wire.Properties{}.WithInt(wire.PayloadFormatIndicator, 1).WithInt(wire.MessageExpiryInterval, expiry).WithString(wire.ContentType, "").
 				WithString(wire.ResponseTopic, "r.s/t").WithBytes(wire.CorrelationData, []byte{0}).WithUser("k", "2").WithUser("j", "").WithUser("k", "1")
 		}
 		f.connect(wire.V5, wire.Connect{}).send(&wire.Publish{Topic: []byte("a"), Properties: properties(10).WithInt(wire.TopicAlias, 1)})

@@ -4,14 +4,21 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"time"
 
 	"warren/frontend/mqtt/wire"
 	"warren/mq"
 	core "warren/mq/mqtt"
 )
 
-// reasonStringBytesMax limits the text of a Reason String, which may quote the client's input.
-const reasonStringBytesMax = 512
+const (
+	// reasonStringBytesMax limits the text of a Reason String, which may quote the client's input.
+	reasonStringBytesMax = 512
+	// takeoverGrace is how long a connection goes on after a takeover has begun. A client that reconnects at once
+	// can overtake the last packets of its previous connection, and ignoring their DISCONNECT would publish the will.
+	// The new connection waits until this one has ended.
+	takeoverGrace = 200 * time.Millisecond
+)
 
 // fault is an error in the two forms that a connection needs.
 type fault struct {
@@ -111,7 +118,7 @@ func (c *connection) disconnectsOn(r wire.Reason) bool {
 func (c *connection) sessionEnded(end core.End) {
 	switch end {
 	case core.TakenOver:
-		c.close(wire.Errorf(wire.SessionTakenOver, "another connection uses this client identifier"))
+		time.AfterFunc(takeoverGrace, func() { c.close(wire.Errorf(wire.SessionTakenOver, "another connection uses this client identifier")) })
 	case core.Deleted:
 		c.close(wire.Errorf(wire.AdministrativeAction, "an operator has deleted the session"))
 	default:

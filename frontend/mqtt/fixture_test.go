@@ -23,8 +23,6 @@ import (
 	core "warren/mq/mqtt"
 )
 
-var noProperties wire.Properties
-
 // fakeBroker records the requests of connections. The topic of a message selects its fate: "denied" is not
 // authorized, "unroutable" reaches no queue, and "held" waits for fakeBroker.decide.
 type fakeBroker struct {

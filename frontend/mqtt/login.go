@@ -140,9 +140,7 @@ func (c *connection) handleAuth(p *wire.Auth) error {
 	if method, _ := p.Properties.Bytes(wire.AuthenticationMethod); !c.hasToken || string(method) != tokenMethod || p.Reason != wire.Reauthenticate {
 		return wire.Errorf(wire.ProtocolError, "AUTH must ask to re-authenticate, with the Authentication Method of CONNECT")
 	}
-	if err := c.prepareSessionChange(); err != nil {
-		return err
-	}
+	c.awaitPublishes(orderTimeout)
 	token, _ := p.Properties.Bytes(wire.AuthenticationData)
 	if e := c.conn.Reauthenticate(string(token)); e != nil {
 		return e

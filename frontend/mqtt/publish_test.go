@@ -73,7 +73,7 @@ func TestUnauthorizedPublish(t *testing.T) {
 	}
 	withFixture(t, Config{KeepUnauthorized: true}, func(f *fixture) {
 		for _, explain := range []uint32{0, 1} {
-			c := f.connect(wire.V5, wire.Connect{Properties: noProperties.WithInt(wire.RequestProblemInformation, explain)})
+			c := f.connect(wire.V5, wire.Connect{Properties: wire.Properties{}.WithInt(wire.RequestProblemInformation, explain)})
 			c.send(publishTo("denied", 0, 0), retained)
 			if p := c.expectAck(wire.TypePuback, 1, wire.NotAuthorized); (p.Properties != nil) != (explain == 1) {
 				f.Errorf("Request Problem Information %d: properties %q", explain, p.Properties)
@@ -117,7 +117,7 @@ func TestRefusalOfQoS2AppliesToDuplicateAndFreesID(t *testing.T) {
 
 func TestQoS2OfPersistentSessionIsStored(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {
-		c := f.connect(wire.V5, wire.Connect{Properties: noProperties.WithInt(wire.SessionExpiryInterval, 60)})
+		c := f.connect(wire.V5, wire.Connect{Properties: wire.Properties{}.WithInt(wire.SessionExpiryInterval, 60)})
 		c.send(publishTo("held", 2, 1))
 		c.expectSilence()
 		f.broker.decide(0, mq.Confirmed)
@@ -232,7 +232,7 @@ func TestBacklogPrecedesEndOfSession(t *testing.T) {
 
 func TestInboundTopicAliases(t *testing.T) {
 	aliased := func(topic string, alias uint32) *wire.Publish {
-		return &wire.Publish{Topic: []byte(topic), Properties: noProperties.WithInt(wire.TopicAlias, alias)}
+		return &wire.Publish{Topic: []byte(topic), Properties: wire.Properties{}.WithInt(wire.TopicAlias, alias)}
 	}
 	withFixture(t, Config{}, func(f *fixture) {
 		c := f.connect(wire.V5, wire.Connect{})
@@ -269,7 +269,7 @@ func TestPacketSizeLimits(t *testing.T) {
 
 // FuzzConnection checks that no input after a CONNECT causes a panic, an invalid response or a leak.
 func FuzzConnection(f *testing.F) {
-	properties := noProperties.WithInt(wire.TopicAlias, 1).WithInt(wire.MessageExpiryInterval, 1).WithUser("k", "v").WithString(wire.ResponseTopic, "r")
+	properties := wire.Properties{}.WithInt(wire.TopicAlias, 1).WithInt(wire.MessageExpiryInterval, 1).WithUser("k", "v").WithString(wire.ResponseTopic, "r")
 	for mode := range uint8(6) {
 		var input []byte
 		for _, p := range []wire.Packet{

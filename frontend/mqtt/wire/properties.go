@@ -235,7 +235,7 @@ func (d *decoder) readProperties(t Type) Properties {
 }
 
 func (d *decoder) checkProperty(p Property, t Type, repeated bool) {
-	switch row := &propertyTable[p.ID]; {
+	switch row := propertyTable[p.ID]; {
 	case !row.packets.has(t):
 		d.fail(MalformedPacket, "a %v cannot have the property %s", t, row.name)
 	case repeated && p.ID != UserProperty && (p.ID != SubscriptionIdentifier || t != TypePublish):

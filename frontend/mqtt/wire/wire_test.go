@@ -34,8 +34,6 @@ func frame(text string) []byte {
 	return append(appendVarInt(b[:1:1], len(b)-1), b[1:]...)
 }
 
-var none Properties
-
 var validPackets = []struct {
 	version Version
 	text    string
@@ -46,22 +44,22 @@ var validPackets = []struct {
 		Version: V311, Will: &Will{Topic: "t", Payload: []byte{0xFF}, QoS: 2, Retain: true}, HasUser: true, User: "u", HasPassword: true, Password: "\x00",
 	}},
 	{V5, "10 0004'MQTT' 05 44 0001 03 21000a 0001'c' 05 1800000007 0001't' 0000 0001'p'", &Connect{
-		Version: V5, KeepAlive: 1, ClientID: "c", Properties: none.WithInt(ReceiveMaximum, 10), HasPassword: true, Password: "p",
-		Will: &Will{Topic: "t", Payload: []byte{}, Properties: none.WithInt(WillDelayInterval, 7)},
+		Version: V5, KeepAlive: 1, ClientID: "c", Properties: Properties{}.WithInt(ReceiveMaximum, 10), HasPassword: true, Password: "p",
+		Will: &Will{Topic: "t", Payload: []byte{}, Properties: Properties{}.WithInt(WillDelayInterval, 7)},
 	}},
 	{V311, "20 01 00", &Connack{SessionPresent: true}},
 	{V311, "20 00 04", &Connack{Reason: BadUserNameOrPassword}},
-	{V5, "20 00 87 04 1f0001'x'", &Connack{Reason: NotAuthorized, Properties: none.WithString(ReasonString, "x")}},
+	{V5, "20 00 87 04 1f0001'x'", &Connack{Reason: NotAuthorized, Properties: Properties{}.WithString(ReasonString, "x")}},
 	{V311, "31 0003'a/b' 'hi'", &Publish{Topic: []byte("a/b"), Payload: []byte("hi"), Retain: true}},
 	{V311, "30 0004 efbbbf'a'", &Publish{Topic: []byte("\uFEFFa"), Payload: []byte{}}},
 	{V5, "3c 0000 0102 0f 230001 0b8001 0b01 260001'k'0001'v' 'x'", &Publish{
 		Topic: []byte{}, Payload: []byte("x"), QoS: 2, Dup: true, ID: 258,
-		Properties: none.WithInt(TopicAlias, 1).WithInt(SubscriptionIdentifier, 128).WithInt(SubscriptionIdentifier, 1).WithUser("k", "v"),
+		Properties: Properties{}.WithInt(TopicAlias, 1).WithInt(SubscriptionIdentifier, 128).WithInt(SubscriptionIdentifier, 1).WithUser("k", "v"),
 	}},
 	{V311, "40 0001", &Ack{Kind: TypePuback, ID: 1}},
 	{V5, "50 0001 97", &Ack{Kind: TypePubrec, ID: 1, Reason: QuotaExceeded}},
 	{V5, "62 ffff", &Ack{Kind: TypePubrel, ID: 65535}},
-	{V5, "70 0001 00 03 1f0000", &Ack{Kind: TypePubcomp, ID: 1, Properties: none.WithBytes(ReasonString, nil)}},
+	{V5, "70 0001 00 03 1f0000", &Ack{Kind: TypePubcomp, ID: 1, Properties: Properties{}.WithBytes(ReasonString, nil)}},
 	{V311, "82 0001 0001'#' 02 0001'a' 00", &Subscribe{ID: 1, Subscriptions: []Subscription{{Filter: "#", QoS: 2}, {Filter: "a"}}}},
 	{V5, "82 0001 00 0001'+' 2d", &Subscribe{ID: 1, Subscriptions: []Subscription{{"+", 1, true, true, 2}}}},
 	{V311, "90 0001 02 80", &Suback{ID: 1, Reasons: []Reason{GrantedQoS2, UnspecifiedError}}},
@@ -72,7 +70,7 @@ var validPackets = []struct {
 	{V5, "d0", &Pingresp{}},
 	{V311, "e0", &Disconnect{}},
 	{V5, "e0 04", &Disconnect{Reason: DisconnectWithWill}},
-	{V5, "f0 19 04 150001'm'", &Auth{Reason: Reauthenticate, Properties: none.WithString(AuthenticationMethod, "m")}},
+	{V5, "f0 19 04 150001'm'", &Auth{Reason: Reauthenticate, Properties: Properties{}.WithString(AuthenticationMethod, "m")}},
 }
 
 func TestEncoding(t *testing.T) {
@@ -89,7 +87,7 @@ func TestEncoding(t *testing.T) {
 
 func TestOlderVersionsGetTheirOwnCodes(t *testing.T) {
 	for text, p := range map[string]Packet{
-		"20 00 03":   &Connack{Reason: QuotaExceeded, Properties: none.WithString(ReasonString, "x")},
+		"20 00 03":   &Connack{Reason: QuotaExceeded, Properties: Properties{}.WithString(ReasonString, "x")},
 		"20 00 00":   &Connack{SessionPresent: true},
 		"40 0001":    &Ack{Kind: TypePuback, ID: 1, Reason: NoMatchingSubscribers},
 		"90 0001 80": &Suback{ID: 1, Reasons: []Reason{NotAuthorized}},
@@ -217,7 +215,7 @@ func TestReaderAdoptsVersionOfInvalidConnect(t *testing.T) {
 }
 
 func TestFrequentPacketsDoNotAllocate(t *testing.T) {
-	publish := &Publish{Topic: []byte("a/b"), Payload: make([]byte, 200), QoS: 1, ID: 1, Properties: none.WithInt(TopicAlias, 1).WithUser("k", "v")}
+	publish := &Publish{Topic: []byte("a/b"), Payload: make([]byte, 200), QoS: 1, ID: 1, Properties: Properties{}.WithInt(TopicAlias, 1).WithUser("k", "v")}
 	input := bytes.NewReader(nil)
 	r, buf := newReader(V5, input), make([]byte, 0, 1024)
 	allocations := testing.AllocsPerRun(100, func() {
@@ -234,7 +232,7 @@ func TestFrequentPacketsDoNotAllocate(t *testing.T) {
 }
 
 func TestPropertyIterators(t *testing.T) {
-	p := none.WithUser("k", "1").WithInt(SubscriptionIdentifier, VarIntMax).WithUser("k", "2").WithInt(SubscriptionIdentifier, 3)
+	p := Properties{}.WithUser("k", "1").WithInt(SubscriptionIdentifier, VarIntMax).WithUser("k", "2").WithInt(SubscriptionIdentifier, 3)
 	users := ""
 	for name, value := range p.Users() {
 		users += string(name) + string(value)
