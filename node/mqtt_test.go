@@ -211,11 +211,11 @@ func TestOperatorListsAndDeletesMQTTSessions(t *testing.T) {
 			mustConnectMQTT(t, n.dialMQTT(), &wire.Connect{ClientID: id, User: "guest", Password: "guest"})
 		}
 		const columns = "client_id node persistent subscriptions"
-		list := api.Request{Verb: "list_mqtt_sessions", Args: []string{"lamp"}, Options: map[string]string{"count": "1"}}
-		if reply := wantRows(t, n, list, columns, "lamp one false []"); !strings.Contains(reply.Warning, `--from "lamp/1"`) {
+		list := api.Request{Verb: "list_mqtt_sessions", Args: []string{"lamp"}, Options: map[string]string{"rows": "1"}}
+		if reply := wantRows(t, n, list, columns, "lamp one false []"); !strings.Contains(reply.Warning, `--start "lamp/1"`) {
 			t.Errorf("the warning %q does not name the next page", reply.Warning)
 		}
-		list.Options = map[string]string{"from": "lamp/1"}
+		list.Options = map[string]string{"start": "lamp/1"}
 		wantRows(t, n, list, columns, "lamp/1 one true [a.b/+]")
 		if got := sumMetric(t, []*testNode{n}, "/metrics", "warren_mqtt_sessions_connected"); got != 4 {
 			t.Errorf("the metric counts %d sessions, want 4", got)

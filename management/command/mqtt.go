@@ -26,8 +26,8 @@ func (mqttTask) Bind(t *task, n *Node) mqttTask { return mqttTask{messageTask{}.
 
 func mqttCommands() []Command {
 	paging := []Option{
-		{Name: "from", Value: "<name>", Help: "Start at this value of the first column"},
-		{Name: "count", Default: mqttCountMax, Value: "<n>", Help: "List at most n rows (default and maximum 10000)"},
+		{Name: "start", Value: "<name>", Help: "Start at this value of the first column"},
+		{Name: "rows", Integer: true, Value: "<n>", Help: "List at most n rows (default and maximum 10000)"},
 	}
 	return []Command{
 		{
@@ -102,16 +102,16 @@ func (t clientTask) listMQTTConnections(ctx context.Context) (api.Reply, error) 
 }
 
 func (t mqttTask) query() (api.MQTTQuery, error) {
-	count, err := t.intOption("count")
+	count, err := t.intOption("rows")
 	return api.MQTTQuery{
-		VHost: t.VHost, Filter: t.arg(0), From: t.Options["from"], Count: min(cmp.Or(count, mqttCountMax), mqttCountMax), BodyBytes: listPayloadBytes,
+		VHost: t.VHost, Filter: t.arg(0), From: t.Options["start"], Count: min(cmp.Or(count, mqttCountMax), mqttCountMax), BodyBytes: listPayloadBytes,
 	}, err
 }
 
 // pageReply returns an empty reply, with a warning if another page begins at next.
 func pageReply(next string) (r api.Reply) {
 	if next != "" {
-		r.Warning = fmt.Sprintf("the list is incomplete: continue with --from %q", next)
+		r.Warning = fmt.Sprintf("the list is incomplete: continue with --start %q", next)
 	}
 	return r
 }
