@@ -5,6 +5,7 @@ package mqtt_test
 import (
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"testing"
 	"time"
 
@@ -28,6 +29,7 @@ func liveMemory() (heap, stacks int) {
 // simulated socket. The race detector would enlarge the stacks.
 func TestIdleConnectionTakesAtMost20KiB(t *testing.T) {
 	const clients = 600
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection during the handshakes would enlarge new stacks
 	withNode(t, func(*node.Config) {}, func(t *testing.T, c *cluster.Cluster) {
 		done := make(chan error)
 		connect := func(first, n int) {
@@ -39,7 +41,7 @@ func TestIdleConnectionTakesAtMost20KiB(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			time.Sleep(5 * time.Second)
+			<-time.After(5 * time.Second)
 		}
 		connect(0, 100) // allocates what the first clients share
 		heapBefore, stacksBefore := liveMemory()
