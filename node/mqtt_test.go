@@ -249,7 +249,7 @@ func TestTopicPermissionsApplyToRetainedMessages(t *testing.T) {
 				t.Fatalf("got %+v, want %s", page, want)
 			}
 		}
-		for topic, status := range map[string]int{"a/open/../1": 204, "a/open/none": 404, "e/open": 401, "b/secret": 401, "none/secret": 401} {
+		for topic, status := range map[string]int{"a/open/../1": 204, "a/open/none": 404, "e/open": 401, "b/secret": 404} {
 			bob.Want(t, status, "DELETE", path+"/"+url.PathEscape(topic), nil)
 		}
 

@@ -169,7 +169,7 @@ func (all expectations) addMQTTRoutes() {
 	canUseTopics := func(r persona, p scope) bool { return p.vhost != "farvh" && !r.isRestricted() }
 	all.add(expectation{needs: persona.canAudit, shows: "{user}"}, "GET "+sessions)
 	all.add(expectation{needs: persona.canAdminister}, "DELETE "+sessions+"/{client_id}")
-	all.add(expectation{needs: canUseTopics, shows: "retained text"}, "GET "+retained)
+	all.add(expectation{needs: func(_ persona, p scope) bool { return p.vhost != "farvh" }, shows: "retained text", shownTo: canUseTopics}, "GET "+retained)
 	all.add(expectation{needs: canUseTopics}, "DELETE "+retained+"/{topic}")
 }
 

@@ -17,12 +17,7 @@ import (
 )
 
 // MQTT implements api.MQTT.
-type MQTT struct {
-	Broker *broker.Broker
-	// Exchange returns the exchange whose permissions apply to retained messages.
-	Exchange func() string
-	Keys     mqtt.KeyFormat
-}
+type MQTT struct{ Broker *broker.Broker }
 
 func isNotFound(err error) bool {
 	e, ok := errors.AsType[*mq.Error](err)
@@ -94,18 +89,27 @@ func checkFilter(filter string) error {
 	return nil
 }
 
+// grantOf returns the caller's rights, or nil if they are unlimited.
+func (s MQTT) grantOf(ctx context.Context, caller api.Caller, vhost string) (grant *permit.Grant, _ error) {
+	err := Messages(s).authorize(ctx, caller, vhost, func(g *permit.Grant) error { grant = g; return nil })
+	return grant, err
+}
+
+// mayRead checks the exchange and the routing key with which a message was published. This node's settings cannot
+// supply them, because it need not serve MQTT.
+func mayRead(g *permit.Grant, c mq.Content) bool {
+	exchange := string(c.Exchange())
+	return g == nil || g.TakeKept(exchange) == nil && g.ReadTopic(exchange, string(c.RoutingKey())) == nil
+}
+
 // Retained implements api.MQTT. It searches for the first message of the next page too, because Next must not
 // reveal a topic that the caller may not read.
 func (s MQTT) Retained(ctx context.Context, caller api.Caller, q api.MQTTQuery) (api.RetainedPage, error) {
-	page, exchange := api.RetainedPage{Items: []api.RetainedMessage{}}, s.Exchange()
+	page := api.RetainedPage{Items: []api.RetainedMessage{}}
 	if err := checkFilter(cmp.Or(q.Filter, "#")); err != nil {
 		return page, err
 	}
-	mayRead := func(string) bool { return true }
-	err := Messages{s.Broker}.authorize(ctx, caller, q.VHost, func(g *permit.Grant) error {
-		mayRead = func(topic string) bool { return g.ReadTopic(exchange, s.Keys.RoutingKey(topic)) == nil }
-		return g.TakeKept(exchange)
-	})
+	grant, err := s.grantOf(ctx, caller, q.VHost)
 	if err != nil {
 		return page, err
 	}
@@ -115,7 +119,7 @@ func (s MQTT) Retained(ctx context.Context, caller api.Caller, q api.MQTTQuery) 
 			switch {
 			case ctx.Err() != nil: // each check may query a backend
 				return page, ctx.Err()
-			case !mayRead(m.Topic):
+			case !mayRead(grant, m.Content):
 			case len(page.Items) == q.Count:
 				page.Next = m.Topic
 				return page, nil
@@ -138,17 +142,23 @@ func describeRetained(c mq.Content, expiresMs int64, bodyBytes int) api.Retained
 }
 
 // DeleteRetained implements api.MQTT. A client deletes a retained message by publishing to its topic, so the
-// caller needs that permission. It also needs read permission, because the result reveals the topic.
+// caller needs that permission. A message that the caller may not read counts as missing.
 func (s MQTT) DeleteRetained(ctx context.Context, caller api.Caller, vhost, topic string) (bool, error) {
 	if err := mqtt.CheckTopic(topic); err != nil {
 		return false, mq.Errorf(mq.PreconditionFailed, "invalid topic: %v", err)
 	}
-	exchange, key := s.Exchange(), s.Keys.RoutingKey(topic)
-	err := Messages{s.Broker}.authorize(ctx, caller, vhost, func(g *permit.Grant) error {
-		return cmp.Or(g.TakeKept(exchange), g.ReadTopic(exchange, key), g.Publish(exchange, key, nil))
-	})
+	grant, err := s.grantOf(ctx, caller, vhost)
 	if err != nil {
 		return false, err
+	}
+	found, _, err := s.Broker.Retained.Page(ctx, vhost, topic, topic, 1, true)
+	if err != nil || len(found) == 0 || !mayRead(grant, found[0].Content) {
+		return false, err
+	}
+	if c := found[0].Content; grant != nil {
+		if err := grant.Publish(string(c.Exchange()), string(c.RoutingKey()), nil); err != nil {
+			return false, err
+		}
 	}
 	return s.Broker.Retained.Delete(ctx, vhost, topic)
 }
