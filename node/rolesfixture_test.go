@@ -324,7 +324,7 @@ func withoutVolatileFields(r response, a attempt) response {
 	volatile := []string{"connection_created", "connection_closed", "channel_created", "channel_closed", "Commit Index", "Last Applied", "Last Log Index", "Last Written",
 		"idle_since", "consumer_utilisation", "consumer_capacity", "oldest_message_age", "backlog_trend", "backlog_rate", "time_to_empty", "cursor", "rate_out"}
 	if !a.who.isRestricted() || strings.Contains(a.path, "/connections") {
-		volatile = append(volatile, "churn_rates", "recv_oct", "send_oct")
+		volatile = append(volatile, "churn_rates", "recv_oct", "send_oct", "send_pend")
 	}
 	var prune func(any)
 	prune = func(v any) {
