@@ -37,7 +37,7 @@ func (h *Home) sweepSharedQueues() {
 }
 
 // SendDirectly implements mqttqueue.Sender. It checks no permission. It does not wait for an alarm to end, because
-// its caller is a consumer, whose acknowledgements may be needed for that.
+// the messages themselves may be what uses the memory.
 func (s *Session) SendDirectly(ctx context.Context, name string, messages []mq.Publish) error {
 	h := s.home
 	defaultExchange := h.meta.View().Exchange(s.vhost, "")
@@ -51,7 +51,7 @@ func (s *Session) SendDirectly(ctx context.Context, name string, messages []mq.P
 	case len(routed.Targets) == 0:
 		return meta.NoQueue(s.vhost, name)
 	case h.Alarms.Raised() && h.Alarms.Blocks(routed.Targets):
-		return mq.Errorf(mq.ResourceError, "queue '%s' takes no messages during a memory or disk alarm", name)
+		return mqtt.ErrAlarm
 	}
 	outcome := make(outcomeChannel, 1)
 	w := outbox.Join(len(messages), outbox.Waiter{Confirm: outcome})

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"context"
 	"slices"
+	"time"
 
 	"warren/frontend"
 	"warren/frontend/mqtt/wire"
@@ -19,16 +20,19 @@ const (
 
 // offerRetained starts the retained messages of the granted requests.
 func (c *connection) offerRetained(requests []subscribeRequest) error {
+	alarmDeadline := time.Now().Add(alarmTimeout)
 	for i := range requests {
 		r := &requests[i]
 		if r.err != nil || !r.wantsRetained() {
 			continue
 		}
-		offer := c.requestRetained
+		var err error
 		if c.persistent {
-			offer = c.copyRetained
+			err = c.copyRetained(r, alarmDeadline)
+		} else {
+			err = c.requestRetained(r)
 		}
-		if err := offer(r); err != nil {
+		if err != nil {
 			return err
 		}
 	}

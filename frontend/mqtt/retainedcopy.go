@@ -3,6 +3,7 @@ package mqtt
 import (
 	"bytes"
 	"context"
+	"time"
 
 	core "warren/mq/mqtt"
 )
@@ -24,29 +25,41 @@ const (
 	superseded
 )
 
-// copyRetained copies the retained messages of a subscription to the session's queue. If the queue cannot take
-// them, the request is refused, so that the client knows.
-func (c *connection) copyRetained(r *subscribeRequest) error {
+// An alarm delays a SUBACK for up to alarmTimeout. The wait is limited because the client's acknowledgements are not
+// read meanwhile, and the alarm may last until it has taken its messages.
+const alarmTimeout, alarmRetryDelay = 30 * time.Second, time.Second
+
+// copyRetained copies the retained messages of a subscription to the session's queue. If the queue is full, or
+// there is an alarm after the deadline, the request is refused, so that the client knows.
+func (c *connection) copyRetained(r *subscribeRequest, alarmDeadline time.Time) error {
 	for from := ""; !c.conn.Closing(); {
-		page, next, err := c.readRetained(r.Filter, from, retainedPageMax)
-		if err != nil {
-			return err
-		}
-		for i := range page {
-			page[i].RetainedFor = r.Filter
-		}
-		err = c.callBroker(func(ctx context.Context) error { return c.queues().Enqueue(ctx, page) })
-		if isRefusal(err) {
+		next, err := c.copyRetainedPage(r.Filter, from)
+		switch {
+		case err == core.ErrAlarm && time.Now().Before(alarmDeadline):
+			<-time.After(alarmRetryDelay) // without the page, which is read again
+		case isRefusal(err):
 			if r.err, err = err, nil; r.previous == nil {
 				_, err = c.removeSubscriptions(r.Filter)
 			}
 			return err
-		}
-		if from = next; err != nil || next == "" {
+		case err != nil || next == "":
 			return err
+		default:
+			from = next
 		}
 	}
 	return context.Canceled
+}
+
+func (c *connection) copyRetainedPage(filter, from string) (next string, err error) {
+	page, next, err := c.readRetained(filter, from, retainedPageMax)
+	if err != nil {
+		return "", err
+	}
+	for i := range page {
+		page[i].RetainedFor = filter
+	}
+	return next, c.callBroker(func(ctx context.Context) error { return c.queues().Enqueue(ctx, page) })
 }
 
 // needsCheck reports whether m is a copy that must be compared with the store. A delivery that may have begun is

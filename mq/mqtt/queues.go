@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"strings"
 
+	"warren/mq"
 	"warren/mq/fieldtable"
 )
 
@@ -59,6 +60,9 @@ func queueName(id, suffix string) string {
 	return queuePrefix + strings.ToValidUTF8(kept, "") + suffix + "-" + hex.EncodeToString(hash[:])
 }
 
+// ErrAlarm means that Queues.Enqueue had no effect, because of a memory or disk alarm.
+var ErrAlarm = mq.Errorf(mq.ResourceError, "the session's queue takes no retained messages during a memory or disk alarm; subscribe again later")
+
 // Stored is what the metadata hold for a persistent session.
 type Stored struct {
 	Subscriptions []Subscription
@@ -84,7 +88,7 @@ type Queues interface {
 	// atomic, so a replaced subscription misses no message.
 	Store(ctx context.Context, changes map[string]*Subscription) error
 	// Enqueue appends messages to the session's queue, and waits for their commit. It returns mq.ResourceError if
-	// the queue is full, or during an alarm.
+	// the queue is full, and ErrAlarm during an alarm.
 	Enqueue(ctx context.Context, messages []Message) error
 	// Join ensures that a shared subscription has its queue and binding. It calls consume to start the client's
 	// consumer, and again if that fails because the queue was deleted meanwhile.

@@ -1,13 +1,16 @@
 package mqttdelivery
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"warren/frontend/mqtt/wire"
+	"warren/management/api"
 )
 
 func TestRetainHandling(t *testing.T) {
@@ -94,5 +97,25 @@ func TestSubscriptionIsRefusedIfQueueCannotTakeRetainedMessages(t *testing.T) {
 		checkEqual(t, "SUBACK", c.trySubscribe(0, wire.Subscription{Filter: "a/+"}, wire.Subscription{Filter: "b"}), []wire.Reason{wire.QuotaExceeded, wire.Success})
 		c.expectNothing()
 		checkEqual(t, "bindings", f.list("exchanges/%2f/amq.topic/bindings/source", "routing_key"), []string{"b"})
+	})
+}
+
+func TestAlarmDelaysRetainedMessagesOfPersistentSession(t *testing.T) {
+	simulate(t, 1, func(f *fixture) {
+		setDiskLimit := func(size string) {
+			request := api.Request{Verb: "set_disk_free_limit", VHost: "/", Args: []string{size}}
+			f.request("POST", strings.TrimPrefix(api.ControlPath, "/api/"), string(must(json.Marshal(request))))
+		}
+		f.connect(1).publish(retained("a", "m", 1))
+		c := f.resume(1, "c").subscribe("b", 1)
+		setDiskLimit("1000000000000000000")
+		<-time.After(time.Minute)
+		checkEqual(t, "SUBACK during a lasting alarm", c.trySubscribe(0, wire.Subscription{Filter: "a"}), []wire.Reason{wire.QuotaExceeded})
+
+		c.send(&wire.Subscribe{ID: 1, Subscriptions: []wire.Subscription{{Filter: "a", QoS: 1}}})
+		c.expectNothing()
+		setDiskLimit("1")
+		checkEqual(t, "SUBACK after the alarm", receive[*wire.Suback](c).Reasons, []wire.Reason{wire.GrantedQoS1})
+		c.expectOnly("a=m q1 retain")
 	})
 }
