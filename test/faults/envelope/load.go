@@ -280,7 +280,7 @@ func (l Load) estimatedCost() time.Duration {
 		total += (messages+deliveries)*float64(l.QoS*l.QoS)*2*deliver*hops + float64(max(l.consumerCount(), l.Connections)+l.Publishers)*2*queue*nodes
 	}
 	if l.Subscribers == retained { // a message is stored and cleared, and copied for each subscriber
-		total += messages*2*(transfer*hops+stored) + deliveries*transfer*hops
+		total += messages*2*(transfer*hops+stored) + deliveries*(transfer*hops+2*stored)
 	}
 	if l.PublishMode == publishTx {
 		total += messages / float64(l.Batch) * roundTrip * nodes
