@@ -40,6 +40,17 @@ var willCases = []testCase{
 		watcher.receiveLike(second)
 		watcher.expectOnly(watcher)
 	}},
+	{"a reconnect just after DISCONNECT publishes no will", since311, func(t *tester) {
+		t.addresses = t.addresses[:1] // different nodes cannot order the two packets
+		id, will := t.newID(), t.message("will", "discarded", 1)
+		c, watcher := t.connectWithWill(id, will)
+		for range 5 {
+			c.send(mqtt.Packet{Type: mqtt.Disconnect})
+			c.socket.Close()
+			c = t.connectWith(mqtt.Packet{ClientID: id, Clean: true, Will: &will})
+		}
+		watcher.expectOnly(c)
+	}},
 	{"a protocol error publishes the will", since311, func(t *tester) {
 		will := t.message("will", "error", 1)
 		c, watcher := t.connectWithWill(t.newID(), will)
