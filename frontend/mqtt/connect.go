@@ -116,6 +116,9 @@ func (c *connection) sessionRequest(p *wire.Connect) (core.Connect, error) {
 		return request, nil
 	}
 	m := core.Message{Topic: p.Will.Topic, Payload: p.Will.Payload, QoS: p.Will.QoS, Retain: p.Will.Retain}
+	if p.Version == wire.V5 && request.Expiry > 0 { // the session outlives the will, and may have set No Local by then
+		m.Publisher = c.clientID
+	}
 	if err := readProperties(&m, p.Will.Properties); err != nil {
 		return request, err
 	}

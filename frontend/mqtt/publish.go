@@ -32,14 +32,14 @@ func (c *connection) handlePublish(p *wire.Publish) error {
 	if err := c.readMessage(&m, p); err != nil {
 		return err
 	}
-	if c.subscriber.hasNoLocal() {
-		m.Publisher = c.clientID
-	}
 	step := stepRoute
 	if p.QoS == 2 && c.persistent {
 		step = stepStore
 	} else if p.Retain {
 		step = stepRetain
+	}
+	if step == stepStore || c.subscriber.hasNoLocal() { // a SUBSCRIBE may precede the PUBREL
+		m.Publisher = c.clientID
 	}
 	content, err := c.encodeMessage(&m, step == stepRoute)
 	if err != nil {

@@ -57,7 +57,8 @@ type Message struct {
 	// ReceivedMs is the start of the expiry interval, in Unix milliseconds. It is 0 for a message of another
 	// protocol, whose start is unknown.
 	ReceivedMs int64
-	// Publisher is the client ID of a publisher that has a No Local subscription. It is empty for all others.
+	// Publisher is the client ID of a publisher that may have a No Local subscription when the message is routed.
+	// It is empty for all others.
 	Publisher string
 	// RetainedFor is the filter for which a retained message was copied into the queue of a persistent session.
 	RetainedFor string

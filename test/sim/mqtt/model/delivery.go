@@ -16,7 +16,7 @@ func (c *checker) checkOrigins(s *session) {
 			if d.Retained {
 				return m.Retain && !isShared(sub.Filter)
 			}
-			return (sub.selects(m) || m.IsWill) && s.replacedAt(sub) >= m.Sent
+			return sub.selects(m) && s.replacedAt(sub) >= m.Sent
 		}
 		grantsQoS := func(sub *Subscription) bool {
 			return sub.Sent <= d.At && matches(sub.Filter, m.Topic) && d.QoS <= min(sub.QoS, m.QoS)
