@@ -17,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"warren/internal/embedded"
 )
 
 //go:embed files
@@ -60,7 +62,8 @@ func loadBundle() *bundle {
 		if err != nil || d.IsDir() {
 			return err
 		}
-		text, err := files.ReadFile(name)
+		stored, err := files.ReadFile(name)
+		text := embedded.Text(stored)
 		sum.Write([]byte(name))
 		sum.Write(text)
 		if name = strings.TrimPrefix(name, "files/"); path.Dir(name) == "styles" {

@@ -24,6 +24,7 @@ func TestImage(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *image){
 		"has at most 40 MB":                     testSize,
 		"has no unused methods":                 testNoUnusedMethods,
+		"serves its embedded files":             testEmbeddedFiles,
 		"passes health checks":                  testHealthChecks,
 		"keeps data at each path":               testDataPersists,
 		"refuses data in two places":            testTwoDataDirsRefused,
@@ -72,6 +73,14 @@ func testNoUnusedMethods(t *testing.T, im *image) {
 It does so if the program can look up a method by reflection, as text/template and cobra's Set*Template do.
 Find the caller with: go build -ldflags=-dumpdep -o /dev/null ./cmd/warren 2>&1 | grep ReflectMethod`, unused)
 	}
+}
+
+// Only a release embeds its files compressed.
+func testEmbeddedFiles(t *testing.T, im *image) {
+	im.start(t, options{}).mustRun(
+		"curl -fsS localhost:15672 | grep 'rel=\"modulepreload\"'",
+		"curl -fsS localhost:15672/page/any/app.js | grep '^import '",
+		curlAPI+`/warren/openapi.json | grep '"openapi"' >/dev/null`)
 }
 
 func testHealthChecks(t *testing.T, im *image) {
