@@ -78,7 +78,7 @@ Find the caller with: go build -ldflags=-dumpdep -o /dev/null ./cmd/warren 2>&1 
 // Only a release embeds its files compressed.
 func testEmbeddedFiles(t *testing.T, im *image) {
 	im.start(t, options{}).mustRun(
-		"curl -fsS localhost:15672 | grep 'rel=\"modulepreload\"'",
+		"curl -fsS -H accept:text/html localhost:15672 | grep 'rel=\"modulepreload\"'",
 		"curl -fsS localhost:15672/page/any/app.js | grep '^import '",
 		curlAPI+`/warren/openapi.json | grep '"openapi"' >/dev/null`)
 }
