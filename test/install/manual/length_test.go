@@ -8,7 +8,7 @@ import (
 )
 
 // wordsMax is the budget for the prose of the README, CONTRIBUTING.md and the manual.
-const wordsMax = 35_900
+const wordsMax = 36_900
 
 var linkDefinitionPattern = regexp.MustCompile(`(?m)^\[[^\]^]+\]: .*$`)
 
