@@ -36,6 +36,7 @@ type Protocol struct {
 	config      Config
 	broker      Broker
 	handshakes  chan struct{} // a semaphore; see handshakesMax
+	largeCopies chan struct{} // a semaphore; see largeCopiesMax
 	connections atomic.Int64  // those past the check of Config.ConnectionsMax
 	buffers     buffer.Pool   // for messages that the broker copies
 	itemPool    sync.Pool     // *[]item for write queues
@@ -45,7 +46,7 @@ type Protocol struct {
 
 // New returns the protocol with its settings.
 func New(c Config, b Broker) *Protocol {
-	p := &Protocol{config: c.withDefaults(), broker: b, handshakes: make(chan struct{}, handshakesMax)}
+	p := &Protocol{config: c.withDefaults(), broker: b, handshakes: make(chan struct{}, handshakesMax), largeCopies: make(chan struct{}, largeCopiesMax)}
 	p.vhostsByPort.parameter, p.vhostsByCertificate.parameter = "mqtt_port_to_vhost_mapping", "mqtt_default_vhosts"
 	return p
 }

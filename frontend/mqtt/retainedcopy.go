@@ -3,6 +3,7 @@ package mqtt
 import (
 	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	core "warren/mq/mqtt"
@@ -29,6 +30,10 @@ const (
 // read meanwhile, and the alarm may last until it has taken its messages.
 const alarmTimeout, alarmRetryDelay = 30 * time.Second, time.Second
 
+// largeCopiesMax limits the messages above retainedBytesMax that a node copies at the same time. Each is in memory
+// until its copy is committed, before the memory budget counts it.
+const largeCopiesMax = 1
+
 // copyRetained copies the retained messages of a subscription to the session's queue. If the queue is full, or
 // there is an alarm after the deadline, the request is refused, so that the client knows.
 func (c *connection) copyRetained(r *subscribeRequest, alarmDeadline time.Time) error {
@@ -51,8 +56,25 @@ func (c *connection) copyRetained(r *subscribeRequest, alarmDeadline time.Time) 
 	return context.Canceled
 }
 
+// copyRetainedPage copies one page. The size of a page is known only after the read, so a large one that finds no
+// turn is dropped, and read again when its turn has come.
 func (c *connection) copyRetainedPage(filter, from string) (next string, err error) {
 	page, next, err := c.readRetained(filter, from, retainedPageMax)
+	if err == nil && slices.ContainsFunc(page, func(m core.Message) bool { return len(m.Payload) > retainedBytesMax }) {
+		turns := c.protocol.largeCopies
+		select {
+		case turns <- struct{}{}:
+		default:
+			clear(page)
+			select {
+			case turns <- struct{}{}:
+			case <-c.conn.Context().Done():
+				return "", context.Canceled
+			}
+			page, next, err = c.readRetained(filter, from, retainedPageMax)
+		}
+		defer func() { <-turns }()
+	}
 	if err != nil {
 		return "", err
 	}

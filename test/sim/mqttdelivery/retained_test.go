@@ -119,3 +119,23 @@ func TestAlarmDelaysRetainedMessagesOfPersistentSession(t *testing.T) {
 		c.expectOnly("a=m q1 retain")
 	})
 }
+
+// A node copies one large message at a time, so all sessions but one wait and read it again.
+func TestPersistentSessionsGetLargeRetainedMessageInTurn(t *testing.T) {
+	simulate(t, 1, func(f *fixture) {
+		payload := strings.Repeat("x", 300<<10)
+		f.connect(1).publish(retained("a", payload, 1))
+		var clients []*client
+		for i := range 4 {
+			clients = append(clients, f.resume(1, fmt.Sprint("c", i)).subscribe("a", 1))
+			clients[i].drain()
+		}
+		for _, c := range clients {
+			c.send(&wire.Subscribe{ID: 1, Subscriptions: []wire.Subscription{{Filter: "a", QoS: 1}}})
+		}
+		for _, c := range clients {
+			checkEqual(t, "SUBACK", receive[*wire.Suback](c).Reasons, []wire.Reason{wire.GrantedQoS1})
+			checkEqual(t, "the payload is intact", string(receive[*wire.Publish](c).Payload) == payload, true)
+		}
+	})
+}
