@@ -22,7 +22,7 @@ import (
 const (
 	// workersMax is how many records of one partition a node settles at a time, apart from those of clients that
 	// are connecting.
-	workersMax = 128
+	workersMax = 32
 	// attemptTimeout bounds an attempt to settle a record in the background.
 	attemptTimeout = 15 * time.Second
 	// retryInterval is the pause before another attempt.

@@ -67,7 +67,7 @@ func (c *connection) connect(p *wire.Connect) (*wire.Connack, error) {
 	if err := c.chooseClientID(p); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(c.conn.Context(), c.conn.Config.HandshakeTimeout)
+	ctx, cancel := context.WithTimeout(c.conn.Context(), handshakeWaitMax)
 	defer cancel()
 	select {
 	case c.protocol.handshakes <- struct{}{}:

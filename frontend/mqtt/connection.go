@@ -20,7 +20,10 @@ import (
 const (
 	// handshakesMax limits the connections that log in and claim their session at the same time, so that a wave of
 	// reconnects leaves the broker time for the clients that are connected.
-	handshakesMax = 1024
+	handshakesMax = 256
+	// handshakeWaitMax is how long a connection waits to be one of them. A refused client only tries again, which
+	// costs more than its waiting.
+	handshakeWaitMax = time.Minute
 	// orderTimeout is how long a packet waits for the client's earlier publishes. Ordinarily they take effect
 	// first, but a blocked publisher must still be able to ping and to subscribe.
 	orderTimeout = time.Second
@@ -37,6 +40,7 @@ type Protocol struct {
 	broker      Broker
 	handshakes  chan struct{} // a semaphore; see handshakesMax
 	largeCopies chan struct{} // a semaphore; see largeCopiesMax
+	pacer       pacer         // for connections that end
 	connections atomic.Int64  // those past the check of Config.ConnectionsMax
 	buffers     buffer.Pool   // for messages that the broker copies
 	itemPool    sync.Pool     // *[]item for write queues
@@ -47,6 +51,7 @@ type Protocol struct {
 // New returns the protocol with its settings.
 func New(c Config, b Broker) *Protocol {
 	p := &Protocol{config: c.withDefaults(), broker: b, handshakes: make(chan struct{}, handshakesMax), largeCopies: make(chan struct{}, largeCopiesMax)}
+	p.pacer = newPacer()
 	p.vhostsByPort.parameter, p.vhostsByCertificate.parameter = "mqtt_port_to_vhost_mapping", "mqtt_default_vhosts"
 	return p
 }
@@ -136,6 +141,7 @@ func (c *connection) flush() {
 // serve handles packets until the connection is idle or has ended. readErr is the result of awaitPacket.
 func (c *connection) serve(readErr error) {
 	if readErr != nil {
+		c.protocol.pacer.wait()
 		c.handleReadError(readErr)
 	} else if c.readUntilIdle() {
 		c.conn.Continue(c.awaitPacket)

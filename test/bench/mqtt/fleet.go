@@ -151,8 +151,8 @@ func (b *benchmark) measureReconnect() error {
 		}
 		r, err := f.call(commandReconnect)
 		if err == nil {
-			fmt.Printf("the first node was killed, and all clients, also those of the other nodes, dropped their connections at that moment\n"+
-				"all were back on %d nodes after %.1f s; %d resumed their sessions, and %d attempts failed\n", len(b.addresses)-1, time.Since(start).Seconds(), r.Resumed, r.Retries)
+			fmt.Printf("the first node was killed (the other nodes' clients dropped their connections too: %t)\n"+
+				"all were back on %d nodes after %.1f s; %d resumed their sessions, and %d attempts failed\n", b.all, len(b.addresses)-1, time.Since(start).Seconds(), r.Resumed, r.Retries)
 		}
 		return err
 	})

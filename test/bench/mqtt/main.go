@@ -37,7 +37,7 @@ type benchmark struct {
 	addresses                           []string
 	pids                                []int
 	clients, size, window, backlog, qos int
-	persistent, will                    bool
+	persistent, will, all               bool
 	duration                            time.Duration
 }
 
@@ -53,6 +53,7 @@ func main() {
 	flag.IntVar(&b.qos, "qos", 1, "fanout, idle, reconnect: the QoS of subscriptions")
 	flag.BoolVar(&b.persistent, "persistent", false, "fanout, idle, reconnect: use persistent sessions")
 	flag.BoolVar(&b.will, "will", false, "fanout, idle, reconnect: give each client a will")
+	flag.BoolVar(&b.all, "all", false, "reconnect: the clients of the other nodes reconnect too")
 	flag.DurationVar(&b.duration, "time", 10*time.Second, "rate: the duration of the measurement; idle: the wait before it")
 	flag.Func("pids", "idle, reconnect: the nodes' process IDs, separated by commas", b.parsePIDs)
 	worker := flag.Int("worker", -1, "internal: run as this child process")

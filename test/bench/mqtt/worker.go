@@ -125,6 +125,9 @@ func (w *worker) open(i int, addresses []string) error {
 }
 
 func (w *worker) reconnect(i int) error {
+	if !w.all && (w.first+i)%len(w.addresses) != 0 {
+		return nil
+	}
 	w.connections[i].socket.Close()
 	return w.openWithRetry(i, w.addresses[1:])
 }
