@@ -59,6 +59,12 @@ func exemptions() map[string][]string {
 			"x-acquired-count", "x-delivery-count", "x-death", "x-first-death-exchange", "x-first-death-queue", "x-first-death-reason",
 			"x-last-death-exchange", "x-last-death-queue", "x-last-death-reason", "x-original-cc",
 		},
+		"the broker writes it for the publishes and subscriptions of the MQTT schedules": {
+			"x-mqtt", "x-mqtt-filter", "x-mqtt-no-local", "x-mqtt-subscription-opts", "x-binding-key",
+		},
+		"the MQTT schedules have no response topics and no operator": {
+			"x-reply-to-topic", "command delete_mqtt_session", "command delete_retained_messages",
+		},
 		"it is a synonym of CONNECT":  {"STOMP STOMP"},
 		"schedules name their queues": {"x-name-prefix"},
 		"it changes no state": {
