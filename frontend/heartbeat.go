@@ -17,6 +17,8 @@ const stallTimeoutMin = 30 * time.Second
 type Heartbeats struct {
 	Interval time.Duration // between heartbeats to the client; 0 for none
 	Timeout  time.Duration // how long the client may be silent, unless an alarm blocks it; 0 for no limit
+	// IgnoresAlarms applies Timeout also during an alarm, whenever the reader waits for input.
+	IgnoresAlarms bool
 	// Stalled, if set, reports whether the reader is blocked waiting for the writer, and so cannot read
 	// heartbeats. The socket is closed if the reader stays blocked for Timeout, and at least for
 	// stallTimeoutMin, while the client reads nothing.
@@ -77,7 +79,7 @@ func (m *heartbeatMonitor) checkHeartbeats(now time.Time) time.Time {
 		m.closeIfStalled(now)
 		return next
 	}
-	if m.conn.blockedByAlarm.Load() { // a blocked client may be waiting in a write
+	if !m.IgnoresAlarms && m.conn.blockedByAlarm.Load() { // a blocked client may be waiting in a write
 		return next
 	}
 	silentSince := max(readStart, in.unblockedOffset.Load())

@@ -196,7 +196,7 @@ func (c *connection) start(p *wire.Connect) {
 	if c.closeReason.Load() != nil { // Start has cleared the deadline of the close
 		c.conn.InterruptWithTimeout()
 	}
-	c.conn.StartHeartbeats(frontend.Heartbeats{Timeout: keepAlive * 3 / 2, Stalled: c.out.IsStalled})
+	c.conn.StartHeartbeats(frontend.Heartbeats{Timeout: keepAlive * 3 / 2, IgnoresAlarms: true, Stalled: c.out.IsStalled})
 }
 
 // counterLabel returns RabbitMQ's label for the counters of a version.

@@ -295,3 +295,14 @@ func FuzzConnection(f *testing.F) {
 		})
 	})
 }
+
+func TestKeepAliveAppliesDuringAlarm(t *testing.T) {
+	withFixture(t, Config{}, func(f *fixture) {
+		f.broker.alarm = make(chan struct{})
+		f.server.Block("low on memory")
+		c := f.connect(wire.V5, wire.Connect{KeepAlive: 10})
+		c.send(publishTo("a", 0, 0))
+		c.expectClose(wire.KeepAliveTimeout)
+		f.expectEvents("close")
+	})
+}
