@@ -23,6 +23,7 @@ type Client struct {
 	epoch               uint64
 	present, persistent bool
 	takeovers           uint8
+	previousExpiry      time.Duration
 	// writing is a semaphore. It keeps an edit from changing the record's version while a write that is guarded by
 	// that version is submitted.
 	writing chan struct{}
@@ -178,6 +179,9 @@ func (c *Client) release() {
 		}
 		if d.Expiry != nil && e.persistent {
 			e.expiry = *d.Expiry
+		}
+		if d.KeepExpiry {
+			e.expiry = c.previousExpiry
 		}
 		ctx, cancel := context.WithTimeout(m.ctx, attemptTimeout)
 		err := m.settleAndSave(ctx, &e)

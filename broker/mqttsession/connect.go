@@ -86,7 +86,7 @@ func (c *Client) claim(ctx context.Context, e *entry, user string, request *mqtt
 	if hasEnded(m.Meta.View(), c.id.incarnation) {
 		return errUnavailable
 	}
-	c.present, c.persistent = e.exists, e.exists || request.Expiry > 0
+	c.present, c.persistent, c.previousExpiry = e.exists, e.exists || request.Expiry > 0, e.expiry
 	e.exists, e.record = true, record{
 		owner: c.id, user: strings.ToValidUTF8(user[:min(len(user), userBytesMax)], ""), online: true, persistent: c.persistent,
 		hasQueue: e.hasQueue, takeovers: c.takeovers, sinceMs: m.NowMs(), expiry: request.Expiry,

@@ -97,6 +97,7 @@ func (c *connection) connect(p *wire.Connect) (*wire.Connack, error) {
 		connack.SessionPresent = session.Present()
 		return c.openSubscriber(ctx)
 	})
+	c.disconnect.KeepExpiry = hasCode(err, mq.AccessRefused)
 	if err == nil {
 		c.disconnect.DiscardWill = false
 		c.conn.RestartHandshakeTimeout()

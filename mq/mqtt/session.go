@@ -44,6 +44,8 @@ const (
 type Disconnect struct {
 	DiscardWill bool
 	Expiry      *time.Duration // if set, it replaces Connect.Expiry
+	// KeepExpiry restores the expiry that the session had before this connection, whose user was refused.
+	KeepExpiry bool
 }
 
 // Session is a connection's ownership of the session of its client id. Calls of Store and Release must

@@ -255,3 +255,13 @@ func TestResumeWithoutPermissionGetsOnlyPermittedMessages(t *testing.T) {
 		f.resume(1, "c", as("ann")).expectOnly("open/a=m q1")
 	}, keepUnauthorized)
 }
+
+func TestRefusedResumeKeepsExpiry(t *testing.T) {
+	simulate(t, 1, func(f *fixture) {
+		f.addUser("ann", ".*", `^open\.`)
+		f.leaveSecret()
+		withoutExpiry := func(p *wire.Connect) { p.Properties = nil }
+		checkEqual(t, "CONNACK", must(f.tryResume(1, "c", as("ann"), withoutExpiry)).connack.Reason, wire.NotAuthorized)
+		f.resume(1, "c").expectOnly("secret/a=m q1", "open/a=m q1")
+	})
+}
