@@ -17,6 +17,8 @@ const (
 	// inboundBytesMax bounds the unreleased messages of a client that has more than one. The packet ids bound
 	// their number.
 	inboundBytesMax = 256 << 20
+	// inboundKeyBytesMax bounds their keys, which repeat the client id and stay in the memory of every replica.
+	inboundKeyBytesMax = 4 << 20
 	// releasesMax is how many releases of a client may await their outcome.
 	releasesMax = 1024
 	// retainHeader is the header of the entry of a message that has the retain flag.
@@ -53,6 +55,10 @@ func inboundKeyPrefix(clientID string) string { return inboundPrefix + clientID 
 
 func (in *inbound) key(packetID uint16) string {
 	return in.keyPrefix + string(binary.BigEndian.AppendUint16(nil, packetID))
+}
+
+func (in *inbound) hasRoom(m inboundMessage) bool {
+	return in.bytes == 0 || in.bytes+m.bytes <= inboundBytesMax && len(in.messages)*len(in.keyPrefix) < inboundKeyBytesMax
 }
 
 func (in *inbound) add(packetID uint16, m inboundMessage) {
@@ -95,7 +101,7 @@ func (c *Client) Store(ctx context.Context, packetID uint16, p *mq.Publish) erro
 	}
 	message := inboundMessage{len(p.Content), mqtt.Decode(p.Content).Retain}
 	_, repeated := in.messages[packetID]
-	if !repeated && in.bytes > 0 && in.bytes+message.bytes > inboundBytesMax {
+	if !repeated && !in.hasRoom(message) {
 		confirm.Confirm(tag, mq.Refused)
 		return nil
 	}

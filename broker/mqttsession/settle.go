@@ -57,7 +57,8 @@ func (m *Manager) advanceWill(ctx context.Context, e *entry) error {
 		// A will must not be retained while a resume could still cancel it.
 		if will.HasExpiry {
 			will.ReceivedMs = m.NowMs()
-			e.willContent = will.Encode(string(e.willContent.Exchange()))
+			exchange, key := string(e.willContent.Exchange()), string(e.willContent.RoutingKey()) // as they were authorized
+			e.willContent = append(mq.NewContent(exchange, key, will.AppendProperties(nil), len(will.Payload)), will.Payload...)
 		}
 		e.will = willCommitted
 		return m.swap(ctx, e, compacted.Write{Action: compacted.Put, Content: e.willContent})

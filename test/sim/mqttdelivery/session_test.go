@@ -2,11 +2,13 @@ package mqttdelivery
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"warren/frontend/mqtt/wire"
+	"warren/node"
 	"warren/test/harness/fault"
 )
 
@@ -95,4 +97,37 @@ func TestPipelinedQoS2PublishesSurviveKill(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestWillWithExpiryKeepsItsRoutingKey(t *testing.T) {
+	simulate(t, 1, func(f *fixture) {
+		f.request("PUT", queuePath("deaths"), `{"durable":true}`)
+		f.request("POST", "bindings/%2f/e/amq.topic/q/deaths", `{"routing_key":"spBv1___0.#"}`)
+		f.connect(1, func(p *wire.Connect) {
+			p.Will = &wire.Will{Topic: "spBv1.0/g/NDEATH/n", QoS: 1, Properties: wire.Properties(nil).WithInt(wire.MessageExpiryInterval, 60)}
+		}).leave()
+		got := string(f.request("POST", queuePath("deaths")+"/get", `{"count":1,"ackmode":"ack_requeue_false","encoding":"auto"}`))
+		if !strings.Contains(got, `"spBv1___0.g.NDEATH.n"`) {
+			t.Errorf("the queue has %s", got)
+		}
+	}, func(c *node.Config) { c.MQTT.Sparkplug = true })
+}
+
+func TestKeysOfUnreleasedMessagesAreBounded(t *testing.T) {
+	simulate(t, 1, func(f *fixture) {
+		c := f.resume(1, strings.Repeat("c", 60_000))
+		store := func(id uint16) wire.Reason {
+			c.send(&wire.Publish{Topic: []byte("a"), QoS: 2, ID: id})
+			return receive[*wire.Ack](c).Reason
+		}
+		id := uint16(1)
+		for ; store(id) != wire.QuotaExceeded; id++ {
+			if id == 100 {
+				t.Fatal("each replica keeps 6 MB of keys for 100 empty messages")
+			}
+		}
+		c.ack(wire.TypePubrel, 1)
+		receive[*wire.Ack](c)
+		checkEqual(t, "PUBREC after a release", store(id), wire.Success)
+	})
 }
