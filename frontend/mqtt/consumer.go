@@ -133,7 +133,7 @@ func (q *consumer) deliverNextLocked() bool {
 		return false
 	}
 	o, action := q.prepare(m)
-	f := flight{held: m.Held(), derived: q.kind == ownQueue, pinned: m.Note != 0}
+	f := flight{held: m.Held(), derived: q.kind == ownQueue, pinned: m.Note != 0, isCopy: m.standing == current}
 	if needsID := action == sendPubrel || action == sendPublish && o.qos > 0; needsID && f.derived {
 		if o.id = derivedID(m.Seq); w.isInUse(o.id) {
 			return false
@@ -184,12 +184,12 @@ func (q *consumer) prepare(m *queued) (outgoing, deliveryAction) {
 	mayHaveBegun := q.kind == ownQueue && m.Redelivered
 	o.dup = m.Redelivered && o.qos > 0 && (mayHaveBegun || q.c.subscriber.isResumed)
 	switch {
-	case !wanted || !q.c.fits(&o):
+	case !wanted || m.standing == superseded || !q.c.fits(&o):
 		if mayHaveBegun && m.message.QoS == 2 && m.Note != 1 {
 			return o, sendPubrel // the client may remember the id, and would ignore the next message with it
 		}
 	case m.Redelivered && (m.message.QoS == 0 || mayHaveBegun && o.qos == 0): // at most once
-	case mayHaveBegun || m.standing != superseded && !hasExpired(&m.message):
+	case mayHaveBegun || !hasExpired(&m.message):
 		return o, sendPublish
 	}
 	return o, sendNothing
@@ -257,7 +257,7 @@ func (q *consumer) takeUnpinned() (byQoS [3][]mq.Held) {
 		}
 	}
 	for m := q.first; m != nil; m = m.next {
-		if !m.Redelivered || m.Note != 0 {
+		if !m.Redelivered || m.Note != 0 || m.message.RetainedFor != "" && m.standing != current {
 			continue
 		}
 		if d, wanted := q.match(m); wanted && d.QoS > 0 {

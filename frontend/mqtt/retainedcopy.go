@@ -84,10 +84,10 @@ func (c *connection) copyRetainedPage(filter, from string) (next string, err err
 	return next, c.callBroker(func(ctx context.Context) error { return c.queues().Enqueue(ctx, page) })
 }
 
-// needsCheck reports whether m is a copy that must be compared with the store. A delivery that may have begun is
-// completed regardless.
+// needsCheck reports whether m is a copy that must be compared with the store. A copy with a note has passed the
+// comparison. A redelivery without one may not have, because a failure marks unsent messages as redelivered too.
 func (m *queued) needsCheck() bool {
-	return m.message.RetainedFor != "" && m.standing == unchecked && !m.Redelivered
+	return m.message.RetainedFor != "" && m.standing == unchecked && m.Note == 0
 }
 
 // checkRetainedLocked starts to compare the consumer's first message with the store, and as many later copies as

@@ -159,7 +159,7 @@ func (c *connection) closeSubscriber() {
 	c.out.Lock()
 	s.paused, s.closed = true, true
 	c.discardRetainedLocked()
-	isIdle := len(s.consumers) == 0 && s.window.used == 0
+	isIdle, hasCopy := len(s.consumers) == 0 && s.window.used == 0, s.own != nil && s.window.hasCopy()
 	c.out.Unlock()
 	c.settleDropped()
 	c.flush()
@@ -172,6 +172,9 @@ func (c *connection) closeSubscriber() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.conn.Context()), leaveTimeout)
 	defer cancel()
 	c.forEachConsumer(func(q *consumer) error { return c.session.Pause(ctx, q.id) })
+	if hasCopy {
+		_ = s.own.pinQoS(ctx) // without its note, a copy is repeated only if it is still current
+	}
 	c.out.Lock()
 	unacked := s.window.takeUnacked()
 	c.out.Unlock()

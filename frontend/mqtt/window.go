@@ -42,6 +42,7 @@ type flight struct {
 	state   flightState
 	derived bool // the id is a derivedID
 	pinned  bool // the queue has a note of the QoS
+	isCopy  bool // of a retained message, and compared with the store by this connection
 }
 
 // window holds the flights of a connection, and assigns their packet ids.
@@ -110,6 +111,15 @@ func (w *window) shrink() {
 	if w.hasGrown && len(w.flights) == 0 {
 		w.flights, w.hasGrown = nil, false
 	}
+}
+
+func (w *window) hasCopy() bool {
+	for _, f := range w.flights {
+		if f.isCopy {
+			return true
+		}
+	}
+	return false
 }
 
 // takeUnacked empties the window, and returns the deliveries that their queues must repeat.

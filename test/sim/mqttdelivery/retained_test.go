@@ -139,3 +139,30 @@ func TestPersistentSessionsGetLargeRetainedMessageInTurn(t *testing.T) {
 		}
 	})
 }
+
+// After a failure, all copies count as redelivered, also those that were never compared with the store.
+func TestSupersededCopyIsDroppedAfterKill(t *testing.T) {
+	simulate(t, 3, func(f *fixture) {
+		p, c := f.connect(2), f.resume(1, "c", with(wire.ReceiveMaximum, 1)).subscribe("block", 1)
+		p.publish(retained("a/1", "old", 1), retained("a/2", "old", 2), retained("a/3", "old", 1), message("block", "1", 1), message("block", "2", 1))
+		c.expect("block=1 q1")
+		c.subscribe("a/+", 2).expectNothing()
+		p.publish(retained("a/1", "new", 1), retained("a/2", "new", 2))
+		f.Kill(1)
+		c = f.resume(2, "c")
+		c.answer(c.expect("block=1 q1 dup"))
+		c.expectOnly("block=2 q1 dup", "a/3=old q1 dup retain", "a/1=new q1 dup", "a/2=new q2 dup")
+	})
+}
+
+func TestBegunDeliveryOfSupersededCopyIsRepeated(t *testing.T) {
+	simulate(t, 1, func(f *fixture) {
+		p := f.connect(1)
+		p.publish(retained("a", "old", 1))
+		c := f.resume(1, "c").subscribe("a", 1)
+		c.expect("a=old q1 retain")
+		c.leave()
+		p.publish(retained("a", "new", 1))
+		f.resume(1, "c").expectOnly("a=old q1 dup retain", "a=new q1")
+	})
+}
