@@ -46,6 +46,7 @@ func (l *Load) fitMQTT() {
 	case shared:
 		l.Consumers = all.Consumers
 	case retained:
+		l.Size = max(l.Size, 1) // an empty payload clears a retained message
 		l.Start, l.Messages = startLate, min(l.Messages, retainedMax, retainedBytesMax/(l.Size+overheadBytes))
 	}
 }
