@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: 8c219bbbdd15baa0c8bc0f485b27a8b8df6f9f6a9fcdb4ce3e05658d199a69dc
+# Chart: e464eb1b0e8dc3324b53b09b5e46b0c03003f43c4cf5e1a6ae3b9af20a8560f2
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

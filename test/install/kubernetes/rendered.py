@@ -108,6 +108,12 @@ class Ports(unittest.TestCase):
     def test_extra_ports(self):
         self.check({"stomp": 61613}, extraPorts={"stomp": 61613})
 
+    def test_extra_ports_take_precedence_over_mqtt(self):
+        configuration = "mqtt.listeners.tcp.1 = 1883"
+        self.check({"mqtt": 1883}, configuration=configuration, extraPorts={"mqtt": 1883})
+        self.check({"iot": 1883}, configuration=configuration, extraPorts={"iot": 1883})
+        self.check({"mqtt": 1884, "mqtt-1883": 1883}, configuration=configuration, extraPorts={"mqtt": 1884})
+
     def test_each_node_has_a_stream_address(self):
         ports = Release(streams=True, tlsSecret="tls").service_ports("warren-nodes")
         self.assertEqual(ports, {"cluster": 25672, "metrics": 15692, "stream": 5552, "streams": 5551})

@@ -51,6 +51,10 @@ the node does not open, which is harmless.
 {{- $ports := list (dict "name" "amqp" "port" 5672) (dict "name" "http" "port" 15672) }}
 {{- $names := list "amqp" "http" "metrics" "cluster" "cluster-udp" }}
 {{- $numbers := list 0 5672 15672 15692 25672 }}
+{{- $extraNumbers := list }}
+{{- range .Values.extraPorts }}
+  {{- $extraNumbers = append $extraNumbers (int .) }}
+{{- end }}
 {{- range list
   "amqp listeners.tcp 5672" "amqps listeners.ssl 5671"
   "stream stream.listeners.tcp 5552" "streams stream.listeners.ssl 5551"
@@ -61,13 +65,18 @@ the node does not open, which is harmless.
   "mqtt mqtt.listeners.tcp 1883" "mqtts mqtt.listeners.ssl 8883"
   "web-mqtt web_mqtt.tcp 15675" "web-mqtts web_mqtt.ssl 15676" }}
   {{- $kind := split " " . }}
+  {{- /* Values written for a chart without MQTT may use its names and numbers in extraPorts, and keep them. */}}
+  {{- $yields := contains "mqtt" $kind._0 }}
   {{- $count := ternary 1 0 (has $kind._0 $names) }}
   {{- range $addresses := get $listeners $kind._1 | default dict }}
     {{- range splitList "," ($addresses | replace "default" $kind._2) }}
       {{- $port := trim . | regexFind `(^|:)[0-9]+$` | trimPrefix ":" | atoi }}
-      {{- if not (has $port $numbers) }}
+      {{- if not (or (has $port $numbers) (and $yields (has $port $extraNumbers))) }}
         {{- $count = add1 $count }}
         {{- $name := ternary $kind._0 (printf "%s-%d" $kind._0 $count) (eq $count 1) }}
+        {{- if and $yields (hasKey ($.Values.extraPorts | default dict) $name) }}
+          {{- $name = printf "%s-%d" $kind._0 $port }}
+        {{- end }}
         {{- $ports = append $ports (dict "name" $name "port" $port) }}
         {{- $names = append $names $name }}
         {{- $numbers = append $numbers $port }}
