@@ -24,6 +24,8 @@ type Details struct {
 	Session          string // the protocol's own name for the connection, if it has one
 	ContainerID      string // the client's name for itself in AMQP 1.0
 	Implicit         bool   // the client was logged in without asking for it
+	CleanStart       bool   // an MQTT client asked for a new session
+	HasWill          bool   // an MQTT client has set a will
 }
 
 // ConnectionInfo is a snapshot of an open connection.

@@ -202,6 +202,24 @@ func startMQTTNode(t *testing.T) *testNode {
 	return start(t, cfg).awaitReady()
 }
 
+func TestOperatorListsStateOfMQTTConnections(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		n := startMQTTNode(t)
+		lamp := mustConnectMQTT(t, n.dialMQTT(), &wire.Connect{ClientID: "lamp", User: "guest", Password: "guest", Will: &wire.Will{Topic: "gone"}})
+		retainMQTT(t, lamp, "state", "on")
+		panel := mustConnectMQTT(t, n.dialMQTT(), &wire.Connect{
+			ClientID: "panel", User: "guest", Password: "guest", CleanStart: true, Properties: wire.Properties{}.WithInt(wire.ReceiveMaximum, 5),
+		})
+		exchangeMQTT[*wire.Suback](t, panel, &wire.Subscribe{ID: 1, Subscriptions: []wire.Subscription{{Filter: "state", QoS: 1}}})
+		if _, err := mqtttest.Expect[*wire.Publish](panel); err != nil {
+			t.Fatal(err)
+		}
+		const columns = "client_id clean_sess will_msg prefetch messages_unacknowledged messages_unconfirmed"
+		wantRows(t, n, api.Request{Verb: "list_mqtt_connections", Args: strings.Fields(columns)}, columns,
+			"lamp false true 128 0 0", "panel true false 5 1 0")
+	})
+}
+
 func TestOperatorListsAndDeletesMQTTSessions(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		n := startMQTTNode(t)

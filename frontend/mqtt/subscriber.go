@@ -49,7 +49,9 @@ type subscriber struct {
 
 func (s *subscriber) hasNoLocal() bool { return s.subscriptions.noLocalCount > 0 }
 
-func (s *subscriber) fillChannelState(state *frontend.ChannelState) { state.Unacked = s.window.used }
+func (s *subscriber) fillChannelState(state *frontend.ChannelState) {
+	state.Unacked, state.Prefetch = s.window.used, s.window.size
+}
 
 func (c *connection) queues() core.Queues {
 	if c.subscriber.queues == nil {

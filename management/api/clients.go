@@ -104,6 +104,9 @@ type Connection struct {
 	ContainerID string `json:"container_id,omitempty"`
 	// ClientID identifies the session of an MQTT client.
 	ClientID string `json:"client_id,omitempty"`
+	// CleanStart and HasWill describe the CONNECT of an MQTT client.
+	CleanStart bool `json:"clean_sess,omitempty"`
+	HasWill    bool `json:"will_msg,omitempty"`
 	ConnectionTLS
 }
 

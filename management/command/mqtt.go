@@ -38,10 +38,13 @@ func mqttCommands() []Command {
 			NumArgs:  Count{0, -1},
 			Do:       newAction(clientTask.listMQTTConnections),
 			Columns:  []Term{{"client_id", "Client ID"}, {"conn_name", "Connection name (client and server addresses), for close_connection"}},
-			Optional: slices.Concat([]Term{{"connection_state", "running or blocked"}, {"connection", "Same as pid"}},
-				slices.DeleteFunc(connectionColumns(), func(c Term) bool { return c.Name == "name" })),
-			Empty: append(connectionTextColumns(), "clean_sess", "will_msg", "exchange", "prefetch", "ssl_login_name", "retainer_pid",
-				"messages_unconfirmed", "messages_unacknowledged"),
+			Optional: slices.Concat([]Term{
+				{"connection_state", "running or blocked"}, {"connection", "Same as pid"},
+				{"clean_sess", "Whether the client asked for a new session"}, {"will_msg", "Whether the client has set a will"},
+				{"prefetch", "Limit on unacknowledged deliveries"}, {"messages_unacknowledged", "Deliveries that await the client's acknowledgement"},
+				{"messages_unconfirmed", "Publishes that await the server's acknowledgement"},
+			}, slices.DeleteFunc(connectionColumns(), func(c Term) bool { return c.Name == "name" })),
+			Empty:  append(connectionTextColumns(), "exchange", "ssl_login_name", "retainer_pid"),
 			Banner: bannerf("Listing MQTT connections ..."),
 		},
 		{
@@ -95,10 +98,26 @@ func (t clientTask) listMQTTConnections(ctx context.Context) (api.Reply, error) 
 		protocol, _ := row["protocol"].(string)
 		return !strings.Contains(protocol, "MQTT")
 	})
+	channels := t.channelsByConnection(ctx)
 	for _, row := range r.Rows {
 		row["conn_name"], row["connection_state"], row["connection"] = row["name"], row["state"], row["pid"]
+		row["clean_sess"], row["will_msg"] = row["clean_sess"] == true, row["will_msg"] == true // the API omits false
+		name, _ := row["name"].(string)
+		ch := channels[name]
+		row["prefetch"], row["messages_unacknowledged"], row["messages_unconfirmed"] = ch.Prefetch, ch.Unacked, ch.Unconfirmed
 	}
 	return r, err
+}
+
+// channelsByConnection returns one channel of each connection.
+func (t clientTask) channelsByConnection(ctx context.Context) map[string]api.Channel {
+	ctx, cancel := context.WithTimeout(ctx, ConnectionsTimeout)
+	defer cancel()
+	channels := map[string]api.Channel{}
+	for _, ch := range t.clients.Channels(ctx) {
+		channels[ch.Connection] = ch
+	}
+	return channels
 }
 
 func (t mqttTask) query() (api.MQTTQuery, error) {

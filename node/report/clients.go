@@ -165,7 +165,8 @@ func (cs *Clients) toAPIConnection(c *frontend.ConnectionInfo) api.Connection {
 		ChannelMax: c.ChannelMax, FrameMax: c.FrameMax, Timeout: int64(c.Heartbeat.Seconds()),
 		ConnectedAt: c.OpenedAt.UnixMilli(), RecvOct: c.BytesReceived, SendOct: c.BytesSent, SendPend: new(c.BytesPending),
 		ClientProperties: api.Properties(c.ClientProperties), OutsideAdministrator: c.OutsideAdministrator,
-		SessionID: c.Session, ImplicitConnect: c.Implicit, ContainerID: c.ContainerID, ClientID: c.ClientID,
+		SessionID: c.Session, ImplicitConnect: c.Implicit, ContainerID: c.ContainerID,
+		ClientID: c.ClientID, CleanStart: c.CleanStart, HasWill: c.HasWill,
 	}
 }
 
