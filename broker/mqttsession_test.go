@@ -402,7 +402,12 @@ func TestMQTTFightOverClientIDIsSlowed(t *testing.T) {
 		if took := connectRepeatedly(true); took > 100*time.Millisecond {
 			t.Errorf("one device took %v", took)
 		}
-		if took := connectRepeatedly(false); took < 12*time.Second { // each takeover also waits for the connection
+		for range 3 {
+			if took := connectRepeatedly(false); took > 11*time.Second { // each takeover waits a second for the connection
+				t.Errorf("a burst of takeovers took %v", took)
+			}
+		}
+		if took := connectRepeatedly(false); took < 15*time.Second {
 			t.Errorf("two devices took only %v", took)
 		}
 	})

@@ -17,8 +17,9 @@ const (
 	ownerWait = 2 * time.Second
 
 	// Two devices with one client id take it from each other endlessly. After fightTakeovers takeovers, each within
-	// fightInterval of the last, an owner keeps the client id for fightHold.
-	fightTakeovers = 3
+	// fightInterval of the last, an owner keeps the client id for fightHold. One device that retries in a burst
+	// stays below that number.
+	fightTakeovers = 32
 	fightInterval  = 2 * time.Second
 	fightHold      = time.Second
 )
