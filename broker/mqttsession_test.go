@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"warren/broker/shard"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/mqtt"
@@ -503,6 +505,12 @@ func TestMQTTWillForFullQueueDoesNotLockDeviceOut(t *testing.T) {
 		h.nodes[2].connectDevice(t, mqtt.Connect{Will: offlineWill(0)}).Close(mqtt.Disconnect{})
 		h.nodes[1].connectDevice(t, mqtt.Connect{})
 		h.checkObserved(time.Second, "offline")
+		time.Sleep(time.Minute)
+		if !slices.ContainsFunc(h.nodes, func(n *testNode) bool {
+			return slices.ContainsFunc(n.Stalls(), func(s shard.Stall) bool { return s.Kind == shard.Published })
+		}) {
+			t.Error("no node reports the waiting will")
+		}
 	})
 }
 

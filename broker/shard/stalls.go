@@ -30,6 +30,7 @@ const (
 	KeyHeld                        // messages wait for an earlier one with their key, which does not leave
 	LookAheadFull                  // waiting messages fill the look-ahead, so later messages wait whatever their key
 	Committed                      // the messages of atomic transactions wait for their destination
+	Published                      // wills or QoS 2 messages of MQTT wait for their destination
 )
 
 // Stall is work of one queue that makes no progress. Handovers outlive their queue, so it may be deleted.
@@ -89,8 +90,10 @@ func (st *stalls) handovers() (all []Stall) {
 			x.Kind = Delayed
 		case address.Moved:
 			x.Kind = Moved
-		case address.Committed, address.Published:
+		case address.Committed:
 			x.Kind = Committed
+		case address.Published:
+			x.Kind = Published
 		}
 		all = append(all, x)
 	}

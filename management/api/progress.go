@@ -29,6 +29,7 @@ const (
 	StallDeadLetters StallKind = "dead_letters" // dead letters wait for their destination
 	StallDelayed     StallKind = "delayed"      // due messages of a delayed exchange wait for their destination
 	StallCommitted   StallKind = "committed"    // the messages of atomic transactions wait for their destination
+	StallMQTT        StallKind = "mqtt"         // wills or QoS 2 messages of MQTT wait for their destination
 	StallMoved       StallKind = "moved"        // messages that an operator moves wait for their destination
 	StallRefusing    StallKind = "refusing"     // the queue is full, and has recently refused messages
 	StallRelocation  StallKind = "relocation"   // the queue's move to another group has not ended

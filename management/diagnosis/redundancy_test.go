@@ -124,6 +124,7 @@ func TestStallFindings(t *testing.T) {
 		api.StallDeadLetters: "handover_stalled: 3 dead letters of q have waited up to 65 s for a destination." + listQueues,
 		api.StallDelayed:     "handover_stalled: 3 due messages of the delayed exchange q have waited up to 65 s for a destination." + listQueues,
 		api.StallCommitted:   "handover_stalled: 3 messages from transactions of q have waited up to 65 s for a destination." + listQueues,
+		api.StallMQTT:        "handover_stalled: MQTT wills or QoS 2 messages have waited up to 65 s for a destination." + listQueues,
 		api.StallMoved:       "handover_stalled: A move of 3 messages from q has waited 65 s for its destination." + listQueues,
 		api.StallRefusing:    "queue_full: Queue q has reached its length limit, and has recently refused 3 messages.",
 		api.StallRelocation:  "relocation_stalled: Queue q has been moving to another group for 65 s. $ warren ctl status",

@@ -52,6 +52,9 @@ func (s *State) stallFindings() (findings []Finding) {
 	}
 	longest := map[key]api.Stall{}
 	for _, x := range s.Stalls {
+		if x.Kind == api.StallMQTT {
+			x.Name = "" // the queues of sessions are hidden, so a vhost gets one finding
+		}
 		if k := (key{x.Kind, Name{x.VHost, x.Name}}); x.ForMs >= longest[k].ForMs {
 			longest[k] = x
 		}
@@ -72,6 +75,9 @@ func (s *State) stallFindings() (findings []Finding) {
 			add(HandoverStalled, textMovedWait, adviceHandoverStalled, listQueues)
 		case api.StallCommitted:
 			add(HandoverStalled, textCommittedWait, adviceHandoverStalled, listQueues)
+		case api.StallMQTT:
+			f := Finding{Kind: HandoverStalled, Level: Warning, VHost: x.VHost, ObjectType: "vhost", Object: x.VHost, Phrase: newPhrase(textMQTTWait, v)}
+			findings = append(findings, f.withAdvice(adviceHandoverStalled, listQueues))
 		case api.StallRefusing:
 			add(QueueFull, textQueueFull, adviceQueueFull, "")
 		case api.StallKeyHeld:

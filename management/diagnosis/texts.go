@@ -144,6 +144,7 @@ const (
 	textDeadLettersWait   = "{n} dead {n|letter|letters} of {queue} {n|has|have} waited up to {stalled_ms} for a destination."
 	textDelayedWait       = "{n} due {n|message|messages} of the delayed exchange {exchange} {n|has|have} waited up to {stalled_ms} for a destination."
 	textCommittedWait     = "{n} {n|message|messages} from transactions of {queue} {n|has|have} waited up to {stalled_ms} for a destination."
+	textMQTTWait          = "MQTT wills or QoS 2 messages have waited up to {stalled_ms} for a destination."
 	textMovedWait         = "A move of {n} {n|message|messages} from {queue} has waited {stalled_ms} for its destination."
 	adviceHandoverStalled = "A destination queue is full, unavailable or missing. The messages continue when it accepts them."
 	textQueueFull         = "Queue {queue} has reached its length limit, and has recently refused {n} {n|message|messages}."

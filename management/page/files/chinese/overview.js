@@ -139,6 +139,7 @@ export default {
 	'Check that the consumers read from their connections, have not paused their channels, and do not fill a shared prefetch limit with other queues.': '请检查消费者是否在读取连接、是否暂停了通道，以及共享的预取上限是否被其他队列占满。',
 	'{n} dead {n|letter|letters} of {queue} {n|has|have} waited up to {stalled_ms} for a destination.': '{queue} 的 {n} 条死信等待目标最长已有 {stalled_ms}。',
 	'{n} due {n|message|messages} of the delayed exchange {exchange} {n|has|have} waited up to {stalled_ms} for a destination.': '延迟交换机 {exchange} 的 {n} 条到期消息等待目标最长已有 {stalled_ms}。',
+	'MQTT wills or QoS 2 messages have waited up to {stalled_ms} for a destination.': '有 MQTT 遗嘱或 QoS 2 消息等待目标，最长已有 {stalled_ms}。',
 	'{n} {n|message|messages} from transactions of {queue} {n|has|have} waited up to {stalled_ms} for a destination.': '{queue} 的事务中有 {n} 条消息等待目标，最长已有 {stalled_ms}。',
 	'A move of {n} {n|message|messages} from {queue} has waited {stalled_ms} for its destination.': '从 {queue} 移动 {n} 条消息的操作等待目标已有 {stalled_ms}。',
 	'A destination queue is full, unavailable or missing. The messages continue when it accepts them.': '目标队列已满、不可用或不存在。目标接受消息后即会继续。',
