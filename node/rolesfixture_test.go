@@ -228,10 +228,11 @@ func (b *rolesFixture) runMove(p scope, body string) (id string) {
 	return m.ID
 }
 
-// connect opens a connection with a consumer.
+// connect opens a connection with a consumer. It has the heartbeat that the node proposes, because with the
+// client's default, a pause of a few seconds ends it.
 func (b *rolesFixture) connect(user, vhost, queue string) *amqp091.Connection {
 	b.t.Helper()
-	c := client.Connect(b.t, fmt.Sprintf("amqp://%[1]s:%[1]s@%s/%s", user, b.amqp, vhost))
+	c := client.Connect(b.t, fmt.Sprintf("amqp://%[1]s:%[1]s@%s/%s?heartbeat=0", user, b.amqp, vhost))
 	ch, err := c.Channel()
 	if err == nil {
 		_, err = ch.Consume(queue, "tag", true, false, false, false, nil)
