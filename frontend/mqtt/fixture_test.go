@@ -27,7 +27,8 @@ import (
 // authorized, "unroutable" reaches no queue, and "held" waits for fakeBroker.decide.
 type fakeBroker struct {
 	*frontendtest.Broker
-	present bool // of each session
+	present  bool // of each session
+	hasQueue bool // each session has a queue, whose consumer is sink
 
 	mu          sync.Mutex
 	logins      []mq.Credentials
@@ -39,6 +40,7 @@ type fakeBroker struct {
 	retaining   []func(error)
 	feed        []core.Delivery // see fakeSubscriber
 	feedReady   func()
+	sink        mq.Sink
 	alarm       chan struct{} // if not nil, publishes wait until it is closed
 }
 
@@ -135,10 +137,13 @@ type fakeSession struct {
 	persistent bool
 }
 
-func (s fakeSession) Present() bool                                       { return s.b.present }
-func (s fakeSession) Persistent() bool                                    { return s.persistent }
-func (fakeSession) Epoch() uint64                                         { return 1 }
-func (fakeSession) OpenQueues(string, string, core.KeyFormat) core.Queues { return fakeQueues{} }
+func (s fakeSession) Present() bool    { return s.b.present }
+func (s fakeSession) Persistent() bool { return s.persistent }
+func (fakeSession) Epoch() uint64      { return 1 }
+
+func (s fakeSession) OpenQueues(string, string, core.KeyFormat) core.Queues {
+	return fakeQueues{hasQueue: s.b.hasQueue}
+}
 
 func (s fakeSession) Store(_ context.Context, _ uint16, p *mq.Publish) error {
 	s.b.accept("store "+core.Topic(p.Content), p.Confirm, p.Tag)
@@ -163,13 +168,18 @@ func (s fakeSession) Close(d core.Disconnect) {
 	s.b.locked(func() { s.b.events, s.b.disconnects = append(s.b.events, "close"), append(s.b.disconnects, d) })
 }
 
-type fakeQueues struct{ core.Queues }
+type fakeQueues struct {
+	core.Queues
+	hasQueue bool
+}
 
 func (fakeQueues) CheckSubscribe(context.Context, string) error {
 	return mq.Errorf(mq.NotImplemented, "no queues")
 }
 
-func (fakeQueues) Load(context.Context) (core.Stored, error) { return core.Stored{}, nil }
+func (q fakeQueues) Load(context.Context) (core.Stored, error) {
+	return core.Stored{HasQueue: q.hasQueue}, nil
+}
 
 // fixture serves connections over pipes in simulated time.
 type fixture struct {
