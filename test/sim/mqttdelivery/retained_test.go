@@ -155,6 +155,17 @@ func TestSupersededCopyIsDroppedAfterKill(t *testing.T) {
 	})
 }
 
+func TestBegunDeliveryOfSupersededCopyIsReleasedAfterKill(t *testing.T) {
+	simulate(t, 3, func(f *fixture) {
+		p := f.connect(2)
+		p.publish(retained("a", "old", 2))
+		id := f.resume(1, "c").subscribe("a", 2).expect("a=old q2 retain").ID
+		f.Kill(1)
+		p.publish(retained("a", "new", 2))
+		f.resume(2, "c").expectPubrel(id)
+	})
+}
+
 func TestBegunDeliveryOfSupersededCopyIsRepeated(t *testing.T) {
 	simulate(t, 1, func(f *fixture) {
 		p := f.connect(1)
