@@ -161,7 +161,7 @@ func (c *connection) closeSubscriber() {
 	c.out.Lock()
 	s.paused, s.closed = true, true
 	c.discardRetainedLocked()
-	isIdle, hasCopy := len(s.consumers) == 0 && s.window.used == 0, s.own != nil && s.window.hasCopy()
+	isIdle, needsNotes := len(s.consumers) == 0 && s.window.used == 0, s.own != nil && s.window.needsNotes()
 	c.out.Unlock()
 	c.settleDropped()
 	c.flush()
@@ -174,8 +174,8 @@ func (c *connection) closeSubscriber() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.conn.Context()), leaveTimeout)
 	defer cancel()
 	c.forEachConsumer(func(q *consumer) error { return c.session.Pause(ctx, q.id) })
-	if hasCopy {
-		_ = s.own.pinQoS(ctx) // without its note, a copy is repeated only if it is still current
+	if needsNotes {
+		_ = s.own.pinQoS(ctx) // an error leaves the deliveries as the failure of this node would
 	}
 	c.out.Lock()
 	unacked := s.window.takeUnacked()

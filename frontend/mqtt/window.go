@@ -113,9 +113,12 @@ func (w *window) shrink() {
 	}
 }
 
-func (w *window) hasCopy() bool {
+// needsNotes reports whether a later connection could mishandle a flight that has no note. It would drop a copy that
+// is superseded by then. And it can note only the redeliveries that link credit lets it receive before its
+// subscriptions change, so it could repeat a delivery with QoS 2 at another QoS.
+func (w *window) needsNotes() bool {
 	for _, f := range w.flights {
-		if f.isCopy {
+		if f.isCopy || f.derived && f.qos == 2 && f.state == published && !f.pinned {
 			return true
 		}
 	}

@@ -79,13 +79,34 @@ func TestQoSOfBegunDeliverySurvivesChangeOfSubscription(t *testing.T) {
 		c.expect("down=m q2")
 		c.expect("up=m q1")
 		c.expect("gone=m q2")
-		c.leave()
+		f.Kill(1)() // a connection that closes would note them
 
 		c = f.resume(1, "c", with(wire.ReceiveMaximum, 1)) // two deliveries have begun, but are not in the window
 		c.expect("down=m q2 dup")
 		c.subscribe("down", 0).subscribe("up", 2).unsubscribe("gone")
 		c.leave()
 		f.resume(1, "c").expectOnly("down=m q2 dup", "up=m q1 dup", "gone=m q2 dup")
+	})
+}
+
+// Link credit withholds the later redeliveries, so the connection that changes the subscription cannot note them.
+func TestQoSOfLargeBegunDeliveriesSurvivesChangeOfSubscription(t *testing.T) {
+	simulate(t, 1, func(f *fixture) {
+		const count = 12
+		c, p := f.resume(1, "c").subscribe("a", 2), f.connect(1)
+		for range count {
+			p.publish(message("a", strings.Repeat("x", 2<<20), 2))
+			receive[*wire.Publish](c)
+		}
+		c.leave()
+
+		c = f.resume(1, "c", with(wire.ReceiveMaximum, 1))
+		receive[*wire.Publish](c)
+		c.subscribe("a", 1).leave()
+		c = f.resume(1, "c")
+		for range count {
+			checkEqual(t, "QoS", receive[*wire.Publish](c).QoS, 2)
+		}
 	})
 }
 
