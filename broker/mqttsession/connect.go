@@ -13,8 +13,8 @@ import (
 	"warren/mq/mqtt"
 )
 
-// connectTimeout is how long a client waits for its session. It is longer than an election.
-const connectTimeout = 5 * time.Second
+// connectTimeout is how long a client waits for its session. It covers an election on a busy cluster.
+const connectTimeout = 15 * time.Second
 
 var (
 	errLevel       = mq.Errorf(mq.NotImplemented, "MQTT is not available until all nodes are upgraded")
