@@ -13,8 +13,13 @@ import (
 	"warren/mq/mqtt"
 )
 
-// connectTimeout is how long a client waits for its session. It covers an election on a busy cluster.
-const connectTimeout = 15 * time.Second
+const (
+	// connectTimeout is how long a client waits for its session in a busy cluster.
+	connectTimeout = 15 * time.Second
+	// isolatedTimeout is how long it waits on a node that does not hear from a majority. It is longer than an
+	// election.
+	isolatedTimeout = 5 * time.Second
+)
 
 var (
 	errLevel       = mq.Errorf(mq.NotImplemented, "MQTT is not available until all nodes are upgraded")
@@ -25,6 +30,11 @@ var (
 func (m *Manager) Connect(ctx context.Context, access *topology.Access, user string, request mqtt.Connect) (*Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
+	defer time.AfterFunc(isolatedTimeout, func() {
+		if _, ok := m.Meta.Held(); !ok {
+			cancel()
+		}
+	}).Stop()
 	e := newEntry(access.VHost(), request.ClientID)
 	if err := m.authorize(ctx, access, &e, request.CleanStart || request.Expiry == 0); err != nil {
 		return nil, clientError(err)
