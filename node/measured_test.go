@@ -35,6 +35,8 @@ var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	`nodes memory_budget.*`, `metrics warren_budget_.*`,
 	// Links and events, which have tests of their own.
 	`metrics rabbitmq_(federation_links|shovel_dynamic)`, `metrics warren_events_dropped_total`,
+	// MQTT, which has TestMQTTMetrics.
+	`metrics warren_mqtt_.*`,
 	// Pauses and rate limits, which have tests of their own.
 	`metrics warren_queue_(paused|max_delivery_rate)`,
 	// Trends need 30 s of samples, and a lower bound needs a restart or a move.

@@ -248,6 +248,30 @@ func TestOperatorListsAndDeletesMQTTSessions(t *testing.T) {
 	})
 }
 
+func TestMQTTMetrics(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.MQTT.Listen, cfg.MQTT.QueuedBytesMax = "127.0.0.1:0", 64<<10
+		n := start(t, cfg).awaitReady()
+		for qos, id := range []string{"lossy", "reliable"} { // neither acknowledges
+			c := mustConnectMQTT(t, n.dialMQTT(), &wire.Connect{
+				ClientID: id, User: "guest", Password: "guest", Properties: wire.Properties{}.WithInt(wire.ReceiveMaximum, 1),
+			})
+			exchangeMQTT[*wire.Suback](t, c, &wire.Subscribe{ID: 1, Subscriptions: []wire.Subscription{{Filter: "first", QoS: 1}, {Filter: "state", QoS: uint8(qos)}}})
+		}
+		publisher := mustConnectMQTT(t, n.dialMQTT(), &wire.Connect{ClientID: "publisher", User: "guest", Password: "guest"})
+		for _, topic := range strings.Fields("first first state state state state") { // the second message blocks the others
+			retainMQTT(t, publisher, topic, strings.Repeat("x", 32<<10))
+		}
+		for _, name := range strings.Fields(`sessions_connected transient_subscriptions retained_messages retained_bytes
+			transient_queued_bytes messages_dropped_total slow_clients_disconnected_total`) {
+			await(t, name+" to be above 0", func() bool {
+				return sumMetric(t, []*testNode{n}, "/metrics", "warren_mqtt_"+name) > 0
+			})
+		}
+	})
+}
+
 func TestTopicPermissionsApplyToRetainedMessages(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		const path = "/api/warren/mqtt/retained/%2F"

@@ -39,6 +39,7 @@ func mqttCommands() []Command {
 			Do:       newAction(clientTask.listMQTTConnections),
 			Columns:  []Term{{"client_id", "Client ID"}, {"conn_name", "Connection name (client and server addresses), for close_connection"}},
 			Optional: slices.Concat([]Term{
+				{"user", "User name"}, {"peer_host", "Client address"}, {"peer_port", "Client port"},
 				{"connection_state", "running or blocked"}, {"connection", "Same as pid"},
 				{"clean_sess", "Whether the client asked for a new session"}, {"will_msg", "Whether the client has set a will"},
 				{"prefetch", "Limit on unacknowledged deliveries"}, {"messages_unacknowledged", "Deliveries that await the client's acknowledgement"},
