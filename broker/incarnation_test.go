@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"warren/fsm/meta"
@@ -224,6 +225,30 @@ func TestNewLeaderWaitsForNextIncarnation(t *testing.T) {
 		})
 		if got := otherInbox.all(); len(got) > 0 {
 			t.Errorf("%q was redelivered", got[0].Content.Body())
+		}
+	})
+}
+
+func TestLeaderDoesNotWaitForRemovedNode(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		h.awaitLeaders(t)
+		leader, removed := h.nodes[0], h.nodes[2]
+		s := leader.open(t)
+		s.mustDeclare(t, durableQueue)
+		removed.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		if _, err := leader.Propose(t.Context(), meta.NodeRemove{ID: removed.id}); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		h.disconnect(leader, removed)
+		leader.mu.Lock()
+		leader.disconnectedAt[removed.id] = time.Now().Add(time.Hour) // the cluster forgets the lane of a removed node
+		leader.mu.Unlock()
+		start := time.Now()
+		s.mustChange(t, mq.QueueDelete{Name: "q", IfUnused: true})
+		if took := time.Since(start); took > 2*time.Second {
+			t.Errorf("the deletion took %v", took)
 		}
 	})
 }

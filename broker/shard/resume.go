@@ -344,9 +344,13 @@ func (rs *resumes) suspend(id mq.NodeID) {
 	}
 }
 
-// isNodeLost reports whether a node has ended, or is unreachable by any route.
+// isNodeLost reports whether a node has ended, or is unreachable by any route. A removed node is lost as soon as
+// it is disconnected: it cannot come back, and the lane keeps no time for it.
 func (c *core) isNodeLost(id mq.NodeID) bool {
-	return c.lane.DisconnectedFor(id) >= lostWait || c.lane.Dead(id)
+	if c.lane.DisconnectedFor(id) >= lostWait || c.lane.Dead(id) {
+		return true
+	}
+	return id != c.lane.Self() && c.host.View().NodeByID(id) == nil && !slices.Contains(c.lane.Peers(), id)
 }
 
 func (rs *resumes) stopAwaitingLostNodes() {
