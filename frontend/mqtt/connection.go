@@ -250,7 +250,9 @@ func (c *connection) handlePacket(packet wire.Packet) error {
 		c.needsQuickAck = p.Kind != wire.TypePubrec
 		return c.handleDeliveryAck(p)
 	case *wire.Subscribe:
-		c.awaitPublishes(orderTimeout)
+		if err := c.awaitPublishesBefore(p); err != nil {
+			return err
+		}
 		return c.handleSubscribe(p)
 	case *wire.Unsubscribe:
 		c.awaitPublishes(orderTimeout)

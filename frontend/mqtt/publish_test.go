@@ -218,6 +218,16 @@ func TestAlarmDelaysOnlyPublishes(t *testing.T) {
 	})
 }
 
+func TestNoLocalDoesNotOvertakeBlockedPublish(t *testing.T) {
+	withFixture(t, Config{}, func(f *fixture) {
+		f.broker.alarm = make(chan struct{})
+		f.server.Block("low on memory")
+		c := f.connect(wire.V5, wire.Connect{})
+		c.send(publishTo("a", 1, 1), &wire.Subscribe{ID: 2, Subscriptions: []wire.Subscription{{Filter: "a", NoLocal: true}}})
+		c.expectClose(wire.ServerBusy)
+	})
+}
+
 func TestBacklogPrecedesEndOfSession(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {
 		f.broker.alarm = make(chan struct{})

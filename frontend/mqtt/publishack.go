@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"warren/frontend"
@@ -212,14 +213,27 @@ func (q *writeQueue) releaseAckMemory() {
 	}
 }
 
-// awaitPublishes waits, up to a timeout, until all messages of the client have their outcome.
-func (c *connection) awaitPublishes(timeout time.Duration) {
+// awaitPublishesBefore orders a SUBSCRIBE after the client's earlier messages. The first subscription with No Local
+// must not overtake them, because they do not name their publisher.
+func (c *connection) awaitPublishesBefore(p *wire.Subscribe) error {
+	if c.subscriber.hasNoLocal() || !slices.ContainsFunc(p.Subscriptions, func(s wire.Subscription) bool { return s.NoLocal }) {
+		c.awaitPublishes(orderTimeout)
+	} else if !c.awaitPublishes(c.conn.Config.SlowTimeout) {
+		return wire.Errorf(wire.ServerBusy, "a subscription with No Local waits for earlier messages, which are blocked; try again")
+	}
+	return nil
+}
+
+// awaitPublishes waits, up to a timeout, until all messages of the client have their outcome, and reports whether
+// they have.
+func (c *connection) awaitPublishes(timeout time.Duration) bool {
 	c.flush()
 	c.out.Lock()
 	defer c.out.Unlock()
 	if !c.out.hasNoPublishesLocked() {
 		ctx, cancel := context.WithTimeout(c.conn.Context(), timeout)
 		defer cancel()
-		_ = c.out.WaitLocked(ctx, c.out.hasNoPublishesLocked) // the caller proceeds either way
+		_ = c.out.WaitLocked(ctx, c.out.hasNoPublishesLocked) // the result below tells the same
 	}
+	return c.out.hasNoPublishesLocked()
 }
