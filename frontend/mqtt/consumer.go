@@ -32,6 +32,7 @@ type consumer struct {
 	// The writeQueue's lock guards these. Prefetch and link credit bound the list.
 	first, last *queued // the messages that wait for the client
 	isChecking  bool    // see checkRetainedLocked
+	spool       consumerSpool
 
 	credit frontend.Credit // owned by the writer
 }
@@ -44,9 +45,17 @@ type queued struct {
 	next     *queued
 	standing standing // of a copy of a retained message
 	inFlight bool     // its flight settles it, although no PUBLISH is sent
+	isDirect bool     // it has not come through the exchange of MQTT: an operator's binding, or a publish to the queue
+
+	spooledBytes int // the size of a Content that is in the spool; message has no payload meanwhile
 }
 
-func (m *queued) memoryBytes() int64 { return int64(3*frontend.ItemBytes + len(m.Content)) }
+func (m *queued) memoryBytes() int64 {
+	if m.isSpooled() {
+		return 0
+	}
+	return int64(3*frontend.ItemBytes + len(m.Content))
+}
 
 func (m *queued) releaseContent() {
 	if m.Memory != nil {
@@ -89,7 +98,7 @@ func endOfConsumer(err error) error {
 // Deliver implements mq.Sink.
 func (q *consumer) Deliver(d mq.Delivery) {
 	c := q.c
-	m := &queued{Delivery: d, message: core.Decode(d.Content), consumer: q}
+	m := &queued{Delivery: d, message: core.Decode(d.Content), consumer: q, isDirect: string(d.Content.Exchange()) != c.config.Exchange}
 	c.out.Lock()
 	defer c.out.Unlock()
 	if q.kind == ownQueue && d.Redelivered && c.subscriber.window.flights[derivedID(d.Seq)].held == d.Held() {
@@ -105,6 +114,7 @@ func (q *consumer) Deliver(d mq.Delivery) {
 	q.last = m
 	c.conn.OutputMemory().Add(m.memoryBytes())
 	c.deliverLocked()
+	q.scheduleSpoolCheckLocked()
 }
 
 // Cancelled implements mq.Sink. The client learns from its next CONNACK whether it still has its session.
@@ -129,7 +139,7 @@ func (q *consumer) removeFirstLocked() {
 // deliverNextLocked sends or drops the consumer's first message. It returns false if that has to wait.
 func (q *consumer) deliverNextLocked() bool {
 	c, m, w := q.c, q.first, &q.c.subscriber.window
-	if m == nil {
+	if m == nil || m.isSpooled() && (!w.hasRoom() || !q.loadFirstLocked()) {
 		return false
 	}
 	o, action := q.prepare(m)
@@ -210,7 +220,7 @@ func (q *consumer) match(m *queued) (d core.Delivery, wanted bool) {
 	case m.Note != 0:
 		d.QoS, d.Retain = m.Note, d.Retain || m.message.RetainedFor != ""
 		wanted = wanted || !c.subscriber.subscriptions.forbids(&m.message)
-	case !known && string(m.Content.Exchange()) != c.config.Exchange: // an operator's binding, or a publish to the queue
+	case !known && m.isDirect:
 		d.QoS, wanted = min(m.message.QoS, 1), true
 	}
 	return d, wanted
@@ -283,6 +293,7 @@ func (q *consumer) takeUnsent() (held []mq.Held) {
 		held = append(held, m.Held())
 		m.releaseContent()
 	}
+	q.spool.clear()
 	return held
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // outputBytesMax limits the deliveries that enter the writeQueue before the socket has taken the earlier ones.
-// The backlog of a slow client therefore stays in its sources, and is not spooled.
+// The backlog of a slow client therefore stays in its sources.
 const outputBytesMax = 2 * frontend.WriteBytes
 
 // deliverySource is the message of a queue that an outgoing delivers. It is nil for other sources.

@@ -100,7 +100,7 @@ func (q *consumer) checkRetainedLocked() {
 	c, filter, from := q.c, q.first.message.RetainedFor, q.first.message.Topic
 	var copies []*queued // only those that were queued before the read
 	for m := q.first; m != nil; m = m.next {
-		if m.needsCheck() && m.message.RetainedFor == filter && m.message.Topic >= from {
+		if m.needsCheck() && !m.isSpooled() && m.message.RetainedFor == filter && m.message.Topic >= from {
 			copies = append(copies, m)
 		}
 	}
