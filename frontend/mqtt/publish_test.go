@@ -228,6 +228,22 @@ func TestNoLocalDoesNotOvertakeBlockedPublish(t *testing.T) {
 	})
 }
 
+func TestBacklogsOfAllPublishersAreBounded(t *testing.T) {
+	withFixture(t, Config{}, func(f *fixture) {
+		f.broker.alarm = make(chan struct{}) // the broker blocks, and the node has no alarm
+		const publishers, payloadBytes = 20, 8 << 10
+		p, accepted := publishTo("a", 0, 0), 0
+		p.Payload = make([]byte, payloadBytes)
+		for range publishers {
+			accepted += payloadBytes * f.connect(wire.V5, wire.Connect{}).sendUntilBlocked(p)
+		}
+		if accepted > allBacklogsBytesMax+publishers*4*alarmBacklogBytesMax {
+			f.Errorf("the server has read %d bytes", accepted)
+		}
+		close(f.broker.alarm)
+	})
+}
+
 func TestBacklogPrecedesEndOfSession(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {
 		f.broker.alarm = make(chan struct{})

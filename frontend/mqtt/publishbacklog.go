@@ -14,7 +14,10 @@ import (
 const (
 	// backlogBytesMax is the size of the backlog at which the reader waits.
 	backlogBytesMax = 1 << 20
-	// alarmBacklogBytesMax replaces it during a resource alarm, when all publishers fill their backlogs.
+	// allBacklogsBytesMax is the total of a node's backlogs above which each gets only alarmBacklogBytesMax. They are
+	// not charged to the memory for deliveries, because blocked publishers would then stop the consumers.
+	allBacklogsBytesMax = 8 << 20
+	// alarmBacklogBytesMax replaces backlogBytesMax during a resource alarm, when all publishers fill their backlogs.
 	alarmBacklogBytesMax = 16 << 10
 	// requestBytes is the size of a request without its message.
 	requestBytes = 256
@@ -55,10 +58,11 @@ type backlog struct {
 // addToBacklog queues a request with the current packet's reservation, and then waits while the backlog is full.
 func (c *connection) addToBacklog(r *request) {
 	r.reservation, c.reservation = c.reservation, frontend.Reservation{}
-	c.conn.OutputMemory().Add(int64(r.bytes()))
+	c.protocol.backlogBytes.Add(int64(r.bytes()))
 	q, b := c.out, &c.out.backlog
 	hasSpace := func() bool {
-		return b.bytes < alarmBacklogBytesMax || b.bytes < backlogBytesMax && !c.conn.Alarmed() || q.IsClosingLocked()
+		mayGrow := !c.conn.Alarmed() && c.protocol.backlogBytes.Load() < allBacklogsBytesMax
+		return b.bytes < alarmBacklogBytesMax || b.bytes < backlogBytesMax && mayGrow || q.IsClosingLocked()
 	}
 	q.Lock()
 	b.requests, b.bytes = append(b.requests, r), b.bytes+r.bytes()
@@ -110,7 +114,7 @@ func (c *connection) submitBatch(batch []*request) {
 		size := r.bytes()
 		c.submit(r)
 		c.conn.ReleaseInput(&r.reservation)
-		c.conn.OutputMemory().Release(int64(size))
+		c.protocol.backlogBytes.Add(-int64(size))
 		c.out.Lock()
 		c.out.backlog.bytes -= size
 		c.out.Changed.Broadcast()
