@@ -9,8 +9,9 @@
 // backlog is full.
 //
 // Messages for the client wait in bounded sources, and enter the write queue as the window and the socket allow; see
-// subscriber. A persistent session keeps no delivery state in the connection that its queue could not restore: packet
-// ids follow from positions in the queue, and the queue notes what else a later connection must know.
+// subscriber. Under memory pressure, those that came from a queue wait in the node's spool file; see consumerSpool.
+// A persistent session keeps no delivery state in the connection that its queue could not restore: packet ids follow
+// from positions in the queue, and the queue notes what else a later connection must know.
 //
 // The write queue's lock guards all state that these goroutines and the broker's callbacks share.
 package mqtt
