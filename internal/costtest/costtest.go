@@ -1,7 +1,13 @@
-// Package costtest checks that the cost of an operation does not grow with the state around it.
+// Package costtest measures memory and CPU time in tests.
+//
+// No measurement is exact, so a test sets its limit far from the figures of both the right and the wrong
+// behaviour. A test that measures must not call t.Parallel, because the heap belongs to the whole process.
 package costtest
 
 import (
+	"runtime"
+	"runtime/debug"
+	"slices"
 	"testing"
 	"time"
 )
@@ -9,35 +15,80 @@ import (
 const (
 	// smallRuns is the number of small runs that together have the size of the large run. If the work is
 	// quadratic, the large run takes this many times longer than all small runs together.
-	smallRuns = 32
+	smallRuns = 64
 	// ratioMax is how many times longer the large run may take. It allows for cache effects and logarithmic
 	// factors.
-	ratioMax = 5
-	// attempts is how many measurements must exceed ratioMax before the test fails.
-	attempts = 4
+	ratioMax = 10
+	// samples is how often Linear measures each size. Interrupts and cold caches only add time, so the
+	// shortest sample counts.
+	samples = 3
+	// uncollectedBytesMax is the memory use at which garbage is collected even during CPUTime.
+	uncollectedBytesMax = 1 << 30
 )
 
-// Linear fails the test if one run of size n takes much longer than several small runs of the same total
-// size. prepare sets up a run of the given size, and returns the work to be timed. For linear work both
-// measurements take about equally long, so a busy machine slows them equally.
+// Linear fails the test if one run of size n takes much more CPU time than many small runs of the same total
+// size. prepare sets up a run of the given size, and returns the work, which must stay on the calling goroutine.
+// n must be so large that a quadratic term would be over 20 times the linear one.
 func Linear(t testing.TB, n int, prepare func(n int) (work func())) {
 	t.Helper()
-	var small, large time.Duration
-	for range attempts {
-		small = 0
-		for range smallRuns {
-			small += timeRun(prepare(n / smallRuns))
+	var smallSamples, largeSamples [samples]time.Duration
+	for i := range samples {
+		var works [smallRuns]func()
+		for j := range works {
+			works[j] = prepare(n / smallRuns)
 		}
-		if large = timeRun(prepare(n)); large <= ratioMax*small {
-			t.Logf("one run of %d took %v, and %d runs of %d took %v", n, large, smallRuns, n/smallRuns, small)
-			return
-		}
+		smallSamples[i] = CPUTime(func() {
+			for _, work := range works {
+				work()
+			}
+		})
+		largeSamples[i] = CPUTime(prepare(n))
 	}
-	t.Errorf("one run of %d took %v, but %d runs of %d only %v", n, large, smallRuns, n/smallRuns, small)
+	small, large := slices.Min(smallSamples[:]), slices.Min(largeSamples[:])
+	t.Logf("one run of %d took %v, and %d runs of %d took %v", n, large, smallRuns, n/smallRuns, small)
+	if large > ratioMax*(small+clockResolution) {
+		t.Errorf("the large run took more than %d times as long as the small runs", ratioMax)
+	}
 }
 
-func timeRun(work func()) time.Duration {
-	start := time.Now()
-	work()
-	return time.Since(start)
+// CPUTime returns the CPU time that f uses on the calling goroutine. It excludes waiting for a CPU, garbage
+// collection and, on Linux, other goroutines.
+func CPUTime(f func()) time.Duration {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(uncollectedBytesMax))
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	start := threadCPUTime()
+	f()
+	return threadCPUTime() - start
+}
+
+// AllocatedBytes returns the bytes that the process allocates while f runs. The runtime and idle goroutines
+// can add some tens of kilobytes.
+func AllocatedBytes(f func()) int64 {
+	before := memStats().TotalAlloc
+	f()
+	return int64(memStats().TotalAlloc - before)
+}
+
+// LiveHeapBytes returns the size of the process's reachable objects, without those in a sync.Pool. The
+// difference of two calls is the memory retained in between, if the caller keeps its objects alive.
+func LiveHeapBytes() int64 {
+	runtime.GC()
+	runtime.GC() // the second collection empties the pools
+	return int64(memStats().HeapAlloc)
+}
+
+// StackBytes returns the size of all goroutine stacks, after oversized ones have shrunk.
+func StackBytes() int64 {
+	for range 4 { // each collection halves an oversized stack
+		runtime.GC()
+	}
+	return int64(memStats().StackInuse)
+}
+
+func memStats() runtime.MemStats {
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return m
 }
