@@ -16,35 +16,38 @@ const (
 	// smallRuns is the number of small runs that together have the size of the large run. If the work is
 	// quadratic, the large run takes this many times longer than all small runs together.
 	smallRuns = 64
-	// ratioMax is how many times longer the large run may take. It allows for cache effects and logarithmic
-	// factors.
-	ratioMax = 10
-	// samples is how often Linear measures each size. Interrupts and cold caches only add time, so the
-	// shortest sample counts.
-	samples = 3
+	// ratioMax is how many times longer the large run may take. Cache effects and logarithmic factors make
+	// it 1 to 3 for linear work.
+	ratioMax = 6
+	// Linear takes up to samplesMax samples, until the small runs have taken measuredMin together. An interrupt
+	// can multiply a short time, but it only adds, so the shortest sample counts.
+	samplesMax, measuredMin = 3, 50 * time.Millisecond
 	// uncollectedBytesMax is the memory use at which garbage is collected even during CPUTime.
 	uncollectedBytesMax = 1 << 30
 )
 
 // Linear fails the test if one run of size n takes much more CPU time than many small runs of the same total
 // size. prepare sets up a run of the given size, and returns the work, which must stay on the calling goroutine.
-// n must be so large that a quadratic term would be over 20 times the linear one.
+// n must be so large that a quadratic term would be over 15 times the linear one.
 func Linear(t testing.TB, n int, prepare func(n int) (work func())) {
 	t.Helper()
-	var smallSamples, largeSamples [samples]time.Duration
-	for i := range samples {
+	var smallSamples, largeSamples []time.Duration
+	for measured := time.Duration(0); measured < measuredMin && len(smallSamples) < samplesMax; {
 		var works [smallRuns]func()
-		for j := range works {
-			works[j] = prepare(n / smallRuns)
+		for i := range works {
+			works[i] = prepare(n / smallRuns)
 		}
-		smallSamples[i] = CPUTime(func() {
+		small := CPUTime(func() {
 			for _, work := range works {
 				work()
 			}
 		})
-		largeSamples[i] = CPUTime(prepare(n))
+		runtime.GC() // the large run reuses this memory, instead of paying for new pages
+		measured += small
+		smallSamples = append(smallSamples, small)
+		largeSamples = append(largeSamples, CPUTime(prepare(n)))
 	}
-	small, large := slices.Min(smallSamples[:]), slices.Min(largeSamples[:])
+	small, large := slices.Min(smallSamples), slices.Min(largeSamples)
 	t.Logf("one run of %d took %v, and %d runs of %d took %v", n, large, smallRuns, n/smallRuns, small)
 	if large > ratioMax*(small+clockResolution) {
 		t.Errorf("the large run took more than %d times as long as the small runs", ratioMax)
