@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"log/slog"
 	"path/filepath"
@@ -10,11 +11,14 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"warren/internal/simtime"
 )
 
 func openTestBolt(t testing.TB, path string, o Options) *Bolt {
 	t.Helper()
 	o.Log = slog.New(slog.DiscardHandler)
+	o.HungAfter = cmp.Or(o.HungAfter, testHungAfter)
 	if o.Fatal == nil {
 		o.Fatal = func(err error) { t.Errorf("fatal: %v", err) }
 	}
@@ -155,17 +159,18 @@ func TestBoltWriteErrorIsFatal(t *testing.T) {
 }
 
 func TestBoltHungWriteIsFatal(t *testing.T) {
-	fatal := make(chan error, 1)
-	b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{Fatal: func(err error) { fatal <- err }})
-	b.opts.SlowAfter, b.opts.HungAfter = time.Millisecond, 2*time.Millisecond // set after opening, which may take longer than this
-	var fatalErr error
-	if err := b.write("store entries", func() error { fatalErr = <-fatal; return nil }); err != nil {
-		t.Fatal(err)
-	}
-	if fatalErr == nil || !strings.Contains(fatalErr.Error(), "has not responded") {
-		t.Errorf("Fatal was called with %v, want a hung disk error", fatalErr)
-	}
-	if got := b.Stats().SlowWrites; got != 1 {
-		t.Errorf("slow writes %d, want 1", got)
-	}
+	simtime.Test(t, func(t *testing.T) {
+		fatal := make(chan error, 1)
+		b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{HungAfter: 5 * time.Second, Fatal: func(err error) { fatal <- err }})
+		var fatalErr error
+		if err := b.write("store entries", func() error { fatalErr = <-fatal; return nil }); err != nil {
+			t.Fatal(err)
+		}
+		if fatalErr == nil || !strings.Contains(fatalErr.Error(), "has not responded") {
+			t.Errorf("Fatal was called with %v, want a hung disk error", fatalErr)
+		}
+		if got := b.Stats().SlowWrites; got != 1 {
+			t.Errorf("slow writes %d, want 1", got)
+		}
+	})
 }

@@ -34,6 +34,9 @@ func dumpBolt(b *Bolt) (out []string, err error) {
 }
 
 func TestBoltBitFlipDetectedOrHarmless(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: syncs and verifies a real file many times")
+	}
 	dir := t.TempDir()
 	path := filepath.Join(dir, "log")
 	b := openTestBolt(t, path, Options{CacheBytes: -1})
@@ -55,7 +58,8 @@ func TestBoltBitFlipDetectedOrHarmless(t *testing.T) {
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 0))
 	detected := 0
-	for n := range 30 {
+	// Many flips hit unused pages, so the test continues until enough of them were detected.
+	for n := 0; n < 30 || detected < 2 && n < 1000; n++ {
 		at := r.IntN(len(good))
 		for n%2 == 0 && good[at] == 0 { // most of the file is empty
 			at = r.IntN(len(good))

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 	"unsafe"
 
 	"github.com/hashicorp/raft"
@@ -91,7 +90,6 @@ func TestAllWritesUseDirectIO(t *testing.T) {
 func TestWritePreservesPartialPage(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes = 4 * pageBufferBytesMax
-	o.HungAfter = 5 * time.Minute // vfs.Mem copies large files, which takes seconds under the race detector
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, o)
 	defer w.Close()

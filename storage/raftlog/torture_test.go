@@ -38,7 +38,7 @@ const (
 func tortureDuration(t *testing.T) time.Duration {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("takes seconds")
+		t.Skip("slow: runs for a fixed time")
 	}
 	s := os.Getenv(tortureTimeEnv)
 	if s == "" {
@@ -74,7 +74,7 @@ func dataHash(l *raft.Log) uint64 {
 func openTortureWAL(t testing.TB, fs vfs.FS, dir string) *WAL {
 	t.Helper()
 	w, err := OpenWAL(fs, filepath.Join(dir, "wal"), Options{
-		Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { panic(err) }, FileBytes: 1 << 20,
+		Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { panic(err) }, FileBytes: 1 << 20, HungAfter: testHungAfter,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -99,7 +99,7 @@ func tortureSnapshotData(gid, index uint64) []byte { return tortureEntry(gid, in
 func TestTortureChild(t *testing.T) {
 	dir := os.Getenv(tortureDirEnv)
 	if dir == "" {
-		t.Skip("only for TestTorture")
+		return
 	}
 	var wg sync.WaitGroup
 	if os.Getenv(tortureVotesEnv) != "" {

@@ -27,7 +27,7 @@ func boltPath(dir string, gid uint64) string { return filepath.Join(dir, fmt.Spr
 // runVoteLoop stores an entry, a term and a vote for each successive term, and periodically deletes old
 // entries.
 func runVoteLoop(dir string, gid uint64) {
-	b, err := OpenBolt(boltPath(dir, gid), Options{Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { panic(err) }, CacheBytes: -1})
+	b, err := OpenBolt(boltPath(dir, gid), Options{Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { panic(err) }, CacheBytes: -1, HungAfter: testHungAfter})
 	if err != nil {
 		panic(err)
 	}

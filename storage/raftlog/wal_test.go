@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -17,9 +18,12 @@ import (
 	"warren/storage/vfs"
 )
 
+// testHungAfter keeps a busy machine or disk from counting as a hung disk.
+const testHungAfter = time.Hour
+
 func walOptions(t testing.TB) Options {
 	return Options{
-		Log: slog.New(slog.DiscardHandler), FileBytes: 4 << 10,
+		Log: slog.New(slog.DiscardHandler), FileBytes: 4 << 10, HungAfter: testHungAfter,
 		Fatal: func(err error) { t.Errorf("fatal: %v", err) },
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/internal/testwait"
 	"warren/storage/vfs"
 )
@@ -55,54 +56,58 @@ func openIdleWAL(t *testing.T, fs *vfs.Mem, o Options) *WAL {
 }
 
 func TestWatchdogDefaults(t *testing.T) {
-	w := openWAL(t, vfs.NewMem(), walOptions(t))
-	defer w.Close()
-	b := openTestBolt(t, t.TempDir()+"/log", Options{})
-	for _, o := range []Options{w.opts, b.opts} {
-		if o.SlowAfter != time.Second || o.HungAfter != 5*time.Second {
-			t.Errorf("SlowAfter = %v, HungAfter = %v; want 1s and 5s", o.SlowAfter, o.HungAfter)
+	simtime.Test(t, func(t *testing.T) {
+		unset := walOptions(t)
+		unset.HungAfter = 0
+		w := openWAL(t, vfs.NewMem(), unset)
+		defer w.Close()
+		b, err := OpenBolt(t.TempDir()+"/log", unset)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		defer b.Close()
+		for _, o := range []Options{w.opts, b.opts} {
+			if o.SlowAfter != time.Second || o.HungAfter != 5*time.Second {
+				t.Errorf("SlowAfter = %v, HungAfter = %v; want 1s and 5s", o.SlowAfter, o.HungAfter)
+			}
+		}
+	})
 }
 
 func TestSlowSyncLoggedAndCounted(t *testing.T) {
-	fs, log := vfs.NewMem(), &syncBuffer{}
-	o := walOptions(t)
-	o.Log = slog.New(slog.NewTextHandler(log, nil))
-	o.SlowAfter, o.HungAfter = time.Millisecond, 500*time.Millisecond
-	o.Fatal = func(error) {} // may fire on a busy machine
-	w := openIdleWAL(t, fs, o)
-	defer w.Close()
-	onNextSync(fs, func() error {
-		for end := time.Now().Add(time.Minute); !strings.Contains(log.String(), "slow disk") && time.Now().Before(end); {
-			<-time.After(time.Millisecond)
+	simtime.Test(t, func(t *testing.T) {
+		fs, log := vfs.NewMem(), &syncBuffer{}
+		o := walOptions(t)
+		o.Log = slog.New(slog.NewTextHandler(log, nil))
+		o.SlowAfter, o.HungAfter = time.Second, 5*time.Second
+		w := openIdleWAL(t, fs, o)
+		defer w.Close()
+		onNextSync(fs, func() error {
+			time.Sleep(2 * o.SlowAfter)
+			return nil
+		})
+		appendEntries(t, mustGroup(t, w, 1), 1, 1, 1, 10)
+		if got := mustGroup(t, w, 1).Stats().SlowWrites; got != 1 || !strings.Contains(log.String(), "slow disk") || !strings.Contains(log.String(), "dir=/wal") {
+			t.Errorf("SlowWrites = %d, log = %s", got, log)
 		}
-		return nil
 	})
-	appendEntries(t, mustGroup(t, w, 1), 1, 1, 1, 10)
-	if got := mustGroup(t, w, 1).Stats().SlowWrites; got == 0 || !strings.Contains(log.String(), "dir=/wal") {
-		t.Errorf("SlowWrites = %d, log = %s", got, log)
-	}
 }
 
 func TestHungSyncIsFatal(t *testing.T) {
-	fs, fatal := vfs.NewMem(), make(chan error, 1)
-	o := walOptions(t)
-	o.SlowAfter, o.HungAfter = time.Millisecond, 2*time.Millisecond
-	o.Fatal = func(err error) {
-		select {
-		case fatal <- err:
-		default: // may fire repeatedly on a busy machine
+	simtime.Test(t, func(t *testing.T) {
+		fs, fatal := vfs.NewMem(), make(chan error, 1)
+		o := walOptions(t)
+		o.SlowAfter, o.HungAfter = time.Second, 5*time.Second
+		o.Fatal = func(err error) { fatal <- err }
+		w := openIdleWAL(t, fs, o)
+		defer w.Close()
+		var fatalErr error
+		onNextSync(fs, func() error { fatalErr = <-fatal; return nil })
+		appendEntries(t, mustGroup(t, w, 1), 1, 1, 1, 10)
+		if !errors.Is(fatalErr, ErrHung) {
+			t.Errorf("Fatal was called with %v, want ErrHung", fatalErr)
 		}
-	}
-	w := openIdleWAL(t, fs, o)
-	defer w.Close()
-	var fatalErr error
-	onNextSync(fs, func() error { fatalErr = <-fatal; return nil })
-	appendEntries(t, mustGroup(t, w, 1), 1, 1, 1, 10)
-	if !errors.Is(fatalErr, ErrHung) {
-		t.Errorf("Fatal was called with %v, want ErrHung", fatalErr)
-	}
+	})
 }
 
 // After a failed fsync, Fatal is called before any request returns, and nothing more is stored.

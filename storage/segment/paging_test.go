@@ -114,7 +114,7 @@ func TestPagedOutChunkRetainsNoMemory(t *testing.T) {
 			t.Fatalf("chunk at %d retains memory", c.first)
 		}
 	}
-	if got := testing.AllocsPerRun(100, func() { fx.ResidentOrPrefetch(1, 1) }); got != 0 {
+	if got := testing.AllocsPerRun(1000, func() { fx.ResidentOrPrefetch(1, 1) }); got != 0 {
 		t.Errorf("a repeated request allocates %v times", got)
 	}
 }

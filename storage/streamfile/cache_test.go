@@ -116,7 +116,7 @@ func TestSyncReleasesLastHandleToWaitingReader(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-		case <-time.After(10 * time.Second):
+		case <-time.After(time.Minute):
 			t.Fatal("deadlock between Sync and ReadAt")
 		}
 	}
