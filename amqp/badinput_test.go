@@ -3,7 +3,6 @@ package amqp_test
 import (
 	"bytes"
 	"encoding/binary"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/frontend/frontendtest"
+	"warren/internal/costtest"
 	"warren/mq"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
@@ -32,11 +32,11 @@ func methodPayload(class, id uint16, args ...byte) []byte {
 // The expected errors are RabbitMQ's (rabbit_reader.erl, rabbit_command_assembler.erl, rabbit_channel.erl).
 // Each case has its own connection with channel 1 open, and must not affect another connection.
 func TestMalformedInput(t *testing.T) {
-	nestedTable := fieldtable.Append(nil, nil)
-	for range 10_000 {
-		inner := append([]byte{1, 'k', 'F'}, nestedTable...)
-		nestedTable = append(binary.BigEndian.AppendUint32(nil, uint32(len(inner))), inner...)
+	var nestedTable []byte
+	for levels := uint32(10_000); levels > 0; levels-- { // each level takes 7 bytes
+		nestedTable = append(binary.BigEndian.AppendUint32(nestedTable, 7*levels), 1, 'k', 'F')
 	}
+	nestedTable = fieldtable.Append(nestedTable, nil)
 	declare := func(args []byte) []byte {
 		return wire.AppendFrame(nil, wire.Frame{Type: wire.FrameMethod, Channel: 1, Payload: methodPayload(50, 10, append([]byte{0, 0, 1, 'q', 0}, args...)...)})
 	}
@@ -78,11 +78,13 @@ func TestMalformedInput(t *testing.T) {
 	for _, tt := range cases {
 		t.Run(tt.name, func(t *testing.T) {
 			c := s.Dial(t).Open(1)
-			before := heapBytes()
-			c.Write(tt.send)
-			closed := c.ExpectClose(tt.channel, tt.code)
-			if growth := int64(heapBytes()) - int64(before); growth > 4<<20 {
-				t.Errorf("memory grew by %d bytes", growth)
+			var closed wire.ConnectionClose
+			allocated := costtest.AllocatedBytes(func() {
+				c.Write(tt.send)
+				closed = c.ExpectClose(tt.channel, tt.code)
+			})
+			if allocated > 16<<20 { // the declared sizes are 2 GiB or more
+				t.Errorf("%d bytes were allocated", allocated)
 			}
 			if !strings.Contains(closed.ReplyText, tt.text) || closed.ClassID != tt.class || closed.MethodID != tt.method {
 				t.Errorf("close = %+v, want the case's text, class and method", closed)
@@ -95,25 +97,18 @@ func TestMalformedInput(t *testing.T) {
 	}
 }
 
-func heapBytes() uint64 {
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return m.HeapAlloc
-}
-
 // Memory use depends on the body bytes received, not on the declared size.
 func TestDeclaredBodySizeIsNotPreallocated(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{MaxMessageBytes: 1 << 30}})
 	c := s.Dial(t).Open(100)
-	runtime.GC()
-	before := heapBytes()
+	before := costtest.LiveHeapBytes()
 	for ch := uint16(1); ch <= 100; ch++ {
 		b := wire.AppendMethod(nil, ch, &wire.BasicPublish{RoutingKey: []byte("q")})
 		c.Write(wire.AppendBody(wire.AppendHeader(b, ch, 60, 1<<30, nil), ch, []byte("x"), 0))
 	}
 	c.Send(0, &wire.ConnectionUpdateSecret{NewSecret: "guest"})
 	amqptest.Expect[wire.ConnectionUpdateSecretOk](c)
-	if growth := int64(heapBytes()) - int64(before); growth > 160<<20 {
+	if growth := costtest.LiveHeapBytes() - before; growth > 160<<20 {
 		t.Errorf("memory grew by %d MiB for 100 GiB of declared bodies, want at most 160 MiB", growth>>20)
 	}
 }

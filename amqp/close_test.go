@@ -1,6 +1,8 @@
 package amqp_test
 
 import (
+	"net"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"warren/frontend/frontendtest"
 	"warren/internal/testwait"
 	"warren/mq"
+	"warren/test/sim/network"
 )
 
 // Many clients report a broken connection if the server closes the socket first.
@@ -53,17 +56,39 @@ func TestSlowReaderReceivesCloseOk(t *testing.T) {
 	})
 }
 
-func TestStopDoesNotWaitForSlowReader(t *testing.T) {
-	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Second}, AMQP: amqp.Config{LingerTimeout: time.Hour}})
-	c := s.Dial(t).Open(1)
-	c.Declare(1, "q")
-	consume(c, wire.BasicConsume{})
-	for range 300 { // 30 MB, more than the socket buffers hold
-		publish(c, "q", strings.Repeat("x", 100_000))
+// serveInMemory runs a server on a simulated network, on which the server's writes block while a client has
+// 64 KiB unread.
+func serveInMemory(t *testing.T, b frontend.Broker, c amqptest.Config) (s *amqptest.Server, connect func() *amqptest.Client) {
+	const port = 5672
+	host := network.New(1).Host(1)
+	host.SetWindow(port, 64<<10)
+	ln, err := host.Listen(t.Context(), netip.AddrPortFrom(network.Address(1), port).String())
+	if err != nil {
+		t.Fatal(err)
 	}
-	c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
-	testwait.For(t, "the server to process the close", func() bool { return len(s.Connections()) == 0 })
-	s.Stop()
+	s = amqptest.Serve(t, b, c, func(tcp net.Listener) net.Listener { tcp.Close(); return ln })
+	return s, func() *amqptest.Client {
+		conn, err := host.Dial(t.Context(), s.Addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return amqptest.NewClient(t, conn)
+	}
+}
+
+func TestStopDoesNotWaitForSlowReader(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
+		s, connect := serveInMemory(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Second}, AMQP: amqp.Config{LingerTimeout: time.Hour}})
+		c := connect().Open(1)
+		c.Declare(1, "q")
+		consume(c, wire.BasicConsume{})
+		for range 30 { // 3 MB, more than the socket buffers hold
+			publish(c, "q", strings.Repeat("x", 100_000))
+		}
+		c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
+		testwait.For(t, "the server to process the close", func() bool { return len(s.Connections()) == 0 })
+		s.Stop()
+	})
 }
 
 func TestStopDoesNotWaitForLingeringSocket(t *testing.T) {

@@ -248,25 +248,27 @@ func TestHeartbeatTimeoutWhileOutputIsBlocked(t *testing.T) {
 
 // The server closes connections as in §1.4.2.8, with RabbitMQ's reply text.
 func TestStopClosesAllConnections(t *testing.T) {
-	b := frontendtest.New()
-	s := amqptest.Serve(t, b, amqptest.Config{Frontend: frontend.Config{CloseTimeout: 2 * time.Second}})
-	responsiveClient, silentClient, handshakingClient := s.Dial(t).Open(1), s.Dial(t).Open(1), s.Dial(t)
-	handshakingClient.Write([]byte(wire.ProtocolHeader))
-	amqptest.Expect[wire.ConnectionStart](handshakingClient)
-	stopped := make(chan struct{})
-	go func() { s.Stop(); close(stopped) }()
-	closed := responsiveClient.ExpectClose(0, mq.ConnectionForced)
-	if closed.ReplyText != "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'" {
-		t.Errorf("reply text = %q, want RabbitMQ's text for a shutdown", closed.ReplyText)
-	}
-	responsiveClient.Send(0, &wire.ConnectionCloseOk{})
-	responsiveClient.ExpectEOF()
-	handshakingClient.ExpectEOF()
-	<-stopped // Stop returns although silentClient never sends close-ok
-	silentClient.ExpectClose(0, mq.ConnectionForced)
-	if st := s.Stats(); st.Connections != 0 || st.Channels != 0 || b.Sessions() != 0 {
-		t.Errorf("stats after Stop = %+v", st)
-	}
+	withFakeClock(t, func(t *testing.T) {
+		b := frontendtest.New()
+		s, connect := serveInMemory(t, b, amqptest.Config{Frontend: frontend.Config{CloseTimeout: 2 * time.Second}})
+		responsiveClient, silentClient, handshakingClient := connect().Open(1), connect().Open(1), connect()
+		handshakingClient.Write([]byte(wire.ProtocolHeader))
+		amqptest.Expect[wire.ConnectionStart](handshakingClient)
+		stopped := make(chan struct{})
+		go func() { s.Stop(); close(stopped) }()
+		closed := responsiveClient.ExpectClose(0, mq.ConnectionForced)
+		if closed.ReplyText != "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'" {
+			t.Errorf("reply text = %q, want RabbitMQ's text for a shutdown", closed.ReplyText)
+		}
+		responsiveClient.Send(0, &wire.ConnectionCloseOk{})
+		responsiveClient.ExpectEOF()
+		handshakingClient.ExpectEOF()
+		<-stopped // Stop returns although silentClient never sends close-ok
+		silentClient.ExpectClose(0, mq.ConnectionForced)
+		if st := s.Stats(); st.Connections != 0 || st.Channels != 0 || b.Sessions() != 0 {
+			t.Errorf("stats after Stop = %+v", st)
+		}
+	})
 }
 
 func TestBrokerForcesConnectionClose(t *testing.T) {

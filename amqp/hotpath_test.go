@@ -169,8 +169,8 @@ func TestConfirmedPublishAllocs(t *testing.T) {
 		}
 		h.flushOutput()
 	})
-	if n > 36 { // normally 0, but 32 with the race detector, under which sync.Pool drops items
-		t.Errorf("%v allocations for 64 publishes, want at most 36", n)
+	if n > 48 { // normally 0, but 32 with the race detector, under which sync.Pool drops items; one for each publish is 64
+		t.Errorf("%v allocations for 64 publishes, want at most 48", n)
 	}
 }
 

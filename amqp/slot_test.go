@@ -155,28 +155,31 @@ func TestCloseReportsUnroutedPublishes(t *testing.T) {
 
 // The server stops reading the socket while a busy channel's backlog is full.
 func TestBacklogIsBounded(t *testing.T) {
-	b := frontendtest.New()
-	c := amqptest.Serve(t, b, amqptest.Config{}).Dial(t).Open(1)
-	entered, unblock := blockCalls(b, "change")
-	c.Send(1, &wire.QueueDeclare{Queue: "q"})
-	<-entered
-	body := strings.Repeat("x", 100_000)
-	sent := make(chan struct{})
-	go func() {
-		defer close(sent)
-		for range 200 { // 20 MB, more than the socket buffers hold
-			publish(c, "q", body)
+	withFakeClock(t, func(t *testing.T) {
+		b := frontendtest.New()
+		c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
+		entered, unblock := blockCalls(b, "change")
+		c.Send(1, &wire.QueueDeclare{Queue: "q"})
+		<-entered
+		body := strings.Repeat("x", 100_000)
+		sent := make(chan struct{})
+		go func() {
+			defer close(sent)
+			for range 200 { // 20 MB
+				publish(c, "q", body)
+			}
+		}()
+		synctest.Wait()
+		select {
+		case <-sent:
+			t.Error("server read 20 MB for a blocked channel")
+		default:
 		}
-	}()
-	select {
-	case <-sent:
-		t.Error("server read 20 MB for a blocked channel")
-	case <-time.After(300 * time.Millisecond):
-	}
-	unblock()
-	amqptest.Expect[wire.QueueDeclareOk](c)
-	<-sent
-	testwait.For(t, "all messages to be enqueued", func() bool { return b.Ready("q") == 200 })
+		unblock()
+		amqptest.Expect[wire.QueueDeclareOk](c)
+		<-sent
+		testwait.For(t, "all messages to be enqueued", func() bool { return b.Ready("q") == 200 })
+	})
 }
 
 func TestSlowTimeoutClosesChannel(t *testing.T) {
@@ -226,28 +229,29 @@ func TestDisconnectCancelsAsyncMethods(t *testing.T) {
 
 // The server stops reading from a client that does not read its responses.
 func TestUnreadRepliesAreBounded(t *testing.T) {
-	b := frontendtest.New()
-	s := amqptest.Serve(t, b, amqptest.Config{})
-	c := s.Dial(t).Open(1)
-	body := strings.Repeat("x", 10_000)
-	writeBlocked := make(chan struct{})
-	go func() {
-		defer close(writeBlocked)
-		m := wire.BasicPublish{RoutingKey: []byte("nowhere"), Mandatory: true}
-		frames := wire.AppendMethod(nil, 1, &m)
-		frames = wire.AppendHeader(frames, 1, 60, uint64(len(body)), nil)
-		frames = wire.AppendBody(frames, 1, []byte(body), 0)
-		for range 10_000 { // 100 MB to be returned
-			_ = c.Conn.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
-			if _, err := c.Conn.Write(frames); err != nil {
-				return
+	withFakeClock(t, func(t *testing.T) {
+		b := frontendtest.New()
+		c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
+		body := strings.Repeat("x", 10_000)
+		writeBlocked := make(chan struct{})
+		go func() {
+			defer close(writeBlocked)
+			m := wire.BasicPublish{RoutingKey: []byte("nowhere"), Mandatory: true}
+			frames := wire.AppendMethod(nil, 1, &m)
+			frames = wire.AppendHeader(frames, 1, 60, uint64(len(body)), nil)
+			frames = wire.AppendBody(frames, 1, []byte(body), 0)
+			for range 10_000 { // 100 MB to be returned
+				_ = c.Conn.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
+				if _, err := c.Conn.Write(frames); err != nil {
+					return
+				}
 			}
-		}
-		t.Error("server queued 100 MB of returns for a client that does not read")
-	}()
-	<-writeBlocked
-	c.Conn.Close()
-	testwait.For(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
+			t.Error("server queued 100 MB of returns for a client that does not read")
+		}()
+		<-writeBlocked
+		c.Conn.Close()
+		testwait.For(t, "the connection to end", func() bool { return b.Sessions() == 0 })
+	})
 }
 
 func TestChannelMaxCountsOpenChannels(t *testing.T) {

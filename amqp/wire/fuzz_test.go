@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"runtime"
 	"slices"
 	"testing"
 
+	"warren/internal/costtest"
 	"warren/mq"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
@@ -35,7 +35,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(unhex(f, "000a 0028 00 02 6161 00")) // text in a reserved field
 	f.Add(unhex(f, "01 0001 ffffffff"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		got := allocatedBytes(func() {
+		got := costtest.AllocatedBytes(func() {
 			fuzzMethod(t, b)
 			fuzzTable(t, b)
 			fuzzProperties(t, b)
@@ -43,7 +43,7 @@ func FuzzDecode(f *testing.F) {
 			fuzzFrames(t, b)
 		})
 		// The limit covers all five decoders and the re-encoding, plus a constant.
-		if limit := 20*allocationFactorMax*len(b) + 1<<20; got > uint64(limit) {
+		if limit := 20*allocationFactorMax*len(b) + 1<<20; got > int64(limit) {
 			t.Errorf("%d bytes allocated for %d bytes of input", got, len(b))
 		}
 	})
@@ -225,11 +225,3 @@ func nestedTable(fieldType byte, n int) []byte {
 // allocationFactorMax is the most that decoding may allocate per input byte: a field of two octets becomes a
 // 32-byte key and value.
 const allocationFactorMax = 24
-
-func allocatedBytes(f func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	f()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
-}

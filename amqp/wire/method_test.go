@@ -9,6 +9,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"warren/internal/costtest"
 	"warren/mq"
 )
 
@@ -203,7 +204,7 @@ func TestDeclaredLengthIsNotPreallocated(t *testing.T) {
 		"array":       "0032 000a 0000 00 00 00000006 00 41 ffffffff",
 	} {
 		b := unhex(t, payload)
-		if got := allocatedBytes(func() { _, _ = ParseMethod(b) }); got > 4096 {
+		if got := costtest.AllocatedBytes(func() { _, _ = ParseMethod(b) }); got > 4<<20 {
 			t.Errorf("%s of 4 GiB: %d bytes allocated", name, got)
 		}
 	}

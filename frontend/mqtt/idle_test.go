@@ -4,26 +4,16 @@ package mqtt_test
 
 import (
 	"fmt"
-	"runtime"
 	"runtime/debug"
 	"testing"
 	"time"
 
 	"warren/frontend/mqtt/mqtttest"
 	"warren/frontend/mqtt/wire"
+	"warren/internal/costtest"
 	"warren/node"
 	"warren/test/sim/cluster"
 )
-
-// liveMemory returns the size of the live heap and of all stacks.
-func liveMemory() (heap, stacks int) {
-	for range 4 { // each collection halves an oversized stack, and the second empties the pools
-		runtime.GC()
-	}
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int(m.HeapAlloc), int(m.StackInuse)
-}
 
 // The measurement covers a whole node, with the client's record and subscription, and also both ends of a
 // simulated socket. The race detector would enlarge the stacks.
@@ -44,11 +34,11 @@ func TestIdleConnectionTakesAtMost20KiB(t *testing.T) {
 			<-time.After(5 * time.Second)
 		}
 		connect(0, 100) // allocates what the first clients share
-		heapBefore, stacksBefore := liveMemory()
+		heapBefore, stacksBefore := costtest.LiveHeapBytes(), costtest.StackBytes()
 		for first := 100; first < 100+clients; first += 100 {
 			connect(first, 100)
 		}
-		heap, stacks := liveMemory()
+		heap, stacks := costtest.LiveHeapBytes(), costtest.StackBytes()
 		heap, stacks = (heap-heapBefore)/clients, (stacks-stacksBefore)/clients
 		if t.Logf("%d bytes of heap and %d of stacks", heap, stacks); heap+stacks > 20<<10 {
 			t.Errorf("an idle connection takes %d bytes", heap+stacks)

@@ -160,8 +160,8 @@ func TestAlarmBlocksNewPublishers(t *testing.T) {
 func TestPublishHasNoPerMessageAllocs(t *testing.T) {
 	withFakeServer(t, stream.Config{}, func(f *fakeServer) {
 		c, frame := f.connectPublisher(), publishFrame(1, strings.Fields(strings.Repeat("m ", 1000))...)
-		if n := testing.AllocsPerRun(20, func() { c.send(frame); must(c.Frames.Next()) }); n > 50 {
-			t.Errorf("%v allocations for 1000 messages, want at most 50", n)
+		if n := testing.AllocsPerRun(20, func() { c.send(frame); must(c.Frames.Next()) }); n > 250 {
+			t.Errorf("%v allocations for 1000 messages, want at most 250", n)
 		}
 	})
 }

@@ -126,7 +126,7 @@ func TestDigestSkipsUnchangedQueues(t *testing.T) {
 	}
 	entry := AppendReserve(AppendEntry(nil, term, 0), 7, 11)
 	var fx Effects
-	if got := testing.AllocsPerRun(10, func() {
+	if got := testing.AllocsPerRun(1000, func() {
 		fx.Reset()
 		if err := s.Apply(term, entry, &fx); err != nil {
 			t.Fatal(err)

@@ -114,7 +114,7 @@ func TestStoreAndDeliverDoNotAllocate(t *testing.T) {
 		encodeSection(sectionAnnotations, encodeCompound(codec.Map, encodeSymbol("x-a"), encodeString("b"))),
 		encodeSection(sectionProperties, encodeCompound(codec.List, encodeString("id"))), bodySection)
 	stored, delivered := make([]byte, 0, 256), make([]byte, 0, 256)
-	if n := testing.AllocsPerRun(10, func() {
+	if n := testing.AllocsPerRun(1000, func() {
 		var m Message
 		_ = m.Parse(payload)
 		c := m.ContentIn(stored, "exchange", "key")

@@ -6,11 +6,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"reflect"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
 
+	"warren/internal/costtest"
 	"warren/mq"
 )
 
@@ -129,12 +129,12 @@ func TestParseAllocationIsBounded(t *testing.T) {
 	array := append([]byte{0, 'A'}, binary.BigEndian.AppendUint32(nil, uint32(len(values)))...)
 	for name, entries := range map[string][]byte{"table": fields, "array": append(array, values...)} {
 		b := append(binary.BigEndian.AppendUint32(nil, uint32(len(entries))), entries...)
-		got := allocatedBytes(func() {
+		got := costtest.AllocatedBytes(func() {
 			if _, _, err := Parse(b); err != nil {
 				t.Fatal(err)
 			}
 		})
-		if limit := allocationFactorMax * len(b); got > uint64(limit) {
+		if limit := allocationFactorMax * len(b); got > int64(limit) {
 			t.Errorf("%s: %d bytes allocated for %d bytes of input", name, got, len(b))
 		}
 	}
@@ -165,14 +165,6 @@ func nestedTable(letter byte, n int) []byte {
 // allocationFactorMax is the most that decoding may allocate per input byte: a field of two octets becomes a
 // 32-byte key and value.
 const allocationFactorMax = 24
-
-func allocatedBytes(f func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	f()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
-}
 
 func unhex(t testing.TB, s string) []byte {
 	t.Helper()

@@ -205,7 +205,7 @@ func TestMatchingDoesNotAllocate(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, matches := sampleMessage(), false
-	if allocations := testing.AllocsPerRun(10, func() { matches = f.Matches(m) }); allocations != 0 || !matches {
+	if allocations := testing.AllocsPerRun(1000, func() { matches = f.Matches(m) }); allocations != 0 || !matches {
 		t.Errorf("%v allocations, matches = %v", allocations, matches)
 	}
 }

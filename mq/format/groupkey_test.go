@@ -23,7 +23,7 @@ func TestGroupKeyIgnoresTheType(t *testing.T) {
 			if key, ok := GroupKey(c, "k", &scratch); string(key) != want || ok != (want != "") {
 				t.Errorf("GroupKey of %T %v = %q, %v, want %q", v, v, key, ok, want)
 			}
-			if n := testing.AllocsPerRun(10, func() { GroupKey(c, "k", &scratch) }); n > 0 {
+			if n := testing.AllocsPerRun(1000, func() { GroupKey(c, "k", &scratch) }); n > 0 {
 				t.Errorf("GroupKey of %T allocates %v times", v, n)
 			}
 			if key, ok := GroupKey(c, "absent", &scratch); ok {

@@ -63,7 +63,7 @@ func TestPlainMessageHasNoHeaders(t *testing.T) {
 		t.Errorf("got %+v with the key %q", p, c.RoutingKey())
 	}
 	scratch := make([]byte, 0, 8)
-	if n := testing.AllocsPerRun(10, func() { m.AppendProperties(scratch) }); n > 0 {
+	if n := testing.AllocsPerRun(1000, func() { m.AppendProperties(scratch) }); n > 0 {
 		t.Errorf("AppendProperties allocates %v times", n)
 	}
 }

@@ -90,7 +90,7 @@ func TestMalformedInput(t *testing.T) {
 func TestMessagePathDoesNotAllocate(t *testing.T) {
 	var p Parser
 	buf := make([]byte, 0, 256)
-	allocs := testing.AllocsPerRun(10, func() {
+	allocs := testing.AllocsPerRun(1000, func() {
 		_, _, err1 := p.Parse((&Transfer{DeliveryID: Some(1000), DeliveryTag: []byte("tag")}).Append(buf))
 		_, _, err2 := p.Parse((&Disposition{Last: 9, State: State{Kind: Accepted}}).Append(buf))
 		_, _, err3 := p.Parse((&Flow{Handle: Some(1)}).Append(buf))

@@ -62,7 +62,7 @@ func TestValidate(t *testing.T) {
 
 func TestDecodingDoesNotAllocate(t *testing.T) {
 	b := sampleMap()
-	allocs := testing.AllocsPerRun(10, func() {
+	allocs := testing.AllocsPerRun(1000, func() {
 		if v := ValueOf(b); Validate(v) != nil || !v.Lookup("symbols").HasSymbol("a") {
 			t.Error("decoding failed")
 		}

@@ -8,7 +8,6 @@ import (
 	"hash/crc32"
 	"io"
 	"iter"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 
+	"warren/internal/costtest"
 	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/amqp10"
@@ -172,14 +172,6 @@ func TestUnpackingStopsAtLimit(t *testing.T) {
 	}
 }
 
-func liveHeapBytes() int64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.GC() // empties the libraries' pools
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
-}
-
 // A reader can stay paused inside Contents while its consumer has no credit. It must not retain a decoder
 // then, because even a tiny sub-batch can require megabytes to decode.
 func TestIdleReaderDoesNotRetainDecoder(t *testing.T) {
@@ -193,7 +185,7 @@ func TestIdleReaderDoesNotRetainDecoder(t *testing.T) {
 		if codec == codecZstd {
 			compressed = largeWindowFrame
 		}
-		c, before := makeChunk(chunk.Wire, makeSubBatch(codec, 2, 0, compressed)), liveHeapBytes()
+		c, before := makeChunk(chunk.Wire, makeSubBatch(codec, 2, 0, compressed)), costtest.LiveHeapBytes()
 		for range readers {
 			next, stop := iter.Pull2(u.Contents(c, "s", messageBytesLimit))
 			defer stop()
@@ -201,7 +193,7 @@ func TestIdleReaderDoesNotRetainDecoder(t *testing.T) {
 				t.Fatalf("codec %d: first message = %q, want the body a", codec, content)
 			}
 		}
-		if bytesPerReader := (liveHeapBytes() - before) / readers; bytesPerReader > bytesMax {
+		if bytesPerReader := (costtest.LiveHeapBytes() - before) / readers; bytesPerReader > bytesMax {
 			t.Errorf("codec %d: each reader of a sub-batch of %d bytes keeps %d bytes", codec, len(compressed), bytesPerReader)
 		}
 	}
@@ -211,7 +203,7 @@ func TestIdleReaderRetainsOneWindow(t *testing.T) {
 	const readers, messages = 3, 60
 	data := bytes.Repeat(encodeMessages(strings.Repeat("a", windowBytes/10)), messages)
 	c := makeChunk(chunk.Wire, makeSubBatch(codecSnappy, messages, 0, compress(t, codecSnappy, data)))
-	u, before := NewUnpacker(), liveHeapBytes()
+	u, before := NewUnpacker(), costtest.LiveHeapBytes()
 	for range readers {
 		next, stop := iter.Pull2(u.Contents(c, "s", 16<<20))
 		defer stop()
@@ -219,7 +211,7 @@ func TestIdleReaderRetainsOneWindow(t *testing.T) {
 			t.Fatalf("body has %d bytes, want a tenth of the window", len(content.Body()))
 		}
 	}
-	if bytesPerReader := (liveHeapBytes() - before) / readers; bytesPerReader > 3*windowBytes {
+	if bytesPerReader := (costtest.LiveHeapBytes() - before) / readers; bytesPerReader > 3*windowBytes {
 		t.Errorf("each reader keeps %d bytes, want at most three windows", bytesPerReader)
 	}
 }
