@@ -37,16 +37,34 @@ func TestReleasedNamesStillExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range strings.Fields(string(text)) {
+	released := strings.Fields(string(text))
+	for _, name := range released {
 		if !current[name] {
 			t.Errorf("%s was released and is gone; keep it, and mark it as deprecated", name)
 		}
 	}
 	if os.Getenv("UPDATE_API") != "" && !t.Failed() {
-		if err := os.WriteFile(releasedFile, []byte(strings.Join(slices.Sorted(maps.Keys(current)), "\n")+"\n"), 0o644); err != nil {
+		released = slices.Sorted(maps.Keys(current))
+		if err := os.WriteFile(releasedFile, []byte(strings.Join(released, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
+	recorded := packagesOf(released)
+	for path := range packagesOf(slices.Collect(maps.Keys(current))) {
+		if !recorded[path] {
+			t.Errorf("%s has no name of the stable package %s; record its names with UPDATE_API=1", releasedFile, path)
+		}
+	}
+}
+
+// packagesOf returns the set of packages that the names belong to.
+func packagesOf(names []string) map[string]bool {
+	paths := map[string]bool{}
+	for _, name := range names {
+		path, _, _ := strings.Cut(name, ".")
+		paths[path] = true
+	}
+	return paths
 }
 
 // api is a set of names such as node.Run and node/settings.Config.DataDir.
@@ -105,6 +123,9 @@ func isUnstable(p *types.Package) bool {
 
 // The program is a module of its own, so it cannot import internal packages.
 func TestEmbeddingProgramRunsNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: links a whole node")
+	}
 	root, dir := doctest.Root(t), t.TempDir()
 	read := func(path string) string {
 		b, err := os.ReadFile(path)
