@@ -27,6 +27,12 @@ func BaseRevision(t testing.TB) string {
 	if rev := os.Getenv(FromEnv); rev != "" {
 		return rev
 	}
+	return ReleasedRevision(t)
+}
+
+// ReleasedRevision returns the last released revision.
+func ReleasedRevision(t testing.TB) string {
+	t.Helper()
 	b, err := os.ReadFile(filepath.Join(doctest.Root(t), releasedRevisionFile))
 	if err != nil {
 		t.Fatal(err)
@@ -34,15 +40,31 @@ func BaseRevision(t testing.TB) string {
 	return strings.TrimSpace(string(b))
 }
 
+// RequireRevision ends the test if a revision is missing. It skips the test in a shallow clone or a source
+// archive, and fails it in a full clone.
+func RequireRevision(t testing.TB, rev string) {
+	t.Helper()
+	root := doctest.Root(t)
+	if _, err := os.Stat(filepath.Join(root, ".git")); errors.Is(err, fs.ErrNotExist) {
+		t.Skipf("revision %s is not available outside a Git clone", rev)
+	}
+	out, err := exec.Command("git", "-C", root, "rev-parse", "--verify", rev+"^{commit}").CombinedOutput()
+	if err == nil {
+		return
+	}
+	shallow, shallowErr := exec.Command("git", "-C", root, "rev-parse", "--is-shallow-repository").Output()
+	if shallowErr == nil && strings.TrimSpace(string(shallow)) == "true" {
+		t.Skipf("revision %s is not in this shallow clone; git fetch --unshallow gets it", rev)
+	}
+	t.Fatalf("find revision %s: %v\n%s", rev, err, out)
+}
+
 // BuildRevision builds a revision of this repository, after applying edits to its Go files, and returns the
-// binary's path. The test is skipped if the revision is missing, as in a shallow clone.
+// binary's path. A missing revision ends the test, as in RequireRevision.
 func BuildRevision(t testing.TB, rev string, edits ...func(string) string) string {
 	t.Helper()
 	Binary(t) // skips the test with -short
-	git := exec.Command("git", "rev-parse", "--verify", "--quiet", rev+"^{commit}")
-	if err := git.Run(); err != nil {
-		t.Skipf("revision %s is not in this clone; git fetch --unshallow gets it", rev)
-	}
+	RequireRevision(t, rev)
 	dir := t.TempDir()
 	archive := exec.Command("git", "-C", doctest.Root(t), "archive", rev)
 	unpack := exec.Command("tar", "-x", "-C", dir)
@@ -63,8 +85,11 @@ func BuildRevision(t testing.TB, rev string, edits ...func(string) string) strin
 		rewriteGoFiles(t, dir, edit)
 	}
 	exe := filepath.Join(dir, "warren-"+rev)
-	compile := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", exe, "./cmd/warren") // -trimpath shares the build cache between directories
+	// CI builds the working tree with the same settings, so unchanged packages come from the build cache.
+	// -trimpath makes the cache independent of the directory.
+	compile := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", exe, "./cmd/warren")
 	compile.Dir = dir
+	compile.Env = append(compile.Environ(), "CGO_ENABLED=0")
 	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("build revision %s: %v\n%s", rev, err, out)
 	}
