@@ -1,4 +1,4 @@
-package oncetest
+package scenarios
 
 import (
 	"bytes"

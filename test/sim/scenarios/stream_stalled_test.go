@@ -1,28 +1,19 @@
-package streamgroup
+package scenarios
 
 import (
-	"runtime"
 	"testing"
 	"time"
 
 	"warren/frontend/stream/wire"
+	"warren/internal/costtest"
 	"warren/mq"
 	"warren/mq/chunk"
 )
 
-// liveBytes returns the size of the live heap. It runs the garbage collector twice, which also frees pooled
-// buffers.
-func liveBytes() int64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
-}
-
+// Subscriptions that kept their buffers of 256 KiB would retain 16 MiB. Without them, the heap grows by about 1 MiB.
 func TestStalledSubscriptionsFreeTheirBuffers(t *testing.T) {
 	const subscriptions, chunks = 64, 4
-	simulate(t, 1, func(f *fixture) {
+	simulateStreams(t, 1, func(f *streamFixture) {
 		c := f.connect(1)
 		must(c.Call(&wire.Create{Stream: "s"}))
 		must(c.Call(&wire.DeclarePublisher{Stream: "s"}))
@@ -33,10 +24,10 @@ func TestStalledSubscriptionsFreeTheirBuffers(t *testing.T) {
 		for id := range uint8(subscriptions) {
 			must(c.Call(&wire.Subscribe{Subscription: id, Stream: "s", Offset: wire.OffsetSpec{Type: wire.OffsetFirst}}))
 		}
-		baseline, nextOffsets := liveBytes(), [subscriptions]uint64{}
+		baseline, nextOffsets := costtest.LiveHeapBytes(), [subscriptions]uint64{}
 		checkStalledMemory := func(cause string) {
 			<-time.After(10 * time.Second)
-			if growth := liveBytes() - baseline; growth > 4<<20 {
+			if growth := costtest.LiveHeapBytes() - baseline; growth > 4<<20 {
 				t.Errorf("subscriptions stalled for lack of %s retain %d KiB, want at most 4 MiB", cause, growth>>10)
 			}
 		}

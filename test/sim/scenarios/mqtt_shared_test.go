@@ -1,4 +1,4 @@
-package mqttdelivery
+package scenarios
 
 import (
 	"fmt"
@@ -16,8 +16,8 @@ const (
 )
 
 func TestSharedSubscriptionIsFairAcrossNodes(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
-		members := []*client{f.connect(1), f.connect(2, version311), f.resume(3, "c")}
+	simulateMQTT(t, 3, func(f *mqttFixture) {
+		members := []*mqttClient{f.connect(1), f.connect(2, version311), f.resume(3, "c")}
 		for _, c := range members {
 			checkEqual(t, "SUBACK", c.trySubscribe(0, wire.Subscription{Filter: sharedFilter, QoS: 2}), []wire.Reason{wire.GrantedQoS1})
 		}
@@ -39,7 +39,7 @@ func TestSharedSubscriptionIsFairAcrossNodes(t *testing.T) {
 }
 
 func TestSharedMessagesPassToRemainingMember(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateMQTT(t, 3, func(f *mqttFixture) {
 		first := f.resume(1, "c").subscribe(sharedFilter, 1)
 		f.connect(2).publish(message("a/b", "m", 1))
 		first.expect("a/b=m q1")
@@ -53,7 +53,7 @@ func TestSharedMessagesPassToRemainingMember(t *testing.T) {
 }
 
 func TestSharedAndOrdinarySubscriptionsAreIndependent(t *testing.T) {
-	forEachKind(t, func(f *fixture, open func(...option) *client) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		c, p := open(), f.connect(1)
 		c.trySubscribe(1, wire.Subscription{Filter: sharedFilter, QoS: 1})
 		c.trySubscribe(2, wire.Subscription{Filter: "a/+", QoS: 1})
@@ -70,7 +70,7 @@ func TestSharedAndOrdinarySubscriptionsAreIndependent(t *testing.T) {
 }
 
 func TestSharedQueueLastsAsLongAsItsSessions(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		p := f.connect(1)
 		f.connect(1).subscribe(sharedFilter, 1).leave()
 		f.expectQueues()
@@ -89,7 +89,7 @@ func TestSharedQueueLastsAsLongAsItsSessions(t *testing.T) {
 }
 
 func TestSharedQueueOfEndedSessionsIsSwept(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateMQTT(t, 3, func(f *mqttFixture) {
 		f.connect(3).subscribe(sharedFilter, 1)
 		f.resume(3, "c").subscribe(sharedFilter, 1)
 		f.Kill(3)
@@ -103,8 +103,8 @@ func TestSharedQueueOfEndedSessionsIsSwept(t *testing.T) {
 
 // Each client that finds no member deletes the queue, possibly while another is about to consume from it.
 func TestConcurrentFirstMembersShareOneQueue(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
-		var members []*client
+	simulateMQTT(t, 3, func(f *mqttFixture) {
+		var members []*mqttClient
 		for i := range 12 {
 			members = append(members, f.connect(i%3+1))
 		}

@@ -1,4 +1,4 @@
-package linktest
+package scenarios
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/node"
+	"warren/test/sim/linktest"
 )
 
 func TestCutAndRepairBetweenClusters(t *testing.T) {
@@ -18,7 +19,7 @@ func TestCutAndRepairBetweenClusters(t *testing.T) {
 			dial = cfg.Network.Dial
 		}
 	}
-	RunWith(t, []int{1, 3}, captureDialer, func(t *testing.T, c []*Cluster) {
+	linktest.RunWith(t, []int{1, 3}, captureDialer, func(t *testing.T, c []*linktest.Cluster) {
 		client := http.Client{Timeout: time.Second, Transport: &http.Transport{
 			DisableKeepAlives: true,
 			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -43,10 +44,10 @@ func TestCutAndRepairBetweenClusters(t *testing.T) {
 		}
 
 		c[1].DeclareQueue("q", nil)
-		c[1].Publish("", "q", Numbered(3)...)
+		c[1].Publish("", "q", linktest.Numbered(3)...)
 		c[1].Kill(c[1].NodeNamed("node2"))()
-		c[1].check(c[1].Heal())
-		if got := Bodies(c[1].Drain("q", 3)); !slices.Equal(got, Numbered(3)) || c[0].Ready("q") != -1 {
+		check(t, c[1].Heal())
+		if got := linktest.Bodies(c[1].Drain("q", 3)); !slices.Equal(got, linktest.Numbered(3)) || c[0].Ready("q") != -1 {
 			t.Errorf("got messages %q and a ready count of %d in the other cluster; want 3 messages and -1 (no such queue)", got, c[0].Ready("q"))
 		}
 	})

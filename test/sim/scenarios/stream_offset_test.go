@@ -1,4 +1,4 @@
-package streamgroup
+package scenarios
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ import (
 // a brief isolation of the first node delays the store.
 func TestOffsetVisibleAfterConsumerLeaves(t *testing.T) {
 	for _, leaveRequest := range []wire.Request{&wire.Unsubscribe{}, &wire.Close{Code: wire.OK}} {
-		simulate(t, 3, func(f *fixture) {
+		simulateStreams(t, 3, func(f *streamFixture) {
 			_, second, third := f.createSuperStream()
 			c, successor := f.connect(second), f.connect(third)
 			must(c.Call(&wire.Subscribe{Stream: "s-1", Offset: wire.OffsetSpec{Type: wire.OffsetNext}}))

@@ -1,4 +1,4 @@
-package streamgroup
+package scenarios
 
 import (
 	"strconv"
@@ -16,7 +16,8 @@ import (
 // A new publisher queries the last stored sequence and continues after it. It must lose no message when
 // entries that the previous publisher left on an isolated node arrive later.
 func TestLateEntriesAreFenced(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	skipIfShort(t, "simulates 90 s of three nodes")
+	simulateStreams(t, 3, func(f *streamFixture) {
 		_, second, third := f.createSuperStream()
 		send := func(c *wire.Client, id uint64, text string) {
 			must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte(text))}}}))
@@ -73,7 +74,7 @@ func TestLateEntriesAreFenced(t *testing.T) {
 // isolateWithPendingEntries isolates a node that holds uncommitted messages with the publishing IDs 2 to 4
 // from the publisher named "p". The isolation lasts another 30 seconds. It returns a client that is connected
 // to another node, and the stream's leader, which is the remaining one.
-func (f *fixture) isolateWithPendingEntries() (_ *wire.Client, leader int) {
+func (f *streamFixture) isolateWithPendingEntries() (_ *wire.Client, leader int) {
 	leader, second, third := f.createSuperStream()
 	oldClient, socket := f.login(second, "guest")
 	must(oldClient.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
@@ -98,7 +99,7 @@ func querySequence(c *wire.Client) uint64 {
 
 // The Go client queries the sequence first, and continues after it once the declaration has succeeded.
 func TestDeclareFailsAfterStaleSequence(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateStreams(t, 3, func(f *streamFixture) {
 		c, leader := f.isolateWithPendingEntries()
 		declare := &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}
 		<-time.After(29 * time.Second)
@@ -115,7 +116,7 @@ func TestDeclareFailsAfterStaleSequence(t *testing.T) {
 // A proxy or a retransmission can deliver the frames of a dead connection after the publisher has
 // reconnected.
 func TestLateFramesOnSameNodeAreFenced(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateStreams(t, 1, func(f *streamFixture) {
 		publish := func(id uint64) *wire.Publish {
 			return &wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte("m"))}}}
 		}
@@ -135,7 +136,8 @@ func TestLateFramesOnSameNodeAreFenced(t *testing.T) {
 }
 
 func TestFenceOutlastsOtherReferences(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	skipIfShort(t, "simulates 90 s of three nodes")
+	simulateStreams(t, 3, func(f *streamFixture) {
 		c, _ := f.isolateWithPendingEntries()
 		must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 		for i := range 1100 {
@@ -150,7 +152,7 @@ func TestFenceOutlastsOtherReferences(t *testing.T) {
 // Simultaneous declarations get the same epoch from the leader. If both stayed valid, the messages of
 // one publisher would be confirmed and dropped as duplicates of the other's.
 func TestSimultaneousDeclarationsLeaveOnePublisher(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateStreams(t, 3, func(f *streamFixture) {
 		_, second, _ := f.createSuperStream()
 		clients := []*wire.Client{f.connect(second), f.connect(second)}
 		var declarations sync.WaitGroup

@@ -1,4 +1,4 @@
-package mqttdelivery
+package scenarios
 
 import (
 	"encoding/json"
@@ -13,7 +13,7 @@ import (
 
 func TestDeliveriesContinueAfterKillOfAnyNode(t *testing.T) {
 	for home := 1; home <= 3; home++ {
-		simulate(t, 3, func(f *fixture) {
+		simulateMQTT(t, 3, func(f *mqttFixture) {
 			other := home%3 + 1
 			c := f.resume(home, "c").subscribe("a", 2)
 			f.connect(other).publish(message("a", "done", 2), message("a", "released", 2), message("a", "one", 1), message("a", "two", 2))
@@ -35,7 +35,7 @@ func TestDeliveriesContinueAfterKillOfAnyNode(t *testing.T) {
 
 // A client that follows the protocol gets each message once, wherever its connection or a node fails.
 func TestExactlyOnceUnderFailures(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateMQTT(t, 3, func(f *mqttFixture) {
 		const count = 300
 		random := rand.New(rand.NewPCG(1, 2))
 		f.resume(1, "c").subscribe("a", 2).leave()
@@ -73,7 +73,7 @@ func TestExactlyOnceUnderFailures(t *testing.T) {
 }
 
 func TestQoSOfBegunDeliverySurvivesChangeOfSubscription(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		c := f.resume(1, "c").subscribe("down", 2).subscribe("up", 1).subscribe("gone", 2)
 		f.connect(1).publish(message("down", "m", 2), message("up", "m", 2), message("gone", "m", 2))
 		c.expect("down=m q2")
@@ -91,7 +91,7 @@ func TestQoSOfBegunDeliverySurvivesChangeOfSubscription(t *testing.T) {
 
 // Link credit withholds the later redeliveries, so the connection that changes the subscription cannot note them.
 func TestQoSOfLargeBegunDeliveriesSurvivesChangeOfSubscription(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		const count = 12
 		c, p := f.resume(1, "c").subscribe("a", 2), f.connect(1)
 		for range count {
@@ -111,7 +111,7 @@ func TestQoSOfLargeBegunDeliveriesSurvivesChangeOfSubscription(t *testing.T) {
 }
 
 func TestOnlyBegunDeliveriesOutliveTheirExpiry(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		c := f.resume(1, "c", with(wire.ReceiveMaximum, 1)).subscribe("a", 2)
 		f.connect(1).publish(expiring(message("a", "begun", 2), 5), expiring(message("a", "expired", 2), 5), message("a", "waiting", 1), message("a", "zero", 0))
 		c.expect("a=begun q2")
@@ -122,7 +122,7 @@ func TestOnlyBegunDeliveriesOutliveTheirExpiry(t *testing.T) {
 }
 
 func TestBegunDeliveryThatBecameTooLargeIsReleased(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		c := f.resume(1, "c").subscribe("a", 2)
 		f.connect(1).publish(message("a", strings.Repeat("x", 200), 2))
 		id := receive[*wire.Publish](c).ID
@@ -131,7 +131,7 @@ func TestBegunDeliveryThatBecameTooLargeIsReleased(t *testing.T) {
 }
 
 func TestPacketIDIsNotReusedWhileInFlight(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		const derivedIDs = 49152
 		c, p := f.resume(1, "c").subscribe("a", 2), f.connect(1)
 		p.publish(message("a", "first", 2))
@@ -152,18 +152,18 @@ func TestPacketIDIsNotReusedWhileInFlight(t *testing.T) {
 	})
 }
 
-func (f *fixture) metadataIndex() uint64 {
+func (f *mqttFixture) metadataIndex() uint64 {
 	var groups []struct {
 		ID          uint64
 		CommitIndex uint64 `json:"commit_index"`
 	}
-	must(0, json.Unmarshal(f.request("GET", "warren/groups", ""), &groups))
+	must(0, json.Unmarshal(f.mustRequest("GET", "warren/groups", ""), &groups))
 	checkEqual(f.t, "first group", groups[0].ID, 0)
 	return groups[0].CommitIndex
 }
 
 func TestManySubscriptionsAreStored(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		var subscriptions []wire.Subscription
 		var filters []string
 		for i := range 1000 {
@@ -181,7 +181,7 @@ func TestManySubscriptionsAreStored(t *testing.T) {
 }
 
 func TestResumeAndRepeatedSubscribeChangeNoMetadata(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		subscriptions := []wire.Subscription{{Filter: "a.b/+", QoS: 2, NoLocal: true, RetainHandling: 1}, {Filter: "$share/g/a", QoS: 1}}
 		c := f.resume(1, "c")
 		c.trySubscribe(7, subscriptions...)
@@ -194,7 +194,7 @@ func TestResumeAndRepeatedSubscribeChangeNoMetadata(t *testing.T) {
 }
 
 func TestLongClientIDsHaveTheirOwnQueues(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		prefix := strings.Repeat("é", 200)
 		f.resume(1, prefix+"a").subscribe("a", 1).leave()
 		f.resume(1, prefix+"b").subscribe("b", 1).leave()
@@ -206,9 +206,9 @@ func TestLongClientIDsHaveTheirOwnQueues(t *testing.T) {
 }
 
 func TestDeletionOfQueueEndsSession(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		c := f.resume(1, "c").subscribe("a", 1)
-		f.request("DELETE", queuePath("mqtt-subscription-cqos1"), "")
+		f.mustRequest("DELETE", queuePath("mqtt-subscription-cqos1"), "")
 		c.expectDisconnect(wire.AdministrativeAction)
 		c = f.resume(1, "c")
 		checkEqual(t, "Session Present", c.connack.SessionPresent, false)
@@ -216,23 +216,23 @@ func TestDeletionOfQueueEndsSession(t *testing.T) {
 		f.connect(1).publish(message("a", "m", 1))
 		c.expectOnly("a=m q1")
 		c.leave()
-		f.request("DELETE", queuePath("mqtt-subscription-cqos1"), "")
+		f.mustRequest("DELETE", queuePath("mqtt-subscription-cqos1"), "")
 		checkEqual(t, "Session Present", f.resume(1, "c").connack.SessionPresent, false)
 	})
 }
 
 // publishAMQP publishes a message without MQTT's header.
-func (f *fixture) publishAMQP(exchange, key, payload string, deliveryMode int) {
-	f.request("POST", "exchanges/%2f/"+exchange+"/publish",
+func (f *mqttFixture) publishAMQP(exchange, key, payload string, deliveryMode int) {
+	f.mustRequest("POST", "exchanges/%2f/"+exchange+"/publish",
 		fmt.Sprintf(`{"routing_key":%q,"payload":%q,"payload_encoding":"string","properties":{"delivery_mode":%d}}`, key, payload, deliveryMode))
 }
 
 func TestImportedSession(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		for qos, key := range []string{"zero.*", "one.#"} {
 			name := fmt.Sprint("mqtt-subscription-cqos", qos)
-			f.request("PUT", queuePath(name), `{"durable":true,"arguments":{"x-expires":86400000}}`)
-			f.request("POST", "bindings/%2f/e/amq.topic/q/"+name,
+			f.mustRequest("PUT", queuePath(name), `{"durable":true,"arguments":{"x-expires":86400000}}`)
+			f.mustRequest("POST", "bindings/%2f/e/amq.topic/q/"+name,
 				fmt.Sprintf(`{"routing_key":%[1]q,"arguments":{"x-binding-key":%[1]q,"x-mqtt-subscription-opts":{"qos":%d}}}`, key, qos))
 		}
 		f.publishAMQP("amq.topic", "zero.a", "old", 2)
@@ -252,13 +252,13 @@ func TestImportedSession(t *testing.T) {
 }
 
 // leaveSecret leaves a session that has a message for each of two subscriptions.
-func (f *fixture) leaveSecret() {
+func (f *mqttFixture) leaveSecret() {
 	f.resume(1, "c").subscribe("secret/a", 1).subscribe("open/a", 1).leave()
 	f.connect(1).publish(message("secret/a", "m", 1), message("open/a", "m", 1))
 }
 
 func TestResumeWithoutPermissionIsRefused(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		f.addUser("topics", ".*", `^open\.`)
 		f.addUser("queues", "^$", ".*")
 		f.leaveSecret()
@@ -270,7 +270,7 @@ func TestResumeWithoutPermissionIsRefused(t *testing.T) {
 }
 
 func TestResumeWithoutPermissionGetsOnlyPermittedMessages(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		f.addUser("ann", ".*", `^open\.`)
 		f.leaveSecret()
 		f.resume(1, "c", as("ann")).expectOnly("open/a=m q1")
@@ -278,7 +278,7 @@ func TestResumeWithoutPermissionGetsOnlyPermittedMessages(t *testing.T) {
 }
 
 func TestRefusedResumeKeepsExpiry(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		f.addUser("ann", ".*", `^open\.`)
 		f.leaveSecret()
 		withoutExpiry := func(p *wire.Connect) { p.Properties = nil }

@@ -1,4 +1,4 @@
-package mqttdelivery
+package scenarios
 
 import (
 	"encoding/json"
@@ -8,17 +8,12 @@ import (
 	"os"
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"warren/frontend/mqtt/mqtttest"
 	"warren/frontend/mqtt/wire"
-	"warren/internal/simtime"
 	"warren/node"
-	testclient "warren/test/harness/client"
-	"warren/test/sim/cluster"
-	"warren/test/sim/network"
 )
 
 // Both durations are in simulated time.
@@ -29,49 +24,25 @@ const (
 
 const mqttPort = 1883
 
-// fixture is a cluster of real nodes on a simulated network.
-type fixture struct {
-	*cluster.Cluster
-	t       *testing.T
+// mqttFixture is a cluster that accepts MQTT clients.
+type mqttFixture struct {
+	*fixture
 	clients int // transient clients so far
 }
 
-func simulate(t *testing.T, nodes int, test func(*fixture), configure ...func(*node.Config)) {
-	simtime.Test(t, func(t *testing.T) {
-		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
-			cfg.MQTT.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", mqttPort), 1)
-			cfg.Network.(*network.Host).SetWindow(mqttPort, 64<<10)
-			for _, change := range configure {
-				change(cfg)
-			}
-		}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() {
-			if c.Stop(); t.Failed() || strings.Contains(c.Log(), "panic") {
-				t.Error(c.Log())
-			}
-		}()
-		test(&fixture{Cluster: c, t: t})
-	})
+func simulateMQTT(t *testing.T, nodes int, test func(*mqttFixture), configure ...func(*node.Config)) {
+	listen := func(cfg *node.Config) { cfg.MQTT.Listen = openPort(cfg, mqttPort) }
+	simulate(t, nodes, func(f *fixture) { test(&mqttFixture{fixture: f}) }, slices.Insert(configure, 0, listen)...)
 }
 
 // forEachKind runs a test on one node, with a transient and with a persistent subscriber.
-func forEachKind(t *testing.T, test func(f *fixture, open func(...option) *client), configure ...func(*node.Config)) {
+func forEachKind(t *testing.T, test func(f *mqttFixture, open func(...option) *mqttClient), configure ...func(*node.Config)) {
 	t.Run("transient", func(t *testing.T) {
-		simulate(t, 1, func(f *fixture) { test(f, func(o ...option) *client { return f.connect(1, o...) }) }, configure...)
+		simulateMQTT(t, 1, func(f *mqttFixture) { test(f, func(o ...option) *mqttClient { return f.connect(1, o...) }) }, configure...)
 	})
 	t.Run("persistent", func(t *testing.T) {
-		simulate(t, 1, func(f *fixture) { test(f, func(o ...option) *client { return f.resume(1, "c", o...) }) }, configure...)
+		simulateMQTT(t, 1, func(f *mqttFixture) { test(f, func(o ...option) *mqttClient { return f.resume(1, "c", o...) }) }, configure...)
 	})
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }
 
 func checkEqual[T any](t *testing.T, what string, got, want T) {
@@ -81,18 +52,11 @@ func checkEqual[T any](t *testing.T, what string, got, want T) {
 	}
 }
 
-// request calls the HTTP API of node 1, and returns the response's body.
-func (f *fixture) request(method, path, body string) []byte {
-	f.t.Helper()
-	web, base := f.HTTP(1)
-	return []byte(testclient.Guest(base).WithClient(web).Must(f.t, method, "/api/"+path, body))
-}
-
 // list returns one field of each object in a list of the HTTP API.
-func (f *fixture) list(path, field string) (values []string) {
+func (f *mqttFixture) list(path, field string) (values []string) {
 	f.t.Helper()
 	var objects []map[string]any
-	must(0, json.Unmarshal(f.request("GET", path, ""), &objects))
+	must(0, json.Unmarshal(f.mustRequest("GET", path, ""), &objects))
 	for _, o := range objects {
 		values = append(values, fmt.Sprint(o[field]))
 	}
@@ -100,7 +64,7 @@ func (f *fixture) list(path, field string) (values []string) {
 	return values
 }
 
-func (f *fixture) expectQueues(want ...string) {
+func (f *mqttFixture) expectQueues(want ...string) {
 	f.t.Helper()
 	checkEqual(f.t, "queues", f.list("queues", "name"), want)
 }
@@ -122,24 +86,23 @@ func cleanStart(p *wire.Connect) { p.CleanStart = true }
 func version311(p *wire.Connect) { p.Version, p.Properties = wire.V311, nil }
 
 // dial sends a CONNECT, and returns a client that has the CONNACK.
-func (f *fixture) dial(node int, p *wire.Connect, options []option) (*client, error) {
+func (f *mqttFixture) dial(node int, p *wire.Connect, options []option) (*mqttClient, error) {
 	p.Version, p.HasUser, p.HasPassword, p.User, p.Password = wire.V5, true, true, "guest", "guest"
 	for _, o := range options {
 		o(p)
 	}
-	conn, err := f.Dial(f.t.Context(), node, mqttPort)
+	conn, err := f.dialPort(node, mqttPort)
 	if err != nil {
 		return nil, err
 	}
-	f.t.Cleanup(func() { conn.Close() })
 	conn.SetReadDeadline(time.Now().Add(waitTimeout))
-	c := &client{Client: mqtttest.New(conn, p.Version), t: f.t}
+	c := &mqttClient{Client: mqtttest.New(conn, p.Version), t: f.t}
 	c.connack, err = c.Connect(p)
 	return c, err
 }
 
 // connect starts a transient session.
-func (f *fixture) connect(node int, options ...option) *client {
+func (f *mqttFixture) connect(node int, options ...option) *mqttClient {
 	f.clients++
 	c := must(f.dial(node, &wire.Connect{ClientID: fmt.Sprint("t", f.clients), CleanStart: true}, options))
 	checkEqual(f.t, "CONNACK", c.connack.Reason, wire.Success)
@@ -147,12 +110,12 @@ func (f *fixture) connect(node int, options ...option) *client {
 }
 
 // tryResume starts or resumes a persistent session. The CONNACK may be a refusal.
-func (f *fixture) tryResume(node int, id string, options ...option) (*client, error) {
+func (f *mqttFixture) tryResume(node int, id string, options ...option) (*mqttClient, error) {
 	return f.dial(node, &wire.Connect{ClientID: id, Properties: wire.Properties(nil).WithInt(wire.SessionExpiryInterval, 3600)}, options)
 }
 
 // resume repeats tryResume while the cluster is unavailable.
-func (f *fixture) resume(node int, id string, options ...option) *client {
+func (f *mqttFixture) resume(node int, id string, options ...option) *mqttClient {
 	f.t.Helper()
 	for deadline := time.Now().Add(waitTimeout); ; <-time.After(100 * time.Millisecond) {
 		c, err := f.tryResume(node, id, options...)
@@ -165,16 +128,16 @@ func (f *fixture) resume(node int, id string, options ...option) *client {
 	}
 }
 
-// client fails the test if the server does not send what the test expects.
-type client struct {
+// mqttClient fails the test if the server does not send what the test expects.
+type mqttClient struct {
 	*mqtttest.Client
 	t       *testing.T
 	connack *wire.Connack
 }
 
-func (c *client) send(packets ...wire.Packet) { must(0, c.Send(packets...)) }
+func (c *mqttClient) send(packets ...wire.Packet) { must(0, c.Send(packets...)) }
 
-func receive[P wire.Packet](c *client) P {
+func receive[P wire.Packet](c *mqttClient) P {
 	c.t.Helper()
 	c.Conn.SetReadDeadline(time.Now().Add(waitTimeout))
 	p, err := mqtttest.Expect[P](c.Client)
@@ -185,7 +148,7 @@ func receive[P wire.Packet](c *client) P {
 }
 
 // trySubscribe returns the reason codes. id is the subscription identifier, or 0.
-func (c *client) trySubscribe(id uint32, subscriptions ...wire.Subscription) []wire.Reason {
+func (c *mqttClient) trySubscribe(id uint32, subscriptions ...wire.Subscription) []wire.Reason {
 	c.t.Helper()
 	p := &wire.Subscribe{ID: 1, Subscriptions: subscriptions}
 	if id != 0 {
@@ -195,13 +158,13 @@ func (c *client) trySubscribe(id uint32, subscriptions ...wire.Subscription) []w
 	return receive[*wire.Suback](c).Reasons
 }
 
-func (c *client) subscribe(filter string, qos uint8) *client {
+func (c *mqttClient) subscribe(filter string, qos uint8) *mqttClient {
 	c.t.Helper()
 	checkEqual(c.t, "SUBACK", c.trySubscribe(0, wire.Subscription{Filter: filter, QoS: qos}), []wire.Reason{wire.Reason(qos)})
 	return c
 }
 
-func (c *client) unsubscribe(filters ...string) []wire.Reason {
+func (c *mqttClient) unsubscribe(filters ...string) []wire.Reason {
 	c.t.Helper()
 	c.send(&wire.Unsubscribe{ID: 1, Filters: filters})
 	return receive[*wire.Unsuback](c).Reasons
@@ -218,7 +181,7 @@ func retained(topic, payload string, qos uint8) *wire.Publish {
 }
 
 // publish sends up to 100 messages at a time, and completes their flows.
-func (c *client) publish(messages ...*wire.Publish) {
+func (c *mqttClient) publish(messages ...*wire.Publish) {
 	c.t.Helper()
 	for batch := range slices.Chunk(messages, 100) {
 		var packets []wire.Packet
@@ -242,7 +205,7 @@ func (c *client) publish(messages ...*wire.Publish) {
 	}
 }
 
-func (c *client) ack(kind wire.Type, id uint16) { c.send(&wire.Ack{Kind: kind, ID: id}) }
+func (c *mqttClient) ack(kind wire.Type, id uint16) { c.send(&wire.Ack{Kind: kind, ID: id}) }
 
 // describe returns a PUBLISH in the form "topic=payload q1 dup retain [identifiers]".
 func describe(p *wire.Publish) string {
@@ -260,21 +223,21 @@ func describe(p *wire.Publish) string {
 }
 
 // expect receives a PUBLISH, and does not acknowledge it.
-func (c *client) expect(want string) *wire.Publish {
+func (c *mqttClient) expect(want string) *wire.Publish {
 	c.t.Helper()
 	p := receive[*wire.Publish](c)
 	checkEqual(c.t, "PUBLISH", describe(p), want)
 	return p
 }
 
-func (c *client) expectPubrel(id uint16) {
+func (c *mqttClient) expectPubrel(id uint16) {
 	c.t.Helper()
 	ack := receive[*wire.Ack](c)
 	checkEqual(c.t, "PUBREL", []any{ack.Kind, ack.ID, ack.Reason}, []any{wire.TypePubrel, id, wire.Success})
 }
 
 // next returns the next packet, or nil after a silence.
-func (c *client) next(silence time.Duration) wire.Packet {
+func (c *mqttClient) next(silence time.Duration) wire.Packet {
 	c.t.Helper()
 	c.Conn.SetReadDeadline(time.Now().Add(silence))
 	p, err := c.Next()
@@ -284,7 +247,7 @@ func (c *client) next(silence time.Duration) wire.Packet {
 	return p
 }
 
-func (c *client) expectNothing() {
+func (c *mqttClient) expectNothing() {
 	c.t.Helper()
 	if p := c.next(quietPeriod); p != nil {
 		c.t.Fatalf("received %v %+v", p.Type(), p)
@@ -292,7 +255,7 @@ func (c *client) expectNothing() {
 }
 
 // answer sends the next step of a delivery.
-func (c *client) answer(p wire.Packet) {
+func (c *mqttClient) answer(p wire.Packet) {
 	c.t.Helper()
 	switch p := p.(type) {
 	case *wire.Publish:
@@ -307,7 +270,7 @@ func (c *client) answer(p wire.Packet) {
 }
 
 // drain completes all deliveries until the server is silent, and describes them.
-func (c *client) drain() (got []string) {
+func (c *mqttClient) drain() (got []string) {
 	c.t.Helper()
 	for p := c.next(quietPeriod); p != nil; p = c.next(quietPeriod) {
 		if c.answer(p); p.Type() == wire.TypePublish {
@@ -317,18 +280,18 @@ func (c *client) drain() (got []string) {
 	return got
 }
 
-func (c *client) expectOnly(want ...string) {
+func (c *mqttClient) expectOnly(want ...string) {
 	c.t.Helper()
 	checkEqual(c.t, "deliveries", c.drain(), want)
 }
 
-func (c *client) expectDisconnect(reason wire.Reason) {
+func (c *mqttClient) expectDisconnect(reason wire.Reason) {
 	c.t.Helper()
 	checkEqual(c.t, "DISCONNECT", receive[*wire.Disconnect](c).Reason, reason)
 }
 
 // leave closes the socket, and gives the server time to notice.
-func (c *client) leave() {
+func (c *mqttClient) leave() {
 	c.Conn.Close()
 	<-time.After(quietPeriod)
 }

@@ -1,4 +1,4 @@
-package streamgroup
+package scenarios
 
 import (
 	"encoding/json"
@@ -17,7 +17,7 @@ const shortWait = 300 * time.Millisecond
 
 // createSuperStream creates the super stream "s". It returns the node that leads partition "s-1", followed by
 // the other two nodes.
-func (f *fixture) createSuperStream() (leader, second, third int) {
+func (f *streamFixture) createSuperStream() (leader, second, third int) {
 	if _, ok := f.ctl("add_super_stream", "s"); !ok {
 		f.t.Fatal("add_super_stream failed")
 	}
@@ -27,7 +27,7 @@ func (f *fixture) createSuperStream() (leader, second, third int) {
 }
 
 func TestActivationOrder(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateStreams(t, 3, func(f *streamFixture) {
 		must(f.connect(1).Call(&wire.Create{Stream: "s"}))
 		f.publish(1, "s")
 		a, b := f.consume("a", 2, "s", "", 0), f.consume("b", 1, "s", "", 0)
@@ -46,7 +46,7 @@ func TestActivationOrder(t *testing.T) {
 }
 
 func TestPartitionIndexSelectsConsumer(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateStreams(t, 3, func(f *streamFixture) {
 		leader, second, third := f.createSuperStream()
 		f.publish(leader, "s-1")
 		f.consume("a", second, "s-1", "s", 10*time.Second)
@@ -65,7 +65,7 @@ func TestPartitionIndexSelectsConsumer(t *testing.T) {
 }
 
 func TestUnresponsiveConsumerReplaced(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateStreams(t, 1, func(f *streamFixture) {
 		f.ctl("add_super_stream", "s")
 		f.consume("a", 1, "s-1", "s", neverRespond)
 		f.expectEvents(shortWait, "a+")
@@ -78,7 +78,7 @@ func TestUnresponsiveConsumerReplaced(t *testing.T) {
 // The previous active consumer's node is slow to commit the stored offset, but the next active consumer must
 // still read that offset.
 func TestSuccessorReadsStoredOffset(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateStreams(t, 3, func(f *streamFixture) {
 		leader, second, third := f.createSuperStream()
 		f.publish(leader, "s-1")
 		f.consume("a", second, "s-1", "s", 0)
@@ -96,9 +96,9 @@ func TestSuccessorReadsStoredOffset(t *testing.T) {
 }
 
 func TestActiveConsumerSurvivesLeaderChange(t *testing.T) {
-	for _, kind := range []fault.Kind{fault.Kill, fault.Isolate, fault.Drain} {
+	for _, kind := range cases(fault.Kill, fault.Isolate, fault.Drain) {
 		t.Run(string(kind), func(t *testing.T) {
-			simulate(t, 3, func(f *fixture) {
+			simulateStreams(t, 3, func(f *streamFixture) {
 				leader, second, third := f.createSuperStream()
 				f.consume("a", third, "s-1", "s", 0)
 				f.expectEvents(shortWait, "a+")
@@ -125,7 +125,10 @@ func TestConsumerOnLostNodeReplaced(t *testing.T) {
 		"isolated leader":   {fault.Isolate, true, 12 * time.Second, "a- b+"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, 3, func(f *fixture) {
+			if c.kind == fault.Isolate {
+				skipIfShort(t, "simulates half a minute of three nodes")
+			}
+			simulateStreams(t, 3, func(f *streamFixture) {
 				leader, lostNode, other := f.createSuperStream()
 				if c.onLeader {
 					lostNode = leader
@@ -146,7 +149,7 @@ func TestConsumerOnLostNodeReplaced(t *testing.T) {
 // The new leader's metadata does not yet list the active consumer's node, and that node cannot report its
 // consumers.
 func TestNewLeaderWaitsForJoinedNode(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateStreams(t, 3, func(f *streamFixture) {
 		const joinedNode, duration = 4, 15 * time.Second
 		leader, lagging, other := f.createSuperStream()
 		f.consume("b", other, "s-1", "s", 0)
@@ -174,7 +177,8 @@ func TestNewLeaderWaitsForJoinedNode(t *testing.T) {
 
 // The new leader has seen the active consumer's node crash, but has missed its restart.
 func TestNewLeaderWaitsForRestartedNode(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	skipIfShort(t, "simulates a minute of three nodes")
+	simulateStreams(t, 3, func(f *streamFixture) {
 		const isolationTime, duration = 16 * time.Second, 15 * time.Second // isolationTime outlasts an election and the wait after it
 		leader, successor, restarted := f.createSuperStream()
 		go f.Inject(fault.Fault{Kind: fault.Kill, Node: restarted - 1, Lasts: 2 * time.Second})
@@ -195,7 +199,7 @@ func TestNewLeaderWaitsForRestartedNode(t *testing.T) {
 // The operator removes a leader that is isolated but still running, while the active consumer on that node
 // still has a lease.
 func TestNewLeaderWaitsForRemovedNode(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateStreams(t, 3, func(f *streamFixture) {
 		lostNode, second, third := f.createSuperStream()
 		f.consume("a", lostNode, "s-1", "", 0)
 		f.expectEvents(shortWait, "a+")

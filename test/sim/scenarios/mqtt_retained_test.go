@@ -1,4 +1,4 @@
-package mqttdelivery
+package scenarios
 
 import (
 	"encoding/json"
@@ -14,7 +14,7 @@ import (
 )
 
 func TestRetainHandling(t *testing.T) {
-	forEachKind(t, func(f *fixture, open func(...option) *client) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		f.connect(1).publish(retained("a/1", "x", 2), retained("a/2", "y", 0), retained("b", "z", 1), retained("$a/1", "hidden", 1))
 		c := open()
 		c.trySubscribe(0, wire.Subscription{Filter: "#", QoS: 2, RetainHandling: 2})
@@ -32,7 +32,7 @@ func TestRetainHandling(t *testing.T) {
 }
 
 func TestRetainedMessageSurvivesKill(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateMQTT(t, 3, func(f *mqttFixture) {
 		f.connect(2).publish(retained("a", "m", 2))
 		id := f.resume(1, "c").subscribe("a", 2).expect("a=m q2 retain").ID
 		f.Kill(1)
@@ -42,7 +42,7 @@ func TestRetainedMessageSurvivesKill(t *testing.T) {
 
 // The values change while a slow reader gets several pages.
 func TestRetainedMessagesOfManyPagesAreNeverStale(t *testing.T) {
-	forEachKind(t, func(f *fixture, open func(...option) *client) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		const count = 3000
 		topic := func(i int) string { return fmt.Sprintf("a/%04d", i) }
 		p, c := f.connect(1), open(with(wire.ReceiveMaximum, 50))
@@ -76,7 +76,7 @@ func TestRetainedMessagesOfManyPagesAreNeverStale(t *testing.T) {
 }
 
 func TestSupersededCopyIsDropped(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		p, c := f.connect(1), f.resume(1, "c", with(wire.ReceiveMaximum, 1)).subscribe("block", 1)
 		p.publish(retained("a/1", "old", 1), retained("a/2", "old", 1), retained("a/3", "old", 1), message("block", "1", 1), message("block", "2", 1))
 		c.expect("block=1 q1")
@@ -87,8 +87,8 @@ func TestSupersededCopyIsDropped(t *testing.T) {
 }
 
 func TestSubscriptionIsRefusedIfQueueCannotTakeRetainedMessages(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
-		f.request("PUT", "policies/%2f/full", `{"pattern":"^mqtt-subscription-","definition":{"max-length":0,"overflow":"reject-publish"}}`)
+	simulateMQTT(t, 1, func(f *mqttFixture) {
+		f.mustRequest("PUT", "policies/%2f/full", `{"pattern":"^mqtt-subscription-","definition":{"max-length":0,"overflow":"reject-publish"}}`)
 		p := f.connect(1)
 		for i := range 200 { // more than the consumer takes at once
 			p.publish(retained(fmt.Sprint("a/", i), "m", 1))
@@ -101,10 +101,10 @@ func TestSubscriptionIsRefusedIfQueueCannotTakeRetainedMessages(t *testing.T) {
 }
 
 func TestAlarmDelaysRetainedMessagesOfPersistentSession(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		setDiskLimit := func(size string) {
 			request := api.Request{Verb: "set_disk_free_limit", VHost: "/", Args: []string{size}}
-			f.request("POST", strings.TrimPrefix(api.ControlPath, "/api/"), string(must(json.Marshal(request))))
+			f.mustRequest("POST", strings.TrimPrefix(api.ControlPath, "/api/"), string(must(json.Marshal(request))))
 		}
 		f.connect(1).publish(retained("a", "m", 1))
 		c := f.resume(1, "c").subscribe("b", 1)
@@ -122,10 +122,10 @@ func TestAlarmDelaysRetainedMessagesOfPersistentSession(t *testing.T) {
 
 // A node copies one large message at a time, so all sessions but one wait and read it again.
 func TestPersistentSessionsGetLargeRetainedMessageInTurn(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		payload := strings.Repeat("x", 300<<10)
 		f.connect(1).publish(retained("a", payload, 1))
-		var clients []*client
+		var clients []*mqttClient
 		for i := range 4 {
 			clients = append(clients, f.resume(1, fmt.Sprint("c", i)).subscribe("a", 1))
 			clients[i].drain()
@@ -142,7 +142,7 @@ func TestPersistentSessionsGetLargeRetainedMessageInTurn(t *testing.T) {
 
 // After a failure, all copies count as redelivered, also those that were never compared with the store.
 func TestSupersededCopyIsDroppedAfterKill(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateMQTT(t, 3, func(f *mqttFixture) {
 		p, c := f.connect(2), f.resume(1, "c", with(wire.ReceiveMaximum, 1)).subscribe("block", 1)
 		p.publish(retained("a/1", "old", 1), retained("a/2", "old", 2), retained("a/3", "old", 1), message("block", "1", 1), message("block", "2", 1))
 		c.expect("block=1 q1")
@@ -156,7 +156,7 @@ func TestSupersededCopyIsDroppedAfterKill(t *testing.T) {
 }
 
 func TestBegunDeliveryOfSupersededCopyIsReleasedAfterKill(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateMQTT(t, 3, func(f *mqttFixture) {
 		p := f.connect(2)
 		p.publish(retained("a", "old", 2))
 		id := f.resume(1, "c").subscribe("a", 2).expect("a=old q2 retain").ID
@@ -167,7 +167,7 @@ func TestBegunDeliveryOfSupersededCopyIsReleasedAfterKill(t *testing.T) {
 }
 
 func TestBegunDeliveryOfSupersededCopyIsRepeated(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		p := f.connect(1)
 		p.publish(retained("a", "old", 1))
 		c := f.resume(1, "c").subscribe("a", 1)

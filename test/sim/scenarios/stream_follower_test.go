@@ -1,4 +1,4 @@
-package streamgroup
+package scenarios
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 // follower of the commit only after 500 ms or more.
 func TestFollowerDeliversLastMessagePromptly(t *testing.T) {
 	for node := 1; node <= 3; node++ {
-		simulate(t, 3, func(f *fixture) {
+		simulateStreams(t, 3, func(f *streamFixture) {
 			must(f.connect(1).Call(&wire.Create{Stream: "s"}))
 			<-time.After(10 * time.Second) // waits for the new groups to balance their leaders, and for earlier leases to expire
 			f.publish(1, "s")

@@ -1,4 +1,4 @@
-package roundtrip
+package scenarios
 
 import (
 	"slices"
@@ -7,16 +7,16 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"warren/test/sim/linktest"
 	"warren/test/sim/network"
 )
 
 const roundTrip = 20 * time.Millisecond
 
 // checkRoundTrips fails if the median time of an operation exceeds a number of round trips through any node.
+// Computing takes no simulated time.
 func checkRoundTrips(t *testing.T, roundTrips float64, measure func(*testing.T, *amqp.Channel) []time.Duration) {
-	linktest.Run(t, []int{3}, func(t *testing.T, clusters []*linktest.Cluster) {
-		c := clusters[0]
+	simulate(t, 3, func(f *fixture) {
+		t, c := f.t, f.Cluster
 		c.DeclareQueue("q", nil)
 		defer c.Impair(c.Cluster, network.Impairment{Latency: roundTrip / 2})()
 		for c.Via = range c.Size() {
@@ -30,13 +30,6 @@ func checkRoundTrips(t *testing.T, roundTrips float64, measure func(*testing.T, 
 			})
 		}
 	})
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // A confirm takes two round trips: one from the client's node to the leader, and one from the leader to its

@@ -1,4 +1,4 @@
-package oncetest
+package scenarios
 
 import (
 	"slices"
@@ -19,7 +19,7 @@ var toExchange = pump.Config{Transform: func(m *pump.Message) bool {
 }}
 
 func TestRandomExchangeRoutesRetryToSameQueue(t *testing.T) {
-	withFixture(t, 1, func(f *fixture) {
+	simulateOnce(t, 1, func(f *onceFixture) {
 		queues := linktest.Numbered(8)
 		f.dst.DeclareExchange("x", "x-random")
 		for _, queue := range queues {
@@ -48,7 +48,7 @@ func TestRandomExchangeRoutesRetryToSameQueue(t *testing.T) {
 }
 
 func TestDedupExchangeAcceptsRetryAfterNack(t *testing.T) {
-	withFixture(t, 1, func(f *fixture) {
+	simulateOnce(t, 1, func(f *onceFixture) {
 		f.dst.With(func(ch *amqp091.Channel) error {
 			return ch.ExchangeDeclare("x", "x-message-deduplication", true, false, false, false, amqp091.Table{"x-cache-size": 100})
 		})

@@ -1,4 +1,4 @@
-package streamgroup
+package scenarios
 
 import (
 	"net/http"
@@ -13,7 +13,7 @@ import (
 // node's metadata still lists the stream. A request to delete the stream through that node must not delete
 // the queue.
 func TestDeleteKeepsQueueWithSameName(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateStreams(t, 3, func(f *streamFixture) {
 		must(f.connect(1).Call(&wire.Create{Stream: "s"}))
 		isolatedClient := f.connect(3)
 		<-time.After(5 * time.Second)

@@ -1,4 +1,4 @@
-package mqttdelivery
+package scenarios
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 
 // The messages that wait for the stalled clients exceed the node's memory for deliveries many times.
 func TestStalledPersistentSessionsDelayNoOtherAndLoseNothing(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		publisher, padding := f.connect(1), strings.Repeat("x", 24<<10)
 		var want []string
 		for i := range 20 {
@@ -20,7 +20,7 @@ func TestStalledPersistentSessionsDelayNoOtherAndLoseNothing(t *testing.T) {
 			publisher.publish(p)
 			want = append(want, describe(p))
 		}
-		var stalled []*client
+		var stalled []*mqttClient
 		for i := range 4 {
 			stalled = append(stalled, f.resume(1, fmt.Sprint("stalled", i), with(wire.ReceiveMaximum, 1)).subscribe("t/+", 1))
 		}

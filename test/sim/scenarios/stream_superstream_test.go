@@ -1,4 +1,4 @@
-package streamgroup
+package scenarios
 
 import (
 	"fmt"
@@ -17,10 +17,10 @@ func superStreamRequest(name, partitions, keys string) *wire.CreateSuperStream {
 	return &wire.CreateSuperStream{Name: name, Partitions: strings.Fields(partitions), BindingKeys: strings.Fields(keys)}
 }
 
-func (f *fixture) queueNames() string { return f.listRows("name", "list_queues", "name") }
+func (f *streamFixture) queueNames() string { return f.listRows("name", "list_queues", "name") }
 
 func TestSuperStreamRoutesAndIsDeleted(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateStreams(t, 1, func(f *streamFixture) {
 		c := f.connect(1)
 		must(c.Call(superStreamRequest("s", "z y x", "1 2 2")))
 		f.checkEqual("partitions", must(c.Call(&wire.Partitions{SuperStream: "s"})).Names, "[z y x]")
@@ -39,7 +39,7 @@ func TestSuperStreamRoutesAndIsDeleted(t *testing.T) {
 }
 
 func TestFailedCreationChangesNothing(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateStreams(t, 1, func(f *streamFixture) {
 		c := f.connect(1)
 		must(c.Call(superStreamRequest("old", "old-0", "0")))
 		f.ctl("set_vhost_limits", `{"max-queues":3}`)
@@ -64,7 +64,7 @@ func TestFailedCreationChangesNothing(t *testing.T) {
 }
 
 func TestConcurrentCreateKeepsWinnerStreams(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateStreams(t, 3, func(f *streamFixture) {
 		must(f.connect(1).Call(&wire.Create{Stream: "first"}))
 		var wg sync.WaitGroup
 		codes := make([]wire.Code, 3)
@@ -92,7 +92,7 @@ func TestConcurrentCreateKeepsWinnerStreams(t *testing.T) {
 // When two requests create the same super stream, the failing request must not add partitions. Otherwise
 // clients could publish to such a partition, and lose confirmed messages when it is removed.
 func TestConcurrentCreateAddsNoLoserPartition(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateStreams(t, 3, func(f *streamFixture) {
 		const lag = 300 * time.Millisecond
 		winner, loser, c := f.connect(2), f.connect(1), f.connect(2)
 		must(c.Call(&wire.Create{Stream: "first"}))
@@ -120,7 +120,7 @@ func TestConcurrentCreateAddsNoLoserPartition(t *testing.T) {
 
 // The expected results match RabbitMQ 4.3.
 func TestSuperStreamPermissions(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateStreams(t, 1, func(f *streamFixture) {
 		f.ctl("add_user", "u", "u")
 		must(f.connect(1).Call(superStreamRequest("x", "x-0", "0")))
 		for permissions, want := range map[string]string{
@@ -155,7 +155,7 @@ func TestSuperStreamPermissions(t *testing.T) {
 }
 
 func TestOperatorsCreateSuperStreams(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateStreams(t, 1, func(f *streamFixture) {
 		put := func(body string) int {
 			status, _ := f.request(1, "PUT", "/api/stream/super-streams/%2F/h", body)
 			return status
@@ -182,7 +182,7 @@ func TestOperatorsCreateSuperStreams(t *testing.T) {
 // A single socket read can hold thousands of small requests with large responses. The node must stop
 // processing them until the client has read the responses.
 func TestLargeResponseBackpressure(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateStreams(t, 1, func(f *streamFixture) {
 		const requests = 2000
 		c, s := f.connect(1), &wire.CreateSuperStream{Name: "s"}
 		for i := range 16 {
@@ -204,7 +204,7 @@ func TestLargeResponseBackpressure(t *testing.T) {
 // The log entry repeats the arguments for each partition, so without a limit a small request could use
 // gigabytes of memory.
 func TestPartitionArgumentsSizeLimit(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateStreams(t, 1, func(f *streamFixture) {
 		for partitions, want := range map[int]int{2: http.StatusNoContent, 20: http.StatusBadRequest} {
 			body := fmt.Sprintf(`{"partitions":%d,"arguments":{"max-age":"%0*dD"}}`, partitions, 64<<10, 1)
 			status, _ := f.request(1, "PUT", fmt.Sprintf("/api/stream/super-streams/%%2F/s%d", partitions), body)

@@ -1,4 +1,4 @@
-package mqttdelivery
+package scenarios
 
 import (
 	"fmt"
@@ -17,9 +17,9 @@ func withWill(p *wire.Connect) {
 }
 
 func TestWillIsPublishedOnceAfterFault(t *testing.T) {
-	for _, kind := range []fault.Kind{fault.Kill, fault.Restart, fault.Isolate, fault.KillAll, fault.PowerOffAll, fault.RestartAll} {
+	for _, kind := range cases(fault.Kill, fault.Restart, fault.Isolate, fault.KillAll, fault.PowerOffAll, fault.RestartAll) {
 		t.Run(string(kind), func(t *testing.T) {
-			simulate(t, 3, func(f *fixture) {
+			simulateMQTT(t, 3, func(f *mqttFixture) {
 				f.resume(2, "observer").subscribe("state", 1).leave()
 				f.connect(1, withWill)
 				polite := f.connect(1, withWill)
@@ -36,7 +36,7 @@ func TestWillIsPublishedOnceAfterFault(t *testing.T) {
 }
 
 func TestTakeoverFromCutOffNode(t *testing.T) {
-	simulate(t, 3, func(f *fixture) {
+	simulateMQTT(t, 3, func(f *mqttFixture) {
 		f.resume(2, "observer").subscribe("state", 1).leave()
 		old := f.resume(1, "device", withWill)
 		var isolation sync.WaitGroup
@@ -67,7 +67,7 @@ func TestTakeoverFromCutOffNode(t *testing.T) {
 func TestPipelinedQoS2PublishesSurviveKill(t *testing.T) {
 	for victim := 1; victim <= 3; victim++ {
 		t.Run(fmt.Sprint("node ", victim), func(t *testing.T) {
-			simulate(t, 3, func(f *fixture) {
+			simulateMQTT(t, 3, func(f *mqttFixture) {
 				survivor := victim%3 + 1
 				f.resume(survivor, "observer").subscribe("t", 1).leave()
 				var publishes, releases []wire.Packet
@@ -100,13 +100,13 @@ func TestPipelinedQoS2PublishesSurviveKill(t *testing.T) {
 }
 
 func TestWillWithExpiryKeepsItsRoutingKey(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
-		f.request("PUT", queuePath("deaths"), `{"durable":true}`)
-		f.request("POST", "bindings/%2f/e/amq.topic/q/deaths", `{"routing_key":"spBv1___0.#"}`)
+	simulateMQTT(t, 1, func(f *mqttFixture) {
+		f.mustRequest("PUT", queuePath("deaths"), `{"durable":true}`)
+		f.mustRequest("POST", "bindings/%2f/e/amq.topic/q/deaths", `{"routing_key":"spBv1___0.#"}`)
 		f.connect(1, func(p *wire.Connect) {
 			p.Will = &wire.Will{Topic: "spBv1.0/g/NDEATH/n", QoS: 1, Properties: wire.Properties(nil).WithInt(wire.MessageExpiryInterval, 60)}
 		}).leave()
-		got := string(f.request("POST", queuePath("deaths")+"/get", `{"count":1,"ackmode":"ack_requeue_false","encoding":"auto"}`))
+		got := string(f.mustRequest("POST", queuePath("deaths")+"/get", `{"count":1,"ackmode":"ack_requeue_false","encoding":"auto"}`))
 		if !strings.Contains(got, `"spBv1___0.g.NDEATH.n"`) {
 			t.Errorf("the queue has %s", got)
 		}
@@ -114,7 +114,7 @@ func TestWillWithExpiryKeepsItsRoutingKey(t *testing.T) {
 }
 
 func TestKeysOfUnreleasedMessagesAreBounded(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		c := f.resume(1, strings.Repeat("c", 60_000))
 		store := func(id uint16) wire.Reason {
 			c.send(&wire.Publish{Topic: []byte("a"), QoS: 2, ID: id})

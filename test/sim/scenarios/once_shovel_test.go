@@ -1,4 +1,4 @@
-package oncetest
+package scenarios
 
 import (
 	"testing"
@@ -13,9 +13,9 @@ import (
 // acknowledgements of a shovel that runs at the destination. Some messages are therefore in doubt whenever a
 // node is killed.
 func TestShovelExactlyOnceAcrossNodeKills(t *testing.T) {
-	for _, mode := range []string{"push", "pull"} {
+	for _, mode := range cases("push", "pull") {
 		t.Run(mode, func(t *testing.T) {
-			withFixture(t, 3, func(f *fixture) {
+			simulateOnce(t, 3, func(f *onceFixture) {
 				host, shovel := f.src, linktest.Object{"src-uri": "amqp://", "dest-uri": f.dst.URIs()}
 				if mode == "pull" {
 					host, shovel = f.dst, linktest.Object{"src-uri": f.src.URIs(), "dest-uri": "amqp://"}
@@ -54,19 +54,19 @@ func TestDeleteEmptyDestinationLosesNothing(t *testing.T) {
 
 // testDeleteEmptyDestination deletes the destination queue while messages arrive. The shovel redeclares it.
 func testDeleteEmptyDestination(t *testing.T, deduplicate bool) {
-	withFixture(t, 3, func(f *fixture) {
+	simulateOnce(t, 3, func(f *onceFixture) {
 		f.src.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": f.dst.URIs(), "dest-queue": "out", "deduplicate": deduplicate})
-		for round := range deletionRounds {
+		for _, round := range deletionRounds() {
 			f.publishDuringDeletion(t, "out", round)
 		}
 	})
 }
 
 func TestQueueDeletionCausesNoDuplicatesInOthers(t *testing.T) {
-	withFixture(t, 3, func(f *fixture) {
+	simulateOnce(t, 3, func(f *onceFixture) {
 		f.dst.Bind("out", "", "amq.fanout")
 		f.src.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": f.dst.URIs(), "dest-exchange": "amq.fanout", "deduplicate": false})
-		for round := range deletionRounds {
+		for _, round := range deletionRounds() {
 			f.dst.DeclareQueue("subscriber", nil)
 			f.dst.Bind("subscriber", "", "amq.fanout")
 			f.publishDuringDeletion(t, "subscriber", round)
@@ -78,11 +78,20 @@ func TestQueueDeletionCausesNoDuplicatesInOthers(t *testing.T) {
 	})
 }
 
-const deletionRounds = 40
+// deletionRounds returns the rounds for publishDuringDeletion. The messages are published in the millisecond of round 10.
+func deletionRounds() (rounds []int) {
+	if testing.Short() {
+		return []int{10, 14, 18}
+	}
+	for round := range 40 {
+		rounds = append(rounds, round)
+	}
+	return rounds
+}
 
 // publishDuringDeletion deletes a queue if it is empty, and checks that each message reaches "out" once. The
 // round number shifts the time of the deletion relative to the arrival of the messages.
-func (f *fixture) publishDuringDeletion(t *testing.T, queue string, round int) {
+func (f *onceFixture) publishDuringDeletion(t *testing.T, queue string, round int) {
 	f.src.AwaitShovel("s", "running")
 	f.dst.Via = round % 3
 	publisher, operator, done := f.src.Channel(), f.dst.Channel(), make(chan struct{})

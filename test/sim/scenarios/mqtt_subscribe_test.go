@@ -1,4 +1,4 @@
-package mqttdelivery
+package scenarios
 
 import (
 	"fmt"
@@ -11,7 +11,7 @@ import (
 )
 
 func TestQoSIsTheLowerOfMessageAndSubscription(t *testing.T) {
-	forEachKind(t, func(f *fixture, open func(...option) *client) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		c, p := open(), f.connect(1)
 		for granted := range uint8(3) {
 			c.subscribe("a", granted) // replaces the previous one
@@ -25,7 +25,7 @@ func TestQoSIsTheLowerOfMessageAndSubscription(t *testing.T) {
 }
 
 func TestOverlappingFiltersGiveOneCopy(t *testing.T) {
-	forEachKind(t, func(f *fixture, open func(...option) *client) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		c := open()
 		c.trySubscribe(1, wire.Subscription{Filter: "#"})
 		c.trySubscribe(2, wire.Subscription{Filter: "+/c", QoS: 1, RetainAsPublished: true})
@@ -41,7 +41,7 @@ func TestOverlappingFiltersGiveOneCopy(t *testing.T) {
 }
 
 func TestReplacingSubscriptionLosesNoMessage(t *testing.T) {
-	forEachKind(t, func(f *fixture, open func(...option) *client) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		c, p := open().subscribe("a", 1), f.connect(1)
 		const count = 100
 		for i := range count {
@@ -62,7 +62,7 @@ func TestReplacingSubscriptionLosesNoMessage(t *testing.T) {
 }
 
 func TestInvalidSubscriptionEndsConnection(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		for s, want := range map[wire.Subscription]wire.Reason{
 			{Filter: "a/#/b"}: wire.MalformedPacket, {Filter: "a+"}: wire.MalformedPacket, {Filter: "$share/g"}: wire.MalformedPacket,
 			{Filter: "$share/+/a"}: wire.MalformedPacket, {Filter: "$share/g/a", NoLocal: true}: wire.ProtocolError,
@@ -75,7 +75,7 @@ func TestInvalidSubscriptionEndsConnection(t *testing.T) {
 }
 
 func TestSizeOfFiltersIsLimited(t *testing.T) {
-	simulate(t, 1, func(f *fixture) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
 		c := f.connect(1)
 		var subscriptions []wire.Subscription
 		for i := range 65 {
@@ -90,7 +90,7 @@ func TestSizeOfFiltersIsLimited(t *testing.T) {
 
 func TestWindow(t *testing.T) {
 	prefetch3 := func(c *node.Config) { c.MQTT.Prefetch = 3 }
-	forEachKind(t, func(f *fixture, open func(...option) *client) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		p := f.connect(1)
 		for receiveMaximum, window := range map[uint32]int{2: 2, 100: 3} {
 			c := open(with(wire.ReceiveMaximum, receiveMaximum)).subscribe("a", 2)
@@ -117,7 +117,7 @@ func TestWindow(t *testing.T) {
 }
 
 func TestUnexpectedAcknowledgements(t *testing.T) {
-	forEachKind(t, func(f *fixture, open func(...option) *client) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		c := open().subscribe("a", 2)
 		c.ack(wire.TypePuback, 7)
 		c.ack(wire.TypePubcomp, 7)
@@ -135,7 +135,7 @@ func expiring(p *wire.Publish, seconds uint32) *wire.Publish {
 }
 
 func TestUndeliverableMessagesAreSkipped(t *testing.T) {
-	forEachKind(t, func(f *fixture, open func(...option) *client) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		c := open(with(wire.ReceiveMaximum, 1), with(wire.MaximumPacketSize, 100)).subscribe("a", 1)
 		f.connect(1).publish(message("a", "first", 1), expiring(message("a", "expired", 1), 5), message("a", strings.Repeat("x", 100), 1),
 			expiring(message("a", "last", 1), 60))
@@ -148,7 +148,7 @@ func TestUndeliverableMessagesAreSkipped(t *testing.T) {
 }
 
 func TestStalledSubscriberDelaysNoOther(t *testing.T) {
-	forEachKind(t, func(f *fixture, open func(...option) *client) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		stalled, reader, p := open().subscribe("a", 0), f.connect(1).subscribe("a", 0), f.connect(1)
 		payload := strings.Repeat("x", 20<<10)
 		for range 100 {
@@ -160,16 +160,16 @@ func TestStalledSubscriberDelaysNoOther(t *testing.T) {
 }
 
 // addUser adds a user who may use the queues that match a pattern, and read the topics that match another.
-func (f *fixture) addUser(name, queues, topics string) {
-	f.request("PUT", "users/"+name, fmt.Sprintf(`{"password":%q,"tags":""}`, name))
-	f.request("PUT", "permissions/%2f/"+name, fmt.Sprintf(`{"configure":%[1]q,"write":%[1]q,"read":%[1]q}`, queues+"|^amq.topic$"))
-	f.request("PUT", "topic-permissions/%2f/"+name, fmt.Sprintf(`{"exchange":"amq.topic","write":".*","read":%q}`, topics))
+func (f *mqttFixture) addUser(name, queues, topics string) {
+	f.mustRequest("PUT", "users/"+name, fmt.Sprintf(`{"password":%q,"tags":""}`, name))
+	f.mustRequest("PUT", "permissions/%2f/"+name, fmt.Sprintf(`{"configure":%[1]q,"write":%[1]q,"read":%[1]q}`, queues+"|^amq.topic$"))
+	f.mustRequest("PUT", "topic-permissions/%2f/"+name, fmt.Sprintf(`{"exchange":"amq.topic","write":".*","read":%q}`, topics))
 }
 
 func keepUnauthorized(c *node.Config) { c.MQTT.KeepUnauthorized = true }
 
 func TestPermissionsApplyToEachFilter(t *testing.T) {
-	forEachKind(t, func(f *fixture, open func(...option) *client) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		f.addUser("ann", "qos1$|^mqtt-subscription-mine/", `^open\.`)
 		p := f.connect(1)
 		p.publish(retained("secret/a", "s", 0), retained("open/a", "o", 1))
@@ -185,7 +185,7 @@ func TestPermissionsApplyToEachFilter(t *testing.T) {
 }
 
 func TestRefusalFollowsSuback(t *testing.T) {
-	forEachKind(t, func(f *fixture, open func(...option) *client) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		f.addUser("ann", "^$", ".*")
 		c := open(as("ann"))
 		checkEqual(f.t, "SUBACK", c.trySubscribe(0, wire.Subscription{Filter: "a"}), []wire.Reason{wire.NotAuthorized})

@@ -1,4 +1,4 @@
-package oncetest
+package scenarios
 
 import (
 	"slices"
@@ -13,12 +13,12 @@ import (
 
 var streamType = amqp091.Table{"x-queue-type": "stream"}
 
-// withStream is like withFixture, but "in" is a stream. It starts the first run.
-func withStream(t *testing.T, test func(f *fixture, first *pumpRun)) {
+// withStream is like simulateOnce, but "in" is a stream. It starts the first run.
+func withStream(t *testing.T, test func(f *onceFixture, first *pumpRun)) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", streamType)
 		c[1].DeclareQueue("out", nil)
-		f := &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
+		f := &onceFixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
 		first := f.startPump(1)
 		waitUntilIdle()
 		f.publishAndAwait(2 * prefetch)
@@ -32,7 +32,7 @@ func withStream(t *testing.T, test func(f *fixture, first *pumpRun)) {
 func waitUntilIdle() { <-time.After(time.Second) }
 
 // checkStreamedOnce checks that the destination has each message of the source stream once.
-func (f *fixture) checkStreamedOnce() {
+func (f *onceFixture) checkStreamedOnce() {
 	f.t.Helper()
 	f.publishAndAwait(1)
 	waitUntilIdle()
@@ -42,7 +42,7 @@ func (f *fixture) checkStreamedOnce() {
 }
 
 func TestStreamInDoubtMessagesArriveOnce(t *testing.T) {
-	withStream(t, func(f *fixture, first *pumpRun) {
+	withStream(t, func(f *onceFixture, first *pumpRun) {
 		first.destination.dropReads.Store(true)
 		f.publishAndAwait(prefetch)
 		first.stop()
@@ -53,7 +53,7 @@ func TestStreamInDoubtMessagesArriveOnce(t *testing.T) {
 
 // Unlike a queue, a stream gives each message to both hosts.
 func TestStreamExactlyOnceWithStaleHost(t *testing.T) {
-	withStream(t, func(f *fixture, _ *pumpRun) {
+	withStream(t, func(f *onceFixture, _ *pumpRun) {
 		second := f.startPump(2)
 		waitUntilIdle()
 		second.destination.holdWrites()
@@ -64,7 +64,7 @@ func TestStreamExactlyOnceWithStaleHost(t *testing.T) {
 }
 
 func TestLateAckDoesNotRewindStream(t *testing.T) {
-	withStream(t, func(f *fixture, first *pumpRun) {
+	withStream(t, func(f *onceFixture, first *pumpRun) {
 		first.source.holdWrites()
 		f.publishAndAwait(prefetch)
 		first.stop()
@@ -84,7 +84,7 @@ func TestInDoubtMessagesEnterStreamOnce(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", nil)
 		c[1].DeclareQueue("out", streamType)
-		f := &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
+		f := &onceFixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
 		first := f.startWarmPump(1)
 		first.destination.dropReads.Store(true)
 		f.publishAndAwait(prefetch)
@@ -102,7 +102,7 @@ func TestStreamExactlyOnceWhenOffsetNotStored(t *testing.T) {
 	linktest.Run(t, []int{3, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", streamType)
 		c[1].DeclareQueue("out", nil)
-		f := &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
+		f := &onceFixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
 		first := f.startPump(1)
 		waitUntilIdle()
 		first.destination.holdWrites()

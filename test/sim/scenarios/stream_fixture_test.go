@@ -1,11 +1,9 @@
-package streamgroup
+package scenarios
 
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -13,85 +11,35 @@ import (
 	"time"
 
 	"warren/frontend/stream/wire"
-	"warren/internal/simtime"
-	"warren/management/api"
 	"warren/mq"
 	"warren/mq/chunk"
 	"warren/node"
-	"warren/test/sim/cluster"
-	"warren/test/sim/network"
 )
 
 const streamPort = 5552
 
-// fixture is a cluster, and the history of its consumers.
-type fixture struct {
-	*cluster.Cluster
-	t       *testing.T
-	sockets []net.Conn
+// streamFixture is a cluster that accepts stream clients, and the history of its consumers.
+type streamFixture struct {
+	*fixture
 
 	mu     sync.Mutex
 	events []string // "a+" for an activation, "a-" for a deactivation, "a7" for a message
 }
 
-func simulate(t *testing.T, nodes int, test func(*fixture)) {
-	simtime.Test(t, func(t *testing.T) {
-		f := &fixture{t: t, Cluster: must(cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
-			cfg.Stream.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", streamPort), 1)
-			cfg.Network.(*network.Host).SetWindow(streamPort, 64<<10)
-		}}))}
-		defer func() {
-			for _, s := range f.sockets {
-				s.Close()
-			}
-			f.Stop()
-			if strings.Contains(f.Log(), "panic") {
-				t.Error(f.Log())
-			}
-		}()
-		test(f)
-	})
+func simulateStreams(t *testing.T, nodes int, test func(*streamFixture)) {
+	listen := func(cfg *node.Config) { cfg.Stream.Listen = openPort(cfg, streamPort) }
+	simulate(t, nodes, func(f *fixture) { test(&streamFixture{fixture: f}) }, listen)
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
-func (f *fixture) checkEqual(what string, got, want any) {
+func (f *streamFixture) checkEqual(what string, got, want any) {
 	f.t.Helper()
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		f.t.Errorf("%s: got %v, want %v", what, got, want)
 	}
 }
 
-func (f *fixture) request(node int, method, path, body string) (status int, response []byte) {
-	client, base := f.HTTP(node)
-	req := must(http.NewRequest(method, base+path, strings.NewReader(body)))
-	req.SetBasicAuth("guest", "guest")
-	resp := must(client.Do(req))
-	defer resp.Body.Close()
-	return resp.StatusCode, must(io.ReadAll(resp.Body))
-}
-
-// ctl runs a `warren ctl` command on node 1. Arguments that contain an equals sign are passed as options.
-func (f *fixture) ctl(verb string, words ...string) (r api.Reply, ok bool) {
-	req := api.Request{Verb: verb, VHost: "/", Options: map[string]string{}}
-	for _, word := range words {
-		if option, value, found := strings.Cut(word, "="); found {
-			req.Options[option] = value
-		} else {
-			req.Args = append(req.Args, word)
-		}
-	}
-	status, response := f.request(1, "POST", api.ControlPath, string(must(json.Marshal(req))))
-	return r, json.Unmarshal(response, &r) == nil && status == http.StatusOK
-}
-
 // listRows runs a list command and returns the given columns of its result.
-func (f *fixture) listRows(columns, verb string, words ...string) string {
+func (f *streamFixture) listRows(columns, verb string, words ...string) string {
 	r, _ := f.ctl(verb, words...)
 	var rows []string
 	for _, row := range r.Rows {
@@ -104,7 +52,7 @@ func (f *fixture) listRows(columns, verb string, words ...string) string {
 	return strings.Join(rows, "; ")
 }
 
-func (f *fixture) leader(stream string) (node int) {
+func (f *streamFixture) leader(stream string) (node int) {
 	var q struct{ Leader string }
 	_, response := f.request(1, "GET", "/api/queues/%2F/"+stream, "")
 	if json.Unmarshal(response, &q) != nil {
@@ -114,13 +62,12 @@ func (f *fixture) leader(stream string) (node int) {
 	return node
 }
 
-func (f *fixture) login(node int, user string) (*wire.Client, net.Conn) {
-	socket := must(f.Dial(f.t.Context(), node, streamPort))
-	f.sockets = append(f.sockets, socket)
+func (f *streamFixture) login(node int, user string) (*wire.Client, net.Conn) {
+	socket := must(f.dialPort(node, streamPort))
 	return must(wire.Connect(socket, user, user, "/")), socket
 }
 
-func (f *fixture) connect(node int) *wire.Client {
+func (f *streamFixture) connect(node int) *wire.Client {
 	c, _ := f.login(node, "guest")
 	return c
 }
@@ -134,26 +81,26 @@ func responseCode(c *wire.Client, r wire.Request) wire.Code {
 }
 
 // publish appends one message, and waits until the followers have learned of its commit.
-func (f *fixture) publish(node int, stream string) {
+func (f *streamFixture) publish(node int, stream string) {
 	f.publishConfirmed(node, stream)
 	<-time.After(2 * time.Second)
 }
 
-func (f *fixture) publishConfirmed(node int, stream string) {
+func (f *streamFixture) publishConfirmed(node int, stream string) {
 	c := f.connect(node)
 	must(c.Call(&wire.DeclarePublisher{Stream: stream}))
 	must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: chunk.AppendEntry(nil, []byte("m"))}}}))
 	f.checkEqual("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
 }
 
-func (f *fixture) recordEvent(event string) {
+func (f *streamFixture) recordEvent(event string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.events = append(f.events, event)
 }
 
 // expectEvents waits, and then checks the events since the last call.
-func (f *fixture) expectEvents(wait time.Duration, want string) {
+func (f *streamFixture) expectEvents(wait time.Duration, want string) {
 	f.t.Helper()
 	<-time.After(wait)
 	f.mu.Lock()
@@ -179,7 +126,7 @@ func subscribeRequest(stream, superStream string) *wire.Subscribe {
 	return &wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetFirst}, Credit: 100, Properties: properties}
 }
 
-func (f *fixture) consume(name string, node int, stream, superStream string, deactivationDelay time.Duration) *consumer {
+func (f *streamFixture) consume(name string, node int, stream, superStream string, deactivationDelay time.Duration) *consumer {
 	c := &consumer{name: name, stream: stream, deactivationDelay: deactivationDelay}
 	c.Client, c.socket = f.login(node, "guest")
 	must(c.Call(subscribeRequest(stream, superStream)))
@@ -189,7 +136,7 @@ func (f *fixture) consume(name string, node int, stream, superStream string, dea
 
 // run handles the broker's commands until the socket fails. It ignores write errors, because the next read
 // fails too.
-func (c *consumer) run(f *fixture) {
+func (c *consumer) run(f *streamFixture) {
 	var activation *wire.Response
 	var store []wire.Command
 	for {

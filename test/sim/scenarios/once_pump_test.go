@@ -1,4 +1,4 @@
-package oncetest
+package scenarios
 
 import (
 	"fmt"
@@ -18,7 +18,7 @@ import (
 const manyWindows = 20 * prefetch
 
 func TestMessagesHeldByDeadConnectionArriveOnce(t *testing.T) {
-	withFixture(t, 1, func(f *fixture) {
+	simulateOnce(t, 1, func(f *onceFixture) {
 		first := f.startWarmPump(1)
 		first.destination.dropReads.Store(true)
 		first.source.holdWrites()
@@ -35,7 +35,7 @@ func TestMessagesHeldByDeadConnectionArriveOnce(t *testing.T) {
 func TestLatePublishesOfEarlierRunRejected(t *testing.T) {
 	for _, epoch := range []uint64{1, 2} {
 		t.Run(fmt.Sprint("next epoch ", epoch), func(t *testing.T) {
-			withFixture(t, 1, func(f *fixture) {
+			simulateOnce(t, 1, func(f *onceFixture) {
 				first := f.startWarmPump(1)
 				first.destination.holdWrites()
 				f.publish(prefetch)
@@ -53,7 +53,7 @@ func TestLatePublishesOfEarlierRunRejected(t *testing.T) {
 }
 
 func TestStaleHostLosesNothing(t *testing.T) {
-	withFixture(t, 1, func(f *fixture) {
+	simulateOnce(t, 1, func(f *onceFixture) {
 		f.startWarmPump(2)
 		staleRun := f.startPump(1)
 		f.publish(manyWindows)
@@ -65,7 +65,7 @@ func TestStaleHostLosesNothing(t *testing.T) {
 }
 
 func TestRetriesCauseNoDuplicatesInOtherQueues(t *testing.T) {
-	withFixture(t, 1, func(f *fixture) {
+	simulateOnce(t, 1, func(f *onceFixture) {
 		f.dst.DeclareQueue("small", amqp091.Table{"x-max-length": 3, "x-overflow": "reject-publish"})
 		f.dst.Bind("small", "", "amq.fanout")
 		f.dst.Bind("out", "", "amq.fanout")
@@ -89,7 +89,7 @@ func TestRetriesCauseNoDuplicatesInOtherQueues(t *testing.T) {
 // An isolated leader still delivers for a moment, although it cannot commit the acknowledgements.
 func TestExactlyOnceWhenSourceLosesAcks(t *testing.T) {
 	linktest.Run(t, []int{3, 1}, func(t *testing.T, c []*linktest.Cluster) {
-		f := newFixture(t, c)
+		f := newOnceFixture(t, c)
 		f.publish(manyWindows)
 		for leader := f.src.NodeNamed(fetchQueueInfo(f.src, "in").Node); f.src.Node(f.src.Via) != leader; {
 			f.src.Via++
@@ -114,7 +114,7 @@ func TestExactlyOnceWhenSourceLosesAcks(t *testing.T) {
 // After a consumer timeout and a delayed retry, a message could be redelivered when the destination has
 // already forgotten its key.
 func TestConsumerTimeoutCausesNoDuplicates(t *testing.T) {
-	withFixture(t, 1, func(f *fixture) {
+	simulateOnce(t, 1, func(f *onceFixture) {
 		f.src.Do("PUT", "/api/policies/%2F/p", linktest.Object{"pattern": "^in$", "definition": linktest.Object{
 			"consumer-timeout": 1000, "delayed-retry-type": "all", "delayed-retry-min": 10000,
 		}}, nil)
@@ -132,7 +132,7 @@ func TestConsumerTimeoutCausesNoDuplicates(t *testing.T) {
 // The new host receives the message as a first delivery, so the destination does not look for it among a
 // former host's keys.
 func TestStaleHostDoesNotDuplicateSuccessorMessage(t *testing.T) {
-	withFixture(t, 1, func(f *fixture) {
+	simulateOnce(t, 1, func(f *onceFixture) {
 		staleRun := f.startWarmPump(1)
 		successor := f.startPump(2)
 		<-time.After(time.Second)

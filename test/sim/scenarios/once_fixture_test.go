@@ -1,4 +1,4 @@
-package oncetest
+package scenarios
 
 import (
 	"context"
@@ -17,13 +17,6 @@ import (
 	"warren/mq"
 	"warren/test/sim/linktest"
 )
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // faultyConn is a client connection that can drop incoming bytes and delay outgoing ones.
 type faultyConn struct {
@@ -104,8 +97,8 @@ func connect(t *testing.T, c *linktest.Cluster, user string, serial uint64) (*cl
 // prefetch is small, so that a few messages fill the destination's window.
 const prefetch = 5
 
-// fixture connects the queue "in" in the cluster src to the queue "out" in the cluster dst.
-type fixture struct {
+// onceFixture connects the queue "in" in the cluster src to the queue "out" in the cluster dst.
+type onceFixture struct {
 	t            *testing.T
 	src, dst     *linktest.Cluster
 	published    []string
@@ -114,17 +107,17 @@ type fixture struct {
 	level        int // the feature level of the cluster that hosts the next run
 }
 
-func newFixture(t *testing.T, c []*linktest.Cluster) *fixture {
+func newOnceFixture(t *testing.T, c []*linktest.Cluster) *onceFixture {
 	c[0].DeclareQueue("in", nil)
 	c[1].DeclareQueue("out", nil)
-	return &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
+	return &onceFixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
 }
 
-func withFixture(t *testing.T, size int, test func(f *fixture)) {
-	linktest.Run(t, []int{size, size}, func(t *testing.T, c []*linktest.Cluster) { test(newFixture(t, c)) })
+func simulateOnce(t *testing.T, size int, test func(f *onceFixture)) {
+	linktest.Run(t, []int{size, size}, func(t *testing.T, c []*linktest.Cluster) { test(newOnceFixture(t, c)) })
 }
 
-func (f *fixture) publish(count int) {
+func (f *onceFixture) publish(count int) {
 	first := len(f.published)
 	for i := range count {
 		f.published = append(f.published, fmt.Sprintf("%04d", first+i))
@@ -133,20 +126,20 @@ func (f *fixture) publish(count int) {
 }
 
 // publishAndAwait publishes messages, and waits until the destination has as many as were published.
-func (f *fixture) publishAndAwait(count int) {
+func (f *onceFixture) publishAndAwait(count int) {
 	f.t.Helper()
 	f.publish(count)
 	f.dst.Await("the messages to arrive", func() bool { return f.dst.Ready("out") >= len(f.published) })
 }
 
 // awaitSettled waits until the source queue has neither ready nor unacknowledged messages.
-func (f *fixture) awaitSettled() {
+func (f *onceFixture) awaitSettled() {
 	f.t.Helper()
 	f.src.Await("the source to be empty", func() bool { return fetchQueueInfo(f.src, "in").Messages == 0 })
 }
 
 // checkExactlyOnce checks that the destination has each published message once.
-func (f *fixture) checkExactlyOnce() {
+func (f *onceFixture) checkExactlyOnce() {
 	f.t.Helper()
 	f.awaitSettled()
 	if got := slices.Sorted(slices.Values(linktest.Bodies(f.dst.Drain("out", 0)))); !slices.Equal(got, f.published) {
@@ -167,7 +160,7 @@ func fetchQueueInfo(c *linktest.Cluster, queue string) (q queueInfo) {
 // pumpRun is one run of a pump. It also serves as the pump's bridge.Host.
 type pumpRun struct {
 	bridge.Host
-	fixture             *fixture
+	fixture             *onceFixture
 	view                *meta.View
 	epoch               uint64
 	source, destination *faultyConn
@@ -185,11 +178,11 @@ func (r *pumpRun) Confirm(context.Context) error {
 	return nil
 }
 
-func (f *fixture) startPump(epoch uint64) *pumpRun {
+func (f *onceFixture) startPump(epoch uint64) *pumpRun {
 	return f.startPumpWith(epoch, pump.Config{ToQueue: "out"})
 }
 
-func (f *fixture) startPumpWith(epoch uint64, cfg pump.Config) *pumpRun {
+func (f *onceFixture) startPumpWith(epoch uint64, cfg pump.Config) *pumpRun {
 	cfg.Queue, cfg.Prefetch = "in", prefetch
 	f.runCount++
 	f.highestEpoch.Store(max(f.highestEpoch.Load(), epoch))
@@ -214,7 +207,7 @@ func (f *fixture) startPumpWith(epoch uint64, cfg pump.Config) *pumpRun {
 }
 
 // startWarmPump starts a run and forwards enough messages for the pump to use its whole prefetch.
-func (f *fixture) startWarmPump(epoch uint64) *pumpRun {
+func (f *onceFixture) startWarmPump(epoch uint64) *pumpRun {
 	run := f.startPump(epoch)
 	f.publishAndAwait(2 * prefetch)
 	f.awaitSettled()

@@ -1,4 +1,4 @@
-package oncetest
+package scenarios
 
 import (
 	"fmt"
@@ -11,7 +11,7 @@ import (
 )
 
 // publishIdentical publishes messages with the same body, and the same id.
-func (f *fixture) publishIdentical(id string) {
+func (f *onceFixture) publishIdentical(id string) {
 	want := f.src.Ready("in") + prefetch
 	f.src.With(func(ch *amqp091.Channel) (err error) {
 		for i := 0; i < prefetch && err == nil; i++ {
@@ -32,7 +32,7 @@ func TestRestoredSourceMessagesArrive(t *testing.T) {
 		"redelivered with another ID": {id: "new", redelivered: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFixture(t, 1, func(f *fixture) {
+			simulateOnce(t, 1, func(f *onceFixture) {
 				restore := cluster.Copy(f.src.Cluster)
 				check(f.t, f.src.Heal())
 				f.publishIdentical("old")
@@ -60,7 +60,7 @@ func TestRestoredSourceMessagesArrive(t *testing.T) {
 
 // The restarts raise the link's epoch, and the restore lowers it.
 func TestShovelResumesAfterRestore(t *testing.T) {
-	withFixture(t, 1, func(f *fixture) {
+	simulateOnce(t, 1, func(f *onceFixture) {
 		f.src.SetParameter("shovel", "s", linktest.Object{
 			"src-uri": "amqp://", "src-queue": "in", "dest-uri": f.dst.URIs(), "dest-queue": "out", "reconnect-delay": 1,
 		})
@@ -84,7 +84,7 @@ func TestShovelResumesAfterRestore(t *testing.T) {
 func TestInDoubtMessagesArriveOnceAcrossUpgrade(t *testing.T) {
 	for _, nextLevel := range []int{11, 12} {
 		t.Run(fmt.Sprint("level ", nextLevel), func(t *testing.T) {
-			withFixture(t, 1, func(f *fixture) {
+			simulateOnce(t, 1, func(f *onceFixture) {
 				f.level = 11
 				first := f.startWarmPump(1)
 				first.destination.dropReads.Store(true)

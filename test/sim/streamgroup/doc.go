@@ -1,2 +1,0 @@
-// Package streamgroup tests single active consumers and super streams on simulated clusters.
-package streamgroup
