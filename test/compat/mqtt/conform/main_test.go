@@ -1,7 +1,8 @@
 // Package conform checks a broker against the normative statements of MQTT 3.1.1 and 5.0, with a raw client.
 //
-// The same cases run on Mosquitto, which checks the cases themselves, on one Warren node, and across three. If
-// CONFORM_MQTT has comma-separated addresses, TestAddresses runs them on that broker. It must accept anonymous clients.
+// The same cases run on Mosquitto, which checks the cases themselves, on one Warren node, and across three. With the
+// build tag external, TestAddresses runs them on the broker at the comma-separated addresses in CONFORM_MQTT. It must
+// accept anonymous clients.
 package conform
 
 import (
@@ -13,7 +14,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 
 	"warren/test/harness"
@@ -59,14 +59,6 @@ func runCases(t *testing.T, addresses []string, omitted ...string) {
 	}
 	run(exclusiveCases, false)
 	run(slices.Concat(timedCases, connectCases, publishCases, subscribeCases, retainedCases, willCases, limitCases, sharedCases, sessionCases, malformedCases()), true)
-}
-
-func TestAddresses(t *testing.T) {
-	addresses := os.Getenv("CONFORM_MQTT")
-	if addresses == "" {
-		t.Skip("CONFORM_MQTT is not set")
-	}
-	runCases(t, strings.Split(addresses, ","))
 }
 
 func TestOneNode(t *testing.T) { runCases(t, startWarren(t, 1)) }
