@@ -3,6 +3,7 @@ package harness
 import (
 	"net"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -29,8 +30,21 @@ var ports = &portAllocator{next: portFirst + os.Getpid()*61%(portEnd-portFirst),
 
 // reserve reserves all of the ports until the test ends, or none if one is reserved or in use. a.mu must be held.
 func (a *portAllocator) reserve(t testing.TB, wanted ...int) bool {
-	if slices.ContainsFunc(wanted, func(port int) bool { return a.reserved[port] || !isFree(loopbackAddress(port)) }) {
-		return false
+	var unlocks []func()
+	unlockAll := func() {
+		for _, unlock := range unlocks {
+			unlock()
+		}
+	}
+	for _, port := range wanted {
+		unlock, ok := lockPort(port)
+		if ok {
+			unlocks = append(unlocks, unlock)
+		}
+		if !ok || a.reserved[port] || !isFree(loopbackAddress(port)) {
+			unlockAll()
+			return false
+		}
 	}
 	for _, port := range wanted {
 		a.reserved[port] = true
@@ -38,11 +52,25 @@ func (a *portAllocator) reserve(t testing.TB, wanted ...int) bool {
 	t.Cleanup(func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
+		unlockAll()
 		for _, port := range wanted {
 			delete(a.reserved, port)
 		}
 	})
 	return true
+}
+
+// lockPort keeps other test processes from choosing a port while no node listens on it. The lock is an abstract
+// socket, which only Linux has. test/compat/pika/cluster.py uses the same names.
+func lockPort(port int) (unlock func(), ok bool) {
+	if runtime.GOOS != "linux" {
+		return func() {}, true
+	}
+	lock, err := net.Listen("unix", "@warren-test-port-"+strconv.Itoa(port))
+	if err != nil {
+		return nil, false
+	}
+	return func() { lock.Close() }, true
 }
 
 func loopbackAddress(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
@@ -65,7 +93,7 @@ func (a *portAllocator) allocateAddress(t testing.TB) string {
 	return ""
 }
 
-// FreeAddress returns a free loopback address that is not given to any other test of this process. Unlike a
+// FreeAddress returns a free loopback address that is not given to any other test. Unlike a
 // released ephemeral port, it cannot be taken by an outgoing connection or by a listener on port 0.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
@@ -73,17 +101,20 @@ func FreeAddress(t testing.TB) string {
 }
 
 // BasePort returns a value for `warren up --base-port`. There are n consecutive free ports at the result, and
-// at the result plus 10000 and plus 20000. No other test of this process gets them until t ends.
+// at the result plus 10000 (HTTP), 10020 (metrics) and 20000 (cluster). No other test gets them until t ends.
 func BasePort(t testing.TB, n int) int {
 	t.Helper()
 	ports.mu.Lock()
 	defer ports.mu.Unlock()
-	for base := 2000 + os.Getpid()*61%9000; base < 12000; base += n {
-		wanted := make([]int, 3*n)
-		for i := range wanted {
-			wanted[i] = base + i%n + i/n*10000
+	const first, count = 2000, 10000
+	for offset := 0; offset < count; offset += n {
+		base := first + (os.Getpid()*61+offset)%(count-n)
+		var wanted []int
+		for i := range n {
+			wanted = append(wanted, base+i, base+i+10000, base+i+10020, base+i+20000)
 		}
-		if ports.reserve(t, wanted...) {
+		slices.Sort(wanted)
+		if ports.reserve(t, slices.Compact(wanted)...) {
 			return base
 		}
 	}

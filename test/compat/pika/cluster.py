@@ -6,6 +6,7 @@ WARREN_RESTART   command that restarts that cluster and returns when it is ready
 WARREN_BINARY    the binary to run; without it, one is built
 """
 
+import contextlib
 import os
 import pathlib
 import queue
@@ -13,6 +14,7 @@ import shlex
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
 
@@ -20,6 +22,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 NODES = 3
 PATIENCE = 180  # seconds until a cluster must be ready, or stopped
 LOG_TAIL = 8000  # bytes of each node's log that a failure shows
+PORT_LOCKS = contextlib.ExitStack()  # held until the process ends
 
 
 class External:
@@ -112,15 +115,34 @@ class Up:
 
 
 def free_base_port():
-    """The lowest base port that is free with all that `up` may need, below those of outgoing connections."""
-    for base in range(10003 + os.getpid() % 1500, 12000, 2 * NODES):
-        if all(free(base + offset + i) for offset in (0, 10000, 20000) for i in range(-NODES, NODES)):
-            return base
+    """A base port that is free with all that `up` may need, below those of outgoing connections.
+
+    No other test gets these ports until this process ends.
+    """
+    bases = list(range(10003, 12000, 2 * NODES))
+    first = os.getpid() % len(bases)
+    for base in bases[first:] + bases[:first]:
+        ports = [base + offset + i for offset in (0, 10000, 10020, 20000) for i in range(-NODES, NODES)]
+        with contextlib.ExitStack() as locks:
+            if all(lock(port, locks) and free(port) and free(port, socket.SOCK_DGRAM) for port in ports):
+                PORT_LOCKS.enter_context(locks.pop_all())
+                return base
     raise RuntimeError("no free ports")
 
 
-def free(port):
-    with socket.socket() as s:
+def lock(port, locks):
+    """Keeps other tests from choosing a port, with the same abstract socket as test/harness. Only Linux has those."""
+    if sys.platform != "linux":
+        return True
+    try:
+        locks.enter_context(socket.socket(socket.AF_UNIX)).bind(f"\0warren-test-port-{port}")
+    except OSError:
+        return False
+    return True
+
+
+def free(port, kind=socket.SOCK_STREAM):
+    with socket.socket(type=kind) as s:
         s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             s.bind(("127.0.0.1", port))

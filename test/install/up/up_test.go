@@ -57,10 +57,12 @@ func startUp(t *testing.T, flags ...string) *syncBuffer {
 }
 
 func TestSTOMPFlagOpensBothPorts(t *testing.T) {
-	startUp(t, "--nodes", "2", "--base-port", fmt.Sprint(harness.BasePort(t, 2)), "--stomp=63613")
+	const webOffset = 100 // of the WebSocket ports
+	stomp := harness.BasePort(t, webOffset+2)
+	startUp(t, "--nodes", "2", "--base-port", fmt.Sprint(harness.BasePort(t, 2)), fmt.Sprint("--stomp=", stomp))
 	for address, exchange := range map[string][2]string{
-		"127.0.0.1:63614": {"CONNECT\n\n\x00", "CONNECTED\n"},
-		"127.0.0.1:63714": {"GET /other HTTP/1.1\r\n\r\n", "HTTP/1.1 404 Not Found\r\n"},
+		fmt.Sprint("127.0.0.1:", stomp+1):           {"CONNECT\n\n\x00", "CONNECTED\n"},
+		fmt.Sprint("127.0.0.1:", stomp+webOffset+1): {"GET /other HTTP/1.1\r\n\r\n", "HTTP/1.1 404 Not Found\r\n"},
 	} {
 		c, err := net.Dial("tcp", address)
 		if err != nil {
