@@ -19,6 +19,7 @@ import programs
 COUNT = cluster.NODES
 HTTP_ABOVE, CLUSTER_ABOVE = 10000, 20000  # the ports of a node above its AMQP port
 ASK_SECONDS = 20  # until a node must have answered a question
+DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))  # ignores the proxy in the environment
 
 
 class Nodes:
@@ -76,7 +77,7 @@ class Nodes:
         return True
 
     def _get(self, i, path):
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.port(i) + HTTP_ABOVE}{path}", timeout=ASK_SECONDS) as answer:
+        with DIRECT.open(f"http://127.0.0.1:{self.port(i) + HTTP_ABOVE}{path}", timeout=ASK_SECONDS) as answer:
             return answer.read()
 
     def kill(self, i):
@@ -105,7 +106,7 @@ class Nodes:
     def stored_offsets(self, stream):
         url = f"http://127.0.0.1:{self.port(0) + HTTP_ABOVE}/api/stream/%2F/{stream}/tracking"
         request = urllib.request.Request(url, headers={"Authorization": "Basic " + base64.b64encode(b"guest:guest").decode()})
-        with urllib.request.urlopen(request, timeout=ASK_SECONDS) as answer:
+        with DIRECT.open(request, timeout=ASK_SECONDS) as answer:
             return json.load(answer)["offsets"]
 
     def queue(self, name, i=0):

@@ -3,6 +3,7 @@
 import collections
 import pathlib
 import sys
+import time
 from collections.abc import Callable
 
 import conftest
@@ -40,13 +41,18 @@ def count_messages(nodes: clusters.Nodes, queues: list[str]) -> int | None:
 
 
 def read_results(url: str) -> collections.Counter[str]:
+    """Reads at least MESSAGES results, and then any others until the queue is silent."""
     bodies: collections.Counter[str] = collections.Counter()
     with pika.BlockingConnection(pika.URLParameters(url)) as connection:
-        for method, properties, body in connection.channel().consume(RESULTS, auto_ack=True, inactivity_timeout=2):
-            if not method:
+        channel, last_arrival = connection.channel(), time.monotonic()
+        for method, properties, body in channel.consume(RESULTS, inactivity_timeout=1):
+            if method:
+                assert "x-death" not in (properties.headers or {})
+                bodies[body.decode()] += 1
+                channel.basic_ack(method.delivery_tag)
+                last_arrival = time.monotonic()
+            elif bodies.total() >= MESSAGES or time.monotonic() > last_arrival + programs.PATIENCE:
                 break
-            assert "x-death" not in (properties.headers or {})
-            bodies[body.decode()] += 1
     return bodies
 
 

@@ -35,13 +35,12 @@ class Clients:
         self._open.append(connection)
         return connection
 
-    def wait(self, condition, *connections):
-        """Lets connections work until condition() holds."""
+    def wait(self, condition, connection):
+        """Lets a connection work until condition() holds."""
         deadline = time.monotonic() + PATIENCE
         while not condition():
             assert time.monotonic() < deadline, f"waited {PATIENCE} s in vain"
-            for connection in connections:
-                connection.process_data_events(time_limit=0.5 if len(connections) == 1 else 0.01)
+            connection.process_data_events(time_limit=PATIENCE)  # returns at the first event
 
     def drop(self, kind, *names):
         """Deletes queues or exchanges, also those that are not there."""

@@ -16,6 +16,7 @@ import threading
 import time
 
 PATIENCE = 90  # seconds that a program may take
+IS_ROOT = os.geteuid() == 0  # other users need a user namespace to create a network
 WITH_SIGINT = ["env", "--default-signal=INT"]  # a background job would ignore Ctrl-C
 MARKDOWN = re.compile(r"^## (?P<heading>[^\n]*)$|^```(?P<kind>\w+)\n(?P<text>.*?)^```$", re.MULTILINE | re.DOTALL)
 
@@ -79,6 +80,10 @@ class Program:
             time.sleep(0.01)
         self._process.send_signal(signal.SIGINT)
 
+    def keep_running(self):
+        """Lifts the time limit."""
+        self._limit.cancel()
+
     def stop(self):
         self._limit.cancel()
         with self._process:
@@ -94,7 +99,7 @@ class Machine:
         self._folder = folder
         self._cluster = None
         self._pids = {}  # by those that the page shows
-        network = ["unshare", "--net", sys.executable, "-c", NETWORK]
+        network = ["unshare", *([] if IS_ROOT else ["--map-root-user"]), "--net", sys.executable, "-c", NETWORK]
         self._network = subprocess.Popen(network, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         said = self._network.stdout.readline()
         if said != "up\n":
@@ -145,13 +150,15 @@ class Machine:
             self._cluster.stop()
         self._cluster = Program(self._inside([self._binary, *words]), [], self._folder)
         self._cluster.read(lambda printed: printed and printed[-1].startswith("The cluster is ready"))
+        self._cluster.keep_running()
         printed = " ".join(self._cluster.printed).split()
         if shown:
             self._pids = {page: real for page, real in zip(shown, printed) if page.isdigit() and page != real}
             assert [self._pids.get(word, word) for word in shown] == printed
 
     def _inside(self, words):
-        return ["nsenter", f"--net=/proc/{self._network.pid}/ns/net", *words]
+        user = [] if IS_ROOT else ["--user", "--preserve-credentials"]
+        return ["nsenter", f"--target={self._network.pid}", *user, "--net", *words]
 
     def close(self):
         if self._cluster:

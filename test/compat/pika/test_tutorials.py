@@ -210,7 +210,10 @@ def test_rpc_through_an_exclusive_reply_queue(pair, clients):
             a, b = b, a + b
         return a
 
+    served = set()
+
     def on_request(ch, method, props, body):
+        served.add(props.correlation_id)
         ch.basic_publish(
             exchange="",
             routing_key=props.reply_to,
@@ -239,7 +242,8 @@ def test_rpc_through_an_exclusive_reply_queue(pair, clients):
             properties=pika.BasicProperties(reply_to=replies, correlation_id=correlation_id),
             body=str(n),
         )
-        clients.wait(lambda: correlation_id in answers, client, server)
+        clients.wait(lambda: correlation_id in served, server)
+        clients.wait(lambda: correlation_id in answers, client)
         return int(answers[correlation_id])
 
     assert call(30) == 832040
