@@ -216,7 +216,7 @@ func TestServerSendsHeartbeats(t *testing.T) {
 	r.sendProtocolHeader()
 	r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
 	r.wantMethod(10, 30)
-	r.sendOn(0, tuneOk(2047, 131072, 1), connectionOpen("/"))
+	r.sendOn(0, tuneOk(2047, 131072, 4), connectionOpen("/")) // the server gives up on a silent client after 8 s or more
 	r.wantMethod(10, 41)
 	head, err := r.in.Peek(8)
 	if err != nil {

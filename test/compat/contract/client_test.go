@@ -21,7 +21,7 @@ type client struct {
 	t                *testing.T
 	api              string
 	metrics          string            // base URL for metrics, which RabbitMQ serves on a separate port
-	retries          int               // see maxRetries
+	polls            int               // see pollsMax
 	pathReplacer     *strings.Replacer // replaces placeholders in paths with broker-generated names
 	responseReplacer *strings.Replacer // replaces broker-generated names in responses with placeholders
 }

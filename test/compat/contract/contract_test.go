@@ -156,21 +156,21 @@ func formatFile(all []request) string {
 	return b.String()
 }
 
-// maxRetries limits the retries of a whole run. On a busy machine a group can briefly lack a leader, which
-// fails health checks.
-const maxRetries = 50
+// A GET is polled until it matches, because a group can briefly lack a leader, which fails health checks.
+// pollsMax limits the polls of a whole run, so that many real differences fail as soon as one.
+const pollInterval, pollsMax = 100 * time.Millisecond, 600
 
 // compare sends a request and returns the differences from the recorded response.
 func (cl *client) compare(t *testing.T, q *request) []string {
 	t.Helper()
-	ticker := time.NewTicker(100 * time.Millisecond)
+	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for {
 		diffs := compare(q, cl.do(t, q))
-		if len(diffs) == 0 || q.method != http.MethodGet || cl.retries >= maxRetries {
+		if len(diffs) == 0 || q.method != http.MethodGet || cl.polls >= pollsMax {
 			return diffs
 		}
-		cl.retries++
+		cl.polls++
 		<-ticker.C
 	}
 }

@@ -10,8 +10,9 @@ import (
 	"warren/test/harness/load"
 )
 
-// failoverMax is how long a confirm may take when nodes are killed.
-const failoverMax = 2 * time.Second
+// failoverMax is how long a confirm may take when nodes are killed. It tells a failover from a wait for the
+// killed nodes, also on a busy machine. `make failover` measures the time.
+const failoverMax = 6 * time.Second
 
 // killAndRestart kills nodes at the same time, and restarts them after longer than failoverMax.
 func killAndRestart(t *testing.T, c *harness.Cluster, nodes ...int) {

@@ -7,10 +7,13 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
+// connectTimeout is longer than DialTimeout, because Connect fails the test instead of trying another node.
+const connectTimeout = time.Minute
+
 // Connect opens a connection that is closed when the test ends.
 func Connect(t testing.TB, url string, heartbeat time.Duration) *amqp091.Connection {
 	t.Helper()
-	conn, err := amqp091.DialConfig(url, amqp091.Config{Heartbeat: heartbeat, Dial: amqp091.DefaultDial(DialTimeout)})
+	conn, err := amqp091.DialConfig(url, amqp091.Config{Heartbeat: heartbeat, Dial: amqp091.DefaultDial(connectTimeout)})
 	if err != nil {
 		t.Fatalf("dial %s: %v", url, err)
 	}

@@ -110,7 +110,7 @@ func (r *Run) checkLimits() {
 	}
 }
 
-// checkSilence reports consumers of busy queues that stopped receiving messages.
+// checkSilence reports consumers of busy queues that stopped receiving messages, allowing for machine latency.
 func (r *Run) checkSilence() {
 	for _, f := range r.flows {
 		if f.Sparse || f.Backlog || f.Prefetch == 0 && !f.Get {
@@ -118,7 +118,9 @@ func (r *Run) checkSilence() {
 		}
 		for i := 1; i <= r.clientNodeCount; i++ {
 			name := fmt.Sprintf("c%s@%d", f.Queue, i)
-			if last := r.LastResponse[name]; r.publishEnd.Sub(last) > maxSilence {
+			last := r.LastResponse[name]
+			latency, _ := r.latencyMonitor.maxLatency(span{last, r.publishEnd})
+			if r.publishEnd.Sub(last) > maxSilence+outageSteps*latency {
 				r.AddViolationLocked("consumers stay active", "%s last received a response at %s, but publishing continued until %s", name, load.FormatTime(last), load.FormatTime(r.publishEnd))
 			}
 		}

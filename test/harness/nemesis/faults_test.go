@@ -6,6 +6,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"warren/test/harness"
 )
 
 // TestShiftWallClock briefly shifts the wall clock of the test process.
@@ -65,28 +67,27 @@ func TestRetransmitDeadlineAfterCut(t *testing.T) {
 	if err := roundTrip(conn); err != nil {
 		t.Fatal(err)
 	}
-	// Restoring the link runs a program, so on a busy machine it can coincide with a retransmission.
-	const attempts, waitMin = 10, 100 * time.Millisecond
-	for range attempts {
-		n.set(map[Link]Verdict{{From: Clients, To: 1}: Dropped})
-		_ = conn.SetDeadline(time.Now().Add(time.Second))
-		if err := roundTrip(conn); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("echo over a cut link = %v, want timeout", err)
-		}
-		n.heal()
-		deadline := n.retransmitDeadline(1)
-		wait := time.Until(deadline)
-		_ = conn.SetDeadline(deadline.Add(10 * time.Second))
-		if _, err := conn.Read(make([]byte, 1)); err != nil {
-			t.Fatal(err)
-		}
-		early := time.Until(deadline)
-		if wait >= waitMin && early <= 20*time.Millisecond {
-			return
-		}
-		t.Logf("retransmission expected in %s; the echo arrived %s before it", wait, early)
+	n.set(map[Link]Verdict{{From: Clients, To: 1}: Dropped})
+	_ = conn.SetDeadline(time.Now().Add(time.Second))
+	if err := roundTrip(conn); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("echo over a cut link = %v, want timeout", err)
 	}
-	t.Errorf("no echo waited for a retransmission that was at least %s away", waitMin)
+	const waitMin, timerResolution = 500 * time.Millisecond, 20 * time.Millisecond
+	var earliest time.Time
+	harness.Await(t, "the next retransmission is "+waitMin.String()+" away", func() bool {
+		start := time.Now()
+		deadline := n.retransmitDeadline(1)
+		earliest = deadline.Add(-time.Since(start) - timerResolution) // the timers were read at some time since start
+		return time.Until(earliest) >= waitMin
+	}, nil)
+	n.heal()
+	_ = conn.SetDeadline(n.retransmitDeadline(1).Add(10 * time.Second))
+	if _, err := conn.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	if early := time.Until(earliest); early > 0 {
+		t.Errorf("the echo arrived %s before the retransmission", early)
+	}
 }
 
 func TestSlowLinksDelayOnlyNodeTraffic(t *testing.T) {

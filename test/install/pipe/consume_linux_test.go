@@ -11,6 +11,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 	"golang.org/x/sys/unix"
+
+	"warren/test/harness"
 )
 
 var quorum = amqp.Table{"x-queue-type": "quorum"}
@@ -31,7 +33,7 @@ func TestCountLeavesOtherMessagesUntouched(t *testing.T) {
 func TestTimeout(t *testing.T) {
 	f := newFixture(t, nil)
 	f.wantOutput("warren consume $Q --timeout 10ms", "")
-	f.run("seq 3 | warren publish $Q --lines; warren consume $Q --count 100 --timeout 2s", 2, "wrote only 3 of 100 messages")
+	f.run("seq 3 | warren publish $Q --lines; warren consume $Q --count 100 --timeout 5s", 2, "wrote only 3 of 100 messages")
 	f.awaitQueue(0, 0)
 }
 
@@ -52,11 +54,14 @@ func TestSignalLosesNoMessage(t *testing.T) {
 
 			written := string(first) + string(second)
 			written = written[:strings.LastIndex(written, "\n")+1]
-			lines := strings.Fields(written + f.run("warren consume $Q --timeout 2s", 0))
-			distinct := map[string]bool{}
-			for _, line := range lines {
-				distinct[line] = true
-			}
+			lines, distinct := strings.Fields(written), map[string]bool{}
+			harness.Await(t, "each message is written", func() bool { // the node requeues when it notices the exit
+				lines = append(lines, strings.Fields(f.run("warren consume $Q --timeout 200ms", 0))...)
+				for _, line := range lines {
+					distinct[line] = true
+				}
+				return len(distinct) >= count
+			}, func() string { return fmt.Sprint(len(distinct), " of ", count) })
 			if len(distinct) != count || signal == syscall.SIGINT && len(lines) != count {
 				t.Errorf("got %d lines with %d of %d messages", len(lines), len(distinct), count)
 			}

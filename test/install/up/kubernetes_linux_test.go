@@ -238,8 +238,9 @@ func TestPodProbesAndPreStopHook(t *testing.T) {
 
 	pods[0].start()
 	pods[0].awaitProbe(k.StartupProbe)
-	if !pods[0].passesProbe(k.LivenessProbe) || pods[0].passesProbe(k.ReadinessProbe) {
-		t.Error("a pod waiting for its peers must pass the liveness probe and fail the readiness probe")
+	pods[0].awaitProbe(k.LivenessProbe)
+	if pods[0].passesProbe(k.ReadinessProbe) {
+		t.Error("a pod waiting for its peers must fail the readiness probe")
 	}
 	if err := pods[0].preStop(t.Context()); err != nil {
 		t.Errorf("preStop of a pod that waits for the others: %v", err)

@@ -199,8 +199,8 @@ var timedCases = []testCase{
 		watcher.receiveLike(will)
 	}},
 	{"any packet keeps a connection alive", only311, func(t *tester) {
-		c := t.connectWith(mqtt.Packet{ClientID: t.newID(), Clean: true, KeepAlive: 2})
-		for range 16 {
+		c := t.connectWith(mqtt.Packet{ClientID: t.newID(), Clean: true, KeepAlive: 4})
+		for range 32 { // twice the keep-alive
 			pass(250 * time.Millisecond)
 			c.send(t.message("a", "", 0))
 		}
@@ -254,9 +254,9 @@ var timedCases = []testCase{
 		t.equal("the delay has passed, in whole seconds", time.Since(start) > time.Second, true)
 	}},
 	{"a will's expiry starts with its publication", only5, func(t *tester) {
-		will := t.message("will", "fresh", 1, mqtt.Number(mqtt.MessageExpiry, 3))
+		will := t.message("will", "fresh", 1, mqtt.Number(mqtt.MessageExpiry, 7))
 		c, watcher := t.connectWithWill(t.newID(), will)
-		pass(4 * time.Second)
+		pass(8 * time.Second)
 		c.socket.Close()
 		watcher.receiveLike(will)
 	}},
