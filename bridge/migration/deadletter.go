@@ -1,7 +1,6 @@
 package migration
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -133,12 +132,7 @@ func (b binding) matches(kind string, key routingKey, certain bool) bool {
 
 func hasWildcard(pattern string) bool { return strings.ContainsAny(pattern, "*#") }
 
-func topicMatches(pattern, key string) (matches bool) {
-	m, _ := exchange.New("topic", nil, cmp.Compare[int]) // the type is known
-	m = m.Change(func(yield func(exchange.Binding[int], bool) bool) { yield(exchange.Binding[int]{Key: pattern}, true) })
-	m.(exchange.Patterns[int]).MatchKey([]byte(key), func(int) { matches = true })
-	return matches
-}
+func topicMatches(pattern, key string) bool { return exchange.NewPattern(pattern).Matches([]byte(key)) }
 
 // targets returns the queues that may receive a queue's dead letters.
 func (g *deadLetterGraph) targets(queue objectKey) []objectKey {

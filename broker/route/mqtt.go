@@ -33,7 +33,7 @@ func (r *Router) UseFilterTables(tables FilterTables) { r.filterTables = tables 
 
 // exactBindings holds the bindings of a topic exchange that match the exact MQTT topic instead of the routing keys.
 type exactBindings struct {
-	byFilter mqtt.Trie[*cow.Set[*meta.Binding]]
+	byFilter mqtt.Trie[*cow.SetField[*meta.Binding]]
 }
 
 // change adds or removes a binding, and returns false if the binding has no exact filter.
@@ -42,16 +42,16 @@ func (e *exactBindings) change(b *meta.Binding, bound bool) bool {
 	if !ok || mqtt.IsShared(filter) { // the latter only records a member of a shared subscription
 		return ok
 	}
-	bindings := cow.NewSet(meta.CompareBindings)
+	bindings := cow.NewSetField(meta.CompareBindings)
 	if old, ok := e.byFilter.Get(filter); ok {
 		bindings = *old
 	}
 	if bound {
-		bindings.Put(new(cow.Edit), b)
+		cow.Of(&bindings).Put(new(cow.Edit), b)
 	} else {
-		bindings.Delete(new(cow.Edit), b)
+		cow.Of(&bindings).Delete(new(cow.Edit), b)
 	}
-	if bindings.Len() > 0 {
+	if cow.Of(&bindings).Len() > 0 {
 		e.byFilter.Put(filter, &bindings)
 	} else {
 		e.byFilter.Delete(filter)
@@ -68,8 +68,8 @@ func (w *walk) matchMQTT(x *meta.Exchange, exact *exactBindings, onMatch func(*m
 		return false
 	}
 	topic, publisher := mqtt.Origin(w.content)
-	exact.byFilter.Match(topic, func(bindings *cow.Set[*meta.Binding]) {
-		for b := range bindings.All() {
+	exact.byFilter.Match(topic, func(bindings *cow.SetField[*meta.Binding]) {
+		for b := range cow.Of(bindings).All() {
 			if !mqtt.IsLocal(b.Args, publisher) {
 				onMatch(b)
 			}

@@ -248,7 +248,7 @@ var errNotUnlogged = mq.Errorf(mq.InternalError, "the change cannot be made outs
 //
 // The new View has the same Index, and its exchanges keep their Version. It must not be stored in a snapshot.
 func (v *View) WithUnlogged(r Reservation, changes []Unlogged, reportEdits bool, author string) (_ *View, effects []Change, last Result) {
-	s := v.thaw()
+	s := stateFromView(v)
 	s.revision, s.author = v.revision+1, author
 	s.ReportEdits(reportEdits)
 	for _, c := range changes {

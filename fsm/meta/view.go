@@ -241,7 +241,7 @@ func findRecord[T any](t tree[*T], key []byte) *T {
 // With returns the View that would result from applying op, for dry runs. v is unchanged, and shares its
 // unaffected records with the result.
 func (v *View) With(op Op) (*View, Result) {
-	s := v.thaw()
+	s := stateFromView(v)
 	s.index++
 	s.opStamp = s.index << 12
 	r := s.apply(op)
@@ -249,16 +249,40 @@ func (v *View) With(op Op) (*View, Result) {
 	return s.View(), r
 }
 
-// thaw returns a State with the contents of v. Changes to it do not affect v.
-func (v *View) thaw() *State {
+// stateFromView returns a State with the contents of v. Changes to it do not affect v. It is not a method,
+// because each package that uses a View would then compile the State's generic tables again.
+func stateFromView(v *View) *State {
 	return &State{
-		edit: new(cow.Edit), index: v.index, nowMs: v.nowMs, clusterID: v.clusterID, lastNodeNumber: v.lastNodeNumber, rulesIndex: v.rulesIndex,
-		vhosts: tableFromTree(v.vhosts), users: tableFromTree(v.users), oldPasswords: tableFromTree(v.oldPasswords), permissions: tableFromTree(v.permissions), exchanges: tableFromTree(v.exchanges),
-		queues: tableFromTree(v.queues), queueIDs: v.queueIDs, queueGroups: v.queueGroups, relocatingQueues: v.relocatingQueues, internalQueues: tableFromTree(v.internalQueues),
-		compactedQueues: tableFromTree(v.compactedQueues),
-		bindings:        tableFromTree(v.bindings), bindingsByDest: tableFromTree(v.bindingsByDest), nodes: tableFromTree(v.nodes), incarnations: tableFromTree(v.incarnations), incarnationIDs: tableFromTree(v.incarnationIDs),
-		groups: tableFromTree(v.groups), settings: tableFromTree(v.settings),
-		topicPermissions: tableFromTree(v.topicPermissions), policies: tableFromTree(v.policies), rankedPolicies: tableFromTree(v.rankedPolicies), tracing: tableFromTree(v.tracing),
-		parameters: tableFromTree(v.parameters), links: tableFromTree(v.links),
+		edit:           new(cow.Edit),
+		index:          v.index,
+		nowMs:          v.nowMs,
+		clusterID:      v.clusterID,
+		lastNodeNumber: v.lastNodeNumber,
+		rulesIndex:     v.rulesIndex,
+
+		vhosts:           tableFromTree(v.vhosts),
+		users:            tableFromTree(v.users),
+		oldPasswords:     tableFromTree(v.oldPasswords),
+		permissions:      tableFromTree(v.permissions),
+		exchanges:        tableFromTree(v.exchanges),
+		queues:           tableFromTree(v.queues),
+		queueIDs:         v.queueIDs,
+		internalQueues:   tableFromTree(v.internalQueues),
+		compactedQueues:  tableFromTree(v.compactedQueues),
+		queueGroups:      v.queueGroups,
+		relocatingQueues: v.relocatingQueues,
+		bindings:         tableFromTree(v.bindings),
+		bindingsByDest:   tableFromTree(v.bindingsByDest),
+		nodes:            tableFromTree(v.nodes),
+		incarnations:     tableFromTree(v.incarnations),
+		incarnationIDs:   tableFromTree(v.incarnationIDs),
+		groups:           tableFromTree(v.groups),
+		settings:         tableFromTree(v.settings),
+		topicPermissions: tableFromTree(v.topicPermissions),
+		policies:         tableFromTree(v.policies),
+		rankedPolicies:   tableFromTree(v.rankedPolicies),
+		tracing:          tableFromTree(v.tracing),
+		parameters:       tableFromTree(v.parameters),
+		links:            tableFromTree(v.links),
 	}
 }

@@ -22,7 +22,7 @@ type trieNode struct {
 	first    string // the first level of path
 	filter   string // the filter that ends here; empty if there is none
 	value    any
-	children cow.Set[*trieNode] // by first
+	children cow.SetField[*trieNode] // by first
 }
 
 // Len returns the number of filters.
@@ -90,18 +90,18 @@ func commonLevels(a, b string) (n int) {
 }
 
 func (n *trieNode) child(level string) *trieNode {
-	if n.children.Len() == 0 {
+	if cow.Of(&n.children).Len() == 0 {
 		return nil
 	}
-	child, _ := n.children.Search(func(c *trieNode) int { return strings.Compare(c.first, level) })
+	child, _ := cow.Of(&n.children).Search(func(c *trieNode) int { return strings.Compare(c.first, level) })
 	return child
 }
 
 func (n *trieNode) setChild(child *trieNode) {
-	if n.children.Len() == 0 {
-		n.children = cow.NewSet(func(a, b *trieNode) int { return strings.Compare(a.first, b.first) })
+	if cow.Of(&n.children).Len() == 0 {
+		n.children = cow.NewSetField(func(a, b *trieNode) int { return strings.Compare(a.first, b.first) })
 	}
-	n.children.Put(new(cow.Edit), child)
+	cow.Of(&n.children).Put(new(cow.Edit), child)
 }
 
 // withPath returns a copy of n with another path.
@@ -156,13 +156,13 @@ func (n *trieNode) delete(path string) {
 		child.delete(path[len(child.path)+1:])
 	}
 	switch {
-	case child.filter != "" || child.children.Len() > 1:
+	case child.filter != "" || cow.Of(&child.children).Len() > 1:
 		n.setChild(child)
-	case child.children.Len() == 1:
-		only := child.children.At(0)
+	case cow.Of(&child.children).Len() == 1:
+		only := cow.Of(&child.children).At(0)
 		n.setChild(only.withPath(child.path + "/" + only.path))
 	default:
-		n.children.Delete(new(cow.Edit), child)
+		cow.Of(&n.children).Delete(new(cow.Edit), child)
 	}
 }
 
@@ -170,8 +170,8 @@ func (n *trieNode) walk(yield func(*trieNode) bool) bool {
 	if n.filter != "" && !yield(n) {
 		return false
 	}
-	for i := range n.children.Len() {
-		if !n.children.At(i).walk(yield) {
+	for i := range cow.Of(&n.children).Len() {
+		if !cow.Of(&n.children).At(i).walk(yield) {
 			return false
 		}
 	}

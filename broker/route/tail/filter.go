@@ -1,8 +1,6 @@
 package tail
 
 import (
-	"cmp"
-
 	"warren/broker/browse"
 	"warren/broker/topology/exchange"
 	"warren/mq"
@@ -22,7 +20,7 @@ type Filter struct {
 
 // Matcher is a compiled Filter. It is immutable.
 type Matcher struct {
-	pattern exchange.Patterns[int] // nil matches every key
+	pattern *exchange.Pattern // nil matches every key
 	text    string
 }
 
@@ -38,26 +36,13 @@ func (f Filter) Compile() (Matcher, error) {
 	case f.Pattern == "":
 		return m, nil
 	}
-	topic, err := exchange.New("topic", nil, cmp.Compare[int])
-	if err != nil {
-		return m, err
-	}
-	m.pattern = topic.Change(func(add func(exchange.Binding[int], bool) bool) {
-		add(exchange.Binding[int]{Key: f.Pattern}, true)
-	}).(exchange.Patterns[int])
+	m.pattern = exchange.NewPattern(f.Pattern)
 	return m, nil
 }
 
 // Match reports whether a message passes the filter.
 func (m Matcher) Match(c mq.Content) bool { return m.matchKey(c.RoutingKey()) && m.matchText(c) }
 
-func (m Matcher) matchKey(key []byte) bool {
-	if m.pattern == nil {
-		return true
-	}
-	found := false
-	m.pattern.MatchKey(key, func(int) { found = true })
-	return found
-}
+func (m Matcher) matchKey(key []byte) bool { return m.pattern == nil || m.pattern.Matches(key) }
 
 func (m Matcher) matchText(c mq.Content) bool { return m.text == "" || browse.Match(c, m.text) }

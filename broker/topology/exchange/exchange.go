@@ -59,7 +59,10 @@ type Patterns[D any] interface {
 	MatchKey(key []byte, hit func(dest D)) (visited int)
 }
 
-// Known reports whether kind is an exchange type.
+// Known reports whether kind is an exchange type. If it were inlined, its callers would compile the generic
+// matchers again.
+//
+//go:noinline
 func Known(kind string) bool {
 	_, err := New[int](kind, nil, nil)
 	return err == nil
