@@ -7,12 +7,10 @@ package openapi
 import (
 	_ "embed" // for the document
 	"encoding/json"
-
-	"warren/internal/embedded"
 )
 
 //go:embed openapi.json
 var document string
 
 // Document returns the document.
-func Document() json.RawMessage { return embedded.Text([]byte(document)) }
+func Document() json.RawMessage { return json.RawMessage(document) }

@@ -17,8 +17,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"warren/internal/embedded"
 )
 
 //go:embed files
@@ -62,8 +60,7 @@ func loadBundle() *bundle {
 		if err != nil || d.IsDir() {
 			return err
 		}
-		stored, err := files.ReadFile(name)
-		text := embedded.Text(stored)
+		text, err := files.ReadFile(name)
 		sum.Write([]byte(name))
 		sum.Write(text)
 		if name = strings.TrimPrefix(name, "files/"); path.Dir(name) == "styles" {

@@ -19,10 +19,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"warren/test/harness"
 )
 
 // containerTimeout bounds the lifetime of a container.
 const containerTimeout = 2 * time.Minute
+
+// releaseBuild runs go build with the flags of a release.
+const releaseBuild = "../../../deploy/package/go-build"
 
 type image struct {
 	root   string
@@ -58,9 +63,14 @@ func unpackImage(t *testing.T) *image {
 	}
 	if archive == "build" {
 		archive = dir + "/image.tar"
-		runOnHost(t, "../../../deploy/package/go-build", "-o", dir, "warren/cmd/warren", "warren/cmd/own-volume")
+		binary := os.Getenv(harness.BinaryEnv) // a release build, which the other process tests run too
+		if binary == "" {
+			binary = dir + "/warren"
+			runOnHost(t, releaseBuild, "-o", binary, "warren/cmd/warren")
+		}
+		runOnHost(t, releaseBuild, "-o", dir, "warren/cmd/own-volume")
 		arch := strings.TrimSpace(runOnHost(t, "go", "env", "GOARCH"))
-		runOnHost(t, "go", "-C", "../../../deploy/image", "run", ".", "-binary", dir+"/warren", "-own-volume", dir+"/own-volume", "-arch", arch, "-to", archive)
+		runOnHost(t, "go", "-C", "../../../deploy/image", "run", ".", "-binary", binary, "-own-volume", dir+"/own-volume", "-arch", arch, "-to", archive)
 	}
 	runOnHost(t, "tar", "-C", dir, "-xf", archive)
 	read := func(name string, into any) {

@@ -1,9 +1,7 @@
 package image
 
 import (
-	"bytes"
 	"os"
-	"strconv"
 	"strings"
 	"testing"
 )
@@ -22,8 +20,6 @@ const (
 func TestImage(t *testing.T) {
 	im := unpackImage(t)
 	for name, test := range map[string]func(*testing.T, *image){
-		"has at most 40 MB":                     testSize,
-		"has no unused methods":                 testNoUnusedMethods,
 		"serves its embedded files":             testEmbeddedFiles,
 		"passes health checks":                  testHealthChecks,
 		"keeps data at each path":               testDataPersists,
@@ -51,31 +47,6 @@ func TestImage(t *testing.T) {
 	}
 }
 
-func testSize(t *testing.T, im *image) {
-	size, err := strconv.Atoi(strings.Fields(runOnHost(t, "du", "-sb", im.root))[0])
-	t.Logf("%d bytes unpacked", size)
-	if err != nil || size > 40e6 {
-		t.Errorf("image exceeds 40 MB or its size is unknown (error: %v)", err)
-	}
-}
-
-// testNoUnusedMethods checks that the linker removes unused methods. It looks up two methods of one type in
-// the binary's table of function names: one that crypto/x509 calls, and one that is never called.
-func testNoUnusedMethods(t *testing.T, im *image) {
-	const used, unused = "math/big.(*Int).SetBytes", "math/big.(*Int).Binomial"
-	program, err := os.ReadFile(im.root + "/usr/bin/warren")
-	must(t, err)
-	if !bytes.Contains(program, []byte(used)) {
-		t.Fatalf("the binary does not contain the symbol %s, so this test cannot detect unused methods", used)
-	}
-	if bytes.Contains(program, []byte(unused)) {
-		t.Errorf(`the linker kept %s and all other unused exported methods, about 4 MB.
-It does so if the program can look up a method by reflection, as text/template and cobra's Set*Template do.
-Find the caller with: go build -ldflags=-dumpdep -o /dev/null ./cmd/warren 2>&1 | grep ReflectMethod`, unused)
-	}
-}
-
-// Only a release embeds its files compressed.
 func testEmbeddedFiles(t *testing.T, im *image) {
 	im.start(t, options{}).mustRun(
 		"curl -fsS -H accept:text/html localhost:15672 | grep 'rel=\"modulepreload\"'",

@@ -120,6 +120,8 @@ func invalidInvocations(code string) (problems []string) {
 	return problems
 }
 
+func isADR(p *page) bool { return strings.HasPrefix(p.path, "docs/internals/adr/") }
+
 func TestDocumentedCommandsAndFlagsExist(t *testing.T) {
 	for _, p := range readPages(t, repository(t)) {
 		if p.generated || isADR(p) {
