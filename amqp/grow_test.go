@@ -8,7 +8,10 @@ import (
 
 // Memory is allocated in proportion to the bytes received, and copying is bounded.
 func TestGrowBoundsCapacityAndCopying(t *testing.T) {
-	const total = 128 << 20
+	total := 128 << 20
+	if testing.Short() {
+		total = 32 << 20
+	}
 	for _, frame := range []int{4088, 65528, 128 << 10, 131064} { // usually 8 bytes less than frame_max
 		c, payload := mq.NewContent("", "q", []byte{0, 0}, initialBodyBytesMax), make([]byte, frame)
 		maxCopied, lastCap := 0, cap(c)
