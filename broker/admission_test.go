@@ -199,145 +199,153 @@ func TestRejectPublishDLX(t *testing.T) {
 }
 
 func TestNewLeaderDeadLettersRefusedMessages(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDeadLettering(t, h, "x-max-length", int32(1), "x-overflow", "reject-publish-dlx")
-	s := h.nodes[2].open(t)
-	h.removeLeader(2) // no dead letter can arrive
-	if got := outcomeString(s.publishAll(t, "", "q", "0", "1", "2")); got != "+--" {
-		t.Fatal(got)
-	}
-	h.crash(h.nodes[0]) // its pending dead letters are lost with it
-	h.setLeader(mq.MetadataGroup, h.nodes[1])
-	h.setLeader(1, h.nodes[1])
-	h.setLeader(2, h.nodes[2])
-	testwait.For(t, "dead letters from the unused source queue", func() bool { return s.readyCount(t, "dead") == 2 })
-	wantDeath(t, s.mustGet(t, "dead"), "q", address.MaxLength, 1)
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
-	if got := in.all(); len(got) != 1 || string(got[0].Content.Body()) != "0" {
-		t.Fatalf("got %d deliveries, want only the accepted message", len(got))
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDeadLettering(t, h, "x-max-length", int32(1), "x-overflow", "reject-publish-dlx")
+		s := h.nodes[2].open(t)
+		h.removeLeader(2) // no dead letter can arrive
+		if got := outcomeString(s.publishAll(t, "", "q", "0", "1", "2")); got != "+--" {
+			t.Fatal(got)
+		}
+		h.crash(h.nodes[0]) // its pending dead letters are lost with it
+		h.setLeader(mq.MetadataGroup, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
+		h.setLeader(2, h.nodes[2])
+		testwait.For(t, "dead letters from the unused source queue", func() bool { return s.readyCount(t, "dead") == 2 })
+		wantDeath(t, s.mustGet(t, "dead"), "q", address.MaxLength, 1)
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
+		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
+		if got := in.all(); len(got) != 1 || string(got[0].Content.Body()) != "0" {
+			t.Fatalf("got %d deliveries, want only the accepted message", len(got))
+		}
+	})
 }
 
 // The results of a batch are lost with the leader. The next leader must return the same results.
 func TestRefusalsRepeatedAfterFailover(t *testing.T) {
-	for _, fromSnapshot := range []bool{false, true} {
-		h := newCluster(t, 3, 1)
-		s := h.nodes[2].open(t)
-		s.declareRejectPublish(t, "x-max-length", int32(2))
-		s.publishTo(t, "", "q", "first", -1)
-		resume := h.nodes[2].pause() // the publisher's node receives no results
-		defer resume()
-		acks := newConfirms()
-		for i := range 4 { // as one batch
-			p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1, Confirm: acks, Tag: uint64(i)}
-			if _, err := s.Publish(t.Context(), p); err != nil {
+	runSimulated(t, func(t *testing.T) {
+		for _, fromSnapshot := range []bool{false, true} {
+			h := newCluster(t, 3, 1)
+			s := h.nodes[2].open(t)
+			s.declareRejectPublish(t, "x-max-length", int32(2))
+			s.publishTo(t, "", "q", "first", -1)
+			resume := h.nodes[2].pause() // the publisher's node receives no results
+			defer resume()
+			acks := newConfirms()
+			for i := range 4 { // as one batch
+				p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1, Confirm: acks, Tag: uint64(i)}
+				if _, err := s.Publish(t.Context(), p); err != nil {
+					t.Fatal(err)
+				}
+			}
+			s.Flush()
+			q := h.nodes[0].View().Queue("/", "q").ID
+			testwait.For(t, "the refusals to be committed", func() bool { return h.nodes[0].Shard(1).Stats().Refused == 3 && h.nodes[0].Shard(1).Stat(q).Ready == 2 })
+			// Refusals are final, even though the purge frees capacity.
+			if _, err := h.nodes[0].open(t).Change(t.Context(), mq.QueuePurge{Name: "q"}); err != nil {
 				t.Fatal(err)
 			}
+			if fromSnapshot {
+				h.restoreFromOwnSnapshot(1, h.nodes[1])
+			}
+			h.nodes[2].mu.Lock()
+			h.nodes[2].inbox = nil // drop the results too
+			h.nodes[2].mu.Unlock()
+			h.setLeader(1, h.nodes[1])
+			resume()
+			testwait.For(t, "all confirms", func() bool { return acks.count() == 4 })
+			got := outcomeString([]mq.Outcome{acks.outcome(0), acks.outcome(1), acks.outcome(2), acks.outcome(3)})
+			if got != "+---" {
+				t.Fatalf("restored=%v: outcomes = %s, want +---", fromSnapshot, got)
+			}
 		}
-		s.Flush()
-		q := h.nodes[0].View().Queue("/", "q").ID
-		testwait.For(t, "the refusals to be committed", func() bool { return h.nodes[0].Shard(1).Stats().Refused == 3 && h.nodes[0].Shard(1).Stat(q).Ready == 2 })
-		// Refusals are final, even though the purge frees capacity.
-		if _, err := h.nodes[0].open(t).Change(t.Context(), mq.QueuePurge{Name: "q"}); err != nil {
-			t.Fatal(err)
-		}
-		if fromSnapshot {
-			h.restoreFromOwnSnapshot(1, h.nodes[1])
-		}
-		h.nodes[2].mu.Lock()
-		h.nodes[2].inbox = nil // drop the results too
-		h.nodes[2].mu.Unlock()
-		h.setLeader(1, h.nodes[1])
-		resume()
-		testwait.For(t, "all confirms", func() bool { return acks.count() == 4 })
-		got := outcomeString([]mq.Outcome{acks.outcome(0), acks.outcome(1), acks.outcome(2), acks.outcome(3)})
-		if got != "+---" {
-			t.Fatalf("restored=%v: outcomes = %s, want +---", fromSnapshot, got)
-		}
-	}
+	})
 }
 
 func TestAdmissionWaitsForResumes(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s, consumer := h.nodes[1].open(t), h.nodes[2].open(t)
-	s.declareRejectPublish(t, "x-max-length", int32(2))
-	if got := outcomeString(s.publishAll(t, "", "q", "0", "1")); got != "++" {
-		t.Fatal(got)
-	}
-	held := []mq.Delivery{consumer.mustGet(t, "q"), consumer.mustGet(t, "q")}
-	resume := h.nodes[2].pause()
-	defer resume()
-	h.setLeader(1, h.nodes[0])
-	acks := newConfirms()
-	for i := range 3 {
-		s.mustPublish(t, "q", "m", acks, uint64(i))
-	}
-	shard := h.nodes[0].Shard(1)
-	testwait.For(t, "the leader to receive the batches", func() bool {
-		st := shard.Status(0)
-		return st.HeldBack > 0 || st.Open
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s, consumer := h.nodes[1].open(t), h.nodes[2].open(t)
+		s.declareRejectPublish(t, "x-max-length", int32(2))
+		if got := outcomeString(s.publishAll(t, "", "q", "0", "1")); got != "++" {
+			t.Fatal(got)
+		}
+		held := []mq.Delivery{consumer.mustGet(t, "q"), consumer.mustGet(t, "q")}
+		resume := h.nodes[2].pause()
+		defer resume()
+		h.setLeader(1, h.nodes[0])
+		acks := newConfirms()
+		for i := range 3 {
+			s.mustPublish(t, "q", "m", acks, uint64(i))
+		}
+		shard := h.nodes[0].Shard(1)
+		testwait.For(t, "the leader to receive the batches", func() bool {
+			st := shard.Status(0)
+			return st.HeldBack > 0 || st.Open
+		})
+		resume()
+		testwait.For(t, "all confirms", func() bool { return acks.count() == 3 })
+		if got := outcomeString([]mq.Outcome{acks.outcome(0), acks.outcome(1), acks.outcome(2)}); got != "++-" {
+			t.Fatal(got)
+		}
+		consumer.settle(t, mq.Ack, held...)
 	})
-	resume()
-	testwait.For(t, "all confirms", func() bool { return acks.count() == 3 })
-	if got := outcomeString([]mq.Outcome{acks.outcome(0), acks.outcome(1), acks.outcome(2)}); got != "++-" {
-		t.Fatal(got)
-	}
-	consumer.settle(t, mq.Ack, held...)
 }
 
 // Under random faults, a confirmed message is enqueued once, a refused one never, and the limit holds.
 func TestRefusalsAccurateUnderRandomFaults(t *testing.T) {
-	for seed := range uint64(6) {
-		h := newCluster(t, 3, 1)
-		s, consumer := h.nodes[1].open(t), h.nodes[2].open(t)
-		s.declareRejectPublish(t, "x-max-length", int32(7))
-		r := rand.New(rand.NewPCG(seed, 5))
-		acks, got := newConfirms(), map[string]int{}
-		const n = 400
-		getAndAck := func() {
-			d, ok, err := consumer.Get(t.Context(), "q", false)
-			if err != nil {
-				t.Fatal(err)
+	runSimulated(t, func(t *testing.T) {
+		for seed := range uint64(6) {
+			h := newCluster(t, 3, 1)
+			s, consumer := h.nodes[1].open(t), h.nodes[2].open(t)
+			s.declareRejectPublish(t, "x-max-length", int32(7))
+			r := rand.New(rand.NewPCG(seed, 5))
+			acks, got := newConfirms(), map[string]int{}
+			const n = 400
+			getAndAck := func() {
+				d, ok, err := consumer.Get(t.Context(), "q", false)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if !ok {
+					return
+				}
+				got[string(d.Content.Body())]++
+				consumer.settle(t, mq.Ack, d)
 			}
-			if !ok {
-				return
+			failRandomProposals(h, seed)
+			for i := range n {
+				s.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i))
+				switch r.IntN(50) {
+				case 0:
+					h.setLeader(1, h.nodes[r.IntN(3)])
+				case 1:
+					a, b := h.nodes[r.IntN(2)*2], h.nodes[1]
+					h.disconnect(a, b)
+					h.reconnect(a, b)
+				case 2, 3, 4, 5, 6:
+					getAndAck()
+				}
 			}
-			got[string(d.Content.Body())]++
-			consumer.settle(t, mq.Ack, d)
-		}
-		failRandomProposals(h, seed)
-		for i := range n {
-			s.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i))
-			switch r.IntN(50) {
-			case 0:
-				h.setLeader(1, h.nodes[r.IntN(3)])
-			case 1:
-				a, b := h.nodes[r.IntN(2)*2], h.nodes[1]
-				h.disconnect(a, b)
-				h.reconnect(a, b)
-			case 2, 3, 4, 5, 6:
+			testwait.For(t, "all confirms", func() bool { return acks.count() == n })
+			if n := s.readyCount(t, "q"); n > 7 {
+				t.Errorf("ready = %d, want at most 7", n)
+			}
+			for s.readyCount(t, "q") > 0 {
 				getAndAck()
 			}
-		}
-		testwait.For(t, "all confirms", func() bool { return acks.count() == n })
-		if n := s.readyCount(t, "q"); n > 7 {
-			t.Errorf("ready = %d, want at most 7", n)
-		}
-		for s.readyCount(t, "q") > 0 {
-			getAndAck()
-		}
-		for i := range n {
-			want := 0
-			if acks.outcome(uint64(i)) == mq.Confirmed {
-				want = 1
-			}
-			if got[strconv.Itoa(i)] != want {
-				t.Errorf("seed %d: message %d has outcome %v and is in the queue %d times", seed, i, acks.outcome(uint64(i)), got[strconv.Itoa(i)])
+			for i := range n {
+				want := 0
+				if acks.outcome(uint64(i)) == mq.Confirmed {
+					want = 1
+				}
+				if got[strconv.Itoa(i)] != want {
+					t.Errorf("seed %d: message %d has outcome %v and is in the queue %d times", seed, i, acks.outcome(uint64(i)), got[strconv.Itoa(i)])
+				}
 			}
 		}
-	}
+	})
 }
 
 // failRandomProposals makes some proposals of group 1 fail, and others commit but report a failure.

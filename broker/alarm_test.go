@@ -101,13 +101,15 @@ func TestBlockedPublishResumesAfterLeaderChange(t *testing.T) {
 }
 
 func TestAlarmClearedOnDisconnectAndResent(t *testing.T) {
-	h := newCluster(t, 2, 1)
-	h.nodes[0].SetAlarm("low on disk")
-	h.nodes[1].awaitAlarm(t, h.nodes[0], "low on disk")
-	h.disconnect(h.nodes[0], h.nodes[1])
-	h.nodes[1].awaitAlarm(t, h.nodes[0], "")
-	h.reconnect(h.nodes[0], h.nodes[1])
-	h.nodes[1].awaitAlarm(t, h.nodes[0], "low on disk")
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		h.nodes[0].SetAlarm("low on disk")
+		h.nodes[1].awaitAlarm(t, h.nodes[0], "low on disk")
+		h.disconnect(h.nodes[0], h.nodes[1])
+		h.nodes[1].awaitAlarm(t, h.nodes[0], "")
+		h.reconnect(h.nodes[0], h.nodes[1])
+		h.nodes[1].awaitAlarm(t, h.nodes[0], "low on disk")
+	})
 }
 
 func TestBlockedPublishCancelled(t *testing.T) {

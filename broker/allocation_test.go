@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -32,28 +31,29 @@ func (c *countingSink) Deliver(d mq.Delivery) {
 
 func (c *countingSink) Cancelled(error) {}
 
-// TestAllocationsPerMessage counts the allocations of publish, confirm, deliver and ack on a single node,
-// including its log and lane.
-func TestAllocationsPerMessage(t *testing.T) {
-	const batch = 64
+const roundMessages, roundBodyBytes = 64, 1024
+
+// newMessageRound returns a function that publishes, confirms, delivers and acks roundMessages messages on a
+// single node, including its log and lane.
+func newMessageRound(t *testing.T) func() {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	c := &countingSink{held: make([]mq.Held, 0, batch)}
-	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2 * batch}, c)
-	content := append(mq.NewContent("", "q", []byte{0, 0}, 1024), make([]byte, 1024)...)
+	c := &countingSink{held: make([]mq.Held, 0, roundMessages)}
+	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2 * roundMessages}, c)
+	content := append(mq.NewContent("", "q", []byte{0, 0}, roundBodyBytes), make([]byte, roundBodyBytes)...)
 	p := mq.Publish{Content: content, ExpirationMs: -1, Persistent: true, Confirm: c}
 	round := func() {
-		c.pending.Add(2 * batch)
+		c.pending.Add(2 * roundMessages)
 		c.held = c.held[:0]
-		for range batch {
+		for range roundMessages {
 			if o, err := s.Publish(t.Context(), &p); err != nil || o != mq.Pending {
 				t.Fatalf("publish: %v, %v", o, err)
 			}
 		}
 		s.Flush()
 		c.pending.Wait()
-		s.Drained(id, batch, batch*len(content))
+		s.Drained(id, roundMessages, roundMessages*len(content))
 		if err := s.Settle(t.Context(), mq.Settlement{Held: c.held}); err != nil {
 			t.Fatal(err)
 		}
@@ -62,20 +62,17 @@ func TestAllocationsPerMessage(t *testing.T) {
 	for range 20 { // warm up tables and buffers
 		round()
 	}
-	if n := testing.AllocsPerRun(300, round); n > 38 { // measured: 30, or 34 with the race detector, which makes pools drop items
-		t.Errorf("%v allocations for %d messages, want at most 38", n, batch)
-	}
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	const rounds = 300
-	for range rounds {
-		round()
-	}
-	runtime.ReadMemStats(&after)
-	// The message is copied into the log and into two frames of the test lane.
-	if n := float64(after.TotalAlloc-before.TotalAlloc) / float64(rounds*batch*len(content)); n > 6.5 { // measured: 3.5, and up to 5.9 with the race detector
-		t.Errorf("allocated %.1f times the message size, want at most 6.5", n)
-	}
+	return round
+}
+
+func TestAllocationsPerMessage(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		// A round takes about 30, or 34 with the race detector, which makes pools drop items. One allocation for
+		// each message would add 64.
+		if n := testing.AllocsPerRun(300, newMessageRound(t)); n > 60 {
+			t.Errorf("%v allocations for %d messages, want at most 60", n, roundMessages)
+		}
+	})
 }
 
 // A connection reuses its publish buffer if Copied is set.

@@ -129,21 +129,23 @@ func TestLeaderChangeCausesNoDuplicates(t *testing.T) {
 }
 
 func TestNewMessageAfterLeaderChangeNotRedelivered(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[2].open(t)
-	s.mustDeclare(t, durableQueue)
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	for i := range 4 {
-		if i == 2 {
-			h.setLeader(1, h.nodes[1])
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[2].open(t)
+		s.mustDeclare(t, durableQueue)
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		for i := range 4 {
+			if i == 2 {
+				h.setLeader(1, h.nodes[1])
+			}
+			s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
+			testwait.For(t, "the delivery", func() bool { return len(in.all()) == i+1 })
 		}
-		s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
-		testwait.For(t, "the delivery", func() bool { return len(in.all()) == i+1 })
-	}
-	if d := in.all()[3]; d.Redelivered {
-		t.Errorf("%s was published after the new leader's first delivery, but is flagged as redelivered", d.Content.Body())
-	}
+		if d := in.all()[3]; d.Redelivered {
+			t.Errorf("%s was published after the new leader's first delivery, but is flagged as redelivered", d.Content.Body())
+		}
+	})
 }
 
 func TestLeaderCrashLosesNoConfirmedMessage(t *testing.T) {
@@ -182,40 +184,42 @@ func TestLeaderCrashLosesNoConfirmedMessage(t *testing.T) {
 }
 
 func TestLostConnectionIsRepaired(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
-	pub.mustDeclare(t, durableQueue)
-	in, acks := newInbox(), newConfirms()
-	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 20}, in)
-	r := rand.New(rand.NewPCG(1, 2))
-	settled := 0
-	for i := range 400 {
-		pub.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
-		if r.IntN(20) == 0 {
-			a := h.nodes[1+r.IntN(2)]
-			h.disconnect(h.nodes[0], a)
-			h.reconnect(h.nodes[0], a)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
+		pub.mustDeclare(t, durableQueue)
+		in, acks := newInbox(), newConfirms()
+		con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 20}, in)
+		r := rand.New(rand.NewPCG(1, 2))
+		settled := 0
+		for i := range 400 {
+			pub.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
+			if r.IntN(20) == 0 {
+				a := h.nodes[1+r.IntN(2)]
+				h.disconnect(h.nodes[0], a)
+				h.reconnect(h.nodes[0], a)
+			}
+			if ds := in.all(); settled < len(ds) {
+				con.settle(t, mq.Ack, ds[settled])
+				settled++
+			}
 		}
-		if ds := in.all(); settled < len(ds) {
-			con.settle(t, mq.Ack, ds[settled])
-			settled++
+		testwait.For(t, "all confirms", func() bool { return acks.count() == 400 })
+		testwait.For(t, "all deliveries", func() bool {
+			ds := in.all()
+			for ; settled < len(ds); settled++ {
+				con.settle(t, mq.Ack, ds[settled])
+			}
+			return settled >= 400
+		})
+		seen := map[string]bool{}
+		for _, d := range in.all() {
+			if b := string(d.Content.Body()); seen[b] {
+				t.Fatalf("%s delivered twice, although the resume reported it", b)
+			}
+			seen[string(d.Content.Body())] = true
 		}
-	}
-	testwait.For(t, "all confirms", func() bool { return acks.count() == 400 })
-	testwait.For(t, "all deliveries", func() bool {
-		ds := in.all()
-		for ; settled < len(ds); settled++ {
-			con.settle(t, mq.Ack, ds[settled])
-		}
-		return settled >= 400
 	})
-	seen := map[string]bool{}
-	for _, d := range in.all() {
-		if b := string(d.Content.Body()); seen[b] {
-			t.Fatalf("%s delivered twice, although the resume reported it", b)
-		}
-		seen[string(d.Content.Body())] = true
-	}
 }
 
 func TestSessionCloseRequeuesUnacked(t *testing.T) {
@@ -240,20 +244,22 @@ func TestSessionCloseRequeuesUnacked(t *testing.T) {
 }
 
 func TestTransientQueueDeletedWithNode(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	h.nodes[2].open(t).mustDeclare(t, mq.QueueDeclare{Name: "q"})
-	s := h.nodes[0].open(t)
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	h.crash(h.nodes[2])
-	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
-		t.Fatal(err)
-	}
-	testwait.For(t, "cancel", func() bool { in.mu.Lock(); defer in.mu.Unlock(); return in.cancelErr != nil })
-	_, err := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
-	if e, ok := err.(*mq.Error); !ok || e.Code != mq.NotFound {
-		t.Fatalf("passive declare = %v, want 404", err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		h.nodes[2].open(t).mustDeclare(t, mq.QueueDeclare{Name: "q"})
+		s := h.nodes[0].open(t)
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		h.crash(h.nodes[2])
+		if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
+			t.Fatal(err)
+		}
+		testwait.For(t, "cancel", func() bool { in.mu.Lock(); defer in.mu.Unlock(); return in.cancelErr != nil })
+		_, err := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
+		if e, ok := err.(*mq.Error); !ok || e.Code != mq.NotFound {
+			t.Fatalf("passive declare = %v, want 404", err)
+		}
+	})
 }
 
 func TestPurgeKeepsUnacked(t *testing.T) {
@@ -329,15 +335,17 @@ func TestAutoDeleteCompletesBeforeClose(t *testing.T) {
 }
 
 func TestExclusiveConsumerSurvivesLeaderChange(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[2].open(t)
-	s.mustDeclare(t, durableQueue)
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Exclusive: true}, newInbox())
-	for i := range 20 {
-		h.setLeader(1, h.nodes[i%2])
-		_, err := h.nodes[i%3].open(t).Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, newInbox())
-		if e, ok := err.(*mq.Error); !ok || e.Code != mq.AccessRefused {
-			t.Fatalf("second consumer: %v, want 403", err)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[2].open(t)
+		s.mustDeclare(t, durableQueue)
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Exclusive: true}, newInbox())
+		for i := range 20 {
+			h.setLeader(1, h.nodes[i%2])
+			_, err := h.nodes[i%3].open(t).Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, newInbox())
+			if e, ok := err.(*mq.Error); !ok || e.Code != mq.AccessRefused {
+				t.Fatalf("second consumer: %v, want 403", err)
+			}
 		}
-	}
+	})
 }

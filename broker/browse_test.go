@@ -45,7 +45,7 @@ func TestBrowseInOrderFromAnyNode(t *testing.T) {
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "durable", Durable: true})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "transient"})
-	const count = 5000
+	count := iterations(5000)
 	for _, name := range []string{"durable", "transient"} {
 		s.publishBacklog(t, name, count)
 	}
@@ -165,36 +165,38 @@ func TestBrowseLargeBody(t *testing.T) {
 }
 
 func TestBrowseDelayedRetriesByDueTime(t *testing.T) {
-	h := newCluster(t, 2, 1)
-	s := h.nodes[0].open(t)
-	s.declareDelayedRetry(t, true, "all", hourMs, 10*hourMs)
-	s.publishBacklog(t, "q", 5)
-	q := h.nodes[0].View().Queue("/", "q")
-	var held []mq.Delivery
-	for range 4 {
-		held = append(held, s.mustGet(t, "q"))
-	}
-	s.settle(t, mq.Fail, held[3]) // the delay grows with the number of failures
-	s.settle(t, mq.Fail, held[1])
-	leader := h.nodes[0]
-	if _, leads := leader.Shard(q.Group).Leading(); !leads {
-		leader = h.nodes[1]
-	}
-	leader.awaitDelayed(t, 2)
-	for _, n := range h.nodes {
-		var last int64
-		got := map[mq.Seq]bool{}
-		for _, m := range n.browseAll(t, "q", browse.Query{Count: 1, ByDue: true, BodyBytes: 8}) {
-			if m.State != browse.Waiting || m.DueMs < max(last, time.Now().UnixMilli()) || len(m.Content.Body()) == 0 {
-				t.Errorf("got %+v, want a delayed message with a body that is due no earlier than %d", m, last)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		s := h.nodes[0].open(t)
+		s.declareDelayedRetry(t, true, "all", hourMs, 10*hourMs)
+		s.publishBacklog(t, "q", 5)
+		q := h.nodes[0].View().Queue("/", "q")
+		var held []mq.Delivery
+		for range 4 {
+			held = append(held, s.mustGet(t, "q"))
+		}
+		s.settle(t, mq.Fail, held[3]) // the delay grows with the number of failures
+		s.settle(t, mq.Fail, held[1])
+		leader := h.nodes[0]
+		if _, leads := leader.Shard(q.Group).Leading(); !leads {
+			leader = h.nodes[1]
+		}
+		leader.awaitDelayed(t, 2)
+		for _, n := range h.nodes {
+			var last int64
+			got := map[mq.Seq]bool{}
+			for _, m := range n.browseAll(t, "q", browse.Query{Count: 1, ByDue: true, BodyBytes: 8}) {
+				if m.State != browse.Waiting || m.DueMs < max(last, time.Now().UnixMilli()) || len(m.Content.Body()) == 0 {
+					t.Errorf("got %+v, want a delayed message with a body that is due no earlier than %d", m, last)
+				}
+				last, got[m.Seq] = m.DueMs, true
 			}
-			last, got[m.Seq] = m.DueMs, true
+			if !got[2] || !got[4] || len(got) != 2 {
+				t.Errorf("delayed messages = %v, want 2 and 4", got)
+			}
 		}
-		if !got[2] || !got[4] || len(got) != 2 {
-			t.Errorf("delayed messages = %v, want 2 and 4", got)
+		if all := h.nodes[1].browseAll(t, "q", browse.Query{Count: 9}); len(all) != 5 || all[1].DueMs == 0 || all[0].DueMs != 0 {
+			t.Errorf("messages by position = %+v, want 5, with the second delayed and the first not", all)
 		}
-	}
-	if all := h.nodes[1].browseAll(t, "q", browse.Query{Count: 9}); len(all) != 5 || all[1].DueMs == 0 || all[0].DueMs != 0 {
-		t.Errorf("messages by position = %+v, want 5, with the second delayed and the first not", all)
-	}
+	})
 }

@@ -99,21 +99,23 @@ func TestReturnedMessageOmitsBCC(t *testing.T) {
 }
 
 func TestDelayedMessageRoutedToCC(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDelayedExchange(t, h)
-	s := h.nodes[2].open(t)
-	for _, q := range []string{"cc", "bcc"} {
-		s.mustChange(t, mq.QueueDeclare{Name: q}, mq.QueueBind{Queue: q, Exchange: "later", RoutingKey: q})
-	}
-	s.publishWithHeaders(t, "later", "k", "late", mq.Table{{Key: format.DelayHeader, Value: int32(50)}, {Key: "CC", Value: keyList("cc")}, {Key: "BCC", Value: keyList("bcc")}})
-	for _, q := range []string{"q", "cc", "bcc"} {
-		var last mq.Content
-		testwait.For(t, "the message in "+q, func() bool { var got []string; got, last = s.drain(t, q); return len(got) == 1 })
-		p, err := format.Decode(last)
-		if _, found := p.Headers.Get("BCC"); err != nil || found {
-			t.Errorf("the message in queue %s has a BCC header: %+v, %v", q, p.Headers, err)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDelayedExchange(t, h)
+		s := h.nodes[2].open(t)
+		for _, q := range []string{"cc", "bcc"} {
+			s.mustChange(t, mq.QueueDeclare{Name: q}, mq.QueueBind{Queue: q, Exchange: "later", RoutingKey: q})
 		}
-	}
+		s.publishWithHeaders(t, "later", "k", "late", mq.Table{{Key: format.DelayHeader, Value: int32(50)}, {Key: "CC", Value: keyList("cc")}, {Key: "BCC", Value: keyList("bcc")}})
+		for _, q := range []string{"q", "cc", "bcc"} {
+			var last mq.Content
+			testwait.For(t, "the message in "+q, func() bool { var got []string; got, last = s.drain(t, q); return len(got) == 1 })
+			p, err := format.Decode(last)
+			if _, found := p.Headers.Get("BCC"); err != nil || found {
+				t.Errorf("the message in queue %s has a BCC header: %+v, %v", q, p.Headers, err)
+			}
+		}
+	})
 }
 
 func TestDeadLetterRoutedToCCUnlessKeyReplaced(t *testing.T) {

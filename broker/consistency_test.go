@@ -109,21 +109,23 @@ func TestDivergedReplicaDetected(t *testing.T) {
 }
 
 func TestNoReplicaMarkedDamagedWithoutMajority(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	h.disconnect(h.nodes[0], h.nodes[2])
-	h.disconnect(h.nodes[1], h.nodes[2])
-	h.nodes[1].corruptState(t, 1)
-	h.commitUntil(t, 1, 2000, 5)
-	h.compareReplicas(t)
-	h.compareReplicas(t)
-	h.wantDamaged(t, 1)
-	if got := h.nodes[0].Mismatches(); got != 2 { // each mismatch counts once, however often it is compared
-		t.Errorf("%d mismatches, want 2", got)
-	}
-	h.reconnect(h.nodes[0], h.nodes[2])
-	h.reconnect(h.nodes[1], h.nodes[2])
-	h.compareReplicas(t) // disputed digests are compared again even without new entries
-	h.wantDamaged(t, 1, 1)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		h.disconnect(h.nodes[0], h.nodes[2])
+		h.disconnect(h.nodes[1], h.nodes[2])
+		h.nodes[1].corruptState(t, 1)
+		h.commitUntil(t, 1, 2000, 5)
+		h.compareReplicas(t)
+		h.compareReplicas(t)
+		h.wantDamaged(t, 1)
+		if got := h.nodes[0].Mismatches(); got != 2 { // each mismatch counts once, however often it is compared
+			t.Errorf("%d mismatches, want 2", got)
+		}
+		h.reconnect(h.nodes[0], h.nodes[2])
+		h.reconnect(h.nodes[1], h.nodes[2])
+		h.compareReplicas(t) // disputed digests are compared again even without new entries
+		h.wantDamaged(t, 1, 1)
+	})
 }
 
 func TestDamagedReplicaRefusesSnapshotUntilRestored(t *testing.T) {

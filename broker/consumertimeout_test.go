@@ -136,7 +136,7 @@ func TestConsumerTimeoutAfterLeaderChange(t *testing.T) {
 		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 5 })
 		h.setLeader(1, h.nodes[2])
 		if n := len(in.recalled()); n != 0 {
-			t.Logf("%d already recalled: the machine is slow", n)
+			t.Errorf("%d recalled before the timeout, want 0", n)
 		}
 		testwait.For(t, "all redeliveries", func() bool { return len(in.recalled()) >= 5 && len(in.all()) >= 10 })
 		if got := h.nodes[2].Shard(1).Stats().Returned; got < 5 {

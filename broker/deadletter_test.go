@@ -114,16 +114,18 @@ func TestRejectedByGetIsDeadLettered(t *testing.T) {
 }
 
 func TestExpiredAndOverflowingAreDeadLettered(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDeadLettering(t, h, "x-max-length", int32(1))
-	s := h.nodes[2].open(t)
-	s.publishTo(t, "", "q", "one too many", -1)
-	s.publishTo(t, "", "q", "short-lived", 30)
-	testwait.For(t, "dead letters", func() bool { return s.readyCount(t, "dead") == 2 })
-	d := s.mustGet(t, "dead")
-	wantDeath(t, d, "q", address.MaxLength, 1)
-	d = s.mustGet(t, "dead")
-	wantDeath(t, d, "q", address.TimedOut, 1)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDeadLettering(t, h, "x-max-length", int32(1))
+		s := h.nodes[2].open(t)
+		s.publishTo(t, "", "q", "one too many", -1)
+		s.publishTo(t, "", "q", "short-lived", 30)
+		testwait.For(t, "dead letters", func() bool { return s.readyCount(t, "dead") == 2 })
+		d := s.mustGet(t, "dead")
+		wantDeath(t, d, "q", address.MaxLength, 1)
+		d = s.mustGet(t, "dead")
+		wantDeath(t, d, "q", address.TimedOut, 1)
+	})
 }
 
 func TestTransientQueueDeadLetters(t *testing.T) {
@@ -141,90 +143,98 @@ func TestTransientQueueDeadLetters(t *testing.T) {
 }
 
 func TestUnroutableDeadLetterDropped(t *testing.T) {
-	for _, exchange := range []string{"nope", "amq.direct"} {
-		h := newCluster(t, 3, 1)
-		s := h.nodes[1].open(t)
-		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", exchange, "x-message-ttl", int32(1))})
-		s.publishTo(t, "", "q", "m", -1)
-		testwait.For(t, "the message to be removed", func() bool {
-			st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
-			return err == nil && st.Ready == 0 && st.Unacked == 0
-		})
-		if n := h.nodes[0].Shard(1).Stats().DeadLettered; n != 0 {
-			t.Fatalf("DeadLettered = %d, want 0", n)
+	runSimulated(t, func(t *testing.T) {
+		for _, exchange := range []string{"nope", "amq.direct"} {
+			h := newCluster(t, 3, 1)
+			s := h.nodes[1].open(t)
+			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", exchange, "x-message-ttl", int32(1))})
+			s.publishTo(t, "", "q", "m", -1)
+			testwait.For(t, "the message to be removed", func() bool {
+				st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
+				return err == nil && st.Ready == 0 && st.Unacked == 0
+			})
+			if n := h.nodes[0].Shard(1).Stats().DeadLettered; n != 0 {
+				t.Fatalf("DeadLettered = %d, want 0", n)
+			}
 		}
-	}
+	})
 }
 
 func TestDeletedAndPurgedAreNotDeadLettered(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDeadLettering(t, h)
-	s := h.nodes[2].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true, Args: args("x-dead-letter-exchange", "dlx", "x-message-ttl", int32(1))})
-	s.publishTo(t, "", "q", "purged", -1)
-	if _, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"}); err != nil {
-		t.Fatal(err)
-	}
-	s.publishTo(t, "", "q", "deleted", -1)
-	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
-		t.Fatal(err)
-	}
-	s.publishTo(t, "", "other", "expired", -1)
-	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") > 0 })
-	if d := s.mustGet(t, "dead"); string(d.Content.Body()) != "expired" || s.readyCount(t, "dead") != 0 {
-		t.Fatalf("%q is among the dead letters", d.Content.Body())
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDeadLettering(t, h)
+		s := h.nodes[2].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true, Args: args("x-dead-letter-exchange", "dlx", "x-message-ttl", int32(1))})
+		s.publishTo(t, "", "q", "purged", -1)
+		if _, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"}); err != nil {
+			t.Fatal(err)
+		}
+		s.publishTo(t, "", "q", "deleted", -1)
+		if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
+			t.Fatal(err)
+		}
+		s.publishTo(t, "", "other", "expired", -1)
+		testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") > 0 })
+		if d := s.mustGet(t, "dead"); string(d.Content.Body()) != "expired" || s.readyCount(t, "dead") != 0 {
+			t.Fatalf("%q is among the dead letters", d.Content.Body())
+		}
+	})
 }
 
 func TestOriginalKeptUntilDeadLetterCommits(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDeadLettering(t, h)
-	h.removeLeader(2)
-	s := h.nodes[2].open(t)
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-	s.publishTo(t, "", "q", "m", -1)
-	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
-	s.settle(t, mq.Discard, in.all()[0])
-	s.publishTo(t, "", "q", "next", -1)
-	testwait.For(t, "the next delivery", func() bool { return len(in.all()) == 2 })
-	// The destination group has no leader. The source leader, which alone knows of the reject, steps down, so
-	// the message is redelivered.
-	h.setLeader(1, h.nodes[1])
-	s.settle(t, mq.Ack, in.all()[1])
-	testwait.For(t, "redelivery", func() bool { return len(in.all()) == 3 })
-	redelivery := in.all()[2]
-	if string(redelivery.Content.Body()) != "m" || !redelivery.Redelivered {
-		t.Fatalf("got %q, redelivered=%v; want m, redelivered", redelivery.Content.Body(), redelivery.Redelivered)
-	}
-	s.settle(t, mq.Discard, redelivery)
-	h.setLeader(2, h.nodes[2])
-	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") >= 1 })
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDeadLettering(t, h)
+		h.removeLeader(2)
+		s := h.nodes[2].open(t)
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
+		s.publishTo(t, "", "q", "m", -1)
+		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
+		s.settle(t, mq.Discard, in.all()[0])
+		s.publishTo(t, "", "q", "next", -1)
+		testwait.For(t, "the next delivery", func() bool { return len(in.all()) == 2 })
+		// The destination group has no leader. The source leader, which alone knows of the reject, steps down, so
+		// the message is redelivered.
+		h.setLeader(1, h.nodes[1])
+		s.settle(t, mq.Ack, in.all()[1])
+		testwait.For(t, "redelivery", func() bool { return len(in.all()) == 3 })
+		redelivery := in.all()[2]
+		if string(redelivery.Content.Body()) != "m" || !redelivery.Redelivered {
+			t.Fatalf("got %q, redelivered=%v; want m, redelivered", redelivery.Content.Body(), redelivery.Redelivered)
+		}
+		s.settle(t, mq.Discard, redelivery)
+		h.setLeader(2, h.nodes[2])
+		testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") >= 1 })
+	})
 }
 
 // As after a cluster restart: a new leader finds expired messages while the dead-letter group has no leader.
 func TestExpiredCountedUntilDeadLettered(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDeadLettering(t, h)
-	s := h.nodes[2].open(t)
-	h.removeLeader(2)
-	const n = 100
-	for i := range n {
-		s.publishTo(t, "", "q", strconv.Itoa(i), 1)
-	}
-	h.setLeader(1, h.nodes[1])
-	testwait.For(t, "expiry", func() bool { return h.nodes[1].Shard(1).Stats().Expired == n })
-	if got := s.readyCount(t, "q"); got != n {
-		t.Errorf("ready = %d while the dead letters are pending, want %d", got, n)
-	}
-	if d, ok, err := s.Get(t.Context(), "q", true); ok || err != nil {
-		t.Errorf("Get = %q, %v; want no expired message", d.Content.Body(), err)
-	}
-	h.setLeader(2, h.nodes[2])
-	testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
-	if got := s.readyCount(t, "dead"); got != n {
-		t.Errorf("%d of %d dead letters arrived", got, n)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDeadLettering(t, h)
+		s := h.nodes[2].open(t)
+		h.removeLeader(2)
+		const n = 100
+		for i := range n {
+			s.publishTo(t, "", "q", strconv.Itoa(i), 1)
+		}
+		h.setLeader(1, h.nodes[1])
+		testwait.For(t, "expiry", func() bool { return h.nodes[1].Shard(1).Stats().Expired == n })
+		if got := s.readyCount(t, "q"); got != n {
+			t.Errorf("ready = %d while the dead letters are pending, want %d", got, n)
+		}
+		if d, ok, err := s.Get(t.Context(), "q", true); ok || err != nil {
+			t.Errorf("Get = %q, %v; want no expired message", d.Content.Body(), err)
+		}
+		h.setLeader(2, h.nodes[2])
+		testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
+		if got := s.readyCount(t, "dead"); got != n {
+			t.Errorf("%d of %d dead letters arrived", got, n)
+		}
+	})
 }
 
 // removeLeader leaves a group without a leader.
@@ -238,50 +248,52 @@ func (h *testCluster) removeLeader(g mq.GroupID) {
 }
 
 func TestDeadLettersArriveOnceUnderLeaderChanges(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDeadLettering(t, h)
-	pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
-	in, acks := newInbox(), newConfirms()
-	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 10}, in)
-	r := rand.New(rand.NewPCG(3, 4))
-	const n = 300
-	settled := 0
-	reject := func() {
-		for ds := in.all(); settled < len(ds); settled++ {
-			con.settle(t, mq.Discard, ds[settled])
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDeadLettering(t, h)
+		pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
+		in, acks := newInbox(), newConfirms()
+		con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 10}, in)
+		r := rand.New(rand.NewPCG(3, 4))
+		const n = 300
+		settled := 0
+		reject := func() {
+			for ds := in.all(); settled < len(ds); settled++ {
+				con.settle(t, mq.Discard, ds[settled])
+			}
 		}
-	}
-	for i := range n {
-		pub.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
-		switch r.IntN(40) {
-		case 0:
-			h.setLeader(1, h.nodes[r.IntN(3)])
-		case 1:
-			h.setLeader(2, h.nodes[r.IntN(3)])
-		case 2:
-			a, b := h.nodes[r.IntN(2)], h.nodes[2]
-			h.disconnect(a, b)
-			h.reconnect(a, b)
+		for i := range n {
+			pub.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
+			switch r.IntN(40) {
+			case 0:
+				h.setLeader(1, h.nodes[r.IntN(3)])
+			case 1:
+				h.setLeader(2, h.nodes[r.IntN(3)])
+			case 2:
+				a, b := h.nodes[r.IntN(2)], h.nodes[2]
+				h.disconnect(a, b)
+				h.reconnect(a, b)
+			}
+			reject()
 		}
-		reject()
-	}
-	dead, arrived := newInbox(), map[string]bool{}
-	pub.mustConsume(t, mq.ConsumeSpec{Queue: "dead", NoAck: true}, dead)
-	testwait.For(t, "all dead letters", func() bool {
-		reject()
-		for _, d := range dead.all() {
-			arrived[string(d.Content.Body())] = true
+		dead, arrived := newInbox(), map[string]bool{}
+		pub.mustConsume(t, mq.ConsumeSpec{Queue: "dead", NoAck: true}, dead)
+		testwait.For(t, "all dead letters", func() bool {
+			reject()
+			for _, d := range dead.all() {
+				arrived[string(d.Content.Body())] = true
+			}
+			return len(arrived) == n
+		})
+		testwait.For(t, "the originals to be removed", func() bool {
+			reject()
+			st, err := pub.node.Stat(t.Context(), pub.node.View().Queue("/", "q"))
+			return err == nil && st.Ready == 0 && st.Unacked == 0
+		})
+		if got := len(dead.all()); got != n {
+			t.Errorf("%d dead letters of %d messages", got, n)
 		}
-		return len(arrived) == n
 	})
-	testwait.For(t, "the originals to be removed", func() bool {
-		reject()
-		st, err := pub.node.Stat(t.Context(), pub.node.View().Queue("/", "q"))
-		return err == nil && st.Ready == 0 && st.Unacked == 0
-	})
-	if got := len(dead.all()); got != n {
-		t.Errorf("%d dead letters of %d messages", got, n)
-	}
 }
 
 func TestDeadLettersArriveOnceAfterLeaderCrash(t *testing.T) {
@@ -316,43 +328,47 @@ func TestDeadLettersArriveOnceAfterLeaderCrash(t *testing.T) {
 }
 
 func TestExpiryCycleEnds(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	h.awaitLeaders(t)
-	for i, to := range []string{"b", "a"} {
-		h.nodes[i].open(t).mustDeclare(t, mq.QueueDeclare{Name: []string{"a", "b"}[i], Durable: true,
-			Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", to, "x-message-ttl", int32(5))})
-	}
-	s := h.nodes[2].open(t)
-	s.publishTo(t, "", "a", "m", -1)
-	testwait.For(t, "both expiries", func() bool {
-		return h.nodes[0].Shard(1).Stats().Expired == 1 && h.nodes[1].Shard(2).Stats().Expired == 1
-	})
-	testwait.For(t, "both queues to be empty", func() bool {
-		for _, name := range []string{"a", "b"} {
-			q := s.node.View().Queue("/", name)
-			if st, err := s.node.Stat(t.Context(), q); err != nil || st.Ready+st.Unacked > 0 {
-				return false
-			}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		h.awaitLeaders(t)
+		for i, to := range []string{"b", "a"} {
+			h.nodes[i].open(t).mustDeclare(t, mq.QueueDeclare{Name: []string{"a", "b"}[i], Durable: true,
+				Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", to, "x-message-ttl", int32(5))})
 		}
-		return true
+		s := h.nodes[2].open(t)
+		s.publishTo(t, "", "a", "m", -1)
+		testwait.For(t, "both expiries", func() bool {
+			return h.nodes[0].Shard(1).Stats().Expired == 1 && h.nodes[1].Shard(2).Stats().Expired == 1
+		})
+		testwait.For(t, "both queues to be empty", func() bool {
+			for _, name := range []string{"a", "b"} {
+				q := s.node.View().Queue("/", name)
+				if st, err := s.node.Stat(t.Context(), q); err != nil || st.Ready+st.Unacked > 0 {
+					return false
+				}
+			}
+			return true
+		})
 	})
 }
 
 func TestCycleWithRejectContinues(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	s := h.nodes[0].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "work", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "wait")})
-	h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "wait", Durable: true,
-		Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "work", "x-message-ttl", int32(2))})
-	s.publishTo(t, "", "work", "m", -1)
-	for round := range int64(4) {
-		testwait.For(t, "the message to be requeued", func() bool { return s.readyCount(t, "work") == 1 })
-		d := s.mustGet(t, "work")
-		if round > 0 {
-			wantDeath(t, d, "wait", address.TimedOut, round)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "work", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "wait")})
+		h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "wait", Durable: true,
+			Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "work", "x-message-ttl", int32(2))})
+		s.publishTo(t, "", "work", "m", -1)
+		for round := range int64(4) {
+			testwait.For(t, "the message to be requeued", func() bool { return s.readyCount(t, "work") == 1 })
+			d := s.mustGet(t, "work")
+			if round > 0 {
+				wantDeath(t, d, "wait", address.TimedOut, round)
+			}
+			s.settle(t, mq.Discard, d)
 		}
-		s.settle(t, mq.Discard, d)
-	}
+	})
 }
 
 func TestSingleActiveNotBlockedByPendingDeadLetter(t *testing.T) {
@@ -379,29 +395,31 @@ func TestSingleActiveNotBlockedByPendingDeadLetter(t *testing.T) {
 // The first leader sends the dead letter and steps down before the original is removed. The next leader finds
 // the original expired and sends it again.
 func TestDeadLetterSentByTwoLeadersArrivesOnce(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDeadLettering(t, h, "x-message-ttl", int32(1))
-	s := h.nodes[2].open(t)
-	l := h.groups[1]
-	l.mu.Lock()
-	enqueued := false
-	l.shouldFail = func() bool { // fail everything after the enqueue, including the removal
-		fail := enqueued
-		enqueued = true
-		return fail
-	}
-	l.mu.Unlock()
-	s.publishTo(t, "", "q", "m", -1)
-	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
-	h.setLeader(1, h.nodes[1])
-	l.mu.Lock()
-	l.shouldFail = nil
-	l.mu.Unlock()
-	testwait.For(t, "the original to be removed", func() bool {
-		st, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q"))
-		return err == nil && st.Ready == 0 && st.Unacked == 0
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDeadLettering(t, h, "x-message-ttl", int32(1))
+		s := h.nodes[2].open(t)
+		l := h.groups[1]
+		l.mu.Lock()
+		enqueued := false
+		l.shouldFail = func() bool { // fail everything after the enqueue, including the removal
+			fail := enqueued
+			enqueued = true
+			return fail
+		}
+		l.mu.Unlock()
+		s.publishTo(t, "", "q", "m", -1)
+		testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
+		h.setLeader(1, h.nodes[1])
+		l.mu.Lock()
+		l.shouldFail = nil
+		l.mu.Unlock()
+		testwait.For(t, "the original to be removed", func() bool {
+			st, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q"))
+			return err == nil && st.Ready == 0 && st.Unacked == 0
+		})
+		if got := s.getAll(t, "dead"); len(got) != 1 {
+			t.Errorf("dead letters = %q, want exactly one", got)
+		}
 	})
-	if got := s.getAll(t, "dead"); len(got) != 1 {
-		t.Errorf("dead letters = %q, want exactly one", got)
-	}
 }

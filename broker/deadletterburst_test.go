@@ -14,6 +14,9 @@ import (
 )
 
 func TestLengthLimitHoldsAndKeepsDeadLettersInBurst(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: dead-letters twice WithdrawnMax messages")
+	}
 	for _, overflow := range []string{"drop-head", "reject-publish-dlx"} {
 		t.Run(overflow, func(t *testing.T) {
 			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {

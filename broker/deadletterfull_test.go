@@ -123,60 +123,66 @@ func TestAtLeastOnceWaitsForRoute(t *testing.T) {
 }
 
 func TestUnroutableDeadLettersCounted(t *testing.T) {
-	h := newCluster(t, 2, 1)
-	s := h.nodes[0].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "nowhere")})
-	s.publishTo(t, "", "q", "m", -1)
-	testwait.For(t, "the drop to be counted", func() bool { return h.nodes[0].Shard(1).Stats().LettersDropped == 1 })
-	h.awaitQEmpty(t)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "nowhere")})
+		s.publishTo(t, "", "q", "m", -1)
+		testwait.For(t, "the drop to be counted", func() bool { return h.nodes[0].Shard(1).Stats().LettersDropped == 1 })
+		h.awaitQEmpty(t)
+	})
 }
 
 func TestLateAckDoesNotLeakHandoverSlot(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDeadLettering(t, h)
-	s := h.nodes[2].open(t)
-	h.removeLeader(2) // the dead letter cannot arrive yet
-	s.publishTo(t, "", "q", "m", -1)
-	d := s.mustGet(t, "q")
-	s.settle(t, mq.Discard, d)
-	shard := h.nodes[0].Shard(1)
-	testwait.For(t, "the dead letter to be sent", func() bool {
-		st := shard.Status(d.Queue)
-		return st.Withdrawn > 0 && st.DeadLettering == 0
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDeadLettering(t, h)
+		s := h.nodes[2].open(t)
+		h.removeLeader(2) // the dead letter cannot arrive yet
+		s.publishTo(t, "", "q", "m", -1)
+		d := s.mustGet(t, "q")
+		s.settle(t, mq.Discard, d)
+		shard := h.nodes[0].Shard(1)
+		testwait.For(t, "the dead letter to be sent", func() bool {
+			st := shard.Status(d.Queue)
+			return st.Withdrawn > 0 && st.DeadLettering == 0
+		})
+		s.settle(t, mq.Ack, d) // a late ack
+		h.awaitEmpty(t, "q")
+		h.setLeader(2, h.nodes[2])
+		testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
+		testwait.For(t, "the batch result", func() bool { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending == 0 })
+		if n := shard.Status(0).DeadLettersDone; n != 0 {
+			t.Errorf("DeadLettersDone = %d, want 0", n)
+		}
 	})
-	s.settle(t, mq.Ack, d) // a late ack
-	h.awaitEmpty(t, "q")
-	h.setLeader(2, h.nodes[2])
-	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
-	testwait.For(t, "the batch result", func() bool { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending == 0 })
-	if n := shard.Status(0).DeadLettersDone; n != 0 {
-		t.Errorf("DeadLettersDone = %d, want 0", n)
-	}
 }
 
 func TestLoweredDeliveryLimitSparesUnacked(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	h.awaitLeaders(t)
-	s := h.nodes[2].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-queue-type", "quorum", "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
-	s.publishTo(t, "", "q", "m", -1)
-	for range 3 {
-		s.settle(t, mq.Fail, s.mustGet(t, "q"))
-		testwait.For(t, "the requeue", func() bool { return s.readyCount(t, "q") == 1 })
-	}
-	d := s.mustGet(t, "q")
-	if _, err := h.nodes[0].Propose(t.Context(), policyOf("^q$", "delivery-limit", int64(2))); err != nil {
-		t.Fatal(err)
-	}
-	h.setLeader(1, h.nodes[1])
-	s.publishTo(t, "", "q", "next", -1) // its delivery shows that the new leader has started dispatching
-	s.settle(t, mq.Ack, s.mustGet(t, "q"))
-	s.settle(t, mq.Ack, d)
-	h.awaitEmpty(t, "q")
-	if n := s.readyCount(t, "dead"); n != 0 {
-		t.Errorf("%d dead letters of a message that was acked", n)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		h.awaitLeaders(t)
+		s := h.nodes[2].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-queue-type", "quorum", "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
+		s.publishTo(t, "", "q", "m", -1)
+		for range 3 {
+			s.settle(t, mq.Fail, s.mustGet(t, "q"))
+			testwait.For(t, "the requeue", func() bool { return s.readyCount(t, "q") == 1 })
+		}
+		d := s.mustGet(t, "q")
+		if _, err := h.nodes[0].Propose(t.Context(), policyOf("^q$", "delivery-limit", int64(2))); err != nil {
+			t.Fatal(err)
+		}
+		h.setLeader(1, h.nodes[1])
+		s.publishTo(t, "", "q", "next", -1) // its delivery shows that the new leader has started dispatching
+		s.settle(t, mq.Ack, s.mustGet(t, "q"))
+		s.settle(t, mq.Ack, d)
+		h.awaitEmpty(t, "q")
+		if n := s.readyCount(t, "dead"); n != 0 {
+			t.Errorf("%d dead letters of a message that was acked", n)
+		}
+	})
 }
 
 // A full queue with reject-publish-dlx dead-letters each message that it refuses, and the source

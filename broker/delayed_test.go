@@ -191,30 +191,32 @@ func TestDelayAndExpiryUnderLeaderWithStaleMetadata(t *testing.T) {
 }
 
 func TestListAndCancelDelayedMessages(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDelayedExchange(t, h)
-	s := h.nodes[1].open(t)
-	for i := range 3 {
-		s.publishWithHeaders(t, "later", "k", fmt.Sprint("message ", i), args(format.DelayHeader, int32(3600_000)))
-	}
-	all := h.listDelayed(t)
-	if len(all) != 3 || all[0].RoutingKey != "k" || all[0].Exchange != "later" || all[0].BodyBytes != 9 || all[0].DueMs <= h.nodes[0].nowMs() {
-		t.Fatalf("delayed messages = %+v, want the 3 that were published", all)
-	}
-	for _, want := range []bool{true, false} {
-		if cancelled, err := h.nodes[1].CancelDelayed(t.Context(), "/", "later", all[1].Seq); err != nil || cancelled != want {
-			t.Fatalf("cancelled: %v, %v; want %v", cancelled, err, want)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDelayedExchange(t, h)
+		s := h.nodes[1].open(t)
+		for i := range 3 {
+			s.publishWithHeaders(t, "later", "k", fmt.Sprint("message ", i), args(format.DelayHeader, int32(3600_000)))
 		}
-	}
-	if remaining := h.listDelayed(t); len(remaining) != 2 || remaining[0] != all[0] || remaining[1] != all[2] {
-		t.Errorf("delayed messages = %+v, want %+v without the second", remaining, all)
-	}
-	if _, err := h.nodes[1].CancelDelayed(t.Context(), "/", "none", 1); err == nil {
-		t.Error("no error for a missing exchange")
-	}
-	if _, err := h.nodes[1].Delayed(t.Context(), "/", "amq.direct", 1); err == nil {
-		t.Error("no error for an exchange of another type")
-	}
+		all := h.listDelayed(t)
+		if len(all) != 3 || all[0].RoutingKey != "k" || all[0].Exchange != "later" || all[0].BodyBytes != 9 || all[0].DueMs <= h.nodes[0].nowMs() {
+			t.Fatalf("delayed messages = %+v, want the 3 that were published", all)
+		}
+		for _, want := range []bool{true, false} {
+			if cancelled, err := h.nodes[1].CancelDelayed(t.Context(), "/", "later", all[1].Seq); err != nil || cancelled != want {
+				t.Fatalf("cancelled: %v, %v; want %v", cancelled, err, want)
+			}
+		}
+		if remaining := h.listDelayed(t); len(remaining) != 2 || remaining[0] != all[0] || remaining[1] != all[2] {
+			t.Errorf("delayed messages = %+v, want %+v without the second", remaining, all)
+		}
+		if _, err := h.nodes[1].CancelDelayed(t.Context(), "/", "none", 1); err == nil {
+			t.Error("no error for a missing exchange")
+		}
+		if _, err := h.nodes[1].Delayed(t.Context(), "/", "amq.direct", 1); err == nil {
+			t.Error("no error for an exchange of another type")
+		}
+	})
 }
 
 func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
@@ -254,33 +256,37 @@ func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
 }
 
 func TestExchangeDeletionRemovesDelayedMessages(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDelayedExchange(t, h)
-	s := h.nodes[2].open(t)
-	s.publishWithHeaders(t, "later", "k", "m", args(format.DelayHeader, int32(3600_000)))
-	s.mustChange(t, mq.ExchangeDelete{Name: "later"})
-	for _, n := range h.nodes {
-		testwait.For(t, "the internal queue to be removed", func() bool { return len(n.state(t, 1).Queues()) == 0 })
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDelayedExchange(t, h)
+		s := h.nodes[2].open(t)
+		s.publishWithHeaders(t, "later", "k", "m", args(format.DelayHeader, int32(3600_000)))
+		s.mustChange(t, mq.ExchangeDelete{Name: "later"})
+		for _, n := range h.nodes {
+			testwait.For(t, "the internal queue to be removed", func() bool { return len(n.state(t, 1).Queues()) == 0 })
+		}
+	})
 }
 
 func TestDelayedMessageRoutedThroughExchangeChain(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	s := h.nodes[0].open(t)
-	s.mustChange(t,
-		mq.QueueDeclare{Name: "q", Durable: true},
-		mq.ExchangeDeclare{Name: "front", Type: "fanout"},
-		mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Args: args(arguments.DelayedType, "headers")},
-		mq.ExchangeDeclare{Name: "later still", Type: arguments.DelayedExchange, Args: args(arguments.DelayedType, "topic")},
-		mq.ExchangeBind{Source: "front", Destination: "later"},
-		mq.ExchangeBind{Source: "later", Destination: "later still", Args: args("color", "red")},
-		mq.QueueBind{Exchange: "later still", Queue: "q", RoutingKey: "a.*"})
-	s.publishWithHeaders(t, "front", "a.b", "red", args(format.DelayHeader, int32(20), "color", "red"))
-	s.publishWithHeaders(t, "front", "a.b", "blue", args(format.DelayHeader, int32(20), "color", "blue"))
-	testwait.For(t, "the message with color=red", func() bool { return s.readyCount(t, "q") == 1 })
-	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "red" || string(d.Content.Exchange()) != "front" {
-		t.Errorf("got %q from exchange %q, want red from front", d.Content.Body(), d.Content.Exchange())
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		s := h.nodes[0].open(t)
+		s.mustChange(t,
+			mq.QueueDeclare{Name: "q", Durable: true},
+			mq.ExchangeDeclare{Name: "front", Type: "fanout"},
+			mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Args: args(arguments.DelayedType, "headers")},
+			mq.ExchangeDeclare{Name: "later still", Type: arguments.DelayedExchange, Args: args(arguments.DelayedType, "topic")},
+			mq.ExchangeBind{Source: "front", Destination: "later"},
+			mq.ExchangeBind{Source: "later", Destination: "later still", Args: args("color", "red")},
+			mq.QueueBind{Exchange: "later still", Queue: "q", RoutingKey: "a.*"})
+		s.publishWithHeaders(t, "front", "a.b", "red", args(format.DelayHeader, int32(20), "color", "red"))
+		s.publishWithHeaders(t, "front", "a.b", "blue", args(format.DelayHeader, int32(20), "color", "blue"))
+		testwait.For(t, "the message with color=red", func() bool { return s.readyCount(t, "q") == 1 })
+		if d := s.mustGet(t, "q"); string(d.Content.Body()) != "red" || string(d.Content.Exchange()) != "front" {
+			t.Errorf("got %q from exchange %q, want red from front", d.Content.Body(), d.Content.Exchange())
+		}
+	})
 }
 
 func TestDelayedMessageTTLStartsWhenDue(t *testing.T) {

@@ -182,47 +182,51 @@ func TestClientCloseCountsAsFailureButNodeCrashDoesNot(t *testing.T) {
 }
 
 func TestDeliveryCountsSurviveLeaderChange(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[2].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(3))})
-	s.publishTo(t, "", "q", "m", -1)
-	for round := range int64(4) {
-		d := s.awaitGet(t)
-		failed := round
-		if round == 0 {
-			failed = -1
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[2].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(3))})
+		s.publishTo(t, "", "q", "m", -1)
+		for round := range int64(4) {
+			d := s.awaitGet(t)
+			failed := round
+			if round == 0 {
+				failed = -1
+			}
+			wantDeliveryCounts(t, d, failed, failed)
+			s.settle(t, mq.Fail, d)
+			testwait.For(t, "the return to commit", func() bool {
+				st, err := h.nodes[2].Stat(t.Context(), h.nodes[2].View().Queue("/", "q"))
+				return err == nil && st.Unacked == 0
+			})
+			h.restoreFromOwnSnapshot(1, h.nodes[(round+1)%2])
+			h.setLeader(1, h.nodes[(round+1)%2])
 		}
-		wantDeliveryCounts(t, d, failed, failed)
-		s.settle(t, mq.Fail, d)
-		testwait.For(t, "the return to commit", func() bool {
-			st, err := h.nodes[2].Stat(t.Context(), h.nodes[2].View().Queue("/", "q"))
-			return err == nil && st.Unacked == 0
-		})
-		h.restoreFromOwnSnapshot(1, h.nodes[(round+1)%2])
-		h.setLeader(1, h.nodes[(round+1)%2])
-	}
-	h.awaitQEmpty(t)
+		h.awaitQEmpty(t)
+	})
 }
 
 // The failure count is committed, and the leader steps down before the dead letter arrives.
 func TestNewLeaderEnforcesDeliveryLimit(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDeadLettering(t, h, "x-delivery-limit", int32(0))
-	h.removeLeader(2)
-	s := h.nodes[2].open(t)
-	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Fail, s.awaitGet(t))
-	q := h.nodes[0].View().Queue("/", "q").ID
-	testwait.For(t, "the failure count to commit", func() bool { return h.nodes[0].state(t, 1).Queue(q).Note(1).Failed == 1 })
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	h.setLeader(1, h.nodes[1])
-	h.setLeader(2, h.nodes[1])
-	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") >= 1 })
-	wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
-	if n := len(in.all()); n != 0 {
-		t.Fatalf("delivered %d more times, want 0", n)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDeadLettering(t, h, "x-delivery-limit", int32(0))
+		h.removeLeader(2)
+		s := h.nodes[2].open(t)
+		s.publishTo(t, "", "q", "m", -1)
+		s.settle(t, mq.Fail, s.awaitGet(t))
+		q := h.nodes[0].View().Queue("/", "q").ID
+		testwait.For(t, "the failure count to commit", func() bool { return h.nodes[0].state(t, 1).Queue(q).Note(1).Failed == 1 })
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		h.setLeader(1, h.nodes[1])
+		h.setLeader(2, h.nodes[1])
+		testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") >= 1 })
+		wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
+		if n := len(in.all()); n != 0 {
+			t.Fatalf("delivered %d more times, want 0", n)
+		}
+	})
 }
 
 // A return that is proposed twice or applied late counts once, and does not requeue a held message.
@@ -254,49 +258,51 @@ func TestRepeatedReturnCountsOnce(t *testing.T) {
 }
 
 func TestDeliveryLimitUnderRandomFaults(t *testing.T) {
-	const limit, n = 5, 60
-	h := newCluster(t, 3, 1)
-	pub, con := h.nodes[0].open(t), h.nodes[2].open(t)
-	pub.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(limit))})
-	r := rand.New(rand.NewPCG(1, 8))
-	failRandomProposals(h, 9)
-	for i := range n {
-		pub.publishTo(t, "", "q", strconv.Itoa(i), -1)
-	}
-	in, settled := newInbox(), 0
-	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 7}, in)
-	lastFailed, deliveryCounts := map[string]int64{}, map[string]int{}
-	testwait.For(t, "every message to fail too often", func() bool {
-		ds := in.all()
-		for ; settled < len(ds); settled++ {
-			body := string(ds[settled].Content.Body())
-			failed, _ := deliveryCountHeaders(t, ds[settled])
-			failed = max(failed, 0)
-			if failed > limit || failed < lastFailed[body] {
-				t.Fatalf("%s delivered with failure count %d; the previous count was %d", body, failed, lastFailed[body])
+	runSimulated(t, func(t *testing.T) {
+		const limit, n = 5, 60
+		h := newCluster(t, 3, 1)
+		pub, con := h.nodes[0].open(t), h.nodes[2].open(t)
+		pub.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(limit))})
+		r := rand.New(rand.NewPCG(1, 8))
+		failRandomProposals(h, 9)
+		for i := range n {
+			pub.publishTo(t, "", "q", strconv.Itoa(i), -1)
+		}
+		in, settled := newInbox(), 0
+		con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 7}, in)
+		lastFailed, deliveryCounts := map[string]int64{}, map[string]int{}
+		testwait.For(t, "every message to fail too often", func() bool {
+			ds := in.all()
+			for ; settled < len(ds); settled++ {
+				body := string(ds[settled].Content.Body())
+				failed, _ := deliveryCountHeaders(t, ds[settled])
+				failed = max(failed, 0)
+				if failed > limit || failed < lastFailed[body] {
+					t.Fatalf("%s delivered with failure count %d; the previous count was %d", body, failed, lastFailed[body])
+				}
+				lastFailed[body] = failed
+				deliveryCounts[body]++
+				con.settle(t, mq.Fail, ds[settled])
+				switch r.IntN(40) {
+				case 0:
+					h.setLeader(1, h.nodes[r.IntN(3)])
+				case 1:
+					h.disconnect(h.nodes[r.IntN(2)], h.nodes[2])
+					h.reconnect(h.nodes[0], h.nodes[2])
+					h.reconnect(h.nodes[1], h.nodes[2])
+				}
 			}
-			lastFailed[body] = failed
-			deliveryCounts[body]++
-			con.settle(t, mq.Fail, ds[settled])
-			switch r.IntN(40) {
-			case 0:
-				h.setLeader(1, h.nodes[r.IntN(3)])
-			case 1:
-				h.disconnect(h.nodes[r.IntN(2)], h.nodes[2])
-				h.reconnect(h.nodes[0], h.nodes[2])
-				h.reconnect(h.nodes[1], h.nodes[2])
+			st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q"))
+			return err == nil && st.Ready+st.Unacked == 0
+		})
+		// An earlier leader's count may commit after its successor has delivered the message with the previous
+		// count. The last count seen may therefore be one too low, but no message may be removed early.
+		for body, n := range deliveryCounts {
+			if n <= limit {
+				t.Errorf("%s was delivered %d times and is gone, %d failures are allowed", body, n, limit)
 			}
 		}
-		st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q"))
-		return err == nil && st.Ready+st.Unacked == 0
 	})
-	// An earlier leader's count may commit after its successor has delivered the message with the previous
-	// count. The last count seen may therefore be one too low, but no message may be removed early.
-	for body, n := range deliveryCounts {
-		if n <= limit {
-			t.Errorf("%s was delivered %d times and is gone, %d failures are allowed", body, n, limit)
-		}
-	}
 }
 
 func TestStaleReturnIgnored(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/budget"
+	"warren/internal/costtest"
 	"warren/internal/testwait"
 	"warren/mq"
 )
@@ -191,35 +192,37 @@ func TestRepliesBeyondLinkCreditGoToTheConnection(t *testing.T) {
 }
 
 func TestRepliesToSlowNodeBlockPublisher(t *testing.T) {
-	h := newCluster(t, 2, 1)
-	s, in := h.nodes[0].open(t), newInbox()
-	requester := h.nodes[1].open(t)
-	id, name := requester.mustConsumeReplies(t, in)
-	resume := h.nodes[1].pause()
-	defer resume()
-	big := strings.Repeat("x", 1<<20)
-	for range 8 /* MiB, the in-flight limit */ {
-		s.reply(t, name, big, false)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	_, err := s.Publish(ctx, &mq.Publish{Content: append(mq.NewContent("", name, []byte{0, 0}, 1), 'y'), ExpirationMs: -1})
-	if !errors.Is(err, context.Canceled) {
-		t.Fatalf("err = %v, want context.Canceled", err)
-	}
-	done := make(chan struct{})
-	go func() { s.reply(t, name, "last", false); close(done) }()
-	resume()
-	<-done
-	testwait.For(t, "replies", func() bool {
-		requester.Drained(id, len(in.all()), 0)
-		return len(in.all()) > 0
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		s, in := h.nodes[0].open(t), newInbox()
+		requester := h.nodes[1].open(t)
+		id, name := requester.mustConsumeReplies(t, in)
+		resume := h.nodes[1].pause()
+		defer resume()
+		big := strings.Repeat("x", 1<<20)
+		for range 8 /* MiB, the in-flight limit */ {
+			s.reply(t, name, big, false)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		_, err := s.Publish(ctx, &mq.Publish{Content: append(mq.NewContent("", name, []byte{0, 0}, 1), 'y'), ExpirationMs: -1})
+		if !errors.Is(err, context.Canceled) {
+			t.Fatalf("err = %v, want context.Canceled", err)
+		}
+		done := make(chan struct{})
+		go func() { s.reply(t, name, "last", false); close(done) }()
+		resume()
+		<-done
+		testwait.For(t, "replies", func() bool {
+			requester.Drained(id, len(in.all()), 0)
+			return len(in.all()) > 0
+		})
+		h.nodes[1].drainInbox()
+		h.disconnect(h.nodes[0], h.nodes[1])
+		if _, n := h.nodes[0].pendingBytes(0, "node2"); n > 0 {
+			t.Errorf("%d bytes pending on a lost connection", n)
+		}
 	})
-	h.nodes[1].drainInbox()
-	h.disconnect(h.nodes[0], h.nodes[1])
-	if _, n := h.nodes[0].pendingBytes(0, "node2"); n > 0 {
-		t.Errorf("%d bytes pending on a lost connection", n)
-	}
 }
 
 func TestMalformedRepliesIgnored(t *testing.T) {
@@ -312,7 +315,7 @@ func (s *client) startRequesterAwaitingFetch(t *testing.T, lender *testNode, to 
 
 func TestReplyBacklogsBoundedPerNode(t *testing.T) {
 	withStalledLender(t, func(t *testing.T, home, lender *testNode, _ func()) {
-		s, body, before := home.open(t), strings.Repeat("x", 64<<10), liveHeap()
+		s, body, before := home.open(t), strings.Repeat("x", 64<<10), costtest.LiveHeapBytes()
 		const requesters = 3
 		for range requesters {
 			_, name := s.startRequesterAwaitingFetch(t, lender, discardingSink{})
@@ -322,7 +325,7 @@ func TestReplyBacklogsBoundedPerNode(t *testing.T) {
 		}
 		// The limit includes the bodies that are being fetched, which on both nodes together use about as
 		// much memory as one more backlog.
-		if heapGrowth, limit := int64(liveHeap()-before), requesters*dispatch.LinkBytes+3*home.peers.Flow.Account.Limit(); heapGrowth > limit {
+		if heapGrowth, limit := costtest.LiveHeapBytes()-before, requesters*dispatch.LinkBytes+3*home.peers.Flow.Account.Limit(); heapGrowth > limit {
 			t.Errorf("heap grew by %d KiB, want at most %d", heapGrowth>>10, limit>>10)
 		}
 	})

@@ -166,24 +166,26 @@ func TestLocalRandomPrefersLocalQueue(t *testing.T) {
 
 // A replicated queue is local on its leader's node, and reachable from every node.
 func TestLocalRandomFallsBackToReplicatedQueue(t *testing.T) {
-	h := newCluster(t, 2, 1)
-	h.awaitLeaders(t)
-	leaderClient, followerClient := h.nodes[0].open(t), h.nodes[1].open(t)
-	leaderClient.mustChange(t, mq.ExchangeDeclare{Name: "e", Type: "x-local-random"},
-		mq.QueueDeclare{Name: "durable", Durable: true}, mq.QueueBind{Queue: "durable", Exchange: "e"})
-	followerClient.mustChange(t, mq.QueueDeclare{Name: "memory"}, mq.QueueBind{Queue: "memory", Exchange: "e"})
-	for range 5 {
-		testMessage{exchange: "e"}.mustPublish(t, leaderClient, "")
-		testMessage{exchange: "e"}.mustPublish(t, followerClient, "")
-	}
-	durable, _ := leaderClient.drain(t, "durable")
-	memory, _ := followerClient.drain(t, "memory")
-	if len(durable) != 5 || len(memory) != 5 {
-		t.Errorf("got %d and %d, want 5 each", len(durable), len(memory))
-	}
-	h.setLeader(1, h.nodes[1])
-	h.nodes[0].drainInbox()
-	if o := (testMessage{exchange: "e"}).mustPublish(t, leaderClient, ""); o != mq.Pending {
-		t.Errorf("after the leader moved away: %v, want Pending", o)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		h.awaitLeaders(t)
+		leaderClient, followerClient := h.nodes[0].open(t), h.nodes[1].open(t)
+		leaderClient.mustChange(t, mq.ExchangeDeclare{Name: "e", Type: "x-local-random"},
+			mq.QueueDeclare{Name: "durable", Durable: true}, mq.QueueBind{Queue: "durable", Exchange: "e"})
+		followerClient.mustChange(t, mq.QueueDeclare{Name: "memory"}, mq.QueueBind{Queue: "memory", Exchange: "e"})
+		for range 5 {
+			testMessage{exchange: "e"}.mustPublish(t, leaderClient, "")
+			testMessage{exchange: "e"}.mustPublish(t, followerClient, "")
+		}
+		durable, _ := leaderClient.drain(t, "durable")
+		memory, _ := followerClient.drain(t, "memory")
+		if len(durable) != 5 || len(memory) != 5 {
+			t.Errorf("got %d and %d, want 5 each", len(durable), len(memory))
+		}
+		h.setLeader(1, h.nodes[1])
+		h.nodes[0].drainInbox()
+		if o := (testMessage{exchange: "e"}).mustPublish(t, leaderClient, ""); o != mq.Pending {
+			t.Errorf("after the leader moved away: %v, want Pending", o)
+		}
+	})
 }

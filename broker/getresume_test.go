@@ -93,24 +93,26 @@ func TestResumeIncludesJustFetchedMessage(t *testing.T) {
 }
 
 func TestGetAnsweredByFormerLeaderIsRetried(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	home, nextLeader := h.nodes[1], h.nodes[2]
-	s := home.open(t)
-	s.mustDeclare(t, durableQueue)
-	s.publishTo(t, "", "q", "m", -1)
-	var got <-chan mq.Delivery
-	send := home.holdGet(func() { got = getAsync(t, s) })
-	unblock := home.pause()
-	send()
-	var delayedFrames []testFrame
-	home.awaitFrame(t, peer.FrameReply, func(in []testFrame) []testFrame { delayedFrames = in; return nil })
-	h.setLeader(1, nextLeader)
-	home.awaitFrame(t, peer.FrameLead, func(in []testFrame) []testFrame { return append(in, delayedFrames...) })
-	unblock()
-	if d := <-got; !d.Redelivered {
-		t.Error("redelivered = false, want true")
-	}
-	h.nodes[0].open(t).wantNoDuplicate(t, "q", home, nextLeader)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		home, nextLeader := h.nodes[1], h.nodes[2]
+		s := home.open(t)
+		s.mustDeclare(t, durableQueue)
+		s.publishTo(t, "", "q", "m", -1)
+		var got <-chan mq.Delivery
+		send := home.holdGet(func() { got = getAsync(t, s) })
+		unblock := home.pause()
+		send()
+		var delayedFrames []testFrame
+		home.awaitFrame(t, peer.FrameReply, func(in []testFrame) []testFrame { delayedFrames = in; return nil })
+		h.setLeader(1, nextLeader)
+		home.awaitFrame(t, peer.FrameLead, func(in []testFrame) []testFrame { return append(in, delayedFrames...) })
+		unblock()
+		if d := <-got; !d.Redelivered {
+			t.Error("redelivered = false, want true")
+		}
+		h.nodes[0].open(t).wantNoDuplicate(t, "q", home, nextLeader)
+	})
 }
 
 func TestWaitingGetRetriedOnSuspend(t *testing.T) {

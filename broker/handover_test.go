@@ -76,7 +76,7 @@ func rejectPublishArgs(limit int32) mq.Table {
 }
 
 func TestDeadLettersOutliveTheirQueue(t *testing.T) {
-	const n = 1500
+	n := iterations(1500)
 	toDead := []any{"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead"}
 	for name, c := range map[string]struct {
 		declare  mq.QueueDeclare
@@ -170,6 +170,9 @@ func TestPendingDeadLettersKeepAddressOnPolicyChange(t *testing.T) {
 }
 
 func TestFullQueueBlocksOnlyItsDelayedMessages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: publishes over WithdrawnMax messages one by one")
+	}
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		const n = shard.WithdrawnMax + 100
 		setUpDelayedExchange(t, h)

@@ -68,7 +68,7 @@ func (f *handoverFaultTest) runRandomAction() {
 }
 
 func TestEveryDeadLetterArrivesOnceUnderRandomFaults(t *testing.T) {
-	for seed := range uint64(iterations(100)) {
+	for seed := range uint64(seedCount(100)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			atNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
 				f := &handoverFaultTest{T: t, Rand: rand.New(rand.NewPCG(seed, 1)), h: h, s: h.nodes[seed%3].open(t)}

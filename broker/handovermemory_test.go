@@ -1,13 +1,13 @@
 package broker
 
 import (
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"warren/internal/budget"
+	"warren/internal/costtest"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -33,18 +33,13 @@ func atLeastOnceArgs(extraArgs ...any) mq.Table {
 	return deadLetterArgs(append(extraArgs, "x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish")...)
 }
 
-func liveHeap() int {
-	runtime.GC()
-	runtime.GC() // empties the pools
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int(m.HeapAlloc)
-}
-
 func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: needs 100,000 messages to tell their cost from the fixed cost")
+	}
 	const n, bytesPerLetterMax = 100_000, 8 // the limit covers all three replicas
 	// A full outbox takes 2 MiB, and scheduling decides whether pooled buffers of up to 1 MiB more are in use.
-	// One record for each letter would add 4.8 MB.
+	// The heap therefore grows by 1.5 to 3 MB. One record for each letter would add 4.8 MB.
 	const fixedBytesMax = 4 << 20
 	for _, reason := range []string{"full", "missing", "leaderless"} {
 		t.Run(reason, func(t *testing.T) {
@@ -59,9 +54,9 @@ func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
 					h.removeLeader(2)
 				}
 				s.publishBacklog(t, "q", n)
-				before := liveHeap()
+				before := costtest.LiveHeapBytes()
 				advanceTime(11 * time.Minute)
-				if heapGrowth := liveHeap() - before; heapGrowth > n*bytesPerLetterMax+fixedBytesMax {
+				if heapGrowth := costtest.LiveHeapBytes() - before; heapGrowth > n*bytesPerLetterMax+fixedBytesMax {
 					t.Errorf("a waiting dead letter takes %d bytes more than a message in a backlog", heapGrowth/n)
 				}
 				if q := h.nodes[0].View().Queue("/", "q"); h.nodes[0].state(t, q.Group).Queue(q.ID).Count() != n || !h.nodes[0].state(t, q.Group).Queue(q.ID).HasHandovers() {
@@ -74,6 +69,9 @@ func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
 
 // Every second message expires, and the others are pushed out by the length limit.
 func TestDeadLettersWithAlternatingReasonsTakeLittleMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: needs 30,000 messages to tell their cost from the fixed cost")
+	}
 	withSmallBudget(t, 2, tuning.Limits{WithdrawnMax: 512}, func(t *testing.T, h *testCluster) {
 		const n = 30_000
 		setUpDeadLettering(t, h)
@@ -87,10 +85,10 @@ func TestDeadLettersWithAlternatingReasonsTakeLittleMemory(t *testing.T) {
 		}
 		s.Flush()
 		advanceTime(time.Second)
-		before := liveHeap()
+		before := costtest.LiveHeapBytes()
 		h.administer(policyOf("^q$", "max-length", int64(0)))
 		advanceTime(10 * time.Second)
-		if heapGrowth := liveHeap() - before; heapGrowth > 200*n { // most of it is the test's log, with one operation for each message
+		if heapGrowth := costtest.LiveHeapBytes() - before; heapGrowth > 200*n { // most of it is the test's log, with one operation for each message
 			t.Errorf("a waiting dead letter takes %d bytes", heapGrowth/n)
 		}
 		h.setLeader(2, h.nodes[1])

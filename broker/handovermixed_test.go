@@ -157,7 +157,7 @@ func (f *mixedHandoverTest) injectRandomFault() {
 }
 
 func TestHandoversArriveOnceWithMixedFaults(t *testing.T) {
-	for seed := range uint64(iterations(40)) {
+	for seed := range uint64(seedCount(40)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newPagingCluster(t, 3, 3, int64(seed%2)*tinyMemory).withNewestLevel(t)

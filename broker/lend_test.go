@@ -280,65 +280,71 @@ func TestLargeAndSmallMessagesKeepTheirOrder(t *testing.T) {
 }
 
 func TestLeaderChangeDuringFetch(t *testing.T) {
-	h := newLendingCluster(t, 3)
-	leader, home, nextLeader := h.nodes[0], h.nodes[1], h.nodes[2]
-	s, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q"})
-	p := leader.open(t)
-	p.publishTo(t, "", "q", lentBody("1"), -1)
-	p.publishTo(t, "", "q", "2", -1)
-	home.awaitQueuedBehindFetch(t, id, 2)
-	h.setLeader(1, nextLeader)
-	for _, d := range wantBodyNames(t, in, "1", "2") { // redelivered, although the first leader still has the body
-		if !d.Redelivered {
-			t.Errorf("%d is not flagged as redelivered", d.Seq)
+	runSimulated(t, func(t *testing.T) {
+		h := newLendingCluster(t, 3)
+		leader, home, nextLeader := h.nodes[0], h.nodes[1], h.nodes[2]
+		s, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q"})
+		p := leader.open(t)
+		p.publishTo(t, "", "q", lentBody("1"), -1)
+		p.publishTo(t, "", "q", "2", -1)
+		home.awaitQueuedBehindFetch(t, id, 2)
+		h.setLeader(1, nextLeader)
+		for _, d := range wantBodyNames(t, in, "1", "2") { // redelivered, although the first leader still has the body
+			if !d.Redelivered {
+				t.Errorf("%d is not flagged as redelivered", d.Seq)
+			}
 		}
-	}
-	unblock()
-	s.settle(t, mq.Ack, in.all()...)
-	h.wantNoLoans(t)
-	wantBodyNames(t, in, "1", "2")
-	s.wantNoDuplicate(t, "q", home, nextLeader)
+		unblock()
+		s.settle(t, mq.Ack, in.all()...)
+		h.wantNoLoans(t)
+		wantBodyNames(t, in, "1", "2")
+		s.wantNoDuplicate(t, "q", home, nextLeader)
+	})
 }
 
 func TestReconnectDuringFetch(t *testing.T) {
-	h, leader, home := newLendingPair(t, 2)
-	s, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q"})
-	p := leader.open(t)
-	p.publishTo(t, "", "q", lentBody("1"), -1)
-	p.publishTo(t, "", "q", "2", -1)
-	home.awaitQueuedBehindFetch(t, id, 2)
-	h.disconnect(leader, home)
-	if n := leader.loanCount(); n != 0 {
-		t.Errorf("%d bodies are lent to a disconnected node, want none", n)
-	}
-	h.reconnect(leader, home)
-	unblock()
-	for _, d := range wantBodyNames(t, in, "1", "2") {
-		if !d.Redelivered {
-			t.Errorf("%d is not flagged as redelivered", d.Seq)
+	runSimulated(t, func(t *testing.T) {
+		h, leader, home := newLendingPair(t, 2)
+		s, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q"})
+		p := leader.open(t)
+		p.publishTo(t, "", "q", lentBody("1"), -1)
+		p.publishTo(t, "", "q", "2", -1)
+		home.awaitQueuedBehindFetch(t, id, 2)
+		h.disconnect(leader, home)
+		if n := leader.loanCount(); n != 0 {
+			t.Errorf("%d bodies are lent to a disconnected node, want none", n)
 		}
-	}
-	s.settle(t, mq.Ack, in.all()...)
-	leader.open(t).wantNoDuplicate(t, "q", home, leader)
-	wantBodyNames(t, in, "1", "2")
+		h.reconnect(leader, home)
+		unblock()
+		for _, d := range wantBodyNames(t, in, "1", "2") {
+			if !d.Redelivered {
+				t.Errorf("%d is not flagged as redelivered", d.Seq)
+			}
+		}
+		s.settle(t, mq.Ack, in.all()...)
+		leader.open(t).wantNoDuplicate(t, "q", home, leader)
+		wantBodyNames(t, in, "1", "2")
+	})
 }
 
 // The fetch fails before the lane is restored.
 func TestFetchFailsWhileDisconnected(t *testing.T) {
-	h, leader, home := newLendingPair(t, 2)
-	_, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q"})
-	p := leader.open(t)
-	p.publishTo(t, "", "q", lentBody("1"), -1)
-	p.publishTo(t, "", "q", "2", -1)
-	home.awaitQueuedBehindFetch(t, id, 2)
-	h.disconnect(leader, home)
-	unblock()
-	home.awaitQueuedBehindFetch(t, id, 0)
-	if got := in.all(); len(got) > 0 {
-		t.Errorf("%v overtook the large message", bodyNames(got))
-	}
-	h.reconnect(leader, home)
-	wantBodyNames(t, in, "1", "2")
+	runSimulated(t, func(t *testing.T) {
+		h, leader, home := newLendingPair(t, 2)
+		_, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q"})
+		p := leader.open(t)
+		p.publishTo(t, "", "q", lentBody("1"), -1)
+		p.publishTo(t, "", "q", "2", -1)
+		home.awaitQueuedBehindFetch(t, id, 2)
+		h.disconnect(leader, home)
+		unblock()
+		home.awaitQueuedBehindFetch(t, id, 0)
+		if got := in.all(); len(got) > 0 {
+			t.Errorf("%v overtook the large message", bodyNames(got))
+		}
+		h.reconnect(leader, home)
+		wantBodyNames(t, in, "1", "2")
+	})
 }
 
 // A live leader has lost the loan. The consumer must not wait forever, and the messages' link credit must be
@@ -380,20 +386,22 @@ func TestNoAckLostLoanReturnsCredit(t *testing.T) {
 }
 
 func TestNoAckFetchSurvivesLeaderChange(t *testing.T) {
-	h, leader, home := newLendingPair(t, 3)
-	_, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q", NoAck: true})
-	p := leader.open(t)
-	p.publishTo(t, "", "q", lentBody("1"), -1)
-	p.publishTo(t, "", "q", "2", -1)
-	home.awaitQueuedBehindFetch(t, id, 2)
-	q := home.View().Queue("/", "q").ID
-	testwait.For(t, "the messages to be settled", func() bool { return h.nodes[2].Shard(1).Stat(q).Ready == 0 })
-	h.setLeader(1, h.nodes[2])
-	h.nodes[2].drainInbox()
-	home.drainInbox()
-	unblock()
-	wantBodyNames(t, in, "1", "2")
-	h.wantNoLoans(t)
+	runSimulated(t, func(t *testing.T) {
+		h, leader, home := newLendingPair(t, 3)
+		_, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q", NoAck: true})
+		p := leader.open(t)
+		p.publishTo(t, "", "q", lentBody("1"), -1)
+		p.publishTo(t, "", "q", "2", -1)
+		home.awaitQueuedBehindFetch(t, id, 2)
+		q := home.View().Queue("/", "q").ID
+		testwait.For(t, "the messages to be settled", func() bool { return h.nodes[2].Shard(1).Stat(q).Ready == 0 })
+		h.setLeader(1, h.nodes[2])
+		h.nodes[2].drainInbox()
+		home.drainInbox()
+		unblock()
+		wantBodyNames(t, in, "1", "2")
+		h.wantNoLoans(t)
+	})
 }
 
 func TestPendingFetchRequeuedOnConsumerEnd(t *testing.T) {

@@ -20,22 +20,24 @@ func TestLargeGetRetried(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, leader, home := newLendingPair(t, 3)
-			s := home.open(t)
-			s.publishTo(t, "", "q", lentBody("m"), -1)
-			unblock := home.holdFetches(t, leader)
-			got := getAsync(t, s)
-			testwait.For(t, "the loan", func() bool { return leader.loanCount() == 1 })
-			home.drainInbox()
-			injectFault(h, leader, home)
-			unblock()
-			d := <-got
-			if n := bodyNames([]mq.Delivery{d}); n[0] != "m" || !d.Redelivered {
-				t.Errorf("got %v, redelivered=%v; want m, redelivered", n, d.Redelivered)
-			}
-			s.settle(t, mq.Ack, d)
-			testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
-			h.wantNoLoans(t)
+			runSimulated(t, func(t *testing.T) {
+				h, leader, home := newLendingPair(t, 3)
+				s := home.open(t)
+				s.publishTo(t, "", "q", lentBody("m"), -1)
+				unblock := home.holdFetches(t, leader)
+				got := getAsync(t, s)
+				testwait.For(t, "the loan", func() bool { return leader.loanCount() == 1 })
+				home.drainInbox()
+				injectFault(h, leader, home)
+				unblock()
+				d := <-got
+				if n := bodyNames([]mq.Delivery{d}); n[0] != "m" || !d.Redelivered {
+					t.Errorf("got %v, redelivered=%v; want m, redelivered", n, d.Redelivered)
+				}
+				s.settle(t, mq.Ack, d)
+				testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
+				h.wantNoLoans(t)
+			})
 		})
 	}
 }

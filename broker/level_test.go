@@ -29,35 +29,37 @@ func (h *testCluster) awaitLevels(t *testing.T) {
 }
 
 func TestLevelIsMinimumOfMembers(t *testing.T) {
-	h := buildCluster(t, 3, 1, 0, func(i int, o *Options) {
-		if i == 2 {
-			o.Level = 1
+	runSimulated(t, func(t *testing.T) {
+		h := buildCluster(t, 3, 1, 0, func(i int, o *Options) {
+			if i == 2 {
+				o.Level = 1
+			}
+		})
+		h.awaitLevels(t)
+		first, old := h.nodes[0], h.nodes[2]
+		if ops := first.Metadata().RaiseLevel(); ops != nil {
+			t.Fatalf("RaiseLevel with an older member = %v, want nil", ops)
+		}
+		h.crash(old)
+		if ops := first.Metadata().RaiseLevel(); ops != nil {
+			t.Fatalf("RaiseLevel with an older member that may return = %v, want nil", ops)
+		}
+		if _, err := first.Propose(t.Context(), meta.NodeRemove{ID: old.id}); err != nil {
+			t.Fatal(err)
+		}
+		h.raiseLevel(t)
+		for _, n := range h.nodes[:2] {
+			if got := n.View().Level(); got != meta.LevelNewest {
+				t.Errorf("level = %d on node %s, want the newest", got, n.id)
+			}
+		}
+		if ops := first.Metadata().RaiseLevel(); ops != nil {
+			t.Errorf("second RaiseLevel = %v, want nil", ops)
+		}
+		if ops := h.nodes[1].Metadata().RaiseLevel(); ops != nil {
+			t.Errorf("RaiseLevel on a follower = %v, want nil", ops)
 		}
 	})
-	h.awaitLevels(t)
-	first, old := h.nodes[0], h.nodes[2]
-	if ops := first.Metadata().RaiseLevel(); ops != nil {
-		t.Fatalf("RaiseLevel with an older member = %v, want nil", ops)
-	}
-	h.crash(old)
-	if ops := first.Metadata().RaiseLevel(); ops != nil {
-		t.Fatalf("RaiseLevel with an older member that may return = %v, want nil", ops)
-	}
-	if _, err := first.Propose(t.Context(), meta.NodeRemove{ID: old.id}); err != nil {
-		t.Fatal(err)
-	}
-	h.raiseLevel(t)
-	for _, n := range h.nodes[:2] {
-		if got := n.View().Level(); got != meta.LevelNewest {
-			t.Errorf("level = %d on node %s, want the newest", got, n.id)
-		}
-	}
-	if ops := first.Metadata().RaiseLevel(); ops != nil {
-		t.Errorf("second RaiseLevel = %v, want nil", ops)
-	}
-	if ops := h.nodes[1].Metadata().RaiseLevel(); ops != nil {
-		t.Errorf("RaiseLevel on a follower = %v, want nil", ops)
-	}
 }
 
 func TestNodeBelowClusterLevelExits(t *testing.T) {
@@ -98,38 +100,40 @@ func TestDeadLetterTermsRequireFeatureLevel(t *testing.T) {
 // destination remembers for deduplication. This test runs below meta.LevelHandovers; handover_test.go covers
 // the newer protocol.
 func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
-	h := buildCluster(t, 3, 2, 0, func(_ int, o *Options) { o.Level = meta.LevelHandovers - 1 })
-	setUpDeadLettering(t, h)
-	h.awaitLevels(t)
-	h.raiseLevel(t)
-	h.disconnect(h.nodes[0], h.nodes[1])
-	s := h.nodes[2].open(t)
-	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	pendingBytes := func() int { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending }
-	testwait.For(t, "the dead letter to be pending", func() bool { return pendingBytes() > 0 })
-	h.setLeader(1, h.nodes[2])
-	testwait.For(t, "the second leader", func() bool {
-		leader, _, known := h.nodes[2].Leader(1)
-		return known && leader == h.nodes[2].id
-	})
-	testwait.For(t, "the message to be ready again", func() bool { return s.readyCount(t, "q") == 1 })
-	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	testwait.For(t, "the dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
-	for range route.DeadLettersRemembered {
-		p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: 0}
-		if _, err := s.Publish(t.Context(), p); err != nil {
-			t.Fatal(err)
+	runSimulated(t, func(t *testing.T) {
+		h := buildCluster(t, 3, 2, 0, func(_ int, o *Options) { o.Level = meta.LevelHandovers - 1 })
+		setUpDeadLettering(t, h)
+		h.awaitLevels(t)
+		h.raiseLevel(t)
+		h.disconnect(h.nodes[0], h.nodes[1])
+		s := h.nodes[2].open(t)
+		s.publishTo(t, "", "q", "m", -1)
+		s.settle(t, mq.Discard, s.mustGet(t, "q"))
+		pendingBytes := func() int { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending }
+		testwait.For(t, "the dead letter to be pending", func() bool { return pendingBytes() > 0 })
+		h.setLeader(1, h.nodes[2])
+		testwait.For(t, "the second leader", func() bool {
+			leader, _, known := h.nodes[2].Leader(1)
+			return known && leader == h.nodes[2].id
+		})
+		testwait.For(t, "the message to be ready again", func() bool { return s.readyCount(t, "q") == 1 })
+		s.settle(t, mq.Discard, s.mustGet(t, "q"))
+		testwait.For(t, "the dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
+		for range route.DeadLettersRemembered {
+			p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: 0}
+			if _, err := s.Publish(t.Context(), p); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	s.Flush()
-	const total = route.DeadLettersRemembered + 1
-	testwait.For(t, "the later dead letters", func() bool { return s.readyCount(t, "dead") == total })
-	h.reconnect(h.nodes[0], h.nodes[1])
-	testwait.For(t, "the result of the late dead letter", func() bool {
-		return pendingBytes() == 0
+		s.Flush()
+		const total = route.DeadLettersRemembered + 1
+		testwait.For(t, "the later dead letters", func() bool { return s.readyCount(t, "dead") == total })
+		h.reconnect(h.nodes[0], h.nodes[1])
+		testwait.For(t, "the result of the late dead letter", func() bool {
+			return pendingBytes() == 0
+		})
+		if n := s.readyCount(t, "dead"); n != total {
+			t.Errorf("got %d dead letters, want %d", n, total)
+		}
 	})
-	if n := s.readyCount(t, "dead"); n != total {
-		t.Errorf("got %d dead letters, want %d", n, total)
-	}
 }

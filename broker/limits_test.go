@@ -63,21 +63,23 @@ func TestUnackedDoesNotCountForDropHead(t *testing.T) {
 }
 
 func TestLengthLimitAfterLeaderChange(t *testing.T) {
-	for _, a := range []mq.Table{args("x-max-length", int32(2)), args("x-max-length-bytes", int32(20))} {
-		h := newCluster(t, 3, 1)
-		s := h.nodes[2].open(t)
-		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: a})
-		for i := range 12 {
-			s.publishTo(t, "", "q", strings.Repeat(strconv.Itoa(i%10), 10), -1)
-			if i%3 == 2 {
-				h.setLeader(1, h.nodes[i/3%3])
+	runSimulated(t, func(t *testing.T) {
+		for _, a := range []mq.Table{args("x-max-length", int32(2)), args("x-max-length-bytes", int32(20))} {
+			h := newCluster(t, 3, 1)
+			s := h.nodes[2].open(t)
+			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: a})
+			for i := range 12 {
+				s.publishTo(t, "", "q", strings.Repeat(strconv.Itoa(i%10), 10), -1)
+				if i%3 == 2 {
+					h.setLeader(1, h.nodes[i/3%3])
+				}
+			}
+			testwait.For(t, "the excess to be dropped", func() bool { return s.readyCount(t, "q") == 2 })
+			if d := s.mustGet(t, "q"); d.Content.Body()[0] != '0' {
+				t.Fatalf("got %q, want 0...", d.Content.Body())
 			}
 		}
-		testwait.For(t, "the excess to be dropped", func() bool { return s.readyCount(t, "q") == 2 })
-		if d := s.mustGet(t, "q"); d.Content.Body()[0] != '0' {
-			t.Fatalf("got %q, want 0...", d.Content.Body())
-		}
-	}
+	})
 }
 
 func TestDropHeadSparesDeliverableMessages(t *testing.T) {

@@ -141,33 +141,35 @@ func TestLeaderChangeLosesNoNoAckDelivery(t *testing.T) {
 }
 
 func TestRelocatedQueueWaitsForBrieflyDisconnectedNode(t *testing.T) {
-	h := newRelocationCluster(t, 3, 2)
-	leader, home, newLeader := h.nodes[0], h.nodes[1], h.nodes[2]
-	h.setLeader(2, newLeader)
-	testwait.For(t, "the leaders", func() bool { n, _, _ := leader.Leader(2); return n == newLeader.id })
-	leader.open(t).mustDeclare(t, durableQueue) // in group 1, which its node leads
-	s, in := home.open(t), newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	s.publishTo(t, "", "q", "m", -1)
-	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
-	other, otherInbox := leader.open(t), newInbox()
-	other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, otherInbox)
-	h.disconnect(home, newLeader)
-	disconnectedAt := time.Now()
-	if err := h.relocateQueue(t, leader, "q", 2); err != nil {
-		t.Fatal(err)
-	}
-	testwait.For(t, "the other consumer to resume", func() bool {
-		return newLeader.Shard(2).Stat(newLeader.View().Queue("/", "q").ID).Consumers == 1
+	runSimulated(t, func(t *testing.T) {
+		h := newRelocationCluster(t, 3, 2)
+		leader, home, newLeader := h.nodes[0], h.nodes[1], h.nodes[2]
+		h.setLeader(2, newLeader)
+		testwait.For(t, "the leaders", func() bool { n, _, _ := leader.Leader(2); return n == newLeader.id })
+		leader.open(t).mustDeclare(t, durableQueue) // in group 1, which its node leads
+		s, in := home.open(t), newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		s.publishTo(t, "", "q", "m", -1)
+		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
+		other, otherInbox := leader.open(t), newInbox()
+		other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, otherInbox)
+		h.disconnect(home, newLeader)
+		disconnectedAt := time.Now()
+		if err := h.relocateQueue(t, leader, "q", 2); err != nil {
+			t.Fatal(err)
+		}
+		testwait.For(t, "the other consumer to resume", func() bool {
+			return newLeader.Shard(2).Stat(newLeader.View().Queue("/", "q").ID).Consumers == 1
+		})
+		newLeader.drainInbox()
+		leader.drainInbox()
+		elapsed := time.Since(disconnectedAt)
+		h.reconnect(home, newLeader)
+		advanceTime(100 * time.Millisecond)
+		if got := otherInbox.all(); len(got) > 0 {
+			t.Errorf("the message was redelivered only %v after the disconnect", elapsed)
+		}
 	})
-	newLeader.drainInbox()
-	leader.drainInbox()
-	elapsed := time.Since(disconnectedAt)
-	h.reconnect(home, newLeader)
-	<-time.After(100 * time.Millisecond)
-	if got := otherInbox.all(); len(got) > 0 {
-		t.Errorf("the message was redelivered only %v after the disconnect", elapsed)
-	}
 }
 
 func TestNodeAheadOfLeaderAwaitedAfterDisconnect(t *testing.T) {

@@ -112,51 +112,53 @@ func TestMoveAcrossLeaderChanges(t *testing.T) {
 }
 
 func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
-	h := newCluster(t, 3, 2).withNewestLevel(t)
-	h.awaitLeaders(t)
-	s := h.nodes[2].open(t)
-	h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
-	// The moved messages fill the queue, which must still confirm their duplicates.
-	h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true, Args: args("x-max-length", int32(100), "x-overflow", "reject-publish")})
-	v := h.nodes[2].View()
-	from, to := v.Queue("/", "from"), v.Queue("/", "to")
-	s.publishBacklog(t, "from", 100)
-	// The messages arrive, and their leader crashes before it gets the results.
-	h.mu.Lock()
-	first := true // the first batch's result makes the leader send the rest
-	h.dropFrame = func(_, at mq.NodeID, frame []byte) bool {
-		p := fields.Read(frame)
-		if at != h.nodes[0].id || p.Byte() != peer.FrameResults || mq.GroupID(p.Uint()) != to.Group {
-			return false
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2).withNewestLevel(t)
+		h.awaitLeaders(t)
+		s := h.nodes[2].open(t)
+		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
+		// The moved messages fill the queue, which must still confirm their duplicates.
+		h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true, Args: args("x-max-length", int32(100), "x-overflow", "reject-publish")})
+		v := h.nodes[2].View()
+		from, to := v.Queue("/", "from"), v.Queue("/", "to")
+		s.publishBacklog(t, "from", 100)
+		// The messages arrive, and their leader crashes before it gets the results.
+		h.mu.Lock()
+		first := true // the first batch's result makes the leader send the rest
+		h.dropFrame = func(_, at mq.NodeID, frame []byte) bool {
+			p := fields.Read(frame)
+			if at != h.nodes[0].id || p.Byte() != peer.FrameResults || mq.GroupID(p.Uint()) != to.Group {
+				return false
+			}
+			drop := !first
+			first = false
+			return drop
 		}
-		drop := !first
-		first = false
-		return drop
-	}
-	h.mu.Unlock()
-	number, err := h.nodes[2].Mover().Begin(&move.Order{Queue: from, To: browse.Destination{Queue: "to"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	prober := h.nodes[0].open(t)
-	testwait.For(t, "the messages to arrive", func() bool {
-		// A request flushes the batches queued behind the unanswered ones.
-		ctx, stop := context.WithTimeout(t.Context(), 10*time.Millisecond)
-		defer stop()
-		_, _ = prober.Change(ctx, mq.QueueDeclare{Name: "to", Passive: true})
-		return s.readyCount(t, "to") == 100
+		h.mu.Unlock()
+		number, err := h.nodes[2].Mover().Begin(&move.Order{Queue: from, To: browse.Destination{Queue: "to"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		prober := h.nodes[0].open(t)
+		testwait.For(t, "the messages to arrive", func() bool {
+			// A request flushes the batches queued behind the unanswered ones.
+			ctx, stop := context.WithTimeout(t.Context(), 10*time.Millisecond)
+			defer stop()
+			_, _ = prober.Change(ctx, mq.QueueDeclare{Name: "to", Passive: true})
+			return s.readyCount(t, "to") == 100
+		})
+		h.mu.Lock()
+		h.dropFrame = nil
+		h.mu.Unlock()
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "from"}, in)
+		h.crash(h.nodes[0])
+		h.setLeader(from.Group, h.nodes[2])
+		wantMoved(t, h.nodes[2].awaitMove(t, number), move.Done, 100, 0)
+		if n := len(in.all()); n != 0 || s.readyCount(t, "to") != 100 || s.readyCount(t, "from") != 0 {
+			t.Errorf("%d messages delivered, %d moved, %d left; want 0, 100, 0", n, s.readyCount(t, "to"), s.readyCount(t, "from"))
+		}
 	})
-	h.mu.Lock()
-	h.dropFrame = nil
-	h.mu.Unlock()
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "from"}, in)
-	h.crash(h.nodes[0])
-	h.setLeader(from.Group, h.nodes[2])
-	wantMoved(t, h.nodes[2].awaitMove(t, number), move.Done, 100, 0)
-	if n := len(in.all()); n != 0 || s.readyCount(t, "to") != 100 || s.readyCount(t, "from") != 0 {
-		t.Errorf("%d messages delivered, %d moved, %d left; want 0, 100, 0", n, s.readyCount(t, "to"), s.readyCount(t, "from"))
-	}
 }
 
 func TestRefusedMoveKeepsMessages(t *testing.T) {
@@ -299,7 +301,7 @@ func TestCopyOfPurgedMessagesFinishes(t *testing.T) {
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
-	for range 20 {
+	for range iterations(20) {
 		s.publishBacklog(t, "from", 3000)
 		h.awaitPageOut(t, 1)
 		number, err := h.nodes[0].Mover().Begin(&move.Order{Queue: h.nodes[0].View().Queue("/", "from"), Copy: true, To: browse.Destination{Queue: "to"}})
@@ -423,42 +425,44 @@ func TestIfEmptyFailsDuringMove(t *testing.T) {
 }
 
 func TestRetryMovesOnlyScannedDeadLetters(t *testing.T) {
-	h := newCluster(t, 3, 2).withNewestLevel(t)
-	setUpDeadLettering(t, h)
-	s := h.nodes[2].open(t)
-	arrived := uint32(0)
-	awaitDeadLetter := func() {
-		s.Flush()
-		arrived++
-		testwait.For(t, "a dead letter", func() bool { return s.readyCount(t, "dead") == arrived })
-	}
-	reject := func(body string) {
-		s.publishWithHeaders(t, "", "q", body, nil)
-		s.settle(t, mq.Discard, s.mustGet(t, "q"))
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2).withNewestLevel(t)
+		setUpDeadLettering(t, h)
+		s := h.nodes[2].open(t)
+		arrived := uint32(0)
+		awaitDeadLetter := func() {
+			s.Flush()
+			arrived++
+			testwait.For(t, "a dead letter", func() bool { return s.readyCount(t, "dead") == arrived })
+		}
+		reject := func(body string) {
+			s.publishWithHeaders(t, "", "q", body, nil)
+			s.settle(t, mq.Discard, s.mustGet(t, "q"))
+			awaitDeadLetter()
+		}
+		reject("first")
+		s.publishWithHeaders(t, "", "dead", "forged", mq.Table{{Key: "x-death", Value: []any{args("queue", "q", "reason", "rejected")}}})
 		awaitDeadLetter()
-	}
-	reject("first")
-	s.publishWithHeaders(t, "", "dead", "forged", mq.Table{{Key: "x-death", Value: []any{args("queue", "q", "reason", "rejected")}}})
-	awaitDeadLetter()
-	s.publishTo(t, "", "q", "expired", 0)
-	awaitDeadLetter()
-	reject("second")
+		s.publishTo(t, "", "q", "expired", 0)
+		awaitDeadLetter()
+		reject("second")
 
-	v := h.nodes[1].View()
-	queues := []*meta.Queue{v.Queue("/", "dead")}
-	r := h.nodes[1].Inbox().Scan(t.Context(), queues, address.DeadLetterTargets(v, slices.Values(queues)))[0]
-	if !r.Complete || len(r.Groups) != 2 || r.Groups[0].Count != 2 || r.Groups[1].Reason != "expired" || r.Unverified != 1 {
-		t.Fatalf("unexpected scan report %+v", r)
-	}
-	reject("later")
-	retry := move.Order{Origin: true, DeadLetters: &r.Groups[0].DeadLetters}
-	wantMoved(t, h.nodes[1].runMove(t, "dead", retry), move.Done, 2, 0)
+		v := h.nodes[1].View()
+		queues := []*meta.Queue{v.Queue("/", "dead")}
+		r := h.nodes[1].Inbox().Scan(t.Context(), queues, address.DeadLetterTargets(v, slices.Values(queues)))[0]
+		if !r.Complete || len(r.Groups) != 2 || r.Groups[0].Count != 2 || r.Groups[1].Reason != "expired" || r.Unverified != 1 {
+			t.Fatalf("unexpected scan report %+v", r)
+		}
+		reject("later")
+		retry := move.Order{Origin: true, DeadLetters: &r.Groups[0].DeadLetters}
+		wantMoved(t, h.nodes[1].runMove(t, "dead", retry), move.Done, 2, 0)
 
-	arrived -= 2
-	s.settle(t, mq.Discard, s.mustGet(t, "q")) // the first is dead-lettered again
-	awaitDeadLetter()
-	wantMoved(t, h.nodes[1].runMove(t, "dead", retry), move.Done, 0, 0)
-	if remaining, _ := s.drain(t, "dead"); !slices.Equal(remaining, []string{"forged", "expired", "later", "first"}) {
-		t.Errorf("the dead-letter queue has %q, want [forged expired later first]", remaining)
-	}
+		arrived -= 2
+		s.settle(t, mq.Discard, s.mustGet(t, "q")) // the first is dead-lettered again
+		awaitDeadLetter()
+		wantMoved(t, h.nodes[1].runMove(t, "dead", retry), move.Done, 0, 0)
+		if remaining, _ := s.drain(t, "dead"); !slices.Equal(remaining, []string{"forged", "expired", "later", "first"}) {
+			t.Errorf("the dead-letter queue has %q, want [forged expired later first]", remaining)
+		}
+	})
 }

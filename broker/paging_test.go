@@ -146,31 +146,35 @@ func TestGetAndPurgePagedMessages(t *testing.T) {
 }
 
 func TestSnapshotIncludesPagedMessages(t *testing.T) {
-	h := newPagingCluster(t, 3, 1, tinyMemory)
-	s := h.nodes[0].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	const count = 10_000
-	s.publishBacklog(t, "q", count)
-	h.awaitPageOut(t, 1)
-	h.restoreFromPeer(1, h.nodes[1], h.nodes[2])
-	h.awaitPageOut(t, 1)
-	h.setLeader(1, h.nodes[1])
-	wantRange(t, "delivered", bodyNumbers(t, s.consumeAll(t, "q", count)), 0, count-1)
+	runSimulated(t, func(t *testing.T) {
+		h := newPagingCluster(t, 3, 1, tinyMemory)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+		const count = 10_000
+		s.publishBacklog(t, "q", count)
+		h.awaitPageOut(t, 1)
+		h.restoreFromPeer(1, h.nodes[1], h.nodes[2])
+		h.awaitPageOut(t, 1)
+		h.setLeader(1, h.nodes[1])
+		wantRange(t, "delivered", bodyNumbers(t, s.consumeAll(t, "q", count)), 0, count-1)
+	})
 }
 
 func TestLengthLimitsWithPagedMessages(t *testing.T) {
-	for _, a := range []mq.Table{args("x-max-length", int32(100)), args("x-max-length-bytes", int32(100*205))} {
-		h := newPagingCluster(t, 3, 1, tinyMemory)
-		s := h.nodes[1].open(t)
-		s.mustDeclare(t, mq.QueueDeclare{Name: "free", Durable: true})
-		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: a})
-		s.publishBacklog(t, "q", 3000)
-		s.publishBacklog(t, "free", 3000) // forces the other messages out to disk
-		h.awaitPageOut(t, 1)
-		h.setLeader(1, h.nodes[2])
-		s.publishBacklog(t, "q", 10)
-		testwait.For(t, "the limit to be enforced", func() bool { n := s.readyCount(t, "q"); return n >= 97 && n <= 101 })
-	}
+	runSimulated(t, func(t *testing.T) {
+		for _, a := range []mq.Table{args("x-max-length", int32(100)), args("x-max-length-bytes", int32(100*205))} {
+			h := newPagingCluster(t, 3, 1, tinyMemory)
+			s := h.nodes[1].open(t)
+			s.mustDeclare(t, mq.QueueDeclare{Name: "free", Durable: true})
+			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: a})
+			s.publishBacklog(t, "q", 3000)
+			s.publishBacklog(t, "free", 3000) // forces the other messages out to disk
+			h.awaitPageOut(t, 1)
+			h.setLeader(1, h.nodes[2])
+			s.publishBacklog(t, "q", 10)
+			testwait.For(t, "the limit to be enforced", func() bool { n := s.readyCount(t, "q"); return n >= 97 && n <= 101 })
+		}
+	})
 }
 
 func TestByteLimitAfterEarlyConsumer(t *testing.T) {
@@ -237,20 +241,22 @@ func TestDelayedAndHistoryMessagesReadFromDisk(t *testing.T) {
 }
 
 func TestCorruptBodyNeverDelivered(t *testing.T) {
-	h := newPagingCluster(t, 3, 1, tinyMemory)
-	s := h.nodes[1].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	const count = belowLinkCredit
-	s.publishBacklog(t, "q", count)
-	h.awaitPageOut(t, 1)
-	leader := h.nodes[0]
-	leader.corruptSegments(t, 1)
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-	testwait.For(t, "the damage to be noticed", func() bool { return leader.Shard(1).Damaged() != nil })
-	before := in.all() // more deliveries may still arrive
-	wantRange(t, "delivered before", bodyNumbers(t, before), 0, len(before)-1)
-	h.setLeader(1, h.nodes[1]) // as a node with a damaged replica does
-	testwait.For(t, "the rest from a healthy replica", func() bool { return len(in.all()) == count })
-	wantRange(t, "delivered", bodyNumbers(t, in.all()), 0, count-1)
+	runSimulated(t, func(t *testing.T) {
+		h := newPagingCluster(t, 3, 1, tinyMemory)
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+		const count = belowLinkCredit
+		s.publishBacklog(t, "q", count)
+		h.awaitPageOut(t, 1)
+		leader := h.nodes[0]
+		leader.corruptSegments(t, 1)
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
+		testwait.For(t, "the damage to be noticed", func() bool { return leader.Shard(1).Damaged() != nil })
+		before := in.all() // more deliveries may still arrive
+		wantRange(t, "delivered before", bodyNumbers(t, before), 0, len(before)-1)
+		h.setLeader(1, h.nodes[1]) // as a node with a damaged replica does
+		testwait.For(t, "the rest from a healthy replica", func() bool { return len(in.all()) == count })
+		wantRange(t, "delivered", bodyNumbers(t, in.all()), 0, count-1)
+	})
 }

@@ -48,34 +48,36 @@ func (h *testCluster) failProposalsAfter(g mq.GroupID, entries int) (stopped <-c
 const largeBodyBytes = 5*outbox.PartBytes + 1000
 
 func TestLargeMessageSurvivesLeaderChange(t *testing.T) {
-	h := newPartsCluster(t, 3, 1)
-	s := h.nodes[2].open(t)
-	s.mustDeclare(t, durableQueue)
-	const bodyBytes = 15*outbox.PartBytes + 1000 // too large for five entries, however the parts are packed
-	for entries := range 5 {
-		stopped, unblock := h.failProposalsAfter(1, entries)
-		acks, body := newConfirms(), strings.Repeat(string(rune('a'+entries)), bodyBytes)
-		published := make(chan struct{})
-		go func() {
-			defer close(published)
-			s.mustPublish(t, "q", body, acks, 1)
-			s.mustPublish(t, "q", "next", acks, 2)
-		}()
-		<-stopped
-		h.setLeader(1, h.nodes[(entries+1)%2])
-		unblock()
-		<-published
-		testwait.For(t, "confirms", func() bool { return acks.count() == 2 })
-		d, next := s.mustGet(t, "q"), s.mustGet(t, "q")
-		if got := string(d.Content.Body()); got != body || acks.outcome(1) != mq.Confirmed {
-			t.Fatalf("failover after %d entries: got %d bytes and outcome %v, want the whole body and Confirmed", entries, len(got), acks.outcome(1))
+	runSimulated(t, func(t *testing.T) {
+		h := newPartsCluster(t, 3, 1)
+		s := h.nodes[2].open(t)
+		s.mustDeclare(t, durableQueue)
+		const bodyBytes = 15*outbox.PartBytes + 1000 // too large for five entries, however the parts are packed
+		for entries := range 5 {
+			stopped, unblock := h.failProposalsAfter(1, entries)
+			acks, body := newConfirms(), strings.Repeat(string(rune('a'+entries)), bodyBytes)
+			published := make(chan struct{})
+			go func() {
+				defer close(published)
+				s.mustPublish(t, "q", body, acks, 1)
+				s.mustPublish(t, "q", "next", acks, 2)
+			}()
+			<-stopped
+			h.setLeader(1, h.nodes[(entries+1)%2])
+			unblock()
+			<-published
+			testwait.For(t, "confirms", func() bool { return acks.count() == 2 })
+			d, next := s.mustGet(t, "q"), s.mustGet(t, "q")
+			if got := string(d.Content.Body()); got != body || acks.outcome(1) != mq.Confirmed {
+				t.Fatalf("failover after %d entries: got %d bytes and outcome %v, want the whole body and Confirmed", entries, len(got), acks.outcome(1))
+			}
+			if string(next.Content.Body()) != "next" {
+				t.Fatal("the wrong message followed the large one")
+			}
+			s.settle(t, mq.Ack, d, next)
+			h.awaitEmpty(t, "q")
 		}
-		if string(next.Content.Body()) != "next" {
-			t.Fatal("the wrong message followed the large one")
-		}
-		s.settle(t, mq.Ack, d, next)
-		h.awaitEmpty(t, "q")
-	}
+	})
 }
 
 func TestLargeMessageKeepsChannelOrder(t *testing.T) {
@@ -161,40 +163,42 @@ func TestOversizedMessageRefusedBelowFeatureLevel(t *testing.T) {
 }
 
 func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
-	h := newPartsCluster(t, 3, 1)
-	home := h.nodes[2]
-	s := home.open(t)
-	s.mustDeclare(t, durableQueue)
-	stopped, unblock := h.failProposalsAfter(1, 1)
-	ctx, cancel := context.WithCancel(t.Context())
-	published := make(chan struct{})
-	go func() {
-		defer close(published)
-		p := &mq.Publish{Content: encodeMessage(strings.Repeat("b", largeBodyBytes)), ExpirationMs: -1}
-		_, _ = s.Publish(ctx, p) // the publish is expected to fail
-	}()
-	<-stopped
-	incarnation, _ := h.nodes[0].View().Incarnation(home.id)
-	h.crash(home)
-	cancel()
-	<-published
-	unblock()
-	countStaged := func(n *testNode) (count int) {
-		n.state(t, 1).EachStaged(func(uint32, mq.IncarnationID) { count++ })
-		return count
-	}
-	h.nodes[0].Sweep() // the node may still return
-	h.commitEntry(t)
-	if n := countStaged(h.nodes[1]); n != 1 {
-		t.Fatalf("%d incomplete messages are staged, want 1", n)
-	}
-	if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
-		t.Fatal(err)
-	}
-	h.nodes[0].Sweep()
-	for _, n := range h.nodes[:2] {
-		testwait.For(t, "the parts to be dropped", func() bool { return countStaged(n) == 0 })
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newPartsCluster(t, 3, 1)
+		home := h.nodes[2]
+		s := home.open(t)
+		s.mustDeclare(t, durableQueue)
+		stopped, unblock := h.failProposalsAfter(1, 1)
+		ctx, cancel := context.WithCancel(t.Context())
+		published := make(chan struct{})
+		go func() {
+			defer close(published)
+			p := &mq.Publish{Content: encodeMessage(strings.Repeat("b", largeBodyBytes)), ExpirationMs: -1}
+			_, _ = s.Publish(ctx, p) // the publish is expected to fail
+		}()
+		<-stopped
+		incarnation, _ := h.nodes[0].View().Incarnation(home.id)
+		h.crash(home)
+		cancel()
+		<-published
+		unblock()
+		countStaged := func(n *testNode) (count int) {
+			n.state(t, 1).EachStaged(func(uint32, mq.IncarnationID) { count++ })
+			return count
+		}
+		h.nodes[0].Sweep() // the node may still return
+		h.commitEntry(t)
+		if n := countStaged(h.nodes[1]); n != 1 {
+			t.Fatalf("%d incomplete messages are staged, want 1", n)
+		}
+		if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
+			t.Fatal(err)
+		}
+		h.nodes[0].Sweep()
+		for _, n := range h.nodes[:2] {
+			testwait.For(t, "the parts to be dropped", func() bool { return countStaged(n) == 0 })
+		}
+	})
 }
 
 // A node that was unreachable for long gets a new incarnation, and its clients keep publishing.

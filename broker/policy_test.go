@@ -32,30 +32,32 @@ func TestPolicyAppliesToExistingMessages(t *testing.T) {
 		{"bytes", policyOf("^q$", "max-length-bytes", int64(4)), "6789"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := newCluster(t, 3, 1)
-			s := h.nodes[1].open(t)
-			for _, q := range []string{"q", "other"} {
-				s.mustDeclare(t, mq.QueueDeclare{Name: q, Durable: true})
-				for i := range 10 {
-					s.publishTo(t, "", q, strconv.Itoa(i), -1)
+			runSimulated(t, func(t *testing.T) {
+				h := newCluster(t, 3, 1)
+				s := h.nodes[1].open(t)
+				for _, q := range []string{"q", "other"} {
+					s.mustDeclare(t, mq.QueueDeclare{Name: q, Durable: true})
+					for i := range 10 {
+						s.publishTo(t, "", q, strconv.Itoa(i), -1)
+					}
 				}
-			}
-			h.setLeader(1, h.nodes[2]) // this node has not used either queue
-			h.administer(c.definition)
-			testwait.For(t, "the excess to be dropped", func() bool { return s.readyCount(t, "q") == uint32(len(c.want)) })
-			if n := s.readyCount(t, "other"); n != 10 {
-				t.Errorf("the unmatched queue has %d messages, want 10", n)
-			}
-			if d := s.mustGet(t, "q"); string(d.Content.Body()) != c.want[:1] {
-				t.Errorf("the head is %q, want %q", d.Content.Body(), c.want[:1])
-			}
-			h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
-			for i := range 10 {
-				s.publishTo(t, "", "q", strconv.Itoa(i), -1)
-			}
-			if n := s.readyCount(t, "q"); int(n) != len(c.want)-1+10 {
-				t.Errorf("%d messages ready after the policy was cleared, want none dropped", n)
-			}
+				h.setLeader(1, h.nodes[2]) // this node has not used either queue
+				h.administer(c.definition)
+				testwait.For(t, "the excess to be dropped", func() bool { return s.readyCount(t, "q") == uint32(len(c.want)) })
+				if n := s.readyCount(t, "other"); n != 10 {
+					t.Errorf("the unmatched queue has %d messages, want 10", n)
+				}
+				if d := s.mustGet(t, "q"); string(d.Content.Body()) != c.want[:1] {
+					t.Errorf("the head is %q, want %q", d.Content.Body(), c.want[:1])
+				}
+				h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
+				for i := range 10 {
+					s.publishTo(t, "", "q", strconv.Itoa(i), -1)
+				}
+				if n := s.readyCount(t, "q"); int(n) != len(c.want)-1+10 {
+					t.Errorf("%d messages ready after the policy was cleared, want none dropped", n)
+				}
+			})
 		})
 	}
 }
@@ -116,46 +118,50 @@ func TestPolicyDeadLetterAndAlternateExchange(t *testing.T) {
 }
 
 func TestPolicyTTLAppliesOnlyToNewMessages(t *testing.T) {
-	h := newCluster(t, 1, 1)
-	s := h.nodes[0].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	s.publishTo(t, "", "q", "before", -1)
-	h.administer(policyOf("q", "message-ttl", int64(1)))
-	s.publishTo(t, "", "q", "under", -1)
-	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "before" {
-		t.Fatalf("body = %q, want %q", d.Content.Body(), "before")
-	}
-	testwait.For(t, "the second message to expire", func() bool { return s.readyCount(t, "q") == 0 })
-	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
-	s.publishTo(t, "", "q", "after", -1)
-	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "after" {
-		t.Errorf("body = %q, want %q", d.Content.Body(), "after")
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 1, 1)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+		s.publishTo(t, "", "q", "before", -1)
+		h.administer(policyOf("q", "message-ttl", int64(1)))
+		s.publishTo(t, "", "q", "under", -1)
+		if d := s.mustGet(t, "q"); string(d.Content.Body()) != "before" {
+			t.Fatalf("body = %q, want %q", d.Content.Body(), "before")
+		}
+		testwait.For(t, "the second message to expire", func() bool { return s.readyCount(t, "q") == 0 })
+		h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
+		s.publishTo(t, "", "q", "after", -1)
+		if d := s.mustGet(t, "q"); string(d.Content.Body()) != "after" {
+			t.Errorf("body = %q, want %q", d.Content.Body(), "after")
+		}
+	})
 }
 
 func TestPolicyExpiresOnlyUnusedQueues(t *testing.T) {
-	h := newCluster(t, 2, 1)
-	s := h.nodes[1].open(t)
-	for _, q := range []string{"q1", "q2", "q3", "kept"} {
-		s.mustDeclare(t, mq.QueueDeclare{Name: q, Durable: true})
-	}
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q2", Prefetch: 1}, newInbox())
-	h.administer(policyOf("^q3", "expires", int64(60000)))
-	h.administer(policyOf("^q", "expires", int64(20))) // replaces the first
-	isDeleted := func(q string) bool { return h.nodes[1].View().Queue("/", q) == nil }
-	testwait.For(t, "the unused queues to expire", func() bool { return isDeleted("q1") && isDeleted("q3") })
-	if isDeleted("q2") || isDeleted("kept") {
-		t.Error("a queue expired that is in use or does not match the policy")
-	}
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q1", Durable: true, Args: args("x-expires", int32(60000))}) // the lower value applies
-	testwait.For(t, "the queue declared under the policy to expire", func() bool { return isDeleted("q1") })
-	h.administer(policyOf("^q", "expires", int64(60000)))
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q1", Durable: true})
-	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
-	q := h.nodes[0].View().Queue("/", "q1")
-	if st := h.nodes[0].Shard(1).Status(q.ID); !st.Known || st.ExpiresAtMs != 0 {
-		t.Errorf("the queue still has an expiry without the policy: %+v", st)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		s := h.nodes[1].open(t)
+		for _, q := range []string{"q1", "q2", "q3", "kept"} {
+			s.mustDeclare(t, mq.QueueDeclare{Name: q, Durable: true})
+		}
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q2", Prefetch: 1}, newInbox())
+		h.administer(policyOf("^q3", "expires", int64(60000)))
+		h.administer(policyOf("^q", "expires", int64(20))) // replaces the first
+		isDeleted := func(q string) bool { return h.nodes[1].View().Queue("/", q) == nil }
+		testwait.For(t, "the unused queues to expire", func() bool { return isDeleted("q1") && isDeleted("q3") })
+		if isDeleted("q2") || isDeleted("kept") {
+			t.Error("a queue expired that is in use or does not match the policy")
+		}
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q1", Durable: true, Args: args("x-expires", int32(60000))}) // the lower value applies
+		testwait.For(t, "the queue declared under the policy to expire", func() bool { return isDeleted("q1") })
+		h.administer(policyOf("^q", "expires", int64(60000)))
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q1", Durable: true})
+		h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
+		q := h.nodes[0].View().Queue("/", "q1")
+		if st := h.nodes[0].Shard(1).Status(q.ID); !st.Known || st.ExpiresAtMs != 0 {
+			t.Errorf("the queue still has an expiry without the policy: %+v", st)
+		}
+	})
 }
 
 func TestPolicyRejectPublish(t *testing.T) {

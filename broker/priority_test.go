@@ -106,34 +106,36 @@ func TestRequeueKeepsPriorityAndPosition(t *testing.T) {
 // When it becomes the leader, a follower restored from a snapshot must behave like a replica that applied
 // every entry.
 func TestPrioritiesSurviveLeaderChangesAndSnapshots(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[0].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-queue-type", "quorum")})
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
-	for i, priority := range []int{-1, 9, 0, 5, -1, 9, 31, 4} {
-		s.publishPriority(t, "q", strconv.Itoa(i), priority, -1)
-		testwait.For(t, "a delivery while there is credit", func() bool { return len(in.all()) == min(i+1, 2) })
-	}
-	h.restoreFromPeer(1, h.nodes[1], h.nodes[2])
-	want := "01"
-	for i, nextBody := range []string{"6", "5", "3", "4", "7", "2"} {
-		leader := h.nodes[(i+1)%3]
-		h.setLeader(1, leader)
-		s.settle(t, mq.Ack, in.all()[i])
-		want += nextBody
-		testwait.For(t, "delivery of "+nextBody, func() bool { return len(in.all()) == i+3 })
-		if got := joinBodies(in.all()); got != want {
-			t.Fatalf("under %s: got %s, want %s", leader.id, got, want)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-queue-type", "quorum")})
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
+		for i, priority := range []int{-1, 9, 0, 5, -1, 9, 31, 4} {
+			s.publishPriority(t, "q", strconv.Itoa(i), priority, -1)
+			testwait.For(t, "a delivery while there is credit", func() bool { return len(in.all()) == min(i+1, 2) })
 		}
-	}
-	seen := map[mq.Seq]bool{}
-	for _, d := range in.all() {
-		if seen[d.Seq] {
-			t.Errorf("%s was delivered twice", d.Content.Body())
+		h.restoreFromPeer(1, h.nodes[1], h.nodes[2])
+		want := "01"
+		for i, nextBody := range []string{"6", "5", "3", "4", "7", "2"} {
+			leader := h.nodes[(i+1)%3]
+			h.setLeader(1, leader)
+			s.settle(t, mq.Ack, in.all()[i])
+			want += nextBody
+			testwait.For(t, "delivery of "+nextBody, func() bool { return len(in.all()) == i+3 })
+			if got := joinBodies(in.all()); got != want {
+				t.Fatalf("under %s: got %s, want %s", leader.id, got, want)
+			}
 		}
-		seen[d.Seq] = true
-	}
+		seen := map[mq.Seq]bool{}
+		for _, d := range in.all() {
+			if seen[d.Seq] {
+				t.Errorf("%s was delivered twice", d.Content.Body())
+			}
+			seen[d.Seq] = true
+		}
+	})
 }
 
 func TestPriorityQueueFlagsRedeliveredAfterFailover(t *testing.T) {
@@ -160,19 +162,21 @@ func TestPriorityQueueFlagsRedeliveredAfterFailover(t *testing.T) {
 }
 
 func TestEveryPriorityExpiresAtItsHead(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[1].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-priority", int32(5))})
-	s.publishPriority(t, "q", "a", 5, -1)
-	s.publishPriority(t, "q", "b", 3, 1)
-	s.publishPriority(t, "q", "c", 3, 30)
-	s.publishPriority(t, "q", "d", -1, 3600_000)
-	s.publishPriority(t, "q", "e", 1, 30)
-	h.setLeader(1, h.nodes[2]) // this node has not used the queue
-	testwait.For(t, "three expiries", func() bool { return s.readyCount(t, "q") == 2 })
-	if got := joinBodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
-		t.Errorf("remaining = %s, want ad", got)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-priority", int32(5))})
+		s.publishPriority(t, "q", "a", 5, -1)
+		s.publishPriority(t, "q", "b", 3, 1)
+		s.publishPriority(t, "q", "c", 3, 30)
+		s.publishPriority(t, "q", "d", -1, 3600_000)
+		s.publishPriority(t, "q", "e", 1, 30)
+		h.setLeader(1, h.nodes[2]) // this node has not used the queue
+		testwait.For(t, "three expiries", func() bool { return s.readyCount(t, "q") == 2 })
+		if got := joinBodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
+			t.Errorf("remaining = %s, want ad", got)
+		}
+	})
 }
 
 func TestPriorityQueueDropHead(t *testing.T) {

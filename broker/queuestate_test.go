@@ -67,27 +67,29 @@ func TestHeadOnDiskReadWithoutPageIn(t *testing.T) {
 }
 
 func TestIdleSinceNotBeforeLastUse(t *testing.T) {
-	h := newCluster(t, 1, 1)
-	s, b := h.nodes[0].open(t), h.nodes[0].Broker
-	sample := func() { b.EachChangedQueue(100, func(*shard.QueueStats) {}) }
-	leaderStart := time.Now()
-	testwait.For(t, "the leader to be older than the queue", func() bool { return time.Since(leaderStart) > 5*time.Millisecond })
-	declaredMs := b.nowMs()
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	sample()
-	if got := b.IdleSinceMs(statsOf(b, "q"), 0); got < declaredMs {
-		t.Errorf("a queue that was declared at %d is idle since %d", declaredMs, got)
-	}
-	s.publishWithTimestamp(t, "q", 1)
-	if got := b.IdleSinceMs(statsOf(b, "q"), 0); got != 0 {
-		t.Errorf("idle since %d right after a publish, want 0", got)
-	}
-	usedMs := b.nowMs()
-	sample()
-	if got := b.IdleSinceMs(statsOf(b, "q"), time.Minute); got != 0 {
-		t.Errorf("IdleSinceMs = %d before the minimum idle time, want 0", got)
-	}
-	if got := b.IdleSinceMs(statsOf(b, "q"), 0); got < usedMs {
-		t.Errorf("a queue that was used at %d is idle since %d", usedMs, got)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 1, 1)
+		s, b := h.nodes[0].open(t), h.nodes[0].Broker
+		sample := func() { b.EachChangedQueue(100, func(*shard.QueueStats) {}) }
+		leaderStart := time.Now()
+		testwait.For(t, "the leader to be older than the queue", func() bool { return time.Since(leaderStart) > 5*time.Millisecond })
+		declaredMs := b.nowMs()
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+		sample()
+		if got := b.IdleSinceMs(statsOf(b, "q"), 0); got < declaredMs {
+			t.Errorf("a queue that was declared at %d is idle since %d", declaredMs, got)
+		}
+		s.publishWithTimestamp(t, "q", 1)
+		if got := b.IdleSinceMs(statsOf(b, "q"), 0); got != 0 {
+			t.Errorf("idle since %d right after a publish, want 0", got)
+		}
+		usedMs := b.nowMs()
+		sample()
+		if got := b.IdleSinceMs(statsOf(b, "q"), time.Minute); got != 0 {
+			t.Errorf("IdleSinceMs = %d before the minimum idle time, want 0", got)
+		}
+		if got := b.IdleSinceMs(statsOf(b, "q"), 0); got < usedMs {
+			t.Errorf("a queue that was used at %d is idle since %d", usedMs, got)
+		}
+	})
 }

@@ -105,24 +105,26 @@ func TestQueueBytes(t *testing.T) {
 
 // A queue's counters are dropped even if the node learns of the deletion only from a snapshot.
 func TestDeletedQueueCountersDropped(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	oldLeader, newLeader := h.nodes[0], h.nodes[1]
-	h.setLeader(1, oldLeader)
-	s := h.nodes[2].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	s.publishBacklog(t, "q", 3)
-	id := h.nodes[0].View().Queue("/", "q").ID
-	h.setLeader(1, newLeader)
-	if activeIDs := oldLeader.Shard(1).ActiveQueueIDs(); len(activeIDs) != 1 {
-		t.Fatalf("ActiveQueueIDs = %v, want one queue", activeIDs)
-	}
-	catchUp := h.lag(1, oldLeader)
-	defer catchUp()
-	s.mustChange(t, mq.QueueDelete{Name: "q"})
-	testwait.For(t, "the group to delete the queue", func() bool { return newLeader.state(t, 1).Queue(id) == nil })
-	h.restoreFromPeer(1, oldLeader, newLeader)
-	oldLeader.Sweep()
-	if activeIDs := oldLeader.Shard(1).ActiveQueueIDs(); len(activeIDs) != 0 {
-		t.Errorf("ActiveQueueIDs = %v after the deletion, want none", activeIDs)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		oldLeader, newLeader := h.nodes[0], h.nodes[1]
+		h.setLeader(1, oldLeader)
+		s := h.nodes[2].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+		s.publishBacklog(t, "q", 3)
+		id := h.nodes[0].View().Queue("/", "q").ID
+		h.setLeader(1, newLeader)
+		if activeIDs := oldLeader.Shard(1).ActiveQueueIDs(); len(activeIDs) != 1 {
+			t.Fatalf("ActiveQueueIDs = %v, want one queue", activeIDs)
+		}
+		catchUp := h.lag(1, oldLeader)
+		defer catchUp()
+		s.mustChange(t, mq.QueueDelete{Name: "q"})
+		testwait.For(t, "the group to delete the queue", func() bool { return newLeader.state(t, 1).Queue(id) == nil })
+		h.restoreFromPeer(1, oldLeader, newLeader)
+		oldLeader.Sweep()
+		if activeIDs := oldLeader.Shard(1).ActiveQueueIDs(); len(activeIDs) != 0 {
+			t.Errorf("ActiveQueueIDs = %v after the deletion, want none", activeIDs)
+		}
+	})
 }

@@ -57,55 +57,59 @@ func TestAutoDeleteWaitsForResumes(t *testing.T) {
 }
 
 func TestAutoDeleteAcrossLeaderChange(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[1].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true})
-	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-	h.removeLeader(1)
-	done := make(chan error, 1)
-	go func() { done <- s.Cancel(t.Context(), id) }()
-	testwait.For(t, "the cancel", func() bool { return h.nodes[1].consumer(t, id) == nil })
-	h.setLeader(1, h.nodes[2]) // the new leader never learns of the consumer
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	testwait.For(t, "deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true})
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		h.removeLeader(1)
+		done := make(chan error, 1)
+		go func() { done <- s.Cancel(t.Context(), id) }()
+		testwait.For(t, "the cancel", func() bool { return h.nodes[1].consumer(t, id) == nil })
+		h.setLeader(1, h.nodes[2]) // the new leader never learns of the consumer
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		testwait.For(t, "deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
+	})
 }
 
 func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
-	h := newCluster(t, 2, 1)
-	leader, home := h.nodes[0], h.nodes[1]
-	s := home.open(t)
-	s.mustDeclare(t, durableQueue)
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	h.disconnect(leader, home)
-	acks := newConfirms()
-	leader.open(t).mustPublish(t, "q", "m", acks, 1)
-	testwait.For(t, "confirm", func() bool { return acks.count() == 1 })
-	for _, n := range h.nodes {
-		n.mu.Lock()
-		for _, p := range h.nodes {
-			n.connectedTo[p.id] = p != n
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		leader, home := h.nodes[0], h.nodes[1]
+		s := home.open(t)
+		s.mustDeclare(t, durableQueue)
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		h.disconnect(leader, home)
+		acks := newConfirms()
+		leader.open(t).mustPublish(t, "q", "m", acks, 1)
+		testwait.For(t, "confirm", func() bool { return acks.count() == 1 })
+		for _, n := range h.nodes {
+			n.mu.Lock()
+			for _, p := range h.nodes {
+				n.connectedTo[p.id] = p != n
+			}
+			n.mu.Unlock()
 		}
-		n.mu.Unlock()
-	}
-	// The term begins when the connection is up but its PeerUp is still pending.
-	resumeHome := home.pause()
-	h.setLeader(1, leader)
-	leader.drainInbox()
-	leader.drainInbox() // handles the leader's own resume
-	resume := leader.pause()
-	leader.PeerUp(home.id)
-	resumeHome()
-	home.drainInbox()
-	resume()
-	testwait.For(t, "delivery", func() bool { return len(in.all()) > 0 })
-	leader.drainInbox()
-	home.drainInbox()
-	if got := in.all(); len(got) != 1 {
-		t.Fatalf("delivered %d times, want 1", len(got))
-	}
+		// The term begins when the connection is up but its PeerUp is still pending.
+		resumeHome := home.pause()
+		h.setLeader(1, leader)
+		leader.drainInbox()
+		leader.drainInbox() // handles the leader's own resume
+		resume := leader.pause()
+		leader.PeerUp(home.id)
+		resumeHome()
+		home.drainInbox()
+		resume()
+		testwait.For(t, "delivery", func() bool { return len(in.all()) > 0 })
+		leader.drainInbox()
+		home.drainInbox()
+		if got := in.all(); len(got) != 1 {
+			t.Fatalf("delivered %d times, want 1", len(got))
+		}
+	})
 }
 
 func TestAckBeforeCloseCounts(t *testing.T) {
@@ -310,40 +314,42 @@ func TestSweepDeletesOrphanedExclusiveQueue(t *testing.T) {
 }
 
 func TestPendingDeadLettersThrottleQueue(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDeadLettering(t, h)
-	h.removeLeader(2)
-	s := h.nodes[0].open(t)
-	in, acks := newInbox(), newConfirms()
-	const n = shard.WithdrawnMax + 1000
-	for i := range n {
-		s.mustPublish(t, "q", "m", acks, uint64(i+1))
-	}
-	testwait.For(t, "confirms", func() bool { return acks.count() == n })
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 100}, in)
-	done := 0
-	reject := func() bool {
-		ds := in.all()
-		if done < len(ds) {
-			s.settle(t, mq.Discard, ds[done:]...)
-			s.Drained(ds[0].Consumer, len(ds)-done, 0)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDeadLettering(t, h)
+		h.removeLeader(2)
+		s := h.nodes[0].open(t)
+		in, acks := newInbox(), newConfirms()
+		const n = shard.WithdrawnMax + 1000
+		for i := range n {
+			s.mustPublish(t, "q", "m", acks, uint64(i+1))
 		}
-		done = len(ds)
-		return done >= shard.WithdrawnMax
-	}
-	testwait.For(t, "rejections", reject)
-	for range 50 {
+		testwait.For(t, "confirms", func() bool { return acks.count() == n })
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 100}, in)
+		done := 0
+		reject := func() bool {
+			ds := in.all()
+			if done < len(ds) {
+				s.settle(t, mq.Discard, ds[done:]...)
+				s.Drained(ds[0].Consumer, len(ds)-done, 0)
+			}
+			done = len(ds)
+			return done >= shard.WithdrawnMax
+		}
+		testwait.For(t, "rejections", reject)
+		for range 50 {
+			h.nodes[0].drainInbox()
+			reject()
+		}
+		replica := h.nodes[0].Shard(h.nodes[0].View().Queue("/", "q").Group)
 		h.nodes[0].drainInbox()
-		reject()
-	}
-	replica := h.nodes[0].Shard(h.nodes[0].View().Queue("/", "q").Group)
-	h.nodes[0].drainInbox()
-	withdrawn := replica.Status(h.nodes[0].View().Queue("/", "q").ID).Withdrawn
-	if withdrawn > shard.WithdrawnMax+100 {
-		t.Errorf("withdrawn = %d, want about %d at most", withdrawn, shard.WithdrawnMax)
-	}
-	h.setLeader(2, h.nodes[2])
-	testwait.For(t, "the remaining messages", func() bool { reject(); return done == n })
+		withdrawn := replica.Status(h.nodes[0].View().Queue("/", "q").ID).Withdrawn
+		if withdrawn > shard.WithdrawnMax+100 {
+			t.Errorf("withdrawn = %d, want about %d at most", withdrawn, shard.WithdrawnMax)
+		}
+		h.setLeader(2, h.nodes[2])
+		testwait.For(t, "the remaining messages", func() bool { reject(); return done == n })
+	})
 }
 
 func TestConcurrentDeclareAndDelete(t *testing.T) {

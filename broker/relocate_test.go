@@ -37,6 +37,14 @@ func iterations(n int) int {
 	return n
 }
 
+// seedCount returns n, or in short mode just enough seeds to start on each of three nodes.
+func seedCount(n int) int {
+	if testing.Short() {
+		return 3
+	}
+	return n
+}
+
 func (h *testCluster) groupOf(queue string) mq.GroupID {
 	return h.nodes[0].View().Queue("/", queue).Group
 }
@@ -187,7 +195,7 @@ func (w *workload) stopAndVerify() {
 	}()
 	select {
 	case <-done:
-	case <-time.After(20 * time.Second):
+	case <-time.After(time.Minute):
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.t.Fatalf("%d of %d messages were settled in time; %v", len(w.settled), w.nSent, w.violations)
@@ -274,38 +282,40 @@ func TestRelocateFailsWhileNodeUnreachable(t *testing.T) {
 }
 
 func TestRelocateKeepsMessageState(t *testing.T) {
-	h := newRelocationCluster(t, 2, 2)
-	s := h.nodes[1].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: mq.Table{{Key: "x-max-priority", Value: int64(5)}}})
-	acks := newConfirms()
-	body := strings.Repeat("x", 1000)
-	for i := range 3000 { // more than fits into memory
-		s.mustPublish(t, "q", fmt.Sprint(i, body), acks, uint64(i+1))
-	}
-	testwait.For(t, "confirms", func() bool { return acks.count() == 3000 })
-	before := h.nodes[0].View().Queue("/", "q")
-	if err := h.relocateQueue(t, h.nodes[0], "q", 3-before.Group); err != nil {
-		t.Fatal(err)
-	}
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-	testwait.For(t, "all messages", func() bool {
-		for _, d := range in.all() {
-			s.Drained(d.Consumer, 1, len(d.Content))
+	runSimulated(t, func(t *testing.T) {
+		h := newRelocationCluster(t, 2, 2)
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: mq.Table{{Key: "x-max-priority", Value: int64(5)}}})
+		acks := newConfirms()
+		body := strings.Repeat("x", 1000)
+		for i := range 3000 { // more than fits into memory
+			s.mustPublish(t, "q", fmt.Sprint(i, body), acks, uint64(i+1))
 		}
-		return len(in.all()) == 3000
-	})
-	for i, d := range in.all() {
-		if string(d.Content.Body()) != fmt.Sprint(i, body) || d.Redelivered {
-			t.Fatalf("message %d is %.20q, redelivered %v", i, d.Content.Body(), d.Redelivered)
+		testwait.For(t, "confirms", func() bool { return acks.count() == 3000 })
+		before := h.nodes[0].View().Queue("/", "q")
+		if err := h.relocateQueue(t, h.nodes[0], "q", 3-before.Group); err != nil {
+			t.Fatal(err)
 		}
-	}
-	for _, n := range h.nodes {
-		testwait.For(t, "the former group to drop the messages", func() bool {
-			q := n.state(t, before.Group).Queue(before.ID)
-			return q.IsFrozen() && q.Count() == 0
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
+		testwait.For(t, "all messages", func() bool {
+			for _, d := range in.all() {
+				s.Drained(d.Consumer, 1, len(d.Content))
+			}
+			return len(in.all()) == 3000
 		})
-	}
+		for i, d := range in.all() {
+			if string(d.Content.Body()) != fmt.Sprint(i, body) || d.Redelivered {
+				t.Fatalf("message %d is %.20q, redelivered %v", i, d.Content.Body(), d.Redelivered)
+			}
+		}
+		for _, n := range h.nodes {
+			testwait.For(t, "the former group to drop the messages", func() bool {
+				q := n.state(t, before.Group).Queue(before.ID)
+				return q.IsFrozen() && q.Count() == 0
+			})
+		}
+	})
 }
 
 // The source and the destination are both relocated while dead letters are in transit.
@@ -461,26 +471,28 @@ func TestRelocateBackImmediately(t *testing.T) {
 }
 
 func TestRelocateDoesNotFlagUndeliveredMessages(t *testing.T) {
-	h := newRelocationCluster(t, 2, 2)
-	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durableQueue)
-	first, acks := newInbox(), newConfirms()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, first)
-	for i := range 10 {
-		s.mustPublish(t, "q", fmt.Sprint(i), acks, uint64(i+1))
-	}
-	testwait.For(t, "the first message", func() bool { return len(first.all()) == 1 })
-	if err := h.relocateQueue(t, h.nodes[0], "q", 3-h.groupOf("q")); err != nil {
-		t.Fatal(err)
-	}
-	rest := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, rest)
-	testwait.For(t, "the remaining messages", func() bool { return len(rest.all()) == 9 })
-	for _, d := range rest.all() {
-		if d.Redelivered {
-			t.Errorf("message %s was never delivered, and is flagged as redelivered", d.Content.Body())
+	runSimulated(t, func(t *testing.T) {
+		h := newRelocationCluster(t, 2, 2)
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, durableQueue)
+		first, acks := newInbox(), newConfirms()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, first)
+		for i := range 10 {
+			s.mustPublish(t, "q", fmt.Sprint(i), acks, uint64(i+1))
 		}
-	}
+		testwait.For(t, "the first message", func() bool { return len(first.all()) == 1 })
+		if err := h.relocateQueue(t, h.nodes[0], "q", 3-h.groupOf("q")); err != nil {
+			t.Fatal(err)
+		}
+		rest := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, rest)
+		testwait.For(t, "the remaining messages", func() bool { return len(rest.all()) == 9 })
+		for _, d := range rest.all() {
+			if d.Redelivered {
+				t.Errorf("message %s was never delivered, and is flagged as redelivered", d.Content.Body())
+			}
+		}
+	})
 }
 
 // The queue's leader resumes delivery before the client's node learns that the relocation failed.

@@ -76,18 +76,20 @@ func TestHistoryOnlyMessageIsUnroutable(t *testing.T) {
 }
 
 func TestHistorySurvivesLeaderChange(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[1].open(t)
-	s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Args: args(arguments.HistoryLength, int32(2))})
-	for i := range 5 {
-		s.publishWithHeaders(t, "news", "k", strconv.Itoa(i), nil)
-	}
-	h.setLeader(1, h.nodes[2])
-	s.publishWithHeaders(t, "news", "k", "5", nil)
-	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "news"})
-	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"4", "5"}) {
-		t.Errorf("history = %q, want [4 5]", got)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[1].open(t)
+		s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Args: args(arguments.HistoryLength, int32(2))})
+		for i := range 5 {
+			s.publishWithHeaders(t, "news", "k", strconv.Itoa(i), nil)
+		}
+		h.setLeader(1, h.nodes[2])
+		s.publishWithHeaders(t, "news", "k", "5", nil)
+		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "news"})
+		if got := s.getAll(t, "q"); !slices.Equal(got, []string{"4", "5"}) {
+			t.Errorf("history = %q, want [4 5]", got)
+		}
+	})
 }
 
 func TestHistoryArgumentValidation(t *testing.T) {

@@ -130,16 +130,18 @@ func TestDelayedRetryKeepsPosition(t *testing.T) {
 }
 
 func TestDelayedRetryDeliveredToConsumer(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[1].open(t)
-	s.declareDelayedRetry(t, true, "returned", 20, 20)
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-	s.publishTo(t, "", "q", "m", -1)
-	for n := range 3 {
-		testwait.For(t, "delivery", func() bool { return len(in.all()) == n+1 })
-		s.settle(t, mq.Requeue, in.all()[n])
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[1].open(t)
+		s.declareDelayedRetry(t, true, "returned", 20, 20)
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
+		s.publishTo(t, "", "q", "m", -1)
+		for n := range 3 {
+			testwait.For(t, "delivery", func() bool { return len(in.all()) == n+1 })
+			s.settle(t, mq.Requeue, in.all()[n])
+		}
+	})
 }
 
 func TestDelayedRetryKeepsDueTimeAcrossLeaders(t *testing.T) {
@@ -170,40 +172,44 @@ func TestDelayedRetryKeepsDueTimeAcrossLeaders(t *testing.T) {
 
 // By the new leader's clock the message is not due, but a client holds it.
 func TestHeldMessageNotDelayedByNewLeader(t *testing.T) {
-	h := buildCluster(t, 3, 1, 0, func(i int, o *Options) {
-		if i == 1 { // this node's clock is slow
-			o.NowMs = func() int64 { return time.Now().UnixMilli() - int64(hourMs) }
+	runSimulated(t, func(t *testing.T) {
+		h := buildCluster(t, 3, 1, 0, func(i int, o *Options) {
+			if i == 1 { // this node's clock is slow
+				o.NowMs = func() int64 { return time.Now().UnixMilli() - int64(hourMs) }
+			}
+		})
+		s := h.nodes[2].open(t)
+		s.declareDelayedRetry(t, true, "all", 20, 20)
+		s.publishTo(t, "", "q", "m", -1)
+		s.settle(t, mq.Fail, s.awaitGet(t))
+		d := s.awaitGet(t)
+		slowClockShard := h.nodes[1].Shard(1)
+		h.setLeader(1, h.nodes[1])
+		testwait.For(t, "dispatch", func() bool { st := slowClockShard.Status(d.Queue); return st.Open && st.Known })
+		if st := slowClockShard.Stat(d.Queue); st.Unacked != 1 || h.nodes[1].delayedCount() != 0 {
+			t.Fatalf("Stat = %+v with %d delayed messages, want 1 unacked and none delayed", st, h.nodes[1].delayedCount())
 		}
+		s.settle(t, mq.Ack, d)
+		h.awaitQEmpty(t)
 	})
-	s := h.nodes[2].open(t)
-	s.declareDelayedRetry(t, true, "all", 20, 20)
-	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Fail, s.awaitGet(t))
-	d := s.awaitGet(t)
-	slowClockShard := h.nodes[1].Shard(1)
-	h.setLeader(1, h.nodes[1])
-	testwait.For(t, "dispatch", func() bool { st := slowClockShard.Status(d.Queue); return st.Open && st.Known })
-	if st := slowClockShard.Stat(d.Queue); st.Unacked != 1 || h.nodes[1].delayedCount() != 0 {
-		t.Fatalf("Stat = %+v with %d delayed messages, want 1 unacked and none delayed", st, h.nodes[1].delayedCount())
-	}
-	s.settle(t, mq.Ack, d)
-	h.awaitQEmpty(t)
 }
 
 func TestDelayedRetryPolicy(t *testing.T) {
-	h := newCluster(t, 2, 1)
-	s := h.nodes[1].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Fail, s.awaitGet(t))
-	d := s.awaitGet(t)
-	h.administer(policyOf("q", "delayed-retry-type", "failed", "delayed-retry-min", int64(hourMs)))
-	s.settle(t, mq.Fail, d)
-	h.nodes[0].awaitDelayed(t, 1)
-	h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // delayed messages stay delayed
-	h.setLeader(1, h.nodes[1])
-	h.nodes[1].awaitDelayed(t, 1)
-	s.wantNoReadyMessage(t)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+		s.publishTo(t, "", "q", "m", -1)
+		s.settle(t, mq.Fail, s.awaitGet(t))
+		d := s.awaitGet(t)
+		h.administer(policyOf("q", "delayed-retry-type", "failed", "delayed-retry-min", int64(hourMs)))
+		s.settle(t, mq.Fail, d)
+		h.nodes[0].awaitDelayed(t, 1)
+		h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // delayed messages stay delayed
+		h.setLeader(1, h.nodes[1])
+		h.nodes[1].awaitDelayed(t, 1)
+		s.wantNoReadyMessage(t)
+	})
 }
 
 func TestPurgeRemovesDelayedRetries(t *testing.T) {
@@ -231,27 +237,29 @@ func TestPurgeRemovesDelayedRetries(t *testing.T) {
 }
 
 func TestDelayedRetriesCountForLengthLimit(t *testing.T) {
-	for overflow, want := range map[string]mq.Outcome{"drop-head": mq.Confirmed, "reject-publish": mq.Refused} {
-		for _, limit := range []string{"x-max-length", "x-max-length-bytes"} {
-			h := newCluster(t, 3, 1)
-			s := h.nodes[2].open(t)
-			s.declareDelayedRetry(t, true, "all", hourMs, hourMs, limit, int32(1), "x-overflow", overflow)
-			s.publishTo(t, "", "q", "1", -1)
-			s.settle(t, mq.Fail, s.awaitGet(t))
-			h.nodes[0].awaitDelayed(t, 1)
-			acks := newConfirms()
-			s.mustPublish(t, "q", "2", acks, 1)
-			testwait.For(t, "an outcome", func() bool { return acks.count() == 1 })
-			if got := acks.outcome(1); got != want {
-				t.Errorf("%s, %s: %v, want %v", overflow, limit, got, want)
+	runSimulated(t, func(t *testing.T) {
+		for overflow, want := range map[string]mq.Outcome{"drop-head": mq.Confirmed, "reject-publish": mq.Refused} {
+			for _, limit := range []string{"x-max-length", "x-max-length-bytes"} {
+				h := newCluster(t, 3, 1)
+				s := h.nodes[2].open(t)
+				s.declareDelayedRetry(t, true, "all", hourMs, hourMs, limit, int32(1), "x-overflow", overflow)
+				s.publishTo(t, "", "q", "1", -1)
+				s.settle(t, mq.Fail, s.awaitGet(t))
+				h.nodes[0].awaitDelayed(t, 1)
+				acks := newConfirms()
+				s.mustPublish(t, "q", "2", acks, 1)
+				testwait.For(t, "an outcome", func() bool { return acks.count() == 1 })
+				if got := acks.outcome(1); got != want {
+					t.Errorf("%s, %s: %v, want %v", overflow, limit, got, want)
+				}
+				testwait.For(t, "the newer message to be removed", func() bool {
+					st := h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID)
+					return st.Ready+st.Unacked == 1
+				})
+				h.nodes[0].awaitDelayed(t, 1)
 			}
-			testwait.For(t, "the newer message to be removed", func() bool {
-				st := h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID)
-				return st.Ready+st.Unacked == 1
-			})
-			h.nodes[0].awaitDelayed(t, 1)
 		}
-	}
+	})
 }
 
 func TestDelayedRetryExpiresAfterDelay(t *testing.T) {
@@ -272,14 +280,16 @@ func TestDelayedRetryExpiresAfterDelay(t *testing.T) {
 }
 
 func TestDeliveryLimitSkipsRetryDelay(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDeadLettering(t, h, "x-delivery-limit", int32(0), arguments.RetryType, "all", arguments.RetryMin, hourMs)
-	s := h.nodes[2].open(t)
-	s.publishTo(t, "", "q", "poison", -1)
-	s.settle(t, mq.Fail, s.awaitGet(t))
-	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
-	wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
-	h.awaitQEmpty(t)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDeadLettering(t, h, "x-delivery-limit", int32(0), arguments.RetryType, "all", arguments.RetryMin, hourMs)
+		s := h.nodes[2].open(t)
+		s.publishTo(t, "", "q", "poison", -1)
+		s.settle(t, mq.Fail, s.awaitGet(t))
+		testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
+		wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
+		h.awaitQEmpty(t)
+	})
 }
 
 func TestConsumerTimeoutTriggersRetryDelay(t *testing.T) {
@@ -298,80 +308,86 @@ func TestConsumerTimeoutTriggersRetryDelay(t *testing.T) {
 }
 
 func TestIfEmptyCountsDelayedRetries(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[1].open(t)
-	s.declareDelayedRetry(t, true, "all", hourMs, hourMs)
-	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Fail, s.awaitGet(t))
-	h.nodes[0].awaitDelayed(t, 1)
-	_, err := s.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true})
-	wantErrorText(t, err, "PRECONDITION_FAILED - queue 'q' in vhost '/' not empty")
-	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
-		t.Fatal(err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[1].open(t)
+		s.declareDelayedRetry(t, true, "all", hourMs, hourMs)
+		s.publishTo(t, "", "q", "m", -1)
+		s.settle(t, mq.Fail, s.awaitGet(t))
+		h.nodes[0].awaitDelayed(t, 1)
+		_, err := s.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true})
+		wantErrorText(t, err, "PRECONDITION_FAILED - queue 'q' in vhost '/' not empty")
+		if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // Messages that wait to be dead-lettered throttle their queue at shard.WithdrawnMax. Delayed retries must not
 // count toward that limit.
 func TestDelayedRetriesIgnoreWithdrawnMax(t *testing.T) {
-	h := newCluster(t, 1, 1)
-	s := h.nodes[0].open(t)
-	s.declareDelayedRetry(t, true, "all", hourMs, hourMs)
-	acks := newConfirms()
-	const n = shard.WithdrawnMax + 100
-	for i := range uint64(n) {
-		s.mustPublish(t, "q", "m", acks, i+1)
-	}
-	in, settled := newInbox(), 0
-	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 200}, in)
-	testwait.For(t, "all messages to be delayed", func() bool {
-		ds := in.all()
-		s.settle(t, mq.Fail, ds[settled:]...)
-		s.Drained(id, len(ds)-settled, len(ds)-settled)
-		settled = len(ds)
-		return h.nodes[0].delayedCount() == n
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 1, 1)
+		s := h.nodes[0].open(t)
+		s.declareDelayedRetry(t, true, "all", hourMs, hourMs)
+		acks := newConfirms()
+		const n = shard.WithdrawnMax + 100
+		for i := range uint64(n) {
+			s.mustPublish(t, "q", "m", acks, i+1)
+		}
+		in, settled := newInbox(), 0
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 200}, in)
+		testwait.For(t, "all messages to be delayed", func() bool {
+			ds := in.all()
+			s.settle(t, mq.Fail, ds[settled:]...)
+			s.Drained(id, len(ds)-settled, len(ds)-settled)
+			settled = len(ds)
+			return h.nodes[0].delayedCount() == n
+		})
+		s.publishTo(t, "", "q", "new", -1)
+		testwait.For(t, "the new message", func() bool { return len(in.all()) == n+1 })
 	})
-	s.publishTo(t, "", "q", "new", -1)
-	testwait.For(t, "the new message", func() bool { return len(in.all()) == n+1 })
 }
 
 func TestDelayedRetryUnderRandomFaults(t *testing.T) {
-	const n, tries = 60, 3
-	h := newCluster(t, 3, 1)
-	pub, con := h.nodes[0].open(t), h.nodes[2].open(t)
-	pub.declareDelayedRetry(t, true, "all", 5, 20)
-	r := rand.New(rand.NewPCG(1, 11))
-	failRandomProposals(h, 12)
-	for i := range n {
-		pub.publishTo(t, "", "q", strconv.Itoa(i), -1)
-	}
-	in, settled, deliveries := newInbox(), 0, map[string]int{}
-	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 7}, in)
-	testwait.For(t, "every message to be tried and acked", func() bool {
-		for ds := in.all(); settled < len(ds); settled++ {
-			body := string(ds[settled].Content.Body())
-			deliveries[body]++
-			v := mq.Fail
-			switch {
-			case deliveries[body] > tries:
-				v = mq.Ack
-			case r.IntN(2) == 0:
-				v = mq.Requeue
-			}
-			con.settle(t, v, ds[settled])
-			switch r.IntN(40) {
-			case 0:
-				h.setLeader(1, h.nodes[r.IntN(3)])
-			case 1:
-				h.disconnect(h.nodes[r.IntN(2)], h.nodes[2])
-				h.reconnect(h.nodes[0], h.nodes[2])
-				h.reconnect(h.nodes[1], h.nodes[2])
-			}
+	runSimulated(t, func(t *testing.T) {
+		const n, tries = 60, 3
+		h := newCluster(t, 3, 1)
+		pub, con := h.nodes[0].open(t), h.nodes[2].open(t)
+		pub.declareDelayedRetry(t, true, "all", 5, 20)
+		r := rand.New(rand.NewPCG(1, 11))
+		failRandomProposals(h, 12)
+		for i := range n {
+			pub.publishTo(t, "", "q", strconv.Itoa(i), -1)
 		}
-		st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q"))
-		return err == nil && st.Ready+st.Unacked == 0
+		in, settled, deliveries := newInbox(), 0, map[string]int{}
+		con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 7}, in)
+		testwait.For(t, "every message to be tried and acked", func() bool {
+			for ds := in.all(); settled < len(ds); settled++ {
+				body := string(ds[settled].Content.Body())
+				deliveries[body]++
+				v := mq.Fail
+				switch {
+				case deliveries[body] > tries:
+					v = mq.Ack
+				case r.IntN(2) == 0:
+					v = mq.Requeue
+				}
+				con.settle(t, v, ds[settled])
+				switch r.IntN(40) {
+				case 0:
+					h.setLeader(1, h.nodes[r.IntN(3)])
+				case 1:
+					h.disconnect(h.nodes[r.IntN(2)], h.nodes[2])
+					h.reconnect(h.nodes[0], h.nodes[2])
+					h.reconnect(h.nodes[1], h.nodes[2])
+				}
+			}
+			st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q"))
+			return err == nil && st.Ready+st.Unacked == 0
+		})
+		if len(deliveries) != n {
+			t.Errorf("%d of %d messages arrived", len(deliveries), n)
+		}
 	})
-	if len(deliveries) != n {
-		t.Errorf("%d of %d messages arrived", len(deliveries), n)
-	}
 }

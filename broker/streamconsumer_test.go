@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/broker/stream/streamclient"
+	"warren/internal/costtest"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -79,23 +79,16 @@ func TestStreamLinkCredit(t *testing.T) {
 }
 
 func TestStalledStreamConsumersFreeBuffers(t *testing.T) {
-	liveBytes := func() int64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.GC() // empties the pools
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.appendMessages(0, 3, 1)
 		h.appendMessages(3, 1, 200<<10)
 		s, _, in := h.consume(0, 1, offsetFirst)
-		got, before := wantDeliveredOffsets(t, in, 0), liveBytes()
+		got, before := wantDeliveredOffsets(t, in, 0), costtest.LiveHeapBytes()
 		for range 64 {
 			h.consume(0, 1, offsetFirst)
 		}
 		time.Sleep(10 * time.Second)
-		if heapGrowth := liveBytes() - before; heapGrowth > 6<<20 {
+		if heapGrowth := costtest.LiveHeapBytes() - before; heapGrowth > 6<<20 {
 			t.Errorf("stalled consumers retain %d KiB, want at most 6 MiB", heapGrowth>>10)
 		}
 		s.settle(t, mq.Ack, got[0])

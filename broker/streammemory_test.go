@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/internal/budget"
+	"warren/internal/costtest"
 	"warren/mq"
 )
 
@@ -24,7 +25,7 @@ func TestStalledStreamReadersDoNotStarveOthers(t *testing.T) {
 		for i := range uint64(chunks) {
 			h.appendMessages(2*i, 2, chunkBytes/2)
 		}
-		before := liveHeap()
+		before := costtest.LiveHeapBytes()
 		for range 100 {
 			h.consume(0, 1, offsetFirst)
 		}
@@ -36,7 +37,7 @@ func TestStalledStreamReadersDoNotStarveOthers(t *testing.T) {
 		if used := account.Used(); used > account.Limit()+2*chunkBytes {
 			t.Errorf("the readers reserve %d bytes, and the limit is %d", used, account.Limit())
 		}
-		if heapGrowth := liveHeap() - before - 100*chunkBytes/2; heapGrowth > 8<<20 {
+		if heapGrowth := costtest.LiveHeapBytes() - before - 100*chunkBytes/2; heapGrowth > 8<<20 {
 			t.Errorf("the readers retain %d KiB in addition to their deliveries, want at most 8 MiB", heapGrowth>>10)
 		}
 		time.Sleep(5 * time.Second)

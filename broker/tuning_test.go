@@ -101,7 +101,7 @@ func TestTunedRefusedMax(t *testing.T) {
 
 func TestOrderUnderRandomLimits(t *testing.T) {
 	const count = 40
-	for seed := range uint64(20) {
+	for seed := range uint64(iterations(20)) {
 		l := tuning.Draw(rand.New(rand.NewPCG(seed, 0)))
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Logf("%+v", l)

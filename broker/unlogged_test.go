@@ -388,6 +388,9 @@ func TestStartingNodeWaitsForUnloggedChanges(t *testing.T) {
 }
 
 func TestManyQueuesAndBindingsTakeFewSmallEntries(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: declares 3000 queues")
+	}
 	testSubscriber(t, func(t *testing.T, s subscriber) {
 		const count = 1500
 		entries := s.h.logLength(mq.MetadataGroup)

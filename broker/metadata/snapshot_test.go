@@ -21,7 +21,7 @@ func TestSnapshotCaptureDefersEncoding(t *testing.T) {
 		ops = append(ops, meta.SettingPut{Name: fmt.Sprint(i), Value: "x"})
 	}
 	apply(1, ops...)
-	if n := testing.AllocsPerRun(10, func() {
+	if n := testing.AllocsPerRun(1000, func() {
 		if _, err := m.Snapshot(); err != nil {
 			t.Error(err)
 		}

@@ -265,7 +265,10 @@ func TestExchangeCycleVisitedOnce(t *testing.T) {
 }
 
 func TestRoutingToQueuesWithManyTTLsIsLinear(t *testing.T) {
-	costtest.Linear(t, 12_800, func(n int) func() {
+	if testing.Short() {
+		t.Skip("slow: a search of all targets shows only with tens of thousands of queues")
+	}
+	costtest.Linear(t, 38_400, func(n int) func() {
 		r := newFixture(t)
 		r.apply(meta.ExchangeDeclare{VHost: "/", Name: "e", Type: "fanout"})
 		for i := range n {

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 
+	"warren/internal/costtest"
 	"warren/mq"
 )
 
@@ -126,15 +126,14 @@ func TestChangeCostIndependentOfSize(t *testing.T) {
 				}
 			}
 			m = m.Change(bindingChanges(true, all[:bindings]...))
-			var before, after runtime.MemStats
 			comparisons = 0
-			runtime.ReadMemStats(&before)
-			for range runs {
-				m = m.Change(bindingChanges(true, all[bindings])).Change(bindingChanges(false, all[bindings/2])).
-					Change(bindingChanges(true, all[bindings/2])).Change(bindingChanges(false, all[bindings]))
-			}
-			runtime.ReadMemStats(&after)
-			if bytes := (after.TotalAlloc - before.TotalAlloc) / (4 * runs); bytes > 2*bindings || comparisons/(4*runs) > 200 {
+			allocated := costtest.AllocatedBytes(func() {
+				for range runs {
+					m = m.Change(bindingChanges(true, all[bindings])).Change(bindingChanges(false, all[bindings/2])).
+						Change(bindingChanges(true, all[bindings/2])).Change(bindingChanges(false, all[bindings]))
+				}
+			})
+			if bytes := allocated / (4 * runs); bytes > 2*bindings || comparisons/(4*runs) > 200 {
 				t.Errorf("%s, shared key = %v: a change takes %d bytes and %d comparisons, want at most 20000 and 200", kind, sharedKey, bytes, comparisons/(4*runs))
 			}
 		}
