@@ -252,8 +252,8 @@ func (c *conn) setCloseDeadline() { c.SetWriteDeadline(time.Now().Add(c.Config.C
 func (c *conn) Close(reason *mq.Error) { c.closeWithError(reason, 0, 0) }
 
 // drainChannels waits up to CloseTimeout for busy channels to handle the frames received before the close. If
-// a channel is publishing without confirms, it waits up to orphanedPublishTimeout, because the client would
-// not learn that those messages were lost.
+// a channel is publishing without confirms, it waits until there is no progress for orphanedPublishTimeout,
+// because the client would not learn that those messages were lost.
 func (c *conn) drainChannels() {
 	defer c.Recover("finish")
 	if c.Context().Err() != nil {
@@ -265,13 +265,14 @@ func (c *conn) drainChannels() {
 		c.asyncMethods.Wait()
 		close(done)
 	}()
-	for deadline := time.Now().Add(orphanedPublishTimeout); c.Context().Err() == nil; {
+	defer c.CancelWhenStalled(orphanedPublishTimeout)()
+	for c.Context().Err() == nil {
 		select {
 		case <-done:
 			return
 		case <-time.After(c.Config.CloseTimeout):
 		}
-		if !c.hasPublishesWithoutConfirms() || c.Shutdown().Err() != nil || !time.Now().Before(deadline) {
+		if !c.hasPublishesWithoutConfirms() || c.Shutdown().Err() != nil {
 			c.Cancel()
 		}
 	}

@@ -55,7 +55,7 @@ func (s *slot) revokeConsumer(ctx context.Context, k *consumer, refusal error) e
 	c := s.conn
 	e := c.ClientError(refusal, action)
 	c.Log.Warn("cancelling consumer after a secret update", "chan", s.number, "tag", k.tag, "err", e.Error(), "user", c.User(), c.Audit(e, action))
-	ctx, cancel := s.withSlowTimeout(ctx)
+	ctx, cancel := c.WithRequestTimeout(ctx)
 	defer cancel()
 	pauseErr := c.session.Pause(ctx, k.id)
 	c.out.moveParkedToOrphans(k)

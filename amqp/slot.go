@@ -168,11 +168,11 @@ func (s *slot) deferFrame(f wire.Frame) bool {
 	return true
 }
 
-// runAsync runs f, which may block on the broker, with a deadline of SlowTimeout. If the caller is the
+// runAsync runs f, which may block on the broker, with the timeout of a request. If the caller is the
 // reader, f runs on a new goroutine, which takes ownership of the slot.
 func (s *slot) runAsync(f func(ctx context.Context) error) error {
 	return s.runAsyncNoTimeout(func(ctx context.Context) error {
-		ctx, cancel := s.withSlowTimeout(ctx)
+		ctx, cancel := s.conn.WithRequestTimeout(ctx)
 		defer cancel()
 		return f(ctx)
 	})
@@ -201,10 +201,6 @@ func (s *slot) runAsyncNoTimeout(f func(ctx context.Context) error) error {
 		released = true
 	})
 	return nil
-}
-
-func (s *slot) withSlowTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, s.conn.Config.SlowTimeout)
 }
 
 // drainBacklog handles the backlog until it is empty, and then returns ownership to the reader.

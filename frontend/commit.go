@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"warren/internal/progress"
 	"warren/mq"
 )
 
@@ -132,19 +133,16 @@ func (t *Transaction) CommitAtomically(ctx context.Context, settlements []mq.Set
 	})
 }
 
-// outcomeWaiter waits for a number of outcomes. Its count starts at 1, so that it cannot reach 0 before all
-// operations are submitted.
+// outcomeWaiter waits for a number of outcomes.
 type outcomeWaiter struct {
 	channel  *Channel
 	pending  atomic.Int64
 	rejected atomic.Bool
-	done     chan struct{} // closed when pending reaches 0
+	changed  chan struct{} // cap 1; signaled when pending falls
 }
 
 func newOutcomeWaiter(ch *Channel) *outcomeWaiter {
-	w := &outcomeWaiter{channel: ch, done: make(chan struct{})}
-	w.pending.Store(1)
-	return w
+	return &outcomeWaiter{channel: ch, changed: make(chan struct{}, 1)}
 }
 
 // Confirm implements mq.Confirmer.
@@ -152,8 +150,10 @@ func (w *outcomeWaiter) Confirm(_ uint64, o mq.Outcome) {
 	if o.Nacked() {
 		w.rejected.Store(true)
 	}
-	if w.pending.Add(-1) == 0 {
-		close(w.done)
+	w.pending.Add(-1)
+	select {
+	case w.changed <- struct{}{}:
+	default:
 	}
 }
 
@@ -167,17 +167,19 @@ func (w *outcomeWaiter) Return(_ uint64, c mq.Content) {
 	w.Confirm(0, mq.Confirmed)
 }
 
-// wait flushes the session and waits for all outcomes, at most for Config.SlowTimeout.
+// wait flushes the session and waits for all outcomes. It fails if none arrives for Config.SlowTimeout.
 func (w *outcomeWaiter) wait(ctx context.Context) error {
 	c := w.channel.conn
 	c.session.Flush()
-	w.Confirm(0, mq.Confirmed) // releases the initial count
-	ctx, cancel := context.WithTimeout(ctx, c.Config.SlowTimeout)
+	ctx, cancel := c.WithRequestTimeout(ctx)
 	defer cancel()
-	select {
-	case <-w.done:
-	case <-ctx.Done():
-		return ctx.Err()
+	for w.pending.Load() > 0 {
+		select {
+		case <-w.changed:
+			progress.Report(ctx)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 	if w.rejected.Load() {
 		return mq.Errorf(mq.PreconditionFailed, "partial tx completion")

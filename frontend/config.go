@@ -18,7 +18,7 @@ type Config struct {
 	Product, Version string // reported to clients; default "Warren" and "0.0.0"
 
 	HandshakeTimeout time.Duration // limits the handshakes of the layers below a protocol, and then its own; default 10 s
-	SlowTimeout      time.Duration // limits one request to the broker, such as a declaration; default 15 s
+	SlowTimeout      time.Duration // limits the time that a request to the broker, such as a declaration, makes no progress; default 15 s
 	// CloseTimeout limits each step of a close: outstanding requests to the broker, the last writes, and the
 	// client's response. The default is 1 s.
 	CloseTimeout time.Duration

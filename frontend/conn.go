@@ -14,6 +14,7 @@ import (
 
 	"warren/frontend/spool"
 	"warren/internal/budget"
+	"warren/internal/progress"
 	"warren/mq"
 )
 
@@ -40,6 +41,7 @@ type Conn struct {
 	shutdownCtx context.Context
 	ctx         context.Context
 	cancel      context.CancelFunc
+	stallTimer  atomic.Pointer[progress.Timer] // nil before CancelWhenStalled
 
 	next func() // see Continue
 	end  func() // closes the connection after its last step
@@ -83,7 +85,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 	c.info.ID = s.nextID.Add(1)
 	c.recordAddresses()
 	c.Log = s.log.With("conn", c.info.ID, "peer", nc.RemoteAddr().String())
-	c.ctx, c.cancel = context.WithCancel(context.WithoutCancel(shutdown))
+	c.ctx, c.cancel = context.WithCancel(progress.WithListener(context.WithoutCancel(shutdown), c.restartStallTimer))
 	var found bool
 	if c.out.spoolConn, found = findLayer[*spool.Conn](nc); !found {
 		c.out.spoolConn = config.Spool.Wrap(nc)

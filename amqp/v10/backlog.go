@@ -88,9 +88,10 @@ func (p *publisher) awaitBacklogAtDetach() {
 	}
 }
 
-// finishBacklogs waits for the backlogs of an ending connection. It drops what is left after lingerTimeout.
+// finishBacklogs waits for the backlogs of an ending connection. It drops what is left after lingerTimeout
+// without progress.
 func (c *connection) finishBacklogs() {
-	defer time.AfterFunc(lingerTimeout, c.Cancel).Stop()
+	defer c.CancelWhenStalled(lingerTimeout)()
 	c.backlogs.goroutines.Wait()
 }
 

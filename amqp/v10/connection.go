@@ -166,7 +166,7 @@ func (c *connection) flushPending() {
 // sessions, all calls together have releaseTimeout, even if the connection's context has ended.
 func (c *connection) callBroker(call func(ctx context.Context) error) error {
 	c.flushPending()
-	ctx, cancel := context.WithTimeout(cmp.Or(c.releaseCtx, c.Context()), c.Config.SlowTimeout)
+	ctx, cancel := c.WithRequestTimeout(cmp.Or(c.releaseCtx, c.Context()))
 	defer cancel()
 	return call(ctx)
 }

@@ -190,7 +190,7 @@ func (c *connection) serveManagement(payload []byte) ([]byte, error) {
 	if err != nil {
 		return nil, sessionError(err)
 	}
-	ctx, cancel := context.WithTimeout(c.Context(), c.Config.SlowTimeout)
+	ctx, cancel := c.WithRequestTimeout(c.Context())
 	defer cancel()
 	node := manage.Node{Session: c.broker, Renew: c.renewToken, ClientError: c.ClientError}
 	response, err := node.Serve(ctx, request)

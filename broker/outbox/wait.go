@@ -3,6 +3,8 @@ package outbox
 import (
 	"context"
 	"errors"
+
+	"warren/internal/progress"
 )
 
 // ErrLeaderUnresponsive is returned when the outbox is full and no leader of the group has responded for
@@ -37,12 +39,12 @@ func (b *Sender) AwaitResults(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	unsent := b.watchUnsent()
-	err := b.waitWhile(ctx, func() bool { b.sealAll(); return unsent() }) // waits only if too many batches are in flight
+	err := b.awaitBatchesWhile(ctx, func() bool { b.sealAll(); return unsent() }) // waits only if too many batches are in flight
 	last := b.nextSeq - 1
 	if err != nil {
 		return err
 	}
-	return b.waitWhile(ctx, func() bool { return len(b.window) > 0 && b.window[0].seq <= last })
+	return b.awaitBatchesWhile(ctx, func() bool { return len(b.window) > 0 && b.window[0].seq <= last })
 }
 
 // AwaitPublishes blocks until all messages now in the outbox have results, and all settlements are sent. That
@@ -51,8 +53,8 @@ func (b *Sender) AwaitResults(ctx context.Context) error {
 func (b *Sender) AwaitPublishes(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	unsent, next := b.watchUnsent(), b.nextSeq // the next batch takes all settlements
-	err := b.waitWhile(ctx, func() bool {      // waits only if too many batches are in flight
+	unsent, next := b.watchUnsent(), b.nextSeq    // the next batch takes all settlements
+	err := b.awaitBatchesWhile(ctx, func() bool { // waits only if too many batches are in flight
 		b.sendBatches(true)
 		return unsent() || len(b.settlements) > 0 && b.nextSeq == next
 	})
@@ -60,7 +62,7 @@ func (b *Sender) AwaitPublishes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return b.waitWhile(ctx, func() bool { return b.hasPendingMessages(last) })
+	return b.awaitBatchesWhile(ctx, func() bool { return b.hasPendingMessages(last) })
 }
 
 // hasPendingMessages reports whether a message batch numbered up to last has no result. Runs with mu held.
@@ -72,6 +74,22 @@ func (b *Sender) hasPendingMessages(last uint64) bool {
 	}
 	return false
 }
+
+// awaitBatchesWhile is like waitWhile, and reports completed batches as progress. cond must become false once the
+// operations now in the outbox have results. Runs with mu held.
+func (b *Sender) awaitBatchesWhile(ctx context.Context, cond func() bool) error {
+	reported := b.oldestPendingSeq()
+	return b.waitWhile(ctx, func() bool {
+		if oldest := b.oldestPendingSeq(); oldest > reported {
+			reported = oldest
+			progress.Report(ctx)
+		}
+		return cond()
+	})
+}
+
+// oldestPendingSeq returns the number of the first batch in the window, or of the next batch. Runs with mu held.
+func (b *Sender) oldestPendingSeq() uint64 { return b.nextSeq - uint64(len(b.window)) }
 
 // waitWhile blocks while cond is true, until ctx or the outbox ends. Runs with mu held.
 func (b *Sender) waitWhile(ctx context.Context, cond func() bool) error {

@@ -13,6 +13,7 @@ import (
 	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/progress"
 	"warren/mq"
 	"warren/mq/format"
 	"warren/mq/mqtt"
@@ -48,7 +49,7 @@ func (s *Session) awaitRouting(ctx context.Context) error {
 		if err := s.home.meta.Lease.Await(ctx); err != nil {
 			return err
 		}
-		limited, cancel := context.WithTimeout(ctx, peer.ResponseTimeout)
+		limited, cancel := progress.WithTimeout(ctx, peer.ResponseTimeout)
 		defer cancel()
 		if s.unrouted.awaitEmpty(limited) != nil {
 			return cmp.Or(ctx.Err(), metadata.ErrNoView)

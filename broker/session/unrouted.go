@@ -10,6 +10,7 @@ import (
 
 	"warren/broker/topology/permit"
 	"warren/internal/budget"
+	"warren/internal/progress"
 	"warren/mq"
 )
 
@@ -38,21 +39,55 @@ type unroutedQueue struct {
 	pending []*mq.Publish // not yet taken by routeHeld
 	bytes   int64         // of all held messages
 	drained chan struct{} // closed when nonEmpty becomes false
+	// heldCount and routedCount are the numbers of messages that have ever entered and left the queue.
+	heldCount, routedCount uint64
+	routed                 chan struct{} // closed when routedCount rises; nil while nobody waits for that
 }
 
 // awaitEmpty returns once no message is held. A session's requests call it so as not to overtake its publishes.
+// Each message that was held at the call is reported as progress when it is routed.
 func (q *unroutedQueue) awaitEmpty(ctx context.Context) error {
 	if !q.nonEmpty.Load() {
 		return nil
 	}
 	q.mu.Lock()
-	drained := q.drained
+	drained, last := q.drained, q.heldCount
 	q.mu.Unlock()
-	select {
-	case <-drained:
+	for {
+		select {
+		case <-drained:
+			return nil
+		case <-q.watchRouting(last):
+			progress.Report(ctx)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// watchRouting returns a channel that is closed when the next message is routed. It returns nil once the messages up
+// to number last are routed.
+func (q *unroutedQueue) watchRouting(last uint64) <-chan struct{} {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.routedCount >= last {
 		return nil
-	case <-ctx.Done():
-		return ctx.Err()
+	}
+	if q.routed == nil {
+		q.routed = make(chan struct{})
+	}
+	return q.routed
+}
+
+// recordRouted records that the oldest message, of the given size, has left the queue.
+func (q *unroutedQueue) recordRouted(bytes int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.bytes -= bytes
+	q.routedCount++
+	if q.routed != nil {
+		close(q.routed)
+		q.routed = nil
 	}
 }
 
@@ -165,6 +200,7 @@ func (s *Session) holdMessage(ctx context.Context, p *mq.Publish) (bool, error) 
 		held.Mark = new(*p.Mark)
 	}
 	q.pending, q.bytes = append(q.pending, &held), q.bytes+heldBytes(p)
+	q.heldCount++
 	if !q.nonEmpty.Load() {
 		q.drained = make(chan struct{})
 		q.nonEmpty.Store(true)
@@ -188,9 +224,7 @@ func (s *Session) routeHeld() {
 			}
 			batch[i] = nil
 			set.account.Release(bytes)
-			q.mu.Lock()
-			q.bytes -= bytes
-			q.mu.Unlock()
+			q.recordRouted(bytes)
 		}
 		s.Flush()
 	}

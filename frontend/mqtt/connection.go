@@ -293,7 +293,7 @@ func (c *connection) handleDisconnect(p *wire.Disconnect) error {
 // callBroker runs a call that may wait for the cluster, with a timeout.
 func (c *connection) callBroker(call func(ctx context.Context) error) error {
 	c.session.Flush()
-	ctx, cancel := context.WithTimeout(c.conn.Context(), c.conn.Config.SlowTimeout)
+	ctx, cancel := c.conn.WithRequestTimeout(c.conn.Context())
 	defer cancel()
 	return call(ctx)
 }

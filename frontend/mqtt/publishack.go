@@ -7,6 +7,7 @@ import (
 
 	"warren/frontend"
 	"warren/frontend/mqtt/wire"
+	"warren/internal/progress"
 	"warren/mq"
 )
 
@@ -42,6 +43,7 @@ type ackQueue struct {
 	qos0       int                 // QoS 0 messages without an outcome
 	unreleased map[uint16]struct{} // the QoS 2 messages of this connection whose PUBREL is due
 	stopped    bool                // a failure could not be reported in its turn, so nothing more is acknowledged
+	onOutcome  func()              // set during awaitOutcomes
 }
 
 func (a *ackQueue) pending() []pendingAck { return a.entries[a.sent:] }
@@ -136,6 +138,9 @@ func (q *writeQueue) resolve(tag uint64, r wire.Reason, failure *fault) {
 		}
 		q.resolveFirstLocked(pending, r, failure)
 	}
+	if a.onOutcome != nil {
+		a.onOutcome()
+	}
 	fatal := q.sendDueAcksLocked()
 	if q.hasNoPublishesLocked() {
 		q.Changed.Broadcast()
@@ -218,22 +223,31 @@ func (q *writeQueue) releaseAckMemory() {
 func (c *connection) awaitPublishesBefore(p *wire.Subscribe) error {
 	if c.subscriber.hasNoLocal() || !slices.ContainsFunc(p.Subscriptions, func(s wire.Subscription) bool { return s.NoLocal }) {
 		c.awaitPublishes(orderTimeout)
-	} else if !c.awaitPublishes(c.conn.Config.SlowTimeout) {
+	} else if c.callBroker(c.awaitOutcomes) != nil {
 		return wire.Errorf(wire.ServerBusy, "a subscription with No Local waits for earlier messages, which are blocked; try again")
 	}
 	return nil
 }
 
-// awaitPublishes waits, up to a timeout, until all messages of the client have their outcome, and reports whether
-// they have.
-func (c *connection) awaitPublishes(timeout time.Duration) bool {
+// awaitOutcomes waits until all messages of the client have their outcome, and reports each as progress.
+func (c *connection) awaitOutcomes(ctx context.Context) error {
+	c.flush()
+	c.out.Lock()
+	defer c.out.Unlock()
+	c.out.acks.onOutcome = func() { progress.Report(ctx) }
+	defer func() { c.out.acks.onOutcome = nil }()
+	return c.out.WaitLocked(ctx, c.out.hasNoPublishesLocked)
+}
+
+// awaitPublishes waits, up to a timeout, until all messages of the client have their outcome. It is for callers that
+// proceed in either case.
+func (c *connection) awaitPublishes(timeout time.Duration) {
 	c.flush()
 	c.out.Lock()
 	defer c.out.Unlock()
 	if !c.out.hasNoPublishesLocked() {
 		ctx, cancel := context.WithTimeout(c.conn.Context(), timeout)
 		defer cancel()
-		_ = c.out.WaitLocked(ctx, c.out.hasNoPublishesLocked) // the result below tells the same
+		_ = c.out.WaitLocked(ctx, c.out.hasNoPublishesLocked) // the caller proceeds after a timeout too
 	}
-	return c.out.hasNoPublishesLocked()
 }

@@ -3,7 +3,6 @@ package mqtt
 import (
 	"context"
 	"errors"
-	"time"
 
 	"warren/frontend"
 	"warren/frontend/mqtt/wire"
@@ -203,14 +202,14 @@ func (q *writeQueue) discardBacklog() {
 	q.backlog.discarded = true
 }
 
-// drainBacklog waits until the backlog's goroutine has exited. After SlowTimeout, it abandons the remaining
-// requests.
+// drainBacklog waits until the backlog's goroutine has exited. After SlowTimeout without progress, it abandons
+// the remaining requests.
 func (c *connection) drainBacklog() {
 	c.flush()
 	c.out.Lock()
 	defer c.out.Unlock()
 	if c.out.backlog.running {
-		defer time.AfterFunc(c.conn.Config.SlowTimeout, c.conn.Cancel).Stop()
+		defer c.conn.CancelWhenStalled(c.conn.Config.SlowTimeout)()
 	}
 	for c.out.backlog.running {
 		c.out.Changed.Wait()

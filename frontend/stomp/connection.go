@@ -213,7 +213,7 @@ func (c *connection) sendError(err error, r receipt) {
 // callBroker runs a call that may wait for the cluster, with a timeout.
 func (c *connection) callBroker(call func(ctx context.Context) error) error {
 	c.session.Flush()
-	ctx, cancel := context.WithTimeout(c.conn.Context(), c.conn.Config.SlowTimeout)
+	ctx, cancel := c.conn.WithRequestTimeout(c.conn.Context())
 	defer cancel()
 	return call(ctx)
 }
@@ -270,7 +270,7 @@ func (c *connection) finish() {
 		return
 	}
 	if reason == nil && c.disconnectReceipt.requested {
-		reason = fatal(mq.InternalError, "Message not confirmed", "The broker did not confirm all messages within %v\n", c.conn.Config.SlowTimeout).withReceiptID(c.disconnectReceipt)
+		reason = fatal(mq.InternalError, "Message not confirmed", "The broker did not confirm all messages, and made no progress for %v\n", c.conn.Config.SlowTimeout).withReceiptID(c.disconnectReceipt)
 	}
 	c.setWriteTimeout(c.conn.Config.CloseTimeout)
 	if reason != nil {
@@ -283,16 +283,20 @@ func (c *connection) finish() {
 // frames succeeded. If DISCONNECT requested a receipt, it also waits for the broker to confirm the messages
 // that were sent without one.
 func (c *connection) awaitResponses() bool {
-	timeout := c.conn.Config.CloseTimeout
-	if c.disconnected {
-		timeout = c.conn.Config.SlowTimeout
-	}
 	if c.disconnectReceipt.requested {
 		c.out.queueResponse(response{receipt: c.disconnectReceipt, omitReceipt: true, cumulative: true})
 	}
-	ctx, cancel := context.WithTimeout(c.conn.Context(), timeout)
+	ctx, cancel := c.withResponsesTimeout()
 	defer cancel()
 	return c.out.awaitResponses(ctx)
+}
+
+// withResponsesTimeout returns the context for awaitResponses. Only after a DISCONNECT does the client wait for them.
+func (c *connection) withResponsesTimeout() (context.Context, context.CancelFunc) {
+	if c.disconnected {
+		return c.conn.WithRequestTimeout(c.conn.Context())
+	}
+	return context.WithTimeout(c.conn.Context(), c.conn.Config.CloseTimeout)
 }
 
 func (c *connection) setWriteTimeout(d time.Duration) { c.conn.SetWriteDeadline(time.Now().Add(d)) }

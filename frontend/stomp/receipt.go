@@ -6,6 +6,7 @@ import (
 
 	"warren/frontend"
 	"warren/frontend/stomp/wire"
+	"warren/internal/progress"
 	"warren/mq"
 )
 
@@ -76,6 +77,7 @@ type responseQueue struct {
 	hasRejection        bool       // an operation other than publishWithoutReceipt had the outcome mq.Rejected
 	unconfirmedCount    int        // the number of unconfirmed messages with a receipt
 	usesConfirms        bool       // a message with a receipt has been published
+	onConfirm           func()     // set by awaitResponses
 }
 
 // expectConfirm registers an operation, and returns the tag for its confirm.
@@ -106,6 +108,9 @@ func (o *writeQueue) Confirm(tag uint64, outcome mq.Outcome) {
 	counts := &r.nextOutcomes
 	if i := tag>>operationBits - r.firstResponseNumber; i < uint64(len(r.queue)) {
 		counts = &r.queue[i].opSummary
+	}
+	if r.onConfirm != nil {
+		r.onConfirm()
 	}
 	counts.pendingOps--
 	if op == publishWithoutReceipt {
@@ -225,11 +230,12 @@ func messageRejectedFault(outcome mq.Outcome) *fault {
 }
 
 // awaitResponses waits until no response is left, and reports whether all of them succeeded. If it returns
-// false, the connection is closing, and no further response is sent.
+// false, the connection is closing, and no further response is sent. Each confirm is reported as progress.
 func (o *writeQueue) awaitResponses(ctx context.Context) bool {
 	defer context.AfterFunc(ctx, o.BeginClosing)() // BeginClosing wakes the loop below
 	o.Lock()
 	defer o.Unlock()
+	o.responses.onConfirm = func() { progress.Report(ctx) }
 	for len(o.responses.queue) > 0 && !o.responses.failed && ctx.Err() == nil {
 		o.Changed.Wait()
 	}

@@ -263,5 +263,5 @@ func (c *connection) exchangeVersions(m *wire.ExchangeCommandVersions, r *wire.R
 // the batched publishes.
 func (c *connection) requestContext() (context.Context, context.CancelFunc) {
 	c.session.Flush()
-	return context.WithTimeout(c.conn.Context(), c.conn.Config.SlowTimeout)
+	return c.conn.WithRequestTimeout(c.conn.Context())
 }

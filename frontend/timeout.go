@@ -1,0 +1,31 @@
+package frontend
+
+import (
+	"context"
+	"time"
+
+	"warren/internal/progress"
+)
+
+// A request, a commit and an orderly close are ordered after the connection's earlier publishes, of which the node
+// may hold megabytes. Their timeouts therefore restart whenever one of those publishes is done.
+
+// WithRequestTimeout returns the context for one request to the broker. It ends after Config.SlowTimeout without
+// progress; see package progress.
+func (c *Conn) WithRequestTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return progress.WithTimeout(ctx, c.Config.SlowTimeout)
+}
+
+// CancelWhenStalled calls Cancel once the connection's publishes have made no progress for timeout, unless stop is
+// called first. A protocol calls it after its last read, while it passes its backlog to the broker.
+func (c *Conn) CancelWhenStalled(timeout time.Duration) (stop func()) {
+	t := progress.AfterFunc(timeout, c.cancel)
+	c.stallTimer.Store(t)
+	return t.Stop
+}
+
+func (c *Conn) restartStallTimer() {
+	if t := c.stallTimer.Load(); t != nil {
+		t.Restart()
+	}
+}
