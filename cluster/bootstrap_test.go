@@ -73,16 +73,16 @@ func startAll(t *testing.T, dirs []string, order []int) string {
 }
 
 func TestAnyStartOrderFormsOneCluster(t *testing.T) {
-	t.Parallel() // mostly waits
-	for _, order := range [][]int{{0, 1, 2}, {2, 1, 0}, {1, 2, 0}} {
-		dirs, _ := threeIdentityDirs(t)
-		startAll(t, dirs, order)
-	}
+	runSimulated(t, func(t *testing.T) {
+		for _, order := range [][]int{{0, 1, 2}, {2, 1, 0}, {1, 2, 0}} {
+			dirs, _ := threeIdentityDirs(t)
+			startAll(t, dirs, order)
+		}
+	})
 }
 
 // The nodes start from the state that a crash at each step of the bootstrap leaves.
 func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
-	t.Parallel() // mostly waits
 	prepare := func(p *identity.BootstrapAttempt) func(*identity.File) {
 		return func(f *identity.File) { f.Prepared = p }
 	}
@@ -114,50 +114,55 @@ func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
 		}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			dirs, ids := threeIdentityDirs(t)
-			p := &identity.BootstrapAttempt{ClusterID: clustertest.ClusterA, InitialMembers: ids}
-			for i, change := range c.stateAtCrash(p) {
-				if change != nil {
-					editIdentity(t, dirs[i], change)
+			runSimulated(t, func(t *testing.T) {
+				dirs, ids := threeIdentityDirs(t)
+				p := &identity.BootstrapAttempt{ClusterID: clustertest.ClusterA, InitialMembers: ids}
+				for i, change := range c.stateAtCrash(p) {
+					if change != nil {
+						editIdentity(t, dirs[i], change)
+					}
 				}
-			}
-			id := startAll(t, dirs, []int{2, 0, 1})
-			if (id == clustertest.ClusterA) != c.wantCommit {
-				t.Errorf("unexpected cluster id %s", id)
-			}
+				id := startAll(t, dirs, []int{2, 0, 1})
+				if (id == clustertest.ClusterA) != c.wantCommit {
+					t.Errorf("unexpected cluster id %s", id)
+				}
+			})
 		})
 	}
 }
 
 func TestFreshNodeDoesNotBootstrapIfClusterExists(t *testing.T) {
-	t.Parallel() // mostly waits
-	nodes := startThreeNodes(t, nil)
-	cfg := loopbackConfig(t)
-	cfg.BootstrapExpect, cfg.Join = 3, []string{nodes[2].Advertised()}
-	for _, n := range nodes {
-		n.bootstrapper.OnJoin = nil // no node admits it
-	}
-	newNode := startNode(t, cfg, nil)
-	clustertest.Eventually(t, "the new node sees the members", func() bool { return len(newNode.Members()) == 4 })
-	if f := newNode.identity.Get(); f.ClusterID != "" || f.Prepared != nil {
-		t.Errorf("the new node started a bootstrap: %+v", f)
-	}
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, nil)
+		cfg := loopbackConfig(t)
+		cfg.BootstrapExpect, cfg.Join = 3, []string{nodes[2].Advertised()}
+		for _, n := range nodes {
+			n.bootstrapper.OnJoin = nil // no node admits it
+		}
+		newNode := startNode(t, cfg, nil)
+		clustertest.Eventually(t, "the new node sees the members", func() bool { return len(newNode.Members()) == 4 })
+		if f := newNode.identity.Get(); f.ClusterID != "" || f.Prepared != nil {
+			t.Errorf("the new node started a bootstrap: %+v", f)
+		}
+	})
 }
 
 func TestStandaloneNodeBootstrapsOnce(t *testing.T) {
-	n := startNode(t, loopbackConfig(t), nil)
-	f := n.waitFormed(t)
-	if !f.Bootstrap || len(f.InitialMembers) != 1 || f.InitialMembers[0] != n.id {
-		t.Errorf("formation %+v", f)
-	}
-	if err := n.MarkBootstrapped(); err != nil {
-		t.Fatal(err)
-	}
-	n.stop(t)
-	restarted := startNode(t, n.cfg, nil)
-	if g := restarted.waitFormed(t); g.Bootstrap || g.ClusterID != f.ClusterID || restarted.id != n.id {
-		t.Errorf("formation after the restart = %+v", g)
-	}
+	runSimulated(t, func(t *testing.T) {
+		n := startNode(t, loopbackConfig(t), nil)
+		f := n.waitFormed(t)
+		if !f.Bootstrap || len(f.InitialMembers) != 1 || f.InitialMembers[0] != n.id {
+			t.Errorf("formation %+v", f)
+		}
+		if err := n.MarkBootstrapped(); err != nil {
+			t.Fatal(err)
+		}
+		n.stop(t)
+		restarted := startNode(t, n.cfg, nil)
+		if g := restarted.waitFormed(t); g.Bootstrap || g.ClusterID != f.ClusterID || restarted.id != n.id {
+			t.Errorf("formation after the restart = %+v", g)
+		}
+	})
 }
 
 func TestLostIdentityIsNotReplaced(t *testing.T) {
@@ -182,20 +187,21 @@ func TestLostIdentityIsNotReplaced(t *testing.T) {
 // Gossip still lists the crashed node as alive. It has the lowest id, so it would keep the name from its
 // replacement.
 func TestCrashedInitialNodeReplacedUnderSameName(t *testing.T) {
-	t.Parallel() // mostly waits
-	dirs, _ := threeIdentityDirs(t)
-	config := func(dir, name string, join ...string) Config {
-		cfg := loopbackConfig(t)
-		cfg.DataDir, cfg.Name, cfg.BootstrapExpect, cfg.Join = dir, name, 3, join
-		return cfg
-	}
-	first := startNode(t, config(dirs[1], "first"), nil)
-	crashed := startNode(t, config(dirs[0], "second", first.Advertised()), nil)
-	clustertest.Eventually(t, "the nodes discover each other", func() bool { return len(first.Members()) == 2 })
-	crashed.crash(t)
-	successor := startNode(t, config(dirs[2], "second", first.Advertised()), nil)
-	startNode(t, config(t.TempDir(), "third", first.Advertised()), nil)
-	if f := successor.waitFormed(t); !slices.Contains(f.InitialMembers, successor.ID()) || slices.Contains(f.InitialMembers, crashed.ID()) {
-		t.Errorf("the initial nodes are %v", f.InitialMembers)
-	}
+	runSimulated(t, func(t *testing.T) {
+		dirs, _ := threeIdentityDirs(t)
+		config := func(dir, name string, join ...string) Config {
+			cfg := loopbackConfig(t)
+			cfg.DataDir, cfg.Name, cfg.BootstrapExpect, cfg.Join = dir, name, 3, join
+			return cfg
+		}
+		first := startNode(t, config(dirs[1], "first"), nil)
+		crashed := startNode(t, config(dirs[0], "second", first.Advertised()), nil)
+		clustertest.Eventually(t, "the nodes discover each other", func() bool { return len(first.Members()) == 2 })
+		crashed.crash(t)
+		successor := startNode(t, config(dirs[2], "second", first.Advertised()), nil)
+		startNode(t, config(t.TempDir(), "third", first.Advertised()), nil)
+		if f := successor.waitFormed(t); !slices.Contains(f.InitialMembers, successor.ID()) || slices.Contains(f.InitialMembers, crashed.ID()) {
+			t.Errorf("the initial nodes are %v", f.InitialMembers)
+		}
+	})
 }

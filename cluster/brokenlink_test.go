@@ -29,12 +29,12 @@ const (
 
 // attach routes a node's connections over the links. Pass it to startNode as prepare.
 func (w *faultyLinks) attach(c *Cluster) {
-	c.cfg.Network = faultyNetwork{links: w, id: c.id}
+	c.cfg.Network = faultyNetwork{Network: c.cfg.Network, links: w, id: c.id}
 }
 
 // faultyNetwork is one node's view of faultyLinks.
 type faultyNetwork struct {
-	port.System
+	port.Network
 	links *faultyLinks
 	id    string
 }
@@ -48,7 +48,7 @@ func (n faultyNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) 
 	case linkReject:
 		return nil, syscall.ECONNREFUSED
 	}
-	conn, err := n.System.Dial(ctx, addr)
+	conn, err := n.Network.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ type corruptingProxy struct {
 // listen makes the node with cfg reachable only through the proxy.
 func (c *corruptingProxy) listen(t *testing.T, cfg *Config) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := cfg.Network.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,18 +36,18 @@ func (c *corruptingProxy) listen(t *testing.T, cfg *Config) {
 			if err != nil {
 				return
 			}
-			go c.forward(in)
+			go c.forward(t, in)
 		}
 	}()
 }
 
-func (c *corruptingProxy) forward(in net.Conn) {
+func (c *corruptingProxy) forward(t *testing.T, in net.Conn) {
 	defer in.Close()
 	addr := c.targetAddr.Load()
 	if addr == nil {
 		return
 	}
-	out, err := net.Dial("tcp", *addr)
+	out, err := networkOf(t).Dial(t.Context(), *addr)
 	if err != nil {
 		return
 	}
@@ -89,36 +89,38 @@ func TestOlderDialerNeedsNoChecksums(t *testing.T) {
 }
 
 func TestBitFlipInTransitIsDetected(t *testing.T) {
-	var nodes []*node
-	var proxies []*corruptingProxy
-	var join []string
-	for range 2 {
-		cfg, proxy := loopbackConfig(t), new(corruptingProxy)
-		cfg.BootstrapExpect, cfg.Join = 2, slices.Clone(join)
-		proxy.listen(t, &cfg)
-		n := startNode(t, cfg, nil)
-		addr := n.Addr().String()
-		proxy.targetAddr.Store(&addr)
-		nodes, proxies, join = append(nodes, n), append(proxies, proxy), append(join, n.Advertised())
-	}
-	groups, machines := openGroups(t, nodes, 1)
-	leader := waitForLeader(t, nodes, groups, 0)
-	waitConnected(t, nodes)
-	for i, n := range nodes {
-		if n != leader {
-			proxies[i].flipsLeft.Store(1)
+	runSimulated(t, func(t *testing.T) {
+		var nodes []*node
+		var proxies []*corruptingProxy
+		var join []string
+		for range 2 {
+			cfg, proxy := loopbackConfig(t), new(corruptingProxy)
+			cfg.BootstrapExpect, cfg.Join = 2, slices.Clone(join)
+			proxy.listen(t, &cfg)
+			n := startNode(t, cfg, nil)
+			addr := n.Addr().String()
+			proxy.targetAddr.Store(&addr)
+			nodes, proxies, join = append(nodes, n), append(proxies, proxy), append(join, n.Advertised())
 		}
-	}
-	if _, err := proposeTo(groups[leader][0], "pay 100 to Bob"); err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range nodes {
-		clustertest.Eventually(t, "the node has applied the message", func() bool {
-			got, _ := machines[n][0].Read()
-			return slices.Equal(got, []string{"pay 100 to Bob"})
-		})
-		if n != leader && n.ChecksumErrors() != 1 {
-			t.Errorf("%d checksum errors, want 1", n.ChecksumErrors())
+		groups, machines := openGroups(t, nodes, 1)
+		leader := waitForLeader(t, nodes, groups, 0)
+		waitConnected(t, nodes)
+		for i, n := range nodes {
+			if n != leader {
+				proxies[i].flipsLeft.Store(1)
+			}
 		}
-	}
+		if _, err := proposeTo(groups[leader][0], "pay 100 to Bob"); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range nodes {
+			clustertest.Eventually(t, "the node has applied the message", func() bool {
+				got, _ := machines[n][0].Read()
+				return slices.Equal(got, []string{"pay 100 to Bob"})
+			})
+			if n != leader && n.ChecksumErrors() != 1 {
+				t.Errorf("%d checksum errors, want 1", n.ChecksumErrors())
+			}
+		}
+	})
 }

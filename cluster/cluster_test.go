@@ -14,7 +14,10 @@ import (
 	"warren/cluster/clustertest"
 	"warren/cluster/lane"
 	"warren/cluster/member"
+	"warren/cluster/port"
 	"warren/cluster/rpc"
+	"warren/internal/simtime"
+	"warren/test/sim/network"
 )
 
 // laneRecorder is a lane.Handler that records events, and checks the order of PeerUp, Frame and PeerDown.
@@ -98,9 +101,34 @@ type node struct {
 	cfg Config
 }
 
+// simulatedHosts maps each test in runSimulated to the machine that its nodes share.
+var simulatedHosts sync.Map
+
+// runSimulated runs a test in simulated time, on an in-memory network. The data directories are real.
+func runSimulated(t *testing.T, f func(t *testing.T)) {
+	t.Helper()
+	simtime.Test(t, func(t *testing.T) {
+		simulatedHosts.Store(t, network.New(1).Host(1))
+		t.Cleanup(func() {
+			simulatedHosts.Delete(t)
+			time.Sleep(5 * time.Minute) // let the calls of stopped nodes time out
+		})
+		f(t)
+	})
+}
+
+// networkOf returns the test's in-memory network, or the operating system's outside runSimulated.
+func networkOf(t *testing.T) port.Network {
+	if host, ok := simulatedHosts.Load(t); ok {
+		return host.(port.Network)
+	}
+	return port.System{}
+}
+
 func loopbackConfig(t *testing.T) Config {
-	return Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", HeartbeatTimeout: 3 * time.Second,
-		Fatal: func(err error) { t.Errorf("fatal: %v", err) }}
+	return Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", Network: networkOf(t), HeartbeatTimeout: 3 * time.Second,
+		LogFileBytes: 1 << 20, // a restart reads the whole file
+		Fatal:        func(err error) { t.Errorf("fatal: %v", err) }}
 }
 
 // startNode starts a node. prepare, if not nil, runs before networking starts.
@@ -206,7 +234,6 @@ func waitConnected(t *testing.T, nodes []*node) {
 }
 
 func TestThreeNodesFormOneCluster(t *testing.T) {
-	t.Parallel() // mostly waits
 	begin := time.Now()
 	nodes := startThreeNodes(t, nil)
 	t.Logf("formed after %s", time.Since(begin))
@@ -224,70 +251,75 @@ func TestThreeNodesFormOneCluster(t *testing.T) {
 }
 
 func TestFramesArriveInOrderIncludingLoopback(t *testing.T) {
-	nodes := startThreeNodes(t, nil)
-	waitConnected(t, nodes)
-	const frames = 5000
-	for i := range frames {
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, nil)
+		waitConnected(t, nodes)
+		const frames = 5000
+		for i := range frames {
+			for _, to := range nodes {
+				f := make([]byte, 8+(i%5)*700)
+				binary.BigEndian.PutUint64(f, uint64(i))
+				if !nodes[1].Send(to.id, f) {
+					t.Fatalf("send %d to %s refused", i, to.id)
+				}
+			}
+		}
 		for _, to := range nodes {
-			f := make([]byte, 8+(i%5)*700)
-			binary.BigEndian.PutUint64(f, uint64(i))
-			if !nodes[1].Send(to.id, f) {
-				t.Fatalf("send %d to %s refused", i, to.id)
+			clustertest.Eventually(t, "all frames have arrived", func() bool { return to.rec.frameCount(nodes[1].id) == frames })
+			to.rec.mu.Lock()
+			for i, f := range to.rec.frames[nodes[1].id] {
+				if got := binary.BigEndian.Uint64(f); got != uint64(i) || len(f) != 8+(i%5)*700 {
+					t.Fatalf("frame %d is number %d of %d bytes", i, got, len(f))
+				}
 			}
+			to.rec.mu.Unlock()
 		}
-	}
-	for _, to := range nodes {
-		clustertest.Eventually(t, "all frames have arrived", func() bool { return to.rec.frameCount(nodes[1].id) == frames })
-		to.rec.mu.Lock()
-		for i, f := range to.rec.frames[nodes[1].id] {
-			if got := binary.BigEndian.Uint64(f); got != uint64(i) || len(f) != 8+(i%5)*700 {
-				t.Fatalf("frame %d is number %d of %d bytes", i, got, len(f))
-			}
-		}
-		to.rec.mu.Unlock()
-	}
+	})
 }
 
 func TestLaneReconnectsOnBothSides(t *testing.T) {
-	nodes := startThreeNodes(t, nil)
-	waitConnected(t, nodes)
-	a, b := nodes[0], nodes[1]
-	for range 3 {
-		upsAtA, upsAtB := a.rec.upCount(b.id), b.rec.upCount(a.id)
-		a.lanes.Disconnect(b.id)
-		clustertest.Eventually(t, "the lane has reconnected on both nodes", func() bool { return a.rec.upCount(b.id) > upsAtA && b.rec.upCount(a.id) > upsAtB })
-		framesBefore := b.rec.frameCount(a.id)
-		clustertest.Eventually(t, "a frame on the new lane", func() bool {
-			a.Send(b.id, []byte("again"))
-			return b.rec.frameCount(a.id) > framesBefore
-		})
-	}
-	if a.HasCrashed(b.id) || b.HasCrashed(a.id) {
-		t.Error("a disconnection was reported as a crash")
-	}
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, nil)
+		waitConnected(t, nodes)
+		a, b := nodes[0], nodes[1]
+		for range 3 {
+			upsAtA, upsAtB := a.rec.upCount(b.id), b.rec.upCount(a.id)
+			a.lanes.Disconnect(b.id)
+			clustertest.Eventually(t, "the lane has reconnected on both nodes", func() bool { return a.rec.upCount(b.id) > upsAtA && b.rec.upCount(a.id) > upsAtB })
+			framesBefore := b.rec.frameCount(a.id)
+			clustertest.Eventually(t, "a frame on the new lane", func() bool {
+				a.Send(b.id, []byte("again"))
+				return b.rec.frameCount(a.id) > framesBefore
+			})
+		}
+		if a.HasCrashed(b.id) || b.HasCrashed(a.id) {
+			t.Error("a disconnection was reported as a crash")
+		}
+	})
 }
 
 func TestLargeFrame(t *testing.T) {
-	t.Parallel() // mostly waits
-	big := make([]byte, 20<<20)
-	for i := range big {
-		big[i] = byte(i * 7)
-	}
-	want := slices.Clone(big)
-	nodes := startThreeNodes(t, nil)
-	waitConnected(t, nodes)
-	if !nodes[0].Send(nodes[1].id, big) {
-		t.Fatal("Send refused the frame")
-	}
-	clustertest.Eventually(t, "the frame has arrived", func() bool { return nodes[1].rec.frameCount(nodes[0].id) == 1 })
-	nodes[1].rec.mu.Lock()
-	defer nodes[1].rec.mu.Unlock()
-	if !slices.Equal(nodes[1].rec.frames[nodes[0].id][0], want) {
-		t.Error("the frame was corrupted")
-	}
-	if nodes[0].Send(nodes[1].id, make([]byte, lane.FrameBytesMax+1)) {
-		t.Error("a frame above the limit was accepted")
-	}
+	runSimulated(t, func(t *testing.T) {
+		big := make([]byte, 20<<20)
+		for i := range big {
+			big[i] = byte(i * 7)
+		}
+		want := slices.Clone(big)
+		nodes := startThreeNodes(t, nil)
+		waitConnected(t, nodes)
+		if !nodes[0].Send(nodes[1].id, big) {
+			t.Fatal("Send refused the frame")
+		}
+		clustertest.Eventually(t, "the frame has arrived", func() bool { return nodes[1].rec.frameCount(nodes[0].id) == 1 })
+		nodes[1].rec.mu.Lock()
+		defer nodes[1].rec.mu.Unlock()
+		if !slices.Equal(nodes[1].rec.frames[nodes[0].id][0], want) {
+			t.Error("the frame was corrupted")
+		}
+		if nodes[0].Send(nodes[1].id, make([]byte, lane.FrameBytesMax+1)) {
+			t.Error("a frame above the limit was accepted")
+		}
+	})
 }
 
 func TestCrashDetectedImmediately(t *testing.T) {
@@ -305,116 +337,121 @@ func TestCrashDetectedImmediately(t *testing.T) {
 }
 
 func TestRestartOnAnotherPort(t *testing.T) {
-	t.Parallel() // mostly waits
-	nodes := startThreeNodes(t, nil)
-	waitConnected(t, nodes)
-	for i := range nodes {
-		n := nodes[i]
-		clustertest.Eventually(t, "the members' addresses to be saved", func() bool {
-			for _, other := range nodes {
-				if other != n && n.identity.Get().Members[other.id] != other.Advertised() {
-					return false
-				}
-			}
-			return true
-		})
-		n.crash(t)
-		n.stop(t)
-		cfg := n.cfg
-		cfg.Join = nil // use only the addresses in node.json
-		restarted := startNode(t, cfg, nil)
-		if f := restarted.waitFormed(t); restarted.id != n.id || f.Join || f.ClusterID != nodes[0].identity.Get().ClusterID {
-			t.Errorf("restarted with id %s and formation %+v", restarted.id, f)
-		}
-		nodes[i] = restarted
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
-	}
+		for i := range nodes {
+			n := nodes[i]
+			clustertest.Eventually(t, "the members' addresses to be saved", func() bool {
+				for _, other := range nodes {
+					if other != n && n.identity.Get().Members[other.id] != other.Advertised() {
+						return false
+					}
+				}
+				return true
+			})
+			n.crash(t)
+			n.stop(t)
+			cfg := n.cfg
+			cfg.Join = nil // use only the addresses in node.json
+			restarted := startNode(t, cfg, nil)
+			if f := restarted.waitFormed(t); restarted.id != n.id || f.Join || f.ClusterID != nodes[0].identity.Get().ClusterID {
+				t.Errorf("restarted with id %s and formation %+v", restarted.id, f)
+			}
+			nodes[i] = restarted
+			waitConnected(t, nodes)
+		}
+	})
 }
 
 func TestFourthNodeJoins(t *testing.T) {
-	t.Parallel() // mostly waits
-	var leader string
-	var requests sync.Map
-	cfgs := []Config{loopbackConfig(t), loopbackConfig(t), loopbackConfig(t)}
-	var nodes []*node
-	for i := range cfgs {
-		cfgs[i].BootstrapExpect = 3
-		for _, n := range nodes {
-			cfgs[i].Join = append(cfgs[i].Join, n.Advertised())
+	runSimulated(t, func(t *testing.T) {
+		var leader string
+		var requests sync.Map
+		cfgs := []Config{loopbackConfig(t), loopbackConfig(t), loopbackConfig(t)}
+		var nodes []*node
+		for i := range cfgs {
+			cfgs[i].BootstrapExpect = 3
+			for _, n := range nodes {
+				cfgs[i].Join = append(cfgs[i].Join, n.Advertised())
+			}
+			nodes = append(nodes, startNode(t, cfgs[i], func(c *Cluster) {
+				c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
+					if c.id != leader {
+						return &member.Redirect{ID: leader}
+					}
+					requests.Store(joiner.ID, joiner.Name+" "+joiner.Addr)
+					return nil
+				})
+				leader = max(leader, c.id)
+			}))
 		}
-		nodes = append(nodes, startNode(t, cfgs[i], func(c *Cluster) {
-			c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
-				if c.id != leader {
-					return &member.Redirect{ID: leader}
-				}
-				requests.Store(joiner.ID, joiner.Name+" "+joiner.Addr)
-				return nil
-			})
-			leader = max(leader, c.id)
-		}))
-	}
-	for _, n := range nodes {
-		n.waitFormed(t)
-	}
-	cfg := loopbackConfig(t)
-	cfg.Name = "fourth"
-	cfg.Join = []string{nodes[0].Advertised()}
-	fourth := startNode(t, cfg, nil)
-	f := fourth.waitFormed(t)
-	if !f.Join || f.Bootstrap || f.ClusterID != nodes[0].waitFormed(t).ClusterID {
-		t.Errorf("formation %+v", f)
-	}
-	if v, _ := requests.Load(fourth.id); v != "fourth "+fourth.Advertised() {
-		t.Errorf("the leader's join request = %q", v)
-	}
-	waitConnected(t, append(nodes, fourth))
+		for _, n := range nodes {
+			n.waitFormed(t)
+		}
+		cfg := loopbackConfig(t)
+		cfg.Name = "fourth"
+		cfg.Join = []string{nodes[0].Advertised()}
+		fourth := startNode(t, cfg, nil)
+		f := fourth.waitFormed(t)
+		if !f.Join || f.Bootstrap || f.ClusterID != nodes[0].waitFormed(t).ClusterID {
+			t.Errorf("formation %+v", f)
+		}
+		if v, _ := requests.Load(fourth.id); v != "fourth "+fourth.Advertised() {
+			t.Errorf("the leader's join request = %q", v)
+		}
+		waitConnected(t, append(nodes, fourth))
+	})
 }
 
 func TestJoinerAddressIsSaved(t *testing.T) {
-	t.Parallel() // mostly waits
-	first := startNode(t, loopbackConfig(t), func(c *Cluster) {
-		c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
-			clustertest.Eventually(t, "the joiner's address to be known before it is a member", func() bool { return len(c.addresses.Find(joiner.ID)) > 0 })
-			await.For(t.Context(), time.Second)
-			return nil
+	runSimulated(t, func(t *testing.T) {
+		first := startNode(t, loopbackConfig(t), func(c *Cluster) {
+			c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
+				clustertest.Eventually(t, "the joiner's address to be known before it is a member", func() bool { return len(c.addresses.Find(joiner.ID)) > 0 })
+				await.For(t.Context(), time.Second)
+				return nil
+			})
 		})
+		first.waitFormed(t)
+		cfg := loopbackConfig(t)
+		cfg.Join = []string{first.Advertised()}
+		joinedNode := startNode(t, cfg, nil)
+		clustertest.Eventually(t, "the joiner's address in node.json", func() bool { return first.identity.Get().Members[joinedNode.ID()] == joinedNode.Advertised() })
 	})
-	first.waitFormed(t)
-	cfg := loopbackConfig(t)
-	cfg.Join = []string{first.Advertised()}
-	joinedNode := startNode(t, cfg, nil)
-	clustertest.Eventually(t, "the joiner's address in node.json", func() bool { return first.identity.Get().Members[joinedNode.ID()] == joinedNode.Advertised() })
 }
 
 func TestCall(t *testing.T) {
-	cfg := loopbackConfig(t)
-	a := startNode(t, cfg, func(c *Cluster) {
-		c.OnCall(rpc.KindNode, func(_ context.Context, from string, req []byte) ([]byte, error) {
-			if len(req) == 0 {
-				return nil, fmt.Errorf("nothing asked")
-			}
-			return append([]byte(from+" said "), req...), nil
+	runSimulated(t, func(t *testing.T) {
+		cfg := loopbackConfig(t)
+		a := startNode(t, cfg, func(c *Cluster) {
+			c.OnCall(rpc.KindNode, func(_ context.Context, from string, req []byte) ([]byte, error) {
+				if len(req) == 0 {
+					return nil, fmt.Errorf("nothing asked")
+				}
+				return append([]byte(from+" said "), req...), nil
+			})
+			c.OnJoin(func(context.Context, member.Joiner) error { return nil })
 		})
-		c.OnJoin(func(context.Context, member.Joiner) error { return nil })
+		a.waitFormed(t)
+		cfg = loopbackConfig(t)
+		cfg.Join = []string{a.Advertised()}
+		b := startNode(t, cfg, nil)
+		b.waitFormed(t)
+		got, err := b.Call(t.Context(), a.id, rpc.KindNode, []byte("hi"))
+		if err != nil || string(got) != b.id+" said hi" {
+			t.Errorf("got %q, %v", got, err)
+		}
+		if _, err := b.Call(t.Context(), a.id, rpc.KindNode, nil); err == nil || err.Error() != "nothing asked" {
+			t.Errorf("got %v, want the handler's error", err)
+		}
+		if _, err := b.Call(t.Context(), a.id, rpc.KindNode+1, nil); err == nil {
+			t.Error("a call of an unknown kind succeeded")
+		}
+		if got, err := a.Call(t.Context(), a.id, rpc.KindNode, []byte("me")); err != nil || string(got) != a.id+" said me" {
+			t.Errorf("call to the node itself = %q, %v", got, err)
+		}
 	})
-	a.waitFormed(t)
-	cfg = loopbackConfig(t)
-	cfg.Join = []string{a.Advertised()}
-	b := startNode(t, cfg, nil)
-	b.waitFormed(t)
-	got, err := b.Call(t.Context(), a.id, rpc.KindNode, []byte("hi"))
-	if err != nil || string(got) != b.id+" said hi" {
-		t.Errorf("got %q, %v", got, err)
-	}
-	if _, err := b.Call(t.Context(), a.id, rpc.KindNode, nil); err == nil || err.Error() != "nothing asked" {
-		t.Errorf("got %v, want the handler's error", err)
-	}
-	if _, err := b.Call(t.Context(), a.id, rpc.KindNode+1, nil); err == nil {
-		t.Error("a call of an unknown kind succeeded")
-	}
-	if got, err := a.Call(t.Context(), a.id, rpc.KindNode, []byte("me")); err != nil || string(got) != a.id+" said me" {
-		t.Errorf("call to the node itself = %q, %v", got, err)
-	}
 }
 
 func TestDataDirectoryIsLocked(t *testing.T) {

@@ -13,17 +13,18 @@ import (
 // A deposed leader must learn the follower's higher term. Otherwise its own term would advance by only one
 // per election, and the follower would depose it again each time.
 func TestDeposedLeaderLearnsFollowerTerm(t *testing.T) {
-	t.Parallel() // mostly waits
-	nodes := startThreeNodes(t, nil)
-	waitConnected(t, nodes)
-	leader := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
-	defer leader.Close()
-	follower := nodes[1].newTransport(7, new(transport.Health), time.Time{}, nil)
-	defer follower.Close()
-	go func() { q := <-follower.Consumer(); q.Respond(&raft.AppendEntriesResponse{Term: 12}, nil) }()
-	var r raft.AppendEntriesResponse
-	clustertest.Must(t, leader.AppendEntries("", raft.ServerAddress(nodes[1].id), &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 5, PrevLogTerm: 3}, &r))
-	if got := leader.Votes.RejectedByTerm(); got != 12 {
-		t.Errorf("recorded term = %d, want 12", got)
-	}
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, nil)
+		waitConnected(t, nodes)
+		leader := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
+		defer leader.Close()
+		follower := nodes[1].newTransport(7, new(transport.Health), time.Time{}, nil)
+		defer follower.Close()
+		go func() { q := <-follower.Consumer(); q.Respond(&raft.AppendEntriesResponse{Term: 12}, nil) }()
+		var r raft.AppendEntriesResponse
+		clustertest.Must(t, leader.AppendEntries("", raft.ServerAddress(nodes[1].id), &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 5, PrevLogTerm: 3}, &r))
+		if got := leader.Votes.RejectedByTerm(); got != 12 {
+			t.Errorf("recorded term = %d, want 12", got)
+		}
+	})
 }

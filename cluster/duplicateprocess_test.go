@@ -41,37 +41,38 @@ func copyIdentity(t *testing.T, n *node) Config {
 }
 
 func TestDuplicateProcessRefusedAndExits(t *testing.T) {
-	t.Parallel() // mostly waits
 	for _, c := range []struct {
 		name     string
 		sameAddr bool // the copy advertises the original's address
 	}{{"at another address", false}, {"at the same address", true}} {
 		t.Run(c.name, func(t *testing.T) {
-			a, b := startTwoNodes(t, nil)
-			cfg := copyIdentity(t, b)
-			cfg.Join = []string{a.Advertised()}
-			if c.sameAddr {
-				cfg.Advertise = b.Advertised()
-			}
-			var mu sync.Mutex
-			var fatalText string
-			cfg.Fatal = func(err error) {
-				mu.Lock()
-				defer mu.Unlock()
-				fatalText = err.Error()
-			}
-			duplicate := startNode(t, cfg, nil)
-			clustertest.Eventually(t, "the duplicate exits", func() bool {
-				mu.Lock()
-				defer mu.Unlock()
-				return strings.Contains(fatalText, "is already running") && strings.Contains(fatalText, "start this process with an empty data directory")
+			runSimulated(t, func(t *testing.T) {
+				a, b := startTwoNodes(t, nil)
+				cfg := copyIdentity(t, b)
+				cfg.Join = []string{a.Advertised()}
+				if c.sameAddr {
+					cfg.Advertise = b.Advertised()
+				}
+				var mu sync.Mutex
+				var fatalText string
+				cfg.Fatal = func(err error) {
+					mu.Lock()
+					defer mu.Unlock()
+					fatalText = err.Error()
+				}
+				duplicate := startNode(t, cfg, nil)
+				clustertest.Eventually(t, "the duplicate exits", func() bool {
+					mu.Lock()
+					defer mu.Unlock()
+					return strings.Contains(fatalText, "is already running") && strings.Contains(fatalText, "start this process with an empty data directory")
+				})
+				if duplicate.rec.upCount(a.id) != 0 || a.rec.upCount(b.id) != 1 || b.rec.upCount(a.id) != 1 {
+					t.Error("the duplicate connected, or made a lane reconnect")
+				}
+				if addrs := a.addresses.Find(b.id); len(addrs) == 0 || addrs[0] != b.Advertised() {
+					t.Errorf("addresses = %q, want the original's first", addrs)
+				}
 			})
-			if duplicate.rec.upCount(a.id) != 0 || a.rec.upCount(b.id) != 1 || b.rec.upCount(a.id) != 1 {
-				t.Error("the duplicate connected, or made a lane reconnect")
-			}
-			if addrs := a.addresses.Find(b.id); len(addrs) == 0 || addrs[0] != b.Advertised() {
-				t.Errorf("addresses = %q, want the original's first", addrs)
-			}
 		})
 	}
 }
@@ -79,30 +80,31 @@ func TestDuplicateProcessRefusedAndExits(t *testing.T) {
 // A restarted node must be accepted whether its old address is the same as the new one, refuses connections,
 // or does not respond, as after the loss of its machine.
 func TestRestartedNodeIsNotDuplicate(t *testing.T) {
-	t.Parallel() // mostly waits
 	for _, c := range []struct {
 		name     string
 		samePort bool
 		silent   bool
 	}{{"same address", true, false}, {"another address", false, false}, {"the old machine is silent", false, true}} {
 		t.Run(c.name, func(t *testing.T) {
-			w := &faultyLinks{states: map[[2]string]linkState{}}
-			a, b := startTwoNodes(t, w.attach)
-			if got := a.port.IncarnationOf(b.id); got != b.port.OwnIncarnation() {
-				t.Fatalf("recorded incarnation = %d", got)
-			}
-			if c.silent {
-				w.setState(a, b, linkBlackhole)
-			}
-			b.crash(t)
-			b.stop(t)
-			cfg := b.cfg
-			if c.samePort {
-				cfg.Listen = b.Advertised()
-			}
-			cfg.Join = []string{a.Advertised()}
-			restarted := startNode(t, cfg, nil)
-			waitConnected(t, []*node{a, restarted})
+			runSimulated(t, func(t *testing.T) {
+				w := &faultyLinks{states: map[[2]string]linkState{}}
+				a, b := startTwoNodes(t, w.attach)
+				if got := a.port.IncarnationOf(b.id); got != b.port.OwnIncarnation() {
+					t.Fatalf("recorded incarnation = %d", got)
+				}
+				if c.silent {
+					w.setState(a, b, linkBlackhole)
+				}
+				b.crash(t)
+				b.stop(t)
+				cfg := b.cfg
+				if c.samePort {
+					cfg.Listen = b.Advertised()
+				}
+				cfg.Join = []string{a.Advertised()}
+				restarted := startNode(t, cfg, nil)
+				waitConnected(t, []*node{a, restarted})
+			})
 		})
 	}
 }

@@ -84,72 +84,73 @@ func (s *fileMachine) restoredFiles() (files int, contentErr error) {
 }
 
 func TestSnapshotFetchResumesAfterCrash(t *testing.T) {
-	t.Parallel() // mostly waits
-	nodes := startThreeNodes(t, nil)
-	waitConnected(t, nodes)
-	members := nodes[0].waitFormed(t).InitialMembers
-	machines := map[*node]*fileMachine{}
-	groups := map[*node][]*raftgroup.Group{}
-	open := func(n *node) {
-		machines[n] = &fileMachine{dir: t.TempDir()}
-		g, err := n.OpenGroup(5, machines[n], raftgroup.Options{Bootstrap: members})
-		if err != nil {
-			t.Fatal(err)
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, nil)
+		waitConnected(t, nodes)
+		members := nodes[0].waitFormed(t).InitialMembers
+		machines := map[*node]*fileMachine{}
+		groups := map[*node][]*raftgroup.Group{}
+		open := func(n *node) {
+			machines[n] = &fileMachine{dir: t.TempDir()}
+			g, err := n.OpenGroup(5, machines[n], raftgroup.Options{Bootstrap: members})
+			if err != nil {
+				t.Fatal(err)
+			}
+			groups[n] = []*raftgroup.Group{g}
 		}
-		groups[n] = []*raftgroup.Group{g}
-	}
-	for _, n := range nodes {
-		open(n)
-	}
-	leader := waitForLeader(t, nodes, groups, 0)
-	lagging := nodes[0]
-	if lagging == leader {
-		lagging = nodes[1]
-	}
-	var others []*node
-	for _, n := range nodes {
-		if n != lagging {
-			others = append(others, n)
+		for _, n := range nodes {
+			open(n)
 		}
-	}
-	lagging.crash(t)
-	lagging.stop(t)
-	leader = waitForLeader(t, others, groups, 0)
-	const entries = 600 // more than the log keeps after a snapshot
-	commitEntries(t, groups[leader][0], entries)
-	for _, n := range others {
-		clustertest.Eventually(t, "the others have all entries", func() bool { return appliedCount(&machines[n].journal) == entries })
-		if err := groups[n][0].Snapshot(t.Context()); err != nil {
-			t.Fatal(err)
+		leader := waitForLeader(t, nodes, groups, 0)
+		lagging := nodes[0]
+		if lagging == leader {
+			lagging = nodes[1]
 		}
-	}
+		var others []*node
+		for _, n := range nodes {
+			if n != lagging {
+				others = append(others, n)
+			}
+		}
+		lagging.crash(t)
+		lagging.stop(t)
+		leader = waitForLeader(t, others, groups, 0)
+		const entries = 600 // more than the log keeps after a snapshot
+		commitEntries(t, groups[leader][0], entries)
+		for _, n := range others {
+			clustertest.Eventually(t, "the others have all entries", func() bool { return appliedCount(&machines[n].journal) == entries })
+			if err := groups[n][0].Snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
 
-	cfg := lagging.cfg
-	cfg.Join = []string{others[0].Advertised(), others[1].Advertised()}
-	firstRestart := startNode(t, cfg, func(c *Cluster) { c.bulkRate.BytesPerSecond = 8 << 10 }) // enough for only the first two files
-	firstRestart.waitFormed(t)
-	open(firstRestart)
-	clustertest.Eventually(t, "two files are fetched", func() bool { return firstRestart.FetchStats().FetchedFiles == 2 })
-	firstRestart.crash(t)
-	firstRestart.stop(t)
-	beforeCrash := firstRestart.FetchStats()
-	if files, _ := machines[firstRestart].restoredFiles(); files != 0 {
-		t.Fatalf("the fetch completed before the crash: %+v", beforeCrash)
-	}
+		cfg := lagging.cfg
+		cfg.Join = []string{others[0].Advertised(), others[1].Advertised()}
+		firstRestart := startNode(t, cfg, func(c *Cluster) { c.bulkRate.BytesPerSecond = 8 << 10 }) // enough for only the first two files
+		firstRestart.waitFormed(t)
+		open(firstRestart)
+		clustertest.Eventually(t, "two files are fetched", func() bool { return firstRestart.FetchStats().FetchedFiles == 2 })
+		firstRestart.crash(t)
+		firstRestart.stop(t)
+		beforeCrash := firstRestart.FetchStats()
+		if files, _ := machines[firstRestart].restoredFiles(); files != 0 {
+			t.Fatalf("the fetch completed before the crash: %+v", beforeCrash)
+		}
 
-	secondRestart := startNode(t, cfg, nil)
-	secondRestart.waitFormed(t)
-	open(secondRestart)
-	clustertest.Eventually(t, "all entries are applied", func() bool { return appliedCount(&machines[secondRestart].journal) == entries })
-	clustertest.Eventually(t, "the files are restored", func() bool { files, _ := machines[secondRestart].restoredFiles(); return files > 0 }) // recorded just after the entries
-	got := secondRestart.FetchStats()
-	if files, contentErr := machines[secondRestart].restoredFiles(); files != len(snapshotFileSizes) || contentErr != nil {
-		t.Errorf("restored %d files, %v", files, contentErr)
-	}
-	if got.FetchedBytes != 300<<10+2<<20+1 || got.SkippedBytes < 2<<10 || beforeCrash.FetchedBytes != 2<<10 {
-		t.Errorf("fetch stats = %+v before the crash, %+v after the restart", beforeCrash, got)
-	}
-	if served := others[0].FetchStats().ServedBytes + others[1].FetchStats().ServedBytes; served < got.FetchedBytes {
-		t.Errorf("%d bytes were served", served)
-	}
+		secondRestart := startNode(t, cfg, nil)
+		secondRestart.waitFormed(t)
+		open(secondRestart)
+		clustertest.Eventually(t, "all entries are applied", func() bool { return appliedCount(&machines[secondRestart].journal) == entries })
+		clustertest.Eventually(t, "the files are restored", func() bool { files, _ := machines[secondRestart].restoredFiles(); return files > 0 }) // recorded just after the entries
+		got := secondRestart.FetchStats()
+		if files, contentErr := machines[secondRestart].restoredFiles(); files != len(snapshotFileSizes) || contentErr != nil {
+			t.Errorf("restored %d files, %v", files, contentErr)
+		}
+		if got.FetchedBytes != 300<<10+2<<20+1 || got.SkippedBytes < 2<<10 || beforeCrash.FetchedBytes != 2<<10 {
+			t.Errorf("fetch stats = %+v before the crash, %+v after the restart", beforeCrash, got)
+		}
+		if served := others[0].FetchStats().ServedBytes + others[1].FetchStats().ServedBytes; served < got.FetchedBytes {
+			t.Errorf("%d bytes were served", served)
+		}
+	})
 }

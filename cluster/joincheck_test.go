@@ -24,7 +24,7 @@ func startStandalone(t *testing.T, cfg Config) *node {
 // unusedAddr returns a local address without a listener.
 func unusedAddr(t *testing.T) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := networkOf(t).Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,59 +45,66 @@ func (n *node) joinError(t *testing.T) string {
 }
 
 func TestStandaloneNodeRefusesToJoinOtherCluster(t *testing.T) {
-	other := startStandalone(t, loopbackConfig(t))
-	n := startStandalone(t, loopbackConfig(t))
-	n.stop(t)
-	n.cfg.Join = []string{unusedAddr(t), other.Advertised()}
-	got := startNode(t, n.cfg, nil).joinError(t)
-	for _, want := range []string{other.Advertised(), n.cfg.DataDir, "another cluster", "empty data directory", "omit --join"} {
-		if !strings.Contains(got, want) {
-			t.Errorf("%q does not contain %q", got, want)
+	runSimulated(t, func(t *testing.T) {
+		other := startStandalone(t, loopbackConfig(t))
+		n := startStandalone(t, loopbackConfig(t))
+		n.stop(t)
+		n.cfg.Join = []string{unusedAddr(t), other.Advertised()}
+		got := startNode(t, n.cfg, nil).joinError(t)
+		for _, want := range []string{other.Advertised(), n.cfg.DataDir, "another cluster", "empty data directory", "omit --join"} {
+			if !strings.Contains(got, want) {
+				t.Errorf("%q does not contain %q", got, want)
+			}
 		}
-	}
+	})
 }
 
 func TestStandaloneNodeStartsWithJoinListDown(t *testing.T) {
-	n := startStandalone(t, loopbackConfig(t))
-	n.stop(t)
-	n.cfg.Join = []string{unusedAddr(t), unusedAddr(t)}
-	if f := startNode(t, n.cfg, nil).waitFormed(t); f.ClusterID != n.identity.Get().ClusterID || f.Join {
-		t.Errorf("formed %+v", f)
-	}
+	runSimulated(t, func(t *testing.T) {
+		n := startStandalone(t, loopbackConfig(t))
+		n.stop(t)
+		n.cfg.Join = []string{unusedAddr(t), unusedAddr(t)}
+		if f := startNode(t, n.cfg, nil).waitFormed(t); f.ClusterID != n.identity.Get().ClusterID || f.Join {
+			t.Errorf("formed %+v", f)
+		}
+	})
 }
 
 func TestCopiedDataDirectoryCannotJoinOriginal(t *testing.T) {
-	n := startStandalone(t, loopbackConfig(t))
-	n.stop(t)
-	copyCfg := loopbackConfig(t)
-	if err := os.CopyFS(copyCfg.DataDir, os.DirFS(n.cfg.DataDir)); err != nil {
-		t.Fatal(err)
-	}
-	copyCfg.Join = []string{startStandalone(t, n.cfg).Advertised()}
-	if got := startNode(t, copyCfg, nil).joinError(t); !strings.Contains(got, "was copied") {
-		t.Errorf("got %q", got)
-	}
+	runSimulated(t, func(t *testing.T) {
+		n := startStandalone(t, loopbackConfig(t))
+		n.stop(t)
+		copyCfg := loopbackConfig(t)
+		if err := os.CopyFS(copyCfg.DataDir, os.DirFS(n.cfg.DataDir)); err != nil {
+			t.Fatal(err)
+		}
+		copyCfg.Join = []string{startStandalone(t, n.cfg).Advertised()}
+		if got := startNode(t, copyCfg, nil).joinError(t); !strings.Contains(got, "was copied") {
+			t.Errorf("got %q", got)
+		}
+	})
 }
 
 func TestMemberIgnoresForeignJoinAddress(t *testing.T) {
-	t.Parallel() // mostly waits
-	other := startStandalone(t, loopbackConfig(t))
-	nodes := startThreeNodes(t, nil)
-	waitConnected(t, nodes)
-	n := nodes[2]
-	n.stop(t)
-	n.cfg.Join = append(n.cfg.Join, other.Advertised())
-	log := new(clustertest.LogBuffer)
-	restarted := startNodeWithLogBuffer(t, n.cfg, log)
-	if f := restarted.waitFormed(t); f.ClusterID != nodes[0].identity.Get().ClusterID {
-		t.Errorf("formed %+v", f)
-	}
-	clustertest.Eventually(t, "a warning", func() bool { return log.Has("level=WARN") && log.Has("join="+other.Advertised()) })
-	nodes[2] = restarted
-	waitConnected(t, nodes)
-	if log.Has("join=" + nodes[0].Advertised()) {
-		t.Error("a member of the same cluster was logged as foreign")
-	}
+	runSimulated(t, func(t *testing.T) {
+		other := startStandalone(t, loopbackConfig(t))
+		nodes := startThreeNodes(t, nil)
+		waitConnected(t, nodes)
+		n := nodes[2]
+		n.stop(t)
+		n.cfg.Join = append(n.cfg.Join, other.Advertised())
+		log := new(clustertest.LogBuffer)
+		restarted := startNodeWithLogBuffer(t, n.cfg, log)
+		if f := restarted.waitFormed(t); f.ClusterID != nodes[0].identity.Get().ClusterID {
+			t.Errorf("formed %+v", f)
+		}
+		clustertest.Eventually(t, "a warning", func() bool { return log.Has("level=WARN") && log.Has("join="+other.Advertised()) })
+		nodes[2] = restarted
+		waitConnected(t, nodes)
+		if log.Has("join=" + nodes[0].Advertised()) {
+			t.Error("a member of the same cluster was logged as foreign")
+		}
+	})
 }
 
 func TestDiscoveryIgnoresOwnAddresses(t *testing.T) {
@@ -132,45 +139,49 @@ func TestDiscoveryIgnoresOwnAddresses(t *testing.T) {
 }
 
 func TestJoinRefusalIsFinal(t *testing.T) {
-	var request atomic.Pointer[member.Joiner]
-	first := startNode(t, loopbackConfig(t), func(c *Cluster) {
-		c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
-			request.Store(&joiner)
-			return &member.Refusal{Why: "it is too old"}
+	runSimulated(t, func(t *testing.T) {
+		var request atomic.Pointer[member.Joiner]
+		first := startNode(t, loopbackConfig(t), func(c *Cluster) {
+			c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
+				request.Store(&joiner)
+				return &member.Refusal{Why: "it is too old"}
+			})
 		})
+		first.waitFormed(t)
+		cfg := loopbackConfig(t)
+		cfg.Join, cfg.Level = []string{first.Advertised()}, 7
+		n := startNode(t, cfg, nil)
+		if got := n.joinError(t); !strings.Contains(got, "it is too old") {
+			t.Errorf("got %q", got)
+		}
+		if joiner := request.Load(); joiner.ID != n.id || joiner.Level != 7 {
+			t.Errorf("join request = %+v", joiner)
+		}
+		if f := n.identity.Get(); f.ClusterID != "" {
+			t.Errorf("the refused node belongs to cluster %s", f.ClusterID)
+		}
 	})
-	first.waitFormed(t)
-	cfg := loopbackConfig(t)
-	cfg.Join, cfg.Level = []string{first.Advertised()}, 7
-	n := startNode(t, cfg, nil)
-	if got := n.joinError(t); !strings.Contains(got, "it is too old") {
-		t.Errorf("got %q", got)
-	}
-	if joiner := request.Load(); joiner.ID != n.id || joiner.Level != 7 {
-		t.Errorf("join request = %+v", joiner)
-	}
-	if f := n.identity.Get(); f.ClusterID != "" {
-		t.Errorf("the refused node belongs to cluster %s", f.ClusterID)
-	}
 }
 
 func TestJoinFallsBackForOlderMember(t *testing.T) {
-	first := startNode(t, loopbackConfig(t), func(c *Cluster) {
-		c.handlers.On(rpc.KindAdmit, nil)
-		c.OnJoin(func(context.Context, member.Joiner) error { return nil })
+	runSimulated(t, func(t *testing.T) {
+		first := startNode(t, loopbackConfig(t), func(c *Cluster) {
+			c.handlers.On(rpc.KindAdmit, nil)
+			c.OnJoin(func(context.Context, member.Joiner) error { return nil })
+		})
+		first.waitFormed(t)
+		cfg := loopbackConfig(t)
+		cfg.Join, cfg.Level = []string{first.Advertised()}, 7
+		if f := startNode(t, cfg, nil).waitFormed(t); !f.Join {
+			t.Errorf("formation %+v", f)
+		}
 	})
-	first.waitFormed(t)
-	cfg := loopbackConfig(t)
-	cfg.Join, cfg.Level = []string{first.Advertised()}, 7
-	if f := startNode(t, cfg, nil).waitFormed(t); !f.Join {
-		t.Errorf("formation %+v", f)
-	}
 }
 
 // closingListener returns the address of a server that closes each connection without a response.
 func closingListener(t *testing.T) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := networkOf(t).Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -188,29 +199,31 @@ func closingListener(t *testing.T) string {
 }
 
 func TestJoinReportsWrongService(t *testing.T) {
-	wrongAddr := closingListener(t)
-	recognize := func(_ context.Context, addr string) string {
-		if addr == wrongAddr {
-			return "this is the wrong port"
+	runSimulated(t, func(t *testing.T) {
+		wrongAddr := closingListener(t)
+		recognize := func(_ context.Context, addr string) string {
+			if addr == wrongAddr {
+				return "this is the wrong port"
+			}
+			return ""
 		}
-		return ""
-	}
-	cfg := loopbackConfig(t)
-	cfg.Recognize = recognize
-	cfg.Join = []string{wrongAddr}
-	if got := startNode(t, cfg, nil).joinError(t); !strings.Contains(got, "this is the wrong port") {
-		t.Errorf("join error = %q", got)
-	}
+		cfg := loopbackConfig(t)
+		cfg.Recognize = recognize
+		cfg.Join = []string{wrongAddr}
+		if got := startNode(t, cfg, nil).joinError(t); !strings.Contains(got, "this is the wrong port") {
+			t.Errorf("join error = %q", got)
+		}
 
-	cfg = loopbackConfig(t)
-	cfg.Recognize = recognize
-	cfg.Join = []string{wrongAddr, unusedAddr(t)} // a node may still start there
-	log := new(clustertest.LogBuffer)
-	n := startNodeWithLogBuffer(t, cfg, log)
-	clustertest.Eventually(t, "a warning", func() bool { return log.Has("this is the wrong port") })
-	select {
-	case err := <-n.bootstrapper.Failed:
-		t.Errorf("the join failed: %v", err)
-	default:
-	}
+		cfg = loopbackConfig(t)
+		cfg.Recognize = recognize
+		cfg.Join = []string{wrongAddr, unusedAddr(t)} // a node may still start there
+		log := new(clustertest.LogBuffer)
+		n := startNodeWithLogBuffer(t, cfg, log)
+		clustertest.Eventually(t, "a warning", func() bool { return log.Has("this is the wrong port") })
+		select {
+		case err := <-n.bootstrapper.Failed:
+			t.Errorf("the join failed: %v", err)
+		default:
+		}
+	})
 }

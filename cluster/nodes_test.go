@@ -77,16 +77,21 @@ func appliedCount(m *journal) int {
 }
 
 func TestGroupsSurviveLeaderLoss(t *testing.T) {
-	t.Parallel() // mostly waits
 	for _, store := range []string{LogStoreWAL, LogStoreBolt} {
-		t.Run(store, func(t *testing.T) { checkLeaderLoss(t, store) })
+		t.Run(store, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) { checkLeaderLoss(t, store) })
+		})
 	}
 }
 
 func checkLeaderLoss(t *testing.T, store string) {
 	nodes := startThreeNodes(t, func(c *Config) { c.LogStore = store })
 	waitConnected(t, nodes)
-	const count, entries = 3, 1000
+	const count = 3
+	entries := 1000
+	if testing.Short() {
+		entries = 100
+	}
 	groups, machines := openGroups(t, nodes, count)
 	var work sync.WaitGroup
 	for i := range count {
@@ -116,130 +121,139 @@ func checkLeaderLoss(t *testing.T, store string) {
 }
 
 func TestFastFailoverAfterLeaderCrash(t *testing.T) {
-	const heartbeat = 15 * time.Second
-	nodes := startThreeNodes(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
-	waitConnected(t, nodes)
-	groups, _ := openGroups(t, nodes, 1)
-	oldLeader := waitForLeader(t, nodes, groups, 0)
-	commitEntries(t, groups[oldLeader][0], 1)
-	var survivors []*node
-	for _, n := range nodes {
-		if n != oldLeader {
-			survivors = append(survivors, n)
+	runSimulated(t, func(t *testing.T) {
+		const heartbeat = 15 * time.Second
+		nodes := startThreeNodes(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
+		waitConnected(t, nodes)
+		groups, _ := openGroups(t, nodes, 1)
+		oldLeader := waitForLeader(t, nodes, groups, 0)
+		commitEntries(t, groups[oldLeader][0], 1)
+		var survivors []*node
+		for _, n := range nodes {
+			if n != oldLeader {
+				survivors = append(survivors, n)
+			}
 		}
-	}
-	for _, n := range survivors {
-		clustertest.Eventually(t, "followers know their leader", func() bool { id, _, _ := groups[n][0].Leader(); return id == oldLeader.id })
-	}
-	begin := time.Now()
-	oldLeader.crash(t)
-	leader := waitForLeader(t, survivors, groups, 0)
-	took := time.Since(begin)
-	commitEntries(t, groups[leader][0], 1)
-	if took > heartbeat*3/4 { // a timeout-based failover takes at least this long
-		t.Errorf("the failover took %s", took)
-	}
-	t.Logf("a new leader after %s", took)
+		for _, n := range survivors {
+			clustertest.Eventually(t, "followers know their leader", func() bool { id, _, _ := groups[n][0].Leader(); return id == oldLeader.id })
+		}
+		begin := time.Now()
+		oldLeader.crash(t)
+		leader := waitForLeader(t, survivors, groups, 0)
+		took := time.Since(begin)
+		commitEntries(t, groups[leader][0], 1)
+		if took > heartbeat*3/4 { // a timeout-based failover takes at least this long
+			t.Errorf("the failover took %s", took)
+		}
+		t.Logf("a new leader after %s", took)
+	})
 }
 
 func TestLeaseEndsOnLeadershipTransfer(t *testing.T) {
-	nodes := startThreeNodes(t, nil)
-	waitConnected(t, nodes)
-	groups, _ := openGroups(t, nodes, 1)
-	oldLeader := waitForLeader(t, nodes, groups, 0)
-	target := nodes[0]
-	if target == oldLeader {
-		target = nodes[1]
-	}
-	commitEntries(t, groups[oldLeader][0], 1)
-	clustertest.Eventually(t, "the follower has caught up", func() bool { // a node that lost the first election may still be a candidate
-		g := groups[target][0]
-		return g.LastIndex() == groups[oldLeader][0].LastIndex() && g.Stats().State == raft.Follower.String()
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, nil)
+		waitConnected(t, nodes)
+		groups, _ := openGroups(t, nodes, 1)
+		oldLeader := waitForLeader(t, nodes, groups, 0)
+		target := nodes[0]
+		if target == oldLeader {
+			target = nodes[1]
+		}
+		commitEntries(t, groups[oldLeader][0], 1)
+		clustertest.Eventually(t, "the follower has caught up", func() bool { // a node that lost the first election may still be a candidate
+			g := groups[target][0]
+			return g.LastIndex() == groups[oldLeader][0].LastIndex() && g.Stats().State == raft.Follower.String()
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), clustertest.Timeout)
+		defer cancel()
+		if err := groups[oldLeader][0].TransferTo(ctx, target.id); err != nil {
+			t.Fatal(err)
+		}
+		if groups[oldLeader][0].Lease() {
+			t.Error("the old leader still has a lease")
+		}
+		if got := waitForLeader(t, nodes, groups, 0); got != target {
+			t.Errorf("%s leads, want %s", got.id, target.id)
+		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Timeout)
-	defer cancel()
-	if err := groups[oldLeader][0].TransferTo(ctx, target.id); err != nil {
-		t.Fatal(err)
-	}
-	if groups[oldLeader][0].Lease() {
-		t.Error("the old leader still has a lease")
-	}
-	if got := waitForLeader(t, nodes, groups, 0); got != target {
-		t.Errorf("%s leads, want %s", got.id, target.id)
-	}
 }
 
 func TestRequestForUnknownGroupFails(t *testing.T) {
-	t.Parallel() // mostly waits
-	nodes := startThreeNodes(t, nil)
-	waitConnected(t, nodes)
-	tr := nodes[0].newTransport(77, new(transport.Health), time.Time{}, nil)
-	defer tr.Close()
-	var r raft.RequestVoteResponse
-	err := tr.RequestVote("", raft.ServerAddress(nodes[1].id), &raft.RequestVoteRequest{Term: 1}, &r)
-	if err == nil || nodes[1].HasGroup(77) {
-		t.Errorf("got %v", err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, nil)
+		waitConnected(t, nodes)
+		tr := nodes[0].newTransport(77, new(transport.Health), time.Time{}, nil)
+		defer tr.Close()
+		var r raft.RequestVoteResponse
+		err := tr.RequestVote("", raft.ServerAddress(nodes[1].id), &raft.RequestVoteRequest{Term: 1}, &r)
+		if err == nil || nodes[1].HasGroup(77) {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 func TestRestartedNodeWithholdsVote(t *testing.T) {
-	nodes := startThreeNodes(t, func(c *Config) { c.HeartbeatTimeout = time.Minute })
-	waitConnected(t, nodes)
-	sender := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
-	defer sender.Close()
-	restarted := nodes[1].newTransport(7, new(transport.Health), time.Now(), nil)
-	defer restarted.Close()
-	var v raft.RequestVoteResponse
-	if err := sender.RequestVote("", raft.ServerAddress(nodes[1].id), &raft.RequestVoteRequest{Term: 9}, &v); err != nil || v.Granted || v.Term != 0 {
-		t.Errorf("got %+v, %v", v, err)
-	}
-	var p raft.RequestPreVoteResponse
-	if err := sender.RequestPreVote("", raft.ServerAddress(nodes[1].id), &raft.RequestPreVoteRequest{Term: 9}, &p); err != nil || p.Granted {
-		t.Errorf("got %+v, %v", p, err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, func(c *Config) { c.HeartbeatTimeout = time.Minute })
+		waitConnected(t, nodes)
+		sender := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
+		defer sender.Close()
+		restarted := nodes[1].newTransport(7, new(transport.Health), time.Now(), nil)
+		defer restarted.Close()
+		var v raft.RequestVoteResponse
+		if err := sender.RequestVote("", raft.ServerAddress(nodes[1].id), &raft.RequestVoteRequest{Term: 9}, &v); err != nil || v.Granted || v.Term != 0 {
+			t.Errorf("got %+v, %v", v, err)
+		}
+		var p raft.RequestPreVoteResponse
+		if err := sender.RequestPreVote("", raft.ServerAddress(nodes[1].id), &raft.RequestPreVoteRequest{Term: 9}, &p); err != nil || p.Granted {
+			t.Errorf("got %+v, %v", p, err)
+		}
+	})
 }
 
 func TestSnapshotStateTransfer(t *testing.T) {
-	t.Parallel() // mostly waits
-	nodes := startThreeNodes(t, nil)
-	waitConnected(t, nodes)
-	sender := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
-	defer sender.Close()
-	receiver := nodes[1].newTransport(7, new(transport.Health), time.Time{}, clustertest.Snapshots(t))
-	defer receiver.Close()
-	for _, size := range []int{0, 1, 256 << 10, 3*256<<10 + 17, 8 << 20} {
-		want := bytes.Repeat([]byte("snapshot"), size/8+1)[:size]
-		got := make(chan []byte, 1)
-		go func() {
-			rpc := <-receiver.Consumer()
-			var b bytes.Buffer
-			b.ReadFrom(rpc.Reader)
-			got <- b.Bytes()
-			rpc.Respond(&raft.InstallSnapshotResponse{Term: 3, Success: true}, nil)
-		}()
-		var r raft.InstallSnapshotResponse
-		q := &raft.InstallSnapshotRequest{Term: 3, LastLogIndex: 9, Size: int64(size)}
-		err := sender.InstallSnapshot("", raft.ServerAddress(nodes[1].id), q, &r, bytes.NewReader(want))
-		if err != nil || !r.Success || r.Term != 3 {
-			t.Fatalf("size %d: %+v, %v", size, r, err)
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, nil)
+		waitConnected(t, nodes)
+		sender := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
+		defer sender.Close()
+		receiver := nodes[1].newTransport(7, new(transport.Health), time.Time{}, clustertest.Snapshots(t))
+		defer receiver.Close()
+		for _, size := range []int{0, 1, 256 << 10, 3*256<<10 + 17, 8 << 20} {
+			want := bytes.Repeat([]byte("snapshot"), size/8+1)[:size]
+			got := make(chan []byte, 1)
+			go func() {
+				rpc := <-receiver.Consumer()
+				var b bytes.Buffer
+				b.ReadFrom(rpc.Reader)
+				got <- b.Bytes()
+				rpc.Respond(&raft.InstallSnapshotResponse{Term: 3, Success: true}, nil)
+			}()
+			var r raft.InstallSnapshotResponse
+			q := &raft.InstallSnapshotRequest{Term: 3, LastLogIndex: 9, Size: int64(size)}
+			err := sender.InstallSnapshot("", raft.ServerAddress(nodes[1].id), q, &r, bytes.NewReader(want))
+			if err != nil || !r.Success || r.Term != 3 {
+				t.Fatalf("size %d: %+v, %v", size, r, err)
+			}
+			if !bytes.Equal(<-got, want) {
+				t.Errorf("size %d: received wrong data", size)
+			}
 		}
-		if !bytes.Equal(<-got, want) {
-			t.Errorf("size %d: received wrong data", size)
-		}
-	}
+	})
 }
 
 func TestCanRemoveLeaderWithHealthyFollowers(t *testing.T) {
-	t.Parallel() // mostly waits
-	nodes := startThreeNodes(t, nil)
-	groups, _ := openGroups(t, nodes, 1)
-	leader := waitForLeader(t, nodes, groups, 0)
-	for _, n := range nodes {
-		clustertest.Eventually(t, "the leader can be removed", func() bool {
-			return n.CanRemove(t.Context(), groups[n][0].ID(), leader.id) == nil
-		})
-	}
-	if err := leader.CanRebuild(t.Context(), groups[leader][0].ID()); err == nil {
-		t.Error("CanRebuild succeeded without a leader on another node")
-	}
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, nil)
+		groups, _ := openGroups(t, nodes, 1)
+		leader := waitForLeader(t, nodes, groups, 0)
+		for _, n := range nodes {
+			clustertest.Eventually(t, "the leader can be removed", func() bool {
+				return n.CanRemove(t.Context(), groups[n][0].ID(), leader.id) == nil
+			})
+		}
+		if err := leader.CanRebuild(t.Context(), groups[leader][0].ID()); err == nil {
+			t.Error("CanRebuild succeeded without a leader on another node")
+		}
+	})
 }

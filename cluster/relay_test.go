@@ -25,36 +25,37 @@ func TestBrokenLinkIsRelayed(t *testing.T) {
 		{"silent, with a secret", linkBlackhole, clustertest.SecretA},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel() // mostly waits
-			nodes, links := startThreeWithFaultyLinks(t, func(cfg *Config) { cfg.Secret = c.secret })
-			a, b, third := nodes[0], nodes[1], nodes[2]
-			groups, machines := openGroups(t, nodes, 1)
-			commitEntries(t, groups[waitForLeader(t, nodes, groups, 0)][0], 10)
+			runSimulated(t, func(t *testing.T) {
+				nodes, links := startThreeWithFaultyLinks(t, func(cfg *Config) { cfg.Secret = c.secret })
+				a, b, third := nodes[0], nodes[1], nodes[2]
+				groups, machines := openGroups(t, nodes, 1)
+				commitEntries(t, groups[waitForLeader(t, nodes, groups, 0)][0], 10)
 
-			links.setState(a, b, c.state)
-			begin := time.Now()
-			waitFrameDelivered(t, a, b)
-			waitFrameDelivered(t, b, a)
-			t.Logf("frames go both ways after %s", time.Since(begin))
-			waitCallSucceeds(t, a, b)
-			waitCallSucceeds(t, b, a)
-			t.Logf("calls succeed after %s", time.Since(begin))
-			commitEntries(t, groups[waitForLeader(t, nodes, groups, 0)][0], 10)
-			clustertest.Eventually(t, "all replicas have the entries", func() bool {
-				return appliedCount(machines[a][0]) == 20 && appliedCount(machines[b][0]) == 20 && appliedCount(machines[third][0]) == 20
-			})
-			t.Logf("all replicas have the entries after %s", time.Since(begin))
-			if a.Stats().Relayed+b.Stats().Relayed == 0 || third.Stats().Relaying == 0 {
-				t.Errorf("relayed connections = %d and %d, the third node relays %d", a.Stats().Relayed, b.Stats().Relayed, third.Stats().Relaying)
-			}
+				links.setState(a, b, c.state)
+				begin := time.Now()
+				waitFrameDelivered(t, a, b)
+				waitFrameDelivered(t, b, a)
+				t.Logf("frames go both ways after %s", time.Since(begin))
+				waitCallSucceeds(t, a, b)
+				waitCallSucceeds(t, b, a)
+				t.Logf("calls succeed after %s", time.Since(begin))
+				commitEntries(t, groups[waitForLeader(t, nodes, groups, 0)][0], 10)
+				clustertest.Eventually(t, "all replicas have the entries", func() bool {
+					return appliedCount(machines[a][0]) == 20 && appliedCount(machines[b][0]) == 20 && appliedCount(machines[third][0]) == 20
+				})
+				t.Logf("all replicas have the entries after %s", time.Since(begin))
+				if a.Stats().Relayed+b.Stats().Relayed == 0 || third.Stats().Relaying == 0 {
+					t.Errorf("relayed connections = %d and %d, the third node relays %d", a.Stats().Relayed, b.Stats().Relayed, third.Stats().Relaying)
+				}
 
-			links.setState(a, b, linkUp)
-			clustertest.Eventually(t, "all connections are direct again", func() bool {
-				return a.Stats().Relayed+b.Stats().Relayed+third.Stats().Relaying == 0
+				links.setState(a, b, linkUp)
+				clustertest.Eventually(t, "all connections are direct again", func() bool {
+					return a.Stats().Relayed+b.Stats().Relayed+third.Stats().Relaying == 0
+				})
+				waitConnected(t, nodes)
+				waitFrameDelivered(t, a, b)
+				waitFrameDelivered(t, b, a)
 			})
-			waitConnected(t, nodes)
-			waitFrameDelivered(t, a, b)
-			waitFrameDelivered(t, b, a)
 		})
 	}
 }

@@ -41,19 +41,20 @@ func TestGarbageAfterValidHello(t *testing.T) {
 }
 
 func TestClusterFormsOverTLS(t *testing.T) {
-	t.Parallel() // mostly waits
-	nodes := startThreeNodes(t, func(c *Config) { c.Secret = clustertest.SecretA })
-	waitConnected(t, nodes)
-	big := bytes.Repeat([]byte("x"), 3<<20)
-	nodes[0].Send(nodes[1].id, slices.Clone(big))
-	clustertest.Eventually(t, "a frame over TLS", func() bool { return nodes[1].rec.frameCount(nodes[0].id) == 1 })
-	nodes[1].rec.mu.Lock()
-	if !bytes.Equal(nodes[1].rec.frames[nodes[0].id][0], big) {
-		t.Error("the frame was corrupted")
-	}
-	nodes[1].rec.mu.Unlock()
-	groups, _ := openGroups(t, nodes, 1)
-	commitEntries(t, groups[waitForLeader(t, nodes, groups, 0)][0], 100)
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, func(c *Config) { c.Secret = clustertest.SecretA })
+		waitConnected(t, nodes)
+		big := bytes.Repeat([]byte("x"), 3<<20)
+		nodes[0].Send(nodes[1].id, slices.Clone(big))
+		clustertest.Eventually(t, "a frame over TLS", func() bool { return nodes[1].rec.frameCount(nodes[0].id) == 1 })
+		nodes[1].rec.mu.Lock()
+		if !bytes.Equal(nodes[1].rec.frames[nodes[0].id][0], big) {
+			t.Error("the frame was corrupted")
+		}
+		nodes[1].rec.mu.Unlock()
+		groups, _ := openGroups(t, nodes, 1)
+		commitEntries(t, groups[waitForLeader(t, nodes, groups, 0)][0], 100)
+	})
 }
 
 func TestSecretMismatchLoggedOnBothSides(t *testing.T) {
@@ -68,24 +69,26 @@ func TestSecretMismatchLoggedOnBothSides(t *testing.T) {
 		{"only the client has a secret", clustertest.SecretA, nil, "secret mismatch", "uses a cluster secret"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			cfg := loopbackConfig(t)
-			cfg.Secret = c.serverSecret
-			serverLog := new(clustertest.LogBuffer)
-			server := startNodeWithLogBuffer(t, cfg, serverLog)
-			server.waitFormed(t)
-			cfg = loopbackConfig(t)
-			cfg.Secret, cfg.Join = c.clientSecret, []string{server.Advertised()}
-			clientLog := new(clustertest.LogBuffer)
-			client := startNodeWithLogBuffer(t, cfg, clientLog)
-			clustertest.Eventually(t, "both nodes log the mismatch", func() bool { return clientLog.Has(c.clientLog) && serverLog.Has(c.serverLog) })
-			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-			defer cancel()
-			if _, err := client.WaitFormed(ctx); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("WaitFormed = %v, want a timeout", err)
-			}
-			if len(client.Members()) != 1 || len(server.Members()) != 1 {
-				t.Error("the nodes see each other")
-			}
+			runSimulated(t, func(t *testing.T) {
+				cfg := loopbackConfig(t)
+				cfg.Secret = c.serverSecret
+				serverLog := new(clustertest.LogBuffer)
+				server := startNodeWithLogBuffer(t, cfg, serverLog)
+				server.waitFormed(t)
+				cfg = loopbackConfig(t)
+				cfg.Secret, cfg.Join = c.clientSecret, []string{server.Advertised()}
+				clientLog := new(clustertest.LogBuffer)
+				client := startNodeWithLogBuffer(t, cfg, clientLog)
+				clustertest.Eventually(t, "both nodes log the mismatch", func() bool { return clientLog.Has(c.clientLog) && serverLog.Has(c.serverLog) })
+				ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+				defer cancel()
+				if _, err := client.WaitFormed(ctx); !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("WaitFormed = %v, want a timeout", err)
+				}
+				if len(client.Members()) != 1 || len(server.Members()) != 1 {
+					t.Error("the nodes see each other")
+				}
+			})
 		})
 	}
 }

@@ -73,76 +73,80 @@ func startGatedGroup(t *testing.T) (leader *node, nodes []*node, groups map[*nod
 func (n *node) disk() *gatedDisk { return n.cfg.Files.(*gatedDisk) }
 
 func TestFollowerWritesDuringLeaderSync(t *testing.T) {
-	t.Parallel() // mostly waits
-	leader, nodes, groups, _ := startGatedGroup(t)
-	g := groups[leader]
-	release := sync.OnceFunc(leader.disk().blockSyncs())
-	defer release() // otherwise a failure would block the shutdown
-	next := g.LastIndex() + 1
-	result := make(chan error, 1)
-	g.Propose([]byte("x"), func(_ any, err error) { result <- err })
-	clustertest.Eventually(t, "the follower that is not spare has the entry", func() bool {
-		return slices.ContainsFunc(nodes, func(n *node) bool { return n != leader && groups[n].LastIndex() == next })
+	runSimulated(t, func(t *testing.T) {
+		leader, nodes, groups, _ := startGatedGroup(t)
+		g := groups[leader]
+		release := sync.OnceFunc(leader.disk().blockSyncs())
+		defer release() // otherwise a failure would block the shutdown
+		next := g.LastIndex() + 1
+		result := make(chan error, 1)
+		g.Propose([]byte("x"), func(_ any, err error) { result <- err })
+		clustertest.Eventually(t, "the follower that is not spare has the entry", func() bool {
+			return slices.ContainsFunc(nodes, func(n *node) bool { return n != leader && groups[n].LastIndex() == next })
+		})
+		if got := g.CommitIndex(); got >= next || len(result) > 0 {
+			t.Errorf("commit index = %d; entry %d must not commit before the leader has synced it", got, next)
+		}
+		release()
+		clustertest.Must(t, <-result)
 	})
-	if got := g.CommitIndex(); got >= next || len(result) > 0 {
-		t.Errorf("commit index = %d; entry %d must not commit before the leader has synced it", got, next)
-	}
-	release()
-	clustertest.Must(t, <-result)
 }
 
 // The replicas must converge even though the entry was sent ahead to a follower before the leader's write
 // failed.
 func TestReplicasAgreeAfterLeaderWriteFailure(t *testing.T) {
-	t.Parallel() // mostly waits
-	leader, nodes, groups, journals := startGatedGroup(t)
-	leader.disk().full.Store(true)
-	if _, err := proposeTo(groups[leader], "refused"); err == nil {
-		t.Error("an entry was committed although the leader failed to write it")
-	}
-	leader.disk().full.Store(false)
-	clustertest.Eventually(t, "a proposal succeeds", func() bool {
-		return slices.ContainsFunc(nodes, func(n *node) bool {
-			_, err := proposeTo(groups[n], "after")
-			return err == nil
+	runSimulated(t, func(t *testing.T) {
+		leader, nodes, groups, journals := startGatedGroup(t)
+		leader.disk().full.Store(true)
+		if _, err := proposeTo(groups[leader], "refused"); err == nil {
+			t.Error("an entry was committed although the leader failed to write it")
+		}
+		leader.disk().full.Store(false)
+		clustertest.Eventually(t, "a proposal succeeds", func() bool {
+			return slices.ContainsFunc(nodes, func(n *node) bool {
+				_, err := proposeTo(groups[n], "after")
+				return err == nil
+			})
 		})
-	})
-	clustertest.Eventually(t, "all replicas have the same entries", func() bool {
-		first, _ := journals[nodes[0]].Read()
-		return slices.Contains(first, "after") && !slices.ContainsFunc(nodes, func(n *node) bool {
-			entries, _ := journals[n].Read()
-			return !slices.Equal(entries, first)
+		clustertest.Eventually(t, "all replicas have the same entries", func() bool {
+			first, _ := journals[nodes[0]].Read()
+			return slices.Contains(first, "after") && !slices.ContainsFunc(nodes, func(n *node) bool {
+				entries, _ := journals[n].Read()
+				return !slices.Equal(entries, first)
+			})
 		})
 	})
 }
 
 func TestEntryResentAfterConnectionLoss(t *testing.T) {
-	t.Parallel() // mostly waits
-	leader, nodes, groups, _ := startGatedGroup(t)
-	var releases []func()
-	for _, n := range nodes {
-		releases = append(releases, n.disk().blockSyncs())
-	}
-	result := make(chan error, 1)
-	groups[leader].Propose([]byte("x"), func(_ any, err error) { result <- err })
-	for i, n := range nodes {
-		if n != leader {
-			leader.client.Disconnect(n.id)
+	runSimulated(t, func(t *testing.T) {
+		leader, nodes, groups, _ := startGatedGroup(t)
+		var releases []func()
+		for _, n := range nodes {
+			releases = append(releases, n.disk().blockSyncs())
 		}
-		releases[i]()
-	}
-	clustertest.Must(t, <-result)
+		result := make(chan error, 1)
+		groups[leader].Propose([]byte("x"), func(_ any, err error) { result <- err })
+		for i, n := range nodes {
+			if n != leader {
+				leader.client.Disconnect(n.id)
+			}
+			releases[i]()
+		}
+		clustertest.Must(t, <-result)
+	})
 }
 
 // One of the two followers is spare, so blocking each in turn covers both the spare and the needed follower.
 func TestCommitsContinueWhenEitherFollowerDiskHangs(t *testing.T) {
-	t.Parallel() // mostly waits
-	leader, nodes, groups, _ := startGatedGroup(t)
-	for _, n := range slices.Concat(nodes, nodes) {
-		if n != leader {
-			release := n.disk().blockSyncs()
-			commitEntries(t, groups[leader], 3)
-			release()
+	runSimulated(t, func(t *testing.T) {
+		leader, nodes, groups, _ := startGatedGroup(t)
+		for _, n := range slices.Concat(nodes, nodes) {
+			if n != leader {
+				release := n.disk().blockSyncs()
+				commitEntries(t, groups[leader], 3)
+				release()
+			}
 		}
-	}
+	})
 }

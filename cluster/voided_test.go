@@ -51,23 +51,23 @@ func startLongPromiseGroup(t *testing.T) (nodes []*node, promiseDuration time.Du
 }
 
 func TestFullRestartSkipsPromiseWait(t *testing.T) {
-	t.Parallel() // mostly waits
-	nodes, promiseDuration := startLongPromiseGroup(t)
-	begin := time.Now()
-	nodes, groups := restartAll(t, nodes, len(nodes), noTamper)
-	l := waitForLeader(t, nodes, groups, 0)
-	if took := time.Since(begin); took >= promiseDuration {
-		t.Errorf("election took %s, want less than the promise duration %s", took, promiseDuration)
-	}
-	// The election must still wait for a margin, because an old leader may have checked its lease just before
-	// it confirmed the invalidation.
-	if last, _ := l.priorLeases.confirmedBy(nil); time.Since(last) < transport.FractionOf(l.cfg.HeartbeatTimeout, transport.PromiseFraction-transport.LeaseFraction) {
-		t.Errorf("a leader was elected only %s after the last confirmation", time.Since(last))
-	}
+	runSimulated(t, func(t *testing.T) {
+		nodes, promiseDuration := startLongPromiseGroup(t)
+		begin := time.Now()
+		nodes, groups := restartAll(t, nodes, len(nodes), noTamper)
+		l := waitForLeader(t, nodes, groups, 0)
+		if took := time.Since(begin); took >= promiseDuration {
+			t.Errorf("election took %s, want less than the promise duration %s", took, promiseDuration)
+		}
+		// The election must still wait for a margin, because an old leader may have checked its lease just before
+		// it confirmed the invalidation.
+		if last, _ := l.priorLeases.confirmedBy(nil); time.Since(last) < transport.FractionOf(l.cfg.HeartbeatTimeout, transport.PromiseFraction-transport.LeaseFraction) {
+			t.Errorf("a leader was elected only %s after the last confirmation", time.Since(last))
+		}
+	})
 }
 
 func TestVotesWithheldWhilePriorLeasePossible(t *testing.T) {
-	t.Parallel() // mostly waits
 	for _, c := range []struct {
 		name     string
 		restarts int
@@ -82,48 +82,54 @@ func TestVotesWithheldWhilePriorLeasePossible(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			nodes, _ := startLongPromiseGroup(t)
-			nodes, groups := restartAll(t, nodes, c.restarts, c.tamper)
-			for i, n := range nodes {
-				other := nodes[(i+1)%len(nodes)].id
-				clustertest.Eventually(t, "the other nodes confirm the invalidation", func() bool {
-					return !slices.ContainsFunc(nodes, func(o *node) bool {
-						_, confirmed := n.priorLeases.confirmedBy([]string{o.id})
-						return o != n && !confirmed
+			runSimulated(t, func(t *testing.T) {
+				nodes, _ := startLongPromiseGroup(t)
+				nodes, groups := restartAll(t, nodes, c.restarts, c.tamper)
+				for i, n := range nodes {
+					other := nodes[(i+1)%len(nodes)].id
+					clustertest.Eventually(t, "the other nodes confirm the invalidation", func() bool {
+						return !slices.ContainsFunc(nodes, func(o *node) bool {
+							_, confirmed := n.priorLeases.confirmedBy([]string{o.id})
+							return o != n && !confirmed
+						})
 					})
-				})
-				remaining := n.groups.transport(groups[n][0].ID()).Votes.Remaining(other)
-				if remaining <= transport.FractionOf(n.cfg.HeartbeatTimeout, transport.PromiseFraction-transport.LeaseFraction) { // only this margin would remain if the prior leases had been released
-					t.Errorf("%s may vote in %s, want the full promise", n.id, remaining)
+					remaining := n.groups.transport(groups[n][0].ID()).Votes.Remaining(other)
+					if remaining <= transport.FractionOf(n.cfg.HeartbeatTimeout, transport.PromiseFraction-transport.LeaseFraction) { // only this margin would remain if the prior leases had been released
+						t.Errorf("%s may vote in %s, want the full promise", n.id, remaining)
+					}
 				}
-			}
+			})
 		})
 	}
 }
 
 func TestInvalidateAcksAppliesToAllGroups(t *testing.T) {
-	nodes := startThreeNodes(t, nil)
-	waitConnected(t, nodes)
-	openGroups(t, nodes, 2)
-	from, to := nodes[0], nodes[1]
-	begin := time.Now()
-	if _, err := from.Call(t.Context(), to.id, rpc.KindInvalidateAcks, nil); err != nil {
-		t.Fatal(err)
-	}
-	for _, tr := range to.groups.allTransports() {
-		if tr.AcksInvalidatedAt(from.id).Before(begin) {
-			t.Errorf("group %d: acks were not invalidated", tr.Group)
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodes(t, nil)
+		waitConnected(t, nodes)
+		openGroups(t, nodes, 2)
+		from, to := nodes[0], nodes[1]
+		clustertest.Pause(time.Millisecond) // so that any earlier invalidation is before begin
+		begin := time.Now()
+		if _, err := from.Call(t.Context(), to.id, rpc.KindInvalidateAcks, nil); err != nil {
+			t.Fatal(err)
 		}
-	}
+		for _, tr := range to.groups.allTransports() {
+			if tr.AcksInvalidatedAt(from.id).Before(begin) {
+				t.Errorf("group %d: acks were not invalidated", tr.Group)
+			}
+		}
+	})
 }
 
 func TestOlderBuildDoesNotConfirmInvalidation(t *testing.T) {
-	nodes := startThreeNodesWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindInvalidateAcks, nil) })
-	waitConnected(t, nodes)
-	n, olderID := nodes[0], nodes[1].id
-	n.priorLeases.requestInvalidation(t.Context(), olderID)
-	if _, confirmed := n.priorLeases.confirmedBy([]string{olderID}); confirmed {
-		t.Error("an unknown-call error counted as a confirmation")
-	}
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeNodesWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindInvalidateAcks, nil) })
+		waitConnected(t, nodes)
+		n, olderID := nodes[0], nodes[1].id
+		n.priorLeases.requestInvalidation(t.Context(), olderID)
+		if _, confirmed := n.priorLeases.confirmedBy([]string{olderID}); confirmed {
+			t.Error("an unknown-call error counted as a confirmation")
+		}
+	})
 }

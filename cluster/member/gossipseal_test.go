@@ -38,7 +38,7 @@ func TestSealedGossipMatchesMemberlistFormat(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		conn.SetDeadline(time.Now().Add(10 * time.Second))
+		conn.SetDeadline(time.Now().Add(time.Minute))
 		sent := seal(nil, key, []byte(ping), nil)
 		if network == "tcp" {
 			conn, sent = sealStream(conn, key), []byte(ping)

@@ -28,6 +28,11 @@ func (admitAllGate) OnHandshake(Peer)                     {}
 // openPort opens the port of a cluster member that discards all input.
 func openPort(t *testing.T) *Port {
 	t.Helper()
+	return openPortOn(t, System{}, "127.0.0.1:0")
+}
+
+func openPortOn(t *testing.T, network Network, addr string) *Port {
+	t.Helper()
 	id, err := identity.Open(t.TempDir())
 	clustertest.Must(t, err)
 	t.Cleanup(func() { clustertest.Must(t, id.Close()) })
@@ -35,7 +40,7 @@ func openPort(t *testing.T) *Port {
 		f.ClusterID = clustertest.ClusterA
 		return true
 	}))
-	m, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, admitAllGate{}, func(err error) { t.Errorf("fatal: %v", err) }, clustertest.Log(t))
+	m, err := Listen(t.Context(), network, addr, id, nil, admitAllGate{}, func(err error) { t.Errorf("fatal: %v", err) }, clustertest.Log(t))
 	clustertest.Must(t, err)
 	m.OnHello = func(string, string) {}
 	for r := range m.Accept {

@@ -1,7 +1,6 @@
 package port
 
 import (
-	"net"
 	"testing"
 	"time"
 
@@ -11,37 +10,31 @@ import (
 // A restarted node is admitted after a bounded delay, regardless of the state of its previous process's
 // address.
 func TestRestartedNodeAdmittedQuickly(t *testing.T) {
-	silentListener, err := net.Listen("tcp", "127.0.0.1:0")
-	clustertest.Must(t, err)
-	defer silentListener.Close()
-	closedListener, err := net.Listen("tcp", "127.0.0.1:0")
-	clustertest.Must(t, err)
-	closedListener.Close()
-	restartedPort := openPort(t)
-	for _, c := range []struct{ name, oldAddr string }{
-		{"the same address", restartedPort.Addr().String()},
-		{"old address refuses", closedListener.Addr().String()},
-		{"old address is silent", silentListener.Addr().String()},
-	} {
-		m := openPort(t)
-		id := restartedPort.id.Get().ID
-		const limit, attempts = probeTimeout + probeConnectTimeout, 10
-		fastest := time.Hour // a busy machine delays some attempts
-		for i := 0; i < attempts && fastest > limit; i++ {
-			m.incarnations.set(id, peerProcess{restartedPort.OwnIncarnation() ^ 1, c.oldAddr})
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		const newAddr, refusingAddr, silentAddr = "192.0.2.1:1", "192.0.2.2:1", "192.0.2.3:1"
+		network := pipeNetwork{}
+		_, err := network.Listen(t.Context(), silentAddr)
+		clustertest.Must(t, err)
+		restartedPort, m := openPortOn(t, network, newAddr), openPortOn(t, network, "192.0.2.4:1")
+		id, incarnation := restartedPort.id.Get().ID, restartedPort.OwnIncarnation()
+		for _, c := range []struct{ name, oldAddr string }{
+			{"the same address", newAddr},
+			{"old address refuses", refusingAddr},
+			{"old address is silent", silentAddr},
+		} {
+			m.incarnations.set(id, peerProcess{incarnation + 1, c.oldAddr})
 			begin := time.Now()
-			if err := m.checkIncarnation(t.Context(), id, restartedPort.OwnIncarnation(), restartedPort.Addr().String()); err != nil {
+			if err := m.checkIncarnation(t.Context(), id, incarnation, newAddr); err != nil {
 				t.Errorf("%s: %v", c.name, err)
 			}
-			fastest = min(fastest, time.Since(begin))
+			if took := time.Since(begin); took > probeTimeout+probeConnectTimeout {
+				t.Errorf("%s: the check took %s", c.name, took)
+			}
+			if got := m.incarnations.get(id); got != (peerProcess{incarnation, newAddr}) {
+				t.Errorf("%s: recorded process = %+v", c.name, got)
+			}
 		}
-		if fastest > limit {
-			t.Errorf("%s: the fastest attempt took %s", c.name, fastest)
-		}
-		if got := m.incarnations.get(id); got != (peerProcess{restartedPort.OwnIncarnation(), restartedPort.Addr().String()}) {
-			t.Errorf("%s: recorded process = %+v", c.name, got)
-		}
-	}
+	})
 }
 
 func TestDuplicateReportsMustPersist(t *testing.T) {

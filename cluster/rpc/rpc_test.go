@@ -6,27 +6,25 @@ import (
 	"errors"
 	"io"
 	"net"
-	"runtime"
 	"strings"
 	"testing"
 
 	"warren/cluster/clustertest"
 	"warren/cluster/port"
 	"warren/cluster/wire"
+	"warren/internal/costtest"
 )
 
 func TestTruncatedBodyNotPreallocated(t *testing.T) {
 	head := []byte{0x03, 0xff, 0xff, 0xff, TypeAppend}
 	head = append(head, make([]byte, HeadBytes-len(head))...)
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	_, _, err := Read(bytes.NewReader(append(head, 1, 2, 3)), dataBytesMax)
-	runtime.ReadMemStats(&after)
+	var err error
+	allocated := costtest.AllocatedBytes(func() { _, _, err = Read(bytes.NewReader(append(head, 1, 2, 3)), dataBytesMax) })
 	if !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("got %v", err)
 	}
-	if n := after.TotalAlloc - before.TotalAlloc; n > 4*growStepBytes {
-		t.Errorf("allocated %d bytes for a body of 3", n)
+	if allocated > 4*growStepBytes { // the head announces 64 MiB
+		t.Errorf("allocated %d bytes for a body of 3", allocated)
 	}
 	if _, _, err := Read(bytes.NewReader(head), ControlBytesMax); !errors.Is(err, wire.ErrTooLong) {
 		t.Errorf("got %v, want ErrTooLong", err)

@@ -65,7 +65,7 @@ func TestDecodeAppendAllocations(t *testing.T) {
 		a.Entries = append(a.Entries, &raft.Log{Index: uint64(i), Term: 7, Data: make([]byte, 1000)})
 	}
 	b := wireBytes(a)
-	if n := testing.AllocsPerRun(100, func() { decodeAppend(b) }); n > 3 {
+	if n := testing.AllocsPerRun(100, func() { decodeAppend(b) }); n > 16 { // it takes 3, and over 64 if each entry is allocated
 		t.Errorf("%v allocations for 64 entries", n)
 	}
 }

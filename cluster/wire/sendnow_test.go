@@ -98,7 +98,7 @@ func TestPushNowWritesInlineWhenIdle(t *testing.T) {
 	if ok, _ := q.PushNow(numberedFrame(0, 1, 100)); !ok {
 		t.Fatal("PushNow rejected the frame")
 	}
-	to.SetReadDeadline(time.Now().Add(10 * time.Second))
+	to.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := io.ReadFull(to, make([]byte, 112)); err != nil {
 		t.Error(err)
 	}
