@@ -61,23 +61,27 @@ func TestSecretNotEnforcedOnStaleMetadata(t *testing.T) {
 }
 
 func TestStatusWarnsOfMissingSecret(t *testing.T) {
-	n := startWith(t, singleNodeConfig(t, "one"), func(n *Node) { n.cfg.ClusterListen = ":25672" }).awaitReady() // the port itself stays on loopback
-	if got := statusWarnings(t, n); !strings.Contains(got, "the cluster port :25672 has no secret") {
-		t.Errorf("status warnings = %q, want one about the missing secret", got)
-	}
-	if got := n.reporter.OwnFigures().Warnings; len(got) != 1 {
-		t.Errorf("node info warnings = %q, want one", got)
-	}
+	runSimulated(t, func(t *testing.T) {
+		n := startWith(t, singleNodeConfig(t, "one"), func(n *Node) { n.cfg.ClusterListen = ":25672" }).awaitReady() // the port itself stays on loopback
+		if got := statusWarnings(t, n); !strings.Contains(got, "the cluster port :25672 has no secret") {
+			t.Errorf("status warnings = %q, want one about the missing secret", got)
+		}
+		if got := n.reporter.OwnFigures().Warnings; len(got) != 1 {
+			t.Errorf("node info warnings = %q, want one", got)
+		}
+	})
 }
 
 func TestAllowJoinRejectsInvalidHost(t *testing.T) {
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	for _, host := range []string{"", "10.0.0.7:25672", "10.0.0.0/8"} {
-		if err := n.members.AllowJoin(t.Context(), host); err == nil {
-			t.Errorf("AllowJoin(%q) succeeded, want an error", host)
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		for _, host := range []string{"", "10.0.0.7:25672", "10.0.0.0/8"} {
+			if err := n.members.AllowJoin(t.Context(), host); err == nil {
+				t.Errorf("AllowJoin(%q) succeeded, want an error", host)
+			}
 		}
-	}
-	if err := n.members.AllowJoin(t.Context(), "192.0.2.7"); err != nil {
-		t.Error(err)
-	}
+		if err := n.members.AllowJoin(t.Context(), "192.0.2.7"); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -32,72 +32,73 @@ func (r *testNode) awaitAge(what string, hours int64, lowerBound bool) {
 }
 
 func TestOldestMessageAgeIsExactOrLowerBound(t *testing.T) {
-	t.Parallel() // mostly waiting
-	var offset atomic.Int64
-	configure := func(c Config) Config {
-		c.Groups, c.MoveReplicasAfter = 2, 0
-		c.Tuning.ClockOffset = func() time.Duration { return time.Duration(offset.Load()) }
-		return c
-	}
-	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
-	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
-	await(t, "three voters", func() bool {
-		return len(voters(t, nodes, 0)) == 3 && len(voters(t, nodes, 1)) == 3 && len(voters(t, nodes, 2)) == 3
-	})
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+	runSimulated(t, func(t *testing.T) {
+		var offset atomic.Int64
+		configure := func(c Config) Config {
+			c.Groups, c.MoveReplicasAfter = 2, 0
+			c.Tuning.ClockOffset = func() time.Duration { return time.Duration(offset.Load()) }
+			return c
 		}
-	}
-	ch := one.channel()
-	_, err := ch.QueueDeclare("q", true, false, false, false, amqp091.Table{"x-max-priority": 5})
-	must(err)
-	declare(t, ch, "empty")
-	for priority := range uint8(3) { // the messages end up 3, 2 and 1 hours old
-		d, err := ch.PublishWithDeferredConfirm("", "q", true, false, amqp091.Publishing{Priority: priority, Timestamp: time.Unix(1, 0)})
+		one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+		nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
+		await(t, "three voters", func() bool {
+			return len(voters(t, nodes, 0)) == 3 && len(voters(t, nodes, 1)) == 3 && len(voters(t, nodes, 2)) == 3
+		})
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		ch := one.channel()
+		_, err := ch.QueueDeclare("q", true, false, false, false, amqp091.Table{"x-max-priority": 5})
 		must(err)
-		d.Wait()
+		declare(t, ch, "empty")
+		for priority := range uint8(3) { // the messages end up 3, 2 and 1 hours old
+			d, err := ch.PublishWithDeferredConfirm("", "q", true, false, amqp091.Publishing{Priority: priority, Timestamp: time.Unix(1, 0)})
+			must(err)
+			d.Wait()
+			offset.Add(int64(time.Hour + time.Second))
+		}
+		one.awaitAge("the age of the message with the lowest priority", 3, false)
+
+		var oldest amqp091.Delivery
+		for range 3 {
+			oldest, _, err = ch.Get("q", false)
+			must(err)
+		}
+		one.awaitAge("the age of an unacknowledged message", 3, false)
+		must(oldest.Ack(false))
+		must(ch.Close())
+		one.awaitAge("the age of a requeued message", 2, false)
+
+		await(t, "the move to finish", func() bool {
+			_, err := one.runCtl("move_queue", nil, "q")
+			return err == nil
+		})
 		offset.Add(int64(time.Hour + time.Second))
-	}
-	one.awaitAge("the age of the message with the lowest priority", 3, false)
+		one.awaitAge("a lower bound after a move", 1, true)
+		await(t, "list_queues to report the same age", func() bool {
+			var rows []json.RawMessage // the empty queue has strings in these columns
+			var q queueAge
+			out, err := one.runCtl("list_queues", map[string]string{"formatter": "json"}, "name", "oldest_message_age", "oldest_message_age_lower_bound")
+			must(err)
+			must(json.Unmarshal([]byte(out), &rows))
+			return json.Unmarshal(rows[1], &q) == nil && q.matches(1, true)
+		})
 
-	var oldest amqp091.Delivery
-	for range 3 {
-		oldest, _, err = ch.Get("q", false)
+		ch = one.channel()
+		_, err = ch.QueuePurge("q", false)
 		must(err)
-	}
-	one.awaitAge("the age of an unacknowledged message", 3, false)
-	must(oldest.Ack(false))
-	must(ch.Close())
-	one.awaitAge("the age of a requeued message", 2, false)
-
-	await(t, "the move to finish", func() bool {
-		_, err := one.runCtl("move_queue", nil, "q")
-		return err == nil
+		publish(t, ch, "q", "m")
+		offset.Add(int64(2*time.Hour + time.Second))
+		leaderIndex := -1
+		await(t, "a leader", func() bool {
+			leader := one.source.API.Queues.Leader(one.broker.View().Queue("/", "q"))
+			leaderIndex = slices.IndexFunc(nodes, func(n *testNode) bool { return n.cluster.ID() == string(leader) })
+			return leaderIndex >= 0
+		})
+		nodes[leaderIndex].stop()
+		nodes[(leaderIndex+1)%3].awaitAge("the exact age after a failover", 2, false)
 	})
-	offset.Add(int64(time.Hour + time.Second))
-	one.awaitAge("a lower bound after a move", 1, true)
-	await(t, "list_queues to report the same age", func() bool {
-		var rows []json.RawMessage // the empty queue has strings in these columns
-		var q queueAge
-		out, err := one.runCtl("list_queues", map[string]string{"formatter": "json"}, "name", "oldest_message_age", "oldest_message_age_lower_bound")
-		must(err)
-		must(json.Unmarshal([]byte(out), &rows))
-		return json.Unmarshal(rows[1], &q) == nil && q.matches(1, true)
-	})
-
-	ch = one.channel()
-	_, err = ch.QueuePurge("q", false)
-	must(err)
-	publish(t, ch, "q", "m")
-	offset.Add(int64(2*time.Hour + time.Second))
-	leaderIndex := -1
-	await(t, "a leader", func() bool {
-		leader := one.source.API.Queues.Leader(one.broker.View().Queue("/", "q"))
-		leaderIndex = slices.IndexFunc(nodes, func(n *testNode) bool { return n.cluster.ID() == string(leader) })
-		return leaderIndex >= 0
-	})
-	nodes[leaderIndex].stop()
-	nodes[(leaderIndex+1)%3].awaitAge("the exact age after a failover", 2, false)
 }

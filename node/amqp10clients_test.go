@@ -139,29 +139,32 @@ func TestAMQP10ClientIsListedAndClosedThroughAnotherNode(t *testing.T) {
 }
 
 func TestAMQP10LimitsAndPermissionsAreEnforcedAndAudited(t *testing.T) {
-	var trail logBuffer
-	cfg := singleNodeConfig(t, "one")
-	cfg.Audit, cfg.ConnectionMax, cfg.NodeChannelMax = &trail, 1, 1
-	n := start(t, cfg).awaitReady()
-	n.addUserWithAllPermissions(meta.UserPut{Name: "bob", PasswordHash: meta.HashPassword([4]byte{1}, "bob")})
-	n.api("guest").Do(t, "PUT", "/api/queues/%2f/q", `{"durable":true}`)
-	n.api("guest").Do(t, "PUT", "/api/permissions/%2f/bob", `{"configure":"","write":"","read":""}`)
-	s := n.beginAMQP10(v10test.Login{User: "bob", Password: "bob"})
+	runSimulated(t, func(t *testing.T) {
+		var trail logBuffer
+		cfg := singleNodeConfig(t, "one")
+		cfg.Audit, cfg.ConnectionMax, cfg.NodeChannelMax = &trail, 1, 1
+		n := start(t, cfg).awaitReady()
+		n.addUserWithAllPermissions(meta.UserPut{Name: "bob", PasswordHash: meta.HashPassword([4]byte{1}, "bob")})
+		n.api("guest").Do(t, "PUT", "/api/queues/%2f/q", `{"durable":true}`)
+		n.api("guest").Do(t, "PUT", "/api/permissions/%2f/bob", `{"configure":"","write":"","read":""}`)
+		s := n.beginAMQP10(v10test.Login{User: "bob", Password: "bob"})
 
-	_, err := n.connectAMQP10("", v10test.Login{})
-	wantAMQP10Error(t, err, wire.ResourceLimitExceeded, "connection limit")
-	wantAMQP10Error(t, v10test.Expect[*wire.End](s.Client.Begin(t, 1, 100)).Error, wire.ResourceLimitExceeded, "channels")
-	s.Send(&wire.Attach{Role: wire.Receiver, Source: &wire.Source{Terminus: wire.Terminus{Address: "/queues/q"}}}, nil)
-	wantAMQP10Error(t, v10test.Expect[*wire.End](s).Error, wire.UnauthorizedAccess, "queue 'q'")
-	await(t, "the refusal in the audit trail", func() bool { return strings.Contains(fmt.Sprint(trail.auditEvents(t)), "bob amqp10 attach") })
-	n.api("guest").Do(t, "DELETE", "/api/users/bob", nil)
-	wantAMQP10Error(t, v10test.Expect[*wire.Close](s).Error, wire.ConnectionForced, "bob")
+		_, err := n.connectAMQP10("", v10test.Login{})
+		wantAMQP10Error(t, err, wire.ResourceLimitExceeded, "connection limit")
+		wantAMQP10Error(t, v10test.Expect[*wire.End](s.Client.Begin(t, 1, 100)).Error, wire.ResourceLimitExceeded, "channels")
+		s.Send(&wire.Attach{Role: wire.Receiver, Source: &wire.Source{Terminus: wire.Terminus{Address: "/queues/q"}}}, nil)
+		wantAMQP10Error(t, v10test.Expect[*wire.End](s).Error, wire.UnauthorizedAccess, "queue 'q'")
+		await(t, "the refusal in the audit trail", func() bool { return strings.Contains(fmt.Sprint(trail.auditEvents(t)), "bob amqp10 attach") })
+		n.api("guest").Do(t, "DELETE", "/api/users/bob", nil)
+		wantAMQP10Error(t, v10test.Expect[*wire.Close](s).Error, wire.ConnectionForced, "bob")
+	})
 }
 
 func TestAMQP10ConnectionEndsWithItsToken(t *testing.T) {
-	t.Parallel() // mostly waiting
-	n, provider := startWithTokens(t)
-	token := provider.Token(map[string]any{"sub": "app", "exp": time.Now().Add(3 * time.Second).Unix(), "scope": "rabbitmq.read:*/*"})
-	s := n.beginAMQP10(v10test.Login{Password: token})
-	wantAMQP10Error(t, v10test.Expect[*wire.Close](s).Error, wire.UnauthorizedAccess, "credential expired")
+	runSimulated(t, func(t *testing.T) {
+		n, provider := startWithTokens(t)
+		token := provider.Token(map[string]any{"sub": "app", "exp": time.Now().Add(3 * time.Second).Unix(), "scope": "rabbitmq.read:*/*"})
+		s := n.beginAMQP10(v10test.Login{Password: token})
+		wantAMQP10Error(t, v10test.Expect[*wire.Close](s).Error, wire.UnauthorizedAccess, "credential expired")
+	})
 }

@@ -138,32 +138,33 @@ func TestAMQP10NeedsPermissions(t *testing.T) {
 }
 
 func TestAMQP10TokenRenewalAppliesToAttachedPublishers(t *testing.T) {
-	t.Parallel()
-	r, p := startWithTokens(t)
-	token := func(scope string) string {
-		return p.Token(map[string]any{"sub": "app", "exp": time.Now().Add(time.Hour).Unix(), "scope": scope})
-	}
-	m := r.manage(v10test.Login{User: "app", Password: token("rabbitmq.write:*/*")})
-	kept, revoked := m.AttachSender("/exchanges/amq.fanout"), m.AttachSender("/exchanges/amq.direct")
-	m.Grant(m.Responses, 2)
-	m.Post("PUT", "/auth/tokens", []byte(token("rabbitmq.write:*/amq.fanout")))
-	for responded, detached := false, false; !responded || !detached; {
-		switch f := m.Next().Body.(type) {
-		case *wire.Transfer:
-			responded = true
-		case *wire.Detach:
-			if detached = true; f.Handle != revoked || f.Error.Condition != wire.UnauthorizedAccess {
-				t.Fatalf("link %d is detached with %v", f.Handle, f.Error)
+	runSimulated(t, func(t *testing.T) {
+		r, p := startWithTokens(t)
+		token := func(scope string) string {
+			return p.Token(map[string]any{"sub": "app", "exp": time.Now().Add(time.Hour).Unix(), "scope": scope})
+		}
+		m := r.manage(v10test.Login{User: "app", Password: token("rabbitmq.write:*/*")})
+		kept, revoked := m.AttachSender("/exchanges/amq.fanout"), m.AttachSender("/exchanges/amq.direct")
+		m.Grant(m.Responses, 2)
+		m.Post("PUT", "/auth/tokens", []byte(token("rabbitmq.write:*/amq.fanout")))
+		for responded, detached := false, false; !responded || !detached; {
+			switch f := m.Next().Body.(type) {
+			case *wire.Transfer:
+				responded = true
+			case *wire.Detach:
+				if detached = true; f.Handle != revoked || f.Error.Condition != wire.UnauthorizedAccess {
+					t.Fatalf("link %d is detached with %v", f.Handle, f.Error)
+				}
 			}
 		}
-	}
-	if state := outcomeOfTransfer(m.Session, kept, v10test.Data(nil)); state.Kind != wire.Released {
-		t.Errorf("the permitted link got %+v", state)
-	}
-	m.Post("PUT", "/auth/tokens", []byte("not a token"))
-	if e := v10test.Expect[*wire.Close](m.Session).Error; e.Condition != wire.UnauthorizedAccess {
-		t.Errorf("a bad token closes the connection with %v", e)
-	}
+		if state := outcomeOfTransfer(m.Session, kept, v10test.Data(nil)); state.Kind != wire.Released {
+			t.Errorf("the permitted link got %+v", state)
+		}
+		m.Post("PUT", "/auth/tokens", []byte("not a token"))
+		if e := v10test.Expect[*wire.Close](m.Session).Error; e.Condition != wire.UnauthorizedAccess {
+			t.Errorf("a bad token closes the connection with %v", e)
+		}
+	})
 }
 
 func startThreeLedByTheFirst(t *testing.T) []*testNode {

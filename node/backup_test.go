@@ -29,7 +29,7 @@ func (r *testNode) runCtl(name string, options map[string]string, args ...string
 	var out bytes.Buffer
 	l := command.Line{
 		Command: command.Find(name), Args: args, Options: map[string]string{"vhost": "/", "quiet": "false", "silent": "false", "dry-run": "false"},
-		Explicit: map[string]bool{}, Nodes: client.Nodes{DataDir: r.cfg.DataDir}, In: strings.NewReader(""), Out: &out,
+		Explicit: map[string]bool{}, Nodes: client.Nodes{DataDir: r.cfg.DataDir, Dial: r.dialContext}, In: strings.NewReader(""), Out: &out,
 	}
 	maps.Copy(l.Options, options)
 	for o := range options {
@@ -105,197 +105,206 @@ func (r *testNode) checkMixedObjects(ch *amqp091.Channel, createdAt time.Time) {
 }
 
 func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
-	t.Parallel() // mostly waiting
-	one := start(t, singleNodeConfig(t, "one")).awaitReady()
-	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)).awaitReady(), start(t, joinConfig(t, "three", one)).awaitReady()}
-	ch, setUpAt := one.channel(), time.Now()
-	createMixedObjects(t, ch)
-	publishCtx, stop := context.WithCancel(t.Context())
-	defer stop()
-	confirmed := make(chan int)
-	go publishContinuously(publishCtx, nodes[1].channel(), "busy", confirmed)
-	<-confirmed
-	if unacked, ok, err := ch.Get("busy", false); err != nil || !ok || string(unacked.Body) != "0" {
-		t.Fatalf("got %q, %v", unacked.Body, err)
-	}
-
-	file := filepath.Join(t.TempDir(), "all.backup")
-	confirmedBefore := 0
-	await(t, "all nodes to support backups", func() bool {
-		confirmedBefore = <-confirmed
-		_, err := nodes[2].runCtl("backup", nil, file)
-		return err == nil
-	})
-	confirmedAfter := <-confirmed
-	stop()
-
-	target := start(t, singleNodeConfig(t, "elsewhere")).awaitReady()
-	await(t, "the restore to succeed", func() bool { _, err := target.runCtl("restore", nil, file); return err == nil })
-	if out, err := target.runCtl("restore", nil, file); err != nil || !strings.Contains("\n"+out, "\n0 messages restored") {
-		t.Errorf("second restore = %q, %v; want 0 messages restored", out, err)
-	}
-	targetCh := target.channel()
-	target.checkMixedObjects(targetCh, setUpAt)
-	for i := 0; ; i++ {
-		d, ok, err := targetCh.Get("busy", true)
-		if err != nil {
-			t.Fatal(err)
+	runSimulated(t, func(t *testing.T) {
+		one := start(t, singleNodeConfig(t, "one")).awaitReady()
+		nodes := []*testNode{one, start(t, joinConfig(t, "two", one)).awaitReady(), start(t, joinConfig(t, "three", one)).awaitReady()}
+		ch, setUpAt := one.channel(), time.Now()
+		createMixedObjects(t, ch)
+		publishCtx, stop := context.WithCancel(t.Context())
+		defer stop()
+		confirmed := make(chan int)
+		go publishContinuously(publishCtx, nodes[1].channel(), "busy", confirmed)
+		<-confirmed
+		if unacked, ok, err := ch.Get("busy", false); err != nil || !ok || string(unacked.Body) != "0" {
+			t.Fatalf("got %q, %v", unacked.Body, err)
 		}
-		if !ok {
-			if i <= confirmedBefore || i > confirmedAfter+1 {
-				t.Errorf("%d messages were restored, want from %d to %d", i, confirmedBefore+1, confirmedAfter+1)
+
+		file := filepath.Join(t.TempDir(), "all.backup")
+		confirmedBefore := 0
+		await(t, "all nodes to support backups", func() bool {
+			confirmedBefore = <-confirmed
+			_, err := nodes[2].runCtl("backup", nil, file)
+			return err == nil
+		})
+		confirmedAfter := <-confirmed
+		stop()
+
+		target := start(t, singleNodeConfig(t, "elsewhere")).awaitReady()
+		await(t, "the restore to succeed", func() bool { _, err := target.runCtl("restore", nil, file); return err == nil })
+		if out, err := target.runCtl("restore", nil, file); err != nil || !strings.Contains("\n"+out, "\n0 messages restored") {
+			t.Errorf("second restore = %q, %v; want 0 messages restored", out, err)
+		}
+		targetCh := target.channel()
+		target.checkMixedObjects(targetCh, setUpAt)
+		for i := 0; ; i++ {
+			d, ok, err := targetCh.Get("busy", true)
+			if err != nil {
+				t.Fatal(err)
 			}
-			return
+			if !ok {
+				if i <= confirmedBefore || i > confirmedAfter+1 {
+					t.Errorf("%d messages were restored, want from %d to %d", i, confirmedBefore+1, confirmedAfter+1)
+				}
+				return
+			}
+			if string(d.Body) != fmt.Sprint(i) || i == 0 && !d.Redelivered {
+				t.Fatalf("message %d is %q, redelivered %v", i, d.Body, d.Redelivered)
+			}
 		}
-		if string(d.Body) != fmt.Sprint(i) || i == 0 && !d.Redelivered {
-			t.Fatalf("message %d is %q, redelivered %v", i, d.Body, d.Redelivered)
-		}
-	}
+	})
 }
 
 func TestRestoreIgnoresVHostQueueLimit(t *testing.T) {
-	source, target := start(t, singleNodeConfig(t, "full")).awaitReady(), start(t, singleNodeConfig(t, "empty")).awaitReady()
-	await(t, "both clusters to support backups", func() bool {
-		return min(source.broker.View().Level(), target.broker.View().Level()) >= meta.LevelBackups
-	})
-	ch := source.channel()
-	for _, q := range []string{"a", "b", "c"} {
-		declare(t, ch, q)
-		publish(t, ch, q, "in "+q)
-	}
-	if _, err := source.metadata.Administer(t.Context(), meta.SettingPut{Name: meta.VHostLimitsSetting("/"), Value: `{"max-queues":0}`}); err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(t.TempDir(), "x")
-	if _, err := source.runCtl("backup", nil, file); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 { // a restore can be repeated
-		if _, err := target.runCtl("restore", nil, file); err != nil {
+	runSimulated(t, func(t *testing.T) {
+		source, target := start(t, singleNodeConfig(t, "full")).awaitReady(), start(t, singleNodeConfig(t, "empty")).awaitReady()
+		await(t, "both clusters to support backups", func() bool {
+			return min(source.broker.View().Level(), target.broker.View().Level()) >= meta.LevelBackups
+		})
+		ch := source.channel()
+		for _, q := range []string{"a", "b", "c"} {
+			declare(t, ch, q)
+			publish(t, ch, q, "in "+q)
+		}
+		if _, err := source.metadata.Administer(t.Context(), meta.SettingPut{Name: meta.VHostLimitsSetting("/"), Value: `{"max-queues":0}`}); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if limit, limited := target.broker.View().VHostQueueLimit("/"); !limited || limit != 0 {
-		t.Errorf("queue limit of the vhost = %d, limited = %v", limit, limited)
-	}
-	targetCh := target.channel()
-	for _, q := range []string{"a", "b", "c"} {
-		if d, ok, err := targetCh.Get(q, true); err != nil || !ok || string(d.Body) != "in "+q {
-			t.Errorf("message in queue %s = %q, %v", q, d.Body, err)
+		file := filepath.Join(t.TempDir(), "x")
+		if _, err := source.runCtl("backup", nil, file); err != nil {
+			t.Fatal(err)
 		}
-	}
+		for range 2 { // a restore can be repeated
+			if _, err := target.runCtl("restore", nil, file); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if limit, limited := target.broker.View().VHostQueueLimit("/"); !limited || limit != 0 {
+			t.Errorf("queue limit of the vhost = %d, limited = %v", limit, limited)
+		}
+		targetCh := target.channel()
+		for _, q := range []string{"a", "b", "c"} {
+			if d, ok, err := targetCh.Get(q, true); err != nil || !ok || string(d.Body) != "in "+q {
+				t.Errorf("message in queue %s = %q, %v", q, d.Body, err)
+			}
+		}
+	})
 }
 
 func TestRestoreServerNamedDurableQueue(t *testing.T) {
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	await(t, "the cluster to support backups", func() bool { return n.broker.View().Level() >= meta.LevelBackups })
-	ch := n.channel()
-	q, err := ch.QueueDeclare("", true, false, false, false, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	publish(t, ch, q.Name, "m")
-	file := filepath.Join(t.TempDir(), "x")
-	if _, err := n.runCtl("backup", nil, file); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := ch.QueueDelete(q.Name, false, false, false); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := n.runCtl("restore", nil, file); err != nil {
-		t.Fatal(out, err)
-	}
-	if d, ok, err := ch.Get(q.Name, true); err != nil || !ok || string(d.Body) != "m" {
-		t.Errorf("message in the restored queue = %q, %v", d.Body, err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		await(t, "the cluster to support backups", func() bool { return n.broker.View().Level() >= meta.LevelBackups })
+		ch := n.channel()
+		q, err := ch.QueueDeclare("", true, false, false, false, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		publish(t, ch, q.Name, "m")
+		file := filepath.Join(t.TempDir(), "x")
+		if _, err := n.runCtl("backup", nil, file); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ch.QueueDelete(q.Name, false, false, false); err != nil {
+			t.Fatal(err)
+		}
+		if out, err := n.runCtl("restore", nil, file); err != nil {
+			t.Fatal(out, err)
+		}
+		if d, ok, err := ch.Get(q.Name, true); err != nil || !ok || string(d.Body) != "m" {
+			t.Errorf("message in the restored queue = %q, %v", d.Body, err)
+		}
+	})
 }
 
 func TestRestoreDefinitionsLargerThanRequest(t *testing.T) {
 	if testing.Short() {
-		t.Skip("restores 70 MB of definitions")
+		t.Skip("slow: restores 70 MB of definitions")
 	}
-	target := start(t, singleNodeConfig(t, "empty")).awaitReady()
-	await(t, "the cluster to support backups", func() bool { return target.broker.View().Level() >= meta.LevelBackups })
-	const queues = 600
-	writeBackup := func(lastType string) string {
-		d := map[string][]map[string]any{
-			"users": {}, "vhosts": {{"name": "shop"}}, "exchanges": {{"vhost": "shop", "name": "x", "type": "direct"}},
-			"parameters": {{"vhost": "shop", "component": "vhost-limits", "name": "limits", "value": map[string]int{"max-queues": 1}}},
+	runSimulated(t, func(t *testing.T) {
+		target := start(t, singleNodeConfig(t, "empty")).awaitReady()
+		await(t, "the cluster to support backups", func() bool { return target.broker.View().Level() >= meta.LevelBackups })
+		const queues = 600
+		writeBackup := func(lastType string) string {
+			d := map[string][]map[string]any{
+				"users": {}, "vhosts": {{"name": "shop"}}, "exchanges": {{"vhost": "shop", "name": "x", "type": "direct"}},
+				"parameters": {{"vhost": "shop", "component": "vhost-limits", "name": "limits", "value": map[string]int{"max-queues": 1}}},
+			}
+			args := map[string]any{"note": strings.Repeat("x", 115_000)}
+			for i := range queues {
+				d["queues"] = append(d["queues"], map[string]any{"vhost": "shop", "name": fmt.Sprint("q", i), "arguments": args})
+				d["bindings"] = append(d["bindings"], map[string]any{"vhost": "shop", "source": "x", "destination": fmt.Sprint("q", i), "destination_type": "queue"})
+			}
+			d["queues"][queues-1]["arguments"] = map[string]any{"x-queue-type": lastType}
+			text, _ := json.Marshal(d)
+			var b bytes.Buffer
+			w := backup.NewWriter(&b, 0)
+			_ = w.Definitions(text)
+			_, _ = w.End()
+			file := filepath.Join(t.TempDir(), "x")
+			if err := os.WriteFile(file, b.Bytes(), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			return file
 		}
-		args := map[string]any{"note": strings.Repeat("x", 115_000)}
-		for i := range queues {
-			d["queues"] = append(d["queues"], map[string]any{"vhost": "shop", "name": fmt.Sprint("q", i), "arguments": args})
-			d["bindings"] = append(d["bindings"], map[string]any{"vhost": "shop", "source": "x", "destination": fmt.Sprint("q", i), "destination_type": "queue"})
+		if _, err := target.runCtl("restore", nil, writeBackup("no such type")); err == nil || target.broker.View().VHost("shop") != nil {
+			t.Fatalf("an error in the last queue must change nothing: %v", err)
 		}
-		d["queues"][queues-1]["arguments"] = map[string]any{"x-queue-type": lastType}
-		text, _ := json.Marshal(d)
-		var b bytes.Buffer
-		w := backup.NewWriter(&b, 0)
-		_ = w.Definitions(text)
-		_, _ = w.End()
-		file := filepath.Join(t.TempDir(), "x")
-		if err := os.WriteFile(file, b.Bytes(), 0o600); err != nil {
-			t.Fatal(err)
+		file := writeBackup("classic")
+		for _, c := range []struct {
+			options map[string]string
+			queues  []string
+			want    int
+		}{{map[string]string{"vhost": "shop"}, []string{"q7"}, 1}, {nil, nil, queues}} {
+			if _, err := target.runCtl("restore", c.options, append([]string{file}, c.queues...)...); err != nil {
+				t.Fatal(err)
+			}
+			d := definitions.Export(target.broker.View())
+			if len(d.Queues) != c.want || len(d.Bindings) != c.want {
+				t.Errorf("%d queues and %d bindings, want %d of each", len(d.Queues), len(d.Bindings), c.want)
+			}
 		}
-		return file
-	}
-	if _, err := target.runCtl("restore", nil, writeBackup("no such type")); err == nil || target.broker.View().VHost("shop") != nil {
-		t.Fatalf("an error in the last queue must change nothing: %v", err)
-	}
-	file := writeBackup("classic")
-	for _, c := range []struct {
-		options map[string]string
-		queues  []string
-		want    int
-	}{{map[string]string{"vhost": "shop"}, []string{"q7"}, 1}, {nil, nil, queues}} {
-		if _, err := target.runCtl("restore", c.options, append([]string{file}, c.queues...)...); err != nil {
-			t.Fatal(err)
-		}
-		d := definitions.Export(target.broker.View())
-		if len(d.Queues) != c.want || len(d.Bindings) != c.want {
-			t.Errorf("%d queues and %d bindings, want %d of each", len(d.Queues), len(d.Bindings), c.want)
-		}
-	}
+	})
 }
 
 func TestInterruptedRestoreDoesNotBindRecreatedQueue(t *testing.T) {
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	await(t, "the cluster to support backups", func() bool { return n.broker.View().Level() >= meta.LevelBackups })
-	ch := n.channel()
-	must := func(_ any, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		await(t, "the cluster to support backups", func() bool { return n.broker.View().Level() >= meta.LevelBackups })
+		ch := n.channel()
+		must := func(_ any, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	declare(t, ch, "q")
-	must(nil, ch.QueueBind("q", "key", "amq.direct", false, nil))
-	file := filepath.Join(t.TempDir(), "x")
-	must(n.runCtl("backup", nil, file))
-	for _, tt := range []struct {
-		name        string
-		beforeRetry func()
-		bindings    int
-	}{
-		{"the queue that the restore made", func() { declare(t, ch, "q") }, 1},
-		{"another queue", func() { must(ch.QueueDelete("q", false, false, false)); declare(t, ch, "q") }, 0},
-	} {
-		must(ch.QueueDelete("q", false, false, false))
-		part, err := definitions.Subset(readBackupDefinitions(t, file), n.broker.View(), "/", []string{"q"})
-		must(nil, err)
-		plan, err := definitions.ReadBackup(part, failOnBindCluster{n.metadata}, "/")
-		must(nil, err)
-		markers, _ := definitions.RestoreMarkers(n.broker.View(), "/", []string{"q"})
-		must(n.metadata.AdministerAll(t.Context(), markers))
-		if err := plan.Apply(t.Context(), "guest"); err == nil || n.broker.View().Queue("/", "q") == nil {
-			t.Fatalf("the restore was not interrupted after it declared the queue: %v", err)
+		declare(t, ch, "q")
+		must(nil, ch.QueueBind("q", "key", "amq.direct", false, nil))
+		file := filepath.Join(t.TempDir(), "x")
+		must(n.runCtl("backup", nil, file))
+		for _, tt := range []struct {
+			name        string
+			beforeRetry func()
+			bindings    int
+		}{
+			{"the queue that the restore made", func() { declare(t, ch, "q") }, 1},
+			{"another queue", func() { must(ch.QueueDelete("q", false, false, false)); declare(t, ch, "q") }, 0},
+		} {
+			must(ch.QueueDelete("q", false, false, false))
+			part, err := definitions.Subset(readBackupDefinitions(t, file), n.broker.View(), "/", []string{"q"})
+			must(nil, err)
+			plan, err := definitions.ReadBackup(part, failOnBindCluster{n.metadata}, "/")
+			must(nil, err)
+			markers, _ := definitions.RestoreMarkers(n.broker.View(), "/", []string{"q"})
+			must(n.metadata.AdministerAll(t.Context(), markers))
+			if err := plan.Apply(t.Context(), "guest"); err == nil || n.broker.View().Queue("/", "q") == nil {
+				t.Fatalf("the restore was not interrupted after it declared the queue: %v", err)
+			}
+			tt.beforeRetry()
+			must(n.runCtl("restore", nil, file, "q"))
+			if got := len(slices.Collect(n.broker.View().BindingsToQueue("/", "q"))); got != tt.bindings {
+				t.Errorf("%s has %d bindings, want %d", tt.name, got, tt.bindings)
+			}
 		}
-		tt.beforeRetry()
-		must(n.runCtl("restore", nil, file, "q"))
-		if got := len(slices.Collect(n.broker.View().BindingsToQueue("/", "q"))); got != tt.bindings {
-			t.Errorf("%s has %d bindings, want %d", tt.name, got, tt.bindings)
-		}
-	}
+	})
 }
 
 // failOnBindCluster interrupts an import at its first binding.

@@ -71,136 +71,140 @@ func appendChunks(ctx context.Context, s mq.Stream, sizes ...int) error {
 }
 
 func TestRestoreStreamsOrReportConflicts(t *testing.T) {
-	t.Parallel()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+	runSimulated(t, func(t *testing.T) {
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	ctx, one := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
-	longStream := one.declareStream("long", amqp091.Table{})
-	must(appendChunks(ctx, longStream, 10, 3<<20, 1<<20, 100, 1<<20)) // exceeds the sizes of a backup page, a message part and a fetched piece
-	publish(t, one.channel(), "long", "over 0-9-1")
-	must(longStream.StoreOffset(ctx, "reader", 2))
-	trimmedStream := one.declareStream("trimmed", amqp091.Table{"x-stream-max-segment-size-bytes": 1000})
-	chunkAt500 := chunk.Append(nil, chunk.Header{Kind: chunk.Wire, Entries: 1, Records: 1, First: 500}, []chunk.Record{{Data: chunk.AppendEntry(nil, nil)}})
-	_, _, err := one.broker.RestoreStream(ctx, one.broker.View().Queue("/", "trimmed"), 1, []stream.Part{{Chunk: chunkAt500}})
-	must(errors.Join(err, appendChunks(ctx, trimmedStream, 1000, 1000, 1000)))
-	one.declareStream("empty", amqp091.Table{})
-	must(appendChunks(ctx, one.declareStream("taken", amqp091.Table{}), 1))
-	must(appendChunks(ctx, one.declareStream("now a queue", amqp091.Table{}), 1))
-	declare(t, one.channel(), "now a stream")
-	publish(t, one.channel(), "now a stream", "m")
-	_, _, err = longStream.StoredOffset(ctx, "reader")
-	must(err)
-	file, want := one.backUpStreams()
-	if len(want["long"]) != 8 || want["trimmed"][0].Chunk.Header().First != 500 {
-		t.Fatalf("the long stream has %d parts and the trimmed stream starts with %+v, want 8 parts and offset 500", len(want["long"]), want["trimmed"][0].Chunk.Header())
-	}
+		ctx, one := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
+		longStream := one.declareStream("long", amqp091.Table{})
+		must(appendChunks(ctx, longStream, 10, 3<<20, 1<<20, 100, 1<<20)) // exceeds the sizes of a backup page, a message part and a fetched piece
+		publish(t, one.channel(), "long", "over 0-9-1")
+		must(longStream.StoreOffset(ctx, "reader", 2))
+		trimmedStream := one.declareStream("trimmed", amqp091.Table{"x-stream-max-segment-size-bytes": 1000})
+		chunkAt500 := chunk.Append(nil, chunk.Header{Kind: chunk.Wire, Entries: 1, Records: 1, First: 500}, []chunk.Record{{Data: chunk.AppendEntry(nil, nil)}})
+		_, _, err := one.broker.RestoreStream(ctx, one.broker.View().Queue("/", "trimmed"), 1, []stream.Part{{Chunk: chunkAt500}})
+		must(errors.Join(err, appendChunks(ctx, trimmedStream, 1000, 1000, 1000)))
+		one.declareStream("empty", amqp091.Table{})
+		must(appendChunks(ctx, one.declareStream("taken", amqp091.Table{}), 1))
+		must(appendChunks(ctx, one.declareStream("now a queue", amqp091.Table{}), 1))
+		declare(t, one.channel(), "now a stream")
+		publish(t, one.channel(), "now a stream", "m")
+		_, _, err = longStream.StoredOffset(ctx, "reader")
+		must(err)
+		file, want := one.backUpStreams()
+		if len(want["long"]) != 8 || want["trimmed"][0].Chunk.Header().First != 500 {
+			t.Fatalf("the long stream has %d parts and the trimmed stream starts with %+v, want 8 parts and offset 500", len(want["long"]), want["trimmed"][0].Chunk.Header())
+		}
 
-	target := start(t, singleNodeConfig(t, "other")).awaitReady() // its feature level may still be low
-	if out, err := target.runCtl("restore", nil, file, "long"); err != nil || !strings.Contains(out, "6 messages restored") {
-		t.Fatal(out, err)
-	}
-	must(appendChunks(ctx, target.declareStream("taken", amqp091.Table{}), 2))
-	target.declareStream("now a stream", amqp091.Table{})
-	declare(t, target.channel(), "now a queue")
-	out, err := target.runCtl("restore", nil, file)
-	for _, conflict := range []string{"'taken' in vhost '/': it has messages", "'now a queue' in vhost '/': the cluster has a queue", "'now a stream' in vhost '/': the cluster has a stream", "not restored twice"} {
-		if err == nil || !strings.Contains(err.Error(), conflict) || !strings.Contains(out, "6 skipped") {
-			t.Errorf("got output %q and error %v, want %q", out, err, conflict)
+		target := start(t, singleNodeConfig(t, "other")).awaitReady() // its feature level may still be low
+		if out, err := target.runCtl("restore", nil, file, "long"); err != nil || !strings.Contains(out, "6 messages restored") {
+			t.Fatal(out, err)
 		}
-	}
-	_, got := target.backUpStreams()
-	for _, name := range []string{"long", "trimmed"} {
-		if !reflect.DeepEqual(got[name], want[name]) {
-			t.Errorf("the %s stream has changed", name)
+		must(appendChunks(ctx, target.declareStream("taken", amqp091.Table{}), 2))
+		target.declareStream("now a stream", amqp091.Table{})
+		declare(t, target.channel(), "now a queue")
+		out, err := target.runCtl("restore", nil, file)
+		for _, conflict := range []string{"'taken' in vhost '/': it has messages", "'now a queue' in vhost '/': the cluster has a queue", "'now a stream' in vhost '/': the cluster has a stream", "not restored twice"} {
+			if err == nil || !strings.Contains(err.Error(), conflict) || !strings.Contains(out, "6 skipped") {
+				t.Errorf("got output %q and error %v, want %q", out, err, conflict)
+			}
 		}
-	}
-	if q := target.broker.View().Queue("/", "empty"); q == nil || !q.IsStream() || len(got["now a stream"]) > 0 {
-		t.Errorf("restored empty stream = %+v; the stream that conflicts with a queue has %d parts, want 0", q, len(got["now a stream"]))
-	}
+		_, got := target.backUpStreams()
+		for _, name := range []string{"long", "trimmed"} {
+			if !reflect.DeepEqual(got[name], want[name]) {
+				t.Errorf("the %s stream has changed", name)
+			}
+		}
+		if q := target.broker.View().Queue("/", "empty"); q == nil || !q.IsStream() || len(got["now a stream"]) > 0 {
+			t.Errorf("restored empty stream = %+v; the stream that conflicts with a queue has %d parts, want 0", q, len(got["now a stream"]))
+		}
+	})
 }
 
 // Consumers reconnect as soon as their stream exists, which is long before it has all of its messages.
 func TestConsumerDuringRestoreSkipsNoMessages(t *testing.T) {
-	t.Parallel()
-	ctx, n := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
-	original := n.declareStream("original", amqp091.Table{})
-	if err := errors.Join(original.StoreOffset(ctx, "reader", 1), appendChunks(ctx, original, 1, 1, 1, 1, 1)); err != nil {
-		t.Fatal(err)
-	}
-	_, savedParts := n.backUpStreams()
-	n.declareStream("restored", amqp091.Table{})
-	restore := func(parts []stream.Part) {
-		if _, complete, err := n.broker.RestoreStream(ctx, n.broker.View().Queue("/", "restored"), 1, parts); !complete {
-			t.Fatal("the restore failed:", err)
+	runSimulated(t, func(t *testing.T) {
+		ctx, n := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
+		original := n.declareStream("original", amqp091.Table{})
+		if err := errors.Join(original.StoreOffset(ctx, "reader", 1), appendChunks(ctx, original, 1, 1, 1, 1, 1)); err != nil {
+			t.Fatal(err)
 		}
-	}
-	restore(savedParts["original"][:4])
-	ch := n.channel()
-	if err := ch.Qos(1, 0, false); err != nil {
-		t.Fatal(err)
-	}
-	deliveries, err := ch.Consume("restored", "reader", false, false, false, false, amqp091.Table{"x-stream-automatic-offset-tracking": true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	restore(savedParts["original"])
-	if offset := (<-deliveries).Headers[mq.StreamOffsetHeader]; offset != int64(1) {
-		t.Errorf("the consumer resumed at offset %v, want 1", offset)
-	}
+		_, savedParts := n.backUpStreams()
+		n.declareStream("restored", amqp091.Table{})
+		restore := func(parts []stream.Part) {
+			if _, complete, err := n.broker.RestoreStream(ctx, n.broker.View().Queue("/", "restored"), 1, parts); !complete {
+				t.Fatal("the restore failed:", err)
+			}
+		}
+		restore(savedParts["original"][:4])
+		ch := n.channel()
+		if err := ch.Qos(1, 0, false); err != nil {
+			t.Fatal(err)
+		}
+		deliveries, err := ch.Consume("restored", "reader", false, false, false, false, amqp091.Table{"x-stream-automatic-offset-tracking": true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		restore(savedParts["original"])
+		if offset := (<-deliveries).Headers[mq.StreamOffsetHeader]; offset != int64(1) {
+			t.Errorf("the consumer resumed at offset %v, want 1", offset)
+		}
+	})
 }
 
 // After an abandoned restore, a publisher sends the missing messages again.
 func TestPartialRestoreCausesNoFalseDuplicates(t *testing.T) {
-	t.Parallel()
-	ctx, n := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
-	original := n.declareStream("original", amqp091.Table{})
-	if err := errors.Join(original.StoreOffset(ctx, "reader", 1), appendChunks(ctx, original, 1, 1, 1)); err != nil {
-		t.Fatal(err)
-	}
-	_, savedParts := n.backUpStreams()
-	restored := n.declareStream("restored", amqp091.Table{})
-	if _, _, err := n.broker.RestoreStream(ctx, n.broker.View().Queue("/", "restored"), 1, savedParts["original"][:3]); err != nil {
-		t.Fatal(err)
-	}
-	if err := restored.Append(ctx, "p", []mq.StreamEntry{{ID: 3, Entry: chunk.AppendEntry(nil, []byte("m"))}}, nil, 0); err != nil {
-		t.Fatal(err)
-	}
-	if stats, err := restored.Stats(ctx); err != nil || stats.Next != 3 {
-		t.Errorf("the stream has %d messages (%v), want the 2 restored ones and the published one", stats.Next, err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		ctx, n := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
+		original := n.declareStream("original", amqp091.Table{})
+		if err := errors.Join(original.StoreOffset(ctx, "reader", 1), appendChunks(ctx, original, 1, 1, 1)); err != nil {
+			t.Fatal(err)
+		}
+		_, savedParts := n.backUpStreams()
+		restored := n.declareStream("restored", amqp091.Table{})
+		if _, _, err := n.broker.RestoreStream(ctx, n.broker.View().Queue("/", "restored"), 1, savedParts["original"][:3]); err != nil {
+			t.Fatal(err)
+		}
+		if err := restored.Append(ctx, "p", []mq.StreamEntry{{ID: 3, Entry: chunk.AppendEntry(nil, []byte("m"))}}, nil, 0); err != nil {
+			t.Fatal(err)
+		}
+		if stats, err := restored.Stats(ctx); err != nil || stats.Next != 3 {
+			t.Errorf("the stream has %d messages (%v), want the 2 restored ones and the published one", stats.Next, err)
+		}
+	})
 }
 
 // The operator must delete a conflicting stream and restore it again. If the link were restored first, it
 // would move messages into that stream, and the next restore would fail too.
 func TestLinksRestoredOnlyAfterStreams(t *testing.T) {
-	t.Parallel()
-	ctx, source, target := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady(), start(t, singleNodeConfig(t, "other")).awaitReady()
-	for _, n := range []*testNode{source, target} {
-		if err := appendChunks(ctx, n.declareStream("s", amqp091.Table{}), 1); err != nil {
+	runSimulated(t, func(t *testing.T) {
+		ctx, source, target := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady(), start(t, singleNodeConfig(t, "other")).awaitReady()
+		for _, n := range []*testNode{source, target} {
+			if err := appendChunks(ctx, n.declareStream("s", amqp091.Table{}), 1); err != nil {
+				t.Fatal(err)
+			}
+			declare(t, n.channel(), "in")
+		}
+		const shovel = `{"src-uri":"amqp://","src-queue":"in","dest-uri":"amqp://","dest-queue":"s"}`
+		if out, err := source.runCtl("set_parameter", nil, "shovel", "feed", shovel); err != nil {
+			t.Fatal(out, err)
+		}
+		file, _ := source.backUpStreams()
+		publish(t, target.channel(), "in", "m")
+		links := map[string]string{"links": "true"}
+		if out, err := target.runCtl("restore", links, file); err == nil || target.broker.View().Parameter("/", "shovel", "feed") != nil {
+			t.Fatalf("restore = %s, %v; want an error and no shovel while the stream conflicts", out, err)
+		}
+		if _, err := target.channel().QueueDelete("s", false, false, false); err != nil {
 			t.Fatal(err)
 		}
-		declare(t, n.channel(), "in")
-	}
-	const shovel = `{"src-uri":"amqp://","src-queue":"in","dest-uri":"amqp://","dest-queue":"s"}`
-	if out, err := source.runCtl("set_parameter", nil, "shovel", "feed", shovel); err != nil {
-		t.Fatal(out, err)
-	}
-	file, _ := source.backUpStreams()
-	publish(t, target.channel(), "in", "m")
-	links := map[string]string{"links": "true"}
-	if out, err := target.runCtl("restore", links, file); err == nil || target.broker.View().Parameter("/", "shovel", "feed") != nil {
-		t.Fatalf("restore = %s, %v; want an error and no shovel while the stream conflicts", out, err)
-	}
-	if _, err := target.channel().QueueDelete("s", false, false, false); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := target.runCtl("restore", links, file); err != nil {
-		t.Fatal(out, err)
-	}
-	s := target.declareStream("s", amqp091.Table{})
-	await(t, "the stream to have the restored message and the shovel's message", func() bool { stats, _ := s.Stats(ctx); return stats.Next == 2 })
+		if out, err := target.runCtl("restore", links, file); err != nil {
+			t.Fatal(out, err)
+		}
+		s := target.declareStream("s", amqp091.Table{})
+		await(t, "the stream to have the restored message and the shovel's message", func() bool { stats, _ := s.Stats(ctx); return stats.Next == 2 })
+	})
 }

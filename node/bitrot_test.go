@@ -20,12 +20,9 @@ import (
 )
 
 // bitrotTrials returns the number of trials. Set TRIALS for a longer run.
-func bitrotTrials(t *testing.T) int {
+func bitrotTrials() int {
 	if n, err := strconv.Atoi(os.Getenv("TRIALS")); err == nil && n > 0 {
 		return n
-	}
-	if testing.Short() {
-		t.Skip("restarts the nodes of a cluster repeatedly")
 	}
 	return 2
 }
@@ -46,42 +43,47 @@ type bitrotCluster struct {
 }
 
 func TestFlippedBitsInEveryFileOfANodeLoseNothing(t *testing.T) {
-	seed, err := strconv.ParseUint(os.Getenv("SEED"), 10, 64)
-	if err != nil {
-		seed = rand.Uint64()
+	if testing.Short() {
+		t.Skip("slow: restarts the nodes of a cluster repeatedly")
 	}
-	t.Logf("seed %d", seed)
-	r := &bitrotCluster{t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
-	cfg := singleNodeConfig(t, "one")
-	cfg.Groups, cfg.BodyMemoryBytes = 2, 1<<20
-	one := start(t, cfg).awaitReady()
-	r.nodes = []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
-	for id := range mq.GroupID(cfg.Groups + 1) {
-		await(t, "three voters", func() bool { return len(voters(t, r.nodes, id)) == 3 })
-	}
-	for _, n := range r.nodes {
-		n.awaitReady()
-	}
-	ch := one.channel()
-	for q := range bitrotQueues {
-		declare(t, ch, bitrotQueueName(q))
-	}
-	r.publish(one, bitrotBacklog)
-	for trial := range bitrotTrials(t) {
-		r.runTrial(trial)
-	}
-	for q := range bitrotQueues {
-		r.consume(r.nodes[r.rnd.IntN(3)], q, r.confirmedCount[q]-r.nextExpected[q])
-		inspectCh := r.nodes[0].channel()
-		await(t, bitrotQueueName(q)+" to be empty", func() bool { // the last acknowledgement may be in flight
-			m, err := inspectCh.QueueDeclarePassive(bitrotQueueName(q), true, false, false, false, nil)
-			return err == nil && m.Messages == 0
-		})
-	}
-	for _, n := range r.nodes {
-		r.rebuilds += n.groups.Rebuilds()
-	}
-	t.Logf("%d replicas were rebuilt", r.rebuilds)
+	runSimulated(t, func(t *testing.T) {
+		seed, err := strconv.ParseUint(os.Getenv("SEED"), 10, 64)
+		if err != nil {
+			seed = rand.Uint64()
+		}
+		t.Logf("seed %d", seed)
+		r := &bitrotCluster{t: t, rnd: rand.New(rand.NewPCG(seed, 0))}
+		cfg := singleNodeConfig(t, "one")
+		cfg.Groups, cfg.BodyMemoryBytes = 2, 1<<20
+		one := start(t, cfg).awaitReady()
+		r.nodes = []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
+		for id := range mq.GroupID(cfg.Groups + 1) {
+			await(t, "three voters", func() bool { return len(voters(t, r.nodes, id)) == 3 })
+		}
+		for _, n := range r.nodes {
+			n.awaitReady()
+		}
+		ch := one.channel()
+		for q := range bitrotQueues {
+			declare(t, ch, bitrotQueueName(q))
+		}
+		r.publish(one, bitrotBacklog)
+		for trial := range bitrotTrials() {
+			r.runTrial(trial)
+		}
+		for q := range bitrotQueues {
+			r.consume(r.nodes[r.rnd.IntN(3)], q, r.confirmedCount[q]-r.nextExpected[q])
+			inspectCh := r.nodes[0].channel()
+			await(t, bitrotQueueName(q)+" to be empty", func() bool { // the last acknowledgement may be in flight
+				m, err := inspectCh.QueueDeclarePassive(bitrotQueueName(q), true, false, false, false, nil)
+				return err == nil && m.Messages == 0
+			})
+		}
+		for _, n := range r.nodes {
+			r.rebuilds += n.groups.Rebuilds()
+		}
+		t.Logf("%d replicas were rebuilt", r.rebuilds)
+	})
 }
 
 func bitrotQueueName(q int) string { return fmt.Sprintf("rot.%d", q) }
@@ -142,7 +144,7 @@ func (r *bitrotCluster) runTrial(trial int) {
 	}
 }
 
-// awaitReady waits until every node is ready. A rebuild can take long on a busy machine.
+// awaitReady waits until every node is ready.
 func (r *bitrotCluster) awaitReady() {
 	r.t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)

@@ -60,6 +60,9 @@ func (r *testNode) knownSamples(ref api.ObjectRef, metric string, step int64, fr
 
 // No chart is requested before a failure, and each check asks a node that has served none.
 func TestChartsKeepHistoryWhenNodesFail(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: runs three nodes for minutes of simulated time")
+	}
 	simtime.Test(t, func(t *testing.T) {
 		net, nodes := startOnOwnHosts(t, 3)
 		ch, lengths := nodes[2].channel(), map[api.ObjectRef]int64{}

@@ -54,24 +54,26 @@ func TestClusterChurnCountsEachQueueOnce(t *testing.T) {
 }
 
 func TestRestartDoesNotCountQueuesAsCreated(t *testing.T) {
-	t.Parallel()
-	cfg := singleNodeConfig(t, "one")
-	n := start(t, cfg).awaitReady()
-	declare(t, n.channel(), "q")
-	n.stop()
-	if got := start(t, cfg).awaitReady().reporter.Stats().QueuesCreated; got != 0 {
-		t.Errorf("%d queues were counted as created, want 0", got)
-	}
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		n := start(t, cfg).awaitReady()
+		declare(t, n.channel(), "q")
+		n.stop()
+		if got := start(t, cfg).awaitReady().reporter.Stats().QueuesCreated; got != 0 {
+			t.Errorf("%d queues were counted as created, want 0", got)
+		}
+	})
 }
 
 func TestContextsListManagementPort(t *testing.T) {
-	t.Parallel()
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	for _, path := range []string{"/api/overview", "/api/nodes"} {
-		if port, _ := n.apiField(path, "contexts port").(string); !strings.HasSuffix(n.http, ":"+port) {
-			t.Errorf("%s lists port %q, want the port of %s", path, port, n.http)
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		for _, path := range []string{"/api/overview", "/api/nodes"} {
+			if port, _ := n.apiField(path, "contexts port").(string); !strings.HasSuffix(n.http, ":"+port) {
+				t.Errorf("%s lists port %q, want the port of %s", path, port, n.http)
+			}
 		}
-	}
+	})
 }
 
 func TestVHostStateOnStoppedNode(t *testing.T) {

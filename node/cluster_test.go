@@ -162,22 +162,24 @@ func TestConnectionsListedAndClosedClusterWide(t *testing.T) {
 }
 
 func TestHTTPLoginRequiresTaggedUser(t *testing.T) {
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	hash := func(name string) string { return meta.HashPassword([4]byte{1, 2, 3, 4}, name) }
-	err := n.groups.Propose(t.Context(),
-		meta.UserPut{Name: "plain", PasswordHash: hash("plain")},
-		meta.UserPut{Name: "watch", PasswordHash: hash("watch"), Tags: []string{"monitoring"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for user, want := range map[string]int{"guest": 200, "watch": 200, "plain": 401, "nobody": 401} {
-		if code, body := n.httpCall("GET", "/api/connections", user); code != want {
-			t.Errorf("%s: %d %s, want %d", user, code, body, want)
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		hash := func(name string) string { return meta.HashPassword([4]byte{1, 2, 3, 4}, name) }
+		err := n.groups.Propose(t.Context(),
+			meta.UserPut{Name: "plain", PasswordHash: hash("plain")},
+			meta.UserPut{Name: "watch", PasswordHash: hash("watch"), Tags: []string{"monitoring"}})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	_, err = n.source.Logins.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "guest", Password: "guest"})
-	var mqErr *mq.Error
-	if !errors.As(err, &mqErr) || mqErr.Code != mq.AccessRefused {
-		t.Errorf("login of guest from a remote host: %v, want 403", err)
-	}
+		for user, want := range map[string]int{"guest": 200, "watch": 200, "plain": 401, "nobody": 401} {
+			if code, body := n.httpCall("GET", "/api/connections", user); code != want {
+				t.Errorf("%s: %d %s, want %d", user, code, body, want)
+			}
+		}
+		_, err = n.source.Logins.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "guest", Password: "guest"})
+		var mqErr *mq.Error
+		if !errors.As(err, &mqErr) || mqErr.Code != mq.AccessRefused {
+			t.Errorf("login of guest from a remote host: %v, want 403", err)
+		}
+	})
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -65,7 +64,7 @@ func readyCount(t *testing.T, ch *amqp091.Channel, queue string) int {
 // rawClient returns a frame-level client with channel 1 open.
 func (r *testNode) rawClient(t *testing.T) *amqptest.Client {
 	t.Helper()
-	nc, err := net.Dial("tcp", r.amqp)
+	nc, err := r.dialTCP("tcp", r.amqp)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,44 +86,48 @@ func countDeliveriesBefore[M any](c *amqptest.Client) (n int) {
 }
 
 func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	for name, endConsumer := range map[string]func(*amqp091.Connection, *amqp091.Channel){
-		"close":      func(_ *amqp091.Connection, ch *amqp091.Channel) { _ = ch.Close() },
-		"error":      func(_ *amqp091.Connection, ch *amqp091.Channel) { _ = ch.Ack(99, false) },
-		"connection": func(c *amqp091.Connection, _ *amqp091.Channel) { _ = c.Close() },
-	} {
-		for kind, args := range map[string]amqp091.Table{"plain": {}, "counting": {"x-delivery-limit": 1}} {
-			queue, c := name+" "+kind, n.dial(name)
-			ch := client.Open(t, c)
-			args["x-single-active-consumer"] = true
-			declareFilledQueue(t, n.channel(), queue, args, 6, 0)
-			nextBodies(t, consumeWithPrefetch(t, ch, queue, 3), 3)
-			consumeWithPrefetch(t, ch, queue, 3) // closed with the channel; must not use up another delivery attempt
-			nextConsumer := consumeWithPrefetch(t, n.channel(), queue, 0)
-			endConsumer(c, ch)
-			if got := nextBodies(t, nextConsumer, 6); got != "123456" {
-				t.Errorf("%s: the next active consumer got %s, want 123456", queue, got)
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		for name, endConsumer := range map[string]func(*amqp091.Connection, *amqp091.Channel){
+			"close":      func(_ *amqp091.Connection, ch *amqp091.Channel) { _ = ch.Close() },
+			"error":      func(_ *amqp091.Connection, ch *amqp091.Channel) { _ = ch.Ack(99, false) },
+			"connection": func(c *amqp091.Connection, _ *amqp091.Channel) { _ = c.Close() },
+		} {
+			for kind, args := range map[string]amqp091.Table{"plain": {}, "counting": {"x-delivery-limit": 1}} {
+				queue, c := name+" "+kind, n.dial(name)
+				ch := client.Open(t, c)
+				args["x-single-active-consumer"] = true
+				declareFilledQueue(t, n.channel(), queue, args, 6, 0)
+				nextBodies(t, consumeWithPrefetch(t, ch, queue, 3), 3)
+				consumeWithPrefetch(t, ch, queue, 3) // closed with the channel; must not use up another delivery attempt
+				nextConsumer := consumeWithPrefetch(t, n.channel(), queue, 0)
+				endConsumer(c, ch)
+				if got := nextBodies(t, nextConsumer, 6); got != "123456" {
+					t.Errorf("%s: the next active consumer got %s, want 123456", queue, got)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestCancelOrderedAfterEarlierPublishes(t *testing.T) {
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	c, ch := n.rawClient(t), n.channel()
-	for i := range 10 {
-		queue := fmt.Sprint("q", i)
-		declare(t, ch, queue)
-		c.Send(1, &wire.BasicConsume{Queue: queue, ConsumerTag: queue, NoAck: i%2 == 0})
-		amqptest.Expect[wire.BasicConsumeOk](c)
-		for range 10 {
-			c.Publish(1, wire.BasicPublish{RoutingKey: []byte(queue)}, format.Properties{}, "m")
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		c, ch := n.rawClient(t), n.channel()
+		for i := range 10 {
+			queue := fmt.Sprint("q", i)
+			declare(t, ch, queue)
+			c.Send(1, &wire.BasicConsume{Queue: queue, ConsumerTag: queue, NoAck: i%2 == 0})
+			amqptest.Expect[wire.BasicConsumeOk](c)
+			for range 10 {
+				c.Publish(1, wire.BasicPublish{RoutingKey: []byte(queue)}, format.Properties{}, "m")
+			}
+			c.Send(1, &wire.BasicCancel{ConsumerTag: queue})
+			if got := countDeliveriesBefore[wire.BasicCancelOk](c); got != 10 {
+				t.Fatalf("%d of 10 messages came before cancel-ok", got)
+			}
 		}
-		c.Send(1, &wire.BasicCancel{ConsumerTag: queue})
-		if got := countDeliveriesBefore[wire.BasicCancelOk](c); got != 10 {
-			t.Fatalf("%d of 10 messages came before cancel-ok", got)
-		}
-	}
+	})
 }
 
 func TestBrokerCloseDoesNotCountAsFailedDelivery(t *testing.T) {
@@ -140,57 +143,61 @@ func TestBrokerCloseDoesNotCountAsFailedDelivery(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := start(t, singleNodeConfig(t, "one")).awaitReady()
-			ch := n.channel()
-			declareFilledQueue(t, ch, "q", amqp091.Table{"x-delivery-limit": 0}, 4, 0)
-			ds := consumeWithPrefetch(t, ch, "q", 2)
-			nextBodies(t, ds, 2)
-			getBody(t, ch, "q") // acknowledged
-			n = closeClients(t, n)
-			for range ds { // until the connection is closed
-			}
-			if got := readyCount(t, n.channel(), "q"); got != 3 {
-				t.Errorf("%d messages are left, want 3", got)
-			}
+			runSimulated(t, func(t *testing.T) {
+				n := start(t, singleNodeConfig(t, "one")).awaitReady()
+				ch := n.channel()
+				declareFilledQueue(t, ch, "q", amqp091.Table{"x-delivery-limit": 0}, 4, 0)
+				ds := consumeWithPrefetch(t, ch, "q", 2)
+				nextBodies(t, ds, 2)
+				getBody(t, ch, "q") // acknowledged
+				n = closeClients(t, n)
+				for range ds { // until the connection is closed
+				}
+				if got := readyCount(t, n.channel(), "q"); got != 3 {
+					t.Errorf("%d messages are left, want 3", got)
+				}
+			})
 		})
 	}
 }
 
 func TestNoAckConsumerEndLosesNoMessages(t *testing.T) {
-	one := start(t, singleNodeConfig(t, "one")).awaitReady()
-	two := start(t, joinConfig(t, "two", one)).awaitReady()
-	await(t, "the feature level for fetching large bodies", func() bool { return one.broker.View().Level() >= meta.LevelParts })
-	ch := one.channel()
-	for name, endConsumer := range map[string]func(*amqptest.Client, *testNode) int{
-		"cancel": func(c *amqptest.Client, _ *testNode) int {
-			c.Send(1, &wire.BasicCancel{ConsumerTag: "t"})
-			return countDeliveriesBefore[wire.BasicCancelOk](c)
-		},
-		"channel.close": func(c *amqptest.Client, _ *testNode) int {
-			c.Send(1, &wire.ChannelClose{})
-			return countDeliveriesBefore[wire.ChannelCloseOk](c)
-		},
-		"channel error": func(c *amqptest.Client, _ *testNode) int {
-			c.Send(1, &wire.BasicAck{DeliveryTag: 1 << 40})
-			return countDeliveriesBefore[wire.ChannelClose](c)
-		},
-		"connection.close": func(c *amqptest.Client, _ *testNode) int {
-			c.Send(0, &wire.ConnectionClose{})
-			return countDeliveriesBefore[wire.ConnectionCloseOk](c)
-		},
-		"drain": func(c *amqptest.Client, n *testNode) int {
-			n.Node.clients.Drain("maintenance")
-			n.Node.clients.Revive()
-			return countDeliveriesBefore[wire.ConnectionClose](c)
-		},
-	} {
-		const messages = 12
-		declareFilledQueue(t, ch, name, nil, messages, 300_000) // node one leads, so node two fetches the bodies
-		c := two.rawClient(t)
-		c.Send(1, &wire.BasicConsume{Queue: name, ConsumerTag: "t", NoAck: true})
-		amqptest.Expect[wire.BasicConsumeOk](c)
-		if delivered, remaining := endConsumer(c, two), readyCount(t, ch, name); delivered+remaining != messages {
-			t.Errorf("%s: of %d messages %d were delivered and %d are in the queue", name, messages, delivered, remaining)
+	runSimulated(t, func(t *testing.T) {
+		one := start(t, singleNodeConfig(t, "one")).awaitReady()
+		two := start(t, joinConfig(t, "two", one)).awaitReady()
+		await(t, "the feature level for fetching large bodies", func() bool { return one.broker.View().Level() >= meta.LevelParts })
+		ch := one.channel()
+		for name, endConsumer := range map[string]func(*amqptest.Client, *testNode) int{
+			"cancel": func(c *amqptest.Client, _ *testNode) int {
+				c.Send(1, &wire.BasicCancel{ConsumerTag: "t"})
+				return countDeliveriesBefore[wire.BasicCancelOk](c)
+			},
+			"channel.close": func(c *amqptest.Client, _ *testNode) int {
+				c.Send(1, &wire.ChannelClose{})
+				return countDeliveriesBefore[wire.ChannelCloseOk](c)
+			},
+			"channel error": func(c *amqptest.Client, _ *testNode) int {
+				c.Send(1, &wire.BasicAck{DeliveryTag: 1 << 40})
+				return countDeliveriesBefore[wire.ChannelClose](c)
+			},
+			"connection.close": func(c *amqptest.Client, _ *testNode) int {
+				c.Send(0, &wire.ConnectionClose{})
+				return countDeliveriesBefore[wire.ConnectionCloseOk](c)
+			},
+			"drain": func(c *amqptest.Client, n *testNode) int {
+				n.Node.clients.Drain("maintenance")
+				n.Node.clients.Revive()
+				return countDeliveriesBefore[wire.ConnectionClose](c)
+			},
+		} {
+			const messages = 12
+			declareFilledQueue(t, ch, name, nil, messages, 300_000) // node one leads, so node two fetches the bodies
+			c := two.rawClient(t)
+			c.Send(1, &wire.BasicConsume{Queue: name, ConsumerTag: "t", NoAck: true})
+			amqptest.Expect[wire.BasicConsumeOk](c)
+			if delivered, remaining := endConsumer(c, two), readyCount(t, ch, name); delivered+remaining != messages {
+				t.Errorf("%s: of %d messages %d were delivered and %d are in the queue", name, messages, delivered, remaining)
+			}
 		}
-	}
+	})
 }

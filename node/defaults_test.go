@@ -10,46 +10,48 @@ import (
 )
 
 func TestNewClusterAppliesConfiguredDefaults(t *testing.T) {
-	cfg := singleNodeConfig(t, "one")
-	cfg.DefaultUser, cfg.DefaultPass, cfg.DefaultVHost = "boss", "s3cret", "main"
-	cfg.DefaultUserTags, cfg.DefaultPermissions = []string{"monitoring"}, settings.Permissions{Configure: "^a", Write: "^b", Read: "^(?!secret)"}
-	cfg.NewVHosts = settings.NewVHosts{
-		QueueType: "quorum", Most: 5,
-		Limits:   []settings.DefaultLimits{{Name: "all", VHostPattern: ".*", Limits: map[string]int64{"max-connections": 50}}},
-		Policies: []settings.DefaultPolicy{{Name: "short", VHostPattern: "^main$", QueuePattern: ".*", Definition: map[string]int64{"max-length": 3, "expires": 1000}}},
-		Users: []settings.DefaultUser{
-			{Name: "boss", VHostPattern: ".*", Password: "another", Permissions: Default().DefaultPermissions},
-			{Name: "app", VHostPattern: ".*", Password: "pass", Tags: []string{"management"}, Permissions: settings.Permissions{Write: ".*", Read: ".*"}},
-			{Name: "other", VHostPattern: "^qa", Password: "pass", Permissions: Default().DefaultPermissions},
-		},
-	}
-	n := start(t, cfg).awaitReady()
-	v := n.broker.View()
-	if h := v.VHost("main"); h == nil || h.DefaultQueueType != "quorum" {
-		t.Errorf("vhost = %+v, want the default queue type quorum", h)
-	}
-	if u := v.User("boss"); !slices.Equal(u.Tags, []string{"monitoring"}) || !u.CheckPassword("s3cret") {
-		t.Errorf("default user = %+v, want the configured tags and password", u)
-	}
-	if p := v.Permission("boss", "main"); *p != (meta.Permission{User: "boss", VHost: "main", Configure: "^a", Write: "^b", Read: "^(?!secret)"}) {
-		t.Errorf("default user's permissions = %+v, want the configured patterns", p)
-	}
-	if u := v.User("app"); u == nil || !u.CheckPassword("pass") || v.Permission("app", "main").Configure != "" || v.User("other") != nil {
-		t.Errorf("user app = %+v, user other = %+v; want only app, with its configured settings", u, v.User("other"))
-	}
-	if limit, _ := v.VHostConnectionLimit("main"); limit != 50 {
-		t.Errorf("connection limit = %d, want 50", limit)
-	}
-	if got := len(slices.Collect(v.OperatorPolicies("main"))); got != 1 {
-		t.Errorf("%d policies, want 1", got)
-	}
-	n.stop()
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.DefaultUser, cfg.DefaultPass, cfg.DefaultVHost = "boss", "s3cret", "main"
+		cfg.DefaultUserTags, cfg.DefaultPermissions = []string{"monitoring"}, settings.Permissions{Configure: "^a", Write: "^b", Read: "^(?!secret)"}
+		cfg.NewVHosts = settings.NewVHosts{
+			QueueType: "quorum", Most: 5,
+			Limits:   []settings.DefaultLimits{{Name: "all", VHostPattern: ".*", Limits: map[string]int64{"max-connections": 50}}},
+			Policies: []settings.DefaultPolicy{{Name: "short", VHostPattern: "^main$", QueuePattern: ".*", Definition: map[string]int64{"max-length": 3, "expires": 1000}}},
+			Users: []settings.DefaultUser{
+				{Name: "boss", VHostPattern: ".*", Password: "another", Permissions: Default().DefaultPermissions},
+				{Name: "app", VHostPattern: ".*", Password: "pass", Tags: []string{"management"}, Permissions: settings.Permissions{Write: ".*", Read: ".*"}},
+				{Name: "other", VHostPattern: "^qa", Password: "pass", Permissions: Default().DefaultPermissions},
+			},
+		}
+		n := start(t, cfg).awaitReady()
+		v := n.broker.View()
+		if h := v.VHost("main"); h == nil || h.DefaultQueueType != "quorum" {
+			t.Errorf("vhost = %+v, want the default queue type quorum", h)
+		}
+		if u := v.User("boss"); !slices.Equal(u.Tags, []string{"monitoring"}) || !u.CheckPassword("s3cret") {
+			t.Errorf("default user = %+v, want the configured tags and password", u)
+		}
+		if p := v.Permission("boss", "main"); *p != (meta.Permission{User: "boss", VHost: "main", Configure: "^a", Write: "^b", Read: "^(?!secret)"}) {
+			t.Errorf("default user's permissions = %+v, want the configured patterns", p)
+		}
+		if u := v.User("app"); u == nil || !u.CheckPassword("pass") || v.Permission("app", "main").Configure != "" || v.User("other") != nil {
+			t.Errorf("user app = %+v, user other = %+v; want only app, with its configured settings", u, v.User("other"))
+		}
+		if limit, _ := v.VHostConnectionLimit("main"); limit != 50 {
+			t.Errorf("connection limit = %d, want 50", limit)
+		}
+		if got := len(slices.Collect(v.OperatorPolicies("main"))); got != 1 {
+			t.Errorf("%d policies, want 1", got)
+		}
+		n.stop()
 
-	cfg.DefaultUserTags, cfg.DefaultPass, cfg.NewVHosts.Users[1].Password = nil, "new", "new"
-	v = start(t, cfg).awaitReady().broker.View()
-	if u := v.User("boss"); len(u.Tags) != 1 || !u.CheckPassword("s3cret") || !v.User("app").CheckPassword("pass") {
-		t.Errorf("a restart with other defaults changed users: %+v", u)
-	}
+		cfg.DefaultUserTags, cfg.DefaultPass, cfg.NewVHosts.Users[1].Password = nil, "new", "new"
+		v = start(t, cfg).awaitReady().broker.View()
+		if u := v.User("boss"); len(u.Tags) != 1 || !u.CheckPassword("s3cret") || !v.User("app").CheckPassword("pass") {
+			t.Errorf("a restart with other defaults changed users: %+v", u)
+		}
+	})
 }
 
 func TestInvalidDefaultsReported(t *testing.T) {

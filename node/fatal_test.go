@@ -18,11 +18,12 @@ import (
 // starts.
 const fatalChildEnv = "WARREN_TEST_DISK"
 
-// TestFatalChild writes to a disk that hangs or returns an error.
+// TestFatalChild writes to a disk that hangs or returns an error. It does nothing unless it runs in that
+// child process.
 func TestFatalChild(t *testing.T) {
 	failureMode := os.Getenv(fatalChildEnv)
 	if failureMode == "" {
-		t.Skip("only for TestDiskFailureEndsProcess")
+		return
 	}
 	n := &Node{slog: slog.New(slog.NewTextHandler(os.Stderr, nil))}
 	fs := vfs.NewMem()

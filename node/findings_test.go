@@ -131,6 +131,9 @@ func TestMessagesThatWaitForAFullQueueAreReported(t *testing.T) {
 }
 
 func TestOutageIsDiagnosedAndLoggedOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: spreads ten groups over five nodes")
+	}
 	runSimulated(t, func(t *testing.T) {
 		log := &logBuffer{}
 		cfg := singleNodeConfig(t, "one")

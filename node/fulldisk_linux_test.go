@@ -34,7 +34,12 @@ func mountSmallDisk(t *testing.T) (disk string) {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=2m")
 		cmd.Env = append(os.Environ(), smallDiskEnv+"="+t.TempDir())
 		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
-		if out, err := cmd.CombinedOutput(); errors.Is(err, syscall.EPERM) {
+		if os.Geteuid() != 0 { // the root user of a new user namespace may mount
+			cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWUSER
+			cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Geteuid(), Size: 1}}
+			cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getegid(), Size: 1}}
+		}
+		if out, err := cmd.CombinedOutput(); errors.Is(err, os.ErrPermission) {
 			t.Skipf("create a mount namespace: %v", err)
 		} else if err != nil {
 			t.Errorf("%v\n%s", err, out)

@@ -148,6 +148,9 @@ func documentedConstants(t *testing.T) (patterns []string) {
 }
 
 func TestEveryFieldIsMeasuredOrDocumentedAsConstant(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: waits for samples on the real clock, because log writes take no simulated time")
+	}
 	t.Parallel() // waits for a sample, for the rates
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	seen, documented := observations{}, documentedConstants(t)
@@ -245,30 +248,31 @@ func runWorkload(t *testing.T, n *testNode, round int, observe func()) {
 }
 
 func TestEveryMetricIsDocumented(t *testing.T) {
-	t.Parallel() // mostly waiting
-	page, err := os.ReadFile("../docs/reference/metrics.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	documented := map[string]bool{} // by name and type
-	for _, row := range regexp.MustCompile("(?m)^\\| `([^|]+)` \\| (\\w+) \\|").FindAllStringSubmatch(string(page), -1) {
-		for name := range strings.SplitSeq(row[1], "`, `") {
-			documented[name+" "+row[2]] = true
+	runSimulated(t, func(t *testing.T) {
+		page, err := os.ReadFile("../docs/reference/metrics.md")
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	runWorkload(t, n, 0, func() {
-		for _, p := range []string{"", "/per-object", "/memory-breakdown", "/detailed?family=" + strings.Join(objects.Families(), "&family=")} {
-			code, body := n.httpCall(http.MethodGet, "/metrics"+p, "guest")
-			found := regexp.MustCompile(`(?m)^# TYPE (.*)$`).FindAllStringSubmatch(string(body), -1)
-			if code != http.StatusOK || len(found) == 0 {
-				t.Errorf("/metrics%s: status %d with %d metrics", p, code, len(found))
+		documented := map[string]bool{} // by name and type
+		for _, row := range regexp.MustCompile("(?m)^\\| `([^|]+)` \\| (\\w+) \\|").FindAllStringSubmatch(string(page), -1) {
+			for name := range strings.SplitSeq(row[1], "`, `") {
+				documented[name+" "+row[2]] = true
 			}
-			for _, metric := range found {
-				if !documented[metric[1]] {
-					t.Errorf("/metrics%s has %s, which docs/reference/metrics.md lacks", p, metric[1])
+		}
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		runWorkload(t, n, 0, func() {
+			for _, p := range []string{"", "/per-object", "/memory-breakdown", "/detailed?family=" + strings.Join(objects.Families(), "&family=")} {
+				code, body := n.httpCall(http.MethodGet, "/metrics"+p, "guest")
+				found := regexp.MustCompile(`(?m)^# TYPE (.*)$`).FindAllStringSubmatch(string(body), -1)
+				if code != http.StatusOK || len(found) == 0 {
+					t.Errorf("/metrics%s: status %d with %d metrics", p, code, len(found))
+				}
+				for _, metric := range found {
+					if !documented[metric[1]] {
+						t.Errorf("/metrics%s has %s, which docs/reference/metrics.md lacks", p, metric[1])
+					}
 				}
 			}
-		}
+		})
 	})
 }

@@ -89,7 +89,7 @@ func (b *moveFixture) wantReady(wantSource, wantDestination int) {
 // request sends a request as ann and checks the status.
 func (b *moveFixture) request(method, path, body string, want int) []byte {
 	b.t.Helper()
-	return client.API{URL: b.http, User: "ann", Password: b.password}.Want(b.t, want, method, path, body)
+	return client.API{URL: b.http, Web: b.api("").Web, User: "ann", Password: b.password}.Want(b.t, want, method, path, body)
 }
 
 const sourceMovesPath = "/api/warren/queues/%2F/from/moves"
@@ -141,115 +141,130 @@ func (b *moveFixture) checkMoveStopsOnRevoke(begin func() (id string), revoke fu
 func (b *moveFixture) startSlowMove() string { return b.startMove(`{"to":{"queue":"to"},"rate":20}`) }
 
 func TestMoveChecksTopicPermissionForEveryKey(t *testing.T) {
-	b := startMoveFixture(t)
-	b.administer(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Write: "^(from|open)$"})
-	b.must(b.guestCh.QueueBind("to", "#", "amq.topic", false, nil))
-	b.publishAsGuest("", "from", amqp091.Publishing{Headers: amqp091.Table{"BCC": []any{"secret"}}})
-	b.publishAsGuest("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"closed"}}})
-	b.request("POST", sourceMovesPath, `{"to":{"exchange":"amq.topic","routing_key":"closed"}}`, 401)
-	for i, key := range []string{``, `,"routing_key":"open"`} {
-		b.publishAsGuest("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"open"}}})
-		if m := b.wantMove(`{"to":{"exchange":"amq.topic"`+key+`}}`, 1, 2); strings.Contains(m.Reason, "secret") {
-			t.Errorf("the reason shows a BCC key: %s", m.Reason)
+	runSimulated(t, func(t *testing.T) {
+		b := startMoveFixture(t)
+		b.administer(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Write: "^(from|open)$"})
+		b.must(b.guestCh.QueueBind("to", "#", "amq.topic", false, nil))
+		b.publishAsGuest("", "from", amqp091.Publishing{Headers: amqp091.Table{"BCC": []any{"secret"}}})
+		b.publishAsGuest("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"closed"}}})
+		b.request("POST", sourceMovesPath, `{"to":{"exchange":"amq.topic","routing_key":"closed"}}`, 401)
+		for i, key := range []string{``, `,"routing_key":"open"`} {
+			b.publishAsGuest("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"open"}}})
+			if m := b.wantMove(`{"to":{"exchange":"amq.topic"`+key+`}}`, 1, 2); strings.Contains(m.Reason, "secret") {
+				t.Errorf("the reason shows a BCC key: %s", m.Reason)
+			}
+			b.wantReady(2, i+1)
 		}
-		b.wantReady(2, i+1)
-	}
+	})
 }
 
 func TestMoveOfOtherUsersMessageRequiresImpersonator(t *testing.T) {
-	b := startMoveFixture(t)
-	b.must(b.guestCh.QueueBind("to", "", "amq.fanout", false, nil))
-	b.publishAsGuest("", "from", amqp091.Publishing{UserId: "guest"})
-	for _, order := range []string{
-		`{"to":{"queue":"to"}}`, `{"to":{"queue":"to"},"copy":true,"messages":[1]}`,
-		`{"to":{"exchange":"amq.fanout"}}`, `{"to":{"exchange":"","routing_key":"to"}}`,
-	} {
-		b.wantMove(order, 0, 1)
-	}
-	b.wantReady(1, 0)
-	b.administer(meta.UserTags{Name: "ann", Tags: []string{"management", "impersonator"}})
-	b.wantMove(`{"to":{"queue":"to"}}`, 1, 0)
+	runSimulated(t, func(t *testing.T) {
+		b := startMoveFixture(t)
+		b.must(b.guestCh.QueueBind("to", "", "amq.fanout", false, nil))
+		b.publishAsGuest("", "from", amqp091.Publishing{UserId: "guest"})
+		for _, order := range []string{
+			`{"to":{"queue":"to"}}`, `{"to":{"queue":"to"},"copy":true,"messages":[1]}`,
+			`{"to":{"exchange":"amq.fanout"}}`, `{"to":{"exchange":"","routing_key":"to"}}`,
+		} {
+			b.wantMove(order, 0, 1)
+		}
+		b.wantReady(1, 0)
+		b.administer(meta.UserTags{Name: "ann", Tags: []string{"management", "impersonator"}})
+		b.wantMove(`{"to":{"queue":"to"}}`, 1, 0)
+	})
 }
 
 func TestMoveToOriginNeedsOnlyDefaultExchangePermission(t *testing.T) {
-	b := startMoveFixture(t)
-	b.grant(`^amq\.default$`, "^from$")
-	_, err := b.guestCh.QueueDeclare("work", true, false, false, false, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "from"})
-	b.must(err)
-	b.must(b.guestCh.QueueBind("work", "#", "amq.topic", false, nil))
-	b.publishAsGuest("amq.topic", "pay.out", amqp091.Publishing{UserId: "guest"})
-	d, _, err := b.guestCh.Get("work", false)
-	b.must(err)
-	b.must(d.Reject(false))
-	await(t, "the dead letter", func() bool { return b.readyCount("from") == 1 })
-	b.wantMove(`{"to":{"origin":true},"copy":true}`, 0, 1)
-	b.wantMove(`{"to":{"origin":true}}`, 1, 0)
-	if d, _, err = b.guestCh.Get("work", true); err != nil || d.UserId != "guest" || d.Exchange != "amq.topic" || d.RoutingKey != "pay.out" {
-		t.Errorf("returned message is %+v, %v", d, err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		b := startMoveFixture(t)
+		b.grant(`^amq\.default$`, "^from$")
+		_, err := b.guestCh.QueueDeclare("work", true, false, false, false, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "from"})
+		b.must(err)
+		b.must(b.guestCh.QueueBind("work", "#", "amq.topic", false, nil))
+		b.publishAsGuest("amq.topic", "pay.out", amqp091.Publishing{UserId: "guest"})
+		d, _, err := b.guestCh.Get("work", false)
+		b.must(err)
+		b.must(d.Reject(false))
+		await(t, "the dead letter", func() bool { return b.readyCount("from") == 1 })
+		b.wantMove(`{"to":{"origin":true},"copy":true}`, 0, 1)
+		b.wantMove(`{"to":{"origin":true}}`, 1, 0)
+		if d, _, err = b.guestCh.Get("work", true); err != nil || d.UserId != "guest" || d.Exchange != "amq.topic" || d.RoutingKey != "pay.out" {
+			t.Errorf("returned message is %+v, %v", d, err)
+		}
+	})
 }
 
 func TestForgedDeathHeaderDoesNotBypassPermissions(t *testing.T) {
-	b := startMoveFixture(t)
-	death := amqp091.Table{"queue": "to", "exchange": "amq.topic", "routing-keys": []any{"pay.out"}}
-	b.publishAsGuest("", "from", amqp091.Publishing{Headers: amqp091.Table{"x-death": []any{death}}})
-	const order = `{"to":{"origin":true}}`
-	b.grant(`^amq\.default$`, ".*")
-	b.wantMove(order, 0, 1)
-	b.grant(".*", ".*")
-	b.administer(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Write: "^open$"})
-	b.wantMove(order, 0, 1)
-	b.administer(meta.TopicPermissionClear{User: "ann", VHost: "/", All: true})
-	b.wantMove(order, 1, 0)
+	runSimulated(t, func(t *testing.T) {
+		b := startMoveFixture(t)
+		death := amqp091.Table{"queue": "to", "exchange": "amq.topic", "routing-keys": []any{"pay.out"}}
+		b.publishAsGuest("", "from", amqp091.Publishing{Headers: amqp091.Table{"x-death": []any{death}}})
+		const order = `{"to":{"origin":true}}`
+		b.grant(`^amq\.default$`, ".*")
+		b.wantMove(order, 0, 1)
+		b.grant(".*", ".*")
+		b.administer(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Write: "^open$"})
+		b.wantMove(order, 0, 1)
+		b.administer(meta.TopicPermissionClear{User: "ann", VHost: "/", All: true})
+		b.wantMove(order, 1, 0)
+	})
 }
 
 func TestExclusiveQueueRejectsBrowseAndMove(t *testing.T) {
-	b := startMoveFixture(t)
-	_, err := b.guestCh.QueueDeclare("own", false, false, true, false, nil)
-	b.must(err)
-	publish(t, b.guestCh, "own", "private")
-	const queuePath = "/api/warren/queues/%2F/own"
-	b.request("GET", queuePath+"/messages", "", 400)
-	b.request("GET", queuePath+"/messages/1?download=1", "", 400)
-	b.request("POST", queuePath+"/moves", `{"delete":true}`, 400)
-	b.request("POST", queuePath+"/moves", `{"to":{"queue":"to"},"copy":true}`, 400)
-	b.addAnn("administrator")
-	if text := b.request("POST", api.ControlPath, `{"verb":"list_messages","vhost":"/","args":["own"]}`, 200); !strings.Contains(string(text), "private") {
-		t.Errorf("list_messages as an administrator = %s, want the message", text)
-	}
+	runSimulated(t, func(t *testing.T) {
+		b := startMoveFixture(t)
+		_, err := b.guestCh.QueueDeclare("own", false, false, true, false, nil)
+		b.must(err)
+		publish(t, b.guestCh, "own", "private")
+		const queuePath = "/api/warren/queues/%2F/own"
+		b.request("GET", queuePath+"/messages", "", 400)
+		b.request("GET", queuePath+"/messages/1?download=1", "", 400)
+		b.request("POST", queuePath+"/moves", `{"delete":true}`, 400)
+		b.request("POST", queuePath+"/moves", `{"to":{"queue":"to"},"copy":true}`, 400)
+		b.addAnn("administrator")
+		if text := b.request("POST", api.ControlPath, `{"verb":"list_messages","vhost":"/","args":["own"]}`, 200); !strings.Contains(string(text), "private") {
+			t.Errorf("list_messages as an administrator = %s, want the message", text)
+		}
+	})
 }
 
 func TestRefusedMoveDoesNotRevealDestination(t *testing.T) {
-	b := startMoveFixture(t)
-	b.must(b.guestCh.ExchangeDeclare("inner", "fanout", true, false, true, false, nil))
-	b.request("POST", sourceMovesPath, `{"to":{"exchange":"inner"}}`, 401)
-	b.grant("", ".*")
-	for _, to := range []string{`"queue":"to"`, `"queue":"absent"`, `"exchange":"amq.direct"`, `"exchange":"absent"`, `"origin":true`} {
-		b.request("POST", sourceMovesPath, `{"to":{`+to+`}}`, 401)
-	}
+	runSimulated(t, func(t *testing.T) {
+		b := startMoveFixture(t)
+		b.must(b.guestCh.ExchangeDeclare("inner", "fanout", true, false, true, false, nil))
+		b.request("POST", sourceMovesPath, `{"to":{"exchange":"inner"}}`, 401)
+		b.grant("", ".*")
+		for _, to := range []string{`"queue":"to"`, `"queue":"absent"`, `"exchange":"amq.direct"`, `"exchange":"absent"`, `"origin":true`} {
+			b.request("POST", sourceMovesPath, `{"to":{`+to+`}}`, 401)
+		}
+	})
 }
 
 func TestUnstartedMoveOnOtherNodeIsUnknown(t *testing.T) {
-	one := start(t, singleNodeConfig(t, "one")).awaitReady()
-	two := start(t, joinConfig(t, "two", one)).awaitReady()
-	await(t, "the response of the other node", func() bool {
-		_, known := one.source.API.Moves.Move(t.Context(), two.moveID(1))
-		return !known
+	runSimulated(t, func(t *testing.T) {
+		one := start(t, singleNodeConfig(t, "one")).awaitReady()
+		two := start(t, joinConfig(t, "two", one)).awaitReady()
+		await(t, "the response of the other node", func() bool {
+			_, known := one.source.API.Moves.Move(t.Context(), two.moveID(1))
+			return !known
+		})
 	})
 }
 
 func TestMovesOfDeletedVHostNotListed(t *testing.T) {
-	b := startMoveFixture(t)
-	b.wantMove(`{"delete":true}`, 0, 0)
-	b.administer(meta.VHostDelete{Name: "/"})
-	b.administer(meta.VHostPut{Name: "/"})
-	if all := b.source.API.Moves.Moves(t.Context()); len(all) > 0 {
-		t.Errorf("moves of the recreated vhost = %+v, want none", all)
-	}
+	runSimulated(t, func(t *testing.T) {
+		b := startMoveFixture(t)
+		b.wantMove(`{"delete":true}`, 0, 0)
+		b.administer(meta.VHostDelete{Name: "/"})
+		b.administer(meta.VHostPut{Name: "/"})
+		if all := b.source.API.Moves.Moves(t.Context()); len(all) > 0 {
+			t.Errorf("moves of the recreated vhost = %+v, want none", all)
+		}
+	})
 }
 
 func TestMoveStopsWhenPermissionRevoked(t *testing.T) {
-	t.Parallel() // mostly waiting
 	for name, revoke := range map[string]func(*moveFixture){
 		"user":        func(b *moveFixture) { b.administer(meta.UserDelete{Name: "ann"}) },
 		"same name":   func(b *moveFixture) { b.administer(meta.UserDelete{Name: "ann"}); b.addAnn("management") },
@@ -259,34 +274,39 @@ func TestMoveStopsWhenPermissionRevoked(t *testing.T) {
 		"tag":         func(b *moveFixture) { b.administer(meta.UserTags{Name: "ann"}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := startMoveFixture(t)
-			b.checkMoveStopsOnRevoke(b.startSlowMove, func() { revoke(b) })
-			if all := b.source.API.Refusals(t.Context()); len(all) != 1 || all[0].User != "ann" || all[0].Action != "move" {
-				t.Errorf("refusals = %+v, want one for the move of user ann", all)
-			}
+			runSimulated(t, func(t *testing.T) {
+				b := startMoveFixture(t)
+				b.checkMoveStopsOnRevoke(b.startSlowMove, func() { revoke(b) })
+				if all := b.source.API.Refusals(t.Context()); len(all) != 1 || all[0].User != "ann" || all[0].Action != "move" {
+					t.Errorf("refusals = %+v, want one for the move of user ann", all)
+				}
+			})
 		})
 	}
 }
 
 func TestCommandMoveStopsWhenAdministratorTagRemoved(t *testing.T) {
-	b := startMoveFixture(t)
-	b.addAnn("administrator")
-	b.checkMoveStopsOnRevoke(func() string {
-		b.request("POST", api.ControlPath, `{"verb":"move_messages","vhost":"/","args":["from"],"options":{"to-queue":"to","rate":"20","no-wait":"true"}}`, 200)
-		return b.moveID(1)
-	}, func() { b.administer(meta.UserTags{Name: "ann", Tags: []string{"management"}}) })
+	runSimulated(t, func(t *testing.T) {
+		b := startMoveFixture(t)
+		b.addAnn("administrator")
+		b.checkMoveStopsOnRevoke(func() string {
+			b.request("POST", api.ControlPath, `{"verb":"move_messages","vhost":"/","args":["from"],"options":{"to-queue":"to","rate":"20","no-wait":"true"}}`, 200)
+			return b.moveID(1)
+		}, func() { b.administer(meta.UserTags{Name: "ann", Tags: []string{"management"}}) })
+	})
 }
 
 func TestMoveStopsWhenTokenExpires(t *testing.T) {
-	t.Parallel() // mostly waiting
-	n, provider := startWithTokens(t)
-	b := newMoveFixture(t, n)
-	b.checkMoveStopsOnRevoke(func() string {
-		b.password = provider.Token(map[string]any{
-			"sub": "ann", "exp": time.Now().Add(4 * time.Second).Unix(), "scope": "rabbitmq.tag:management rabbitmq.read:*/* rabbitmq.write:*/*",
-		})
-		return b.startSlowMove()
-	}, func() {})
+	runSimulated(t, func(t *testing.T) {
+		n, provider := startWithTokens(t)
+		b := newMoveFixture(t, n)
+		b.checkMoveStopsOnRevoke(func() string {
+			b.password = provider.Token(map[string]any{
+				"sub": "ann", "exp": time.Now().Add(4 * time.Second).Unix(), "scope": "rabbitmq.tag:management rabbitmq.read:*/* rabbitmq.write:*/*",
+			})
+			return b.startSlowMove()
+		}, func() {})
+	})
 }
 
 func TestMoveStopsWhenExternalBackendRefuses(t *testing.T) {
@@ -318,25 +338,27 @@ func TestMoveStopsWhenExternalBackendRefuses(t *testing.T) {
 }
 
 func TestCancelOrSendDelayedRequiresReadAndWrite(t *testing.T) {
-	b := startMoveFixture(t)
-	delayedArgs := amqp091.Table{"x-delayed-type": "fanout"}
-	b.must(b.guestCh.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, delayedArgs))
-	b.must(b.guestCh.ExchangeDeclare("inner", "x-delayed-message", true, false, true, false, delayedArgs))
-	b.must(b.guestCh.QueueBind("to", "", "later", false, nil))
-	for range 2 {
-		b.publishAsGuest("later", "", amqp091.Publishing{Headers: amqp091.Table{"x-delay": int32(3_600_000)}})
-	}
-	const delayedPath = "/api/warren/delayed/%2F/later"
-	for _, c := range []struct {
-		write, read              string
-		listStatus, changeStatus int
-	}{{".*", "", 401, 401}, {"", ".*", 200, 401}, {".*", ".*", 200, 204}} {
-		b.grant(c.write, c.read)
-		b.request("GET", delayedPath, "", c.listStatus)
-		b.request("DELETE", delayedPath+"/1", "", c.changeStatus)
-		b.request("POST", delayedPath+"/2/send", "", c.changeStatus)
-	}
-	b.request("POST", "/api/warren/delayed/%2F/inner/1/send", "", 401)
+	runSimulated(t, func(t *testing.T) {
+		b := startMoveFixture(t)
+		delayedArgs := amqp091.Table{"x-delayed-type": "fanout"}
+		b.must(b.guestCh.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, delayedArgs))
+		b.must(b.guestCh.ExchangeDeclare("inner", "x-delayed-message", true, false, true, false, delayedArgs))
+		b.must(b.guestCh.QueueBind("to", "", "later", false, nil))
+		for range 2 {
+			b.publishAsGuest("later", "", amqp091.Publishing{Headers: amqp091.Table{"x-delay": int32(3_600_000)}})
+		}
+		const delayedPath = "/api/warren/delayed/%2F/later"
+		for _, c := range []struct {
+			write, read              string
+			listStatus, changeStatus int
+		}{{".*", "", 401, 401}, {"", ".*", 200, 401}, {".*", ".*", 200, 204}} {
+			b.grant(c.write, c.read)
+			b.request("GET", delayedPath, "", c.listStatus)
+			b.request("DELETE", delayedPath+"/1", "", c.changeStatus)
+			b.request("POST", delayedPath+"/2/send", "", c.changeStatus)
+		}
+		b.request("POST", "/api/warren/delayed/%2F/inner/1/send", "", 401)
+	})
 }
 
 // moveID returns the ID of a node's nth move.

@@ -17,6 +17,7 @@ import (
 	"warren/frontend/mqtt/mqtttest"
 	"warren/frontend/mqtt/wire"
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/management/api"
 	"warren/node/listener"
 )
@@ -265,7 +266,7 @@ func TestMQTTMetrics(t *testing.T) {
 		}
 		for _, name := range strings.Fields(`sessions_connected transient_subscriptions retained_messages retained_bytes
 			transient_queued_bytes messages_dropped_total slow_clients_disconnected_total`) {
-			await(t, name+" to be above 0", func() bool {
+			testwait.Poller{Interval: 500 * time.Millisecond, Timeout: waitTimeout}.For(t, name+" to be above 0", func() bool {
 				return sumMetric(t, []*testNode{n}, "/metrics", "warren_mqtt_"+name) > 0
 			})
 		}

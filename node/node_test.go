@@ -50,33 +50,34 @@ func TestConfirmedMessageSurvivesRestart(t *testing.T) {
 	}
 }
 
+// A test in simulated time fails if any of its goroutines remains at the end.
 func TestNoGoroutineLeakAfterStop(t *testing.T) {
-	before := runtime.NumGoroutine()
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	client := n.dial("left open")
-	ch, err := client.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := ch.QueueDeclare("", false, true, true, false, nil); err != nil { // exclusive
-		t.Fatal(err)
-	}
-	n.stop()
-	for _, addr := range []string{n.amqp, strings.TrimPrefix(n.http, "http://")} {
-		if c, err := net.Dial("tcp", addr); err == nil {
-			c.Close()
-			t.Errorf("%s still accepts connections", addr)
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		client := n.dial("left open")
+		ch, err := client.Channel()
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	client.Close()
-	awaitGoroutineCount(t, before)
+		if _, err := ch.QueueDeclare("", false, true, true, false, nil); err != nil { // exclusive
+			t.Fatal(err)
+		}
+		n.stop()
+		for _, addr := range []string{n.amqp, strings.TrimPrefix(n.http, "http://")} {
+			if c, err := n.dialTCP("tcp", addr); err == nil {
+				c.Close()
+				t.Errorf("%s still accepts connections", addr)
+			}
+		}
+		client.Close()
+	})
 }
 
 func TestStartupCanBeCanceledAtAnyTime(t *testing.T) {
 	before := runtime.NumGoroutine()
 	newCluster := singleNodeConfig(t, "one")
 	waitingForPeers := singleNodeConfig(t, "two")
-	waitingForPeers.BootstrapExpect, waitingForPeers.Join = 3, []string{"127.0.0.1:1"}
+	waitingForPeers.BootstrapExpect, waitingForPeers.Join = 3, []string{harness.FreeAddress(t)}
 	for _, delay := range []time.Duration{0, time.Millisecond, 10 * time.Millisecond, 50 * time.Millisecond, 150 * time.Millisecond, 400 * time.Millisecond} {
 		for _, cfg := range []Config{newCluster, waitingForPeers} {
 			log := newLog(t)
@@ -140,7 +141,7 @@ func TestStartFailsOnLockedDataDir(t *testing.T) {
 func TestClientsAreRefusedUntilTheNodeServes(t *testing.T) {
 	cfg := singleNodeConfig(t, "one")
 	cfg.AMQPListen = harness.FreeAddress(t)
-	cfg.BootstrapExpect, cfg.Join = 2, []string{"127.0.0.1:1"}
+	cfg.BootstrapExpect, cfg.Join = 2, []string{harness.FreeAddress(t)}
 	n := start(t, cfg)
 	if _, err := net.Dial("tcp", n.amqp); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("dialling a node that waits for its cluster: %v, want refused", err)
@@ -172,72 +173,76 @@ func httpStatus(url string) int {
 }
 
 func TestStatusOfSingleNode(t *testing.T) {
-	cfg := singleNodeConfig(t, "one")
-	cfg.Groups = 3
-	n := start(t, cfg).awaitReady()
-	ch := n.channel()
-	declare(t, ch, "q")
-	publish(t, ch, "q", "a")
-	publish(t, ch, "q", "b")
-	id := n.cluster.ID()
-	await(t, "all committed entries to be applied", func() bool {
-		return !slices.ContainsFunc(n.status().Groups, func(g api.Group) bool { return g.AppliedIndex != g.CommitIndex })
-	})
-	await(t, "the newest feature level", func() bool { return n.status().Level == meta.LevelNewest })
-	s := n.status()
-	if s.Node != "one" || s.NodeID != id || s.NotReady != "" || s.ClusterID == "" || s.QueuesTotal != 1 {
-		t.Errorf("status = %+v, want a ready node with 1 queue", s)
-	}
-	if len(s.Members) != 1 || !s.Members[0].Alive || s.Members[0].Name != "one" {
-		t.Errorf("members = %+v, want only node one, alive", s.Members)
-	}
-	if len(s.Groups) != 4 {
-		t.Fatalf("groups = %+v, want the metadata group and three queue groups", s.Groups)
-	}
-	for _, g := range s.Groups {
-		if g.Leader != id || fmt.Sprint(g.Replicas) != "["+id+"]" || g.Term == 0 || g.AppliedIndex == 0 {
-			t.Errorf("group = %+v, want this node as its leader and only replica", g)
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.Groups = 3
+		n := start(t, cfg).awaitReady()
+		ch := n.channel()
+		declare(t, ch, "q")
+		publish(t, ch, "q", "a")
+		publish(t, ch, "q", "b")
+		id := n.cluster.ID()
+		await(t, "all committed entries to be applied", func() bool {
+			return !slices.ContainsFunc(n.status().Groups, func(g api.Group) bool { return g.AppliedIndex != g.CommitIndex })
+		})
+		await(t, "the newest feature level", func() bool { return n.status().Level == meta.LevelNewest })
+		s := n.status()
+		if s.Node != "one" || s.NodeID != id || s.NotReady != "" || s.ClusterID == "" || s.QueuesTotal != 1 {
+			t.Errorf("status = %+v, want a ready node with 1 queue", s)
 		}
-	}
-	want := api.Queue{VHost: "/", Name: "q", Durable: true, Group: s.Queues[0].Group, Leader: id, Ready: 2}
-	if len(s.Queues) != 1 || s.Queues[0] != want || want.Group == 0 {
-		t.Errorf("queues %+v, want %+v", s.Queues, want)
-	}
-	st := n.reporter.Stats()
-	if st.Received != 2 || st.ReceivedConfirm != 2 || st.Confirmed != 2 || st.QueuesDeclared != 1 || st.Connections != 1 || st.QueueMessagesReady != 2 {
-		t.Errorf("stats = %+v, want 2 confirmed messages, 1 queue and 1 connection", st)
-	}
-	n.stop()
-	if err := n.reporter.Ready(); err == nil || !strings.Contains(err.Error(), "stopping") {
-		t.Errorf("Ready after stop: %v", err)
-	}
+		if len(s.Members) != 1 || !s.Members[0].Alive || s.Members[0].Name != "one" {
+			t.Errorf("members = %+v, want only node one, alive", s.Members)
+		}
+		if len(s.Groups) != 4 {
+			t.Fatalf("groups = %+v, want the metadata group and three queue groups", s.Groups)
+		}
+		for _, g := range s.Groups {
+			if g.Leader != id || fmt.Sprint(g.Replicas) != "["+id+"]" || g.Term == 0 || g.AppliedIndex == 0 {
+				t.Errorf("group = %+v, want this node as its leader and only replica", g)
+			}
+		}
+		want := api.Queue{VHost: "/", Name: "q", Durable: true, Group: s.Queues[0].Group, Leader: id, Ready: 2}
+		if len(s.Queues) != 1 || s.Queues[0] != want || want.Group == 0 {
+			t.Errorf("queues %+v, want %+v", s.Queues, want)
+		}
+		st := n.reporter.Stats()
+		if st.Received != 2 || st.ReceivedConfirm != 2 || st.Confirmed != 2 || st.QueuesDeclared != 1 || st.Connections != 1 || st.QueueMessagesReady != 2 {
+			t.Errorf("stats = %+v, want 2 confirmed messages, 1 queue and 1 connection", st)
+		}
+		n.stop()
+		if err := n.reporter.Ready(); err == nil || !strings.Contains(err.Error(), "stopping") {
+			t.Errorf("Ready after stop: %v", err)
+		}
+	})
 }
 
 func TestGroupOpenFailureReportedAndRetried(t *testing.T) {
-	cfg := singleNodeConfig(t, "one")
-	cfg.Groups = 3
-	n := start(t, cfg).awaitReady()
-	n.stop()
-	dir := cfg.DataDir + "/groups/00000002"
-	if err := os.Rename(dir, dir+".away"); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(dir, nil, 0o600); err != nil { // a file in place of the directory
-		t.Fatal(err)
-	}
-	n = start(t, cfg)
-	await(t, "the failure to be reported", func() bool {
-		err := n.reporter.Ready()
-		return err != nil && strings.Contains(err.Error(), "group 2 cannot be opened")
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.Groups = 3
+		n := start(t, cfg).awaitReady()
+		n.stop()
+		dir := cfg.DataDir + "/groups/00000002"
+		if err := os.Rename(dir, dir+".away"); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(dir, nil, 0o600); err != nil { // a file in place of the directory
+			t.Fatal(err)
+		}
+		n = start(t, cfg)
+		await(t, "the failure to be reported", func() bool {
+			err := n.reporter.Ready()
+			return err != nil && strings.Contains(err.Error(), "group 2 cannot be opened")
+		})
+		await(t, "the other groups to open", func() bool { return n.groups.Get(1) != nil && n.groups.Get(3) != nil })
+		if err := os.Remove(dir); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Rename(dir+".away", dir); err != nil {
+			t.Fatal(err)
+		}
+		n.awaitReady()
 	})
-	await(t, "the other groups to open", func() bool { return n.groups.Get(1) != nil && n.groups.Get(3) != nil })
-	if err := os.Remove(dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(dir+".away", dir); err != nil {
-		t.Fatal(err)
-	}
-	n.awaitReady()
 }
 
 func TestHeartbeatZeroMeansNone(t *testing.T) {

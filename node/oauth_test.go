@@ -1,12 +1,16 @@
 package node
 
 import (
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"io"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -15,28 +19,47 @@ import (
 
 	"warren/auth/oauth"
 	"warren/auth/oauth/oauthtest"
+	"warren/internal/simtime"
 	"warren/node/settings"
 	"warren/test/harness/client"
 )
 
-// startWithTokens starts a node that accepts a provider's tokens and the internal users.
+// startWithTokens starts a node that accepts a provider's tokens and the internal users. In simulated
+// time the node reads the provider's key from a file, because it would fetch the key over a real socket.
 func startWithTokens(t *testing.T) (*testNode, *oauthtest.Provider) {
 	t.Helper()
 	p := oauthtest.New("")
-	web := httptest.NewServer(p)
-	t.Cleanup(web.Close)
-	p.Issuer = web.URL
 	cfg := singleNodeConfig(t, "oauth")
 	cfg.AuthBackends = []settings.AuthStep{{Authn: settings.AuthOAuth}, {Authn: settings.AuthInternal}}
-	cfg.OAuth = oauth.Options{
-		Servers: []oauth.Server{{ID: "rabbitmq"}}, Providers: []oauth.Provider{{Issuer: web.URL}},
-		SignIn: oauth.SignInOptions{Enabled: true, ClientID: "page"},
+	cfg.OAuth.Servers = []oauth.Server{{ID: "rabbitmq"}}
+	if simtime.Active() {
+		cfg.OAuth.Providers = []oauth.Provider{{KeyFiles: writePublicKey(t, p)}}
+	} else {
+		web := httptest.NewServer(p)
+		t.Cleanup(web.Close)
+		p.Issuer = web.URL
+		cfg.OAuth.Providers = []oauth.Provider{{Issuer: web.URL}}
+		cfg.OAuth.SignIn = oauth.SignInOptions{Enabled: true, ClientID: "page"}
 	}
 	return start(t, cfg).awaitReady(), p
 }
 
+// writePublicKey writes a provider's key to a file, and returns the file's path by the key's ID.
+func writePublicKey(t *testing.T, p *oauthtest.Provider) map[string]string {
+	t.Helper()
+	key, path := p.Public(), filepath.Join(t.TempDir(), "key.pem")
+	der, err := x509.MarshalPKIXPublicKey(key.Key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return map[string]string{key.KeyID: path}
+}
+
 func (r *testNode) dialWithToken(token string) (*amqp091.Connection, error) {
-	return amqp091.DialConfig("amqp://"+r.amqp+"/", amqp091.Config{SASL: []amqp091.Authentication{&amqp091.PlainAuth{Username: "", Password: token}}})
+	return amqp091.DialConfig("amqp://"+r.amqp+"/", amqp091.Config{Dial: r.dialTCP, SASL: []amqp091.Authentication{&amqp091.PlainAuth{Username: "", Password: token}}})
 }
 
 func TestTokenLoginAndRenewal(t *testing.T) {
@@ -86,76 +109,69 @@ func TestTokenLoginAndRenewal(t *testing.T) {
 
 // As in RabbitMQ 4.3, a new token cancels the consumers that it does not permit, or closes the connection.
 func TestRenewedTokenAppliesToRunningConsumers(t *testing.T) {
-	t.Parallel()
-	r, p := startWithTokens(t)
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+	runSimulated(t, func(t *testing.T) {
+		r, p := startWithTokens(t)
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	token := func(scope string) string {
-		return p.Token(map[string]any{"sub": "app", "exp": time.Now().Add(time.Hour).Unix(), "scope": scope})
-	}
-	r.declareStream("stream", amqp091.Table{})
-	c, err := r.dialWithToken(token("rabbitmq.configure:*/* rabbitmq.write:*/* rabbitmq.read:*/*"))
-	must(err)
-	defer c.Close()
-	ch, err := c.Channel()
-	must(errors.Join(err, ch.Qos(10, 0, false)))
-	cancels, deliveries := ch.NotifyCancel(make(chan string, 4)), map[string]<-chan amqp091.Delivery{}
-	for _, name := range []string{"kept", "queue", "stream", "amq.rabbitmq.reply-to"} {
-		if name == "kept" || name == "queue" {
-			_, err = ch.QueueDeclare(name, true, false, false, false, nil)
+		token := func(scope string) string {
+			return p.Token(map[string]any{"sub": "app", "exp": time.Now().Add(time.Hour).Unix(), "scope": scope})
+		}
+		r.declareStream("stream", amqp091.Table{})
+		c, err := r.dialWithToken(token("rabbitmq.configure:*/* rabbitmq.write:*/* rabbitmq.read:*/*"))
+		must(err)
+		defer c.Close()
+		ch, err := c.Channel()
+		must(errors.Join(err, ch.Qos(10, 0, false)))
+		cancels, deliveries := ch.NotifyCancel(make(chan string, 4)), map[string]<-chan amqp091.Delivery{}
+		for _, name := range []string{"kept", "queue", "stream", "amq.rabbitmq.reply-to"} {
+			if name == "kept" || name == "queue" {
+				_, err = ch.QueueDeclare(name, true, false, false, false, nil)
+				must(err)
+			}
+			deliveries[name], err = ch.Consume(name, name, strings.HasPrefix(name, "amq."), false, false, false, nil)
 			must(err)
 		}
-		deliveries[name], err = ch.Consume(name, name, strings.HasPrefix(name, "amq."), false, false, false, nil)
-		must(err)
-	}
-	must(ch.Publish("", "queue", false, false, amqp091.Publishing{}))
-	unacked := <-deliveries["queue"]
+		must(ch.Publish("", "queue", false, false, amqp091.Publishing{}))
+		unacked := <-deliveries["queue"]
 
-	must(c.UpdateSecret(token("rabbitmq.write:*/* rabbitmq.read:*/kept"), "fewer permissions"))
-	await(t, "two consumers to be cancelled", func() bool { return len(cancels) == 2 })
-	if got := <-cancels + " " + <-cancels; got != "queue stream" && got != "stream queue" {
-		t.Errorf("cancelled consumers = %s, want queue and stream", got)
-	}
-	must(errors.Join(unacked.Ack(false), ch.Publish("", "kept", false, false, amqp091.Publishing{})))
-	if _, ok := <-deliveries["kept"]; !ok || len(cancels) > 0 {
-		t.Error("a permitted consumer has ended")
-	}
-	if q, err := ch.QueueDeclarePassive("queue", true, false, false, false, nil); err != nil || q.Consumers+q.Messages > 0 {
-		t.Errorf("the queue of the cancelled consumer: %+v, %v", q, err)
-	}
+		must(c.UpdateSecret(token("rabbitmq.write:*/* rabbitmq.read:*/kept"), "fewer permissions"))
+		await(t, "two consumers to be cancelled", func() bool { return len(cancels) == 2 })
+		if got := <-cancels + " " + <-cancels; got != "queue stream" && got != "stream queue" {
+			t.Errorf("cancelled consumers = %s, want queue and stream", got)
+		}
+		must(errors.Join(unacked.Ack(false), ch.Publish("", "kept", false, false, amqp091.Publishing{})))
+		if _, ok := <-deliveries["kept"]; !ok || len(cancels) > 0 {
+			t.Error("a permitted consumer has ended")
+		}
+		if q, err := ch.QueueDeclarePassive("queue", true, false, false, false, nil); err != nil || q.Consumers+q.Messages > 0 {
+			t.Errorf("the queue of the cancelled consumer: %+v, %v", q, err)
+		}
 
-	closed := c.NotifyClose(make(chan *amqp091.Error, 1))
-	if c.UpdateSecret(token("rabbitmq.read:other/*"), "another vhost") == nil {
-		t.Fatal("a token for another vhost was accepted")
-	}
-	if e := <-closed; e.Reason != "NOT_ALLOWED - access to vhost '/' refused for user 'app'" {
-		t.Errorf("closed with %v, want NOT_ALLOWED", e)
-	}
+		closed := c.NotifyClose(make(chan *amqp091.Error, 1))
+		if c.UpdateSecret(token("rabbitmq.read:other/*"), "another vhost") == nil {
+			t.Fatal("a token for another vhost was accepted")
+		}
+		if e := <-closed; e.Reason != "NOT_ALLOWED - access to vhost '/' refused for user 'app'" {
+			t.Errorf("closed with %v, want NOT_ALLOWED", e)
+		}
+	})
 }
 
 func TestConnectionClosedOnTokenExpiry(t *testing.T) {
-	r, p := startWithTokens(t)
-	for lifetime := 2 * time.Second; ; lifetime *= 2 { // a busy machine may take longer to log in
-		c, err := r.dialWithToken(p.Token(map[string]any{"exp": time.Now().Add(lifetime).Unix(), "scope": "rabbitmq.read:*/*"}))
-		if err != nil && lifetime < waitTimeout {
-			continue
-		}
+	runSimulated(t, func(t *testing.T) {
+		r, p := startWithTokens(t)
+		c, err := r.dialWithToken(p.Token(map[string]any{"exp": time.Now().Add(2 * time.Second).Unix(), "scope": "rabbitmq.read:*/*"}))
 		if err != nil {
 			t.Fatal(err)
 		}
-		e := <-c.NotifyClose(make(chan *amqp091.Error, 1))
-		if e == nil && lifetime < waitTimeout { // it was closed before NotifyClose was called
-			continue
-		}
-		if e == nil || e.Code != amqp091.ConnectionForced {
+		if e := <-c.NotifyClose(make(chan *amqp091.Error, 1)); e == nil || e.Code != amqp091.ConnectionForced {
 			t.Errorf("got %v, want a forced close", e)
 		}
-		return
-	}
+	})
 }
 
 func TestWebUILoginThroughProvider(t *testing.T) {

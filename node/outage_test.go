@@ -127,6 +127,9 @@ func (o *outage) list(verb string, args ...string) (reply api.Reply) {
 }
 
 func TestNewQueuesAvoidGroupsWithoutMajority(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: spreads ten groups over five nodes")
+	}
 	runSimulated(t, func(t *testing.T) {
 		o := prepareOutage(t)
 		o.freeze()
@@ -160,6 +163,9 @@ func TestNewQueuesAvoidGroupsWithoutMajority(t *testing.T) {
 }
 
 func TestListsDuringPartialOutage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: spreads ten groups over five nodes")
+	}
 	runSimulated(t, func(t *testing.T) {
 		o := prepareOutage(t)
 		o.freeze()
@@ -213,6 +219,9 @@ func TestListsDuringPartialOutage(t *testing.T) {
 }
 
 func TestBackupDuringPartialOutage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: spreads ten groups over five nodes")
+	}
 	runSimulated(t, func(t *testing.T) {
 		o := prepareOutage(t)
 		var omitted, saved []string
@@ -247,6 +256,9 @@ func TestBackupDuringPartialOutage(t *testing.T) {
 }
 
 func TestBackupNeedsGroupsWithoutQueues(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: spreads ten groups over five nodes")
+	}
 	runSimulated(t, func(t *testing.T) {
 		o := prepareOutage(t)
 		for q := range o.broker.View().EachQueue("/") {

@@ -55,6 +55,9 @@ func (r *testNode) segmentFiles() []string {
 }
 
 func TestDamagedLeaderStepsDownAndIsRebuilt(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: rebuilds a replica with a deep queue")
+	}
 	runSimulated(t, func(t *testing.T) {
 		cfg := singleNodeConfig(t, "one")
 		cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20

@@ -56,10 +56,12 @@ func TestOldPasswordValidUntilExpiry(t *testing.T) {
 }
 
 func TestInvalidDefaultPasswordIsNotSet(t *testing.T) {
-	cfg := singleNodeConfig(t, "one")
-	cfg.Passwords = definitions.Passwords{Validator: definitions.MinLength, BytesMin: 6}
-	n := start(t, cfg).awaitReady()
-	if u := n.broker.View().User("guest"); u == nil || u.PasswordHash != "" {
-		t.Errorf("user = %+v, want no password", u)
-	}
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.Passwords = definitions.Passwords{Validator: definitions.MinLength, BytesMin: 6}
+		n := start(t, cfg).awaitReady()
+		if u := n.broker.View().User("guest"); u == nil || u.PasswordHash != "" {
+			t.Errorf("user = %+v, want no password", u)
+		}
+	})
 }

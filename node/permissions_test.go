@@ -178,35 +178,37 @@ func (b *permissionFixture) runMethod(method func(*amqp091.Channel) error, decla
 
 // Each method succeeds with the permissions in the table, and fails with fewer.
 func TestMethodPermissionsMatchDocs(t *testing.T) {
-	b, untested := startPermissionFixture(t), amqpMethods()
-	for _, row := range readPermissionRows(t) {
-		sufficient, insufficient := row.grants()
-		for _, m := range row.methods {
-			key := strings.TrimSpace(m + " " + row.variant)
-			method := untested[key]
-			delete(untested, key)
-			if method == nil {
-				if row.objects != [3]string{} {
-					t.Errorf("the test has no case for %s", key)
+	runSimulated(t, func(t *testing.T) {
+		b, untested := startPermissionFixture(t), amqpMethods()
+		for _, row := range readPermissionRows(t) {
+			sufficient, insufficient := row.grants()
+			for _, m := range row.methods {
+				key := strings.TrimSpace(m + " " + row.variant)
+				method := untested[key]
+				delete(untested, key)
+				if method == nil {
+					if row.objects != [3]string{} {
+						t.Errorf("the test has no case for %s", key)
+					}
+					continue
 				}
-				continue
-			}
-			declaresObject := strings.HasPrefix(row.variant, "with ")
-			for _, objects := range sufficient {
-				if code := b.runMethod(method, declaresObject, objects); code != 0 {
-					t.Errorf("%s with the permissions %q: error code %d, want success", key, objects, code)
+				declaresObject := strings.HasPrefix(row.variant, "with ")
+				for _, objects := range sufficient {
+					if code := b.runMethod(method, declaresObject, objects); code != 0 {
+						t.Errorf("%s with the permissions %q: error code %d, want success", key, objects, code)
+					}
 				}
-			}
-			for _, objects := range insufficient {
-				if code := b.runMethod(method, declaresObject, objects); code != amqp091.AccessRefused {
-					t.Errorf("%s with only the permissions %q: code %d, want a refusal", key, objects, code)
+				for _, objects := range insufficient {
+					if code := b.runMethod(method, declaresObject, objects); code != amqp091.AccessRefused {
+						t.Errorf("%s with only the permissions %q: code %d, want a refusal", key, objects, code)
+					}
 				}
 			}
 		}
-	}
-	if len(untested) > 0 {
-		t.Errorf("the table lacks %q", slices.Collect(maps.Keys(untested)))
-	}
+		if len(untested) > 0 {
+			t.Errorf("the table lacks %q", slices.Collect(maps.Keys(untested)))
+		}
+	})
 }
 
 func TestPermissionsTableListsEveryClientMethod(t *testing.T) {
@@ -224,16 +226,18 @@ func TestPermissionsTableListsEveryClientMethod(t *testing.T) {
 
 // With three empty patterns a user can list queues and their counts, but cannot consume or change anything.
 func TestEmptyPermissionsAllowListingOnly(t *testing.T) {
-	b := startPermissionFixture(t)
-	b.must(b.n.metadata.Administer(t.Context(), meta.UserTags{Name: "app", Tags: []string{"management"}}))
-	b.must(b.admin.QueueDeclare("queue", false, false, false, false, nil))
-	const queuePath = "/api/queues/%2F/queue"
-	if code, body := b.n.httpCall("GET", "/api/queues", "app"); code != http.StatusOK || !strings.Contains(string(body), `"messages_ready":0`) {
-		t.Errorf("listing queues returned %d %s", code, body)
-	}
-	for _, r := range [][2]string{{"GET", "/api/warren/queues/%2F/queue/messages"}, {"DELETE", queuePath + "/contents"}, {"DELETE", queuePath}} {
-		if code, body := b.n.httpCall(r[0], r[1], "app"); !strings.Contains(string(body), "refused for user 'app'") {
-			t.Errorf("%q returned %d %s", r, code, body)
+	runSimulated(t, func(t *testing.T) {
+		b := startPermissionFixture(t)
+		b.must(b.n.metadata.Administer(t.Context(), meta.UserTags{Name: "app", Tags: []string{"management"}}))
+		b.must(b.admin.QueueDeclare("queue", false, false, false, false, nil))
+		const queuePath = "/api/queues/%2F/queue"
+		if code, body := b.n.httpCall("GET", "/api/queues", "app"); code != http.StatusOK || !strings.Contains(string(body), `"messages_ready":0`) {
+			t.Errorf("listing queues returned %d %s", code, body)
 		}
-	}
+		for _, r := range [][2]string{{"GET", "/api/warren/queues/%2F/queue/messages"}, {"DELETE", queuePath + "/contents"}, {"DELETE", queuePath}} {
+			if code, body := b.n.httpCall(r[0], r[1], "app"); !strings.Contains(string(body), "refused for user 'app'") {
+				t.Errorf("%q returned %d %s", r, code, body)
+			}
+		}
+	})
 }

@@ -66,21 +66,23 @@ func TestProxyProtocolReportsClientAddress(t *testing.T) {
 }
 
 func TestMissingProxyHeaderTimesOut(t *testing.T) {
-	cfg := singleNodeConfig(t, "one")
-	cfg.ProxyProtocol, cfg.HandshakeTimeout = true, 50*time.Millisecond
-	n := start(t, cfg).awaitReady()
-	for _, partialHeader := range []string{"", "\r\n\r\n\x00\r\nQUIT\n\x21"} {
-		c, err := net.Dial("tcp", n.amqp)
-		if err != nil {
-			t.Fatal(err)
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.ProxyProtocol, cfg.HandshakeTimeout = true, 50*time.Millisecond
+		n := start(t, cfg).awaitReady()
+		for _, partialHeader := range []string{"", "\r\n\r\n\x00\r\nQUIT\n\x21"} {
+			c, err := n.dialTCP("tcp", n.amqp)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			_ = c.SetReadDeadline(time.Now().Add(waitTimeout))
+			if _, err := io.WriteString(c, partialHeader); err != nil {
+				t.Fatal(err)
+			}
+			if got, err := io.ReadAll(c); err != nil || len(got) > 0 {
+				t.Errorf("after the partial header %q: read %q, %v; want a close without data", partialHeader, got, err)
+			}
 		}
-		defer c.Close()
-		_ = c.SetReadDeadline(time.Now().Add(waitTimeout))
-		if _, err := io.WriteString(c, partialHeader); err != nil {
-			t.Fatal(err)
-		}
-		if got, err := io.ReadAll(c); err != nil || len(got) > 0 {
-			t.Errorf("after the partial header %q: read %q, %v; want a close without data", partialHeader, got, err)
-		}
-	}
+	})
 }

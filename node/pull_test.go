@@ -62,6 +62,9 @@ func wantDelivered(t *testing.T, n *testNode, queue string, count int) {
 }
 
 func TestRestartedNodePullsBodiesAndLeads(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: transfers a deep queue")
+	}
 	runSimulated(t, func(t *testing.T) {
 		cfg := singleNodeConfig(t, "one")
 		cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20

@@ -90,19 +90,21 @@ func (r *testNode) isInSurvivingGroup(p *recovery.Plan, queue string) bool {
 }
 
 func TestStartFailsAfterInterruptedRecovery(t *testing.T) {
-	cfg := singleNodeConfig(t, "one")
-	start(t, cfg).awaitReady().stop()
-	report, err := recovery.Inspect(t.Context(), cfg.DataDir, func(err error) { t.Error(err) }, newLog(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	stalePlan := &recovery.Plan{Survivors: []string{report.Node}, Groups: []recovery.Outcome{{Alone: report.Node, Group: 0}}} // an old term
-	if err := recovery.ApplyPlan(t.Context(), cfg.DataDir, report, stalePlan, func(err error) { t.Error(err) }, newLog(t)); err == nil {
-		t.Fatal("the stale plan was applied")
-	}
-	if _, err := build(cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), "run warren recover") {
-		t.Errorf("build = %v, want the advice to run warren recover", err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		start(t, cfg).awaitReady().stop()
+		report, err := recovery.Inspect(t.Context(), cfg.DataDir, func(err error) { t.Error(err) }, newLog(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		stalePlan := &recovery.Plan{Survivors: []string{report.Node}, Groups: []recovery.Outcome{{Alone: report.Node, Group: 0}}} // an old term
+		if err := recovery.ApplyPlan(t.Context(), cfg.DataDir, report, stalePlan, func(err error) { t.Error(err) }, newLog(t)); err == nil {
+			t.Fatal("the stale plan was applied")
+		}
+		if _, err := build(cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), "run warren recover") {
+			t.Errorf("build = %v, want the advice to run warren recover", err)
+		}
+	})
 }
 
 // recoverFrom runs warren recover on stopped nodes that are the only survivors.
@@ -386,6 +388,9 @@ func TestRecoveredGroupNotBootstrappedByOtherInitialMembers(t *testing.T) {
 
 // Two survivors are no majority of five replicas, but each of them has every group.
 func TestRecoverFromTwoOfFiveReplicas(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: recovers a cluster of five nodes")
+	}
 	runSimulated(t, func(t *testing.T) {
 		var nodes []*testNode
 		add := func(name string) {

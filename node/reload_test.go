@@ -13,52 +13,54 @@ import (
 )
 
 func TestReloadAppliesOnlyReloadableSettings(t *testing.T) {
-	cfg := singleNodeConfig(t, "one")
-	cfg.LogLevelVar = new(slog.LevelVar)
-	n := start(t, cfg).awaitReady()
-	publish := func() error {
-		c := client.Connect(t, "amqp://guest:guest@"+n.amqp)
-		defer c.Close()
-		ch := client.Open(t, c)
-		closed := ch.NotifyClose(make(chan *amqp091.Error, 1))
-		if err := ch.Publish("", "nowhere", false, false, amqp091.Publishing{Body: make([]byte, 11)}); err != nil {
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.LogLevelVar = new(slog.LevelVar)
+		n := start(t, cfg).awaitReady()
+		publish := func() error {
+			c := n.dial("publisher")
+			defer c.Close()
+			ch := client.Open(t, c)
+			closed := ch.NotifyClose(make(chan *amqp091.Error, 1))
+			if err := ch.Publish("", "nowhere", false, false, amqp091.Publishing{Body: make([]byte, 11)}); err != nil {
+				t.Fatal(err)
+			}
+			if err := ch.Close(); err != nil {
+				return err
+			}
+			if e := <-closed; e != nil {
+				return e
+			}
+			return nil
+		}
+		if err := publish(); err != nil {
 			t.Fatal(err)
 		}
-		if err := ch.Close(); err != nil {
-			return err
-		}
-		if e := <-closed; e != nil {
-			return e
-		}
-		return nil
-	}
-	if err := publish(); err != nil {
-		t.Fatal(err)
-	}
 
-	next := cfg
-	next.MaxMessageBytes, next.LogLevel, next.MemoryHighWatermark, next.DiskFreeLimitBytes = 10, slog.LevelWarn, 0.5, 1<<20
-	next.HeartbeatSeconds, next.ConsumerTimeoutMs, next.LoopbackUsers = 7, 60_000, nil
-	next.BodyMemoryBytes = 1 << 30
-	n.reload(next)
-	if err := publish(); err == nil || !strings.Contains(err.Error(), "larger than configured max size 10") {
-		t.Errorf("publishing a message above the reloaded size limit: %v, want a refusal", err)
-	}
-	if cfg.LogLevelVar.Level() != slog.LevelWarn {
-		t.Errorf("the log's level is %v", cfg.LogLevelVar.Level())
-	}
-	all := n.Environment()
-	for _, want := range []api.Setting{
-		{Key: "max_message_size", Value: "10"}, {Key: "vm_memory_high_watermark.relative", Value: "0.5"}, {Key: "disk_free_limit.absolute", Value: "1048576"},
-		{Key: "heartbeat", Value: "7"}, {Key: "consumer_timeout", Value: "60000"}, {Key: "loopback_users", Value: "none"},
-	} {
-		if !slices.Contains(all, want) {
-			t.Errorf("the environment lacks %v: %v", want, all)
+		next := cfg
+		next.MaxMessageBytes, next.LogLevel, next.MemoryHighWatermark, next.DiskFreeLimitBytes = 10, slog.LevelWarn, 0.5, 1<<20
+		next.HeartbeatSeconds, next.ConsumerTimeoutMs, next.LoopbackUsers = 7, 60_000, nil
+		next.BodyMemoryBytes = 1 << 30
+		n.reload(next)
+		if err := publish(); err == nil || !strings.Contains(err.Error(), "larger than configured max size 10") {
+			t.Errorf("publishing a message above the reloaded size limit: %v, want a refusal", err)
 		}
-	}
-	if slices.Contains(all, api.Setting{Key: "body_memory", Value: "1073741824"}) {
-		t.Error("the environment shows a setting that needs a restart")
-	}
+		if cfg.LogLevelVar.Level() != slog.LevelWarn {
+			t.Errorf("the log's level is %v", cfg.LogLevelVar.Level())
+		}
+		all := n.Environment()
+		for _, want := range []api.Setting{
+			{Key: "max_message_size", Value: "10"}, {Key: "vm_memory_high_watermark.relative", Value: "0.5"}, {Key: "disk_free_limit.absolute", Value: "1048576"},
+			{Key: "heartbeat", Value: "7"}, {Key: "consumer_timeout", Value: "60000"}, {Key: "loopback_users", Value: "none"},
+		} {
+			if !slices.Contains(all, want) {
+				t.Errorf("the environment lacks %v: %v", want, all)
+			}
+		}
+		if slices.Contains(all, api.Setting{Key: "body_memory", Value: "1073741824"}) {
+			t.Error("the environment shows a setting that needs a restart")
+		}
+	})
 }
 
 func TestReloadLogsChangedAndPendingKeys(t *testing.T) {

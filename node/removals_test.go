@@ -185,34 +185,37 @@ func dropForFullDestination(t *testing.T, n *testNode) (queue string) {
 }
 
 func TestEveryRemovalIsReportedWithItsReason(t *testing.T) {
-	cfg := singleNodeConfig(t, "one")
-	cfg.Tuning.Limits.RefusedMax, cfg.Tuning.Limits.RefusedWaitMs = 1, 1
-	one := start(t, cfg).awaitReady()
-	await(t, "the feature level to be raised", func() bool { return one.broker.View().Level() >= meta.LevelClosing })
-	queues := append(removeForEveryReason(t, one), dropForFullDestination(t, one))
-	nodes := []*testNode{one}
-	wantRemovals(t, nodes, queues)
-	for reason := range len(mq.Removals{}) {
-		series := `warren_messages_removed_total{reason="` + mq.Removal(reason).String() + `"}`
-		await(t, series+" to be 2", func() bool { return sumMetric(t, nodes, "/metrics", series) == 2 })
-	}
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.Tuning.Limits.RefusedMax, cfg.Tuning.Limits.RefusedWaitMs = 1, 1
+		one := start(t, cfg).awaitReady()
+		await(t, "the feature level to be raised", func() bool { return one.broker.View().Level() >= meta.LevelClosing })
+		queues := append(removeForEveryReason(t, one), dropForFullDestination(t, one))
+		nodes := []*testNode{one}
+		wantRemovals(t, nodes, queues)
+		for reason := range len(mq.Removals{}) {
+			series := `warren_messages_removed_total{reason="` + mq.Removal(reason).String() + `"}`
+			await(t, series+" to be 2", func() bool { return sumMetric(t, nodes, "/metrics", series) == 2 })
+		}
 
-	one.stop()
-	one = start(t, cfg).awaitReady()
-	wantRemovals(t, []*testNode{one}, queues)
+		one.stop()
+		one = start(t, cfg).awaitReady()
+		wantRemovals(t, []*testNode{one}, queues)
+	})
 }
 
 func TestRemovalsConsistentAfterFailover(t *testing.T) {
-	t.Parallel() // mostly waiting
-	nodes, _ := startThreeVoters(t, 3)
-	await(t, "the feature level to be raised", func() bool { return nodes[0].broker.View().Level() >= meta.LevelHandovers })
-	queues := removeForEveryReason(t, nodes[0])
-	wantRemovals(t, nodes, queues)
+	runSimulated(t, func(t *testing.T) {
+		nodes, _ := startThreeVoters(t, 3)
+		await(t, "the feature level to be raised", func() bool { return nodes[0].broker.View().Level() >= meta.LevelHandovers })
+		queues := removeForEveryReason(t, nodes[0])
+		wantRemovals(t, nodes, queues)
 
-	leader := nodes[0].source.API.Queues.Leader(nodes[0].broker.View().Queue("/", queues[0]))
-	leaderIndex := slices.IndexFunc(nodes, func(n *testNode) bool { return n.cluster.ID() == string(leader) })
-	nodes[leaderIndex].stop()
-	wantRemovals(t, slices.Delete(nodes, leaderIndex, leaderIndex+1), queues)
+		leader := nodes[0].source.API.Queues.Leader(nodes[0].broker.View().Queue("/", queues[0]))
+		leaderIndex := slices.IndexFunc(nodes, func(n *testNode) bool { return n.cluster.ID() == string(leader) })
+		nodes[leaderIndex].stop()
+		wantRemovals(t, slices.Delete(nodes, leaderIndex, leaderIndex+1), queues)
+	})
 }
 
 // An acknowledged message leaves the count of present messages when the ack arrives, but enters the count of

@@ -117,17 +117,19 @@ func TestLoginWithoutMajorityReportsReason(t *testing.T) {
 }
 
 func TestLoginCacheSkipsInternalUsers(t *testing.T) {
-	cfg := singleNodeConfig(t, "one")
-	cfg.AuthBackends = []settings.AuthStep{{Authn: settings.AuthCache}}
-	cfg.CachedLogins = settings.CachedLogins{Backend: settings.AuthStep{Authn: settings.AuthInternal}, TTL: time.Hour}
-	n := start(t, cfg).awaitReady()
-	if code, body := n.httpCall("GET", "/api/whoami", "guest"); code != 200 {
-		t.Fatal(code, string(body))
-	}
-	if _, err := n.metadata.Administer(t.Context(), meta.UserDelete{Name: "guest"}); err != nil {
-		t.Fatal(err)
-	}
-	if code, body := n.httpCall("GET", "/api/whoami", "guest"); code != 401 {
-		t.Errorf("the deleted user got %d %s, want 401", code, body)
-	}
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.AuthBackends = []settings.AuthStep{{Authn: settings.AuthCache}}
+		cfg.CachedLogins = settings.CachedLogins{Backend: settings.AuthStep{Authn: settings.AuthInternal}, TTL: time.Hour}
+		n := start(t, cfg).awaitReady()
+		if code, body := n.httpCall("GET", "/api/whoami", "guest"); code != 200 {
+			t.Fatal(code, string(body))
+		}
+		if _, err := n.metadata.Administer(t.Context(), meta.UserDelete{Name: "guest"}); err != nil {
+			t.Fatal(err)
+		}
+		if code, body := n.httpCall("GET", "/api/whoami", "guest"); code != 401 {
+			t.Errorf("the deleted user got %d %s, want 401", code, body)
+		}
+	})
 }

@@ -223,6 +223,9 @@ func (b *rolesFixture) checkInvisible(attempts []attempt, makeObjects func()) {
 
 // Every role sends every route and command, for objects that it may and may not access.
 func TestRoleAccessMatchesDocs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: every role sends every route and command")
+	}
 	all, b := allAttempts(t), startRolesFixture(t)
 	b.mustSend("PUT", "/api/global-parameters/shared", `{"value":1}`)
 	b.connect("restricted", "homevh", "own1.idle")

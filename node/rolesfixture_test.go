@@ -14,6 +14,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/management/link"
 	"warren/node/settings"
@@ -132,7 +133,11 @@ func (r response) String() string { return fmt.Sprint(r.status, " ", r.body) }
 
 func (b *rolesFixture) send(user, method, path, body string) response {
 	b.t.Helper()
-	got := client.API{URL: b.http, User: user, Password: user, Web: http.DefaultClient}.Do(b.t, method, path, body)
+	server := b.api(user)
+	if !simtime.Active() {
+		server.Web = http.DefaultClient // reuses its connections
+	}
+	got := server.Do(b.t, method, path, body)
 	return response{got.StatusCode, string(got.Body)}
 }
 

@@ -25,6 +25,9 @@ func (r *testNode) takeSnapshot(id mq.GroupID) {
 }
 
 func TestRestartFromSnapshotReadsNoBodies(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: fills a deep queue")
+	}
 	runSimulated(t, func(t *testing.T) {
 		cfg := singleNodeConfig(t, "one")
 		cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
@@ -64,6 +67,9 @@ func TestRestartFromSnapshotReadsNoBodies(t *testing.T) {
 }
 
 func TestLaggingFollowerGetsSnapshotBodies(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: transfers a deep queue")
+	}
 	runSimulated(t, func(t *testing.T) {
 		cfg := singleNodeConfig(t, "one")
 		cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20

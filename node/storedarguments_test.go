@@ -14,38 +14,42 @@ import (
 
 // An older build has stored these arguments without checking them.
 func TestInvalidStoredArgumentsAreRestored(t *testing.T) {
-	source, dir := startAtPauseLevel(t, "source"), t.TempDir()
-	declare(t, source.channel(), "plain")
-	stored := []mq.Table{
-		{{Key: queuearg.GroupHeader, Value: int64(1)}},
-		{{Key: queuearg.GroupHeader, Value: ""}},
-		{{Key: queuearg.GroupHeader, Value: "k"}, {Key: "x-max-priority", Value: int64(3)}},
-		{{Key: queuearg.DeliveryRate, Value: int64(0)}, {Key: queuearg.AtomicTransactions, Value: "yes"}},
-	}
-	for i, args := range stored {
-		source.propose(meta.QueueDeclare{VHost: "/", Name: fmt.Sprint(i), Durable: true, Group: source.broker.View().Queue("/", "plain").Group, Args: args})
-		publish(t, source.channel(), fmt.Sprint(i), "m")
-	}
-	for save, load := range map[string]string{"backup": "restore", "export_definitions": "import_definitions"} {
-		target, file := startAtPauseLevel(t, save), filepath.Join(dir, save+".json")
-		source.expectCtl("", save, file)
-		target.expectCtl("kept without effect", load, file)
-		for i := range stored {
-			name := fmt.Sprint(i)
-			got, want := api.Properties(target.broker.View().Queue("/", name).Args), api.Properties(source.broker.View().Queue("/", name).Args)
-			if _, found, err := target.channel().Get(name, true); string(got) != string(want) || found != (load == "restore") || err != nil {
-				t.Errorf("%s: arguments %s, want %s; get: %v, %v", load, got, want, found, err)
+	runSimulated(t, func(t *testing.T) {
+		source, dir := startAtPauseLevel(t, "source"), t.TempDir()
+		declare(t, source.channel(), "plain")
+		stored := []mq.Table{
+			{{Key: queuearg.GroupHeader, Value: int64(1)}},
+			{{Key: queuearg.GroupHeader, Value: ""}},
+			{{Key: queuearg.GroupHeader, Value: "k"}, {Key: "x-max-priority", Value: int64(3)}},
+			{{Key: queuearg.DeliveryRate, Value: int64(0)}, {Key: queuearg.AtomicTransactions, Value: "yes"}},
+		}
+		for i, args := range stored {
+			source.propose(meta.QueueDeclare{VHost: "/", Name: fmt.Sprint(i), Durable: true, Group: source.broker.View().Queue("/", "plain").Group, Args: args})
+			publish(t, source.channel(), fmt.Sprint(i), "m")
+		}
+		for save, load := range map[string]string{"backup": "restore", "export_definitions": "import_definitions"} {
+			target, file := startAtPauseLevel(t, save), filepath.Join(dir, save+".json")
+			source.expectCtl("", save, file)
+			target.expectCtl("kept without effect", load, file)
+			for i := range stored {
+				name := fmt.Sprint(i)
+				got, want := api.Properties(target.broker.View().Queue("/", name).Args), api.Properties(source.broker.View().Queue("/", name).Args)
+				if _, found, err := target.channel().Get(name, true); string(got) != string(want) || found != (load == "restore") || err != nil {
+					t.Errorf("%s: arguments %s, want %s; get: %v, %v", load, got, want, found, err)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestImportRefusesOtherInvalidArguments(t *testing.T) {
-	n := startAtPauseLevel(t, "one")
-	for product, argument := range map[string]string{"": queuearg.DeliveryRate, "Warren": "x-max-length"} {
-		queue := map[string]any{"vhost": "/", "name": "q", "arguments": map[string]any{argument: -1}}
-		if r := n.api("guest").Do(t, http.MethodPost, "/api/definitions", map[string]any{"product_name": product, "queues": []any{queue}}); r.StatusCode != http.StatusBadRequest {
-			t.Errorf("%s in a file of %q: %d %s, want 400", argument, product, r.StatusCode, r.Body)
+	runSimulated(t, func(t *testing.T) {
+		n := startAtPauseLevel(t, "one")
+		for product, argument := range map[string]string{"": queuearg.DeliveryRate, "Warren": "x-max-length"} {
+			queue := map[string]any{"vhost": "/", "name": "q", "arguments": map[string]any{argument: -1}}
+			if r := n.api("guest").Do(t, http.MethodPost, "/api/definitions", map[string]any{"product_name": product, "queues": []any{queue}}); r.StatusCode != http.StatusBadRequest {
+				t.Errorf("%s in a file of %q: %d %s, want 400", argument, product, r.StatusCode, r.Body)
+			}
 		}
-	}
+	})
 }

@@ -29,16 +29,17 @@ func configStuckAtLevel(t *testing.T, level int) Config {
 }
 
 func TestNewClusterImportsStreamsBeforeAdmittingClients(t *testing.T) {
-	t.Parallel()
-	n := start(t, configStuckAtLevel(t, 1))
-	await(t, "the first import", func() bool {
-		progress := n.loader.Progress()
-		return n.serving.Load() || progress != nil && strings.Contains(*progress, "feature level")
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, configStuckAtLevel(t, 1))
+		await(t, "the first import", func() bool {
+			progress := n.loader.Progress()
+			return n.serving.Load() || progress != nil && strings.Contains(*progress, "feature level")
+		})
+		n.propose(meta.NodeRemove{ID: "silent"})
+		if q := n.awaitReady().broker.View().Queue("/", "s"); q == nil || !q.IsStream() {
+			t.Errorf("got %+v, want a stream", q)
+		}
 	})
-	n.propose(meta.NodeRemove{ID: "silent"})
-	if q := n.awaitReady().broker.View().Queue("/", "s"); q == nil || !q.IsStream() {
-		t.Errorf("got %+v, want a stream", q)
-	}
 }
 
 func TestSkippedStreamsImportedAtNextStart(t *testing.T) {

@@ -36,25 +36,27 @@ func tableCases() (cases []tableCase) {
 
 // Terraform replaces a queue, losing its messages, if it reads back different arguments than it sent.
 func TestTablesRoundTripOverHTTP(t *testing.T) {
-	b := &rolesFixture{testNode: start(t, singleNodeConfig(t, "one")).awaitReady()}
-	b.mustSend("PUT", "/api/vhosts/usual", `{}`)
-	b.mustSend("PUT", "/api/vhosts/quorum", `{"default_queue_type":"quorum"}`)
-	for _, g := range tableCases() {
-		b.mustSend(g.method, g.path, fmt.Sprintf(`{%s,%q:%s}`, g.otherFields, g.field, g.table))
-	}
-	checkTables(t, b, "declared")
-
-	file := b.mustSend("GET", "/api/definitions", "")
-	b.mustSend("DELETE", "/api/vhosts/usual", "")
-	b.mustSend("DELETE", "/api/vhosts/quorum", "")
-	b.mustSend("POST", "/api/definitions", file)
-	checkTables(t, b, "imported")
-
-	for _, path := range []string{"/api/definitions", "/api/queues", "/api/policies", "/api/warren/changes"} {
-		if body := b.mustSend("GET", path, ""); strings.Contains(body, "x-warren") {
-			t.Errorf("%s exposes an internal argument: %s", path, body)
+	runSimulated(t, func(t *testing.T) {
+		b := &rolesFixture{testNode: start(t, singleNodeConfig(t, "one")).awaitReady()}
+		b.mustSend("PUT", "/api/vhosts/usual", `{}`)
+		b.mustSend("PUT", "/api/vhosts/quorum", `{"default_queue_type":"quorum"}`)
+		for _, g := range tableCases() {
+			b.mustSend(g.method, g.path, fmt.Sprintf(`{%s,%q:%s}`, g.otherFields, g.field, g.table))
 		}
-	}
+		checkTables(t, b, "declared")
+
+		file := b.mustSend("GET", "/api/definitions", "")
+		b.mustSend("DELETE", "/api/vhosts/usual", "")
+		b.mustSend("DELETE", "/api/vhosts/quorum", "")
+		b.mustSend("POST", "/api/definitions", file)
+		checkTables(t, b, "imported")
+
+		for _, path := range []string{"/api/definitions", "/api/queues", "/api/policies", "/api/warren/changes"} {
+			if body := b.mustSend("GET", path, ""); strings.Contains(body, "x-warren") {
+				t.Errorf("%s exposes an internal argument: %s", path, body)
+			}
+		}
+	})
 }
 
 func checkTables(t *testing.T, b *rolesFixture, when string) {
@@ -73,7 +75,7 @@ func checkTables(t *testing.T, b *rolesFixture, when string) {
 		t.Errorf("%s: a queue without a type is %s, want that of its vhost", when, got)
 	}
 
-	c := client.Connect(t, "amqp://guest:guest@"+b.amqp+"/usual")
+	c := client.ConnectConfig(t, "amqp://guest:guest@"+b.amqp+"/usual", amqp091.Config{Dial: b.dialTCP})
 	defer c.Close()
 	ch := client.Open(t, c)
 	if _, err := ch.QueueDeclare("text", true, false, false, false, amqp091.Table{"x-max-length": 2, "x-overflow": "reject-publish"}); err != nil {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"runtime"
 	"sync"
 	"testing"
@@ -79,6 +80,7 @@ func singleNodeConfig(t *testing.T, name string) Config {
 	c.DataDir, c.Name = t.TempDir(), name
 	c.AMQPListen, c.HTTPListen, c.ClusterListen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	c.MetricsListen = ""
+	c.LogFileBytes, c.BallastBytes = 4<<20, 1<<20 // a start allocates both files, and a restart reads the log file
 	if simtime.Active() {
 		c.Network = network.New(1).Host(1)
 	}
@@ -192,20 +194,28 @@ func (r *testNode) dial(name string) *amqp091.Connection {
 	return client.ConnectConfig(r.t, "amqp://guest:guest@"+r.amqp, amqp091.Config{Properties: p, Dial: r.dialTCP})
 }
 
+// connectAs opens an AMQP connection to a vhost, with credentials of the form user:password.
+func (r *testNode) connectAs(credentials, vhost string) (*amqp091.Connection, error) {
+	return amqp091.DialConfig("amqp://"+credentials+"@"+r.amqp+"/"+url.PathEscape(vhost), amqp091.Config{Dial: r.dialTCP})
+}
+
 // tryDial opens an AMQP connection with credentials of the form user:password.
 func (r *testNode) tryDial(credentials string) (*amqp091.Connection, error) {
-	return amqp091.DialConfig("amqp://"+credentials+"@"+r.amqp, amqp091.Config{Dial: r.dialTCP})
+	return r.connectAs(credentials, "/")
 }
 
 // dialTCP connects to an address in the node's network.
-func (r *testNode) dialTCP(_, address string) (net.Conn, error) {
-	return cmp.Or[port.Network](r.cfg.Network, port.System{}).Dial(context.Background(), address)
+func (r *testNode) dialTCP(network, address string) (net.Conn, error) {
+	return r.dialContext(context.Background(), network, address)
+}
+
+func (r *testNode) dialContext(ctx context.Context, _, address string) (net.Conn, error) {
+	return cmp.Or[port.Network](r.cfg.Network, port.System{}).Dial(ctx, address)
 }
 
 // api returns a client of the node's HTTP port, for a user whose password is its name.
 func (r *testNode) api(user string) client.API {
-	dial := func(_ context.Context, network, address string) (net.Conn, error) { return r.dialTCP(network, address) }
-	return client.API{URL: r.http, User: user, Password: user, Web: &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
+	return client.API{URL: r.http, User: user, Password: user, Web: &http.Client{Transport: &http.Transport{DialContext: r.dialContext, DisableKeepAlives: true}}}
 }
 
 func (r *testNode) channel() *amqp091.Channel {

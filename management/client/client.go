@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -37,6 +38,8 @@ type Nodes struct {
 	User, Password string // an administrator's login; "" to use the secret in the data directory
 	// Transport, if set, replaces HTTP for Send, Alive and Ready. It carries its own credentials.
 	Transport Transport
+	// Dial, if set, opens the connections for HTTP in place of the operating system.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Transport delivers a command, or a GET request for path if command is nil.
@@ -245,7 +248,7 @@ func (n *Nodes) openOne(ctx context.Context, node Node, method, path string, bod
 		req.Header.Set("Authorization", "Bearer "+node.Secret)
 	}
 	client := http.Client{
-		Transport:     &http.Transport{DisableKeepAlives: true},
+		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: n.Dial},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // do not send the secret to another host
 	}
 	resp, err := client.Do(req)
