@@ -212,7 +212,7 @@ func TestPoolReusesAndReplacesConnections(t *testing.T) {
 
 func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 	d := startDirectory(t, nil, false)
-	b := d.newBackend(func(c *Config) { c.Timeout = 10 * time.Second })
+	b := d.newBackend(func(*Config) {})
 	var openConns func(n int) error
 	openConns = func(n int) error {
 		if n == 0 {
@@ -224,17 +224,18 @@ func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 		t.Fatalf("connections = %d, err = %v; want 3", d.dials.Load(), err)
 	}
 	d.stallConnections()
-	login := func(ctx context.Context) error {
-		_, err := b.Login(ctx, mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "ann-secret"})
-		return err
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	if login(ctx) == nil {
-		t.Error("login on a stale connection succeeded")
+	err := b.withConn(ctx, identity{}, false, func(c *ldap.Conn) error {
+		cancel() // the time runs out during the request
+		c.SetTimeout(time.Millisecond)
+		return c.UnauthenticatedBind("")
+	})
+	if got := describeError(err); !strings.HasPrefix(got, "undecided: the LDAP server does not respond") {
+		t.Errorf("request on a stale connection: got %q, want no response", got)
 	}
-	if err := login(t.Context()); err != nil {
-		t.Errorf("second login: %v", describeError(err))
+	if _, err := b.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "ann-secret"}); err != nil {
+		t.Errorf("next login: %v", describeError(err))
 	}
 }
 
@@ -248,8 +249,8 @@ func TestUnreachableDirectoryIsUndecided(t *testing.T) {
 		}
 		return describeError(err)
 	}
-	// The timeout includes the dial, which fails with a different error.
-	if got := login(func(c *Config) { c.Timeout = 2 * time.Second }); !strings.HasPrefix(got, "undecided: the LDAP server does not respond") {
+	// The reason depends on whether the time runs out before, during or after the dial.
+	if got := login(func(c *Config) { c.Timeout = 100 * time.Millisecond }); !strings.HasPrefix(got, "undecided: ") {
 		t.Errorf("unresponsive server: got %q, want an undecided login", got)
 	}
 	stoppedDirectory := startDirectory(t, nil, false)

@@ -150,8 +150,11 @@ func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 	type connNumberKey struct{}
 	var conns atomic.Int32
 	var replaced atomic.Bool
+	staleCtx, endStaleLogin := context.WithCancelCause(t.Context())
+	defer endStaleLogin(nil)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isOldConn := r.Context().Value(connNumberKey{}).(int32) <= concurrency; isOldConn && replaced.Load() {
+			endStaleLogin(context.DeadlineExceeded) // the time runs out during the request
 			<-r.Context().Done()
 		} else if isOldConn {
 			arrived.Done()
@@ -164,7 +167,7 @@ func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 	}
 	server.Start()
 	defer server.Close()
-	b := New(Config{User: server.URL, Timeout: 10 * time.Second, ConnectTimeout: 10 * time.Second}, nil)
+	b := New(Config{User: server.URL, Timeout: time.Minute, ConnectTimeout: time.Minute}, nil)
 	defer b.Close()
 	login := func(ctx context.Context) error {
 		_, err := b.Login(ctx, mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"})
@@ -180,9 +183,7 @@ func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 	}
 	wg.Wait()
 	replaced.Store(true)
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if login(ctx) == nil {
+	if login(staleCtx) == nil {
 		t.Error("login on a stale connection succeeded")
 	}
 	if err := login(t.Context()); err != nil {
