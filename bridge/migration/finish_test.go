@@ -56,6 +56,9 @@ func TestStatusCountsMessagesAtOnce(t *testing.T) {
 }
 
 func TestFinishNoticesPublisherThatConnectsForEachMessage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: runs two brokers for minutes of simulated time")
+	}
 	for _, interval := range []time.Duration{2 * time.Second, time.Minute} {
 		withBrokers(t, func(p brokerPair) {
 			p.migrate("start", p.source)

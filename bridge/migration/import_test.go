@@ -15,6 +15,9 @@ import (
 )
 
 func TestRedeclaredQueueGetsBindings(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: runs two brokers for minutes of simulated time")
+	}
 	changedArgs := amqp.Table{"x-max-priority": 5}
 	for name, c := range map[string]struct {
 		args     amqp.Table

@@ -17,6 +17,14 @@ import (
 
 var seeds = flag.Uint64("seeds", 10, "the number of schedules in TestShovelSchedules and TestPolicySchedules")
 
+// seedCount returns the number of schedules to run.
+func seedCount() uint64 {
+	if testing.Short() {
+		return 1
+	}
+	return *seeds
+}
+
 // shovelModel models a shovel from the stream "events" to the queue "orders". It tracks which of the messages
 // in Warren's stream the shovel must forward.
 type shovelModel struct {
@@ -118,7 +126,7 @@ func (m *shovelModel) runRandomStep() {
 // published after it first ran. If Warren knew the shovel before it had the stream, the shovel forwards all
 // messages.
 func TestShovelSchedules(t *testing.T) {
-	for seed := range *seeds {
+	for seed := range seedCount() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {
 				m := &shovelModel{brokerPair: p, random: rand.New(rand.NewPCG(seed, 0))}
@@ -196,7 +204,7 @@ func (m *policyModel) runRandomStep() {
 // No edit of one broker's policies discards a message that the other broker holds.
 func TestPolicySchedules(t *testing.T) {
 	queues := []string{"orders", "orders.quorum"}
-	for seed := range *seeds {
+	for seed := range seedCount() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {
 				m, backlogBroker := &policyModel{p, rand.New(rand.NewPCG(seed, 0)), p.warren}, p.rabbit
