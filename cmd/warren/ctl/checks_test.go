@@ -84,12 +84,12 @@ func TestEveryCheckCanFail(t *testing.T) {
 // The exit codes are those of RabbitMQ 4.3.
 func TestUnhealthyNodeReports(t *testing.T) {
 	dir := startUnhealthyNode(t)
+	(&ctlStep{"-q await_online_nodes 2 -t 1", 70, "Error:\nError: timed out while waiting. Not enough nodes joined a's cluster: 1 of 2 are up."}).checkUntilTimeout(t, dir)
 	for _, s := range []ctlStep{
 		{"alarms", 0, "Free disk space alarm on node a\nMemory alarm on node b"},
 		{"alarms --formatter json", 0, `{"global":["Memory alarm on node b"],"local":["Free disk space alarm on node a"],"message":"Node a reported alarms","result":"ok"}`},
 		{"is_running --formatter json", 0, `{"message":"Warren on node a is not running or has not fully booted yet: group 1 has no leader","result":false}`},
 		{"is_booting", 0, "Warren on node a is booting: group 1 has no leader"},
-		{"-q await_online_nodes 2 -t 1", 70, "Error:\nError: timed out while waiting. Not enough nodes joined a's cluster: 1 of 2 are up."},
 		{"check_certificate_expiration --within 9 --unit days", 0, "No certificates are expiring within 9 days."},
 		{"check_certificate_expiration --within 11 --unit days", 69, "Error:\nPort..."},
 		{"check_certificate_expiration --unit eons", 64, "Error:\nunit 'eons' is not supported..."},

@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"warren/cmd/warren/config"
+	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command"
@@ -54,6 +55,7 @@ func startNode(t *testing.T, dir string, changes ...func(*node.Config)) (amqp st
 	cfg.DataDir, cfg.Name = filepath.Join(dir, "node1"), "node1"
 	cfg.AMQPListen, cfg.HTTPListen, cfg.ClusterListen = harness.FreeAddress(t), harness.FreeAddress(t), harness.FreeAddress(t)
 	cfg.MetricsListen = ""
+	cfg.LogFileBytes, cfg.BallastBytes = 4<<20, 1<<20 // a start allocates both files
 	for _, change := range changes {
 		change(&cfg)
 	}
@@ -121,6 +123,13 @@ func (s *ctlStep) check(t *testing.T, dir string) {
 	} else if got != s.want {
 		t.Errorf("%s:\ngot  %s\nwant %s", s.args, got, s.want)
 	}
+}
+
+// checkUntilTimeout is like check, for a command that polls until its timeout. The command runs in simulated
+// time, which stands still while it waits for a socket, so the timeout expires only between two requests.
+func (s *ctlStep) checkUntilTimeout(t *testing.T, dir string) {
+	t.Helper()
+	simtime.Test(t, func(t *testing.T) { s.check(t, dir) })
 }
 
 // The expected output and exit codes come from RabbitMQ 4.3, except for Go's regexp error messages.
@@ -404,7 +413,7 @@ func TestPasswordFromStdin(t *testing.T) {
 	}))
 	defer srv.Close()
 	dir := t.TempDir()
-	writeControlFile(t, filepath.Join(dir, "a"), "gone", "http://127.0.0.1:1", "s1")
+	writeControlFile(t, filepath.Join(dir, "a"), "gone", "http://"+harness.FreeAddress(t), "s1")
 	writeControlFile(t, filepath.Join(dir, "b"), "killed", srv.URL, "s2") // a stale control file, whose address another node has taken over
 	writeControlFile(t, filepath.Join(dir, "c"), "here", srv.URL, "s3")
 	if out, exit, errText := runCtl(t, "top secret\n", "--data-dir", dir, "add_user", "bob"); exit != 0 {
@@ -452,13 +461,14 @@ func TestConnectionErrorMessages(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(brokenDir, api.ControlFileName), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	writeControlFile(t, staleDir, "gone", "http://127.0.0.1:1", "s")
+	staleURL := "http://" + harness.FreeAddress(t)
+	writeControlFile(t, staleDir, "gone", staleURL, "s")
 	for _, c := range []struct {
 		args []string
 		want string
 	}{
-		{[]string{"--data-dir", staleDir, "list_users"}, "no node at http://127.0.0.1:1: is it running? (connect: connection refused)"},
-		{[]string{"--data-dir", staleDir, "status"}, "no node at http://127.0.0.1:1: is it running? (connect: connection refused)"},
+		{[]string{"--data-dir", staleDir, "list_users"}, "no node at " + staleURL + ": is it running? (connect: connection refused)"},
+		{[]string{"--data-dir", staleDir, "status"}, "no node at " + staleURL + ": is it running? (connect: connection refused)"},
 		{[]string{"--data-dir", emptyDir, "--node", unauthorizedServer.URL, "list_users"}, "this command needs a login to the node at " + unauthorizedServer.URL + ", and that node's data directory was not found in " + emptyDir},
 		{[]string{"--data-dir", stoppedDir, "list_users"}, "the node with the data directory " + stoppedDir + " is not running"},
 		{[]string{"--data-dir", stoppedDir, "--timeout", "1", "await_startup"}, "the node was not ready in time: the node with the data directory " + stoppedDir + " is not running"},
@@ -513,7 +523,7 @@ func checkConsumers(t *testing.T, dir string, ch *amqp091.Channel) {
 	}
 	file := filepath.Join(dir, "definitions.json")
 	for _, c := range command.All() {
-		// list_stream_group_consumers needs an existing group; test/sim/streamgroup runs it.
+		// list_stream_group_consumers needs an existing group; test/sim/scenarios runs it.
 		if !c.TakesColumns() || c.Name == "list_stream_group_consumers" {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/node"
 	"warren/node/membership"
@@ -178,10 +179,13 @@ func TestRemoteResetOutlivesItsLogin(t *testing.T) {
 func TestScriptReachesOtherNodesWithTheCookie(t *testing.T) {
 	a, b, open := startSingleNode(t, "a", "cookie"), startSingleNode(t, "b", "cookie"), startSingleNode(t, "c", "")
 	target := "-n rabbit@" + b.cfg.ClusterListen + " --erlang-cookie "
-	a.ctl(target+"wrong -t 2 stop_app", 69, "different cluster secret")
-	a.ctl("-n rabbit@"+open.cfg.ClusterListen+" --erlang-cookie cookie -t 2 stop_app", 69, "the peer does not")
 	b.ctl("await_startup", 0, "")
 	open.ctl("await_startup", 0, "")
+	simtime.Test(t, func(t *testing.T) { // the commands try again until their timeout
+		local := &singleNode{t: t, dir: a.dir}
+		local.ctl(target+"wrong -t 10 stop_app", 69, "different cluster secret")
+		local.ctl("-n rabbit@"+open.cfg.ClusterListen+" --erlang-cookie cookie -t 10 stop_app", 69, "the peer does not")
+	})
 	a.ctl(target+"cookie reset", 64, "rabbitmqctl stop_app")
 	for _, line := range []string{"stop_app", "reset", "join_cluster " + a.cfg.ClusterListen, "start_app"} {
 		a.ctl(target+"cookie "+line, 0, "")

@@ -53,6 +53,9 @@ const commandsNeedingMock = `stop shutdown shrink forget_cluster_node peek cance
 	activate_stream_consumer reload_plugins delete_mqtt_session`
 
 func TestStdoutContainsOnlyData(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: runs every command in four formats")
+	}
 	dir := t.TempDir()
 	startNode(t, dir)
 	(&ctlStep{"await_startup", 0, ""}).check(t, dir)

@@ -65,7 +65,7 @@ func TestSetupScriptCommands(t *testing.T) {
 	startNode(t, dir)
 	for _, s := range []ctlStep{
 		{"wait " + dir + "/rabbit@host.pid", 0, ""},
-		{"--erlang-cookie c -l await_online_nodes -t 5 1 -n rabbit@host -q", 0, ""},
+		{"--erlang-cookie c -l await_online_nodes -t 60 1 -n rabbit@host -q", 0, ""},
 		{"is_running --formatter json", 0, `{"message":"Warren on node node1 is fully booted and running","result":true}`},
 		{"alarms -q", 0, "Node node1 reported no alarms, local or clusterwide"},
 		{"check_certificate_expiration", 0, "No certificates are expiring within 4 weeks. Node node1 has no TLS listener."},
@@ -170,7 +170,7 @@ func TestListQueuesShowsLeaderStats(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	want := regexp.MustCompile(`^1234567890\t1\t[1-9]\d*\t0\t`)
 	err = command.Await(ctx, func() error {

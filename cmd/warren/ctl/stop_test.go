@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"warren/test/harness"
 )
 
 // process is a child process that exits when terminate is called.
@@ -92,7 +94,7 @@ func TestStopWaitsForTheProcessInThePidFile(t *testing.T) {
 func TestStopWaitsForALocalNode(t *testing.T) {
 	dir, p := t.TempDir(), startDummyProcess(t)
 	fakeStoppableNode(t, dir, "node1", p.pid, func() {})
-	(&ctlStep{"-q stop --timeout 1", 69, "Error:\nthe node did not stop in time..."}).check(t, dir)
+	(&ctlStep{"-q stop --timeout 1", 69, "Error:\nthe node did not stop in time..."}).checkUntilTimeout(t, dir)
 }
 
 func TestRemoteProcessNotAwaited(t *testing.T) {
@@ -144,7 +146,7 @@ func TestStopRequiresNodeNameIfAmbiguous(t *testing.T) {
 
 func TestStopIdempotentSucceedsWithoutNode(t *testing.T) {
 	staleDir := t.TempDir()
-	writeControlFile(t, filepath.Join(staleDir, "a"), "node1", "http://127.0.0.1:1", "s")
+	writeControlFile(t, filepath.Join(staleDir, "a"), "node1", "http://"+harness.FreeAddress(t), "s")
 	for _, args := range [][]string{{"-n", "node1"}, {}, {"-n", "node7"}} {
 		if _, exit, errText := runCtl(t, "", append(args, "--data-dir", staleDir, "stop")...); exit != 69 {
 			t.Errorf("%q: exit %d, %s", args, exit, errText)

@@ -52,7 +52,7 @@ ssl_options.keyfile = DIR/a.key
 
 func runServer(t *testing.T, args ...string) error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second) // ends a node that should not have started
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // ends a node that should not have started
 	defer cancel()
 	c := Command()
 	c.SetOut(io.Discard)

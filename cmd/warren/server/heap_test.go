@@ -3,7 +3,8 @@ package server
 import (
 	"runtime"
 	"testing"
-	"time"
+
+	"warren/internal/testwait"
 )
 
 func TestShouldTrim(t *testing.T) {
@@ -67,12 +68,12 @@ func TestFirstCollectionUsesMinimumHeadroom(t *testing.T) {
 func TestNotifyGC(t *testing.T) {
 	done := notifyGC()
 	for range 3 {
-		runtime.GC()
-		select {
-		case <-done:
-		case <-time.After(time.Minute):
-			t.Fatal("no notification after a collection")
-		}
+		// A collection that starts before the finalizer has registered itself again is not reported.
+		testwait.For(t, "a notification after a collection", func() bool {
+			runtime.GC()
+			return len(done) > 0
+		})
+		<-done
 	}
 }
 

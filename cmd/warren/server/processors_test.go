@@ -1,9 +1,10 @@
 package server
 
 import (
-	"runtime"
 	"testing"
 	"time"
+
+	"warren/internal/testwait"
 )
 
 func TestLowLoadUsesOneProcessor(t *testing.T) {
@@ -26,10 +27,8 @@ func TestLowLoadUsesOneProcessor(t *testing.T) {
 
 func TestProcessorTime(t *testing.T) {
 	before := processorTime()
-	for end := time.Now().Add(50 * time.Millisecond); time.Now().Before(end); {
-		runtime.Gosched()
-	}
-	if used := processorTime() - before; used <= 0 || used > 10*time.Second {
-		t.Errorf("CPU time = %s, want between 0 and 10s", used)
+	testwait.For(t, "the CPU time to grow", func() bool { return processorTime() > before })
+	if used := processorTime() - before; used > 10*time.Second {
+		t.Errorf("CPU time = %s, want at most 10s", used)
 	}
 }
