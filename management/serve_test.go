@@ -12,8 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"warren/cluster/port"
+	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/management/managementtest"
+	"warren/test/sim/network"
 )
 
 // portWithOptions is a port without TLS, with options.
@@ -26,10 +29,21 @@ func (c portWithOptions) HTTPOptions() api.HTTPPort { return c.options }
 
 const controlSecret = "of this node"
 
-// startServer serves the management port until the test ends, and returns its address.
-func startServer(t *testing.T, o api.HTTPPort) string {
+// serverAddress is an address in a network.
+type serverAddress struct {
+	network port.Network
+	address string
+}
+
+// startServer serves the management port until the test ends. In simulated time it uses an in-memory network.
+func startServer(t *testing.T, o api.HTTPPort) serverAddress {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	var host port.Network = port.System{}
+	if simtime.Active() {
+		host = network.New(1).Host(1)
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // let the server see its connections close
+	}
+	ln, err := host.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,12 +58,12 @@ func startServer(t *testing.T, o api.HTTPPort) string {
 		cancel()
 		<-serveErr
 	})
-	return ln.Addr().String()
+	return serverAddress{host, ln.Addr().String()}
 }
 
-func dialAndSend(t *testing.T, address, text string) net.Conn {
+func dialAndSend(t *testing.T, to serverAddress, text string) net.Conn {
 	t.Helper()
-	c, err := net.Dial("tcp", address)
+	c, err := to.network.Dial(t.Context(), to.address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,18 +75,20 @@ func dialAndSend(t *testing.T, address, text string) net.Conn {
 }
 
 func TestIdleClientsDoNotBlockProbe(t *testing.T) {
-	const probe = "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n"
-	for _, o := range []api.HTTPPort{{}, {ConnectionsMax: 200}} {
-		address := startServer(t, o)
-		for range 600 {
-			dialAndSend(t, address, probe)
+	simtime.Test(t, func(t *testing.T) {
+		const probe = "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n"
+		for clients, o := range map[int]api.HTTPPort{600: {}, 300: {ConnectionsMax: 200}} { // the excess fits the listener's backlog
+			address := startServer(t, o)
+			for range clients {
+				dialAndSend(t, address, probe)
+			}
+			c := dialAndSend(t, address, probe)
+			c.SetDeadline(time.Now().Add(idleTimeout / 4))
+			if r, err := http.ReadResponse(bufio.NewReader(c), nil); err != nil || r.StatusCode != 200 {
+				t.Errorf("with options %+v: response = %v, %v; want status 200", o, r, err)
+			}
 		}
-		c := dialAndSend(t, address, probe)
-		c.SetDeadline(time.Now().Add(idleTimeout / 4))
-		if r, err := http.ReadResponse(bufio.NewReader(c), nil); err != nil || r.StatusCode != 200 {
-			t.Errorf("with options %+v: response = %v, %v; want status 200", o, r, err)
-		}
-	}
+	})
 }
 
 func TestAnonymousClientsDoNotEvictOperator(t *testing.T) {
@@ -101,14 +117,16 @@ func TestAnonymousClientsDoNotEvictOperator(t *testing.T) {
 }
 
 func TestRequestTimeoutClosesIdleConnection(t *testing.T) {
-	address := startServer(t, api.HTTPPort{RequestTimeout: 50 * time.Millisecond})
-	for _, text := range []string{"GET /readyz HTTP/1.1\r\n", "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n"} {
-		c := dialAndSend(t, address, text)
-		c.SetDeadline(time.Now().Add(headerTimeout - time.Second))
-		if _, err := io.Copy(io.Discard, c); err != nil {
-			t.Errorf("read after sending %q: %v, want the server to close the connection", text, err)
+	simtime.Test(t, func(t *testing.T) {
+		address := startServer(t, api.HTTPPort{RequestTimeout: 50 * time.Millisecond})
+		for _, text := range []string{"GET /readyz HTTP/1.1\r\n", "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n"} {
+			c := dialAndSend(t, address, text)
+			c.SetDeadline(time.Now().Add(headerTimeout - time.Second))
+			if _, err := io.Copy(io.Discard, c); err != nil {
+				t.Errorf("read after sending %q: %v, want the server to close the connection", text, err)
+			}
 		}
-	}
+	})
 }
 
 func TestPortBodyLimit(t *testing.T) {
@@ -127,7 +145,7 @@ func TestResponseCompression(t *testing.T) {
 	for _, disabled := range []bool{false, true} {
 		address := startServer(t, api.HTTPPort{NoCompression: disabled})
 		for path, isLarge := range map[string]bool{"/api/connections": true, "/metrics": true, "/metrics/per-object": true, "/api/whoami": false} {
-			r, err := http.Get("http://guest:guest@" + address + path)
+			r, err := http.Get("http://guest:guest@" + address.address + path)
 			if err != nil {
 				t.Fatal(err)
 			}

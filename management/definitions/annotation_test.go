@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/costtest"
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/management/managementtest"
@@ -79,14 +79,16 @@ func TestHeadersAreNotNormalized(t *testing.T) {
 
 // Any client that declares a queue can send an annotation, and each listing of the queues reads it.
 func TestLongAnnotationReadInLinearTime(t *testing.T) {
-	var args, annotation mq.Table
-	for i := range 100_000 {
-		args = append(args, mq.Field{Key: strconv.Itoa(100_000 + i)})
-		annotation = append(annotation, mq.Field{Key: strconv.Itoa(200_000 + i)})
-	}
-	start := time.Now()
-	got := definitions.GivenArguments(&meta.Queue{Args: meta.WithGiven(args, annotation)})
-	if elapsed := time.Since(start); len(got) != len(args) || elapsed > 5*time.Second {
-		t.Errorf("%d of %d arguments were shown after %v", len(got), len(args), elapsed)
-	}
+	costtest.Linear(t, 16_000, func(n int) func() {
+		var args, annotation mq.Table
+		for i := range n {
+			args = append(args, mq.Field{Key: strconv.Itoa(100_000 + i)})
+			annotation = append(annotation, mq.Field{Key: strconv.Itoa(200_000 + i)})
+		}
+		return func() {
+			if got := definitions.GivenArguments(&meta.Queue{Args: meta.WithGiven(args, annotation)}); len(got) != n {
+				t.Errorf("%d of %d arguments were shown", len(got), n)
+			}
+		}
+	})
 }

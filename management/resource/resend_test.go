@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/costtest"
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/format"
@@ -120,10 +121,11 @@ func TestResendManyHeadersWithinTimeout(t *testing.T) {
 	for i := range fields {
 		fields[i] = fmt.Sprintf(`"%06d":0`, i)
 	}
-	start := time.Now()
-	newResendNode(mq.Confirmed).resend(t, "q 1", `,"headers":{`+strings.Join(fields, ",")+"}", 400)
-	if elapsed := time.Since(start); elapsed > requestTimeout {
-		t.Errorf("the edit took %v, want at most the request timeout", elapsed)
+	used := costtest.CPUTime(func() {
+		newResendNode(mq.Confirmed).resend(t, "q 1", `,"headers":{`+strings.Join(fields, ",")+"}", 400)
+	})
+	if used > requestTimeout {
+		t.Errorf("the edit took %v of CPU time, want at most the request timeout", used)
 	}
 }
 
