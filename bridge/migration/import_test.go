@@ -179,6 +179,9 @@ func TestExchangeShovelDoesNotDeclareDestination(t *testing.T) {
 }
 
 func TestSwitchWaitsForDeadLetterQueue(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: runs two brokers through a long migration")
+	}
 	withBrokers(t, func(p brokerPair) {
 		const limitPath = "/api/vhost-limits/%2F/max-queues"
 		p.migrate("start", p.source)

@@ -42,6 +42,9 @@ func TestPoliciesImportedAtomically(t *testing.T) {
 }
 
 func TestUnsupportedPolicyStillHidesLimit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: runs two brokers through a long migration")
+	}
 	unsupported := linktest.Object{"ha-mode": "all"}
 	for name, changes := range map[string]struct{ before, during func(brokerPair) }{
 		"exemption set before the start":        {func(p brokerPair) { p.limitAllExceptOrders(unsupported) }, func(brokerPair) {}},
@@ -263,6 +266,9 @@ func TestLocalPolicyCannotHideImportedDeadLetterExchange(t *testing.T) {
 }
 
 func TestExpiringMessagesWaitForDeadLetterExchange(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: runs two brokers through a long migration")
+	}
 	for name, args := range map[string]amqp.Table{"message-ttl": {"x-message-ttl": 30_000}, "expiration": nil} {
 		t.Run(name, func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {

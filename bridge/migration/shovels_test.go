@@ -341,6 +341,9 @@ func TestFinishWaitsForPausedShovelStream(t *testing.T) {
 }
 
 func TestQueueReplacedByStreamIsNotMoved(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: runs two brokers through a long migration")
+	}
 	for _, side := range []string{api.SideRabbitMQ, api.SideWarren} {
 		t.Run(side, func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {

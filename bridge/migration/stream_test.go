@@ -112,6 +112,9 @@ func TestStreamOfShovelIsLeftAndReported(t *testing.T) {
 }
 
 func TestFinishWaitsForStreamCopyDespiteAcceptedRisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: runs two brokers through a long migration")
+	}
 	withBrokers(t, func(p brokerPair) {
 		bodies := linktest.Numbered(20_000)
 		p.rabbit.DeclareQueue("events", streamType)

@@ -126,6 +126,9 @@ func TestSnapshotDetectsLostSegment(t *testing.T) {
 }
 
 func TestNewNodeDoesNotCopyDamagedSegment(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: replicates streams in a simulated cluster")
+	}
 	for name, change := range map[string]func(vfs.FS, string) error{"changed": corruptByte, "emptied": truncateFile} {
 		t.Run(name, func(t *testing.T) {
 			withStream(t, func(c *damageCluster) {
