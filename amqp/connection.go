@@ -16,8 +16,8 @@ import (
 	"warren/mq"
 )
 
-// orphanedPublishTimeout is how long a client's publishes may wait for the broker after the client's socket
-// has failed. The wait is limited because it also delays requeueing the connection's unacknowledged messages.
+// orphanedPublishTimeout is how long a client's publishes may make no progress after the client has gone.
+// The wait is limited because it also delays requeueing the connection's unacknowledged messages.
 const orphanedPublishTimeout = 30 * time.Second
 
 // pauseTimeout is how long a closing connection waits for deliveries to its consumers to stop.
@@ -101,11 +101,9 @@ func (c *conn) serve() {
 			return
 		}
 		c.CloseSocket() // the reader logs the failure
-		select {        // the reader notices the failure, unless it is waiting for the broker
-		case <-c.Context().Done():
-		case <-time.After(orphanedPublishTimeout):
-			c.Cancel()
-		}
+		// The reader notices the failure, unless it is waiting for the broker.
+		defer c.CancelWhenStalled(orphanedPublishTimeout)()
+		<-c.Context().Done()
 	})
 	c.readLoop()
 	c.drainChannels()

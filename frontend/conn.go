@@ -41,7 +41,7 @@ type Conn struct {
 	shutdownCtx context.Context
 	ctx         context.Context
 	cancel      context.CancelFunc
-	stallTimer  atomic.Pointer[progress.Timer] // nil before CancelWhenStalled
+	stallTimers atomic.Pointer[stallTimer] // nil before CancelWhenStalled
 
 	next func() // see Continue
 	end  func() // closes the connection after its last step
@@ -85,7 +85,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 	c.info.ID = s.nextID.Add(1)
 	c.recordAddresses()
 	c.Log = s.log.With("conn", c.info.ID, "peer", nc.RemoteAddr().String())
-	c.ctx, c.cancel = context.WithCancel(progress.WithListener(context.WithoutCancel(shutdown), c.restartStallTimer))
+	c.ctx, c.cancel = context.WithCancel(progress.WithListener(context.WithoutCancel(shutdown), c.restartStallTimers))
 	var found bool
 	if c.out.spoolConn, found = findLayer[*spool.Conn](nc); !found {
 		c.out.spoolConn = config.Spool.Wrap(nc)

@@ -90,7 +90,7 @@ func (ch *Channel) publish(ctx context.Context, p *mq.Publish, stage mq.StageFun
 	}
 	if outcome != mq.Postponed {
 		c.UnblockUnlessAlarm()
-		c.restartStallTimer()
+		c.restartStallTimers()
 	}
 	if outcome == mq.Unroutable && err == nil && !p.Mandatory {
 		ch.serverCounters.unroutableDropped.Add(1)

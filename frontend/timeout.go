@@ -16,16 +16,25 @@ func (c *Conn) WithRequestTimeout(ctx context.Context) (context.Context, context
 	return progress.WithTimeout(ctx, c.Config.SlowTimeout)
 }
 
+// stallTimer is an element of a list. A connection's reader and its writer may each add one.
+type stallTimer struct {
+	*progress.Timer
+	next *stallTimer
+}
+
 // CancelWhenStalled calls Cancel once the connection's publishes have made no progress for timeout, unless stop is
-// called first. A protocol calls it after its last read, while it passes its backlog to the broker.
+// called first. A protocol calls it after its last read or a failed write, while it passes its backlog to the broker.
 func (c *Conn) CancelWhenStalled(timeout time.Duration) (stop func()) {
-	t := progress.AfterFunc(timeout, c.cancel)
-	c.stallTimer.Store(t)
+	t := &stallTimer{Timer: progress.AfterFunc(timeout, c.cancel)}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t.next = c.stallTimers.Load()
+	c.stallTimers.Store(t)
 	return t.Stop
 }
 
-func (c *Conn) restartStallTimer() {
-	if t := c.stallTimer.Load(); t != nil {
+func (c *Conn) restartStallTimers() {
+	for t := c.stallTimers.Load(); t != nil; t = t.next {
 		t.Restart()
 	}
 }

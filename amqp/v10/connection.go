@@ -115,8 +115,8 @@ func (c *connection) runWriter(tick <-chan struct{}) {
 	w := newEncoder(c)
 	defer w.clearAllSpools()
 	if c.out.Run(w.encode, frontend.Keepalive{Frame: []byte(wire.Heartbeat), Tick: tick, Always: true}) != nil {
-		c.CloseSocket()                         // the reader logs the failure,
-		time.AfterFunc(lingerTimeout, c.Cancel) // unless it is waiting for the broker
+		c.CloseSocket()                    // the reader logs the failure,
+		c.CancelWhenStalled(lingerTimeout) // unless it is waiting for the broker
 	}
 }
 

@@ -373,7 +373,7 @@ func (c *connection) writerEnded(allWritten bool) {
 	if c.allWritten = allWritten; !allWritten {
 		c.out.BeginClosing()
 		time.AfterFunc(c.conn.Config.CloseTimeout, c.conn.CloseSocket)
-		time.AfterFunc(c.conn.Config.SlowTimeout, c.conn.Cancel) // the reader may be waiting for the backlog
+		c.conn.CancelWhenStalled(c.conn.Config.SlowTimeout) // the reader may be waiting for the backlog
 	}
 	c.writer.Done()
 }

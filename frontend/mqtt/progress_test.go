@@ -13,11 +13,17 @@ import (
 const slowMessageCount = 35 // at one message per second, more than two timeouts
 
 func TestBacklogOfClosedConnectionIsPublishedWhileItMakesProgress(t *testing.T) {
+	t.Run("without a write", func(t *testing.T) { testBacklogOfClosedConnection(t, publishTo("a", 0, 0)) })
+	t.Run("after a failed PUBACK", func(t *testing.T) { testBacklogOfClosedConnection(t, publishTo("a", 1, 1)) })
+}
+
+func testBacklogOfClosedConnection(t *testing.T, first wire.Packet) {
 	withFixture(t, Config{}, func(f *fixture) {
 		f.server.Configure(frontend.Config{SlowTimeout: 15 * time.Second})
 		f.broker.alarm = make(chan struct{})
 		c := f.connect(wire.V311, wire.Connect{})
-		for range slowMessageCount {
+		c.send(first)
+		for range slowMessageCount - 1 {
 			c.send(publishTo("a", 0, 0))
 		}
 		c.Conn.Close()

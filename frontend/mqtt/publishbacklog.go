@@ -6,6 +6,7 @@ import (
 
 	"warren/frontend"
 	"warren/frontend/mqtt/wire"
+	"warren/internal/progress"
 	"warren/mq"
 	core "warren/mq/mqtt"
 )
@@ -112,6 +113,7 @@ func (c *connection) submitBatch(batch []*request) {
 		}
 		size := r.bytes()
 		c.submit(r)
+		progress.Report(c.conn.Context())
 		c.conn.ReleaseInput(&r.reservation)
 		c.protocol.backlogBytes.Add(-int64(size))
 		c.out.Lock()

@@ -110,8 +110,8 @@ func (c *listenerContext) handleProgress() {
 
 var errStalled = errors.New("no progress within the timeout")
 
-// WithTimeout is like context.WithTimeout, except that Report restarts the timeout. The context's Deadline is the
-// time at which it ends unless there is further progress.
+// WithTimeout is like context.WithTimeout, except that Report restarts the timeout. The context's Deadline is its
+// parent's, because context.WithTimeout sets no timer behind an earlier deadline, and this one can move.
 func WithTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	inner, cancel := context.WithCancelCause(parent)
 	c := &timeoutContext{parent: parent, inner: inner, timer: AfterFunc(timeout, func() { cancel(errStalled) })}
@@ -140,15 +140,7 @@ func (c *timeoutContext) Err() error {
 	return err
 }
 
-func (c *timeoutContext) Deadline() (time.Time, bool) {
-	c.timer.mu.Lock()
-	deadline := c.timer.deadline
-	c.timer.mu.Unlock()
-	if outer, ok := c.parent.Deadline(); ok && outer.Before(deadline) {
-		return outer, true
-	}
-	return deadline, true
-}
+func (c *timeoutContext) Deadline() (time.Time, bool) { return c.parent.Deadline() }
 
 func (c *timeoutContext) Value(key any) any {
 	if key == (listenerKey{}) {

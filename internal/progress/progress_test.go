@@ -26,11 +26,26 @@ func TestTimeoutCountsFromLatestReport(t *testing.T) {
 		last := time.Now()
 		for i, ctx := range []context.Context{inner, outer} {
 			want := time.Duration(2+i) * time.Second
-			deadline, _ := ctx.Deadline()
 			<-ctx.Done()
-			if time.Since(last) != want || deadline.Sub(last) != want {
-				t.Errorf("context %d ended after %v with a deadline of %v, want %v", i, time.Since(last), deadline.Sub(last), want)
+			if time.Since(last) != want {
+				t.Errorf("context %d ended after %v, want %v", i, time.Since(last), want)
 			}
+		}
+	})
+}
+
+func TestReportDoesNotExtendNestedFixedTimeout(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		outer, cancelOuter := WithTimeout(t.Context(), 2*time.Second)
+		defer cancelOuter()
+		fixed, cancelFixed := context.WithTimeout(outer, 5*time.Second)
+		defer cancelFixed()
+		for range 10 {
+			<-time.After(time.Second)
+			Report(fixed)
+		}
+		if fixed.Err() == nil {
+			t.Error("a timeout of 5 s has not ended after 10 s")
 		}
 	})
 }
