@@ -2,15 +2,13 @@ package upgrade
 
 import (
 	"archive/tar"
-	"bytes"
 	"compress/gzip"
 	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -20,80 +18,33 @@ import (
 const (
 	offsetRecord = "WARREN.offset"
 	sizeRecord   = "WARREN.size"
-	partBytes    = 64 << 10 // granularity at which zeros are omitted
 )
 
-// excludedFiles are recreated at each start or belong to the harness. A .spare file is a recycled log file.
-var excludedFiles = []string{"ballast", "LOCK", "control.json", "warren.log", "*.spare"}
+const archiveExt = ".tar.gz"
 
-func isExcluded(name string) bool {
-	return slices.ContainsFunc(excludedFiles, func(pattern string) bool { ok, _ := filepath.Match(pattern, name); return ok })
+// The kinds of fixtures.
+const (
+	stoppedFixture = "stopped" // a data directory after a graceful stop
+	killedFixture  = "killed"  // a data directory after a kill
+	backupFixture  = "backup"  // a backup, in backupFile
+)
+
+func fixturePath(rev, kind string) string {
+	return filepath.Join("testdata", rev+"."+kind+archiveExt)
 }
 
-func pack(t testing.TB, dir, archive string) {
+// fixtureRevisions returns the revisions that have a fixture of a kind.
+func fixtureRevisions(t testing.TB, kind string) (revisions []string) {
 	t.Helper()
-	var buf bytes.Buffer
-	gzipWriter, err := gzip.NewWriterLevel(&buf, gzip.BestCompression)
-	if err != nil {
-		t.Fatal(err)
+	archives, err := filepath.Glob(fixturePath("*", kind))
+	if err != nil || len(archives) == 0 {
+		t.Fatalf("no fixtures of the kind %q; create them with make fixtures FROM=REV (%v)", kind, err)
 	}
-	w := tar.NewWriter(gzipWriter)
-	packedFiles := map[string]os.FileInfo{}
-	err = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
-		if err != nil || isExcluded(e.Name()) {
-			return err
-		}
-		name, err := filepath.Rel(dir, path)
-		if err != nil {
-			return err
-		}
-		if e.IsDir() {
-			return w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: name + "/", Mode: 0o750})
-		}
-		name = filepath.ToSlash(name)
-		info, err := e.Info()
-		if err != nil {
-			return err
-		}
-		for other, o := range packedFiles {
-			if os.SameFile(info, o) {
-				return w.WriteHeader(&tar.Header{Typeflag: tar.TypeLink, Name: name, Linkname: other})
-			}
-		}
-		packedFiles[name] = info
-		b, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		return packFile(w, name, b)
-	})
-	if err := errors.Join(err, w.Close(), gzipWriter.Close()); err != nil {
-		t.Fatal(err)
+	for _, archive := range archives {
+		rev, _, _ := strings.Cut(filepath.Base(archive), ".")
+		revisions = append(revisions, rev)
 	}
-	if err := os.WriteFile(archive, buf.Bytes(), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("%s: %d KiB", archive, buf.Len()>>10)
-}
-
-// packFile writes the nonzero parts of a file. The first part is always written.
-func packFile(w *tar.Writer, name string, b []byte) error {
-	for offset := 0; offset == 0 || offset < len(b); offset += partBytes {
-		part := b[offset:min(offset+partBytes, len(b))]
-		if offset > 0 && len(bytes.Trim(part, "\x00")) == 0 {
-			continue
-		}
-		h := &tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o600, Size: int64(len(part)), Format: tar.FormatPAX, PAXRecords: map[string]string{
-			offsetRecord: strconv.Itoa(offset), sizeRecord: strconv.Itoa(len(b)),
-		}}
-		if err := w.WriteHeader(h); err != nil {
-			return err
-		}
-		if _, err := w.Write(part); err != nil {
-			return err
-		}
-	}
-	return nil
+	return revisions
 }
 
 func unpack(t testing.TB, archive, dir string) {

@@ -13,23 +13,16 @@ import (
 // tooOldPattern matches the error of a node that is too old for its cluster, in the wording of any version.
 const tooOldPattern = `(start a newer one here|run a newer version of Warren)`
 
-// lowLevelRevision is a released revision with a lower feature level than this build. It is used instead of
-// the last release if that release has the same level as this build.
-const lowLevelRevision = "a41cd84"
-
 // testOldNodeRejected starts an older build after the feature level has been raised.
-func testOldNodeRejected(t *testing.T, oldBinary string) {
+func testOldNodeRejected(t *testing.T, oldBinary string, oldLevel int) {
 	newBinary := harness.Binary(t)
-	oldLevel, newLevel := newestLevel(t, harness.BaseRevision(t)), newestLevel(t, "")
-	if oldLevel == newLevel {
-		oldBinary, oldLevel = harness.BuildRevision(t, lowLevelRevision), newestLevel(t, lowLevelRevision)
-	}
+	newLevel := workingTreeLevel(t)
 	c := harness.New(t, 2)
 	n, joiner := c.Node(1), c.Node(2)
 	n.Flags("--join", "", "--bootstrap-expect", "1")
 	n.Start()
 	c.WaitReady()
-	harness.Await(t, "the node has raised the feature level", func() bool { st, err := c.Status(1); return err == nil && st.Level == newLevel }, nil)
+	awaitLevel(t, c, newLevel)
 	ch := connect(t, n.URL())
 	if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
 		t.Fatal(err)

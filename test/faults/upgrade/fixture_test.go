@@ -1,13 +1,14 @@
+//go:build fixtures
+
 package upgrade
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
@@ -17,44 +18,50 @@ import (
 // fixturesEnv names the revision to create fixtures for.
 const fixturesEnv = "FIXTURES"
 
+// The feature levels from which a fixture has a feature. See fsm/meta/level.go.
+const (
+	levelStreams     = 13
+	levelDeadLetters = 15
+	levelPause       = 18
+	levelKeyOrder    = 18
+	levelAMQP10      = 19
+	levelMQTT        = 20
+	levelBackup      = 20 // management/backup/testdata has the formats of older backups
+)
+
 // TestMakeFixtures archives two data directories of a revision: one after a graceful stop and one after a
-// later kill.
+// later kill. It also archives a backup.
 func TestMakeFixtures(t *testing.T) {
 	rev := os.Getenv(fixturesEnv)
 	if rev == "" {
-		t.Skip("make fixtures FROM=REV runs it")
+		t.Fatalf("%s is not set; run make fixtures FROM=REV", fixturesEnv)
 	}
-	c := harness.New(t, 1, "--join", "")
-	n := c.Node(1)
-	n.SetExe(harness.BuildRevision(t, rev, lowerSnapshotThreshold))
-	dir := filepath.Dir(n.Dir())
-	n.Start()
-	c.WaitReady()
-	f := &fixtureBuilder{t: t, n: n, manifest: &manifest{Queues: map[string][]expectedMessage{}, Passwords: map[string]string{}}}
+	f := newFixtureBuilder(t, rev)
+	dir := filepath.Dir(f.n.Dir())
+	f.start()
 	f.createAdminObjects()
+	f.addLevelFeatures("first")
+	f.exceedMetadataSnapshotThreshold()
 	f.declareTopology()
 	f.publishRound("first")
 	f.awaitSnapshots()
 	f.publishRound("second") // these stay in the log after the snapshot
+	f.addLevelFeatures("second")
 	f.leaveUnacked()
-	f.manifest.Definitions = exportDefinitions(t, n)
-	f.manifest.write(t, dir)
-	n.Stop()
-	pack(t, dir, fixturePath(rev, "stopped"))
+	f.writeManifest(dir)
+	f.n.Stop()
+	pack(t, dir, fixturePath(rev, stoppedFixture))
 
-	n.Start()
-	c.WaitReady()
-	f.ch = connect(t, n.URL())
+	f.start()
 	f.publishRound("third")
+	f.addLevelFeatures("third")
 	f.leaveUnacked()
-	f.manifest.Definitions = exportDefinitions(t, n)
-	f.manifest.write(t, dir)
-	n.Kill()
-	pack(t, dir, fixturePath(rev, "killed"))
-}
-
-func fixturePath(rev, suffix string) string {
-	return filepath.Join("testdata", rev+"."+suffix+archiveExt)
+	if f.level >= levelBackup {
+		f.packBackup(fixturePath(rev, backupFixture))
+	}
+	f.writeManifest(dir)
+	f.n.Kill()
+	pack(t, dir, fixturePath(rev, killedFixture))
 }
 
 // lowerSnapshotThreshold edits the source to snapshot after 32 KiB of log instead of 256 MiB.
@@ -64,10 +71,66 @@ func lowerSnapshotThreshold(text string) string {
 
 // fixtureBuilder populates a node and records the expected contents in a manifest.
 type fixtureBuilder struct {
-	t        testing.TB
-	n        *harness.Node
-	ch       *amqp091.Channel
-	manifest *manifest
+	t           testing.TB
+	level       int // the revision's feature level
+	cluster     *harness.Cluster
+	n           *harness.Node
+	mqttAddress string
+	ch          *amqp091.Channel
+	manifest    *manifest
+}
+
+func newFixtureBuilder(t testing.TB, rev string) *fixtureBuilder {
+	c := harness.New(t, 1, "--join", "")
+	f := &fixtureBuilder{
+		t:       t,
+		level:   revisionLevel(t, rev),
+		cluster: c,
+		n:       c.Node(1),
+		manifest: &manifest{
+			Queues:      map[string][]expectedMessage{},
+			Passwords:   map[string]string{},
+			Streams:     map[string][]expectedMessage{},
+			DeadLetters: map[string][]expectedMessage{},
+			Paused:      map[string][]expectedMessage{},
+			Keyed:       map[string]keyedMessages{},
+			AMQP10:      map[string][]byte{},
+		},
+	}
+	f.n.SetExe(harness.BuildRevision(t, rev, lowerSnapshotThreshold))
+	if f.level >= levelMQTT {
+		f.mqttAddress = enableMQTT(t, f.n)
+	}
+	return f
+}
+
+// start starts the node, waits until it uses its highest feature level, and connects to it.
+func (f *fixtureBuilder) start() {
+	f.t.Helper()
+	f.n.Start()
+	f.cluster.WaitReady()
+	awaitLevel(f.t, f.cluster, f.level)
+	f.ch = connect(f.t, f.n.URL())
+}
+
+// addLevelFeatures stores something of each feature that the revision's level has. Each round has its own
+// queues and sessions, so that both snapshots and logs have their creation.
+func (f *fixtureBuilder) addLevelFeatures(round string) {
+	for _, feature := range []struct {
+		level int
+		add   func(round string)
+	}{
+		{levelStreams, f.appendToStream},
+		{levelDeadLetters, f.addWaitingDeadLetters},
+		{levelPause, f.addPausedQueue},
+		{levelKeyOrder, f.addKeyedQueue},
+		{levelAMQP10, f.addAMQP10Message},
+		{levelMQTT, f.addMQTTState},
+	} {
+		if f.level >= feature.level {
+			feature.add(round)
+		}
+	}
 }
 
 // createAdminObjects creates vhosts, users, permissions, policies, limits and parameters.
@@ -83,158 +146,15 @@ func (f *fixtureBuilder) createAdminObjects() {
 		{"set_operator_policy", "cap", "^capped$", `{"max-length":100000}`},
 		{"set_vhost_limits", "--vhost", "shop", `{"max-queues":50}`},
 		{"set_user_limits", "ann", `{"max-connections":20}`},
-		{"set_global_parameter", "padding", `"` + strings.Repeat("p", 40<<10) + `"`}, // exceeds the snapshot threshold
 	} {
 		ctl(f.t, f.n, command...)
 	}
 	f.manifest.Passwords["ann"] = "ann's password"
 	f.manifest.Passwords["guest"] = "guest"
-	f.ch = connect(f.t, f.n.URL())
 }
 
-// queueArgs returns the arguments of each fixture queue, by name.
-func queueArgs() map[string]amqp091.Table {
-	return map[string]amqp091.Table{
-		"classic":  {"x-queue-type": "classic"},
-		"quorum":   {"x-queue-type": "quorum", "x-delivery-limit": int32(20)},
-		"priority": {"x-max-priority": int32(5)},
-		"short":    nil,
-		"capped":   {"x-max-length-bytes": int32(50 << 20), "x-overflow": "drop-head"},
-		"single":   {"x-single-active-consumer": true},
-		"brief":    {"x-message-ttl": int32(1), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"},
-		"dead":     nil,
-		"late":     nil,
-		"once":     nil,
-		"routed":   nil,
-		"large":    nil,
-	}
-}
-
-// declareTopology declares the queues, and an exchange of each type with a binding.
-func (f *fixtureBuilder) declareTopology() {
-	f.t.Helper()
-	for name, args := range queueArgs() {
-		if _, err := f.ch.QueueDeclare(name, true, false, false, false, args); err != nil {
-			f.t.Fatal(err)
-		}
-		f.manifest.Queues[name] = nil
-	}
-	for _, e := range []struct {
-		name, kind, queue string
-		args, binding     amqp091.Table
-	}{
-		{"late", "x-delayed-message", "late", amqp091.Table{"x-delayed-type": "direct"}, nil},
-		{"once", "x-message-deduplication", "once", amqp091.Table{"x-cache-size": int32(100)}, nil},
-		{"topics", "topic", "routed", nil, nil},
-		{"headers", "headers", "routed", nil, amqp091.Table{"x-match": "all", "colour": "red", "size": int64(3)}},
-		{"hash", "x-consistent-hash", "routed", amqp091.Table{"alternate-exchange": "topics"}, nil},
-	} {
-		if err := f.ch.ExchangeDeclare(e.name, e.kind, true, false, false, false, e.args); err != nil {
-			f.t.Fatal(err)
-		}
-		if err := f.ch.QueueBind(e.queue, "1", e.name, false, e.binding); err != nil {
-			f.t.Fatal(err)
-		}
-	}
-	if err := f.ch.ExchangeBind("topics", "#", "amq.fanout", false, nil); err != nil {
-		f.t.Fatal(err)
-	}
-}
-
-const (
-	archiveExt       = ".tar.gz"
-	dedupeHeader     = "x-deduplication-header"
-	messagesPerRound = 6
-	bodyBytes        = 6 << 10
-	largeBytes       = 3 << 20 // transferred in several parts
-	delay            = 1500 * time.Millisecond
-)
-
-// publishRound publishes to each queue, and acks and requeues some messages.
-func (f *fixtureBuilder) publishRound(round string) {
-	f.t.Helper()
-	for i := range messagesPerRound {
-		for _, queue := range []string{"classic", "quorum", "priority", "capped", "single", "routed"} {
-			exchange, key := "", queue
-			if queue == "routed" {
-				exchange, key = []string{"topics", "headers", "hash"}[i%3], "1"
-			}
-			p := amqp091.Publishing{MessageId: fmt.Sprint(round, i), Body: []byte(strings.Repeat(fmt.Sprint(queue, round, i), bodyBytes/16))}
-			if queue == "priority" { // other builds may honor priorities in other queues too
-				p.Priority = uint8(i % 5)
-			}
-			f.publish(exchange, key, queue, p)
-		}
-	}
-	f.publish("", "short", "short", amqp091.Publishing{MessageId: round})
-	f.publish("", "brief", "dead", amqp091.Publishing{MessageId: round})
-	f.publish("", "large", "large", amqp091.Publishing{MessageId: round, Body: make([]byte, largeBytes)})
-	f.publish("once", "1", "once", amqp091.Publishing{MessageId: round, Headers: amqp091.Table{dedupeHeader: round}})
-	f.manifest.Seen = round
-	f.publish("late", "1", "late", amqp091.Publishing{MessageId: round, Headers: amqp091.Table{"x-delay": int32(delay.Milliseconds())}})
-	for _, queue := range []string{"classic", "quorum", "priority"} {
-		f.ackAndRequeue(queue)
-	}
-	harness.Await(f.t, "expired messages are dead-lettered", func() bool {
-		q, err := f.ch.QueueDeclarePassive("dead", true, false, false, false, nil)
-		return err == nil && q.Messages == len(f.manifest.Queues["dead"])
-	}, nil)
-}
-
-// publish publishes a message, waits for its confirm and records it under queue.
-func (f *fixtureBuilder) publish(exchange, key, queue string, p amqp091.Publishing) {
-	f.t.Helper()
-	p.DeliveryMode, p.Type, p.Timestamp = amqp091.Persistent, "fixture", time.Unix(1_000_000_000, 0)
-	if p.Headers == nil {
-		p.Headers = amqp091.Table{"colour": "red", "size": int64(3), "list": []any{"a", int32(1), true}, "table": amqp091.Table{"size": int16(4)}}
-	}
-	confirm, err := f.ch.PublishWithDeferredConfirm(exchange, key, true, false, p)
-	if err != nil || !confirm.Wait() {
-		f.t.Fatalf("%s to %s was not confirmed: %v", p.MessageId, queue, err)
-	}
-	expected := append(f.manifest.Queues[queue], expectedMessage{Text: describeMessage(p.MessageId, p.Type, p.Priority, p.Timestamp, p.Headers, p.Body), Priority: p.Priority})
-	if queue == "priority" {
-		slices.SortStableFunc(expected, func(a, b expectedMessage) int { return int(b.Priority) - int(a.Priority) })
-	}
-	f.manifest.Queues[queue] = expected
-}
-
-// get fetches the next message of a queue without acknowledging it.
-func (f *fixtureBuilder) get(queue string) amqp091.Delivery {
-	f.t.Helper()
-	d, ok, err := f.ch.Get(queue, false)
-	if err != nil || !ok {
-		f.t.Fatalf("get from %s returned no message: %v", queue, err)
-	}
-	return d
-}
-
-// ackAndRequeue acks the first message of a queue and requeues the second.
-func (f *fixtureBuilder) ackAndRequeue(queue string) {
-	f.t.Helper()
-	if err := f.get(queue).Ack(false); err != nil {
-		f.t.Fatal(err)
-	}
-	if err := f.get(queue).Reject(true); err != nil {
-		f.t.Fatal(err)
-	}
-	// This round trip waits for the preceding settlements.
-	if _, err := f.ch.QueueDeclarePassive(queue, true, false, false, false, nil); err != nil {
-		f.t.Fatal(err)
-	}
-	f.manifest.Queues[queue] = f.manifest.Queues[queue][1:]
-	f.manifest.Queues[queue][0].Held = true
-}
-
-// leaveUnacked fetches messages that stay unacknowledged until the node exits.
-func (f *fixtureBuilder) leaveUnacked() {
-	f.t.Helper()
-	for _, queue := range []string{"capped", "priority"} {
-		for i := range 2 {
-			f.get(queue)
-			f.manifest.Queues[queue][i].Held = true
-		}
-	}
+func (f *fixtureBuilder) exceedMetadataSnapshotThreshold() {
+	ctl(f.t, f.n, "set_global_parameter", "padding", `"`+strings.Repeat("p", 40<<10)+`"`)
 }
 
 func (f *fixtureBuilder) awaitSnapshots() {
@@ -249,4 +169,25 @@ func (f *fixtureBuilder) awaitSnapshots() {
 		return groups
 	}
 	harness.Await(f.t, "each group has a snapshot", func() bool { return len(groupsWithoutSnapshot()) == 0 }, func() string { return fmt.Sprint("none in ", groupsWithoutSnapshot()) })
+}
+
+// writeManifest adds the current definitions to the manifest, and writes it to dir.
+func (f *fixtureBuilder) writeManifest(dir string) {
+	f.t.Helper()
+	f.manifest.Definitions = exportDefinitions(f.t, f.n)
+	b, err := json.MarshalIndent(f.manifest, "", " ")
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, manifestFile), b, 0o644); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *fixtureBuilder) packBackup(archive string) {
+	f.t.Helper()
+	dir := f.t.TempDir()
+	ctl(f.t, f.n, "backup", filepath.Join(dir, backupFile))
+	f.writeManifest(dir)
+	pack(f.t, dir, archive)
 }

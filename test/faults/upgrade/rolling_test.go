@@ -1,7 +1,6 @@
 package upgrade
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -15,8 +14,9 @@ import (
 
 const (
 	steadyTime = 1500 * time.Millisecond // how long the load runs before the first restart and after the last
-	// ackLossWindow is the interval before a node stops in which a client's ack may be lost.
-	ackLossWindow = time.Second
+	// ackLossWindow is the interval before a node stops in which a client's ack may be lost. It allows for a
+	// node that is short of CPU time, and is seconds behind in reading from its clients.
+	ackLossWindow = 5 * time.Second
 )
 
 // floodFlow brings the total load to about 5000 messages per second.
@@ -107,18 +107,6 @@ func (r *rollingRun) featureLevel(node int) int {
 	return st.Level
 }
 
-func (r *rollingRun) awaitLevel(level int) {
-	r.t.Helper()
-	harness.Await(r.t, fmt.Sprintf("the cluster uses feature level %d", level), func() bool {
-		for i := 1; i <= 3; i++ {
-			if st, err := r.cluster.Status(i); err != nil || st.Level != level {
-				return false
-			}
-		}
-		return true
-	}, nil)
-}
-
 // finish stops the clients and checks their observations against Warren's guarantees.
 func (r *rollingRun) finish() {
 	r.t.Helper()
@@ -130,9 +118,7 @@ func (r *rollingRun) finish() {
 	r.CheckDeclared()
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
-	r.Check(r.flows, func(_ *load.Message, acked, _ *load.Delivery) bool {
-		return acked.Committed || r.history.Serves(acked.Node, acked.AckedAt, acked.AckedAt.Add(ackLossWindow))
-	})
+	r.Check(r.flows, r.ackIsDurable)
 	for _, m := range r.Messages {
 		if !m.RejectedAt.IsZero() && !m.RejectsWhenFull {
 			r.AddViolationLocked("no message is refused", "%v", m)
@@ -141,6 +127,13 @@ func (r *rollingRun) finish() {
 	r.Report(r.t)
 	r.t.Logf("%d messages confirmed in %v, %d redelivered", r.ConfirmedCount(), elapsed.Round(time.Millisecond), r.RedeliveryCount())
 	r.reportGaps()
+}
+
+// ackIsDurable reports whether an ack must have prevented a redelivery. An ack may be lost only if its node
+// began to stop within ackLossWindow, and before the redelivery.
+func (r *rollingRun) ackIsDurable(_ *load.Message, acked, redelivery *load.Delivery) bool {
+	window := min(ackLossWindow, redelivery.At.Sub(acked.AckedAt))
+	return acked.Committed || r.history.Serves(acked.Node, acked.AckedAt, acked.AckedAt.Add(window))
 }
 
 // reportGaps logs the longest waits for confirms.

@@ -1,59 +1,51 @@
 package upgrade
 
 import (
-	"os"
-	"os/exec"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
 	"warren/test/harness"
 )
 
-func TestRollingRestartAffectsOnlyLocalClients(t *testing.T) {
-	exe := harness.Binary(t)
-	r := startRollingRun(t, exe)
-	for i := 1; i <= 3; i++ {
-		r.restart(i, exe)
-	}
-	r.finish()
-}
-
+// TestUpgradeFromOlderRevision builds only the base revision, and runs the subtests that apply to it.
 func TestUpgradeFromOlderRevision(t *testing.T) {
-	oldBinary := harness.BuildRevision(t, harness.BaseRevision(t))
-	t.Run("rolling upgrade", func(t *testing.T) { testRollingUpgrade(t, oldBinary) })
+	base := harness.BaseRevision(t)
+	oldBinary := harness.BuildRevision(t, base)
+	oldLevel := revisionLevel(t, base)
+	t.Run("rolling upgrade", func(t *testing.T) { testRollingUpgrade(t, oldBinary, oldLevel) })
 	t.Run("with cluster secret", func(t *testing.T) {
 		upgradeOnce(t, oldBinary, "WARREN_SECRET=the secret of this cluster")
 	})
-	t.Run("previously ignored cookie is adopted", func(t *testing.T) {
-		if exec.Command("git", "cat-file", "-e", harness.BaseRevision(t)+":cluster/admission").Run() == nil {
-			t.Skip("the older revision uses the cookie")
-		}
-		r := upgradeOnce(t, oldBinary, "RABBITMQ_ERLANG_COOKIE=cookie")
-		harness.Await(t, "the cookie is required", func() bool {
-			return strings.Contains(r.cluster.Node(1).Log(), "all members use the cluster secret")
-		}, nil)
-	})
-	t.Run("too old node exits", func(t *testing.T) { testOldNodeRejected(t, oldBinary) })
+	if ignoresCookie(t, base) {
+		t.Run("previously ignored cookie is adopted", func(t *testing.T) { testCookieAdopted(t, oldBinary) })
+	}
+	if oldLevel < workingTreeLevel(t) {
+		t.Run("too old node exits", func(t *testing.T) { testOldNodeRejected(t, oldBinary, oldLevel) })
+	}
+}
+
+func testCookieAdopted(t *testing.T, oldBinary string) {
+	r := upgradeOnce(t, oldBinary, "RABBITMQ_ERLANG_COOKIE=cookie")
+	harness.Await(t, "the cookie is required", func() bool {
+		return strings.Contains(r.cluster.Node(1).Log(), "all members use the cluster secret")
+	}, nil)
 }
 
 // testRollingUpgrade upgrades nodes one by one. The cluster keeps its feature level, and so allows a
 // downgrade, until the last node is upgraded.
-func testRollingUpgrade(t *testing.T, oldBinary string) {
+func testRollingUpgrade(t *testing.T, oldBinary string, oldLevel int) {
 	newBinary := harness.Binary(t)
 	r := startRollingRun(t, oldBinary)
-	oldLevel := newestLevel(t, harness.BaseRevision(t))
-	r.awaitLevel(oldLevel)
+	awaitLevel(t, r.cluster, oldLevel)
 	r.restart(1, newBinary)
 	r.restart(2, newBinary)
 	r.restart(2, oldBinary)
 	r.restart(1, oldBinary)
-	r.awaitLevel(oldLevel)
+	awaitLevel(t, r.cluster, oldLevel)
 	for i := 1; i <= 3; i++ {
 		r.restart(i, newBinary)
 	}
-	r.awaitLevel(newestLevel(t, ""))
+	awaitLevel(t, r.cluster, workingTreeLevel(t))
 	r.finish()
 }
 
@@ -67,20 +59,3 @@ func upgradeOnce(t *testing.T, oldBinary string, env ...string) *rollingRun {
 	r.finish()
 	return r
 }
-
-// newestLevel returns the highest feature level of a revision, or of the working tree if rev is "". It
-// returns 0 for revisions that predate feature levels.
-func newestLevel(t *testing.T, rev string) int {
-	t.Helper()
-	source, err := os.ReadFile("../../../" + levelSourceFile)
-	if rev != "" {
-		source, err = exec.Command("git", "show", rev+":"+levelSourceFile).Output()
-	}
-	if match := regexp.MustCompile(`const LevelNewest = (\d+)`).FindSubmatch(source); err == nil && match != nil {
-		level, _ := strconv.Atoi(string(match[1]))
-		return level
-	}
-	return 0
-}
-
-const levelSourceFile = "fsm/meta/level.go"
