@@ -24,11 +24,11 @@ import (
 
 // lan is a simulated network of machines with non-loopback addresses.
 type lan struct {
-	t *testing.T
+	t testing.TB
 	*network.Network
 }
 
-func newLAN(t *testing.T) lan {
+func newLAN(t testing.TB) lan {
 	return lan{t, network.New(1)}
 }
 
@@ -129,7 +129,7 @@ func (l lan) admitsHelloWithIDs(n, member *node, machine int) bool {
 	return resp[5] == 0
 }
 
-func withoutAdmissionFile(t *testing.T) func(*Config) {
+func withoutAdmissionFile(t testing.TB) func(*Config) {
 	return func(cfg *Config) {
 		if err := os.Remove(filepath.Join(cfg.DataDir, admission.FileName)); err != nil {
 			t.Fatal(err)
@@ -138,7 +138,7 @@ func withoutAdmissionFile(t *testing.T) func(*Config) {
 }
 
 func TestUnknownHostNeedsAllowJoin(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(2, Access{})
 		outsider := l.expectRefused(l.config(9, 1), "the same cluster.secret, or run `warren ctl allow_join 192.0.2.9`")
@@ -158,7 +158,7 @@ func TestAdmissionByJoinListOrAnyHost(t *testing.T) {
 		"any host":  func(c *Config) { c.AdmitAnyHost = true },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runSimulated(t, func(t *testing.T) {
+			runSimulated(t, func(t testing.TB) {
 				l := newLAN(t)
 				first := l.restart(l.startJoinedCluster(1, Access{})[0], change)
 				second, _ := l.start(l.config(2, 1))
@@ -169,7 +169,7 @@ func TestAdmissionByJoinListOrAnyHost(t *testing.T) {
 }
 
 func TestNewNodeAtMemberAddressRefused(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(2, Access{})
 		first := l.restart(nodes[0], func(*Config) {}) // the restart clears the allow_join permission
@@ -187,7 +187,7 @@ func TestNewNodeAtMemberAddressRefused(t *testing.T) {
 }
 
 func TestMembersAreAdmittedAtNewAddresses(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(3, Access{})
 		for _, n := range nodes {
@@ -202,7 +202,7 @@ func TestMembersAreAdmittedAtNewAddresses(t *testing.T) {
 
 // An older build has no pass, and leaves none in its data directory.
 func TestOlderBuildMembersAdmittedAtNewAddresses(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(2, Access{})
 		for _, n := range nodes {
@@ -217,7 +217,7 @@ func TestOlderBuildMembersAdmittedAtNewAddresses(t *testing.T) {
 }
 
 func TestMemberWithoutPassesAdmittedAtKnownAddress(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(2, Access{})
 		nodes[1].stop(t)
@@ -231,7 +231,7 @@ func TestMemberWithoutPassesAdmittedAtKnownAddress(t *testing.T) {
 }
 
 func TestMemberIDsDoNotAdmitOtherHost(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(2, Access{})
 		nodes[1].stop(t)
@@ -245,7 +245,7 @@ func TestMemberIDsDoNotAdmitOtherHost(t *testing.T) {
 }
 
 func TestMemberIDsDoNotAdmitOtherHostAfterSecret(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(2, Access{Secret: clustertest.SecretA})
 		nodes[1].stop(t)
@@ -256,7 +256,7 @@ func TestMemberIDsDoNotAdmitOtherHostAfterSecret(t *testing.T) {
 }
 
 func TestFormerMemberAddressNotTrusted(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(2, Access{})
 		nodes[0] = l.restart(nodes[0], func(*Config) {}) // the restart clears the allow_join permission
@@ -277,7 +277,7 @@ func TestFormerMemberAddressNotTrusted(t *testing.T) {
 }
 
 func TestRefusalDisclosesNoID(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		n := l.startJoinedCluster(1, Access{})[0]
 		hello := port.Hello{Role: port.RoleCall, ID: clustertest.NodeA}
@@ -298,7 +298,7 @@ func TestRefusalDisclosesNoID(t *testing.T) {
 }
 
 func TestOnlyKnownHostsMaySendPlainGossip(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		plainNode := l.restart(l.startJoinedCluster(2, Access{})[0], func(*Config) {})
 		udpAddr := func(host netip.Addr) net.Addr { return net.UDPAddrFromAddrPort(netip.AddrPortFrom(host, 1)) }
@@ -315,7 +315,7 @@ func TestOnlyKnownHostsMaySendPlainGossip(t *testing.T) {
 }
 
 func TestRemovedNodeIsExpelled(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(2, Access{})
 		nodes[1].stop(t)
@@ -349,13 +349,13 @@ func (l lan) rollingRestart(nodes []*node, access Access, prepare func(*Config))
 func TestRollingSecretAdoption(t *testing.T) {
 	for name, c := range map[string]struct {
 		access  Access
-		prepare func(*testing.T) func(*Config)
+		prepare func(testing.TB) func(*Config)
 	}{
-		"a secret":                  {Access{Secret: clustertest.SecretA}, func(*testing.T) func(*Config) { return func(*Config) {} }},
+		"a secret":                  {Access{Secret: clustertest.SecretA}, func(testing.TB) func(*Config) { return func(*Config) {} }},
 		"a cookie, with an upgrade": {Access{Secret: []byte("short"), SecretIsCookie: true}, withoutAdmissionFile},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runSimulated(t, func(t *testing.T) {
+			runSimulated(t, func(t testing.TB) {
 				l := newLAN(t)
 				nodes := l.startJoinedCluster(3, Access{})
 				nodes[0] = l.restart(nodes[0], func(cfg *Config) { c.prepare(t)(cfg); cfg.Access, cfg.AdmitAnyHost = c.access, true })
@@ -378,7 +378,7 @@ func TestRollingSecretAdoption(t *testing.T) {
 }
 
 func TestSecretStaysRequiredAfterUpgrade(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		n := l.restart(l.startJoinedCluster(2, Access{Secret: clustertest.SecretA})[0], withoutAdmissionFile(t))
 		if n.gate.AllowsPlain() {
@@ -388,7 +388,7 @@ func TestSecretStaysRequiredAfterUpgrade(t *testing.T) {
 }
 
 func TestSecretStaysRequiredAfterRecovery(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(2, Access{Secret: clustertest.SecretA})
 		nodes[1].stop(t)
@@ -411,7 +411,7 @@ func TestSecretStaysRequiredAfterRecovery(t *testing.T) {
 }
 
 func TestNewClusterRequiresCookieImmediately(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		l.startJoinedCluster(1, Access{Secret: []byte("short"), SecretIsCookie: true, AdmitAnyHost: true})
 		l.expectRefused(l.config(9, 1), "the peer requires a cluster secret")
@@ -419,7 +419,7 @@ func TestNewClusterRequiresCookieImmediately(t *testing.T) {
 }
 
 func TestRollingSecretRotation(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(3, Access{Secret: clustertest.SecretA})
 		l.rollingRestart(nodes, Access{Secret: clustertest.SecretB, PreviousSecret: clustertest.SecretA}, func(*Config) {})
@@ -434,7 +434,7 @@ func TestRollingSecretRotation(t *testing.T) {
 }
 
 func TestPreviouslyNoneJoinsClusterWithoutSecret(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		first := l.startJoinedCluster(1, Access{AdmitAnyHost: true})[0]
 		cfg := l.config(2, 1)
@@ -467,7 +467,7 @@ func TestAccessWarnings(t *testing.T) {
 }
 
 func TestNodeFindsMemberThatWasDownAtJoin(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(3, Access{})
 		a, b, downNode := nodes[0], nodes[1], nodes[2]

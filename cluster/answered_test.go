@@ -11,7 +11,7 @@ import (
 )
 
 // reopenAckedPeers opens the set as the next process would after a crash.
-func reopenAckedPeers(t *testing.T, dir string) *ackedPeers {
+func reopenAckedPeers(t testing.TB, dir string) *ackedPeers {
 	t.Helper()
 	a, err := openAckedPeers(dir)
 	clustertest.Must(t, err)

@@ -11,7 +11,7 @@ import (
 )
 
 // newIdentityDir returns a data directory whose node has an id and has never run.
-func newIdentityDir(t *testing.T) (dir, id string) {
+func newIdentityDir(t testing.TB) (dir, id string) {
 	t.Helper()
 	dir = t.TempDir()
 	i, err := identity.Open(dir)
@@ -22,7 +22,7 @@ func newIdentityDir(t *testing.T) (dir, id string) {
 	return dir, i.Get().ID
 }
 
-func editIdentity(t *testing.T, dir string, change func(*identity.File)) {
+func editIdentity(t testing.TB, dir string, change func(*identity.File)) {
 	t.Helper()
 	i, err := identity.Open(dir)
 	if err != nil {
@@ -35,7 +35,7 @@ func editIdentity(t *testing.T, dir string, change func(*identity.File)) {
 }
 
 // threeIdentityDirs returns three directories from newIdentityDir, sorted by node id.
-func threeIdentityDirs(t *testing.T) (dirs, ids []string) {
+func threeIdentityDirs(t testing.TB) (dirs, ids []string) {
 	t.Helper()
 	byID := map[string]string{}
 	for range 3 {
@@ -52,7 +52,7 @@ func threeIdentityDirs(t *testing.T) (dirs, ids []string) {
 
 // startAll starts the directories in the given order, each with the earlier ones in its join list, and checks
 // that they form one cluster.
-func startAll(t *testing.T, dirs []string, order []int) string {
+func startAll(t testing.TB, dirs []string, order []int) string {
 	t.Helper()
 	var nodes []*node
 	var join []string
@@ -73,7 +73,7 @@ func startAll(t *testing.T, dirs []string, order []int) string {
 }
 
 func TestAnyStartOrderFormsOneCluster(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		for _, order := range [][]int{{0, 1, 2}, {2, 1, 0}, {1, 2, 0}} {
 			dirs, _ := threeIdentityDirs(t)
 			startAll(t, dirs, order)
@@ -114,7 +114,7 @@ func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
 		}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			runSimulated(t, func(t *testing.T) {
+			runSimulated(t, func(t testing.TB) {
 				dirs, ids := threeIdentityDirs(t)
 				p := &identity.BootstrapAttempt{ClusterID: clustertest.ClusterA, InitialMembers: ids}
 				for i, change := range c.stateAtCrash(p) {
@@ -132,7 +132,7 @@ func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
 }
 
 func TestFreshNodeDoesNotBootstrapIfClusterExists(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		cfg := loopbackConfig(t)
 		cfg.BootstrapExpect, cfg.Join = 3, []string{nodes[2].Advertised()}
@@ -148,7 +148,7 @@ func TestFreshNodeDoesNotBootstrapIfClusterExists(t *testing.T) {
 }
 
 func TestStandaloneNodeBootstrapsOnce(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		n := startNode(t, loopbackConfig(t), nil)
 		f := n.waitFormed(t)
 		if !f.Bootstrap || len(f.InitialMembers) != 1 || f.InitialMembers[0] != n.id {
@@ -187,7 +187,7 @@ func TestLostIdentityIsNotReplaced(t *testing.T) {
 // Gossip still lists the crashed node as alive. It has the lowest id, so it would keep the name from its
 // replacement.
 func TestCrashedInitialNodeReplacedUnderSameName(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		dirs, _ := threeIdentityDirs(t)
 		config := func(dir, name string, join ...string) Config {
 			cfg := loopbackConfig(t)

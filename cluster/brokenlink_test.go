@@ -71,7 +71,7 @@ func (w *faultyLinks) setState(a, b *node, s linkState) {
 
 // startThreeWithFaultyLinks starts three nodes whose network links can be broken. The nodes stop relaying
 // soon after a link is restored.
-func startThreeWithFaultyLinks(t *testing.T, change func(*Config)) ([]*node, *faultyLinks) {
+func startThreeWithFaultyLinks(t testing.TB, change func(*Config)) ([]*node, *faultyLinks) {
 	t.Helper()
 	w := &faultyLinks{states: map[[2]string]linkState{}}
 	nodes := startThreeNodesWith(t, change, func(c *Cluster) {

@@ -22,7 +22,7 @@ type corruptingProxy struct {
 }
 
 // listen makes the node with cfg reachable only through the proxy.
-func (c *corruptingProxy) listen(t *testing.T, cfg *Config) {
+func (c *corruptingProxy) listen(t testing.TB, cfg *Config) {
 	t.Helper()
 	ln, err := cfg.Network.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
@@ -41,7 +41,7 @@ func (c *corruptingProxy) listen(t *testing.T, cfg *Config) {
 	}()
 }
 
-func (c *corruptingProxy) forward(t *testing.T, in net.Conn) {
+func (c *corruptingProxy) forward(t testing.TB, in net.Conn) {
 	defer in.Close()
 	addr := c.targetAddr.Load()
 	if addr == nil {
@@ -89,7 +89,7 @@ func TestOlderDialerNeedsNoChecksums(t *testing.T) {
 }
 
 func TestBitFlipInTransitIsDetected(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		var nodes []*node
 		var proxies []*corruptingProxy
 		var join []string

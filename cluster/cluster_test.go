@@ -85,7 +85,7 @@ func (r *laneRecorder) upCount(id string) int {
 	return r.upCounts[id]
 }
 
-func (r *laneRecorder) checkOrder(t *testing.T) {
+func (r *laneRecorder) checkOrder(t testing.TB) {
 	t.Helper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -101,43 +101,42 @@ type node struct {
 	cfg Config
 }
 
-// simulatedHosts maps each test in runSimulated to the machine that its nodes share.
-var simulatedHosts sync.Map
+// simulatedTest is a test in runSimulated, with the machine that its nodes share.
+type simulatedTest struct {
+	*testing.T
+	host port.Network
+}
 
 // runSimulated runs a test in simulated time, on an in-memory network. The data directories are real.
-func runSimulated(t *testing.T, f func(t *testing.T)) {
+func runSimulated(t *testing.T, f func(t testing.TB)) {
 	t.Helper()
 	simtime.Test(t, func(t *testing.T) {
-		simulatedHosts.Store(t, network.New(1).Host(1))
-		t.Cleanup(func() {
-			simulatedHosts.Delete(t)
-			time.Sleep(5 * time.Minute) // let the calls of stopped nodes time out
-		})
-		f(t)
+		t.Cleanup(func() { time.Sleep(5 * time.Minute) }) // let the calls of stopped nodes time out
+		f(simulatedTest{t, network.New(1).Host(1)})
 	})
 }
 
 // networkOf returns the test's in-memory network, or the operating system's outside runSimulated.
-func networkOf(t *testing.T) port.Network {
-	if host, ok := simulatedHosts.Load(t); ok {
-		return host.(port.Network)
+func networkOf(t testing.TB) port.Network {
+	if simulated, ok := t.(simulatedTest); ok {
+		return simulated.host
 	}
 	return port.System{}
 }
 
-func loopbackConfig(t *testing.T) Config {
+func loopbackConfig(t testing.TB) Config {
 	return Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", Network: networkOf(t), HeartbeatTimeout: 3 * time.Second,
 		LogFileBytes: 1 << 20, // a restart reads the whole file
 		Fatal:        func(err error) { t.Errorf("fatal: %v", err) }}
 }
 
 // startNode starts a node. prepare, if not nil, runs before networking starts.
-func startNode(t *testing.T, cfg Config, prepare func(*Cluster)) *node {
+func startNode(t testing.TB, cfg Config, prepare func(*Cluster)) *node {
 	t.Helper()
 	return startNodeWithLog(t, cfg, clustertest.Log(t), prepare)
 }
 
-func startNodeWithLog(t *testing.T, cfg Config, log *slog.Logger, prepare func(*Cluster)) *node {
+func startNodeWithLog(t testing.TB, cfg Config, log *slog.Logger, prepare func(*Cluster)) *node {
 	t.Helper()
 	c, err := New(cfg, log)
 	if err != nil {
@@ -156,7 +155,7 @@ func startNodeWithLog(t *testing.T, cfg Config, log *slog.Logger, prepare func(*
 	return n
 }
 
-func (n *node) stop(t *testing.T) {
+func (n *node) stop(t testing.TB) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), clustertest.Timeout)
 	defer cancel()
@@ -167,7 +166,7 @@ func (n *node) stop(t *testing.T) {
 }
 
 // crash stops a node as kill -9 would: the port and the connections close first.
-func (n *node) crash(t *testing.T) {
+func (n *node) crash(t testing.TB) {
 	t.Helper()
 	n.port.Abort()
 	n.stopRaft()
@@ -181,7 +180,7 @@ func (n *node) stopRaft() {
 	}
 }
 
-func (n *node) waitFormed(t *testing.T) member.Formation {
+func (n *node) waitFormed(t testing.TB) member.Formation {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Timeout)
 	defer cancel()
@@ -193,12 +192,12 @@ func (n *node) waitFormed(t *testing.T) member.Formation {
 }
 
 // startThreeNodes starts three nodes that bootstrap a cluster.
-func startThreeNodes(t *testing.T, change func(*Config)) []*node {
+func startThreeNodes(t testing.TB, change func(*Config)) []*node {
 	t.Helper()
 	return startThreeNodesWith(t, change, nil)
 }
 
-func startThreeNodesWith(t *testing.T, change func(*Config), prepare func(*Cluster)) []*node {
+func startThreeNodesWith(t testing.TB, change func(*Config), prepare func(*Cluster)) []*node {
 	t.Helper()
 	var nodes []*node
 	var join []string
@@ -219,7 +218,7 @@ func startThreeNodesWith(t *testing.T, change func(*Config), prepare func(*Clust
 	return nodes
 }
 
-func waitConnected(t *testing.T, nodes []*node) {
+func waitConnected(t testing.TB, nodes []*node) {
 	t.Helper()
 	clustertest.Eventually(t, "all lanes and lifelines to be connected", func() bool {
 		for _, a := range nodes {
@@ -251,7 +250,7 @@ func TestThreeNodesFormOneCluster(t *testing.T) {
 }
 
 func TestFramesArriveInOrderIncludingLoopback(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
 		const frames = 5000
@@ -278,7 +277,7 @@ func TestFramesArriveInOrderIncludingLoopback(t *testing.T) {
 }
 
 func TestLaneReconnectsOnBothSides(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
 		a, b := nodes[0], nodes[1]
@@ -299,7 +298,7 @@ func TestLaneReconnectsOnBothSides(t *testing.T) {
 }
 
 func TestLargeFrame(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		big := make([]byte, 20<<20)
 		for i := range big {
 			big[i] = byte(i * 7)
@@ -337,7 +336,7 @@ func TestCrashDetectedImmediately(t *testing.T) {
 }
 
 func TestRestartOnAnotherPort(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
 		for i := range nodes {
@@ -365,7 +364,7 @@ func TestRestartOnAnotherPort(t *testing.T) {
 }
 
 func TestFourthNodeJoins(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		var leader string
 		var requests sync.Map
 		cfgs := []Config{loopbackConfig(t), loopbackConfig(t), loopbackConfig(t)}
@@ -405,7 +404,7 @@ func TestFourthNodeJoins(t *testing.T) {
 }
 
 func TestJoinerAddressIsSaved(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		first := startNode(t, loopbackConfig(t), func(c *Cluster) {
 			c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
 				clustertest.Eventually(t, "the joiner's address to be known before it is a member", func() bool { return len(c.addresses.Find(joiner.ID)) > 0 })
@@ -422,7 +421,7 @@ func TestJoinerAddressIsSaved(t *testing.T) {
 }
 
 func TestCall(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		cfg := loopbackConfig(t)
 		a := startNode(t, cfg, func(c *Cluster) {
 			c.OnCall(rpc.KindNode, func(_ context.Context, from string, req []byte) ([]byte, error) {
@@ -461,7 +460,7 @@ func TestDataDirectoryIsLocked(t *testing.T) {
 	}
 }
 
-func startNodeWithLogBuffer(t *testing.T, cfg Config, w *clustertest.LogBuffer) *node {
+func startNodeWithLogBuffer(t testing.TB, cfg Config, w *clustertest.LogBuffer) *node {
 	t.Helper()
 	return startNodeWithLog(t, cfg, slog.New(slog.NewTextHandler(w, nil)), nil)
 }

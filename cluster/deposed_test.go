@@ -13,7 +13,7 @@ import (
 // A deposed leader must learn the follower's higher term. Otherwise its own term would advance by only one
 // per election, and the follower would depose it again each time.
 func TestDeposedLeaderLearnsFollowerTerm(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
 		leader := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)

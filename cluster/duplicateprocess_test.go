@@ -11,7 +11,7 @@ import (
 	"warren/cluster/identity"
 )
 
-func startTwoNodes(t *testing.T, prepare func(*Cluster)) (first, second *node) {
+func startTwoNodes(t testing.TB, prepare func(*Cluster)) (first, second *node) {
 	t.Helper()
 	cfg := loopbackConfig(t)
 	cfg.BootstrapExpect = 2
@@ -26,7 +26,7 @@ func startTwoNodes(t *testing.T, prepare func(*Cluster)) (first, second *node) {
 }
 
 // copyIdentity returns n's Config with a new data directory that has a copy of its identity.
-func copyIdentity(t *testing.T, n *node) Config {
+func copyIdentity(t testing.TB, n *node) Config {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(n.cfg.DataDir, identity.FileName))
 	if err != nil {
@@ -46,7 +46,7 @@ func TestDuplicateProcessRefusedAndExits(t *testing.T) {
 		sameAddr bool // the copy advertises the original's address
 	}{{"at another address", false}, {"at the same address", true}} {
 		t.Run(c.name, func(t *testing.T) {
-			runSimulated(t, func(t *testing.T) {
+			runSimulated(t, func(t testing.TB) {
 				a, b := startTwoNodes(t, nil)
 				cfg := copyIdentity(t, b)
 				cfg.Join = []string{a.Advertised()}
@@ -86,7 +86,7 @@ func TestRestartedNodeIsNotDuplicate(t *testing.T) {
 		silent   bool
 	}{{"same address", true, false}, {"another address", false, false}, {"the old machine is silent", false, true}} {
 		t.Run(c.name, func(t *testing.T) {
-			runSimulated(t, func(t *testing.T) {
+			runSimulated(t, func(t testing.TB) {
 				w := &faultyLinks{states: map[[2]string]linkState{}}
 				a, b := startTwoNodes(t, w.attach)
 				if got := a.port.IncarnationOf(b.id); got != b.port.OwnIncarnation() {

@@ -84,7 +84,7 @@ func (s *fileMachine) restoredFiles() (files int, contentErr error) {
 }
 
 func TestSnapshotFetchResumesAfterCrash(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
 		members := nodes[0].waitFormed(t).InitialMembers

@@ -38,7 +38,7 @@ func TestPriorPromiseStartsAtEndOfLastRun(t *testing.T) {
 
 // Once the level is recorded, an older build cannot start on this data directory.
 func TestShortLeasesRequireRecordedLevel(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		n := startThreeNodes(t, func(c *Config) { c.ShortLeases = 8 })[0]
 		for _, c := range []struct {
 			level     int

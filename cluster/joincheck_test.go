@@ -14,7 +14,7 @@ import (
 )
 
 // startStandalone starts a single-node cluster.
-func startStandalone(t *testing.T, cfg Config) *node {
+func startStandalone(t testing.TB, cfg Config) *node {
 	t.Helper()
 	n := startNode(t, cfg, nil)
 	n.waitFormed(t)
@@ -22,7 +22,7 @@ func startStandalone(t *testing.T, cfg Config) *node {
 }
 
 // unusedAddr returns a local address without a listener.
-func unusedAddr(t *testing.T) string {
+func unusedAddr(t testing.TB) string {
 	t.Helper()
 	ln, err := networkOf(t).Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
@@ -33,7 +33,7 @@ func unusedAddr(t *testing.T) string {
 }
 
 // joinError waits for WaitFormed to fail, and returns the error's text.
-func (n *node) joinError(t *testing.T) string {
+func (n *node) joinError(t testing.TB) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Timeout)
 	defer cancel()
@@ -45,7 +45,7 @@ func (n *node) joinError(t *testing.T) string {
 }
 
 func TestStandaloneNodeRefusesToJoinOtherCluster(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		other := startStandalone(t, loopbackConfig(t))
 		n := startStandalone(t, loopbackConfig(t))
 		n.stop(t)
@@ -60,7 +60,7 @@ func TestStandaloneNodeRefusesToJoinOtherCluster(t *testing.T) {
 }
 
 func TestStandaloneNodeStartsWithJoinListDown(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		n := startStandalone(t, loopbackConfig(t))
 		n.stop(t)
 		n.cfg.Join = []string{unusedAddr(t), unusedAddr(t)}
@@ -71,7 +71,7 @@ func TestStandaloneNodeStartsWithJoinListDown(t *testing.T) {
 }
 
 func TestCopiedDataDirectoryCannotJoinOriginal(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		n := startStandalone(t, loopbackConfig(t))
 		n.stop(t)
 		copyCfg := loopbackConfig(t)
@@ -86,7 +86,7 @@ func TestCopiedDataDirectoryCannotJoinOriginal(t *testing.T) {
 }
 
 func TestMemberIgnoresForeignJoinAddress(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		other := startStandalone(t, loopbackConfig(t))
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
@@ -139,7 +139,7 @@ func TestDiscoveryIgnoresOwnAddresses(t *testing.T) {
 }
 
 func TestJoinRefusalIsFinal(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		var request atomic.Pointer[member.Joiner]
 		first := startNode(t, loopbackConfig(t), func(c *Cluster) {
 			c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
@@ -164,7 +164,7 @@ func TestJoinRefusalIsFinal(t *testing.T) {
 }
 
 func TestJoinFallsBackForOlderMember(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		first := startNode(t, loopbackConfig(t), func(c *Cluster) {
 			c.handlers.On(rpc.KindAdmit, nil)
 			c.OnJoin(func(context.Context, member.Joiner) error { return nil })
@@ -179,7 +179,7 @@ func TestJoinFallsBackForOlderMember(t *testing.T) {
 }
 
 // closingListener returns the address of a server that closes each connection without a response.
-func closingListener(t *testing.T) string {
+func closingListener(t testing.TB) string {
 	t.Helper()
 	ln, err := networkOf(t).Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
@@ -199,7 +199,7 @@ func closingListener(t *testing.T) string {
 }
 
 func TestJoinReportsWrongService(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		wrongAddr := closingListener(t)
 		recognize := func(_ context.Context, addr string) string {
 			if addr == wrongAddr {

@@ -12,7 +12,7 @@ import (
 )
 
 // createGroup bootstraps a group on a node, and closes it.
-func createGroup(t *testing.T, n *Cluster, gid uint64, meta bool) {
+func createGroup(t testing.TB, n *Cluster, gid uint64, meta bool) {
 	t.Helper()
 	g, err := n.OpenGroup(gid, new(journal), raftgroup.Options{Bootstrap: []string{n.id}, Meta: meta})
 	clustertest.Must(t, err)

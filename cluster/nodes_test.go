@@ -16,7 +16,7 @@ import (
 )
 
 // openGroups opens groups 1..n on every node, with all of them as members.
-func openGroups(t *testing.T, nodes []*node, n int) (groups map[*node][]*raftgroup.Group, machines map[*node][]*journal) {
+func openGroups(t testing.TB, nodes []*node, n int) (groups map[*node][]*raftgroup.Group, machines map[*node][]*journal) {
 	t.Helper()
 	groups, machines = map[*node][]*raftgroup.Group{}, map[*node][]*journal{}
 	for _, node := range nodes {
@@ -34,7 +34,7 @@ func openGroups(t *testing.T, nodes []*node, n int) (groups map[*node][]*raftgro
 }
 
 // waitForLeader waits until one of nodes may act as leader of the i-th group.
-func waitForLeader(t *testing.T, nodes []*node, groups map[*node][]*raftgroup.Group, i int) (leader *node) {
+func waitForLeader(t testing.TB, nodes []*node, groups map[*node][]*raftgroup.Group, i int) (leader *node) {
 	t.Helper()
 	clustertest.Eventually(t, fmt.Sprintf("a leader with a lease in group %d", i+1), func() bool {
 		for _, n := range nodes {
@@ -49,7 +49,7 @@ func waitForLeader(t *testing.T, nodes []*node, groups map[*node][]*raftgroup.Gr
 }
 
 // commitEntries proposes entries on a leader and waits until all are committed.
-func commitEntries(t *testing.T, g *raftgroup.Group, entries int) {
+func commitEntries(t testing.TB, g *raftgroup.Group, entries int) {
 	t.Helper()
 	var work sync.WaitGroup
 	var mu sync.Mutex
@@ -79,12 +79,12 @@ func appliedCount(m *journal) int {
 func TestGroupsSurviveLeaderLoss(t *testing.T) {
 	for _, store := range []string{LogStoreWAL, LogStoreBolt} {
 		t.Run(store, func(t *testing.T) {
-			runSimulated(t, func(t *testing.T) { checkLeaderLoss(t, store) })
+			runSimulated(t, func(t testing.TB) { checkLeaderLoss(t, store) })
 		})
 	}
 }
 
-func checkLeaderLoss(t *testing.T, store string) {
+func checkLeaderLoss(t testing.TB, store string) {
 	nodes := startThreeNodes(t, func(c *Config) { c.LogStore = store })
 	waitConnected(t, nodes)
 	const count = 3
@@ -121,7 +121,7 @@ func checkLeaderLoss(t *testing.T, store string) {
 }
 
 func TestFastFailoverAfterLeaderCrash(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		const heartbeat = 15 * time.Second
 		nodes := startThreeNodes(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
 		waitConnected(t, nodes)
@@ -150,7 +150,7 @@ func TestFastFailoverAfterLeaderCrash(t *testing.T) {
 }
 
 func TestLeaseEndsOnLeadershipTransfer(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
 		groups, _ := openGroups(t, nodes, 1)
@@ -179,7 +179,7 @@ func TestLeaseEndsOnLeadershipTransfer(t *testing.T) {
 }
 
 func TestRequestForUnknownGroupFails(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
 		tr := nodes[0].newTransport(77, new(transport.Health), time.Time{}, nil)
@@ -193,7 +193,7 @@ func TestRequestForUnknownGroupFails(t *testing.T) {
 }
 
 func TestRestartedNodeWithholdsVote(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, func(c *Config) { c.HeartbeatTimeout = time.Minute })
 		waitConnected(t, nodes)
 		sender := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
@@ -212,7 +212,7 @@ func TestRestartedNodeWithholdsVote(t *testing.T) {
 }
 
 func TestSnapshotStateTransfer(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
 		sender := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
@@ -243,7 +243,7 @@ func TestSnapshotStateTransfer(t *testing.T) {
 }
 
 func TestCanRemoveLeaderWithHealthyFollowers(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		groups, _ := openGroups(t, nodes, 1)
 		leader := waitForLeader(t, nodes, groups, 0)

@@ -13,7 +13,7 @@ import (
 // Saving must still work after the operator has deleted an earlier copy, because a replica that cannot be
 // saved stops replicating from its leader.
 func TestSaveOverwrittenAfterCopyDeleted(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		n := startNode(t, loopbackConfig(t), nil)
 		for _, gid := range []uint64{1, 2} {
 			g, err := n.OpenGroup(gid, new(journal), raftgroup.Options{Bootstrap: []string{n.id}})

@@ -25,7 +25,7 @@ func TestBrokenLinkIsRelayed(t *testing.T) {
 		{"silent, with a secret", linkBlackhole, clustertest.SecretA},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			runSimulated(t, func(t *testing.T) {
+			runSimulated(t, func(t testing.TB) {
 				nodes, links := startThreeWithFaultyLinks(t, func(cfg *Config) { cfg.Secret = c.secret })
 				a, b, third := nodes[0], nodes[1], nodes[2]
 				groups, machines := openGroups(t, nodes, 1)
@@ -61,7 +61,7 @@ func TestBrokenLinkIsRelayed(t *testing.T) {
 }
 
 // waitFrameDelivered waits until a newly sent frame arrives.
-func waitFrameDelivered(t *testing.T, from, to *node) {
+func waitFrameDelivered(t testing.TB, from, to *node) {
 	t.Helper()
 	text := []byte(identity.NewID())
 	clustertest.Eventually(t, "a frame from "+from.id+" to "+to.id, func() bool {
@@ -72,7 +72,7 @@ func waitFrameDelivered(t *testing.T, from, to *node) {
 	})
 }
 
-func waitCallSucceeds(t *testing.T, from, to *node) {
+func waitCallSucceeds(t testing.TB, from, to *node) {
 	t.Helper()
 	clustertest.Eventually(t, "a call from "+from.id+" to "+to.id, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)

@@ -41,7 +41,7 @@ func TestGarbageAfterValidHello(t *testing.T) {
 }
 
 func TestClusterFormsOverTLS(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, func(c *Config) { c.Secret = clustertest.SecretA })
 		waitConnected(t, nodes)
 		big := bytes.Repeat([]byte("x"), 3<<20)
@@ -69,7 +69,7 @@ func TestSecretMismatchLoggedOnBothSides(t *testing.T) {
 		{"only the client has a secret", clustertest.SecretA, nil, "secret mismatch", "uses a cluster secret"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			runSimulated(t, func(t *testing.T) {
+			runSimulated(t, func(t testing.TB) {
 				cfg := loopbackConfig(t)
 				cfg.Secret = c.serverSecret
 				serverLog := new(clustertest.LogBuffer)

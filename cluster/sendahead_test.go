@@ -53,7 +53,7 @@ func (d *gatedDisk) blockSyncs() (release func()) {
 }
 
 // startGatedGroup starts a group of three nodes that use gatedDisks.
-func startGatedGroup(t *testing.T) (leader *node, nodes []*node, groups map[*node]*raftgroup.Group, journals map[*node]*journal) {
+func startGatedGroup(t testing.TB) (leader *node, nodes []*node, groups map[*node]*raftgroup.Group, journals map[*node]*journal) {
 	t.Helper()
 	nodes = startThreeNodes(t, func(c *Config) { c.Files = new(gatedDisk) })
 	waitConnected(t, nodes)
@@ -73,7 +73,7 @@ func startGatedGroup(t *testing.T) (leader *node, nodes []*node, groups map[*nod
 func (n *node) disk() *gatedDisk { return n.cfg.Files.(*gatedDisk) }
 
 func TestFollowerWritesDuringLeaderSync(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		leader, nodes, groups, _ := startGatedGroup(t)
 		g := groups[leader]
 		release := sync.OnceFunc(leader.disk().blockSyncs())
@@ -95,7 +95,7 @@ func TestFollowerWritesDuringLeaderSync(t *testing.T) {
 // The replicas must converge even though the entry was sent ahead to a follower before the leader's write
 // failed.
 func TestReplicasAgreeAfterLeaderWriteFailure(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		leader, nodes, groups, journals := startGatedGroup(t)
 		leader.disk().full.Store(true)
 		if _, err := proposeTo(groups[leader], "refused"); err == nil {
@@ -119,7 +119,7 @@ func TestReplicasAgreeAfterLeaderWriteFailure(t *testing.T) {
 }
 
 func TestEntryResentAfterConnectionLoss(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		leader, nodes, groups, _ := startGatedGroup(t)
 		var releases []func()
 		for _, n := range nodes {
@@ -139,7 +139,7 @@ func TestEntryResentAfterConnectionLoss(t *testing.T) {
 
 // One of the two followers is spare, so blocking each in turn covers both the spare and the needed follower.
 func TestCommitsContinueWhenEitherFollowerDiskHangs(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		leader, nodes, groups, _ := startGatedGroup(t)
 		for _, n := range slices.Concat(nodes, nodes) {
 			if n != leader {

@@ -15,7 +15,7 @@ import (
 
 // restartAll crashes all nodes and restarts the first count of them, with one group. tamper may change a
 // node's data directory before that.
-func restartAll(t *testing.T, nodes []*node, count int, tamper func(dir string)) (restarted []*node, groups map[*node][]*raftgroup.Group) {
+func restartAll(t testing.TB, nodes []*node, count int, tamper func(dir string)) (restarted []*node, groups map[*node][]*raftgroup.Group) {
 	t.Helper()
 	for _, n := range nodes {
 		clustertest.Eventually(t, "the members' addresses to be saved", func() bool { return len(n.identity.Get().Members) == len(nodes)-1 })
@@ -40,7 +40,7 @@ func noTamper(string) {}
 
 // startLongPromiseGroup starts three nodes with a group whose voters withhold their votes for about half a
 // minute after contact with a leader (transport.VotePromise).
-func startLongPromiseGroup(t *testing.T) (nodes []*node, promiseDuration time.Duration) {
+func startLongPromiseGroup(t testing.TB) (nodes []*node, promiseDuration time.Duration) {
 	t.Helper()
 	const heartbeat = 40 * time.Second
 	nodes = startThreeNodes(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
@@ -51,7 +51,7 @@ func startLongPromiseGroup(t *testing.T) (nodes []*node, promiseDuration time.Du
 }
 
 func TestFullRestartSkipsPromiseWait(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes, promiseDuration := startLongPromiseGroup(t)
 		begin := time.Now()
 		nodes, groups := restartAll(t, nodes, len(nodes), noTamper)
@@ -82,7 +82,7 @@ func TestVotesWithheldWhilePriorLeasePossible(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			runSimulated(t, func(t *testing.T) {
+			runSimulated(t, func(t testing.TB) {
 				nodes, _ := startLongPromiseGroup(t)
 				nodes, groups := restartAll(t, nodes, c.restarts, c.tamper)
 				for i, n := range nodes {
@@ -104,7 +104,7 @@ func TestVotesWithheldWhilePriorLeasePossible(t *testing.T) {
 }
 
 func TestInvalidateAcksAppliesToAllGroups(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
 		openGroups(t, nodes, 2)
@@ -123,7 +123,7 @@ func TestInvalidateAcksAppliesToAllGroups(t *testing.T) {
 }
 
 func TestOlderBuildDoesNotConfirmInvalidation(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodesWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindInvalidateAcks, nil) })
 		waitConnected(t, nodes)
 		n, olderID := nodes[0], nodes[1].id

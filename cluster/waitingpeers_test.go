@@ -10,7 +10,7 @@ import (
 
 // A replica that opens its group late catches up, even if that takes several requests.
 func TestLateReplicaCatchesUp(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
 		open := func(n *node) *raftgroup.Group {

@@ -18,7 +18,7 @@ import (
 )
 
 // Eventually waits until ok returns true, and fails the test after Timeout.
-func Eventually(t *testing.T, what string, ok func() bool) {
+func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	testwait.Poller{Interval: 5 * time.Millisecond, Timeout: Timeout}.For(t, what, ok)
 }
@@ -27,7 +27,7 @@ func Eventually(t *testing.T, what string, ok func() bool) {
 const Timeout = time.Minute
 
 // Log returns a logger that writes to the test's log in verbose mode, and discards otherwise.
-func Log(t *testing.T) *slog.Logger {
+func Log(t testing.TB) *slog.Logger {
 	t.Helper()
 	if !testing.Verbose() {
 		return slog.New(slog.DiscardHandler)
@@ -43,7 +43,7 @@ func Log(t *testing.T) *slog.Logger {
 
 type testWriter struct {
 	mu sync.Mutex
-	t  *testing.T
+	t  testing.TB
 }
 
 func (w *testWriter) Write(b []byte) (int, error) {
@@ -56,7 +56,7 @@ func (w *testWriter) Write(b []byte) (int, error) {
 }
 
 // Must fails the test if err is not nil.
-func Must(t *testing.T, err error) {
+func Must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func RunWithFakeClock(t *testing.T, f func(t *testing.T)) {
 var Err = errors.New("for the test")
 
 // TimeoutContext returns a context that is done after d or when the test ends.
-func TimeoutContext(t *testing.T, d time.Duration) context.Context {
+func TimeoutContext(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
@@ -120,7 +120,7 @@ var (
 )
 
 // RoundTrip sends b to addr, and returns the entire response.
-func RoundTrip(t *testing.T, addr string, b []byte) []byte {
+func RoundTrip(t testing.TB, addr string, b []byte) []byte {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
