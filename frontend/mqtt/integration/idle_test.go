@@ -1,6 +1,6 @@
 //go:build !race
 
-package mqtt_test
+package integration
 
 import (
 	"fmt"

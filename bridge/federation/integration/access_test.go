@@ -1,4 +1,4 @@
-package federation_test
+package integration
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package mqtt_test
+package integration
 
 import (
 	"fmt"

@@ -1,0 +1,2 @@
+// Package integration tests package federation with whole nodes.
+package integration

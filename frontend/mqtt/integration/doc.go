@@ -1,0 +1,2 @@
+// Package integration tests package mqtt with whole nodes.
+package integration

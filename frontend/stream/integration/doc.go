@@ -1,0 +1,2 @@
+// Package integration tests package stream with whole nodes.
+package integration

@@ -1,0 +1,2 @@
+// Package integration tests package backup on the node of package managementtest.
+package integration

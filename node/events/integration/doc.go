@@ -1,0 +1,2 @@
+// Package integration tests package events with whole nodes.
+package integration

@@ -1,0 +1,2 @@
+// Package integration tests package groups with whole nodes.
+package integration

@@ -1,0 +1,2 @@
+// Package integration tests package links with whole nodes.
+package integration
