@@ -25,6 +25,7 @@
 //
 // To add a workload, write its three packages, then add it to Run, to the models that internal/tidy lists,
 // and in package schedule to Schedule, ProgramOf, Workloads, parseStep, validate, profileOf and Default.
-// Packages linktest, mqttdelivery, roundtrip and streamgroup hold hand-written tests on simulated clusters, or support them.
+// Package scenarios holds hand-written tests on simulated clusters, and package linktest supports them.
+// Package seeds lists the seeds of each tier of the tests.
 // Command mutants measures the checker with planted faults.
 package sim

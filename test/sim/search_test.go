@@ -3,7 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
-	"math"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +15,7 @@ import (
 	linkops "warren/test/sim/link/ops"
 	"warren/test/sim/schedule"
 	"warren/test/sim/search"
+	"warren/test/sim/seeds"
 )
 
 const (
@@ -28,19 +29,19 @@ const (
 
 type searchStats struct {
 	sync.Mutex
-	started, schedules, messages, failures, erased, noticed int
+	schedules, messages, failures, erased, noticed int
 }
 
-func TestSchedules(t *testing.T) { searchSeeds(t, "simulate", schedule.Default) }
+func TestSchedules(t *testing.T) { searchSeeds(t, seeds.Queue, schedule.Default) }
 
-func TestAMQP10Schedules(t *testing.T) { searchSeeds(t, "simulate-amqp10", schedule.WithAMQP10) }
+func TestAMQP10Schedules(t *testing.T) { searchSeeds(t, seeds.AMQP10, schedule.WithAMQP10) }
 
-func TestMQTTSchedules(t *testing.T) { searchSeeds(t, "simulate-mqtt", schedule.WithMQTT) }
+func TestMQTTSchedules(t *testing.T) { searchSeeds(t, seeds.MQTT, schedule.WithMQTT) }
 
 func TestLinkSchedules(t *testing.T) {
 	var mu sync.Mutex
 	kinds := map[linkops.Kind]int{}
-	searchSeeds(t, "simulate-links", func(seed uint64) *schedule.Schedule {
+	searchSeeds(t, seeds.Link, func(seed uint64) *schedule.Schedule {
 		s := schedule.Generate(seed, schedule.Link)
 		mu.Lock()
 		defer mu.Unlock()
@@ -53,25 +54,23 @@ func TestLinkSchedules(t *testing.T) {
 }
 
 func TestStreamSchedules(t *testing.T) {
-	searchSeeds(t, "simulate-streams", func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Stream) })
+	searchSeeds(t, seeds.Stream, func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Stream) })
 }
 
-// searchSeeds runs the schedules of consecutive seeds, starting at SEED. It ends after SCHEDULES of them,
-// after TIME, or when FAILURES of them have failed. target is the make target that runs the calling test.
-func searchSeeds(t *testing.T, target string, generate func(seed uint64) *schedule.Schedule) {
+// searchSeeds runs the schedules of the selected seeds, until FAILURES of them have failed.
+func searchSeeds(t *testing.T, w seeds.Workload, generate func(seed uint64) *schedule.Schedule) {
 	pool := newPool(t)
-	firstSeed, failuresMax := envNumber(t, "SEED", 1), envNumber(t, "FAILURES", 1)
-	limit, count := envDuration(t, "TIME", math.MaxInt64), envNumber(t, "SCHEDULES", math.MaxInt)
-	if limit == math.MaxInt64 && count == math.MaxInt {
-		count = 20
-	}
+	failuresMax := envNumber(t, "FAILURES", 1)
+	next, stop := iter.Pull(selectSeeds(t, w))
+	defer stop()
 	var total searchStats
-	start := time.Now()
 	nextSeed := func() (seed int, ok bool) {
 		total.Lock()
 		defer total.Unlock()
-		total.started++
-		return firstSeed + total.started - 1, total.started <= count && time.Since(start) < limit && total.failures < failuresMax
+		if total.failures >= failuresMax {
+			return 0, false
+		}
+		return next()
 	}
 	var wg sync.WaitGroup
 	for range workerCount(t) {
@@ -82,7 +81,8 @@ func searchSeeds(t *testing.T, target string, generate func(seed uint64) *schedu
 				total.add(result)
 				if len(result.Violations) > 0 {
 					t.Fail()
-					fmt.Print(shrinkAndReport(t, pool, s, result, fmt.Sprint(strings.Replace(target, "simulate", "seed", 1), "-", seed), fmt.Sprintf("make %s SEED=%d SCHEDULES=1", target, seed)))
+					name := fmt.Sprint(strings.Replace(w.Target, "simulate", "seed", 1), "-", seed)
+					fmt.Print(shrinkAndReport(t, pool, s, result, name, fmt.Sprintf("make %s SEED=%d SCHEDULES=1", w.Target, seed)))
 				}
 			}
 		})
@@ -107,6 +107,9 @@ func (t *searchStats) add(r search.Result) {
 // TestStoredSchedules runs the shrunk schedules of past failures, or the file that SCHEDULE names.
 // Each runs RUNS times, with different timings of the network and the disks.
 func TestStoredSchedules(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: runs each schedule several times")
+	}
 	pool := newPool(t)
 	paths, err := filepath.Glob(cmp.Or(os.Getenv("SCHEDULE"), "testdata/*.schedule"))
 	if err != nil || len(paths) == 0 {

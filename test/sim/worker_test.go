@@ -12,10 +12,10 @@ import (
 	"warren/test/sim/search"
 )
 
-// TestWorker is the main function of the processes that the other tests start.
+// TestWorker is the main function of the processes that the other tests start. It does nothing in any other process.
 func TestWorker(t *testing.T) {
 	if !search.IsWorker() {
-		t.Skip("runs only in a worker process")
+		return
 	}
 	search.Serve(func(job []byte) (result search.Result) {
 		s, err := schedule.Parse(job)
@@ -31,9 +31,6 @@ func TestWorker(t *testing.T) {
 func workerCount(t *testing.T) int { return envNumber(t, "WORKERS", runtime.GOMAXPROCS(0)) }
 
 func newPool(t *testing.T) *search.Pool {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
 	pool := search.NewPool(workerCount(t), "-test.run=^TestWorker$", "-test.timeout=0")
 	t.Cleanup(pool.Close)
 	return pool

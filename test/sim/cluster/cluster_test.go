@@ -97,6 +97,9 @@ func deleteQueue(t *testing.T, c *Cluster) (count int) {
 }
 
 func TestInjectAndHeal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: starts a cluster for each kind of fault")
+	}
 	processEndingKinds := []fault.Kind{
 		fault.Kill, fault.KillAll, fault.PowerOff, fault.PowerOffAll, fault.Restart, fault.RestartAll, fault.HangDisk, fault.FailSync,
 		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.RestartLagging, fault.Drain, fault.Shrink, fault.Forget, fault.Recover,

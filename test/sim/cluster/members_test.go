@@ -33,6 +33,9 @@ func TestLastNodeRestartsAfterShrink(t *testing.T) {
 // Two running nodes are not a majority of four voters, but they are a majority of the three voters that
 // remain after a removal.
 func TestRemovedNodeExcludedFromQuorum(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: moves the replicas of many groups")
+	}
 	for _, verb := range []string{"shrink", "forget_cluster_node"} {
 		t.Run(verb, func(t *testing.T) {
 			simulate(t, Config{Seed: 1, Nodes: 4, Groups: 1}, func(t *testing.T, c *Cluster) {
@@ -56,6 +59,9 @@ func TestRemovedNodeExcludedFromQuorum(t *testing.T) {
 
 // The sixth node is a nonvoter in the metadata group, and cannot be promoted while it is down.
 func TestRemovalWithNonvoterDown(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: moves the replicas of many groups")
+	}
 	for _, verb := range []string{"shrink", "forget_cluster_node"} {
 		t.Run(verb, func(t *testing.T) {
 			simulate(t, Config{Seed: 1, Nodes: 5, Groups: 1, Replicas: 3}, func(t *testing.T, c *Cluster) {

@@ -8,14 +8,16 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
+
+	"warren/test/sim/seeds"
 )
 
 // checker builds and runs the test binary of test/sim with the faults.
 type checker struct {
 	dir       string // for the overlay, the binary and the markers
-	schedules int    // per fault; 0 means as many as CI runs
+	schedules int    // per fault, from seed 1; 0 selects CI's seeds
 }
 
 func (c checker) binary() string { return filepath.Join(c.dir, "sim.test") }
@@ -41,38 +43,33 @@ func (c checker) build(ctx context.Context, sources map[string]string) error {
 	return nil
 }
 
-// workloadOf returns the test for a fault, and the last seed that test/sections.sh runs it with.
-func workloadOf(fault string) (test string, lastSeed int) {
-	switch prefix, _, _ := strings.Cut(fault, "-"); prefix {
-	case "amqp10":
-		return "TestAMQP10Schedules", 60
-	case "link":
-		return "TestLinkSchedules", 56
-	case "mqtt":
-		return "TestMQTTSchedules", 50
-	case "stream":
-		return "TestStreamSchedules", 24
+// seedsFor returns the seeds to try on a fault. CI's seeds begin with those that are known to detect it.
+func (c checker) seedsFor(fault string) []int {
+	if c.schedules > 0 {
+		return seeds.UpTo(c.schedules)
 	}
-	return "TestSchedules", 310
+	known := seeds.Detecting[fault]
+	others := slices.DeleteFunc(seeds.WorkloadOf(fault).CI(), func(seed int) bool { return slices.Contains(known, seed) })
+	return slices.Concat(known, others)
 }
 
-// run runs the schedules from seed 1 with a fault switched on, until the first violation.
+// run runs schedules with a fault switched on, until the first violation.
 func (c checker) run(ctx context.Context, fault string) result {
 	markerFile := filepath.Join(c.dir, fault+".markers")
 	if err := os.WriteFile(markerFile, nil, 0o644); err != nil {
 		return result{verdict: unrelated, detail: err.Error()}
 	}
 	reports := filepath.Join(cmp.Or(os.Getenv("REPORTS"), filepath.Join(os.TempDir(), "warren-simulate")), fault)
-	test, lastSeed := workloadOf(fault)
-	cmd := exec.CommandContext(ctx, c.binary(), "-test.run=^"+test+"$")
+	tried := c.seedsFor(fault)
+	cmd := exec.CommandContext(ctx, c.binary(), "-test.run=^"+seeds.WorkloadOf(fault).Test+"$")
 	cmd.Env = append(os.Environ(), "MUTANT="+fault, "MUTANT_LOG="+markerFile, "REPORTS="+reports,
-		"SEED=1", "SCHEDULES="+strconv.Itoa(cmp.Or(c.schedules, lastSeed)), "TIME=", "FAILURES=1", "SHRINK=0s", "WORKERS=1")
+		"SEEDS="+strings.Trim(fmt.Sprint(tried), "[]"), "SEED=", "SCHEDULES=", "TIME=", "FAILURES=1", "SHRINK=0s", "WORKERS=1")
 	output, exitErr := cmd.CombinedOutput()
 	markers, err := os.ReadFile(markerFile)
 	if err != nil {
 		return result{verdict: unrelated, detail: err.Error()}
 	}
-	r := classify(exitErr, string(output), string(markers))
+	r := classify(tried, exitErr, string(output), string(markers))
 	if r.verdict == unrelated { // it may be a bug in the broker or in the checker
 		fmt.Fprintf(os.Stderr, "unrelated failure with %s:\n%s", fault, output)
 	}

@@ -3,7 +3,7 @@
 //
 //	go run ./test/sim/mutants [NAME...]
 //
-// SCHEDULES=n replaces the number of schedules per fault. The command fails if a named fault is not killed
+// SCHEDULES=n tries seeds 1 to n instead. The command fails if a named fault is not killed
 // or, without names, if more than one fault is not killed.
 //
 // Each fault is a file testdata/NAME.fault: a sentence that describes it, followed by edits of the form
@@ -19,7 +19,8 @@
 // outcome; see testdata/mutant.go.txt. Edits are applied in the order of the names. Several faults can edit
 // the same place if each repeats the old text in its new text. Identical edits are applied once.
 //
-// A name that begins with amqp10-, link-, mqtt- or stream- selects the schedules of that workload.
+// A name that begins with amqp10-, link-, mqtt- or stream- selects the schedules of that workload. Each fault
+// needs an entry in test/sim/seeds, from which CI takes its seeds.
 package main
 
 import (

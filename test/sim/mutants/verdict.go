@@ -30,17 +30,19 @@ func (r result) String() string {
 	return strings.TrimSpace(fmt.Sprintf("%-9s after %3d schedules, took effect in %3d  %s", r.verdict, r.schedules, r.effects, r.detail))
 }
 
-// classify derives the result of a run from its exit status, its output and the markers of the switch package.
-func classify(exitErr error, output, markers string) result {
+// classify derives the result of a run from its seeds, its exit status, its output and the markers of the
+// switch package.
+func classify(seeds []int, exitErr error, output, markers string) result {
 	r := result{verdict: survived, schedules: strings.Count(markers, "schedule\n"), effects: strings.Count(markers, "effect\n")}
 	if exitErr == nil {
 		return r
 	}
 	r.verdict, r.detail = unrelated, exitErr.Error()
 	if m := violationLine.FindStringSubmatch(output); m != nil {
-		r.detail = m[2]
-		// Seeds start at 1. If the numbers differ, the last markers belong to an earlier schedule.
-		if m[1] == strconv.Itoa(r.schedules) && strings.HasSuffix(markers, "effect\n") {
+		r.detail = "seed " + m[1] + ": " + m[2]
+		// If the failed schedule did not start, the last markers belong to an earlier one.
+		started := r.schedules > 0 && m[1] == strconv.Itoa(seeds[r.schedules-1])
+		if started && strings.HasSuffix(markers, "effect\n") {
 			r.verdict = killed
 		}
 	}

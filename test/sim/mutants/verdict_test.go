@@ -7,7 +7,7 @@ import (
 
 func TestClassify(t *testing.T) {
 	failed := errors.New("exit status 1")
-	const violation = "--- seed-2 violates order: 2 before 1\n    replay: make simulate SEED=2 SCHEDULES=1\n"
+	const violation = "--- seed-9 violates order: 2 before 1\n    replay: make simulate SEED=9 SCHEDULES=1\n"
 	for _, tt := range []struct {
 		name            string
 		exitErr         error
@@ -15,13 +15,13 @@ func TestClassify(t *testing.T) {
 		want            result
 	}{
 		{"no failure", nil, "PASS\n", "schedule\nschedule\neffect\n", result{survived, 2, 1, ""}},
-		{"effect in the failed schedule", failed, violation, "schedule\neffect\nschedule\neffect\n", result{killed, 2, 2, "order: 2 before 1"}},
-		{"link schedule", failed, "--- seed-links-1 violates loss: 7\n", "schedule\neffect\n", result{killed, 1, 1, "loss: 7"}},
-		{"effect in an earlier schedule", failed, violation, "schedule\neffect\nschedule\n", result{unrelated, 2, 1, "order: 2 before 1"}},
-		{"failed schedule did not start", failed, violation, "schedule\neffect\n", result{unrelated, 1, 1, "order: 2 before 1"}},
+		{"effect in the failed schedule", failed, violation, "schedule\neffect\nschedule\neffect\n", result{killed, 2, 2, "seed 9: order: 2 before 1"}},
+		{"link schedule", failed, "--- seed-links-4 violates loss: 7\n", "schedule\neffect\n", result{killed, 1, 1, "seed 4: loss: 7"}},
+		{"effect in an earlier schedule", failed, violation, "schedule\neffect\nschedule\n", result{unrelated, 2, 1, "seed 9: order: 2 before 1"}},
+		{"failed schedule did not start", failed, violation, "schedule\neffect\n", result{unrelated, 1, 1, "seed 9: order: 2 before 1"}},
 		{"failure without a violation", failed, "FAIL\n", "schedule\neffect\n", result{unrelated, 1, 1, "exit status 1"}},
 	} {
-		if got := classify(tt.exitErr, tt.output, tt.markers); got != tt.want {
+		if got := classify([]int{4, 9}, tt.exitErr, tt.output, tt.markers); got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
 		}
 	}

@@ -28,6 +28,9 @@ func TestGenerateIsDeterministic(t *testing.T) {
 }
 
 func TestMarshalParseRoundTrip(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: generates hundreds of schedules")
+	}
 	forEachMix(t, func(t *testing.T, workloads []Workload) {
 		for seed := range uint64(200) {
 			want := Generate(seed, workloads...)
@@ -44,6 +47,9 @@ func TestMarshalParseRoundTrip(t *testing.T) {
 }
 
 func TestWithAMQP10GeneratesValidSchedules(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: generates hundreds of schedules")
+	}
 	for seed := range uint64(100) {
 		text := WithAMQP10(seed).Marshal()
 		if _, err := Parse(text); err != nil {
@@ -56,6 +62,9 @@ func TestWithAMQP10GeneratesValidSchedules(t *testing.T) {
 }
 
 func TestGenerateCoversAllFaultKinds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: generates hundreds of schedules")
+	}
 	forEachMix(t, func(t *testing.T, workloads []Workload) {
 		seen, seeds := map[fault.Kind]bool{}, uint64(500)
 		if slices.Equal(workloads, []Workload{Stream}) {
@@ -77,6 +86,9 @@ func TestGenerateCoversAllFaultKinds(t *testing.T) {
 // Any MixedEvery consecutive seeds include a schedule with all workloads. In most of those schedules,
 // every workload has steps both before and after one fault of the shared cluster.
 func TestDefaultMixesWorkloads(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: generates hundreds of schedules")
+	}
 	const windows = 50
 	countWorkloads := func(s *Schedule, steps []Step) int {
 		seen := map[Workload]bool{}

@@ -15,7 +15,7 @@ import (
 // TestWorker is the main function of the worker processes that the other tests start.
 func TestWorker(t *testing.T) {
 	if !IsWorker() {
-		t.Skip("runs in the workers of a pool")
+		return
 	}
 	Serve(func(job []byte) Result {
 		simtime.Test(t, func(*testing.T) { simulateFailure(string(job)) })
@@ -48,21 +48,21 @@ func simulateFailure(kind string) {
 }
 
 func TestPoolSurvivesFailedJob(t *testing.T) {
-	cases := []struct {
+	type failureCase struct {
 		job, property, text string
 		tick                time.Duration
-	}{
+	}
+	cases := []failureCase{
 		{"panic", Crash, "panic: on purpose", watchdogTick},
 		{"deadlock", Crash, "panic: deadlock", watchdogTick},
 		{"mutex", Hang, "sync.Mutex.Lock", 10 * time.Millisecond},
 		{"livelock", Hang, "of CPU time", 5 * time.Millisecond},
-		{"race", Crash, "DATA RACE", watchdogTick},
+	}
+	if slowdown() == raceSlowdown {
+		cases = append(cases, failureCase{"race", Crash, "DATA RACE", watchdogTick})
 	}
 	for _, c := range cases {
 		t.Run(c.job, func(t *testing.T) {
-			if c.job == "race" && slowdown() == 1 {
-				t.Skip("needs -race")
-			}
 			p := NewPool(1, "-test.run=^TestWorker$")
 			defer p.Close()
 			p.tick = c.tick

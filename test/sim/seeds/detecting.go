@@ -1,0 +1,51 @@
+package seeds
+
+// Detecting gives the seeds that detect each fault in test/sim/mutants/testdata. A change of a generator changes
+// the schedules, so run make mutants after one. For a fault that survives, this command finds a new seed:
+//
+//	make mutants FAULTS=NAME SCHEDULES=310
+var Detecting = map[string][]int{
+	"amqp10-bare-changed":          {4},
+	"amqp10-credit-after-failover": {9},
+	"amqp10-drain-forgotten":       {32},
+	"amqp10-drained-grant-final":   {4},
+	"batch-repeated":               {15},
+	"binding-not-awaited":          {15},
+	"commit-ignores-recall":        {8},
+	"commit-lost-after-failover":   {10},
+	"dead-letter-doubled":          {23},
+	"dead-letter-headers-lost":     {5},
+	"dead-letter-lost":             {5},
+	"delay-halved":                 {13},
+	"delivery-count-reset":         {65},
+	"key-blocks-others":            {14},
+	"key-forgotten-after-failover": {87},
+	"key-released-by-requeue":      {9},
+	"lease-unchecked":              {93},
+	"link-acks-early":              {6},
+	"link-repeats":                 {3},
+	"max-length-ignored":           {21},
+	"max-length-one-short":         {8},
+	"mqtt-forgets-release":         {2},
+	"mqtt-no-will-after-crash":     {4},
+	"mqtt-older-epoch-stays":       {5},
+	"pause-resume-idle":            {24},
+	"pause-stale-view":             nil,
+	"prefetch-after-failover":      {23},
+	"priority-after-failover":      {17},
+	"rate-half-counted":            {9},
+	"rate-saves-burst":             {9},
+	"requeue-at-tail":              {15},
+	"segment-no-fsync":             {61},
+	"snapshot-no-high-water":       {11},
+	"stale-policy":                 nil,
+	"stream-repeats-last-id":       {1},
+	"stream-snapshot-no-offsets":   {1},
+	"stream-trims-one-more":        {10},
+	"term-unchecked":               nil, // takes effect in no known schedule
+	"ttl-halved":                   {19},
+	"ttl-idle-after-failover":      {11},
+	"ttl-never":                    {3},
+	"two-active-consumers":         nil,
+	"wal-no-fsync":                 {13},
+}

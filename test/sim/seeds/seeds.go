@@ -1,0 +1,65 @@
+// Package seeds lists the seeds that the model checker runs in each tier of the tests.
+package seeds
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Workload is a kind of schedule.
+type Workload struct {
+	Test   string // the test in test/sim that runs it
+	Target string // the make target that searches it
+
+	faultPrefix string // of the planted faults that it is meant to detect
+	quick, all  int    // the last seeds of these tiers
+}
+
+// The workloads.
+var (
+	Queue  = Workload{Test: "TestSchedules", Target: "simulate", quick: 6, all: 310}
+	AMQP10 = Workload{Test: "TestAMQP10Schedules", Target: "simulate-amqp10", faultPrefix: "amqp10-", quick: 1, all: 60}
+	Link   = Workload{Test: "TestLinkSchedules", Target: "simulate-links", faultPrefix: "link-", quick: 1, all: 56}
+	MQTT   = Workload{Test: "TestMQTTSchedules", Target: "simulate-mqtt", faultPrefix: "mqtt-", quick: 1, all: 50}
+	Stream = Workload{Test: "TestStreamSchedules", Target: "simulate-streams", faultPrefix: "stream-", quick: 1, all: 24}
+)
+
+// WorkloadOf returns the workload that is meant to detect a planted fault.
+func WorkloadOf(fault string) Workload {
+	for _, w := range []Workload{AMQP10, Link, MQTT, Stream} {
+		if strings.HasPrefix(fault, w.faultPrefix) {
+			return w
+		}
+	}
+	return Queue
+}
+
+// Quick returns the seeds of ./test.sh.
+func (w Workload) Quick() []int { return UpTo(w.quick) }
+
+// All returns the seeds of ./test.sh all.
+func (w Workload) All() []int { return UpTo(w.all) }
+
+// CI returns the seeds that detect the workload's planted faults.
+func (w Workload) CI() []int {
+	chosen := map[int]bool{}
+	for fault, seeds := range Detecting {
+		if WorkloadOf(fault) != w {
+			continue
+		}
+		for _, seed := range seeds {
+			chosen[seed] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(chosen))
+}
+
+// UpTo returns the seeds from 1 to last.
+func UpTo(last int) []int {
+	seeds := make([]int, last)
+	for i := range seeds {
+		seeds[i] = i + 1
+	}
+	return seeds
+}
