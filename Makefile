@@ -23,13 +23,13 @@ build: ## build bin/warren
 test: ## run the quick tests; ./test.sh --list shows the sections
 	./test.sh
 
-test-all: ## run the quick and the long tests, as CI does
+test-all: ## run the quick tests, those that CI adds, and the long ones
 	./test.sh all
 
 fresh: ## run the README's two commands in a clone, as an unprivileged user with empty caches; SECTIONS='cluster tools'
 	test/fresh $(SECTIONS)
 
-nightly: ## run the tests that are too slow for CI
+nightly: ## run the searches and benchmarks that take hours
 	./test.sh nightly
 
 docs: ## regenerate the reference pages from the tables in the code
@@ -42,7 +42,7 @@ bench: build ## run a load test on a temporary three-node cluster; options in BE
 	bin/warren bench --local 3 $(BENCH)
 
 clients-full: ## run the client library tests for minutes instead of seconds
-	CLIENTS_FULL=1 ./test.sh pika node java python celery
+	CLIENTS_FULL=1 ./test.sh pika recipes node java python celery
 
 windows-test: ## run RabbitMQ's tutorials against warren.exe; needs wine, wine64 and gcc-mingw-w64-x86-64
 	./test.sh windows
@@ -62,7 +62,7 @@ simulate simulate-amqp10 simulate-links simulate-mqtt simulate-streams:
 
 simulate-rabbitmq: ## check the model with SCHEDULES=20 fault-free schedules on RABBITMQ=host:5672/host:15672
 	@test -n "$(RABBITMQ)" || { echo 'RABBITMQ is not set; for example: make simulate-rabbitmq RABBITMQ=host:5672/host:15672' >&2; exit 2; }
-	RABBITMQ='$(RABBITMQ)' SEED=$(SEED) SCHEDULES=$(SCHEDULES) go test -count=1 -timeout 0 -parallel 8 -run RabbitMQ ./test/sim
+	RABBITMQ='$(RABBITMQ)' SEED=$(SEED) SCHEDULES=$(SCHEDULES) go test -count=1 -tags external -timeout 0 -parallel 8 -run RabbitMQ ./test/sim
 
 replay: ## run the saved schedule SCHEDULE=file in the model checker, RUNS=3 times
 	SCHEDULE=$(abspath $(SCHEDULE)) go test -count=1 -v -run TestStoredSchedules ./test/sim
@@ -97,7 +97,7 @@ growth: build ## grow a cluster from one node to five and shrink it to three; re
 fixtures: build ## save the data directories of revision FROM=, which all later versions must be able to open
 	@test -n "$(FROM)" || { echo 'FROM is not set; for example: make fixtures FROM=main' >&2; exit 2; }
 	rev=$$(git rev-parse --short=7 --verify '$(FROM)^{commit}') && \
-		WARREN_BINARY=$(CURDIR)/bin/warren FIXTURES=$$rev go test -count=1 -v -timeout 30m -run TestMakeFixtures ./test/faults/upgrade
+		WARREN_BINARY=$(CURDIR)/bin/warren FIXTURES=$$rev go test -count=1 -v -tags fixtures -timeout 30m -run TestMakeFixtures ./test/faults/upgrade
 
 landed: fixtures ## run make fixtures, and make FROM= the default revision of the upgrade tests
 	git rev-parse --short=7 '$(FROM)^{commit}' >test/faults/upgrade/testdata/landed
@@ -180,7 +180,7 @@ interop: build ## test links with the RabbitMQ at RABBITMQ_URL=amqp://guest:gues
 
 migration: build ## migrate QUEUES=100 with MESSAGES=200000 from an unused RabbitMQ and back; RABBITMQ_URL and RABBITMQ_HTTP list its nodes
 	@test -n "$(RABBITMQ_URL)" -a -n "$(RABBITMQ_HTTP)" || { echo 'set RABBITMQ_URL and RABBITMQ_HTTP; see test/faults/migration/doc.go' >&2; exit 2; }
-	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),100) MESSAGES=$(or $(MESSAGES),200000) go test -count=1 -v -timeout 1h ./test/faults/migration
+	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),100) MESSAGES=$(or $(MESSAGES),200000) go test -count=1 -v -tags external -timeout 1h ./test/faults/migration
 
 stream-go-client: build ## run the tests of RabbitMQ's Go stream client on a temporary three-node cluster
 	WARREN_BINARY=$(CURDIR)/bin/warren test/compat/streamclients/go.sh

@@ -34,6 +34,9 @@ var rules = []struct {
 }
 
 func TestTreeIsTidy(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: parses all files of the module")
+	}
 	tree, err := Load(moduleRoot)
 	if err != nil {
 		t.Fatal(err)

@@ -48,7 +48,7 @@ func runWithBinary(run func() int) int {
 func Binary(t testing.TB) string {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("starts real processes")
+		t.Skip("slow: starts real processes")
 	}
 	path := os.Getenv(BinaryEnv)
 	if path == "" {

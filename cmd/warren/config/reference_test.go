@@ -133,6 +133,9 @@ func forEachKey(check func(key string, row *settings.Row)) {
 }
 
 func TestDocumentedKeysTakeEffect(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: loads a configuration for each key")
+	}
 	loader := newKeyLoader(t)
 	forEachKey(func(key string, row *settings.Row) {
 		example := row.Example
@@ -154,6 +157,9 @@ func TestDocumentedKeysTakeEffect(t *testing.T) {
 }
 
 func TestDocumentedDefaults(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: loads a configuration for each key")
+	}
 	loader := newKeyLoader(t)
 	forEachKey(func(key string, row *settings.Row) {
 		value, hasLiteralDefault := row.Default, row.Default != ""

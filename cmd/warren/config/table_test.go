@@ -58,6 +58,9 @@ var fieldsWithoutKey = regexp.MustCompile(`^(ConfigFiles|Unused|Advice|LogLevelV
 var unprintedFields = regexp.MustCompile(`\.(Versions|Ciphers|Pairs?\.Password)$|(Logins\.TLS|LinkTLS\.Client)\.Depth$|^MetricsTLS\.Listen$`)
 
 func TestEveryConfigFieldRoundTrips(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow: loads a configuration for each key")
+	}
 	loader := newKeyLoader(t)
 	uncovered, defaults := fieldValues(node.Config{}), loader.loadWithout("")
 	forEachKey(func(key string, row *settings.Row) {

@@ -84,7 +84,7 @@ func (n *network) hostName(host int) string { return n.resourceName("host", host
 func newNetwork(t testing.TB, nodes int) *network {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("starts real processes")
+		t.Skip("slow: starts real processes")
 	}
 	if !inNamespaces() {
 		t.Skip(MissingRequirement())

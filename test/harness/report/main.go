@@ -3,6 +3,9 @@
 // It prints the output of failed tests, a line for each slow package, a line
 // "SKIPPED name - reason" for each skipped test, and the totals. With -v it prints
 // the output of all tests as it arrives. The caller checks the exit status of go test.
+//
+// A test whose reason for skipping begins with "slow: " is not reported. It skips only with -short, and
+// a longer tier runs it.
 package main
 
 import (

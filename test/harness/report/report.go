@@ -108,7 +108,9 @@ func (r *report) finishTest(e event) {
 		r.failed++
 		r.print(t)
 	case e.Action == "skip":
-		r.skips = append(r.skips, fmt.Sprintf("%s %s - %s", e.Package, e.Test, skipReason(t.output.String())))
+		if reason := skipReason(t.output.String()); !strings.HasPrefix(reason, "slow: ") {
+			r.skips = append(r.skips, fmt.Sprintf("%s %s - %s", e.Package, e.Test, reason))
+		}
 	case !t.hasSubtests:
 		r.passed++
 	}

@@ -50,6 +50,10 @@ func TestSummarize(t *testing.T) {
 			events: []event{actionEvent("run", "TestA"), actionEvent("run", "TestA/b"), actionEvent("skip", "TestA/b"), actionEvent("pass", "TestA")},
 			want:   "SKIPPED p TestA/b - no reason given\n0 passed, 0 failed, 1 skipped\n",
 		},
+		"a test of a longer tier is not a skip": {
+			events: []event{outputEvent("TestA", "    a_test.go:3: slow: writes 1 GiB"), actionEvent("skip", "TestA")},
+			want:   "0 passed, 0 failed, 0 skipped\n",
+		},
 		"a package without tests is not a skip": {
 			events: []event{outputEvent("", "? p [no test files]"), actionEvent("skip", "")},
 			want:   "0 passed, 0 failed, 0 skipped\n",

@@ -1,0 +1,121 @@
+# shellcheck shell=bash
+# The functions with which the sections in test/sections.sh install programs, build Warren and run tests.
+
+STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
+PYTHON=$PWD/.venv/bin/python
+
+export WARREN_BINARY="$PWD/bin/warren"
+export PIP_NO_CACHE_DIR=1 # pip must not write outside the checkout
+
+# An ordinary run shares the build cache with "go run ./cmd/warren". With RELEASE=1, everything is compiled with the
+# settings of deploy/package/go-build instead, so the tests, the image and the packages share one compilation.
+GO_BUILD=(go build)
+if [ "${RELEASE:-}" = 1 ]; then
+	GO_BUILD=(deploy/package/go-build)
+	GOFLAGS="$(go env GOFLAGS) -trimpath"
+	export GOFLAGS CGO_ENABLED=0
+fi
+
+# skip NAME REASON reports a test or a tool that cannot run here.
+skip() {
+	echo "SKIPPED $1 - $2"
+	return "$SKIP"
+}
+
+# needs PROGRAM skips if the program is not installed.
+needs() { command -v "$1" >/dev/null || skip "$1" 'not installed'; }
+
+# installs PROGRAM PACKAGE is like needs, but as root it first installs the Debian package.
+# Quick sections must not call it.
+installs() {
+	if ! command -v "$1" >/dev/null && [ "$(id -u)" -eq 0 ] && command -v apt-get >/dev/null; then
+		{ apt-get update && apt-get install --yes "$2"; } >/dev/null
+	fi
+	command -v "$1" >/dev/null || skip "$1" "not installed; on Debian: apt-get install $2"
+}
+
+# once FUNCTION calls the function unless it has already succeeded in this run.
+once() { [ -e "$SCRATCH/$1.done" ] || { "$1" && touch "$SCRATCH/$1.done"; }; }
+
+# with_module_cache COMMAND... lets go use the module cache if the proxy is unreachable.
+with_module_cache() {
+	local proxies
+	proxies=$(go env GOPROXY) || return 1
+	GOPROXY="${proxies//,/|}|file://$(go env GOMODCACHE)/cache/download" "$@"
+}
+
+build_warren() { "${GO_BUILD[@]}" -o "$WARREN_BINARY" ./cmd/warren; }
+
+install_staticcheck() { GOBIN=$TOOLS with_module_cache go install "$STATICCHECK"; }
+
+staticcheck() {
+	once install_staticcheck && STATICCHECK_CACHE=${STATICCHECK_CACHE:-$(go env GOCACHE)/staticcheck} "$TOOLS/staticcheck" "$@"
+}
+
+build_report() { go build -o "$TOOLS/report" ./test/harness/report; }
+
+# go_test [-v] ARGUMENT... runs go test and reports its skipped tests. The vet section covers vet.
+go_test() (
+	set -o pipefail
+	verbose=false
+	if [ "$1" = -v ]; then verbose=true && shift; fi
+	once build_report && go test -json -vet=off "$@" | "$TOOLS/report" -v=$verbose
+)
+
+# race_test ARGUMENT... runs go_test with the race detector.
+race_test() {
+	command -v "$(go env CC)" >/dev/null || skip 'race detector' 'needs a C compiler; on Debian: apt-get install gcc' || return
+	once build_report && CGO_ENABLED=1 go_test "$@" -race
+}
+
+# process_test ARGUMENT... runs Go tests that start bin/warren.
+process_test() { once build_warren && go_test -v -count=1 "$@"; }
+
+pip_install() { "$PYTHON" -m pip install --quiet --disable-pip-version-check "$@"; }
+
+create_venv() {
+	command -v python3 >/dev/null || { echo 'Python 3 is not installed' && return 1; }
+	"$PYTHON" -c 'import pip' 2>/dev/null || python3 -m venv --clear .venv || {
+		echo 'cannot create .venv; on Debian: apt-get install python3-venv'
+		return 1
+	}
+}
+
+# install_pika installs the newest pika. Without network access, the installed version is used.
+install_pika() {
+	once create_venv || return
+	pip_install --upgrade -r test/compat/pika/requirements.txt || "$PYTHON" -c 'import pika, pytest'
+}
+
+# install_requirements DIRECTORY MODULES installs pika and a directory's requirements. Without network access, it is
+# enough that Python can import the modules.
+install_requirements() {
+	once install_pika || return
+	pip_install -r "$1/requirements.txt" || "$PYTHON" -c "import $2"
+}
+
+# npm_install DIRECTORY installs the locked packages unless they are up to date.
+npm_install() {
+	needs node && needs npm || return
+	[ "$1/node_modules/.package-lock.json" -nt "$1/package-lock.json" ] ||
+		npm ci --prefix "$1" --prefer-offline --silent --no-audit --no-fund
+}
+
+# maven_install DIRECTORY copies the dependencies into DIRECTORY/lib unless they are up to date.
+maven_install() {
+	needs java && needs mvn || return
+	[ "$1/lib" -nt "$1/pom.xml" ] && return
+	mvn --quiet --batch-mode -Dstyle.color=never -f "$1/pom.xml" dependency:copy-dependencies && touch "$1/lib"
+}
+
+# optionally COMMAND... runs an installer for tests that report their own skip if its tools are missing.
+optionally() { "$@" >"$SCRATCH/install.output" || [ $? -eq "$SKIP" ] || { cat "$SCRATCH/install.output" && return 1; }; }
+
+# pytest_in DIRECTORY ARGUMENT... runs Python tests against bin/warren. With ISOLATED=1, they run in a network
+# namespace that has only loopback.
+pytest_in() {
+	local prefix=()
+	[ -z "${ISOLATED:-}" ] || prefix=(unshare --map-root-user --net sh -c 'ip link set lo up && exec "$@"' sh)
+	once install_pika && once build_warren || return
+	(cd "$1" && "${prefix[@]}" "$PYTHON" -B -m pytest --no-fold-skipped --color=no -W 'ignore:BlockingConnection is deprecated' "${@:2}")
+}
