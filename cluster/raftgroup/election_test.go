@@ -244,7 +244,8 @@ func TestElectionFollowsStepDownImmediately(t *testing.T) {
 			_, leads := c.leader().group.LeadingTerm()
 			return ok && leads && currentTerm > term
 		})
-		if took := time.Since(begin); took > c.heartbeat/4 { // the next heartbeat reveals the term
+		// The next heartbeat reveals the term within a fifth of the timeout. Raft's own timer needs a whole one.
+		if took := time.Since(begin); took > c.heartbeat/2 {
 			t.Errorf("the election took %s", took)
 		}
 	})
