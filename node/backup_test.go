@@ -29,7 +29,7 @@ func (r *testNode) runCtl(name string, options map[string]string, args ...string
 	var out bytes.Buffer
 	l := command.Line{
 		Command: command.Find(name), Args: args, Options: map[string]string{"vhost": "/", "quiet": "false", "silent": "false", "dry-run": "false"},
-		Explicit: map[string]bool{}, Nodes: client.Nodes{DataDir: r.cfg.DataDir, Dial: r.dialContext}, In: strings.NewReader(""), Out: &out,
+		Explicit: map[string]bool{}, Nodes: client.Nodes{DataDir: r.cfg.DataDir, Dialer: r}, In: strings.NewReader(""), Out: &out,
 	}
 	maps.Copy(l.Options, options)
 	for o := range options {

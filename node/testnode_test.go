@@ -206,16 +206,16 @@ func (r *testNode) tryDial(credentials string) (*amqp091.Connection, error) {
 
 // dialTCP connects to an address in the node's network.
 func (r *testNode) dialTCP(network, address string) (net.Conn, error) {
-	return r.dialContext(context.Background(), network, address)
+	return r.DialContext(context.Background(), network, address)
 }
 
-func (r *testNode) dialContext(ctx context.Context, _, address string) (net.Conn, error) {
+func (r *testNode) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
 	return cmp.Or[port.Network](r.cfg.Network, port.System{}).Dial(ctx, address)
 }
 
 // api returns a client of the node's HTTP port, for a user whose password is its name.
 func (r *testNode) api(user string) client.API {
-	return client.API{URL: r.http, User: user, Password: user, Web: &http.Client{Transport: &http.Transport{DialContext: r.dialContext, DisableKeepAlives: true}}}
+	return client.API{URL: r.http, User: user, Password: user, Web: &http.Client{Transport: &http.Transport{DialContext: r.DialContext, DisableKeepAlives: true}}}
 }
 
 func (r *testNode) channel() *amqp091.Channel {

@@ -38,8 +38,13 @@ type Nodes struct {
 	User, Password string // an administrator's login; "" to use the secret in the data directory
 	// Transport, if set, replaces HTTP for Send, Alive and Ready. It carries its own credentials.
 	Transport Transport
-	// Dial, if set, opens the connections for HTTP in place of the operating system.
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Dialer, if set, opens the connections for HTTP in place of the operating system.
+	Dialer Dialer
+}
+
+// Dialer opens connections, as net.Dialer does.
+type Dialer interface {
+	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Transport delivers a command, or a GET request for path if command is nil.
@@ -247,8 +252,12 @@ func (n *Nodes) openOne(ctx context.Context, node Node, method, path string, bod
 	} else if node.Secret != "" {
 		req.Header.Set("Authorization", "Bearer "+node.Secret)
 	}
+	transport := &http.Transport{DisableKeepAlives: true}
+	if n.Dialer != nil {
+		transport.DialContext = n.Dialer.DialContext
+	}
 	client := http.Client{
-		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: n.Dial},
+		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // do not send the secret to another host
 	}
 	resp, err := client.Do(req)
