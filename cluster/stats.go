@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"time"
+
 	"warren/cluster/lane"
 	"warren/cluster/raftgroup"
 	"warren/cluster/transport"
@@ -48,6 +50,16 @@ func (c *Cluster) LogStats() (s raftlog.WALStats) {
 		s = c.wal.Stats()
 	}
 	return s
+}
+
+// LogWrites returns the number and the total time of the appends to the logs of the open groups, in either store.
+func (c *Cluster) LogWrites() (count uint64, total time.Duration) {
+	for _, g := range c.groups.all() {
+		s := g.Stats()
+		count += s.Appends
+		total += s.AppendTime
+	}
+	return count, total
 }
 
 // ChecksumErrors returns the number of connections that were closed because of corrupt data.

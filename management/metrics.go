@@ -302,6 +302,16 @@ func collectBudget(out chan<- prometheus.Metric, accounts []api.BudgetAccount) {
 	}
 }
 
+func collectFitness(out chan<- prometheus.Metric, unfit *api.Unfit) {
+	for _, reason := range []api.UnfitReason{api.UnfitDiskAlarm, api.UnfitSlowDisk, api.UnfitStalls} {
+		value := 0.0
+		if unfit != nil && unfit.Reason == reason {
+			value = 1
+		}
+		out <- newConstMetric("warren_node_unfit", "1 while this node leaves the leadership of Raft groups to fitter nodes, by reason", gauge, value, prometheus.Labels{"reason": string(reason)})
+	}
+}
+
 // collectDeadLetters adds the dead letters by reason. As in RabbitMQ, the strategy "disabled" counts
 // the messages that a queue without a dead-letter exchange has dropped.
 func collectDeadLetters(out chan<- prometheus.Metric, s *api.Stats) {
@@ -367,6 +377,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	}
 	collectProcess(out, &f)
 	collectBudget(out, f.Budget)
+	collectFitness(out, f.Unfit)
 	collectDeadLetters(out, &s)
 	if c.endpoint == aggregatedEndpoint {
 		objects.EachChannelSum(c.source.OwnChannels(), func(name, help string, sum float64) { out <- newConstMetric(name, help, gauge, sum, nil) })

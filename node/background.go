@@ -64,6 +64,7 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			n.leaders.TransferLeaderships(ctx)
 			n.maintenance.Apply(ctx)
 			n.groups.RebuildDamaged(ctx)
+			n.leaders.HandOverIfUnfit(ctx)
 			n.leaders.Balance(ctx)
 			n.warnFailed("spreading queues", n.spreader.SpreadQueues(ctx))
 		case <-ctx.Done():

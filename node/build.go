@@ -29,6 +29,7 @@ import (
 	"warren/node/alarm"
 	"warren/node/audit"
 	"warren/node/events"
+	"warren/node/fitness"
 	"warren/node/groups"
 	"warren/node/links"
 	"warren/node/listener"
@@ -124,7 +125,8 @@ func (p *preparedNode) build() (*Node, error) {
 	n.pager = n.newPager(files)
 	n.alarm.Unwritten = n.pager.Unwritten
 	n.groups = groups.NewReplicas(c, n.broker, n.pager, files, n.fatal, n.slog)
-	n.leaders, n.placer, n.spreader = groups.NewLeaders(n.groups), groups.NewPlacer(n.groups), groups.NewSpreader(n.groups)
+	n.fitness = fitness.New(fitness.Sources{ID: c.ID(), Peers: c, DiskAlarm: n.hasDiskAlarm, LogWrites: c.LogWrites}, n.slog)
+	n.leaders, n.placer, n.spreader = groups.NewLeaders(n.groups, n.fitness), groups.NewPlacer(n.groups), groups.NewSpreader(n.groups)
 	n.raftMembers = groups.NewMembers(n.leaders)
 	n.logins.Attach(n.broker)
 	n.clients = frontend.New(clientBroker{n.broker, n.logins.Guard}, n.frontendConfig(&cfg), n.slog)
@@ -169,7 +171,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	n.reporter = &report.Reporter{
 		Broker: b, Frontend: n.clients, Peers: network, Cluster: c, Replicas: n.groups, Pager: n.pager, Alarm: n.alarm, Members: n.members,
 		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: Version, Started: n.startedAt,
-		EventsDropped: n.events.Dropped,
+		EventsDropped: n.events.Dropped, Fitness: n.fitness,
 	}
 	n.resetter = &membership.Resetter{
 		Manager: n.members, Maintenance: n.maintenance, CaughtUp: n.reporter.CaughtUp, Stop: func() { n.cancelRun() },

@@ -22,6 +22,7 @@ import (
 	"warren/node/alarm"
 	"warren/node/audit"
 	"warren/node/events"
+	"warren/node/fitness"
 	"warren/node/groups"
 	"warren/node/links"
 	"warren/node/listener"
@@ -75,6 +76,7 @@ type Node struct {
 	spool   *spool.Spool
 
 	groups      *groups.Replicas
+	fitness     *fitness.Monitor
 	leaders     *groups.Leaders
 	raftMembers *groups.Members
 	placer      *groups.Placer
@@ -130,6 +132,11 @@ func (n *Node) hasMetadataLeader() (ok bool) {
 		_, _, ok = g.Leader()
 	}
 	return ok
+}
+
+func (n *Node) hasDiskAlarm() bool {
+	_, disk := n.alarm.Raised()
+	return disk
 }
 
 // fatal exits the process. Continuing after an error such as a failed fsync would violate durability
@@ -239,6 +246,7 @@ func (n *Node) serve(ctx context.Context) error {
 	tasks.Go(func() { n.renewIncarnationLoop(tasksCtx) })
 	tasks.Go(func() { n.evacuateLoop(tasksCtx) })
 	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })
+	tasks.Go(func() { n.fitness.Run(tasksCtx) })
 	tasks.Go(func() { n.compareReplicasLoop(tasksCtx) })
 	tasks.Go(func() { n.statistics.Run(tasksCtx) })
 	tasks.Go(func() { n.reporter.WatchProgress(tasksCtx) })

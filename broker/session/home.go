@@ -100,7 +100,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.tracker = &tracker{peers: peers, meta: m, slog: o.Log, consumers: h.consumers, creditStep: creditStep(o.Limits), resumeCounts: map[mq.GroupID]uint64{}}
 	h.Outboxes = outbox.NewSet(peers, m, o.Limits, o.Budget.Account(budget.Outboxes), &h.tracker.resumeMu)
 	h.unrouted = newUnroutedSet(o.Budget.Account(budget.Outboxes))
-	h.Alarms, h.Exchanges, h.Replies = alarm.New(peers), newExchangeCounters(), directreply.New(peers, m.View, o.Log, o.Limits)
+	h.Alarms, h.Exchanges, h.Replies = alarm.New(peers, m.View), newExchangeCounters(), directreply.New(peers, m.View, o.Log, o.Limits)
 	h.Queues = queueclient.New(peers, m, h.Outboxes, h.Alarms, o.NowMs, h.tracker.bufferedReturns.has)
 	h.detacher = &detacher{queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, isClosed: h.sessions.isClosed}
 	h.tracker.outboxes, h.tracker.detacher = h.Outboxes, h.detacher

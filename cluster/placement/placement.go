@@ -17,6 +17,8 @@ type Node struct {
 	Alive bool
 	// Cordoned nodes are alive, but get no leaderships and no new replicas.
 	Cordoned bool
+	// Unfit nodes get no leaderships, but keep their share of the replicas.
+	Unfit bool
 	// Leaving is true if the node's replicas must move to other nodes. A leaving node that is down may come
 	// back, so it keeps the replicas that no other node can take, and other leaving nodes wait for it.
 	Leaving bool
@@ -120,6 +122,7 @@ type plan struct {
 	eligibleIDs  []string // live nodes that are neither cordoned nor leaving, sorted
 	stayingIDs   []string // all nodes except live leaving ones, sorted
 	downIDs      []string
+	unfitIDs     []string
 	allEligible  bool    // eligibleIDs contains every node
 	allKnown     bool    // false while the nodes of a new cluster register, when the quota may be too small
 	leavingNodes []Node  // nodes that are down come first
@@ -147,6 +150,9 @@ func newPlan(nodes []Node, groups []Group, rf int) *plan {
 		}
 		if !n.Alive {
 			p.downIDs = append(p.downIDs, n.ID)
+		}
+		if n.Unfit {
+			p.unfitIDs = append(p.unfitIDs, n.ID)
 		}
 		if n.Leaving {
 			p.leavingNodes = append(p.leavingNodes, n)
@@ -194,7 +200,7 @@ func (p *plan) balanceLeaders(streams bool) (Move, bool) {
 		if g.Streams != streams || !slices.Contains(p.eligibleIDs, g.Leader) {
 			continue // the group is of the other kind, or has no eligible leader
 		}
-		for _, to := range p.eligibleIDs {
+		for _, to := range without(p.eligibleIDs, p.unfitIDs...) {
 			d := p.leaderCount[g.key(g.Leader)] - p.leaderCount[g.key(to)]
 			if d > bestGap && slices.Contains(g.Replicas, to) {
 				bestGap, best = d, Move{Kind: Transfer, Group: g.ID, To: to}

@@ -95,8 +95,10 @@ type Stats struct {
 	CommitLatency      time.Duration // of the newest proposal
 	Restarts           uint64        // of this group's Raft, in place
 	LastContact        time.Time
-	LogBytes           int64 // size of the log file, or of the group's entries in the WAL
-	CachedBytes        int64 // of entries that are in memory
+	LogBytes           int64         // size of the log file, or of the group's entries in the WAL
+	CachedBytes        int64         // of entries that are in memory
+	Appends            uint64        // to the log, since the start
+	AppendTime         time.Duration // their total, including the syncs
 }
 
 // ID returns the group's number. The metadata group is 0.
@@ -268,7 +270,9 @@ func (g *Group) Stats() Stats {
 		s.State, s.Term, s.Leader = r.State().String(), r.CurrentTerm(), string(leader)
 		s.LastIndex, s.CommitIndex, s.LastContact = r.LastIndex(), g.CommitIndex(), r.LastContact()
 		s.FirstIndex, _ = g.stores.log.FirstIndex()
-		s.LogBytes, s.CachedBytes = g.stores.log.FileBytes(), g.stores.log.Stats().CachedBytes
+		log := g.stores.log.Stats()
+		s.LogBytes, s.CachedBytes = g.stores.log.FileBytes(), log.CachedBytes
+		s.Appends, s.AppendTime = log.Stores, time.Duration(log.StoreNanos)
 	}
 	return s
 }

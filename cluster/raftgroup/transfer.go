@@ -20,7 +20,7 @@ const (
 // repeat the offer after transferRetryMin, if the peer is accepting entries.
 func (g *Group) TransferTo(ctx context.Context, id string) error { return g.transfer(ctx, id, false) }
 
-// StepDownTo is like TransferTo, for a node that must stop leading. Even a healthy replica may repeat the
+// StepDownTo is like TransferTo, for a caller that retries. Even a healthy replica may repeat the
 // offer after transferRetryMin, if the peer is accepting entries.
 func (g *Group) StepDownTo(ctx context.Context, id string) error { return g.transfer(ctx, id, true) }
 

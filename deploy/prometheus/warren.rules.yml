@@ -122,6 +122,16 @@ groups:
             Every publisher confirm waits for a disk write. Check for other workloads on this disk, and check its IOPS
             limit. A busy node needs a disk that completes a write and fsync in a few milliseconds.
 
+      - alert: WarrenNodeUnfit
+        expr: warren_node_unfit{job="warren"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is unfit to lead queues: {{ $labels.reason }}"
+          description: >-
+            Fitter nodes take over its queues, but its own clients are still affected. Run `warren ctl doctor`, and
+            check the node's disk, its CPU quota and the other workloads on its host.
+
       - alert: WarrenFilesRunOut
         expr: rabbitmq_process_open_fds{job="warren"} / rabbitmq_process_max_fds{job="warren"} > 0.9
         for: 1m

@@ -64,6 +64,8 @@ tests:
       - {series: 'rabbitmq_disk_space_available_limit_bytes{job="warren",instance="a"}', values: "2000000000x90"}
       - {series: 'warren_log_write_seconds_total{job="warren",instance="a"}', values: "0+60x90"}
       - {series: 'warren_log_writes_total{job="warren",instance="a"}', values: "0+200x90"}
+      - {series: 'warren_node_unfit{job="warren",instance="a",reason="stalls"}', values: "1x90"}
+      - {series: 'warren_node_unfit{job="warren",instance="a",reason="slow_disk"}', values: "0x90"}
       - {series: 'rabbitmq_process_open_fds{job="warren",instance="a"}', values: "95x90"}
       - {series: 'rabbitmq_process_max_fds{job="warren",instance="a"}', values: "100x90"}
       - {series: 'rabbitmq_process_start_time_seconds{job="warren",instance="a"}', values: "0+60x90"}
@@ -92,6 +94,7 @@ tests:
           - {labels: '{alertname="WarrenDiskAlarm"}', value: 1}
           - {labels: '{alertname="WarrenDiskFillsUp"}', value: 1}
           - {labels: '{alertname="WarrenSlowDisk"}', value: 1}
+          - {labels: '{alertname="WarrenNodeUnfit"}', value: 1}
           - {labels: '{alertname="WarrenFilesRunOut"}', value: 1}
           - {labels: '{alertname="WarrenNodeRestartsAgainAndAgain"}', value: 1}
           - {labels: '{alertname="WarrenMessagesReachNoQueue"}', value: 1}

@@ -25,6 +25,8 @@ type NodeInfo struct {
 	DiskLimit   uint64 `json:"disk_limit"` // publishers are blocked below this
 	DiskAlarm   bool   `json:"disk_alarm"`
 
+	Unfit *Unfit `json:"unfit,omitempty"` // nil if the node is fit to lead
+
 	Runtime Runtime `json:"runtime"`
 	Held    Held    `json:"-"` // memory use by component; local node only
 

@@ -230,6 +230,7 @@ func (s *State) runningNodeFindings(m *api.Member) (findings []Finding) {
 		}
 		return findings
 	}
+	findings = append(findings, fitnessFindings(m, n.Unfit)...)
 	findings = append(findings, s.replicaFindings(m, n)...)
 	for _, a := range n.Budget {
 		if a.StalledMs >= budgetStallTime.Milliseconds() {

@@ -38,6 +38,7 @@ const (
 	MajorityLost      Kind = "majority_lost"
 	NodeDown          Kind = "node_down"
 	NodeUnresponsive  Kind = "node_unresponsive"
+	NodeUnfit         Kind = "node_unfit"
 	MemoryAlarm       Kind = "memory_alarm"
 	DiskAlarm         Kind = "disk_alarm"
 	NoLeader          Kind = "no_leader"

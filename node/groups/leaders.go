@@ -10,7 +10,9 @@ import (
 	"warren/cluster/placement"
 	"warren/cluster/raftgroup"
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/mq"
+	"warren/node/fitness"
 )
 
 const (
@@ -27,15 +29,27 @@ const (
 type Leaders struct {
 	host
 	replicas *Replicas
+	fitness  *fitness.Monitor
+	backoff  transferBackoff // used only by Balance and HandOverIfUnfit, which must not run concurrently
 }
 
 // NewLeaders returns a Leaders for the replicas of r.
-func NewLeaders(r *Replicas) *Leaders { return &Leaders{r.host, r} }
+func NewLeaders(r *Replicas, f *fitness.Monitor) *Leaders {
+	return &Leaders{host: r.host, replicas: r, fitness: f, backoff: transferBackoff{}}
+}
 
 // Balance transfers one leadership to an underloaded node if this node leads too many groups.
 func (l *Leaders) Balance(ctx context.Context) {
 	v := l.broker.View() // a stale View at worst causes an unnecessary transfer
-	for _, m := range placement.Plan(l.placementNodes(v), l.placementGroups(v), v.ReplicaCount()) {
+	for _, group := range l.replicas.All() {
+		leader, _, _ := group.Leader()
+		l.backoff.recordLeader(transfer{group.ID(), leader})
+	}
+	nodes := l.placementNodes(v)
+	for i := range nodes {
+		nodes[i].Unfit = l.fitness.IsUnfit(nodes[i].ID)
+	}
+	for _, m := range placement.Plan(nodes, l.placementGroups(v), v.ReplicaCount()) {
 		group := l.replicas.Get(mq.GroupID(m.Group))
 		if m.Kind != placement.Transfer || group == nil {
 			continue
@@ -44,17 +58,56 @@ func (l *Leaders) Balance(ctx context.Context) {
 		if _, leading := group.LeadingTerm(); !leading || group.LeadershipDuration() < holdDown || !slices.Contains(l.otherReachableVoters(group), m.To) {
 			continue
 		}
-		if l.cluster.ConnectedFor(m.To) < holdDown || !l.canLead(ctx, group, m.To) {
-			continue
+		if l.cluster.ConnectedFor(m.To) >= holdDown && l.offerLeadership(ctx, group, m.To) {
+			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-		err := group.TransferTo(ctx, m.To)
-		cancel()
-		if err != nil && !errors.Is(err, raftgroup.ErrTransferTried) {
-			l.slog.Info("leadership transfer failed", "group", m.Group, "to", m.To, "err", err)
-		}
+	}
+}
+
+// HandOverIfUnfit transfers this node's leaderships, including that of the metadata, to fitter nodes if it has a
+// disk alarm or is much slower than they are.
+func (l *Leaders) HandOverIfUnfit(ctx context.Context) {
+	if !l.fitness.IsUnfit(l.cluster.ID()) {
 		return
 	}
+	ledCount := map[string]int{}
+	for _, g := range l.placementGroups(l.broker.View()) {
+		ledCount[g.Leader]++
+	}
+	for _, group := range l.replicas.All() {
+		if _, leading := group.LeadingTerm(); !leading {
+			continue
+		}
+		successors := l.notInMaintenance(l.fitness.Successors(VotersOf(group)))
+		sortby.StableFunc(successors, func(a, b string) int { return ledCount[a] - ledCount[b] })
+		for _, id := range successors {
+			if l.offerLeadership(ctx, group, id) {
+				l.fitness.RecordHandover()
+				ledCount[id]++
+				break
+			}
+		}
+	}
+}
+
+// offerLeadership starts a transfer that no operator is waiting for, and reports whether it did. It makes none if the
+// node is not ready to lead, or if earlier transfers to it have failed too recently.
+func (l *Leaders) offerLeadership(ctx context.Context, group *raftgroup.Group, to string) bool {
+	t := transfer{group.ID(), to}
+	if !l.backoff.isDue(t, time.Now()) || !l.canLead(ctx, group, to) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	err := group.StepDownTo(ctx, to)
+	if errors.Is(err, raftgroup.ErrTransferTried) {
+		return false
+	}
+	delay := l.backoff.recordAttempt(t, time.Now())
+	if err != nil {
+		l.slog.Info("leadership transfer failed", "group", group.ID(), "to", to, "err", err, "retry", delay)
+	}
+	return true
 }
 
 // holdDownOf returns LeaderHoldDown, or 0 for a stream group without streams. A transfer interrupts no client of
@@ -160,18 +213,9 @@ func (l *Leaders) transferToFirst(ctx context.Context, group *raftgroup.Group, c
 	}
 }
 
-func (l *Leaders) otherReachableVoters(group *raftgroup.Group) (out []string) {
-	servers, _, err := group.Servers()
-	if err != nil {
-		return nil
-	}
+func (l *Leaders) otherReachableVoters(group *raftgroup.Group) []string {
 	reachable := l.cluster.Peers()
-	for _, s := range servers {
-		if s.Voter && slices.Contains(reachable, s.ID) {
-			out = append(out, s.ID)
-		}
-	}
-	return out
+	return slices.DeleteFunc(VotersOf(group), func(id string) bool { return !slices.Contains(reachable, id) })
 }
 
 // transferToDesiredReplica transfers the leadership of a group that this node should not replicate to one of
@@ -184,5 +228,6 @@ func (l *Leaders) transferToDesiredReplica(ctx context.Context, group *raftgroup
 	candidates := filterParallel(l.otherReachableVoters(group), func(id string) bool {
 		return slices.Contains(desired, id) && l.cluster.ConnectedFor(id) >= LeaderHoldDown && l.canLead(ctx, group, id)
 	})
-	l.transferToFirst(ctx, group, slices.Concat(l.notInMaintenance(candidates), candidates))
+	fit := slices.DeleteFunc(l.notInMaintenance(candidates), l.fitness.IsUnfit)
+	l.transferToFirst(ctx, group, slices.Concat(fit, l.notInMaintenance(candidates), candidates))
 }

@@ -194,3 +194,17 @@ func filterParallel(ids []string, keep func(id string) bool) (out []string) {
 	}
 	return out
 }
+
+// VotersOf returns the current voters of a group, which can lag behind the replicas in the metadata.
+func VotersOf(g *raftgroup.Group) (ids []string) {
+	servers, _, err := g.Servers()
+	if err != nil {
+		return nil
+	}
+	for _, s := range servers {
+		if s.Voter {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}

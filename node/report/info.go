@@ -87,6 +87,7 @@ func (r *Reporter) Info() api.NodeInfo {
 		info.LogFiles = append(info.LogFiles, "<stderr>")
 	}
 	r.Alarm.Describe(&info)
+	info.Unfit = r.Fitness.Describe()
 	return info
 }
 

@@ -70,7 +70,7 @@ func (r *Reporter) progress() *api.Progress {
 
 func (r *Reporter) sampleReplicas(v *meta.View) (samples []replicaSample) {
 	for _, g := range r.Replicas.All() {
-		s := replicaSample{group: g.ID(), last: g.LastIndex(), commit: g.CommitIndex(), voters: votersOf(g)}
+		s := replicaSample{group: g.ID(), last: g.LastIndex(), commit: g.CommitIndex(), voters: groups.VotersOf(g)}
 		_, s.leads = g.LeadingTerm()
 		if rec := v.Group(mq.GroupID(s.group)); rec != nil {
 			s.desired = groups.IDs(rec.Replicas)

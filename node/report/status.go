@@ -13,13 +13,13 @@ import (
 
 	"warren/broker"
 	"warren/cluster"
-	"warren/cluster/raftgroup"
 	"warren/frontend"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/admin"
 	"warren/node/alarm"
+	"warren/node/fitness"
 	"warren/node/groups"
 	"warren/node/membership"
 	"warren/node/peers"
@@ -40,6 +40,7 @@ type Reporter struct {
 	Replicas      *groups.Replicas
 	Pager         *segment.Pager
 	Alarm         *alarm.Monitor
+	Fitness       *fitness.Monitor
 	Members       *membership.Manager
 	Maintenance   *membership.Maintenance
 	Queues        admin.Queues
@@ -212,24 +213,10 @@ func (r *Reporter) groupStatus(v *meta.View) []api.Group {
 		out[i].Leader, out[i].Term = string(leader), term
 		if g := r.Replicas.Get(mq.GroupID(out[i].ID)); g != nil {
 			out[i].CommitIndex, out[i].AppliedIndex = g.CommitIndex(), g.AppliedIndex()
-			out[i].Voters = votersOf(g)
+			out[i].Voters = groups.VotersOf(g)
 		}
 	}
 	return out
-}
-
-// votersOf returns the current voters of a group, which can lag behind the replicas in the metadata.
-func votersOf(g *raftgroup.Group) (ids []string) {
-	servers, _, err := g.Servers()
-	if err != nil {
-		return nil
-	}
-	for _, s := range servers {
-		if s.Voter {
-			ids = append(ids, s.ID)
-		}
-	}
-	return ids
 }
 
 // ClusterName returns the name that an operator gave the cluster, or else the configured name.

@@ -1,8 +1,9 @@
 // Package alarm tracks which nodes are low on memory or disk space, and blocks the affected publishers.
 //
 // An alarm blocks the publishers that are connected to its node, and publishers on other nodes whose messages
-// go to queues that its node leads. Consumers and all other publishers continue, unlike in RabbitMQ, which
-// blocks all publishers of a cluster. The package does not detect the shortages itself.
+// go to queues that its node leads. Disk alarms on a majority of a queue's replicas block its publishers too.
+// Consumers and all other publishers continue, unlike in RabbitMQ, which blocks all publishers of a cluster. The
+// package does not detect the shortages itself.
 package alarm
 
 import (
@@ -14,6 +15,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/broker/route"
+	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -27,6 +29,7 @@ const (
 // Table holds the alarms of this node and its connected peers.
 type Table struct {
 	peers     *peer.Peers
+	view      func() *meta.View
 	anyRaised atomic.Bool // read for every publish
 	sendMu    sync.Mutex  // held from reading the local reason until it is sent, so the last frame is the newest
 
@@ -36,8 +39,8 @@ type Table struct {
 }
 
 // New returns a Table without alarms.
-func New(peers *peer.Peers) *Table {
-	return &Table{peers: peers, reasons: map[mq.NodeID]string{}, changed: make(chan struct{})}
+func New(peers *peer.Peers, view func() *meta.View) *Table {
+	return &Table{peers: peers, view: view, reasons: map[mq.NodeID]string{}, changed: make(chan struct{})}
 }
 
 // set raises or changes a node's alarm. An empty reason clears it.
@@ -143,15 +146,36 @@ func (t *Table) Blocks(targets []route.Target) bool {
 	return reason != ""
 }
 
-// blockingReason returns the alarm of this node or of a target's leader.
+// blockingReason returns the alarm of this node or of a target's group.
 func (t *Table) blockingReason(targets []route.Target) (reason string, changed <-chan struct{}) {
 	t.mu.Lock()
 	reason, changed = t.reasons[t.peers.Self()], t.changed
 	t.mu.Unlock()
 	for i := 0; reason == "" && i < len(targets); i++ {
-		if leader, known := t.peers.Leader(targets[i].Group); known {
-			reason = t.Alarm(leader.Node)
-		}
+		reason = t.groupAlarm(targets[i].Group)
 	}
 	return reason, changed
+}
+
+// groupAlarm returns the alarm of a group's leader, or a disk alarm if a majority of its replicas have
+// one. Leadership moves away from full disks, so the leader's alarm alone would let the other disks fill up.
+func (t *Table) groupAlarm(id mq.GroupID) (reason string) {
+	if leader, known := t.peers.Leader(id); known {
+		reason = t.Alarm(leader.Node)
+	}
+	group := t.view().Group(id)
+	if reason != "" || group == nil {
+		return reason
+	}
+	full := 0
+	for _, node := range group.Replicas {
+		if alarm := t.Alarm(node); strings.Contains(alarm, "disk") {
+			reason = alarm
+			full++
+		}
+	}
+	if full <= len(group.Replicas)/2 {
+		return ""
+	}
+	return reason
 }

@@ -38,6 +38,7 @@ const (
 	RestartAll  Kind = "restart-all"   // all nodes shut down gracefully, and are restarted at intervals of Amount
 	StallDisk   Kind = "stall-disk"    // Node's syncs are delayed, but not long enough to make it exit
 	HangDisk    Kind = "hang-disk"     // Node's syncs block until it exits
+	SlowDisk    Kind = "slow-disk"     // each sync of Node, or with All of every node, takes Amount
 	FailSync    Kind = "fail-sync"     // Node's next sync fails, and it exits
 )
 
@@ -78,7 +79,8 @@ const (
 	SetReplicas Kind = "set-replicas"
 )
 
-// Kinds returns the kinds that apply to a cluster of three nodes: all except SetReplicas.
+// Kinds returns the kinds that can strike a cluster of three nodes at any step. That excludes SetReplicas, and
+// SlowDisk, which matters only under a long load.
 func Kinds() []Kind {
 	return []Kind{
 		Isolate, IsolateInbound, IsolateOutbound, CutPair, OneWay, IsolateAll, SlowLinks, LossyLinks, HoldLink, ResetLinks,

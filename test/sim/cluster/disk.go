@@ -45,6 +45,8 @@ type disk struct {
 	mu           sync.Mutex
 	rnd          *rand.Rand
 	stalledUntil time.Time // syncs wait until then
+	slowUntil    time.Time // until then, each sync takes slowBy longer
+	slowBy       time.Duration
 	failUntil    time.Time // the next sync before this time fails
 	hasFaulted   bool      // a sync has failed or hung, so the node may exit
 	faultCrash   crashMode // how the machine crashes after such an exit
@@ -74,6 +76,9 @@ func (d *disk) beforeOp(op vfs.Op, name string) (err error) {
 	d.mu.Lock()
 	stall := max(0, time.Until(d.stalledUntil))
 	delay := stall + time.Duration(d.rnd.Int64N(int64(syncMax)))
+	if time.Now().Before(d.slowUntil) {
+		delay += d.slowBy
+	}
 	if time.Now().Before(d.failUntil) {
 		d.failUntil, err = time.Time{}, errDisk
 	}
@@ -93,6 +98,13 @@ func (d *disk) stall(duration time.Duration, mode crashMode) bool {
 	}
 	d.stalledUntil, d.faultCrash = time.Now().Add(duration), mode
 	return true
+}
+
+// slowDown prolongs each sync during the given time.
+func (d *disk) slowDown(by, duration time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.slowBy, d.slowUntil = by, time.Now().Add(duration)
 }
 
 // failSync makes the next sync fail, if there is one within the given time.

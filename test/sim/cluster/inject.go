@@ -47,6 +47,8 @@ func (c *Cluster) injectNow(f fault.Fault) {
 		c.restart(f, c.machinesFrom(f.Node)...)
 	case fault.StallDisk, fault.HangDisk, fault.FailSync:
 		c.impairDisk(f, m)
+	case fault.SlowDisk:
+		c.slowDisks(f, m)
 	case fault.LagMetadata, fault.LagGroup:
 		c.lagLog(f, m)
 	case fault.RestartLagging:
@@ -208,4 +210,18 @@ func (c *Cluster) jumpClock(f fault.Fault, m *machine) {
 	m.clockOffset.Add(int64(f.Amount))
 	c.sleep(f.Lasts)
 	m.clockOffset.Add(-int64(f.Amount))
+}
+
+func (c *Cluster) slowDisks(f fault.Fault, target *machine) {
+	if c.logStore != "wal" {
+		c.skipFault(f, "the nodes have their logs in real files")
+		return
+	}
+	defer c.endFault(c.beginFault(f))
+	for _, m := range c.currentMembers() {
+		if p := c.runningProcess(m); p != nil && (f.All || m == target) {
+			p.disk.slowDown(f.Amount, f.Lasts)
+		}
+	}
+	c.sleep(f.Lasts + f.Amount)
 }

@@ -1,0 +1,163 @@
+package fitness
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"warren/cluster/rpc"
+	"warren/internal/simtime"
+	"warren/management/api"
+)
+
+var nodeIDs = []string{"a", "b", "c"}
+
+// testNode is a Monitor on a network of function calls.
+type testNode struct {
+	*Monitor
+	id      string
+	nodes   map[string]*testNode
+	handler rpc.Handler
+	delay   func(id string) time.Duration // how long a node stands still from now on
+}
+
+func (n *testNode) Peers() []string {
+	return slices.DeleteFunc(slices.Clone(nodeIDs), func(id string) bool { return id == n.id })
+}
+
+func (n *testNode) OnCall(_ uint8, h rpc.Handler) { n.handler = h }
+
+func (n *testNode) Call(ctx context.Context, peer string, _ uint8, request []byte) ([]byte, error) {
+	time.Sleep(n.delay(peer))
+	time.Sleep(n.delay(n.id))
+	return n.nodes[peer].handler(ctx, n.id, request)
+}
+
+func startNodes(t *testing.T, delay func(id string) time.Duration) map[string]*testNode {
+	nodes := map[string]*testNode{}
+	for _, id := range nodeIDs {
+		n := &testNode{id: id, nodes: nodes, delay: delay}
+		n.Monitor = New(Sources{
+			ID:        id,
+			Peers:     n,
+			DiskAlarm: func() bool { return false },
+			LogWrites: func() (uint64, time.Duration) { return 0, 0 },
+		}, slog.New(slog.DiscardHandler))
+		nodes[id] = n
+	}
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	for _, n := range nodes {
+		running.Go(func() { n.Run(t.Context()) })
+	}
+	return nodes
+}
+
+// stalling returns the delay of a node that stands still at the start of each period.
+func stalling(stall, period time.Duration) time.Duration {
+	return max(0, stall-time.Duration(time.Now().UnixNano())%period)
+}
+
+func TestOnlyRepeatedStallsMakeNodeUnfit(t *testing.T) {
+	for name, c := range map[string]struct {
+		delayOfA func() time.Duration
+		unfit    bool
+	}{
+		"limping":   {func() time.Duration { return stalling(700*time.Millisecond, time.Second) }, true},
+		"CPU quota": {func() time.Duration { return stalling(90*time.Millisecond, 100*time.Millisecond) }, true},
+		"distant":   {func() time.Duration { return 150 * time.Millisecond }, false},
+		"one pause": {func() time.Duration { return stalling(8*time.Second, time.Hour) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
+				nodes := startNodes(t, func(id string) time.Duration {
+					if id != "a" {
+						return 0
+					}
+					return c.delayOfA()
+				})
+				time.Sleep(time.Minute)
+				for _, observer := range nodeIDs {
+					for _, id := range nodeIDs {
+						if got := nodes[observer].IsUnfit(id); got != (c.unfit && id == "a") {
+							t.Errorf("on %s, IsUnfit(%s) = %v", observer, id, got)
+						}
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestLoadThatSlowsEachLeaderMovesAtMostOnceAMinute(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		var leader atomic.Value
+		leader.Store("a")
+		nodes := startNodes(t, func(id string) time.Duration {
+			if id != leader.Load() {
+				return 0
+			}
+			return stalling(700*time.Millisecond, time.Second)
+		})
+		var movedAt time.Time
+		for range 600 {
+			time.Sleep(time.Second)
+			n := nodes[leader.Load().(string)]
+			if successors := n.Successors(nodeIDs); len(successors) > 0 {
+				if since := time.Since(movedAt); since < time.Minute {
+					t.Errorf("the leadership moved again after %v", since)
+				}
+				n.RecordHandover()
+				leader.Store(successors[0])
+				movedAt = time.Now()
+			}
+		}
+		if movedAt.IsZero() {
+			t.Error("the leadership never moved")
+		}
+	})
+}
+
+func TestSuccessors(t *testing.T) {
+	slow := report{Symptom: api.UnfitStalls, Unfit: api.UnfitStalls}
+	full := report{Symptom: api.UnfitDiskAlarm, Unfit: api.UnfitDiskAlarm}
+	recovering := report{Unfit: api.UnfitStalls}
+	for name, c := range map[string]struct {
+		reports map[string]report
+		want    string
+	}{
+		"two fit nodes":          {map[string]report{"a": slow, "b": {}, "c": {}}, "bc"},
+		"no symptom any more":    {map[string]report{"a": recovering, "b": {}, "c": {}}, ""},
+		"a recovering peer":      {map[string]report{"a": slow, "b": recovering, "c": {}}, "c"},
+		"no majority is well":    {map[string]report{"a": full, "b": full, "c": {}}, ""},
+		"an older build":         {map[string]report{"a": full, "b": {}}, ""},
+		"a disk alarm is urgent": {map[string]report{"a": full, "b": recovering, "c": {HandedOver: true}}, "bc"},
+	} {
+		if got := strings.Join(findSuccessors("a", nodeIDs, nodeIDs[1:], c.reports), ""); got != c.want {
+			t.Errorf("%s: successors %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestRelapsesProlongRecovery(t *testing.T) {
+	var v verdict
+	now := time.Now()
+	for _, minutes := range []time.Duration{1, 2, 4, 8, 8} {
+		for v.unfit == "" {
+			now = now.Add(time.Second)
+			v.observe(now, api.UnfitStalls)
+		}
+		wellSince := now
+		for v.observe(now, ""); v.unfit != ""; v.observe(now, "") {
+			now = now.Add(time.Second)
+		}
+		if got := now.Sub(wellSince); got != minutes*time.Minute {
+			t.Errorf("recovered after %v, want %v", got, minutes*time.Minute)
+		}
+	}
+}
