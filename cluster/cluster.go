@@ -246,6 +246,9 @@ func (c *Cluster) Start(ctx context.Context) error {
 	c.work.Go(func() { c.bootstrapper.Run(c.ctx) })
 	c.work.Go(func() { c.openLanes(c.ctx) })
 	c.work.Go(func() { c.priorLeases.awaitExpiry(c.ctx) })
+	if c.choseOwnAddress() {
+		c.work.Go(func() { c.followOwnAddress(c.ctx, ip, discovery) })
+	}
 	return nil
 }
 

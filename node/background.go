@@ -3,6 +3,9 @@ package node
 import (
 	"context"
 	"time"
+
+	"warren/fsm/meta"
+	"warren/mq"
 )
 
 // openGroupsLoop initializes the metadata of a new cluster and opens the groups that the metadata assigns to
@@ -46,6 +49,7 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 				continue
 			}
 			n.warnFailed("saving the addresses of members", n.raftMembers.TrackMembers())
+			n.warnFailed("recording this node's new address", n.recordAddress(ctx))
 			n.warnFailed("releasing the resources of nodes that are down", n.raftMembers.EndDeadIncarnations(ctx))
 			n.warnFailed("recording unreachable new members", n.raftMembers.RegisterUnreachable(ctx))
 			n.warnFailed("cleaning up abandoned queue moves", n.broker.EndAbandoned(ctx))
@@ -93,6 +97,36 @@ func (n *Node) evacuateLoop(ctx context.Context) {
 			timer.Reset(evacuateRetryDelay)
 		}
 	}
+}
+
+// recordAddressTimeout keeps recordAddress from delaying the other tasks of reconcileLoop.
+const recordAddressTimeout = 2 * time.Second
+
+// recordAddress updates this node's address in the metadata, from which operators see it, after it has changed.
+func (n *Node) recordAddress(ctx context.Context) error {
+	if !n.serving.Load() || !n.hasOutdatedAddress(n.broker.View()) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, recordAddressTimeout)
+	defer cancel()
+	c, err := n.broker.Current(ctx)
+	if err != nil {
+		return err
+	}
+	return n.proposeAddress(ctx, c)
+}
+
+func (n *Node) proposeAddress(ctx context.Context, c meta.Current) error {
+	if !n.hasOutdatedAddress(c.View()) {
+		return nil
+	}
+	// If the node is removed meanwhile, the metadata leader refuses to make it a member again.
+	return n.groups.Propose(ctx, meta.NodePut{ID: mq.NodeID(n.cluster.ID()), Name: n.cfg.Name, Addr: n.cluster.Advertised()})
+}
+
+func (n *Node) hasOutdatedAddress(v *meta.View) bool {
+	self := v.NodeByID(mq.NodeID(n.cluster.ID()))
+	return self != nil && self.Addr != n.cluster.Advertised()
 }
 
 // recordLevel saves the cluster's feature level in the data directory. An older build then refuses to start,

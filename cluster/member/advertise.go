@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 )
 
 // Advertised returns the address at which other nodes reach this one. In order of preference, it is the
@@ -56,17 +57,42 @@ func outboundAddr(ctx context.Context, join []string, route func(context.Context
 			return local
 		}
 	}
-	addrs, err := net.InterfaceAddrs()
-	if err != nil {
-		return netip.AddrFrom4([4]byte{127, 0, 0, 1})
-	}
-	for _, a := range addrs {
-		p, err := netip.ParsePrefix(a.String())
-		if err == nil && p.Addr().IsGlobalUnicast() {
-			return p.Addr().Unmap()
+	for _, addr := range interfaceAddrs() {
+		if addr.IsGlobalUnicast() {
+			return addr
 		}
 	}
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
+}
+
+// interfaceAddrs returns this host's addresses, or nil if they cannot be read.
+func interfaceAddrs() (addrs []netip.Addr) {
+	all, _ := net.InterfaceAddrs()
+	for _, a := range all {
+		if p, err := netip.ParsePrefix(a.String()); err == nil {
+			addrs = append(addrs, p.Addr().Unmap())
+		}
+	}
+	return addrs
+}
+
+// FindAddr returns the address that a running node should advertise. That is the one with which it started for as
+// long as its host has it, and otherwise the one from which the host reaches its peers, each of the form host:port.
+// It returns false if there is no route to any of them.
+func FindAddr(ctx context.Context, initial netip.Addr, peers []string) (netip.Addr, bool) {
+	return findAddr(ctx, initial, interfaceAddrs(), peers, localAddrFor)
+}
+
+func findAddr(ctx context.Context, initial netip.Addr, own []netip.Addr, peers []string, route func(context.Context, string) (netip.Addr, error)) (netip.Addr, bool) {
+	if initial.IsLoopback() || slices.Contains(own, initial) {
+		return initial, true
+	}
+	for _, peer := range peers {
+		if local, err := route(ctx, peer); err == nil && !local.IsLoopback() {
+			return local, true
+		}
+	}
+	return netip.Addr{}, false
 }
 
 // localAddrFor returns the local address that routes to name.

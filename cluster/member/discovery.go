@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"warren/cluster/await"
 	"warren/cluster/port"
 )
 
@@ -56,7 +56,7 @@ type joinFailure struct {
 func NewDiscovery(names []string, recognize func(ctx context.Context, addr string) string, a *Addresses, g *Gossip, formed <-chan struct{}, log *slog.Logger) *Discovery {
 	return &Discovery{
 		joinList: names, recognize: recognize, addresses: a, gossip: g, log: log, formed: formed,
-		FirstRoundDone: make(chan struct{}), failures: map[string]joinFailure{}, ownAddrs: map[string]bool{g.transport.advertise.String(): true},
+		FirstRoundDone: make(chan struct{}), failures: map[string]joinFailure{}, ownAddrs: map[string]bool{g.run.Load().ip.String(): true},
 		recognized: map[string]bool{},
 	}
 }
@@ -163,7 +163,7 @@ func (d *Discovery) tryAddr(ctx context.Context, name, addr string) error {
 			// must not be added to gossip.
 			return fmt.Errorf("the node at %s is not in a cluster yet", addr)
 		}
-		_, err = d.gossip.list.Join([]string{addr})
+		_, err = d.gossip.run.Load().list.Join([]string{addr})
 		return err
 	case errors.Is(err, port.ErrSelf) && clusterPort.IsCopy(w):
 		return &foreignPeer{name: name, isCopy: true}
@@ -198,14 +198,15 @@ func (d *Discovery) isLocalAddr(addr string) bool {
 	if err != nil || portOf(addr) != portOf(d.gossip.transport.port.Addr().String()) {
 		return false
 	}
-	if a.Addr().IsLoopback() {
-		return true
-	}
-	interfaceAddrs, err := net.InterfaceAddrs()
-	return err == nil && slices.ContainsFunc(interfaceAddrs, func(own net.Addr) bool {
-		p, err := netip.ParsePrefix(own.String())
-		return err == nil && p.Addr().Unmap() == a.Addr()
-	})
+	return a.Addr().IsLoopback() || slices.Contains(interfaceAddrs(), a.Addr())
+}
+
+// Restart searches again at once, after this node's address has changed. Another node may now have the former one.
+func (d *Discovery) Restart() {
+	d.mu.Lock()
+	clear(d.ownAddrs)
+	d.mu.Unlock()
+	await.Wake(d.addresses.newAddress)
 }
 
 func (d *Discovery) recordResult(name string, err error) {

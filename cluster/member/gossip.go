@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	stdlog "log"
 	"log/slog"
 	"maps"
 	"net"
@@ -14,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -107,14 +107,15 @@ func readMeta(n *memberlist.Node) (Member, error) {
 type Gossip struct {
 	id        *identity.Identity
 	log       *slog.Logger
-	self      Member // the fields that never change
-	list      *memberlist.Memberlist
+	self      Member // the fields that never change, and the first Addr
+	run       atomic.Pointer[gossipRun]
 	transport *gossipTransport
 
 	// announceSem is a semaphore that serializes UpdateNode, which is not safe for concurrent use and waits
 	// for a timer. It is not a mutex, because a goroutine that waits for a mutex stops the virtual clock of a
 	// simulation.
 	announceSem chan struct{}
+	stopped     bool // guarded by announceSem, which also orders Move and Stop
 
 	mu      sync.Mutex
 	members map[string]Member // without self
@@ -124,35 +125,17 @@ type Gossip struct {
 // StartGossip starts memberlist on p for node self, which other nodes reach at advertise. Encryption is done
 // by the transport, not by memberlist.
 func StartGossip(id *identity.Identity, self Member, p *port.Port, advertise netip.AddrPort, log *slog.Logger) (*Gossip, error) {
-	transport := newGossipTransport(p, advertise)
+	transport := newGossipTransport(p)
 	p.Accept[port.RoleGossip] = transport.acceptStream
 	transport.work.Go(transport.receive)
 	g := &Gossip{
 		id: id, log: log, self: self, transport: transport, announceSem: make(chan struct{}, 1),
 		members: map[string]Member{}, changed: make(chan struct{}),
 	}
-	c := memberlist.DefaultLANConfig()
-	c.Name = self.ID
-	c.Transport = transport
-	c.BindPort, c.AdvertisePort = int(transport.advertise.Port()), int(transport.advertise.Port())
-	c.UDPBufferSize -= sealedOverhead
-	c.EnableCompression = false
-	// Readmit a node that returns at another address.
-	c.DeadNodeReclaimTime = 10 * time.Second
-	c.TCPTimeout = 3 * time.Second
-	c.PushPullInterval = 15 * time.Second
-	c.GossipInterval = 250 * time.Millisecond
-	c.DNSConfigPath = "" // names are resolved before they get here
-	c.Logger = stdlog.New(gossipLog{log}, "", 0)
-	c.Delegate, c.Events, c.Alive = g, g, g
-	list, err := memberlist.Create(c)
-	if err != nil {
-		transport.Shutdown()
-		return nil, fmt.Errorf("start gossip: %w", err)
+	if err := g.startRun(self.Addr, advertise); err != nil {
+		transport.close()
+		return nil, err
 	}
-	g.mu.Lock()
-	g.list = list
-	g.mu.Unlock()
 	return g, nil
 }
 
@@ -170,22 +153,24 @@ func (g *Gossip) announceSoon() { _ = g.updateNode(time.Nanosecond) } // 0 would
 func (g *Gossip) updateNode(wait time.Duration) error {
 	g.announceSem <- struct{}{}
 	defer func() { <-g.announceSem }()
-	return g.list.UpdateNode(wait)
+	return g.run.Load().list.UpdateNode(wait)
 }
 
 // Stop announces that this node is leaving, and shuts memberlist down.
 func (g *Gossip) Stop() {
-	if err := g.list.Leave(leaveTimeout); err != nil {
-		g.log.Debug("leave gossip", "err", err)
-	}
-	if err := g.list.Shutdown(); err != nil {
-		g.log.Debug("stop gossip", "err", err)
-	}
+	g.announceSem <- struct{}{}
+	defer func() { <-g.announceSem }()
+	g.stopped = true
+	g.run.Load().stop()
+	g.transport.close()
 }
 
-func (g *Gossip) localMember() Member {
+func (g *Gossip) localMember() Member { return g.localMemberAt(g.run.Load().addr) }
+
+func (g *Gossip) localMemberAt(addr string) Member {
 	f := g.id.Get()
 	m := g.self
+	m.Addr = addr
 	m.Alive, m.ClusterID, m.Incarnation, m.Prepared = true, f.ClusterID, f.Incarnation, f.Prepared != nil
 	return m
 }
@@ -210,27 +195,7 @@ func (g *Gossip) Member(id string) (Member, bool) {
 	return m, ok
 }
 
-func (g *Gossip) updateMember(n *memberlist.Node, alive bool) {
-	m, err := readMeta(n)
-	if err != nil || m.ID == g.self.ID {
-		return
-	}
-	m.Alive = alive
-	g.mu.Lock()
-	g.members[m.ID] = m
-	close(g.changed)
-	g.changed = make(chan struct{})
-	g.mu.Unlock()
-}
-
 // memberlist holds its lock during these callbacks, so they must not block.
-
-func (g *Gossip) NotifyJoin(n *memberlist.Node) { g.updateMember(n, true) }
-
-func (g *Gossip) NotifyUpdate(n *memberlist.Node) { g.updateMember(n, true) }
-
-// NotifyLeave implements memberlist.EventDelegate. The node has died or left.
-func (g *Gossip) NotifyLeave(n *memberlist.Node) { g.updateMember(n, false) }
 
 // NotifyAlive implements memberlist.AliveDelegate. It rejects nodes of other clusters, and nodes that a
 // recovery of this cluster has excluded.
@@ -252,19 +217,6 @@ func (g *Gossip) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-func (g *Gossip) NodeMeta(int) []byte { return appendMeta(nil, g.localMember()) }
-
-// NotifyMsg implements memberlist.Delegate. User messages are not used.
-func (g *Gossip) NotifyMsg([]byte) {}
-
-// GetBroadcasts implements memberlist.Delegate. Broadcasts are not used.
-func (g *Gossip) GetBroadcasts(int, int) [][]byte { return nil }
-
-// LocalState implements memberlist.Delegate. All state is in the node metadata.
-func (g *Gossip) LocalState(bool) []byte { return nil }
-
-func (g *Gossip) MergeRemoteState([]byte, bool) {}
-
 // gossipLog forwards memberlist's log to slog at a low level. Most of its warnings are about absent nodes,
 // which other components report better.
 type gossipLog struct{ log *slog.Logger }
@@ -279,5 +231,3 @@ func (w gossipLog) Write(line []byte) (int, error) {
 	w.log.Log(context.Background(), level, "gossip", "line", string(bytes.TrimSpace(line)))
 	return len(line), nil
 }
-
-var _ memberlist.NodeAwareTransport = (*gossipTransport)(nil)

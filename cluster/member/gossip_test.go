@@ -40,7 +40,8 @@ func TestConcurrentAnnounce(t *testing.T) {
 	list, err := memberlist.Create(c)
 	clustertest.Must(t, err)
 	defer list.Shutdown()
-	g := &Gossip{list: list, log: clustertest.Log(t), announceSem: make(chan struct{}, 1)}
+	g := &Gossip{log: clustertest.Log(t), announceSem: make(chan struct{}, 1)}
+	g.run.Store(&gossipRun{list: list})
 	var wg sync.WaitGroup
 	for range 4 {
 		wg.Go(func() {

@@ -21,7 +21,6 @@ import (
 type gossipTransport struct {
 	port      *port.Port
 	packets   net.PacketConn
-	advertise netip.AddrPort
 	inPackets chan *memberlist.Packet
 	inStreams chan net.Conn
 	closed    chan struct{}
@@ -29,11 +28,9 @@ type gossipTransport struct {
 	work      sync.WaitGroup
 }
 
-var _ memberlist.NodeAwareTransport = (*gossipTransport)(nil)
-
-func newGossipTransport(m *port.Port, advertise netip.AddrPort) *gossipTransport {
+func newGossipTransport(m *port.Port) *gossipTransport {
 	return &gossipTransport{
-		port: m, packets: m.Packets, advertise: advertise,
+		port: m, packets: m.Packets,
 		inPackets: make(chan *memberlist.Packet), inStreams: make(chan net.Conn),
 		closed: make(chan struct{}),
 	}
@@ -96,10 +93,6 @@ func (w *gossipTransport) acceptStream(ctx context.Context, c net.Conn, _ port.H
 	}
 }
 
-func (w *gossipTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
-	return w.advertise.Addr().Unmap().AsSlice(), int(w.advertise.Port()), nil
-}
-
 func (w *gossipTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return w.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
@@ -138,11 +131,10 @@ func (w *gossipTransport) DialAddressTimeout(a memberlist.Address, timeout time.
 
 func (w *gossipTransport) StreamCh() <-chan net.Conn { return w.inStreams }
 
-func (w *gossipTransport) Shutdown() error {
+func (w *gossipTransport) close() {
 	w.once.Do(func() {
 		close(w.closed)
 		w.packets.Close()
 	})
 	w.work.Wait()
-	return nil
 }
