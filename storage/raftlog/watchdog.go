@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"errors"
+	"runtime"
 	"sync"
 	"time"
 )
@@ -12,23 +13,30 @@ var ErrHung = errors.New("the disk has not responded")
 // watchdogSteps is the number of ticks after which a disk is considered hung.
 const watchdogSteps = 10
 
+// A tick that waits for a CPU for 1/starvedDivisor of a step shows that the process is starved. The write's system call
+// may then have returned long ago, while its goroutine still waits for its turn. Only one in starvedTicksPerStep such
+// ticks counts, so that a disk that hangs under a permanent overload is still found.
+const starvedDivisor, starvedTicksPerStep = 10, 20
+
 // watchdog monitors one write at a time. It counts ticks instead of elapsed time, so that a frozen process
 // (SIGSTOP, a paused VM) does not mistake the pause for a hung disk.
 type watchdog struct {
 	step           time.Duration
 	slowSteps      int
 	onSlow, onHung func()
+	yield          func() // waits for a turn behind the goroutines that are ready to run
 
-	mu         sync.Mutex
-	timer      *time.Timer // nil between writes
-	ticks      int
-	generation int // identifies the monitored write
+	mu           sync.Mutex
+	timer        *time.Timer // nil between writes
+	ticks        int
+	starvedTicks int
+	generation   int // identifies the monitored write
 }
 
 // newWatchdog returns a watchdog that calls onSlow once a write has taken slowAfter, and onHung at hungAfter.
 func newWatchdog(slowAfter, hungAfter time.Duration, onSlow, onHung func()) *watchdog {
 	step := max(hungAfter/watchdogSteps, time.Millisecond)
-	return &watchdog{step: step, slowSteps: max(1, int(slowAfter/step)), onSlow: onSlow, onHung: onHung}
+	return &watchdog{step: step, slowSteps: max(1, int(slowAfter/step)), onSlow: onSlow, onHung: onHung, yield: runtime.Gosched}
 }
 
 // begin starts monitoring a write.
@@ -36,12 +44,16 @@ func (w *watchdog) begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.generation++
-	w.ticks = 0
+	w.ticks, w.starvedTicks = 0, 0
 	if w.timer != nil {
 		w.timer.Stop()
 	}
-	generation := w.generation
-	w.timer = time.AfterFunc(w.step, func() { w.tick(generation) })
+	w.scheduleTickLocked()
+}
+
+func (w *watchdog) scheduleTickLocked() {
+	generation, due := w.generation, time.Now().Add(w.step)
+	w.timer = time.AfterFunc(w.step, func() { w.tick(generation, due) })
 }
 
 // end stops monitoring the write.
@@ -54,20 +66,31 @@ func (w *watchdog) end() {
 	}
 }
 
-func (w *watchdog) tick(generation int) {
-	w.mu.Lock()
-	if w.generation != generation {
-		w.mu.Unlock()
-		return
-	}
-	w.ticks++
-	ticks := w.ticks
-	w.timer = time.AfterFunc(w.step, func() { w.tick(generation) })
-	w.mu.Unlock()
-	switch ticks {
+func (w *watchdog) tick(generation int, due time.Time) {
+	w.yield() // a timer's goroutine runs ahead of the others
+	starved := time.Since(due) > w.step/starvedDivisor
+	switch w.countTick(generation, starved) {
 	case w.slowSteps:
 		w.onSlow()
 	case watchdogSteps:
 		w.onHung()
 	}
+}
+
+// countTick returns the number of a write's tick, or 0 if the tick does not count.
+func (w *watchdog) countTick(generation int, starved bool) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.generation != generation {
+		return 0
+	}
+	w.scheduleTickLocked()
+	if starved {
+		w.starvedTicks++
+		if w.starvedTicks%starvedTicksPerStep != 0 {
+			return 0
+		}
+	}
+	w.ticks++
+	return w.ticks
 }

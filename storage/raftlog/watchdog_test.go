@@ -141,3 +141,17 @@ func TestFailedSyncIsFatal(t *testing.T) {
 		t.Error("Close succeeded after a failed sync")
 	}
 }
+
+func TestStarvedProcessDoesNotBlameItsDisk(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		hung, start := make(chan struct{}), time.Now()
+		w := newWatchdog(time.Second, 5*time.Second, func() {}, func() { close(hung) })
+		w.yield = func() { time.Sleep(200 * time.Millisecond) }
+		w.begin()
+		defer w.end()
+		<-hung
+		if waited := time.Since(start); waited < time.Minute {
+			t.Errorf("the disk was declared hung after %v", waited)
+		}
+	})
+}
