@@ -49,9 +49,13 @@ func (a *appliedEntry) resultsOf(ops []meta.Op) (results []meta.Result, err erro
 // Identical operations of another client may be mistaken for these. That is safe because they were not
 // acknowledged when this call began: the two are concurrent, and the second would change nothing.
 func (m *Replica) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
-	defer cancel()
-	results, err := m.Unlogged.Propose(ctx, ops, func() ([]meta.Result, error) { return m.proposeOnce(ctx, m.withAttribution(ctx, ops)) })
+	var results []meta.Result
+	err := m.admission.run(ctx, func() (err error) {
+		ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
+		defer cancel()
+		results, err = m.Unlogged.Propose(ctx, ops, func() ([]meta.Result, error) { return m.proposeOnce(ctx, m.withAttribution(ctx, ops)) })
+		return m.peers.ClientError(ctx, mq.MetadataGroup, err)
+	})
 	return results[:min(len(results), len(ops))], m.peers.ClientError(ctx, mq.MetadataGroup, err)
 }
 

@@ -40,6 +40,7 @@ type Replica struct {
 	view          atomic.Pointer[meta.View]
 	loggedView    atomic.Pointer[meta.View] // view without the unlogged changes
 	lastApplied   atomic.Pointer[appliedEntry]
+	admission     *admission
 	notifiedIndex atomic.Uint64 // onChange has been called for all changes up to this index
 	visibleIndex  atomic.Uint64 // every live node is known to have applied this index
 
@@ -93,6 +94,7 @@ func New(peers *peer.Peers, o Options) *Replica {
 	m.view.Store(m.state.View())
 	m.loggedView.Store(m.state.View())
 	m.Unlogged = unlogged.New(peers, unlogged.Host{Watch: m.Watch, Publish: m.setView, Commit: m.commit, EditsWanted: m.editsWanted})
+	m.admission = newAdmission()
 	m.lastApplied.Store(&appliedEntry{})
 	return m
 }

@@ -174,13 +174,14 @@ func OpsFinder(ops []Op) func(entry []byte) int {
 		if len(want) == 0 || !bytes.Contains(entry, want) {
 			return -1
 		}
-		_, _, entryOps, _ := parseEntry(entry)
-		rest := AppendOps(nil, entryOps...)
-		for i, op := range entryOps {
-			if bytes.HasPrefix(rest, want) {
+		// Every proposer of a batch may search it, so the operations are skipped and not decoded.
+		d := fields.Read(entry)
+		_, _, _, _ = d.Byte(), d.Byte(), d.Uint(), d.Int() // the header; see parseEntry
+		for i := 0; d.More(); i++ {
+			if bytes.HasPrefix(d.Rest(), want) {
 				return i
 			}
-			rest = rest[len(AppendOps(nil, op)):]
+			_, _ = d.Byte(), d.Bytes()
 		}
 		return -1
 	}
