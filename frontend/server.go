@@ -84,6 +84,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, p Protocol) error {
 			nc.Close()
 		case err == nil:
 			delay = 0
+			s.config.Load().Budget.Backstop().AwaitEntry(ctx) // further clients wait in the kernel's queue
 			conns.Add(1)
 			go s.startConn(ctx, nc, p, conns.Done)
 		case ctx.Err() != nil:
@@ -159,6 +160,7 @@ func (s *Server) admit(ctx context.Context, nc net.Conn, p Protocol) (*Conn, net
 		return nil, address
 	}
 	s.counters.connectionsOpened.Add(1)
+	s.limitBuffers(nc, config)
 	return newConn(ctx, s, config, nc, p.Name(), deadline), address
 }
 

@@ -302,6 +302,15 @@ func collectBudget(out chan<- prometheus.Metric, accounts []api.BudgetAccount) {
 	}
 }
 
+func collectBackstop(out chan<- prometheus.Metric, f *api.NodeInfo) {
+	engaged := 0.0
+	if f.Backstop {
+		engaged = 1
+	}
+	out <- newConstMetric("warren_memory_backstop_engaged", "1 while memory is nearly exhausted, so that new connections, large listings and large prefetches pause", gauge, engaged, nil)
+	out <- newConstMetric("warren_memory_sockets_bytes", "Memory that the kernel holds for the sockets of clients, on Linux", gauge, float64(f.SocketMemory), nil)
+}
+
 func collectFitness(out chan<- prometheus.Metric, unfit *api.Unfit) {
 	for _, reason := range []api.UnfitReason{api.UnfitDiskAlarm, api.UnfitSlowDisk, api.UnfitStalls} {
 		value := 0.0
@@ -377,6 +386,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	}
 	collectProcess(out, &f)
 	collectBudget(out, f.Budget)
+	collectBackstop(out, &f)
 	collectFitness(out, f.Unfit)
 	collectDeadLetters(out, &s)
 	if c.endpoint == aggregatedEndpoint {

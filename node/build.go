@@ -130,6 +130,7 @@ func (p *preparedNode) build() (*Node, error) {
 	n.raftMembers = groups.NewMembers(n.leaders)
 	n.logins.Attach(n.broker)
 	n.clients = frontend.New(clientBroker{n.broker, n.logins.Guard}, n.frontendConfig(&cfg), n.slog)
+	n.alarm.SocketBytes = n.clients.SocketBytes
 	c.Handle(frameHandler{n.broker})
 	c.OnJoin(n.admitNode)
 	c.OnCall(peers.Applied, n.groups.OnApplied)

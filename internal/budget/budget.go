@@ -17,19 +17,22 @@ import (
 // Holder identifies a component that keeps message bytes in memory.
 type Holder uint8
 
-// The holders, in the order of a message's path.
+// The holders. Those up to Links are in the order of a message's path, and divide the budget among them. The later
+// ones are sized like them, but take the memory that the budget leaves for connections and indexes.
 const (
-	Publishes    Holder = iota // messages that are being read from clients
-	Transactions               // messages of uncommitted transactions
-	Outboxes                   // batches that wait for their commit
-	RaftLog                    // entries that are cached or wait to be applied, and incomplete large messages
-	Bodies                     // the page cache of durable queues
-	MemoryQueues               // transient and exclusive queues
-	Handovers                  // dead letters, delayed and moved messages in transit
-	StreamReads                // chunks that readers of streams have loaded
-	MessageKeys                // the look-ahead of queues that are ordered by key
-	Deliveries                 // messages that wait for a client's socket
-	Links                      // messages in shovels, federation links and migrations
+	Publishes      Holder = iota // messages that are being read from clients
+	Transactions                 // messages of uncommitted transactions
+	Outboxes                     // batches that wait for their commit
+	RaftLog                      // entries that are cached or wait to be applied, and incomplete large messages
+	Bodies                       // the page cache of durable queues
+	MemoryQueues                 // transient and exclusive queues
+	Handovers                    // dead letters, delayed and moved messages in transit
+	StreamReads                  // chunks that readers of streams have loaded
+	MessageKeys                  // the look-ahead of queues that are ordered by key
+	Deliveries                   // messages that wait for a client's socket
+	Links                        // messages in shovels, federation links and migrations
+	Backlogs                     // input that was read behind a request or a publish that waits
+	Unacknowledged               // the records of messages that consumers hold
 	holderCount
 )
 
@@ -39,17 +42,19 @@ var holders = [holderCount]struct {
 	name    string
 	percent int64
 }{
-	Publishes:    {"publishes", 10},
-	Transactions: {"transactions", 10},
-	Outboxes:     {"outboxes", 10},
-	Bodies:       {"bodies", 28},
-	RaftLog:      {"raft_log", 7},
-	MemoryQueues: {"memory_queues", 0},
-	Handovers:    {"handovers", 5},
-	StreamReads:  {"stream_reads", 5},
-	MessageKeys:  {"message_keys", 2},
-	Deliveries:   {"deliveries", 15},
-	Links:        {"links", 8},
+	Publishes:      {"publishes", 10},
+	Transactions:   {"transactions", 10},
+	Outboxes:       {"outboxes", 10},
+	Bodies:         {"bodies", 28},
+	RaftLog:        {"raft_log", 7},
+	MemoryQueues:   {"memory_queues", 0},
+	Handovers:      {"handovers", 5},
+	StreamReads:    {"stream_reads", 5},
+	MessageKeys:    {"message_keys", 2},
+	Deliveries:     {"deliveries", 15},
+	Links:          {"links", 8},
+	Backlogs:       {"backlogs", 8},
+	Unacknowledged: {"unacknowledged", 40},
 }
 
 func (h Holder) String() string { return holders[h].name }
@@ -66,6 +71,7 @@ const (
 type Budget struct {
 	accounts    [holderCount]Account
 	fixedLimits [holderCount]int64 // see Override
+	backstop    Backstop
 }
 
 // New returns a budget for a memory high watermark in bytes.
@@ -111,6 +117,14 @@ func (b *Budget) Account(h Holder) *Account {
 		return nil
 	}
 	return &b.accounts[h]
+}
+
+// Backstop returns the backstop behind the accounts.
+func (b *Budget) Backstop() *Backstop {
+	if b == nil {
+		return nil
+	}
+	return &b.backstop
 }
 
 // Usage is the state of one account.

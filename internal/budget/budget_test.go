@@ -13,7 +13,7 @@ import (
 
 func TestSharesSumTo100Percent(t *testing.T) {
 	var sum int64
-	for _, h := range holders {
+	for _, h := range holders[:Links+1] {
 		sum += h.percent
 	}
 	if sum != 100 {

@@ -184,12 +184,8 @@ func (c *conn) opError(op string, waitErr error, errno syscall.Errno) error {
 }
 
 func acknowledged(t *net.TCPConn) (bytes uint64) {
-	raw, err := t.SyscallConn()
-	if err != nil {
-		return 0
-	}
-	_ = raw.Control(func(fd uintptr) { // fails only on a closed socket
-		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+	withDescriptor(t, func(fd int) {
+		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			bytes = info.Bytes_acked
 		}
 	})

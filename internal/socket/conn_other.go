@@ -20,3 +20,11 @@ func (c conn) WriteAll(bufs net.Buffers) error {
 func (conn) WriteNow(bufs net.Buffers) net.Buffers { return bufs }
 
 func acknowledged(*net.TCPConn) uint64 { return 0 }
+
+func kernelBytes(*net.TCPConn) uint64 { return 0 }
+
+// LimitUnsent does nothing on this platform.
+func LimitUnsent(*net.TCPConn, int) {}
+
+// LimitReceived does nothing on this platform.
+func LimitReceived(*net.TCPConn, int) {}

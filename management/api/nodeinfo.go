@@ -25,6 +25,9 @@ type NodeInfo struct {
 	DiskLimit   uint64 `json:"disk_limit"` // publishers are blocked below this
 	DiskAlarm   bool   `json:"disk_alarm"`
 
+	SocketMemory uint64 `json:"socket_memory,omitempty"` // the kernel's bytes for client sockets; not part of Memory
+	Backstop     bool   `json:"backstop,omitempty"`      // the sum of both is near the total, so new work pauses
+
 	Unfit *Unfit `json:"unfit,omitempty"` // nil if the node is fit to lead
 
 	Runtime Runtime `json:"runtime"`

@@ -61,7 +61,7 @@ func summarise(details []Finding) (findings []Finding) {
 		}
 	}
 	add(textRedundancyReduced, NodeDown, ReplicaDamaged, ReplicaRebuilding, ReplicaLagging, TooFewVoters, TooFewNodes)
-	add(textWorkStalled, NodeUnresponsive, NoLeader, GroupStalled, ChangeStalled, OutboxStalled, BudgetStalled)
+	add(textWorkStalled, NodeUnresponsive, NoLeader, GroupStalled, ChangeStalled, OutboxStalled, BudgetStalled, MemoryExhausted)
 	return findings
 }
 
@@ -229,6 +229,10 @@ func (s *State) runningNodeFindings(m *api.Member) (findings []Finding) {
 			findings = append(findings, nodeFinding(m, NodeUnresponsive, Warning, textUnresponsive, Values{}).withAdvice(adviceUnresponsive, ""))
 		}
 		return findings
+	}
+	if n.Backstop {
+		v := Values{"used_bytes": n.Memory, "socket_bytes": n.SocketMemory}
+		findings = append(findings, nodeFinding(m, MemoryExhausted, Critical, textMemoryExhausted, v).withAdvice(adviceMemoryExhausted, ctlCommand("status")+" --memory"))
 	}
 	findings = append(findings, fitnessFindings(m, n.Unfit)...)
 	findings = append(findings, s.replicaFindings(m, n)...)

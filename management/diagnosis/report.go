@@ -40,6 +40,7 @@ const (
 	NodeUnresponsive  Kind = "node_unresponsive"
 	NodeUnfit         Kind = "node_unfit"
 	MemoryAlarm       Kind = "memory_alarm"
+	MemoryExhausted   Kind = "memory_exhausted"
 	DiskAlarm         Kind = "disk_alarm"
 	NoLeader          Kind = "no_leader"
 	ReplicaDamaged    Kind = "replica_damaged"

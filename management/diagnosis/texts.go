@@ -35,6 +35,8 @@ const (
 	textMemoryAlarm         = "{node} has a memory alarm. Publishers are blocked."
 	textMemoryAlarmUse      = "{node} has a memory alarm: it uses {used_bytes} of {limit_bytes}. Publishers are blocked."
 	adviceMemoryAlarm       = "Consume the backlog, or give the node more memory. On that node, this command shows its memory use:"
+	textMemoryExhausted     = "{node} is nearly out of memory: it uses {used_bytes}, and its sockets {socket_bytes}. New connections wait."
+	adviceMemoryExhausted   = "Spread busy or stalled connections over more nodes, delete unused queues, or give the node more memory. On that node, this command shows its memory use:"
 	textBudgetStalled       = "On {node}, the memory for {holder} has been full for {stalled_ms} without progress: {used_bytes} of {limit_bytes}."
 	adviceBudgetStalled     = "Work that needs this memory waits. Look for clients that do not read or commit, and for unavailable queues. On that node, this command shows all holders:"
 	textDiskAlarm           = "{node} has a disk alarm. Publishers are blocked."

@@ -27,6 +27,7 @@ func withFakeProcess(t *testing.T, f func(t *testing.T, p *fakeProcess)) {
 		p := &fakeProcess{}
 		free := func() { p.collections.Add(1); p.garbage.Store(0) }
 		p.Monitor = New(&settings.Config{DataDir: dir, MemoryHighWatermarkBytes: 100 << 20, BallastBytes: 1, FreeMemory: free}, slog.New(slog.DiscardHandler))
+		p.totalMemory, p.TotalMemory = 4<<30, nil // the backstop measures once a second with that much to spare
 		p.queues = p.Budget.Account(budget.MemoryQueues)
 		p.MemoryUsed = func() (uint64, bool) { p.readings.Add(1); return uint64(p.queues.Used() + p.garbage.Load()), true }
 		p.DiskSpace = func(string) (uint64, uint64, bool) { return 1 << 40, 1 << 40, true }
@@ -59,7 +60,7 @@ func TestIdleMonitorMeasuresOnlyOnTicks(t *testing.T) {
 		withFakeProcess(t, func(t *testing.T, p *fakeProcess) {
 			p.queues.Add(mib << 20)
 			time.Sleep(time.Minute)
-			if readings, collections := p.readings.Load(), p.collections.Load(); readings > 130 || collections > 1 {
+			if readings, collections := p.readings.Load(), p.collections.Load(); readings > 190 || collections > 1 {
 				t.Errorf("with %d MiB: %d readings and %d collections in a minute", mib, readings, collections)
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"math"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren/cluster/await"
@@ -38,14 +39,15 @@ const (
 
 // Monitor raises an alarm while this node is low on memory or disk space.
 type Monitor struct {
-	dir         string // a directory on the monitored disk
-	slog        *slog.Logger
-	totalMemory uint64        // bytes of memory that this process may use; 0 if unknown
-	wake        chan struct{} // cap 1
+	dir  string // a directory on the monitored disk
+	slog *slog.Logger
+	wake chan struct{} // cap 1
 
-	gc collector // owned by Run
+	gc          collector     // owned by Run
+	socketBytes atomic.Uint64 // the last result of SocketBytes
 
 	mu              sync.Mutex
+	totalMemory     uint64  // bytes of memory that this process may use; 0 if unknown
 	memoryFraction  float64 // of totalMemory
 	memoryBytes     uint64  // overrides memoryFraction unless 0
 	diskFreeBytes   uint64  // 0 selects the default
@@ -64,6 +66,10 @@ type Monitor struct {
 	// Unwritten, if set before Run, returns the disk space that accepted messages will need once they are
 	// written.
 	Unwritten func() int64
+	// SocketBytes, if set before Run, returns the kernel's memory for the sockets of clients.
+	SocketBytes func() uint64
+	// TotalMemory, if set before Run, returns the memory that this process may use now, or 0 if that is unknown.
+	TotalMemory func() uint64
 }
 
 // alarmState records which alarms are raised. measurementFailed is true while an alarm stays raised only
@@ -75,7 +81,7 @@ func New(c *settings.Config, log *slog.Logger) *Monitor {
 	m := &Monitor{
 		dir: c.DataDir, slog: log, ballast: newBallast(c.DataDir, c.BodyMemory(), c.BallastBytes), totalMemory: c.TotalMemory(),
 		MemoryUsed: memory.Used, DiskSpace: diskFree, setSoftLimit: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(c.BudgetWatermark()),
-		gc: collector{freeMemory: c.FreeMemory},
+		gc: collector{freeMemory: c.FreeMemory}, TotalMemory: c.TotalMemory,
 	}
 	m.Configure(c)
 	return m
@@ -85,7 +91,9 @@ func New(c *settings.Config, log *slog.Logger) *Monitor {
 func (m *Monitor) Configure(c *settings.Config) {
 	disk := c.DiskFreeLimitBytes
 	if disk == 0 {
+		m.mu.Lock()
 		disk = uint64(c.DiskFreeLimitMemory * float64(m.totalMemory))
+		m.mu.Unlock()
 	}
 	m.setMinDiskFree(disk)
 	m.setMemoryLimit(c.MemoryHighWatermark, c.MemoryHighWatermarkBytes)
@@ -175,6 +183,11 @@ func (m *Monitor) setMemoryLimit(fraction float64, bytes uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.memoryFraction, m.memoryBytes = fraction, bytes
+	m.applyMemoryLimitLocked()
+}
+
+// applyMemoryLimitLocked sizes the budget and the garbage collector's soft limit.
+func (m *Monitor) applyMemoryLimitLocked() {
 	limit, known := m.memoryLimitLocked()
 	if known {
 		m.Budget.SetWatermark(limit)
@@ -206,6 +219,10 @@ func (m *Monitor) Limits() (memoryFraction float64, memoryBytes, diskFreeBytes u
 // Run checks memory and disk until ctx ends. It calls notify when the alarm is raised, changes its
 // cause, or is cleared; the reason is then empty.
 func (m *Monitor) Run(ctx context.Context, notify func(reason string)) {
+	var watchers sync.WaitGroup
+	defer watchers.Wait()
+	watchers.Go(func() { m.runBackstop(ctx) })
+	watchers.Go(func() { m.followTotalMemory(ctx) })
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	for queuesGrowing := false; ; {
@@ -268,4 +285,5 @@ func (m *Monitor) Describe(info *api.NodeInfo) {
 	free, size, _ := m.DiskSpace(m.dir)
 	info.DiskFree, info.DiskLimit = free, m.diskLimitLocked(size)
 	info.MemoryAlarm, info.DiskAlarm = m.memory, m.disk
+	info.SocketMemory, info.Backstop = m.socketBytes.Load(), m.Budget.Backstop().Engaged()
 }

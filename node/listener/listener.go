@@ -180,7 +180,9 @@ func (s *Set) open(p Endpoint, log *slog.Logger) error {
 		}
 	}
 	if p.Network == nil {
-		l.Listener, err = net.Listen("tcp", p.Address)
+		var config net.ListenConfig
+		config.SetMultipathTCP(false) // before Linux 6.9, such a socket cannot limit its unsent bytes
+		l.Listener, err = config.Listen(context.Background(), "tcp", p.Address)
 	} else {
 		l.Listener, err = p.Network.Listen(context.Background(), p.Address)
 	}

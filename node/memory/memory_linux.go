@@ -29,7 +29,7 @@ func minLimit(a, b uint64) uint64 {
 // is none. proc is the process's directory in /proc.
 func cgroupLimit(proc string) (smallest uint64) {
 	for _, dir := range cgroup.Dirs(proc, "memory") {
-		for _, file := range []string{"memory.max", "memory.limit_in_bytes"} { // versions 2 and 1
+		for _, file := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} { // the last is that of version 1
 			if b, err := os.ReadFile(path.Join(dir, file)); err == nil { // "max" parses as 0, which means no limit
 				limit, _ := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64)
 				smallest = minLimit(smallest, limit)

@@ -1,0 +1,84 @@
+package alarm
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"warren/cluster/await"
+)
+
+// The alarm blocks publishers, which is enough while messages take the memory. The backstop pauses other work too.
+// Unlike the alarm, it counts socket buffers, as a container does. They must not count for the alarm: a blocked
+// publisher's buffer stays full, and would keep the alarm raised for good.
+const (
+	// The backstop engages halfway between the watermark and the total memory, but not below this fraction of the total.
+	backstopFractionMin = 0.8
+	// growthBytesPerSecond is the fastest growth that the measurements keep up with. They are more frequent the less
+	// memory is left, down to measureIntervalMin.
+	growthBytesPerSecond = 512 << 20
+	measureIntervalMin   = 20 * time.Millisecond
+	// socketPauseFactor is the pause after measuring the sockets, as a multiple of the time that it took, up to
+	// socketPauseMax.
+	socketPauseFactor = 100
+	socketPauseMax    = 5 * time.Second
+	// totalCheckInterval is how often the limits of the cgroups are read.
+	totalCheckInterval = 5 * time.Second
+)
+
+// runBackstop engages and releases the backstop until ctx ends. It has its own goroutine, because Run waits for the
+// garbage collector and the disk.
+func (m *Monitor) runBackstop(ctx context.Context) {
+	var socketsDue time.Time
+	for interval := measureIntervalMin; m.Budget != nil && await.For(ctx, interval); {
+		if start := time.Now(); m.SocketBytes != nil && !start.Before(socketsDue) {
+			m.socketBytes.Store(m.SocketBytes())
+			socketsDue = start.Add(min(socketPauseFactor*time.Since(start), socketPauseMax))
+		}
+		secondsLeft := float64(m.checkBackstop()) / growthBytesPerSecond
+		interval = max(time.Duration(min(secondsLeft, 1)*float64(time.Second)), measureIntervalMin)
+	}
+}
+
+// checkBackstop measures the memory, and returns how many bytes are left until the backstop engages.
+func (m *Monitor) checkBackstop() (left uint64) {
+	m.mu.Lock()
+	used, measured := m.MemoryUsed()
+	watermark, _ := m.memoryLimitLocked()
+	total, alarmRaised := m.totalMemory, m.memory
+	m.mu.Unlock()
+	if !measured || total == 0 {
+		return math.MaxUint64
+	}
+	limit := max(watermark/2+total/2, uint64(backstopFractionMin*float64(total)))
+	if used > watermark && !alarmRaised {
+		m.Wake()
+	}
+
+	backstop, sockets := m.Budget.Backstop(), m.socketBytes.Load()
+	charged := used + sockets
+	switch {
+	case !backstop.Engaged() && charged > limit:
+		backstop.Engage()
+		m.slog.Warn("memory is nearly exhausted; new connections, large listings and large prefetches pause",
+			"used_mib", used>>20, "sockets_mib", sockets>>20, "total_mib", total>>20)
+	case backstop.Engaged() && float64(charged) <= clearFraction*float64(limit):
+		backstop.Release()
+		m.slog.Info("memory is available again; paused work continues")
+	}
+	return limit - min(charged, limit)
+}
+
+// followTotalMemory applies changes of the container's memory limit until ctx ends.
+func (m *Monitor) followTotalMemory(ctx context.Context) {
+	for m.TotalMemory != nil && await.For(ctx, totalCheckInterval) {
+		total := m.TotalMemory()
+		m.mu.Lock()
+		if total > 0 && total != m.totalMemory {
+			m.slog.Info("the memory limit has changed", "from_mib", m.totalMemory>>20, "to_mib", total>>20)
+			m.totalMemory = total
+			m.applyMemoryLimitLocked()
+		}
+		m.mu.Unlock()
+	}
+}

@@ -1,0 +1,81 @@
+package alarm
+
+import (
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"warren/internal/budget"
+	"warren/internal/simtime"
+)
+
+// container is a Monitor whose measurements, in MiB, the test sets.
+type container struct {
+	*Monitor
+	total, used, sockets atomic.Uint64
+}
+
+func startContainer(t *testing.T, watermark float64) *container {
+	c := &container{}
+	c.total.Store(1000)
+	c.Monitor = &Monitor{
+		slog:        slog.New(slog.DiscardHandler),
+		wake:        make(chan struct{}, 1),
+		totalMemory: 1000 << 20,
+		Budget:      budget.New(0),
+		MemoryUsed:  func() (uint64, bool) { return c.used.Load() << 20, true },
+		SocketBytes: func() uint64 { return c.sockets.Load() << 20 },
+		TotalMemory: func() uint64 { return c.total.Load() << 20 },
+		DiskSpace:   func(string) (uint64, uint64, bool) { return 0, 0, false },
+	}
+	c.setMemoryLimit(watermark, 0)
+	go c.Run(t.Context(), func(string) {})
+	return c
+}
+
+func (c *container) expect(t *testing.T, alarm, backstop bool) {
+	t.Helper()
+	time.Sleep(2 * totalCheckInterval)
+	raised, _ := c.Raised()
+	if engaged := c.Budget.Backstop().Engaged(); raised != alarm || engaged != backstop {
+		t.Errorf("alarm %v, backstop %v; want %v, %v", raised, engaged, alarm, backstop)
+	}
+}
+
+func TestSocketsEngageBackstopButRaiseNoAlarm(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		c := startContainer(t, 0.6)
+		c.used.Store(400)
+		c.sockets.Store(450)
+		c.expect(t, false, true)
+		c.sockets.Store(390)
+		c.expect(t, false, true)
+		c.sockets.Store(100)
+		c.expect(t, false, false)
+	})
+}
+
+func TestWatermarkOfZeroBlocksOnlyPublishers(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		c := startContainer(t, 0)
+		c.used.Store(700)
+		c.expect(t, true, false)
+	})
+}
+
+func TestLimitsFollowContainer(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		c := startContainer(t, 0.6)
+		bodies := c.Budget.Account(budget.Bodies)
+		before := bodies.Limit()
+		c.used.Store(450)
+		c.total.Store(500)
+		c.expect(t, true, true)
+		if bodies.Limit() > before/2 {
+			t.Errorf("the share of bodies went from %d to %d bytes", before, bodies.Limit())
+		}
+		c.total.Store(2000)
+		c.expect(t, false, false)
+	})
+}
