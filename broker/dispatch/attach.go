@@ -31,12 +31,25 @@ func (q *Queue) Attach(c Consumer) error {
 		q.nDetached -= h.nHeld
 	}
 	h.Consumer, h.linkMessages, h.linkBytes = c, q.linkMessages, LinkBytes
+	h.heldMax = q.heldMax
 	q.addToTotals(i)
 	q.updateRing(i)
 	q.electActive()
 	q.awaitAnswer(i)
 	q.noteActivity(i)
 	return nil
+}
+
+// LimitHeld lowers the prefetch of all present and later consumers to at most limit, until the next call.
+func (q *Queue) LimitHeld(limit int) {
+	if limit == q.heldMax {
+		return
+	}
+	q.heldMax = limit
+	for i := range q.holders {
+		q.holders[i].heldMax = limit
+		q.updateRing(int32(i))
+	}
 }
 
 // SetPrefetch changes a consumer's prefetch limit. Its held messages and link credit are unchanged. It does

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"warren/mq"
@@ -75,6 +76,7 @@ type holder struct {
 	previousLatest Latest // its latest delivery under earlier leaders; see Queue.RecordLatestDelivery
 	nHeld          int    // number of messages checked out to it
 	nUnsettled     int    // held messages that count against its prefetch
+	heldMax        int    // see Queue.LimitHeld
 	idleSinceMs    int64  // see Queue.ObserveHolders
 	linkMessages   int    // link credit
 	linkBytes      int
@@ -95,16 +97,22 @@ func (h *holder) hasCredit() bool {
 
 // acceptsMore reports whether the consumer's prefetch and grant allow another delivery.
 func (h *holder) acceptsMore() bool {
-	return h.Prefetch != mq.NoCredit && (h.Prefetch == 0 || h.NoAck || h.nUnsettled < int(h.Prefetch)) && h.grantLeft() > 0
+	return h.Prefetch != mq.NoCredit && h.prefetchLeft() > 0 && h.grantLeft() > 0
+}
+
+// prefetchLeft returns how many more unsettled messages h may hold.
+func (h *holder) prefetchLeft() int {
+	if h.NoAck {
+		return math.MaxInt
+	}
+	if h.Prefetch == 0 {
+		return h.heldMax - h.nUnsettled
+	}
+	return min(int(h.Prefetch), h.heldMax) - h.nUnsettled
 }
 
 // credit returns how many messages h can take at once.
-func (h *holder) credit() int {
-	if h.Prefetch == 0 || h.NoAck {
-		return min(h.linkMessages, h.grantLeft())
-	}
-	return min(h.linkMessages, h.grantLeft(), int(h.Prefetch)-h.nUnsettled)
-}
+func (h *holder) credit() int { return min(h.linkMessages, h.grantLeft(), h.prefetchLeft()) }
 
 // maxHeld returns how many deliveries h may hold, for WantReserve.
 func (h *holder) maxHeld() uint64 {

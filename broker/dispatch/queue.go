@@ -27,6 +27,7 @@ type Queue struct {
 	OnHold func(seq mq.Seq, held bool)
 
 	linkMessages int    // a consumer's initial link credit
+	heldMax      int    // see LimitHeld
 	reserveMax   uint64 // upper bound on how far WantReserve is ahead
 
 	singleActive       bool
@@ -68,7 +69,7 @@ type Queue struct {
 
 // New returns a new leader's Queue for messages without priorities.
 func New(singleActive bool) *Queue {
-	return &Queue{singleActive: singleActive, cursor: 1, activeHolder: noHolder, exclusiveHolder: noHolder, byKey: map[Key]int32{}, linkMessages: LinkMessages, reserveMax: reserveMax}
+	return &Queue{singleActive: singleActive, cursor: 1, activeHolder: noHolder, exclusiveHolder: noHolder, byKey: map[Key]int32{}, linkMessages: LinkMessages, heldMax: math.MaxInt, reserveMax: reserveMax}
 }
 
 // Tune lowers the link credit and the reservation. It must be called before a consumer is attached.

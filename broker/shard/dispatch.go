@@ -153,6 +153,7 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 	dv.advanceHighWater(q, st, now)
 	dv.l.exits.commit(q)
 	q.refill()
+	dv.l.heldLimits.update(q, st)
 	switch {
 	case dv.l.policies.awaitsRules(q):
 	case q.bucket != nil && q.bucket.getWasLast:
@@ -167,6 +168,7 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 		q.length.arrivals = 0
 	}
 	q.dispatcher.Trim(st)
+	dv.l.heldLimits.charge(q, q.dispatcher.Unacked())
 	if q.keys != nil {
 		dv.l.keyOrders.charge(q, q.dispatcher.Window().Len())
 	}

@@ -84,13 +84,7 @@ func (ko *keyOrders) add(q *leaderQueue) {
 
 // charge sets the number of a queue's tracked messages in the budget.
 func (ko *keyOrders) charge(q *leaderQueue, messages int) {
-	account, bytes := ko.budget.Account(budget.MessageKeys), int64(messages)*keyorder.EntryBytes
-	if bytes > q.keys.chargedBytes {
-		account.Add(bytes - q.keys.chargedBytes)
-	} else if bytes < q.keys.chargedBytes {
-		account.Release(q.keys.chargedBytes - bytes)
-	}
-	q.keys.chargedBytes = bytes
+	ko.budget.Account(budget.MessageKeys).Adjust(&q.keys.chargedBytes, int64(messages)*keyorder.EntryBytes)
 }
 
 // isFull reports whether a queue may track no more messages. A queue takes at most half of the budget that

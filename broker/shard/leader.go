@@ -46,6 +46,7 @@ type leader struct {
 	pauses         *pauses
 	rates          *rates
 	keyOrders      *keyOrders
+	heldLimits     *heldLimits
 	timeouts       *timeouts
 	returns        *returns
 	retries        *retries
@@ -108,6 +109,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.pauses = addFeature(l, &pauses{})
 	l.rates = addFeature(l, &rates{})
 	l.keyOrders = addFeature(l, &keyOrders{queues: map[mq.QueueID]*leaderQueue{}})
+	l.heldLimits = addFeature(l, &heldLimits{})
 	l.timeouts = addFeature(l, &timeouts{})
 	l.returns = addFeature(l, &returns{})
 	l.retries = addFeature(l, &retries{})
@@ -157,6 +159,7 @@ type leaderQueue struct {
 	pause            queuePause        // pauses
 	bucket           *tokenBucket      // rates; nil without a rate limit
 	keys             *queueKeys        // keyOrders; nil unless the queue is ordered by key
+	held             queueHeld         // heldLimits
 	timeout          queueTimeout      // timeouts
 	pendingReturns   pendingReturns    // returns
 	retries          *delayedRetries   // retries; nil until a message is delayed

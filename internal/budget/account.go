@@ -144,6 +144,16 @@ func (a *Account) Release(bytes int64) {
 	}
 }
 
+// Adjust changes a holder's reservation from *reserved to bytes, with Add or Release, and updates *reserved.
+func (a *Account) Adjust(reserved *int64, bytes int64) {
+	if bytes > *reserved {
+		a.Add(bytes - *reserved)
+	} else {
+		a.Release(*reserved - bytes)
+	}
+	*reserved = bytes
+}
+
 // TryReserve reserves bytes unless the account is full.
 func (a *Account) TryReserve(bytes int64) bool {
 	return a == nil || a.waiterCount.Load() == 0 && a.addIfBelowLimit(bytes)

@@ -1,0 +1,68 @@
+package shard
+
+import (
+	"math"
+	"time"
+
+	"warren/fsm/queue"
+	"warren/internal/budget"
+)
+
+// An unacknowledged message has a record at its leader and at its consumer's node, even while its body is on disk. A
+// consumer without a prefetch would take a backlog of any depth, so the leader lowers all prefetches when the records
+// take too much memory. It does so in two steps, and the first leaves consumers with an ordinary prefetch alone:
+// one that acknowledges in batches would otherwise stop freeing memory.
+const (
+	heldRecordBytes = 128
+	// heldMaxUnderPressure is also the limit that RabbitMQ's quorum queues give a consumer without a prefetch.
+	heldMaxUnderPressure = 2000
+	heldMaxWhenFull      = 100
+	// heldChargeStep is the number of records that are charged at a time, so that most dispatches charge none.
+	heldChargeStep = 64
+	// heldLimitRetry is how often a limited queue checks whether other queues have freed memory.
+	heldLimitRetry = time.Second
+)
+
+// heldLimits keeps the records of unacknowledged messages within their account.
+type heldLimits struct{ featureBase }
+
+// queueHeld is a queue's state in heldLimits.
+type queueHeld struct {
+	chargedBytes int64
+	retryPending bool
+}
+
+func (hl *heldLimits) stop() { hl.l.eachQueue(hl.forget) }
+
+func (hl *heldLimits) forget(q *leaderQueue) { hl.charge(q, 0) }
+
+func (hl *heldLimits) charge(q *leaderQueue, messages int) {
+	bytes := int64(messages-messages%heldChargeStep) * heldRecordBytes
+	hl.budget.Account(budget.Unacknowledged).Adjust(&q.held.chargedBytes, bytes)
+}
+
+// update gives a queue's consumers the limit that the node's memory allows now.
+func (hl *heldLimits) update(q *leaderQueue, st *queue.Queue) {
+	hl.charge(q, q.dispatcher.Unacked())
+	limit := hl.currentLimit()
+	q.dispatcher.LimitHeld(limit)
+	if st.Count() <= uint64(limit) || q.dispatcher.Consumers() == 0 || q.held.retryPending {
+		return
+	}
+	q.held.retryPending = true
+	hl.l.after(heldLimitRetry, func() {
+		q.held.retryPending = false
+		hl.l.markDirtyByID(q.id)
+		hl.l.dispatch()
+	})
+}
+
+func (hl *heldLimits) currentLimit() int {
+	switch account := hl.budget.Account(budget.Unacknowledged); {
+	case account.Full():
+		return heldMaxWhenFull
+	case account.UnderPressure() || hl.budget.Backstop().Engaged():
+		return heldMaxUnderPressure
+	}
+	return math.MaxInt
+}
