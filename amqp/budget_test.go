@@ -1,9 +1,11 @@
 package amqp_test
 
 import (
+	"context"
 	"log/slog"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -205,4 +207,34 @@ func TestRejectedPublishWithoutConfirmsClosesConnection(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestChannelsOfConnectionShareOneBacklog(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
+		const channels, rounds, bodyBytes = 50, 60, 4000
+		f := newBudgetFixture(t)
+		f.broker.PostponePublishes = true
+		c := f.connect(channels)
+		unblocked := make(chan struct{})
+		f.broker.BeforeCall = func(context.Context, string) error {
+			<-unblocked
+			return nil
+		}
+		var sentBytes atomic.Int64
+		go func() {
+			for i := range channels * rounds {
+				c.Publish(uint16(1+i%channels), wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, strings.Repeat("m", bodyBytes))
+				sentBytes.Add(bodyBytes)
+			}
+		}()
+		synctest.Wait()
+		if limit := f.budget.Account(budget.Backlogs).Limit(); sentBytes.Load() > limit+1<<20 {
+			t.Errorf("the server has read %d bytes, with %d for backlogs", sentBytes.Load(), limit)
+		}
+		close(unblocked)
+		f.checkReservedBytes(budget.Backlogs, 0)
+		if got := f.broker.Ready("q"); got != channels*rounds {
+			t.Errorf("%d of %d messages arrived", got, channels*rounds)
+		}
+	})
 }

@@ -39,8 +39,9 @@ type conn struct {
 	frames   *wire.Reader
 	out      *writeQueue
 
-	asyncMethods sync.WaitGroup // goroutines started by runAsync
-	limiters     sync.WaitGroup // goroutines of channels with a channel-wide prefetch limit
+	asyncMethods   sync.WaitGroup // goroutines started by runAsync
+	backlogChanged chan struct{}  // cap 1; the backlog has shrunk, or a slot is no longer busy
+	limiters       sync.WaitGroup // goroutines of channels with a channel-wide prefetch limit
 
 	caps capabilities
 	// properties are the client properties from connection.start-ok.
@@ -76,6 +77,7 @@ type capabilities struct {
 func newConn(p *Protocol, base *frontend.Conn) *conn {
 	c := &conn{Conn: base, protocol: p, config: p.config().withDefaults(), slots: map[uint16]*slot{}, slotPruneThreshold: retainedSlotsMin}
 	c.out = &writeQueue{frontend.NewWriteQueue[item](base, &p.itemPool), base.OutputMemory()}
+	c.backlogChanged = make(chan struct{}, 1)
 	c.onPublishWait = func(reason string) {
 		c.flushPending()
 		c.MarkBlocked(reason)

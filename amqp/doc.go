@@ -8,7 +8,8 @@
 //
 // Each channel number has a slot, which one goroutine owns at a time. A method that may block on the
 // broker takes ownership from the reader and runs on its own goroutine (runAsync). The channel's later
-// frames wait in a bounded backlog, while the reader continues to serve other channels.
+// frames wait in a backlog, while the reader continues to serve other channels. One limit covers the backlogs
+// of all channels.
 //
 // Locks:
 //   - The writeQueue's lock guards the queued output, and the consumers and deliveries of all channels.

@@ -194,7 +194,12 @@ func (s *slot) flushIfReader() {
 // other channels.
 func (s *slot) publishAsync() error {
 	s.publishingWithoutConfirms.Store(s.ch.confirms == nil)
+	s.conn.awaitBacklogSpace(func() bool { return true })
+	// A larger message has its own reservation.
+	bytes := int64(postponedPublishBytes + min(cap(s.incoming.publish.Content), frontend.ReserveAbove))
+	s.conn.Backlog().Add(bytes)
 	return s.runAsyncNoTimeout(func(ctx context.Context) error {
+		defer s.conn.releaseBacklog(bytes)
 		p := &s.incoming.publish
 		p.Prompt, p.Waits = false, nil
 		return s.finishPublish(s.ch.PublishStaged(ctx, p))

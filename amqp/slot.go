@@ -12,13 +12,6 @@ import (
 	"warren/mq"
 )
 
-// Limits of the backlog of a channel that is busy with an asynchronous method. The reader blocks while the
-// backlog is full.
-const (
-	backlogBytesMax  = 1 << 20
-	backlogFramesMax = 1024
-)
-
 // slot holds the state of one channel number on a connection, across successive channels.
 //
 // One goroutine at a time owns a slot: it handles the slot's frames and may access its fields. The owner is
@@ -44,18 +37,12 @@ type slot struct {
 	// publishingWithoutConfirms is set from the first publish without a confirm until the slot is no longer busy.
 	publishingWithoutConfirms atomic.Bool
 	mu                        sync.Mutex // guards all below
-	notFull                   sync.Cond  // signalled when the backlog shrinks; uses mu
-	// backlog holds copies of frames, and backlogBytes is their total payload size.
+	// backlog holds copies of frames, which count in the connection's frontend.Backlog.
 	backlog      []wire.Frame
-	backlogBytes int
 	reservations []frontend.Reservation // one for each large body whose header is not yet handled
 }
 
-func newSlot(c *conn, number uint16) *slot {
-	s := &slot{conn: c, number: number}
-	s.notFull.L = &s.mu
-	return s
-}
+func newSlot(c *conn, number uint16) *slot { return &slot{conn: c, number: number} }
 
 // dispatchFrame passes a frame to its channel. Only the reader calls it.
 func (c *conn) dispatchFrame(f wire.Frame) {
@@ -141,33 +128,6 @@ func notOpenError(f wire.Frame) *mq.Error {
 	return mq.Errorf(mq.ChannelError, "expected 'channel.open'")
 }
 
-// isBacklogFull reports whether the backlog is at a limit. The caller holds mu.
-func (s *slot) isBacklogFull() bool {
-	return s.busy.Load() && (s.backlogBytes >= backlogBytesMax || len(s.backlog) >= backlogFramesMax)
-}
-
-// deferFrame copies a frame to the backlog, blocking while that is full. It returns false if the reader owns
-// the slot again and must handle the frame itself.
-func (s *slot) deferFrame(f wire.Frame) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.isBacklogFull() {
-		s.mu.Unlock()
-		s.conn.flushPending()
-		s.mu.Lock()
-	}
-	for s.isBacklogFull() {
-		s.notFull.Wait()
-	}
-	if !s.busy.Load() {
-		return false
-	}
-	f.Payload = slices.Clone(f.Payload)
-	s.backlog = append(s.backlog, f)
-	s.backlogBytes += len(f.Payload)
-	return true
-}
-
 // runAsync runs f, which may block on the broker, with the timeout of a request. If the caller is the
 // reader, f runs on a new goroutine, which takes ownership of the slot.
 func (s *slot) runAsync(f func(ctx context.Context) error) error {
@@ -201,53 +161,6 @@ func (s *slot) runAsyncNoTimeout(f func(ctx context.Context) error) error {
 		released = true
 	})
 	return nil
-}
-
-// drainBacklog handles the backlog until it is empty, and then returns ownership to the reader.
-func (s *slot) drainBacklog() {
-	for {
-		f, ok := s.popBacklog()
-		if !ok {
-			// Publishes from the backlog must not wait for the reader's next flush.
-			s.conn.session.Flush()
-			if s.releaseOwnership(false) {
-				return
-			}
-			continue
-		}
-		s.conn.out.WaitNotFull(context.Background())
-		s.handleFrame(f)
-	}
-}
-
-func (s *slot) popBacklog() (wire.Frame, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.backlog) == 0 {
-		return wire.Frame{}, false
-	}
-	f := s.backlog[0]
-	s.backlog[0] = wire.Frame{}
-	s.backlog = s.backlog[1:]
-	s.backlogBytes -= len(f.Payload)
-	s.notFull.Signal()
-	return f, true
-}
-
-// releaseOwnership returns the slot to the reader if the backlog is empty or force is set, and reports
-// whether it did.
-func (s *slot) releaseOwnership(force bool) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.backlog) > 0 && !force {
-		return false
-	}
-	s.backlog, s.backlogBytes = nil, 0
-	s.asyncOwner = false
-	s.publishingWithoutConfirms.Store(false)
-	s.busy.Store(false)
-	s.notFull.Broadcast()
-	return true
 }
 
 // handleFrame processes a frame and reports any error to the client. The caller owns the slot.

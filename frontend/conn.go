@@ -53,6 +53,7 @@ type Conn struct {
 
 	publishAccount *budget.Account
 	reservations   reservations
+	backlog        Backlog
 	txMemory       txMemory
 
 	// The handshake sets these. They do not change after Start.
@@ -93,6 +94,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 	}
 	c.in = input{nc: nc, createdAt: time.Now(), deadline: deadline, quickAck: quickAck(rawSocket(nc))}
 	c.onBlocked, c.publishAccount = c.MarkBlocked, config.Budget.Account(budget.Publishes)
+	c.backlog.Account, c.backlog.backstop = config.Budget.Account(budget.Backlogs), config.Budget.Backstop()
 	c.SetWriteDeadline(deadline)
 	return c
 }
@@ -212,6 +214,7 @@ func (c *Conn) release() {
 		defer c.server.unregister(c)
 	}
 	defer c.out.spoolConn.Memory.ReleaseAll()
+	defer c.backlog.ReleaseAll()
 	defer c.Recover("close")
 	c.cancel()
 	c.stopHeartbeats()

@@ -2,19 +2,16 @@ package v10
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"warren/frontend"
-	"warren/internal/budget"
 	"warren/mq"
 )
 
-// Link credit counts messages, so it does not bound the bytes of a backlog. The handler therefore waits while the
-// backlogs of its connection exceed postponedBytesMax, or postponedBytesMin if the node's memory for incoming messages is
-// used up.
-const postponedBytesMax, postponedBytesMin = 4 * creditBytes, 256 << 10
+// postponedBytesMax limits the backlogs of a connection's links together. Link credit counts messages, so it does
+// not bound their bytes.
+const postponedBytesMax = 4 * creditBytes
 
 // backlog holds the messages of a publisher that the broker cannot take at once. A goroutine publishes them in order,
 // and ends when none is left. The write queue's lock guards the fields.
@@ -29,12 +26,6 @@ type backlog struct {
 	hasSettled bool // a message has no outcome, so the client would not learn of its loss
 }
 
-// backlogSet tracks the backlogs of a connection, including those of detached links.
-type backlogSet struct {
-	bytes      atomic.Int64
-	goroutines sync.WaitGroup
-}
-
 func postponedBytes(p *mq.Publish) int64 { return int64(cap(p.Content) + frontend.ItemBytes) }
 
 // postpone adds a copy of publish to the backlog.
@@ -42,22 +33,20 @@ func (p *publisher) postpone(publish *mq.Publish) error {
 	c, b := p.link.conn, &p.backlog
 	held := *publish
 	held.NoWait = false
-	account := c.Config.Budget.Account(budget.Publishes)
-	account.Add(postponedBytes(&held))
-	total := c.backlogs.bytes.Add(postponedBytes(&held))
+	c.Backlog().Add(postponedBytes(&held))
 	c.out.Lock()
 	b.messages, b.addedAt = append(b.messages, &held), time.Now()
 	if !b.active.Swap(true) {
 		ctx, cancel := context.WithCancel(c.Context())
 		b.drained, b.cancel, b.hasSettled = make(chan struct{}), cancel, false
-		c.backlogs.goroutines.Go(func() {
+		c.backlogs.Go(func() {
 			defer cancel()
 			p.publishBacklog(ctx)
 		})
 	}
 	b.hasSettled = b.hasSettled || !held.Mandatory
 	c.out.Unlock()
-	if total > postponedBytesMax || total > postponedBytesMin && account.Full() {
+	if c.Backlog().IsFull(postponedBytesMax) {
 		return p.flushBacklog(c.Context())
 	}
 	return nil
@@ -92,18 +81,16 @@ func (p *publisher) awaitBacklogAtDetach() {
 // without progress.
 func (c *connection) finishBacklogs() {
 	defer c.CancelWhenStalled(lingerTimeout)()
-	c.backlogs.goroutines.Wait()
+	c.backlogs.Wait()
 }
 
 func (p *publisher) publishBacklog(ctx context.Context) {
 	c := p.link.conn
 	defer c.Recover("publish")
-	account := c.Config.Budget.Account(budget.Publishes)
 	for publish := p.nextPostponed(false); publish != nil; publish = p.nextPostponed(true) {
 		bytes := postponedBytes(publish)
 		p.publishPostponed(ctx, publish)
-		account.Release(bytes)
-		c.backlogs.bytes.Add(-bytes)
+		c.Backlog().Release(bytes)
 	}
 }
 

@@ -45,8 +45,6 @@ type Protocol struct {
 	buffers     buffer.Pool   // for messages that the broker copies
 	itemPool    sync.Pool     // *[]item for write queues
 
-	backlogBytes atomic.Int64 // see allBacklogsBytesMax
-
 	vhostsByPort, vhostsByCertificate vhostMapping
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"warren/frontend"
 	"warren/frontend/mqtt/wire"
+	"warren/internal/budget"
 	"warren/mq"
 	core "warren/mq/mqtt"
 )
@@ -204,7 +205,7 @@ func TestAlarmDelaysOnlyPublishes(t *testing.T) {
 			f.Error("the connection is not listed as blocked")
 		}
 		n := c.sendUntilBlocked(publishTo("c", 0, 0))
-		if n > alarmBacklogBytesMax/requestBytes {
+		if n > frontend.BacklogBytesMin/requestBytes {
 			f.Errorf("the server read %d messages", n)
 		}
 		time.Sleep(time.Minute)
@@ -231,13 +232,15 @@ func TestNoLocalDoesNotOvertakeBlockedPublish(t *testing.T) {
 func TestBacklogsOfAllPublishersAreBounded(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {
 		f.broker.alarm = make(chan struct{}) // the broker blocks, and the node has no alarm
+		memory := budget.New(0)
+		f.server.Configure(frontend.Config{Budget: memory})
 		const publishers, payloadBytes = 20, 8 << 10
 		p, accepted := publishTo("a", 0, 0), 0
 		p.Payload = make([]byte, payloadBytes)
 		for range publishers {
 			accepted += payloadBytes * f.connect(wire.V5, wire.Connect{}).sendUntilBlocked(p)
 		}
-		if accepted > allBacklogsBytesMax+publishers*4*alarmBacklogBytesMax {
+		if accepted > int(memory.Account(budget.Backlogs).Limit())+publishers*4*frontend.BacklogBytesMin {
 			f.Errorf("the server has read %d bytes", accepted)
 		}
 		close(f.broker.alarm)

@@ -14,11 +14,6 @@ import (
 const (
 	// backlogBytesMax is the size of the backlog at which the reader waits.
 	backlogBytesMax = 1 << 20
-	// allBacklogsBytesMax is the total of a node's backlogs above which each gets only alarmBacklogBytesMax. They are
-	// not charged to the memory for deliveries, because blocked publishers would then stop the consumers.
-	allBacklogsBytesMax = 8 << 20
-	// alarmBacklogBytesMax replaces backlogBytesMax during a resource alarm, when all publishers fill their backlogs.
-	alarmBacklogBytesMax = 16 << 10
 	// requestBytes is the size of a request without its message.
 	requestBytes = 256
 )
@@ -50,7 +45,6 @@ func (r *request) bytes() int { return requestBytes + len(r.topic) + cap(r.publi
 // them in order. The writeQueue's lock guards the backlog.
 type backlog struct {
 	requests  []*request // those that the goroutine has not taken yet
-	bytes     int        // including the requests that it has taken
 	running   bool
 	discarded bool // a request has failed and closed the connection, so no later one may take effect
 }
@@ -58,14 +52,17 @@ type backlog struct {
 // addToBacklog queues a request with the current packet's reservation, and then waits while the backlog is full.
 func (c *connection) addToBacklog(r *request) {
 	r.reservation, c.reservation = c.reservation, frontend.Reservation{}
-	c.protocol.backlogBytes.Add(int64(r.bytes()))
+	c.conn.Backlog().Add(int64(r.bytes()))
 	q, b := c.out, &c.out.backlog
 	hasSpace := func() bool {
-		mayGrow := !c.conn.Alarmed() && c.protocol.backlogBytes.Load() < allBacklogsBytesMax
-		return b.bytes < alarmBacklogBytesMax || b.bytes < backlogBytesMax && mayGrow || q.IsClosingLocked()
+		bytesMax := int64(backlogBytesMax)
+		if c.conn.Alarmed() { // all publishers then fill their backlogs
+			bytesMax = frontend.BacklogBytesMin
+		}
+		return !c.conn.Backlog().IsFull(bytesMax) || q.IsClosingLocked()
 	}
 	q.Lock()
-	b.requests, b.bytes = append(b.requests, r), b.bytes+r.bytes()
+	b.requests = append(b.requests, r)
 	if !b.running {
 		b.running = true
 		go c.runBacklog()
@@ -115,9 +112,8 @@ func (c *connection) submitBatch(batch []*request) {
 		c.submit(r)
 		progress.Report(c.conn.Context())
 		c.conn.ReleaseInput(&r.reservation)
-		c.protocol.backlogBytes.Add(-int64(size))
+		c.conn.Backlog().Release(int64(size))
 		c.out.Lock()
-		c.out.backlog.bytes -= size
 		c.out.Changed.Broadcast()
 		c.out.Unlock()
 		batch[i] = nil
