@@ -205,7 +205,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		API: resource.Node{
 			Status: n.reporter, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
 			Explainer: explainer, Environment: n.Environment, Restrictions: n.Restrictions, Note: n.audit.Record, Refusals: refusals, Flows: flows.List,
-			Links: n.links, Streams: streamReports, MQTT: mqtt,
+			Links: n.links, Streams: streamReports, MQTT: mqtt, Backstop: n.alarm.Budget.Backstop(),
 		},
 		Metadata: n.metadata, Logins: logins, Backups: n.metadata,
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -171,6 +172,9 @@ type Ranges struct {
 	Idle bool `json:"i,omitempty"`
 	// At is when the request was made.
 	At time.Time `json:"-"`
+	// TimedOut, if set, collects the IDs of the nodes that did not respond in time. They are not asked again, so the
+	// batches of a list wait for each only once.
+	TimedOut *sync.Map `json:"-"`
 }
 
 // Of returns the Range for a statistic.

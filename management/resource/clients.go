@@ -236,7 +236,7 @@ func (q *request) consumerObjects(consumers []api.Consumer) []object {
 		for i, c := range consumers {
 			refs[i] = channelRef(api.Channel{Connection: c.Connection, Number: c.Channel})
 		}
-		trends = q.node.History.Trends(q.ctx, refs, api.Ranges{})
+		trends = q.node.History.Trends(q.ctx, refs, api.Ranges{TimedOut: &q.timedOut})
 	}
 	out := make([]object, len(consumers))
 	for i, c := range consumers {

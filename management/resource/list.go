@@ -60,48 +60,43 @@ func listResponse[T any](q *request, resources []T, spec listSpec[T]) (any, erro
 		resources = sortedCopy(resources, reverse, func(i, j int) int { return cmp.Compare(name(resources[i]), name(resources[j])) })
 		sort = ""
 	}
-	if sort != "" && spec.sortKey != nil {
-		resources = sortByColumn(resources, spec.sortKey(sort), reverse)
-		sort = ""
+	if sort != "" {
+		keys, err := sortKeys(q, resources, spec, sort)
+		if err != nil {
+			return nil, err
+		}
+		resources = sortedCopy(resources, reverse, func(i, j int) int { return compareValues(keys[i], keys[j]) })
+	}
+	if !paged {
+		return q.streamList(spec.source(resources), columns)
 	}
 	filteredCount := len(resources)
-	first, last := 0, filteredCount
-	if paged {
-		first = min((number-1)*size, filteredCount) // a page after the last one is empty
-		last = min(first+size, filteredCount)
-	}
-	if sort == "" {
-		resources, first, last = resources[first:last], 0, last-first
-	}
-	items, err := spec.toObjects(resources)
+	first := min((number-1)*size, filteredCount) // a page after the last one is empty
+	resources = resources[first:min(first+size, filteredCount)]
+	items, err := q.streamList(spec.source(resources), columns)
 	if err != nil {
 		return nil, err
 	}
-	if sort != "" {
-		items = sortByColumn(items, func(o object) any { return fieldAtPath(o, sort) }, reverse)[first:last]
-	}
-	for i := range items {
-		items[i] = selectColumns(items[i], columns)
-	}
-	if items == nil {
-		items = []object{}
-	}
-	if !paged {
-		return items, nil
-	}
 	return object{
-		"items": items, "item_count": len(items), "filtered_count": filteredCount, "total_count": total,
+		"items": items, "item_count": len(resources), "filtered_count": filteredCount, "total_count": total,
 		"page": number, "page_size": size, "page_count": (filteredCount + size - 1) / size,
 	}, nil
 }
 
-// sortByColumn sorts by a column's value, which is computed once per item.
-func sortByColumn[T any](items []T, column func(T) any, reverse bool) []T {
-	keys := make([]any, len(items))
-	for i, v := range items {
-		keys[i] = column(v)
+func (spec listSpec[T]) source(resources []T) listSource {
+	return listSource{len(resources), func(first, end int) ([]object, error) { return spec.toObjects(resources[first:end]) }}
+}
+
+// sortKeys returns a column's value for each resource.
+func sortKeys[T any](q *request, resources []T, spec listSpec[T], column string) ([]any, error) {
+	if spec.sortKey == nil {
+		return q.columnValues(spec.source(resources), column)
 	}
-	return sortedCopy(items, reverse, func(i, j int) int { return compareValues(keys[i], keys[j]) })
+	keyOf, keys := spec.sortKey(column), make([]any, len(resources))
+	for i, v := range resources {
+		keys[i] = keyOf(v)
+	}
+	return keys, nil
 }
 
 // sortedCopy returns a stably sorted copy. It sorts indexes, because the compiler emits the whole
@@ -311,7 +306,8 @@ func fetchTrends[T any](q *request, items []T, ref func(T) api.ObjectRef) ([]api
 	if err != nil || q.boolParam("disable_stats") && !q.boolParam("enable_queue_totals") {
 		return make([]api.Trends, len(items)), r, err
 	}
-	r.Idle = len(items) <= idleSampledMax
+	r.Idle = max(len(items), q.listLength) <= idleSampledMax
+	r.TimedOut = &q.timedOut
 	refs := make([]api.ObjectRef, len(items))
 	for i, v := range items {
 		refs[i] = ref(v)

@@ -138,7 +138,9 @@ func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 		return nil, err
 	}
 	if !q.boolParam("disable_stats") {
-		q.queryLeaders(start.Add(leaderQueryTimeout), queues, trends)
+		queryStart := time.Now()
+		q.queryLeaders(start.Add(leaderQueryTimeout-q.leaderWait), queues, trends)
+		q.leaderWait += time.Since(queryStart)
 	}
 	var shares map[mq.QueueID]api.StreamShares
 	withCounts := !q.boolParam("disable_stats") || q.boolParam("enable_queue_totals")

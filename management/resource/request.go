@@ -52,7 +52,12 @@ type request struct {
 	allClients command.Clients
 
 	reader        bodyReader
-	activeResends *sync.Map // points to handler.activeResends
+	activeResends *sync.Map     // points to handler.activeResends
+	batchSlots    chan struct{} // handler.batchSlots
+
+	listLength int           // of the list whose objects are being built
+	leaderWait time.Duration // how long the request has waited for the counts of queues
+	timedOut   sync.Map      // see api.Ranges.TimedOut
 }
 
 // createdResponse is the result of a PUT or POST that created an object.
@@ -92,7 +97,7 @@ type Login func(func(http.ResponseWriter, *http.Request, *Operator)) http.Handle
 
 // NewHandler returns the API of a node.
 func NewHandler(node Node, login Login, bodies *budget.Budget, log *slog.Logger) http.Handler {
-	h := &handler{node: node, bodies: bodies, log: log, slots: make(chan struct{}, requestsMax)}
+	h := &handler{node: node, bodies: bodies, log: log, slots: make(chan struct{}, requestsMax), batchSlots: make(chan struct{}, batchesMax)}
 	apiRouter := newRouter(routes())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rt, methods := apiRouter.find(r)
@@ -120,6 +125,7 @@ type handler struct {
 	bodies        *budget.Budget
 	log           *slog.Logger
 	slots         chan struct{} // semaphore for requests
+	batchSlots    chan struct{} // semaphore; see batchesMax
 	activeResends sync.Map      // a set of the messages that are being resent, by messageID
 }
 
@@ -132,7 +138,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, opera
 		return
 	}
 	author := mq.Author{User: operator.Name, Address: r.RemoteAddr, Via: "http"}
-	q := &request{Request: r, author: author, operator: operator, respHeader: w.Header(), reader: bodyReader{budget: h.bodies}, activeResends: &h.activeResends}
+	q := &request{Request: r, author: author, operator: operator, respHeader: w.Header(), reader: bodyReader{budget: h.bodies}, activeResends: &h.activeResends, batchSlots: h.batchSlots}
 	q.startTimeout()
 	defer q.endTimeouts()
 	q.applyVisibility(h.node)
@@ -237,6 +243,11 @@ func writeResponse(w http.ResponseWriter, v any, err error) {
 	case plainText:
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		io.WriteString(w, string(v)) // fails only if the client disconnected
+	case *listStream:
+		w.Header().Set("Content-Type", "application/json")
+		if v.writeTo(w) != nil {
+			panic(http.ErrAbortHandler) // the status is sent, so only a broken response can show that the list is incomplete
+		}
 	case *failedCheck:
 		writeJSON(w, http.StatusServiceUnavailable, v.object)
 	default:
@@ -244,11 +255,15 @@ func writeResponse(w http.ResponseWriter, v any, err error) {
 	}
 }
 
+func newJSONEncoder(w io.Writer) *json.Encoder {
+	e := json.NewEncoder(w)
+	e.SetEscapeHTML(false) // scripts look for "->" in names of connections
+	return e
+}
+
 func writeJSON(w http.ResponseWriter, code int, v any) {
 	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false) // scripts look for "->" in names of connections
-	if err := e.Encode(v); err != nil {
+	if err := newJSONEncoder(&b).Encode(v); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren/internal/budget"
 	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/command"
@@ -31,6 +32,7 @@ type Node struct {
 	Messages  Messages
 	Doctor    *diagnosis.Doctor
 	Flows     flowmap.Clients
+	Backstop  *budget.Backstop // may be nil
 	// Environment returns the effective configuration, and Restrictions the part that limits access over HTTP.
 	Environment  func() []api.Setting
 	Restrictions func() api.Restrictions

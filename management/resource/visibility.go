@@ -17,7 +17,7 @@ import (
 
 // applyVisibility sets the request's view and node, filtered for its operator.
 func (q *request) applyVisibility(node Node) {
-	visibility := &role.Visibility{View: node.Metadata.View(), User: &q.operator.User, MayUse: node.Explainer.MayUse, ContextErr: q.ctx.Err}
+	visibility := &role.Visibility{View: node.Metadata.View(), User: &q.operator.User, MayUse: node.Explainer.MayUse, ContextErr: func() error { return q.ctx.Err() }}
 	q.view = visibility.FilteredView()
 	q.node, q.allClients = node, node.Clients
 	q.node.Clients, q.node.Moves, q.node.History = visibleClients{node.Clients, q.view}, visibleMoves{node.Moves, q.view}, visibleHistory{node.History, q.view}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"sync"
 	"time"
 
 	"warren/internal/fields"
@@ -109,7 +110,7 @@ func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges)
 		request := trendsRequest{Refs: batch, Ranges: r, Covered: true}
 		samples := []nodeSample{h.Sampler.localSample(&request)}
 		peers.CallAll(h.Peers, func(peer string) (nodeSample, error) {
-			return trendsCall.Send(ctx, h.Peers, peer, request)
+			return h.fetchTrends(ctx, peer, request)
 		}, func(peer string, remote nodeSample, err error) {
 			if err != nil || len(remote.Trends) != len(batch) {
 				h.Peers.Log.Debug("failed to fetch statistics from a peer", "peer", peer, "err", cmp.Or(err, peers.ErrMalformed))
@@ -130,6 +131,19 @@ func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges)
 		}
 	}
 	return all
+}
+
+// fetchTrends asks a peer, unless it is in api.Ranges.TimedOut.
+func (h History) fetchTrends(ctx context.Context, peer string, request trendsRequest) (nodeSample, error) {
+	timedOut := cmp.Or(request.Ranges.TimedOut, new(sync.Map))
+	if _, skip := timedOut.Load(peer); skip {
+		return nodeSample{}, context.DeadlineExceeded
+	}
+	sample, err := trendsCall.Send(ctx, h.Peers, peer, request)
+	if err != nil && ctx.Err() != nil {
+		timedOut.Store(peer, true)
+	}
+	return sample, err
 }
 
 // Rank returns a column's nonzero values by queue, or nil if the column is not one that queue leaders report.

@@ -1,0 +1,61 @@
+package resource
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"testing"
+
+	"warren/internal/budget"
+	"warren/management/api"
+	"warren/management/managementtest"
+	"warren/mq"
+)
+
+// crowdedNode has more connections than two batches. The last one has the fewest channels.
+type crowdedNode struct {
+	*managementtest.Node
+	largestBatch int
+}
+
+const crowd = 2*batchObjects + 7
+
+func (*crowdedNode) Connections(context.Context, string) (all []api.Connection) {
+	for i := range crowd {
+		all = append(all, api.Connection{Name: fmt.Sprintf("%04d -> node", i), VHost: "/", User: "guest", Channels: crowd - i})
+	}
+	return all
+}
+
+func (n *crowdedNode) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) []api.Trends {
+	n.largestBatch = max(n.largestBatch, len(refs))
+	return make([]api.Trends, len(refs))
+}
+
+func TestLongListIsSortedAndSentInBatches(t *testing.T) {
+	n := &crowdedNode{Node: newTestNode()}
+	list := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/connections?sort=channels&columns=name", "", http.StatusOK).([]any)
+	if len(list) != crowd || n.largestBatch != batchObjects {
+		t.Fatalf("%d items in batches of up to %d, want %d in batches of %d", len(list), n.largestBatch, crowd, batchObjects)
+	}
+	for i, item := range list {
+		if want := (object{"name": fmt.Sprintf("%04d -> node", crowd-1-i)}); !maps.Equal(item.(object), want) {
+			t.Fatalf("item %d = %v, want %v", i, item, want)
+		}
+	}
+}
+
+func TestBackstopRefusesOnlyLongLists(t *testing.T) {
+	services := servicesOf(&crowdedNode{Node: newTestNode()})
+	services.Backstop = new(budget.Backstop)
+	services.Backstop.Engage()
+	h := NewHandler(services, func(serve func(http.ResponseWriter, *http.Request, *Operator)) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			serve(w, r, &Operator{User: mq.User{Name: "guest", Tags: []string{"administrator"}}})
+		}
+	}, nil, slog.New(slog.DiscardHandler))
+	doRequest(t, h, "GET", "/api/connections", "", http.StatusServiceUnavailable)
+	doRequest(t, h, "GET", "/api/connections?page=2", "", http.StatusOK)
+}
