@@ -140,10 +140,14 @@ func (c *connection) recheckSubscriptions() error {
 func (c *connection) openBuffer() core.Subscriber {
 	s := &c.subscriber
 	if s.buffer == nil {
-		s.buffer = c.mqttSession.OpenSubscriber(core.SubscriberSpec{
+		spec := core.SubscriberSpec{
 			ClientID: c.clientID, Exchange: c.config.Exchange, Keys: c.config.Keys, Queue: core.SessionQueue(c.clientID),
 			MaxQueuedBytes: int(c.config.QueuedBytesMax), Ready: c.deliver, Ended: c.bufferEnded,
-		})
+		}
+		if file := c.conn.Config.Spool; file != nil {
+			spec.NewSpool = func() core.Spool { return file.NewBuffer() }
+		}
+		s.buffer = c.mqttSession.OpenSubscriber(spec)
 	}
 	return s.buffer
 }

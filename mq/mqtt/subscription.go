@@ -106,11 +106,24 @@ type SubscriberSpec struct {
 	// MaxQueuedBytes is the size at which the buffer is full; 0 is unlimited. The buffer may exceed it while the
 	// client keeps reading and the node has memory to spare.
 	MaxQueuedBytes int
+	// NewSpool, if set, provides disk space for a client that reads more slowly than its messages arrive.
+	NewSpool func() Spool
 	// Ready is called when the buffer stops being empty. It may call Next, and must not block.
 	Ready func()
 	// Ended is called at most once, with ErrQuotaExceeded or an *mq.Error, when the broker ends the subscriptions.
 	// It must not block.
 	Ended func(error)
+}
+
+// Spool is a queue of bytes on disk. It need not be safe for concurrent use.
+type Spool interface {
+	// Append stores p. After an error, a part of p may be stored.
+	Append(p []byte) error
+	// Peek fills p with the oldest bytes, and Discard removes them. The Spool must have that many.
+	Peek(p []byte) error
+	Discard(n int)
+	// Clear removes all bytes.
+	Clear()
 }
 
 // Subscriber holds the subscriptions of a transient session, and buffers their messages. Next may be called

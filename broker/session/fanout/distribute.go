@@ -50,12 +50,10 @@ func (h *Hub) drain(t *table) {
 // distribute adds a message to the buffers of its subscribers.
 func (d *distributor) distribute(c mq.Content, seq mq.Seq) {
 	h := d.hub
-	m := &message{Message: mqtt.Decode(c), bytes: messageBytes + len(c) + 2*(len(c)-len(c.Body()))} // the properties are decoded too
+	m := h.newMessage(c)
 	if m.HasExpiry && m.ReceivedMs == 0 {
 		m.ReceivedMs = h.options.NowMs()
 	}
-	m.references.Store(1)
-	h.memory.Add(int64(m.bytes))
 	h.mu.Lock()
 	d.matchLocked(m, seq)
 	for _, s := range d.matches {

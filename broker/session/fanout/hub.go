@@ -46,6 +46,7 @@ type Hub struct {
 	wakeups   sync.Map // mq.QueueID to *table, for Wake
 
 	queuedMessages                 atomic.Int64
+	spooledBytes                   atomic.Int64 // see spooledBytesMax
 	dropped, expired, disconnected atomic.Uint64
 
 	mu            sync.Mutex

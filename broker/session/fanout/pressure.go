@@ -10,7 +10,8 @@ import (
 )
 
 // A buffer may exceed MaxQueuedBytes, so that a burst does not harm a client that is merely slower than its
-// publisher. The limit takes effect when the client stalls, or when the node needs the memory.
+// publisher. The limit takes effect when the client stalls. When the node needs the memory, it limits the part of
+// the buffer that is not on disk.
 const (
 	// stallTimeout is how long a client whose buffer exceeds its limit may take no message.
 	stallTimeout = 2 * time.Second
@@ -48,6 +49,7 @@ func (h *Hub) checkStalls() {
 		case taken == before:
 			delete(h.stalls.taken, s)
 			stalled = append(stalled, s)
+			s.markStalled()
 		default:
 			h.stalls.taken[s] = taken
 		}

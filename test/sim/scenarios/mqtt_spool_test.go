@@ -38,3 +38,38 @@ func TestStalledPersistentSessionsDelayNoOtherAndLoseNothing(t *testing.T) {
 		}
 	}, func(cfg *node.Config) { cfg.Tuning.Limits.DeliveryMemoryBytes = 64 << 10 })
 }
+
+// withSpooledBurst runs a test on a transient subscriber that has been sent ten times the node's memory for deliveries.
+func withSpooledBurst(t *testing.T, test func(reader *mqttClient, sent []string)) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
+		publisher, reader := f.connect(1), f.connect(1, with(wire.ReceiveMaximum, 1)).subscribe("t", 1)
+		var sent []string
+		for i := range 160 {
+			p := message("t", fmt.Sprint(i, strings.Repeat("x", 4<<10)), 1)
+			publisher.publish(p)
+			sent = append(sent, describe(p))
+		}
+		test(reader, sent)
+	}, func(cfg *node.Config) {
+		cfg.Tuning.Limits.DeliveryMemoryBytes = 64 << 10
+		cfg.MQTT.QueuedBytesMax = 16 << 10
+	})
+}
+
+func TestSlowTransientSubscriberGetsWholeBurst(t *testing.T) {
+	withSpooledBurst(t, func(reader *mqttClient, sent []string) {
+		for _, want := range sent {
+			reader.answer(reader.expect(want))
+			<-time.After(50 * time.Millisecond)
+		}
+		reader.expectNothing()
+	})
+}
+
+func TestSpooledSubscriberIsDisconnectedWhenItStalls(t *testing.T) {
+	withSpooledBurst(t, func(reader *mqttClient, sent []string) {
+		reader.expect(sent[0])
+		<-time.After(10 * time.Second)
+		reader.expectDisconnect(wire.QuotaExceeded)
+	})
+}
