@@ -145,6 +145,7 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 		g.targetFailover()
 		g.targetDeliveryControls()
 		setUp = append(setUp, g.withStream(pipelineStream).addPipeline(g.queues)...)
+		g.withStream(fitnessStream).targetFitness(g.queues)
 	}
 	g.Steps = slices.Concat(setUp, g.Steps, deferred)
 	if g.queues != nil {

@@ -278,3 +278,21 @@ func (g *generator) addLatency() {
 		g.insertBetweenActions(steps)
 	}
 }
+
+// fitnessStream selects the random numbers of targetFitness.
+const fitnessStream = 77
+
+// targetFitness sometimes slows a node's disk while clients publish, for long enough that it hands over its groups.
+func (g *generator) targetFitness(queues *queueops.Workload) {
+	nodes := g.Clusters[0].Nodes
+	if nodes == 1 || !g.chance(0.05) {
+		return
+	}
+	slowDisk := fault.Fault{Kind: fault.SlowDisk, Node: g.rnd.IntN(nodes), Amount: pick(g, 60*time.Millisecond, 200*time.Millisecond), Lasts: 15 * time.Second}
+	steps := toSteps(queues.SteadyPublishes(0))
+	for _, step := range steps { // they end at about the time of the handover, so that later steps meet it
+		pauseMs, _ := step.Timing()
+		*pauseMs = 200 + g.rnd.IntN(150)
+	}
+	g.insertBetweenActions(slices.Insert(steps, 0, Step(g.injectStep(slowDisk, 1))))
+}
