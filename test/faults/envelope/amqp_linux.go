@@ -2,6 +2,7 @@ package envelope
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"strconv"
@@ -131,6 +132,9 @@ func newAMQPSender(socket io.ReadWriter, m messageCodec) (sender, error) {
 	case publishTx:
 		err = c.call(1, &wire.TxSelect{})
 	}
+	for channel := 2; err == nil && channel <= m.load.Channels; channel++ {
+		err = c.call(uint16(channel), &wire.ChannelOpen{})
+	}
 	return s, err
 }
 
@@ -138,7 +142,16 @@ func (s *amqpSender) appendMessage(dst []byte, number, _ int) []byte {
 	start, head := len(dst), s.publishHeads[s.priority(number)]
 	dst = wire.AppendBody(append(dst, head...), 1, s.body, wire.FrameMaxDefault)
 	s.writeNumber(dst[start:], len(head)+wire.FrameOverhead-1, number)
+	setChannel(dst[start:], uint16(1+number%s.load.Channels))
 	return dst
+}
+
+// setChannel changes the channel of encoded frames.
+func setChannel(frames []byte, channel uint16) {
+	for len(frames) > 0 {
+		binary.BigEndian.PutUint16(frames[1:], channel)
+		frames = frames[wire.FrameOverhead+binary.BigEndian.Uint32(frames[3:]):]
+	}
 }
 
 func (s *amqpSender) appendCommit(dst []byte, sequence int) []byte {
@@ -146,7 +159,10 @@ func (s *amqpSender) appendCommit(dst []byte, sequence int) []byte {
 	if s.load.PublishMode == publishTx {
 		return wire.AppendMethod(dst, 1, &wire.TxCommit{})
 	}
-	return wire.AppendMethod(dst, 1, &wire.ChannelClose{ReplyCode: 200})
+	for channel := range uint16(s.load.Channels) {
+		dst = wire.AppendMethod(dst, 1+channel, &wire.ChannelClose{ReplyCode: 200})
+	}
+	return dst
 }
 
 func (s *amqpSender) nextReceipt() (receipt, error) {
@@ -159,7 +175,10 @@ func (s *amqpSender) nextReceipt() (receipt, error) {
 	case *wire.BasicNack:
 		return receipt{sequence: int(m.DeliveryTag), cumulative: m.Multiple, refused: true}, nil
 	case *wire.TxCommitOk, *wire.ChannelCloseOk:
-		return receipt{sequence: int(s.commitSequence.Load()), cumulative: true}, nil
+		for closed := 1; err == nil && closed < s.load.Channels; closed++ {
+			_, err = s.nextMethod()
+		}
+		return receipt{sequence: int(s.commitSequence.Load()), cumulative: true}, err
 	}
 	return receipt{}, fmt.Errorf("unexpected %s", wire.MethodName(m.ID()))
 }

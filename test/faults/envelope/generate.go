@@ -58,6 +58,9 @@ func (g generator) pick(values ...string) string { return values[g.IntN(len(valu
 // Generate returns the load for a seed. The same seed always yields the same load.
 func Generate(seed uint64) Load {
 	g := generator{rand.New(rand.NewPCG(seed, 0x656e76656c6f7065))}
+	if seed%overloadEvery == overloadFirst {
+		return g.overload(seed / overloadEvery).nearestFeasible()
+	}
 	l := g.randomOptions()
 	// The relay has its own random numbers, so that it does not change the loads without it.
 	if g := (generator{rand.New(rand.NewPCG(seed, 0x72656c6179))}); g.oneIn(6) {
@@ -197,6 +200,7 @@ func (l Load) nearestFeasible() Load {
 	l.fitPublishers()
 	l.fitConsumers()
 	l.fitDeliveryControls()
+	l.fitOverload()
 	// A queue in memory is lost with its node, and only its owner can purge or delete an exclusive queue.
 	if l.failsNode() && l.hasInMemoryQueues() || l.Kind == exclusive && l.Event != eventBackup || l.Kind == stream && l.Event == eventPurge {
 		l.Event = none

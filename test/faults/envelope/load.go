@@ -21,6 +21,9 @@ type Load struct {
 	Consumers   int // in total; each queue has at least one
 	Connections int // consumer connections; those in excess of Consumers are idle
 	Publishers  int
+	Channels    int // over which each publisher spreads its messages
+	IdleQueues  int // further queues, which get no messages
+	Observers   int // agents that poll the lists of the HTTP API
 	Prefetch    int // 0 is unlimited
 	Batch       int // messages in a transaction
 	Relay       int // workers pass the messages on to the exchange in atomic transactions of this size; 0 for none
@@ -72,6 +75,11 @@ const (
 	eventPurge, eventDelete, eventBackup      = "purge", "delete", "backup"
 	eventRestart, eventRestartAll, eventPause = "restart", "restart-all", "pause"
 	eventResize                               = "resize" // five replicas become three and five again; then two nodes restart
+
+	// These events strike the node that leads the metadata.
+	eventFreeze    = "freeze"     // it stands still for a few seconds
+	eventLimp      = "limp"       // it stands still for most of each second, and must hand over its groups
+	eventDiskAlarm = "disk-alarm" // it has a disk alarm, and must hand over its groups
 )
 
 // field is a number or an option of a Load. The first of an option's values is its default.
@@ -102,7 +110,8 @@ func (l *Load) fields() []field {
 		option("start", &l.Start, startEarly, startLate), option("reading", &l.ReadMode, readFast, readSlow, readStalled, readThenReconnect, readThenDisconnect),
 		option("acks", &l.AckMode, ackSingle, ackMultiple, ackAuto, ackReversed, ackReject, ackHolding),
 		number("rate", &l.Rate, 0), option("paused", &l.Paused, none, pausedEarly, pausedAtPeak),
-		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause, eventResize),
+		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause, eventResize, eventFreeze, eventLimp, eventDiskAlarm),
+		number("channels", &l.Channels, 1), number("idle", &l.IdleQueues, 0), number("observers", &l.Observers, 0),
 	}
 }
 
@@ -188,7 +197,7 @@ func (l Load) hasInMemoryQueues() bool {
 
 // failsNode reports whether the event makes a node fail.
 func (l Load) failsNode() bool {
-	return l.killsNode() || l.Event == eventPause
+	return l.killsNode() || l.Event == eventPause || l.Event == eventFreeze || l.Event == eventLimp
 }
 
 func (l Load) killsNode() bool {
@@ -210,7 +219,7 @@ func (l Load) deletesQueue(queue int) bool { return l.Event == eventDelete && qu
 
 // expectsOrder reports whether each consumer must receive a publisher's messages in order. It is false if anything can requeue them.
 func (l Load) expectsOrder() bool {
-	if l.Delay > 0 || l.Link != none || l.Relay > 0 || l.UrgentEvery > 0 || l.Subscribers == retained {
+	if l.Delay > 0 || l.Link != none || l.Relay > 0 || l.UrgentEvery > 0 || l.Subscribers == retained || l.Channels > 1 {
 		return false
 	}
 	if l.Kind == stream {
@@ -258,6 +267,7 @@ func (l Load) estimatedCost() time.Duration {
 		storeByte, deliverByte            = 3, 1.5
 		queue, connection, consumer, link = 500_000, 300_000, 100_000, 10_000_000
 		roundTrip                         = 100_000 // a commit, or an acknowledgement that the next delivery waits for
+		idleQueue, listed                 = 60_000, 60_000
 	)
 	nodes, size, messages := float64(l.Nodes), float64(l.Size), float64(l.Messages)
 	copies, deliveries := messages*float64(l.Queues), messages*float64(l.sinkCount())
@@ -289,6 +299,7 @@ func (l Load) estimatedCost() time.Duration {
 		total += deliveries / float64(window) * roundTrip * hops / min(float64(l.consumerCount()), 8)
 	}
 	total += float64(l.Queues)*queue*nodes + float64(l.Connections+l.Publishers)*connection + float64(l.consumerCount())*consumer*hops
+	total += float64(l.IdleQueues)*idleQueue*nodes + float64(l.Observers*(l.IdleQueues+l.Queues))*listed*hops
 	return time.Duration(total)
 }
 

@@ -29,6 +29,7 @@ type node struct {
 	listeners    map[string]string // by protocol
 	pprofAddress string
 	pid          atomic.Int64 // 0 while it has no process
+	socketBytes  atomic.Int64 // see watchSockets
 	down         atomic.Bool  // set from when the load's event stops the node until it is ready again
 
 	// lastServed and lastCtlResponse are the times, on the run's clock, of the last success of the bystander

@@ -33,7 +33,9 @@ func (r *run) phases() []phase {
 	return []phase{
 		{"starting", r.start},
 		{"declaring", r.declareTopology},
+		{"declaring idle queues", r.declareIdleQueues},
 		{"connecting", r.connectClients},
+		{"listing", r.startObservers},
 		{"publishing", r.publish},
 		{"filling buffers", r.fillBuffers},
 		{"running the event", r.runEvent},
@@ -44,6 +46,7 @@ func (r *run) phases() []phase {
 
 func (r *run) start() {
 	r.watchers.Go(r.watchMemory)
+	r.watchers.Go(r.watchSockets)
 	r.watchers.Go(r.watchProgress)
 	r.startNodes(r.nodes...)
 	var wg sync.WaitGroup
@@ -84,6 +87,9 @@ func (r *run) publish() {
 	l := r.load
 	closeIdle := r.openIdleConnections()
 	defer closeIdle()
+	if l.Event == eventFreeze { // the publishers start during this event
+		r.freeze(r.metadataLeader(), freezeTime)
+	}
 	r.publishGate.open()
 	sent, sentAt := int64(0), r.now()
 	r.await(func() bool {
@@ -190,13 +196,11 @@ func (r *run) runEvent() {
 		}
 		r.restart(r.nodes[:2])
 	case eventPause:
-		r.markDown(targets)
-		targets[0].Pause()
-		for end := time.Now().Add(pauseTime); time.Now().Before(end) && sleep(r.ctx, time.Second); {
-			r.recordProgress()
-		}
-		targets[0].Resume()
-		r.awaitReady()
+		r.freeze(targets[0], pauseTime)
+	case eventLimp:
+		r.limp(r.metadataLeader())
+	case eventDiskAlarm:
+		r.raiseDiskAlarm(r.metadataLeader())
 	}
 }
 

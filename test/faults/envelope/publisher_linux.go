@@ -40,9 +40,10 @@ func (r *run) startPublishers() {
 	l := r.load
 	var wg sync.WaitGroup
 	r.publishersLeft.Store(int64(l.Publishers))
+	nodes := r.publisherNodes()
 	for i := range l.Publishers {
 		wg.Add(1)
-		p := &publisher{run: r, node: i % l.Nodes, next: l.firstMessage(i), end: l.firstMessage(i + 1), signalConnected: sync.OnceFunc(wg.Done)}
+		p := &publisher{run: r, node: nodes[i%len(nodes)], next: l.firstMessage(i), end: l.firstMessage(i + 1), signalConnected: sync.OnceFunc(wg.Done)}
 		r.clients.Go(func() {
 			defer p.signalConnected()
 			r.runWithRetry(fmt.Sprintf("publisher %d", i), p.publish)

@@ -152,6 +152,9 @@ func (r *run) deleteAll() {
 		r.deleteMQTTState()
 		return
 	}
+	if l.IdleQueues > 0 {
+		r.mustRequest(http.MethodDelete, "vhosts/"+idleVHost, nil, nil)
+	}
 	if l.Link == federation {
 		r.mustRequest(http.MethodDelete, "policies/%2F/federate", nil, nil)
 	}

@@ -45,10 +45,11 @@ func countedTime(interval, used, waited time.Duration) time.Duration {
 func (r *run) watchMemory() {
 	for sleep(r.ctx, memoryPeriod) {
 		for _, n := range r.nodes {
-			used := harness.Memory(int(n.pid.Load()), "RssAnon")
+			sockets := n.socketBytes.Load()
+			used := harness.Memory(int(n.pid.Load()), "RssAnon") + sockets
 			r.peakMemory.Store(max(r.peakMemory.Load(), used))
 			if used > memoryLimit {
-				r.fail("memory", "%s uses %d MiB of %d MiB", n.Name(), used>>20, memoryLimit>>20)
+				r.fail("memory", "%s uses %d MiB of %d MiB, including %d MiB in sockets", n.Name(), used>>20, memoryLimit>>20, sockets>>20)
 			}
 		}
 	}
