@@ -7,6 +7,7 @@ import (
 	"warren/broker/compacted/retained"
 	"warren/broker/route"
 	"warren/fsm/meta"
+	"warren/internal/budget"
 	"warren/mq"
 )
 
@@ -19,6 +20,18 @@ func (b *Broker) openCompactedQueues(o *Options) {
 		},
 	})
 	b.Retained = retained.New(b.Compacted, o.NowMs, o.RetainedMaxBytes)
+	b.Retained.LimitTopics(o.Budget.Account(budget.RetainedTopics), b.retainedIndexBytes)
+}
+
+// retainedIndexBytes returns the memory of the retained topics of each vhost for which this node has a replica.
+func (b *Broker) retainedIndexBytes() map[string]int64 {
+	byVHost := map[string]int64{}
+	for q := range b.View().CompactedQueues() {
+		if s := b.Shard(q.Group); s != nil && compacted.NameOf(q).Queue == retained.QueueName {
+			byVHost[q.VHost] = s.IndexBytes(q.ID)
+		}
+	}
+	return byVHost
 }
 
 func (b *Broker) leadOf(q *meta.Queue) (compacted.Lead, bool) {

@@ -98,7 +98,7 @@ func (m *Manager) retainOnce(ctx context.Context, vhost string, c mq.Content, id
 	}
 	err := m.Retained.SetOnce(ctx, vhost, message.Topic, c, expiresMs, id)
 	if errors.Is(err, retained.ErrFull) {
-		m.Log.Warn("an MQTT message was not retained: delete retained messages, or raise mqtt.retained_max_bytes", "vhost", vhost, "topic", message.Topic)
+		m.Log.Warn("an MQTT message was not retained", "err", err, "vhost", vhost, "topic", message.Topic)
 		return nil
 	}
 	return err

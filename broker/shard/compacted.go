@@ -95,3 +95,10 @@ func (s *Replica) LeadOf(rec *meta.Queue) (lead compacted.Lead, ok bool) {
 	})
 	return lead, ok
 }
+
+// IndexBytes returns the memory of a compacted queue's index on this replica, whether or not it leads.
+func (s *Replica) IndexBytes(id mq.QueueID) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.state.Queue(id).Index().MemoryBytes()
+}

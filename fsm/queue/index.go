@@ -21,6 +21,9 @@ const (
 // entryOverhead approximates the cost of an entry or a seq, in addition to its bytes.
 const entryOverhead = 64
 
+// entryMemoryBytes is the memory of an entry, in addition to its key and header.
+const entryMemoryBytes = 160
+
 // garbageMin is the least garbage for which a compacted queue is rewritten.
 const garbageMin = 4 << 20
 
@@ -43,6 +46,14 @@ type Entry struct {
 
 // Seq returns the seq of the message of an entry from an Index, or 0 if it has none.
 func (e *Entry) Seq() mq.Seq { return e.seq }
+
+// MemoryBytes estimates the memory of an entry in an Index, with the record of its message. e may be nil.
+func (e *Entry) MemoryBytes() int64 {
+	if e == nil {
+		return 0
+	}
+	return int64(entryMemoryBytes + len(e.Key) + len(e.Header))
+}
 
 // size returns the entry's contribution to Index.Bytes. e may be nil.
 func (e *Entry) size() uint64 {
@@ -77,6 +88,8 @@ type Index struct {
 	garbage  uint64 // see Garbage
 	sum      uint64 // of the entries' digests
 	scratch  []byte // not part of the state
+
+	memoryBytes int64 // derived from the entries; no decision of the state machine depends on it
 }
 
 func newIndex() *Index {
@@ -100,7 +113,7 @@ func (q *Queue) isCompacted() bool { return q.Index() != nil }
 // Clone returns a copy in constant time. Another goroutine may read it while x changes.
 func (x *Index) Clone() *Index {
 	x.edit = new(cow.Edit)
-	return &Index{byKey: x.byKey, byDue: x.byDue, bytes: x.bytes, messages: x.messages, garbage: x.garbage, sum: x.sum}
+	return &Index{byKey: x.byKey, byDue: x.byDue, bytes: x.bytes, memoryBytes: x.memoryBytes, messages: x.messages, garbage: x.garbage, sum: x.sum}
 }
 
 // Len returns the number of keys.
@@ -117,6 +130,14 @@ func (x *Index) Bytes() uint64 {
 		return 0
 	}
 	return x.bytes
+}
+
+// MemoryBytes returns the sum of Entry.MemoryBytes.
+func (x *Index) MemoryBytes() int64 {
+	if x == nil {
+		return 0
+	}
+	return x.memoryBytes
 }
 
 // Garbage returns the size of the messages that have left the queue since its last rewrite. It bounds the space
@@ -178,6 +199,7 @@ func (x *Index) versionOf(key string) uint64 {
 // replace replaces the entry of a key. One of the arguments may be nil.
 func (x *Index) replace(previous, next *Entry) {
 	x.bytes += next.size() - previous.size()
+	x.memoryBytes += next.MemoryBytes() - previous.MemoryBytes()
 	if previous != nil {
 		x.sum, x.messages = x.sum-x.digestOf(previous), x.messages-min(uint64(previous.seq), 1)
 		if previous.DueMs != 0 {

@@ -33,6 +33,7 @@ const (
 	Links                        // messages in shovels, federation links and migrations
 	Backlogs                     // input that was read behind a request or a publish that waits
 	Unacknowledged               // the records of messages that consumers hold
+	RetainedTopics               // the indexes of retained MQTT messages
 	holderCount
 )
 
@@ -55,6 +56,7 @@ var holders = [holderCount]struct {
 	Links:          {"links", 8},
 	Backlogs:       {"backlogs", 8},
 	Unacknowledged: {"unacknowledged", 40},
+	RetainedTopics: {"retained_topics", 60},
 }
 
 func (h Holder) String() string { return holders[h].name }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/internal/budget"
 	"warren/management/api"
 )
 
@@ -238,8 +239,7 @@ func (s *State) runningNodeFindings(m *api.Member) (findings []Finding) {
 	findings = append(findings, s.replicaFindings(m, n)...)
 	for _, a := range n.Budget {
 		if a.StalledMs >= budgetStallTime.Milliseconds() {
-			v := Values{"holder": a.Holder, "stalled_ms": a.StalledMs, "used_bytes": uint64(a.Used), "limit_bytes": uint64(a.Limit)}
-			findings = append(findings, nodeFinding(m, BudgetStalled, Warning, textBudgetStalled, v).withAdvice(adviceBudgetStalled, ctlCommand("status")))
+			findings = append(findings, fullAccountFinding(m, a))
 		}
 	}
 	findings = append(findings, stalledOutboxFindings(m, n.Stats.Outboxes)...)
@@ -286,4 +286,12 @@ func (s *State) certificateFindings(m *api.Member, listeners []api.Listener) []F
 		level, template, v["left_ms"] = Warning, textCertificateExpiring, timeLeft.Milliseconds()
 	}
 	return []Finding{nodeFinding(m, Certificate, level, template, v).withAdvice(adviceCertificate, ctlCommand("reload_tls"))}
+}
+
+func fullAccountFinding(m *api.Member, a api.BudgetAccount) Finding {
+	v := Values{"holder": a.Holder, "stalled_ms": a.StalledMs, "used_bytes": uint64(a.Used), "limit_bytes": uint64(a.Limit)}
+	if a.Holder == budget.RetainedTopics.String() {
+		return nodeFinding(m, BudgetStalled, Warning, textRetainedFull, v).withAdvice(adviceRetainedFull, ctlCommand("list_retained_messages"))
+	}
+	return nodeFinding(m, BudgetStalled, Warning, textBudgetStalled, v).withAdvice(adviceBudgetStalled, ctlCommand("status"))
 }

@@ -39,6 +39,8 @@ const (
 	adviceMemoryExhausted   = "Spread busy or stalled connections over more nodes, delete unused queues, or give the node more memory. On that node, this command shows its memory use:"
 	textBudgetStalled       = "On {node}, the memory for {holder} has been full for {stalled_ms} without progress: {used_bytes} of {limit_bytes}."
 	adviceBudgetStalled     = "Work that needs this memory waits. Look for clients that do not read or commit, and for unavailable queues. On that node, this command shows all holders:"
+	textRetainedFull        = "On {node}, the memory for retained MQTT topics is full: {used_bytes} of {limit_bytes}. New topics are refused."
+	adviceRetainedFull      = "Delete retained messages that are no longer needed, or give the nodes more memory. This command lists them:"
 	textDiskAlarm           = "{node} has a disk alarm. Publishers are blocked."
 	textDiskAlarmFree       = "{node} has a disk alarm: {free_bytes} are free, and the limit is {limit_bytes}. Publishers are blocked."
 	adviceDiskAlarm         = "Free disk space, or consume the backlog. Publishing resumes automatically."

@@ -7,7 +7,7 @@ import (
 )
 
 // ErrRetainedFull means that a message was not retained, because its vhost would exceed the limit.
-var ErrRetainedFull = errors.New("the retained messages of the vhost exceed mqtt.retained_max_bytes: delete some, or raise the limit")
+var ErrRetainedFull = errors.New("the retained messages of the vhost exceed mqtt.retained_max_bytes, or the node's memory for their topics is full: delete some, or raise the limit")
 
 // Retained is a request to replace the retained message of a topic.
 type Retained struct {

@@ -16,7 +16,8 @@ import (
 // QueueName is the name of a vhost's compacted queue.
 const QueueName = "mqtt-retained"
 
-// ErrFull means that a message was not retained, because its vhost would exceed the limit.
+// ErrFull means that a message was not retained, because its vhost would exceed the limit, or the node has no
+// memory for another topic.
 var ErrFull = mqtt.ErrRetainedFull
 
 // Message is a retained message.
@@ -32,6 +33,7 @@ type Store struct {
 	queues   *compacted.Store
 	nowMs    func() int64
 	maxBytes atomic.Int64
+	topics   *topicLimit // nil without LimitTopics
 }
 
 // New returns a Store; see SetMaxBytes.
@@ -64,16 +66,25 @@ func errorOf(o compacted.Outcome, err error) error {
 // Submit retains a message until expiresMs, or forever if that is 0. A message with an empty body clears its topic.
 // See compacted.Store.Submit for done.
 func (s *Store) Submit(ctx context.Context, vhost, topic string, c mq.Content, expiresMs int64, done func(error)) error {
+	if err := s.admitTopic(ctx, vhost, topic, c); err != nil {
+		return err
+	}
 	return s.queues.Submit(ctx, nameOf(vhost), s.newWrite(topic, c, expiresMs), func(o compacted.Outcome, err error) { done(errorOf(o, err)) })
 }
 
 // Set is like Submit, but waits for the commit.
 func (s *Store) Set(ctx context.Context, vhost, topic string, c mq.Content, expiresMs int64) error {
+	if err := s.admitTopic(ctx, vhost, topic, c); err != nil {
+		return err
+	}
 	return errorOf(s.queues.Write(ctx, nameOf(vhost), s.newWrite(topic, c, expiresMs)))
 }
 
 // SetOnce is like Set, but a repetition with the same id has no effect, so it cannot replace a newer message.
 func (s *Store) SetOnce(ctx context.Context, vhost, topic string, c mq.Content, expiresMs int64, id string) error {
+	if err := s.admitTopic(ctx, vhost, topic, c); err != nil {
+		return err
+	}
 	return errorOf(s.queues.WriteOnce(ctx, nameOf(vhost), s.newWrite(topic, c, expiresMs), id))
 }
 
@@ -144,6 +155,9 @@ func (s *Store) DeleteMatching(ctx context.Context, vhost, filter string) (int, 
 
 // Sweep starts to delete the expired messages of the queues that this node leads.
 func (s *Store) Sweep() {
+	if s.topics != nil {
+		s.topics.measure()
+	}
 	nowMs := s.nowMs()
 	for _, lead := range s.queues.Led() {
 		if lead.Queue == QueueName && lead.NextDueMs != 0 && lead.NextDueMs <= nowMs {

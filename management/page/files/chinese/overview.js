@@ -67,6 +67,8 @@ export default {
 	'Free disk space, or consume the backlog. Publishing resumes automatically.': '请释放磁盘空间，或消费积压的消息。发布会自动恢复。',
 	'{node} is in maintenance mode and accepts no clients.': '{node} 处于维护模式，不接受客户端。',
 	'After the maintenance, run this command on that node:': '维护结束后，请在该节点上运行此命令：',
+	'On {node}, the memory for retained MQTT topics is full: {used_bytes} of {limit_bytes}. New topics are refused.': '{node} 上用于 MQTT 保留主题的内存已满：已用 {used_bytes}，上限 {limit_bytes}。新主题会被拒绝。',
+	'Delete retained messages that are no longer needed, or give the nodes more memory. This command lists them:': '请删除不再需要的保留消息，或为节点增加内存。此命令会列出它们：',
 	'{node} is nearly out of memory: it uses {used_bytes}, and its sockets {socket_bytes}. New connections wait.': '{node} 的内存即将耗尽：已使用 {used_bytes}，其套接字占用 {socket_bytes}。新连接需要等待。',
 	'Spread busy or stalled connections over more nodes, delete unused queues, or give the node more memory. On that node, this command shows its memory use:': '请将繁忙或停滞的连接分散到更多节点、删除不用的队列，或为该节点增加内存。在该节点上运行此命令可查看内存使用情况：',
 	'{node} is unfit to lead queues, because it has a disk alarm.': '{node} 有磁盘告警，不适合担任队列的领导者。',
