@@ -65,7 +65,7 @@ simulate-rabbitmq: ## check the model with SCHEDULES=20 fault-free schedules on 
 	RABBITMQ='$(RABBITMQ)' SEED=$(SEED) SCHEDULES=$(SCHEDULES) go test -count=1 -tags external -timeout 0 -parallel 8 -run RabbitMQ ./test/sim
 
 replay: ## run the saved schedule SCHEDULE=file in the model checker, RUNS=3 times
-	SCHEDULE=$(abspath $(SCHEDULE)) go test -count=1 -v -run TestStoredSchedules ./test/sim
+	SCHEDULE=$(abspath $(SCHEDULE)) go test -count=1 -v -timeout 0 -run TestStoredSchedules ./test/sim
 
 mutants: ## count the planted faults that the model checker detects with CI's seeds, or in SCHEDULES=n; FAULTS='ttl-halved wal-no-fsync'
 	SCHEDULES=$(SCHEDULES) go run ./test/sim/mutants $(FAULTS)
