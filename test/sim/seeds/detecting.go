@@ -9,7 +9,7 @@ package seeds
 var Detecting = map[string][]int{
 	"amqp10-bare-changed":          {4},
 	"amqp10-credit-after-failover": {9},
-	"amqp10-drain-forgotten":       {32, 66, 80, 83},
+	"amqp10-drain-forgotten":       {80, 244, 66, 83},
 	"amqp10-drained-grant-final":   {4},
 	"batch-repeated":               {8, 10, 15},
 	"binding-not-awaited":          {15},
@@ -32,7 +32,7 @@ var Detecting = map[string][]int{
 	"mqtt-no-will-after-crash":     {4},
 	"mqtt-older-epoch-stays":       {5, 24, 37},
 	"pause-resume-idle":            {24, 219},
-	"pause-stale-view":             {219},
+	"pause-stale-view":             {118, 219, 352, 498},
 	"prefetch-after-failover":      {23},
 	"priority-after-failover":      {17},
 	"rate-half-counted":            {9},
