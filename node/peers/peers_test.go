@@ -92,7 +92,23 @@ func TestListHandlerChecksRequest(t *testing.T) {
 	}
 }
 
-func TestListIsBuiltOnceForAllPages(t *testing.T) {
+func TestRemainderOutlivesTheTimerOfAnEarlierOne(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		var remainders Remainders[string, int]
+		for request := range 2 {
+			remainders.Keep("second page", []int{request})
+			time.Sleep(remainderTTL * 3 / 4)
+			got := remainders.Take("second page", func() []int { return nil })
+			if !slices.Equal(got, []int{request}) {
+				t.Errorf("request %d: got %v", request, got)
+			}
+		}
+	})
+}
+
+func TestListIsBuiltOnceForAllPages(t *testing.T) { simtime.Test(t, testListIsBuiltOnce) }
+
+func testListIsBuiltOnce(t *testing.T) {
 	const list = List[string](1)
 	var l loopbackTransport
 	buildCount := 0

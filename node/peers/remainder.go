@@ -12,20 +12,22 @@ const remainderTTL = 2 * time.Second
 // page would take quadratic time. K identifies the next page request and its sender. The zero value is ready
 // to use and safe for concurrent use.
 type Remainders[K comparable, T any] struct {
-	cache sync.Map // K -> []T
+	cache sync.Map // K -> *[]T
 }
 
 // Keep stores the rest of a list for one request.
 func (r *Remainders[K, T]) Keep(next K, rest []T) {
-	r.cache.Store(next, rest)
-	// This may also remove a later list with the same key, which is then built again.
-	time.AfterFunc(remainderTTL, func() { r.cache.Delete(next) })
+	r.cache.Store(next, &rest)
+	time.AfterFunc(remainderTTL, func() { r.cache.CompareAndDelete(next, &rest) })
 }
 
 // Take removes and returns the list for a request. If there is none, it returns the result of build.
 func (r *Remainders[K, T]) Take(request K, build func() []T) []T {
-	if rest, ok := r.cache.LoadAndDelete(request); ok {
-		return rest.([]T)
+	kept, ok := r.cache.LoadAndDelete(request)
+	if !ok {
+		return build()
 	}
-	return build()
+	rest := kept.(*[]T)
+	defer func() { *rest = nil }() // the timer still refers to it
+	return *rest
 }
