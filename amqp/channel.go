@@ -50,7 +50,7 @@ var errUnimplemented = mq.Errorf(mq.CommandInvalid, "unimplemented method")
 
 // handleMethod executes a method that is not on the hot path.
 func (s *slot) handleMethod(m wire.Method) error {
-	if !s.asyncOwner {
+	if !s.backlog.Busy() {
 		s.conn.needsQuickAck = false
 	}
 	switch m := m.(type) {

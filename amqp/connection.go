@@ -39,9 +39,7 @@ type conn struct {
 	frames   *wire.Reader
 	out      *writeQueue
 
-	asyncMethods   sync.WaitGroup // goroutines started by runAsync
-	backlogChanged chan struct{}  // cap 1; the backlog has shrunk, or a slot is no longer busy
-	limiters       sync.WaitGroup // goroutines of channels with a channel-wide prefetch limit
+	limiters sync.WaitGroup // goroutines of channels with a channel-wide prefetch limit
 
 	caps capabilities
 	// properties are the client properties from connection.start-ok.
@@ -77,7 +75,6 @@ type capabilities struct {
 func newConn(p *Protocol, base *frontend.Conn) *conn {
 	c := &conn{Conn: base, protocol: p, config: p.config().withDefaults(), slots: map[uint16]*slot{}, slotPruneThreshold: retainedSlotsMin}
 	c.out = &writeQueue{frontend.NewWriteQueue[item](base, &p.itemPool), base.OutputMemory()}
-	c.backlogChanged = make(chan struct{}, 1)
 	c.onPublishWait = func(reason string) {
 		c.flushPending()
 		c.MarkBlocked(reason)
@@ -262,7 +259,7 @@ func (c *conn) drainChannels() {
 	c.flushPending()
 	done := make(chan struct{})
 	go func() {
-		c.asyncMethods.Wait()
+		c.AwaitBacklog()
 		close(done)
 	}()
 	defer c.CancelWhenStalled(orphanedPublishTimeout)()
@@ -283,7 +280,7 @@ func (c *conn) drainChannels() {
 // hasPublishesWithoutConfirms reports whether a busy channel has publishes without confirms.
 func (c *conn) hasPublishesWithoutConfirms() bool {
 	for _, s := range c.slots {
-		if s.publishingWithoutConfirms.Load() {
+		if s.backlog.Busy() && s.publishingWithoutConfirms.Load() {
 			return true
 		}
 	}
@@ -295,7 +292,7 @@ func (c *conn) hasPublishesWithoutConfirms() bool {
 func (c *conn) releaseSession() {
 	defer c.Recover("leave")
 	c.Cancel()
-	c.asyncMethods.Wait()
+	c.AwaitBacklog()
 	c.limiters.Wait()
 	var channels []*channel
 	for _, s := range c.slots {

@@ -14,7 +14,7 @@
 // Locks:
 //   - The writeQueue's lock guards the queued output, and the consumers and deliveries of all channels.
 //   - confirmTracker.mu guards one channel's publish outcomes.
-//   - slot.mu guards one slot's backlog and memory reservations.
+//   - slot.mu guards one slot's memory reservations.
 //   - consumer.resizeLock serializes credit updates to the broker. It is taken before the writeQueue's lock.
 //
 // The three mutexes are never held together.

@@ -35,6 +35,11 @@ func (s *batchingSession) Publish(ctx context.Context, p *mq.Publish) (mq.Outcom
 	return s.BrokerSession.Publish(ctx, p)
 }
 
+func (s *batchingSession) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	defer s.b.unflushed.Add(1)
+	return s.BrokerSession.TryPublish(ctx, p)
+}
+
 func (s *batchingSession) Settle(ctx context.Context, t mq.Settlement) error {
 	defer s.b.unflushed.Add(1)
 	return s.BrokerSession.Settle(ctx, t)

@@ -24,6 +24,10 @@ type nullSession struct {
 	autoConfirm                              bool
 }
 
+func (s *nullSession) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	return s.Publish(ctx, p)
+}
+
 func (s *nullSession) Publish(_ context.Context, p *mq.Publish) (mq.Outcome, error) {
 	s.publishCount++
 	if p.Copied = !s.retain; s.retain {

@@ -155,7 +155,7 @@ func (s *slot) submitPublish() error {
 	msg, ch, c := &s.incoming, s.ch, s.conn
 	msg.stage = stageNone
 	p := &msg.publish
-	if !s.asyncOwner { // only the reader may set the field
+	if !s.backlog.Busy() { // only the reader may set the field
 		c.needsQuickAck = ch.confirms == nil
 	}
 	if ch.tx != nil {
@@ -171,39 +171,43 @@ func (s *slot) submitPublish() error {
 	if ch.confirms != nil {
 		p.Confirm, p.Tag = ch.confirms, ch.confirms.nextTag()
 	}
-	if !s.asyncOwner { // the reader must not block, or acks on other channels would wait
-		p.Prompt, p.Waits = true, c.onPublishWait
-	} else if ch.confirms == nil {
-		s.publishingWithoutConfirms.Store(true)
+	if s.backlog.Busy() {
+		if ch.confirms == nil {
+			s.publishingWithoutConfirms.Store(true)
+		}
+		return s.finishPublish(ch.Publish(c.Context(), p))
 	}
-	outcome, err := ch.Publish(c.Context(), p)
-	if outcome == mq.Postponed {
-		return s.publishAsync()
+	ch.CountPublishes(1, len(p.Content.Body()), ch.confirms != nil)
+	outcome, err := ch.TryPublish(c.Context(), p)
+	switch outcome {
+	case mq.Postponed:
+		s.publishAsync()
+		return nil
+	case mq.Throttled: // as in RabbitMQ, flow control and alarms block the whole connection
+		p.Waits = c.onPublishWait
+		outcome, err = ch.PublishStaged(c.Context(), p)
 	}
 	return s.finishPublish(outcome, err)
 }
 
 // flushIfReader calls conn.flushPending if the reader owns the slot.
 func (s *slot) flushIfReader() {
-	if !s.asyncOwner {
+	if !s.backlog.Busy() {
 		s.conn.flushPending()
 	}
 }
 
 // publishAsync publishes the current message on another goroutine, which may block while the reader serves
 // other channels.
-func (s *slot) publishAsync() error {
+func (s *slot) publishAsync() {
+	p := &s.incoming.publish
 	s.publishingWithoutConfirms.Store(s.ch.confirms == nil)
-	s.conn.awaitBacklogSpace(func() bool { return true })
-	// A larger message has its own reservation.
-	bytes := int64(postponedPublishBytes + min(cap(s.incoming.publish.Content), frontend.ReserveAbove))
-	s.conn.Backlog().Add(bytes)
-	return s.runAsyncNoTimeout(func(ctx context.Context) error {
-		defer s.conn.releaseBacklog(bytes)
-		p := &s.incoming.publish
-		p.Prompt, p.Waits = false, nil
-		return s.finishPublish(s.ch.PublishStaged(ctx, p))
-	})
+	bytes := postponedPublishBytes + min(cap(p.Content), frontend.ReserveAbove) // a larger message has its own reservation
+	wasFull := s.conn.IsBacklogFull(backlogBytesMax)                            // one message alone must not stop the acknowledgements behind it
+	s.deferMethod(func(ctx context.Context) error { return s.finishPublish(s.ch.PublishStaged(ctx, p)) }, int64(bytes))
+	if wasFull {
+		s.awaitBacklogSpace()
+	}
 }
 
 // finishPublish releases the current message and reports its outcome to the publisher. The broker reports a

@@ -83,7 +83,7 @@ func (s *slot) settle(v mq.Verdict, tag uint64, multiple bool) error {
 	if batch.held, ok = c.out.markSettled(ch, tag, multiple, batch.held); !ok {
 		return unknownTagError(tag)
 	}
-	if s.asyncOwner || len(batch.held) >= settlementBatchMax {
+	if s.backlog.Busy() || len(batch.held) >= settlementBatchMax {
 		return s.flushSettlements()
 	}
 	c.batchingSlot = s
@@ -118,7 +118,7 @@ func (s *slot) flushSettlements() error {
 // flushBeforeClose flushes the settlements that the client sent before an error or a close.
 func (s *slot) flushBeforeClose() {
 	c := s.conn
-	if !s.asyncOwner && c.batchingSlot == s {
+	if !s.backlog.Busy() && c.batchingSlot == s {
 		c.batchingSlot = nil
 	}
 	if err := s.flushSettlements(); err != nil && c.Context().Err() == nil {

@@ -24,7 +24,6 @@ type slot struct {
 	ch                 *channel  // nil if the channel is not open
 	closing            bool      // the server sent channel.close and awaits close-ok
 	closedAt           time.Time // when the client closed the channel
-	asyncOwner         bool      // the reader is not the owner
 	incoming           partialPublish
 	contentReservation frontend.Reservation // the memory reserved for the message in incoming
 
@@ -33,16 +32,18 @@ type slot struct {
 	// class and method identify the current method, for error reports.
 	class, method uint16
 
-	busy atomic.Bool // asyncOwner as the reader sees it; only the reader sets it to true
-	// publishingWithoutConfirms is set from the first publish without a confirm until the slot is no longer busy.
+	backlog frontend.BacklogQueue[deferredWork] // busy while the reader is not the owner
+	// publishingWithoutConfirms is set from the first publish without a confirm. It applies only while the slot is busy.
 	publishingWithoutConfirms atomic.Bool
-	mu                        sync.Mutex // guards all below
-	// backlog holds copies of frames, which count in the connection's frontend.Backlog.
-	backlog      []wire.Frame
-	reservations []frontend.Reservation // one for each large body whose header is not yet handled
+	mu                        sync.Mutex             // guards all below
+	reservations              []frontend.Reservation // one for each large body whose header is not yet handled
 }
 
-func newSlot(c *conn, number uint16) *slot { return &slot{conn: c, number: number} }
+func newSlot(c *conn, number uint16) *slot {
+	s := &slot{conn: c, number: number}
+	s.backlog.Init(c.Conn, s)
+	return s
+}
 
 // dispatchFrame passes a frame to its channel. Only the reader calls it.
 func (c *conn) dispatchFrame(f wire.Frame) {
@@ -59,7 +60,7 @@ func (c *conn) dispatchFrame(f wire.Frame) {
 	if (s.unreadBodyBytes > 0 || f.Type == wire.FrameHeader) && !s.reserveForFrame(&f) {
 		return
 	}
-	if s.busy.Load() && s.deferFrame(f) {
+	if s.backlog.Busy() && s.deferFrame(f) {
 		return
 	}
 	s.handleFrame(f)
@@ -94,7 +95,7 @@ const retainedSlotsMin = 64
 // client that never reuses channel numbers would accumulate.
 func (c *conn) dropClosedSlots() {
 	for number, s := range c.slots {
-		if !s.busy.Load() && s.ch == nil && !s.closing && s != c.lastSlot && time.Since(s.closedAt) >= closeGrace {
+		if !s.backlog.Busy() && s.ch == nil && !s.closing && s != c.lastSlot && time.Since(s.closedAt) >= closeGrace {
 			delete(c.slots, number)
 		}
 	}
@@ -140,26 +141,11 @@ func (s *slot) runAsync(f func(ctx context.Context) error) error {
 
 // runAsyncNoTimeout runs f as runAsync does, but without a deadline.
 func (s *slot) runAsyncNoTimeout(f func(ctx context.Context) error) error {
-	if s.asyncOwner {
+	if s.backlog.Busy() {
 		return f(s.conn.Context())
 	}
-	s.conn.flushBatchedSettlements() // while the reader still owns the slot
-	s.asyncOwner = true
-	s.busy.Store(true)
-	s.conn.asyncMethods.Go(func() {
-		released := false
-		defer func() {
-			if !released { // a panic, which ends the connection
-				s.releaseOwnership(true)
-			}
-		}()
-		defer s.conn.Recover("slow method")
-		if err := f(s.conn.Context()); err != nil {
-			s.fail(err)
-		}
-		s.drainBacklog()
-		released = true
-	})
+	s.publishingWithoutConfirms.Store(false)
+	s.deferMethod(f, 0)
 	return nil
 }
 

@@ -193,10 +193,13 @@ func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		<-time.After(2 * metadata.ViewLeaseIdleTimeout) // the lease expires
 		n.SetAlarm("low on memory")
+		if o := s.publishWithoutWaiting(t, "", "q", 0); o != mq.Throttled {
+			t.Errorf("outcome of TryPublish = %v, want Throttled", o)
+		}
 		blockReason, outcome := make(chan string, 1), make(chan mq.Outcome, 1)
 		go func() {
 			o, _ := s.Publish(t.Context(), &mq.Publish{
-				Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1, Prompt: true,
+				Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1,
 				Waits: func(reason string) { blockReason <- reason },
 			})
 			outcome <- o

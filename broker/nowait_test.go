@@ -15,7 +15,7 @@ import (
 func (s *client) publishWithoutWaiting(t *testing.T, exchange, key string, bodyBytes int) mq.Outcome {
 	t.Helper()
 	content := append(mq.NewContent(exchange, key, []byte{0, 0}, bodyBytes), make([]byte, bodyBytes)...)
-	o, err := s.Publish(t.Context(), &mq.Publish{Content: content, ExpirationMs: -1, Confirm: newConfirms(), NoWait: true})
+	o, err := s.TryPublish(t.Context(), &mq.Publish{Content: content, ExpirationMs: -1, Confirm: newConfirms()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,8 +62,8 @@ func TestNoWaitPostponesWhatWouldBlock(t *testing.T) {
 			"a message in parts":     s.publishWithoutWaiting(t, "", "one", outbox.PartBytes),
 			"a missing exchange":     s.publishWithoutWaiting(t, "missing", "", 1),
 		} {
-			if o != mq.Postponed {
-				t.Errorf("%s: outcome %v, want Postponed", what, o)
+			if !o.MustWait() {
+				t.Errorf("%s: outcome %v, want that it must wait", what, o)
 			}
 		}
 		if o := s.publishWithoutWaiting(t, "", "one", 1); o != mq.Pending {

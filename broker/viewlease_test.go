@@ -245,7 +245,7 @@ func TestLeaseRenewedWhileUsed(t *testing.T) {
 		calls := h.countCalls(peer.CallReadIndex)
 		publish := func(p *mq.Publish) mq.Outcome {
 			t.Helper()
-			o, err := s.Publish(t.Context(), p)
+			o, err := s.TryPublish(t.Context(), p)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -254,7 +254,7 @@ func TestLeaseRenewedWhileUsed(t *testing.T) {
 		for range 100 { // 10 s
 			time.Sleep(100 * time.Millisecond)
 			for _, mandatory := range []bool{false, true} {
-				p := &mq.Publish{Content: mq.NewContent("", "nowhere", []byte{0, 0}, 0), ExpirationMs: -1, Mandatory: mandatory, Prompt: true}
+				p := &mq.Publish{Content: mq.NewContent("", "nowhere", []byte{0, 0}, 0), ExpirationMs: -1, Mandatory: mandatory}
 				if o := publish(p); o != mq.Unroutable {
 					t.Fatalf("outcome = %v, want Unroutable", o)
 				}
@@ -269,9 +269,9 @@ func TestLeaseRenewedWhileUsed(t *testing.T) {
 		if n := calls(); n != callsWhenIdle {
 			t.Errorf("%d requests from an idle node, want 0", n-callsWhenIdle)
 		}
-		p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1, Prompt: true}
+		p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1}
 		if o := publish(p); o != mq.Postponed {
-			t.Errorf("outcome of a prompt publish without a lease = %v, want Postponed", o)
+			t.Errorf("outcome of TryPublish without a lease = %v, want Postponed", o)
 		}
 		if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Confirmed || calls() != callsWhenIdle+1 {
 			t.Errorf("outcome = %v after %d lease requests, want Confirmed after 1", o, calls()-callsWhenIdle)
@@ -308,8 +308,8 @@ func TestLeaseKeptWithSlowResponses(t *testing.T) {
 		h.delayLink(h.nodes[0], h.nodes[2], 200*time.Millisecond)
 		for i := range 200 { // 10 s
 			time.Sleep(50 * time.Millisecond)
-			p := &mq.Publish{Content: mq.NewContent("", "nowhere", []byte{0, 0}, 0), ExpirationMs: -1, Prompt: true}
-			if o, err := s.Publish(t.Context(), p); o != mq.Unroutable || err != nil {
+			p := &mq.Publish{Content: mq.NewContent("", "nowhere", []byte{0, 0}, 0), ExpirationMs: -1}
+			if o, err := s.TryPublish(t.Context(), p); o != mq.Unroutable || err != nil {
 				t.Fatalf("message %d: outcome %v, %v", i, o, err)
 			}
 		}

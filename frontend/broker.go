@@ -87,14 +87,15 @@ type BrokerSession interface {
 	// Publish routes a message. It returns mq.Pending, mq.Unroutable, or mq.Confirmed for a direct reply.
 	//
 	// It blocks while the outgoing buffer for a queue's group is full, during a resource alarm, and while
-	// this node refreshes its metadata. In the last case it returns mq.Postponed instead if p.Prompt
-	// (non-blocking) is set, and in all cases if p.NoWait is set.
+	// this node refreshes its metadata.
 	// If the callback p.Waits cancels ctx, Publish returns that error, and no queue
 	// has received the message. If the metadata leader is unreachable and p.Unconfirmed is set, Publish holds
 	// the message and returns mq.Pending.
 	//
 	// It does not retain p. It retains p.Content unless it sets p.Copied.
 	Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error)
+	// TryPublish is like Publish, but returns mq.Postponed or mq.Throttled where that would block.
+	TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, error)
 	// Check returns the error that Publish would return, without publishing.
 	Check(ctx context.Context, p *mq.Publish) error
 	// CommitAtomically commits a transaction for which mq.NeedsAtomicCommit is true, and returns once its messages

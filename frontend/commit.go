@@ -91,6 +91,9 @@ type PublishFunc func(ctx context.Context, p *mq.Publish) error
 
 // Publish publishes a message that a commit has passed to its PublishFunc.
 func (t *Transaction) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	if t.stage == nil {
+		return t.channel.PublishStaged(ctx, p)
+	}
 	return t.channel.publish(ctx, p, t.stage)
 }
 

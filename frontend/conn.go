@@ -53,7 +53,7 @@ type Conn struct {
 
 	publishAccount *budget.Account
 	reservations   reservations
-	backlog        Backlog
+	backlog        backlog
 	txMemory       txMemory
 
 	// The handshake sets these. They do not change after Start.
@@ -94,7 +94,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 	}
 	c.in = input{nc: nc, createdAt: time.Now(), deadline: deadline, quickAck: quickAck(rawSocket(nc))}
 	c.onBlocked, c.publishAccount = c.MarkBlocked, config.Budget.Account(budget.Publishes)
-	c.backlog.Account, c.backlog.backstop = config.Budget.Account(budget.Backlogs), config.Budget.Backstop()
+	c.backlog.memory.Account, c.backlog.changed.L = config.Budget.Account(budget.Backlogs), &c.backlog.mu
 	c.SetWriteDeadline(deadline)
 	return c
 }
@@ -214,9 +214,9 @@ func (c *Conn) release() {
 		defer c.server.unregister(c)
 	}
 	defer c.out.spoolConn.Memory.ReleaseAll()
-	defer c.backlog.ReleaseAll()
 	defer c.Recover("close")
 	c.cancel()
+	c.endReadAhead()
 	c.stopHeartbeats()
 	c.releaseAllInput()
 	c.CloseSession()

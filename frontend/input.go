@@ -16,7 +16,8 @@ var ErrInterrupted = errors.New("connection is closing")
 // input is the state of a connection's reads. Other goroutines use only nc and the atomic fields.
 type input struct {
 	nc              net.Conn
-	unread          []byte // what ChooseByHeader has read
+	unread          []byte     // what ChooseByHeader has read
+	ahead           *readAhead // nil unless ReadAhead has started a goroutine whose input is not used up
 	bytesReceived   atomic.Uint64
 	interrupted     atomic.Bool
 	reading         atomic.Bool // a read waits for the socket
@@ -47,6 +48,17 @@ func (c *Conn) Read(b []byte) (int, error) {
 		c.in.unread = c.in.unread[n:]
 		return n, nil
 	}
+	if c.in.ahead != nil && len(b) > 0 {
+		n, err := c.in.ahead.take(b)
+		if n > 0 || err != nil {
+			return n, err
+		}
+		c.endReadAhead()
+	}
+	return c.readSocket(b)
+}
+
+func (c *Conn) readSocket(b []byte) (int, error) {
 	for { // a Transport returns no bytes for its own frames, such as pings, which count as heartbeats
 		if n, err := c.readOnce(b); n > 0 || err != nil || len(b) == 0 {
 			return n, err
@@ -93,6 +105,7 @@ func (in *input) abortRead() { _ = in.nc.SetReadDeadline(time.Unix(1, 0)) }
 func (c *Conn) Interrupt() {
 	if !c.in.interrupted.Swap(true) {
 		c.in.abortRead()
+		c.backlog.wakeReader()
 	}
 }
 
@@ -102,6 +115,7 @@ func (c *Conn) Closing() bool { return c.in.interrupted.Load() }
 // ReadFor sets the read deadline to d from now. After Start, it also lets reads succeed despite Interrupt, so
 // that a closing connection can read the client's last frame.
 func (c *Conn) ReadFor(d time.Duration) {
+	c.endReadAhead()
 	c.in.ignoreInterrupt, c.in.deadline = c.client != nil, time.Now().Add(d)
 }
 
@@ -144,7 +158,7 @@ func (c *Conn) RestartHandshakeTimeout() {
 // gets no response. Otherwise the kernel would delay the acknowledgement by up to 40 ms, during which a
 // client that uses Nagle's algorithm (such as Node's amqplib) sends nothing.
 func (c *Conn) QuickAck() {
-	if c.in.lastReadSmall && c.in.quickAck != nil {
+	if c.in.ahead == nil && c.in.lastReadSmall && c.in.quickAck != nil {
 		c.in.quickAck()
 	}
 }

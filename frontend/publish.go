@@ -48,7 +48,14 @@ func (ch *Channel) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, erro
 	if err := ch.checkAndCountPublish(p); err != nil {
 		return 0, err
 	}
-	return ch.publish(ctx, p, nil)
+	return ch.PublishStaged(ctx, p)
+}
+
+// TryPublish passes a counted message to BrokerSession.TryPublish. If the message must wait, the protocol passes
+// it to PublishStaged, usually through a BacklogQueue.
+func (ch *Channel) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	ch.watchForDrop(p)
+	return ch.publish(ctx, p, ch.conn.session.TryPublish)
 }
 
 // Stage validates and counts a message of a transaction without publishing it. It returns the error that
@@ -66,29 +73,30 @@ func (ch *Channel) Check(ctx context.Context, p *mq.Publish) error {
 	return ch.conn.session.Check(ctx, p)
 }
 
-// PublishStaged publishes a message that is already counted, such as one for which Publish returned mq.Postponed.
+// PublishStaged publishes a message that is already counted.
 func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	return ch.publish(ctx, p, nil)
+	ch.watchForDrop(p)
+	return ch.publish(ctx, p, ch.conn.session.Publish)
 }
 
-// publish passes a counted message to stage, or to the session if stage is nil.
-func (ch *Channel) publish(ctx context.Context, p *mq.Publish, stage mq.StageFunc) (outcome mq.Outcome, err error) {
+// watchForDrop has the loss of a message without a confirm reported.
+func (ch *Channel) watchForDrop(p *mq.Publish) {
+	if p.Confirm == nil {
+		p.Confirm, p.Unconfirmed = dropReporter{ch}, true
+	}
+}
+
+// publish passes a counted message to submit, and records its outcome.
+func (ch *Channel) publish(ctx context.Context, p *mq.Publish, submit mq.StageFunc) (mq.Outcome, error) {
 	c := ch.conn
 	if p.Waits == nil {
 		p.Waits = c.onBlocked
 	}
-	if stage != nil {
-		outcome, err = stage(ctx, p)
-	} else {
-		if p.Confirm == nil {
-			p.Confirm, p.Unconfirmed = dropReporter{ch}, true
-		}
-		outcome, err = c.session.Publish(ctx, p)
-	}
+	outcome, err := submit(ctx, p)
 	if err != nil && p.Unconfirmed && ctx.Err() != nil {
 		c.ReportAbandoned()
 	}
-	if outcome != mq.Postponed {
+	if !outcome.MustWait() {
 		c.UnblockUnlessAlarm()
 		c.restartStallTimers()
 	}

@@ -82,12 +82,8 @@ type Publish struct {
 	// Waits, if set, is a callback that receives the reason before Publish blocks for a memory or disk alarm.
 	// It is called at most once per Publish, and may call the session.
 	Waits func(reason string)
-	// Prompt requests a non-blocking publish: Publish returns Postponed instead of waiting for this node's
-	// metadata to catch up. It has no effect during an alarm.
-	Prompt bool
-	// NoWait extends Prompt: Publish also returns Postponed instead of waiting for an alarm, for space in a
-	// queue's outgoing buffer, or for the metadata leader.
-	NoWait bool
+	// Deprecated: Front ends no longer set Prompt and NoWait, but call a session's TryPublish.
+	Prompt, NoWait bool
 	// Mark holds the target queue and the deduplication key of a link's message. It is nil for other
 	// publishers.
 	Mark *Mark
@@ -108,8 +104,12 @@ const (
 	Unroutable                // no queue matched, and Confirm is not called: return it if Mandatory, then confirm it
 	Refused                   // at least one queue was full
 	Gone                      // all of its queues were lost with their node
-	Postponed                 // not published: call again without Prompt and NoWait, on a goroutine that may block
+	Postponed                 // not published by TryPublish, because routing it needs the metadata leader
+	Throttled                 // not published by TryPublish, because of an alarm or a full outgoing buffer
 )
+
+// MustWait reports whether TryPublish has left the message to Publish.
+func (o Outcome) MustWait() bool { return o == Postponed || o == Throttled }
 
 // Nacked reports whether the publisher must receive a negative acknowledgement.
 func (o Outcome) Nacked() bool { return o == Rejected || o == Refused || o == Gone }

@@ -13,67 +13,50 @@ import (
 // not bound their bytes.
 const postponedBytesMax = 4 * creditBytes
 
-// backlog holds the messages of a publisher that the broker cannot take at once. A goroutine publishes them in order,
-// and ends when none is left. The write queue's lock guards the fields.
+// backlog holds the messages of a publisher that the broker cannot take at once.
 type backlog struct {
-	active   atomic.Bool // the goroutine runs; the handler reads this without the lock
-	messages []*mq.Publish
-	drained  chan struct{} // closed when the goroutine ends
-	addedAt  time.Time     // of the latest message
+	frontend.BacklogQueue[*mq.Publish]
+	count        atomic.Int32 // of the messages, which use the link's credit
+	settledCount atomic.Int32 // of those that have no outcome, so that the client would not learn of their loss
+	addedAt      time.Time    // of the latest message; owned by the handler
 
-	// The handler owns these, which apply to the current goroutine.
-	cancel     context.CancelFunc
-	hasSettled bool // a message has no outcome, so the client would not learn of its loss
+	dropped context.Context // ends when drop is called
+	drop    context.CancelFunc
 }
 
-func postponedBytes(p *mq.Publish) int64 { return int64(cap(p.Content) + frontend.ItemBytes) }
-
-// postpone adds a copy of publish to the backlog.
-func (p *publisher) postpone(publish *mq.Publish) error {
-	c, b := p.link.conn, &p.backlog
-	held := *publish
-	held.NoWait = false
-	c.Backlog().Add(postponedBytes(&held))
-	c.out.Lock()
-	b.messages, b.addedAt = append(b.messages, &held), time.Now()
-	if !b.active.Swap(true) {
-		ctx, cancel := context.WithCancel(c.Context())
-		b.drained, b.cancel, b.hasSettled = make(chan struct{}), cancel, false
-		c.backlogs.Go(func() {
-			defer cancel()
-			p.publishBacklog(ctx)
-		})
-	}
-	b.hasSettled = b.hasSettled || !held.Mandatory
-	c.out.Unlock()
-	if c.Backlog().IsFull(postponedBytesMax) {
-		return p.flushBacklog(c.Context())
-	}
-	return nil
+func (p *publisher) initBacklog() {
+	p.backlog.Init(p.link.conn.Conn, p)
+	p.backlog.dropped, p.backlog.drop = context.WithCancel(context.Background())
 }
 
-// flushBacklog waits until the broker has taken the link's messages.
-func (p *publisher) flushBacklog(ctx context.Context) error {
-	if !p.backlog.active.Load() {
-		return nil
+// postpone adds a copy of publish to the backlog, and then waits while that is full.
+func (p *publisher) postpone(publish *mq.Publish) {
+	b := &p.backlog
+	b.addedAt = time.Now()
+	b.count.Add(1)
+	if !publish.Mandatory {
+		b.settledCount.Add(1)
 	}
-	p.link.conn.flushPending() // earlier settlements may free the memory that the backlog waits for
-	select {
-	case <-p.backlog.drained: // only the handler replaces the channel
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	b.Add(new(*publish), int64(cap(publish.Content)+frontend.ItemBytes))
+	b.AwaitSpace(postponedBytesMax, p.link.conn.flushPending)
 }
 
 // awaitBacklogAtDetach keeps the client's next frames behind the link's messages, unless these are stalled. A stalled
 // backlog is dropped if all of its messages are unsettled, because the client sends those again.
 func (p *publisher) awaitBacklogAtDetach() {
-	c := p.link.conn
-	ctx, cancel := context.WithDeadline(c.Context(), p.backlog.addedAt.Add(c.Config.CloseTimeout))
-	defer cancel()
-	if p.flushBacklog(ctx) != nil && !p.backlog.hasSettled {
-		p.backlog.cancel()
+	c, b := p.link.conn, &p.backlog
+	idle := b.Idle()
+	if idle == nil {
+		return
+	}
+	c.flushPending() // earlier settlements may free the memory that the backlog waits for
+	select {
+	case <-idle:
+	case <-c.Context().Done():
+	case <-time.After(c.Config.CloseTimeout - time.Since(b.addedAt)):
+		if b.settledCount.Load() == 0 {
+			b.drop()
+		}
 	}
 }
 
@@ -81,49 +64,34 @@ func (p *publisher) awaitBacklogAtDetach() {
 // without progress.
 func (c *connection) finishBacklogs() {
 	defer c.CancelWhenStalled(lingerTimeout)()
-	c.backlogs.Wait()
+	c.AwaitBacklog()
 }
 
-func (p *publisher) publishBacklog(ctx context.Context) {
-	c := p.link.conn
-	defer c.Recover("publish")
-	for publish := p.nextPostponed(false); publish != nil; publish = p.nextPostponed(true) {
-		bytes := postponedBytes(publish)
-		p.publishPostponed(ctx, publish)
-		c.Backlog().Release(bytes)
+// HandleBacklogItem implements frontend.BacklogHandler.
+func (p *publisher) HandleBacklogItem(publish *mq.Publish) {
+	switch {
+	case p.failure.Load() == nil:
+		p.publishPostponed(publish)
+	case publish.Mandatory:
+		p.Confirm(publish.Tag, mq.Unroutable)
 	}
+	if !publish.Mandatory {
+		p.backlog.settledCount.Add(-1)
+	}
+	p.backlog.count.Add(-1)
+	p.renewCredit()
 }
 
-func (p *publisher) publishPostponed(ctx context.Context, publish *mq.Publish) {
-	c, s := p.link.conn, p.link.session
-	if p.failure.Load() != nil {
-		if publish.Mandatory {
-			p.Confirm(publish.Tag, mq.Unroutable)
-		}
-		return
-	}
-	outcome, err := s.channel.PublishStaged(ctx, publish)
-	c.broker.Flush() // the next message may wait for long
+// FlushBacklog implements frontend.BacklogHandler.
+func (p *publisher) FlushBacklog() { p.link.conn.broker.Flush() }
+
+func (p *publisher) publishPostponed(publish *mq.Publish) {
+	p.FlushBacklog() // earlier messages must not wait for this one
+	ctx, cancel := context.WithCancel(p.link.conn.Context())
+	defer cancel()
+	defer context.AfterFunc(p.backlog.dropped, cancel)()
+	outcome, err := p.link.session.channel.PublishStaged(ctx, publish)
 	if err := p.finishPublish(publish, outcome, err); err != nil {
 		p.fail(err)
 	}
-}
-
-// nextPostponed returns the oldest message, after removing the one that it returned before. If there is none, it
-// ends the backlog.
-func (p *publisher) nextPostponed(removeFirst bool) *mq.Publish {
-	out, b := p.link.conn.out, &p.backlog
-	out.Lock()
-	defer out.Unlock()
-	if removeFirst {
-		b.messages[0], b.messages = nil, b.messages[1:]
-		p.renewCreditLocked()
-	}
-	if len(b.messages) > 0 {
-		return b.messages[0]
-	}
-	b.messages = nil
-	close(b.drained)
-	b.active.Store(false)
-	return nil
 }

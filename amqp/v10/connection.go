@@ -53,7 +53,6 @@ type connection struct {
 	releaseCtx        context.Context     // see callBroker
 	released          bool                // the sessions have ended
 	management        managementState
-	backlogs          sync.WaitGroup // the goroutines of all backlogs, including those of detached links
 	transactions      transactionTable
 
 	// Any goroutine may access these.

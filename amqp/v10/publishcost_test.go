@@ -27,6 +27,10 @@ func (confirmingSession) Publish(_ context.Context, p *mq.Publish) (mq.Outcome, 
 	return mq.Pending, nil
 }
 
+func (s confirmingSession) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	return s.Publish(ctx, p)
+}
+
 func TestPublishingAllocatesOnlyPerBatch(t *testing.T) {
 	const batch = 250
 	protocol := New(func() Config { return Config{} })

@@ -64,6 +64,7 @@ func attachPublisher(l *link, a *wire.Attach) (linkHandler, error) {
 		return nil, wire.Errorf(wire.InvalidField, "a sending link needs a target; for the anonymous relay, leave out only its address")
 	}
 	p := &publisher{link: l, anonymous: !a.Target.HasAddress && !a.Target.Dynamic, settlesSecond: a.ReceiverSettleMode == wire.ReceiverSecond}
+	p.initBacklog()
 	if !p.anonymous {
 		if err := l.conn.callBroker(func(ctx context.Context) error { return p.resolveTarget(ctx, a.Target) }); err != nil {
 			p.releaseTarget()
@@ -165,14 +166,15 @@ func (p *publisher) take(m *incomingMessage) error {
 		publish.Confirm, publish.Tag, publish.Mandatory = p, uint64(m.id), true
 		p.countUnconfirmed(1)
 	}
-	if p.backlog.active.Load() {
-		s.channel.CountPublishes(1, len(publish.Content.Body()), !m.settled)
-		return p.postpone(publish)
+	s.channel.CountPublishes(1, len(publish.Content.Body()), !m.settled)
+	if p.backlog.Busy() {
+		p.postpone(publish)
+		return nil
 	}
-	publish.NoWait = true
-	outcome, err := s.channel.Publish(p.link.conn.Context(), publish)
-	if outcome == mq.Postponed {
-		return p.postpone(publish)
+	outcome, err := s.channel.TryPublish(p.link.conn.Context(), publish)
+	if outcome.MustWait() {
+		p.postpone(publish)
+		return nil
 	}
 	return p.finishPublish(publish, outcome, err)
 }
@@ -296,7 +298,7 @@ func (p *publisher) renewCredit() {
 
 // renewCreditLocked grants credit once half of it is used by messages that the broker has taken.
 func (p *publisher) renewCreditLocked() {
-	full, waiting := p.fullCredit(), uint32(len(p.backlog.messages))
+	full, waiting := p.fullCredit(), uint32(p.backlog.count.Load())
 	if p.link.credit()+waiting <= full/2 && p.failure.Load() == nil {
 		p.link.grantLocked(full - waiting)
 	}

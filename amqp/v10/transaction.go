@@ -42,7 +42,7 @@ type transaction struct {
 	// transferCount counts the messages that the client has sent. The transaction cannot be committed unless all of
 	// them are in publishes, whatever has become of their links.
 	transferCount int
-	backlogs      map[chan struct{}]struct{} // closed when earlier messages of its links are published
+	backlogs      map[<-chan struct{}]struct{} // closed when earlier messages of its links are published
 
 	// settlements holds the deliveries that the transaction has taken from their sessions. Until the commit, those
 	// are the ones that the client has settled. The others are in provisional, and stay with their sessions, because
@@ -184,11 +184,12 @@ func (t *transaction) addMessage(p *publisher, m *incomingMessage) error {
 	}
 	t.publishCount++
 	t.totals().publishes.Add(1)
-	if p.backlog.active.Load() {
+	idle := p.backlog.Idle()
+	if idle != nil {
 		if t.backlogs == nil {
-			t.backlogs = map[chan struct{}]struct{}{}
+			t.backlogs = map[<-chan struct{}]struct{}{}
 		}
-		t.backlogs[p.backlog.drained] = struct{}{}
+		t.backlogs[idle] = struct{}{}
 	}
 	return nil
 }

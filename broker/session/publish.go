@@ -16,30 +16,67 @@ import (
 	"warren/internal/progress"
 	"warren/mq"
 	"warren/mq/format"
-	"warren/mq/mqtt"
 )
 
-// Publish routes a message and puts it into the outbox of every group that it
-// reaches.
+// Publish routes a message and puts it into the outbox of every group that it reaches. It waits for the routing lease,
+// for alarms and for space in the outboxes, in this order.
 func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	leaseValid, upToDate := s.home.meta.Lease.CheckAndKeepAlive()
-	switch {
-	case leaseValid && !s.unrouted.nonEmpty.Load():
-		return s.publish(ctx, p, upToDate, true)
-	case p.NoWait, p.Prompt && !s.home.Alarms.Raised(): // an alarm blocks the whole connection
-		return mq.Postponed, nil
+	mayRoute, upToDate := s.checkLease()
+	if !mayRoute {
+		held, err := s.awaitRoutingOrHold(ctx, p)
+		switch {
+		case errors.Is(err, metadata.ErrNoView):
+			return mq.Rejected, nil
+		case held || err != nil:
+			return mq.Pending, err
+		}
+		upToDate = true
 	}
-	s.Flush() // earlier messages must not wait for this one
-	if p.Unconfirmed {
-		return s.publishOrHold(ctx, p)
-	}
-	switch err := s.awaitRouting(ctx); {
-	case errors.Is(err, metadata.ErrNoView):
-		return mq.Rejected, nil
-	case err != nil:
+	r, err := s.route(ctx, p, upToDate)
+	if err != nil {
 		return 0, err
 	}
-	return s.publish(ctx, p, true, true)
+	// The wait precedes all effects, because a caller may cancel it and publish the message again.
+	if s.home.Alarms.Raised() && len(r.Targets) > 0 {
+		if err := s.awaitAlarms(ctx, r.Targets, p.Waits); err != nil {
+			return 0, err
+		}
+	}
+	return s.enqueue(ctx, p, &r)
+}
+
+// TryPublish is like Publish, but returns mq.Postponed or mq.Throttled where that would wait.
+func (s *Session) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	mayRoute, upToDate := s.checkLease()
+	if !mayRoute {
+		return s.outcomeWithoutLeader(), nil
+	}
+	r, err := s.routeLocally(p)
+	switch {
+	case needsLeader(p, &r, err, upToDate):
+		return s.outcomeWithoutLeader(), nil
+	case err != nil:
+		return 0, err
+	case s.wouldWait(p.Content, r.Targets):
+		return mq.Throttled, nil
+	}
+	r.hasSpace = true
+	return s.enqueue(ctx, p, &r)
+}
+
+// outcomeWithoutLeader returns the outcome of a message that TryPublish cannot route. Its queues are unknown, so any
+// alarm may block it.
+func (s *Session) outcomeWithoutLeader() mq.Outcome {
+	if s.home.Alarms.Raised() {
+		return mq.Throttled
+	}
+	return mq.Postponed
+}
+
+// checkLease reports whether the session may route a message now. For upToDate, see route.
+func (s *Session) checkLease() (mayRoute, upToDate bool) {
+	leaseValid, upToDate := s.home.meta.Lease.CheckAndKeepAlive()
+	return leaseValid && !s.unrouted.nonEmpty.Load(), upToDate
 }
 
 // awaitRouting waits until a message with a confirm may be routed. It returns metadata.ErrNoView if a leader
@@ -58,25 +95,12 @@ func (s *Session) awaitRouting(ctx context.Context) error {
 	return s.home.meta.Lease.Await(ctx)
 }
 
-// publish routes and enqueues a message once the node may route. upToDate is the second result of
-// ViewLease.CheckAndKeepAlive; see route. If blockable is false, alarms do not delay the message.
-func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockable bool) (mq.Outcome, error) {
-	routed, senderKeys, err := s.route(ctx, p, upToDate)
-	if err == errWouldWait || err == nil && p.NoWait && s.wouldWait(p.Content, routed.Targets) {
-		return mq.Postponed, nil
-	} else if err != nil {
-		return 0, err
-	}
-	targets := routed.Targets
-	// The wait precedes all effects, because a caller may cancel it and publish the message again.
-	if blockable && !p.NoWait && s.home.Alarms.Raised() && len(targets) > 0 {
-		if err := s.awaitAlarms(ctx, targets, p.Waits); err != nil {
-			return 0, err
-		}
-	}
+// enqueue passes a routed message to its outboxes.
+func (s *Session) enqueue(ctx context.Context, p *mq.Publish, r *routing) (mq.Outcome, error) {
+	targets, senderKeys := r.Targets, r.senderKeys
 	withBCC := p.Content
 	p.Content = senderKeys.Strip(withBCC)
-	traced, isDirectReply := s.observePublish(&routed, p), isReply(p, senderKeys.Keys)
+	traced, isDirectReply := s.observePublish(&r.Result, p), isReply(p, senderKeys.Keys)
 	if isDirectReply {
 		if sent, err := s.home.Replies.Send(ctx, s.vhost, p.Content, senderKeys.Keys); err != nil {
 			return 0, err
@@ -118,7 +142,7 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 		if len(targets[i].Windows) > 0 {
 			m.NowMs = s.home.nowMs()
 		}
-		if err := s.sendToTarget(ctx, &targets[i], &m, w, p.NoWait); err != nil {
+		if err := s.sendToTarget(ctx, &targets[i], &m, w, r.hasSpace); err != nil {
 			return 0, err
 		}
 	}
@@ -128,9 +152,6 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 	p.Copied = !traced && !isDirectReply && !mayReturnLater // otherwise the content is retained
 	return mq.Pending, nil
 }
-
-// errWouldWait means that routing a message with NoWait needs the metadata leader.
-var errWouldWait = errors.New("the publish would wait")
 
 // wouldWait reports whether an alarm or an outbox would delay a message.
 func (s *Session) wouldWait(c mq.Content, targets []route.Target) bool {
@@ -234,75 +255,6 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 		}
 	}
 	return nil
-}
-
-// route returns the groups and queues that a message reaches, and its CC and BCC keys. It checks, in
-// RabbitMQ's order, the user's permissions, the exchange, and the message's properties. Unless upToDate is
-// set, the metadata leader must confirm that a mandatory message is unroutable.
-func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (result route.Result, senderKeys format.SenderKeys, err error) {
-	if !p.MQTT {
-		p.Content = mqtt.WithoutHeader(p.Content)
-	}
-	v, resets := s.home.meta.View(), s.routes.resets.Load()
-	result, cached := s.routes.get(v, p)
-	if !cached { // a cached route has passed checkExchange under the same rules
-		if p.NoWait && v.Exchange(s.vhost, string(exchangeOf(p))) == nil {
-			return result, senderKeys, errWouldWait
-		}
-		if v, err = s.checkExchange(ctx, v, string(exchangeOf(p))); err != nil {
-			return result, senderKeys, err
-		}
-	}
-	if senderKeys, err = s.checkPublish(v, p, cached); err != nil {
-		return result, senderKeys, err
-	}
-	if !cached || len(senderKeys.Keys) > 0 {
-		result, err = s.findRoute(v, resets, p, senderKeys.Keys)
-	}
-	if err != nil || len(result.Targets) > 0 || upToDate || !p.Mandatory || isReply(p, senderKeys.Keys) {
-		return result, senderKeys, err
-	}
-	if p.NoWait {
-		return result, senderKeys, errWouldWait
-	}
-	if err := s.home.meta.ReadIndex(ctx); err != nil {
-		return result, senderKeys, err
-	}
-	if v, err = s.checkExchange(ctx, s.home.meta.View(), string(exchangeOf(p))); err != nil {
-		return result, senderKeys, err
-	}
-	if senderKeys, err = s.checkPublish(v, p, false); err != nil {
-		return result, senderKeys, err
-	}
-	result, err = s.findRoute(v, resets, p, senderKeys.Keys)
-	return result, senderKeys, err
-}
-
-// findRoute routes a message from its exchange, which must exist. The message must have passed its checks
-// under v, because the route is cached, and a cache hit skips the checks of the exchange and the routing key.
-// For resets, see routeCache.put.
-func (s *Session) findRoute(v *meta.View, resets uint64, p *mq.Publish, extraKeys [][]byte) (route.Result, error) {
-	x, key := v.Exchange(s.vhost, string(exchangeOf(p))), routingKeyOf(p)
-	var seed [16]byte // a link's retry must reach the queues that have its claim
-	if p.Mark != nil {
-		seed = p.Mark.Claim.Key
-	}
-	t, byKey, err := s.home.router.RouteSeeded(v, x, p.Content, append([][]byte{key}, extraKeys...), seed)
-	if err != nil {
-		return t, err
-	}
-	if byKey && len(extraKeys) == 0 {
-		s.routes.put(v, resets, p, t)
-	}
-	return t, nil
-}
-
-// routingKeyOf returns the key by which a message is routed.
-func routingKeyOf(p *mq.Publish) []byte {
-	if p.Direct() {
-		return []byte(p.Mark.Queue)
-	}
-	return p.Content.RoutingKey()
 }
 
 // priorityFlag returns queue.ExplicitPriority for a message that has the priority property.

@@ -153,9 +153,9 @@ func (c *atomicCommit) begin(ctx context.Context) (err error) {
 
 // stage implements mq.StageFunc. It checks and routes a message like Publish.
 func (c *atomicCommit) stage(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	s, h := c.session, c.session.home
-	leaseValid, upToDate := h.meta.Lease.CheckAndKeepAlive()
-	if !leaseValid || s.unrouted.nonEmpty.Load() {
+	s := c.session
+	mayRoute, upToDate := s.checkLease()
+	if !mayRoute {
 		if err := s.awaitRouting(ctx); errors.Is(err, metadata.ErrNoView) {
 			return 0, errNoLeader
 		} else if err != nil {
@@ -163,19 +163,19 @@ func (c *atomicCommit) stage(ctx context.Context, p *mq.Publish) (mq.Outcome, er
 		}
 		upToDate = true
 	}
-	routed, senderKeys, err := s.route(ctx, p, upToDate)
+	routed, err := s.route(ctx, p, upToDate)
 	switch {
 	case err != nil:
 		return 0, err
-	case p.Mark != nil || isReply(p, senderKeys.Keys):
+	case p.Mark != nil || isReply(p, routed.senderKeys.Keys):
 		return 0, mq.NotCommitted("a direct reply or a link's message cannot be part of an atomic transaction; publish it on another channel")
 	}
 	if err := c.awaitTargets(ctx, routed.Targets, p.Waits); err != nil {
 		return 0, err
 	}
 	withBCC := p.Content
-	p.Content = senderKeys.Strip(withBCC)
-	s.observePublish(&routed, p)
+	p.Content = routed.senderKeys.Strip(withBCC)
+	s.observePublish(&routed.Result, p)
 	if len(routed.Targets) == 0 {
 		s.exchanges.CountUnroutable(exchangeOf(p), p.Mandatory)
 		return mq.Unroutable, nil

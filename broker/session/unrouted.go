@@ -143,29 +143,32 @@ func (set *unroutedSet) awaitAllRouted(ctx context.Context) int {
 	return int(set.abandoned.Load())
 }
 
-// publishOrHold publishes a message without a confirm, while the lease has lapsed or earlier messages are held.
-func (s *Session) publishOrHold(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+// awaitRoutingOrHold waits until a message may be routed, while the lease has lapsed or earlier messages are held. A
+// message without a confirm may be held instead.
+func (s *Session) awaitRoutingOrHold(ctx context.Context, p *mq.Publish) (held bool, err error) {
+	s.Flush() // earlier messages must not wait for this one
+	if !p.Unconfirmed {
+		return false, s.awaitRouting(ctx)
+	}
 	lease := s.home.meta.Lease
 	if !s.unrouted.nonEmpty.Load() {
 		waitCtx, cancel := context.WithTimeout(ctx, holdAfter)
 		err := lease.Await(waitCtx)
 		cancel()
 		if err == nil {
-			return s.publish(ctx, p, true, true)
+			return false, nil
 		}
 	}
 	if ok, _ := lease.Check(); !ok {
-		if held, err := s.holdMessage(ctx, p); held || err != nil {
-			return mq.Pending, err
+		held, err := s.holdMessage(ctx, p)
+		if held || err != nil {
+			return held, err
 		}
 	}
 	if err := s.unrouted.awaitEmpty(ctx); err != nil {
-		return 0, err
+		return false, err
 	}
-	if err := s.awaitLease(ctx, p); err != nil {
-		return 0, err
-	}
-	return s.publish(ctx, p, true, true)
+	return false, s.awaitLease(ctx, p)
 }
 
 // holdMessage queues a message for routeHeld. It returns false if there is no memory for it, or if the last known
@@ -234,9 +237,13 @@ func (s *Session) routeHeld() {
 // error or a basic.return, it is rejected, because the publisher can no longer be sent either.
 func (s *Session) publishHeld(p *mq.Publish) mq.Outcome {
 	set := s.home.unrouted
+	var r routing
 	o, err := mq.Rejected, set.ctx.Err()
 	if err == nil {
-		o, err = s.publish(set.ctx, p, true, false) // ignore alarms: waiting would only keep the message in memory longer
+		r, err = s.route(set.ctx, p, true)
+	}
+	if err == nil {
+		o, err = s.enqueue(set.ctx, p, &r) // ignore alarms: waiting would only keep the message in memory longer
 	}
 	switch {
 	case err != nil && set.ctx.Err() != nil:

@@ -21,7 +21,7 @@ type Broker struct {
 	// Alarm, if set, is called by each publish to simulate a resource alarm. It may pass a reason to onWait,
 	// and block.
 	Alarm func(onWait func(reason string))
-	// PostponePublishes makes every publish that allows it return mq.Postponed.
+	// PostponePublishes makes TryPublish return mq.Postponed.
 	PostponePublishes bool
 	// Rights are given to each user that logs in; nil for internal users.
 	Rights mq.Rights

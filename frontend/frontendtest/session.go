@@ -68,10 +68,17 @@ func (s *session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 	return s.broker.applyOp(s, op)
 }
 
-func (s *session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	if p.Prompt && s.broker.PostponePublishes || p.NoWait && (s.broker.PostponePublishes || s.broker.Alarm != nil) {
+func (s *session) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	switch {
+	case s.broker.PostponePublishes:
 		return mq.Postponed, nil
+	case s.broker.Alarm != nil:
+		return mq.Throttled, nil
 	}
+	return s.Publish(ctx, p)
+}
+
+func (s *session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
 	if err := s.runBeforeHook(ctx, "publish"); err != nil {
 		return 0, err
 	}

@@ -20,6 +20,7 @@ func (c *connection) handshake() bool {
 	c.version = c.packets.Version
 	request, _ := packet.(*wire.Connect) // the Reader accepts no other first packet
 	c.out = newWriteQueue(c, request)
+	c.backlog.Init(c.conn, c)
 	if _, isProtocolError := errors.AsType[*wire.Error](err); err != nil && !isProtocolError {
 		c.conn.LogHandshakeFailure(err)
 		return false

@@ -100,6 +100,7 @@ type connection struct {
 	reservation   frontend.Reservation // for the current packet
 	needsQuickAck bool                 // the last packet gets no response
 	publisher     publisher
+	backlog       backlog
 	subscriber    subscriber
 	disconnected  bool            // the client sent DISCONNECT
 	disconnect    core.Disconnect // what that packet asks for
@@ -370,6 +371,7 @@ func (c *connection) release() {
 func (c *connection) writerEnded(allWritten bool) {
 	if c.allWritten = allWritten; !allWritten {
 		c.out.BeginClosing()
+		c.conn.LiftBacklogLimit()
 		time.AfterFunc(c.conn.Config.CloseTimeout, c.conn.CloseSocket)
 		c.conn.CancelWhenStalled(c.conn.Config.SlowTimeout) // the reader may be waiting for the backlog
 	}

@@ -109,12 +109,18 @@ func (fakeConnection) Check(_ context.Context, p *mq.Publish) error {
 	return nil
 }
 
+func (s fakeConnection) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	var alarm chan struct{}
+	s.b.locked(func() { alarm = s.b.alarm })
+	if alarm != nil {
+		return mq.Throttled, nil
+	}
+	return s.Publish(ctx, p)
+}
+
 func (s fakeConnection) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
 	var alarm chan struct{}
 	if s.b.locked(func() { alarm = s.b.alarm }); alarm != nil {
-		if p.NoWait {
-			return mq.Postponed, nil
-		}
 		select {
 		case <-alarm:
 		case <-ctx.Done():

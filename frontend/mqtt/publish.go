@@ -45,7 +45,7 @@ func (c *connection) handlePublish(p *wire.Publish) error {
 	if err != nil {
 		return err
 	}
-	tag, isDuplicate, hasBacklog, err := c.out.expectPublish(p.QoS, p.ID)
+	tag, isDuplicate, err := c.out.expectPublish(p.QoS, p.ID)
 	if err != nil || isDuplicate {
 		return err
 	}
@@ -54,7 +54,7 @@ func (c *connection) handlePublish(p *wire.Publish) error {
 	defer func() { *publish = mq.Publish{} }() // so that an idle connection does not retain the message
 	*publish = m.Publish(content)
 	publish.Confirm, publish.Tag, publish.Unconfirmed = c.out, tag, p.QoS == 0
-	if step == stepRoute && !hasBacklog && c.route(publish, true) {
+	if step == stepRoute && c.backlog.mayBypass() && c.tryRoute(publish) {
 		return nil
 	}
 	r := &request{step: step, publish: *publish, packetID: p.ID, topic: m.Topic}
@@ -73,22 +73,34 @@ func (c *connection) handleRelease(id uint16) error {
 	return nil
 }
 
-// route publishes a message, whose outcome goes to its acknowledgement. With noWait, it returns false instead of
-// waiting for the broker.
-func (c *connection) route(p *mq.Publish, noWait bool) bool {
-	p.NoWait = noWait
+// tryRoute publishes a message from a pooled buffer. It returns false if that would have to wait for the broker.
+func (c *connection) tryRoute(p *mq.Publish) bool {
 	content := p.Content
-	switch outcome, err := c.channel.PublishStaged(c.conn.Context(), p); {
-	case err != nil:
-		c.failPublish(p.Tag, err)
-	case outcome == mq.Postponed:
+	outcome, err := c.channel.TryPublish(c.conn.Context(), p)
+	if outcome.MustWait() {
 		return false
-	case outcome != mq.Pending:
-		c.out.Confirm(p.Tag, outcome)
-	case p.Copied && noWait && len(content) <= pooledBytesMax: // the backlog also has buffers that are not pooled
+	}
+	if p.Copied && len(content) <= pooledBytesMax {
 		c.protocol.buffers.Put(content)
 	}
+	c.reportOutcome(p.Tag, outcome, err)
 	return true
+}
+
+// route publishes a message of the backlog.
+func (c *connection) route(p *mq.Publish) {
+	outcome, err := c.channel.PublishStaged(c.conn.Context(), p)
+	c.reportOutcome(p.Tag, outcome, err)
+}
+
+// reportOutcome passes the result of a publish to its acknowledgement.
+func (c *connection) reportOutcome(tag uint64, outcome mq.Outcome, err error) {
+	switch {
+	case err != nil:
+		c.failPublish(tag, err)
+	case outcome != mq.Pending:
+		c.out.Confirm(tag, outcome)
+	}
 }
 
 // failPublish reports that the broker has returned an error for a message or a PUBREL. Unless the connection
@@ -99,7 +111,7 @@ func (c *connection) failPublish(tag uint64, err error) {
 		c.reportRefusal(f, "PUBLISH")
 	} else {
 		c.close(f)
-		c.out.discardBacklog()
+		c.backlog.discarded.Store(true)
 	}
 	c.out.resolve(tag, f.reason, f)
 }

@@ -49,30 +49,30 @@ type ackQueue struct {
 func (a *ackQueue) pending() []pendingAck { return a.entries[a.sent:] }
 
 // expectPublish registers a PUBLISH, and returns the tag for its outcome. A duplicate needs no outcome, and must not
-// be published. hasBacklog reports whether earlier messages are in the backlog.
-func (q *writeQueue) expectPublish(qos uint8, id uint16) (tag uint64, isDuplicate, hasBacklog bool, _ error) {
+// be published.
+func (q *writeQueue) expectPublish(qos uint8, id uint16) (tag uint64, isDuplicate bool, _ error) {
 	q.Lock()
 	defer q.Unlock()
-	a, hasBacklog := &q.acks, q.backlog.running || q.backlog.discarded
+	a := &q.acks
 	if qos == 0 {
 		a.qos0++
-		return tagQoS0, false, hasBacklog, nil
+		return tagQoS0, false, nil
 	}
 	if _, isDuplicate = a.unreleased[id]; isDuplicate && qos == 2 {
-		return q.addAckLocked(pendingAck{kind: wire.TypePubrec, id: id, resolved: true}), true, hasBacklog, nil
+		return q.addAckLocked(pendingAck{kind: wire.TypePubrec, id: id, resolved: true}), true, nil
 	}
 	if q.version == wire.V5 && a.pubacks+len(a.unreleased) >= receiveMaximum {
-		return 0, false, false, wire.Errorf(wire.ReceiveMaximumExceeded, "more than %d messages are in flight", receiveMaximum)
+		return 0, false, wire.Errorf(wire.ReceiveMaximumExceeded, "more than %d messages are in flight", receiveMaximum)
 	}
 	if qos == 1 {
 		a.pubacks++
-		return q.addAckLocked(pendingAck{kind: wire.TypePuback, id: id}), false, hasBacklog, nil
+		return q.addAckLocked(pendingAck{kind: wire.TypePuback, id: id}), false, nil
 	}
 	if a.unreleased == nil {
 		a.unreleased = map[uint16]struct{}{}
 	}
 	a.unreleased[id] = struct{}{}
-	return q.addAckLocked(pendingAck{kind: wire.TypePubrec, id: id}), false, hasBacklog, nil
+	return q.addAckLocked(pendingAck{kind: wire.TypePubrec, id: id}), false, nil
 }
 
 // expectRelease registers a PUBREL, and returns the tag for its outcome. That of a transient session needs none.

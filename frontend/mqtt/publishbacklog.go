@@ -3,6 +3,7 @@ package mqtt
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"warren/frontend"
 	"warren/frontend/mqtt/wire"
@@ -41,82 +42,49 @@ type request struct {
 
 func (r *request) bytes() int { return requestBytes + len(r.topic) + cap(r.publish.Content) }
 
-// backlog holds the requests that may have to wait for the broker, and all that follow them. A goroutine submits
-// them in order. The writeQueue's lock guards the backlog.
+// backlog holds the requests that may have to wait for the broker, and all that follow them.
 type backlog struct {
-	requests  []*request // those that the goroutine has not taken yet
-	running   bool
-	discarded bool // a request has failed and closed the connection, so no later one may take effect
+	frontend.BacklogQueue[*request]
+	discarded atomic.Bool // a request has failed and closed the connection, so no later one may take effect
 }
+
+// mayBypass reports whether the reader may publish a message itself.
+func (b *backlog) mayBypass() bool { return !b.Busy() && !b.discarded.Load() }
 
 // addToBacklog queues a request with the current packet's reservation, and then waits while the backlog is full.
 func (c *connection) addToBacklog(r *request) {
 	r.reservation, c.reservation = c.reservation, frontend.Reservation{}
-	c.conn.Backlog().Add(int64(r.bytes()))
-	q, b := c.out, &c.out.backlog
-	hasSpace := func() bool {
-		bytesMax := int64(backlogBytesMax)
-		if c.conn.Alarmed() { // all publishers then fill their backlogs
-			bytesMax = frontend.BacklogBytesMin
+	c.backlog.Add(r, int64(r.bytes()))
+	bytesMax := int64(backlogBytesMax)
+	if c.conn.Alarmed() { // all publishers then fill their backlogs
+		bytesMax = frontend.BacklogBytesMin
+	}
+	c.backlog.AwaitSpace(bytesMax, c.flush)
+}
+
+// HandleBacklogItem implements frontend.BacklogHandler.
+func (c *connection) HandleBacklogItem(r *request) {
+	defer c.conn.ReleaseInput(&r.reservation)
+	if r.step == stepRetain && r.retained == nil {
+		c.submitConsecutiveRetained(r)
+	}
+	c.submit(r)
+	progress.Report(c.conn.Context())
+}
+
+// FlushBacklog implements frontend.BacklogHandler.
+func (c *connection) FlushBacklog() { c.session.Flush() }
+
+// submitConsecutiveRetained starts to retain a message and those directly behind it, so that they share their commit.
+func (c *connection) submitConsecutiveRetained(first *request) {
+	c.session.Flush()
+	if !c.submitRetained(first) {
+		return
+	}
+	for r := range c.backlog.Following {
+		if r.step != stepRetain || !c.submitRetained(r) {
+			return
 		}
-		return !c.conn.Backlog().IsFull(bytesMax) || q.IsClosingLocked()
-	}
-	q.Lock()
-	b.requests = append(b.requests, r)
-	if !b.running {
-		b.running = true
-		go c.runBacklog()
-	}
-	mustWait := !hasSpace()
-	q.Unlock()
-	if mustWait {
-		c.flush()
-		q.Lock()
-		defer q.Unlock()
-		_ = q.WaitLocked(c.conn.Context(), hasSpace) // the context ends only with the connection
-	}
-}
-
-// runBacklog submits batches of requests until none is left. The retained messages of a batch share their commit.
-func (c *connection) runBacklog() {
-	for batch := c.out.takeBacklog(); batch != nil; batch = c.out.takeBacklog() {
-		c.submitBatch(batch)
-	}
-}
-
-// takeBacklog returns the next batch. If there is none, the caller must exit.
-func (q *writeQueue) takeBacklog() (batch []*request) {
-	q.Lock()
-	defer q.Unlock()
-	b := &q.backlog
-	if batch, b.requests = b.requests, nil; batch == nil {
-		b.running = false
-		q.Changed.Broadcast()
-	}
-	return batch
-}
-
-func (c *connection) submitBatch(batch []*request) {
-	defer c.conn.Recover("backlog")
-	defer c.session.Flush()
-	for i, r := range batch {
-		if r.step == stepRetain && r.retained == nil {
-			c.session.Flush()
-			for _, next := range batch[i:] {
-				if next.step != stepRetain || !c.submitRetained(next) {
-					break
-				}
-			}
-		}
-		size := r.bytes()
-		c.submit(r)
-		progress.Report(c.conn.Context())
-		c.conn.ReleaseInput(&r.reservation)
-		c.conn.Backlog().Release(int64(size))
-		c.out.Lock()
-		c.out.Changed.Broadcast()
-		c.out.Unlock()
-		batch[i] = nil
 	}
 }
 
@@ -156,7 +124,7 @@ func (c *connection) submit(r *request) {
 	case r.step == stepRetain:
 		err = c.routeRetained(ctx, r)
 	default:
-		c.route(p, false)
+		c.route(p)
 	}
 	if err != nil {
 		c.failPublish(p.Tag, err)
@@ -180,36 +148,24 @@ func (c *connection) routeRetained(ctx context.Context, r *request) (err error) 
 	} else if err != nil {
 		return err
 	}
-	c.route(&r.publish, false)
+	c.route(&r.publish)
 	return nil
 }
 
 // backlogError returns an error if the remaining requests must be dropped.
 func (c *connection) backlogError() error {
-	c.out.Lock()
-	defer c.out.Unlock()
-	if c.out.backlog.discarded {
+	if c.backlog.discarded.Load() {
 		return context.Canceled
 	}
 	return c.conn.Context().Err()
-}
-
-func (q *writeQueue) discardBacklog() {
-	q.Lock()
-	defer q.Unlock()
-	q.backlog.discarded = true
 }
 
 // drainBacklog waits until the backlog's goroutine has exited. After SlowTimeout without progress, it abandons
 // the remaining requests.
 func (c *connection) drainBacklog() {
 	c.flush()
-	c.out.Lock()
-	defer c.out.Unlock()
-	if c.out.backlog.running {
+	if c.backlog.Busy() {
 		defer c.conn.CancelWhenStalled(c.conn.Config.SlowTimeout)()
-	}
-	for c.out.backlog.running {
-		c.out.Changed.Wait()
+		c.conn.AwaitBacklog()
 	}
 }

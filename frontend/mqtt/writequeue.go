@@ -20,8 +20,7 @@ type writeQueue struct {
 	explainsErrors bool // acknowledgements may have a Reason String
 
 	// The queue's lock guards these.
-	acks    ackQueue
-	backlog backlog
+	acks ackQueue
 }
 
 // newWriteQueue returns the queue for the client that has sent p, which is nil if it was invalid.

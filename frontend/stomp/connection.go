@@ -56,7 +56,6 @@ func (p *Protocol) Serve(conn *frontend.Conn) {
 	c.finish()
 	defer context.AfterFunc(conn.Shutdown(), conn.InterruptWithTimeout)()
 	writer.Wait()
-	c.readAhead.wait() // finish has interrupted its read
 	if allWritten {
 		c.linger()
 	}
@@ -78,7 +77,6 @@ type connection struct {
 	onAlarm       func(reason string) // prepareToBlock, allocated once
 
 	frames            *wire.Reader
-	readAhead         readAhead
 	reservation       frontend.Reservation // for the current frame
 	declaredQueues    map[string]bool      // the /queue destinations that this connection has declared
 	transactions      transactions
@@ -100,9 +98,6 @@ type connection struct {
 func (c *connection) Read(b []byte) (int, error) {
 	if c.session != nil {
 		c.session.Flush()
-	}
-	if n, ok, err := c.readAhead.take(b); ok {
-		return n, err
 	}
 	if c.needsQuickAck {
 		c.conn.QuickAck()

@@ -237,7 +237,7 @@ func (c *connection) commitAtomically(tx *transaction, r receipt) error {
 	if !ok {
 		return frontend.ErrDeliveryLost
 	}
-	defer c.readAhead.start(c.conn)()
+	defer c.conn.ReadAhead(lingerTimeout)()
 	sends, publishedCount := tx.sends, 0
 	err := tx.publishes.CommitAtomically(c.conn.Context(), settlements, func(ctx context.Context, p *mq.Publish) error {
 		if _, err := c.publishStaged(ctx, tx, p, &sends[0]); err != nil {

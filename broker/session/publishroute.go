@@ -1,0 +1,91 @@
+package session
+
+import (
+	"context"
+	"errors"
+
+	"warren/broker/route"
+	"warren/broker/topology/permit"
+	"warren/fsm/meta"
+	"warren/mq"
+	"warren/mq/format"
+	"warren/mq/mqtt"
+)
+
+// routing is where a message goes.
+type routing struct {
+	route.Result
+	senderKeys format.SenderKeys // its CC and BCC keys
+	hasSpace   bool              // its outboxes have admitted it; see outbox.Message
+}
+
+// route routes a message, and first catches up with the metadata leader if that could change the result. upToDate is
+// the second result of ViewLease.CheckAndKeepAlive.
+func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (routing, error) {
+	r, err := s.routeLocally(p)
+	if !needsLeader(p, &r, err, upToDate) {
+		return r, err
+	}
+	if err := s.home.meta.ReadIndex(ctx); err != nil {
+		return r, err
+	}
+	return s.routeLocally(p)
+}
+
+// needsLeader reports whether the metadata leader must confirm a result of routeLocally: that the exchange is missing,
+// or that a mandatory message is unroutable.
+func needsLeader(p *mq.Publish, r *routing, err error, upToDate bool) bool {
+	if err != nil {
+		refusal, isRefusal := errors.AsType[*mq.Error](err)
+		return isRefusal && refusal.Code == mq.NotFound
+	}
+	return len(r.Targets) == 0 && !upToDate && p.Mandatory && !isReply(p, r.senderKeys.Keys)
+}
+
+// routeLocally routes a message by this node's View. It checks, in RabbitMQ's order, the user's permissions, the
+// exchange, and the message's properties.
+func (s *Session) routeLocally(p *mq.Publish) (r routing, err error) {
+	if !p.MQTT {
+		p.Content = mqtt.WithoutHeader(p.Content)
+	}
+	v, resets := s.home.meta.View(), s.routes.resets.Load()
+	var cached bool
+	r.Result, cached = s.routes.get(v, p)
+	if !cached { // a cached route has passed this check under the same rules
+		if err := permit.Exchange(s.topology.Access(), v, string(exchangeOf(p))); err != nil {
+			return r, err
+		}
+	}
+	r.senderKeys, err = s.checkPublish(v, p, cached)
+	if err == nil && (!cached || len(r.senderKeys.Keys) > 0) {
+		r.Result, err = s.findRoute(v, resets, p, r.senderKeys.Keys)
+	}
+	return r, err
+}
+
+// findRoute routes a message from its exchange, which must exist. The message must have passed its checks
+// under v, because the route is cached, and a cache hit skips the checks of the exchange and the routing key.
+// For resets, see routeCache.put.
+func (s *Session) findRoute(v *meta.View, resets uint64, p *mq.Publish, extraKeys [][]byte) (route.Result, error) {
+	x, key := v.Exchange(s.vhost, string(exchangeOf(p))), routingKeyOf(p)
+	var seed [16]byte // a link's retry must reach the queues that have its claim
+	if p.Mark != nil {
+		seed = p.Mark.Claim.Key
+	}
+	t, byKey, err := s.home.router.RouteSeeded(v, x, p.Content, append([][]byte{key}, extraKeys...), seed)
+	if err != nil {
+		return t, err
+	}
+	if byKey && len(extraKeys) == 0 {
+		s.routes.put(v, resets, p, t)
+	}
+	return t, nil
+}
+
+// routingKeyOf returns the key by which a message is routed.
+func routingKeyOf(p *mq.Publish) []byte {
+	if p.Direct() {
+		return []byte(p.Mark.Queue)
+	}
+	return p.Content.RoutingKey()
+}
