@@ -37,6 +37,12 @@ func (c *Conn) Write(b []byte) (int, error) {
 // returns, and nothing may be added afterwards.
 func (c *Conn) OutputMemory() *budget.Meter { return &c.out.spoolConn.Memory }
 
+// WatchPressure has w notified once, as soon as the node's memory for output is under pressure.
+func (c *Conn) WatchPressure(w spool.Waiter) { c.out.spoolConn.Watch(w) }
+
+// UnwatchPressure reverses WatchPressure.
+func (c *Conn) UnwatchPressure(w spool.Waiter) { c.out.spoolConn.Unwatch(w) }
+
 // isSpooled reports whether written bytes are waiting on disk, which happens if the client does not read
 // while memory is short. The writer then continues to write queued output, but returns no link credit for it.
 // When its queue is empty, the writer releases its buffers and calls flushSpool.

@@ -15,6 +15,7 @@ import (
 	"warren/frontend"
 	"warren/frontend/spool"
 	"warren/internal/budget"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -61,9 +62,11 @@ func TestSettledLinkAcknowledgesAfterLastFrame(t *testing.T) {
 }
 
 func TestClosedWindowDoesNotKeepTheBudget(t *testing.T) {
-	account := budget.NewAccount(math.MaxInt32)
-	limits := frontend.Config{Spool: spool.New(filepath.Join(t.TempDir(), "spool"), account, slog.New(slog.DiscardHandler))}
-	runWithLimits(t, limits, 1, func(t *testing.T, f *consumerFixture) {
+	simtime.Test(t, func(t *testing.T) {
+		account := budget.NewAccount(math.MaxInt32)
+		limits := frontend.Config{Spool: spool.New(filepath.Join(t.TempDir(), "spool"), account, slog.New(slog.DiscardHandler))}
+		go limits.Spool.Run(t.Context())
+		f := newConsumerFixture(t, limits, 1)
 		const fills = "abcd"
 		for _, fill := range []byte(fills) {
 			f.enqueue("q", threeFrames(fill))

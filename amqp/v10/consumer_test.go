@@ -59,16 +59,18 @@ func runWithConsumer(t *testing.T, window uint32, test func(*testing.T, *consume
 }
 
 func runWithLimits(t *testing.T, limits frontend.Config, window uint32, test func(*testing.T, *consumerFixture)) {
-	simtime.Test(t, func(t *testing.T) {
-		f := &consumerFixture{Broker: frontendtest.New(), t: t}
-		f.admin, _ = f.Broker.Open(t.Context(), mq.User{}, "/", nil)
-		if _, err := f.admin.Change(t.Context(), mq.QueueDeclare{Name: "q"}); err != nil {
-			t.Fatal(err)
-		}
-		nc := frontendtest.Pipe(t, f, limits, New(func() Config { return Config{} }))
-		f.Session = v10test.Connect(t, nc, v10test.Login{}).Begin(t, 0, window)
-		test(t, f)
-	})
+	simtime.Test(t, func(t *testing.T) { test(t, newConsumerFixture(t, limits, window)) })
+}
+
+func newConsumerFixture(t *testing.T, limits frontend.Config, window uint32) *consumerFixture {
+	f := &consumerFixture{Broker: frontendtest.New(), t: t}
+	f.admin, _ = f.Broker.Open(t.Context(), mq.User{}, "/", nil)
+	if _, err := f.admin.Change(t.Context(), mq.QueueDeclare{Name: "q"}); err != nil {
+		t.Fatal(err)
+	}
+	nc := frontendtest.Pipe(t, f, limits, New(func() Config { return Config{} }))
+	f.Session = v10test.Connect(t, nc, v10test.Login{}).Begin(t, 0, window)
+	return f
 }
 
 // enqueue publishes an encoded message to a queue.

@@ -53,8 +53,8 @@ func (w *encoder) encodeItem(it *item) error {
 		return w.encodeOrHold(it)
 	case itemResume:
 		return w.resume(it.session)
-	case itemSpoolCheck:
-		w.checkSpool(it.session)
+	case itemSpool:
+		w.spoolWaiting(it.session)
 	case itemFlow:
 		if it.link != nil && it.link.waitingCount > 0 {
 			w.hold(it)

@@ -66,7 +66,7 @@ func (l *link) loadPartial() (err error) {
 	if err := l.reserveInput(in.spooledBytes); err != nil || l.detached {
 		return err
 	}
-	in.message.payload, err = appendSpooled(l.conn.buffers.Get(in.spooledBytes), in.spooled, in.spooledBytes)
+	in.message.payload, err = in.spooled.MoveTo(l.conn.buffers.Get(in.spooledBytes), in.spooledBytes)
 	return err
 }
 

@@ -67,8 +67,6 @@ type sessionOutput struct {
 	// remainder is the part of the current message that is not encoded yet, if inProgress is set.
 	remainder  outgoingMessage
 	inProgress bool
-
-	spoolCheckScheduled bool
 }
 
 // setWindow records the client's incoming window, and reports whether the encoder waits for that.
@@ -185,7 +183,7 @@ func (w *encoder) appendTransfer(it *item) (more bool, err error) {
 		buf, *part, space = append(buf, (*part)[:n]...), (*part)[n:], space-n
 	}
 	if n := min(space, m.spooledBytes); n > 0 {
-		if buf, err = appendSpooled(buf, w.spools[l].remainder, n); err != nil {
+		if buf, err = w.spools[l].remainder.LoadInto(buf, n); err != nil {
 			return false, err
 		}
 		m.spooledBytes -= n
@@ -203,7 +201,7 @@ func (w *encoder) hold(it *item) {
 	o := &it.session.output
 	o.waiting = append(o.waiting, *it)
 	w.countWaiting(it, 1)
-	w.scheduleSpoolCheck(it.session)
+	w.conn.WatchPressure(it.session)
 }
 
 // countWaiting counts an item that starts (1) or ends (-1) to wait.
@@ -253,4 +251,7 @@ func (w *encoder) dropWaiting(s *session, l *link) {
 		w.countWaiting(&it, -1)
 		return true
 	})
+	if len(o.waiting) == 0 {
+		w.conn.UnwatchPressure(s)
+	}
 }

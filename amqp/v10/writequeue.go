@@ -22,7 +22,7 @@ const (
 	itemDelivery                    // a message from the broker
 	itemMessage                     // an encoded message, which is sent settled
 	itemResume                      // the client has opened its incoming window
-	itemSpoolCheck                  // see encoder.checkSpool
+	itemSpool                       // see encoder.spoolWaiting
 )
 
 // item is an entry of the connection's WriteQueue.

@@ -6,6 +6,7 @@ import (
 
 	"warren/frontend"
 	"warren/frontend/mqtt/wire"
+	"warren/frontend/spool"
 	"warren/mq"
 	core "warren/mq/mqtt"
 )
@@ -30,9 +31,9 @@ type consumer struct {
 	id     mq.ConsumerID // owned by the reader
 
 	// The writeQueue's lock guards these. Prefetch and link credit bound the list.
-	first, last *queued // the messages that wait for the client
-	isChecking  bool    // see checkRetainedLocked
-	spool       consumerSpool
+	first, last *queued           // the messages that wait for the client
+	isChecking  bool              // see checkRetainedLocked
+	spool       *spool.Deliveries // nil until it is needed
 
 	credit frontend.Credit // owned by the writer
 }
@@ -114,7 +115,7 @@ func (q *consumer) Deliver(d mq.Delivery) {
 	q.last = m
 	c.conn.OutputMemory().Add(m.memoryBytes())
 	c.deliverLocked()
-	q.scheduleSpoolCheckLocked()
+	q.watchPressureLocked()
 }
 
 // Cancelled implements mq.Sink. The client learns from its next CONNACK whether it still has its session.
@@ -293,7 +294,8 @@ func (q *consumer) takeUnsent() (held []mq.Held) {
 		held = append(held, m.Held())
 		m.releaseContent()
 	}
-	q.spool.clear()
+	q.spool.Clear()
+	q.c.conn.UnwatchPressure(q)
 	return held
 }
 

@@ -9,7 +9,7 @@
 // backlog is full.
 //
 // Messages for the client wait in bounded sources, and enter the write queue as the window and the socket allow; see
-// subscriber. Under memory pressure, those that came from a queue wait in the node's spool file; see consumerSpool.
+// subscriber. Under memory pressure, those that came from a queue wait in the node's spool file; see spool.Waiter.
 // A persistent session keeps no delivery state in the connection that its queue could not restore: packet ids follow
 // from positions in the queue, and the queue notes what else a later connection must know.
 //

@@ -1,6 +1,9 @@
 package spool
 
-import "errors"
+import (
+	"errors"
+	"slices"
+)
 
 // errNotStored omits the cause of the failure, which is logged as a warning.
 var errNotStored = errors.New("the spool file cannot be written")
@@ -35,6 +38,16 @@ func (b *Buffer) Peek(p []byte) error {
 		p = p[len(piece):]
 	}
 	return nil
+}
+
+// MoveTo moves the oldest n bytes to the end of dst. The Buffer must have that many.
+func (b *Buffer) MoveTo(dst []byte, n int) ([]byte, error) {
+	dst = slices.Grow(dst, n)[:len(dst)+n]
+	if err := b.Peek(dst[len(dst)-n:]); err != nil {
+		return nil, err
+	}
+	b.Discard(n)
+	return dst, nil
 }
 
 // Discard removes the oldest n bytes. The Buffer must have that many.

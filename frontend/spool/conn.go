@@ -37,6 +37,8 @@ type Conn struct {
 	deadline    time.Time  // the write deadline that the caller set
 	writing     bool
 	interrupted bool // interruptWrite has replaced the socket's deadline with one in the past
+	waiters     map[Waiter]struct{}
+	notifiedAt  time.Time
 }
 
 // NetConn returns the underlying connection.

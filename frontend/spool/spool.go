@@ -49,8 +49,8 @@ func New(path string, account *budget.Account, log *slog.Logger) *Spool {
 // Bytes returns how much output is on disk.
 func (s *Spool) Bytes() int64 { return s.file.storedBytes.Load() - s.bufferBytes.Load() }
 
-// Run interrupts blocked writes while memory is under pressure, until ctx ends. It first deletes the file
-// of an earlier process.
+// Run interrupts blocked writes and notifies Waiters while memory is under pressure, until ctx ends. It first deletes
+// the file of an earlier process.
 func (s *Spool) Run(ctx context.Context) {
 	s.file.RemoveIfUnused()
 	for {
@@ -61,20 +61,22 @@ func (s *Spool) Run(ctx context.Context) {
 		}
 		for s.account.UnderPressure() && ctx.Err() == nil {
 			time.Sleep(checkInterval)
-			s.interruptWrites()
+			s.relievePressure()
 		}
 	}
 }
 
-func (s *Spool) interruptWrites() {
+func (s *Spool) relievePressure() {
 	if !s.account.UnderPressure() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	now := time.Now()
 	for c := range s.conns {
 		if c.Memory.Bytes() > 0 {
 			c.interruptWrite()
+			c.notifyWaiters(now)
 		}
 	}
 }
