@@ -31,6 +31,7 @@ func (h *streamCluster) consume(node int, prefetch uint32, args ...mq.Field) (*c
 func wantDeliveredOffsets(t *testing.T, in *inbox, want ...int64) []mq.Delivery {
 	t.Helper()
 	time.Sleep(5 * time.Second)
+	synctest.Wait() // an idle reader is evicted at the same instant
 	var got []int64
 	for _, d := range in.all() {
 		offset, _ := format.Headers(d.Content).Int(mq.StreamOffsetHeader)
