@@ -238,3 +238,21 @@ func TestChannelsOfConnectionShareOneBacklog(t *testing.T) {
 		}
 	})
 }
+
+func TestExhaustedMemoryRefusesNewChannelsAndConsumersOnly(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
+		f := newBudgetFixture(t)
+		c := f.connect(2)
+		f.budget.Backstop().SetExhausted(true)
+		c.Send(3, &wire.ChannelOpen{})
+		amqptest.Expect[wire.ChannelOpenOk](c)
+		c.ExpectClose(3, mq.ResourceError)
+		c.Send(2, &wire.BasicConsume{Queue: "q"})
+		time.Sleep(10 * time.Second)
+		c.ExpectClose(2, mq.ResourceError)
+
+		time.AfterFunc(time.Second, func() { f.budget.Backstop().SetExhausted(false) })
+		c.Send(1, &wire.BasicConsume{Queue: "q"})
+		amqptest.Expect[wire.BasicConsumeOk](c)
+	})
+}

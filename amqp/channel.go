@@ -131,13 +131,25 @@ func (s *slot) openChannel() error {
 	}
 	ch := &channel{number: s.number}
 	var err error
-	if ch.Channel, err = s.conn.OpenChannel(s.number, func(x *frontend.ChannelState) { s.conn.out.fillChannelState(ch, x) }); err != nil {
+	ch.Channel, err = s.conn.OpenChannel(s.number, func(x *frontend.ChannelState) { s.conn.out.fillChannelState(ch, x) })
+	if err == frontend.ErrNoMemoryForChannel {
+		s.refuseChannel(frontend.ErrNoMemoryForChannel)
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	ch.Returner = channelReturner{s.conn.out, ch}
 	s.ch, s.closedAt = ch, time.Time{}
 	s.reply(&wire.ChannelOpenOk{})
 	return nil
+}
+
+// refuseChannel opens a channel and closes it at once, because an error of channel.open would end the connection.
+func (s *slot) refuseChannel(e *mq.Error) {
+	s.closing = true
+	s.conn.out.queueMethod(s.number, &wire.ChannelOpenOk{})
+	s.conn.out.queueMethod(s.number, &wire.ChannelClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: s.class, MethodID: s.method})
 }
 
 func (s *slot) handleChannelClose() {

@@ -130,7 +130,8 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.peers.Flow.FlowOptions = peer.FlowOptions{Account: o.Budget.Account(budget.Deliveries), SpooledBytes: o.SpooledBytes, WindowBytes: o.Limits.WindowBytes}
 	b.meta = metadata.New(b.peers, metadata.Options{
 		NowMs: o.NowMs, Log: o.Log, Level: cmp.Or(o.Level, meta.LevelNewest), Fatal: o.Fatal, Changed: b.applyChanges, Note: o.Note,
-		Watched: func() bool { return b.watcher != nil && b.watcher.Enabled() },
+		Watched:  func() bool { return b.watcher != nil && b.watcher.Enabled() },
+		Backstop: o.Budget.Backstop(),
 	})
 	b.Home = session.New(b.peers, b.meta, session.Options{
 		NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Budget: o.Budget, Streams: b.streamReplica, AddStreamGroups: o.AddStreamGroups,

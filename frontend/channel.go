@@ -33,10 +33,16 @@ type Channel struct {
 
 type consumerEntry struct{ tag, queue string }
 
+// ErrNoMemoryForChannel is an error of OpenChannel that must not end the other channels.
+var ErrNoMemoryForChannel = mq.NoMemoryFor("channel")
+
 // OpenChannel opens and registers a channel, unless the user or the node is at its channel limit. The number
 // must not be in use. fillState supplies the protocol's part of the channel's state, and may be called from
 // any goroutine.
 func (c *Conn) OpenChannel(number uint16, fillState func(*ChannelState)) (*Channel, error) {
+	if c.Config.Budget.Backstop().Exhausted() { // waiting would stop the acknowledgements of other channels
+		return nil, ErrNoMemoryForChannel
+	}
 	if err := c.session.OpenChannel(c.ctx); err != nil {
 		return nil, err
 	}
@@ -99,6 +105,9 @@ func (ch *Channel) markClosed() bool {
 
 // Consume starts a consumer and registers it under the client's tag; see BrokerSession.Consume.
 func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
+	if !ch.conn.Config.Budget.Backstop().Admit(ctx) {
+		return 0, mq.NoMemoryFor("consumer")
+	}
 	spec.Tag, spec.MaxMessageBytes = tag, int(ch.conn.Config.MaxMessageBytes)
 	return ch.addConsumer(tag, spec, func() (mq.ConsumerID, error) { return ch.conn.session.Consume(ctx, spec, sink) })
 }

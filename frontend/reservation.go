@@ -80,7 +80,7 @@ func (c *Conn) reserveFromAccounts(bytes int64, beforeWait func()) (Reservation,
 	case account.TryReserve(bytes):
 		return Reservation{bytes: bytes}, nil
 	case c.reservations.incompleteMessages > 0: // waiting would stop the reads that free the connection's other reservations
-		if account.Used()-account.Limit() >= max(account.Limit(), interleavedBytesMin) {
+		if account.Used()-account.Share() >= max(account.Share(), interleavedBytesMin) {
 			return Reservation{}, errInterleaved
 		}
 		account.Add(bytes)

@@ -25,7 +25,7 @@ func (s *Server) limitBuffers(nc net.Conn, config *Config) {
 	}
 	closed := s.counters.connectionsClosed.Load() // first, so that the difference includes this connection
 	open := int64(s.counters.connectionsOpened.Load() - closed)
-	share := config.Budget.Account(budget.Deliveries).Limit() / max(open, 1)
+	share := config.Budget.Account(budget.Deliveries).Share() / max(open, 1)
 	if share < unlimitedBytes && config.Socket.ReceiveBytes == 0 {
 		socket.LimitReceived(t, int(max(share, receivedBytesMin)))
 	}

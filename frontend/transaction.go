@@ -101,7 +101,7 @@ func (t *Transaction) tryReserveMemory(bytes int64) bool {
 // unused. One connection can therefore take at most half of the limit.
 func (t *Transaction) ReserveMetadata(bytes int) error {
 	c, n := t.channel.conn, int64(bytes)
-	unused := t.account().Limit() - c.server.txMetadataBytes.Load()
+	unused := t.account().Share() - c.server.txMetadataBytes.Load()
 	if c.txMemory.metadata.Load()+n > max(txGuaranteedBytes, unused) {
 		return errTxMetadata
 	}

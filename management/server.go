@@ -48,6 +48,7 @@ func NewServer(source Source, version string, log *slog.Logger) *Server {
 	doctor := &diagnosis.Doctor{Status: source.API.Status, History: source.API.History, Messages: source.API.Messages, Links: source.API.Links}
 	source.Commands.Doctor, source.API.Doctor = doctor, doctor
 	s := &Server{source: source, log: log, statusSlots: make(chan struct{}, statusRequestsMax), controlSlots: make(chan struct{}, controlRequestsMax), localControlSlots: make(chan struct{}, controlRequestsMax), backupSlots: make(chan struct{}, backupsMax)}
+	s.bodyBudget.LowOnMemory = source.API.Backstop.Engaged
 	mux := http.NewServeMux()
 	s.register(mux, version)
 	resources := resource.NewHandler(source.API, s.requireAPIAccess, &s.bodyBudget, log)

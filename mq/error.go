@@ -103,3 +103,11 @@ func (e *Error) Hard() bool {
 	}
 	return e.Code == ConnectionForced || e.Code == InvalidPath || e.Code >= FrameError
 }
+
+// NoMemoryFor returns the refusal of a new object, such as a "consumer", by a node whose memory is exhausted.
+func NoMemoryFor(object string) *Error {
+	return &Error{
+		Code: ResourceError, ChannelOnly: true,
+		Text: "the node has no memory for a new " + object + "; try again, close unused connections or delete unused queues",
+	}
+}

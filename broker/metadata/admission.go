@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/fsm/meta"
 	"warren/internal/progress"
 )
 
@@ -69,4 +70,13 @@ func (a *admission) reportProgress(ctx context.Context, seen uint64) {
 		}
 		a.reportProgress(ctx, succeeded)
 	})
+}
+
+// addsObject reports whether an operation takes memory for as long as a client likes.
+func addsObject(op meta.Op) bool {
+	switch op.(type) {
+	case meta.QueueDeclare, meta.ExchangeDeclare, meta.Bind:
+		return true
+	}
+	return false
 }

@@ -13,6 +13,7 @@ import (
 	"warren/broker/metadata/unlogged"
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/internal/budget"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -41,6 +42,7 @@ type Replica struct {
 	loggedView    atomic.Pointer[meta.View] // view without the unlogged changes
 	lastApplied   atomic.Pointer[appliedEntry]
 	admission     *admission
+	backstop      *budget.Backstop
 	notifiedIndex atomic.Uint64 // onChange has been called for all changes up to this index
 	visibleIndex  atomic.Uint64 // every live node is known to have applied this index
 
@@ -74,7 +76,8 @@ type Options struct {
 	Note    func(mq.Event) // receives the events of requested changes; may be nil
 	// Watched, if set, reports whether Changed needs meta.Edited changes. They are reported only on
 	// the node that proposed their entry as the leader, and never for a replayed entry or a snapshot.
-	Watched func() bool
+	Watched  func() bool
+	Backstop *budget.Backstop // may be nil
 }
 
 // New returns an empty replica. Start attaches its log.
@@ -94,7 +97,7 @@ func New(peers *peer.Peers, o Options) *Replica {
 	m.view.Store(m.state.View())
 	m.loggedView.Store(m.state.View())
 	m.Unlogged = unlogged.New(peers, unlogged.Host{Watch: m.Watch, Publish: m.setView, Commit: m.commit, EditsWanted: m.editsWanted})
-	m.admission = newAdmission()
+	m.admission, m.backstop = newAdmission(), o.Backstop
 	m.lastApplied.Store(&appliedEntry{})
 	return m
 }

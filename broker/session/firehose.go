@@ -56,7 +56,7 @@ func (t *firehoseTracer) Trace(e traceEvent) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.pending) >= maxTraceEvents || int64(t.bytes) >= min(maxTraceBytes, t.Account.Limit()/2) {
+	if len(t.pending) >= maxTraceEvents || int64(t.bytes) >= min(maxTraceBytes, t.Account.Share()/2) {
 		t.droppedCount++
 		return
 	}

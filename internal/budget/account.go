@@ -13,6 +13,7 @@ import (
 // takes a lock only while it is full or callers wait.
 type Account struct {
 	used, limit atomic.Int64
+	share       atomic.Int64
 	waiterCount atomic.Int32
 	pressure    chan struct{}
 	fullSince   atomic.Pointer[time.Time] // when the account filled, or last released bytes while full; nil below the limit
@@ -37,6 +38,7 @@ func NewAccount(limit int64) *Account {
 func (a *Account) init(limit int64) {
 	a.pressure = make(chan struct{}, 1)
 	a.limit.Store(limit)
+	a.share.Store(limit)
 }
 
 // Limit returns the number of bytes at which the account is full.
@@ -48,9 +50,25 @@ func (a *Account) Limit() int64 {
 }
 
 // SetLimit changes the limit, which must be positive.
-func (a *Account) SetLimit(limit int64) {
-	a.limit.Store(limit)
-	a.recordProgress()
+func (a *Account) SetLimit(limit int64) { a.resize(limit, limit) }
+
+// Share returns the limit that applies while the node has memory to spare. The backstop must only slow clients down, so
+// a holder that refuses or drops something decides by Share instead of Limit.
+func (a *Account) Share() int64 {
+	if a == nil {
+		return math.MaxInt64
+	}
+	return a.share.Load()
+}
+
+func (a *Account) resize(share, limit int64) {
+	a.share.Store(share)
+	if a.limit.Swap(limit) == limit {
+		return
+	}
+	if a.Used() < limit {
+		a.recordProgress()
+	}
 	a.admitWaiters()
 	a.signalPressure()
 }

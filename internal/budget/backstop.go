@@ -7,14 +7,18 @@ import (
 )
 
 // An engaged Backstop lets entriesMax new connections in during each entryInterval. It cannot tell which of them are
-// the consumers that would free the memory, so it must not stop them altogether.
+// the consumers that would free the memory, so it stops them altogether only while memory is exhausted.
 const entriesMax, entryInterval = 10, time.Second
+
+// admitTimeout is how long a request waits for exhausted memory.
+const admitTimeout = 5 * time.Second
 
 // Backstop is engaged while the measured memory of the node is near its limit, whichever holder is the cause. Work
 // that would take more memory then pauses, and work that frees memory goes on. It is safe for concurrent use. A nil
 // *Backstop is never engaged.
 type Backstop struct {
-	current atomic.Pointer[engagement] // nil unless it is engaged
+	current   atomic.Pointer[engagement]    // nil unless it is engaged
+	exhausted atomic.Pointer[chan struct{}] // closed when memory is no longer exhausted; nil unless it is
 }
 
 type engagement struct {
@@ -42,6 +46,7 @@ func (b *Backstop) AwaitEntry(ctx context.Context) {
 	if b == nil {
 		return
 	}
+	b.awaitMemory(ctx)
 	if e := b.current.Load(); e != nil {
 		select {
 		case e.entries <- struct{}{}:
@@ -49,5 +54,42 @@ func (b *Backstop) AwaitEntry(ctx context.Context) {
 		case <-e.ended:
 		case <-ctx.Done():
 		}
+	}
+}
+
+// SetExhausted sets the result of Exhausted. Calls must not overlap.
+func (b *Backstop) SetExhausted(exhausted bool) {
+	ended := b.exhausted.Load()
+	switch {
+	case exhausted && ended == nil:
+		b.exhausted.Store(new(make(chan struct{})))
+	case !exhausted && ended != nil:
+		b.exhausted.Store(nil)
+		close(*ended)
+	}
+}
+
+// Exhausted reports whether the node must add nothing that has no account, such as a connection or a queue.
+func (b *Backstop) Exhausted() bool { return b != nil && b.exhausted.Load() != nil }
+
+// Admit reports whether a client may add something that has no account. It waits briefly while memory is exhausted.
+func (b *Backstop) Admit(ctx context.Context) bool {
+	if !b.Exhausted() {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, admitTimeout)
+	defer cancel()
+	b.awaitMemory(ctx)
+	return ctx.Err() == nil
+}
+
+func (b *Backstop) awaitMemory(ctx context.Context) {
+	ended := b.exhausted.Load()
+	if ended == nil {
+		return
+	}
+	select {
+	case <-*ended:
+	case <-ctx.Done():
 	}
 }

@@ -1,6 +1,6 @@
 // Package budget divides a node's memory for messages among the components that hold them.
 //
-// Each [Holder] has an [Account] with a fixed share of the budget. A holder therefore waits only for
+// Each [Holder] has an [Account] with a share of the budget. A holder therefore waits only for
 // bytes that it holds itself, and the stages of a message's path cannot deadlock each other. An account
 // admits a reservation of any size while it is below its limit, so the largest message always
 // proceeds, and an account exceeds its limit by at most one reservation.
@@ -9,8 +9,8 @@
 package budget
 
 import (
-	"cmp"
 	"math"
+	"sync"
 	"time"
 )
 
@@ -67,18 +67,25 @@ const (
 	watermarkPercent = 60
 	// minBytes keeps consumers working after an operator has lowered the watermark to block publishers.
 	minBytes = 32 << 20
+	// An account may hold 1/headroomDivisor of the headroom, because its messages are copied, and leave garbage.
+	headroomDivisor = 3
 )
 
 // Budget is the memory that one node may use for messages. It is safe for concurrent use.
 type Budget struct {
-	accounts    [holderCount]Account
+	accounts [holderCount]Account
+	backstop Backstop
+
+	mu          sync.Mutex // guards the inputs of the accounts' limits
+	total       int64
+	headroom    int64              // see SetHeadroom
 	fixedLimits [holderCount]int64 // see Override
-	backstop    Backstop
+	switchedOff [holderCount]bool  // see SwitchOff
 }
 
 // New returns a budget for a memory high watermark in bytes.
 func New(watermark uint64) *Budget {
-	b := &Budget{}
+	b := &Budget{headroom: math.MaxInt64}
 	for i := range b.accounts {
 		b.accounts[i].init(math.MaxInt64)
 	}
@@ -91,16 +98,61 @@ func (b *Budget) SetWatermark(watermark uint64) {
 	if b == nil {
 		return
 	}
-	total := max(int64(watermark/100*watermarkPercent), minBytes)
-	for h, holder := range holders {
-		if holder.percent > 0 {
-			b.accounts[h].SetLimit(cmp.Or(b.fixedLimits[h], total/100*holder.percent))
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.total = max(int64(watermark/100*watermarkPercent), minBytes)
+	b.resizeLocked()
+}
+
+// SetHeadroom reports how much measured memory is left until the backstop engages. Whatever has taken the rest, no
+// account may then hold more than a part of it.
+func (b *Budget) SetHeadroom(bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.headroom = bytes
+	b.resizeLocked()
+}
+
+func (b *Budget) resizeLocked() {
+	for h := range holderCount {
+		if holders[h].percent > 0 && b.fixedLimits[h] == 0 {
+			share := b.total / 100 * holders[h].percent
+			b.accounts[h].resize(share, b.limitLocked(h, share))
 		}
 	}
 }
 
-// Override replaces a holder's share by a fixed limit. It must not run concurrently with SetWatermark.
+// limitLocked returns the lower of a holder's share and what the headroom allows. The latter has a floor, so that the
+// work that frees memory goes on.
+func (b *Budget) limitLocked(h Holder, share int64) int64 {
+	allowed := max(b.headroom/headroomDivisor, share/2, minBytes/100*holders[h].percent)
+	if h == Unacknowledged || h == RetainedTopics { // waiting does not free these, so a lower limit would only stop clients
+		allowed = max(b.headroom/2, share)
+	}
+	if b.switchedOff[h] {
+		return allowed
+	}
+	return min(share, allowed)
+}
+
+// SwitchOff removes the share of the named holder, so that only the backstop limits it. It is for tests, and reports
+// whether there is such a holder.
+func (b *Budget) SwitchOff(name string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for h := range holderCount {
+		if h.String() == name {
+			b.switchedOff[h] = true
+			return true
+		}
+	}
+	return false
+}
+
+// Override replaces a holder's share by a fixed limit.
 func (b *Budget) Override(h Holder, limit int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	b.fixedLimits[h] = limit
 	b.accounts[h].SetLimit(limit)
 }

@@ -44,6 +44,8 @@ const (
 // ErrBusy means that other requests hold the memory. Nothing was changed, and the request can be repeated.
 var ErrBusy = errors.New("too many concurrent large requests; try again")
 
+var errLowOnMemory = fmt.Errorf("the node is nearly out of memory, or has %w", ErrBusy)
+
 // Kind specifies how a body is parsed.
 type Kind uint8
 
@@ -59,6 +61,9 @@ const (
 // Budget is the memory for the request bodies of one node. The zero value is ready, and safe for
 // concurrent use.
 type Budget struct {
+	// LowOnMemory, if set, reports whether the node has no memory for large bodies now.
+	LowOnMemory func() bool
+
 	mu             sync.Mutex // guards the fields below
 	receivedBytes  int
 	receivedByUser map[string]int
@@ -132,6 +137,9 @@ func (b *Budget) receive(ctx context.Context, body *incomingBody, r io.Reader, l
 			return chunks, size, err
 		case size+n > limit:
 			return nil, size, errTooLarge(limit)
+		}
+		if b.LowOnMemory != nil && b.LowOnMemory() {
+			return nil, size, errLowOnMemory
 		}
 		if err := b.waitToCharge(ctx, func() bool { return b.chargeReceived(body, n) }); err != nil {
 			return nil, size, err

@@ -3,6 +3,8 @@ package alarm
 import (
 	"context"
 	"math"
+	"os"
+	"sync/atomic"
 	"time"
 
 	"warren/cluster/await"
@@ -13,6 +15,8 @@ import (
 // publisher's buffer stays full, and would keep the alarm raised for good.
 const (
 	// The backstop engages halfway between the watermark and the total memory, but not below this fraction of the total.
+	// Memory is exhausted halfway between that point and the total, or once the process alone has reached it: full
+	// sockets are normal under load, and a heap needs room for its garbage.
 	backstopFractionMin = 0.8
 	// growthBytesPerSecond is the fastest growth that the measurements keep up with. They are more frequent the less
 	// memory is left, down to measureIntervalMin.
@@ -26,10 +30,24 @@ const (
 	totalCheckInterval = 5 * time.Second
 )
 
+// switchOffVariable names the account that a test switches off, to check that the backstop alone protects a node.
+const switchOffVariable = "TEST_WARREN_ACCOUNT_OFF"
+
+// observedLimits is the part of a Monitor that the backstop reads. Monitor.mu is held during calls to the disk, which
+// may hang.
+type observedLimits struct {
+	watermark, total atomic.Uint64
+	alarmRaised      atomic.Bool
+}
+
 // runBackstop engages and releases the backstop until ctx ends. It has its own goroutine, because Run waits for the
 // garbage collector and the disk.
 func (m *Monitor) runBackstop(ctx context.Context) {
 	var socketsDue time.Time
+	name := os.Getenv(switchOffVariable)
+	if name != "" && m.Budget.SwitchOff(name) {
+		m.slog.Warn("a memory account is switched off for a test", "account", name)
+	}
 	for interval := measureIntervalMin; m.Budget != nil && await.For(ctx, interval); {
 		if start := time.Now(); m.SocketBytes != nil && !start.Before(socketsDue) {
 			m.socketBytes.Store(m.SocketBytes())
@@ -42,16 +60,13 @@ func (m *Monitor) runBackstop(ctx context.Context) {
 
 // checkBackstop measures the memory, and returns how many bytes are left until the backstop engages.
 func (m *Monitor) checkBackstop() (left uint64) {
-	m.mu.Lock()
 	used, measured := m.MemoryUsed()
-	watermark, _ := m.memoryLimitLocked()
-	total, alarmRaised := m.totalMemory, m.memory
-	m.mu.Unlock()
+	watermark, total := m.observed.watermark.Load(), m.observed.total.Load()
 	if !measured || total == 0 {
 		return math.MaxUint64
 	}
 	limit := max(watermark/2+total/2, uint64(backstopFractionMin*float64(total)))
-	if used > watermark && !alarmRaised {
+	if used > watermark && !m.observed.alarmRaised.Load() {
 		m.Wake()
 	}
 
@@ -66,7 +81,10 @@ func (m *Monitor) checkBackstop() (left uint64) {
 		backstop.Release()
 		m.slog.Info("memory is available again; paused work continues")
 	}
-	return limit - min(charged, limit)
+	backstop.SetExhausted(used > limit || charged > limit/2+total/2)
+	left = limit - min(charged, limit)
+	m.Budget.SetHeadroom(int64(left))
+	return left
 }
 
 // followTotalMemory applies changes of the container's memory limit until ctx ends.

@@ -79,3 +79,23 @@ func TestLimitsFollowContainer(t *testing.T) {
 		c.expect(t, false, false)
 	})
 }
+
+func TestMemoryOfUnknownHolderShrinksAccountsAndThenStopsAdmission(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		c := startContainer(t, 0.6)
+		publishes, backstop := c.Budget.Account(budget.Publishes), c.Budget.Backstop()
+		share := publishes.Limit()
+		for _, step := range []struct {
+			usedMiB uint64
+			limit   int64
+			admits  bool
+		}{{600, share, true}, {725, 25 << 20, true}, {790, share / 2, true}, {810, share / 2, false}, {500, share, true}} {
+			c.used.Store(step.usedMiB)
+			time.Sleep(totalCheckInterval)
+			admits := backstop.Admit(t.Context())
+			if publishes.Limit() != step.limit || admits != step.admits {
+				t.Errorf("limit %d, admits %t; want %+v", publishes.Limit(), admits, step)
+			}
+		}
+	})
+}

@@ -45,6 +45,7 @@ type Monitor struct {
 
 	gc          collector     // owned by Run
 	socketBytes atomic.Uint64 // the last result of SocketBytes
+	observed    observedLimits
 
 	mu              sync.Mutex
 	totalMemory     uint64  // bytes of memory that this process may use; 0 if unknown
@@ -136,6 +137,7 @@ func (m *Monitor) checkLocked() string {
 	if m.updateAlarmLocked(&m.memory, measured, limited, float64(used), float64(limit)) {
 		reasons = append(reasons, formatReason("memory", measured, "%d MiB used, the limit is %d MiB", used, limit))
 	}
+	m.observed.alarmRaised.Store(m.memory)
 	free, size, measured := m.DiskSpace(m.dir)
 	if m.Unwritten != nil {
 		free -= min(free, uint64(max(m.Unwritten(), 0)))
@@ -189,6 +191,8 @@ func (m *Monitor) setMemoryLimit(fraction float64, bytes uint64) {
 // applyMemoryLimitLocked sizes the budget and the garbage collector's soft limit.
 func (m *Monitor) applyMemoryLimitLocked() {
 	limit, known := m.memoryLimitLocked()
+	m.observed.watermark.Store(limit)
+	m.observed.total.Store(m.totalMemory)
 	if known {
 		m.Budget.SetWatermark(limit)
 	}

@@ -28,7 +28,7 @@ func (b *backlog) first() *peer.InboundDelivery { return b.replies.First() }
 // isFull reports whether the backlog is as large as the unused part of the limit. A stalled requester
 // therefore leaves space for others.
 func (b *backlog) isFull() bool {
-	return !b.isEmpty() && b.bytes >= b.account.Limit()-b.totalCharged.Load()
+	return !b.isEmpty() && b.bytes >= b.account.Share()-b.totalCharged.Load()
 }
 
 func (b *backlog) add(d *peer.InboundDelivery) {
@@ -47,7 +47,7 @@ func (b *backlog) shift() *peer.InboundDelivery {
 // replies do reach the limit, so memory use stays bounded.
 func (b *backlog) addBytes(bytes int) {
 	b.bytes += int64(bytes)
-	charged := min(b.bytes, b.account.Limit()/4*3)
+	charged := min(b.bytes, b.account.Share()/4*3)
 	b.totalCharged.Add(charged - b.chargedBytes)
 	b.chargedBytes = charged
 }

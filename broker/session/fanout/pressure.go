@@ -74,7 +74,7 @@ func restrictAll(subscribers []*Subscriber, limit int) {
 
 // exceeds reports whether the node's buffers take more than a percentage of their limit.
 func (h *Hub) exceeds(percent int64) bool {
-	return h.share != nil && h.memory.Bytes() > h.share.Limit()/100*percent
+	return h.share != nil && h.memory.Bytes() > h.share.Share()/100*percent
 }
 
 // relieve frees a quarter of the node's limit. It first enforces MaxQueuedBytes. It then lets the clients read,

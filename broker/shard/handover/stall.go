@@ -34,7 +34,7 @@ type stalledTransfer struct {
 }
 
 func (c *Sender) stalledBytesMax() int {
-	return int(min(int64(c.limits.stalledBytes), c.transit.Account.Limit()))
+	return int(min(int64(c.limits.stalledBytes), c.transit.Account.Share()))
 }
 
 // stall removes a sent transfer from the account and, if it has a ticket, from the in-flight set.
