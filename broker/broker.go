@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren/broker/admin/backup"
@@ -54,6 +55,7 @@ type Broker struct {
 	nowMs           func() int64
 	stopping        func() bool    // may be nil
 	cpuScarcity     func() float64 // may be nil
+	stored          atomic.Uint64  // see StoredMessages
 	zone            string
 	limits          tuning.Limits
 	budget          *budget.Budget
@@ -152,6 +154,9 @@ func New(lane peer.Lane, o Options) *Broker {
 	return b
 }
 
+// StoredMessages returns how many messages this node's replicas have stored since it started.
+func (b *Broker) StoredMessages() uint64 { return b.stored.Load() }
+
 // AddShard adds this node's replica of a queue group. The replica pages bodies out to folder and closes it
 // when it is closed. If folder is nil, bodies stay in memory.
 func (b *Broker) AddShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {
@@ -177,7 +182,7 @@ func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streaml
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
 		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
-		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, WakeFanout: b.Fanout.Wake, Rewrite: b.Compacted.StartRewrite,
+		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, Stored: &b.stored, WakeFanout: b.Fanout.Wake, Rewrite: b.Compacted.StartRewrite,
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/frontend/admission"
 	"warren/frontend/spool"
 	"warren/frontend/stamp"
 	"warren/internal/budget"
@@ -28,6 +29,7 @@ type Config struct {
 	TxMessageMax    int   // maximum publishes per transaction, enforced by the protocol; default unlimited
 	// Entrance limits the acceptance of new connections, by address and by rate.
 	Entrance AcceptLimits
+	Pacer    *admission.Pacer // spreads surges of logins; may be nil
 	Socket   Socket
 	// Spool, if not nil, stores on disk the output of clients that do not read. A listener that adds layers
 	// such as TLS must have Spool.Listener below them.

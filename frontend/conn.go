@@ -63,6 +63,9 @@ type Conn struct {
 	lastRefusal *mq.Error      // the last error that Refuse reported
 	session     BrokerSession
 
+	leaveLine func()          // nil unless the connection has its turn; see awaitTurn
+	presented *mq.Credentials // with the password; kept only until Open
+
 	closeSessionOnce sync.Once
 	isExternalAdmin  atomic.Bool // see ConnectionInfo.OutsideAdministrator
 	sampled          atomic.Bool // EachTraffic has sampled the connection
@@ -102,6 +105,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 // Start ends the handshake, clears its deadline and registers the connection. It must follow a successful
 // Open. If the connection was closed during the handshake, Start calls client.Close.
 func (c *Conn) Start(client Client, d Details) {
+	c.endTurn()
 	c.in.deadline = time.Time{}
 	c.SetWriteDeadline(time.Time{})
 	c.recordDetails(d)
@@ -216,6 +220,7 @@ func (c *Conn) release() {
 	defer c.out.spoolConn.Memory.ReleaseAll()
 	defer c.Recover("close")
 	c.cancel()
+	c.endTurn()
 	c.endReadAhead()
 	c.stopHeartbeats()
 	c.releaseAllInput()

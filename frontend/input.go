@@ -90,6 +90,9 @@ func (c *Conn) readOnce(b []byte) (int, error) {
 	in.lastReadSmall = n < smallReadBytes
 	c.server.counters.bytesReceived.Add(uint64(n))
 	in.bytesReceived.Add(uint64(n))
+	if err != nil {
+		c.server.closeRounds.Wait()
+	}
 	if n == 0 && err != nil && !in.ignoreInterrupt && in.interrupted.Load() {
 		err = ErrInterrupted
 	}

@@ -89,6 +89,7 @@ func (c *Conn) login(creds mq.Credentials) error {
 	if err != nil {
 		return c.RejectLogin(creds.Mechanism, err)
 	}
+	c.presented = &creds
 	c.recordLogin(user, creds)
 	return nil
 }
@@ -131,6 +132,9 @@ func (c *Conn) Open(vhost, action string) (Session, error) {
 		return nil, c.Refuse(errors.New("a connection opens one session, after a successful login"), action)
 	}
 	c.info.VHost = vhost
+	if err := c.awaitTurn(); err != nil {
+		return nil, c.Refuse(err, action)
+	}
 	ctx, cancel := context.WithDeadline(c.ctx, c.in.deadline)
 	defer cancel()
 	session, err := c.server.broker.Open(ctx, *c.user, vhost, c.forceClose)
@@ -143,9 +147,51 @@ func (c *Conn) Open(vhost, action string) (Session, error) {
 	return session, nil
 }
 
+// ErrBusy is the error of Open for a client whose turn has not come in time.
+var ErrBusy = mq.Errorf(mq.InternalError, "too many clients are connecting at once; try again")
+
+// awaitTurn admits an authenticated client to the rest of its handshake, during which a protocol must not read. Clients
+// without credentials therefore cannot fill the line. The turn lasts until Start or Refuse.
+func (c *Conn) awaitTurn() error {
+	start, creds := time.Now(), c.presented
+	c.presented = nil
+	c.Config.Pacer.Wait(c.ctx)
+	c.leaveLine = c.server.loginLines.Enter(c.ctx, c.protocol)
+	waited := time.Since(start)
+	c.in.deadline = c.in.deadline.Add(waited) // the wait is not the client's fault
+	c.SetWriteDeadline(c.in.deadline)
+	if c.leaveLine == nil {
+		return ErrBusy
+	}
+	if creds == nil || waited < c.Config.HandshakeTimeout {
+		return nil
+	}
+	// An operator who has revoked the credentials meanwhile could not see this connection to close it.
+	ctx, cancel := context.WithDeadline(c.ctx, c.in.deadline)
+	defer cancel()
+	user, err := c.authenticate(ctx, *creds)
+	if err == nil && user.Name != c.User() {
+		err = mq.LoginRefused(creds.Mechanism, "the credentials now belong to another user: "+user.Name)
+	}
+	if err != nil {
+		return c.RejectLogin(creds.Mechanism, err)
+	}
+	c.user = &user
+	c.recordExternalAdmin(&user)
+	return nil
+}
+
+func (c *Conn) endTurn() {
+	if c.leaveLine != nil {
+		c.leaveLine()
+		c.leaveLine = nil
+	}
+}
+
 // Refuse logs, counts and audits an error that ends the handshake, and returns it as the client may
 // see it. It does not report an error of Login or Open a second time.
 func (c *Conn) Refuse(err error, action string) *mq.Error {
+	c.endTurn()
 	e := c.ClientError(err, action)
 	if e == c.lastRefusal {
 		return e

@@ -7,11 +7,13 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"warren/frontend/admission"
 	"warren/internal/budget"
 	"warren/internal/descriptors"
 	"warren/mq"
@@ -38,6 +40,8 @@ type Server struct {
 	alarmReason         atomic.Pointer[string]   // why publishers are blocked, or nil
 	drainReason         atomic.Pointer[mq.Error] // why clients are refused, or nil
 	acceptLimiter       acceptLimiter
+	loginLines          admission.Lines
+	closeRounds         admission.Rounds
 	dropLog             dropLogLimiter
 	outageRefusals      refusalLogLimiter
 	wheel               timerWheel      // runs heartbeats
@@ -57,6 +61,7 @@ type Server struct {
 func New(b Broker, c Config, log *slog.Logger) *Server {
 	s := &Server{broker: b, log: log, conns: map[string][]*Conn{}, closedTraffic: map[string]Traffic{}}
 	s.overdraft = budget.NewAccount(overdraftBytes)
+	s.closeRounds = admission.NewRounds()
 	s.txLoadAccount, s.txBlockedAccount = budget.NewAccount(txLoadBytes), budget.NewAccount(txBlockedBytes)
 	s.Configure(c)
 	return s
@@ -68,6 +73,10 @@ func (s *Server) Configure(c Config) {
 	s.config.Store(&c)
 }
 
+// acceptBatch is the number of connections after which a listener lets all other goroutines run. A crowd then waits in
+// the kernel. In the scheduler's queue, it would delay the heartbeats to other nodes until they give this one up.
+const acceptBatch = 8
+
 // Serve accepts connections until ctx ends. Then it closes the listener and its connections,
 // and returns when the last one has ended.
 func (s *Server) Serve(ctx context.Context, ln net.Listener, p Protocol) error {
@@ -76,7 +85,10 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, p Protocol) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { ln.Close() })()
-	for delay := time.Duration(0); ; {
+	for delay, attempts := time.Duration(0), 1; ; attempts++ {
+		if attempts%acceptBatch == 0 {
+			runtime.Gosched()
+		}
 		nc, err := ln.Accept()
 		switch {
 		case err == nil && descriptors.InReserve(nc): // checked before starting a goroutine, so that a burst cannot use up the reserved descriptors

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"warren/cluster"
 	"warren/cluster/member"
 	"warren/frontend"
+	"warren/frontend/admission"
 	"warren/frontend/spool"
 	"warren/fsm/meta"
 	"warren/internal/budget"
@@ -129,6 +131,9 @@ func (p *preparedNode) build() (*Node, error) {
 	n.leaders, n.placer, n.spreader = groups.NewLeaders(n.groups, n.fitness), groups.NewPlacer(n.groups), groups.NewSpreader(n.groups)
 	n.raftMembers = groups.NewMembers(n.leaders)
 	n.logins.Attach(n.broker)
+	if cfg.CPUScarcity != nil {
+		n.loginPacer = admission.NewPacer(admission.Load{CPUs: runtime.GOMAXPROCS(0), CPUScarcity: cfg.CPUScarcity, Messages: n.broker.StoredMessages})
+	}
 	n.clients = frontend.New(clientBroker{n.broker, n.logins.Guard}, n.frontendConfig(&cfg), n.slog)
 	n.alarm.SocketBytes = n.clients.SocketBytes
 	c.Handle(frameHandler{n.broker})

@@ -14,6 +14,7 @@ import (
 	"warren/cluster"
 	poll "warren/cluster/await"
 	"warren/frontend"
+	"warren/frontend/admission"
 	"warren/frontend/spool"
 	"warren/fsm/meta"
 	"warren/management"
@@ -65,15 +66,16 @@ type Node struct {
 	slog      *slog.Logger
 	startedAt time.Time
 
-	cluster *cluster.Cluster
-	broker  *broker.Broker
-	pager   *segment.Pager
-	logins  *login.Backends
-	audit   *audit.Trail
-	events  *events.Publisher
-	alarm   *alarm.Monitor
-	clients *frontend.Server
-	spool   *spool.Spool
+	cluster    *cluster.Cluster
+	broker     *broker.Broker
+	pager      *segment.Pager
+	logins     *login.Backends
+	audit      *audit.Trail
+	events     *events.Publisher
+	alarm      *alarm.Monitor
+	clients    *frontend.Server
+	spool      *spool.Spool
+	loginPacer *admission.Pacer // may be nil
 
 	groups      *groups.Replicas
 	fitness     *fitness.Monitor

@@ -33,6 +33,7 @@ type Config struct {
 const (
 	responseBytesMax = 64 << 10
 	idleConnsMax     = 32
+	connsMax         = 256 // further requests of a crowd wait
 )
 
 // Validate returns all errors in c. If authorize is set, the authorization URLs are required.
@@ -69,6 +70,7 @@ func New(c Config, tlsConfig *tls.Config) *Backend {
 			TLSHandshakeTimeout: c.ConnectTimeout,
 			TLSClientConfig:     tlsConfig,
 			MaxIdleConnsPerHost: idleConnsMax,
+			MaxConnsPerHost:     connsMax,
 			IdleConnTimeout:     time.Minute,
 		},
 	}}

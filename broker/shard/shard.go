@@ -1,11 +1,13 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren/broker/peer"
@@ -69,8 +71,9 @@ type core struct {
 	host        Host
 	slog        *slog.Logger
 	nowMs       func() int64
-	stopping    func() bool       // may be nil
-	cpuScarcity func() float64    // may be nil
+	stopping    func() bool    // may be nil
+	cpuScarcity func() float64 // may be nil
+	stored      *atomic.Uint64
 	rewrite     func(*meta.Queue) // may be nil
 	wakeFanout  func(mq.QueueID)
 	limits      tuning.Limits
@@ -121,6 +124,8 @@ type Options struct {
 	Stopping func() bool
 	// CPUScarcity, if set, is cpuload.Sampler.Scarcity.
 	CPUScarcity func() float64
+	// Stored, if set, counts the messages that the replica stores.
+	Stored *atomic.Uint64
 	// Rewrite, if set, is compacted.Store.StartRewrite.
 	Rewrite func(*meta.Queue)
 }
@@ -129,6 +134,7 @@ type Options struct {
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, staging: staging{account: o.Staging}, core: core{
 		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, stopping: o.Stopping, cpuScarcity: o.CPUScarcity, wakeFanout: o.WakeFanout, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
+		stored:      cmp.Or(o.Stored, new(atomic.Uint64)),
 		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, rewrite: o.Rewrite, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
 	}}
 	s.bodies, s.effects.Flush = s.newBodies(), s.flushEffectsLocked
@@ -203,6 +209,7 @@ func (s *Replica) applyEffectsLocked() {
 	if s.entry.Term == s.lastLedTerm && s.tails.Active() {
 		s.tails.OfferEnqueued(s.effects.Enqueued)
 	}
+	s.stored.Add(uint64(len(s.effects.Enqueued)))
 	s.storeBodiesLocked()
 	s.enqueueTimes.Apply(queue.EntryTime(s.entry.Data), &s.effects, s.state)
 	if s.leader != nil {

@@ -68,14 +68,6 @@ func (c *connection) connect(p *wire.Connect) (*wire.Connack, error) {
 	if err := c.chooseClientID(p); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(c.conn.Context(), handshakeWaitMax)
-	defer cancel()
-	select {
-	case c.protocol.handshakes <- struct{}{}:
-		defer func() { <-c.protocol.handshakes }()
-	case <-ctx.Done():
-		return nil, wire.Errorf(wire.ServerBusy, "too many clients are connecting at once; try again")
-	}
 	c.conn.RestartHandshakeTimeout()
 	if err := c.login(p); err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"warren/frontend"
+	"warren/frontend/admission"
 	"warren/frontend/mqtt/mqtttest"
 	"warren/frontend/mqtt/wire"
 	"warren/mq"
@@ -229,12 +230,21 @@ func TestConnectionLimit(t *testing.T) {
 
 func TestHandshakeWaitsForFreeSlot(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {
-		for range handshakesMax {
-			f.protocol.handshakes <- struct{}{}
+		f.broker.slowConnects = make(chan struct{})
+		defer close(f.broker.slowConnects)
+		for range admission.SlotsMax {
+			f.dial(wire.V5).send(&wire.Connect{ClientID: "slow"})
 		}
+		synctest.Wait()
 		f.dial(wire.V5).expectConnack(wire.Connect{}, wire.ServerBusy)
-		time.AfterFunc(9*time.Second, func() { <-f.protocol.handshakes })
+		time.AfterFunc(admission.WaitMax/2, func() { f.broker.slowConnects <- struct{}{} })
+		f.broker.locked(func() { f.broker.logins = nil })
 		f.connect(wire.V5, wire.Connect{})
+		f.broker.locked(func() {
+			if len(f.broker.logins) != 2 {
+				f.Errorf("the credentials were checked %d times, want before and after the wait", len(f.broker.logins))
+			}
+		})
 		f.connect(wire.V5, wire.Connect{})
 	})
 }

@@ -18,12 +18,6 @@ import (
 )
 
 const (
-	// handshakesMax limits the connections that log in and claim their session at the same time, so that a wave of
-	// reconnects leaves the broker time for the clients that are connected.
-	handshakesMax = 256
-	// handshakeWaitMax is how long a connection waits to be one of them. A refused client only tries again, which
-	// costs more than its waiting.
-	handshakeWaitMax = time.Minute
 	// orderTimeout is how long a packet waits for the client's earlier publishes. Ordinarily they take effect
 	// first, but a blocked publisher must still be able to ping and to subscribe.
 	orderTimeout = time.Second
@@ -38,9 +32,7 @@ const (
 type Protocol struct {
 	config      Config
 	broker      Broker
-	handshakes  chan struct{} // a semaphore; see handshakesMax
 	largeCopies chan struct{} // a semaphore; see largeCopiesMax
-	pacer       pacer         // for connections that end
 	connections atomic.Int64  // those past the check of Config.ConnectionsMax
 	buffers     buffer.Pool   // for messages that the broker copies
 	itemPool    sync.Pool     // *[]item for write queues
@@ -50,8 +42,7 @@ type Protocol struct {
 
 // New returns the protocol with its settings.
 func New(c Config, b Broker) *Protocol {
-	p := &Protocol{config: c.withDefaults(), broker: b, handshakes: make(chan struct{}, handshakesMax), largeCopies: make(chan struct{}, largeCopiesMax)}
-	p.pacer = newPacer()
+	p := &Protocol{config: c.withDefaults(), broker: b, largeCopies: make(chan struct{}, largeCopiesMax)}
 	p.vhostsByPort.parameter, p.vhostsByCertificate.parameter = "mqtt_port_to_vhost_mapping", "mqtt_default_vhosts"
 	return p
 }
@@ -142,7 +133,6 @@ func (c *connection) flush() {
 // serve handles packets until the connection is idle or has ended. readErr is the result of awaitPacket.
 func (c *connection) serve(readErr error) {
 	if readErr != nil {
-		c.protocol.pacer.wait()
 		c.handleReadError(readErr)
 	} else if c.readUntilIdle() {
 		c.conn.Continue(c.awaitPacket)

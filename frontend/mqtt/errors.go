@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"warren/frontend"
 	"warren/frontend/mqtt/wire"
 	"warren/mq"
 	core "warren/mq/mqtt"
@@ -42,6 +43,8 @@ func (c *connection) faultOf(err error, action string) *fault {
 	e := c.conn.ClientError(err, action)
 	f := &fault{wire.ImplementationSpecificError, e}
 	switch {
+	case e == frontend.ErrBusy:
+		f.reason = wire.ServerBusy
 	case e.Cause == mq.LoginExpired:
 		f.reason = wire.MaximumConnectTime
 	case e.Cause == mq.QueueLimit, e.Code == mq.ResourceError:

@@ -30,6 +30,8 @@ type fakeBroker struct {
 	present  bool // of each session
 	hasQueue bool // each session has a queue, whose consumer is sink
 
+	slowConnects chan struct{} // the client "slow" waits for it, and is then refused
+
 	mu          sync.Mutex
 	logins      []mq.Credentials
 	connects    []core.Connect
@@ -70,7 +72,10 @@ func (b *fakeBroker) Open(ctx context.Context, user mq.User, vhost string, force
 }
 
 func (b *fakeBroker) Connect(_ context.Context, _ frontend.Session, c core.Connect) (Session, error) {
-	if c.ClientID == "unavailable" {
+	if c.ClientID == "slow" {
+		<-b.slowConnects
+	}
+	if c.ClientID == "unavailable" || c.ClientID == "slow" {
 		return nil, mq.Errorf(mq.InternalError, "no majority")
 	}
 	b.locked(func() { b.connects = append(b.connects, c) })

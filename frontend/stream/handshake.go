@@ -162,7 +162,10 @@ func (h *handshake) openSession(m *wire.Open, connectionCount int) (err error) {
 		h.channel, err = h.conn.OpenChannel(1, h.fillChannelState)
 	}
 	if err != nil {
-		h.conn.Refuse(err, m.Key().String())
+		refusal := h.conn.Refuse(err, m.Key().String())
+		if refusal == frontend.ErrBusy || refusal.Code == mq.ResourceError { // the client should try again
+			return h.sendFinalResponse(m, wire.InternalError)
+		}
 		return h.sendFinalResponse(m, wire.VHostAccessFailure)
 	}
 	h.frames.FrameBytesMax = h.frameLimit()

@@ -1,4 +1,4 @@
-package mqtt
+package admission
 
 import (
 	"runtime"
@@ -6,15 +6,15 @@ import (
 	"testing"
 )
 
-func TestPacerLetsOtherGoroutinesRunDuringAWave(t *testing.T) {
+func TestRoundsLetsOtherGoroutinesRunDuringAWave(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	const wave = 20 * pacerWidth
-	p, start := newPacer(), make(chan struct{})
+	const wave = 20 * roundWidth
+	p, start := NewRounds(), make(chan struct{})
 	var passed atomic.Int64
 	for range wave {
 		go func() {
 			<-start
-			p.wait()
+			p.Wait()
 			passed.Add(1)
 		}()
 	}
