@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/internal/progress"
 	"warren/management/api"
 	"warren/management/budget"
 	"warren/management/command"
@@ -91,7 +92,11 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 		timeout = time.Duration(min(req.Seconds, longCommandSecondsMax)) * time.Second
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(timeout + writeTimeout)) // on failure the default deadline applies
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), timeout)
+	withTimeout := context.WithTimeout
+	if strings.HasPrefix(req.Verb, "list_") { // a list can have any length
+		withTimeout = progress.WithTimeout
+	}
+	ctx, cancel := withTimeout(r.Context(), timeout)
 	defer cancel()
 	switch {
 	case c == nil || c.Do == nil:
@@ -107,12 +112,16 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 		return
 	}
 	stale := (c.WithoutMajority || !c.Changes()) && s.isStale(r)
-	reply, err := c.Execute(mq.By(ctx, author), &s.source.Commands, &o.User, req)
+	stream := replyStream{w: w}
+	reply, err := c.Stream(mq.By(ctx, author), &s.source.Commands, &o.User, req, func(rows []api.Row) {
+		release()
+		stream.sendRows(rows)
+		progress.Report(ctx)
+	})
 	release() // before writing to a possibly slow client
 	if err != nil {
 		s.log.Info("command failed", "verb", req.Verb, "operator", o.Name, "err", err)
-		code, apiErr := toAPIError(err)
-		writeControlError(w, code, apiErr)
+		stream.fail(err)
 		return
 	}
 	if c.Changes() {
@@ -120,7 +129,7 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 		s.source.API.Note(mq.Event{Action: "command", By: author, VHost: req.VHost, Object: req.Verb, Result: mq.EventDone})
 	}
 	reply.Stale = stale
-	writeJSON(w, http.StatusOK, reply)
+	stream.finish(reply)
 }
 
 // readCommand parses a request within the node's memory budget. The caller must call release after it has

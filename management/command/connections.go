@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"warren/internal/sortby"
@@ -169,7 +170,7 @@ func (t clientTask) listChannels(ctx context.Context) (r api.Reply, err error) {
 		}
 		row["pid"], row["name"] = fakeErlangPID(x.Node, x.Connection, x.Number), channelName(x.Connection, x.Number)
 		t.fillMissingColumns(row, channelNumericColumns())
-		r.Rows = append(r.Rows, row)
+		t.addRow(&r, row)
 	}
 	return r, nil
 }
@@ -186,7 +187,7 @@ func (t clientTask) listConsumers(ctx context.Context) (r api.Reply, err error) 
 			return r, err
 		}
 		row["channel_pid"] = fakeErlangPID(x.Node, x.Connection, x.Channel)
-		r.Rows = append(r.Rows, row)
+		t.addRow(&r, row)
 	}
 	return r, nil
 }
@@ -198,7 +199,12 @@ func (t clientTask) fetchConnections(ctx context.Context, name string) []api.Con
 	return t.clients.Connections(ctx, name)
 }
 
-func (t clientTask) listConnections(ctx context.Context) (r api.Reply, err error) {
+func (t clientTask) listConnections(ctx context.Context) (api.Reply, error) {
+	return t.listConnectionsOf(ctx, "", func(api.Row) {})
+}
+
+// listConnectionsOf lists the connections whose protocol's name contains a text. addColumns completes each row.
+func (t clientTask) listConnectionsOf(ctx context.Context, protocol string, addColumns func(api.Row)) (r api.Reply, err error) {
 	for _, x := range t.fetchConnections(ctx, "") {
 		b, err := json.Marshal(x.Show())
 		if err != nil {
@@ -208,9 +214,14 @@ func (t clientTask) listConnections(ctx context.Context) (r api.Reply, err error
 		if err := json.Unmarshal(b, &row); err != nil {
 			return r, err
 		}
+		name, _ := row["protocol"].(string)
+		if !strings.Contains(name, protocol) {
+			continue
+		}
 		row["pid"] = fakeErlangPID(x.Node, x.Name, 0)
 		t.fillMissingColumns(row, connectionNumericColumns())
-		r.Rows = append(r.Rows, row)
+		addColumns(row)
+		t.addRow(&r, row)
 	}
 	return r, nil
 }

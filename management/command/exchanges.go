@@ -52,7 +52,7 @@ func exchangeCommands() []Command {
 
 func (t *task) listExchanges(context.Context) (r api.Reply, err error) {
 	for x := range t.view.EachExchange(t.VHost) {
-		r.Rows = append(r.Rows, api.Row{
+		t.addRow(&r, api.Row{
 			"name": x.Name, "vhost": x.VHost, "type": x.Type, "durable": x.Durable, "auto_delete": x.AutoDelete,
 			"internal": x.Internal, "arguments": api.ArgumentList(x.Args), "policy": policyName(x.Policy()),
 		})
@@ -72,15 +72,11 @@ func (t *task) listBindings(context.Context) (r api.Reply, err error) {
 			"destination_kind": kind, "routing_key": b.Key, "arguments": api.ArgumentList(b.Args),
 		}
 	}
-	var bindings []*meta.Binding
 	for q := range t.view.EachQueue(t.VHost) {
-		bindings = append(bindings, &meta.Binding{VHost: q.VHost, Destination: q.Name, Key: q.Name})
+		t.addRow(&r, row(&meta.Binding{VHost: q.VHost, Destination: q.Name, Key: q.Name}))
 	}
 	for b := range t.view.EachBinding(t.VHost) {
-		bindings = append(bindings, b)
-	}
-	for _, b := range bindings {
-		r.Rows = append(r.Rows, row(b))
+		t.addRow(&r, row(b))
 	}
 	return r, nil
 }

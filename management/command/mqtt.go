@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"warren/management/api"
@@ -94,20 +93,14 @@ func mqttCommands() []Command {
 }
 
 func (t clientTask) listMQTTConnections(ctx context.Context) (api.Reply, error) {
-	r, err := t.listConnections(ctx)
-	r.Rows = slices.DeleteFunc(r.Rows, func(row api.Row) bool {
-		protocol, _ := row["protocol"].(string)
-		return !strings.Contains(protocol, "MQTT")
-	})
 	channels := t.channelsByConnection(ctx)
-	for _, row := range r.Rows {
+	return t.listConnectionsOf(ctx, "MQTT", func(row api.Row) {
 		row["conn_name"], row["connection_state"], row["connection"] = row["name"], row["state"], row["pid"]
 		row["clean_sess"], row["will_msg"] = row["clean_sess"] == true, row["will_msg"] == true // the API omits false
 		name, _ := row["name"].(string)
 		ch := channels[name]
 		row["prefetch"], row["messages_unacknowledged"], row["messages_unconfirmed"] = ch.Prefetch, ch.Unacked, ch.Unconfirmed
-	}
-	return r, err
+	})
 }
 
 // channelsByConnection returns one channel of each connection.

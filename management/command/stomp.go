@@ -30,20 +30,14 @@ func stompCommands() []Command {
 	}}
 }
 
-func (t clientTask) listSTOMPConnections(ctx context.Context) (r api.Reply, err error) {
-	all, err := t.listConnections(ctx)
-	for _, row := range all.Rows {
+func (t clientTask) listSTOMPConnections(ctx context.Context) (api.Reply, error) {
+	return t.listConnectionsOf(ctx, "STOMP ", func(row api.Row) {
 		protocol, _ := row["protocol"].(string)
-		_, version, isSTOMP := strings.Cut(protocol, "STOMP ")
-		if !isSTOMP {
-			continue
-		}
+		_, version, _ := strings.Cut(protocol, "STOMP ")
 		node, _ := row["node"].(string)
 		name, _ := row["name"].(string)
 		row["conn_name"], row["connection_state"], row["auth_login"], row["peer_addr"] = name, row["state"], row["user"], row["peer_host"]
 		row["version"], row["connection"], row["channel"] = version, row["pid"], fakeErlangPID(node, name, 1)
 		row["implicit_connect"] = row["implicit_connect"] == true // omitted if it is false
-		r.Rows = append(r.Rows, row)
-	}
-	return r, err
+	})
 }

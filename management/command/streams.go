@@ -211,19 +211,16 @@ func (t streamTask) resetOffset(ctx context.Context) (r api.Reply, err error) {
 }
 
 func (t streamTask) listConnections(ctx context.Context) (api.Reply, error) {
-	r, err := t.clientTask.listConnections(ctx)
-	r.Rows = slices.DeleteFunc(r.Rows, func(row api.Row) bool { return row["protocol"] != api.StreamProtocol })
 	subscriptions := map[any]int{}
 	for _, c := range t.streams.Clients(ctx, "", "") {
 		if !c.Publisher {
 			subscriptions[c.Connection]++
 		}
 	}
-	for _, row := range r.Rows {
+	return t.listConnectionsOf(ctx, api.StreamProtocol, func(row api.Row) {
 		row["conn_name"], row["connection_state"], row["heartbeat"] = row["name"], row["state"], row["timeout"]
 		row["subscriptions"] = subscriptions[row["name"]]
-	}
-	return r, err
+	})
 }
 
 func (t streamTask) listConsumers(ctx context.Context) (api.Reply, error) {
@@ -246,18 +243,4 @@ func (t streamTask) listClients(ctx context.Context, publishers bool) (r api.Rep
 		r.Rows = append(r.Rows, row)
 	}
 	return r
-}
-
-// replaceStreamCounts replaces the counts in each stream's row with the counts that the stream's leader reports.
-func (t queueTask) replaceStreamCounts(ctx context.Context, rows []api.Row) {
-	queues := slices.Collect(t.view.EachQueue(t.VHost))
-	shares := api.SharesOfStreams(ctx, t.streams, queues)
-	for i, q := range queues {
-		if rows[i]["state"] == "down" {
-			continue
-		}
-		for column, n := range shares[q.ID].Counts() {
-			rows[i][column] = n
-		}
-	}
 }

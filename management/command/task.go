@@ -59,6 +59,19 @@ type task struct {
 	view     role.View // filtered for the operator
 	metadata Metadata
 	status   Status
+	sendRows func([]api.Row) // may be nil
+}
+
+// batchRows is the number of rows of a list that are in memory at a time.
+const batchRows = 500
+
+// addRow appends a complete row to a list of any length.
+func (t *task) addRow(r *api.Reply, row api.Row) {
+	if t.sendRows != nil && len(r.Rows) >= batchRows {
+		t.sendRows(r.Rows)
+		r.Rows = nil
+	}
+	r.Rows = append(r.Rows, row)
 }
 
 func (*task) Bind(t *task, _ *Node) *task { return t }
@@ -82,8 +95,13 @@ func newAction[T interface{ Bind(*task, *Node) T }](method func(T, context.Conte
 
 // Execute runs a command's action on a node. The operator must be authorized for it.
 func (c *Command) Execute(ctx context.Context, node *Node, operator *mq.User, req *api.Request) (api.Reply, error) {
+	return c.Stream(ctx, node, operator, req, nil)
+}
+
+// Stream is like Execute, but passes the rows of a long list to send, in batches. The Reply has the rest.
+func (c *Command) Stream(ctx context.Context, node *Node, operator *mq.User, req *api.Request, send func([]api.Row)) (api.Reply, error) {
 	visibility := &role.Visibility{View: node.Metadata.View(), User: operator, MayUse: node.Explainer.MayUse, ContextErr: ctx.Err}
-	t := &task{Request: req, operator: operator, view: visibility.FilteredView(), metadata: node.Metadata, status: node.Status}
+	t := &task{Request: req, operator: operator, view: visibility.FilteredView(), metadata: node.Metadata, status: node.Status, sendRows: send}
 	r, err := c.Do(ctx, t, node)
 	return r, cmp.Or(err, visibility.Err())
 }

@@ -56,6 +56,7 @@ func listResponse[T any](q *request, resources []T, spec listSpec[T]) (any, erro
 		}
 	}
 	columns, sort, reverse := parseColumns(query.Get("columns")), query.Get("sort"), query.Get("sort_reverse") == "true"
+	q.fields = fieldsOf(columns, sort)
 	if sort == "name" { // no objects are needed for this
 		resources = sortedCopy(resources, reverse, func(i, j int) int { return cmp.Compare(name(resources[i]), name(resources[j])) })
 		sort = ""
@@ -176,6 +177,35 @@ func parseColumns(columns string) (paths [][]string) {
 	}
 	sortby.StableFunc(paths, func(a, b []string) int { return len(b) - len(a) })
 	return paths
+}
+
+// fieldsOf returns the fields that a list needs for its columns and its order.
+func fieldsOf(columns [][]string, sort string) series.Fields {
+	if len(columns) == 0 {
+		return nil
+	}
+	sortField, _, _ := strings.Cut(cmp.Or(sort, "name"), ".")
+	fields := series.Fields{sortField: true}
+	for _, path := range columns {
+		fields[path[0]] = true
+	}
+	return fields
+}
+
+// definitionFields are those of queues, exchanges and connections that never come from statistics.
+var definitionFields = []string{
+	"name", "vhost", "type", "durable", "auto_delete", "exclusive", "internal", "arguments", "policy", "operator_policy",
+	"effective_policy_definition", "node", "leader", "members", "online", "user", "protocol", "client_properties",
+}
+
+// needsStats reports whether a requested field may come from statistics, which are fetched from all nodes.
+func (q *request) needsStats() bool {
+	for field := range q.fields {
+		if !slices.Contains(definitionFields, field) {
+			return true
+		}
+	}
+	return q.fields == nil
 }
 
 // fieldAtPath returns the value at a dotted path in an object, or nil.
@@ -303,7 +333,7 @@ func (q *request) parseRanges() (r api.Ranges, err error) {
 // request disables statistics.
 func fetchTrends[T any](q *request, items []T, ref func(T) api.ObjectRef) ([]api.Trends, api.Ranges, error) {
 	r, err := q.parseRanges()
-	if err != nil || q.boolParam("disable_stats") && !q.boolParam("enable_queue_totals") {
+	if err != nil || !q.needsStats() || q.boolParam("disable_stats") && !q.boolParam("enable_queue_totals") {
 		return make([]api.Trends, len(items)), r, err
 	}
 	r.Idle = max(len(items), q.listLength) <= idleSampledMax
@@ -324,7 +354,7 @@ func objectsWithStats[T any](q *request, items []T, ref func(T) api.ObjectRef, t
 	out := make([]object, len(items))
 	for i, v := range items {
 		out[i] = toObject(v)
-		series.AddTrends(out[i], trends[i], &r)
+		series.AddSelectedTrends(out[i], trends[i], &r, q.fields)
 		series.AddPartialTotals(out[i], trends[i])
 	}
 	return out, nil

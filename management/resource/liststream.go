@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 )
 
 // An object takes ten times the memory of its JSON, and a list can have any length. Lists are therefore built and
@@ -16,6 +17,8 @@ const (
 	batchesMax = 3
 	// smallListObjects is the length up to which a list neither waits for others nor is refused.
 	smallListObjects = pageSizeDefault
+
+	batchWriteTimeout = 90 * time.Second
 )
 
 var errListTooLarge = &httpError{
@@ -119,4 +122,12 @@ func (s *listStream) MarshalJSON() ([]byte, error) {
 	var b bytes.Buffer
 	err := s.writeTo(&b)
 	return b.Bytes(), err
+}
+
+// renewingWriter gives the client batchWriteTimeout for each batch, because no time is enough for every list.
+type renewingWriter struct{ w http.ResponseWriter }
+
+func (r renewingWriter) Write(b []byte) (int, error) {
+	_ = http.NewResponseController(r.w).SetWriteDeadline(time.Now().Add(batchWriteTimeout)) // otherwise the server's deadline applies
+	return r.w.Write(b)
 }

@@ -59,3 +59,12 @@ func TestBackstopRefusesOnlyLongLists(t *testing.T) {
 	doRequest(t, h, "GET", "/api/connections", "", http.StatusServiceUnavailable)
 	doRequest(t, h, "GET", "/api/connections?page=2", "", http.StatusOK)
 }
+
+func TestListOfNamesFetchesNoStatistics(t *testing.T) {
+	n := &crowdedNode{Node: newTestNode()}
+	n.DeclareIn("q", 1)
+	list := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/queues?columns=name,durable", "", http.StatusOK)
+	if fmt.Sprint(list) != "[map[durable:true name:q]]" || n.largestBatch > 0 {
+		t.Errorf("got %v, with the statistics of %d queues", list, n.largestBatch)
+	}
+}

@@ -133,17 +133,18 @@ func queueRef(x *meta.Queue) api.ObjectRef {
 // queueObjects builds the objects of queues, with their leaders' statistics unless the request disables them.
 func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 	start := time.Now()
+	withStats := q.needsStats() && !q.boolParam("disable_stats")
 	trends, ranges, err := fetchTrends(q, queues, queueRef)
 	if err != nil {
 		return nil, err
 	}
-	if !q.boolParam("disable_stats") {
+	if withStats {
 		queryStart := time.Now()
 		q.queryLeaders(start.Add(leaderQueryTimeout-q.leaderWait), queues, trends)
 		q.leaderWait += time.Since(queryStart)
 	}
 	var shares map[mq.QueueID]api.StreamShares
-	withCounts := !q.boolParam("disable_stats") || q.boolParam("enable_queue_totals")
+	withCounts := withStats || q.boolParam("enable_queue_totals")
 	if withCounts {
 		shares = api.SharesOfStreams(q.ctx, q.node.Streams, queues)
 	}
@@ -167,10 +168,12 @@ func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 			}
 			o["members"], o["online"] = members, online
 		}
-		series.AddTrends(o, trends[i], &ranges)
+		series.AddSelectedTrends(o, trends[i], &ranges, q.fields)
 		addPersistentCounts(o, x)
-		if !q.boolParam("disable_stats") {
-			addRemovals(o, trends[i].Removals())
+		if withStats {
+			if q.fields.Has("removals") {
+				addRemovals(o, trends[i].Removals())
+			}
 			series.AddState(o, trends[i])
 			if !hasLeaderCounts(trends[i]) {
 				o["state"] = "down"
@@ -179,7 +182,7 @@ func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 		if withCounts && x.IsStream() {
 			setStreamCounts(o, shares[x.ID])
 		}
-		if q.boolParam("disable_stats") {
+		if !withStats {
 			maps.DeleteFunc(o, func(name string, _ any) bool {
 				return strings.HasPrefix(name, "message_") || strings.HasSuffix(name, "_details") || name == "messages_ram" || name == "messages_persistent"
 			})

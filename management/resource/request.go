@@ -20,6 +20,7 @@ import (
 	"warren/management/budget"
 	"warren/management/command"
 	"warren/management/definitions"
+	"warren/management/resource/series"
 	"warren/management/role"
 	"warren/mq"
 )
@@ -58,6 +59,7 @@ type request struct {
 	listLength int           // of the list whose objects are being built
 	leaderWait time.Duration // how long the request has waited for the counts of queues
 	timedOut   sync.Map      // see api.Ranges.TimedOut
+	fields     series.Fields // those that the client wants
 }
 
 // createdResponse is the result of a PUT or POST that created an object.
@@ -245,7 +247,7 @@ func writeResponse(w http.ResponseWriter, v any, err error) {
 		io.WriteString(w, string(v)) // fails only if the client disconnected
 	case *listStream:
 		w.Header().Set("Content-Type", "application/json")
-		if v.writeTo(w) != nil {
+		if v.writeTo(renewingWriter{w}) != nil {
 			panic(http.ErrAbortHandler) // the status is sent, so only a broken response can show that the list is incomplete
 		}
 	case *failedCheck:

@@ -13,7 +13,16 @@ type object = map[string]any
 
 // AddTrends adds statistics to an object, with their rates and samples. Message counters go into
 // message_stats, unless all are 0, and the others at the top level. Unknown values are omitted.
-func AddTrends(o object, t api.Trends, r *api.Ranges) {
+func AddTrends(o object, t api.Trends, r *api.Ranges) { AddSelectedTrends(o, t, r, nil) }
+
+// Fields is a selection of an object's top-level fields. nil selects all.
+type Fields map[string]bool
+
+// Has reports whether a field is selected.
+func (f Fields) Has(name string) bool { return f == nil || f[name] }
+
+// AddSelectedTrends is like AddTrends, but computes rates and samples only for the selected fields.
+func AddSelectedTrends(o object, t api.Trends, r *api.Ranges, selected Fields) {
 	if t == nil {
 		return
 	}
@@ -22,12 +31,16 @@ func AddTrends(o object, t api.Trends, r *api.Ranges) {
 		if name == api.RemovalsName {
 			continue // not a number
 		}
-		dst := o
+		dst, needsDetails := o, selected.Has(name+"_details")
 		if api.IsMessageStat(name) {
+			needsDetails = selected.Has("message_stats")
 			dst, nonZero = stats, nonZero || v.Now != 0 || slices.ContainsFunc(v.Past, func(increase int64) bool { return increase != 0 })
 		}
 		if v.Doubt.Now == 0 {
 			dst[name] = v.Now
+		}
+		if !needsDetails {
+			continue
 		}
 		if d := detailsObject(name, v, r); len(d) > 0 || d != nil && v.Doubt.Now == 0 {
 			dst[name+"_details"] = d
