@@ -22,6 +22,7 @@ type input struct {
 	interrupted     atomic.Bool
 	reading         atomic.Bool // a read waits for the socket
 	ignoreInterrupt bool        // set by ReadFor
+	readBytesMax    int         // see limitBuffers; 0 for no limit
 
 	deadline       time.Time // set by the handshake or ReadFor; zero while the heartbeat timeout applies
 	socketDeadline time.Time // the read deadline last set on the socket
@@ -82,6 +83,9 @@ func (c *Conn) readOnce(b []byte) (int, error) {
 	}
 	if len(b) > contendedReadBytes && c.InputContended() {
 		b = b[:contendedReadBytes]
+	}
+	if in.readBytesMax > 0 {
+		b = b[:min(len(b), in.readBytesMax)]
 	}
 	in.reading.Store(true)
 	n, err := in.nc.Read(b)

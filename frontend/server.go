@@ -172,8 +172,9 @@ func (s *Server) admit(ctx context.Context, nc net.Conn, p Protocol) (*Conn, net
 		return nil, address
 	}
 	s.counters.connectionsOpened.Add(1)
-	s.limitBuffers(nc, config)
-	return newConn(ctx, s, config, nc, p.Name(), deadline), address
+	c := newConn(ctx, s, config, nc, p.Name(), deadline)
+	s.limitBuffers(c)
+	return c, address
 }
 
 // recordRefusal counts and logs a connection that is closed before its handshake.
