@@ -30,7 +30,7 @@ type visit struct {
 }
 
 // Holds reports whether a route that depends only on the routing key is the same in v. The View of the route must
-// have the same rules; see meta.View.SameRules. A queue's deletion or binding replaces the records of the
+// have the same rules; see meta.View.RulesIndex. A queue's deletion or binding replaces the records of the
 // exchanges that lead to it, so only the default exchange needs a look at the queue.
 func (t *Trail) Holds(v *meta.View, key []byte) bool {
 	isSame := func(x *meta.Exchange) bool {

@@ -3,6 +3,7 @@ package session
 import (
 	"sync"
 	"sync/atomic"
+	"weak"
 
 	"warren/broker/route"
 	"warren/fsm/meta"
@@ -25,7 +26,8 @@ type routeCache struct {
 	resets atomic.Uint64 // the calls of reset; written with mu held
 
 	mu         sync.Mutex
-	view       *meta.View
+	view       weak.Pointer[meta.View] // an idle or blocked publisher must not keep deleted objects in memory
+	rulesIndex uint64                  // of view
 	generation uint64                  // incremented with each change of view
 	results    map[string]*cachedRoute // by keyOf
 	key        []byte                  // scratch
@@ -39,11 +41,11 @@ type cachedRoute struct {
 func (c *routeCache) get(v *meta.View, p *mq.Publish) (route.Result, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.view != v {
-		if c.view == nil || !v.SameRules(c.view) {
+	if c.view.Value() != v {
+		if v.RulesIndex() != c.rulesIndex {
 			c.results = nil
 		}
-		c.view = v
+		c.view, c.rulesIndex = weak.Make(v), v.RulesIndex()
 		c.generation++
 	}
 	r := c.results[string(c.keyOf(p))]
@@ -74,7 +76,7 @@ func (c *routeCache) keyOf(p *mq.Publish) []byte {
 func (c *routeCache) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.view, c.results = nil, nil
+	c.view, c.results = weak.Pointer[meta.View]{}, nil
 	c.resets.Add(1)
 }
 
@@ -84,7 +86,7 @@ func (c *routeCache) put(v *meta.View, resets uint64, p *mq.Publish, t route.Res
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := c.keyOf(p)
-	if c.view != v || c.resets.Load() != resets || len(key) > maxRouteKeyBytes {
+	if c.view.Value() != v || c.resets.Load() != resets || len(key) > maxRouteKeyBytes {
 		return
 	}
 	if len(c.results) >= maxCachedRoutes || c.results == nil {

@@ -1,8 +1,10 @@
 package session
 
 import (
+	"runtime"
 	"slices"
 	"testing"
+	"weak"
 
 	"warren/broker/route"
 	"warren/fsm/meta"
@@ -56,4 +58,15 @@ func TestRouteCacheDropsOnlyAffectedRoutes(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestRouteCacheDoesNotKeepItsViewInMemory(t *testing.T) {
+	cache, v := new(routeCache), meta.New().View()
+	cache.get(v, &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0)})
+	view := weak.Make(v)
+	runtime.GC()
+	if view.Value() != nil {
+		t.Error("the View is still reachable")
+	}
+	runtime.KeepAlive(cache)
 }

@@ -17,7 +17,7 @@ type State struct {
 	nowMs          int64
 	clusterID      string
 	lastNodeNumber uint32
-	rulesIndex     uint64 // see View.SameRules
+	rulesIndex     uint64 // see View.RulesIndex
 	revision       uint64 // see View.revision
 
 	vhosts           table[*VHost]

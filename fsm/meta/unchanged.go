@@ -78,12 +78,12 @@ func (v *View) isUserChangeNoOp(name string, change func(*User)) bool {
 	return sameEncoding(old, UserPut(next))
 }
 
-// SameRules reports whether two Views of one node differ at most in which queues and bindings exist, in the
+// RulesIndex is equal for two Views of one node only if they differ at most in which queues and bindings exist, in the
 // exchanges that were deleted with them, and in settings other than the feature level. Permissions, policies and
 // the locations of queues are then the same.
-func (v *View) SameRules(other *View) bool { return v.rulesIndex == other.rulesIndex }
+func (v *View) RulesIndex() uint64 { return v.rulesIndex }
 
-// keepsRules reports whether SameRules may hold across op.
+// keepsRules reports whether RulesIndex may stay the same across op.
 func keepsRules(op Op) bool {
 	switch op := op.(type) {
 	case QueueDeclare, QueueRedeclare, QueueDelete, QueueDeleteIf, Bind, Unbind, Reserve, Release, Attribution, SettingDelete:

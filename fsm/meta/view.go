@@ -15,7 +15,7 @@ type View struct {
 	nowMs          int64
 	clusterID      string
 	lastNodeNumber uint32 // the highest node number ever assigned
-	rulesIndex     uint64 // see SameRules
+	rulesIndex     uint64 // see RulesIndex
 	revision       uint64 // the number of calls of WithUnlogged that led to this View; 0 if it has only the log
 
 	vhosts           tree[*VHost]

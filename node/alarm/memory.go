@@ -16,6 +16,9 @@ const (
 	// gcAfterReleasedBytes is how far the usage of the memory budget must fall during an alarm before another
 	// garbage collection is forced.
 	gcAfterReleasedBytes = 1 << 20
+	// Closed connections and deleted queues have no account that could announce their garbage. During an alarm, it is
+	// collected every gcRepeatInterval, or less often so that it takes at most 1/gcRepeatFactor of the time.
+	gcRepeatInterval, gcRepeatFactor = 5 * time.Second, 20
 )
 
 // adjustQueueAccountLimit adjusts the limit of the budget account for in-memory queues. The account then signals
@@ -34,10 +37,10 @@ func (m *Monitor) adjustQueueAccountLimit(used, limit uint64) {
 // sufficient: it runs only on allocation, which is rare while publishers are blocked, and it exceeds its soft
 // limit when it is short of CPU time.
 type collector struct {
-	freeMemory    func()    // may be nil
-	nextRunAt     time.Time // earliest time of the next collection
-	collectionDue bool      // no collection has run since memory was last below the limit
-	peakUsed      int64     // peak budget usage since the last collection
+	freeMemory func()    // may be nil
+	nextRunAt  time.Time // earliest time of the next collection
+	repeatAt   time.Time // latest time of the next collection; zero if none has run since memory was below the limit
+	peakUsed   int64     // peak budget usage since the last collection
 }
 
 // collectGarbage keeps garbage from raising or sustaining the memory alarm.
@@ -52,7 +55,7 @@ func (m *Monitor) collectGarbage() {
 	alarmRaised := m.memory
 	m.mu.Unlock()
 	if !ok || !limited || !alarmRaised && used <= limit {
-		c.collectionDue = true
+		c.repeatAt = time.Time{}
 		return
 	}
 	if !alarmRaised && uint64(m.Budget.Account(budget.MemoryQueues).Used()) > limit/4 {
@@ -63,8 +66,14 @@ func (m *Monitor) collectGarbage() {
 		budgetUsed += u.Used
 	}
 	c.peakUsed = max(c.peakUsed, budgetUsed)
-	if start := time.Now(); (c.collectionDue || !alarmRaised || c.peakUsed-budgetUsed >= gcAfterReleasedBytes) && !start.Before(c.nextRunAt) {
-		c.freeMemory()
-		c.nextRunAt, c.collectionDue, c.peakUsed = time.Now().Add(gcPauseFactor*time.Since(start)), false, budgetUsed
+	start := time.Now()
+	isDue := !alarmRaised || !start.Before(c.repeatAt) || c.peakUsed-budgetUsed >= gcAfterReleasedBytes
+	if !isDue || start.Before(c.nextRunAt) {
+		return
 	}
+	c.freeMemory()
+	end := time.Now()
+	c.nextRunAt = end.Add(gcPauseFactor * end.Sub(start))
+	c.repeatAt = end.Add(max(gcRepeatInterval, gcRepeatFactor*end.Sub(start)))
+	c.peakUsed = budgetUsed
 }

@@ -56,11 +56,11 @@ func TestMemoryQueueGrowthRaisesAlarmBetweenTicks(t *testing.T) {
 }
 
 func TestIdleMonitorMeasuresOnlyOnTicks(t *testing.T) {
-	for _, mib := range []int64{0, 99, 200} {
+	for mib, collectionsMax := range map[int64]int64{0: 1, 99: 1, 200: 1 + int64(time.Minute/gcRepeatInterval)} {
 		withFakeProcess(t, func(t *testing.T, p *fakeProcess) {
 			p.queues.Add(mib << 20)
 			time.Sleep(time.Minute)
-			if readings, collections := p.readings.Load(), p.collections.Load(); readings > 190 || collections > 1 {
+			if readings, collections := p.readings.Load(), p.collections.Load(); readings > 190 || int64(collections) > collectionsMax {
 				t.Errorf("with %d MiB: %d readings and %d collections in a minute", mib, readings, collections)
 			}
 		})
@@ -102,4 +102,16 @@ func TestUnwrittenBodiesCountAsUsedDiskSpace(t *testing.T) {
 	if _, disk := m.Raised(); !disk {
 		t.Error("disk alarm not raised, although unwritten bodies need most of the free space")
 	}
+}
+
+func TestGarbageWithoutAnAccountIsCollectedDuringAlarm(t *testing.T) {
+	withFakeProcess(t, func(t *testing.T, p *fakeProcess) {
+		p.queues.Add(200 << 20)
+		time.Sleep(time.Minute)
+		p.garbage.Store(50 << 20)
+		time.Sleep(2 * gcRepeatInterval)
+		if p.garbage.Load() > 0 {
+			t.Error("the garbage was not collected")
+		}
+	})
 }
