@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/base64"
-	"sync"
 	"sync/atomic"
 
 	"warren/amqp/wire"
@@ -208,12 +207,14 @@ func (c *conn) requeueAll(ctx context.Context, sentVerdict, unsentVerdict mq.Ver
 	for _, ch := range channels {
 		consumers = append(consumers, c.out.allConsumers(ch)...)
 	}
-	var wg sync.WaitGroup
 	for _, k := range consumers {
 		c.out.markCancelling(k)
 		if !k.noAck {
 			c.out.endConsumer(k) // the client cannot settle later deliveries
 		}
+	}
+	wg := c.Config.Budget.Backstop().NewGroup()
+	for _, k := range consumers {
 		wg.Go(func() {
 			defer c.Recover("pause")
 			if err := c.session.Pause(ctx, k.id); err != nil {

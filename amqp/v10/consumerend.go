@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"sync"
 	"time"
 
 	"warren/mq"
@@ -60,10 +59,12 @@ func (k *consumerLink) endingWith() []*consumerLink {
 func (c *connection) pauseConsumers(links []*consumerLink) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context()), pauseTimeout)
 	defer cancel()
-	var pauses sync.WaitGroup
 	for _, k := range links {
 		k.stopTransfers()
 		k.paused = true
+	}
+	pauses := c.Config.Budget.Backstop().NewGroup()
+	for _, k := range links {
 		pauses.Go(func() {
 			defer c.Recover("pause")
 			k.pauseErr = c.broker.Pause(ctx, k.id)

@@ -59,6 +59,7 @@ type Home struct {
 	nowMs          func() int64
 	rules          atomic.Pointer[Rules]
 	queuesDeclared atomic.Uint64
+	backstop       *budget.Backstop
 }
 
 // Options are the settings of a Home.
@@ -95,6 +96,7 @@ type Rules struct {
 func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, passwords: topology.NewPasswordChecker(o.NowMs)}
 	h.rules.Store(&o.Rules)
+	h.backstop = o.Budget.Backstop()
 	h.sessions = &registry{peers: peers, meta: m, slog: o.Log, byConn: map[uint64]*Session{}, counts: map[scope]int64{}}
 	h.consumers = &consumers{byID: map[mq.ConsumerID]*consumer{}, byGroup: consumerIndex[mq.GroupID]{}, byQueue: consumerIndex[mq.QueueID]{}}
 	h.tracker = &tracker{peers: peers, meta: m, slog: o.Log, consumers: h.consumers, creditStep: creditStep(o.Limits), resumeCounts: map[mq.GroupID]uint64{}}

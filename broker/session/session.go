@@ -229,10 +229,12 @@ func (s *Session) Close() error {
 	s.Flush()
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	var wg sync.WaitGroup
 	for _, c := range consumers {
 		c.end()
 		s.home.consumers.remove(c)
+	}
+	wg := s.home.backstop.NewGroup()
+	for _, c := range consumers {
 		wg.Go(func() { c.endWithSession(ctx) })
 	}
 	wg.Wait() // so that the next client sees the messages requeued and auto-delete queues deleted

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"strings"
-	"sync"
 
 	"warren/frontend"
 	"warren/frontend/stomp/wire"
@@ -273,7 +272,7 @@ func (c *connection) unsubscribe(f *wire.Frame, r receipt) error {
 func (c *connection) requeueUnacked() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.conn.Context()), pauseTimeout)
 	defer cancel()
-	var wg sync.WaitGroup
+	wg := c.conn.Config.Budget.Backstop().NewGroup()
 	for _, s := range c.out.allSubscriptions() {
 		wg.Go(func() {
 			defer c.conn.Recover("pause")

@@ -1,0 +1,34 @@
+package budget
+
+import (
+	"testing"
+	"time"
+
+	"warren/internal/simtime"
+)
+
+func TestGroupIsLimitedOnlyWhileMemoryIsShortAndTasksEnd(t *testing.T) {
+	for _, c := range []struct {
+		engaged        bool
+		taskTime, want time.Duration
+	}{
+		{false, time.Millisecond, time.Millisecond},
+		{true, time.Millisecond, 8 * time.Millisecond},
+		{true, time.Hour, time.Hour + 2*groupStallTime},
+	} {
+		simtime.Test(t, func(t *testing.T) {
+			var b Backstop
+			if c.engaged {
+				b.Engage()
+			}
+			g, start := b.NewGroup(), time.Now()
+			for range 8 * groupLimitMin {
+				g.Go(func() { time.Sleep(c.taskTime) })
+			}
+			g.Wait()
+			if time.Since(start) != c.want {
+				t.Errorf("%+v took %v", c, time.Since(start))
+			}
+		})
+	}
+}
