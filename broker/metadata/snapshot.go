@@ -10,10 +10,7 @@ import (
 // viewSnapshot encodes its View in WriteTo, so that encoding does not block changes.
 type viewSnapshot struct{ view *meta.View }
 
-func (v viewSnapshot) WriteTo(w io.Writer) (int64, error) {
-	n, err := w.Write(v.view.AppendTo(nil))
-	return int64(n), err
-}
+func (v viewSnapshot) WriteTo(w io.Writer) (int64, error) { return v.view.WriteTo(w) }
 
 func (v viewSnapshot) Release() {}
 

@@ -1,9 +1,11 @@
 package meta
 
 import (
+	"bufio"
 	"encoding/binary"
 	"fmt"
 	"hash/crc64"
+	"io"
 
 	"warren/internal/cow"
 	"warren/internal/fields"
@@ -37,7 +39,22 @@ const (
 type record interface{ appendTo(dst []byte) []byte }
 
 // AppendTo appends a snapshot of the view. Equal logs give equal bytes.
-func (v *View) AppendTo(dst []byte) []byte {
+func (v *View) AppendTo(dst []byte) []byte { return v.encode(dst, func(b []byte) []byte { return b }) }
+
+// WriteTo writes the same bytes as AppendTo, without holding them in memory.
+func (v *View) WriteTo(w io.Writer) (written int64, _ error) {
+	buffered := bufio.NewWriterSize(w, 64<<10)
+	write := func(b []byte) []byte {
+		n, _ := buffered.Write(b) // Flush returns the first error
+		written += int64(n)
+		return b[:0]
+	}
+	write(v.encode(nil, write))
+	return written, buffered.Flush()
+}
+
+// encode appends a snapshot. After each record it calls emit, which returns the bytes that it has not consumed.
+func (v *View) encode(dst []byte, emit func([]byte) []byte) []byte {
 	version, redeclared, paused := byte(snapshotVersion), v.redeclaredQueues(), v.pausedQueues()
 	switch {
 	case len(paused) > 0:
@@ -54,21 +71,21 @@ func (v *View) AppendTo(dst []byte) []byte {
 	dst = binary.AppendVarint(dst, v.nowMs)
 	dst = fields.AppendString(dst, v.clusterID)
 	dst = fields.AppendUint(dst, uint64(v.lastNodeNumber))
-	dst = appendRecords(dst, v.vhosts)
-	dst = appendRecords(dst, v.users)
-	dst = appendRecords(dst, v.permissions)
-	dst = appendRecords(dst, v.exchanges)
-	dst = appendRecords(dst, v.queues, v.internalQueues, v.compactedQueues)
-	dst = appendRecords(dst, v.bindings)
-	dst = appendRecords(dst, v.nodes)
-	dst = appendRecords(dst, v.incarnations)
-	dst = appendRecords(dst, v.groups)
-	dst = appendRecords(dst, v.settings)
-	dst = appendRecords(dst, v.topicPermissions)
-	dst = appendRecords(dst, v.policies)
-	dst = appendRecords(dst, v.tracing)
+	dst = appendRecords(dst, emit, v.vhosts)
+	dst = appendRecords(dst, emit, v.users)
+	dst = appendRecords(dst, emit, v.permissions)
+	dst = appendRecords(dst, emit, v.exchanges)
+	dst = appendRecords(dst, emit, v.queues, v.internalQueues, v.compactedQueues)
+	dst = appendRecords(dst, emit, v.bindings)
+	dst = appendRecords(dst, emit, v.nodes)
+	dst = appendRecords(dst, emit, v.incarnations)
+	dst = appendRecords(dst, emit, v.groups)
+	dst = appendRecords(dst, emit, v.settings)
+	dst = appendRecords(dst, emit, v.topicPermissions)
+	dst = appendRecords(dst, emit, v.policies)
+	dst = appendRecords(dst, emit, v.tracing)
 	if version >= snapshotVersionOldPasswords {
-		dst = appendRecords(dst, v.oldPasswords)
+		dst = appendRecords(dst, emit, v.oldPasswords)
 	}
 	if version >= snapshotVersionRedeclared {
 		dst = fields.AppendUint(dst, uint64(len(redeclared)))
@@ -77,7 +94,8 @@ func (v *View) AppendTo(dst []byte) []byte {
 		}
 	}
 	if version >= snapshotVersionLinks {
-		dst = appendRecords(appendRecords(dst, v.parameters), v.links)
+		dst = appendRecords(dst, emit, v.parameters)
+		dst = appendRecords(dst, emit, v.links)
 	}
 	if version >= snapshotVersionPaused {
 		dst = appendPaused(dst, paused)
@@ -115,7 +133,9 @@ const DigestVersion = snapshotVersion
 
 // Hash returns a checksum of the view, for comparing nodes.
 func (v *View) Hash() uint64 {
-	return crc64.Checksum(v.AppendTo(nil), crc64.MakeTable(crc64.ECMA))
+	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
+	_, _ = v.WriteTo(sum) // a hash returns no error
+	return sum.Sum64()
 }
 
 func (s *State) AppendTo(dst []byte) []byte { return s.View().AppendTo(dst) }
@@ -196,7 +216,7 @@ func (s *State) restoreVersion2Tables(d *decoder) {
 }
 
 // appendRecords appends the records of several tables as one table.
-func appendRecords[T record](dst []byte, tables ...tree[T]) []byte {
+func appendRecords[T record](dst []byte, emit func([]byte) []byte, tables ...tree[T]) []byte {
 	n := 0
 	for _, t := range tables {
 		n += sizeOf(&t)
@@ -204,7 +224,7 @@ func appendRecords[T record](dst []byte, tables ...tree[T]) []byte {
 	dst = fields.AppendUint(dst, uint64(n))
 	for _, t := range tables {
 		for r := range valuesOf(&t, nil) {
-			dst = r.appendTo(dst)
+			dst = emit(r.appendTo(dst))
 		}
 	}
 	return dst
