@@ -58,6 +58,7 @@ section nightly restart 'a rolling restart under load'
 section nightly growth 'a cluster that grows, shrinks, changes its replicas, and loses nodes or a zone'
 section nightly scale 'the scale and write amplification benchmarks, at small sizes'
 section nightly loads 'the load suite: new seeds each day (TIME=20m), and the growth of CPU time'
+section nightly backstop 'loads with each memory account switched off, and floods of objects that have none'
 section nightly search 'the model checker: new seeds each day (TIME=20m, and as long for links)'
 section nightly mutants 'the model checker against planted faults, of which it may miss one'
 
@@ -355,8 +356,11 @@ section_growth() { process_test -timeout 30m ./test/faults/growth; }
 # TIME is meant for the search section, but test/bench/scale reads it too.
 section_scale() { TIME='' AMPLIFICATION=100000 process_test -p 1 -timeout 1h ./test/bench/scale ./test/bench/amplification; }
 
+section_backstop() { process_test -parallel 2 -timeout 1h -run TestBackstop ./test/faults/envelope; }
+
 section_loads() {
 	local failed=0 seed=${SEED:-$(date +%y%m%d)000}
+	installs strace strace || return
 	SEED=$seed TIME=${TIME:-20m} process_test -timeout 0 -run TestLoads ./test/faults/envelope || failed=1
 	SEED=$seed TIME=5m process_test -timeout 0 -run TestGrowth ./test/faults/envelope || failed=1
 	return $failed

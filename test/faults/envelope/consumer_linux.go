@@ -218,7 +218,7 @@ func (c *consumer) heldLimit() int {
 func (c *consumer) applyReadMode(ctx context.Context, received int, wasDraining bool) error {
 	r, l := c.run, &c.run.load
 	switch {
-	case wasDraining || l.ReadMode == readFast || l.hasFastSink() && c.subscriptions[0].sink == 0:
+	case wasDraining || l.ReadMode == readFast || l.ReadMode == readWithholding || l.hasFastSink() && c.subscriptions[0].sink == 0:
 	case r.drainGate.isOpen():
 		if l.ReadMode == readThenReconnect {
 			return errReconnect
@@ -239,7 +239,7 @@ func (c *consumer) applyReadMode(ctx context.Context, received int, wasDraining 
 func (c *consumer) flushAcks() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.pendingAcks) == 0 {
+	if len(c.pendingAcks) == 0 || c.run.load.ReadMode == readWithholding && !c.run.drainGate.isOpen() {
 		return nil
 	}
 	if c.acks == ackReversed {

@@ -12,8 +12,12 @@ func TestGeneratedLoadsAreFeasibleAndCheap(t *testing.T) {
 		if parsed, err := Parse(l.String()); err != nil || parsed != l {
 			t.Fatalf("seed %d: Parse(%q) = %q, %v; want the same load", seed, l, parsed, err)
 		}
-		if l.estimatedCost() > costMax {
-			t.Fatalf("seed %d: estimated cost of %q = %v, want at most costMax", seed, l, l.estimatedCost())
+		limit := costMax
+		if seed%overloadEvery == overloadFirst {
+			limit = overloadCostMax
+		}
+		if l.estimatedCost() > limit {
+			t.Fatalf("seed %d: estimated cost of %q = %v, want at most %v", seed, l, l.estimatedCost(), limit)
 		}
 		if Generate(seed) != l {
 			t.Fatalf("Generate(%d) is not deterministic", seed)

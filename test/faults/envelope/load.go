@@ -48,6 +48,10 @@ type Load struct {
 	AckMode         string
 	Paused          string // when the queues are paused; they are resumed after the event
 	Event           string // the fault or operation at the peak
+
+	// Only TestBackstop sets these, so they have no text form.
+	accountOff string // the memory account that the nodes switch off
+	flood      string // what clients create, before the load, until a node refuses
 }
 
 // The values of a Load's options.
@@ -67,6 +71,7 @@ const (
 	readFast, readSlow, readStalled = "fast", "slow", "stalled"
 	readThenReconnect               = "reconnecting" // slow, and all reconnect at the peak
 	readThenDisconnect              = "leaving"      // take a few messages and disconnect
+	readWithholding                 = "withholding"  // fast, but without acknowledgements
 
 	ackSingle, ackMultiple, ackAuto = "single", "multiple", "automatic"
 	ackReversed, ackReject          = "reversed", "rejecting"
@@ -80,6 +85,9 @@ const (
 	eventFreeze    = "freeze"     // it stands still for a few seconds
 	eventLimp      = "limp"       // it stands still for most of each second, and must hand over its groups
 	eventDiskAlarm = "disk-alarm" // it has a disk alarm, and must hand over its groups
+	eventSlowDisk  = "slow-disk"  // its syncs are delayed, and it must hand over its groups
+
+	eventNoMajority = "no-majority" // all nodes but the first stand still
 )
 
 // field is a number or an option of a Load. The first of an option's values is its default.
@@ -107,10 +115,10 @@ func (l *Load) fields() []field {
 		number("consumers", &l.Consumers, 1), number("connections", &l.Connections, 1),
 		option("protocol", &l.ConsumeProtocol, amqp, amqpV10, stomp, stream, mqtt), number("prefetch", &l.Prefetch, 0),
 		option("subscribers", &l.Subscribers, none, persistent, transient, shared, retained), number("qos", &l.QoS, 0),
-		option("start", &l.Start, startEarly, startLate), option("reading", &l.ReadMode, readFast, readSlow, readStalled, readThenReconnect, readThenDisconnect),
+		option("start", &l.Start, startEarly, startLate), option("reading", &l.ReadMode, readFast, readSlow, readStalled, readThenReconnect, readThenDisconnect, readWithholding),
 		option("acks", &l.AckMode, ackSingle, ackMultiple, ackAuto, ackReversed, ackReject, ackHolding),
 		number("rate", &l.Rate, 0), option("paused", &l.Paused, none, pausedEarly, pausedAtPeak),
-		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause, eventResize, eventFreeze, eventLimp, eventDiskAlarm),
+		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause, eventResize, eventFreeze, eventLimp, eventDiskAlarm, eventSlowDisk, eventNoMajority),
 		number("channels", &l.Channels, 1), number("idle", &l.IdleQueues, 0), number("observers", &l.Observers, 0),
 	}
 }
@@ -197,7 +205,7 @@ func (l Load) hasInMemoryQueues() bool {
 
 // failsNode reports whether the event makes a node fail.
 func (l Load) failsNode() bool {
-	return l.killsNode() || l.Event == eventPause || l.Event == eventFreeze || l.Event == eventLimp
+	return l.killsNode() || l.Event == eventPause || l.Event == eventFreeze || l.Event == eventLimp || l.Event == eventNoMajority
 }
 
 func (l Load) killsNode() bool {
@@ -274,6 +282,12 @@ func (l Load) estimatedCost() time.Duration {
 	hops := 1 + (nodes-1)/2 // between nodes
 	stored := nodes * (store + size*storeByte)
 	total := messages*publish*hops + copies*stored + deliveries*hops*(deliver+size*deliverByte)
+	if l.Publishers >= crowdMin { // their connections leave little room for garbage
+		total *= 3
+	}
+	if l.flood != "" {
+		total += float64(30 * time.Second) // mostly for the garbage collector
+	}
 	if l.Delay > 0 {
 		total += messages * (transfer*hops + stored)
 	}

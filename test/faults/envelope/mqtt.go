@@ -9,6 +9,8 @@ const (
 	mqttSizeMax    = 16<<20 - overheadBytes
 	// The topics of retained messages stay in memory, and their total size is limited.
 	retainedMax, retainedBytesMax = 100_000, 200 << 20
+	// From retainedFloodMin topics on, a load expects the node to refuse some. No load within costMax has that many.
+	retainedFloodMin = 500_000
 )
 
 // addMQTT turns some loads into MQTT loads. It has its own random numbers, so that it does not change the others.
@@ -47,7 +49,10 @@ func (l *Load) fitMQTT() {
 		l.Consumers = all.Consumers
 	case retained:
 		l.Size = max(l.Size, 1) // an empty payload clears a retained message
-		l.Start, l.Messages = startLate, min(l.Messages, retainedMax, retainedBytesMax/(l.Size+overheadBytes))
+		l.Start = startLate
+		if !l.floodsRetained() {
+			l.Messages = min(l.Messages, retainedMax, retainedBytesMax/(l.Size+overheadBytes))
+		}
 	}
 }
 
@@ -73,4 +78,9 @@ func (l Load) mayOverflowSessions() bool {
 // hasFastSink reports whether the subscribers of the first sink ignore ReadMode. The others must not delay them.
 func (l Load) hasFastSink() bool {
 	return l.usesMQTT() && l.Queues > 1 && (l.ReadMode == readSlow || l.ReadMode == readStalled)
+}
+
+// floodsRetained reports whether the load has more retained topics than a node has memory for.
+func (l Load) floodsRetained() bool {
+	return l.Subscribers == retained && l.Messages >= retainedFloodMin
 }

@@ -16,6 +16,7 @@ const (
 	mqttReadBytes     = 16 << 10
 	mqttIDs           = 1<<16 - 1
 	mqttClearBatch    = 100
+	mqttQuotaExceeded = 0x97
 )
 
 // openMQTT starts a transient session, or starts or resumes a persistent one. It returns the node's receive maximum.
@@ -100,6 +101,10 @@ func (s *mqttSender) nextReceipt() (receipt, error) {
 	for ; err == nil && p.Type == packet.PubRec; p, err = s.conn.ReadSuccess() {
 		_ = s.conn.Send(packet.Packet{Type: packet.PubRel, ID: p.ID}) // the next read reports a broken connection
 	}
+	refused := p.Type == packet.PubAck && p.Reason == mqttQuotaExceeded
+	if refused {
+		err = nil
+	}
 	if err == nil && p.Type != packet.PingResp && int(p.ID) != s.completed%mqttIDs+1 {
 		err = corruptionError(fmt.Sprintf("%v follows the receipt of message %d", p, s.completed))
 	}
@@ -109,7 +114,7 @@ func (s *mqttSender) nextReceipt() (receipt, error) {
 	}
 	<-s.window
 	s.completed++
-	return receipt{sequence: s.completed, cumulative: true}, nil
+	return receipt{sequence: s.completed, cumulative: true, refused: refused}, nil
 }
 
 type mqttReceiver struct {

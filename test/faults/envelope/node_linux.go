@@ -41,6 +41,9 @@ type node struct {
 
 // fileLimit returns an open-file limit that suffices for the active connections, but not for many idle ones.
 func (l Load) fileLimit() int {
+	if l.flood == floodConnections {
+		return floodFilesMax
+	}
 	return max(filesMin, filesMin/2+2*(l.consumerConnections()+l.Publishers)/l.Nodes)
 }
 
@@ -60,6 +63,7 @@ func (r *run) createNodes(binary string) {
 		n := &node{Node: cluster.Node(i + 1), pprofAddress: harness.FreeAddress(r)}
 		n.listeners = map[string]string{amqp: n.AMQP(), amqpV10: n.AMQP(), stomp: harness.FreeAddress(r), stream: harness.FreeAddress(r)}
 		n.SetExe(binary)
+		n.Env("TEST_WARREN_ACCOUNT_OFF=" + r.load.accountOff)
 		if len(hosts) == 1 {
 			n.Flags("--join", "")
 		}

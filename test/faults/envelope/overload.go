@@ -1,15 +1,23 @@
 package envelope
 
+import (
+	"slices"
+	"time"
+)
+
 // One seed in overloadEvery has a crowd or a sick node. Independent draws would rarely combine what these need.
 const overloadEvery, overloadFirst = 10, 9
 
-const channelsMax = 2000
+const channelsMax, crowdMin = 2000, 500
+
+// overloadCostMax replaces costMax for these loads, because a smaller crowd would not strain a node.
+const overloadCostMax = 2 * time.Minute
 
 // overload returns a load of the nth kind. The kinds repeat.
 func (g generator) overload(n uint64) Load {
 	l := defaultLoad()
 	l.Messages, l.Size = g.logUniform(1000, 30_000), g.logUniform(1, 2000)
-	switch n % 6 {
+	switch n % 14 {
 	case 0: // many channels publish while their node may not route
 		l.Nodes, l.Event, l.PublishMode = 3, eventFreeze, publishUnconfirmed
 		l.Publishers, l.Channels, l.Size, l.Messages = g.logUniform(1, 10), g.logUniform(300, channelsMax), 8000, 40_000
@@ -25,6 +33,25 @@ func (g generator) overload(n uint64) Load {
 		l.Nodes, l.Queues, l.Connections, l.Publishers, l.Event = 3, 3, 3, 3, eventDiskAlarm
 	case 5: // more of the largest messages arrive at once than the node can hold
 		l.Size, l.Messages, l.Publishers = g.logUniform(8<<20, 16<<20), 32, 32
+	case 6: // a fleet of devices connects for the first time
+		l.Nodes, l.Subscribers, l.QoS, l.Queues, l.Messages = 3, persistent, 1, g.logUniform(2000, 5000), 2
+	case 7: // a consumer without a prefetch takes whatever it gets
+		l.Messages, l.Size, l.ReadMode, l.AckMode = g.logUniform(2_000_000, 3_000_000), 1, readWithholding, ackMultiple
+	case 8: // more retained topics than fit into memory
+		l.Subscribers, l.Messages, l.Size, l.Publishers = retained, g.logUniform(retainedFloodMin, 1_000_000), 1, 8
+	case 9:
+		l.Nodes, l.Queues, l.Connections, l.Publishers, l.Event = 3, 3, 3, 3, eventSlowDisk
+	case 10:
+		l.Nodes, l.Publishers, l.Size, l.Event = 3, g.logUniform(3, 300), 8000, eventNoMajority
+		l.PublishProtocol, l.PublishMode = g.pick(amqp, amqpV10, stomp), g.pick(publishConfirms, publishUnconfirmed)
+	case 11: // a crowd of consumers reconnects
+		l.Nodes, l.Consumers, l.Prefetch, l.ReadMode = 3, g.logUniform(2000, 5000), 1, readThenReconnect
+		l.Connections, l.ConsumeProtocol = l.Consumers, g.pick(amqp, amqpV10, stomp)
+	case 12: // a burst exceeds the buffers of many transient subscribers that keep reading
+		l.Subscribers, l.QoS, l.Queues, l.ReadMode = transient, 1, g.logUniform(10, 40), readSlow
+		l.Messages, l.Size = 10_000, 4000
+	case 13: // publishers fill their sockets
+		l.Publishers, l.PublishProtocol, l.Messages, l.Size = g.logUniform(crowdMin, 1500), g.pick(amqp, amqpV10, stomp), 100_000, 4000
 	}
 	return l
 }
@@ -34,7 +61,7 @@ func (l *Load) fitOverload() {
 	if l.PublishProtocol != amqp || l.PublishMode != publishUnconfirmed || l.Relay > 0 {
 		l.Channels = 1
 	}
-	if l.Nodes == 1 && (l.Event == eventFreeze || l.Event == eventLimp || l.Event == eventDiskAlarm) {
+	if l.Nodes == 1 && slices.Contains([]string{eventFreeze, eventLimp, eventDiskAlarm, eventSlowDisk, eventNoMajority}, l.Event) {
 		l.Event = none
 	}
 }

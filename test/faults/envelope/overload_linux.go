@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"os/exec"
 	"slices"
 	"sync"
 	"time"
@@ -15,6 +17,7 @@ const (
 	freezeTime = 5 * time.Second
 	// A limping node stands still for limpStall, and then runs for limpRun.
 	limpStall, limpRun = 700 * time.Millisecond, 300 * time.Millisecond
+	syncDelay          = 200 * time.Millisecond
 	// handoverTimeout is measured on the run's clock.
 	handoverTimeout = 30 * time.Second
 	importBatch     = 1000
@@ -47,15 +50,19 @@ func (r *run) publisherNodes() (indexes []int) {
 	return indexes
 }
 
-func (r *run) freeze(n *node, duration time.Duration) {
-	r.markDown([]*node{n})
-	n.Pause()
+func (r *run) freeze(duration time.Duration, nodes ...*node) {
+	r.markDown(nodes)
+	for _, n := range nodes {
+		n.Pause()
+	}
 	sleep(r.ctx, time.Second/2) // until the other nodes' leases on the metadata have ended
 	r.publishGate.open()
 	for end := time.Now().Add(duration); time.Now().Before(end) && sleep(r.ctx, time.Second); {
 		r.recordProgress()
 	}
-	n.Resume()
+	for _, n := range nodes {
+		n.Resume()
+	}
 	r.awaitReady()
 }
 
@@ -79,6 +86,22 @@ func (r *run) raiseDiskAlarm(n *node) {
 	setLimit("1000000GB")
 	r.awaitHandover(n, func() { sleep(r.ctx, time.Second) })
 	setLimit("50MB")
+}
+
+func (r *run) delaySyncs(n *node) {
+	const calls = "fsync,fdatasync"
+	inject := fmt.Sprintf("inject=%s:delay_enter=%d", calls, syncDelay.Microseconds())
+	ctx, stop := context.WithCancel(r.ctx)
+	defer stop()
+	tracer := exec.CommandContext(ctx, "strace", "-f", "-o", os.DevNull, "-e", "trace="+calls, "-e", inject, "-p", fmt.Sprint(n.PID()))
+	tracer.Cancel = func() error { return tracer.Process.Signal(os.Interrupt) }
+	r.watchers.Go(func() {
+		out, err := tracer.CombinedOutput()
+		if ctx.Err() == nil {
+			r.fail("service", "the event %s needs strace, and the permission to trace a process: %v: %s", eventSlowDisk, err, out)
+		}
+	})
+	r.awaitHandover(n, func() { sleep(r.ctx, time.Second) })
 }
 
 // awaitHandover repeats a step until a node leads no group.

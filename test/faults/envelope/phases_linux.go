@@ -32,6 +32,7 @@ type phase struct {
 func (r *run) phases() []phase {
 	return []phase{
 		{"starting", r.start},
+		{"flooding", r.flood},
 		{"declaring", r.declareTopology},
 		{"declaring idle queues", r.declareIdleQueues},
 		{"connecting", r.connectClients},
@@ -88,7 +89,7 @@ func (r *run) publish() {
 	closeIdle := r.openIdleConnections()
 	defer closeIdle()
 	if l.Event == eventFreeze { // the publishers start during this event
-		r.freeze(r.metadataLeader(), freezeTime)
+		r.freeze(freezeTime, r.metadataLeader())
 	}
 	r.publishGate.open()
 	sent, sentAt := int64(0), r.now()
@@ -196,7 +197,12 @@ func (r *run) runEvent() {
 		}
 		r.restart(r.nodes[:2])
 	case eventPause:
-		r.freeze(targets[0], pauseTime)
+		r.freeze(pauseTime, targets...)
+	case eventNoMajority:
+		r.nodes[0].down.Store(true) // it cannot serve clients
+		r.freeze(pauseTime, r.nodes[1:]...)
+	case eventSlowDisk:
+		r.delaySyncs(r.metadataLeader())
 	case eventLimp:
 		r.limp(r.metadataLeader())
 	case eventDiskAlarm:
@@ -226,6 +232,9 @@ func (r *run) drain() {
 		r.setPaused(false)
 	}
 	r.drainGate.open()
+	if r.load.ReadMode == readWithholding {
+		r.releaseHeldDeliveries()
+	}
 	r.awaitPublishers()
 	var arrivals int64
 	removedMax := 0

@@ -136,7 +136,7 @@ func (rt *receiptTracker) readReceipts(s sender) error {
 			return err
 		case got.sequence < 1 || got.sequence > rt.count:
 			return corruptionError(fmt.Sprintf("a receipt is for message %d of %d", got.sequence, rt.count))
-		case got.refused && !r.load.canRefusePublish() && !r.nodeFailed.Load():
+		case got.refused && !r.load.canRefusePublish() && !r.load.floodsRetained() && !r.nodeFailed.Load():
 			return fmt.Errorf("the node refused message %d, although no queue is full", rt.first+got.sequence-1)
 		}
 		from := got.sequence

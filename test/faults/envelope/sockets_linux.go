@@ -10,14 +10,17 @@ import (
 	"time"
 )
 
-// socketPeriod is how often the sockets' queues are read, which takes the kernel milliseconds.
-const socketPeriod = 250 * time.Millisecond
+// The sockets' queues are read every socketPeriod. That takes long on a machine with many sockets, so the pause is at
+// least socketPauseFactor times as long.
+const socketPeriod, socketPauseFactor = 250 * time.Millisecond, 5
 
 // watchSockets measures the buffers of each node's client connections, for which a container is charged.
 func (r *run) watchSockets() {
-	for sleep(r.ctx, socketPeriod) {
+	for pause := socketPeriod; sleep(r.ctx, pause); {
+		start := time.Now()
 		table, _ := os.ReadFile("/proc/net/tcp")
 		queued := queuedBytesByPort(string(table))
+		pause = max(socketPeriod, socketPauseFactor*time.Since(start))
 		for _, n := range r.nodes {
 			var bytes int64
 			for _, address := range slices.Compact(slices.Sorted(maps.Values(n.listeners))) {

@@ -138,7 +138,6 @@ func (s *suite) takeSeed() (seed uint64, ok bool) {
 
 // forEachLoad checks the loads, and fails the test if any has a violation.
 func (s *suite) forEachLoad(check func(l Load, reportDir string) (summary string, _ *Violation)) {
-	reports := cmp.Or(os.Getenv("REPORTS"), filepath.Join(os.TempDir(), "warren-envelope"))
 	var jobs sync.WaitGroup
 	for range max(1, envUint(s.t, "JOBS", 3)) {
 		jobs.Go(func() {
@@ -147,7 +146,7 @@ func (s *suite) forEachLoad(check func(l Load, reportDir string) (summary string
 				if s.fixedLoad != nil {
 					l, name, reproArgs = *s.fixedLoad, fmt.Sprint("run ", seed), fmt.Sprintf("LOAD='%s'", s.fixedLoad)
 				}
-				dir, start := filepath.Join(reports, fmt.Sprintf("%d-%d", os.Getpid(), seed)), time.Now()
+				dir, start := filepath.Join(reportsDir(), fmt.Sprintf("%d-%d", os.Getpid(), seed)), time.Now()
 				summary, v := check(l, dir)
 				text := fmt.Sprintf("%s: %s: %.0f s, %s\n", name, l, time.Since(start).Seconds(), summary)
 				if v != nil {
@@ -174,4 +173,8 @@ func (s *suite) report(text string, violated bool) {
 	if s.loads++; violated {
 		s.violations++
 	}
+}
+
+func reportsDir() string {
+	return cmp.Or(os.Getenv("REPORTS"), filepath.Join(os.TempDir(), "warren-envelope"))
 }
