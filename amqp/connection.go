@@ -39,7 +39,7 @@ type conn struct {
 	frames   *wire.Reader
 	out      *writeQueue
 
-	limiters sync.WaitGroup // goroutines of channels with a channel-wide prefetch limit
+	limiters sync.WaitGroup // goroutines that change consumers' credit
 
 	caps capabilities
 	// properties are the client properties from connection.start-ok.

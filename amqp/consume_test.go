@@ -270,7 +270,9 @@ func TestSessionEndsBeforeCloseOk(t *testing.T) {
 }
 
 // Celery relies on basic.qos changing the prefetch count of existing consumers.
-func TestQosResizesLiveConsumers(t *testing.T) {
+func TestQosResizesLiveConsumers(t *testing.T) { withFakeClock(t, testQosResizesLiveConsumers) }
+
+func testQosResizesLiveConsumers(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 	c.Send(1, &wire.BasicQos{PrefetchCount: 1})
@@ -282,10 +284,11 @@ func TestQosResizesLiveConsumers(t *testing.T) {
 	}
 	amqptest.Expect[wire.BasicDeliver](c)
 	c.ExpectNothing(1)
+	c.Send(1, &wire.BasicQos{PrefetchCount: 2})
+	amqptest.Expect[wire.BasicQosOk](c)
+	amqptest.Expect[wire.BasicDeliver](c)
 	c.Send(1, &wire.BasicQos{PrefetchCount: 3})
-	for range 2 { // these arrive before qos-ok, while the channel waits for the broker
-		amqptest.Expect[wire.BasicDeliver](c)
-	}
+	amqptest.Expect[wire.BasicDeliver](c) // before qos-ok, because only the first raise waits for a new consumer
 	amqptest.Expect[wire.BasicQosOk](c)
 	c.ExpectNothing(1)
 	c.Send(1, &wire.BasicQos{PrefetchCount: 1})

@@ -22,6 +22,8 @@ type consumer struct {
 	lineageHash          *lineageHash // used to compute message identities for a link; nil unless the link requested them
 
 	credit credit // limits the consumer's unacknowledged deliveries
+	// ownPrefetch is its prefetch count if a new consumer follows the last basic.qos.
+	ownPrefetch uint32
 	// resizeLock is held while the consumer's credit is sent to the broker. It is a Go channel, because a
 	// goroutine that waits for a mutex keeps the simulated clock of tests from advancing.
 	resizeLock   chan struct{}
@@ -60,39 +62,6 @@ func (c *consumer) Cancelled(error) {
 	}
 }
 
-// handleQos handles basic.qos. With the global flag, it immediately limits the total of the channel's
-// unacknowledged deliveries. Without the flag, it removes that limit and sets the prefetch count of each
-// consumer. Unlike in RabbitMQ, the count also applies to existing consumers, so that clients can adapt it to
-// their load.
-func (s *slot) handleQos(m *wire.BasicQos) error {
-	if m.PrefetchSize != 0 {
-		return mq.Errorf(mq.NotImplemented, "prefetch_size!=0 (%d)", m.PrefetchSize)
-	}
-	limit := 0
-	if m.Global {
-		limit = int(m.PrefetchCount)
-	} else {
-		s.ch.prefetch = m.PrefetchCount
-		s.ch.sharedPrefetch.Store(uint32(m.PrefetchCount))
-	}
-	ch := s.ch
-	resizedConsumers, limiterWake := s.conn.out.setLimit(ch, limit)
-	if limiterWake != nil {
-		s.conn.limiters.Go(func() { s.conn.enforceLimit(ch, limiterWake) })
-	}
-	if len(resizedConsumers) == 0 {
-		s.reply(&wire.BasicQosOk{})
-		return nil
-	}
-	return s.runAsync(func(ctx context.Context) error {
-		for _, k := range resizedConsumers {
-			s.conn.syncCredit(ctx, k)
-		}
-		s.reply(&wire.BasicQosOk{})
-		return nil
-	})
-}
-
 func (s *slot) handleConsume(m *wire.BasicConsume) error {
 	queue, err := s.resolveQueueName(m.Queue)
 	if err != nil {
@@ -118,7 +87,7 @@ func (s *slot) handleConsume(m *wire.BasicConsume) error {
 		spec.Credit = uint32(s.ch.deliveries.globalPrefetch) // only the slot's owner changes globalPrefetch
 	}
 	k.credit = credit{spec.Prefetch, spec.Credit}
-	k.brokerCredit = k.credit
+	k.brokerCredit, k.ownPrefetch = k.credit, spec.Prefetch
 	if k.tag == "" {
 		k.tag = newConsumerTag()
 	}
@@ -132,6 +101,9 @@ func (s *slot) handleConsume(m *wire.BasicConsume) error {
 		return s.consumeReplies(m, k)
 	}
 	return s.runAsync(func(ctx context.Context) error {
+		if !k.noAck {
+			s.conn.syncCredits(ctx, s.conn.out.restorePrefetches(&s.ch.deliveries))
+		}
 		id, err := s.ch.Consume(ctx, k.tag, spec, k)
 		if err != nil {
 			s.conn.out.clearEarlyDeliveries(k)

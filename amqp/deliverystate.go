@@ -14,6 +14,7 @@ type deliveryState struct {
 	lastTag   uint64
 	unacked   frontend.UnackedSet[struct{}]
 	consumers map[string]*consumer // started consumers, by tag
+	lastQos   *qosRequest          // nil if a consumer has started since the last basic.qos
 	// globalPrefetch is the channel-wide prefetch count (basic.qos global), or 0. See enforceLimit.
 	globalPrefetch int
 	limiterWake    chan struct{} // wakes enforceLimit; nil if it is not running
@@ -120,34 +121,6 @@ func (o *writeQueue) releaseParked(state *deliveryState) {
 	if state.throttled {
 		state.wakeLimiter()
 	}
-}
-
-// setLimit sets the channel-wide prefetch limit and updates the consumers' credit. It returns the consumers
-// whose credit changed. If limiterWake is not nil, the caller must start enforceLimit with it.
-func (o *writeQueue) setLimit(ch *channel, limit int) (resizedConsumers []*consumer, limiterWake chan struct{}) {
-	o.Lock()
-	defer o.Unlock()
-	state := &ch.deliveries
-	state.globalPrefetch, state.throttled = limit, false
-	o.releaseParked(state)
-	for _, k := range state.consumers {
-		if k.noAck {
-			continue
-		}
-		if want := (credit{uint32(ch.prefetch), uint32(limit)}); k.credit != want {
-			k.credit = want
-			resizedConsumers = append(resizedConsumers, k)
-		}
-	}
-	sortByLastDelivery(resizedConsumers)
-	switch {
-	case state.limiterWake != nil:
-		state.wakeLimiter()
-	case limit > 0:
-		state.limiterWake = make(chan struct{}, 1)
-		limiterWake = state.limiterWake
-	}
-	return resizedConsumers, limiterWake
 }
 
 // markSettled marks the deliveries that a settlement covers and appends them to dst. It returns false if the

@@ -122,7 +122,7 @@ func TestPrefetchChangeWithExistingConsumer(t *testing.T) {
 	ch.withPrefetch(3)
 	c.channel().sendBodies("", q, "1", "2")
 	receive(t, d)
-	if expectedForBroker(t, false, true, "without global, consumers with ack take the new count at once") {
+	if expectedForBroker(t, false, true, "without global, consumers with ack take the new count unless a new consumer follows") {
 		receive(t, d)
 		return
 	}
