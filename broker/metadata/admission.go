@@ -2,12 +2,14 @@ package metadata
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/progress"
+	"warren/mq"
 )
 
 const (
@@ -70,6 +72,22 @@ func (a *admission) reportProgress(ctx context.Context, seen uint64) {
 		}
 		a.reportProgress(ctx, succeeded)
 	})
+}
+
+// checkMemory refuses new objects for which this node has no memory. It runs before they are proposed, so that no
+// replica's state depends on its memory.
+func (m *Replica) checkMemory(ctx context.Context, ops []meta.Op) error {
+	if !slices.ContainsFunc(ops, addsObject) {
+		return nil
+	}
+	v, limit := m.View(), m.backstop.ObjectsMax()
+	if v.QueueCount()+v.ExchangeCount()+v.BindingCount() >= limit {
+		return mq.Errorf(mq.PreconditionFailed, "the node has memory for only %d queues, exchanges and bindings; delete unused ones, or give it more memory", limit).WithCause(mq.QueueLimit)
+	}
+	if !m.backstop.Admit(ctx) {
+		return mq.NoMemoryFor("queue, exchange or binding")
+	}
+	return nil
 }
 
 // addsObject reports whether an operation takes memory for as long as a client likes.

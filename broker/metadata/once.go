@@ -49,8 +49,8 @@ func (a *appliedEntry) resultsOf(ops []meta.Op) (results []meta.Result, err erro
 // Identical operations of another client may be mistaken for these. That is safe because they were not
 // acknowledged when this call began: the two are concurrent, and the second would change nothing.
 func (m *Replica) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
-	if slices.ContainsFunc(ops, addsObject) && !m.backstop.Admit(ctx) {
-		return nil, mq.NoMemoryFor("queue, exchange or binding")
+	if err := m.checkMemory(ctx, ops); err != nil {
+		return nil, err
 	}
 	var results []meta.Result
 	err := m.admission.run(ctx, func() (err error) {

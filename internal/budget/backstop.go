@@ -2,6 +2,7 @@ package budget
 
 import (
 	"context"
+	"math"
 	"sync/atomic"
 	"time"
 )
@@ -17,8 +18,9 @@ const admitTimeout = 5 * time.Second
 // that would take more memory then pauses, and work that frees memory goes on. It is safe for concurrent use. A nil
 // *Backstop is never engaged.
 type Backstop struct {
-	current   atomic.Pointer[engagement]    // nil unless it is engaged
-	exhausted atomic.Pointer[chan struct{}] // closed when memory is no longer exhausted; nil unless it is
+	current    atomic.Pointer[engagement]    // nil unless it is engaged
+	exhausted  atomic.Pointer[chan struct{}] // closed when memory is no longer exhausted; nil unless it is
+	totalBytes atomic.Uint64                 // 0 if unknown
 }
 
 type engagement struct {
@@ -92,4 +94,19 @@ func (b *Backstop) awaitMemory(ctx context.Context) {
 	case <-*ended:
 	case <-ctx.Done():
 	}
+}
+
+// bytesPerObject is the memory that a node must have for each queue, exchange and binding. One takes about 400 bytes, and
+// as much again while its vhost is deleted. Together they must stay below the watermark, or the alarm would never clear.
+const bytesPerObject = 1280
+
+// SetTotal reports the memory of the node.
+func (b *Backstop) SetTotal(bytes uint64) { b.totalBytes.Store(bytes) }
+
+// ObjectsMax returns for how many queues, exchanges and bindings the node has memory.
+func (b *Backstop) ObjectsMax() int {
+	if b == nil || b.totalBytes.Load() == 0 {
+		return math.MaxInt
+	}
+	return int(b.totalBytes.Load() / bytesPerObject)
 }

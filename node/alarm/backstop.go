@@ -81,6 +81,7 @@ func (m *Monitor) checkBackstop() (left uint64) {
 		backstop.Release()
 		m.slog.Info("memory is available again; paused work continues")
 	}
+	backstop.SetTotal(total)
 	backstop.SetExhausted(used > limit || charged > limit/2+total/2)
 	left = limit - min(charged, limit)
 	m.Budget.SetHeadroom(int64(left))
