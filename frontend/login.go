@@ -156,7 +156,7 @@ func (c *Conn) awaitTurn() error {
 	start, creds := time.Now(), c.presented
 	c.presented = nil
 	c.Config.Pacer.Wait(c.ctx)
-	c.leaveLine = c.server.loginLines.Enter(c.ctx, c.protocol)
+	c.leaveLine = c.server.loginLines.Enter(c.ctx, c.protocol, c.Config.Pacer.IsCPUScarce)
 	waited := time.Since(start)
 	c.in.deadline = c.in.deadline.Add(waited) // the wait is not the client's fault
 	c.SetWriteDeadline(c.in.deadline)

@@ -15,7 +15,7 @@ import (
 const (
 	// changesMax is the number of clients' changes that a node has in progress. It is enough to fill the leader's
 	// batches. More would only wait there until their calls time out, and the retries would slow everything further.
-	changesMax = 256
+	changesMax = 64
 	// lineCheckInterval is how often a waiting change checks whether earlier ones have succeeded.
 	lineCheckInterval = time.Second
 )

@@ -55,6 +55,9 @@ func NewPacer(load Load) *Pacer {
 	return &Pacer{load: load, turn: make(chan struct{}, 1), sampledAt: time.Now()}
 }
 
+// IsCPUScarce reports whether the node is short of CPU time.
+func (p *Pacer) IsCPUScarce() bool { return p != nil && p.load.CPUScarcity() >= scarcityMin }
+
 // Wait returns when a client may log in, or ctx has ended.
 func (p *Pacer) Wait(ctx context.Context) {
 	if p == nil {
@@ -97,7 +100,7 @@ func (p *Pacer) surgeRate() float64 { return float64(loginRatePerCPU * p.load.CP
 
 func (p *Pacer) sample(now time.Time) {
 	seconds, messages := now.Sub(p.sampledAt).Seconds(), p.load.Messages()
-	if p.load.CPUScarcity() >= scarcityMin && float64(messages-p.messages) >= messageRateMin*seconds {
+	if p.IsCPUScarce() && float64(messages-p.messages) >= messageRateMin*seconds {
 		p.contendedAt = now
 	}
 	weight := 1 - math.Exp(-seconds/usualRateTime.Seconds())
