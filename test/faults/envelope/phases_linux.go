@@ -22,6 +22,8 @@ const (
 	// bystander client keeps writing to the WAL, so the WAL can have three files of 64 MiB in use and four
 	// kept for recycling.
 	idleMemoryMax, idleDiskMax = memoryLimit / 2, (7*64 + 16) << 20
+	// A queue group takes no snapshot to free less than idleGroupDiskMax. A cluster has groupsPerNode for each node.
+	idleGroupDiskMax, groupsPerNode = 16 << 20, 2
 )
 
 type phase struct {
@@ -306,7 +308,7 @@ func (r *run) cleanUp() {
 				r.recordProgress()
 			}
 			r.stallReason.Store(&Violation{Kind: "release", Detail: fmt.Sprintf("%s keeps %d MiB of memory and %d MiB of disk without messages", n.Name(), memory>>20, disk>>20)})
-			return memory <= idleMemoryMax && disk <= idleDiskMax
+			return memory <= idleMemoryMax && disk <= idleDiskMax+int64(r.load.Nodes)*groupsPerNode*idleGroupDiskMax
 		})
 	}
 	r.stallReason.Store(&Violation{Kind: "alarm", Detail: "an alarm stays without messages"})
