@@ -209,7 +209,7 @@ func (s *Replica) applyEffectsLocked() {
 	if s.entry.Term == s.lastLedTerm && s.tails.Active() {
 		s.tails.OfferEnqueued(s.effects.Enqueued)
 	}
-	s.stored.Add(uint64(len(s.effects.Enqueued)))
+	s.countStoredLocked()
 	s.storeBodiesLocked()
 	s.enqueueTimes.Apply(queue.EntryTime(s.entry.Data), &s.effects, s.state)
 	if s.leader != nil {
