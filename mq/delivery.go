@@ -59,6 +59,8 @@ type Settlement struct {
 	// Annotations, if set, are added to each message by Requeue, Fail and Discard. Streams ignore them.
 	// They come from amqp10.ReturnAnnotations. The broker retains the slice.
 	Annotations []byte
+	// Recalled lists the consumers whose client has settled a delivery after its recall; see Recaller.
+	Recalled []ConsumerID
 }
 
 // Publish is an incoming message with the properties and callbacks that the broker needs.
@@ -189,7 +191,8 @@ type Sink interface {
 
 // Recaller is a Sink that is notified when the broker recalls its deliveries, that is, requeues them after a
 // consumer timeout. Recalled is called after their Deliver and before their redelivery. Settling a recalled
-// delivery has no effect. The rules of Sink apply.
+// delivery does not affect its message. The consumer gets no more deliveries until a Settlement lists one of its
+// deliveries in Held, or lists it in Recalled. The rules of Sink apply.
 type Recaller interface {
 	Recalled([]Seq)
 }

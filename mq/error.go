@@ -61,6 +61,7 @@ const (
 	QueueLimit   Cause = iota + 1 // the vhost or the cluster has its maximum number of queues
 	WrongUserID                   // the user-id of a message names another user
 	LoginExpired                  // the token of a connection has expired
+	KeysLost                      // other consumers are about to get the keys of the messages that a connection holds
 )
 
 // WithCause sets e.Cause and returns e.

@@ -16,6 +16,8 @@ type Stored struct {
 	// Annotations are those that consumers have added to the message; see Settlement.
 	Annotations string
 	Content     Content
+	// DeadLetter is set if the message only waits to be dead-lettered. Its queue must not deliver it.
+	DeadLetter *StoredDeadLetter
 }
 
 // storedAnnotationsBytesMax bounds Stored.Annotations.
@@ -26,6 +28,7 @@ const (
 	storedDelivered   = 1
 	storedCounts      = 2
 	storedAnnotations = 4
+	storedDeadLetter  = 8
 )
 
 // AppendHead appends all fields except Content, in the format of backups:
@@ -33,6 +36,7 @@ const (
 //	uvarint Seq | u8 bits | u8 Flags | u8 Priority | varint ExpiryMs
 //	and with bit 2: uvarint Failed | uvarint Acquired | uvarint DueMs
 //	and with bit 4: uvarint len | Annotations
+//	and with bit 8: DeadLetter
 func (m *Stored) AppendHead(dst []byte) []byte {
 	bits := byte(0)
 	if m.Delivered {
@@ -44,6 +48,9 @@ func (m *Stored) AppendHead(dst []byte) []byte {
 	if m.Annotations != "" {
 		bits |= storedAnnotations
 	}
+	if m.DeadLetter != nil {
+		bits |= storedDeadLetter
+	}
 	dst = append(binary.AppendUvarint(dst, uint64(m.Seq)), bits, m.Flags, m.Priority)
 	dst = binary.AppendVarint(dst, m.ExpiryMs)
 	if m.Acquired != 0 {
@@ -53,6 +60,9 @@ func (m *Stored) AppendHead(dst []byte) []byte {
 	}
 	if m.Annotations != "" {
 		dst = append(binary.AppendUvarint(dst, uint64(len(m.Annotations))), m.Annotations...)
+	}
+	if m.DeadLetter != nil {
+		dst = m.DeadLetter.append(dst)
 	}
 	return dst
 }
@@ -71,7 +81,7 @@ func ParseStored(b []byte) (m Stored, rest []byte, ok bool) {
 	}
 	ok = true
 	m.Seq = Seq(readUvarint())
-	if len(b) < 3 || b[0] > storedDelivered|storedCounts|storedAnnotations || m.Seq == 0 {
+	if len(b) < 3 || b[0] > storedDelivered|storedCounts|storedAnnotations|storedDeadLetter || m.Seq == 0 {
 		return m, nil, false
 	}
 	bits := b[0]
@@ -90,6 +100,9 @@ func ParseStored(b []byte) (m Stored, rest []byte, ok bool) {
 			return m, nil, false
 		}
 		m.Annotations, b = string(b[:n]), b[n:]
+	}
+	if ok && bits&storedDeadLetter != 0 {
+		m.DeadLetter, b, ok = parseStoredDeadLetter(b)
 	}
 	return m, b, ok
 }

@@ -37,6 +37,10 @@ type AtomicTransaction struct {
 	Settled func()
 	// Hold is notified if the messages wait long for their destinations.
 	Hold HoldListener
+	// ClientLeaves, which may be nil, reports whether the client has asked to close its channel or connection. Another
+	// goroutine calls it periodically while the messages of the committed transaction wait. If it returns true, the
+	// commit succeeds without waiting for their arrival.
+	ClientLeaves func() bool
 }
 
 // NeedsAtomicCommit reports whether settlements acknowledge or reject a delivery of a queue with atomic

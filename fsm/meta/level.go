@@ -40,7 +40,8 @@ import (
 //	    queue.AppendRequireView; Reserve, Release
 //	19: AMQP 1.0: messages in that format, grants, annotations of returns
 //	20: MQTT: compacted queues, filter tables, consumer epochs, released messages
-const LevelNewest = 20
+//	21: lines for full queues; consumers that have timed out get no deliveries; dead letters in backups
+const LevelNewest = 21
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -155,6 +156,18 @@ const LevelAMQP10 = 19
 // LevelMQTT enables MQTT connections. An older node cannot read the operations of compacted queues, and would not
 // route its messages to MQTT subscribers.
 const LevelMQTT = 20
+
+// LevelLines enables the frames and requests with which messages wait in line for a full queue. An older leader
+// would never answer them.
+const LevelLines = 21
+
+// LevelTimedOut makes a leader stop the deliveries to a consumer that has timed out. An older node would never
+// report that the consumer responds again.
+const LevelTimedOut = 21
+
+// LevelSavedDeadLetters enables waiting dead letters in backups and restores: mq.Stored.DeadLetter and
+// queue.DeliveryHistory.Address.
+const LevelSavedDeadLetters = 21
 
 // CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.
 func CheckFeature(v *View, feature string, level int) error {

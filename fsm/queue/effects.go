@@ -107,6 +107,8 @@ type Effects struct {
 	// state, which is as if the entry had ended there, except that the current batch has no Result yet.
 	Flush         func()
 	enqueuedBytes int
+
+	RestoredLetters []HandedOver // messages from a backup that were enqueued as waiting dead letters
 }
 
 // Effects.Flush is called once flushMessages messages or flushBytes bytes have been enqueued.
@@ -138,6 +140,7 @@ func (fx *Effects) Reset() {
 	fx.Moving, fx.Staged, fx.Removed = fx.Moving[:0], fx.Staged[:0], fx.Removed[:0]
 	fx.Results, fx.Enqueued, fx.Settled = fx.Results[:0], fx.Enqueued[:0], fx.Settled[:0]
 	fx.Reserved, fx.Returned = fx.Reserved[:0], fx.Returned[:0]
+	fx.RestoredLetters = fx.RestoredLetters[:0]
 	fx.Restored, fx.Purged, fx.Deleted = fx.Restored[:0], fx.Purged[:0], fx.Deleted[:0]
 }
 

@@ -20,6 +20,10 @@ const Refusable uint8 = 8
 // report a queue as Closed. The leader then refuses the message if the queue is deleted.
 const RefuseIfDeleted uint8 = 16
 
+// WaitsInLine flags a handover whose source waits in line if a queue refuses it. Only the leader's decision depends
+// on it. It needs feature level 21.
+const WaitsInLine uint8 = 32
+
 // StreamCommand flags a message whose body is a command of package stream. It applies only to stream groups,
 // and is never set on a stored message.
 const StreamCommand uint8 = 128

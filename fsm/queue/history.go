@@ -13,6 +13,8 @@ type DeliveryHistory struct {
 	Failed, Acquired uint32 // see Note
 	DueMs            int64  // see Queue.DueTime
 	Annotations      string // see Queue.Annotations
+	// Address is the Handover.Address of a message that was a waiting dead letter, and otherwise empty.
+	Address string
 }
 
 // Flags of an encoded DeliveryHistory.
@@ -20,6 +22,7 @@ const (
 	historyDelivered   = 1
 	historyCounts      = 2
 	historyAnnotations = 4 // since feature level 19
+	historyAddress     = 8 // since feature level 21
 )
 
 // Restored reports a message that was enqueued from a backup, together with its DeliveryHistory.
@@ -38,6 +41,7 @@ var errHistory = errors.New("malformed delivery history")
 //
 //	uvarint len | ...: u8 bits | with historyCounts: uvarint failed | uvarint acquired | uvarint due time
 //	                   | with historyAnnotations: uvarint len | annotations
+//	                   | with historyAddress: address
 func AppendHistory(dst []byte, history DeliveryHistory) []byte {
 	b := make([]byte, 1, 24)
 	if history.Delivered {
@@ -53,11 +57,15 @@ func AppendHistory(dst []byte, history DeliveryHistory) []byte {
 		b[0] |= historyAnnotations
 		b = appendAnnotations(b, history.Annotations)
 	}
+	if history.Address != "" {
+		b[0] |= historyAddress
+		b = append(b, history.Address...)
+	}
 	return append(binary.AppendUvarint(append(dst, byte(EnqueuedHistory)), uint64(len(b))), b...)
 }
 
 func parseHistory(b []byte) (history DeliveryHistory, err error) {
-	if len(b) == 0 || b[0] > historyDelivered|historyCounts|historyAnnotations {
+	if len(b) == 0 || b[0] > historyDelivered|historyCounts|historyAnnotations|historyAddress {
 		return history, errHistory
 	}
 	bits, b := b[0], b[1:]
@@ -77,7 +85,8 @@ func parseHistory(b []byte) (history DeliveryHistory, err error) {
 		}
 		history.Annotations = string(annotations)
 	}
-	if len(b) != 0 {
+	history.Address = string(b)
+	if (len(b) != 0) != (bits&historyAddress != 0) {
 		return history, errHistory
 	}
 	return history, nil
@@ -94,6 +103,7 @@ func (s *State) restoreHistory(history DeliveryHistory, enqueued []Enqueued, fx 
 		if history.Delivered {
 			q.highWater = max(q.highWater, m.Seq)
 		}
+		returns := len(fx.Returned)
 		if history.Acquired != 0 {
 			q.countReturn(Returned{Queue: m.Queue, Seq: m.Seq, Failed: history.Failed, Acquired: history.Acquired, DueMs: history.DueMs}, true, fx)
 		}
@@ -101,6 +111,28 @@ func (s *State) restoreHistory(history DeliveryHistory, enqueued []Enqueued, fx 
 			s.startCounting()
 			q.annotateIfSpace(m.Seq, history.Annotations, new(s.AnnotationSpace(q)))
 		}
+		if history.Address != "" {
+			fx.Returned = fx.Returned[:returns] // a dead letter keeps its counts, but is not requeued
+			s.beginRestoredHandover(q, m.Seq, history.Address)
+			fx.RestoredLetters = append(fx.RestoredLetters, HandedOver{Queue: m.Queue, Seq: m.Seq})
+			continue
+		}
 		fx.Restored = append(fx.Restored, Restored{m.Queue, m.Seq, history.DueMs})
 	}
+}
+
+// beginRestoredHandover makes a message that was just enqueued a waiting dead letter.
+//
+// Unlike a Begin, this is safe in any term: the message and its record appear in the same entry, so no leader can
+// have delivered it. The record is the one that a Begin leaves, so snapshots, digests and later leaders need no
+// special case. It has no ticket, and so does not depend on the receipts of the cluster that was backed up. A
+// repeated restore enqueues nothing, and therefore begins no second handover.
+func (s *State) beginRestoredHandover(q *Queue, seq mq.Seq, address string) {
+	s.startCounting() // older snapshot versions have no handovers
+	previous, _ := q.Handover(seq - 1)
+	shared := previous.Address
+	if string(shared) != address {
+		shared = []byte(address)
+	}
+	q.putHandover(Handover{Queue: q.id, Seq: seq, Address: shared, Turn: s.nextTurn()})
 }

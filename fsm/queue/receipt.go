@@ -111,6 +111,21 @@ func (q *Queue) hasReceived(id *Identity) bool {
 	return i < len(r.doneRanges) && r.doneRanges[i].after < id.Ticket
 }
 
+// Identity returns the identity of the operation's message, or nil if it has none.
+func (op *Op) Identity() *Identity {
+	if op.guard == nil {
+		return nil
+	}
+	return op.guard.identity
+}
+
+// HasPredecessor reports whether the queue has received the handover that precedes id, or none does. position is
+// the queue's index in the operation. q may be nil.
+func (q *Queue) HasPredecessor(id *Identity, position int) bool {
+	previous := Identity{Source: id.Source, Ticket: id.After[position]}
+	return previous.Ticket == 0 || q != nil && q.hasReceived(&previous)
+}
+
 // recordReceipt records that the queue has received the message. position is the queue's index in the
 // operation.
 func (q *Queue) recordReceipt(id *Identity, position uint32) {

@@ -23,6 +23,8 @@ type Connect struct {
 	// Ended asks the connection to close, because it has lost the session. It is called at most once, from any
 	// goroutine, and possibly before the request has returned. It must not block.
 	Ended func(End)
+	// Refusable is set if a PUBREC can tell the client that its message was refused.
+	Refusable bool
 }
 
 // Will is a message that the broker publishes when a connection ends abnormally.
@@ -63,8 +65,8 @@ type Session interface {
 	Edit(ctx context.Context, change func(context.Context) error) error
 	// Store keeps a QoS 2 message of a persistent session until Release, unless one with that packet id is
 	// already stored. The caller has checked that the user may publish it. p.Confirm gets mq.Confirmed,
-	// mq.Refused if the client has too many unreleased messages, or mq.Rejected. Store retains p.Content, and
-	// blocks as a publish does.
+	// mq.Refused if the client has too many unreleased messages or, with Connect.Refusable, if a queue is full,
+	// or mq.Rejected. Store retains p.Content, and blocks as a publish does.
 	Store(ctx context.Context, packetID uint16, p *mq.Publish) error
 	// Release publishes a stored message once, and frees its packet id. confirm gets mq.Confirmed, mq.Gone if
 	// the packet id is unknown, or mq.Rejected if the client must repeat the request on a new connection.
