@@ -5,6 +5,7 @@
 // once, and memory is freed in blocks. When the stores of a node exceed the budget of their Pager, it
 // writes chunks as extents to the files of the group's Folder and frees their memory. Reads are
 // asynchronous: the caller requests a message, and Owner.Arrived is called when it is back in memory.
+// For a caller that reads out of order, the store loads excerpts of chunks instead; see ResidentOrFetch.
 // A View captures a store for a snapshot, which links the files instead of copying bodies.
 //
 // # Locks

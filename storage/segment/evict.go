@@ -36,6 +36,9 @@ func (p *Pager) freeMemoryForRead() bool {
 	if req.chunk == nil || req.scan != nil || req.onRead != nil { // scans and fetches cache nothing, and prefetches never evict
 		return true
 	}
+	if req.part != nil {
+		return p.freeMemoryForExcerpt(req.part.memory)
+	}
 	bytes := req.memory()
 	if p.canLoad(bytes) {
 		return true

@@ -34,7 +34,7 @@ func (s *Store) Fetch(q, seq uint64, onRead func(Record)) {
 }
 
 func (p *Pager) serveFetch(req *readRequest) {
-	r, err := req.view.readMessage(req.queue.id, req.seq, &p.indexBuf)
+	r, err := req.view.readMessage(req.queue.id, req.seq, &p.readBuf)
 	p.stats.bytesIn.Add(uint64(req.view.indexBytes() + len(r.Body)))
 	s := req.store
 	s.owner.Lock()

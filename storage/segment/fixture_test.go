@@ -130,6 +130,9 @@ func (fx *fixture) checkMemory(t fataler) {
 			}
 		}
 	}
+	for _, x := range fx.excerpts {
+		memory += x.countedBytes
+	}
 	if got := fx.pager.residentBytes.Load(); got != memory || fx.bytes.Load() != memory {
 		t.Fatalf("the pager counts %d bytes, the store %d, its chunks %d", got, fx.bytes.Load(), memory)
 	}

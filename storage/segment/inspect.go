@@ -10,10 +10,13 @@ func (s *Store) PeekNoTouch(q, seq uint64) (Record, bool) {
 		return Record{}, false
 	}
 	i := qu.search(seq)
-	if i == len(qu.chunks) || !qu.chunks[i].isLive(seq) || qu.chunks[i].mem == nil {
+	if i == len(qu.chunks) || !qu.chunks[i].isLive(seq) {
 		return Record{}, false
 	}
 	c := qu.chunks[i]
+	if c.mem == nil {
+		return s.excerpts[c].message(seq)
+	}
 	return c.mem.record(int(seq-c.first), false), true
 }
 
@@ -26,6 +29,8 @@ func (s *Store) Memory(q uint64) (bytes int64) {
 	for _, c := range qu.chunks {
 		if c.mem != nil {
 			bytes += c.mem.memory()
+		} else if s.excerpts[c] != nil {
+			bytes += s.excerpts[c].countedBytes
 		}
 	}
 	return bytes + int64(unsafe.Sizeof(*qu)) + int64(len(qu.chunks))*int64(unsafe.Sizeof(chunk{}))

@@ -8,8 +8,8 @@ const (
 	prefetchBytesMax = 2 * chunkBytes
 )
 
-// readRequest asks the reader goroutine for a whole chunk, for its index if scan is set, or for one message
-// if onRead is set.
+// readRequest asks the reader goroutine for a whole chunk, for its index if scan is set, for one message
+// if onRead is set, or for an excerpt if part is set.
 type readRequest struct {
 	store    *Store
 	queue    *queue
@@ -19,6 +19,7 @@ type readRequest struct {
 	prefetch bool
 	seq      uint64
 	onRead   func(Record)
+	part     *excerptRead
 }
 
 // Paged reports whether any message of queue q is only on disk.
@@ -99,12 +100,20 @@ func (s *Store) Expiry(q, seq uint64) (ms int64, known bool) {
 	if ms, ok := c.expiries[slot]; ok && ms != expiryUnknown {
 		return ms, true
 	}
+	r, inExcerpt := s.excerpts[c].message(seq)
+	if inExcerpt {
+		return r.ExpiryMs, true
+	}
 	c.requestExpiry(slot)
-	s.requestChunk(qu, c, loadRequested)
+	if qu.scattered != nil && c.storedCount > 1 {
+		s.requestExcerpt(qu, c, seq, loadRequested)
+	} else {
+		s.requestChunk(qu, c, loadRequested)
+	}
 	return 0, false
 }
 
-// requestExpiry makes installLoadedChunk record the expiry of a slot.
+// requestExpiry makes installLoadedChunk and installExcerpt record the expiry of a slot.
 func (c *chunk) requestExpiry(slot uint16) {
 	if c.expiries == nil {
 		c.expiries = map[uint16]int64{}
@@ -172,6 +181,8 @@ func (p *Pager) readNext() bool {
 		p.serveScan(&req)
 	case req.onRead != nil:
 		p.serveFetch(&req)
+	case req.part != nil:
+		p.serveExcerpt(&req)
 	case req.stillNeeded():
 		p.readChunk(&req)
 	}
@@ -238,6 +249,7 @@ func (s *Store) installLoadedChunk(qu *queue, c *chunk, l loadedExtent) {
 	for slot := range c.expiries {
 		c.expiries[slot] = mem.recs[slot].expiryMs
 	}
+	s.releaseExcerpt(c)
 	s.attachResident(qu, c, mem)
 	s.countChunkMemory(mem, l.bytes)
 	s.folder.pager.loadedBytes.Add(l.bytes)

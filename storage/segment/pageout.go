@@ -58,7 +58,7 @@ func (s *Store) evictOrBatch(mem *resident, batch []victim) []victim {
 
 // needsSoon reports whether c is still being filled, is being read, or is the next chunk to be read.
 func (q *queue) needsSoon(c *chunk) bool {
-	if c == q.tail() && !c.sealed {
+	if c == q.tail() && !c.sealed || q.scattered != nil && c == q.scattered.examinedChunk {
 		return true
 	}
 	for i := q.lastFoundIndex; q.hasReader && i < min(q.lastFoundIndex+2, len(q.chunks)); i++ {

@@ -39,6 +39,7 @@ type Pager struct {
 
 	residentBytes atomic.Int64 // memory of all stores
 	loadedBytes   atomic.Int64 // the part of residentBytes that was read from disk
+	excerptBytes  atomic.Int64 // the part of residentBytes that is in excerpts; not in loadedBytes
 	// extraDiskBytes is the value that Unwritten returns.
 	extraDiskBytes atomic.Int64
 
@@ -46,7 +47,7 @@ type Pager struct {
 	stopCh          chan struct{} // closed when stopped is set
 	stats           pagerCounters
 	lastWriteFailed bool   // owned by writeLoop
-	indexBuf        []byte // owned by readLoop
+	readBuf         []byte // owned by readLoop
 
 	compactDue <-chan time.Time // owned by writeLoop
 
@@ -56,7 +57,7 @@ type Pager struct {
 	mu                sync.Mutex
 	changed           *sync.Cond // signals a change to any of the following
 	stores            []*Store
-	reads             []readRequest // at most one for each chunk, and one for each Scan and Fetch
+	reads             []readRequest // at most one for each chunk, and one for each excerpt, Scan and Fetch
 	prefetches        []readRequest // at most two for each chunk; served only while reads is empty
 	unusedFiles       []*file
 	closedFolders     []*Folder // their pageWriter may still have a file open
@@ -287,6 +288,9 @@ func (p *Pager) writeLoop() {
 
 // pageOutToLimits pages out until an eighth of each exceeded limit is free. It returns false if it cannot.
 func (p *Pager) pageOutToLimits() bool {
+	if p.residentBytes.Load() > p.budget() {
+		p.shrinkExcerpts(p.excerptBudget())
+	}
 	if p.residentBytes.Load() > p.budget() && !p.pageOutWhile(func() bool { return p.residentBytes.Load() > p.budget()-p.budget()/8 }, (*Store).selectVictims) {
 		return false
 	}

@@ -31,7 +31,14 @@ func TestPagingStoreMatchesModel(t *testing.T) {
 		var views []captured
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			q := rapid.Uint64Range(1, shareQueuesMin+1).Draw(t, "queue")
-			switch rapid.IntRange(0, 16).Draw(t, "step") {
+			switch rapid.IntRange(0, 19).Draw(t, "step") {
+			case 17, 18, 19:
+				seq := rapid.Uint64Range(1, highest[q]+1).Draw(t, "scattered")
+				got, ok := fx.await(fx.ResidentOrFetch, q, seq)
+				want, wantOK := m[q][seq]
+				if ok != wantOK || !bytes.Equal(got.Body, want.Body) {
+					t.Fatalf("queue %d seq %d: found = %v, want %v, or the message differs", q, seq, ok, wantOK)
+				}
 			case 14, 15, 16:
 				fx.putRandomFanout(t, m, highest)
 			case 13:

@@ -14,6 +14,8 @@ type queue struct {
 	pagedOutChunks     int   // number of chunks that are only on disk
 	hasReader          bool  // a reader is in the chunk at lastFoundIndex
 	missedReservations uint8 // consecutive chunks that were evicted before their waiting reader used them
+
+	scattered *scatteredReader // nil unless the queue is read out of order
 }
 
 func (q *queue) tail() *chunk {

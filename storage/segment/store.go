@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"container/list"
 	"sync"
 	"sync/atomic"
 
@@ -40,9 +41,12 @@ type Store struct {
 	owner          Owner
 	ring           ring         // resident chunks other than the backlog
 	backlog        ring         // resident backlog chunks
-	bytes          atomic.Int64 // memory of both rings and the shares; changed under the owner's lock
+	bytes          atomic.Int64 // memory of both rings, the shares and the excerpts; changed under the owner's lock
 	pagedOutChunks int          // number of chunks that are only on disk
 	closed         bool
+
+	excerpts     map[*chunk]*excerpt // of paged-out chunks
+	excerptOrder list.List           // the excerpts, by the time of their last request
 
 	// lastUsedQueue caches a lookup, because consecutive calls usually concern the same queue.
 	lastUsedQueue *queue
@@ -219,8 +223,11 @@ func (s *Store) get(q, seq uint64, mayRetain bool) (Record, bool) {
 		return Record{}, false
 	}
 	c := qu.find(seq)
-	if c == nil || c.mem == nil || !c.isLive(seq) {
+	if c == nil || !c.isLive(seq) {
 		return Record{}, false
+	}
+	if c.mem == nil {
+		return s.getFromExcerpt(c, seq)
 	}
 	qu.hasReader = true
 	if c.mem.reservedUntil != 0 {
@@ -239,6 +246,9 @@ func (s *Store) Drop(q, first, last uint64) {
 	for i < len(qu.chunks) && qu.chunks[i].first <= last {
 		c := qu.chunks[i]
 		freed := c.drop(s, first, last)
+		if c.mem == nil {
+			s.removeFromExcerpt(s.excerpts[c], first, last)
+		}
 		qu.usage.sub(freed)
 		s.total.sub(freed)
 		switch {
@@ -359,6 +369,7 @@ func (s *Store) releaseChunk(qu *queue, c *chunk) {
 		}
 		s.detachResident(c)
 	} else {
+		s.releaseExcerpt(c)
 		qu.pagedOutChunks--
 		s.pagedOutChunks--
 	}
