@@ -122,7 +122,7 @@ func (q *Queue) addToTotals(i int32) {
 	if h.Exclusive {
 		q.exclusiveHolder = i
 	}
-	if q.singleActive {
+	if q.singleActive && !h.TimedOut {
 		q.standby.add(h, i)
 	}
 }

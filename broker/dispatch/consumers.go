@@ -32,6 +32,7 @@ type Consumer struct {
 	Grant     Grant
 	Delivered uint64 // the deliveries that count against Grant
 	Epoch     uint64 // see mq.ConsumeSpec
+	TimedOut  bool   // a delivery has timed out, and the client has not responded since
 }
 
 // Latest orders a consumer's latest delivery relative to those of other consumers. The seq alone is not
@@ -95,9 +96,9 @@ func (h *holder) hasCredit() bool {
 	return h.attached && !h.suspended && h.linkMessages > 0 && h.linkBytes > h.withheldBytes && h.acceptsMore()
 }
 
-// acceptsMore reports whether the consumer's prefetch and grant allow another delivery.
+// acceptsMore reports whether the consumer responds, and its prefetch and grant allow another delivery.
 func (h *holder) acceptsMore() bool {
-	return h.Prefetch != mq.NoCredit && h.prefetchLeft() > 0 && h.grantLeft() > 0
+	return !h.TimedOut && h.Prefetch != mq.NoCredit && h.prefetchLeft() > 0 && h.grantLeft() > 0
 }
 
 // prefetchLeft returns how many more unsettled messages h may hold.
@@ -202,14 +203,20 @@ func (q *Queue) isServedAlone(i int32) bool {
 	return i == q.activeHolder && q.holders[i].nHeld == q.nHeld-q.nDetached
 }
 
+// AwaitsSuccessor reports whether the single active consumer seems to be ending, and another will follow it: it
+// accepts no deliveries, and messages have been returned.
+func (q *Queue) AwaitsSuccessor() bool {
+	return q.activeHolder != noHolder && q.nAttached > 1 && q.nReturned > 0 && q.holders[q.activeHolder].Prefetch == mq.NoCredit
+}
+
 // electActive chooses the single active consumer: the highest priority wins, then the current active
-// consumer, then the oldest.
+// consumer, then the oldest. A consumer that has timed out is not eligible.
 func (q *Queue) electActive() {
 	if !q.singleActive {
 		return
 	}
 	best, a := q.standby.first(), q.activeHolder
-	if a == noHolder || !q.holders[a].attached || q.holders[a].Priority < q.holders[best].Priority {
+	if a == noHolder || !q.holders[a].attached || q.holders[a].TimedOut || q.holders[a].Priority < q.holders[best].Priority {
 		q.setActive(best)
 	}
 }

@@ -55,6 +55,27 @@ func (q *Queue) RequeueTimedOut(onRequeue func(Key, mq.Seq)) (next uint32, pendi
 	return next, pending
 }
 
+// SetTimedOut stops or resumes the deliveries to an attached consumer; see Consumer.TimedOut.
+func (q *Queue) SetTimedOut(k Key, timedOut bool) {
+	i, ok := q.byKey[k]
+	if !ok || !q.holders[i].attached {
+		return
+	}
+	q.removeFromTotals(i)
+	q.holders[i].TimedOut = timedOut
+	q.addToTotals(i)
+	q.updateRing(i)
+	q.electActive()
+}
+
+// Backdate records that k has held seq for the given time, which includes the time under earlier leaders.
+func (q *Queue) Backdate(k Key, seq mq.Seq, age uint32) {
+	holder, held := q.Holder(seq)
+	if held && holder == k && q.checkoutTimes != nil {
+		q.checkoutTimes.set(seq, slot(q.now-min(age, q.now-1)))
+	}
+}
+
 // minDeadline returns the earlier of next and due. next is valid only if hasNext is set.
 func minDeadline(next uint32, hasNext bool, due uint64) (uint32, bool) {
 	if d := uint32(min(due, math.MaxUint32)); !hasNext || d < next {

@@ -17,6 +17,9 @@ type keyed struct {
 	// candidates holds every examined seq that is ready and does not wait. It may also hold seqs that are no
 	// longer ready, but none that waits, because a head stays a head.
 	candidates returnHeap
+	// withholds is set while inherited heads go to withheld instead of candidates; see WithholdInherited.
+	withholds bool
+	withheld  []mq.Seq
 }
 
 // NewKeyed is like New, for a queue that is ordered by key.
@@ -35,10 +38,27 @@ func (q *Queue) FirstUnexamined(live Live) (mq.Seq, bool) { return live.Next(q.k
 // AddKeyed records the key and size of the seq that FirstUnexamined returned.
 func (q *Queue) AddKeyed(seq mq.Seq, key keyorder.Key, bytes int) {
 	q.keyed.unexamined = seq + 1
-	if q.keyed.window.Add(seq, key, bytes) {
+	isHead := q.keyed.window.Add(seq, key, bytes)
+	switch {
+	case !isHead:
+	case q.keyed.withholds && seq <= q.inheritedHighWater && q.slots.get(seq) == slotNone:
+		q.keyed.withheld = append(q.keyed.withheld, seq)
+	default:
 		q.keyed.candidates.push(seq)
 	}
 }
+
+// WithholdInherited sets whether the queue skips the keys whose oldest message an earlier leader may have handed
+// out, and that nobody has claimed. It must be switched on before the first message is examined.
+func (q *Queue) WithholdInherited(on bool) {
+	for _, seq := range q.keyed.withheld {
+		q.keyed.candidates.push(seq)
+	}
+	q.keyed.withholds, q.keyed.withheld = on, nil
+}
+
+// WithholdsInherited reports whether the queue is keyed, and WithholdInherited is on.
+func (q *Queue) WithholdsInherited() bool { return q.keyed != nil && q.keyed.withholds }
 
 // AddUnkeyed records that the seq that FirstUnexamined returned neither waits nor holds back other messages.
 func (q *Queue) AddUnkeyed(seq mq.Seq) {

@@ -435,7 +435,7 @@ func (q *Queue) restoreActive(k Key) {
 		return
 	}
 	h, active := &q.holders[i], &q.holders[q.activeHolder]
-	if !h.attached || active.served || h.Priority < active.Priority || active.previousLatest.supersedes(h.previousLatest) {
+	if !h.attached || h.TimedOut || active.served || h.Priority < active.Priority || active.previousLatest.supersedes(h.previousLatest) {
 		return
 	}
 	if active.nHeld == 0 || h.previousLatest.supersedes(active.previousLatest) {
