@@ -15,12 +15,16 @@ import (
 )
 
 // placement decides in which queues a backup has a captured message:
-//   - in its source, if it is neither buried nor settled, the backup has that queue, and no destination has the message;
+//   - in its source, if it is neither buried nor settled, the backup has that queue, and no destination has the message.
+//     A dead letter is marked, so that it waits again after a restore. It is read with the redirected messages, which
+//     come last, so it does not overtake the messages that its destinations already had;
 //   - otherwise in the destinations that lack it, if it is leaving its source. It is then called redirected.
 type placement struct {
 	router       Router
 	current      meta.Current // from after the captures
 	capturedAtMs int64
+	// marksDeadLetters is set from meta.LevelSavedDeadLetters. Below it, the cluster could not restore the marks.
+	marksDeadLetters bool
 
 	sourceIDs map[mq.GroupID]uint64 // see queue.State.Source
 	receipts  map[mq.QueueID]queue.Receipts
@@ -75,6 +79,7 @@ func (r *Reader) loadPlacement(ctx context.Context, pl *placement, before *meta.
 			return peer.ErrFrame
 		}
 	}
+	pl.marksDeadLetters = before.Level() >= meta.LevelSavedDeadLetters
 	r.placement = pl
 	return nil
 }
@@ -141,9 +146,18 @@ func (pl *placement) progressOf(g mq.GroupID, x *record) (progress, error) {
 	return p, nil
 }
 
-// staysInSource reports whether the backup has a message in the queue in which it was captured.
+// staysInSource reports whether the backup has a message as work in the queue in which it was captured.
 func (pl *placement) staysInSource(id mq.QueueID, x *record, p *progress) bool {
-	return !p.received && !x.hasLeft() && pl.hasQueue(id)
+	isDeadLetter := x.rejected || p.address != nil && p.address.IsDeadLetter()
+	return !p.received && !x.hasLeft() && pl.hasQueue(id) && !(isDeadLetter && pl.marksDeadLetters)
+}
+
+// waitingDeadLetter returns a dead letter in the form in which it is saved in its source.
+func (pl *placement) waitingDeadLetter(m mq.Stored, to *address.Address) mq.Stored {
+	if pl.marksDeadLetters {
+		m.DeadLetter = to.Stored()
+	}
+	return m
 }
 
 // redirect calls f with a message for each queue to which it is redirected. The caller assigns its position.
@@ -157,15 +171,17 @@ func (pl *placement) redirect(s *source, m *mq.Stored, x *record, f func(mq.Queu
 			return nil
 		}
 	}
+	canWait := !p.received && pl.hasQueue(s.id)
+	if canWait && !x.hasLeft() {
+		return f(s.id, pl.waitingDeadLetter(*m, p.address))
+	}
 	// Like the Sender, Pack routes the message anew if all its destinations are deleted, and finds no target
 	// for a message that it cannot rewrite.
 	parcel, _ := pl.router.Pack(pl.current, &route.Handover{
 		Address: p.address, Group: s.capture.group, Source: s.id, Seq: m.Seq, Flags: m.Flags, Priority: m.Priority, Content: m.Content,
 		Annotations: m.Annotations, Owed: p.lacking,
 	})
-	if len(parcel.Targets) == 0 && !p.received && p.address.AtLeastOnce && pl.hasQueue(s.id) {
-		return f(s.id, *m) // it waits for a route, so no other queue can keep it
-	}
+	saved := false
 	for i := range parcel.Targets {
 		t := &parcel.Targets[i]
 		expiryMs := parcel.Expiry(t, func() int64 { return pl.capturedAtMs })
@@ -176,17 +192,21 @@ func (pl *placement) redirect(s *source, m *mq.Stored, x *record, f func(mq.Queu
 			if err := f(id, mq.Stored{Flags: parcel.Flags, Priority: parcel.Priority, ExpiryMs: expiryMs, Content: parcel.Content}); err != nil {
 				return err
 			}
+			saved = true
 		}
+	}
+	if !saved && canWait && p.address.AtLeastOnce && (pl.marksDeadLetters || len(parcel.Targets) == 0) {
+		return f(s.id, pl.waitingDeadLetter(*m, p.address)) // no other queue of the backup can keep it
 	}
 	return nil
 }
 
-// addressOfUnbegun returns the address that the leader is about to give to a buried or settled message, or to a
+// addressOfUnbegun returns the address that the leader is about to give to a buried or rejected message, or to a
 // message of a deleted queue. It returns nil if the message will be dropped.
 func (pl *placement) addressOfUnbegun(s *source, m *mq.Stored, x *record) *address.Address {
 	if pl.hasQueue(s.id) {
 		why := address.MaxLength
-		if x.settled {
+		if x.settled || x.rejected {
 			why = address.Rejected
 		}
 		return address.DeadLetter(pl.current.View().QueueByID(s.id), why)

@@ -3,7 +3,6 @@ package backup
 import (
 	"bytes"
 
-	"warren/broker/route/address"
 	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
@@ -25,8 +24,8 @@ const (
 type record struct {
 	buried   bool
 	rejected bool // its handover has not begun
-	// settled is set for a rejected message of a queue with atomic transactions. The backup may have the results of
-	// the transaction that rejected it, so a restore must not deliver it again. It is also set for a message that
+	// settled is set for a dead letter of a queue with atomic transactions. The backup may have the results of
+	// a transaction that rejected it, so a restore must not deliver it again. It is also set for a message that
 	// a compacted queue hands over, whose key is free.
 	settled bool
 	ticket  queue.Ticket
@@ -49,7 +48,7 @@ func (c *Capture) recordOf(q mq.QueueID, seq mq.Seq) record {
 	x.settled = s.isAtomic && x.rejected || s.isCompacted && ok
 	if s.isAtomic && x.address != nil {
 		to, _, err := c.addresses.parse(x.address) // the Reader reports an error
-		x.settled = err == nil && to.Why == address.Rejected
+		x.settled = err == nil && to.IsDeadLetter()
 	}
 	return x
 }
@@ -58,14 +57,14 @@ func (c *Capture) recordOf(q mq.QueueID, seq mq.Seq) record {
 func (x *record) hasLeft() bool { return x.buried || x.settled }
 
 // isDeparting reports whether a message may not belong to its queue in the backup, even if the backup has the
-// queue: it has left, or its address lists destinations, which may have it.
+// queue: it has left, it is a dead letter, or its address lists destinations, which may have it.
 func (c *Capture) isDeparting(q mq.QueueID, seq mq.Seq) bool {
 	x := c.recordOf(q, seq)
 	if x.hasLeft() || x.address == nil {
-		return x.hasLeft()
+		return x.hasLeft() || x.rejected
 	}
-	_, destinations, _ := c.addresses.parse(x.address)
-	return len(destinations) > 0
+	to, destinations, err := c.addresses.parse(x.address)
+	return len(destinations) > 0 || err == nil && to.IsDeadLetter()
 }
 
 // append encodes the record. lastAddress is the last address in the page.

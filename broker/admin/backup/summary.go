@@ -48,9 +48,9 @@ func (c *Capture) AddHandovers(state *queue.State, inGroup func(mq.QueueID) bool
 		if hasMessages && q.HasHandovers() {
 			s.handovers, summary.hasRecords = q.CopyHandovers(), true
 			if declared := v.QueueByID(id); declared != nil && arguments.AtomicTransactions(declared.Args) {
-				s.isAtomic, summary.hasDeparting = true, true
+				s.isAtomic = true
 			}
-			summary.hasDeparting = summary.hasDeparting || s.isCompacted
+			summary.hasDeparting = true
 			c.queues[id] = s
 		}
 		if hasMessages || summary.closed || summary.receipts != nil {
@@ -86,7 +86,6 @@ func (c *Capture) summarize() (transient []mq.GroupID) {
 		for encoded := range state.handovers.Addresses() {
 			_, destinations, _ := c.addresses.parse(encoded) // the Reader reports an error
 			for _, id := range destinations {
-				s.hasDeparting = true
 				if q := c.view.QueueByID(id); q != nil && isTransient(q.Group) && !slices.Contains(transient, q.Group) {
 					transient = append(transient, q.Group)
 				}
