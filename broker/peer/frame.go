@@ -3,6 +3,7 @@ package peer
 import (
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"warren/broker/dispatch"
@@ -46,6 +47,13 @@ const (
 const (
 	FrameFilters    = 30 + iota // any to all: changes of the filters of the sender's transient MQTT sessions
 	FrameFiltersAck             // acknowledges a FrameFilters
+)
+
+// Frames that need feature level 21.
+const (
+	FrameResponded = 32 + iota // home to leader: a consumer that had timed out responds again
+	FrameWait                  // a source's leader to a full queue's leader: a Wait
+	FramePlaces                // the reverse: Places
 )
 
 // SomeRefused is a flag in a result's code: queue.AppendSpans follows the result. With both of the bits in
@@ -137,11 +145,12 @@ type Unacked struct {
 	Queue    mq.QueueID
 	Consumer mq.ConsumerID
 	Seqs     []mq.Seq
-	Timeout  uint32 // the consumer's timeout in TimeoutUnit; set only in a resume
-	Epoch    uint64 // the consumer's epoch; set only in a resume
+	Timeout  uint32   // the consumer's timeout in TimeoutUnit; set only in a resume
+	Epoch    uint64   // the consumer's epoch; set only in a resume
+	Ages     []uint32 // how long each of Seqs has been held, in TimeoutUnit; set only in a resume, if there is a Timeout
 }
 
-// Append encodes the list, without Timeout and Epoch.
+// Append encodes the list, without the fields of a resume.
 func (h Unacked) Append(b []byte) []byte {
 	b = fields.AppendUint(b, uint64(h.Queue))
 	b = fields.AppendUint(b, uint64(h.Consumer))
@@ -152,6 +161,20 @@ func (h Unacked) Append(b []byte) []byte {
 		last = s
 	}
 	return b
+}
+
+// Remove removes some messages from the list.
+func (h *Unacked) Remove(seqs []mq.Seq) {
+	for _, seq := range seqs {
+		i := slices.Index(h.Seqs, seq)
+		if i < 0 {
+			continue
+		}
+		h.Seqs = slices.Delete(h.Seqs, i, i+1)
+		if i < len(h.Ages) {
+			h.Ages = slices.Delete(h.Ages, i, i+1)
+		}
+	}
 }
 
 // ReadUnacked decodes a count, and that many outputs of Unacked.Append.
@@ -179,14 +202,27 @@ func ReadTimeouts(p *fields.Reader, held []Unacked) {
 	}
 }
 
-// ReadEpochs reads the last part of a resume: the epoch of each consumer, and of each holder in held. It is
-// omitted if none has an epoch.
+// ReadEpochs reads the part of a resume that has the epoch of each consumer, and of each holder in held. An older
+// build may omit it.
 func ReadEpochs(p *fields.Reader, consumers []Attachment, held []Unacked) {
 	for i := 0; i < len(consumers) && p.More(); i++ {
 		consumers[i].Epoch = p.Uint()
 	}
 	for i := 0; i < len(held) && p.More(); i++ {
 		held[i].Epoch = p.Uint()
+	}
+}
+
+// ReadTimeoutStates reads the last part of a resume: whether each consumer has timed out, and the ages of each
+// holder's messages. An older build omits it.
+func ReadTimeoutStates(p *fields.Reader, consumers []Attachment, held []Unacked) {
+	for i := 0; i < len(consumers) && p.More(); i++ {
+		consumers[i].TimedOut = p.Bool()
+	}
+	for i := 0; i < len(held) && p.More(); i++ {
+		for range p.Count() {
+			held[i].Ages = append(held[i].Ages, uint32(p.UpTo(math.MaxUint32)))
+		}
 	}
 }
 

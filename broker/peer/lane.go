@@ -7,6 +7,9 @@ import (
 	"warren/mq"
 )
 
+// DeadAfter is how long the metadata leader must fail to reach a node before it ends the node's incarnation.
+const DeadAfter = 10 * time.Second
+
 // Lane carries frames between nodes. Frames from one node to another arrive in order. If the connection fails
 // they are lost, and both nodes are notified (PeerDown, PeerUp). Frames to the local node are delivered the
 // same way, by a dedicated goroutine.

@@ -22,6 +22,7 @@ type Peers struct {
 	leaders            *leaderTable
 	calls              *calls
 	fetches            *fetchLimiter
+	waits              waitTable
 
 	pieceBytes int // maximum size of a fetched piece
 }

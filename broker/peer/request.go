@@ -52,6 +52,9 @@ const (
 	CallReadKeys                 // read a page of a compacted queue
 	CallKeyArrival               // respond when a message of a compacted queue is in the queues that it was handed over to
 	CallMQTTClose                // any node: close an MQTT connection, and release its session
+	CallCapacity                 // report whether a queue would accept a message now
+	CallListWaiting              // list the handovers of a vhost that wait for their destinations
+	CallDropWaiting              // drop some of the handovers that wait for certain queues
 )
 
 // The first byte of a response.

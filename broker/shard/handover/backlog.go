@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"container/heap"
 	"slices"
 
 	"warren/broker/route"
@@ -31,10 +32,11 @@ const (
 
 // backlog is the bundled part of a retry queue.
 type backlog struct {
-	bundles     []*Transfer             // oldest first
-	openBundles map[bundleKey]*Transfer // bundles that accept more transfers
-	nBundled    int                     // number of transfers in bundles
-	nReleased   int                     // number of transfers released from the backlog that are still pending
+	bundles         oldestFirst
+	openBundles     map[bundleKey]*Transfer // bundles that accept more transfers
+	nBundled        int                     // number of transfers in bundles
+	nReleased       int                     // number of transfers released from the backlog that are still pending
+	hasOtherTargets bool                    // some of its transfers may be for queues that the retry queue does not list
 }
 
 // mustBacklog reports whether a transfer for l's destination must wait in l's backlog.
@@ -48,9 +50,9 @@ func (c *Sender) WasRefused(id mq.QueueID, seq mq.Seq) bool {
 	if x := c.Lookup(id, seq); x != nil {
 		return x.refusals > 0 || x.Narrowed
 	}
-	for _, l := range c.retryQueueByTarget {
+	for _, l := range c.retryQueues {
 		for _, b := range slices.Backward(l.bundles) {
-			if b.Source == id && b.bundle.seqs.contains(seq) {
+			if l.unroutableIndex == 0 && b.Source == id && b.bundle.seqs.contains(seq) {
 				return true
 			}
 		}
@@ -60,17 +62,36 @@ func (c *Sender) WasRefused(id mq.QueueID, seq mq.Seq) bool {
 
 // backlogFor returns the retry queue in whose backlog x must wait, or nil.
 func (c *Sender) backlogFor(x *Transfer, targets []route.Target) *retryQueue {
+	if x.waitsInLine && len(c.lines) > 0 {
+		queues := slices.Sorted(slices.Values((&route.Parcel{Targets: targets}).Queues()))
+		if slices.ContainsFunc(queues, c.hasLine) {
+			return c.backlogInLine(x, queues)
+		}
+	}
 	if len(c.retryQueueByTarget) == 0 || c.isOverdue(x) {
 		return nil
 	}
 	for _, to := range targets {
 		for _, id := range to.Queues {
 			if l := c.retryQueueByTarget[id]; c.mustBacklog(x, l) && l != x.retryQueue && len(l.transfers) > 0 && (c.nParked >= parkedMax || l.coversAll(targets)) {
+				l.hasOtherTargets = l.hasOtherTargets || !l.coversAll(targets)
 				return l
 			}
 		}
 	}
 	return nil
+}
+
+// backlogInLine is backlogFor for a transfer to queues of which some have a line.
+func (c *Sender) backlogInLine(x *Transfer, queues []mq.QueueID) *retryQueue {
+	if slices.ContainsFunc(queues, func(id mq.QueueID) bool { return !c.hasLine(id) || c.lines[id].active[x] }) {
+		return nil
+	}
+	l := c.retryQueueFor(x, queues)
+	if !c.mustBacklog(x, l) {
+		return nil
+	}
+	return l
 }
 
 // coversAll reports whether l waits for every queue in targets.
@@ -85,12 +106,13 @@ func (c *Sender) addToBacklog(x *Transfer, l *retryQueue) {
 	c.startDeadline(x)
 	key := x.bundleKey()
 	b := l.openBundles[key]
-	if !b.accepts(x) || b.bundle.seqs.Len() >= backlogBundleMax {
+	if !b.accepts(x) || x.order < b.bundle.lastOrder() || b.bundle.seqs.Len() >= backlogBundleMax {
 		if l.openBundles == nil {
 			l.openBundles = map[bundleKey]*Transfer{}
 		}
 		b = c.newBundle(x)
-		l.openBundles[key], l.bundles = b, append(l.bundles, b)
+		l.openBundles[key] = b
+		heap.Push(&l.bundles, b)
 	}
 	c.unregister(x)
 	c.addToBundle(b, x)
@@ -100,15 +122,7 @@ func (c *Sender) addToBacklog(x *Transfer, l *retryQueue) {
 // releaseBacklog makes the first n transfers of a backlog pending again.
 func (c *Sender) releaseBacklog(l *retryQueue, n int) {
 	for n > 0 && l.nBundled > 0 && l.nReleased < releasedMax {
-		b := l.bundles[0]
-		if key := b.bundleKey(); l.openBundles[key] == b {
-			delete(l.openBundles, key)
-		}
-		x := c.unbundle(b)
-		l.nBundled--
-		if b.bundle.seqs.Len() == 0 {
-			l.bundles = slices.Delete(l.bundles, 0, 1)
-		}
+		x := c.popBacklog(l)
 		if x != nil {
 			x.retryQueue, x.fromBacklog = l, l
 			l.nReleased++
@@ -116,6 +130,25 @@ func (c *Sender) releaseBacklog(l *retryQueue, n int) {
 			n--
 		}
 	}
+}
+
+// popBacklog removes the oldest transfer from a backlog. It returns nil if its message was removed.
+func (c *Sender) popBacklog(l *retryQueue) *Transfer { return c.takeFromBundle(l, 0) }
+
+// takeFromBundle is like popBacklog, for the bundle at index i.
+func (c *Sender) takeFromBundle(l *retryQueue, i int) *Transfer {
+	b := l.bundles[i]
+	if l.openBundles[b.bundleKey()] == b {
+		delete(l.openBundles, b.bundleKey())
+	}
+	x := c.unbundle(b)
+	l.nBundled--
+	if b.bundle.seqs.Len() == 0 {
+		heap.Remove(&l.bundles, i)
+	} else {
+		heap.Fix(&l.bundles, i)
+	}
+	return x
 }
 
 // releaseBundles makes the bundles of a backlog that match pending again.
@@ -131,13 +164,14 @@ func (c *Sender) releaseBundles(l *retryQueue, match func(*Transfer) bool) {
 		c.makePending(b)
 		return true
 	})
+	heap.Init(&l.bundles)
 }
 
 // shouldNarrow reports whether a transfer that some queues have refused should join l's backlog. Revoking its
 // ticket is safe only if no other leader has sent the message, and this one knows the result of each queue.
 func (c *Sender) shouldNarrow(x *Transfer, l *retryQueue) bool {
 	return x.partlyDelivered && x.Recorded && x.To == nil && !x.maybeReceived && !x.countedRefused && x.retryQueue != l &&
-		len(l.transfers) > 0 && (l.nBundled > 0 || c.nParked >= c.limits.transfers) && c.node.View().Level() >= meta.LevelClosing
+		(l.inLine || len(l.transfers) > 0) && (l.nBundled > 0 || c.nParked >= c.limits.transfers) && c.node.View().Level() >= meta.LevelClosing
 }
 
 // narrow proposes a queue.Narrow. It first waits until the earlier proposals have succeeded: a repetition of
@@ -155,7 +189,7 @@ func (c *Sender) applyNarrowed(x *Transfer) {
 	c.tickets.remove(x.Ticket, x.Owed)
 	x.Ticket, x.ended = 0, false
 	c.nEnded--
-	c.addToBacklog(x, c.retryQueueFor(x.Owed))
+	c.addToBacklog(x, c.retryQueueFor(x, x.Owed))
 	c.wake()
 }
 

@@ -22,7 +22,10 @@ const unbundleMax = 32
 type bundle struct {
 	seqs         SeqList // tagged with an index in destinations
 	destinations []destination
+	orders       SeqList // the Transfer.order of each member
 }
+
+func (b *bundle) lastOrder() uint64 { return uint64(b.orders.lastPushed) }
 
 type destination struct {
 	address *address.Address
@@ -63,7 +66,7 @@ func (b *Transfer) accepts(x *Transfer) bool {
 func (c *Sender) newBundle(x *Transfer) *Transfer {
 	b := &Transfer{
 		Handover: route.Handover{Address: x.Address, Group: x.Group, Source: x.Source, Seq: x.Seq, SeenByTails: x.SeenByTails},
-		Recorded: true, beginCommitted: true, order: x.order, blocked: x.blocked, deadline: x.deadline, bundle: &bundle{},
+		Recorded: true, beginCommitted: true, order: x.order, blocked: x.blocked, blockedAt: x.blockedAt, deadline: x.deadline, bundle: &bundle{},
 	}
 	c.ensureSource(x.Source).bundles[b] = struct{}{}
 	return b
@@ -77,7 +80,9 @@ func (c *Sender) addToBundle(b, x *Transfer) {
 		b.bundle.destinations = append(b.bundle.destinations, destination{x.Address, x.Owed})
 	}
 	b.bundle.seqs.Push(x.Seq, tag)
+	b.bundle.orders.Push(mq.Seq(x.order), 0)
 	b.Seq = x.Seq
+	c.deactivate(x)
 	if b.blocked {
 		s.nBlocked++
 	}
@@ -93,6 +98,7 @@ func (c *Sender) addToBundle(b, x *Transfer) {
 func (c *Sender) unbundle(b *Transfer) (x *Transfer) {
 	s := c.sources[b.Source]
 	seq, tag := b.bundle.seqs.Pop()
+	b.bundle.orders.Pop()
 	if b.blocked {
 		s.nBlocked--
 	}
@@ -100,15 +106,18 @@ func (c *Sender) unbundle(b *Transfer) (x *Transfer) {
 	s.markBeginCommitted(seq)
 	if c.isLive(b.Source, seq) {
 		x = &Transfer{Handover: b.Handover, Recorded: true, beginCommitted: !uncommitted, order: b.order, blocked: b.blocked, deadline: b.deadline}
+		x.blockedAt = b.blockedAt
 		to := b.bundle.destinations[tag]
 		x.Seq, x.Address, x.Owed, x.partlyDelivered = seq, to.address, to.owed, to.address.Narrowed
 		c.register(x)
 	}
-	b.order++
 	if b.bundle.seqs.Len() == 0 {
 		delete(s.bundles, b)
 		c.dropIfDrained(b.Source)
+		return x
 	}
+	order, _ := b.bundle.orders.First()
+	b.order = uint64(order)
 	return x
 }
 

@@ -66,6 +66,9 @@ func (c *Sender) hasMessages(id mq.QueueID) bool {
 // tryDivert diverts a routed job of a main list if necessary, and reports whether it did.
 func (c *Sender) tryDivert(j *job) bool {
 	x := j.transfer
+	if len(x.lines) > 0 { // a line has released it, so it is older than the diverted transfers
+		return false
+	}
 	pq := c.pending.findDiverted(x.Source, j.parcel.Targets)
 	if pq == nil {
 		p, group := c.pauseFor(j)
@@ -76,6 +79,7 @@ func (c *Sender) tryDivert(j *job) bool {
 		c.pauseList(pq, p)
 	}
 	c.clearInFlight(x)
+	pq.addQueues(j)
 	c.markBlocked(x)
 	if !x.canBundle() {
 		c.pending.append(pq, x)

@@ -11,7 +11,7 @@
 // Invariants:
 //   - A message stays in its queue until its destinations have committed it.
 //   - It enters each destination once.
-//   - The transfers of one queue to one group are first sent in the order in which they began, unless they
-//     wait for a full queue or for another group.
-//   - A waiting transfer takes about one byte of memory, apart from a bounded number.
+//   - The transfers of one queue enter a destination in the order in which they began, also if it is full. Only
+//     one that waits for another group, or does not wait in line, can be overtaken.
+//   - A waiting transfer takes about two bytes of memory, apart from a bounded number.
 package handover

@@ -35,6 +35,7 @@ func (c *Sender) processResults() {
 			x = c.stalls.transfers[results[i].Tag].transfer
 		}
 		c.clearInFlight(x)
+		c.deactivate(x)
 		if !x.removed {
 			c.handleResult(x, &results[i])
 		}
@@ -48,6 +49,10 @@ func (c *Sender) processResults() {
 }
 
 func (c *Sender) handleResult(x *Transfer, r *route.ParcelResult) {
+	r.Owed = append(r.Owed, x.withheld...)
+	for i := 0; i < len(r.Full) && x.waitsInLine; i++ {
+		c.ensureLine(r.Full[i])
+	}
 	x.partlyDelivered = x.partlyDelivered || len(r.Owed) > 0 && len(r.Owed) < len(x.Owed)
 	x.maybeReceived = x.maybeReceived || r.Unknown || r.MaybeBuried && c.mayHaveBuried(x, r.Full)
 	slices.Sort(r.Owed) // transfers for the same queues share a retry queue
@@ -87,7 +92,7 @@ func (c *Sender) handleRefusal(x *Transfer, full []mq.QueueID) {
 		// A deposed leader's parcel can arrive as long as its node lives, so a message that may still be in
 		// transit is not restored.
 		c.endTransfer(x, Refused)
-	case x.isDroppable() && len(full) > 0:
+	case x.isDroppable() && len(full)+len(x.withheld) > 0:
 		c.handleRefusedDroppable(x)
 	default:
 		c.parkForRetry(x)
@@ -96,6 +101,7 @@ func (c *Sender) handleRefusal(x *Transfer, full []mq.QueueID) {
 
 func (c *Sender) handleUnroutable(x *Transfer, wait bool, index uint64) {
 	c.clearInFlight(x)
+	c.deactivate(x)
 	switch {
 	case x.partlyDelivered:
 		c.endTransfer(x, Arrived) // the remaining queues were deleted

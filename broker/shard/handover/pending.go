@@ -42,8 +42,10 @@ const noGroup = mq.MetadataGroup
 // pendingList is a pending list of one queue. Lists are served round-robin, except while their first
 // message is being read.
 type pendingList struct {
-	id          mq.QueueID
-	group       mq.GroupID // the destination of the diverted transfers; noGroup for a main list
+	id    mq.QueueID
+	group mq.GroupID // the destination of the diverted transfers; noGroup for a main list
+	// queues are the destinations whose later transfers must join a list of diverted transfers, in any group.
+	queues      map[mq.QueueID]bool
 	transfers   []*Transfer
 	scheduled   bool   // in pendingLists.scheduledLists or starvedLists
 	neededBytes int    // size of the reservation that failed
@@ -82,18 +84,45 @@ func (ls *pendingLists) append(pq *pendingList, x *Transfer) {
 	}
 }
 
-// findDiverted returns a queue's list for the group of one of targets, or nil.
+// addFirst inserts transfers of a queue at the front of its main list.
+func (ls *pendingLists) addFirst(id mq.QueueID, transfers []*Transfer) {
+	for i, x := range transfers {
+		x.nearPrevious, x.chunkRequested = i > 0 && isNear(x.Seq, transfers[i-1].Seq), false
+	}
+	pq := ls.ensureList(id)
+	ls.prepend(pq, transfers)
+	ls.schedule(pq)
+}
+
+// findDiverted returns a queue's list for the group or a queue of one of targets, or nil.
 func (ls *pendingLists) findDiverted(id mq.QueueID, targets []route.Target) *pendingList {
 	for _, pq := range ls.diverted[id] {
-		if slices.ContainsFunc(targets, func(to route.Target) bool { return to.Group == pq.group }) {
+		if slices.ContainsFunc(targets, pq.precedes) {
 			return pq
 		}
 	}
 	return nil
 }
 
+// precedes reports whether a transfer to a target must stay behind the transfers of a diverted list.
+func (pq *pendingList) precedes(to route.Target) bool {
+	return to.Group == pq.group || slices.ContainsFunc(to.Queues, func(id mq.QueueID) bool { return pq.queues[id] })
+}
+
+// addQueues records the destinations of a diverted job, because they may move to another group. The messages of
+// transactions also keep their order in the queues of responsive groups.
+func (pq *pendingList) addQueues(j *job) {
+	for _, to := range j.parcel.Targets {
+		if j.Why == address.Committed || pq.precedes(to) {
+			for _, id := range to.Queues {
+				pq.queues[id] = true
+			}
+		}
+	}
+}
+
 func (ls *pendingLists) addDiverted(id mq.QueueID, group mq.GroupID) *pendingList {
-	pq := &pendingList{id: id, group: group}
+	pq := &pendingList{id: id, group: group, queues: map[mq.QueueID]bool{}}
 	ls.diverted[id] = append(ls.diverted[id], pq)
 	return pq
 }

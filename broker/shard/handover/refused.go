@@ -3,6 +3,7 @@ package handover
 import (
 	"container/heap"
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -24,17 +25,24 @@ const (
 // handleRefusedDroppable parks or drops an at-most-once dead letter that a full queue has refused.
 func (c *Sender) handleRefusedDroppable(x *Transfer) {
 	switch {
-	case x.countedRefused:
-	case c.sourceOf(x.Source).nCountedRefused < c.limits.refused && c.nCountedRefused < refusedMaxPerGroupFactor*c.limits.refused:
-		c.updateTransfer(x, func() { x.countedRefused = true })
-		c.nCountedRefused++
-	case c.isOverdue(x) && c.shard.Lease(): // without the lease, the refusal may be due to a stale term
+	case c.exemptFromDeadline(x):
+	case c.isOverdue(x) && len(x.withheld) == 0 && c.shard.Lease(): // without the lease, the refusal may be due to a stale term
 		c.endTransfer(x, Refused)
 		return
 	default:
 		c.startDeadline(x)
 	}
 	c.parkForRetry(x)
+}
+
+// exemptFromDeadline lets a dead letter that is not parked wait without a limit, unless too many do. It reports
+// whether the dead letter may.
+func (c *Sender) exemptFromDeadline(x *Transfer) bool {
+	if !x.countedRefused && c.sourceOf(x.Source).nCountedRefused < c.limits.refused && c.nCountedRefused < refusedMaxPerGroupFactor*c.limits.refused {
+		c.updateTransfer(x, func() { x.countedRefused = true })
+		c.nCountedRefused++
+	}
+	return x.countedRefused
 }
 
 // startDeadline starts the wait of an at-most-once dead letter. The deadline is rounded up, so that
@@ -50,21 +58,54 @@ func (c *Sender) isOverdue(x *Transfer) bool {
 	return x.deadline != 0 && !x.countedRefused && time.Since(c.startTime) >= x.deadline
 }
 
-// releaseOverdue sends the overdue transfers of a retry queue for the last time.
-func (c *Sender) releaseOverdue(l *retryQueue) {
-	var overdue oldestFirst
+// takeOverdue removes the overdue parked transfers from a retry queue, and returns them oldest first.
+func (c *Sender) takeOverdue(l *retryQueue) (overdue []*Transfer) {
 	l.transfers = slices.DeleteFunc(l.transfers, func(x *Transfer) bool {
 		if !c.isOverdue(x) {
 			return false
 		}
-		heap.Push(&overdue, x)
+		c.countParked(x, -1)
+		overdue = append(overdue, x)
 		return true
 	})
 	heap.Init(&l.transfers)
-	for len(overdue) > 0 {
-		x := heap.Pop(&overdue).(*Transfer)
-		c.countParked(x, -1)
+	sort.Sort(oldestFirst(overdue))
+	return overdue
+}
+
+// releaseOverdue sends the overdue transfers of a retry queue for the last time.
+func (c *Sender) releaseOverdue(l *retryQueue) {
+	for _, x := range c.takeOverdue(l) {
 		c.makePending(x)
 	}
 	c.releaseBundles(l, c.isOverdue)
+}
+
+// dropOverdue drops the overdue transfers that wait in line for queues that are all still full, in slices.
+func (c *Sender) dropOverdue(l *retryQueue) {
+	if c.suspended || !c.shard.Lease() || slices.ContainsFunc(l.targets, c.mayHavePlaces) {
+		return
+	}
+	overdue := c.takeOverdue(l)
+	for i := 0; i < len(l.bundles) && len(overdue) < transfersMax; {
+		if c.isOverdue(l.bundles[i]) {
+			overdue = append(overdue, c.takeFromBundle(l, i))
+		} else {
+			i++
+		}
+	}
+	for _, x := range overdue {
+		switch {
+		case x == nil || x.removed:
+		case c.exemptFromDeadline(x):
+			x.retryQueue = l
+			c.park(x, l)
+		default:
+			c.endTransfer(x, Refused)
+		}
+	}
+	if len(overdue) > 0 {
+		c.shard.Flush()
+		c.shard.AfterApplied(func() { c.dropOverdue(l) })
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"warren/mq"
@@ -11,7 +12,7 @@ import (
 
 // Transfers that a destination does not accept are parked in a retry queue, one per destination, so they
 // delay no others and cost nothing while they wait. The oldest is resent periodically as a probe, and each
-// success releases two more.
+// success releases two more. Those that wait for a full queue are released by its line instead (line.go).
 
 const (
 	retryMin = 200 * time.Millisecond
@@ -25,6 +26,7 @@ type retryQueue struct {
 	transfers oldestFirst
 	backlog
 	targets    []mq.QueueID // the queues that its transfers wait for
+	inLine     bool         // each of its targets has a line, unless it is empty
 	probeDelay time.Duration
 	// unroutableIndex is the metadata index at which the transfers were unroutable; 0 if they have targets.
 	unroutableIndex uint64
@@ -32,22 +34,34 @@ type retryQueue struct {
 
 // parkForRetry makes a transfer wait with others that have the same remaining queues.
 func (c *Sender) parkForRetry(x *Transfer) {
-	l := c.retryQueueFor(x.Owed)
+	l := c.retryQueueFor(x, x.Owed)
 	narrows := c.shouldNarrow(x, l)
 	c.setRetryQueue(x, l)
 	if narrows {
+		if l.inLine {
+			c.activateFor(x, x.Owed)
+		}
 		c.narrow(x)
 	} else {
 		c.park(x, l)
 	}
 }
 
-// retryQueueFor returns the retry queue of the transfers that wait for the given queues.
-func (c *Sender) retryQueueFor(targets []mq.QueueID) *retryQueue {
-	l := c.ensureRetryQueue(fmt.Sprint(targets))
-	l.targets = targets
+// retryQueueFor returns the retry queue in which x waits for the given queues, which must be sorted.
+func (c *Sender) retryQueueFor(x *Transfer, targets []mq.QueueID) *retryQueue {
+	inLine := x.waitsInLine && slices.ContainsFunc(targets, c.hasLine)
+	key := fmt.Sprint(targets, inLine)
+	if inLine && x.Source.IsTransactionQueue() { // see lineLimit.firstStuck
+		key += fmt.Sprint(x.Source)
+	}
+	l := c.ensureRetryQueue(key)
+	l.targets, l.inLine = targets, inLine
 	for _, id := range targets {
-		c.retryQueueByTarget[id] = l
+		if inLine {
+			c.addToLine(l, c.ensureLine(id))
+		} else {
+			c.retryQueueByTarget[id] = l
+		}
 	}
 	return l
 }
@@ -127,8 +141,13 @@ func (c *Sender) probe(l *retryQueue) {
 			if c.retryQueueByTarget[id] == l {
 				delete(c.retryQueueByTarget, id)
 			}
+			if c.hasLine(id) {
+				c.lines[id].retryQueues = slices.DeleteFunc(c.lines[id].retryQueues, func(rq *retryQueue) bool { return rq == l })
+			}
 		}
 		return
+	case l.inLine:
+		c.dropOverdue(l)
 	case l.unroutableIndex == 0:
 		c.releaseOverdue(l)
 		// Also try a second transfer, in case the first is too large for a byte limit.
@@ -147,7 +166,7 @@ func (c *Sender) probe(l *retryQueue) {
 
 // releaseParked resends n more transfers after their destination has made progress.
 func (c *Sender) releaseParked(l *retryQueue, n int) {
-	if l.unroutableIndex == 0 {
+	if l.unroutableIndex == 0 && !l.inLine {
 		l.probeDelay = retryMin
 		c.unpark(l, n)
 	}
@@ -155,14 +174,20 @@ func (c *Sender) releaseParked(l *retryQueue, n int) {
 
 func (c *Sender) unpark(l *retryQueue, n int) {
 	for n > 0 && len(l.transfers) > 0 {
-		x := heap.Pop(&l.transfers).(*Transfer)
-		c.countParked(x, -1)
+		x := c.popParked(l)
 		if !x.removed {
 			c.makePending(x)
 			n--
 		}
 	}
 	c.releaseBacklog(l, n)
+}
+
+// popParked removes the oldest parked transfer from a retry queue.
+func (c *Sender) popParked(l *retryQueue) *Transfer {
+	x := heap.Pop(&l.transfers).(*Transfer)
+	c.countParked(x, -1)
+	return x
 }
 
 func (c *Sender) makePending(x *Transfer) {

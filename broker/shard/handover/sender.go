@@ -134,9 +134,14 @@ type Sender struct {
 	retryQueueByTarget map[mq.QueueID]*retryQueue // by a destination that its transfers wait for
 	nParked            int                        // transfers in retry queues, excluding bundles and those in nCountedRefused
 	nParkedPartial     int                        // those of nParked that have reached some of their destinations
-	readyToSend        []*Transfer                // routed, and not sent yet
+	routed             []*Transfer                // not sent yet; in order, so one that awaits its ticket delays the others
 	nEnded             int                        // transfers whose outcome is not committed
 	nCountedRefused    int                        // transfers that count towards RefusedOfGroupMax
+
+	lines            map[mq.QueueID]*line
+	changedLines     map[*line]struct{} // see reportLines
+	lineTimerRunning bool               // see watchLines
+	lastRound        uint64             // see peer.Wait
 
 	inFlight      map[uint64]*Transfer // by tag
 	inFlightBytes int
@@ -160,6 +165,7 @@ func New(o Options) *Sender {
 		pending: pendingLists{lists: map[mq.QueueID]*pendingList{}, diverted: map[mq.QueueID][]*pendingList{}},
 		tickets: newTicketIndex(), retryQueues: map[string]*retryQueue{}, inFlight: map[uint64]*Transfer{},
 		stalls: stalls{transfers: map[uint64]stalledTransfer{}}, retryQueueByTarget: map[mq.QueueID]*retryQueue{},
+		lines: map[mq.QueueID]*line{}, changedLines: map[*line]struct{}{},
 		transit: o.Transit, reservation: reservation{account: o.Transit.Account},
 	}
 }
@@ -172,6 +178,9 @@ func (c *Sender) Stop() {
 		c.stop()
 	}
 	c.reservation.close()
+	for id := range c.lines { // the queues keep their places for the next leader
+		c.transit.Peers.ForgetWait(id, c.group)
+	}
 	for tag := range c.stalls.transfers {
 		c.unstall(tag)
 	}
@@ -297,7 +306,7 @@ func (c *Sender) markInFlight(pq *pendingList, x *Transfer, r segment.Record) jo
 	x.uncountReleased()
 	x.reservedBytes = transitBytes(len(x.Content))
 	c.charge(x, x.reservedBytes)
-	return job{transfer: x, list: pq, Handover: x.Handover, noReroute: x.partlyDelivered || len(x.unconfirmedQueues) > 0 && x.isDroppable()}
+	return job{transfer: x, list: pq, Handover: x.Handover, recorded: x.Recorded, noReroute: x.partlyDelivered || len(x.unconfirmedQueues) > 0 && x.isDroppable()}
 }
 
 func (c *Sender) clearInFlight(x *Transfer) {
@@ -315,14 +324,16 @@ type job struct {
 	// noReroute prevents rerouting when the destinations are deleted, because one of them has or may have
 	// received the message. Whether a deleted queue received it is unknown, so a transfer that must not be
 	// dropped is rerouted at the risk of a duplicate.
-	noReroute   bool
-	parcel      route.Parcel
-	awaitsRoute bool // the message is unroutable and must not be dropped
+	noReroute             bool
+	parcel                route.Parcel
+	awaitsRoute           bool // the message is unroutable and must not be dropped
+	recorded, waitsInLine bool
 }
 
 func (c *Sender) routeBatch(current meta.Current, batch []job) {
 	for i := range batch {
 		c.routeJob(current, &batch[i])
+		batch[i].waitsInLine = c.mayWaitInLine(current.View(), &batch[i])
 	}
 	c.withShardLock(func() {
 		var routes routeOps
@@ -330,6 +341,9 @@ func (c *Sender) routeBatch(current meta.Current, batch []job) {
 		batchCopyBytes := 0
 		for i := range batch {
 			j, x := &batch[i], batch[i].transfer
+			if len(j.parcel.Targets) > 0 {
+				x.waitsInLine, x.bodyBytes = j.waitsInLine, len(j.parcel.Content.Body())
+			}
 			if x.removed || (c.suspended || len(j.parcel.Targets) > 0) && c.postpone(j, &postponed, c.suspended || batchCopyBytes >= inFlightBytesMax) {
 				continue
 			}
@@ -344,7 +358,11 @@ func (c *Sender) routeBatch(current meta.Current, batch []job) {
 			c.charge(x, x.bytes+copyBytes)
 			batchCopyBytes, x.Content, x.SeenByTails = batchCopyBytes+copyBytes, nil, false
 			x.Address, x.parcel, x.routedIndex = j.Address, j.parcel, current.View().Index()
-			if x.Recorded && (x.Owed == nil || x.Ticket == 0) {
+			if x.waitsInLine && len(c.lines) > 0 {
+				c.activateFor(x, x.parcel.Queues())
+			}
+			c.routed, x.awaitsTicket = append(c.routed, x), x.Recorded && (x.Owed == nil || x.Ticket == 0)
+			if x.awaitsTicket {
 				routes.add(x)
 				continue
 			}
@@ -352,7 +370,6 @@ func (c *Sender) routeBatch(current meta.Current, batch []job) {
 			if !x.Recorded {
 				x.parcel.Windows = x.Window(current.View().Level(), c.term, c.limits.dedupWindow)
 			}
-			c.readyToSend = append(c.readyToSend, x)
 		}
 		for _, r := range postponed {
 			c.putBack(r.list, r.transfers, r.pause)
@@ -463,9 +480,8 @@ func (rs routeOps) propose(c *Sender) {
 
 // routeCommitted makes a transfer ready to send.
 func (c *Sender) routeCommitted(x *Transfer, t queue.Ticket) {
-	x.Ticket = t
+	x.Ticket, x.awaitsTicket = t, false
 	c.setRemaining(x, x.parcel.Queues())
-	c.readyToSend = append(c.readyToSend, x)
 	c.wake()
 }
 
@@ -475,17 +491,15 @@ func (c *Sender) sendReady() {
 	c.withShardLock(func() {
 		c.processResults()
 		now := time.Now()
-		for _, x := range c.readyToSend {
-			if !x.removed {
-				x.parcel.Tag, x.parcel.Receipt, x.sentAt = x.tag, c.receipt(x), now
-				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
-				if c.transit.stallStatus(x.parcel.Targets).group != noGroup {
-					c.stall(x, false)
-				}
+		n := 0
+		for ; n < len(c.routed) && (c.routed[n].removed || !c.routed[n].awaitsTicket); n++ {
+			if !c.routed[n].removed {
+				parcels = c.appendParcel(parcels, c.routed[n], now)
 			}
 		}
-		c.readyToSend = nil
-		if len(parcels) > 0 {
+		c.routed = slices.Delete(c.routed, 0, n)
+		c.reportLines()
+		if n > 0 {
 			c.watchStalls()
 			c.shard.Flush()
 		}
@@ -493,6 +507,24 @@ func (c *Sender) sendReady() {
 	if len(parcels) > 0 {
 		c.node.Forward(parcels, c)
 	}
+}
+
+// appendParcel marks a routed transfer as sent, and appends its parcel unless it waits in line for all its queues.
+func (c *Sender) appendParcel(parcels []route.Parcel, x *Transfer, now time.Time) []route.Parcel {
+	x.parcel.Tag, x.parcel.Receipt, x.sentAt = x.tag, c.receipt(x), now
+	if x.waitsInLine && slices.ContainsFunc(x.parcel.Targets, route.Target.MayBeFull) {
+		x.parcel.Flags |= queue.WaitsInLine
+	}
+	c.withholdTargets(x)
+	if len(x.parcel.Targets) == 0 {
+		c.ConfirmParcel(route.ParcelResult{Tag: x.tag})
+		return parcels
+	}
+	parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
+	if c.transit.stallStatus(x.parcel.Targets).group != noGroup {
+		c.stall(x, false)
+	}
+	return parcels
 }
 
 // receipt returns the identity by which destinations deduplicate a transfer, or nil if none is needed.

@@ -22,7 +22,7 @@ type Transfer struct {
 	Recorded bool
 	Ticket   queue.Ticket // 0 until its route is committed
 
-	order           uint64 // start order
+	order           uint64 // start order; for a bundle, that of its first member
 	beginCommitted  bool
 	nearPrevious    bool // its seq is close to that of its predecessor in the pending list
 	chunkRequested  bool // its message's chunk was requested since it entered that list
@@ -36,7 +36,7 @@ type Transfer struct {
 
 	// deadline is when a full destination may drop it, counted from Sender.startTime; 0 until it waits for one.
 	deadline time.Duration
-	// blockedAt is when it was first blocked, counted likewise; 0 if it was not, or was bundled since.
+	// blockedAt is when it was first blocked, counted likewise, or 0. The members of a bundle share the first one's.
 	blockedAt time.Duration
 
 	// unconfirmedQueues are the queues that may have the message and have not responded: those of an earlier
@@ -44,6 +44,12 @@ type Transfer struct {
 	unconfirmedQueues []mq.QueueID
 
 	bundle *bundle // set if this is a bundle; Seq is then its last member's
+
+	waitsInLine  bool         // see mayWaitInLine; set when it is routed
+	bodyBytes    int          // set when it is routed
+	lines        []*line      // the lines in which it is active
+	withheld     []mq.QueueID // the remaining queues to which its latest attempt was not sent
+	awaitsTicket bool         // its route is proposed and not committed
 
 	bytes, reservedBytes int         // while in flight: its share of Sender.inFlightBytes and of the account
 	fromBacklog          *retryQueue // while pending: the retry queue whose backlog it came from
@@ -71,6 +77,7 @@ const (
 	Unroutable                // it is routed to no queue
 	Refused                   // a full queue refused it, and it is not retried
 	Missing                   // the message left its queue before it could be copied
+	Dropped                   // an operator dropped it while it waited
 )
 
 // source holds the transfers of one source queue. Copies are excluded, because their messages stay in the
@@ -108,12 +115,12 @@ func (c *Sender) Inherit(state *queue.State) error {
 	type entry struct { // neighbours with the same rank share an entry
 		queue       mq.QueueID
 		first, last mq.Seq
-		rank        uint64 // the ticket; handovers without a ticket sort last, by Turn
+		rank        uint64
 	}
 	var all []entry
 	for _, id := range state.Queues() {
 		for h := range state.Queue(id).Handovers() {
-			switch n, rank := len(all), cmp.Or(uint64(h.Ticket), 1<<63|h.Turn); {
+			switch n, rank := len(all), inheritedRank(&h); {
 			case h.Address == nil:
 			case n > 0 && all[n-1].queue == id && all[n-1].rank == rank:
 				all[n-1].last = h.Seq
@@ -137,6 +144,15 @@ func (c *Sender) Inherit(state *queue.State) error {
 		}
 	}
 	return nil
+}
+
+// inheritedRank orders the handovers of earlier leaders: by ticket, and then those without one by Turn. The messages
+// of transactions keep the order in which they were staged.
+func inheritedRank(h *queue.Handover) uint64 {
+	if h.Queue.IsTransactionQueue() {
+		return 0
+	}
+	return cmp.Or(uint64(h.Ticket), 1<<63|h.Turn)
 }
 
 // Adopt continues handovers that an applied entry has begun without a proposal of this Sender.
@@ -364,11 +380,14 @@ func (c *Sender) removeTransfer(x *Transfer) {
 	if x.tag != 0 && x.sentAt.IsZero() { // no confirm will come
 		c.clearInFlight(x)
 	}
+	if x.tag == 0 {
+		c.deactivate(x)
+	}
 	x.uncountReleased()
 	c.unregister(x)
 	c.sources[x.Source].progressAt = time.Since(c.startTime)
 	c.dropIfDrained(x.Source)
-	if c.pending.queueCount() > 0 {
+	if c.pending.queueCount()+len(c.routed) > 0 {
 		c.wake()
 	}
 }

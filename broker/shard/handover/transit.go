@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"warren/broker/peer"
 	"warren/broker/route"
 	"warren/internal/budget"
 	"warren/mq"
@@ -22,6 +23,8 @@ type Transit struct {
 	Account *budget.Account
 	// LowOnMemory reports whether the node that hosts an in-memory group has a memory alarm. It may be nil.
 	LowOnMemory func(mq.GroupID) bool
+	// Peers carries the requests for places in full queues. With nil, no transfer waits in line.
+	Peers *peer.Peers
 
 	mu             sync.Mutex
 	overdueByGroup map[mq.GroupID]int // number of overdue transfers' targets in each group
