@@ -139,7 +139,7 @@ func New(lane peer.Lane, o Options) *Broker {
 		NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Budget: o.Budget, Streams: b.streamReplica, AddStreamGroups: o.AddStreamGroups,
 		Pacer: streamclient.NewPacer(streamclient.Contention(b.appliedEntries)), LocalShard: b.fanoutShard,
 	})
-	b.transit = &handover.Transit{Account: o.Budget.Account(budget.Handovers), LowOnMemory: b.Alarms.LowOnMemory}
+	b.transit = &handover.Transit{Account: o.Budget.Account(budget.Handovers), LowOnMemory: b.Alarms.LowOnMemory, Peers: b.peers}
 	b.Client, b.Table, b.ExchangeCounters = b.Queues, b.Alarms, b.Exchanges
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Queues, Placement: b.Placer, Incarnation: b.peers.IncarnationID, VHosts: o.VHosts}
 	b.openCompactedQueues(&o)

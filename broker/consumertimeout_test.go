@@ -231,7 +231,7 @@ func TestPolicyTimeoutAppliesToLiveConsumers(t *testing.T) {
 }
 
 // The old group's recall arrives after the relocation. The new group's leader knows that the consumer holds
-// the message and has restarted its timeout, so the recall must be ignored.
+// the message and decides on its timeout, so the recall must be ignored.
 func TestRecallFromFormerGroupIgnored(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareWithMessages(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(500))})
@@ -260,5 +260,26 @@ func TestRecallFromFormerGroupIgnored(t *testing.T) {
 		if len(in.recalled()) > 0 {
 			t.Error("the former group's recall reached the client")
 		}
+	})
+}
+
+func TestTimedOutConsumerGetsNothingUntilItResponds(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s, in := h.nodes[2].open(t), newRecallInbox()
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-consumer-timeout", int32(10_000))})
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		s.publishTo(t, "", "q", "m", -1)
+		for i := range 5 { // no leader lasts as long as the timeout
+			advanceTime(6 * time.Second)
+			h.setLeader(1, h.nodes[(i+1)%3])
+		}
+		if len(in.recalled()) != 1 || len(in.all()) != 1 {
+			t.Fatalf("%d recalls and %d deliveries, want one of each", len(in.recalled()), len(in.all()))
+		}
+		err := s.Settle(t.Context(), mq.Settlement{Verdict: mq.Ack, Recalled: []mq.ConsumerID{id}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		testwait.For(t, "the redelivery", func() bool { return len(in.all()) == 2 })
 	})
 }

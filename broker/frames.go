@@ -38,30 +38,9 @@ func (b *Broker) AwaitLoans(ctx context.Context) { b.peers.Lent.Await(ctx) }
 func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 	p := new(fields.Read(frame))
 	switch kind := p.Byte(); kind {
-	case peer.FrameBatch:
-		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
-			s.Batch(from, frame, p)
-		}
-	case peer.FrameCredit:
-		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
-			s.Credit(p)
-		}
-	case peer.FrameGrant:
-		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
-			s.Grant(p)
-		}
-	case peer.FrameReturn, peer.FrameFail, peer.FrameReject, peer.FrameUnsent:
-		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
-			s.Returned(kind, p)
-		}
-	case peer.FrameResume:
-		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
-			s.Resume(from, p)
-		}
-	case peer.FrameRelocated:
-		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
-			s.ResumeQueue(from, p)
-		}
+	case peer.FrameBatch, peer.FrameCredit, peer.FrameGrant, peer.FrameResponded, peer.FrameWait, peer.FramePlaces,
+		peer.FrameReturn, peer.FrameFail, peer.FrameReject, peer.FrameUnsent, peer.FrameResume, peer.FrameRelocated:
+		b.passToShard(from, kind, frame, p)
 	case peer.FrameBodyRelease:
 		b.peers.HandleRelease(from, p)
 	case peer.FrameApplied:
@@ -78,6 +57,34 @@ func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 		if !b.Home.Frame(from, kind, frame, p) {
 			b.slog.Warn("dropped an inter-node frame of unknown type", "peer", from, "kind", kind)
 		}
+	}
+}
+
+// passToShard handles a frame that begins with a group. It ignores a group of which this node has no replica.
+func (b *Broker) passToShard(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) {
+	s := b.Shard(mq.GroupID(p.Uint()))
+	if s == nil {
+		return
+	}
+	switch kind {
+	case peer.FrameBatch:
+		s.Batch(from, frame, p)
+	case peer.FrameCredit:
+		s.Credit(p)
+	case peer.FrameGrant:
+		s.Grant(p)
+	case peer.FrameResponded:
+		s.Responded(p)
+	case peer.FrameWait:
+		s.Wait(from, p)
+	case peer.FramePlaces:
+		s.Places(p)
+	case peer.FrameResume:
+		s.Resume(from, p)
+	case peer.FrameRelocated:
+		s.ResumeQueue(from, p)
+	default:
+		s.Returned(kind, p)
 	}
 }
 

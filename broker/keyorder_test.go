@@ -100,7 +100,7 @@ func TestKeyWaitsForCommitOfAcknowledgement(t *testing.T) {
 	})
 }
 
-func TestNewLeaderKeepsKeyOrderWithoutTheHolder(t *testing.T) {
+func TestNewLeaderWithholdsKeyUntilItsHolderHasEnded(t *testing.T) {
 	withKeyedQueue(t, nil, func(q *keyedQueue) {
 		h := q.h
 		q.send("a1 a2 b1 b2")
@@ -111,7 +111,11 @@ func TestNewLeaderKeepsKeyOrderWithoutTheHolder(t *testing.T) {
 		h.disconnect(h.nodes[1], h.nodes[2])
 		h.setLeader(1, h.nodes[1])
 		advanceTime(2 * shard.ResumeWait)
-		q.want("b1 a1")
+		q.send("c1 -1")
+		q.want("b1 c1 -1")
+		h.crash(h.nodes[2])
+		advanceTime(time.Second)
+		q.want("b1 c1 -1 a1")
 	})
 }
 

@@ -22,6 +22,9 @@ func (b *Broker) ConnectMQTT(ctx context.Context, s *session.Session, c mqtt.Con
 	if err != nil {
 		return nil, err
 	}
+	if c.Refusable {
+		client.Capacity = s.NewCapacityCheck()
+	}
 	return &MQTTSession{Session: client, connection: s, retained: b.Retained}, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"warren/broker"
+	"warren/broker/peer"
 	"warren/cluster"
 	"warren/internal/buffer"
 	"warren/mq"
@@ -16,9 +17,6 @@ type lane struct {
 	metadataLedFor func() time.Duration
 }
 
-// deadAfter is how long a node may be unreachable before it is considered dead.
-const deadAfter = 10 * time.Second
-
 func (l lane) Self() mq.NodeID { return mq.NodeID(l.c.ID()) }
 
 func (l lane) Send(to mq.NodeID, frame []byte) bool { return l.c.Send(string(to), frame) }
@@ -30,9 +28,9 @@ func (l lane) Buffers() *buffer.Pool { return l.c.Buffers() }
 
 // Dead reports whether a node has stopped or is presumed dead. A stop can go undetected, for example if the
 // node's machine loses power. The metadata leader, which is connected to a majority, therefore presumes a
-// node dead after it has been unreachable for deadAfter.
+// node dead after it has been unreachable for peer.DeadAfter.
 func (l lane) Dead(id mq.NodeID) bool {
-	return l.c.HasCrashed(string(id)) || min(l.c.UnreachableFor(string(id)), l.metadataLedFor()) >= deadAfter
+	return l.c.HasCrashed(string(id)) || min(l.c.UnreachableFor(string(id)), l.metadataLedFor()) >= peer.DeadAfter
 }
 
 func (l lane) DisconnectedFor(id mq.NodeID) time.Duration { return l.c.DisconnectedFor(string(id)) }

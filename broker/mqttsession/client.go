@@ -15,6 +15,9 @@ var errLost = mq.Errorf(mq.ConnectionForced, "the connection has lost its MQTT s
 
 // Client implements mqtt.Session.
 type Client struct {
+	// Capacity may be set before the first Store. Without it, a QoS 2 message waits for a full queue.
+	Capacity CapacityCheck
+
 	manager  *Manager
 	id       connectionID
 	released chan struct{} // closed when the node has finished with the record

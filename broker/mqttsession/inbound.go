@@ -25,6 +25,11 @@ const (
 	retainHeader = "r"
 )
 
+// CapacityCheck decides whether a new QoS 2 message is refused because of the length limit of a queue.
+type CapacityCheck interface {
+	Refuses(ctx context.Context, p *mq.Publish) bool
+}
+
 // inbound is the owner's copy of the index of a session's unreleased QoS 2 messages.
 type inbound struct {
 	partition compacted.Name
@@ -101,7 +106,7 @@ func (c *Client) Store(ctx context.Context, packetID uint16, p *mq.Publish) erro
 	}
 	message := inboundMessage{len(p.Content), mqtt.Decode(p.Content).Retain}
 	_, repeated := in.messages[packetID]
-	if !repeated && !in.hasRoom(message) {
+	if !repeated && (!in.hasRoom(message) || c.Capacity != nil && c.Capacity.Refuses(ctx, p)) {
 		confirm.Confirm(tag, mq.Refused)
 		return nil
 	}

@@ -39,7 +39,8 @@ func (s *Session) AwaitPublishes(ctx context.Context, id mq.ConsumerID) error {
 	if err := h.Outboxes.AwaitPublishes(ctx, c.group()); err != nil {
 		return err
 	}
-	if _, err := h.Queues.CallQueue(ctx, peer.CallBarrier, c.queue, nil); ctx.Err() != nil {
+	awaitsMove := fields.AppendBool(nil, true)
+	if _, err := h.Queues.CallQueue(ctx, peer.CallBarrier, c.queue, awaitsMove); ctx.Err() != nil {
 		return err
 	}
 	return nil // an error response is still a barrier: the queue is deleted, or its leader does not support the call
@@ -58,6 +59,10 @@ func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
 	}
 	if c.spec.NoAck {
 		c.setFlag(&c.cancelling)
+	}
+	if c.leaderUnreachable.Load() {
+		s.home.tracker.stopReceiving(c, true)
+		return nil
 	}
 	err := queueclient.IgnoreNotFound(c.sendSettings(ctx)) // a leader applies new settings even while it refuses to detach
 	if err == nil && c.spec.NoAck {
@@ -110,7 +115,7 @@ func (s *Session) Cancel(ctx context.Context, id mq.ConsumerID) error {
 		return nil
 	}
 	err := s.Pause(ctx, id)
-	if !c.spec.NoAck {
+	if !c.spec.NoAck && !c.leaderUnreachable.Load() {
 		c.setFlag(&c.cancelling)
 		if detachErr := c.detach(ctx, keepHeld); detachErr != nil {
 			c.leaderUnreachable.Store(true)

@@ -216,5 +216,6 @@ func (s *Session) Drained(id mq.ConsumerID, messages, bytes int) {
 		c.stream.Drained(messages, bytes)
 	default:
 		s.home.tracker.returnCredit(c, messages, bytes)
+		s.home.tracker.reportRead(c)
 	}
 }

@@ -28,7 +28,7 @@ type consumer struct {
 	settingsSem       chan struct{} // a semaphore, held while the settings are sent to the leader
 	retryingSettings  atomic.Bool   // its settings are being sent in the background
 	wasResumed        atomic.Bool   // more than one leader may have delivered to the consumer
-	leaderUnreachable atomic.Bool   // its leader did not respond when it was paused or cancelled
+	leaderUnreachable atomic.Bool   // its leader did not respond when it was paused or cancelled, or its keys are lost
 	// unreadSince is the arrival time of the first delivery since the last socket write, in Unix nanoseconds,
 	// or 0.
 	unreadSince atomic.Int64
@@ -44,6 +44,7 @@ type consumer struct {
 	written           peer.InboundCount             // the part of unread that needs no more memory
 	lastDelivery      dispatch.Latest
 	grant             grantState
+	timeouts          timeoutState
 	endIndex          uint64 // the metadata index when the consumer's cancellation started
 	attached          bool   // a leader has attached the consumer, so later leaders must attach it too
 	ended             bool   // no delivery may reach the sink any more
@@ -84,7 +85,7 @@ func (c *consumer) deliver(d mq.Delivery, term uint64) bool {
 	case hasPending:
 		c.pending.Add(peer.NewInboundDelivery(d, nil, nil))
 	case !c.spec.NoAck:
-		c.unacked.Set(d.Seq, struct{}{})
+		c.addUnackedLocked(d.Seq)
 	}
 	c.mu.Unlock()
 	if accepted && !hasPending {
@@ -176,9 +177,19 @@ func (c *consumer) awaitPending(ctx context.Context) error {
 	}
 }
 
+func (c *consumer) addUnackedLocked(seq mq.Seq) {
+	c.unacked.Set(seq, struct{}{})
+	if c.timeoutMs > 0 {
+		c.timeouts.recordArrival(seq)
+	}
+}
+
 func (c *consumer) removeUnacked(first, last mq.Seq) {
 	c.mu.Lock()
 	c.unacked.DeleteRange(first, last)
+	if c.timeouts.arrivals.Len() > 0 {
+		c.timeouts.arrivals.DeleteRange(first, last)
+	}
 	c.mu.Unlock()
 }
 
@@ -256,6 +267,7 @@ func (c *consumer) attachment() peer.Attachment {
 	a.Key.Consumer, a.Prefetch = c.id, c.prefetchLimitLocked()
 	a.NoAck, a.Exclusive, a.Priority = c.spec.NoAck, c.spec.Exclusive, c.spec.Priority
 	a.Grant, a.Delivered, a.Epoch = c.grant.forLeader(), c.grant.arrived, c.spec.Epoch
+	a.TimedOut = c.timeouts.timedOut.Load()
 	return a
 }
 

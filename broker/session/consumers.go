@@ -13,6 +13,8 @@ import (
 )
 
 type consumers struct {
+	keyLease keyLease
+
 	mu      sync.RWMutex
 	lastID  mq.ConsumerID
 	byID    map[mq.ConsumerID]*consumer
@@ -49,6 +51,9 @@ func (r *consumers) add(c *consumer, q *meta.Queue) {
 	if arguments.AtomicTransactions(q.Args) && q.Durable && !q.IsStream() { // an older build may have stored the argument for any queue
 		c.id |= mq.AtomicConsumerBit
 	}
+	if arguments.RulesOf(q).GroupHeader != "" && !q.Exclusive {
+		r.keyLease.add(c)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.byID[c.id] = c
@@ -57,6 +62,7 @@ func (r *consumers) add(c *consumer, q *meta.Queue) {
 }
 
 func (r *consumers) remove(c *consumer) {
+	r.keyLease.remove(c)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.byID, c.id)

@@ -1,15 +1,55 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"warren/broker/peer"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/ordered"
 	"warren/mq"
 )
+
+// timeoutState is what a consumer's node knows about its timeouts. consumer.mu guards it.
+type timeoutState struct {
+	start    time.Time                   // of the first arrival
+	arrivals ordered.Map[mq.Seq, uint32] // of the unacknowledged deliveries, in peer.TimeoutUnit since start
+	// timedOut is set from a recall until the client responds. It can be read without the lock.
+	timedOut atomic.Bool
+	// owesSettlement is set if a client that has timed out has received a delivery that it can still settle. Any
+	// other client responds by reading from its socket.
+	owesSettlement bool
+}
+
+func (s *timeoutState) now() uint32 { return uint32(time.Since(s.start) / peer.TimeoutUnit) }
+
+func (s *timeoutState) recordArrival(seq mq.Seq) {
+	if s.start.IsZero() {
+		s.start = time.Now()
+	}
+	s.arrivals.Set(seq, s.now()+1) // rounded up, so that no age is too high
+}
+
+// appendAges appends the peer.Unacked.Ages of the consumer's messages.
+func (c *consumer) appendAges(b []byte, seqs []mq.Seq) []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.timeouts.arrivals.Len() == 0 {
+		return fields.AppendUint(b, 0)
+	}
+	b = fields.AppendUint(b, uint64(len(seqs)))
+	now := c.timeouts.now()
+	for _, seq := range seqs {
+		arrival, _ := c.timeouts.arrivals.Get(seq) // 0 if it arrived before the consumer had a timeout
+		b = fields.AppendUint(b, uint64(now-min(now, cmp.Or(arrival, now))))
+	}
+	return b
+}
 
 // updateTimeouts recomputes the timeouts of the consumers that match, and sends changes to their
 // leaders. It takes at most ChangeWait for each consumer.
@@ -43,6 +83,7 @@ func (c *consumer) refreshTimeout(q *meta.Queue) bool {
 func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	recalled := peer.ReadUnacked(p)
+	stopsDeliveries := p.More() && p.Bool()
 	if p.Err() != nil {
 		t.slog.Warn("dropped a malformed consumer timeout notice", "peer", from)
 		return
@@ -57,7 +98,7 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 		if c == nil || c.queue.ID != u.Queue || c.group() != g { // after a relocation, the resume to the new group listed the messages
 			continue
 		}
-		t.recallLocked(c, u.Seqs)
+		t.recallLocked(c, u.Seqs, stopsDeliveries)
 		if c.hasEndedAndSettled() {
 			c.session.removeConsumer(c)
 		}
@@ -65,7 +106,7 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 }
 
 // recallLocked forgets recalled deliveries, and reports the unacknowledged ones to the sink.
-func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq) {
+func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, stopsDeliveries bool) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	c.sinkMu.Lock()
 	defer c.sinkMu.Unlock()
@@ -74,8 +115,15 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq) {
 		_, found := slices.BinarySearch(seqs, d.Seq)
 		return found
 	})
+	unwritten := c.unread.Messages - c.written.Messages - c.pending.Len() - len(dropped)
+	owedBefore := c.timeouts.owesSettlement && c.timeouts.timedOut.Load()
+	c.timeouts.owesSettlement = owedBefore || c.unacked.Len() > unwritten
+	if stopsDeliveries {
+		c.timeouts.timedOut.Store(true)
+	}
 	recalled := make([]mq.Seq, 0, len(seqs))
 	for _, seq := range seqs {
+		c.timeouts.arrivals.Delete(seq)
 		if c.unacked.Delete(seq) {
 			recalled = append(recalled, seq)
 		}
@@ -84,5 +132,36 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq) {
 	t.creditDroppedLocked(c, dropped)
 	if recaller, ok := c.sink.(mq.Recaller); ok && len(recalled) > 0 {
 		recaller.Recalled(recalled)
+	}
+	if len(recalled) == 0 && !owedBefore { // the client has settled them meanwhile, or they have not reached it
+		t.reportResponseLocked(c)
+	}
+}
+
+// reportResponse resumes the deliveries to c, which may be nil, if it has timed out.
+func (t *tracker) reportResponse(c *consumer) {
+	if c == nil || !c.timeouts.timedOut.Load() {
+		return
+	}
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
+	t.reportResponseLocked(c)
+}
+
+// reportResponseLocked implements reportResponse. If the frame is lost, the next resume has the new state.
+func (t *tracker) reportResponseLocked(c *consumer) {
+	if !c.timeouts.timedOut.Swap(false) {
+		return
+	}
+	f, leader, ok := t.beginConsumerFrame(peer.FrameResponded, c)
+	if ok {
+		t.peers.Send(leader, f)
+	}
+}
+
+// reportRead is called when a consumer's socket has accepted deliveries.
+func (t *tracker) reportRead(c *consumer) {
+	if c.timeouts.timedOut.Load() && !c.hasFlag(&c.timeouts.owesSettlement) {
+		t.reportResponse(c)
 	}
 }

@@ -133,7 +133,7 @@ func (t *tracker) passPending(c *consumer, d *peer.InboundDelivery) {
 	}
 	c.pending.PinFirst()
 	if !c.spec.NoAck {
-		c.unacked.Set(d.Seq, struct{}{})
+		c.addUnackedLocked(d.Seq)
 	}
 	c.mu.Unlock()
 	c.passToSink(d.Delivery)

@@ -135,6 +135,7 @@ func (t *tracker) followQueue(q *meta.Queue, source, destination *outbox.Sender)
 	destination.QueueArrived(q.ID)
 	destination.SendAll() // ahead of the resume, which does not list settled messages
 	if leader, ok := t.peers.Leader(q.Group); ok {
+		t.peers.RepeatWaits(q.Group, leader.Node, func(id mq.QueueID) bool { return id == q.ID })
 		f := fields.AppendUint([]byte{peer.FrameRelocated}, uint64(q.Group))
 		f = fields.AppendUint(fields.AppendUint(f, leader.Term), uint64(q.ID))
 		f, unread, tail := t.appendHeldLocked(f, moved, nil)

@@ -22,6 +22,9 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 			return err
 		}
 	}
+	for _, id := range st.Recalled {
+		s.home.tracker.reportResponse(s.consumer(id))
+	}
 	if st.Verdict == mq.Keep && len(st.Held) > 0 {
 		return s.keep(st)
 	}
@@ -109,6 +112,7 @@ func (s *Session) settleRange(v mq.Verdict, annotations []byte, held []mq.Held, 
 	} else if w.Confirm != nil {
 		w.Confirm.Confirm(w.Tag, mq.Confirmed)
 	}
+	h.tracker.reportResponse(c)
 	c.removeIfIdle()
 	return o
 }
@@ -187,6 +191,7 @@ func (s *Session) requeue(ctx context.Context, how peer.Return, held []mq.Held) 
 		}
 		c := s.home.consumers.get(held[0].Consumer)
 		s.home.tracker.returnMessages(returnBatch{how, c, held[:n]})
+		s.home.tracker.reportResponse(c)
 		c.removeIfIdle()
 		s.throttleSettlements(ctx, &s.requeueCount, held[:n], s.home.peers.Barrier)
 		held = held[n:]

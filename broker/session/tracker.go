@@ -146,6 +146,10 @@ func (t *tracker) resumeLocked(g mq.GroupID, to mq.NodeID) {
 // sendResumeLocked builds and sends a resume. The caller must hold t.resumeMu for writing.
 func (t *tracker) sendResumeLocked(g mq.GroupID, to mq.NodeID, term uint64) {
 	t.resumeCounts[g]++
+	t.peers.RepeatWaits(g, to, func(id mq.QueueID) bool {
+		q := t.meta.View().QueueByID(id)
+		return q != nil && q.Group == g
+	})
 	f := fields.AppendUint([]byte{peer.FrameResume}, uint64(g))
 	f = fields.AppendUint(f, term)
 	consumers := t.consumers.listByGroup(g, nil)
@@ -186,15 +190,14 @@ func (t *tracker) unsentSettlements(g mq.GroupID) (all []peer.Unacked) {
 //
 // The results unread and tail belong at the end of the frame, which an older leader does not read. unread
 // holds the counts of deliveries not yet written to clients. tail holds which consumers have had a delivery,
-// the timeouts of those that hold messages, and each consumer's latest delivery, grant and epoch.
+// the timeouts of those that hold messages, and each consumer's latest delivery, grant, epoch and timeoutState.
 func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []peer.Unacked) (frame, unread, tail []byte) {
 	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
-	var attachments, heldLists, servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants, epochs, heldEpochs []byte
-	attachedCount, holderCount, hasGrants, hasEpochs := 0, 0, false, false
+	var attachments, heldLists, servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants, epochs, heldEpochs, timedOutFlags, ages []byte
+	attachedCount, holderCount := 0, 0
 	for _, c := range consumers {
 		active, seqs := c.prepareResume()
 		a := c.attachment()
-		hasEpochs = hasEpochs || a.Epoch != 0
 		if active {
 			epochs = fields.AppendUint(epochs, a.Epoch)
 			attachments = a.Append(fields.AppendUint(attachments, uint64(a.Queue)))
@@ -202,25 +205,21 @@ func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []pee
 			latestSeqs = fields.AppendUint(latestSeqs, uint64(a.Latest.Seq))
 			latestTerms = fields.AppendUint(fields.AppendUint(latestTerms, a.Latest.Arrived), a.Latest.Term)
 			lapsedFlags = fields.AppendBool(lapsedFlags, a.Latest.Lapsed)
-			grants, hasGrants = a.AppendGrantState(grants), hasGrants || a.Grant.Version > 0
+			grants, timedOutFlags = a.AppendGrantState(grants), fields.AppendBool(timedOutFlags, a.TimedOut)
 			attachedCount++
 		}
 		if len(seqs) > 0 {
 			heldLists = peer.Unacked{Queue: a.Queue, Consumer: c.id, Seqs: seqs}.Append(heldLists)
 			timeouts, heldEpochs = fields.AppendUint(timeouts, a.TimeoutMs), fields.AppendUint(heldEpochs, a.Epoch)
+			ages = c.appendAges(ages, seqs)
 			holderCount++
 		}
 	}
 	for _, u := range unsent {
 		heldLists, timeouts = u.Append(heldLists), fields.AppendUint(timeouts, 0)
+		heldEpochs, ages = fields.AppendUint(heldEpochs, 0), fields.AppendUint(ages, 0)
 		holderCount++
 	}
-	if !hasEpochs {
-		epochs, heldEpochs = nil, nil
-	}
-	if !hasGrants && !hasEpochs {
-		grants = nil
-	}
 	f = append(fields.AppendUint(f, uint64(attachedCount)), attachments...)
-	return append(fields.AppendUint(f, uint64(holderCount)), heldLists...), unread, slices.Concat(servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants, epochs, heldEpochs)
+	return append(fields.AppendUint(f, uint64(holderCount)), heldLists...), unread, slices.Concat(servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants, epochs, heldEpochs, timedOutFlags, ages)
 }

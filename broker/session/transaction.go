@@ -31,6 +31,9 @@ const (
 	addressBytesMax = 1 << 20
 	// annotationsBytesMax keeps the annotations of a transaction's rejects within that frame.
 	annotationsBytesMax = 4 << 20
+	// leaveCheckInterval is how often a waiting commit checks whether its client leaves. An ordinary commit ends
+	// before the first check.
+	leaveCheckInterval = 500 * time.Millisecond
 
 	waitsForDestination = "a committed transaction waits for a queue that is full or unavailable"
 	waitsForPublishes   = "a transaction waits for earlier messages, whose queue is unavailable"
@@ -57,10 +60,13 @@ type atomicCommit struct {
 	// orderedGroups holds the groups that have stored the client's earlier messages. It is nil if there are no such
 	// messages.
 	orderedGroups map[mq.GroupID]bool
+	// consumersChecked holds the queues of length 0 that have passed checkCanFit.
+	consumersChecked map[mq.QueueID]bool
 }
 
 // CommitAtomically commits a transaction entirely or not at all, and returns once its messages are in their
-// queues. That wait has no time limit. After an error of code 406 the transaction has had no effect.
+// queues. That wait has no time limit, but see t.ClientLeaves.
+// After an error of code 406 the transaction has had no effect.
 func (s *Session) CommitAtomically(ctx context.Context, t *mq.AtomicTransaction) error {
 	c := &atomicCommit{session: s, hold: t.Hold, op: queue.CommitOp{ID: queue.TransactionID(rand.Uint64())}, addresses: map[string]bool{}}
 	if t.FollowsPublishes {
@@ -82,7 +88,7 @@ func (s *Session) CommitAtomically(ctx context.Context, t *mq.AtomicTransaction)
 	}
 	c.releaseDeliveries(ctx, t.Settlements)
 	t.Settled()
-	return c.awaitArrival(ctx)
+	return c.awaitArrival(ctx, t.ClientLeaves)
 }
 
 // addSettlements fills in the messages that the transaction removes from its source.
@@ -171,6 +177,10 @@ func (c *atomicCommit) stage(ctx context.Context, p *mq.Publish) (mq.Outcome, er
 		return 0, mq.NotCommitted("a direct reply or a link's message cannot be part of an atomic transaction; publish it on another channel")
 	}
 	if err := c.awaitTargets(ctx, routed.Targets, p.Waits); err != nil {
+		return 0, err
+	}
+	err = c.checkCanFit(ctx, routed.Targets, len(p.Content.Body()))
+	if err != nil {
 		return 0, err
 	}
 	withBCC := p.Content
@@ -316,6 +326,7 @@ func (c *atomicCommit) releaseDeliveries(ctx context.Context, settlements []mq.S
 			n := rangeLength(rest)
 			if consumer := c.session.home.consumers.get(rest[0].Consumer); consumer != nil {
 				consumer.removeUnacked(rest[0].Seq, rest[n-1].Seq)
+				c.session.home.tracker.reportResponse(consumer)
 				consumer.removeIfIdle()
 			}
 			rest = rest[n:]
@@ -325,14 +336,44 @@ func (c *atomicCommit) releaseDeliveries(ctx context.Context, settlements []mq.S
 
 // awaitArrival waits until the destinations have the messages, so that the client's next ones follow them. It
 // also keeps a client from filling the transaction queue while a destination is full.
-func (c *atomicCommit) awaitArrival(ctx context.Context) error {
+func (c *atomicCommit) awaitArrival(ctx context.Context, clientLeaves func() bool) error {
 	if c.op.Staged == 0 {
 		return nil
 	}
 	defer holdAfterNotice(c.hold, waitsForDestination)()
 	request := fields.AppendUint(fields.AppendUint(nil, uint64(c.source.ID.TransactionQueue())), uint64(c.op.ID))
-	_, err := c.session.home.peers.CallLeader(ctx, peer.CallArrival, c.source.Group, request)
+	wait, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if clientLeaves != nil {
+		defer cancelWhen(wait, cancel, clientLeaves)()
+	}
+	_, err := c.session.home.peers.CallLeader(wait, peer.CallArrival, c.source.Group, request)
+	if wait.Err() != nil && ctx.Err() == nil {
+		return nil // the transaction is committed, and its messages arrive without the client
+	}
 	return err
+}
+
+// cancelWhen cancels ctx once condition holds, or at stop. After stop, condition is not running.
+func cancelWhen(ctx context.Context, cancel context.CancelFunc, condition func() bool) (stop func()) {
+	done := make(chan struct{})
+	first := time.AfterFunc(leaveCheckInterval, func() {
+		defer close(done)
+		for !condition() {
+			select {
+			case <-time.After(leaveCheckInterval):
+			case <-ctx.Done():
+				return
+			}
+		}
+		cancel()
+	})
+	return func() {
+		cancel()
+		if !first.Stop() {
+			<-done
+		}
+	}
 }
 
 // holdAfterNotice begins a hold after holdNoticeAfter. The result ends or cancels it.

@@ -21,6 +21,7 @@ type batchReceiver struct {
 	senders           map[mq.NodeID]mq.IncarnationID
 	results           map[mq.NodeID][]byte         // results of each node's batches, collected during one Apply
 	nBlockedQueues    int                          // see block
+	retryPending      bool                         // see deferBriefly
 	deferredBatches   map[mq.NodeID][]blockedBatch // deferred batches of each node, in arrival order
 	batchesBeforeOpen []batch                      // batches deferred until the leader starts dispatching, in arrival order
 }
@@ -87,7 +88,7 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 	// Validate the batch first, so that a faulty peer cannot add an entry to the log that no replica can
 	// apply.
 	o, ops := x.Origin, x.Ops
-	refusingQueues := map[*leaderQueue]bool{}
+	var limited limitedQueues
 	var checkedQueues []mq.QueueID // those of the previous message, which the next one probably repeats
 	err := queue.CheckOps(ops, func(op queue.Op) {
 		if op.Kind == queue.Settle {
@@ -105,11 +106,7 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 			return
 		}
 		x.hasLimitedQueue = true
-		for _, id := range op.Queues {
-			if q := in.l.lengths.refusingQueue(id, op.Flags); q != nil { // looking the queue up also starts the wait for the reports on a moved queue
-				refusingQueues[q] = true
-			}
-		}
+		limited.add(in.l, op.Queues)
 	})
 	if err != nil {
 		in.slog.Error("rejected a batch that cannot be applied", "peer", from, "seq", o.Seq, "err", err)
@@ -122,7 +119,7 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 	}
 	in.origins[o.Node] = from
 	in.l.ensureRecording() // so that the batch is counted
-	if in.deferIfBlocked(from, o, x.Ops) || in.deferForLimits(from, &x, refusingQueues) {
+	if in.deferIfBlocked(from, o, x.Ops) || in.deferForLimits(from, &x, &limited) {
 		return
 	}
 	if !in.deferUntilOpen(x) {
@@ -268,7 +265,7 @@ func (in *batchReceiver) admitDeferred() {
 	in.deferredBatches = map[mq.NodeID][]blockedBatch{}
 	for node, batches := range waiting {
 		for _, b := range batches {
-			if !in.anyBlocked() || !in.deferBatch(node, b.origin, b.ops) {
+			if !in.deferIfBlocked(node, b.origin, b.ops) {
 				in.admit(node, batch{Part: proposer.Part{Origin: b.origin, Ops: b.ops, Idle: true}}) // Idle is safe: even an urgent batch has already waited longer than an idle one would
 			}
 		}
@@ -374,32 +371,6 @@ func (in *batchReceiver) propose(x batch) {
 		x.Last = x.After != nil
 	}
 	in.l.proposer.Add(x.Part)
-}
-
-// deferForLimits defers a batch until the policies under which its queues may refuse messages are confirmed
-// as current, and reports whether it deferred the batch. A refusal cannot be undone: it dead-letters the
-// message, or makes the message's source drop it. If the confirmation times out, the batch proceeds, and no
-// policy refuses its messages.
-func (in *batchReceiver) deferForLimits(from mq.NodeID, x *batch, refusing map[*leaderQueue]bool) bool {
-	for q := range refusing {
-		if limitsOf(q.rules) == q.declaredLimits() {
-			continue
-		}
-		last := in.l.policies.confirmedBatches[from]
-		switch _, held := in.host.Held(); {
-		case held, last.Incarnation == x.Origin.Incarnation && last.Seq >= x.Origin.Seq:
-			if rec := in.residentQueue(in.host.View(), q.id); rec != nil && rec != q.rec { // the View is updated before QueuesChanged is called
-				in.l.policies.applyRecord(q, rec)
-			}
-		case in.l.policies.timedOut:
-			x.policiesUnconfirmed = true
-		default:
-			in.deferredBatches[from] = append(in.deferredBatches[from], blockedBatch{x.Origin, x.Ops})
-			in.l.policies.requestConfirmation(q)
-			return true
-		}
-	}
-	return false
 }
 
 func (in *batchReceiver) lastDeferredByNode() map[mq.NodeID]queue.Origin {

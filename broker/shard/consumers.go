@@ -200,11 +200,11 @@ func (cs *consumers) reconcile(q *leaderQueue, incarnation mq.IncarnationID, rep
 				continue
 			}
 			k := dispatch.Key{Incarnation: incarnation, Consumer: consumer}
-			cs.l.timeouts.noteTimeout(q, h.Timeout) // before Claim, so that the timeout of the claimed messages starts now
+			cs.l.timeouts.noteTimeout(q, h.Timeout) // before Claim, which records the checkout times
 			q.dispatcher.Claim(k, h.Seqs, st)
 			q.dispatcher.SetEpoch(k, h.Epoch)
 			if h.Timeout > 0 {
-				q.dispatcher.SetTimeout(k, h.Timeout)
+				cs.l.timeouts.inherit(q, k, &h)
 			}
 		}
 	}

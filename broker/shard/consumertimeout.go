@@ -6,6 +6,7 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
+	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -14,12 +15,17 @@ import (
 // consumer's node, which then ignores a late settlement. Holders are not replicated, so nothing is
 // proposed unless the retry is delayed (returns.go). A settlement that the node sent before the notification
 // is committed as usual.
+//
+// The consumer then gets nothing until its node reports that it responds again. The node repeats that state, and
+// the ages of its deliveries, to each new leader.
 
 const (
 	// A queue is scanned when a delivery may have timed out. The minimum scan interval is its shortest
 	// timeout divided by timeoutScanDivisor, capped at timeoutScanMax.
 	timeoutScanDivisor = 10
 	timeoutScanMax     = time.Second
+	// clockStart is the time at which a term begins. It leaves three years for the ages of earlier deliveries.
+	clockStart = 1 << 30
 )
 
 type timeouts struct{ featureBase }
@@ -33,7 +39,7 @@ func (ts *timeouts) stop() { ts.l.eachQueue(ts.forget) }
 
 // clock returns the current time in the unit of dispatch.Queue.SetTime.
 func (ts *timeouts) clock() uint32 {
-	return uint32(min(1+time.Since(ts.l.termStart)/peer.TimeoutUnit, math.MaxUint32))
+	return uint32(min(clockStart+time.Since(ts.l.termStart)/peer.TimeoutUnit, math.MaxUint32))
 }
 
 // noteTimeout records a consumer's timeout, unless it is 0. The caller must mark the queue for dispatch.
@@ -54,6 +60,40 @@ func (ts *timeouts) setTimeout(q *leaderQueue, k dispatch.Key, timeout uint32) {
 		r.Timeout = timeout
 	}
 	ts.noteTimeout(q, timeout)
+}
+
+// inherit continues the timeouts of the messages that a node has reported as held by k.
+func (ts *timeouts) inherit(q *leaderQueue, k dispatch.Key, held *peer.Unacked) {
+	q.dispatcher.SetTimeout(k, held.Timeout)
+	for i := range min(len(held.Seqs), len(held.Ages)) {
+		q.dispatcher.Backdate(k, held.Seqs[i], held.Ages[i])
+	}
+	ts.forget(q)
+	ts.arm(q, 1)
+}
+
+// Responded handles a peer.FrameResponded.
+func (s *Replica) Responded(p *fields.Reader) {
+	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
+	id, k := mq.QueueID(p.Uint()), dispatch.Key{Incarnation: incarnation, Consumer: mq.ConsumerID(p.Uint())}
+	if p.Err() == nil {
+		s.withTerm(term, func(l *leader) { l.timeouts.resumeDeliveries(id, k) })
+	}
+}
+
+func (ts *timeouts) resumeDeliveries(id mq.QueueID, k dispatch.Key) {
+	ts.l.arrivals.updateDeferred(k, func(a *peer.Attachment) { a.TimedOut = false })
+	q := ts.l.queues[id]
+	if q == nil {
+		return
+	}
+	refused := q.findRefused(k)
+	if refused != nil {
+		refused.TimedOut = false
+	}
+	q.dispatcher.SetTimedOut(k, false)
+	ts.l.markDirty(q)
+	ts.l.dispatch()
 }
 
 // armIfUnacked sets the timer of a queue that has consumers with a timeout. It runs after their deliveries.
@@ -78,6 +118,11 @@ func (ts *timeouts) arm(q *leaderQueue, units uint32) {
 
 // requeueTimedOut requeues timed-out deliveries, and notifies their nodes before any redelivery.
 func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
+	if q.rules.Retry.Returned && ts.l.relocations.isAway(q.id) { // the log would refuse the delay of a retry; the next group continues the timeouts
+		ts.forget(q)
+		ts.arm(q, 1)
+		return
+	}
 	now := ts.clock()
 	q.dispatcher.SetTime(now)
 	var timedOut map[dispatch.Key][]mq.Seq
@@ -87,12 +132,14 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 		}
 		timedOut[k] = append(timedOut[k], seq)
 	})
+	stopsDeliveries := ts.host.View().Level() >= meta.LevelTimedOut
 	for k, seqs := range timedOut {
 		ts.stats.Returned += uint64(len(seqs))
 		ts.stats.Recalled += uint64(len(seqs))
 		ts.slog.Warn("consumer timed out; its unacknowledged messages were requeued", "vhost", q.rec.VHost, "queue", q.rec.Name,
 			"peer", ts.l.resumes.nodeOf[k.Incarnation], "deliveries", len(seqs))
-		ts.sendRecall(q, k, seqs)
+		q.dispatcher.SetTimedOut(k, stopsDeliveries)
+		ts.sendRecall(q, k, seqs, stopsDeliveries)
 		if q.rules.Retry.Returned { // otherwise the messages are ready at once, and nothing is proposed
 			ts.l.returns.proposeCounts(q, false, nil, func(each func(mq.Seq)) {
 				for _, seq := range seqs {
@@ -116,9 +163,10 @@ func (ts *timeouts) forget(q *leaderQueue) {
 	}
 }
 
-func (ts *timeouts) sendRecall(q *leaderQueue, k dispatch.Key, seqs []mq.Seq) {
+func (ts *timeouts) sendRecall(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, stopsDeliveries bool) {
 	f := fields.AppendUint([]byte{peer.FrameRecall}, uint64(ts.group))
 	f = fields.AppendUint(f, ts.l.term)
 	f = fields.AppendUint(f, 1)
-	ts.lane.Send(ts.l.resumes.nodeOf[k.Incarnation], peer.Unacked{Queue: q.id, Consumer: k.Consumer, Seqs: seqs}.Append(f))
+	f = peer.Unacked{Queue: q.id, Consumer: k.Consumer, Seqs: seqs}.Append(f)
+	ts.lane.Send(ts.l.resumes.nodeOf[k.Incarnation], fields.AppendBool(f, stopsDeliveries))
 }

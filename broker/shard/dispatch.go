@@ -79,6 +79,7 @@ func (l *leader) dispatch() {
 		l.deliveries.dispatchQueue(q)
 		l.grants.answer(q)
 		l.demands.notify(q)
+		l.lines.offerPlaces(q.id)
 		if len(q.waiters) > 0 {
 			withWaiters = append(withWaiters, q)
 		}
@@ -154,6 +155,7 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 	dv.l.exits.commit(q)
 	q.refill()
 	dv.l.heldLimits.update(q, st)
+	holdersKnown := dv.l.keyHolders.areKnown(q)
 	switch {
 	case dv.l.policies.awaitsRules(q):
 	case q.bucket != nil && q.bucket.getWasLast:
@@ -163,7 +165,7 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 		dv.respondToGets(q, st)
 		dv.deliverReady(q, st, now)
 	}
-	if !q.awaitsReturn(st) {
+	if holdersKnown && !q.awaitsReturn(st) {
 		dv.l.expiries.removeHeads(q, st, now)
 		q.length.arrivals = 0
 	}
@@ -309,7 +311,7 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 				seq, redelivered, ok = q.dispatcher.Take(st, st.HighWater(), g.consumer, g.noAck)
 			}
 		}
-		if !ok && !q.isPaused() && dv.l.queueCounts(q.id).Ready > uint64(q.dispatcher.Expired()) && !dv.l.keyOrders.getFindsNothing(q, st) {
+		if !ok && !q.isPaused() && dv.l.queueCounts(q.id).Ready > uint64(q.dispatcher.Expired()) && !dv.l.keyHolders.getFindsNothing(q, st) {
 			return // waits for a token, for a key, or for the high-water mark to be committed
 		}
 		dv.l.requests.set(q.id, getRequest, gets[1:])

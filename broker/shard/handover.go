@@ -48,6 +48,12 @@ func (hs *handovers) Lease() bool { return hs.log.Lease() }
 func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 	why := mq.Moved
 	switch {
+	case outcome == handover.Dropped:
+		why = mq.Purged
+		if x.Source.IsTransactionQueue() { // the state reports no removals from such a queue
+			hs.stats.Removed[why]++
+			hs.l.exits.logRemoval(&meta.Queue{VHost: x.VHost, Name: x.Queue}, why, 1)
+		}
 	case x.Why == address.Copied:
 		hs.l.moves.finishCopy(x, outcome)
 		return

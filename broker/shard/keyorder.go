@@ -125,7 +125,7 @@ func (ko *keyOrders) lookAhead(q *leaderQueue, st *queue.Queue) {
 			ko.retryLater(q)
 			return
 		}
-		if !ko.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq)) {
+		if !ko.bodies.ResidentOrExamine(uint64(q.id), uint64(seq)) {
 			q.keys.awaitsDisk = true
 			return
 		}
@@ -234,7 +234,7 @@ func (ko *keyOrders) holdsBack(id mq.QueueID) bool {
 // getFindsNothing reports whether a basic.get that found no message is answered now, although the queue has
 // ready messages. It waits for the settlements and exits in progress, because its client may have caused them.
 func (ko *keyOrders) getFindsNothing(q *leaderQueue, st *queue.Queue) bool {
-	return ko.isBlocked(q, st) && q.dispatcher.SettlingCount() == 0 &&
+	return ko.isBlocked(q, st) && q.dispatcher.SettlingCount() == 0 && !ko.l.sender.HasUncommittedBegin(q.id) &&
 		(q.dispatcher.Withdrawn() <= ko.l.exits.countHandedOver(q) || ko.l.policies.timedOut)
 }
 

@@ -46,6 +46,8 @@ type leader struct {
 	pauses         *pauses
 	rates          *rates
 	keyOrders      *keyOrders
+	keyHolders     *keyHolders
+	lines          *lines
 	heldLimits     *heldLimits
 	timeouts       *timeouts
 	returns        *returns
@@ -109,6 +111,8 @@ func newLeader(c *core, term uint64) *leader {
 	l.pauses = addFeature(l, &pauses{})
 	l.rates = addFeature(l, &rates{})
 	l.keyOrders = addFeature(l, &keyOrders{queues: map[mq.QueueID]*leaderQueue{}})
+	l.keyHolders = addFeature(l, &keyHolders{})
+	l.lines = addFeature(l, &lines{byQueue: map[mq.QueueID][]*lineEntry{}})
 	l.heldLimits = addFeature(l, &heldLimits{})
 	l.timeouts = addFeature(l, &timeouts{})
 	l.returns = addFeature(l, &returns{})
@@ -302,6 +306,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 		// yet.
 		q.dispatcher.InheritHighWater(min(st.HighWater(), st.Last()))
 		q.highWater.proposedSeq = st.HighWater()
+		l.keyHolders.inherit(q, st)
 	}
 	l.queues[rec.ID] = q
 	if st != nil && st.HasHandovers() {
@@ -332,6 +337,7 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 	for i := range fx.Enqueued {
 		l.applyEnqueued(&fx.Enqueued[i])
 	}
+	l.handovers.applyRestored(fx.RestoredLetters)
 	for i := range fx.Committed { // before the rejections and removals, which would release the keys
 		l.keyOrders.applyCommitted(&fx.Committed[i])
 	}

@@ -21,6 +21,8 @@ type queueLength struct {
 	admitted admittedCounts // messages admitted and not applied yet; kept only if the queue refuses publishes
 	capacity capacity       // scratch space for decideRefusals
 	arrivals int            // messages enqueued since the last dispatch; see dropHead
+	// inOrderSenders holds, by source, the node whose latest handover was admitted; see lines.admit.
+	inOrderSenders map[uint64]mq.NodeID
 }
 
 // BodySense returns the index options that record what leaders need to know about messages on disk: the body
@@ -33,7 +35,7 @@ func BodySense() segment.IndexOptions {
 func bodySize32(content []byte) uint32 { return uint32(len(mq.Content(content).Body())) }
 
 // trackSizes starts or stops tracking body sizes, according to the queue's limit in bytes. Reading sizes
-// from disk takes time. Meanwhile that limit drops no head, and unknown sizes count as 0.
+// from disk takes time. Meanwhile that limit drops no head, and messages that it may refuse wait.
 func (ll *lengthLimits) trackSizes(q *leaderQueue) {
 	if q.rules.MaxBytes < 0 {
 		q.length.sizes, q.dispatcher.OnHold = nil, nil
@@ -55,6 +57,8 @@ func (ll *lengthLimits) trackSizes(q *leaderQueue) {
 		}
 	}, &w.complete)
 }
+
+func (q *leaderQueue) awaitsSizes() bool { return q.length.sizes != nil && !q.length.sizes.complete }
 
 // applySizes updates the tracked sizes when an entry's bodies are stored.
 func (ll *lengthLimits) applySizes(fx *queue.Effects) {
@@ -88,6 +92,9 @@ func (ll *lengthLimits) excessOf(q *leaderQueue, st *queue.Queue) (e excess) {
 	if !q.rules.DropsHead() {
 		return e
 	}
+	if q.length.arrivals == 0 && q.dispatcher.AwaitsSuccessor() { // the successor first takes the returned messages
+		return e
+	}
 	if q.rules.MaxLength >= 0 {
 		e.messages = int64(st.Count()) - int64(q.dispatcher.Unacked()) - q.rules.MaxLength
 	}
@@ -117,6 +124,8 @@ type capacity struct {
 	messages, bytes int64          // remaining until the queue is full; bytes is ignored without a byte limit
 	credit          int64          // messages that go straight to consumers
 	usedByBatch     admittedCounts // capacity used by this batch
+	line            []*lineEntry   // the handovers that wait for places
+	buries          bool           // a refused message is dead-lettered
 }
 
 // limits are the rules by which a queue refuses publishes. A negative number means no limit.
@@ -183,17 +192,17 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 				*r = ll.capacityOf(q, b.policiesUnconfirmed)
 				affectedQueues = append(affectedQueues, q)
 			}
-			if r.tryReserve(op.BodyBytes()) {
-				continue
-			}
 			// A handover is resent after an unknown outcome, so the queue may already have this message.
 			// Refusing it would make its source resend it forever, or keep it.
 			if st := ll.state.Queue(id); st != nil && st.AlreadyAccepted(&op) {
 				continue
 			}
+			if ll.admit(q, o, &op, position) {
+				continue
+			}
 			// A link keeps a refused message itself and retries it, so a dead letter would be a second copy.
 			result := queue.Full
-			if r.limits.deadLetter && !op.HasClaim() && ll.excessBlocked(q) == 0 {
+			if r.buries && !op.HasClaim() {
 				result = queue.Buried
 			}
 			ll.stats.Refused++
@@ -208,6 +217,15 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 		ll.admissions[o] = a
 	}
 	return refusals
+}
+
+// admit reserves a place for a message of a batch in the queue at a position of op, and reports whether it did.
+func (ll *lengthLimits) admit(q *leaderQueue, o queue.Origin, op *queue.Op, position int) bool {
+	r := &q.length.capacity
+	if op.Flags&queue.WaitsInLine == 0 || op.Identity() == nil || r.buries {
+		return r.tryReserve(op.BodyBytes())
+	}
+	return ll.l.lines.admit(q, r, ll.l.batches.origins[o.Node], op, position)
 }
 
 // refusingQueue returns the queue if it may refuse a message with these flags, or nil.
@@ -233,6 +251,10 @@ func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
 	if unconfirmed {
 		r.limits = q.declaredLimits()
 	}
+	r.buries = r.limits.deadLetter && ll.excessBlocked(q) == 0
+	if !r.buries {
+		r.line = ll.l.lines.byQueue[q.id]
+	}
 	ready := q.length.admitted.messages - int64(q.dispatcher.Unacked())
 	if st := ll.state.Queue(q.id); st != nil {
 		ready += int64(st.Count())
@@ -253,21 +275,31 @@ func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
 	return r
 }
 
+// tryReserve reserves a place that the line does not need, and reports whether there was one.
 func (r *capacity) tryReserve(bodyBytes int64) bool {
-	switch {
-	case r.credit > 0:
-		r.credit--
-		r.usedByBatch.messages++
-		return true
-	case r.limits.messages >= 0 && r.messages < 1, r.limits.bytes >= 0 && r.bytes < bodyBytes:
-		return false
-	default:
-		r.messages--
-		r.bytes -= bodyBytes
+	spare := *r
+	for _, e := range r.line {
+		if spare.reserveUpTo(e.Messages, e.FirstBytes) < e.Messages {
+			return false
+		}
 	}
-	r.usedByBatch.messages++
-	r.usedByBatch.bytes += bodyBytes
-	return true
+	return spare.reserveUpTo(1, bodyBytes) == 1 && r.reserveUpTo(1, bodyBytes) == 1
+}
+
+// reserveUpTo reserves places for up to n messages of one size, and returns their number.
+func (r *capacity) reserveUpTo(n, bodyBytes int64) int64 {
+	delivered := min(n, r.credit)
+	stored := n - delivered
+	if r.limits.messages >= 0 {
+		stored = min(stored, max(0, r.messages))
+	}
+	if r.limits.bytes >= 0 && r.bytes < stored*bodyBytes {
+		stored = max(0, r.bytes) / max(1, bodyBytes)
+	}
+	r.credit, r.messages, r.bytes = r.credit-delivered, r.messages-stored, r.bytes-stored*bodyBytes
+	r.usedByBatch.messages += delivered + stored
+	r.usedByBatch.bytes += stored * bodyBytes
+	return delivered + stored
 }
 
 // excessBlocked returns how many waiting dead letters count against the limit of a queue that refuses

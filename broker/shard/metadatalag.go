@@ -40,13 +40,22 @@ type metadataLag struct {
 // announced to that node.
 type aheadNode struct{ index uint64 } // index of a View that has all queues the node referred to
 
+// missingIndex returns 0, unless v is too old to show a queue in this group. It then returns a later index that
+// the View must reach.
+func (c *core) missingIndex(v *meta.View, id mq.QueueID) uint64 {
+	switch {
+	case c.arrivedAfterView(v, id):
+		return v.Index() + 1
+	case meta.DeclaredAt(id) > v.Index():
+		return meta.DeclaredAt(id)
+	}
+	return 0
+}
+
 // noteAhead marks a node as ahead if it has referred to a queue that v is too old to contain.
 func (ml *metadataLag) noteAhead(v *meta.View, from mq.NodeID, id mq.QueueID) {
-	index := meta.DeclaredAt(id)
-	if ml.arrivedAfterView(v, id) {
-		index = v.Index() + 1
-	}
-	if index <= v.Index() {
+	index := ml.missingIndex(v, id)
+	if index == 0 {
 		return
 	}
 	if ml.aheadNodes[from] == nil {

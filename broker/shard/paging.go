@@ -87,6 +87,9 @@ func (s *Replica) Close() {
 // isHeadInMemory reports whether the next message is in memory, or there is none.
 func (c *core) isHeadInMemory(q *leaderQueue, st *queue.Queue) bool {
 	seq, ok := q.dispatcher.Upcoming(st)
+	if ok && q.keys != nil {
+		return c.bodies.ResidentOrFetch(uint64(q.id), uint64(seq))
+	}
 	return !ok || c.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq))
 }
 

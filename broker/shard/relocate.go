@@ -23,6 +23,8 @@ import (
 const (
 	// leavePoll is how often a leaving queue is checked while it has dead letters in transit.
 	leavePoll = 5 * time.Millisecond
+	// pauseWait is how long Pause waits for handovers whose destination does not take them.
+	pauseWait = 2 * time.Second
 	// copyBytes is the approximate number of bytes that one Copy call reads.
 	copyBytes = 1 << 20
 	// movableBytesMax is the size of the largest message that can move, because it must fit in one frame.
@@ -32,7 +34,7 @@ const (
 var (
 	// ErrNotLeader is returned if another node leads the group, or may lead it.
 	ErrNotLeader        = errors.New("another node is the leader of the queue's group")
-	errHandoversPending = errors.New("the queue has dead-lettered or moved messages that have not reached their target queues")
+	errHandoversPending = errors.New("the queue has dead-lettered or moved messages that have not reached their target queues; see warren ctl list_waiting_messages")
 	errMoveSuperseded   = errors.New("the queue was deleted, or a later move has begun")
 	errMessageTooLarge  = errors.New("the queue has a message that is too large to move to another group")
 )
@@ -142,20 +144,33 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 	return messages, seq, nil
 }
 
-// Pause stops the deliveries of a queue until Unpause.
+// Pause stops the deliveries of a queue until Unpause. It first waits for the queue's blocked handovers, while its
+// clients are still served.
 func (s *Replica) Pause(id mq.QueueID) error {
-	err := ErrNotLeader
-	s.withLeader(func(l *leader) { err = l.relocations.pause(id) })
-	return err
+	for deadline := time.Now().Add(pauseWait); ; <-time.After(leavePoll) {
+		err := ErrNotLeader
+		s.withLeader(func(l *leader) { err = l.relocations.pause(id) })
+		if !errors.Is(err, errHandoversPending) || time.Now().After(deadline) {
+			return err
+		}
+	}
 }
 
 func (rl *relocations) pause(id mq.QueueID) error {
 	if !rl.l.opened || rl.departures[id] != nil {
 		return ErrNotLeader
 	}
+	if rl.isHeldByHandovers(id) {
+		return errHandoversPending
+	}
 	rl.departures[id] = &departure{done: make(chan []byte, 1)}
 	rl.l.requests.retryGets(id, nil)
 	return nil
+}
+
+// isHeldByHandovers reports whether a queue has messages that wait for their destination, and keep it from leaving.
+func (rl *relocations) isHeldByHandovers(id mq.QueueID) bool {
+	return rl.l.sender.Blocked(id) > 0 || rl.l.sender.Blocked(id.TransactionQueue()) > 0 && rl.l.keyOrders.hasPendingCommits(id)
 }
 
 // Unpause reverses Pause. A queue that is away stays so until the metadata show the outcome of its move.

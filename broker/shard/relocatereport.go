@@ -193,7 +193,7 @@ func (ar *arrivals) applyReturnToDeferred(incarnation mq.IncarnationID, u *peer.
 		}
 		for i := range x.held {
 			if h := &x.held[i]; h.Consumer == u.Consumer {
-				h.Seqs = slices.DeleteFunc(h.Seqs, func(seq mq.Seq) bool { return slices.Contains(u.Seqs, seq) })
+				h.Remove(u.Seqs)
 			}
 		}
 	}
@@ -211,6 +211,7 @@ func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 	readLatest(p, x.consumers)
 	readGrants(p, x.consumers)
 	peer.ReadEpochs(p, x.consumers, x.held)
+	peer.ReadTimeoutStates(p, x.consumers, x.held)
 	if p.Err() != nil {
 		s.slog.Warn("dropped a malformed consumer state report for a moved queue", "peer", from)
 		return

@@ -44,6 +44,8 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		peer.ServeVerify(a, l.log)
 	case kind == peer.CallBarrier && (!l.opened || l.arrivedAfterView(view, id)):
 		a.TryAgain() // the queue's consumers are not known yet
+	case kind == peer.CallBarrier && p.More() && p.Bool() && rec != nil && !l.state.IsClosed(id) && !l.isServable(view, id):
+		a.TryAgain() // a client waits for the deliveries that the queue makes after its move
 	case kind == peer.CallBarrier:
 		a.OK(nil)
 	case kind == peer.CallWithdraw:
@@ -52,6 +54,10 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		a.OK(nil)
 	case kind == peer.CallArrival:
 		l.transactions.serveArrival(a, id, p)
+	case kind == peer.CallListWaiting:
+		l.serveListWaiting(a, p)
+	case kind == peer.CallDropWaiting:
+		l.serveDropWaiting(a, p)
 	case kind == peer.CallStep:
 		l.relocations.serveStep(a, id, p)
 	case rec == nil && meta.DeclaredAt(id) > view.Index():
@@ -89,6 +95,8 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		l.moves.serveMove(a, rec, p)
 	case kind == peer.CallRequireView:
 		l.pauses.serve(a, rec, p)
+	case kind == peer.CallCapacity:
+		l.lengths.serveCapacity(a, rec, p)
 	case kind == peer.CallDemand:
 		l.demands.serve(a, rec, p)
 	case kind == peer.CallRemove:
@@ -194,6 +202,7 @@ const (
 	viewRequest                       // the commit of the required metadata index; key is its token
 	attachRequest                     // the commit of the consumer's epoch, which is its key
 	arrivalRequest                    // the end of a compacted queue's handover; key is its sequence number
+	dropRequest                       // the commit of a drop of waiting messages; its queue is 0, and key is its token
 )
 
 // request is a request that has no response yet.

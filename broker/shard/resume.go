@@ -92,6 +92,7 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 	readLatest(p, consumers)
 	readGrants(p, consumers)
 	peer.ReadEpochs(p, consumers, held)
+	peer.ReadTimeoutStates(p, consumers, held)
 	if p.Err() != nil {
 		s.slog.Warn("dropped a malformed consumer state report", "peer", from)
 		return

@@ -2,6 +2,9 @@ package shard
 
 import (
 	"fmt"
+	"maps"
+	"slices"
+	"time"
 
 	"warren/broker/peer"
 	"warren/broker/shard/proposer"
@@ -11,6 +14,10 @@ import (
 	"warren/mq"
 )
 
+// arrivalSweepInterval is how long a CallArrival waits at least, and half of how long at most, before its node must
+// repeat it. A node does not repeat the request of a client that has left.
+const arrivalSweepInterval = 10 * time.Second
+
 // transactions completes atomic transactions; see fsm/queue/transaction.go. The leader takes no part in their
 // decision. Their deliveries stay checked out until it is applied, so a transaction that fails changes nothing.
 //
@@ -19,6 +26,7 @@ import (
 type transactions struct {
 	featureBase
 	arrivalRequests map[queue.Completed][]peer.Request // by the event that they wait for
+	sweepScheduled  bool
 }
 
 func (ts *transactions) stop() {
@@ -48,11 +56,31 @@ func (ts *transactions) serveArrival(a peer.Request, id mq.QueueID, p *fields.Re
 		a.Fail(peer.ErrFrame)
 	case ts.state.HasTransaction(id, event.ID):
 		ts.arrivalRequests[event] = append(ts.arrivalRequests[event], a)
+		ts.scheduleSweep()
 	case !ts.log.Lease():
 		a.TryAgain() // another leader may have committed the transaction
 	default:
 		a.OK(nil)
 	}
+}
+
+// scheduleSweep ends the requests that wait now, unless they have a response within arrivalSweepInterval.
+func (ts *transactions) scheduleSweep() {
+	if ts.sweepScheduled || len(ts.arrivalRequests) == 0 {
+		return
+	}
+	ts.sweepScheduled = true
+	events := slices.Collect(maps.Keys(ts.arrivalRequests))
+	ts.l.after(arrivalSweepInterval, func() {
+		for _, event := range events {
+			for _, a := range ts.arrivalRequests[event] {
+				a.TryAgain()
+			}
+			delete(ts.arrivalRequests, event)
+		}
+		ts.sweepScheduled = false
+		ts.scheduleSweep()
+	})
 }
 
 // applyCompleted responds to the requests that waited for a transaction.

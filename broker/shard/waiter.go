@@ -20,9 +20,11 @@ type waiter struct {
 	awaitReturnsUpTo     uint64 // the commit of all return proposals up to this number
 	awaitDispatch        bool   // the pending dispatch of the queue
 	awaitHighWater       mq.Seq // the commit of this delivered high-water mark
+	awaitBody            mq.Seq // the read of this message from disk, while a consumer waits for it
 	awaitExits           bool   // the decisions to drop or dead-letter the messages withdrawn so far
 	ignoreConfirmTimeout bool   // keep waiting for those decisions even if the metadata confirmation times out
 	awaitHandoverCommit  bool   // the commit of the handovers that those decisions begin
+	awaitKeyHolders      bool   // the reports of all nodes whose clients may hold keys
 
 	barrierPending bool
 	reachedExits   bool // it has reached the awaitExits stage
@@ -39,6 +41,8 @@ func (ws *waiters) postpone(q *leaderQueue, a peer.Request, kind byte, body []by
 	switch kind {
 	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallRemove:
 		w.awaitReturnsUpTo, w.awaitExits = q.pendingReturns.lastProposal, true
+		w.awaitKeyHolders = kind == peer.CallPurge || kind == peer.CallMove
+		w.awaitDispatch = kind == peer.CallPurge && ws.l.isUpToDate() // consumers first get what they have credit for
 		if kind == peer.CallStat {
 			// Once a queue is deleted, a later leader cannot determine where its dead letters go, so their
 			// handovers must be committed first. An older build omits the flag that tells whether a deletion
@@ -102,12 +106,13 @@ func (ws *waiters) mustWait(q *leaderQueue, w *waiter) bool {
 		w.awaitDispatch = false
 		if st := ws.state.Queue(q.id); st != nil && !ws.l.relocations.isInTransit(q.id) {
 			w.awaitHighWater = min(q.highWater.proposedSeq, st.Last())
+			w.awaitBody, _ = q.dispatcher.Upcoming(st)
 		}
 	}
 	if st := ws.state.Queue(q.id); w.barrierPending || q.pendingReturns.isPendingUpTo(w.awaitReturnsUpTo) || st != nil && st.HighWater() < w.awaitHighWater {
 		return true
 	}
-	if ws.l.isPurging(q) {
+	if ws.isBeingRead(q, w.awaitBody) || ws.l.isPurging(q) || w.awaitKeyHolders && q.dispatcher.WithholdsInherited() {
 		return true
 	}
 	if !w.reachedExits {
@@ -121,6 +126,16 @@ func (ws *waiters) mustWait(q *leaderQueue, w *waiter) bool {
 		ws.awaitBarrier(q, w)
 	}
 	return w.barrierPending
+}
+
+// isBeingRead reports whether a message, if seq is not 0, is delivered as soon as it has been read from disk.
+func (ws *waiters) isBeingRead(q *leaderQueue, seq mq.Seq) bool {
+	st := ws.state.Queue(q.id)
+	if seq == 0 || st == nil || !q.dispatcher.CanDeliver() || q.allowance() == 0 || ws.l.relocations.isInTransit(q.id) {
+		return false
+	}
+	next, _ := q.dispatcher.Upcoming(st)
+	return next == seq && !ws.isHeadInMemory(q, st)
 }
 
 // awaitBarrier makes a waiter wait until all earlier proposals are applied.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 
 	"warren/broker/outbox"
 	"warren/broker/route"
+	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -37,8 +39,11 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, sourceID uint64, me
 	if q.IsStream() {
 		return 0, errNotQueue
 	}
+	if err := checkDeadLetters(c.meta.View(), q, messages); err != nil {
+		return 0, err
+	}
 	restored, err = c.enqueueAll(ctx, q, len(messages), func(i int) outbox.Message {
-		m := restoredMessage(sourceID, &messages[i])
+		m := restoredMessage(q, sourceID, &messages[i])
 		if c.meta.View().Level() < meta.LevelBCC { // an older leader would deliver the BCC keys to consumers
 			m.Content = format.HideBlindKeys(m.Content)
 		}
@@ -49,6 +54,17 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, sourceID uint64, me
 		return restored, err
 	}
 	return restored, c.checkRestored(ctx, q, restored < len(messages))
+}
+
+// checkDeadLetters returns an error if there are waiting dead letters that cannot be restored into q.
+func checkDeadLetters(v *meta.View, q *meta.Queue, messages []mq.Stored) error {
+	if !slices.ContainsFunc(messages, func(m mq.Stored) bool { return m.DeadLetter != nil }) {
+		return nil
+	}
+	if q.Role != meta.ClientQueue {
+		return mq.Errorf(mq.PreconditionFailed, "dead letters cannot be restored into an exchange: use another backup")
+	}
+	return meta.CheckFeature(v, "restoring waiting dead letters", meta.LevelSavedDeadLetters)
 }
 
 // enqueueAll sends n messages to a queue, waits for their outcomes, and returns how many were confirmed.
@@ -109,13 +125,16 @@ func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, anyRefused bo
 // restoreWindowBit distinguishes the window IDs of backup sources from those of groups.
 const restoreWindowBit = 1 << 63
 
-func restoredMessage(sourceID uint64, stored *mq.Stored) outbox.Message {
+func restoredMessage(q *meta.Queue, sourceID uint64, stored *mq.Stored) outbox.Message {
 	m := outbox.Message{
-		Flags: stored.Flags &^ (queue.Refusable | queue.RefuseIfDeleted | queue.StreamCommand), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
+		Flags: stored.Flags &^ (queue.Refusable | queue.RefuseIfDeleted | queue.WaitsInLine | queue.StreamCommand), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
 		Windows: []queue.Window{{ID: sourceID | restoreWindowBit, Term: uint64(stored.Seq)}},
 	}
 	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(stored.Seq))
-	if stored.Delivered {
+	if stored.DeadLetter != nil { // Delivered would flag all earlier messages as redelivered
+		to := address.Restored(q, stored.DeadLetter).Append(nil, nil)
+		m.History = &queue.DeliveryHistory{Failed: stored.Failed, Acquired: stored.Acquired, Annotations: stored.Annotations, Address: string(to)}
+	} else if stored.Delivered {
 		m.History = &queue.DeliveryHistory{Delivered: true, Failed: stored.Failed, Acquired: stored.Acquired, DueMs: stored.DueMs, Annotations: stored.Annotations}
 	}
 	return m

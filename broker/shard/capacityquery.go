@@ -1,0 +1,29 @@
+package shard
+
+import (
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+)
+
+// serveCapacity serves CallCapacity. It reserves nothing. The caller refuses the message after a negative response,
+// so that counts as a refusal.
+func (ll *lengthLimits) serveCapacity(a peer.Request, rec *meta.Queue, p *fields.Reader) {
+	bodyBytes := int64(p.Uint())
+	if p.Err() != nil {
+		a.Fail(peer.ErrFrame)
+		return
+	}
+	q := ll.l.ensureQueue(rec)
+	if !ll.l.isUpToDate() || ll.isCapacityUnknown(q) || q.awaitsSizes() {
+		a.TryAgain()
+		return
+	}
+	r := ll.capacityOf(q, false)
+	fits := r.tryReserve(bodyBytes)
+	if !fits {
+		ll.stats.Refused++
+		ll.l.stalls.noteRefusal(q.id)
+	}
+	a.OK(fields.AppendBool(nil, fits))
+}
