@@ -35,6 +35,9 @@ func (s *slot) deferFrame(f wire.Frame) bool {
 	if !s.backlog.Busy() {
 		return false
 	}
+	if isChannelClose(f) {
+		s.deferredCloses.Add(1)
+	}
 	f.Payload = slices.Clone(f.Payload)
 	s.backlog.Add(deferredWork{frame: f}, int64(deferredFrameBytes+len(f.Payload)))
 	return true
@@ -45,6 +48,9 @@ func (s *slot) awaitBacklogSpace() { s.backlog.AwaitSpace(backlogBytesMax, s.con
 // HandleBacklogItem implements frontend.BacklogHandler.
 func (s *slot) HandleBacklogItem(w deferredWork) {
 	if w.method == nil {
+		if isChannelClose(w.frame) {
+			s.deferredCloses.Add(-1)
+		}
 		s.conn.out.WaitNotFull(context.Background())
 		s.handleFrame(w.frame)
 		return

@@ -62,6 +62,7 @@ type conn struct {
 	disconnected   bool                // no more frames are expected from the client
 	onPublishWait  func(reason string) // the mq.Publish.Waits callback for the reader goroutine, allocated once
 
+	clientLeft      atomic.Bool  // the reader has ended with closedByClient or disconnected; read by any goroutine
 	readBufferBytes atomic.Int64 // size of the read buffer when the reader last waited; read by any goroutine
 	// serverClose is the server's connection.close, or nil. Any goroutine may access it.
 	serverClose atomic.Pointer[wire.ConnectionClose]
@@ -105,6 +106,7 @@ func (c *conn) serve() {
 		<-c.Context().Done()
 	})
 	c.readLoop()
+	c.clientLeft.Store(c.closedByClient || c.disconnected)
 	c.drainChannels()
 	c.releaseSession()
 	c.queueFinalMethod()

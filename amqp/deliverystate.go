@@ -1,7 +1,10 @@
 package amqp
 
 import (
+	"cmp"
+	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"warren/amqp/wire"
@@ -13,6 +16,7 @@ import (
 type deliveryState struct {
 	lastTag   uint64
 	unacked   frontend.UnackedSet[struct{}]
+	hadRecall atomic.Bool          // it can be read without the lock
 	consumers map[string]*consumer // started consumers, by tag
 	lastQos   *qosRequest          // nil if a consumer has started since the last basic.qos
 	// globalPrefetch is the channel-wide prefetch count (basic.qos global), or 0. See enforceLimit.
@@ -139,6 +143,19 @@ func (o *writeQueue) removeSettled(ch *channel, n int) {
 	o.releaseParked(&ch.deliveries)
 }
 
+// takeResponders returns the consumers whose recalled deliveries a settlement covers.
+func (o *writeQueue) takeResponders(ch *channel, tag uint64, multiple bool) []mq.ConsumerID {
+	if !ch.deliveries.hadRecall.Load() {
+		return nil
+	}
+	o.Lock()
+	defer o.Unlock()
+	if multiple {
+		return ch.deliveries.unacked.TakeResponders(0, cmp.Or(tag, math.MaxUint64))
+	}
+	return ch.deliveries.unacked.TakeResponders(tag, tag)
+}
+
 // unmarkSettled undoes markSettled, for tx.rollback.
 func (o *writeQueue) unmarkSettled(ch *channel) {
 	o.Lock()
@@ -164,6 +181,7 @@ func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) {
 	state.unacked.Recall(c.id, seqs, func(tag uint64, _ struct{}) { c.recalledTags = append(c.recalledTags, tag) })
 	slices.Sort(c.recalledTags)
 	c.hasRecalledTags.Store(len(c.recalledTags) > 0)
+	state.hadRecall.Store(true)
 	o.releaseParked(state)
 }
 

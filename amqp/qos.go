@@ -13,11 +13,14 @@ import (
 // yet which is meant. It therefore resizes them provisionally, and restores their counts when a consumer starts.
 
 // raiseDelay is how long a higher prefetch count waits for a new consumer, because deliveries cannot be taken back. It
-// does not apply to a basic.qos that follows another.
+// does not apply to a basic.qos that follows another within this time.
 const raiseDelay = 500 * time.Millisecond
 
 // qosRequest is a basic.qos without the global flag.
-type qosRequest struct{ prefetch uint32 }
+type qosRequest struct {
+	prefetch uint32
+	at       time.Time
+}
 
 // raises reports whether the request would allow a consumer more deliveries. A count of 0 is unlimited.
 func (r *qosRequest) raises(k *consumer) bool {
@@ -71,16 +74,16 @@ func (c *conn) setPrefetch(ch *channel, count uint16) []*consumer {
 	ch.sharedPrefetch.Store(uint32(count))
 	c.out.Lock()
 	defer c.out.Unlock()
-	state, request := &ch.deliveries, &qosRequest{uint32(count)}
+	state, request := &ch.deliveries, &qosRequest{uint32(count), time.Now()}
 	previous, isDelayed := state.lastQos, false
 	state.lastQos = request
 	resized := state.updateCredits(func(k *consumer) {
-		switch {
-		case previous != nil:
-			k.ownPrefetch, k.credit.prefetch = previous.prefetch, request.prefetch
-		case request.raises(k):
+		if previous != nil {
+			k.ownPrefetch, k.credit.prefetch = previous.prefetch, previous.prefetch
+		}
+		if request.raises(k) && (previous == nil || request.at.Sub(previous.at) > raiseDelay) {
 			isDelayed = true
-		default:
+		} else {
 			k.credit.prefetch = request.prefetch
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"warren/amqp/wire"
+	"warren/frontend"
 	"warren/mq"
 )
 
@@ -17,8 +18,8 @@ type settlementBatch struct {
 	held    []mq.Held
 }
 
-// continuesBatch reports whether a frame can be handled without flushing its channel's settlements. Clients
-// typically interleave acks with publishes and other acks.
+// continuesBatch reports whether a frame can be handled without flushing its channel's settlements. A publish
+// cannot, because it must not overtake the acknowledgement that frees its deduplication key.
 func continuesBatch(f wire.Frame) bool {
 	if f.Type != wire.FrameMethod {
 		return true
@@ -27,7 +28,7 @@ func continuesBatch(f wire.Frame) bool {
 		return false
 	}
 	switch binary.BigEndian.Uint16(f.Payload[2:]) {
-	case methodPublish, methodAck, methodNack, methodReject:
+	case methodAck, methodNack, methodReject:
 		return true
 	}
 	return false
@@ -76,13 +77,15 @@ func (s *slot) settle(v mq.Verdict, tag uint64, multiple bool) error {
 		}
 	}
 	batch.verdict = v
-	var ok bool
 	if ch.tx != nil {
+		defer s.reportResponders(tag, multiple)
 		return ch.tx.addSettlement(c.out, ch, v, tag, multiple)
 	}
+	var ok bool
 	if batch.held, ok = c.out.markSettled(ch, tag, multiple, batch.held); !ok {
 		return unknownTagError(tag)
 	}
+	s.reportResponders(tag, multiple)
 	if s.backlog.Busy() || len(batch.held) >= settlementBatchMax {
 		return s.flushSettlements()
 	}
@@ -92,6 +95,14 @@ func (s *slot) settle(v mq.Verdict, tag uint64, multiple bool) error {
 
 func unknownTagError(tag uint64) *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "unknown delivery tag %d", tag)
+}
+
+// reportResponders resumes the consumers that have timed out, if a settlement covers their deliveries.
+func (s *slot) reportResponders(tag uint64, multiple bool) {
+	consumers := s.conn.out.takeResponders(s.ch, tag, multiple)
+	if len(consumers) > 0 {
+		frontend.ReportResponders(s.conn.Context(), s.conn.session, consumers)
+	}
 }
 
 // flushSettlements passes the batch to the broker. It removes the tags only afterwards, so that the channel
@@ -145,6 +156,7 @@ func (s *slot) handleRecover(requeue bool, response wire.Method) error {
 		return err
 	}
 	held, _ := s.conn.out.markSettled(s.ch, 0, true, nil)
+	s.reportResponders(0, true)
 	if len(held) > 0 {
 		s.ch.CountSettled(mq.Requeue, len(held))
 		if err := s.conn.session.Settle(s.conn.Context(), mq.Settlement{Verdict: mq.Requeue, Held: held}); err != nil {

@@ -33,6 +33,8 @@ type slot struct {
 	class, method uint16
 
 	backlog frontend.BacklogQueue[deferredWork] // busy while the reader is not the owner
+	// deferredCloses counts the channel.close frames in the backlog.
+	deferredCloses atomic.Int32
 	// publishingWithoutConfirms is set from the first publish without a confirm. It applies only while the slot is busy.
 	publishingWithoutConfirms atomic.Bool
 	mu                        sync.Mutex             // guards all below
@@ -119,6 +121,11 @@ func (s *slot) rejectUnlessJustClosed(f wire.Frame) error {
 func isChannelOpen(f wire.Frame) bool {
 	class, method, ok := wire.MethodID(f.Payload)
 	return ok && f.Type == wire.FrameMethod && class == classChannel && method == methodOpen
+}
+
+func isChannelClose(f wire.Frame) bool {
+	class, method, ok := wire.MethodID(f.Payload)
+	return ok && f.Type == wire.FrameMethod && class == classChannel && method == methodClose
 }
 
 // notOpenError returns the error for a frame other than channel.open on a channel that is not open.

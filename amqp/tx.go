@@ -112,7 +112,8 @@ func (s *slot) commit(ctx context.Context, t *tx) error {
 			}
 			return nil
 		},
-		OnSettled: func() { s.conn.out.removeSettled(s.ch, int(t.counts.settlements.Load())) },
+		ClientLeaves: func() bool { return s.deferredCloses.Load() > 0 || s.conn.clientLeft.Load() },
+		OnSettled:    func() { s.conn.out.removeSettled(s.ch, int(t.counts.settlements.Load())) },
 	})
 }
 

@@ -15,6 +15,8 @@ type CommitSpec struct {
 	OnPublished func(*mq.Publish, mq.Outcome) error
 	// OnSettled is called when the broker has taken the deliveries, even if an error follows.
 	OnSettled func()
+	// ClientLeaves may be nil; see mq.AtomicTransaction.
+	ClientLeaves func() bool
 }
 
 // CommitAndWait applies the messages and the settlements, and returns once all of them are replicated. Like any
@@ -36,7 +38,7 @@ func (t *Transaction) CommitAndWait(ctx context.Context, spec CommitSpec) error 
 			return err
 		}
 		return spec.OnPublished(p, outcome)
-	}, spec.OnSettled)
+	}, spec.OnSettled, spec.ClientLeaves)
 }
 
 func (t *Transaction) publishAndWait(ctx context.Context, onPublished func(*mq.Publish, mq.Outcome) error) error {
@@ -117,12 +119,12 @@ func (t *Transaction) Commit(ctx context.Context, publish PublishFunc) error {
 // CommitAtomically commits the messages and the settlements entirely or not at all; see
 // BrokerSession.CommitAtomically. Publish then returns only mq.Confirmed or mq.Unroutable, and does not use
 // p.Confirm. onSettled is called when the broker has taken the deliveries, even if an error follows.
-func (t *Transaction) CommitAtomically(ctx context.Context, settlements []mq.Settlement, publish PublishFunc, onSettled func()) error {
+func (t *Transaction) CommitAtomically(ctx context.Context, settlements []mq.Settlement, publish PublishFunc, onSettled func(), clientLeaves func() bool) error {
 	defer t.Discard()
 	ch := t.channel
 	staged := ch.stagedCount.Load() // first, because Stage raises it last
 	return ch.conn.session.CommitAtomically(ctx, &mq.AtomicTransaction{
-		Settlements: settlements, FollowsPublishes: ch.published.Load() > staged, Hold: ch.conn,
+		Settlements: settlements, FollowsPublishes: ch.published.Load() > staged, Hold: ch.conn, ClientLeaves: clientLeaves,
 		Stage: func(stage mq.StageFunc) error {
 			t.stage = stage // Commit resets it
 			return t.Commit(ctx, publish)

@@ -167,8 +167,14 @@ func (c *Conn) ServerStopping() bool { return c.shutdownCtx.Err() != nil || c.se
 // TLS returns the state of TLS, or nil for a connection without it.
 func (c *Conn) TLS() *tls.ConnectionState { return c.info.TLS }
 
+// keysLostTimeout is how long a connection may take to close if its client must stop working at once.
+const keysLostTimeout = time.Second
+
 // forceClose closes the connection on behalf of the broker, the Server or an operator.
 func (c *Conn) forceClose(reason *mq.Error) {
+	if reason.Cause == mq.KeysLost {
+		time.AfterFunc(keysLostTimeout, c.CloseSocket)
+	}
 	c.mu.Lock()
 	client := c.client
 	if client == nil {

@@ -24,7 +24,7 @@ type readAhead struct {
 // died would keep its deliveries.
 //
 // stop does not abort a read in progress, because a WebSocket could not continue after that.
-func (c *Conn) ReadAhead(timeout time.Duration) (stop func()) {
+func (c *Conn) ReadAhead(timeout time.Duration) (peek PeekFunc, stop func()) {
 	r := cmp.Or(c.in.ahead, &readAhead{})
 	previous, done, stopped := r.done, make(chan struct{}), make(chan struct{})
 	timer := time.AfterFunc(readAheadDelay, func() {
@@ -43,13 +43,24 @@ func (c *Conn) ReadAhead(timeout time.Duration) (stop func()) {
 			}
 		}
 	})
-	return func() {
+	return r.peek, func() {
 		close(stopped)
 		if !timer.Stop() {
 			r.done, c.in.ahead = done, r
 		}
 	}
 }
+
+// peek returns a copy of the input, and whether a read has failed after it.
+func (r *readAhead) peek() (input []byte, ended bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return bytes.Clone(r.input.Bytes()), r.err != nil
+}
+
+// PeekFunc returns what was read ahead, and whether the input has ended. Any goroutine may call it
+// until the read-ahead is stopped.
+type PeekFunc func() (input []byte, ended bool)
 
 // endReadAhead waits until no other goroutine reads the socket, and discards what is left of its input. Either take
 // must have returned nothing, or the connection must be interrupted.

@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"sort"
 
@@ -10,6 +11,13 @@ import (
 
 // emptyUnackedCapMax is the largest capacity that an empty UnackedSet retains.
 const emptyUnackedCapMax = 1024
+
+// timedOutMax is the number of consumers that have timed out beyond which any settlement counts as a response of
+// all. The set does not learn when a consumer ends.
+const timedOutMax = 4096
+
+// recalledTagsMax bounds the recalled tags that are kept for a consumer: its oldest and its newest.
+const recalledTagsMax = 1024
 
 // UnackedSet holds unacknowledged deliveries by delivery tag, each with a protocol-specific value V. Tags
 // only increase and most settlements cover the oldest, so it is a slice in tag order that shrinks from the
@@ -32,6 +40,8 @@ type UnackedSet[V any] struct {
 	maxRecalledTag uint64
 	// atomicRecalled bounds the recalled tags of queues with atomic transactions. It is zero if there are none.
 	atomicRecalled struct{ min, max uint64 }
+	// timedOut holds the sorted recalled tags of each consumer, until TakeResponders returns it.
+	timedOut map[mq.ConsumerID][]uint64
 }
 
 type unackedEntry[V any] struct {
@@ -220,12 +230,50 @@ func (u *UnackedSet[V]) Recall(c mq.ConsumerID, seqs []mq.Seq, onRemove func(tag
 			if r := &u.atomicRecalled; c.IsAtomic() {
 				r.min, r.max = min(cmp.Or(r.min, e.tag), e.tag), max(r.max, e.tag)
 			}
+			u.AddRecalled(c, e.tag)
 			onRemove(e.tag, e.value)
 			u.removeAt(at)
 			remaining--
 		}
 	}
 	u.compact()
+}
+
+// AddRecalled records a recalled delivery for TakeResponders. Recall implies it.
+func (u *UnackedSet[V]) AddRecalled(c mq.ConsumerID, tag uint64) {
+	if u.timedOut == nil {
+		u.timedOut = map[mq.ConsumerID][]uint64{}
+	}
+	tags := u.timedOut[c]
+	if len(tags) == recalledTagsMax {
+		tags = slices.Delete(tags, recalledTagsMax/4, recalledTagsMax*3/4)
+	}
+	at, _ := slices.BinarySearch(tags, tag)
+	u.timedOut[c] = slices.Insert(tags, at, tag)
+}
+
+// TakeResponders returns the mq.Settlement.Recalled for a client's settlement of the tags from first to last. It
+// must follow the marking or removal of their entries, because a recall may occur until then.
+func (u *UnackedSet[V]) TakeResponders(first, last uint64) (consumers []mq.ConsumerID) {
+	if len(u.timedOut) == 0 {
+		return nil
+	}
+	takesAll := len(u.timedOut) > timedOutMax
+	for c, tags := range u.timedOut {
+		at, _ := slices.BinarySearch(tags, first)
+		if takesAll || at < len(tags) && tags[at] <= last {
+			consumers = append(consumers, c)
+			delete(u.timedOut, c)
+		}
+	}
+	return consumers
+}
+
+// ReportResponders passes the result of TakeResponders to the broker.
+func ReportResponders(ctx context.Context, s Session, consumers []mq.ConsumerID) {
+	if len(consumers) > 0 {
+		_ = s.Settle(ctx, mq.Settlement{Verdict: mq.Ack, Recalled: consumers}) // it settles nothing, so it does not fail
+	}
 }
 
 // Unmark makes the marked entries outstanding again, when a transaction is rolled back.

@@ -80,6 +80,7 @@ func (k *consumerLink) beginTransfer(it *item, id uint64, scratch []byte) (m out
 	case k.presettled:
 		k.written.held = append(k.written.held, d.Held())
 	case recalled:
+		deliveries.unsettled.AddRecalled(k.id, id)
 		k.session.releaseRecalledLocked(id)
 	default:
 		deliveries.unsettled.Add(id, d.Held(), false, k)

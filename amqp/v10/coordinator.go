@@ -3,6 +3,7 @@ package v10
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"warren/amqp/v10/wire"
@@ -24,9 +25,10 @@ const coordinatorCredit = 64
 // get their responses, in the client's order.
 type coordinator struct {
 	*link
-	canReject bool // the client accepts the outcome "rejected"; otherwise an error detaches the link
-	ctx       context.Context
-	cancel    context.CancelFunc
+	canReject  bool // the client accepts the outcome "rejected"; otherwise an error detaches the link
+	ctx        context.Context
+	cancel     context.CancelFunc
+	clientLeft atomic.Bool // the client has ended the link, its session or its connection
 
 	// The handler owns these.
 	open     map[uint64]*transaction
@@ -165,6 +167,7 @@ func (k *coordinator) release() {
 	if k.session.releasing {
 		verdict = k.conn.closeVerdict()
 	}
+	k.clientLeft.Store(verdict == mq.Fail)
 	for _, t := range sortedValues(k.open) {
 		t.end()
 		t.rollBack(verdict)

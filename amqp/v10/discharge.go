@@ -122,7 +122,8 @@ func (t *transaction) apply(ctx context.Context) (inDoubt bool, err error) {
 			routed = routed || outcome != mq.Unroutable
 			return nil
 		},
-		OnSettled: func() { settled, t.settlements = true, nil },
+		ClientLeaves: t.coordinator.clientLeft.Load,
+		OnSettled:    func() { settled, t.settlements = true, nil },
 	})
 	// The broker's refusals are definite. After a timeout or a failure, some queues may have a message.
 	e, ok := errors.AsType[*mq.Error](err)

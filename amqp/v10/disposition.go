@@ -88,6 +88,7 @@ func (s *session) handleDisposition(d *wire.Disposition) error {
 	if err != nil {
 		return err
 	}
+	defer s.reportResponders(d)
 	if d.State.Transactional {
 		return s.stageDisposition(d, settlement)
 	}
@@ -155,10 +156,20 @@ func (s *session) answerRecalled(d *wire.Disposition, taken []unsettled) {
 	answerUpTo(last)
 }
 
-// releaseRecalledLocked tells the client that a delivery has timed out, and is back in its queue.
+// releaseRecalledLocked tells the client that a delivery has timed out, and is back in its queue. The delivery
+// stays unsettled, so that the client's settlement shows that it responds.
 func (s *session) releaseRecalledLocked(id uint64) {
 	s.deliveries.newestRecalledID = max(s.deliveries.newestRecalledID, id)
-	s.queueReleasedLocked(id, id)
+	d := wire.Disposition{Role: wire.Sender, First: uint32(id), Last: uint32(id), State: wire.State{Kind: wire.Released}}
+	s.queueLocked(&item{kind: itemFrame, encoded: encodeFrame(s.number, &d)})
+}
+
+// reportResponders resumes the links that have timed out, if a disposition covers their deliveries.
+func (s *session) reportResponders(d *wire.Disposition) {
+	s.conn.out.Lock()
+	consumers := s.deliveries.unsettled.TakeResponders(s.deliveries.widenRange(d.First, d.Last))
+	s.conn.out.Unlock()
+	frontend.ReportResponders(s.conn.Context(), s.conn.broker, consumers)
 }
 
 func (s *session) queueReleasedLocked(first, last uint64) {

@@ -106,6 +106,7 @@ func (c *connection) sessionRequest(p *wire.Connect) (core.Connect, error) {
 	}
 	c.hasExpiry = seconds > 0
 	request := core.Connect{ClientID: c.clientID, CleanStart: p.CleanStart, Expiry: c.config.limitExpiry(seconds), Ended: c.sessionEnded}
+	request.Refusable = c.version == wire.V5
 	if p.Will == nil {
 		return request, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"warren/frontend"
 	"warren/frontend/stomp/wire"
 	"warren/mq"
 )
@@ -69,6 +70,7 @@ func (c *connection) handleAck(f *wire.Frame, r receipt) error {
 	} else {
 		err = c.settle(verdict, id.tag, r.requested)
 	}
+	frontend.ReportResponders(c.conn.Context(), c.session, c.out.takeResponders(id.tag))
 	if err == nil {
 		c.out.sendReceipt(r)
 	}

@@ -91,8 +91,11 @@ func TestConsumerTimeoutRedeliversAndIgnoresLateAck(t *testing.T) {
 		c := tc.connect()
 		c.sendConfirmed("q", "m")
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:client-individual")
-		expiredID, redeliveredID := c.expectMessage("m"), c.expectMessage("m", "redelivered:true")
-		c.sendWithReceipt("ACK", "", expiredID)
+		expiredID := c.expectMessage("m")
+		<-time.After(time.Minute) // simulated
+		tc.awaitQueueCounts("q 1 0")
+		c.send("ACK", "", expiredID)
+		redeliveredID := c.expectMessage("m", "redelivered:true")
 		checkEqual(t, "unacknowledged", tc.formatList("channels", "messages_unacknowledged"), "1")
 		c.sendWithReceipt("ACK", "", redeliveredID)
 		tc.awaitQueueCounts("q 0 0")

@@ -200,6 +200,13 @@ func (o *writeQueue) checkUnacked(id messageID) error {
 	return mq.Errorf(mq.PreconditionFailed, "unknown delivery tag %d", id.tag)
 }
 
+// takeResponders returns the consumers whose recalled delivery the client may have settled with tag.
+func (o *writeQueue) takeResponders(tag uint64) []mq.ConsumerID {
+	o.Lock()
+	defer o.Unlock()
+	return o.deliveries.unacked.TakeResponders(tag, tag)
+}
+
 // takeUnacked removes a delivery and appends it to dst. With ack:client it also takes the older
 // deliveries of the same subscription. It ignores a tag that is settled or recalled.
 func (o *writeQueue) takeUnacked(dst []mq.Held, tag uint64) []mq.Held {

@@ -237,7 +237,8 @@ func (c *connection) commitAtomically(tx *transaction, r receipt) error {
 	if !ok {
 		return frontend.ErrDeliveryLost
 	}
-	defer c.conn.ReadAhead(lingerTimeout)()
+	peek, stopReadAhead := c.conn.ReadAhead(lingerTimeout)
+	defer stopReadAhead()
 	sends, publishedCount := tx.sends, 0
 	err := tx.publishes.CommitAtomically(c.conn.Context(), settlements, func(ctx context.Context, p *mq.Publish) error {
 		if _, err := c.publishStaged(ctx, tx, p, &sends[0]); err != nil {
@@ -247,7 +248,7 @@ func (c *connection) commitAtomically(tx *transaction, r receipt) error {
 			sends, publishedCount = sends[1:], 0
 		}
 		return nil
-	}, func() { settlements = nil })
+	}, func() { settlements = nil }, c.watchDisconnect(peek))
 	for _, s := range settlements { // the end of the connection would not find them
 		_ = c.session.Settle(c.conn.Context(), mq.Settlement{Verdict: mq.Fail, Held: s.Held}) // err is reported
 	}
@@ -260,4 +261,18 @@ func (c *connection) commitAtomically(tx *transaction, r receipt) error {
 	}
 	c.out.queueResponse(response{receipt: r, cumulative: r.requested})
 	return nil
+}
+
+// watchDisconnect returns a function that reports whether a DISCONNECT, or the end of the input, follows the current
+// frame, and no message that could overtake its transaction. It may be called only while the reader waits.
+func (c *connection) watchDisconnect(peek frontend.PeekFunc) func() bool {
+	searchedBytes, disconnects, publishes := -1, false, false
+	return func() bool {
+		input, ended := peek()
+		if len(input) != searchedBytes {
+			searchedBytes, disconnects = len(input), c.frames.HasAhead("DISCONNECT", input)
+			publishes = c.frames.HasAhead("SEND", input) || c.frames.HasAhead("COMMIT", input)
+		}
+		return (ended || disconnects) && !publishes
+	}
 }
