@@ -54,6 +54,7 @@ func exemptions() map[string][]string {
 			"x-max-hops", "x-downstream-name", "x-downstream-vhost", "x-received-from", "x-bound-from", "x-internal-purpose", "x-link-offset-name",
 			"command restart_shovel", "command delete_shovel", "command restart_federation_link", "command set_parameter", "command clear_parameter",
 		},
+		"the schedules in lockstep generate it":                    {"command drop_waiting_messages"},
 		"it selects upstreams as the key federation-upstream does": {"policy federation-upstream-set", "policy federation-upstream-pattern"},
 		"the broker writes this header": {
 			"x-acquired-count", "x-delivery-count", "x-death", "x-first-death-exchange", "x-first-death-queue", "x-first-death-reason",

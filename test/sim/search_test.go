@@ -29,12 +29,15 @@ const (
 
 type searchStats struct {
 	sync.Mutex
+	replayedPrograms, replayedShares               float64
 	schedules, messages, failures, erased, noticed int
 }
 
 func TestSchedules(t *testing.T) { searchSeeds(t, seeds.Queue, schedule.Default) }
 
 func TestAMQP10Schedules(t *testing.T) { searchSeeds(t, seeds.AMQP10, schedule.WithAMQP10) }
+
+func TestPromiseSchedules(t *testing.T) { searchSeeds(t, seeds.Promises, schedule.Promises) }
 
 func TestMQTTSchedules(t *testing.T) { searchSeeds(t, seeds.MQTT, schedule.WithMQTT) }
 
@@ -94,6 +97,12 @@ func searchSeeds(t *testing.T, w seeds.Workload, generate func(seed uint64) *sch
 	if total.erased >= erasuresMin && 100*total.noticed < noticedPercentMin*total.erased {
 		t.Errorf("the model must notice %d %% of the erased messages", noticedPercentMin)
 	}
+	if total.replayedPrograms > 0 {
+		fmt.Printf("the reference broker followed %.0f %% of the steps in lockstep\n", 100*total.replayedShares/total.replayedPrograms)
+	}
+	if total.replayedPrograms >= 100 && total.replayedShares < total.replayedPrograms/2 {
+		t.Error("the reference broker must follow half of the steps")
+	}
 	fmt.Printf("%d schedules, %d messages, %d violations\n", total.schedules, total.messages, total.failures)
 }
 
@@ -102,6 +111,9 @@ func (t *searchStats) add(r search.Result) {
 	defer t.Unlock()
 	t.schedules, t.messages, t.failures = t.schedules+1, t.messages+r.Messages, t.failures+min(1, len(r.Violations))
 	t.erased, t.noticed = t.erased+r.Erased, t.noticed+r.Noticed
+	for _, share := range r.Replayed {
+		t.replayedPrograms, t.replayedShares = t.replayedPrograms+1, t.replayedShares+share
+	}
 }
 
 // TestStoredSchedules runs the shrunk schedules of past failures, or the file that SCHEDULE names.

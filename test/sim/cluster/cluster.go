@@ -55,6 +55,7 @@ type Cluster struct {
 	crashLock, membershipLock, drainLock semaphore
 
 	mu                 sync.Mutex // guards the remaining fields and the machines
+	leaderChanges      []leaderChange
 	rnd                *rand.Rand
 	machines           []*machine // every machine ever added, ordered by node number
 	members            []*machine

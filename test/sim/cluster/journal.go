@@ -106,6 +106,7 @@ func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 	}
 	l := logLine{at: r.Time, source: h.machine.name, level: r.Level, message: r.Message, context: h.context}
 	l.attrs = slices.AppendSeq(make([]slog.Attr, 0, r.NumAttrs()), r.Attrs)
+	h.cluster.noteLeaderChange(&l)
 	h.cluster.journal.add(l)
 	if secret := h.cluster.journal.forbidden.Load(); secret != nil && strings.Contains(l.text(), *secret) {
 		h.cluster.report("%s logs a secret: %s", h.machine.name, l.text())

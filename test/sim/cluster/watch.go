@@ -3,6 +3,7 @@ package cluster
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"warren/test/harness/fault"
 )
@@ -81,4 +82,34 @@ func (c *Cluster) checkRestore(m *machine, p *process, l *logLine) {
 	if p.restoreCounts[s] > restoresMax {
 		c.reportLocked("%s installs the snapshot at index %s of group %s again and again", m.name, s.index, s.group)
 	}
+}
+
+// leaderChange is an election, or the move of a queue of vhost.
+type leaderChange struct {
+	at    time.Time
+	vhost string
+}
+
+func (c *Cluster) noteLeaderChange(l *logLine) {
+	change := leaderChange{at: l.at}
+	if l.message == "queue moved to another group" {
+		change.vhost = l.attrs[0].Value.String()
+	} else if !strings.Contains(l.message, "election won") {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.leaderChanges = append(c.leaderChanges, change)
+}
+
+// LeaderChanges returns the times at which a queue of a vhost may have got a new leader.
+func (c *Cluster) LeaderChanges(vhost string) (times []time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, change := range c.leaderChanges {
+		if change.vhost == "" || change.vhost == vhost {
+			times = append(times, change.at)
+		}
+	}
+	return times
 }

@@ -148,6 +148,7 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 		g.withStream(fitnessStream).targetFitness(g.queues)
 	}
 	g.Steps = slices.Concat(setUp, g.Steps, deferred)
+	g.withStream(responsesStream).addStreamResponses()
 	if g.queues != nil {
 		g.withStream(keysStream).addKeyOrder(g.queues, len(setUp))
 	}

@@ -37,6 +37,8 @@ type Schedule struct {
 	Clients []queueops.Client `json:",omitempty"`
 	// Lossless lists the queue programs that use no feature that may discard a message.
 	Lossless []int `json:",omitempty"`
+	// Lockstep is set if the queue programs come from queueops.Lockstep.
+	Lockstep bool `json:",omitempty"`
 	// QuietMs is how long the queue workload waits for late duplicates after the last delivery.
 	QuietMs int                 `json:",omitempty"`
 	Streams []streamops.Program `json:",omitempty"`

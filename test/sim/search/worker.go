@@ -21,6 +21,8 @@ type Result struct {
 	Log        string
 	// Erased counts the valid histories from which a message was erased, and Noticed those that then failed.
 	Erased, Noticed int
+	// Replayed holds, for each program in lockstep, the share of its steps that was checked exactly.
+	Replayed []float64
 }
 
 // AddErasure counts one erased message, if there was one.

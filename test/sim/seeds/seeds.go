@@ -12,22 +12,23 @@ type Workload struct {
 	Test   string // the test in test/sim that runs it
 	Target string // the make target that searches it
 
-	faultPrefix string // of the planted faults that it is meant to detect
-	quick, all  int    // the last seeds of these tiers
+	faultPrefix    string // of the planted faults that it is meant to detect
+	quick, ci, all int    // the last seeds of these tiers
 }
 
 // The workloads.
 var (
-	Queue  = Workload{Test: "TestSchedules", Target: "simulate", quick: 6, all: 310}
-	AMQP10 = Workload{Test: "TestAMQP10Schedules", Target: "simulate-amqp10", faultPrefix: "amqp10-", quick: 1, all: 60}
-	Link   = Workload{Test: "TestLinkSchedules", Target: "simulate-links", faultPrefix: "link-", quick: 1, all: 56}
-	MQTT   = Workload{Test: "TestMQTTSchedules", Target: "simulate-mqtt", faultPrefix: "mqtt-", quick: 1, all: 50}
-	Stream = Workload{Test: "TestStreamSchedules", Target: "simulate-streams", faultPrefix: "stream-", quick: 1, all: 24}
+	Queue    = Workload{Test: "TestSchedules", Target: "simulate", quick: 6, all: 310}
+	AMQP10   = Workload{Test: "TestAMQP10Schedules", Target: "simulate-amqp10", faultPrefix: "amqp10-", quick: 1, all: 60}
+	Promises = Workload{Test: "TestPromiseSchedules", Target: "simulate-promises", faultPrefix: "promise-", quick: 2, ci: 80, all: 150}
+	Link     = Workload{Test: "TestLinkSchedules", Target: "simulate-links", faultPrefix: "link-", quick: 1, all: 56}
+	MQTT     = Workload{Test: "TestMQTTSchedules", Target: "simulate-mqtt", faultPrefix: "mqtt-", quick: 1, all: 50}
+	Stream   = Workload{Test: "TestStreamSchedules", Target: "simulate-streams", faultPrefix: "stream-", quick: 1, all: 24}
 )
 
 // WorkloadOf returns the workload that is meant to detect a planted fault.
 func WorkloadOf(fault string) Workload {
-	for _, w := range []Workload{AMQP10, Link, MQTT, Stream} {
+	for _, w := range []Workload{AMQP10, Promises, Link, MQTT, Stream} {
 		if strings.HasPrefix(fault, w.faultPrefix) {
 			return w
 		}
@@ -41,9 +42,12 @@ func (w Workload) Quick() []int { return UpTo(w.quick) }
 // All returns the seeds of ./test.sh all.
 func (w Workload) All() []int { return UpTo(w.all) }
 
-// CI returns the seeds that detect the workload's planted faults.
+// CI returns the seeds of CI, which include those that detect the workload's planted faults.
 func (w Workload) CI() []int {
 	chosen := map[int]bool{}
+	for _, seed := range UpTo(w.ci) {
+		chosen[seed] = true
+	}
 	for fault, seeds := range Detecting {
 		if WorkloadOf(fault) != w {
 			continue

@@ -265,6 +265,9 @@ func (c *amqp10Protocol) appendSettlements(frames []byte, deliveries []unsettled
 // handleSettled handles the broker's settlement in mode second. Only the outcome that the client has sent
 // confirms that it took effect.
 func (c *amqp10Protocol) handleSettled(f *amqp10.Frame) {
+	if !f.Fields[3].IsTrue() { // the delivery has timed out, and the client must still settle it
+		return
+	}
 	for id, last := f.Range(); id <= last; id++ {
 		d := c.unsettledByID[id]
 		if d == nil {

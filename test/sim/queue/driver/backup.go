@@ -60,6 +60,9 @@ func (d *Driver) makeBackup(node int, r *history.Request) error {
 			if q.Kind != backup.KindQueue {
 				saved.Queue, saved.Exchange = "", q.Name
 			}
+			if letter := record.Message.DeadLetter; letter != nil { // a count of 0 marks a death that is not in the header yet
+				saved.Deaths = append(saved.Deaths, history.Death{Queue: q.Name, Reason: letter.Reason})
+			}
 			r.SavedMessages = append(r.SavedMessages, saved)
 		}
 	}

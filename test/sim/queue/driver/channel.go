@@ -130,6 +130,7 @@ func (ch *channel) handle(f wire.Frame) error {
 		_, ch.pendingCall.request.Empty = m.(*wire.BasicGetEmpty)
 		if ok, declared := m.(*wire.QueueDeclareOk); declared {
 			ch.pendingCall.request.Consumers = int(ok.ConsumerCount)
+			ch.pendingCall.request.Messages = int(ok.MessageCount)
 			if r := ch.pendingCall.request; r.ServerNamed {
 				ch.driver.serverNames[r.Queue] = ok.Queue
 			}

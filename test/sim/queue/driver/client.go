@@ -76,14 +76,23 @@ func (c *client) ensureChannel() *channel {
 		}
 	}
 	ch = conn.newChannel(c.Transactional)
-	var mode wire.Method = wire.ConfirmSelect{}
+	methods := []wire.Method{wire.ChannelOpen{}}
 	if c.Transactional {
-		mode = wire.TxSelect{}
+		methods = append(methods, wire.TxSelect{})
+	} else if !c.Unconfirmed {
+		methods = append(methods, wire.ConfirmSelect{})
 	}
-	for _, m := range []wire.Method{wire.ChannelOpen{}, mode} {
+	for _, m := range methods {
 		if ch.call(ops.Step{}, m, nil).Outcome != history.Done {
 			return nil
 		}
 	}
 	return ch
+}
+
+// awaitsCommit reports whether the client sent a commit a while ago, and has no response. The caller holds the
+// driver's mutex.
+func (c *client) awaitsCommit() bool {
+	ch := c.channel()
+	return ch != nil && ch.pendingCall != nil && ch.pendingCall.request.Op == ops.Commit && c.driver.now()-ch.pendingCall.request.From > stepWait
 }

@@ -142,7 +142,7 @@ func (d *Driver) commandLine(s ops.Step) api.Request {
 		r.Args = []string{"test"}
 	case ops.CloseUserConnections:
 		r.Args = []string{d.name, "test"}
-	case ops.ForceDeleteQueue, ops.ForcePurge, ops.PauseQueue, ops.ResumeQueue, ops.MoveQueue, ops.MoveMessages:
+	case ops.ForceDeleteQueue, ops.ForcePurge, ops.DropWaiting, ops.PauseQueue, ops.ResumeQueue, ops.MoveQueue, ops.MoveMessages:
 		r.Args = []string{s.Queue}
 		setOptionIf(s.IfEmpty, "if-empty", "true")
 		setOptionIf(s.IfUnused, "if-unused", "true")

@@ -105,6 +105,9 @@ func (ch *channel) get(s ops.Step) {
 	for i := range max(s.Count, 1) {
 		r := ch.call(s, wire.BasicGet{Queue: ch.driver.withBrokerNames(s).Queue, NoAck: s.NoAck}, func(*history.Request) func() {
 			ch.getCount = i
+			if ch.client.Unconfirmed {
+				return func() { ch.confirm(ch.lastConfirmTag, true, history.Done) }
+			}
 			return nil
 		})
 		if r.Outcome != history.Done || r.Empty {

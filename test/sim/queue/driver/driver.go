@@ -92,6 +92,8 @@ func (d *Driver) launchStep(s ops.Step) <-chan struct{} {
 	defer d.mu.Unlock()
 	c := d.clients[s.Client]
 	switch {
+	case s.UnlessCommitting && c.awaitsCommit():
+		return d.runAfter(nil, func() {})
 	case s.Op == ops.Tail:
 		return d.runAfter(nil, func() { d.pollTail(s) })
 	case s.Op == ops.List:

@@ -81,6 +81,8 @@ func methodFor(s ops.Step) wire.Method {
 	case s.Op == ops.DeclareQueue:
 		durable := !s.Transient && !s.Exclusive
 		return wire.QueueDeclare{Queue: s.Queue, Durable: durable, Exclusive: s.Exclusive, AutoDelete: s.AutoDelete, Arguments: args}
+	case s.Op == ops.InspectQueue:
+		return wire.QueueDeclare{Queue: s.Queue, Passive: true}
 	case s.Op == ops.DeleteQueue:
 		return wire.QueueDelete{Queue: s.Queue, IfUnused: s.IfUnused, IfEmpty: s.IfEmpty}
 	case s.Op == ops.Purge:

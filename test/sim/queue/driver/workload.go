@@ -16,6 +16,7 @@ import (
 
 	"warren/node"
 	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/lockstep"
 	"warren/test/sim/queue/model"
 	"warren/test/sim/queue/ops"
 	"warren/test/sim/runner"
@@ -54,6 +55,7 @@ type program struct {
 	violations []model.Violation
 	// erased and noticed are the results of model.NoticesErasure.
 	erased, noticed bool
+	replayedShare   float64 // see lockstep.Replay
 }
 
 // New returns the queue workload of a world. It runs on broker, or on side 0 if broker is nil.
@@ -119,7 +121,10 @@ func (w *workload) Verify() bool {
 		if len(w.world.Clusters) > 0 { // RabbitMQ's statistics lag by seconds
 			p.driver.recordDepths()
 		}
-		p.violations = p.drainAll()
+		p.violations = p.replay()
+		if len(p.violations) == 0 {
+			p.violations = p.drainAll()
+		}
 		if len(p.violations) == 0 && p.lossless {
 			p.driver.History(func(h *history.History) {
 				p.noticed, p.erased = model.NoticesErasure(h, w.traits, rand.New(rand.NewPCG(w.world.Schedule.Seed, 0)).IntN)
@@ -146,11 +151,34 @@ func (w *workload) Report(result *search.Result) {
 				result.Log += fmt.Sprintf("history of %s:\n%s\n", p.driver.name, h.Timeline())
 			}
 		})
+		if w.world.Schedule.Lockstep {
+			result.Replayed = append(result.Replayed, p.replayedShare)
+		}
 		result.AddErasure(p.noticed, p.erased)
 		for _, v := range p.violations {
 			result.Add(string(v.Property), p.driver.name+": "+v.Text)
 		}
 	}
+}
+
+// replay checks the history of a schedule in lockstep against the reference broker.
+func (p *program) replay() (violations []model.Violation) {
+	if !p.world.Schedule.Lockstep {
+		return nil
+	}
+	changes := p.world.Clusters[0].LeaderChanges(p.driver.name)
+	p.driver.History(func(h *history.History) {
+		h.Faults = p.faults()
+		for _, at := range changes {
+			h.LeaderChanges = append(h.LeaderChanges, at.Sub(p.world.Epoch))
+		}
+		var err error
+		p.replayedShare, err = lockstep.Replay(h, p.world.Now())
+		if err != nil {
+			violations = []model.Violation{{Property: model.Obligation, Text: err.Error()}}
+		}
+	})
+	return violations
 }
 
 // drainAll drains all queues. Queues that may be full are drained last, to check that they do not delay

@@ -51,6 +51,8 @@ type History struct {
 	Listings     []Listing
 	Depths       []Depth
 	Faults       []Fault
+	// LeaderChanges are the times of elections and of moves of queues. They are set only in lockstep.
+	LeaderChanges []Time
 	// ProtocolErrors describe frames that no broker may send.
 	ProtocolErrors []string
 	// Undrained names the queues that may still hold messages when the history is checked.
@@ -71,8 +73,8 @@ type Request struct {
 	Empty bool
 	// UnusedCredit is set if a drain ended with fewer deliveries than its credit permitted.
 	UnusedCredit bool
-	// Consumers is the count in queue.declare-ok.
-	Consumers int
+	// Consumers and Messages are the counts in queue.declare-ok.
+	Consumers, Messages int
 	// SavedMessages are the messages in a backup. Source is the backup that a restore reads.
 	SavedMessages []SavedMessage
 	Source        *Request

@@ -19,7 +19,91 @@ func countSaved(backup *history.Request, p location) (n int) {
 }
 
 func savedLocation(s history.SavedMessage) location {
+	if waitingReason(s) != "" {
+		s.Deaths = s.Deaths[:len(s.Deaths)-1]
+	}
 	return location{s.Message, cmp.Or(s.Queue, s.Exchange), formatDeaths(s.Deaths)}
+}
+
+// waitingReason returns the reason of a message that is saved as a waiting dead letter, or "" if it is saved as
+// work. The driver records it as a last death with a count of 0.
+func waitingReason(s history.SavedMessage) string {
+	if n := len(s.Deaths); n > 0 && s.Deaths[n-1].Count == 0 {
+		return s.Deaths[n-1].Reason
+	}
+	return ""
+}
+
+func isSavedAsWork(backup *history.Request, p location) bool {
+	return slices.ContainsFunc(backup.SavedMessages, func(s history.SavedMessage) bool { return savedLocation(s) == p && waitingReason(s) == "" })
+}
+
+// checkSavedDeadLetter checks that a rejected message is not saved as work, and that a message that is saved as a
+// dead letter may be one, and is never delivered again.
+func (m *model) checkSavedDeadLetter(backup *history.Request, saved history.SavedMessage) {
+	p, reason := savedLocation(saved), waitingReason(saved)
+	if saved.Message < 0 || m.skippedMessages[saved.Message] {
+		return
+	}
+	mayDie := func(s *stay) bool {
+		return slices.ContainsFunc(m.exits(s, m.widestWindow(s)), func(e exit) bool { return e.reason == reason })
+	}
+	if reason != "" && !slices.ContainsFunc(m.stays[p], mayDie) {
+		m.addViolation(Backup, "the backup at %v has %v as a dead letter, but its reason cannot be %q", backup.From, p, reason)
+	}
+	for _, d := range m.deliveries[p] {
+		switch {
+		case reason == "" && d.Settlement == ops.Reject && d.tookEffectBefore(nil, backup.From) && m.hasOnlyOriginal(p, backup.To):
+			m.addViolation(Backup, "the backup at %v has %v as work, which was rejected before", backup.From, p)
+		case reason != "" && d.earliestDispatch > backup.To && m.hasOnlyOriginal(p, d.At):
+			m.addViolation(Backup, "%v was delivered at %v, but is a dead letter in the backup at %v", p, d.At, backup.From)
+		}
+	}
+}
+
+// hasOnlyOriginal reports whether a location can have had only one deliverable copy until t. Unlike hasSingleCopy,
+// it disregards later restores, and restored dead letters.
+func (m *model) hasOnlyOriginal(p location, t timestamp) bool {
+	n := 0
+	for _, s := range m.stays[p] {
+		if !s.restored || s.cause.From <= t && isSavedAsWork(s.cause.Source, p) {
+			n++
+		}
+	}
+	return n == 1 || m.hasSingleCopy(p)
+}
+
+// restoredDeadLetterExits returns the exits of a stay that a restore has created as a waiting dead letter. It keeps
+// an address from before the backup, but follows later policies while it waits for a route.
+func (m *model) restoredDeadLetterExits(s *stay) (exits []exit) {
+	if !s.restored {
+		return nil
+	}
+	backup := s.cause.Source
+	earlier := span{From: s.firstArrival(), To: backup.To}
+	mayFollowPolicy := m.mayHaveSetting(s.name, earlier, setting.keepsDeadLetters)
+	for _, saved := range backup.SavedMessages {
+		reason := waitingReason(saved)
+		if reason == "" || savedLocation(saved) != s.location {
+			continue
+		}
+		for _, x := range m.settings[s.name] {
+			exchange, ok := x.Text("x-dead-letter-exchange")
+			if !ok || !x.Overlaps(earlier) && !(mayFollowPolicy && x.To >= s.arrival.From) {
+				continue
+			}
+			next := s.successor(reason, s.arrival.From, nil)
+			next.content, next.droppable = s.content.deadLetter(s.name, reason, x), !x.keepsDeadLetters()
+			r := m.route(exchange, next.content.keys(), next.content, next.arrival, next.content.wouldCycle)
+			if m.registerOf(s).mayMatch(s.arrival, isInMemory) && !m.faults.undisturbed(next.arrival) {
+				r.required = nil // the dead letter may be lost if its node fails
+			}
+			mayBeFull := func(t target) bool { return m.mayHaveSetting(t.name, allTime(), setting.rejectsPublishes) }
+			mayWait := mayFollowPolicy && len(r.required) == 0 || slices.ContainsFunc(r.possible, mayBeFull)
+			exits = append(exits, exit{fork: m.newFork(next, r), reason: reason, mayWait: mayWait})
+		}
+	}
+	return dedupeExits(exits)
 }
 
 func (m *model) checkBackups() {
@@ -28,6 +112,7 @@ func (m *model) checkBackups() {
 			continue
 		}
 		for _, s := range r.SavedMessages {
+			m.checkSavedDeadLetter(r, s)
 			if p := savedLocation(s); s.Message < 0 || !m.skippedMessages[s.Message] && countSaved(r, p) > m.copies[p] {
 				m.addViolation(Backup, "the backup at %v has %v %d times; copies: %d", r.From, p, countSaved(r, p), m.copies[p])
 			} else if m.hasSingleCopy(p) && slices.ContainsFunc(m.deliveries[p], func(d *delivery) bool {

@@ -148,7 +148,8 @@ func (mc *messageChecker) mayBeRefused(s *stay) bool {
 		waiting := len(mc.staysByQueue[s.name])
 		return x.rejectsPublishes() && (x.exceededBy(1, s.message.Bytes+mc.broker.HeaderBytes) || s.droppable && mayBeOverdue && (waiting > mc.broker.WaitingDeadLettersMax || mc.truncated))
 	})
-	return full || mc.mayStayFull(s.name) || mc.mayBeDeduplicated(s)
+	dropped := slices.ContainsFunc(mc.requestsDuring(s.arrival, ops.DropWaiting), func(r *history.Request) bool { return r.Queue == s.name })
+	return full || dropped || mc.mayStayFull(s.name) || mc.mayBeDeduplicated(s)
 }
 
 // mayStayFull reports whether a queue may refuse messages forever, because it is filled with at-least-once

@@ -105,7 +105,7 @@ func (m *model) boundSettlement(d *delivery, mayTimeOut bool) {
 		d.earliestRequeue = min(d.earliestRequeue, d.channel.End.From, faults.nextDisruption(dispatchedAt))
 	}
 	if mayTimeOut {
-		d.earliestRequeue = d.earliestDispatch
+		d.earliestRequeue = min(d.earliestRequeue, m.earliestTimeout(d))
 	}
 }
 

@@ -155,7 +155,7 @@ func (m *model) mayRemoveFor(reason string, d history.Depth) bool {
 	case "duplicate":
 		return slices.ContainsFunc(m.staysByQueue[d.Queue], func(s *stay) bool { return s.message.DedupKey != "" })
 	case "purged":
-		return m.mayPurgeToEvacuate(d.Queue, past) ||
+		return m.mayPurgeToEvacuate(d.Queue, past) || m.mayHoldDeadLetters[d.Queue] && len(m.requestsDuring(past, ops.DropWaiting)) > 0 ||
 			requested(func(r *history.Request) bool { return r.Op != ops.MoveMessages || r.Discard }, ops.Purge, ops.ForcePurge, ops.MoveMessages)
 	case "moved":
 		return requested(func(r *history.Request) bool { return !r.Copy }, ops.MoveMessages)

@@ -173,7 +173,7 @@ func dedupeExits(exits []exit) (kept []exit) {
 // mayOverflow reports whether a length limit may drop the message, or reject and dead-letter it.
 func (m *model) mayOverflow(s *stay, x setting, w window) bool {
 	if x.rejectsPublishes() {
-		confirmed := s.parent == nil && s.message.Outcome == history.Done
+		confirmed := s.parent == nil && s.message.Outcome == history.Done && m.transactionOf[s.message] == nil
 		return x.Table["x-overflow"] == "reject-publish-dlx" && !confirmed && x.Overlaps(s.arrival)
 	}
 	if !w.exact || m.truncated {
@@ -317,8 +317,9 @@ func (m *model) moveExits(s *stay, w window) (exits []exit) {
 	return exits
 }
 
-// restoreExits returns an exit for each restore of a backup that has the message.
-func (m *model) restoreExits(s *stay) (exits []exit) {
+// restoreExits returns an exit for each restore of a backup that has the message, and those of a restored dead letter.
+func (m *model) restoreExits(s *stay) []exit {
+	exits := m.restoredDeadLetterExits(s)
 	for _, r := range m.requestsDuring(since(s.arrival.From), ops.Restore) {
 		if s.wasCausedBy(r) || r.Queue != "" && r.Queue != s.name || s.arrival.From > r.Source.To || countSaved(r.Source, s.location) == 0 {
 			continue

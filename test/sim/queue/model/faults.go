@@ -122,6 +122,14 @@ func (fs *faultSpans) undisturbed(s span) bool {
 	return !slices.ContainsFunc(fs.disturbances, s.Overlaps)
 }
 
+// keepsLeaders reports whether a span is disturbed at most by lags that are too short to change a leader.
+func (fs *faultSpans) keepsLeaders(s span) bool {
+	return !slices.ContainsFunc(fs.faults, func(f history.Fault) bool {
+		shortLag := (f.Kind == fault.LagMetadata || f.Kind == fault.LagGroup) && f.To-f.From <= reportWait
+		return !shortLag && f.Kind != fault.ClockJump && fs.affectedSpan(f).Overlaps(s)
+	})
+}
+
 func (fs *faultSpans) noBreakdown(s span) bool {
 	return !slices.ContainsFunc(fs.breakdowns, s.Overlaps)
 }

@@ -26,8 +26,10 @@ func (m *model) checkKeys(stays []*stay) {
 		for _, later := range stays {
 			if earlier.message.Groups != "" && earlier.message.Groups == later.message.Groups && m.entersBefore(earlier, later) {
 				m.checkSuccession(earlier, later)
+				m.checkKeyOfCommit(earlier, later)
 			}
 		}
+		m.checkSingleWorker(earlier)
 		m.checkKeyProgress(readyPeriod{earlier, nil, m.deliveries[earlier.location][0]})
 	}
 }
@@ -48,9 +50,40 @@ func (m *model) checkSuccession(earlier, later *stay) {
 		case next.precedes(d):
 			m.addViolation(Order, "%v was delivered at %v, after the later message %d with its key", earlier.location, d.At, next.Message)
 			return
-		case !mayBeRemoved && next.At < min(d.SettledAt, d.earliestRequeue) && !m.mayHaveUnobservedRemoval(earlier, d):
+		case !mayBeRemoved && next.At < m.keyHeldUntil(d) && !m.mayHaveUnobservedRemoval(earlier, d):
 			m.addViolation(Obligation, "%v was unacknowledged at %v, when message %d with its key was delivered", earlier.location, next.At, next.Message)
 			return
+		}
+	}
+}
+
+// keyHeldUntil returns the time until which a delivery holds its key, whatever the faults.
+func (m *model) keyHeldUntil(d *delivery) timestamp {
+	if d.Request.NoAck {
+		return min(d.SettledAt, d.earliestRequeue)
+	}
+	return min(d.SettledAt, d.channel.End.From, m.earliestTimeout(d))
+}
+
+// checkSingleWorker checks that two clients never hold a message with a key at once.
+func (m *model) checkSingleWorker(s *stay) {
+	deliveries := m.deliveries[s.location]
+	for i, second := range deliveries[1:] {
+		first := deliveries[i]
+		if s.message.Groups != "" && second.At < m.keyHeldUntil(first) && first.At < m.keyHeldUntil(second) && !second.Request.NoAck &&
+			m.mustBeKeyed(s.name, span{From: s.arrival.From, To: second.At}) {
+			m.addViolation(Obligation, "%v was delivered at %v, while the client that got it at %v held its key", s.location, second.At, first.At)
+		}
+	}
+}
+
+// checkKeyOfCommit checks that an atomic transaction holds a key for as long as its messages wait.
+func (m *model) checkKeyOfCommit(earlier, later *stay) {
+	deliveredAt := m.firstDeliveryTime(later)
+	for _, t := range m.transactions {
+		if t.Commit.Outcome == history.Done && slices.Contains(t.removed, earlier.location) && m.mustBeKeyed(earlier.name, t.Commit.Span) &&
+			t.Commit.To > m.faults.deadlineAfter(deliveredAt, enforcementTime) {
+			m.addViolation(Order, "%v was delivered at %v, while the commit of its key waited until %v", later.location, deliveredAt, t.Commit.To)
 		}
 	}
 }
@@ -72,7 +105,7 @@ func (m *model) unblockedAt(s *stay) timestamp {
 		return never
 	}
 	at := m.latestCommitEnd(func(t *atomicTransaction) bool { // a new leader does not know the keys of a commit
-		return t.removed[0].name == s.name && t.Commit.From < m.firstDeliveryTime(s) && !m.faults.undisturbed(span{From: t.Commit.From, To: t.latestEnd()})
+		return t.removed[0].name == s.name && t.Commit.From < m.firstDeliveryTime(s) && m.mayOutlastLeader(t)
 	})
 	var exits []timestamp // of the keyed messages that may be ahead
 	for _, other := range m.staysByQueue[s.name] {
@@ -89,6 +122,18 @@ func (m *model) unblockedAt(s *stay) timestamp {
 		at = max(at, exits[len(exits)-m.broker.LookAhead])
 	}
 	return at
+}
+
+func (m *model) mayOutlastLeader(t *atomicTransaction) bool {
+	waits := span{From: t.Commit.From, To: t.latestEnd()}
+	return !m.faults.undisturbed(waits) || slices.ContainsFunc(m.LeaderChanges, func(at timestamp) bool { return waits.From < at && at < waits.To })
+}
+
+// mayAwaitCommit reports whether all keys of a request's queue may wait for the commit of an earlier leader.
+func (m *model) mayAwaitCommit(r *history.Request) bool {
+	return m.mayBeKeyed(r.Queue) && r.From < m.latestCommitEnd(func(t *atomicTransaction) bool {
+		return t.removed[0].name == r.Queue && t.Commit.From < r.To && m.mayOutlastLeader(t)
+	})
 }
 
 // latestCommitEnd returns the time by which the selected atomic commits have released their keys.
@@ -138,7 +183,7 @@ func (m *model) checkKeyProgress(w readyPeriod) {
 	for _, c := range m.consumers[w.name] {
 		subscribed := m.certainSubscriptionSpan(c)
 		during := m.firstIdleSpan(w.stay, max(readyAt, subscribed.From))
-		if c.Prefetch == 0 && during.To < min(subscribed.To, w.next.At) && m.removesPromptly(span{From: during.From, To: w.next.At}) &&
+		if c.Prefetch == 0 && during.To < min(subscribed.To, w.next.At) && !m.mayHaveTimedOut(c, during.To) && m.removesPromptly(span{From: during.From, To: w.next.At}) &&
 			m.mustBeKeyed(w.name, span{From: min(c.Start.From, w.arrival.From), To: w.next.At}) {
 			m.addViolation(Progress, "%v waited from %v until %v, although its key was free and a consumer had credit", w.location, during.From, w.next.At)
 			return

@@ -107,7 +107,7 @@ type model struct {
 	mayHoldDeadLetters map[string]bool
 	transactions       []*atomicTransaction
 	transactionOf      map[*history.Message]*atomicTransaction
-	voidedSettlements  map[*history.Delivery]bool // their atomic transaction had no effect
+	voidedSettlements  map[*history.Delivery]bool // they came after a timeout, or their atomic transaction had no effect
 	violations         []Violation
 }
 
@@ -118,6 +118,7 @@ func Check(h *history.History, b Broker) []Violation {
 	m.buildTopology()
 	m.indexDeliveries()
 	m.indexTransactions()
+	m.voidLateSettlements()
 	m.findStays()
 	for _, message := range h.Messages {
 		if !m.skippedMessages[message.ID] {
@@ -128,6 +129,8 @@ func Check(h *history.History, b Broker) []Violation {
 	m.checkTransactions()
 	m.checkOrder()
 	m.checkObligations()
+	m.checkTimeouts()
+	m.checkLines()
 	m.checkDeliveryControls()
 	m.checkDepths()
 	m.checkReplies()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
 )
 
 // enforcementTime is how long a cluster without faults may take to remove a message that has expired or
@@ -25,12 +26,16 @@ func (m *model) checkObligations() {
 			delivered = append(delivered, s)
 			m.checkExpiry(s)
 			m.checkDeliveryCounts(s)
+			m.checkRetries(s)
+			m.checkSuccessor(s)
 			w := readyPeriod{s, nil, deliveries[0]}
 			if !m.mayHaveUnobservedDelivery(queue, span{From: s.arrival.From, To: w.next.Request.From - 1}) && !m.mayBeMoving(w, allTime()) {
 				firstPeriods = append(firstPeriods, w)
 			}
 		}
 		m.checkLengthLimit(queue, firstPeriods)
+		m.checkAdmissions(queue, firstPeriods)
+		m.checkRefusals(queue)
 		m.checkPriorities(queue, firstPeriods)
 		m.checkSingleActiveConsumer(queue)
 		m.checkCredit(queue, delivered)
@@ -78,6 +83,38 @@ func (m *model) checkDeliveryCounts(s *stay) {
 	for i, d := range deliveries[1:] {
 		if previous := deliveries[i]; previous.precedes(d) && d.HasCounts && d.DeliveryCount < previous.DeliveryCount {
 			m.addViolation(Obligation, "x-delivery-count of %v fell from %d to %d at %v", s.location, previous.DeliveryCount, d.DeliveryCount, d.At)
+		}
+	}
+}
+
+// checkRetries checks that a returned message waits for its delay, and does not exceed its delivery limit.
+func (m *model) checkRetries(s *stay) {
+	deliveries, failures := m.deliveries[s.location], 0
+	for i, d := range deliveries[1:] {
+		previous, during := deliveries[i], span{From: s.arrival.From, To: d.At}
+		if !previous.settlementCertain || !m.faults.undisturbed(span{From: previous.At - rebalanceWait, To: previous.settlementDeadline}) {
+			continue
+		}
+		if previous.Settlement == ops.Fail {
+			failures++
+		}
+		if !m.mayHaveSetting(s.name, during, func(x setting) bool {
+			limit, limited := x.deliveryLimit()
+			delay, _ := x.duration("x-delayed-retry-min")
+			early := x.Table["x-delayed-retry-type"] == "all" && previous.precedes(d) && d.At < previous.SettledAt+delay-m.faults.clockError()
+			return !early && (!limited || failures <= limit)
+		}) {
+			m.addViolation(Obligation, "%v was delivered at %v, before the end of its delay or beyond its delivery limit", s.location, d.At)
+		}
+	}
+}
+
+// checkSuccessor checks that a cancelled single active consumer does not delay the messages that it never got.
+func (m *model) checkSuccessor(s *stay) {
+	first := m.deliveries[s.location][0]
+	for _, c := range m.consumers[s.name] {
+		if c.Ending == history.Cancelled && !first.Redelivered && m.hasSingleActiveConsumer(s.name) {
+			m.checkTakeover(s.location, c, span{From: max(c.End.To, s.arrival.To), To: first.At})
 		}
 	}
 }
@@ -131,7 +168,7 @@ func (m *model) checkPriorities(queue string, periods []readyPeriod) {
 	}
 }
 
-// checkSingleActiveConsumer checks that a consumer that was served remains the only one, until it ends or its
+// checkSingleActiveConsumer checks that a consumer that was served remains the only one, until it ends, times out, or its
 // node may have been declared down. Consumer priorities can change the active consumer.
 func (m *model) checkSingleActiveConsumer(queue string) {
 	if !m.hasSingleActiveConsumer(queue) || slices.ContainsFunc(m.consumers[queue], func(c *history.Consumer) bool { return c.Start.Args != nil }) {
@@ -143,7 +180,7 @@ func (m *model) checkSingleActiveConsumer(queue string) {
 		if c == nil || c.Start.Queue != queue {
 			continue
 		}
-		if active != nil && active != c && min(m.certainSubscriptionSpan(active).To, m.certainSubscriptionSpan(c).To) > d.At &&
+		if active != nil && active != c && !m.mayHaveTimedOut(active, d.At) && min(m.certainSubscriptionSpan(active).To, m.certainSubscriptionSpan(c).To) > d.At &&
 			m.queues[queue].mustExist(span{From: min(active.Start.From, c.Start.From), To: d.At}) {
 			m.addViolation(Obligation, "%s has a single active consumer, and served a second one at %v", queue, d.At)
 			return

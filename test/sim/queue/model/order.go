@@ -20,7 +20,7 @@ type readyPeriod struct {
 func (m *model) checkOrder() {
 	for _, queue := range sortedKeys(m.staysByQueue) {
 		orderedStays := slices.DeleteFunc(slices.Clone(m.staysByQueue[queue]), func(s *stay) bool {
-			return !m.hasSingleCopy(s.location) || (s.parent != nil || s.message.Outcome != history.Done) && m.causingReject(s) == nil
+			return !m.hasSingleCopy(s.location) || (s.parent != nil || m.outcomeOf(s.message) != history.Done) && m.causingReject(s) == nil
 		})
 		for _, s := range orderedStays {
 			var previous *delivery
@@ -30,7 +30,7 @@ func (m *model) checkOrder() {
 				if m.mayBeHeldByPrefetch(w) {
 					continue
 				}
-				if s.parent == nil || w.previous != nil {
+				if s.parent == nil && s.message.Outcome == history.Done || w.previous != nil {
 					m.checkRequestsDuring(w)
 				}
 				if overtaker := m.findOvertaker(w, orderedStays); overtaker != nil {
@@ -102,20 +102,24 @@ func (m *model) findOvertaker(w readyPeriod, orderedStays []*stay) *delivery {
 func (m *model) entersBefore(s, later *stay) bool {
 	if s.parent == nil && later.parent == nil {
 		a, b := s.message, later.message
-		return a.To < b.From || a.Channel == b.Channel && a.ID < b.ID && !m.mayWaitTogether(a, b)
+		return s.arrival.To != never && a.To < b.From || a.Channel == b.Channel && a.ID < b.ID
 	}
 	a, b := m.causingReject(s), m.causingReject(later)
 	if a == nil || b == nil || s.parent.name != later.parent.name || a.channel != b.channel || a.SettledAt >= b.SettledAt {
 		return false
 	}
 	// A dead letter that meets a queue being deleted waits, and may reach its successor after later ones.
-	during := span{From: a.SettledAt, To: later.arrival.To}
-	return m.faults.undisturbed(during) && !m.queues[s.name].hasDeletionDuring(during)
+	during := span{From: a.SettledAt, To: min(later.arrival.To, m.firstDeliveryTime(later))}
+	return m.faults.keepsLeaders(during) && !m.queues[s.name].hasDeletionDuring(during)
 }
 
-// causingReject returns the delivery whose reject has certainly caused the stay without delay, or nil.
+// causingReject returns the delivery whose reject has certainly caused the stay, or nil. It also returns nil if the
+// dead letter may have waited outside a line, such as for a route.
 func (m *model) causingReject(s *stay) *delivery {
-	if s.parent == nil || s.parent.exchangeType != "" || s.cause != nil || s.arrival.To == never || !m.hasSingleCopy(s.parent.location) {
+	if s.parent == nil || s.parent.exchangeType != "" || s.cause != nil || !m.hasSingleCopy(s.parent.location) {
+		return nil
+	}
+	if s.arrival.To == never && (!s.required || m.mayBeTooLarge(s.message) || len(m.stays[s.location]) > 1) {
 		return nil
 	}
 	for _, d := range m.deliveries[s.parent.location] {
@@ -188,7 +192,7 @@ func (m *model) checkRequestsDuring(w readyPeriod) {
 		if r.Queue != w.name || r.Outcome != history.Done || r.To > w.next.earliestDispatch {
 			continue
 		}
-		missed := r.Op == ops.Purge || r.Op == ops.ForcePurge || (r.Op == ops.Get && r.Empty || m.endsIdleConsumer(r) || m.drainsEmptyQueue(r)) && m.unblockedAt(w.stay) < r.From
+		missed := r.Op == ops.Purge || r.Op == ops.ForcePurge || (r.Op == ops.Get && r.Empty || m.endsIdleConsumer(r) || m.drainsEmptyQueue(r)) && m.unblockedAt(w.stay) < r.From && !m.mayAwaitCommit(r)
 		if missed && !m.mayWithhold(r) && !m.mayBeRequeuedUnsent(w, r.To) && !m.mayBeMoving(w, r.Span) && m.isReadyFor(w, r.Channel, r.From) {
 			m.addViolation(Order, "%v was ready until %v, and %s missed it at %v", w.location, w.next.At, r.Op, r.From)
 		}

@@ -30,7 +30,7 @@ func (m *model) isPublishedAndUndelivered(s *stay) bool {
 func (m *model) firstMiss(s *stay) timestamp {
 	first, availableAt := never, max(s.arrival.To, m.unblockedAt(s))
 	for _, r := range m.Requests {
-		if r.Queue == s.name && r.Empty && r.From > availableAt {
+		if r.Queue == s.name && r.Empty && r.From > availableAt && !m.mayWithhold(r) {
 			first = min(first, r.To)
 		}
 	}

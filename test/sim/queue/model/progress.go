@@ -70,6 +70,23 @@ func (m *model) checkResponse(r *history.Request) {
 		m.addViolation(Progress, "%s had at least %d consumers at %v, and reported %d", r.Queue, m.minConsumerCount(r), r.From, r.Consumers)
 	case r.IfUnused && r.Queue != "" && r.Outcome == history.Done && m.minConsumerCount(r) > 0:
 		m.addViolation(Conservation, "%s was deleted as unused at %v, although it had a consumer", r.Queue, r.From)
+	case r.IfEmpty && r.Outcome == history.Done:
+		m.checkRacingPublishes(r)
+	}
+}
+
+// checkRacingPublishes checks that a plain queue that was deleted as empty had accepted no message. A mandatory
+// message that it did not accept is returned.
+func (m *model) checkRacingPublishes(r *history.Request) {
+	others := slices.DeleteFunc(slices.Clone(m.Requests), func(x *history.Request) bool { return x == r || x.Queue != r.Queue || x.Outcome == history.Refused })
+	if len(others) != 1 || others[0].From > r.From || len(m.queues[r.Queue].deletions()) > 1 || !m.faults.undisturbed(r.Span) || m.broker.ReordersRequests ||
+		m.mayHaveSetting(r.Queue, allTime(), func(x setting) bool { return len(x.Table) > 0 }) {
+		return
+	}
+	for _, x := range m.Messages {
+		if x.Key == r.Queue && x.Exchange+x.CC+x.BCC == "" && x.Mandatory && !x.Channel.STOMP && x.TTLMs == 0 && x.Outcome == history.Done && !x.Returned && x.Overlaps(r.Span) {
+			m.addViolation(Conservation, "%s was deleted as empty at %v, although it had accepted message %d", r.Queue, r.From, x.ID)
+		}
 	}
 }
 

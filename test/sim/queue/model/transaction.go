@@ -25,6 +25,12 @@ func (t *atomicTransaction) latestEnd() timestamp {
 	return never
 }
 
+func (t *atomicTransaction) settlesSeveralQueues() bool {
+	return slices.ContainsFunc(t.Settled, func(d *history.Delivery) bool {
+		return (d.Settlement == ops.Ack || d.Settlement == ops.Reject) && d.Request.Queue != t.removed[0].name
+	})
+}
+
 // indexTransactions determines the outcomes of the atomic transactions. The other checks then require all of a
 // transaction's effects, or permit none of them.
 func (m *model) indexTransactions() {
@@ -73,12 +79,6 @@ func (m *model) outcomeOf(message *history.Message) history.Outcome {
 	return message.Outcome
 }
 
-// mayWaitTogether reports whether two messages of one atomic transaction may wait for a full queue, which can
-// reorder them.
-func (m *model) mayWaitTogether(a, b *history.Message) bool {
-	return m.transactionOf[a] != nil && m.transactionOf[a] == m.transactionOf[b] && m.anyQueueRejectsPublishes()
-}
-
 // mayBlock reports whether a request commits an atomic transaction that may wait for a full queue.
 func (m *model) mayBlock(r *history.Request) bool {
 	return m.anyQueueRejectsPublishes() && slices.ContainsFunc(m.transactions, func(t *atomicTransaction) bool { return t.Commit == r })
@@ -87,7 +87,10 @@ func (m *model) mayBlock(r *history.Request) bool {
 func (m *model) checkTransactions() {
 	committedAt := map[location]timestamp{}
 	for _, t := range m.transactions {
-		if t.Commit.Code == preconditionFailed && !m.mayConflict(t) {
+		if t.outcome == history.Done && t.settlesSeveralQueues() {
+			m.addViolation(Atomicity, "the atomic commit at %v settled messages of several queues", t.Commit.From)
+		}
+		if t.Commit.Code == preconditionFailed && !t.settlesSeveralQueues() && !slices.ContainsFunc(t.Messages, m.mayBeTooLarge) && !m.mayConflict(t) {
 			m.addViolation(Progress, "the atomic commit at %v failed without a cause: %s", t.Commit.From, t.Commit.Error)
 		}
 		for _, p := range t.removed {

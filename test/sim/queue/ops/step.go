@@ -3,6 +3,7 @@ package ops
 
 import (
 	"maps"
+	"strconv"
 	"strings"
 )
 
@@ -14,6 +15,8 @@ type Client struct {
 	VHost int `json:",omitempty"`
 	// Transactional clients use tx.select; the others use publisher confirms.
 	Transactional bool `json:",omitempty"`
+	// Unconfirmed clients use neither. A basic.get shows that their earlier messages for its queue are stored.
+	Unconfirmed bool `json:",omitempty"`
 	// Restricted clients log in as the user whose credentials the steps change.
 	Restricted bool `json:",omitempty"`
 	// STOMP is the client's STOMP version, 1.1 or 1.2. It is empty for AMQP.
@@ -30,6 +33,7 @@ type Op string
 const (
 	DeclareQueue    Op = "queue.declare"
 	DeleteQueue     Op = "queue.delete"
+	InspectQueue    Op = "queue.inspect" // a passive declare
 	Purge           Op = "queue.purge"
 	DeclareExchange Op = "exchange.declare"
 	DeleteExchange  Op = "exchange.delete"
@@ -85,6 +89,7 @@ const (
 	CloseUserConnections Op = "close_all_user_connections"
 	ForceDeleteQueue     Op = "delete_queue"
 	ForcePurge           Op = "purge_queue"
+	DropWaiting          Op = "drop_waiting_messages"
 	PauseQueue           Op = "pause_queue"
 	ResumeQueue          Op = "resume_queue"
 	MoveQueue            Op = "move_queue"
@@ -119,6 +124,8 @@ type Step struct {
 	PauseMs int `json:",omitempty"`
 	// Async starts the next step without waiting for this one. The steps of one client keep their order.
 	Async bool `json:",omitempty"`
+	// UnlessCommitting skips the step if its client has been waiting for a commit.
+	UnlessCommitting bool `json:",omitempty"`
 	// Client performs the step. Commands and logins go to its preferred node.
 	Client int `json:",omitempty"`
 
@@ -180,6 +187,8 @@ type Message struct {
 	// Groups has a letter for each message of a step in turn: the value of its GroupHeader, or NoGroup. In a
 	// history, it is the message's own value, or empty.
 	Groups string `json:",omitempty"`
+	// OddGroups sends a digit in Groups as a number, and NoGroup as an empty value. Neither changes the key.
+	OddGroups bool `json:",omitempty"`
 	// DedupKey is the deduplication header. A value of UniqueKey gives each message its own.
 	DedupKey                        string `json:",omitempty"`
 	Mandatory, Transient, NoHistory bool   `json:",omitempty"`
@@ -192,6 +201,13 @@ type Message struct {
 func (m Message) Headers() Table {
 	all := Table{"CC": m.CC, "BCC": m.BCC, "colour": m.Colour, GroupHeader: m.Groups, "x-deduplication-header": m.DedupKey, "x-delay": m.DelayMs, "x-recent-history-no-store": m.NoHistory}
 	maps.DeleteFunc(all, func(_ string, value any) bool { return value == "" || value == int64(0) || value == false })
+	if m.OddGroups {
+		all[GroupHeader] = m.Groups
+		number, err := strconv.ParseInt(m.Groups, 10, 64)
+		if err == nil {
+			all[GroupHeader] = number
+		}
+	}
 	return all
 }
 

@@ -137,12 +137,44 @@ func (p *program) readAMQP(ctx context.Context, r *model.Reading) error {
 		}
 		header, _ := properties.Headers.Get("x-stream-offset")
 		offset, ok := header.(int64)
-		if !ok || delivery.Redelivered {
+		if !ok {
 			body = nil // recorded as corrupt
 		}
+		if delivery.Redelivered {
+			p.finishRedelivery(ctx, r, int(offset), body, func() { respond(s, delivery.DeliveryTag, ops.Ack) })
+			continue
+		}
 		p.recordDelivery(r, int(offset), body)
-		p.acknowledge(ctx, r, func() { s.WriteFrames(wire.AppendAck(nil, 1, delivery.DeliveryTag, false)) })
+		p.acknowledge(ctx, r, func() { respond(s, delivery.DeliveryTag, r.Step.ResponseTo(len(r.Deliveries)-1)) })
 	}
+}
+
+func respond(s *remote.Session, tag uint64, response ops.Response) {
+	switch response {
+	case ops.Nack, ops.NackRequeue:
+		s.Send(1, wire.BasicNack{DeliveryTag: tag, Requeue: response.Requeues()})
+	case ops.Reject, ops.RejectRequeue:
+		s.Send(1, wire.BasicReject{DeliveryTag: tag, Requeue: response.Requeues()})
+	default:
+		s.WriteFrames(wire.AppendAck(nil, 1, tag, false))
+	}
+}
+
+// finishRedelivery records a redelivery, and calls acknowledge unless the reader has ended.
+func (p *program) finishRedelivery(ctx context.Context, r *model.Reading, offset int, body []byte, acknowledge func()) {
+	p.withHistory(func(h *model.History) { // the lock orders the acknowledgement before the close
+		again := model.Delivery{At: p.Now(), Offset: offset, ID: identifyMessage(h, body)}
+		r.Redeliveries = append(r.Redeliveries, model.Redelivery{Delivery: again, After: len(r.Deliveries)})
+		if ctx.Err() != nil {
+			return
+		}
+		acknowledge()
+		for i := range r.Deliveries {
+			if r.Deliveries[i].Offset == offset {
+				r.Deliveries[i].Finished = true
+			}
+		}
+	})
 }
 
 // drainQueue empties the queue, and marks its messages as Queued.

@@ -199,7 +199,7 @@ func (p *program) recordDelivery(r *model.Reading, offset int, body []byte) {
 	})
 }
 
-// acknowledge calls send to acknowledge the latest delivery, unless the reader has ended or deliberately
+// acknowledge calls send to settle the latest delivery, unless the reader has ended or deliberately
 // leaves that delivery unacknowledged.
 func (p *program) acknowledge(ctx context.Context, r *model.Reading, send func()) {
 	p.withHistory(func(*model.History) { // the lock orders the acknowledgement before the close
@@ -208,9 +208,9 @@ func (p *program) acknowledge(ctx context.Context, r *model.Reading, send func()
 			return
 		}
 		send()
-		if r.Step.Count == 0 || count < r.Step.Count {
-			r.AckedBelow = r.Deliveries[count-1].Offset + 1
-		}
+		d := &r.Deliveries[count-1]
+		d.Requeued = r.Step.ResponseTo(count - 1).Requeues()
+		d.Finished = !d.Requeued
 	})
 }
 

@@ -71,8 +71,8 @@ type Reading struct {
 	// StartTimestamp is the timestamp of a reader that starts at ops.Time.
 	StartTimestamp time.Duration
 	Deliveries     []Delivery
-	// AckedBelow is the offset below which a Tracked reader has acknowledged all of its deliveries.
-	AckedBelow int
+	// Redeliveries have the redelivered flag. They are not in Deliveries.
+	Redeliveries []Redelivery
 	// ActivatedAt is when a single active consumer became active.
 	ActivatedAt time.Duration
 	// Deactivated is set if the broker ended the active period.
@@ -87,6 +87,16 @@ type Delivery struct {
 	Offset int
 	// ID is the message's ID, or -1 if the content matches no published message.
 	ID int
+	// Requeued is set if the reader has requeued it. Finished is set if the reader has settled it, or its
+	// redelivery, without the requeue flag.
+	Requeued, Finished bool
+}
+
+// Redelivery is a message that a reader has received again.
+type Redelivery struct {
+	Delivery
+	// After is the number of Reading.Deliveries that preceded it.
+	After int
 }
 
 // NumberOp is an operation on a consumer's stored offset or a publisher's sequence number.
@@ -141,9 +151,12 @@ func (h *History) Timeline() string {
 		lines.Add(m.From, "message %+v", *m)
 	}
 	for i, r := range h.Readings {
-		lines.Add(r.From, "%s, accepted %v, ended %v, acknowledged below %d", r.describe(i), r.To, r.EndedAt, r.AckedBelow)
+		lines.Add(r.From, "%s, accepted %v, ended %v, acknowledged below %d", r.describe(i), r.To, r.EndedAt, r.finishedBelow(nil))
 		for _, d := range r.Deliveries {
-			lines.Add(d.At, "reader %d gets message %d at offset %d", i, d.ID, d.Offset)
+			lines.Add(d.At, "reader %d gets message %d at offset %d, requeued %v", i, d.ID, d.Offset, d.Requeued)
+		}
+		for _, d := range r.Redeliveries {
+			lines.Add(d.At, "reader %d gets message %d at offset %d again", i, d.ID, d.Offset)
 		}
 	}
 	for _, m := range h.Members {

@@ -20,6 +20,7 @@ const (
 	Skip         = "skip"    // a reader missed a message that no retention could have removed
 	Numbers      = "numbers" // a stored offset or a publisher's sequence is wrong
 	Active       = "active"  // two single active consumers were active at once
+	Requeue      = "requeue" // a redelivery is missing, or has no cause
 	Progress     = "progress"
 )
 
@@ -64,6 +65,7 @@ func Check(h *History) []Violation {
 	generations := c.splitGenerations()
 	for i, r := range h.Readings {
 		c.checkDeliveries(i, r)
+		c.checkRedeliveries(i, r)
 	}
 	for _, g := range generations {
 		g.buildLog()

@@ -68,6 +68,16 @@ func TestCheck(t *testing.T) {
 			h.Readings = append(h.Readings, h.Members[active])
 		}
 	}
+	// withRequeue makes the reader requeue offset 1, and get it again after each of the given numbers of deliveries.
+	withRequeue := func(start ops.Start, after ...int) changes {
+		return changes{func(h *History) {
+			r := h.Readings[0]
+			r.Step.Start, r.Step.Credit, r.Deliveries[1].Requeued = start, 2, true
+			for _, n := range after {
+				r.Redeliveries = append(r.Redeliveries, Redelivery{r.Deliveries[1], n})
+			}
+		}}
+	}
 	for name, c := range map[string]struct {
 		changes
 		want string
@@ -89,6 +99,12 @@ func TestCheck(t *testing.T) {
 		"reader at Next starts too early":       {changes{withStart(ops.Next)}, Offsets},
 		"reader at Last starts too early":       {changes{withStart(ops.Last)}, Offsets},
 		"tracked reader skips messages":         {changes{trimmed, withStart(ops.Tracked)}, Skip},
+		"requeue without tracking":              {withRequeue(ops.First), ""},
+		"redelivery without tracking":           {withRequeue(ops.First, 3), Requeue},
+		"redelivery":                            {withRequeue(ops.Tracked, 3), ""},
+		"no redelivery":                         {withRequeue(ops.Tracked), Requeue},
+		"late redelivery":                       {withRequeue(ops.Tracked, 4), Requeue},
+		"two redeliveries":                      {withRequeue(ops.Tracked, 2, 3), Requeue},
 		"stale offset":                          {changes{withNumber(1, Store, 7), withNumber(2, Store, 8), withNumber(3, QueryOffset, 7)}, Numbers},
 		"stale sequence":                        {changes{withNumber(3, QuerySequence, 0), func(h *History) { h.Messages[1].Reference, h.Messages[1].Sequence = "name", 2 }}, Numbers},
 		"reset":                                 {changes{withNumber(1, Store, 7), withNumber(2, Reset, 0), withNumber(3, QueryOffset, 0)}, ""},

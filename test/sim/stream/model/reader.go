@@ -18,6 +18,7 @@ func (g *generation) checkReaders() {
 		if first := r.Deliveries[0]; g.isTooEarly(r, first.Offset) {
 			g.addViolation(Offsets, "%s began too early, at offset %d", r.describe(i), first.Offset)
 		}
+		g.checkRequeues(i, r)
 		next := g.latestStart(r)
 		for _, d := range r.Deliveries {
 			if missed := g.lastMissed(r, next, d.Offset); missed >= 0 && !g.mayBeRemoved(missed, d.At) {
@@ -49,7 +50,7 @@ func (g *generation) latestStart(r *Reading) int {
 		acked := 0
 		for _, other := range g.Readings {
 			if other != r && other.Step.Name == r.Step.Name && other.From < r.To && (other.To > g.From || g.mayStartNonEmpty()) && !g.wasReset(other, r) {
-				acked = max(acked, other.AckedBelow)
+				acked = max(acked, g.maxTrackedOffset(other))
 			}
 		}
 		return acked
@@ -135,7 +136,7 @@ func (g *generation) minTrackedOffset(r *Reading) (offset int) {
 	for _, other := range g.Readings {
 		if other.Step.Name == r.Step.Name && other.From < r.From {
 			reset := slices.ContainsFunc(g.Resets(r.Step.Name), func(n *Number) bool { return n.Overlaps(Span{From: other.From, To: r.To}) })
-			offset = other.AckedBelow
+			offset = other.finishedBelow(nil)
 			if reset || !g.contains(other.Span) || g.isDisturbed(Span{From: 0, To: r.To}) {
 				offset = 0
 			}

@@ -62,7 +62,7 @@ const (
 	Offset Start = "offset" // at Step.Offset
 	Time   Start = "time"   // Step.AgoMs before the step
 	// Tracked makes the broker store the offset of the AMQP consumer named Step.Name. The consumer
-	// acknowledges every delivery except delivery number Step.Count.
+	// responds to every delivery except delivery number Step.Count.
 	Tracked Start = "tracked"
 	// Active joins the single active consumers called Name, which resume at their stored offset.
 	Active Start = "active"
@@ -109,6 +109,9 @@ type Step struct {
 	OrNext bool `json:",omitempty"`
 	// Super makes an Active reader specify the super stream when it subscribes.
 	Super bool `json:",omitempty"`
+	// Responses are those of an AMQP reader to its first deliveries of messages, repeated cyclically. Each byte is
+	// a Response. Without any, and for a redelivery, the response is Ack.
+	Responses string `json:",omitempty"`
 
 	Retention Retention `json:",omitzero"`
 }

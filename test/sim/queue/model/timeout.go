@@ -1,0 +1,132 @@
+package model
+
+import (
+	"slices"
+	"time"
+
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+const timeoutArgument = "x-consumer-timeout"
+
+// earliestTimeout returns the earliest time at which a delivery may time out.
+func (m *model) earliestTimeout(d *delivery) timestamp {
+	shortest := never
+	for _, x := range m.settings[d.Request.Queue] {
+		timeout, ok := x.duration(timeoutArgument)
+		if ok {
+			shortest = min(shortest, timeout)
+		}
+	}
+	return min(never, max(d.earliestDispatch, m.Messages[d.Message].From)+shortest)
+}
+
+// latestTimeout returns the time by which a delivery has timed out, and its node knows that. It returns never
+// unless the client held the delivery until then.
+func (m *model) latestTimeout(d *delivery) timestamp {
+	if d.Consumer == nil || d.Request.NoAck || d.channel.Transactional {
+		return never
+	}
+	var longest time.Duration
+	if m.mayHaveSetting(d.Request.Queue, since(d.Request.From), func(x setting) bool {
+		timeout, ok := x.duration(timeoutArgument)
+		longest = max(longest, timeout)
+		return !ok
+	}) {
+		return never
+	}
+	at := m.faults.deadlineAfter(d.At+longest+longest/10, enforcementTime)
+	held := span{From: d.Request.From, To: at}
+	if at >= min(d.SettledAt, d.channel.End.From) || !m.faults.noDisruption(held) || !m.isSameQueue(d.Request.Queue, held) {
+		return never
+	}
+	return at
+}
+
+// mayHaveTimedOut reports whether a timeout may have stopped the deliveries to a consumer by t.
+func (m *model) mayHaveTimedOut(c *history.Consumer, t timestamp) bool {
+	life := span{From: c.Start.From, To: t}
+	if !m.mayHaveSetting(c.Start.Queue, allTime(), hasArgument(timeoutArgument)) {
+		return false
+	}
+	if !m.removesPromptly(life) || m.mayDelayDeliveries(c) {
+		return true
+	}
+	for _, deliveries := range m.deliveries {
+		if slices.ContainsFunc(deliveries, func(d *delivery) bool { return d.Consumer == c && m.earliestTimeout(d) < min(t, d.settlementDeadline) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayDelayDeliveries reports whether deliveries to a consumer may wait on its node.
+func (m *model) mayDelayDeliveries(c *history.Consumer) bool {
+	return c.GlobalPrefetch || len(m.requestsDuring(allTime(), ops.StopReading)) > 0
+}
+
+// voidLateSettlements requires timeouts to happen: a message that is settled too late must be delivered again.
+func (m *model) voidLateSettlements() {
+	for _, deliveries := range m.deliveries {
+		for _, d := range deliveries {
+			if m.latestTimeout(d) != never {
+				m.voidedSettlements[d.Delivery] = true
+			}
+		}
+	}
+}
+
+// checkTimeouts checks that the work of a consumer that has timed out goes to others.
+func (m *model) checkTimeouts() {
+	for p, deliveries := range m.deliveries {
+		d := deliveries[0] // during a later delivery, the settlement of an earlier one may remove the message
+		timedOutAt := m.latestTimeout(d)
+		if timedOutAt == never || !m.hasSingleCopy(p) {
+			continue
+		}
+		m.checkDeliveriesStop(d, timedOutAt)
+		if len(deliveries) > 1 {
+			m.checkTakeover(p, d.Consumer, span{From: timedOutAt, To: deliveries[1].At})
+		}
+	}
+}
+
+// checkDeliveriesStop checks that the consumer of a delivery that has timed out gets nothing until it responds.
+func (m *model) checkDeliveriesStop(held *delivery, timedOutAt timestamp) {
+	if held.channel.AMQP10 != "" || m.mayDelayDeliveries(held.Consumer) { // the history lacks their responses
+		return
+	}
+	silent := span{From: timedOutAt, To: m.faults.nextDisruption(timedOutAt)}
+	for _, d := range m.Deliveries {
+		if d.Request.Channel == held.channel && m.faults.deadline(d.SettledAt) > held.At {
+			silent.To = min(silent.To, d.SettledAt)
+		}
+	}
+	for _, d := range m.Deliveries {
+		if d.Consumer == held.Consumer && silent.From < d.At && d.At < silent.To {
+			m.addViolation(Obligation, "a consumer of %s timed out by %v, and got message %d at %v without having responded", d.Request.Queue, timedOutAt, d.Message, d.At)
+			return
+		}
+	}
+}
+
+// checkTakeover checks that a message that a consumer has left does not stay ready, if all other consumers
+// acknowledge at once.
+func (m *model) checkTakeover(p location, left *history.Consumer, ready span) {
+	due := m.faults.deadlineAfter(ready.From, enforcementTime)
+	mayWait := func(x setting) bool { return x.Table[rateArgument] != nil || x.Table["x-delayed-retry-min"] != nil }
+	if due >= ready.To || m.mayBePaused(p.name, allTime()) || m.mayHaveSetting(p.name, allTime(), mayWait) ||
+		len(m.requestsDuring(allTime(), ops.MoveMessages)) > 0 || !m.isSameQueue(p.name, span{From: left.Start.From, To: ready.To}) {
+		return
+	}
+	others := slices.DeleteFunc(slices.Clone(m.consumers[p.name]), func(c *history.Consumer) bool { return c == left || c.Start.From > due })
+	mayBeBusy := func(c *history.Consumer) bool {
+		subscribed := m.certainSubscriptionSpan(c)
+		return c.Prefetch != 0 || c.Start.Channel.Transactional || m.mayDelayDeliveries(c) || !slices.Equal(c.Start.Settlements, []ops.Settlement{ops.Ack}) ||
+			subscribed.From > ready.From || subscribed.To < due
+	}
+	if len(others) > 0 && !slices.ContainsFunc(others, mayBeBusy) {
+		m.addViolation(Progress, "%v waited from %v until %v, although another consumer could take it over", p, ready.From, ready.To)
+	}
+}

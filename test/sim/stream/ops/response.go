@@ -1,0 +1,39 @@
+package ops
+
+import "math/rand/v2"
+
+// Response is how an AMQP reader settles a delivery.
+type Response byte
+
+// The responses.
+const (
+	Ack           Response = 'a'
+	Nack          Response = 'n'
+	Reject        Response = 'r'
+	NackRequeue   Response = 'N'
+	RejectRequeue Response = 'R'
+)
+
+// Requeues reports whether the response has the requeue flag.
+func (r Response) Requeues() bool { return r == NackRequeue || r == RejectRequeue }
+
+// ResponseTo returns a reader's response to the delivery with an index.
+func (s *Step) ResponseTo(index int) Response {
+	if s.Responses == "" {
+		return Ack
+	}
+	return Response(s.Responses[index%len(s.Responses)])
+}
+
+// AddResponses makes most of the AMQP readers among steps nack, reject and requeue some deliveries.
+func AddResponses(rnd *rand.Rand, steps []*Step) {
+	g := generator{rnd}
+	for _, s := range steps {
+		if s.Op != Read || s.Route != Direct || !g.chance(0.6) {
+			continue
+		}
+		for range pick(g, 1, 2, 3, 7) {
+			s.Responses += string(pick(g, Ack, Ack, Nack, Reject, NackRequeue, RejectRequeue))
+		}
+	}
+}
