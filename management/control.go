@@ -121,6 +121,9 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	release() // before writing to a possibly slow client
 	if err != nil {
 		s.log.Info("command failed", "verb", req.Verb, "operator", o.Name, "err", err)
+		if errors.As(err, new(command.PartialError)) {
+			s.source.API.Note(mq.Event{Action: "command", By: author, VHost: req.VHost, Object: req.Verb, Result: mq.EventDone, Reason: err.Error()})
+		}
 		stream.fail(err)
 		return
 	}

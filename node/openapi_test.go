@@ -46,6 +46,7 @@ func apiCalls() []apiCall {
 		{"POST " + queue + "/messages/{position}/resend", `{"exchange":"","routing_key":"{queue}","payload":"text"}`, 200},
 		{"PUT " + queue + "/pause", "", 204}, {"DELETE " + queue + "/pause", "", 204},
 		{"GET /api/warren/moves", "", 200}, {"GET /api/warren/moves/{id}", "", 200}, {"DELETE /api/warren/moves/{id}", "", 204},
+		{"GET /api/warren/waiting/{vhost}", "", 200}, {"DELETE /api/warren/waiting/{vhost}/{queue}", "", 200},
 		{"GET " + delayed, "", 200}, {"POST " + delayed + "/{position}/send", "", 204}, {"DELETE " + delayed + "/{position}", "", 204},
 		{"GET /api/warren/route", "vhost={vhost}&exchange={first}.y&routing_key=k&headers=%7B%7D", 200},
 		{"GET /api/warren/route", "vhost={vhost}&exchange=amq.direct", 200}, {"GET /api/warren/route", "vhost=none", 404},

@@ -126,6 +126,8 @@ func (all expectations) addMessageRoutes() {
 	all.add(expectation{needs: persona.canUseObjects, shows: "{first}.text"}, "GET "+queue+"messages", "GET "+queue+"messages/{position}")
 	all.add(expectation{needs: persona.canUseObjects, input: "close=true"}, "GET "+queue+"tail", "GET warren/exchanges/{vhost}/{exchange}/tail")
 	all.add(expectation{needs: persona.canUseObjects, shows: "{first}.key"}, "GET "+delayed)
+	all.add(expectation{needs: persona.canAccessVHost}, "GET warren/waiting/{vhost}")
+	all.add(expectation{needs: persona.canUseObjects, status: 200}, "DELETE warren/waiting/{vhost}/{queue}")
 	all.add(expectation{needs: persona.canUseObjects}, "PUT warren/queues/{vhost}/{queue}/pause", "DELETE warren/queues/{vhost}/{queue}/pause")
 	all.add(expectation{needs: persona.canUseObjects}, "DELETE queues/{vhost}/{queue}/contents", "DELETE "+delayed+"/{position}", "POST "+delayed+"/{position}/send")
 	for _, to := range []string{`{"queue":"{first}.idle"}`, `{"exchange":"{first}.y"}`} {
@@ -217,6 +219,7 @@ list_user_topic_permissions list_users list_vhosts move_messages move_queue paus
 report restore revive send_delayed_message set_cluster_name set_disk_free_limit set_global_parameter set_log_level set_operator_policy set_parameter
 set_permissions_globally set_replicas set_user_limits set_user_tags set_vhost_tags set_vm_memory_high_watermark shrink shutdown start_app status stop
 join_cluster reset force_reset
+drop_waiting_messages list_waiting_messages
 stop_app tail trace_off trace_on trace_route update_vhost_metadata version wait why
 activate_stream_consumer list_plugins list_stomp_connections reload_plugins
 delete_mqtt_session delete_retained_messages list_mqtt_connections list_mqtt_sessions list_retained_messages

@@ -48,7 +48,7 @@ func TestNoticePrecedesAMQP10Messages(t *testing.T) {
 			record = appendRecord(nil, recordMessage, func(b []byte) []byte { return append(c.record.Message.AppendHead(b), c.record.Message.Content...) })
 		}
 		for _, b := range [][]byte{file, piece.Bytes()} {
-			if got := bytes.Contains(b, append(appendAMQP10Notice(nil), record...)); got != c.wantNotice {
+			if got := bytes.Contains(b, append(new(notices).appendOnce(nil, amqp10Notice), record...)); got != c.wantNotice {
 				t.Errorf("%s: has the notice = %v", name, got)
 			}
 		}

@@ -55,19 +55,6 @@ const (
 	recordOmitted     = 7 // a Queue that was unavailable
 )
 
-// amqp10Notice is the text of a recordAborted that aborts nothing. It precedes the first message that needs
-// feature level 19, which is unknown when the header is written. An older build stops at it and shows the text,
-// but still reads the backups of a cluster that has no AMQP 1.0 clients.
-const amqp10Notice = "it has AMQP 1.0 messages, which this version cannot read: use a newer version of Warren"
-
-func appendAMQP10Notice(dst []byte) []byte {
-	return appendRecord(dst, recordAborted, func(b []byte) []byte { return append(b, amqp10Notice...) })
-}
-
-func isAMQP10Notice(kind byte, payload []byte) bool {
-	return kind == recordAborted && string(payload) == amqp10Notice
-}
-
 // messageNeedsAMQP10 reports whether a message needs feature level 19.
 func messageNeedsAMQP10(m *mq.Stored) bool { return m.Annotations != "" || format.IsAMQP10(m.Content) }
 

@@ -12,10 +12,10 @@ import (
 // Piece is the body of one restore request: messages of one queue, or parts of one stream. It consists of the
 // backup's header, followed by records in the backup format.
 type Piece struct {
-	b         []byte
-	Messages  int
-	Records   int  // messages of a queue, or parts of a stream
-	hasNotice bool // see amqp10Notice
+	b        []byte
+	Messages int
+	Records  int // messages of a queue, or parts of a stream
+	notices  notices
 }
 
 const (
@@ -35,9 +35,7 @@ func NewPiece(h *Header, q *Queue) *Piece {
 
 // Add adds the next message.
 func (p *Piece) Add(m *mq.Stored) {
-	if !p.hasNotice && messageNeedsAMQP10(m) {
-		p.b, p.hasNotice = appendAMQP10Notice(p.b), true
-	}
+	p.b = p.notices.appendForMessage(p.b, m)
 	p.b = appendRecord(p.b, recordMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
 	p.Messages++
 	p.Records++
@@ -45,9 +43,7 @@ func (p *Piece) Add(m *mq.Stored) {
 
 // AddPart adds the next part of a stream.
 func (p *Piece) AddPart(part stream.Part) {
-	if !p.hasNotice && partNeedsAMQP10(part) {
-		p.b, p.hasNotice = appendAMQP10Notice(p.b), true
-	}
+	p.b = p.notices.appendForPart(p.b, part)
 	p.b = appendRecord(p.b, recordPart, part.Append)
 	p.Messages += part.Messages()
 	p.Records++
@@ -77,7 +73,7 @@ func ReadPiece(b []byte) (*ParsedPiece, error) {
 			return nil, damagedErrorf("it is truncated")
 		}
 		end, kind := recordHeaderBytes+uint64(binary.LittleEndian.Uint32(b)), b[4]
-		if uint64(len(b)) < end+checksumBytes || kind != wantKind && (wantKind == recordQueue || !isAMQP10Notice(kind, b[recordHeaderBytes:end])) {
+		if uint64(len(b)) < end+checksumBytes || kind != wantKind && (wantKind == recordQueue || !isNotice(kind, b[recordHeaderBytes:end])) {
 			return nil, damagedErrorf("invalid record header")
 		}
 		if crc32.Checksum(b[:end], castagnoli) != binary.LittleEndian.Uint32(b[end:]) {

@@ -18,7 +18,7 @@ import (
 // Reader reads a backup, and verifies that it is complete and unmodified.
 type Reader struct {
 	Header
-	hasAMQP10 bool // amqp10Notice has been read
+	notices notices
 
 	in          *bufio.Reader
 	sum         hash.Hash
@@ -73,17 +73,16 @@ func (r *Reader) Next() (x Record, err error) {
 	if crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, payload) != binary.LittleEndian.Uint32(b[size:]) {
 		return x, damagedErrorf("checksum mismatch in a record")
 	}
-	isNotice := !r.hasAMQP10 && isAMQP10Notice(kind, payload)
+	skip := isNotice(kind, payload) && r.notices.add(string(payload))
 	switch {
 	case kind == recordEnd:
 		return x, r.verifyEnd(payload)
-	case kind == recordAborted && !isNotice:
+	case kind == recordAborted && !skip:
 		return x, fmt.Errorf("the backup was not completed: %s", payload)
 	}
 	r.sum.Write(head)
 	r.sum.Write(b)
-	if isNotice {
-		r.hasAMQP10 = true
+	if skip {
 		return r.Next()
 	}
 	r.prevKind = kind

@@ -13,12 +13,12 @@ import (
 
 // Writer writes a backup. After an error it writes nothing more.
 type Writer struct {
-	out       io.Writer
-	sum       hash.Hash
-	messages  uint64
-	buf       []byte
-	err       error
-	hasNotice bool // see amqp10Notice
+	out      io.Writer
+	sum      hash.Hash
+	messages uint64
+	buf      []byte
+	err      error
+	notices  notices
 }
 
 // flushThresholdBytes is the buffer size at which the output is flushed.
@@ -52,18 +52,14 @@ func (w *Writer) Queue(q *Queue) error { return w.writeRecord(recordQueue, q.app
 
 // Message adds the queue's next message.
 func (w *Writer) Message(m *mq.Stored) error {
-	if !w.hasNotice && messageNeedsAMQP10(m) {
-		w.buf, w.hasNotice = appendAMQP10Notice(w.buf), true
-	}
+	w.buf = w.notices.appendForMessage(w.buf, m)
 	w.messages++
 	return w.writeRecord(recordMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
 }
 
 // Part adds the stream's next part.
 func (w *Writer) Part(p stream.Part) error {
-	if !w.hasNotice && partNeedsAMQP10(p) {
-		w.buf, w.hasNotice = appendAMQP10Notice(w.buf), true
-	}
+	w.buf = w.notices.appendForPart(w.buf, p)
 	w.messages += uint64(p.Messages())
 	return w.writeRecord(recordPart, p.Append)
 }

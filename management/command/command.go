@@ -67,6 +67,11 @@ type Command struct {
 	Local func(context.Context, *Line) error
 }
 
+// PartialError is the failure of a command that has made a part of its change, which must be audited.
+type PartialError struct{ error }
+
+func (e PartialError) Unwrap() error { return e.error }
+
 // Audience selects the non-administrators who may run a command in their own vhosts.
 type Audience uint8
 
@@ -129,7 +134,8 @@ func All() []Command {
 		clusterCommands(), membershipCommands(), stopCommands(), joinCommands(), nodeCommands(), thresholdCommands(), startupCommands(),
 		userCommands(), passwordCommands(), userTagCommands(), permissionCommands(), topicPermissionCommands(),
 		policyCommands(), vhostLimitCommands(), userLimitCommands(), parameterCommands(), vhostEditCommands(), vhostLifecycleCommands(), tracingCommands(),
-		queueListCommands(), queueChangeCommands(), exchangeCommands(), messageCommands(), tailCommands(), moveCommands(), delayedMessageCommands(), connectionCommands(), closeCommands(),
+		queueListCommands(), queueChangeCommands(), exchangeCommands(), messageCommands(), tailCommands(), moveCommands(), delayedMessageCommands(),
+		waitingMessageCommands(), connectionCommands(), closeCommands(),
 		linkCommands(), backupCommands(), restoreCommands(), definitionCommands(), upgradeCommands(), diagnosisCommands(), explainCommands(), historyCommands(),
 		streamCommands(), streamClientCommands(), superStreamCommands(), consumerGroupCommands(), stompCommands(), mqttCommands(),
 	)

@@ -13,7 +13,7 @@ import (
 	"warren/management/command/tail"
 )
 
-// Messages reads the messages of queues and delayed exchanges. Each method checks the caller's permissions.
+// Messages reads the messages of queues and delayed exchanges. Each method with a caller checks its permissions.
 type Messages interface {
 	// Browse reads messages from the queue's leader without affecting its consumers.
 	Browse(ctx context.Context, caller api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error)
@@ -21,6 +21,10 @@ type Messages interface {
 	// sends it immediately, and reports whether it still existed.
 	ListDelayed(ctx context.Context, caller api.Caller, x *meta.Exchange) ([]api.Delayed, error)
 	EndDelay(ctx context.Context, caller api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error)
+	// ListWaiting returns all messages of a vhost that wait for their destinations; the caller must filter them.
+	ListWaiting(ctx context.Context, vhost string) (api.WaitingList, error)
+	// DropWaiting drops the messages that wait only for the given queues. The count is also valid after an error.
+	DropWaiting(ctx context.Context, caller api.Caller, vhost string, queues []*meta.Queue) (uint64, error)
 }
 
 // messageTask runs the commands that read and move messages.

@@ -118,14 +118,14 @@ func TestSizeRequests(t *testing.T) {
 }
 
 func TestStallFindings(t *testing.T) {
-	const listQueues = " $ warren ctl list_queues -p shop"
+	const listWaiting = " $ warren ctl list_waiting_messages -p shop"
 	for kind, want := range map[api.StallKind]string{
 		api.StallHeld:        "stuck_consumers: 1 consumer of q holds 3 messages and has acknowledged none for 65 s. $ warren ctl list_consumers -p shop",
-		api.StallDeadLetters: "handover_stalled: 3 dead letters of q have waited up to 65 s for a destination." + listQueues,
-		api.StallDelayed:     "handover_stalled: 3 due messages of the delayed exchange q have waited up to 65 s for a destination." + listQueues,
-		api.StallCommitted:   "handover_stalled: 3 messages from transactions of q have waited up to 65 s for a destination." + listQueues,
-		api.StallMQTT:        "handover_stalled: MQTT wills or QoS 2 messages have waited up to 65 s for a destination." + listQueues,
-		api.StallMoved:       "handover_stalled: A move of 3 messages from q has waited 65 s for its destination." + listQueues,
+		api.StallDeadLetters: "handover_stalled: 3 dead letters of q have waited up to 65 s for a destination." + listWaiting,
+		api.StallDelayed:     "handover_stalled: 3 due messages of the delayed exchange q have waited up to 65 s for a destination." + listWaiting,
+		api.StallCommitted:   "handover_stalled: 3 messages from transactions of q have waited up to 65 s for a destination." + listWaiting,
+		api.StallMQTT:        "handover_stalled: MQTT wills or QoS 2 messages have waited up to 65 s for a destination." + listWaiting,
+		api.StallMoved:       "handover_stalled: A move of 3 messages from q has waited 65 s for its destination." + listWaiting,
 		api.StallRefusing:    "queue_full: Queue q has reached its length limit, and has recently refused 3 messages.",
 		api.StallRelocation:  "relocation_stalled: Queue q has been moving to another group for 65 s. $ warren ctl status",
 	} {

@@ -64,20 +64,20 @@ func (s *State) stallFindings() (findings []Finding) {
 		add := func(kind Kind, template, advice, command string) {
 			findings = append(findings, queueFinding(k.Name, kind, Warning, template, v).withAdvice(advice, command))
 		}
-		listQueues := ctlCommand("list_queues", "-p", x.VHost)
+		listWaiting := ctlCommand("list_waiting_messages", "-p", x.VHost)
 		switch x.Kind { // a newer node may report other kinds
 		case api.StallHeld:
 			v["consumers"] = x.Consumers
 			add(StuckConsumers, textHeld, adviceHeld, ctlCommand("list_consumers", "-p", x.VHost))
 		case api.StallDeadLetters:
-			add(HandoverStalled, textDeadLettersWait, adviceHandoverStalled, listQueues)
+			add(HandoverStalled, textDeadLettersWait, adviceHandoverStalled, listWaiting)
 		case api.StallMoved:
-			add(HandoverStalled, textMovedWait, adviceHandoverStalled, listQueues)
+			add(HandoverStalled, textMovedWait, adviceHandoverStalled, listWaiting)
 		case api.StallCommitted:
-			add(HandoverStalled, textCommittedWait, adviceHandoverStalled, listQueues)
+			add(HandoverStalled, textCommittedWait, adviceHandoverStalled, listWaiting)
 		case api.StallMQTT:
 			f := Finding{Kind: HandoverStalled, Level: Warning, VHost: x.VHost, ObjectType: "vhost", Object: x.VHost, Phrase: newPhrase(textMQTTWait, v)}
-			findings = append(findings, f.withAdvice(adviceHandoverStalled, listQueues))
+			findings = append(findings, f.withAdvice(adviceHandoverStalled, listWaiting))
 		case api.StallRefusing:
 			add(QueueFull, textQueueFull, adviceQueueFull, "")
 		case api.StallKeyHeld:
@@ -91,7 +91,7 @@ func (s *State) stallFindings() (findings []Finding) {
 		case api.StallDelayed:
 			v["exchange"] = x.Name
 			f := Finding{Kind: HandoverStalled, Level: Warning, VHost: x.VHost, ObjectType: "exchange", Object: x.Name, Phrase: newPhrase(textDelayedWait, v)}
-			findings = append(findings, f.withAdvice(adviceHandoverStalled, listQueues))
+			findings = append(findings, f.withAdvice(adviceHandoverStalled, listWaiting))
 		}
 	}
 	return findings

@@ -157,7 +157,7 @@ const (
 	textCommittedWait     = "{n} {n|message|messages} from transactions of {queue} {n|has|have} waited up to {stalled_ms} for a destination."
 	textMQTTWait          = "MQTT wills or QoS 2 messages have waited up to {stalled_ms} for a destination."
 	textMovedWait         = "A move of {n} {n|message|messages} from {queue} has waited {stalled_ms} for its destination."
-	adviceHandoverStalled = "A destination queue is full, unavailable or missing. The messages continue when it accepts them."
+	adviceHandoverStalled = "A destination queue is full, unavailable or missing. The messages continue when it accepts them. To delete those that wait for a full queue, except moved ones, use “warren ctl drop_waiting_messages”. This command lists the messages for full and missing queues:"
 	textQueueFull         = "Queue {queue} has reached its length limit, and has recently refused {n} {n|message|messages}."
 	adviceQueueFull       = "Consume its messages, or raise its limit."
 	textKeyHeld           = "In queue {queue}, {n} {n|message|messages} with the key {key} {n|has|have} waited {stalled_ms} for an earlier one."

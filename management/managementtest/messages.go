@@ -107,3 +107,13 @@ func (n *Node) RemoveMessage(_ context.Context, _ api.Caller, q *meta.Queue, pos
 func (n *Node) SampleMessages(context.Context, *meta.Queue) (api.MessageSample, error) {
 	return n.Sample, nil
 }
+
+// ListWaiting returns one entry.
+func (n *Node) ListWaiting(context.Context, string) (api.WaitingList, error) {
+	return api.WaitingList{Items: []api.Waiting{{Source: "q", Kind: api.StallDeadLetters, Destinations: []string{"full"}, Messages: 3, Seconds: 60}}}, n.Err
+}
+
+// DropWaiting reports one message for each queue.
+func (n *Node) DropWaiting(_ context.Context, _ api.Caller, _ string, queues []*meta.Queue) (uint64, error) {
+	return uint64(len(queues)), n.Err
+}

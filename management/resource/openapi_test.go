@@ -36,6 +36,7 @@ func TestSchemasMatchGoTypes(t *testing.T) {
 		"MessagePage": api.Browsed{}, "Message": api.Message{}, "Move": api.Move{}, "MoveRequest": moveBody{}, "MoveDestination": moveBody{}.To,
 		"Inbox": api.Inbox{}, "DeadLetterGroup": api.DeadLetterGroup{}, "DeadLetterSample": api.DeadLetterSample{}, "ResendRequest": resendBody{},
 		"DeadLetterQueue": api.DeadLetterQueue{}, "DeadLetterSelection": api.DeadLetterSelection{},
+		"WaitingList": api.WaitingList{}, "WaitingMessages": api.Waiting{},
 		"DelayedMessage": api.Delayed{}, "RouteStep": api.Step{}, "Right": api.Right{}, "Change": meta.Audit{}, "Refusal": api.Refusal{},
 		"MigrationSource": api.MigrationSource{}, "MigrationSelection": api.MigrationSelection{}, "MigrationPlan": api.MigrationPlan{},
 		"MigrationBacklog": api.MigrationBacklog{}, "MigrationClient": api.MigrationClient{}, "MigrationObstacle": api.MigrationObstacle{},

@@ -98,7 +98,7 @@ func routes() []route {
 	return slices.Concat(
 		overviewRoutes(), nodeRoutes(), healthRoutes(), vhostRoutes(), userRoutes(), permissionRoutes(), exchangeRoutes(), queueRoutes(), bindingRoutes(), messageRoutes(), browseRoutes(), tailRoutes(), moveRoutes(),
 		policyRoutes(), explainRoutes(), delayedMessageRoutes(), parameterRoutes(), limitRoutes(), clientRoutes(), definitionRoutes(), featureRoutes(), replicaRoutes(), internalRoutes(),
-		groupRoutes(), linkRoutes(), streamRoutes(), superStreamRoutes(), mqttRoutes(),
+		groupRoutes(), linkRoutes(), streamRoutes(), superStreamRoutes(), mqttRoutes(), waitingMessageRoutes(),
 	)
 }
 

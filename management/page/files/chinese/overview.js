@@ -153,7 +153,7 @@ export default {
 	'MQTT wills or QoS 2 messages have waited up to {stalled_ms} for a destination.': '有 MQTT 遗嘱或 QoS 2 消息等待目标，最长已有 {stalled_ms}。',
 	'{n} {n|message|messages} from transactions of {queue} {n|has|have} waited up to {stalled_ms} for a destination.': '{queue} 的事务中有 {n} 条消息等待目标，最长已有 {stalled_ms}。',
 	'A move of {n} {n|message|messages} from {queue} has waited {stalled_ms} for its destination.': '从 {queue} 移动 {n} 条消息的操作等待目标已有 {stalled_ms}。',
-	'A destination queue is full, unavailable or missing. The messages continue when it accepts them.': '目标队列已满、不可用或不存在。目标接受消息后即会继续。',
+	'A destination queue is full, unavailable or missing. The messages continue when it accepts them. To delete those that wait for a full queue, except moved ones, use “warren ctl drop_waiting_messages”. This command lists the messages for full and missing queues:': '目标队列已满、不可用或不存在。目标接受消息后即会继续。要删除等待已满队列的消息（正在移动的除外），请使用 “warren ctl drop_waiting_messages”。此命令会列出等待已满或不存在的队列的消息：',
 	'In queue {queue}, {n} {n|message|messages} with the key {key} {n|has|have} waited {stalled_ms} for an earlier one.': '队列 {queue} 中，键为 {key} 的 {n} 条消息已等待更早的一条消息 {stalled_ms}。',
 	'Queue {queue} has had idle consumers for {stalled_ms}, because its look-ahead is full. {n} waiting {n|message has|messages have} the key {key}.': '队列 {queue} 的预读窗口已满，消费者已空闲 {stalled_ms}。{n} 条等待中的消息的键为 {key}。',
 	'The messages of a key are delivered one at a time. Find out why its oldest message is slow or fails, or use finer keys.': '同一个键的消息逐条投递。请查明其最早的消息为何缓慢或失败，或使用更细的键。',
