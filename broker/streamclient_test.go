@@ -282,3 +282,23 @@ func TestNoPublishStoredAfterLostPublish(t *testing.T) {
 		})
 	}
 }
+
+func TestStoredOffsetIncludesUpdateBehindLargeMessage(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
+		h.appendMessages(0, 3, 1)
+		_, st := h.openStream(0)
+		o, _ := h.nodes[0].Outboxes.Open(mq.FirstStreamGroup)
+		large := stream.Publish(nil, "", numberedEntries(3, 1, 16*outbox.PartBytes))
+		for _, command := range []mq.Content{large, stream.RaiseOffset("reader", 2)} {
+			m := outbox.Message{Queues: []mq.QueueID{h.nodes[0].View().Queue("/", "s").ID}, Flags: queue.StreamCommand, Content: command}
+			err := o.Forward(&m, outbox.Waiter{})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		offset, _, err := st.StoredOffset(t.Context(), "reader")
+		if offset != 2 || err != nil {
+			t.Errorf("StoredOffset = %d, %v; want 2", offset, err)
+		}
+	})
+}

@@ -163,6 +163,25 @@ func TestSmallMessagesInterleaveWithParts(t *testing.T) {
 	g.checkDrained()
 }
 
+func TestAwaitForwardedCoversMessageBehindLargeOne(t *testing.T) {
+	g := newFakeGroup(t)
+	g.addMessage(5 * PartBytes)
+	err := g.sender.Forward(&Message{Queues: []mq.QueueID{2}, Content: g.content(1)}, Waiter{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	waits := func(q mq.QueueID) bool { return g.sender.AwaitForwarded(canceled, q) != nil }
+	if !waits(2) || waits(3) {
+		t.Errorf("waits for the message's queue: %t, for another: %t; want true and false", waits(2), waits(3))
+	}
+	g.applyAll()
+	if waits(2) {
+		t.Error("AwaitForwarded waits after the message was sent")
+	}
+}
+
 // Despite lost frames, duplicates and leader changes, each message is enqueued and confirmed exactly once.
 func TestPartsReassembleDespiteLoss(t *testing.T) {
 	for seed := range uint64(12) {

@@ -182,6 +182,15 @@ func readRefused(p *fields.Reader, code byte) []queue.Span {
 	return ranges
 }
 
+// AwaitForwarded calls Sender.AwaitForwarded if the group has an outbox.
+func (s *Set) AwaitForwarded(ctx context.Context, g mq.GroupID, q mq.QueueID) error {
+	o := s.Get(g)
+	if o == nil {
+		return nil
+	}
+	return s.peers.ClientError(ctx, g, o.AwaitForwarded(ctx, q))
+}
+
 // AwaitResults waits for the results of all operations that this node has sent to a group, so that a client's
 // request sees the client's earlier publishes.
 func (s *Set) AwaitResults(ctx context.Context, g mq.GroupID) error {

@@ -3,8 +3,10 @@ package outbox
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"warren/internal/progress"
+	"warren/mq"
 )
 
 // ErrLeaderUnresponsive is returned when the outbox is full and no leader of the group has responded for
@@ -45,6 +47,19 @@ func (b *Sender) AwaitResults(ctx context.Context) error {
 		return err
 	}
 	return b.awaitBatchesWhile(ctx, func() bool { return len(b.window) > 0 && b.window[0].seq <= last })
+}
+
+// AwaitForwarded blocks until the messages that Forward has accepted for q are in batches. AwaitResults does not
+// cover them while they wait behind a large message, which would delay the requests for all other queues.
+func (b *Sender) AwaitForwarded(ctx context.Context, q mq.QueueID) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, x := range slices.Backward(b.largeQueue.messages) {
+		if x.forwarded && slices.Contains(x.queues, q) {
+			return b.awaitBatchesWhile(ctx, func() bool { return !x.done })
+		}
+	}
+	return nil
 }
 
 // AwaitPublishes blocks until all messages now in the outbox have results, and all settlements are sent. That

@@ -123,6 +123,10 @@ func (s *Stream) Sequence(ctx context.Context, reference string) (uint64, bool, 
 
 // StoredOffset implements mq.Stream.
 func (s *Stream) StoredOffset(ctx context.Context, name string) (uint64, bool, error) {
+	err := s.client.Outboxes.AwaitForwarded(ctx, s.queue.Group, s.queue.ID) // the updates from Track
+	if err != nil {
+		return 0, false, err
+	}
 	r, err := s.query(ctx, mq.StreamRead, name)
 	if err == nil {
 		s.offsetReadIndex.Store(r.Applied)
