@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/broker/peer"
 	"warren/broker/shard"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -129,6 +130,28 @@ func TestRelocatedQueueAwaitsNextIncarnation(t *testing.T) {
 		advanceTime(shard.ResumeWait)
 		if acks.count() != 1 {
 			t.Error("the message has no outcome after the wait for the reports")
+		}
+	})
+}
+
+func TestStartingNodeDoesNotPauseMovedQueue(t *testing.T) {
+	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		s, leader, in := h.declareWithMessages(t, mq.QueueDeclare{}), h.nodes[0], newInbox()
+		err := <-h.startRelocation(t, leader, 2)
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.setLeader(2, leader)
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		advanceTime(5 * time.Second)
+
+		const incarnation, consumers, holders, metadataIndex = 0, 0, 0, 0
+		leader.Frame(h.nodes[2].id, []byte{peer.FrameResume, 2, byte(h.groups[2].term), incarnation, consumers, holders, metadataIndex})
+		s.publishTo(t, "", "q", "next", -1)
+		advanceTime(200 * time.Millisecond)
+		delivered := len(in.all())
+		if delivered != initialMessageCount+1 {
+			t.Errorf("%d messages were delivered, want %d", delivered, initialMessageCount+1)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -118,6 +119,7 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, rep
 		rs.awaitNextIncarnation(from)
 		return
 	}
+	arriving := maps.Clone(rs.l.arrivals.awaitedNodes)
 	rs.l.arrivals.markAllReported(from, reportIndex)
 	if incarnation == 0 { // the node has just started, and has neither consumers nor an incarnation yet
 		consumers, held = nil, nil
@@ -140,7 +142,11 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, rep
 		if incarnation != 0 {
 			rs.l.consumers.reconcile(q, incarnation, reported, heldByQueue[id])
 		}
-		rs.l.arrivals.awaitNode(q, from)
+		// A starting node has old metadata but holds no messages, so it must not pause the queues that moved earlier.
+		// A queue that is arriving now keeps waiting, because the node may have got consumers since this report.
+		if incarnation != 0 || arriving[id] != nil {
+			rs.l.arrivals.awaitNode(q, from)
+		}
 		rs.l.deletions.autoDeleteIfUnused(q)
 	}
 	delete(rs.awaitedNodes, from)
