@@ -41,7 +41,8 @@ import (
 //	19: AMQP 1.0: messages in that format, grants, annotations of returns
 //	20: MQTT: compacted queues, filter tables, consumer epochs, released messages
 //	21: lines for full queues; consumers that have timed out get no deliveries; dead letters in backups
-const LevelNewest = 21
+//	22: AMQP 1.0 in shovels; x-jms-topic
+const LevelNewest = 22
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -168,6 +169,12 @@ const LevelTimedOut = 21
 // LevelSavedDeadLetters enables waiting dead letters in backups and restores: mq.Stored.DeadLetter and
 // queue.DeliveryHistory.Address.
 const LevelSavedDeadLetters = 21
+
+// LevelAMQP10Shovels enables shovels with an AMQP 1.0 end, which an older node cannot run.
+const LevelAMQP10Shovels = 22
+
+// LevelJMSTopic enables the exchange type x-jms-topic, through which an older node would route nothing.
+const LevelJMSTopic = 22
 
 // CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.
 func CheckFeature(v *View, feature string, level int) error {
