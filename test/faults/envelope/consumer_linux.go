@@ -44,7 +44,7 @@ type subscription struct{ queue, sink int }
 
 func (s subscription) queueName() string {
 	if s.queue == deadLetterQueue {
-		return "dead"
+		return deadQueueName
 	}
 	return queueName(s.queue)
 }

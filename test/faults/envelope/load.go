@@ -31,6 +31,8 @@ type Load struct {
 	Keys        int // the queues are ordered by key, and the messages use this many keys in turn; 0 for none
 	TTL         int // in milliseconds; 0 for none
 	Limit       int // maximum length of each queue; 0 for none
+	DeadLimit   int // maximum length of the dead-letter queue, for which at-least-once dead letters wait; 0 for none
+	Timeout     int // consumer timeout in milliseconds; 0 for none
 	Delay       int // in milliseconds; 0 for none
 	Rate        int // deliveries per second of each queue; 0 for no limit
 	QoS         int // of MQTT subscriptions; confirmed publishes have at least QoS 1
@@ -79,7 +81,8 @@ const (
 
 	eventPurge, eventDelete, eventBackup      = "purge", "delete", "backup"
 	eventRestart, eventRestartAll, eventPause = "restart", "restart-all", "pause"
-	eventResize                               = "resize" // five replicas become three and five again; then two nodes restart
+	eventResize                               = "resize"       // five replicas become three and five again; then two nodes restart
+	eventDropWaiting                          = "drop-waiting" // the dead letters that wait are listed and dropped
 
 	// These events strike the node that leads the metadata.
 	eventFreeze    = "freeze"     // it stands still for a few seconds
@@ -118,8 +121,9 @@ func (l *Load) fields() []field {
 		option("start", &l.Start, startEarly, startLate), option("reading", &l.ReadMode, readFast, readSlow, readStalled, readThenReconnect, readThenDisconnect, readWithholding),
 		option("acks", &l.AckMode, ackSingle, ackMultiple, ackAuto, ackReversed, ackReject, ackHolding),
 		number("rate", &l.Rate, 0), option("paused", &l.Paused, none, pausedEarly, pausedAtPeak),
-		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause, eventResize, eventFreeze, eventLimp, eventDiskAlarm, eventSlowDisk, eventNoMajority),
+		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause, eventResize, eventFreeze, eventLimp, eventDiskAlarm, eventSlowDisk, eventNoMajority, eventDropWaiting),
 		number("channels", &l.Channels, 1), number("idle", &l.IdleQueues, 0), number("observers", &l.Observers, 0),
+		number("deadlimit", &l.DeadLimit, 0), number("timeout", &l.Timeout, 0),
 	}
 }
 
@@ -227,7 +231,7 @@ func (l Load) deletesQueue(queue int) bool { return l.Event == eventDelete && qu
 
 // expectsOrder reports whether each consumer must receive a publisher's messages in order. It is false if anything can requeue them.
 func (l Load) expectsOrder() bool {
-	if l.Delay > 0 || l.Link != none || l.Relay > 0 || l.UrgentEvery > 0 || l.Subscribers == retained || l.Channels > 1 {
+	if l.Delay > 0 || l.Link != none || l.Relay > 0 || l.UrgentEvery > 0 || l.Subscribers == retained || l.Channels > 1 || l.Timeout > 0 {
 		return false
 	}
 	if l.Kind == stream {
@@ -261,7 +265,7 @@ func (l Load) allowedRemovalReasons() (reasons []string) {
 	}
 	add("expired", l.TTL > 0 && l.DeadLetterKind == none)
 	add("max_length", l.Limit > 0 && l.Overflow == dropHead && l.DeadLetterKind == none)
-	add("purged", l.Event == eventPurge)
+	add("purged", l.Event == eventPurge || l.Event == eventDropWaiting)
 	mayLoseDeliveries := l.AckMode == ackAuto && (l.failsNode() || l.disconnects())
 	add("delivered_without_ack", mayLoseDeliveries && l.ConsumeProtocol != amqpV10)
 	add("acknowledged", mayLoseDeliveries && l.ConsumeProtocol == amqpV10) // the node acknowledges what it writes to a settled link

@@ -17,7 +17,7 @@ const overloadCostMax = 2 * time.Minute
 func (g generator) overload(n uint64) Load {
 	l := defaultLoad()
 	l.Messages, l.Size = g.logUniform(1000, 30_000), g.logUniform(1, 2000)
-	switch n % 14 {
+	switch n % 17 {
 	case 0: // many channels publish while their node may not route
 		l.Nodes, l.Event, l.PublishMode = 3, eventFreeze, publishUnconfirmed
 		l.Publishers, l.Channels, l.Size, l.Messages = g.logUniform(1, 10), g.logUniform(300, channelsMax), 8000, 40_000
@@ -52,11 +52,38 @@ func (g generator) overload(n uint64) Load {
 		l.Messages, l.Size = 10_000, 4000
 	case 13: // publishers fill their sockets
 		l.Publishers, l.PublishProtocol, l.Messages, l.Size = g.logUniform(crowdMin, 1500), g.pick(amqp, amqpV10, stomp), 100_000, 4000
+	case 14: // a crowd of consumers times out
+		l.Nodes, l.Consumers, l.Prefetch, l.Timeout = 3, g.logUniform(2000, 5000), g.logUniform(1, 10), 2000
+		l.Connections, l.Messages = g.logUniform(3, 300), 30_000
+		l.ReadMode, l.Event = g.pick(readSlow, readStalled, readWithholding), g.pick(none, eventRestart)
+	case 15:
+		l = g.waitingDeadLetters(g.pick(none, eventRestart, eventBackup))
+	case 16:
+		l = g.waitingDeadLetters(eventDropWaiting)
 	}
 	return l
 }
 
+// waitingDeadLetters returns a load in which the dead letters of many queues wait in line for one full queue.
+func (g generator) waitingDeadLetters(event string) Load {
+	l := defaultLoad()
+	l.Nodes, l.Queues, l.Size = 3, g.logUniform(1, 2000), g.logUniform(1, 2000)
+	l.Messages = 100_000 / l.Queues
+	l.TTL, l.DeadLetterKind, l.DeadLimit = 1, durable, g.logUniform(retriedQueueLimitMin, 5000)
+	l.Start, l.ReadMode, l.Prefetch, l.Event = startLate, readStalled, 1, event
+	return l
+}
+
 func (l *Load) fitOverload() {
+	if l.DeadLetterKind == none {
+		l.DeadLimit = 0
+	}
+	if l.DeadLimit == 0 {
+		l.Event = replaceIfEqual(l.Event, eventDropWaiting, none)
+	}
+	if l.Kind == stream || l.usesMQTT() || l.AckMode == ackHolding { // a holder that has timed out would get nothing more
+		l.Timeout = 0
+	}
 	l.Channels = min(l.Channels, channelsMax)
 	if l.PublishProtocol != amqp || l.PublishMode != publishUnconfirmed || l.Relay > 0 {
 		l.Channels = 1

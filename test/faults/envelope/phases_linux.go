@@ -149,6 +149,7 @@ func (r *run) fillBuffers() {
 	if l.ReadMode == readFast {
 		return
 	}
+	sleep(r.ctx, time.Duration(2*l.Timeout)*time.Millisecond) // until the consumers have timed out
 	if l.hasFastSink() {
 		r.awaitFastSink()
 	}
@@ -182,6 +183,8 @@ func (r *run) runEvent() {
 		r.deleteStarted.open()
 		r.callForQueues("/", (l.Queues+1)/2, func(i int) []wire.Method { return []wire.Method{&wire.QueueDelete{Queue: queueName(2 * i)}} })
 		r.deleteDone.open()
+	case eventDropWaiting:
+		r.dropWaiting()
 	case eventBackup:
 		if out, err := targets[0].Ctl("backup", "--rate", "0", filepath.Join(r.dir, "load.backup")); err != nil {
 			r.fail("service", "ctl backup: %v: %s", err, out)

@@ -16,6 +16,7 @@ import (
 const (
 	inputExchange   = "input"
 	deadExchange    = "dead"
+	deadQueueName   = "dead"
 	linkVHost       = "source"
 	topologyWorkers = 12 // connections that declare, purge or delete queues at once
 )
@@ -53,6 +54,8 @@ func (l Load) declarations(queue int) []wire.Method {
 	addArgumentIf(l.Limit > 0, "x-overflow", l.Overflow)
 	addArgumentIf(l.DeadLetterKind != none, "x-dead-letter-exchange", deadExchange)
 	addArgumentIf(l.DeadLetterKind != none, "x-dead-letter-routing-key", strconv.Itoa(queue))
+	addArgumentIf(l.DeadLimit > 0, "x-dead-letter-strategy", "at-least-once")
+	addArgumentIf(l.Timeout > 0, "x-consumer-timeout", int64(l.Timeout))
 	switch l.Link {
 	case shovel:
 		return []wire.Method{declare}
@@ -80,9 +83,8 @@ func (r *run) declareTopology() {
 	if l.Relay > 0 {
 		r.declareRelay()
 	}
-	if dead := (subscription{queue: deadLetterQueue}).queueName(); l.DeadLetterKind != none {
-		r.call("/", &wire.ExchangeDeclare{Exchange: deadExchange, Type: "fanout", Durable: true},
-			&wire.QueueDeclare{Queue: dead, Durable: l.DeadLetterKind == durable}, &wire.QueueBind{Queue: dead, Exchange: deadExchange})
+	if l.DeadLetterKind != none {
+		r.declareDeadLetterQueue()
 	}
 	if l.Kind != exclusive {
 		r.callForQueues("/", l.Queues, l.declarations)
@@ -91,6 +93,29 @@ func (r *run) declareTopology() {
 		r.callForQueues(linkVHost, l.Queues, func(queue int) []wire.Method {
 			return []wire.Method{&wire.QueueDeclare{Queue: queueName(queue), Durable: true}, &wire.QueueBind{Queue: queueName(queue), Exchange: inputExchange}}
 		})
+	}
+}
+
+func (r *run) declareDeadLetterQueue() {
+	declare := &wire.QueueDeclare{Queue: deadQueueName, Durable: r.load.DeadLetterKind == durable}
+	if r.load.DeadLimit > 0 {
+		declare.Arguments = mq.Table{{Key: "x-max-length", Value: int64(r.load.DeadLimit)}, {Key: "x-overflow", Value: rejectPublish}}
+	}
+	r.call("/", &wire.ExchangeDeclare{Exchange: deadExchange, Type: "fanout", Durable: true},
+		declare, &wire.QueueBind{Queue: deadQueueName, Exchange: deadExchange})
+}
+
+// dropWaiting drops the waiting dead letters, as soon as some are listed.
+func (r *run) dropWaiting() {
+	r.await(func() bool {
+		var list struct{ Items []object }
+		r.mustRequest(http.MethodGet, "warren/waiting/%2F", nil, &list)
+		return len(list.Items) > 0
+	})
+	var result struct{ Dropped int }
+	r.mustRequest(http.MethodDelete, "warren/waiting/%2F/"+deadQueueName, nil, &result)
+	if result.Dropped == 0 {
+		r.fail("service", "none of the listed dead letters was dropped")
 	}
 }
 
