@@ -95,7 +95,7 @@ func TestPollReportsMissingRoutes(t *testing.T) {
 		section, wantProblem string
 		wantIncomplete       bool
 	}{
-		{`"exchanges":[{"vhost":"/","name":"x","type":"x-jms-topic"}]`, "exchange 'x'", false},
+		{`"exchanges":[{"vhost":"/","name":"x","type":"x-lvc"}]`, "exchange 'x'", false},
 		{`"bindings":[{"vhost":"/","source":"amq.fanout","destination":"q","destination_type":"queue"}]`, "'q' does not exist", false},
 		{`"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"alternate-exchange":"x"}}]`, "policy 'p'", true},
 	} {

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"warren/broker/topology/arguments"
+	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -224,7 +225,7 @@ func (t *Editor) handleExchangeDeclare(ctx context.Context, c meta.Current, op m
 	if op.Passive {
 		return t.declareExchangePassive(ctx, c, name)
 	}
-	if err := checkExchangeType(t.meta.View(), op.Type); err != nil {
+	if err := checkExchangeType(t.meta.View(), op); err != nil {
 		return err
 	}
 	if err := checkNotDefault(name); err != nil {
@@ -263,11 +264,14 @@ func (t *Editor) handleExchangeDeclare(ctx context.Context, c meta.Current, op m
 }
 
 // checkExchangeType rejects a type that not all nodes support.
-func checkExchangeType(v *meta.View, kind string) error {
-	if kind == arguments.FederationExchange {
+func checkExchangeType(v *meta.View, op mq.ExchangeDeclare) error {
+	switch {
+	case op.Type == arguments.FederationExchange:
 		return meta.CheckLinksLevel(v)
+	case arguments.RoutedAs(&meta.Exchange{Type: op.Type, Args: op.Args}) == exchange.JMSTopic:
+		return meta.CheckFeature(v, "the exchange type "+exchange.JMSTopic, meta.LevelJMSTopic)
 	}
-	return arguments.CheckExchangeType(kind)
+	return arguments.CheckExchangeType(op.Type)
 }
 
 func (t *Editor) declareExchangePassive(ctx context.Context, c meta.Current, name string) error {

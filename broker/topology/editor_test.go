@@ -529,7 +529,7 @@ func TestStaleProposalsRetried(t *testing.T) {
 
 func TestCheckDeclarationReportsPluginExchangeTypes(t *testing.T) {
 	o := Operator{Catalog: newFixture(t).catalog}
-	for kind, want := range map[string]mq.Code{"x-jms-topic": mq.NotImplemented, "topci": mq.PreconditionFailed, "": mq.PreconditionFailed, "topic": 0} {
+	for kind, want := range map[string]mq.Code{"x-lvc": mq.NotImplemented, "topci": mq.PreconditionFailed, "": mq.PreconditionFailed, "topic": 0} {
 		var mqErr *mq.Error
 		err := o.CheckDeclaration("/", mq.ExchangeDeclare{Name: "x", Type: kind})
 		errors.As(err, &mqErr)

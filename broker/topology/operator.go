@@ -239,8 +239,8 @@ func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 			arguments.CheckStreamProperties(vhost, op))
 	case mq.ExchangeDeclare:
 		x := meta.Exchange{VHost: vhost, Name: op.Name, Type: op.Type, Args: op.Args}
-		typeErr := arguments.CheckExchangeType(op.Type)
-		if typeErr != nil && strings.HasPrefix(op.Type, "x-") {
+		typeErr := checkExchangeType(o.Catalog.View(), op)
+		if arguments.CheckExchangeType(op.Type) != nil && strings.HasPrefix(op.Type, "x-") {
 			typeErr = mq.Errorf(mq.NotImplemented, "exchange type '%s' is not supported", op.Type)
 		}
 		return firstError(checkName("exchange", op.Name), checkReserved("exchange", op.Name), typeErr, arguments.CheckExchange(&x))

@@ -21,9 +21,12 @@ type SyntaxError struct {
 func (e *SyntaxError) Error() string { return e.Err.Error() }
 
 // Parse parses a single term, optionally followed by a period. Errors are of type *SyntaxError.
-func Parse(text string) (Term, error) {
-	p := &parser{text: text}
-	t, err := p.parseTerm(depthMax)
+func Parse(text string) (Term, error) { return ParseNested(text, depthMax) }
+
+// ParseNested is Parse for a term that may be nested up to the given depth.
+func ParseNested(text string, depth int) (Term, error) {
+	p := &parser{text: text, depthMax: depth}
+	t, err := p.parseTerm(depth)
 	if err == nil {
 		p.accept(".")
 		if !p.atEnd() {
@@ -36,7 +39,7 @@ func Parse(text string) (Term, error) {
 // ParseAll parses terms separated by white space, as on a command line. It returns none for a text with only
 // comments.
 func ParseAll(text string) (terms []Term, err error) {
-	p := &parser{text: text}
+	p := &parser{text: text, depthMax: depthMax}
 	for !p.atEnd() {
 		t, err := p.parseTerm(depthMax)
 		if err != nil {
@@ -48,8 +51,9 @@ func ParseAll(text string) (terms []Term, err error) {
 }
 
 type parser struct {
-	text string
-	pos  int
+	text     string
+	pos      int
+	depthMax int
 
 	countedPos, lineBreaks int // text[:countedPos] contains lineBreaks line breaks
 }
@@ -114,7 +118,7 @@ func (p *parser) parseTerm(depth int) (t Term, err error) {
 	parseElement := func() (Term, error) { return p.parseTerm(depth - 1) }
 	switch {
 	case depth == 0:
-		return t, fmt.Errorf("the term is nested more than %d levels deep", depthMax)
+		return t, fmt.Errorf("the term is nested more than %d levels deep", p.depthMax)
 	case p.accept("{"):
 		t.Kind = Tuple
 		t.Parts, err = p.parseSequence("}", parseElement)

@@ -1,5 +1,5 @@
-// Package erlang parses Erlang terms, the syntax of RabbitMQ's LDAP queries and advanced configuration. It
-// does not interpret them.
+// Package erlang parses Erlang terms, the syntax of RabbitMQ's LDAP queries, JMS selectors and advanced
+// configuration. It does not interpret them.
 package erlang
 
 import (

@@ -188,19 +188,19 @@ func TestImportReportsSkippedFeatures(t *testing.T) {
  {"name":"both","vhost":"/","pattern":"","definition":{"ha-mode":"all","max-length":5}}, {"name":"away","pattern":"","definition":{"consumer-disconnected-timeout":1}}],
 "queues":[{"name":"amq.gen-1"},{"name":"log","arguments":{"x-queue-type":"stream"}},{"name":"q"}],
 "bindings":[{"source":"amq.fanout","destination":"amq.gen-1"},{"source":"amq.fanout","destination":"nobody"},{"source":"amq.fanout","destination":"q"},
- {"source":"jms","destination":"q"}],
-"exchanges":[{"name":"jms","type":"x-jms-topic"}]}`)
+ {"source":"last","destination":"q"}],
+"exchanges":[{"name":"last","type":"x-lvc"}]}`)
 
 	want := `Skipped: parameter 's' of component 'sharding': Warren does not support this component (line 1)
 Skipped: policy 'ha' in vhost '/': Warren supports none of its keys: ha-mode; policies of lower priority apply instead (line 2)
 Skipped: key 'ha-mode' of policy 'both' in vhost '/': Warren ignores this key; the rest of the policy applies (line 3)
 Skipped: policy 'away' in vhost '/': Warren supports none of its keys: consumer-disconnected-timeout; policies of lower priority apply instead (line 3)
-Skipped: exchange 'jms' in vhost '/': there are no exchanges of type 'x-jms-topic' here (line 7)
+Skipped: exchange 'last' in vhost '/': there are no exchanges of type 'x-lvc' here (line 7)
 Skipped: queue 'amq.gen-1' in vhost '/': the queue is server-named; its client will declare a new one (line 4)
 Skipped: queue 'log' in vhost '/': streams are unavailable until all nodes are upgraded (line 4)
 Skipped: binding from 'amq.fanout' to 'amq.gen-1' in vhost '/': 'amq.gen-1' does not exist and is not created by this import (line 5)
 Skipped: binding from 'amq.fanout' to 'nobody' in vhost '/': 'nobody' does not exist and is not created by this import (line 5)
-Skipped: binding from 'jms' to 'q' in vhost '/': 'jms' does not exist and is not created by this import (line 6)`
+Skipped: binding from 'last' to 'q' in vhost '/': 'last' does not exist and is not created by this import (line 6)`
 
 	if output != want {
 		t.Errorf("got\n%s\nwant\n%s", output, want)

@@ -239,9 +239,9 @@ func (n *Node) CheckChange(op meta.Op) error {
 	return nil
 }
 
-// CheckDeclaration rejects the exchange type x-jms-topic.
+// CheckDeclaration rejects the exchange type x-lvc.
 func (n *Node) CheckDeclaration(_ string, op mq.Op) error {
-	if x, ok := op.(mq.ExchangeDeclare); ok && x.Type == "x-jms-topic" {
+	if x, ok := op.(mq.ExchangeDeclare); ok && x.Type == "x-lvc" {
 		return mq.Errorf(mq.NotImplemented, "there are no exchanges of type '%s' here", x.Type)
 	}
 	return nil

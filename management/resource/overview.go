@@ -201,6 +201,7 @@ func exchangeTypes() (objects []object) {
 		{"headers", "Routes to bindings that match the message's headers"}, {"topic", "Routes to bindings whose pattern matches the routing key"},
 		{"x-consistent-hash", "Routes to one queue, chosen by consistent hashing"}, {"x-modulus-hash", "Routes to one queue, chosen by a hash"},
 		{"x-random", "Routes to one random queue"}, {"x-local-random", "Routes to one random queue, preferring queues on this node"},
+		{"x-jms-topic", "Routes to bindings whose JMS selector matches the message's headers"},
 		{"x-delayed-message", "Routes like the type in x-delayed-type, after the delay in the message's x-delay header"},
 		{"x-recent-history", "Like fanout; new bindings also receive the most recent messages"}, {"x-message-deduplication", "Like fanout, but drops duplicate messages"},
 	} {

@@ -1,5 +1,6 @@
 // Package filter selects messages by their AMQP 1.0 header, properties and application properties. It has the
 // property filters and the SQL filter of "AMQP Filter Expressions 1.0", as far as RabbitMQ has them.
+// The selectors of RabbitMQ's JMS client apply the same operators to AMQP 0-9-1 headers.
 //
 // A filter is immutable, and its result depends only on the Message. An evaluation takes time that is linear
 // in the size of the message's sections, and allocates only for integers that exceed 64 bits with their sign.
@@ -19,6 +20,8 @@ type Message struct {
 	Properties, ApplicationProperties codec.Value
 	// NowMs is the result of UTC(), in milliseconds since the Unix epoch.
 	NowMs int64
+
+	headers map[string]value // see MessageWithHeaders
 }
 
 // Filter is a condition on messages. The zero Filter matches every message.

@@ -53,6 +53,19 @@ func comparison(operator string, left, right expression) expression {
 	}
 }
 
+// between applies BETWEEN, which includes its bounds.
+func between(operand, low, high expression) expression {
+	return func(m *Message) value {
+		v, a, b := operand(m), low(m), high(m)
+		if v.kind == kindUnknown || a.kind == kindUnknown || b.kind == kindUnknown {
+			return value{}
+		}
+		toLow, hasLow := compare(v, a)
+		toHigh, hasHigh := compare(v, b)
+		return boolean(hasLow && hasHigh && toLow >= 0 && toHigh <= 0)
+	}
+}
+
 func arithmetic(operator string, left, right expression) expression {
 	return func(m *Message) value { return calculate(operator[0], left(m), right(m)) }
 }

@@ -41,6 +41,15 @@ func CheckBinding(x *meta.Exchange, b *meta.Binding, q *meta.Queue) error {
 		return checkWeight(b.Key)
 	case "x-local-random":
 		return checkLocalRandomBinding(b.Key, q)
+	case exchange.JMSTopic:
+		return checkSelector(b)
+	}
+	return nil
+}
+
+func checkSelector(b *meta.Binding) error {
+	if _, err := exchange.SelectorOf(b.Args); err != nil {
+		return invalidf("cannot parse selector binding destination '%s' to exchange '%s': %v", b.Destination, b.Source, err)
 	}
 	return nil
 }

@@ -71,7 +71,7 @@ func Known(kind string) bool {
 // ByKey reports whether an exchange's routing depends only on the message's keys and the bindings.
 func ByKey(kind string, args mq.Table) bool {
 	switch kind {
-	case "headers", "x-random", "x-local-random", FederationUpstream:
+	case "headers", "x-random", "x-local-random", FederationUpstream, JMSTopic:
 		return false
 	case "x-consistent-hash":
 		header, property := HashArgs(args)
@@ -101,6 +101,8 @@ func New[D any](kind string, args mq.Table, order func(a, b D) int) (Matcher[D],
 		return &randomMatcher[D]{empty}, nil
 	case "x-local-random":
 		return &localRandomMatcher[D]{empty}, nil
+	case JMSTopic:
+		return newSelectorMatcher(order), nil
 	case "x-federation-upstream":
 		return &federationMatcher[D]{empty, DownstreamOf(args)}, nil
 	}

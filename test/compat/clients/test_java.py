@@ -1,4 +1,4 @@
-"""RabbitMQ's PerfTest, and the recovery of its Java client, with its logins over TLS."""
+"""RabbitMQ's PerfTest, its JMS client, and the recovery of its Java client, with its logins over TLS."""
 
 import re
 
@@ -62,3 +62,19 @@ def test_a_token_and_a_certificate_log_in_over_tls(secured, java):
     printed = java("Secured.java", secured.port, secured.folder, *tokens).finish()
     assert "token renewed" in printed
     assert "certificate accepted" in printed
+
+
+def test_jms_subscribers_get_what_their_selectors_match(nodes, java):
+    matches = {
+        "colour = 'red'": [0],
+        "colour IN ('blue', 'it''s \"red\"')": [1, 3],
+        "colour LIKE '%!_r_d' ESCAPE '!'": [2],
+        "colour NOT LIKE '%red%'": [1],
+        "size BETWEEN 1 AND 2 AND weight * 4 - 1 > 2.5": [2],
+        "size NOT BETWEEN -1 AND 2": [3],
+        "JMSPriority >= 2 AND JMSDeliveryMode = 'PERSISTENT'": [2, 3],
+        "NOT (absent = 1)": [],
+        "absent IS NULL AND colour IS NOT NULL": [0, 1, 2, 3],
+    }
+    printed = java("-Dlogback.configurationFile=logback.xml", "Selectors.java", nodes.port(0), nodes.port(1), *matches).finish()
+    assert re.findall(r"matched (.*)", printed) == [str(sizes) for sizes in matches.values()]

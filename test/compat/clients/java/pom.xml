@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- RabbitMQ's PerfTest and the Java client that it brings; test.sh copies them into lib. -->
+<!-- RabbitMQ's PerfTest, Java client and JMS client; test.sh copies them into lib. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>warren</groupId>
@@ -16,6 +16,11 @@
       <groupId>com.rabbitmq</groupId>
       <artifactId>amqp-client</artifactId>
       <version>5.23.0</version>
+    </dependency>
+    <dependency>
+      <groupId>com.rabbitmq.jms</groupId>
+      <artifactId>rabbitmq-jms</artifactId>
+      <version>3.4.0</version>
     </dependency>
   </dependencies>
   <build>

@@ -175,7 +175,7 @@ func (w *routeWalker) matches(kind string, b *ops.Step) bool {
 		return slices.Contains(w.keys, b.Key)
 	case "topic":
 		return slices.ContainsFunc(w.keys, func(key string) bool { return topicMatches(strings.Split(b.Key, "."), strings.Split(key, ".")) })
-	case "headers":
+	case "headers", "x-jms-topic":
 		return b.Args["colour"] == w.content.colour
 	}
 	return true

@@ -83,6 +83,9 @@ func (g *generator) exchangeTypes() (types []string) {
 func (g *generator) randomExchange(name string) Step {
 	s := Step{Op: DeclareExchange, Exchange: name, Type: pick(g, g.exchangeTypes()...), Args: Table{}}
 	s.AutoDelete = g.drawFeature(topologyChanges, 0.2)
+	if s.Type == "headers" && name == "x1" { // a random choice would change the schedules of known seeds
+		s.Type = "x-jms-topic"
+	}
 	switch s.Type {
 	case "x-delayed-message":
 		s.Args["x-delayed-type"] = pick(g, "direct", "direct", "fanout", "topic")
@@ -124,6 +127,10 @@ func (g *generator) randomBinding(exchange string) Step {
 		s.Key = pick(g, "#", "#", "*", "a.*", "#.b", "a")
 	case "headers":
 		s.Args = Table{"x-match": pick(g, "all", "any"), "colour": pick(g, "red", "red", "blue")}
+	case "x-jms-topic":
+		condition := pick(g, `{'=',{'ident',<<"colour">>},<<"%s">>}.`, `{'in',{'ident',<<"colour">>},[<<"none">>,<<"%s">>]}.`)
+		colour := pick(g, "red", "red", "blue")
+		s.Args = Table{"rjms_erlang_selector": fmt.Sprintf(condition, colour), "colour": colour} // the model reads the latter
 	}
 	if target := pick(g, g.exchanges...); target != exchange && g.drawFeature(exchangeBindings, 0.6) {
 		s.ToQueue, s.ToExchange = "", target
