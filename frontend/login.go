@@ -238,11 +238,12 @@ func (c *Conn) Reauthenticate(secret string) *mq.Error {
 	ctx, cancel := context.WithTimeout(c.ctx, c.Config.SlowTimeout)
 	defer cancel()
 	user, err := c.authenticate(ctx, creds)
-	if err == nil && user.Name != c.User() {
-		err = mq.LoginRefused(creds.Mechanism, "the new secret belongs to another user: "+user.Name)
-	}
-	if err != nil {
-		return mq.Errorf(mq.NotAllowed, "New secret was refused by one of the backends").Because("%s", c.ClientError(err, mq.ActionLogin).Why)
+	refusal := mq.Errorf(mq.NotAllowed, "New secret was refused by one of the backends")
+	switch {
+	case err != nil:
+		return refusal.Because("%s", c.ClientError(err, mq.ActionLogin).Why)
+	case user.Name != c.User():
+		return refusal.Because("the new secret belongs to another user: %s", user.Name).WithCause(mq.OtherUser)
 	}
 	return c.renewSession(&user)
 }

@@ -62,6 +62,8 @@ const (
 	WrongUserID                   // the user-id of a message names another user
 	LoginExpired                  // the token of a connection has expired
 	KeysLost                      // other consumers are about to get the keys of the messages that a connection holds
+	VHostRefused                  // the user has no access to the vhost
+	OtherUser                     // a new secret belongs to another user
 )
 
 // WithCause sets e.Cause and returns e.

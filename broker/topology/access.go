@@ -81,9 +81,9 @@ func CheckVHost(ctx context.Context, m Catalog, user mq.User, vhost string) erro
 
 func checkVHost(v *meta.View, user mq.User, vhost string) error {
 	if v.VHost(vhost) == nil {
-		return mq.Errorf(mq.NotAllowed, "vhost %s not found", vhost)
+		return mq.Errorf(mq.NotAllowed, "vhost %s not found", vhost).WithCause(mq.VHostRefused)
 	}
-	refusal := mq.Errorf(mq.NotAllowed, "access to vhost '%s' refused for user '%s'", vhost, user.Name)
+	refusal := mq.Errorf(mq.NotAllowed, "access to vhost '%s' refused for user '%s'", vhost, user.Name).WithCause(mq.VHostRefused)
 	if user.Rights != nil {
 		if err := user.Rights.Enter(vhost); err != nil {
 			return refusal.Because("%s", err)

@@ -242,13 +242,26 @@ func (c *connection) updateSecret(m *wire.SaslAuthenticate) {
 	case m.Mechanism == mechanismPlain && user != "" && user != c.loginName && user != c.conn.User():
 		code, reason = wire.CannotChangeUser, mq.Errorf(mq.NotAllowed, "a secret update cannot change the user")
 	default:
-		code, reason = wire.AuthenticationFailure, c.conn.Reauthenticate(password)
+		reason = c.conn.Reauthenticate(password)
+		code = secretUpdateCode(reason)
 	}
+	c.out.send(wire.ResponseTo(m, code))
 	if reason != nil {
-		c.out.send(wire.ResponseTo(m, code))
 		c.Close(reason)
 		return
 	}
-	c.out.send(wire.ResponseTo(m, wire.OK))
 	c.recheckPermissions()
+}
+
+// secretUpdateCode returns RabbitMQ's code for the result of frontend.Conn.Reauthenticate.
+func secretUpdateCode(refusal *mq.Error) wire.Code {
+	switch {
+	case refusal == nil:
+		return wire.OK
+	case refusal.Cause == mq.VHostRefused:
+		return wire.VHostAccessFailure
+	case refusal.Cause == mq.OtherUser:
+		return wire.CannotChangeUser
+	}
+	return wire.AuthenticationFailure
 }
