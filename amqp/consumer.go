@@ -217,7 +217,7 @@ func (s *slot) handleGet(m *wire.BasicGet) error {
 		return err
 	}
 	return s.runAsync(func(ctx context.Context) error {
-		d, ok, err := s.conn.session.Get(ctx, queue, m.NoAck)
+		d, ok, err := s.conn.session.Get(mq.WithOrigin(ctx, &s.ch.Origin), queue, m.NoAck)
 		switch {
 		case err != nil:
 			return err

@@ -13,6 +13,8 @@ type Channel struct {
 	// Returner returns the mandatory messages without a confirm whose queues are deleted after routing. A
 	// protocol with mandatory messages sets it before the first publish.
 	Returner mq.Returner
+	// Origin does not change.
+	Origin mq.Origin
 
 	conn           *Conn
 	serverCounters *counters
@@ -47,6 +49,7 @@ func (c *Conn) OpenChannel(number uint16, fillState func(*ChannelState)) (*Chann
 		return nil, err
 	}
 	ch := &Channel{conn: c, serverCounters: c.counters, number: number, fillState: fillState}
+	ch.Origin = mq.Origin{Connection: c.info.Name, Channel: number}
 	ch.serverCounters.channelsOpened.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -105,6 +108,7 @@ func (ch *Channel) markClosed() bool {
 
 // Consume starts a consumer and registers it under the client's tag; see BrokerSession.Consume.
 func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
+	spec.Origin = &ch.Origin
 	if !ch.conn.Config.Budget.Backstop().Admit(ctx) {
 		return 0, mq.NoMemoryFor("consumer")
 	}

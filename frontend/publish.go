@@ -88,6 +88,7 @@ func (ch *Channel) watchForDrop(p *mq.Publish) {
 
 // publish passes a counted message to submit, and records its outcome.
 func (ch *Channel) publish(ctx context.Context, p *mq.Publish, submit mq.StageFunc) (mq.Outcome, error) {
+	p.Origin = &ch.Origin
 	c := ch.conn
 	if p.Waits == nil {
 		p.Waits = c.onBlocked

@@ -89,6 +89,8 @@ type Publish struct {
 	// Mark holds the target queue and the deduplication key of a link's message. It is nil for other
 	// publishers.
 	Mark *Mark
+	// Origin is nil if the publisher has no connection.
+	Origin *Origin
 	// MQTT is set for a message of an MQTT client. The broker removes the header x-mqtt from all others.
 	MQTT bool
 	// Copied is set by Publish if it returns Pending and retains no part of Content.
@@ -154,6 +156,7 @@ type ConsumeSpec struct {
 	Credit    uint32 // the credit under a channel-wide prefetch limit; 0 means no limit; see NoCredit
 	Priority  int32  // x-priority
 	Args      Table
+	Origin    *Origin // may be nil
 	// Grant, if set, is the first grant of a consumer whose deliveries are limited by grants. It excludes NoAck.
 	Grant *Grant
 	// Epoch, if not 0, orders the successive consumers of a queue that belongs to one client. A consumer

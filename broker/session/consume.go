@@ -203,8 +203,8 @@ func (c *consumer) removeIfIdle() {
 	}
 }
 
-func (s *Session) traceDelivery(queue string, d *mq.Delivery) {
-	s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Queue: queue, Redelivered: d.Redelivered, Content: d.Content})
+func (s *Session) traceDelivery(queue string, origin *mq.Origin, d *mq.Delivery) {
+	s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Origin: origin, Queue: queue, Redelivered: d.Redelivered, Content: d.Content})
 }
 
 // Drained returns link credit to the leader for deliveries that were written to the client's socket.

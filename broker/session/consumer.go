@@ -146,7 +146,7 @@ func (c *consumer) acceptsFromFormerLeader() bool { return c != nil && c.spec.No
 func (c *consumer) passToSink(d mq.Delivery) {
 	if c.session.traced.Load() {
 		d.Memory = nil // the buffer is never released for reuse, because the firehose tracer reads it later
-		c.session.traceDelivery(c.queue.Name, &d)
+		c.session.traceDelivery(c.queue.Name, c.spec.Origin, &d)
 	}
 	c.sink.Deliver(d)
 }

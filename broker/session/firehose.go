@@ -24,6 +24,7 @@ const (
 // traceEvent is a publish or a delivery.
 type traceEvent struct {
 	VHost, User string
+	Origin      *mq.Origin     // may be nil
 	Queue       string         // set for a delivery; "" for a publish
 	Targets     []route.Target // set for a publish
 	Redelivered bool
@@ -125,6 +126,9 @@ func (t *firehoseTracer) publish(e *traceEvent) error {
 		{Key: "exchange_name", Value: exchange}, {Key: "routing_keys", Value: keys},
 		{Key: "properties", Value: p.Table()}, {Key: "node", Value: t.NodeName()},
 		{Key: "vhost", Value: e.VHost}, {Key: "user", Value: e.User},
+	}
+	if o := e.Origin; o != nil {
+		headers = append(headers, mq.Field{Key: "connection", Value: o.Connection}, mq.Field{Key: "channel", Value: int32(o.Channel)})
 	}
 	key := "publish." + exchange
 	if e.Queue == "" {

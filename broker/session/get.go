@@ -49,7 +49,7 @@ func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Deliv
 			continue // the connection was lost, and the message is requeued
 		}
 		if s.traced.Load() {
-			s.traceDelivery(q.Name, &r.delivery)
+			s.traceDelivery(q.Name, mq.OriginOf(ctx), &r.delivery)
 		}
 		return r.delivery, true, nil
 	}

@@ -170,7 +170,7 @@ func (s *Session) observePublish(routed *route.Result, p *mq.Publish) (traced bo
 		s.home.Tails.OfferRouted(routed, p.Content)
 	}
 	if traced = s.traced.Load(); traced {
-		s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Targets: routed.Targets, Content: p.Content})
+		s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Origin: p.Origin, Targets: routed.Targets, Content: p.Content})
 	}
 	return traced
 }
