@@ -28,7 +28,7 @@ func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Deliv
 	if q.IsStream() {
 		return d, false, q.StreamUnsupportedError(mq.NotImplemented, "basic.get")
 	}
-	if arguments.SingleActive(q) {
+	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" && arguments.SingleActive(q) {
 		return d, false, mq.Errorf(mq.ResourceLocked, "cannot obtain access to locked queue '%s' in vhost '%s'. basic.get operations are not supported by queues with single active consumer", q.Name, q.VHost)
 	}
 	if err := h.Outboxes.AwaitPublishes(ctx, h.Queues.GroupOf(q)); err != nil {

@@ -189,6 +189,17 @@ func TestConsumerPriorities(t *testing.T) {
 	equal(t, "low", string(receive(t, low).Body), "4")
 }
 
+func TestGetFromClassicQueueWithSingleActiveConsumer(t *testing.T) {
+	c := newFixture(t, `RabbitMQ "Consumers": single active consumer`)
+	q := c.queue("q", amqp.Table{"x-single-active-consumer": true, "x-queue-type": "classic"})
+	ch := c.channel()
+	ch.sendBodies("", q, "1", "2")
+	fetched, _, err := ch.Get(q, false)
+	c.must(err)
+	equal(t, "fetched body", string(fetched.Body), "1")
+	equal(t, "delivered body", string(receive(t, c.channel().consume(q, "", true, nil)).Body), "2")
+}
+
 func TestSingleActiveConsumerFailover(t *testing.T) {
 	for name, stopConsumer := range map[string]func(ch *testChannel) error{
 		"consumer cancelled": func(ch *testChannel) error { return ch.Cancel("first", false) },
