@@ -56,13 +56,17 @@ func (d *Doctor) newShortlist(v *meta.View) *shortlist {
 }
 
 // requestedReplicas returns the number of replicas that a queue's arguments or policies ask for, or 0.
-func requestedReplicas(q *meta.Queue) int64 {
-	key := "x-quorum-initial-group-size"
+func requestedReplicas(q *meta.Queue) (replicas int64) {
+	keys := []string{"x-quorum-initial-group-size", "x-quorum-target-group-size", "x-target-group-size"}
 	if q.IsStream() {
-		key = "x-initial-cluster-size"
+		keys = []string{"x-initial-cluster-size"}
 	}
-	n, _ := q.EffectiveArgs().Int(key)
-	return n
+	args := q.EffectiveArgs()
+	for _, key := range keys {
+		n, _ := args.Int(key)
+		replicas = max(replicas, n)
+	}
+	return replicas
 }
 
 // selectSizeRequests returns the requests of the queues that are in vhosts and visible to the operator.

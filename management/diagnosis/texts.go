@@ -133,7 +133,7 @@ const (
 	textZoneCritical          = "The loss of {n|the zone|any of the zones} {zones} would stop queues: {groups} Raft {groups|group depends|groups depend} on one zone."
 	textZoneCriticalForAll    = "The loss of {n|the zone|any of the zones} {zones} would stop queues or the whole cluster: the metadata depends on one zone."
 	adviceZoneCritical        = "Start the nodes that are down. With three or more zones and all nodes running, the replicas move automatically."
-	textSizeRequested         = "{n} {n|queue asks|queues ask} for more replicas than the {actual} that {n|it has|they have}, in x-quorum-initial-group-size or x-initial-cluster-size."
+	textSizeRequested         = "{n} {n|queue asks|queues ask} for more replicas than the {actual} that {n|it has|they have}, in x-quorum-initial-group-size, target-group-size or x-initial-cluster-size."
 	adviceSizeSetting         = "The number of replicas is a setting of the whole cluster. This command raises it:"
 	adviceSizeNodesAndSetting = "The number of replicas is a setting of the whole cluster. Add {missing} {missing|node|nodes}, spread over the zones if there are any, and run this command:"
 	adviceSizeNodes           = "Add {missing} {missing|node|nodes}, spread over the zones if there are any. The replicas are created automatically."

@@ -88,6 +88,7 @@ var table = []Row{
 		Support: Ignored, Description: noEffect, Samples: []any{3}},
 	{Name: "x-quorum-target-group-size", Type: Integer, Range: Range{1, unbounded}, Exact: true, Streams: StreamIgnores,
 		Support: Ignored, Description: noEffect, Samples: []any{3}},
+	{Name: "target-group-size", Type: Integer, Range: Range{1, unbounded}, Policy: OperatorPolicy, Noun: "quorum queue target cluster size", Support: Ignored},
 	{Name: "x-queue-leader-locator", Type: Text, Values: []string{"client-local", "balanced", "random", "least-leaders"},
 		Invalid: "invalid_queue_locator_arg", Compared: true, Policy: RegularPolicy, Noun: "queue leader locator value", Streams: StreamSupports,
 		Description: "Node that leads a new queue: client-local (default) or balanced", Samples: []any{"client-local", "balanced"}},

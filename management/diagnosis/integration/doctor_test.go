@@ -210,3 +210,11 @@ func TestStallsAndSizeRequestsFilteredByRoleAndVHost(t *testing.T) {
 		t.Errorf("a restricted user got %s, %v", text, err)
 	}
 }
+
+func TestTargetGroupSizeAboveTheReplicasIsReported(t *testing.T) {
+	c, d := newCluster()
+	c.queueTrends["messages_ready"] = api.Trend{}
+	c.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
+	c.Apply(meta.PolicySet{Policy: meta.Policy{VHost: "/", Name: "p", Pattern: "q", ApplyTo: "queues", Definition: mq.Table{{Key: "target-group-size", Value: int64(5)}}}})
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "replicas_requested")
+}

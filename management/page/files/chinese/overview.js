@@ -133,7 +133,7 @@ export default {
 	'The loss of {n|the zone|any of the zones} {zones} would stop queues: {groups} Raft {groups|group depends|groups depend} on one zone.': '失去以下任一可用区会使队列停止：{zones}。{groups} 个 Raft 组依赖于单个可用区。',
 	'The loss of {n|the zone|any of the zones} {zones} would stop queues or the whole cluster: the metadata depends on one zone.': '失去以下任一可用区会使队列或整个集群停止：{zones}。元数据依赖于单个可用区。',
 	'Start the nodes that are down. With three or more zones and all nodes running, the replicas move automatically.': '请启动已停止的节点。当有三个或更多可用区且所有节点都在运行时，副本会自动迁移。',
-	'{n} {n|queue asks|queues ask} for more replicas than the {actual} that {n|it has|they have}, in x-quorum-initial-group-size or x-initial-cluster-size.': '{n} 个队列通过 x-quorum-initial-group-size 或 x-initial-cluster-size 请求的副本数多于现有的 {actual} 个。',
+	'{n} {n|queue asks|queues ask} for more replicas than the {actual} that {n|it has|they have}, in x-quorum-initial-group-size, target-group-size or x-initial-cluster-size.': '{n} 个队列通过 x-quorum-initial-group-size、target-group-size 或 x-initial-cluster-size 请求的副本数多于现有的 {actual} 个。',
 	'The number of replicas is a setting of the whole cluster. This command raises it:': '副本数是整个集群的设置。此命令可将其调高：',
 	'The number of replicas is a setting of the whole cluster. Add {missing} {missing|node|nodes}, spread over the zones if there are any, and run this command:': '副本数是整个集群的设置。请添加 {missing} 个节点（如有可用区，请分散放置），然后运行此命令：',
 	'Add {missing} {missing|node|nodes}, spread over the zones if there are any. The replicas are created automatically.': '请添加 {missing} 个节点（如有可用区，请分散放置）。副本会自动创建。',
