@@ -150,7 +150,9 @@ func TestAMQP10LimitsAndPermissionsAreEnforcedAndAudited(t *testing.T) {
 		s := n.beginAMQP10(v10test.Login{User: "bob", Password: "bob"})
 
 		_, err := n.connectAMQP10("", v10test.Login{})
-		wantAMQP10Error(t, err, wire.ResourceLimitExceeded, "connection limit")
+		if !errors.Is(err, io.EOF) {
+			t.Errorf("a connection beyond the limit got %v, want EOF", err)
+		}
 		wantAMQP10Error(t, v10test.Expect[*wire.End](s.Client.Begin(t, 1, 100)).Error, wire.ResourceLimitExceeded, "channels")
 		s.Send(&wire.Attach{Role: wire.Receiver, Source: &wire.Source{Terminus: wire.Terminus{Address: "/queues/q"}}}, nil)
 		wantAMQP10Error(t, v10test.Expect[*wire.End](s).Error, wire.UnauthorizedAccess, "queue 'q'")

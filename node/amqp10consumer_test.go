@@ -457,3 +457,15 @@ func TestAMQP10LinkOutlivesItsLeader(t *testing.T) {
 		f.expectFlow(7, 0, 0, true)
 	})
 }
+
+func TestAMQP10DeletionIsAnsweredBeforeItsDetach(t *testing.T) {
+	withReceiver(t, nil, 0, func(_ *testing.T, f *receiverFixture) {
+		m := f.AttachManagement()
+		for range 20 {
+			m.Call("PUT", "/queues/brief", nil, "201")
+			f.AttachReceiver("/queues/brief")
+			m.Call("DELETE", "/queues/brief", nil, "200")
+			f.expectDetach(wire.ResourceDeleted)
+		}
+	})
+}

@@ -46,6 +46,7 @@ func TestManagementLinkChangesTheTopology(t *testing.T) {
 		m.Call("PUT", "/queues/a%2Fb", quorum, "200")
 		m.Call("PUT", "/queues/a%2Fb", mq.Table{{Key: "auto_delete", Value: true}}, "409")
 		m.Call("PUT", "/queues/a%2Fb", withArguments(mq.Field{Key: "x-queue-type", Value: "classic"}), "409")
+		m.Call("PUT", "/queues/new", append(withArguments(mq.Field{Key: "x-queue-type", Value: "stream"}), mq.Field{Key: "exclusive", Value: true}), "400")
 		m.Call("PUT", "/queues/amq.q", nil, "403")
 		m.Call("PUT", "/exchanges/x", mq.Table{{Key: "type", Value: "unknown"}}, "400")
 		m.Call("PUT", "/exchanges/x", nil, "204")

@@ -170,12 +170,20 @@ func TestOpenAnnouncesLimitsAndVersion(t *testing.T) {
 func TestRefusedOpen(t *testing.T) {
 	runWithServer(t, frontend.Config{}, Config{}, func(t *testing.T, s *pipeServer) {
 		for condition, open := range map[string]*wire.Open{
-			wire.UnauthorizedAccess: {Hostname: "vhost:other"},
-			wire.FrameSizeTooSmall:  {MaxFrameSize: 511},
-			wire.NotAllowed:         {IdleTimeoutMs: 10},
-			wire.InvalidField:       {ContainerID: strings.Repeat("x", nameBytesMax+1)},
+			wire.FrameSizeTooSmall: {MaxFrameSize: 511},
+			wire.NotAllowed:        {IdleTimeoutMs: 10},
+			wire.InvalidField:      {ContainerID: strings.Repeat("x", nameBytesMax+1)},
 		} {
 			wantCondition(t, v10test.NewClient(s.dial()).Handshake(v10test.Login{Open: open}), condition)
+		}
+	})
+}
+
+func TestRefusedVHostClosesTheSocketWithoutAFrame(t *testing.T) {
+	runWithServer(t, frontend.Config{}, Config{}, func(t *testing.T, s *pipeServer) {
+		err := v10test.NewClient(s.dial()).Handshake(v10test.Login{VHost: "other"})
+		if !errors.Is(err, io.EOF) {
+			t.Errorf("got %v, want EOF", err)
 		}
 	})
 }

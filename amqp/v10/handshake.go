@@ -31,13 +31,16 @@ func (c *connection) handshake() *wire.Open {
 		return nil
 	}
 	open, err := c.readOpen()
-	if err == nil {
-		err = c.openVHost(open.Hostname)
-	}
 	if err != nil {
 		c.failHandshake(err, "open", func(r *closeReason) []byte {
 			return encodeFrame(0, &wire.Close{Error: c.fitError(r.sent)})
 		})
+		return nil
+	}
+	if err := c.openVHost(open.Hostname); err != nil {
+		// As on RabbitMQ, only the log has the reason. Its client for Python answers a close by dialling again, for ever.
+		c.Refuse(c.toCloseReason(err, "open").cause, "open")
+		c.Linger()
 		return nil
 	}
 	return open
@@ -53,12 +56,6 @@ func (c *connection) failHandshake(err error, action string, encode func(*closeR
 	}
 	reason := c.toCloseReason(err, action)
 	c.Refuse(reason.cause, action)
-	if reason.cause == err && reason.cause.Code == mq.NotAllowed { // from Conn.Open
-		reason.sent.Condition = wire.UnauthorizedAccess
-		if strings.HasSuffix(reason.cause.Text, ") is reached") {
-			reason.sent.Condition = wire.ResourceLimitExceeded
-		}
-	}
 	if _, err := c.Write(encode(reason)); err == nil {
 		c.Linger()
 	}

@@ -143,7 +143,9 @@ func (s *session) handleDetach(d *wire.Detach) error {
 // call has an effect.
 func (l *link) fail(err error) {
 	if !l.failing.Swap(true) {
-		l.conn.post(func() { l.failNow(err, "transfer") })
+		l.conn.post(func() {
+			l.conn.afterResponses(func() { l.failNow(err, "transfer") })
+		})
 	}
 }
 

@@ -35,10 +35,11 @@ type pairKey struct {
 // The write queue's lock guards the fields.
 type linkPair struct {
 	conn                *connection
-	requests, responses *link    // nil while detached
-	pending             [][]byte // requests that wait; counted in the connection's output memory
-	serving             bool     // the goroutine runs
-	unsent              []byte   // a response whose credit was taken back while its request was served
+	requests, responses *link         // nil while detached
+	pending             [][]byte      // requests that wait; counted in the connection's output memory
+	serving             bool          // the goroutine runs
+	served              chan struct{} // closed when the latest goroutine has queued its response, or has failed
+	unsent              []byte        // a response whose credit was taken back while its request was served
 
 	deliveryCount, credit uint32 // of responses
 	drain                 bool
@@ -146,9 +147,9 @@ func (p *linkPair) advanceLocked() {
 		p.unsent, p.deliveryCount, p.credit = nil, p.deliveryCount+1, p.credit-1
 	}
 	if !p.serving && p.credit > 0 && len(p.pending) > 0 {
-		p.serving = true
+		p.serving, p.served = true, make(chan struct{})
 		p.conn.management.running.Add(1)
-		go p.serve(p.takeRequestLocked(), p.responses)
+		go p.serve(p.takeRequestLocked(), p.responses, p.served)
 	}
 	if p.drain && !p.serving {
 		p.deliveryCount, p.credit, p.drain = p.deliveryCount+p.credit, 0, false
@@ -167,8 +168,9 @@ func (p *linkPair) takeRequestLocked() []byte {
 }
 
 // serve executes one request, and responds if the given link is still attached.
-func (p *linkPair) serve(request []byte, responses *link) {
+func (p *linkPair) serve(request []byte, responses *link, served chan<- struct{}) {
 	c := p.conn
+	defer close(served)
 	defer c.Recover("management")
 	defer c.management.running.Add(-1)
 	response, err := c.serveManagement(request)
@@ -178,10 +180,34 @@ func (p *linkPair) serve(request []byte, responses *link) {
 	}
 	c.out.Lock()
 	defer c.out.Unlock()
-	if p.serving = false; p.responses == responses {
+	p.serving = false
+	if p.responses == responses {
 		p.unsent = response
 	}
 	p.advanceLocked()
+}
+
+// afterResponses runs f as the handler, once the requests that are being served have their responses. One of them may
+// be the cause of what f reports, and a client expects a response before its effects. The handler must call it.
+func (c *connection) afterResponses(f func()) {
+	var running []chan struct{}
+	c.out.Lock()
+	for _, p := range c.management.pairs {
+		if p.serving {
+			running = append(running, p.served)
+		}
+	}
+	c.out.Unlock()
+	if len(running) == 0 {
+		f()
+		return
+	}
+	go func() {
+		for _, served := range running {
+			<-served
+		}
+		c.post(f)
+	}()
 }
 
 // serveManagement returns the response to a request. An error ends the session or the connection.
@@ -218,9 +244,17 @@ func (c *connection) recheckLinks() {
 		for _, l := range s.links {
 			if r, ok := l.handler.(rechecker); ok && !l.detached {
 				if err := c.callBroker(r.recheck); err != nil {
-					l.fail(err)
+					l.revoke(err)
 				}
 			}
 		}
 	}
+}
+
+// revoke fails a link that has lost its permission. Its detach may wait for a response, but its deliveries end at once.
+func (l *link) revoke(err error) {
+	if k, ok := l.handler.(*consumerLink); ok {
+		k.stopTransfers()
+	}
+	l.fail(err)
 }

@@ -120,7 +120,9 @@ func statusOf(e *mq.Error, method string) string {
 		return statusForbidden
 	case e.Code == mq.NotFound && method != "POST":
 		return statusNotFound
-	case e.Code == mq.PreconditionFailed && method == "PUT":
+	case strings.HasPrefix(e.Text, "invalid property"):
+		return statusBadRequest
+	case e.Code == mq.PreconditionFailed && method == "PUT": // also for an argument whose value the queue refuses
 		return statusConflict
 	case e.Code == mq.InternalError, e.Code == mq.ConnectionForced:
 		return statusUnavailable
