@@ -39,7 +39,8 @@ func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 	p := new(fields.Read(frame))
 	switch kind := p.Byte(); kind {
 	case peer.FrameBatch, peer.FrameCredit, peer.FrameGrant, peer.FrameResponded, peer.FrameWait, peer.FramePlaces,
-		peer.FrameReturn, peer.FrameFail, peer.FrameReject, peer.FrameUnsent, peer.FrameResume, peer.FrameRelocated:
+		peer.FrameReturn, peer.FrameFail, peer.FrameReject, peer.FrameUnsent, peer.FrameDetached, peer.FrameInterrupted,
+		peer.FrameResume, peer.FrameRelocated:
 		b.passToShard(from, kind, frame, p)
 	case peer.FrameBodyRelease:
 		b.peers.HandleRelease(from, p)

@@ -43,6 +43,14 @@ const (
 	Keep                   // keep it unacknowledged, with Settlement.Note; only for a consumer with an epoch
 )
 
+// Ending is the way in which an AMQP 1.0 link has ended with unsettled deliveries.
+type Ending uint8
+
+const (
+	Detached    Ending = iota + 1 // the link has ended alone
+	Interrupted                   // the broker has closed the connection, through no fault of the client
+)
+
 // NoteMax is the highest Settlement.Note.
 const NoteMax = 3
 
@@ -53,6 +61,9 @@ type Settlement struct {
 	Held    []Held // the broker does not retain the slice
 	// Redeliver makes a stream deliver the messages again after Requeue or Fail, as other queues always do.
 	Redeliver bool
+	// Ending is set for a Requeue that the client has not asked for, so it may have processed the messages.
+	// Other verdicts ignore it.
+	Ending Ending
 	// Confirm, if set, is called with Tag once the settlement is committed. Transactions use it.
 	Confirm Confirmer
 	Tag     uint64

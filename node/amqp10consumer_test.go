@@ -325,7 +325,7 @@ func TestAMQP10ConsumerTimeoutKeepsTheLink(t *testing.T) {
 		}
 		v10test.Expect[*wire.Disposition](f.Session)
 		f.Grant(h, 1)
-		f.expectAttempt(false, 0)
+		f.expectAttempt(false, 1)
 	})
 }
 

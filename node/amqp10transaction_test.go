@@ -128,8 +128,11 @@ func TestAMQP10RollbackRedeliversFromStream(t *testing.T) {
 		publish(t, f.ch, "q", "m1")
 		w.Grant(w.receiver, 1)
 		w.mustDischarge(w.process(w.receive("m0")[0]), true)
+		w.Grant(w.receiver, 1)
+		id, _ := w.expectAttempt(false, 1)
+		w.mustDischarge(w.process(id), true)
 		w.Grant(w.receiver, 2)
-		w.expectAttempt(false, 0)
+		w.expectAttempt(false, 2)
 		w.receive("m1")
 	})
 }

@@ -191,7 +191,11 @@ func (k *consumerLink) settle(ctx context.Context, v mq.Verdict, held []mq.Held)
 	if len(held) == 0 || k.directReplies {
 		return nil
 	}
-	return k.conn.broker.Settle(ctx, mq.Settlement{Verdict: v, Held: held})
+	ending := mq.Detached
+	if k.conn.Closing() {
+		ending = mq.Interrupted
+	}
+	return k.conn.broker.Settle(ctx, mq.Settlement{Verdict: v, Held: held, Ending: ending})
 }
 
 func (k *consumerLink) logFailure(action string, err error) {

@@ -97,7 +97,7 @@ func (k *consumerLink) takeAll() (sent, unsent []mq.Held) {
 }
 
 // verdictAtRelease returns the verdict for the unsettled deliveries of a link that ends. As in RabbitMQ, the end
-// of a session counts as a failed attempt, and a detach does not. The default outcome can add that count, but
+// of a session counts towards a delivery limit, and a detach does not. The default outcome can add that count, but
 // never removes a message that the client has not settled.
 func (k *consumerLink) verdictAtRelease() mq.Verdict {
 	switch {

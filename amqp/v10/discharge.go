@@ -130,15 +130,15 @@ func (t *transaction) apply(ctx context.Context) (inDoubt bool, err error) {
 	return settled || routed && !atomic || !ok || e.Code == mq.InternalError, err
 }
 
-// rollbackAnnotation marks a message that a rollback has requeued. Every queue counts the attempts of an annotated
-// return, and JMS reports a redelivery only if the delivery-count has risen.
+// rollbackAnnotation marks a message that a rollback has requeued. It also makes leaders of older
+// versions count the attempt in every queue.
 const rollbackAnnotation = "x-opt-rolled-back"
 
 // rollBack drops the transaction's messages, and requeues the deliveries that it has taken. They are back in
 // position before their queue learns of the client's next credit.
 func (t *transaction) rollBack(v mq.Verdict) {
 	t.discard()
-	all := mq.Settlement{Verdict: v, Redeliver: true}
+	all := mq.Settlement{Verdict: v, Redeliver: true, Ending: mq.Interrupted}
 	for _, s := range t.settlements {
 		all.Held = append(all.Held, s.Held...)
 	}

@@ -35,6 +35,12 @@ func (h *holder) grantLeft() int {
 	return int(min(h.Grant.Limit-min(h.Delivered, h.Grant.Limit), math.MaxInt32))
 }
 
+// HasGrant reports whether grants limit the deliveries to k.
+func (q *Queue) HasGrant(k Key) bool {
+	i, ok := q.byKey[k]
+	return ok && q.holders[i].Grant.Version > 0
+}
+
 // SetGrant replaces the grant of an attached consumer, unless it has that version or a later one.
 func (q *Queue) SetGrant(k Key, g Grant) {
 	i, ok := q.byKey[k]

@@ -56,6 +56,12 @@ const (
 	FramePlaces                // the reverse: Places
 )
 
+// The variants of FrameReturn for each mq.Ending. They need meta.LevelEndings.
+const (
+	FrameDetached = 35 + iota
+	FrameInterrupted
+)
+
 // SomeRefused is a flag in a result's code: queue.AppendSpans follows the result. With both of the bits in
 // SomeRefusedTyped, it is queue.AppendTypedSpans.
 const (

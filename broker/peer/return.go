@@ -4,7 +4,7 @@ import "warren/internal/fields"
 
 // Return describes how a consumer returns messages.
 type Return struct {
-	Kind        byte   // FrameReturn, FrameFail, FrameReject or FrameUnsent
+	Kind        byte   // FrameReturn or a variant of it, FrameFail, FrameReject or FrameUnsent
 	Annotations []byte // see mq.Settlement; from feature level 19 on
 }
 

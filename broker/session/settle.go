@@ -15,6 +15,8 @@ import (
 	"warren/mq"
 )
 
+var endingFrames = [...]byte{mq.Detached: peer.FrameDetached, mq.Interrupted: peer.FrameInterrupted}
+
 // Settle acknowledges, rejects or requeues deliveries.
 func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 	if len(st.Annotations) > 0 {
@@ -32,6 +34,9 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 		st = s.settleStreams(st)
 	}
 	kind := s.returnFrameKind(st.Verdict)
+	if st.Ending != 0 && kind == peer.FrameReturn && s.home.meta.View().Level() >= meta.LevelEndings {
+		kind = endingFrames[st.Ending]
+	}
 	if kind != 0 {
 		s.requeue(ctx, peer.Return{Kind: kind, Annotations: st.Annotations}, st.Held)
 	}
@@ -235,7 +240,7 @@ func (t *tracker) sendReturnedLocked(r returnBatch) {
 	}
 }
 
-// sendReturn sends a FrameReturn, FrameFail, FrameReject or FrameUnsent.
+// sendReturn sends the frame of a peer.Return.
 func (t *tracker) sendReturn(how peer.Return, g mq.GroupID, to peer.Leader, lists ...peer.Unacked) {
 	f := fields.AppendUint([]byte{how.Kind}, uint64(g))
 	f = fields.AppendUint(f, to.Term)

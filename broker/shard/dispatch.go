@@ -244,7 +244,7 @@ func (dv *deliveries) deliver(q *leaderQueue, k dispatch.Key, seq mq.Seq, redeli
 	if dv.sendsByReference(c, out.node) {
 		bytes = dv.sendBodyRef(out, q, k, seq, redelivered, dv.loadRecord(q, seq).Body)
 	} else {
-		bytes = dv.appendDelivery(out, q, k, seq, redelivered, dv.prepareContent(q, seq, redelivered, c))
+		bytes = dv.appendDelivery(out, q, k, seq, redelivered, dv.prepareContent(q, k, seq, redelivered, c))
 	}
 	q.dispatcher.Sent(k, bytes, out.LinkBytes())
 	dv.stats.Delivered++
@@ -257,7 +257,7 @@ func (dv *deliveries) deliver(q *leaderQueue, k dispatch.Key, seq mq.Seq, redeli
 // sendBodyRef sends a reference to a large message's body, after the deliveries buffered for that node.
 func (dv *deliveries) sendBodyRef(out *output, q *leaderQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) (bytes int) {
 	dv.flush(out)
-	head, bodyBytes := dv.prepareContent(q, seq, redelivered, c.Head()), len(c.Body())
+	head, bodyBytes := dv.prepareContent(q, k, seq, redelivered, c.Head()), len(c.Body())
 	f := fields.AppendUint(append(make([]byte, 0, 64+len(head)), peer.FrameBodyRef), uint64(dv.group))
 	f = fields.AppendUint(f, dv.l.term)
 	f = fields.AppendUint(f, uint64(q.id))
@@ -339,17 +339,17 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 		}
 		dv.stats.Delivered++
 		q.takeToken(true)
-		dv.respondToGet(q, g.Request, seq, redelivered, rec.Body)
+		dv.respondToGet(q, g.Request, g.consumer, seq, redelivered, rec.Body)
 	}
 	dv.l.exits.commit(q)
 }
 
-func (dv *deliveries) respondToGet(q *leaderQueue, a peer.Request, seq mq.Seq, redelivered bool, c mq.Content) {
+func (dv *deliveries) respondToGet(q *leaderQueue, a peer.Request, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) {
 	kind, content := byte(peer.GotWhole), mq.Content(nil)
 	if dv.sendsByReference(c, a.From) {
-		kind, content = peer.GotLent, dv.prepareContent(q, seq, redelivered, c.Head())
+		kind, content = peer.GotLent, dv.prepareContent(q, k, seq, redelivered, c.Head())
 	} else {
-		content = dv.prepareContent(q, seq, redelivered, c)
+		content = dv.prepareContent(q, k, seq, redelivered, c)
 	}
 	b := append(make([]byte, 0, 64+len(content)), kind)
 	b = fields.AppendUint(b, uint64(seq))
@@ -417,8 +417,8 @@ func (dv *deliveries) rankAll(q *leaderQueue, st *queue.Queue) {
 
 // prepareContent returns a message as it is delivered: with the annotations and counts of its returns, and
 // without BCC keys.
-func (dv *deliveries) prepareContent(q *leaderQueue, seq mq.Seq, redelivered bool, c mq.Content) mq.Content {
-	n := dv.visibleCounts(q, seq, redelivered)
+func (dv *deliveries) prepareContent(q *leaderQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) mq.Content {
+	n := dv.visibleCounts(q, k, seq, redelivered)
 	switch {
 	case !format.MayHaveBlindKeys(c):
 	case format.HasFederationPurpose(q.rec.Args):
@@ -437,13 +437,16 @@ func (dv *deliveries) prepareContent(q *leaderQueue, seq mq.Seq, redelivered boo
 	return format.WithCounts(c, n.Failed, n.Acquired)
 }
 
-// visibleCounts returns the counts that a delivery shows. A return with annotations is counted in every queue.
-func (dv *deliveries) visibleCounts(q *leaderQueue, seq mq.Seq, redelivered bool) queue.Note {
+// visibleCounts returns the counts that a delivery to k shows; see classifyReturn.
+func (dv *deliveries) visibleCounts(q *leaderQueue, k dispatch.Key, seq mq.Seq, redelivered bool) queue.Note {
 	if !redelivered {
 		return queue.Note{}
 	}
 	st := dv.state.Queue(q.id)
-	if st == nil || !q.rules.CountsAttempts() && st.Annotations(seq) == "" {
+	if st == nil {
+		return queue.Note{}
+	}
+	if !q.rules.CountsAttempts() && !q.dispatcher.HasGrant(k) && st.Annotations(seq) == "" {
 		return queue.Note{}
 	}
 	return st.Note(seq)

@@ -41,7 +41,7 @@ import (
 //	19: AMQP 1.0: messages in that format, grants, annotations of returns
 //	20: MQTT: compacted queues, filter tables, consumer epochs, released messages
 //	21: lines for full queues; consumers that have timed out get no deliveries; dead letters in backups
-//	22: AMQP 1.0 in shovels; x-jms-topic
+//	22: AMQP 1.0 in shovels; x-jms-topic; returns with an mq.Ending
 const LevelNewest = 22
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
@@ -169,6 +169,9 @@ const LevelTimedOut = 21
 // LevelSavedDeadLetters enables waiting dead letters in backups and restores: mq.Stored.DeadLetter and
 // queue.DeliveryHistory.Address.
 const LevelSavedDeadLetters = 21
+
+// LevelEndings enables the frames for each mq.Ending. An older leader would not requeue their messages.
+const LevelEndings = 22
 
 // LevelAMQP10Shovels enables shovels with an AMQP 1.0 end, which an older node cannot run.
 const LevelAMQP10Shovels = 22

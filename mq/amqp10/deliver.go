@@ -65,8 +65,12 @@ func (h *Head) appendHeader(dst []byte, past history) []byte {
 		dst = append(dst, codec.Null)
 	}
 	isFirst, failed := !past.redelivered && !past.hasDied, int64(0)
-	if !isFirst && past.hasCounts { // otherwise the counts are the publisher's
+	switch {
+	case isFirst: // any counts are the publisher's
+	case past.hasCounts:
 		failed = min(max(past.failed, 0), math.MaxUint32)
+	case past.redelivered: // how the earlier delivery ended is unknown, so the message may have been processed
+		failed = 1
 	}
 	return codec.Finish(codec.AppendUint(codec.AppendBool(dst, isFirst), uint32(failed)), start, headerFieldCount)
 }

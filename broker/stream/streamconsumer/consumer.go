@@ -265,7 +265,11 @@ func (c *Consumer) deliverMessage(d mq.Delivery, deliver func(mq.Delivery)) {
 		c.mu.Unlock()
 		return
 	}
-	d.Redelivered = c.offsets.recordDelivery(offsetOf(d.Seq))
+	earlier := c.offsets.recordDelivery(offsetOf(d.Seq))
+	d.Redelivered = earlier.returned > 0
+	if c.grant.limited { // for the delivery-count of AMQP 1.0
+		d.Content = format.WithCounts(d.Content, earlier.failed, earlier.returned)
+	}
 	c.unread.messages++
 	c.unread.bytes += len(d.Content)
 	c.grant.delivered++
@@ -319,8 +323,8 @@ func (c *Consumer) Settle(v mq.Verdict, redeliver bool, held []mq.Held) {
 	redeliver = v == mq.Unsent || (redeliver || c.storeState.name != "") && (v == mq.Requeue || v == mq.Fail)
 	for i := range held {
 		offset := offsetOf(held[i].Seq)
-		if redelivered, ok := c.offsets.settle(offset); ok && redeliver {
-			c.offsets.requeue(offset, redelivered || v != mq.Unsent)
+		if earlier, ok := c.offsets.settle(offset); ok && redeliver {
+			c.offsets.requeue(offset, earlier.add(v))
 			c.endPassLocked()
 		}
 	}

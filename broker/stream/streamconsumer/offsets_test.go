@@ -15,10 +15,10 @@ func TestRequeueInReverseIsLinear(t *testing.T) {
 		return func() {
 			for i := n - 2; i >= 0; i -= 2 {
 				tracker.settle(uint64(i))
-				tracker.requeue(uint64(i), true)
+				tracker.requeue(uint64(i), attempts{returned: 1})
 			}
 			for offset := uint64(0); offset < uint64(n); offset += 2 {
-				if tracker.nextDue() != offset || !tracker.advanceTo(offset) || !tracker.recordDelivery(offset) {
+				if tracker.nextDue() != offset || !tracker.advanceTo(offset) || tracker.recordDelivery(offset).returned != 1 {
 					t.Fatalf("offset %d was not redelivered in order", offset)
 				}
 			}

@@ -10,7 +10,8 @@ A program reads one command per line, and prints events that begin with the word
   close                      done close
 
 Only JMS has transacted sessions. They have the commands "commit" and "rollback", and take a message only on
-"receive ADDRESS". Any other outcome, and the loss of a link, is the event "failed".
+"receive ADDRESS", which adds the event "attempt NUMBER REDELIVERED". The options of their URI may follow
+"transacted". Any other outcome, and the loss of a link, is the event "failed".
 """
 
 import collections

@@ -55,6 +55,26 @@ def test_rabbitmqs_python_client_declares_and_publishes(nodes, channel):
     assert drain(channel, "declared") == ["hello"]
 
 
+def test_rabbitmqs_python_client_raises_when_its_vhost_is_refused(nodes):
+    client = pytest.importorskip("rabbitmq_amqp_python_client")
+    connection = client.Environment(uri=f"amqp://guest:guest@127.0.0.1:{nodes.port(0)}/absent").connection()
+    with pytest.raises(client.qpid.proton.ConnectionException):
+        connection.dial()
+
+
+@pytest.mark.parametrize("kind", ["classic", "quorum"])
+def test_jms_sees_redeliveries_and_applies_its_limit(connect, channel, kind):
+    queue = channel.queue_declare(f"attempts-{kind}", durable=True, arguments={"x-queue-type": kind}).method.queue
+    for body in b"poison", b"next":
+        channel.basic_publish("", queue, body, PROPERTIES)
+    for expected in ["poison", "1", "false"], ["poison", "2", "true"], ["next", "1", "false"]:
+        session = connect("jms", 0, "transacted", "jms.redeliveryPolicy.maxRedeliveries=1&jms.prefetchPolicy.all=0")
+        session.request("subscribe", f"/queues/{queue}")
+        session.command("receive", f"/queues/{queue}")
+        assert [session.expect("message")[0], *session.expect("attempt")] == expected
+        session.request("close")
+
+
 def test_a_transacted_session_sends_only_what_it_commits(connect, channel, new_queue):
     queue = new_queue()
     session = connect("jms", 0, "transacted")

@@ -185,7 +185,8 @@ func (c *amqp10Protocol) handleTransfer(l *receivingLink, f *amqp10.Frame) error
 		c.renewCredit(l)
 	}
 	deliver := &wire.BasicDeliver{ConsumerTag: l.tag, DeliveryTag: uint64(f.DeliveryID), Redelivered: !amqp10.Field(m.Header, 3).IsTrue()}
-	return c.channel.handleMessage(&incomingMessage{method: deliver, properties: c.driver.propertiesOfAMQP10(m), body: m.Body})
+	count := amqp10.Field(m.Header, 4).Uint64()
+	return c.channel.handleMessage(&incomingMessage{method: deliver, properties: c.driver.propertiesOfAMQP10(m), body: m.Body, headerCount: &count})
 }
 
 func (c *amqp10Protocol) handleReceiverDetach(l *receivingLink, e amqp10.Error) error {

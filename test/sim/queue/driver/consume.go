@@ -46,6 +46,8 @@ type incomingMessage struct {
 	properties format.Properties
 	size       uint64
 	body       []byte
+
+	headerCount *uint64 // see history.Delivery
 }
 
 func (ch *channel) consume(s ops.Step) *history.Request {
@@ -163,7 +165,7 @@ func (ch *channel) handleMessage(in *incomingMessage) error {
 	h := &ch.driver.history
 	d := &history.Delivery{
 		Message: identifyMessage(h.Messages, &in.properties, in.body), Deaths: parseDeaths(&in.properties),
-		At: ch.driver.now(), Settlement: ops.Hold, SettledAt: history.Never,
+		At: ch.driver.now(), Settlement: ops.Hold, SettledAt: history.Never, HeaderCount: in.headerCount,
 	}
 	d.DeliveryCount, _ = in.properties.Headers.Int("x-delivery-count")
 	_, d.HasCounts = in.properties.Headers.Get("x-acquired-count")

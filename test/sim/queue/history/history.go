@@ -210,6 +210,8 @@ type Delivery struct {
 	// DeliveryCount is the header x-delivery-count. HasCounts is set if the queue adds such headers.
 	DeliveryCount int64
 	HasCounts     bool
+	// HeaderCount is the delivery-count of AMQP 1.0. It is nil in other protocols.
+	HeaderCount *uint64
 }
 
 // Tail is a live tail, with the messages that it has shown.

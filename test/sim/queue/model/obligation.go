@@ -26,6 +26,7 @@ func (m *model) checkObligations() {
 			delivered = append(delivered, s)
 			m.checkExpiry(s)
 			m.checkDeliveryCounts(s)
+			m.checkHeaderCounts(s)
 			m.checkRetries(s)
 			m.checkSuccessor(s)
 			w := readyPeriod{s, nil, deliveries[0]}
@@ -83,6 +84,21 @@ func (m *model) checkDeliveryCounts(s *stay) {
 	for i, d := range deliveries[1:] {
 		if previous := deliveries[i]; previous.precedes(d) && d.HasCounts && d.DeliveryCount < previous.DeliveryCount {
 			m.addViolation(Obligation, "x-delivery-count of %v fell from %d to %d at %v", s.location, previous.DeliveryCount, d.DeliveryCount, d.At)
+		}
+	}
+}
+
+// checkHeaderCounts checks that the delivery-count of AMQP 1.0 includes the failures in that protocol.
+func (m *model) checkHeaderCounts(s *stay) {
+	deliveries, failures := m.deliveries[s.location], uint64(0)
+	for i, d := range deliveries[1:] {
+		previous := deliveries[i]
+		counted := previous.settlementCertain && m.faults.undisturbed(span{From: previous.At - rebalanceWait, To: previous.settlementDeadline})
+		if counted && previous.Settlement == ops.Fail && previous.HeaderCount != nil && previous.precedes(d) {
+			failures++
+		}
+		if d.HeaderCount != nil && *d.HeaderCount < failures {
+			m.addViolation(Obligation, "%v has the delivery-count %d at %v, after %d failures", s.location, *d.HeaderCount, d.At, failures)
 		}
 	}
 }

@@ -50,9 +50,9 @@ public class Client {
 
     private void run(String[] words) throws JMSException {
         switch (words[0]) {
-            case "connect" -> connect(words[1], words.length > 2);
+            case "connect" -> connect(words[1], words.length > 2, words.length > 3 ? "?" + words[3] : "");
             case "subscribe" -> subscribe(words[1]);
-            case "receive" -> report(consumers.get(words[1]).receive(RECEIVE_MILLISECONDS));
+            case "receive" -> receive(words[1]);
             case "send" -> send(words[1], words[2]);
             case "commit" -> session.commit();
             case "rollback" -> session.rollback();
@@ -65,10 +65,10 @@ public class Client {
         }
     }
 
-    private void connect(String port, boolean transacted) throws JMSException {
+    private void connect(String port, boolean transacted, String query) throws JMSException {
         producers.clear();
         consumers.clear();
-        connection = new JmsConnectionFactory("amqp://127.0.0.1:" + port).createConnection("guest", "guest");
+        connection = new JmsConnectionFactory("amqp://127.0.0.1:" + port + query).createConnection("guest", "guest");
         connection.setExceptionListener(e -> report("failed " + e));
         connection.start();
         session = connection.createSession(transacted ? Session.SESSION_TRANSACTED : Session.AUTO_ACKNOWLEDGE);
@@ -82,6 +82,12 @@ public class Client {
         // A session with a listener belongs to the listener's thread.
         var own = connection.createSession(Session.AUTO_ACKNOWLEDGE);
         own.createConsumer(own.createQueue(address)).setMessageListener(Client::report);
+    }
+
+    private void receive(String address) throws JMSException {
+        Message message = consumers.get(address).receive(RECEIVE_MILLISECONDS);
+        report(message);
+        report("attempt " + message.getIntProperty("JMSXDeliveryCount") + " " + message.getJMSRedelivered());
     }
 
     private void send(String address, String body) throws JMSException {

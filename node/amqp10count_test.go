@@ -1,0 +1,70 @@
+package node
+
+import (
+	"math"
+	"testing"
+
+	"github.com/rabbitmq/amqp091-go"
+
+	"warren/amqp/v10/wire"
+)
+
+func TestAMQP10DeliveryCount(t *testing.T) {
+	settleWith := func(state wire.State) func(*receiverFixture, uint32) {
+		return func(f *receiverFixture, id uint32) {
+			f.Send(&wire.Disposition{Role: wire.Receiver, First: id, Last: id, Settled: true, State: state}, nil)
+		}
+	}
+	for name, c := range map[string]struct {
+		giveBack func(f *receiverFixture, id uint32)
+		counts   []uint64
+	}{
+		"released":        {settleWith(wire.State{Kind: wire.Released}), []uint64{0, 0, 0}},
+		"failed":          {settleWith(wire.State{Kind: wire.Modified, DeliveryFailed: true}), []uint64{0, 1, 2}},
+		"lost connection": {func(f *receiverFixture, _ uint32) { f.Client.Conn.Close() }, []uint64{0, 1, 2}},
+		"closed by an operator": {func(f *receiverFixture, _ uint32) {
+			f.node.api("guest").Do(f.t, "DELETE", "/api/connections/username/guest", "")
+		}, []uint64{0, 1}},
+	} {
+		for _, kind := range []string{"classic", "quorum"} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				withReceiver(t, amqp091.Table{"x-queue-type": kind}, 1, func(_ *testing.T, f *receiverFixture) {
+					for i, count := range c.counts {
+						f.connect(math.MaxInt32)
+						f.Grant(f.AttachReceiver("/queues/q"), 1)
+						id, _ := f.expectAttempt(i == 0, count)
+						c.giveBack(f, id)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestClassicQueueShowsCountsOnlyInAMQP10(t *testing.T) {
+	withReceiver(t, amqp091.Table{"x-queue-type": "classic"}, 1, func(t *testing.T, f *receiverFixture) {
+		d, _, err := f.ch.Get("q", false)
+		mustSucceed(t, err)
+		mustSucceed(t, d.Reject(true))
+		link := f.AttachReceiver("/queues/q")
+		f.Grant(link, 1)
+		f.expectAttempt(false, 1)
+		f.detach(link)
+		f.expectCounts(1, 0)
+		d, _, err = f.ch.Get("q", false)
+		if err != nil || !d.Redelivered || len(d.Headers) > 0 {
+			t.Errorf("got %+v, %v, want a redelivery without headers", d, err)
+		}
+	})
+}
+
+func TestDetachRaisesTheDeliveryCountOfAClassicQueue(t *testing.T) {
+	withReceiver(t, amqp091.Table{"x-queue-type": "classic"}, 1, func(_ *testing.T, f *receiverFixture) {
+		for count := range uint64(3) {
+			link := f.AttachReceiver("/queues/q")
+			f.Grant(link, 1)
+			f.expectAttempt(count == 0, count)
+			f.detach(link)
+		}
+	})
+}
