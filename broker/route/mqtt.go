@@ -24,6 +24,8 @@ const (
 type FilterTables interface {
 	// Interest matches a topic against the filters of a queue with meta.RoleFanout.
 	Interest(q *meta.Queue, topic string) Interest
+	// MatchesDotted reports whether a known filter of such a queue matches the topic if that is respelled.
+	MatchesDotted(q *meta.Queue, topic string) bool
 	// Version returns a counter that increases after each change of the tables.
 	Version() *atomic.Uint64
 }
@@ -75,12 +77,23 @@ func (w *walk) matchMQTT(x *meta.Exchange, exact *exactBindings, onMatch func(*m
 			}
 		}
 	})
+	isKeyOnly := !mqtt.HasExactTopic(w.content)
+	if isKeyOnly {
+		w.matchDotted(exact, topic, onMatch)
+	}
 	if len(queues) == 0 || tables == nil {
 		return false
 	}
 	w.trail.dependOn(tables.Version()) // before the tables are read, so that a concurrent change voids the route
 	for _, q := range queues {
 		interest := tables.Interest(q, topic)
+		switch {
+		case !isKeyOnly:
+		case tables.MatchesDotted(q, topic):
+			interest, w.trail.respelled = Subscribed, true
+		case interest == MaybeSubscribed:
+			w.trail.respelled = true
+		}
 		w.addFanoutQueue(q, interest)
 		subscribed = subscribed || interest == Subscribed
 	}
@@ -88,6 +101,20 @@ func (w *walk) matchMQTT(x *meta.Exchange, exact *exactBindings, onMatch func(*m
 		w.traceStep(x, ToMQTTClients, "")
 	}
 	return subscribed
+}
+
+// matchDotted calls onMatch for the exact bindings that match the topic only if it is respelled.
+func (w *walk) matchDotted(exact *exactBindings, topic string, onMatch func(*meta.Binding)) {
+	exact.byFilter.MatchDotted(topic, func(filter string, bindings *cow.SetField[*meta.Binding]) {
+		plainKey := mqtt.RoutingKey(filter)
+		_, matchesSparkplug := mqtt.KeyFormat{Sparkplug: true}.Respell(topic, filter)
+		for b := range cow.Of(bindings).All() {
+			if matchesSparkplug || b.Key == plainKey {
+				w.trail.respelled = true
+				onMatch(b)
+			}
+		}
+	})
 }
 
 func (w *walk) addFanoutQueue(q *meta.Queue, interest Interest) {

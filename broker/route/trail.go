@@ -21,6 +21,7 @@ type Trail struct {
 	// filters is FilterTables.Version if the route depends on those tables, and filtersSeen its value then.
 	filters     *atomic.Uint64
 	filtersSeen uint64
+	respelled   bool
 }
 
 // visit is an exchange that a message has passed, and how it left it.
@@ -46,6 +47,9 @@ func (t *Trail) Holds(v *meta.View, key []byte) bool {
 
 // FiltersChanged reports whether the route depends on MQTT filters that may have changed.
 func (t *Trail) FiltersChanged() bool { return t.filters != nil && t.filters.Load() != t.filtersSeen }
+
+// Respelled reports whether the message may reach a dotted MQTT filter by its routing key; see mqtt.KeyFormat.Respell.
+func (t *Trail) Respelled() bool { return t.respelled }
 
 // dependOn records the version of the filter tables that the route first reads.
 func (t *Trail) dependOn(version *atomic.Uint64) {

@@ -42,12 +42,24 @@ func needsLeader(p *mq.Publish, r *routing, err error, upToDate bool) bool {
 	return len(r.Targets) == 0 && !upToDate && p.Mandatory && !isReply(p, r.senderKeys.Keys)
 }
 
-// routeLocally routes a message by this node's View. It checks, in RabbitMQ's order, the user's permissions, the
-// exchange, and the message's properties.
-func (s *Session) routeLocally(p *mq.Publish) (r routing, err error) {
+// routeLocally routes a message by this node's View.
+//
+// The MQTT topic "a/b" must not match the filter "a.b", as its routing key does. Only a message that meets such a
+// filter pays for the header that tells them apart.
+func (s *Session) routeLocally(p *mq.Publish) (routing, error) {
 	if !p.MQTT {
 		p.Content = mqtt.WithoutHeader(p.Content)
 	}
+	r, err := s.checkAndRoute(p)
+	if err != nil || !p.MQTT || !r.Trail.Respelled() {
+		return r, err
+	}
+	p.Content = mqtt.WithExactTopic(p.Content)
+	return s.checkAndRoute(p)
+}
+
+// checkAndRoute checks, in RabbitMQ's order, the user's permissions, the exchange, and the message's properties.
+func (s *Session) checkAndRoute(p *mq.Publish) (r routing, err error) {
 	v, resets := s.home.meta.View(), s.routes.resets.Load()
 	var cached bool
 	r.Result, cached = s.routes.get(v, p)

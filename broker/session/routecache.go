@@ -9,7 +9,6 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
-	"warren/mq/format"
 	"warren/mq/mqtt"
 )
 
@@ -65,7 +64,7 @@ func (c *routeCache) keyOf(p *mq.Publish) []byte {
 		direct = p.Mark.Queue
 	}
 	c.key = fields.AppendBytes(fields.AppendBytes(fields.AppendString(c.key[:0], direct), p.Content.Exchange()), p.Content.RoutingKey())
-	if p.MQTT && format.MayContain(p.Content, mqtt.Header) {
+	if p.MQTT && mqtt.HasExactTopic(p.Content) {
 		topic, publisher := mqtt.Origin(p.Content)
 		c.key = append(fields.AppendString(c.key, topic), publisher...)
 	}

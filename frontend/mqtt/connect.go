@@ -121,6 +121,7 @@ func (c *connection) sessionRequest(p *wire.Connect) (core.Connect, error) {
 	if err != nil {
 		return request, err
 	}
+	content = core.WithExactTopic(content) // the node that routes it cannot tell its protocol otherwise
 	request.Will = &core.Will{Content: content, Delay: time.Duration(intOr(p.Will.Properties, wire.WillDelayInterval, 0)) * time.Second}
 	return request, c.callBroker(func(ctx context.Context) error { return c.channel.Check(ctx, new(m.Publish(content))) })
 }

@@ -48,7 +48,8 @@ type queued struct {
 	inFlight bool     // its flight settles it, although no PUBLISH is sent
 	isDirect bool     // it has not come through the exchange of MQTT: an operator's binding, or a publish to the queue
 
-	spooledBytes int // the size of a Content that is in the spool; message has no payload meanwhile
+	hasExactTopic bool // see core.HasExactTopic
+	spooledBytes  int  // the size of a Content that is in the spool; message has no payload meanwhile
 }
 
 func (m *queued) memoryBytes() int64 {
@@ -100,6 +101,7 @@ func endOfConsumer(err error) error {
 func (q *consumer) Deliver(d mq.Delivery) {
 	c := q.c
 	m := &queued{Delivery: d, message: core.Decode(d.Content), consumer: q, isDirect: string(d.Content.Exchange()) != c.config.Exchange}
+	m.hasExactTopic = core.HasExactTopic(d.Content)
 	c.out.Lock()
 	defer c.out.Unlock()
 	if q.kind == ownQueue && d.Redelivered && c.subscriber.window.flights[derivedID(d.Seq)].held == d.Held() {
@@ -210,17 +212,15 @@ func (q *consumer) prepare(m *queued) (outgoing, deliveryAction) {
 func (q *consumer) match(m *queued) (d core.Delivery, wanted bool) {
 	c := q.c
 	if q.kind == sharedQueue {
-		d.Message = &m.message
-		addOptions(&d, c.subscriber.subscriptions.get(q.filter).Subscription)
-		return d, true
+		return q.sharedDelivery(m), true
 	}
-	d, wanted, known := c.subscriber.subscriptions.match(&m.message, c.clientID)
+	d, wanted, known := c.subscriber.subscriptions.match(m, c.config.Keys, c.clientID)
 	switch {
 	case q.kind == importedQueue:
 		d.QoS = 0
 	case m.Note != 0:
 		d.QoS, d.Retain = m.Note, d.Retain || m.message.RetainedFor != ""
-		wanted = wanted || !c.subscriber.subscriptions.forbids(&m.message)
+		wanted = wanted || !c.subscriber.subscriptions.forbids(m, c.config.Keys)
 	case !known && m.isDirect:
 		d.QoS, wanted = min(m.message.QoS, 1), true
 	}

@@ -3,6 +3,8 @@ package mqtt
 import (
 	"context"
 	"slices"
+
+	core "warren/mq/mqtt"
 )
 
 // sharedQoSMax is the highest QoS of a shared subscription. A delivery with QoS 2 would have to wait for the
@@ -12,6 +14,20 @@ const sharedQoSMax = 1
 // findShared returns the index of the consumer of a shared subscription, or -1.
 func (s *subscriber) findShared(filter string) int {
 	return slices.IndexFunc(s.consumers, func(q *consumer) bool { return q.filter == filter })
+}
+
+// sharedDelivery applies the consumer's shared subscription to a message.
+func (q *consumer) sharedDelivery(m *queued) core.Delivery {
+	d := core.Delivery{Message: &m.message}
+	addOptions(&d, q.c.subscriber.subscriptions.get(q.filter).Subscription)
+	if m.hasExactTopic {
+		return d
+	}
+	_, filter, _ := core.SplitShared(q.filter)
+	if topic, ok := q.c.config.Keys.Respell(d.Topic, filter); ok {
+		d.SetTopic(topic)
+	}
+	return d
 }
 
 // joinShared starts the consumer of a shared subscription, unless it is running.

@@ -52,7 +52,7 @@ func (c *connection) handleSubscribe(p *wire.Subscribe) error {
 	}
 	changesQoS := slices.ContainsFunc(requests, func(r subscribeRequest) bool {
 		old := c.subscriber.subscriptions.get(r.Filter)
-		return !core.IsShared(r.Filter) && (old == nil || old.Subscription != r.Subscription)
+		return !core.IsShared(r.Filter) && (old == nil || old.Subscription != r.Subscription || old.isKeyOnly)
 	})
 	if err := c.beginChange(changesQoS); err != nil {
 		return err
@@ -129,7 +129,7 @@ func (c *connection) addSubscriptions(requests []subscribeRequest) error {
 			return r.err
 		case !usesQueue:
 			buffered = append(buffered, r)
-		case r.previous == nil || r.previous.Subscription != r.Subscription:
+		case r.previous == nil || r.previous.Subscription != r.Subscription || r.previous.isKeyOnly:
 			stored[r.Filter] = &r.Subscription
 		}
 		set.put(&subscription{Subscription: r.Subscription})

@@ -110,7 +110,7 @@ func (c *connection) loadSubscriptions(ctx context.Context) (core.Stored, error)
 		if err != nil {
 			c.reportRefusal(err, "CONNECT")
 		}
-		c.subscriber.subscriptions.put(&subscription{Subscription: s, forbidden: err != nil})
+		c.subscriber.subscriptions.put(&subscription{Subscription: s, forbidden: err != nil, isKeyOnly: stored.KeyOnly[s.Filter]})
 	}
 	if !stored.HasImported {
 		return stored, nil

@@ -16,12 +16,13 @@ const (
 type subscription struct {
 	core.Subscription
 	forbidden bool // the user may not read its messages
+	isKeyOnly bool // see core.Stored.KeyOnly
 }
 
 // subscriptionSet holds the subscriptions of a session, including the shared ones. The zero value is empty.
 type subscriptionSet struct {
-	byFilter                               core.Trie[*subscription]
-	filterBytes, sharedCount, noLocalCount int
+	byFilter                                             core.Trie[*subscription]
+	filterBytes, sharedCount, noLocalCount, keyOnlyCount int
 }
 
 // get returns the subscription with a filter, or nil.
@@ -65,27 +66,63 @@ func (set *subscriptionSet) count(s *subscription, sign int) {
 	if s.NoLocal {
 		set.noLocalCount += sign
 	}
+	if s.isKeyOnly {
+		set.keyOnlyCount += sign
+	}
+}
+
+// eachMatch calls hit once for each unshared subscription that matches a message, with the spelling of the topic that
+// its filter matches. Dotted filters come first.
+func (set *subscriptionSet) eachMatch(m *queued, keys core.KeyFormat, hit func(s *subscription, topic string)) {
+	topic := m.message.Topic
+	hitUnshared := func(s *subscription, topic string) {
+		if !core.IsShared(s.Filter) {
+			hit(s, topic)
+		}
+	}
+	if !m.hasExactTopic {
+		set.byFilter.MatchDotted(topic, func(filter string, s *subscription) {
+			if respelled, ok := keys.Respell(topic, filter); ok {
+				hitUnshared(s, respelled)
+			}
+		})
+	}
+	set.byFilter.Match(topic, func(s *subscription) { hitUnshared(s, topic) })
+	if set.keyOnlyCount > 0 && m.hasExactTopic {
+		set.byFilter.Match(core.TopicOfKey(keys.RoutingKey(topic)), func(s *subscription) {
+			if s.isKeyOnly && !core.Match(s.Filter, topic) {
+				hitUnshared(s, topic) // the client's own filter may have these dots
+			}
+		})
+	}
 }
 
 // match merges the unshared subscriptions that want a message. known reports whether any filter matches, even
-// if its subscription excludes the message.
-func (set *subscriptionSet) match(m *core.Message, clientID string) (d core.Delivery, wanted, known bool) {
-	d.Message = m
-	if m.RetainedFor != "" {
-		s := set.get(m.RetainedFor)
+// if its subscription excludes the message. The delivery has the spelling of the first dotted filter, unless that would
+// hide the message from a filter that matches without it.
+func (set *subscriptionSet) match(m *queued, keys core.KeyFormat, clientID string) (d core.Delivery, wanted, known bool) {
+	original := &m.message
+	d.Message = original
+	if original.RetainedFor != "" {
+		s := set.get(original.RetainedFor)
 		if s == nil || s.forbidden {
 			return d, false, true
 		}
-		return retainedDelivery(m, s.Subscription), true, true
+		return retainedDelivery(original, s.Subscription), true, true
 	}
-	set.byFilter.Match(m.Topic, func(s *subscription) {
-		if core.IsShared(s.Filter) {
+	set.eachMatch(m, keys, func(s *subscription, topic string) {
+		known = true
+		switch {
+		case s.forbidden, s.NoLocal && original.Publisher == clientID:
 			return
+		case topic == d.Topic:
+		case !wanted:
+			d.SetTopic(topic)
+		case topic == original.Topic && !core.Match(s.Filter, d.Topic):
+			d.Message = original
 		}
-		if known = true; !s.forbidden && !(s.NoLocal && m.Publisher == clientID) {
-			wanted = true
-			addOptions(&d, s.Subscription)
-		}
+		wanted = true
+		addOptions(&d, s.Subscription)
 	})
 	return d, wanted, known
 }
@@ -107,7 +144,7 @@ func retainedDelivery(m *core.Message, s core.Subscription) core.Delivery {
 }
 
 // forbids reports whether a message matches a subscription that the user may not read.
-func (set *subscriptionSet) forbids(m *core.Message) (forbidden bool) {
-	set.byFilter.Match(m.Topic, func(s *subscription) { forbidden = forbidden || s.forbidden })
+func (set *subscriptionSet) forbids(m *queued, keys core.KeyFormat) (forbidden bool) {
+	set.eachMatch(m, keys, func(s *subscription, _ string) { forbidden = forbidden || s.forbidden })
 	return forbidden
 }

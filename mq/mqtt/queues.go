@@ -68,6 +68,9 @@ type Stored struct {
 	Subscriptions []Subscription
 	HasQueue      bool // SessionQueue exists
 	HasImported   bool // ImportedQueue exists
+	// KeyOnly holds the filters that are derived from a binding key, as those imported from RabbitMQ are. Any of
+	// their slashes may have been a dot.
+	KeyOnly map[string]bool
 }
 
 // Queues manages the queues and bindings of one client's subscriptions. The connection makes one call at a time.

@@ -25,6 +25,9 @@ type Connect struct {
 	Ended func(End)
 	// Refusable is set if a PUBREC can tell the client that its message was refused.
 	Refusable bool
+	// CheckResume, if set, returns an error if the connection could not resume the session's subscriptions. Unless
+	// CleanStart is set, the broker calls it before it changes the session or disturbs its client.
+	CheckResume func(context.Context) error
 }
 
 // Will is a message that the broker publishes when a connection ends abnormally.
@@ -46,7 +49,7 @@ const (
 type Disconnect struct {
 	DiscardWill bool
 	Expiry      *time.Duration // if set, it replaces Connect.Expiry
-	// KeepExpiry restores the expiry that the session had before this connection, whose user was refused.
+	// KeepExpiry restores the expiry and the user that the session had before this connection, which was refused.
 	KeepExpiry bool
 }
 

@@ -94,6 +94,12 @@ type Delivery struct {
 	IDs      []uint32 // the subscription identifiers
 }
 
+// SetTopic gives the delivery its own copy of the message, with another topic.
+func (d *Delivery) SetTopic(topic string) {
+	d.Message = new(*d.Message)
+	d.Topic = topic
+}
+
 // ErrQuotaExceeded ends a Subscriber whose buffer has no room for a message with QoS 1 or 2.
 var ErrQuotaExceeded = errors.New("the client reads too slowly, and its buffer is full; use a persistent session, or raise mqtt.max_queued_bytes")
 

@@ -12,8 +12,9 @@ import (
 // Its nodes are immutable, so a copy is independent, costs O(1), and may be read while the original changes.
 // Levels without a branch share a node, so a filter adds at most two nodes however many levels it has.
 type Trie[V any] struct {
-	root trieNode
-	size int
+	root        trieNode
+	size        int
+	dottedCount int // the filters that contain a dot
 }
 
 // trieNode is not generic, so that it is compiled once.
@@ -40,7 +41,7 @@ func (t *Trie[V]) Get(filter string) (value V, ok bool) {
 // Put sets the value of a filter.
 func (t *Trie[V]) Put(filter string, value V) {
 	if t.root.find(filter) == nil {
-		t.size++
+		t.count(filter, 1)
 	}
 	t.root.put(filter, filter, value)
 }
@@ -48,8 +49,15 @@ func (t *Trie[V]) Put(filter string, value V) {
 // Delete removes a filter, if it is present.
 func (t *Trie[V]) Delete(filter string) {
 	if t.root.find(filter) != nil {
-		t.size--
+		t.count(filter, -1)
 		t.root.delete(filter)
+	}
+}
+
+func (t *Trie[V]) count(filter string, sign int) {
+	t.size += sign
+	if isDotted(filter) {
+		t.dottedCount += sign
 	}
 }
 

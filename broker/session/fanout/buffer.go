@@ -10,7 +10,7 @@ import (
 
 const (
 	// messageBytes is the memory of a message apart from its content, and entryBytes that of its place in a buffer.
-	messageBytes, entryBytes = 192, 48
+	messageBytes, entryBytes = 192, 56
 	// idleEntriesMax is the capacity that an empty buffer keeps.
 	idleEntriesMax = 4
 )
@@ -33,10 +33,19 @@ func (h *Hub) newMessage(c mq.Content) *message {
 
 // entry is a message in a buffer, with the options of the client's matching subscriptions.
 type entry struct {
-	message *message
-	ids     []uint32
-	qos     uint8
-	retain  bool
+	message   *message
+	ids       []uint32
+	respelled string // the topic for this client; empty if it is that of the message
+	qos       uint8
+	retain    bool
+}
+
+func (e *entry) delivery() mqtt.Delivery {
+	d := mqtt.Delivery{Message: &e.message.Message, QoS: e.qos, Retain: e.retain, IDs: e.ids}
+	if e.respelled != "" {
+		d.SetTopic(e.respelled)
+	}
+	return d
 }
 
 // buffer holds a subscriber's messages, oldest first.
@@ -85,7 +94,7 @@ func (s *Subscriber) push(e entry) (result pushResult, isLarge bool) {
 	s.bytes += e.message.bytes
 	e.message.references.Add(1)
 	s.hub.queuedMessages.Add(1)
-	s.hub.memory.Add(entryBytes)
+	s.hub.memory.Add(entryBytes + int64(len(e.respelled)))
 	return result, !s.stalled && s.totalBytesLocked() > s.spec.MaxQueuedBytes
 }
 
@@ -103,7 +112,7 @@ func (s *Subscriber) Next(mayAck bool) (mqtt.Delivery, bool) {
 		}
 		s.removeFirstLocked()
 		if !expired {
-			return mqtt.Delivery{Message: &e.message.Message, QoS: e.qos, Retain: e.retain, IDs: e.ids}, true
+			return e.delivery(), true
 		}
 		s.hub.expired.Add(1)
 	}
@@ -140,7 +149,7 @@ func (s *Subscriber) removeFirstLocked() {
 func (s *Subscriber) releaseLocked(e *entry) {
 	s.bytes -= e.message.bytes
 	s.hub.queuedMessages.Add(-1)
-	s.hub.memory.Release(entryBytes)
+	s.hub.memory.Release(entryBytes + int64(len(e.respelled)))
 	s.hub.release(e.message)
 	*e = entry{}
 }

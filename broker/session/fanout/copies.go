@@ -35,6 +35,13 @@ func (c *Copies) Interest(q *meta.Queue, topic string) route.Interest {
 	return interest
 }
 
+// MatchesDotted implements route.FilterTables.
+func (c *Copies) MatchesDotted(q *meta.Queue, topic string) (matches bool) {
+	table := c.get(q.ID)
+	table.filters.MatchDotted(topic, func(string, *filterEntry) { matches = true })
+	return matches
+}
+
 // Version implements route.FilterTables.
 func (c *Copies) Version() *atomic.Uint64 { return &c.version }
 

@@ -1,6 +1,8 @@
 package fanout
 
 import (
+	"cmp"
+
 	"warren/mq"
 	"warren/mq/mqtt"
 )
@@ -81,24 +83,52 @@ func (d *distributor) distribute(c mq.Content, seq mq.Seq) {
 	}
 }
 
-// matchLocked collects the subscribers of a message, each once, and sets their matched entries.
+// matchLocked collects the subscribers of a message, each once, and sets their matched entries. A subscriber gets
+// the spelling of its first dotted filter, unless that would hide the message from a filter that matches without it.
 func (d *distributor) matchLocked(m *message, seq mq.Seq) {
-	d.table.filters.Match(m.Topic, func(filter *filterEntry) {
+	filters := &d.table.filters
+	if filters.HasDotted() && !mqtt.HasExactTopic(m.content) {
+		filters.MatchDotted(m.Topic, func(_ string, filter *filterEntry) {
+			for _, sub := range filter.subscriptions {
+				topic, ok := sub.subscriber.spec.Keys.Respell(m.Topic, sub.Filter)
+				if ok && sub.wants(m, seq) {
+					e := d.addMatchLocked(m, sub)
+					e.respelled = cmp.Or(e.respelled, topic)
+				}
+			}
+		})
+	}
+	filters.Match(m.Topic, func(filter *filterEntry) {
 		for _, sub := range filter.subscriptions {
-			s := sub.subscriber
-			if seq <= sub.after || sub.NoLocal && m.Publisher != "" && m.Publisher == s.spec.ClientID {
+			if !sub.wants(m, seq) {
 				continue
 			}
-			if e := &s.matched; e.message == nil {
-				e.message, e.ids = m, sub.ids
-				d.matches = append(d.matches, s)
-			} else {
-				e.ids = append(e.ids, sub.ids...) // sub.ids has no spare capacity, so it is copied
+			e := d.addMatchLocked(m, sub)
+			if e.respelled != "" && !mqtt.Match(sub.Filter, e.respelled) {
+				e.respelled = ""
 			}
-			s.matched.qos = max(s.matched.qos, min(m.QoS, sub.QoS))
-			s.matched.retain = s.matched.retain || m.Retain && sub.RetainAsPublished
 		}
 	})
+}
+
+// wants reports whether a subscription takes a message that matches its filter.
+func (sub *subscription) wants(m *message, seq mq.Seq) bool {
+	isLocal := sub.NoLocal && m.Publisher != "" && m.Publisher == sub.subscriber.spec.ClientID
+	return seq > sub.after && !isLocal
+}
+
+// addMatchLocked applies a subscription to the matched entry of its subscriber, and returns that entry.
+func (d *distributor) addMatchLocked(m *message, sub *subscription) *entry {
+	e := &sub.subscriber.matched
+	if e.message == nil {
+		e.message, e.ids = m, sub.ids
+		d.matches = append(d.matches, sub.subscriber)
+	} else {
+		e.ids = append(e.ids, sub.ids...) // sub.ids has no spare capacity, so it is copied
+	}
+	e.qos = max(e.qos, min(m.QoS, sub.QoS))
+	e.retain = e.retain || (m.Retain && sub.RetainAsPublished)
+	return e
 }
 
 // notify calls the callbacks that are due.

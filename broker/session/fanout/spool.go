@@ -11,7 +11,7 @@ import (
 // A publisher has its acknowledgement before the fan-out, so it cannot be slowed down for one subscriber. When the node
 // needs the memory, the buffer of a client that keeps reading therefore moves to disk. Each record is
 //
-//	length u32 | qos | retain | varint received ms | content | uvarint subscription identifiers...
+//	length u32 | qos | retain | respelled topic | varint received ms | content | uvarint subscription identifiers...
 const (
 	recordLengthBytes = 4
 	// spooledBytesMax bounds the spooled buffers of a node, in which each subscriber has its own copy of a message.
@@ -106,6 +106,7 @@ func appendRecord(dst []byte, e entry) []byte {
 	start := len(dst)
 	dst = binary.BigEndian.AppendUint32(dst, 0)
 	dst = fields.AppendBool(append(dst, e.qos), e.retain)
+	dst = fields.AppendString(dst, e.respelled)
 	dst = fields.AppendBytes(fields.AppendInt(dst, e.message.ReceivedMs), e.message.content)
 	for _, id := range e.ids {
 		dst = fields.AppendUint(dst, uint64(id))
@@ -130,7 +131,7 @@ func readRecord(file mqtt.Spool) ([]byte, error) {
 
 func (h *Hub) parseRecord(record []byte) entry {
 	p := fields.Read(record)
-	e := entry{qos: p.Byte(), retain: p.Bool()}
+	e := entry{qos: p.Byte(), retain: p.Bool(), respelled: p.Text()}
 	receivedMs := p.Int()
 	e.message = h.newMessage(p.Bytes())
 	e.message.ReceivedMs = receivedMs

@@ -46,8 +46,13 @@ func (c *Client) Load(ctx context.Context) (stored mqtt.Stored, err error) {
 	}
 	v, own, imported := current.View(), mqtt.SessionQueue(c.ClientID), mqtt.ImportedQueue(c.ClientID)
 	stored.HasQueue, stored.HasImported = v.Queue(c.vhost(), own) != nil, v.Queue(c.vhost(), imported) != nil
+	stored.KeyOnly = map[string]bool{}
 	for _, b := range append(c.listBindings(v, imported), c.listBindings(v, own)...) {
-		stored.Subscriptions = append(stored.Subscriptions, subscriptionOf(b))
+		s := subscriptionOf(b)
+		stored.Subscriptions = append(stored.Subscriptions, s)
+		if _, isExact := mqtt.ExactFilter(b.Key, b.Args); !isExact {
+			stored.KeyOnly[s.Filter] = true
+		}
 	}
 	return stored, nil
 }
