@@ -33,11 +33,6 @@ func (s *MQTTSession) OpenSubscriber(spec mqtt.SubscriberSpec) mqtt.Subscriber {
 	return s.connection.OpenSubscriber(spec)
 }
 
-// OpenQueues returns the queues of the client's persistent and shared subscriptions.
-func (s *MQTTSession) OpenQueues(clientID, exchange string, keys mqtt.KeyFormat) mqtt.Queues {
-	return s.connection.OpenQueues(clientID, exchange, keys)
-}
-
 // ReadRetained returns a page of the vhost's retained messages; see retained.Store.Page.
 func (s *MQTTSession) ReadRetained(ctx context.Context, filter, from string, limit int) (page []mq.Content, next string, err error) {
 	messages, next, err := s.retained.Page(ctx, s.connection.Access().VHost(), filter, from, limit, true)

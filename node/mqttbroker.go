@@ -21,3 +21,8 @@ func (b mqttBroker) Connect(ctx context.Context, s frontend.Session, c core.Conn
 	}
 	return connected, nil
 }
+
+// OpenQueues implements mqtt.Broker.
+func (mqttBroker) OpenQueues(s frontend.Session, clientID, exchange string, keys core.KeyFormat) mqtt.Queues {
+	return s.(*session.Session).OpenQueues(clientID, exchange, keys)
+}

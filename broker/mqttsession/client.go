@@ -26,7 +26,7 @@ type Client struct {
 	epoch               uint64
 	present, persistent bool
 	takeovers           uint8
-	previousExpiry      time.Duration
+	previous            previousUse
 	// writing is a semaphore. It keeps an edit from changing the record's version while a write that is guarded by
 	// that version is submitted.
 	writing chan struct{}
@@ -39,6 +39,14 @@ type Client struct {
 	closed     bool
 	disconnect *mqtt.Disconnect // set by AnnounceClose or Close
 	inbound    *inbound         // nil before the first QoS 2 packet
+}
+
+// previousUse is the part of a record that a refused connection restores. That is safe, because the connection has
+// changed nothing else, and the write depends on its own version of the record. A new session has an expiry of 0, and ends.
+type previousUse struct {
+	user    string
+	sinceMs int64 // 0 for an imported session
+	expiry  time.Duration
 }
 
 // Present implements mqtt.Session.
@@ -184,7 +192,8 @@ func (c *Client) release() {
 			e.expiry = *d.Expiry
 		}
 		if d.KeepExpiry {
-			e.expiry = c.previousExpiry
+			e.user, e.expiry = c.previous.user, c.previous.expiry
+			e.sinceMs = cmp.Or(c.previous.sinceMs, e.sinceMs)
 		}
 		ctx, cancel := context.WithTimeout(m.ctx, attemptTimeout)
 		err := m.settleAndSave(ctx, &e)

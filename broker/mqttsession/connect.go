@@ -50,7 +50,7 @@ func (m *Manager) Connect(ctx context.Context, access *topology.Access, user str
 		c.endBusy(&e)
 		return c, nil
 	case e.owner == c.id: // the claim may still be committed, and must then be released
-		c.Close(mqtt.Disconnect{DiscardWill: true})
+		c.Close(mqtt.Disconnect{DiscardWill: true, KeepExpiry: true})
 		c.endBusy(&entry{partition: e.partition, key: e.key, version: unknownVersion, modified: true})
 	default:
 		m.unregister(c)
@@ -79,9 +79,23 @@ func (m *Manager) authorize(ctx context.Context, access *topology.Access, e *ent
 	return nil
 }
 
+// checkClaim finds the reasons to refuse a connection while the session and its client are still undisturbed.
+func (c *Client) checkClaim(ctx context.Context, request *mqtt.Connect) error {
+	if hasEnded(c.manager.Meta.View(), c.id.incarnation) {
+		return errUnavailable
+	}
+	if request.CleanStart || request.CheckResume == nil {
+		return nil
+	}
+	return request.CheckResume(ctx)
+}
+
 // claim makes one attempt to become the owner of a client id.
 func (c *Client) claim(ctx context.Context, e *entry, user string, request *mqtt.Connect) error {
 	m := c.manager
+	if err := c.checkClaim(ctx, request); err != nil {
+		return err
+	}
 	takeovers, err := m.evict(ctx, e, mqtt.TakenOver)
 	c.takeovers = max(c.takeovers, takeovers)
 	if err != nil {
@@ -96,7 +110,8 @@ func (c *Client) claim(ctx context.Context, e *entry, user string, request *mqtt
 	if hasEnded(m.Meta.View(), c.id.incarnation) {
 		return errUnavailable
 	}
-	c.present, c.persistent, c.previousExpiry = e.exists, e.exists || request.Expiry > 0, e.expiry
+	c.present, c.persistent = e.exists, e.exists || request.Expiry > 0
+	c.previous = previousUse{user: e.user, sinceMs: e.sinceMs, expiry: e.expiry}
 	e.exists, e.record = true, record{
 		owner: c.id, user: strings.ToValidUTF8(user[:min(len(user), userBytesMax)], ""), online: true, persistent: c.persistent,
 		hasQueue: e.hasQueue, takeovers: c.takeovers, sinceMs: m.NowMs(), expiry: request.Expiry,

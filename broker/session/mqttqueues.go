@@ -14,7 +14,7 @@ import (
 )
 
 // OpenQueues returns the queues of an MQTT client's subscriptions to an exchange.
-func (s *Session) OpenQueues(clientID, exchange string, keys mqtt.KeyFormat) mqtt.Queues {
+func (s *Session) OpenQueues(clientID, exchange string, keys mqtt.KeyFormat) *mqttqueue.Client {
 	return &mqttqueue.Client{Cluster: s.home.mqttCluster(), Editor: s.topology, Sender: s, ClientID: clientID, Exchange: exchange, Keys: keys}
 }
 

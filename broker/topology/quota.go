@@ -1,6 +1,8 @@
 package topology
 
 import (
+	"context"
+
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -9,6 +11,18 @@ import (
 // They are checked before a declaration is proposed, so concurrent declarations can exceed them, as in
 // RabbitMQ. LimitBy must be called before the first operation.
 func (t *Editor) LimitBy(quota func() (queues, exchanges int)) { t.quota = quota }
+
+// CheckNewQueue checks that the user's permissions and the limits allow a new queue.
+func (t *Editor) CheckNewQueue(ctx context.Context, name string) error {
+	c, err := t.meta.Leased(ctx)
+	if err != nil {
+		return err
+	}
+	if err := t.access.Configure(c, QueueResource, name); err != nil {
+		return err
+	}
+	return t.checkQueueQuota(c.View(), t.access.VHost(), name)
+}
 
 // checkQueueQuota rejects a new queue if its vhost or the cluster is at the limit.
 func (t *Editor) checkQueueQuota(v *meta.View, vhost, queue string) error {

@@ -90,7 +90,7 @@ func (c *connection) connect(p *wire.Connect) (*wire.Connack, error) {
 		connack.SessionPresent = session.Present()
 		return c.openSubscriber(ctx)
 	})
-	c.disconnect.KeepExpiry = hasCode(err, mq.AccessRefused)
+	c.disconnect.KeepExpiry = err != nil
 	if err == nil {
 		c.disconnect.DiscardWill = false
 		c.conn.RestartHandshakeTimeout()
@@ -107,6 +107,7 @@ func (c *connection) sessionRequest(p *wire.Connect) (core.Connect, error) {
 	c.hasExpiry = seconds > 0
 	request := core.Connect{ClientID: c.clientID, CleanStart: p.CleanStart, Expiry: c.config.limitExpiry(seconds), Ended: c.sessionEnded}
 	request.Refusable = c.version == wire.V5
+	request.CheckResume = c.checkResume
 	if p.Will == nil {
 		return request, nil
 	}

@@ -152,8 +152,8 @@ func (s fakeSession) Present() bool    { return s.b.present }
 func (s fakeSession) Persistent() bool { return s.persistent }
 func (fakeSession) Epoch() uint64      { return 1 }
 
-func (s fakeSession) OpenQueues(string, string, core.KeyFormat) core.Queues {
-	return fakeQueues{hasQueue: s.b.hasQueue}
+func (b *fakeBroker) OpenQueues(frontend.Session, string, string, core.KeyFormat) Queues {
+	return fakeQueues{hasQueue: b.hasQueue}
 }
 
 func (s fakeSession) Store(_ context.Context, _ uint16, p *mq.Publish) error {
@@ -180,7 +180,7 @@ func (s fakeSession) Close(d core.Disconnect) {
 }
 
 type fakeQueues struct {
-	core.Queues
+	Queues
 	hasQueue bool
 }
 

@@ -24,8 +24,8 @@ type subscriber struct {
 	isResumed bool // an earlier connection may have begun deliveries
 
 	// The reader owns these.
-	queues core.Queues // nil until it is needed
-	acked  []mq.Held   // acknowledged deliveries that are not settled yet
+	queues Queues    // nil until it is needed
+	acked  []mq.Held // acknowledged deliveries that are not settled yet
 
 	// The writer owns these.
 	written     []mq.Held // deliveries with QoS 0 that are encoded, but not settled yet
@@ -53,72 +53,11 @@ func (s *subscriber) fillChannelState(state *frontend.ChannelState) {
 	state.Unacked, state.Prefetch = s.window.used, s.window.size
 }
 
-func (c *connection) queues() core.Queues {
+func (c *connection) queues() Queues {
 	if c.subscriber.queues == nil {
-		c.subscriber.queues = c.mqttSession.OpenQueues(c.clientID, c.config.Exchange, c.config.Keys)
+		c.subscriber.queues = c.protocol.broker.OpenQueues(c.session, c.clientID, c.config.Exchange, c.config.Keys)
 	}
 	return c.subscriber.queues
-}
-
-// openSubscriber resumes the subscriptions of a persistent session. It changes no metadata, unless the session
-// was imported or a shared queue was deleted.
-func (c *connection) openSubscriber(ctx context.Context) error {
-	c.subscriber.window = newWindow(min(c.config.Prefetch, int(c.receiveMaximum)), c.persistent)
-	if !c.persistent {
-		return nil
-	}
-	c.subscriber.isResumed = c.mqttSession.Present()
-	c.pauseDeliveries()
-	stored, err := c.loadSubscriptions(ctx)
-	if err != nil {
-		return err
-	}
-	if stored.HasQueue {
-		if err := c.consumeOwnQueue(ctx); err != nil {
-			return err
-		}
-	}
-	if stored.HasImported {
-		if err := c.consume(ctx, &consumer{kind: importedQueue}, core.ImportedQueue(c.clientID)); err != nil {
-			return err
-		}
-	}
-	for filter, s := range c.subscriber.subscriptions.byFilter.All() {
-		if core.IsShared(filter) && !s.forbidden {
-			if err := c.joinShared(ctx, filter); err != nil {
-				return err
-			}
-		}
-	}
-	c.resumeDeliveries()
-	return nil
-}
-
-// loadSubscriptions reads the session's subscriptions, and checks them against the permissions of this user, who
-// may not have made them. Refusing the connection loses no message, so that is the default. With
-// Config.KeepUnauthorized, the messages of such a subscription are dropped instead.
-func (c *connection) loadSubscriptions(ctx context.Context) (core.Stored, error) {
-	stored, err := c.queues().Load(ctx)
-	if err != nil {
-		return stored, err
-	}
-	for _, s := range stored.Subscriptions {
-		err := c.queues().CheckReceive(ctx, s.Filter)
-		if err != nil && !(c.config.KeepUnauthorized && hasCode(err, mq.AccessRefused)) {
-			return stored, err
-		}
-		if err != nil {
-			c.reportRefusal(err, "CONNECT")
-		}
-		c.subscriber.subscriptions.put(&subscription{Subscription: s, forbidden: err != nil, isKeyOnly: stored.KeyOnly[s.Filter]})
-	}
-	if !stored.HasImported {
-		return stored, nil
-	}
-	if err := c.mqttSession.Edit(ctx, c.queues().Adopt); err != nil {
-		return stored, err
-	}
-	return c.queues().Load(ctx)
 }
 
 // recheckSubscriptions returns an error if the user's new credentials do not cover a running subscription.

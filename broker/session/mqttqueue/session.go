@@ -117,6 +117,22 @@ func (c *Client) CheckReceive(ctx context.Context, filter string) error {
 	return c.Editor.CheckReceive(ctx, queue, c.Exchange, key)
 }
 
+// CheckQueue returns an error unless the user could consume from a queue now, after declaring it if it is missing.
+func (c *Client) CheckQueue(ctx context.Context, name string) error {
+	q, err := c.Editor.Readable(ctx, name)
+	if hasCode(err, mq.NotFound) {
+		return c.Editor.CheckNewQueue(ctx, name)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = c.Queues.Stat(ctx, q)
+	if hasCode(err, mq.NotFound) { // its session has ended meanwhile
+		return nil
+	}
+	return err
+}
+
 // resourcesOf returns the queue and the binding key by which the messages of a filter reach the client.
 func (c *Client) resourcesOf(filter string) (queue, key string) {
 	if group, inner, _ := mqtt.SplitShared(filter); group != "" {
