@@ -65,6 +65,9 @@ func (c *connection) refuse(err error) {
 func (c *connection) connect(p *wire.Connect) (*wire.Connack, error) {
 	c.conn.CountAs(counterLabel(c.version))
 	c.receiveMaximum = uint16(intOr(p.Properties, wire.ReceiveMaximum, math.MaxUint16))
+	if p.IsBridge {
+		c.isBridge, c.receiveMaximum = true, bridgeReceiveMaximum
+	}
 	if err := c.chooseClientID(p); err != nil {
 		return nil, err
 	}
@@ -112,7 +115,7 @@ func (c *connection) sessionRequest(p *wire.Connect) (core.Connect, error) {
 		return request, nil
 	}
 	m := core.Message{Topic: p.Will.Topic, Payload: p.Will.Payload, QoS: p.Will.QoS, Retain: p.Will.Retain}
-	if p.Version == wire.V5 && request.Expiry > 0 { // the session outlives the will, and may have set No Local by then
+	if (p.Version == wire.V5 || p.IsBridge) && request.Expiry > 0 { // the session outlives the will, and may have set No Local by then
 		m.Publisher = c.clientID
 	}
 	if err := readProperties(&m, p.Will.Properties); err != nil {

@@ -84,6 +84,7 @@ type connection struct {
 	receiveMaximum uint16 // the client's limit of unacknowledged deliveries
 	hasExpiry      bool   // CONNECT asked for a session that outlives the connection
 	hasToken       bool   // CONNECT named tokenMethod
+	isBridge       bool   // see wire.Connect.IsBridge
 	counted        bool   // the connection counts in Protocol.connections
 
 	packets       *wire.Reader

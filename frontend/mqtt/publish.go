@@ -38,7 +38,7 @@ func (c *connection) handlePublish(p *wire.Publish) error {
 	} else if p.Retain {
 		step = stepRetain
 	}
-	if step == stepStore || c.subscriber.hasNoLocal() { // a SUBSCRIBE may precede the PUBREL
+	if step == stepStore || c.namesPublisher() { // a SUBSCRIBE may precede the PUBREL
 		m.Publisher = c.clientID
 	}
 	content, err := c.encodeMessage(&m, step == stepRoute)
@@ -63,6 +63,11 @@ func (c *connection) handlePublish(p *wire.Publish) error {
 	}
 	c.addToBacklog(r)
 	return nil
+}
+
+// namesPublisher reports whether the client's messages carry its identifier, which No Local needs.
+func (c *connection) namesPublisher() bool {
+	return c.isBridge || c.subscriber.subscriptions.noLocalCount > 0
 }
 
 // handleRelease responds to a PUBREL.

@@ -221,7 +221,7 @@ func (q *writeQueue) releaseAckMemory() {
 // awaitPublishesBefore orders a SUBSCRIBE after the client's earlier messages. The first subscription with No Local
 // must not overtake them, because they do not name their publisher.
 func (c *connection) awaitPublishesBefore(p *wire.Subscribe) error {
-	if c.subscriber.hasNoLocal() || !slices.ContainsFunc(p.Subscriptions, func(s wire.Subscription) bool { return s.NoLocal }) {
+	if c.namesPublisher() || !slices.ContainsFunc(p.Subscriptions, func(s wire.Subscription) bool { return s.NoLocal }) {
 		c.awaitPublishes(orderTimeout)
 	} else if c.callBroker(c.awaitOutcomes) != nil {
 		return wire.Errorf(wire.ServerBusy, "a subscription with No Local waits for earlier messages, which are blocked; try again")

@@ -46,6 +46,9 @@ func parseSubscribe(p *wire.Subscribe) ([]subscribeRequest, error) {
 // the new subscriptions. Retained messages are read after the filters are visible on all nodes, so a concurrent
 // update is either read or routed to the client.
 func (c *connection) handleSubscribe(p *wire.Subscribe) error {
+	if c.isBridge {
+		setBridgeOptions(p)
+	}
 	requests, err := parseSubscribe(p)
 	if err != nil {
 		return err

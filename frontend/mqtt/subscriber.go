@@ -47,8 +47,6 @@ type subscriber struct {
 	isDropping     bool
 }
 
-func (s *subscriber) hasNoLocal() bool { return s.subscriptions.noLocalCount > 0 }
-
 func (s *subscriber) fillChannelState(state *frontend.ChannelState) {
 	state.Unacked, state.Prefetch = s.window.used, s.window.size
 }

@@ -100,6 +100,10 @@ func (d *decoder) readPacket(h Header, into *frequentPackets) (p Packet, _ error
 // readConnect sets d.version, unless the protocol's name or level is unknown.
 func (d *decoder) readConnect() *Connect {
 	name, v := string(d.readBinary()), Version(d.readByte())
+	isBridge := v == V31|levelBridge || v == V311|levelBridge
+	if isBridge {
+		v &^= levelBridge
+	}
 	switch {
 	case name != V31.protocolName() && name != V5.protocolName():
 		d.fail(ProtocolError, "the protocol name is %.16q, not \"MQTT\"", name)
@@ -111,7 +115,13 @@ func (d *decoder) readConnect() *Connect {
 	}
 	d.version = v
 	flags := d.readByte()
-	p := &Connect{Version: v, CleanStart: flags&connectCleanStart != 0, HasUser: flags&connectUser != 0, HasPassword: flags&connectPassword != 0}
+	p := &Connect{
+		Version:     v,
+		IsBridge:    isBridge,
+		CleanStart:  flags&connectCleanStart != 0,
+		HasUser:     flags&connectUser != 0,
+		HasPassword: flags&connectPassword != 0,
+	}
 	willQoS, willRetain := flags>>connectWillQoSShift&3, flags&connectWillRetain != 0
 	switch {
 	case flags&connectReserved != 0 && v != V31:

@@ -64,7 +64,7 @@ func (p *Connect) appendBody(b []byte, v Version) []byte {
 	if w := p.Will; w != nil {
 		flags |= connectWill | w.QoS<<connectWillQoSShift | flagIf(w.Retain, connectWillRetain)
 	}
-	b = binary.BigEndian.AppendUint16(append(appendField(b, v.protocolName()), byte(v), flags), p.KeepAlive)
+	b = binary.BigEndian.AppendUint16(append(appendField(b, v.protocolName()), byte(v)|flagIf(p.IsBridge, levelBridge), flags), p.KeepAlive)
 	b = appendField(appendProperties(b, v, p.Properties), p.ClientID)
 	if w := p.Will; w != nil {
 		b = appendField(appendField(appendProperties(b, v, w.Properties), w.Topic), w.Payload)

@@ -96,6 +96,9 @@ const (
 	optionQoS, optionNoLocal, optionRetainAsPublished, optionRetainHandlingShift, optionsReserved = 0x03, 0x04, 0x08, 4, 0xC0
 )
 
+// levelBridge is the flag in the protocol level that stands for Connect.IsBridge.
+const levelBridge = 0x80
+
 // Packet is a pointer to one of the packet structures.
 type Packet interface {
 	Type() Type
@@ -106,6 +109,7 @@ type Packet interface {
 // Connect is the first packet of a client. Its Version overrides that of the encoder, unless it is zero.
 type Connect struct {
 	Version     Version
+	IsBridge    bool   // the client is another broker; Mosquitto's extension of 3.1 and 3.1.1
 	CleanStart  bool   // "clean session" before 5.0
 	KeepAlive   uint16 // seconds
 	ClientID    string
