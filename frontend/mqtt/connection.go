@@ -185,6 +185,9 @@ func (c *connection) readUntilIdle() bool {
 		if c.packets.BufferBytes() > busyReadBytesMax {
 			c.packets.Shrink()
 		}
+		if c.version == wire.V5 && c.packetType == wire.TypePublish {
+			c.awaitReceiveQuota()
+		}
 		if c.out.IsFull() {
 			c.flush()
 			c.out.WaitNotFull(c.conn.Context())
@@ -242,9 +245,6 @@ func (c *connection) handlePacket(packet wire.Packet) error {
 		c.needsQuickAck = p.Kind != wire.TypePubrec
 		return c.handleDeliveryAck(p)
 	case *wire.Subscribe:
-		if err := c.awaitPublishesBefore(p); err != nil {
-			return err
-		}
 		return c.handleSubscribe(p)
 	case *wire.Unsubscribe:
 		c.awaitPublishes(orderTimeout)

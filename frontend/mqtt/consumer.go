@@ -191,7 +191,7 @@ func (q *consumer) prepare(m *queued) (outgoing, deliveryAction) {
 		return outgoing{}, sendPubrel
 	}
 	d, wanted := q.match(m)
-	o := newOutgoing(d)
+	o := q.c.newOutgoing(d)
 	o.source, o.bytes = m, len(m.Content)
 	// A shared queue repeats a message to any member, so only the session's own queue has deliveries to complete.
 	mayHaveBegun := q.kind == ownQueue && m.Redelivered

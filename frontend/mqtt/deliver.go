@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"warren/frontend"
+	"warren/frontend/mqtt/wire"
 	"warren/mq"
 	core "warren/mq/mqtt"
 )
@@ -61,7 +62,7 @@ func (c *connection) deliverBufferedLocked() (ok bool) {
 	if !ok {
 		return false
 	}
-	if o := newOutgoing(d); c.fits(&o) && !hasExpired(d.Message) {
+	if o := c.newOutgoing(d); c.fits(&o) && !hasExpired(d.Message) {
 		if o.qos > 0 {
 			o.id = s.window.takeID()
 		}
@@ -70,7 +71,12 @@ func (c *connection) deliverBufferedLocked() (ok bool) {
 	return true
 }
 
-func newOutgoing(d core.Delivery) outgoing {
+// newOutgoing escapes the control characters of a topic, because a client may close its connection for them. One that
+// has them in a filter does not.
+func (c *connection) newOutgoing(d core.Delivery) outgoing {
+	if c.subscriber.subscriptions.controlCount == 0 && !wire.ValidString([]byte(d.Topic)) {
+		d.SetTopic(core.EscapeTopic(d.Topic))
+	}
 	return outgoing{message: d.Message, bytes: len(d.Topic) + len(d.Payload), qos: d.QoS, retain: d.Retain, subscriptionIDs: d.IDs}
 }
 

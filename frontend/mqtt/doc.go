@@ -6,7 +6,7 @@
 //
 // The reader never waits for the broker to accept a message: a message that would wait goes to the backlog, which has
 // a goroutine while it is not empty. Acknowledgements and pings therefore work during a resource alarm, until the
-// backlog is full.
+// backlog is full or the client exceeds the Receive Maximum.
 //
 // Messages for the client wait in bounded sources, and enter the write queue as the window and the socket allow; see
 // subscriber. Under memory pressure, those that came from a queue wait in the node's spool file; see spool.Waiter.

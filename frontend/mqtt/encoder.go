@@ -101,6 +101,9 @@ func (e *encoder) applyAlias(p *wire.Publish, topic string) {
 // fits reports whether a message is within the client's Maximum Packet Size. One that is not must be treated as
 // delivered. Any goroutine may call it.
 func (c *connection) fits(o *outgoing) bool {
+	if len(o.message.Topic) > wire.StringBytesMax { // its escapes have made it too long
+		return false
+	}
 	if c.out.packetBytesMax == wire.PacketBytesMax && max(o.bytes, len(o.message.Payload)) < wire.PacketBytesMax/2 {
 		return true
 	}
@@ -121,7 +124,7 @@ func (o *outgoing) packet(v wire.Version, scratch []byte) (wire.Publish, []byte)
 	}, scratch
 }
 
-// appendProperties omits the strings that a client would reject. Publishers of other protocols can send those.
+// appendProperties omits the strings that a client may reject; see wire.ValidString.
 func (o *outgoing) appendProperties(p wire.Properties) wire.Properties {
 	m := o.message
 	if m.HasPayloadFormat {

@@ -45,9 +45,9 @@ func (c *connection) handlePublish(p *wire.Publish) error {
 	if err != nil {
 		return err
 	}
-	tag, isDuplicate, err := c.out.expectPublish(p.QoS, p.ID)
-	if err != nil || isDuplicate {
-		return err
+	tag, isDuplicate := c.out.expectPublish(p.QoS, p.ID)
+	if isDuplicate {
+		return nil
 	}
 	c.channel.CountPublishes(1, len(p.Payload), p.QoS > 0)
 	publish := &c.publisher.publish

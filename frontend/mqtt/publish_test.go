@@ -135,18 +135,32 @@ func TestQoS2OfPersistentSessionIsStored(t *testing.T) {
 	})
 }
 
-func TestReceiveMaximumIsEnforced(t *testing.T) {
+func TestReadingPausesBeyondReceiveMaximum(t *testing.T) {
+	withFixture(t, Config{}, func(f *fixture) {
+		c := f.connect(wire.V5, wire.Connect{KeepAlive: 10})
+		if n := c.sendUntilBlocked(publishTo("held", 1, 1)); n != receiveMaximum+1 {
+			f.Fatalf("the server read %d messages", n)
+		}
+		time.Sleep(time.Minute) // the client's pings cannot arrive meanwhile
+		f.broker.decide(0, mq.Confirmed)
+		c.expectAck(wire.TypePuback, 1, wire.Success)
+		c.ping()
+
+		c.send(publishTo("held", 1, 1))
+		f.broker.connects[0].Ended(core.TakenOver)
+		c.expectClose(wire.SessionTakenOver)
+	})
+}
+
+func TestUnreleasedMessagesDoNotPauseReading(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {
 		c := f.connect(wire.V5, wire.Connect{})
-		for i := range uint16(receiveMaximum) {
-			c.send(publishTo("a", 1, 1), publishTo("a", 2, i+2))
-			c.expectAck(wire.TypePuback, 1, wire.Success)
-			c.expectAck(wire.TypePubrec, i+2, wire.Success)
+		for id := uint16(1); id <= 2*receiveMaximum; id++ {
+			c.send(publishTo("a", 2, id))
+			c.expectAck(wire.TypePubrec, id, wire.Success)
 		}
-		c.send(publishTo("a", 0, 0))
-		c.ping()
-		c.send(publishTo("a", 1, 1))
-		c.expectClose(wire.ReceiveMaximumExceeded)
+		c.send(release(1))
+		c.expectAck(wire.TypePubcomp, 1, wire.Success)
 	})
 }
 
@@ -225,7 +239,10 @@ func TestNoLocalDoesNotOvertakeBlockedPublish(t *testing.T) {
 		f.server.Block("low on memory")
 		c := f.connect(wire.V5, wire.Connect{})
 		c.send(publishTo("a", 1, 1), &wire.Subscribe{ID: 2, Subscriptions: []wire.Subscription{{Filter: "a", NoLocal: true}}})
-		c.expectClose(wire.ServerBusy)
+		if p := expectPacket[*wire.Suback](c); p.Reasons[0] != wire.QuotaExceeded {
+			f.Errorf("SUBACK has %v", p.Reasons)
+		}
+		c.ping()
 	})
 }
 

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// receiveMaximum limits the messages of a 5.0 client that have neither their PUBACK nor their PUBCOMP. Older
-	// clients cannot be told, and stop being read at frontend.UncreditedBytesMax.
+	// receiveMaximum is the Receive Maximum that a 5.0 client is told; see awaitReceiveQuota. Older clients cannot be
+	// told, and stop being read at frontend.UncreditedBytesMax.
 	receiveMaximum = 1024
 	// tagQoS0 is the tag of all messages that get no acknowledgement.
 	tagQoS0 = 0
@@ -39,7 +39,6 @@ type ackQueue struct {
 	entries    []pendingAck
 	sent       int                 // the entries at the front that are not pending any more
 	total      uint64              // the tag of the last entry
-	pubacks    int                 // pending
 	qos0       int                 // QoS 0 messages without an outcome
 	unreleased map[uint16]struct{} // the QoS 2 messages of this connection whose PUBREL is due
 	stopped    bool                // a failure could not be reported in its turn, so nothing more is acknowledged
@@ -48,31 +47,46 @@ type ackQueue struct {
 
 func (a *ackQueue) pending() []pendingAck { return a.entries[a.sent:] }
 
+func (a *ackQueue) hasQuota() bool { return len(a.pending()) <= receiveMaximum }
+
+// awaitReceiveQuota stops the reader while a client is beyond the Receive Maximum, which MQTT.js and others ignore.
+// It counts only the acknowledgements that wait for the broker. A message that has its PUBREC waits for the client,
+// whose PUBREL is behind the rest of its burst, so counting it would stop the reader for ever.
+func (c *connection) awaitReceiveQuota() {
+	q := c.out
+	q.Lock()
+	hasQuota := q.acks.hasQuota()
+	q.Unlock()
+	if hasQuota {
+		return
+	}
+	c.flush()
+	q.Lock()
+	defer q.Unlock()
+	_ = q.WaitLocked(c.conn.Context(), func() bool { return q.acks.hasQuota() || q.IsClosingLocked() }) // the reader notices the end
+}
+
 // expectPublish registers a PUBLISH, and returns the tag for its outcome. A duplicate needs no outcome, and must not
 // be published.
-func (q *writeQueue) expectPublish(qos uint8, id uint16) (tag uint64, isDuplicate bool, _ error) {
+func (q *writeQueue) expectPublish(qos uint8, id uint16) (tag uint64, isDuplicate bool) {
 	q.Lock()
 	defer q.Unlock()
 	a := &q.acks
 	if qos == 0 {
 		a.qos0++
-		return tagQoS0, false, nil
+		return tagQoS0, false
 	}
 	if _, isDuplicate = a.unreleased[id]; isDuplicate && qos == 2 {
-		return q.addAckLocked(pendingAck{kind: wire.TypePubrec, id: id, resolved: true}), true, nil
-	}
-	if q.version == wire.V5 && a.pubacks+len(a.unreleased) >= receiveMaximum {
-		return 0, false, wire.Errorf(wire.ReceiveMaximumExceeded, "more than %d messages are in flight", receiveMaximum)
+		return q.addAckLocked(pendingAck{kind: wire.TypePubrec, id: id, resolved: true}), true
 	}
 	if qos == 1 {
-		a.pubacks++
-		return q.addAckLocked(pendingAck{kind: wire.TypePuback, id: id}), false, nil
+		return q.addAckLocked(pendingAck{kind: wire.TypePuback, id: id}), false
 	}
 	if a.unreleased == nil {
 		a.unreleased = map[uint16]struct{}{}
 	}
 	a.unreleased[id] = struct{}{}
-	return q.addAckLocked(pendingAck{kind: wire.TypePubrec, id: id}), false, nil
+	return q.addAckLocked(pendingAck{kind: wire.TypePubrec, id: id}), false
 }
 
 // expectRelease registers a PUBREL, and returns the tag for its outcome. That of a transient session needs none.
@@ -141,8 +155,9 @@ func (q *writeQueue) resolve(tag uint64, r wire.Reason, failure *fault) {
 	if a.onOutcome != nil {
 		a.onOutcome()
 	}
+	hadQuota := a.hasQuota()
 	fatal := q.sendDueAcksLocked()
-	if q.hasNoPublishesLocked() {
+	if q.hasNoPublishesLocked() || a.hasQuota() != hadQuota {
 		q.Changed.Broadcast()
 	}
 	q.Unlock()
@@ -175,9 +190,6 @@ func (q *writeQueue) sendDueAcksLocked() (fatal *fault) {
 	a := &q.acks
 	for ; a.sent < len(a.entries) && a.entries[a.sent].resolved; a.sent++ {
 		ack := &a.entries[a.sent]
-		if ack.kind == wire.TypePuback {
-			a.pubacks--
-		}
 		if !a.stopped && ack.failure != nil && !q.canReport(ack) {
 			a.stopped, fatal = true, ack.failure
 		}
@@ -219,14 +231,20 @@ func (q *writeQueue) releaseAckMemory() {
 }
 
 // awaitPublishesBefore orders a SUBSCRIBE after the client's earlier messages. The first subscription with No Local
-// must not overtake them, because they do not name their publisher.
-func (c *connection) awaitPublishesBefore(p *wire.Subscribe) error {
-	if c.namesPublisher() || !slices.ContainsFunc(p.Subscriptions, func(s wire.Subscription) bool { return s.NoLocal }) {
+// must not overtake them, because they do not name their publisher, and is refused if they are blocked.
+func (c *connection) awaitPublishesBefore(requests []subscribeRequest) {
+	if c.namesPublisher() || !slices.ContainsFunc(requests, func(r subscribeRequest) bool { return r.NoLocal }) {
 		c.awaitPublishes(orderTimeout)
-	} else if c.callBroker(c.awaitOutcomes) != nil {
-		return wire.Errorf(wire.ServerBusy, "a subscription with No Local waits for earlier messages, which are blocked; try again")
+		return
 	}
-	return nil
+	if c.callBroker(c.awaitOutcomes) == nil {
+		return
+	}
+	for i := range requests {
+		if requests[i].NoLocal {
+			requests[i].err = wire.Errorf(wire.QuotaExceeded, "a subscription with No Local waits for earlier messages, which are blocked; try again")
+		}
+	}
 }
 
 // awaitOutcomes waits until all messages of the client have their outcome, and reports each as progress.

@@ -26,10 +26,13 @@ func parseSubscribe(p *wire.Subscribe) ([]subscribeRequest, error) {
 	id, _ := p.Properties.Int(wire.SubscriptionIdentifier)
 	requests := make([]subscribeRequest, len(p.Subscriptions))
 	for i, s := range p.Subscriptions {
+		if err := core.CheckFilter(s.Filter); err != nil {
+			return nil, wire.Errorf(wire.MalformedPacket, "%v", err)
+		}
 		group, _, err := core.SplitShared(s.Filter)
 		switch {
 		case err != nil:
-			return nil, wire.Errorf(wire.MalformedPacket, "%v", err)
+			requests[i].err = wire.Errorf(wire.TopicFilterInvalid, "%v", err)
 		case group != "" && s.NoLocal:
 			return nil, wire.Errorf(wire.ProtocolError, "a shared subscription must not set No Local")
 		case group != "":
@@ -53,6 +56,7 @@ func (c *connection) handleSubscribe(p *wire.Subscribe) error {
 	if err != nil {
 		return err
 	}
+	c.awaitPublishesBefore(requests)
 	changesQoS := slices.ContainsFunc(requests, func(r subscribeRequest) bool {
 		old := c.subscriber.subscriptions.get(r.Filter)
 		return !core.IsShared(r.Filter) && (old == nil || old.Subscription != r.Subscription || old.isKeyOnly)
@@ -121,6 +125,9 @@ func (c *connection) addSubscriptions(requests []subscribeRequest) error {
 	stored := map[string]*core.Subscription{}
 	for i := range requests {
 		r := &requests[i]
+		if r.err != nil {
+			continue
+		}
 		usesQueue := c.persistent || core.IsShared(r.Filter)
 		if r.previous, r.err = set.get(r.Filter), set.checkRoom(r.Filter); r.err == nil && usesQueue {
 			r.err = c.callBroker(func(ctx context.Context) error { return c.prepareQueues(ctx, r.Filter) })

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"warren/frontend/mqtt/wire"
 	"warren/mq"
 	core "warren/mq/mqtt"
 )
@@ -23,6 +24,7 @@ type subscription struct {
 type subscriptionSet struct {
 	byFilter                                             core.Trie[*subscription]
 	filterBytes, sharedCount, noLocalCount, keyOnlyCount int
+	controlCount                                         int // the filters with control characters
 }
 
 // get returns the subscription with a filter, or nil.
@@ -68,6 +70,9 @@ func (set *subscriptionSet) count(s *subscription, sign int) {
 	}
 	if s.isKeyOnly {
 		set.keyOnlyCount += sign
+	}
+	if !wire.ValidString([]byte(s.Filter)) {
+		set.controlCount += sign
 	}
 }
 

@@ -143,7 +143,11 @@ func TopicOfKey(key string) string {
 	if key == "" {
 		return "/"
 	}
-	topic := restoreNamespace(strings.ReplaceAll(key, ".", "/"))
+	return EscapeTopic(restoreNamespace(strings.ReplaceAll(key, ".", "/")))
+}
+
+// EscapeTopic percent-encodes the wildcards in a topic, and the characters for which a client may close its connection.
+func EscapeTopic(topic string) string {
 	if !strings.ContainsFunc(topic, needsEscape) {
 		return topic
 	}

@@ -39,7 +39,7 @@ func parseHeader(b []byte, v Version) (Header, error) {
 	}
 	remaining, size := parseVarInt(b[1:])
 	switch {
-	case size < 0:
+	case size < 0, v == V5 && size > varIntBytes(remaining):
 		return h, Errorf(MalformedPacket, "the remaining length has too many bytes")
 	case size == 0:
 		return h, nil

@@ -46,7 +46,7 @@ func (d *decoder) readUint16() uint16 {
 
 func (d *decoder) readVarInt() int {
 	value, size := parseVarInt(d.rest)
-	if size <= 0 {
+	if size != varIntBytes(value) {
 		d.fail(MalformedPacket, "a variable byte integer is incomplete or too long")
 		return 0
 	}
@@ -64,8 +64,8 @@ func (d *decoder) readString(field string) []byte {
 }
 
 func (d *decoder) checkString(b []byte, field string) {
-	if !ValidString(b) {
-		d.fail(MalformedPacket, "the %s must be UTF-8 without control characters", field)
+	if !utf8.Valid(b) || bytes.IndexByte(b, 0) >= 0 {
+		d.fail(MalformedPacket, "the %s must be UTF-8 without U+0000", field)
 	}
 }
 
@@ -92,12 +92,12 @@ func hasWildcard(topic []byte) bool {
 }
 
 // parseVarInt decodes a variable byte integer. size is 0 if b ends too early, and negative if the encoding has more
-// than four bytes or is not the shortest.
+// than four bytes. Only 5.0 requires the shortest encoding.
 func parseVarInt(b []byte) (value, size int) {
 	for i, digit := range b {
 		value |= int(digit&0x7F) << (7 * i)
 		switch {
-		case digit == 0 && i > 0, digit >= 0x80 && i == 3:
+		case digit >= 0x80 && i == 3:
 			return 0, -1
 		case digit < 0x80:
 			return value, i + 1

@@ -247,8 +247,8 @@ func (d *decoder) checkProperty(p Property, t Type, repeated bool) {
 	case row.kind == kindString || row.kind == kindPair:
 		d.checkString(p.Name, row.name)
 		d.checkString(p.Bytes, row.name)
-		if p.ID == ResponseTopic && (len(p.Bytes) == 0 || hasWildcard(p.Bytes)) {
-			d.fail(ProtocolError, "the Response Topic must not be empty or contain + or #")
+		if p.ID == ResponseTopic && hasWildcard(p.Bytes) {
+			d.fail(ProtocolError, "the Response Topic must not contain + or #")
 		}
 	}
 }

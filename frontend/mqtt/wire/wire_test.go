@@ -47,6 +47,10 @@ var validPackets = []struct {
 		Version: V5, KeepAlive: 1, ClientID: "c", Properties: Properties{}.WithInt(ReceiveMaximum, 10), HasPassword: true, Password: "p",
 		Will: &Will{Topic: "t", Payload: []byte{}, Properties: Properties{}.WithInt(WillDelayInterval, 7)},
 	}},
+	{V31, "10 0006'MQIsdp' 83 00 0000 0001'c'", &Connect{Version: V31, IsBridge: true, ClientID: "c"}},
+	{V311, "10 0004'MQTT' 84 00 0000 0001 09", &Connect{Version: V311, IsBridge: true, ClientID: "\t"}},
+	{V311, "30 0005 c285 efbfbf", &Publish{Topic: []byte("\u0085\uffff"), Payload: []byte{}}},
+	{V5, "30 0001'a' 03 080000", &Publish{Topic: []byte("a"), Payload: []byte{}, Properties: Properties{}.WithString(ResponseTopic, "")}},
 	{V311, "20 01 00", &Connack{SessionPresent: true}},
 	{V311, "20 00 04", &Connack{Reason: BadUserNameOrPassword}},
 	{V5, "20 00 87 04 1f0001'x'", &Connack{Reason: NotAuthorized, Properties: Properties{}.WithString(ReasonString, "x")}},
@@ -107,6 +111,14 @@ func TestVersion31IsLenient(t *testing.T) {
 	}
 }
 
+func TestPaddedLengthIsValidBefore5(t *testing.T) {
+	for v, text := range map[Version]string{0: "10 8c00 0004'MQTT' 04 02 0000 0000", V31: "c0 8000", V311: "30 83808000 0001'a'"} {
+		if _, err := Decode(parse(text), v); err != nil {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
 var invalidPackets = []struct {
 	name    string
 	version Version
@@ -122,6 +134,7 @@ var invalidPackets = []struct {
 	{"PINGREQ with a body", V5, "c0 00", MalformedPacket},
 	{"protocol name", 0, "10 0004'MQTX' 04 02 0000 0000", ProtocolError},
 	{"protocol level", 0, "10 0004'MQTT' 06 02 0000 0000", UnsupportedProtocolVersion},
+	{"bridge in 5.0", 0, "10 0004'MQTT' 85 02 0000 00 0000", UnsupportedProtocolVersion},
 	{"level of another name", 0, "10 0004'MQTT' 03 02 0000 0000", UnsupportedProtocolVersion},
 	{"reserved connect flag", 0, "10 0004'MQTT' 04 03 0000 0000", MalformedPacket},
 	{"will QoS 3", 0, "10 0004'MQTT' 04 1e 0000 0000 0001't' 0000", MalformedPacket},
@@ -143,8 +156,6 @@ var invalidPackets = []struct {
 	{"U+0000", V311, "30 0001 00", MalformedPacket},
 	{"surrogate", V311, "30 0003 eda080", MalformedPacket},
 	{"overlong UTF-8", V311, "30 0002 c0af", MalformedPacket},
-	{"control character", V311, "30 0002 c285", MalformedPacket},
-	{"non-character", V311, "30 0003 efbfbf", MalformedPacket},
 	{"long string", V311, "30 0002'a'", MalformedPacket},
 	{"no properties", V5, "30 0001'a'", MalformedPacket},
 	{"padded property length", V5, "30 0001'a' 8000", MalformedPacket},

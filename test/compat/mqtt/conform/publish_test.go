@@ -295,7 +295,7 @@ var limitCases = []testCase{
 		c.acknowledge(first)
 		c.receiveLike(t.message("a", "2", 1))
 	}},
-	{"a client above the server's receive maximum is disconnected", only5, bothSessions(func(t *tester, connect connector) {
+	{"a client above the server's receive maximum is served", only5, bothSessions(func(t *tester, connect connector) {
 		c := connect()
 		limit := c.connAck.Properties.Number(mqtt.ReceiveMaximum, 65535)
 		if limit == 65535 { // there are no more packet IDs
@@ -306,11 +306,10 @@ var limitCases = []testCase{
 			burst[i] = t.message("a", "m", 2)
 			burst[i].ID = uint16(i + 1)
 		}
-		c.send(burst[:limit]...)
-		for range limit {
+		c.send(burst...)
+		for range burst {
 			t.equal("PUBREC reports success", c.expect(mqtt.PubRec).Reason < mqtt.Failure, true)
 		}
-		c.send(burst[limit])
-		c.expectClose(0x93)
+		c.call(mqtt.Packet{Type: mqtt.PubRel, ID: 1}, mqtt.PubComp)
 	})},
 }
