@@ -84,3 +84,10 @@ func (l Load) hasFastSink() bool {
 func (l Load) floodsRetained() bool {
 	return l.Subscribers == retained && l.Messages >= retainedFloodMin
 }
+
+// ignoresReceiveMaximum reports whether the publishers send bursts as MQTT.js does. Half of the loads do.
+func (l Load) ignoresReceiveMaximum() bool { return l.Messages%2 == 1 }
+
+// hasDottedFilter reports whether each subscriber also has a filter that matches the routing key of the messages, but
+// not their topic.
+func (l Load) hasDottedFilter() bool { return l.Subscribers != retained && l.Size%2 == 1 }

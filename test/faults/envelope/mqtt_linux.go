@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"strings"
 	"sync"
 
 	packet "warren/test/harness/mqtt"
@@ -17,6 +19,8 @@ const (
 	mqttIDs           = 1<<16 - 1
 	mqttClearBatch    = 100
 	mqttQuotaExceeded = 0x97
+	mqttStrangerEvery = 100
+	mqttBurstFactor   = 6 // how far a burst exceeds the Receive Maximum
 )
 
 // openMQTT starts a transient session, or starts or resumes a persistent one. It returns the node's receive maximum.
@@ -40,7 +44,7 @@ func (r *run) dialMQTT(ctx context.Context, node int, clientID string) (*packet.
 }
 
 func (l Load) mqttPublish(number int) packet.Packet {
-	p := packet.Packet{Type: packet.Publish, Topic: mqttTopic, QoS: byte(max(l.QoS, 1)), Retain: l.Subscribers == retained}
+	p := packet.Packet{Type: packet.Publish, Topic: mqttTopic + "/all", QoS: byte(max(l.QoS, 1)), Retain: l.Subscribers == retained}
 	if p.Retain {
 		p.Topic = fmt.Sprint(mqttTopic, "/", number)
 	}
@@ -61,6 +65,9 @@ type mqttSender struct {
 
 func newMQTTSender(socket io.ReadWriter, m messageCodec) (sender, error) {
 	c, window, err := openMQTT(socket, "", false)
+	if m.load.ignoresReceiveMaximum() {
+		window = min(mqttBurstFactor*window, mqttIDs)
+	}
 	return &mqttSender{messageCodec: m, conn: c, socket: socket, window: make(chan struct{}, window), failed: make(chan struct{})}, err
 }
 
@@ -130,6 +137,11 @@ func (c *consumer) hasPersistentSession() bool {
 }
 
 func newMQTTReceiver(socket io.ReadWriter, c *consumer) (receiver, error) {
+	if c.run.load.isBridge(c.index) {
+		conn := packet.NewConn(socket, packet.V311, mqttReadBytes)
+		_, err := conn.Call(packet.Packet{Type: packet.Connect, ClientID: mqttClientID(c.index), Clean: !c.hasPersistentSession(), Bridge: true})
+		return &mqttReceiver{c, conn}, err
+	}
 	var properties []packet.Property
 	if c.prefetch > 0 {
 		properties = append(properties, packet.Number(packet.ReceiveMaximum, int64(c.prefetch)))
@@ -159,17 +171,24 @@ func (c *consumer) mqttSubscribe() packet.Packet {
 	if c.run.load.Subscribers == shared {
 		filter.Text = "$share/" + c.subscriptions[0].queueName() + "/" + filter.Text
 	}
-	return packet.Packet{Type: packet.Subscribe, ID: 1, Filters: []packet.Filter{filter}}
+	filters := []packet.Filter{filter}
+	if c.run.load.hasDottedFilter() {
+		filters = append(filters, packet.Filter{Text: mqttTopic + ".all"})
+	}
+	return packet.Packet{Type: packet.Subscribe, ID: 1, Filters: filters}
 }
 
 func (r *mqttReceiver) appendSubscribe(dst []byte, _ int) []byte {
-	return packet.Append(dst, packet.V5, r.mqttSubscribe())
+	return packet.Append(dst, r.conn.Version, r.mqttSubscribe())
 }
 
 func (r *mqttReceiver) nextDelivery() (d delivery, err error) {
 	p, err := r.conn.ReadSuccess()
 	for ; err == nil && p.Type != packet.Publish; p, err = r.conn.ReadSuccess() {
 		if p.Type == packet.SubAck {
+			if r.run.load.hasStranger(r.index) {
+				r.connectStranger()
+			}
 			r.onSubscribed()
 			continue
 		}
@@ -184,9 +203,16 @@ func (r *mqttReceiver) nextDelivery() (d delivery, err error) {
 		return d, errReconnect // the DISCONNECT may not fit into the full socket
 	case err != nil:
 		return d, err
+	case !strings.HasPrefix(p.Topic, mqttTopic+"/"):
+		return d, corruptionError("a message has the topic " + p.Topic)
 	}
 	m := r.run.messages
-	if d.number, err = m.parseNumber([]byte(p.Properties.Text(packet.UserProperty))); err == nil {
+	id := p.Properties.Text(packet.UserProperty)
+	if r.run.load.isBridge(r.index) {
+		id = idPrefix + string(p.Payload[:min(len(p.Payload), numberDigits)])
+	}
+	d.number, err = m.parseNumber([]byte(id))
+	if err == nil {
 		err = errors.Join(m.checkSize(d.number, len(p.Payload)), m.checkBody(d.number, 0, p.Payload))
 	}
 	d.tag = mqttTag(p)
@@ -203,7 +229,7 @@ func (r *mqttReceiver) appendAck(dst []byte, d delivery) []byte {
 	if d.tag == 0 {
 		return dst
 	}
-	return packet.Append(dst, packet.V5, packet.Packet{Type: packet.Type(d.tag >> 16), ID: uint16(d.tag)})
+	return packet.Append(dst, r.conn.Version, packet.Packet{Type: packet.Type(d.tag >> 16), ID: uint16(d.tag)})
 }
 
 // awaitFastSink waits until the first sink has all accepted messages, while the other subscribers are slow or stalled.
@@ -253,4 +279,37 @@ func (r *run) clearRetained(next, end int) error {
 		r.recordProgress()
 	}
 	return err
+}
+
+// isBridge reports whether a subscriber connects as a Mosquitto bridge. It gets no properties, so it needs the number
+// in the body, and it cannot choose its prefetch.
+func (l Load) isBridge(consumer int) bool {
+	return consumer%4 == 2 && l.Size >= numberDigits && l.Prefetch == 0
+}
+
+// hasStranger reports whether a user without permissions asks for the session of a subscriber.
+func (l Load) hasStranger(consumer int) bool {
+	return consumer%mqttStrangerEvery == 0 && l.Subscribers == persistent && l.Start == startEarly && l.Event == none
+}
+
+// connectStranger asks for the consumer's session as a user who may read no topic. The consumer fails if that ends its
+// connection. A busy node may refuse any of the steps.
+func (c *consumer) connectStranger() {
+	const user = "stranger"
+	r := c.run
+	ctx, cancel := context.WithCancel(r.ctx)
+	defer cancel()
+	setUpErr := errors.Join(
+		r.tryRequest(http.MethodPut, "users/"+user, object{"password": user, "tags": ""}, nil),
+		r.tryRequest(http.MethodPut, "permissions/%2f/"+user, object{"configure": ".*", "write": ".*", "read": ".*"}, nil),
+		r.tryRequest(http.MethodPut, "topic-permissions/%2f/"+user, object{"exchange": "amq.topic", "write": "^$", "read": "^$"}, nil),
+	)
+	socket, err := r.dial(ctx, c.node, mqtt)
+	if setUpErr != nil || err != nil {
+		return
+	}
+	connect := packet.Packet{Type: packet.Connect, ClientID: mqttClientID(c.index), User: user, Password: user}
+	if _, err := packet.NewConn(socket, packet.V311, mqttReadBytes).Call(connect); err == nil {
+		r.fail("service", "a user without permissions has got the session of %s", connect.ClientID)
+	}
 }

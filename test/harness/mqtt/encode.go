@@ -43,7 +43,7 @@ func appendConnect(dst []byte, v Version, p Packet) []byte {
 	if p.Will != nil {
 		flags |= bit(p.Will.Retain, 5) | p.Will.QoS<<3 | bit(true, 2)
 	}
-	dst = binary.BigEndian.AppendUint16(append(appendString(dst, name), byte(v), flags), p.KeepAlive)
+	dst = binary.BigEndian.AppendUint16(append(appendString(dst, name), byte(v)|bit(p.Bridge, 7), flags), p.KeepAlive)
 	dst = appendString(appendProperties(dst, v, p.Properties), p.ClientID)
 	if p.Will != nil {
 		dst = appendString(appendString(appendProperties(dst, v, p.Will.Properties), p.Will.Topic), string(p.Will.Payload))

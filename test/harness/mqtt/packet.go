@@ -67,6 +67,7 @@ type Packet struct {
 	Clean, SessionPresent    bool
 	KeepAlive                uint16
 	Will                     *Packet // has the fields of a PUBLISH
+	Bridge                   bool    // of CONNECT: the flag of Mosquitto bridges in the protocol level
 
 	Topic       string
 	Payload     []byte

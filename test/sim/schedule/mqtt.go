@@ -10,6 +10,9 @@ import (
 // mqttStream selects the random numbers for the failovers of MQTT sessions.
 const mqttStream = 101
 
+// mqttInteropEvery selects the seeds that have the steps of mqttops.Interop.
+const mqttInteropEvery = 3
+
 // WithMQTT returns the MQTT schedule of a seed. It often has a fault of a node whose client then moves. It has no
 // recovery, because the model of sessions can check nothing once committed data is lost.
 func WithMQTT(seed uint64) *Schedule {
@@ -26,6 +29,11 @@ func WithMQTT(seed uint64) *Schedule {
 		before, after := mqttops.Failover(g.rnd, g.MQTT, f.Node)
 		step := &Fault{Op: Inject, PauseMs: g.rnd.IntN(1 + pick(g, 5, 15, 40)), Async: true, Fault: f}
 		g.insert(g.rnd.IntN(len(g.Steps)+1), slices.Concat(toSteps(before), []Step{step}, toSteps(after))...)
+	}
+	if seed%mqttInteropEvery == 0 {
+		for _, steps := range mqttops.Interop(g.rnd, g.MQTT) {
+			g.insert(g.rnd.IntN(len(g.Steps)+1), toSteps(steps)...)
+		}
 	}
 	return g.Schedule
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"warren/frontend/mqtt/mqtttest"
@@ -182,10 +183,14 @@ func (c *connection) await(what string, done func() bool) bool {
 	return !c.hasEndedLocked()
 }
 
-func (c *connection) subscribe(s ops.Step) {
+// subscribe reports whether the broker has acknowledged the request.
+func (c *connection) subscribe(s ops.Step) bool {
 	c.mu.Lock()
 	if !c.hasEndedLocked() {
 		r := &model.Subscription{Connection: c.record, Filter: s.Topic, QoS: s.QoS, NoLocal: s.NoLocal && c.V5, Remove: s.Op == ops.Unsubscribe, Sent: c.Now(), Acked: model.Never}
+		if c.Bridge {
+			r.NoLocal = !strings.HasPrefix(r.Filter, "$share/")
+		}
 		c.request, c.history.Subscriptions = r, append(c.history.Subscriptions, r)
 		if r.Remove {
 			c.sendLocked(&wire.Unsubscribe{ID: subscribeID, Filters: []string{r.Filter}})
@@ -194,8 +199,22 @@ func (c *connection) subscribe(s ops.Step) {
 		}
 	}
 	c.mu.Unlock()
-	c.await("response to a subscription", func() bool { return c.request == nil })
+	ok := c.await("response to a subscription", func() bool { return c.request == nil })
 	c.mu.Unlock()
+	return ok
+}
+
+// burst sends all messages of a step, and waits for their responses.
+func (c *connection) burst(s ops.Step) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := 0; i < s.Count && !c.hasEndedLocked(); i++ {
+		c.publishLocked(s)
+	}
+	for left := len(c.unfinished); left > 0 && !c.hasEndedLocked(); left = len(c.unfinished) {
+		c.mu.Unlock()
+		c.await("response to a burst", func() bool { return len(c.unfinished) < left })
+	}
 }
 
 // publish sends one message of a step. It does not wait for the response.

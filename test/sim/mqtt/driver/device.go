@@ -14,7 +14,7 @@ const (
 	// inFlightMax limits a device's unfinished publishes.
 	inFlightMax = 20
 	// subscribeID is the packet id of every SUBSCRIBE and UNSUBSCRIBE. Publishes use lower ones.
-	subscribeID = 1000
+	subscribeID = 10_000
 	// stallMax bounds overlapping stalls, so that a device handles a packet within the model's grace period.
 	stallMax = 600 * time.Millisecond
 )
@@ -58,6 +58,14 @@ func (d *device) run(s ops.Step) {
 		if c := d.ensureConnection(s.Node); c != nil {
 			c.subscribe(s)
 		}
+	case ops.Impersonate:
+		if c := d.ensureConnection(s.Node + 1); c != nil && c.subscribe(s) && c.record.Expiry > 0 {
+			d.impersonate(s.Node)
+		}
+	case ops.Burst:
+		if c := d.ensureConnection(s.Node); c != nil {
+			c.burst(s)
+		}
 	case ops.Publish:
 		for i := range s.Count {
 			if i > 0 {
@@ -98,8 +106,12 @@ func (d *device) forgetSessionLocked() {
 
 // freePacketIDLocked returns the lowest free id, so that ids are reused as early as the protocol allows.
 func (d *device) freePacketIDLocked() uint16 {
+	inUse := make(map[uint16]bool, len(d.unfinished))
+	for _, p := range d.unfinished {
+		inUse[p.packetID] = true
+	}
 	id := uint16(1)
-	for d.findUnfinishedLocked(id) >= 0 {
+	for inUse[id] {
 		id++
 	}
 	return id
@@ -114,6 +126,7 @@ func (d *device) newConnectLocked(r *model.Connection) *wire.Connect {
 	r.CleanStart, r.Expiry = d.wantsClean || d.ExpirySeconds == 0, time.Duration(d.ExpirySeconds)*time.Second
 	p := newConnect(d.vhost, ops.ClientID(d.number), wire.V311)
 	p.CleanStart, p.KeepAlive = r.CleanStart, uint16(keepAlive/time.Second)
+	p.IsBridge, r.IsBridge = d.Bridge, d.Bridge
 	if d.V5 {
 		p.Version, p.Properties = wire.V5, p.Properties.WithInt(wire.SessionExpiryInterval, uint32(d.ExpirySeconds))
 		if d.ReceiveMaximum > 0 {

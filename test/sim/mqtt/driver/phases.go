@@ -30,6 +30,7 @@ func (p *program) setUp() error {
 		remote.Request(p.cluster(), 0, http.MethodPut, "/api/permissions/"+p.vhost+"/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil),
 		remote.CallOnce(p.cluster(), 0, p.vhost,
 			amqpwire.QueueDeclare{Queue: auditQueue, Durable: true}, amqpwire.QueueBind{Queue: auditQueue, Exchange: exchange, RoutingKey: "#"}),
+		p.addStranger(),
 	)
 }
 

@@ -17,11 +17,12 @@ import (
 // program is a vhost with its devices and its history.
 type program struct {
 	*runner.World
-	vhost     string
-	devices   []*device
-	sequencer runner.Sequencer
-	readers   sync.WaitGroup // the goroutines of all connections
-	phaseErr  error
+	vhost       string
+	devices     []*device
+	sequencer   runner.Sequencer
+	readers     sync.WaitGroup // the goroutines of all connections
+	phaseErr    error
+	hasStranger bool
 
 	// mu guards the following, the devices and their connections. A write to a socket never blocks, so it may
 	// be held for one.
@@ -34,7 +35,7 @@ type program struct {
 }
 
 func newProgram(world *runner.World, spec ops.Program, vhost string) *program {
-	p := &program{World: world, vhost: vhost, sequencer: runner.Sequencer{}, history: model.History{KeepAlive: keepAlive}}
+	p := &program{World: world, vhost: vhost, hasStranger: spec.HasStranger, sequencer: runner.Sequencer{}, history: model.History{KeepAlive: keepAlive}}
 	for i, d := range spec.Devices {
 		p.devices = append(p.devices, &device{Device: d, program: p, number: i, received: map[uint16]*model.Message{}})
 	}
@@ -62,7 +63,7 @@ func (p *program) identifyLocked(topic string, payload []byte) *model.Message {
 	}
 	number, _, _ := bytes.Cut(payload, []byte(" "))
 	id, err := strconv.Atoi(string(number))
-	if err != nil || id < 0 || id >= len(p.payloads) || !bytes.Equal(payload, p.payloads[id]) || topic != "" && topic != p.history.Messages[id].Topic {
+	if err != nil || id < 0 || id >= len(p.payloads) || !bytes.Equal(payload, p.payloads[id]) || topic != "" && !p.history.Messages[id].MayHaveTopic(topic) {
 		p.reportLocked("origin", "a corrupt message has arrived on %q: %.20q", topic, payload)
 		return nil
 	}

@@ -10,7 +10,7 @@ func (c *checker) checkOrigins(s *session) {
 	for _, d := range s.deliveries {
 		m := d.Message
 		allows := func(sub *Subscription) bool {
-			if sub.Sent > d.At || sub.Remove || !matches(sub.Filter, m.Topic) {
+			if sub.Sent > d.At || sub.Remove || !m.matches(sub.Filter) {
 				return false
 			}
 			if d.Retained {
@@ -19,7 +19,11 @@ func (c *checker) checkOrigins(s *session) {
 			return sub.selects(m) && s.replacedAt(sub) >= m.Sent
 		}
 		grantsQoS := func(sub *Subscription) bool {
-			return sub.Sent <= d.At && matches(sub.Filter, m.Topic) && d.QoS <= min(sub.QoS, m.QoS)
+			return sub.Sent <= d.At && m.matches(sub.Filter) && d.QoS <= min(sub.QoS, m.QoS)
+		}
+		isRemoval := func(sub *Subscription) bool { return sub.Remove && sub.Sent <= d.At }
+		if d.Connection.IsBridge && m.Retain && !d.Retained && !slices.ContainsFunc(s.subscriptions, isRemoval) {
+			c.report("retained", "the bridge %v has received %v without its retain flag", d.Connection, m)
 		}
 		if !slices.ContainsFunc(s.subscriptions, allows) {
 			c.report("origin", "%v has received %v without a subscription", d.Connection, m)
@@ -68,7 +72,12 @@ func (c *checker) checkDuplicates(s *session) {
 			c.report("conservation", "%v has discarded %v, because it had the packet id of %v", d.Connection, m, d.Repeats)
 		case !d.reachedApplication():
 		case d.Retained && d.QoS == 2:
-			if retainedCopies[m]++; retainedCopies[m] > s.countSubscribes(m.Topic) {
+			copiesMax := s.countSubscribes(m.Topic)
+			if d.Connection.IsBridge {
+				copiesMax += c.copiesMax(m)
+			}
+			retainedCopies[m]++
+			if retainedCopies[m] > copiesMax {
 				c.report("uniqueness", "%v has received the retained %v more often than it has subscribed", d.Connection, m)
 			}
 		case d.Retained:

@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"warren/test/sim/timeline"
@@ -36,6 +37,7 @@ type History struct {
 type Connection struct {
 	Number, Device, Node int
 	CleanStart, Present  bool
+	IsBridge             bool // live messages keep their retain flag
 	Expiry               time.Duration
 	Will                 *Message
 	WillDelay            time.Duration
@@ -76,6 +78,21 @@ type Message struct {
 }
 
 func (m *Message) String() string { return fmt.Sprint("m", m.ID) }
+
+// MayHaveTopic reports whether a subscriber may get the message with a topic.
+func (m *Message) MayHaveTopic(topic string) bool { return m.normalize(topic) == m.normalize(m.Topic) }
+
+func (m *Message) matches(filter string) bool {
+	return matches(m.normalize(filter), m.normalize(m.Topic))
+}
+
+// normalize removes the difference between dots and slashes, if the message has only a routing key.
+func (m *Message) normalize(topic string) string {
+	if m.Device == NoDevice {
+		return strings.ReplaceAll(topic, ".", "/")
+	}
+	return topic
+}
 
 // Delivery is a PUBLISH that has reached a device.
 type Delivery struct {

@@ -88,7 +88,7 @@ func isShared(filter string) bool { return strings.HasPrefix(filter, "$share/") 
 
 // selects reports whether a subscription asks for a message.
 func (s *Subscription) selects(m *Message) bool {
-	return !s.Remove && matches(s.Filter, m.Topic) && !(s.NoLocal && m.Device == s.Connection.Device)
+	return !s.Remove && m.matches(s.Filter) && !(s.NoLocal && m.Device == s.Connection.Device)
 }
 
 // isOrderedBefore reports whether a's first copy must precede b's. That holds for the messages of one publisher,

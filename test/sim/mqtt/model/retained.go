@@ -94,6 +94,9 @@ func (c *checker) checkLatest(s *session, writes []*write) {
 	}
 	received := slices.DeleteFunc(slices.Clone(s.deliveries), func(d Delivery) bool { return !d.reachedApplication() || writeOf(d.Message) == nil })
 	for at, d := range received {
+		if d.Connection.IsBridge { // it cannot tell a retained message from a live one
+			break
+		}
 		isRepeat := func(earlier Delivery) bool { return earlier.Retained && earlier.Message == d.Message }
 		isNewer := func(earlier Delivery) bool {
 			return earlier.QoS == d.QoS && writeOf(d.Message).precedes(writeOf(earlier.Message))

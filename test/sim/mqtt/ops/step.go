@@ -18,6 +18,10 @@ const (
 	// says, which is Abort or Abandon.
 	Mute  Op = "mute"
 	Stall Op = "stall" // the device reads nothing for GapMs
+	// Burst publishes Count messages at once, whatever the broker's Receive Maximum is.
+	Burst Op = "burst"
+	// Impersonate subscribes the device. A user who may read no topic then asks Node for the device's session.
+	Impersonate Op = "impersonate"
 )
 
 // The steps that use a connection of their own.
@@ -38,11 +42,15 @@ const (
 )
 
 // Program is a vhost with its devices.
-type Program struct{ Devices []Device }
+type Program struct {
+	Devices     []Device
+	HasStranger bool `json:",omitempty"` // the vhost has the user of Impersonate
+}
 
 // Device is a client with one client id, and the state of its session.
 type Device struct {
-	V5 bool `json:",omitempty"` // otherwise it speaks 3.1.1
+	V5     bool `json:",omitempty"` // otherwise it speaks 3.1.1
+	Bridge bool `json:",omitempty"` // it connects as a Mosquitto bridge; only with 3.1.1
 	// ExpirySeconds is 0 for a transient session. Before 5.0, any other value means the broker's maximum.
 	ExpirySeconds  int `json:",omitempty"`
 	ReceiveMaximum int `json:",omitempty"`
