@@ -102,6 +102,20 @@ func TestMQTTSessionNeedsPermissionForItsQueue(t *testing.T) {
 	})
 }
 
+func TestMQTTLateRefusalNeitherEndsNorExtendsSession(t *testing.T) {
+	runWithDevices(t, func(t *testing.T, h *deviceCluster) {
+		h.nodes[2].connectDevice(t, mqtt.Connect{Expiry: 5 * time.Second}).subscribe().Close(mqtt.Disconnect{})
+		time.Sleep(3 * time.Second)
+		h.nodes[1].connectDevice(t, mqtt.Connect{}).Close(mqtt.Disconnect{KeepExpiry: true})
+		time.Sleep(time.Second)
+		if !h.hasQueue() {
+			t.Fatal("the refused connection has ended the session")
+		}
+		time.Sleep(2 * time.Second)
+		h.checkNoSession()
+	})
+}
+
 func checkMQTTError(t *testing.T, err error, want mq.Code) {
 	t.Helper()
 	if e, ok := errors.AsType[*mq.Error](err); !ok || e.Code != want {

@@ -37,7 +37,7 @@ section long python 'kombu, aio-pika and rstream'
 section long celery 'Celery, with killed workers and nodes'
 section long stomp "STOMP: stomp.py, stomp.js in Chromium and Spring's relay, with killed nodes"
 section long amqp10 'AMQP 1.0: Qpid JMS, Qpid Proton, rhea, and the tests of two Go clients'
-section long mqtt "MQTT: conformance beside Mosquitto, Paho, MQTT.js in Chromium and Mosquitto's clients, with killed nodes"
+section long mqtt "MQTT: conformance beside Mosquitto, Paho, MQTT.js, and Mosquitto's clients and bridge, with killed nodes"
 section long examples 'the programs in examples/, with a killed node'
 section long fixtures 'warrentest and the pytest fixture, with a killed node'
 section long conform 'AMQP conformance, and the integration tests of amqp091-go'

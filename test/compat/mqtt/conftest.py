@@ -134,3 +134,10 @@ def mqtt_js(run, nodes, tmp_path):
         threading.Thread(target=server.serve_forever, args=(programs.POLL,), daemon=True).start()
         yield start
         server.shutdown()
+
+
+@pytest.fixture
+def mqtt_js_burst(run):
+    if not (DRIVERS / "browser" / "node_modules").exists():
+        pytest.skip("MQTT.js is not installed; install npm and run ./test.sh mqtt")
+    return functools.partial(run, "node", DRIVERS / "browser" / "burst.js")

@@ -58,6 +58,13 @@ def test_a_library_echoes_messages_and_leaves_its_will(request, nodes, connect, 
     assert (status.payload, status.retain) == (b"offline", True)
 
 
+@pytest.mark.parametrize("qos, session_expiry", [(1, 0), (2, 0), (2, 60)])
+def test_mqtt_js_publishes_a_burst_beyond_the_receive_maximum(mqtt_js_burst, nodes, channel, name, qos, session_expiry):
+    count, queue = 10_000, bind_queue(channel, name)
+    mqtt_js_burst(nodes.url("mqtt"), name, count, qos, session_expiry).finish()
+    assert [int(get(channel, queue)[2]) for _ in range(count)] == list(range(count))
+
+
 @pytest.fixture
 def mosquitto(run, nodes):
     """Starts mosquitto_pub or mosquitto_sub, without a login."""

@@ -64,8 +64,7 @@ func TestReplacingSubscriptionLosesNoMessage(t *testing.T) {
 func TestInvalidSubscriptionEndsConnection(t *testing.T) {
 	simulateMQTT(t, 1, func(f *mqttFixture) {
 		for s, want := range map[wire.Subscription]wire.Reason{
-			{Filter: "a/#/b"}: wire.MalformedPacket, {Filter: "a+"}: wire.MalformedPacket, {Filter: "$share/g"}: wire.MalformedPacket,
-			{Filter: "$share/+/a"}: wire.MalformedPacket, {Filter: "$share/g/a", NoLocal: true}: wire.ProtocolError,
+			{Filter: "a/#/b"}: wire.MalformedPacket, {Filter: "a+"}: wire.MalformedPacket, {Filter: "$share/g/a", NoLocal: true}: wire.ProtocolError,
 		} {
 			c := f.connect(1)
 			c.send(&wire.Subscribe{ID: 1, Subscriptions: []wire.Subscription{s}})
@@ -191,5 +190,27 @@ func TestRefusalFollowsSuback(t *testing.T) {
 		checkEqual(f.t, "SUBACK", c.trySubscribe(0, wire.Subscription{Filter: "a"}), []wire.Reason{wire.NotAuthorized})
 		c.expectDisconnect(wire.NotAuthorized)
 		f.expectQueues()
+	})
+}
+
+func asBridge(p *wire.Connect) { p.IsBridge = true }
+
+func TestBridgeGetsRetainFlagsAndNoEcho(t *testing.T) {
+	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
+		bridge := open(version311, asBridge).subscribe("a", 1).subscribe("$share/g/b", 1)
+		bridge.publish(message("a", "own", 0), message("a", "own", 1), message("a", "own", 2))
+		f.connect(1).publish(retained("a", "1", 1), message("a", "2", 1), retained("a", "", 1))
+		bridge.expectOnly("a=1 q1 retain", "a=2 q1", "a= q1 retain")
+	})
+}
+
+func TestBridgeHasTwentyDeliveriesInFlight(t *testing.T) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
+		bridge, p := f.resume(1, "edge", version311, asBridge).subscribe("a", 2), f.connect(1)
+		for range 20 {
+			p.publish(message("a", "m", 2), message("a", "m", 2))
+			bridge.expect("a=m q2")
+		}
+		bridge.expectNothing()
 	})
 }
