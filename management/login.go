@@ -253,11 +253,14 @@ func failureReason(err error) string {
 // pageHeader marks the requests of the web UI. Its value is the scheme of the web UI's URL.
 const pageHeader = "Warren-Page"
 
+// challenge names RabbitMQ's realm. Monitoring tools store their password under it, and send it for no other.
+const challenge = `Basic realm="RabbitMQ Management"`
+
 // writeUnauthorized responds with 401. It omits WWW-Authenticate for the web UI, because the browser would
 // open a dialog on top of the login form.
 func writeUnauthorized(w http.ResponseWriter, r *http.Request, reason string) {
 	if r.Header.Get(pageHeader) == "" {
-		w.Header().Set("WWW-Authenticate", `Basic realm="Warren Management"`)
+		w.Header().Set("WWW-Authenticate", challenge)
 	}
 	writeError(w, http.StatusUnauthorized, "not_authorized", reason)
 }

@@ -157,8 +157,8 @@ func TestWebUIGetsNoBasicChallenge(t *testing.T) {
 			t.Errorf("%s: %d with the challenge %q, want 401 without one", tt.path, w.Code, w.Header().Get("WWW-Authenticate"))
 		}
 	}
-	if w := b.request("GET", "/api/whoami", ""); w.Header().Get("WWW-Authenticate") == "" {
-		t.Error("API client got no WWW-Authenticate header")
+	if w := b.request("GET", "/api/whoami", ""); w.Header().Get("WWW-Authenticate") != `Basic realm="RabbitMQ Management"` {
+		t.Errorf("API client got the challenge %q, want RabbitMQ's", w.Header().Get("WWW-Authenticate"))
 	}
 }
 

@@ -48,7 +48,7 @@ func (cl *client) do(t *testing.T, q *request) response {
 		switch {
 		case v == "", h == "Allow" && q.method != "OPTIONS" && out.status != http.StatusMethodNotAllowed, v == "application/json":
 			continue
-		case h == "Etag", h == "Www-Authenticate": // the values are broker-specific
+		case h == "Etag": // the value is broker-specific
 			v = "…"
 		}
 		out.headers = append(out.headers, h+": "+v)
