@@ -2,7 +2,6 @@ package api
 
 import (
 	"fmt"
-	"strings"
 
 	"warren/mq"
 )
@@ -56,12 +55,6 @@ type Reply struct {
 type Restart struct {
 	Node             string // the ID of the node if it has begun to restart; "" if the command is finished
 	Message, Warning string
-}
-
-// NamesNode reports whether an operator's name refers to a node. RabbitMQ's default name rabbit@HOST stands for
-// warren@HOST.
-func NamesNode(name, node string) bool {
-	return name == node || strings.Replace(name, "rabbit@", "warren@", 1) == node
 }
 
 // Error is a failed command's reason and exit code.

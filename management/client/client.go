@@ -79,10 +79,10 @@ func (n *Nodes) Find() ([]Node, error) {
 	if wanted != "" {
 		var names []string
 		for _, l := range local {
-			if l.Name == wanted {
-				return []Node{l}, nil
-			}
 			names = append(names, l.Name)
+		}
+		if i := slices.Index(names, api.ResolveNodeName(wanted, names...)); i >= 0 {
+			return []Node{local[i]}, nil
 		}
 		if len(local) == 1 && (wanted == "rabbit" || strings.HasPrefix(wanted, "rabbit@")) {
 			return local, nil // scripts for RabbitMQ use this name for the local node

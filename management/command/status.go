@@ -54,6 +54,9 @@ func printStatus(ctx context.Context, l *Line) error {
 	if err != nil {
 		return err
 	}
+	if sections != "" {
+		sections = "\nStatus of node " + st.Node + " ...\n" + sections // Puppet reads the node's name from this line
+	}
 	var text strings.Builder
 	if err := output.Status(&text, st, sections); err != nil {
 		return err
@@ -105,12 +108,11 @@ func (l *Line) FetchNodeStatus(ctx context.Context) (*NodeStatus, error) {
 	return s, json.Unmarshal(b, s)
 }
 
-// Member returns the named member, or nil. Scripts for RabbitMQ use rabbit@host for warren@host.
+// Member returns the member that an operator's name refers to, or nil.
 func (s *NodeStatus) Member(name string) *api.Member {
-	for _, candidate := range []string{name, strings.Replace(name, "rabbit@", "warren@", 1)} {
-		if at := slices.IndexFunc(s.Members, func(m api.Member) bool { return m.Name == candidate }); at >= 0 {
-			return &s.Members[at]
-		}
+	name = api.ResolveNode(name, s.Members, s.NodeID)
+	if at := slices.IndexFunc(s.Members, func(m api.Member) bool { return m.Name == name }); at >= 0 {
+		return &s.Members[at]
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func replicaRoutes() []route {
 
 // noReplicaChanges returns an empty list of changes for a member node.
 func (q *request) noReplicaChanges() (any, error) {
-	if !q.isMember(q.PathValue("node")) {
+	if !q.isMember(q.nodeFromPath()) {
 		return nil, notFound()
 	}
 	return []object{}, nil
@@ -99,7 +99,7 @@ func changeReplica(add bool) func(*request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		node := b.RequiredText("node")
+		node := q.resolveNode(b.RequiredText("node"))
 		if err := b.Err(); err != nil {
 			return nil, err
 		}

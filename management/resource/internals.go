@@ -26,8 +26,8 @@ func internalRoutes() []route {
 		{"GET /api/auth/hash_password/{password}", administrator, func(q *request) (any, error) {
 			return object{"ok": q.node.Metadata.Passwords().Hash(q.PathValue("password")).Hash}, nil
 		}},
-		{"GET /api/auth/attempts/{node}", monitors, listAuthAttempts},
-		{"GET /api/auth/attempts/{node}/source", monitors, listAuthAttempts},
+		{"GET /api/auth/attempts/{node}", monitors, withLoaded((*request).memberFromPath, listAuthAttempts)},
+		{"GET /api/auth/attempts/{node}/source", monitors, withLoaded((*request).memberFromPath, listAuthAttempts)},
 		{"DELETE /api/auth/attempts/{node}", monitors, resetStats},
 		{"DELETE /api/auth/attempts/{node}/source", monitors, resetStats},
 		{"DELETE /api/reset", administrator, func(*request) (any, error) { return nil, nil }}, // see resetStats
@@ -66,29 +66,23 @@ type plainText string
 
 // listAuthAttempts returns the login counts of a node's AMQP clients. They are not counted by source, which is
 // optional in RabbitMQ too.
-func listAuthAttempts(q *request) (any, error) {
-	for _, m := range q.fetchMembers() {
-		if m.Name != q.PathValue("node") {
-			continue
-		}
-		if m.NodeInfo == nil || m.Logins == nil || strings.HasSuffix(q.URL.Path, m.Name+"/source") {
-			return []object{}, nil
-		}
-		var attempts []object
-		for _, l := range m.Logins.ByProtocol() {
-			attempts = append(attempts, object{
-				"protocol": l.Protocol, "auth_attempts": l.Succeeded + l.Failed, "auth_attempts_succeeded": l.Succeeded, "auth_attempts_failed": l.Failed,
-			})
-		}
-		return attempts, nil
+func listAuthAttempts(q *request, m member) (any, error) {
+	if m.NodeInfo == nil || m.Logins == nil || strings.HasSuffix(q.URL.Path, q.PathValue("node")+"/source") {
+		return []object{}, nil
 	}
-	return nil, notFound()
+	var attempts []object
+	for _, l := range m.Logins.ByProtocol() {
+		attempts = append(attempts, object{
+			"protocol": l.Protocol, "auth_attempts": l.Succeeded + l.Failed, "auth_attempts_succeeded": l.Succeeded, "auth_attempts_failed": l.Failed,
+		})
+	}
+	return attempts, nil
 }
 
 // resetStats accepts a request to reset a node's statistics, and does nothing: they cover only a few minutes,
 // and derive from monotonic counters.
 func resetStats(q *request) (any, error) {
-	if !q.isMember(q.PathValue("node")) {
+	if !q.isMember(q.nodeFromPath()) {
 		return nil, notFound()
 	}
 	return nil, nil
@@ -128,12 +122,7 @@ func memoryObject(f *api.NodeInfo, relative bool) object {
 }
 
 func showNodeMemory(relative bool) func(*request) (any, error) {
-	return func(q *request) (any, error) {
-		for _, m := range q.fetchMembers() {
-			if m.Name == q.PathValue("node") {
-				return object{"memory": memoryObject(m.NodeInfo, relative)}, nil
-			}
-		}
-		return nil, notFound()
-	}
+	return withLoaded((*request).memberFromPath, func(_ *request, m member) (any, error) {
+		return object{"memory": memoryObject(m.NodeInfo, relative)}, nil
+	})
 }

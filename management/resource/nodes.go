@@ -27,25 +27,22 @@ func nodeRoutes() []route {
 		{"GET /api/nodes", monitors, func(q *request) (any, error) {
 			return listWithStats(q, q.fetchMembers(), func(m member) string { return m.Name }, nodeRef, nodeObject)
 		}},
-		{"GET /api/nodes/{node}", monitors, func(q *request) (any, error) {
-			for _, m := range q.fetchMembers() {
-				if m.Name == q.PathValue("node") {
-					if q.boolParam("memory") {
-						return objectWithStats(q, m, nodeRef, nodeObjectWithMemory)
-					}
-					return objectWithStats(q, m, nodeRef, nodeObject)
-				}
-			}
-			return nil, notFound()
-		}},
+		{"GET /api/nodes/{node}", monitors, withLoaded((*request).memberFromPath, showNode)},
 		{"PUT /api/warren/nodes/{node}/maintenance", administrator, setMaintenance(true)},
 		{"DELETE /api/warren/nodes/{node}/maintenance", administrator, setMaintenance(false)},
 	}
 }
 
+func showNode(q *request, m member) (any, error) {
+	if q.boolParam("memory") {
+		return objectWithStats(q, m, nodeRef, nodeObjectWithMemory)
+	}
+	return objectWithStats(q, m, nodeRef, nodeObject)
+}
+
 func setMaintenance(on bool) func(*request) (any, error) {
 	return func(q *request) (any, error) {
-		return nil, q.node.Metadata.SetMaintenance(q.ctx, q.PathValue("node"), on)
+		return nil, q.node.Metadata.SetMaintenance(q.ctx, q.nodeFromPath(), on)
 	}
 }
 
@@ -78,6 +75,27 @@ func (q *request) fetchMembers() (members []member) {
 		members = append(members, x)
 	}
 	return members
+}
+
+// resolveNode returns the name of the member that a name in the request refers to, or else that name.
+func (q *request) resolveNode(name string) string {
+	if q.isMember(name) {
+		return name
+	}
+	st, _ := q.node.Status.Status(q.ctx, 0) // after an error there are no members to find
+	return api.ResolveNode(name, st.Members, st.NodeID)
+}
+
+func (q *request) nodeFromPath() string { return q.resolveNode(q.PathValue("node")) }
+
+func (q *request) memberFromPath() (member, error) {
+	name := q.nodeFromPath()
+	for _, m := range q.fetchMembers() {
+		if m.Name == name {
+			return m, nil
+		}
+	}
+	return member{}, notFound()
 }
 
 // mechanismObjects lists the SASL mechanisms, and whether a node offers each.

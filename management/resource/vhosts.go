@@ -30,7 +30,7 @@ func vhostRoutes() []route {
 		{"POST /api/vhosts/{vhost}/deletion/protection", administrator, setVHostProtection(true)},
 		{"DELETE /api/vhosts/{vhost}/deletion/protection", administrator, setVHostProtection(false)},
 		{"POST /api/vhosts/{vhost}/start/{node}", administrator, func(q *request) (any, error) {
-			if !q.isMember(q.PathValue("node")) {
+			if !q.isMember(q.nodeFromPath()) {
 				return nil, badRequest("Unknown node: %s", q.PathValue("node"))
 			}
 			if _, err := q.vhostFromPath(); err != nil {

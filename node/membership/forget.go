@@ -20,7 +20,7 @@ import (
 // if there are enough of them. A running node is rejected, because Shrink can copy its data. ForgetNode
 // succeeds only once the node no longer counts toward the quorum of the metadata group.
 func (m *Manager) ForgetNode(ctx context.Context, node string) error {
-	up, down := m.findByName(node)
+	up, down := m.findByName(m.resolve(node))
 	err := m.forgetDownNode(ctx, node)
 	if err != nil && len(up)+len(down) > 0 {
 		return err
@@ -55,7 +55,7 @@ func (m *Manager) awaitRemoval(ctx context.Context, node string, ids ...mq.NodeI
 // forgetDownNode records the removal of a node that is down. The metadata leader removes it from the Raft
 // configuration later.
 func (m *Manager) forgetDownNode(ctx context.Context, node string) error {
-	up, down := m.findByName(node)
+	up, down := m.findByName(m.resolve(node))
 	switch {
 	case !m.Recovered(): // the survivors would mistake the removal of a lost node for the last step of the recovery
 		return api.Refused(api.ExitUnavailable, "%s, which removes the lost nodes automatically", recovery.ErrUnfinished)

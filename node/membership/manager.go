@@ -49,6 +49,10 @@ func (m *Manager) List(v *meta.View) (out []api.Member) {
 	return out
 }
 
+// resolve returns the name of the member that an operator's name refers to. Addresses do not count: a repeated
+// removal would otherwise find the next node on the same machine.
+func (m *Manager) resolve(node string) string { return api.ResolveNodeName(node, m.nodeNames(nil)...) }
+
 // findByName returns the running and the stopped or unreachable nodes whose name or ID is node.
 func (m *Manager) findByName(node string) (up, down []mq.NodeID) {
 	alive := append(m.Cluster.Peers(), m.Cluster.ID())

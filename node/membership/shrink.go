@@ -26,7 +26,7 @@ func (m *Manager) Shrink(ctx context.Context, node string) error {
 	if _, err := m.Broker.Current(ctx); err != nil { // ensures that the Views read below are current
 		return err
 	}
-	up, down := m.findByName(node)
+	up, down := m.findByName(m.resolve(node))
 	switch {
 	case len(up) == 0:
 		return m.ForgetNode(ctx, node)
