@@ -27,7 +27,7 @@ background_section long systems 'build and vet for linux/arm, macOS and Windows'
 section long vulnerabilities 'govulncheck'
 section long pipe 'warren publish and warren consume, with real nodes'
 section long up 'warren up with one to seven nodes, temporary clusters, and warren local'
-section long image 'the container image, with health checks and volumes (needs root)'
+section long image 'both container images, with health checks and volumes (needs root)'
 section long page 'the web UI in Chromium'
 section long windows "RabbitMQ's tutorials against warren.exe under Wine"
 section long node 'amqplib for Node.js'
@@ -42,6 +42,8 @@ section long examples 'the programs in examples/, with a killed node'
 section long fixtures 'warrentest and the pytest fixture, with a killed node'
 section long conform 'AMQP conformance, and the integration tests of amqp091-go'
 section long contract "the HTTP API, compared with RabbitMQ's recorded responses"
+section long operations "Debian's Nagios plugins for RabbitMQ, RabbitMQ's node names and peer discovery"
+section long puppet "Puppet's RabbitMQ module, which must converge"
 section long manual 'the shell recipes of the manual, on real nodes (needs root)'
 section long upgrades 'rolling upgrades from older releases'
 section long migrate 'warren migrate between two Warren clusters, with cut connections and killed nodes'
@@ -310,6 +312,17 @@ section_fixtures() {
 section_conform() { process_test -timeout 20m ./test/compat/conform; }
 
 section_contract() { once build_warren && go_test -count=1 -timeout 10m ./test/compat/contract; }
+
+section_operations() {
+	optionally installs check_rabbitmq_server nagios-plugins-rabbitmq && process_test -timeout 10m ./test/compat/operations
+}
+
+section_puppet() {
+	installs ip iproute2 && installs puppet puppet-module-puppetlabs-rabbitmq && once build_warren || return
+	[ -d /usr/share/puppet/modules/rabbitmq ] || skip "Puppet's module" 'on Debian: apt-get install puppet-module-puppetlabs-rabbitmq' || return
+	unshare --map-root-user --net --pid --fork --mount-proc true 2>/dev/null || skip puppet 'needs namespaces' || return
+	test/install/puppet/converge
+}
 
 # Each recipe runs up to five nodes. More than three recipes at once overload two CPUs.
 section_manual() {

@@ -193,13 +193,13 @@ func (t userTask) clearPassword(ctx context.Context) (api.Reply, error) {
 
 func (t userTask) authenticateUser(ctx context.Context) (api.Reply, error) {
 	// Loopback is set because the address from which the user will connect is unknown.
-	_, err := t.logins.Login(ctx, mq.Credentials{Mechanism: "PLAIN", User: t.arg(0), Password: t.arg(1), Loopback: true})
+	user, err := t.logins.Login(ctx, mq.Credentials{Mechanism: "PLAIN", User: t.arg(0), Password: t.arg(1), Loopback: true})
 	var e *mq.Error
 	if errors.As(err, &e) && e.Code == mq.AccessRefused {
 		reason := strings.TrimSuffix("\n"+e.Why, "\n")
 		return api.Reply{}, api.Refused(api.ExitData, "Error: failed to authenticate user \"%s\"\nuser '%s' - invalid credentials%s", t.arg(0), t.arg(0), reason)
 	}
-	return api.Reply{Message: "Success"}, err
+	return api.Reply{Message: "Success", Rows: []api.Row{{"tags": user.Tags}}}, err
 }
 
 // setTagsAndWarn sets any tags, as rabbitmqctl does, and warns of those that look mistyped.

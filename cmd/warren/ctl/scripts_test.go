@@ -59,6 +59,30 @@ func TestAnsibleCompatibility(t *testing.T) {
 	(&ctlStep{"-q list_user_limits --user other", 67, "Error:\nUser \"other\" does not exist"}).check(t, dir)
 }
 
+func TestEvalCallsOfPuppet(t *testing.T) {
+	dir := t.TempDir()
+	startNode(t, dir)
+	const (
+		check   = "eval 'rabbit_access_control:check_user_pass_login"
+		refused = `{refused,<<"app">>,"user '~ts' - invalid credentials",[<<"app">>]}`
+	)
+	for _, s := range []ctlStep{
+		{"await_startup", 0, ""},
+		{check + `(list_to_binary("guest"), list_to_binary("guest")).'`, 0, `{ok,{user,<<"guest">>,[administrator],[]}}`},
+		{check + `(<<"app">>, <<"unknown user">>).'`, 0, refused},
+		{`-q add_user app 'A%"), =\é'`, 0, ""},
+		{check + `(list_to_binary("app"), list_to_binary("A%\"), =\\é")).'`, 0, `{ok,{user,<<"app">>,[],[]}}`},
+		{check + `(list_to_binary("app"), list_to_binary("")).'`, 0, refused},
+		{`eval 'rabbit_auth_backend_internal:check_user_login(<<"app">>, [{password, <<"wrong">>}]).'`, 0, refused},
+		{check + `(<<"app">>, <<"x">>), rabbit:stop().'`, 69, "Error:\nWarren does not run on Erlang..."},
+		{"eval 'application:get_env(rabbit, plugins_dir).'", 0, `{ok,"/usr/lib/rabbitmq/plugins"}`},
+		{"eval 'application:get_env(rabbit, default_pass).'", 69, "Error:\nWarren does not run on Erlang..."},
+		{"eval '{rabbit_mnesia:is_clustered(), rabbit_mnesia:node_type()}.'", 0, "{false,disc}"},
+	} {
+		s.check(t, dir)
+	}
+}
+
 // The exit codes are those of RabbitMQ 4.3.
 func TestSetupScriptCommands(t *testing.T) {
 	dir := t.TempDir()

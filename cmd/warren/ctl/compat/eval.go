@@ -18,14 +18,19 @@ import (
 // expressionBytesMax is the maximum size of the file that eval_file reads.
 const expressionBytesMax = 64 << 10
 
+// pluginsDir is where RabbitMQ's packages look for additional plugins. Warren reads nothing there, but Puppet
+// needs a path for its fact rabbitmq_plugins_dirs.
+const pluginsDir = "/usr/lib/rabbitmq/plugins"
+
 // evalCommands returns the commands with which probes and playbooks evaluate Erlang expressions.
 func evalCommands() []command.Command {
 	return []command.Command{
 		{
 			Name: "eval", Group: command.GroupCompat, Args: "<expression>",
-			Help: "Evaluate one of the Erlang expressions that common probes use",
+			Help: "Evaluate one of the Erlang expressions that probes and provisioning tools use",
 			Details: "Warren does not run on Erlang. It recognizes a few calls, such as node(), rabbit:is_running(), rabbit:alarms() and " +
 				"rabbit_nodes:list_running(), and supports comparisons and pattern matches on their results. " +
+				"It also runs the password check of Puppet's module, rabbit_access_control:check_user_pass_login(USER, PASSWORD). " +
 				"For any other expression, the exit code is 69.",
 			Examples: []string{"eval 'rabbit:is_running().'"},
 			NumArgs:  argCount(1, 1),
@@ -48,22 +53,33 @@ func evalCommands() []command.Command {
 }
 
 func runEval(ctx context.Context, l *command.Line, expression string) error {
-	s, err := l.FetchNodeStatus(ctx)
-	if err != nil {
-		return err
-	}
-	value, err := evaluate(expression, knownCalls(s))
+	value, err := evaluateOnNode(ctx, l, expression)
 	if err == nil {
 		l.Print.Show(output.Result{Text: value + "\n", JSON: api.Row{"result": "ok", "value": value}})
 	}
 	return err
 }
 
+func evaluateOnNode(ctx context.Context, l *command.Line, expression string) (string, error) {
+	if check, ok := parsePasswordCheck(expression); ok {
+		return check.run(ctx, l)
+	}
+	s, err := l.FetchNodeStatus(ctx)
+	if err != nil {
+		return "", err
+	}
+	return evaluate(expression, knownCalls(s))
+}
+
+// These functions format values as Erlang prints them.
+
+func atom(name string) string    { return (&erlang.Term{Kind: erlang.Atom, Text: name}).String() }
+func quoted(text string) string  { return (&erlang.Term{Kind: erlang.String, Text: text}).String() }
+func binary(text string) string  { return "<<" + quoted(text) + ">>" }
+func list(parts []string) string { return "[" + strings.Join(parts, ",") + "]" }
+
 // knownCalls returns the values of the known calls, as Erlang prints them.
 func knownCalls(s *command.NodeStatus) map[string]string {
-	atom := func(name string) string { return (&erlang.Term{Kind: erlang.Atom, Text: name}).String() }
-	text := func(text string) string { return (&erlang.Term{Kind: erlang.String, Text: text}).String() }
-	list := func(parts []string) string { return "[" + strings.Join(parts, ",") + "]" }
 	var members, running, others, alarms, listeners []string
 	draining := false
 	for _, m := range s.Members {
@@ -94,8 +110,11 @@ func knownCalls(s *command.NodeStatus) map[string]string {
 		{"rabbit_networking:active_listeners()", list(listeners)},
 		{"rabbit_nodes:list_members() rabbit_nodes:all() rabbit_mnesia:cluster_nodes(all)", list(members)},
 		{"rabbit_nodes:list_running() rabbit_nodes:all_running() rabbit_mnesia:cluster_nodes(running)", list(running)},
-		{"rabbit_nodes:cluster_name()", "<<" + text(s.Cluster) + ">>"},
-		{"rabbit_misc:version()", text(api.RabbitMQVersion)},
+		{"rabbit_nodes:cluster_name()", binary(s.Cluster)},
+		{"rabbit_misc:version()", quoted(api.RabbitMQVersion)},
+		{"rabbit_mnesia:is_clustered() rabbit_db_cluster:is_clustered()", strconv.FormatBool(len(members) > 1)},
+		{"rabbit_mnesia:node_type() rabbit_db_cluster:node_type()", "disc"},
+		{"application:get_env(rabbit,plugins_dir)", "{ok," + quoted(pluginsDir) + "}"},
 	} {
 		for _, call := range strings.Fields(c.calls) {
 			calls[call] = c.value
@@ -104,8 +123,8 @@ func knownCalls(s *command.NodeStatus) map[string]string {
 	return calls
 }
 
-// tokenPattern matches what evaluate replaces: a call with at most one argument, or an operator.
-var tokenPattern = regexp.MustCompile(`[a-z][\w:]*\(\s*(\w*|node\(\))\s*\)|=:=|=/=|/=|==|=`)
+// tokenPattern matches what evaluate replaces: a call whose arguments are atoms or node(), or an operator.
+var tokenPattern = regexp.MustCompile(`[a-z][\w:]*\(\s*([\w\s,]*|node\(\))\s*\)|=:=|=/=|/=|==|=`)
 
 // unsupportedPattern matches variables, and the quotes and comments that could hide a token.
 var unsupportedPattern = regexp.MustCompile(`["'%]|\b[A-Z_]`)
@@ -162,7 +181,7 @@ func formatTerms(terms []erlang.Term, calls map[string]string) (values []string,
 		value := t.String()
 		switch {
 		case t.Kind == erlang.List:
-			value = "[" + strings.Join(parts, ",") + "]"
+			value = list(parts)
 		case t.Kind == erlang.Tuple:
 			value = "{" + strings.Join(parts, ",") + "}"
 		case strings.HasSuffix(t.Text, ")"):
