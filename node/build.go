@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"path/filepath"
 	"runtime"
@@ -16,6 +17,7 @@ import (
 	"warren/broker/shard"
 	"warren/broker/topology"
 	"warren/cluster"
+	"warren/cluster/identity"
 	"warren/cluster/member"
 	"warren/frontend"
 	"warren/frontend/admission"
@@ -80,6 +82,9 @@ func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 	}
 	if err := cluster.Check(context.Background(), p.cluster); err != nil {
 		return nil, err
+	}
+	if cfg.DiscoveryProblem != "" && !identity.HasCluster(cfg.DataDir) {
+		return nil, fmt.Errorf("this new node cannot find its peers, and does not form a cluster alone: %s", cfg.DiscoveryProblem)
 	}
 	if p.plan, err = recovery.Pending(cfg.DataDir); err != nil {
 		return nil, err

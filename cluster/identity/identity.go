@@ -119,6 +119,13 @@ func Check(dir string, supportedLevel int) error {
 	return (&Identity{Dir: dir}).CheckLevel(supportedLevel)
 }
 
+// HasCluster reports whether the node in dir has bootstrapped or joined a cluster. That includes a node whose
+// replacement was interrupted. Check reports an unreadable directory.
+func HasCluster(dir string) bool {
+	f, _, _ := readNodeFile(dir)
+	return IsBeingReplaced(dir) || (f != nil && f.ClusterID != "")
+}
+
 func (i *Identity) load() error {
 	if err := resumeReplacement(i.Dir); err != nil {
 		return err

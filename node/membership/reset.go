@@ -91,6 +91,8 @@ func (r *Resetter) Reset(ctx context.Context) (api.Restart, error) {
 		switch {
 		case err != nil:
 			return api.Restart{}, err
+		case alone && r.Config().DiscoveryProblem != "":
+			return api.Restart{}, api.Refused(api.ExitUnavailable, "the node was not reset, because it could not find its peers afterwards: %s", r.Config().DiscoveryProblem)
 		case alone:
 			return r.begin(cluster.Replacement{})
 		}

@@ -81,6 +81,9 @@ type Config struct {
 	Join []string
 	// BootstrapExpect is the number of empty nodes that bootstrap a cluster. With 0, the node only joins.
 	BootstrapExpect int
+	// DiscoveryProblem explains why the node cannot find the peers that its configuration asks for, and what to
+	// do. If it is set, only a node that already belongs to a cluster starts.
+	DiscoveryProblem string
 	// ReplaceLost lets a new node replace a member of the same name that is down.
 	ReplaceLost bool
 	// MoveReplicasAfter is how long a node must be down before its replicas move to other nodes.

@@ -118,7 +118,7 @@ func (r *Reader) formationRows(c *Config) []Row {
 			Env: "WARREN_REPLICAS", Flag: "replicas", Help: "`number` of replicas of each queue in a new cluster, 3 or 5 (default 5 with five or more initial nodes, otherwise 3)",
 			Text: "The number of [replicas](../operate/replication.md) of each durable queue and stream: 3 or 5. In an existing cluster, use `warren ctl set_replicas`."},
 		{Key: "cluster_formation.peer_discovery_backend", Value: validateOnly(parseText), Default: "classic_config", Example: "dns",
-			Text: "How the node finds its peers: `classic_config`, `dns` or `k8s` (also `kubernetes`). Any other backend causes a warning and finds no peers. `k8s` resolves the headless service in the pod's host name and does not use the Kubernetes API, so the service needs `publishNotReadyAddresses`."},
+			Text: "How the node finds its peers: `classic_config`, `dns` or `k8s` (also `kubernetes`). With any other backend, a new node refuses to start unless `cluster.join` is set. `k8s` resolves the headless service in the pod's host name and does not use the Kubernetes API, so the service needs `publishNotReadyAddresses`."},
 		{Key: "cluster_formation.classic_config.nodes.N", Value: listValue(r, FormationNodes, new([]string), parseText), Example: "rabbit@host1",
 			Text: "A peer for `classic_config`; only the host is used. The cluster is bootstrapped when as many empty nodes as are listed have found each other."},
 		{Key: "cluster_formation.dns.hostname", Value: validateOnly(parseText), Example: "warren.example.com",

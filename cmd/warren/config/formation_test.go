@@ -91,3 +91,37 @@ func TestClusterPortFlagAppliesToDiscoveredNodes(t *testing.T) {
 		t.Errorf("err = %v, Join = %q, BootstrapExpect = %d", err, c.Join, c.BootstrapExpect)
 	}
 }
+
+func TestUnusableDiscoveryIsRecorded(t *testing.T) {
+	const backend = "cluster_formation.peer_discovery_backend = "
+	const erlangBackend = "[{peer_discovery_backend, rabbit_peer_discovery_etcd}]"
+	for name, tt := range map[string]struct {
+		file string
+		env  stringMap
+		want string
+	}{
+		"short name":            {file: backend + "consul", want: "backend consul"},
+		"module name":           {file: backend + "rabbit_peer_discovery_aws", want: "backend aws"},
+		"size hint of 1":        {file: backend + "etcd\ncluster_formation.target_cluster_size_hint = 1", want: "backend etcd"},
+		"one initial node":      {file: backend + "etcd\ncluster.bootstrap_expect = 1", want: "backend etcd"},
+		"unused node list":      {file: backend + "etcd\ncluster_formation.classic_config.nodes.1 = rabbit@localhost", want: "backend etcd"},
+		"Erlang file":           {file: "[{rabbit, [{cluster_formation, " + erlangBackend + "}]}].", want: "backend etcd"},
+		"Erlang argument":       {env: stringMap{"RABBITMQ_SERVER_START_ARGS": "-rabbit cluster_formation " + erlangBackend}, want: "backend etcd"},
+		"DNS without a name":    {file: backend + "dns", want: "dns.hostname"},
+		"autocluster plugin":    {env: stringMap{"RABBITMQ_ENABLED_PLUGINS": "autocluster"}, want: "plugin autocluster"},
+		"autocluster variable":  {env: stringMap{"AUTOCLUSTER_TYPE": "consul"}, want: "AUTOCLUSTER_TYPE"},
+		"Bitnami's second node": {env: stringMap{"RABBITMQ_CLUSTER_NODE_NAME": "rabbit@seed"}, want: "RABBITMQ_CLUSTER_NODE_NAME"},
+		"Bitnami's first node":  {env: stringMap{"RABBITMQ_CLUSTER_NODE_NAME": "rabbit@seed", "RABBITMQ_NODE_NAME": "rabbit@seed"}},
+		"join addresses":        {file: backend + "consul\ncluster.join = a:25672"},
+		"unselected plugin":     {env: stringMap{"RABBITMQ_ENABLED_PLUGINS": "rabbitmq_peer_discovery_consul"}},
+	} {
+		path := filepath.Join(t.TempDir(), "node.conf")
+		if err := os.WriteFile(path, []byte(tt.file), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c, err := loadConfig(t, tt.env, "--config", path)
+		if got := c.DiscoveryProblem; err != nil || !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
+			t.Errorf("%s: problem %q and error %v, want %q in the problem", name, got, err, tt.want)
+		}
+	}
+}

@@ -209,17 +209,24 @@ func (r *configReader) imageLDAPEntries() ([]entry, error) {
 }
 
 // applyImageUser reads the default user and vhost from Bitnami's variables. Applications often have variables
-// of the same names, so the variables replace only guest and its password, never another user that the
-// configuration names.
+// of the same names, so the variables apply only in a set-up for that image. They replace only guest and its
+// password, never another user that the configuration names.
 func (r *configReader) applyImageUser(defaults *node.Config) error {
 	const remoteAccessVariable = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS"
 	c := r.cfg
-	if c.DefaultVHost == defaults.DefaultVHost {
-		c.DefaultVHost = cmp.Or(r.getenv("RABBITMQ_VHOST"), c.DefaultVHost)
-	}
 	user, password := r.getenv("RABBITMQ_USERNAME"), r.getenv("RABBITMQ_PASSWORD")
 	hasUserName := r.values["default_user"]+r.getenv("RABBITMQ_DEFAULT_USER")+r.getenv("WARREN_DEFAULT_USER") != ""
 	hasPassword := c.DefaultPass != defaults.DefaultPass
+	// A configured user without a password would otherwise get the well-known one.
+	needsPassword := c.DefaultUser != defaults.DefaultUser && !hasPassword
+	if user+password != "" && !needsPassword && !r.isBitnamiSetup() {
+		c.Advice = append(c.Advice, "RABBITMQ_USERNAME, RABBITMQ_PASSWORD and RABBITMQ_VHOST are ignored because this is no set-up for Bitnami's image: "+
+			"the default user is "+c.DefaultUser+"; RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS choose another")
+		return nil
+	}
+	if c.DefaultVHost == defaults.DefaultVHost {
+		c.DefaultVHost = cmp.Or(r.getenv("RABBITMQ_VHOST"), c.DefaultVHost)
+	}
 	switch {
 	case user != "" && c.DefaultUser != user && c.DefaultUser != defaults.DefaultUser:
 		c.Advice = append(c.Advice, "RABBITMQ_USERNAME and RABBITMQ_PASSWORD are ignored because the default user is set to "+c.DefaultUser)

@@ -7,7 +7,7 @@ func TestImageVariablesDefaultUser(t *testing.T) {
 	bitnami := stringMap{"RABBITMQ_USERNAME": "boss", "RABBITMQ_PASSWORD": "p", "RABBITMQ_VHOST": "v"}
 	runCases(t, map[string]configCase{
 		"all variables":              {env: bitnami, want: "default_user = boss\npassword = p\ndefault_vhost = v"},
-		"password without user":      {env: stringMap{"RABBITMQ_PASSWORD": "p"}, want: "default_user = user\npassword = p\n# RABBITMQ_PASSWORD is set without a user name"},
+		"password without user":      {env: stringMap{"RABBITMQ_PASSWORD": "p", "RABBITMQ_NODE_TYPE": "stats"}, want: "default_user = user\npassword = p\n# RABBITMQ_PASSWORD is set without a user name"},
 		"guest credentials":          {env: stringMap{"RABBITMQ_USER": "guest", "RABBITMQ_PASSWORD": "guest"}, want: "default_user = guest\npassword = guest"},
 		"user without password":      {env: stringMap{"RABBITMQ_USERNAME": "boss"}, wantErr: "needs a password"},
 		"no password, loopback only": {env: stringMap{"RABBITMQ_USERNAME": "boss", "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "no"}, wantErr: "needs a password"},
@@ -20,8 +20,25 @@ func TestImageVariablesDefaultUser(t *testing.T) {
 		"missing file":               {env: stringMap{"RABBITMQ_PASSWORD_FILE": "DIR/p"}, wantErr: "RABBITMQ_PASSWORD_FILE"},
 		"empty file":                 {files: secrets, env: stringMap{"RABBITMQ_DEFAULT_PASS_FILE": "DIR/empty"}, wantErr: "is empty"},
 		"multi-line file":            {files: secrets, env: stringMap{"RABBITMQ_DEFAULT_PASS_FILE": "DIR/two"}, wantErr: "more than one line"},
-		"file with BOM and CRLF":     {files: stringMap{"p": "\ufeffa b\r\n"}, env: stringMap{"RABBITMQ_PASSWORD_FILE": "DIR/p"}, want: "password = a b"},
+		"file with BOM and CRLF":     {files: stringMap{"p": "\ufeffa b\r\n"}, env: stringMap{"RABBITMQ_DEFAULT_PASS_FILE": "DIR/p"}, want: "password = a b"},
 		"loopback only":              {env: stringMap{"RABBITMQ_PASSWORD": "p", "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "false"}, want: "loopback_users = user"},
+	})
+}
+
+func TestApplicationVariablesCreateNoAdministrator(t *testing.T) {
+	const ignored = "default_user = guest\npassword = guest\ndefault_vhost = /\n# RABBITMQ_USERNAME, RABBITMQ_PASSWORD and RABBITMQ_VHOST are ignored"
+	loginWith := func(name, value string) stringMap {
+		return stringMap{"RABBITMQ_USERNAME": "app", "RABBITMQ_PASSWORD": "p", "RABBITMQ_VHOST": "v", name: value}
+	}
+	runCases(t, map[string]configCase{
+		"password alone":      {env: stringMap{"RABBITMQ_PASSWORD": "p"}, want: ignored},
+		"password file alone": {files: stringMap{"p": "p"}, env: stringMap{"RABBITMQ_PASSWORD_FILE": "DIR/p"}, want: ignored},
+		"entry script":        {env: stringMap{"RABBITMQ_USER": "app", "RABBITMQ_PASSWORD": "p"}, want: ignored},
+		"shared variables":    {env: loginWith("RABBITMQ_HOST", "broker"), want: ignored},
+		"RabbitMQ's variable": {env: loginWith("RABBITMQ_DEFAULT_USER", "guest"), want: ignored},
+		"RabbitMQ's volume":   {env: loginWith("WARREN_DATA_DIR", "/var/lib/rabbitmq/warren"), want: ignored},
+		"Bitnami's volume":    {env: stringMap{"RABBITMQ_PASSWORD": "p", "RABBITMQ_HOST": "broker", "WARREN_DATA_DIR": "/bitnami/warren"}, want: "default_user = user\npassword = p"},
+		"no other password":   {env: loginWith("RABBITMQ_DEFAULT_USER", "app"), want: "default_user = app\npassword = p"},
 	})
 }
 

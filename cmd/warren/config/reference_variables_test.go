@@ -27,7 +27,7 @@ func variableDocs() []variableGroup {
 	return []variableGroup{
 		{"Warren's variables", "These variables override the configuration files and RabbitMQ's variables.", warren},
 		{"RabbitMQ's variables", "A variable that names a missing configuration file is an error.", rabbitVariables()},
-		{"Bitnami's variables", "A variable that stands for a key applies only if no file sets that key. A switch is `yes` or `no`.", bitnamiVariables()},
+		{"Bitnami's variables", bitnamiIntroduction(), bitnamiVariables()},
 	}
 }
 
@@ -50,8 +50,19 @@ func rabbitVariables() [][2]string {
 			"Settings in the form `-rabbit PARAMETER VALUE`, also for plugins. Files override them. `-setcookie` in `RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS` overrides the cookie variables."},
 		{"ERL_AFLAGS ERL_FLAGS ERL_ZFLAGS", "Read in the same way, but only if they contain `-rabbit`."},
 		{"RABBITMQ_MNESIA_DIR RABBITMQ_MNESIA_BASE", "In the [container image](../start/containers.md), select the volume for the data directory."},
+		{"AUTOCLUSTER_TYPE", "Not supported. A new node refuses to start without another way to find its peers."},
 		{"RABBITMQ_PID_FILE", "The file to which `rabbitmq-server` writes its process ID."},
 	}
+}
+
+func bitnamiIntroduction() string {
+	names := func(all []string) string { return "`" + strings.Join(all, "`, `") + "`" }
+	return "A variable that stands for a key applies only if no file sets that key. A switch is `yes` or `no`.\n\n" +
+		"Applications use `RABBITMQ_USERNAME` and `RABBITMQ_PASSWORD` too, so these create an administrator only in a set-up for Bitnami's image. " +
+		"Elsewhere they are ignored with a warning, together with `RABBITMQ_VHOST`. The first rule that matches decides:\n\n" +
+		"1. The set-up is Bitnami's if its data is below `/bitnami` or `/opt/bitnami`, or if it has one of " + names(bitnamiOnlyVariables) + ".\n" +
+		"2. It is not if its data is below `/var/lib/rabbitmq`, or if it has one of " + names(nonBitnamiVariables) + ".\n" +
+		"3. Otherwise it is Bitnami's only if it has `RABBITMQ_USERNAME`."
 }
 
 func bitnamiVariables() [][2]string {
@@ -79,7 +90,8 @@ func bitnamiVariables() [][2]string {
 		{"RABBITMQ_ENABLE_LDAP", "`yes` sets `auth_backends` to `ldap` followed by `internal`, and enables the LDAP variables."},
 		{"RABBITMQ_LDAP_SERVERS RABBITMQ_LDAP_SERVERS_PORT RABBITMQ_LDAP_USER_DN_PATTERN RABBITMQ_LDAP_TLS",
 			"Set `auth_ldap.servers.N`, `auth_ldap.port`, `auth_ldap.user_dn_pattern` and `auth_ldap.use_ssl`."},
-		{"RABBITMQ_NODE_NAME RABBITMQ_CLUSTER_NODE_NAME RABBITMQ_VHOSTS", "Ignored with a warning. Use `WARREN_NAME`, `WARREN_JOIN` and `load_definitions` instead."},
+		{"RABBITMQ_CLUSTER_NODE_NAME", "Not supported. If it names another node, a new node refuses to start without `WARREN_JOIN`."},
+		{"RABBITMQ_NODE_NAME RABBITMQ_VHOSTS", "Ignored with a warning. Use `WARREN_NAME` and `load_definitions` instead."},
 	}
 }
 
