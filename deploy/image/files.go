@@ -5,6 +5,7 @@ import (
 	"bytes"
 	_ "embed"
 	"io"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -21,9 +22,14 @@ var wget string
 type file struct {
 	path, content, link string
 	mode                int64
-	owner               int
+	owner, group        int
+	isHardLink          bool
 	capabilities        string // the value of the attribute security.capability
 }
+
+func textFile(path, content string) file { return file{path: path, mode: 0o644, content: content} }
+
+func (f file) isDir() bool { return strings.HasSuffix(f.path, "/") }
 
 // capChown is cap_chown=ep as Linux's vfs_cap_data of revision 2, which names no user namespace. It has
 // five little-endian words: the revision with the flag "effective", the permitted set, and three empty sets.
@@ -41,7 +47,7 @@ const applets = `[ arch ash awk base64 basename cat chgrp chmod chown clear cmp 
 // linkNames are the names under which the binary acts as another command. See commandFor in cmd/warren.
 const linkNames = "rabbitmq-server rabbitmqctl rabbitmq-diagnostics rabbitmq-queues rabbitmq-streams rabbitmq-upgrade rabbitmq-plugins rabbitmqadmin curl"
 
-// baseFiles returns the files that a working system needs in addition to Debian's.
+// baseFiles returns the files that the minimal image needs in addition to Debian's.
 func baseFiles() []file {
 	files := []file{
 		{path: "bin", link: "usr/bin"}, {path: "sbin", link: "usr/sbin"}, {path: "lib", link: "usr/lib"}, {path: "lib64", link: "usr/lib64"},
@@ -70,14 +76,14 @@ func warrenFiles(program, ownVolume []byte, version string) []file {
 		{path: "usr/share/warren/image", mode: 0o644, content: version + "\n"}, // lets the binary detect the image
 		{path: "usr/local/bin/docker-entrypoint.sh", mode: 0o755, content: entrypoint},
 		{path: "usr/local/bin/rabbitmqadmin", link: "../../bin/warren"},
-		{path: "etc/rabbitmq/conf.d/10-defaults.conf", mode: 0o644, owner: nodeUID,
+		{path: "etc/rabbitmq/conf.d/10-defaults.conf", mode: 0o644, owner: nodeUID, group: nodeUID,
 			content: "# As in RabbitMQ's image: clients outside the container do not connect over loopback.\nloopback_users.guest = false\n"},
 	}
 	// As in RabbitMQ's image, a container may run as any user. Docker gives a new volume the owner
 	// and mode of its mount point in the image, and makes it root's if the image lacks that directory.
 	for dir := range strings.FieldsSeq(`etc/rabbitmq/ etc/rabbitmq/conf.d/ var/log/rabbitmq/ var/lib/warren/ var/lib/rabbitmq/ var/lib/rabbitmq/mnesia/
 		bitnami/ bitnami/rabbitmq/ bitnami/rabbitmq/mnesia/ opt/bitnami/rabbitmq/.rabbitmq/mnesia/`) {
-		files = append(files, file{path: dir, mode: 0o1777, owner: nodeUID})
+		files = append(files, file{path: dir, mode: 0o1777, owner: nodeUID, group: nodeUID})
 	}
 	for name := range strings.FieldsSeq(linkNames) {
 		files = append(files, file{path: "usr/bin/" + name, link: "warren"}, file{path: "opt/rabbitmq/sbin/" + name, link: "../../../usr/bin/warren"})
@@ -85,22 +91,41 @@ func warrenFiles(program, ownVolume []byte, version string) []file {
 	return files
 }
 
-// buildLayerTar returns a tar archive of the files and their parent directories, sorted by path.
-func buildLayerTar(files []file, modTime time.Time) ([]byte, error) {
-	for i := 0; i < len(files); i++ {
-		parent := path.Dir(strings.TrimSuffix(files[i].path, "/")) + "/"
-		if parent != "./" && !slices.ContainsFunc(files, func(f file) bool { return f.path == parent }) {
-			files = append(files, file{path: parent, mode: 0o755})
+// layerEntries returns the files and their parent directories, sorted by path. Hard links come last, after their
+// targets. A file replaces an earlier one with the same path.
+func layerEntries(files []file) []file {
+	entries := map[string]file{}
+	for _, f := range files {
+		for dir := path.Dir(f.path); dir != "."; dir = path.Dir(dir) {
+			entries[dir] = file{path: dir + "/", mode: 0o755}
 		}
 	}
-	slices.SortFunc(files, byPath)
+	for _, f := range files {
+		entries[path.Clean(f.path)] = f
+	}
+	var others, hardLinks []file
+	for _, f := range slices.SortedFunc(maps.Values(entries), byPath) {
+		if f.isHardLink {
+			hardLinks = append(hardLinks, f)
+		} else {
+			others = append(others, f)
+		}
+	}
+	return append(others, hardLinks...)
+}
+
+// buildLayerTar returns a tar archive of the files.
+func buildLayerTar(files []file, modTime time.Time) ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
-	for _, f := range files {
-		h := &tar.Header{Name: f.path, Mode: f.mode, Uid: f.owner, Gid: f.owner, Size: int64(len(f.content)), ModTime: modTime, Typeflag: tar.TypeReg}
-		if f.link != "" {
+	for _, f := range layerEntries(files) {
+		h := &tar.Header{Name: f.path, Mode: f.mode, Uid: f.owner, Gid: f.group, Size: int64(len(f.content)), ModTime: modTime, Typeflag: tar.TypeReg}
+		switch {
+		case f.isHardLink:
+			h.Typeflag, h.Linkname = tar.TypeLink, f.link
+		case f.link != "":
 			h.Typeflag, h.Linkname, h.Mode = tar.TypeSymlink, f.link, 0o777
-		} else if strings.HasSuffix(f.path, "/") {
+		case f.isDir():
 			h.Typeflag = tar.TypeDir
 		}
 		if f.capabilities != "" { // Docker and containerd set the raw value of such a record

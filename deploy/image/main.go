@@ -1,6 +1,6 @@
-// Image writes Warren's OCI image as an archive that `docker load` and `podman load` read. It
-// needs no Docker, but apt-get and dpkg-deb for the base layer. It is a module of its own, so that
-// Warren does not depend on its libraries.
+// Image writes Warren's two OCI images as archives that `docker load` and `podman load` read: a minimal one, and
+// one on a Debian system. It needs neither Docker nor root, but apt-get and dpkg-deb for the base layers. It is a
+// module of its own, so that Warren does not depend on its libraries.
 package main
 
 import (
@@ -23,57 +23,105 @@ import (
 // nodeUID is the node's UID. It matches RabbitMQ's image, so that volumes can be reused.
 const nodeUID = 999
 
+// options holds the flags.
+type options struct {
+	binary, ownVolume       string
+	arch, version           string
+	minimalPath, debianPath string
+}
+
+// variant is the content of one image.
+type variant struct {
+	base, top []file // the two layers
+	config    v1.Config
+	tags      []string
+}
+
 func main() {
 	log.SetFlags(0)
-	binary := flag.String("binary", "", "the program")
-	ownVolumePath := flag.String("own-volume", "", "the program of cmd/own-volume")
-	arch := flag.String("arch", "amd64", "what it runs on")
-	version := flag.String("version", "dev", "its version")
-	outputPath := flag.String("to", "warren.tar", "the archive")
+	var o options
+	flag.StringVar(&o.binary, "binary", "", "the program")
+	flag.StringVar(&o.ownVolume, "own-volume", "", "the program of cmd/own-volume")
+	flag.StringVar(&o.arch, "arch", "amd64", "what it runs on")
+	flag.StringVar(&o.version, "version", "dev", "its version")
+	flag.StringVar(&o.minimalPath, "to", "warren.tar", "the archive of the minimal image")
+	flag.StringVar(&o.debianPath, "debian-to", "", "the archive of the Debian image, if it is wanted")
 	flag.Parse()
-	if err := writeImage(*binary, *ownVolumePath, *arch, *version, *outputPath); err != nil {
+	if err := writeImages(o); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func writeImage(binary, ownVolumePath, arch, version, outputPath string) error {
-	program, err := os.ReadFile(binary)
+func writeImages(o options) error {
+	program, err := os.ReadFile(o.binary)
 	if err != nil {
 		return err
 	}
-	ownVolume, err := os.ReadFile(ownVolumePath)
+	ownVolume, err := os.ReadFile(o.ownVolume)
 	if err != nil {
 		return fmt.Errorf("-own-volume: %w", err)
 	}
+	dir, err := os.MkdirTemp("", "warren-image-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	if err := prepareApt(dir, o.arch); err != nil {
+		return err
+	}
+	selected, err := debianFiles(dir)
+	if err != nil {
+		return err
+	}
+	minimal := variant{
+		base:   append(selected, baseFiles()...),
+		top:    warrenFiles(program, ownVolume, o.version),
+		config: runtimeConfig(o.version),
+		tags:   []string{o.version, "latest"}, // deploy/compose.yaml uses the tag "latest"
+	}
+	if err := minimal.write(o.minimalPath, o.arch); err != nil || o.debianPath == "" {
+		return err
+	}
+	debian, err := debianVariant(minimal, dir, o.version)
+	if err != nil {
+		return err
+	}
+	return debian.write(o.debianPath, o.arch)
+}
+
+func (v variant) write(path, arch string) error {
 	created := time.Unix(0, 0).UTC()
 	if s, err := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64); err == nil {
 		created = time.Unix(s, 0).UTC()
 	}
-	debian, err := debianFiles(arch)
-	if err != nil {
-		return err
-	}
 	// The base layer has no timestamp, so that releases share it until Debian updates a package.
-	image, err := withLayer(empty.Image, append(debian, baseFiles()...), time.Unix(0, 0).UTC())
+	image, err := withLayer(empty.Image, v.base, time.Unix(0, 0).UTC())
 	if err != nil {
 		return err
 	}
-	if image, err = withLayer(image, warrenFiles(program, ownVolume, version), created); err != nil {
+	image, err = withLayer(image, v.top, created)
+	if err != nil {
 		return err
 	}
-	image, err = mutate.ConfigFile(image, imageConfig(image, arch, version, created))
+	c, err := image.ConfigFile()
+	if err != nil {
+		return err
+	}
+	c = c.DeepCopy()
+	c.OS, c.Architecture, c.Created, c.Config = "linux", arch, v1.Time{Time: created}, v.config
+	image, err = mutate.ConfigFile(image, c)
 	if err != nil {
 		return err
 	}
 	tags := map[name.Tag]v1.Image{}
-	for _, v := range []string{version, "latest"} { // deploy/compose.yaml uses the tag "latest"
-		tag, err := name.NewTag("warren:" + v)
+	for _, text := range v.tags {
+		tag, err := name.NewTag("warren:" + text)
 		if err != nil {
 			return err
 		}
 		tags[tag] = image
 	}
-	return tarball.MultiWriteToFile(outputPath, tags)
+	return tarball.MultiWriteToFile(path, tags)
 }
 
 func withLayer(image v1.Image, files []file, created time.Time) (v1.Image, error) {
@@ -88,15 +136,9 @@ func withLayer(image v1.Image, files []file, created time.Time) (v1.Image, error
 	return mutate.AppendLayers(image, layer)
 }
 
-// imageConfig returns the runtime configuration, which has the variables and directory of RabbitMQ's image.
-func imageConfig(image v1.Image, arch, version string, created time.Time) *v1.ConfigFile {
-	c, err := image.ConfigFile()
-	if err != nil {
-		log.Fatal(err)
-	}
-	c = c.DeepCopy()
-	c.OS, c.Architecture, c.Created = "linux", arch, v1.Time{Time: created}
-	c.Config = v1.Config{
+// runtimeConfig returns the runtime configuration of the minimal image.
+func runtimeConfig(version string) v1.Config {
+	return v1.Config{
 		User: strconv.Itoa(nodeUID), WorkingDir: "/var/lib/warren",
 		Entrypoint: []string{"/usr/local/bin/docker-entrypoint.sh"}, Cmd: []string{"rabbitmq-server"},
 		Env: []string{
@@ -112,5 +154,4 @@ func imageConfig(image v1.Image, arch, version string, created time.Time) *v1.Co
 			Test: []string{"CMD", "/usr/bin/warren", "ctl", "ping"}, Interval: 10 * time.Second, Timeout: 10 * time.Second, StartPeriod: 2 * time.Minute, Retries: 3,
 		},
 	}
-	return c
 }

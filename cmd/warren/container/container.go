@@ -127,6 +127,11 @@ func prepareDataDir(c *cobra.Command, dropRoot bool) error {
 			"To migrate, start the RabbitMQ image on this volume, run `rabbitmqctl export_definitions FILE` there and "+
 			"`rabbitmqctl import_definitions FILE` here. To move the messages, see docs/start/from-rabbitmq.md", "dir", rabbitDir)
 	}
+	if mustTakeOver() {
+		if err := v.takeOver(dir, log); err != nil {
+			return err
+		}
+	}
 	if isExplicit {
 		return nil
 	}

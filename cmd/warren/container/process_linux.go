@@ -13,9 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// imageUser is the image's user and group.
-const imageUser = 999
-
 // reapOrphans makes the kernel reap the orphans that health checks leave to PID 1. This is safe because a
 // node never waits for a child.
 func reapOrphans() {
@@ -44,9 +41,9 @@ func lock(path string) (release func(), held bool) {
 
 func checkWritable(dir string) error { return unix.Access(dir, unix.W_OK|unix.X_OK) }
 
-func ownedByRoot(path string) bool {
+func ownedBy(uid uint32, path string) bool {
 	var s unix.Stat_t
-	return unix.Stat(path, &s) == nil && s.Uid == 0
+	return unix.Stat(path, &s) == nil && s.Uid == uid
 }
 
 func isMountPoint(dir string) bool {
@@ -82,6 +79,11 @@ func dropPrivileges(dir string, chownParent bool) error {
 		return err
 	}
 	return cmp.Or(syscall.Setgid(gid), syscall.Setuid(uid))
+}
+
+// becomeImageUser gives up root for good.
+func becomeImageUser() error {
+	return cmp.Or(syscall.Setgroups(append(otherGroups(), imageUser)), syscall.Setgid(imageUser), syscall.Setuid(imageUser))
 }
 
 // otherGroups returns the process's supplementary groups other than root's, such as a Kubernetes fsGroup.

@@ -22,8 +22,10 @@ func lock(string) (release func(), held bool) { return func() {}, false }
 
 func checkWritable(string) error { return nil }
 
-func ownedByRoot(string) bool { return false }
+func ownedBy(uint32, string) bool { return false }
 
 func isMountPoint(string) bool { return false }
 
 func dropPrivileges(string, bool) error { return errors.ErrUnsupported }
+
+func becomeImageUser() error { return errors.ErrUnsupported }

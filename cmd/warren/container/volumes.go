@@ -133,13 +133,18 @@ func (v *volumes) candidateDirs() (dirs []string) {
 	return append(dirs, v.rabbitMQCandidates()...)
 }
 
+// hasData reports whether a directory holds a node's data.
+func (v *volumes) hasData(dir string) bool {
+	return slices.ContainsFunc([]string{"/node.json", "/groups", "/replacement.json"}, func(name string) bool { return exists(v.root + dir + name) })
+}
+
 // dirsWithData lists the directories that hold a node's data. A directory that is mounted twice is listed
 // once, under a writable path if it has one.
 func (v *volumes) dirsWithData() (dirs []string) {
 	var seen []os.FileInfo
 	for _, dir := range v.candidateDirs() {
 		info, err := os.Stat(v.root + dir)
-		if err != nil || !slices.ContainsFunc([]string{"/node.json", "/groups", "/replacement.json"}, func(name string) bool { return exists(v.root + dir + name) }) {
+		if err != nil || !v.hasData(dir) {
 			continue
 		}
 		if i := slices.IndexFunc(seen, func(s os.FileInfo) bool { return os.SameFile(s, info) }); i < 0 {
@@ -209,8 +214,8 @@ func (v *volumes) createDataDir(dir string) error {
 
 func (v *volumes) permissionError(verb, dir string) error {
 	cause := ""
-	if ownedByRoot(v.root + dir) {
-		cause = ": it belongs to root. Docker creates missing mount directories as root, and this image, unlike RabbitMQ's, does not start as root"
+	if ownedBy(0, v.root+dir) {
+		cause = ": it belongs to root. Docker creates missing mount directories as root"
 	}
 	return fmt.Errorf("user %d may not %s %s%s. Start the container as root (`user: root` in a compose file), so that the node takes ownership of the "+
 		"directory and then drops its privileges. Alternatively, change the owner of the mounted directory (`chown -R %[1]d`, or `fsGroup` in Kubernetes)",

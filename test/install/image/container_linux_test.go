@@ -1,6 +1,6 @@
-// Package image builds the container image and runs it without Docker. It runs an unpacked copy in private
+// Package image builds the container images and runs them without Docker. It runs an unpacked copy in private
 // namespaces, with bind mounts in place of volumes. It needs root, apt-get and Debian's mirrors, and runs
-// only if IMAGE is set to an archive or to "build".
+// only if IMAGE is set to archives, separated by spaces, or to "build".
 package image
 
 import (
@@ -30,8 +30,9 @@ const containerTimeout = 2 * time.Minute
 const releaseBuild = "../../../deploy/package/go-build"
 
 type image struct {
-	root   string
-	Config struct {
+	root     string
+	isDebian bool
+	Config   struct {
 		User, WorkingDir     string
 		Env, Entrypoint, Cmd []string
 		Volumes              map[string]struct{}
@@ -56,22 +57,29 @@ func runOnHost(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-func unpackImage(t *testing.T) *image {
-	archive, dir := os.Getenv("IMAGE"), t.TempDir()
-	if archive == "" || os.Geteuid() != 0 {
+// imageArchives returns the archives to test.
+func imageArchives(t *testing.T) []string {
+	archives, dir := os.Getenv("IMAGE"), t.TempDir()
+	if archives == "" || os.Geteuid() != 0 {
 		t.Skip("needs root and IMAGE=build")
 	}
-	if archive == "build" {
-		archive = dir + "/image.tar"
-		binary := os.Getenv(harness.BinaryEnv) // a release build, which the other process tests run too
-		if binary == "" {
-			binary = dir + "/warren"
-			runOnHost(t, releaseBuild, "-o", binary, "warren/cmd/warren")
-		}
-		runOnHost(t, releaseBuild, "-o", dir, "warren/cmd/own-volume")
-		arch := strings.TrimSpace(runOnHost(t, "go", "env", "GOARCH"))
-		runOnHost(t, "go", "-C", "../../../deploy/image", "run", ".", "-binary", binary, "-own-volume", dir+"/own-volume", "-arch", arch, "-to", archive)
+	if archives != "build" {
+		return strings.Fields(archives)
 	}
+	binary := os.Getenv(harness.BinaryEnv) // a release build, which the other process tests run too
+	if binary == "" {
+		binary = dir + "/warren"
+		runOnHost(t, releaseBuild, "-o", binary, "warren/cmd/warren")
+	}
+	runOnHost(t, releaseBuild, "-o", dir, "warren/cmd/own-volume")
+	arch := strings.TrimSpace(runOnHost(t, "go", "env", "GOARCH"))
+	minimal, debian := dir+"/minimal", dir+"/debian"
+	runOnHost(t, "go", "-C", "../../../deploy/image", "run", ".", "-binary", binary, "-own-volume", dir+"/own-volume", "-arch", arch, "-to", minimal, "-debian-to", debian)
+	return []string{minimal, debian}
+}
+
+func unpackImage(t *testing.T, archive string) *image {
+	dir := t.TempDir()
 	runOnHost(t, "tar", "-C", dir, "-xf", archive)
 	read := func(name string, into any) {
 		text, err := os.ReadFile(filepath.Join(dir, name))
@@ -79,17 +87,40 @@ func unpackImage(t *testing.T) *image {
 		must(t, json.Unmarshal(text, into))
 	}
 	var manifest []struct {
-		Config string
-		Layers []string
+		Config           string
+		Layers, RepoTags []string
 	}
 	read("manifest.json", &manifest)
-	im := &image{root: dir + "/root"}
+	im := &image{root: dir + "/root", isDebian: strings.HasSuffix(manifest[0].RepoTags[0], "-debian")}
 	read(manifest[0].Config, im)
 	must(t, os.Mkdir(im.root, 0o755))
 	for _, layer := range manifest[0].Layers {
 		runOnHost(t, "tar", "-C", im.root, "--numeric-owner", "--xattrs", "--xattrs-include=security.capability", "-xzpf", filepath.Join(dir, layer))
 	}
 	return im
+}
+
+// withUser returns the image with another default user, as the instruction USER does.
+func (im *image) withUser(user string) *image {
+	derived := *im
+	derived.Config.User = user
+	return &derived
+}
+
+// derive returns a copy of the image in which a script has run as root, as in the instruction RUN. The script has
+// the host's network, name servers and proxy for apt.
+func (im *image) derive(t *testing.T, script string) *image {
+	t.Helper()
+	derived := *im
+	derived.root = t.TempDir() + "/root"
+	runOnHost(t, "cp", "-a", im.root, derived.root)
+	const enter = `cd "$0"; mount -t proc proc proc; mount -t tmpfs dev dev
+		mknod -m 666 dev/null c 1 3; mknod -m 666 dev/urandom c 1 9; ln -s /proc/self/fd dev/fd
+		cp /etc/resolv.conf /etc/hosts etc; apt-config dump Acquire::http >etc/apt/apt.conf.d/proxy
+		exec chroot . env -i ${http_proxy:+"http_proxy=$http_proxy"} "$@"`
+	runOnHost(t, slices.Concat([]string{"unshare", "--mount", "--pid", "--fork", "--kill-child", "sh", "-ec", enter, derived.root},
+		im.Config.Env, []string{"bash", "-exc", script})...)
+	return &derived
 }
 
 func newVolume(t *testing.T, owner int) string {
@@ -146,7 +177,7 @@ func (im *image) run(t *testing.T, o options) *container {
 	if o.readOnly {
 		script += fmt.Sprintf("mount -o remount,bind,ro %s\n", root)
 	}
-	c := &container{t: t, im: im, user: cmp.Or(o.user, im.Config.User), env: slices.Concat(im.Config.Env, o.env)}
+	c := &container{t: t, im: im, user: cmp.Or(o.user, im.Config.User, "0"), env: slices.Concat(im.Config.Env, []string{"HOSTNAME=broker"}, o.env)}
 	script += "exec "
 	if o.noNewPrivileges {
 		script += "setpriv --no-new-privs "

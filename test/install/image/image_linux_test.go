@@ -2,6 +2,7 @@ package image
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -14,37 +15,60 @@ const (
 	curlAPI       = "curl -fsS -u guest:guest -H content-type:application/json localhost:15672/api"
 	publishScript = curlAPI + `/queues/%2F/q -X PUT -d '{"durable":true}' && ` + curlAPI +
 		`/exchanges/%2F/amq.default/publish -d '{"routing_key":"q","payload":"kept","payload_encoding":"string","properties":{"delivery_mode":2}}'`
+	checkUserScript    = `test "$(awk '/^[UG]id/ {print $2, $3, $4}' /proc/1/status | uniq)" = '999 999 999' && grep -q '^CapPrm:.0*$' /proc/1/status`
 	checkMessageScript = curlAPI + `/queues/%2F/q/get -d '{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}' | grep kept`
 )
 
-func TestImage(t *testing.T) {
-	im := unpackImage(t)
-	for name, test := range map[string]func(*testing.T, *image){
-		"serves its embedded files":             testEmbeddedFiles,
-		"passes health checks":                  testHealthChecks,
-		"keeps data at each path":               testDataPersists,
-		"refuses data in two places":            testTwoDataDirsRefused,
-		"leaves RabbitMQ's data untouched":      testRabbitMQDataUntouched,
-		"takes over a root-owned directory":     testRootOwnedDataDir,
-		"chowns an empty root-owned mount":      testChownRootMount,
-		"chowns a mount with -detached":         testChownWhenDetached,
-		"explains an unusable root-owned mount": testChownFailureExplained,
-		"chowns only the top directory":         testChownOnlyTopDirectory,
-		"refuses to chown other directories":    testChownRefusesOtherDirectories,
-		"runs as any user, read-only":           testArbitraryUser,
-		"runs entry scripts":                    testEntryScripts,
-		"keeps data in a new named volume":      testNamedVolumes,
-		"has rabbitmqadmin":                     testRabbitmqadmin,
-		"logs below /var/log/rabbitmq":          testLogFile,
-		"accepts warren commands":               testWarrenCommands,
-		"finds a mount without /proc":           testMountWithoutProc,
-		"starts without configuration files":    testStartWithoutConfig,
-	} {
+type imageTests map[string]func(*testing.T, *image)
+
+func (tests imageTests) run(t *testing.T, im *image) {
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, im)
 		})
 	}
+}
+
+func TestImage(t *testing.T) {
+	for _, archive := range imageArchives(t) {
+		t.Run(filepath.Base(archive), func(t *testing.T) {
+			im := unpackImage(t, archive)
+			sharedTests.run(t, im)
+			if im.isDebian {
+				debianTests.run(t, im)
+				im = im.withUser("999")
+			}
+			unprivilegedTests.run(t, im)
+		})
+	}
+}
+
+// sharedTests start a container as the image's default user.
+var sharedTests = imageTests{
+	"serves its embedded files":          testEmbeddedFiles,
+	"passes health checks":               testHealthChecks,
+	"keeps data at each path":            testDataPersists,
+	"refuses data in two places":         testTwoDataDirsRefused,
+	"leaves RabbitMQ's data untouched":   testRabbitMQDataUntouched,
+	"runs as any user, read-only":        testArbitraryUser,
+	"runs entry scripts":                 testEntryScripts,
+	"keeps data in a new named volume":   testNamedVolumes,
+	"has rabbitmqadmin":                  testRabbitmqadmin,
+	"logs below /var/log/rabbitmq":       testLogFile,
+	"accepts warren commands":            testWarrenCommands,
+	"finds a mount without /proc":        testMountWithoutProc,
+	"starts without configuration files": testStartWithoutConfig,
+}
+
+// unprivilegedTests are for a container that starts as user 999.
+var unprivilegedTests = imageTests{
+	"takes over a root-owned directory":     testRootOwnedDataDir,
+	"chowns an empty root-owned mount":      testChownRootMount,
+	"chowns a mount with -detached":         testChownWhenDetached,
+	"explains an unusable root-owned mount": testChownFailureExplained,
+	"chowns only the top directory":         testChownOnlyTopDirectory,
+	"refuses to chown other directories":    testChownRefusesOtherDirectories,
 }
 
 func testEmbeddedFiles(t *testing.T, im *image) {
@@ -56,7 +80,7 @@ func testEmbeddedFiles(t *testing.T, im *image) {
 
 func testHealthChecks(t *testing.T, im *image) {
 	c := im.start(t, options{})
-	c.mustRun("test $(id -u) = 999 && id rabbitmq && touch /tmp/a /var/log/rabbitmq/a /etc/rabbitmq/a",
+	c.mustRun(checkUserScript, "id rabbitmq && touch /tmp/a /var/log/rabbitmq/a /etc/rabbitmq/a",
 		"test $(grep -c 'BEGIN CERT' /etc/ssl/certs/ca-certificates.crt) -gt 100 && test -s /usr/share/doc/bash/copyright",
 		`for f in /usr/bin/*; do test "$(readlink $f)" != busybox || busybox --list | grep -qFx "${f##*/}" || { echo $f; exit 1; }; done`,
 		"! wget -q --spider --user=guest --password wrong http://localhost:15672/api/overview",
@@ -148,7 +172,7 @@ func testRootOwnedDataDir(t *testing.T, im *image) {
 	}
 	o.user = "0"
 	c := im.start(t, o)
-	c.mustRun(publishScript, `test "$(awk '/^[UG]id/ {print $2, $3, $4}' /proc/1/status | uniq)" = '999 999 999'`)
+	c.mustRun(publishScript, checkUserScript)
 	c.stop()
 
 	runOnHost(t, "chown", "-R", "0:0", data) // simulate files left by a node that ran as root
