@@ -91,6 +91,16 @@ func Annotate(c mq.Content, set []byte, remove ...string) mq.Content {
 	return h.content(string(c.Exchange()), string(c.RoutingKey()), c.Body())
 }
 
+// RenameCC gives the annotation x-cc another name, so that it no longer selects queues. A message without it is not
+// copied.
+func RenameCC(c mq.Content, name string) mq.Content {
+	keys := lookup(ReadHead(c).annotations, annotationCC)
+	if keys.IsNull() {
+		return c
+	}
+	return Annotate(c, codec.AppendValue(codec.AppendSymbol(nil, name), keys), annotationCC)
+}
+
 // WithCounts is Annotate for the counts of deliveries. It removes a count that is 0.
 func WithCounts(c mq.Content, failed, acquired uint32) mq.Content {
 	set := make([]byte, 0, 64)

@@ -52,7 +52,21 @@ func (h *Head) history(redelivered bool) history {
 }
 
 func (h *Head) appendHeader(dst []byte, past history) []byte {
-	dst, start := codec.Begin(codec.AppendDescriptor(dst, sectionHeader), codec.List)
+	dst, start := h.beginHeader(dst)
+	isFirst, failed := !past.redelivered && !past.hasDied, int64(0)
+	switch {
+	case isFirst: // any counts are the publisher's
+	case past.hasCounts:
+		failed = min(max(past.failed, 0), math.MaxUint32)
+	case past.redelivered: // how the earlier delivery ended is unknown, so the message may have been processed
+		failed = 1
+	}
+	return codec.Finish(codec.AppendUint(codec.AppendBool(dst, isFirst), uint32(failed)), start, headerFieldCount)
+}
+
+// beginHeader starts the header section with the fields up to ttl. The caller calls codec.Finish.
+func (h *Head) beginHeader(dst []byte) (_ []byte, start int) {
+	dst, start = codec.Begin(codec.AppendDescriptor(dst, sectionHeader), codec.List)
 	dst = codec.AppendBool(dst, h.Durable)
 	if h.HasPriority {
 		dst = append(dst, codec.Ubyte, h.Priority)
@@ -64,15 +78,7 @@ func (h *Head) appendHeader(dst []byte, past history) []byte {
 	} else {
 		dst = append(dst, codec.Null)
 	}
-	isFirst, failed := !past.redelivered && !past.hasDied, int64(0)
-	switch {
-	case isFirst: // any counts are the publisher's
-	case past.hasCounts:
-		failed = min(max(past.failed, 0), math.MaxUint32)
-	case past.redelivered: // how the earlier delivery ended is unknown, so the message may have been processed
-		failed = 1
-	}
-	return codec.Finish(codec.AppendUint(codec.AppendBool(dst, isFirst), uint32(failed)), start, headerFieldCount)
+	return dst, start
 }
 
 // beginAnnotations starts the message annotations with the message's address. The caller appends further

@@ -36,11 +36,16 @@ func appendConvertedHead(dst []byte, c mq.Content, redelivered bool) []byte {
 	if p.Type == encodedType && hasOnlyBodySections(c.Body()) {
 		return dst
 	}
+	return appendDataPrefix(dst, len(c.Body()))
+}
+
+// appendDataPrefix appends a data section without its payload.
+func appendDataPrefix(dst []byte, payloadBytes int) []byte {
 	dst = codec.AppendDescriptor(dst, sectionData)
-	if n := len(c.Body()); n > math.MaxUint8 {
-		return binary.BigEndian.AppendUint32(append(dst, codec.Binary|codec.Wide), uint32(n))
+	if payloadBytes > math.MaxUint8 {
+		return binary.BigEndian.AppendUint32(append(dst, codec.Binary|codec.Wide), uint32(payloadBytes))
 	}
-	return append(dst, codec.Binary, byte(len(c.Body())))
+	return append(dst, codec.Binary, byte(payloadBytes))
 }
 
 // hasOnlyBodySections reports whether b has only body sections and a footer. Other sections would let a

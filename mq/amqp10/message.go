@@ -10,8 +10,8 @@ import (
 	"warren/mq/amqp10/codec"
 )
 
-// headBytesMax bounds what a published message may have besides its body.
-const headBytesMax = 1 << 20
+// HeadBytesMax bounds what a published message may have besides its body.
+const HeadBytesMax = 1 << 20
 
 // Message is an encoded message, split into its sections. It aliases the encoding.
 type Message struct {
@@ -30,7 +30,7 @@ func (m *Message) Parse(payload []byte) error {
 	}
 	m.split(payload)
 	m.hasDurable = m.Durable // from a queue, RabbitMQ delivers no delivery-mode 1
-	if size := len(payload) - m.bodyBytes; size > headBytesMax {
+	if size := len(payload) - m.bodyBytes; size > HeadBytesMax {
 		return errHeadTooLarge(size)
 	}
 	if v := m.Property(FieldUserID); !v.IsNull() && !v.IsText() && v.Kind() != codec.Binary {
@@ -43,7 +43,7 @@ func (m *Message) Parse(payload []byte) error {
 }
 
 func errHeadTooLarge(size int) error {
-	return mq.Errorf(mq.ContentTooLarge, "the message has %d bytes outside its body, but at most %d are allowed", size, headBytesMax)
+	return mq.Errorf(mq.ContentTooLarge, "the message has %d bytes outside its body, but at most %d are allowed", size, HeadBytesMax)
 }
 
 // checkSections checks the order and the types of the sections, and all values outside the body.
@@ -65,7 +65,7 @@ func checkSections(b []byte) error {
 		case isBody(section), v.IsNull():
 		case v.Kind() != want:
 			return mq.Errorf(mq.SyntaxError, "the section %s has a value of another type", name)
-		case len(v.Data) > headBytesMax:
+		case len(v.Data) > HeadBytesMax:
 			return errHeadTooLarge(len(v.Data))
 		default:
 			if err := codec.Validate(v); err != nil {

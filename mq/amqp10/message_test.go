@@ -84,8 +84,8 @@ func TestParseRefusesInvalidMessages(t *testing.T) {
 		"x-cc is no list":       {messageWithAnnotations(encodeSymbol("x-cc"), encodeString("a")), mq.PreconditionFailed},
 		"x-cc has a number":     {messageWithAnnotations(encodeSymbol("x-cc"), encodeCompound(codec.List, codec.AppendInt(nil, 1))), mq.PreconditionFailed},
 		"user-id is a number":   {encodeSection(sectionProperties, encodeCompound(codec.List, null, codec.AppendInt(nil, 1))), mq.PreconditionFailed},
-		"large annotations":     {messageWithAnnotations(encodeSymbol("x-a"), encodeString(strings.Repeat("a", headBytesMax))), mq.ContentTooLarge},
-		"endless data sections": {bytes.Repeat(bodySection, headBytesMax/4), mq.ContentTooLarge},
+		"large annotations":     {messageWithAnnotations(encodeSymbol("x-a"), encodeString(strings.Repeat("a", HeadBytesMax))), mq.ContentTooLarge},
+		"endless data sections": {bytes.Repeat(bodySection, HeadBytesMax/4), mq.ContentTooLarge},
 	} {
 		if e, _ := errors.AsType[*mq.Error](new(Message).Parse(c.payload)); e == nil || e.Code != c.want {
 			t.Errorf("%s: got %v, want the code %d", name, e, c.want)

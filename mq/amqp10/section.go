@@ -75,6 +75,12 @@ const encodedType = "amqp-1.0"
 // splitSection splits the first section off b.
 func splitSection(b []byte) (section uint64, v codec.Value, rest []byte, ok bool) {
 	v, rest, ok = codec.Split(b)
+	section, isSection := sectionOf(v)
+	return section, v, rest, ok && isSection
+}
+
+// sectionOf returns the section that a value's descriptor names.
+func sectionOf(v codec.Value) (section uint64, ok bool) {
 	descriptor := v.Descriptor()
 	switch descriptor.Kind() {
 	case codec.Ulong:
@@ -82,6 +88,5 @@ func splitSection(b []byte) (section uint64, v codec.Value, rest []byte, ok bool
 	case codec.Symbol:
 		section = uint64(sectionHeader + slices.Index(sectionNames, string(descriptor.Data)))
 	}
-	ok = ok && section >= sectionHeader && section <= sectionFooter && (section != sectionData || v.Kind() == codec.Binary)
-	return section, v, rest, ok
+	return section, section >= sectionHeader && section <= sectionFooter && (section != sectionData || v.Kind() == codec.Binary)
 }

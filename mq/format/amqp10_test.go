@@ -78,7 +78,7 @@ func TestEditsAgreeOnBothEncodings(t *testing.T) {
 		"set another header":    {func(c mq.Content) mq.Content { return WithHeader(c, "n", "b") }, false},
 		"remove another header": {func(c mq.Content) mq.Content { return WithoutHeader(c, "n") }, false},
 		"WithoutProperty":       {func(c mq.Content) mq.Content { return WithoutProperty(c, HasUserID) }, false},
-		"WithoutCopies":         {WithoutCopies, false},
+		"WithoutCopies":         {WithoutCopies, true},
 	} {
 		got, want := c.edit(stored), c.edit(converted)
 		if IsAMQP10(got) != c.keepsBare {

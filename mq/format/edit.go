@@ -55,6 +55,9 @@ func WithHeaderEntry(c mq.Content, key string, entry mq.Table) mq.Content {
 // WithoutCopies removes a message's additional routing keys: it renames the CC header to x-original-cc, and
 // removes BCC. A message that has neither header is returned as is.
 func WithoutCopies(c mq.Content) mq.Content {
+	if IsAMQP10(c) {
+		return amqp10.RenameCC(c, originalCCHeader)
+	}
 	if keys, ok := lookupHeader(c, ccHeader); ok {
 		return editHeaders(c, mq.Table{{Key: originalCCHeader, Value: keys}}, originalCCHeader, ccHeader, bccHeader)
 	}

@@ -67,6 +67,23 @@ func Split(b []byte) (v Value, rest []byte, ok bool) {
 	return v, rest, ok
 }
 
+// ParsePrefix parses the start of a value whose data may not have arrived. It returns the value without its Data, and
+// the size of that data. It returns false unless b begins with a complete constructor and size.
+func ParsePrefix(b []byte) (v Value, dataBytes uint64, ok bool) {
+	v.Code, v.descriptors, b, ok = splitConstructor(b)
+	if !ok || v.Code < Null {
+		return Value{}, 0, false
+	}
+	if v.Code < Binary {
+		return v, fixedBytes(v.Code), true
+	}
+	dataBytes, _, ok = splitLength(v.Code, b)
+	return v, dataBytes, ok
+}
+
+// fixedBytes returns the size of a value whose code is below Binary: 0, 1, 2, 4, 8 or 16.
+func fixedBytes(code byte) uint64 { return 1 << (code>>4 - 4) >> 1 }
+
 // splitConstructor splits off a format code and the descriptors before it.
 func splitConstructor(b []byte) (code byte, descriptors, rest []byte, ok bool) {
 	for rest = b; len(rest) > 1 && rest[0] == Described; {
@@ -87,7 +104,7 @@ func splitData(code byte, b []byte) (v Value, rest []byte, ok bool) {
 	case code < Null:
 		return Value{}, nil, false
 	case code < Binary:
-		size = 1 << (code>>4 - 4) >> 1 // 0, 1, 2, 4, 8 or 16
+		size = fixedBytes(code)
 	default:
 		if size, b, ok = splitLength(code, b); !ok {
 			return Value{}, nil, false
