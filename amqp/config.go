@@ -17,6 +17,8 @@ type Config struct {
 	// extension for links. It must differ between any two clusters, and must change whenever the cluster may
 	// reuse queue ids or message sequence numbers.
 	Lineage string
+	// KeepsEncoding enables wire.EncodingCapability.
+	KeepsEncoding bool
 
 	FrameMax      uint32        // maximum frame size in bytes; default 131072, minimum 8192
 	FirstFrameMax uint32        // maximum frame size before negotiation; default and minimum 8192

@@ -71,6 +71,7 @@ type conn struct {
 // capabilities are the extensions that the client announced in its properties.
 type capabilities struct {
 	authenticationFailureClose, consumerCancelNotify, connectionBlocked, links bool
+	keepsEncoding                                                              bool // both peers have wire.EncodingCapability
 }
 
 func newConn(p *Protocol, base *frontend.Conn) *conn {

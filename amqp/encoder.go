@@ -10,16 +10,17 @@ import (
 // encoder converts the items of a writeQueue to frames. It runs on the connection's writer goroutine.
 type encoder struct {
 	*frontend.Writer
-	out      *writeQueue
-	frameMax uint32
-	isLink   bool
+	out           *writeQueue
+	frameMax      uint32
+	isLink        bool
+	keepsEncoding bool
 
 	outOfOrderTrackers []*confirmTracker // the trackers that have unsent out-of-order confirms
 	encodeOutOfOrder   func()            // encodeOutOfOrderConfirms, allocated once
 }
 
 func newEncoder(c *conn) *encoder {
-	w := &encoder{Writer: c.out.Writer(), out: c.out, frameMax: c.frameMax, isLink: c.isLink()}
+	w := &encoder{Writer: c.out.Writer(), out: c.out, frameMax: c.frameMax, isLink: c.isLink(), keepsEncoding: c.caps.keepsEncoding}
 	w.encodeOutOfOrder = w.encodeOutOfOrderConfirms
 	return w
 }
@@ -108,10 +109,22 @@ func (w *encoder) encodeGetOk(it *item) error {
 	return w.encodeContent(it)
 }
 
-// encodeContent encodes the header and the body, flushing between the frames of a large body.
+// encodeContent encodes the header and the body.
 func (w *encoder) encodeContent(it *item) error {
+	if w.keepsEncoding && it.kind != itemReturn && format.IsAMQP10(it.content) {
+		return w.encodeAMQP10Content(it)
+	}
+	return w.encodeBasicContent(it)
+}
+
+func (w *encoder) encodeBasicContent(it *item) error {
 	body := it.content.Body()
 	w.Buf = wire.AppendHeader(w.Buf, it.channel, classBasic, uint64(len(body)), format.Properties091(it.content))
+	return w.encodeBody(it, body)
+}
+
+// encodeBody encodes a body or a part of one, flushing between the frames if it is large.
+func (w *encoder) encodeBody(it *item, body []byte) error {
 	chunk := int(w.frameMax) - wire.FrameOverhead
 	for len(body) > chunk {
 		w.Buf = wire.AppendBody(w.Buf, it.channel, body[:chunk], w.frameMax)

@@ -163,6 +163,7 @@ func (c *conn) exchangeStart() error {
 			consumerCancelNotify:       boolField(t, "consumer_cancel_notify"),
 			connectionBlocked:          boolField(t, "connection.blocked"),
 			links:                      boolField(t, wire.LinkCapability),
+			keepsEncoding:              boolField(t, wire.EncodingCapability) && c.config.KeepsEncoding,
 		}
 	}
 	return c.LoginWithSASL(c.config.Mechanisms, startOk.Mechanism, startOk.Response)
@@ -241,6 +242,9 @@ func (c *conn) serverProperties() mq.Table {
 	}
 	if c.config.Lineage != "" {
 		caps = append(caps, mq.Field{Key: wire.LinkCapability, Value: true}, mq.Field{Key: wire.EvidenceCapability, Value: true})
+	}
+	if c.config.KeepsEncoding {
+		caps = append(caps, mq.Field{Key: wire.EncodingCapability, Value: true})
 	}
 	return mq.Table{
 		{Key: "capabilities", Value: caps},

@@ -32,6 +32,7 @@ const (
 type partialPublish struct {
 	stage          publishStage
 	mandatory      bool
+	isAMQP10       bool   // the body is a complete AMQP 1.0 message
 	names          []byte // exchange, then routing key
 	exchangeLen    int    // length of the exchange in names
 	remainingBytes uint64 // body bytes not yet received
@@ -59,6 +60,7 @@ func (s *slot) handlePublish(payload []byte) error {
 	msg.names = append(append(msg.names[:0], m.Exchange...), m.RoutingKey...)
 	msg.exchangeLen = len(m.Exchange)
 	msg.mandatory = m.Mandatory
+	msg.isAMQP10 = false
 	msg.stage = stageHeader
 	return nil
 }
@@ -80,6 +82,9 @@ func (s *slot) handleContentFrame(f wire.Frame) error {
 		msg.remainingBytes -= uint64(len(f.Payload))
 		if msg.remainingBytes > 0 {
 			return nil
+		}
+		if msg.isAMQP10 {
+			return s.submitAMQP10Publish()
 		}
 		return s.submitPublish()
 	}
@@ -106,6 +111,9 @@ func (s *slot) handleHeader(payload []byte) error {
 	class, bodyBytes, properties, err := wire.ParseHeader(payload)
 	if err != nil {
 		return err
+	}
+	if class == wire.ClassLink && s.conn.caps.keepsEncoding {
+		return s.handleAMQP10Header(bodyBytes)
 	}
 	if class != classBasic {
 		return mq.Errorf(mq.UnexpectedFrame, "expected content header for class 60, got one for class %d instead", class)

@@ -18,7 +18,7 @@ func (c *conn) bytesToReserve(f wire.Frame) int64 {
 		return 0
 	}
 	bodyBytes := wire.PeekBodyBytes(f.Payload)
-	if bodyBytes <= frontend.ReserveAbove || bodyBytes > uint64(c.Config.MaxMessageBytes) {
+	if bodyBytes <= frontend.ReserveAbove || bodyBytes > c.bodyBytesMax() {
 		return 0 // slot.handleHeader rejects a body that is too large
 	}
 	return int64(bodyBytes)

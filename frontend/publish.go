@@ -29,10 +29,27 @@ func (c *Conn) InterceptAMQP10(m *amqp10.Message) error {
 	if err := c.checkSize(uint64(m.BodyBytes())); err != nil {
 		return err
 	}
+	if size := ccBytes(m); size > ccBytesMax {
+		return mq.Errorf(mq.PreconditionFailed, "x-cc has %d bytes, but at most %d are allowed", size, ccBytesMax)
+	}
 	if c.Config.Stamps != (stamp.Options{}) {
 		c.Config.Stamps.Annotate(m, c.Config.Node, time.Now())
 	}
 	return nil
+}
+
+// ccBytesMax limits the routing keys of x-cc, which each death of a dead letter repeats. In AMQP 0-9-1, the
+// size of a frame limits them.
+const ccBytesMax = 128 << 10
+
+// ccBytes returns the size of x-cc as an array of AMQP 0-9-1.
+func ccBytes(m *amqp10.Message) (size int) {
+	const typeAndLengthBytes = 5
+	var keys [8][]byte
+	for _, key := range m.AppendCC(keys[:0]) {
+		size += typeAndLengthBytes + len(key)
+	}
+	return size
 }
 
 func (c *Conn) checkSize(bodyBytes uint64) error {

@@ -36,6 +36,7 @@ type connection struct {
 	broker           frontend.Session
 	out              *frontend.WriteQueue[item]
 	containerID      string
+	isShovel         bool // see wire.ShovelCapability
 	outgoingFrameMax int
 	channelMax       uint16
 
@@ -267,6 +268,9 @@ func (c *connection) fail(err error, action string) {
 
 // closeVerdict returns the verdict for the unsettled deliveries of a link that ends.
 func (c *connection) closeVerdict() mq.Verdict {
+	if c.isShovel {
+		return mq.Requeue
+	}
 	var code mq.Code
 	if reason := c.closeReason.Load(); reason != nil {
 		code = reason.cause.Code

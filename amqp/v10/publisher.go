@@ -15,9 +15,6 @@ import (
 const (
 	// pooledBytesMax is the size of the largest message that uses a pooled buffer.
 	pooledBytesMax = 256 << 10
-	// ccBytesMax limits the routing keys of x-cc, which each death of a dead letter repeats. In AMQP 0-9-1, the
-	// size of a frame limits them.
-	ccBytesMax = 128 << 10
 
 	// A publisher's credit covers about creditBytes of messages of its recent size, and at least creditMin
 	// messages. Before the first message, the size is assumed to be initialMessageBytes.
@@ -191,9 +188,6 @@ func (p *publisher) buildPublish(m *incomingMessage, pooled bool) error {
 	if err := c.InterceptAMQP10(message); err != nil {
 		return wire.Errorf(wire.MessageSizeExceeded, "%s", c.ClientError(err, actionPublish).Text)
 	}
-	if size := ccBytes(message); size > ccBytesMax {
-		return wire.Errorf(wire.MessageSizeExceeded, "x-cc has %d bytes, but at most %d are allowed", size, ccBytesMax)
-	}
 	route, err := p.routeOf(message)
 	if err != nil {
 		return err
@@ -207,16 +201,6 @@ func (p *publisher) buildPublish(m *incomingMessage, pooled bool) error {
 		Persistent: message.Durable, Priority: message.Priority, ExpirationMs: message.TTLMs,
 	}
 	return nil
-}
-
-// ccBytes returns the size of x-cc as an array of AMQP 0-9-1.
-func ccBytes(m *amqp10.Message) (size int) {
-	const typeAndLengthBytes = 5
-	var keys [8][]byte
-	for _, key := range m.AppendCC(keys[:0]) {
-		size += typeAndLengthBytes + len(key)
-	}
-	return size
 }
 
 // routeOf returns the exchange and the routing key of a message. It allocates only if they differ from those of the

@@ -11,6 +11,14 @@ const LinkCapability = "warren.links"
 // EvidenceCapability is the capability of a server that accepts LinkMark.Evidence.
 const EvidenceCapability = "warren.links.evidence"
 
+// EncodingCapability is the capability of a peer that exchanges AMQP 1.0 messages without converting them (ADR 0082).
+// If both peers have it, a content header may have the class ClassLink and NoProperties. The body is then a
+// complete AMQP 1.0 message.
+const EncodingCapability = "warren.links.amqp10"
+
+// NoProperties is an empty list of properties.
+const NoProperties = "\x00\x00"
+
 // The ids of the class link, and of its methods that are sent for each message.
 const (
 	ClassLink      = 200

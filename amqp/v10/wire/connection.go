@@ -6,6 +6,10 @@ import (
 	"warren/mq/amqp10/codec"
 )
 
+// ShovelCapability is the desired capability with which Warren's shovels open a connection. The loss of such a
+// connection does not count as a failed delivery, because the messages did not cause it.
+const ShovelCapability = "warren:shovel"
+
 // Open negotiates a connection (§2.7.1).
 type Open struct {
 	ContainerID, Hostname string
