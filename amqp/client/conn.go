@@ -7,70 +7,46 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"warren/amqp/wire"
 	"warren/mq"
 )
-
-// closeTimeout is how long Close waits for the server.
-const closeTimeout = time.Second
 
 // ErrClosed is the error of a connection or a channel that its user has closed.
 var ErrClosed = errors.New("the connection or channel is closed")
 
 // Conn is a connection to a broker.
 type Conn struct {
-	nc               net.Conn
+	*transport
 	serverProperties mq.Table
 	hasLinkExtension bool
 	acceptsEvidence  bool // the server announced wire.EvidenceCapability
+	keepsEncoding    bool // both peers announced wire.EncodingCapability
 	frameMax         uint32
 	channelMax       uint16
-	heartbeat        time.Duration // 0 for none
 	in               *wire.Reader
-	out              *writer
-	flow             *flowControl
 	lastRunNumber    atomic.Uint64 // the wire.LinkDeduplicate.Run that Channel.Deduplicate last sent
 	blockedReason    atomic.Pointer[string]
-	lifetime         lifetime
 
 	mu          sync.Mutex // guards channels and lastChannel
 	channels    map[uint16]*Channel
 	lastChannel uint16
 }
 
-// lifetime is a context that is cancelled once, with the first error as its cause.
-type lifetime struct {
-	ctx context.Context
-	end context.CancelCauseFunc
-}
-
-func newLifetime(parent context.Context) lifetime {
-	ctx, end := context.WithCancelCause(parent)
-	return lifetime{ctx, end}
-}
-
 // Open performs the handshake on nc, which it then owns. ctx limits only the handshake.
 func Open(ctx context.Context, nc net.Conn, config Config) (*Conn, error) {
-	c := &Conn{nc: nc, channels: map[uint16]*Channel{}, lifetime: newLifetime(context.Background())}
-	c.in, c.out, c.flow = wire.NewReader(timedReader{c}, 0), newWriter(config.Memory.Account), newFlowControl(config.Memory, c.lifetime.end)
-	context.AfterFunc(c.lifetime.ctx, func() { nc.Close() })
-	stop := context.AfterFunc(ctx, func() { c.lifetime.end(context.Cause(ctx)) })
-	err := c.handshake(config)
-	if !stop() {
-		err = fmt.Errorf("the AMQP handshake did not finish: %w", context.Cause(ctx))
-	}
-	if err != nil {
-		c.lifetime.end(err)
+	c := &Conn{transport: newTransport(nc, config.Memory), channels: map[uint16]*Channel{}}
+	c.in = wire.NewReader(timedReader{c.transport}, 0)
+	if err := c.runHandshake(ctx, func() error { return c.handshake(config) }); err != nil {
 		return nil, err
 	}
+	c.keepsEncoding = config.KeepsEncoding && hasCapability(c.serverProperties, wire.EncodingCapability)
 	if !config.Ordinary {
 		c.hasLinkExtension, c.acceptsEvidence = hasCapability(c.serverProperties, wire.LinkCapability), hasCapability(c.serverProperties, wire.EvidenceCapability)
 	}
 	c.lastRunNumber.Store(initialRunNumber(config.Serial))
 	go func() { c.lifetime.end(c.readLoop()) }()
-	go func() { c.lifetime.end(c.out.run(c.lifetime.ctx, nc, c.heartbeat/2, c.frameMax)) }()
+	go func() { c.lifetime.end(c.out.run(c.lifetime.ctx, nc, c.heartbeat/2, wire.AppendHeartbeat, c.frameMax)) }()
 	return c, nil
 }
 
@@ -100,15 +76,7 @@ func (c *Conn) Err() error { return context.Cause(c.lifetime.ctx) }
 // Close sends the frames that are still buffered, and closes the connection. It waits at most closeTimeout
 // for the server. It releases the Lease of every delivery, so it must also be called after a failure.
 func (c *Conn) Close() {
-	c.flow.close()
-	c.out.finish(&wire.ConnectionClose{ReplyCode: replySuccess, ReplyText: "closed"})
-	timeout := time.NewTimer(closeTimeout)
-	defer timeout.Stop()
-	select {
-	case <-c.Done():
-	case <-timeout.C:
-		c.lifetime.end(ErrClosed)
-	}
+	c.closeWith(wire.AppendMethod(nil, 0, &wire.ConnectionClose{ReplyCode: replySuccess, ReplyText: "closed"}))
 }
 
 // Channel opens a channel.

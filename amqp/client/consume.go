@@ -22,6 +22,8 @@ type Delivery struct {
 	Content     mq.Content // has no body if the body is spooled to disk (see Lease.Spooled); nil after DiscardContent
 	Lease       Lease
 	Identity    [16]byte // identifies the message across redeliveries; zero without RequestIdentities
+	// Err is why an AMQP 1.0 message could not be read. Content is then nil, and the message must not be acknowledged.
+	Err error
 }
 
 // Load returns the complete message in memory, for a caller that needs a body of a known, moderate size.

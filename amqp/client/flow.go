@@ -122,18 +122,40 @@ func (f *flowControl) acquireLease(ctx context.Context, headBytes, bodyBytes int
 }
 
 func (f *flowControl) reserveLocked(headBytes, bodyBytes int) Lease {
-	inWindow := f.meter.Bytes() < f.windowBytes()
-	l := Lease{flow: f, bytes: deliveryOverheadBytes + headBytes + bodyBytes}
-	f.meter.Add(int64(l.bytes)) // charge before checking the limit, so that two connections cannot use the same free bytes
-	if bodyBytes <= smallBodyBytes || f.Spool == nil || inWindow && f.Account.Used() <= f.Account.Limit() {
-		return l
-	}
-	f.meter.Release(int64(bodyBytes))
-	l.bytes -= bodyBytes
-	l.spooled = &SpooledBody{spool: f.Spool, size: bodyBytes, fail: f.fail}
-	f.bodies[l.spooled] = struct{}{}
-	f.spooledBytes += l.spooled.diskBytes()
+	l := Lease{flow: f, bytes: deliveryOverheadBytes + headBytes, inWindow: f.meter.Bytes() < f.windowBytes()}
+	f.meter.Add(int64(l.bytes))
+	f.growBodyLocked(&l, 0, bodyBytes)
 	return l
+}
+
+// growBody reserves the space for a body whose size increases. If the body no longer fits in memory, the lease gets
+// an empty SpooledBody, to which the caller must move it.
+func (f *flowControl) growBody(l *Lease, oldBytes, newBytes int) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.closed {
+		return errReleased
+	}
+	f.growBodyLocked(l, oldBytes, newBytes)
+	return nil
+}
+
+func (f *flowControl) growBodyLocked(l *Lease, oldBytes, newBytes int) {
+	if l.spooled == nil {
+		l.bytes += newBytes - oldBytes
+		f.meter.Add(int64(newBytes - oldBytes)) // charge before checking the limit, so that two connections cannot use the same free bytes
+		fits := l.inWindow && f.Account.Used() <= f.Account.Limit()
+		if fits || newBytes <= smallBodyBytes || f.Spool == nil {
+			return
+		}
+		f.meter.Release(int64(newBytes))
+		l.bytes -= newBytes
+		l.spooled = &SpooledBody{spool: f.Spool, fail: f.fail}
+		f.bodies[l.spooled] = struct{}{}
+	}
+	f.spooledBytes -= l.spooled.diskBytes()
+	l.spooled.size = newBytes
+	f.spooledBytes += l.spooled.diskBytes()
 }
 
 // close releases all leases.
@@ -153,9 +175,10 @@ func (f *flowControl) close() {
 // unreleased leases fill its window. Conn.Close releases all leases. The zero value holds nothing. A Lease is
 // not safe for concurrent use, and only one of its copies may be used.
 type Lease struct {
-	flow    *flowControl
-	bytes   int
-	spooled *SpooledBody
+	flow     *flowControl
+	bytes    int
+	spooled  *SpooledBody
+	inWindow bool // the window had space when the delivery began
 }
 
 // Bytes returns the leased memory.

@@ -30,6 +30,11 @@ type Config struct {
 	Serial                uint64 // orders the connections of one link; see Channel.Deduplicate
 	Memory                Memory
 	Ordinary              bool // omit the link extension, so that Warren treats the connection as any client's
+	KeepsEncoding         bool // exchange AMQP 1.0 messages with Warren without converting them
+
+	// OpenSession uses these instead of VHost and ChannelMax.
+	ContainerID, Hostname string
+	SkipSASL              bool
 }
 
 func (c *Conn) handshake(config Config) error {
@@ -56,22 +61,30 @@ func (c *Conn) handshake(config Config) error {
 }
 
 func (config Config) buildStartOk(offered []string) (*wire.ConnectionStartOk, error) {
+	mechanism, response, err := config.login(offered)
+	if err != nil {
+		return nil, fmt.Errorf("%w: set auth_mechanism in the URI", err)
+	}
+	return &wire.ConnectionStartOk{Mechanism: mechanism, Response: response, Locale: "en_US", ClientProperties: config.clientProperties()}, nil
+}
+
+// login chooses one of the offered SASL mechanisms, and returns its initial response.
+func (config Config) login(offered []string) (mechanism, response string, _ error) {
 	preferred := config.Mechanisms
 	if len(preferred) == 0 {
 		preferred = []string{"PLAIN", "AMQPLAIN"}
 	}
 	i := slices.IndexFunc(preferred, func(m string) bool { return slices.Contains(offered, m) })
 	if i < 0 {
-		return nil, fmt.Errorf("the server offers the login mechanisms %q, but the client uses %q: set auth_mechanism in the URI", offered, preferred)
+		return "", "", fmt.Errorf("the server offers the login mechanisms %.40q, but the client uses %q", offered, preferred)
 	}
-	m := &wire.ConnectionStartOk{Mechanism: preferred[i], Locale: "en_US", ClientProperties: config.clientProperties()}
-	switch m.Mechanism {
+	switch preferred[i] {
 	case "PLAIN":
-		m.Response = "\x00" + config.User + "\x00" + config.Password
+		response = "\x00" + config.User + "\x00" + config.Password
 	case "AMQPLAIN": // a field table without its length
-		m.Response = string(fieldtable.Append(nil, mq.Table{{Key: "LOGIN", Value: config.User}, {Key: "PASSWORD", Value: config.Password}})[4:])
+		response = string(fieldtable.Append(nil, mq.Table{{Key: "LOGIN", Value: config.User}, {Key: "PASSWORD", Value: config.Password}})[4:])
 	}
-	return m, nil
+	return preferred[i], response, nil
 }
 
 func (config Config) clientProperties() mq.Table {
@@ -81,6 +94,9 @@ func (config Config) clientProperties() mq.Table {
 	}
 	if !config.Ordinary {
 		capabilities = append(capabilities, mq.Field{Key: wire.LinkCapability, Value: true})
+	}
+	if config.KeepsEncoding {
+		capabilities = append(capabilities, mq.Field{Key: wire.EncodingCapability, Value: true})
 	}
 	return mq.Table{{Key: "product", Value: "Warren"}, {Key: "connection_name", Value: config.Name}, {Key: "capabilities", Value: capabilities}}
 }

@@ -3,9 +3,11 @@ package client
 import (
 	"bytes"
 	"context"
+	"io"
 
 	"warren/amqp/wire"
 	"warren/mq"
+	"warren/mq/amqp10"
 	"warren/mq/format"
 )
 
@@ -62,24 +64,39 @@ func (ch *Channel) Publish(ctx context.Context, p Publishing) (seq uint64, _ err
 	ch.appendFrames(func(dst []byte) []byte {
 		ch.publishCount++
 		seq = ch.publishCount
-		body := p.Content.Body()
-		size := len(body) + p.Spooled.Len()
 		dst = p.appendLinkMark(dst, ch.number, seq)
 		dst = wire.AppendMethod(dst, ch.number, &wire.BasicPublish{Exchange: p.Content.Exchange(), RoutingKey: p.Content.RoutingKey(), Mandatory: p.Mandatory})
-		dst = wire.AppendHeader(dst, ch.number, classBasic, uint64(size), format.Properties091(p.Content))
-		switch {
-		case p.Spooled != nil:
-			ch.conn.out.addLargeBodyLocked(largeBody{offset: len(dst), channel: ch.number, size: size, source: p.Spooled})
-		case size > smallBodyBytes:
-			ch.conn.out.addLargeBodyLocked(largeBody{offset: len(dst), channel: ch.number, size: size, source: bytes.NewReader(body)})
-		default:
-			dst = wire.AppendBody(dst, ch.number, body, ch.conn.frameMax)
-		}
-		return dst
+		return ch.appendContentLocked(dst, &p)
 	})
 	if seq == 0 { // the channel is being closed
 		<-ch.Done()
 		return 0, ch.Err()
 	}
 	return seq, nil
+}
+
+// appendContentLocked appends the content header and the body. The lock of the connection's writer must be held.
+func (ch *Channel) appendContentLocked(dst []byte, p *Publishing) []byte {
+	if ch.conn.keepsEncoding && format.IsAMQP10(p.Content) {
+		payload := amqp10.NewPayload(p.Content, p.body(), amqp10.Overrides{})
+		dst = wire.AppendHeader(dst, ch.number, wire.ClassLink, uint64(payload.Len()), []byte(wire.NoProperties))
+		ch.conn.out.addLargeBodyLocked(largeBody{offset: len(dst), channel: ch.number, size: payload.Len(), source: payload})
+		return dst
+	}
+	size := len(p.Content.Body()) + p.Spooled.Len()
+	dst = wire.AppendHeader(dst, ch.number, classBasic, uint64(size), format.Properties091(p.Content))
+	if p.Spooled == nil && size <= smallBodyBytes {
+		return wire.AppendBody(dst, ch.number, p.Content.Body(), ch.conn.frameMax)
+	}
+	ch.conn.out.addLargeBodyLocked(largeBody{offset: len(dst), channel: ch.number, size: size, source: p.body()})
+	return dst
+}
+
+// body returns a reader of the body, whether that is in memory or on disk.
+func (p *Publishing) body() *io.SectionReader {
+	if p.Spooled != nil {
+		return io.NewSectionReader(p.Spooled, 0, int64(p.Spooled.Len()))
+	}
+	body := p.Content.Body()
+	return io.NewSectionReader(bytes.NewReader(body), 0, int64(len(body)))
 }

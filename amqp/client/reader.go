@@ -1,14 +1,11 @@
 package client
 
 import (
-	"errors"
 	"fmt"
-	"io"
-	"os"
-	"time"
 
 	"warren/amqp/wire"
 	"warren/mq"
+	"warren/mq/amqp10"
 )
 
 const (
@@ -21,26 +18,6 @@ const (
 	// because a server cannot split a content header.
 	frameBytesMax = 1 << 20
 )
-
-// timedReader fails when the server has been silent for two heartbeat intervals.
-type timedReader struct{ c *Conn }
-
-func (r timedReader) Read(p []byte) (int, error) {
-	if r.c.heartbeat > 0 {
-		_ = r.c.nc.SetReadDeadline(time.Now().Add(2 * r.c.heartbeat)) // Read reports the failure
-	}
-	return r.c.nc.Read(p[:min(len(p), transferBytes(r.c.flow.Account))])
-}
-
-func readError(err error) error {
-	switch {
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		return errors.New("the server missed its heartbeats")
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return errors.New("the server closed the connection")
-	}
-	return fmt.Errorf("the connection was lost: %v", err) // not %w: an *mq.Error would be mistaken for one from the server
-}
 
 // readLoop dispatches frames until the connection ends.
 func (c *Conn) readLoop() error {
@@ -105,9 +82,10 @@ type incomingMessage struct {
 	inProgress     bool
 	isReturn       bool
 	exchange, key  string
-	inBody         bool     // the content header has arrived
-	delivery       Delivery // its Content is nil if the content is being discarded
-	remainingBytes uint64   // body bytes not yet received
+	inBody         bool       // the content header has arrived
+	delivery       Delivery   // its Content is nil if the content is being discarded
+	remainingBytes uint64     // body bytes not yet received
+	assembler      *assembler // set if the body is an AMQP 1.0 message
 }
 
 func (ch *Channel) handleFrame(f wire.Frame) error {
@@ -131,7 +109,9 @@ func (ch *Channel) handleFrame(f wire.Frame) error {
 	case uint64(len(f.Payload)) > in.remainingBytes:
 		return protocolError("a body is longer than its header says")
 	default:
-		if spooled := in.delivery.Lease.spooled; spooled != nil {
+		if in.assembler != nil {
+			in.assembler.add(f.Payload)
+		} else if spooled := in.delivery.Lease.spooled; spooled != nil {
 			// errReleased is not fatal: Conn.Close releases the body, but the reader must continue until
 			// close-ok arrives.
 			if err := spooled.append(f.Payload); err != nil && err != errReleased {
@@ -145,12 +125,15 @@ func (ch *Channel) handleFrame(f wire.Frame) error {
 	if in.remainingBytes > 0 {
 		return nil
 	}
+	if in.assembler != nil {
+		in.assembler.finish()
+	}
 	if in.isReturn {
 		if in.delivery.Content == nil {
 			in.delivery.Content = mq.NewContent(in.exchange, in.key, nil, 0)
 		}
 		ch.Confirms.put(Confirm{Outcome: mq.Unroutable, Returned: in.delivery.Content})
-	} else if closing := in.delivery.Content == nil && !ch.discardContent.Load(); closing || !ch.Deliveries.put(in.delivery) {
+	} else if closing := in.delivery.Lease == (Lease{}) && !ch.discardContent.Load(); closing || !ch.Deliveries.put(in.delivery) {
 		in.delivery.Lease.Release()
 	}
 	if in.isGetOk {
@@ -164,11 +147,11 @@ func (ch *Channel) handleFrame(f wire.Frame) error {
 // confirms, responses and heartbeats that precede the next delivery.
 func (ch *Channel) receiveHeader(payload []byte) error {
 	in := &ch.incoming
-	_, size, properties, err := wire.ParseHeader(payload)
+	class, size, properties, err := wire.ParseHeader(payload)
 	if err != nil {
 		return protocolError(err)
 	}
-	if size > bodyBytesMax {
+	if size > bodyBytesMax+amqp10.HeadBytesMax {
 		return protocolError(fmt.Sprintf("a message of %d bytes", size))
 	}
 	in.inBody, in.remainingBytes = true, size
@@ -177,6 +160,10 @@ func (ch *Channel) receiveHeader(payload []byte) error {
 		return nil
 	}
 	isWanted := func() bool { return !in.isReturn && !ch.discardContent.Load() }
+	if class == wire.ClassLink && ch.conn.keepsEncoding {
+		in.assembler, err = ch.conn.newAssembler(&in.delivery, isWanted)
+		return err
+	}
 	lease, err := ch.conn.flow.acquireLease(ch.conn.lifetime.ctx, mq.HeadBytes(in.exchange, in.key, properties), int(size), isWanted)
 	if lease != (Lease{}) {
 		in.delivery.Lease, in.delivery.Content = lease, mq.NewContent(in.exchange, in.key, properties, int(size)-lease.spooled.Len())

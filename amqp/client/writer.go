@@ -29,7 +29,7 @@ type largeBody struct {
 	offset  int // offset in the batch's frames
 	channel uint16
 	size    int
-	source  io.ReaderAt
+	source  io.Reader
 }
 
 // unsentRepliesMax limits the buffered replies to the server's requests, because the reader adds them without
@@ -89,10 +89,10 @@ func (w *writer) addLargeBodyLocked(body largeBody) {
 }
 
 // finish adds the last frame of the connection.
-func (w *writer) finish(m wire.Method) {
+func (w *writer) finish(frame []byte) {
 	w.add(func(dst []byte) []byte {
 		w.finished = true
-		return wire.AppendMethod(dst, 0, m)
+		return append(dst, frame...)
 	})
 }
 
@@ -129,7 +129,7 @@ func (w *writer) discard() {
 
 // run writes until ctx ends or a write fails. Writes have no deadline, because a server with a
 // resource alarm stops reading. The reader detects a dead server by its missing heartbeats.
-func (w *writer) run(ctx context.Context, dst io.Writer, heartbeat time.Duration, frameMax uint32) error {
+func (w *writer) run(ctx context.Context, dst io.Writer, heartbeat time.Duration, appendHeartbeat func([]byte) []byte, frameMax uint32) error {
 	defer w.discard()
 	var heartbeatTick <-chan time.Time
 	if heartbeat > 0 {
@@ -142,7 +142,7 @@ func (w *writer) run(ctx context.Context, dst io.Writer, heartbeat time.Duration
 		case <-ctx.Done():
 			return nil
 		case <-heartbeatTick:
-			w.add(wire.AppendHeartbeat)
+			w.add(appendHeartbeat)
 		case <-w.wake:
 		}
 		b := w.takeBatch()
@@ -180,7 +180,7 @@ func (w *writer) writeBatch(dst io.Writer, b batch, frameMax uint32) error {
 			}
 			n := min(body.size-offset, min(writeBytes-len(out), int(frameMax))-wire.FrameOverhead)
 			payload := out[:cap(out)][len(out)+wire.FrameOverhead-1:][:n] // the payload's position in the frame, within the capacity
-			if _, err := body.source.ReadAt(payload, int64(offset)); err != nil {
+			if _, err := io.ReadFull(body.source, payload); err != nil {
 				return err
 			}
 			out, offset = wire.AppendBody(out, body.channel, payload, frameMax), offset+n
