@@ -25,7 +25,8 @@ func (c *Config) allTLSLists() (lists []tlsLists) {
 		lists = append(lists, tlsLists{l.prefix, enabled, &l.Versions, l.Ciphers})
 	}
 	h, l := &c.HTTPLogins, &c.LDAPLogins
-	return append(lists, c.LinkTLS.lists(), tlsLists{"auth_http.ssl_options.", c.UsesBackend(AuthHTTP), &h.TLS.Versions, h.TLS.Ciphers},
+	return append(lists, c.amqp091Client().lists(), c.amqp10Client().lists(),
+		tlsLists{"auth_http.ssl_options.", c.UsesBackend(AuthHTTP), &h.TLS.Versions, h.TLS.Ciphers},
 		tlsLists{"auth_ldap.ssl_options.", c.UsesBackend(AuthLDAP) && (l.UseSSL || l.StartTLS), &l.TLS.Versions, l.TLS.Ciphers})
 }
 
@@ -56,7 +57,8 @@ func (r *Reader) Check() error {
 			errs = append(errs, r.checkTLSLists(lists))
 		}
 	}
-	r.checkLinkTLS()
+	r.checkLinkTLS(r.config.amqp091Client())
+	r.checkLinkTLS(r.config.amqp10Client())
 	if r.allEntriesDropped("auth_mechanisms", len(c.Mechanisms)) || len(c.UsableMechanisms()) == 0 {
 		errs = append(errs, errors.New("auth_mechanisms: no listed mechanism is supported: add PLAIN, AMQPLAIN or EXTERNAL, or set anonymous_login = true for ANONYMOUS"))
 	}
@@ -123,7 +125,7 @@ func (c *Config) rejectEncryptedSecrets() error {
 	var errs []error
 	check := func(key, secret string) { errs = append(errs, checkNotEncrypted(key, secret)) }
 	for _, l := range linesOf("", NewReader(c).Rows) {
-		if l.secret && !strings.HasPrefix(l.Key, "cluster.") && !strings.HasPrefix(l.Key, linkTLSPrefix) {
+		if l.secret && !strings.HasPrefix(l.Key, "cluster.") && !strings.HasPrefix(l.Key, linkTLSPrefix) && !strings.HasPrefix(l.Key, amqp10LinkTLSPrefix) {
 			check(l.Key, l.Value)
 		}
 	}

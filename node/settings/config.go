@@ -187,6 +187,8 @@ type Config struct {
 	Links dial.Rules
 	// LinkTLS holds the default TLS options of those links.
 	LinkTLS LinkTLS
+	// AMQP10LinkTLS replaces LinkTLS for the AMQP 1.0 ends of shovels.
+	AMQP10LinkTLS LinkTLS
 
 	// The remaining fields have no key, and their zero values are valid.
 

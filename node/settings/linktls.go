@@ -12,7 +12,10 @@ import (
 	"warren/node/certificate"
 )
 
-const linkTLSPrefix = "amqp_client.ssl_options."
+const (
+	linkTLSPrefix       = "amqp_client.ssl_options."
+	amqp10LinkTLSPrefix = "amqp10_client.ssl_options."
+)
 
 // LinkTLS holds the TLS options of links whose URIs omit them.
 type LinkTLS struct {
@@ -24,10 +27,29 @@ type LinkTLS struct {
 	ShovelFiles []dial.File
 }
 
-// RefuseLinkTLS makes the links that use TLS fail with reason, and warns about it.
-func (c *Config) RefuseLinkTLS(reason error) {
-	c.LinkTLS.Refusal = cmp.Or(c.LinkTLS.Refusal, reason)
-	c.Advice = append(c.Advice, "links cannot use amqps:// because of "+reason.Error())
+// linkClient is the TLS configuration of links for one version of AMQP.
+type linkClient struct {
+	*LinkTLS
+	config *Config
+	prefix string // of its keys
+	users  string // names the links in messages
+}
+
+func (c *Config) amqp091Client() linkClient { return linkClient{&c.LinkTLS, c, linkTLSPrefix, "links"} }
+
+func (c *Config) amqp10Client() linkClient {
+	return linkClient{&c.AMQP10LinkTLS, c, amqp10LinkTLSPrefix, "AMQP 1.0 shovels"}
+}
+
+// RefuseLinkTLS makes the AMQP 0-9-1 links that use TLS fail with reason, and warns about it.
+func (c *Config) RefuseLinkTLS(reason error) { c.amqp091Client().refuse(reason) }
+
+// RefuseAMQP10LinkTLS is RefuseLinkTLS for AMQP 1.0.
+func (c *Config) RefuseAMQP10LinkTLS(reason error) { c.amqp10Client().refuse(reason) }
+
+func (t linkClient) refuse(reason error) {
+	t.Refusal = cmp.Or(t.Refusal, reason)
+	t.config.Advice = append(t.config.Advice, t.users+" cannot use amqps:// because of "+reason.Error())
 }
 
 // NameShovelFiles adds the files in the URIs of static shovels to those that links may use.
@@ -51,19 +73,18 @@ func (c *Config) TLSFiles() []dial.File {
 	for _, l := range c.tlsListeners() {
 		add(l.CAFile, l.Pairs...)
 	}
-	for _, client := range []*certificate.Client{&c.LinkTLS.Client, &c.HTTPLogins.TLS, &c.LDAPLogins.TLS} {
+	for _, client := range []*certificate.Client{&c.LinkTLS.Client, &c.AMQP10LinkTLS.Client, &c.HTTPLogins.TLS, &c.LDAPLogins.TLS} {
 		add(client.CAFile, client.Pair)
 	}
 	return all
 }
 
 // linkTLSRows returns the options of a TLS client, adapted to links.
-func (r *Reader) linkTLSRows(c *Config) []Row {
-	t := &c.LinkTLS.Client
-	rows := r.tlsClientRows(linkTLSPrefix, t)
+func (r *Reader) linkTLSRows(t linkClient) []Row {
+	rows := r.tlsClientRows(t.prefix, &t.Client)
 	for i := range rows {
 		row := &rows[i]
-		switch strings.TrimPrefix(row.Key, linkTLSPrefix) {
+		switch strings.TrimPrefix(row.Key, t.prefix) {
 		case "certfile":
 			row.Text = "The client certificate of administrators' links. Other links use it only if its key is in `links.files_dir`."
 		case "verify":
@@ -74,13 +95,13 @@ func (r *Reader) linkTLSRows(c *Config) []Row {
 		case "OPTION":
 			row.Value = namedSetter(nil, setOtherLinkTLSOption)
 		}
-		row.Value = c.refuseLinkTLSOnError(row.Key, row.Value)
+		row.Value = t.refuseOnError(row.Key, row.Value)
 	}
 	return rows
 }
 
-// refuseLinkTLSOnError returns v with a setter whose errors stop the links that use TLS instead of the node.
-func (c *Config) refuseLinkTLSOnError(key string, v value) value {
+// refuseOnError returns v with a setter whose errors stop the links that use TLS instead of the node.
+func (t linkClient) refuseOnError(key string, v value) value {
 	set := v.set
 	v.set = func(names []string, text string) error {
 		err := set(names, text)
@@ -88,7 +109,7 @@ func (c *Config) refuseLinkTLSOnError(key string, v value) value {
 			return err
 		}
 		prefix, _, _ := cutPlaceholder(key)
-		c.RefuseLinkTLS(fmt.Errorf("%s%s: %w", prefix, strings.Join(names, "."), err))
+		t.refuse(fmt.Errorf("%s%s: %w", prefix, strings.Join(names, "."), err))
 		return nil
 	}
 	return v
@@ -114,20 +135,19 @@ func setOtherLinkTLSOption(name, value string) error {
 }
 
 // checkLinkTLS refuses options that cannot be honoured, and warns about those that weaken verification.
-func (r *Reader) checkLinkTLS() {
-	c, t := r.config, &r.config.LinkTLS
-	for _, err := range []error{r.checkTLSLists(t.lists()), checkNotEncrypted(linkTLSPrefix+"password", t.Pair.Password)} {
+func (r *Reader) checkLinkTLS(t linkClient) {
+	for _, err := range []error{r.checkTLSLists(t.lists()), checkNotEncrypted(t.prefix+"password", t.Pair.Password)} {
 		if err != nil {
-			c.RefuseLinkTLS(err)
+			t.refuse(err)
 		}
 	}
 	const weakened = "%s%s: links accept %s, unless their URI sets %s"
 	if t.Anybody {
-		r.addAdvice(fmt.Sprintf(weakened, linkTLSPrefix, "verify = verify_none", "any server certificate", "verify=verify_peer"))
+		r.addAdvice(fmt.Sprintf(weakened, t.prefix, "verify = verify_none", "any server certificate", "verify=verify_peer"))
 	} else if t.AnyName {
-		r.addAdvice(fmt.Sprintf(weakened, linkTLSPrefix, "sni = none", "a certificate for any name", "server_name_indication"))
+		r.addAdvice(fmt.Sprintf(weakened, t.prefix, "sni = none", "a certificate for any name", "server_name_indication"))
 	}
 }
 
 // lists returns the lists as disabled, because an error in them must not stop the node.
-func (t *LinkTLS) lists() tlsLists { return tlsLists{linkTLSPrefix, false, &t.Versions, t.Ciphers} }
+func (t linkClient) lists() tlsLists { return tlsLists{t.prefix, false, &t.Versions, t.Ciphers} }

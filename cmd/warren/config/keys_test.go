@@ -58,7 +58,7 @@ log.console.level = warning
 		ClusterListen: "10.0.0.1:25772", ClusterAdvertise: "10.0.0.9:25772", ClusterName: "prod",
 		AMQPTLS: node.Default().AMQPTLS, HTTPTLS: node.Default().HTTPTLS, MetricsTLS: node.Default().MetricsTLS,
 		Passwords: node.Default().Passwords, HTTPLogins: node.Default().HTTPLogins, LDAPLogins: node.Default().LDAPLogins, CachedLogins: node.Default().CachedLogins,
-		LinkTLS: node.Default().LinkTLS, Stream: node.Default().Stream, STOMP: node.Default().STOMP, WebSTOMP: node.Default().WebSTOMP, WebAMQP: node.Default().WebAMQP,
+		LinkTLS: node.Default().LinkTLS, AMQP10LinkTLS: node.Default().AMQP10LinkTLS, Stream: node.Default().Stream, STOMP: node.Default().STOMP, WebSTOMP: node.Default().WebSTOMP, WebAMQP: node.Default().WebAMQP,
 		MQTT: node.Default().MQTT, WebMQTT: node.Default().WebMQTT, AMQP10: node.Default().AMQP10, Anonymous: node.Default().Anonymous,
 		Join: []string{"a:1", "b:2"}, BootstrapExpect: 2, MoveReplicasAfter: 10 * time.Minute, Groups: 8, LogStore: "boltdb", Access: node.Access{Secret: []byte("0123456789abcdef")},
 		FrameMax: 8192, FirstFrameMax: 8192, ChannelMax: 64, HeartbeatSeconds: 0, HandshakeTimeout: 10 * time.Second, MaxMessageBytes: 1024, MemoryHighWatermark: 0.5, DiskFreeLimitBytes: 1 << 30, BodyMemoryBytes: 64 << 20,

@@ -228,9 +228,12 @@ func (r *configReader) overlaySetting(all []entry, s *classic.Setting, origin st
 		r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("%s in %s has no effect: static shovels do not run; declare them as dynamic shovels in the file of load_definitions", s.Name, origin))
 	}
 	r.cfg.NameShovelFiles(s.ShovelURIs)
-	if s.Protocol == classic.LinkProtocol {
+	switch {
+	case s.Protocol == classic.LinkProtocol:
 		r.cfg.RefuseLinkTLS(fmt.Errorf("%s: %w", origin, s.Refusal))
-	} else if s.Refusal != nil {
+	case s.Protocol == classic.AMQP10LinkProtocol:
+		r.cfg.RefuseAMQP10LinkTLS(fmt.Errorf("%s: %w", origin, s.Refusal))
+	case s.Refusal != nil:
 		r.protocolErrors[s.Protocol] = append(r.protocolErrors[s.Protocol], fmt.Errorf("%s: %w", origin, s.Refusal))
 	}
 	if s.TLSVersions != nil {

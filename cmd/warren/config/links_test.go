@@ -95,3 +95,16 @@ func TestWeakLinkTLSWarns(t *testing.T) {
 		}
 	}
 }
+
+func TestAMQP10ShovelsHaveTheirOwnTLSOptions(t *testing.T) {
+	c := loadAdvanced(t, `[{amqp10_client, [{ssl_options, [{cacertfile, "/ca"}]}]}].`)
+	if c.AMQP10LinkTLS.CAFile != "/ca" || c.LinkTLS.CAFile != "" {
+		t.Errorf("the CA of AMQP 1.0 is %q, and that of AMQP 0-9-1 is %q", c.AMQP10LinkTLS.CAFile, c.LinkTLS.CAFile)
+	}
+	for _, option := range []string{"{crl_check, true}", "{verify_fun, {m, f}}"} {
+		c = loadAdvanced(t, `[{amqp10_client, [{ssl_options, [`+option+`]}]}].`)
+		if c.AMQP10LinkTLS.Refusal == nil || c.LinkTLS.Refusal != nil {
+			t.Errorf("%s: the refusal of AMQP 1.0 is %v, and that of AMQP 0-9-1 is %v", option, c.AMQP10LinkTLS.Refusal, c.LinkTLS.Refusal)
+		}
+	}
+}

@@ -79,7 +79,7 @@ func sections() []section {
 			"`resource_servers.NAME` configures an additional audience, which inherits the top-level settings. `oauth_providers.NAME` configures an additional provider. " +
 			"See [OAuth 2](../security/oauth2.md)."},
 		{"Links", "These keys limit [shovels, federation and migrations](../operate/links.md). Any node can run a link, so set the same values on all nodes. " +
-			"A URI's query overrides `amqp_client.ssl_options`. An unsupported option there, such as `crl_check`, stops the links that use TLS."},
+			"A URI's query overrides `amqp_client.ssl_options`, or `amqp10_client.ssl_options` for AMQP 1.0. An unsupported option there, such as `crl_check`, stops the links that use TLS."},
 		{"Definitions", "Give all nodes the same files. A node does not accept clients until its import has finished, and does not start if a file has an error."},
 		{"Defaults for new vhosts", "These keys apply to the default vhost, and to vhosts that are added or imported later. " +
 			"The node that receives the request uses its own values, so set the same values on all nodes."},

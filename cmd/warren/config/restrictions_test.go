@@ -83,7 +83,7 @@ func TestMistypedRestrictionNeverIgnored(t *testing.T) {
 		t.Skip("slow: loads a configuration for each key")
 	}
 	// In these families no key restricts access to a port of this node.
-	harmless := regexp.MustCompile(`^(amqp_client|cluster_formation|default_policies|definitions|log)\.` +
+	harmless := regexp.MustCompile(`^(amqp_client|amqp10_client|cluster_formation|default_policies|definitions|log)\.` +
 		// The HTTP server options restrict no access either, and earlier releases accepted any spelling of
 		// them.
 		`|^(management|prometheus)\.(path|cors\.|http\.max_body_size|listener\.server\.|tcp\.(compress|max_|\w+_timeout))`)

@@ -26,13 +26,16 @@ func (a *application) findRule(name string) (rule, bool) {
 	return r, ok
 }
 
-// LinkProtocol is the Setting.Protocol of the client that links use.
-const LinkProtocol = "amqp_client."
+// The values of Setting.Protocol for the clients that links use.
+const (
+	LinkProtocol       = "amqp_client."
+	AMQP10LinkProtocol = "amqp10_client."
+)
 
 // ignoredApplications lists the Erlang applications whose parameters are ignored. They implement protocols
 // and features that Warren lacks, or parts of the Erlang runtime. None of their parameters restricts access
 // to a node's ports.
-const ignoredApplications = `amqp10_client aten cowboy credentials_obfuscation khepri lager logger mnesia os_mon osiris
+const ignoredApplications = `aten cowboy credentials_obfuscation khepri lager logger mnesia os_mon osiris
 	prometheus ra ranch sasl stdlib syslog sysmon_handler autocluster rabbitmq_clusterer rabbitmq_amqp1_0 rabbitmq_aws
 	rabbitmq_consistent_hash_exchange rabbitmq_delayed_message_exchange rabbitmq_exchange_federation
 	rabbitmq_federation* rabbitmq_message_deduplication rabbitmq_message_timestamp rabbitmq_peer_discovery_*
@@ -117,10 +120,8 @@ func applications() map[string]application {
 			prefix: "web_mqtt.", optional: true, scalars: "ws_path proxy_protocol max_connections",
 			rules: webSocketRules("web_mqtt."), ignored: ignoredWebSocketParameters,
 		},
-		"amqp_client": {
-			prefix: LinkProtocol, optional: true, ignored: "*",
-			rules: map[string]rule{"ssl_options": {"amqp_client.ssl_options", tlsOptions(converterMap{"customize_hostname_check dh": markUnused})}},
-		},
+		"amqp_client":   linkClient(LinkProtocol),
+		"amqp10_client": linkClient(AMQP10LinkProtocol),
 		"ssl": {
 			rules:   map[string]rule{"versions": {"ssl.versions", convertTLSVersions}, "protocol_version": {"ssl.versions", convertTLSVersions}},
 			ignored: "session_* server_session_* client_session_* bypass_pem_cache ssl_pem_cache_clean alert_timeout",
@@ -271,5 +272,13 @@ func oauthApplication() application {
 			"resource_servers":          {prefix + "resource_servers", indexedValues("id", optionList(sharedOptions))},
 			"oauth_providers":           {prefix + "oauth_providers", namedValues(optionList(sharedOptions))},
 		},
+	}
+}
+
+// linkClient returns the application of a client that links use. Only its TLS options matter.
+func linkClient(prefix string) application {
+	return application{
+		prefix: prefix, optional: true, ignored: "*",
+		rules: map[string]rule{"ssl_options": {prefix + "ssl_options", tlsOptions(converterMap{"customize_hostname_check dh": markUnused})}},
 	}
 }
