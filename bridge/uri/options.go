@@ -25,9 +25,11 @@ type Options struct {
 	ChannelMax     uint16
 	FrameMax       uint32
 	TLS            TLS
+	AMQP10         AMQP10
 
-	hasPassword bool  // it may be present and empty
-	ineffective error // see URI.CheckEffective
+	hasPassword bool     // it may be present and empty
+	ineffective error    // see URI.CheckEffective
+	keys        []string // of the query, in order
 }
 
 // Login returns the user and the password for a remote broker. An absent or empty user is guest, and so is an
@@ -47,6 +49,15 @@ type TLS struct {
 	ServerName                             string // the name to send and to verify, instead of the host
 	NoServerName                           bool   // neither send nor verify a name
 	Depth                                  *int   // maximum number of intermediate certificates
+	VersionMin, VersionMax                 uint16 // 0 for the default
+}
+
+// Versions returns the allowed TLS versions, or defaults if the URI names none.
+func (t TLS) Versions(defaults []uint16) []uint16 {
+	if t.VersionMin == 0 {
+		return defaults
+	}
+	return []uint16{t.VersionMin, t.VersionMax}
 }
 
 // optionSetters maps each query parameter to the function that applies it. All except credentials are RabbitMQ's.
@@ -128,9 +139,13 @@ func (o *Options) parseQuery(query string) error {
 		if keyErr != nil || valueErr != nil {
 			return errSyntax
 		}
-		set := optionSetters[key]
+		o.keys = append(o.keys, key)
+		set := setterOf(key)
+		if set == nil && isForOtherClients(key) {
+			continue
+		}
 		if set == nil {
-			return fmt.Errorf("the URI has the unknown query parameter %q; known are %s", key, strings.Join(slices.Sorted(maps.Keys(optionSetters)), ", "))
+			return unknownKeyError(key)
 		}
 		if err := set(o, value); err != nil {
 			return fmt.Errorf("the URI's query parameter %s %w", key, err)
@@ -146,6 +161,20 @@ func (o *Options) parseQuery(query string) error {
 		o.ineffective = cmp.Or(o.ineffective, fmt.Errorf("the URI's query parameter frame_max must be 0 or at least %d", frameBytesMin))
 	}
 	return nil
+}
+
+// setterOf returns nil for a query parameter that links do not use.
+func setterOf(key string) func(*Options, string) error {
+	if set, ok := optionSetters[key]; ok {
+		return set
+	}
+	return amqp10Setters[key]
+}
+
+func unknownKeyError(key string) error {
+	known := slices.AppendSeq(slices.Collect(maps.Keys(optionSetters)), maps.Keys(amqp10Setters))
+	slices.Sort(known)
+	return fmt.Errorf("the URI has the unknown query parameter %q, which may restrict the connection: correct it or remove it; known are %s", key, strings.Join(known, ", "))
 }
 
 var errNeedsTLS = errors.New("the URI has TLS options, which need amqps:// and a host")

@@ -16,6 +16,7 @@ import (
 // URI is the address of a broker and a vhost, with a login and connection options.
 type URI struct {
 	secure       bool
+	amqp10       bool // see ForAMQP10
 	host, port   string
 	vhost        *string // nil if the URI names none
 	defaultVHost string  // the vhost if the URI names none

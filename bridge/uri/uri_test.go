@@ -3,6 +3,7 @@ package uri
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -125,5 +126,39 @@ func TestFormattingOmitsPassword(t *testing.T) {
 	encoded, _ := json.Marshal(all)
 	if text := fmt.Sprintf("%v %+v %#v %+v %#v %s", all, all, all, wrapper, wrapper, encoded); strings.Contains(text, "s3cret") {
 		t.Error(text)
+	}
+}
+
+func TestParametersOfOtherClients(t *testing.T) {
+	for _, key := range strings.Fields(`connection_attempts retry_delay socket_timeout blocked_connection_timeout locale frameMax name
+		connection_name amqp.idleTimeout jms.prefetchPolicy.all transfer_limit_margin idle_time_out hostname`) {
+		u := mustParse(t, "amqp://h?heartbeat=5&"+key+"=1")
+		if !slices.Equal(u.IgnoredKeys(), []string{key}) || u.CheckEffective() != nil || u.NewerKey() != key {
+			t.Errorf("%s: ignored %q, newer %q, error %v", key, u.IgnoredKeys(), u.NewerKey(), u.CheckEffective())
+		}
+	}
+	for _, query := range strings.Fields(`ssl_options=x ciphers=x crl_cache=x transport.verifyHost=true verfy=verify_peer cafile=x vhost=x
+		versions=tlsv1.1 versions=tlsv1.2,tls13 sasl=gssapi`) {
+		if _, err := Parse("amqps://h?" + query); err == nil {
+			t.Errorf("%s was accepted", query)
+		}
+	}
+}
+
+func TestAMQP10Hostname(t *testing.T) {
+	for text, want := range map[string]string{
+		"amqps://bus:5671/?versions=tlsv1.0,tlsv1.2": "bus /",
+		"amqp://proxy?hostname=bus":                  "bus /",
+		"amqp://h/shop":                              "vhost:shop shop",
+		"amqp://":                                    "vhost:/ /",
+		"amqp://?hostname=vhost:shop":                "vhost:shop shop",
+	} {
+		u, err := mustParse(t, text).ForAMQP10()
+		if got := u.Hostname() + " " + u.VHost(); got != want || err != nil || u.IgnoredKeys() != nil {
+			t.Errorf("%s: got %q, want %q (error: %v, ignored: %q)", text, got, want, err, u.IgnoredKeys())
+		}
+	}
+	if _, err := mustParse(t, "amqp:///a?hostname=vhost:b").ForAMQP10(); err == nil {
+		t.Error("two different vhosts were accepted")
 	}
 }

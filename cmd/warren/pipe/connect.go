@@ -69,6 +69,9 @@ func brokerURI(c *cobra.Command) (uri.URI, error) {
 	if err != nil {
 		return u, fmt.Errorf("%s: %w", source, err)
 	}
+	for _, key := range u.IgnoredKeys() {
+		c.PrintErrf("warning: %s: the query parameter %s is meant for other clients, and has no effect\n", source, key)
+	}
 	return u, nil
 }
 
@@ -112,7 +115,7 @@ func dial(ctx context.Context, u uri.URI) (net.Conn, error) {
 	settings := certificate.Client{
 		Pair:   certificate.Pair{CertFile: o.CertFile, KeyFile: cmp.Or(o.KeyFile, o.CertFile), Password: o.KeyPassword},
 		CAFile: o.CAFile, Anybody: o.SkipVerify, ServerName: o.ServerName, AnyName: o.NoServerName,
-		Depth: *cmp.Or(o.Depth, new(chainDepthDefault)),
+		Depth: *cmp.Or(o.Depth, new(chainDepthDefault)), Versions: o.Versions(nil),
 	}
 	config, err := settings.Config()
 	if err != nil {
