@@ -52,6 +52,8 @@ type Link struct {
 	// TrustsDeaths, if set, selects the messages whose x-death header this cluster continues, as if it had written
 	// it. It applies only if User is empty.
 	TrustsDeaths func(mq.Content) bool
+	// KeepsEncoding makes the link's AMQP 0-9-1 connections to Warren carry AMQP 1.0 messages without converting them.
+	KeepsEncoding bool
 	// Run connects, and forwards messages until it fails or ctx ends.
 	Run func(ctx context.Context, h Host) error
 	// Remove, if set, deletes the link's resources at its peer. It is called after Run has returned and
@@ -72,6 +74,8 @@ type Host interface {
 	// Dial connects to one of the URIs. The connection closes when ctx ends.
 	// The second result is the URI that it used.
 	Dial(ctx context.Context, uris []uri.URI) (*client.Conn, uri.URI, error)
+	// DialAMQP10 is Dial for AMQP 1.0. containerID applies unless the URI has one.
+	DialAMQP10(ctx context.Context, uris []uri.URI, containerID string) (*client.Session, uri.URI, error)
 	// View returns this node's metadata, and a channel that is closed when there is a newer View.
 	View() (*meta.View, <-chan struct{})
 	// ClusterName identifies this cluster to its peers. It is unique even if the operator chose no name.

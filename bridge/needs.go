@@ -7,6 +7,8 @@ type Needs struct {
 	URIs []KeyedURI
 	// Uses are the permissions needed by those connections to this cluster whose URIs have no login.
 	Uses []Use
+	// Unsupported is why the link cannot run, although an earlier version may have stored its parameter.
+	Unsupported error
 }
 
 // KeyedURI is a URI with the parameter's key that it was given in, for error messages.

@@ -230,6 +230,7 @@ func (n *Node) newLinks(network peers.Network, migrator *migration.Service) *lin
 		ID: mq.NodeID(n.cluster.ID()), Name: n.cfg.Name, Metadata: b.Metadata(), Peers: network, Log: n.slog,
 		Links:       func(v *meta.View) []bridge.Link { return append(catalog.Links(v), migrator.Links(v)...) },
 		Incarnation: b.Operator().Incarnation, Leader: b.Leader, EndDead: n.raftMembers.EndDeadIncarnations, AwaitDemand: b.AwaitDemand, Dial: dialer.Dial,
+		DialAMQP10:  dialer.DialAMQP10,
 		Serving:     func() bool { return n.serving.Load() && !n.clients.Draining() },
 		CheckURI:    dialer.Check,
 		ClusterName: func() string { return n.reporter.UniqueClusterName() },

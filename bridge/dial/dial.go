@@ -10,7 +10,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -18,23 +17,19 @@ import (
 	"warren/amqp/client"
 	"warren/bridge/uri"
 	"warren/internal/descriptors"
-	"warren/internal/textfile"
 	"warren/mq"
 )
 
-const (
-	// timeoutDefault limits one connection attempt, from resolving the host to opening the vhost.
-	timeoutDefault   = 10 * time.Second
-	passwordBytesMax = 64 << 10
-)
+// timeoutDefault limits one connection attempt, from resolving the host to opening the vhost.
+const timeoutDefault = 10 * time.Second
 
 // Dialer connects links to their source and destination brokers.
 type Dialer struct {
 	Rules func() Rules
 	// Serve runs the server's side of a connection to this node, and returns when it has ended.
 	Serve func(net.Conn)
-	// TLS holds the node's TLS settings for links.
-	TLS TLS
+	// TLS and AMQP10TLS hold the node's TLS settings for links, for each version of AMQP.
+	TLS, AMQP10TLS TLS
 	// Memory is the memory budget that the messages of all links share.
 	Memory client.Memory
 	// Network replaces the operating system's network, if it is set.
@@ -53,6 +48,10 @@ type Identity struct {
 	Cluster string
 	// TrustsDeaths is bridge.Link.TrustsDeaths.
 	TrustsDeaths func(mq.Content) bool
+	// KeepsEncoding is bridge.Link.KeepsEncoding.
+	KeepsEncoding bool
+	// ContainerID is for an AMQP 1.0 connection whose URI has no container_id.
+	ContainerID string
 }
 
 // Check refuses a URI that a link of user may not use; see Identity.User. It neither resolves names nor touches
@@ -65,26 +64,52 @@ func (d *Dialer) Check(u uri.URI, user string) error {
 	if err := rules.checkHost(u); err != nil || !u.IsSecure() {
 		return err
 	}
-	_, _, err := d.TLS.optionsFor(u, rules.FilesDir, user)
+	_, _, err := d.tlsFor(u).optionsFor(u, rules.FilesDir, user)
 	return err
+}
+
+func (d *Dialer) tlsFor(u uri.URI) TLS {
+	if u.IsAMQP10() {
+		return d.AMQP10TLS
+	}
+	return d.TLS
 }
 
 // Dial tries the URIs in random order, and returns the first connection with its URI.
 // The connection closes when ctx ends.
 func (d *Dialer) Dial(ctx context.Context, uris []uri.URI, id Identity) (*client.Conn, uri.URI, error) {
-	err := errors.New("the link has no URI")
+	return dialAny(ctx, d, uris, id, client.Open)
+}
+
+// DialAMQP10 is Dial for the results of URI.ForAMQP10.
+func (d *Dialer) DialAMQP10(ctx context.Context, uris []uri.URI, id Identity) (*client.Session, uri.URI, error) {
+	return dialAny(ctx, d, uris, id, client.OpenSession)
+}
+
+// Connection is a connection of either protocol.
+type Connection interface {
+	Done() <-chan struct{}
+	Close()
+}
+
+func dialAny[C Connection](ctx context.Context, d *Dialer, uris []uri.URI, id Identity,
+	open func(context.Context, net.Conn, client.Config) (C, error)) (c C, _ uri.URI, err error) {
+	err = errors.New("the link has no URI")
 	for _, i := range rand.Perm(len(uris)) {
-		var c *client.Conn
-		if c, err = d.dial(ctx, uris[i], id); err == nil {
+		err = d.dial(ctx, uris[i], id, func(ctx context.Context, nc net.Conn, config client.Config) (err error) {
+			c, err = open(ctx, nc, config)
+			return err
+		})
+		if err == nil {
 			go closeOnCancel(ctx, c)
 			return c, uris[i], nil
 		}
 		err = fmt.Errorf("connecting to %s: %w", uris[i], err)
 	}
-	return nil, uri.URI{}, err
+	return c, uri.URI{}, err
 }
 
-func closeOnCancel(ctx context.Context, c *client.Conn) {
+func closeOnCancel(ctx context.Context, c Connection) {
 	select {
 	case <-ctx.Done():
 		c.Close()
@@ -92,53 +117,37 @@ func closeOnCancel(ctx context.Context, c *client.Conn) {
 	}
 }
 
-func (d *Dialer) dial(ctx context.Context, u uri.URI, id Identity) (*client.Conn, error) {
-	o, rules := u.Options(), d.Rules()
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(o.ConnectTimeout, timeoutDefault))
+// dial connects to u, and passes the socket to handshake.
+func (d *Dialer) dial(ctx context.Context, u uri.URI, id Identity, handshake func(context.Context, net.Conn, client.Config) error) error {
+	rules := d.Rules()
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(u.Options().ConnectTimeout, timeoutDefault))
 	defer cancel()
 	if err := cmp.Or(context.Cause(ctx), d.Check(u, id.User)); err != nil {
-		return nil, err
+		return err
 	}
-	config := client.Config{
-		VHost: u.VHost(), Name: id.Name,
-		Mechanisms: o.Mechanisms, Heartbeat: o.Heartbeat, FrameMax: o.FrameMax, ChannelMax: o.ChannelMax, Serial: d.serial.Add(1),
-		Memory: d.Memory,
+	config, err := d.clientConfig(u, rules, id)
+	if err != nil {
+		return err
 	}
-	config.User, config.Password = o.Login()
 	if u.IsLocal() {
-		config.Heartbeat = -1 // the connection cannot fail silently
-		return client.Open(ctx, d.dialLocal(u, id), config)
+		return handshake(ctx, d.dialLocal(u, id), config)
 	}
-	if id.Cluster != "" {
-		config.Name += fmt.Sprintf(" of cluster '%s'", id.Cluster)
-	}
-	if c, hasCredentials := rules.Credentials[o.Credentials]; hasCredentials {
-		password, err := textfile.Read(c.PasswordFile, passwordBytesMax)
-		if err != nil {
-			return nil, fmt.Errorf("reading the password of the credentials %q: %w", o.Credentials, err)
-		}
-		config.User, config.Password = c.User, strings.TrimRight(string(password), "\r\n")
-	}
-	if !u.IsSecure() {
-		return d.dialRemote(ctx, u, rules, id, nil, config)
-	}
-	options, withheldKey, err := d.TLS.optionsFor(u, rules.FilesDir, id.User)
+	tlsConfig, withheldKey, err := d.tlsFor(u).configFor(u, rules.FilesDir, id.User)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	tlsConfig, err := d.TLS.Config(options)
-	if err != nil {
-		return nil, err
+	nc, err := d.dialRemote(ctx, u, rules, id, tlsConfig)
+	if err == nil {
+		err = handshake(ctx, nc, config)
 	}
-	c, err := d.dialRemote(ctx, u, rules, id, tlsConfig, config)
 	if err != nil && withheldKey {
-		err = fmt.Errorf("%w (the link has no client certificate: that of amqp_client.ssl_options is for administrators' links, unless it is in links.files_dir)", err)
+		return fmt.Errorf("%w (the link has no client certificate: the configured one is for administrators' links, unless it is in links.files_dir)", err)
 	}
-	return c, err
+	return err
 }
 
 // dialRemote connects to another broker. tlsConfig is nil for a connection without TLS.
-func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, id Identity, tlsConfig *tls.Config, config client.Config) (*client.Conn, error) {
+func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, id Identity, tlsConfig *tls.Config) (net.Conn, error) {
 	limits, err := rules.hostLimitsFor(u)
 	if err != nil {
 		return nil, err
@@ -154,14 +163,14 @@ func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, id Iden
 		return nil, err
 	}
 	if tlsConfig == nil {
-		return client.Open(ctx, nc, config)
+		return nc, nil
 	}
 	tlsConn := tls.Client(nc, tlsConfig)
 	if err := tlsConn.HandshakeContext(ctx); err != nil {
 		nc.Close()
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
-	return client.Open(ctx, tlsConn, config)
+	return tlsConn, nil
 }
 
 // DialContext opens a TCP connection for an http.Transport, if Rules.AllowedHosts permits the address.

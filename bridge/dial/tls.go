@@ -40,6 +40,19 @@ func FilesOf(o uri.TLS) (all []File) {
 	return all
 }
 
+// configFor returns the configuration for the results of optionsFor, or nil if u does not use TLS.
+func (t TLS) configFor(u uri.URI, filesDir, user string) (config *tls.Config, withheldKey bool, err error) {
+	if !u.IsSecure() {
+		return nil, false, nil
+	}
+	options, withheldKey, err := t.optionsFor(u, filesDir, user)
+	if err != nil {
+		return nil, false, err
+	}
+	config, err = t.Config(options)
+	return config, withheldKey, err
+}
+
 // optionsFor returns the options with which a link of user connects to u: those of u with resolved paths,
 // and then the defaults. withheldKey reports that the link has no certificate because it may not use the default.
 func (t TLS) optionsFor(u uri.URI, filesDir, user string) (o uri.TLS, withheldKey bool, err error) {

@@ -96,7 +96,7 @@ func (l *link) connect(ctx context.Context, h bridge.Host) (*pump.Ends, error) {
 	if l.configErr != nil {
 		return nil, l.configErr
 	}
-	ends, err := pump.Connect(ctx, h, l.uris, []uri.URI{uri.Local(l.id.VHost)})
+	ends, err := pump.Connect(ctx, h, pump.Endpoint{URIs: l.uris}, pump.Endpoint{URIs: []uri.URI{uri.Local(l.id.VHost)}})
 	if err == nil {
 		h.Report(func(p *bridge.Progress) { p.Fields = map[string]string{"uri": ends.SourceURI.String()} })
 	}

@@ -35,6 +35,12 @@ func Decode(value []byte) (Object, bool) {
 // Err returns the first error that Fail recorded.
 func (o Object) Err() error { return *o.err }
 
+// WithOwnError returns an Object for the same keys, whose errors o does not report.
+func (o Object) WithOwnError() Object {
+	o.err = new(error)
+	return o
+}
+
 // Unread returns the keys that have not been read, with their values.
 func (o Object) Unread() map[string]any { return o.values }
 
@@ -98,6 +104,20 @@ func (o Object) Name(key string) string {
 		o.Fail(key, "must not be empty")
 	}
 	return *s
+}
+
+// Names returns a list of strings that are not empty.
+func (o Object) Names(key string) (names []string) {
+	v, ok := o.Take(key)
+	items, isList := v.([]any)
+	for _, item := range items {
+		name, _ := item.(string)
+		names = append(names, name)
+	}
+	if ok && (!isList || slices.Contains(names, "")) {
+		o.Fail(key, "must be a list of names")
+	}
+	return names
 }
 
 // Choice returns the key's value, which must be one of values. The default is values[0].

@@ -151,7 +151,7 @@ func TestShovelNotRunLocallyIsMissingRoute(t *testing.T) {
 		"names its own host":   {routingWith("RabbitMQ", host, "amq.gen-1"), routingWith("Warren", "", ""), 1},
 		"local protocol":       {routingWith("RabbitMQ", host+`,"src-protocol":"local"`, "local.shovel.src.exchange.s"), routingWith("Warren", "", ""), 1},
 		"deletes itself":       {routingWith("RabbitMQ", local+`,"src-delete-after":9`, "amq.gen-1"), routingWith("Warren", "", ""), 1},
-		"AMQP 1.0":             {routingWith("RabbitMQ", amqp10, "amq.gen-1"), routingWith("Warren", amqp10, ""), 1},
+		"AMQP 1.0":             {routingWith("RabbitMQ", amqp10, "amq.gen-1"), routingWith("Warren", amqp10, shovel.BufferName("", "/", "s")), 0},
 	} {
 		if got := c.rabbitMQ.atRiskQueues(c.warren); len(got) != c.wantAtRisk {
 			t.Errorf("%s: got %v", name, got)

@@ -213,8 +213,6 @@ func (p *plan) checkDefinitions(cluster definitions.Cluster) {
 		switch kind := d.text("type"); {
 		case d.isSelfDeleting():
 			p.warn("not imported: %s deletes itself; let it finish on RabbitMQ", d.describeLink())
-		case d.usesAMQP10():
-			p.warn("%s uses AMQP 1.0, so it forwards none of the messages that reach Warren: replace it before its publishers move", d.describeLink())
 		case d.isLink():
 			if d.runsOnBothBrokers(p.remoteDefs.defs, p.view) {
 				p.warn("%s reads an exchange or a stream, so it also runs on Warren from the start", d.describeLink())

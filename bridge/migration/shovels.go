@@ -61,7 +61,7 @@ func (d definition) localDestination() string {
 // the link's, so no message may move to such a shovel's queue.
 func (d definition) needsOriginalExchange() bool {
 	value := d.child("value")
-	return d.sourceQueue().name != "" && d.hasLocalSource() && !d.usesAMQP10() && value.text("dest-queue") == "" && value["dest-exchange"] == nil
+	return d.sourceQueue().name != "" && d.hasLocalSource() && value["dest-address"] == nil && value.text("dest-queue") == "" && value["dest-exchange"] == nil
 }
 
 // shovelsNeedingOriginalExchange maps each queue that is read by a shovel for which needsOriginalExchange is
@@ -99,7 +99,7 @@ func (inv inventory) bufferPrefix(d definition) string {
 // cluster and in RabbitMQ. Their names differ, so they can get different policies.
 func (inv inventory) bufferTargets(d definition) (local, remote policy.Target, ok bool) {
 	source := d.sourceExchange()
-	if source.name == "" || !d.hasLocalSource() || d.isSelfDeleting() || d.usesAMQP10() || inv.broker == policy.Warren {
+	if source.name == "" || !d.hasLocalSource() || d.isSelfDeleting() || inv.broker == policy.Warren {
 		return local, remote, false
 	}
 	args := d.child("value").child("src-queue-args")
@@ -123,11 +123,6 @@ func (inv inventory) isBound(d definition) bool {
 		to, key := b.text("destination"), b.text("routing_key")
 		return objectKey{b.text("vhost"), b.text("source")} == source && strings.HasPrefix(to, queue) && (key == d.sourceKey() || key == to)
 	})
-}
-
-func (d definition) usesAMQP10() bool {
-	value := d.child("value")
-	return d.isLink() && (value.text("src-protocol") == "amqp10" || value.text("dest-protocol") == "amqp10")
 }
 
 // hasLocalSource reports whether the shovel d reads from the broker that runs it.

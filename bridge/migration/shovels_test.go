@@ -408,16 +408,25 @@ func TestStreamShovelWaitsForDestinationImport(t *testing.T) {
 	}
 }
 
-func TestPlanReportsAMQP10Shovel(t *testing.T) {
+func TestAMQP10ShovelStartsAtFinish(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
+		p.rabbit.DeclareQueue("in", nil)
 		p.rabbit.SetParameter("shovel", "s", linktest.Object{
-			"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-protocol": "amqp10", "dest-uri": "amqp://far", "dest-address": "a",
+			"src-uri": "amqp://", "src-queue": "in", "dest-protocol": "amqp10", "dest-uri": "amqp://?sasl=plain", "dest-address": "/queues/orders",
 		})
 		var plan api.MigrationPlan
 		p.warren.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
-		if text := fmt.Sprint(plan.Obstacles); !strings.Contains(text, "uses AMQP 1.0") || strings.Contains(text, "also runs on Warren") {
-			t.Errorf("obstacles = %s, want only the AMQP 1.0 warning for the shovel", text)
+		if len(plan.PausedLinks) != 1 || strings.Contains(fmt.Sprint(plan.Obstacles), "shovel 's' in") {
+			t.Errorf("paused links = %v, obstacles = %v", plan.PausedLinks, plan.Obstacles)
 		}
+		p.migrate("start", p.source)
+		p.migrate("switch", api.MigrationSelection{})
+		p.awaitSide("in", api.SideWarren)
+		p.warren.Publish("", "in", "during")
+		p.rabbit.ClearParameter("shovel", "s")
+		<-time.After(10 * time.Second)
+		p.migrate("finish", nil)
+		p.warren.AwaitReady("orders", 1)
 	})
 }
 

@@ -31,6 +31,9 @@ type backlog struct {
 
 // pollBacklog asks for the length of the source queue when that is due. A failure does not stop the link.
 func (p *pump) pollBacklog() {
+	if p.ends.Source == nil {
+		return // AMQP 1.0 has no such request
+	}
 	b := &p.backlog
 	idle := b.messages == 0 && !b.sawDeliveries
 	due := !b.hasPolled || b.ticksSincePoll >= pollTicksIdle || b.ticksSincePoll >= pollTicksBusy && !idle

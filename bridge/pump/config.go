@@ -41,7 +41,8 @@ func prefetchLimit(memory int64) uint16 {
 	return uint16(min(max(memory/bytesPerMessage, floor), prefetchMax))
 }
 
-// Config describes what a pump forwards.
+// Config describes what a pump forwards. A source that speaks AMQP 1.0 has no Queue, and supports neither the settings
+// that concern one nor DedupKey.
 type Config struct {
 	ID       bridge.ID // names the destination's deduplication window
 	Queue    string    // the queue to consume at the source

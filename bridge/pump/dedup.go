@@ -53,13 +53,13 @@ const hostConfirmBackoff = 500 * time.Millisecond
 // enableDedup enables deduplication if both ends allow it. It fails if DedupKey requires it and they do not.
 func (p *pump) enableDedup(ctx context.Context) error {
 	// A source below feature level 12 provides identities only to consumers, not for basic.get.
-	hasIdentities := p.ends.Source.Extended() && (!p.Poll || p.ends.Source.AcceptsEvidence())
+	hasIdentities := isExtended(p.ends.Source) && (!p.Poll || p.ends.Source.AcceptsEvidence())
 	switch {
 	case p.AtLeastOnce || p.AckMode != OnConfirm || !hasIdentities && p.DedupKey == "":
 		return nil
-	case !p.ends.Destination.Extended() && p.DedupKey != "":
+	case !isExtended(p.ends.Destination) && p.DedupKey != "":
 		return errors.New("the destination cannot remove duplicates: remove dedup-key")
-	case !p.ends.Destination.Extended():
+	case !isExtended(p.ends.Destination):
 		return nil
 	}
 	view, _ := p.host.View()

@@ -18,9 +18,19 @@ const (
 	backoffMax = 5 * time.Second
 )
 
-// destination is the state of the publishing channel.
+// publisher is a client.Channel or a client.Sender.
+type publisher interface {
+	Publish(context.Context, client.Publishing) (seq uint64, _ error)
+	Done() <-chan struct{}
+	Err() error
+}
+
+// destination is the state of the publishing end.
 type destination struct {
-	ch           *client.Channel
+	publisher
+	confirms *client.Inbox[client.Confirm]
+	ch       *client.Channel // the publisher, unless it speaks AMQP 1.0
+
 	writingBatch bool
 	// window is the number of messages that may await a confirm. It starts at 1, returns to 1 after a nack,
 	// and grows with each confirm. A message that is always refused is therefore eventually retried alone, so
@@ -32,6 +42,19 @@ type destination struct {
 	hasAccepted bool // the destination has accepted a message in this run
 
 	unreportedAccepted, unreportedInDoubt uint64 // counted since the last report
+}
+
+func (d *destination) open(ctx context.Context, ends *Ends) error {
+	if s := ends.sender; s != nil {
+		d.publisher, d.confirms = s, s.Confirms
+		return nil
+	}
+	ch, err := ends.Destination.Channel(ctx)
+	if err != nil {
+		return err
+	}
+	d.publisher, d.confirms, d.ch = ch, ch.Confirms, ch
+	return ch.SelectConfirms(ctx)
 }
 
 func destinationError(err error) error {
@@ -55,7 +78,8 @@ func (p *pump) preparePublishing(m *Message) client.Publishing {
 func (p *pump) publishBatch() {
 	d := &p.destination
 	capacity := min(d.window-p.inFlight, p.checkpointCapacity(), p.windowCapacity())
-	if d.writingBatch || capacity <= 0 || len(p.waiting) == 0 || len(p.nacked) > 0 || p.ends.Destination.Blocked() != "" {
+	isBlocked := p.ends.Destination != nil && p.ends.Destination.Blocked() != ""
+	if d.writingBatch || capacity <= 0 || len(p.waiting) == 0 || len(p.nacked) > 0 || isBlocked {
 		return
 	}
 	batch := p.takeBatch(capacity)
@@ -78,7 +102,7 @@ func (p *pump) publishBatch() {
 	p.startCall(&d.writingBatch, func(ctx context.Context) error {
 		for i, m := range publishings {
 			publishings[i] = client.Publishing{} // drop the reference, because the message's memory may be released before the batch ends
-			if _, err := d.ch.Publish(ctx, m); err != nil {
+			if _, err := d.Publish(ctx, m); err != nil {
 				return destinationError(err)
 			}
 		}
@@ -91,7 +115,7 @@ func (p *pump) processConfirms() error {
 	if d.sawReturn {
 		return nil
 	}
-	for _, c := range d.ch.Confirms.Take(math.MaxInt) {
+	for _, c := range d.confirms.Take(math.MaxInt) {
 		if c.Outcome == mq.Unroutable {
 			// A return precedes the confirm of its message, but does not identify that message.
 			d.sawReturn = true
@@ -119,6 +143,9 @@ func (p *pump) returnError(c mq.Content) error {
 
 // blockedReason returns why the destination accepts no messages, or "".
 func (p *pump) blockedReason() string {
+	if s := p.ends.sender; s != nil {
+		return s.Blocked()
+	}
 	if reason := p.ends.Destination.Blocked(); reason != "" {
 		return reason
 	}

@@ -6,37 +6,111 @@ import (
 	"fmt"
 	"regexp"
 	"sync"
+	"time"
 
 	"warren/amqp/client"
 	"warren/bridge"
 	"warren/bridge/uri"
 	"warren/mq"
+	"warren/mq/amqp10"
 )
+
+// attachTimeout limits the wait for a server to attach an AMQP 1.0 link.
+const attachTimeout = 30 * time.Second
+
+// Endpoint describes how to reach one end of a link.
+type Endpoint struct {
+	URIs []uri.URI
+
+	// The other fields are for AMQP 1.0, which Terminus.Address selects.
+	Terminus    client.Terminus
+	ContainerID string
+	Overrides   amqp10.Overrides // of a destination
+}
 
 // Ends are the two connections of a link.
 type Ends struct {
-	Source, Destination       *client.Conn
+	Source, Destination       *client.Conn // nil for an end that speaks AMQP 1.0
 	SourceURI, DestinationURI uri.URI
 
-	sources []uri.URI // the URIs from which SourceURI was chosen
-	cancel  context.CancelFunc
+	receiver *client.Receiver // replaces Source
+	sender   *client.Sender   // replaces Destination
+	sessions []*client.Session
+	sources  []uri.URI // the URIs from which SourceURI was chosen
+	cancel   context.CancelFunc
 }
 
 // Connect dials both ends. The caller must close them. They outlive ctx, so that Run can stop gracefully.
-func Connect(ctx context.Context, h bridge.Host, source, destination []uri.URI) (_ *Ends, err error) {
+func Connect(ctx context.Context, h bridge.Host, source, destination Endpoint) (*Ends, error) {
 	connCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, cancel)()
-	e := &Ends{sources: source, cancel: cancel}
-	if e.Destination, e.DestinationURI, err = h.Dial(connCtx, destination); err != nil {
+	e := &Ends{sources: source.URIs, cancel: cancel}
+	if err := e.connectDestination(connCtx, h, destination); err != nil {
 		e.Close()
 		return nil, fmt.Errorf("cannot connect to the destination: %w", err)
 	}
-	if e.Source, e.SourceURI, err = h.Dial(connCtx, source); err != nil {
+	if err := e.connectSource(connCtx, h, source); err != nil {
 		e.Close()
 		return nil, fmt.Errorf("cannot connect to the source: %w", err)
 	}
 	return e, nil
 }
+
+func (e *Ends) connectSource(ctx context.Context, h bridge.Host, at Endpoint) (err error) {
+	if at.Terminus.Address == "" {
+		e.Source, e.SourceURI, err = h.Dial(ctx, at.URIs)
+		return err
+	}
+	e.SourceURI, err = e.openSession(ctx, h, at, func(ctx context.Context, s *client.Session) (err error) {
+		e.receiver, err = s.AttachReceiver(ctx, at.Terminus)
+		return err
+	})
+	return err
+}
+
+func (e *Ends) connectDestination(ctx context.Context, h bridge.Host, at Endpoint) (err error) {
+	if at.Terminus.Address == "" {
+		e.Destination, e.DestinationURI, err = h.Dial(ctx, at.URIs)
+		return err
+	}
+	e.DestinationURI, err = e.openSession(ctx, h, at, func(ctx context.Context, s *client.Session) (err error) {
+		e.sender, err = s.AttachSender(ctx, at.Terminus, at.Overrides)
+		return err
+	})
+	return err
+}
+
+// openSession dials an AMQP 1.0 end, and calls attach. It returns the URI that it used.
+func (e *Ends) openSession(ctx context.Context, h bridge.Host, at Endpoint, attach func(context.Context, *client.Session) error) (uri.URI, error) {
+	s, usedURI, err := h.DialAMQP10(ctx, at.URIs, at.ContainerID)
+	if err != nil {
+		return usedURI, err
+	}
+	e.sessions = append(e.sessions, s)
+	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
+	defer cancel()
+	if err := attach(ctx, s); err != nil {
+		return usedURI, fmt.Errorf("attaching to %q at %s: %w", at.Terminus.Address, usedURI, err)
+	}
+	return usedURI, nil
+}
+
+// connection is what the pump needs of the source's connection, whatever its protocol.
+type connection interface {
+	Server() mq.Table
+	MemoryLimit() int64
+	Err() error
+}
+
+func (e *Ends) sourceConnection() connection {
+	if e.receiver != nil {
+		return e.receiver.Session()
+	}
+	return e.Source
+}
+
+// isExtended reports whether an end has Warren's extension for links. c is nil for AMQP 1.0.
+func isExtended(c *client.Conn) bool { return c != nil && c.Extended() }
 
 // Close closes both connections.
 func (e *Ends) Close() {
@@ -45,6 +119,9 @@ func (e *Ends) Close() {
 		if c != nil {
 			wg.Go(c.Close)
 		}
+	}
+	for _, s := range e.sessions {
+		wg.Go(s.Close)
 	}
 	wg.Wait()
 	if e.cancel != nil {

@@ -47,7 +47,7 @@ const callKinds = 6
 // returns the context's error, the failure or bridge.ErrFinished. An Ends value must not be reused for
 // another Run.
 func Run(ctx context.Context, h bridge.Host, ends *Ends, cfg Config) error {
-	cfg.Prefetch = min(cmp.Or(cfg.Prefetch, prefetchMax), prefetchLimit(ends.Source.MemoryLimit()))
+	cfg.Prefetch = min(cmp.Or(cfg.Prefetch, prefetchMax), prefetchLimit(ends.sourceConnection().MemoryLimit()))
 	callCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	p := &pump{Config: cfg, host: h, ends: ends, callCtx: callCtx, results: make(chan func() error, callKinds)}
 	defer p.calls.Wait()
@@ -64,15 +64,12 @@ func Run(ctx context.Context, h bridge.Host, ends *Ends, cfg Config) error {
 	return err
 }
 
-func (p *pump) openChannels(ctx context.Context) (err error) {
+func (p *pump) openChannels(ctx context.Context) error {
 	p.source.active, p.destination.window, p.backlog.messages = p.Active == nil, 1, -1
-	if p.destination.ch, err = p.ends.Destination.Channel(ctx); err == nil {
-		err = p.destination.ch.SelectConfirms(ctx)
-	}
-	if err != nil {
+	if err := p.destination.open(ctx, p.ends); err != nil {
 		return destinationError(err)
 	}
-	if p.source.ch, err = p.ends.Source.Channel(ctx); err != nil {
+	if err := p.source.open(ctx, p.ends); err != nil {
 		return sourceError(err)
 	}
 	return p.enableDedup(ctx)
@@ -91,8 +88,8 @@ func (p *pump) forward(ctx context.Context) (err error) {
 			return p.source.holdErr
 		}
 		select {
-		case <-p.source.ch.Deliveries.Ready():
-		case <-p.destination.ch.Confirms.Ready():
+		case <-p.source.deliveries.Ready():
+		case <-p.destination.confirms.Ready():
 			err = p.processConfirms()
 		case result := <-p.results:
 			err = result()
@@ -107,10 +104,10 @@ func (p *pump) forward(ctx context.Context) (err error) {
 			p.source.getTimer = nil
 		case <-ticker.C:
 			err = p.handleTick()
-		case <-p.source.ch.Done():
-			err = sourceError(p.source.ch.Err())
-		case <-p.destination.ch.Done():
-			err = destinationError(p.destination.ch.Err())
+		case <-p.source.Done():
+			err = sourceError(p.source.Err())
+		case <-p.destination.Done():
+			err = destinationError(p.destination.Err())
 		case <-ctx.Done():
 			err = ctx.Err()
 		}

@@ -12,9 +12,23 @@ import (
 	"warren/mq/format"
 )
 
-// source is the state of the consuming channel.
+// consumer is a client.Channel or a client.Receiver.
+type consumer interface {
+	Ack(tag uint64, multiple bool)
+	Requeue(tag uint64, multiple bool)
+	DiscardContent()
+	Cancel(context.Context) error
+	Close(context.Context) error
+	Done() <-chan struct{}
+	Err() error
+}
+
+// source is the state of the consuming end.
 type source struct {
-	ch                 *client.Channel
+	consumer
+	deliveries *client.Inbox[client.Delivery]
+	ch         *client.Channel // the consumer, unless it speaks AMQP 1.0
+
 	requestInFlight    bool
 	transactional      bool // acknowledgements take effect at a commit
 	active             bool // the pump is not paused
@@ -28,6 +42,19 @@ type source struct {
 
 	getDelay time.Duration // the last wait between two gets
 	getTimer <-chan time.Time
+}
+
+func (s *source) open(ctx context.Context, ends *Ends) error {
+	if r := ends.receiver; r != nil {
+		s.consumer, s.deliveries = r, r.Deliveries
+		return nil
+	}
+	ch, err := ends.Source.Channel(ctx)
+	if err != nil {
+		return err
+	}
+	s.consumer, s.deliveries, s.ch = ch, ch.Deliveries, ch
+	return nil
 }
 
 // ErrSource marks a failure of the source's channel.
@@ -61,31 +88,33 @@ func (p *pump) startConsumer(ctx context.Context) error {
 			return sourceError(err)
 		}
 	}
-	view, _ := p.host.View()
-	spec := mq.ConsumeSpec{Queue: p.Queue, Prefetch: uint32(p.Prefetch), Args: p.consumerArgs(view, p.ends.Source)}
+	prefetch := int64(p.Prefetch)
 	if p.Limit > 0 {
-		spec.Prefetch = uint32(min(p.Limit, int64(p.Prefetch)))
+		prefetch = min(prefetch, p.Limit)
 	}
+	if r := p.ends.receiver; r != nil {
+		r.Start(int(prefetch))
+		return nil
+	}
+	view, _ := p.host.View()
+	spec := mq.ConsumeSpec{Queue: p.Queue, Prefetch: uint32(prefetch), Args: p.consumerArgs(view, p.ends.Source)}
 	return sourceError(p.source.ch.Consume(ctx, p.Tag, spec))
 }
 
 func (p *pump) cancelConsumer() {
 	s := &p.source
-	p.startCall(&s.requestInFlight, func(ctx context.Context) error { return sourceError(s.ch.Cancel(ctx)) }, func() { s.consuming = false })
+	p.startCall(&s.requestInFlight, func(ctx context.Context) error { return sourceError(s.Cancel(ctx)) }, func() { s.consuming = false })
 }
 
 // receiveDeliveries moves the deliveries from the channel's inbox to the tracker. The connection bounds their size.
 func (p *pump) receiveDeliveries() {
-	deliveries := p.source.ch.Deliveries.Take(math.MaxInt)
+	deliveries := p.source.deliveries.Take(math.MaxInt)
 	if len(deliveries) == 0 {
 		return
 	}
 	p.backlog.sawDeliveries = true
-	if first := &deliveries[0]; first.Tag == 1 && first.Redelivered {
-		p.source.firstDeliveryCount, _ = format.Headers(first.Content).Int("x-delivery-count")
-	}
-	if deliveries[0].Tag == 1 {
-		p.warnOfForeignStream(deliveries[0].Content)
+	if first := &deliveries[0]; first.Tag == 1 && first.Err == nil {
+		p.inspectFirstDelivery(first)
 	}
 	entries, now := make([]entry, len(deliveries)), time.Now()
 	var m Message
@@ -93,12 +122,8 @@ func (p *pump) receiveDeliveries() {
 		d, e := &deliveries[i], &entries[i]
 		e.tag, e.receivedAt, e.maybeDuplicate = d.Tag, now, d.Redelivered
 		m = Message{Content: d.Content, Redelivered: d.Redelivered}
-		check := p.checkReadable
-		if d.Lease.Spooled() != nil { // a message with a spooled body cannot be a stream's placeholder, which has no body
-			check = nil
-		}
 		switch {
-		case !p.admitDelivery() || p.mustHold(d.Content, check):
+		case !p.admitDelivery() || p.mustHoldDelivery(d):
 			p.trackUnacked(e)
 		case p.Transform != nil && !p.Transform(&m):
 			e.ackable = !m.Hold
@@ -118,6 +143,13 @@ func (p *pump) receiveDeliveries() {
 		d.Lease.Release()
 		*d = client.Delivery{}
 	}
+}
+
+func (p *pump) inspectFirstDelivery(d *client.Delivery) {
+	if d.Redelivered {
+		p.source.firstDeliveryCount, _ = format.Headers(d.Content).Int("x-delivery-count")
+	}
+	p.warnOfForeignStream(d.Content)
 }
 
 // readAheadIfStuck lets the source's connection exceed its memory window while the pump can publish nothing
@@ -149,6 +181,19 @@ func (p *pump) mustHold(c mq.Content, check func(mq.Content) error) bool {
 	return p.source.holdErr != nil
 }
 
+// mustHoldDelivery is mustHold with the check that a delivery is readable.
+func (p *pump) mustHoldDelivery(d *client.Delivery) bool {
+	return p.mustHold(d.Content, func(c mq.Content) error {
+		switch {
+		case d.Err != nil:
+			return sourceError(fmt.Errorf("a message stays at the source, because it cannot be read: %v", d.Err))
+		case d.Lease.Spooled() != nil: // it cannot be a stream's placeholder, which has no body
+			return nil
+		}
+		return p.checkReadable(c)
+	})
+}
+
 func (p *pump) sendAcks() {
 	s := &p.source
 	if s.transactional && s.requestInFlight {
@@ -169,11 +214,11 @@ func (p *pump) sendAcks() {
 func (p *pump) ackDeliveries(outOfOrder bool) (n int) {
 	n, last := p.takePrefix()
 	if n > 0 {
-		p.source.ch.Ack(last, true)
+		p.source.Ack(last, true)
 	}
 	if outOfOrder && !p.dedup.enabled {
 		for _, tag := range p.takeAckable() {
-			p.source.ch.Ack(tag, false)
+			p.source.Ack(tag, false)
 			n++
 		}
 	}

@@ -18,7 +18,7 @@ const stopWait = 2 * time.Second
 // stop ends a run so that the next run repeats as few messages as possible. It tolerates failures, because
 // the source requeues the unacknowledged messages when the connection closes.
 func (p *pump) stop() {
-	p.source.ch.DiscardContent()
+	p.source.DiscardContent()
 	p.source.endReadAhead()
 	p.discardDeliveries()
 	p.awaitConfirms()
@@ -30,7 +30,7 @@ func (p *pump) stop() {
 	p.checkpointIfDue()
 	p.awaitCall(ctx, &p.count.checkpointRunning)
 	if released {
-		_ = p.source.ch.Close(ctx) // the response proves that the source has processed the settlements
+		_ = p.source.Close(ctx) // the response proves that the source has processed the settlements
 	}
 	p.reportProgress()
 }
@@ -45,8 +45,8 @@ func (p *pump) awaitConfirms() {
 			return
 		}
 		select {
-		case <-d.ch.Confirms.Ready():
-		case <-d.ch.Done():
+		case <-d.confirms.Ready():
+		case <-d.Done():
 			giveUp = true
 		case <-timeout.C:
 			giveUp = true
@@ -58,7 +58,7 @@ func (p *pump) awaitConfirms() {
 // does not count towards the queue's delivery limit, but closing the channel would.
 func (p *pump) releaseSource(ctx context.Context) bool {
 	s := &p.source
-	if s.ch.Err() != nil {
+	if s.Err() != nil {
 		return false
 	}
 	if !s.transactional {
@@ -79,7 +79,7 @@ func (p *pump) releaseSource(ctx context.Context) bool {
 	p.discardDeliveries()
 	acked := p.ackDeliveries(true)
 	if n := len(p.unacked); n > 0 {
-		s.ch.Requeue(p.unacked[n-1].tag, true)
+		s.Requeue(p.unacked[n-1].tag, true)
 	}
 	p.commitAcks(acked)
 	return p.awaitCall(ctx, &s.requestInFlight)
@@ -100,7 +100,7 @@ func (p *pump) awaitCall(ctx context.Context, busy *bool) bool {
 		select {
 		case result := <-p.results:
 			_ = result()
-		case <-p.source.ch.Deliveries.Ready():
+		case <-p.source.deliveries.Ready():
 			p.discardDeliveries()
 		case <-ctx.Done():
 			return false
@@ -111,7 +111,7 @@ func (p *pump) awaitCall(ctx context.Context, busy *bool) bool {
 
 // discardDeliveries frees the memory of the deliveries that will be requeued.
 func (p *pump) discardDeliveries() {
-	deliveries := p.source.ch.Deliveries.Take(math.MaxInt)
+	deliveries := p.source.deliveries.Take(math.MaxInt)
 	for i := range deliveries {
 		deliveries[i].Lease.Release()
 	}
@@ -131,10 +131,10 @@ const deliveryCountMax = 10
 // nearDeliveryLimit reports whether this run has failed to forward a message that the source would
 // drop after some more attempts.
 func (p *pump) nearDeliveryLimit() bool {
-	if p.destination.hasAccepted || p.pendingCount() == 0 || p.source.firstDeliveryCount < deliveryCountMax || p.ends.Source.Err() != nil {
+	if p.destination.hasAccepted || p.pendingCount() == 0 || p.source.firstDeliveryCount < deliveryCountMax || p.ends.sourceConnection().Err() != nil {
 		return false
 	}
-	version, _ := p.ends.Source.Server().String("version")
+	version, _ := p.ends.sourceConnection().Server().String("version")
 	return slices.ContainsFunc(nackCountingVersions, func(prefix string) bool { return strings.HasPrefix(version, prefix) })
 }
 

@@ -71,7 +71,7 @@ func (c *Config) PassiveDeclare(h bridge.Host, source *client.Conn) mq.QueueDecl
 // isStream reports whether a queue is a Warren stream. It sends a passive declare with an invalid offset,
 // because only Warren streams validate the arguments of a passive declare.
 func isStream(ctx context.Context, source *client.Conn, queue string) (bool, error) {
-	if !source.Extended() {
+	if !isExtended(source) {
 		return false, nil
 	}
 	_, err := Change(ctx, source, mq.QueueDeclare{Name: queue, Passive: true, Args: mq.Table{
@@ -144,7 +144,7 @@ func (p *pump) checkReadable(c mq.Content) error {
 
 // warnOfForeignStream warns if a run's first message is from a stream that cannot store the link's offset.
 func (p *pump) warnOfForeignStream(first mq.Content) {
-	if offset, ok := format.Headers(first).Int(mq.StreamOffsetHeader); ok && !p.ends.Source.Extended() {
-		p.host.Log().Warn("the source seems to be a stream of another broker: each connection starts at x-stream-offset, and may skip or repeat messages", "offset", offset)
+	if offset, ok := format.Headers(first).Int(mq.StreamOffsetHeader); ok && !isExtended(p.ends.Source) {
+		p.host.Log().Warn("the source seems to be a stream of another broker, or one that is read with AMQP 1.0: each connection starts at the initial position, and may skip or repeat messages", "offset", offset)
 	}
 }

@@ -1,6 +1,7 @@
 package shovel
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"slices"
@@ -12,13 +13,19 @@ import (
 	"warren/broker/topology/arguments"
 	"warren/management/api"
 	"warren/mq"
+	"warren/mq/amqp10"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
 )
 
+// The protocols of an end. local is amqp091 that does not convert AMQP 1.0 messages.
 const (
-	amqp10 = "amqp10"
+	protocol091   = "amqp091"
+	protocolLocal = "local"
+	protocol10    = "amqp10"
+)
 
+const (
 	prefetchDefault       = 1000
 	reconnectDelayDefault = 5 * time.Second
 	// lifetimeMin is the minimum src-delete-after-duration. As in RabbitMQ, shorter values are raised to it.
@@ -51,6 +58,9 @@ type definition struct {
 	forwardHeaders, timestampHeader bool
 	deduplicate                     bool
 	dedupKey                        string
+
+	// unsupported is why the shovel cannot run. See bridge.Needs.Unsupported.
+	unsupported error
 }
 
 // end holds the settings of a shovel's source or destination.
@@ -64,7 +74,10 @@ type end struct {
 	predeclared bool
 	// exchange and key are nil if absent, because the empty string is a valid value for both.
 	exchange, key *string
+
 	amqp10Address string
+	capabilities  []string
+	overrides     amqp10.Overrides
 }
 
 // addressFields returns the keys that name the end's queue or exchange.
@@ -93,16 +106,17 @@ func parseDefinition(value []byte) (*definition, error) {
 	}
 	d.parseSource(o)
 	d.parseDestination(o)
+	d.unsupported = cmp.Or(d.unsupported, d.checkAMQP10Source())
 	o.Finish()
 	// A misspelled key is the likeliest cause of a missing one, so it is reported first.
-	if s := &d.source; s.protocol != amqp10 && s.queue == "" && (s.exchange == nil || *s.exchange == "") {
+	if s := &d.source; !s.isAMQP10() && s.queue == "" && (s.exchange == nil || *s.exchange == "") {
 		o.Fail("src-queue", "set either this key or src-exchange, which cannot be the default exchange")
 	}
 	return d, o.Err()
 }
 
 func parseEnd(o jsonkey.Object, prefix string) end {
-	e := end{prefix: prefix, protocol: o.Choice(prefix+"protocol", "amqp091", "local", amqp10)}
+	e := end{prefix: prefix, protocol: o.Choice(prefix+"protocol", protocol091, protocolLocal, protocol10)}
 	var err error
 	if v, ok := o.Take(prefix + "uri"); !ok {
 		o.Fail(prefix+"uri", "this key is required; amqp:// means this cluster")
@@ -111,10 +125,8 @@ func parseEnd(o jsonkey.Object, prefix string) end {
 	} else if e.uriTexts, ok = v.([]any); !ok {
 		e.uriTexts = []any{v}
 	}
-	if e.protocol == amqp10 {
-		if e.amqp10Address = o.Name(prefix + "address"); e.amqp10Address == "" {
-			o.Fail(prefix+"address", "this key is required for amqp10")
-		}
+	if e.isAMQP10() {
+		e.parseAMQP10(o)
 		return e
 	}
 	e.queue, e.exchange, e.key = o.Name(prefix+"queue"), o.Text(prefix+"exchange"), o.Text(prefix+"exchange-key")
@@ -166,10 +178,8 @@ func (d *definition) parseSource(o jsonkey.Object) {
 func (d *definition) parseDestination(o jsonkey.Object) {
 	d.forwardHeaders = o.Boolean(o.OrLegacy("dest-add-forward-headers", "add-forward-headers"), false)
 	d.timestampHeader = o.Boolean(o.OrLegacy("dest-add-timestamp-header", "add-timestamp-header"), false)
-	if d.destination.protocol == amqp10 { // an AMQP 1.0 shovel never runs, so its keys are accepted and ignored
-		for _, key := range []string{"dest-properties", "dest-application-properties", "dest-message-annotations"} {
-			o.Take(key)
-		}
+	if d.destination.isAMQP10() {
+		d.unsupported = d.destination.parseOverrides(o)
 		return
 	}
 	d.properties = parseProperties(o.Nested(o.OrLegacy("dest-publish-properties", "publish-properties")))

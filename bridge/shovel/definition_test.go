@@ -1,6 +1,7 @@
 package shovel
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -97,19 +98,27 @@ func TestNeedsCoverLocalEndsWithoutLogin(t *testing.T) {
 	}
 }
 
-func TestAMQP10ShovelStaysTerminated(t *testing.T) {
-	value := definitionWith(t, `"dest-protocol": "amqp10", "dest-queue": "-", "dest-address": "out", "dest-properties": {}, "dest-add-forward-headers": true`)
-	if _, err := Check(Component, "/", value); err != nil {
-		t.Fatal(err)
-	}
-	link := newLink(&meta.Parameter{VHost: "/", Name: "s", Value: string(value)})
-	if err := link.Run(t.Context(), nil); !errors.Is(err, errAMQP10) || link.ReconnectDelay != 0 {
-		t.Errorf("Run returned %v with ReconnectDelay %v; want errAMQP10 and 0", err, link.ReconnectDelay)
-	}
-	want := map[string]string{
-		"src_protocol": "amqp091", "src_uri": "amqp://", "src_queue": "in", "dest_protocol": "amqp10", "dest_uri": "amqp://peer", "dest_address": "out",
-	}
-	if !maps.Equal(link.Fields, want) {
-		t.Errorf("fields: %v", link.Fields)
+// progressHost is a bridge.Host at the lowest feature level.
+type progressHost struct {
+	bridge.Host
+	blocked string
+}
+
+func (*progressHost) View() (*meta.View, <-chan struct{}) { return meta.New().View(), nil }
+
+func (h *progressHost) Report(update func(*bridge.Progress)) {
+	var p bridge.Progress
+	update(&p)
+	h.blocked += p.Blocked
+}
+
+func TestAMQP10ShovelWaitsForFeatureLevel(t *testing.T) {
+	value := definitionWith(t, `"dest-protocol": "amqp10", "dest-queue": "-", "dest-address": "out", "dest-properties": []`)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	var h progressHost
+	err := newLink(&meta.Parameter{VHost: "/", Name: "s", Value: string(value)}).Run(ctx, &h)
+	if !errors.Is(err, context.Canceled) || !strings.Contains(h.blocked, "upgrade all nodes") {
+		t.Errorf("Run returned %v, and reported %q", err, h.blocked)
 	}
 }

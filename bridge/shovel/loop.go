@@ -31,8 +31,9 @@ const loopTrials = 64
 
 // loopCheck returns the pump's Check. It is nil unless the source is an exchange or a stream in the destination's vhost.
 func (s *shovel) loopCheck(ctx context.Context, h bridge.Host, ends *pump.Ends) (func(mq.Content) error, error) {
-	vhost, queue := ends.SourceURI.VHost(), cmp.Or(s.source.queue, s.bufferName(h))
-	if !ends.SourceURI.IsLocal() || ends.DestinationURI.VHost() != vhost || s.deleteAfter != deleteNever || cmp.Or(s.destination.queue, queue) != queue {
+	destination := s.destination.resolved()
+	vhost, queue := ends.SourceURI.VHost(), cmp.Or(s.source.resolved().queue, s.bufferName(h))
+	if !ends.SourceURI.IsLocal() || ends.DestinationURI.VHost() != vhost || s.deleteAfter != deleteNever || cmp.Or(destination.queue, queue) != queue {
 		return nil, nil
 	}
 	view, _ := h.View()
@@ -44,6 +45,12 @@ func (s *shovel) loopCheck(ctx context.Context, h bridge.Host, ends *pump.Ends) 
 	}
 	router := route.New(func() int64 { return time.Now().UnixMilli() }, func(*meta.Queue) exchange.Locality { return exchange.Here })
 	return func(c mq.Content) error {
+		if destination.isAMQP10() && destination.queue != "" {
+			return errLoop
+		}
+		if destination.isAMQP10() {
+			c = destination.readdress(c.Head()) // as the server will
+		}
 		view, _ := h.View()
 		for range loopTrials {
 			if !routesToQueue(router, view, c, view.Queue(vhost, queue)) {
@@ -72,6 +79,9 @@ func routesToQueue(router *route.Router, view *meta.View, c mq.Content, q *meta.
 func (s *shovel) destinationIsLocal(ctx context.Context, h bridge.Host, ends *pump.Ends) (same bool, _ error) {
 	if ends.DestinationURI.IsLocal() {
 		return true, nil
+	}
+	if ends.Source == nil || ends.Destination == nil {
+		return false, nil // the check needs AMQP 0-9-1
 	}
 	if !ends.Destination.Extended() || ends.Destination.ClusterName() != h.ClusterName() {
 		return false, nil

@@ -43,7 +43,7 @@ type forwardError struct{ error }
 func (s *shovel) inheritBuffer(h bridge.Host, st *state) {
 	view, _ := h.View()
 	from, name := s.source.uris[0], s.bufferName(h)
-	if s.source.exchange == nil && from.IsLocal() && view.Queue(from.VHost(), name) != nil &&
+	if s.source.queue != "" && from.IsLocal() && view.Queue(from.VHost(), name) != nil &&
 		!slices.ContainsFunc(st.FormerBuffers, func(b *buffer) bool { return b.Queue == name }) {
 		st.FormerBuffers = append(st.FormerBuffers, &buffer{URIs: s.source.storedURIs(), Queue: name})
 	}
@@ -166,7 +166,7 @@ func (s *shovel) backlogOf(ctx context.Context, h bridge.Host, c *client.Conn, b
 
 // drainBuffer forwards the messages of a former buffer. They do not count towards src-delete-after.
 func (s *shovel) drainBuffer(ctx context.Context, h bridge.Host, uris []uri.URI, b *buffer, messages int64) error {
-	ends, err := s.connect(ctx, h, uris)
+	ends, err := s.connect(ctx, h, pump.Endpoint{URIs: uris})
 	if err != nil {
 		return err
 	}
@@ -192,7 +192,7 @@ func (s *shovel) sharesAddress(b *buffer) bool { return len(s.matchingSourceURIs
 func (s *shovel) matchingSourceURIs(b *buffer) []uri.URI {
 	former := b.uris()
 	return slices.DeleteFunc(slices.Clone(s.source.uris), func(u uri.URI) bool {
-		return !slices.ContainsFunc(former, func(f uri.URI) bool { return f.Address() == u.Address() && f.VHost() == u.VHost() })
+		return u.IsAMQP10() || !slices.ContainsFunc(former, func(f uri.URI) bool { return f.Address() == u.Address() && f.VHost() == u.VHost() })
 	})
 }
 

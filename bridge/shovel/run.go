@@ -11,7 +11,6 @@ import (
 	"warren/amqp/client"
 	"warren/bridge"
 	"warren/bridge/pump"
-	"warren/bridge/uri"
 	"warren/mq"
 )
 
@@ -24,6 +23,9 @@ type shovel struct {
 
 // run implements bridge.Link.Run.
 func (s *shovel) run(ctx context.Context, h bridge.Host) error {
+	if err := s.awaitFeatureLevel(ctx, h); err != nil {
+		return err
+	}
 	st, err := s.loadState(ctx, h)
 	if err != nil {
 		return err
@@ -86,7 +88,7 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 
 // pumpSource forwards the current source's messages. mayPoll allows basic.get for an auto-delete src-queue.
 func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPoll bool) error {
-	ends, err := s.connect(ctx, h, s.source.uris)
+	ends, err := s.connect(ctx, h, s.endpoint(h, &s.source))
 	if err != nil {
 		return err
 	}
@@ -135,7 +137,7 @@ func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPo
 	if cfg.Buffer && s.dedupKey != st.Buffer.DedupKey && !ends.Source.Extended() {
 		return s.forwardUnkeyed(ctx, h, st, ends, cfg)
 	}
-	if !cfg.Buffer && mayPoll {
+	if s.source.queue != "" && mayPoll {
 		// Each attempt to retire a former buffer interrupts the pump. If the source is auto-delete, ending a
 		// consumer would delete it, so the pump polls instead.
 		if cfg.Poll, err = s.source.isAutoDelete(ctx, ends.Source); err != nil {
@@ -180,8 +182,8 @@ func (s *shovel) forwardUnkeyed(ctx context.Context, h bridge.Host, st *state, e
 }
 
 // connect connects to a source and to the destination, and declares the destination's queue.
-func (s *shovel) connect(ctx context.Context, h bridge.Host, source []uri.URI) (*pump.Ends, error) {
-	ends, err := pump.Connect(ctx, h, source, s.destination.uris)
+func (s *shovel) connect(ctx context.Context, h bridge.Host, source pump.Endpoint) (*pump.Ends, error) {
+	ends, err := pump.Connect(ctx, h, source, s.endpoint(h, &s.destination))
 	if err != nil {
 		return nil, err
 	}

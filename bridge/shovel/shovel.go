@@ -4,7 +4,6 @@ package shovel
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -15,8 +14,6 @@ import (
 // Component is the component of the runtime parameters that define shovels.
 const Component = "shovel"
 
-var errAMQP10 = errors.New("shovels cannot use AMQP 1.0: set src-protocol and dest-protocol to amqp091")
-
 // Check validates the value of a parameter, and returns the URIs and permissions that the shovel needs. An
 // error names the invalid key.
 func Check(_, _ string, value []byte) (bridge.Needs, error) {
@@ -24,9 +21,9 @@ func Check(_, _ string, value []byte) (bridge.Needs, error) {
 	if err != nil {
 		return bridge.Needs{}, err
 	}
-	var needs bridge.Needs
-	d.source.addNeeds(&needs, "read")
-	d.destination.addNeeds(&needs, "write")
+	needs := bridge.Needs{Unsupported: d.unsupported}
+	d.source.resolved().addNeeds(&needs, "read")
+	d.destination.resolved().addNeeds(&needs, "write")
 	return needs, nil
 }
 
@@ -52,6 +49,9 @@ func (e *end) addNeeds(needs *bridge.Needs, permission string) {
 		default:
 			continue
 		}
+		if e.isAMQP10() {
+			use.Key = e.prefix + "address"
+		}
 		needs.Uses = append(needs.Uses, use)
 	}
 }
@@ -74,23 +74,24 @@ func newLink(p *meta.Parameter) bridge.Link {
 	link.Fields = map[string]string{}
 	d.source.describe(link.Fields)
 	d.destination.describe(link.Fields)
-	if d.source.protocol == amqp10 || d.destination.protocol == amqp10 {
-		link.Run = failingRun(errAMQP10)
+	if d.unsupported != nil {
+		link.Run = failingRun(d.unsupported)
 		return link
 	}
 	s := &shovel{id: link.ID, user: p.User, definition: d}
 	link.Run, link.ReconnectDelay = s.run, d.reconnectDelay
+	link.KeepsEncoding = d.source.protocol != protocol091 || d.destination.protocol != protocol091
 	if d.source.exchange != nil {
 		// Remove is used only if the link's record names no buffer, which is the case below
 		// meta.LevelRefusals. Otherwise CleanupLink provides the clean-up.
 		link.Remove = func(ctx context.Context, h bridge.Host) error { return removeBuffers(ctx, h, []*buffer{s.buffer(h)}) }
 	}
-	for _, e := range []*end{&d.destination, &d.source} {
+	for _, e := range []*end{d.destination.resolved(), d.source.resolved()} {
 		if u := e.uris[0]; e.queue != "" && u.IsLocal() && u.VHost() == p.VHost {
 			link.Queue = e.queue
 		}
 	}
-	if e := &d.destination; e.uris[0].IsLocal() && e.queue != "" {
+	if e := d.destination.resolved(); e.uris[0].IsLocal() && e.queue != "" {
 		link.Destination = bridge.Destination{VHost: e.uris[0].VHost(), Queue: e.queue}
 	} else if e.uris[0].IsLocal() && e.exchange != nil {
 		link.Destination = bridge.Destination{VHost: e.uris[0].VHost(), Exchange: *e.exchange}

@@ -11,10 +11,18 @@ import (
 
 // transform returns the function that edits each message.
 func (s *shovel) transform(cluster string, ends *pump.Ends) func(*pump.Message) bool {
-	entry := slices.Concat(mq.Table{
+	origin := mq.Table{
 		{Key: "shovelled-by", Value: cluster},
 		{Key: "shovel-type", Value: "dynamic"},
 		{Key: "shovel-name", Value: s.id.Name},
+	}
+	if s.destination.isAMQP10() {
+		return func(m *pump.Message) bool {
+			m.Content = s.annotate(format.WithoutCopies(m.Content), origin) // dest-address replaces all routing keys
+			return true
+		}
+	}
+	entry := slices.Concat(origin, mq.Table{
 		{Key: "shovel-vhost", Value: s.id.VHost},
 		{Key: "src-uri", Value: ends.SourceURI.String()},
 		{Key: "dest-uri", Value: ends.DestinationURI.String()},
@@ -29,9 +37,25 @@ func (s *shovel) transform(cluster string, ends *pump.Ends) func(*pump.Message) 
 		if s.timestampHeader {
 			m.Content = format.WithHeader(m.Content, "x-shovelled-timestamp", time.Now().Unix())
 		}
+		if s.destination.protocol == protocolLocal {
+			m.Content = s.annotate(m.Content, origin)
+		}
 		m.Content = s.destination.readdress(m.Content)
 		return true
 	}
+}
+
+// annotate adds the forward headers and the timestamp in the form that RabbitMQ uses for amqp10 and local destinations.
+func (s *shovel) annotate(c mq.Content, origin mq.Table) mq.Content {
+	if s.forwardHeaders {
+		for _, f := range origin {
+			c = format.WithHeader(c, "x-opt-"+f.Key, f.Value)
+		}
+	}
+	if s.timestampHeader {
+		c = format.WithHeader(c, "x-opt-shovelled-timestamp", time.Now().UnixMilli())
+	}
+	return c
 }
 
 // readdress applies dest-exchange and dest-exchange-key. The key replaces all routing keys of the

@@ -36,11 +36,33 @@ func (h *host) bindContext(ctx context.Context) (context.Context, context.Cancel
 
 // Dial implements bridge.Host.
 func (h *host) Dial(ctx context.Context, uris []uri.URI) (*client.Conn, uri.URI, error) {
+	return dialWithin(ctx, h, h.cfg.Dial, uris, h.identity())
+}
+
+// DialAMQP10 implements bridge.Host.
+func (h *host) DialAMQP10(ctx context.Context, uris []uri.URI, containerID string) (*client.Session, uri.URI, error) {
+	id := h.identity()
+	id.ContainerID = containerID
+	return dialWithin(ctx, h, h.cfg.DialAMQP10, uris, id)
+}
+
+func (h *host) identity() dial.Identity {
+	return dial.Identity{
+		User:          h.link.User,
+		Name:          describeLink(h.id),
+		Cluster:       h.ClusterName(),
+		TrustsDeaths:  h.link.TrustsDeaths,
+		KeepsEncoding: h.link.KeepsEncoding,
+	}
+}
+
+// dialWithin opens a connection that does not outlive h.
+func dialWithin[C dial.Connection](ctx context.Context, h *host, open DialFunc[C], uris []uri.URI, id dial.Identity) (C, uri.URI, error) {
 	ctx, cancel := h.bindContext(ctx)
-	conn, usedURI, err := h.cfg.Dial(ctx, uris, dial.Identity{User: h.link.User, Name: describeLink(h.id), Cluster: h.ClusterName(), TrustsDeaths: h.link.TrustsDeaths})
+	conn, usedURI, err := open(ctx, uris, id)
 	if err != nil {
 		cancel()
-		return nil, usedURI, err
+		return conn, usedURI, err
 	}
 	go func() {
 		<-conn.Done()

@@ -42,6 +42,9 @@ type Metadata interface {
 	Decide(context.Context, func(meta.Current) ([]meta.Op, error)) error
 }
 
+// DialFunc opens a connection, which is closed when ctx is done.
+type DialFunc[C dial.Connection] func(ctx context.Context, uris []uri.URI, as dial.Identity) (C, uri.URI, error)
+
 // Config holds the dependencies of a Manager.
 type Config struct {
 	ID       mq.NodeID
@@ -59,8 +62,9 @@ type Config struct {
 	Leader func(mq.GroupID) (node mq.NodeID, term uint64, known bool)
 	// EndDead ends the incarnations of nodes that are down.
 	EndDead func(context.Context) error
-	// Dial opens a link's connection, which is closed when ctx is done.
-	Dial func(ctx context.Context, uris []uri.URI, as dial.Identity) (*client.Conn, uri.URI, error)
+	// Dial and DialAMQP10 open a link's connections.
+	Dial       DialFunc[*client.Conn]
+	DialAMQP10 DialFunc[*client.Session]
 	// CheckURI rejects a URI that a link may not use. user is as in bridge.Link.
 	CheckURI func(u uri.URI, user string) error
 	// ClusterName identifies this cluster to its peers.
@@ -190,27 +194,45 @@ func (m *Manager) Check(component, vhost string, value []byte) ([]api.LinkUse, e
 }
 
 // CheckParameter validates a link parameter, and returns the permissions that its connections to this cluster need.
-// If lenient is set, it logs a URI option that cannot take effect instead of refusing it.
+// If lenient is set, it logs a setting that cannot take effect instead of refusing it.
 func (m *Manager) CheckParameter(p meta.Parameter, lenient bool) (uses []api.LinkUse, err error) {
 	requirements, err := catalog.Check(p.Component, p.VHost, []byte(p.Value))
 	if err != nil {
 		return nil, err
 	}
+	log := m.cfg.Log.With("component", p.Component, "vhost", p.VHost, "name", p.Name)
+	if err := requirements.Unsupported; err != nil {
+		if !lenient {
+			return nil, err
+		}
+		log.Warn("a link cannot run", "error", err)
+	}
 	for _, u := range requirements.URIs {
 		ineffective := u.URI.CheckEffective()
 		if ineffective != nil && lenient {
-			m.cfg.Log.Warn("a link's URI has an option that cannot take effect",
-				"component", p.Component, "vhost", p.VHost, "name", p.Name, "key", u.Key, "error", ineffective)
+			log.Warn("a link's URI has an option that cannot take effect", "key", u.Key, "error", ineffective)
 			ineffective = nil
 		}
-		if err := cmp.Or(ineffective, m.cfg.CheckURI(u.URI, p.User)); err != nil {
+		if err := cmp.Or(ineffective, m.checkURILevel(u.URI), m.cfg.CheckURI(u.URI, p.User)); err != nil {
 			return nil, mq.Errorf(mq.PreconditionFailed, "%s: %v", u.Key, err)
+		}
+		if ignored := u.URI.IgnoredKeys(); ignored != nil {
+			log.Warn("a link's URI has query parameters that are meant for other clients, and have no effect", "key", u.Key, "parameters", ignored)
 		}
 	}
 	for _, use := range requirements.Uses {
 		uses = append(uses, api.LinkUse(use))
 	}
 	return uses, nil
+}
+
+// checkURILevel refuses a URI that some node cannot parse. That node would regard the link as invalid.
+func (m *Manager) checkURILevel(u uri.URI) error {
+	key := u.NewerKey()
+	if key == "" {
+		return nil
+	}
+	return meta.CheckFeature(m.cfg.Metadata.View(), "the query parameter "+key, meta.LevelAMQP10Shovels)
 }
 
 // ownerNode returns the node that owns a link, or false if the link is free. record may be nil.

@@ -356,7 +356,7 @@ func TestQueueChurnLimitsLinkDerivation(t *testing.T) {
 }
 
 func TestCheckReportsKeyOfForbiddenURI(t *testing.T) {
-	m := New(Config{CheckURI: func(u uri.URI, _ string) error {
+	m := New(Config{Log: slog.New(slog.DiscardHandler), CheckURI: func(u uri.URI, _ string) error {
 		if u.Host() == "forbidden" {
 			return errors.New("the host is not allowed")
 		}
@@ -389,4 +389,14 @@ func TestLenientCheckLogsIneffectiveOption(t *testing.T) {
 			t.Errorf("%s: the lenient check returned %v and logged %q; want only a warning without the password", query, err, &log)
 		}
 	}
+}
+
+func TestParameterThatOlderNodesCannotParseNeedsFeatureLevel(t *testing.T) {
+	withFakeCluster(t, func(c *fakeCluster) {
+		m := New(Config{Metadata: c.nodes["n1"], Log: slog.New(slog.DiscardHandler), CheckURI: func(uri.URI, string) error { return nil }})
+		_, err := m.Check("federation-upstream", "/", []byte(`{"uri": "amqp://h?retry_delay=1"}`))
+		if err == nil || !strings.Contains(err.Error(), "retry_delay needs feature level") {
+			t.Errorf("got %v", err)
+		}
+	})
 }
