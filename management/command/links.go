@@ -88,6 +88,7 @@ func shovelEndpointColumns() []Term {
 		{"destination_protocol", "Protocol of the destination"}, {"destination_queue", "Destination queue"},
 		{"destination_exchange", "Destination exchange"}, {"destination_exchange_key", "Routing key at the destination"},
 		{"remaining", "Messages until the shovel deletes itself"}, {"remaining_unacked", "Same as remaining"},
+		{"source_address", "Address of an AMQP 1.0 source"}, {"destination_address", "Address of an AMQP 1.0 destination"},
 	}
 }
 
@@ -116,6 +117,7 @@ func (t linkTask) shovelStatus(ctx context.Context) (api.Reply, error) {
 			"source": "src_uri", "source_protocol": "src_protocol", "source_queue": "src_queue", "source_exchange": "src_exchange",
 			"source_exchange_key": "src_exchange_key", "destination": "dest_uri", "destination_protocol": "dest_protocol",
 			"destination_queue": "dest_queue", "destination_exchange": "dest_exchange", "destination_exchange_key": "dest_exchange_key",
+			"source_address": "src_address", "destination_address": "dest_address",
 		} {
 			r[column] = s.Fields[field]
 		}

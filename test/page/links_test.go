@@ -43,6 +43,15 @@ func TestAddRestartAndDeleteShovel(t *testing.T) {
 	b.withElement(query("form.ask"), "x.requestSubmit()")
 	b.waitForText("There are no links.")
 
+	b.click("Add shovel")
+	b.fillField("name", "bridge")
+	b.selectOption("src-protocol", "amqp10")
+	b.fillField("src-address", "/queues/in")
+	b.fillField("dest-queue", "out")
+	b.click("Save shovel")
+	waitForRow("bridge", "running")
+	waitForRow("bridge", "/queues/in")
+
 	// The source refuses the consumer, and its error quotes the name of the missing queue.
 	apiRequest(t, n, "PUT", "parameters/shovel/%2F/"+url.PathEscape(xssName), map[string]any{"value": map[string]any{
 		"src-uri": "amqp://", "src-queue": xssName, "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "out",

@@ -56,6 +56,9 @@ func TestBothSyntaxesSendSameRequest(t *testing.T) {
 			"-V v shovels declare_amqp091 --name s --source-uri amqp:// --source-queue q --predeclared-source --destination-uri amqp://b " +
 				"--destination-exchange-routing-key k --ack-mode no-ack --reconnect-delay 2",
 		},
+		`guest:guest PUT /api/parameters/shovel/%2F/s {"value":{"dest-address":"b","dest-protocol":"amqp10","dest-uri":"amqp://b","src-address":"a","src-protocol":"amqp10","src-uri":"amqp://a"}}`: {
+			"shovels declare_amqp10 --name s --source-uri amqp://a --source-address a --destination-uri amqp://b --destination-address b",
+		},
 		`guest:guest PUT /api/parameters/federation-upstream/%2F/u {"value":{"expires":5,"queue":"q","uri":"amqp://b"}}`: {
 			"federation declare_upstream_for_queues --name u --uri amqp://b --queue-name q --ttl 5",
 			`declare parameter component=federation-upstream name=u value={"uri":"amqp://b","queue":"q","expires":5}`,

@@ -94,7 +94,7 @@ function ends(x) {
 	/** @param {string | undefined} name @param {string} [uri] */
 	const end = (name, uri) => h('li', null, name, name && ' ', h('small', null, uri ?? t('this cluster')));
 	let both;
-	if (x.kind === 'shovel') both = [end(f.src_queue ?? f.src_exchange, f.src_uri), end(f.dest_queue ?? f.dest_exchange, f.dest_uri)];
+	if (x.kind === 'shovel') both = [end(f.src_queue ?? f.src_exchange ?? f.src_address, f.src_uri), end(f.dest_queue ?? f.dest_exchange ?? f.dest_address, f.dest_uri)];
 	else if (x.kind === 'migration') both = [end(f.queue, f.uri), end(f.queue)];
 	else both = [end(f.upstream_queue ?? f.upstream_exchange, f.uri), end(x.name)];
 	return h('ul.plain.link-ends', null, x.kind === 'migration' && f.side === 'rabbitmq' ? both.reverse() : both);
@@ -126,7 +126,7 @@ function actions(c, x) {
 				key: `delete ${x.id}`,
 				label: t('Delete'),
 				quiet: true,
-				loses: x.fields.src_queue ? t('The shovel will stop. Its source queue stays.') : t('The shovel will stop, and its backlog will be lost.'),
+				loses: x.fields.src_exchange ? t('The shovel will stop, and its backlog will be lost.') : t('The shovel will stop. Its source queue stays.'),
 				run: async () => {
 					await ask('DELETE', at`shovels/vhost/${x.vhost}/${x.name}`);
 				},
@@ -136,27 +136,46 @@ function actions(c, x) {
 
 /** @param {Context} c @returns {import('../form.js').Form} */
 function shovelForm(c) {
-	const help = t('Leave it empty for this virtual host. Otherwise: amqp://user:password@host/vhost');
 	return {
 		key: 'shovel',
 		open: t('Add shovel'),
 		submit: t('Save shovel'),
-		values: { vhost: usualVHost(c) },
+		values: { vhost: usualVHost(c), 'src-protocol': 'amqp091', 'dest-protocol': 'amqp091' },
 		fields: [
 			{ name: 'name', label: t('Name'), needed: true },
 			...vhostField(c),
-			{ name: 'src-queue', label: t('Source queue'), needed: true },
-			{ name: 'src-uri', label: t('Source URI'), help },
-			{ name: 'dest-queue', label: t('Destination queue'), needed: true },
-			{ name: 'dest-uri', label: t('Destination URI'), help },
+			...endFields('src', { protocol: t('Source protocol'), queue: t('Source queue'), address: t('Source address'), uri: t('Source URI') }),
+			...endFields('dest', { protocol: t('Destination protocol'), queue: t('Destination queue'), address: t('Destination address'), uri: t('Destination URI') }),
 		],
 		run: async (v) => {
-			const [path, local] = [at`parameters/shovel/${v.vhost}/${v.name}`, at`amqp:///${v.vhost}`];
+			const path = at`parameters/shovel/${v.vhost}/${v.name}`;
 			if (await maybe(path)) throw new Error(t('A shovel named {name} already exists.', { name: v.name }));
-			await ask('PUT', path, {
-				value: { 'src-uri': v['src-uri'] || local, 'src-queue': v['src-queue'], 'dest-uri': v['dest-uri'] || local, 'dest-queue': v['dest-queue'] },
-			});
+			await ask('PUT', path, { value: { ...endKeys('src', v), ...endKeys('dest', v) } });
 			return t('Saved {name}. It is in effect.', { name: v.name });
 		},
 	};
+}
+
+/** The fields for one end of a shovel. @param {string} end @param {Obj} labels @returns {import('../form.js').Field[]} */
+function endFields(end, labels) {
+	const isAMQP10 = (/** @type {Obj} */ v) => v[`${end}-protocol`] === 'amqp10';
+	/** @type {[string, string][]} */
+	const options = [
+		['amqp091', 'AMQP 0-9-1'],
+		['amqp10', 'AMQP 1.0'],
+		['local', t('Warren, without conversion')],
+	];
+	return [
+		{ name: `${end}-protocol`, label: labels.protocol, kind: 'choice', options },
+		{ name: `${end}-queue`, label: labels.queue, needed: true, when: (v) => !isAMQP10(v) },
+		{ name: `${end}-address`, label: labels.address, needed: true, when: isAMQP10, help: t('For Warren and RabbitMQ: /queues/NAME') },
+		{ name: `${end}-uri`, label: labels.uri, help: t('Leave it empty for this virtual host. Otherwise: amqp://user:password@host/vhost') },
+	];
+}
+
+/** The keys of a shovel's parameter for one end. @param {string} end @param {Obj} v */
+function endKeys(end, v) {
+	const protocol = v[`${end}-protocol`];
+	const nameKey = protocol === 'amqp10' ? `${end}-address` : `${end}-queue`;
+	return { [`${end}-protocol`]: protocol, [`${end}-uri`]: v[`${end}-uri`] || at`amqp:///${v.vhost}`, [nameKey]: v[nameKey] };
 }
