@@ -178,6 +178,7 @@ conform-rabbitmq: ## run the conformance tests on RABBITMQ=amqp://guest:guest@ho
 interop: build ## test links with the RabbitMQ at RABBITMQ_URL=amqp://guest:guest@host:5672 and RABBITMQ_HTTP=http://host:15672
 	@test -n "$(RABBITMQ_URL)" -a -n "$(RABBITMQ_HTTP)" || { echo 'set RABBITMQ_URL and RABBITMQ_HTTP; see test/compat/rabbitmq/doc.go' >&2; exit 2; }
 	WARREN_BINARY=$(CURDIR)/bin/warren go test -count=1 -v -timeout 30m ./test/compat/rabbitmq
+	WARREN_BINARY=$(CURDIR)/bin/warren go test -count=1 -v -run RabbitMQ ./test/faults/links
 
 migration: build ## migrate QUEUES=100 with MESSAGES=200000 from an unused RabbitMQ and back; RABBITMQ_URL and RABBITMQ_HTTP list its nodes
 	@test -n "$(RABBITMQ_URL)" -a -n "$(RABBITMQ_HTTP)" || { echo 'set RABBITMQ_URL and RABBITMQ_HTTP; see test/faults/migration/doc.go' >&2; exit 2; }

@@ -47,7 +47,7 @@ section long puppet "Puppet's RabbitMQ module, which must converge"
 section long manual 'the shell recipes of the manual, on real nodes (needs root)'
 section long upgrades 'rolling upgrades from older releases'
 section long migrate 'warren migrate between two Warren clusters, with cut connections and killed nodes'
-section long links 'a shovel between two clusters of real nodes, with killed nodes'
+section long links 'shovels between real nodes and ActiveMQ Artemis, with killed nodes'
 section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
 section long chaos 'real nodes that are killed, frozen and restarted'
 section long exhaustive 'unit tests without -short: the slow ones, more crash points and larger inputs'
@@ -340,7 +340,15 @@ section_upgrades() {
 
 section_migrate() { RABBITMQ_URL='' QUEUES='' MESSAGES='' process_test -timeout 10m ./test/faults/migration; }
 
-section_links() { process_test -timeout 10m ./test/faults/links; }
+section_links() {
+	local folder=test/faults/links/artemis home=
+	optionally maven_install $folder || return
+	if [ -d $folder/lib ]; then
+		home=$SCRATCH/artemis
+		mkdir -p "$home" && tar -xzf $folder/lib/apache-artemis-*.tar.gz -C "$home" --strip-components 1 || return
+	fi
+	ARTEMIS_HOME=$home process_test -timeout 10m ./test/faults/links
+}
 
 section_envelope() { SEED=1 TIME=2m LOADS='' LOAD='' OLD='' process_test -timeout 30m -run TestLoads ./test/faults/envelope; }
 

@@ -138,13 +138,20 @@ func (r *run) setPaused(paused bool) {
 	workers.Wait()
 }
 
+// startShovels starts a shovel for each queue. Its source speaks AMQP 1.0 if the publishers do, and its destination if
+// the consumers do.
 func (r *run) startShovels() {
 	for queue := range r.load.Queues {
 		name := queueName(queue)
-		r.mustRequest(http.MethodPut, "parameters/shovel/%2F/"+name, object{"value": object{
-			"src-uri": "amqp:///" + linkVHost, "src-queue": name, "src-predeclared": true,
-			"dest-uri": "amqp://", "dest-queue": name, "dest-predeclared": true, "reconnect-delay": 1,
-		}}, nil)
+		value := object{"src-uri": "amqp:///" + linkVHost, "dest-uri": "amqp://", "reconnect-delay": 1}
+		for end, protocol := range map[string]string{"src-": r.load.PublishProtocol, "dest-": r.load.ConsumeProtocol} {
+			if protocol == amqpV10 {
+				value[end+"protocol"], value[end+"address"] = "amqp10", "/queues/"+name
+			} else {
+				value[end+"queue"], value[end+"predeclared"] = name, true
+			}
+		}
+		r.mustRequest(http.MethodPut, "parameters/shovel/%2F/"+name, object{"value": value}, nil)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -91,13 +92,18 @@ func shovelTo(destURI string) string {
 	return fmt.Sprintf(`{"src-uri": "amqp://", "src-queue": "in", "dest-uri": %q, "dest-queue": "out"}`, destURI)
 }
 
-// awaitShovelOwner waits until the shovel runs on a live node, and returns that node's number.
-func awaitShovelOwner(t *testing.T, c *harness.Cluster) (owner int) {
+func awaitShovelOwner(t *testing.T, c *harness.Cluster) int { return awaitOwnerOf(t, c, "s") }
+
+// awaitOwnerOf waits until a shovel runs on a live node, and returns that node's number.
+func awaitOwnerOf(t *testing.T, c *harness.Cluster, name string) (owner int) {
+	type status struct{ Name, Node, State string }
 	var out string
 	harness.Await(t, "the shovel runs", func() bool {
-		var shovels []struct{ Node, State string }
-		out, _ = c.Node(c.Running()[0]).Ctl("shovel_status", "node", "state", "--formatter", "json")
-		if json.Unmarshal([]byte(out), &shovels) != nil || len(shovels) != 1 || shovels[0].State != "running" {
+		var shovels []status
+		out, _ = c.Node(c.Running()[0]).Ctl("shovel_status", "name", "node", "state", "last_error", "--formatter", "json")
+		err := json.Unmarshal([]byte(out), &shovels)
+		shovels = slices.DeleteFunc(shovels, func(s status) bool { return s.Name != name })
+		if err != nil || len(shovels) != 1 || shovels[0].State != "running" {
 			return false
 		}
 		for _, i := range c.Running() {

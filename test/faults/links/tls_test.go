@@ -24,6 +24,23 @@ func TestShovelClientCertificateAuth(t *testing.T) {
 	received.checkExactlyOnce(t, sent)
 }
 
+func TestAMQP10ShovelUsesTLS(t *testing.T) {
+	server, dir, address := startTLSPeer(t)
+	c := harness.Start(t, 1, "--join", "", "--config", writeFile(t, fmt.Sprintf(`
+amqp10_client.ssl_options.cacertfile = %[1]s/ca.pem
+links.files_dir = %[1]s
+`, dir)))
+	awaitLinkSupport(t, c)
+	uri := "amqps://" + address + "?sasl=external&certfile=guest.pem&keyfile=guest.key&versions=tlsv1.1,tlsv1.2"
+	peer{uri: uri + "&cacertfile=other.pem", address: "/queues/in"}.shovelTo(c)
+	awaitShovelStatus(t, c.Node(1), "certificate signed by unknown authority")
+	peer{uri: uri, address: "/queues/in"}.shovelTo(c)
+	awaitOwnerOf(t, c, "to")
+	if got := must(server.Ctl("list_connections", "auth_mechanism", "ssl_protocol")); !strings.Contains(got, "EXTERNAL\ttlsv1.2") {
+		t.Errorf("the server's connections: %s", got)
+	}
+}
+
 func TestShovelRejectsUntrustedCA(t *testing.T) {
 	node, uri := startWithTLS(t)
 	setShovel(node, uri+"&cacertfile=other.pem")

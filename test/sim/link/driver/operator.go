@@ -65,9 +65,17 @@ func (p *program) shovelDefinition(prefetch int) jsonObject {
 		"src-uri": p.linkURIs(p.Host, p.From), "dest-uri": p.linkURIs(p.Host, p.To),
 		"ack-mode": p.AckMode, "src-prefetch-count": prefetch, "reconnect-delay": 1,
 	}
-	if p.FromExchange {
+	for key, protocol := range map[string]string{"src-protocol": p.FromProtocol, "dest-protocol": p.ToProtocol} {
+		if protocol != "" {
+			definition[key] = protocol
+		}
+	}
+	switch {
+	case p.FromProtocol == ops.AMQP10:
+		definition["src-address"] = "/queues/" + ops.In
+	case p.FromExchange:
 		definition["src-exchange"], definition["src-exchange-key"] = ops.Source, ops.FirstKey
-	} else {
+	default:
 		definition["src-queue"] = ops.In
 	}
 	if p.FromStream {
@@ -76,9 +84,14 @@ func (p *program) shovelDefinition(prefetch int) jsonObject {
 	if p.LateDestination {
 		definition["dest-uri"] = p.remoteURIs(p.To, fmt.Sprint(":", p.latePort))
 	}
-	if p.ToExchange {
+	switch {
+	case p.ToProtocol == ops.AMQP10 && p.ToExchange:
+		definition["dest-address"] = "/exchanges/" + ops.Target
+	case p.ToProtocol == ops.AMQP10:
+		definition["dest-address"] = "/queues/" + ops.Out
+	case p.ToExchange:
 		definition["dest-exchange"] = ops.Target
-	} else {
+	default:
 		args := jsonObject{}
 		for _, f := range p.queueArguments(p.Destination()) {
 			args[f.Key] = f.Value

@@ -135,7 +135,7 @@ func (p *program) repairLink() (err error) {
 		}
 	})
 	for _, q := range p.Queues() {
-		if p.Kind == ops.ExchangeFederation || p.Predeclared || p.LateSource && q == p.Origin() {
+		if p.Kind == ops.ExchangeFederation || p.Predeclared || p.UsesAMQP10() || p.LateSource && q == p.Origin() {
 			err = errors.Join(err, p.callMethods(q.Side, 0, p.declareMethods(q)...))
 		}
 	}

@@ -115,7 +115,7 @@ func (c *checker) checkArrival(m *Message, r route) {
 // single copy are allowed.
 func (c *checker) checkUniqueness(m *Message, r route) {
 	deliveries := c.deliveriesOn(m, r)
-	if c.mayBeErased(m) || r.crossesLink && c.mayLoseMessages() || slices.ContainsFunc(deliveries, c.mayRaceWithLink) {
+	if c.mayRepeatMessages() || c.mayBeErased(m) || r.crossesLink && c.mayLoseMessages() || slices.ContainsFunc(deliveries, c.mayRaceWithLink) {
 		return
 	}
 	for i, later := range deliveries {

@@ -95,6 +95,13 @@ func (h *History) mayLoseMessages() bool {
 	return h.Program.AckMode != ops.OnConfirm && (len(h.Faults) > 0 || h.wasLinkChanged() || h.hasRequest(ops.DeleteQueue, nil))
 }
 
+// mayRepeatMessages reports whether a link that delivers at least once had a reason to repeat a message: a fault, or
+// a rejection by one of two queues.
+func (h *History) mayRepeatMessages() bool {
+	p := &h.Program
+	return p.UsesAMQP10() && (len(h.Faults) > 0 || (p.ToExchange && p.ToLength > 0))
+}
+
 func (h *History) bindingsMayHaveBeenRemoved(m *Message, r route) bool {
 	return h.Program.UsesExchange() && (h.hasDataLoss() ||
 		h.hasRequest(ops.Unbind, func(u *Request) bool { return u.Side == r.end.Side && u.Key == m.Key }) ||

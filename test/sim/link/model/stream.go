@@ -65,6 +65,9 @@ func (c *checker) checkStreamOrder() {
 		if !c.Program.FromStream || d.ID < 0 || d.Redelivered || c.mayBeErased(c.Messages[d.ID]) {
 			continue
 		}
+		if slices.ContainsFunc(arrivals, func(a *Delivery) bool { return a.ID == d.ID && a.Place == d.Place }) {
+			continue // checkUniqueness decides whether a repetition is allowed
+		}
 		for _, earlier := range arrivals {
 			if earlier.Place == d.Place && precedes(c.Messages[d.ID], c.Messages[earlier.ID]) {
 				c.addViolation(Order, "m%d overtook m%d in %v", earlier.ID, d.ID, d.Place)

@@ -47,7 +47,23 @@ func Generate(rnd *rand.Rand, programs int, exclusive bool) *Workload {
 			g.addConditionalDeletions(w, programIndex)
 		}
 	}
+	for i := range w.Programs {
+		if p := &w.Programs[i]; p.Kind == Shovel && g.chance(0.4) {
+			g.chooseProtocols(p)
+		}
+	}
 	return w
+}
+
+// chooseProtocols lets the ends of a shovel speak AMQP 1.0, where its other settings allow that.
+func (g generator) chooseProtocols(p *Program) {
+	if !p.FromExchange && !p.FromStream && p.DeleteAfter != QueueLength {
+		p.FromProtocol = pick(g, AMQP10, AMQP10, Local)
+	}
+	p.ToProtocol = pick(g, AMQP10, AMQP10, Local, "")
+	if p.ToProtocol == AMQP10 {
+		p.Predeclared = !p.ToExchange // an address declares no queue
+	}
 }
 
 func (g generator) randomProgram() Program {

@@ -33,6 +33,12 @@ const (
 	FirstKey = "a" // the key that is bound during set-up
 )
 
+// The protocols of a shovel's end, besides the default.
+const (
+	AMQP10 = "amqp10"
+	Local  = "local"
+)
+
 // The values of Program.Start.
 const (
 	First = "first"
@@ -62,6 +68,9 @@ type Program struct {
 	ToExchange   bool `json:",omitempty"`
 	// Predeclared keeps a shovel from declaring its destination queue.
 	Predeclared bool `json:",omitempty"`
+	// FromProtocol and ToProtocol are a shovel's src-protocol and dest-protocol, if it has them.
+	FromProtocol string `json:",omitempty"`
+	ToProtocol   string `json:",omitempty"`
 
 	// FromStream makes In, or the queue that is bound to the source exchange, a stream. ToStream makes Out a
 	// stream.
@@ -96,6 +105,9 @@ func (p Place) String() string { return fmt.Sprintf("%s@%d", p.Queue, p.Side) }
 
 // UsesExchange reports whether clients publish to the exchange Source, and not to a queue.
 func (p *Program) UsesExchange() bool { return p.FromExchange || p.Kind == ExchangeFederation }
+
+// UsesAMQP10 reports whether an end of a shovel speaks AMQP 1.0.
+func (p *Program) UsesAMQP10() bool { return p.FromProtocol == AMQP10 || p.ToProtocol == AMQP10 }
 
 // ReadsStream reports whether clients publish directly to a stream that the link reads.
 func (p *Program) ReadsStream() bool { return p.FromStream && !p.FromExchange }
