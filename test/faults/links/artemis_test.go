@@ -29,7 +29,7 @@ func startArtemis(t *testing.T) *artemis {
 	a := &artemis{t: t, dir: t.TempDir(), address: harness.FreeAddress(t)}
 	host, port, _ := net.SplitHostPort(a.address)
 	out, err := exec.Command(filepath.Join(home, "bin", "artemis"), "create", a.dir, "--silent", "--nio", "--no-autotune", "--no-web",
-		"--user", "link", "--password", "secret", "--require-login", "--host", host, "--default-port", port,
+		"--user", "link", "--password", "secret", "--require-login", "--host", host, "--default-port", port, "--queues", "existing",
 		"--no-amqp-acceptor", "--no-mqtt-acceptor", "--no-stomp-acceptor", "--no-hornetq-acceptor").CombinedOutput()
 	if err != nil {
 		t.Fatalf("artemis create: %v\n%s", err, out)
@@ -57,14 +57,20 @@ func (a *artemis) kill() {
 	_ = a.process.Wait() // reports the signal
 }
 
+func (a *artemis) uri() string { return "amqp://link:secret@" + a.address + "?sasl=plain" }
+
 // newPeer returns an address that Artemis creates on its first use. kind is queue or topic.
 func (a *artemis) newPeer(kind string) peer {
-	return peer{uri: "amqp://link:secret@" + a.address + "?sasl=plain", address: rand.Text(), capabilities: []string{kind}}
+	return peer{uri: a.uri(), address: rand.Text(), capabilities: []string{kind}}
 }
 
 func TestAMQP10ShovelWithArtemis(t *testing.T) {
 	a := startArtemis(t)
 	testPeer(t, func(*testing.T) peer { return a.newPeer("queue") })
+
+	t.Run("an existing queue needs no capability", func(t *testing.T) {
+		testMessagesStayWhole(t, peer{uri: a.uri(), address: "existing"})
+	})
 
 	t.Run("Artemis is killed", func(t *testing.T) {
 		c := startRoundTrip(t, 1, a.newPeer("queue"))
