@@ -92,6 +92,7 @@ func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 	if p.advice, err = preload.CheckConfigured(&cfg); err != nil { // before the node bootstraps or joins a cluster
 		return nil, err
 	}
+	p.advice = append(p.advice, listener.Warnings(cfg.Places())...)
 	if p.defaults, err = cfg.VHostDefaults(); err != nil {
 		return nil, err
 	}

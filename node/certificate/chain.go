@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"slices"
-	"time"
 )
 
 // parseAuthorities returns the certificates in the text of a CA file.
@@ -24,25 +23,32 @@ func completeChain(cert *tls.Certificate, authorities []*x509.Certificate) {
 	if len(cert.Certificate) > 1 {
 		return
 	}
+	for _, issuer := range extendChain([]*x509.Certificate{cert.Leaf}, authorities)[1:] {
+		cert.Certificate = append(cert.Certificate, issuer.Raw)
+	}
+}
+
+// extendChain returns chain followed by the issuers of its last certificate, as far as authorities has them.
+func extendChain(chain, authorities []*x509.Certificate) []*x509.Certificate {
 	unused := slices.Clone(authorities) // cross-signed authorities must not cause a loop
-	for last := cert.Leaf; !isIssuer(last, last); {
+	for last := chain[len(chain)-1]; !isIssuer(last, last); {
 		last = findIssuer(last, unused)
 		if last == nil {
-			return
+			break
 		}
 		unused = slices.DeleteFunc(unused, last.Equal)
-		cert.Certificate = append(cert.Certificate, last.Raw)
+		chain = append(slices.Clip(chain), last)
 	}
+	return chain
 }
 
 // findIssuer returns the first currently valid candidate that signed c, or else the first that signed it, or
 // nil. A CA file often holds both the renewed and the expired certificate of an authority.
 func findIssuer(c *x509.Certificate, candidates []*x509.Certificate) (found *x509.Certificate) {
-	now := time.Now()
 	for _, candidate := range candidates {
 		switch {
 		case !isIssuer(candidate, c):
-		case !now.Before(candidate.NotBefore) && !now.After(candidate.NotAfter):
+		case checkValidity(candidate) == nil:
 			return candidate
 		case found == nil:
 			found = candidate

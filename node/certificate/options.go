@@ -25,6 +25,10 @@ type Options struct {
 	Verify, Require bool
 	// Depth is the maximum number of intermediate certificates in a client's chain.
 	Depth int
+	// CRLCheck selects the client certificates that are looked up in revocation lists. CRLPaths are the files of
+	// those lists, or directories of them.
+	CRLCheck CRLCheck
+	CRLPaths []string
 	// Versions are the enabled TLS versions. The default is 1.2 and later.
 	Versions []uint16
 	// Ciphers are the cipher suites for TLS 1.2; those of TLS 1.3 are not configurable. The default is
@@ -53,6 +57,9 @@ func (o *Options) Validate() error {
 	}
 	if o.Require && !o.Verify {
 		return errors.New("fail_if_no_peer_cert: needs verify = verify_peer")
+	}
+	if o.CRLCheck != CRLOff && (!o.Verify || len(o.CRLPaths) == 0) {
+		return errors.New("crl_check: needs verify = verify_peer, and a file or directory of revocation lists in crl_sources.1.path")
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -23,9 +24,10 @@ const (
 
 // Reloader holds the TLS configuration of one listener, and reloads it when its files change.
 type Reloader struct {
-	options Options
-	log     *slog.Logger
-	current atomic.Pointer[loadedConfig]
+	options     Options
+	log         *slog.Logger
+	current     atomic.Pointer[loadedConfig]
+	revocations atomic.Pointer[revocations] // nil with CRLOff
 
 	mu      sync.Mutex // held while files are read
 	lastErr string     // the last logged reload error; guarded by mu
@@ -33,9 +35,10 @@ type Reloader struct {
 
 // loadedConfig is an immutable snapshot of the files and the configuration built from them.
 type loadedConfig struct {
-	files  [][]byte
-	config *tls.Config
-	certs  []api.Certificate
+	files       [][]byte
+	config      *tls.Config
+	certs       []api.Certificate
+	authorities []*x509.Certificate // of clients
 }
 
 // NewReloader validates o and loads its files.
@@ -55,8 +58,19 @@ func (r *Reloader) Config() *tls.Config {
 	}
 }
 
-// Certificates returns the listener's certificates and those of its client authorities.
-func (r *Reloader) Certificates() []api.Certificate { return r.current.Load().certs }
+// Certificates returns the listener's certificates and those of its client authorities. It adds the revocation lists
+// that are about to expire, which locks clients out too.
+func (r *Reloader) Certificates() []api.Certificate {
+	all := slices.Clip(r.current.Load().certs)
+	if revocations := r.revocations.Load(); revocations != nil {
+		for _, l := range revocations.lists {
+			if l.isDue() {
+				all = append(all, api.Certificate{File: l.file, Subject: "revocation list", Ends: l.nextUpdate})
+			}
+		}
+	}
+	return all
+}
 
 // Watch reloads changed files until ctx is done. Existing connections are not affected.
 func (r *Reloader) Watch(ctx context.Context) {
@@ -73,28 +87,64 @@ func (r *Reloader) Watch(ctx context.Context) {
 }
 
 // Reload rereads the files. If they are unusable, it keeps the previous configuration, logs the error once
-// and returns it.
+// and returns it. An unusable certificate does not hold back new revocations.
 func (r *Reloader) Reload() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	old := r.current.Load()
-	next, err := r.options.load(old)
-	if err != nil {
-		if old != nil && err.Error() != r.lastErr {
-			r.log.Warn("failed to load the new TLS files; the previous certificate remains in use", "err", err)
-			r.lastErr = err.Error()
-		}
-		return err
+	isFirst := r.current.Load() == nil
+	err := errors.Join(r.reloadCertificates(), r.reloadRevocations())
+	if err == nil {
+		r.lastErr = ""
+	} else if !isFirst && err.Error() != r.lastErr {
+		r.log.Warn("failed to load the new TLS files; the previous certificate remains in use", "err", err)
+		r.lastErr = err.Error()
 	}
-	r.lastErr = ""
-	if next == old {
+	return err
+}
+
+func (r *Reloader) reloadRevocations() error {
+	if r.options.CRLCheck == CRLOff {
 		return nil
 	}
-	r.current.Store(next)
+	old := r.revocations.Load()
+	next, err := loadRevocations(r.options.CRLPaths, old)
+	if err == nil && old != nil {
+		err = old.checkReplacement(next, r.current.Load().authorities)
+	}
+	if err != nil {
+		return fmt.Errorf("crl_sources: %w", err)
+	}
+	r.revocations.Store(next)
+	return nil
+}
+
+func (r *Reloader) reloadCertificates() error {
+	old := r.current.Load()
+	next, err := r.options.load(old)
+	if err != nil || next == old {
+		return err
+	}
 	if old != nil {
+		err = next.keepValidCertificates(old)
+	}
+	if old != nil && err == nil {
 		r.log.Info("reloaded the TLS certificate", "certificate", next.certs[0].Subject, "expires", next.certs[0].Ends)
 	}
-	return nil
+	next.config.VerifyConnection = r.verifyClient
+	r.current.Store(next)
+	return err
+}
+
+// verifyClient applies the checks that package tls lacks to a client's verified chains.
+func (r *Reloader) verifyClient(s tls.ConnectionState) error {
+	if len(s.PeerCertificates) == 0 {
+		return nil
+	}
+	err := checkDepth(s.VerifiedChains, r.options.Depth)
+	if err != nil || r.options.CRLCheck == CRLOff {
+		return err
+	}
+	return r.revocations.Load().checkChains(s.VerifiedChains, r.current.Load().authorities, r.options.CRLCheck)
 }
 
 // load reads all files. It returns old if they are unchanged.
@@ -155,6 +205,7 @@ func (o *Options) load(old *loadedConfig) (*loadedConfig, error) {
 
 // configureClientAuth adds the authorities to l and, if o.Verify is set, enables client verification.
 func (o *Options) configureClientAuth(l *loadedConfig, authorities []*x509.Certificate) {
+	l.authorities = authorities
 	pool := x509.NewCertPool()
 	for _, c := range authorities {
 		pool.AddCert(c)
@@ -170,10 +221,4 @@ func (o *Options) configureClientAuth(l *loadedConfig, authorities []*x509.Certi
 	// A resumed session presents no certificate, so a client that was accepted before the authorities changed
 	// would still be accepted afterwards.
 	l.config.SessionTicketsDisabled = true
-	l.config.VerifyConnection = func(s tls.ConnectionState) error {
-		if len(s.PeerCertificates) == 0 {
-			return nil
-		}
-		return checkDepth(s.VerifiedChains, o.Depth)
-	}
 }

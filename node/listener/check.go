@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"runtime"
+	"slices"
 	"strconv"
 
 	"warren/node/certificate"
@@ -89,4 +90,18 @@ func addrsConflict(a, b netip.AddrPort) bool {
 		return false
 	}
 	return a == b || runtime.GOOS == "linux" && (a.Addr().IsUnspecified() || b.Addr().IsUnspecified())
+}
+
+// Warnings returns the warnings about the TLS files of endpoints that have passed Check.
+func Warnings(endpoints []Endpoint) (warnings []string) {
+	for _, e := range endpoints {
+		if e.TLS == nil {
+			continue
+		}
+		if r, err := certificate.NewReloader(*e.TLS, slog.New(slog.DiscardHandler)); err == nil {
+			warnings = append(warnings, r.Warnings()...)
+		}
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
 }

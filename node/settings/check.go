@@ -57,6 +57,9 @@ func (r *Reader) Check() error {
 			errs = append(errs, r.checkTLSLists(lists))
 		}
 	}
+	for _, l := range c.tlsListeners() {
+		errs = append(errs, r.checkRevocation(l))
+	}
 	r.checkLinkTLS(r.config.amqp091Client())
 	r.checkLinkTLS(r.config.amqp10Client())
 	if r.allEntriesDropped("auth_mechanisms", len(c.Mechanisms)) || len(c.UsableMechanisms()) == 0 {

@@ -103,7 +103,7 @@ func (r *Reader) tlsRows(c *Config) []Row {
 			Text: "The CA certificates that verify AMQP clients, and the issuers of the node's own certificate."},
 	}
 	for _, l := range c.tlsListeners() {
-		all = append(all, withPrefix(l.prefix, slices.Concat(printIf(l.Enabled(), l.enableOnSet(l.optionRows())), r.tlsListRows(l)))...)
+		all = append(all, withPrefix(l.prefix, slices.Concat(r.revocationRows(l), printIf(l.Enabled(), l.enableOnSet(l.optionRows())), r.tlsListRows(l)))...)
 	}
 	return all
 }

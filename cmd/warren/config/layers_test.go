@@ -239,6 +239,7 @@ func TestInvalidErlangRestrictionsRejected(t *testing.T) {
 		{"rabbit", `{ssl_options, [{verify_fun, {fun m:f/3, []}}]}`, "verify_fun"},
 		{"rabbit", `{ssl_options, [{cacerts, [<<1, 2>>]}]}`, "cacertfile"},
 		{"rabbit", `{ssl_options, [{crl_check, true}]}`, "revoked"},
+		{"rabbit", `{ssl_options, [{crl_check, true}, {crl_cache, {ssl_crl_cache, {internal, [{dir, "/lists"}, {http, 5000}]}}}]}`, "not downloaded"},
 		{"rabbit", `{ssl_options, [{eccs, [secp384r1]}]}`, "eccs"},
 		{"rabbit", `{ssl_options, [{verify, verify_peer}, {verify, verify_none}]}`, "two different values"},
 		{"rabbit", `{tcp_listen_options, [{ip, {127,0,0,1}}]}`, "tcp_listen_options: ip"},

@@ -20,11 +20,6 @@ type restriction struct {
 func restrictions() []restriction {
 	return []restriction{
 		{
-			`ssl_options.crl_check management.ssl.crl_check prometheus.ssl.crl_check management.listener.ssl_opts.crl_check
-			web_stomp.ssl.crl_check web_amqp.ssl.crl_check web_mqtt.ssl.crl_check`,
-			"false", "certificate revocation lists are not checked: remove the CA of the revoked certificates from cacertfile, and remove this key",
-		},
-		{
 			`auth_http.ssl_options.crl_check auth_ldap.ssl_options.crl_check auth_oauth2.https.crl_check auth_oauth2.oauth_providers.*.https.crl_check`,
 			"false", "certificate revocation lists are not checked: put only the server's own CA in cacertfile, and remove this key",
 		},

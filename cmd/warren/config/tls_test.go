@@ -111,7 +111,6 @@ func TestInvalidTLSSettings(t *testing.T) {
 		"listeners.tcp = 5672":                               "set an address with listeners.tcp.default",
 		"ssl_options.verify = peer":                          `"peer" must be verify_peer or verify_none`,
 		"ssl_options.versions.1 = 1.3":                       `"1.3" is neither tlsv1.2 nor tlsv1.3`,
-		"ssl_options.crl_check = peer":                       "revocation lists are not checked",
 		"ssl_options.certfil = x":                            `the nearest known one is "ssl_options.certfile"`,
 		"auth_mechanisms.1 = EXTERNL":                        `"EXTERNL" must be PLAIN, AMQPLAIN, ANONYMOUS or EXTERNAL`,
 		"ssl_cert_login_from = cn":                           "must be distinguished_name",
@@ -139,5 +138,13 @@ func TestIgnoredTLSKeysReported(t *testing.T) {
 		if err := readText(&c, "rabbitmq.conf", key+" = 1"); err != nil || !slices.Equal(c.Unused, []string{key}) {
 			t.Errorf("%s: got %v, unused keys = %q", key, err, c.Unused)
 		}
+	}
+}
+
+func TestRevocationKeys(t *testing.T) {
+	c := node.Default()
+	err := readText(&c, "rabbitmq.conf", "ssl_options.crl_check = peer\nssl_options.crl_sources.0 = dir\nssl_options.crl_sources.0.path = /lists")
+	if err != nil || c.AMQPTLS.CRLCheck != certificate.CRLPeer || !slices.Equal(c.AMQPTLS.CRLPaths, []string{"/lists"}) {
+		t.Errorf("got %+v, %v", c.AMQPTLS, err)
 	}
 }

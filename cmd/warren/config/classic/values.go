@@ -189,7 +189,8 @@ func tlsOptions(extra converterMap) converter {
 		"cacerts cert key certs_keys":       rejectWith("set cacertfile, certfile and keyfile to PEM files"),
 		"sni_hosts sni_fun":                 rejectWith("all clients of a listener get the same checks; add more certificates with ssl_options.certificates.NAME.certfile"),
 		"hibernate_after session_tickets":   markUnused,
-		"handshake_timeout crl_cache":       markUnused, // crl_check is refused
+		"handshake_timeout":                 markUnused,
+		"crl_cache":                         withKeyName("crl_sources", convertCRLCache),
 		"cowboy_opts":                       markUnused, // listed separately, so that extra can override it
 		"protocol_options":                  markUnused,
 		"num_acceptors compress keep_alive": markUnused,
@@ -198,6 +199,23 @@ func tlsOptions(extra converterMap) converter {
 		all[name] = f
 	}
 	return optionList(all)
+}
+
+// convertCRLCache converts {Module, {internal, [{dir, Path} | {http, Timeout}]}}. Any other cache is unused, so that
+// crl_check fails for lack of a source.
+func convertCRLCache(s *Setting, key string, t *erlang.Term) error {
+	if len(t.Parts) != 2 || len(t.Parts[1].Parts) != 2 {
+		return markUnused(s, key, t)
+	}
+	for i, source := range t.Parts[1].Parts[1].Parts {
+		entry := key + "." + strconv.Itoa(i+1)
+		if len(source.Parts) == 2 && source.Parts[0].Is("dir") {
+			s.add(entry+".path", source.Parts[1].Text)
+		} else {
+			s.add(entry, "http")
+		}
+	}
+	return nil
 }
 
 // httpListener converts the options of an HTTP listener. TLS options may be inline or in ssl_opts.
