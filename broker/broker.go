@@ -92,10 +92,11 @@ type Options struct {
 	// SpooledBytes, if set, returns how much output for this node's clients waits on disk.
 	SpooledBytes func() int64
 	// VHosts are the defaults for vhosts created through this node.
-	VHosts topology.VHostDefaults
-	Level  int            // 0 means the newest; a lower level emulates an older build
-	Fatal  func(error)    // terminates the process after an unrecoverable error
-	Note   func(mq.Event) // if set, called with each requested change and its requester
+	VHosts     topology.VHostDefaults
+	Level      int            // 0 means the newest; a lower level emulates an older build
+	HoldsLevel bool           // the node's configuration holds the cluster's level
+	Fatal      func(error)    // terminates the process after an unrecoverable error
+	Note       func(mq.Event) // if set, called with each requested change and its requester
 	// Watcher, if set, receives metadata changes.
 	Watcher Watcher
 	// AddStreamGroups is called before the cluster's first stream is created; see session.Options.
@@ -131,7 +132,8 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.peers.Tune(o.Limits)
 	b.peers.Flow.FlowOptions = peer.FlowOptions{Account: o.Budget.Account(budget.Deliveries), SpooledBytes: o.SpooledBytes, WindowBytes: o.Limits.WindowBytes}
 	b.meta = metadata.New(b.peers, metadata.Options{
-		NowMs: o.NowMs, Log: o.Log, Level: cmp.Or(o.Level, meta.LevelNewest), Fatal: o.Fatal, Changed: b.applyChanges, Note: o.Note,
+		NowMs: o.NowMs, Log: o.Log, Level: cmp.Or(o.Level, meta.LevelNewest), HoldsLevel: o.HoldsLevel,
+		Fatal: o.Fatal, Changed: b.applyChanges, Note: o.Note,
 		Watched:  func() bool { return b.watcher != nil && b.watcher.Enabled() },
 		Backstop: o.Budget.Backstop(),
 	})

@@ -137,3 +137,36 @@ func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 		}
 	})
 }
+
+func TestHoldKeepsTheLevelUntilItsRelease(t *testing.T) {
+	const old, newest = meta.LevelNewest - 2, meta.LevelNewest
+	for name, c := range map[string]struct {
+		configured bool
+		ops        []meta.Op
+		want       int
+	}{
+		"command":           {false, []meta.Op{meta.SetLevel(old), meta.HoldLevel()}, old},
+		"released command":  {false, []meta.Op{meta.SetLevel(old), meta.HoldLevel(), meta.ReleaseLevel(old)}, newest},
+		"key of a follower": {true, []meta.Op{meta.SetLevel(old)}, old},
+		"released key":      {true, []meta.Op{meta.SetLevel(old), meta.ReleaseLevel(newest)}, newest},
+		"key after the release of an earlier upgrade": {true, []meta.Op{meta.SetLevel(old), meta.ReleaseLevel(old)}, old},
+		"key in a new cluster":                        {true, []meta.Op{meta.SetLevel(1)}, newest},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
+				h := buildCluster(t, 3, 1, 0, func(i int, o *Options) { o.HoldsLevel = c.configured && i == 2 })
+				h.awaitLevels(t)
+				leader := h.nodes[0]
+				if _, err := leader.Propose(t.Context(), c.ops...); err != nil {
+					t.Fatal(err)
+				}
+				if leader.Metadata().RaiseLevel() != nil {
+					h.raiseLevel(t)
+				}
+				if got := leader.View().Level(); got != c.want {
+					t.Errorf("the level is %d, want %d", got, c.want)
+				}
+			})
+		})
+	}
+}

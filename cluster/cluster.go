@@ -63,6 +63,7 @@ type Cluster struct {
 	// Set by Start.
 	port      *port.Port
 	gossip    *member.Gossip
+	hasGossip atomic.Bool     // publishes gossip to callers that may precede Start
 	ctx       context.Context // of all background goroutines; Close cancels it
 	cancel    context.CancelFunc
 	work      sync.WaitGroup
@@ -229,12 +230,14 @@ func (c *Cluster) Start(ctx context.Context) error {
 	c.port = clusterPort
 	c.advertisedAddr.Store(&advertised) // publishes c.port too
 	self := member.Member{ID: c.id, Name: c.cfg.Name, Addr: advertised, Expect: c.cfg.BootstrapExpect, Level: c.cfg.Level, Zone: c.cfg.Zone}
+	self.Version, self.HoldsLevel = c.cfg.Version, c.cfg.HoldsLevel
 	g, err := member.StartGossip(c.identity, self, clusterPort, ip, c.log)
 	if err != nil {
 		clusterPort.Stop()
 		return err
 	}
 	c.gossip = g
+	c.hasGossip.Store(true)
 	c.gate.SetGossip(g)
 	discovery := member.NewDiscovery(c.cfg.Join, c.cfg.Recognize, c.addresses, g, c.bootstrapper.Done, c.log)
 	c.bootstrapper.Gossip, c.bootstrapper.Discovery = g, discovery
@@ -450,8 +453,11 @@ func (c *Cluster) Peers() []string {
 // ConnectedFor returns how long the lane to a node has been up continuously, or 0 if it is down.
 func (c *Cluster) ConnectedFor(id string) time.Duration { return c.lanes.ConnectedFor(id) }
 
-// Members returns gossip's view of all nodes, including this one, sorted by id.
+// Members returns gossip's view of all nodes, including this one, sorted by id. It is empty before Start.
 func (c *Cluster) Members() []member.Member {
+	if !c.hasGossip.Load() {
+		return nil
+	}
 	members, _ := c.gossip.Members()
 	return members
 }

@@ -42,6 +42,9 @@ type Config struct {
 	// Level is the newest feature level that this build supports. If a higher level is in use, the node
 	// neither opens the data directory nor is admitted to the cluster. Default: 0, unspecified.
 	Level int
+	// Version and HoldsLevel are announced to the other nodes, for display.
+	Version    string
+	HoldsLevel bool
 	// ShortLeases is the feature level at which all nodes use leader leases no longer than this build's. From
 	// that level on, a voter withholds its vote for a shorter time (transport.VotePromise). Default: 0,
 	// never.

@@ -191,6 +191,8 @@ type processMetric struct {
 }
 
 var processMetrics = []processMetric{
+	{"warren_feature_level", "Feature level of the cluster", func(f *api.NodeInfo) float64 { return float64(f.Level) }},
+	{"warren_supported_feature_level", "Highest feature level that the node supports", func(f *api.NodeInfo) float64 { return float64(f.SupportedLevel) }},
 	{"rabbitmq_resident_memory_limit_bytes", "Memory use in bytes above which publishers are blocked", func(f *api.NodeInfo) float64 { return float64(f.MemoryLimit) }},
 	{"rabbitmq_disk_space_available_bytes", "Disk space available in bytes", func(f *api.NodeInfo) float64 { return float64(f.DiskFree) }},
 	{"rabbitmq_disk_space_available_limit_bytes", "Free disk space in bytes below which publishers are blocked", func(f *api.NodeInfo) float64 { return float64(f.DiskLimit) }},

@@ -74,7 +74,7 @@ func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 		DataDir: cfg.DataDir, Name: cfg.Name, Zone: cfg.Zone, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
 		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Access: cfg.Access, LogStore: cfg.LogStore, LogThread: cfg.LogThread, LogFileBytes: int64(cfg.LogFileBytes),
 		Recognize: wrongPortProbe(&cfg), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Stamps: meta.LevelStamps, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
-		Tuning: cfg.Tuning,
+		Version: Version, HoldsLevel: cfg.HoldFeatureLevel, Tuning: cfg.Tuning,
 	}}
 	err := checkPortsAndLogFiles(&cfg)
 	if err != nil {
@@ -127,6 +127,7 @@ func (p *preparedNode) build() (*Node, error) {
 		Zone:             cfg.Zone,
 		RetainedMaxBytes: cfg.MQTT.RetainedBytesMax,
 		CPUScarcity:      cfg.CPUScarcity,
+		HoldsLevel:       cfg.HoldFeatureLevel,
 	})
 	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})

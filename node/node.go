@@ -38,9 +38,6 @@ import (
 	"warren/storage/segment"
 )
 
-// Version is reported to clients and in metrics. Release builds set it at link time.
-var Version = "0.1.0"
-
 // FeatureLevel is the highest feature level that this build supports.
 const FeatureLevel = meta.LevelNewest
 

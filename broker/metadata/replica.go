@@ -24,7 +24,8 @@ type Replica struct {
 	peers         *peer.Peers
 	slog          *slog.Logger
 	nowMs         func() int64
-	level         int         // the feature level that this node advertises
+	level         int // the feature level that this node advertises
+	holdsLevel    bool
 	fatal         func(error) // terminates the process
 	Lease         *ViewLease
 	Unlogged      *unlogged.Overlay
@@ -66,10 +67,11 @@ type stateMachine interface {
 
 // Options configures a Replica.
 type Options struct {
-	NowMs func() int64 // wall clock in milliseconds
-	Log   *slog.Logger
-	Level int         // the feature level that this node advertises
-	Fatal func(error) // terminates the process
+	NowMs      func() int64 // wall clock in milliseconds
+	Log        *slog.Logger
+	Level      int         // the feature level that this node advertises
+	HoldsLevel bool        // the node's configuration holds the cluster's level
+	Fatal      func(error) // terminates the process
 	// Changed is called with the changes of applied entries, in order, after the View contains them. It must
 	// not block.
 	Changed func([]meta.Change)
@@ -83,7 +85,7 @@ type Options struct {
 // New returns an empty replica. Start attaches its log.
 func New(peers *peer.Peers, o Options) *Replica {
 	m := &Replica{
-		peers: peers, slog: o.Log.With("group", "metadata"), nowMs: o.NowMs, level: o.Level, fatal: o.Fatal, onChange: o.Changed, onEvent: o.Note, ready: make(chan struct{}),
+		peers: peers, slog: o.Log.With("group", "metadata"), nowMs: o.NowMs, level: o.Level, holdsLevel: o.HoldsLevel, fatal: o.Fatal, onChange: o.Changed, onEvent: o.Note, ready: make(chan struct{}),
 		proposals: make(chan proposal, maxPendingProposals), done: make(chan struct{}),
 		editsWanted: o.Watched, state: meta.New(), viewChanged: make(chan struct{}),
 	}
@@ -260,15 +262,15 @@ func (m *Replica) PeerDown(id mq.NodeID) {
 	}
 }
 
-// HandleApplied handles a FrameApplied: a node's applied index and level. Builds that predate levels omit the
-// level.
+// HandleApplied handles a FrameApplied: a node's applied index and levelReport. Older builds omit the later fields.
 func (m *Replica) HandleApplied(from mq.NodeID, p *fields.Reader) {
 	index, level := p.Uint(), uint64(1)
 	if p.More() {
 		level = p.Uint()
 	}
+	holds := p.More() && p.Bool()
 	if _, v := m.leaderState(); v != nil && p.Err() == nil {
-		v.recordApplied(from, index, int(min(level, math.MaxInt32)))
+		v.recordApplied(from, index, levelReport{int(min(level, math.MaxInt32)), holds})
 	}
 }
 
@@ -352,6 +354,7 @@ func (m *Replica) Stop() {
 // ReportApplied sends this node's applied index and level to the metadata leader.
 func (m *Replica) ReportApplied(index uint64) {
 	if leader, ok := m.peers.Leader(mq.MetadataGroup); ok {
-		m.peers.Send(leader.Node, fields.AppendUint(fields.AppendUint([]byte{peer.FrameApplied}, index), uint64(m.level)))
+		frame := fields.AppendUint(fields.AppendUint([]byte{peer.FrameApplied}, index), uint64(m.level))
+		m.peers.Send(leader.Node, fields.AppendBool(frame, m.holdsLevel))
 	}
 }

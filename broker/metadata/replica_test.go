@@ -76,7 +76,7 @@ func newTestLeader(t *testing.T) (*Replica, *manualLog, *recordingLane) {
 	m.onChange = func([]meta.Change) {}
 	m.reportApplied = func(index uint64) {
 		if _, v := m.leaderState(); v != nil {
-			v.recordApplied("a", index, 1)
+			v.recordApplied("a", index, levelReport{})
 		}
 	}
 	m.Start(log)

@@ -39,7 +39,7 @@ type visibility struct {
 	mu            sync.Mutex
 	closed        bool
 	appliedIndex  map[mq.NodeID]uint64       // as reported by each node
-	levels        map[mq.NodeID]int          // level reported by each node
+	levels        map[mq.NodeID]levelReport  // level reported by each node
 	excludedUntil map[mq.NodeID]uint64       // lagging nodes, each with the index that it must apply to be included again
 	leases        map[mq.NodeID]grantedLease // View leases, including expired ones
 	waiters       []visibleWaiter            // sorted by index, and by waitingSince
@@ -62,7 +62,7 @@ type visibleWaiter struct {
 func newVisibility(lane peer.Lane, view *meta.View, log *slog.Logger) *visibility {
 	v := &visibility{
 		lane: lane, slog: log,
-		appliedIndex: map[mq.NodeID]uint64{}, levels: map[mq.NodeID]int{}, excludedUntil: map[mq.NodeID]uint64{}, leases: map[mq.NodeID]grantedLease{},
+		appliedIndex: map[mq.NodeID]uint64{}, levels: map[mq.NodeID]levelReport{}, excludedUntil: map[mq.NodeID]uint64{}, leases: map[mq.NodeID]grantedLease{},
 	}
 	if view.Level() >= meta.LevelViewLeases {
 		for _, n := range view.Nodes() {
@@ -107,7 +107,7 @@ func (v *visibility) whenVisible(index uint64, done func(visible bool)) {
 	v.notifyAndUnlock()
 }
 
-func (v *visibility) recordApplied(node mq.NodeID, index uint64, level int) {
+func (v *visibility) recordApplied(node mq.NodeID, index uint64, level levelReport) {
 	v.mu.Lock()
 	v.levels[node] = level
 	v.appliedIndex[node] = max(v.appliedIndex[node], index)

@@ -23,7 +23,7 @@ func TestLaggingNodeExcludedUntilCaughtUp(t *testing.T) {
 		defer v.close()
 		timeUntilVisible := func(index uint64) time.Duration {
 			start, done := time.Now(), make(chan struct{})
-			v.recordApplied("a", index, 1)
+			v.recordApplied("a", index, levelReport{})
 			v.whenVisible(index, func(bool) { close(done) })
 			<-done
 			return time.Since(start)
@@ -32,12 +32,12 @@ func TestLaggingNodeExcludedUntilCaughtUp(t *testing.T) {
 			t.Fatalf("the first change took %v, want VisibleWait", took)
 		}
 		for index := range uint64(10) {
-			v.recordApplied("b", 50+index, 1)
+			v.recordApplied("b", 50+index, levelReport{})
 			if took := timeUntilVisible(101 + index); took > 0 {
 				t.Fatalf("change %d took %v, want no wait for the lagging node", 101+index, took)
 			}
 		}
-		v.recordApplied("b", 100, 1) // reaches the index at which it was excluded
+		v.recordApplied("b", 100, levelReport{}) // reaches the index at which it was excluded
 		if took := timeUntilVisible(111); took != VisibleWait {
 			t.Errorf("change took %v, want it to wait for the caught-up node", took)
 		}

@@ -24,8 +24,10 @@ import (
 )
 
 const (
-	metaVersion  = 1
-	metaPrepared = 1 << 0 // flag: the node has prepared a bootstrap attempt whose outcome is unknown
+	metaVersion     = 1
+	metaPrepared    = 1 << 0 // flag: the node has prepared a bootstrap attempt whose outcome is unknown
+	metaHoldsLevel  = 1 << 1 // flag: see Member.HoldsLevel
+	versionBytesMax = 39
 	// NameBytesMax is the maximum length of a node's name.
 	NameBytesMax = 128
 	// ZoneBytesMax is the maximum length of a zone's name, as of a Kubernetes label.
@@ -49,23 +51,30 @@ type Member struct {
 	// nor Zone.
 	Level int
 	Zone  string
+	// A build below level 22 sends neither of these.
+	Version    string
+	HoldsLevel bool // its configuration holds the cluster's feature level
 
 	Seen string // the ip:port that gossip uses for it
 }
 
 // appendMeta encodes a node's gossip metadata: version u8, flags u8, expect u8, incarnation u32, cluster
-// id[16], name and address, level u8, and zone. Each text has a u8 length. At most 472 bytes; memberlist allows
-// 512.
+// id[16], name and address, level u8, zone, and the build's version. Each text has a u8 length. At most 512 bytes,
+// which is memberlist's limit.
 func appendMeta(dst []byte, m Member) []byte {
 	flags := byte(0)
 	if m.Prepared {
 		flags |= metaPrepared
 	}
+	if m.HoldsLevel {
+		flags |= metaHoldsLevel
+	}
 	dst = append(dst, metaVersion, flags, byte(min(m.Expect, 255)))
 	dst = binary.BigEndian.AppendUint32(dst, m.Incarnation)
 	dst = identity.AppendID(dst, m.ClusterID)
 	dst = appendText(appendText(dst, m.Name, NameBytesMax), m.Addr, port.AddrBytesMax)
-	return appendText(append(dst, byte(m.Level)), m.Zone, ZoneBytesMax)
+	dst = appendText(append(dst, byte(m.Level)), m.Zone, ZoneBytesMax)
+	return appendText(dst, m.Version, versionBytesMax)
 }
 
 func appendText(dst []byte, text string, bytesMax int) []byte {
@@ -81,6 +90,7 @@ func readMeta(n *memberlist.Node) (Member, error) {
 		return m, fmt.Errorf("member %q at %s is not a warren node", n.Name, m.Seen)
 	}
 	m.Prepared, m.Expect = b[1]&metaPrepared != 0, int(b[2])
+	m.HoldsLevel = b[1]&metaHoldsLevel != 0
 	m.Incarnation = binary.BigEndian.Uint32(b[3:])
 	m.ClusterID = identity.ReadID(b[7:])
 	b = b[7+identity.IDBytes:]
@@ -93,6 +103,10 @@ func readMeta(n *memberlist.Node) (Member, error) {
 	}
 	if len(b) >= 2 && len(b) >= 2+int(b[1]) {
 		m.Level, m.Zone = int(b[0]), string(b[2:2+int(b[1])])
+		b = b[2+len(m.Zone):]
+		if len(b) > 0 && len(b) > int(b[0]) {
+			m.Version = string(b[1 : 1+int(b[0])])
+		}
 	}
 	if m.Addr == "" {
 		m.Addr = m.Seen

@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 	"runtime"
-	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -40,13 +40,9 @@ func addVersionFlag(root *cobra.Command) {
 
 // versionText returns the version, commit (if recorded), Go version, platform and feature level.
 func versionText() string {
-	commit := ""
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-				commit = " (" + s.Value[:12] + ")"
-			}
-		}
+	version := node.Version
+	if commit := node.Commit(); commit != "" {
+		version = strings.TrimSuffix(version, "+"+commit) + " (" + commit + ")"
 	}
-	return fmt.Sprintf("warren %s%s %s %s/%s, feature level %d", node.Version, commit, runtime.Version(), runtime.GOOS, runtime.GOARCH, node.FeatureLevel)
+	return fmt.Sprintf("warren %s %s %s/%s, feature level %d", version, runtime.Version(), runtime.GOOS, runtime.GOARCH, node.FeatureLevel)
 }

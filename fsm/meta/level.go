@@ -184,7 +184,7 @@ func CheckFeature(v *View, feature string, level int) error {
 	if v.Level() >= level {
 		return nil
 	}
-	err := mq.Errorf(mq.NotImplemented, "%s needs feature level %d, and the cluster is at level %d: upgrade all nodes", feature, level, v.Level())
+	err := mq.Errorf(mq.NotImplemented, "%s needs feature level %d, and the cluster is at level %d: upgrade all nodes, and run release_feature_level if the level is held", feature, level, v.Level())
 	err.ChannelOnly = true
 	return err
 }

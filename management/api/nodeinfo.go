@@ -12,6 +12,9 @@ type NodeInfo struct {
 	UptimeMs int64  `json:"uptime_ms"`
 	PID      int    `json:"pid"`
 	Version  string `json:"version"`
+	// Level is the cluster's feature level, and SupportedLevel the highest that the node supports. An older node omits them.
+	Level          int `json:"feature_level,omitempty"`
+	SupportedLevel int `json:"supported_feature_level,omitempty"`
 
 	Processors int    `json:"processors"`
 	Goroutines int    `json:"goroutines"`

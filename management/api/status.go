@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -25,6 +26,8 @@ type Status struct {
 	// Replicas is the cluster's setting for the number of replicas of a group, or 0 from an older node, which
 	// uses 3. A group has fewer if the nodes or their zones do not allow that many.
 	Replicas int `json:"replicas,omitempty"`
+	// LevelHeld is set if a hold keeps Level from rising.
+	LevelHeld bool `json:"feature_level_held,omitempty"`
 
 	// The remaining fields describe the responding node. A node of an older version omits them.
 	Budget   []BudgetAccount `json:"memory_budget,omitempty"`
@@ -78,6 +81,11 @@ type Member struct {
 	Silent  int64  `json:"silent_ms,omitempty"`      // milliseconds for which the node has been unreachable
 	Alarm   string `json:"alarm,omitempty"`          // the alarm that blocks publishers
 	Via     string `json:"via,omitempty"`            // ID of the relaying node, if the direct link is down
+
+	// These are as the node last announced them. Older versions announce no Version.
+	Version    string `json:"version,omitempty"`
+	Level      int    `json:"supported_feature_level,omitempty"`
+	HoldsLevel bool   `json:"holds_feature_level,omitempty"` // hold_feature_level is set
 }
 
 // ReplacementWarnings returns a warning for each member that is down while a running member has the same
@@ -129,4 +137,12 @@ type Queue struct {
 	Ready     int64  `json:"messages_ready"`
 	Unacked   int64  `json:"messages_unacked"`
 	Consumers int64  `json:"consumers"`
+}
+
+// Build describes the member's version and the level that it supports.
+func (m *Member) Build() string {
+	if m.Level == 0 {
+		return "Warren of an unknown version"
+	}
+	return fmt.Sprintf("Warren %s, feature level %d", cmp.Or(m.Version, "of an earlier version"), m.Level)
 }

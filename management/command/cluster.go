@@ -148,8 +148,8 @@ func printClusterStatus(ctx context.Context, l *Line) error {
 		}
 		return b.String()
 	}
-	text := fmt.Sprintf("Basics\n\nCluster name: %s\nCluster id: %s\n\nDisk Nodes\n\n%s\nRunning Nodes\n\n%s\nVersions\n\n%s: Warren %s\n",
-		output.Cell(row["cluster_name"]), output.Cell(row["cluster_id"]), formatLines(row["disk_nodes"]), formatLines(row["running_nodes"]), output.Cell(row["node"]), output.Cell(row["version"]))
+	text := fmt.Sprintf("Basics\n\nCluster name: %s\nCluster id: %s\n\nDisk Nodes\n\n%s\nRunning Nodes\n\n%s\nVersions\n\n%s",
+		output.Cell(row["cluster_name"]), output.Cell(row["cluster_id"]), formatLines(row["disk_nodes"]), formatLines(row["running_nodes"]), formatVersions(row))
 	if states, ok := row["maintenance_status"].(map[string]any); ok { // an older node omits it
 		text += "\nMaintenance status\n\n"
 		for _, name := range slices.Sorted(maps.Keys(states)) {
@@ -194,6 +194,7 @@ func (t *task) clusterStatus(ctx context.Context) (api.Reply, error) {
 	return api.Reply{Rows: []api.Row{{
 		"cluster_name": st.Cluster, "cluster_id": st.ClusterID, "disk_nodes": memberNames, "running_nodes": running,
 		"node": st.Node, "version": st.Version, "not_ready": st.NotReady, "maintenance_status": maintenance, "alarms": memberAlarms(&st),
+		"versions": memberVersions(&st), "feature_level": st.Level, "feature_level_held": st.LevelHeld,
 		"warnings":   append([]string{}, api.ReplacementWarnings(st.Members)...),
 		"partitions": map[string]any{}, // RabbitMQ lists sides that have diverged, which Raft rules out
 	}}}, nil

@@ -47,7 +47,7 @@ func (s *State) clusterFindings() []Finding {
 	details = slices.Concat(details, s.groupFindings(), s.layoutFindings())
 	switch {
 	case s.Monitor:
-		findings = append(findings, details...)
+		findings = slices.Concat(findings, details, s.versionFindings())
 	case !isStopped:
 		findings = append(findings, summarise(details)...)
 	}

@@ -18,12 +18,14 @@ const (
 
 // State is the input of a diagnosis. Its queues, exchanges and links are those that the operator may see.
 type State struct {
-	Now      time.Time
-	Monitor  bool // the operator may see nodes and groups
-	Members  []api.Member
-	Groups   []api.Group
-	Replicas int            // see api.Status
-	Nodes    []api.NodeInfo // reports of the nodes that responded; nil if no node was queried
+	Now          time.Time
+	Monitor      bool // the operator may see nodes and groups
+	Members      []api.Member
+	Groups       []api.Group
+	Replicas     int // see api.Status
+	FeatureLevel int
+	LevelHeld    bool
+	Nodes        []api.NodeInfo // reports of the nodes that responded; nil if no node was queried
 
 	QueueCount int
 	Queues     []Queue // the queues that were examined

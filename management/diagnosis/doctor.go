@@ -75,6 +75,7 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 		return Report{}, err
 	}
 	s.Members, s.Groups, s.Replicas = st.Members, st.Groups, st.Replicas
+	s.FeatureLevel, s.LevelHeld = st.Level, st.LevelHeld
 	if s.metadataMajorityLost() { // the queue statistics predate the outage
 		s.Queues, s.Unrouted, s.Links, s.SizeRequests, s.Paused, s.Incomplete = nil, nil, nil, nil, nil, false
 	} else {

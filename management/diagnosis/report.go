@@ -70,6 +70,8 @@ const (
 	ZoneMissing       Kind = "zone_missing"
 	ZoneCritical      Kind = "zone_critical"
 	ReplicasRequested Kind = "replicas_requested"
+	MixedVersions     Kind = "mixed_versions"
+	LevelHeld         Kind = "feature_level_held"
 	Degraded          Kind = "degraded"
 	HandoverStalled   Kind = "handover_stalled"
 	RelocationStalled Kind = "relocation_stalled"

@@ -129,6 +129,9 @@ func nodeObject(m member) object {
 		"name": m.Name, "type": "disc", "running": m.NodeInfo != nil, "partitions": []string{}, "being_drained": m.Resting,
 		"cluster_address": m.Address, "silent_ms": m.Silent, "alarm": m.Alarm,
 	}
+	if m.Member.Level > 0 {
+		o["supported_feature_level"] = m.Member.Level
+	}
 	if m.Zone != "" {
 		o["zone"] = m.Zone
 	}

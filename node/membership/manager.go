@@ -10,6 +10,7 @@ import (
 
 	"warren/broker"
 	"warren/cluster"
+	"warren/cluster/member"
 	"warren/fsm/meta"
 	"warren/internal/sortby"
 	"warren/management/api"
@@ -40,10 +41,15 @@ func (m *Manager) List(v *meta.View) (out []api.Member) {
 		up[id] = true
 	}
 	via, _, _ := m.Cluster.RelayStats()
+	announced := map[string]member.Member{}
+	for _, a := range m.Cluster.Members() {
+		announced[a.ID] = a
+	}
 	for _, peer := range v.Nodes() {
 		id := string(peer.ID)
 		out = append(out, api.Member{ID: id, Name: peer.Name, Address: peer.Addr, Zone: v.Zone(peer.ID), Alive: up[id], Resting: v.InMaintenance(peer.ID),
-			Alarm: m.Broker.Alarm(peer.ID), Via: via[id], Silent: m.Cluster.UnreachableFor(id).Milliseconds()})
+			Alarm: m.Broker.Alarm(peer.ID), Via: via[id], Silent: m.Cluster.UnreachableFor(id).Milliseconds(),
+			Version: announced[id].Version, Level: announced[id].Level, HoldsLevel: announced[id].HoldsLevel})
 	}
 	sortby.StableFunc(out, func(a, b api.Member) int { return strings.Compare(a.Name, b.Name) })
 	return out

@@ -59,6 +59,7 @@ func (r *Reporter) Figures(ctx context.Context) []api.NodeInfo {
 func (r *Reporter) Info() api.NodeInfo {
 	info := api.NodeInfo{
 		Stats: r.Stats(), UptimeMs: time.Since(r.Started).Milliseconds(), PID: os.Getpid(), Version: r.Version,
+		Level: r.Broker.View().Level(), SupportedLevel: meta.LevelNewest,
 		Processors: runtime.NumCPU(), Goroutines: runtime.NumGoroutine(), DataDir: r.Config().DataDir,
 		Listeners: r.Listeners(), Runtime: readRuntimeStats(), Warnings: r.Members.Warnings(), Budget: r.budgetAccounts(),
 	}

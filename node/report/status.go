@@ -134,6 +134,7 @@ func (r *Reporter) Status(ctx context.Context, maxQueues int) (api.Status, error
 		Members: r.Members.List(v), Groups: r.groupStatus(v), Warnings: r.Members.Warnings(), Budget: r.budgetAccounts(),
 		Replicas: v.ReplicaCount(),
 	}
+	s.LevelHeld = v.LevelLimit(slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.HoldsLevel })) == s.Level
 	s.Files, s.FilesMax = openFiles()
 	s.Warnings = append(s.Warnings, api.ReplacementWarnings(s.Members)...)
 	if err := r.CaughtUp(); err != nil {

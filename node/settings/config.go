@@ -35,6 +35,8 @@ type Config struct {
 	Name string
 	// Zone is the failure domain of the node, or "". It may change between starts.
 	Zone string
+	// HoldFeatureLevel keeps the cluster's feature level from rising until an operator releases it.
+	HoldFeatureLevel bool
 
 	// The listen addresses are host:port or :port, separated by commas. An empty one opens no port.
 	AMQPListen string

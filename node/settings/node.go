@@ -30,6 +30,8 @@ func (r *Reader) nodeRows(c *Config) []Row {
 		{Key: "node.zone", Value: text(&c.Zone), Unset: "no zone", Example: "eu-west-1a",
 			Env: "WARREN_ZONE", Flag: "zone", Help: "availability `zone` or rack of the node (default none)",
 			Text: "The [zone](../operate/replication.md#survive-a-zone) of the node, up to 63 letters, digits and `. _ -`. With three or more zones, the cluster survives the loss of any one. It can change between restarts."},
+		{Key: "hold_feature_level", Env: "WARREN_HOLD_FEATURE_LEVEL", Value: boolean(&c.HoldFeatureLevel), Default: "false", Example: "true",
+			Text: "Keeps the [way back](../operate/upgrading.md#downgrading) open after each upgrade, until `warren ctl release_feature_level`."},
 		{Key: "listeners.tcp", Value: noneValue(&c.AMQPListen, "; set an address with listeners.tcp.default"), Example: "none",
 			Text: "The only value is `none`, which disables AMQP without TLS."},
 		// In a file, default is one of these names. The variable and the flag replace all addresses.

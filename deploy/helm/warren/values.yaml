@@ -3,6 +3,9 @@ replicas: 3
 # To lower replicas, first remove the surplus nodes with "warren ctl shrink", then set this to true.
 shrunk: false
 
+# Keeps a rollback possible after each upgrade, until "warren ctl release_feature_level".
+holdFeatureLevel: false
+
 # Number of replicas of each queue: 3 or 5. If null, it is 5 with five or more initial nodes, and otherwise 3.
 # It applies only when the cluster is bootstrapped. Later, use "warren ctl set_replicas".
 raftReplicas: null

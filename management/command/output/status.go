@@ -35,6 +35,14 @@ func Status(out io.Writer, st api.Status, sections string) error {
 	if st.Level > 0 {
 		fmt.Fprintf(out, "feature level %d\n", st.Level)
 	}
+	if st.LevelHeld {
+		fmt.Fprintln(out, "upgrades do not raise that level until you run release_feature_level")
+	}
+	for _, m := range st.Members {
+		if m.Level > 0 {
+			fmt.Fprintf(out, "version of %s: %s\n", m.Name, Cell(m.Build()))
+		}
+	}
 	if st.Replicas > 0 {
 		fmt.Fprintf(out, "replicas: %d\n", st.Replicas)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"warren/test/harness"
+	"warren/test/harness/load"
 )
 
 // TestUpgradeFromOlderRevision builds only the base revision, and runs the subtests that apply to it.
@@ -31,20 +32,20 @@ func testCookieAdopted(t *testing.T, oldBinary string) {
 	}, nil)
 }
 
-// testRollingUpgrade upgrades nodes one by one. The cluster keeps its feature level, and so allows a
-// downgrade, until the last node is upgraded.
+// testRollingUpgrade upgrades nodes one by one. With a hold, the cluster keeps its feature level, and so allows a
+// downgrade, until the hold is released.
 func testRollingUpgrade(t *testing.T, oldBinary string, oldLevel int) {
 	newBinary := harness.Binary(t)
-	r := startRollingRun(t, oldBinary)
+	r := startRollingRun(t, oldBinary, "WARREN_HOLD_FEATURE_LEVEL=true")
 	awaitLevel(t, r.cluster, oldLevel)
-	r.restart(1, newBinary)
-	r.restart(2, newBinary)
-	r.restart(2, oldBinary)
-	r.restart(1, oldBinary)
-	awaitLevel(t, r.cluster, oldLevel)
-	for i := 1; i <= 3; i++ {
-		r.restart(i, newBinary)
+	for _, binary := range []string{newBinary, oldBinary, newBinary} {
+		for i := 1; i <= 3; i++ {
+			r.restart(i, binary)
+		}
+		load.Pause(t.Context(), steadyTime)
+		awaitLevel(t, r.cluster, oldLevel)
 	}
+	r.runCtl(1, "release_feature_level")
 	awaitLevel(t, r.cluster, workingTreeLevel(t))
 	r.finish()
 }
@@ -56,6 +57,7 @@ func upgradeOnce(t *testing.T, oldBinary string, env ...string) *rollingRun {
 	for i := 1; i <= 3; i++ {
 		r.restart(i, harness.Binary(t))
 	}
+	awaitLevel(t, r.cluster, workingTreeLevel(t))
 	r.finish()
 	return r
 }

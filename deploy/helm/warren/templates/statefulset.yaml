@@ -88,6 +88,10 @@ spec:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
             {{- end }}
+            {{- if .Values.holdFeatureLevel }}
+            - name: WARREN_HOLD_FEATURE_LEVEL
+              value: "true"
+            {{- end }}
             {{- with .Values.raftReplicas }}
             - name: WARREN_REPLICAS
               value: {{ quote . }}

@@ -47,6 +47,7 @@ export default {
 	'Upload definitions': '上传定义',
 	'Uptime': '运行时间',
 	'Version': '版本',
+	'Supported feature level': '支持的功能级别',
 	'Whole cluster': '整个集群',
 	'metadata': '元数据',
 	'not responding': '无响应',

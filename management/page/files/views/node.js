@@ -101,6 +101,7 @@ function facts(n) {
 		[t('Connections'), amount(n.connections ?? n.sockets_used)],
 		[t('Uptime'), duration(n.uptime)],
 		[t('Version'), n.warren_version],
+		[t('Supported feature level'), n.supported_feature_level ?? '–'],
 		[t('CPUs'), n.processors],
 		[t('Process ID'), n.os_pid],
 		[t('Data directory'), h('code', null, n.db_dir)],

@@ -180,8 +180,9 @@ function totals(overview) {
 /** One row per node. @param {Obj[]} nodes @param {Obj[]} groups */
 export function nodeRows(nodes, groups) {
 	const zoned = nodes.some((n) => n.zone);
+	const mixed = new Set(nodes.filter((n) => n.running).map((n) => n.warren_version)).size > 1;
 	const rows = small(
-		[t('Node'), ...(zoned ? [t('Zone')] : []), t('State'), t('Leader of'), t('Memory'), t('Disk'), t('Connections'), t('Lag'), t('Uptime')],
+		[t('Node'), ...(zoned ? [t('Zone')] : []), t('State'), t('Leader of'), t('Memory'), t('Disk'), t('Connections'), t('Lag'), t('Uptime'), ...(mixed ? [t('Version')] : [])],
 		nodes.map((n) => {
 			const behind = lag(groups, n.name);
 			return [
@@ -201,6 +202,7 @@ export function nodeRows(nodes, groups) {
 				n.running ? amount(n.connections) : '–',
 				!n.running ? '–' : amount(behind),
 				n.running ? duration(n.uptime) : '–',
+				...(mixed ? [n.warren_version ?? '–'] : []),
 			];
 		}),
 	);
