@@ -24,7 +24,7 @@ func TestAMQP10DeliveryCount(t *testing.T) {
 		"lost connection": {func(f *receiverFixture, _ uint32) { f.Client.Conn.Close() }, []uint64{0, 1, 2}},
 		"closed by an operator": {func(f *receiverFixture, _ uint32) {
 			f.node.api("guest").Do(f.t, "DELETE", "/api/connections/username/guest", "")
-		}, []uint64{0, 1}},
+		}, []uint64{0, 1, 2}},
 	} {
 		for _, kind := range []string{"classic", "quorum"} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
@@ -47,8 +47,13 @@ func TestClassicQueueShowsCountsOnlyInAMQP10(t *testing.T) {
 		mustSucceed(t, err)
 		mustSucceed(t, d.Reject(true))
 		link := f.AttachReceiver("/queues/q")
+		for _, state := range []wire.State{{Kind: wire.Released}, {Kind: wire.Modified, DeliveryFailed: true}} {
+			f.Grant(link, 1)
+			id, _ := f.expectAttempt(false, 1)
+			f.Send(&wire.Disposition{Role: wire.Receiver, First: id, Last: id, Settled: true, State: state}, nil)
+		}
 		f.Grant(link, 1)
-		f.expectAttempt(false, 1)
+		f.expectAttempt(false, 2)
 		f.detach(link)
 		f.expectCounts(1, 0)
 		d, _, err = f.ch.Get("q", false)
@@ -66,5 +71,22 @@ func TestDetachRaisesTheDeliveryCountOfAClassicQueue(t *testing.T) {
 			f.expectAttempt(count == 0, count)
 			f.detach(link)
 		}
+	})
+}
+
+func TestRestartKeepsFailuresAndInventsNone(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		cfg, args := singleNodeConfig(t, "a"), amqp091.Table{"x-queue-type": "classic"}
+		f := newReceiverFixture(t, start(t, cfg).awaitReady(), args, 2)
+		f.Grant(f.AttachReceiver("/queues/q"), 1)
+		f.expectAttempt(true, 0)
+		f.Client.Conn.Close()
+		f.expectCounts(2, 0)
+		f.node.stop()
+
+		f = newReceiverFixture(t, start(t, cfg).awaitReady(), args, 0)
+		f.Grant(f.AttachReceiver("/queues/q"), 2)
+		f.expectAttempt(false, 1)
+		f.expectAttempt(false, 0)
 	})
 }

@@ -82,6 +82,9 @@ func (q *Queue) Tune(l *tuning.Limits) {
 // redelivered.
 func (q *Queue) InheritHighWater(hw mq.Seq) { q.inheritedHighWater = max(q.inheritedHighWater, hw) }
 
+// IsInherited reports whether an earlier leader may have delivered seq.
+func (q *Queue) IsInherited(seq mq.Seq) bool { return seq <= q.inheritedHighWater }
+
 // HandedOut returns the highest seq that this or an earlier leader may have handed out, capped at limit, the
 // delivered high-water mark.
 func (q *Queue) HandedOut(limit mq.Seq) mq.Seq {

@@ -437,19 +437,26 @@ func (dv *deliveries) prepareContent(q *leaderQueue, k dispatch.Key, seq mq.Seq,
 	return format.WithCounts(c, n.Failed, n.Acquired)
 }
 
-// visibleCounts returns the counts that a delivery to k shows; see classifyReturn.
+// visibleCounts returns the counts that a delivery to k shows. It is called once for each delivery. A return with
+// annotations is counted in every queue.
 func (dv *deliveries) visibleCounts(q *leaderQueue, k dispatch.Key, seq mq.Seq, redelivered bool) queue.Note {
 	if !redelivered {
+		q.deliveryCounts.Delete(seq) // it may have been returned unsent
 		return queue.Note{}
 	}
 	st := dv.state.Queue(q.id)
 	if st == nil {
 		return queue.Note{}
 	}
-	if !q.rules.CountsAttempts() && !q.dispatcher.HasGrant(k) && st.Annotations(seq) == "" {
+	n := st.Note(seq)
+	count := q.recordRedelivery(k, seq, n.Failed)
+	switch {
+	case q.dispatcher.HasGrant(k):
+		n.Failed, n.Acquired = count, max(n.Acquired, count)
+	case !q.rules.CountsAttempts() && st.Annotations(seq) == "":
 		return queue.Note{}
 	}
-	return st.Note(seq)
+	return n
 }
 
 func (dv *deliveries) serveGet(a peer.Request, rec *meta.Queue, p *fields.Reader) {

@@ -166,6 +166,7 @@ type leaderQueue struct {
 	held             queueHeld         // heldLimits
 	timeout          queueTimeout      // timeouts
 	pendingReturns   pendingReturns    // returns
+	deliveryCounts   deliveryCounts    // returns
 	retries          *delayedRetries   // retries; nil until a message is delayed
 	exits            queueExits        // exits
 	expiry           queueExpiry       // expiries

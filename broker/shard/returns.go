@@ -95,62 +95,31 @@ func (q *leaderQueue) awaitsReturn(st *queue.Queue) bool {
 	return ok && !q.dispatcher.NextIsBefore(st, first)
 }
 
-// attempt is what a return adds to the counts of its messages.
-type attempt uint8
-
-const (
-	attemptUncounted attempt = iota
-	attemptReturned
-	attemptFailed
-)
-
-// classifyReturn decides how a return by k is counted.
-//
-// Consumers with grants speak AMQP 1.0, in which every message has a delivery-count, so every queue counts their
-// returns. That is safe at any level, because replicas apply counts regardless of a queue's rules. JMS takes a
-// count of 0 to mean that nobody has processed the message, so an interrupted delivery must not look like a
-// released one. It counts as failed where that has no other effect. Elsewhere it stays uncounted, like a consumer
-// timeout, and a redelivery without counts shows 1. A detach is counted as on RabbitMQ.
-func (q *leaderQueue) classifyReturn(k dispatch.Key, how peer.Return) attempt {
-	hasGrant := q.dispatcher.HasGrant(k)
-	interrupted := hasGrant && how.Kind == peer.FrameInterrupted
-	switch {
-	case !q.countsAttempts() && !hasGrant && len(how.Annotations) == 0:
-		return attemptUncounted
-	case how.Kind == peer.FrameFail:
-		return attemptFailed
-	case !q.countsAttempts() && (interrupted || how.Kind == peer.FrameDetached):
-		return attemptFailed
-	case interrupted && !q.rules.Retry.Returned:
-		return attemptUncounted
-	}
-	return attemptReturned
-}
-
-// requeue makes those of seqs that k holds ready again. If the return is counted, it proposes the new counts first.
+// requeue makes those of seqs that k holds ready again. If the queue counts delivery attempts, or the
+// return has annotations, it proposes the new counts first.
 func (rt *returns) requeue(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, how peer.Return) {
-	counted := q.classifyReturn(k, how)
-	if counted == attemptUncounted || rt.l.relocations.isAway(q.id) {
+	q.recordReturn(k, seqs, how.Kind)
+	counted := q.countsReturn(k, how.Kind == peer.FrameFail) || len(how.Annotations) > 0
+	if !counted || rt.l.relocations.isAway(q.id) {
 		q.dispatcher.Return(k, seqs)
 		return
 	}
-	rt.proposeCounts(q, counted == attemptFailed, how.Annotations, func(each func(mq.Seq)) { q.dispatcher.WithdrawFrom(k, seqs, each) })
+	rt.proposeCounts(q, how.Kind == peer.FrameFail, how.Annotations, func(each func(mq.Seq)) { q.dispatcher.WithdrawFrom(k, seqs, each) })
 }
 
 // countConsumerReturns counts the return of all unsettled messages of a consumer that has ended.
 func (rt *returns) countConsumerReturns(q *leaderQueue, k dispatch.Key, failed bool) {
-	how := peer.Return{Kind: peer.FrameInterrupted}
-	if failed {
-		how.Kind = peer.FrameFail
-	}
-	if counted := q.classifyReturn(k, how); counted != attemptUncounted {
-		rt.proposeCounts(q, counted == attemptFailed, nil, func(each func(mq.Seq)) { q.dispatcher.WithdrawAll(k, each) })
+	if q.countsReturn(k, failed) {
+		rt.proposeCounts(q, failed, nil, func(each func(mq.Seq)) { q.dispatcher.WithdrawAll(k, each) })
 	}
 }
 
 // countIncarnationReturns calls countConsumerReturns for each consumer of an incarnation. The end of a node
-// does not count towards a delivery limit.
+// does not count as a failed attempt.
 func (rt *returns) countIncarnationReturns(q *leaderQueue, incarnation mq.IncarnationID) {
+	if !q.countsAttempts() {
+		return
+	}
 	for _, k := range q.dispatcher.Keys(incarnation) {
 		rt.countConsumerReturns(q, k, false)
 	}
@@ -261,6 +230,7 @@ func (rt *returns) restore(q *leaderQueue, seq mq.Seq) {
 }
 
 func (q *leaderQueue) forgetReturns(first, last mq.Seq) {
+	q.deliveryCounts.DeleteRange(first, last)
 	q.pendingReturns.bySeq.Ascend(first, func(seq mq.Seq, _ pendingReturn) bool { return seq <= last && q.pendingReturns.remove(seq) })
 }
 
@@ -323,6 +293,7 @@ func (rt *returns) handleReturn(q *leaderQueue, how peer.Return, k dispatch.Key,
 	case peer.FrameReject:
 		q.dispatcher.WithdrawFrom(k, seqs, func(seq mq.Seq) { rt.l.exits.withdraw(q, seq, address.Rejected) })
 	case peer.FrameUnsent: // the client never saw the messages, so no attempt is counted
+		q.recordReturn(k, seqs, how.Kind)
 		q.dispatcher.ReturnUnsent(k, seqs)
 		rt.stats.Returned += uint64(len(seqs))
 	default:

@@ -54,12 +54,8 @@ func (h *Head) history(redelivered bool) history {
 func (h *Head) appendHeader(dst []byte, past history) []byte {
 	dst, start := h.beginHeader(dst)
 	isFirst, failed := !past.redelivered && !past.hasDied, int64(0)
-	switch {
-	case isFirst: // any counts are the publisher's
-	case past.hasCounts:
+	if !isFirst && past.hasCounts { // otherwise the counts are the publisher's
 		failed = min(max(past.failed, 0), math.MaxUint32)
-	case past.redelivered: // how the earlier delivery ended is unknown, so the message may have been processed
-		failed = 1
 	}
 	return codec.Finish(codec.AppendUint(codec.AppendBool(dst, isFirst), uint32(failed)), start, headerFieldCount)
 }
