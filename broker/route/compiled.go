@@ -1,6 +1,7 @@
 package route
 
 import (
+	"hash/maphash"
 	"sync"
 	"sync/atomic"
 
@@ -10,11 +11,15 @@ import (
 )
 
 // routerCache caches compiled exchanges. The first publish after a binding change derives a new router from
-// the previous one incrementally. Publishes never wait for each other.
+// the previous one incrementally. Other publishes that need that router wait for it, because a crowd that
+// compiled a large exchange separately could exhaust the memory.
 type routerCache struct {
-	byName sync.Map // exchangeName to *router
-	count  atomic.Int64
+	byName       sync.Map // exchangeName to *router
+	count        atomic.Int64
+	compileLocks [64]sync.Mutex // by a hash of the exchangeName
 }
+
+var compileLockSeed = maphash.MakeSeed()
 
 type exchangeName struct{ vhost, name string }
 
@@ -46,8 +51,14 @@ const maxCachedRouters = 10000
 // get returns the router of x. x may be from an older View than the cached router.
 func (r *routerCache) get(x *meta.Exchange) (*router, error) {
 	key := exchangeName{x.VHost, x.Name}
-	cached, known := r.byName.Load(key)
-	previous, _ := cached.(*router)
+	previous, known := r.load(key)
+	if known && previous.exchange.SameBindings(x) {
+		return previous, nil
+	}
+	mu := &r.compileLocks[maphash.Comparable(compileLockSeed, key)%uint64(len(r.compileLocks))]
+	mu.Lock()
+	defer mu.Unlock()
+	previous, known = r.load(key)
 	if known && previous.exchange.SameBindings(x) {
 		return previous, nil
 	}
@@ -61,6 +72,12 @@ func (r *routerCache) get(x *meta.Exchange) (*router, error) {
 	}
 	r.byName.Store(key, next)
 	return next, nil
+}
+
+func (r *routerCache) load(key exchangeName) (*router, bool) {
+	cached, _ := r.byName.Load(key)
+	found, ok := cached.(*router)
+	return found, ok
 }
 
 // compile builds the router of x. previous is an earlier router of the same exchange, or nil.

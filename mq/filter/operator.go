@@ -1,5 +1,10 @@
 package filter
 
+import (
+	"bytes"
+	"slices"
+)
+
 // The operators have SQL's three-valued logic. An operand of AND, OR or NOT that is not a boolean is unknown.
 
 func constant(v value) expression { return func(*Message) value { return v } }
@@ -87,6 +92,18 @@ func in(operand expression, items []expression) expression {
 			}
 		}
 		return boolean(false)
+	}
+}
+
+// inStrings applies IN to a sorted list of constants, which may be long.
+func inStrings(operand expression, sorted [][]byte) expression {
+	return func(m *Message) value {
+		v := operand(m)
+		if v.kind == kindUnknown {
+			return v
+		}
+		_, found := slices.BinarySearchFunc(sorted, v.bytes, bytes.Compare)
+		return boolean(found && v.kind == kindBytes)
 	}
 }
 

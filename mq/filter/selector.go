@@ -1,6 +1,7 @@
 package filter
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,11 +13,11 @@ import (
 )
 
 // The limits of a selector. Programs generate long lists and chains of OR, so they are wider than those of SQL.
-// Each arithmetic operator can lengthen an integer.
+// Arithmetic and LIKE are costly: the one lengthens integers, and the other scans a header.
 const (
-	selectorBytesMax      = 128 << 10
-	selectorDepthMax      = 2000
-	selectorArithmeticMax = 200
+	selectorBytesMax  = 128 << 10
+	selectorDepthMax  = 2000
+	selectorCostlyMax = 200
 )
 
 // ParseSelector returns the filter for a selector of RabbitMQ's JMS client. That client translates the SQL to an
@@ -43,8 +44,8 @@ func ParseSelector(text string) (Filter, error) {
 
 // selectorCompiler turns terms into expressions. After an error, its results must not be evaluated.
 type selectorCompiler struct {
-	arithmeticCount int
-	err             error // the first one
+	costlyCount int
+	err         error // the first one
 }
 
 func (c *selectorCompiler) failf(format string, args ...any) expression {
@@ -93,10 +94,7 @@ func (c *selectorCompiler) compileOperation(operator string, operands []erlang.T
 	case "+ 1", "- 1":
 		return arithmetic(operator, constant(integer(0)), operand(0))
 	case "+ 2", "- 2", "* 2", "/ 2":
-		c.arithmeticCount++
-		if c.arithmeticCount > selectorArithmeticMax {
-			return c.failf("the selector has more than %d arithmetic operators", selectorArithmeticMax)
-		}
+		c.countCostlyOperator()
 		return arithmetic(operator, operand(0), operand(1))
 	case "is_null 1":
 		return isNull(operand(0))
@@ -105,8 +103,9 @@ func (c *selectorCompiler) compileOperation(operator string, operands []erlang.T
 	case "between 3":
 		return between(operand(0), operand(1), operand(2))
 	case "in 2":
-		return in(operand(0), c.compileList(operands[1]))
+		return inStrings(operand(0), c.sortedStrings(operands[1]))
 	case "like 3":
+		c.countCostlyOperator()
 		return like(operand(0), c.compilePattern(operands[1], operands[2]))
 	case "not_between 3", "not_in 2", "not_like 3":
 		return not(c.compileOperation(strings.TrimPrefix(operator, "not_"), operands))
@@ -116,18 +115,28 @@ func (c *selectorCompiler) compileOperation(operator string, operands []erlang.T
 
 func (c *selectorCompiler) textOf(t erlang.Term) string {
 	if t.Kind != erlang.String {
-		c.failf("a name, a pattern or an escape character is not a string")
+		c.failf("a name, an item of IN, a pattern or an escape character is not a string")
 	}
 	return t.Text
 }
 
-func (c *selectorCompiler) compileList(list erlang.Term) (items []expression) {
+func (c *selectorCompiler) countCostlyOperator() {
+	c.costlyCount++
+	if c.costlyCount > selectorCostlyMax {
+		c.failf("the selector has more than %d arithmetic and LIKE operators", selectorCostlyMax)
+	}
+}
+
+// sortedStrings returns the list of IN, in which JMS allows only strings.
+func (c *selectorCompiler) sortedStrings(list erlang.Term) [][]byte {
 	if list.Kind != erlang.List {
 		c.failf("IN needs a list")
 	}
-	for _, item := range list.Parts {
-		items = append(items, c.compile(item))
+	items := make([][]byte, len(list.Parts))
+	for i, item := range list.Parts {
+		items[i] = []byte(c.textOf(item))
 	}
+	slices.SortFunc(items, bytes.Compare)
 	return items
 }
 

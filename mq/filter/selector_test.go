@@ -47,6 +47,7 @@ func TestMalformedSelectorsAreRefused(t *testing.T) {
 		`{'like',$s,<<"` + strings.Repeat("_", charactersMax+1) + `">>,'no_escape'}`,
 		strings.Repeat(`{'not',`, selectorDepthMax) + `1` + strings.Repeat(`}`, selectorDepthMax),
 		strings.Repeat(`{'*',9,`, 201) + `1` + strings.Repeat(`}`, 201),
+		strings.Repeat(`{'or',{'like',$s,<<"_">>,'no_escape'},`, 201) + `true` + strings.Repeat(`}`, 201),
 		`true` + strings.Repeat(" ", selectorBytesMax),
 	} {
 		if _, err := ParseSelector(expandNames(selector)); err == nil {
