@@ -65,6 +65,29 @@ func TestDeadLettersGetFreePlacesInOrder(t *testing.T) {
 	}
 }
 
+func TestGroupKeepsItsPlaceInLineThroughAFailover(t *testing.T) {
+	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+		q, view := newFullQueue(t, h), h.nodes[0].View
+		h.relocateWithLag(t, h.nodes[2], 2)()
+		h.setLeader(2, h.nodes[1])
+		advanceTime(time.Second)
+		h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "later", Durable: true, Args: view().Queue("/", "source").Args})
+		group := view().Queue("/", "source").Group
+		if group == view().Queue("/", "q").Group || group == view().Queue("/", "later").Group {
+			t.Fatal("the source must have a group of its own")
+		}
+		q.deadLetter("1", "2")
+		q.publishTo(t, "", "later", "3", -1)
+		q.settle(t, mq.Discard, q.mustGet(t, "later"))
+		advanceTime(time.Second)
+		for _, n := range h.nodes[1:] {
+			h.setLeader(group, n)
+			advanceTime(time.Second)
+		}
+		q.want("0123x")
+	})
+}
+
 func TestOversizedDeadLetterDoesNotBlockTheLine(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		q := newFullQueue(t, h)

@@ -34,6 +34,9 @@ type lineEntry struct {
 	node              mq.NodeID // the group's leader
 	renewedAt         time.Time
 	offered, admitted int64 // the unused and the used places of the latest offer
+	// inherited is the number of places for which Since stays as the group's previous leader reported it. A new
+	// leader does not know how long its messages have waited.
+	inherited int64
 }
 
 // Wait handles a peer.FrameWait.
@@ -58,6 +61,12 @@ func (ls *lines) update(from mq.NodeID, w peer.Wait) {
 	e := ls.ensureEntry(w.Queue, w.Source)
 	if w.Term < e.Term {
 		return
+	}
+	if w.Term > e.Term && e.Term != 0 {
+		e.inherited = min(e.Messages, placesMax)
+	}
+	if e.inherited > 0 {
+		w.Since = e.Since
 	}
 	if w.Term > e.Term || w.Round != 0 { // a repeated request is answered again, because the answer may have been lost
 		e.offered, e.admitted = 0, 0
@@ -188,6 +197,7 @@ func (ls *lines) admit(q *leaderQueue, r *capacity, from mq.NodeID, op *queue.Op
 	q.length.inOrderSenders[id.Source] = from
 	if e != nil {
 		e.offered, e.admitted, e.Messages = e.offered-1, e.admitted+1, max(0, e.Messages-1)
+		e.inherited = max(0, e.inherited-1)
 	}
 	return true
 }
