@@ -77,7 +77,7 @@ func OpenSession(ctx context.Context, nc net.Conn, config Config) (*Session, err
 	return s, nil
 }
 
-// Server returns the server's product and version.
+// Server returns the server's product, version and cluster name.
 func (s *Session) Server() mq.Table { return s.serverProperties }
 
 // MemoryLimit returns the memory that the connection shares with the node's other links.

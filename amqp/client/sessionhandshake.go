@@ -125,7 +125,7 @@ func (s *Session) exchangeOpen(config Config) error {
 	if open.IdleTimeoutMs > 0 {
 		s.keepAlive = max(time.Duration(open.IdleTimeoutMs)*time.Millisecond/2, keepAliveMin)
 	}
-	for _, key := range []string{"product", "version"} {
+	for _, key := range []string{"product", "version", "cluster_name", "warren_version"} {
 		s.serverProperties = append(s.serverProperties, mq.Field{Key: key, Value: string(open.Properties.Lookup(key).Data)})
 	}
 	return nil

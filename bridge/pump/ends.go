@@ -109,6 +109,17 @@ func (e *Ends) sourceConnection() connection {
 	return e.Source
 }
 
+// DestinationIsWarren reports whether the destination is a Warren cluster of the given name.
+func (e *Ends) DestinationIsWarren(clusterName string) bool {
+	if e.Destination != nil {
+		return e.Destination.Extended() && e.Destination.ClusterName() == clusterName
+	}
+	server := e.sessions[0].Server() // the destination connects first
+	name, _ := server.String("cluster_name")
+	version, _ := server.String("warren_version")
+	return version != "" && name == clusterName
+}
+
 // isExtended reports whether an end has Warren's extension for links. c is nil for AMQP 1.0.
 func isExtended(c *client.Conn) bool { return c != nil && c.Extended() }
 

@@ -244,6 +244,16 @@ func TestLoopThroughAMQP10AddressIsDetected(t *testing.T) {
 	})
 }
 
+func TestLoopThroughOwnAMQP10PortIsDetected(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
+		c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-exchange": "amq.fanout",
+			"dest-uri": c.URIs(), "dest-protocol": "amqp10", "dest-address": "/exchanges/amq.fanout"})
+		c.AwaitShovel("s", "running")
+		c.Publish("amq.fanout", "", "once")
+		awaitTerminationReason(c, "into its own source")
+	})
+}
+
 func TestChangeToAMQP10SourceForwardsFormerBacklog(t *testing.T) {
 	withInAndOut(t, func(t *testing.T, c *linktest.Cluster) {
 		c.SetParameter("shovel", "s", localShovel(object{"src-exchange": "amq.fanout", "dest-protocol": "amqp10", "dest-address": "/queues/missing"}))

@@ -129,6 +129,9 @@ func parseEnd(o jsonkey.Object, prefix string) end {
 		e.parseAMQP10(o)
 		return e
 	}
+	if _, hasAddress := o.Take(prefix + "address"); hasAddress {
+		o.Fail(prefix+"address", "this key needs %sprotocol to be amqp10", prefix)
+	}
 	e.queue, e.exchange, e.key = o.Name(prefix+"queue"), o.Text(prefix+"exchange"), o.Text(prefix+"exchange-key")
 	e.queueArgs, e.predeclared = parseTable(o, prefix+"queue-args"), o.Boolean(prefix+"predeclared", false)
 	if e.queue != "" {

@@ -40,7 +40,7 @@ func TestCheckErrorNamesKeyAndOmitsPassword(t *testing.T) {
 		`"dest-exchange": "x"`:                                "dest-exchange",
 		`"dest-queue": null`:                                  "dest-queue",
 		`"dest-queue": "` + strings.Repeat("q", 256) + `"`:    "dest-queue",
-		`"src-address": "amqp://user:secret@peer"`:            `"src-address"`,
+		`"src-address": "amqp://user:secret@peer"`:            "src-address",
 		`"src-protocol": "mqtt"`:                              "src-protocol",
 		`"src-protocol": "amqp10", "src-queue": "-"`:          "src-address",
 		`"ack-mode": "amqp://user:secret@peer"`:               "ack-mode",

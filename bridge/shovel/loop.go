@@ -80,20 +80,24 @@ func (s *shovel) destinationIsLocal(ctx context.Context, h bridge.Host, ends *pu
 	if ends.DestinationURI.IsLocal() {
 		return true, nil
 	}
-	if ends.Source == nil || ends.Destination == nil {
-		return false, nil // the check needs AMQP 0-9-1
-	}
-	if !ends.Destination.Extended() || ends.Destination.ClusterName() != h.ClusterName() {
+	if !ends.DestinationIsWarren(h.ClusterName()) {
 		return false, nil
 	}
 	// Two clusters can have the same name. To be sure, take a lock at the local source, and check whether the
 	// destination sees it.
 	probe := s.bufferName(h) + " " + rand.Text()
-	err := withConn(ctx, h, s.source.uris, func(c *client.Conn) (err error) {
-		if err = pump.Lock(ctx, c, probe); err == nil {
-			same, err = pump.IsLocked(ctx, ends.Destination, probe)
-		}
+	lookForLock := func(destination *client.Conn) (err error) {
+		same, err = pump.IsLocked(ctx, destination, probe)
 		return err
+	}
+	err := withConn(ctx, h, s.source.uris, func(c *client.Conn) error {
+		if err := pump.Lock(ctx, c, probe); err != nil {
+			return err
+		}
+		if ends.Destination == nil { // Warren serves AMQP 0-9-1 on the same port
+			return withConn(ctx, h, s.destination.uris, lookForLock)
+		}
+		return lookForLock(ends.Destination)
 	})
 	if pump.HasCode(err, mq.AccessRefused) || pump.HasCode(err, mq.PreconditionFailed) {
 		return false, nil // permissions or a queue limit prevent the check

@@ -30,6 +30,9 @@ func Check(_, _ string, value []byte) (bridge.Needs, error) {
 // addNeeds adds the URIs of an end, and the permissions that it always uses. The permission to
 // declare a queue is checked only if the shovel has to declare it.
 func (e *end) addNeeds(needs *bridge.Needs, permission string) {
+	if e.capabilities != nil {
+		needs.NewerKey = e.prefix + "capabilities"
+	}
 	for _, u := range e.uris {
 		needs.URIs = append(needs.URIs, bridge.KeyedURI{Key: e.prefix + "uri", URI: u})
 		if !u.IsLocal() || u.HasLogin() {
@@ -59,7 +62,11 @@ func (e *end) addNeeds(needs *bridge.Needs, permission string) {
 // Links returns one link for each parameter.
 func Links(v *meta.View) (links []bridge.Link) {
 	for p := range v.Parameters(Component) {
-		links = append(links, newLink(p))
+		link := newLink(p)
+		if link.KeepsEncoding && v.Level() < meta.LevelAMQP10Shovels {
+			link.Definition += " converting" // so that it reconnects when the level rises
+		}
+		links = append(links, link)
 	}
 	return links
 }

@@ -200,6 +200,11 @@ func (m *Manager) CheckParameter(p meta.Parameter, lenient bool) (uses []api.Lin
 	if err != nil {
 		return nil, err
 	}
+	if key := requirements.NewerKey; key != "" {
+		if err := meta.CheckFeature(m.cfg.Metadata.View(), key, meta.LevelAMQP10Shovels); err != nil {
+			return nil, mq.Errorf(mq.PreconditionFailed, "%v", err)
+		}
+	}
 	log := m.cfg.Log.With("component", p.Component, "vhost", p.VHost, "name", p.Name)
 	if err := requirements.Unsupported; err != nil {
 		if !lenient {

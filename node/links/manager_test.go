@@ -398,5 +398,10 @@ func TestParameterThatOlderNodesCannotParseNeedsFeatureLevel(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "retry_delay needs feature level") {
 			t.Errorf("got %v", err)
 		}
+		_, err = m.Check("shovel", "/", []byte(`{"src-uri": "amqp://", "src-queue": "q",
+			"dest-uri": "amqp://h", "dest-protocol": "amqp10", "dest-address": "q", "dest-capabilities": ["queue"]}`))
+		if err == nil || !strings.Contains(err.Error(), "dest-capabilities needs feature level") {
+			t.Errorf("got %v", err)
+		}
 	})
 }
