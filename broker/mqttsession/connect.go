@@ -80,11 +80,13 @@ func (m *Manager) authorize(ctx context.Context, access *topology.Access, e *ent
 }
 
 // checkClaim finds the reasons to refuse a connection while the session and its client are still undisturbed.
-func (c *Client) checkClaim(ctx context.Context, request *mqtt.Connect) error {
+func (c *Client) checkClaim(ctx context.Context, e *entry, user string, request *mqtt.Connect) error {
 	if hasEnded(c.manager.Meta.View(), c.id.incarnation) {
 		return errUnavailable
 	}
-	if request.CleanStart || request.CheckResume == nil {
+	// A fleet that reconnects has no client to disconnect and no will to cancel, and a late refusal restores the rest.
+	isOwnIdleSession := e.exists && !e.online && e.will == noWill && e.user == user
+	if isOwnIdleSession || request.CleanStart || request.CheckResume == nil {
 		return nil
 	}
 	return request.CheckResume(ctx)
@@ -93,10 +95,13 @@ func (c *Client) checkClaim(ctx context.Context, request *mqtt.Connect) error {
 // claim makes one attempt to become the owner of a client id.
 func (c *Client) claim(ctx context.Context, e *entry, user string, request *mqtt.Connect) error {
 	m := c.manager
-	if err := c.checkClaim(ctx, request); err != nil {
+	if err := m.load(ctx, e); err != nil {
 		return err
 	}
-	takeovers, err := m.evict(ctx, e, mqtt.TakenOver)
+	if err := c.checkClaim(ctx, e, user, request); err != nil {
+		return err
+	}
+	takeovers, err := m.evictLoaded(ctx, e, mqtt.TakenOver)
 	c.takeovers = max(c.takeovers, takeovers)
 	if err != nil {
 		return err

@@ -33,6 +33,11 @@ func (m *Manager) evict(ctx context.Context, e *entry, reason mqtt.End) (takeove
 	if err := m.load(ctx, e); err != nil {
 		return 0, err
 	}
+	return m.evictLoaded(ctx, e, reason)
+}
+
+// evictLoaded is evict for an entry that has been loaded.
+func (m *Manager) evictLoaded(ctx context.Context, e *entry, reason mqtt.End) (takeovers uint8, err error) {
 	if e.online && !hasEnded(m.Meta.View(), e.owner.incarnation) {
 		owner, age := e.owner, time.Duration(m.NowMs()-e.sinceMs)*time.Millisecond
 		if reason == mqtt.TakenOver && e.takeovers >= fightTakeovers && age < fightHold {
