@@ -45,13 +45,18 @@ func ResolveNode(name string, members []Member, localID string) string {
 	return name
 }
 
-// ResolveNodeName is ResolveNode for nodes of which only the names count.
+// ResolveNodeName is ResolveNode for nodes of which only the names count. Commands that destroy data use it, so it
+// does not drop a domain from name: rabbit@mq1.staging must not find production's warren@mq1.
 func ResolveNodeName(name string, nodes ...string) string {
 	members := make([]Member, len(nodes))
 	for i, node := range nodes {
 		members[i].Name = node
 	}
-	return ResolveNode(name, members, "")
+	found := Member{Name: ResolveNode(name, members, "")}
+	if len(found.nameHost()) < len(Member{Name: name}.nameHost()) {
+		return name
+	}
+	return found.Name
 }
 
 // NamesNode reports whether an operator's name refers to a node.

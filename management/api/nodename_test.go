@@ -44,3 +44,9 @@ func TestResolveNode(t *testing.T) {
 		}
 	}
 }
+
+func TestNamesNodeKeepsTheOperatorsDomain(t *testing.T) {
+	if NamesNode("rabbit@a.staging", "warren@a") || !NamesNode("rabbit@a", "warren@a.east") {
+		t.Error("want a match only if the node's name has at least the operator's domain")
+	}
+}
