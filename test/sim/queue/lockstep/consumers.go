@@ -166,13 +166,22 @@ func (q *queue) startTimeout(m *message, c *consumer) {
 	})
 }
 
+// get fetches the first deliverable message. It may skip one whose key has only just been settled.
 func (q *queue) get(r *history.Request) {
-	switch next := q.deliverable(); {
-	case len(next) == 0 || q.paused:
+	next := q.deliverable()
+	if len(next) == 0 || q.paused {
 		if !r.Empty {
 			q.fail("basic.get found a message in %s, which has none for it", r.Queue)
 		}
-	case !q.deliver(next[0], r):
-		q.fail("basic.get did not find message %d in %s", next[0].ID, r.Queue)
+		return
 	}
+	for _, m := range next {
+		if q.deliver(m, r) {
+			return
+		}
+		if r.From >= m.keyBusyUntil {
+			break
+		}
+	}
+	q.fail("basic.get did not find message %d in %s", next[0].ID, r.Queue)
 }

@@ -33,6 +33,8 @@ type message struct {
 	failures int
 
 	delivered, expired, awaitsRetry bool
+	// keyBusyUntil is the time by which the settlement of its key's previous message is replicated.
+	keyBusyUntil history.Time
 }
 
 // args returns the arguments of a queue, including those of its policy.

@@ -166,12 +166,20 @@ func (b *broker) closeChannel(ch *history.Channel) {
 	for _, q := range b.sortedQueues() {
 		for _, m := range slices.Clone(q.messages) {
 			if m.delivery != nil && m.delivery.Request.Channel == ch {
-				q.endIf(q.has("x-max-priority") && slices.ContainsFunc(q.consumers, func(c *consumer) bool { return c.start.Channel != ch })) // they return one by one, oldest first
+				q.endIf(q.dependsOnOrderOfReturns(ch))
 				q.requeue(m, true)
 			}
 		}
 		q.endConsumers(func(c *consumer) bool { return c.start.Channel == ch })
 	}
+}
+
+// dependsOnOrderOfReturns reports whether it matters that the messages of a closing channel return one by one, oldest
+// first. Another consumer, or a limit in bytes, may take one before a later message of higher priority is back.
+func (q *queue) dependsOnOrderOfReturns(ch *history.Channel) bool {
+	hasOtherConsumer := slices.ContainsFunc(q.consumers, func(c *consumer) bool { return c.start.Channel != ch })
+	dropsByBytes := q.has("x-max-length-bytes") && !q.has("x-overflow") && q.exceedsLimit(q.messages...)
+	return q.has("x-max-priority") && (hasOtherConsumer || dropsByBytes)
 }
 
 // settle applies a client's settlement. A late one only shows that its consumer responds.
@@ -190,6 +198,11 @@ func (b *broker) settle(d *history.Delivery) {
 		return
 	}
 	m := q.messages[at]
+	for _, later := range q.messages[at+1:] {
+		if m.Groups != "" && later.Groups == m.Groups {
+			later.keyBusyUntil = b.current.To
+		}
+	}
 	switch d.Settlement {
 	case ops.Ack:
 		q.remove(m, "acknowledged")
