@@ -47,7 +47,10 @@ func exemptions() map[string][]string {
 		"it is an annotation of the outcome modified, which the clients send without annotations": {"x-opt-delivery-time"},
 		"it is accepted and has no effect": {
 			"policy ha-mode", "policy ha-params", "policy ha-sync-mode", "policy ha-sync-batch-size",
-			"policy ha-promote-on-shutdown", "policy ha-promote-on-failure", "command post_upgrade",
+			"policy ha-promote-on-shutdown", "policy ha-promote-on-failure", "policy target-group-size", "command post_upgrade",
+		},
+		"simulated nodes have one build; test/faults/upgrade holds the level between two": {
+			"command hold_feature_level", "command release_feature_level",
 		},
 		"the link schedules generate it, some of it through the HTTP API": {
 			"policy federation-upstream", "exchange x-federation-upstream", "x-federation-upstream",
