@@ -74,7 +74,7 @@ func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 		DataDir: cfg.DataDir, Name: cfg.Name, Zone: cfg.Zone, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
 		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Access: cfg.Access, LogStore: cfg.LogStore, LogThread: cfg.LogThread, LogFileBytes: int64(cfg.LogFileBytes),
 		Recognize: wrongPortProbe(&cfg), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Stamps: meta.LevelStamps, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
-		Version: Version, HoldsLevel: cfg.HoldFeatureLevel, Tuning: cfg.Tuning,
+		Version: reportedVersion(), HoldsLevel: cfg.HoldFeatureLevel, Tuning: cfg.Tuning,
 	}}
 	err := checkPortsAndLogFiles(&cfg)
 	if err != nil {
@@ -106,7 +106,7 @@ func (p *preparedNode) build() (*Node, error) {
 	n.audit = audit.New(cfg.Name, cfg.Audit)
 	n.alarm = alarm.New(&cfg, n.slog)
 	cfg.Advice = append(p.advice, cfg.Advice...)
-	n.slog.Info("starting Warren", "version", Version, "config", cmp.Or(strings.Join(cfg.ConfigFiles, ","), "none"), "data_dir", cfg.DataDir)
+	n.slog.Info("starting Warren", "version", reportedVersion(), "config", cmp.Or(strings.Join(cfg.ConfigFiles, ","), "none"), "data_dir", cfg.DataDir)
 	n.logConfigWarnings(&cfg)
 	n.alarm.ReleaseBallast() // the log needs free space to open
 	p.cluster.LogMemory = n.alarm.Budget.Account(budget.RaftLog)
@@ -183,7 +183,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	n.maintenance = membership.NewMaintenance(n.members, n.leaders, n.clients, n.links.Idle)
 	n.reporter = &report.Reporter{
 		Broker: b, Frontend: n.clients, Peers: network, Cluster: c, Replicas: n.groups, Pager: n.pager, Alarm: n.alarm, Members: n.members,
-		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: Version, Started: n.startedAt,
+		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: reportedVersion(), Started: n.startedAt,
 		EventsDropped: n.events.Dropped, Fitness: n.fitness,
 	}
 	n.resetter = &membership.Resetter{

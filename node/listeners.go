@@ -127,7 +127,7 @@ func wrapWebAMQP(c *Config, ln net.Listener) net.Listener {
 // frontendConfig returns the settings that all protocols share.
 func (n *Node) frontendConfig(c *Config) frontend.Config {
 	return frontend.Config{
-		Version: Version, MaxMessageBytes: int64(c.MaxMessageBytes), HandshakeTimeout: c.HandshakeTimeout, Socket: c.Socket, Spool: n.spool, Budget: n.alarm.Budget,
+		Version: reportedVersion(), MaxMessageBytes: int64(c.MaxMessageBytes), HandshakeTimeout: c.HandshakeTimeout, Socket: c.Socket, Spool: n.spool, Budget: n.alarm.Budget,
 		Entrance:    frontend.AcceptLimits{PerAddress: c.AddressConnectionMax, PerSecond: c.ConnectionRate},
 		Pacer:       n.loginPacer,
 		ConsumerMax: c.ConsumerMax, TxMessageMax: c.TxMessageMax, Stamps: c.Stamps, Node: c.Name,

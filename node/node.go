@@ -165,7 +165,7 @@ func (n *Node) run(ctx context.Context, ports *listener.Set) error {
 	defer work.Wait()
 	defer stopWeb()
 	defer n.closeCluster()
-	s := management.NewServer(n.source, Version, n.slog)
+	s := management.NewServer(n.source, reportedVersion(), n.slog)
 	if http := ports.For(listener.HTTP); len(http) > 0 {
 		removeControlFile, err := n.writeControlFile(http[0].Addr())
 		if err != nil {
@@ -180,7 +180,9 @@ func (n *Node) run(ctx context.Context, ports *listener.Set) error {
 		work.Go(func() { n.logStopError("public http", s.RunPublic(webCtx, l)) })
 	}
 	for _, l := range ports.For(listener.Metrics) {
-		work.Go(func() { n.logStopError("metrics", management.RunMetrics(webCtx, l, n.source, Version, n.slog)) })
+		work.Go(func() {
+			n.logStopError("metrics", management.RunMetrics(webCtx, l, n.source, reportedVersion(), n.slog))
+		})
 	}
 	for _, l := range ports.For(listener.Profiles) {
 		work.Go(func() { n.logStopError("pprof", management.RunPprof(webCtx, l, n.slog)) })

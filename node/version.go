@@ -4,14 +4,16 @@ import "runtime/debug"
 
 const untaggedVersion = "0.1.0"
 
-// Version is reported to clients and in metrics. Release builds set it at link time. Other builds add their commit,
-// if Go has recorded it, as in 0.1.0+0123456789ab.
+// Version is Warren's version. Release builds set it at link time.
 var Version = untaggedVersion
 
-func init() {
+// reportedVersion returns the version for clients, other nodes and metrics. An untagged build adds its commit, if Go
+// has recorded it, as in 0.1.0+0123456789ab.
+func reportedVersion() string {
 	if commit := Commit(); commit != "" && Version == untaggedVersion {
-		Version += "+" + commit
+		return Version + "+" + commit
 	}
+	return Version
 }
 
 // Commit returns the start of the commit that Warren was built from, or "".

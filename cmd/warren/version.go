@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"runtime"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -42,7 +41,7 @@ func addVersionFlag(root *cobra.Command) {
 func versionText() string {
 	version := node.Version
 	if commit := node.Commit(); commit != "" {
-		version = strings.TrimSuffix(version, "+"+commit) + " (" + commit + ")"
+		version += " (" + commit + ")"
 	}
 	return fmt.Sprintf("warren %s %s %s/%s, feature level %d", version, runtime.Version(), runtime.GOOS, runtime.GOARCH, node.FeatureLevel)
 }

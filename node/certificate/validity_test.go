@@ -4,12 +4,14 @@ import (
 	"crypto/x509"
 	"io"
 	"testing"
-	"testing/synctest"
+
 	"time"
+
+	"warren/internal/simtime"
 )
 
 func TestReloadWaitsUntilTheNewCertificateIsValid(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		pki := newTestPKI(t)
 		r := mustNewReloader(t, pki.server, io.Discard)
 		for _, start := range []time.Duration{-3 * time.Hour, time.Hour} {
