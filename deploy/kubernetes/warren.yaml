@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: e464eb1b0e8dc3324b53b09b5e46b0c03003f43c4cf5e1a6ae3b9af20a8560f2
+# Chart: f7c36803a5c36d299913cd70079ff760b9740c6ff7c73fff394dd4a6f733604c
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
