@@ -3,25 +3,32 @@ package settings
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"warren/node/certificate"
 )
+
+// ignoredListenerOptions omits crl_sources, so that a mistyped source is an error.
+var ignoredListenerOptions = slices.DeleteFunc(slices.Clone(IgnoredTLSOptions), func(name string) bool { return name == "crl_sources" })
 
 // revocationRows returns the options for the revocation lists of a TLS listener.
 func (r *Reader) revocationRows(l tlsListener) []Row {
 	mode := choice(&l.CRLCheck, "false true peer best_effort", certificate.CRLOff, certificate.CRLChain, certificate.CRLPeer, certificate.CRLBestEffort)
 	paths := listValue(r, l.prefix+"crl_sources.path", &l.CRLPaths, func(path string) (string, error) { return path, nil })
+	for i := range paths.lines {
+		paths.lines[i].Key += ".path"
+	}
 	kinds := namedSetter(nil, func(name, kind string) error {
 		r.putListEntry(l.prefix+"crl_sources", name, kind)
 		return nil
-	})
+	}).withNameFilter(func(name string) bool { return !strings.Contains(name, ".") })
 	return []Row{
 		{Key: "crl_check", Value: mode.printWhen(l.CRLCheck != certificate.CRLOff), Default: "false", Example: "peer",
 			Text: "Refuses [revoked client certificates](../security/tls.md#revoke-a-client-certificate): `peer`, `true` or `best_effort`."},
 		{Key: "crl_sources.N.path", Value: paths, Example: "/etc/warren/crl",
 			Text: "A file with revocation lists in PEM or DER format, or a directory of such files."},
-		{Key: "crl_sources.N", Value: kinds, Default: "dir", Example: "dir",
-			Text: "The kind of that source. With `crl_check`, only `dir` is accepted, because lists are not downloaded."},
+		{Key: "crl_sources.N", Value: kinds}, // RabbitMQ's dir or http
+		{Key: "crl_sources.N.timeout", Value: namedSetter(nil, func(_, _ string) error { return errIgnored })},
 	}
 }
 

@@ -285,5 +285,6 @@ func documentedIgnoredKeys() []string {
 
 // ignoredTLSOptions returns the ignored TLS options, except those that the HTTP ports honour.
 func ignoredTLSOptions() []string {
-	return slices.Sorted(slices.Values(slices.DeleteFunc(slices.Clone(settings.IgnoredTLSOptions), settings.IsPortOption)))
+	isRead := func(name string) bool { return settings.IsPortOption(name) || name == "crl_sources" }
+	return slices.Sorted(slices.Values(slices.DeleteFunc(slices.Clone(settings.IgnoredTLSOptions), isRead)))
 }

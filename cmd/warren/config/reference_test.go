@@ -45,8 +45,9 @@ func prerequisites(key string) (lines []string) {
 		{`^web_\w+\.ssl\.`, listener + ".port = 2; " + listener + ".cacertfile = a"},
 		{`^web_\w+\.allow_origins$`, key + ".1 = https://a"},
 		{`^(management|prometheus|web_\w+)\.ssl\.`, listener + ".certfile = c; " + listener + ".keyfile = k"},
-		{`ssl.*\.(verify|fail_if_no_peer_cert)$`, "ssl_options.cacertfile = a; management.ssl.cacertfile = a; prometheus.ssl.cacertfile = a"},
+		{`ssl.*\.(verify|fail_if_no_peer_cert|crl_check)$`, "ssl_options.cacertfile = a; management.ssl.cacertfile = a; prometheus.ssl.cacertfile = a"},
 		{`fail_if_no_peer_cert`, listener + ".verify = verify_peer"},
+		{`crl_check`, listener + ".verify = verify_peer; " + listener + ".crl_sources.1.path = l"},
 		{`certificates\.|^auth_\w+\.ssl_options\.`, groupPrefix + "certfile = c; " + groupPrefix + "keyfile = k"},
 		{`^management\.listener\.ssl_opts`, "management.listener.ssl = true"},
 		{`^management\.cors\.allow_origins$`, "management.cors.allow_origins.1 = *"},
@@ -184,7 +185,7 @@ func TestDocumentedDefaults(t *testing.T) {
 
 func TestAllKeysDocumented(t *testing.T) {
 	// These rows refuse or ignore their keys, or are synonyms of a documented one.
-	undocumented := regexp.MustCompile(`OPTION$|^definitions\.https\.url$|^ssl_options\.port$|` +
+	undocumented := regexp.MustCompile(`OPTION$|^definitions\.https\.url$|^ssl_options\.port$|\.crl_sources\.N(\.timeout)?$|` +
 		`^auth_oauth2.*\.(id|resource_server_id|oauth_provider_id|default_oauth_provider|peer_verification)$`)
 	for _, row := range allRows() {
 		if row.Text == "" && !undocumented.MatchString(row.Key) || !slices.ContainsFunc(sections(), func(s section) bool { return s.topic == row.Topic }) {
