@@ -84,9 +84,11 @@ func (c *Client) checkClaim(ctx context.Context, e *entry, user string, request 
 	if hasEnded(c.manager.Meta.View(), c.id.incarnation) {
 		return errUnavailable
 	}
-	// A fleet that reconnects has no client to disconnect and no will to cancel, and a late refusal restores the rest.
-	isOwnIdleSession := e.exists && !e.online && e.will == noWill && e.user == user
-	if isOwnIdleSession || request.CleanStart || request.CheckResume == nil {
+	// A fleet that reconnects is spared the check if its claims disturb nobody, and would be harmless even if this
+	// node died between a claim and a late refusal.
+	isIdle := e.exists && !e.online && e.will == noWill
+	isUnchanged := e.user == user && e.expiry == request.Expiry && request.Will == nil
+	if (isIdle && isUnchanged) || request.CleanStart || request.CheckResume == nil {
 		return nil
 	}
 	return request.CheckResume(ctx)

@@ -26,7 +26,7 @@ type Connect struct {
 	// Refusable is set if a PUBREC can tell the client that its message was refused.
 	Refusable bool
 	// CheckResume, if set, returns an error if the connection could not resume the session's subscriptions. Unless
-	// CleanStart is set, the broker calls it before it changes the session or disturbs its client.
+	// CleanStart is set, the broker calls it before it disturbs the session's client, or changes its user, expiry or will.
 	CheckResume func(context.Context) error
 }
 
