@@ -104,10 +104,10 @@ func (r *revocations) listsOf(issuer *x509.Certificate) []*crl {
 	return lists
 }
 
-// latestUpdate returns when an authority issued its newest list that has not expired, or the zero time.
+// latestUpdate returns when an authority issued its newest complete list that has not expired, or the zero time.
 func (r *revocations) latestUpdate(issuer *x509.Certificate) (latest time.Time) {
 	for _, l := range r.listsOf(issuer) {
-		if !l.hasExpired() && l.thisUpdate.After(latest) {
+		if !l.hasExpired() && !l.isPartial && l.thisUpdate.After(latest) {
 			latest = l.thisUpdate
 		}
 	}
