@@ -411,7 +411,11 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 		equal(t, "redelivered", c.channel().getAutoAck(q).Redelivered, true)
 		return
 	}
-	tag, rest := shortString(r.wantMethod(60, 60).body)
+	other := c.channel()
+	equal(t, "redelivered", receive(t, other.consume(q, "other", true, nil)).Redelivered, true)
+	c.must(other.Cancel("other", false))
+	other.sendBodies("", q, "next")
+	r.send(basicAck(1, false)) // a late acknowledgement resumes the deliveries
+	tag, _ := shortString(r.wantMethod(60, 60).body)
 	equal(t, "consumer", tag, "tag")
-	equal(t, "redelivered", rest[8], 1)
 }
