@@ -69,10 +69,11 @@ func baseFiles() []file {
 }
 
 // warrenFiles returns Warren's programs and the paths that RabbitMQ's image has.
-func warrenFiles(program, ownVolume []byte, version string) []file {
+func warrenFiles(program, ownVolume, notices []byte, version string) []file {
 	files := []file{
 		{path: "usr/bin/warren", mode: 0o755, content: string(program)},
 		{path: "usr/libexec/warren/own-volume", mode: 0o755, content: string(ownVolume), capabilities: capChown},
+		textFile("usr/share/licenses/warren/THIRD-PARTY-NOTICES.txt", string(notices)),
 		{path: "usr/share/warren/image", mode: 0o644, content: version + "\n"}, // lets the binary detect the image
 		{path: "usr/local/bin/docker-entrypoint.sh", mode: 0o755, content: entrypoint},
 		{path: "usr/local/bin/rabbitmqadmin", link: "../../bin/warren"},

@@ -26,6 +26,7 @@ const nodeUID = 999
 // options holds the flags.
 type options struct {
 	binary, ownVolume       string
+	notices                 string
 	arch, version           string
 	minimalPath, debianPath string
 }
@@ -42,6 +43,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.binary, "binary", "", "the program")
 	flag.StringVar(&o.ownVolume, "own-volume", "", "the program of cmd/own-volume")
+	flag.StringVar(&o.notices, "notices", "", "the output of deploy/notices for both programs")
 	flag.StringVar(&o.arch, "arch", "amd64", "what it runs on")
 	flag.StringVar(&o.version, "version", "dev", "its version")
 	flag.StringVar(&o.minimalPath, "to", "warren.tar", "the archive of the minimal image")
@@ -61,6 +63,10 @@ func writeImages(o options) error {
 	if err != nil {
 		return fmt.Errorf("-own-volume: %w", err)
 	}
+	notices, err := os.ReadFile(o.notices)
+	if err != nil {
+		return fmt.Errorf("-notices: %w", err)
+	}
 	dir, err := os.MkdirTemp("", "warren-image-")
 	if err != nil {
 		return err
@@ -75,7 +81,7 @@ func writeImages(o options) error {
 	}
 	minimal := variant{
 		base:   append(selected, baseFiles()...),
-		top:    warrenFiles(program, ownVolume, o.version),
+		top:    warrenFiles(program, ownVolume, notices, o.version),
 		config: runtimeConfig(o.version),
 		tags:   []string{o.version, "latest"}, // deploy/compose.yaml uses the tag "latest"
 	}

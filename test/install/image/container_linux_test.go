@@ -72,9 +72,12 @@ func imageArchives(t *testing.T) []string {
 		runOnHost(t, releaseBuild, "-o", binary, "warren/cmd/warren")
 	}
 	runOnHost(t, releaseBuild, "-o", dir, "warren/cmd/own-volume")
+	notices := runOnHost(t, "go", "run", "warren/deploy/notices", binary, dir+"/own-volume")
+	must(t, os.WriteFile(dir+"/notices", []byte(notices), 0o644))
 	arch := strings.TrimSpace(runOnHost(t, "go", "env", "GOARCH"))
 	minimal, debian := dir+"/minimal", dir+"/debian"
-	runOnHost(t, "go", "-C", "../../../deploy/image", "run", ".", "-binary", binary, "-own-volume", dir+"/own-volume", "-arch", arch, "-to", minimal, "-debian-to", debian)
+	runOnHost(t, "go", "-C", "../../../deploy/image", "run", ".", "-binary", binary, "-own-volume", dir+"/own-volume",
+		"-notices", dir+"/notices", "-arch", arch, "-to", minimal, "-debian-to", debian)
 	return []string{minimal, debian}
 }
 

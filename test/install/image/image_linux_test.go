@@ -46,6 +46,7 @@ func TestImage(t *testing.T) {
 
 // sharedTests start a container as the image's default user.
 var sharedTests = imageTests{
+	"notices":                            testNotices,
 	"serves its embedded files":          testEmbeddedFiles,
 	"passes health checks":               testHealthChecks,
 	"keeps data at each path":            testDataPersists,
@@ -257,4 +258,8 @@ func testNamedVolumes(t *testing.T, im *image) {
 		c.mustRun("test -e " + path + "/warren/node.json")
 		c.stop()
 	}
+}
+
+func testNotices(t *testing.T, im *image) {
+	runOnHost(t, "grep", "-q", "^github.com/hashicorp/raft@", im.root+"/usr/share/licenses/warren/THIRD-PARTY-NOTICES.txt")
 }
