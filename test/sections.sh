@@ -44,7 +44,7 @@ section long conform 'AMQP conformance, and the integration tests of amqp091-go'
 section long contract "the HTTP API, compared with RabbitMQ's recorded responses"
 section long operations "Debian's Nagios plugins for RabbitMQ, RabbitMQ's node names and peer discovery"
 section long puppet "Puppet's RabbitMQ module, which must converge"
-section long manual 'the shell recipes of the manual, on real nodes (needs root)'
+section long manual 'the shell recipes of the manual and its programs for delays, on real nodes (needs root)'
 section long upgrades 'rolling upgrades from older releases'
 section long migrate 'warren migrate between two Warren clusters, with cut connections and killed nodes'
 section long links 'shovels between real nodes and ActiveMQ Artemis, with killed nodes'
@@ -326,8 +326,11 @@ section_puppet() {
 
 # Each recipe runs up to five nodes. More than three recipes at once overload two CPUs.
 section_manual() {
+	local failed=0
 	installs ip iproute2 && installs openssl openssl && installs curl curl && installs mosquitto_sub mosquitto-clients || return
-	process_test -parallel 3 -timeout 10m -run TestRecipes ./test/install/manual
+	process_test -parallel 3 -timeout 10m -run TestRecipes ./test/install/manual || failed=1
+	pytest_in test/compat/pika test_pages.py -k delay_recipes || failed=1
+	return $failed
 }
 
 section_upgrades() {

@@ -7,12 +7,17 @@ amqp://guest:guest@HOST:PORT/ of a RabbitMQ that has the stream plugin on port 5
 import asyncio
 import datetime
 import os
+import subprocess
+import sys
 import uuid
 
 import nodes as clusters
+import pages
 import pika
 import pytest
 import rstream
+
+import cluster
 
 RABBITMQ = os.environ.get("RABBITMQ_URL")
 SECONDS = 30  # until a message must have arrived
@@ -250,3 +255,11 @@ def test_pika_reads_a_sub_batch(stream, compression):
     for offset, want in enumerate(bodies):
         _, properties, body = next(deliveries)
         assert (properties.headers["x-stream-offset"], body) == (offset, want)
+
+
+def test_the_manuals_program_prints_what_it_shows(addresses):
+    if RABBITMQ:
+        pytest.skip("needs a new cluster on this machine")
+    blocks = dict(pages.sections(cluster.ROOT / "docs" / "develop" / "stream-protocol.md")["Try it"])
+    program = blocks["python"].replace("5552", str(addresses[1]))
+    assert subprocess.check_output([sys.executable, "-c", program], text=True, timeout=SECONDS) == blocks["text"]

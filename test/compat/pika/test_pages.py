@@ -12,6 +12,7 @@ OLDEST_PIKA = "1.2.0"  # the version in Debian 12
 README = pages.sections(cluster.ROOT / "README.md")
 TUTORIAL = pages.sections(cluster.ROOT / "docs" / "start" / "tutorial.md")
 DEAD_LETTERS = pages.sections(cluster.ROOT / "docs" / "develop" / "dead-letters.md")
+DELAYS = pages.sections(cluster.ROOT / "docs" / "develop" / "delays.md")
 WORK_QUEUES = pages.sections(cluster.ROOT / "docs" / "develop" / "work-queues.md")
 CHINESE = pages.sections(cluster.ROOT / "docs" / "start" / "tutorial.zh.md")
 
@@ -20,7 +21,7 @@ CHINESE = pages.sections(cluster.ROOT / "docs" / "start" / "tutorial.zh.md")
 def pika_env(request, tmp_path_factory):
     """The environment variables that select a version of pika. The newest is the installed one."""
     if request.param == "newest":
-        return {}
+        return {"PYTHONWARNINGS": "ignore:BlockingConnection is deprecated"}  # the application guide explains this warning
     target = tmp_path_factory.mktemp("pika")
     install = [sys.executable, "-m", "pip", "install", "--quiet", "--retries=1", "--target", target, f"pika=={OLDEST_PIKA}"]
     pip = subprocess.run(install, capture_output=True, text=True, check=False)
@@ -52,6 +53,11 @@ def test_the_tutorials_programs_print_what_it_shows(machine, step):
 
 def test_the_retry_loop_with_a_ttl_queue_prints_what_it_shows(machine):
     machine.follow(DEAD_LETTERS["Retry with a TTL queue"])
+
+
+@pytest.mark.parametrize("recipe", list(DELAYS))
+def test_the_delay_recipes_print_what_they_show(machine, recipe):
+    machine.follow(DELAYS[recipe])
 
 
 @pytest.mark.parametrize("feature", list(WORK_QUEUES))

@@ -13,6 +13,7 @@ func useCtl(l *lab) {
 	l.section("operate/ctl.md#scripts-written-for-rabbitmq").run("node1").wantOutput("warren@node1")
 
 	l.wantError("a login as guest", l.login("node1", guestURL))
+	l.section("operate/troubleshooting.md#a-disk-is-full").run("node1").wantOutput(`^orders\s+\w+\s+20\s+[1-9]\d*\s+0$`)
 	l.sh("node1", "warren ctl purge_queue orders")
 	l.section("operate/troubleshooting.md#troubleshooting").run("node1").wantOutput("warren@node1")
 	l.section("operate/troubleshooting.md#clients-are-refused").run("node1").wantOutput("guest")
@@ -21,6 +22,25 @@ func useCtl(l *lab) {
 		l.section("operate/troubleshooting.md#throughput-is-low").run("node1").wantOutput(`warren@node1\s+running`, `^orders\s`)
 		return nil
 	}))
+}
+
+// releaseStuckConsumer finds a consumer that acknowledges nothing, and returns its messages to the queue.
+func releaseStuckConsumer(l *lab) {
+	l.install("node1")
+	l.publish("node1", guestURL, "orders")
+	steps := l.section("operate/troubleshooting.md#a-consumer-is-stuck")
+	l.must(l.withChannel("node1", guestURL, amqp.Config{}, func(ch *amqp.Channel) error {
+		l.must(ch.Qos(5, 0, false))
+		_, err := ch.Consume("orders", "", false, false, false, false, nil)
+		l.must(err)
+		l.awaitScript("node1", "warren ctl list_channels messages_unacknowledged | grep -x 5")
+		steps.run("node1").wantOutput(`\sguest\s+5\s+5$`)
+		l.sh("node1", `warren ctl close_connection "$(warren ctl list_channels connection | tail -n 1)" 'stuck consumer'`)
+		l.awaitScript("node1", "warren ctl list_queues messages_ready | grep -x 20")
+		return nil
+	}))
+	steps.run("node1")
+	l.sh("node1", "warren ctl list_queues name policy | grep 'orders.*timeout'")
 }
 
 func operateStreams(l *lab) {

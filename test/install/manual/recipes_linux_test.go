@@ -33,6 +33,7 @@ var recipes = []struct {
 	{"Links", linkClusters},
 	{"Users", manageUsers},
 	{"Ctl", useCtl},
+	{"StuckConsumer", releaseStuckConsumer},
 	{"Streams", operateStreams},
 	{"Configuration", configure},
 	{"Migration", migrate},
@@ -94,6 +95,13 @@ func skipWithoutMachines(t *testing.T) {
 		`mount -t tmpfs tmpfs "$0"; cd "$0"; mkdir u w r; mount -t overlay -o lowerdir=/,upperdir=u,workdir=w overlay r`, t.TempDir())
 	if out, err := probe.CombinedOutput(); err != nil {
 		t.Skipf("the machines need namespaces and overlay mounts: %v: %s", err, out)
+	}
+}
+
+// TestOperatorPagesMarkTheirBlocks runs the checks of readManual, which need no machines.
+func TestOperatorPagesMarkTheirBlocks(t *testing.T) {
+	if len(readManual(t).blocks) == 0 {
+		t.Error("found no block to run")
 	}
 }
 

@@ -104,6 +104,8 @@ func manageUsers(l *lab) {
 	l.wantMessages(workstation, oldPasswordURL, "orders")
 	l.wantError("app's use of another queue", l.withChannel(workstation, oldPasswordURL, amqp.Config{}, publishTo("invoices")))
 	l.sh(workstation, "curl --fail -u admin:change-me http://node1:15672/api/users/app | grep pbkdf2")
+	l.section("security/access-control.md#separate-applications-with-vhosts").run("node1")
+	l.must(l.login("node1", "amqp://app:change-me@127.0.0.1/shop"))
 	l.section("security/access-control.md#permissions").run("node1").wantOutput(`\^orders`, "invoices")
 	l.awaitScript("node1", `grep '"who":"app".*"object":"invoices".*"outcome":"refused"' /var/log/warren/audit.json`)
 
