@@ -36,7 +36,7 @@ docs: ## regenerate the reference pages from the tables in the code
 	UPDATE_DOCS=1 go test -count=1 -run '^TestReferenceIsCurrent$$' $$(dirname $$(grep -rl --include='*_test.go' '^func TestReferenceIsCurrent' ./cmd ./management ./mq ./node) | sort -u)
 
 screenshot: build ## regenerate docs/images/map.png with Chromium; SCREENSHOT_DIR=/path also writes every view in four styles
-	WARREN_BINARY=$(CURDIR)/bin/warren SCREENSHOT=$(CURDIR)/docs/images/map.png go test -count=1 -v -timeout 20m -tags browser -run TestScreenshot ./test/page
+	WARREN_BINARY=$(CURDIR)/bin/warren SCREENSHOT=$(CURDIR)/docs/images/map.png go test -C test/page -count=1 -v -timeout 20m -tags browser -run TestScreenshot .
 
 bench: build ## run a load test on a temporary three-node cluster; options in BENCH='--queues 10 --publishers 4'
 	bin/warren bench --local 3 $(BENCH)
@@ -111,7 +111,7 @@ bitrot: ## flip one bit in every file of a stopped node, TRIALS=200 times; SEED=
 
 bench-startup: ROUNDS = 10
 bench-startup: build ## measure how long warren up --temp takes to start one node and three, ROUNDS=10 times, and their disk use
-	WARREN_BINARY=$(CURDIR)/bin/warren go test -run '^$$' -bench TempReady -benchtime $(ROUNDS)x ./test/install/up
+	WARREN_BINARY=$(CURDIR)/bin/warren go test -C test/install/up -run '^$$' -bench TempReady -benchtime $(ROUNDS)x .
 
 bench-backlog: build ## measure memory, rates, restart time and disk use with MESSAGES=20000000 of BYTES=100 in one queue
 	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),20000000) $(SCALE) -run TestDeepQueue ./test/bench/scale

@@ -69,6 +69,8 @@ CLIENTS=test/compat/clients
 OTHER_SYSTEMS=(linux/arm darwin/arm64 windows/amd64) # linux/arm64 has no code that linux/amd64 and linux/arm lack
 OLDER_RELEASES=(88c2523 16017af5)
 TEST_TAGS=browser,external,fixtures,nightly
+# These tests are modules of their own, so that Warren does not require their tools. ./... omits them.
+TEST_MODULES=(internal/tidy test/compat/goapi test/install/up test/page)
 
 # unit_packages lists the packages whose tests start no real nodes. test/sim itself belongs to the sections of the
 # model checker. The slowest packages come first, so that they do not run alone at the end. The go command
@@ -78,8 +80,8 @@ unit_packages() {
 	go list ./... | grep -vxE 'warren/test/(sim|harness/nemesis|(bench|compat|faults|install)/.*)'
 }
 
-# race_packages omits two packages that have no concurrency, and take minutes with the race detector.
-race_packages() { unit_packages | grep -vxE 'warren/(internal/tidy|cmd/warren/config)'; }
+# race_packages omits a package that has no concurrency, and takes minutes with the race detector.
+race_packages() { unit_packages | grep -vx warren/cmd/warren/config; }
 
 # The unit tests run more tests at once than there are CPUs, because some wait for sockets and timeouts.
 UNIT_FLAGS=(-p "$(($(nproc) + 1))" -parallel 8)
@@ -91,6 +93,10 @@ model_test() { SEEDS=${MODEL_SEEDS:-} SEED='' SCHEDULES='' TIME='' SCHEDULE='' S
 # with the race detector are checked both ways.
 lint() {
 	"$@" -tags $TEST_TAGS ./... || return
+	local module
+	for module in "${TEST_MODULES[@]}"; do
+		(cd "$module" && "$@" -tags $TEST_TAGS ./...) || return
+	done
 	command -v "$(go env CC)" >/dev/null || return 0
 	CGO_ENABLED=1 GOFLAGS="$(go env GOFLAGS) -race" "$@" $(git grep -lE '^//go:build .*\brace\b' '*.go' | sed 's|^|./|; s|/[^/]*$||' | sort -u)
 }
@@ -125,7 +131,7 @@ section_vet() { lint go vet; }
 
 section_staticcheck() { lint staticcheck; }
 
-section_types() { go run ./internal/tidy/typecheck "${OTHER_SYSTEMS[@]}"; }
+section_types() { go run -C internal/tidy ./typecheck "${OTHER_SYSTEMS[@]}"; }
 
 section_upgrade() { FROM='' process_test -timeout 20m ./test/faults/upgrade; }
 
@@ -169,12 +175,14 @@ section_eslint() {
 	return $failed
 }
 
-section_tidy() { go_test ./internal/tidy; }
+section_tidy() { in_module internal/tidy go_test -count=1 .; }
 
 # With -short, the suites run only their tests that start no nodes.
 section_promises() {
 	local failed=0
-	go_test -short ./test/compat/goapi ./test/install/manual ./test/install/up ./test/faults/envelope || failed=1
+	in_module test/compat/goapi go_test -short -count=1 . || failed=1
+	in_module test/install/up go_test -short -count=1 . || failed=1
+	go_test -short ./test/install/manual ./test/faults/envelope || failed=1
 	go_test ./cmd/warren/config || failed=1
 	go_test -run TestRoleAccessMatchesDocs ./node || failed=1
 	return $failed
@@ -214,7 +222,7 @@ section_vulnerabilities() {
 
 section_pipe() { PIPE_AMQP='' MESSAGES='' process_test -timeout 5m ./test/install/pipe; }
 
-section_up() { process_test -timeout 20m ./test/install/up; }
+section_up() { once build_warren && in_module test/install/up process_test -timeout 20m .; }
 
 # An image needs a release build, which the tests make themselves unless bin/warren is one.
 section_image() {
@@ -228,7 +236,7 @@ section_page() {
 	installs chromium chromium || return
 	PATH=$PATH:/usr/sbin
 	installs nginx nginx-light >/dev/null # the one test that needs nginx reports its own skip
-	process_test -tags browser -parallel 3 -timeout 20m ./test/page
+	once build_warren && in_module test/page process_test -tags browser -parallel 3 -timeout 20m .
 }
 
 section_windows() {
@@ -358,7 +366,7 @@ section_envelope() { SEED=1 TIME=2m LOADS='' LOAD='' OLD='' process_test -timeou
 section_chaos() { SEED=${SEED:-1} process_test -p 1 -parallel 4 -timeout 45m ./test/faults/chaos ./test/faults/failover; }
 
 section_exhaustive() {
-	RAFTLOG_TORTURE_TIME=15s go_test -timeout 1h "${UNIT_FLAGS[@]}" $(unit_packages) ./test/compat/goapi
+	RAFTLOG_TORTURE_TIME=15s go_test -timeout 1h "${UNIT_FLAGS[@]}" $(unit_packages) && in_module test/compat/goapi go_test -count=1 .
 }
 
 section_seeds() {

@@ -71,6 +71,9 @@ race_test() {
 # process_test ARGUMENT... runs Go tests that start bin/warren.
 process_test() { once build_warren && go_test -v -count=1 "$@"; }
 
+# in_module DIRECTORY COMMAND... runs go_test or process_test in one of TEST_MODULES.
+in_module() { once build_report && (cd "$1" && "${@:2}"); }
+
 pip_install() { "$PYTHON" -m pip install --quiet --disable-pip-version-check "$@"; }
 
 create_venv() {

@@ -43,11 +43,11 @@ func Root(t testing.TB) string {
 		t.Fatal(err)
 	}
 	for {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
+		if _, err := os.Stat(filepath.Join(dir, "test.sh")); err == nil { // some tests have a go.mod of their own
 			return dir
 		}
 		if filepath.Dir(dir) == dir {
-			t.Fatal("no go.mod above the working directory")
+			t.Fatal("no test.sh above the working directory")
 		}
 		dir = filepath.Dir(dir)
 	}

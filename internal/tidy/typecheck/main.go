@@ -1,7 +1,7 @@
 // Typecheck checks that the module's packages are valid for other systems. It works on the source alone, which is
-// much faster than compiling. Run it in the root of the module:
+// much faster than compiling. Run it like this:
 //
-//	go run ./internal/tidy/typecheck linux/arm windows/amd64
+//	go run -C internal/tidy ./typecheck linux/arm windows/amd64
 package main
 
 import (
@@ -32,6 +32,7 @@ func checkSystem(system string) error {
 	cfg := &packages.Config{
 		// With the syntax of all dependencies, Load needs no compiled export data.
 		Mode: packages.LoadSyntax | packages.NeedDeps,
+		Dir:  "../..", // the main module
 		Env:  append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0"),
 	}
 	loaded, err := packages.Load(cfg, "./...")

@@ -25,7 +25,7 @@ var stablePackages = []string{
 }
 
 func TestReleasedNamesStillExist(t *testing.T) {
-	loaded, err := packages.Load(&packages.Config{Mode: packages.NeedName | packages.NeedTypes}, stablePackages...)
+	loaded, err := packages.Load(&packages.Config{Mode: packages.NeedName | packages.NeedTypes, Dir: doctest.Root(t)}, stablePackages...)
 	if err != nil || packages.PrintErrors(loaded) > 0 {
 		t.Fatalf("load the stable packages: %v", err)
 	}
