@@ -143,7 +143,7 @@ func thresholdCommands() []Command {
 
 func (t nodeTask) reloadTLS(context.Context) (api.Reply, error) {
 	if err := t.process.ReloadCertificates(); err != nil {
-		return api.Reply{}, api.Refused(api.ExitData, "the reload failed, and the previous certificates remain in use: %s", err)
+		return api.Reply{}, api.Refused(api.ExitData, "the reload failed for some files, and their previous contents remain in use: %s", err)
 	}
 	return api.Reply{}, nil
 }

@@ -7,19 +7,29 @@ import (
 	"encoding/asn1"
 	"encoding/pem"
 	"fmt"
+	"math/big"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// crl is a certificate revocation list (RFC 5280, section 5). Its signature has not been checked.
+// crl is a certificate revocation list (RFC 5280, section 5). Its signature can be checked only when its issuer is
+// known, which for an intermediate authority may be when a client presents it.
 type crl struct {
 	file       string
+	issuerName string
+	number     *big.Int // nil if it has none
 	serials    map[string]struct{}
 	thisUpdate time.Time
 	nextUpdate time.Time // zero if it has none
-	isSignedBy func(issuer *x509.Certificate) bool
 	scope      crlScope
-	isPartial  bool // it does not list all revocations in its scope, like a delta CRL
+	rawScope   string // empty if the list is for all certificates of its issuer
+	isPartial  bool   // it does not list all revocations in its scope, like a delta CRL
+
+	checkSignature func(issuer *x509.Certificate) error
+	verdicts       sync.Map                         // caches isSignedBy, by the public key of a verified authority
+	issuer         atomic.Pointer[x509.Certificate] // nil until isSignedBy has succeeded
 }
 
 // crlScope is the extension Issuing Distribution Point.
@@ -32,11 +42,17 @@ type crlScope struct {
 	OnlyAttributes  bool           `asn1:"optional,tag:5"`
 }
 
-var oidIssuingDistributionPoint = asn1.ObjectIdentifier{2, 5, 29, 28}
+var (
+	oidCRLNumber                = asn1.ObjectIdentifier{2, 5, 29, 20}
+	oidReasonCode               = asn1.ObjectIdentifier{2, 5, 29, 21}
+	oidDeltaCRLIndicator        = asn1.ObjectIdentifier{2, 5, 29, 27}
+	oidIssuingDistributionPoint = asn1.ObjectIdentifier{2, 5, 29, 28}
+)
 
 const crlBlockType = "X509 CRL"
 
-// parseCRLs returns the lists in a PEM or DER file. It skips other PEM blocks, such as certificates.
+// parseCRLs returns the lists in a PEM or DER file. It skips other PEM blocks, such as certificates. With an error, it
+// still returns the intact lists.
 func parseCRLs(file string, data []byte) (lists []*crl, err error) {
 	encoded := [][]byte{data}
 	if bytes.Contains(data, []byte("-----BEGIN ")) {
@@ -47,18 +63,19 @@ func parseCRLs(file string, data []byte) (lists []*crl, err error) {
 			}
 		}
 		if len(encoded) != bytes.Count(data, []byte("-----BEGIN "+crlBlockType)) {
-			return nil, fmt.Errorf("%s: a revocation list is truncated or damaged", file)
+			err = fmt.Errorf("%s: a revocation list is truncated or damaged", file)
 		}
 	}
 	for _, der := range encoded {
-		list, err := parseCRL(der)
-		if err != nil {
-			return nil, fmt.Errorf("%s is not a revocation list in PEM or DER format", file)
+		list, parseErr := parseCRL(der)
+		if parseErr != nil {
+			err = fmt.Errorf("%s is not a revocation list in PEM or DER format", file)
+			continue
 		}
 		list.file = file
 		lists = append(lists, list)
 	}
-	return lists, nil
+	return lists, err
 }
 
 func parseCRL(der []byte) (*crl, error) {
@@ -68,29 +85,76 @@ func parseCRL(der []byte) (*crl, error) {
 		return nil, err
 	}
 	content := &parsed.TBSCertList
-	list := &crl{serials: map[string]struct{}{}, thisUpdate: content.ThisUpdate, nextUpdate: content.NextUpdate}
+	list := &crl{issuerName: content.Issuer.String(), serials: map[string]struct{}{}, thisUpdate: content.ThisUpdate, nextUpdate: content.NextUpdate}
 	for _, entry := range content.RevokedCertificates {
-		list.serials[entry.SerialNumber.String()] = struct{}{}
+		if !slices.ContainsFunc(entry.Extensions, isRemoval) {
+			list.serials[entry.SerialNumber.String()] = struct{}{}
+		}
 	}
 	content.RevokedCertificates = nil // the signature needs only the encoding
-	list.isSignedBy = func(issuer *x509.Certificate) bool {
+	list.checkSignature = func(issuer *x509.Certificate) error {
 		//lint:ignore SA1019 It is the counterpart of ParseDERCRL.
-		return issuer.CheckCRLSignature(parsed) == nil
+		return issuer.CheckCRLSignature(parsed)
 	}
 	return list, list.readExtensions(content.Extensions)
 }
 
-func (l *crl) readExtensions(extensions []pkix.Extension) error {
+// isRemoval reports whether an extension is the reason removeFromCRL, with which a delta list ends a suspension.
+func isRemoval(e pkix.Extension) bool {
+	const removeFromCRL = 8
+	return e.Id.Equal(oidReasonCode) && bytes.Equal(e.Value, []byte{asn1.TagEnum, 1, removeFromCRL})
+}
+
+func (l *crl) readExtensions(extensions []pkix.Extension) (err error) {
 	for _, e := range extensions {
-		if !e.Id.Equal(oidIssuingDistributionPoint) {
-			l.isPartial = l.isPartial || e.Critical
-			continue
+		switch {
+		case e.Id.Equal(oidIssuingDistributionPoint):
+			l.rawScope = string(e.Value)
+			_, err = asn1.Unmarshal(e.Value, &l.scope)
+		case e.Id.Equal(oidCRLNumber):
+			_, err = asn1.Unmarshal(e.Value, &l.number)
+		case e.Id.Equal(oidDeltaCRLIndicator), e.Critical:
+			l.isPartial = true
 		}
-		if _, err := asn1.Unmarshal(e.Value, &l.scope); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (l *crl) isSignedBy(authority *x509.Certificate) bool {
+	key := string(authority.RawSubjectPublicKeyInfo)
+	if verdict, ok := l.verdicts.Load(key); ok {
+		return verdict.(bool)
+	}
+	isSigned := l.checkSignature(authority) == nil
+	if isSigned {
+		l.issuer.Store(authority)
+	}
+	l.verdicts.Store(key, isSigned)
+	return isSigned
+}
+
+// replaces reports whether l makes old unnecessary. It checks the signature only if the issuer of old is known.
+func (l *crl) replaces(old *crl) bool {
+	switch {
+	case l.issuerName != old.issuerName, l.isOlderThan(old):
+		return false
+	case l.rawScope != "" && l.rawScope != old.rawScope:
+		return false
+	case l.isPartial && !old.isPartial, l.hasExpired() && !old.hasExpired():
+		return false
+	}
+	issuer := old.issuer.Load()
+	return issuer == nil || l.isSignedBy(issuer)
+}
+
+func (l *crl) isOlderThan(other *crl) bool {
+	if l.thisUpdate.Equal(other.thisUpdate) && l.number != nil && other.number != nil {
+		return l.number.Cmp(other.number) < 0
+	}
+	return l.thisUpdate.Before(other.thisUpdate)
 }
 
 func (l *crl) hasExpired() bool { return !l.nextUpdate.IsZero() && time.Now().After(l.nextUpdate) }

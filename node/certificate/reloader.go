@@ -1,6 +1,7 @@
 package certificate
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -63,7 +64,7 @@ func (r *Reloader) Config() *tls.Config {
 func (r *Reloader) Certificates() []api.Certificate {
 	all := slices.Clip(r.current.Load().certs)
 	if revocations := r.revocations.Load(); revocations != nil {
-		for _, l := range revocations.lists {
+		for _, l := range slices.Concat(revocations.lists, revocations.missing) {
 			if l.isDue() {
 				all = append(all, api.Certificate{File: l.file, Subject: "revocation list", Ends: l.nextUpdate})
 			}
@@ -96,7 +97,7 @@ func (r *Reloader) Reload() error {
 	if err == nil {
 		r.lastErr = ""
 	} else if !isFirst && err.Error() != r.lastErr {
-		r.log.Warn("failed to load the new TLS files; the previous certificate remains in use", "err", err)
+		r.log.Warn("failed to load some new TLS files; their previous contents remain in use", "err", err)
 		r.lastErr = err.Error()
 	}
 	return err
@@ -106,15 +107,16 @@ func (r *Reloader) reloadRevocations() error {
 	if r.options.CRLCheck == CRLOff {
 		return nil
 	}
-	old := r.revocations.Load()
-	next, err := loadRevocations(r.options.CRLPaths, old)
-	if err == nil && old != nil {
-		err = old.checkReplacement(next, r.current.Load().authorities)
+	var authorities []*x509.Certificate
+	if current := r.current.Load(); current != nil {
+		authorities = current.authorities
 	}
+	old := cmp.Or(r.revocations.Load(), &revocations{})
+	next, err := old.reload(r.options.CRLPaths, authorities)
+	r.revocations.Store(next)
 	if err != nil {
 		return fmt.Errorf("crl_sources: %w", err)
 	}
-	r.revocations.Store(next)
 	return nil
 }
 

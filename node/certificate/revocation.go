@@ -1,19 +1,12 @@
 package certificate
 
 import (
-	"bytes"
-	"crypto/sha256"
 	"crypto/x509"
+	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
+	"maps"
 	"slices"
 	"strings"
-	"sync"
-	"time"
-
-	"warren/internal/textfile"
 )
 
 // CRLCheck is RabbitMQ's option crl_check.
@@ -27,102 +20,79 @@ const (
 	CRLBestEffort          // like CRLChain, but a certificate without a current list is accepted
 )
 
-const crlBytesMax = 8 << 20
-
-// crlFileName matches the files that are read in a directory. The suffix .rN is that of "openssl rehash".
-var crlFileName = regexp.MustCompile(`(?i)^[^.].*\.(crl|pem|der|r[0-9]+)$`)
+// unverifiedSuccessorsMax is how many later lists replace one whose issuer is unknown. A single one might turn out to
+// have a wrong signature.
+const unverifiedSuccessorsMax = 3
 
 // revocations holds the revocation lists of a listener. It is safe for concurrent use.
 type revocations struct {
-	digest   []byte // of the files
-	lists    []*crl
-	byIssuer sync.Map // caches listsOf, by the public key of a verified authority
+	files   map[string]crlFile
+	lists   []*crl // those in the files
+	kept    []*crl // from earlier contents of the files, and not known to be replaced; the latest first
+	missing []*crl // the part of kept that the files should replace
 }
 
-// loadRevocations reads the lists in some files or directories. It returns old if they are unchanged.
-func loadRevocations(paths []string, old *revocations) (*revocations, error) {
-	files, err := listCRLFiles(paths)
-	if err != nil {
-		return nil, err
+// reload returns the lists in some files or directories, and keeps each list of r that they do not replace. Losing it
+// would admit revoked clients, or refuse all. The result is usable even with an error.
+func (r *revocations) reload(paths []string, authorities []*x509.Certificate) (*revocations, error) {
+	files, readErr := readCRLFiles(paths, r.files)
+	next, errs := &revocations{files: files}, []error{readErr}
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		next.lists = append(next.lists, files[name].lists...)
 	}
-	contents, hash := make([][]byte, len(files)), sha256.New()
-	for i, file := range files {
-		contents[i], err = textfile.Read(file, crlBytesMax)
-		if err != nil {
-			return nil, fmt.Errorf("read %w", err)
-		}
-		hash.Write(contents[i])
+	if len(next.lists) == 0 && readErr == nil {
+		errs = append(errs, fmt.Errorf("there is no revocation list in %s", strings.Join(paths, ", ")))
 	}
-	r := &revocations{digest: hash.Sum(nil)}
-	if old != nil && bytes.Equal(old.digest, r.digest) {
-		return old, nil
-	}
-	for i, file := range files {
-		lists, err := parseCRLs(file, contents[i])
-		if err != nil {
-			return nil, err
-		}
-		r.lists = append(r.lists, lists...)
-	}
-	if len(r.lists) == 0 {
-		return nil, fmt.Errorf("there is no revocation list in %s", strings.Join(paths, ", "))
-	}
-	return r, nil
-}
-
-func listCRLFiles(paths []string) (files []string, err error) {
-	for _, path := range paths {
-		info, err := os.Stat(path)
-		if err != nil {
-			return nil, err
-		}
-		if !info.IsDir() {
-			files = append(files, path)
+	for _, old := range slices.Concat(r.lists, r.kept) {
+		if slices.Contains(next.lists, old) {
 			continue
 		}
-		entries, err := os.ReadDir(path)
-		if err != nil {
-			return nil, err
+		isTrusted := slices.ContainsFunc(authorities, old.isSignedBy)
+		isVerified := old.issuer.Load() != nil // before the count, because a handshake may set it meanwhile
+		successors := next.countSuccessors(old)
+		if (isVerified && successors > 0) || successors >= unverifiedSuccessorsMax {
+			continue
 		}
-		for _, entry := range entries {
-			if crlFileName.MatchString(entry.Name()) {
-				files = append(files, filepath.Join(path, entry.Name()))
-			}
+		// An authority that is retired has left both cacertfile and the lists.
+		isRetired := !isTrusted && readErr == nil && !next.hasIssuerOf(old)
+		if old.hasExpired() && isRetired {
+			continue
+		}
+		next.kept = append(next.kept, old)
+		if successors == 0 && !isRetired {
+			next.missing = append(next.missing, old)
+			errs = append(errs, fmt.Errorf("%s: the new revocation list of %s is missing, damaged, expired or older than the one in use", old.file, old.issuerName))
 		}
 	}
-	return files, nil
+	return next, errors.Join(errs...)
+}
+
+func (r *revocations) countSuccessors(old *crl) (n int) {
+	for _, l := range slices.Concat(r.lists, r.kept) {
+		if l.replaces(old) {
+			n++
+		}
+	}
+	return n
+}
+
+func (r *revocations) hasIssuerOf(old *crl) bool {
+	return slices.ContainsFunc(r.lists, func(l *crl) bool { return l.issuerName == old.issuerName })
 }
 
 // listsOf returns the lists that an authority has signed.
-func (r *revocations) listsOf(issuer *x509.Certificate) []*crl {
-	key := string(issuer.RawSubjectPublicKeyInfo)
-	if cached, ok := r.byIssuer.Load(key); ok {
-		return cached.([]*crl)
+func (r *revocations) listsOf(issuer *x509.Certificate) (lists []*crl) {
+	for _, l := range r.lists {
+		if l.isSignedBy(issuer) {
+			lists = append(lists, l)
+		}
 	}
-	lists := slices.DeleteFunc(slices.Clone(r.lists), func(l *crl) bool { return !l.isSignedBy(issuer) })
-	r.byIssuer.Store(key, lists)
+	for _, old := range r.kept {
+		if old.isSignedBy(issuer) && !slices.ContainsFunc(lists, func(l *crl) bool { return l.replaces(old) }) {
+			lists = append(lists, old)
+		}
+	}
 	return lists
-}
-
-// latestUpdate returns when an authority issued its newest complete list that has not expired, or the zero time.
-func (r *revocations) latestUpdate(issuer *x509.Certificate) (latest time.Time) {
-	for _, l := range r.listsOf(issuer) {
-		if !l.hasExpired() && !l.isPartial && l.thisUpdate.After(latest) {
-			latest = l.thisUpdate
-		}
-	}
-	return latest
-}
-
-// checkReplacement returns an error if next would lose the current list of an authority. That would admit revoked
-// clients, or refuse all.
-func (r *revocations) checkReplacement(next *revocations, authorities []*x509.Certificate) error {
-	for _, a := range authorities {
-		if next.latestUpdate(a).Before(r.latestUpdate(a)) {
-			return fmt.Errorf("the new revocation list of %s is missing, damaged, expired or older than the one in use", Subject(a))
-		}
-	}
-	return nil
 }
 
 // checkChains returns an error if a certificate in any of a client's chains is revoked, or if no chain has the lists
