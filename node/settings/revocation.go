@@ -8,8 +8,8 @@ import (
 	"warren/node/certificate"
 )
 
-// ignoredListenerOptions omits crl_sources, so that a mistyped source is an error.
-var ignoredListenerOptions = slices.DeleteFunc(slices.Clone(IgnoredTLSOptions), func(name string) bool { return name == "crl_sources" })
+// malformedSources names the list of the keys below crl_sources that have no meaning.
+const malformedSources = "crl_sources.malformed"
 
 // revocationRows returns the options for the revocation lists of a TLS listener.
 func (r *Reader) revocationRows(l tlsListener) []Row {
@@ -22,6 +22,10 @@ func (r *Reader) revocationRows(l tlsListener) []Row {
 		r.putListEntry(l.prefix+"crl_sources", name, kind)
 		return nil
 	}).withNameFilter(func(name string) bool { return !strings.Contains(name, ".") })
+	malformed := namedSetter(nil, func(name, _ string) error {
+		r.putListEntry(l.prefix+malformedSources, name, l.prefix+name)
+		return nil
+	}).withNameFilter(func(name string) bool { return name == "crl_sources" || strings.HasPrefix(name, "crl_sources.") })
 	return []Row{
 		{Key: "crl_check", Value: mode.printWhen(l.CRLCheck != certificate.CRLOff), Default: "false", Example: "peer",
 			Text: "Refuses [revoked client certificates](../security/tls.md#revoke-a-client-certificate): `peer`, `true` or `best_effort`."},
@@ -29,11 +33,19 @@ func (r *Reader) revocationRows(l tlsListener) []Row {
 			Text: "A file with revocation lists in PEM or DER format, or a directory of such files."},
 		{Key: "crl_sources.N", Value: kinds}, // RabbitMQ's dir or http
 		{Key: "crl_sources.N.timeout", Value: namedSetter(nil, func(_, _ string) error { return errIgnored })},
+		{Key: "OPTION", Value: malformed},
 	}
 }
 
 // checkRevocation rejects a source of revocation lists that would be skipped.
 func (r *Reader) checkRevocation(l tlsListener) error {
+	for _, key := range r.List(l.prefix + malformedSources) {
+		err := fmt.Errorf("%s is not a valid key: name revocation lists in %scrl_sources.1.path", key, l.prefix)
+		if l.CRLCheck != certificate.CRLOff {
+			return err
+		}
+		r.addAdvice(err.Error())
+	}
 	if l.CRLCheck == certificate.CRLOff {
 		if len(l.CRLPaths) > 0 {
 			r.addAdvice(l.prefix + "crl_sources has no effect without " + l.prefix + "crl_check")

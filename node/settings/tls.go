@@ -131,7 +131,7 @@ func (l tlsListener) optionRows() (rows []Row) {
 			Text: "With `verify_peer`, also refuses clients that present no certificate."},
 		{Key: "depth", Value: integer(&l.Depth, 8), Default: "10", Example: "2",
 			Text: "The maximum number of intermediate certificates between a client's certificate and its CA."},
-		{Key: "OPTION", Value: ignoreOptions(ignoredListenerOptions)},
+		{Key: "OPTION", Value: ignoreOptions(IgnoredTLSOptions)},
 	}...)
 }
 

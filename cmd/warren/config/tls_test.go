@@ -2,6 +2,8 @@ package config
 
 import (
 	"crypto/tls"
+	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -146,5 +148,22 @@ func TestRevocationKeys(t *testing.T) {
 	err := readText(&c, "rabbitmq.conf", "ssl_options.crl_check = peer\nssl_options.crl_sources.0 = dir\nssl_options.crl_sources.0.path = /lists")
 	if err != nil || c.AMQPTLS.CRLCheck != certificate.CRLPeer || !slices.Equal(c.AMQPTLS.CRLPaths, []string{"/lists"}) {
 		t.Errorf("got %+v, %v", c.AMQPTLS, err)
+	}
+}
+
+func TestMalformedRevocationSourceMattersOnlyWithTheCheck(t *testing.T) {
+	check := func(c *node.Config, text string) error {
+		r := newConfigReader(c, func(string) string { return "" })
+		return errors.Join(r.parseAndApply("rabbitmq.conf", text), r.table.Check())
+	}
+	for _, key := range []string{"ssl_options.crl_sources", "ssl_options.crl_sources.2.file"} {
+		text := "ssl_options.crl_sources.1.path = /lists\n" + key + " = /more\n"
+		off, on := node.Default(), node.Default()
+		if err := check(&off, text); err != nil || !strings.Contains(fmt.Sprint(off.Advice), key+" is not") {
+			t.Errorf("%s without the check: got %v and %q", key, err, off.Advice)
+		}
+		if err := check(&on, text+"ssl_options.crl_check = peer"); !strings.Contains(fmt.Sprint(err), key+" is not") {
+			t.Errorf("%s with the check: got %v", key, err)
+		}
 	}
 }
