@@ -46,7 +46,7 @@ func serve(ctx context.Context, ln Port, h http.Handler, responseTimeout time.Du
 		WriteTimeout:      responseTimeout + requestReadTimeout, // the write timeout includes the time for reading the body
 		IdleTimeout:       cmp.Or(o.RequestTimeout, idleTimeout),
 		MaxHeaderBytes:    headerBytesMax,
-		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		ErrorLog:          newErrorLog(log),
 	}
 	stopped := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
