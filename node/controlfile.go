@@ -53,7 +53,7 @@ func (n *Node) retryOnFullDisk(write func() error, stop <-chan struct{}) {
 	ticker := time.NewTicker(controlFileRetryDelay)
 	defer ticker.Stop()
 	for err := write(); err != nil; err = write() {
-		n.warnFailed("writing the credentials file for local commands; until then 'warren ctl' needs --user", err)
+		n.warnFailed("writing the credentials file for local commands; until then 'warren ctl' needs --node and --user", err)
 		select {
 		case <-ticker.C:
 		case <-stop:

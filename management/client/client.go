@@ -36,6 +36,8 @@ type Nodes struct {
 	Wanted         string // the target's node name or HTTP address; "" for the local node
 	DataDir        string // a node's data directory, or the parent of several
 	User, Password string // an administrator's login; "" to use the secret in the data directory
+	// OnlyDataDir means that the user chose DataDir, so the default address is not tried if no node runs there.
+	OnlyDataDir bool
 	// Transport, if set, replaces HTTP for Send, Alive and Ready. It carries its own credentials.
 	Transport Transport
 	// Dialer, if set, opens the connections for HTTP in place of the operating system.
@@ -92,11 +94,17 @@ func (n *Nodes) Find() ([]Node, error) {
 	if len(local) > 0 {
 		return local, nil
 	}
+	if readErr != nil && n.OnlyDataDir {
+		return nil, Fail(api.ExitUnavailable, "%v (run this as the user that runs the node, or give --node HOST:PORT and a login)", readErr)
+	}
 	if readErr != nil && n.User == "" {
 		return nil, Fail(api.ExitUnavailable, "%v (run this as the user that runs the node)", readErr)
 	}
 	if _, err := os.Stat(filepath.Join(n.DataDir, identityFile)); err == nil && n.User == "" {
 		return nil, errNoNode("the node with the data directory %s is not running", n.DataDir) // do not fall back to another node
+	}
+	if n.OnlyDataDir {
+		return nil, errNoNode("no node is running in %s. Check --data-dir, or give --node HOST:PORT and a login", n.DataDir)
 	}
 	return []Node{{URL: fallbackURL, searchedDir: n.DataDir}}, nil
 }
@@ -105,8 +113,12 @@ func (n *Nodes) Find() ([]Node, error) {
 // itself, and `warren up` uses the subdirectories node1, node2 and so on.
 func localNodes(dir string) (nodes []Node, readErr error) {
 	paths := []string{filepath.Join(dir, api.ControlFileName)}
-	if subdirPaths, err := filepath.Glob(filepath.Join(dir, "*", api.ControlFileName)); err == nil {
-		paths = append(paths, subdirPaths...)
+	entries, _ := os.ReadDir(dir) // reading the first path reports the error
+	for _, entry := range entries {
+		path := filepath.Join(dir, entry.Name(), api.ControlFileName)
+		if _, err := os.Lstat(path); err == nil {
+			paths = append(paths, path)
+		}
 	}
 	for _, path := range paths {
 		b, err := textfile.Read(path, controlBytesMax)
@@ -217,10 +229,12 @@ func (n *Nodes) open(ctx context.Context, method, path string, body []byte) (res
 		if method == http.MethodPost && node.Secret == "" && n.User == "" {
 			return nil, node, n.errNeedsLogin(ctx, node)
 		}
-		response, err := n.openOne(ctx, node, method, path, body)
+		response, err := n.openVerified(ctx, node, method, path, body)
 		switch dialErr := explainDialError(node, err); {
 		case dialErr != nil:
 			err = dialErr
+		case errors.Is(err, errOtherServer):
+			err = n.errAddressTaken(node)
 		case !errors.Is(err, errLoginRefused):
 			return response, node, describeError(ctx, node, err)
 		}
@@ -312,7 +326,7 @@ func responseError(node Node, resp *http.Response, body []byte) error {
 	case hasReason && reply.Exit != 0 && resp.StatusCode < http.StatusInternalServerError:
 		return errRefused(reply.Exit, "%s", reply.Reason)
 	case hasReason && reply.Exit != 0:
-		return Fail(reply.Exit, "%s", reply.Reason)
+		return &Error{Exit: reply.Exit, Text: "Error:\n" + reply.Reason, unavailable: true}
 	case hasReason:
 		return Fail(api.ExitUnavailable, "%s: %s", node.displayURL(), reply.Reason)
 	case resp.StatusCode == http.StatusBadRequest && bytes.Contains(body, []byte("HTTP request to an HTTPS server")): // net/http's message

@@ -24,6 +24,7 @@ type Error struct {
 	Down         bool // no node was reachable
 	refused      bool // a node received the request and rejected it
 	loginRefused bool
+	unavailable  bool // a node received the request, and cannot serve it now
 }
 
 // IsRefusal reports whether a node has rejected a request or its login, so that a retry would fail too.

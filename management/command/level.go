@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/client"
 	"warren/management/command/output"
 )
 
@@ -21,6 +23,7 @@ func levelCommands() []Command {
 			Examples: []string{"hold_feature_level"},
 			Do:       newAction(func(t *task, ctx context.Context) (api.Reply, error) { return t.commitChange(ctx, meta.HoldLevel()) }),
 			Banner:   bannerf("Holding the feature level"),
+			Local:    holdFeatureLevel,
 		},
 		{
 			Name: "release_feature_level", Group: GroupCluster,
@@ -34,6 +37,16 @@ func levelCommands() []Command {
 			Banner: bannerf("Releasing the feature level"),
 		},
 	}
+}
+
+// holdFeatureLevel sends the command, and names the alternative if the node is too old to know it.
+func holdFeatureLevel(ctx context.Context, l *Line) error {
+	_, err := l.send(ctx)
+	if e, ok := errors.AsType[*client.Error](err); ok && client.IsRefusal(e) && e.Exit == api.ExitUsage {
+		return client.Fail(e.Exit, "the node's version lacks this command. To hold the feature level, start each upgraded node with "+
+			"WARREN_HOLD_FEATURE_LEVEL=true, or with the key hold_feature_level = true")
+	}
+	return err
 }
 
 // memberVersions returns the versions of the running nodes, by name.

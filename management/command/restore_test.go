@@ -17,12 +17,13 @@ import (
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/client"
+	"warren/management/client/clienttest"
 )
 
 // startUnreadyNode starts a fake node that fails the given number of readiness checks, and returns its URL.
 func startUnreadyNode(t *testing.T, reason string, failedChecks int32) (url string) {
 	var probes atomic.Int32
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	srv := httptest.NewServer(clienttest.WithIdentity(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/readyz" {
 			probes.Add(1)
 		}
@@ -95,7 +96,7 @@ func TestRestoreActivatesLinksOnlyOnRequest(t *testing.T) {
 		{map[string]string{"links": "true", "dry-run": "true"}, "", ""},
 	} {
 		imports := make(chan string, 1)
-		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		srv := httptest.NewServer(clienttest.WithIdentity(func(w http.ResponseWriter, r *http.Request) {
 			var req api.Request
 			if json.NewDecoder(r.Body).Decode(&req) == nil && req.Verb == "import_definitions" {
 				imports <- req.Args[0]

@@ -25,20 +25,23 @@ const (
 
 func inImage() bool { return exists(imageFile) }
 
-// Client makes the client command c locate the node's data directory when it runs in the image.
+// Client makes the client command c use the cookie file when it runs in the image.
 func Client(c *cobra.Command) *cobra.Command {
 	c.PreRunE = func(*cobra.Command, []string) error {
-		if !inImage() {
-			return nil
+		if inImage() {
+			_ = currentVolumes().useCookieFile() // few commands need the cookie, and they report that it is missing
 		}
-		v := currentVolumes()
-		_ = v.useCookieFile() // few commands need the cookie, and they report that it is missing
-		if os.Getenv(dataVariable) != "" {
-			return nil
-		}
-		return os.Setenv(dataVariable, v.clientDir())
+		return nil
 	}
 	return c
+}
+
+// ClientDir returns the data directory in which a client command looks for the node, or "" outside the image.
+func ClientDir() string {
+	if !inImage() {
+		return ""
+	}
+	return currentVolumes().clientDir()
 }
 
 // Server makes the server command c choose its data directory when it runs in the image.

@@ -12,13 +12,14 @@ import (
 	"time"
 
 	"warren/management/api"
+	"warren/management/client/clienttest"
 	"warren/test/harness"
 )
 
 // startFakeNode starts a fake node that returns fixed rows for each command in rows and rejects the
 // others. It returns the directory with its control file.
 func startFakeNode(t *testing.T, rows map[string][]api.Row) (dir string) {
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	srv := httptest.NewServer(clienttest.WithIdentity(func(w http.ResponseWriter, r *http.Request) {
 		var req api.Request
 		_ = json.NewDecoder(r.Body).Decode(&req)
 		if rows[req.Verb] == nil && r.URL.Path == api.ControlPath {

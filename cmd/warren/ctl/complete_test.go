@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"warren/management/api"
+	"warren/management/client/clienttest"
 )
 
 // completions requests completions as a shell does. The last word is the partial one. The result ends with
@@ -34,7 +35,7 @@ func completions(t *testing.T, args ...string) string {
 // startMockNode starts a server with the given handler, and writes its control file to dir.
 func startMockNode(t *testing.T, serve http.HandlerFunc) (dir, url string) {
 	t.Helper()
-	srv := httptest.NewServer(serve)
+	srv := httptest.NewServer(clienttest.WithIdentity(serve))
 	t.Cleanup(srv.Close)
 	dir = t.TempDir()
 	b, err := json.Marshal(api.ControlFile{Node: "node1", URL: srv.URL, Secret: "s"})

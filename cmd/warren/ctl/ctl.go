@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"warren/cmd/warren/container"
 	"warren/cmd/warren/ctl/compat"
 	"warren/cmd/warren/service"
 	"warren/internal/safetext"
@@ -149,10 +150,7 @@ func (p *parser) buildLine(in io.Reader, out io.Writer) *command.Line {
 
 func (p *parser) nodes() client.Nodes {
 	n := client.Nodes{Wanted: p.option("node"), DataDir: p.option("data-dir"), User: p.option("user"), Password: p.option("password")}
-	if n.DataDir == "" {
-		n.DataDir = DefaultDataDir()
-	}
-	return n
+	return WithDefaultDataDir(n)
 }
 
 // resolveUserOption decides whether --user names the login user or is the command's own --user option. It
@@ -167,6 +165,15 @@ func (p *parser) resolveUserOption(l *command.Line) {
 	default:
 		l.Options["user"], l.Explicit["user"] = "", false
 	}
+}
+
+// WithDefaultDataDir completes the options that select a node. A directory that the user has given is binding.
+func WithDefaultDataDir(n client.Nodes) client.Nodes {
+	n.OnlyDataDir = n.DataDir != ""
+	if !n.OnlyDataDir {
+		n.DataDir = cmp.Or(container.ClientDir(), DefaultDataDir())
+	}
+	return n
 }
 
 // DefaultDataDir returns warren-data, the default of `warren up` and `warren server`, or the system service's

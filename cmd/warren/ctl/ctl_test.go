@@ -1,10 +1,15 @@
 package ctl
 
 import (
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"warren/management/api"
+	"warren/management/client"
 )
 
 func TestStatusMemory(t *testing.T) {
@@ -38,4 +43,32 @@ func TestStatusUsesNodeFlag(t *testing.T) {
 	if _, exit, errText := runCtl(t, "", "status", "--node", srv.URL); exit == 0 || !strings.Contains(errText, "418") {
 		t.Errorf("error = %s, want the HTTP status code", errText)
 	}
+}
+
+func TestDataDirNeverAnswersForAnotherNode(t *testing.T) {
+	running, killed := t.TempDir(), t.TempDir()
+	startNode(t, running)
+	(&ctlStep{"await_startup", 0, ""}).check(t, running)
+	nodes, err := (&client.Nodes{DataDir: running}).Find()
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeControlFile(t, killed, nodes[0].Name, nodes[0].URL, "the secret of a killed node")
+	pattern := filepath.Dir(running) + "*"
+	for _, line := range []string{"ping", "check_running", "status", "list_users --user guest --password guest"} {
+		for dir, want := range map[string]string{running: "", killed: "is not running", t.TempDir(): "no node is running", pattern: "no node is running"} {
+			_, exit, errText := runCtl(t, "", append(splitWords(line), "--data-dir", dir)...)
+			if (exit == 0) != (want == "") || !strings.Contains(errText, want) {
+				t.Errorf("%s: got %d and %q, want %q", line, exit, errText, want)
+			}
+		}
+	}
+}
+
+func TestHoldOnAnOlderNodeNamesTheKey(t *testing.T) {
+	dir, _ := startMockNode(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusNotFound)
+		json.NewEncoder(w).Encode(api.Refused(api.ExitUsage, "Command 'hold_feature_level' not found."))
+	})
+	checkFails(t, "hold_feature_level --data-dir "+dir, api.ExitUsage, "hold_feature_level = true")
 }

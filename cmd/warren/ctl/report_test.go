@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"warren/management/api"
+	"warren/management/client/clienttest"
 	"warren/management/command"
 )
 
@@ -18,7 +19,7 @@ import (
 // request to requests.
 func startRecordingNode(t *testing.T, requests *[]string) (dir string) {
 	t.Helper()
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	srv := httptest.NewServer(clienttest.WithIdentity(func(w http.ResponseWriter, r *http.Request) {
 		var req api.Request
 		if r.URL.Path == api.ControlPath {
 			_ = json.NewDecoder(r.Body).Decode(&req)

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/management/client/clienttest"
 	"warren/test/harness"
 )
 
@@ -49,7 +50,7 @@ func startDummyProcess(t *testing.T) *process {
 // fakeStoppableNode starts a fake node that responds with pid and then calls stop.
 func fakeStoppableNode(t *testing.T, dir, name string, pid int, stop func()) (url string) {
 	t.Helper()
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	srv := httptest.NewServer(clienttest.WithIdentity(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, fmt.Sprintf(`{"rows":[{"node":%q,"pid":%d}]}`, name, pid))
 		stop()
 	}))

@@ -176,10 +176,10 @@ func (o *options) runAction(c *cobra.Command, action string, body any) error {
 func sendRequest[Result any](o *options, c *cobra.Command, action string, body any, show func(io.Writer, Result)) (result Result, err error) {
 	ctx, cancel := context.WithTimeout(c.Context(), requestTimeout)
 	defer cancel()
-	nodes := client.Nodes{
-		Wanted: cmp.Or(o.nodes.Wanted, os.Getenv("WARREN_NODE")), DataDir: cmp.Or(o.nodes.DataDir, os.Getenv("WARREN_DATA_DIR"), ctl.DefaultDataDir()),
+	nodes := ctl.WithDefaultDataDir(client.Nodes{
+		Wanted: cmp.Or(o.nodes.Wanted, os.Getenv("WARREN_NODE")), DataDir: cmp.Or(o.nodes.DataDir, os.Getenv("WARREN_DATA_DIR")),
 		User: cmp.Or(o.nodes.User, os.Getenv("WARREN_USER")), Password: cmp.Or(o.nodes.Password, os.Getenv("WARREN_PASSWORD")),
-	}
+	})
 	var response []byte
 	if action == "" {
 		response, err = nodes.Get(ctx, api.MigrationPath)
