@@ -45,7 +45,7 @@ type Server struct {
 func NewServer(source Source, version string, log *slog.Logger) *Server {
 	source.Metadata = restrictedMetadata{source.Metadata, source.API.Restrictions}
 	source.Commands.Metadata, source.API.Metadata = source.Metadata, source.Metadata
-	doctor := &diagnosis.Doctor{Status: source.API.Status, History: source.API.History, Messages: source.API.Messages, Links: source.API.Links}
+	doctor := &diagnosis.Doctor{Status: source.API.Status, History: source.API.History, Messages: source.API.Messages, Links: source.API.Links, Clients: source.API.Clients}
 	source.Commands.Doctor, source.API.Doctor = doctor, doctor
 	s := &Server{source: source, log: log, statusSlots: make(chan struct{}, statusRequestsMax), controlSlots: make(chan struct{}, controlRequestsMax), localControlSlots: make(chan struct{}, controlRequestsMax), backupSlots: make(chan struct{}, backupsMax)}
 	s.bodyBudget.LowOnMemory = source.API.Backstop.Engaged

@@ -4,6 +4,7 @@ package dispatch
 type IdleHolders struct {
 	Holders, Messages int
 	LongestMs         int64
+	Longest           Key // the holder that has been idle for LongestMs
 }
 
 // ObserveHolders returns the consumers and basic.get sessions that have been idle for at least minMs. A holder
@@ -16,7 +17,11 @@ func (q *Queue) ObserveHolders(nowMs, minMs int64) (idle IdleHolders) {
 		case h.idleSinceMs == 0:
 			h.idleSinceMs = nowMs
 		case nowMs-h.idleSinceMs >= minMs:
-			idle = IdleHolders{idle.Holders + 1, idle.Messages + h.nUnsettled, max(idle.LongestMs, nowMs-h.idleSinceMs)}
+			idle.Holders++
+			idle.Messages += h.nUnsettled
+			if idleMs := nowMs - h.idleSinceMs; idleMs > idle.LongestMs {
+				idle.Longest, idle.LongestMs = h.Key, idleMs
+			}
 		}
 	}
 	return idle

@@ -63,7 +63,7 @@ type getResult struct {
 
 // requestGet asks the leader for one message, and records it as held.
 func (s *Session) requestGet(ctx context.Context, q *meta.Queue, noAck bool) (r getResult, err error) {
-	h, c := s.home, s.ensureGetter(q)
+	h, c := s.home, s.ensureGetter(q, mq.OriginOf(ctx))
 	requestGroup := c.group()
 	request := func(incarnation mq.IncarnationID) []byte {
 		requestGroup = c.group()
@@ -157,14 +157,14 @@ func readGetResult(c *consumer, from mq.NodeID, response []byte) (r getResult, e
 
 // ensureGetter returns the consumer that holds this session's basic.get messages from q. It creates the
 // consumer on first use.
-func (s *Session) ensureGetter(q *meta.Queue) *consumer {
+func (s *Session) ensureGetter(q *meta.Queue, origin *mq.Origin) *consumer {
 	s.mu.Lock()
 	c := s.getters[q.ID]
 	s.mu.Unlock()
 	if c != nil {
 		return c
 	}
-	c = &consumer{session: s, queue: q}
+	c = &consumer{session: s, queue: q, spec: mq.ConsumeSpec{Origin: origin}}
 	s.home.tracker.add(c)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -263,8 +263,11 @@ func (ko *keyOrders) appendStalls(all []Stall) []Stall {
 			continue
 		case !k.fullSince.IsZero() && now.Sub(k.fullSince) >= lookAheadStallTime:
 			x.Kind, x.Key, x.Messages, x.For = LookAheadFull, ko.keyText(q, largest.Head), largest.Waiting, now.Sub(k.fullSince)
+			x.Head = largest.Head
 		case now.Sub(k.oldestSince).Milliseconds() >= q.heldStallMs():
 			x.Kind, x.Key, x.Messages, x.For = KeyHeld, ko.keyText(q, oldest.Head), oldest.Waiting, now.Sub(k.oldestSince)
+			x.Head = oldest.Head
+			x.Holder, _ = q.dispatcher.Holder(oldest.Head) // it has none while it waits for a retry
 		}
 		if x.Key != "" {
 			all = append(all, x)

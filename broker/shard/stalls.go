@@ -3,6 +3,7 @@ package shard
 import (
 	"time"
 
+	"warren/broker/dispatch"
 	"warren/broker/route/address"
 	"warren/mq"
 )
@@ -40,7 +41,9 @@ type Stall struct {
 	VHost, Name         string
 	Messages, Consumers int
 	For                 time.Duration
-	Key                 string // quoted; only for KeyHeld and LookAheadFull
+	Key                 string       // quoted; only for KeyHeld and LookAheadFull
+	Head                mq.Seq       // the oldest message with Key
+	Holder              dispatch.Key // the client that causes a Held or KeyHeld stall, or zero
 }
 
 // stalls finds the work of a leader that makes no progress. Its cost does not depend on the number of idle
@@ -108,10 +111,16 @@ func (st *stalls) appendHeld(all []Stall) []Stall {
 			continue
 		}
 		if idle := q.dispatcher.ObserveHolders(termMs, q.heldStallMs()); idle.Holders > 0 {
-			all = append(all, Stall{Held, id, q.rec.VHost, q.rec.Name, idle.Messages, idle.Holders, time.Duration(idle.LongestMs) * time.Millisecond, ""})
+			x := q.newStall(Held, idle.Messages, idle.LongestMs)
+			x.Consumers, x.Holder = idle.Holders, idle.Longest
+			all = append(all, x)
 		}
 	}
 	return all
+}
+
+func (q *leaderQueue) newStall(kind StallKind, messages int, forMs int64) Stall {
+	return Stall{Kind: kind, Queue: q.id, VHost: q.rec.VHost, Name: q.rec.Name, Messages: messages, For: time.Duration(forMs) * time.Millisecond}
 }
 
 // heldStallMs returns the queue's value of heldStallTime.
@@ -126,7 +135,7 @@ func (st *stalls) appendRefusing(all []Stall) []Stall {
 		if q := st.l.queues[id]; q == nil || nowMs-run.lastMs > refusalMemory.Milliseconds() {
 			delete(st.refusals, id)
 		} else {
-			all = append(all, Stall{Refusing, id, q.rec.VHost, q.rec.Name, run.count, 0, time.Duration(nowMs-run.firstMs) * time.Millisecond, ""})
+			all = append(all, q.newStall(Refusing, run.count, nowMs-run.firstMs))
 		}
 	}
 	return all

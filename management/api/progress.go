@@ -46,6 +46,9 @@ type Stall struct {
 	Consumers int       `json:"consumers,omitempty"`
 	ForMs     int64     `json:"for_ms"`
 	Key       string    `json:"key,omitempty"` // with StallKeyHeld and StallLookAhead: the key, quoted and escaped
+	// An older node omits the remaining fields.
+	Position uint64   `json:"position,omitempty"` // of the oldest message with Key
+	Holder   HolderID `json:"holder,omitzero"`    // the client that causes a StallHeld or StallKeyHeld
 }
 
 // MessageSample counts some messages of a queue, from all parts of it.

@@ -24,6 +24,7 @@ type Clients interface {
 	Sessions(ctx context.Context, c api.Connection) ([]api.Session, error)
 	// Consumers returns the consumers in a vhost, or those of one of its queues.
 	Consumers(ctx context.Context, vhost, queue string) []api.Consumer
+	Holders(ctx context.Context, q api.HolderQuery) []api.Holder
 	// CloseConnection sends the reason to the client. False means that the connection
 	// is gone, or that its node did not respond.
 	CloseConnection(ctx context.Context, c api.Connection, reason string) bool

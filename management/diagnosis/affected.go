@@ -47,3 +47,18 @@ func (s *State) withQueuesOf(groups []uint64, v Values) Values {
 	}
 	return l.addTo(v)
 }
+
+// nodesOf lists the nodes that vote in some groups.
+func (s *State) nodesOf(groups []uint64) string {
+	var names []string
+	for _, m := range s.Members {
+		votesIn := func(g groupState) bool {
+			_, votes := g.voters[m.ID]
+			return votes && slices.Contains(groups, g.ID)
+		}
+		if slices.ContainsFunc(s.groupStates(), votesIn) {
+			names = append(names, m.Name)
+		}
+	}
+	return listNames(names)
+}

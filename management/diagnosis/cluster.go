@@ -173,7 +173,7 @@ func (s *State) nodeDownFinding(m *api.Member) Finding {
 	hasSameName := func(alive bool) bool {
 		return slices.ContainsFunc(s.Members, func(o api.Member) bool { return o.ID != m.ID && o.Name == m.Name && o.Alive == alive })
 	}
-	forgetCommand := ctlCommand("forget_cluster_node", m.Name)
+	forgetCommand := ctlCommandOn(m.Name, "forget_cluster_node")
 	if hasSameName(false) { // the command refuses an ambiguous name
 		forgetCommand = ctlCommand("forget_cluster_node", m.ID)
 	}
@@ -194,7 +194,7 @@ func (s *State) leaderlessFindings() []Finding {
 	case s.electionsExpected():
 		return []Finding{clusterFinding(NoLeader, Warning, textElecting, Values{"n": n}).withAdvice(adviceElecting, "")}
 	}
-	return []Finding{clusterFinding(NoLeader, Critical, textNoLeader, s.withQueuesOf(ids, Values{"n": n})).withAdvice(adviceNoLeader, ctlCommand("status"))}
+	return []Finding{clusterFinding(NoLeader, Critical, textNoLeader, s.withQueuesOf(ids, Values{"n": n, "group_nodes": s.nodesOf(ids)})).withAdvice(adviceNoLeader, ctlCommand("status"))}
 }
 
 func (s *State) alarmFindings(m *api.Member) (findings []Finding) {
@@ -212,28 +212,28 @@ func (s *State) alarmFindings(m *api.Member) (findings []Finding) {
 		}
 	}
 	if hasMemory {
-		findings = append(findings, nodeFinding(m, MemoryAlarm, Critical, memoryText, memory).withAdvice(adviceMemoryAlarm, ctlCommand("status")+" --memory"))
+		findings = append(findings, nodeFinding(m, MemoryAlarm, Critical, memoryText, memory).withAdvice(adviceMemoryAlarm, nodeCommand(m, "status", "--memory")))
 	}
 	if hasDisk {
-		findings = append(findings, nodeFinding(m, DiskAlarm, Critical, diskText, disk).withAdvice(adviceDiskAlarm, ""))
+		findings = append(findings, nodeFinding(m, DiskAlarm, Critical, diskText, disk).withAdvice(adviceDiskAlarm, nodeCommand(m, "status")))
 	}
 	return findings
 }
 
 func (s *State) runningNodeFindings(m *api.Member) (findings []Finding) {
 	if m.Resting {
-		findings = append(findings, nodeFinding(m, Maintenance, Warning, textMaintenance, Values{}).withAdvice(adviceMaintenance, ctlCommand("revive")))
+		findings = append(findings, nodeFinding(m, Maintenance, Warning, textMaintenance, Values{}).withAdvice(adviceMaintenance, nodeCommand(m, "revive")))
 	}
 	n := s.nodeInfo(m.ID)
 	if n == nil {
 		if s.Nodes != nil {
-			findings = append(findings, nodeFinding(m, NodeUnresponsive, Warning, textUnresponsive, Values{}).withAdvice(adviceUnresponsive, ""))
+			findings = append(findings, nodeFinding(m, NodeUnresponsive, Warning, textUnresponsive, Values{}).withAdvice(adviceUnresponsive, nodeCommand(m, "status")))
 		}
 		return findings
 	}
 	if n.Backstop {
 		v := Values{"used_bytes": n.Memory, "socket_bytes": n.SocketMemory}
-		findings = append(findings, nodeFinding(m, MemoryExhausted, Critical, textMemoryExhausted, v).withAdvice(adviceMemoryExhausted, ctlCommand("status")+" --memory"))
+		findings = append(findings, nodeFinding(m, MemoryExhausted, Critical, textMemoryExhausted, v).withAdvice(adviceMemoryExhausted, nodeCommand(m, "status", "--memory")))
 	}
 	findings = append(findings, fitnessFindings(m, n.Unfit)...)
 	findings = append(findings, s.replicaFindings(m, n)...)
@@ -246,7 +246,7 @@ func (s *State) runningNodeFindings(m *api.Member) (findings []Finding) {
 	findings = append(findings, s.certificateFindings(m, n.Listeners)...)
 	if len(n.Warnings) > 0 {
 		v := Values{"warnings": strings.Join(n.Warnings, "; ")}
-		findings = append(findings, nodeFinding(m, ClusterPort, Warning, textClusterPort, v).withAdvice(adviceClusterPort, ""))
+		findings = append(findings, nodeFinding(m, ClusterPort, Warning, textClusterPort, v).withAdvice(adviceClusterPort, nodeCommand(m, "listeners")))
 	}
 	return findings
 }
@@ -285,7 +285,7 @@ func (s *State) certificateFindings(m *api.Member, listeners []api.Listener) []F
 	if timeLeft := earliest.Ends.Sub(s.Now); timeLeft > 0 {
 		level, template, v["left_ms"] = Warning, textCertificateExpiring, timeLeft.Milliseconds()
 	}
-	return []Finding{nodeFinding(m, Certificate, level, template, v).withAdvice(adviceCertificate, ctlCommand("reload_tls"))}
+	return []Finding{nodeFinding(m, Certificate, level, template, v).withAdvice(adviceCertificate, nodeCommand(m, "reload_tls"))}
 }
 
 func fullAccountFinding(m *api.Member, a api.BudgetAccount) Finding {
@@ -293,5 +293,5 @@ func fullAccountFinding(m *api.Member, a api.BudgetAccount) Finding {
 	if a.Holder == budget.RetainedTopics.String() {
 		return nodeFinding(m, BudgetStalled, Warning, textRetainedFull, v).withAdvice(adviceRetainedFull, ctlCommand("list_retained_messages"))
 	}
-	return nodeFinding(m, BudgetStalled, Warning, textBudgetStalled, v).withAdvice(adviceBudgetStalled, ctlCommand("status"))
+	return nodeFinding(m, BudgetStalled, Warning, textBudgetStalled, v).withAdvice(adviceBudgetStalled, nodeCommand(m, "status"))
 }

@@ -36,6 +36,7 @@ type State struct {
 	Unrouted        []Unrouted
 	Incomplete      bool // the state of some queues or links is unknown
 	Stalls          []api.Stall
+	Holders         []api.Holder       // the clients that findings may name
 	Paused          map[Name]time.Time // when each paused queue was paused
 	SizeRequests    []SizeRequest
 	// QueuesOf iterates over the queues of a group. It may be nil.

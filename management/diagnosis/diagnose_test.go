@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/management/api"
+	"warren/mq/mqtt"
 )
 
 // healthyState returns a cluster that has run for an hour. Its queue groups are on the first three nodes.
@@ -118,30 +119,30 @@ func TestClusterFindings(t *testing.T) {
 			s.Nodes[1].MemoryAlarm, s.Nodes[1].Memory, s.Nodes[1].MemoryLimit = true, 3<<29, 1<<30
 			s.Nodes[2].DiskAlarm, s.Nodes[2].DiskFree, s.Nodes[2].DiskLimit = true, 1<<20, 50<<20
 		}, []string{
-			"critical: node2 has a memory alarm: it uses 1.5 GiB of 1 GiB. Publishers are blocked.", "critical memory_alarm: = $ warren ctl status --memory",
-			"critical disk_alarm: node3 has a disk alarm: 1 MiB are free, and the limit is 50 MiB. Publishers are blocked.",
-			"warning maintenance: node1 is in maintenance mode and accepts no clients. $ warren ctl revive"}},
+			"critical: node2 has a memory alarm: it uses 1.5 GiB of 1 GiB. Publishers are blocked.", "critical memory_alarm: = $ warren ctl status --memory -n node2",
+			"critical disk_alarm: node3 has a disk alarm: 1 MiB are free, and the limit is 50 MiB. Publishers are blocked. $ warren ctl status -n node3",
+			"warning maintenance: node1 is in maintenance mode and accepts no clients. $ warren ctl revive -n node1"}},
 		{"non-monitoring users see only alarms and a summary", 3, func(s *State) { s.Monitor, s.Nodes[0].DiskAlarm = false, true; s.stopNode(3, 30) }, []string{
-			"critical: node1 has a disk alarm. Publishers are blocked.", "critical disk_alarm: =", "warning degraded: The cluster has reduced redundancy."}},
+			"critical: node1 has a disk alarm. Publishers are blocked.", "critical disk_alarm: = $ warren ctl status -n node1", "warning degraded: The cluster has reduced redundancy."}},
 		{"an unresponsive node", 3, func(s *State) { s.Nodes = s.Nodes[:2] }, []string{
-			"warning: node3 is connected but did not respond in time. Findings about its queues may be missing.", "warning node_unresponsive: ="}},
+			"warning: node3 is connected but did not respond in time. Findings about its queues may be missing.", "warning node_unresponsive: = $ warren ctl status -n node3"}},
 		{"stalled outboxes", 3, func(s *State) {
 			s.Nodes[0].Stats.Outboxes = []api.OutboxStats{{Group: 1, Bytes: 1 << 20, Oldest: 45 * time.Second}, {Group: 2, Bytes: 1 << 20, Oldest: time.Second}}
 		}, []string{"critical: node1 has waited 45 s for 1 group to store 1 MiB of messages and acknowledgements.", "critical outbox_stalled: = $ warren ctl status"}},
 		{"damaged replica and unprotected cluster port", 3, func(s *State) {
 			s.Nodes[0].Stats.Groups[1].Damaged, s.Nodes[0].Warnings = true, []string{"no secret"}
-		}, []string{"warning: node1 has 1 damaged replica.", "warning replica_damaged: =", "warning cluster_port: The cluster port of node1 is not fully protected."}},
+		}, []string{"warning: node1 has 1 damaged replica.", "warning replica_damaged: = $ warren ctl status -n node1", "warning cluster_port: The cluster port of node1 is not fully protected. $ warren ctl listeners -n node1"}},
 		{"stalled memory budget account", 3, func(s *State) {
 			s.Nodes[0].Budget = []api.BudgetAccount{
 				{Holder: "links", Used: 9 << 20, Limit: 8 << 20, StalledMs: 45_000}, {Holder: "outboxes", Used: 8 << 20, Limit: 8 << 20, StalledMs: 2000},
 			}
 		}, []string{
-			"warning: On node1, the memory for links has been full for 45 s without progress: 9 MiB of 8 MiB.", "warning budget_stalled: = $ warren ctl status"}},
+			"warning: On node1, the memory for links has been full for 45 s without progress: 9 MiB of 8 MiB.", "warning budget_stalled: = $ warren ctl status -n node1"}},
 		{"a certificate that expires soon", 3, func(s *State) {
 			s.setCertificates(api.Certificate{File: "a.pem", Ends: s.Now.Add(9 * day)}, api.Certificate{File: "b.pem", Ends: s.Now.Add(3 * day)})
-		}, []string{"warning: The TLS certificate b.pem on node1 expires in 3 days.", "warning certificate: = $ warren ctl reload_tls"}},
+		}, []string{"warning: The TLS certificate b.pem on node1 expires in 3 days.", "warning certificate: = $ warren ctl reload_tls -n node1"}},
 		{"an expired certificate", 3, func(s *State) { s.setCertificates(api.Certificate{File: "a.pem", Ends: s.Now.Add(-day)}) }, []string{
-			"critical: The TLS certificate a.pem on node1 has expired.", "critical certificate: = $ warren ctl reload_tls"}},
+			"critical: The TLS certificate a.pem on node1 has expired.", "critical certificate: = $ warren ctl reload_tls -n node1"}},
 		{"a valid certificate, and an expired authority", 3, func(s *State) {
 			s.setCertificates(api.Certificate{Ends: s.Now.Add(15 * day)}, api.Certificate{Authority: true, Ends: s.Now.Add(-day)})
 		}, []string{allOK}},
@@ -202,28 +203,28 @@ func TestQueueFindings(t *testing.T) {
 		{"a job without a backlog is left to the leader", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1})}, []string{allOK}},
 		{"not stuck just after a leader change", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: unackedSteps[:3]}, []string{allOK}},
 		{"grows without a consumer", Queue{Ready: 20, Trend: 0.333, Steps: minuteOfSteps(Step{})}, []string{
-			oneWarning, "warning no_consumer: Queue q has no consumer and grows by 0.33/s. Ready: 20."}},
-		{"deep without a consumer", Queue{Ready: 1000}, []string{oneWarning, "warning no_consumer: Queue q has no consumer. Ready: 1000."}},
+			oneWarning, "warning no_consumer: Queue q has no consumer and grows by 0.33/s. Ready: 20. $ warren ctl list_messages -p shop q"}},
+		{"deep without a consumer", Queue{Ready: 1000}, []string{oneWarning, "warning no_consumer: Queue q has no consumer. Ready: 1000. $ warren ctl list_messages -p shop q"}},
 		{"shallow without a consumer", Queue{Ready: 999}, []string{allOK}},
 		{"reconnecting consumer", Queue{Ready: 5000, Steps: []Step{{}, {Delivered: 9, Acked: 9}}}, []string{allOK}},
 		{"polled", Queue{Ready: 5000, Steps: append(minuteOfSteps(Step{})[:11], Step{Gets: 1})}, []string{allOK}},
 		{"a delay queue", Queue{Delays: true, Ready: 5000, Trend: 1}, []string{allOK}},
-		{"dead letters", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 20}, Ready: 5000}, []string{allOK, "notice dead_letters: Queue q holds 5000 dead letters."}},
+		{"dead letters", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 20}, Ready: 5000}, []string{allOK, "notice dead_letters: Queue q holds 5000 dead letters. $ warren ctl move_messages --to-origin -p shop q"}},
 		{"a backlog in a destination of dead letters", Queue{Sample: api.MessageSample{Messages: 20}, Ready: 325, Trend: 1}, []string{
-			oneWarning, "warning no_consumer: Queue q has no consumer and grows by 1/s. Ready: 325."}},
+			oneWarning, "warning no_consumer: Queue q has no consumer and grows by 1/s. Ready: 325. $ warren ctl list_messages -p shop q"}},
 		{"a backlog with some dead letters", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 4}, Ready: 5000}, []string{
-			oneWarning, "warning no_consumer: Queue q has no consumer. Ready: 5000."}},
+			oneWarning, "warning no_consumer: Queue q has no consumer. Ready: 5000. $ warren ctl list_messages -p shop q"}},
 		{"a few messages with some dead letters", Queue{Sample: api.MessageSample{Messages: 5, DeadLetters: 4}, Ready: 5}, []string{
-			allOK, "notice dead_letters: Queue q holds dead letters among other messages. Ready: 5."}},
+			allOK, "notice dead_letters: Queue q holds dead letters among other messages. Ready: 5. $ warren ctl list_messages -p shop q"}},
 		{"work from a delay queue whose consumers have left", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 20, Expired: 20}, WasConsumed: true, Ready: 5000}, []string{
-			oneWarning, "warning no_consumer: Queue q has no consumer. Ready: 5000."}},
+			oneWarning, "warning no_consumer: Queue q has no consumer. Ready: 5000. $ warren ctl list_messages -p shop q"}},
 		{"not stuck while messages wait for a retry", Queue{Consumers: 1, Unacked: 70, Unheld: 70, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
 		{"consumers requeue everything", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1, Delivered: 5, Redelivered: 5})}, []string{
 			oneWarning, "warning stuck_consumers: Consumers of q return its messages and acknowledge none: 35 redeliveries in half a minute." + listConsumersSuffix}},
 		{"consumers receive nothing", Queue{Consumers: 1, Ready: 5, Steps: minuteOfSteps(Step{Ready: 5})}, []string{
 			oneWarning, "warning stuck_consumers: Consumers of q receive no messages. Ready: 5." + listConsumersSuffix}},
 		{"growing dead-letter queue", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 20}, Ready: 325, Trend: 1}, []string{
-			allOK, "notice dead_letters: Queue q holds 325 dead letters, and receives 1/s more."}},
+			allOK, "notice dead_letters: Queue q holds 325 dead letters, and receives 1/s more. $ warren ctl move_messages --to-origin -p shop q"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := healthyState(3)
@@ -284,5 +285,30 @@ func TestLeaderMustBeReachableAndHaveMajority(t *testing.T) {
 	s.stopNode(3, 5)
 	if got := fmt.Sprint(GroupsWithLeader(&api.Status{Members: s.Members, Groups: s.Groups})); got != "map[0:true]" {
 		t.Errorf("got %s, want only the metadata: group 1 has no majority, and the leader of group 2 is down", got)
+	}
+}
+
+func TestOfflineMQTTSessionIsNoWarning(t *testing.T) {
+	for queue, want := range map[string]Level{
+		mqtt.SessionQueue("sensor"):                 OK,
+		mqtt.SessionQueue(strings.Repeat("s", 300)): OK,
+		mqtt.ImportedQueue("sensor"):                OK,
+		mqtt.SharedQueue("$share/workers/jobs"):     Warning,
+	} {
+		s := healthyState(3)
+		s.Queues = []Queue{{Name: Name{"/", queue}, Ready: 5000}}
+		if got := Diagnose(s).Level; got != want {
+			t.Errorf("%s: got %s, want %s", queue, got, want)
+		}
+	}
+}
+
+func TestBlockedKeyDoesNotAskForConsumers(t *testing.T) {
+	for _, stalls := range [][]api.Stall{nil, {{Kind: api.StallKeyHeld, VHost: "/", Name: "q"}}} {
+		s := healthyState(3)
+		s.Stalls, s.Queues = stalls, []Queue{{Name: Name{"/", "q"}, IsKeyed: true, Consumers: 4, Ready: 500, Trend: 3}}
+		if all := Diagnose(s).Findings; len(all) != 1 || !strings.Contains(all[0].Advice, "finer keys") {
+			t.Errorf("got %+v", all)
+		}
 	}
 }

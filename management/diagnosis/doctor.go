@@ -42,7 +42,8 @@ type Doctor struct {
 	Status   Status
 	History  History
 	Messages Messages
-	Links    Links // may be nil
+	Links    Links   // may be nil
+	Clients  Clients // may be nil
 
 	shortlists shortlistCache
 	samples    sampleCache
@@ -94,6 +95,10 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 			slices.ContainsFunc(s.Links, func(l api.LinkStatus) bool { return l.State == api.LinkUnknown })
 	}
 	r := Diagnose(s)
+	s.Holders = d.findHolders(ctx, r.Findings, v, vhost)
+	if len(s.Holders) > 0 {
+		r = Diagnose(s)
+	}
 	if s.Monitor {
 		r.Aliases = map[string]string{}
 		for _, n := range v.Nodes() {
@@ -273,6 +278,7 @@ func newQueueState(x *meta.Queue, t api.Trends, r *api.Ranges) Queue {
 		Name: Name{x.VHost, x.Name}, WasConsumed: t["deliver"].Now+t["deliver_no_ack"].Now > 0, Delays: hasDeadLetterExchange && hasTTL,
 		Consumers: t["consumers"].Now, Ready: ready.Now, Unacked: unacked.Now, IsStream: x.IsStream(), RateLimit: arguments.DeliveryRate(x),
 	}
+	_, q.IsKeyed = x.EffectiveArgs().String("x-group-header")
 	if state := t.State(); state != nil {
 		q.Unheld = int64(state.UnackedUnheld)
 	}

@@ -8,15 +8,16 @@ func fitnessFindings(m *api.Member, unfit *api.Unfit) []Finding {
 		return nil
 	}
 	level, text, advice := Warning, textUnfitRecovering, adviceUnfitRecovering
+	verb := "status"
 	switch {
 	case unfit.Recovering:
 		level = Notice
 	case unfit.Reason == api.UnfitDiskAlarm:
 		text, advice = textUnfitDiskAlarm, adviceDiskAlarm
 	case unfit.Reason == api.UnfitSlowDisk:
-		text, advice = textUnfitSlowDisk, adviceUnfitSlowDisk
+		text, advice, verb = textUnfitSlowDisk, adviceUnfitSlowDisk, "drain"
 	case unfit.Reason == api.UnfitStalls:
-		text, advice = textUnfitStalls, adviceUnfitStalls
+		text, advice, verb = textUnfitStalls, adviceUnfitStalls, "drain"
 	}
-	return []Finding{nodeFinding(m, NodeUnfit, level, text, Values{"reason": string(unfit.Reason)}).withAdvice(advice, "")}
+	return []Finding{nodeFinding(m, NodeUnfit, level, text, Values{"reason": string(unfit.Reason)}).withAdvice(advice, nodeCommand(m, verb))}
 }

@@ -83,6 +83,20 @@ func newLinkFinding(l *api.LinkStatus, kind Kind, level Level, template, advice 
 	case link.IsFederation(l):
 		name, command = name+" ("+cmp.Or(l.Fields["upstream"], l.ID.Upstream)+")", ctlCommand("federation_status")
 	}
+	if kind == LinkStalled {
+		command = cmp.Or(restartCommand(l), command)
+	}
 	v["link"] = name
 	return Finding{Kind: kind, Level: level, VHost: l.ID.VHost, ObjectType: "link", Object: name, Phrase: newPhrase(template, v)}.withAdvice(advice, command)
+}
+
+// restartCommand returns the command that makes a link reconnect, or "" for a link of a migration.
+func restartCommand(l *api.LinkStatus) string {
+	switch {
+	case link.IsShovel(l):
+		return Name{l.ID.VHost, l.ID.Name}.command("restart_shovel")
+	case link.IsFederation(l):
+		return ctlCommand("restart_federation_link", link.Handle(l.ID))
+	}
+	return ""
 }

@@ -47,7 +47,7 @@ func TestLinkFindings(t *testing.T) {
 		},
 		"stalled": {
 			runningLink(api.LinkProgress{Oldest: secondsAgo(300)}),
-			[]string{oneWarning, "warning link_stalled: Link orders has waited 5 min for its destination to confirm a message." + statusCommandSuffix},
+			[]string{oneWarning, "warning link_stalled: Link orders has waited 5 min for its destination to confirm a message. $ warren ctl restart_shovel -p / orders"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

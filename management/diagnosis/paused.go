@@ -16,7 +16,7 @@ func (s *State) withPauses(findings []Finding) []Finding {
 	})
 	for q, since := range s.Paused {
 		f := queueFinding(q, QueuePaused, Notice, textPaused, Values{"paused_ms": max(0, s.Now.Sub(since).Milliseconds())})
-		findings = append(findings, f.withAdvice(advicePaused, ctlCommand("resume_queue", "-p", q.VHost, q.Name)))
+		findings = append(findings, f.withAdvice(advicePaused, q.command("resume_queue")))
 	}
 	return findings
 }

@@ -94,17 +94,3 @@ func roundForDisplay(n float64) float64 {
 	}
 	return math.Round(n)
 }
-
-var shellSafePattern = regexp.MustCompile(`^[\w./@:][\w./@:-]*$`)
-
-// ctlCommand returns a command line that is safe to paste into a POSIX shell. Users choose the names in it.
-func ctlCommand(words ...string) string {
-	line := "warren ctl"
-	for _, w := range words {
-		if w != "-p" && !shellSafePattern.MatchString(w) {
-			w = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
-		}
-		line += " " + w
-	}
-	return line
-}

@@ -6,6 +6,7 @@ import (
 
 	"warren/internal/sortby"
 	"warren/management/api"
+	"warren/mq/mqtt"
 )
 
 // The rules for queues look at a window of samples instead of the latest one, so that a finding does not
@@ -33,6 +34,7 @@ type Queue struct {
 	Delays      bool // the queue has a TTL and a dead-letter exchange, so it may be a delay queue that needs no consumers
 	Consumers   int64
 	IsStream    bool
+	IsKeyed     bool   // it is ordered by key
 	RateLimit   int64  // max-delivery-rate, or 0
 	Appended    *int64 // the messages that a stream has stored during Steps; nil for a queue
 	Ready       int64
@@ -163,6 +165,8 @@ func (q *Queue) diagnose() (f Finding, found bool) {
 		}
 		return ifSteady
 	}
+	clientID, isSession := mqtt.SessionOfQueue(q.Name.Name)
+	lacksConsumer := q.isUnconsumed() && !q.Delays && (growth > 0 || q.Ready >= unconsumedMessagesMin)
 	switch {
 	case q.isStuck():
 		v["unacked"] = q.Unacked - q.Unheld
@@ -175,15 +179,20 @@ func (q *Queue) diagnose() (f Finding, found bool) {
 	case growth > 0 && q.isAtRateLimit():
 		v["rate"] = q.RateLimit
 		return queueFinding(q.Name, FallingBehind, Warning, textAtRateLimit, v).withAdvice(adviceAtRateLimit, ctlCommand("list_policies", "-p", q.VHost)), true
+	case q.Consumers > 0 && growth > 0 && q.IsKeyed:
+		return queueFinding(q.Name, FallingBehind, Warning, textFallingBehind, v).withAdvice(adviceKeysBehind, q.command("list_messages")), true
 	case q.Consumers > 0 && growth > 0:
 		return queueFinding(q.Name, FallingBehind, Warning, textFallingBehind, v).withAdvice(adviceFallingBehind, listConsumersCommand), true
 	case q.deadLetterCount() > 0 && q.deadLetterCount() == q.Sample.Messages:
 		v["n"] = q.Ready
-		return queueFinding(q.Name, DeadLetters, Notice, chooseText(textDeadLettersGrow, textDeadLetters), v).withAdvice(adviceDeadLetters, ""), true
-	case q.isUnconsumed() && !q.Delays && (growth > 0 || q.Ready >= unconsumedMessagesMin):
-		return queueFinding(q.Name, NoConsumer, Warning, chooseText(textNoConsumerGrowing, textNoConsumer), v).withAdvice(adviceNoConsumer, ""), true
+		return queueFinding(q.Name, DeadLetters, Notice, chooseText(textDeadLettersGrow, textDeadLetters), v).withAdvice(adviceRetryDeadLetters, q.command("move_messages", "--to-origin")), true
+	case lacksConsumer && isSession:
+		v["client"] = clientID
+		return queueFinding(q.Name, NoConsumer, Notice, textSessionOffline, v).withAdvice(adviceSessionOffline, Name{q.VHost, clientID}.command("list_mqtt_sessions")), true
+	case lacksConsumer:
+		return queueFinding(q.Name, NoConsumer, Warning, chooseText(textNoConsumerGrowing, textNoConsumer), v).withAdvice(adviceNoConsumer, q.command("list_messages")), true
 	case q.deadLetterCount() > 0:
-		return queueFinding(q.Name, DeadLetters, Notice, textSomeDeadLetters, v).withAdvice(adviceDeadLetters, ""), true
+		return queueFinding(q.Name, DeadLetters, Notice, textSomeDeadLetters, v).withAdvice(adviceDeadLetters, q.command("list_messages")), true
 	}
 	return Finding{}, false
 }
@@ -192,7 +201,7 @@ func (q *Queue) diagnose() (f Finding, found bool) {
 // measured value, so that their order is stable between polls.
 func (s *State) queueFindings() (findings []Finding) {
 	for _, q := range s.Unavailable {
-		findings = append(findings, queueFinding(q, QueueUnavailable, Critical, textUnavailable, Values{}).withAdvice(adviceUnavailable, ""))
+		findings = append(findings, queueFinding(q, QueueUnavailable, Critical, textUnavailable, Values{}).withAdvice(adviceUnavailable, q.command("quorum_status")))
 	}
 	stalls, stalled := s.stallFindings(), map[Name][]Kind{}
 	for _, f := range stalls {
@@ -205,13 +214,12 @@ func (s *State) queueFindings() (findings []Finding) {
 		if s.Queues[i].IsStream { // it keeps its messages, and needs no consumers
 			continue
 		}
-		// A stall is more exact than the samples, in which waiting dead letters look like stuck consumers.
 		f, found := s.Queues[i].diagnose()
-		if kinds := stalled[s.Queues[i].Name]; found && !(f.Kind == StuckConsumers && slices.ContainsFunc(kinds, func(k Kind) bool { return k != QueueFull })) {
+		if found && !isExplainedBy(f.Kind, stalled[s.Queues[i].Name]) {
 			findings = append(findings, f)
 		}
 	}
-	findings = s.withPauses(findings)
+	findings = s.withPauses(s.withHolders(findings))
 	for _, u := range s.Unrouted {
 		f := Finding{Kind: Unroutable, Level: Warning, VHost: u.VHost, ObjectType: "vhost", Object: u.VHost, Phrase: newPhrase(textUnroutableInVHost, Values{"n": u.Count})}
 		if u.Name.Name != "" {
@@ -220,11 +228,23 @@ func (s *State) queueFindings() (findings []Finding) {
 		findings = append(findings, f.withAdvice(adviceUnroutable, ctlCommand("list_bindings", "-p", u.VHost)))
 	}
 	if s.Incomplete {
-		findings = append(findings, clusterFinding(Incomplete, Warning, textIncomplete, Values{}).withAdvice(adviceIncomplete, ""))
+		findings = append(findings, clusterFinding(Incomplete, Warning, textIncomplete, Values{}).withAdvice(adviceIncomplete, ctlCommand("status")))
 	}
 	order := []Kind{Incomplete, QueueUnavailable, RelocationStalled, HandoverStalled, StuckConsumers, KeyBlocked, QueueFull, FallingBehind, NoConsumer, Unroutable, QueuePaused, DeadLetters}
 	sortby.Func(findings, func(a, b Finding) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Template, b.Template))
 	})
 	return findings
+}
+
+// isExplainedBy reports whether the stalls of a queue give a more exact cause than a finding from its samples. In
+// those, waiting dead letters look like stuck consumers, and a blocked key like too few consumers.
+func isExplainedBy(sampled Kind, stalls []Kind) bool {
+	switch sampled {
+	case StuckConsumers:
+		return slices.ContainsFunc(stalls, func(k Kind) bool { return k != QueueFull })
+	case FallingBehind:
+		return slices.Contains(stalls, KeyBlocked)
+	}
+	return false
 }

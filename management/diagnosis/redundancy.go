@@ -50,7 +50,7 @@ func (s *State) replicaFindings(m *api.Member, n *api.NodeInfo) (findings []Find
 	}
 	add := func(ids []uint64, kind Kind, template, advice string) {
 		if ids != nil {
-			findings = append(findings, nodeFinding(m, kind, Warning, template, s.withQueuesOf(ids, Values{"n": len(ids)})).withAdvice(advice, ""))
+			findings = append(findings, nodeFinding(m, kind, Warning, template, s.withQueuesOf(ids, Values{"n": len(ids)})).withAdvice(advice, nodeCommand(m, "status")))
 		}
 	}
 	add(damagedIDs, ReplicaDamaged, textDamaged, adviceDamaged)
@@ -63,7 +63,7 @@ func (s *State) replicaFindings(m *api.Member, n *api.NodeInfo) (findings []Find
 func (s *State) groupFindings() (findings []Finding) {
 	add := func(kind Kind, level Level, template, advice string, v Values, match func(g *groupState) bool) {
 		if ids := s.groupsWhere(func(g *groupState) bool { return g.hasMajority() && match(g) }); ids != nil {
-			v["n"] = len(ids)
+			v["n"], v["group_nodes"] = len(ids), s.nodesOf(ids)
 			findings = append(findings, clusterFinding(kind, level, template, s.withQueuesOf(ids, v)).withAdvice(advice, ctlCommand("status")))
 		}
 	}

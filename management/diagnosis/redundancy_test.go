@@ -32,11 +32,11 @@ func TestRedundancyFindings(t *testing.T) {
 		want   []string
 	}{
 		{"a lagging replica", 3, func(s *State) { s.Nodes[2].Stats.Groups[1].LastIndex = 10 }, []string{
-			"warning: node3 has 1 replica that has not caught up." + inGroup1, "warning replica_lagging: ="}},
+			"warning: node3 has 1 replica that has not caught up." + inGroup1, "warning replica_lagging: = $ warren ctl status -n node3"}},
 		{"a node that has not opened its replicas", 3, func(s *State) { s.Nodes[2].Stats.Groups = nil }, []string{
-			"warning: node3 has 3 replicas that have not caught up." + inBoth, "warning replica_lagging: ="}},
+			"warning: node3 has 3 replicas that have not caught up." + inBoth, "warning replica_lagging: = $ warren ctl status -n node3"}},
 		{"a replica that is rebuilt", 3, func(s *State) { s.Nodes[2].Stats.Groups[1].Rebuilding = true }, []string{
-			"warning: node3 is rebuilding 1 replica from the other nodes." + inGroup1, "warning replica_rebuilding: ="}},
+			"warning: node3 is rebuilding 1 replica from the other nodes." + inGroup1, "warning replica_rebuilding: = $ warren ctl status -n node3"}},
 		{"a change to five replicas", 5, func(s *State) { s.Replicas = 5; s.placeGroup(2, s.Groups[0].Replicas...) }, []string{
 			"warning: 1 Raft group has fewer than 5 voting replicas." + inGroup1, "warning too_few_voters: =" + status}},
 		{"metadata with one voter", 3, func(s *State) { s.placeGroup(0, "id1") }, []string{
@@ -126,7 +126,7 @@ func TestStallFindings(t *testing.T) {
 		api.StallCommitted:   "handover_stalled: 3 messages from transactions of q have waited up to 65 s for a destination." + listWaiting,
 		api.StallMQTT:        "handover_stalled: MQTT wills or QoS 2 messages have waited up to 65 s for a destination." + listWaiting,
 		api.StallMoved:       "handover_stalled: A move of 3 messages from q has waited 65 s for its destination." + listWaiting,
-		api.StallRefusing:    "queue_full: Queue q has reached its length limit, and has recently refused 3 messages.",
+		api.StallRefusing:    "queue_full: Queue q has reached its length limit, and has recently refused 3 messages. $ warren ctl list_queues -p shop name messages consumers arguments policy",
 		api.StallRelocation:  "relocation_stalled: Queue q has been moving to another group for 65 s. $ warren ctl status",
 	} {
 		s := healthyState(3)

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"warren/management/api"
 )
 
 // Level is the severity of a Finding or of a Report.
@@ -109,6 +111,8 @@ type Finding struct {
 	AdviceTemplate string `json:"advice_template"` // filled from the Values of the finding's Phrase
 	// Command is a suggested command that works in the diagnosed state.
 	Command string `json:"command,omitempty"`
+
+	holder api.HolderID // the client that the leader of the queue has reported, or zero
 }
 
 // Load is the depth and the rates of a queue.

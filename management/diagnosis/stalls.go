@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"context"
+	"strconv"
 
 	"warren/management/api"
 	"warren/management/role"
@@ -62,7 +63,9 @@ func (s *State) stallFindings() (findings []Finding) {
 	for k, x := range longest {
 		v := Values{"n": x.Messages, "stalled_ms": x.ForMs}
 		add := func(kind Kind, template, advice, command string) {
-			findings = append(findings, queueFinding(k.Name, kind, Warning, template, v).withAdvice(advice, command))
+			f := queueFinding(k.Name, kind, Warning, template, v)
+			f.holder = x.Holder
+			findings = append(findings, f.withAdvice(advice, command))
 		}
 		listWaiting := ctlCommand("list_waiting_messages", "-p", x.VHost)
 		switch x.Kind { // a newer node may report other kinds
@@ -79,13 +82,13 @@ func (s *State) stallFindings() (findings []Finding) {
 			f := Finding{Kind: HandoverStalled, Level: Warning, VHost: x.VHost, ObjectType: "vhost", Object: x.VHost, Phrase: newPhrase(textMQTTWait, v)}
 			findings = append(findings, f.withAdvice(adviceHandoverStalled, listWaiting))
 		case api.StallRefusing:
-			add(QueueFull, textQueueFull, adviceQueueFull, "")
+			add(QueueFull, textQueueFull, adviceQueueFull, ctlCommand("list_queues", "-p", x.VHost, "name", "messages", "consumers", "arguments", "policy"))
 		case api.StallKeyHeld:
 			v["key"] = x.Key
-			add(KeyBlocked, textKeyHeld, adviceKeyBlocked, ctlCommand("list_consumers", "-p", x.VHost))
+			add(KeyBlocked, textKeyHeld, adviceKeyBlocked, showHeadCommand(&x))
 		case api.StallLookAhead:
 			v["key"] = x.Key
-			add(KeyBlocked, textLookAheadFull, adviceKeyBlocked, ctlCommand("list_consumers", "-p", x.VHost))
+			add(KeyBlocked, textLookAheadFull, adviceKeyBlocked, showHeadCommand(&x))
 		case api.StallRelocation:
 			add(RelocationStalled, textRelocationStalled, adviceChangeStalled, ctlCommand("status"))
 		case api.StallDelayed:
@@ -95,4 +98,13 @@ func (s *State) stallFindings() (findings []Finding) {
 		}
 	}
 	return findings
+}
+
+// showHeadCommand returns the command that shows the oldest message of a blocked key.
+func showHeadCommand(x *api.Stall) string {
+	q := Name{x.VHost, x.Name}
+	if x.Position == 0 { // from an older node
+		return q.command("list_messages")
+	}
+	return q.command("list_messages", "--from", strconv.FormatUint(x.Position, 10), "--count", "1")
 }

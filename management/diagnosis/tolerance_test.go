@@ -20,7 +20,7 @@ func (s *State) useFiveReplicas() {
 }
 
 func TestTolerance(t *testing.T) {
-	const none, one = "0: No node may fail: the loss of one can stop queues.", "1: 1 more node may fail."
+	const none, one = "0: The cluster has no redundancy to spare: the loss of one node can stop queues.", "1: The cluster tolerates the loss of 1 node."
 	for _, c := range []struct {
 		name   string
 		nodes  int
@@ -31,7 +31,7 @@ func TestTolerance(t *testing.T) {
 		{"two nodes", 2, func(*State) {}, none},
 		{"three nodes", 3, func(*State) {}, one},
 		{"three replicas on five nodes", 5, func(*State) {}, one},
-		{"five replicas", 5, (*State).useFiveReplicas, "2: 2 more nodes may fail."},
+		{"five replicas", 5, (*State).useFiveReplicas, "2: The cluster tolerates the loss of 2 nodes."},
 		{"five replicas with a node down", 5, func(s *State) { s.useFiveReplicas(); s.stopNode(2, 1) }, one},
 		{"five replicas, and three voters of the metadata", 5, func(s *State) { s.useFiveReplicas(); s.placeGroup(0, "id1", "id2", "id3") }, one},
 		{"five desired replicas that do not vote yet", 5, func(s *State) {
@@ -47,14 +47,14 @@ func TestTolerance(t *testing.T) {
 		{"a replica that lacks only recent entries", 3, func(s *State) { s.Nodes[2].Stats.Groups[1].LastIndex = 8000 }, one},
 		{"a replica that replays its log", 3, func(s *State) { s.Nodes[2].Stats.Groups[1].AppliedIndex = 100 }, none},
 		{"older nodes", 3, func(s *State) { s.Nodes[0].Progress, s.Nodes[1].Progress, s.Nodes[2].Progress = nil, nil, nil }, one},
-		{"a node that does not respond", 3, func(s *State) { s.Nodes = s.Nodes[:2] }, "0: Not all nodes responded. Without them, 0 more nodes may fail."},
-		{"no majority", 5, func(s *State) { s.stopNode(1, 9); s.stopNode(2, 9) }, "0: No node may fail: too many have failed already."},
-		{"three zones", 6, func(s *State) { s.setZones("abcabc") }, "1 1: 1 more node or 1 whole zone may fail."},
-		{"five replicas in three zones", 5, func(s *State) { s.useFiveReplicas(); s.setZones("abcab") }, "2 1: 2 more nodes or 1 whole zone may fail."},
-		{"five zones", 5, func(s *State) { s.useFiveReplicas(); s.setZones("abcde") }, "2 2: 2 more nodes or 2 whole zones may fail."},
-		{"a node down in the smallest zone", 5, func(s *State) { s.useFiveReplicas(); s.setZones("abcab"); s.stopNode(3, 9) }, "1 0: 1 more node may fail, but no whole zone."},
-		{"a majority in one zone", 6, func(s *State) { s.setZones("aabbcc") }, "1 0: 1 more node may fail, but no whole zone."},
-		{"nodes without a zone fail alone", 3, func(s *State) { s.setZones("a  ") }, "1 1: 1 more node or 1 whole zone may fail."},
+		{"a node that does not respond", 3, func(s *State) { s.Nodes = s.Nodes[:2] }, "0: Not all nodes responded. Without them, the cluster tolerates the loss of 0 nodes."},
+		{"no majority", 5, func(s *State) { s.stopNode(1, 9); s.stopNode(2, 9) }, "0: The cluster has lost more nodes than it tolerates."},
+		{"three zones", 6, func(s *State) { s.setZones("abcabc") }, "1 1: The cluster tolerates the loss of 1 node or 1 whole zone."},
+		{"five replicas in three zones", 5, func(s *State) { s.useFiveReplicas(); s.setZones("abcab") }, "2 1: The cluster tolerates the loss of 2 nodes or 1 whole zone."},
+		{"five zones", 5, func(s *State) { s.useFiveReplicas(); s.setZones("abcde") }, "2 2: The cluster tolerates the loss of 2 nodes or 2 whole zones."},
+		{"a node down in the smallest zone", 5, func(s *State) { s.useFiveReplicas(); s.setZones("abcab"); s.stopNode(3, 9) }, "1 0: The cluster tolerates the loss of 1 node, but not of a whole zone."},
+		{"a majority in one zone", 6, func(s *State) { s.setZones("aabbcc") }, "1 0: The cluster tolerates the loss of 1 node, but not of a whole zone."},
+		{"nodes without a zone fail alone", 3, func(s *State) { s.setZones("a  ") }, "1 1: The cluster tolerates the loss of 1 node or 1 whole zone."},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := healthyState(c.nodes)

@@ -334,6 +334,9 @@ func (n *Node) Channels(context.Context) []api.Channel { return n.OpenChannels }
 
 func (n *Node) Consumers(context.Context, string, string) []api.Consumer { return n.OpenConsumers }
 
+// Holders returns none.
+func (n *Node) Holders(context.Context, api.HolderQuery) []api.Holder { return nil }
+
 func (n *Node) Sessions(context.Context, api.Connection) ([]api.Session, error) { return nil, nil }
 
 // CloseConnection records the call. It fails for a connection in the state "gone".

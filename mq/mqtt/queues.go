@@ -38,6 +38,23 @@ func IsSharedQueue(name string) bool {
 	return strings.HasPrefix(name, queuePrefix) && strings.HasSuffix(name, sharedSuffix)
 }
 
+// SessionOfQueue returns the client ID in a result of SessionQueue or ImportedQueue, or its start if it was shortened.
+func SessionOfQueue(name string) (clientID string, ok bool) {
+	name, ok = strings.CutPrefix(name, queuePrefix)
+	if !ok {
+		return "", false
+	}
+	for _, suffix := range []string{sessionSuffix, importedSuffix} {
+		if id, found := strings.CutSuffix(name, suffix); found {
+			return id, true
+		}
+		if id, found := strings.CutSuffix(name[:max(0, len(name)-hashBytes+1)], suffix+"-"); found {
+			return id, true
+		}
+	}
+	return "", false
+}
+
 // IsShared reports whether a filter names a shared subscription.
 func IsShared(filter string) bool { return strings.HasPrefix(filter, sharedPrefix) }
 

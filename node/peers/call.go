@@ -44,6 +44,7 @@ const (
 	Command                               // a command from a tool that has the cluster secret
 	Sessions                              // a page of the sessions of an AMQP 1.0 connection
 	Fitness                               // the node's fitness to lead, and the delays of its peers
+	Holders                               // the consumers that a diagnosis may name
 )
 
 // ErrMalformed is the error for a request or a response that cannot be decoded.

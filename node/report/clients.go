@@ -65,6 +65,9 @@ func (cs *Clients) HandlePeers() {
 	closeConnection.Handle(cs.Peers, func(_ context.Context, _ string, r closeRequest) (bool, error) {
 		return cs.Frontend.CloseConnection(r.Name, r.Reason), nil
 	})
+	holdersCall.Handle(cs.Peers, func(_ context.Context, _ string, q api.HolderQuery) ([]api.Holder, error) {
+		return cs.localHolders(q), nil
+	})
 	listChannels.Handle(cs.Peers, func(context.Context, peers.Filter) []api.Channel { return cs.OwnChannels() })
 	listSessions.Handle(cs.Peers, func(_ context.Context, f peers.Filter) []api.Session { return cs.localSessions(f.Connection) })
 	listConsumers.Handle(cs.Peers, func(ctx context.Context, f peers.Filter) []api.Consumer {

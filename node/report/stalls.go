@@ -28,7 +28,17 @@ var stallKinds = map[shard.StallKind]api.StallKind{
 func (r *Reporter) stalls(v *meta.View) (all []api.Stall, omitted int) {
 	for _, s := range r.Broker.Stalls() {
 		if !v.VHostIsNewer(s.VHost, s.Queue) { // the users of a recreated vhost must not see the old one's queues
-			all = append(all, api.Stall{Kind: stallKinds[s.Kind], VHost: s.VHost, Name: s.Name, Messages: s.Messages, Consumers: s.Consumers, ForMs: s.For.Milliseconds(), Key: s.Key})
+			all = append(all, api.Stall{
+				Kind:      stallKinds[s.Kind],
+				VHost:     s.VHost,
+				Name:      s.Name,
+				Messages:  s.Messages,
+				Consumers: s.Consumers,
+				ForMs:     s.For.Milliseconds(),
+				Key:       s.Key,
+				Position:  uint64(s.Head),
+				Holder:    api.HolderID(s.Holder),
+			})
 		}
 	}
 	for id, age := range r.tracker.observeRelocations(time.Now(), relocatingQueues(v)) {

@@ -1,0 +1,60 @@
+package diagnosis
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"warren/management/api"
+)
+
+// ctlCommand returns a command line that is safe to paste into a POSIX shell. Users choose the names in it.
+func ctlCommand(words ...string) string {
+	line := "warren ctl"
+	for _, w := range words {
+		line += " " + quoteForShell(w)
+	}
+	return line
+}
+
+// ctlCommandOn returns a ctlCommand that ends in a name, which ctl must not take for an option.
+func ctlCommandOn(name string, words ...string) string {
+	if strings.HasPrefix(name, "-") {
+		words = append(words, "--")
+	}
+	return ctlCommand(append(words, name)...)
+}
+
+// command returns a ctlCommand for the object.
+func (n Name) command(words ...string) string {
+	return ctlCommandOn(n.Name, append(words, "-p", n.VHost)...)
+}
+
+// nodeCommand returns a ctlCommand for a node. On another machine it fails, instead of acting on the wrong node.
+func nodeCommand(m *api.Member, words ...string) string {
+	return ctlCommand(append(words, "-n", m.Name)...)
+}
+
+var shellSafePattern = regexp.MustCompile(`^[\w./@:-]+$`)
+
+// quoteForShell returns only printable characters. Any others would be lost in a copy, or make Report.Print put the
+// command into double quotes, in which a shell expands names.
+func quoteForShell(word string) string {
+	if shellSafePattern.MatchString(word) {
+		return word
+	}
+	if utf8.ValidString(word) && !strings.ContainsFunc(word, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	}
+	var escaped strings.Builder
+	for _, b := range []byte(word) {
+		if shellSafePattern.Match([]byte{b}) {
+			escaped.WriteByte(b)
+		} else {
+			fmt.Fprintf(&escaped, `\%03o`, b)
+		}
+	}
+	return "$'" + escaped.String() + "'"
+}
