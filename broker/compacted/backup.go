@@ -47,9 +47,6 @@ type Restored struct {
 	Position mq.Seq
 }
 
-// restoreWindowBit distinguishes the deduplication windows of backups from onceWindow.
-const restoreWindowBit = 1 << 63
-
 // Restore writes entries in the order of their positions, and returns how many it has added. An existing key is newer
 // than the backup, and is kept. The queue remembers the last position of each source, so a repeated restore does not
 // bring back a key that was deleted since.
@@ -67,7 +64,7 @@ func (s *Store) Restore(ctx context.Context, name Name, sourceID uint64, entries
 	writes, windows := make([]Write, len(entries)), make([]queue.Window, len(entries))
 	for i, e := range entries {
 		writes[i] = Write{Key: e.Key, Header: e.Header, DueMs: e.DueMs, Content: e.Content, Conditional: true}
-		windows[i] = queue.Window{ID: sourceID | restoreWindowBit, Term: uint64(e.Position)}
+		windows[i] = queue.Window{ID: sourceID | queue.RestoreWindowBit, Term: uint64(e.Position)}
 		binary.BigEndian.PutUint64(windows[i].Key[:], uint64(e.Position))
 	}
 	outcomes, err := s.writeAll(ctx, q, writes, windows)

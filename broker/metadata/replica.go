@@ -62,6 +62,7 @@ type Replica struct {
 type stateMachine interface {
 	Apply(index, term uint64, entry []byte) ([]meta.Result, []meta.Change, error)
 	ReportEdits(on bool)
+	Index() uint64
 	View() *meta.View
 }
 
@@ -137,7 +138,7 @@ func (m *Replica) Apply(batch []peer.LogEntry) []any {
 			m.exitIfUnsupported(m.state.View().Level())
 			panic(fmt.Sprintf("metadata entry %d of term %d cannot be applied: %v", e.Index, e.Term, err))
 		}
-		out[i] = applyResult{e.Index, results}
+		out[i] = applyResult{m.state.Index(), results}
 		m.appendApplied(&appliedEntry{entry: bytes.Clone(e.Data), results: results})
 		changes = append(changes, c...)
 	}

@@ -34,6 +34,8 @@ const (
 	opSettingPut       opcode = 7
 	opSettingDelete    opcode = 8
 	opStreamGroupAdd   opcode = 9
+	opSiteChange       opcode = 10
+	opSiteStage        opcode = 11
 	opVHostPut         opcode = 16
 	opVHostDelete      opcode = 17
 	opUserPut          opcode = 18
@@ -219,6 +221,10 @@ func (d *decoder) op(code opcode) Op {
 		return FanoutDeclare{VHost: d.Text(), Exchange: d.Text(), Owner: d.incarnationID()}
 	case opStreamGroupAdd:
 		return StreamGroupAdd(*d.group())
+	case opSiteChange:
+		return SiteChange{Revision: d.Uint(), Role: SiteRole(d.Text()), Round: d.Uint(), Details: d.Text(), PrimaryIndex: d.Uint()}
+	case opSiteStage:
+		return SiteStage{Revision: d.Uint(), Number: d.Uint(), Piece: d.Text()}
 	case opSettingPut:
 		return SettingPut(*d.setting())
 	case opSettingDelete:

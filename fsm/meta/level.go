@@ -42,7 +42,8 @@ import (
 //	20: MQTT: compacted queues, filter tables, consumer epochs, released messages
 //	21: lines for full queues; consumers that have timed out get no deliveries; dead letters in backups
 //	22: AMQP 1.0 in shovels; x-jms-topic; returns with an mq.Ending
-const LevelNewest = 22
+//	23: SiteChange, SiteStage, queue.MirrorStep, snapshot version 17 of queue groups
+const LevelNewest = 23
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -178,6 +179,9 @@ const LevelAMQP10Shovels = 22
 
 // LevelJMSTopic enables the exchange type x-jms-topic, through which an older node would route nothing.
 const LevelJMSTopic = 22
+
+// LevelStandby enables following another cluster, and being followed.
+const LevelStandby = 23
 
 // CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.
 func CheckFeature(v *View, feature string, level int) error {

@@ -280,3 +280,6 @@ func (v *View) IsRecovered(term uint64) bool {
 	_, ok := v.Setting(recoveredPrefix + strconv.FormatUint(term, 10))
 	return ok
 }
+
+// RecoveryCount returns the number of disaster recoveries that the cluster has finished.
+func (v *View) RecoveryCount() int { return countKeys(&v.settings, []byte(recoveredPrefix)) }

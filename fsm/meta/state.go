@@ -122,6 +122,7 @@ func (s *State) View() *View {
 // leadership, so it may be based on an outdated View. Rejecting it is safe, because both terms are in the
 // log, so all nodes agree, and no client has had a reply yet.
 func (s *State) Apply(index, term uint64, entry []byte) (results []Result, changes []Change, err error) {
+	index += s.site().indexOffset
 	if index <= s.index {
 		return nil, nil, fmt.Errorf("entry %d is applied after entry %d", index, s.index)
 	}
@@ -157,7 +158,13 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 	return results, changes, nil
 }
 
+// Index returns View.Index without creating a View.
+func (s *State) Index() uint64 { return s.index }
+
 func (s *State) apply(op Op) Result {
+	if err := s.checkPassive(op); err != nil {
+		return errResult(err)
+	}
 	if !keepsRules(op) {
 		s.rulesIndex = s.index
 	}
@@ -176,6 +183,10 @@ func (s *State) apply(op Op) Result {
 		return s.groupSet(op)
 	case StreamGroupAdd:
 		return s.streamGroupAdd(op)
+	case SiteChange:
+		return s.siteChange(op)
+	case SiteStage:
+		return s.siteStage(op)
 	case SettingPut:
 		return s.settingPut(op)
 	case SettingDelete:

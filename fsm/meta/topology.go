@@ -216,7 +216,7 @@ func (s *State) queueDelete(op QueueDelete) Result {
 	return Result{Value: true}
 }
 
-func (s *State) removeQueue(q *Queue) {
+func (s *State) unindexQueue(q *Queue) {
 	s.nameTable(q).delete(queueKey(q))
 	if q.Role == RoleFanout {
 		s.listFanoutQueue(q, false)
@@ -224,6 +224,10 @@ func (s *State) removeQueue(q *Queue) {
 	cow.Of(&s.queueIDs).Delete(s.edit, queueSetItem{id: q.ID})
 	cow.Of(&s.queueGroups).Delete(s.edit, queueSetItem{group: q.Group, id: q.ID})
 	cow.Of(&s.relocatingQueues).Delete(s.edit, queueSetItem{group: q.Group, id: q.ID})
+}
+
+func (s *State) removeQueue(q *Queue) {
+	s.unindexQueue(q)
 	if q.Role == ClientQueue { // an internal queue may share its name with a client queue
 		for _, b := range s.bindingsByDest.list(destinationPrefix(q.VHost, q.Name, false)) {
 			s.removeBinding(b)

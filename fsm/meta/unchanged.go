@@ -86,7 +86,7 @@ func (v *View) RulesIndex() uint64 { return v.rulesIndex }
 // keepsRules reports whether RulesIndex may stay the same across op.
 func keepsRules(op Op) bool {
 	switch op := op.(type) {
-	case QueueDeclare, QueueRedeclare, QueueDelete, QueueDeleteIf, Bind, Unbind, Reserve, Release, Attribution, SettingDelete:
+	case QueueDeclare, QueueRedeclare, QueueDelete, QueueDeleteIf, Bind, Unbind, Reserve, Release, Attribution, SettingDelete, SiteStage:
 		return true
 	case SettingPut:
 		return op.Name != LevelSetting

@@ -46,7 +46,8 @@ type View struct {
 	links      tree[*Link]
 }
 
-// Index returns the index of the last entry that the view includes.
+// Index returns the index of the last entry that the view includes. In a cluster that has been a standby, it
+// may exceed that entry's index in the Raft log; see SiteChange.
 func (v *View) Index() uint64 { return v.index }
 
 // NowMs returns the latest leader timestamp in the log.

@@ -67,6 +67,9 @@ func (s *State) Digest() uint64 {
 	if s.countsRemovals { // older builds cannot read a counting state either
 		d += mix(mix(seedNode, s.sourceID), uint64(s.lastTicket))
 	}
+	if s.mirror != nil { // nor one that has been passive
+		d += s.mirror.digest()
+	}
 	for _, id := range s.tombstones { // nor one with a closed queue
 		d = mix(d, uint64(id))
 	}
@@ -75,6 +78,7 @@ func (s *State) Digest() uint64 {
 
 // markDirty must be called before every change to a queue.
 func (s *State) markDirty(q *Queue) {
+	q.changedIn, s.changes.latest = s.changes.generation, s.changes.generation
 	if !q.dirty {
 		q.dirty = true
 		s.dirty = append(s.dirty, q)
@@ -307,7 +311,7 @@ func (q *Queue) recomputeDigest() {
 // and the state must not be written to a snapshot. It takes about as long as Capture.
 func (s *State) Audit() error {
 	for _, q := range s.sortedQueues {
-		if part := q.findInconsistentPart(); part != "" {
+		if part := s.findInconsistentPart(q); part != "" {
 			return fmt.Errorf("%s of queue %d are not what the log has made of them", part, q.id)
 		}
 	}
@@ -327,7 +331,7 @@ func (s *State) Audit() error {
 }
 
 // findInconsistentPart returns the name of the inconsistent part of the queue, or "".
-func (q *Queue) findInconsistentPart() string {
+func (s *State) findInconsistentPart(q *Queue) string {
 	if holes, live := q.computeHoles(); holes != q.holesDigest || live != q.count {
 		return "messages"
 	}
@@ -351,7 +355,7 @@ func (q *Queue) findInconsistentPart() string {
 	if q.HasHandovers() && sum != q.extra.handovers.sum {
 		return "handovers"
 	}
-	if !q.hasConsistentIndex() {
+	if !q.hasConsistentIndex() && s.FirstUncommitted(q.id) == 0 {
 		return "entries"
 	}
 	if !q.dirty && q.summedDigest != q.digest() {

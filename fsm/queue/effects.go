@@ -109,6 +109,8 @@ type Effects struct {
 	enqueuedBytes int
 
 	RestoredLetters []HandedOver // messages from a backup that were enqueued as waiting dead letters
+
+	Mirror MirrorEffects
 }
 
 // Effects.Flush is called once flushMessages messages or flushBytes bytes have been enqueued.
@@ -141,6 +143,7 @@ func (fx *Effects) Reset() {
 	fx.Results, fx.Enqueued, fx.Settled = fx.Results[:0], fx.Enqueued[:0], fx.Settled[:0]
 	fx.Reserved, fx.Returned = fx.Reserved[:0], fx.Returned[:0]
 	fx.RestoredLetters = fx.RestoredLetters[:0]
+	fx.Mirror = MirrorEffects{}
 	fx.Restored, fx.Purged, fx.Deleted = fx.Restored[:0], fx.Purged[:0], fx.Deleted[:0]
 }
 

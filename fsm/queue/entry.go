@@ -44,6 +44,7 @@ const (
 	partAnnotate           = 0x49 // see AppendAnnotate. Since level 19
 	partEpoch              = 0x4A // uvarint queue | uvarint epoch. Since level 20
 	partUnreserve          = 0x4B // uvarint queue | uvarint upTo. Since level 20
+	partMirror             = 0x4C // see MirrorStep. Since level 23
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
@@ -168,6 +169,9 @@ func checkPart(opcode byte, payload []byte) error {
 			return err
 		}
 		return checkOpsForApply(batch.ops)
+	case partMirror:
+		_, err := ParseMirrorStep(payload)
+		return err
 	case partDrop:
 		_, _, _, err := parseRange(payload)
 		return err

@@ -44,6 +44,7 @@ type Queue struct {
 	extra        *extraState // nil for most queues
 	holesDigest  uint64      // digest of the settled seqs between front and lastSeq; see holeDigest
 	summedDigest uint64      // this queue's contribution to State.digestSum
+	changedIn    uint64      // see changeLog
 }
 
 type extraState struct {

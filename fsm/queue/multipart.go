@@ -221,6 +221,9 @@ func NewStagingBytes(entry []byte) (bytes int64) {
 
 // StagedBytes returns the memory allocated for partial messages.
 func (s *State) StagedBytes() (bytes int64) {
+	if s.mirror != nil {
+		bytes = int64(cap(s.mirror.partial) + len(s.mirror.images))
+	}
 	for i := range s.nodes {
 		if g := s.nodes[i].partialMessage; g != nil {
 			bytes += int64(g.total)

@@ -301,6 +301,16 @@ func (q *Queue) skipTo(last mq.Seq, pool *bitmapPool) {
 // completeArrival replaces q with its final state from the source group, and drops the messages that were
 // removed there during the copy. It returns false if a message is missing.
 func (s *State) completeArrival(q, final *Queue, fx *Effects) bool {
+	if !q.hasMessagesOf(final) {
+		return false
+	}
+	final.ensureExtra().attempt = q.Attempt()
+	s.replaceQueue(q, final, fx)
+	return true
+}
+
+// hasMessagesOf reports whether every live seq of a decoded queue is live in q.
+func (q *Queue) hasMessagesOf(final *Queue) bool {
 	for i := range final.chunks {
 		number := final.base + uint64(i)
 		got, want := q.liveBitmap(number), final.liveBitmap(number)
@@ -310,6 +320,11 @@ func (s *State) completeArrival(q, final *Queue, fx *Effects) bool {
 			}
 		}
 	}
+	return true
+}
+
+// replaceQueue gives q the state of a decoded queue whose messages it has, and drops its other messages.
+func (s *State) replaceQueue(q, final *Queue, fx *Effects) {
 	s.markDirty(q)
 	for i := range q.chunks[q.head:] {
 		number := q.base + uint64(i)
@@ -320,9 +335,8 @@ func (s *State) completeArrival(q, final *Queue, fx *Effects) bool {
 		first := mq.Seq(number) << chunkBits
 		removed.remove(q.id, first, first|(chunkSeqs-1), fx)
 	}
-	final.ensureExtra().attempt, final.dirty, final.summedDigest = q.Attempt(), q.dirty, q.summedDigest
+	final.dirty, final.summedDigest, final.changedIn = q.dirty, q.summedDigest, q.changedIn
 	*q = *final
-	return true
 }
 
 // liveBitmap returns the live seqs of a chunk.

@@ -64,6 +64,8 @@ const (
 	// Version 16 adds the outcomes of each node's batches, and each queue's index at its end. They come from an
 	// EnqueuedAs (feature level 20).
 	snapshotVersionCompacted = 16
+	// Version 17 adds the mirror after the closed queues. It comes from a MirrorStep (feature level 23).
+	snapshotVersionMirror = 17
 )
 
 const (
@@ -153,6 +155,9 @@ func (s *State) appendHead(dst []byte, version byte, appendIndex func([]byte, *I
 	if version >= snapshotVersionClosing {
 		dst = s.appendClosures(dst)
 	}
+	if version >= snapshotVersionMirror {
+		dst = s.mirror.appendTo(dst)
+	}
 	if version >= snapshotVersionMoves {
 		dst = s.appendMoves(dst)
 	}
@@ -239,6 +244,9 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
+	if s.mirror != nil { // a MirrorStep implies counting
+		return snapshotVersionMirror
+	}
 	hasOutcomes := func(n homeNode) bool { return n.hasOutcomes() }
 	if slices.ContainsFunc(s.sortedQueues, (*Queue).isCompacted) || slices.ContainsFunc(s.nodes, hasOutcomes) { // writes imply counting
 		return snapshotVersionCompacted
@@ -365,8 +373,8 @@ func restore(b []byte) (*State, error) {
 		return nil, errSnapshot
 	}
 	version := b[0]
-	if version < snapshotVersion || version > snapshotVersionCompacted {
-		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionCompacted)
+	if version < snapshotVersion || version > snapshotVersionMirror {
+		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionMirror)
 	}
 	s, b := New(), b[1:]
 	if s.countsRemovals = version >= snapshotVersionCounting; s.countsRemovals {
@@ -413,6 +421,9 @@ func restore(b []byte) (*State, error) {
 	}
 	if version >= snapshotVersionClosing {
 		b = s.restoreClosures(b)
+	}
+	if version >= snapshotVersionMirror {
+		s.mirror, b = restoreMirror(b)
 	}
 	if b != nil && version >= snapshotVersionMoves {
 		var err error

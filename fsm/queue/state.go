@@ -24,6 +24,9 @@ type State struct {
 	sourceID       uint64 // see Source
 	lastTicket     Ticket
 	lastTurn       uint64 // the last Handover.Turn
+
+	mirror  *mirror   // nil unless the group has been passive
+	changes changeLog // not part of the replicated state
 }
 
 // homeNode is the state kept for a home node: its latest incarnation and last applied batch. There is one for
@@ -57,12 +60,21 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 	for len(parts) > 0 {
 		opcode, payload, rest, _ := nextPart(parts)
 		parts = rest
+		if s.IsPassive() && opcode != partMirror {
+			continue
+		}
 		switch opcode {
+		case partMirror:
+			step, _ := ParseMirrorStep(payload)
+			s.applyMirrorStep(&step, fx)
 		case partBatch, partRefusalBatch, partRefusalBatchNoKeys, partTypedBatch:
 			if opcode == partTypedBatch {
 				s.startCounting()
 			}
 			batch, _ := parseBatchPart(opcode, payload)
+			if uint64(batch.origin.Incarnation) < s.Fence() {
+				continue // its node drops it when it registers again
+			}
 			result, n := s.admitBatch(batch.origin)
 			if n != nil {
 				result.Refused, result.Outcomes = s.applyOps(n, batch.ops, &batch.refusals, fx)
@@ -386,6 +398,7 @@ func (s *State) delete(id mq.QueueID, fx *Effects) {
 		delete(s.byID, id)
 		s.digestSum -= q.summedDigest
 		q.deleted = true
+		s.changes.recordDeletion(id)
 		i, _ := s.queueIndex(id)
 		s.sortedQueues = slices.Delete(s.sortedQueues, i, i+1)
 		s.lastQueue = nil

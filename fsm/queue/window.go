@@ -47,6 +47,9 @@ func (w *Window) onePerTerm() bool { return w.Keys == 0 && w.Term != 0 }
 // OwnWindow is the ID of the window that holds the keys of the messages currently in a queue.
 const OwnWindow uint64 = 0
 
+// RestoreWindowBit is set in the ID of a window whose Term is a position in a backup.
+const RestoreWindowBit = 1 << 63
+
 // window holds a queue's deduplication keys for one source. Its results depend only on the keys and their
 // order, not on their layout in memory, so all replicas agree.
 type window struct {

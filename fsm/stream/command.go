@@ -17,6 +17,8 @@ const (
 	commandTrim        = 4 // uvarint first offset
 	commandImport      = 5 // uvarint source | Part
 	commandRaiseOffset = 6 // name | uvarint offset
+	commandStage       = 7 // chunk. Since feature level 23
+	commandMirror      = 8 // see Stream.MirrorCommand. Since feature level 23
 )
 
 // SegmentBytesMax is the largest configured size of a segment, as in RabbitMQ.
@@ -87,6 +89,15 @@ func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effe
 	case commandTrim:
 		if first := p.Uint(); p.Done() == nil {
 			s.ensureStream(id).trim(first, fx)
+			return nil
+		}
+	case commandStage:
+		if isValidChunk(p.Rest()) {
+			s.stageChunk(at, id, p.Rest(), fx)
+			return nil
+		}
+	case commandMirror:
+		if s.applyMirrorCommand(id, &p, fx) {
 			return nil
 		}
 	case commandImport:

@@ -3,17 +3,19 @@ package stream
 import (
 	"slices"
 
+	"warren/mq"
 	"warren/mq/chunk"
 )
 
 // Effects lists the file changes that result from applied entries. The caller performs the writes in order,
 // and then the removals. It must not call Reset in the middle of a log entry.
 type Effects struct {
-	Writes  []Write
-	Removed []chunk.SegmentID
+	Writes   []Write
+	Removed  []chunk.SegmentID
+	Mirrored []mq.QueueID // streams that have taken over their staged chunks, possibly without a write
 }
 
-// Write is one chunk or one footer. A write at position 0 creates the file and includes its header.
+// Write is one chunk, one footer or one copy. A write at position 0 creates the file and includes its header.
 type Write struct {
 	Segment  chunk.SegmentID
 	Position int64
@@ -21,6 +23,7 @@ type Write struct {
 	Records  []chunk.Record // of a chunk; they alias the log entry
 	Chunk    chunk.Chunk    // replaces Records for an imported chunk; aliases the log entry
 	Footer   []chunk.Mark   // nil for a chunk
+	Source   *Segment       // if set, the write copies all chunks of this segment
 }
 
 // writesKept limits the capacity of Effects.Writes that Reset keeps.
@@ -36,7 +39,7 @@ func (fx *Effects) Reset() {
 	if cap(fx.Writes) > writesKept {
 		fx.Writes = nil
 	}
-	fx.Writes, fx.Removed = fx.Writes[:0], nil
+	fx.Writes, fx.Removed, fx.Mirrored = fx.Writes[:0], nil, nil
 }
 
 // addWrite appends a Write. The pointer is valid until the next call.

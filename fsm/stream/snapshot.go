@@ -76,7 +76,7 @@ func Restore(b []byte) (*State, error) {
 func (st *Stream) restoreSegments(p *fields.Reader) {
 	size := func() int64 { return int64(p.UpTo(math.MaxInt64)) }
 	for range p.Count() {
-		id := chunk.SegmentID{Stream: uint64(st.id), First: p.Uint(), Term: p.Uint(), Index: p.Uint()}
+		id := chunk.SegmentID{Stream: uint64(st.id.Source()), First: p.Uint(), Term: p.Uint(), Index: p.Uint()}
 		s := Segment{SegmentID: id, FirstMs: p.Int(), LastMs: p.Int(), End: size(), Bytes: size()}
 		if last := st.lastSegment(); last != nil && last.First >= s.First || s.First >= st.nextOffset || s.End > s.Bytes {
 			p.Fail()

@@ -154,14 +154,18 @@ func (st *Stream) sealBytes() int64 {
 	return max(st.config.SegmentBytes, st.bytes/segmentDivisor)
 }
 
-// beginSegment seals the last segment, and starts a new one.
-func (st *Stream) beginSegment(at LogEntry, timeMs int64, fx *Effects) *Segment {
+func (st *Stream) sealLastSegment(fx *Effects) {
 	if s := st.lastSegment(); s != nil {
 		fx.addWrite(s.SegmentID, s.End).Footer = st.marks
 		footer := int64(chunk.FooterBytes(len(st.marks)))
 		s.Bytes, st.bytes, st.marks = s.Bytes+footer, st.bytes+footer, nil
 	}
-	id := chunk.SegmentID{Stream: uint64(st.id), First: st.nextOffset, Term: at.Term, Index: at.Index}
+}
+
+// beginSegment seals the last segment, and starts a new one.
+func (st *Stream) beginSegment(at LogEntry, timeMs int64, fx *Effects) *Segment {
+	st.sealLastSegment(fx)
+	id := chunk.SegmentID{Stream: uint64(st.id.Source()), First: st.nextOffset, Term: at.Term, Index: at.Index}
 	st.segments = append(st.segments, Segment{SegmentID: id, FirstMs: timeMs})
 	st.group.fileCount++
 	st.growLastSegment(chunk.SegmentHeadBytes)

@@ -24,7 +24,7 @@ func NamesFile(v *meta.View, f dial.File) bool {
 // link can run on a node that has no definitions. Like the link, it outlasts its entry in the definitions.
 // Every feature level stores settings, and no request, import or backup can set one of this name.
 func linkFileSetting(f dial.File) string {
-	return fmt.Sprintf("link_file:%x", sha256.Sum256(fmt.Appendf(nil, "%t %s", f.IsCA, f.Path)))
+	return fmt.Sprintf("%s%x", meta.LinkFilePrefix, sha256.Sum256(fmt.Appendf(nil, "%t %s", f.IsCA, f.Path)))
 }
 
 // recordLinkFiles lets links use the TLS files that the definitions name.

@@ -122,13 +122,10 @@ func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, anyRefused bo
 	return nil
 }
 
-// restoreWindowBit distinguishes the window IDs of backup sources from those of groups.
-const restoreWindowBit = 1 << 63
-
 func restoredMessage(q *meta.Queue, sourceID uint64, stored *mq.Stored) outbox.Message {
 	m := outbox.Message{
 		Flags: stored.Flags &^ (queue.Refusable | queue.RefuseIfDeleted | queue.WaitsInLine | queue.StreamCommand), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
-		Windows: []queue.Window{{ID: sourceID | restoreWindowBit, Term: uint64(stored.Seq)}},
+		Windows: []queue.Window{{ID: sourceID | queue.RestoreWindowBit, Term: uint64(stored.Seq)}},
 	}
 	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(stored.Seq))
 	if stored.DeadLetter != nil { // Delivered would flag all earlier messages as redelivered

@@ -1,0 +1,231 @@
+package queue
+
+import (
+	"bytes"
+	"errors"
+	"maps"
+	"slices"
+
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// A standby's group mirrors the primary's group of the same number, in rounds. The group is then passive: it
+// ignores all parts but a MirrorStep, and its batches get no result.
+//
+// A round delivers the images of the changed queues, and then the messages that the group lacks. These messages
+// are appended to their queues at once, but stay uncommitted. The metadata decide whether a round is
+// committed, and the first step of any later round carries that decision to the group. All groups therefore
+// commit a round, or none does. The messages of a failed round are kept for the next one, and dropped at a
+// promotion.
+
+// MirrorAction is what a MirrorStep does. The values are stored in logs.
+type MirrorAction uint8
+
+const (
+	MirrorSuspend MirrorAction = iota // only begins its round
+	MirrorAppend                      // adds the next piece of the round's records
+	MirrorClear                       // deletes all queues
+	MirrorResume                      // makes the group active in its committed state
+	MirrorPromote                     // like MirrorResume, and marks all messages as possibly delivered
+	MirrorSalvage                     // like MirrorPromote, but keeps the uncommitted messages of an incomplete first copy
+)
+
+// MirrorStep is an operation of a standby. It needs feature level 23. It is valid in any term, and has no
+// effect if it is repeated, or if a later round has begun.
+type MirrorStep struct {
+	Action    MirrorAction
+	Round     uint64
+	Committed uint64 // the last committed round before Round
+	Number    uint64 // of a MirrorAppend within its round, from 0
+	Fence     uint64 // becomes State.Fence when the group becomes active
+	// Unusable lists the queues whose messages MirrorSalvage drops, because they need their queue's index.
+	Unusable []mq.QueueID
+	Piece    []byte
+}
+
+// AppendTo appends the input of ParseMirrorStep.
+func (x *MirrorStep) AppendTo(dst []byte) []byte {
+	for _, n := range [...]uint64{uint64(x.Action), x.Round, x.Committed, x.Number, x.Fence, uint64(len(x.Unusable))} {
+		dst = fields.AppendUint(dst, n)
+	}
+	for _, id := range x.Unusable {
+		dst = fields.AppendUint(dst, uint64(id))
+	}
+	return append(dst, x.Piece...)
+}
+
+// ParseMirrorStep decodes a step, which aliases b.
+func ParseMirrorStep(b []byte) (MirrorStep, error) {
+	p := fields.Read(b)
+	x := MirrorStep{Action: MirrorAction(p.UpTo(uint64(MirrorSalvage))), Round: p.Uint(), Committed: p.Uint(), Number: p.Uint(), Fence: p.Uint()}
+	for range p.Count() {
+		x.Unusable = append(x.Unusable, mq.QueueID(p.Uint()))
+	}
+	x.Piece = p.Rest()
+	return x, p.Err()
+}
+
+// AppendMirrorStep appends an encoded step as a part. It must be the last part of its entry.
+func AppendMirrorStep(dst, step []byte) []byte {
+	return fields.AppendBytes(append(dst, partMirror), step)
+}
+
+// MirrorEffects are the Effects that only a MirrorStep has. They precede Effects.Settled.
+type MirrorEffects struct {
+	Stepped    bool         // the entry had a MirrorStep
+	Emptied    []mq.QueueID // queues without messages, whose next seq may be one that they have had
+	Appended   []Enqueued   // their contents do not alias the entry
+	Changed    []mq.QueueID // queues with a new image or new messages
+	RolledBack []mq.QueueID // queues and streams whose uncommitted messages are dropped
+	Salvaged   []mq.QueueID // queues and streams whose uncommitted messages are kept without an image
+}
+
+type mirror struct {
+	passive     bool
+	fence       uint64
+	round       uint64
+	pieces      uint64 // of the round
+	failed      bool   // the round has a malformed record
+	partial     []byte // the start of a record that the next piece continues
+	images      []byte // the round's records, without the messages
+	uncommitted map[mq.QueueID]uncommitted
+}
+
+// uncommitted describes the messages that a queue has received since its last image.
+type uncommitted struct {
+	first        mq.Seq
+	createdQueue bool
+}
+
+// IsPassive reports whether the group ignores everything but a MirrorStep.
+func (s *State) IsPassive() bool { return s.mirror != nil && s.mirror.passive }
+
+// Fence returns the metadata index of the last promotion, or 0. The batches of older incarnations are ignored,
+// because their seqs may name other messages now. A leader must not act on an older View.
+func (s *State) Fence() uint64 {
+	if s.mirror == nil {
+		return 0
+	}
+	return s.mirror.fence
+}
+
+// FirstUncommitted returns the seq from which a queue's messages belong to no committed round, or 0.
+func (s *State) FirstUncommitted(id mq.QueueID) mq.Seq {
+	if s.mirror == nil {
+		return 0
+	}
+	return s.mirror.uncommitted[id].first
+}
+
+// HasPendingRound reports whether the group has received a round, and not yet the decision about it.
+func (s *State) HasPendingRound(round uint64) bool {
+	return s.mirror != nil && s.mirror.round == round && s.mirror.pieces > 0
+}
+
+// CheckMirrorStep returns why an applied step has not had its effect, or nil.
+func (s *State) CheckMirrorStep(x *MirrorStep) error {
+	switch m := s.mirror; {
+	case m == nil || m.round != x.Round:
+		return errors.New("a later round has begun")
+	case m.failed, x.Action == MirrorAppend && m.pieces <= x.Number:
+		return errors.New("the primary's data is malformed")
+	}
+	return nil
+}
+
+func (s *State) applyMirrorStep(x *MirrorStep, fx *Effects) {
+	fx.Mirror.Stepped = true
+	s.startCounting()
+	if s.mirror == nil {
+		s.mirror = &mirror{uncommitted: map[mq.QueueID]uncommitted{}}
+	}
+	m := s.mirror
+	if x.Round > m.round {
+		s.beginRound(x, fx)
+	}
+	if x.Action == MirrorAppend && m.passive && x.Round == m.round && x.Number == m.pieces {
+		m.pieces++
+		m.failed = m.failed || !s.addPiece(x.Piece, fx)
+	}
+}
+
+func (s *State) beginRound(x *MirrorStep, fx *Effects) {
+	m := s.mirror
+	if s.HasPendingRound(x.Committed) {
+		s.commitRound(fx)
+	}
+	*m = mirror{passive: true, fence: m.fence, round: x.Round, uncommitted: m.uncommitted}
+	switch x.Action {
+	case MirrorClear:
+		for _, id := range s.Queues() {
+			s.deleteMirrored(id, fx)
+		}
+		s.sourceID, s.lastTicket, s.tombstones = 0, 0, nil
+	case MirrorResume, MirrorPromote, MirrorSalvage:
+		s.activate(x, fx)
+	}
+}
+
+func (s *State) activate(x *MirrorStep, fx *Effects) {
+	for _, id := range slices.Sorted(maps.Keys(s.mirror.uncommitted)) {
+		if x.Action == MirrorSalvage && !id.IsTransactionQueue() && !slices.Contains(x.Unusable, id) {
+			fx.Mirror.Salvaged = append(fx.Mirror.Salvaged, id)
+		} else {
+			s.dropUncommitted(id, fx)
+		}
+	}
+	for _, q := range s.sortedQueues {
+		s.markDirty(q)
+		if x.Action != MirrorResume {
+			q.highWater = max(q.highWater, q.lastSeq)
+		}
+		for _, w := range q.windows() {
+			if w.id&RestoreWindowBit == 0 {
+				w.term = 0 // a term of the other cluster could fence the leaders of this one
+			}
+		}
+	}
+	for i := range s.nodes {
+		s.nodes[i].partialMessage = nil
+	}
+	clear(s.mirror.uncommitted)
+	s.mirror.passive, s.mirror.fence = false, x.Fence
+}
+
+func (m *mirror) digest() uint64 {
+	h := mix(mix(mix(seedNode, m.fence), m.round), m.pieces)
+	return mix(mix(mix(h, uint64(len(m.partial))), uint64(len(m.images))), uint64(len(m.uncommitted)))
+}
+
+// appendTo appends the mirror to a snapshot:
+//
+//	bool passive | bool failed | uvarint fence | uvarint round | uvarint pieces | bytes partial | bytes images
+//	uvarint n, each: uvarint queue | uvarint first | bool created
+func (m *mirror) appendTo(dst []byte) []byte {
+	dst = fields.AppendBool(fields.AppendBool(dst, m.passive), m.failed)
+	dst = fields.AppendUint(fields.AppendUint(fields.AppendUint(dst, m.fence), m.round), m.pieces)
+	dst = fields.AppendBytes(fields.AppendBytes(dst, m.partial), m.images)
+	dst = fields.AppendUint(dst, uint64(len(m.uncommitted)))
+	for _, id := range slices.Sorted(maps.Keys(m.uncommitted)) {
+		u := m.uncommitted[id]
+		dst = fields.AppendBool(fields.AppendUint(fields.AppendUint(dst, uint64(id)), uint64(u.first)), u.createdQueue)
+	}
+	return dst
+}
+
+// restoreMirror reads the output of appendTo. rest is nil if b is malformed.
+func restoreMirror(b []byte) (m *mirror, rest []byte) {
+	p := fields.Read(b)
+	m = &mirror{passive: p.Bool(), failed: p.Bool(), fence: p.Uint(), round: p.Uint(), pieces: p.Uint()}
+	m.partial, m.images = bytes.Clone(p.Bytes()), bytes.Clone(p.Bytes())
+	m.uncommitted = map[mq.QueueID]uncommitted{}
+	for range p.Count() {
+		id := mq.QueueID(p.Uint())
+		m.uncommitted[id] = uncommitted{first: mq.Seq(p.Uint()), createdQueue: p.Bool()}
+	}
+	if p.Err() != nil || uint64(len(m.partial)) > recordSize(m.partial) {
+		return nil, nil
+	}
+	return m, p.Rest()
+}

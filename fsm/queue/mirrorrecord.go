@@ -1,0 +1,171 @@
+package queue
+
+import (
+	"encoding/binary"
+	"iter"
+
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// A primary's group describes its changes to a standby as records: u32 size | u8 kind | payload. All but
+// messages are called images, and take effect when their round is committed.
+const (
+	recordGroup   = 1 // bool complete | uvarint source | uvarint last ticket
+	recordQueue   = 2 // bytes command | uvarint attempt | u8 phase | bytes closure | u8 version | queue, as in a snapshot
+	recordDeleted = 3 // uvarint queue
+	recordMessage = 4 // uvarint queue | uvarint seq | u8 flags | u8 priority | varint ExpiryMs | content
+)
+
+const (
+	recordSizeBytes = 4
+	recordBytesMax  = 1 << 30
+)
+
+// appendRecord appends a record whose payload is head, followed by restBytes bytes that the caller adds.
+func appendRecord(dst []byte, kind byte, head []byte, restBytes int) []byte {
+	dst = binary.BigEndian.AppendUint32(dst, uint32(1+len(head)+restBytes))
+	return append(append(dst, kind), head...)
+}
+
+// recordSize returns the size of the record that b begins, or that of the size field if b is shorter.
+func recordSize(b []byte) uint64 {
+	if len(b) < recordSizeBytes {
+		return recordSizeBytes
+	}
+	return recordSizeBytes + uint64(binary.BigEndian.Uint32(b))
+}
+
+// AppendMessageHead appends the part of a message's record that precedes its content.
+func AppendMessageHead(dst []byte, m *Enqueued) []byte {
+	var buf [3*binary.MaxVarintLen64 + 2]byte
+	head := fields.AppendUint(fields.AppendUint(buf[:0], uint64(m.Queue)), uint64(m.Seq))
+	head = fields.AppendInt(append(head, m.Flags, m.Priority), m.ExpiryMs)
+	return appendRecord(dst, recordMessage, head, len(m.Content))
+}
+
+func readMessageRecord(p *fields.Reader) (m Enqueued, ok bool) {
+	m = Enqueued{Queue: mq.QueueID(p.Uint()), Seq: mq.Seq(p.UpTo(seqMax)), Flags: p.Byte(), Priority: p.Byte(), ExpiryMs: p.Int()}
+	m.Content = p.Rest()
+	return m, p.Err() == nil && validContent(m.Content)
+}
+
+// Images describes some queues of a group at one moment. Another goroutine may encode it.
+type Images struct {
+	records   []byte
+	compacted []compactedImage
+}
+
+// compactedImage is the payload of a recordQueue, whose index is encoded without the state's lock.
+type compactedImage struct {
+	head  []byte
+	index *Index
+}
+
+// NewImages begins the images of a round. If complete is set, the standby deletes the queues that are not added.
+func (s *State) NewImages(complete bool) *Images {
+	head := fields.AppendUint(fields.AppendUint(fields.AppendBool(nil, complete), s.sourceID), uint64(s.lastTicket))
+	return &Images{records: appendRecord(nil, recordGroup, head, 0)}
+}
+
+// AddDeleted adds the deletion of a queue.
+func (im *Images) AddDeleted(id mq.QueueID) {
+	im.records = appendRecord(im.records, recordDeleted, fields.AppendUint(nil, uint64(id)), 0)
+}
+
+// Add adds the state of a queue. For a stream, command is applied to the stream at the commit.
+func (im *Images) Add(q *Queue, command mq.Content) {
+	var closure []byte
+	if q.isClosed() {
+		closure = q.Closure().appendTo(nil)
+	}
+	head := fields.AppendUint(fields.AppendBytes(make([]byte, 0, 64), command), q.Attempt())
+	head = fields.AppendBytes(append(head, byte(q.phase)), closure)
+	head = q.appendInVersion(append(head, snapshotVersionMirror), snapshotVersionMirror)
+	if q.isCompacted() {
+		im.compacted = append(im.compacted, compactedImage{head, q.Index().Clone()})
+		return
+	}
+	im.records = appendRecord(im.records, recordQueue, head, 0)
+}
+
+// Encode returns the records. The Images must not be used afterwards.
+func (im *Images) Encode() []byte {
+	for _, c := range im.compacted {
+		payload, _ := c.index.appendTo(c.head) // the next snapshot reports an inconsistent index
+		im.records = appendRecord(im.records, recordQueue, payload, 0)
+	}
+	return im.records
+}
+
+// image is a record other than a message. Its slices alias the record.
+type image struct {
+	kind byte
+	id   mq.QueueID
+
+	// The fields of a recordGroup.
+	complete   bool
+	sourceID   uint64
+	lastTicket Ticket
+
+	// The fields of a recordQueue.
+	command []byte
+	attempt uint64
+	phase   phase
+	closure []byte
+	version byte
+	state   []byte
+}
+
+func parseImage(record []byte) (x image, ok bool) {
+	p := fields.Read(record[recordSizeBytes:])
+	x.kind = p.Byte()
+	switch x.kind {
+	case recordGroup:
+		x.complete, x.sourceID, x.lastTicket = p.Bool(), p.Uint(), Ticket(p.Uint())
+	case recordDeleted:
+		x.id = mq.QueueID(p.Uint())
+	case recordQueue:
+		x.command, x.attempt, x.phase = p.Bytes(), p.Uint(), phase(p.Byte())
+		x.closure, x.version, x.state = p.Bytes(), p.Byte(), p.Rest()
+		x.id = mq.QueueID(p.Uint())
+	default:
+		p.Fail()
+	}
+	return x, p.Err() == nil && (len(x.command) == 0 || validContent(x.command))
+}
+
+// decodeQueue returns the queue of a recordQueue, or nil if it is malformed.
+func (x *image) decodeQueue() *Queue {
+	isFrozen := x.phase == phaseFrozen && x.attempt != 0 && len(x.closure) == 0
+	if x.version != snapshotVersionMirror || !(x.phase == phaseResident || isFrozen) {
+		return nil
+	}
+	q, rest, err := restoreQueueInVersion(x.state, x.version)
+	if err != nil || len(rest) > 0 {
+		return nil
+	}
+	if x.attempt != 0 {
+		q.ensureExtra().attempt, q.phase = x.attempt, x.phase
+	}
+	if len(x.closure) > 0 {
+		closure, rest := parseClosure(x.closure)
+		if rest == nil {
+			return nil
+		}
+		q.ensureExtra().closure = &closure
+	}
+	return q
+}
+
+// eachImage iterates over a sequence of images, up to the first malformed one.
+func eachImage(records []byte) iter.Seq[*image] {
+	return func(yield func(*image) bool) {
+		for rest := records; recordSize(rest) <= uint64(len(rest)); rest = rest[recordSize(rest):] {
+			x, ok := parseImage(rest[:recordSize(rest)])
+			if !ok || !yield(&x) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,107 @@
+package stream
+
+import (
+	"warren/internal/fields"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// A standby must be able to drop the chunks of a round that is never committed, but a segment cannot be
+// truncated, because snapshots link to it. The chunks therefore wait in a staging stream, whose segments are
+// named like those of the stream itself. A commit copies them if they are few, and otherwise adopts their files.
+
+// copyBytesMax is the size up to which staged chunks are copied. It determines the file layout.
+const copyBytesMax = 32 << 20
+
+func stagingID(id mq.QueueID) mq.QueueID { return id.TransactionQueue() }
+
+// BeginStageCommand begins the command that stages a chunk, reusing buf. The caller appends the chunk.
+func BeginStageCommand(buf []byte) []byte { return beginCommand(buf, commandStage) }
+
+// MirrorCommand returns the command that commits a standby's staged chunks, and gives its stream the other
+// state of st:
+//
+//	next | first | segment bytes | u8 filter bytes | imported: source | steps | next | publishers | offsets
+func (st *Stream) MirrorCommand() mq.Content {
+	b := appendUints(beginCommand(nil, commandMirror), st.nextOffset, st.Stats().First, uint64(st.config.SegmentBytes))
+	b = appendUints(append(b, st.config.FilterBytes), st.importProgress.Source, st.importProgress.Steps, st.importProgress.Next)
+	return st.offsets.appendTo(st.publishers.appendTo(b))
+}
+
+// Lacks reports whether chunks must be staged before a MirrorCommand, which may be empty, and from which offset.
+func (s *State) Lacks(id mq.QueueID, command mq.Content) (from uint64, lacking bool) {
+	if len(command) == 0 {
+		return 0, false
+	}
+	from = max(s.Stream(id).Stats().Next, s.Stream(stagingID(id)).Stats().Next)
+	p := fields.Read(command.Body())
+	return from, p.Byte() != commandMirror || p.Uint() != from
+}
+
+func (s *State) stageChunk(at LogEntry, id mq.QueueID, c chunk.Chunk, fx *Effects) {
+	if c.Header().First > s.Stream(stagingID(id)).Stats().Next {
+		s.DropStaged(id, fx) // the primary's retention has removed them, and the chunks in between
+	}
+	config := s.ensureStream(id).config
+	staged := s.ensureStream(stagingID(id))
+	staged.config = config
+	staged.importChunk(at, Part{Chunk: c}, fx) // Lacks reports a failure
+}
+
+// DropStaged removes the staged chunks of a stream.
+func (s *State) DropStaged(id mq.QueueID, fx *Effects) { s.Delete(stagingID(id), fx) }
+
+func (s *State) applyMirrorCommand(id mq.QueueID, p *fields.Reader, fx *Effects) (ok bool) {
+	_, first, config := p.Uint(), p.Uint(), readConfig(p)
+	progress := ImportProgress{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
+	if p.Err() != nil {
+		return false
+	}
+	st := s.ensureStream(id)
+	st.config, st.importProgress = config, progress
+	st.publishers, st.offsets = nameTable{}, nameTable{}
+	st.publishers.restore(p)
+	st.offsets.restore(p)
+	s.CommitStaged(id, fx)
+	st.trim(first, fx)
+	return p.Done() == nil
+}
+
+// CommitStaged appends the staged chunks to their stream.
+func (s *State) CommitStaged(id mq.QueueID, fx *Effects) {
+	fx.Mirrored = append(fx.Mirrored, id)
+	staged := s.Stream(stagingID(id))
+	if staged == nil {
+		return
+	}
+	st := s.ensureStream(id)
+	if staged.Stats().First != st.nextOffset { // the primary's retention has removed all that st has
+		s.removeSegments(st.segments, fx)
+		st.segments, st.marks, st.bytes = nil, nil, 0
+	}
+	last := st.lastSegment()
+	if last != nil && last.End < st.sealBytes() && len(staged.segments) == 1 && staged.bytes <= copyBytesMax {
+		st.copySegment(staged.segments[0], staged.marks, fx)
+	} else {
+		st.sealLastSegment(fx)
+		st.segments, st.marks = append(st.segments, staged.segments...), staged.marks
+		st.bytes += staged.bytes
+		staged.segments = nil
+	}
+	st.nextOffset, st.lastChunk = staged.nextOffset, staged.lastChunk
+	s.DropStaged(id, fx)
+}
+
+// copySegment appends the chunks of source to the last segment.
+func (st *Stream) copySegment(source Segment, marks []chunk.Mark, fx *Effects) {
+	last := st.lastSegment()
+	for _, m := range marks {
+		m.Position += last.End - int64(chunk.SegmentHeadBytes)
+		if m.Position-st.marks[len(st.marks)-1].Position >= markBytes {
+			st.marks = append(st.marks, m)
+		}
+	}
+	fx.addWrite(last.SegmentID, last.End).Source = &source
+	last.LastMs = source.LastMs
+	st.growLastSegment(int(source.End) - chunk.SegmentHeadBytes)
+}
