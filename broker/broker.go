@@ -29,6 +29,7 @@ import (
 	"warren/broker/session/queueclient"
 	"warren/broker/shard"
 	"warren/broker/shard/handover"
+	"warren/broker/standby"
 	"warren/broker/stream/retention"
 	"warren/broker/stream/streamactive"
 	"warren/broker/stream/streamclient"
@@ -56,6 +57,7 @@ type Broker struct {
 	stopping        func() bool    // may be nil
 	cpuScarcity     func() float64 // may be nil
 	stored          atomic.Uint64  // see StoredMessages
+	registered      atomic.Uint64  // see shard.Options
 	zone            string
 	limits          tuning.Limits
 	budget          *budget.Budget
@@ -68,6 +70,7 @@ type Broker struct {
 	mover           *move.Mover
 	inbox           *deadletter.Inbox
 	captures        *backup.Server
+	standbyCaptures *standby.Server
 	relocator       *relocate.Relocator
 	activeConsumers *streamactive.Coordinator
 	incarnationLost chan struct{}
@@ -150,6 +153,7 @@ func New(lane peer.Lane, o Options) *Broker {
 	})
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
 	b.captures = backup.NewServer(b.backupGroup, b.peers.Lent, o.Limits)
+	b.standbyCaptures = standby.NewServer(b.standbyGroup, b.Home.Drain, o.Limits)
 	b.relocator = relocate.New(relocateHost{b}, b.peers, o.Log)
 	b.activeConsumers = streamactive.NewCoordinator(b.peers, b.meta.Current, b.leasedTerm, o.Absent)
 	b.checker = consistency.New(b.peers, o.Log, b.comparedGroups, b.replica)
@@ -184,7 +188,7 @@ func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streaml
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
 		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
-		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, Stored: &b.stored, WakeFanout: b.Fanout.Wake, Rewrite: b.Compacted.StartRewrite,
+		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, Stored: &b.stored, Registered: &b.registered, WakeFanout: b.Fanout.Wake, Rewrite: b.Compacted.StartRewrite,
 	})
 }
 
@@ -320,6 +324,8 @@ func (b *Broker) startIncarnation(number uint32, id mq.IncarnationID) {
 		old.Close()
 	}
 	b.Home.Begin(number, id)
+	b.registered.Store(uint64(id))
+	b.updateRoles()
 	local.StartLocal(uint64(id))
 	b.MQTTSessions.Start()
 	b.slog.Debug("node session opened", "session", uint64(id), "number", number)
@@ -333,7 +339,9 @@ func (b *Broker) startIncarnation(number uint32, id mq.IncarnationID) {
 func (b *Broker) IncarnationLost() <-chan struct{} { return b.incarnationLost }
 
 func (b *Broker) reportIncarnationLost() {
-	b.slog.Warn("the cluster declared this node down while it was unreachable; its transient and exclusive queues were deleted")
+	if b.registered.Load() >= b.View().Site().Fence { // otherwise the cluster's role has changed
+		b.slog.Warn("the cluster declared this node down while it was unreachable; its transient and exclusive queues were deleted")
+	}
 	select {
 	case b.incarnationLost <- struct{}{}:
 	default:
@@ -395,6 +403,7 @@ func (b *Broker) Close() {
 	b.mover.Close()
 	b.relocator.Close()
 	b.captures.Close()
+	b.standbyCaptures.Close()
 	b.Home.Close()
 	if local != nil {
 		local.Follow()

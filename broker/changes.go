@@ -93,6 +93,7 @@ func (b *Broker) applyChanges(changes []meta.Change) {
 			}
 		case meta.SettingsChanged:
 			b.meta.CheckLevel()
+			b.updateRoles()
 			b.activeConsumers.NoteRemovals(b.meta.View())
 		}
 		b.Home.Changed(c)

@@ -15,12 +15,15 @@ import (
 func (b *Broker) openCompactedQueues(o *Options) {
 	b.Compacted = compacted.New(compacted.Options{
 		Peers: b.peers, Meta: b.meta, Outboxes: b.Outboxes, Log: o.Log, Place: b.Placer.GroupFor, LeadOf: b.leadOf,
-		AwaitAlarms: func(ctx context.Context, g mq.GroupID) error {
-			return b.Alarms.AwaitAlarms(ctx, []route.Target{{Group: g}}, func(string) {})
-		},
+		AwaitAlarms: b.awaitAlarms,
 	})
 	b.Retained = retained.New(b.Compacted, o.NowMs, o.RetainedMaxBytes)
 	b.Retained.LimitTopics(o.Budget.Account(budget.RetainedTopics), b.retainedIndexBytes)
+}
+
+// awaitAlarms waits while a resource alarm blocks the writes to a group.
+func (b *Broker) awaitAlarms(ctx context.Context, g mq.GroupID) error {
+	return b.Alarms.AwaitAlarms(ctx, []route.Target{{Group: g}}, func(string) {})
 }
 
 // retainedIndexBytes returns the memory of the retained topics of each vhost for which this node has a replica.

@@ -108,6 +108,8 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 		b.peers.Flow.ServeWindow(req)
 	case kind == peer.CallBackup:
 		b.captures.Serve(req, g, p)
+	case kind == peer.CallStandby:
+		b.standbyCaptures.Serve(req, g, p)
 	case kind == peer.CallStreamActive && g.Streams():
 		b.activeConsumers.Serve(req, g, p)
 	case kind == peer.CallStreamBackup:

@@ -107,6 +107,19 @@ func (s *Set) End(g mq.GroupID) {
 	}
 }
 
+// EndBefore closes and removes the Senders of incarnations below meta.Site.Fence, whose batches no group applies.
+func (s *Set) EndBefore(fence uint64) {
+	for _, o := range s.allSenders() {
+		if _, local := o.group.Local(); local || uint64(o.Origin.Incarnation) >= fence {
+			continue
+		}
+		s.mu.Lock()
+		delete(s.senders, o.group)
+		s.mu.Unlock()
+		o.End(mq.Rejected)
+	}
+}
+
 // Forget removes a deleted queue from all Senders, including those of its former groups.
 func (s *Set) Forget(q mq.QueueID) {
 	s.mu.RLock()

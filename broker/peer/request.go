@@ -55,6 +55,8 @@ const (
 	CallCapacity                 // report whether a queue would accept a message now
 	CallListWaiting              // list the handovers of a vhost that wait for their destinations
 	CallDropWaiting              // drop some of the handovers that wait for certain queues
+	CallStandby                  // any node: capture or read a group for a standby, or wait for the end of the clients
+	CallMirror                   // commit a queue.MirrorStep
 )
 
 // The first byte of a response.

@@ -149,7 +149,12 @@ func (h *Home) PoliciesChanged(queues map[mq.QueueID]bool) {
 func (h *Home) LoopbackUsers() []string { return h.rules.Load().LoopbackUsers }
 
 // Begin starts an incarnation of this node.
-func (h *Home) Begin(number uint32, id mq.IncarnationID) { h.tracker.beginIncarnation(number, id) }
+func (h *Home) Begin(number uint32, id mq.IncarnationID) {
+	h.sessions.closeUnlessServing()
+	h.tracker.beginIncarnation(number, id)
+	h.Outboxes.EndBefore(h.meta.View().Site().Fence)
+	h.sessions.incarnation.Store(uint64(id))
+}
 
 // PeerDown handles the loss of a node's connection and of the frames in flight on it.
 func (h *Home) PeerDown(id mq.NodeID) {
@@ -242,6 +247,8 @@ func (h *Home) Changed(c meta.Change) {
 	case meta.IncarnationEnded:
 		h.peers.Forget(mq.LocalGroup(c.Incarnation))
 		h.Outboxes.End(mq.LocalGroup(c.Incarnation))
+	case meta.SettingsChanged:
+		h.sessions.closeUnlessServing()
 	case meta.TracingChanged:
 		v := h.meta.View()
 		h.sessions.forEach(func(s *Session) { s.traced.Store(v.Tracing(s.vhost)) })
@@ -287,6 +294,9 @@ func (h *Home) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 // Open starts a session in a vhost. The broker calls closeConn, at most once, when it has to close the
 // session's connection.
 func (h *Home) Open(ctx context.Context, user mq.User, vhost string, closeConn func(*mq.Error)) (*Session, error) {
+	if err := h.sessions.checkServing(); err != nil {
+		return nil, err
+	}
 	if err := topology.CheckVHost(ctx, h.meta, user, vhost); err != nil {
 		return nil, err
 	}

@@ -19,9 +19,10 @@ import (
 // registry holds a node's open sessions, counts them for limits, and deletes the exclusive queues
 // that closed sessions leave behind.
 type registry struct {
-	peers *peer.Peers
-	meta  *metadata.Replica
-	slog  *slog.Logger
+	peers       *peer.Peers
+	meta        *metadata.Replica
+	slog        *slog.Logger
+	incarnation atomic.Uint64 // the latest one whose Home.Begin has finished
 
 	mu       sync.RWMutex
 	byConn   map[uint64]*Session
@@ -36,6 +37,9 @@ func (r *registry) add(s *Session, user mq.User) error {
 	defer r.mu.Unlock()
 	if r.closed {
 		return mq.Errorf(mq.ConnectionForced, "broker forced connection closure with reason 'shutdown'")
+	}
+	if err := r.checkServing(); err != nil { // a later change of the role waits for mu, and finds the session
+		return err
 	}
 	r.lastConn++
 	s.start(r.lastConn, user)

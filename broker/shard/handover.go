@@ -30,6 +30,9 @@ func (hs *handovers) start() {
 		Group: hs.group, Term: hs.l.term, State: hs.state, Bodies: hs.bodies, Node: hs.host, Log: hs.slog, Limits: hs.limits, Shard: hs,
 		Transit: hs.transit,
 	})
+	if hs.l.passive {
+		return
+	}
 	if err := hs.l.sender.Inherit(hs.state); err != nil { // only leaders write addresses
 		panic(fmt.Sprintf("group %d: the address of a handover cannot be read: %v", hs.group, err))
 	}

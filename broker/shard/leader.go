@@ -24,6 +24,7 @@ type leader struct {
 	term                 uint64
 	termStart            time.Time
 	termEnded            bool
+	passive              bool // see passive.go
 	opened               bool // the nodes have resumed, so dispatch has begun
 	recordsRemovals      bool // see ensureRecording
 	queues               map[mq.QueueID]*leaderQueue
@@ -59,6 +60,7 @@ type leader struct {
 	handovers      *handovers
 	transactions   *transactions
 	backupHolds    *backupHolds
+	applyPauses    *applyPauses
 	moves          *moves
 	internalQueues *internalQueues
 	compacted      *compactedQueues
@@ -124,6 +126,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.handovers = addFeature(l, &handovers{Locker: &c.mu, removals: map[mq.QueueID][]removal{}})
 	l.transactions = addFeature(l, &transactions{arrivalRequests: map[queue.Completed][]peer.Request{}})
 	l.backupHolds = addFeature(l, &backupHolds{byNumber: map[uint64]*backupHold{}})
+	l.applyPauses = addFeature(l, &applyPauses{})
 	l.moves = addFeature(l, &moves{activeJobs: map[uint64]*moveJob{}, jobByMessage: map[messageKey]*moveJob{}, cancelOutcomes: map[messageKey]byte{}})
 	l.internalQueues = addFeature(l, &internalQueues{})
 	l.compacted = addFeature(l, &compactedQueues{})
@@ -186,14 +189,22 @@ func (s *Replica) Lead(term uint64) {
 	<-s.ready
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.leadLocked(term)
+}
+
+func (s *Replica) leadLocked(term uint64) {
 	s.stepDownLocked()
 	l := newLeader(&s.core, term)
+	l.passive = s.mustBePassiveLocked()
+	l.opened = l.passive // it awaits no reports
 	s.leader, s.lastLedTerm = l, term
 	l.relocations.start()
 	l.statistics.start()
 	go l.proposer.Run() // returns at Stop; the log limits how long a Propose in progress can take
 	l.handovers.start()
-	l.closings.continueAll()
+	if !l.passive {
+		l.closings.continueAll()
+	}
 	l.resumes.start()
 	s.slog.Debug("serving as leader", "term", term, "entries", s.applied)
 }
@@ -330,6 +341,10 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 }
 
 func (l *leader) applyEffects(fx *queue.Effects) {
+	if l.passive {
+		l.applyPassiveEffects(fx)
+		return
+	}
 	for i := range fx.Results {
 		l.lengths.applyResult(&fx.Results[i])
 		l.batches.addResult(&fx.Results[i])
@@ -496,7 +511,7 @@ func (l *leader) activateQueue(rec *meta.Queue) {
 // x-expires and, after a restart of all nodes, queues that already hold messages. The latter case arises
 // because a group may elect a leader before that node has loaded the metadata again.
 func (s *Replica) QueuesCreated(recs []*meta.Queue) {
-	s.withLeader(func(l *leader) {
+	s.withActiveLeader(func(l *leader) {
 		view := l.host.View()
 		for _, rec := range recs {
 			rec = l.residentQueue(view, rec.ID)

@@ -14,11 +14,14 @@ import (
 // QueueDeleted handles the deletion of a queue from the metadata. It needs no Current: queue ids are not
 // reused, so a deletion is final, and rec, the queue's last record, has its final policy.
 func (s *Replica) QueueDeleted(rec *meta.Queue) {
-	s.withLeader(func(l *leader) { l.deletions.queueDeleted(rec) })
+	s.withActiveLeader(func(l *leader) { l.deletions.queueDeleted(rec) })
 }
 
 func (ds *deletions) queueDeleted(rec *meta.Queue) {
 	id := rec.ID
+	if ds.host.View().QueueByID(id) != nil {
+		return // a replay of the metadata: a standby has discarded this ID, and copied it again
+	}
 	q := ds.l.queues[id]
 	if !ds.state.IsClosed(id) {
 		ds.l.closings.closeInMemory(rec)
@@ -93,7 +96,7 @@ func (ds *deletions) removeLeftoversOfEntry(fx *queue.Effects) {
 
 // MoveCancelled handles the cancellation of a queue's move to this group, or the deletion of that queue.
 func (s *Replica) MoveCancelled(id mq.QueueID) {
-	s.withLeader(func(l *leader) { l.deletions.removeLeftovers(id) })
+	s.withActiveLeader(func(l *leader) { l.deletions.removeLeftovers(id) })
 }
 
 // Sweep removes queues that are not in the metadata: a deletion can coincide with a change of leader. It
@@ -103,7 +106,7 @@ func (s *Replica) Sweep() {
 	defer s.mu.Unlock()
 	view := s.host.View()
 	s.savedCounters.forgetDeleted(view)
-	if s.leader != nil {
+	if s.leader != nil && !s.leader.passive {
 		s.leader.deletions.sweep(view)
 	}
 }

@@ -41,6 +41,13 @@ func (c *core) markDamaged(err error) {
 	}
 }
 
+// reportDamage takes mu and calls markDamaged.
+func (s *Replica) reportDamage(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.markDamaged(err)
+}
+
 // Damaged returns why this replica cannot deliver every message, or nil. Such a replica should not lead.
 func (s *Replica) Damaged() error {
 	s.mu.Lock()

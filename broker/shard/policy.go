@@ -29,7 +29,7 @@ type policies struct {
 // it got during routing, as in RabbitMQ. A changed consumer timeout is not applied here: the consumer's node
 // sends it.
 func (s *Replica) QueuesChanged(recs []*meta.Queue) {
-	s.withLeader(func(l *leader) { // a later leader reads the records when it needs them
+	s.withActiveLeader(func(l *leader) { // a later leader reads the records when it needs them
 		for _, rec := range recs {
 			l.policies.queueChanged(rec)
 		}

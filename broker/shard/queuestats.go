@@ -109,18 +109,22 @@ func (c queueSample) lastReported(q *leaderQueue) Sample {
 }
 
 // start counts the messages that are present when the term begins.
-func (sc *statistics) start() {
+func (sc *statistics) start() { sc.countStored(sc.state.Queues()) }
+
+// countStored samples queues for which the leader has no state.
+func (sc *statistics) countStored(ids []mq.QueueID) {
 	view := sc.host.View()
-	for _, id := range sc.state.Queues() {
-		n := sc.state.Queue(id).Count()
-		if n == 0 || id.IsTransactionQueue() {
-			continue
+	for _, id := range ids {
+		var sample queueSample
+		depth := Depth{Ready: sc.countMessages(id, nil).Ready}
+		switch rec := view.QueueByID(id); {
+		case depth.Ready == 0 || id.IsTransactionQueue():
+		case rec == nil:
+			sample = queueSample{Depth: depth}
+		case rec.Role == meta.ClientQueue && rec.Group == sc.group:
+			sample = queueSample{vhost: rec.VHost, Depth: depth}
 		}
-		if rec := view.QueueByID(id); rec == nil {
-			sc.replaceSample(id, queueSample{Depth: Depth{Ready: n}})
-		} else if rec.Role == meta.ClientQueue && rec.Group == sc.group {
-			sc.replaceSample(id, queueSample{vhost: rec.VHost, Depth: Depth{Ready: n}})
-		}
+		sc.replaceSample(id, sample)
 	}
 }
 

@@ -68,7 +68,7 @@ func (rl *relocations) stop() {
 func (s *Replica) Leads() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.leader != nil && s.leader.opened
+	return s.leader != nil && s.leader.opened && !s.leader.passive
 }
 
 // residentQueue returns the record of a queue that is in this group according to v, or nil. It returns nil
@@ -106,7 +106,7 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 	maxBytes := tuning.Lower(s.limits.RegroupPageBytes, copyBytes)
 	for last := mq.Seq(0); len(messages) < maxBytes; {
 		s.mu.Lock()
-		if s.leader == nil {
+		if s.leader == nil || s.leader.passive {
 			s.mu.Unlock()
 			return nil, 0, ErrNotLeader
 		}
@@ -149,7 +149,7 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 func (s *Replica) Pause(id mq.QueueID) error {
 	for deadline := time.Now().Add(pauseWait); ; <-time.After(leavePoll) {
 		err := ErrNotLeader
-		s.withLeader(func(l *leader) { err = l.relocations.pause(id) })
+		s.withActiveLeader(func(l *leader) { err = l.relocations.pause(id) })
 		if !errors.Is(err, errHandoversPending) || time.Now().After(deadline) {
 			return err
 		}
@@ -174,7 +174,9 @@ func (rl *relocations) isHeldByHandovers(id mq.QueueID) bool {
 }
 
 // Unpause reverses Pause. A queue that is away stays so until the metadata show the outcome of its move.
-func (s *Replica) Unpause(id mq.QueueID) { s.withLeader(func(l *leader) { l.relocations.unpause(id) }) }
+func (s *Replica) Unpause(id mq.QueueID) {
+	s.withActiveLeader(func(l *leader) { l.relocations.unpause(id) })
+}
 
 func (rl *relocations) unpause(id mq.QueueID) {
 	if rl.departures[id] == nil {
@@ -192,7 +194,7 @@ func (rl *relocations) unpause(id mq.QueueID) {
 func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (state []byte, err error) {
 	for {
 		done, err := (<-chan []byte)(nil), ErrNotLeader
-		s.withLeader(func(l *leader) { done, err = l.relocations.tryLeave(id, attempt) })
+		s.withActiveLeader(func(l *leader) { done, err = l.relocations.tryLeave(id, attempt) })
 		if err != nil {
 			return nil, err
 		}
@@ -318,7 +320,7 @@ func (rl *relocations) applyStep(r *queue.RelocationResult) {
 
 // QueueRelocated is called when the metadata show the end of a queue's move from or to this group.
 func (s *Replica) QueueRelocated(c *meta.QueueRelocated) {
-	s.withLeader(func(l *leader) { l.relocations.queueRelocated(c) })
+	s.withActiveLeader(func(l *leader) { l.relocations.queueRelocated(c) })
 }
 
 func (rl *relocations) queueRelocated(c *meta.QueueRelocated) {

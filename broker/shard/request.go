@@ -42,6 +42,10 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		a.Fail(peer.ErrFrame)
 	case kind == peer.CallVerify:
 		peer.ServeVerify(a, l.log)
+	case kind == peer.CallMirror:
+		l.serveMirror(a, p)
+	case l.passive:
+		l.servePassive(a, kind, rec, p)
 	case kind == peer.CallBarrier && (!l.opened || l.arrivedAfterView(view, id)):
 		a.TryAgain() // the queue's consumers are not known yet
 	case kind == peer.CallBarrier && p.More() && p.Bool() && rec != nil && !l.state.IsClosed(id) && !l.isServable(view, id):
@@ -126,7 +130,7 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		return
 	}
 	declares, deletes, passive := p.More() && p.Bool(), p.More() && p.Bool(), p.More() && p.Bool()
-	if declares { // a declare counts as use of the queue, even if the request must be retried
+	if declares && !l.passive { // a declare counts as use of the queue, even if the request must be retried
 		q := l.ensureQueue(rec)
 		if !passive {
 			q.deletion.consumerEnded, q.deletion.retryPending = false, false // the client regards the queue as new, so no pending auto-deletion may proceed
@@ -151,7 +155,7 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	}
 	response := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, st.Ready), st.Unacked), uint64(st.Consumers))
 	response = fields.AppendUint(fields.AppendUint(response, uint64(st.SingleActive.Incarnation)), uint64(st.SingleActive.Consumer))
-	if deletes {
+	if deletes && !l.passive {
 		l.deletions.prepareUnconditional(a, rec, response)
 	} else {
 		a.OK(response)
@@ -203,6 +207,7 @@ const (
 	attachRequest                     // the commit of the consumer's epoch, which is its key
 	arrivalRequest                    // the end of a compacted queue's handover; key is its sequence number
 	dropRequest                       // the commit of a drop of waiting messages; its queue is 0, and key is its token
+	mirrorRequest                     // the commit of a queue.MirrorStep; its queue is 0, and key is its token
 )
 
 // request is a request that has no response yet.

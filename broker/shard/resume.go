@@ -305,7 +305,7 @@ func (rs *resumes) dropIncarnation(incarnation mq.IncarnationID) {
 
 // IncarnationEnded handles the end of a node's incarnation in the metadata.
 func (s *Replica) IncarnationEnded(incarnation mq.IncarnationID) {
-	s.withLeader(func(l *leader) { l.resumes.endIncarnation(incarnation) })
+	s.withActiveLeader(func(l *leader) { l.resumes.endIncarnation(incarnation) })
 }
 
 func (rs *resumes) endIncarnation(incarnation mq.IncarnationID) {

@@ -43,9 +43,10 @@ type Host interface {
 // takes snapshots. While this node leads the group, it passes requests and events to the leader.
 type Replica struct {
 	core
-	ready  chan struct{}   // closed once log is set
-	folder *segment.Folder // where bodies are paged out to; nil if they stay in memory
-	tails  *tail.Hub
+	ready      chan struct{}   // closed once log is set
+	folder     *segment.Folder // where bodies are paged out to; nil if they stay in memory
+	tails      *tail.Hub
+	registered *atomic.Uint64
 
 	// Guarded by mu.
 	applied         uint64
@@ -54,6 +55,7 @@ type Replica struct {
 	lastLedTerm     uint64     // the latest term that this node led in
 	lastPrioritized mq.QueueID // the latest addition to prioritizedQueues, which the next message probably repeats
 	digests         consistency.Digests
+	stateToken      uint64 // identifies state in a standby.Cursor; 0 until it is needed
 
 	// Owned by Apply.
 	entry     peer.LogEntry // the entry being applied
@@ -126,6 +128,8 @@ type Options struct {
 	CPUScarcity func() float64
 	// Stored, if set, counts the messages that the replica stores.
 	Stored *atomic.Uint64
+	// Registered, if set, holds the incarnation in which the node sends batches, or 0. See UpdateRole.
+	Registered *atomic.Uint64
 	// Rewrite, if set, is compacted.Store.StartRewrite.
 	Rewrite func(*meta.Queue)
 }
@@ -137,6 +141,7 @@ func New(g mq.GroupID, o Options) *Replica {
 		stored:      cmp.Or(o.Stored, new(atomic.Uint64)),
 		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, rewrite: o.Rewrite, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
 	}}
+	s.registered = cmp.Or(o.Registered, new(atomic.Uint64))
 	s.bodies, s.effects.Flush = s.newBodies(), s.flushEffectsLocked
 	if o.Streams != nil {
 		s.attachStreams(o.Streams)
@@ -196,6 +201,9 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 		}
 		s.applyEffectsLocked()
 		s.countStagedLocked(s.state.StagedBytes())
+		if s.effects.Mirror.Stepped {
+			s.finishMirrorStepLocked()
+		}
 	}
 	clear(s.effects.Enqueued) // do not keep the last message reachable
 	s.entry = peer.LogEntry{}
@@ -252,10 +260,21 @@ func (s *Replica) respondLocked() {
 // would treat each effect as the commit of its own proposal. For example, it would send a dead letter to the
 // queues that it chose itself, but with the ticket that the new leader's route was given. No leadership of a
 // later term can begin meanwhile, because it waits for this change.
+//
+// It also waits for the end of the applyPauses.
 func (s *Replica) lockForTerm(term uint64) {
-	for s.mu.Lock(); s.leader != nil && s.leader.term < term; s.mu.Lock() {
-		s.mu.Unlock()
-		s.Follow()
+	for s.mu.Lock(); s.leader != nil; s.mu.Lock() {
+		switch pauses := s.leader.applyPauses.active; {
+		case s.leader.term < term:
+			s.mu.Unlock()
+			s.Follow()
+		case len(pauses) > 0:
+			ended := pauses[0]
+			s.mu.Unlock()
+			<-ended
+		default:
+			return
+		}
 	}
 }
 
@@ -268,10 +287,10 @@ func (s *Replica) withLeader(f func(l *leader)) {
 	}
 }
 
-// withTerm calls f under the lock if this node leads in term.
+// withTerm calls f under the lock if this node leads in term, and is not passive.
 func (s *Replica) withTerm(term uint64, f func(l *leader)) {
 	s.withLeader(func(l *leader) {
-		if l.term == term {
+		if l.term == term && !l.passive {
 			f(l)
 		}
 	})
@@ -282,6 +301,7 @@ func (s *Replica) withTerm(term uint64, f func(l *leader)) {
 func (s *Replica) storeBodiesLocked() {
 	s.storeMessagesLocked(s.effects.Enqueued)
 	s.storeMessagesLocked(s.effects.Placed)
+	s.storeMirroredLocked(&s.effects.Mirror)
 	if s.leader != nil {
 		s.leader.lengths.applySizes(&s.effects)
 	}

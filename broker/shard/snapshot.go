@@ -72,6 +72,9 @@ func (s *Replica) Capture(withHandovers bool) (*backup.Capture, error) {
 		return nil, err
 	}
 	v := s.host.View()
+	if s.state.HasPendingRound(v.Site().Round) {
+		return nil, backup.ErrNotLeader // retried until this group has committed the same round as the others
+	}
 	isResident := func(id mq.QueueID) bool { return !s.state.Queue(id).IsArriving() && !s.livesElsewhere(v, id) }
 	var c *backup.Capture
 	if s.streams != nil {
@@ -79,11 +82,7 @@ func (s *Replica) Capture(withHandovers bool) (*backup.Capture, error) {
 	} else if _, local := s.group.Local(); local {
 		c = backup.NewEmptyCapture(s.applied)
 	} else {
-		c = backup.NewCapture(s.applied, s.state, isResident, s.bodies, func(err error) {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.markDamaged(err)
-		})
+		c = backup.NewCapture(s.applied, s.state, isResident, s.bodies, s.reportDamage)
 	}
 	if withHandovers {
 		c.AddHandovers(s.state, isResident, s.leader.closings.finalLettersForBackup(), v)
@@ -150,7 +149,7 @@ func (s *Replica) lockForRestore() { s.lockForTerm(math.MaxUint64) }
 
 // installLocked replaces the state, and resets what was derived from the old one.
 func (s *Replica) installLocked(state *queue.State) {
-	s.state, s.damageErr = state, nil
+	s.state, s.stateToken, s.damageErr = state, 0, nil
 	s.digests, s.enqueueTimes = consistency.Digests{}, timeline.Restored(s.nowMs())
 }
 

@@ -24,11 +24,7 @@ func (s *Replica) Streams() *streamlog.Replica { return s.streams }
 func (s *Replica) attachStreams(streams *streamlog.Replica) {
 	s.streams = streams
 	s.state.SetStreamMode()
-	streams.OnDamage(func(err error) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.markDamaged(err)
-	})
+	streams.OnDamage(s.reportDamage)
 }
 
 // applyStreamsLocked runs before the results of an entry are sent, so that a request which follows a

@@ -9,7 +9,7 @@ import (
 // subsystems lists the folders from the top down. A package may import its own subsystem and those after it.
 var subsystems = []string{
 	"test", "examples", "warrentest", "cmd", "node", "bridge", "management", "auth", "amqp", "frontend",
-	"broker", "broker/mqttsession", "broker/session", "broker/shard", "broker/admin", "broker/compacted", "broker/stream", "broker/outbox", "broker/route",
+	"broker", "broker/mqttsession", "broker/session", "broker/shard", "broker/standby", "broker/admin", "broker/compacted", "broker/stream", "broker/outbox", "broker/route",
 	"broker/topology", "broker/metadata", "broker/peer", "broker/dispatch", "broker/browse",
 	"cluster", "storage", "fsm", "mq", "deploy", "internal",
 }
@@ -80,7 +80,7 @@ var thirdPartyModules = map[string][]string{
 	"golang.org/x/oauth2":                    {"auth/oauth"},
 	"github.com/google/go-containerregistry": {"deploy/image"},
 	"golang.org/x/sys":                       {"internal/socket", "storage/vfs", "cluster/port", "node", "cmd/warren/service", "cmd/warren/container", "cmd/warren/pipe", "cmd/warren/up", "test/install/manual", "test/harness/nemesis", "test/bench/scale"},
-	"golang.org/x/sync":                      {"management"},
+	"golang.org/x/sync":                      {"management", "broker/standby"},
 	"golang.org/x/term":                      {"cmd"},
 	"golang.org/x/text":                      {"auth"},
 	"golang.org/x/tools":                     {"internal/tidy"},

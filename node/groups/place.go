@@ -40,6 +40,9 @@ func (p *Placer) Place(ctx context.Context, cfg PlacementConfig) error {
 			p.slog.Info("deleting removed nodes from the member list and the Raft groups", "changes", len(ops))
 			return ops, nil
 		}
+		if missing := v.MissingGroups(); len(missing) > 0 {
+			return p.mirroredGroupOps(v, missing), nil
+		}
 		var additions, removals, replacements []placement.Move
 		for _, m := range placement.Plan(p.nodesWithLeaving(v, cfg.MoveAfter), p.placementGroups(v), v.ReplicaCount()) {
 			switch {

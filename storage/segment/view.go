@@ -1,6 +1,10 @@
 package segment
 
-import "warren/internal/sortby"
+import (
+	"maps"
+	"slices"
+	"sort"
+)
 
 // View is a point-in-time capture of a store. It is unaffected by later changes, and may be read from another
 // goroutine.
@@ -39,25 +43,42 @@ type chunkView struct {
 }
 
 // View captures the store in time proportional to its chunks.
-func (s *Store) View() *View {
-	v := &View{store: s, queues: make([]queueView, 0, len(s.queues)), bytes: s.total.bytes}
-	for id, q := range s.queues {
+func (s *Store) View() *View { return s.ViewOf(slices.Sorted(maps.Keys(s.queues))) }
+
+// ViewOf captures some queues, whose IDs must be ascending.
+func (s *Store) ViewOf(ids []uint64) *View {
+	v := &View{store: s, queues: make([]queueView, 0, len(ids))}
+	for _, id := range ids {
+		q := s.queues[id]
+		if q == nil {
+			continue
+		}
 		vq := queueView{id: id, chunks: make([]chunkView, 0, len(q.chunks))}
 		for _, c := range q.chunks {
-			if c.liveCount == 0 {
-				continue
+			if c.liveCount > 0 {
+				vq.chunks = append(vq.chunks, c.captureForSnapshot())
 			}
-			vq.chunks = append(vq.chunks, c.captureForSnapshot())
 		}
 		v.queues = append(v.queues, vq)
+		v.bytes += q.usage.bytes
 	}
-	sortby.Func(v.queues, func(a, b queueView) int {
-		if a.id < b.id {
-			return -1
-		}
-		return 1
-	})
 	return v
+}
+
+// BytesFrom estimates the size of the live bodies of queue q from seq on.
+func (v *View) BytesFrom(q, seq uint64) (bytes int64) {
+	i := sort.Search(len(v.queues), func(i int) bool { return v.queues[i].id >= q })
+	if i == len(v.queues) || v.queues[i].id != q {
+		return 0
+	}
+	for k := range v.queues[i].chunks {
+		c := &v.queues[i].chunks[k]
+		first, end := c.first+uint64(c.deadPrefix), c.first+uint64(c.slots)
+		if seq < end {
+			bytes += c.usage.bytes * int64(end-max(first, seq)) / int64(end-first)
+		}
+	}
+	return bytes
 }
 
 // Bytes returns the size of the live bodies in the view.

@@ -45,11 +45,12 @@ type Capture struct {
 
 // queueState is the delivery state of a queue's messages, which is not stored with their bodies.
 type queueState struct {
-	highWater   mq.Seq
-	notes       map[mq.Seq]deliveryHistory
-	handovers   queue.HandoverCopy
-	isAtomic    bool // the queue has x-atomic-transactions
-	isCompacted bool
+	highWater        mq.Seq
+	notes            map[mq.Seq]deliveryHistory
+	handovers        queue.HandoverCopy
+	isAtomic         bool // the queue has x-atomic-transactions
+	isCompacted      bool
+	firstUncommitted mq.Seq // on a standby, the messages from here on belong to a later round; 0 if there are none
 }
 
 type deliveryHistory struct {
@@ -73,7 +74,7 @@ func NewCapture(index uint64, state *queue.State, inGroup func(mq.QueueID) bool,
 		if q.Count() == 0 || !inGroup(id) || index != nil && !q.HasHandovers() {
 			continue
 		}
-		s := queueState{highWater: q.HighWater(), isCompacted: index != nil}
+		s := queueState{highWater: q.HighWater(), isCompacted: index != nil, firstUncommitted: state.FirstUncommitted(id)}
 		if q.HasNotes() {
 			s.notes = map[mq.Seq]deliveryHistory{}
 			q.EachNote(func(seq mq.Seq, n queue.Note) { s.notes[seq] = deliveryHistory{n, q.DueTime(seq), q.Annotations(seq)} })
@@ -164,6 +165,9 @@ func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 }
 
 func (c *Capture) isSelected(q mq.QueueID, seq mq.Seq) bool {
+	if first := c.queues[q].firstUncommitted; first != 0 && seq >= first {
+		return false
+	}
 	if c.which == selectDeparting || c.queues[q].isCompacted {
 		return c.isDeparting(q, seq)
 	}

@@ -71,6 +71,9 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, now
 	if before.View().Level() < meta.LevelBackups {
 		return nil, mq.Errorf(mq.PreconditionFailed, "backups are unavailable until all nodes are upgraded")
 	}
+	if site := before.View().Site(); site.Role == meta.SiteStandby && site.Round == 0 {
+		return nil, mq.Errorf(mq.PreconditionFailed, "this standby has not completed its first copy: wait, or back up its primary")
+	}
 	for deletionRepeats := 0; ; {
 		// Leaders of older builds select the queues to capture by their own View.
 		if err := m.AwaitVisible(ctx, before.View().Index()); err != nil {
@@ -88,7 +91,8 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, now
 		if err == nil && !partial {
 			err = checkComplete(after.View(), r.unavailable)
 		}
-		if err == nil && !anyRelocated(before.View(), after.View()) && !(withHolds && anyGroupAdded(before.View(), after.View())) {
+		sameRound := err == nil && before.View().Site().Round == after.View().Site().Round // of a standby
+		if sameRound && !anyRelocated(before.View(), after.View()) && !(withHolds && anyGroupAdded(before.View(), after.View())) {
 			if r.view = after.View(); withHolds {
 				err = r.loadPlacement(ctx, &placement{router: router, current: after, capturedAtMs: nowMs()}, before.View())
 			}

@@ -69,6 +69,13 @@ func (t *Timeline) Apply(ms int64, fx *queue.Effects, state *queue.State) {
 	for i := range fx.Placed {
 		*t.ensureHistory(fx.Placed[i].Queue) = history{placedMs: ms}
 	}
+	for _, id := range fx.Mirror.Emptied {
+		delete(t.queues, id)
+	}
+	for i := range fx.Mirror.Appended { // a standby knows only when a message reached it
+		m := &fx.Mirror.Appended[i]
+		t.ensureHistory(m.Queue).add(span{first: m.Seq, last: m.Seq, fromMs: ms, toMs: ms}, state, m.Queue)
+	}
 	for _, id := range fx.Deleted {
 		delete(t.queues, id)
 	}

@@ -109,7 +109,7 @@ func (k *Keeper) run(ctx context.Context) {
 // before the message was published. A trim names an offset, so it removes no additional messages if it is
 // applied late or after this node has lost its leadership.
 func (k *Keeper) checkStreams(ctx context.Context) error {
-	if !k.group.Leads() {
+	if !k.group.Leads() || k.meta.View().IsPassive() {
 		return nil
 	}
 	candidates := k.findCandidates()

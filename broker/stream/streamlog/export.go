@@ -26,6 +26,7 @@ type Exported struct {
 	First, Next uint64 // offsets
 	Names       []stream.Names
 	segments    []stream.Segment
+	marks       []chunk.Mark // of the last segment
 }
 
 var errReplaced = errors.New("a snapshot replaced the replica during its capture: run the backup again")
@@ -34,13 +35,57 @@ var errReplaced = errors.New("a snapshot replaced the replica during its capture
 func (r *Replica) Export() *Export {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	x := &Export{folder: r.folder, unpin: r.pinLocked(segmentsOf(r.state)), replica: r}
-	for _, id := range r.state.Streams() {
-		st := r.state.Stream(id)
-		stats := st.Stats()
-		x.Streams = append(x.Streams, Exported{id, stats.First, stats.Next, st.Names(), slices.Clone(st.Segments())})
+	x := r.exportLocked(r.state.Streams())
+	for i := range x.Streams {
+		x.Streams[i].Names = r.state.Stream(x.Streams[i].ID).Names()
 	}
 	return x
+}
+
+// ExportChunks is like Export for some streams, in ascending order, and omits their Names.
+func (r *Replica) ExportChunks(ids []mq.QueueID) *Export {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.exportLocked(ids)
+}
+
+func (r *Replica) exportLocked(ids []mq.QueueID) *Export {
+	x := &Export{folder: r.folder, replica: r}
+	var segments []stream.Segment
+	for _, id := range ids {
+		st := r.state.Stream(id)
+		if st == nil || id != id.Source() { // the latter has a standby's uncommitted chunks
+			continue
+		}
+		stats := st.Stats()
+		x.Streams = append(x.Streams, Exported{ID: id, First: stats.First, Next: stats.Next, segments: slices.Clone(st.Segments()), marks: st.Marks()})
+		segments = append(segments, st.Segments()...)
+	}
+	x.unpin = r.pinLocked(segments)
+	return x
+}
+
+// Span returns the positions for ReadAt between which a stream has the chunks from an offset on.
+func (x *Export) Span(s *Exported, offset uint64) (start, end int64, err error) {
+	if offset >= s.Next {
+		return 0, 0, nil
+	}
+	for i, segment := range s.segments {
+		isLast := i == len(s.segments)-1
+		if segment.First <= offset && (isLast || s.segments[i+1].First > offset) {
+			file := span{Segment: segment, folder: x.folder}
+			if isLast {
+				file.marks = s.marks
+			}
+			at, _, err := file.seek(Target{Offset: offset})
+			if err != nil {
+				return 0, 0, x.replica.classifyReadError(file, err)
+			}
+			start = end + at - int64(chunk.SegmentHeadBytes)
+		}
+		end += segment.End - int64(chunk.SegmentHeadBytes)
+	}
+	return start, end, nil
 }
 
 // Await waits until the files have all captured chunks. It drops the streams that are deleted meanwhile.

@@ -90,7 +90,14 @@ func (r *Replica) Apply(entry stream.LogEntry, fx *queue.Effects) {
 			r.log.Error("ignored a command of a stream", "stream", uint64(m.Queue), "index", entry.Index, "err", err)
 		}
 	}
+	for _, id := range fx.Mirror.RolledBack {
+		r.state.DropStaged(id, &r.fx)
+	}
+	for _, id := range fx.Mirror.Salvaged {
+		r.state.CommitStaged(id, &r.fx)
+	}
 	for _, id := range fx.Deleted {
+		r.state.DropStaged(id, &r.fx)
 		r.state.Delete(id, &r.fx)
 		delete(r.writtenExtents, id)
 		r.recentlyDeleted.Put(id, struct{}{})
@@ -120,6 +127,21 @@ func (r *Replica) Inspect(id mq.QueueID, f func(*stream.Stream)) {
 func (r *Replica) Stats(id mq.QueueID) (stats mq.StreamStats) {
 	r.Inspect(id, func(st *stream.Stream) { stats = st.Stats() })
 	return stats
+}
+
+// Lacks is stream.State.Lacks.
+func (r *Replica) Lacks(id mq.QueueID, command mq.Content) (from uint64, lacking bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state.Lacks(id, command)
+}
+
+// ForgetDeletions stops hiding recently deleted streams. A standby calls it, because it may copy a stream that
+// it has discarded, and applies no late batch.
+func (r *Replica) ForgetDeletions() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.recentlyDeleted = recent.New[mq.QueueID, struct{}](deletedMax, deletedTTL)
 }
 
 // Digest returns the digest of the state.

@@ -3,7 +3,9 @@ package streamlog
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"slices"
 	"time"
 
 	"warren/fsm/stream"
@@ -49,12 +51,11 @@ func (r *Replica) Write() {
 		return
 	}
 	r.mu.Lock()
+	for _, id := range r.fx.Mirrored {
+		r.markWrittenLocked(id)
+	}
 	for i := range r.fx.Writes {
-		id := mq.QueueID(r.fx.Writes[i].Segment.Stream)
-		if st := r.state.Stream(id); st != nil {
-			r.writtenExtents[id] = extentOf(st)
-			r.wakeReadersLocked(id)
-		}
+		r.markWrittenLocked(mq.QueueID(r.fx.Writes[i].Segment.Stream))
 		if r.fx.Writes[i].Footer != nil {
 			select {
 			case r.segmentSealed <- struct{}{}:
@@ -68,6 +69,13 @@ func (r *Replica) Write() {
 	}
 }
 
+func (r *Replica) markWrittenLocked(id mq.QueueID) {
+	if st := r.state.Stream(id); st != nil {
+		r.writtenExtents[id] = extentOf(st)
+		r.wakeReadersLocked(id)
+	}
+}
+
 // Sealed signals to one receiver that a segment was sealed.
 func (r *Replica) Sealed() <-chan struct{} { return r.segmentSealed }
 
@@ -76,17 +84,13 @@ func (r *Replica) Sealed() <-chan struct{} { return r.segmentSealed }
 // space is free. A missing file is a permanent error: the replica is marked as damaged, and applies the log
 // without writing until it is rebuilt.
 func (r *Replica) writeWithRetry(w *stream.Write) error {
-	b := encodeWrite(r.buf[:0], w)
-	if cap(b) <= maxRetainedBuffer {
-		r.buf = b
-	}
 	for failed := false; ; failed = true {
-		err := r.folder.WriteAt(w.Segment.FileName(), b, w.Position)
+		err := r.writeOnce(w)
 		if err == nil {
 			return nil
 		}
 		wrapped := fmt.Errorf("write a stream's segment: %w", err)
-		if errors.Is(err, fs.ErrNotExist) {
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.ErrUnexpectedEOF) {
 			r.onDamage(fmt.Errorf("%w; unless the replica is rebuilt, restart this node", wrapped))
 			return wrapped
 		}
@@ -99,6 +103,32 @@ func (r *Replica) writeWithRetry(w *stream.Write) error {
 			return wrapped
 		}
 	}
+}
+
+func (r *Replica) writeOnce(w *stream.Write) error {
+	if w.Source != nil {
+		return r.copyChunks(w)
+	}
+	b := encodeWrite(r.buf[:0], w)
+	if cap(b) <= maxRetainedBuffer {
+		r.buf = b
+	}
+	return r.folder.WriteAt(w.Segment.FileName(), b, w.Position)
+}
+
+func (r *Replica) copyChunks(w *stream.Write) error {
+	for from, to := int64(chunk.SegmentHeadBytes), w.Position; from < w.Source.End; {
+		n := min(w.Source.End-from, maxRetainedBuffer/2)
+		r.buf = slices.Grow(r.buf[:0], int(n))
+		if err := r.folder.ReadAt(w.Source.FileName(), r.buf[:n], from); err != nil {
+			return err
+		}
+		if err := r.folder.WriteAt(w.Segment.FileName(), r.buf[:n], to); err != nil {
+			return err
+		}
+		from, to = from+n, to+n
+	}
+	return nil
 }
 
 func encodeWrite(dst []byte, w *stream.Write) []byte {

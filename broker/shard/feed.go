@@ -1,0 +1,130 @@
+package shard
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"warren/broker/standby"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/fsm/stream"
+	"warren/mq"
+)
+
+// applyPauses keeps a leader from applying entries while the other groups are captured for a standby. Raft
+// continues to commit. Clients and other groups learn only what a leader has applied, so the captures of groups
+// that were all paused at one instant form a state that a crash of all nodes could have left.
+type applyPauses struct {
+	featureBase
+	active []chan struct{} // each is closed when its pause ends
+}
+
+func (ap *applyPauses) stop() {
+	for len(ap.active) > 0 {
+		ap.end(ap.active[0])
+	}
+}
+
+// begin starts a pause. resume takes mu, ends the pause, and reports whether the group has applied nothing
+// since. That needs the lease, because another leader would not have paused.
+func (ap *applyPauses) begin(timeout time.Duration) (resume func() bool) {
+	ended := make(chan struct{})
+	ap.active = append(ap.active, ended)
+	expiry := ap.l.after(timeout, func() { ap.end(ended) })
+	return func() (intact bool) {
+		expiry.Stop()
+		ap.l.ifLeading(func() { intact = ap.end(ended) && ap.log.Lease() })
+		return intact
+	}
+}
+
+func (ap *applyPauses) end(ended chan struct{}) (wasActive bool) {
+	i := slices.Index(ap.active, ended)
+	if i < 0 {
+		return false
+	}
+	ap.active = slices.Delete(ap.active, i, i+1)
+	close(ended)
+	return true
+}
+
+// generationLocked returns the argument of queue.State.Changes for a cursor, which may be another replica's.
+func (s *Replica) generationLocked(c standby.Cursor) uint64 {
+	if s.stateToken == 0 {
+		s.stateToken = rand.Uint64() | 1
+	}
+	if c.Token != s.stateToken {
+		return 0
+	}
+	return c.Generation
+}
+
+// HasChanges implements standby.Group.
+func (s *Replica) HasChanges(since standby.Cursor) (changed, leads bool) {
+	s.withLeader(func(l *leader) { changed, leads = s.state.HasChanges(s.generationLocked(since)), l.log.Lease() })
+	return changed, leads
+}
+
+// CaptureChanges implements standby.Group.
+func (s *Replica) CaptureChanges(since standby.Cursor, pause time.Duration) *standby.Capture {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.leader == nil || !s.log.Lease() || s.damageErr != nil {
+		return nil
+	}
+	view, generation := s.host.View(), s.generationLocked(since)
+	c := &standby.Capture{Cursor: since, ViewIndex: view.Index(), Resume: s.leader.applyPauses.begin(pause), OnDamage: s.reportDamage}
+	if !s.state.HasChanges(generation) {
+		return c
+	}
+	changes := s.state.Changes(generation)
+	c.Cursor = standby.Cursor{Token: s.stateToken, Generation: changes.Next}
+	c.Images = s.state.NewImages(changes.Complete)
+	for _, id := range changes.Deleted {
+		c.Images.AddDeleted(id)
+	}
+	var streams []mq.QueueID
+	var withBodies []uint64
+	for _, q := range changes.Queues {
+		switch {
+		case isLeftover(view, q):
+			c.Images.AddDeleted(q.ID())
+		case s.streams != nil:
+			c.Images.Add(q, s.mirrorCommand(q.ID()))
+			streams = append(streams, q.ID())
+		default:
+			c.Images.Add(q, nil)
+			withBodies = append(withBodies, uint64(q.ID()))
+		}
+	}
+	if s.streams != nil {
+		c.Streams = s.streams.ExportChunks(streams)
+	} else {
+		c.Bodies = s.bodies.ViewOf(withBodies)
+	}
+	return c
+}
+
+func (s *Replica) mirrorCommand(id mq.QueueID) (command mq.Content) {
+	s.streams.Inspect(id, func(st *stream.Stream) {
+		if st != nil {
+			command = st.MirrorCommand()
+		}
+	})
+	return command
+}
+
+// isLeftover reports whether a new leader would discard a queue. A standby gets no such queue, because its
+// seqs can start again: the partial copy of a move, and a deleted queue that a late message has recreated.
+func isLeftover(v *meta.View, q *queue.Queue) bool {
+	if !v.IsDeleted(q.ID()) || q.Closure() != nil {
+		return q.IsArriving()
+	}
+	for h := range q.Handovers() {
+		if h.Address != nil {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,122 @@
+package shard
+
+import (
+	"warren/broker/peer"
+	"warren/broker/shard/proposer"
+	"warren/broker/standby"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// The leader of a passive group only proposes the steps of a standby, and serves reads. It has no leaderQueue
+// and inherits no handover, so nothing is delivered, expired or deleted. When the group becomes active, a new
+// leader replaces it within the same term, and continues as after an election.
+
+// mustBePassiveLocked also covers a node that has not caught up with a promotion. Its View may lack queues
+// whose IDs are below its index, which would pass for deleted ones, and its outboxes are about to be dropped.
+func (s *Replica) mustBePassiveLocked() bool {
+	fence, registered := s.state.Fence(), s.registered.Load()
+	hasOldIncarnation := registered != 0 && registered < fence
+	return s.state.IsPassive() || s.host.View().Index() < fence || hasOldIncarnation
+}
+
+// UpdateRole must be called after a change of the metadata's settings, or of Options.Registered.
+func (s *Replica) UpdateRole() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.updateRoleLocked()
+}
+
+func (s *Replica) updateRoleLocked() {
+	if l := s.leader; l != nil && l.passive != s.mustBePassiveLocked() {
+		l.batches.sendResults()
+		s.leadLocked(l.term)
+	}
+}
+
+func (s *Replica) finishMirrorStepLocked() {
+	if s.streams != nil {
+		s.streams.ForgetDeletions()
+	}
+	s.effects.Mirror.Appended = nil
+	s.updateRoleLocked()
+}
+
+// withActiveLeader is like withLeader, but does nothing while the leader is passive.
+func (s *Replica) withActiveLeader(f func(l *leader)) {
+	s.withLeader(func(l *leader) {
+		if !l.passive {
+			f(l)
+		}
+	})
+}
+
+func (s *Replica) storeMirroredLocked(fx *queue.MirrorEffects) {
+	for _, id := range fx.Emptied {
+		s.bodies.DropQueue(uint64(id))
+	}
+	for i := range fx.Appended {
+		m := &fx.Appended[i]
+		if queue.HasPriority(m.Flags, m.Priority) {
+			s.prioritizedQueues[m.Queue] = true
+		}
+		s.bodies.Put(uint64(m.Queue), uint64(m.Seq), m.Flags, m.Priority, m.ExpiryMs, m.Content)
+	}
+}
+
+func (l *leader) applyPassiveEffects(fx *queue.Effects) {
+	l.statistics.countStored(fx.Mirror.Changed)
+	l.statistics.countStored(fx.Deleted)
+}
+
+// servePassive serves the requests that change nothing. rec may be nil.
+func (l *leader) servePassive(a peer.Request, kind byte, rec *meta.Queue, p *fields.Reader) {
+	refusal := l.host.View().PassiveError()
+	switch {
+	case refusal == nil || !l.log.Lease():
+		a.TryAgain()
+	case kind == peer.CallListWaiting:
+		l.serveListWaiting(a, p)
+	case rec == nil:
+		a.Fail(mq.Errorf(mq.NotFound, "queue was deleted"))
+	case kind == peer.CallStat:
+		l.serveStat(a, rec, p)
+	case kind == peer.CallBrowse:
+		l.serveBrowse(a, rec, p)
+	case kind == peer.CallStream:
+		l.serveStream(a, rec, p)
+	case kind == peer.CallReadKeys:
+		l.compacted.serveRead(a, rec, p)
+	default:
+		a.Fail(mq.Errorf(mq.PreconditionFailed, "%s", refusal.Text))
+	}
+}
+
+// serveMirror serves CallMirror: it commits a step, and then responds.
+//
+//	request:  bool list wants | step
+//	response: the wants, if they were requested
+func (l *leader) serveMirror(a peer.Request, p *fields.Reader) {
+	listsWants, encoded := p.Bool(), p.Rest()
+	step, err := queue.ParseMirrorStep(encoded)
+	if err != nil {
+		a.Fail(peer.ErrFrame)
+		return
+	}
+	l.lastToken++
+	token := l.lastToken
+	l.requests.add(0, mirrorRequest, request{Request: a, key: token})
+	l.proposer.Add(proposer.Part{Ops: queue.AppendMirrorStep(nil, encoded), Own: true, Last: true, Applied: func() {
+		l.requests.take(0, mirrorRequest, token)
+		switch err := l.state.CheckMirrorStep(&step); {
+		case err != nil:
+			a.Fail(err)
+		case listsWants:
+			a.OK(standby.AppendWants(nil, l.state.Wants(l.streams.Lacks)))
+		default:
+			a.OK(nil)
+		}
+	}})
+}

@@ -1,0 +1,100 @@
+package standby
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"slices"
+	"time"
+
+	"warren/broker/peer"
+	"warren/internal/fields"
+)
+
+// serveTimeout limits the work before a reply, so that the other cluster learns the reason of a failure.
+const serveTimeout = stallTimeout - 3*time.Second
+
+// Serve responds to a request of another cluster, which the caller has authenticated. After an error, the
+// response is incomplete.
+func (s *Service) Serve(ctx context.Context, encoded []byte, w io.Writer) error {
+	var q request
+	var r reply
+	var body []byte
+	err := json.Unmarshal(encoded, &q)
+	if err == nil {
+		body, err = s.prepareReply(ctx, &q, &r)
+	}
+	if err != nil {
+		r, body = reply{Error: textOf(err)}, nil
+	}
+	head, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	if err := writeFrame(w, head); err != nil {
+		return err
+	}
+	for piece := range slices.Chunk(body, pageBytes) {
+		if err := writeFrame(w, piece); err != nil {
+			return err
+		}
+	}
+	if r.Error == "" && (q.Op == opImages || q.Op == opMessages) {
+		return s.writePages(ctx, q.Capture, w)
+	}
+	return writeFrame(w, nil)
+}
+
+func (s *Service) prepareReply(ctx context.Context, q *request, r *reply) (body []byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, serveTimeout)
+	defer cancel()
+	if q.Op == opImages || q.Op == opMessages {
+		r.Bytes, err = s.beginRead(ctx, q)
+		return nil, err
+	}
+	v, err := s.currentView(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r.Site = peerSiteOf(v)
+	switch q.Op {
+	case opHello:
+	case opCut:
+		if r.Site.checkFollower(q.History, q.Level) == nil { // otherwise the sender finds the same reason
+			r.Cut, body, err = s.cutter.cut(ctx, q, v)
+		}
+	case opAccept:
+		err = s.serveAccept(ctx, q, v)
+	case opComplete:
+		err = s.serveComplete(ctx, q, v)
+	case opSupersede:
+		err = s.serveSupersede(ctx, q, v)
+	default:
+		err = refuse("this version of Warren does not know the request: upgrade this cluster")
+	}
+	return body, err
+}
+
+func (s *Service) beginRead(ctx context.Context, q *request) (bytes int64, _ error) {
+	call := q.Capture.request(callImages)
+	if q.Op == opMessages {
+		call = append(q.Capture.request(callMessages), q.Wants...)
+	}
+	b, err := s.Peers.Call(ctx, q.Capture.Node, peer.CallStandby, call)
+	p := fields.Read(b)
+	return p.Int(), err
+}
+
+// writePages passes on one page at a time, up to the empty one. A slow reader therefore takes no more memory.
+func (s *Service) writePages(ctx context.Context, c captureRef, w io.Writer) error {
+	for offset := uint64(0); ; {
+		page, err := s.Peers.Call(ctx, c.Node, peer.CallStandby, fields.AppendUint(c.request(callPage), offset))
+		if err != nil {
+			return err
+		}
+		if err := writeFrame(w, page); err != nil || len(page) == 0 {
+			return err
+		}
+		offset += uint64(len(page))
+	}
+}

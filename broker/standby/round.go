@@ -1,0 +1,112 @@
+package standby
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// progressInterval is how often a long round reports the bytes that it lacks.
+const progressInterval = time.Second
+
+// round brings a standby to one cut of its primary.
+type round struct {
+	*follower
+	cut       *cut
+	pointMs   int64  // when the cut was requested
+	handovers uint64 // of the primary
+
+	imageBytes, messageBytes, lackingBytes atomic.Int64
+}
+
+func (r *round) run(ctx context.Context, definitions []byte) error {
+	cursors := map[mq.GroupID]Cursor{}
+	var changed []*groupCut
+	for _, g := range r.cut.Groups {
+		cursors[g.ID] = g.Cursor
+		if g.Changed {
+			changed = append(changed, g)
+		}
+	}
+	if err := r.addGroups(ctx, slices.Sorted(maps.Keys(cursors))); err != nil {
+		return err
+	}
+	if err := r.prepareGroups(ctx); err != nil {
+		return err
+	}
+	hasDefinitions, err := r.stageDefinitions(ctx, definitions)
+	if err != nil {
+		return err
+	}
+	// A first copy has no state to preserve. It shows its queues at once, and a forced promotion can use them.
+	if r.st.Round == 0 {
+		r.st.Problem = ""
+		if err := r.commit(ctx, &r.st, r.cut.Index); err != nil {
+			return err
+		}
+	}
+	if err := r.transferAll(ctx, changed); err != nil {
+		return err
+	}
+	if hasDefinitions || len(changed) > 0 {
+		r.st.Round = r.st.Revision
+	}
+	r.st.PointMs, r.st.LagBytes, r.st.Handovers = r.pointMs, r.messageBytes.Load(), r.handovers
+	r.st.Problem, r.st.Successor = "", ""
+	if err := r.commit(ctx, &r.st, r.cut.Index); err != nil {
+		return err
+	}
+	r.index, r.cursors = r.cut.Index, cursors
+	r.prepared = slices.DeleteFunc(r.prepared, func(id mq.GroupID) bool {
+		return slices.ContainsFunc(changed, func(g *groupCut) bool { return g.ID == id })
+	})
+	return r.prepareGroups(ctx)
+}
+
+// stageDefinitions stages the differences between this cluster's definitions and the cut's.
+func (r *round) stageDefinitions(ctx context.Context, received []byte) (differ bool, _ error) {
+	var base *meta.View
+	own := r.Meta.View()
+	if r.cut.Incremental {
+		base = own
+	}
+	wanted, err := meta.WithDefinitions(base, received)
+	if err != nil {
+		return false, err
+	}
+	changes := received
+	if !r.cut.Incremental {
+		changes = meta.DefinitionChanges(own, wanted)
+	}
+	op := meta.SiteStage{Revision: r.st.Revision}
+	for piece := range slices.Chunk(changes, r.pieceBytes()) {
+		op.Piece = string(piece)
+		if _, err := r.Meta.Propose(ctx, op); err != nil { // if it is refused, so is the commit
+			return false, err
+		}
+		op.Number++
+	}
+	return len(changes) > 0, nil
+}
+
+func (r *round) transferAll(ctx context.Context, groups []*groupCut) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wg.Go(func() {
+		for sleep(ctx, progressInterval) == nil {
+			_, _ = r.Meta.Propose(ctx, progressOp(r.st.Revision, max(0, r.lackingBytes.Load()))) // only for display
+		}
+	})
+	return inParallel(ctx, groups, func(ctx context.Context, g *groupCut) error {
+		t := transfer{round: r, group: g}
+		return t.run(ctx)
+	})
+}

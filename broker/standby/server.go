@@ -1,0 +1,196 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"warren/broker/peer"
+	"warren/internal/fields"
+	"warren/internal/tuning"
+	"warren/mq"
+)
+
+const (
+	// standbysMax limits the captures of one group.
+	standbysMax = 4
+	// unloadAfter is the age at which a capture's bodies leave memory. Most captures end much earlier.
+	unloadAfter = 2 * time.Second
+	// idleTimeout is how long an unused capture is retained.
+	idleTimeout = 30 * time.Second
+	pageBytes   = peer.LendAbove
+)
+
+// The requests of a peer.CallStandby. The first two go to a leader, and the next four name a capture.
+const (
+	callProbe    = iota // cursor; the response is a bool: the group has changed
+	callCapture         // cursor | pause in ms | standby; the response is: node | number | cursor | bool changed | View index
+	callResume          // fails unless the pause has lasted
+	callImages          // begins a read; the response is its estimated size
+	callMessages        // wants; like callImages, and the end of the read releases the capture
+	callPage            // offset; an empty response ends the read
+	callDrain           // responds when the node's clients have ended
+)
+
+var errCaptureGone = errors.New("the primary has discarded the round, because a node restarted or the standby was too slow")
+
+// Group is this node's replica of a group.
+type Group interface {
+	// HasChanges compares the group with a cursor. leads is false unless this node is certainly the leader.
+	HasChanges(since Cursor) (changed, leads bool)
+	// CaptureChanges captures the changes, and applies no entry until Capture.Resume or the end of the pause. It
+	// returns nil unless this node is certainly the leader.
+	CaptureChanges(since Cursor, pause time.Duration) *Capture
+}
+
+// Server holds the captures of the groups that this node leads, for the node that serves the feed.
+type Server struct {
+	group     func(mq.GroupID) Group
+	drain     func(context.Context) error
+	pageBytes int
+	ctx       context.Context // ends with Close
+	cancel    context.CancelFunc
+
+	mu       sync.Mutex
+	captures map[uint64]*heldCapture
+}
+
+// NewServer returns a Server without captures. group returns this node's replica, or nil.
+func NewServer(group func(mq.GroupID) Group, drain func(context.Context) error, l tuning.Limits) *Server {
+	s := &Server{group: group, drain: drain, pageBytes: tuning.Lower(l.BackupPageBytes, pageBytes), captures: map[uint64]*heldCapture{}}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	return s
+}
+
+// Serve handles a peer.CallStandby for group g.
+func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
+	switch call, group := p.Byte(), s.group(g); {
+	case call == callDrain:
+		go s.respond(req, func(ctx context.Context) ([]byte, error) { return nil, s.drain(ctx) })
+	case call > callCapture:
+		s.serveHeld(req, call, p)
+	case group == nil:
+		req.NotLeader()
+	case call == callCapture:
+		s.serveCapture(req, g, group, p)
+	default:
+		if changed, leads := group.HasChanges(readCursor(p)); leads {
+			req.OK(fields.AppendBool(nil, changed))
+		} else {
+			req.NotLeader()
+		}
+	}
+}
+
+// respond sends the result of work that may block.
+func (s *Server) respond(req peer.Request, work func(context.Context) ([]byte, error)) {
+	ctx, cancel := context.WithTimeout(s.ctx, serveTimeout)
+	defer cancel()
+	if response, err := work(ctx); err != nil {
+		req.Fail(err)
+	} else {
+		req.OK(response)
+	}
+}
+
+func (s *Server) serveCapture(req peer.Request, g mq.GroupID, group Group, p *fields.Reader) {
+	since, pauseMs, standby := readCursor(p), p.UpTo(uint64(pauseTimeoutMax.Milliseconds())), p.Text()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.releaseEarlierLocked(g, standby) >= standbysMax {
+		req.Fail(refuse("the primary already has %d standbys", standbysMax))
+		return
+	}
+	var c *Capture
+	if s.ctx.Err() == nil {
+		c = group.CaptureChanges(since, time.Duration(pauseMs)*time.Millisecond)
+	}
+	if c == nil {
+		req.NotLeader()
+		return
+	}
+	number := rand.Uint64() | 1
+	held := &heldCapture{Capture: c, group: g, standby: standby, isEmpty: c.Images == nil}
+	held.idleTimer = time.AfterFunc(idleTimeout, func() { s.release(number) })
+	held.unloadTimer = time.AfterFunc(unloadAfter, held.unload)
+	s.captures[number] = held
+	response := fields.AppendUint(fields.AppendString(nil, string(req.Lane.Self())), number)
+	req.OK(fields.AppendUint(fields.AppendBool(c.Cursor.appendTo(response), !held.isEmpty), c.ViewIndex))
+}
+
+// releaseEarlierLocked releases a standby's capture of a group, and returns how many other standbys have one.
+func (s *Server) releaseEarlierLocked(g mq.GroupID, standby string) (others int) {
+	for number, held := range s.captures {
+		switch {
+		case held.group != g:
+		case held.standby == standby:
+			go s.release(number) // may wait for a read
+		default:
+			others++
+		}
+	}
+	return others
+}
+
+func (s *Server) serveHeld(req peer.Request, call byte, p *fields.Reader) {
+	number := p.Uint()
+	s.mu.Lock()
+	held := s.captures[number]
+	if held != nil {
+		held.idleTimer.Reset(idleTimeout)
+	}
+	s.mu.Unlock()
+	switch {
+	case held == nil:
+		req.Fail(errCaptureGone)
+	case call == callResume:
+		if held.Resume() {
+			req.OK(nil)
+		} else {
+			req.Fail(errPauseLost)
+		}
+		if held.isEmpty {
+			s.release(number)
+		}
+	case call == callPage:
+		offset := p.Uint()
+		go s.respond(req, func(context.Context) ([]byte, error) {
+			page, finished, err := held.readPage(offset, s.pageBytes)
+			if finished {
+				s.release(number)
+			}
+			return page, err
+		})
+	default:
+		wants := readWants(p)
+		go s.respond(req, func(ctx context.Context) ([]byte, error) {
+			bytes, err := held.beginRead(ctx, call, wants)
+			return fields.AppendInt(nil, bytes), err
+		})
+	}
+}
+
+func (s *Server) release(number uint64) {
+	s.mu.Lock()
+	held := s.captures[number]
+	delete(s.captures, number)
+	s.mu.Unlock()
+	if held != nil {
+		held.release()
+	}
+}
+
+// Close releases all captures.
+func (s *Server) Close() {
+	s.cancel()
+	s.mu.Lock()
+	numbers := slices.Collect(maps.Keys(s.captures))
+	s.mu.Unlock()
+	for _, number := range numbers {
+		s.release(number)
+	}
+}
