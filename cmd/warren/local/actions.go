@@ -61,7 +61,7 @@ func (c *Cluster) indexOf(name string) int {
 // awaitRecovery waits until the active nodes are ready. If they are no majority they cannot become ready, and
 // it only waits until they respond.
 func (c *Cluster) awaitRecovery(ctx context.Context) error {
-	active := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Process) bool { return n.hasExited() && n.expectExit || n.reported || n.frozen })
+	active := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Process) bool { return (n.hasExited() && n.expectExit) || n.reported || n.frozen.Load() })
 	return await(ctx, active, io.Discard, func(reason string) bool {
 		return reason == "" || reason != noResponse && len(active) <= len(c.Nodes)/2
 	})
@@ -91,10 +91,13 @@ func (c *Cluster) restartNode(ctx context.Context, n *Process) error {
 		return fmt.Errorf("a process that \"warren up\" did not start is using %s: stop it first", n.DataDir)
 	}
 	next, err := c.startProcess(n.Node)
-	if err == nil {
-		c.Nodes[c.indexOf(n.Name)] = next
+	if err != nil {
+		return err
 	}
-	return err
+	c.nodesMu.Lock()
+	defer c.nodesMu.Unlock()
+	c.Nodes[c.indexOf(n.Name)] = next
+	return nil
 }
 
 var errNotRunning = errors.New("it is not running: use \"warren local restart\"")
@@ -104,7 +107,7 @@ func (c *Cluster) freezeNode(ctx context.Context, n *Process) error {
 		return errNotRunning
 	}
 	err := process.Freeze(ctx, n.Pid())
-	n.frozen = err == nil
+	n.frozen.Store(err == nil)
 	return err
 }
 
@@ -112,6 +115,6 @@ func (c *Cluster) resumeNode(_ context.Context, n *Process) error {
 	if n.hasExited() {
 		return errNotRunning
 	}
-	n.frozen = false
+	n.frozen.Store(false)
 	return process.Resume(n.Pid())
 }

@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -34,6 +35,7 @@ type Cluster struct {
 	Dir   string // contains a directory for each node
 	TLS   *TLS   // nil for none
 
+	nodesMu sync.Mutex // held to replace an element of Nodes, and by status to read them
 	exe     string
 	temp    bool
 	claims  []io.Closer // see claimPorts
@@ -94,7 +96,7 @@ func (c *Cluster) start(o Options) (err error) {
 		}
 		c.Nodes = append(c.Nodes, p)
 	}
-	c.control, err = startControlServer(c.Dir)
+	c.control, err = startControlServer(c.Dir, c.status)
 	return err
 }
 
@@ -184,9 +186,12 @@ func (c *Cluster) Watch(ctx context.Context, out io.Writer) error {
 		case q := <-c.control.requests:
 			q.result <- c.perform(ctx, q)
 		case <-c.exits:
-			c.reportUnexpectedExits(out)
+			crashed := c.reportUnexpectedExits(out)
 			if !slices.ContainsFunc(c.Nodes, func(n *Process) bool { return n.expectExit || !n.reported }) {
 				return errors.New("all nodes have exited")
+			}
+			for _, name := range crashed {
+				fmt.Fprintf(out, "Restart %s with:\n  %s\n", name, restartCommand(name, c.Dir))
 			}
 		case <-ctx.Done():
 			return nil
@@ -194,18 +199,21 @@ func (c *Cluster) Watch(ctx context.Context, out io.Writer) error {
 	}
 }
 
-func (c *Cluster) reportUnexpectedExits(out io.Writer) {
+// reportUnexpectedExits reports the nodes that have crashed since the last call, and returns their names.
+func (c *Cluster) reportUnexpectedExits(out io.Writer) (names []string) {
 	for _, n := range c.Nodes {
 		if !n.hasExited() || n.expectExit || n.reported {
 			continue
 		}
 		n.reported = true
+		names = append(names, n.Name)
 		if c.temp { // the log will be removed
 			fmt.Fprintf(out, "%s %s. Last lines of its log:\n%s\n", n.Name, n.exitDescription(), n.logTail())
 		} else {
-			fmt.Fprintf(out, "%s %s. Its log is %s. Restart it with:\n  %s\n", n.Name, n.exitDescription(), n.logPath, n.commandLine())
+			fmt.Fprintf(out, "%s %s. Its log is %s.\n", n.Name, n.exitDescription(), n.logPath)
 		}
 	}
+	return names
 }
 
 // Stop ends the cluster. The nodes of a temporary cluster are killed, because their data is removed.

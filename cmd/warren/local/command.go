@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -17,8 +20,9 @@ application handles failures. Only the user who started the cluster can do so.
 Each command returns when it has taken effect. "restart" and "resume" wait until
 all running nodes are ready, unless too few are running to form a majority.`
 
-const commandExamples = `  # Crash a node, and bring it back.
+const commandExamples = `  # Crash a node, look at the cluster, and bring the node back.
   warren local kill node2
+  warren local status
   warren local restart node2
 
   # Take away the majority for ten seconds.
@@ -26,8 +30,9 @@ const commandExamples = `  # Crash a node, and bring it back.
 
 // Command is `warren local`.
 func Command() *cobra.Command {
-	root := &cobra.Command{Use: "local", Short: "Kill, freeze or restart nodes of a local cluster", Long: commandHelp, Example: commandExamples}
-	dir := root.PersistentFlags().String("data-dir", "", "the cluster's `directory` (WARREN_DATA_DIR; default "+DefaultDataDir+")")
+	root := &cobra.Command{Use: "local", Short: "Show, kill, freeze or restart the nodes of a local cluster", Long: commandHelp, Example: commandExamples}
+	dirFlag := root.PersistentFlags().String("data-dir", "", "the cluster's `directory` (WARREN_DATA_DIR; default "+DefaultDataDir+")")
+	dir := func() string { return cmp.Or(*dirFlag, os.Getenv("WARREN_DATA_DIR"), DefaultDataDir) }
 	for _, a := range actions {
 		root.AddCommand(&cobra.Command{
 			Use:   a.name + " NODE...",
@@ -36,10 +41,29 @@ func Command() *cobra.Command {
 				if len(nodes) == 0 {
 					return fmt.Errorf("name a node, as in \"%s node1\"", c.CommandPath())
 				}
-				return send(c.Context(), cmp.Or(*dir, os.Getenv("WARREN_DATA_DIR"), DefaultDataDir), request{Action: a.name, Nodes: nodes})
+				_, err := send(c.Context(), dir(), request{Action: a.name, Nodes: nodes})
+				return err
 			},
 		})
 	}
-	root.AddCommand(cleanerCommand())
+	root.AddCommand(statusCommand(dir), cleanerCommand())
 	return root
+}
+
+// restartCommand returns the shell command that restarts a node of the cluster in dir, from any working directory.
+func restartCommand(node, dir string) string {
+	if absolute, err := filepath.Abs(dir); err == nil {
+		dir = absolute
+	}
+	return "warren local restart " + node + " --data-dir " + quotePath(dir)
+}
+
+func quotePath(path string) string {
+	switch {
+	case runtime.GOOS == "windows":
+		return `"` + path + `"`
+	case strings.ContainsAny(path, " \t\n'\"`\\$&;|<>()[]{}*?!"):
+		return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+	}
+	return path
 }

@@ -24,7 +24,7 @@ const controlFileName = "up.json"
 
 const (
 	requestBytesMax  = 4 << 10
-	responseBytesMax = 16 << 10
+	responseBytesMax = 256 << 10
 	headerTimeout    = 10 * time.Second
 )
 
@@ -41,16 +41,17 @@ type request struct {
 	result chan error // cap 1
 }
 
-// controlServer passes the requests of `warren local` to Cluster.Watch.
+// controlServer passes the requests of `warren local` to Cluster.Watch, except those for the status.
 type controlServer struct {
 	http     http.Server
 	path     string // of the control file
 	secret   string
 	requests chan request
+	status   func(context.Context) []nodeStatus
 }
 
-func startControlServer(dir string) (*controlServer, error) {
-	s := &controlServer{path: filepath.Join(dir, controlFileName), secret: rand.Text(), requests: make(chan request)}
+func startControlServer(dir string, status func(context.Context) []nodeStatus) (*controlServer, error) {
+	s := &controlServer{path: filepath.Join(dir, controlFileName), secret: rand.Text(), requests: make(chan request), status: status}
 	s.http.Handler, s.http.ReadHeaderTimeout = s, headerTimeout
 	ln, err := net.Listen("tcp", loopback(0))
 	if err != nil {
@@ -93,6 +94,10 @@ func (s *controlServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
+	if q.Action == statusAction {
+		_ = json.NewEncoder(w).Encode(s.status(r.Context())) // the client may have left
+		return
+	}
 	select {
 	case s.requests <- q:
 		if err := <-q.result; err != nil {
@@ -103,43 +108,43 @@ func (s *controlServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// send has the cluster in dir carry out a request.
-func send(ctx context.Context, dir string, q request) error {
+// send has the cluster in dir carry out a request, and returns its response.
+func send(ctx context.Context, dir string, q request) ([]byte, error) {
 	path := filepath.Join(dir, controlFileName)
 	notRunning := fmt.Errorf("no \"warren up\" is running in %s: give the cluster's directory with --data-dir", dir)
 	b, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return notRunning
+		return nil, notRunning
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("only the user who started the cluster may control it: %w", err)
+		return nil, fmt.Errorf("only the user who started the cluster may control it: %w", err)
 	case err != nil:
-		return err
+		return nil, err
 	}
 	var file controlFile
 	if err := json.Unmarshal(b, &file); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	body, err := json.Marshal(q)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+file.Address, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	req.Header.Set("Authorization", "Bearer "+file.Secret)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		if ctx.Err() != nil {
-			return ctx.Err()
+			return nil, ctx.Err()
 		}
-		return notRunning
+		return nil, notRunning
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusOK {
-		return nil
+	response, err := io.ReadAll(io.LimitReader(resp.Body, responseBytesMax))
+	if resp.StatusCode != http.StatusOK {
+		return nil, errors.New(strings.TrimSpace(string(response)))
 	}
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, responseBytesMax))
-	return errors.New(strings.TrimSpace(string(text)))
+	return response, err
 }

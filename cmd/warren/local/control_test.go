@@ -15,7 +15,7 @@ func TestControlNeedsTheOwnersSecret(t *testing.T) {
 	if err := os.WriteFile(path, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	s, err := startControlServer(dir)
+	s, err := startControlServer(dir, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestControlNeedsTheOwnersSecret(t *testing.T) {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		err := send(t.Context(), dir, request{Action: "kill", Nodes: []string{"node1"}})
+		_, err := send(t.Context(), dir, request{Action: "kill", Nodes: []string{"node1"}})
 		if err == nil || !strings.Contains(err.Error(), "only the user who started the cluster") {
 			t.Errorf("with the secret %q: %v, want a refusal", file.Secret, err)
 		}
@@ -41,7 +41,7 @@ func TestControlNeedsTheOwnersSecret(t *testing.T) {
 }
 
 func TestControlWithoutCluster(t *testing.T) {
-	if err := send(t.Context(), t.TempDir(), request{}); err == nil || !strings.Contains(err.Error(), "--data-dir") {
+	if _, err := send(t.Context(), t.TempDir(), request{}); err == nil || !strings.Contains(err.Error(), "--data-dir") {
 		t.Errorf("send = %v, want advice to name the directory", err)
 	}
 }

@@ -1,7 +1,6 @@
 package local
 
 import (
-	"os/exec"
 	"testing"
 )
 
@@ -19,10 +18,11 @@ func TestPlanRejectsInvalidOptions(t *testing.T) {
 	}
 }
 
-func TestCommandLineShellQuoting(t *testing.T) {
-	n := &Process{cmd: exec.Command("true", "it's", "plain", "$HOME x")}
-	if got, want := n.commandLine(), `true 'it'\''s' plain '$HOME x'`; got != want {
-		t.Errorf("got %s, want %s", got, want)
+func TestPathsAreQuotedForTheShell(t *testing.T) {
+	for path, want := range map[string]string{"it's": `'it'\''s'`, "/plain": "/plain", "$HOME x": "'$HOME x'"} {
+		if got := quotePath(path); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"warren/internal/process"
@@ -22,7 +23,7 @@ type Process struct {
 	done    chan struct{} // closed when the process has exited
 	err     error         // result of Wait; valid once done is closed
 
-	frozen     bool
+	frozen     atomic.Bool
 	expectExit bool // it was told to stop, or killed
 	reported   bool // its exit was printed
 }
@@ -87,6 +88,7 @@ func (n *Process) stop() {
 	n.stdin.Close()
 	if !n.hasExited() {
 		_ = process.Resume(n.Pid()) // it may have just exited
+		n.frozen.Store(false)
 	}
 }
 
@@ -100,18 +102,6 @@ func (n *Process) exitDescription() string {
 		return fmt.Sprintf("(pid %d) stopped", n.Pid())
 	}
 	return fmt.Sprintf("(pid %d) exited (%v)", n.Pid(), n.err)
-}
-
-// commandLine returns the shell command that restarts the node.
-func (n *Process) commandLine() string {
-	words := make([]string, len(n.cmd.Args))
-	for i, w := range n.cmd.Args {
-		words[i] = w
-		if strings.ContainsAny(w, " \t'\"\\$&;|<>()*?") {
-			words[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(words, " ")
 }
 
 // logTail returns the end of the node's log.

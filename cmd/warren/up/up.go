@@ -54,7 +54,7 @@ and dead letters to explore in the web UI. Its clients log in as the default
 user. To remove its data, run "warren ctl delete_vhost demo".
 
 If a node exits, "warren up" prints the command that restarts it. Ctrl-C or
-SIGTERM stops all nodes cleanly. A second signal kills them. To kill,
+SIGTERM stops all nodes cleanly. A second signal kills them. To list, kill,
 freeze or restart a node, use "warren local".
 
 With --temp, the cluster uses free ports and a temporary directory, so that many

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -147,18 +148,63 @@ func TestUpPrintsAndStopsNodes(t *testing.T) {
 
 func TestUpReportsExitedNode(t *testing.T) {
 	t.Setenv(fakeNodeVariable, "ready")
-	o := local.Options{Nodes: 2, DataDir: t.TempDir(), BasePort: harness.BasePort(t, 2)}
+	o := local.Options{Nodes: 2, DataDir: filepath.Join(t.TempDir(), "my data"), BasePort: harness.BasePort(t, 2)}
 	out, stop, result := startUpCommand(t, o)
 	out.await(t, "The cluster is ready")
 	if p, err := os.FindProcess(pidOf(t, out.String(), "node2")); err != nil || p.Kill() != nil {
 		t.Fatal(err)
 	}
 	out.await(t, "exited (signal: killed)")
-	out.await(t, "Restart it with:\n")
-	out.await(t, "server --name node2 --data-dir "+filepath.Join(o.DataDir, "node2"))
+	out.await(t, "  warren local restart node2 --data-dir '"+o.DataDir+"'\n")
 	stop()
 	if err := <-result; err != nil {
 		t.Errorf("up = %v, want nil", err)
+	}
+}
+
+func TestUpOffersNoRestartWhenItEnds(t *testing.T) {
+	t.Setenv(fakeNodeVariable, "ready")
+	out, _, result := startUpCommand(t, local.Options{Nodes: 1, DataDir: t.TempDir(), BasePort: harness.BasePort(t, 1)})
+	out.await(t, "The cluster is ready")
+	if p, err := os.FindProcess(pidOf(t, out.String(), "node1")); err != nil || p.Kill() != nil {
+		t.Fatal(err)
+	}
+	if err := <-result; err == nil || strings.Contains(out.String(), "local restart") {
+		t.Errorf("up = %v, want an error, and no command that needs a running cluster:\n%s", err, out)
+	}
+}
+
+func TestLocalStatusFollowsTheNodes(t *testing.T) {
+	t.Setenv(fakeNodeVariable, "ready")
+	o := local.Options{Nodes: 2, DataDir: t.TempDir(), BasePort: harness.BasePort(t, 2)}
+	out, stop, result := startUpCommand(t, o)
+	defer func() { stop(); <-result }()
+	out.await(t, "The cluster is ready")
+	runLocal := func(args ...string) string {
+		var printed strings.Builder
+		c := local.Command()
+		c.SetOut(&printed)
+		c.SetArgs(append(args, "--data-dir", o.DataDir))
+		if err := c.ExecuteContext(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return printed.String()
+	}
+	for _, step := range []struct{ action, want string }{
+		{"freeze", `\d+ +frozen`},
+		{"kill", `- +exited \(signal: killed\)`},
+		{"restart", `\d+ +ready`},
+		{"stop", `- +stopped`},
+	} {
+		runLocal(step.action, "node2")
+		want := regexp.MustCompile(`\nnode1 .*\d +ready\nnode2 .* ` + step.want + `\n$`)
+		if got := runLocal("status"); !want.MatchString(got) {
+			t.Errorf("after %s, the status does not match %s:\n%s", step.action, want, got)
+		}
+	}
+	want := fmt.Sprintf(`{"name":"node2","state":"stopped","amqp_address":"127.0.0.1:%d",`, o.BasePort+1)
+	if got := runLocal("status", "--json"); !strings.Contains(got, want) {
+		t.Errorf("%s lacks %s", got, want)
 	}
 }
 
@@ -166,7 +212,7 @@ func TestUpReportsExitedNode(t *testing.T) {
 func pidOf(t *testing.T, table, name string) int {
 	t.Helper()
 	for line := range strings.Lines(table) {
-		if f := strings.Fields(line); len(f) == 5 && f[0] == name {
+		if f := strings.Fields(line); len(f) >= 5 && f[0] == name {
 			pid, err := strconv.Atoi(f[3])
 			if err != nil {
 				t.Fatal(err)
