@@ -21,6 +21,11 @@ import (
 
 const consumeHelp = `Take messages from a queue or read a stream, and write them to standard output.
 
+With --exchange, subscribe to an exchange instead. The command binds a temporary
+queue with each KEY, and then says so on standard error. Without a KEY, it gets
+all messages of a topic, fanout or headers exchange, but of a direct exchange only
+those with an empty key. The queue and its messages are deleted at the end.
+
 Each body is followed by a line feed, unless you give --raw. On a terminal,
 control characters and invalid UTF-8 are escaped.
 
@@ -61,6 +66,9 @@ const consumeExamples = `  # Print messages as they arrive.
   # Empty a queue into a file, with all properties.
   warren consume orders --json --timeout 1s > orders.jsonl
 
+  # Print a copy of each new message that matches a binding key.
+  warren consume --exchange amq.topic 'eu.#'
+
   # Print a stream from its start.
   warren consume events --offset first`
 
@@ -73,6 +81,7 @@ const (
 
 // consumeOptions holds the flags of `consume`.
 type consumeOptions struct {
+	exchange  string
 	count     int64
 	timeout   time.Duration
 	json, raw bool
@@ -85,13 +94,14 @@ type consumeOptions struct {
 func Consume() *cobra.Command {
 	var o consumeOptions
 	c := &cobra.Command{
-		Use: "consume QUEUE", Short: "Write a queue's messages to standard output",
+		Use: "consume {QUEUE | --exchange NAME [KEY...]}", Short: "Write the messages of a queue or an exchange to standard output",
 		Long: consumeHelp, Example: consumeExamples, SuggestFor: []string{"sub", "subscribe", "receive"},
 		ValidArgsFunction: cobra.NoFileCompletions, RunE: o.run,
 	}
 	f := c.Flags()
 	f.SortFlags = false
 	addURLFlag(c)
+	f.StringVarP(&o.exchange, "exchange", "e", "", "subscribe to the exchange with this `name`; the arguments are then binding keys")
 	f.Int64VarP(&o.count, "count", "n", 0, "take exactly this `number` of messages (default unlimited)")
 	f.DurationVar(&o.timeout, "timeout", 0, "stop when no message arrives for this `duration` (default unlimited)")
 	f.BoolVar(&o.json, "json", false, "write each message with its properties, as a line of JSON")
@@ -104,9 +114,15 @@ func Consume() *cobra.Command {
 }
 
 func (o *consumeOptions) check(c *cobra.Command, args []string) error {
+	subscribes := c.Flag("exchange").Changed
+	namesQueue := len(args) == 1 && args[0] != ""
 	switch {
-	case len(args) != 1 || args[0] == "":
-		return errors.New(`name one queue, as in "warren consume orders"`)
+	case !subscribes && !namesQueue:
+		return errors.New(`name one queue, as in "warren consume orders", or give --exchange`)
+	case subscribes && o.exchange == "":
+		return errors.New("--exchange needs a name, because the default exchange allows no bindings")
+	case subscribes && (o.declare || o.offset != ""):
+		return errors.New("--exchange uses a temporary queue: remove --declare and --offset")
 	case o.json && o.raw:
 		return errors.New("give either --json or --raw")
 	case o.count < 1 && c.Flag("count").Changed:
@@ -136,10 +152,9 @@ func (o *consumeOptions) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	defer conn.Close()
-	if o.declare {
-		if err := declareIfMissing(ctx, conn, args[0]); err != nil {
-			return err
-		}
+	queue, err := o.prepareQueue(c, conn, args)
+	if err != nil {
+		return err
 	}
 	out := newOutput(c.OutOrStdout(), o.count > 0 || o.timeout > 0)
 	k := &consumer{conn: conn, out: out, encode: o.encoder(isTerminal(c.OutOrStdout())), count: math.MaxInt64, timeout: math.MaxInt64, prefetch: int64(o.prefetch)}
@@ -149,13 +164,28 @@ func (o *consumeOptions) run(c *cobra.Command, args []string) error {
 	if o.timeout > 0 {
 		k.timeout = o.timeout
 	}
-	if err := k.run(ctx, mq.ConsumeSpec{Queue: args[0], Args: o.consumerArguments()}); err != nil {
+	if err := k.run(ctx, mq.ConsumeSpec{Queue: queue, Args: o.consumerArguments()}); err != nil {
 		return fmt.Errorf("%w; wrote %s", err, countMessages(k.written))
 	}
 	if k.written < o.count {
 		return &management.Error{Exit: exitIncomplete, Text: fmt.Sprintf("warren: wrote only %d of %s", k.written, countMessages(o.count))}
 	}
 	return nil
+}
+
+// prepareQueue returns the name of the queue to consume from, and creates the queue if a flag asks for that.
+func (o *consumeOptions) prepareQueue(c *cobra.Command, conn *client.Conn, args []string) (string, error) {
+	switch {
+	case o.exchange != "":
+		queue, err := subscribe(c.Context(), conn, o.exchange, args)
+		if err == nil {
+			c.PrintErrf("warren: subscribed to the exchange %q\n", o.exchange)
+		}
+		return queue, err
+	case o.declare:
+		return args[0], declareIfMissing(c.Context(), conn, args[0])
+	}
+	return args[0], nil
 }
 
 func (o *consumeOptions) consumerArguments() mq.Table {

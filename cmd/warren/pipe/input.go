@@ -19,7 +19,7 @@ const (
 
 // record is the input of one message.
 type record struct {
-	line         int64 // 0 if the input is not read by lines
+	line         int64 // its first line; 0 if the input is not read by lines
 	text         []byte
 	unterminated bool // only the end of the input ended it, so an interrupted writer may have left it incomplete
 }
@@ -33,6 +33,8 @@ func wholeInput(in io.Reader) iter.Seq2[record, error] {
 }
 
 // inputLines yields the lines without their endings and without a byte order mark. It stops after an error.
+//
+// A CR ends a line only in an input without any LF. Elsewhere it is data, as between the segments of an HL7 message.
 func inputLines(in io.Reader) iter.Seq2[record, error] {
 	return func(yield func(record, error) bool) {
 		r := bufio.NewReaderSize(in, readBytes)
@@ -45,6 +47,8 @@ func inputLines(in io.Reader) iter.Seq2[record, error] {
 			}
 			switch {
 			case err == io.EOF && len(text) == 0:
+			case err == io.EOF && line == 1:
+				yieldCRLines(text, yield)
 			case err == io.EOF:
 				yield(record{line, text, true}, nil)
 			case err != nil:
@@ -54,6 +58,17 @@ func inputLines(in io.Reader) iter.Seq2[record, error] {
 			}
 			return
 		}
+	}
+}
+
+// yieldCRLines yields the lines of a whole input whose lines end with CR.
+func yieldCRLines(input []byte, yield func(record, error) bool) {
+	for line := int64(1); len(input) > 0; line++ {
+		text, rest, terminated := bytes.Cut(input, []byte("\r"))
+		if !yield(record{line, text, !terminated}, nil) {
+			return
+		}
+		input = rest
 	}
 }
 

@@ -1,7 +1,6 @@
 package pipe
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -20,13 +19,15 @@ const publishHelp = `Publish messages, and wait until the broker has confirmed t
 
 KEY is the name of a queue or, with --exchange, a routing key. The input is
 BODY, the file of --file, or standard input. It is the body of one message. With
---lines, each line is a body, without its LF or CRLF, and without a byte order
-mark. These messages are persistent, unless you set delivery_mode to 1.
+--lines, each line is a body, without its line end and without a byte order mark.
+Lines end with LF or CRLF, or with CR if the input has no LF at all. These
+messages are persistent, unless you set delivery_mode to 1.
 
-With --json, each line is a message as "warren consume --json" writes it. Only
-its member body is required, which is any JSON but null. A message has exactly
-the properties of its line. KEY replaces its exchange and routing key, and flags
-replace its other parts. KEY also removes a line's CC and BCC headers.
+With --json, each message is an object as "warren consume --json" writes it. It
+begins on a new line, and may be indented over several lines. Only its member
+body is required, which is any JSON but null. A message has exactly the
+properties of its object. KEY replaces its exchange and routing key, and flags
+replace its other parts. KEY also removes its CC and BCC headers.
 
 The command stops at a malformed line, and at a message that the broker refuses
 or cannot route. It then exits with 1, names the line, and says which messages
@@ -71,7 +72,7 @@ func Publish() *cobra.Command {
 	f.StringVarP(&o.exchange, "exchange", "e", "", "`name` of the exchange (default: the one that routes by queue name)")
 	f.StringVarP(&o.file, "file", "f", "", "read the input from this `file`")
 	f.BoolVar(&o.lines, "lines", false, "publish each line as a body")
-	f.BoolVar(&o.json, "json", false, "read one message per line, as JSON")
+	f.BoolVar(&o.json, "json", false, "read each message, with its properties, from a JSON object")
 	f.StringArrayVarP(&o.headerFlags, "header", "H", nil, "set a header, as `NAME=TEXT` or NAME:=JSON; repeatable")
 	f.StringArrayVarP(&o.properties, "property", "p", nil, "set a property, as `NAME=VALUE`; repeatable. The names are "+strings.Join(jsonline.PropertyNames, ", "))
 	f.BoolVar(&o.declare, "declare", false, "create the durable queue KEY if it is missing")
@@ -178,8 +179,6 @@ func (o *publishOptions) read(ctx, interrupt context.Context, in io.Reader, mess
 		case err != nil:
 		case r.unterminated && wasInterrupted(interrupt, in):
 			m.err = errInterrupted
-		case o.json && len(bytes.TrimSpace(r.text)) == 0:
-			continue
 		default:
 			m.content, m.err = o.build(r.text)
 		}
@@ -208,7 +207,10 @@ func wasInterrupted(interrupt context.Context, in io.Reader) bool {
 }
 
 func (o *publishOptions) records(in io.Reader) iter.Seq2[record, error] {
-	if o.lines || o.json {
+	switch {
+	case o.json:
+		return jsonObjects(in)
+	case o.lines:
 		return inputLines(in)
 	}
 	return wholeInput(in)

@@ -15,6 +15,9 @@ func usePipes(l *lab) {
 	const traceparent = `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`
 	l.install("node1")
 	l.section("develop/pipes.md#publish-and-consume-in-a-shell").run("node1").wantOutput(`\Ahello\n1\n2\n3\n\z`)
+	l.section("develop/pipes.md#publish-a-file").run("node1").wantOutput(`\A\{"item": "apple"\}\n\z`)
+	l.section("develop/pipes.md#watch-an-exchange").run("node1").wantOutput(`^two apples$`)
+	l.section("develop/pipes.md#save-messages-and-publish-them-again").run("node1").wantOutput(`"language":"fr".*"body":"bonjour"`)
 	l.section("develop/pipes.md#follow-a-trace-through-retries").run("node1").
 		wantOutput(`\A("traceparent":"`+traceparent+`"\n){3}`, `^1\s+ready\s.*`+traceparent+`.*"count":1,.*"queue":"jobs.wait".*always fails$`)
 }

@@ -30,6 +30,26 @@ func TestCountLeavesOtherMessagesUntouched(t *testing.T) {
 	}
 }
 
+func TestSubscribeToExchange(t *testing.T) {
+	f := newFixture(t, nil)
+	for _, c := range []struct{ exchange, bindingKeys, want string }{
+		{"amq.topic", "'eu.*' '*.b'", "<eu.a>\n<eu.b>\n<us.b>\n"},
+		{"amq.topic", "", "<us.a>\n<>\n<eu.a>\n<eu.b>\n<us.b>\n"},
+		{"amq.direct", "eu.b", "<eu.b>\n"},
+		{"amq.direct", "", "<>\n"},
+		{"amq.fanout", "", "<us.a>\n<>\n"},
+		{"amq.match", "", "<us.a>\n<>\n"},
+	} {
+		f.wantOutput(fmt.Sprintf(`exec 3>&1
+			warren consume -e %[1]s %[2]s --count %[3]d --timeout 30s 2>&1 >&3 | {
+				read -r subscribed
+				for key in us.a '' eu.a eu.b us.b; do warren publish -e %[1]s "$key" "<$key>" --mandatory=false; done
+			}`, c.exchange, c.bindingKeys, strings.Count(c.want, "\n")), c.want)
+	}
+	f.run("warren publish -e amq.topic eu.a late", 1, "the exchange") // no binding is left
+	f.run("warren consume -e missing", 1, "cannot subscribe", "NOT_FOUND")
+}
+
 func TestTimeout(t *testing.T) {
 	f := newFixture(t, nil)
 	f.wantOutput("warren consume $Q --timeout 10ms", "")

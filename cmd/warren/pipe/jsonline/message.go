@@ -68,7 +68,7 @@ func appendText(dst []byte, name string, text []byte) []byte {
 func Parse(line []byte) (m Message, err error) {
 	v, err := parseJSON(line)
 	if err != nil {
-		return m, err
+		return m, fmt.Errorf(`%w (a message is an object such as {"body": "text"}, and begins on a new line)`, err)
 	}
 	members, err := v.uniqueMembers()
 	if err != nil {
@@ -91,7 +91,7 @@ func Parse(line []byte) (m Message, err error) {
 			types = f.value
 		case "redelivered":
 		default:
-			return m, fmt.Errorf("unknown member %q: a message has body, exchange, routing_key, properties and header_types", f.name)
+			return m, fmt.Errorf("unknown member %q: a message has body, exchange, routing_key, properties and header_types; to publish JSON as the body, omit --json", f.name)
 		}
 		if err != nil {
 			return m, fmt.Errorf("%s: %w", f.name, err)
