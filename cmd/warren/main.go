@@ -74,10 +74,13 @@ func commandFor(path string) *cobra.Command {
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "warren",
-		Short: "An AMQP 0-9-1 message broker, replicated with Raft and compatible with RabbitMQ clients",
-		Long: `Warren is an AMQP 0-9-1 message broker in a single binary. RabbitMQ clients can
-connect to any node of a cluster. Every durable queue is replicated with Raft:
-a persistent message is confirmed once a majority of replicas have it on disk.`,
+		Short: "A message broker for AMQP, MQTT, STOMP and streams, replicated with Raft and compatible with RabbitMQ clients",
+		Long: `Warren is a message broker in a single binary. It speaks AMQP 0-9-1, AMQP 1.0,
+MQTT, STOMP and the RabbitMQ stream protocol.
+
+RabbitMQ clients can connect to any node of a cluster. Every durable queue is
+replicated with Raft: a persistent message is confirmed once a majority of
+replicas have it on disk.`,
 		Example: `  # Run a three-node cluster on this machine.
   warren up --nodes 3
 

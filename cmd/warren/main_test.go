@@ -33,6 +33,19 @@ func TestVersionAndHelp(t *testing.T) {
 	}
 }
 
+func TestHelpBeginsWithTheProtocols(t *testing.T) {
+	help, err := run(t, "--help")
+	if err != nil {
+		t.Fatal(err)
+	}
+	first, _, _ := strings.Cut(help, "\n\n")
+	for _, protocol := range []string{"AMQP 0-9-1", "AMQP 1.0", "MQTT", "STOMP", "stream protocol"} {
+		if !strings.Contains(first, protocol) {
+			t.Errorf("the first paragraph lacks %s:\n%s", protocol, first)
+		}
+	}
+}
+
 func TestRabbitMQCommandNames(t *testing.T) {
 	for _, path := range []string{"/usr/sbin/rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-streams", "rabbitmq-queues.exe", "rabbitmq-plugins.exe"} {
 		if got := commandFor(path); got.Name() == "warren" {
