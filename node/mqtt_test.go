@@ -249,6 +249,29 @@ func TestOperatorListsAndDeletesMQTTSessions(t *testing.T) {
 	})
 }
 
+func TestEachNodeListsSubscriptionsOfCleanMQTTSessions(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.MQTT.Listen = "127.0.0.1:0"
+		one, two := startTwoVoters(t, cfg)
+		one.api("guest").Must(t, "PUT", "/api/vhosts/other", "{}")
+		subscribe := func(user, id string, filters ...string) {
+			c := mustConnectMQTT(t, one.dialMQTT(), &wire.Connect{ClientID: id, User: user, Password: "guest", CleanStart: true})
+			for _, filter := range append(filters, "ended") {
+				exchangeMQTT[*wire.Suback](t, c, &wire.Subscribe{ID: 1, Subscriptions: []wire.Subscription{{Filter: filter}}})
+			}
+			exchangeMQTT[*wire.Unsuback](t, c, &wire.Unsubscribe{ID: 1, Filters: []string{"ended"}})
+		}
+		subscribe("guest", "door", "home/#", "$share/g/jobs")
+		subscribe("guest", "lamp")
+		subscribe("guest", "oven", "heat/+")
+		subscribe("other:guest", "lamp", "elsewhere")
+		for _, n := range []*testNode{one, two} {
+			wantRows(t, n, api.Request{Verb: "list_mqtt_sessions"}, "client_id subscriptions", "door [$share/g/jobs home/#]", "lamp []", "oven [heat/+]")
+		}
+	})
+}
+
 func TestMQTTMetrics(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		cfg := singleNodeConfig(t, "one")

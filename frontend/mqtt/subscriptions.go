@@ -1,6 +1,8 @@
 package mqtt
 
 import (
+	"sync"
+
 	"warren/frontend/mqtt/wire"
 	"warren/mq"
 	core "warren/mq/mqtt"
@@ -22,6 +24,9 @@ type subscription struct {
 
 // subscriptionSet holds the subscriptions of a session, including the shared ones. The zero value is empty.
 type subscriptionSet struct {
+	// listMu is held to change byFilter, and to read it from outside the connection.
+	listMu sync.Mutex
+
 	byFilter                                             core.Trie[*subscription]
 	filterBytes, sharedCount, noLocalCount, keyOnlyCount int
 	controlCount                                         int // the filters with control characters
@@ -31,6 +36,17 @@ type subscriptionSet struct {
 func (set *subscriptionSet) get(filter string) *subscription {
 	s, _ := set.byFilter.Get(filter)
 	return s
+}
+
+// Subscriptions implements frontend.SubscriptionLister.
+func (c *connection) Subscriptions() (filters []string) {
+	set := &c.subscriber.subscriptions
+	set.listMu.Lock()
+	defer set.listMu.Unlock()
+	for filter := range set.byFilter.All() {
+		filters = append(filters, filter)
+	}
+	return filters
 }
 
 // checkRoom returns an error unless the set can take a subscription with a filter.
@@ -49,11 +65,15 @@ func (set *subscriptionSet) checkRoom(filter string) error {
 // put adds or replaces a subscription.
 func (set *subscriptionSet) put(s *subscription) {
 	set.remove(s.Filter)
+	set.listMu.Lock()
+	defer set.listMu.Unlock()
 	set.byFilter.Put(s.Filter, s)
 	set.count(s, 1)
 }
 
 func (set *subscriptionSet) remove(filter string) {
+	set.listMu.Lock()
+	defer set.listMu.Unlock()
 	if s := set.get(filter); s != nil {
 		set.byFilter.Delete(filter)
 		set.count(s, -1)

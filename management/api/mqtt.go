@@ -41,7 +41,7 @@ type MQTTSession struct {
 	HasWill    bool   `json:"has_will"`
 	SinceMs    int64  `json:"since,omitempty"`
 	ExpiresMs  int64  `json:"expires,omitempty"`
-	// Queue and Subscriptions are empty unless the session is persistent and has subscribed.
+	// Queue is empty unless the session is persistent and has subscribed.
 	Queue         string   `json:"queue"`
 	Subscriptions []string `json:"subscriptions"`
 }

@@ -56,7 +56,7 @@ func mqttCommands() []Command {
 			Columns: []Term{
 				{"client_id", "Client ID"}, {"user", "User of the latest connection"}, {"node", "Node of the connection; empty if the client is offline"},
 				{"persistent", "Whether the session outlives its connection"}, {"has_will", "Whether a will is set"},
-				{"expires", "Time at which an offline session ends, in UTC"}, {"subscriptions", "Topic filters of a persistent session"},
+				{"expires", "Time at which an offline session ends, in UTC"}, {"subscriptions", "Topic filters"},
 			},
 			Banner: bannerf(`Listing MQTT sessions in vhost "%s" ...`, vhostName),
 		},

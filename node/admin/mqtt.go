@@ -10,14 +10,21 @@ import (
 
 	"warren/broker"
 	"warren/broker/topology/permit"
+	"warren/frontend"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/mqtt"
+	"warren/node/peers"
 )
 
 // MQTT implements api.MQTT.
-type MQTT struct{ Broker *broker.Broker }
+type MQTT struct {
+	Name     string // of this node
+	Broker   *broker.Broker
+	Frontend *frontend.Server
+	Peers    peers.Transport
+}
 
 func isNotFound(err error) bool {
 	e, ok := errors.AsType[*mq.Error](err)
@@ -48,6 +55,7 @@ func (s MQTT) Sessions(ctx context.Context, q api.MQTTQuery) (api.MQTTSessionPag
 		}
 		page.Items = append(page.Items, describeSession(v, &info))
 	}
+	s.addTransientSubscriptions(ctx, q.VHost, page.Items)
 	return page, nil
 }
 
@@ -91,7 +99,7 @@ func checkFilter(filter string) error {
 
 // grantOf returns the caller's rights, or nil if they are unlimited.
 func (s MQTT) grantOf(ctx context.Context, caller api.Caller, vhost string) (grant *permit.Grant, _ error) {
-	err := Messages(s).authorize(ctx, caller, vhost, func(g *permit.Grant) error { grant = g; return nil })
+	err := Messages{Broker: s.Broker}.authorize(ctx, caller, vhost, func(g *permit.Grant) error { grant = g; return nil })
 	return grant, err
 }
 

@@ -45,6 +45,7 @@ const (
 	Sessions                              // a page of the sessions of an AMQP 1.0 connection
 	Fitness                               // the node's fitness to lead, and the delays of its peers
 	Holders                               // the consumers that a diagnosis may name
+	Subscriptions                         // a page of the topic filters of connected MQTT clients
 )
 
 // ErrMalformed is the error for a request or a response that cannot be decoded.

@@ -50,6 +50,9 @@ type Filter struct {
 	Queue string `json:"queue,omitempty"`
 	// Connection names the connection whose sessions are listed.
 	Connection string `json:"connection,omitempty"`
+	// FirstClientID and LastClientID are the inclusive range of the clients whose subscriptions are listed.
+	FirstClientID string `json:"first_client_id,omitempty"`
+	LastClientID  string `json:"last_client_id,omitempty"`
 }
 
 type listRequest struct {
