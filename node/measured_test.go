@@ -23,7 +23,7 @@ import (
 // unaffectedByWorkload matches the measured values that the workload on one healthy node does not change.
 var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	// Settings, limits and names.
-	`\S+ (.*\.)?(port|peer_port|number|channel_max|frame_max|timeout|processors|group|groups_led|cluster_replicas|(fd|sockets)_total|(mem|disk_free)_limit)`,
+	`\S+ (.*\.)?(port|peer_port|number|channel_max|frame_max|timeout|processors|group|groups_led|cluster_replicas|(cluster|supported)_feature_level|(fd|sockets)_total|(mem|disk_free)_limit)`,
 	`\S+ (.*\.)?(arguments.*|tags|effective_policy_definition|object_totals\.exchanges)`,
 	`metrics .*(_info|_limit_bytes|_max_fds|_max_bytes|_start_time_seconds)`,
 	// Copies of the items of /api/consumers.

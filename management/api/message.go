@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"warren/fsm/meta"
+	"warren/management/textbody"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -45,6 +46,7 @@ type Message struct {
 	PayloadBytes    int            `json:"payload_bytes"`
 	Payload         string         `json:"payload"`
 	PayloadEncoding string         `json:"payload_encoding"`
+	PayloadText     *string        `json:"payload_text,omitempty"` // see the function PayloadText
 	Truncated       bool           `json:"truncated"`
 	Deaths          []any          `json:"deaths"` // x-death, the latest first
 
@@ -58,10 +60,19 @@ func (m *Message) Show(c mq.Content) {
 	m.Content, m.Body, m.Deaths = c, c.Body(), []any{}
 	m.Truncated = len(m.Body) < m.PayloadBytes
 	m.Payload, m.PayloadEncoding = PayloadStart(m.Body, m.PayloadBytes)
+	m.PayloadText = PayloadText(m.Body, m.PayloadBytes)
 	headers, _ := m.Properties["headers"].(map[string]any)
 	if deaths, ok := headers["x-death"].([]any); ok {
 		m.Deaths = deaths
 	}
+}
+
+// Readable returns the body as text if it has any, and otherwise in base64.
+func (m *Message) Readable() (body string, isText bool) {
+	if m.PayloadText != nil {
+		return *m.PayloadText, true
+	}
+	return m.Payload, m.PayloadEncoding == "string"
 }
 
 // PayloadStart is like Payload, but encodes only start, the first bytes of a body of size bytes. start may
@@ -75,6 +86,20 @@ func PayloadStart(start []byte, size int) (payload, encoding string) {
 		return Payload(start, false)
 	}
 	return Payload(text, true)
+}
+
+// PayloadText returns the text in a body that is an encoded AMQP 1.0 value, or nil for any other body. Its arguments
+// are those of PayloadStart.
+func PayloadText(start []byte, size int) *string {
+	content, contentBytes, ok := textbody.Find(start, size)
+	if !ok {
+		return nil
+	}
+	text, encoding := PayloadStart(content, contentBytes)
+	if encoding != "string" {
+		return nil
+	}
+	return &text
 }
 
 // trimPartialRune removes an incomplete UTF-8 sequence from the end of b.

@@ -75,12 +75,13 @@ type DeadLetterGroup struct {
 
 // DeadLetterSample is a preview of one dead letter, with the start of its payload.
 type DeadLetterSample struct {
-	Position        uint64 `json:"position"`
-	TimeMs          int64  `json:"time"`
-	RoutingKey      string `json:"routing_key"`
-	Payload         string `json:"payload"`
-	PayloadEncoding string `json:"payload_encoding"`
-	PayloadBytes    int    `json:"payload_bytes"`
+	Position        uint64  `json:"position"`
+	TimeMs          int64   `json:"time"`
+	RoutingKey      string  `json:"routing_key"`
+	Payload         string  `json:"payload"`
+	PayloadEncoding string  `json:"payload_encoding"`
+	PayloadText     *string `json:"payload_text,omitempty"` // see the function PayloadText
+	PayloadBytes    int     `json:"payload_bytes"`
 }
 
 // DeadLetterQueue is the state of the scan of one queue. Unknown numbers are nil.

@@ -169,5 +169,6 @@ type StreamMessage struct {
 	PayloadBytes    int            `json:"payload_bytes"`
 	Payload         string         `json:"payload"`
 	PayloadEncoding string         `json:"payload_encoding"`
+	PayloadText     *string        `json:"payload_text,omitempty"` // see the function PayloadText
 	Truncated       bool           `json:"truncated"`
 }

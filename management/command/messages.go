@@ -175,7 +175,7 @@ func (t messageTask) listMessages(ctx context.Context) (r api.Reply, err error) 
 }
 
 func messageRow(m *api.Message) api.Row {
-	payload := m.Payload
+	payload, _ := m.Readable()
 	if m.Truncated {
 		payload = fmt.Sprint(payload, "…")
 	}

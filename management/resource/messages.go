@@ -17,6 +17,7 @@ import (
 	"warren/management/api"
 	"warren/management/command"
 	"warren/management/definitions"
+	"warren/management/textbody"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -171,6 +172,7 @@ type resendBody struct {
 	RoutingKey       *string         `json:"routing_key"`
 	Payload          *string         `json:"payload"`
 	PayloadEncoding  string          `json:"payload_encoding"`
+	PayloadText      *string         `json:"payload_text"`
 	Properties       json.RawMessage `json:"properties"`
 	Headers          map[string]any  `json:"headers"`
 	RemoveProperties []string        `json:"remove_properties"`
@@ -282,13 +284,27 @@ func (b *resendBody) applyEdits(original mq.Content) (*mq.Publish, error) {
 	if *b.Exchange == "" && hasOtherKeys(p.Headers, *b.RoutingKey) {
 		return nil, badRequest("remove the headers CC and BCC: the queues that they name would also receive the message")
 	}
-	payload := original.Body()
-	if b.Payload != nil {
-		if payload, err = decodePayload(*b.Payload, b.PayloadEncoding); err != nil {
-			return nil, err
-		}
+	payload, err := b.editPayload(original.Body())
+	if err != nil {
+		return nil, err
 	}
 	return newPublish(*b.Exchange, *b.RoutingKey, p, payload)
+}
+
+func (b *resendBody) editPayload(original []byte) ([]byte, error) {
+	switch {
+	case b.Payload != nil && b.PayloadText != nil:
+		return nil, badRequest("give either 'payload' or 'payload_text'")
+	case b.Payload != nil:
+		return decodePayload(*b.Payload, b.PayloadEncoding)
+	case b.PayloadText != nil:
+		payload, ok := textbody.Replace(original, *b.PayloadText)
+		if !ok {
+			return nil, badRequest("the body is not an AMQP 1.0 value with text: use 'payload' instead of 'payload_text'")
+		}
+		return payload, nil
+	}
+	return original, nil
 }
 
 // hasOtherKeys reports whether the header CC or BCC adds a routing key other than key.

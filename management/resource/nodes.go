@@ -56,7 +56,10 @@ func nodeObjectWithMemory(m member) object {
 type member struct {
 	api.Member
 	*api.NodeInfo
-	replicaCount int // the cluster's setting
+	// These describe the cluster.
+	replicaCount int
+	clusterLevel int
+	levelHeld    bool
 }
 
 func (q *request) fetchMembers() (members []member) {
@@ -66,7 +69,7 @@ func (q *request) fetchMembers() (members []member) {
 	}
 	infos := q.node.Status.Figures(q.ctx)
 	for _, m := range st.Members {
-		x := member{Member: m, replicaCount: st.Replicas}
+		x := member{Member: m, replicaCount: st.Replicas, clusterLevel: st.Level, levelHeld: st.LevelHeld}
 		for i := range infos {
 			if infos[i].Stats.NodeID == m.ID {
 				x.NodeInfo = &infos[i]
@@ -131,6 +134,10 @@ func nodeObject(m member) object {
 	}
 	if m.Member.Level > 0 {
 		o["supported_feature_level"] = m.Member.Level
+	}
+	if m.clusterLevel > 0 {
+		o["cluster_feature_level"] = m.clusterLevel
+		o["cluster_feature_level_held"] = m.levelHeld
 	}
 	if m.Zone != "" {
 		o["zone"] = m.Zone

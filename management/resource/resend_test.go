@@ -88,6 +88,17 @@ func TestResendPreservesUneditedFields(t *testing.T) {
 	}
 }
 
+func TestResendKeepsTheTypeOfAnAMQP10Value(t *testing.T) {
+	for _, prefix := range []string{"\x00\x53\x77\xa1", "\x00\x53\x77\xa0"} { // a string and a binary value
+		n := newResendNode(mq.Confirmed)
+		n.Messages[0].Show(format.Encode("x", "k", originalProperties(), []byte(prefix+"\x03old")))
+		n.resend(t, "q 1", `,"payload_text":"newer"`, 200)
+		if got, want := string(n.published[0].Content.Body()), prefix+"\x05newer"; got != want {
+			t.Errorf("published %q, want %q", got, want)
+		}
+	}
+}
+
 func TestResendKeepsOriginalWithoutConfirm(t *testing.T) {
 	for _, outcome := range []mq.Outcome{mq.Unroutable, mq.Rejected, mq.Refused, mq.Gone} {
 		n := newResendNode(outcome)
@@ -103,7 +114,7 @@ func TestInvalidResendChangesNothing(t *testing.T) {
 		`,"headers":{"small":128}`, `,"headers":{"id":1.5}`, `,"headers":{"price":0.001}`, `,"headers":{"new":99999999999999999999}`,
 		`,"headers":{"x-delay":5}`, `,"headers":{"x-deduplication-header":"a"}`, `,"properties":{"mesage_id":"a"}`, `,"properties":{"priority":256}`,
 		`,"properties":{"headers":{}}`, `,"remove_properties":["headers"]`, `,"payload":"!","payload_encoding":"base64"`, `,"queue_id":"999"`,
-		`,"routing_key":"missing"`, `,"exchange":null`, `,"body":"a"`,
+		`,"routing_key":"missing"`, `,"exchange":null`, `,"body":"a"`, `,"payload_text":"a"`, `,"payload":"a","payload_text":"a"`,
 	} {
 		n.resend(t, "q 1", extraFields, 400)
 	}

@@ -100,6 +100,7 @@ func toAPIDeadLetterGroup(r *deadletter.Report, g *deadletter.Group) api.DeadLet
 	for i, s := range g.Samples {
 		sample := api.DeadLetterSample{Position: uint64(s.Seq), TimeMs: s.DiedMs, RoutingKey: s.Key, PayloadBytes: s.BodyBytes}
 		sample.Payload, sample.PayloadEncoding = api.PayloadStart(s.Body, s.BodyBytes)
+		sample.PayloadText = api.PayloadText(s.Body, s.BodyBytes)
 		out.Samples[i] = sample
 	}
 	return out

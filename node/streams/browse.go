@@ -66,6 +66,8 @@ func toAPIMessage(c mq.Content, bodyBytes int) api.StreamMessage {
 		Exchange: string(c.Exchange()), RoutingKey: string(c.RoutingKey()), Properties: api.MessageProperties(slices.Clone(c.Head())),
 		PayloadBytes: len(body), Truncated: len(body) > bodyBytes,
 	}
-	m.Payload, m.PayloadEncoding = api.PayloadStart(body[:min(len(body), bodyBytes)], len(body))
+	start := body[:min(len(body), bodyBytes)]
+	m.Payload, m.PayloadEncoding = api.PayloadStart(start, len(body))
+	m.PayloadText = api.PayloadText(start, len(body))
 	return m
 }

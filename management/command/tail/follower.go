@@ -154,8 +154,8 @@ func (f *Follower) formatLine(m *api.TailMessage) (string, error) {
 		b, err := json.Marshal(m)
 		return string(b), err
 	}
-	body := m.Payload
-	if m.PayloadEncoding != "string" {
+	body, isText := m.Readable()
+	if !isText {
 		body = fmt.Sprintf("(%d bytes of binary data)", m.PayloadBytes)
 	} else if len(body) > lineBodyBytes {
 		body = strings.ToValidUTF8(body[:lineBodyBytes], "") + "…"

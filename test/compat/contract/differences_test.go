@@ -79,7 +79,7 @@ var differences = []difference{
 	{`GET /api/(queues|channels|consumers).*`, `.*(channel|connection)_details\.(user_provided_name|deliver_rate)`, "RabbitMQ names a client only in its connection"},
 	{`GET /api/(queues|channels)/.*`, `consumer_details\[\]\.messages_unacknowledged`, "RabbitMQ counts them only by channel"},
 	{`GET /api/consumers.*`, `\[\]\.messages_unacknowledged`, "RabbitMQ counts them only by channel"},
-	{`GET /api/nodes`, `.*(cluster_address|cluster_replicas|supported_feature_level|silent_ms|alarm|groups_led|connections|memory_budget.*)`, "additional fields"},
+	{`GET /api/nodes`, `.*(cluster_address|cluster_replicas|cluster_feature_level(_held)?|supported_feature_level|silent_ms|alarm|groups_led|connections|memory_budget.*)`, "additional fields"},
 	{`GET /api/queues.*`, `((items)?\[\]\.)?arguments(\.x-queue-type)?`, "a type is shown only if it was declared: tools replace a queue whose arguments differ from theirs"},
 	{`GET /api/connections/username/.*`, allFields, "connections look the same in every list"},
 	{`GET .*columns=.*`, allFields, "the columns parameter applies to every endpoint and to nested fields"},
