@@ -37,6 +37,9 @@ func TestClientExchangeAndMaintenanceViews(t *testing.T) {
 	b.click("Publish message")
 	b.waitUntil("document.querySelector('form .good')")
 
+	b.visit("#/nodes")
+	b.waitForText("The cluster uses feature level")
+	b.waitUntil(`/^\d.*\nfeature level \d+$/.test(document.querySelector('.node-version').innerText)`)
 	b.visit("#/nodes/node1")
 	b.waitForText("Message bodies")
 	b.waitForText("clustering")

@@ -41,3 +41,27 @@ func TestListAndDeleteMQTTSessionsAndRetainedMessages(t *testing.T) {
 		b.waitUntil("!" + query(list+" tbody"))
 	}
 }
+
+func TestCleanMQTTClientShowsProtocolAndSubscriptions(t *testing.T) {
+	exe, address := requireChromium(t), harness.FreeAddress(t)
+	n := harness.Start(t, 1, "--join", "", "--mqtt-listen", address).Node(1)
+	nc, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	c := mqtttest.New(nc, wire.V311)
+	_, connectErr := c.Connect(&wire.Connect{Version: wire.V311, ClientID: "panel", CleanStart: true})
+	sendErr := c.Send(&wire.Subscribe{ID: 1, Subscriptions: []wire.Subscription{{Filter: "home/+/door"}}})
+	_, ackErr := mqtttest.Expect[*wire.Suback](c)
+	if err := errors.Join(connectErr, sendErr, ackErr); err != nil {
+		t.Fatal(err)
+	}
+
+	b := openBrowser(t, exe)
+	b.login(n, "guest", "guest")
+	b.visit("#/connections")
+	b.waitForText("MQTT 3.1.1")
+	b.visit("#/mqtt")
+	b.waitForText("home/+/door")
+}

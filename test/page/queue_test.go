@@ -82,3 +82,47 @@ func TestPauseAndResumeQueue(t *testing.T) {
 	b.waitForText("Resumed")
 	b.waitUntil("!document.querySelector('.queue-paused')")
 }
+
+func TestQueueShowsOrderByKey(t *testing.T) {
+	exe := requireChromium(t)
+	n := harness.Start(t, 1, "--join", "").Node(1)
+	apiRequest(t, n, "PUT", "queues/%2F/accounts", map[string]any{"durable": true, "arguments": map[string]any{"x-group-header": xssName}})
+	b := openBrowser(t, exe)
+	b.login(n, "guest", "guest")
+	b.visit("#/queues")
+	b.waitForText("ordered by key")
+	b.click("accounts")
+	b.waitForText(`ordered by the key in the header "` + xssName)
+}
+
+func TestAMQP10TextIsShownAndEditedAsText(t *testing.T) {
+	exe := requireChromium(t)
+	n := harness.Start(t, 1, "--join", "").Node(1)
+	declareWithText := func(queue string, arguments map[string]any) {
+		apiRequest(t, n, "PUT", "queues/%2F/"+queue, map[string]any{"durable": true, "arguments": arguments})
+		apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish", map[string]any{
+			"routing_key":      queue,
+			"payload":          []byte("\x00\x53\x77\xa1\x0atwo apples"),
+			"payload_encoding": "base64",
+			"properties":       map[string]any{"type": "amqp-1.0"},
+		})
+	}
+	declareWithText("orders", map[string]any{})
+	declareWithText("events", map[string]any{"x-queue-type": "stream"})
+	declareWithText("expiring", map[string]any{"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "orders"})
+	b := openBrowser(t, exe)
+	b.login(n, "guest", "guest")
+	for _, view := range []string{"#/queues/%2F/events", "#/dead-letters", "#/queues/%2F/orders"} {
+		b.visit(view)
+		b.waitForText("two apples")
+	}
+	b.visit("#/queues/%2F/orders?at=1")
+	b.click("Edit and resend")
+	b.waitUntil(query("[name=payload]") + ".value === 'two apples'")
+	b.fillField("payload", "three pears")
+	b.click("Send and delete the original")
+	b.waitForText("Sent the edited message")
+	b.visit("#/queues/%2F/orders?at=3")
+	b.waitUntil(query("pre.body") + ".innerText === 'three pears'")
+	b.waitForText("The body is an AMQP 1.0 value.")
+}

@@ -72,6 +72,7 @@ export function inWords(q) {
 	if (all.expires !== undefined) out.push(t('expires after {time} unused', { time: duration(all.expires) }));
 	if (all['max-priority'] !== undefined) out.push(t('max priority {n}', { n: all['max-priority'] }));
 	if (all['max-delivery-rate'] !== undefined) out.push(t('at most {n} deliveries per second', { n: exact(all['max-delivery-rate']) }));
+	if (all['group-header']) out.push(t('ordered by the key in the header "{name}"', { name: all['group-header'] }));
 	if (all['single-active-consumer']) out.push(t('single active consumer'));
 	if (all['dead-letter-exchange'] !== undefined)
 		out.push(t('dead letters go to {exchange}', { exchange: all['dead-letter-exchange'] || t('the default exchange') }));

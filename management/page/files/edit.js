@@ -5,6 +5,7 @@ import { h } from './dom.js';
 import { ask, at, Refusal } from './api.js';
 import { originOf } from './deaths.js';
 import { parse, stringify } from './json.js';
+import { textOf } from './message.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */
@@ -18,6 +19,7 @@ export function editForm(c, q, m) {
 	const { headers: all = {}, ...properties } = m.properties ?? {};
 	const headers = Object.fromEntries(Object.entries(all).filter(([key]) => !ofBroker.test(key)));
 	const origin = originOf(m, q.name);
+	const body = textOf(m) ?? m.payload;
 	const toQueue = (/** @type {Obj} */ v) => v.to === 'queue';
 	const toExchange = (/** @type {Obj} */ v) => v.to === 'exchange';
 	const foreign = properties.user_id !== undefined && properties.user_id !== c.user.name;
@@ -28,7 +30,7 @@ export function editForm(c, q, m) {
 		open: t('Edit and resend'),
 		submit: t('Send and delete the original'),
 		values: {
-			payload: m.payload,
+			payload: body,
 			headers: stringify(headers, 2),
 			properties: stringify(properties, 2),
 			to: 'queue',
@@ -37,7 +39,7 @@ export function editForm(c, q, m) {
 			key: String(origin?.['routing-keys']?.[0] ?? m.routing_key),
 		},
 		fields: [
-			{ name: 'payload', label: m.payload_encoding === 'base64' ? t('Body (Base64)') : t('Body'), kind: 'long', when: () => !m.truncated },
+			{ name: 'payload', label: textOf(m) === null ? t('Body (Base64)') : t('Body'), kind: 'long', when: () => !m.truncated },
 			{ name: 'headers', label: t('Headers'), kind: 'long' },
 			{
 				name: 'properties',
@@ -71,7 +73,7 @@ export function editForm(c, q, m) {
 				queue_id: m.queue_id,
 				exchange: toQueue(v) ? '' : v.exchange,
 				routing_key: toQueue(v) ? v.queue : v.key,
-				...(v.payload === m.payload ? {} : { payload: withLineEndsOf(m.payload, v.payload), payload_encoding: m.payload_encoding }),
+				...(v.payload === body ? {} : bodyFields(m, withLineEndsOf(body, v.payload))),
 				headers: ofHeaders.set,
 				remove_headers: ofHeaders.removed,
 				properties: ofProperties.set,
@@ -80,6 +82,9 @@ export function editForm(c, q, m) {
 		},
 	};
 }
+
+/** The fields of the request that replace a message's body. @param {Obj} m @param {string} body */
+const bodyFields = (m, body) => (m.payload_text === undefined ? { payload: body, payload_encoding: m.payload_encoding } : { payload_text: body });
 
 /** Sends the request, and puts its outcome above the list. @param {Context} c @param {string} path @param {Obj} m @param {Obj} request */
 async function resend(c, path, m, request) {

@@ -75,8 +75,8 @@ export function badge(f) {
 		handover_stalled: t('waiting'),
 		relocation_stalled: t('waiting'),
 		queue_full: t('full'),
-		key_blocked: t('waiting'),
-		no_consumer: t('no consumer'),
+		key_blocked: t('key blocked'),
+		no_consumer: f.values.client ? t('offline') : t('no consumer'), // only the queue of an MQTT session has a client
 		dead_letters: t('dead letters'),
 	}[f.kind];
 	return h('span.state', { title: findingText(f) }, h('span', { class: `dot ${colour(f.level)}`, 'aria-hidden': 'true' }), label);

@@ -18,6 +18,9 @@ function octets(m) {
 		: new TextEncoder().encode(m.payload);
 }
 
+/** The text of a body, without the encoding of AMQP 1.0. @param {Obj} m @returns {string | null} null for binary data */
+export const textOf = (m) => m.payload_text ?? (m.payload_encoding === 'base64' ? null : m.payload);
+
 /** @param {Uint8Array} b */
 function hex(b) {
 	const lines = [];
@@ -35,8 +38,7 @@ function hex(b) {
 
 /** The beginning of a body on one line. JSON is shown without its outer braces and the quotes of keys. @param {Obj} m */
 export function preview(m) {
-	if (m.payload_encoding === 'base64') return t('binary');
-	const text = m.payload.slice(0, 400).replace(/\s+/g, ' ').trim();
+	const text = textOf(m)?.slice(0, 400).replace(/\s+/g, ' ').trim() ?? t('binary');
 	if (!/^\{ ?"/.test(text)) return text;
 	return text
 		.replace(/^\{ ?| ?\}$/g, '')
@@ -97,15 +99,16 @@ export function detail(c, m, { title, close, note, download, actions, editing })
 
 /** @param {Context} c @param {Obj} m */
 function body(c, m) {
-	const isText = m.payload_encoding !== 'base64';
-	m.isJSON ??= isText && !m.truncated && isJSON(m.payload);
+	const isText = textOf(m) !== null;
+	const text = textOf(m) ?? '';
+	m.isJSON ??= isText && !m.truncated && isJSON(text);
 	const ways = /** @type {[string, string][]} */ (
 		[m.isJSON && ['json', 'JSON'], isText && ['text', t('Text')], ['hex', t('Hex')]].filter(Boolean)
 	);
 	const way = ways.find(([id]) => id === c.query.as)?.[0] ?? ways[0][0];
 	const shown =
-		way === 'json' ? jsonView(m.payload) : way === 'text' ? m.payload.slice(0, shownMax) : hex(octets(m).subarray(0, shownMax / 4));
-	const cut = way === 'text' ? m.truncated || m.payload.length > shownMax : way === 'hex' && m.payload_bytes > shownMax / 4;
+		way === 'json' ? jsonView(text) : way === 'text' ? text.slice(0, shownMax) : hex(octets(m).subarray(0, shownMax / 4));
+	const cut = way === 'text' ? m.truncated || text.length > shownMax : way === 'hex' && m.payload_bytes > shownMax / 4;
 	return h(
 		'section',
 		{ key: 'body' },
@@ -119,9 +122,10 @@ function body(c, m) {
 					h('button', { type: 'button', 'aria-pressed': String(id === way), onclick: () => c.set({ as: id }, true) }, name),
 				),
 			),
-			isText && !m.truncated && action(c, { key: 'copy body', label: t('Copy body'), quiet: true, run: () => copy(m.payload) }),
+			isText && !m.truncated && action(c, { key: 'copy body', label: t('Copy body'), quiet: true, run: () => copy(text) }),
 		),
 		h('pre.body', { key: way, tabindex: 0 }, shown),
+		m.payload_text !== undefined && h('p.muted', null, t('The body is an AMQP 1.0 value. Its size and its bytes include the encoding.')),
 		cut && h('p.muted', null, t('Only the beginning of the body is shown.')),
 	);
 }

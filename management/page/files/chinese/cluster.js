@@ -59,4 +59,7 @@ export default {
 	'{n} behind': '落后 {n}',
 	'{used}; alarm above {limit}': '{used}；超过 {limit} 时告警',
 	'Waiting operations': '等待中的操作',
+	'feature level {n}': '功能级别 {n}',
+	'The cluster is held at feature level {n}.': '集群被保持在功能级别 {n}。',
+	'The cluster uses feature level {n}.': '集群使用功能级别 {n}。',
 };

@@ -87,4 +87,5 @@ export default {
 	'Timestamp': '时间戳',
 	'{reason} in {queue}': '{queue}：{reason}',
 	'Fold or unfold': '折叠或展开',
+	'The body is an AMQP 1.0 value. Its size and its bytes include the encoding.': '消息体是 AMQP 1.0 值，其大小和字节包含编码部分。',
 };

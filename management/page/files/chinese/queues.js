@@ -120,4 +120,7 @@ export default {
 	'{n} ready {n|message|messages} will be deleted.': '将删除 {n} 条就绪消息。',
 	'{n} {n|consumer|consumers} will be cancelled.': '将取消 {n} 个消费者。',
 	'{n} {n|message|messages} will be deleted.': '将删除 {n} 条消息。',
+	'key blocked': '键被阻塞',
+	'ordered by key': '按键排序',
+	'ordered by the key in the header "{name}"': '按消息头 {name} 中的键保持顺序',
 };

@@ -11,7 +11,7 @@ import { mayClose } from '../role.js';
 import { small } from '../table.js';
 import { t } from '../texts.js';
 import { channelTable } from './channels.js';
-import { clientName, client, state } from './connections.js';
+import { clientName, client, protocol, state } from './connections.js';
 import { channelFindings } from './consumers.js';
 
 /** @typedef {import('../app.js').Context} Context */
@@ -73,7 +73,7 @@ export function show(c, { connection: x, channels, findings, sessions }) {
 		[t('To'), `${x.node} (${x.host}:${x.port})`],
 		[t('Since'), `${moment(x.connected_at)} (${duration(Date.now() - x.connected_at)})`],
 		[t('Library'), client(x) || '–'],
-		[t('Protocol'), [x.protocol, x.ssl && ' + TLS', `, ${x.auth_mechanism}`]],
+		[t('Protocol'), [protocol(x), x.ssl && ' + TLS', `, ${x.auth_mechanism}`]],
 		[t('Heartbeat'), x.timeout ? t('every {n} s', { n: x.timeout }) : t('none')],
 		[t('Frame max'), size(x.frame_max)],
 		[t('Channel max'), x.channel_max],

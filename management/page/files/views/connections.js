@@ -26,6 +26,9 @@ export function client(x) {
 	return [p.product, p.version].filter((v) => typeof v === 'string').join(' ');
 }
 
+/** The protocol as its standard spells it. The API has RabbitMQ's spelling, such as "MQTT 3-1-1". @param {Obj} x */
+export const protocol = (x) => (x.protocol.endsWith('0-9-1') ? x.protocol : x.protocol.replace(/(?<=\d)-(?=\d)/g, '.'));
+
 /** @param {unknown} n */
 const perSecond = (n) => (typeof n === 'number' ? `${bytes(n)}/s` : '–');
 
@@ -47,6 +50,7 @@ export function show(c, data) {
 						(x.user_provided_name || x.client_id) && h('small', null, `${x.peer_host}:${x.peer_port}`),
 					],
 				},
+				{ id: 'protocol', label: t('Protocol'), sort: 'protocol', show: protocol },
 				{ id: 'user', label: t('User'), phone: false, sort: 'user', show: (x) => x.user },
 				{ id: 'vhost', label: t('Virtual host'), sort: 'vhost', off: c.vhosts.length < 2 || Boolean(c.query.vhost), show: (x) => x.vhost },
 				{ id: 'state', label: t('State'), sort: 'state', show: (x) => state(x.state) },
@@ -67,7 +71,6 @@ export function show(c, data) {
 				},
 				{ id: 'node', label: t('Node'), sort: 'node', show: (x) => x.node },
 				{ id: 'since', label: t('Connected for'), phone: false, sort: 'connected_at', show: (x) => duration(Date.now() - x.connected_at) },
-				{ id: 'protocol', label: t('Protocol'), off: true, sort: 'protocol', show: (x) => x.protocol },
 				{ id: 'client', label: t('Library'), off: true, sort: 'client_properties.product', show: client },
 				{ id: 'tls', label: 'TLS', off: true, sort: 'ssl', show: (x) => (x.ssl ? t('yes') : t('no')) },
 				{ id: 'received', label: t('Received'), off: true, number: true, sort: 'recv_oct', show: (x) => size(x.recv_oct) },

@@ -39,6 +39,7 @@ export function show(c, { nodes, groups, diagnosis = c.diagnosis }) {
 				null,
 				replicas && t('Each durable queue and stream has up to {n} replicas.', { n: replicas }),
 				diagnosis?.tolerance && [' ', findingText(diagnosis.tolerance)],
+				nodes[0]?.cluster_feature_level && [' ', clusterLevel(nodes[0])],
 			),
 		clusterFindings(diagnosis),
 		nodeRows(diagnosis?.anonymous ? nodes.map((n) => withState(n, diagnosis)) : nodes, groups),
@@ -57,6 +58,10 @@ export function show(c, { nodes, groups, diagnosis = c.diagnosis }) {
 		),
 	];
 }
+
+/** @param {Obj} node any member */
+const clusterLevel = ({ cluster_feature_level: n, cluster_feature_level_held: held }) =>
+	held ? t('The cluster is held at feature level {n}.', { n }) : t('The cluster uses feature level {n}.', { n });
 
 /**
  * The findings about the cluster and its nodes, with their advice.

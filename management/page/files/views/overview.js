@@ -180,9 +180,8 @@ function totals(overview) {
 /** One row per node. @param {Obj[]} nodes @param {Obj[]} groups */
 export function nodeRows(nodes, groups) {
 	const zoned = nodes.some((n) => n.zone);
-	const mixed = new Set(nodes.filter((n) => n.running).map((n) => n.warren_version)).size > 1;
 	const rows = small(
-		[t('Node'), ...(zoned ? [t('Zone')] : []), t('State'), t('Leader of'), t('Memory'), t('Disk'), t('Connections'), t('Lag'), t('Uptime'), ...(mixed ? [t('Version')] : [])],
+		[t('Node'), ...(zoned ? [t('Zone')] : []), t('State'), t('Leader of'), t('Memory'), t('Disk'), t('Connections'), t('Lag'), t('Uptime'), t('Version')],
 		nodes.map((n) => {
 			const behind = lag(groups, n.name);
 			return [
@@ -202,12 +201,16 @@ export function nodeRows(nodes, groups) {
 				n.running ? amount(n.connections) : '–',
 				!n.running ? '–' : amount(behind),
 				n.running ? duration(n.uptime) : '–',
-				...(mixed ? [n.warren_version ?? '–'] : []),
+				version(n),
 			];
 		}),
 	);
 	return h('div.node-rows', null, rows);
 }
+
+/** A node's version, and the highest feature level that it supports. @param {Obj} n */
+const version = (n) =>
+	h('span.node-version', null, n.warren_version ?? '–', n.supported_feature_level && h('small', null, t('feature level {n}', { n: n.supported_feature_level })));
 
 /** The most entries that a node has yet to apply in any group. @param {Obj[]} groups @param {string} node */
 export function lag(groups, node) {

@@ -86,6 +86,7 @@ function features(q) {
 		isStream(q) && h('span.mark', null, t('stream')),
 		lifetime(q),
 		q.policy && h('span.mark.queue-policy', { title: t('policy {name}', { name: q.policy }) }, q.policy),
+		Boolean(all['group-header']) && mark(t('ordered by key'), 'group-header'),
 		mark('TTL', 'message-ttl', 'expires'),
 		mark(t('limit'), 'max-length', 'max-length-bytes'),
 		mark(t('rate limit'), 'max-delivery-rate'),
