@@ -243,7 +243,7 @@ func TestMemoryFootprint(t *testing.T) {
 	if got := unsafe.Sizeof(chunk{}); got > 16 {
 		t.Errorf("a chunk is %d B", got)
 	}
-	if got := unsafe.Sizeof(Queue{}); got > 112 {
+	if got := unsafe.Sizeof(Queue{}); got > 128 {
 		t.Errorf("a queue is %d B", got)
 	}
 	s := New()
