@@ -58,7 +58,8 @@ func TestCommandAuthorization(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range command.All() {
-		for user, allowed := range map[string]bool{"watch": false, "ann": c.AllowedTo != command.AdministratorsOnly, "bob": c.AllowedTo == command.VHostUsers} {
+		forVHost := c.AllowedTo == command.VHostAdministrators || c.AllowedTo == command.VHostUsers
+		for user, allowed := range map[string]bool{"watch": c.AllowedTo == command.Monitors, "ann": forVHost, "bob": c.AllowedTo == command.VHostUsers} {
 			r := httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)
 			r.SetBasicAuth(user, user)
 			isRefused := func(args ...string) bool {
@@ -68,7 +69,7 @@ func TestCommandAuthorization(t *testing.T) {
 			if isRefused() == allowed {
 				t.Errorf("%s by %s: allowed = %v", c.Name, user, !allowed)
 			}
-			if allowed && (!isRefused("-p other") || !isRefused("--global=true")) {
+			if allowed && forVHost && (!isRefused("-p other") || !isRefused("--global=true")) {
 				t.Errorf("%s by %s: allowed in other vhosts", c.Name, user)
 			}
 		}

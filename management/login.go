@@ -60,7 +60,7 @@ func (s *Server) requireOperator(serve func(http.ResponseWriter, *http.Request, 
 			return
 		}
 		if importing && o.Rights == nil {
-			writeError(w, http.StatusServiceUnavailable, "service_unavailable", "this node has not loaded its definitions yet")
+			writeImporting(w)
 			return
 		}
 		if !role.HasManagementAccess(&o.User) { // the tags may have been removed since the session began
@@ -112,6 +112,10 @@ func writeUnavailable(w http.ResponseWriter, prefix string, err error) {
 	writeError(w, http.StatusServiceUnavailable, "service_unavailable", prefix+apiErr.Reason)
 }
 
+func writeImporting(w http.ResponseWriter) {
+	writeError(w, http.StatusServiceUnavailable, "service_unavailable", "this node has not loaded its definitions yet")
+}
+
 // writeLookupFailure responds to a request whose user could not be looked up.
 func (s *Server) writeLookupFailure(w http.ResponseWriter, user string, err error) {
 	s.log.Warn("HTTP login could not be verified", "user", user, "why", failureReason(err))
@@ -151,11 +155,15 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) *operator 
 			return o
 		}
 	}
-	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
+	if hasVerifiedCertificate(r) {
 		return s.authByCertificate(w, r)
 	}
 	writeUnauthorized(w, r, "Login failed")
 	return nil
+}
+
+func hasVerifiedCertificate(r *http.Request) bool {
+	return r.TLS != nil && len(r.TLS.VerifiedChains) > 0
 }
 
 // rejectIfPasswordsDisabled responds with 401 and returns true if password login is disabled.
@@ -201,6 +209,17 @@ func (s *Server) authByPassword(w http.ResponseWriter, r *http.Request, user, pa
 // verifyCredentials authenticates a user without recording a login, as existing sessions require. On failure
 // it writes the response and returns nil.
 func (s *Server) verifyCredentials(w http.ResponseWriter, r *http.Request, user, password string) *operator {
+	o := s.lookUpUser(w, r, user, password)
+	if o != nil && !role.HasManagementAccess(&o.User) {
+		s.recordLoginFailure(r, o.Name, missingTagReason())
+		writeUnauthorized(w, r, "Not management user")
+		return nil
+	}
+	return o
+}
+
+// lookUpUser is like verifyCredentials, but accepts a user with any tags.
+func (s *Server) lookUpUser(w http.ResponseWriter, r *http.Request, user, password string) *operator {
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
 	account, err := s.source.Logins.Login(ctx, credentials(r, user, password))
@@ -214,13 +233,7 @@ func (s *Server) verifyCredentials(w http.ResponseWriter, r *http.Request, user,
 		s.writeLookupFailure(w, user, err)
 		return nil
 	}
-	o := &operator{User: account}
-	if !role.HasManagementAccess(&o.User) {
-		s.recordLoginFailure(r, account.Name, missingTagReason())
-		writeUnauthorized(w, r, "Not management user")
-		return nil
-	}
-	return o
+	return &operator{User: account}
 }
 
 func (s *Server) recordLogin(r *http.Request, user string) {

@@ -38,6 +38,13 @@ type serverAddress struct {
 // startServer serves the management port until the test ends. In simulated time it uses an in-memory network.
 func startServer(t *testing.T, o api.HTTPPort) serverAddress {
 	t.Helper()
+	node := managementtest.SampleNode()
+	node.Secret = controlSecret
+	return startServerOf(t, newSource(node), o)
+}
+
+func startServerOf(t *testing.T, source Source, o api.HTTPPort) serverAddress {
+	t.Helper()
 	var host port.Network = port.System{}
 	if simtime.Active() {
 		host = network.New(1).Host(1)
@@ -49,10 +56,8 @@ func startServer(t *testing.T, o api.HTTPPort) serverAddress {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	serveErr := make(chan error)
-	node := managementtest.SampleNode()
-	node.Secret = controlSecret
 	go func() {
-		serveErr <- NewServer(newSource(node), "0.1.0", slog.New(slog.DiscardHandler)).Run(ctx, portWithOptions{plainPort{ln}, o})
+		serveErr <- NewServer(source, "0.1.0", slog.New(slog.DiscardHandler)).Run(ctx, portWithOptions{plainPort{ln}, o})
 	}()
 	t.Cleanup(func() {
 		cancel()

@@ -35,6 +35,7 @@ type Server struct {
 	controlSlots      chan struct{} // semaphore for commands
 	localControlSlots chan struct{} // semaphore for the local CLI, which slow remote operators must not block
 	backupSlots       chan struct{} // semaphore for backups and restores
+	feedSlots         chan struct{} // semaphore for the requests of standbys
 	bodyBudget        budget.Budget // shared by the API and commands
 	log               *slog.Logger
 	// proxyWarningOnce ensures that the login of a loopback user through a proxy is logged only once.
@@ -47,7 +48,15 @@ func NewServer(source Source, version string, log *slog.Logger) *Server {
 	source.Commands.Metadata, source.API.Metadata = source.Metadata, source.Metadata
 	doctor := &diagnosis.Doctor{Status: source.API.Status, History: source.API.History, Messages: source.API.Messages, Links: source.API.Links, Clients: source.API.Clients}
 	source.Commands.Doctor, source.API.Doctor = doctor, doctor
-	s := &Server{source: source, log: log, statusSlots: make(chan struct{}, statusRequestsMax), controlSlots: make(chan struct{}, controlRequestsMax), localControlSlots: make(chan struct{}, controlRequestsMax), backupSlots: make(chan struct{}, backupsMax)}
+	s := &Server{
+		source:            source,
+		log:               log,
+		statusSlots:       make(chan struct{}, statusRequestsMax),
+		controlSlots:      make(chan struct{}, controlRequestsMax),
+		localControlSlots: make(chan struct{}, controlRequestsMax),
+		backupSlots:       make(chan struct{}, backupsMax),
+		feedSlots:         make(chan struct{}, feedRequestsMax),
+	}
 	s.bodyBudget.LowOnMemory = source.API.Backstop.Engaged
 	mux := http.NewServeMux()
 	s.register(mux, version)
@@ -73,6 +82,7 @@ func (s *Server) register(mux router, version string) {
 	mux.HandleFunc("POST "+api.ControlPath, s.requireControlAccess(s.serveControl))
 	mux.HandleFunc("POST "+api.BackupPath, s.requireBackupAccess(s.serveBackup))
 	mux.HandleFunc("POST "+api.RestorePath, s.requireBackupAccess(s.serveRestore))
+	mux.HandleFunc("POST "+api.StandbyFeedPath, s.serveFeed)
 	s.registerMigration(mux)
 	mux.HandleFunc("POST "+sessionPath, s.serveLogin)
 	mux.HandleFunc("DELETE "+sessionPath, s.serveLogout)

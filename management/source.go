@@ -18,6 +18,7 @@ type Source struct {
 	Metadata  Metadata
 	Logins    Logins
 	Backups   Backups
+	Feed      Feed
 	Migration Migration
 	Metrics   objects.Node
 	// ControlSecret returns the credential of the local CLI. If it is empty, no request can authenticate with

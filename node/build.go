@@ -43,6 +43,7 @@ import (
 	"warren/node/preload"
 	"warren/node/recovery"
 	"warren/node/report"
+	"warren/node/site"
 	"warren/node/statistics"
 	"warren/node/streams"
 	"warren/storage/segment"
@@ -186,6 +187,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: reportedVersion(), Started: n.startedAt,
 		EventsDropped: n.events.Dropped, Fitness: n.fitness,
 	}
+	n.site = site.New(site.Config{Broker: b, Dialer: migrator.Dialer, Settings: config, Nodes: n.reporter.Figures})
 	n.resetter = &membership.Resetter{
 		Manager: n.members, Maintenance: n.maintenance, CaughtUp: n.reporter.CaughtUp, Stop: func() { n.cancelRun() },
 		Placed: func() bool { return n.placer.IsSettled(n.placementConfig()) },
@@ -212,14 +214,14 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		Commands: command.Node{
 			Status: n.reporter, Logins: logins, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
 			Explainer: explainer, Members: n.members, Maintenance: n.maintenance, Alarms: n.alarm, Process: n, Refusals: refusals, Links: n.links,
-			Streams: streamReports, ConsumerGroups: queues.ConsumerGroups, Resetter: n.resetter, MQTT: mqtt,
+			Streams: streamReports, ConsumerGroups: queues.ConsumerGroups, Resetter: n.resetter, MQTT: mqtt, Standby: n.site,
 		},
 		API: resource.Node{
 			Status: n.reporter, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
 			Explainer: explainer, Environment: n.Environment, Restrictions: n.Restrictions, Note: n.audit.Record, Refusals: refusals, Flows: flows.List,
 			Links: n.links, Streams: streamReports, MQTT: mqtt, Backstop: n.alarm.Budget.Backstop(),
 		},
-		Metadata: n.metadata, Logins: logins, Backups: n.metadata,
+		Metadata: n.metadata, Logins: logins, Backups: n.metadata, Feed: n.site,
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},
 		Migration: migrator, ControlSecret: func() string { return n.controlSecret },
 	}

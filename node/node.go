@@ -33,6 +33,7 @@ import (
 	"warren/node/preload"
 	"warren/node/recovery"
 	"warren/node/report"
+	"warren/node/site"
 	"warren/node/statistics"
 	"warren/storage/raftlog"
 	"warren/storage/segment"
@@ -88,6 +89,7 @@ type Node struct {
 	maintenance     *membership.Maintenance
 	resetter        *membership.Resetter
 	links           *links.Manager
+	site            *site.Site
 	reporter        *report.Reporter
 	streamDirectory *advertise.Directory
 	statistics      *statistics.Sampler
@@ -265,6 +267,7 @@ func (n *Node) serve(ctx context.Context) error {
 	serveDone := make(chan struct{})
 	if err == nil {
 		tasks.Go(func() { n.links.Run(tasksCtx) })
+		tasks.Go(func() { n.site.Run(tasksCtx) })
 		err = n.admitClients(ctx)
 	}
 	if err == nil {

@@ -55,7 +55,7 @@ func allOperations(t *testing.T) (ops []operation) {
 		}
 	}
 	rows := map[string]string{} // of the table of commands, by tag
-	for label, tags := range map[string]string{"with `administrator:VHOST`": "administrator:VHOST", "with any management tag": "any"} {
+	for label, tags := range map[string]string{"with `administrator:VHOST`": "administrator:VHOST", "with any management tag": "any", "with `monitoring`": "monitoring"} {
 		rows[tags] = string(regexp.MustCompile("(?m)^\\| " + label + ".*").Find(docs))
 	}
 	for _, c := range command.All() {
@@ -65,7 +65,7 @@ func allOperations(t *testing.T) (ops []operation) {
 				o.tags = tags
 			}
 		}
-		add(o, o.tags == "administrator" && slices.Contains(strings.Fields(adminOnlyCommands), c.Name))
+		add(o, o.tags == "administrator" && slices.Contains(strings.Fields(adminOnlyCommands), strings.ReplaceAll(c.Name, " ", "_")))
 	}
 	for name := range unmatched {
 		t.Errorf("%s has an expectation, and is neither a route nor a command", name)

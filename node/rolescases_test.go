@@ -205,6 +205,7 @@ func (all expectations) addCommands() {
 	all.add(expectation{needs: persona.canAdminister, input: "{name}"}, "clear_policy")
 	all.add(expectation{needs: persona.canAdminister, input: `{"max-queues":98}`}, "set_vhost_limits")
 	all.add(expectation{needs: persona.canAdminister}, "clear_vhost_limits")
+	all["standby status"] = []expectation{{needs: persona.always, shows: `"role":"primary"`}}
 }
 
 // adminOnlyCommands are refused to every other role.
@@ -218,7 +219,7 @@ list_global_parameters list_messages list_moves list_old_passwords list_paramete
 list_user_topic_permissions list_users list_vhosts move_messages move_queue pause_queue resume_queue peek ping post_upgrade preview_policy purge_queue rebalance reload_tls
 report restore revive send_delayed_message set_cluster_name set_disk_free_limit set_global_parameter set_log_level set_operator_policy set_parameter
 set_permissions_globally set_replicas set_user_limits set_user_tags set_vhost_tags set_vm_memory_high_watermark shrink shutdown start_app status stop
-join_cluster reset force_reset hold_feature_level release_feature_level
+join_cluster reset force_reset hold_feature_level release_feature_level standby_follow standby_promote standby_handover
 drop_waiting_messages list_waiting_messages
 stop_app tail trace_off trace_on trace_route update_vhost_metadata version wait why
 activate_stream_consumer list_plugins list_stomp_connections reload_plugins

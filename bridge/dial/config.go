@@ -37,14 +37,24 @@ func (d *Dialer) clientConfig(u uri.URI, rules Rules, id Identity) (client.Confi
 	if id.Cluster != "" {
 		config.Name += fmt.Sprintf(" of cluster '%s'", id.Cluster)
 	}
-	if c, hasCredentials := rules.Credentials[o.Credentials]; hasCredentials {
-		password, err := textfile.Read(c.PasswordFile, passwordBytesMax)
-		if err != nil {
-			return config, fmt.Errorf("reading the password of the credentials %q: %w", o.Credentials, err)
-		}
-		config.User, config.Password = c.User, strings.TrimRight(string(password), "\r\n")
+	var err error
+	config.User, config.Password, err = rules.Login(u)
+	return config, err
+}
+
+// Login returns the user and the password for a remote URI: its own, or the credentials that it names.
+func (r Rules) Login(u uri.URI) (user, password string, err error) {
+	o := u.Options()
+	c, hasCredentials := r.Credentials[o.Credentials]
+	if !hasCredentials {
+		user, password = o.Login()
+		return user, password, nil
 	}
-	return config, nil
+	text, err := textfile.Read(c.PasswordFile, passwordBytesMax)
+	if err != nil {
+		return "", "", fmt.Errorf("reading the password of the credentials %q: %w", o.Credentials, err)
+	}
+	return c.User, strings.TrimRight(string(text), "\r\n"), nil
 }
 
 func applyAMQP10Options(config *client.Config, u uri.URI, id Identity) {

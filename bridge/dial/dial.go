@@ -173,6 +173,21 @@ func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, id Iden
 	return tlsConn, nil
 }
 
+// DialEndpoint connects to the host of a remote URI as an administrator's link would, and completes any TLS handshake.
+func (d *Dialer) DialEndpoint(ctx context.Context, u uri.URI) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(u.Options().ConnectTimeout, timeoutDefault))
+	defer cancel()
+	rules := d.Rules()
+	if err := rules.checkHost(u); err != nil {
+		return nil, err
+	}
+	tlsConfig, _, err := d.TLS.configFor(u, rules.FilesDir, "")
+	if err != nil {
+		return nil, err
+	}
+	return d.dialRemote(ctx, u, rules, Identity{}, tlsConfig)
+}
+
 // DialContext opens a TCP connection for an http.Transport, if Rules.AllowedHosts permits the address.
 func (d *Dialer) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeoutDefault) // net/http continues a dial after its request has ended

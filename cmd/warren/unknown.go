@@ -60,7 +60,8 @@ func suggestCommand(c *cobra.Command, word string) string {
 		return "ctl " + word
 	}
 	for _, candidate := range slices.Concat(command.All(), diagnostics.All(), compat.All()) {
-		consider(candidate.Name, "ctl "+candidate.Name)
+		first, _, _ := strings.Cut(candidate.Name, " ")
+		consider(first, "ctl "+first)
 	}
 	return best
 }

@@ -11,6 +11,7 @@ import (
 // Command defines one command: its syntax, its action on the node, and its output. The names, arguments and
 // options are rabbitmqctl's.
 type Command struct {
+	// Name is one word, or two for a member of a family, such as "standby follow".
 	Name  string
 	Group Group
 	// Args are the positional arguments in the usage line. The shell completes <queue>, <vhost> and
@@ -72,13 +73,14 @@ type PartialError struct{ error }
 
 func (e PartialError) Unwrap() error { return e.error }
 
-// Audience selects the non-administrators who may run a command in their own vhosts.
+// Audience selects the non-administrators who may run a command.
 type Audience uint8
 
 const (
 	AdministratorsOnly  Audience = iota
 	VHostAdministrators          // the administrators of the vhost
 	VHostUsers                   // users with access to the vhost; results are filtered for them
+	Monitors                     // users with the tag monitoring, in any vhost
 )
 
 // Count is a range of argument counts. Max is -1 for no limit.
@@ -115,6 +117,7 @@ const (
 	GroupConnections Group = "Connections"
 	GroupLinks       Group = "Shovels and federation"
 	GroupBackup      Group = "Backup and definitions"
+	GroupStandby     Group = "Warm standby"
 	GroupDiagnostics Group = "Diagnostics"
 	GroupChecks      Group = "Health checks"
 	GroupCompat      Group = "RabbitMQ compatibility"
@@ -124,7 +127,7 @@ const (
 func Groups() []Group {
 	return []Group{
 		GroupCluster, GroupNode, GroupUsers, GroupVHosts, GroupPolicies, GroupQueues, GroupStreams, GroupMessages,
-		GroupConnections, GroupLinks, GroupBackup, GroupDiagnostics, GroupChecks, GroupCompat,
+		GroupConnections, GroupLinks, GroupBackup, GroupStandby, GroupDiagnostics, GroupChecks, GroupCompat,
 	}
 }
 
@@ -137,7 +140,7 @@ func All() []Command {
 		queueListCommands(), queueChangeCommands(), exchangeCommands(), messageCommands(), tailCommands(), moveCommands(), delayedMessageCommands(),
 		waitingMessageCommands(), connectionCommands(), closeCommands(),
 		linkCommands(), backupCommands(), restoreCommands(), definitionCommands(), upgradeCommands(), diagnosisCommands(), explainCommands(), historyCommands(),
-		streamCommands(), streamClientCommands(), superStreamCommands(), consumerGroupCommands(), stompCommands(), mqttCommands(),
+		streamCommands(), streamClientCommands(), superStreamCommands(), consumerGroupCommands(), stompCommands(), mqttCommands(), standbyCommands(),
 	)
 }
 

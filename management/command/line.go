@@ -26,6 +26,8 @@ type Line struct {
 	Out      io.Writer         // used only by Run: commands use Print
 	Print    *output.Printer   // set by Run
 	Warn     func(text string) // writes a warning outside of the output; may be nil
+	// ReadPassword reads a password from In, without an echo on a terminal.
+	ReadPassword func(context.Context, io.Reader) (string, error)
 }
 
 // Run executes the command. An error is a client.Error if it has its own exit code.

@@ -32,6 +32,7 @@ type Node struct {
 	Members     Members
 	Maintenance Maintenance
 	Resetter    Resetter
+	Standby     Standby
 	Alarms      Alarms
 	Process     Process
 	Doctor      *diagnosis.Doctor
@@ -111,7 +112,15 @@ func (c *Command) Authorized(v *meta.View, operator *mq.User, req *api.Request) 
 	if operator.Has("administrator") || req.Options["global"] != "" {
 		return operator.Has("administrator")
 	}
-	return c.AllowedTo == VHostAdministrators && role.Administers(v, operator, req.VHost) || c.AllowedTo == VHostUsers && role.CanAccessVHost(v, operator, req.VHost)
+	switch c.AllowedTo {
+	case VHostAdministrators:
+		return role.Administers(v, operator, req.VHost)
+	case VHostUsers:
+		return role.CanAccessVHost(v, operator, req.VHost)
+	case Monitors:
+		return operator.Has("monitoring")
+	}
+	return false
 }
 
 // Accepts reports whether the node accepts that number of arguments.

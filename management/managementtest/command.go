@@ -34,9 +34,14 @@ func (n *Node) Commands() *command.Node {
 	return &command.Node{
 		Metadata: n, Status: n, Logins: n, Queues: n, History: n, Messages: n, Moves: n, Clients: n,
 		Explainer: n, Members: n, Maintenance: n, Alarms: n, Process: n, Doctor: n.Doctor(), Refusals: n.Refusals, Links: &n.Links,
-		Streams: &n.Streams, MQTT: emptyMQTT{}, ConsumerGroups: func(context.Context, string) ([]api.ConsumerGroup, []string) { return nil, nil },
+		Streams: &n.Streams, MQTT: emptyMQTT{}, Standby: lonePrimary{}, ConsumerGroups: func(context.Context, string) ([]api.ConsumerGroup, []string) { return nil, nil },
 	}
 }
+
+// lonePrimary is a cluster whose role cannot be changed.
+type lonePrimary struct{ command.Standby }
+
+func (lonePrimary) Status() api.Standby { return api.Standby{Role: api.RolePrimary} }
 
 // Doctor returns a Doctor for the node.
 func (n *Node) Doctor() *diagnosis.Doctor {

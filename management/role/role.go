@@ -16,6 +16,8 @@ const (
 	vhostAdminPrefix = "administrator:"
 	// restrictedTag is like management, but hides the objects that the user's permissions do not match.
 	restrictedTag = "restricted-management"
+	// StandbyTag allows reading the replication feed, and nothing else.
+	StandbyTag = "standby"
 )
 
 // rabbitMQTags are RabbitMQ's tags that grant management access.
@@ -37,7 +39,7 @@ func AccessTags() string {
 // one that resembles none: users may have arbitrary tags.
 func SuggestTag(tag string) string {
 	name, vhost, hasVHost := strings.Cut(tag, ":")
-	nearest := typo.Nearest(name, append(slices.Clone(rabbitMQTags), restrictedTag, "impersonator"))
+	nearest := typo.Nearest(name, append(slices.Clone(rabbitMQTags), restrictedTag, StandbyTag, "impersonator"))
 	switch {
 	case nearest == name:
 		return ""

@@ -52,11 +52,12 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 	p := parser{flags: allFlags()}
 	p.flags.ParseErrorsAllowlist.UnknownFlags = true
 	_ = p.flags.Parse(words) // an invalid line is completed as far as it was read
-	p.command = findCommand(p.flags.Arg(0))
+	name, args := CutName(p.flags.Args())
+	p.command = findCommand(name)
 
 	var candidates []string
 	placeholder := ""
-	switch args := p.flags.Args(); {
+	switch {
 	case option != "":
 		for _, o := range optionsOf(p.command) {
 			if option == "--"+o.Name || option == "-"+o.Letter {
@@ -67,11 +68,13 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 		for _, o := range optionsOf(p.command) {
 			candidates = append(candidates, cobra.CompletionWithDesc("--"+o.Name, o.Help))
 		}
-	case len(args) == 0 || len(args) == 1 && args[0] == "help":
-		for _, c := range Commands() {
-			candidates = append(candidates, cobra.CompletionWithDesc(c.Name, c.Help))
-		}
+	case name == "", name == "help" && len(args) == 0:
+		candidates = firstWords()
 		candidates = append(candidates, cobra.CompletionWithDesc("help", "Show help for a command"))
+	case p.command == nil && len(args) == 0:
+		for _, t := range familyOf(name) {
+			candidates = append(candidates, cobra.CompletionWithDesc(t.Name, t.Help))
+		}
 	case p.command == nil:
 	case p.command.TakesColumns():
 		for _, t := range slices.Concat(p.command.Columns, p.command.Optional) {
@@ -80,7 +83,7 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 			}
 		}
 	default:
-		placeholder = placeholderAt(p.command, len(args)-1)
+		placeholder = placeholderAt(p.command, len(args))
 	}
 	switch placeholder {
 	case "<path>", "<pidfile>":
@@ -90,6 +93,19 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 	}
 	candidates = append(candidates, p.placeholderValues(ctx, placeholder)...)
 	return slices.DeleteFunc(candidates, func(s string) bool { return !strings.HasPrefix(s, partial) }), cobra.ShellCompDirectiveNoFileComp
+}
+
+// firstWords returns the candidates for the first word of a command.
+func firstWords() (candidates []string) {
+	for _, c := range Commands() {
+		first, _, inFamily := strings.Cut(c.Name, " ")
+		help := c.Help
+		if inFamily {
+			help = string(c.Group)
+		}
+		candidates = append(candidates, cobra.CompletionWithDesc(first, help))
+	}
+	return slices.Compact(candidates)
 }
 
 // needsValue reports whether a word is an option that takes the next word as its value.

@@ -58,6 +58,9 @@ func TestCompletion(t *testing.T) {
 	t.Setenv("WARREN_DATA_DIR", dir)
 	for line, want := range map[string]string{
 		"ctl list_q":                         "list_queues :4",
+		"ctl stand":                          "standby :4",
+		"ctl standby p":                      "promote :4",
+		"ctl standby follow --al":            "--allow-http :4",
 		"ctl -q help purge":                  "purge_queue :4",
 		"ctl delete_queue --if":              "--if-empty --if-unused :4",
 		"ctl list_users --if":                ":4",

@@ -83,10 +83,10 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 		}
 		return &client.Error{Exit: api.ExitUsage, Text: text.String()}
 	}
-	name, args := args[0], args[1:]
+	name, args := CutName(args)
 	if wantsHelp || name == "help" {
 		if name == "help" && len(args) > 0 {
-			name = args[0]
+			name, _ = CutName(args)
 		}
 		return printHelp(path, name, out)
 	}
@@ -97,6 +97,9 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 		return autocomplete(strings.Join(args, " "), out)
 	}
 	c := findCommand(name)
+	if members := familyOf(name); members != nil {
+		return newUsageError(path, nil, "Command '%s' needs one of: %s.", name, strings.Join(command.Names(members), ", "))
+	}
 	if c == nil {
 		return cmp.Or(unavailableError(name), newUsageError(path, nil, "Command '%s' not found.%s", name, suggestName(name, commandNames())))
 	}
@@ -138,6 +141,7 @@ func (p *parser) usageError(format string, args ...any) error {
 // buildLine builds the command.Line. It is called after validate.
 func (p *parser) buildLine(in io.Reader, out io.Writer) *command.Line {
 	l := &command.Line{Program: p.path, Command: p.command, Nodes: p.nodes(), Args: p.args, Options: map[string]string{}, Explicit: map[string]bool{}, In: in, Out: out}
+	l.ReadPassword = ReadPassword
 	p.flags.VisitAll(func(f *pflag.Flag) { l.Options[f.Name], l.Explicit[f.Name] = f.Value.String(), f.Changed })
 	if !l.Switch("table-headers") {
 		l.Options["no-table-headers"] = "true"

@@ -113,6 +113,9 @@ func printHelp(path, name string, out io.Writer) error {
 	switch {
 	case c != nil:
 		writeCommand(&b, path, c)
+	case familyOf(name) != nil:
+		fmt.Fprintf(&b, "Usage:\n\n  %s [options] %s <command> [arguments]\n", path, name)
+		writeSection(&b, Section{"Commands", familyOf(name)})
 	case advice != "":
 		fmt.Fprintln(&b, advice)
 	case hint != "":

@@ -39,7 +39,9 @@ func TestExamplesParse(t *testing.T) {
 	for _, c := range Commands() {
 		for _, example := range c.Examples {
 			flags := allFlags()
-			if err := flags.Parse(splitWords(redirection.ReplaceAllString(example, ""))); err != nil || flags.Arg(0) != c.Name {
+			err := flags.Parse(splitWords(redirection.ReplaceAllString(example, "")))
+			name, args := CutName(flags.Args())
+			if err != nil || name != c.Name {
 				t.Errorf("example %q does not parse as %s: %v", example, c.Name, err)
 				continue
 			}
@@ -47,7 +49,7 @@ func TestExamplesParse(t *testing.T) {
 			if strings.Contains(example, " < ") {
 				input = "secret\n"
 			}
-			r := parser{command: &c, flags: flags, args: flags.Args()[1:]}
+			r := parser{command: &c, flags: flags, args: args}
 			if err := r.validate(t.Context(), strings.NewReader(input)); err != nil {
 				t.Errorf("%s: %v", example, err)
 			}
@@ -57,10 +59,12 @@ func TestExamplesParse(t *testing.T) {
 
 func TestHelpShowsGroupsColumnsKeysAndExamples(t *testing.T) {
 	for args, wanted := range map[string][]string{
-		"help":             {"\nHealth checks:\n\n  ping ", "\nUsers and permissions:\n"},
-		"help list_queues": {"Queue name (default)\n", "\n  messages_ready ", "\n  slave_pids "},
-		"help set_policy":  {"\n  max-length ", "\n  --priority <n> ", "\n  rabbitmqctl set_policy --apply-to queues"},
-		"help list_queue":  {"Did you mean 'list_queues'?"},
+		"help":                 {"\nHealth checks:\n\n  ping ", "\nUsers and permissions:\n"},
+		"help list_queues":     {"Queue name (default)\n", "\n  messages_ready ", "\n  slave_pids "},
+		"help set_policy":      {"\n  max-length ", "\n  --priority <n> ", "\n  rabbitmqctl set_policy --apply-to queues"},
+		"help list_queue":      {"Did you mean 'list_queues'?"},
+		"standby --help":       {"\n  follow ", "\n  handover "},
+		"help standby promote": {"\n  --force "},
 	} {
 		out, exit, _ := runCtl(t, "", splitWords(args)...)
 		for _, want := range wanted {

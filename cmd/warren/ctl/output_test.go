@@ -50,7 +50,7 @@ func sampleArguments(dir string) map[string]string {
 // commandsNeedingMock lists the commands that need state that the test node lacks, or that would stop it.
 const commandsNeedingMock = `stop shutdown shrink forget_cluster_node peek cancel_move cancel_delayed_message send_delayed_message close_connection
 	delete_queue move_queue check_port_listener join_cluster reset force_reset restart_shovel delete_shovel restart_federation_link list_stream_group_consumers reset_offset
-	activate_stream_consumer reload_plugins delete_mqtt_session`
+	activate_stream_consumer reload_plugins delete_mqtt_session standby`
 
 func TestStdoutContainsOnlyData(t *testing.T) {
 	if testing.Short() {
@@ -73,7 +73,7 @@ func TestStdoutContainsOnlyData(t *testing.T) {
 				continue
 			}
 			out, exit, errText := "", 0, ""
-			if slices.Contains(strings.Fields(commandsNeedingMock), c.Name) {
+			if slices.Contains(strings.Fields(commandsNeedingMock), strings.Fields(c.Name)[0]) {
 				args := append([]string{outputFlag, c.Name}, slices.Repeat([]string{"1"}, c.NumArgs.Min)...)
 				if c.Name == "shutdown" {
 					args = append(args, "--no-wait")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -31,6 +32,27 @@ func findCommand(name string) *command.Command {
 		return &all[i]
 	}
 	return nil
+}
+
+// CutName splits the words of a command line, without its options, into the command's name and the arguments.
+func CutName(words []string) (name string, args []string) {
+	switch {
+	case len(words) == 0:
+		return "", nil
+	case len(words) > 1 && findCommand(words[0]+" "+words[1]) != nil:
+		return words[0] + " " + words[1], words[2:]
+	}
+	return words[0], words[1:]
+}
+
+// familyOf returns the second words of the names that begin with the given word.
+func familyOf(first string) (members []command.Term) {
+	for _, c := range Commands() {
+		if second, ok := strings.CutPrefix(c.Name, first+" "); ok {
+			members = append(members, command.Term{Name: second, Help: c.Help})
+		}
+	}
+	return members
 }
 
 const (

@@ -34,12 +34,13 @@ func unavailableError(name string) error {
 // parseFailure explains why the options among words could not be parsed.
 func parseFailure(path string, words []string, err error) error {
 	var c *command.Command
-	for _, word := range words {
+	for i, word := range words {
 		if err := unavailableError(word); err != nil { // an unsupported command's options are unknown too, so report the command
 			return err
 		}
 		if c == nil {
-			c = findCommand(word)
+			name, _ := CutName(words[i:])
+			c = findCommand(name)
 		}
 	}
 	hint := ""

@@ -74,7 +74,7 @@ func checkInvocation(args []string) error {
 
 func checkCtl(args []string) error {
 	name := ctlCommand(args)
-	if !namePattern.MatchString(name) || name == "help" {
+	if !namePattern.MatchString(strings.ReplaceAll(name, " ", "_")) || name == "help" {
 		return nil
 	}
 	if compat.ReplacementAdvice(name) != "" { // a RabbitMQ command for which ctl suggests an alternative
@@ -89,12 +89,13 @@ func checkCtl(args []string) error {
 	return checkFlags(args, func(flag string) bool { return commands[i].Has(flag[2:]) || slices.Contains(general, flag) })
 }
 
-// ctlCommand returns the first argument that is neither a general option nor its value.
+// ctlCommand returns the name that begins at the first argument that is neither a general option nor its value.
 func ctlCommand(args []string) string {
 	withValue := []string{"-n", "--node", "-p", "--vhost", "-t", "--timeout", "--data-dir", "--user", "--password", "--formatter"}
 	for i, arg := range args {
 		if arg[0] != '-' && (i == 0 || !slices.Contains(withValue, args[i-1])) {
-			return arg
+			name, _ := ctl.CutName(args[i:])
+			return name
 		}
 	}
 	return ""

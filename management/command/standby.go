@@ -1,0 +1,163 @@
+package command
+
+import (
+	"context"
+	"encoding/json"
+	"net/url"
+	"sync"
+
+	"warren/management/api"
+	"warren/management/client"
+	"warren/management/command/output"
+)
+
+// Standby reads and changes the cluster's role in standby replication. Its errors contain no credentials.
+type Standby interface {
+	Status() api.Standby
+	// Follow makes the cluster a standby, or changes the URLs of one.
+	Follow(context.Context, api.StandbyFollow) error
+	// Promote makes a standby the primary, and returns its last status as a standby.
+	Promote(ctx context.Context, force bool) (api.Standby, error)
+	// Handover exchanges the roles of this primary and its standby. The URLs replace those that the standby reports.
+	Handover(ctx context.Context, standbyURLs []string) error
+}
+
+// roleChangeSeconds is the default timeout of a promotion or a handover.
+const roleChangeSeconds = 300
+
+func standbyCommands() []Command {
+	return []Command{
+		{
+			Name: "standby follow", Group: GroupStandby, Args: "<url> ...",
+			Help: "Make this cluster the warm standby of another",
+			Details: "Each URL names a management port of the primary, and a user with the tag standby. If it has a user but no password, " +
+				"the password is read from standard input. It accepts the TLS options of a link's URI, such as cacertfile.\n" +
+				"The primary's users and definitions replace those of this cluster. On a standby, the command changes the URLs.",
+			Examples: []string{"standby follow https://standby@east1:15671 https://standby@east2:15671 < password.txt"},
+			NumArgs:  Count{1, -1},
+			Options: []Option{
+				{Name: "allow-http", Default: false, Help: "Allow unencrypted HTTP to another machine"},
+				{Name: "discard", Default: false, Help: "Delete the queues and messages that this cluster has"},
+			},
+			Do: newAction(standbyTask.follow), LongRunning: true,
+			Local: showStandby("This cluster is now a standby.\n"),
+		},
+		{
+			Name: "standby status", Group: GroupStandby,
+			Help:      "Show the cluster's role, and the lag of a standby",
+			Examples:  []string{"standby status --formatter json"},
+			AllowedTo: Monitors,
+			Do:        newAction(standbyTask.describe), ReadOnly: true,
+			Local: showStandby(""),
+		},
+		{
+			Name: "standby promote", Group: GroupStandby,
+			Help:     "Make this standby the primary, after the primary is lost",
+			Details:  "Whatever the primary did after the replication point is lost. While the primary runs, use 'standby handover' there.",
+			Examples: []string{"standby promote"},
+			Options:  []Option{{Name: "force", Default: false, Help: "Promote even if the primary responds or the first copy is incomplete"}},
+			Seconds:  roleChangeSeconds,
+			Do:       newAction(standbyTask.promote), LongRunning: true,
+			Local: showStandby("This cluster is now the primary. Changes after the replication point may be lost.\n"),
+		},
+		{
+			Name: "standby handover", Group: GroupStandby, Args: "[<url> ...]",
+			Help: "Exchange the roles of this primary and its standby, without loss",
+			Details: "Run it on the primary. It closes the clients' connections, waits until the standby has everything, and then follows the standby. " +
+				"Give URLs, as for 'standby follow', if this cluster cannot reach the standby's nodes at their own addresses.",
+			Examples: []string{"standby handover", "standby handover https://standby@west:15671 < password.txt"},
+			NumArgs:  Count{0, -1},
+			Seconds:  roleChangeSeconds,
+			Do:       newAction(standbyTask.handOver), LongRunning: true,
+			Local: showStandby("The other cluster is now the primary, and this one is its standby.\n"),
+		},
+	}
+}
+
+// showStandby returns the CLI's part of a command that takes URLs and replies with an api.Standby.
+func showStandby(heading string) func(context.Context, *Line) error {
+	return func(ctx context.Context, l *Line) error {
+		if err := l.completeURLs(ctx); err != nil {
+			return err
+		}
+		reply, err := l.send(ctx)
+		if err != nil {
+			return err
+		}
+		if len(reply.Rows) != 1 {
+			return client.Fail(api.ExitSoftware, "the node's response has no role")
+		}
+		b, err := json.Marshal(reply.Rows[0])
+		if err != nil {
+			return err
+		}
+		var st api.Standby
+		if err := json.Unmarshal(b, &st); err != nil {
+			return err
+		}
+		l.Print.Show(output.Result{Text: heading + output.Standby(&st), JSON: st})
+		return nil
+	}
+}
+
+// completeURLs reads one password for the arguments that have only a user.
+func (l *Line) completeURLs(ctx context.Context) error {
+	readOnce := sync.OnceValues(func() (string, error) { return l.ReadPassword(ctx, l.In) })
+	for i, arg := range l.Args {
+		u, err := url.Parse(arg)
+		if err != nil || u.User == nil {
+			continue // the node judges the URL
+		}
+		if _, hasPassword := u.User.Password(); hasPassword {
+			continue
+		}
+		password, err := readOnce()
+		if err != nil {
+			return err
+		}
+		u.User = url.UserPassword(u.User.Username(), password)
+		l.Args[i] = u.String()
+	}
+	return nil
+}
+
+type standbyTask struct {
+	*task
+	standby Standby
+}
+
+func (standbyTask) Bind(t *task, n *Node) standbyTask { return standbyTask{t, n.Standby} }
+
+func (t standbyTask) describe(context.Context) (api.Reply, error) {
+	return standbyReply(t.standby.Status())
+}
+
+func (t standbyTask) follow(ctx context.Context) (api.Reply, error) {
+	f := api.StandbyFollow{URLs: t.Args, AllowHTTP: t.Options["allow-http"] == "true", Discard: t.Options["discard"] == "true"}
+	if err := t.standby.Follow(ctx, f); err != nil {
+		return api.Reply{}, err
+	}
+	return t.describe(ctx)
+}
+
+// promote replies with the new role, and the lag at the promotion.
+func (t standbyTask) promote(ctx context.Context) (api.Reply, error) {
+	st, err := t.standby.Promote(ctx, t.Options["force"] == "true")
+	if err != nil {
+		return api.Reply{}, err
+	}
+	st.Role, st.Problem = api.RolePrimary, ""
+	return standbyReply(st)
+}
+
+func (t standbyTask) handOver(ctx context.Context) (api.Reply, error) {
+	if err := t.standby.Handover(ctx, t.Args); err != nil {
+		return api.Reply{}, err
+	}
+	return t.describe(ctx)
+}
+
+func standbyReply(st api.Standby) (api.Reply, error) {
+	row, err := structToRow(st)
+	return api.Reply{Rows: []api.Row{row}}, err
+}
