@@ -198,9 +198,9 @@ func (c *Conn) Refuse(err error, action string) *mq.Error {
 	}
 	c.lastRefusal = e
 	attrs := []any{"err", e.Error(), "user", c.User(), c.Audit(e, action)}
-	if e.Code != mq.InternalError {
+	if !IsUnavailable(e) {
 		c.Log.Warn("connection refused", attrs...)
-	} else if suppressed, due := c.server.outageRefusals.count(time.Now()); due { // without a majority, all clients retry
+	} else if suppressed, due := c.server.outageRefusals.count(time.Now()); due { // all clients retry
 		c.Log.Warn("connection refused", append(attrs, "suppressed", suppressed)...)
 	}
 	if e.Code == mq.AccessRefused {
@@ -209,6 +209,12 @@ func (c *Conn) Refuse(err error, action string) *mq.Error {
 		c.server.counters.connectionErrors.Add(1)
 	}
 	return e
+}
+
+// IsUnavailable reports whether a refusal is due to the node or its cluster, so that the client should try again,
+// here or at another address. A cluster without a majority refuses in this way, and so does a standby.
+func IsUnavailable(e *mq.Error) bool {
+	return e.Code == mq.InternalError || e.Code == mq.ConnectionForced
 }
 
 // LogHandshakeFailure logs an error of the handshake that cannot be sent to the client.

@@ -3,6 +3,7 @@ package management
 import (
 	"net/http"
 
+	"warren/management/api"
 	"warren/management/diagnosis"
 	"warren/management/resource"
 )
@@ -15,8 +16,11 @@ func registerHealth(mux router, ready func() error) {
 		writeHealth(w, http.StatusOK, "ok", "")
 	})
 	// The readiness probe returns 503 with a reason until the node can serve all its groups.
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if err := ready(); err != nil {
+	// With standby=ok it ignores the cluster's role, so that rolling restarts work on a standby.
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		err := ready()
+		tolerated := api.IsPassiveError(err) && r.URL.Query().Get("standby") == "ok"
+		if err != nil && !tolerated {
 			writeHealth(w, http.StatusServiceUnavailable, "failed", err.Error())
 			return
 		}

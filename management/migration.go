@@ -94,6 +94,10 @@ func (s *Server) requireMigrationAccess(action migrationAction) http.HandlerFunc
 			writeUnavailable(w, "nothing was changed: ", err)
 			return
 		}
+		if e := s.source.Metadata.View().PassiveError(); e != nil { // even the status connects to RabbitMQ
+			writeUnavailable(w, "", e)
+			return
+		}
 		control := http.NewResponseController(w) // if the deadlines cannot be extended, the server's defaults apply
 		_ = control.SetReadDeadline(time.Now().Add(migrationTimeout))
 		_ = control.SetWriteDeadline(time.Now().Add(migrationTimeout + writeTimeout))

@@ -2,10 +2,12 @@ package node
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/node/preload"
 )
 
 // openGroupsLoop initializes the metadata of a new cluster and opens the groups that the metadata assigns to
@@ -52,15 +54,12 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			n.warnFailed("recording this node's new address", n.recordAddress(ctx))
 			n.warnFailed("releasing the resources of nodes that are down", n.raftMembers.EndDeadIncarnations(ctx))
 			n.warnFailed("recording unreachable new members", n.raftMembers.RegisterUnreachable(ctx))
-			n.warnFailed("cleaning up abandoned queue moves", n.broker.EndAbandoned(ctx))
 			n.warnFailed("finishing a recovery", n.recovery.Advance(ctx))
 			n.warnFailed("replacing a lost node", n.members.ReplaceLost(ctx))
 			n.members.WarnOfReplaced()
 			n.raftMembers.DropForgotten()
 			n.warnFailed("requiring the cluster secret", n.members.EnforceSecret(ctx))
 			n.warnFailed("raising the feature level", n.raftMembers.RaiseLevel(ctx))
-			n.warnFailed("expiring old passwords", n.metadata.ExpireOldPasswords(ctx))
-			n.warnFailed("declaring the event exchange", n.events.Declare(ctx))
 			n.recordLevel()
 			n.warnFailed("placing groups", n.placer.Place(ctx, n.placementConfig()))
 			n.warnFailed("changing a group's members", n.raftMembers.Reconcile(ctx, n.placementConfig()))
@@ -70,8 +69,46 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			n.groups.RebuildDamaged(ctx)
 			n.leaders.HandOverIfUnfit(ctx)
 			n.leaders.Balance(ctx)
-			n.warnFailed("spreading queues", n.spreader.SpreadQueues(ctx))
+			n.maintainContents(ctx)
 		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// maintainContents runs the periodic tasks that change definitions or move queues. A standby copies their results.
+func (n *Node) maintainContents(ctx context.Context) {
+	if n.broker.View().IsPassive() {
+		return
+	}
+	n.warnFailed("cleaning up abandoned queue moves", n.broker.EndAbandoned(ctx))
+	n.warnFailed("expiring old passwords", n.metadata.ExpireOldPasswords(ctx))
+	n.warnFailed("declaring the event exchange", n.events.Declare(ctx))
+	n.warnFailed("spreading queues", n.spreader.SpreadQueues(ctx))
+}
+
+// loadContents creates the event exchange and imports the definitions, unless the cluster is passive.
+func (n *Node) loadContents(ctx context.Context) (postponed bool, _ error) {
+	if n.broker.View().IsPassive() {
+		return true, nil
+	}
+	n.warnFailed("declaring the event exchange", n.events.Prepare(ctx)) // first, because definitions may bind to it
+	err := n.loader.Import(ctx)
+	if errors.Is(err, preload.ErrPassive) {
+		return true, nil
+	}
+	return false, err
+}
+
+// loadContentsOncePrimary makes up for a postponed loadContents. A failure does not stop the node, because its
+// cluster may be the only one left.
+func (n *Node) loadContentsOncePrimary(ctx context.Context) {
+	for n.site.AwaitPrimaryRole(ctx) {
+		postponed, err := n.loadContents(ctx)
+		if err != nil && ctx.Err() == nil {
+			n.slog.Error("failed to load the definitions after a promotion; correct them before this node restarts", "err", err)
+		}
+		if !postponed {
 			return
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"warren/auth"
 	"warren/broker"
 	"warren/frontend"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -17,7 +18,15 @@ type clientBroker struct {
 
 // Login authenticates a client with the configured backends.
 func (b clientBroker) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
-	return b.logins.Login(ctx, c)
+	user, err := b.logins.Login(ctx, c)
+	if err == nil {
+		return user, nil
+	}
+	// A new standby lacks the primary's users, and many clients try no other address after a wrong password.
+	if v := b.View(); v.Site().Role == meta.SiteStandby && v.Site().Round == 0 {
+		return user, v.PassiveError()
+	}
+	return user, err
 }
 
 // Open opens the session of a client connection.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -244,17 +245,18 @@ func (n *Node) serve(ctx context.Context) error {
 	background := context.WithoutCancel(ctx)
 	tasksCtx, stopTasks := context.WithCancel(background)
 	var tasks sync.WaitGroup
-	tasks.Go(func() { n.openGroupsLoop(tasksCtx) })
-	tasks.Go(func() { n.reconcileLoop(tasksCtx) })
-	tasks.Go(func() { n.renewIncarnationLoop(tasksCtx) })
-	tasks.Go(func() { n.evacuateLoop(tasksCtx) })
+	startTask := func(task func(context.Context)) { tasks.Go(func() { task(tasksCtx) }) }
+	startTask(n.openGroupsLoop)
+	startTask(n.reconcileLoop)
+	startTask(n.renewIncarnationLoop)
+	startTask(n.evacuateLoop)
 	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })
-	tasks.Go(func() { n.fitness.Run(tasksCtx) })
-	tasks.Go(func() { n.compareReplicasLoop(tasksCtx) })
-	tasks.Go(func() { n.statistics.Run(tasksCtx) })
-	tasks.Go(func() { n.reporter.WatchProgress(tasksCtx) })
-	tasks.Go(func() { n.leaders.LogOutages(tasksCtx) })
-	tasks.Go(func() { n.history.CopySamples(tasksCtx) })
+	startTask(n.fitness.Run)
+	startTask(n.compareReplicasLoop)
+	startTask(n.statistics.Run)
+	startTask(n.reporter.WatchProgress)
+	startTask(n.leaders.LogOutages)
+	startTask(n.history.CopySamples)
 	// Clients must not connect before a recovery has finished. The recovery deletes and redeclares the queues
 	// of lost groups, so a message published meanwhile could be confirmed and then lost.
 	poll.Until(ctx, openInterval, n.recovery.Recovered)
@@ -266,9 +268,9 @@ func (n *Node) serve(ctx context.Context) error {
 	defer stopClients()
 	serveDone := make(chan struct{})
 	if err == nil {
-		tasks.Go(func() { n.links.Run(tasksCtx) })
-		tasks.Go(func() { n.site.Run(tasksCtx) })
-		err = n.admitClients(ctx)
+		startTask(n.links.Run)
+		startTask(n.site.Run)
+		err = n.admitClients(ctx, startTask)
 	}
 	if err == nil {
 		serveWG.Go(func() {
@@ -280,8 +282,8 @@ func (n *Node) serve(ctx context.Context) error {
 			n.cfg.Served()
 		}
 		n.logListeners()
-		tasks.Go(func() { n.logReady(tasksCtx) })
-		tasks.Go(func() { n.leaders.LogLeadership(tasksCtx) })
+		startTask(n.logReady)
+		startTask(n.leaders.LogLeadership)
 		select {
 		case <-ctx.Done():
 		case <-serveDone:
@@ -303,14 +305,20 @@ func (n *Node) serve(ctx context.Context) error {
 }
 
 // admitClients completes the steps that must precede the first client, and opens the client ports.
-func (n *Node) admitClients(ctx context.Context) error {
+func (n *Node) admitClients(ctx context.Context, startTask func(func(context.Context))) error {
 	// Raise the level now. Otherwise a new cluster would deny its first clients features that all of its
 	// nodes support.
 	n.warnFailed("raising the feature level", n.raftMembers.RaiseLevel(ctx))
 	n.recordLevel()
-	n.warnFailed("declaring the event exchange", n.events.Prepare(ctx)) // first, because definitions may bind to it
-	if err := n.loader.Import(ctx); err != nil {
+	if err := n.site.FollowIfNew(ctx); err != nil {
 		return err
+	}
+	postponed, err := n.loadContents(ctx)
+	if err != nil {
+		return err
+	}
+	if postponed {
+		startTask(n.loadContentsOncePrimary)
 	}
 	poll.Until(ctx, pollInterval, func() bool { return n.broker.View().Initialized() }) // otherwise a new cluster would reject its default user
 	if err := ctx.Err(); err != nil {
@@ -340,7 +348,7 @@ func (n *Node) notServingReason() error {
 	case importProgress != nil:
 		return errors.New(*importProgress)
 	case !n.serving.Load():
-		return errors.New("this node has not registered with the cluster yet")
+		return cmp.Or(n.site.Pending(), errors.New("this node has not registered with the cluster yet"))
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func (c *connection) handshake() *wire.Open {
 	if err := c.authenticate(); err != nil {
 		c.failHandshake(err, mq.ActionLogin, func(r *closeReason) []byte {
 			outcome := wire.SASLOutcome{Code: wire.SASLAuth}
-			if r.cause.Code == mq.InternalError {
+			if frontend.IsUnavailable(r.cause) {
 				outcome.Code = wire.SASLSysTemp
 			}
 			return encodeFrame(0, &outcome)

@@ -85,7 +85,7 @@ func (f *fault) reasonIn(t wire.Type) wire.Reason {
 		return f.reason
 	case f.reason == wire.ServerUnavailable && t == wire.TypeDisconnect:
 		return wire.ServerBusy
-	case f.reason == wire.ServerShuttingDown && t == wire.TypeConnack:
+	case (f.reason == wire.ServerShuttingDown || f.reason == wire.AdministrativeAction) && t == wire.TypeConnack:
 		return wire.ServerUnavailable
 	}
 	return wire.UnspecifiedError

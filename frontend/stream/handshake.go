@@ -136,7 +136,7 @@ func (h *handshake) authenticate(m *wire.SaslAuthenticate) error {
 		return h.write(wire.ResponseTo(m, wire.OK), new(h.proposedTune()))
 	}
 	switch e := h.conn.ClientError(err, mq.ActionLogin); {
-	case e.Code == mq.InternalError:
+	case frontend.IsUnavailable(e):
 		code = wire.InternalError
 	case strings.HasSuffix(e.Why, "(loopback_users)"):
 		code = wire.AuthenticationFailureLoopback
@@ -163,7 +163,7 @@ func (h *handshake) openSession(m *wire.Open, connectionCount int) (err error) {
 	}
 	if err != nil {
 		refusal := h.conn.Refuse(err, m.Key().String())
-		if refusal == frontend.ErrBusy || refusal.Code == mq.ResourceError { // the client should try again
+		if frontend.IsUnavailable(refusal) || refusal.Code == mq.ResourceError { // the client should try again
 			return h.sendFinalResponse(m, wire.InternalError)
 		}
 		return h.sendFinalResponse(m, wire.VHostAccessFailure)

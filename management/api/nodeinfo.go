@@ -33,6 +33,8 @@ type NodeInfo struct {
 
 	Unfit *Unfit `json:"unfit,omitempty"` // nil if the node is fit to lead
 
+	Standby *Standby `json:"-"` // see Status; local node only
+
 	Runtime Runtime `json:"runtime"`
 	Held    Held    `json:"-"` // memory use by component; local node only
 

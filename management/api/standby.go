@@ -1,5 +1,7 @@
 package api
 
+import "strings"
+
 // StandbyFeedPath is the route from which a standby copies its primary.
 const StandbyFeedPath = "/api/warren/standby/feed"
 
@@ -34,3 +36,9 @@ type StandbyFollow struct {
 	AllowHTTP bool
 	Discard   bool
 }
+
+// Passive begins the readiness error of a node that would be ready if its cluster were a primary.
+const Passive = "the node runs, but serves no clients"
+
+// IsPassiveError reports whether a readiness error, which may have arrived as text, is Passive.
+func IsPassiveError(err error) bool { return err != nil && strings.Contains(err.Error(), Passive) }

@@ -28,6 +28,8 @@ type Status struct {
 	Replicas int `json:"replicas,omitempty"`
 	// LevelHeld is set if a hold keeps Level from rising.
 	LevelHeld bool `json:"feature_level_held,omitempty"`
+	// Standby is nil if the cluster has only ever been a primary.
+	Standby *Standby `json:"standby,omitempty"`
 
 	// The remaining fields describe the responding node. A node of an older version omits them.
 	Budget   []BudgetAccount `json:"memory_budget,omitempty"`

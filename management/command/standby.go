@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/url"
+	"slices"
 	"sync"
 
 	"warren/management/api"
@@ -117,6 +118,20 @@ func (l *Line) completeURLs(ctx context.Context) error {
 		}
 		u.User = url.UserPassword(u.User.Username(), password)
 		l.Args[i] = u.String()
+	}
+	return nil
+}
+
+// changesContents reports whether a command's group changes what a standby copies from its primary.
+func (c *Command) changesContents() bool {
+	groups := []Group{GroupUsers, GroupVHosts, GroupPolicies, GroupQueues, GroupStreams, GroupMessages, GroupLinks, GroupBackup}
+	return c.Changes() && slices.Contains(groups, c.Group)
+}
+
+// requirePrimary is a precondition that fails on a passive cluster.
+func (t *task) requirePrimary() error {
+	if e := t.view.PassiveError(); e != nil {
+		return api.Refused(api.ExitUnavailable, "%s", e.Text)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func startupCommands() []Command {
 		{
 			Name: "await_startup", Group: GroupNode,
 			Help:    "Wait until the node is ready to serve clients",
-			Details: "A node in maintenance mode is also considered started.",
+			Details: "A node in maintenance mode or in a standby cluster is also considered started.",
 			Seconds: startupTimeoutSeconds,
 			Local:   awaitStartup,
 		},
@@ -126,10 +126,10 @@ const (
 	startupTimeoutSeconds = 300
 )
 
-// checkStarted fails unless the node is ready or in maintenance mode. Maintenance mode counts as started,
+// checkStarted fails unless the node is ready, passive or in maintenance mode. Maintenance mode counts as started,
 // because an upgrade waits for the start before it runs revive.
 func (l *Line) checkStarted(ctx context.Context) error {
-	if err := l.Nodes.Ready(ctx); err != nil && !strings.Contains(err.Error(), api.InMaintenance) {
+	if err := l.Nodes.Ready(ctx); err != nil && !strings.Contains(err.Error(), api.InMaintenance) && !api.IsPassiveError(err) {
 		return err
 	}
 	return nil

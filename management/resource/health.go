@@ -31,8 +31,8 @@ func healthRoutes() []route {
 		check("below-node-connection-limit", public, healthOK),
 		check("reached-target-cluster-size", public, checkClusterSize),
 		check("reached-target-cluster-size/{size}", public, checkClusterSize),
-		check("metadata-store/initialized", public, checkReady),
-		check("metadata-store/initialized/with-data", public, checkReady),
+		check("metadata-store/initialized", public, checkStarted),
+		check("metadata-store/initialized/with-data", public, checkStarted),
 		check("quorum-queues-without-elected-leaders/all-vhosts", operators, checkLeaders),
 		check("quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}", operators, checkLeaders),
 		check("quorum-queues-without-elected-leaders/vhost/{vhost}", operators, checkLeaders),
@@ -181,6 +181,14 @@ func checkReady(q *request) (any, error) {
 		return healthFailure(err.Error(), nil)
 	}
 	return healthOK(q)
+}
+
+// checkStarted is like checkReady, but passes on a standby.
+func checkStarted(q *request) (any, error) {
+	if api.IsPassiveError(q.node.Status.Ready()) {
+		return healthOK(q)
+	}
+	return checkReady(q)
 }
 
 // checkClusterSize compares the number of running nodes with the number in the request or, if the request has none,

@@ -34,8 +34,8 @@ func internalRoutes() []route {
 		{"DELETE /api/reset/{node}", administrator, resetStats},
 		{"GET /api/nodes/{node}/memory", monitors, showNodeMemory(false)},
 		{"GET /api/nodes/{node}/memory/relative", monitors, showNodeMemory(true)},
-		{"GET /api/healthchecks/node", operators, checkReady},
-		{"GET /api/healthchecks/node/{node}", operators, checkReady},
+		{"GET /api/healthchecks/node", operators, checkStarted},
+		{"GET /api/healthchecks/node/{node}", operators, checkStarted},
 		{"DELETE /api/login", operators, func(*request) (any, error) { return nil, nil }}, // this login creates no session
 		{"POST /api/login", formLogin, func(q *request) (any, error) {
 			user, password, _ := q.BasicAuth()

@@ -2,6 +2,7 @@ package resource
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -206,7 +207,7 @@ func (rt *route) execute(q *request) (any, error) {
 	if user := q.PathValue("user"); rt.access&vhostAdmins != 0 && !isRead(q.Request) && !q.mayChange(user) {
 		return nil, notAuthorised("the user '" + user + "' is an administrator; only a user with the tag administrator can change that user's permissions")
 	}
-	if err := q.checkVHost(rt); err != nil {
+	if err := cmp.Or(q.checkRole(rt), q.checkVHost(rt)); err != nil {
 		return nil, err
 	}
 	v, err := rt.handle(q)

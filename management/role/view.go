@@ -26,6 +26,7 @@ type unfiltered interface {
 	NodeByID(mq.NodeID) *meta.Node
 	IncarnationNode(mq.IncarnationID) (mq.NodeID, bool)
 	InMaintenance(mq.NodeID) bool
+	PassiveError() *mq.Error
 	Group(mq.GroupID) *meta.Group
 	User(name string) *meta.User
 	Users() iter.Seq[*meta.User]

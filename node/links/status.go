@@ -156,6 +156,8 @@ func (m *Manager) List(ctx context.Context) (all []api.LinkStatus, err error) {
 		}
 		if reported, ok := reports[node][id]; ok {
 			s = reported
+		} else if set.view.IsPassive() {
+			s.Reason = "links run only on the primary"
 		} else if !owned {
 			s.Reason = "waiting for a node to run it"
 		} else if reports[node] == nil {

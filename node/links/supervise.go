@@ -65,9 +65,10 @@ func (s *supervisor) reconcileTasks(ctx context.Context, set *linkSet) error {
 }
 
 // updateAssignments derives this node's assignments from set, and discards the status of other links.
+// A passive cluster has none: its links would take messages from their sources, or clean up after the primary's links.
 func (s *supervisor) updateAssignments(set *linkSet) {
 	self := s.cfg.Incarnation()
-	if _, live := set.view.IncarnationNode(self); !live {
+	if _, live := set.view.IncarnationNode(self); !live || set.view.IsPassive() {
 		s.set, s.assignments = nil, nil
 	} else if set != s.set {
 		s.set, s.assignments = set, map[meta.LinkID]assignment{}

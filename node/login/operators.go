@@ -40,8 +40,11 @@ func (o *Operators) Login(ctx context.Context, c mq.Credentials) (mq.User, error
 	return user, err
 }
 
-// Importing reports whether the node has yet to load its definitions.
-func (o *Operators) Importing() bool { return o.Config().LoadDefinitions != "" && o.Starting() }
+// Importing reports whether the node has yet to load its definitions, or to reach the primary that has them.
+func (o *Operators) Importing() bool {
+	c := o.Config()
+	return o.Starting() && (c.LoadDefinitions != "" || c.Standby.Follow != "")
+}
 
 // LoopbackUsers returns the users that may log in only from this machine.
 func (o *Operators) LoopbackUsers() []string { return o.Config().LoopbackUsers }

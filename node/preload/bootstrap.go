@@ -7,6 +7,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/node/settings"
+	"warren/node/site"
 )
 
 // Bootstrap commits a new cluster's initial metadata, if this node is responsible for that.
@@ -57,6 +58,9 @@ func (l *Loader) initialOps(current meta.Current) ([]meta.Op, error) {
 	}
 	for _, op := range ops {
 		err = cmp.Or(err, l.Broker.Operator().CheckChange(op))
+	}
+	if c.Standby.Follow != "" {
+		ops = append(ops, site.MarkCreatedAsStandby())
 	}
 	return slices.Concat(layoutOps, []meta.Op{clusterInit}, ops), err
 }

@@ -39,6 +39,9 @@ const (
 	pollInterval     = 50 * time.Millisecond
 )
 
+// ErrPassive means that the import must wait until the cluster is a primary.
+var ErrPassive = errors.New("a passive cluster imports no definitions")
+
 var errNoLevel = errors.New("streams need a feature level, which requires all nodes to be running")
 
 // Broker is the part of the broker that a Loader uses.
@@ -86,6 +89,7 @@ func (l *Loader) Import(ctx context.Context) error {
 		return fmt.Errorf("load_definitions: %w", err)
 	}
 	l.progress.Store(new(NotLoaded))
+	defer l.progress.Store(nil)
 	l.awaitGroups(ctx)
 	// Links and streams need a feature level. A new cluster reaches it soon, so wait briefly. A cluster that
 	// is being upgraded cannot reach it until this node is ready, so after the wait the import proceeds and
@@ -100,11 +104,12 @@ func (l *Loader) Import(ctx context.Context) error {
 		// dropped.
 		err := l.importFiles(ctx, files, level == 1 && time.Since(start) < initialLevelWait)
 		if err == nil {
-			l.progress.Store(nil)
 			return nil
 		}
 		var apiErr *api.Error
 		switch {
+		case l.Broker.View().IsPassive():
+			return ErrPassive
 		case errors.Is(err, errNoLevel):
 			l.progress.Store(new(NotLoaded + ": " + err.Error()))
 		case !errors.As(err, &apiErr) || apiErr.Exit != api.ExitData:

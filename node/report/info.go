@@ -89,6 +89,7 @@ func (r *Reporter) Info() api.NodeInfo {
 	}
 	r.Alarm.Describe(&info)
 	info.Unfit = r.Fitness.Describe()
+	info.Standby = r.Standby()
 	return info
 }
 

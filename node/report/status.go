@@ -48,6 +48,7 @@ type Reporter struct {
 	Listeners     func() []api.Listener
 	Phase         func() error // nil between the node's start and its shutdown
 	EventsDropped func() uint64
+	Standby       func() *api.Standby
 	Version       string
 	Started       time.Time
 
@@ -55,7 +56,15 @@ type Reporter struct {
 }
 
 // Ready returns the reason why this node should not receive clients, or nil.
-func (r *Reporter) Ready() error { return cmp.Or(r.CaughtUp(), r.Maintenance.Reason()) }
+func (r *Reporter) Ready() error {
+	if err := cmp.Or(r.CaughtUp(), r.Maintenance.Reason()); err != nil {
+		return err
+	}
+	if e := r.Broker.View().PassiveError(); e != nil {
+		return fmt.Errorf("%s: %s", api.Passive, e.Text)
+	}
+	return nil
+}
 
 // CaughtUp returns nil if clients can be served and every group on this node has a leader and has caught up.
 // Groups that have lost their majority are ignored, because the remaining nodes can serve the other groups.
@@ -132,7 +141,7 @@ func (r *Reporter) Status(ctx context.Context, maxQueues int) (api.Status, error
 		Node: r.Config().Name, NodeID: r.Cluster.ID(), Cluster: r.ClusterName(), ClusterID: v.ClusterID(),
 		Version: r.Version, Level: v.Level(), UptimeMs: time.Since(r.Started).Milliseconds(), QueuesTotal: v.QueueCount(),
 		Members: r.Members.List(v), Groups: r.groupStatus(v), Warnings: r.Members.Warnings(), Budget: r.budgetAccounts(),
-		Replicas: v.ReplicaCount(),
+		Replicas: v.ReplicaCount(), Standby: r.Standby(),
 	}
 	s.LevelHeld = v.LevelLimit(slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.HoldsLevel })) == s.Level
 	s.Files, s.FilesMax = openFiles()

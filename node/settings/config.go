@@ -167,6 +167,8 @@ type Config struct {
 	Events     bool
 	EventVHost string
 
+	Standby Standby
+
 	// LoadDefinitions is a file or a directory that is imported before the node accepts clients.
 	LoadDefinitions string
 	// KeepDefaultUser gives a new cluster DefaultUser although it loads definitions.

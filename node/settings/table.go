@@ -80,6 +80,7 @@ func (r *Reader) table() []Row {
 	add("Links", linkRows(&c.Links))
 	add("Links", r.linkTLSRows(c.amqp091Client()))
 	add("Links", r.linkTLSRows(c.amqp10Client()))
+	add("Warm standby", standbyRows(&c.Standby))
 	add("Definitions", definitionRows(c))
 	add("Defaults for new vhosts", vhostRows(&c.NewVHosts))
 	add("Logging", logRows(c))

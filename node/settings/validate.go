@@ -38,7 +38,7 @@ var (
 func (c *Config) Validate() error {
 	errs := append(c.identityErrors(), c.addressErrors()...)
 	errs = append(errs, c.clusterErrors()...)
-	errs = append(errs, c.Access.Validate(), c.Links.Validate())
+	errs = append(errs, c.Access.Validate(), c.Links.Validate(), c.Standby.validate())
 	errs = append(errs, c.defaultsErrors()...)
 	errs = append(errs, c.loginErrors()...)
 	errs = append(errs, c.Tuning.Limits.Validate())

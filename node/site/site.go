@@ -7,6 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"sync/atomic"
+	"time"
 
 	"warren/bridge/dial"
 	"warren/broker"
@@ -20,15 +23,19 @@ type Config struct {
 	Broker   *broker.Broker
 	Dialer   *dial.Dialer
 	Settings func() *settings.Config
+	Log      *slog.Logger
 	// Nodes describes the nodes of this cluster that respond.
 	Nodes func(context.Context) []api.NodeInfo
 }
 
 // Site is this node's part in standby replication, whichever role its cluster has. It is safe for concurrent use.
 type Site struct {
-	cfg     Config
-	client  *client
-	service *standby.Service
+	cfg       Config
+	client    *client
+	service   *standby.Service
+	createdAt time.Time
+
+	followError atomic.Pointer[error] // of the last attempt of FollowIfNew
 }
 
 // New returns a Site that does not run yet.
@@ -39,7 +46,7 @@ func New(cfg Config) *Site {
 		CheckURL: c.checkURL,
 		OwnURLs:  func(ctx context.Context, primaryURL string) []string { return ownURLs(cfg.Nodes(ctx), primaryURL) },
 	})
-	return &Site{cfg: cfg, client: c, service: service}
+	return &Site{cfg: cfg, client: c, service: service, createdAt: time.Now()}
 }
 
 // Run does the work of the cluster's role until ctx is done. The node must have started an incarnation.
@@ -81,7 +88,38 @@ func (s *Site) Handover(ctx context.Context, standbyURLs []string) error {
 }
 
 // Status implements command.Standby.
-func (s *Site) Status() api.Standby { return describe(s.status()) }
+func (s *Site) Status() api.Standby {
+	st := describe(s.status())
+	if err := s.Pending(); err != nil {
+		st.Role, st.Problem = api.RoleStandby, err.Error()
+		st.LagSeconds = time.Since(s.createdAt).Round(time.Second).Seconds()
+	}
+	return st
+}
+
+// Summary returns the Status, or nil if the cluster has only ever been a primary.
+func (s *Site) Summary() *api.Standby {
+	st := s.Status()
+	if !st.IsPassive() && !s.status().Configured {
+		return nil
+	}
+	return &st
+}
+
+// AwaitPrimaryRole waits until the cluster is not passive. It returns false if ctx ends first.
+func (s *Site) AwaitPrimaryRole(ctx context.Context) bool {
+	for {
+		v, changed := s.cfg.Broker.Metadata().Watch()
+		if !v.IsPassive() {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
 
 func (s *Site) status() standby.Status {
 	return standby.StatusOf(s.cfg.Broker.View(), s.cfg.Settings().Tuning.NowMs())

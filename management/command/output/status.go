@@ -50,6 +50,9 @@ func Status(out io.Writer, st api.Status, sections string) error {
 	if st.FilesMax > 0 {
 		fmt.Fprintf(out, "open files: %d of %d\n", st.Files, st.FilesMax)
 	}
+	if st.Standby != nil {
+		fmt.Fprint(out, Standby(st.Standby))
+	}
 	if st.NotReady != "" {
 		fmt.Fprintf(out, "not ready: %s\n", st.NotReady)
 	}

@@ -104,7 +104,7 @@ func knownCalls(s *command.NodeStatus) map[string]string {
 		{"node()", atom(s.Node)},
 		{"nodes()", list(others)},
 		{"rabbit:is_running() rabbit:is_running(node()) rabbit:is_booted() rabbit:is_booted(node())", strconv.FormatBool(s.NotReady == "")},
-		{"rabbit:is_serving() rabbit:is_serving(node())", strconv.FormatBool(s.NotReady == "" && !draining)},
+		{"rabbit:is_serving() rabbit:is_serving(node())", strconv.FormatBool(s.NotReady == "" && !draining && !s.Standby.IsPassive())},
 		{"rabbit_maintenance:is_being_drained_local_read(node())", strconv.FormatBool(draining)},
 		{"rabbit:alarms() rabbit_alarm:get_alarms()", list(alarms)},
 		{"rabbit_networking:active_listeners()", list(listeners)},

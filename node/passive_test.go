@@ -1,0 +1,201 @@
+package node
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	amqpclient "warren/amqp/client"
+	"warren/amqp/v10/v10test"
+	mqttwire "warren/frontend/mqtt/wire"
+	streamwire "warren/frontend/stream/wire"
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/mq"
+	"warren/node/listener"
+)
+
+func TestStandbyRefusesEveryProtocolAsUnavailable(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		const reason, anyPort = "this cluster is a standby", "127.0.0.1:0"
+		east := startPrimary(t, singleNodeConfig(t, "east"))
+		cfg := east.otherSiteConfig()
+		cfg.MQTT.Listen, cfg.STOMP.Listen, cfg.Stream.Listen = anyPort, anyPort, anyPort
+		west := start(t, cfg).follow(east.feedURL())
+		dial := func(use listener.Use) net.Conn {
+			nc, err := west.dialTCP("tcp", west.portAddress(use, 0))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { nc.Close() })
+			return nc
+		}
+		if _, err := amqpclient.Open(t.Context(), dial(listener.AMQP), amqpclient.Config{User: "guest", Password: "guest", VHost: "/"}); !strings.Contains(fmt.Sprint(err), reason) {
+			t.Errorf("AMQP 0-9-1: %v", err)
+		}
+		_, err := west.connectAMQP10("", v10test.Login{User: "guest", Password: "guest"})
+		wantAMQP10Error(t, err, "amqp:connection:forced", reason)
+		stomp := dial(listener.STOMP)
+		fmt.Fprint(stomp, "CONNECT\nlogin:guest\npasscode:guest\n\n\x00")
+		if frame, _ := io.ReadAll(stomp); !strings.Contains(string(frame), reason) {
+			t.Errorf("STOMP: %q", frame)
+		}
+		if _, code := tryMQTT(t, dial(listener.MQTT), persistentConnect("device", "guest", "guest")); code != mqttwire.ServerUnavailable {
+			t.Errorf("MQTT: %v", code)
+		}
+		if _, err := streamwire.Connect(dial(listener.Stream), "guest", "guest", "/"); !strings.Contains(fmt.Sprint(err), fmt.Sprint(streamwire.InternalError)) {
+			t.Errorf("stream protocol: %v", err)
+		}
+	})
+}
+
+func TestUserThatIsNotCopiedYetGetsTheStandbysReason(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		west := start(t, singleNodeConfig(t, "west")).awaitReady()
+		if _, err := west.broker.Propose(t.Context(), meta.SiteChange{Role: meta.SiteStandby}); err != nil {
+			t.Fatal(err)
+		}
+		_, err := clientBroker{west.broker, west.logins.Guard}.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "app", Password: "app"})
+		if !strings.Contains(fmt.Sprint(err), "this cluster is a standby") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestStandbyRefusesChangesWithTheReason(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		east := startPrimary(t, singleNodeConfig(t, "east"))
+		west := start(t, east.otherSiteConfig()).follow(east.feedURL())
+		reason := west.broker.View().PassiveError().Text
+		check := func(what, body string) {
+			var refusal struct{ Reason string }
+			if err := json.Unmarshal([]byte(body), &refusal); err != nil || refusal.Reason != reason {
+				t.Errorf("%s: %s", what, body)
+			}
+		}
+		for _, route := range []string{
+			"POST exchanges/%2F/amq.default/publish", "POST queues/%2F/q/get", "DELETE queues/%2F/q/contents", "PUT queues/%2F/new",
+			"POST warren/queues/%2F/q/moves", "POST warren/restore", "POST warren/migration/start", "POST definitions",
+		} {
+			method, path, _ := strings.Cut(route, " ")
+			check(route, string(west.api("guest").Do(t, method, "/api/"+path, "{}").Body))
+		}
+		for _, verb := range []string{"purge_queue", "delete_queue", "move_messages", "move_queue", "pause_queue", "delete_mqtt_session", "add_vhost"} {
+			_, body := west.ctl(verb, "q")
+			check(verb, body)
+		}
+	})
+}
+
+func TestOperatorsCanReadAndMaintainAStandby(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		east := startPrimary(t, singleNodeConfig(t, "east"))
+		west := start(t, east.otherSiteConfig()).follow(east.feedURL())
+		login := west.api("").Do(t, http.MethodPost, "/api/warren/session", `{"username":"guest","password":"guest"}`)
+		east.mustCtl("add_vhost", "later")
+		browser := west.awaitCopy().api("")
+		browser.Prepare = func(r *http.Request) {
+			for _, c := range login.Cookies() {
+				r.AddCookie(c)
+			}
+		}
+		for path, method := range map[string]string{"/api/warren/queues/%2F/q/messages": http.MethodGet, api.BackupPath + "?rate=0": http.MethodPost} {
+			if body := browser.Must(t, method, path, nil); !strings.Contains(string(body), "first") {
+				t.Errorf("%s lacks the message: %q", path, body)
+			}
+		}
+		for _, line := range []string{
+			"list_messages q", "peek q", "list_queues name messages", "list_mqtt_sessions", "list_retained_messages", "export_definitions", "authenticate_user guest guest",
+			"check_if_node_is_quorum_critical", "drain", "revive", "hold_feature_level", "release_feature_level", "post_upgrade",
+		} {
+			words := strings.Fields(line)
+			if code, body := west.ctl(words[0], words[1:]...); code != http.StatusOK {
+				t.Errorf("%s: %s", line, body)
+			}
+		}
+	})
+}
+
+func TestStandbyIsStartedButNotReady(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		east := startPrimary(t, singleNodeConfig(t, "east"))
+		west := start(t, east.otherSiteConfig()).follow(east.feedURL())
+		for path, status := range map[string]int{
+			"/readyz": 503, "/api/health/checks/is-in-service": 503, "/api/health/checks/ready-to-serve-clients": 503, "/api/aliveness-test/%2F": 503,
+			"/readyz?standby=ok": 200, "/api/health/checks/metadata-store/initialized": 200, "/api/health/checks/node-is-quorum-critical": 200,
+		} {
+			west.api("guest").Want(t, status, http.MethodGet, path, nil)
+		}
+		west.mustCtl("stop_app")
+		west.api("").Want(t, http.StatusServiceUnavailable, http.MethodGet, "/readyz?standby=ok", nil)
+	})
+}
+
+func TestStandbyPostponesItsTasksUntilPromoted(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		east := startPrimary(t, singleNodeConfig(t, "east"))
+		east.mustCtl("set_parameter", "shovel", "s", `{"src-uri":"amqp://","src-queue":"in","dest-uri":"amqp://","dest-queue":"out"}`)
+		cfg := east.otherSiteConfig()
+		cfg.Standby.Follow, cfg.Events, cfg.LoadDefinitions = east.feedURL(), true, filepath.Join(t.TempDir(), "definitions.json")
+		if err := os.WriteFile(cfg.LoadDefinitions, []byte(`{"vhosts":[{"name":"imported"}]}`), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var logged logBuffer
+		west := startLogging(t, cfg, slog.New(slog.NewTextHandler(&logged, nil)), func(*Node) {}).awaitCopy()
+		<-time.After(10 * time.Second)
+		logged.take()
+		<-time.After(time.Minute)
+		if text := logged.take(); text != "" || !west.links.Idle() {
+			t.Errorf("links are idle: %t; the standby logged:\n%s", west.links.Idle(), text)
+		}
+		east.stop()
+		west.mustCtl("standby promote")
+		await(t, "the import", func() bool { return west.broker.View().VHost("imported") != nil })
+		await(t, "the event exchange", func() bool { return west.broker.View().Exchange("/", meta.EventExchange) != nil })
+		await(t, "the shovel", func() bool { return strings.Contains(west.mustCtl("shovel_status"), api.LinkRunning) })
+	})
+}
+
+func TestClusterCreatedAsStandbyServesOnlyAfterPromotion(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		east := startPrimary(t, singleNodeConfig(t, "east"))
+		east.mustCtl("set_user_tags", "copier")
+		cfg := east.otherSiteConfig()
+		cfg.Standby.Follow, cfg.ClusterListen = east.feedURL(), "127.0.0.1:25672"
+		west := start(t, cfg)
+		await(t, "the refusal to be the reason", func() bool { return strings.Contains(fmt.Sprint(west.reporter.Ready()), "tag standby") })
+		west.api("guest").Want(t, http.StatusServiceUnavailable, http.MethodPut, "/api/queues/%2F/early", "{}")
+		if west.serving.Load() {
+			t.Error("the node accepts clients")
+		}
+		east.mustCtl("set_user_tags", "copier", "standby")
+		west.awaitCopy()
+		east.stop()
+		west.mustCtl("standby promote")
+		west.stop()
+		if got := getBody(t, start(t, cfg).awaitReady().channel(), "q"); got != "first" {
+			t.Errorf("got %q after a restart with the key", got)
+		}
+	})
+}
+
+func TestFollowKeyDoesNotAffectExistingCluster(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		east := startPrimary(t, singleNodeConfig(t, "east"))
+		cfg := east.otherSiteConfig()
+		cfg.ClusterListen = "127.0.0.1:25672"
+		start(t, cfg).awaitReady().stop()
+		cfg.Standby.Follow = east.feedURL()
+		if st := start(t, cfg).awaitReady().site.Summary(); st != nil {
+			t.Errorf("got %+v", st)
+		}
+	})
+}
