@@ -169,6 +169,8 @@ var groupMetrics = []groupMetric{
 	{"rabbitmq_raft_snapshot_index", "Log index of the latest snapshot", func(g *api.GroupStats) float64 { return float64(g.SnapshotIndex) }},
 	{"warren_state_compared_index", "Latest log index at which this node's replica was compared with another replica", func(g *api.GroupStats) float64 { return float64(g.ComparedIndex) }},
 	{"warren_raft_leader", "1 if this node is the leader of the Raft group", func(g *api.GroupStats) float64 { return boolToFloat(g.Leader) }},
+	{"warren_raft_voters", "Replicas that vote in the Raft group", func(g *api.GroupStats) float64 { return float64(g.Voters) }},
+	{"warren_raft_voters_reachable", "Voters of the Raft group that this node can reach, including itself", func(g *api.GroupStats) float64 { return float64(g.VotersReachable) }},
 	{"warren_raft_damaged", "1 if this node's replica has lost data", func(g *api.GroupStats) float64 { return boolToFloat(g.Damaged) }},
 	{"warren_raft_rebuilding", "1 if this node's replica is being rebuilt from its peers", func(g *api.GroupStats) float64 { return boolToFloat(g.Rebuilding) }},
 }
@@ -323,6 +325,13 @@ func collectFitness(out chan<- prometheus.Metric, unfit *api.Unfit) {
 	}
 }
 
+func collectLeaders(out chan<- prometheus.Metric, reachable map[uint64]bool) {
+	for group, ok := range reachable {
+		labels := prometheus.Labels{"group": strconv.FormatUint(group, 10)}
+		out <- newConstMetric("warren_raft_leader_reachable", "1 if this node can reach a leader of the Raft group. Nodes without a replica report it too", gauge, boolToFloat(ok), labels)
+	}
+}
+
 // collectDeadLetters adds the dead letters by reason. As in RabbitMQ, the strategy "disabled" counts
 // the messages that a queue without a dead-letter exchange has dropped.
 func collectDeadLetters(out chan<- prometheus.Metric, s *api.Stats) {
@@ -390,6 +399,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	collectBudget(out, f.Budget)
 	collectBackstop(out, &f)
 	collectFitness(out, f.Unfit)
+	collectLeaders(out, s.LeaderReachable)
 	collectDeadLetters(out, &s)
 	if c.endpoint == aggregatedEndpoint {
 		objects.EachChannelSum(c.source.OwnChannels(), func(name, help string, sum float64) { out <- newConstMetric(name, help, gauge, sum, nil) })

@@ -49,7 +49,7 @@ type fullNode struct{ *managementtest.Node }
 
 func (fullNode) OwnFigures() api.NodeInfo {
 	return api.NodeInfo{
-		Stats:     api.Stats{Groups: []api.GroupStats{{}}, Removed: &mq.Removals{}},
+		Stats:     api.Stats{Groups: []api.GroupStats{{}}, LeaderReachable: map[uint64]bool{0: true}, Removed: &mq.Removals{}},
 		Listeners: []api.Listener{{Certificates: []api.Certificate{{}}}}, Scheduler: &api.Scheduler{}, Logins: &api.Logins{},
 		Budget: []api.BudgetAccount{{Limit: 1}},
 	}

@@ -97,6 +97,8 @@ type Stats struct {
 	PeerDetours, PeerCarried uint64
 
 	Groups []GroupStats // the Raft groups that have a replica here
+	// LeaderReachable says for each Raft group of the cluster whether this node can reach a leader.
+	LeaderReachable map[uint64]bool `json:"-"`
 	// Outboxes has an entry for each group from which this node awaits results.
 	Outboxes []OutboxStats `json:",omitempty"`
 }
@@ -122,4 +124,7 @@ type GroupStats struct {
 	Rebuilding    bool          // the replica is being rebuilt from its peers
 	CommitLatency time.Duration // commit latency of the newest entry that this node proposed
 	ComparedIndex uint64        // latest index at which the replica was compared with others
+
+	Voters          int // in the configuration that the replica has applied
+	VotersReachable int // those that this node is connected to, including itself
 }

@@ -15,6 +15,7 @@ import (
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
+	"warren/node/groups"
 	"warren/node/memory"
 	"warren/node/peers"
 	"warren/node/statistics"
@@ -190,6 +191,7 @@ func setClientStats(s *api.Stats, c *frontend.Stats) {
 // Stats returns the counters of this node.
 func (r *Reporter) Stats() api.Stats {
 	clientStats, brokerStats, v := r.Frontend.Stats(), r.Broker.Stats(), r.Broker.View()
+	up := append(r.Cluster.Peers(), r.Cluster.ID())
 	s := api.Stats{
 		Node: r.Config().Name, NodeID: r.Cluster.ID(), Cluster: r.ClusterName(), ClusterID: v.ClusterID(), Started: r.Started,
 		Queues: brokerStats.Led, QueueMessagesReady: brokerStats.Held.Ready, QueueMessagesUnacked: brokerStats.Held.Unacked,
@@ -198,9 +200,10 @@ func (r *Reporter) Stats() api.Stats {
 		Routed:  brokerStats.Shards.Enqueued,
 		Refused: brokerStats.Shards.Refused, Deduplicated: brokerStats.Shards.Deduplicated, Recalled: brokerStats.Shards.Recalled, RepliesDropped: brokerStats.RepliesDropped,
 		LettersDropped: brokerStats.Shards.LettersDropped, Letters: brokerStats.Shards.Letters, LettersTaken: brokerStats.Shards.DeadLettered,
-		QueueUnackedBytes: brokerStats.UnackedBytes, PeersUnreachable: r.countUnreachable(v),
+		QueueUnackedBytes: brokerStats.UnackedBytes, PeersUnreachable: countUnreachable(v, up),
 	}
-	s.QueuesWithoutLeader, s.EventsDropped = r.queuesWithoutLeader(v), r.EventsDropped()
+	s.LeaderReachable = r.reachableLeaders(v, up)
+	s.QueuesWithoutLeader, s.EventsDropped = queuesWithoutLeader(v, s.LeaderReachable), r.EventsDropped()
 	if v.Level() >= meta.LevelHandovers {
 		s.Removed = &brokerStats.Shards.Removed
 	}
@@ -227,12 +230,15 @@ func (r *Reporter) Stats() api.Stats {
 	for _, g := range r.Replicas.All() {
 		st := g.Stats()
 		_, leads := g.LeadingTerm()
+		voters := groups.VotersOf(g)
 		s.Groups = append(s.Groups, api.GroupStats{
 			Group: st.Group, Leader: leads, Term: st.Term, CommitIndex: st.CommitIndex,
 			AppliedIndex: st.AppliedIndex, LastIndex: st.LastIndex, SnapshotIndex: st.SnapshotIndex,
 			Damaged: r.Replicas.Damage(mq.GroupID(st.Group)) != nil, Rebuilding: g.IsRebuilding(),
-			CommitLatency: st.CommitLatency,
-			ComparedIndex: r.Broker.LastComparedIndex(mq.GroupID(st.Group)),
+			CommitLatency:   st.CommitLatency,
+			ComparedIndex:   r.Broker.LastComparedIndex(mq.GroupID(st.Group)),
+			Voters:          len(voters),
+			VotersReachable: countReachable(voters, up),
 		})
 	}
 	for id := range r.Replicas.DamagedUnopened() {
@@ -255,11 +261,23 @@ func (r *Reporter) mqttStats() api.MQTTStats {
 	return s
 }
 
-// queuesWithoutLeader counts the queues of the groups for which this node can reach no leader.
-func (r *Reporter) queuesWithoutLeader(v *meta.View) (count uint64) {
-	up := append(r.Cluster.Peers(), r.Cluster.ID())
+// reachableLeaders reports for each group of the cluster whether one of the nodes in up leads it.
+func (r *Reporter) reachableLeaders(v *meta.View, up []string) map[uint64]bool {
+	isLed := func(id mq.GroupID) bool {
+		leader, _, ok := r.Broker.Leader(id)
+		return ok && slices.Contains(up, string(leader))
+	}
+	reachable := map[uint64]bool{uint64(groups.Metadata): isLed(groups.Metadata)}
 	for _, g := range v.Groups() {
-		if leader, _, ok := r.Broker.Leader(g.ID); ok && slices.Contains(up, string(leader)) {
+		reachable[uint64(g.ID)] = isLed(g.ID)
+	}
+	return reachable
+}
+
+// queuesWithoutLeader counts the queues of the groups for which this node can reach no leader.
+func queuesWithoutLeader(v *meta.View, leaderReachable map[uint64]bool) (count uint64) {
+	for _, g := range v.Groups() {
+		if leaderReachable[uint64(g.ID)] {
 			continue
 		}
 		for q := range v.QueuesOf(g.ID) {
@@ -271,9 +289,17 @@ func (r *Reporter) queuesWithoutLeader(v *meta.View) (count uint64) {
 	return count
 }
 
+func countReachable(nodes, up []string) (count int) {
+	for _, id := range nodes {
+		if slices.Contains(up, id) {
+			count++
+		}
+	}
+	return count
+}
+
 // countUnreachable returns the number of members that this node is not connected to.
-func (r *Reporter) countUnreachable(v *meta.View) (count uint64) {
-	up := append(r.Cluster.Peers(), r.Cluster.ID())
+func countUnreachable(v *meta.View, up []string) (count uint64) {
 	for _, m := range v.Nodes() {
 		if !slices.Contains(up, string(m.ID)) {
 			count++
