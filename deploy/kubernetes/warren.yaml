@@ -4,15 +4,15 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: f7c36803a5c36d299913cd70079ff760b9740c6ff7c73fff394dd4a6f733604c
+# Chart: 0001eb142f0696b130167c74a59e7387d492b33ca863b58f83af294a62d5382e
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: warren
   labels:
-    app.kubernetes.io/name: warren
     app.kubernetes.io/instance: warren
+    app.kubernetes.io/name: warren
 spec:
   # A queue with three replicas survives the loss of one node, and a queue with five survives the loss of two.
   maxUnavailable: 1
@@ -27,8 +27,8 @@ kind: Secret
 metadata:
   name: warren-configuration
   labels:
-    app.kubernetes.io/name: warren
     app.kubernetes.io/instance: warren
+    app.kubernetes.io/name: warren
 stringData:
   10-kubernetes.conf: |
     cluster_name = warren
@@ -42,8 +42,8 @@ kind: Service
 metadata:
   name: warren
   labels:
-    app.kubernetes.io/name: warren
     app.kubernetes.io/instance: warren
+    app.kubernetes.io/name: warren
 spec:
   type: ClusterIP
   selector:
@@ -63,9 +63,9 @@ kind: Service
 metadata:
   name: warren-nodes
   labels:
-    app.kubernetes.io/name: warren
-    app.kubernetes.io/instance: warren
     app.kubernetes.io/component: nodes
+    app.kubernetes.io/instance: warren
+    app.kubernetes.io/name: warren
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -86,8 +86,8 @@ kind: StatefulSet
 metadata:
   name: warren
   labels:
-    app.kubernetes.io/name: warren
     app.kubernetes.io/instance: warren
+    app.kubernetes.io/name: warren
 spec:
   replicas: 3
   serviceName: warren-nodes
@@ -100,23 +100,23 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: warren
         app.kubernetes.io/instance: warren
+        app.kubernetes.io/name: warren
       annotations:
         # A configuration change restarts the pods. A change of the number of pods does not.
         checksum/configuration: e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 300
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 999
-        runAsGroup: 999
         fsGroup: 999
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 999
+        runAsNonRoot: true
+        runAsUser: 999
         seccompProfile:
           type: RuntimeDefault
+      terminationGracePeriodSeconds: 300
       # The scheduler ignores all ScheduleAnyway constraints on a host that lacks the label of any of them.
       # This preference spreads the pods over hosts that have no zone.
       affinity:
@@ -147,6 +147,12 @@ spec:
       containers:
         - name: warren
           image: "warren:0.1.0"
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           args: [server]
           env:
             - name: WARREN_CONFIG
@@ -216,11 +222,6 @@ spec:
             requests:
               cpu: 500m
               memory: 2Gi
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
           volumeMounts:
             - name: data
               mountPath: /var/lib/warren

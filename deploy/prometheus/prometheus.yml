@@ -7,11 +7,11 @@ scrape_configs:
   - job_name: warren
     static_configs:
       - targets: ["warren1:15692", "warren2:15692", "warren3:15692"]
-  # The alerts about single queues need this job. It adds up to five series for each queue.
+  # The alerts about single queues need this job. It adds up to eight series for each queue.
   - job_name: warren-queues
     scrape_interval: 1m
     metrics_path: /metrics/detailed
     params:
-      family: [queue_backlog_metrics, queue_consumer_count]
+      family: [queue_backlog_metrics, queue_coarse_metrics, queue_consumer_count]
     static_configs:
       - targets: ["warren1:15692", "warren2:15692", "warren3:15692"]

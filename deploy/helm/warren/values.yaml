@@ -94,11 +94,57 @@ ingress:
 # Create a NetworkPolicy that lets only Warren's pods reach the inter-node port.
 networkPolicy: false
 
-# A ServiceMonitor for the Prometheus Operator.
+# A ServiceMonitor, with which the Prometheus Operator scrapes the nodes and their queues.
 serviceMonitor:
   enabled: false
-  # Labels that match the serviceMonitorSelector of your Prometheus.
+  # Labels that match the serviceMonitorSelector of your Prometheus. The PrometheusRule gets them too.
   labels: {}
+  # Name of a Secret with a username and a password, if the metrics require a login.
+  basicAuthSecret: ""
+
+# A PrometheusRule with the alerts for this release.
+prometheusRule:
+  # If null, it follows serviceMonitor.enabled.
+  enabled: null
+  # Further labels, to match the ruleSelector of your Prometheus.
+  labels: {}
+  # Labels for every alert, by which Alertmanager can route it. For example: {team: payments}.
+  alertLabels: {}
+  # Names of alerts to leave out. For example: [WarrenMessagesReachNoQueue].
+  disabled: []
+  # Address at which your team reads docs/operate/alerts.md. Each alert then links to its section there.
+  runbookURL: ""
+
+# A ConfigMap with the dashboard for this release. Grafana's sidecar finds it by the label grafana_dashboard: "1".
+grafanaDashboard:
+  # If null, it follows serviceMonitor.enabled.
+  enabled: null
+  # Further labels, if your sidecar looks for another.
+  labels: {}
+
+# Labels for all objects and pods, except the nodes' volume claims.
+commonLabels: {}
+# Labels and annotations for all pods.
+podLabels: {}
+podAnnotations: {}
+
+# The pods meet the "restricted" Pod Security Standard, and run as user and group 999. Each field that you set here
+# replaces the chart's field in the security context of all pods, or of all containers. Set a field to null to remove it.
+podSecurityContext: {}
+securityContext: {}
+# Leave out runAsUser, runAsGroup and fsGroup, because OpenShift assigns them.
+openShift: false
+
+# Names of an existing ServiceAccount and PriorityClass for all pods.
+serviceAccountName: ""
+priorityClassName: ""
+
+# The pods that take a backup or check a rollback.
+jobs:
+  # They override podAnnotations, for example to omit a sidecar that would keep a Job from ending.
+  podAnnotations: {}
+  # By default, they request 100m of CPU and 64Mi of memory, and have no limits.
+  resources: {}
 
 # Pods are spread evenly over hosts. ScheduleAnyway makes that a preference, DoNotSchedule a requirement.
 spread: ScheduleAnyway

@@ -1,7 +1,8 @@
-"""Checks the ports, the variables, the spreading and the disruption budget that the chart renders.
-The arguments are the command that renders the chart."""
+"""Checks the objects that the chart renders. The arguments are the command that renders the chart."""
 
 import json
+import pathlib
+import re
 import subprocess
 import sys
 import unittest
@@ -9,12 +10,29 @@ import unittest
 import yaml
 
 HOST, ZONE = "kubernetes.io/hostname", "topology.kubernetes.io/zone"
+EVERYTHING = {"backup": {"schedule": "@daily"}, "serviceMonitor": {"enabled": True}, "networkPolicy": True}
+
+
+def render(name="warren", **values):
+    command = [*sys.argv[1:], "--name-template", name, "--values", "-"]
+    text = subprocess.check_output(command, input=json.dumps(values), text=True)
+    return [o for o in yaml.safe_load_all(text) if o]
+
+
+def only(kind, objects):
+    (found,) = (o for o in objects if o["kind"] == kind)
+    return found
+
+
+def pods(objects):
+    """Returns the pod templates of the nodes, the backup and the rollback check."""
+    owners = only("StatefulSet", objects), only("CronJob", objects)["spec"]["jobTemplate"], only("Job", objects)
+    return [owner["spec"]["template"] for owner in owners]
 
 
 class Release:
     def __init__(self, **values):
-        text = subprocess.check_output([*sys.argv[1:], "--values", "-"], input=json.dumps(values), text=True)
-        self.specs = {(o["kind"], o["metadata"]["name"]): o.get("spec") for o in yaml.safe_load_all(text) if o}
+        self.specs = {(o["kind"], o["metadata"]["name"]): o.get("spec") for o in render(**values)}
         self.pod = self.specs["StatefulSet", "warren"]["template"]["spec"]
         self.container = self.pod["containers"][0]
         self.budget = self.specs["PodDisruptionBudget", "warren"]["maxUnavailable"]
@@ -149,6 +167,112 @@ class Replicas(unittest.TestCase):
         self.assertEqual(Release(replicas=5).budget, 1)
         self.assertEqual(Release(replicas=5, raftReplicas=5).budget, 1)
         self.assertEqual(Release(replicas=5, raftReplicas=5, fiveReplicasConfirmed=True).budget, 2)
+
+
+class Names(unittest.TestCase):
+    def test_every_release_name_gives_valid_names(self):
+        limits = {"StatefulSet": 52, "CronJob": 52, "Service": 63, "Job": 63}
+        for name in "a" * 39, "a" * 46, "a" * 53, "warren" + "a" * 47, "a" * 42 + "-bbbb", "eu.shop", "2024", "true":
+            for o in render(name, **EVERYTHING):
+                self.assertRegex(o["metadata"]["name"], "^[a-z][-a-z0-9]*[a-z0-9]$")
+                self.assertLessEqual(len(o["metadata"]["name"]), limits.get(o["kind"], 253))
+                self.assertEqual(o["metadata"]["labels"]["app.kubernetes.io/instance"], name)
+
+    def test_name_that_fits_is_kept(self):
+        self.assertEqual(only("StatefulSet", render("a" * 45))["metadata"]["name"], "a" * 45 + "-warren")
+
+    def test_long_names_stay_different(self):
+        first, second = ({o["metadata"]["name"] for o in render("a" * 52 + end, **EVERYTHING)} for end in "12")
+        self.assertFalse(first & second)
+
+
+class Pods(unittest.TestCase):
+    def test_all_meet_the_restricted_standard(self):
+        manual = pathlib.Path("docs/operate/kubernetes.md").read_text()
+        restore = yaml.safe_load(re.search("apiVersion: v1\nkind: Pod\n[^`]*", manual)[0])
+        for pod in restore, *pods(render(**EVERYTHING)), *pods(render(openShift=True, **EVERYTHING)):
+            (container,) = pod["spec"]["containers"]
+            context = pod["spec"]["securityContext"] | container["securityContext"]
+            self.assertIs(context["runAsNonRoot"], True)
+            self.assertIs(context["allowPrivilegeEscalation"], False)
+            self.assertEqual(context["seccompProfile"], {"type": "RuntimeDefault"})
+            self.assertEqual(context["capabilities"], {"drop": ["ALL"]})
+
+    def test_ids_can_be_left_out(self):
+        ids = dict.fromkeys(["runAsUser", "runAsGroup", "fsGroup"])
+        for values in {"openShift": True}, {"podSecurityContext": ids}:
+            for pod in pods(render(**values, **EVERYTHING)):
+                self.assertFalse(ids.keys() & pod["spec"]["securityContext"].keys())
+
+    def test_override_keeps_the_other_fields(self):
+        values = {"podSecurityContext": {"fsGroup": 0}, "securityContext": {"readOnlyRootFilesystem": False}}
+        want = {"fsGroup": 0, "runAsUser": 999, "readOnlyRootFilesystem": False, "allowPrivilegeEscalation": False}
+        for pod in pods(render(**values, **EVERYTHING)):
+            context = pod["spec"]["securityContext"] | pod["spec"]["containers"][0]["securityContext"]
+            self.assertEqual({key: context[key] for key in want}, want)
+
+    def test_labels_change_no_selector(self):
+        objects = render(commonLabels={"team": "a"}, podLabels={"tier": "b"}, **EVERYTHING)
+        for o, plain in zip(objects, render(**EVERYTHING), strict=True):
+            self.assertEqual(o["metadata"]["labels"]["team"], "a")
+            for field in "selector", "podSelector", "volumeClaimTemplates":
+                self.assertEqual(o.get("spec", {}).get(field), plain.get("spec", {}).get(field))
+        for pod in pods(objects):
+            self.assertLessEqual({"team": "a", "tier": "b"}.items(), pod["metadata"]["labels"].items())
+
+    def test_jobs_override_annotations(self):
+        objects = render(podAnnotations={"mesh": "on"}, jobs={"podAnnotations": {"mesh": "off"}}, **EVERYTHING)
+        self.assertEqual([pod["metadata"]["annotations"]["mesh"] for pod in pods(objects)], ["on", "off", "off"])
+
+    def test_rollback_check_knows_the_size_of_its_revision(self):
+        job = only("Job", render(replicas=5))
+        self.assertEqual(job["metadata"]["annotations"]["helm.sh/hook"], "pre-rollback")
+        addresses = {"FIRST_POD": "warren-0.warren-nodes:15692", "SURPLUS_POD": "warren-5.warren-nodes:15692"}
+        want = env(REPLICAS="5", CLUSTER="warren:15672", **addresses)
+        self.assertEqual(job["spec"]["template"]["spec"]["containers"][0]["env"], want)
+
+
+class Monitoring(unittest.TestCase):
+    def test_scrapes_equal_those_of_the_plain_configuration(self):
+        plain = yaml.safe_load(pathlib.Path("deploy/prometheus/prometheus.yml").read_text())
+        endpoints = only("ServiceMonitor", render(**EVERYTHING))["spec"]["endpoints"]
+        for endpoint, job in zip(endpoints, plain["scrape_configs"], strict=True):
+            self.assertEqual(endpoint["relabelings"][0]["replacement"], job["job_name"])
+            self.assertEqual(endpoint["interval"], (plain["global"] | job)["scrape_interval"])
+            self.assertEqual(endpoint["path"], job.get("metrics_path", "/metrics"))
+            self.assertEqual(endpoint.get("params"), job.get("params"))
+
+    def test_every_selector_is_narrowed_to_the_release(self):
+        objects = render("shop", **EVERYTHING)
+        (board,) = only("ConfigMap", objects)["data"].values()
+        queries = [target for panel in json.loads(board)["panels"] for target in panel["targets"]]
+        metric, scope = r"\b(up|ALERTS|warren_\w+|rabbitmq_\w+)\b", '{namespace="default",service="shop-warren-nodes",'
+        for query in queries + only("PrometheusRule", objects)["spec"]["groups"][0]["rules"]:
+            self.assertNotRegex(query["expr"], f"{metric}(?!{scope})")
+
+    def test_releases_have_dashboards_of_their_own(self):
+        first, second = (only("ConfigMap", render(name, **EVERYTHING))["data"].keys() for name in "ab")
+        self.assertNotEqual(first, second)
+
+    def test_rule_options(self):
+        options = {"disabled": ["WarrenNodeDown"], "alertLabels": {"team": "a"}, "runbookURL": "https://wiki.example/a"}
+        monitor = {"enabled": True, "labels": {"release": "prometheus"}}
+        rule = only("PrometheusRule", render(serviceMonitor=monitor, prometheusRule=options))
+        self.assertEqual(rule["metadata"]["labels"]["release"], "prometheus")
+        alerts = {alert["alert"]: alert for alert in rule["spec"]["groups"][0]["rules"]}
+        self.assertNotIn("WarrenNodeDown", alerts)
+        alert = alerts["WarrenDiskAlarm"]
+        self.assertEqual(alert["labels"], {"severity": "critical", "team": "a"})
+        self.assertEqual(alert["annotations"]["runbook_url"], "https://wiki.example/a#warrendiskalarm")
+
+    def test_rules_and_dashboard_can_be_left_out(self):
+        objects = render(prometheusRule={"enabled": False}, grafanaDashboard={"enabled": False}, **EVERYTHING)
+        self.assertFalse({"PrometheusRule", "ConfigMap"} & {o["kind"] for o in objects})
+
+    def test_login(self):
+        monitor = only("ServiceMonitor", render(serviceMonitor={"enabled": True, "basicAuthSecret": "scraper"}))
+        for endpoint in monitor["spec"]["endpoints"]:
+            self.assertEqual(endpoint["basicAuth"]["password"], {"name": "scraper", "key": "password"})
 
 
 unittest.main(argv=sys.argv[:1])

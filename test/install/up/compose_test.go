@@ -128,7 +128,7 @@ func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
 	if groups := strings.Count(metrics, "\nwarren_raft_leader{"); groups != 7 { // the metadata group, plus two queue groups per node
 		t.Errorf("node has replicas of %d groups, want 7", groups)
 	}
-	_, queueMetrics := get(t, httpURLs[0]+"/metrics/detailed?family=queue_backlog_metrics&family=queue_consumer_count")
+	_, queueMetrics := get(t, httpURLs[0]+"/metrics/detailed?family=queue_backlog_metrics&family=queue_coarse_metrics&family=queue_consumer_count")
 	reference, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)

@@ -1,12 +1,45 @@
-{{/* The name, or name prefix, of all objects. */}}
-{{- define "warren.name" -}}
-{{- if contains .Chart.Name .Release.Name }}{{ .Release.Name }}{{ else }}{{ .Release.Name }}-{{ .Chart.Name }}{{ end }}
+{{/*
+Shortens a name to 52 characters, because Kubernetes appends up to 11 to the name of a StatefulSet or a CronJob, and
+uses the result as a label. The hash keeps different names apart.
+*/}}
+{{- define "warren.shorten" -}}
+{{- if le (len .) 52 }}{{ . }}{{ else }}{{ trunc 43 . | trimAll "-" }}-{{ sha256sum . | trunc 8 }}{{ end }}
 {{- end }}
 
-{{/* The pods' selector labels. */}}
-{{- define "warren.labels" -}}
+{{/* The name, or name prefix, of all objects. It names the volumes too, so it must never change for a working release. */}}
+{{- define "warren.name" -}}
+{{- $name := ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) (contains .Chart.Name .Release.Name) }}
+{{- /* Unlike a release's name, a Service's name begins with a letter and has no dots. */}}
+{{- $valid := regexReplaceAll "^[0-9]" $name "w${0}" | replace "." "-" | include "warren.shorten" }}
+{{- if eq $name $valid }}
+  {{- $name }}
+{{- else if lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "replicas" 0 }}
+  {{- /* Kubernetes accepts some such names, and has created this one's pods. */}}
+  {{- $name }}
+{{- else }}
+  {{- $valid }}
+{{- end }}
+{{- end }}
+
+{{/* The labels that select the nodes' pods. */}}
+{{- define "warren.selector" -}}
 app.kubernetes.io/name: {{ .Chart.Name }}
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ toYaml .Release.Name }}
+{{- end }}
+
+{{/* The labels of an object. */}}
+{{- define "warren.labels" -}}
+{{ include "warren.labelsWith" (list .) }}
+{{- end }}
+
+{{/* The same with more labels. The argument is a list of the root context and maps of labels, of which the last wins. */}}
+{{- define "warren.labelsWith" -}}
+{{- $root := first . }}
+{{- $labels := include "warren.selector" $root | fromYaml }}
+{{- range prepend (rest .) $root.Values.commonLabels }}
+  {{- $labels = mergeOverwrite $labels (. | default dict) }}
+{{- end }}
+{{- toYaml $labels }}
 {{- end }}
 
 {{/* The Secret with the first user's credentials and the cluster secret. */}}

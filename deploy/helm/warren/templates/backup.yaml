@@ -3,7 +3,7 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ include "warren.name" $ }}-backup
+  name: {{ printf "%s-backup" (include "warren.name" $) | include "warren.shorten" }}
   labels: {{- include "warren.labels" $ | nindent 4 }}
 spec:
   schedule: {{ .schedule | quote }}
@@ -12,38 +12,13 @@ spec:
     spec:
       backoffLimit: 2
       template:
-        metadata:
-          # These labels differ from the nodes' labels, so that the Services do not route clients to this pod.
-          labels:
-            app.kubernetes.io/name: {{ $.Chart.Name }}-backup
-            app.kubernetes.io/instance: {{ $.Release.Name }}
+        metadata: {{- include "warren.jobPodMetadata" (list $ "backup") | nindent 10 }}
         spec:
+          {{- include "warren.pod" $ | nindent 10 }}
           restartPolicy: Never
-          automountServiceAccountToken: false
-          enableServiceLinks: false
-          {{- with $.Values.image.pullSecrets }}
-          imagePullSecrets:
-            {{- range . }}
-            - name: {{ . }}
-            {{- end }}
-          {{- end }}
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 999
-            runAsGroup: 999
-            fsGroup: 999
-            fsGroupChangePolicy: OnRootMismatch
-            seccompProfile:
-              type: RuntimeDefault
-          {{- with $.Values.nodeSelector }}
-          nodeSelector: {{- toYaml . | nindent 12 }}
-          {{- end }}
-          {{- with $.Values.tolerations }}
-          tolerations: {{- toYaml . | nindent 12 }}
-          {{- end }}
           containers:
             - name: backup
-              image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag | default $.Chart.AppVersion }}"
+              {{- include "warren.container" $ | nindent 14 }}
               args: [ctl, --node, "{{ include "warren.name" $ }}:15672", backup, --keep, "{{ .keep | default 7 }}", --rate, "{{ ternary .rate 20 (hasKey . "rate") }}", /backups]
               env:
                 {{- range $variable, $key := dict "WARREN_USER" "username" "WARREN_PASSWORD" "password" }}
@@ -53,15 +28,7 @@ spec:
                       name: {{ $.Values.backup.existingSecret | default (include "warren.secret" $) }}
                       key: {{ $key }}
                 {{- end }}
-              resources:
-                requests:
-                  cpu: 100m
-                  memory: 64Mi
-              securityContext:
-                allowPrivilegeEscalation: false
-                readOnlyRootFilesystem: true
-                capabilities:
-                  drop: [ALL]
+              resources: {{- include "warren.jobResources" $ | nindent 16 }}
               volumeMounts:
                 - name: backups
                   mountPath: /backups
@@ -75,9 +42,7 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: {{ include "warren.name" $ }}-backups
-  labels:
-    app.kubernetes.io/name: {{ $.Chart.Name }}-backup
-    app.kubernetes.io/instance: {{ $.Release.Name }}
+  labels: {{- include "warren.labelsWith" (list $ (dict "app.kubernetes.io/name" (printf "%s-backup" $.Chart.Name))) | nindent 4 }}
   annotations:
     helm.sh/resource-policy: keep
 spec:

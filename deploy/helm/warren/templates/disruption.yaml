@@ -20,4 +20,4 @@ spec:
   # A queue with three replicas survives the loss of one node, and a queue with five survives the loss of two.
   maxUnavailable: {{ if .Values.fiveReplicasConfirmed }}2{{ else }}1{{ end }}
   selector:
-    matchLabels: {{- include "warren.labels" . | nindent 6 }}
+    matchLabels: {{- include "warren.selector" . | nindent 6 }}

@@ -6,7 +6,7 @@ metadata:
   labels: {{- include "warren.labels" . | nindent 4 }}
 spec:
   podSelector:
-    matchLabels: {{- include "warren.labels" . | nindent 6 }}
+    matchLabels: {{- include "warren.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
     - ports:
@@ -20,7 +20,7 @@ spec:
         {{- end }}
     - from:
         - podSelector:
-            matchLabels: {{- include "warren.labels" . | nindent 14 }}
+            matchLabels: {{- include "warren.selector" . | nindent 14 }}
       ports:
         - port: 25672
         - port: 25672

@@ -9,7 +9,7 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
-  selector: {{- include "warren.labels" . | nindent 4 }}
+  selector: {{- include "warren.selector" . | nindent 4 }}
   ports:
     {{- range include "warren.ports" . | fromYamlArray }}
     - name: {{ .name }}
@@ -22,13 +22,11 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "warren.name" . }}-nodes
-  labels:
-    {{- include "warren.labels" . | nindent 4 }}
-    app.kubernetes.io/component: nodes
+  labels: {{- include "warren.labelsWith" (list . (dict "app.kubernetes.io/component" "nodes")) | nindent 4 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {{- include "warren.labels" . | nindent 4 }}
+  selector: {{- include "warren.selector" . | nindent 4 }}
   ports:
     - name: cluster
       port: 25672

@@ -7,6 +7,14 @@
 {{- fail (printf "extraVolumes: the chart already has a volume named %s: choose another name." .name) }}
 {{- end }}
 {{- end }}
+{{- range list "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
+{{- if or (hasKey ($.Values.podLabels | default dict) .) (hasKey ($.Values.commonLabels | default dict) .) }}
+{{- fail (printf "The chart selects its pods by the label %s: remove it from podLabels and commonLabels." .) }}
+{{- end }}
+{{- end }}
+{{- if hasKey (.Values.podAnnotations | default dict) "checksum/configuration" }}
+{{- fail "podAnnotations: the chart already sets checksum/configuration: choose another name." }}
+{{- end }}
 {{- $extraVariables := list }}
 {{- range .Values.extraEnv }}
 {{- $extraVariables = append $extraVariables .name }}
@@ -25,31 +33,19 @@ spec:
   # Pods must start in parallel, because none is ready until a majority is running.
   podManagementPolicy: Parallel
   selector:
-    matchLabels: {{- include "warren.labels" . | nindent 6 }}
+    matchLabels: {{- include "warren.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "warren.labels" . | nindent 8 }}
+      labels: {{- include "warren.labelsWith" (list . .Values.podLabels) | nindent 8 }}
       annotations:
         # A configuration change restarts the pods. A change of the number of pods does not.
         checksum/configuration: {{ print .Values.configuration .Values.definitions | sha256sum }}
-    spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ . }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- end }}
+    spec:
+      {{- include "warren.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 999
-        runAsGroup: 999
-        fsGroup: 999
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
       # The scheduler ignores all ScheduleAnyway constraints on a host that lacks the label of any of them.
       # This preference spreads the pods over hosts that have no zone.
       affinity:
@@ -59,24 +55,18 @@ spec:
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
-                  matchLabels: {{- include "warren.labels" . | nindent 20 }}
+                  matchLabels: {{- include "warren.selector" . | nindent 20 }}
       topologySpreadConstraints:
         {{- range $key, $rule := dict "kubernetes.io/hostname" .Values.spread "topology.kubernetes.io/zone" (.Values.zoneSpread | default .Values.spread) }}
         - topologyKey: {{ $key }}
           maxSkew: 1
           whenUnsatisfiable: {{ $rule }}
           labelSelector:
-            matchLabels: {{- include "warren.labels" $ | nindent 14 }}
+            matchLabels: {{- include "warren.selector" $ | nindent 14 }}
         {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
       containers:
         - name: warren
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          {{- include "warren.container" . | nindent 10 }}
           args: [server]
           env:
             - name: WARREN_CONFIG
@@ -153,11 +143,6 @@ spec:
               exec:
                 command: [/usr/bin/warren, ctl, await_online_quorum_plus_one, --timeout, "{{ sub .Values.terminationGracePeriodSeconds 60 }}"]
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
           volumeMounts:
             - name: data
               mountPath: /var/lib/warren

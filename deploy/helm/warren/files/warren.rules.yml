@@ -1,0 +1,342 @@
+# Alerting rules for Warren. They expect the nodes to be scraped by jobs named "warren" and "warren-queues".
+# docs/operate/monitoring.md explains how to use this file.
+#
+# Aggregations keep the labels cluster, namespace and service, any of which tells clusters in one Prometheus apart.
+# Every selector names its job, which is where the Helm chart adds the labels of its release.
+# A time in seconds is written as N * 60 or N * 3600, so that test/install/alerts can shorten it.
+groups:
+  - name: warren
+    rules:
+      - alert: WarrenNodeDown
+        expr: up{job="warren"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrennodedown
+          summary: "{{ $labels.instance }} is down"
+          description: >-
+            Prometheus cannot scrape the node. Check whether the process is running (systemctl status warren) and why
+            it exited (journalctl -u warren). After a restart, the node catches up automatically.
+
+      # A pod that is deleted or cannot be scheduled is no target, and a node that is cut off can still be scraped.
+      - alert: WarrenMembersMissing
+        expr: min by (cluster, namespace, service) (rabbitmq_unreachable_cluster_peers_count{job="warren"} > 0)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenmembersmissing
+          summary: "The cluster cannot reach {{ $value }} of its members"
+          description: >-
+            `warren ctl status` names them. Start them, repair the network, or remove them from the cluster.
+
+      - alert: WarrenNoNodeToSpare
+        expr: >-
+          max by (cluster, namespace, service, group) (warren_raft_voters_reachable{job="warren"})
+          < max by (cluster, namespace, service, group) (warren_raft_voters{job="warren"})
+          and max by (cluster, namespace, service, group) (warren_raft_voters_reachable{job="warren"})
+          <= max by (cluster, namespace, service, group) (floor(warren_raft_voters{job="warren"} / 2) + 1)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrennonodetospare
+          summary: "Raft group {{ $labels.group }} is down to {{ $value }} of its replicas, and cannot lose another"
+          description: >-
+            Without a majority of its replicas, the group's queues are unavailable. Bring a node back before you
+            restart or upgrade another.
+
+      # Nodes of older versions have only the second metric.
+      - alert: WarrenGroupWithoutLeader
+        expr: >-
+          max by (cluster, namespace, service, group)
+          (warren_raft_leader_reachable{job="warren"} or warren_raft_leader{job="warren"}) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrengroupwithoutleader
+          summary: "Raft group {{ $labels.group }} has no leader"
+          description: >-
+            The group's queues cannot accept or deliver messages. Group 0 holds the cluster's metadata. A leader needs
+            a majority of the group's replicas: start the nodes that are down, and check the network between the
+            others. `warren ctl status` lists the replicas.
+
+      - alert: WarrenElectionsGoOn
+        expr: max by (cluster, namespace, service, group) (changes(rabbitmq_raft_term{job="warren"}[15m])) > 5
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenelectionsgoon
+          summary: "Raft group {{ $labels.group }} had {{ $value }} leader elections in 15 minutes"
+          description: >-
+            Each election pauses the group's clients. Check for restarting nodes, broken network links
+            (warren_peer_connections_detoured), and overloaded CPUs or disks.
+
+      # The nodes are not scraped at the same moment. Without the offset, every busy group would seem to lag.
+      - alert: WarrenReplicaBehind
+        expr: >-
+          max by (cluster, namespace, service, group) (rabbitmq_raft_commit_index{job="warren"} offset 1m)
+          - on (cluster, namespace, service, group) group_right () rabbitmq_raft_last_applied{job="warren"} > 1000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenreplicabehind
+          summary: "{{ $labels.instance }} is {{ $value }} entries behind in Raft group {{ $labels.group }}"
+          description: >-
+            The replica cannot take over from another node until it has caught up. If the lag is not shrinking,
+            compare the node's disk and CPU load with those of the other nodes.
+
+      - alert: WarrenReplicaDamaged
+        expr: warren_raft_damaged{job="warren"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenreplicadamaged
+          summary: "The replica of Raft group {{ $labels.group }} on {{ $labels.instance }} is damaged"
+          description: >-
+            The replica is rebuilt automatically if a majority of the group is running (warren_raft_rebuilding). Do
+            not stop other nodes until the rebuild is complete. Check this node's disk; the log names the damaged
+            file.
+
+      - alert: WarrenReplicasDiffer
+        expr: increase(warren_state_hash_mismatches_total{job="warren"}[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenreplicasdiffer
+          summary: "A replica on {{ $labels.instance }} differs from a replica on another node"
+          description: >-
+            Replicas must be identical, so this indicates a bug or data corruption. Queues remain available. Save the
+            logs of all nodes and search them for "diverged".
+
+      - alert: WarrenMemoryAlarm
+        expr: rabbitmq_alarms_memory_used_watermark{job="warren"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenmemoryalarm
+          summary: "Memory alarm on {{ $labels.instance }}: publishers are blocked"
+          description: >-
+            Close unused connections or give the node more memory. If the machine has memory to spare, raise
+            vm_memory_high_watermark and reload the configuration.
+
+      - alert: WarrenDiskAlarm
+        expr: rabbitmq_alarms_free_disk_space_watermark{job="warren"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrendiskalarm
+          summary: "Disk alarm on {{ $labels.instance }}: publishers are blocked"
+          description: >-
+            The disk is nearly full. Consumers keep working. Consume or purge the longest queues (warren ctl
+            list_queues name messages), or enlarge the disk.
+
+      - alert: WarrenDiskFillsUp
+        expr: >-
+          predict_linear(rabbitmq_disk_space_available_bytes{job="warren"}[1h], 6 * 3600)
+          < rabbitmq_disk_space_available_limit_bytes{job="warren"}
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrendiskfillsup
+          summary: "{{ $labels.instance }} is predicted to raise a disk alarm within six hours"
+          description: >-
+            The disk is filling up, and the alarm will block publishers. Find the growing queues and check their
+            consumers, or enlarge the disk.
+
+      - alert: WarrenSlowDisk
+        expr: >-
+          rate(warren_log_write_seconds_total{job="warren"}[5m])
+          / rate(warren_log_writes_total{job="warren"}[5m]) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenslowdisk
+          summary: "Disk writes on {{ $labels.instance }} take {{ $value | humanizeDuration }} on average"
+          description: >-
+            Every publisher confirm waits for a disk write. Check for other workloads on this disk, and check its IOPS
+            limit. A busy node needs a disk that completes a write and fsync in a few milliseconds.
+
+      - alert: WarrenNodeUnfit
+        expr: warren_node_unfit{job="warren"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrennodeunfit
+          summary: "{{ $labels.instance }} is unfit to lead queues: {{ $labels.reason }}"
+          description: >-
+            Fitter nodes take over its queues, but its own clients are still affected. Run `warren ctl doctor`, and
+            check the node's disk, its CPU quota and the other workloads on its host.
+
+      # A node reserves up to a quarter of its descriptors, and refuses clients when only those are free.
+      - alert: WarrenFilesRunOut
+        expr: rabbitmq_process_open_fds{job="warren"} / rabbitmq_process_max_fds{job="warren"} > 0.7
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenfilesrunout
+          summary: "{{ $labels.instance }} is using {{ $value | humanizePercentage }} of its file descriptors"
+          description: >-
+            Near the limit, the node refuses new connections. Raise LimitNOFILE in the systemd unit, or find the client
+            that leaks connections (warren ctl list_connections name user).
+
+      - alert: WarrenNodeRestartsAgainAndAgain
+        expr: changes(rabbitmq_process_start_time_seconds{job="warren"}[30m]) > 2
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrennoderestartsagainandagain
+          summary: "{{ $labels.instance }} restarted {{ $value }} times in 30 minutes"
+          description: >-
+            Read the last log lines before each restart. Common causes are a failing disk, running out of memory, and
+            an invalid configuration.
+
+      - alert: WarrenMessagesReachNoQueue
+        expr: >-
+          sum without (protocol) (rate(rabbitmq_global_messages_unroutable_dropped_total{job="warren"}[10m])
+          + rate(rabbitmq_global_messages_unroutable_returned_total{job="warren"}[10m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenmessagesreachnoqueue
+          summary: "{{ $labels.instance }} receives {{ $value | humanize }} unroutable messages per second"
+          description: >-
+            A binding is missing, or a publisher uses the wrong routing key. `warren ctl trace_route EXCHANGE KEY`
+            shows how a message would be routed.
+
+      - alert: WarrenDeadLettersAreLost
+        expr: increase(warren_dead_letters_dropped_total{job="warren"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrendeadlettersarelost
+          summary: "{{ $labels.instance }} dropped {{ $value | humanize }} unroutable dead letters"
+          description: >-
+            Messages were dead-lettered, but no binding of the dead-letter exchange matched them. Bind a queue to that
+            exchange. If dropping them is intended, silence this alert.
+
+      # Only its leader reports a queue, so a scrape can miss it when the leader changes. In the alerts about queues,
+      # the range of three minutes covers that gap.
+      - alert: WarrenBacklogGrows
+        expr: >-
+          max by (cluster, namespace, service, vhost, queue)
+          (max_over_time(rabbitmq_detailed_queue_messages_ready{job="warren-queues"}[3m]) > 10000)
+          > max by (cluster, namespace, service, vhost, queue)
+          (max_over_time(rabbitmq_detailed_queue_messages_ready{job="warren-queues"}[3m] offset 10m))
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenbackloggrows
+          summary: "{{ $labels.queue }} (vhost {{ $labels.vhost }}) has {{ $value | humanize }} ready messages, and is growing"
+          description: >-
+            Start or add consumers. If nobody needs the queue, delete it before it fills the disk.
+
+      # Queues without consumers are left out: dead-letter and delay queues hold old messages by design.
+      - alert: WarrenOldMessages
+        expr: >-
+          max by (cluster, namespace, service, vhost, queue)
+          (max_over_time(warren_detailed_queue_oldest_message_age_seconds{job="warren-queues"}[3m])) > 15 * 60
+          and max by (cluster, namespace, service, vhost, queue)
+          (max_over_time(rabbitmq_detailed_queue_consumers{job="warren-queues"}[3m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenoldmessages
+          summary: "A message has been in {{ $labels.queue }} (vhost {{ $labels.vhost }}) for {{ $value | humanizeDuration }}"
+          description: >-
+            The queue is paused, its consumers are too slow, or one of them holds a message without acknowledging it.
+            Run `warren ctl doctor`.
+
+      - alert: WarrenConsumersFallBehind
+        expr: >-
+          max by (cluster, namespace, service, vhost, queue)
+          (avg_over_time(warren_detailed_queue_backlog_growth_per_second{job="warren-queues"}[10m])) > 0
+          and max by (cluster, namespace, service, vhost, queue)
+          (max_over_time(warren_detailed_queue_oldest_message_age_seconds{job="warren-queues"}[3m])) > 1 * 60
+          and max by (cluster, namespace, service, vhost, queue)
+          (max_over_time(rabbitmq_detailed_queue_consumers{job="warren-queues"}[3m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenconsumersfallbehind
+          summary: "{{ $labels.queue }} (vhost {{ $labels.vhost }}) grows by {{ $value | humanize }} messages per second"
+          description: >-
+            Messages arrive faster than the consumers acknowledge them. Unless the queue is paused or has a rate limit,
+            add consumers, or raise their prefetch count.
+
+      # Dead-letter queues, delay queues and the queues of offline MQTT sessions have no consumers by design. A queue
+      # therefore counts only if it had one in the last day. The term with ALERTS keeps the alert firing after that
+      # day. An empty queue has no age.
+      - alert: WarrenNobodyConsumes
+        expr: >-
+          max by (cluster, namespace, service, job, vhost, queue)
+          (max_over_time(warren_detailed_queue_oldest_message_age_seconds{job="warren-queues",queue!~"mqtt-subscription-.*"}[3m]))
+          and max by (cluster, namespace, service, job, vhost, queue)
+          (max_over_time(rabbitmq_detailed_queue_consumers{job="warren-queues"}[3m])) == 0
+          and (
+          max by (cluster, namespace, service, job, vhost, queue)
+          (max_over_time(rabbitmq_detailed_queue_consumers{job="warren-queues"}[24h])) > 0
+          or max by (cluster, namespace, service, job, vhost, queue)
+          (ALERTS{job="warren-queues",alertname="WarrenNobodyConsumes"})
+          )
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrennobodyconsumes
+          summary: "{{ $labels.queue }} (vhost {{ $labels.vhost }}) has messages, and has lost all its consumers"
+          description: >-
+            Start the consuming applications, or check their logs for connection errors.
+
+      # This covers consumers that have never started, of which WarrenNobodyConsumes knows nothing.
+      - alert: WarrenClusterWithoutConsumers
+        expr: >-
+          sum by (cluster, namespace, service) (rabbitmq_queue_messages_ready{job="warren"}) > 0
+          and sum by (cluster, namespace, service) (rabbitmq_consumers{job="warren"}) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenclusterwithoutconsumers
+          summary: "{{ $value | humanize }} messages are ready, but the cluster has no consumers"
+          description: >-
+            Check the address and the credentials of the consuming applications. `warren ctl why` lists refused logins.
+
+      # A link that reconnects in a loop is never up for long, and one that waits for its destination has an old message.
+      - alert: WarrenLinkStuck
+        expr: >-
+          max by (cluster, namespace, service, kind, vhost, link, upstream)
+          (avg_over_time(warren_link_up{job="warren"}[5m])) < 0.5
+          or max by (cluster, namespace, service, kind, vhost, link, upstream)
+          (warren_link_oldest_pending_age_seconds{job="warren"}) > 1 * 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenlinkstuck
+          summary: "The {{ $labels.kind }} link {{ $labels.link }} (vhost {{ $labels.vhost }}) forwards no messages"
+          description: >-
+            Its peer is unreachable, or its destination refuses messages. `warren ctl shovel_status` and
+            `warren ctl federation_status` show the last error.
+
+      - alert: WarrenCertificateEnds
+        expr: warren_certificate_ends_timestamp_seconds{job="warren"} - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrencertificateends
+          summary: "A TLS certificate on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: >-
+            Replace {{ $labels.file }} (port {{ $labels.port }}), then run `warren ctl reload_tls` on the node.
+
+      - alert: WarrenNodesNotScraped
+        expr: absent(up{job="warren"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrennodesnotscraped
+          summary: "Prometheus knows no node of the cluster"
+          description: >-
+            No other alert about the nodes can fire. Either all pods are gone, or no scrape job is named "warren".
+
+      - alert: WarrenQueuesNotScraped
+        expr: >-
+          rabbitmq_queues{job="warren"} > 0
+          unless on (cluster, namespace, service, instance) up{job="warren-queues"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenqueuesnotscraped
+          summary: "Prometheus does not scrape the queues of {{ $labels.instance }}"
+          description: >-
+            No alert about these queues can fire. Add the scrape job "warren-queues", or find out why it fails.
