@@ -1,6 +1,5 @@
 # Run `make` to list the targets.
 
-PROMTOOL    = github.com/prometheus/prometheus/cmd/promtool@v0.316.0
 ROUNDS      = 20
 FUZZTIME    = 60s
 COUNT       = 500000
@@ -214,11 +213,8 @@ chart: ## generate deploy/kubernetes/warren.yaml from the Helm chart
 chart-test: ## validate the Helm chart with several sets of values against the Kubernetes schemas
 	test/install/kubernetes/chart check
 
-alerts: ## test the Prometheus alerts and parse the dashboard's queries; building promtool takes minutes
-	go run $(PROMTOOL) check rules deploy/prometheus/warren.rules.yml
-	go run $(PROMTOOL) test rules deploy/prometheus/warren.test.yml
-	@python3 -c 'import json; print(json.dumps({"groups": [{"name": "board", "rules": [{"record": "board:%d:%s" % (p["id"], t["refId"]), "expr": t["expr"].replace("$$__rate_interval", "5m")} for p in json.load(open("deploy/grafana/warren.json"))["panels"] for t in p["targets"]]}]}))' | \
-		go run $(PROMTOOL) check rules
+alerts: ## test each alert with Prometheus, real nodes and its incident; SPEED=1 takes the real times
+	./test.sh alerts
 
 fuzz: ## run every fuzz test for FUZZTIME=60s
 	@set -e; for p in $$(go list ./...); do \

@@ -28,6 +28,8 @@ section long vulnerabilities 'govulncheck'
 section long pipe 'warren publish and warren consume, with real nodes'
 section long up 'warren up with one to seven nodes, temporary clusters, and warren local'
 section long image 'both container images, with health checks and volumes (needs root)'
+section long chart "the Helm chart, with several sets of values and Kubernetes' schemas"
+section long alerts 'each alert, with Prometheus, real nodes and its incident (some need root)'
 section long page 'the web UI in Chromium'
 section long windows "RabbitMQ's tutorials against warren.exe under Wine"
 section long node 'amqplib for Node.js'
@@ -70,7 +72,7 @@ OTHER_SYSTEMS=(linux/arm darwin/arm64 windows/amd64) # linux/arm64 has no code t
 OLDER_RELEASES=(88c2523 16017af5)
 TEST_TAGS=browser,external,fixtures,nightly
 # These tests are modules of their own, so that Warren does not require their tools. ./... omits them.
-TEST_MODULES=(internal/tidy test/compat/goapi test/install/up test/page)
+TEST_MODULES=(internal/tidy test/compat/goapi test/install/alerts test/install/up test/page)
 
 # unit_packages lists the packages whose tests start no real nodes. test/sim itself belongs to the sections of the
 # model checker. The slowest packages come first, so that they do not run alone at the end. The go command
@@ -181,6 +183,7 @@ section_tidy() { in_module internal/tidy go_test -count=1 .; }
 section_promises() {
 	local failed=0
 	in_module test/compat/goapi go_test -short -count=1 . || failed=1
+	in_module test/install/alerts go_test -short -count=1 . || failed=1
 	in_module test/install/up go_test -short -count=1 . || failed=1
 	go_test -short ./test/install/manual ./test/faults/envelope || failed=1
 	go_test ./cmd/warren/config || failed=1
@@ -230,6 +233,16 @@ section_image() {
 	unshare --mount --pid --net --fork true 2>/dev/null || skip containers 'need root and namespaces' || return
 	if [ "${RELEASE:-}" = 1 ]; then once build_warren || return; else WARREN_BINARY=''; fi
 	IMAGE=build go_test -v -count=1 -parallel 4 -timeout 20m ./test/install/image
+}
+
+section_chart() { test/install/kubernetes/chart check; }
+
+# The incidents mostly wait.
+section_alerts() {
+	unpacks prometheus && unpacks promtool || return
+	optionally installs strace strace && optionally installs openssl openssl || return
+	promtool test rules deploy/prometheus/warren.test.yml && once build_warren || return
+	HELM=$(test/install/kubernetes/chart helm) in_module test/install/alerts process_test -parallel 4 -timeout 3h .
 }
 
 section_page() {

@@ -34,6 +34,17 @@ installs() {
 	command -v "$1" >/dev/null || skip "$1" "not installed; on Debian: apt-get install $2"
 }
 
+# unpacks PROGRAM is like installs, for a server whose Debian package of the same name would start a service. It only
+# unpacks the package, and adds its programs to PATH.
+unpacks() {
+	PATH=$PATH:$SCRATCH/debian/usr/bin
+	if ! command -v "$1" >/dev/null && command -v apt-get >/dev/null; then
+		[ "$(id -u)" -ne 0 ] || apt-get update >/dev/null
+		(cd "$SCRATCH" && apt-get download "$1" && dpkg --extract "$1"_*.deb debian) >/dev/null
+	fi
+	needs "$1"
+}
+
 # once FUNCTION calls the function unless it has already succeeded in this run.
 once() { [ -e "$SCRATCH/$1.done" ] || { "$1" && touch "$SCRATCH/$1.done"; }; }
 
