@@ -54,11 +54,12 @@ simulate-amqp10: ## like simulate, for queues with AMQP 1.0 clients
 simulate-promises: ## like simulate, with a short script for each promise of the manual
 simulate-links: ## like simulate, for shovels, federation and migrations between two clusters
 simulate-mqtt: ## like simulate, for MQTT sessions, wills and retained messages
+simulate-standby: ## like simulate, for a warm standby with promotions and handovers
 simulate-streams: ## like simulate, for streams
-simulate simulate-amqp10 simulate-promises simulate-links simulate-mqtt simulate-streams: TIME = $(if $(SCHEDULES),,2m)
-simulate simulate-amqp10 simulate-promises simulate-links simulate-mqtt simulate-streams:
+simulate simulate-amqp10 simulate-promises simulate-links simulate-mqtt simulate-standby simulate-streams: TIME = $(if $(SCHEDULES),,2m)
+simulate simulate-amqp10 simulate-promises simulate-links simulate-mqtt simulate-standby simulate-streams:
 	@go test -c -o bin/sim.test ./test/sim
-	@SEED=$(SEED) TIME=$(TIME) SCHEDULES=$(SCHEDULES) bash -o pipefail -c 'bin/sim.test -test.run ^Test$(if $(findstring amqp10,$@),AMQP10)$(if $(findstring promises,$@),Promise)$(if $(findstring links,$@),Link)$(if $(findstring mqtt,$@),MQTT)$(if $(findstring streams,$@),Stream)Schedules$$ | grep --line-buffered -vx PASS'
+	@SEED=$(SEED) TIME=$(TIME) SCHEDULES=$(SCHEDULES) bash -o pipefail -c 'bin/sim.test -test.run ^Test$(if $(findstring amqp10,$@),AMQP10)$(if $(findstring promises,$@),Promise)$(if $(findstring links,$@),Link)$(if $(findstring mqtt,$@),MQTT)$(if $(findstring standby,$@),Standby)$(if $(findstring streams,$@),Stream)Schedules$$ | grep --line-buffered -vx PASS'
 
 simulate-rabbitmq: ## check the model with SCHEDULES=20 fault-free schedules on RABBITMQ=host:5672/host:15672
 	@test -n "$(RABBITMQ)" || { echo 'RABBITMQ is not set; for example: make simulate-rabbitmq RABBITMQ=host:5672/host:15672' >&2; exit 2; }
@@ -223,4 +224,4 @@ fuzz: ## run every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help docs screenshot ansible simulate simulate-amqp10 simulate-promises simulate-links simulate-mqtt simulate-streams simulate-rabbitmq replay mutants alerts build test test-all fresh nightly failover bench bench-startup bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-amqp10 bench-mqtt bench-compare clients-full chaos envelope envelope-growth partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz
+.PHONY: help docs screenshot ansible simulate simulate-amqp10 simulate-promises simulate-links simulate-mqtt simulate-standby simulate-streams simulate-rabbitmq replay mutants alerts build test test-all fresh nightly failover bench bench-startup bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-amqp10 bench-mqtt bench-compare clients-full chaos envelope envelope-growth partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz

@@ -413,7 +413,7 @@ section_loads() {
 
 # The first seed is derived from the date, so that each night covers different schedules.
 section_search() {
-	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} go_test -v -count=1 -timeout 0 -run 'Test(AMQP10|Link|MQTT|Stream)?Schedules' ./test/sim
+	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} go_test -v -count=1 -timeout 0 -run 'Test(AMQP10|Link|MQTT|Standby|Stream)?Schedules' ./test/sim
 }
 
 section_mutants() { SCHEDULES='' go run ./test/sim/mutants; }

@@ -18,6 +18,7 @@ import (
 	"warren/test/harness/fault"
 	"warren/test/sim/queue/ops"
 	"warren/test/sim/schedule"
+	standbyops "warren/test/sim/standby/ops"
 )
 
 // coverageSeeds is the number of schedules that together must contain every feature.
@@ -193,6 +194,9 @@ func stringLiteral(n ast.Node) (string, bool) {
 func producedFeatures() map[string]bool {
 	produced := map[string]bool{}
 	for seed := range uint64(coverageSeeds) {
+		for _, s := range schedule.StepsOf[*standbyops.Step](schedule.WithStandby(seed)) {
+			produced["command standby "+string(s.Op)] = true
+		}
 		generated := schedule.Default(seed)
 		for _, f := range schedule.StepsOf[*schedule.Fault](generated) {
 			produced["fault "+string(f.Fault.Kind)] = true

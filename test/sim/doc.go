@@ -10,7 +10,7 @@
 //   - timeline: the times of histories, and their text
 //   - search: worker processes, hang detection and shrinking
 //
-// The workloads are queue, stream, link and mqtt. Each has three packages:
+// The workloads are queue, stream, link, mqtt and standby. Each has three packages:
 //
 //   - ops defines its steps and generates them. It knows nothing about faults.
 //   - driver implements runner.Workload. It executes the steps and records a history.

@@ -11,6 +11,7 @@ import (
 	"warren/test/sim/runner"
 	"warren/test/sim/schedule"
 	"warren/test/sim/search"
+	standbydriver "warren/test/sim/standby/driver"
 	streamdriver "warren/test/sim/stream/driver"
 )
 
@@ -43,6 +44,8 @@ func Run(s *schedule.Schedule) search.Result {
 			workloads[name] = linkdriver.New(w)
 		case schedule.MQTT:
 			workloads[name] = mqttdriver.New(w)
+		case schedule.Standby:
+			workloads[name] = standbydriver.New(w)
 		}
 	}
 	return runner.Run(w, workloads)

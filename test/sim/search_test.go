@@ -41,6 +41,8 @@ func TestPromiseSchedules(t *testing.T) { searchSeeds(t, seeds.Promises, schedul
 
 func TestMQTTSchedules(t *testing.T) { searchSeeds(t, seeds.MQTT, schedule.WithMQTT) }
 
+func TestStandbySchedules(t *testing.T) { searchSeeds(t, seeds.Standby, schedule.WithStandby) }
+
 func TestLinkSchedules(t *testing.T) {
 	var mu sync.Mutex
 	kinds := map[linkops.Kind]int{}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"warren/management/api"
@@ -155,7 +156,7 @@ func (c *Cluster) fetchStatus(m *machine, p *process) (s api.Status, err error) 
 
 // checkStatus compares the status of a node with the expected members and with the first member's status.
 func checkStatus(s, first *api.Status, members []*machine) error {
-	if s.NotReady != "" {
+	if !isReadyOrPassive(s) {
 		return errors.New(s.NotReady)
 	}
 	if len(s.Members) != len(members) || len(s.Groups) != len(first.Groups) {
@@ -177,4 +178,8 @@ func checkStatus(s, first *api.Status, members []*machine) error {
 		}
 	}
 	return nil
+}
+
+func isReadyOrPassive(s *api.Status) bool {
+	return s.NotReady == "" || strings.HasPrefix(s.NotReady, api.Passive)
 }

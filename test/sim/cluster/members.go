@@ -115,7 +115,7 @@ func (c *Cluster) hasRemoved(via, m *machine) bool {
 		return false
 	}
 	s, err := c.fetchStatus(via, p)
-	return err == nil && s.NotReady == "" && !slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.Name == m.name })
+	return err == nil && isReadyOrPassive(&s) && !slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.Name == m.name })
 }
 
 func isRemovedError(err error) bool {

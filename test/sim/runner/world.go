@@ -60,6 +60,22 @@ func (w *World) FaultsWithin(side int) (faults []Fault) {
 	return faults
 }
 
+// NodeNumbers returns the numbers of a side's initial nodes and of the nodes that the schedule's faults may add.
+// It must be called before the first step.
+func (w *World) NodeNumbers(side int) (numbers []int) {
+	c := w.Clusters[side]
+	machines := c.Size()
+	for _, f := range schedule.StepsOf[*schedule.Fault](w.Schedule) {
+		if f.Side == side {
+			machines += map[fault.Kind]int{fault.Grow: 1, fault.Forget: 1, fault.Recover: machines}[f.Fault.Kind]
+		}
+	}
+	for i := range machines {
+		numbers = append(numbers, c.Node(0)+i)
+	}
+	return numbers
+}
+
 func (w *World) startClusters(workloads map[schedule.Workload]Workload) (err error) {
 	s := w.Schedule
 	if len(s.Clusters) == 0 {

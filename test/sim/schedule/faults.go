@@ -215,10 +215,7 @@ func (g *generator) linkFault(program int) *Fault {
 	kind := pick(g, fault.Kinds()...)
 	switch n := g.rnd.IntN(10); {
 	case n < 4:
-		kind = pick(g, fault.OneWay, fault.OneWay, fault.HoldLink, fault.HoldLink, fault.ResetLinks, fault.SlowLinks, fault.LossyLinks)
-		step.Op, step.Reset, step.Fault = Impair, g.chance(0.5), fault.Draw(g.rnd, kind, 1)
-		step.Fault.All = g.chance(0.3)
-		return step
+		return g.betweenClusters(step)
 	case n < 7:
 		kind, step.Side, step.AtHost, step.Program = pick(g, p.preferredFaults...), g.Links[program].Host, true, program
 	}
@@ -229,5 +226,13 @@ func (g *generator) linkFault(program int) *Fault {
 	if step.AtHost && g.chance(0.25) {
 		step.Fault.Lasts = g.declaredDownDuration()
 	}
+	return step
+}
+
+// betweenClusters makes step a fault of the network between the clusters, and returns it.
+func (g *generator) betweenClusters(step *Fault) *Fault {
+	kind := pick(g, fault.OneWay, fault.OneWay, fault.HoldLink, fault.HoldLink, fault.ResetLinks, fault.SlowLinks, fault.LossyLinks)
+	step.Op, step.Reset, step.Fault = Impair, g.chance(0.5), fault.Draw(g.rnd, kind, 1)
+	step.Fault.All = g.chance(0.3)
 	return step
 }

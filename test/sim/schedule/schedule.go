@@ -10,6 +10,7 @@ import (
 	linkops "warren/test/sim/link/ops"
 	mqttops "warren/test/sim/mqtt/ops"
 	queueops "warren/test/sim/queue/ops"
+	standbyops "warren/test/sim/standby/ops"
 	streamops "warren/test/sim/stream/ops"
 )
 
@@ -18,17 +19,18 @@ type Workload string
 
 // The workloads.
 const (
-	Queue  Workload = "queue"
-	Stream Workload = "stream"
-	Link   Workload = "link"
-	MQTT   Workload = "mqtt"
+	Queue   Workload = "queue"
+	Stream  Workload = "stream"
+	Link    Workload = "link"
+	MQTT    Workload = "mqtt"
+	Standby Workload = "standby"
 )
 
 // Schedule is the input of one run. Each program has its own vhost. All programs share the clusters and the faults.
 type Schedule struct {
 	// Seed drives the simulated network and disks.
 	Seed uint64
-	// Clusters is indexed by side. Queues and streams run on side 0. Only links use side 1.
+	// Clusters is indexed by side. Queues and streams run on side 0. Only links and the standby use side 1.
 	Clusters []Cluster `json:",omitempty"`
 	// LatencyMs is the mean one-way delay between the nodes of side 0. Zero means a local network.
 	LatencyMs int `json:",omitempty"`
@@ -44,6 +46,7 @@ type Schedule struct {
 	Streams []streamops.Program `json:",omitempty"`
 	Links   []linkops.Program   `json:"Programs,omitempty"`
 	MQTT    []mqttops.Program   `json:",omitempty"`
+	Standby *standbyops.Program `json:",omitempty"`
 
 	Steps []Step `json:"-"`
 }
@@ -107,6 +110,8 @@ func (s *Schedule) ProgramOf(step Step) Program {
 		return Program{Link, step.Program}
 	case *mqttops.Step:
 		return Program{MQTT, step.Program}
+	case *standbyops.Step:
+		return Program{Workload: Standby}
 	}
 	return Program{}
 }
@@ -124,6 +129,9 @@ func (s *Schedule) Workloads() (workloads []Workload) {
 	}
 	if len(s.MQTT) > 0 {
 		workloads = append(workloads, MQTT)
+	}
+	if s.Standby != nil {
+		workloads = append(workloads, Standby)
 	}
 	return workloads
 }

@@ -10,6 +10,7 @@ import (
 	linkops "warren/test/sim/link/ops"
 	mqttops "warren/test/sim/mqtt/ops"
 	queueops "warren/test/sim/queue/ops"
+	standbyops "warren/test/sim/standby/ops"
 	streamops "warren/test/sim/stream/ops"
 )
 
@@ -81,7 +82,9 @@ func parseHeader(line []byte) (*Schedule, error) {
 	}
 	switch {
 	case len(s.Workloads()) == 0:
-		return nil, errors.New("there are no Clients, Streams, Programs or MQTT")
+		return nil, errors.New("there are no Clients, Streams, Programs, MQTT or Standby")
+	case s.Standby != nil && (len(s.Clusters) != 2 || len(s.Workloads()) > 1):
+		return nil, errors.New("a standby needs two Clusters, and no other workload")
 	case len(s.Clusters) == 0 || len(s.Links) > 0 && len(s.Clusters) != 2:
 		return nil, errors.New("links need two Clusters, and the other workloads need Nodes")
 	}
@@ -109,6 +112,8 @@ func (s *Schedule) parseStep(line []byte) (Step, error) {
 		step = new(linkops.Step)
 	case workload == MQTT:
 		step = new(mqttops.Step)
+	case workload == Standby && s.Standby != nil:
+		step = new(standbyops.Step)
 	default:
 		return nil, fmt.Errorf("there is no workload %q", workload)
 	}
@@ -142,6 +147,8 @@ func (s *Schedule) validate(step Step) error {
 			return err
 		}
 		return checkIndex("device", step.Device, len(s.MQTT[step.Program].Devices))
+	case *standbyops.Step:
+		return checkIndex("side", step.Side, len(s.Clusters))
 	case *Fault:
 		if step.Op == Impair && len(s.Clusters) != 2 {
 			return errors.New("impair needs two clusters")

@@ -24,11 +24,12 @@ var (
 	Link     = Workload{Test: "TestLinkSchedules", Target: "simulate-links", faultPrefix: "link-", quick: 1, all: 56}
 	MQTT     = Workload{Test: "TestMQTTSchedules", Target: "simulate-mqtt", faultPrefix: "mqtt-", quick: 1, all: 50}
 	Stream   = Workload{Test: "TestStreamSchedules", Target: "simulate-streams", faultPrefix: "stream-", quick: 1, all: 24}
+	Standby  = Workload{Test: "TestStandbySchedules", Target: "simulate-standby", faultPrefix: "standby-", quick: 1, ci: 10, all: 100}
 )
 
 // WorkloadOf returns the workload that is meant to detect a planted fault.
 func WorkloadOf(fault string) Workload {
-	for _, w := range []Workload{AMQP10, Promises, Link, MQTT, Stream} {
+	for _, w := range []Workload{AMQP10, Promises, Link, MQTT, Stream, Standby} {
 		if strings.HasPrefix(fault, w.faultPrefix) {
 			return w
 		}

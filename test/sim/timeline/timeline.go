@@ -1,4 +1,4 @@
-// Package timeline holds the times of the stream and link models, and formats their histories. Times are
+// Package timeline holds the times of the models, and formats their histories. Times are
 // measured from the start of a run.
 package timeline
 

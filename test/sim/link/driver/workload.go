@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"warren/node"
-	"warren/test/harness/fault"
 	"warren/test/sim/link/model"
 	"warren/test/sim/link/ops"
 	"warren/test/sim/runner"
@@ -57,7 +56,7 @@ func (w *workload) Configure(side int, cfg *node.Config) {
 // SetUp creates the links' user on both sides, and sets up each program.
 func (w *workload) SetUp() bool {
 	for side := range w.Clusters {
-		w.nodes[side] = w.nodeNumbers(side)
+		w.nodes[side] = w.NodeNumbers(side)
 		w.Clusters[side].ForbidInLog(linkPassword)
 		w.setUpErr = w.apiRequest(side, 0, http.MethodPut, "/api/users/"+linkUser, jsonObject{"password": linkPassword, "tags": "administrator"}, nil)
 		if w.setUpErr != nil {
@@ -66,22 +65,6 @@ func (w *workload) SetUp() bool {
 	}
 	defer time.Sleep(runner.SetUpPause)
 	return w.runPhase((*program).setUp)
-}
-
-// nodeNumbers returns the numbers of a side's current nodes and of the nodes that the schedule's faults may
-// add.
-func (w *workload) nodeNumbers(side int) (numbers []int) {
-	c := w.Clusters[side]
-	machines := c.Size()
-	for _, f := range schedule.StepsOf[*schedule.Fault](w.Schedule) {
-		if f.Side == side {
-			machines += map[fault.Kind]int{fault.Grow: 1, fault.Forget: 1, fault.Recover: machines}[f.Fault.Kind]
-		}
-	}
-	for i := range machines {
-		numbers = append(numbers, c.Node(0)+i)
-	}
-	return numbers
 }
 
 func (w *workload) Start(step schedule.Step) (wait func()) {

@@ -1,0 +1,96 @@
+package schedule
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"warren/internal/tuning"
+	"warren/test/harness/fault"
+	standbyops "warren/test/sim/standby/ops"
+)
+
+// standbyClockShiftMax keeps delayed and expiring messages due within a run.
+const standbyClockShiftMax = 3 * time.Second
+
+// WithStandby returns the schedule of a seed for a primary and its standby. It mixes with no other workload,
+// because a change of role concerns all vhosts.
+func WithStandby(seed uint64) *Schedule {
+	g := &generator{Schedule: &Schedule{Seed: seed}, rnd: rand.New(rand.NewPCG(seed, 0))}
+	limits := g.standbyLimits()
+	for range 2 {
+		g.Clusters = append(g.Clusters, Cluster{Nodes: pick(g, 1, 1, 3), Groups: pick(g, 1, 2, 2, 3), Limits: limits})
+	}
+	program, steps := standbyops.Generate(g.rnd)
+	g.Standby, g.Steps = program, toSteps(steps)
+	g.targetRoleChanges()
+	for range pick(g, 0, 1, 1, 2, 3) {
+		g.insert(g.rnd.IntN(len(g.Steps)), g.standbyFault())
+	}
+	return g.Schedule
+}
+
+// standbyLimits returns the limits of both clusters. They are equal, because each continues the other's handovers.
+func (g *generator) standbyLimits() (limits tuning.Limits) {
+	if g.chance(0.75) {
+		limits = tuning.Draw(g.rnd)
+	}
+	limits.RefusedMax, limits.RefusedWaitMs = 0, 0 // no dead letter is dropped
+	if limits.BackupPageBytes > 0 {
+		limits.BackupPageBytes += 60 // each piece of the feed is a log entry
+	}
+	return limits
+}
+
+// targetRoleChanges adds a disaster before most promotions, and a fault during some of the operator's commands.
+func (g *generator) targetRoleChanges() {
+	primary := 0
+	for _, s := range StepsOf[*standbyops.Step](g.Schedule) {
+		reverses := s.Op == standbyops.Promote || s.Op == standbyops.Handover
+		at := slices.Index(g.Steps, Step(s))
+		if (reverses || s.Op == standbyops.Follow) && g.chance(0.25) {
+			s.Async = true
+			g.insert(at+1, g.standbyFault())
+		}
+		if s.Op == standbyops.Promote && g.chance(0.6) {
+			g.insert(at, g.disaster(primary))
+		}
+		if reverses {
+			primary = 1 - primary
+		}
+	}
+}
+
+// disaster returns a fault that makes a whole side unreachable for the other.
+func (g *generator) disaster(side int) *Fault {
+	kind := pick(g, fault.KillAll, fault.PowerOffAll, fault.OneWay)
+	step := &Fault{Op: Inject, Side: side, PauseMs: g.rnd.IntN(300), Async: true, Fault: fault.Draw(g.rnd, kind, 1)}
+	if kind == fault.OneWay {
+		step.Op, step.Fault.All = Impair, true
+	}
+	return step
+}
+
+// standbyFault returns a fault between the clusters, or in one of them. It loses no committed data.
+func (g *generator) standbyFault() *Fault {
+	step := &Fault{Op: Inject, Side: g.rnd.IntN(2), PauseMs: g.rnd.IntN(1 + pick(g, 20, 200, 1000)), Async: true}
+	if g.chance(0.3) {
+		return g.betweenClusters(step)
+	}
+	nodes := g.Clusters[step.Side].Nodes
+	kinds := []fault.Kind{fault.Kill, fault.PowerOff, fault.PowerOffAll, fault.Restart, fault.LagGroup, fault.LagMetadata}
+	if nodes > 1 {
+		kinds = append(kinds, fault.Isolate, fault.Isolate)
+	}
+	if g.chance(0.4) {
+		kinds = slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool { return k == fault.Recover })
+	}
+	step.Fault = fault.Draw(g.rnd, pick(g, kinds...), nodes)
+	if step.Fault.Kind == fault.ClockJump {
+		step.Fault.Amount %= standbyClockShiftMax
+	}
+	if g.chance(0.4) {
+		step.Fault.When = fault.DrawTrigger(g.rnd, fault.Applying)
+	}
+	return step
+}

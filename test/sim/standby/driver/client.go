@@ -1,0 +1,122 @@
+package driver
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"time"
+
+	"warren/amqp/wire"
+	"warren/mq"
+	"warren/mq/format"
+	"warren/test/sim/remote"
+	"warren/test/sim/runner"
+	"warren/test/sim/standby/model"
+	"warren/test/sim/standby/ops"
+	"warren/test/sim/timeline"
+)
+
+// connectAttempts is how often a client tries each side, pollInterval apart.
+const connectAttempts = 4
+
+// client is a connection to one side.
+type client struct {
+	*workload
+	session  *remote.Session
+	id, side int
+}
+
+// connect connects like a client that has the addresses of both clusters, and calls the methods.
+func (w *workload) connect(step ops.Step, methods ...wire.Method) (c *client, ok bool) {
+	for range connectAttempts {
+		for _, side := range []int{step.Side, 1 - step.Side} {
+			session, err := remote.Connect(w.Clusters[side], step.Node, vhost, methods...)
+			if err == nil {
+				return &client{workload: w, session: session, id: int(w.connections.Add(1)), side: side}, true
+			}
+		}
+		time.Sleep(pollInterval)
+	}
+	return nil, false
+}
+
+func (c *client) beginAction() model.Action {
+	return model.Action{Side: c.side, Span: timeline.Span{From: c.Now(), To: timeline.Never}}
+}
+
+func (c *client) confirm(a *model.Action) { c.record(func(*model.History) { a.To = c.Now() }) }
+
+func bodyOf(m *model.Message) []byte {
+	return bytes.Repeat(fmt.Appendf(nil, "%d;", m.ID), m.Bytes)[:m.Bytes]
+}
+
+// send publishes one message with the queue and the properties of a step.
+func (c *client) send(step ops.Step) *model.Message {
+	m := &model.Message{
+		Action:     c.beginAction(),
+		Connection: c.id,
+		Queue:      step.Queue,
+		Key:        step.Key,
+		Priority:   step.Priority,
+		Bytes:      step.Bytes,
+		Due:        runner.Milliseconds(step.DueMs),
+	}
+	c.record(func(h *model.History) { m.ID, h.Messages = len(h.Messages), append(h.Messages, m) })
+	exchange, properties := "", format.Properties{
+		Present:   format.HasMessageID | format.HasPriority | format.HasHeaders,
+		MessageID: strconv.Itoa(m.ID),
+		Priority:  uint8(m.Priority),
+		Headers:   mq.Table{{Key: keyHeader, Value: m.Key}},
+	}
+	switch m.Queue {
+	case ops.Delayed:
+		exchange, properties.Headers = delayedExchange, mq.Table{{Key: "x-delay", Value: int64(step.DueMs)}}
+	case ops.Expiring:
+		properties.Present |= format.HasExpiration
+		properties.Expiration = strconv.Itoa(step.DueMs)
+	}
+	c.session.Publish(exchange, m.Queue, properties, bodyOf(m))
+	return m
+}
+
+// publish executes a Publish step. With a gap, it awaits each confirm before it sends the next message.
+func (w *workload) publish(step ops.Step) {
+	c, ok := w.connect(step, wire.ConfirmSelect{})
+	if !ok {
+		return
+	}
+	defer c.session.Close()
+	unconfirmed := map[uint64]*model.Message{}
+	for tag := 1; tag <= step.Count; tag++ {
+		unconfirmed[uint64(tag)] = c.send(step)
+		if step.GapMs == 0 && tag < step.Count {
+			continue
+		}
+		err := remote.AwaitConfirms(c.session, unconfirmed, func(m *model.Message, stored bool) {
+			if stored {
+				c.confirm(&m.Action)
+			}
+		})
+		if err != nil {
+			return
+		}
+		time.Sleep(runner.Milliseconds(step.GapMs))
+	}
+}
+
+func (w *workload) recreate(step ops.Step) {
+	c, ok := w.connect(step)
+	if !ok {
+		return
+	}
+	defer c.session.Close()
+	action := c.beginAction()
+	w.record(func(h *model.History) { h.Recreations = append(h.Recreations, &action) })
+	if c.session.Call(wire.QueueDelete{Queue: ops.Recreated}) != nil {
+		return
+	}
+	time.Sleep(runner.Milliseconds(step.GapMs))
+	if c.session.Call(w.declaration(ops.Recreated)) == nil {
+		c.confirm(&action)
+	}
+}
