@@ -35,11 +35,14 @@ const (
 // LinkFilePrefix is the prefix of the settings that allow links to use a file.
 const LinkFilePrefix = "link_file:"
 
+// DefinitionsDigestSetting identifies the definitions that were last imported at a start.
+const DefinitionsDigestSetting = "definitions_digest"
+
 func isCopiedSetting(name string) bool {
 	if parameter, ok := GlobalParameterName(name); ok {
 		return parameter != clusterNameParameter
 	}
-	return IsLimitsSetting(name) || strings.HasPrefix(name, LinkFilePrefix)
+	return IsLimitsSetting(name) || strings.HasPrefix(name, LinkFilePrefix) || name == DefinitionsDigestSetting
 }
 
 type definitionTable struct {

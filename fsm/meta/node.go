@@ -96,6 +96,7 @@ func (s *State) settingPut(op SettingPut) Result {
 		return Result{Value: false}
 	}
 	s.settings.put([]byte(op.Name), (*Setting)(&op))
+	s.dropOriginNameIfRenamed(op.Name)
 	s.emit(SettingsChanged{})
 	return Result{Value: true}
 }

@@ -35,12 +35,12 @@ type Site struct {
 	// have ended, and nothing that they have sent may take effect.
 	Fence uint64
 
-	indexOffset uint64 // View.Index minus the index in the Raft log
+	IndexOffset uint64 // View.Index minus the index in the Raft log
 }
 
 func (s Site) encode() string {
 	b := fields.AppendString(nil, string(s.Role))
-	for _, n := range [...]uint64{s.Revision, s.Round, s.Fence, s.indexOffset} {
+	for _, n := range [...]uint64{s.Revision, s.Round, s.Fence, s.IndexOffset} {
 		b = fields.AppendUint(b, n)
 	}
 	return string(b)
@@ -52,7 +52,7 @@ func siteOf(settings tree[*Setting]) Site {
 		return Site{Role: SitePrimary}
 	}
 	p := fields.Read([]byte(setting.Value))
-	return Site{Role: SiteRole(p.Text()), Revision: p.Uint(), Round: p.Uint(), Fence: p.Uint(), indexOffset: p.Uint()}
+	return Site{Role: SiteRole(p.Text()), Revision: p.Uint(), Round: p.Uint(), Fence: p.Uint(), IndexOffset: p.Uint()}
 }
 
 func (s *State) site() Site { return siteOf(s.settings.tree) }
@@ -159,7 +159,7 @@ func (s *State) siteChange(op SiteChange) Result {
 		s.settings.delete([]byte(piece.Name))
 	}
 	if op.PrimaryIndex > s.index {
-		site.indexOffset += op.PrimaryIndex - s.index
+		site.IndexOffset += op.PrimaryIndex - s.index
 		s.index = op.PrimaryIndex
 	}
 	if op.PrimaryIndex != 0 {

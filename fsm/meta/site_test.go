@@ -24,7 +24,7 @@ func applySiteOps(t *testing.T, s *State, ops ...Op) Result {
 	if err := s.Restore(s.AppendTo(nil)); err != nil {
 		t.Fatal(err)
 	}
-	results, _, err := s.Apply(s.index-s.site().indexOffset+1, 1, AppendEntry(nil, 1, 1, ops...))
+	results, _, err := s.Apply(s.index-s.site().IndexOffset+1, 1, AppendEntry(nil, 1, 1, ops...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,12 +85,21 @@ func TestPassiveClusterRefusesChangesOfDefinitions(t *testing.T) {
 	s := newSite(t, "west")
 	applySiteOps(t, s, SiteChange{Role: SiteStandby})
 	applySiteOps(t, s, SiteChange{Role: SitePrimary}) // has an old revision
-	for _, op := range []Op{durableQueue("q"), UserDelete{Name: "west"}, SettingPut{Name: GlobalParameterSetting("p")}} {
+	for _, op := range []Op{durableQueue("q"), UserDelete{Name: "west"}, SettingPut{Name: GlobalParameterSetting("p")}, SettingPut{Name: DefinitionsDigestSetting}} {
 		if applySiteOps(t, s, op).Err == nil {
 			t.Errorf("%T was accepted", op)
 		}
 	}
 	if r := applySiteOps(t, s, BeginMaintenance("n")); r.Err != nil {
 		t.Error(r.Err)
+	}
+}
+
+func TestRenamingAPrimaryDropsItsInheritedName(t *testing.T) {
+	s := newSite(t, "west")
+	rename, _ := SetClusterName("renamed")
+	applySiteOps(t, s, append(InheritOrigin("east", "old"), rename)...)
+	if v := s.View(); v.OriginID() != "east" || v.OriginName() != "" {
+		t.Errorf("origin: %q, %q", v.OriginID(), v.OriginName())
 	}
 }

@@ -122,7 +122,7 @@ func (s *State) View() *View {
 // leadership, so it may be based on an outdated View. Rejecting it is safe, because both terms are in the
 // log, so all nodes agree, and no client has had a reply yet.
 func (s *State) Apply(index, term uint64, entry []byte) (results []Result, changes []Change, err error) {
-	index += s.site().indexOffset
+	index += s.site().IndexOffset
 	if index <= s.index {
 		return nil, nil, fmt.Errorf("entry %d is applied after entry %d", index, s.index)
 	}

@@ -46,16 +46,20 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 		if err := propose(ctx, meta.AddGroup(id, initial)...); err != nil {
 			return err
 		}
+		if view().IsPassive() {
+			continue // its definitions cannot change, and it will be copied again or promoted as it is
+		}
 		for _, q := range slices.Collect(view().QueuesOf(id)) {
-			if isDeclaredUpTo(q.ID, p.Metadata) {
+			if isDeclaredUpTo(q.ID, p.Metadata+view().Site().IndexOffset) {
 				if err := commitAll(ctx, redeclareQueueOps(view(), q), view, propose); err != nil {
 					return err
 				}
 			}
 		}
 	}
-	if len(p.Lost) == 0 {
-		return propose(ctx, meta.MarkRecovered(p.Term))
+	// The marker also tells a standby that seqs may be used again, so it must precede the step that ends the plan.
+	if err := propose(ctx, meta.MarkRecovered(p.Term)); err != nil {
+		return err
 	}
 	var errs []error
 	for _, id := range p.Lost {

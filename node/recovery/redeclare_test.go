@@ -107,3 +107,27 @@ func TestInterruptedFinishKeepsAllBindings(t *testing.T) {
 		t.Errorf("queue = %+v with %d bindings, want it redeclared with %d", s.View().Queue("/", "q"), got, bindings)
 	}
 }
+
+func TestFinishOnAStandbyAndOnAFormerStandby(t *testing.T) {
+	for role, redeclares := range map[meta.SiteRole]bool{meta.SitePrimary: true, meta.SiteStandby: false} {
+		s, index := meta.New(), uint64(0)
+		propose := func(_ context.Context, ops ...meta.Op) error {
+			index++
+			results, _, err := s.Apply(index, 1, meta.AppendEntry(nil, 1, 1, ops...))
+			return errors.Join(err, results[0].Error())
+		}
+		err := errors.Join(
+			propose(t.Context(), meta.ClusterInit{ClusterID: "c", Groups: [][]mq.NodeID{{"b"}}, DefaultVHost: "/"}),
+			propose(t.Context(), meta.SiteChange{Role: meta.SitePrimary, PrimaryIndex: 1000}),
+			propose(t.Context(), meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1}),
+			propose(t.Context(), meta.SiteChange{Revision: 1, Role: role}))
+		oldID := s.View().Queue("/", "q").ID
+		p := &Plan{Survivors: []string{"a"}, Lost: []string{"b"}, Term: termGap, Metadata: index, Groups: []Outcome{{}, {Group: 1, Gone: true}}}
+		if err := errors.Join(err, p.Finish(t.Context(), s.View, propose)); err != nil {
+			t.Fatalf("%s: %v", role, err)
+		}
+		if v := s.View(); v.RecoveryCount() != 1 || (v.Queue("/", "q").ID != oldID) != redeclares {
+			t.Errorf("%s: %d recoveries, and the queue's ID went from %d to %d", role, v.RecoveryCount(), oldID, v.Queue("/", "q").ID)
+		}
+	}
+}
