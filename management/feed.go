@@ -19,7 +19,7 @@ type Feed interface {
 }
 
 const (
-	// feedRequestsMax limits concurrent requests; further ones get 503. It leaves room for a standby's new leader
+	// feedRequestsMax limits concurrent requests; further ones get 429. It leaves room for a standby's new leader
 	// while the requests of a frozen one time out.
 	feedRequestsMax = 64
 	// A standby must read feedChunkBytes within feedStallTimeout, however long the whole response takes.
@@ -37,7 +37,7 @@ func (s *Server) serveFeed(w http.ResponseWriter, r *http.Request) {
 	case s.feedSlots <- struct{}{}:
 		defer func() { <-s.feedSlots }()
 	default:
-		writeError(w, http.StatusServiceUnavailable, "service_unavailable", "too many concurrent requests for the feed; try again")
+		writeError(w, http.StatusTooManyRequests, "too_many_requests", "too many concurrent requests for the feed; try again")
 		return
 	}
 	limit.Protect(r)

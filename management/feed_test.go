@@ -85,7 +85,7 @@ func TestFeedLimitsConcurrentRequests(t *testing.T) {
 		for range feedRequestsMax + 1 {
 			count[request().StatusCode]++
 		}
-		if count[http.StatusOK] != feedRequestsMax || count[http.StatusServiceUnavailable] != 1 {
+		if count[http.StatusOK] != feedRequestsMax || count[http.StatusTooManyRequests] != 1 {
 			t.Errorf("responses by status: %v", count)
 		}
 	})

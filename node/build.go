@@ -187,7 +187,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: reportedVersion(), Started: n.startedAt,
 		EventsDropped: n.events.Dropped, Fitness: n.fitness,
 	}
-	n.site = site.New(site.Config{Broker: b, Dialer: migrator.Dialer, Settings: config, Nodes: n.reporter.Figures, Log: n.slog})
+	n.site = site.New(site.Config{Name: n.reporter.UniqueClusterName, Broker: b, Dialer: migrator.Dialer, Settings: config, Nodes: n.reporter.Figures, Log: n.slog})
 	n.reporter.Standby = n.site.Summary
 	n.resetter = &membership.Resetter{
 		Manager: n.members, Maintenance: n.maintenance, CaughtUp: n.reporter.CaughtUp, Stop: func() { n.cancelRun() },

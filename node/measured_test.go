@@ -25,14 +25,14 @@ var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	// Settings, limits and names.
 	`\S+ (.*\.)?(port|peer_port|number|channel_max|frame_max|timeout|processors|group|groups_led|cluster_replicas|(cluster|supported)_feature_level|(fd|sockets)_total|(mem|disk_free)_limit)`,
 	`\S+ (.*\.)?(arguments.*|tags|effective_policy_definition|object_totals\.exchanges)`,
-	`metrics .*(_info|_limit_bytes|_max_fds|_max_bytes|_start_time_seconds)`,
+	`metrics .*(_info|_limit_bytes|_max_fds|_max_bytes|_start_time_seconds|_feature_level)`,
 	// Copies of the items of /api/consumers.
 	`\S+ consumer_details\..*`,
 	// Failures, rare removals, alarms, other nodes and full memory, which have tests of their own.
 	`nodes silent_ms`, `queues removals\.reasons\.(dead_letter_destination_full|delivery_limit|duplicate|moved|purged|rejected)`,
 	`metrics (rabbitmq_(alarms|raft|unreachable)|warren_(raft|snapshots?|queues_without|state|peer|bodies|damaged))_.*`,
 	`metrics warren_(deliveries_recalled|direct_replies_dropped|messages_deduplicated|messages_refused|dead_letters_dropped|unconfirmed_publishes_dropped)_total`,
-	`nodes memory_budget.*`, `metrics warren_budget_.*`,
+	`nodes memory_budget.*`, `metrics warren_(budget_.*|memory_backstop_engaged|node_unfit)`,
 	// Links and events, which have tests of their own.
 	`metrics rabbitmq_(federation_links|shovel_dynamic)`, `metrics warren_events_dropped_total`,
 	// MQTT, which has TestMQTTMetrics.

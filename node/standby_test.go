@@ -183,7 +183,7 @@ func TestStandbyVerifiesThePrimaryAndLogsInByCertificate(t *testing.T) {
 		cfg := east.otherSiteConfig()
 		cfg.Links.FilesDir = filepath.Dir(east.ann.CertFile)
 		west, url := start(t, cfg).awaitReady(), east.https+"?certfile=ann.pem&keyfile=ann.key"
-		if _, body := west.ctl("standby follow", url); !strings.Contains(body, "unknown authority") {
+		if _, body := west.ctl("standby follow", url); !strings.Contains(body, "unknown authority") || !strings.Contains(body, "the feed was refused") {
 			t.Errorf("without the CA: %s", body)
 		}
 		west.follow(url + "&cacertfile=ca.pem")

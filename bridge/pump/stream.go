@@ -31,7 +31,7 @@ func (c *Config) consumerArgs(view *meta.View, source *client.Conn) mq.Table {
 	}
 	start, _ := c.streamStart()
 	sum := sha256.Sum256(fieldtable.Append(nil, mq.Table{
-		{Value: cmp.Or(c.OriginalCluster, view.ClusterID())}, {Value: c.ID.VHost}, {Value: c.ID.Name}, {Value: c.ID.Upstream}, {Value: start},
+		{Value: cmp.Or(c.OriginalCluster, view.OriginID())}, {Value: c.ID.VHost}, {Value: c.ID.Name}, {Value: c.ID.Upstream}, {Value: start},
 	}))
 	args, name := slices.Clone(c.Args), string(c.ID.Kind)+"-"+hex.EncodeToString(sum[:12])
 	tracking, hasTrackingArg := args.Get(mq.StreamTrackingArg)

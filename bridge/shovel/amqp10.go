@@ -93,7 +93,7 @@ func (s *shovel) endpoint(h bridge.Host, e *end) pump.Endpoint {
 		return pump.Endpoint{URIs: e.uris}
 	}
 	view, _ := h.View()
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", cmp.Or(s.originalCluster, view.ClusterID()), s.id.VHost, s.id.Name))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", cmp.Or(s.originalCluster, view.OriginID()), s.id.VHost, s.id.Name))
 	id := fmt.Sprintf("warren_%x_%s", sum[:8], strings.TrimSuffix(e.prefix, "-"))
 	terminus := client.Terminus{LinkName: id, Address: e.amqp10Address, Capabilities: e.capabilities}
 	if e == &s.source {

@@ -88,7 +88,7 @@ func (s *shovel) bufferName(h bridge.Host) string {
 	var cluster string
 	if slices.ContainsFunc(s.source.uris, func(u uri.URI) bool { return !u.IsLocal() }) {
 		view, _ := h.View()
-		cluster = cmp.Or(s.originalCluster, view.ClusterID())
+		cluster = cmp.Or(s.originalCluster, view.OriginID())
 	}
 	return BufferName(cluster, s.id.VHost, s.id.Name)
 }

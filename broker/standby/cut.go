@@ -48,6 +48,7 @@ type groupCut struct {
 	Cursor  Cursor
 	Changed bool       `json:",omitempty"`
 	Capture captureRef `json:",omitzero"`
+	Bytes   int64      `json:",omitempty"` // of all its messages, just before the cut
 
 	viewIndex uint64
 }
@@ -125,7 +126,7 @@ func (c *cutter) exchangeView(index uint64, v *meta.View) (base *meta.View) {
 func (c *cutter) probe(ctx context.Context, g *groupCut) error {
 	b, err := c.peers.CallLeader(ctx, peer.CallStandby, g.ID, g.Cursor.appendTo([]byte{callProbe}))
 	p := fields.Read(b)
-	g.Changed = p.Bool()
+	g.Changed, g.Bytes = p.Bool(), p.Int()
 	return err
 }
 

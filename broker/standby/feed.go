@@ -57,9 +57,13 @@ func (s *Service) prepareReply(ctx context.Context, q *request, r *reply) (body 
 		return nil, err
 	}
 	r.Site = peerSiteOf(v)
+	r.Site.Name = s.Name()
 	switch q.Op {
 	case opHello:
 	case opCut:
+		if !s.running.Load() {
+			return nil, refuse("this node is starting")
+		}
 		if r.Site.checkFollower(q.History, q.Level) == nil { // otherwise the sender finds the same reason
 			r.Cut, body, err = s.cutter.cut(ctx, q, v)
 		}

@@ -67,6 +67,7 @@ func (s *Service) Follow(ctx context.Context, o FollowOptions) error {
 				return err
 			}
 		}
+		st.forgetFormerPrimary(primary.History)
 		*st = state{
 			Site:       meta.Site{Role: meta.SiteStandby, Revision: st.Revision},
 			History:    primary.History,
@@ -75,6 +76,7 @@ func (s *Service) Follow(ctx context.Context, o FollowOptions) error {
 			URLs:       o.URLs,
 			SinceMs:    s.NowMs(),
 			MustClear:  true,
+			Supersedes: st.Supersedes,
 		}
 		return nil
 	})

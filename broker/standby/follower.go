@@ -68,6 +68,7 @@ func (f *follower) claim(ctx context.Context, problem string) (err error) {
 			f.prepared, f.index, f.cursors = nil, 0, nil
 		}
 		st.LagBytes, st.Problem = StatusOf(v, 0).LagBytes, problem
+		st.HeldBytes = previous.HeldBytes
 		return nil
 	})
 	return err
@@ -106,6 +107,9 @@ func (f *follower) advance(ctx context.Context) (time.Duration, error) {
 		return handoverInterval, nil // this cluster's successor is being promoted
 	}
 	if err := primary.checkFollower(historyOf(v), v.Level()); err != nil {
+		return 0, err
+	}
+	if err := f.inheritOrigin(ctx, &primary); err != nil {
 		return 0, err
 	}
 	if answer.Cut == nil {
@@ -163,5 +167,14 @@ func (f *follower) addGroups(ctx context.Context, wanted []mq.GroupID) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, stepTimeout, errors.New("this cluster has not added the primary's Raft groups yet"))
 	defer cancel()
 	_, err := f.awaitView(ctx, hasAll)
+	return err
+}
+
+func (f *follower) inheritOrigin(ctx context.Context, primary *peerSite) error {
+	v := f.Meta.View()
+	if v.OriginID() == primary.Origin && f.Name() == primary.Name {
+		return nil
+	}
+	_, err := f.Meta.Propose(ctx, meta.InheritOrigin(primary.Origin, primary.Name)...)
 	return err
 }

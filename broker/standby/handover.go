@@ -164,6 +164,7 @@ func (s *Service) serveComplete(ctx context.Context, q *request, v *meta.View) e
 		SinceMs:    s.NowMs(),
 		PointMs:    s.NowMs(),
 		Successor:  st.Successor,
+		Supersedes: st.Supersedes,
 	}, 0)
 }
 

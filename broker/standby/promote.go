@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"time"
 
 	"warren/fsm/meta"
@@ -18,9 +17,6 @@ const (
 	// registerTimeout is how long a promotion waits for the nodes' new incarnations.
 	registerTimeout = time.Second
 )
-
-// errUnchanged ends an update that has nothing to do.
-var errUnchanged = errors.New("unchanged")
 
 // Promote makes this cluster a primary, and returns its last status before that. During a handover, it cancels
 // the handover.
@@ -63,7 +59,7 @@ func (s *Service) checkPromotion(ctx context.Context, st state, status Status, f
 	case force:
 		return nil
 	case st.Role == meta.SiteSuperseded:
-		return refuse("this cluster's standby was promoted, so there would be two primaries: follow that cluster, or add --force if it is lost")
+		return refuse("this cluster's standby was promoted, so there would be two primaries: follow that cluster, or add --force if it is lost for good; nothing stops it if it returns")
 	case st.Role != meta.SiteStandby:
 		return nil
 	case st.Round == 0:
@@ -84,12 +80,13 @@ func (s *Service) checkPromotion(ctx context.Context, st state, status Status, f
 func (st *state) beginPromotion(v *meta.View) {
 	st.Activate = queue.MirrorPromote
 	if st.Role == meta.SiteStandby {
-		st.Supersedes = st.History
+		st.Supersedes = append(st.Supersedes, formerPrimary{st.History, st.URLs})
 		if st.Round == 0 {
 			st.Activate = queue.MirrorSalvage
 		}
 	}
-	st.Role, st.Successor, st.Problem = meta.SitePromoting, "", ""
+	st.Role, st.URLs = meta.SitePromoting, nil
+	st.Successor, st.Problem = "", ""
 	st.History, st.Recoveries = fmt.Sprintf("%016x%016x", rand.Uint64(), rand.Uint64()), v.RecoveryCount()
 }
 
@@ -122,47 +119,4 @@ func (s *Service) awaitIncarnations(ctx context.Context) {
 			return registered
 		})
 	}
-}
-
-// supersedeFormerPrimary tells the former primary of the promotion. It is repeated until that cluster returns.
-func (s *Service) supersedeFormerPrimary(ctx context.Context, st state) error {
-	url, _, err := s.callAny(ctx, st.URLs, request{Op: opSupersede, History: st.Supersedes}, answerTimeout)
-	if err != nil {
-		return err
-	}
-	s.Log.Info("the former primary has learned of the promotion", "url", withoutCredentials(url))
-	st.Supersedes, st.URLs = "", nil
-	return s.commit(ctx, &st, 0)
-}
-
-// serveSupersede stops a cluster that has the sender's former history. Its data stay as they are.
-func (s *Service) serveSupersede(ctx context.Context, q *request, v *meta.View) error {
-	if q.Cluster == v.ClusterID() {
-		return refuse("the URL leads to the promoted cluster itself")
-	}
-	_, err := s.update(ctx, func(v *meta.View, st *state) error {
-		switch {
-		case !strings.HasPrefix(historyOf(v)+"+", q.History+"+"), st.Role == meta.SiteSuperseded:
-			return errUnchanged
-		case st.Role == meta.SiteStandby:
-			return refuse("this cluster is a standby, and may still be promoted")
-		}
-		st.Role, st.MustSuspend = meta.SiteSuperseded, true
-		st.Offered, st.Successor, st.Supersedes, st.URLs = false, "", "", nil
-		return nil
-	})
-	if errors.Is(err, errUnchanged) {
-		return nil
-	}
-	return err
-}
-
-// suspendSuperseded keeps the messages of a superseded cluster from expiring, until an operator has seen them.
-func (s *Service) suspendSuperseded(ctx context.Context, st state) error {
-	s.Log.Error("this cluster has stopped serving, because its standby was promoted; make it the new standby with \"warren ctl standby follow\"")
-	if err := s.suspendGroups(ctx, st); err != nil {
-		return err
-	}
-	st.MustSuspend = false
-	return s.commit(ctx, &st, 0)
 }

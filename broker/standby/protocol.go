@@ -59,6 +59,7 @@ type reply struct {
 // peerSite is what a cluster tells another about its state.
 type peerSite struct {
 	Cluster, History    string
+	Origin, Name        string // see meta.InheritOrigin
 	Level               int
 	Role                meta.SiteRole
 	Revision, Handovers uint64
@@ -71,6 +72,7 @@ func peerSiteOf(v *meta.View) peerSite {
 	return peerSite{
 		Cluster:   v.ClusterID(),
 		History:   historyOf(v),
+		Origin:    v.OriginID(),
 		Level:     v.Level(),
 		Role:      st.Role,
 		Revision:  st.Revision,

@@ -15,12 +15,16 @@ import (
 // progressInterval is how often a long round reports the bytes that it lacks.
 const progressInterval = time.Second
 
+// transfersMax limits the groups that are copied at once, and so the requests to the primary.
+const transfersMax = 16
+
 // round brings a standby to one cut of its primary.
 type round struct {
 	*follower
 	cut       *cut
 	pointMs   int64  // when the cut was requested
 	handovers uint64 // of the primary
+	cutBytes  int64  // the size of all messages in the cut
 
 	imageBytes, messageBytes, lackingBytes atomic.Int64
 }
@@ -30,6 +34,7 @@ func (r *round) run(ctx context.Context, definitions []byte) error {
 	var changed []*groupCut
 	for _, g := range r.cut.Groups {
 		cursors[g.ID] = g.Cursor
+		r.cutBytes += g.Bytes
 		if g.Changed {
 			changed = append(changed, g)
 		}
@@ -52,12 +57,14 @@ func (r *round) run(ctx context.Context, definitions []byte) error {
 		}
 	}
 	if err := r.transferAll(ctx, changed); err != nil {
+		r.st.HeldBytes += r.messageBytes.Load()
 		return err
 	}
 	if hasDefinitions || len(changed) > 0 {
 		r.st.Round = r.st.Revision
 	}
 	r.st.PointMs, r.st.LagBytes, r.st.Handovers = r.pointMs, r.messageBytes.Load(), r.handovers
+	r.st.HeldBytes = r.cutBytes
 	r.st.Problem, r.st.Successor = "", ""
 	if err := r.commit(ctx, &r.st, r.cut.Index); err != nil {
 		return err
@@ -102,10 +109,16 @@ func (r *round) transferAll(ctx context.Context, groups []*groupCut) error {
 	defer cancel()
 	wg.Go(func() {
 		for sleep(ctx, progressInterval) == nil {
+			if r.messageBytes.Load() == 0 {
+				continue // the last problem may still hold
+			}
 			_, _ = r.Meta.Propose(ctx, progressOp(r.st.Revision, max(0, r.lackingBytes.Load()))) // only for display
 		}
 	})
+	slots := make(chan struct{}, transfersMax)
 	return inParallel(ctx, groups, func(ctx context.Context, g *groupCut) error {
+		slots <- struct{}{}
+		defer func() { <-slots }()
 		t := transfer{round: r, group: g}
 		return t.run(ctx)
 	})

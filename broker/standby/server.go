@@ -27,7 +27,7 @@ const (
 
 // The requests of a peer.CallStandby. The first two go to a leader, and the next four name a capture.
 const (
-	callProbe    = iota // cursor; the response is a bool: the group has changed
+	callProbe    = iota // cursor; the response is: bool changed | size of the messages
 	callCapture         // cursor | pause in ms | standby; the response is: node | number | cursor | bool changed | View index
 	callResume          // fails unless the pause has lasted
 	callImages          // begins a read; the response is its estimated size
@@ -42,6 +42,8 @@ var errCaptureGone = errors.New("the primary has discarded the round, because a 
 type Group interface {
 	// HasChanges compares the group with a cursor. leads is false unless this node is certainly the leader.
 	HasChanges(since Cursor) (changed, leads bool)
+	// BodyBytes returns the size of the group's messages.
+	BodyBytes() int64
 	// CaptureChanges captures the changes, and applies no entry until Capture.Resume or the end of the pause. It
 	// returns nil unless this node is certainly the leader.
 	CaptureChanges(since Cursor, pause time.Duration) *Capture
@@ -79,7 +81,7 @@ func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 		s.serveCapture(req, g, group, p)
 	default:
 		if changed, leads := group.HasChanges(readCursor(p)); leads {
-			req.OK(fields.AppendBool(nil, changed))
+			req.OK(fields.AppendInt(fields.AppendBool(nil, changed), group.BodyBytes()))
 		} else {
 			req.NotLeader()
 		}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -25,7 +26,7 @@ const (
 	retryDelay = 500 * time.Millisecond
 )
 
-// ErrRefused means that a server has answered, but denies access to the feed or has none.
+// ErrRefused means that a server has answered, but does not serve the feed to this cluster.
 var ErrRefused = errors.New("the feed was refused")
 
 // Node connects a Service to other clusters. Its errors contain no credentials.
@@ -36,6 +37,8 @@ type Node struct {
 	CheckURL func(url string, allowHTTP bool) error
 	// OwnURLs returns the URLs of this cluster's nodes, with the credentials and options of primaryURL.
 	OwnURLs func(ctx context.Context, primaryURL string) []string
+	// Name returns the name by which other brokers know this cluster.
+	Name func() string
 }
 
 // Options are the dependencies of a Service.
@@ -53,14 +56,20 @@ type Options struct {
 // Service serves the feed and the operator's commands on one node. It is safe for concurrent use.
 type Service struct {
 	Options
-	cutter *cutter
+	cutter  *cutter
+	running atomic.Bool
 }
 
 // New returns a Service. It does its part of the cluster's tasks while Run runs.
 func New(o Options) *Service { return &Service{Options: o, cutter: newCutter(o.Peers, o.Meta)} }
 
-// Run does the task of the cluster's role while this node leads the metadata, until ctx ends.
+// Run does the task of the cluster's role while this node leads the metadata, until ctx ends. It must
+// not be called before a disaster recovery has finished, because the history changes only at its end.
 func (s *Service) Run(ctx context.Context) {
+	s.running.Store(true)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { s.supersedeFormerPrimaries(ctx) })
 	for ctx.Err() == nil {
 		v, err := s.awaitView(ctx, func(v *meta.View) bool { return v.Site().Revision > 0 && s.taskOf(stateOf(v)) != nil })
 		if err == nil && s.Meta.Leads() {
@@ -84,8 +93,7 @@ func (s *Service) taskOf(st state) func(context.Context, state) error {
 		return s.expireHandover
 	case st.Role == meta.SiteSuperseded && st.MustSuspend:
 		return s.suspendSuperseded
-	case st.Supersedes != "":
-		return s.supersedeFormerPrimary
+
 	}
 	return nil
 }

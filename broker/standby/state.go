@@ -25,16 +25,17 @@ type state struct {
 	Recoveries int    // View.RecoveryCount when History was set
 	Handovers  uint64 // within History
 
-	URLs     []string // of the other cluster, with credentials
-	SinceMs  int64    // when the cluster began to follow
-	PointMs  int64    // see Status
-	LagBytes int64
-	Problem  string
+	URLs      []string // of the other cluster, with credentials
+	SinceMs   int64    // when the cluster began to follow
+	PointMs   int64    // see Status
+	LagBytes  int64
+	HeldBytes int64 // estimates the messages of a standby, including uncommitted ones
+	Problem   string
 
 	MustClear   bool               // a standby's groups may have messages of another history
 	MustSuspend bool               // a superseded cluster's groups may be active
 	Activate    queue.MirrorAction // how a promotion activates the groups
-	Supersedes  string             // the history of a former primary that has not learned of the promotion
+	Supersedes  []formerPrimary    // kept in every role
 	Offered     bool               // a primary waits for a standby that accepts a handover
 	OfferedURLs []string           // of that standby
 	Successor   string             // the ID of the cluster that has accepted it
@@ -58,6 +59,9 @@ func historyOf(v *meta.View) string {
 }
 
 var errConflict = errors.New("the cluster's role was changed concurrently")
+
+// errUnchanged ends an update that has nothing to do.
+var errUnchanged = errors.New("unchanged")
 
 // commit replaces the state that has st.Revision by st, and then updates st. See meta.SiteChange for primaryIndex.
 func (s *Service) commit(ctx context.Context, st *state, primaryIndex uint64) error {

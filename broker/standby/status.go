@@ -31,6 +31,9 @@ type Status struct {
 func StatusOf(v *meta.View, nowMs int64) Status {
 	st := stateOf(v)
 	status := Status{Role: st.Role, Configured: st.Revision > 0, PointMs: st.PointMs, Problem: st.Problem}
+	if n := len(st.Supersedes); n > 0 && len(st.URLs) == 0 {
+		st.URLs = st.Supersedes[n-1].URLs
+	}
 	for _, address := range st.URLs {
 		status.Peer = append(status.Peer, withoutCredentials(address))
 	}

@@ -18,6 +18,8 @@ import (
 
 const (
 	pieceBytesMax = 256 << 10
+	// alarmBytesMax is how much a group may receive during a resource alarm.
+	alarmBytesMax = 16 << 20
 	// stepTimeout is how long a group of this cluster may take for one step. It allows for an election.
 	stepTimeout = 20 * time.Second
 )
@@ -49,6 +51,8 @@ func (t *transfer) copyRecords(ctx context.Context, q request, copied *atomic.In
 	}
 	defer in.close()
 	t.lackingBytes.Add(in.Bytes)
+	// Only a commit frees space, so an alarm must not stop a round that leaves fewer bytes than there are now.
+	freesSpace := t.cutBytes < t.st.HeldBytes && in.Bytes <= alarmBytesMax
 	var piece bytes.Buffer
 	for lacking := in.Bytes; ; {
 		piece.Reset()
@@ -57,7 +61,7 @@ func (t *transfer) copyRecords(ctx context.Context, q request, copied *atomic.In
 		if err != nil && !isLast {
 			return nil, err
 		}
-		if q.Op == opMessages { // images need not wait, because they free space
+		if q.Op == opMessages && !freesSpace {
 			if err := t.awaitSpace(ctx); err != nil {
 				return nil, err
 			}

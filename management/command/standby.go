@@ -65,6 +65,7 @@ func standbyCommands() []Command {
 			Name: "standby handover", Group: GroupStandby, Args: "[<url> ...]",
 			Help: "Exchange the roles of this primary and its standby, without loss",
 			Details: "Run it on the primary. It closes the clients' connections, waits until the standby has everything, and then follows the standby. " +
+				"Transient queues are not copied, and are deleted with their messages.\n" +
 				"Give URLs, as for 'standby follow', if this cluster cannot reach the standby's nodes at their own addresses.",
 			Examples: []string{"standby handover", "standby handover https://standby@west:15671 < password.txt"},
 			NumArgs:  Count{0, -1},

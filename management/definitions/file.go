@@ -155,7 +155,7 @@ func Export(v *meta.View) File { return export(v, File{}) }
 
 // ExportForBackup is like Export, with the additional fields that ReadBackup reads.
 func ExportForBackup(v *meta.View) File {
-	return export(v, File{isBackup: true, ClusterID: v.ClusterID()})
+	return export(v, File{isBackup: true, ClusterID: v.OriginID()})
 }
 
 func export(v *meta.View, d File) File {

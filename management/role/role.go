@@ -16,7 +16,8 @@ const (
 	vhostAdminPrefix = "administrator:"
 	// restrictedTag is like management, but hides the objects that the user's permissions do not match.
 	restrictedTag = "restricted-management"
-	// StandbyTag allows reading the replication feed, and nothing else.
+	// StandbyTag allows only the replication feed. Through it, a standby also reports its promotion, which
+	// stops this cluster, and accepts a handover that an administrator has offered.
 	StandbyTag = "standby"
 )
 

@@ -31,7 +31,7 @@ const (
 	// leadersWait is how long the first import waits for the leaders of the queue groups.
 	leadersWait = 3 * time.Second
 	// definitionsDigest is the setting that identifies the files of the last complete import.
-	definitionsDigest = "definitions_digest"
+	definitionsDigest = meta.DefinitionsDigestSetting
 	// levelWait is how long an attempt waits for a higher feature level.
 	levelWait = 2 * time.Second
 	// initialLevelWait is how long the import of streams waits for a new cluster's first feature level.

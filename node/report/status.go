@@ -240,6 +240,9 @@ func (r *Reporter) ClusterName() string {
 // UniqueClusterName returns the cluster name shown to AMQP peers. Federation uses it to name queues and
 // detect loops, so the cluster ID is appended to the default name.
 func (r *Reporter) UniqueClusterName() string {
+	if inherited := r.Broker.View().OriginName(); inherited != "" {
+		return inherited
+	}
 	name := r.ClusterName()
 	if name == settings.DefaultClusterName {
 		name += "-" + r.Broker.View().ClusterID()

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -75,6 +77,9 @@ func (c *client) post(ctx context.Context, url string, request []byte) (io.ReadC
 	resp, err := transport.RoundTrip(req) // unlike an http.Client, it follows no redirects
 	if err != nil {
 		transport.CloseIdleConnections() // after a partition, each of them would stall another request
+		if isTLSRefusal(err) {
+			return nil, fmt.Errorf("%w (%w)", standby.ErrRefused, err)
+		}
 		return nil, err
 	}
 	if resp.StatusCode != http.StatusOK {
@@ -101,6 +106,12 @@ func (c *client) newRequest(ctx context.Context, u uri.HTTP, body []byte) (*http
 	return req, nil
 }
 
+// isTLSRefusal reports whether a server has answered, but one side does not accept the other's certificate.
+func isTLSRefusal(err error) bool {
+	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
+	return unverified || strings.Contains(err.Error(), "x509: ") || strings.Contains(err.Error(), "remote error: tls: ") // alerts have no exported type
+}
+
 // responseError explains a status other than 200.
 func responseError(resp *http.Response) error {
 	var body struct{ Reason string }
@@ -109,11 +120,13 @@ func responseError(resp *http.Response) error {
 	switch resp.StatusCode {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		return fmt.Errorf("%w (%s): check the password, and that the user has the tag standby", standby.ErrRefused, status)
+	case http.StatusTooManyRequests:
+		return fmt.Errorf("%w (%s)", standby.ErrRefused, status)
 	case http.StatusNotFound:
 		return fmt.Errorf("%w (%s): check that this is the management port of Warren, in a version that supports a standby", standby.ErrRefused, status)
 	}
 	if resp.Header.Get("Location") != "" {
-		return fmt.Errorf("%s: redirects are not followed, so give the final address", status)
+		return fmt.Errorf("%w (%s): redirects are not followed, so give the final address", standby.ErrRefused, status)
 	}
 	return errors.New(status)
 }

@@ -21,12 +21,14 @@ func startPrimary(t *testing.T, serve http.HandlerFunc) (*client, string) {
 }
 
 func TestFailedRequestSaysWhetherThePrimaryRefused(t *testing.T) {
-	for status, refused := range map[int]bool{401: true, 403: true, 404: true, 307: false, 503: false} {
+	for status, refused := range map[int]bool{401: true, 403: true, 404: true, 307: true, 429: true, 503: false} {
 		c, url := startPrimary(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path != api.StandbyFeedPath {
 				t.Error("the redirect was followed")
 			}
-			w.Header().Set("Location", "/elsewhere")
+			if status == http.StatusTemporaryRedirect {
+				w.Header().Set("Location", "/elsewhere")
+			}
 			w.WriteHeader(status)
 		})
 		_, err := c.post(t.Context(), url, nil)

@@ -26,6 +26,8 @@ type Config struct {
 	Log      *slog.Logger
 	// Nodes describes the nodes of this cluster that respond.
 	Nodes func(context.Context) []api.NodeInfo
+	// Name returns the name by which other brokers know this cluster.
+	Name func() string
 }
 
 // Site is this node's part in standby replication, whichever role its cluster has. It is safe for concurrent use.
@@ -44,6 +46,7 @@ func New(cfg Config) *Site {
 	service := cfg.Broker.NewStandby(standby.Node{
 		Post:     c.post,
 		CheckURL: c.checkURL,
+		Name:     cfg.Name,
 		OwnURLs:  func(ctx context.Context, primaryURL string) []string { return ownURLs(cfg.Nodes(ctx), primaryURL) },
 	})
 	return &Site{cfg: cfg, client: c, service: service, createdAt: time.Now()}

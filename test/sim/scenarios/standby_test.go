@@ -2,6 +2,7 @@ package scenarios
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,14 +21,22 @@ import (
 
 // simulateStandby runs a test on a primary of one node, and on its standby.
 func simulateStandby(t *testing.T, test func(t *testing.T, east, west *fixture)) {
+	simulateSites(t, 2, func(t *testing.T, sites []*fixture) { test(t, sites[0], sites[1]) })
+}
+
+// simulateSites runs a test on clusters of one node, of which the second follows the first.
+func simulateSites(t *testing.T, count int, test func(*testing.T, []*fixture)) {
 	listen := func(_ int, cfg *node.Config) {
 		cfg.MQTT.Listen, cfg.Stream.Listen = openPort(cfg, mqttPort), openPort(cfg, streamPort)
 	}
-	linktest.RunWith(t, []int{1, 1}, listen, func(t *testing.T, c []*linktest.Cluster) {
-		east, west := &fixture{c[0], t}, &fixture{c[1], t}
-		east.Do("PUT", "/api/users/copier", linktest.Object{"password": "secret", "tags": "standby"}, nil)
-		west.follow(east)
-		test(t, east, west)
+	linktest.RunWith(t, slices.Repeat([]int{1}, count), listen, func(t *testing.T, c []*linktest.Cluster) {
+		var sites []*fixture
+		for _, site := range c {
+			sites = append(sites, &fixture{site, t})
+		}
+		sites[0].Do("PUT", "/api/users/copier", linktest.Object{"password": "secret", "tags": "standby"}, nil)
+		sites[1].follow(sites[0])
+		test(t, sites)
 	})
 }
 
@@ -161,5 +170,57 @@ func TestPrimaryKeepsServingIfNoStandbyAcceptsAHandover(t *testing.T) {
 		if !strings.Contains(string(response), "no standby has caught up") || conn.IsClosed() {
 			t.Errorf("closed: %t, response: %s", conn.IsClosed(), response)
 		}
+	})
+}
+
+func TestLinksOfAPromotedStandbyContinue(t *testing.T) {
+	simulateSites(t, 3, func(t *testing.T, sites []*fixture) {
+		east, west, remote := sites[0], sites[1], sites[2]
+		remote.DeclareQueue("s", amqp091.Table{"x-queue-type": "stream"})
+		remote.Bind("s", "", "amq.fanout")
+		east.DeclareQueue("shovelled", nil)
+		east.DeclareQueue("federated", nil)
+		east.Bind("federated", "", "amq.fanout")
+		east.SetParameter("shovel", "s", linktest.Object{
+			"src-uri": remote.URIs(), "src-queue": "s", "src-consumer-args": linktest.Object{"x-stream-offset": "first"},
+			"dest-uri": "amqp://", "dest-queue": "shovelled",
+		})
+		east.SetParameter("federation-upstream", "remote", linktest.Object{"uri": remote.URIs()})
+		east.SetPolicy("f", "^amq.fanout$", "exchanges", linktest.Object{"federation-upstream": "remote"})
+		east.AwaitFederation(1)
+		remote.Publish("amq.fanout", "", "before")
+		<-time.After(15 * time.Second) // the stream stores the offset
+		east.Kill(1)
+		remote.Publish("amq.fanout", "", "during")
+		west.standby("promote", nil)
+		for _, queue := range []string{"shovelled", "federated"} {
+			checkEqual(t, queue, linktest.Bodies(west.Drain(queue, 2)), []string{"before", "during"})
+		}
+	})
+}
+
+func TestFormerPrimaryIsSupersededAfterALaterHandover(t *testing.T) {
+	simulateSites(t, 3, func(t *testing.T, sites []*fixture) {
+		east, west, north := sites[0], sites[1], sites[2]
+		repair := west.failOver(east, 0)
+		north.follow(west)
+		west.standby("handover", north.feedURLs())
+		repair()
+		east.Await("the primary to stop", func() bool { return east.standbyStatus().Role == api.RoleSuperseded })
+	})
+}
+
+func TestStandbyWithADiskAlarmStillFreesSpace(t *testing.T) {
+	simulateStandby(t, func(t *testing.T, east, west *fixture) {
+		east.DeclareQueue("q", nil)
+		east.Publish("", "q", linktest.Numbered(100)...)
+		west.awaitRound()
+		west.Do("POST", api.ControlPath, api.Request{Verb: "set_disk_free_limit", Args: []string{"1000000GB"}}, nil)
+		<-time.After(10 * time.Second)
+		east.Publish("", "q", "waits")
+		west.Await("the alarm to be reported", func() bool { return strings.Contains(west.standbyStatus().Problem, "alarm") })
+		east.Do("DELETE", "/api/queues/%2F/q/contents", nil, nil)
+		east.Publish("", "q", "passes")
+		west.awaitRound()
 	})
 }
