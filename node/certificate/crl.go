@@ -150,11 +150,10 @@ func (l *crl) replaces(old *crl) bool {
 	return issuer == nil || l.isSignedBy(issuer)
 }
 
+// isOlderThan is true in both directions if the numbers and the dates disagree, so that both lists are kept.
 func (l *crl) isOlderThan(other *crl) bool {
-	if l.thisUpdate.Equal(other.thisUpdate) && l.number != nil && other.number != nil {
-		return l.number.Cmp(other.number) < 0
-	}
-	return l.thisUpdate.Before(other.thisUpdate)
+	hasLowerNumber := l.number != nil && other.number != nil && l.number.Cmp(other.number) < 0
+	return hasLowerNumber || l.thisUpdate.Before(other.thisUpdate)
 }
 
 func (l *crl) hasExpired() bool { return !l.nextUpdate.IsZero() && time.Now().After(l.nextUpdate) }

@@ -20,6 +20,7 @@ type testCRL struct {
 	hoursOld   time.Duration
 	revokes    bool // it has the client's certificate
 	reason     int
+	number     int64
 	extensions []pkix.Extension
 	isCorrupt  bool // its signature is wrong
 }
@@ -27,7 +28,7 @@ type testCRL struct {
 func (c testCRL) write(t *testing.T, file string, a *Authority, client *x509.Certificate) {
 	t.Helper()
 	issued := time.Now().Add(-c.hoursOld * time.Hour)
-	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: issued, NextUpdate: issued.Add(24 * time.Hour), ExtraExtensions: c.extensions}
+	list := &x509.RevocationList{Number: big.NewInt(1 + c.number), ThisUpdate: issued, NextUpdate: issued.Add(24 * time.Hour), ExtraExtensions: c.extensions}
 	if c.revokes {
 		list.RevokedCertificateEntries = []x509.RevocationListEntry{{SerialNumber: client.SerialNumber, RevocationTime: issued, ReasonCode: c.reason}}
 	}
@@ -61,6 +62,7 @@ func TestReloadReplacesListsByIssuerAndScope(t *testing.T) {
 		"a newer list revokes":      {[]testCRL{empty, {revokes: true}}, "is revoked"},
 		"a newer list readmits":     {[]testCRL{revoking, {}}, accepted},
 		"an older list":             {[]testCRL{revoking, {hoursOld: 6}}, "is revoked"},
+		"a lower number":            {[]testCRL{empty, {hoursOld: 6, number: 1, revokes: true}, empty}, "is revoked"},
 		"an expired list":           {[]testCRL{empty, {hoursOld: 30}}, accepted},
 		"a wrong signature":         {[]testCRL{revoking, {isCorrupt: true}}, "is revoked"},
 		"another scope":             {[]testCRL{revoking, {extensions: onlyAuthorities}}, "is revoked"},
