@@ -44,8 +44,11 @@ func (cs *Clients) localHolders(q api.HolderQuery) (selected []api.Holder) {
 			byQueue[queue] = h
 		}
 	}
-	for _, queue := range slices.Sorted(maps.Keys(byQueue)) {
-		selected = append(selected, byQueue[queue])
+	for _, queue := range slices.Concat(q.Queues, slices.Sorted(maps.Keys(byQueue))) { // the limit spares the requested ones
+		if h, found := byQueue[queue]; found {
+			selected = append(selected, h)
+			delete(byQueue, queue)
+		}
 	}
 	return selected[:min(len(selected), holdersMax)]
 }
