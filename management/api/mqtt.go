@@ -44,6 +44,8 @@ type MQTTSession struct {
 	// Queue is empty unless the session is persistent and has subscribed.
 	Queue         string   `json:"queue"`
 	Subscriptions []string `json:"subscriptions"`
+	// SubscriptionsOmitted counts the further filters of a transient session.
+	SubscriptionsOmitted int `json:"subscriptions_omitted,omitempty"`
 }
 
 // RetainedPage is a page of retained messages.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/internal/safetext"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -124,7 +125,7 @@ func (t mqttTask) query() (api.MQTTQuery, error) {
 // pageReply returns an empty reply, with a warning if another page begins at next.
 func pageReply(next string) (r api.Reply) {
 	if next != "" {
-		r.Warning = fmt.Sprintf("the list is incomplete: continue with --start %q", next)
+		r.Warning = "the list is incomplete: continue with --start " + safetext.ShellWord(next)
 	}
 	return r
 }
@@ -148,6 +149,9 @@ func (t mqttTask) listSessions(ctx context.Context) (api.Reply, error) {
 			"client_id": s.ClientID, "user": s.User, "node": s.Node, "persistent": s.Persistent, "has_will": s.HasWill,
 			"expires": formatExpiry(s.ExpiresMs), "subscriptions": s.Subscriptions,
 		})
+		if s.SubscriptionsOmitted > 0 {
+			r.Warning = cmp.Or(r.Warning, "some sessions have more subscriptions than are listed")
+		}
 	}
 	return r, err
 }

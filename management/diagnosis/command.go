@@ -1,12 +1,9 @@
 package diagnosis
 
 import (
-	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
-	"unicode/utf8"
 
+	"warren/internal/safetext"
 	"warren/management/api"
 )
 
@@ -14,7 +11,7 @@ import (
 func ctlCommand(words ...string) string {
 	line := "warren ctl"
 	for _, w := range words {
-		line += " " + quoteForShell(w)
+		line += " " + safetext.ShellWord(w)
 	}
 	return line
 }
@@ -35,26 +32,4 @@ func (n Name) command(words ...string) string {
 // nodeCommand returns a ctlCommand for a node. On another machine it fails, instead of acting on the wrong node.
 func nodeCommand(m *api.Member, words ...string) string {
 	return ctlCommand(append(words, "-n", m.Name)...)
-}
-
-var shellSafePattern = regexp.MustCompile(`^[\w./@:-]+$`)
-
-// quoteForShell returns only printable characters. Any others would be lost in a copy, or make Report.Print put the
-// command into double quotes, in which a shell expands names.
-func quoteForShell(word string) string {
-	if shellSafePattern.MatchString(word) {
-		return word
-	}
-	if utf8.ValidString(word) && !strings.ContainsFunc(word, func(r rune) bool { return !strconv.IsPrint(r) }) {
-		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-	}
-	var escaped strings.Builder
-	for _, b := range []byte(word) {
-		if shellSafePattern.Match([]byte{b}) {
-			escaped.WriteByte(b)
-		} else {
-			fmt.Fprintf(&escaped, `\%03o`, b)
-		}
-	}
-	return "$'" + escaped.String() + "'"
 }

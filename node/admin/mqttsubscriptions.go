@@ -14,13 +14,17 @@ import (
 // subscriptionsTimeout limits how long a slow node delays a list of sessions.
 const subscriptionsTimeout = 2 * time.Second
 
+// listedFilterBytesMax limits what is listed of one client, which may have megabytes of filters.
+const listedFilterBytesMax = 2 << 10
+
 const listSubscriptions = peers.List[subscription](peers.Subscriptions)
 
-// subscription is one topic filter of a connected client.
+// subscription has the topic filters of a connected client.
 type subscription struct {
-	Node     string `json:"node"`
-	ClientID string `json:"client_id"`
-	Filter   string `json:"filter"`
+	Node     string   `json:"node"`
+	ClientID string   `json:"client_id"`
+	Filters  []string `json:"filters"`
+	Omitted  int      `json:"omitted"`
 }
 
 // HandlePeers serves the requests of other nodes.
@@ -30,12 +34,23 @@ func (s MQTT) HandlePeers() { listSubscriptions.Handle(s.Peers, s.localSubscript
 func (s MQTT) localSubscriptions(_ context.Context, f peers.Filter) (all []subscription) {
 	byClient := s.Frontend.Subscriptions(f.VHost, func(id string) bool { return f.FirstClientID <= id && id <= f.LastClientID })
 	for _, id := range slices.Sorted(maps.Keys(byClient)) {
-		slices.Sort(byClient[id])
-		for _, filter := range byClient[id] {
-			all = append(all, subscription{s.Name, id, filter})
-		}
+		listed := firstFilters(byClient[id])
+		all = append(all, subscription{s.Name, id, listed, len(byClient[id]) - len(listed)})
 	}
 	return all
+}
+
+// firstFilters sorts filters, and returns those that fit into listedFilterBytesMax.
+func firstFilters(filters []string) []string {
+	slices.Sort(filters)
+	bytes := 0
+	for i, filter := range filters {
+		bytes += len(filter) + len(`"",`)
+		if bytes > listedFilterBytesMax {
+			return filters[:i]
+		}
+	}
+	return filters
 }
 
 // addTransientSubscriptions completes a page of sessions, which is sorted by client ID. Only its connection knows the
@@ -57,7 +72,8 @@ func (s MQTT) addTransientSubscriptions(ctx context.Context, vhost string, page 
 		for _, x := range subscriptions {
 			// After a takeover, another node may still have the old connection.
 			if session := wanted[x.ClientID]; session != nil && session.Node == x.Node {
-				session.Subscriptions = append(session.Subscriptions, x.Filter)
+				session.Subscriptions = append(session.Subscriptions, x.Filters...)
+				session.SubscriptionsOmitted = x.Omitted
 			}
 		}
 	}

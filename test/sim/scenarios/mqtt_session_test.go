@@ -131,3 +131,12 @@ func TestKeysOfUnreleasedMessagesAreBounded(t *testing.T) {
 		checkEqual(t, "PUBREC after a release", store(id), wire.Success)
 	})
 }
+
+func TestListOfSessionsLimitsTheirFilters(t *testing.T) {
+	simulateMQTT(t, 1, func(f *mqttFixture) {
+		f.connect(1).subscribe("a", 0).subscribe(strings.Repeat("b", 3000), 0)
+		r, _ := f.ctl("list_mqtt_sessions")
+		checkEqual(t, "filters", fmt.Sprint(r.Rows[0]["subscriptions"]), "[a]")
+		checkEqual(t, "warns", r.Warning != "", true)
+	})
+}

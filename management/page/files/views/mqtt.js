@@ -82,7 +82,7 @@ const sessions = (c, items) =>
 			s.queue ? h('a', { href: link(['queues', usualVHost(c), s.queue]) }, s.client_id) : s.client_id,
 			s.user || '–',
 			s.connected ? s.node : t('offline'),
-			s.subscriptions.length > 0 ? h('code.long', null, s.subscriptions.join(', ')) : '–',
+			s.subscriptions.length > 0 || s.subscriptions_omitted ? h('code.long', null, s.subscriptions.join(', '), s.subscriptions_omitted ? ` … +${s.subscriptions_omitted}` : '') : '–',
 			!s.persistent ? t('with the connection') : s.expires ? moment(s.expires) : '–',
 			administers(c, usualVHost(c)) && remover(c, 'sessions', s.client_id, t('The client will be disconnected, and its subscriptions and messages will be lost.')),
 		]),
