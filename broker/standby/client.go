@@ -73,6 +73,7 @@ func (s *Service) callAny(ctx context.Context, urls []string, q request, timeout
 	errs := make([]error, len(urls))
 	for i := range urls {
 		wg.Go(func() {
+			s.Disconnect(urls[i]) // a connection from before a power loss would make a running node seem silent
 			var r reply
 			r, _, errs[i] = s.call(ctx, urls[i], q)
 			if errs[i] == nil {

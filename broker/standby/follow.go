@@ -56,7 +56,7 @@ func (s *Service) Follow(ctx context.Context, o FollowOptions) error {
 			return refuse("the URL leads to this cluster itself: run the command on the standby, with the URL of the primary")
 		}
 		if st.Role == meta.SiteStandby && historyOf(v) == primary.History && !o.Discard {
-			st.URLs = o.URLs
+			st.URLs, st.Problem = o.URLs, ""
 			return nil
 		}
 		if err := primary.checkFollower(primary.History, v.Level()); err != nil {

@@ -40,17 +40,24 @@ type follower struct {
 func (s *Service) follow(ctx context.Context, st state) error {
 	f := &follower{Service: s, st: st}
 	var reportedAt time.Time
-	for problem := st.Problem; ; {
-		if err := f.claim(ctx, problem); err != nil {
-			return err
-		}
+	if err := f.claim(ctx, st.Problem); err != nil {
+		return err
+	}
+	for {
 		began := time.Now()
-		problem = textOf(f.pullRounds(ctx))
+		failure := f.pullRounds(ctx)
+		problem := textOf(failure)
 		if ctx.Err() == nil && time.Since(reportedAt) >= reportInterval {
 			reportedAt = time.Now()
 			s.Log.Warn("a round of the standby failed; retrying", "err", problem)
 		}
-		if err := sleep(ctx, retryDelay-time.Since(began)); err != nil {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err := f.claim(ctx, problem); err != nil {
+			return err
+		}
+		if err := sleep(ctx, delayAfter(failure)-time.Since(began)); err != nil {
 			return err
 		}
 	}
@@ -78,6 +85,9 @@ func (f *follower) claim(ctx context.Context, problem string) (err error) {
 func (f *follower) pullRounds(ctx context.Context) (err error) {
 	if err := f.prepareGroups(ctx); err != nil {
 		return err
+	}
+	if historyOf(f.Meta.View()) != f.st.History {
+		return refuse("a disaster recovery may have taken this standby back in time: follow the primary again with --discard")
 	}
 	f.url, _, err = f.callAny(ctx, f.st.URLs, request{Op: opHello}, helloTimeout)
 	for err == nil {

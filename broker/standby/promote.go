@@ -62,16 +62,19 @@ func (s *Service) checkPromotion(ctx context.Context, st state, status Status, f
 		return refuse("this cluster's standby was promoted, so there would be two primaries: follow that cluster, or add --force if it is lost for good; nothing stops it if it returns")
 	case st.Role != meta.SiteStandby:
 		return nil
-	case st.Round == 0:
-		return refuse("the first copy is incomplete: wait for it, or add --force to keep only the messages that have arrived")
+
 	}
 	url, other, err := s.callAny(ctx, st.URLs, request{Op: opHello}, answerTimeout)
 	lag := status.Lag.Round(100 * time.Millisecond)
 	switch {
+	case err == nil && st.Round == 0:
+		return refuse("the first copy is incomplete, and the primary still answers: wait for the copy; --force would stop the primary, and serve only the messages that have arrived")
 	case errors.Is(err, ErrRefused):
 		return refuse("the primary may still be serving (%v), and the lag is %v: stop it, or add --force", err, lag)
 	case err == nil && other.Role != meta.SiteSuperseded:
 		return refuse("the primary still answers at %s, and the lag is %v: run \"standby handover\" there to lose nothing, or add --force, which stops it", withoutCredentials(url), lag)
+	case st.Round == 0:
+		return refuse("the first copy is incomplete: if the primary is lost, add --force to keep the messages that have arrived")
 	}
 	return nil
 }

@@ -24,6 +24,9 @@ const (
 	leadershipPoll = 200 * time.Millisecond
 	// retryDelay follows a failed task.
 	retryDelay = 500 * time.Millisecond
+	// refusedDelay replaces retryDelay after a refusal. Frequent logins with an old password would make the other
+	// cluster refuse the operator's login with the new one too.
+	refusedDelay = 10 * time.Second
 )
 
 // ErrRefused means that a server has answered, but does not serve the feed to this cluster.
@@ -33,6 +36,8 @@ var ErrRefused = errors.New("the feed was refused")
 type Node struct {
 	// Post sends a request to the feed of a management URL, and returns the response as it arrives.
 	Post func(ctx context.Context, url string, request []byte) (io.ReadCloser, error)
+	// Disconnect closes the connections that Post keeps for a URL.
+	Disconnect func(url string)
 	// CheckURL returns why a URL cannot be used, or nil.
 	CheckURL func(url string, allowHTTP bool) error
 	// OwnURLs returns the URLs of this cluster's nodes, with the credentials and options of primaryURL.
@@ -125,6 +130,13 @@ func (s *Service) runTask(ctx context.Context, st state) {
 		s.Log.Debug("a task of the standby replication failed", "role", st.Role, "err", err)
 		_ = sleep(ctx, retryDelay)
 	}
+}
+
+func delayAfter(err error) time.Duration {
+	if errors.Is(err, ErrRefused) {
+		return refusedDelay
+	}
+	return retryDelay
 }
 
 func sleep(ctx context.Context, d time.Duration) error {

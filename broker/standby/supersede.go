@@ -3,6 +3,7 @@ package standby
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -28,14 +29,17 @@ func (s *Service) supersedeFormerPrimaries(ctx context.Context) {
 	for ctx.Err() == nil {
 		v, err := s.awaitView(ctx, func(v *meta.View) bool { return v.Site().Revision > 0 && len(stateOf(v).Supersedes) > 0 })
 		if err == nil && s.Meta.Leads() {
-			_ = inParallel(ctx, stateOf(v).Supersedes, func(_ context.Context, p formerPrimary) error { return s.supersede(ctx, p) })
+			err = inParallel(ctx, stateOf(v).Supersedes, func(_ context.Context, p formerPrimary) error { return s.supersede(ctx, p) })
 		}
-		_ = sleep(ctx, retryDelay)
+		_ = sleep(ctx, delayAfter(err))
 	}
 }
 
 func (s *Service) supersede(ctx context.Context, p formerPrimary) error {
 	url, _, err := s.callAny(ctx, p.URLs, request{Op: opSupersede, History: p.History}, answerTimeout)
+	if errors.Is(err, ErrRefused) {
+		s.reportRefusal(ctx, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -44,12 +48,25 @@ func (s *Service) supersede(ctx context.Context, p formerPrimary) error {
 			return errUnchanged
 		}
 		st.forgetFormerPrimary(p.History)
+		st.Problem = ""
 		return nil
 	})
 	if err == nil {
 		s.Log.Info("the former primary has learned of the promotion", "url", withoutCredentials(url))
 	}
 	return err
+}
+
+func (s *Service) reportRefusal(ctx context.Context, refusal error) {
+	problem := fmt.Sprintf("the former primary may be serving clients, and cannot be told of the promotion: stop it, or make it follow this cluster (%v)", refusal)
+	s.Log.Error("there may be two primaries", "err", problem)
+	_, _ = s.update(ctx, func(_ *meta.View, st *state) error { // the next refusal repeats it
+		if st.Role != meta.SitePrimary || st.Offered || st.Problem == problem {
+			return errUnchanged
+		}
+		st.Problem = problem
+		return nil
+	})
 }
 
 // serveSupersede stops a cluster that has the sender's former history. Its data stay as they are.
@@ -65,6 +82,7 @@ func (s *Service) serveSupersede(ctx context.Context, q *request, v *meta.View) 
 			return refuse("this cluster is a standby, and may still be promoted")
 		}
 		st.Role, st.MustSuspend = meta.SiteSuperseded, true
+		st.PointMs = 0 // it is that of an earlier promotion
 		st.Offered, st.OfferedURLs, st.Successor = false, nil, ""
 		return nil
 	})

@@ -151,6 +151,15 @@ func (c *client) transportFor(url string, endpoint uri.URI) *http.Transport {
 	return c.transports[url]
 }
 
+// disconnect implements standby.Node.Disconnect.
+func (c *client) disconnect(url string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if t := c.transports[url]; t != nil {
+		t.CloseIdleConnections()
+	}
+}
+
 func (c *client) closeIdleConnections() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -44,10 +44,11 @@ type Site struct {
 func New(cfg Config) *Site {
 	c := &client{dialer: cfg.Dialer}
 	service := cfg.Broker.NewStandby(standby.Node{
-		Post:     c.post,
-		CheckURL: c.checkURL,
-		Name:     cfg.Name,
-		OwnURLs:  func(ctx context.Context, primaryURL string) []string { return ownURLs(cfg.Nodes(ctx), primaryURL) },
+		Post:       c.post,
+		Disconnect: c.disconnect,
+		CheckURL:   c.checkURL,
+		Name:       cfg.Name,
+		OwnURLs:    func(ctx context.Context, primaryURL string) []string { return ownURLs(cfg.Nodes(ctx), primaryURL) },
 	})
 	return &Site{cfg: cfg, client: c, service: service, createdAt: time.Now()}
 }

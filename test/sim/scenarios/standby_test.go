@@ -224,3 +224,21 @@ func TestStandbyWithADiskAlarmStillFreesSpace(t *testing.T) {
 		west.awaitRound()
 	})
 }
+
+func TestStandbyFollowsWithAChangedPassword(t *testing.T) {
+	simulateStandby(t, func(t *testing.T, east, west *fixture) {
+		east.Do("PUT", "/api/users/copier", linktest.Object{"password": "new", "tags": "standby"}, nil)
+		<-time.After(2 * time.Minute)
+		west.standby("follow", []string{strings.Replace(east.feedURLs()[0], "secret", "new", 1)}, "allow-http")
+		west.awaitRound()
+	})
+}
+
+func TestPromotedStandbyReportsAFormerPrimaryThatRefusesIt(t *testing.T) {
+	simulateStandby(t, func(t *testing.T, east, west *fixture) {
+		repair := west.failOver(east, 0)
+		east.Do("DELETE", "/api/users/copier", nil, nil)
+		repair()
+		west.Await("the report", func() bool { return strings.Contains(west.standbyStatus().Problem, "may be serving") })
+	})
+}
