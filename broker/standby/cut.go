@@ -41,6 +41,8 @@ type cut struct {
 	Index       uint64 // of the metadata
 	Incremental bool   // the definitions are the changes since request.Index
 	Groups      []*groupCut
+	// Spacing is the time until the next cut can begin. An earlier request waits, while its replication point ages.
+	Spacing time.Duration `json:",omitempty"`
 }
 
 type groupCut struct {
@@ -107,6 +109,7 @@ func (c *cutter) cut(ctx context.Context, q *request, before *meta.View) (*cut, 
 	}
 	base := c.exchangeView(q.Index, v)
 	result.Index, result.Incremental = v.Index(), base != nil
+	result.Spacing = max(0, time.Until(c.nextPauseAt))
 	return result, meta.DefinitionChanges(base, v), nil
 }
 

@@ -126,6 +126,7 @@ func (f *follower) advance(ctx context.Context) (time.Duration, error) {
 		return 0, errNoFeed
 	}
 	isFirst := f.cursors == nil
+	spacing := time.Since(began) + min(answer.Cut.Spacing, pauseSpacingMax)
 	r := &round{follower: f, cut: answer.Cut, pointMs: pointMs, handovers: primary.Handovers}
 	if err := r.run(ctx, definitions); err != nil {
 		return 0, err
@@ -136,7 +137,7 @@ func (f *follower) advance(ctx context.Context) (time.Duration, error) {
 	case primary.Offered && time.Since(began) < caughtUp:
 		_, _, err = f.call(ctx, f.url, request{Op: opAccept, URLs: f.OwnURLs(ctx, f.url), AllowHTTP: f.CheckURL(f.url, false) != nil})
 	case !isSuccessor && !isFirst:
-		return max(roundInterval, time.Duration(r.imageBytes.Load())*time.Second/imageBytesPerSecond), nil
+		return max(roundInterval, spacing, time.Duration(r.imageBytes.Load())*time.Second/imageBytesPerSecond), nil
 	}
 	return handoverInterval, err
 }
