@@ -162,6 +162,15 @@ bench-network: RTT = 0,1ms,10ms
 bench-network: build ## run the SCENARIOS= of bench-compare with round-trip times of RTT=0,1ms,10ms between the nodes; needs Linux
 	WARREN_BINARY=$(CURDIR)/bin/warren RTT=$(RTT) ROUNDS=$(ROUNDS) TIME=$(TIME) SCENARIOS='$(SCENARIOS)' $(SCALE) -run TestLoadsOnADelayed ./test/bench/scale
 
+bench-standby: ROUNDS = 5
+bench-standby: TIME = 5s
+bench-standby: build ## measure the lag, the promotion and the cost to the primary of a standby that is 50 ms away; needs Linux
+	WARREN_BINARY=$(CURDIR)/bin/warren ROUNDS=$(ROUNDS) TIME=$(TIME) $(SCALE) -run 'TestStandby(Lag|Cost)' ./test/bench/scale
+
+bench-standby-bounds: TIME = 4s
+bench-standby-bounds: build ## on nodes of 256 MiB, copy MEGABYTES=5000 and QUEUES=20000 to a standby, and freeze one; needs Linux
+	WARREN_BINARY=$(CURDIR)/bin/warren MEGABYTES=$(or $(MEGABYTES),5000) QUEUES=$(or $(QUEUES),20000) TIME=$(TIME) $(SCALE) -run TestStandbyBounds ./test/bench/scale
+
 bench-compare: ROUNDS = 3
 bench-compare: TIME = 8s
 bench-compare: build ## compare revision OLD= with the working tree, in ROUNDS=3 runs of TIME=8s; SCENARIOS=one,four
@@ -224,4 +233,4 @@ fuzz: ## run every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help docs screenshot ansible simulate simulate-amqp10 simulate-promises simulate-links simulate-mqtt simulate-standby simulate-streams simulate-rabbitmq replay mutants alerts build test test-all fresh nightly failover bench bench-startup bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-amqp10 bench-mqtt bench-compare clients-full chaos envelope envelope-growth partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz
+.PHONY: help docs screenshot ansible simulate simulate-amqp10 simulate-promises simulate-links simulate-mqtt simulate-standby simulate-streams simulate-rabbitmq replay mutants alerts build test test-all fresh nightly failover bench bench-startup bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-amqp10 bench-mqtt bench-standby bench-standby-bounds bench-compare clients-full chaos envelope envelope-growth partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz

@@ -16,7 +16,7 @@ section ci upgrade 'a rolling upgrade from the last release, and data directorie
 section ci crashes 'real nodes under kills and power loss at any write (needs strace)'
 section ci partition 'network faults between real nodes (needs root)'
 section ci protocols 'one real client each for AMQP 1.0, MQTT, STOMP and streams'
-section ci recipes "pika with the manual's programs, TLS and the features for work queues"
+section ci recipes "pika with the manual's programs, TLS, a lost site and the features for work queues"
 section ci ruff 'ruff and mypy on the Python files'
 section ci eslint 'eslint and tsc on the JavaScript files'
 section ci promises "the stable Go names, and the manual's links, commands, keys and access rules"
@@ -61,6 +61,7 @@ section nightly bitrot 'flipped bits in every file of a node (TRIALS=20)'
 section nightly restart 'a rolling restart under load'
 section nightly growth 'a cluster that grows, shrinks, changes its replicas, and loses nodes or a zone'
 section nightly scale 'the scale and write amplification benchmarks, at small sizes'
+section nightly standby 'first copies of 5 GB and of 20 000 queues, and a frozen standby, on nodes of 256 MiB'
 section nightly loads 'the load suite: new seeds each day (TIME=20m), and the growth of CPU time'
 section nightly backstop 'loads with each memory account switched off, and floods of objects that have none'
 section nightly search 'the model checker: new seeds each day (TIME=20m, and as long for links)'
@@ -399,7 +400,9 @@ section_restart() { process_test -tags nightly -timeout 10m -run RollingRestart 
 section_growth() { process_test -timeout 30m ./test/faults/growth; }
 
 # TIME is meant for the search section, but test/bench/scale reads it too.
-section_scale() { TIME='' AMPLIFICATION=100000 process_test -p 1 -timeout 1h ./test/bench/scale ./test/bench/amplification; }
+section_scale() { TIME='' AMPLIFICATION=100000 process_test -p 1 -timeout 1h -skip TestStandbyBounds ./test/bench/scale ./test/bench/amplification; }
+
+section_standby() { TIME='' MEGABYTES=5000 QUEUES=20000 process_test -timeout 1h -run TestStandbyBounds ./test/bench/scale; }
 
 section_backstop() { process_test -parallel 2 -timeout 1h -run TestBackstop ./test/faults/envelope; }
 

@@ -77,6 +77,14 @@ func (n *Node) Ctl(args ...string) (string, error) {
 	return string(out), err
 }
 
+// MustCtl is like Ctl, but fails the test if the command fails.
+func (n *Node) MustCtl(args ...string) {
+	n.t.Helper()
+	if out, err := n.Ctl(args...); err != nil {
+		n.t.Fatalf("ctl %s on %s: %v: %s", args[0], n.name, err, out)
+	}
+}
+
 // Start starts the node's process. The test fails if the process exits unexpectedly.
 func (n *Node) Start() {
 	n.t.Helper()

@@ -113,38 +113,44 @@ func (m *meter) publishBacklog(url string, count int) (first, last float64) {
 // drainBacklog consumes all messages, checks their order and returns the rate.
 func (m *meter) drainBacklog(url string, count int) (rate float64) {
 	ch := openChannel(m.t, url)
-	if err := ch.Qos(drainPrefetch, 0, false); err != nil {
-		m.t.Fatal(err)
-	}
-	size := backlogBodyBytes()
-	deliveries, err := ch.ConsumeWithContext(m.t.Context(), "deep", "", false, false, false, false, nil)
-	if err != nil {
-		m.t.Fatal(err)
-	}
 	begin := time.Now()
+	consumeInOrder(m.t, ch, "deep", count, backlogBodyBytes(), func(n int) {
+		if (n+1)%max(1, count/10) == 0 {
+			m.logf("consumed %d, %.0f msg/s; memory %s", n+1, float64(n+1)/time.Since(begin).Seconds(), formatMiB(m.memory()))
+		}
+	})
+	rate = float64(count) / time.Since(begin).Seconds()
+	m.awaitEmpty(ch)
+	return rate
+}
+
+// consumeInOrder consumes and acknowledges count numbered messages of a size, and calls onMessage after each.
+func consumeInOrder(t *testing.T, ch *amqp091.Channel, queue string, count, size int, onMessage func(n int)) {
+	if err := ch.Qos(drainPrefetch, 0, false); err != nil {
+		t.Fatal(err)
+	}
+	deliveries, err := ch.ConsumeWithContext(t.Context(), queue, "", false, false, false, false, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
 	timeout := time.NewTimer(readyTimeout)
 	for n := 0; n < count; n++ {
 		select {
 		case d, ok := <-deliveries:
 			if !ok || sequenceOf(d.Body) != n || len(d.Body) != size {
-				m.t.Fatalf("got message %d, want %d", sequenceOf(d.Body), n)
+				t.Fatalf("got message %d, want %d", sequenceOf(d.Body), n)
 			}
 			if (n+1)%drainAckInterval == 0 || n == count-1 {
 				if err := d.Ack(true); err != nil {
-					m.t.Fatal(err)
+					t.Fatal(err)
 				}
 				timeout.Reset(readyTimeout)
 			}
 		case <-timeout.C:
-			m.t.Fatalf("timed out waiting for message %d", n)
+			t.Fatalf("timed out waiting for message %d", n)
 		}
-		if (n+1)%max(1, count/10) == 0 {
-			m.logf("consumed %d, %.0f msg/s; memory %s", n+1, float64(n+1)/time.Since(begin).Seconds(), formatMiB(m.memory()))
-		}
+		onMessage(n)
 	}
-	rate = float64(count) / time.Since(begin).Seconds()
-	m.awaitEmpty(ch)
-	return rate
 }
 
 // awaitEmpty waits until the last acks have been applied.

@@ -136,8 +136,8 @@ func measureScenario(t *testing.T, c *harness.Cluster, bench string, s scenario,
 		resident += harness.Memory(c.Node(i+1).PID(), "VmHWM") >> 10 // peak resident memory
 	}
 	return measurements{
-		float64(r.Consumed) / r.Seconds,
-		float64(used.Microseconds()) / float64(r.Consumed),
+		float64(r.messages()) / r.Seconds,
+		float64(used.Microseconds()) / float64(r.messages()),
 		float64(resident) / 1024,
 		r.ConfirmMs.P50,
 		r.ConfirmMs.P99,
@@ -147,11 +147,15 @@ func measureScenario(t *testing.T, c *harness.Cluster, bench string, s scenario,
 
 // benchResult holds the fields of `warren bench --json` that are used here.
 type benchResult struct {
+	Confirmed  uint64
 	Consumed   uint64
 	Seconds    float64
 	ConfirmMs  struct{ P50, P99 float64 } `json:"confirm_ms"`
 	EndToEndMs struct{ P50 float64 }      `json:"end_to_end_ms"`
 }
+
+// messages returns the number of consumed messages or, in a run without consumers, of confirmed ones.
+func (r benchResult) messages() uint64 { return cmp.Or(r.Consumed, r.Confirmed) }
 
 // runBench runs `warren bench`, which fails if a message is lost.
 func runBench(t *testing.T, c *harness.Cluster, bench string, s scenario, duration time.Duration) (r benchResult) {
@@ -164,8 +168,8 @@ func runBench(t *testing.T, c *harness.Cluster, bench string, s scenario, durati
 	if err != nil {
 		t.Fatalf("warren bench %s: %v\n%s%s", s.flags, err, out, &stderr)
 	}
-	if err := json.Unmarshal(out, &r); err != nil || r.Consumed == 0 {
-		t.Fatalf("warren bench %s consumed nothing: %v\n%s", s.flags, err, out)
+	if err := json.Unmarshal(out, &r); err != nil || r.messages() == 0 {
+		t.Fatalf("warren bench %s moved no message: %v\n%s", s.flags, err, out)
 	}
 	return r
 }

@@ -1,7 +1,7 @@
 //go:build unix
 
 // Package scale measures the resource usage of a real cluster at scale: deep queues, many queues, idle
-// connections, delayed messages and large messages. It also compares an older build with this one.
+// connections, delayed messages, large messages and a standby. It also compares an older build with this one.
 //
 // Each test prints its measurements next to the goals, and fails only on errors that do not depend on machine
 // speed. The default sizes are small; the Makefile's bench targets set large ones.
