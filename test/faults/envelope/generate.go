@@ -114,7 +114,11 @@ func Generate(seed uint64) Load {
 	if g.oneIn(6) {
 		l.Paused = g.pick(pausedEarly, pausedAtPeak)
 	}
-	return g.addKeys(l, seed).nearestFeasible()
+	l = g.addKeys(l, seed).nearestFeasible()
+	if g.oneIn(5) { // drawn last, so that it changes nothing else in a load
+		l.Standby = g.pick(standbyEarly, standbyEarly, standbyLate, standbyFrozen)
+	}
+	return l
 }
 
 // addKeys sometimes orders the queues by a few hot keys, or by a key for each message. One seed in

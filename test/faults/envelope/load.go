@@ -50,6 +50,7 @@ type Load struct {
 	AckMode         string
 	Paused          string // when the queues are paused; they are resumed after the event
 	Event           string // the fault or operation at the peak
+	Standby         string // when a warm standby copies the cluster
 
 	// Only TestBackstop sets these, so they have no text form.
 	accountOff string // the memory account that the nodes switch off
@@ -69,6 +70,9 @@ const (
 	startEarly, startLate                          = "early", "late" // before or after publishing
 
 	pausedEarly, pausedAtPeak = "early", "peak" // before publishing, or just before the event
+
+	standbyEarly, standbyLate = "early", "late" // it follows from the start, or from the peak
+	standbyFrozen             = "frozen"        // it follows from the start, but stands still until the peak
 
 	readFast, readSlow, readStalled = "fast", "slow", "stalled"
 	readThenReconnect               = "reconnecting" // slow, and all reconnect at the peak
@@ -124,6 +128,7 @@ func (l *Load) fields() []field {
 		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause, eventResize, eventFreeze, eventLimp, eventDiskAlarm, eventSlowDisk, eventNoMajority, eventDropWaiting),
 		number("channels", &l.Channels, 1), number("idle", &l.IdleQueues, 0), number("observers", &l.Observers, 0),
 		number("deadlimit", &l.DeadLimit, 0), number("timeout", &l.Timeout, 0),
+		option("standby", &l.Standby, none, standbyEarly, standbyLate, standbyFrozen),
 	}
 }
 
@@ -319,6 +324,15 @@ func (l Load) estimatedCost() time.Duration {
 	total += float64(l.Queues)*queue*nodes + float64(l.Connections+l.Publishers)*connection + float64(l.consumerCount())*consumer*hops
 	total += float64(l.IdleQueues)*idleQueue*nodes + float64(l.Observers*(l.IdleQueues+l.Queues))*listed*hops
 	return time.Duration(total)
+}
+
+// standbyCost is the CPU time that a standby may add to estimatedCost: that of the load on one more node.
+func (l Load) standbyCost() time.Duration {
+	if l.Standby == none {
+		return 0
+	}
+	l.Nodes = 1
+	return l.estimatedCost()
 }
 
 // messagesPerRoundTrip returns how many messages can pass through a queue for each round trip, or 0 if there is no limit.

@@ -26,6 +26,7 @@ const (
 // node is a harness node and the state that the suite observes.
 type node struct {
 	*harness.Node
+	namePrefix   string
 	listeners    map[string]string // by protocol
 	pprofAddress string
 	pid          atomic.Int64 // 0 while it has no process
@@ -39,6 +40,9 @@ type node struct {
 	lastError                   atomic.Pointer[string] // the last error of the bystander or of ctl
 }
 
+// Name distinguishes the nodes of both clusters.
+func (n *node) Name() string { return n.namePrefix + n.Node.Name() }
+
 // fileLimit returns an open-file limit that suffices for the active connections, but not for many idle ones.
 func (l Load) fileLimit() int {
 	if l.flood == floodConnections {
@@ -47,18 +51,27 @@ func (l Load) fileLimit() int {
 	return max(filesMin, filesMin/2+2*(l.consumerConnections()+l.Publishers)/l.Nodes)
 }
 
-// createNodes prepares the nodes in the run's directory. They have the default settings, apart from their memory.
+// createNodes prepares the nodes in the run's directory.
 func (r *run) createNodes(binary string) {
+	cluster, nodes := r.createCluster(binary, r.dir, r.load.Nodes)
+	r.nodes = nodes
+	if r.load.Standby != none {
+		r.createStandby(binary, cluster)
+	}
+}
+
+// createCluster prepares nodes that have the default settings, apart from their memory.
+func (r *run) createCluster(binary, dir string, size int) (_ *harness.Cluster, nodes []*node) {
 	config := filepath.Join(r.dir, "warren.conf")
 	if err := os.WriteFile(config, fmt.Appendf(nil, "total_memory_available_override_value = %d\n", memoryLimit), 0o600); err != nil {
 		r.Fatal(err)
 	}
-	hosts := make([]harness.Host, r.load.Nodes)
+	hosts := make([]harness.Host, size)
 	for i := range hosts {
 		hosts[i] = harness.Loopback(r)
 		hosts[i].Run = []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, r.load.fileLimit()), "sh"}
 	}
-	cluster := harness.NewOn(r, hosts, r.dir, "--config", config, "--disk-ballast", "1MiB")
+	cluster := harness.NewOn(r, hosts, dir, "--config", config, "--disk-ballast", "1MiB")
 	for i := range hosts {
 		n := &node{Node: cluster.Node(i + 1), pprofAddress: harness.FreeAddress(r)}
 		n.listeners = map[string]string{amqp: n.AMQP(), amqpV10: n.AMQP(), stomp: harness.FreeAddress(r), stream: harness.FreeAddress(r)}
@@ -73,8 +86,9 @@ func (r *run) createNodes(binary string) {
 			n.Flags("--mqtt-listen", n.listeners[mqtt])
 		}
 		n.down.Store(true)
-		r.nodes = append(r.nodes, n)
+		nodes = append(nodes, n)
 	}
+	return cluster, nodes
 }
 
 // startNodes starts the given nodes, and waits until all nodes are ready.

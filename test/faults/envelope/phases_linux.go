@@ -34,6 +34,7 @@ type phase struct {
 func (r *run) phases() []phase {
 	return []phase{
 		{"starting", r.start},
+		{"starting the standby", r.startStandby},
 		{"flooding", r.flood},
 		{"declaring", r.declareTopology},
 		{"declaring idle queues", r.declareIdleQueues},
@@ -41,8 +42,11 @@ func (r *run) phases() []phase {
 		{"listing", r.startObservers},
 		{"publishing", r.publish},
 		{"filling buffers", r.fillBuffers},
+		{"releasing the standby", r.releaseStandby},
 		{"running the event", r.runEvent},
+		{"copying the backlog", r.compareStandby},
 		{"draining", r.drain},
+		{"copying the removals", r.compareStandby},
 		{"cleaning up", r.cleanUp},
 	}
 }
@@ -302,7 +306,7 @@ func (r *run) cleanUp() {
 	r.stopClients()
 	r.clients.Wait()
 	r.deleteAll()
-	for _, n := range r.nodes {
+	for _, n := range r.allNodes() {
 		minUsageMiB := int64(1 << 62)
 		r.await(func() bool {
 			memory, disk := harness.Memory(int(n.pid.Load()), "RssAnon"), harness.DiskUsage(n.Dir())

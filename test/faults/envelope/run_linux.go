@@ -79,6 +79,7 @@ type run struct {
 	dir       string // holds the nodes' data
 	reportDir string
 	nodes     []*node
+	standby   *standbySite // nil if the load has none
 	consumers []*consumer
 	cleanups  []func()
 	startCPU  time.Duration
@@ -153,7 +154,7 @@ func (r *run) finish() (portConflict bool) {
 	}
 	r.clients.Wait()
 	r.watchers.Wait()
-	for _, n := range r.nodes {
+	for _, n := range r.allNodes() {
 		if log, err := os.ReadFile(filepath.Join(n.Dir(), harness.LogFile)); err == nil && r.Failed() {
 			portConflict = portConflict || strings.Contains(string(log), "address already in use")
 			_ = os.WriteFile(filepath.Join(r.reportDir, n.Name()+".log"), log, 0o600)
@@ -171,7 +172,7 @@ func (r *run) fail(kind, format string, args ...any) {
 	}
 	_ = os.MkdirAll(r.reportDir, 0o750) // the violation is reported even without the files
 	var wg sync.WaitGroup
-	for _, n := range r.nodes {
+	for _, n := range r.allNodes() {
 		wg.Go(func() { n.saveState(r.reportDir) })
 	}
 	wg.Wait()

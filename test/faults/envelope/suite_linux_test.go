@@ -42,6 +42,7 @@ func TestGrowth(t *testing.T) {
 		if l.failsNode() { // the cost of a failure depends on its timing
 			l.Event = none
 		}
+		l.Standby = none // so does the number of messages that a standby copies
 		fullResult := Run(t, s.binary, l, reportDir)
 		summary = fmt.Sprintf("%.1f s of CPU", fullResult.CPU.Seconds())
 		for _, d := range dimensions {

@@ -44,7 +44,7 @@ func countedTime(interval, used, waited time.Duration) time.Duration {
 
 func (r *run) watchMemory() {
 	for sleep(r.ctx, memoryPeriod) {
-		for _, n := range r.nodes {
+		for _, n := range r.allNodes() {
 			sockets := n.socketBytes.Load()
 			used := harness.Memory(int(n.pid.Load()), "RssAnon") + sockets
 			r.peakMemory.Store(max(r.peakMemory.Load(), used))
@@ -65,7 +65,7 @@ func (r *run) watchProgress() {
 		interval := time.Since(last)
 		last = last.Add(interval)
 		counted, used := interval, time.Duration(0)
-		for _, n := range r.nodes {
+		for _, n := range r.allNodes() {
 			pid := int(n.pid.Load())
 			if current := (usage{harness.CPUTime(pid), harness.CPUWait(pid)}); current.used > 0 {
 				used += current.used - lastUsage[pid].used
@@ -79,8 +79,8 @@ func (r *run) watchProgress() {
 		} else if r.now()-progressAt > progressTimeout {
 			r.failStalled()
 		}
-		idle := time.Duration(idleShare * float64(r.load.Nodes) * float64(r.now()))
-		if total, bound := time.Duration(r.cpu.Add(int64(used))), cpuFactor*r.load.estimatedCost()+cpuSlack+idle; total > bound {
+		idle := time.Duration(idleShare * float64(len(r.allNodes())) * float64(r.now()))
+		if total, bound := time.Duration(r.cpu.Add(int64(used))), cpuFactor*(r.load.estimatedCost()+r.load.standbyCost())+cpuSlack+idle; total > bound {
 			r.fail("cost", "the nodes have used %.1f s of CPU time for a load that is estimated at %.1f s", total.Seconds(), r.load.estimatedCost().Seconds())
 		}
 	}
