@@ -148,7 +148,7 @@ func (p *rateLimitedWriter) Write(b []byte) (int, error) {
 // serveRestore restores one piece of a backup into its queue.
 func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operator) {
 	if e := s.source.Metadata.View().PassiveError(); e != nil {
-		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitUnavailable, "%s", e.Text)) // after a 503, the command would retry
+		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitData, "%s", e.Text)) // the command retries after ExitUnavailable
 		return
 	}
 	control := http.NewResponseController(w)

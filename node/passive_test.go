@@ -113,8 +113,8 @@ func TestOperatorsCanReadAndMaintainAStandby(t *testing.T) {
 			}
 		}
 		for _, line := range []string{
-			"list_messages q", "peek q", "list_queues name messages", "list_mqtt_sessions", "list_retained_messages", "export_definitions", "authenticate_user guest guest",
-			"check_if_node_is_quorum_critical", "drain", "revive", "hold_feature_level", "release_feature_level", "post_upgrade",
+			"list_messages q", "peek q 1", "list_queues name messages", "list_mqtt_sessions", "list_retained_messages", "export_definitions", "authenticate_user guest guest",
+			"check_if_node_is_quorum_critical", "drain", "revive", "hold_feature_level", "release_feature_level",
 		} {
 			words := strings.Fields(line)
 			if code, body := west.ctl(words[0], words[1:]...); code != http.StatusOK {

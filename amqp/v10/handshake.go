@@ -30,20 +30,25 @@ func (c *connection) handshake() *wire.Open {
 		})
 		return nil
 	}
+	encodeClose := func(r *closeReason) []byte { return encodeFrame(0, &wire.Close{Error: c.fitError(r.sent)}) }
 	open, err := c.readOpen()
 	if err != nil {
-		c.failHandshake(err, "open", func(r *closeReason) []byte {
-			return encodeFrame(0, &wire.Close{Error: c.fitError(r.sent)})
-		})
+		c.failHandshake(err, "open", encodeClose)
 		return nil
 	}
-	if err := c.openVHost(open.Hostname); err != nil {
-		// As on RabbitMQ, only the log has the reason. Its client for Python answers a close by dialling again, for ever.
-		c.Refuse(c.toCloseReason(err, "open").cause, "open")
+	err = c.openVHost(open.Hostname)
+	if err == nil {
+		return open
+	}
+	// RabbitMQ's client for Python answers a close by dialling again, for ever. That suits only a standby's refusal.
+	// Of the others, only the log has the reason, as on RabbitMQ.
+	if cause := c.toCloseReason(err, "open").cause; cause.Code == mq.ConnectionForced {
+		c.failHandshake(err, "open", encodeClose)
+	} else {
+		c.Refuse(cause, "open")
 		c.Linger()
-		return nil
 	}
-	return open
+	return nil
 }
 
 // failHandshake reports an error. Unless it is an error of the socket or the header, the client receives the

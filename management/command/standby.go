@@ -123,10 +123,10 @@ func (l *Line) completeURLs(ctx context.Context) error {
 	return nil
 }
 
-// changesContents reports whether a command's group changes what a standby copies from its primary.
-func (c *Command) changesContents() bool {
-	groups := []Group{GroupUsers, GroupVHosts, GroupPolicies, GroupQueues, GroupStreams, GroupMessages, GroupLinks, GroupBackup}
-	return c.Changes() && slices.Contains(groups, c.Group)
+// changesQueues reports whether a command may change queues or their messages. On a passive cluster, the metadata
+// itself refuses all other changes of definitions.
+func (c *Command) changesQueues() bool {
+	return c.Changes() && slices.Contains([]Group{GroupQueues, GroupStreams, GroupMessages, GroupLinks}, c.Group)
 }
 
 // requirePrimary is a precondition that fails on a passive cluster.

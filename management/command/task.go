@@ -103,7 +103,7 @@ func (c *Command) Execute(ctx context.Context, node *Node, operator *mq.User, re
 func (c *Command) Stream(ctx context.Context, node *Node, operator *mq.User, req *api.Request, send func([]api.Row)) (api.Reply, error) {
 	visibility := &role.Visibility{View: node.Metadata.View(), User: operator, MayUse: node.Explainer.MayUse, ContextErr: ctx.Err}
 	t := &task{Request: req, operator: operator, view: visibility.FilteredView(), metadata: node.Metadata, status: node.Status, sendRows: send}
-	if err := t.requirePrimary(); err != nil && c.changesContents() {
+	if err := t.requirePrimary(); err != nil && c.changesQueues() {
 		return api.Reply{}, err
 	}
 	r, err := c.Do(ctx, t, node)
