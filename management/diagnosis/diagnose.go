@@ -25,6 +25,7 @@ type State struct {
 	Replicas     int // see api.Status
 	FeatureLevel int
 	LevelHeld    bool
+	Standby      *api.Standby   // see api.Status
 	Nodes        []api.NodeInfo // reports of the nodes that responded; nil if no node was queried
 
 	QueueCount int
@@ -57,9 +58,12 @@ func compareNames(a, b Name) int {
 // Diagnose applies all rules to a State.
 func Diagnose(state *State) Report {
 	s := new(*state) // a copy, because it caches the states of the groups
-	findings := slices.Concat(s.clusterFindings(), s.queueFindings(), s.linkFindings())
+	if s.Standby.IsPassive() {
+		s.dropTraffic()
+	}
+	findings := slices.Concat(s.clusterFindings(), s.standbyFindings(), s.queueFindings(), s.linkFindings())
 	sortby.StableFunc(findings, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
-	r := Report{Level: OK, Tolerance: s.tolerance(), Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: s.topQueues()}
+	r := Report{Level: OK, Tolerance: s.tolerance(), Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: state.topQueues(), Standby: s.visibleStandby()}
 	if s.MoreUnavailable > 0 {
 		r.Omitted[QueueUnavailable] = s.MoreUnavailable
 	}
@@ -75,6 +79,8 @@ func Diagnose(state *State) Report {
 		}
 	}
 	switch {
+	case problems == 0 && s.Standby.IsPassive():
+		r.Headline = newPhrase(textStandbyHealthy, Values{"lag_ms": s.standbyLag().Milliseconds()})
 	case problems == 0 && s.Monitor:
 		r.Headline = newPhrase(textAllHealthy, Values{"nodes": len(s.Members), "queues": s.QueueCount})
 	case problems == 0:

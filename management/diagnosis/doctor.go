@@ -76,7 +76,7 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 		return Report{}, err
 	}
 	s.Members, s.Groups, s.Replicas = st.Members, st.Groups, st.Replicas
-	s.FeatureLevel, s.LevelHeld = st.Level, st.LevelHeld
+	s.FeatureLevel, s.LevelHeld, s.Standby = st.Level, st.LevelHeld, st.Standby
 	if s.metadataMajorityLost() { // the queue statistics predate the outage
 		s.Queues, s.Unrouted, s.Links, s.SizeRequests, s.Paused, s.Incomplete = nil, nil, nil, nil, nil, false
 	} else {

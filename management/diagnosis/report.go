@@ -74,6 +74,10 @@ const (
 	ReplicasRequested Kind = "replicas_requested"
 	MixedVersions     Kind = "mixed_versions"
 	LevelHeld         Kind = "feature_level_held"
+	StandbyBehind     Kind = "standby_behind"
+	RoleChanging      Kind = "role_changing"
+	Superseded        Kind = "superseded"
+	TwoPrimaries      Kind = "two_primaries"
 	Degraded          Kind = "degraded"
 	HandoverStalled   Kind = "handover_stalled"
 	RelocationStalled Kind = "relocation_stalled"
@@ -97,6 +101,8 @@ type Report struct {
 	Anonymous bool `json:"anonymous,omitempty"`
 	// Aliases maps those aliases to names, so that a client can read a later anonymous Report.
 	Aliases map[string]string `json:"node_aliases,omitempty"`
+	// Standby is nil if the cluster has only ever been a primary.
+	Standby *api.Standby `json:"standby,omitempty"`
 }
 
 // Finding is one problem or notice.

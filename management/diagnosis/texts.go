@@ -182,3 +182,18 @@ const (
 	textLinkUnassigned    = "Link {link} is waiting for a node to run it."
 	adviceLinkUnassigned  = "This takes a few seconds after a link is created or its node stops. If it persists, check that a node is running and not in maintenance mode."
 )
+
+// Texts about a passive cluster.
+const (
+	textStandbyHealthy   = "This standby is healthy, and {lag_ms} behind its primary."
+	textStandbyBehind    = "This standby is {lag_ms} behind its primary."
+	adviceStandbyBehind  = "A promotion would lose the changes of that time. Check the primary, the network, and the disks of this cluster."
+	adviceStandbyProblem = "The last attempt failed: {reason}"
+	textFirstCopy        = "This standby has not completed its first copy after {lag_ms}."
+	adviceFirstCopy      = "It cannot replace the primary until the copy is complete."
+	textRoleChanging     = "This cluster refuses clients during a promotion or a handover. Its state is {role}."
+	adviceRoleChanging   = "If that lasts for minutes, check the other cluster and the network between the two."
+	textSuperseded       = "This cluster has stopped serving, because its standby was promoted."
+	adviceSuperseded     = "Take a backup if you need its last messages. Then make it the standby of the new primary."
+	textTwoPrimaries     = "The former primary has not learned of the promotion, and may still serve clients."
+)

@@ -87,7 +87,7 @@ export async function watch(c, redraw) {
 	const mine = ++into.diagnoses;
 	const diagnosis = await diagnose(c.query.vhost);
 	if (mine !== into.diagnoses) return;
-	const changed = diagnosis?.level !== into.diagnosis?.level;
+	const changed = diagnosis?.level !== into.diagnosis?.level || diagnosis?.standby?.role !== into.diagnosis?.standby?.role;
 	into.diagnosis = diagnosis;
 	if (changed) redraw();
 }

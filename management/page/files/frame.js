@@ -11,6 +11,7 @@ import { logo } from './login.js';
 import { missing } from './missing.js';
 import { icon, navigation } from './navigation.js';
 import { search } from './search.js';
+import { standbyNotice } from './standby.js';
 import { language, speak, t } from './texts.js';
 
 /** @typedef {import('./dom.js').Child} Child */
@@ -35,6 +36,7 @@ export function frame(open, page) {
 			'main',
 			{ id: 'main', tabindex: -1, class: c.silent || error ? 'stale' : null, 'aria-label': view.title(c) },
 			silence(open, page.silentSince),
+			standbyNotice(known.diagnosis?.standby),
 			c.paused && h('p.paused.warn', null, t('Updates are paused.')),
 			gone
 				? missing(c)
