@@ -63,7 +63,7 @@ func (c *Cluster) indexOf(name string) int {
 func (c *Cluster) awaitRecovery(ctx context.Context) error {
 	active := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Process) bool { return (n.hasExited() && n.expectExit) || n.reported || n.frozen.Load() })
 	return await(ctx, active, io.Discard, func(reason string) bool {
-		return reason == "" || reason != noResponse && len(active) <= len(c.Nodes)/2
+		return hasStarted(reason) || reason != noResponse && len(active) <= len(c.Nodes)/2
 	})
 }
 

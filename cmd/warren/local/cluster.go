@@ -15,6 +15,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"warren/management/api"
 )
 
 const (
@@ -51,10 +53,12 @@ func Start(o Options, exe string) (*Cluster, error) {
 	}
 	c := &Cluster{exe: exe, temp: o.Temp, exits: make(chan struct{}, 1)}
 	var err error
-	if c.cleaner, err = startCleaner(exe, o.Temp); err != nil {
+	if c.cleaner, err = startCleaner(exe, o.Temp && o.beside == nil); err != nil {
 		return nil, err
 	}
-	if o.Temp {
+	if o.beside != nil {
+		c.TLS = o.beside.TLS
+	} else if o.Temp {
 		o.DataDir = c.cleaner.dir
 	}
 	c.Dir = o.DataDir
@@ -77,7 +81,7 @@ func (c *Cluster) start(o Options) (err error) {
 		}
 		c.claims = append(c.claims, claim)
 	}
-	if o.TLS {
+	if o.TLS && c.TLS == nil {
 		if c.TLS, err = newTLS(c.Dir); err != nil {
 			return err
 		}
@@ -115,7 +119,7 @@ func (c *Cluster) StartCommand(cmd *exec.Cmd) (wait func() error, err error) {
 
 // AwaitReady waits until every node is ready or ctx ends. It fails if a node exits first.
 func (c *Cluster) AwaitReady(ctx context.Context, out io.Writer) error {
-	if err := await(ctx, c.Nodes, out, func(reason string) bool { return reason == "" }); ctx.Err() == nil {
+	if err := await(ctx, c.Nodes, out, hasStarted); ctx.Err() == nil {
 		return err
 	}
 	return nil
@@ -150,6 +154,9 @@ func await(ctx context.Context, nodes []*Process, out io.Writer, accept func(rea
 	}
 	return nil
 }
+
+// hasStarted reports whether a result of probeReadiness is that of a working node, in a cluster of any role.
+func hasStarted(reason string) bool { return reason == "" || strings.HasPrefix(reason, api.Passive) }
 
 // noResponse is the reason of probeReadiness for a node that does not serve HTTP.
 const noResponse = "no response yet"

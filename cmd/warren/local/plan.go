@@ -28,6 +28,9 @@ type Options struct {
 	Temp bool
 	// Small limits the memory and disk space of the nodes, so that many clusters fit on one machine.
 	Small bool
+
+	// beside is the cluster whose directory and certificates a standby shares.
+	beside *Cluster
 }
 
 // smallSettings are the defaults of a Small node. The caller's environment overrides them.

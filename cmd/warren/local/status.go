@@ -18,6 +18,7 @@ const statusAction = "status"
 const statusHelp = `Show the state and the addresses of each node. The states are:
 
   ready      it serves clients
+  passive    it works, but refuses clients because its cluster is not the primary
   not ready  it runs, but is starting, lacks a majority or does not respond
   frozen     "warren local freeze" has suspended it
   stopped    it has shut down cleanly
@@ -65,8 +66,10 @@ func (n *Process) status(ctx context.Context) nodeStatus {
 		return s
 	}
 	s.State, s.Reason = "ready", probeReadiness(ctx, n)
-	if s.Reason != "" {
+	if !hasStarted(s.Reason) {
 		s.State = "not ready"
+	} else if s.Reason != "" {
+		s.State, s.Reason = "passive", ""
 	}
 	return s
 }

@@ -22,9 +22,10 @@ type addresses struct {
 	DataDir  string          `json:"data_dir"`
 	Nodes    []nodeAddresses `json:"nodes"`
 
-	CACertificate     string `json:"ca_certificate,omitempty"`
-	ClientCertificate string `json:"client_certificate,omitempty"`
-	ClientKey         string `json:"client_key,omitempty"`
+	CACertificate     string     `json:"ca_certificate,omitempty"`
+	ClientCertificate string     `json:"client_certificate,omitempty"`
+	ClientKey         string     `json:"client_key,omitempty"`
+	Standby           *addresses `json:"standby,omitempty"`
 }
 
 type nodeAddresses struct {
@@ -87,8 +88,8 @@ func addressesOf(c *local.Cluster) (a addresses, err error) {
 	return a, nil
 }
 
-func printJSON(out io.Writer, c *local.Cluster) error {
-	a, err := addressesOf(c)
+func printJSON(out io.Writer, s sites) error {
+	a, err := s.addresses()
 	if err != nil {
 		return err
 	}
@@ -139,5 +140,4 @@ func printNodes(out io.Writer, nodes []*local.Process, tlsFiles *local.TLS) {
 			"The client certificate authenticates the user guest (EXTERNAL mechanism).\n",
 			tlsFiles.CA, tlsFiles.Client.CertFile, tlsFiles.Client.KeyFile)
 	}
-	fmt.Fprintln(out, "\nThe cluster is ready. Any node serves any queue. Ctrl-C stops all nodes.")
 }

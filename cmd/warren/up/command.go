@@ -13,7 +13,6 @@ import (
 	"sync"
 	"syscall"
 
-	"warren/cmd/warren/local"
 	"warren/internal/process"
 	"warren/management/client"
 )
@@ -64,7 +63,7 @@ func startError(name string, err error) error {
 // run runs the command, unless ctx has ended, and returns its exit status as an error. Signals are passed on
 // to the command, and the cluster keeps running, because the command may need it to finish. If orphaned is
 // closed, the command is killed.
-func (c *command) run(ctx context.Context, cluster *local.Cluster, exe string, orphaned <-chan struct{}, messages io.Writer) error {
+func (c *command) run(ctx context.Context, clusters sites, exe string, orphaned <-chan struct{}, messages io.Writer) error {
 	if ctx.Err() != nil || len(c.signals) > 0 {
 		status := 1
 		select {
@@ -74,24 +73,20 @@ func (c *command) run(ctx context.Context, cluster *local.Cluster, exe string, o
 		}
 		return &client.Error{Exit: status, Text: "warren: interrupted before the command was started"}
 	}
-	a, err := addressesOf(cluster)
+	a, err := clusters.addresses()
 	if err != nil {
 		return err
 	}
 	c.cmd.Env = append(os.Environ(), "AMQP_URL="+a.AMQPURL, "AMQP_URLS="+strings.Join(a.AMQPURLs, ","),
 		"WARREN_DATA_DIR="+a.DataDir, "WARREN_BINARY="+exe, "WARREN_NODE=") // WARREN_NODE would send `warren ctl` to another cluster
-	wait, err := cluster.StartCommand(c.cmd)
+	wait, err := clusters[0].StartCommand(c.cmd)
 	if err != nil {
 		return startError(c.cmd.Args[0], err)
 	}
 	running, exited := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	wg.Go(func() { c.forwardSignals(running, orphaned) })
-	wg.Go(func() {
-		for cluster.Watch(running, messages) != nil { // the command may restart the nodes
-			fmt.Fprintln(messages, "All nodes have exited.")
-		}
-	})
+	wg.Go(func() { clusters.keepWatching(running, messages) }) // the command may restart the nodes
 	err = wait()
 	exited()
 	wg.Wait()

@@ -53,6 +53,10 @@ With --demo, a small online shop runs in the vhost "demo", with a slow consumer
 and dead letters to explore in the web UI. Its clients log in as the default
 user. To remove its data, run "warren ctl delete_vhost demo".
 
+With --standby, a second cluster follows the first as a warm standby. Its ports
+are 200 higher, and its directory is "standby" in that of the first. AMQP_URLS
+then lists the nodes of both clusters.
+
 If a node exits, "warren up" prints the command that restarts it. Ctrl-C or
 SIGTERM stops all nodes cleanly. A second signal kills them. To list, kill,
 freeze or restart a node, use "warren local".
@@ -99,8 +103,8 @@ const (
 // options are the flags and arguments of `warren up`.
 type options struct {
 	local.Options
-	demo, json bool
-	command    []string
+	demo, json, standby bool
+	command             []string
 }
 
 // Command is `warren up`.
@@ -133,6 +137,7 @@ func Command() *cobra.Command {
 	c.Flags().IntVar(&o.BasePort, "base-port", 5672, "AMQP `port` of the first node")
 	c.Flags().StringVar(&o.LogLevel, "log-level", "info", "log `level` of the nodes: debug, info, warning, error or none")
 	c.Flags().BoolVar(&o.demo, "demo", false, "also run a sample application in the vhost \"demo\"")
+	c.Flags().BoolVar(&o.standby, "standby", false, "also run a second cluster as a warm standby")
 	c.Flags().BoolVar(&o.TLS, "tls", false, "also listen with TLS, using certificates that are generated at each start")
 	c.Flags().IntVar(&o.STOMPPort, "stomp", 0, "also serve STOMP, from this `port` upwards, and STOMP over WebSocket")
 	c.Flags().Lookup("stomp").NoOptDefVal = strconv.Itoa(stompPort)
@@ -190,16 +195,18 @@ func up(ctx context.Context, o options, exe string, stdout, stderr io.Writer) (e
 		}()
 	}
 
-	c, err := local.Start(o.Options, exe)
+	clusters, err := startSites(o, exe)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, c.Stop(progress)) }()
-	fmt.Fprintf(progress, "Starting %d nodes; their logs are %s\n", len(c.Nodes), filepath.Join(c.Dir, "node*", "warren.log"))
-	if err := c.AwaitReady(ctx, messages); err != nil {
+	defer func() { err = errors.Join(err, clusters.stop(progress)) }()
+	for _, c := range clusters {
+		fmt.Fprintf(progress, "Starting %d nodes; their logs are %s\n", len(c.Nodes), filepath.Join(c.Dir, "node*", "warren.log"))
+	}
+	if err := clusters.awaitReady(ctx, messages); err != nil {
 		return err
 	}
-	shop := demoCluster(c)
+	shop := demoCluster(clusters.primaryFirst(ctx))
 	if o.demo {
 		stop, err := demo.Start(ctx, shop)
 		if err == nil {
@@ -210,19 +217,19 @@ func up(ctx context.Context, o options, exe string, stdout, stderr io.Writer) (e
 	}
 	switch {
 	case command != nil:
-		return command.run(ctx, c, exe, orphaned, messages)
+		return command.run(ctx, clusters, exe, orphaned, messages)
 	case ctx.Err() != nil:
 	case o.json:
-		if err := printJSON(stdout, c); err != nil {
+		if err := printJSON(stdout, clusters); err != nil {
 			return err
 		}
 	default:
-		printNodes(stdout, c.Nodes, c.TLS)
+		clusters.print(ctx, stdout)
 		if o.demo {
-			printDemo(stdout, c.Nodes[0], shop)
+			printDemo(stdout, clusters.primaryFirst(ctx)[0].Nodes[0], shop)
 		}
 	}
-	if err := c.Watch(ctx, messages); err != nil {
+	if err := clusters.watch(ctx, messages); err != nil {
 		return err
 	}
 	if !o.Temp {
@@ -232,11 +239,13 @@ func up(ctx context.Context, o options, exe string, stdout, stderr io.Writer) (e
 }
 
 // demoCluster describes the nodes to the demo, which logs in as their default user.
-func demoCluster(c *local.Cluster) demo.Cluster {
-	shop := demo.Cluster{DataDir: c.Nodes[0].DataDir}
+func demoCluster(clusters sites) demo.Cluster {
+	shop := demo.Cluster{DataDir: clusters[0].Nodes[0].DataDir}
 	shop.User, shop.Password = defaultLogin()
-	for _, n := range c.Nodes {
-		shop.AMQP = append(shop.AMQP, n.AMQP)
+	for _, c := range clusters {
+		for _, n := range c.Nodes {
+			shop.AMQP = append(shop.AMQP, n.AMQP)
+		}
 	}
 	return shop
 }
