@@ -29,6 +29,8 @@ var recipes = []struct {
 	{"RotateSecret", rotateSecret},
 	{"TLS", enableTLS},
 	{"Backup", backUpAndRestore},
+	{"Standby", operateStandby},
+	{"StandbyDrill", rehearseDisaster},
 	{"WithoutPackage", createClusterWithoutPackage},
 	{"Links", linkClusters},
 	{"Users", manageUsers},
