@@ -315,6 +315,21 @@ func collectBackstop(out chan<- prometheus.Metric, f *api.NodeInfo) {
 	out <- newConstMetric("warren_memory_sockets_bytes", "Memory that the kernel holds for the sockets of clients, on Linux", gauge, float64(f.SocketMemory), nil)
 }
 
+// collectStandby adds the cluster's role, and the lag of a standby. st may be nil.
+func collectStandby(out chan<- prometheus.Metric, st *api.Standby) {
+	add := func(name, help string, value float64) { out <- newConstMetric(name, help, gauge, value, nil) }
+	add("warren_standby_passive", "1 if the cluster refuses clients because it is not the primary", boolToFloat(st.IsPassive()))
+	if !st.IsPassive() {
+		return
+	}
+	out <- newConstMetric("warren_standby_role", "1 for the role of a passive cluster", gauge, 1, prometheus.Labels{"role": st.Role})
+	if st.Role == api.RoleStandby {
+		add("warren_standby_lag_seconds", "Age of a standby's replication point, or else of its first copy", st.LagSeconds)
+		add("warren_standby_lag_bytes", "Bytes that a standby still has to copy, or else those of its last round", float64(st.LagBytes))
+		add("warren_standby_first_copy_complete", "1 if a standby has a replication point", boolToFloat(st.PointMs != 0))
+	}
+}
+
 func collectFitness(out chan<- prometheus.Metric, unfit *api.Unfit) {
 	for _, reason := range []api.UnfitReason{api.UnfitDiskAlarm, api.UnfitSlowDisk, api.UnfitStalls} {
 		value := 0.0
@@ -400,6 +415,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	collectBackstop(out, &f)
 	collectFitness(out, f.Unfit)
 	collectLeaders(out, s.LeaderReachable)
+	collectStandby(out, f.Standby)
 	collectDeadLetters(out, &s)
 	if c.endpoint == aggregatedEndpoint {
 		objects.EachChannelSum(c.source.OwnChannels(), func(name, help string, sum float64) { out <- newConstMetric(name, help, gauge, sum, nil) })
