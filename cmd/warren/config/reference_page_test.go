@@ -80,6 +80,7 @@ func sections() []section {
 			"See [OAuth 2](../security/oauth2.md)."},
 		{"Links", "These keys limit [shovels, federation and migrations](../operate/links.md). Any node can run a link, so set the same values on all nodes. " +
 			"A URI's query overrides `amqp_client.ssl_options`, or `amqp10_client.ssl_options` for AMQP 1.0. An unsupported option there, such as `crl_check`, stops the links that use TLS."},
+		{"Warm standby", "Set the same values on all nodes of a new cluster. An existing cluster needs `warren ctl standby follow` instead."},
 		{"Definitions", "Give all nodes the same files. A node does not accept clients until its import has finished, and does not start if a file has an error."},
 		{"Defaults for new vhosts", "These keys apply to the default vhost, and to vhosts that are added or imported later. " +
 			"The node that receives the request uses its own values, so set the same values on all nodes."},
