@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: 0001eb142f0696b130167c74a59e7387d492b33ca863b58f83af294a62d5382e
+# Chart: 56f3b399c61ffd16ea23c28d85fa864b2bbed03d9580d64fe51bdd5e4234e410
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -205,9 +205,10 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 3
             failureThreshold: 6
+          # The pods of a standby count as ready, so that rolling updates proceed and the other cluster can reach them.
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /readyz?standby=ok
               port: metrics
             periodSeconds: 5
             timeoutSeconds: 3

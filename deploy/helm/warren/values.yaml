@@ -78,6 +78,13 @@ backup:
   # Name of a Secret with an administrator's username and password. If empty, the first user is used.
   existingSecret: ""
 
+# Install the cluster as the warm standby of another. This applies only when the cluster is bootstrapped.
+standby:
+  # Name of a Secret whose key url has the primary's management URL: https://USER:PASSWORD@HOST:PORT.
+  existingSecret: ""
+  # Allow an http:// URL. Messages and password hashes then cross the network unencrypted.
+  allowHTTP: false
+
 # The Service that clients connect to.
 service:
   type: ClusterIP

@@ -46,6 +46,8 @@ var incidents = map[string]func(*lab){
 	"WarrenNobodyConsumes":            deadWorker,
 	"WarrenClusterWithoutConsumers":   workersNeverStarted,
 	"WarrenLinkStuck":                 shovelWithoutDestination,
+	"WarrenStandbyBehind":             lostPrimary,
+	"WarrenNeitherPrimaryNorStandby":  supersededPrimary,
 	"WarrenCertificateEnds":           expiringCertificate,
 	"WarrenNodesNotScraped":           allPodsDeleted,
 	"WarrenQueuesNotScraped":          missingScrapeJob,

@@ -275,4 +275,17 @@ class Monitoring(unittest.TestCase):
             self.assertEqual(endpoint["basicAuth"]["password"], {"name": "scraper", "key": "password"})
 
 
+class Standby(unittest.TestCase):
+    def test_url_comes_from_a_secret(self):
+        release = Release(standby={"existingSecret": "primary"})
+        source = {"secretKeyRef": {"name": "primary", "key": "url"}}
+        self.assertEqual(release.variables("WARREN_STANDBY_FOLLOW"), [source])
+        self.assertEqual(release.variables("WARREN_STANDBY_ALLOW_HTTP"), [])
+
+    def test_primary_can_be_updated_after_a_handover(self):
+        release = Release()
+        self.assertEqual(release.variables("WARREN_STANDBY_FOLLOW"), [])
+        self.assertEqual(release.container["readinessProbe"]["httpGet"]["path"], "/readyz?standby=ok")
+
+
 unittest.main(argv=sys.argv[:1])

@@ -214,7 +214,8 @@ groups:
       - alert: WarrenBacklogGrows
         expr: >-
           max by (cluster, namespace, service, vhost, queue)
-          (max_over_time(rabbitmq_detailed_queue_messages_ready{job="warren-queues"}[3m]) > 10000)
+          (max_over_time(rabbitmq_detailed_queue_messages_ready{job="warren-queues"}[3m]) > 10000
+          unless on (cluster, namespace, service, instance) warren_standby_passive{job="warren"} == 1)
           > max by (cluster, namespace, service, vhost, queue)
           (max_over_time(rabbitmq_detailed_queue_messages_ready{job="warren-queues"}[3m] offset 10m))
         for: 30m
@@ -264,7 +265,8 @@ groups:
       - alert: WarrenNobodyConsumes
         expr: >-
           max by (cluster, namespace, service, job, vhost, queue)
-          (max_over_time(warren_detailed_queue_oldest_message_age_seconds{job="warren-queues",queue!~"mqtt-subscription-.*"}[3m]))
+          (max_over_time(warren_detailed_queue_oldest_message_age_seconds{job="warren-queues",queue!~"mqtt-subscription-.*"}[3m])
+          unless on (cluster, namespace, service, instance) warren_standby_passive{job="warren"} == 1)
           and max by (cluster, namespace, service, job, vhost, queue)
           (max_over_time(rabbitmq_detailed_queue_consumers{job="warren-queues"}[3m])) == 0
           and (
@@ -284,7 +286,8 @@ groups:
       # This covers consumers that have never started, of which WarrenNobodyConsumes knows nothing.
       - alert: WarrenClusterWithoutConsumers
         expr: >-
-          sum by (cluster, namespace, service) (rabbitmq_queue_messages_ready{job="warren"}) > 0
+          sum by (cluster, namespace, service) (rabbitmq_queue_messages_ready{job="warren"}
+          unless on (cluster, namespace, service, instance) warren_standby_passive{job="warren"} == 1) > 0
           and sum by (cluster, namespace, service) (rabbitmq_consumers{job="warren"}) == 0
         for: 15m
         labels: {severity: warning}
@@ -309,6 +312,29 @@ groups:
           description: >-
             Its peer is unreachable, or its destination refuses messages. `warren ctl shovel_status` and
             `warren ctl federation_status` show the last error.
+
+      # A node that is cut off from its own cluster reports too high a lag, so the lowest one counts.
+      - alert: WarrenStandbyBehind
+        expr: min by (cluster, namespace, service) (warren_standby_lag_seconds{job="warren"}) > 1 * 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenstandbybehind
+          summary: "The standby is {{ $value | humanizeDuration }} behind its primary"
+          description: >-
+            A promotion would lose the changes of that time. `warren ctl standby status` on the standby shows the
+            last error.
+
+      - alert: WarrenNeitherPrimaryNorStandby
+        expr: max by (cluster, namespace, service, role) (warren_standby_role{job="warren",role!="standby"}) == 1
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenneitherprimarynorstandby
+          summary: "The cluster is {{ $labels.role }}: it serves no clients, and copies no primary"
+          description: >-
+            Its standby was promoted, or a promotion or a handover is stuck. Run `warren ctl standby status` on both
+            clusters.
 
       - alert: WarrenCertificateEnds
         expr: warren_certificate_ends_timestamp_seconds{job="warren"} - time() < 14 * 86400

@@ -90,6 +90,17 @@ spec:
             - name: WARREN_KEEP_DEFAULT_USER
               value: "true"
             {{- end }}
+            {{- with (.Values.standby).existingSecret }}
+            - name: WARREN_STANDBY_FOLLOW
+              valueFrom:
+                secretKeyRef:
+                  name: {{ quote . }}
+                  key: url
+            {{- end }}
+            {{- if (.Values.standby).allowHTTP }}
+            - name: WARREN_STANDBY_ALLOW_HTTP
+              value: "true"
+            {{- end }}
             {{- range $variable, $key := dict "RABBITMQ_DEFAULT_USER" "username" "RABBITMQ_DEFAULT_PASS" "password" "WARREN_SECRET" "cluster-secret" }}
             - name: {{ $variable }}
               valueFrom:
@@ -131,9 +142,10 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 3
             failureThreshold: 6
+          # The pods of a standby count as ready, so that rolling updates proceed and the other cluster can reach them.
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /readyz?standby=ok
               port: metrics
             periodSeconds: 5
             timeoutSeconds: 3
