@@ -7,12 +7,14 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/netip"
 	"testing"
 	"time"
 
 	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/management/managementtest"
+	"warren/test/sim/network"
 )
 
 // fixedFeed writes feedTestBytes at once, and sends the result.
@@ -42,6 +44,7 @@ func startFeed(t *testing.T, feed Feed) func() *http.Response {
 	source := newSource(&managementtest.Node{Tags: map[string][]string{"copier": {"standby"}}})
 	source.Feed = feed
 	server := startServerOf(t, source, api.HTTPPort{})
+	server.network.(*network.Host).SetWindow(netip.MustParseAddrPort(server.address).Port(), feedChunkBytes)
 	login := base64.StdEncoding.EncodeToString([]byte("copier:copier"))
 	return func() *http.Response {
 		c := dialAndSend(t, server, "POST "+api.StandbyFeedPath+" HTTP/1.1\r\nHost: east\r\nAuthorization: Basic "+login+"\r\nContent-Length: 1\r\n\r\nx")
