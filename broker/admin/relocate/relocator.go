@@ -233,6 +233,9 @@ func (r *Relocator) finishAttempt(t *relocationAttempt, abort bool) (moved bool)
 		if q := r.host.View().QueueByID(t.queue); q == nil || q.Leaving == nil || q.Leaving.Attempt != t.attempt {
 			return q != nil && q.Group == t.to
 		}
+		if r.host.View().IsPassive() {
+			return false // the metadata refuses the outcome, and EndAbandoned ends the attempt on the next primary
+		}
 		_, err := r.host.Propose(r.ctx, meta.QueueRelocate{ID: t.queue, Attempt: t.attempt, Abort: abort})
 		abort = abort || err != nil // the first proposal to commit wins
 		if err != nil {
