@@ -82,7 +82,6 @@ func (s *Site) Follow(ctx context.Context, f api.StandbyFollow) error {
 
 // Promote implements command.Standby.
 func (s *Site) Promote(ctx context.Context, force bool) (api.Standby, error) {
-	s.client.closeIdleConnections() // on one that was dropped silently, a running primary would pass for a lost one
 	last, err := s.service.Promote(ctx, force)
 	return describe(last), err
 }
