@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: 56f3b399c61ffd16ea23c28d85fa864b2bbed03d9580d64fe51bdd5e4234e410
+# Chart: 4f442811f35684b01bf60b66d4725419e9b78738635a0e90a31c887cd4530e00
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

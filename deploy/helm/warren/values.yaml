@@ -10,7 +10,7 @@ holdFeatureLevel: false
 # It applies only when the cluster is bootstrapped. Later, use "warren ctl set_replicas".
 raftReplicas: null
 # Raises the disruption budget from one pod to two, and needs raftReplicas: 5. Set it only while
-# "warren ctl doctor" reports that 2 more nodes may fail.
+# "warren ctl doctor" reports that the cluster tolerates the loss of 2 nodes.
 fiveReplicasConfirmed: false
 
 image:
