@@ -51,7 +51,7 @@ var prohibitions = []struct {
 	},
 }
 
-// socketFreeDirs lists the folders that may not import net.
+// socketFreeDirs lists the folders that may not import net. They may import net/url, which only parses text.
 var socketFreeDirs = []string{"mq", "amqp/wire", "broker", "fsm", "storage"}
 
 // thirdPartyModules maps each module to the folders that may import it. Tests may import any of them.
@@ -108,7 +108,7 @@ func checkImport(f *File, path string) string {
 		return checkOwnImport(f, dir)
 	}
 	if first, _, _ := strings.Cut(path, "/"); !strings.Contains(first, ".") { // the standard library
-		if first == "net" && !f.Test && within(f.Dir, socketFreeDirs...) {
+		if first == "net" && path != "net/url" && !f.Test && within(f.Dir, socketFreeDirs...) {
 			return "it must work without sockets"
 		}
 		return ""
