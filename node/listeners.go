@@ -62,6 +62,7 @@ func amqp10Protocol(n *Node) frontend.Alternative {
 		c := n.liveCfg.Load()
 		a := c.AMQP10
 		return v10.Config{
+			Refusal:     n.broker.View().PassiveError(),
 			ClusterName: n.reporter.UniqueClusterName, DefaultVHost: c.DefaultVHost, FrameMax: c.FrameMax, FirstFrameMax: c.FirstFrameMax, Heartbeat: heartbeat(c.HeartbeatSeconds),
 			SessionMax: a.SessionMax, LinkMax: a.LinkMax, MaxIncomingWindow: a.MaxIncomingWindow, MaxLinkCredit: a.MaxLinkCredit, PermitAddressV1: a.PermitAddressV1,
 		}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 
 	amqpclient "warren/amqp/client"
 	"warren/amqp/v10/v10test"
+	v10wire "warren/amqp/v10/wire"
 	mqttwire "warren/frontend/mqtt/wire"
 	streamwire "warren/frontend/stream/wire"
 	"warren/fsm/meta"
@@ -42,7 +44,9 @@ func TestStandbyRefusesEveryProtocolAsUnavailable(t *testing.T) {
 			t.Errorf("AMQP 0-9-1: %v", err)
 		}
 		_, err := west.connectAMQP10("", v10test.Login{User: "guest", Password: "guest"})
-		wantAMQP10Error(t, err, "amqp:connection:forced", reason)
+		if !errors.Is(err, v10test.SASLError(v10wire.SASLSysTemp)) {
+			t.Errorf("AMQP 1.0: %v", err)
+		}
 		stomp := dial(listener.STOMP)
 		fmt.Fprint(stomp, "CONNECT\nlogin:guest\npasscode:guest\n\n\x00")
 		if frame, _ := io.ReadAll(stomp); !strings.Contains(string(frame), reason) {

@@ -7,6 +7,7 @@ import (
 
 	"warren/frontend"
 	"warren/internal/buffer"
+	"warren/mq"
 )
 
 // Config holds the settings that are specific to AMQP 1.0. A zero field selects its default.
@@ -28,6 +29,8 @@ type Config struct {
 
 	// PermitAddressV1 accepts the address format that RabbitMQ 4 has deprecated.
 	PermitAddressV1 bool
+	// Refusal, if set, is why the cluster serves no clients.
+	Refusal *mq.Error
 }
 
 // frameMin is the lowest limit on frames that can be configured, as for AMQP 0-9-1.

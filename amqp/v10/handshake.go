@@ -30,25 +30,20 @@ func (c *connection) handshake() *wire.Open {
 		})
 		return nil
 	}
-	encodeClose := func(r *closeReason) []byte { return encodeFrame(0, &wire.Close{Error: c.fitError(r.sent)}) }
 	open, err := c.readOpen()
 	if err != nil {
-		c.failHandshake(err, "open", encodeClose)
+		c.failHandshake(err, "open", func(r *closeReason) []byte {
+			return encodeFrame(0, &wire.Close{Error: c.fitError(r.sent)})
+		})
 		return nil
 	}
-	err = c.openVHost(open.Hostname)
-	if err == nil {
-		return open
-	}
-	// RabbitMQ's client for Python answers a close by dialling again, for ever. That suits only a standby's refusal.
-	// Of the others, only the log has the reason, as on RabbitMQ.
-	if cause := c.toCloseReason(err, "open").cause; cause.Code == mq.ConnectionForced {
-		c.failHandshake(err, "open", encodeClose)
-	} else {
-		c.Refuse(cause, "open")
+	if err := c.openVHost(open.Hostname); err != nil {
+		// As on RabbitMQ, only the log has the reason. Its client for Python answers a close by dialling again, for ever.
+		c.Refuse(c.toCloseReason(err, "open").cause, "open")
 		c.Linger()
+		return nil
 	}
-	return nil
+	return open
 }
 
 // failHandshake reports an error. Unless it is an error of the socket or the header, the client receives the
@@ -111,6 +106,10 @@ func (c *connection) authenticate() error {
 	}
 	if err := c.LoginWithSASL(c.Config.Mechanisms, init.Mechanism, string(init.Response)); err != nil {
 		return err
+	}
+	// After a refusal in this layer, clients try their next address. After a close, some dial this one again.
+	if c.config.Refusal != nil {
+		return c.config.Refusal
 	}
 	return c.send(&wire.SASLOutcome{Code: wire.SASLOK})
 }
