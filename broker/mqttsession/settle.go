@@ -146,7 +146,11 @@ func (m *Manager) deleteQueues(ctx context.Context, queues []*meta.Queue) error 
 		if _, err := m.Queues.Deleting(ctx, q); err != nil && ctx.Err() != nil {
 			return err
 		}
-		if _, err := m.Meta.Propose(ctx, meta.QueueDelete{VHost: q.VHost, Name: q.Name, IfID: q.ID}); err != nil {
+		results, err := m.Meta.Propose(ctx, meta.QueueDelete{VHost: q.VHost, Name: q.Name, IfID: q.ID})
+		if err == nil {
+			err = results[0].Error() // a cluster that is handing over refuses, and its successor ends the session
+		}
+		if err != nil {
 			return err
 		}
 	}
