@@ -151,6 +151,9 @@ func (r *extraState) digest(h uint64) uint64 {
 	if r.epoch != 0 {
 		h = mix(mix(h, r.epoch), 1)
 	}
+	if r.promotedAt != 0 {
+		h = mix(mix(h, uint64(r.promotedAt)), 2)
+	}
 	if r.requiredView != 0 {
 		h = mix(h, r.requiredView)
 	}

@@ -59,6 +59,7 @@ type extraState struct {
 	transactions  transactions     // only a transaction queue has them
 	requiredView  uint64           // see RequiredView
 	epoch         uint64           // see Epoch
+	promotedAt    mq.Seq           // see PredatesPromotion
 	index         *Index           // only a compacted queue has one
 }
 

@@ -178,7 +178,7 @@ func (s *State) activate(x *MirrorStep, fx *Effects) {
 	for _, q := range s.sortedQueues {
 		s.markDirty(q)
 		if x.Action != MirrorResume {
-			q.highWater = max(q.highWater, q.lastSeq)
+			q.markPromoted()
 		}
 		for _, w := range q.windows() {
 			if w.id&RestoreWindowBit == 0 {
@@ -198,11 +198,15 @@ func (m *mirror) digest() uint64 {
 	return mix(mix(mix(h, uint64(len(m.partial))), uint64(len(m.images))), uint64(len(m.uncommitted)))
 }
 
-// appendTo appends the mirror to a snapshot:
+// appendTo appends whether there is a mirror, and if so:
 //
 //	bool passive | bool failed | uvarint fence | uvarint round | uvarint pieces | bytes partial | bytes images
 //	uvarint n, each: uvarint queue | uvarint first | bool created
 func (m *mirror) appendTo(dst []byte) []byte {
+	dst = fields.AppendBool(dst, m != nil)
+	if m == nil {
+		return dst
+	}
 	dst = fields.AppendBool(fields.AppendBool(dst, m.passive), m.failed)
 	dst = fields.AppendUint(fields.AppendUint(fields.AppendUint(dst, m.fence), m.round), m.pieces)
 	dst = fields.AppendBytes(fields.AppendBytes(dst, m.partial), m.images)
@@ -217,6 +221,9 @@ func (m *mirror) appendTo(dst []byte) []byte {
 // restoreMirror reads the output of appendTo. rest is nil if b is malformed.
 func restoreMirror(b []byte) (m *mirror, rest []byte) {
 	p := fields.Read(b)
+	if !p.Bool() {
+		return nil, p.Rest()
+	}
 	m = &mirror{passive: p.Bool(), failed: p.Bool(), fence: p.Uint(), round: p.Uint(), pieces: p.Uint()}
 	m.partial, m.images = bytes.Clone(p.Bytes()), bytes.Clone(p.Bytes())
 	m.uncommitted = map[mq.QueueID]uncommitted{}

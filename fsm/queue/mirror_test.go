@@ -228,3 +228,19 @@ func TestDamagedRecordsLeaveAMirrorRestorable(t *testing.T) {
 		p.activate(MirrorPromote)
 	}
 }
+
+func TestPromotionMarkMovesWithItsQueue(t *testing.T) {
+	p, other := newMirrorPair(t), New()
+	p.batch(mirrorEnqueue(1))
+	p.stage()()
+	p.activate(MirrorPromote)
+	p.apply(other, AppendStep(nil, StepPrepare, 1, 1, nil))
+	p.apply(other, AppendStep(nil, StepCopy, 1, 1, AppendCopiedMessage(nil, 0, 1, 0, 0, 0, mq.NewContent("", "", nil, 0))))
+	p.apply(other, AppendStep(nil, StepActivate, 1, 1, p.standby.AppendQueue(nil, 1, 1)))
+	if err := other.Restore(other.AppendTo(nil)); err != nil {
+		t.Fatal(err)
+	}
+	if q := other.Queue(1); !q.PredatesPromotion(1) || q.PredatesPromotion(2) {
+		t.Errorf("promoted at %d", q.promotedAt())
+	}
+}

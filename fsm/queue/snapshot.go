@@ -64,7 +64,8 @@ const (
 	// Version 16 adds the outcomes of each node's batches, and each queue's index at its end. They come from an
 	// EnqueuedAs (feature level 20).
 	snapshotVersionCompacted = 16
-	// Version 17 adds the mirror after the closed queues. It comes from a MirrorStep (feature level 23).
+	// Version 17 adds the mirror after the closed queues, and each queue's last seq at a promotion after its
+	// Epoch. They come from a MirrorStep (feature level 23).
 	snapshotVersionMirror = 17
 )
 
@@ -190,6 +191,9 @@ func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 	if version >= snapshotVersionEpochs {
 		dst = binary.AppendUvarint(dst, q.Epoch())
 	}
+	if version >= snapshotVersionMirror {
+		dst = binary.AppendUvarint(dst, uint64(q.promotedAt()))
+	}
 	if version >= snapshotVersionCompacted {
 		dst = fields.AppendBool(dst, q.isCompacted()) // appendHead adds the index
 	}
@@ -230,6 +234,9 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 			err = errSnapshot
 		}
 	}
+	if err == nil && version >= snapshotVersionMirror {
+		b = q.restorePromotion(b) // restoreIndex reports an error
+	}
 	if err == nil && version >= snapshotVersionCompacted {
 		if b = q.restoreIndex(b); b == nil {
 			err = errSnapshot
@@ -244,7 +251,7 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
-	if s.mirror != nil { // a MirrorStep implies counting
+	if s.mirror != nil || slices.ContainsFunc(s.sortedQueues, (*Queue).wasPromoted) { // a MirrorStep implies counting
 		return snapshotVersionMirror
 	}
 	hasOutcomes := func(n homeNode) bool { return n.hasOutcomes() }

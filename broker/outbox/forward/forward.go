@@ -14,6 +14,7 @@ import (
 	"warren/broker/route/address"
 	"warren/broker/route/tail"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/mq"
 )
 
@@ -144,9 +145,14 @@ func ToTarget(m *route.Message, t *route.Target, nowMs func() int64) outbox.Mess
 	} else if len(m.Windows) > 0 {
 		windows = append(windows[:len(windows):len(windows)], m.Windows...)
 	}
+	var history *queue.DeliveryHistory
+	if m.Redelivered {
+		history = &queue.DeliveryHistory{Delivered: true}
+	}
 	return outbox.Message{
 		Queues: t.Queues, Flags: m.Flags | t.Flags, Priority: m.Priority, ExpiryMs: m.Expiry(t, nowMs),
 		Content: m.Content, Windows: windows, NowMs: m.NowMs, Identity: m.Receipt.Identity(t.Queues), Claim: m.Claim,
+		History: history,
 	}
 }
 

@@ -95,7 +95,7 @@ func TestStandbyKeepsMQTTSessionsAndRetainedMessages(t *testing.T) {
 		c := after.resume(west.Node(0), "c")
 		checkEqual(t, "Session Present", c.connack.SessionPresent, true)
 		c.answer(c.expect("a=queued q1 dup"))
-		c.answer(c.expect("a=will q1"))
+		c.answer(c.expect("a=will q1 dup"))
 		c.subscribe("r/#", 1).expectOnly("r/1=new q1 retain")
 	})
 }

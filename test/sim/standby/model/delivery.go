@@ -40,8 +40,6 @@ func (c *checker) checkRepetition(d *Delivery) {
 	all := c.deliveries[m]
 	for _, earlier := range all[:slices.Index(all, d)] {
 		isKept := c.fateOf(earlier.Action) == kept
-		// A message that a promoted standby routes anew enters its destination as a new message.
-		isSameCopy := isKept || (d.Queue != ops.Dead && d.Queue != ops.Delayed)
 		switch {
 		case earlier.Final:
 			c.report(Uniqueness, "%v remained twice, in %s and in %s", m, earlier.Queue, d.Queue)
@@ -56,7 +54,7 @@ func (c *checker) checkRepetition(d *Delivery) {
 			}
 		case c.wasRemoved(earlier) && earlier.Settled.To < d.From:
 			c.report(Uniqueness, "%v returned at %v, after its %s at %v", m, d.To, earlier.Settlement, earlier.Settled.To)
-		case isSameCopy && !d.Redelivered:
+		case !d.Redelivered:
 			c.report(Uniqueness, "%v was delivered at %v, and at %v with redelivered=false", m, earlier.To, d.To)
 		}
 	}

@@ -1,0 +1,32 @@
+package queue
+
+import "warren/mq"
+
+// markPromoted records that the former primary may have delivered or passed on all present messages.
+func (q *Queue) markPromoted() {
+	q.highWater = max(q.highWater, q.lastSeq)
+	if q.count > 0 {
+		q.ensureExtra().promotedAt = q.lastSeq
+	}
+}
+
+// PredatesPromotion reports whether a live message was in the queue when a standby was promoted after a disaster.
+func (q *Queue) PredatesPromotion(seq mq.Seq) bool { return seq <= q.promotedAt() }
+
+func (q *Queue) promotedAt() mq.Seq {
+	if q.extra == nil {
+		return 0
+	}
+	return q.extra.promotedAt
+}
+
+func (q *Queue) wasPromoted() bool { return q.promotedAt() != 0 }
+
+// restorePromotion reads promotedAt in a snapshot. It returns nil if b is malformed.
+func (q *Queue) restorePromotion(b []byte) []byte {
+	seq, b := uvarint(b)
+	if seq != 0 {
+		q.ensureExtra().promotedAt = mq.Seq(seq)
+	}
+	return b
+}
