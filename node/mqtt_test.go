@@ -231,7 +231,7 @@ func TestOperatorListsAndDeletesMQTTSessions(t *testing.T) {
 		}
 		const columns = "client_id node persistent subscriptions"
 		list := api.Request{Verb: "list_mqtt_sessions", Args: []string{"lamp"}, Options: map[string]string{"rows": "1"}}
-		if reply := wantRows(t, n, list, columns, "lamp one false []"); !strings.Contains(reply.Warning, `--start "lamp/1"`) {
+		if reply := wantRows(t, n, list, columns, "lamp one false []"); !strings.Contains(reply.Warning, "--start lamp/1") {
 			t.Errorf("the warning %q does not name the next page", reply.Warning)
 		}
 		list.Options = map[string]string{"start": "lamp/1"}
