@@ -230,6 +230,7 @@ section_up() { once build_warren && in_module test/install/up process_test -time
 
 # An image needs a release build, which the tests make themselves unless bin/warren is one.
 section_image() {
+	in_module deploy/image go_test . || return
 	needs apt-get && installs ip iproute2 || return
 	unshare --mount --pid --net --fork true 2>/dev/null || skip containers 'need root and namespaces' || return
 	if [ "${RELEASE:-}" = 1 ]; then once build_warren || return; else WARREN_BINARY=''; fi

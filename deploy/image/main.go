@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
@@ -119,15 +118,7 @@ func (v variant) write(path, arch string) error {
 	if err != nil {
 		return err
 	}
-	tags := map[name.Tag]v1.Image{}
-	for _, text := range v.tags {
-		tag, err := name.NewTag("warren:" + text)
-		if err != nil {
-			return err
-		}
-		tags[tag] = image
-	}
-	return tarball.MultiWriteToFile(path, tags)
+	return writeArchive(path, image, v.tags)
 }
 
 func withLayer(image v1.Image, files []file, created time.Time) (v1.Image, error) {
