@@ -24,7 +24,7 @@ func TestSettlePacingTimesOut(t *testing.T) {
 			h.peers.SetLeader(1, "node", 1)
 			defer h.Outboxes.End(1)
 			s, q := addSession(t, h), h.meta.View().Queue("/", "q")
-			c := s.ensureGetter(q)
+			c := s.ensureGetter(q, nil)
 			var held []mq.Held
 			for seq := range mq.Seq(n) {
 				c.unacked.Set(seq+1, struct{}{})
