@@ -56,7 +56,7 @@ func (f *Forwarder) Forward(parcels []route.Parcel, confirmer route.ParcelConfir
 	var toFlush []*outbox.Sender
 	for i := range parcels {
 		p := &parcels[i]
-		results := newParcelResults(p, confirmer)
+		results := newParcelResults(p, confirmer, f.view().Site().Fence)
 		for _, target := range p.Targets {
 			t := transfer{target, p.Message, results}
 			if f.hasPostponed(p.Source) || !f.enqueue(&t, &toFlush) {

@@ -72,6 +72,11 @@ func (f *Forwarder) enqueueInOrder(pending []transfer) (rest []transfer) {
 	for len(rest) == 0 && len(pending) > 0 {
 		t := pending[0]
 		pending = pending[1:]
+		if t.results.fence != f.view().Site().Fence {
+			// The cluster's role has changed. The transfer must not enter the outbox of a later incarnation.
+			(&targetConfirmer{t.results, t.target.Queues}).Confirm(0, mq.Rejected)
+			continue
+		}
 		parts, deleted := Split(f.view(), &t.target)
 		if len(deleted) > 0 {
 			(&targetConfirmer{t.results, deleted}).Refuse(0, outbox.AllClosed(), nil)

@@ -11,14 +11,15 @@ import (
 // parcelResults collects the results of a parcel's queues, and reports them together.
 type parcelResults struct {
 	confirmer route.ParcelConfirmer
+	fence     uint64 // meta.Site.Fence when the parcel was sent
 
 	mu            sync.Mutex
 	pendingQueues int
 	result        route.ParcelResult
 }
 
-func newParcelResults(p *route.Parcel, confirmer route.ParcelConfirmer) *parcelResults {
-	r := &parcelResults{confirmer: confirmer, result: route.ParcelResult{Tag: p.Tag}}
+func newParcelResults(p *route.Parcel, confirmer route.ParcelConfirmer, fence uint64) *parcelResults {
+	r := &parcelResults{confirmer: confirmer, fence: fence, result: route.ParcelResult{Tag: p.Tag}}
 	for i := range p.Targets {
 		r.pendingQueues += len(p.Targets[i].Queues)
 	}
