@@ -89,7 +89,13 @@ type keyLoader struct {
 
 func newKeyLoader(t *testing.T) keyLoader {
 	dir := t.TempDir()
-	for name, content := range map[string]string{"secret": "0123456789abcdef", "old-secret": "fedcba9876543210", "definitions.json": "{}"} {
+	files := map[string]string{
+		"secret":           "0123456789abcdef",
+		"old-secret":       "fedcba9876543210",
+		"definitions.json": "{}",
+		"primary":          "https://standby:s3cret@east1:15671",
+	}
+	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
