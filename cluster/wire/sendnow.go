@@ -1,8 +1,9 @@
 package wire
 
 import (
-	"runtime"
 	"time"
+
+	"warren/internal/cpuload"
 )
 
 // PushNow is like Push, but may also write the queued frames on the caller's goroutine, as far as it can
@@ -10,7 +11,7 @@ import (
 // setting under light load. An inline write saves a goroutine switch. It also sends the frame before the
 // caller blocks in a disk write, which would delay the writer goroutine.
 func (q *SendQueue) PushNow(f Frame) (ok, full bool) {
-	if f.Bytes() > inlineBytesMax || runtime.GOMAXPROCS(0) > 1 {
+	if f.Bytes() > inlineBytesMax || !cpuload.UsesOneProcessor() {
 		return q.Push(f)
 	}
 	if ok, full = q.push(f, false); !ok {
