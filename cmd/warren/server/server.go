@@ -124,6 +124,8 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	cfg.FreeMemory = debug.FreeOSMemory
 	if cfg.PprofListen == "" {
 		runtime.MemProfileRate = 0 // the samples are unreachable without pprof, and their table takes 1 MiB
+	} else {
+		runtime.SetMutexProfileFraction(100) // Go records no lock contention by default
 	}
 	cfg.LogLevelVar = &out.level
 	cfg.LogLevelVar.Set(cfg.LogLevel)
