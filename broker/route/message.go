@@ -37,13 +37,14 @@ func (w *walk) Property(name string) []byte {
 
 // seed derives the walk's random numbers from the identity of its message.
 func (w *walk) seed(identity [16]byte) {
-	w.rng = rand.New(rand.NewPCG(binary.BigEndian.Uint64(identity[:]), binary.BigEndian.Uint64(identity[8:])))
+	w.seeded = true
+	w.rng.Seed(binary.BigEndian.Uint64(identity[:]), binary.BigEndian.Uint64(identity[8:]))
 }
 
 // Random implements exchange.Message.
 func (w *walk) Random(n int) int {
-	if w.rng != nil {
-		return w.rng.IntN(n)
+	if w.seeded {
+		return rand.New(&w.rng).IntN(n)
 	}
 	return rand.IntN(n)
 }

@@ -83,7 +83,8 @@ type walk struct {
 	filters   []pendingFilter // see visitFiltered
 	handover  *Handover       // nil for a client's message
 	deaths    format.Deaths   // a dead letter's x-death header
-	rng       *rand.Rand      // set if every attempt must make the same choices; see seed
+	seeded    bool            // every attempt must make the same choices; see seed
+	rng       rand.PCG
 	trail     Trail
 	seenQueue map[mq.QueueID]bool
 	targets   []Target

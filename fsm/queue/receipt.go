@@ -198,6 +198,6 @@ func (q *Queue) restoreReceipts(b []byte) []byte {
 //
 //	uvarint len | ...: identity | the payload of an EnqueueFenced
 func AppendEnqueueHandover(dst []byte, id *Identity, nowMs int64, windows []Window, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
-	head := appendWindows(id.appendTo(nil), nowMs, windows, true)
+	head := appendWindows(id.appendTo(make([]byte, 0, 64)), nowMs, windows, true)
 	return appendGuarded(dst, EnqueueHandover, head, queues, flags, priority, expiryMs, content)
 }

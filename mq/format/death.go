@@ -82,7 +82,8 @@ func WithDeath(c mq.Content, d *Death) (DeadLetter, error) {
 	}
 	isFirstDeath := len(deaths) == 0
 	keys := RoutingKeys(c, p.Headers)
-	deaths = prependDeath(deaths, d.newEntry(c, keys, &p))
+	entry := d.newEntry(c, keys, &p)
+	deaths = prependDeath(deaths, entry)
 	key := d.Key
 	if d.Rekey {
 		keys = [][]byte{[]byte(key)}
@@ -99,19 +100,32 @@ func WithDeath(c mq.Content, d *Death) (DeadLetter, error) {
 		}
 		return d.Rekey && (f.Key == ccHeader || f.Key == bccHeader)
 	})
+	h = slices.Grow(h, 7) // the headers that were deleted above
 	if isFirstDeath {
-		h = d.appendHeaders(h, "x-first-death-", c)
+		h = firstDeathHeaders.appendFrom(h, entry)
 	}
-	p.Headers = append(d.appendHeaders(h, "x-last-death-", c), mq.Field{Key: "x-death", Value: deaths})
+	p.Headers = append(lastDeathHeaders.appendFrom(h, entry), mq.Field{Key: "x-death", Value: deaths})
 	p.Present = p.Present&^HasExpiration | HasHeaders
 	return DeadLetter{Encode(d.Exchange, key, p, c.Body()), keys, deaths}, nil
 }
 
-func (d *Death) appendHeaders(h mq.Table, prefix string, c mq.Content) mq.Table {
+// deathHeaders names the headers that describe one death.
+type deathHeaders struct{ queue, reason, exchange string }
+
+var (
+	firstDeathHeaders = deathHeaders{"x-first-death-queue", "x-first-death-reason", "x-first-death-exchange"}
+	lastDeathHeaders  = deathHeaders{"x-last-death-queue", "x-last-death-reason", "x-last-death-exchange"}
+)
+
+// appendFrom appends the headers with the values of an x-death entry.
+func (names *deathHeaders) appendFrom(h, entry mq.Table) mq.Table {
+	queue, _ := entry.Get("queue")
+	reason, _ := entry.Get("reason")
+	exchange, _ := entry.Get("exchange")
 	return append(h,
-		mq.Field{Key: prefix + "queue", Value: d.Queue},
-		mq.Field{Key: prefix + "reason", Value: d.Reason},
-		mq.Field{Key: prefix + "exchange", Value: string(c.Exchange())})
+		mq.Field{Key: names.queue, Value: queue},
+		mq.Field{Key: names.reason, Value: reason},
+		mq.Field{Key: names.exchange, Value: exchange})
 }
 
 // newEntry returns a new x-death entry with a count of 1.

@@ -42,7 +42,8 @@ func Decode(c mq.Content) (Properties, error) {
 // Encode returns a new message with a copy of body. Both names must be short strings. Longer text properties
 // and header names are truncated to that length.
 func Encode(exchange, key string, p Properties, body []byte) mq.Content {
-	return append(mq.NewContent(exchange, key, AppendProperties(nil, p), len(body)), body...)
+	var scratch [1024]byte // most properties fit, and so need no allocation
+	return append(mq.NewContent(exchange, key, AppendProperties(scratch[:0], p), len(body)), body...)
 }
 
 // withProperties returns a copy of a message with its properties replaced.

@@ -225,8 +225,8 @@ func (c *Sender) scheduleIfHeadRemoved(id mq.QueueID, first, last mq.Seq) {
 	})
 }
 
-// takeBatch marks the next pending transfers as in flight, and returns them as jobs for routing.
-func (c *Sender) takeBatch() (batch []job) {
+// takeBatch marks the next pending transfers as in flight, and appends their jobs to an empty batch.
+func (c *Sender) takeBatch(batch []job) []job {
 	c.pending.dropEmptyDiverted()
 	for !c.suspended && len(batch) < batchMax && c.hasCapacity() {
 		pq := c.pending.next()

@@ -234,10 +234,12 @@ func (c *Sender) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		var batch []job
 		for {
+			clear(batch) // release the messages
+			batch = batch[:0]
 			c.sendReady()
-			var batch []job
-			c.withShardLock(func() { batch = c.takeBatch(); c.awaitBudget(ctx) })
+			c.withShardLock(func() { batch = c.takeBatch(batch); c.awaitBudget(ctx) })
 			if len(batch) == 0 {
 				break
 			}
@@ -496,9 +498,13 @@ func (c *Sender) sendReady() {
 		c.processResults()
 		now := time.Now()
 		n := 0
-		for ; n < len(c.routed) && (c.routed[n].removed || !c.routed[n].awaitsTicket); n++ {
-			if !c.routed[n].removed {
-				parcels = c.appendParcel(parcels, c.routed[n], now)
+		for n < len(c.routed) && (c.routed[n].removed || !c.routed[n].awaitsTicket) {
+			n++
+		}
+		parcels = make([]route.Parcel, 0, n)
+		for _, x := range c.routed[:n] {
+			if !x.removed {
+				parcels = c.appendParcel(parcels, x, now)
 			}
 		}
 		c.routed = slices.Delete(c.routed, 0, n)
