@@ -223,12 +223,7 @@ func CheckLevel(clusterLevel, buildLevel int) error {
 }
 
 // Level returns the cluster's feature level.
-func (v *View) Level() int {
-	if s, ok := v.Setting(LevelSetting); ok {
-		return parseLevel(s)
-	}
-	return 1
-}
+func (v *View) Level() int { return max(v.level, 1) }
 
 // level returns the cluster's feature level at the entry being applied.
 func (s *State) level() int {

@@ -105,7 +105,7 @@ func (s *State) View() *View {
 			compactedQueues: s.compactedQueues.freeze(),
 			bindings:        s.bindings.freeze(), bindingsByDest: s.bindingsByDest.freeze(),
 			nodes: s.nodes.freeze(), incarnations: s.incarnations.freeze(), incarnationIDs: s.incarnationIDs.freeze(),
-			groups: s.groups.freeze(), settings: s.settings.freeze(),
+			groups: s.groups.freeze(), settings: s.settings.freeze(), level: s.level(),
 			topicPermissions: s.topicPermissions.freeze(), policies: s.policies.freeze(), rankedPolicies: s.rankedPolicies.freeze(), tracing: s.tracing.freeze(),
 			parameters: s.parameters.freeze(), links: s.links.freeze(),
 		}

@@ -16,6 +16,7 @@ type View struct {
 	clusterID      string
 	lastNodeNumber uint32 // the highest node number ever assigned
 	rulesIndex     uint64 // see RulesIndex
+	level          int    // the value of LevelSetting, which the message path reads often
 	revision       uint64 // the number of calls of WithUnlogged that led to this View; 0 if it has only the log
 
 	vhosts           tree[*VHost]
