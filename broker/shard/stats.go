@@ -180,3 +180,13 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 	}
 	return st
 }
+
+// IsBusy reports whether a goroutine is working on the group's queues at this instant. Only one can at a time, so the
+// share of samples that are true is the share of one CPU that the group uses for that work.
+func (s *Replica) IsBusy() bool {
+	if !s.mu.TryLock() {
+		return true
+	}
+	s.mu.Unlock()
+	return false
+}

@@ -18,6 +18,9 @@ type ReplicaProgress struct {
 	UncommittedMs int64 `json:"uncommitted_ms,omitempty"`
 	// ChangingMs is how long the same voters have differed from the group's desired replicas.
 	ChangingMs int64 `json:"changing_ms,omitempty"`
+	// Saturated is set if the replica leads, and the group's work that can use only one CPU ran for half of the last
+	// minute while half of the node's CPUs were idle.
+	Saturated bool `json:"saturated,omitempty"`
 }
 
 // StallKind identifies what a Stall waits for.

@@ -59,7 +59,7 @@ func (s *State) replicaFindings(m *api.Member, n *api.NodeInfo) (findings []Find
 	return findings
 }
 
-// groupFindings reports the groups that have a majority, and yet commit nothing or lack voters.
+// groupFindings reports the groups that have a majority, and yet commit nothing, are saturated or lack voters.
 func (s *State) groupFindings() (findings []Finding) {
 	add := func(kind Kind, level Level, template, advice string, v Values, match func(g *groupState) bool) {
 		if ids := s.groupsWhere(func(g *groupState) bool { return g.hasMajority() && match(g) }); ids != nil {
@@ -76,6 +76,7 @@ func (s *State) groupFindings() (findings []Finding) {
 	add(GroupStalled, Critical, textGroupStalled, adviceGroupStalled, Values{"stalled_ms": uncommittedMs}, func(g *groupState) bool {
 		return g.progress.UncommittedMs >= commitStallTime.Milliseconds()
 	})
+	add(GroupSaturated, Notice, textGroupSaturated, adviceGroupSaturated, Values{}, func(g *groupState) bool { return g.progress.Saturated })
 	// Voters that the running nodes cannot provide are reported with the nodes that are down or missing.
 	wanted := possibleReplicas(slices.DeleteFunc(slices.Clone(s.Members), func(m api.Member) bool { return !m.Alive }), s.replicas())
 	add(TooFewVoters, Warning, textTooFewVoters, adviceTooFewVoters, Values{"replicas": wanted}, func(g *groupState) bool { return len(g.voters) < wanted })

@@ -46,6 +46,9 @@ func TestRedundancyFindings(t *testing.T) {
 			"warning: A change of the replicas of 1 Raft group has been pending for 70 s." + inGroup1, "warning replica_change_stalled: =" + status}},
 		{"a group that commits nothing", 3, func(s *State) { s.Nodes[0].Progress.Replicas[1].UncommittedMs = 12_000 }, []string{
 			"critical: 1 Raft group has a leader but has committed nothing for 12 s." + inGroup1, "critical group_stalled: =" + status}},
+		{"a saturated group", 3, func(s *State) { s.Nodes[0].Progress.Replicas[1].Saturated = true }, []string{
+			"ok: All is well: 3 nodes, 7 queues.",
+			"notice group_saturated: 1 Raft group is near the limit of one CPU core, while other cores are idle." + inGroup1 + status}},
 		{"two nodes", 2, func(*State) {}, []string{"warning: The cluster has only 2 nodes for 3 replicas.", "warning too_few_nodes: ="}},
 		{"four nodes for five replicas", 4, func(s *State) { s.Replicas = 5 }, []string{
 			"warning: The cluster has only 4 nodes for 5 replicas.", "warning too_few_nodes: ="}},

@@ -65,6 +65,7 @@ const (
 	ReplicaRebuilding Kind = "replica_rebuilding"
 	ReplicaLagging    Kind = "replica_lagging"
 	GroupStalled      Kind = "group_stalled"
+	GroupSaturated    Kind = "group_saturated"
 	TooFewVoters      Kind = "too_few_voters"
 	ChangeStalled     Kind = "replica_change_stalled"
 	TooFewNodes       Kind = "too_few_nodes"

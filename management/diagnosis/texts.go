@@ -121,6 +121,8 @@ const (
 	adviceLagging             = "A node catches up by itself after a start. Stop no other node meanwhile. If this persists, check the disk, the network and the log of the node."
 	textGroupStalled          = "{n} Raft {n|group has|groups have} a leader but {n|has|have} committed nothing for {stalled_ms}."
 	adviceGroupStalled        = "Check the disks and the logs of their nodes ({group_nodes}), and the network between them. This command lists the groups:"
+	textGroupSaturated        = "{n} Raft {n|group is|groups are} near the limit of one CPU core, while other cores are idle."
+	adviceGroupSaturated      = "Split a busy queue into several, which can then use different groups. If all groups are busy, add nodes. This command lists the groups:"
 	textTooFewVoters          = "{n} Raft {n|group has|groups have} fewer than {replicas} voting replicas."
 	adviceTooFewVoters        = "A new replica votes once it has copied its data. Wait for that, and keep all nodes running and out of maintenance mode. This command lists the groups:"
 	textChangeStalled         = "A change of the replicas of {n} Raft {n|group|groups} has been pending for {pending_ms}."

@@ -34,6 +34,7 @@ type progressTracker struct {
 type replicaSample struct {
 	group           uint64
 	leads           bool
+	busy            bool // it leads; see isBusyWithIdleCPUs
 	commit, last    uint64
 	voters, desired []string // desired is nil for the metadata group
 }
@@ -42,6 +43,7 @@ type replicaHistory struct {
 	commits                         []uint64 // the oldest first
 	voters                          []string
 	uncommittedSince, changingSince time.Time // zero unless the replica is in that state
+	busy                            busyHistory
 }
 
 // WatchProgress observes this node's replicas and queues until ctx is done.
@@ -72,6 +74,7 @@ func (r *Reporter) sampleReplicas(v *meta.View) (samples []replicaSample) {
 	for _, g := range r.Replicas.All() {
 		s := replicaSample{group: g.ID(), last: g.LastIndex(), commit: g.CommitIndex(), voters: groups.VotersOf(g)}
 		_, s.leads = g.LeadingTerm()
+		s.busy = s.leads && r.isBusyWithIdleCPUs(mq.GroupID(s.group))
 		if rec := v.Group(mq.GroupID(s.group)); rec != nil {
 			s.desired = groups.IDs(rec.Replicas)
 		}
@@ -96,6 +99,7 @@ func (t *progressTracker) observe(now time.Time, samples []replicaSample) {
 		h.uncommittedSince = stateSince(h.uncommittedSince, now, s.leads && s.last > s.commit && !committed)
 		h.changingSince = stateSince(h.changingSince, now, s.desired != nil && !slices.Equal(s.voters, s.desired) && slices.Equal(s.voters, h.voters))
 		h.commits, h.voters = append(h.commits[max(0, len(h.commits)+1-commitHistory):], s.commit), s.voters
+		h.busy.record(s.busy)
 		t.replicas[s.group] = h
 	}
 }
@@ -125,6 +129,7 @@ func (t *progressTracker) describe(now time.Time, samples []replicaSample) (all 
 		p := api.ReplicaProgress{Group: s.group, Voters: s.voters}
 		if h := t.replicas[s.group]; h != nil {
 			p.UncommittedMs, p.ChangingMs = ageMs(h.uncommittedSince), ageMs(h.changingSince)
+			p.Saturated = h.busy.isSaturated()
 			if len(h.commits) == commitHistory {
 				p.EarlierCommit = h.commits[0]
 			}

@@ -120,6 +120,8 @@ export default {
 	'{node} has {n} {n|replica|replicas} that {n|has|have} not caught up.': '{node} 有 {n} 个副本尚未追上。',
 	'A node catches up by itself after a start. Stop no other node meanwhile. If this persists, check the disk, the network and the log of the node.': '节点启动后会自动追上，其间请勿停止其他节点。如果问题持续，请检查该节点的磁盘、网络和日志。',
 	'{n} Raft {n|group has|groups have} a leader but {n|has|have} committed nothing for {stalled_ms}.': '{n} 个 Raft 组有领导者，但已有 {stalled_ms} 未提交任何内容。',
+	'{n} Raft {n|group is|groups are} near the limit of one CPU core, while other cores are idle.': '{n} 个 Raft 组已接近单个 CPU 核心的上限，而其他核心空闲。',
+	'Split a busy queue into several, which can then use different groups. If all groups are busy, add nodes. This command lists the groups:': '请把繁忙的队列拆分为多个队列，使其可以使用不同的组。如果所有组都很繁忙，请添加节点。此命令列出各个组：',
 	'Check the disks and the logs of their nodes ({group_nodes}), and the network between them. This command lists the groups:': '相关节点：{group_nodes}。请检查其节点的磁盘和日志，以及节点之间的网络。此命令会列出各组：',
 	'{n} Raft {n|group has|groups have} fewer than {replicas} voting replicas.': '{n} 个 Raft 组的投票副本少于 {replicas} 个。',
 	'A new replica votes once it has copied its data. Wait for that, and keep all nodes running and out of maintenance mode. This command lists the groups:': '新副本复制完数据后才会参与投票。请等待，并保持所有节点运行且不处于维护模式。此命令会列出各组：',
