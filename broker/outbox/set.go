@@ -13,6 +13,7 @@ import (
 	"warren/fsm/queue"
 	"warren/internal/budget"
 	"warren/internal/fields"
+	"warren/internal/readmostly"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -28,13 +29,13 @@ type Set struct {
 	resumeLock sync.Locker
 
 	mu      sync.RWMutex
-	senders map[mq.GroupID]*Sender
+	senders readmostly.Map[mq.GroupID, *Sender] // may be read without mu
 }
 
 // NewSet returns an empty Set. resumeLock is the lock that the Set's owner holds while it handles a leader's
 // announcement.
 func NewSet(peers *peer.Peers, m *metadata.Replica, l tuning.Limits, a *budget.Account, resumeLock sync.Locker) *Set {
-	return &Set{peers: peers, meta: m, limits: l, account: a, resumeLock: resumeLock, senders: map[mq.GroupID]*Sender{}}
+	return &Set{peers: peers, meta: m, limits: l, account: a, resumeLock: resumeLock}
 }
 
 // Large reports whether a content is too large for one batch.
@@ -60,11 +61,7 @@ func (s *Set) queueName(id mq.QueueID) string {
 }
 
 // Get returns a group's Sender, or nil.
-func (s *Set) Get(g mq.GroupID) *Sender {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.senders[g]
-}
+func (s *Set) Get(g mq.GroupID) *Sender { return s.senders.Get(g) }
 
 // Open returns a group's Sender, and creates it if necessary. The caller must not hold resumeLock.
 func (s *Set) Open(g mq.GroupID) (*Sender, error) {
@@ -75,7 +72,7 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	defer s.resumeLock.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if o := s.senders[g]; o != nil {
+	if o := s.senders.Get(g); o != nil {
 		return o, nil
 	}
 	if s.meta.IsGroupGone(g) { // check with mu held, because the View changes before End looks for the Sender
@@ -92,15 +89,15 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	if leader, ok := s.peers.Leader(g); ok {
 		o.Lead(leader.Node, leader.Term)
 	}
-	s.senders[g] = o
+	s.senders.Set(g, o)
 	return o, nil
 }
 
 // End closes and removes the Sender of a group that no longer exists.
 func (s *Set) End(g mq.GroupID) {
 	s.mu.Lock()
-	o := s.senders[g]
-	delete(s.senders, g)
+	o := s.senders.Get(g)
+	s.senders.Delete(g)
 	s.mu.Unlock()
 	if o != nil {
 		o.End(mq.Gone)
@@ -114,7 +111,7 @@ func (s *Set) EndBefore(fence uint64) {
 			continue
 		}
 		s.mu.Lock()
-		delete(s.senders, o.group)
+		s.senders.Delete(o.group)
 		s.mu.Unlock()
 		o.End(mq.Rejected)
 	}
@@ -124,7 +121,7 @@ func (s *Set) EndBefore(fence uint64) {
 func (s *Set) Forget(q mq.QueueID) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	for _, o := range s.senders {
+	for _, o := range s.senders.Snapshot() {
 		o.Forget(q)
 	}
 }
@@ -132,7 +129,7 @@ func (s *Set) Forget(q mq.QueueID) {
 func (s *Set) allSenders() []*Sender {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return slices.Collect(maps.Values(s.senders))
+	return slices.Collect(maps.Values(s.senders.Snapshot()))
 }
 
 // Bytes returns the size of all batches that await a result.

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"warren/internal/readmostly"
 	"warren/mq"
 )
 
@@ -11,9 +12,9 @@ import (
 // (FrameLead), including those without a replica.
 type leaderTable struct {
 	mu      sync.Mutex
-	byGroup map[mq.GroupID]Leader
-	lostAt  map[mq.GroupID]time.Time // when the leader resigned or was disconnected, until the next announcement
-	changed chan struct{}            // closed and replaced at every change
+	byGroup readmostly.Map[mq.GroupID, Leader] // may be read without mu
+	lostAt  map[mq.GroupID]time.Time           // when the leader resigned or was disconnected, until the next announcement
+	changed chan struct{}                      // closed and replaced at every change
 }
 
 // Leader identifies a group's leader.
@@ -23,19 +24,19 @@ type Leader struct {
 }
 
 func newLeaderTable() *leaderTable {
-	return &leaderTable{byGroup: map[mq.GroupID]Leader{}, lostAt: map[mq.GroupID]time.Time{}, changed: make(chan struct{})}
+	return &leaderTable{lostAt: map[mq.GroupID]time.Time{}, changed: make(chan struct{})}
 }
 
 func (l *leaderTable) isCurrentTerm(g mq.GroupID, term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.byGroup[g].Term <= term
+	return l.byGroup.Get(g).Term <= term
 }
 
 func (l *leaderTable) set(g mq.GroupID, node mq.NodeID, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.byGroup[g] = Leader{node, term}
+	l.byGroup.Set(g, Leader{node, term})
 	delete(l.lostAt, g)
 	l.notifyLocked()
 }
@@ -44,7 +45,7 @@ func (l *leaderTable) set(g mq.GroupID, node mq.NodeID, term uint64) {
 func (l *leaderTable) resign(g mq.GroupID, node mq.NodeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.byGroup[g].Node == node {
+	if l.byGroup.Get(g).Node == node {
 		l.markLostLocked(g)
 	}
 }
@@ -59,7 +60,7 @@ func (l *leaderTable) markLostLocked(g mq.GroupID) {
 func (l *leaderTable) lookupLoss(g mq.GroupID) (Leader, time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.byGroup[g], l.lostAt[g]
+	return l.byGroup.Get(g), l.lostAt[g]
 }
 
 // clearNode removes node as the leader of its groups, and returns them. The terms are kept, so that older
@@ -67,9 +68,9 @@ func (l *leaderTable) lookupLoss(g mq.GroupID) (Leader, time.Time) {
 func (l *leaderTable) clearNode(node mq.NodeID) (groups []mq.GroupID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for g, leader := range l.byGroup {
+	for g, leader := range l.byGroup.Snapshot() {
 		if leader.Node == node {
-			l.byGroup[g] = Leader{"", leader.Term}
+			l.byGroup.Set(g, Leader{"", leader.Term})
 			l.markLostLocked(g)
 			groups = append(groups, g)
 		}
@@ -80,7 +81,7 @@ func (l *leaderTable) clearNode(node mq.NodeID) (groups []mq.GroupID) {
 
 func (l *leaderTable) remove(g mq.GroupID) {
 	l.mu.Lock()
-	delete(l.byGroup, g)
+	l.byGroup.Delete(g)
 	delete(l.lostAt, g)
 	l.notifyLocked()
 	l.mu.Unlock()
@@ -95,14 +96,14 @@ func (l *leaderTable) notifyLocked() {
 func (l *leaderTable) lookup(g mq.GroupID) (leader Leader, ok bool, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	leader = l.byGroup[g]
+	leader = l.byGroup.Get(g)
 	return leader, leader.Node != "", l.changed
 }
 
 func (l *leaderTable) groupsLedBy(node mq.NodeID) (groups []mq.GroupID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for g, leader := range l.byGroup {
+	for g, leader := range l.byGroup.Snapshot() {
 		if leader.Node == node {
 			groups = append(groups, g)
 		}

@@ -68,8 +68,8 @@ func (ps *Peers) AwaitIncarnation(ctx context.Context) error {
 
 // Leader returns the last known leader of a group.
 func (ps *Peers) Leader(g mq.GroupID) (leader Leader, known bool) {
-	leader, known, _ = ps.leaders.lookup(g)
-	return leader, known
+	leader = ps.leaders.byGroup.Get(g)
+	return leader, leader.Node != ""
 }
 
 // GroupsLedBy returns the groups that a node leads.
