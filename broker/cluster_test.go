@@ -124,6 +124,8 @@ func (n *testNode) Send(to mq.NodeID, frame []byte) bool {
 	return true
 }
 
+func (n *testNode) RunDirect(send func()) { send() }
+
 // SendOwned sends a copy, which a test may keep.
 func (n *testNode) SendOwned(to mq.NodeID, frame []byte) bool {
 	defer n.buffers.Put(frame)

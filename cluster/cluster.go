@@ -433,12 +433,14 @@ func (c *Cluster) MarkBootstrapped() error {
 
 // Send queues a frame of at most 32 MiB for a peer, in order, and never blocks. The lane takes ownership of
 // the frame. It returns false, and sends nothing, if the peer is down. True does not guarantee delivery, but
-// a loss is followed by PeerDown. A frame to this node's own id is passed to the handler on another
-// goroutine.
+// a loss is followed by PeerDown. A frame to this node's own id never reaches the handler within the call.
 func (c *Cluster) Send(to string, frame []byte) bool { return c.lanes.Send(to, frame) }
 
 // SendOwned is like Send, for a frame that has no other readers. Its memory is reused.
 func (c *Cluster) SendOwned(to string, frame []byte) bool { return c.lanes.SendOwned(to, frame) }
+
+// RunDirect calls send, and may then handle this node's frames to itself; see lane.Lanes.RunDirect.
+func (c *Cluster) RunDirect(send func()) { c.lanes.RunDirect(send) }
 
 // Buffers returns the pool for frames. Received frames may be returned to it.
 func (c *Cluster) Buffers() *buffer.Pool { return &c.lanes.Buffers }

@@ -24,6 +24,8 @@ func (l lane) Send(to mq.NodeID, frame []byte) bool { return l.c.Send(string(to)
 // SendOwned is like Send, but the frame's buffer is reused afterwards.
 func (l lane) SendOwned(to mq.NodeID, frame []byte) bool { return l.c.SendOwned(string(to), frame) }
 
+func (l lane) RunDirect(send func()) { l.c.RunDirect(send) }
+
 func (l lane) Buffers() *buffer.Pool { return l.c.Buffers() }
 
 // Dead reports whether a node has stopped or is presumed dead. A stop can go undetected, for example if the

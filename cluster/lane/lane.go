@@ -18,6 +18,7 @@ import (
 
 	"warren/cluster/wire"
 	"warren/internal/buffer"
+	"warren/internal/readmostly"
 )
 
 // Limits and timeouts.
@@ -76,9 +77,10 @@ type Lanes struct {
 	// Buffers is the pool for frames. The handler may return frames to it.
 	Buffers  buffer.Pool
 	counters laneCounters
+	loopback atomic.Pointer[loopback] // nil until the node adds itself
 
 	mu     sync.RWMutex
-	peers  map[string]*lane
+	peers  readmostly.Map[string, *lane] // may be read without mu
 	closed bool
 	work   sync.WaitGroup
 }
@@ -101,7 +103,7 @@ type lane struct {
 
 // New returns an empty set of lanes for node self. Set the handler and callbacks before the first Add.
 func New(self string, log *slog.Logger, dial func(context.Context, string) (net.Conn, error)) *Lanes {
-	return &Lanes{self: self, log: log, dial: dial, peers: map[string]*lane{},
+	return &Lanes{self: self, log: log, dial: dial,
 		OnUp: func(string) {}, OnDown: func(string) {}, OnLost: func(string, bool) {}}
 }
 
@@ -109,16 +111,15 @@ func New(self string, log *slog.Logger, dial func(context.Context, string) (net.
 func (ls *Lanes) Add(ctx context.Context, id string) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if ls.closed || ls.peers[id] != nil {
+	if ls.closed || ls.peers.Get(id) != nil {
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	l := &lane{id: id, owner: ls, redial: make(chan struct{}, 1), acceptedConns: make(chan net.Conn, 1), stop: cancel}
 	l.silenceMax.Store(int64(DefaultSilenceMax))
-	ls.peers[id] = l
+	ls.peers.Set(id, l)
 	if id == ls.self {
-		l.sendQueue.Store(newSendQueue()) // the loopback lane is always up
-		ls.work.Go(func() { l.runLoopback(ctx) })
+		ls.startLoopback(ctx)
 		return
 	}
 	ls.work.Go(func() { l.run(ctx) })
@@ -127,9 +128,9 @@ func (ls *Lanes) Add(ctx context.Context, id string) {
 // Remove closes the lane to a peer that has left permanently.
 func (ls *Lanes) Remove(id string) {
 	ls.mu.Lock()
-	l := ls.peers[id]
+	l := ls.peers.Get(id)
 	if id != ls.self {
-		delete(ls.peers, id)
+		ls.peers.Delete(id)
 	}
 	ls.mu.Unlock()
 	if l != nil && id != ls.self {
@@ -151,20 +152,16 @@ func (l *Lanes) Has(id string) bool { return l.get(id) != nil }
 // IsUp reports whether frames can be sent to a peer.
 func (ls *Lanes) IsUp(id string) bool {
 	l := ls.get(id)
-	return l != nil && l.sendQueue.Load() != nil
+	return l != nil && l.isUp()
 }
 
 // IsDown reports whether a lane to a peer exists and is disconnected.
 func (ls *Lanes) IsDown(id string) bool {
 	l := ls.get(id)
-	return l != nil && l.sendQueue.Load() == nil
+	return l != nil && !l.isUp()
 }
 
-func (l *Lanes) get(id string) *lane {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.peers[id]
-}
+func (ls *Lanes) get(id string) *lane { return ls.peers.Get(id) }
 
 // Send queues a frame for a peer; see Cluster.Send.
 func (ls *Lanes) Send(to string, frame []byte) bool { return ls.send(to, frame, nil) }
@@ -177,6 +174,19 @@ func (ls *Lanes) send(to string, frame []byte, pool *buffer.Pool) bool {
 		ls.log.Error("dropped an inter-node frame that is too long", "peer", to, "bytes", len(frame), "kind", frame[0])
 		return false
 	}
+	if !ls.queueFrame(to, frame, pool) {
+		return false
+	}
+	ls.counters.framesSent.Add(1)
+	ls.counters.bytesSent.Add(uint64(len(frame)))
+	return true
+}
+
+func (ls *Lanes) queueFrame(to string, frame []byte, pool *buffer.Pool) bool {
+	if to == ls.self {
+		l := ls.loopback.Load()
+		return l != nil && l.send(frame)
+	}
 	l := ls.get(to)
 	if l == nil {
 		return false
@@ -188,10 +198,6 @@ func (ls *Lanes) send(to string, frame []byte, pool *buffer.Pool) bool {
 	f := wire.Frame{HeadBytes: 4, Body: frame, Pool: pool}
 	binary.BigEndian.PutUint32(f.Head[:], uint32(len(frame)))
 	ok, _ := out.PushNow(f)
-	if ok {
-		ls.counters.framesSent.Add(1)
-		ls.counters.bytesSent.Add(uint64(len(frame)))
-	}
 	return ok
 }
 
@@ -199,7 +205,7 @@ func (ls *Lanes) send(to string, frame []byte, pool *buffer.Pool) bool {
 func (ls *Lanes) Connected() (ids []string) {
 	ls.mu.RLock()
 	defer ls.mu.RUnlock()
-	for id, l := range ls.peers {
+	for id, l := range ls.peers.Snapshot() {
 		if id != ls.self && l.sendQueue.Load() != nil {
 			ids = append(ids, id)
 		}
@@ -210,7 +216,7 @@ func (ls *Lanes) Connected() (ids []string) {
 // ConnectedFor returns the age of the connection to a peer, or 0 if there is none.
 func (ls *Lanes) ConnectedFor(id string) time.Duration {
 	l := ls.get(id)
-	if l == nil || l.sendQueue.Load() == nil {
+	if l == nil || !l.isUp() {
 		return 0
 	}
 	l.mu.Lock()
@@ -281,9 +287,12 @@ func (ls *Lanes) Stats() Stats {
 		BytesSent: c.bytesSent.Load(), BytesReceived: c.bytesReceived.Load(),
 		Ups: c.ups.Load(), Downs: c.downs.Load(),
 	}
+	if l := ls.loopback.Load(); l != nil {
+		s.WaitingBytes = int64(l.pendingBytes())
+	}
 	ls.mu.RLock()
 	defer ls.mu.RUnlock()
-	for _, l := range ls.peers {
+	for _, l := range ls.peers.Snapshot() {
 		if out := l.sendQueue.Load(); out != nil {
 			s.WaitingBytes += int64(out.PendingBytes())
 		}
@@ -295,12 +304,20 @@ func (ls *Lanes) Stats() Stats {
 func (ls *Lanes) Close() {
 	ls.mu.Lock()
 	ls.closed = true
-	for _, l := range ls.peers {
+	for _, l := range ls.peers.Snapshot() {
 		l.stop()
 		l.closeConn()
 	}
 	ls.mu.Unlock()
 	ls.work.Wait()
+}
+
+func (l *lane) isUp() bool {
+	if l.id == l.owner.self {
+		self := l.owner.loopback.Load()
+		return self != nil && !self.closed.Load()
+	}
+	return l.sendQueue.Load() != nil
 }
 
 func (l *lane) closeConn() {
@@ -436,52 +453,12 @@ func (l *lane) read(c net.Conn) error {
 		if err != nil {
 			return err
 		}
-		l.owner.counters.framesReceived.Add(1)
-		l.owner.counters.bytesReceived.Add(uint64(n))
-		l.owner.Handler.Frame(l.id, frame)
+		l.owner.receive(l.id, frame)
 	}
 }
 
-// runLoopback runs the node's lane to itself, with the same guarantees and no socket.
-func (l *lane) runLoopback(ctx context.Context) {
-	out := l.sendQueue.Load()
-	context.AfterFunc(ctx, func() {
-		l.sendQueue.Store(nil)
-		out.Close()
-	})
-	if ctx.Err() != nil {
-		return
-	}
-	l.owner.counters.ups.Add(1)
-	l.owner.Handler.PeerUp(l.id)
-	l.deliverLoopback(out)
-	l.owner.counters.downs.Add(1)
-	l.owner.Handler.PeerDown(l.id)
-}
-
-// deliverLoopback passes queued frames to the handler until the queue is closed.
-func (l *lane) deliverLoopback(out *wire.SendQueue) {
-	var batch []wire.Frame
-	for range out.Wake {
-		for deliveredBytes := 0; ; {
-			var closed bool
-			batch, closed = out.Swap(batch, deliveredBytes)
-			if closed {
-				return
-			}
-			if len(batch) == 0 {
-				break
-			}
-			deliveredBytes = 0
-			for i := range batch {
-				if out.IsClosed() {
-					return
-				}
-				deliveredBytes += batch[i].Bytes()
-				l.owner.counters.framesReceived.Add(1)
-				l.owner.counters.bytesReceived.Add(uint64(len(batch[i].Body)))
-				l.owner.Handler.Frame(l.id, batch[i].Body)
-			}
-		}
-	}
+func (ls *Lanes) receive(from string, frame []byte) {
+	ls.counters.framesReceived.Add(1)
+	ls.counters.bytesReceived.Add(uint64(len(frame)))
+	ls.Handler.Frame(from, frame)
 }

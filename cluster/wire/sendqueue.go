@@ -50,7 +50,7 @@ func (f *Frame) Bytes() int {
 // the owner then closes the connection.
 type SendQueue struct {
 	bytesMax int
-	Wake     chan struct{} // cap 1: frames are queued, or the queue is closed
+	wake     chan struct{} // cap 1: frames are queued, or the queue is closed
 
 	mu     sync.Mutex
 	frames []Frame
@@ -64,7 +64,7 @@ type SendQueue struct {
 
 // NewSendQueue returns a queue that holds up to bytesMax bytes.
 func NewSendQueue(bytesMax int) *SendQueue {
-	return &SendQueue{bytesMax: bytesMax, Wake: make(chan struct{}, 1)}
+	return &SendQueue{bytesMax: bytesMax, wake: make(chan struct{}, 1)}
 }
 
 // Push queues a frame. full reports that the queue is at its limit. If both results are false, it is closed.
@@ -93,7 +93,7 @@ func (q *SendQueue) push(f Frame, wake bool) (ok, full bool) {
 
 func (q *SendQueue) signal() {
 	select {
-	case q.Wake <- struct{}{}:
+	case q.wake <- struct{}{}:
 	default:
 	}
 }
@@ -129,7 +129,7 @@ func (q *SendQueue) Run(c net.Conn, interval time.Duration, ping func() Frame) e
 	for {
 		var f *Frame
 		select {
-		case <-q.Wake:
+		case <-q.wake:
 		case <-tick:
 			p := ping()
 			f = &p
@@ -170,13 +170,13 @@ func (q *SendQueue) nextBatch() (closed bool) {
 	for i := range q.batch {
 		q.batch[i].Pool.Put(q.batch[i].Body)
 	}
-	q.batch, closed = q.Swap(q.batch, q.writer.writtenBytes)
+	q.batch, closed = q.swap(q.batch, q.writer.writtenBytes)
 	q.writer.writtenBytes = 0
 	return closed
 }
 
-// Swap returns the queued frames, and reuses last, the previous batch, as the new queue.
-func (q *SendQueue) Swap(last []Frame, written int) (batch []Frame, closed bool) {
+// swap returns the queued frames, and reuses last, the previous batch, as the new queue.
+func (q *SendQueue) swap(last []Frame, written int) (batch []Frame, closed bool) {
 	clear(last) // release the bodies
 	if cap(last) > batchFramesKept {
 		last = nil
@@ -195,7 +195,7 @@ type batchWriter struct {
 	scratchStart int    // start of the part of scratch that is not in bufs yet
 	bufs         net.Buffers
 	bytes        int
-	writtenBytes int // frame bytes since the last Swap
+	writtenBytes int // frame bytes since the last swap
 	records      recordWriter
 	checksummed  bool // conn is a ChecksumConn
 
@@ -297,13 +297,6 @@ func (g *batchWriter) reset() {
 	clear(g.bufs)
 	clear(g.records.bufs)
 	g.bufs, g.scratch, g.scratchStart, g.bytes = g.bufs[:0], g.scratch[:0], 0, 0
-}
-
-// IsClosed reports whether Close was called.
-func (q *SendQueue) IsClosed() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.closed
 }
 
 // wrapper is a connection that overrides only Close.

@@ -17,6 +17,7 @@ func (Isolated) Self() mq.NodeID { return "node" }
 func (Isolated) Send(mq.NodeID, []byte) bool { return false }
 
 func (Isolated) SendOwned(mq.NodeID, []byte) bool { return false }
+func (Isolated) RunDirect(send func())            { send() }
 
 func (Isolated) Buffers() *buffer.Pool { return nil }
 
