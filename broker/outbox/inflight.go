@@ -18,9 +18,13 @@ func (b *Sender) Lead(node mq.NodeID, term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.leader, b.term, b.path = node, term, pipeline.Path{}
+	b.localLeader.Store(node == b.lane.Self())
 	b.resendAfter(0)
 	b.sealAll()
 }
+
+// HasLocalLeader reports whether this node is the group's last known leader. It takes no lock.
+func (b *Sender) HasLocalLeader() bool { return b.localLeader.Load() }
 
 // PendingBytes returns the size of the operations that have no result yet.
 func (b *Sender) PendingBytes() int {
@@ -69,7 +73,7 @@ func (b *Sender) Result(seq uint64, code queue.Code, refused []queue.Span) {
 	}
 	b.mu.Lock()
 	b.recordProgress()
-	done := b.completeBatch(seq, refused)
+	done := b.completeBatch(make([]sentBatch, 0, 1), seq, refused)
 	b.sendParts()
 	b.sendBatches(false)
 	b.stateChanged.Broadcast()
@@ -80,10 +84,10 @@ func (b *Sender) Result(seq uint64, code queue.Code, refused []queue.Span) {
 	b.recycleBuffers(done)
 }
 
-// completeBatch records a batch's result, and returns the batches that leave the window. A commit implies
+// completeBatch records a batch's result, and appends to done those that leave the window. A commit implies
 // that earlier batches are committed too, but not which of their messages were refused, so each batch needs
 // its own result. Earlier batches without one are resent to obtain it. Runs with mu held.
-func (b *Sender) completeBatch(seq uint64, refused []queue.Span) (done []sentBatch) {
+func (b *Sender) completeBatch(done []sentBatch, seq uint64, refused []queue.Span) []sentBatch {
 	if len(b.window) == 0 || seq < b.window[0].seq || seq-b.window[0].seq >= uint64(len(b.window)) {
 		return nil
 	}
@@ -117,6 +121,7 @@ func (b *Sender) releaseBatch(s *sentBatch) {
 	b.largeQueue.partsInFlight -= s.partCount
 	if s.messageCount > 0 {
 		b.messageBatches--
+		b.messageBytes -= len(s.messages)
 		b.latency = time.Since(s.sentAt)
 		b.path.Observe(b.latency)
 	}

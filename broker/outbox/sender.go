@@ -2,7 +2,9 @@ package outbox
 
 import (
 	"context"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren/broker/peer"
@@ -29,6 +31,8 @@ const (
 	batchBytes = 256 << 10
 	// operationBytes is the typical overhead of a message in a batch.
 	operationBytes = 128
+	// settlementBytes is the typical size of a settlement.
+	settlementBytes = 16
 	// baseBatchesInFlight is the number of message batches in flight at which further messages accumulate in
 	// the current batch. Batches thus form without a timer. Settlement-only batches do not count, because
 	// their results are not urgent.
@@ -38,6 +42,10 @@ const (
 	// measured latency. Under heavier load, fewer and larger batches are cheaper for all nodes.
 	fastBatchesInFlight = 4
 	fastResultLatency   = 4 * time.Millisecond
+	// fullBatchesInFlight times batchBytes limits the bytes in flight on a fast path. That keeps the leader's log busy.
+	// More would only wait at the leader, and delay the settlements behind them. The replicas would then hold so many
+	// delivered messages that they page them out.
+	fullBatchesInFlight = 8
 	// maxBatchesInFlight is the hard limit, which only urgent settlements may exceed. The state machine
 	// remembers the refusals of that many message batches.
 	maxBatchesInFlight = queue.RefusalsKept
@@ -65,7 +73,8 @@ type Sender struct {
 	lane   peer.Lane
 	limits limits
 	// queueName returns the name of a queue, or "" if it is deleted. It is nil outside a Set.
-	queueName func(mq.QueueID) string
+	queueName   func(mq.QueueID) string
+	localLeader atomic.Bool
 
 	mu               sync.Mutex
 	stateChanged     *sync.Cond // signaled when pendingBytes falls or the outbox ends
@@ -78,6 +87,7 @@ type Sender struct {
 	takeCount        uint64        // number of calls to takeMessages
 	window           []sentBatch   // sent batches, from the oldest without a result
 	messageBatches   int           // batches in window that hold messages, not only parts
+	messageBytes     int           // the size of their messages
 	latency          time.Duration // time from sending the latest message batch until its result
 	path             pipeline.Path // observed latency to the leader
 	pendingBytes     int           // in the current batch, queuedBatches and window; changed by addPendingBytes
@@ -323,6 +333,7 @@ func (b *Sender) Add(q mq.QueueID, s Settled) bool {
 // appendSettlement adds a settlement of a queue that is not held to the current batch. Runs with mu held.
 func (b *Sender) appendSettlement(q mq.QueueID, s Settled) {
 	sizeBefore := b.size()
+	b.settlements = slices.Grow(b.settlements, settlementBytes)
 	switch {
 	case s.Note != 0:
 		b.settlements = queue.AppendKeep(b.settlements, q, s.First, s.Last, s.Note)
@@ -419,8 +430,12 @@ func (b *Sender) sendBatches(batchFull bool) {
 	}
 }
 
-// hasWindowSpace reports whether the hard limits allow another batch. Runs with mu held.
+// hasWindowSpace reports whether the limits on a full batch allow another one. Runs with mu held.
 func (b *Sender) hasWindowSpace() bool {
+	hasUnsentMessages := len(b.messages)+len(b.queuedBatches) > 0
+	if hasUnsentMessages && b.messageBytes >= b.path.Bytes(b.limits.batchBytes*fullBatchesInFlight) {
+		return false
+	}
 	return b.messageBatches < b.limits.maxBatchesInFlight && len(b.window) < windowFactor*b.limits.maxBatchesInFlight
 }
 
@@ -462,6 +477,7 @@ func (b *Sender) sealOne() {
 	}
 	if s.messageCount > 0 { // parts cannot be refused and have no waiters
 		b.messageBatches++
+		b.messageBytes += len(s.messages)
 		s.sentAt = time.Now()
 	}
 	b.nextSeq++

@@ -3,6 +3,7 @@ package outbox
 import (
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"warren/broker/peer/peertest"
 	"warren/fsm/queue"
@@ -138,3 +139,33 @@ func TestEachMessageConfirmedOnce(t *testing.T) {
 }
 
 func noParts() bool { return false }
+
+func TestSettlementWaitsBehindFewBytes(t *testing.T) {
+	for _, c := range []struct {
+		latency            time.Duration
+		minBytes, maxBytes int
+	}{
+		{time.Millisecond, 1 << 20, 3 << 20},
+		{20 * time.Millisecond, 6 << 20, outboxBytes}, // a slow path needs them all
+	} {
+		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+		b.path.Observe(c.latency)
+		msg := Message{Queues: []mq.QueueID{1}, Content: append(mq.NewContent("", "q", nil, 0), make([]byte, 120_000)...)}
+		for range 64 {
+			if err := b.Enqueue(t.Context(), &msg, Waiter{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ahead := b.messageBytes
+		if ahead < c.minBytes || ahead > c.maxBytes {
+			t.Errorf("%d bytes in flight at a latency of %v, want %d to %d", ahead, c.latency, c.minBytes, c.maxBytes)
+		}
+		b.Settle(1, 1, 1, Waiter{})
+		for len(b.window) > 0 {
+			b.Result(b.window[0].seq, queue.Applied, nil)
+		}
+		if b.pendingBytes != 0 || b.messageBytes != 0 {
+			t.Errorf("%d bytes pending and %d in flight after all results", b.pendingBytes, b.messageBytes)
+		}
+	}
+}

@@ -80,6 +80,17 @@ func (b *Sender) AwaitPublishes(ctx context.Context) error {
 	return b.awaitBatchesWhile(ctx, func() bool { return b.hasPendingMessages(last) })
 }
 
+// TryAwaitPublishes is like AwaitPublishes, but returns false where that would block.
+func (b *Sender) TryAwaitPublishes() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.messages)+len(b.queuedBatches)+b.messageBatches+b.largeQueue.partsInFlight > 0 {
+		return false
+	}
+	b.sendBatches(true)
+	return len(b.settlements) == 0
+}
+
 // hasPendingMessages reports whether a message batch numbered up to last has no result. Runs with mu held.
 func (b *Sender) hasPendingMessages(last uint64) bool {
 	for i := range b.window {

@@ -36,3 +36,9 @@ func (p *Path) Depth(defaultDepth int) int {
 	}
 	return defaultDepth
 }
+
+// Bytes returns how many bytes may be in flight: defaultBytes on a fast path, and more in proportion to the latency of
+// a slow one.
+func (p *Path) Bytes(defaultBytes int) int {
+	return defaultBytes * int(min(1+p.minLatency/Slow, DepthMax))
+}
