@@ -78,6 +78,16 @@ type Session interface {
 	FindStream(ctx context.Context, name string) (replicas []string, err error)
 }
 
+// DirectSession is a Session that lets a connection's reader do the work of the queue leaders on its node. Its
+// methods may call any consumer's sink, so their caller must hold no lock.
+type DirectSession interface {
+	// FlushDirect is like Flush.
+	FlushDirect()
+	// StartGet begins a Get without waiting. The caller must call finish once for the result, or use Get if finish is
+	// nil. If ready is set, finish does not wait.
+	StartGet(origin *mq.Origin, queue string, noAck bool) (finish func(context.Context) (mq.Delivery, bool, error), ready bool)
+}
+
 // BrokerSession extends Session with the methods that a protocol must not call directly. Conn and Channel
 // wrap them to apply limits, to list connections and consumers, and to count messages.
 type BrokerSession interface {

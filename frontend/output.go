@@ -27,9 +27,23 @@ func (c *Conn) Write(b []byte) (int, error) {
 		defer c.addBlockedTime(c.renewWriteDeadline())
 	}
 	n, err := c.in.nc.Write(b)
-	c.server.counters.bytesSent.Add(uint64(n))
-	c.bytesSent.Add(uint64(n))
+	c.countSent(n)
 	return n, err
+}
+
+// canWriteNow reports whether writeNow is available. With TLS or WebSocket, a write cannot stop at any byte.
+func (c *Conn) canWriteNow() bool { return c.in.nc == c.out.spoolConn && c.out.spoolConn.CanWriteNow() }
+
+// writeNow writes as much of b as it can without blocking. The next Write reports any error.
+func (c *Conn) writeNow(b []byte) int {
+	n := c.out.spoolConn.WriteNow(b)
+	c.countSent(n)
+	return n
+}
+
+func (c *Conn) countSent(bytes int) {
+	c.server.counters.bytesSent.Add(uint64(bytes))
+	c.bytesSent.Add(uint64(bytes))
 }
 
 // OutputMemory returns the meter that charges pending output to the node's memory budget. A protocol adds the

@@ -32,7 +32,8 @@ type WriteQueue[T any] struct {
 	writer        *Writer
 	slicePool     *sync.Pool
 	items         []T
-	recycledItems []T // the writer's last batch, emptied
+	recycledItems []T                   // the writer's last batch, emptied
+	encode        func(batch []T) error // set by Run
 }
 
 // queueState is the part of a WriteQueue that does not depend on its item type, and so is compiled once.
@@ -40,6 +41,9 @@ type queueState struct {
 	memory          *budget.Meter
 	wake            chan struct{} // cap 1: wakes the writer
 	uncreditedBytes atomic.Int64  // see AddUncredited
+	wakeDeferred    atomic.Bool   // WriteDirect will look at new items, so they do not wake the writer
+	// writerMu is held by the goroutine that uses the Writer. That is Run, except while it is idle.
+	writerMu sync.Mutex
 
 	sync.Mutex // guards all below, and the items
 	// Changed is broadcast when output has left the queue, and when the queue starts to close. A protocol may
@@ -78,7 +82,7 @@ func (q *WriteQueue[T]) AddLocked(it *T, messageBytes int, memory int64) bool {
 	}
 	q.items = append(q.items, *it)
 	q.CountLocked(messageBytes, memory)
-	if q.writerIdle {
+	if q.writerIdle && !q.wakeDeferred.Load() {
 		q.wakeWriterLocked()
 	}
 	return true
@@ -221,6 +225,10 @@ func (q *WriteQueue[T]) takeBatch(lastBatch []T, maySleep bool) (batch []T, idle
 	if cap(lastBatch) > 0 && cap(lastBatch) <= busyItemsMax {
 		q.recycledItems = lastBatch[:0]
 	}
+	return q.takeBatchLocked(maySleep)
+}
+
+func (q *WriteQueue[T]) takeBatchLocked(maySleep bool) (batch []T, idle, finished bool) {
 	q.batchBytes, q.queuedBytes = q.queuedBytes, 0
 	q.writer.batchMemory, q.queuedMemory = q.queuedMemory, 0
 	q.outputSpooled = q.writer.conn.isSpooled()

@@ -29,6 +29,7 @@ func (s *creditSession) Drained(_ mq.ConsumerID, messages, bytes int) {
 type textQueue struct {
 	*WriteQueue[string]
 	client  net.Conn // has no buffer, so a write blocks until the test reads
+	server  *nonblockingPipe
 	session creditSession
 	credit  Credit
 	result  chan error
@@ -36,10 +37,11 @@ type textQueue struct {
 
 func withTextQueue(t *testing.T, k Keepalive, test func(*testing.T, *textQueue, chan<- struct{})) {
 	simtime.Test(t, func(t *testing.T) {
-		server, client := net.Pipe()
+		pipe, client := net.Pipe()
+		server := &nonblockingPipe{Conn: pipe}
 		s, tick := New(nil, Config{}, slog.New(slog.DiscardHandler)), make(chan struct{})
 		c := newConn(t.Context(), s, s.config.Load(), server, "text", time.Time{})
-		q := &textQueue{WriteQueue: NewWriteQueue[string](c, new(sync.Pool)), client: client, result: make(chan error, 1)}
+		q := &textQueue{WriteQueue: NewWriteQueue[string](c, new(sync.Pool)), client: client, server: server, result: make(chan error, 1)}
 		c.session, k.Tick = &q.session, tick
 		defer client.Close()
 		defer q.Finish()

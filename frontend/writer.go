@@ -12,7 +12,8 @@ const (
 
 // Writer is the output of a protocol's encoder. It writes to the socket, and returns the link credit of
 // written deliveries to the broker, which then sends more. It belongs to the goroutine that calls
-// WriteQueue.Run.
+// WriteQueue.Run,
+// and WriteQueue.WriteDirect borrows it while that is idle.
 type Writer struct {
 	// Buf holds the output that Flush writes. The encoder calls AcquireBuffer and then appends to it.
 	Buf []byte
@@ -26,6 +27,8 @@ type Writer struct {
 	batchMemory     int64     // the memory of the current batch that ReleaseMemory has not yet released
 	uncreditedBytes int64     // see CountUncredited
 	pendingCredits  []*Credit // the consumers' credit that has not been returned
+	borrowed        bool      // WriteDirect is encoding, so Flush must not block
+	borrowErr       error     // the failure of the encoder within WriteDirect
 }
 
 // Credit is the link credit of one consumer's deliveries that are encoded but not yet reported to the broker.
@@ -48,6 +51,9 @@ func (q *WriteQueue[T]) Writer() *Writer { return q.writer }
 // Run passes batches of items to encode until the queue is finished or a write fails. When it returns, the queue
 // is sealed and empty. encode must release the memory of all items, unless it fails.
 func (q *WriteQueue[T]) Run(encode func(batch []T) error, k Keepalive) error {
+	q.writerMu.Lock()
+	defer q.writerMu.Unlock()
+	q.encode = encode
 	defer q.discard()
 	for {
 		idle, err := q.writeUntilIdle(encode)
@@ -145,15 +151,23 @@ func (w *Writer) finishPendingOutput() error {
 	return nil
 }
 
-// waitWhileIdle blocks until the queue changes or a heartbeat is due.
+// waitWhileIdle blocks until the queue changes or a heartbeat is due. WriteDirect may use the Writer meanwhile.
 func (w *Writer) waitWhileIdle(k Keepalive) (err error) {
+	ticked := false
+	w.queue.writerMu.Unlock()
 	select {
 	case <-w.queue.wake:
 	case <-k.Tick:
-		if k.Always || !w.wroteSinceTick {
-			_, err = w.conn.Write(k.Frame)
-		}
-		w.wroteSinceTick = false
+		ticked = true
+	}
+	w.queue.writerMu.Lock()
+	if !ticked || w.borrowErr != nil {
+		return w.borrowErr
+	}
+	due := k.Always || !w.wroteSinceTick
+	w.wroteSinceTick = false
+	if due && len(w.Buf) == 0 { // Buf may begin within a frame
+		_, err = w.conn.Write(k.Frame)
 	}
 	return err
 }
@@ -171,7 +185,7 @@ func (w *Writer) Send(b []byte) error {
 // Flush writes and empties Buf, and then returns the credit that has reached creditMessages or creditBytes.
 // While the socket blocks, no credit is returned, so deliveries stop.
 func (w *Writer) Flush() error {
-	if len(w.Buf) == 0 {
+	if len(w.Buf) == 0 || w.borrowed {
 		return nil
 	}
 	err := w.Send(w.Buf)

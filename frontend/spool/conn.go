@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/internal/budget"
+	"warren/internal/socket"
 	"warren/internal/timeslice"
 )
 
@@ -28,10 +29,11 @@ type Conn struct {
 	hasBacklog   atomic.Bool   // backlog is not empty
 	flushedBytes atomic.Uint64 // bytes that went from the backlog to the socket
 
-	writeMu   sync.Mutex // held during Write and Flush; guards backlog, diverted and timeSlice
+	writeMu   sync.Mutex // held during Write and Flush; guards the next four
 	backlog   backlog
 	diverted  bool
 	timeSlice timeslice.Counter
+	vector    [1][]byte // avoids an allocation in WriteNow
 
 	mu          sync.Mutex // guards the rest, and orders changes of the socket's write deadline
 	deadline    time.Time  // the write deadline that the caller set
@@ -73,6 +75,29 @@ func (c *Conn) Write(b []byte) (int, error) {
 			}
 		}
 	}
+}
+
+// CanWriteNow reports whether the socket supports WriteNow.
+func (c *Conn) CanWriteNow() bool {
+	_, ok := c.Conn.(socket.NonblockingWriter)
+	return ok
+}
+
+// WriteNow writes as much of b as the socket takes without blocking, or nothing if earlier bytes are spooled. The next
+// Write reports any error.
+func (c *Conn) WriteNow(b []byte) (written int) {
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
+	if !c.backlog.isEmpty() {
+		return 0
+	}
+	c.vector[0] = b
+	written = len(b)
+	for _, rest := range c.Conn.(socket.NonblockingWriter).WriteNow(c.vector[:]) {
+		written -= len(rest)
+	}
+	c.vector[0] = nil
+	return written
 }
 
 // Flush writes the spooled bytes to the socket. If memory pressure interrupts it, Flush returns early and

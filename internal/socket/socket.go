@@ -41,6 +41,11 @@ func KernelBytes(c net.Conn) uint64 {
 type VectorWriter interface {
 	// WriteAll writes all of bufs, blocking like Write.
 	WriteAll(bufs net.Buffers) error
+	NonblockingWriter
+}
+
+// NonblockingWriter is a connection that can write without waiting for its peer.
+type NonblockingWriter interface {
 	// WriteNow writes as much of bufs as it can without blocking, and returns the rest, or nil. It reports no
 	// errors: the next write gets the same error.
 	WriteNow(bufs net.Buffers) (rest net.Buffers)

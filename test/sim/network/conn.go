@@ -165,7 +165,21 @@ func (c *conn) readArrived(b []byte, now time.Time) (total int) {
 	return total
 }
 
-func (c *conn) Write(b []byte) (written int, err error) {
+func (c *conn) Write(b []byte) (written int, err error) { return c.write(b, true) }
+
+// WriteNow implements socket.NonblockingWriter.
+func (c *conn) WriteNow(bufs net.Buffers) (rest net.Buffers) {
+	for i, b := range bufs {
+		written, _ := c.write(b, false) // the next Write reports a failure
+		if written < len(b) {
+			bufs[i] = b[written:]
+			return bufs[i:]
+		}
+	}
+	return nil
+}
+
+func (c *conn) write(b []byte, blocking bool) (written int, err error) {
 	mu := &c.host.net.mu
 	mu.Lock()
 	defer mu.Unlock()
@@ -193,7 +207,7 @@ func (c *conn) Write(b []byte) (written int, err error) {
 			c.peer.enqueue(segment{data: slices.Clone(b[written : written+n])})
 		}
 		written += n
-		if written == len(b) {
+		if written == len(b) || !blocking {
 			return written, nil
 		}
 		c.writer.park(mu, c.writeDeadline)
