@@ -125,7 +125,7 @@ func (c *conn) readLoop() {
 	for !c.Closing() {
 		if !c.frames.Ready() {
 			c.readBufferBytes.Store(int64(c.frames.Size()))
-			c.flushPending()
+			c.flushDirect()
 		}
 		f, err := c.frames.Next()
 		if err != nil {

@@ -216,17 +216,27 @@ func (s *slot) handleGet(m *wire.BasicGet) error {
 	if err != nil {
 		return err
 	}
-	return s.runAsync(func(ctx context.Context) error {
-		d, ok, err := s.conn.session.Get(mq.WithOrigin(ctx, &s.ch.Origin), queue, m.NoAck)
-		switch {
-		case err != nil:
-			return err
-		case !ok:
-			s.ch.CountEmptyGet()
-			s.reply(&wire.BasicGetEmpty{})
-		default:
-			s.conn.out.queueGetOk(s.ch, &d, m.NoAck)
-		}
-		return nil
-	})
+	started, err := s.getDirect(queue, m.NoAck)
+	if started {
+		return err
+	}
+	get := func(ctx context.Context) (mq.Delivery, bool, error) {
+		return s.conn.session.Get(mq.WithOrigin(ctx, &s.ch.Origin), queue, m.NoAck)
+	}
+	return s.runAsync(func(ctx context.Context) error { return s.respondToGet(ctx, get, m.NoAck) })
+}
+
+// respondToGet queues the response to a basic.get, whose result get returns.
+func (s *slot) respondToGet(ctx context.Context, get func(context.Context) (mq.Delivery, bool, error), noAck bool) error {
+	d, ok, err := get(ctx)
+	switch {
+	case err != nil:
+		return err
+	case !ok:
+		s.ch.CountEmptyGet()
+		s.reply(&wire.BasicGetEmpty{})
+	default:
+		s.conn.out.queueGetOk(s.ch, &d, noAck)
+	}
+	return nil
 }

@@ -4,7 +4,8 @@
 //
 // A connection has two main goroutines. The reader owns the socket's input and executes non-blocking
 // methods itself, so a publish or an ack needs no goroutine switch. The writer owns the output: it
-// runs frontend.WriteQueue.Run, which passes batches of queued items to the encoder.
+// runs frontend.WriteQueue.Run, which passes batches of queued items to the encoder. While the writer is idle, the
+// reader may write small output itself; see direct.go.
 //
 // Each channel number has a slot, which one goroutine owns at a time. A method that may block on the
 // broker takes ownership from the reader and runs on its own goroutine (runAsync). The channel's later

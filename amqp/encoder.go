@@ -7,7 +7,7 @@ import (
 	"warren/mq/format"
 )
 
-// encoder converts the items of a writeQueue to frames. It runs on the connection's writer goroutine.
+// encoder converts the items of a writeQueue to frames. It runs on the goroutine that has the Writer.
 type encoder struct {
 	*frontend.Writer
 	out           *writeQueue

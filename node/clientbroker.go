@@ -5,6 +5,7 @@ import (
 
 	"warren/auth"
 	"warren/broker"
+	"warren/broker/session"
 	"warren/frontend"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -28,6 +29,9 @@ func (b clientBroker) Login(ctx context.Context, c mq.Credentials) (mq.User, err
 	}
 	return user, err
 }
+
+// The AMQP server looks for these methods at run time.
+var _ frontend.DirectSession = (*session.Session)(nil)
 
 // Open opens the session of a client connection.
 func (b clientBroker) Open(ctx context.Context, user mq.User, vhost string, onForcedClose func(*mq.Error)) (frontend.BrokerSession, error) {

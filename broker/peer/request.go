@@ -140,24 +140,8 @@ func newCalls(lane Lane) *calls {
 
 // call sends one request and waits for its response or the loss of the peer. callbacks may be nil.
 func (c *calls) call(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID, body []byte, callbacks *OnReply) ([]byte, error) {
-	reply := make(chan []byte, 1)
-	id, sent := c.send(pendingCall{to: to, reply: reply, callbacks: callbacks}, kind, g, body)
-	if !sent {
-		c.removeUnsent(id)
-		return nil, errRetry
-	}
-	select {
-	case b := <-reply:
-		return decodeReply(b)
-	case <-ctx.Done():
-		if callbacks != nil && callbacks.Withdraw != 0 {
-			c.withdraw(to, g, callbacks.Withdraw, id)
-		}
-		if !c.abandon(id) {
-			return decodeReply(<-reply) // the response arrived concurrently
-		}
-		return nil, ctx.Err()
-	}
+	call := c.start(to, kind, g, body, callbacks)
+	return call.wait(ctx)
 }
 
 // callAsync sends a request without a body, and calls done once: with the response, or when the peer is
@@ -290,16 +274,24 @@ type Request struct {
 	ID   uint64
 }
 
-func (a Request) respond(kind byte, body []byte) (sent bool) {
-	f := append(make([]byte, 0, 16+len(body)), FrameReply)
+func (a Request) respond(kind byte, body []byte) (sent bool) { return a.respondJoined(kind, body, nil) }
+
+func (a Request) respondJoined(kind byte, head, body []byte) (sent bool) {
+	f := append(make([]byte, 0, 16+len(head)+len(body)), FrameReply)
 	f = fields.AppendUint(f, a.ID)
 	f = append(f, kind)
+	f = append(f, head...)
 	return a.Lane.Send(a.From, append(f, body...)) // a disconnected peer retries
 }
 
 func (a Request) OK(body []byte) (sent bool) { return a.respond(ResponseOK, body) }
 func (a Request) NotLeader()                 { a.respond(responseNotLeader, nil) }
 func (a Request) TryAgain()                  { a.respond(ResponseTryAgain, nil) }
+
+// OKJoined is like OK, for a body in two parts.
+func (a Request) OKJoined(head, rest []byte) (sent bool) {
+	return a.respondJoined(ResponseOK, head, rest)
+}
 
 // Fail responds with an error. An *mq.Error keeps its code; any other becomes an internal error.
 func (a Request) Fail(err error) {

@@ -25,11 +25,8 @@ func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Deliv
 	if err != nil {
 		return d, false, err
 	}
-	if q.IsStream() {
-		return d, false, q.StreamUnsupportedError(mq.NotImplemented, "basic.get")
-	}
-	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" && arguments.SingleActive(q) {
-		return d, false, mq.Errorf(mq.ResourceLocked, "cannot obtain access to locked queue '%s' in vhost '%s'. basic.get operations are not supported by queues with single active consumer", q.Name, q.VHost)
+	if err := checkGetSupported(q); err != nil {
+		return d, false, err
 	}
 	if err := h.Outboxes.AwaitPublishes(ctx, h.Queues.GroupOf(q)); err != nil {
 		return d, false, err
@@ -37,22 +34,17 @@ func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Deliv
 	if err := h.Queues.AwaitReturns(ctx, q); err != nil {
 		return d, false, err
 	}
-	for {
-		r, err := s.requestGet(ctx, q, noAck)
-		if err != nil || !r.found {
-			return d, false, err
-		}
-		if err := s.fetchBody(ctx, &r, noAck); err != nil {
-			if ctx.Err() != nil {
-				return d, false, h.peers.ClientError(ctx, q.Group, ctx.Err())
-			}
-			continue // the connection was lost, and the message is requeued
-		}
-		if s.traced.Load() {
-			s.traceDelivery(q.Name, mq.OriginOf(ctx), &r.delivery)
-		}
-		return r.delivery, true, nil
+	return s.newGetRequest(q, mq.OriginOf(ctx), noAck).finish(ctx)
+}
+
+func checkGetSupported(q *meta.Queue) error {
+	if q.IsStream() {
+		return q.StreamUnsupportedError(mq.NotImplemented, "basic.get")
 	}
+	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" && arguments.SingleActive(q) {
+		return mq.Errorf(mq.ResourceLocked, "cannot obtain access to locked queue '%s' in vhost '%s'. basic.get operations are not supported by queues with single active consumer", q.Name, q.VHost)
+	}
+	return nil
 }
 
 type getResult struct {
@@ -61,41 +53,97 @@ type getResult struct {
 	body     *peer.Body // nil if delivery has the content
 }
 
-// requestGet asks the leader for one message, and records it as held.
-func (s *Session) requestGet(ctx context.Context, q *meta.Queue, noAck bool) (r getResult, err error) {
-	h, c := s.home, s.ensureGetter(q, mq.OriginOf(ctx))
-	requestGroup := c.group()
-	request := func(incarnation mq.IncarnationID) []byte {
-		requestGroup = c.group()
-		body := fields.AppendUint(fields.AppendUint(nil, uint64(q.ID)), uint64(incarnation))
-		return fields.AppendBool(fields.AppendUint(body, uint64(c.id)), noAck)
-	}
-	var parseErr error
-	callbacks := &peer.OnReply{
-		Accept: func(from mq.NodeID, response []byte) bool {
-			r, parseErr = readGetResult(c, from, response)
-			valid := !r.found || noAck || h.tracker.recordGetHeld(c, requestGroup, from, r.delivery.Seq)
-			if !valid && r.body != nil {
-				h.peers.Release(r.body)
-			}
-			return valid
-		},
-		Late: func(from mq.NodeID, response []byte) {
-			if r, err := readGetResult(c, from, response); err == nil {
-				// A former leader's response is void and must not be undone: c may hold the same message from
-				// the current leader.
-				r.found = r.found && !noAck && h.tracker.recordGetHeld(c, requestGroup, from, r.delivery.Seq)
-				s.undoGet(c, &r, noAck)
-			}
-		},
-	}
+// getRequest asks a queue's leader for one message, and records it as held.
+type getRequest struct {
+	queue     *meta.Queue
+	origin    *mq.Origin
+	getter    *consumer
+	noAck     bool
+	callbacks peer.OnReply
+	group     mq.GroupID // of the latest attempt
+
+	started   bool // StartGet has made the first attempt, whose outcome is still to be read from firstCall
+	firstCall peer.StartedCall
+
+	result   getResult
+	parseErr error
+}
+
+func (s *Session) newGetRequest(q *meta.Queue, origin *mq.Origin, noAck bool) *getRequest {
+	g := &getRequest{queue: q, origin: origin, getter: s.ensureGetter(q, origin), noAck: noAck}
+	g.callbacks = peer.OnReply{Accept: g.acceptResponse, Late: g.undoResponse}
 	if noAck {
-		callbacks.Withdraw = q.ID
+		g.callbacks.Withdraw = q.ID
 	}
-	if _, err = h.peers.CallLeaderOf(ctx, peer.CallGet, c.group, request, callbacks); err != nil {
-		return getResult{}, err
+	return g
+}
+
+// finish repeats the request until it has a whole message, or the queue is empty.
+func (g *getRequest) finish(ctx context.Context) (d mq.Delivery, ok bool, err error) {
+	s, r := g.getter.session, &g.result
+	for {
+		if err := g.awaitResponse(ctx); err != nil {
+			return d, false, err
+		}
+		if !r.found {
+			return d, false, g.parseErr
+		}
+		if err := s.fetchBody(ctx, r, g.noAck); err != nil {
+			if ctx.Err() != nil {
+				return d, false, s.home.peers.ClientError(ctx, g.queue.Group, ctx.Err())
+			}
+			continue // the connection was lost, and the message is requeued
+		}
+		if s.traced.Load() {
+			s.traceDelivery(g.queue.Name, g.origin, &r.delivery)
+		}
+		return r.delivery, true, nil
 	}
-	return r, parseErr
+}
+
+func (g *getRequest) awaitResponse(ctx context.Context) error {
+	peers := g.getter.session.home.peers
+	if g.started {
+		g.started = false
+		mustRepeat, err := peers.FinishCall(ctx, &g.firstCall)
+		if !mustRepeat {
+			return err
+		}
+	}
+	_, err := peers.CallLeaderOf(ctx, peer.CallGet, g.getter.group, g.beginAttempt, &g.callbacks)
+	return err
+}
+
+// beginAttempt records the queue's current group, and returns the body of the request.
+func (g *getRequest) beginAttempt(incarnation mq.IncarnationID) []byte {
+	g.group = g.getter.group()
+	body := fields.AppendUint(make([]byte, 0, 32), uint64(g.queue.ID))
+	body = fields.AppendUint(body, uint64(incarnation))
+	body = fields.AppendUint(body, uint64(g.getter.id))
+	return fields.AppendBool(body, g.noAck)
+}
+
+func (g *getRequest) acceptResponse(from mq.NodeID, response []byte) bool {
+	h, r := g.getter.session.home, &g.result
+	g.result, g.parseErr = readGetResult(g.getter, from, response)
+	valid := !r.found || g.noAck || h.tracker.recordGetHeld(g.getter, g.group, from, r.delivery.Seq)
+	if !valid && r.body != nil {
+		h.peers.Release(r.body)
+	}
+	return valid
+}
+
+// undoResponse handles a response that arrives after the request has timed out.
+func (g *getRequest) undoResponse(from mq.NodeID, response []byte) {
+	s := g.getter.session
+	r, err := readGetResult(g.getter, from, response)
+	if err != nil {
+		return
+	}
+	// A former leader's response is void and must not be undone: the getter may hold the same message from the current
+	// leader.
+	r.found = r.found && !g.noAck && s.home.tracker.recordGetHeld(g.getter, g.group, from, r.delivery.Seq)
+	s.undoGet(g.getter, &r, g.noAck)
 }
 
 // fetchBody completes a result whose body is on another node. After a failure the message is requeued or,

@@ -351,13 +351,13 @@ func (dv *deliveries) respondToGet(q *leaderQueue, a peer.Request, k dispatch.Ke
 	} else {
 		content = dv.prepareContent(q, k, seq, redelivered, c)
 	}
-	b := append(make([]byte, 0, 64+len(content)), kind)
+	b := append(make([]byte, 0, 32), kind)
 	b = fields.AppendUint(b, uint64(seq))
 	b = fields.AppendBool(b, redelivered)
 	b = fields.AppendUint(b, min(dv.l.queueCounts(q.id).Ready, math.MaxUint32))
 	to := dv.flow.To(a.From)
 	if kind == peer.GotWhole {
-		a.OK(append(b, content...))
+		a.OKJoined(b, content)
 		to.Sent(1, len(content))
 		return
 	}

@@ -210,6 +210,14 @@ func (a *Access) checkAny(v *meta.View, kind, name string) error {
 	return a.check(g.configure, "configure", kind, name)
 }
 
+// isKnownReadable reports whether Read allows a queue without a query to an authorization backend.
+func (a *Access) isKnownReadable(c meta.Current, queue string) bool {
+	if backend := a.backend.Load(); backend != nil {
+		return backend.isCached(accessQuery{"read", QueueResource, queue, ""})
+	}
+	return a.Read(c, QueueResource, queue) == nil
+}
+
 func (a *Access) check(p *pattern, permission, kind, name string) error {
 	if kind == exchangeResource && name == "" {
 		name = "amq.default" // the default exchange's name in permissions

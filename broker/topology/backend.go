@@ -24,10 +24,7 @@ type accessQuery struct{ permission, kind, name, key string }
 
 // check returns the reason for a denial, or "" if access is allowed. It queries the backend on a cache miss.
 func (a *backendCache) check(q accessQuery, vhost string) (reason string) {
-	a.mu.Lock()
-	_, ok := a.allowed[q]
-	a.mu.Unlock()
-	if ok {
+	if a.isCached(q) {
 		return ""
 	}
 	var err error
@@ -49,4 +46,12 @@ func (a *backendCache) check(q accessQuery, vhost string) (reason string) {
 	}
 	a.allowed[q] = struct{}{}
 	return ""
+}
+
+// isCached reports whether the backend is known to allow q.
+func (a *backendCache) isCached(q accessQuery) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	_, ok := a.allowed[q]
+	return ok
 }

@@ -106,6 +106,18 @@ func (t *Editor) Readable(ctx context.Context, name string) (*meta.Queue, error)
 	return t.readableQueue(ctx, c, name)
 }
 
+// TryReadable is like Readable, but returns nil where that would wait or fail.
+func (t *Editor) TryReadable(c meta.Current, name string) *meta.Queue {
+	if !t.access.isKnownReadable(c, name) {
+		return nil
+	}
+	q, err := t.lookupQueue(name)
+	if err != nil || !t.mayUse(q) {
+		return nil
+	}
+	return q
+}
+
 // readableQueue is the common check for all operations that read or remove a queue's messages.
 func (t *Editor) readableQueue(ctx context.Context, c meta.Current, name string) (*meta.Queue, error) {
 	if err := t.access.Read(c, QueueResource, name); err != nil {

@@ -37,6 +37,9 @@ func (c *Client) GroupOf(q *meta.Queue) mq.GroupID {
 	return cmp.Or(c.meta.View().QueueByID(q.ID), q).Group
 }
 
+// HasBufferedReturns reports whether AwaitReturns may wait.
+func (c *Client) HasBufferedReturns(q *meta.Queue) bool { return c.hasBufferedReturns(q.ID) }
+
 // AwaitReturns waits until this node has sent the requeued messages that it buffered while q was moving to
 // another group.
 func (c *Client) AwaitReturns(ctx context.Context, q *meta.Queue) error {
