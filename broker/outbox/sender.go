@@ -419,23 +419,24 @@ func (b *Sender) SendAll() {
 	b.mu.Unlock()
 }
 
-// sendBatches sends the queued batches and the current batch, as far as the in-flight limits allow. Runs with mu
-// held.
+// sendBatches sends the queued batches and the current batch, as far as the in-flight limits allow. Runs with
+// mu held.
 func (b *Sender) sendBatches(batchFull bool) {
-	for len(b.queuedBatches) > 0 && b.hasWindowSpace() {
+	bytesMax := b.path.Bytes(fullBatchesInFlight * b.limits.batchBytes)
+	for len(b.queuedBatches) > 0 && b.hasWindowSpace() && b.messageBytes < bytesMax {
 		b.sealOne()
 	}
-	if b.hasWindowSpace() && (batchFull || len(b.messages) == 0 || b.messageBatches < b.inFlightLimit()) {
+	switch {
+	case !b.hasWindowSpace():
+	case b.messageBytes >= bytesMax:
+		b.sealWithSettlements(batch{startedAt: b.startedAt})
+	case batchFull || len(b.messages) == 0 || b.messageBatches < b.inFlightLimit():
 		b.sealOne()
 	}
 }
 
-// hasWindowSpace reports whether the limits on a full batch allow another one. Runs with mu held.
+// hasWindowSpace reports whether the hard limits allow another batch. Runs with mu held.
 func (b *Sender) hasWindowSpace() bool {
-	hasUnsentMessages := len(b.messages)+len(b.queuedBatches) > 0
-	if hasUnsentMessages && b.messageBytes >= b.path.Bytes(b.limits.batchBytes*fullBatchesInFlight) {
-		return false
-	}
 	return b.messageBatches < b.limits.maxBatchesInFlight && len(b.window) < windowFactor*b.limits.maxBatchesInFlight
 }
 
@@ -461,15 +462,21 @@ func (b *Sender) sealAll() {
 // sealOne numbers and sends one batch. It contains all settlements, and the oldest unsent messages if the
 // hard limit allows. Runs with mu held.
 func (b *Sender) sealOne() {
-	s := sentBatch{seq: b.nextSeq, batch: batch{startedAt: b.startedAt}}
+	x := batch{startedAt: b.startedAt}
 	switch {
 	case b.messageBatches >= b.limits.maxBatchesInFlight:
 	case len(b.queuedBatches) > 0:
-		s.batch, b.queuedBatches[0] = b.queuedBatches[0], batch{}
+		x, b.queuedBatches[0] = b.queuedBatches[0], batch{}
 		b.queuedBatches = b.queuedBatches[1:]
 	case len(b.messages) > 0:
-		s.batch = b.takeMessages()
+		x = b.takeMessages()
 	}
+	b.sealWithSettlements(x)
+}
+
+// sealWithSettlements numbers and sends the messages of x, if any, with all settlements. Runs with mu held.
+func (b *Sender) sealWithSettlements(x batch) {
+	s := sentBatch{seq: b.nextSeq, batch: x}
 	s.settlements, s.settlementWaiters = b.settlements, b.settlementWaiters
 	b.settlements, b.settlementWaiters = nil, nil
 	if s.size() == 0 {

@@ -151,7 +151,7 @@ func TestSettlementWaitsBehindFewBytes(t *testing.T) {
 		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
 		b.path.Observe(c.latency)
 		msg := Message{Queues: []mq.QueueID{1}, Content: append(mq.NewContent("", "q", nil, 0), make([]byte, 120_000)...)}
-		for range 64 {
+		for range 63 { // three fill a batch
 			if err := b.Enqueue(t.Context(), &msg, Waiter{}); err != nil {
 				t.Fatal(err)
 			}
@@ -161,6 +161,10 @@ func TestSettlementWaitsBehindFewBytes(t *testing.T) {
 			t.Errorf("%d bytes in flight at a latency of %v, want %d to %d", ahead, c.latency, c.minBytes, c.maxBytes)
 		}
 		b.Settle(1, 1, 1, Waiter{})
+		b.Flush()
+		if len(b.settlements) > 0 {
+			t.Errorf("a settlement waits for unsent messages at a latency of %v", c.latency)
+		}
 		for len(b.window) > 0 {
 			b.Result(b.window[0].seq, queue.Applied, nil)
 		}

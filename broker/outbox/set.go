@@ -60,8 +60,16 @@ func (s *Set) queueName(id mq.QueueID) string {
 	return ""
 }
 
-// Get returns a group's Sender, or nil.
-func (s *Set) Get(g mq.GroupID) *Sender { return s.senders.Get(g) }
+// Get returns a group's Sender, or nil. It waits for a Sender that is being created, so that the caller can pass on a
+// change of the leader that Open has missed.
+func (s *Set) Get(g mq.GroupID) *Sender {
+	if o := s.senders.Get(g); o != nil {
+		return o
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.senders.Get(g)
+}
 
 // Open returns a group's Sender, and creates it if necessary. The caller must not hold resumeLock.
 func (s *Set) Open(g mq.GroupID) (*Sender, error) {
