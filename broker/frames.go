@@ -37,11 +37,12 @@ func (b *Broker) AwaitLoans(ctx context.Context) { b.peers.Lent.Await(ctx) }
 // Frame handles one frame from a node. Calls for one node are serialized.
 func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 	p := new(fields.Read(frame))
-	switch kind := p.Byte(); kind {
-	case peer.FrameBatch, peer.FrameCredit, peer.FrameGrant, peer.FrameResponded, peer.FrameWait, peer.FramePlaces,
-		peer.FrameReturn, peer.FrameFail, peer.FrameReject, peer.FrameUnsent, peer.FrameDetached, peer.FrameInterrupted,
-		peer.FrameResume, peer.FrameRelocated:
+	kind := p.Byte()
+	if isForShard(kind) {
 		b.passToShard(from, kind, frame, p)
+		return
+	}
+	switch kind {
 	case peer.FrameBodyRelease:
 		b.peers.HandleRelease(from, p)
 	case peer.FrameApplied:
@@ -59,6 +60,30 @@ func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 			b.slog.Warn("dropped an inter-node frame of unknown type", "peer", from, "kind", kind)
 		}
 	}
+}
+
+func isForShard(kind byte) bool {
+	switch kind {
+	case peer.FrameBatch, peer.FrameCredit, peer.FrameGrant, peer.FrameResponded, peer.FrameWait, peer.FramePlaces,
+		peer.FrameReturn, peer.FrameFail, peer.FrameReject, peer.FrameUnsent, peer.FrameDetached, peer.FrameInterrupted,
+		peer.FrameResume, peer.FrameRelocated:
+		return true
+	}
+	return false
+}
+
+// IsContended reports whether a frame is for a shard that another goroutine is working on.
+func (b *Broker) IsContended(frame []byte) bool {
+	p := fields.Read(frame)
+	switch kind := p.Byte(); {
+	case kind == peer.FrameCall:
+		p.Uint() // its ID
+		p.Byte() // its kind
+	case !isForShard(kind):
+		return false
+	}
+	s := b.Shard(mq.GroupID(p.Uint()))
+	return s != nil && s.IsBusy()
 }
 
 // passToShard handles a frame that begins with a group. It ignores a group of which this node has no replica.

@@ -55,3 +55,6 @@ func (f frameHandler) PeerUp(id string) { f.b.PeerUp(mq.NodeID(id)) }
 func (f frameHandler) PeerDown(id string) { f.b.PeerDown(mq.NodeID(id)) }
 
 func (f frameHandler) Frame(from string, frame []byte) { f.b.Frame(mq.NodeID(from), frame) }
+
+// IsContended implements lane.ContentionReporter.
+func (f frameHandler) IsContended(frame []byte) bool { return f.b.IsContended(frame) }

@@ -3,7 +3,6 @@ package lane
 import (
 	"context"
 	"fmt"
-	"math"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -16,15 +15,23 @@ const directFramesMax = 16
 // loopbackFramesKept limits the capacity that the loopback retains after a burst.
 const loopbackFramesKept = 4096
 
+// ContentionReporter is a Handler that takes locks which others may hold for long.
+type ContentionReporter interface {
+	// IsContended reports whether a frame would have to wait for such a lock now. RunDirect then leaves that frame and
+	// the later ones to the loopback's goroutine.
+	IsContended(frame []byte) bool
+}
+
 // loopback is a node's lane to itself, with the same guarantees and no socket.
 //
 // All frames pass through one list, and only the loopback's owner takes frames from it. The owner is either the
 // loopback's goroutine or a caller of runDirect. The handler therefore gets the frames one at a time and in the order
 // in which they were sent, whichever goroutine calls it.
 type loopback struct {
-	handle func(frame []byte)
-	wake   chan struct{} // cap 1: passes the ownership to the loopback's goroutine
-	closed atomic.Bool
+	handle      func(frame []byte)
+	isContended func(frame []byte) bool
+	wake        chan struct{} // cap 1: passes the ownership to the loopback's goroutine
+	closed      atomic.Bool
 
 	mu     sync.Mutex
 	owned  bool // set whenever frames is not empty
@@ -34,12 +41,13 @@ type loopback struct {
 	// The owner's state.
 	batch      [][]byte
 	batchBytes int
+	next       int    // the first frame of batch that is not handled
 	failure    string // a panic of the handler within runDirect
 }
 
 // newLoopback returns a loopback that queues frames until run is called.
 func newLoopback(handle func(frame []byte)) *loopback {
-	return &loopback{handle: handle, wake: make(chan struct{}, 1), owned: true}
+	return &loopback{handle: handle, isContended: func([]byte) bool { return false }, wake: make(chan struct{}, 1), owned: true}
 }
 
 // send queues a frame. It never calls the handler, because its caller may hold a lock that the handler takes.
@@ -62,7 +70,7 @@ func (l *loopback) send(frame []byte) bool {
 // run handles frames until ctx ends. It keeps the ownership when it returns, so no frame is handled afterwards.
 func (l *loopback) run(ctx context.Context) {
 	context.AfterFunc(ctx, l.close)
-	for !l.handleFrames(math.MaxInt) {
+	for !l.handleFrames(func([]byte) bool { return true }) {
 		<-l.wake
 		if l.failure != "" {
 			panic(l.failure)
@@ -105,49 +113,42 @@ func (l *loopback) handleDirect() {
 			l.wake <- struct{}{}
 		}
 	}()
-	owned = l.handleFrames(directFramesMax)
+	count := 0
+	owned = l.handleFrames(func(frame []byte) bool {
+		count++
+		return count <= directFramesMax && !l.isContended(frame)
+	})
 }
 
-// handleFrames passes at most limit frames to the handler. The caller remains the owner if frames are left, or if the
-// loopback is closed.
-func (l *loopback) handleFrames(limit int) (owned bool) {
+// handleFrames passes frames to the handler while admit allows it. The caller remains the owner if frames are left, or
+// if the loopback is closed.
+func (l *loopback) handleFrames(admit func(frame []byte) bool) (owned bool) {
 	for {
-		owned = l.takeBatch(limit)
-		if !owned || len(l.batch) == 0 {
-			return owned
+		if l.next == len(l.batch) && !l.takeBatch() {
+			return false
 		}
-		for i, frame := range l.batch {
-			if l.closed.Load() {
-				return true
-			}
-			l.batch[i] = nil
-			l.handle(frame)
+		if l.closed.Load() || !admit(l.batch[l.next]) {
+			return true
 		}
-		if limit < math.MaxInt {
-			limit -= len(l.batch)
-		}
+		frame := l.batch[l.next]
+		l.batch[l.next] = nil
+		l.next++
+		l.handle(frame)
 	}
 }
 
-// takeBatch replaces the handled batch with the queued frames, or empties it if they exceed limit. If there are no
-// frames, it gives up the ownership.
-func (l *loopback) takeBatch(limit int) (owned bool) {
-	l.batch = l.batch[:0]
+// takeBatch replaces the handled batch with the queued frames. If there are none, it gives up the ownership, unless the
+// loopback is closed.
+func (l *loopback) takeBatch() (owned bool) {
 	if cap(l.batch) > loopbackFramesKept {
 		l.batch = nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.bytes -= l.batchBytes
-	l.batchBytes = 0
-	switch {
-	case l.closed.Load(), len(l.frames) > limit:
-	case len(l.frames) == 0:
-		l.owned = false
-	default:
-		l.batch, l.frames = l.frames, l.batch
-		l.batchBytes = l.bytes
-	}
+	l.batch, l.frames = l.frames, l.batch[:0]
+	l.batchBytes, l.next = l.bytes, 0
+	l.owned = len(l.batch) > 0 || l.closed.Load()
 	return l.owned
 }
 
@@ -171,6 +172,9 @@ func (ls *Lanes) RunDirect(send func()) {
 // startLoopback opens the node's lane to itself, which is always up.
 func (ls *Lanes) startLoopback(ctx context.Context) {
 	l := newLoopback(func(frame []byte) { ls.receive(ls.self, frame) })
+	if reporter, ok := ls.Handler.(ContentionReporter); ok {
+		l.isContended = reporter.IsContended
+	}
 	ls.loopback.Store(l)
 	ls.work.Go(func() {
 		if ctx.Err() != nil {

@@ -58,6 +58,24 @@ func TestDirectFrameStaysBehindQueuedFrames(t *testing.T) {
 	})
 }
 
+func TestRunDirectDoesNotWaitForContendedFrame(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		handled := make(chan string)
+		l := newLoopback(func(frame []byte) { handled <- string(frame) })
+		l.isContended = func(frame []byte) bool { return string(frame) == "ack" }
+		runLoopback(t, l)
+		l.runDirect(func() {
+			l.send([]byte("ack"))
+			l.send([]byte("publish"))
+		})
+		for _, want := range []string{"ack", "publish"} {
+			if got := <-handled; got != want {
+				t.Errorf("handled %q, want %q", got, want)
+			}
+		}
+	})
+}
+
 func TestRunDirectLeavesLongWorkToLoopback(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		handled, returned := 0, make(chan struct{})
