@@ -10,8 +10,10 @@ import (
 // writes the output for its own connection. It never waits for a commit, another node or the socket.
 
 // flushDirect is flushPending on the direct path. The reader calls it between frames, where it holds no lock.
+// Only input that ends with a settlement takes that path. A publish has to wait for its commit in any case.
 func (c *conn) flushDirect() {
-	if session, ok := c.session.(frontend.DirectSession); ok {
+	session, ok := c.session.(frontend.DirectSession)
+	if ok && c.batchingSlot != nil {
 		c.flushBatchedSettlements()
 		c.out.WriteDirect(session.FlushDirect)
 	}

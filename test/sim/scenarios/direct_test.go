@@ -2,6 +2,7 @@ package scenarios
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"sync"
@@ -51,24 +52,36 @@ func (f *fixture) openJoiningChannel() (*amqp091.Channel, *joiningConn) {
 	return must(conn.Channel()), socket
 }
 
-// The queue drops a message as a duplicate unless the acknowledgement has freed its key.
+// The queue drops a message as a duplicate unless the acknowledgement has freed its key. The second acknowledgement
+// puts the frames that are read with it on the direct path.
 func TestDirectPublishFollowsAcknowledgement(t *testing.T) {
 	simulate(t, 1, func(f *fixture) {
 		ch, socket := f.openJoiningChannel()
 		must(ch.QueueDeclare("jobs", true, false, false, false, amqp091.Table{"x-message-deduplication": true}))
-		job := amqp091.Publishing{Headers: amqp091.Table{"x-deduplication-header": "key"}, Body: []byte("job")}
 		deliveries := must(ch.Consume("jobs", "", false, false, false, false, nil))
-		check(f.t, ch.Publish("", "jobs", false, false, job))
-		for round := range 10 {
+		publish := func(key string) {
+			check(f.t, ch.Publish("", "jobs", false, false, amqp091.Publishing{Headers: amqp091.Table{"x-deduplication-header": key}}))
+		}
+		receive := func() (d amqp091.Delivery) {
 			select {
-			case d := <-deliveries:
-				socket.joinNext(1 + round%2)
-				check(f.t, d.Ack(false))
-				time.Sleep(time.Millisecond)
-				check(f.t, ch.Publish("", "jobs", false, false, job))
+			case d = <-deliveries:
 			case <-time.After(5 * time.Second):
-				f.t.Fatalf("message %d has overtaken the acknowledgement of its predecessor", round)
+				f.t.Fatal("a publish has overtaken the acknowledgement that frees its key")
 			}
+			return d
+		}
+		publish("same")
+		first := receive()
+		for round := range 9 {
+			publish(fmt.Sprint("other", round))
+			second := receive()
+			socket.joinNext(3 - round%3)
+			check(f.t, first.Ack(false))
+			time.Sleep(time.Millisecond)
+			publish("same")
+			time.Sleep(time.Millisecond)
+			check(f.t, second.Ack(false))
+			first = receive()
 		}
 	})
 }
