@@ -207,12 +207,22 @@ func (q *Queue) DeductUnread(k Key, messages, bytes int) {
 // become negative, because the last message can be of any size. The consumer gets the next message when fewer
 // than linkBytes (at most LinkBytes) are unread.
 func (q *Queue) Sent(k Key, bytes, linkBytes int) {
-	if i, ok := q.byKey[k]; ok {
+	if i, ok := q.findServed(k); ok {
 		q.holders[i].Delivered++
 		q.holders[i].linkBytes -= bytes
 		q.holders[i].withheldBytes = LinkBytes - linkBytes
 		q.updateRing(i)
 	}
+}
+
+// findServed returns the index of a holder. It needs no lookup for the consumer that Next has just chosen.
+func (q *Queue) findServed(k Key) (i int32, ok bool) {
+	i = q.lastServed
+	if int(i) < len(q.holders) && q.holders[i].attached && q.holders[i].Key == k {
+		return i, true
+	}
+	i, ok = q.byKey[k]
+	return i, ok
 }
 
 // Consumers returns the number of attached consumers.

@@ -59,6 +59,7 @@ type Queue struct {
 	totalMaxHeld          uint64 // sum of maxHeld over the attached consumers
 	lastAttachOrder       uint64
 	activeHolder          int32
+	lastServed            int32  // see findServed
 	latestGet             mq.Seq // highest seq delivered by basic.get; see latestOf
 	suspendedIncarnations []mq.IncarnationID
 	throttledHolders      []int32 // indexes in holders
@@ -105,6 +106,7 @@ func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redeliv
 	h := &q.holders[i]
 	h.linkMessages--
 	h.served = true
+	q.lastServed = i
 	redelivered = q.recordDelivery(i, seq) || redelivered
 	q.checkOut(seq, i, h.NoAck, redelivered)
 	if h.inRing { // the consumer can still receive, so move it to the end of its ring

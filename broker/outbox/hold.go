@@ -36,6 +36,7 @@ type Settled struct {
 // QueueLeft ends the hold.
 func (b *Sender) Hold(ctx context.Context, q mq.QueueID, attempt uint64) error {
 	b.mu.Lock()
+	b.hasRelocated.Store(true)
 	if b.holds == nil {
 		b.holds = map[mq.QueueID]*hold{}
 	}
@@ -109,6 +110,7 @@ func (b *Sender) ExpectQueue(q mq.QueueID) {
 
 // markAbsent records that a queue is not in this group. Runs with mu held.
 func (b *Sender) markAbsent(q mq.QueueID) {
+	b.hasRelocated.Store(true)
 	if b.absentQueues == nil {
 		b.absentQueues = map[mq.QueueID]bool{}
 	}

@@ -73,8 +73,12 @@ type Sender struct {
 	lane   peer.Lane
 	limits limits
 	// queueName returns the name of a queue, or "" if it is deleted. It is nil outside a Set.
-	queueName   func(mq.QueueID) string
-	localLeader atomic.Bool
+	queueName func(mq.QueueID) string
+
+	// These are written with mu held, and read without it.
+	localLeader  atomic.Bool
+	atLimit      atomic.Bool // pendingBytes has reached limits.outboxBytes
+	hasRelocated atomic.Bool // holds or absentQueues has had an entry
 
 	mu               sync.Mutex
 	stateChanged     *sync.Cond // signaled when pendingBytes falls or the outbox ends
@@ -211,6 +215,16 @@ func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 	return b.addMessage(m, w)
 }
 
+// hasSpace implements Set.HasSpace. All publishers of the group share mu, so the usual case does not take it.
+func (b *Sender) hasSpace(queues []mq.QueueID) bool {
+	if !b.atLimit.Load() && !b.hasRelocated.Load() && !b.memory.Account.Full() {
+		return true
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !b.isFull() && !b.anyRelocating(queues)
+}
+
 // isFull reports whether publishers must wait. A full outbox always has pending bytes, so its own next result
 // ends the wait, regardless of other outboxes. Runs with mu held.
 func (b *Sender) isFull() bool {
@@ -220,6 +234,10 @@ func (b *Sender) isFull() bool {
 // addPendingBytes adds bytes, which may be negative, to pendingBytes and the budget. Runs with mu held.
 func (b *Sender) addPendingBytes(bytes int) {
 	b.pendingBytes += bytes
+	atLimit := b.pendingBytes >= b.limits.outboxBytes
+	if atLimit != b.atLimit.Load() {
+		b.atLimit.Store(atLimit)
+	}
 	b.mayHaveStrays = b.mayHaveStrays && b.pendingBytes > 0
 	if bytes >= 0 {
 		b.memory.Add(int64(bytes))

@@ -173,3 +173,23 @@ func TestSettlementWaitsBehindFewBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestHasSpaceNoticesEachObstacle(t *testing.T) {
+	queues := []mq.QueueID{1}
+	for name, obstruct := range map[string]func(*Sender) error{
+		"the outbox is full": func(b *Sender) error {
+			return b.Forward(&Message{Queues: queues, Content: make([]byte, outboxBytes)}, Waiter{})
+		},
+		"the queue is held":  func(b *Sender) error { return b.Hold(t.Context(), 1, 1) },
+		"the queue has left": func(b *Sender) error { b.QueueLeft(1); return nil },
+	} {
+		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+		before := b.hasSpace(queues)
+		if err := obstruct(b); err != nil {
+			t.Fatal(err)
+		}
+		if !before || b.hasSpace(queues) {
+			t.Errorf("%s: space before = %v, and after = %v", name, before, b.hasSpace(queues))
+		}
+	}
+}

@@ -45,12 +45,7 @@ func (s *Set) Large(c mq.Content) bool { return len(c) > tuning.Lower(s.limits.P
 // the message as Admitted, so that concurrent publishers exceed the limit by one message each instead of waiting.
 func (s *Set) HasSpace(g mq.GroupID, queues []mq.QueueID) bool {
 	o := s.Get(g)
-	if o == nil {
-		return true
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return !o.isFull() && !o.anyRelocating(queues)
+	return o == nil || o.hasSpace(queues)
 }
 
 func (s *Set) queueName(id mq.QueueID) string {

@@ -81,7 +81,8 @@ func (s *Session) NewCapacityCheck() *CapacityCheck { return &CapacityCheck{sess
 // Refuses reports whether one of a message's queues is full, or too small for it.
 func (c *CapacityCheck) Refuses(ctx context.Context, p *mq.Publish) bool {
 	unchanged := *p
-	routed, err := c.session.routeLocally(p)
+	var routed routing
+	err := c.session.routeLocally(p, &routed)
 	*p = unchanged
 	if err != nil {
 		return false // it has no queues now, and is routed again when it is published

@@ -51,7 +51,8 @@ func (s *Session) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, er
 	if !mayRoute {
 		return s.outcomeWithoutLeader(), nil
 	}
-	r, err := s.routeLocally(p)
+	var r routing
+	err := s.routeLocally(p, &r)
 	switch {
 	case needsLeader(p, &r, err, upToDate):
 		return s.outcomeWithoutLeader(), nil
@@ -159,7 +160,12 @@ func (s *Session) wouldWait(c mq.Content, targets []route.Target) bool {
 	if len(targets) > 0 && (h.Outboxes.Large(c) || h.Alarms.Raised() && h.Alarms.Blocks(targets)) {
 		return true
 	}
-	return slices.ContainsFunc(targets, func(t route.Target) bool { return !h.Outboxes.HasSpace(t.Group, t.Queues) })
+	for i := range targets {
+		if !h.Outboxes.HasSpace(targets[i].Group, targets[i].Queues) {
+			return true
+		}
+	}
+	return false
 }
 
 // observePublish shows a routed message to the statistics, the live tails and the firehose. It reports whether the

@@ -22,14 +22,16 @@ type routing struct {
 // route routes a message, and first catches up with the metadata leader if that could change the result. upToDate is
 // the second result of ViewLease.CheckAndKeepAlive.
 func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (routing, error) {
-	r, err := s.routeLocally(p)
+	var r routing
+	err := s.routeLocally(p, &r)
 	if !needsLeader(p, &r, err, upToDate) {
 		return r, err
 	}
 	if err := s.home.meta.ReadIndex(ctx); err != nil {
 		return r, err
 	}
-	return s.routeLocally(p)
+	err = s.routeLocally(p, &r)
+	return r, err
 }
 
 // needsLeader reports whether the metadata leader must confirm a result of routeLocally: that the exchange is missing,
@@ -42,37 +44,38 @@ func needsLeader(p *mq.Publish, r *routing, err error, upToDate bool) bool {
 	return len(r.Targets) == 0 && !upToDate && p.Mandatory && !isReply(p, r.senderKeys.Keys)
 }
 
-// routeLocally routes a message by this node's View.
+// routeLocally routes a message by this node's View, and stores the result in r, which is too large to copy.
 //
 // The MQTT topic "a/b" must not match the filter "a.b", as its routing key does. Only a message that meets such a
 // filter pays for the header that tells them apart.
-func (s *Session) routeLocally(p *mq.Publish) (routing, error) {
+func (s *Session) routeLocally(p *mq.Publish, r *routing) error {
 	if !p.MQTT {
 		p.Content = mqtt.WithoutHeader(p.Content)
+		return s.checkAndRoute(p, r)
 	}
-	r, err := s.checkAndRoute(p)
-	if err != nil || !p.MQTT || !r.Trail.Respelled() {
-		return r, err
+	err := s.checkAndRoute(p, r)
+	if err != nil || !r.Trail.Respelled() {
+		return err
 	}
 	p.Content = mqtt.WithExactTopic(p.Content)
-	return s.checkAndRoute(p)
+	return s.checkAndRoute(p, r)
 }
 
 // checkAndRoute checks, in RabbitMQ's order, the user's permissions, the exchange, and the message's properties.
-func (s *Session) checkAndRoute(p *mq.Publish) (r routing, err error) {
+func (s *Session) checkAndRoute(p *mq.Publish, r *routing) (err error) {
 	v, resets := s.home.meta.View(), s.routes.resets.Load()
 	var cached bool
 	r.Result, cached = s.routes.get(v, p)
 	if !cached { // a cached route has passed this check under the same rules
 		if err := permit.Exchange(s.topology.Access(), v, string(exchangeOf(p))); err != nil {
-			return r, err
+			return err
 		}
 	}
 	r.senderKeys, err = s.checkPublish(v, p, cached)
 	if err == nil && (!cached || len(r.senderKeys.Keys) > 0) {
 		r.Result, err = s.findRoute(v, resets, p, r.senderKeys.Keys)
 	}
-	return r, err
+	return err
 }
 
 // findRoute routes a message from its exchange, which must exist. The message must have passed its checks

@@ -190,6 +190,8 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 // queue's rate allow.
 func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
 	paged := dv.bodies.Paged(uint64(q.id))
+	var out *output // of the previous delivery, which went to outIncarnation
+	var outIncarnation mq.IncarnationID
 	for q.allowance() > 0 && !dv.l.exits.pausesDeliveries(q) && (q.keys != nil || !q.awaitsReturn(st)) { // a returned message holds back only its key
 		if q.keys != nil && q.dispatcher.CanDeliver() {
 			dv.l.keyOrders.lookAhead(q, st)
@@ -214,7 +216,10 @@ func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
 			continue
 		}
 		q.takeToken(false)
-		dv.deliver(q, k, seq, redelivered, rec.Body)
+		if out == nil || k.Incarnation != outIncarnation {
+			out, outIncarnation = dv.outputTo(dv.l.resumes.nodeOf[k.Incarnation]), k.Incarnation
+		}
+		dv.deliver(out, q, k, seq, redelivered, rec.Body)
 		if noAck {
 			q.stats.DeliverNoAck++
 			q.remove(seq, mq.AutoAcked)
@@ -239,8 +244,8 @@ func mustExist(rec segment.Record, ok bool) segment.Record {
 }
 
 // deliver sends one message to its consumer's node. It keeps no reference to c.
-func (dv *deliveries) deliver(q *leaderQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) {
-	out, bytes := dv.outputTo(dv.l.resumes.nodeOf[k.Incarnation]), 0
+func (dv *deliveries) deliver(out *output, q *leaderQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) {
+	var bytes int
 	if dv.sendsByReference(c, out.node) {
 		bytes = dv.sendBodyRef(out, q, k, seq, redelivered, dv.loadRecord(q, seq).Body)
 	} else {
