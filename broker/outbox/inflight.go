@@ -121,9 +121,10 @@ func (b *Sender) releaseBatch(s *sentBatch) {
 	b.largeQueue.partsInFlight -= s.partCount
 	if s.messageCount > 0 {
 		b.messageBatches--
-		b.messageBytes -= len(s.messages)
 		b.latency = time.Since(s.sentAt)
 		b.path.Observe(b.latency)
+		b.usefulBytes = b.path.UsefulBytes(b.messageBytes, b.latency)
+		b.messageBytes -= len(s.messages)
 	}
 }
 

@@ -42,9 +42,9 @@ const (
 	// measured latency. Under heavier load, fewer and larger batches are cheaper for all nodes.
 	fastBatchesInFlight = 4
 	fastResultLatency   = 4 * time.Millisecond
-	// fullBatchesInFlight times batchBytes limits the bytes in flight on a fast path. That keeps the leader's log busy.
-	// More would only wait at the leader, and delay the settlements behind them. The replicas would then hold so many
-	// delivered messages that they page them out.
+	// fullBatchesInFlight times batchBytes limits the bytes in flight, unless the path has shown that it carries more.
+	// Further messages would only wait at the leader, and delay the settlements behind them. The replicas would then
+	// hold so many delivered messages that they page them out.
 	fullBatchesInFlight = 8
 	// maxBatchesInFlight is the hard limit, which only urgent settlements may exceed. The state machine
 	// remembers the refusals of that many message batches.
@@ -92,6 +92,7 @@ type Sender struct {
 	window           []sentBatch   // sent batches, from the oldest without a result
 	messageBatches   int           // batches in window that hold messages, not only parts
 	messageBytes     int           // the size of their messages
+	usefulBytes      int           // pipeline.Path.UsefulBytes at the latest result
 	latency          time.Duration // time from sending the latest message batch until its result
 	path             pipeline.Path // observed latency to the leader
 	pendingBytes     int           // in the current batch, queuedBatches and window; changed by addPendingBytes
@@ -440,7 +441,7 @@ func (b *Sender) SendAll() {
 // sendBatches sends the queued batches and the current batch, as far as the in-flight limits allow. Runs with
 // mu held.
 func (b *Sender) sendBatches(batchFull bool) {
-	bytesMax := b.path.Bytes(fullBatchesInFlight * b.limits.batchBytes)
+	bytesMax := max(fullBatchesInFlight*b.limits.batchBytes, b.usefulBytes)
 	for len(b.queuedBatches) > 0 && b.hasWindowSpace() && b.messageBytes < bytesMax {
 		b.sealOne()
 	}

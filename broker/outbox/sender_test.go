@@ -7,6 +7,7 @@ import (
 
 	"warren/broker/peer/peertest"
 	"warren/fsm/queue"
+	"warren/internal/simtime"
 	"warren/internal/testwait"
 	"warren/mq"
 )
@@ -140,37 +141,40 @@ func TestEachMessageConfirmedOnce(t *testing.T) {
 
 func noParts() bool { return false }
 
-func TestSettlementWaitsBehindFewBytes(t *testing.T) {
+func TestBytesInFlightFollowPath(t *testing.T) {
 	for _, c := range []struct {
-		latency            time.Duration
-		minBytes, maxBytes int
+		name                string
+		roundTrip, perBatch time.Duration
+		minBytes, maxBytes  int
 	}{
-		{time.Millisecond, 1 << 20, 3 << 20},
-		{20 * time.Millisecond, 6 << 20, outboxBytes}, // a slow path needs them all
+		{"a busy leader", 0, 20 * time.Millisecond, 1 << 20, 3 << 20},
+		{"a distant leader", 20 * time.Millisecond, 0, 6 << 20, 9 << 20},
 	} {
-		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
-		b.path.Observe(c.latency)
-		msg := Message{Queues: []mq.QueueID{1}, Content: append(mq.NewContent("", "q", nil, 0), make([]byte, 120_000)...)}
-		for range 63 { // three fill a batch
-			if err := b.Enqueue(t.Context(), &msg, Waiter{}); err != nil {
-				t.Fatal(err)
+		simtime.Test(t, func(t *testing.T) {
+			b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+			msg := Message{Queues: []mq.QueueID{1}, Content: make([]byte, 120_000)}
+			for range 50 {
+				for b.Offer(&msg) {
+				}
+				time.Sleep(max(time.Until(b.window[0].sentAt.Add(c.roundTrip)), c.perBatch))
+				b.Result(b.window[0].seq, queue.Applied, nil)
 			}
-		}
-		ahead := b.messageBytes
-		if ahead < c.minBytes || ahead > c.maxBytes {
-			t.Errorf("%d bytes in flight at a latency of %v, want %d to %d", ahead, c.latency, c.minBytes, c.maxBytes)
-		}
-		b.Settle(1, 1, 1, Waiter{})
-		b.Flush()
-		if len(b.settlements) > 0 {
-			t.Errorf("a settlement waits for unsent messages at a latency of %v", c.latency)
-		}
-		for len(b.window) > 0 {
-			b.Result(b.window[0].seq, queue.Applied, nil)
-		}
-		if b.pendingBytes != 0 || b.messageBytes != 0 {
-			t.Errorf("%d bytes pending and %d in flight after all results", b.pendingBytes, b.messageBytes)
-		}
+			if b.messageBytes < c.minBytes || b.messageBytes > c.maxBytes {
+				t.Errorf("%d bytes in flight to %s, want %d to %d", b.messageBytes, c.name, c.minBytes, c.maxBytes)
+			}
+		})
+	}
+}
+
+func TestSettlementPassesMessagesAtByteLimit(t *testing.T) {
+	b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+	msg := Message{Queues: []mq.QueueID{1}, Content: make([]byte, 120_000)}
+	for b.Offer(&msg) {
+	}
+	b.Settle(1, 1, 1, Waiter{})
+	b.Flush()
+	if len(b.settlements) > 0 || len(b.queuedBatches) == 0 {
+		t.Errorf("%d bytes of settlements and %d batches of messages wait, want only messages", len(b.settlements), len(b.queuedBatches))
 	}
 }
 

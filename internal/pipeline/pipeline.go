@@ -37,8 +37,11 @@ func (p *Path) Depth(defaultDepth int) int {
 	return defaultDepth
 }
 
-// Bytes returns how many bytes may be in flight: defaultBytes on a fast path, and more in proportion to the latency of
-// a slow one.
-func (p *Path) Bytes(defaultBytes int) int {
-	return defaultBytes * int(min(1+p.minLatency/Slow, DepthMax))
+// UsefulBytes returns twice the bytes that the path carries without a queue, given the latency of a request while
+// bytesInFlight were in flight. A sender that keeps to the result sends more until the latency has doubled.
+func (p *Path) UsefulBytes(bytesInFlight int, latency time.Duration) int {
+	if latency <= 0 {
+		return 0
+	}
+	return int(2 * float64(bytesInFlight) * p.minLatency.Seconds() / latency.Seconds())
 }
