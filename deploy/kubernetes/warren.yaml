@@ -56,6 +56,7 @@ spec:
     - name: http
       port: 15672
       targetPort: http
+
 ---
 # For Prometheus, peer discovery and the nodes' advertised stream addresses. It includes pods that are not ready yet.
 apiVersion: v1
