@@ -12,8 +12,7 @@ const (
 
 // Writer is the output of a protocol's encoder. It writes to the socket, and returns the link credit of
 // written deliveries to the broker, which then sends more. It belongs to the goroutine that calls
-// WriteQueue.Run,
-// and WriteQueue.WriteDirect borrows it while that is idle.
+// WriteQueue.Run, and WriteQueue.WriteDirect borrows it while that is idle.
 type Writer struct {
 	// Buf holds the output that Flush writes. The encoder calls AcquireBuffer and then appends to it.
 	Buf []byte
