@@ -1,9 +1,9 @@
 package wire
 
 import (
+	"runtime"
+	"sync/atomic"
 	"time"
-
-	"warren/internal/cpuload"
 )
 
 // PushNow is like Push, but may also write the queued frames on the caller's goroutine, as far as it can
@@ -11,7 +11,7 @@ import (
 // setting under light load. An inline write saves a goroutine switch. It also sends the frame before the
 // caller blocks in a disk write, which would delay the writer goroutine.
 func (q *SendQueue) PushNow(f Frame) (ok, full bool) {
-	if f.Bytes() > inlineBytesMax || !cpuload.UsesOneProcessor() {
+	if f.Bytes() > inlineBytesMax || !q.processors.isSingle() {
 		return q.Push(f)
 	}
 	if ok, full = q.push(f, false); !ok {
@@ -36,6 +36,23 @@ const (
 	// frames, batching in the writer goroutine is cheaper.
 	inlineIdleMin = 200 * time.Microsecond
 )
+
+// processorCheckFrames is the number of frames for which a processorCache keeps its result.
+const processorCheckFrames = 256
+
+// processorCache remembers whether GOMAXPROCS is 1, because asking the runtime takes the scheduler's global lock. An
+// outdated result changes only which goroutine writes.
+type processorCache struct {
+	calls  atomic.Uint32
+	single atomic.Bool
+}
+
+func (c *processorCache) isSingle() bool {
+	if c.calls.Add(1)%processorCheckFrames == 1 {
+		c.single.Store(runtime.GOMAXPROCS(0) == 1)
+	}
+	return c.single.Load()
+}
 
 // writeNow writes queued frames without blocking, and reports whether it wrote all. q.writeMu must be held.
 func (q *SendQueue) writeNow() bool {

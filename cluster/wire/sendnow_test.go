@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"warren/internal/buffer"
-	"warren/internal/cpuload"
 )
 
 // loopbackPair returns both ends of a loopback TCP connection.
@@ -44,9 +43,7 @@ func numberedFrame(producer, n, size int) Frame {
 }
 
 func TestPushAndPushNowPreserveOrder(t *testing.T) {
-	defer cpuload.RecordProcessors()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // PushNow writes inline only with GOMAXPROCS 1
-	cpuload.RecordProcessors()
 	for _, useChecksums := range []bool{false, true} {
 		t.Run(fmt.Sprintf("checksums %v", useChecksums), func(t *testing.T) {
 			const producers, frames = 4, 2000
@@ -94,9 +91,7 @@ func TestPushAndPushNowPreserveOrder(t *testing.T) {
 }
 
 func TestPushNowWritesInlineWhenIdle(t *testing.T) {
-	defer cpuload.RecordProcessors()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	cpuload.RecordProcessors()
 	from, to := loopbackPair(t)
 	q := NewSendQueue(1 << 20)
 	q.writer = newBatchWriter(from) // as Run would, but without a writer goroutine

@@ -49,8 +49,9 @@ func (f *Frame) Bytes() int {
 // SendQueue is the queue of a connection's writer. Push never blocks: it fails when bytesMax are pending, and
 // the owner then closes the connection.
 type SendQueue struct {
-	bytesMax int
-	wake     chan struct{} // cap 1: frames are queued, or the queue is closed
+	bytesMax   int
+	wake       chan struct{} // cap 1: frames are queued, or the queue is closed
+	processors processorCache
 
 	mu     sync.Mutex
 	frames []Frame

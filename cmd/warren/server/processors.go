@@ -55,7 +55,6 @@ func watchLoad(ctx context.Context, sampler *cpuload.Sampler) {
 	timer := time.NewTimer(busySampleInterval)
 	defer timer.Stop()
 	for {
-		cpuload.RecordProcessors() // the runtime also changes GOMAXPROCS, with the CPU quota
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
