@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -77,9 +78,9 @@ func TestDirectPublishFollowsAcknowledgement(t *testing.T) {
 			second := receive()
 			socket.joinNext(3 - round%3)
 			check(f.t, first.Ack(false))
-			time.Sleep(time.Millisecond)
+			synctest.Wait()
 			publish("same")
-			time.Sleep(time.Millisecond)
+			synctest.Wait()
 			check(f.t, second.Ack(false))
 			first = receive()
 		}
