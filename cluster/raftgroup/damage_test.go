@@ -233,7 +233,7 @@ func TestNoVoteIfLastVoteUnreadable(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newUncachedCluster(t, false)
 		defer c.stop()
-		damaged := c.others(l)[0]
+		damaged := c.followerWithVote(l)
 		corruptInPlace(t, damaged, "*/"+stableFile, "LastVoteTerm")
 		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.id), Addr: []byte(l.id)}
 		q := &raft.RequestVoteRequest{RPCHeader: header, Term: damaged.group.Term(), LastLogIndex: 1 << 30, LastLogTerm: 1 << 30, LeadershipTransfer: true}

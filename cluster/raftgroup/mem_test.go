@@ -266,6 +266,20 @@ func (c *memCluster) others(except *memNode) (others []*memNode) {
 	return others
 }
 
+// followerWithVote returns a follower that has stored a vote. One that hears from the new leader before it gets the
+// request for its vote has none.
+func (c *memCluster) followerWithVote(leader *memNode) *memNode {
+	c.t.Helper()
+	for _, n := range c.others(leader) {
+		term, err := n.group.stores.stable.GetUint64(keyVoteTerm)
+		if err == nil && term > 0 {
+			return n
+		}
+	}
+	c.t.Fatal("no follower has voted")
+	return nil
+}
+
 // propose proposes one entry and waits for its result.
 func propose(g *Group, text string) (any, error) {
 	type outcome struct {

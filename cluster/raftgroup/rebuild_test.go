@@ -81,7 +81,7 @@ func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 				}
 				c.mustProposeMany(l, "e", count)
 				c.waitConverged(l)
-				damaged := c.others(l)[0]
+				damaged := c.followerWithVote(l)
 				if k.snap {
 					clustertest.Must(t, damaged.group.Snapshot(t.Context()))
 				}
