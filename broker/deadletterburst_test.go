@@ -134,6 +134,36 @@ func TestUnavailableDestinationDelaysOnlyItsMessages(t *testing.T) {
 	})
 }
 
+// One dead letter goes to two groups. The group that has stored it must not count as unavailable with the other.
+func TestSharedDeadLetterDoesNotDelayAvailableGroup(t *testing.T) {
+	for _, nearWasUnavailable := range []bool{false, true} {
+		atNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
+			s := h.nodes[0].open(t)
+			h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "far", Durable: true})
+			h.nodes[2].open(t).mustDeclare(t, mq.QueueDeclare{Name: "near", Durable: true})
+			s.mustChange(t, mq.QueueBind{Queue: "near", Exchange: "amq.fanout"}, mq.QueueBind{Queue: "far", Exchange: "amq.fanout"},
+				mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "amq.fanout")},
+				mq.QueueDeclare{Name: "other", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "near")})
+			h.removeLeader(2)
+			if nearWasUnavailable {
+				h.removeLeader(3)
+			}
+			s.publishNumbers(t, "q", 1)
+			advanceTime(time.Second)
+			if nearWasUnavailable {
+				h.setLeader(3, h.nodes[2])
+			}
+			s.publishNumbers(t, "other", 1)
+			s.publishNumbers(t, "q", 1)
+			advanceTime(10 * time.Second)
+			s.wantReady(t, "near", 3)
+			h.setLeader(2, h.nodes[1])
+			advanceTime(10 * time.Second)
+			s.wantReady(t, "far", 2)
+		})
+	}
+}
+
 func TestPurgeKeepsWaitingDeadLetters(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		setUpDeadLettering(t, h, "x-max-length", int32(10))

@@ -40,6 +40,8 @@ type Parcel struct {
 	Trail   Trail
 	Source  mq.QueueID // parcels of one source keep their order
 	Tag     uint64     // identifies its confirm
+	// Progress, which may be nil, learns of the results of single targets, before the parcel's result is complete.
+	Progress ParcelProgress
 }
 
 // Queues lists the queues of all targets.
@@ -65,6 +67,12 @@ type ParcelResult struct {
 // ParcelConfirmer receives the result of each parcel once. It must not block.
 type ParcelConfirmer interface {
 	ConfirmParcel(ParcelResult)
+}
+
+// ParcelProgress is told when some queues of a parcel's target, which is given by its index, have a result. It must
+// not block.
+type ParcelProgress interface {
+	CountResults(target, queues int)
 }
 
 // Window returns the deduplication window that makes a handover enter each queue once, even if several

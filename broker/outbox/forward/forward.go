@@ -57,8 +57,8 @@ func (f *Forwarder) Forward(parcels []route.Parcel, confirmer route.ParcelConfir
 	for i := range parcels {
 		p := &parcels[i]
 		results := newParcelResults(p, confirmer, f.view().Site().Fence)
-		for _, target := range p.Targets {
-			t := transfer{target, p.Message, results}
+		for index, target := range p.Targets {
+			t := transfer{target, index, p.Message, results}
 			if f.hasPostponed(p.Source) || !f.enqueue(&t, &toFlush) {
 				f.postpone(p.Source, t)
 			}
@@ -71,15 +71,21 @@ func (f *Forwarder) Forward(parcels []route.Parcel, confirmer route.ParcelConfir
 
 // transfer is a parcel's message for one of its targets.
 type transfer struct {
-	target  route.Target
-	message route.Message
-	results *parcelResults
+	target      route.Target
+	targetIndex int // in the parcel
+	message     route.Message
+	results     *parcelResults
+}
+
+// confirmerFor returns the confirmer for some of the transfer's queues.
+func (t *transfer) confirmerFor(queues []mq.QueueID) *targetConfirmer {
+	return &targetConfirmer{t.results, t.targetIndex, queues}
 }
 
 // enqueue puts a transfer into its outbox, and adds the outbox to toFlush. It returns false, and does
 // nothing, if one of the queues is moving to another group or has moved.
 func (f *Forwarder) enqueue(t *transfer, toFlush *[]*outbox.Sender) bool {
-	confirmer := &targetConfirmer{t.results, t.target.Queues}
+	confirmer := t.confirmerFor(t.target.Queues)
 	o, err := f.outboxes.Open(t.target.Group)
 	if err == nil {
 		m := ToTarget(&t.message, &t.target, f.nowMs)

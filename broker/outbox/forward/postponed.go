@@ -74,15 +74,17 @@ func (f *Forwarder) enqueueInOrder(pending []transfer) (rest []transfer) {
 		pending = pending[1:]
 		if t.results.fence != f.view().Site().Fence {
 			// The cluster's role has changed. The transfer must not enter the outbox of a later incarnation.
-			(&targetConfirmer{t.results, t.target.Queues}).Confirm(0, mq.Rejected)
+			t.confirmerFor(t.target.Queues).Confirm(0, mq.Rejected)
 			continue
 		}
 		parts, deleted := Split(f.view(), &t.target)
 		if len(deleted) > 0 {
-			(&targetConfirmer{t.results, deleted}).Refuse(0, outbox.AllClosed(), nil)
+			t.confirmerFor(deleted).Refuse(0, outbox.AllClosed(), nil)
 		}
 		for _, target := range parts {
-			if part := (transfer{target, t.message, t.results}); !f.enqueue(&part, &toFlush) {
+			part := t
+			part.target = target
+			if !f.enqueue(&part, &toFlush) {
 				rest = append(rest, part)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 // parcelResults collects the results of a parcel's queues, and reports them together.
 type parcelResults struct {
 	confirmer route.ParcelConfirmer
+	progress  route.ParcelProgress
 	fence     uint64 // meta.Site.Fence when the parcel was sent
 
 	mu            sync.Mutex
@@ -19,18 +20,29 @@ type parcelResults struct {
 }
 
 func newParcelResults(p *route.Parcel, confirmer route.ParcelConfirmer, fence uint64) *parcelResults {
-	r := &parcelResults{confirmer: confirmer, fence: fence, result: route.ParcelResult{Tag: p.Tag}}
+	r := &parcelResults{confirmer: confirmer, progress: p.Progress, fence: fence, result: route.ParcelResult{Tag: p.Tag}}
 	for i := range p.Targets {
 		r.pendingQueues += len(p.Targets[i].Queues)
 	}
 	return r
 }
 
-// record calls update for the results of queueCount queues.
-func (r *parcelResults) record(queueCount int, update func(*route.ParcelResult)) {
+// targetConfirmer is the outbox.QueueConfirmer for some queues of a parcel's target.
+type targetConfirmer struct {
+	results     *parcelResults
+	targetIndex int
+	queues      []mq.QueueID
+}
+
+// record calls update for the results of t's queues.
+func (t *targetConfirmer) record(update func(*route.ParcelResult)) {
+	r := t.results
+	if r.progress != nil {
+		r.progress.CountResults(t.targetIndex, len(t.queues))
+	}
 	r.mu.Lock()
 	update(&r.result)
-	r.pendingQueues -= queueCount
+	r.pendingQueues -= len(t.queues)
 	complete := r.pendingQueues == 0
 	r.mu.Unlock()
 	if complete {
@@ -38,14 +50,8 @@ func (r *parcelResults) record(queueCount int, update func(*route.ParcelResult))
 	}
 }
 
-// targetConfirmer is the outbox.QueueConfirmer for some queues of a parcel.
-type targetConfirmer struct {
-	results *parcelResults
-	queues  []mq.QueueID
-}
-
 func (t *targetConfirmer) Confirm(_ uint64, o mq.Outcome) {
-	t.results.record(len(t.queues), func(r *route.ParcelResult) {
+	t.record(func(r *route.ParcelResult) {
 		if o != mq.Confirmed {
 			r.Owed, r.Unknown = append(r.Owed, t.queues...), true
 		}
@@ -53,7 +59,7 @@ func (t *targetConfirmer) Confirm(_ uint64, o mq.Outcome) {
 }
 
 func (t *targetConfirmer) Refuse(_ uint64, refusals []queue.Span, _ mq.Content) {
-	t.results.record(len(t.queues), func(r *route.ParcelResult) {
+	t.record(func(r *route.ParcelResult) {
 		for _, x := range refusals {
 			queues := t.queues
 			if x.Queue != queue.AllQueues {

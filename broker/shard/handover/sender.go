@@ -317,7 +317,7 @@ func (c *Sender) clearInFlight(x *Transfer) {
 	delete(c.inFlight, x.tag)
 	c.unstall(x.tag)
 	c.charge(x, 0)
-	x.tag, x.Content, x.Annotations, x.parcel = 0, nil, "", route.Parcel{}
+	x.tag, x.Content, x.Annotations, x.parcel, x.awaited = 0, nil, "", route.Parcel{}, nil
 }
 
 // job is a copy of the fields that routing needs, because routing runs without the Shard's lock.
@@ -529,6 +529,10 @@ func (c *Sender) appendParcel(parcels []route.Parcel, x *Transfer, now time.Time
 	if len(x.parcel.Targets) == 0 {
 		c.ConfirmParcel(route.ParcelResult{Tag: x.tag})
 		return parcels
+	}
+	if len(x.parcel.Targets) > 1 {
+		x.awaited = c.transit.awaitTargets(x.parcel.Targets)
+		x.parcel.Progress = x.awaited
 	}
 	parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
 	if c.transit.stallStatus(x.parcel.Targets).group != noGroup {

@@ -27,10 +27,6 @@ type stalls struct {
 type stalledTransfer struct {
 	transfer *Transfer
 	bytes    int
-	// overdue is set if the transfer was unconfirmed for stallAfter. Other transfers are stalled only because
-	// they follow an overdue one. Those do not mark their group as unresponsive, because under steady load
-	// some transfer is always unconfirmed, and the mark would never be cleared.
-	overdue bool
 }
 
 func (c *Sender) stalledBytesMax() int {
@@ -38,6 +34,10 @@ func (c *Sender) stalledBytesMax() int {
 }
 
 // stall removes a sent transfer from the account and, if it has a ticket, from the in-flight set.
+//
+// overdue is set if the transfer was unconfirmed for stallAfter. Other transfers are stalled only because they follow
+// an overdue one. Those do not mark their group as unresponsive, because under steady load some transfer is always
+// unconfirmed, and the mark would never be cleared.
 func (c *Sender) stall(x *Transfer, overdue bool) {
 	if !x.Recorded {
 		c.reservation.adjust(-x.reservedBytes)
@@ -45,8 +45,12 @@ func (c *Sender) stall(x *Transfer, overdue bool) {
 		return
 	}
 	delete(c.inFlight, x.tag)
-	c.stalls.transfers[x.tag] = stalledTransfer{x, x.bytes, overdue}
-	c.transit.countStalled(c.stalls.transfers[x.tag], 1)
+	c.stalls.transfers[x.tag] = stalledTransfer{x, x.bytes}
+	c.transit.countStalledBytes(x.bytes)
+	if x.awaited == nil { // the result of its only target ends the stall
+		x.awaited = c.transit.awaitTargets(x.parcel.Targets)
+	}
+	x.awaited.setOverdue(overdue)
 	c.charge(x, 0)
 	c.wake()
 	if x.To == nil {
@@ -65,7 +69,8 @@ func (c *Sender) stall(x *Transfer, overdue bool) {
 func (c *Sender) unstall(tag uint64) {
 	if x, ok := c.stalls.transfers[tag]; ok {
 		delete(c.stalls.transfers, tag)
-		c.transit.countStalled(x, -1)
+		c.transit.countStalledBytes(-x.bytes)
+		x.transfer.awaited.setOverdue(false)
 	}
 }
 

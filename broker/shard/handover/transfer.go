@@ -54,11 +54,12 @@ type Transfer struct {
 	bytes, reservedBytes int         // while in flight: its share of Sender.inFlightBytes and of the account
 	fromBacklog          *retryQueue // while pending: the retry queue whose backlog it came from
 
-	retryQueue  *retryQueue  // the retry queue that last released the transfer
-	tag         uint64       // identifies the transfer while it is in flight
-	routedIndex uint64       // the metadata index by which it was last routed
-	sentAt      time.Time    // when it was last passed to the outboxes; zero while it waits for its route
-	parcel      route.Parcel // set while in flight; after it is sent, only Targets is kept
+	retryQueue  *retryQueue     // the retry queue that last released the transfer
+	tag         uint64          // identifies the transfer while it is in flight
+	routedIndex uint64          // the metadata index by which it was last routed
+	sentAt      time.Time       // when it was last passed to the outboxes; zero while it waits for its route
+	parcel      route.Parcel    // set while in flight; after it is sent, only Targets is kept
+	awaited     *awaitedTargets // set once it is sent to several targets, or is stalled
 }
 
 // Blocked reports whether Shard.Blocked was called for the transfer.

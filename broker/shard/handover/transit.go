@@ -27,30 +27,30 @@ type Transit struct {
 	Peers *peer.Peers
 
 	mu             sync.Mutex
-	overdueByGroup map[mq.GroupID]int // number of overdue transfers' targets in each group
+	overdueByGroup map[mq.GroupID]int // see awaitedTargets
 	stalledBytes   int
 }
 
-func (t *Transit) countStalled(x stalledTransfer, sign int) {
+func (t *Transit) countStalledBytes(change int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.stalledBytes += sign * x.bytes
-	if !x.overdue {
-		return
-	}
+	t.stalledBytes += change
+}
+
+func (t *Transit) countOverdue(group mq.GroupID, change int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if t.overdueByGroup == nil {
 		t.overdueByGroup = map[mq.GroupID]int{}
 	}
-	for _, to := range x.transfer.parcel.Targets {
-		t.overdueByGroup[to.Group] += sign
-		if t.overdueByGroup[to.Group] == 0 {
-			delete(t.overdueByGroup, to.Group)
-		}
+	t.overdueByGroup[group] += change
+	if t.overdueByGroup[group] == 0 {
+		delete(t.overdueByGroup, group)
 	}
 }
 
 // stallStatus describes the unresponsive groups among a message's targets. A group is unresponsive while it
-// has overdue transfers.
+// owes the result of an overdue transfer.
 type stallStatus struct {
 	group      mq.GroupID // one of them, or noGroup
 	allTargets bool       // no target's group is responsive
