@@ -3,6 +3,7 @@ package frontend
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"sync"
 	"time"
 )
@@ -51,14 +52,14 @@ func (c *Conn) ReadAhead(timeout time.Duration) (peek PeekFunc, stop func()) {
 	}
 }
 
-// peek returns a copy of the input, and whether a read has failed after it.
+// peek returns a copy of the input, and whether the client has ended it. An interrupt is the node's decision.
 func (r *readAhead) peek() (input []byte, ended bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return bytes.Clone(r.input.Bytes()), r.err != nil
+	return bytes.Clone(r.input.Bytes()), r.err != nil && !errors.Is(r.err, ErrInterrupted)
 }
 
-// PeekFunc returns what was read ahead, and whether the input has ended. Any goroutine may call it
+// PeekFunc returns what was read ahead, and whether the client has left. Any goroutine may call it
 // until the read-ahead is stopped.
 type PeekFunc func() (input []byte, ended bool)
 

@@ -1,8 +1,10 @@
 package node
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"testing"
 	"time"
 
@@ -67,6 +69,20 @@ func TestWaitingCommitAllowsSTOMPDisconnect(t *testing.T) {
 			fmt.Fprint(conn, "UNSUBSCRIBE\nid:s\n\n\x00DISCONNECT\nreceipt:end\n\n\x00")
 			conn.readUntil("receipt-id:end")
 		})
+	})
+}
+
+// A receipt would tell the client that its next messages, on another node, follow those of the transaction.
+func TestShutdownDoesNotConfirmWaitingSTOMPCommit(t *testing.T) {
+	withAtomicQueue(t, func(t *testing.T, n *testNode, ch *amqp091.Channel) {
+		declareFullQueue(t, ch)
+		conn := subscribeSTOMP(t, n, "in", "")
+		conn.commitToFullQueue(conn.nextAckID())
+		n.cancel()
+		frames, _ := io.ReadAll(conn.reader)
+		if bytes.Contains(frames, []byte("RECEIPT")) || !bytes.Contains(frames, []byte("shutdown")) {
+			t.Errorf("got %q, want only the error for the shutdown", frames)
+		}
 	})
 }
 
