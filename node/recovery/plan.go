@@ -91,6 +91,10 @@ type Outcome struct {
 // reached a higher term than the survivors, but not higher by this much.
 const termGap = 1 << 20
 
+// ErrNotNeeded is the error of Decide if a majority of the voters of every group has survived.
+var ErrNotNeeded = errors.New("recovery is not needed, because these nodes are a majority of the cluster and of each group: " +
+	"start all of them, wait until warren ctl status shows a leader for each group, and remove the lost nodes with warren ctl forget_cluster_node")
+
 // Decide computes the plan for the nodes that provided the reports.
 func Decide(reports []Report) (*Plan, error) {
 	if err := checkSameCluster(reports); err != nil {
@@ -138,8 +142,7 @@ func Decide(reports []Report) (*Plan, error) {
 		}
 	}
 	if !slices.ContainsFunc(p.Groups, func(o Outcome) bool { return o.Gone || o.Old || o.Alone != "" }) {
-		return nil, errors.New("recovery is not needed, because these nodes are a majority of the cluster and of each group: " +
-			"start all of them, wait until warren ctl status shows a leader for each group, and remove the lost nodes with warren ctl forget_cluster_node")
+		return nil, ErrNotNeeded
 	}
 	return p, nil
 }

@@ -156,13 +156,25 @@ func (c *Cluster) recoverMinority(f fault.Fault) bool {
 	c.mu.Unlock()
 	err := c.runRecover(survivors)
 	c.journal.addEvent("warren recover: error %v", err)
-	if err != nil {
-		c.report("warren recover failed: %v", err)
-	}
 	for _, m := range survivors {
 		c.release(m)
 	}
+	if errors.Is(err, recovery.ErrNotNeeded) { // most of the lost members were not voters
+		return c.forgetAll(lost, survivors[0])
+	}
+	if err != nil {
+		c.report("warren recover failed: %v", err)
+	}
 	return err == nil
+}
+
+func (c *Cluster) forgetAll(lost []*machine, via *machine) bool {
+	for _, m := range lost {
+		if !c.removeMember("forget_cluster_node", m, via) {
+			return false
+		}
+	}
+	return true
 }
 
 // runRecover performs `warren recover` on each of the stopped survivors.
