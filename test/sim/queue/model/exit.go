@@ -66,17 +66,16 @@ func (m *model) exits(s *stay, w window) []exit {
 // dead-lettered. applies may be nil.
 func (m *model) deadLetterExits(s *stay, reason string, during span, applies func(setting) bool) (exits []exit) {
 	seen := map[string]timestamp{}
+	searchedUntil := -never // the settings are sorted by time, so a search covers all later ones that do not end later
 	for _, x := range m.settingsOf(s, during) {
 		if applies != nil && !applies(x) {
 			continue
 		}
 		candidates := []setting{x}
-		if x.keepsDeadLetters() { // an unroutable dead letter waits, and follows a new policy
-			candidates = append(candidates, m.settingsOf(s, since(x.From))...)
-		} else if reason == reasonMaxLength && x.rejectsPublishes() { // the dead-letter exchange is looked up after the refusal is committed
-			candidates = append(candidates, m.settingsOf(s, span{From: x.From, To: m.faults.deadline(min(x.To, s.arrival.To))})...)
-		} else if reason == reasonRejected && !m.faults.undisturbed(during) { // a lagging leader routes it long after the reject is committed
-			candidates = append(candidates, m.settingsOf(s, span{From: x.From, To: m.faults.deadline(during.To)})...)
+		routedBy := m.latestRouting(s, reason, during, x)
+		if routedBy > searchedUntil {
+			searchedUntil = routedBy
+			candidates = append(candidates, m.settingsOf(s, span{From: x.From, To: routedBy})...)
 		}
 		for _, x := range candidates {
 			key := fmt.Sprint(x.Table["x-dead-letter-exchange"], " ", x.Table["x-dead-letter-routing-key"], x.keepsDeadLetters())
@@ -87,6 +86,20 @@ func (m *model) deadLetterExits(s *stay, reason string, during span, applies fun
 		}
 	}
 	return exits
+}
+
+// latestRouting returns the time by which a message that is dead-lettered under x is routed, possibly by a later
+// setting. It returns -never if x itself routes it.
+func (m *model) latestRouting(s *stay, reason string, during span, x setting) timestamp {
+	switch {
+	case x.keepsDeadLetters(): // an unroutable dead letter waits, and follows a new policy
+		return never
+	case reason == reasonMaxLength && x.rejectsPublishes(): // the dead-letter exchange is looked up after the refusal is committed
+		return m.faults.deadline(min(x.To, s.arrival.To))
+	case reason == reasonRejected && !m.faults.undisturbed(during): // a lagging leader routes it long after the reject is committed
+		return m.faults.deadline(during.To)
+	}
+	return -never
 }
 
 func (m *model) deadLetterExit(s *stay, reason string, x setting) exit {
