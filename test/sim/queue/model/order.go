@@ -2,6 +2,7 @@ package model
 
 import (
 	"slices"
+	"time"
 
 	"warren/test/sim/queue/history"
 	"warren/test/sim/queue/ops"
@@ -110,7 +111,25 @@ func (m *model) entersBefore(s, later *stay) bool {
 	}
 	// A dead letter that meets a queue being deleted waits, and may reach its successor after later ones.
 	during := span{From: a.SettledAt, To: min(later.arrival.To, m.firstDeliveryTime(later))}
-	return m.faults.keepsLeaders(during) && !m.queues[s.name].hasDeletionDuring(during)
+	return m.faults.keepsLeaders(during) && !m.queues[s.name].hasDeletionDuring(during) && !m.mayWaitApart(s, later, during)
+}
+
+// unavailableAfter is how long a queue may delay a dead letter before the broker considers it unavailable.
+const unavailableAfter = 500 * time.Millisecond
+
+// mayWaitApart reports whether two dead letters have different destinations while a slow move makes a queue
+// unavailable. One of them may then wait without the other, until the backlog is sent (docs/develop/guarantees.md).
+func (m *model) mayWaitApart(a, b *stay, during span) bool {
+	during.From -= recoveryTime
+	isSlow := func(r *history.Request) bool { return r.To-r.From >= unavailableAfter }
+	return slices.ContainsFunc(m.requestsDuring(during, ops.MoveQueue), isSlow) && !slices.Equal(m.destinationsWith(a), m.destinationsWith(b))
+}
+
+// destinationsWith returns the queues that may get a dead letter together with the queue of its stay.
+func (m *model) destinationsWith(s *stay) []string {
+	return slices.DeleteFunc(sortedKeys(m.staysByQueue), func(queue string) bool {
+		return len(m.stays[location{s.location.message, queue, s.location.header}]) == 0
+	})
 }
 
 // causingReject returns the delivery whose reject has certainly caused the stay, or nil. It also returns nil if the
