@@ -211,12 +211,20 @@ func newAMQPReceiver(socket io.ReadWriter, c *consumer) (receiver, error) {
 		}
 		c.run.recordProgress()
 	}
-	return &amqpReceiver{conn, c.run.messages, c, declared}, err
+	r := &amqpReceiver{conn, c.run.messages, c, declared}
+	if c.polls {
+		return newPollingReceiver(r), err
+	}
+	return r, err
+}
+
+func (r *amqpReceiver) queueOf(index int) string {
+	s := r.subscriptions[index]
+	return cmp.Or(r.declared[s.queue], s.queueName())
 }
 
 func (r *amqpReceiver) appendSubscribe(dst []byte, index int) []byte {
-	s := r.subscriptions[index]
-	m := &wire.BasicConsume{Queue: cmp.Or(r.declared[s.queue], s.queueName()), ConsumerTag: "c", NoAck: r.acks == ackAuto}
+	m := &wire.BasicConsume{Queue: r.queueOf(index), ConsumerTag: "c", NoAck: r.acks == ackAuto}
 	if r.load.Kind == stream {
 		m.Arguments = mq.Table{{Key: "x-stream-offset", Value: "first"}}
 	}

@@ -54,6 +54,7 @@ type consumer struct {
 	index, node          int
 	protocol, acks       string
 	prefetch             int
+	polls                bool
 	subscriptions        []subscription
 	signalReady          func() // reports that publishing can start
 	pendingSubscriptions int    // subscriptions that await a response
@@ -73,7 +74,7 @@ func (r *run) startConsumers() {
 	l := r.load
 	for i := range l.consumerConnections() {
 		// The offset puts a single consumer on a different node from a single publisher.
-		r.consumers = append(r.consumers, &consumer{run: r, index: i, node: (i + 1) % l.Nodes, protocol: l.ConsumeProtocol, acks: l.AckMode, prefetch: l.Prefetch})
+		r.consumers = append(r.consumers, &consumer{run: r, index: i, node: (i + 1) % l.Nodes, protocol: l.ConsumeProtocol, acks: l.AckMode, prefetch: l.Prefetch, polls: l.FetchMode == fetchGet})
 	}
 	for i := range l.consumerCount() {
 		s, owner := subscription{queue: i % l.Queues, sink: i % l.sinkCount()}, i

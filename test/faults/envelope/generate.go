@@ -115,8 +115,25 @@ func Generate(seed uint64) Load {
 		l.Paused = g.pick(pausedEarly, pausedAtPeak)
 	}
 	l = g.addKeys(l, seed).nearestFeasible()
-	if g.oneIn(5) { // drawn last, so that it changes nothing else in a load
+	if g.oneIn(5) { // drawn late, so that it changes nothing else in a load
 		l.Standby = g.pick(standbyEarly, standbyEarly, standbyLate, standbyFrozen)
+	}
+	if seed%millionKeysEvery != millionKeysFirst && g.oneIn(3) {
+		return withPolling(l)
+	}
+	return l
+}
+
+// withPolling lets the consumers use basic.get, for as many messages as the cost limit allows. It returns l if they
+// cannot.
+func withPolling(l Load) Load {
+	polling := l
+	polling.FetchMode = fetchGet
+	for ; polling.Messages > 0; polling.Messages = polling.Messages * 3 / 4 {
+		polling = polling.nearestFeasible()
+		if polling.estimatedCost() <= costMax {
+			return polling
+		}
 	}
 	return l
 }
@@ -296,8 +313,11 @@ func (l *Load) fitConsumers() {
 	if l.AckMode == ackHolding && l.Keys > 0 && (l.Keys < l.Messages || l.consumerCount() > 1) {
 		l.AckMode = ackSingle // held messages would block their keys, or fill the look-ahead
 	}
+	if l.ConsumeProtocol != amqp || l.Kind == stream {
+		l.FetchMode = fetchConsume
+	}
 	switch {
-	case l.AckMode == ackAuto:
+	case l.AckMode == ackAuto || l.FetchMode == fetchGet:
 		l.Prefetch = 0
 	case l.Kind == stream && l.Prefetch == 0:
 		l.Prefetch = prefetchMax

@@ -45,6 +45,7 @@ type Load struct {
 	PublishMode     string
 	PublishProtocol string
 	ConsumeProtocol string
+	FetchMode       string // whether consumers subscribe or poll
 	Start           string // when the consumers and shovels start
 	ReadMode        string // how consumers read until the peak; afterwards, all are fast
 	AckMode         string
@@ -70,6 +71,8 @@ const (
 	startEarly, startLate                          = "early", "late" // before or after publishing
 
 	pausedEarly, pausedAtPeak = "early", "peak" // before publishing, or just before the event
+
+	fetchConsume, fetchGet = "consume", "get"
 
 	standbyEarly, standbyLate = "early", "late" // it follows from the start, or from the peak
 	standbyFrozen             = "frozen"        // it follows from the start, but stands still until the peak
@@ -129,6 +132,7 @@ func (l *Load) fields() []field {
 		number("channels", &l.Channels, 1), number("idle", &l.IdleQueues, 0), number("observers", &l.Observers, 0),
 		number("deadlimit", &l.DeadLimit, 0), number("timeout", &l.Timeout, 0),
 		option("standby", &l.Standby, none, standbyEarly, standbyLate, standbyFrozen),
+		option("fetch", &l.FetchMode, fetchConsume, fetchGet),
 	}
 }
 
@@ -285,6 +289,7 @@ func (l Load) estimatedCost() time.Duration {
 		queue, connection, consumer, link = 500_000, 300_000, 100_000, 10_000_000
 		roundTrip                         = 100_000 // a commit, or an acknowledgement that the next delivery waits for
 		idleQueue, listed                 = 60_000, 60_000
+		emptyGets                         = 10 // of each consumer, until its pauses are long
 	)
 	nodes, size, messages := float64(l.Nodes), float64(l.Size), float64(l.Messages)
 	copies, deliveries := messages*float64(l.Queues), messages*float64(l.sinkCount())
@@ -321,9 +326,23 @@ func (l Load) estimatedCost() time.Duration {
 	if window := l.messagesPerRoundTrip(); window > 0 {
 		total += deliveries / float64(window) * roundTrip * hops / min(float64(l.consumerCount()), 8)
 	}
+	if l.FetchMode == fetchGet {
+		total += (deliveries + float64(l.consumerCount())*emptyGets) * roundTrip * hops
+	}
 	total += float64(l.Queues)*queue*nodes + float64(l.Connections+l.Publishers)*connection + float64(l.consumerCount())*consumer*hops
 	total += float64(l.IdleQueues)*idleQueue*nodes + float64(l.Observers*(l.IdleQueues+l.Queues))*listed*hops
 	return time.Duration(total)
+}
+
+// hotKeyCost is the CPU time that keys may add to estimatedCost. Each message of a key waits for a commit, which
+// only the messages of other keys can share.
+func (l Load) hotKeyCost() time.Duration {
+	if l.Keys == 0 {
+		return 0
+	}
+	const commit, sharedBy = 100 * time.Microsecond, 8
+	commits := max(0, l.Messages-l.Keys) * l.Queues / min(l.Keys*l.Queues, sharedBy)
+	return time.Duration(commits*l.Nodes) * commit
 }
 
 // standbyCost is the CPU time that a standby may add to estimatedCost: that of the load on one more node.
