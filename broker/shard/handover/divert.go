@@ -12,6 +12,9 @@ import (
 // queue's transfers for that group, and is paused until the group recovers. The main list continues with
 // the messages for other groups. While the second list exists, it also takes all later transfers for its
 // group, so that they keep their order.
+//
+// A transfer for several groups joins only one of their lists. If it belongs to a transaction, it then also waits
+// for the earlier transfers in the others. The oldest transfer waits for no list, so this cannot deadlock.
 
 // pause describes why a list is paused.
 type pause struct {
@@ -33,6 +36,23 @@ func (c *Sender) pauseFor(j *job) (*pause, mq.GroupID) {
 		return new(p), group
 	}
 	return nil, noGroup
+}
+
+// followsOtherList reports whether a transfer of the diverted list pq must wait for an earlier one in another list.
+func (c *Sender) followsOtherList(pq *pendingList, x *Transfer, targets []route.Target) bool {
+	return pq.id.IsTransactionQueue() && slices.ContainsFunc(c.pending.diverted[pq.id], func(other *pendingList) bool {
+		hasEarlier := other != pq && len(other.transfers) > 0 && other.transfers[0].order < x.order
+		return hasEarlier && slices.ContainsFunc(targets, other.sharesQueue)
+	})
+}
+
+// pauseForDiverted returns the pause that a routed job of a diverted list needs, or nil.
+func (c *Sender) pauseForDiverted(j *job) *pause {
+	p, _ := c.pauseFor(j)
+	if p == nil && c.followsOtherList(j.list, j.transfer, j.parcel.Targets) {
+		return &pause{targets: j.parcel.Targets}
+	}
+	return p
 }
 
 // blockingGroup returns the group for which a transfer must wait, or noGroup. A transfer that also has
@@ -141,7 +161,9 @@ func (c *Sender) resumePaused() {
 		})
 	}
 	c.pausedLists = slices.DeleteFunc(c.pausedLists, func(pq *pendingList) bool {
-		if !pq.transfers[0].removed && c.blockingGroup(pq.pause) != noGroup && !slices.ContainsFunc(pq.pause.targets, outdated) {
+		first := pq.transfers[0]
+		blocked := c.blockingGroup(pq.pause) != noGroup || c.followsOtherList(pq, first, pq.pause.targets)
+		if blocked && !first.removed && !slices.ContainsFunc(pq.pause.targets, outdated) {
 			return false
 		}
 		pq.pause = nil

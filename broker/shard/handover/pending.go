@@ -106,7 +106,11 @@ func (ls *pendingLists) findDiverted(id mq.QueueID, targets []route.Target) *pen
 
 // precedes reports whether a transfer to a target must stay behind the transfers of a diverted list.
 func (pq *pendingList) precedes(to route.Target) bool {
-	return to.Group == pq.group || slices.ContainsFunc(to.Queues, func(id mq.QueueID) bool { return pq.queues[id] })
+	return to.Group == pq.group || pq.sharesQueue(to)
+}
+
+func (pq *pendingList) sharesQueue(to route.Target) bool {
+	return slices.ContainsFunc(to.Queues, func(id mq.QueueID) bool { return pq.queues[id] })
 }
 
 // addQueues records the destinations of a diverted job, because they may move to another group. The messages of
@@ -235,6 +239,9 @@ func (c *Sender) takeBatch(batch []job) []job {
 		}
 		if pq.pause == nil {
 			batch = c.takeFrom(pq, batch)
+		}
+		if len(batch) > 0 && pq.isDiverted() && pq.id.IsTransactionQueue() {
+			break // followsOtherList would not see the transfers that the batch has taken from a second list
 		}
 	}
 	if len(batch) == 0 {

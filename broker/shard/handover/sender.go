@@ -411,7 +411,7 @@ func (c *Sender) postpone(j *job, postponed *postponedLists, batchFull bool) boo
 	}
 	var p *pause
 	if j.list.isDiverted() {
-		p, _ = c.pauseFor(j)
+		p = c.pauseForDiverted(j)
 	} else if c.tryDivert(j) {
 		return true
 	}
