@@ -124,7 +124,9 @@ func (t *Transaction) CommitAtomically(ctx context.Context, settlements []mq.Set
 	ch := t.channel
 	staged := ch.stagedCount.Load() // first, because Stage raises it last
 	return ch.conn.session.CommitAtomically(ctx, &mq.AtomicTransaction{
-		Settlements: settlements, FollowsPublishes: ch.published.Load() > staged, Hold: ch.conn, ClientLeaves: clientLeaves,
+		Settlements: settlements, FollowsPublishes: ch.published.Load() > staged, Hold: ch.conn,
+		// A client that was only silent may still read the response, and would then rely on the messages' arrival.
+		ClientLeaves: func() bool { return clientLeaves != nil && clientLeaves() && !ch.conn.in.heartbeatsMissed.Load() },
 		Stage: func(stage mq.StageFunc) error {
 			t.stage = stage // Commit resets it
 			return t.Commit(ctx, publish)

@@ -86,6 +86,7 @@ func (m *heartbeatMonitor) checkHeartbeats(now time.Time) time.Time {
 	if deadline := in.createdAt.Add(time.Duration(silentSince) + m.Timeout); now.Before(deadline) {
 		return minTime(next, deadline)
 	}
+	in.heartbeatsMissed.Store(true)
 	in.abortRead() // even if data has just arrived, the client was silent for too long
 	return next
 }

@@ -29,6 +29,7 @@ type input struct {
 
 	heartbeatTimer   *wheelEntry
 	heartbeatTimeout time.Duration
+	heartbeatsMissed atomic.Bool
 	createdAt        time.Time
 	readStartOffset  atomic.Int64 // start of a read that heartbeatTimeout limits, relative to createdAt; 0 if there is none
 	unblockedOffset  atomic.Int64 // when an alarm last stopped blocking the connection, relative to createdAt

@@ -37,6 +37,9 @@ func (c *Conn) ReadAhead(timeout time.Duration) (peek PeekFunc, stop func()) {
 			c.backlog.memory.Add(BacklogBytesMin)
 		}
 		if r.fill(c, stopped) != nil {
+			if c.in.heartbeatsMissed.Load() { // the client has had its time
+				timeout = c.Config.CloseTimeout
+			}
 			select {
 			case <-stopped:
 			case <-time.After(timeout):

@@ -72,18 +72,23 @@ func TestWaitingCommitAllowsSTOMPDisconnect(t *testing.T) {
 	})
 }
 
-// A receipt would tell the client that its next messages, on another node, follow those of the transaction.
-func TestShutdownDoesNotConfirmWaitingSTOMPCommit(t *testing.T) {
-	withAtomicQueue(t, func(t *testing.T, n *testNode, ch *amqp091.Channel) {
-		declareFullQueue(t, ch)
-		conn := subscribeSTOMP(t, n, "in", "")
-		conn.commitToFullQueue(conn.nextAckID())
-		n.cancel()
-		frames, _ := io.ReadAll(conn.reader)
-		if bytes.Contains(frames, []byte("RECEIPT")) || !bytes.Contains(frames, []byte("shutdown")) {
-			t.Errorf("got %q, want only the error for the shutdown", frames)
-		}
-	})
+// A receipt would tell the client that its next messages, on another connection, follow those of the transaction.
+func TestClosingNodeDoesNotConfirmWaitingSTOMPCommit(t *testing.T) {
+	for cause, headers := range map[string]string{"shutdown": "", "missed heartbeats": "heart-beat:2000,0\n"} {
+		withAtomicQueue(t, func(t *testing.T, n *testNode, ch *amqp091.Channel) {
+			declareFullQueue(t, ch)
+			conn := subscribeSTOMP(t, n, "in", headers)
+			conn.commitToFullQueue(conn.nextAckID())
+			if cause == "shutdown" {
+				n.cancel()
+			}
+			began := time.Now()
+			frames, _ := io.ReadAll(conn.reader)
+			if bytes.Contains(frames, []byte("RECEIPT")) || time.Since(began) > 20*time.Second {
+				t.Errorf("%s: got %q within %v, want a prompt close without a receipt", cause, frames, time.Since(began))
+			}
+		})
+	}
 }
 
 func TestWaitingCommitAllowsAMQP10End(t *testing.T) {

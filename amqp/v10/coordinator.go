@@ -167,7 +167,7 @@ func (k *coordinator) release() {
 	if k.session.releasing {
 		verdict = k.conn.closeVerdict()
 	}
-	k.clientLeft.Store(verdict == mq.Fail)
+	k.clientLeft.Store(verdict == mq.Fail && k.conn.closeReason.Load() == nil)
 	for _, t := range sortedValues(k.open) {
 		t.end()
 		t.rollBack(verdict)
