@@ -80,12 +80,28 @@ func (m *model) checkExpiry(s *stay) {
 
 // checkDeliveryCounts checks that x-delivery-count never falls.
 func (m *model) checkDeliveryCounts(s *stay) {
-	deliveries := m.deliveries[s.location]
-	for i, d := range deliveries[1:] {
-		if previous := deliveries[i]; previous.precedes(d) && d.HasCounts && d.DeliveryCount < previous.DeliveryCount {
+	var latest, replicated *delivery
+	for _, d := range m.deliveries[s.location] {
+		previous := replicated
+		if latest != nil && m.sharesLeaderCount(latest, d) {
+			previous = latest
+		}
+		if previous != nil && previous.precedes(d) && d.HasCounts && d.DeliveryCount < previous.DeliveryCount {
 			m.addViolation(Obligation, "x-delivery-count of %v fell from %d to %d at %v", s.location, previous.DeliveryCount, d.DeliveryCount, d.At)
 		}
+		latest = d
+		if d.HeaderCount == nil {
+			replicated = d
+		}
 	}
+}
+
+// sharesLeaderCount reports whether one leader has made two deliveries in AMQP 1.0. Only that protocol shows the
+// increases that are not replicated, and the next leader forgets them (docs/develop/amqp10.md).
+func (m *model) sharesLeaderCount(previous, d *delivery) bool {
+	between := span{From: previous.earliestDispatch, To: d.At}
+	sameLeader := m.faults.undisturbed(span{From: between.From - rebalanceWait, To: between.To}) && len(m.requestsDuring(between, ops.MoveQueue)) == 0
+	return previous.HeaderCount != nil && d.HeaderCount != nil && sameLeader
 }
 
 // checkHeaderCounts checks that the delivery-count of AMQP 1.0 includes the failures in that protocol.
