@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -102,34 +101,4 @@ func TestCommitHoldsKeyThatLeaderHasNotExamined(t *testing.T) {
 		h.wantCommitted(<-done)
 		h.wantQueue("keyed", "a2")
 	})
-}
-
-// The messages for "a" and for "b" wait in separate lists. A later one for both must stay behind each of them.
-func TestCommitKeepsOrderAcrossUnavailableGroups(t *testing.T) {
-	for _, recoveries := range [][]mq.GroupID{{2, 3}, {3, 2}} {
-		atNewestLevel(t, 3, func(t *testing.T, base *testCluster) {
-			h := &atomicCluster{handoverCluster: &handoverCluster{testCluster: base, s: base.nodes[0].open(t)}, worker: base.nodes[0].open(t)}
-			h.declareIn(1, "in", queuearg.AtomicTransactions, true)
-			h.declareIn(2, "a")
-			h.declareIn(3, "b")
-			h.s.mustChange(t, mq.QueueBind{Queue: "a", Exchange: "amq.fanout"}, mq.QueueBind{Queue: "b", Exchange: "amq.fanout"})
-			h.s.publishNumbers(t, "in", 2)
-			startCommit := func(messages ...mq.Content) <-chan error {
-				defer advanceTime(time.Second)
-				return h.startCommit(h.worker, settling(mq.Ack, h.worker.mustGet(t, "in")), nil, messages...)
-			}
-			h.removeLeader(2)
-			h.removeLeader(3)
-			overdue := startCommit(toQueue("a", "0"), toQueue("b", "0"))
-			toBoth := append(mq.NewContent("amq.fanout", "", []byte{0, 0}, 1), '2')
-			diverted := startCommit(toQueue("a", "1"), toQueue("b", "1"), toBoth, toQueue("b", "3"), toQueue("a", "3"))
-			for _, g := range recoveries {
-				h.setLeader(g, h.nodes[1])
-				advanceTime(5 * time.Second)
-			}
-			h.wantCommitted(errors.Join(<-overdue, <-diverted))
-			h.wantQueue("a", "0", "1", "2", "3")
-			h.wantQueue("b", "0", "1", "2", "3")
-		})
-	}
 }

@@ -60,6 +60,18 @@ func (c *Sender) WasRefused(id mq.QueueID, seq mq.Seq) bool {
 	return false
 }
 
+// tryBacklog adds a routed transfer to a backlog if necessary, and reports whether it did.
+func (c *Sender) tryBacklog(x *Transfer, targets []route.Target) bool {
+	l := c.backlogFor(x, targets)
+	if l == nil {
+		return false
+	}
+	c.clearInFlight(x)
+	c.setRetryQueue(x, l)
+	c.addToBacklog(x, l)
+	return true
+}
+
 // backlogFor returns the retry queue in whose backlog x must wait, or nil.
 func (c *Sender) backlogFor(x *Transfer, targets []route.Target) *retryQueue {
 	if x.waitsInLine && len(c.lines) > 0 {

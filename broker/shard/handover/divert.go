@@ -38,12 +38,23 @@ func (c *Sender) pauseFor(j *job) (*pause, mq.GroupID) {
 	return nil, noGroup
 }
 
-// followsOtherList reports whether a transfer of the diverted list pq must wait for an earlier one in another list.
+// followsOtherList reports whether a transfer of pq belongs to a transaction, and must stay behind the transfers of
+// another, diverted list.
 func (c *Sender) followsOtherList(pq *pendingList, x *Transfer, targets []route.Target) bool {
-	return pq.id.IsTransactionQueue() && slices.ContainsFunc(c.pending.diverted[pq.id], func(other *pendingList) bool {
-		hasEarlier := other != pq && len(other.transfers) > 0 && other.transfers[0].order < x.order
-		return hasEarlier && slices.ContainsFunc(targets, other.sharesQueue)
-	})
+	if !pq.id.IsTransactionQueue() {
+		return false
+	}
+	if !pq.isDiverted() {
+		return len(x.lines) == 0 && c.pending.findDiverted(pq.id, targets) != nil
+	}
+	for _, other := range c.pending.diverted[pq.id] {
+		for _, to := range targets {
+			if other != pq && slices.ContainsFunc(to.Queues, func(id mq.QueueID) bool { return other.mayHaveEarlier(id, x.order) }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // pauseForDiverted returns the pause that a routed job of a diverted list needs, or nil.

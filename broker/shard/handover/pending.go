@@ -45,7 +45,7 @@ type pendingList struct {
 	id    mq.QueueID
 	group mq.GroupID // the destination of the diverted transfers; noGroup for a main list
 	// queues are the destinations whose later transfers must join a list of diverted transfers, in any group.
-	queues      map[mq.QueueID]bool
+	queues      map[mq.QueueID]orderRange
 	transfers   []*Transfer
 	scheduled   bool   // in pendingLists.scheduledLists or starvedLists
 	neededBytes int    // size of the reservation that failed
@@ -53,6 +53,13 @@ type pendingList struct {
 	// reads are the list's read-ahead messages. They are charged to the memory account, so a list drops them
 	// before it waits for the account or is paused.
 	reads map[mq.Seq]*messageRead
+}
+
+// orderRange bounds the Transfer.order of some transfers. It is zero if there are none.
+type orderRange struct{ first, last uint64 }
+
+func (r orderRange) including(order uint64) orderRange {
+	return orderRange{min(cmp.Or(r.first, order), order), max(r.last, order)}
 }
 
 type messageRead struct {
@@ -106,11 +113,16 @@ func (ls *pendingLists) findDiverted(id mq.QueueID, targets []route.Target) *pen
 
 // precedes reports whether a transfer to a target must stay behind the transfers of a diverted list.
 func (pq *pendingList) precedes(to route.Target) bool {
-	return to.Group == pq.group || pq.sharesQueue(to)
+	return to.Group == pq.group || slices.ContainsFunc(to.Queues, func(id mq.QueueID) bool { return pq.queues[id] != orderRange{} })
 }
 
-func (pq *pendingList) sharesQueue(to route.Target) bool {
-	return slices.ContainsFunc(to.Queues, func(id mq.QueueID) bool { return pq.queues[id] })
+// mayHaveEarlier reports whether a diverted list may still have a transfer to a queue that precedes the given order.
+func (pq *pendingList) mayHaveEarlier(id mq.QueueID, order uint64) bool {
+	if len(pq.transfers) == 0 {
+		return false
+	}
+	first := max(pq.queues[id].first, pq.transfers[0].order)
+	return first < order && first <= pq.queues[id].last
 }
 
 // addQueues records the destinations of a diverted job, because they may move to another group. The messages of
@@ -119,14 +131,14 @@ func (pq *pendingList) addQueues(j *job) {
 	for _, to := range j.parcel.Targets {
 		if j.Why == address.Committed || pq.precedes(to) {
 			for _, id := range to.Queues {
-				pq.queues[id] = true
+				pq.queues[id] = pq.queues[id].including(j.transfer.order)
 			}
 		}
 	}
 }
 
 func (ls *pendingLists) addDiverted(id mq.QueueID, group mq.GroupID) *pendingList {
-	pq := &pendingList{id: id, group: group, queues: map[mq.QueueID]bool{}}
+	pq := &pendingList{id: id, group: group, queues: map[mq.QueueID]orderRange{}}
 	ls.diverted[id] = append(ls.diverted[id], pq)
 	return pq
 }

@@ -403,10 +403,7 @@ func (c *Sender) postpone(j *job, postponed *postponedLists, batchFull bool) boo
 		(*postponed)[i].transfers = append((*postponed)[i].transfers, x)
 		return true
 	}
-	if l := c.backlogFor(x, j.parcel.Targets); l != nil {
-		c.clearInFlight(x)
-		c.setRetryQueue(x, l)
-		c.addToBacklog(x, l)
+	if !c.followsOtherList(j.list, x, j.parcel.Targets) && c.tryBacklog(x, j.parcel.Targets) {
 		return true
 	}
 	var p *pause
