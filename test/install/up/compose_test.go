@@ -147,7 +147,8 @@ func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
 		if name == "warren_certificate_ends_timestamp_seconds" { // exported only with TLS
 			continue
 		}
-		if strings.HasPrefix(name, "warren_link_") && bytes.Contains(reference, []byte("`"+name+"`")) { // link metrics have no series without links
+		needsFeature := strings.HasPrefix(name, "warren_link_") || strings.HasPrefix(name, "warren_standby_") // this cluster has no links, and is no standby
+		if needsFeature && bytes.Contains(reference, []byte("`"+name+"`")) {
 			continue
 		}
 		if strings.Contains(queueMetrics, "# TYPE "+name+" ") { // queue metrics have no series without queues
