@@ -26,6 +26,9 @@ func AdjustLimits(rnd *rand.Rand, limits *tuning.Limits) {
 	if g.chance(0.6) { // with these limits, a replica needs a snapshot after a short outage
 		limits.QueueSnapshotEntries, limits.QueueTrailingEntries = pick(g, 2, 5, 20), pick(g, 1, 2, 8)
 	}
+	if limits.PartBytes > 0 && limits.QueueSnapshotEntries > 0 { // otherwise a large message causes thousands of snapshots
+		limits.PartBytes = max(limits.PartBytes, 4096/limits.QueueSnapshotEntries)
+	}
 	if limits.BackupPageBytes > 0 { // otherwise a backup of large messages exceeds its request timeout
 		limits.BackupPageBytes = max(limits.BackupPageBytes, 1024)
 	}
