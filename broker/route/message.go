@@ -70,7 +70,6 @@ type Message struct {
 	NowMs           int64          // set if there are any windows
 	Receipt         *queue.Receipt // set for a handover that has a ticket
 	Claim           *mq.Claim      // set for a message that a link publishes exactly once
-	Redelivered     bool           // a former primary may have delivered it from its targets
 }
 
 // Expiry returns when m expires in the queues of a target; 0 means never.

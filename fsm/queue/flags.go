@@ -24,6 +24,11 @@ const RefuseIfDeleted uint8 = 16
 // on it. It needs feature level 21.
 const WaitsInLine uint8 = 32
 
+// FromFormerPrimary flags a message that was passed on after a standby's promotion, and predates it. The former
+// primary may have delivered it from this queue, or from any to which it is passed on later. The flag needs no feature
+// level, because replicas only store it: a leader of an older build merely does not pass it on.
+const FromFormerPrimary uint8 = 64
+
 // StreamCommand flags a message whose body is a command of package stream. It applies only to stream groups,
 // and is never set on a stored message.
 const StreamCommand uint8 = 128

@@ -302,15 +302,16 @@ func (c *Sender) markInFlight(pq *pendingList, x *Transfer, r segment.Record) jo
 	c.lastTag++
 	x.tag, x.sentAt, x.Flags, x.Priority, x.Content = c.lastTag, time.Time{}, r.Flags, r.Priority, r.Body
 	c.inFlight[x.tag] = x
-	redelivered := false
 	if q := c.state.Queue(x.Source); q != nil {
 		x.Failed, x.Annotations = q.Note(x.Seq).Failed, q.Annotations(x.Seq)
-		redelivered = q.PredatesPromotion(x.Seq)
+		if q.PredatesPromotion(x.Seq) {
+			x.Flags |= queue.FromFormerPrimary
+		}
 	}
 	x.uncountReleased()
 	x.reservedBytes = transitBytes(len(x.Content))
 	c.charge(x, x.reservedBytes)
-	return job{transfer: x, list: pq, Handover: x.Handover, recorded: x.Recorded, redelivered: redelivered, noReroute: x.partlyDelivered || len(x.unconfirmedQueues) > 0 && x.isDroppable()}
+	return job{transfer: x, list: pq, Handover: x.Handover, recorded: x.Recorded, noReroute: x.partlyDelivered || len(x.unconfirmedQueues) > 0 && x.isDroppable()}
 }
 
 func (c *Sender) clearInFlight(x *Transfer) {
@@ -322,9 +323,8 @@ func (c *Sender) clearInFlight(x *Transfer) {
 
 // job is a copy of the fields that routing needs, because routing runs without the Shard's lock.
 type job struct {
-	transfer    *Transfer
-	list        *pendingList // from which the transfer was taken
-	redelivered bool         // see route.Message
+	transfer *Transfer
+	list     *pendingList // from which the transfer was taken
 	route.Handover
 	// noReroute prevents rerouting when the destinations are deleted, because one of them has or may have
 	// received the message. Whether a deleted queue received it is unknown, so a transfer that must not be
@@ -425,7 +425,7 @@ func (c *Sender) routeJob(current meta.Current, j *job) {
 		if j.parcel, err = c.node.Pack(current, &j.Handover); err != nil {
 			c.slog.Error("message cannot be routed to other queues", "vhost", j.VHost, "queue", j.Queue, "err", err)
 		}
-		j.parcel.Redelivered = j.redelivered
+		j.parcel.Flags |= j.Flags & queue.FromFormerPrimary
 		return len(j.parcel.Targets) > 0
 	}
 	if tryRoute() || j.noReroute {
