@@ -54,7 +54,7 @@ func printStatus(ctx context.Context, l *Line) error {
 	if err != nil {
 		return err
 	}
-	if sections != "" {
+	if sections != "" && !l.Print.IsQuiet() {
 		sections = "\nStatus of node " + st.Node + " ...\n" + sections // Puppet reads the node's name from this line
 	}
 	var text strings.Builder

@@ -59,6 +59,9 @@ func (p *Printer) write(text string) {
 	}
 }
 
+// IsQuiet reports whether banners are omitted.
+func (p *Printer) IsQuiet() bool { return p.style.Quiet }
+
 // Infof prints a human-readable line, such as a banner. In the plain format it goes to the standard output,
 // as in rabbitmqctl: scripts that skip it by counting lines would lose a row otherwise.
 func (p *Printer) Infof(format string, args ...any) {
