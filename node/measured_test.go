@@ -35,6 +35,8 @@ var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	`nodes memory_budget.*`, `metrics warren_(budget_.*|memory_backstop_engaged|node_unfit)`,
 	// Links and events, which have tests of their own.
 	`metrics rabbitmq_(federation_links|shovel_dynamic)`, `metrics warren_events_dropped_total`,
+	// The role of a standby, on which the tests of the alerts depend.
+	`metrics warren_standby_passive`,
 	// MQTT, which has TestMQTTMetrics.
 	`metrics warren_mqtt_.*`,
 	// Pauses and rate limits, which have tests of their own.
