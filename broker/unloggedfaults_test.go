@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -90,6 +91,25 @@ func TestAbandonedConditionalDeletionSeesLaterBinding(t *testing.T) {
 		(<-delayed)()
 		awaitRelease()
 		s.wantSources(t, "x", "y")
+	})
+}
+
+// The binding has routed messages, so its request must not fail.
+func TestBindingSucceedsIfExchangeIsDeletedAfterItsRelease(t *testing.T) {
+	testSubscriber(t, func(t *testing.T, s subscriber) {
+		other, deleted := s.h.nodes[0].open(t), make(chan error, 1)
+		s.h.dropFrames(peer.FrameUnlogged, s.h.nodes[2])
+		time.AfterFunc(300*time.Millisecond, s.h.lag(mq.MetadataGroup, s.h.nodes[2]))
+		time.AfterFunc(200*time.Millisecond, func() { // the Release is applied, and not yet known to be visible
+			_, err := other.Change(t.Context(), mq.ExchangeDelete{Name: "y"})
+			deleted <- err
+		})
+		_, err := s.Change(t.Context(), mq.QueueBind{Queue: s.queue, Exchange: "y"})
+		err = errors.Join(err, <-deleted)
+		if err != nil {
+			t.Error(err)
+		}
+		s.wantSources(t, "x")
 	})
 }
 

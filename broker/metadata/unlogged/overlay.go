@@ -142,6 +142,9 @@ func (o *Overlay) Rebase(logged *meta.View, changes []meta.Change, reportsEdits 
 		before = append(before, list.inEffect...)
 		if !isOpen(logged, r) {
 			delete(o.copies, r)
+			if o.own != nil && o.own.Reservation == r {
+				o.own.atRelease = logged
+			}
 		} else if len(list.inEffect) > 0 {
 			v, _, _ = v.WithUnlogged(r, list.inEffect, false, "")
 		}

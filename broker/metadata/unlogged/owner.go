@@ -33,11 +33,12 @@ const (
 type reservation struct {
 	meta.Reservation // First is set once it is usable
 
-	declared int                  // the number of IDs used
-	acked    map[mq.NodeID]uint64 // the last change that each other member has acknowledged
-	visible  uint64               // the last change that all have acknowledged
-	unacked  []chan struct{}      // one for each later change, closed when all have acknowledged it
-	isEnding bool                 // it accepts no more changes
+	declared  int                  // the number of IDs used
+	acked     map[mq.NodeID]uint64 // the last change that each other member has acknowledged
+	visible   uint64               // the last change that all have acknowledged
+	unacked   []chan struct{}      // one for each later change, closed when all have acknowledged it
+	isEnding  bool                 // it accepts no more changes
+	atRelease *meta.View           // the first state of the log that has the Release; nil until then
 
 	begun    chan struct{} // closed when it is usable or ending
 	ending   chan struct{} // closed when isEnding is set

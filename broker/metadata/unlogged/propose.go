@@ -1,6 +1,7 @@
 package unlogged
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -71,19 +72,22 @@ func (o *Overlay) tryUnlogged(ctx context.Context, ops []meta.Op) ([]meta.Result
 		return nil, nil
 	}
 	logged, err := o.awaitAcks(ctx, own, acked)
-	if err != nil || logged && isVoid(o.view(), ops[0]) { // the log then gives the reason
+	if err != nil || logged && o.isVoid(own, ops[0]) { // the log then gives the reason
 		return nil, err
 	}
 	return results, nil
 }
 
-// isVoid reports whether the queue or binding that op has created is missing.
-func isVoid(v *meta.View, op meta.Op) bool {
+// isVoid reports whether the queue that op has created is missing, or the Release has not logged its binding. A
+// binding that was deleted after the Release has taken effect, and may have routed messages.
+func (o *Overlay) isVoid(own *reservation, op meta.Op) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	switch op := op.(type) {
 	case meta.QueueDeclare:
-		return v.Queue(op.VHost, op.Name) == nil
+		return o.view().Queue(op.VHost, op.Name) == nil
 	case meta.Bind:
-		return !v.HasBinding(op.Binding)
+		return !cmp.Or(own.atRelease, o.view()).HasBinding(op.Binding)
 	}
 	return false
 }
