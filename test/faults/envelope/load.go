@@ -340,8 +340,12 @@ func (l Load) hotKeyCost() time.Duration {
 	if l.Keys == 0 {
 		return 0
 	}
-	const commit, sharedBy = 100 * time.Microsecond, 8
-	commits := max(0, l.Messages-l.Keys) * l.Queues / min(l.Keys*l.Queues, sharedBy)
+	const commit = 100 * time.Microsecond
+	sharedBy := min(l.Keys*l.Queues, 8)
+	if l.FetchMode == fetchGet { // a consumer that polls acknowledges one message at a time
+		sharedBy = min(sharedBy, l.consumerCount()/l.Queues)
+	}
+	commits := max(0, l.Messages-l.Keys) * l.Queues / sharedBy
 	return time.Duration(commits*l.Nodes) * commit
 }
 

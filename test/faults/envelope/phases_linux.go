@@ -24,6 +24,9 @@ const (
 	idleMemoryMax, idleDiskMax = memoryLimit / 2, (7*64 + 16) << 20
 	// A queue group takes no snapshot to free less than idleGroupDiskMax. A cluster has groupsPerNode for each node.
 	idleGroupDiskMax, groupsPerNode = 16 << 20, 2
+	// walIdleAfter is how long a WAL may need to notice that it is idle. Only then does it release the files in which
+	// groups keep their last entries.
+	walIdleAfter = 30 * time.Second
 )
 
 type phase struct {
@@ -306,12 +309,14 @@ func (r *run) cleanUp() {
 	r.stopClients()
 	r.clients.Wait()
 	r.deleteAll()
+	walIdleAt := r.now() + walIdleAfter
 	for _, n := range r.allNodes() {
 		minUsageMiB := int64(1 << 62)
 		r.await(func() bool {
 			memory, disk := harness.Memory(int(n.pid.Load()), "RssAnon"), harness.DiskUsage(n.Dir())
-			if mib := (memory + disk) >> 20; mib < minUsageMiB {
-				minUsageMiB = mib
+			mib := (memory + disk) >> 20
+			if mib < minUsageMiB || r.now() < walIdleAt {
+				minUsageMiB = min(minUsageMiB, mib)
 				r.recordProgress()
 			}
 			r.stallReason.Store(&Violation{Kind: "release", Detail: fmt.Sprintf("%s keeps %d MiB of memory and %d MiB of disk without messages", n.Name(), memory>>20, disk>>20)})
