@@ -37,7 +37,7 @@ func New(t testing.TB, n int, flags ...string) *Cluster {
 		hosts[i] = Loopback(t)
 	}
 	c := NewOn(t, hosts, t.TempDir(), flags...)
-	c.dumpLogs = true
+	c.ShowLogsOnFailure()
 	return c
 }
 
@@ -75,6 +75,9 @@ func NewOn(t testing.TB, hosts []Host, dir string, flags ...string) *Cluster {
 	})
 	return c
 }
+
+// ShowLogsOnFailure prints the end of each node's log if the test fails.
+func (c *Cluster) ShowLogsOnFailure() { c.dumpLogs = true }
 
 // Start starts a cluster of n nodes and waits until it is ready.
 func Start(t testing.TB, n int, flags ...string) *Cluster {

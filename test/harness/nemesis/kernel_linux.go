@@ -3,10 +3,11 @@ package nemesis
 import (
 	"fmt"
 	"os"
-	"runtime"
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"warren/test/harness/netns"
 )
 
 // ownNamespaces returns attributes that give a process its own network and mount namespaces.
@@ -29,39 +30,6 @@ func mountDisk(dir string, mib int) error {
 func unmount(dir string) error { return unix.Unmount(dir, unix.MNT_DETACH) }
 
 // inNetns calls f on a thread in a host's network namespace. Sockets that f creates stay in that namespace.
-func inNetns(host string, f func() error) error {
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
-		ns, err := os.Open(namesDir + "/" + host)
-		if err != nil {
-			done <- err
-			return
-		}
-		defer ns.Close()
-		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
-			done <- fmt.Errorf("enter the network of %s: %w", host, err)
-			return
-		}
-		done <- f()
-	}()
-	return <-done
-}
+func inNetns(host string, f func() error) error { return netns.Do(namesDir+"/"+host, f) }
 
-// openTap creates a TAP device, which exists until the returned file is closed.
-func openTap(name string) (*os.File, error) {
-	request, err := unix.NewIfreq(name)
-	if err != nil {
-		return nil, err
-	}
-	request.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI)
-	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil, err
-	}
-	if err := unix.IoctlIfreq(fd, unix.TUNSETIFF, request); err != nil {
-		unix.Close(fd)
-		return nil, err
-	}
-	return os.NewFile(uintptr(fd), name), nil
-}
+func openTap(name string) (*os.File, error) { return netns.OpenTAP(name) }

@@ -1,0 +1,2 @@
+// Package netns creates and enters Linux network namespaces, and opens virtual network devices. It needs root.
+package netns
