@@ -79,6 +79,12 @@ envelope envelope-growth: $(if $(WARREN_BINARY),,build)
 	@cd test/faults/envelope && WARREN_BINARY=$(abspath $(or $(WARREN_BINARY),bin/warren)) OLD='$(OLD)' SEED=$(SEED) TIME=$(TIME) LOADS=$(LOADS) LOAD='$(LOAD)' JOBS=$(JOBS) \
 		bash -o pipefail -c '$(CURDIR)/bin/envelope.test -test.run ^Test$(if $(findstring growth,$@),Growth,Loads)$$ | grep --line-buffered -vE "^(PASS|FAIL|--- FAIL)"'
 
+ordinary: ROUNDS = 1
+ordinary: $(if $(WARREN_BINARY),,build) ## compare ordinary applications with OLD=revision,/binary and RABBITMQ=amqp://…; APPS=web,rpc SURROUNDINGS=tls
+	@test -n "$(OLD)" || { echo 'OLD is not set; for example: make ordinary OLD=main' >&2; exit 2; }
+	WARREN_BINARY=$(abspath $(or $(WARREN_BINARY),bin/warren)) ROUNDS=$(ROUNDS) \
+		bash -o pipefail -c 'go test -count=1 -v -vet=off -timeout 2h -run TestComparison ./test/ordinary | grep --line-buffered -vE "^(=== | {8}--- PASS)"'
+
 partition: build ## run SEEDS=20 schedules of network and node faults, JOBS=3 at a time; needs root; NODES=3, SEED=n, KINDS=flap,loss
 	WARREN_BINARY=$(CURDIR)/bin/warren SEEDS=$(SEEDS) JOBS=$(JOBS) NODES=$(NODES) SEED=$(SEED) KINDS=$(KINDS) go test -count=1 -v -timeout 24h -run TestSchedules ./test/faults/partition
 
@@ -233,4 +239,4 @@ fuzz: ## run every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help docs screenshot ansible simulate simulate-amqp10 simulate-promises simulate-links simulate-mqtt simulate-standby simulate-streams simulate-rabbitmq replay mutants alerts build test test-all fresh nightly failover bench bench-startup bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-amqp10 bench-mqtt bench-standby bench-standby-bounds bench-compare clients-full chaos envelope envelope-growth partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz
+.PHONY: help docs screenshot ansible simulate simulate-amqp10 simulate-promises simulate-links simulate-mqtt simulate-standby simulate-streams simulate-rabbitmq replay mutants alerts build test test-all fresh nightly failover bench bench-startup bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-amqp10 bench-mqtt bench-standby bench-standby-bounds bench-compare clients-full chaos envelope envelope-growth ordinary partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz

@@ -15,6 +15,7 @@ background_section ci types 'a type check for linux/arm, macOS and Windows'
 section ci upgrade 'a rolling upgrade from the last release, and data directories of all releases'
 section ci crashes 'real nodes under kills and power loss at any write (needs strace)'
 section ci partition 'network faults between real nodes (needs root)'
+section ci ordinary 'ordinary applications get the right results, and no protection engages (some need root)'
 section ci protocols 'one real client each for AMQP 1.0, MQTT, STOMP and streams'
 section ci recipes "pika with the manual's programs, TLS, a lost site and the features for work queues"
 section ci ruff 'ruff and mypy on the Python files'
@@ -61,6 +62,7 @@ section nightly bitrot 'flipped bits in every file of a node (TRIALS=20)'
 section nightly restart 'a rolling restart under load'
 section nightly growth 'a cluster that grows, shrinks, changes its replicas, and loses nodes or a zone'
 section nightly scale 'the scale and write amplification benchmarks, at small sizes'
+section nightly comparison 'the speed of ordinary applications, against earlier releases (OLD=) and RABBITMQ='
 section nightly standby 'first copies of 5 GB and of 20 000 queues, and a frozen standby, on nodes of 256 MiB'
 section nightly loads 'the load suite: new seeds each day (TIME=20m), and the growth of CPU time'
 section nightly backstop 'loads with each memory account switched off, and floods of objects that have none'
@@ -71,6 +73,7 @@ GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
 CLIENTS=test/compat/clients
 OTHER_SYSTEMS=(linux/arm darwin/arm64 windows/amd64) # linux/arm64 has no code that linux/amd64 and linux/arm lack
 OLDER_RELEASES=(88c2523 16017af5)
+COMPARED_RELEASES=d688ae40,047a5a00 # ordinary applications must be about as fast as on the best of these
 TEST_TAGS=browser,external,fixtures,nightly
 # These tests are modules of their own, so that Warren does not require their tools. ./... omits them.
 TEST_MODULES=(internal/tidy test/compat/goapi test/install/alerts test/install/up test/page)
@@ -80,7 +83,7 @@ TEST_MODULES=(internal/tidy test/compat/goapi test/install/alerts test/install/u
 # ignores the repetition.
 unit_packages() {
 	printf 'warren/%s\n' node bridge/migration test/sim/scenarios broker cmd/warren/ctl storage/raftlog storage/segment
-	go list ./... | grep -vxE 'warren/test/(sim|harness/nemesis|(bench|compat|faults|install)/.*)'
+	go list ./... | grep -vxE 'warren/test/(sim|ordinary|harness/nemesis|(bench|compat|faults|install)/.*)'
 }
 
 # race_packages omits a package that has no concurrency, and takes minutes with the race detector.
@@ -144,6 +147,10 @@ section_crashes() { installs strace strace && TORTURE_TIME=15s process_test -tim
 section_partition() {
 	installs ip iproute2 && installs nft nftables || return
 	SEED=${SEED:-1} PARTITION_TIME=30s process_test -p 1 -timeout 30m ./test/harness/nemesis ./test/faults/partition
+}
+
+section_ordinary() {
+	optionally installs ip iproute2 && APPS='' SURROUNDINGS='' process_test -timeout 20m -run TestApplications ./test/ordinary
 }
 
 # The long sections amqp10, mqtt, stomp and python run these clients too, among others.
@@ -402,6 +409,10 @@ section_growth() { process_test -timeout 30m ./test/faults/growth; }
 
 # TIME is meant for the search section, but test/bench/scale reads it too.
 section_scale() { TIME='' AMPLIFICATION=100000 process_test -p 1 -timeout 1h -skip TestStandbyBounds ./test/bench/scale ./test/bench/amplification; }
+
+section_comparison() {
+	optionally installs ip iproute2 && OLD=${OLD:-$COMPARED_RELEASES} process_test -timeout 2h -run TestComparison ./test/ordinary
+}
 
 section_standby() { TIME='' MEGABYTES=5000 QUEUES=20000 process_test -timeout 1h -run TestStandbyBounds ./test/bench/scale; }
 

@@ -1,0 +1,103 @@
+// Package app has small AMQP 0-9-1 applications, written as their users would write them. Each does a fixed number of
+// jobs, reconnects after any error, and reports what it achieved. They run on Warren and on RabbitMQ.
+package app
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"net"
+	"sync"
+	"time"
+
+	"warren/test/ordinary/score"
+)
+
+// Application is a program with its publishers and workers.
+type Application struct {
+	Name       string
+	Distant    bool // it needs Broker.DialDistant
+	AtMostOnce bool // it loses jobs with its connection, so a restart leaves nothing to check
+
+	jobs     int
+	scalable bool // fewer jobs make the same situation
+	bytes    int  // of a message; 0 means smallBytes
+	timesOut bool // the broker may cancel its consumers and repeat its jobs
+	main     func(*run)
+}
+
+// All lists the applications. The function of each one describes it.
+var All = []Application{
+	{Name: "web", jobs: 100, main: web},
+	{Name: "slow-workers", jobs: 120, scalable: true, main: slowWorkers},
+	{Name: "forgotten-ack", jobs: 50, timesOut: true, main: forgottenAck},
+	{Name: "late-acks", jobs: 100, timesOut: true, main: lateAcks},
+	{Name: "rising-prefetch", jobs: 200, main: risingPrefetch},
+	{Name: "rpc", jobs: 200, scalable: true, main: rpc},
+	{Name: "retries", jobs: 200, scalable: true, main: retries},
+	{Name: "batches", jobs: 10000, scalable: true, main: batches},
+	{Name: "polling", jobs: 400, scalable: true, main: polling},
+	{Name: "short-ttl", jobs: 200, scalable: true, AtMostOnce: true, main: shortTTL},
+	{Name: "short-lived-queues", jobs: 40, scalable: true, main: shortLivedQueues},
+	{Name: "distant-publisher", jobs: 120, scalable: true, bytes: 100_000, Distant: true, main: distantPublisher},
+	{Name: "large-messages", jobs: 8, scalable: true, bytes: 4 << 20, main: largeMessages},
+}
+
+// Light returns the application with a quarter of its jobs, unless its situation needs them all.
+func (a Application) Light() Application {
+	if a.scalable {
+		a.jobs /= 4
+	}
+	return a
+}
+
+// Dialer opens a TCP connection to a broker.
+type Dialer func(context.Context) (net.Conn, error)
+
+// Broker says how an application reaches a broker.
+type Broker struct {
+	URL         string // gives the user, the password and the vhost
+	Dial        Dialer
+	DialDistant Dialer
+	TLS         *tls.Config // nil for plain TCP
+	Restarts    bool        // nodes restart, which explains errors and repeated jobs
+}
+
+// run is one execution of an application.
+type run struct {
+	*ledger
+	broker  Broker
+	padding []byte          // the end of every message
+	limit   context.Context // its end closes all sockets
+	active  context.Context // ends with limit, or when main has returned
+	clients sync.WaitGroup
+	name    string   // unique, for queues
+	queues  []string // to delete afterwards
+}
+
+// Run runs the application until it has done its jobs or reached the time limit, and then deletes its queues.
+func (a Application) Run(ctx context.Context, b Broker, timeLimit time.Duration) score.Result {
+	limit, cancel := context.WithTimeout(ctx, timeLimit)
+	defer cancel()
+	active, stop := context.WithCancel(limit)
+	r := &run{
+		ledger: newLedger(a.jobs), broker: b, padding: newPadding(a.bytes),
+		limit: limit, active: active, name: "ordinary." + a.Name + "." + rand.Text(),
+	}
+	a.main(r)
+	if limit.Err() != nil {
+		r.recordFault("not finished after %v", timeLimit)
+	}
+	stop()
+	r.clients.Wait()
+	r.deleteQueues(ctx)
+	return r.result(a.timesOut || b.Restarts)
+}
+
+// await waits for an event or for the end of the run.
+func (r *run) await(event <-chan struct{}) {
+	select {
+	case <-event:
+	case <-r.active.Done():
+	}
+}
