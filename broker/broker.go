@@ -56,7 +56,6 @@ type Broker struct {
 	nowMs           func() int64
 	stopping        func() bool    // may be nil
 	cpuScarcity     func() float64 // may be nil
-	stored          atomic.Uint64  // see StoredMessages
 	registered      atomic.Uint64  // see shard.Options
 	zone            string
 	limits          tuning.Limits
@@ -110,7 +109,7 @@ type Options struct {
 	// Stopping, if set, reports whether the node has begun to shut down. Once true, it must stay true. Clients
 	// of other nodes then wait to declare or consume this node's transient queues; see EvacuateStopping.
 	Stopping func() bool
-	// CPUScarcity, if set, is cpuload.Sampler.Scarcity.
+	// CPUScarcity, if set, is settings.Config.CPUScarcity.
 	CPUScarcity func() float64
 	// Zone is recorded in the metadata whenever the node registers. It may be empty.
 	Zone string
@@ -160,9 +159,6 @@ func New(lane peer.Lane, o Options) *Broker {
 	return b
 }
 
-// StoredMessages returns how many messages this node's replicas have stored since it started.
-func (b *Broker) StoredMessages() uint64 { return b.stored.Load() }
-
 // AddShard adds this node's replica of a queue group. The replica pages bodies out to folder and closes it
 // when it is closed. If folder is nil, bodies stay in memory.
 func (b *Broker) AddShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {
@@ -188,7 +184,7 @@ func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streaml
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
 		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
-		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, Stored: &b.stored, Registered: &b.registered, WakeFanout: b.Fanout.Wake, Rewrite: b.Compacted.StartRewrite,
+		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, Registered: &b.registered, WakeFanout: b.Fanout.Wake, Rewrite: b.Compacted.StartRewrite,
 	})
 }
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"warren/frontend/admission"
 	"warren/frontend/spool"
 	"warren/frontend/stamp"
 	"warren/internal/budget"
@@ -29,8 +28,9 @@ type Config struct {
 	TxMessageMax    int   // maximum publishes per transaction, enforced by the protocol; default unlimited
 	// Entrance limits the acceptance of new connections, by address and by rate.
 	Entrance AcceptLimits
-	Pacer    *admission.Pacer // spreads surges of logins; may be nil
 	Socket   Socket
+	// CPUScarcity, if set, is settings.Config.CPUScarcity.
+	CPUScarcity func() float64
 	// Spool, if not nil, stores on disk the output of clients that do not read. A listener that adds layers
 	// such as TLS must have Spool.Listener below them.
 	Spool *spool.Spool
@@ -56,6 +56,11 @@ type Config struct {
 // AllowsPasswords reports whether Mechanisms lets clients log in with their own password.
 func (c *Config) AllowsPasswords() bool {
 	return len(c.Mechanisms) == 0 || slices.ContainsFunc(c.Mechanisms, func(m string) bool { return m != External && m != Anonymous })
+}
+
+func (c *Config) isCPUScarce() bool {
+	const scarcityMin = 0.9
+	return c.CPUScarcity != nil && c.CPUScarcity() >= scarcityMin
 }
 
 func (c Config) withDefaults() Config {

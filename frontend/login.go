@@ -155,8 +155,7 @@ var ErrBusy = mq.Errorf(mq.InternalError, "too many clients are connecting at on
 func (c *Conn) awaitTurn() error {
 	start, creds := time.Now(), c.presented
 	c.presented = nil
-	c.Config.Pacer.Wait(c.ctx)
-	c.leaveLine = c.server.loginLines.Enter(c.ctx, c.protocol, c.Config.Pacer.IsCPUScarce)
+	c.leaveLine = c.server.loginLines.Enter(c.ctx, c.protocol, c.Config.isCPUScarce)
 	waited := time.Since(start)
 	c.in.deadline = c.in.deadline.Add(waited) // the wait is not the client's fault
 	c.SetWriteDeadline(c.in.deadline)
@@ -180,6 +179,9 @@ func (c *Conn) awaitTurn() error {
 	c.recordExternalAdmin(&user)
 	return nil
 }
+
+// LoginWaits returns how many logins have waited for others to finish.
+func (s *Server) LoginWaits() uint64 { return s.loginLines.Waits() }
 
 func (c *Conn) endTurn() {
 	if c.leaveLine != nil {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"time"
 
@@ -20,7 +19,6 @@ import (
 	"warren/cluster/identity"
 	"warren/cluster/member"
 	"warren/frontend"
-	"warren/frontend/admission"
 	"warren/frontend/spool"
 	"warren/fsm/meta"
 	"warren/internal/budget"
@@ -139,9 +137,6 @@ func (p *preparedNode) build() (*Node, error) {
 	n.leaders, n.placer, n.spreader = groups.NewLeaders(n.groups, n.fitness), groups.NewPlacer(n.groups), groups.NewSpreader(n.groups)
 	n.raftMembers = groups.NewMembers(n.leaders)
 	n.logins.Attach(n.broker)
-	if cfg.CPUScarcity != nil {
-		n.loginPacer = admission.NewPacer(admission.Load{CPUs: runtime.GOMAXPROCS(0), CPUScarcity: cfg.CPUScarcity, Messages: n.broker.StoredMessages})
-	}
 	n.clients = frontend.New(clientBroker{n.broker, n.logins.Guard}, n.frontendConfig(&cfg), n.slog)
 	n.alarm.SocketBytes = n.clients.SocketBytes
 	c.Handle(frameHandler{n.broker})

@@ -15,7 +15,6 @@ import (
 	"warren/cluster"
 	poll "warren/cluster/await"
 	"warren/frontend"
-	"warren/frontend/admission"
 	"warren/frontend/spool"
 	"warren/fsm/meta"
 	"warren/management"
@@ -65,16 +64,15 @@ type Node struct {
 	slog      *slog.Logger
 	startedAt time.Time
 
-	cluster    *cluster.Cluster
-	broker     *broker.Broker
-	pager      *segment.Pager
-	logins     *login.Backends
-	audit      *audit.Trail
-	events     *events.Publisher
-	alarm      *alarm.Monitor
-	clients    *frontend.Server
-	spool      *spool.Spool
-	loginPacer *admission.Pacer // may be nil
+	cluster *cluster.Cluster
+	broker  *broker.Broker
+	pager   *segment.Pager
+	logins  *login.Backends
+	audit   *audit.Trail
+	events  *events.Publisher
+	alarm   *alarm.Monitor
+	clients *frontend.Server
+	spool   *spool.Spool
 
 	groups      *groups.Replicas
 	fitness     *fitness.Monitor

@@ -73,9 +73,8 @@ type core struct {
 	host        Host
 	slog        *slog.Logger
 	nowMs       func() int64
-	stopping    func() bool    // may be nil
-	cpuScarcity func() float64 // may be nil
-	stored      *atomic.Uint64
+	stopping    func() bool       // may be nil
+	cpuScarcity func() float64    // may be nil
 	rewrite     func(*meta.Queue) // may be nil
 	wakeFanout  func(mq.QueueID)
 	limits      tuning.Limits
@@ -124,10 +123,8 @@ type Options struct {
 	Staging *budget.Account
 	// Stopping, if set, reports whether the node has begun to shut down. It must not block.
 	Stopping func() bool
-	// CPUScarcity, if set, is cpuload.Sampler.Scarcity.
+	// CPUScarcity, if set, is settings.Config.CPUScarcity.
 	CPUScarcity func() float64
-	// Stored, if set, counts the messages that the replica stores.
-	Stored *atomic.Uint64
 	// Registered, if set, holds the incarnation in which the node sends batches, or 0. See UpdateRole.
 	Registered *atomic.Uint64
 	// Rewrite, if set, is compacted.Store.StartRewrite.
@@ -138,7 +135,6 @@ type Options struct {
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, staging: staging{account: o.Staging}, core: core{
 		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, stopping: o.Stopping, cpuScarcity: o.CPUScarcity, wakeFanout: o.WakeFanout, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
-		stored:      cmp.Or(o.Stored, new(atomic.Uint64)),
 		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, rewrite: o.Rewrite, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
 	}}
 	s.registered = cmp.Or(o.Registered, new(atomic.Uint64))
@@ -217,7 +213,6 @@ func (s *Replica) applyEffectsLocked() {
 	if s.entry.Term == s.lastLedTerm && s.tails.Active() {
 		s.tails.OfferEnqueued(s.effects.Enqueued)
 	}
-	s.countStoredLocked()
 	s.storeBodiesLocked()
 	s.enqueueTimes.Apply(queue.EntryTime(s.entry.Data), &s.effects, s.state)
 	if s.leader != nil {

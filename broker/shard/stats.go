@@ -106,24 +106,6 @@ func (s *Replica) Leading() (term uint64, ok bool) {
 	return s.leader.term, true
 }
 
-// countStoredLocked adds the current entry's messages to Options.Stored. It omits those of compacted queues, because
-// they include the MQTT sessions that logins themselves write.
-func (s *Replica) countStoredLocked() {
-	var count uint64
-	var lastID mq.QueueID
-	var isCompacted bool
-	for i := range s.effects.Enqueued {
-		id := s.effects.Enqueued[i].Queue
-		if id != lastID {
-			lastID, isCompacted = id, s.state.Queue(id).Index() != nil
-		}
-		if !isCompacted {
-			count++
-		}
-	}
-	s.stored.Add(count)
-}
-
 // Applied returns the index of the last applied entry.
 func (s *Replica) Applied() uint64 {
 	s.mu.Lock()

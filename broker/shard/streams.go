@@ -31,7 +31,6 @@ func (s *Replica) attachStreams(streams *streamlog.Replica) {
 // confirm finds the message in the state.
 func (s *Replica) applyStreamsLocked(e *peer.LogEntry) {
 	s.streams.Apply(stream.LogEntry{Term: e.Term, Index: e.Index, NowMs: queue.EntryTime(e.Data)}, &s.effects)
-	s.streams.EachPublished(func(_ mq.QueueID, messages uint64) { s.stored.Add(messages) })
 	if l := s.leader; l != nil {
 		s.streams.EachPublished(l.countStreamed)
 	}

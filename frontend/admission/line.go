@@ -4,6 +4,7 @@ package admission
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -21,6 +22,8 @@ const (
 // Lines has a line for each protocol, so that a fleet of devices does not keep applications out. The zero value is
 // ready, and safe for concurrent use.
 type Lines struct {
+	waits atomic.Uint64
+
 	mu         sync.Mutex
 	byProtocol map[string]*line
 }
@@ -64,11 +67,17 @@ func (ls *Lines) Enter(ctx context.Context, protocol string, isCPUScarce func() 
 	if isCPUScarce() {
 		slots = SlotsMax / scarceSlotsMax
 	}
+	if len(l.slots)+slots > SlotsMax {
+		ls.waits.Add(1)
+	}
 	if !l.slots.acquire(ctx, slots) {
 		return nil
 	}
 	return func() { l.slots.release(slots) }
 }
+
+// Waits returns how many clients have found no free slot.
+func (ls *Lines) Waits() uint64 { return ls.waits.Load() }
 
 func (ls *Lines) lineOf(protocol string) *line {
 	ls.mu.Lock()

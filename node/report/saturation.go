@@ -6,7 +6,7 @@ import (
 	"warren/mq"
 )
 
-// idleScarcityMax is the cpuload.Sampler.Scarcity at which half of the CPUs are idle.
+// idleScarcityMax is the settings.Config.CPUScarcity at which half of the CPUs are idle.
 const idleScarcityMax = 0.5
 
 // busyHistory has one bit for each of the last 64 observations of a group.

@@ -58,7 +58,7 @@ type Options struct {
 	Buffers *buffer.Pool
 	Limits  tuning.Limits
 	Logger  *slog.Logger
-	// Scarcity, if set, returns the share of entryPace that applies; see cpuload.Sampler.
+	// Scarcity, if set, returns the share of entryPace that applies; see settings.Config.CPUScarcity.
 	Scarcity func() float64
 	Resend   func() // called after a failed proposal: the nodes must resend their unanswered batches
 }

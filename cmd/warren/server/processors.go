@@ -5,8 +5,6 @@ import (
 	"os"
 	"runtime"
 	"time"
-
-	"warren/internal/cpuload"
 )
 
 // While a P is idle, Go wakes another thread for each goroutine that becomes runnable, and that thread
@@ -48,7 +46,7 @@ func (p *procsTuner) recordLoad(load float64, now time.Time) (useOne bool) {
 
 // watchLoad samples the CPU load until ctx ends. It updates sampler, and adjusts GOMAXPROCS unless
 // the environment sets it.
-func watchLoad(ctx context.Context, sampler *cpuload.Sampler) {
+func watchLoad(ctx context.Context, sampler *scarcitySampler) {
 	tunes := os.Getenv("GOMAXPROCS") == "" && runtime.GOMAXPROCS(0) > 1
 	p, usingOne := procsTuner{}, false
 	prevCPU, prevTime := processorTime(), time.Now()
@@ -62,8 +60,8 @@ func watchLoad(ctx context.Context, sampler *cpuload.Sampler) {
 		}
 		cpu, now := processorTime(), time.Now()
 		load := (cpu - prevCPU).Seconds() / now.Sub(prevTime).Seconds()
+		sampler.sample(load, now.Sub(prevTime))
 		prevCPU, prevTime = cpu, now
-		sampler.Sample(load)
 		if want := tunes && p.recordLoad(load, now); want != usingOne {
 			if usingOne = want; usingOne {
 				runtime.GOMAXPROCS(1)

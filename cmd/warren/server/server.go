@@ -15,7 +15,6 @@ import (
 	"warren/cmd/warren/config"
 	"warren/cmd/warren/local"
 	"warren/cmd/warren/service"
-	"warren/internal/cpuload"
 	"warren/node"
 )
 
@@ -110,8 +109,8 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	}
 	cfg.Audit = &out.audit
 	go trimHeap(ctx) // ends with the process's context
-	sampler := cpuload.NewSampler()
-	cfg.CPUScarcity = sampler.Scarcity
+	sampler := newScarcitySampler("/proc/self/task")
+	cfg.CPUScarcity = sampler.scarcity
 	go watchLoad(ctx, sampler)
 	if os.Getenv("GOGC") == "" {
 		go paceCollector(ctx)
