@@ -8,6 +8,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"warren/frontend/socketlimit"
 )
 
 // ErrInterrupted is the error of Read after Interrupt.
@@ -22,7 +24,9 @@ type input struct {
 	interrupted     atomic.Bool
 	reading         atomic.Bool // a read waits for the socket
 	ignoreInterrupt bool        // set by ReadFor
-	readBytesMax    int         // see limitBuffers; 0 for no limit
+
+	buffer          *socketlimit.Buffer
+	unobservedBytes int // see observeRead
 
 	deadline       time.Time // set by the handshake or ReadFor; zero while the heartbeat timeout applies
 	socketDeadline time.Time // the read deadline last set on the socket
@@ -85,13 +89,15 @@ func (c *Conn) readOnce(b []byte) (int, error) {
 	if len(b) > contendedReadBytes && c.InputContended() {
 		b = b[:contendedReadBytes]
 	}
-	if in.readBytesMax > 0 {
-		b = b[:min(len(b), in.readBytesMax)]
+	limit := in.buffer.Limit()
+	if limit > 0 {
+		b = b[:min(len(b), limit/readDivisor)]
 	}
 	in.reading.Store(true)
 	n, err := in.nc.Read(b)
 	in.reading.Store(false)
 	in.readStartOffset.Store(0)
+	in.observeRead(n, n == len(b))
 	in.lastReadSmall = n < smallReadBytes
 	c.server.counters.bytesReceived.Add(uint64(n))
 	in.bytesReceived.Add(uint64(n))

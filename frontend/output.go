@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren/frontend/socketlimit"
 	"warren/frontend/spool"
 	"warren/internal/budget"
 	"warren/internal/socket"
@@ -16,6 +17,9 @@ import (
 type output struct {
 	spoolConn *spool.Conn // a layer of the connection
 
+	buffer          *socketlimit.Buffer
+	unobservedBytes int // see observeWrite; owned by the writer
+
 	mu                 sync.Mutex    // orders the changes of the socket's deadline with those of closeTimeoutActive
 	closeTimeoutActive atomic.Bool   // InterruptWithTimeout has set the current deadline
 	blockedTime        time.Duration // time spent in Write since InterruptWithTimeout; owned by the writer
@@ -26,6 +30,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 	if c.out.closeTimeoutActive.Load() {
 		defer c.addBlockedTime(c.renewWriteDeadline())
 	}
+	c.out.observeWrite(len(b))
 	n, err := c.in.nc.Write(b)
 	c.countSent(n)
 	return n, err

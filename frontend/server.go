@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"warren/frontend/admission"
+	"warren/frontend/socketlimit"
 	"warren/internal/budget"
 	"warren/internal/descriptors"
 	"warren/mq"
@@ -42,6 +43,8 @@ type Server struct {
 	acceptLimiter       acceptLimiter
 	loginLines          admission.Lines
 	closeRounds         admission.Rounds
+	receiveBuffers      *socketlimit.Group
+	sendBuffers         *socketlimit.Group
 	dropLog             dropLogLimiter
 	outageRefusals      refusalLogLimiter
 	wheel               timerWheel      // runs heartbeats
@@ -63,6 +66,8 @@ func New(b Broker, c Config, log *slog.Logger) *Server {
 	s.overdraft = budget.NewAccount(overdraftBytes)
 	s.closeRounds = admission.NewRounds()
 	s.txLoadAccount, s.txBlockedAccount = budget.NewAccount(txLoadBytes), budget.NewAccount(txBlockedBytes)
+	s.receiveBuffers = socketlimit.NewGroup(socketlimit.Receive(), s.spareMemory)
+	s.sendBuffers = socketlimit.NewGroup(socketlimit.Send(), s.spareMemory)
 	s.Configure(c)
 	return s
 }
@@ -139,6 +144,7 @@ func (s *Server) startConn(ctx context.Context, nc net.Conn, p Protocol, ended f
 		c.release()
 		stopWatching()
 		c.CloseSocket()
+		c.untrackBuffers()
 		s.counters.connectionsClosed.Add(1)
 		s.acceptLimiter.Release(address)
 		nc.Close()
@@ -173,7 +179,7 @@ func (s *Server) admit(ctx context.Context, nc net.Conn, p Protocol) (*Conn, net
 	}
 	s.counters.connectionsOpened.Add(1)
 	c := newConn(ctx, s, config, nc, p.Name(), deadline)
-	s.limitBuffers(c)
+	c.trackBuffers()
 	return c, address
 }
 

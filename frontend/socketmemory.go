@@ -1,53 +1,69 @@
 package frontend
 
 import (
+	"math"
 	"net"
 
-	"warren/internal/budget"
 	"warren/internal/socket"
 )
 
-// The kernel lets the buffers of each socket grow to megabytes, and a container is charged for them. They fill when a
-// consumer stops reading, or a publisher is slowed down. The nth open connection therefore gets only 1/n of an
-// allowance, so that the sum grows with the logarithm of n.
 const (
-	unsentBytesMin = 16 << 10
-	// The smallest receive buffer is 1/receivedFloorDivisor of the allowance, within these bounds. The upper one is
-	// Linux's initial size. Below the lower one, a sender on loopback waits for timers.
-	receivedFloorMin, receivedFloorMax, receivedFloorDivisor = 32 << 10, 128 << 10, 400
 	// A read takes at most this part of a limited receive buffer, which keeps the protocol's own buffer small too.
 	readDivisor = 8
-	// From unlimitedBytes on, the kernel chooses. A node with few clients or much memory thus loses no throughput.
-	unlimitedBytes = 4 << 20
+	// A connection measures a buffer whenever observeAfterBytes have passed through it.
+	observeAfterBytes = 64 << 10
 )
 
-// limitBuffers limits those buffers of a new connection whose size is not configured.
-func (s *Server) limitBuffers(c *Conn) {
-	config := c.Config
+func (s *Server) spareMemory() int64 {
+	spare := s.config.Load().SpareMemory
+	if spare == nil {
+		return math.MaxInt64
+	}
+	return spare()
+}
+
+// trackBuffers makes the kernel's buffers of a new connection count against the node's memory.
+func (c *Conn) trackBuffers() {
 	t, isTCP := rawSocket(c.nc).(*net.TCPConn)
-	if !isTCP {
-		return
-	}
-	closed := s.counters.connectionsClosed.Load() // first, so that the difference includes this connection
-	open := int64(s.counters.connectionsOpened.Load() - closed)
-	allowance := config.Budget.Account(budget.Deliveries).Share()
-	share := allowance / max(open, 1)
-	if share < unlimitedBytes && config.Socket.ReceiveBytes == 0 {
-		floor := min(max(allowance/receivedFloorDivisor, receivedFloorMin), receivedFloorMax)
-		received := int(max(share/2, floor))
-		socket.LimitReceived(t, received)
-		c.in.readBytesMax = received / readDivisor
-	}
-	// Unsent bytes need less, because they do not include those in flight.
-	if unsent := share / 4; unsent < unlimitedBytes && config.Socket.SendBytes == 0 {
-		socket.LimitUnsent(t, int(max(unsent, unsentBytesMin)))
+	if isTCP {
+		c.in.buffer = c.server.receiveBuffers.Add(t, c.Config.Socket.ReceiveBytes > 0)
+		c.out.buffer = c.server.sendBuffers.Add(t, c.Config.Socket.SendBytes > 0)
 	}
 }
 
-// SocketBytes returns the kernel's memory for the connections. It makes system calls for each.
-func (s *Server) SocketBytes() (bytes uint64) {
-	for _, c := range s.connections() {
-		bytes += socket.KernelBytes(rawSocket(c.nc))
+func (c *Conn) untrackBuffers() {
+	c.in.buffer.Remove()
+	c.out.buffer.Remove()
+}
+
+// observeRead measures the receive buffer after a read that may have left input there. A layer such as TLS returns
+// short reads even then.
+func (in *input) observeRead(bytes int, isFull bool) {
+	in.unobservedBytes += bytes
+	if isFull && bytes >= smallReadBytes || in.unobservedBytes >= observeAfterBytes {
+		in.unobservedBytes = 0
+		in.buffer.Observe(0)
 	}
-	return bytes
+}
+
+// observeWrite is called before a write, which may block.
+func (out *output) observeWrite(bytes int) {
+	out.unobservedBytes += bytes
+	if out.unobservedBytes >= observeAfterBytes {
+		out.unobservedBytes = 0
+		out.buffer.Observe(bytes)
+	}
+}
+
+// CheckSockets sets or ends the limits of the connections' buffers, and returns the kernel's memory for them. It makes
+// system calls for each.
+func (s *Server) CheckSockets() (bytes uint64) {
+	closed := s.counters.connectionsClosed.Load() // first, so that the difference is not negative
+	open := s.counters.connectionsOpened.Load() - closed
+	return open*socket.EmptyBytes + uint64(s.receiveBuffers.Check()+s.sendBuffers.Check())
+}
+
+// SocketLimits returns how often the receive buffers and the send buffers have been limited.
+func (s *Server) SocketLimits() (receive, send uint64) {
+	return s.receiveBuffers.Engagements(), s.sendBuffers.Engagements()
 }

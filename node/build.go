@@ -138,7 +138,7 @@ func (p *preparedNode) build() (*Node, error) {
 	n.raftMembers = groups.NewMembers(n.leaders)
 	n.logins.Attach(n.broker)
 	n.clients = frontend.New(clientBroker{n.broker, n.logins.Guard}, n.frontendConfig(&cfg), n.slog)
-	n.alarm.SocketBytes = n.clients.SocketBytes
+	n.alarm.SocketBytes = n.clients.CheckSockets
 	c.Handle(frameHandler{n.broker})
 	c.OnJoin(n.admitNode)
 	c.OnCall(peers.Applied, n.groups.OnApplied)

@@ -21,10 +21,17 @@ func (conn) WriteNow(bufs net.Buffers) net.Buffers { return bufs }
 
 func acknowledged(*net.TCPConn) uint64 { return 0 }
 
-func kernelBytes(*net.TCPConn) uint64 { return 0 }
+// EmptyBytes is unknown on this platform.
+const EmptyBytes = 0
+
+// ReceiveQueueBytes returns 0 on this platform.
+func ReceiveQueueBytes(*net.TCPConn) int { return 0 }
+
+// SendQueueBytes returns 0 on this platform.
+func SendQueueBytes(*net.TCPConn) int { return 0 }
 
 // LimitUnsent does nothing on this platform.
-func LimitUnsent(*net.TCPConn, int) {}
+func LimitUnsent(*net.TCPConn, int) (undo func()) { return func() {} }
 
 // LimitReceived does nothing on this platform.
-func LimitReceived(*net.TCPConn, int) {}
+func LimitReceived(*net.TCPConn, int) (undo func()) { return func() {} }

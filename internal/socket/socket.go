@@ -29,14 +29,6 @@ func Acknowledged(c net.Conn) uint64 {
 	return 0
 }
 
-// KernelBytes returns the memory that the kernel charges for a TCP connection, or 0 if the system does not report it.
-func KernelBytes(c net.Conn) uint64 {
-	if t, ok := c.(*net.TCPConn); ok {
-		return kernelBytes(t)
-	}
-	return 0
-}
-
 // VectorWriter is a connection that writes many buffers with one system call. Both methods consume bufs.
 type VectorWriter interface {
 	// WriteAll writes all of bufs, blocking like Write.

@@ -65,7 +65,8 @@ func (m *Monitor) checkBackstop() (left uint64) {
 	if !measured || total == 0 {
 		return math.MaxUint64
 	}
-	limit := max(watermark/2+total/2, uint64(backstopFractionMin*float64(total)))
+	m.processBytes.Store(used)
+	limit := backstopLimit(watermark, total)
 	if used > watermark && !m.observed.alarmRaised.Load() {
 		m.Wake()
 	}
@@ -86,6 +87,20 @@ func (m *Monitor) checkBackstop() (left uint64) {
 	left = limit - min(charged, limit)
 	m.Budget.SetHeadroom(int64(left))
 	return left
+}
+
+func backstopLimit(watermark, total uint64) uint64 {
+	return max(watermark/2+total/2, uint64(backstopFractionMin*float64(total)))
+}
+
+// SpareMemory returns how many bytes the sockets could hold before the backstop engages.
+func (m *Monitor) SpareMemory() int64 {
+	total := m.observed.total.Load()
+	if total == 0 {
+		return math.MaxInt64
+	}
+	limit := backstopLimit(m.observed.watermark.Load(), total)
+	return int64(min(limit-min(m.processBytes.Load(), limit), math.MaxInt64))
 }
 
 // followTotalMemory applies changes of the container's memory limit until ctx ends.

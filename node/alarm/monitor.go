@@ -43,9 +43,10 @@ type Monitor struct {
 	slog *slog.Logger
 	wake chan struct{} // cap 1
 
-	gc          collector     // owned by Run
-	socketBytes atomic.Uint64 // the last result of SocketBytes
-	observed    observedLimits
+	gc           collector     // owned by Run
+	socketBytes  atomic.Uint64 // the last result of SocketBytes
+	processBytes atomic.Uint64 // the backstop's last result of MemoryUsed
+	observed     observedLimits
 
 	mu              sync.Mutex
 	totalMemory     uint64  // bytes of memory that this process may use; 0 if unknown
