@@ -57,6 +57,7 @@ type Broker struct {
 	stopping        func() bool    // may be nil
 	cpuScarcity     func() float64 // may be nil
 	registered      atomic.Uint64  // see shard.Options
+	prefetchLimits  atomic.Uint64  // see shard.Options
 	zone            string
 	limits          tuning.Limits
 	budget          *budget.Budget
@@ -159,6 +160,9 @@ func New(lane peer.Lane, o Options) *Broker {
 	return b
 }
 
+// PrefetchLimits returns the count of shard.Options.PrefetchLimits for all shards.
+func (b *Broker) PrefetchLimits() uint64 { return b.prefetchLimits.Load() }
+
 // AddShard adds this node's replica of a queue group. The replica pages bodies out to folder and closes it
 // when it is closed. If folder is nil, bodies stay in memory.
 func (b *Broker) AddShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {
@@ -184,7 +188,7 @@ func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streaml
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
 		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
-		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, Registered: &b.registered, WakeFanout: b.Fanout.Wake, Rewrite: b.Compacted.StartRewrite,
+		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, PrefetchLimits: &b.prefetchLimits, Registered: &b.registered, WakeFanout: b.Fanout.Wake, Rewrite: b.Compacted.StartRewrite,
 	})
 }
 

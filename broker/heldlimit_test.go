@@ -48,6 +48,16 @@ func TestPrefetchIsLoweredWhileRecordsFillTheirAccount(t *testing.T) {
 	})
 }
 
+func TestPressureLimitsConsumerOnlyOnceItsRecordsDoNotFit(t *testing.T) {
+	for percent, deliveries := range map[int64]int{76: heldBacklog, 90: 2000} {
+		fill := func(memory *budget.Budget) {
+			account := memory.Account(budget.Unacknowledged)
+			account.Add(account.Limit() / 100 * percent)
+		}
+		withUnlimitedConsumer(t, fill, func(q *keyedQueue, _ *budget.Budget) { q.wantCount(deliveries) })
+	}
+}
+
 func TestBackstopLowersPrefetch(t *testing.T) {
 	engage := func(memory *budget.Budget) { memory.Backstop().Engage() }
 	withUnlimitedConsumer(t, engage, func(q *keyedQueue, memory *budget.Budget) {

@@ -52,6 +52,18 @@ func (q *Queue) LimitHeld(limit int) {
 	}
 }
 
+// IsHeldLimitReached reports whether LimitHeld stops a consumer whose own prefetch would allow more.
+func (q *Queue) IsHeldLimitReached() bool {
+	for i := range q.holders {
+		h := &q.holders[i]
+		wantsMore := h.Prefetch == 0 || int(h.Prefetch) > h.nUnsettled
+		if h.attached && !h.NoAck && wantsMore && h.nUnsettled >= q.heldMax {
+			return true
+		}
+	}
+	return false
+}
+
 // SetPrefetch changes a consumer's prefetch limit. Its held messages and link credit are unchanged. It does
 // nothing if k is not attached.
 func (q *Queue) SetPrefetch(k Key, prefetch uint32) {

@@ -10,8 +10,8 @@ import (
 
 // An unacknowledged message has a record at its leader and at its consumer's node, even while its body is on disk. A
 // consumer without a prefetch would take a backlog of any depth, so the leader lowers all prefetches when the records
-// take too much memory. It does so in two steps, and the first leaves consumers with an ordinary prefetch alone:
-// one that acknowledges in batches would otherwise stop freeing memory.
+// take too much memory. The limit falls as the account fills, so that it stops the consumers that hold the most, and
+// leaves room for the others: one that acknowledges in batches would otherwise stop freeing memory.
 const (
 	heldRecordBytes = 128
 	// heldMaxUnderPressure is also the limit that RabbitMQ's quorum queues give a consumer without a prefetch.
@@ -52,6 +52,9 @@ func (hl *heldLimits) update(q *leaderQueue, st *queue.Queue) {
 	q.held.retryPending = true
 	hl.l.after(heldLimitRetry, func() {
 		q.held.retryPending = false
+		if q.dispatcher.IsHeldLimitReached() {
+			hl.prefetchLimits.Add(1)
+		}
 		hl.l.markDirtyByID(q.id)
 		hl.l.dispatch()
 	})
@@ -61,8 +64,13 @@ func (hl *heldLimits) currentLimit() int {
 	switch account := hl.budget.Account(budget.Unacknowledged); {
 	case account.Full():
 		return heldMaxWhenFull
-	case account.UnderPressure() || hl.budget.Backstop().Engaged():
+	case hl.budget.Backstop().Engaged():
 		return heldMaxUnderPressure
+	case account.UnderPressure():
+		// A consumer may hold as many records as still fit below seven eighths of the account. The last eighth is for
+		// small prefetches. The limit changes in steps, because each change visits all consumers of a queue.
+		records := int((account.Limit()/8*7 - account.Used()) / heldRecordBytes)
+		return max(records-records%heldMaxUnderPressure, heldMaxUnderPressure)
 	}
 	return math.MaxInt
 }

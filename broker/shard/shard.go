@@ -68,23 +68,24 @@ type Replica struct {
 // callback of one term cannot reach the leader of another. Its methods require mu, unless they use only the
 // fields declared above mu.
 type core struct {
-	group       mq.GroupID
-	lane        peer.Lane
-	host        Host
-	slog        *slog.Logger
-	nowMs       func() int64
-	stopping    func() bool       // may be nil
-	cpuScarcity func() float64    // may be nil
-	rewrite     func(*meta.Queue) // may be nil
-	wakeFanout  func(mq.QueueID)
-	limits      tuning.Limits
-	budget      *budget.Budget     // shared by the node's shards
-	transit     *handover.Transit  // shared by the node's shards
-	lentBodies  *peer.Bodies       // shared by the node's shards
-	flow        *peer.Flow         // shared by the node's shards
-	buffers     *buffer.Pool       // shared by the node's shards
-	streams     *streamlog.Replica // nil unless this is a stream group
-	browseSlots chan struct{}      // a semaphore for the browse requests that are reading messages
+	group          mq.GroupID
+	lane           peer.Lane
+	host           Host
+	slog           *slog.Logger
+	nowMs          func() int64
+	stopping       func() bool       // may be nil
+	cpuScarcity    func() float64    // may be nil
+	prefetchLimits *atomic.Uint64    // see Options
+	rewrite        func(*meta.Queue) // may be nil
+	wakeFanout     func(mq.QueueID)
+	limits         tuning.Limits
+	budget         *budget.Budget     // shared by the node's shards
+	transit        *handover.Transit  // shared by the node's shards
+	lentBodies     *peer.Bodies       // shared by the node's shards
+	flow           *peer.Flow         // shared by the node's shards
+	buffers        *buffer.Pool       // shared by the node's shards
+	streams        *streamlog.Replica // nil unless this is a stream group
+	browseSlots    chan struct{}      // a semaphore for the browse requests that are reading messages
 
 	mu     sync.Mutex // held for one batch of entries or one frame, never over I/O
 	log    peer.GroupLog
@@ -127,6 +128,8 @@ type Options struct {
 	CPUScarcity func() float64
 	// Registered, if set, holds the incarnation in which the node sends batches, or 0. See UpdateRole.
 	Registered *atomic.Uint64
+	// PrefetchLimits, if set, counts each second in which a lowered prefetch stops a consumer of a queue.
+	PrefetchLimits *atomic.Uint64
 	// Rewrite, if set, is compacted.Store.StartRewrite.
 	Rewrite func(*meta.Queue)
 }
@@ -137,6 +140,7 @@ func New(g mq.GroupID, o Options) *Replica {
 		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, stopping: o.Stopping, cpuScarcity: o.CPUScarcity, wakeFanout: o.WakeFanout, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
 		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, rewrite: o.Rewrite, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
 	}}
+	s.prefetchLimits = cmp.Or(o.PrefetchLimits, new(atomic.Uint64))
 	s.registered = cmp.Or(o.Registered, new(atomic.Uint64))
 	s.bodies, s.effects.Flush = s.newBodies(), s.flushEffectsLocked
 	if o.Streams != nil {
