@@ -13,6 +13,9 @@ const (
 	syncFloor     = 50 * time.Millisecond
 	delayFloor    = 40 * time.Millisecond
 	outlierFactor = 4
+	// The figure must also be peakFactor times their worst sample. Among nodes that are starved alike, chance decides
+	// which has enough slow samples to raise its figure, but all have some.
+	peakFactor = 2
 
 	// confirmTime is how long a symptom must last. If all nodes become slow together, their reports arrive meanwhile.
 	confirmTime = 3 * time.Second
@@ -30,6 +33,9 @@ type report struct {
 	Sync *time.Duration `json:"sync,omitempty"`
 	// Delays has the recurring delay of each peer's responses, by node ID.
 	Delays map[string]time.Duration `json:"delays,omitempty"`
+	// SyncPeak and DelayPeaks are the worst of the samples behind Sync and Delays. An older build omits them.
+	SyncPeak   time.Duration            `json:"sync_peak,omitempty"`
+	DelayPeaks map[string]time.Duration `json:"delay_peaks,omitempty"`
 	// Symptom is what is wrong with the node at this moment, and Unfit is its verdict.
 	Symptom api.UnfitReason `json:"symptom,omitempty"`
 	Unfit   api.UnfitReason `json:"unfit,omitempty"`
@@ -37,18 +43,24 @@ type report struct {
 	HandedOver bool `json:"handed_over,omitempty"`
 }
 
+// figure summarizes the samples of a node.
+type figure struct{ usual, peak time.Duration }
+
 // findSymptom returns the way in which a node is much slower than the others, or "". reports includes its own.
 func findSymptom(id string, reports map[string]report) api.UnfitReason {
-	syncs, delays := map[string]time.Duration{}, map[string]time.Duration{}
+	syncs, delays := map[string]figure{}, map[string]figure{}
 	for observer, r := range reports {
 		if r.Sync != nil {
-			syncs[observer] = *r.Sync
+			syncs[observer] = figure{*r.Sync, r.SyncPeak}
 		}
 		// An observer that stalls, or a bad link, adds delays of its own. The smallest delay is the node's.
 		for observed, delay := range r.Delays {
-			if smallest, known := delays[observed]; !known || delay < smallest {
-				delays[observed] = delay
+			f := figure{delay, r.DelayPeaks[observed]}
+			other, known := delays[observed]
+			if known {
+				f = figure{min(f.usual, other.usual), min(f.peak, other.peak)}
 			}
+			delays[observed] = f
 		}
 	}
 	switch {
@@ -60,13 +72,14 @@ func findSymptom(id string, reports map[string]report) api.UnfitReason {
 	return ""
 }
 
-func isOutlier(id string, figures map[string]time.Duration, floor time.Duration) bool {
-	if figures[id] < floor {
+func isOutlier(id string, figures map[string]figure, floor time.Duration) bool {
+	own := figures[id].usual
+	if own < floor {
 		return false
 	}
 	faster := 0
-	for _, figure := range figures {
-		if outlierFactor*figure <= figures[id] {
+	for _, f := range figures {
+		if outlierFactor*f.usual <= own && peakFactor*f.peak <= own {
 			faster++
 		}
 	}

@@ -168,16 +168,17 @@ func (m *Monitor) judge() {
 func (m *Monitor) reportLocked(now time.Time) report {
 	r := report{
 		Delays:     map[string]time.Duration{},
+		DelayPeaks: map[string]time.Duration{},
 		Symptom:    m.verdict.symptom,
 		Unfit:      m.verdict.unfit,
 		HandedOver: now.Sub(m.handedOverAt) < handoverInterval,
 	}
 	if typical, known := m.syncs.median(now); known {
-		r.Sync = &typical
+		r.Sync, r.SyncPeak = &typical.usual, typical.peak
 	}
 	for id, p := range m.peers {
 		if delay, known := p.roundTrips.recurringDelay(now); known {
-			r.Delays[id] = delay
+			r.Delays[id], r.DelayPeaks[id] = delay.usual, delay.peak
 		}
 	}
 	return r

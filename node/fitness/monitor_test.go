@@ -94,6 +94,30 @@ func TestOnlyRepeatedStallsMakeNodeUnfit(t *testing.T) {
 	}
 }
 
+func TestNodesThatAreStarvedAlikeHaveNoSymptom(t *testing.T) {
+	// Each node stalls equally long, but the stalls of "a" have met a few more probes.
+	lateOf, now := map[string]int{"a": lateProbes + 1, "b": lateProbes - 1, "c": 1}, time.Now()
+	reports := map[string]report{}
+	for _, observer := range nodeIDs {
+		m := &Monitor{peers: map[string]*peer{}}
+		for id, late := range lateOf {
+			p := &peer{roundTrips: newProbeWindow()}
+			for range p.roundTrips.size {
+				p.roundTrips.add(now, time.Millisecond)
+			}
+			for range late {
+				p.roundTrips.add(now, 80*time.Millisecond)
+			}
+			m.peers[id] = p
+		}
+		delete(m.peers, observer)
+		reports[observer] = m.reportLocked(now)
+	}
+	if got := findSymptom("a", reports); got != "" {
+		t.Errorf("the symptom is %q", got)
+	}
+}
+
 func TestLoadThatSlowsEachLeaderMovesAtMostOnceAMinute(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		var leader atomic.Value

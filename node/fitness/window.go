@@ -42,12 +42,12 @@ func (w *window) sortedValues(now time.Time) (values []time.Duration) {
 func newSyncWindow() window { return window{size: 7, ageMax: time.Minute} }
 
 // median returns the typical value, which a few slow samples do not change. It returns false if that is unknown.
-func (w *window) median(now time.Time) (time.Duration, bool) {
+func (w *window) median(now time.Time) (figure, bool) {
 	values := w.sortedValues(now)
 	if values == nil {
-		return 0, false
+		return figure{}, false
 	}
-	return values[(len(values)-1)/2], true
+	return figure{usual: values[(len(values)-1)/2], peak: slices.Max(values)}, true
 }
 
 // newProbeWindow returns a window for the round-trip times of probes.
@@ -58,10 +58,10 @@ const lateProbes = 5
 
 // recurringDelay returns the time by which lateProbes samples exceed the smallest one, which stands for the
 // distance between the nodes. It returns false if that is unknown.
-func (w *window) recurringDelay(now time.Time) (time.Duration, bool) {
+func (w *window) recurringDelay(now time.Time) (figure, bool) {
 	values := w.sortedValues(now)
 	if values == nil {
-		return 0, false
+		return figure{}, false
 	}
-	return values[len(values)-lateProbes] - values[0], true
+	return figure{usual: values[len(values)-lateProbes] - values[0], peak: slices.Max(values) - values[0]}, true
 }
