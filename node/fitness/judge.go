@@ -36,6 +36,8 @@ type report struct {
 	// SyncPeak and DelayPeaks are the worst of the samples behind Sync and Delays. An older build omits them.
 	SyncPeak   time.Duration            `json:"sync_peak,omitempty"`
 	DelayPeaks map[string]time.Duration `json:"delay_peaks,omitempty"`
+	// CPUScarcity is the recent average of Sources.CPUScarcity. An older build omits it.
+	CPUScarcity *float64 `json:"cpu_scarcity,omitempty"`
 	// Symptom is what is wrong with the node at this moment, and Unfit is its verdict.
 	Symptom api.UnfitReason `json:"symptom,omitempty"`
 	Unfit   api.UnfitReason `json:"unfit,omitempty"`

@@ -34,6 +34,8 @@ type Sources struct {
 	DiskAlarm func() bool
 	// LogWrites returns the number and the total time of the writes to the node's Raft logs.
 	LogWrites func() (uint64, time.Duration)
+	// CPUScarcity, if set, is settings.Config.CPUScarcity.
+	CPUScarcity func() float64
 }
 
 // Monitor tracks the fitness of this node and of its connected peers. It is safe for concurrent use.
@@ -50,6 +52,7 @@ type Monitor struct {
 	syncs        window
 	verdict      verdict
 	handedOverAt time.Time
+	cpuScarcity  float64 // a moving average
 }
 
 // peer is what this node knows about another. It outlives a connection, which a long stall ends.
@@ -81,6 +84,7 @@ func (m *Monitor) Run(ctx context.Context) {
 			}
 		}
 		m.sampleWrites()
+		m.sampleCPU()
 		m.judge()
 	}
 }
@@ -167,11 +171,12 @@ func (m *Monitor) judge() {
 
 func (m *Monitor) reportLocked(now time.Time) report {
 	r := report{
-		Delays:     map[string]time.Duration{},
-		DelayPeaks: map[string]time.Duration{},
-		Symptom:    m.verdict.symptom,
-		Unfit:      m.verdict.unfit,
-		HandedOver: now.Sub(m.handedOverAt) < handoverInterval,
+		Delays:      map[string]time.Duration{},
+		DelayPeaks:  map[string]time.Duration{},
+		CPUScarcity: new(m.cpuScarcity),
+		Symptom:     m.verdict.symptom,
+		Unfit:       m.verdict.unfit,
+		HandedOver:  now.Sub(m.handedOverAt) < handoverInterval,
 	}
 	if typical, known := m.syncs.median(now); known {
 		r.Sync, r.SyncPeak = &typical.usual, typical.peak

@@ -222,7 +222,7 @@ func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg PlacementCon
 	}
 	initialMembers := nodeIDs(placement.InitialReplicas(nodes, p.placementGroups(v), false, v.ReplicaCount()))
 	p.slog.Info("adding a Raft group", "group", lastID+1, "replicas", initialMembers)
-	return meta.AddGroup(lastID+1, initialMembers)
+	return append(meta.AddGroup(lastID+1, initialMembers), fillGroupOps(v, lastID+1)...)
 }
 
 func mayAddGroups(v *meta.View, nodes []placement.Node) bool {

@@ -2,13 +2,16 @@ package groups
 
 import (
 	"context"
+	"math"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren/cluster/placement"
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/node/fitness"
 )
 
 // relocateTimeout limits the move of a queue to another group. The queue may have many messages.
@@ -20,25 +23,46 @@ const (
 	spreadWaitMax = 10 * time.Minute
 )
 
-// Spreader moves queues between groups, on the metadata leader, until the groups have similar numbers of them.
+// longLivedAge is the age from which a queue may move without a request. A move copies a queue and delays its clients,
+// which is wasted on one that is soon deleted.
+const longLivedAge = 5 * time.Minute
+
+// Queue IDs rise with time, so an ID selects the queues that existed at some moment. allQueues selects all.
+const allQueues = mq.QueueID(math.MaxUint64)
+
+// Spreader moves queues between groups, on the metadata leader. It evens out their numbers on request, and otherwise
+// moves queues only to relieve a node that is short of CPU time.
 type Spreader struct {
 	host
+	fitness *fitness.Monitor
+
+	requestedMoves, reliefMoves atomic.Uint64
 
 	mu             sync.Mutex
-	balancedView   *meta.View // the last View in which there was nothing to do
 	moveInProgress bool
-	rebalancing    bool   // an imbalance was found and is not resolved yet
-	lastRequest    string // the latest known operator request to spread queues
+	rebalancing    bool       // a request is not complete yet
+	lastRequest    string     // the latest known request to spread queues
+	requestedUpTo  mq.QueueID // the newest queue when that request was seen; later ones would prolong it without end
 	checkedOnce    bool
 	backoff        time.Duration // after the last failed move
 	nextMoveAt     time.Time     // earliest time of the next move
+
+	markedAt      time.Time
+	markedUpTo    mq.QueueID // the newest queue at markedAt
+	longLivedUpTo mq.QueueID // the previous markedUpTo
 }
 
 // NewSpreader returns a Spreader for the node that owns r.
-func NewSpreader(r *Replicas) *Spreader { return &Spreader{host: r.host} }
+func NewSpreader(r *Replicas, f *fitness.Monitor) *Spreader {
+	return &Spreader{host: r.host, fitness: f}
+}
 
-// SpreadQueues moves queues from the fullest group to the emptiest if the imbalance is large or an operator
-// requests it. A cluster that has grown has new, empty groups. The metadata leader moves one queue at a time,
+// Moves returns how many moves this node has started on request, and how many to relieve a node.
+func (s *Spreader) Moves() (requested, relief uint64) {
+	return s.requestedMoves.Load(), s.reliefMoves.Load()
+}
+
+// SpreadQueues moves queues from the fullest group to the emptiest. The metadata leader moves one queue at a time,
 // and only while all nodes are available.
 func (s *Spreader) SpreadQueues(ctx context.Context) error {
 	return s.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
@@ -46,44 +70,107 @@ func (s *Spreader) SpreadQueues(ctx context.Context) error {
 	})
 }
 
-// startNextMove starts the next move. If none is needed, it returns the operation that marks an operator's
-// rebalance request as done.
+// startNextMove starts the next move. If none is needed, it returns the operation that marks a request as done.
 func (s *Spreader) startNextMove(ctx context.Context, c meta.Current) []meta.Op {
 	v := c.View()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.moveInProgress || s.balancedView == v || time.Now().Before(s.nextMoveAt) || v.Level() < meta.LevelRelocation || !s.allNodesAvailable() {
+	if s.moveInProgress || time.Now().Before(s.nextMoveAt) || v.Level() < meta.LevelRelocation || !s.allNodesAvailable() {
 		return nil
 	}
 	if requestID := v.SpreadRequestID(); requestID != s.lastRequest { // older builds do not mark their request as pending
 		s.rebalancing = s.rebalancing || s.checkedOnce // a request seen in the first check was meant for the previous leader
-		s.lastRequest = requestID
+		s.lastRequest, s.requestedUpTo = requestID, newestQueue(v)
 	}
 	s.checkedOnce = true
-	count := countQueues(v)
-	from, to, largeImbalance := placement.Imbalance(count)
-	s.rebalancing = (s.rebalancing || largeImbalance || v.SpreadPending()) && count[from]-count[to] > 1
-	if !s.rebalancing && v.SpreadPending() {
-		return []meta.Op{meta.MarkSpreadDone()}
-	}
-	if !s.rebalancing {
-		s.balancedView = v
+	if !s.rebalancing && !v.SpreadPending() {
+		s.relieveLocked(ctx, v)
 		return nil
 	}
-	if q := randomQueue(v, mq.GroupID(from), count[from]); q != nil {
-		s.moveInProgress = true
-		go s.relocateQueue(ctx, q, mq.GroupID(to)) // ends within relocateTimeout
+	count := countQueues(v, s.requestedUpTo)
+	from, to, _ := placement.Imbalance(count)
+	s.rebalancing = count[from]-count[to] > 1
+	switch {
+	case s.rebalancing:
+		s.requestedMoves.Add(1)
+		s.startMoveLocked(ctx, randomQueue(v, mq.GroupID(from), s.requestedUpTo), mq.GroupID(to))
+	case v.SpreadPending():
+		return []meta.Op{meta.MarkSpreadDone()}
 	}
 	return nil
 }
 
+// relieveLocked moves a long-lived queue if its leader is short of CPU time, and a leader that is not has far fewer.
+func (s *Spreader) relieveLocked(ctx context.Context, v *meta.View) {
+	if time.Since(s.markedAt) >= longLivedAge {
+		s.longLivedUpTo = s.markedUpTo
+		s.markedAt, s.markedUpTo = time.Now(), newestQueue(v)
+	}
+	count := sync.OnceValue(func() map[uint64]int { return countQueues(v, s.longLivedUpTo) })
+	for _, pair := range s.reliefPairs(v) {
+		busy, idle := uint64(pair.busy), uint64(pair.idle)
+		fuller, _, isLarge := placement.Imbalance(map[uint64]int{busy: count()[busy], idle: count()[idle]})
+		if isLarge && fuller == busy {
+			s.reliefMoves.Add(1)
+			s.startMoveLocked(ctx, randomQueue(v, pair.busy, s.longLivedUpTo), pair.idle)
+			return
+		}
+	}
+}
+
+type reliefPair struct{ busy, idle mq.GroupID }
+
+// reliefPairs pairs each group whose leader is short of CPU time with each whose leader has some to spare, in a
+// random order.
+func (s *Spreader) reliefPairs(v *meta.View) (pairs []reliefPair) {
+	byState := map[fitness.CPUState][]mq.GroupID{}
+	for _, g := range meta.QueueGroups(v) {
+		leader, _, _ := s.broker.Leader(g.ID)
+		state := s.fitness.CPUOf(string(leader))
+		byState[state] = append(byState[state], g.ID)
+	}
+	for _, busy := range byState[fitness.CPUShort] {
+		for _, idle := range byState[fitness.CPUSpare] {
+			pairs = append(pairs, reliefPair{busy, idle})
+		}
+	}
+	rand.Shuffle(len(pairs), func(i, j int) { pairs[i], pairs[j] = pairs[j], pairs[i] })
+	return pairs
+}
+
+func (s *Spreader) startMoveLocked(ctx context.Context, q *meta.Queue, to mq.GroupID) {
+	s.moveInProgress = true
+	go s.relocateQueue(ctx, q, to) // ends within relocateTimeout
+}
+
+// fillGroupOps returns the request that gives a new group its part of the queues, if there are enough. It is the
+// request of an operator's rebalance, so builds that can move queues apply it alike, and it outlives this leader.
+func fillGroupOps(v *meta.View, added mq.GroupID) []meta.Op {
+	count := countQueues(v, allQueues)
+	count[uint64(added)] = 0
+	_, _, isLarge := placement.Imbalance(count)
+	if !isLarge || v.Level() < meta.LevelRelocation || v.IsPassive() {
+		return nil
+	}
+	return v.RequestSpread()
+}
+
+func newestQueue(v *meta.View) (newest mq.QueueID) {
+	for _, g := range meta.QueueGroups(v) {
+		for q := range v.QueuesOf(g.ID) {
+			newest = max(newest, q.ID)
+		}
+	}
+	return newest
+}
+
 // countQueues returns the number of queues in each queue group, excluding the internal queues of exchanges.
-func countQueues(v *meta.View) map[uint64]int {
+func countQueues(v *meta.View, upTo mq.QueueID) map[uint64]int {
 	count := map[uint64]int{}
 	for _, g := range meta.QueueGroups(v) {
 		count[uint64(g.ID)] = 0
 		for q := range v.QueuesOf(g.ID) {
-			if q.Role == meta.ClientQueue {
+			if q.Role == meta.ClientQueue && q.ID <= upTo {
 				count[uint64(g.ID)]++
 			}
 		}
@@ -93,7 +180,7 @@ func countQueues(v *meta.View) map[uint64]int {
 
 // Emptiest returns the group other than except that has the fewest queues, or 0 if there is none.
 func Emptiest(v *meta.View, except mq.GroupID) mq.GroupID {
-	count := countQueues(v)
+	count := countQueues(v, allQueues)
 	delete(count, uint64(except))
 	_, least, _ := placement.Imbalance(count)
 	return mq.GroupID(least)
@@ -108,20 +195,16 @@ func (s *Spreader) allNodesAvailable() bool {
 	return true
 }
 
-// randomQueue returns one of the n queues of a group at random, so that a queue that cannot move does not
-// block the others.
-func randomQueue(v *meta.View, g mq.GroupID, n int) *meta.Queue {
-	skip := rand.IntN(n)
+// randomQueue returns one of the queues that countQueues counts for a group. The choice is random, so that a queue that
+// cannot move does not block the others.
+func randomQueue(v *meta.View, g mq.GroupID, upTo mq.QueueID) *meta.Queue {
+	var queues []*meta.Queue
 	for q := range v.QueuesOf(g) {
-		if q.Role != meta.ClientQueue {
-			continue
+		if q.Role == meta.ClientQueue && q.ID <= upTo {
+			queues = append(queues, q)
 		}
-		if skip == 0 {
-			return q
-		}
-		skip--
 	}
-	return nil
+	return queues[rand.IntN(len(queues))]
 }
 
 func (s *Spreader) relocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID) {
