@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren/internal/recent"
@@ -29,7 +30,8 @@ type Guard struct {
 	// Restrictions may be nil. It must be set before the first login.
 	Restrictions Restrictions
 
-	seed maphash.Seed
+	seed      maphash.Seed
+	throttled atomic.Uint64
 
 	mu       sync.Mutex
 	failures recent.Map[uint64, failureRecord] // guarded by mu
@@ -58,6 +60,9 @@ func (g *Guard) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	key := maphash.Comparable(g.seed, [2]string{c.Address, foldName(c.User)})
 	nameHash := maphash.String(g.seed, c.User)
 	wait, ok := g.reserveAttempt(key, time.Now())
+	if !ok || wait > 0 {
+		g.throttled.Add(1)
+	}
 	if !ok {
 		return mq.User{}, mq.LoginRefused(c.Mechanism, "too many failed logins for this user from this address: try again in a few seconds")
 	}
@@ -76,6 +81,9 @@ func (g *Guard) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	}
 	return user, err
 }
+
+// Throttled returns how many logins were delayed or refused because earlier ones had failed.
+func (g *Guard) Throttled() uint64 { return g.throttled.Load() }
 
 // authenticate calls the Chain and applies the Restrictions. A login that the Restrictions refuse counts as a
 // wrong password, so that the delays do not reveal whether the password was correct.

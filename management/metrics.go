@@ -315,6 +315,15 @@ func collectBackstop(out chan<- prometheus.Metric, f *api.NodeInfo) {
 	out <- newConstMetric("warren_memory_sockets_bytes", "Memory that the kernel holds for the sockets of clients, on Linux", gauge, float64(f.SocketMemory), nil)
 }
 
+func collectProtections(out chan<- prometheus.Metric, p *api.Protections) {
+	for name, count := range p.Engaged {
+		out <- newConstMetric("warren_protection_engaged_total", "Times that a protection has delayed, limited or moved something", counter, float64(count), prometheus.Labels{"protection": name})
+	}
+	out <- newConstMetric("warren_leaders_balanced_total", "Leadership transfers started because this node led more Raft groups than another", counter, float64(p.LeadersBalanced), nil)
+	out <- newConstMetric("warren_queues_rebalanced_total", "Moves of queues started by a rebalance, or because the cluster has grown", counter, float64(p.QueuesRebalanced), nil)
+	out <- newConstMetric("warren_cpu_scarcity", "0 while the node has CPU time to spare, and up to 1 as it uses up its processors or waits for them", gauge, p.CPUScarcity, nil)
+}
+
 // collectStandby adds the cluster's role, and the lag of a standby. st may be nil.
 func collectStandby(out chan<- prometheus.Metric, st *api.Standby) {
 	add := func(name, help string, value float64) { out <- newConstMetric(name, help, gauge, value, nil) }
@@ -413,6 +422,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	collectProcess(out, &f)
 	collectBudget(out, f.Budget)
 	collectBackstop(out, &f)
+	collectProtections(out, &f.Protections)
 	collectFitness(out, f.Unfit)
 	collectLeaders(out, s.LeaderReachable)
 	collectStandby(out, f.Standby)

@@ -180,7 +180,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	n.reporter = &report.Reporter{
 		Broker: b, Frontend: n.clients, Peers: network, Cluster: c, Replicas: n.groups, Pager: n.pager, Alarm: n.alarm, Members: n.members,
 		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: reportedVersion(), Started: n.startedAt,
-		EventsDropped: n.events.Dropped, Fitness: n.fitness,
+		EventsDropped: n.events.Dropped, Fitness: n.fitness, Protections: n.protections,
 	}
 	n.site = site.New(site.Config{Name: n.reporter.UniqueClusterName, Broker: b, Dialer: migrator.Dialer, Settings: config, Nodes: n.reporter.Figures, Log: n.slog})
 	n.reporter.Standby = n.site.Summary

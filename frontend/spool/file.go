@@ -21,6 +21,7 @@ type blockFile struct {
 	*blockfile.File
 	log         *slog.Logger
 	storedBytes atomic.Int64
+	writes      atomic.Uint64
 
 	mu          sync.Mutex
 	lastWarning time.Time
@@ -53,6 +54,7 @@ func (l *backlog) append(f *blockFile, b []byte) (stored int) {
 			break
 		}
 		stored += n
+		f.writes.Add(1)
 	}
 	f.storedBytes.Add(int64(stored))
 	return stored

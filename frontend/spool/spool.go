@@ -49,6 +49,9 @@ func New(path string, account *budget.Account, log *slog.Logger) *Spool {
 // Bytes returns how much output is on disk.
 func (s *Spool) Bytes() int64 { return s.file.storedBytes.Load() - s.bufferBytes.Load() }
 
+// Writes returns how often data has gone to disk for lack of memory.
+func (s *Spool) Writes() uint64 { return s.file.writes.Load() }
+
 // Run interrupts blocked writes and notifies Waiters while memory is under pressure, until ctx ends. It first deletes
 // the file of an earlier process.
 func (s *Spool) Run(ctx context.Context) {

@@ -33,6 +33,8 @@ type NodeInfo struct {
 
 	Unfit *Unfit `json:"unfit,omitempty"` // nil if the node is fit to lead
 
+	Protections Protections `json:"-"` // local node only
+
 	Standby *Standby `json:"-"` // see Status; local node only
 
 	Runtime Runtime `json:"runtime"`
@@ -50,6 +52,15 @@ type NodeInfo struct {
 	Budget           []BudgetAccount `json:"budget,omitempty"`
 	Progress         *Progress       `json:"progress,omitempty"`
 	DefaultQueueType string          `json:"-"` // for new vhosts; local node only
+}
+
+// Protections counts what a node has delayed, limited or moved by itself since it started.
+type Protections struct {
+	Engaged map[string]uint64 // by the name of the protection
+
+	LeadersBalanced  uint64
+	QueuesRebalanced uint64
+	CPUScarcity      float64 // at present, from 0 to 1
 }
 
 // Scheduler describes a node's CPU load.

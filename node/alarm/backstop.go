@@ -76,6 +76,7 @@ func (m *Monitor) checkBackstop() (left uint64) {
 	switch {
 	case !backstop.Engaged() && charged > limit:
 		backstop.Engage()
+		m.backstops.Add(1)
 		m.slog.Warn("memory is nearly exhausted; new connections, large listings and large prefetches pause",
 			"used_mib", used>>20, "sockets_mib", sockets>>20, "total_mib", total>>20)
 	case backstop.Engaged() && float64(charged) <= clearFraction*float64(limit):

@@ -77,6 +77,12 @@ func TestLimitsFollowContainer(t *testing.T) {
 		}
 		c.total.Store(2000)
 		c.expect(t, false, false)
+		if memory, disk, backstop := c.Engagements(); memory != 1 || disk != 0 || backstop != 1 {
+			t.Errorf("%d memory alarms, %d disk alarms and %d backstops; want 1, 0 and 1", memory, disk, backstop)
+		}
+		if got := c.SpareMemory() >> 20; got != 1600-450 {
+			t.Errorf("%d MiB are spare", got)
+		}
 	})
 }
 

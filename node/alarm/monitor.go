@@ -48,6 +48,8 @@ type Monitor struct {
 	processBytes atomic.Uint64 // the backstop's last result of MemoryUsed
 	observed     observedLimits
 
+	memoryAlarms, diskAlarms, backstops atomic.Uint64 // see Engagements
+
 	mu              sync.Mutex
 	totalMemory     uint64  // bytes of memory that this process may use; 0 if unknown
 	memoryFraction  float64 // of totalMemory
@@ -122,6 +124,12 @@ func (m *Monitor) poll() (reason string, changed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	reason = m.checkLocked()
+	if m.memory && !m.lastReported.memory {
+		m.memoryAlarms.Add(1)
+	}
+	if m.disk && !m.lastReported.disk {
+		m.diskAlarms.Add(1)
+	}
 	changed, m.lastReported = m.alarmState != m.lastReported, m.alarmState
 	return reason, changed
 }
@@ -279,6 +287,11 @@ func (m *Monitor) Raised() (memory, disk bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.memory, m.disk
+}
+
+// Engagements returns how often each alarm was raised, and how often the backstop engaged.
+func (m *Monitor) Engagements() (memory, disk, backstop uint64) {
+	return m.memoryAlarms.Load(), m.diskAlarms.Load(), m.backstops.Load()
 }
 
 // Describe adds the measurements, limits and alarms to info.

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren/cluster/await"
@@ -42,6 +43,8 @@ type Sources struct {
 type Monitor struct {
 	sources Sources
 	log     *slog.Logger
+
+	unfitVerdicts atomic.Uint64
 
 	// The totals of LogWrites at the last call. Only Run uses them.
 	writes    uint64
@@ -165,6 +168,7 @@ func (m *Monitor) judge() {
 	case "":
 		m.log.Info("this node is fit to lead again")
 	default:
+		m.unfitVerdicts.Add(1)
 		m.log.Warn("this node is unfit to lead; fitter nodes take over its groups", "reason", string(after))
 	}
 }
@@ -204,6 +208,9 @@ func (m *Monitor) reports() map[string]report {
 
 // IsUnfit reports whether a node should receive no leaderships.
 func (m *Monitor) IsUnfit(id string) bool { return m.reports()[id].Unfit != "" }
+
+// UnfitVerdicts returns how often this node has been found unfit.
+func (m *Monitor) UnfitVerdicts() uint64 { return m.unfitVerdicts.Load() }
 
 // Describe returns this node's verdict, or nil if it is fit.
 func (m *Monitor) Describe() *api.Unfit {

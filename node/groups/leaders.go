@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren/cluster/placement"
@@ -30,6 +31,7 @@ type Leaders struct {
 	host
 	replicas *Replicas
 	fitness  *fitness.Monitor
+	balanced atomic.Uint64
 	backoff  transferBackoff // used only by Balance and HandOverIfUnfit, which must not run concurrently
 }
 
@@ -59,10 +61,14 @@ func (l *Leaders) Balance(ctx context.Context) {
 			continue
 		}
 		if l.cluster.ConnectedFor(m.To) >= holdDown && l.offerLeadership(ctx, group, m.To) {
+			l.balanced.Add(1)
 			return
 		}
 	}
 }
+
+// Balanced returns how many transfers Balance has started.
+func (l *Leaders) Balanced() uint64 { return l.balanced.Load() }
 
 // HandOverIfUnfit transfers this node's leaderships, including that of the metadata, to fitter nodes if it has a
 // disk alarm or is much slower than they are.

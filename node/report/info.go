@@ -133,6 +133,7 @@ func readRuntimeStats() api.Runtime {
 // OwnFigures returns this node's Info, with a breakdown of its memory use.
 func (r *Reporter) OwnFigures() api.NodeInfo {
 	info, c := r.Info(), r.Cluster.Stats()
+	info.Protections = r.Protections()
 	info.Held = api.Held{
 		Transient: uint64(r.Broker.TransientBytes()), Outboxes: uint64(r.Broker.OutboxBytes()),
 		Connections: uint64(r.Frontend.BufferBytes()), Peers: uint64(c.Lane.WaitingBytes), Program: memory.Mapped(),

@@ -47,6 +47,7 @@ type Reporter struct {
 	Config        func() *settings.Config
 	Listeners     func() []api.Listener
 	Phase         func() error // nil between the node's start and its shutdown
+	Protections   func() api.Protections
 	EventsDropped func() uint64
 	Standby       func() *api.Standby
 	Version       string

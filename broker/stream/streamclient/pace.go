@@ -42,6 +42,7 @@ func (c *cursor) throttleRead(ctx context.Context) error {
 		}
 		c.discardBuffer()
 	}
+	c.client.Pacer.waits.Add(1)
 	select {
 	case <-time.After(delay):
 		return nil

@@ -2,6 +2,7 @@ package streamclient
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,6 +28,7 @@ const (
 // get a delay. A Pacer has no goroutine, and is safe for concurrent use.
 type Pacer struct {
 	isContended func() bool
+	waits       atomic.Uint64
 
 	mu          sync.Mutex
 	rate        float64   // bytes per second; 0 is unlimited
@@ -38,6 +40,9 @@ type Pacer struct {
 // NewPacer returns a Pacer without a limit. contended reports whether publishers have waited for a CPU
 // since its last call, and is never called concurrently.
 func NewPacer(contended func() bool) *Pacer { return &Pacer{isContended: contended} }
+
+// Waits returns how many reads have waited.
+func (p *Pacer) Waits() uint64 { return p.waits.Load() }
 
 // Charge records a read, and returns the time that the reader must wait before its next one.
 func (p *Pacer) Charge(bytes int) time.Duration {

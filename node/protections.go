@@ -1,0 +1,32 @@
+package node
+
+import "warren/management/api"
+
+// protections collects the counters of the mechanisms in docs/operate/protections.md.
+func (n *Node) protections() api.Protections {
+	memoryAlarms, diskAlarms, backstops := n.alarm.Engagements()
+	receiveLimits, sendLimits := n.clients.SocketLimits()
+	requestedMoves, reliefMoves := n.spreader.Moves()
+	p := api.Protections{
+		Engaged: map[string]uint64{
+			"memory_alarm":   memoryAlarms,
+			"disk_alarm":     diskAlarms,
+			"backstop":       backstops,
+			"socket_receive": receiveLimits,
+			"socket_send":    sendLimits,
+			"prefetch":       n.broker.PrefetchLimits(),
+			"spool":          n.spool.Writes(),
+			"login_line":     n.clients.LoginWaits(),
+			"login_throttle": n.logins.Guard.Throttled(),
+			"stream_pacing":  n.broker.Streams.Pacer.Waits(),
+			"unfit":          n.fitness.UnfitVerdicts(),
+			"queue_move":     reliefMoves,
+		},
+		LeadersBalanced:  n.leaders.Balanced(),
+		QueuesRebalanced: requestedMoves,
+	}
+	if n.cfg.CPUScarcity != nil {
+		p.CPUScarcity = n.cfg.CPUScarcity()
+	}
+	return p
+}
