@@ -39,6 +39,7 @@ func (c *Conn) untrackBuffers() {
 // observeRead measures the receive buffer after a read that may have left input there. A layer such as TLS returns
 // short reads even then.
 func (in *input) observeRead(bytes int, isFull bool) {
+	in.buffer.Consume(bytes)
 	in.unobservedBytes += bytes
 	if isFull && bytes >= smallReadBytes || in.unobservedBytes >= observeAfterBytes {
 		in.unobservedBytes = 0

@@ -30,6 +30,9 @@ func ReceiveQueueBytes(*net.TCPConn) int { return 0 }
 // SendQueueBytes returns 0 on this platform.
 func SendQueueBytes(*net.TCPConn) int { return 0 }
 
+// ReceiveBufferBytes returns 0 on this platform.
+func ReceiveBufferBytes(*net.TCPConn) int { return 0 }
+
 // LimitUnsent does nothing on this platform.
 func LimitUnsent(*net.TCPConn, int) (undo func()) { return func() {} }
 

@@ -20,6 +20,12 @@ func queueBytes(t *net.TCPConn, request uint) (bytes int) {
 	return bytes
 }
 
+// ReceiveBufferBytes returns the size of the receive buffer.
+func ReceiveBufferBytes(t *net.TCPConn) (bytes int) {
+	withDescriptor(t, func(fd int) { bytes, _ = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF) })
+	return bytes
+}
+
 // LimitUnsent makes writes wait while that many bytes have not been sent yet. Unlike a small send buffer, it does not
 // limit the bytes in flight, and so costs a distant peer no throughput.
 func LimitUnsent(t *net.TCPConn, bytes int) (undo func()) {
