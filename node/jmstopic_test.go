@@ -35,3 +35,28 @@ func TestJMSTopicRoutesBySelector(t *testing.T) {
 		}
 	})
 }
+
+func TestJMSTopicKeepsTheLatestSelectorOfEachKey(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		ch := start(t, singleNodeConfig(t, "one")).awaitReady().channel()
+		for name, durable := range map[string]bool{"durable": true, "exclusive": false} {
+			mustSucceed(t, ch.ExchangeDeclare(name, "x-jms-topic", true, true, false, false, nil)) // auto-delete
+			_, err := ch.QueueDeclare(name, durable, false, !durable, false, nil)
+			mustSucceed(t, err)
+			for _, step := range []struct{ key, size, want string }{{"a", "1", "1"}, {"a", "2", "2"}, {"b", "3", "23"}, {"a", "1", "13"}, {"a", "1", "13"}} {
+				selector := amqp091.Table{"rjms_erlang_selector": `{'=',{'ident',<<"size">>},` + step.size + `}.`}
+				mustSucceed(t, ch.QueueBind(name, step.key, name, false, selector))
+				got := ""
+				for size := range 4 {
+					mustSucceed(t, ch.Publish(name, "", false, false, amqp091.Publishing{Headers: amqp091.Table{"size": size}, Body: fmt.Append(nil, size)}))
+					d, _, err := ch.Get(name, true)
+					mustSucceed(t, err)
+					got += string(d.Body)
+				}
+				if got != step.want {
+					t.Errorf("the %s queue got %q after %+v", name, got, step)
+				}
+			}
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"warren/broker/topology/arguments"
+	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/format"
@@ -46,6 +47,14 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 		}
 		return q.LockedError()
 	}
+	if arguments.RoutedAs(x) == exchange.JMSTopic {
+		return t.bindSelector(ctx, x, b)
+	}
+	return t.addBinding(ctx, x, b)
+}
+
+// addBinding creates a binding from x that has passed its checks.
+func (t *Editor) addBinding(ctx context.Context, x *meta.Exchange, b meta.Binding) error {
 	if v := t.meta.View(); v.HasBinding(b) && !isUnlogged(v, b) {
 		return t.meta.AwaitVisible(ctx, v.Exchange(b.VHost, b.Source).ChangedAt())
 	}

@@ -23,6 +23,13 @@ func SelectorOf(args mq.Table) (filter.Filter, error) {
 	return filter.ParseSelector(text)
 }
 
+// SameSelector reports whether the arguments of two bindings from a JMSTopic exchange have the same selector.
+func SameSelector(a, b mq.Table) bool {
+	first, _ := a.String(selectorArg)
+	second, _ := b.String(selectorArg)
+	return first == second
+}
+
 // selectorMatcher evaluates the selector of each binding. As on RabbitMQ, it ignores the keys.
 type selectorMatcher[D any] struct{ bindings cow.Set[selectorBinding[D]] }
 

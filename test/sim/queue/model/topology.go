@@ -56,10 +56,32 @@ func (m *model) buildTopology() {
 	for name := range m.topicPermissions {
 		m.topicPermissions[name] = append(m.topicPermissions[name], userDeletions...)
 	}
+	m.addSelectorReplacements()
 	m.indexSettings()
 	m.addImplicitDeletions()
 	for b := range m.bindings {
 		m.bindings[b] = slices.Concat(m.bindings[b], m.exchanges[b.source].deletions(), m.exchanges[b.exchange].deletions(), m.queues[b.queue].deletions())
+	}
+}
+
+// addSelectorReplacements makes each binding with a JMS selector delete those that differ only in their selectors.
+func (m *model) addSelectorReplacements() {
+	deletions := map[binding]register{}
+	for b, reg := range m.bindings {
+		for _, w := range reg {
+			if w.value == nil || w.value.Args["rjms_erlang_selector"] == nil {
+				continue
+			}
+			w.value = nil
+			for other := range m.bindings {
+				if other != b && other == (binding{b.source, b.queue, b.exchange, b.key, other.args}) {
+					deletions[other] = append(deletions[other], w)
+				}
+			}
+		}
+	}
+	for b, reg := range deletions {
+		m.bindings[b] = append(m.bindings[b], reg...)
 	}
 }
 
