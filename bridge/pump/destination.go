@@ -123,6 +123,9 @@ func (p *pump) processConfirms() error {
 		}
 		accepted, inDoubt := p.recordConfirm(c.Seq, c.Multiple, c.Outcome.Nacked())
 		d.unreportedAccepted, d.unreportedInDoubt = d.unreportedAccepted+uint64(accepted), d.unreportedInDoubt+uint64(inDoubt)
+		if accepted > 0 {
+			p.credit.idleTicks = 0
+		}
 		if accepted > 0 && len(p.nacked) == 0 {
 			d.window, d.backoff, d.hasAccepted = min(d.window+accepted, int(p.Prefetch)), 0, true
 		}

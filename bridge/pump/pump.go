@@ -28,6 +28,7 @@ type pump struct {
 
 	source      source
 	destination destination
+	credit      credit
 	backlog     backlog
 	count       limitProgress
 	dedup       dedupState
@@ -120,6 +121,7 @@ func (p *pump) startPendingWork() {
 	p.receiveDeliveries()
 	p.confirmRedeliveries()
 	p.publishBatch()
+	p.updateCredit()
 	if !p.source.transactional {
 		p.sendAcks()
 	}
@@ -136,6 +138,10 @@ func (p *pump) startPendingWork() {
 func (p *pump) handleTick() error {
 	p.backlog.ticksSincePoll++
 	p.count.checkpointDue = true
+	p.credit.idleTicks++
+	if p.waitsWithoutLimit() {
+		return nil
+	}
 	// Stopping would lose a message that has already been acknowledged.
 	if e := p.oldestPending(); e != nil && !e.ackable && time.Since(e.receivedAt) > stallMax {
 		return fmt.Errorf("a message waited %v for the destination and was returned to the source: %s",

@@ -88,22 +88,24 @@ func (p *pump) startConsumer(ctx context.Context) error {
 			return sourceError(err)
 		}
 	}
-	prefetch := int64(p.Prefetch)
-	if p.Limit > 0 {
-		prefetch = min(prefetch, p.Limit)
-	}
-	if r := p.ends.receiver; r != nil {
-		r.Start(int(prefetch))
-		return nil
+	if p.ends.receiver != nil {
+		return nil // see updateCredit
 	}
 	view, _ := p.host.View()
-	spec := mq.ConsumeSpec{Queue: p.Queue, Prefetch: uint32(prefetch), Args: p.consumerArgs(view, p.ends.Source)}
+	spec := mq.ConsumeSpec{Queue: p.Queue, Prefetch: uint32(p.consumerPrefetch()), Args: p.consumerArgs(view, p.ends.Source)}
 	return sourceError(p.source.ch.Consume(ctx, p.Tag, spec))
+}
+
+func (p *pump) consumerPrefetch() int {
+	if p.Limit > 0 {
+		return int(min(int64(p.Prefetch), p.Limit))
+	}
+	return int(p.Prefetch)
 }
 
 func (p *pump) cancelConsumer() {
 	s := &p.source
-	p.startCall(&s.requestInFlight, func(ctx context.Context) error { return sourceError(s.Cancel(ctx)) }, func() { s.consuming = false })
+	p.startCall(&s.requestInFlight, func(ctx context.Context) error { return sourceError(s.Cancel(ctx)) }, func() { s.consuming, p.credit.limit = false, 0 })
 }
 
 // receiveDeliveries moves the deliveries from the channel's inbox to the tracker. The connection bounds their size.

@@ -264,3 +264,26 @@ func TestChangeToAMQP10SourceForwardsFormerBacklog(t *testing.T) {
 		expectBodies(t, c.Drain("out", 2), "backlog", "new")
 	})
 }
+
+func TestBlockedShovelTakesNoMoreFromAMQP10Source(t *testing.T) {
+	for name, room := range map[string]int{"from the start": 0, "after a message": 1} {
+		t.Run(name, func(t *testing.T) {
+			withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
+				c.DeclareQueue("in", nil)
+				c.DeclareQueue("out", nil)
+				c.SetPolicy("full", "^out$", "queues", object{"max-length": 1 + room, "overflow": "reject-publish"})
+				c.Publish("", "out", "old")
+				c.Publish("", "in", "a", "b")
+				c.SetParameter("shovel", "s", between("amqp10", "amqp091", nil))
+				time.Sleep(10 * time.Second)
+				c.Publish("", "in", "c", "d")
+				time.Sleep(10 * time.Second)
+				if got, want := c.Ready("in"), 3-room; got != want {
+					t.Errorf("the source has %d ready messages, want %d", got, want)
+				}
+				c.SetPolicy("full", "^out$", "queues", object{"max-length": 100})
+				expectBodies(t, c.Drain("out", 5), "old", "a", "b", "c", "d")
+			})
+		})
+	}
+}
