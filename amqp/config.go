@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"cmp"
+	"context"
 	"sync"
 	"time"
 
@@ -19,6 +20,8 @@ type Config struct {
 	Lineage string
 	// KeepsEncoding enables wire.EncodingCapability.
 	KeepsEncoding bool
+	// CheckAvailable, if set, returns why the node can serve no client at present. It must not block for long.
+	CheckAvailable func(context.Context) error
 
 	FrameMax      uint32        // maximum frame size in bytes; default 131072, minimum 8192
 	FirstFrameMax uint32        // maximum frame size before negotiation; default and minimum 8192

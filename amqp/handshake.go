@@ -37,6 +37,9 @@ func (c *conn) negotiate() error {
 	if err := c.readProtocolHeader(); err != nil {
 		return err
 	}
+	if err := c.checkAvailable(); err != nil {
+		return err
+	}
 	if err := c.exchangeStart(); err != nil {
 		return err
 	}
@@ -61,6 +64,19 @@ func (c *conn) readProtocolHeader() error {
 	}
 	c.Linger()
 	return errors.New(describeProtocol(header[:]) + ", but this port expects AMQP 0-9-1")
+}
+
+// checkAvailable refuses a client before connection.start if the node cannot serve it. pika and amqp091-go judge a
+// refusal by its step and ignore its code: after connection.start, they report a wrong password or denied access.
+func (c *conn) checkAvailable() error {
+	if c.config.CheckAvailable == nil {
+		return nil
+	}
+	if err := c.config.CheckAvailable(c.Context()); err != nil {
+		return c.ClientError(err, mq.ActionLogin)
+	}
+	c.RestartHandshakeTimeout() // a wait for an election is not the client's fault
+	return nil
 }
 
 // describeProtocol guesses the protocol of a client that did not send the AMQP 0-9-1 header.

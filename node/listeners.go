@@ -75,6 +75,7 @@ func amqp091Protocol(n *Node) frontend.Protocol {
 		return amqp.Config{
 			ClusterName: n.reporter.UniqueClusterName, FrameMax: c.FrameMax, FirstFrameMax: c.FirstFrameMax, ChannelMax: c.ChannelMax, Mechanisms: c.Mechanisms,
 			Heartbeat: heartbeat(c.HeartbeatSeconds), Lineage: n.lineage(), KeepsEncoding: n.broker.View().Level() >= meta.LevelAMQP10Shovels,
+			CheckAvailable: n.broker.CheckAvailable,
 		}
 	})
 }

@@ -291,6 +291,14 @@ func (h *Home) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	return topology.Login(ctx, h.meta, h.passwords, c, h.LoopbackUsers())
 }
 
+// CheckAvailable returns the error with which Open would refuse every client, or nil.
+func (h *Home) CheckAvailable(ctx context.Context) error {
+	if err := h.sessions.checkServing(); err != nil {
+		return err
+	}
+	return topology.CheckLoginsPossible(ctx, h.meta)
+}
+
 // Open starts a session in a vhost. The broker calls closeConn, at most once, when it has to close the
 // session's connection.
 func (h *Home) Open(ctx context.Context, user mq.User, vhost string, closeConn func(*mq.Error)) (*Session, error) {

@@ -79,6 +79,12 @@ func CheckVHost(ctx context.Context, m Catalog, user mq.User, vhost string) erro
 	return checkVHost(c.View(), user, vhost)
 }
 
+// CheckLoginsPossible returns the error with which every login would fail for lack of current metadata, or nil.
+func CheckLoginsPossible(ctx context.Context, m Catalog) error {
+	_, err := currentForLogin(ctx, m)
+	return err
+}
+
 func checkVHost(v *meta.View, user mq.User, vhost string) error {
 	if v.VHost(vhost) == nil {
 		return mq.Errorf(mq.NotAllowed, "vhost %s not found", vhost).WithCause(mq.VHostRefused)
