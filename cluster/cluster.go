@@ -43,6 +43,7 @@ type Cluster struct {
 	probeIdentity     *identity.Identity // see Probe
 	wal               *raftlog.WAL       // nil with LogStoreBolt
 	handlers          *rpc.Handlers
+	onTunnel          func(net.Conn) // may be nil
 	client            *rpc.Client
 	lanes             *lane.Lanes
 	dialer            *relay.Dialer
@@ -293,6 +294,9 @@ func (c *Cluster) serveRoles(p *port.Port) {
 	p.Accept[port.RoleCall] = func(ctx context.Context, conn net.Conn, h port.Hello) {
 		ctx = context.WithValue(ctx, callerHasSecretKey{}, p.HasCurrentSecret(conn))
 		c.logConnError(h, rpc.Serve(conn, h, nil, func(q rpc.Request) { c.handlers.Handle(ctx, q) }))
+	}
+	p.Accept[port.RoleTunnel] = func(_ context.Context, conn net.Conn, h port.Hello) {
+		c.serveTunnel(conn, h, p.HasCurrentSecret(conn))
 	}
 	p.OnHello = c.onHello
 }

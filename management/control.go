@@ -29,11 +29,16 @@ const (
 	longCommandSecondsMax = 24 * 60 * 60
 )
 
-// requireControlAccess admits requests with the control secret or an operator's login. All others get 401,
+// requireControlAccess admits requests with the control secret or an operator's login, and tunnels. Others get 401,
 // regardless of their address. Commands of non-administrators are authorized after parsing.
 func (s *Server) requireControlAccess(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
 	serveWithLogin := s.requireOperator(serve)
 	return func(w http.ResponseWriter, r *http.Request) {
+		if isTunneled(r) && r.Header.Get("Authorization") == "" {
+			limit.Protect(r)
+			serve(w, r, controlOperator())
+			return
+		}
 		token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		if !ok {
 			serveWithLogin(w, r)
@@ -46,8 +51,12 @@ func (s *Server) requireControlAccess(serve func(http.ResponseWriter, *http.Requ
 			return
 		}
 		limit.Protect(r)
-		serve(w, r, &operator{User: mq.User{Name: "warren-ctl", Tags: []string{"administrator"}}})
+		serve(w, r, controlOperator())
 	}
+}
+
+func controlOperator() *operator {
+	return &operator{User: mq.User{Name: "warren-ctl", Tags: []string{"administrator"}}}
 }
 
 // errNotInitialized returns the error for a node that has no metadata yet, with the same reason as /readyz.
@@ -60,6 +69,10 @@ func (s *Server) errNotInitialized() *api.Error {
 
 // serveControl executes a command.
 func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operator) {
+	if r.Header.Get("Upgrade") == api.TunnelProtocol {
+		s.forwardTunnel(w, r)
+		return
+	}
 	slots := s.controlSlots
 	if r.Context().Value(userRequestKey{}) == nil {
 		slots = s.localControlSlots

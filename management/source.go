@@ -21,6 +21,7 @@ type Source struct {
 	Feed      Feed
 	Migration Migration
 	Metrics   objects.Node
+	Tunnels   Tunnels
 	// ControlSecret returns the credential of the local CLI. If it is empty, no request can authenticate with
 	// it.
 	ControlSecret func() string

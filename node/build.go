@@ -44,6 +44,7 @@ import (
 	"warren/node/site"
 	"warren/node/statistics"
 	"warren/node/streams"
+	"warren/node/tunnel"
 	"warren/storage/segment"
 	"warren/storage/vfs"
 )
@@ -219,6 +220,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		},
 		Metadata: n.metadata, Logins: logins, Backups: n.metadata, Feed: n.site,
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},
+		Tunnels:   tunnel.Service{Cluster: c, Config: config},
 		Migration: migrator, ControlSecret: func() string { return n.controlSecret },
 	}
 }

@@ -24,7 +24,7 @@ func (n *Node) writeControlFile(web net.Addr) (remove func(), err error) {
 		return nil, err
 	}
 	n.controlSecret = hex.EncodeToString(secret[:])
-	b, err := json.Marshal(api.ControlFile{Node: n.cfg.Name, URL: "http://" + localDialAddr(web), Secret: n.controlSecret})
+	b, err := json.Marshal(api.ControlFile{Node: n.cfg.Name, URL: "http://" + localDialAddr(web), Secret: n.controlSecret, Alias: n.source.Tunnels.Names().Alias})
 	if err != nil {
 		return nil, err
 	}

@@ -35,6 +35,7 @@ import (
 	"warren/node/report"
 	"warren/node/site"
 	"warren/node/statistics"
+	"warren/node/tunnel"
 	"warren/storage/raftlog"
 	"warren/storage/segment"
 )
@@ -190,6 +191,7 @@ func (n *Node) run(ctx context.Context, ports *listener.Set) error {
 	}
 	work.Go(func() { ports.WatchCertificates(webCtx) })
 	work.Go(func() { n.spool.Run(webCtx) })
+	defer n.serveTunnels(webCtx, s)() // ends before the cluster port closes, so that a remote stop gets its reply
 	err := n.joinAndServe(ctx, cancel)
 	if ctx.Err() == nil {
 		return err
@@ -201,6 +203,19 @@ func (n *Node) run(ctx context.Context, ports *listener.Set) error {
 		n.slog.Warn("error during shutdown", "err", err)
 	}
 	return nil // requested shutdown
+}
+
+// serveTunnels serves the commands from other machines. The returned function ends that, and waits for their replies.
+func (n *Node) serveTunnels(ctx context.Context, s *management.Server) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	tunnels := tunnel.NewListener()
+	n.cluster.OnTunnel(tunnels.Offer)
+	var server sync.WaitGroup
+	server.Go(func() { n.logStopError("tunnels", s.RunTunnels(ctx, tunnels)) })
+	return func() {
+		cancel()
+		server.Wait()
+	}
 }
 
 func (n *Node) logStopError(component string, err error) {

@@ -32,7 +32,7 @@ func configureSocket(c net.Conn, r Role) {
 	}
 	t.SetNoDelay(true)
 	limit := userTimeout
-	if r == RoleBulk {
+	if r == RoleBulk || r == RoleTunnel {
 		limit = bulkUserTimeout
 	}
 	if raw, err := t.SyscallConn(); err == nil {

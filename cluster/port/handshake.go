@@ -22,12 +22,13 @@ const (
 	RoleCall                     // small requests: join, prepare, commit, and those of package node
 	RoleRelay                    // relays a connection of another role to a third node
 	RoleLifeline                 // carries no data; closes when either process exits
+	RoleTunnel                   // HTTP requests of a command line, one connection each
 	RoleEnd                      // one past the last
 )
 
 // String returns the role's name for log messages.
 func (r Role) String() string {
-	names := [...]string{"?", "raft-control", "raft-data", "lane", "bulk", "gossip", "call", "via", "life"}
+	names := [...]string{"?", "raft-control", "raft-data", "lane", "bulk", "gossip", "call", "via", "life", "tunnel"}
 	if int(r) < len(names) {
 		return names[r]
 	}
@@ -36,7 +37,7 @@ func (r Role) String() string {
 
 // membersOnly reports whether the role is restricted to members of the same formed cluster.
 func (r Role) membersOnly() bool {
-	return r != RoleGossip && r != RoleCall
+	return r != RoleGossip && r != RoleCall && r != RoleTunnel
 }
 
 const (

@@ -175,7 +175,7 @@ func (p *Port) serverHandshake(ctx context.Context, c net.Conn) (net.Conn, Hello
 			status = helloDuplicate
 		}
 	}
-	if err == nil {
+	if err == nil && h.Role != RoleTunnel { // each command line has a new id, which must not be remembered
 		p.recordHandshake(peer, key) // before the response, after which the peer may send gossip
 	}
 	w := HelloResponse{status: status, flags: p.incarnations.own.flags(), ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}

@@ -42,7 +42,7 @@ var errNoRelay = errors.New("no other node can relay the connection")
 // end of a lifeline is taken as proof that the peer's process has exited.
 func canRelay(r port.Role) bool {
 	switch r {
-	case port.RoleControl, port.RoleData, port.RoleLane, port.RoleBulk, port.RoleCall:
+	case port.RoleControl, port.RoleData, port.RoleLane, port.RoleBulk, port.RoleCall, port.RoleTunnel:
 		return true
 	}
 	return false

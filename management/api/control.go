@@ -74,6 +74,8 @@ type ControlFile struct {
 	Node   string `json:"node"`   // node name
 	URL    string `json:"url"`    // base URL of the HTTP API
 	Secret string `json:"secret"` // for Authorization: Bearer; regenerated at each start
+	// Alias is as in NodeNames. Older versions write none.
+	Alias string `json:"alias,omitempty"`
 }
 
 // RabbitMQVersion re-exports mq.RabbitMQVersion for the CLI.

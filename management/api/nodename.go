@@ -73,6 +73,12 @@ func (m Member) addressHost() string {
 	return host
 }
 
+// IsOwnHostName reports whether host is localhost, or this machine's host name with or without its domain.
+func IsOwnHostName(host string) bool {
+	own, _ := os.Hostname() // an empty name matches nothing
+	return strings.EqualFold(host, "localhost") || isSameHost(own, host) && len(host) <= len(own)
+}
+
 func isOwnHost(host string) bool {
 	own, _ := os.Hostname() // an empty name matches nothing
 	return host == "localhost" || isSameHost(own, host)

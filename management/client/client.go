@@ -42,6 +42,28 @@ type Nodes struct {
 	Transport Transport
 	// Dialer, if set, opens the connections for HTTP in place of the operating system.
 	Dialer Dialer
+	// Tunneled means that Dialer opens tunnels to the wanted node, which need no credentials (api.TunnelProtocol).
+	Tunneled bool
+	// Resolve, if set, is called before each request, and returns the client that sends it.
+	Resolve func() (*Nodes, error)
+}
+
+func (n *Nodes) resolved() (*Nodes, error) {
+	if n.Resolve == nil {
+		return n, nil
+	}
+	return n.Resolve()
+}
+
+// LacksCredentials reports whether requests to a node would have neither a secret nor a login.
+func (n *Nodes) LacksCredentials(node Node) bool {
+	return node.Secret == "" && n.User == "" && !node.Remote
+}
+
+// Local returns the nodes that have a readable control file in the data directory.
+func (n *Nodes) Local() []Node {
+	nodes, _ := localNodes(n.DataDir) // Find reports the error
+	return nodes
 }
 
 // Dialer opens connections, as net.Dialer does.
@@ -56,17 +78,31 @@ type Transport func(ctx context.Context, path string, command *api.Request) (api
 type Node struct {
 	Name, URL   string
 	Secret      string // from its data directory; "" if that is not accessible
+	Alias       string // from its data directory; see api.NodeNames
+	Remote      bool   // it is reached through a tunnel or a Transport
 	searchedDir string // the directory in which no node was found, if URL is only the default address
 }
 
 // displayURL returns the address for error messages.
-func (e Node) displayURL() string { return safetext.URL(e.URL) }
+func (e Node) displayURL() string {
+	if e.Remote {
+		return e.Name
+	}
+	return safetext.URL(e.URL)
+}
 
 // Find returns the candidate nodes, the most likely first. A local node is found by the address and secret in
 // its data directory.
 func (n *Nodes) Find() ([]Node, error) {
+	n, err := n.resolved()
+	if err != nil {
+		return nil, err
+	}
 	if n.Transport != nil {
-		return []Node{{Name: n.Wanted, URL: n.Wanted}}, nil
+		return []Node{{Name: n.Wanted, URL: n.Wanted, Remote: true}}, nil
+	}
+	if n.Tunneled {
+		return []Node{{Name: n.Wanted, URL: "http://localhost", Remote: true}}, nil // the Dialer ignores the address
 	}
 	local, readErr := localNodes(n.DataDir)
 	wanted := n.Wanted
@@ -86,7 +122,8 @@ func (n *Nodes) Find() ([]Node, error) {
 		if i := slices.Index(names, api.ResolveNodeName(wanted, names...)); i >= 0 {
 			return []Node{local[i]}, nil
 		}
-		if len(local) == 1 && (wanted == "rabbit" || strings.HasPrefix(wanted, "rabbit@")) {
+		prefix, host, _ := strings.Cut(wanted, "@")
+		if len(local) == 1 && prefix == "rabbit" && (host == "" || api.IsOwnHostName(host)) {
 			return local, nil // scripts for RabbitMQ use this name for the local node
 		}
 		return nil, n.errNodeNotLocal(names)
@@ -133,7 +170,7 @@ func localNodes(dir string) (nodes []Node, readErr error) {
 			readErr = fmt.Errorf("%s is not a valid control file", path)
 			continue
 		}
-		nodes = append(nodes, Node{Name: f.Node, URL: f.URL, Secret: f.Secret})
+		nodes = append(nodes, Node{Name: f.Node, URL: f.URL, Secret: f.Secret, Alias: f.Alias})
 	}
 	return nodes, readErr
 }
@@ -150,6 +187,10 @@ func normalizeURL(s string) string {
 
 // Send executes a command on a node.
 func (n *Nodes) Send(ctx context.Context, req *api.Request) (reply api.Reply, err error) {
+	n, err = n.resolved()
+	if err != nil {
+		return reply, err
+	}
 	if n.Transport != nil {
 		return n.Transport(ctx, api.ControlPath, req)
 	}
@@ -205,6 +246,10 @@ func (n *Nodes) Upload(ctx context.Context, path string, body []byte) ([]byte, e
 
 // request sends a request to the first reachable node, and returns the response body.
 func (n *Nodes) request(ctx context.Context, method, path string, body []byte) ([]byte, error) {
+	n, err := n.resolved()
+	if err != nil {
+		return nil, err
+	}
 	if n.Transport != nil {
 		_, err := n.Transport(ctx, path, nil)
 		return nil, err
@@ -220,13 +265,20 @@ func (n *Nodes) request(ctx context.Context, method, path string, body []byte) (
 
 // open is like request, but returns the body as a stream, which the caller must close.
 func (n *Nodes) open(ctx context.Context, method, path string, body []byte) (response io.ReadCloser, node Node, err error) {
+	n, err = n.resolved()
+	if err != nil {
+		return nil, node, err
+	}
+	if n.Transport != nil {
+		return nil, node, Fail(api.ExitUnavailable, "this command cannot reach %s: run it on that node's machine, or give --node HOST:PORT and a login", n.Wanted)
+	}
 	nodes, err := n.Find()
 	if err != nil {
 		return nil, node, err
 	}
 	var firstErr error
 	for _, node := range nodes {
-		if method == http.MethodPost && node.Secret == "" && n.User == "" {
+		if method == http.MethodPost && n.LacksCredentials(node) {
 			return nil, node, n.errNeedsLogin(ctx, node)
 		}
 		response, err := n.openVerified(ctx, node, method, path, body)
@@ -293,8 +345,10 @@ func (n *Nodes) openOne(ctx context.Context, node Node, method, path string, bod
 func describeError(ctx context.Context, node Node, err error) error {
 	var x *Error
 	switch {
-	case err == nil || errors.As(err, &x):
-		return err
+	case err == nil:
+		return nil
+	case errors.As(err, &x):
+		return x
 	case errors.Is(err, errLoginRefused):
 		x = errRefused(api.ExitUnavailable, "%s: %v. Check --user, --password and the user's tags, or --data-dir", node.displayURL(), err)
 		x.loginRefused = true
@@ -306,7 +360,7 @@ func describeError(ctx context.Context, node Node, err error) error {
 			"or on Linux set SSL_CERT_FILE to the CA's certificate file", node.displayURL())
 	case isAMQPReply(err):
 		return Fail(api.ExitUnavailable, "%s is an AMQP port. Give --node the port of the HTTP API, which is 15672 by default", node.displayURL())
-	case isClosedWithoutResponse(err) && node.Secret == "": // an address from a data directory is always the right port
+	case isClosedWithoutResponse(err) && node.Secret == "" && !node.Remote: // an address from a data directory is always the right port
 		return Fail(api.ExitUnavailable, "%s closed the connection without responding. If this is the cluster port (25672 by default), "+
 			"give --node the port of the HTTP API (15672 by default). Otherwise, check the node's log", node.displayURL())
 	}

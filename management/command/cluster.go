@@ -40,7 +40,7 @@ const shrinkTimeoutSeconds = 60 * 60
 func clusterCommands() []Command {
 	return []Command{
 		{
-			Name: "status", Group: GroupCluster,
+			Name: "status", Group: GroupCluster, NodeScoped: true,
 			Help: "Show the cluster's members, Raft groups and queues",
 			Details: "The output has four tables: members with their state, Raft groups with their leaders and replicas, the node's memory budget " +
 				"by holder, and queues with their message counts. On the node's own machine, these need no login. With a login, the node's resources, plugins and listeners precede them.",

@@ -3,11 +3,6 @@ package command
 import (
 	"context"
 	"errors"
-	"net"
-	"net/netip"
-	"os"
-	"slices"
-	"strings"
 	"time"
 
 	"warren/management/api"
@@ -144,16 +139,13 @@ func (l *Line) sendToStartingNode(ctx context.Context) (api.Reply, error) {
 	defer cancel()
 	startErr := Await(waitCtx, func() error { // sendToSingleNode reports the error
 		nodes, err := l.Nodes.Find()
-		if err == nil && nodes[0].Secret == "" && l.Nodes.User == "" && l.Nodes.Transport == nil {
+		if err == nil && l.Nodes.LacksCredentials(nodes[0]) {
 			return errors.New("the node has not written its control file")
 		}
 		return l.Nodes.Alive(waitCtx)
 	})
-	if err := l.checkHostIsLocal(ctx); err != nil {
-		return api.Reply{}, err
-	}
 	reply, err := l.sendToSingleNode(ctx)
-	if err != nil && startErr == nil && l.Nodes.Transport != nil {
+	if err != nil && startErr == nil && l.IsRemote() {
 		// A restarting node may close its cluster port before it has replied. The commands can be repeated.
 		_ = Await(ctx, func() error {
 			if !client.IsRefusal(err) {
@@ -166,38 +158,4 @@ func (l *Line) sendToStartingNode(ctx context.Context) (api.Reply, error) {
 		})
 	}
 	return reply, err
-}
-
-// checkHostIsLocal rejects -n rabbit@HOST unless it names the local node, to which such a name always resolves.
-// Unlike checkTargetIsLocal, it also rejects a node that is not a member.
-func (l *Line) checkHostIsLocal(ctx context.Context) error {
-	host, ok := strings.CutPrefix(l.Nodes.Wanted, "rabbit@")
-	if !ok || strings.Contains(host, ":") || l.Nodes.Transport != nil || l.NamesLocalNode(ctx) {
-		return nil
-	}
-	return client.Fail(api.ExitUnavailable, "%s is not the local node. Run the command on that node's machine, give its cluster secret with --erlang-cookie, "+
-		"or use --node %s:15672 with --user and --password", l.Nodes.Wanted, host)
-}
-
-// NamesLocalNode reports whether -n NAME@HOST names this machine, or a node in the data directory.
-func (l *Line) NamesLocalNode(ctx context.Context) bool {
-	_, host, _ := strings.Cut(l.Nodes.Wanted, "@")
-	nodes, err := l.Nodes.Find()
-	return err == nil && (api.NamesNode(l.Nodes.Wanted, nodes[0].Name) || host == nodes[0].Name) || isLocalHost(ctx, host)
-}
-
-// isLocalHost reports whether a name or an address belongs to this machine.
-func isLocalHost(ctx context.Context, host string) bool {
-	own, _ := os.Hostname() // on error the name is empty, and the addresses decide
-	if short, _, _ := strings.Cut(own, "."); own != "" && (host == own || host == short) {
-		return true
-	}
-	addrs, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // an unknown name is not local
-	interfaces, _ := net.InterfaceAddrs()
-	return slices.ContainsFunc(addrs, func(a netip.Addr) bool {
-		return a.Unmap().IsLoopback() || slices.ContainsFunc(interfaces, func(i net.Addr) bool {
-			p, err := netip.ParsePrefix(i.String())
-			return err == nil && p.Addr().Unmap() == a.Unmap()
-		})
-	})
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"strings"
 	"time"
 
 	"warren/management/api"
@@ -86,9 +85,6 @@ func (l *Line) execute(ctx context.Context) error {
 	if l.Command.Banner != nil {
 		l.Print.Infof("%s", l.Command.Banner(l))
 	}
-	if err := l.checkTargetIsLocal(ctx); err != nil {
-		return err
-	}
 	if l.Command.Local != nil {
 		return l.Command.Local(ctx, l)
 	}
@@ -107,20 +103,10 @@ func (l *Line) execute(ctx context.Context) error {
 	return nil
 }
 
-// checkTargetIsLocal rejects a node-scoped command if -n rabbit@HOST names another member, because such a
-// name always resolves to the local node. If the node does not respond, the check succeeds and the command
-// reports the failure.
-func (l *Line) checkTargetIsLocal(ctx context.Context) error {
-	if !l.Command.NodeScoped || !strings.HasPrefix(l.Nodes.Wanted, "rabbit@") {
-		return nil
-	}
-	if s, err := l.FetchNodeStatus(ctx); err == nil {
-		if m := s.Member(l.Nodes.Wanted); m != nil && m.ID != s.NodeID {
-			return client.Fail(api.ExitUnavailable, "%s is not the local node, which is %s. Run the command on that node's machine, "+
-				"or use --node HOST:15672 with --user and --password", m.Name, s.Node)
-		}
-	}
-	return nil
+// IsRemote reports whether the command runs on another node than those in the data directory, which it names.
+func (l *Line) IsRemote() bool {
+	nodes, err := l.Nodes.Find()
+	return err == nil && nodes[0].Remote
 }
 
 // ShowRows prints a list with the columns of the command, or with those that its arguments name.

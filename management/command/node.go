@@ -96,7 +96,7 @@ func nodeCommands() []Command {
 			Banner: bannerf("Collecting garbage on %s ...", nodeName),
 		},
 		{
-			Name: "environment", Group: GroupDiagnostics,
+			Name: "environment", Group: GroupDiagnostics, NodeScoped: true,
 			Help:    "Show the node's effective configuration",
 			Details: "The output has the format of a configuration file. Secrets are left out.",
 			Do:      newAction(nodeTask.listSettings), ReadOnly: true,
@@ -104,7 +104,7 @@ func nodeCommands() []Command {
 			Local:  printEnvironment,
 		},
 		{
-			Name: "report", Group: GroupDiagnostics,
+			Name: "report", Group: GroupDiagnostics, NodeScoped: true,
 			Help: "Print a full report for troubleshooting",
 			Details: "The report has the status, the configuration, connections, channels, and each vhost's queues, exchanges, bindings, " +
 				"permissions, policies and parameters.",

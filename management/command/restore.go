@@ -204,7 +204,7 @@ func (l *Line) awaitFeatureLevel(ctx context.Context, level int, contents string
 // are left to the first request.
 func (l *Line) checkLaunched(ctx context.Context) error {
 	nodes, err := l.Nodes.Find()
-	if err == nil && nodes[0].Secret == "" && l.Nodes.User == "" {
+	if err == nil && l.Nodes.LacksCredentials(nodes[0]) {
 		return client.Fail(api.ExitUnavailable, "No running node was found in %s. Check --data-dir. For a node on another host, use --node, --user and --password.", l.Nodes.DataDir)
 	}
 	if err == nil {

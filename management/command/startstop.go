@@ -27,14 +27,14 @@ func startupCommands() []Command {
 			Local:      ping,
 		},
 		{
-			Name: "await_startup", Group: GroupNode,
+			Name: "await_startup", Group: GroupNode, NodeScoped: true,
 			Help:    "Wait until the node is ready to serve clients",
 			Details: "A node in maintenance mode or in a standby cluster is also considered started.",
 			Seconds: startupTimeoutSeconds,
 			Local:   awaitStartup,
 		},
 		{
-			Name: "wait", Group: GroupNode, Args: "[<pidfile>]",
+			Name: "wait", Group: GroupNode, NodeScoped: true, Args: "[<pidfile>]",
 			Help: "Wait until the node with a given process ID is ready",
 			Details: "Give either <pidfile> or --pid. The command fails if that process is not running. " +
 				"A node writes a pid file only if it is started as rabbitmq-server, either in the container image or with RABBITMQ_PID_FILE set. " +
@@ -180,7 +180,7 @@ func stopCommands() []Command {
 		{
 			Name: "shutdown", Group: GroupNode,
 			Help:       "Stop a node gracefully and wait until its process exits",
-			Details:    "Waiting works only for a node on this machine. For a remote node, add --no-wait.",
+			Details:    "For a node on another machine, the command waits until the cluster port has closed. If --node is an HTTP address, add --no-wait.",
 			NodeScoped: true,
 			Options: []Option{
 				{Name: "wait", Default: false, Help: "Wait until the process exits (default)"},
@@ -281,6 +281,9 @@ func (l *Line) awaitLocalStop(ctx context.Context, node client.Node, pid int) er
 // shutDownNode stops a node and waits for its process to exit.
 func shutDownNode(ctx context.Context, l *Line) error {
 	wait := l.option("no-wait") == "false"
+	if wait && l.IsRemote() {
+		return l.shutDownRemoteNode(ctx)
+	}
 	if nodes, err := l.Nodes.Find(); err == nil && wait && nodes[0].Secret == "" && l.Nodes.User != "" {
 		return client.Fail(api.ExitUsage, "This command can only --wait for shutdown of local nodes but node %s seems to be remote.\nPass --no-wait to shut node %s down without waiting.", nodes[0].URL, nodes[0].URL)
 	}
@@ -302,6 +305,20 @@ func shutDownNode(ctx context.Context, l *Line) error {
 	}
 	l.Print.Infof("Warren node %s running at PID %d successfully shut down", name, pid)
 	return nil
+}
+
+// shutDownRemoteNode stops a node whose process is not visible, and waits until it has closed its cluster port.
+func (l *Line) shutDownRemoteNode(ctx context.Context) error {
+	if _, err := l.send(ctx); err != nil {
+		return err
+	}
+	return Await(ctx, func() error {
+		failure, ok := errors.AsType[*client.Error](l.Nodes.Alive(ctx))
+		if ok && failure.Down {
+			return nil
+		}
+		return client.Fail(api.ExitUnavailable, "the node did not stop in time: check its log, or increase --timeout")
+	})
 }
 
 func startApp(ctx context.Context, l *Line) error {

@@ -68,7 +68,7 @@ func printStatus(ctx context.Context, l *Line) error {
 // fetchStatus returns the status as JSON. Without credentials it uses the endpoint that local clients can
 // read without a login.
 func (l *Line) fetchStatus(ctx context.Context, queues int) ([]byte, error) {
-	if nodes, err := l.Nodes.Find(); err == nil && nodes[0].Secret == "" && l.Nodes.User == "" {
+	if nodes, err := l.Nodes.Find(); err == nil && l.Nodes.LacksCredentials(nodes[0]) {
 		return l.Nodes.Status(ctx, queues)
 	}
 	reply, err := l.Call(ctx, &api.Request{Verb: "status", VHost: l.vhost(), Options: map[string]string{"queues": strconv.Itoa(queues)}})

@@ -12,7 +12,7 @@ import (
 	"warren/node/peers"
 )
 
-// As in RabbitMQ, a script that knows the cluster secret can run the commands that build a cluster on any host.
+// If a node or a command line has no tunnels (package tunnel), the cluster secret still allows the commands that build a cluster.
 // They arrive on the cluster port, and the node runs them as a local command line would. This grants nothing new:
 // whoever has the secret can join the cluster and change its metadata.
 

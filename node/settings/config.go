@@ -83,6 +83,8 @@ type Config struct {
 	Join []string
 	// BootstrapExpect is the number of empty nodes that bootstrap a cluster. With 0, the node only joins.
 	BootstrapExpect int
+	// Alias is a further name by which commands find the node: the one that RabbitMQ would have. It may be empty.
+	Alias string
 	// DiscoveryProblem explains why the node cannot find the peers that its configuration asks for, and what to
 	// do. If it is set, only a node that already belongs to a cluster starts.
 	DiscoveryProblem string

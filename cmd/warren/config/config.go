@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -103,6 +104,7 @@ func load(flags *pflag.FlagSet, getenv func(string) string, withoutMQTT bool) (n
 	cfg.MQTT.Optional = cfg.ServesMQTT() && !r.hasFlagOrVariable("mqtt.listeners.") && !r.hasFlagOrVariable("web_mqtt.")
 	applyTLSDefaults(&cfg, &defaults)
 	r.finalizeLog()
+	cfg.Alias = cmp.Or(getenv("RABBITMQ_NODENAME"), getenv("RABBITMQ_NODE_NAME"))
 	r.warnIgnoredNodeName()
 	warnIgnoredOAuth(&cfg)
 	warnIgnoredValidatorOptions(&cfg, &defaults)

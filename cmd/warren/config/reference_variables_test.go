@@ -43,7 +43,7 @@ func rabbitVariables() [][2]string {
 		{"RABBITMQ_ERLANG_COOKIE RABBITMQ_ERLANG_COOKIE_FILE", "The cluster secret, if no other secret is set. A cookie shorter than 16 bytes is accepted with a warning."},
 		{"RABBITMQ_NODE_PORT", "The AMQP port, unless a file sets `listeners.tcp`."},
 		{"RABBITMQ_NODE_IP_ADDRESS", "The IP address of each AMQP listener without TLS that names no address."},
-		{"RABBITMQ_NODENAME", "The pod's full host name for `k8s` peer discovery, as `NAME@HOST`. It does not set the node's name."},
+		{"RABBITMQ_NODENAME", "A further name by which commands find the node, and their default for `--node`. As `NAME@HOST`, it also gives the pod's full host name for `k8s` peer discovery. It does not set the node's name."},
 		{"RABBITMQ_LOG_BASE", "The same as `log.dir`, which takes precedence."},
 		{"RABBITMQ_LOGS", "`-` disables the default log file of `log.dir`. Other values have no effect."},
 		{"RABBITMQ_SERVER_ERL_ARGS RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS RABBITMQ_SERVER_START_ARGS",

@@ -34,3 +34,16 @@ func applyCookie(c *node.Config, getenv func(string) string) error {
 	c.SecretIsCookie = len(c.Secret) > 0
 	return nil
 }
+
+// SecretFromEnvironment returns the cluster secret that a node would take from the variables, or nil.
+func SecretFromEnvironment(getenv func(string) string) ([]byte, error) {
+	c := node.Config{}
+	c.Secret = []byte(getenv("WARREN_SECRET"))
+	path := getenv("WARREN_SECRET_FILE")
+	if len(c.Secret) == 0 && path != "" {
+		secret, err := settings.ReadSecret(path)
+		return []byte(secret), err
+	}
+	err := applyCookie(&c, getenv)
+	return c.Secret, err
+}

@@ -21,7 +21,10 @@ import (
 func startFakeNode(t *testing.T, rows map[string][]api.Row) (dir string) {
 	srv := httptest.NewServer(clienttest.WithIdentity(func(w http.ResponseWriter, r *http.Request) {
 		var req api.Request
-		_ = json.NewDecoder(r.Body).Decode(&req)
+		if json.NewDecoder(r.Body).Decode(&req) != nil && r.URL.Path == api.ControlPath {
+			w.WriteHeader(http.StatusBadRequest)
+			return
+		}
 		if rows[req.Verb] == nil && r.URL.Path == api.ControlPath {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}

@@ -114,8 +114,9 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	l := p.buildLine(in, out)
-	useClusterPort(ctx, l)
-	var warned sync.Map // the report command runs many commands that give the same warning
+	l.Nodes = p.resolve(ctx, l.Nodes, !c.NodeScoped && !l.Switch("local"))
+	l.Options["node"] = cmp.Or(l.Nodes.Wanted, os.Getenv(nodeNameVariable)) // for banners
+	var warned sync.Map                                                     // the report command runs many commands that give the same warning
 	l.Warn = func(text string) {
 		if _, repeated := warned.LoadOrStore(text, true); !repeated {
 			fmt.Fprintln(warnings, safetext.Message(text))

@@ -128,7 +128,7 @@ func TestResetEmptiesASingleNode(t *testing.T) {
 	n.publish(true)
 	n.ctl("reset", 64, "rabbitmqctl stop_app")
 	n.ctl("stop_app", 0, "")
-	n.ctl("-n rabbit@192.0.2.1 reset", 69, "is not the local node")
+	n.ctl("-n rabbit@127.0.0.9 -t 4 reset", 69, "is not the local node")
 	for range 4 {
 		n.ctl("-n rabbit@localhost reset", 0, "previous data is in")
 	}

@@ -22,15 +22,15 @@ const packageDirectory = "/etc/warren"
 
 // locate finds the running node and the list of plugins. The node's own list takes precedence, because its
 // flags and environment may differ from those of this process.
-func (t *pluginTool) locate(ctx context.Context) {
+func (t *pluginTool) locate(ctx context.Context) error {
 	file := t.flags.Lookup("enabled-plugins-file").Value.String()
 	if !t.hasFlag("offline") {
 		t.connectErr = t.connect(ctx)
 		if t.node != nil && t.flags.Changed("enabled-plugins-file") && !sameFile(file, t.list.File) {
 			t.node, t.connectErr = nil, client.Fail(api.ExitUnavailable, "the running node does not read %s", file)
 		}
-		if t.node != nil {
-			return
+		if t.node != nil || t.isElsewhere {
+			return t.connectErr
 		}
 	}
 	getenv := func(name string) string {
@@ -44,6 +44,7 @@ func (t *pluginTool) locate(ctx context.Context) {
 	}
 	t.list = config.PluginList(getenv)
 	t.list.File = cmp.Or(file, t.list.File)
+	return nil
 }
 
 // checkOffline decides about a change that no node will apply. It is an error with --online, and deserves a
@@ -65,16 +66,32 @@ func sameFile(a, b string) bool {
 	return err == nil && absolute == b
 }
 
-// connect selects the local node. It contacts only a node that it finds in a data directory, because the
-// file of any other node may be on another machine.
+// namesOtherNode reports whether a node that was not found in the data directory is another one than the node whose
+// list this machine has. That node may be stopped, or not exist yet while an image is built.
+func namesOtherNode(nodes client.Nodes) bool {
+	if len(nodes.Local()) > 0 {
+		return true
+	}
+	if nodes.Wanted == os.Getenv(nodeNameVariable) {
+		return false
+	}
+	_, host, hasHost := strings.Cut(nodes.Wanted, "@")
+	return strings.Contains(nodes.Wanted, ":") || hasHost && !api.IsOwnHostName(host)
+}
+
+// connect selects the node. An HTTP address is not enough, because the HTTP API gives no access to the file.
 func (t *pluginTool) connect(ctx context.Context) error {
-	nodes := (&parser{flags: t.flags}).nodes()
+	p := &parser{flags: t.flags}
+	nodes := p.resolve(ctx, p.nodes(), false)
 	found, err := nodes.Find()
+	isLocal := err == nil && found[0].Secret != ""
+	t.isElsewhere = !isLocal && namesOtherNode(nodes)
 	switch {
 	case err != nil:
 		return err
+	case found[0].Remote:
 	case found[0].Secret == "" && nodes.Wanted != "":
-		return client.Fail(api.ExitUnavailable, "%s is not a local node: run rabbitmq-plugins on its machine", safetext.URL(nodes.Wanted))
+		return client.Fail(api.ExitUnavailable, "%s is not a local node: give its name, or run rabbitmq-plugins on its machine", safetext.URL(nodes.Wanted))
 	case found[0].Secret == "":
 		return &client.Error{Exit: api.ExitUnavailable, Down: true, Text: "Error:\nno node is running in " + nodes.DataDir + ": give --data-dir, or use --offline"}
 	case len(found) > 1:
@@ -83,8 +100,10 @@ func (t *pluginTool) connect(ctx context.Context) error {
 	t.node = &nodes
 	if err = t.fetchState(ctx); err != nil {
 		t.node = nil
+		return err
 	}
-	return err
+	t.isElsewhere = found[0].Remote
+	return nil
 }
 
 func (t *pluginTool) fetchState(ctx context.Context) error {

@@ -24,13 +24,14 @@ type pluginNode struct {
 	t                        *testing.T
 	dir, file                string
 	stomp, webSTOMP, streams string // addresses
+	cluster                  string
 }
 
 // startPluginNode starts a pluginNode. An empty list stands for a missing file. In the configuration, $STOMP,
 // $WEB and $STREAM stand for free addresses.
 func startPluginNode(t *testing.T, list, conf string) *pluginNode {
 	etc := t.TempDir()
-	n := &pluginNode{t, t.TempDir(), filepath.Join(etc, "enabled_plugins"), harness.FreeAddress(t), harness.FreeAddress(t), harness.FreeAddress(t)}
+	n := &pluginNode{t, t.TempDir(), filepath.Join(etc, "enabled_plugins"), harness.FreeAddress(t), harness.FreeAddress(t), harness.FreeAddress(t), ""}
 	path := filepath.Join(etc, "rabbitmq.conf")
 	err := os.WriteFile(path, []byte(strings.NewReplacer("$STOMP", n.stomp, "$WEB", n.webSTOMP, "$STREAM", n.streams).Replace(conf)), 0o600)
 	if err == nil && list != "" {
@@ -49,6 +50,7 @@ func startPluginNode(t *testing.T, list, conf string) *pluginNode {
 		t.Fatal(err)
 	}
 	startNode(t, n.dir, func(c *node.Config) {
+		c.Secret, c.SecretIsCookie, n.cluster = []byte("cookie"), true, c.ClusterListen
 		c.Reread, c.Plugins, c.STOMP, c.WebSTOMP, c.Stream = load, loaded.Plugins, loaded.STOMP, loaded.WebSTOMP, loaded.Stream
 	})
 	(&ctlStep{"-q await_startup", 0, ""}).check(t, n.dir)

@@ -26,7 +26,7 @@ const pluginsUsage = `Usage: rabbitmq-plugins list [-E | -e] [-m | -v] [--format
 const pluginsHelp = pluginsUsage + `
 
 Warren cannot load plugins, but has the features of many RabbitMQ plugins built in.
-This command edits the enabled_plugins file. A node that runs on this machine
+This command edits the enabled_plugins file. The local node, or the one in -n,
 applies the change at once: it opens or closes the ports of a protocol.
 Most built-in plugins keep running even if they are disabled.
 
@@ -37,7 +37,7 @@ Most built-in plugins keep running even if they are disabled.
   --online   Fail if no node is running that could apply the change
   --offline  Contact no node, and only warn of a plugin that is not built in`
 
-// Plugins is `rabbitmq-plugins`. It edits the file enabled_plugins, and has a running local node apply it.
+// Plugins is `rabbitmq-plugins`. It edits the file enabled_plugins, and has a running node apply it.
 func Plugins(name string) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: "List and enable the plugins that are built in", DisableFlagParsing: true, SilenceUsage: true, SilenceErrors: true,
@@ -64,6 +64,7 @@ type pluginTool struct {
 	enabled     []string       // the plugins that the file or a variable lists, including those that are not built in
 	node        *client.Nodes  // nil if no node runs, or with --offline
 	connectErr  error          // why node is nil; nil with --offline
+	isElsewhere bool           // the command names a node that does not read this machine's file
 	active      []string       // the plugins that run on that node
 }
 
@@ -107,8 +108,10 @@ func (t *pluginTool) run(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	t.locate(ctx)
-	if err := t.readEnabled(); err != nil && verb != "set" && verb != "directories" {
+	if err := t.locate(ctx); err != nil {
+		return err
+	}
+	if err := t.readEnabled(ctx); err != nil && verb != "set" && verb != "directories" {
 		return client.Fail(api.ExitSoftware, "%s: %v; run 'rabbitmq-plugins set' to rewrite the file", t.list.File, err)
 	}
 	switch verb {
@@ -124,18 +127,17 @@ func (t *pluginTool) run(ctx context.Context) error {
 	return client.Fail(api.ExitUsage, "Command '%s' not found.\n%s", verb, pluginsUsage)
 }
 
-func (t *pluginTool) readEnabled() error {
-	info, err := os.Stat(t.list.File)
-	switch {
-	case t.list.Variable != "":
+func (t *pluginTool) readEnabled(ctx context.Context) error {
+	if t.list.Variable != "" {
 		t.enabled = t.list.Names
 		return nil
-	case errors.Is(err, os.ErrNotExist) || err == nil && info.IsDir(): // Docker mounts a missing file as a directory
+	}
+	b, err := t.readFile(ctx)
+	if errors.Is(err, os.ErrNotExist) {
 		t.enabled = append(plugins.Default(), t.list.Unlisted...)
 		return nil
 	}
 	t.list.Unlisted = nil // the file may be newer than the node
-	b, err := textfile.Read(t.list.File, 1<<20)
 	if err != nil {
 		return err
 	}
@@ -176,7 +178,7 @@ func (t *pluginTool) changeEnabled(ctx context.Context, verb string, names []str
 			return err
 		}
 	}
-	undo, err := t.writeEnabled(next, names, verb == "set")
+	undo, err := t.writeEnabled(ctx, next, names, verb == "set")
 	if err == nil && affectsNode && t.node != nil {
 		err = t.apply(ctx, next, names, undo)
 	}
@@ -238,7 +240,7 @@ func (t *pluginTool) checkUnlisted(next, asked []string) error {
 // writeEnabled replaces the list of enabled plugins, and returns a function that restores the old one. A
 // failure is only a warning if a node behaves the same with both lists. The file is written in place, because
 // containers often mount it as a single file.
-func (t *pluginTool) writeEnabled(next, asked []string, force bool) (undo func() error, err error) {
+func (t *pluginTool) writeEnabled(ctx context.Context, next, asked []string, force bool) (undo func() error, err error) {
 	undo = func() error { return nil }
 	if !force && slices.Equal(next, slices.Compact(slices.Sorted(slices.Values(t.enabled)))) {
 		return undo, nil
@@ -247,21 +249,20 @@ func (t *pluginTool) writeEnabled(next, asked []string, force bool) (undo func()
 		return nil, err
 	}
 	path := t.list.File
-	old, readErr := os.ReadFile(path)
+	old, readErr := t.readFile(ctx)
 	switch {
 	case t.list.Variable != "":
 		err = fmt.Errorf("%s replaces the file", t.list.Variable)
 	case path == "":
 		err = fmt.Errorf("the node reads no %s: start it with --config or %s", plugins.FileName, plugins.FileVariable)
 	default:
-		err = os.WriteFile(path, []byte(plugins.Format(next)), 0o644)
+		err = t.writeFile(ctx, []byte(plugins.Format(next)))
 	}
 	if err == nil {
-		_ = os.Chmod(path, 0o644) // overrides the umask, because the node may run as another user; fails unless this user owns the file
 		if errors.Is(readErr, os.ErrNotExist) {
-			return func() error { return os.Remove(path) }, nil
+			return func() error { return t.removeFile(ctx) }, nil
 		}
-		return func() error { return os.WriteFile(path, old, 0o644) }, nil
+		return func() error { return t.writeFile(ctx, old) }, nil
 	}
 	if differ(next, t.enabled) || plugins.Check(t.enabled) != nil {
 		return nil, client.Fail(api.ExitSoftware, "the list of plugins cannot be changed: %v", err)

@@ -1,31 +1,32 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
-	"net"
 	"os"
-	"strings"
 
-	"warren/management/command"
-	"warren/node/membership"
+	"warren/cmd/warren/config"
+	"warren/cmd/warren/ctl/target"
+	"warren/management/client"
 )
 
-// useClusterPort sends a command that builds a cluster to the cluster port of the node that -n NAME@HOST[:PORT]
-// names, if that is not the local node and the cluster secret is known.
-func useClusterPort(ctx context.Context, l *command.Line) {
-	secret := cmp.Or(l.Options["erlang-cookie"], os.Getenv("WARREN_SECRET"), os.Getenv("RABBITMQ_ERLANG_COOKIE"), os.Getenv("RABBITMQ_ERL_COOKIE"))
-	name, addr, ok := strings.Cut(l.Nodes.Wanted, "@")
-	if !ok || strings.Contains(name, ":") || secret == "" || !membership.IsRemoteCommand(l.Command.Name) {
-		return
-	}
-	if _, _, err := net.SplitHostPort(addr); err != nil {
-		if l.NamesLocalNode(ctx) {
-			return
-		}
-		addr = net.JoinHostPort(addr, membership.DefaultClusterPort)
-	} else if l.Nodes.User != "" {
-		return // the port is that of the HTTP API
-	}
-	l.Nodes.Transport = membership.RemoteTransport(addr, []byte(secret))
+// nodeNameVariable names the node of a command without --node, as in RabbitMQ.
+const nodeNameVariable = "RABBITMQ_NODENAME"
+
+// ResolveForCluster returns a client for the node that n names, for requests that concern the whole cluster.
+func ResolveForCluster(ctx context.Context, n client.Nodes) client.Nodes {
+	return target.Resolve(ctx, n, target.Options{Secret: environmentSecret, ClusterWide: true})
 }
+
+// resolve returns a client for the node that the command line or the environment names.
+func (p *parser) resolve(ctx context.Context, n client.Nodes, clusterWide bool) client.Nodes {
+	return target.Resolve(ctx, n, target.Options{DefaultName: os.Getenv(nodeNameVariable), Secret: p.secret, ClusterWide: clusterWide})
+}
+
+func (p *parser) secret() ([]byte, error) {
+	if cookie := p.option("erlang-cookie"); cookie != "" {
+		return []byte(cookie), nil
+	}
+	return environmentSecret()
+}
+
+func environmentSecret() ([]byte, error) { return config.SecretFromEnvironment(os.Getenv) }

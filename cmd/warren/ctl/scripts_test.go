@@ -89,7 +89,7 @@ func TestSetupScriptCommands(t *testing.T) {
 	startNode(t, dir)
 	for _, s := range []ctlStep{
 		{"wait " + dir + "/rabbit@host.pid", 0, ""},
-		{"--erlang-cookie c -l await_online_nodes -t 60 1 -n rabbit@host -q", 0, ""},
+		{"--erlang-cookie c -l await_online_nodes -t 60 1 -n rabbit@localhost -q", 0, ""},
 		{"is_running --formatter json", 0, `{"message":"Warren on node node1 is fully booted and running","result":true}`},
 		{"alarms -q", 0, "Node node1 reported no alarms, local or clusterwide"},
 		{"check_certificate_expiration", 0, "No certificates are expiring within 4 weeks. Node node1 has no TLS listener."},
@@ -166,13 +166,13 @@ func TestStopAppRefusesClientsUntilStartApp(t *testing.T) {
 	conn.Close()
 }
 
-func TestNodeScopedCommandRejectsOtherMember(t *testing.T) {
+func TestOldNodeRunsOnlyClusterWideCommandsForOtherMember(t *testing.T) {
 	dir := startFakeNode(t, map[string][]api.Row{
-		"status":   {{"node": "warren@a", "node_id": "1", "members": []api.Member{{ID: "1", Name: "warren@a"}, {ID: "2", Name: "warren@b"}}}},
+		"status":   {{"node": "warren@a", "node_id": "1", "members": []api.Member{{ID: "1", Name: "warren@a"}, {ID: "2", Name: "warren@b", Alive: true}}}},
 		"stop_app": {}, "stop": {}, "drain": {}, "list_users": {},
 	})
 	for _, name := range []string{"stop_app", "stop", "drain", "check_running"} {
-		(&ctlStep{"-q -n rabbit@b " + name, 69, "Error:\nwarren@b is not the local node..."}).check(t, dir)
+		(&ctlStep{"-q -t 1 -n rabbit@b " + name, 69, "Error:\nrabbit@b or the local node has a version..."}).check(t, dir)
 		(&ctlStep{"-q -n rabbit@a " + name, 0, ""}).check(t, dir)
 	}
 	(&ctlStep{"-q -n rabbit@b list_users", 0, ""}).check(t, dir)

@@ -77,7 +77,7 @@ func generalFlags() *pflag.FlagSet {
 		f.StringP(name, letter, defaultValue, help)
 		f.Lookup(name).Annotations = map[string][]string{valueAnnotation: {value}}
 	}
-	addString("node", "n", "<node>", os.Getenv("WARREN_NODE"), "Name of a local node, or HOST:PORT of any node's HTTP API (WARREN_NODE). "+
+	addString("node", "n", "<node>", os.Getenv("WARREN_NODE"), "Name of a node, such as rabbit@HOST, or HOST:PORT of its HTTP API (WARREN_NODE). The default is RABBITMQ_NODENAME, or the local node. "+
 		"For TLS, use https://HOST:PORT. On Linux, set SSL_CERT_FILE to trust a private CA")
 	addString("data-dir", "", "<directory>", os.Getenv("WARREN_DATA_DIR"), "Data directory of a local node, or the directory that contains it (WARREN_DATA_DIR; default warren-data)")
 	addString("user", "", "<name>", os.Getenv("WARREN_USER"), "User to log in as; required if the node's data directory is not readable (WARREN_USER)")
@@ -92,7 +92,7 @@ func generalFlags() *pflag.FlagSet {
 	f.BoolP("longnames", "l", false, "")
 	f.String("erlang-cookie", "", "")
 	f.Bool("table-headers", true, "")
-	// Scripts pass these to rabbitmqctl. Only useClusterPort reads the cookie.
+	// Scripts pass these to rabbitmqctl. Only the cookie has an effect.
 	for _, name := range []string{"longnames", "erlang-cookie", "table-headers"} {
 		f.Lookup(name).Hidden = true
 	}

@@ -50,7 +50,7 @@ management plugin.`,
 	}
 	o := &options{}
 	f := c.PersistentFlags()
-	f.StringVarP(&o.nodes.Wanted, "node", "n", "", "name of a local Warren node, or `HOST:PORT` of any node's HTTP API (WARREN_NODE)")
+	f.StringVarP(&o.nodes.Wanted, "node", "n", "", "name of a Warren node, or `HOST:PORT` of any node's HTTP API (WARREN_NODE)")
 	f.StringVar(&o.nodes.DataDir, "data-dir", "", "data `directory` of a local Warren node (WARREN_DATA_DIR; default warren-data)")
 	f.StringVar(&o.nodes.User, "user", "", "Warren administrator's `name`, if the data directory is not readable (WARREN_USER)")
 	f.StringVar(&o.nodes.Password, "password", "", "`password` for --user (WARREN_PASSWORD)")
@@ -180,6 +180,7 @@ func sendRequest[Result any](o *options, c *cobra.Command, action string, body a
 		Wanted: cmp.Or(o.nodes.Wanted, os.Getenv("WARREN_NODE")), DataDir: cmp.Or(o.nodes.DataDir, os.Getenv("WARREN_DATA_DIR")),
 		User: cmp.Or(o.nodes.User, os.Getenv("WARREN_USER")), Password: cmp.Or(o.nodes.Password, os.Getenv("WARREN_PASSWORD")),
 	})
+	nodes = ctl.ResolveForCluster(ctx, nodes)
 	var response []byte
 	if action == "" {
 		response, err = nodes.Get(ctx, api.MigrationPath)

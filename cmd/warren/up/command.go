@@ -78,7 +78,7 @@ func (c *command) run(ctx context.Context, clusters sites, exe string, orphaned 
 		return err
 	}
 	c.cmd.Env = append(os.Environ(), "AMQP_URL="+a.AMQPURL, "AMQP_URLS="+strings.Join(a.AMQPURLs, ","),
-		"WARREN_DATA_DIR="+a.DataDir, "WARREN_BINARY="+exe, "WARREN_NODE=") // WARREN_NODE would send `warren ctl` to another cluster
+		"WARREN_DATA_DIR="+a.DataDir, "WARREN_BINARY="+exe, "WARREN_NODE=", "RABBITMQ_NODENAME=") // these two would send `warren ctl` to another cluster
 	wait, err := clusters[0].StartCommand(c.cmd)
 	if err != nil {
 		return startError(c.cmd.Args[0], err)

@@ -97,13 +97,36 @@ func showListeners(l *command.Line, s *command.NodeStatus) error {
 // dialTimeout is how long a port may take to accept a connection.
 const dialTimeout = 5 * time.Second
 
+// listenerHost returns the host at which this machine reaches a listener of the node on nodeHost, or "".
+func listenerHost(x command.Listener, nodeHost string) string {
+	host := strings.Trim(x.Interface, "[]")
+	switch {
+	case host == "" || net.ParseIP(host).IsUnspecified():
+		return nodeHost
+	case isLoopback(host) && !isLoopback(nodeHost):
+		return ""
+	}
+	return host
+}
+
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+
 func checkPortConnectivity(l *command.Line, s *command.NodeStatus) error {
-	for _, x := range s.Listeners {
-		host := strings.Trim(x.Interface, "[]")
-		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-			host = "localhost"
+	nodeHost := "localhost"
+	if l.IsRemote() {
+		self := s.Member(s.Node)
+		if self == nil {
+			return client.Fail(api.ExitUnavailable, "%s has not joined a cluster yet", s.Node)
 		}
-		conn, err := net.DialTimeout("tcp", net.JoinHostPort(cmp.Or(l.Options["address"], host), strconv.Itoa(x.Port)), dialTimeout)
+		nodeHost, _, _ = net.SplitHostPort(self.Address) // the node has validated it
+	}
+	for _, x := range s.Listeners {
+		host := cmp.Or(l.Options["address"], listenerHost(x, nodeHost))
+		if host == "" {
+			l.Print.Infof("Port %d (%s) is not checked, because it is open only on the node's own machine", x.Port, x.Protocol)
+			continue
+		}
+		conn, err := net.DialTimeout("tcp", net.JoinHostPort(host, strconv.Itoa(x.Port)), dialTimeout)
 		if err != nil {
 			return client.Fail(api.ExitUnavailable, "port %d (%s) of %s does not accept connections: %v", x.Port, x.Protocol, s.Node, err)
 		}
