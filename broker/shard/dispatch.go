@@ -155,6 +155,7 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 	dv.l.exits.commit(q)
 	q.refill()
 	dv.l.heldLimits.update(q, st)
+	dv.l.expiries.restartClockForNewClients(q)
 	holdersKnown := dv.l.keyHolders.areKnown(q)
 	switch {
 	case dv.l.policies.awaitsRules(q):
@@ -165,6 +166,7 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 		dv.respondToGets(q, st)
 		dv.deliverReady(q, st, now)
 	}
+	dv.l.expiries.updateClock(q, st, now)
 	if holdersKnown && !q.awaitsReturn(st) {
 		dv.l.expiries.removeHeads(q, st, now)
 		q.length.arrivals = 0
@@ -208,7 +210,7 @@ func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
 			break
 		}
 		rec := mustExist(dv.bodies.Peek(uint64(q.id), uint64(seq))) // the body stays in memory until deliver has copied it
-		if q.hasExpired(rec.ExpiryMs, now, redelivered) {
+		if q.hasExpired(seq, rec.ExpiryMs, now, redelivered) {
 			q.dispatcher.AddLinkCredit(k, 1, 0) // return the credit of the unsent message
 			if !dv.l.expiries.expire(q, k, seq) {
 				break
@@ -216,6 +218,7 @@ func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
 			continue
 		}
 		q.takeToken(false)
+		q.expiry.clock.countDelivery()
 		if out == nil || k.Incarnation != outIncarnation {
 			out, outIncarnation = dv.outputTo(dv.l.resumes.nodeOf[k.Incarnation]), k.Incarnation
 		}
@@ -326,7 +329,7 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 			continue
 		}
 		rec := dv.loadRecord(q, seq)
-		if q.hasExpired(rec.ExpiryMs, dv.nowMs(), redelivered) {
+		if q.hasExpired(seq, rec.ExpiryMs, dv.nowMs(), redelivered) {
 			dv.l.requests.set(q.id, getRequest, gets)
 			if !dv.l.expiries.expire(q, g.consumer, seq) {
 				break
@@ -344,6 +347,7 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 		}
 		dv.stats.Delivered++
 		q.takeToken(true)
+		q.expiry.clock.countDelivery()
 		dv.respondToGet(q, g.Request, g.consumer, seq, redelivered, rec.Body)
 	}
 	dv.l.exits.commit(q)

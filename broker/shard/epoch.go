@@ -113,8 +113,11 @@ func (q *leaderQueue) removableHead(st *queue.Queue, from int) (seq mq.Seq, rank
 }
 
 // hasExpired reports whether a message that is about to be delivered must expire instead.
-func (q *leaderQueue) hasExpired(expiryMs, nowMs int64, redelivered bool) bool {
-	return isExpired(expiryMs, nowMs, redelivered) && (!redelivered || q.epoch.number == 0)
+func (q *leaderQueue) hasExpired(seq mq.Seq, storedMs, nowMs int64, redelivered bool) bool {
+	if !redelivered {
+		nowMs = q.expiry.clock.read(nowMs)
+	}
+	return isExpired(q.expiryOf(seq, storedMs), nowMs, redelivered) && (!redelivered || q.epoch.number == 0)
 }
 
 // countsAttempts reports whether returns count towards a delivery limit or a delayed retry.

@@ -12,7 +12,7 @@ import (
 
 // A message's expiry is a wall clock time that its home node computes during routing. The leader acts on
 // it only at the head of the queue, as RabbitMQ does: an expired message behind a live one is counted
-// until it reaches the head.
+// until it reaches the head. ttlstart.go and expiryclock.go keep commits from using up a TTL.
 
 // expiryWaitMax is the longest sleep of the group's expiry timer. A timer does not notice a jump of the wall
 // clock, so this bounds the delay after one.
@@ -27,6 +27,8 @@ type expiries struct {
 	heads   dueHeap
 	timer   *time.Timer
 	armedMs int64 // when the timer fires; 0 if it is not set
+
+	nExtensions int // of all queues
 }
 
 type queueExpiry struct {
@@ -35,6 +37,9 @@ type queueExpiry struct {
 	retryMs   int64 // when the first delayed retry is due
 	dueMs     int64 // the earlier of headMs and retryMs; 0 if the queue is not in the heap
 	index     int   // position in expiries.heads
+
+	extensions []extension // in the order of their messages
+	clock      expiryClock
 }
 
 // isExpired reports whether a message has expired. A message with a TTL of 0 expires only if it is
@@ -71,6 +76,9 @@ func (ex *expiries) removeHeads(q *leaderQueue, st *queue.Queue, nowMs int64) {
 	for excess.isPositive() && !deliverable && ex.l.lengths.dropHead(q, st, &excess) {
 		soonestMs = ex.expireHeads(q, st, nowMs, deliverable, &excess)
 	}
+	if q.expiry.clock.isStopped() {
+		soonestMs = 0
+	}
 	ex.watchHead(q, soonestMs)
 }
 
@@ -88,7 +96,8 @@ func (ex *expiries) expireHeads(q *leaderQueue, st *queue.Queue, nowMs int64, de
 			break
 		}
 		expiryMs, known := ex.bodies.Expiry(uint64(q.id), uint64(seq))
-		if known && isExpired(expiryMs, nowMs, !deliverable) {
+		expiryMs = q.expiryOf(seq, expiryMs)
+		if known && isExpired(expiryMs, q.expiry.clock.read(nowMs), !deliverable) {
 			ex.l.exits.withdraw(q, seq, address.TimedOut)
 			excess.subtract(q, seq)
 			rank = at
@@ -192,6 +201,7 @@ func (h *dueHeap) Pop() any {
 }
 
 func (ex *expiries) forget(q *leaderQueue) {
+	ex.dropExtensions(q, len(q.expiry.extensions))
 	q.expiry.headMs, q.expiry.retryMs = 0, 0
 	ex.updateHeapPosition(q)
 }

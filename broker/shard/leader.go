@@ -340,7 +340,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 	return q
 }
 
-func (l *leader) applyEffects(fx *queue.Effects) {
+func (l *leader) applyEffects(fx *queue.Effects, commit commitTimes) {
 	if l.passive {
 		l.applyPassiveEffects(fx)
 		return
@@ -351,7 +351,7 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 	}
 	l.stats.Deduplicated += fx.Filtered
 	for i := range fx.Enqueued {
-		l.applyEnqueued(&fx.Enqueued[i])
+		l.applyEnqueued(&fx.Enqueued[i], commit)
 	}
 	l.handovers.applyRestored(fx.RestoredLetters)
 	for i := range fx.Committed { // before the rejections and removals, which would release the keys
@@ -427,7 +427,7 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 	l.deletions.removeLeftoversOfEntry(fx)
 }
 
-func (l *leader) applyEnqueued(m *queue.Enqueued) {
+func (l *leader) applyEnqueued(m *queue.Enqueued, commit commitTimes) {
 	if m.Queue.IsTransactionQueue() {
 		return
 	}
@@ -447,6 +447,7 @@ func (l *leader) applyEnqueued(m *queue.Enqueued) {
 	q.length.arrivals++
 	if m.ExpiryMs != 0 {
 		q.expiry.mayExpire = true
+		l.expiries.startTTL(q, m, commit)
 	}
 	if q.rules.Priorities.Max > 0 {
 		q.dispatcher.Enqueued(m.Seq, q.rankOf(m.Flags, m.Priority))

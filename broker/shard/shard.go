@@ -218,9 +218,10 @@ func (s *Replica) applyEffectsLocked() {
 		s.tails.OfferEnqueued(s.effects.Enqueued)
 	}
 	s.storeBodiesLocked()
-	s.enqueueTimes.Apply(queue.EntryTime(s.entry.Data), &s.effects, s.state)
+	proposedMs := queue.EntryTime(s.entry.Data)
+	s.enqueueTimes.Apply(proposedMs, &s.effects, s.state)
 	if s.leader != nil {
-		s.leader.applyEffects(&s.effects)
+		s.leader.applyEffects(&s.effects, commitTimes{proposedMs, s.nowMs()})
 	}
 }
 

@@ -32,13 +32,14 @@ type Result struct {
 
 // Enqueued is one message that entered one queue.
 type Enqueued struct {
-	Queue    mq.QueueID
-	Seq      mq.Seq
-	Flags    uint8
-	Priority uint8
-	Buried   bool // the message was refused, and is enqueued only to be dead-lettered
-	ExpiryMs int64
-	Content  []byte // aliases the entry, or the buffer of a multipart message
+	Queue      mq.QueueID
+	Seq        mq.Seq
+	Flags      uint8
+	Priority   uint8
+	Buried     bool // the message was refused, and is enqueued only to be dead-lettered
+	FromBackup bool // the message is restored, so its TTL started earlier
+	ExpiryMs   int64
+	Content    []byte // aliases the entry, or the buffer of a multipart message
 }
 
 // Range is a run of seqs of one queue, both ends included.

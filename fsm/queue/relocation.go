@@ -269,7 +269,7 @@ func (s *State) addCopiedMessages(q *Queue, messages []byte, fx *Effects) bool {
 		}
 		q.skipTo(m.seq-1, &s.bitmaps)
 		q.push(&s.bitmaps)
-		fx.Placed = append(fx.Placed, Enqueued{q.id, m.seq, m.flags, m.priority, false, m.expiryMs, m.content})
+		fx.Placed = append(fx.Placed, Enqueued{q.id, m.seq, m.flags, m.priority, false, false, m.expiryMs, m.content})
 	}
 	return true
 }

@@ -299,7 +299,7 @@ func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, guard *enque
 		q.markBuried(seq)
 	}
 	fx.enqueuedBytes += len(e.content)
-	fx.Enqueued = append(fx.Enqueued, Enqueued{id, seq, e.flags, e.priority, bury, e.expiryMs, e.content})
+	fx.Enqueued = append(fx.Enqueued, Enqueued{id, seq, e.flags, e.priority, bury, guard.isRestore(), e.expiryMs, e.content})
 	return Stored
 }
 

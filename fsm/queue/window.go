@@ -287,6 +287,15 @@ type enqueueGuard struct {
 
 func (guard *enqueueGuard) hasClaim() bool { return guard.claim.Keys > 0 }
 
+// isRestore reports whether the message comes from a backup. guard may be nil.
+func (guard *enqueueGuard) isRestore() bool {
+	if guard == nil || len(guard.windows) == 0 {
+		return false
+	}
+	w, _ := guard.nextWindow(guard.windows)
+	return w.Term != 0 && w.ID&RestoreWindowBit != 0
+}
+
 // nextWindow decodes the first window in b and returns the rest.
 func (guard *enqueueGuard) nextWindow(b []byte) (Window, []byte) {
 	w, rest := parseWindow(b, guard.hasTerms)

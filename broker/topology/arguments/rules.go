@@ -131,8 +131,11 @@ func OnArrival(q *meta.Queue) (ttlMs int64, mayRefuse, dedups bool) {
 	mayRefuse, _ = overflowMode(q)
 	v, _ := q.Args.Get(DedupExchange)
 	dedups, _ = v.(bool)
-	return intSetting(q, "x-message-ttl"), mayRefuse, dedups
+	return MessageTTL(q), mayRefuse, dedups
 }
+
+// MessageTTL returns a queue's x-message-ttl, or a negative value if it is unset.
+func MessageTTL(q *meta.Queue) int64 { return intSetting(q, "x-message-ttl") }
 
 // Expires returns a queue's x-expires, or a negative value if it is unset.
 func Expires(q *meta.Queue) int64 { return intSetting(q, "x-expires") }
