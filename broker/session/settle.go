@@ -69,7 +69,7 @@ const (
 )
 
 // throttleSettlements limits the rate of rejects and requeues, which are cheap to send but which the shard
-// handles one by one while other clients wait. It adds the messages in held, all of one consumer, to count.
+// handles one by one while other clients wait. It adds the messages in held, all of one queue, to count.
 // Whenever count reaches maxRangeLength, it calls wait with the queue's leader, if there is one.
 func (s *Session) throttleSettlements(ctx context.Context, count *atomic.Int64, held []mq.Held, wait func(context.Context, mq.NodeID, mq.GroupID)) {
 	if count.Add(int64(len(held))) < maxRangeLength {
@@ -184,23 +184,39 @@ func (s *Session) returnFrameKind(verdict mq.Verdict) byte {
 const maxReturnsPerFrame = 1 << 14
 
 // requeue returns messages to their original positions. The leader delivers after each frame, so the messages
-// are sent in queue order, in as few frames as that allows.
+// are sent in queue order, and those of a queue share a frame even if they have different consumers. Otherwise
+// a message could overtake one of a higher priority.
 func (s *Session) requeue(ctx context.Context, how peer.Return, held []mq.Held) {
 	held = slices.SortedFunc(slices.Values(held), func(a, b mq.Held) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Seq, b.Seq))
 	})
 	for len(held) > 0 {
 		n := 1
-		for n < min(len(held), maxReturnsPerFrame) && held[n].Queue == held[0].Queue && held[n].Consumer == held[0].Consumer {
+		for n < min(len(held), maxReturnsPerFrame) && held[n].Queue == held[0].Queue {
 			n++
 		}
-		c := s.home.consumers.get(held[0].Consumer)
-		s.home.tracker.returnMessages(returnBatch{how, c, held[:n]})
-		s.home.tracker.reportResponse(c)
-		c.removeIfIdle()
+		batches := s.splitByConsumer(how, held[:n])
+		s.home.tracker.returnMessages(batches...)
+		for _, r := range batches {
+			s.home.tracker.reportResponse(r.consumer)
+			r.consumer.removeIfIdle()
+		}
 		s.throttleSettlements(ctx, &s.requeueCount, held[:n], s.home.peers.Barrier)
 		held = held[n:]
 	}
+}
+
+// splitByConsumer returns one batch for each run of messages that have the same consumer.
+func (s *Session) splitByConsumer(how peer.Return, held []mq.Held) (batches []returnBatch) {
+	for len(held) > 0 {
+		n := 1
+		for n < len(held) && held[n].Consumer == held[0].Consumer {
+			n++
+		}
+		batches = append(batches, returnBatch{how, s.home.consumers.get(held[0].Consumer), held[:n]})
+		held = held[n:]
+	}
+	return batches
 }
 
 // returnBatch holds messages that one consumer returns, and how it returns them. The consumer may be nil.
@@ -224,19 +240,27 @@ func (r returnBatch) release() peer.Unacked {
 
 // returnMessages returns messages to the leader, to be requeued or (FrameReject) dead-lettered. If there is
 // no leader, or the frame is lost, the next resume does not list them and they become ready again. A rejected
-// message is then redelivered rather than lost.
-func (t *tracker) returnMessages(r returnBatch) {
+// message is then redelivered rather than lost. All batches have the same queue and the same peer.Return.
+func (t *tracker) returnMessages(batches ...returnBatch) {
 	t.resumeMu.RLock()
 	defer t.resumeMu.RUnlock()
-	if !t.bufferReturnLocked(r) {
-		t.sendReturnedLocked(r)
-	}
+	t.sendReturnedLocked(slices.DeleteFunc(slices.Clone(batches), t.bufferReturnLocked)...)
 }
 
-func (t *tracker) sendReturnedLocked(r returnBatch) {
-	u, g := r.release(), t.groupOfHeld(r.consumer, &r.held[0])
-	if leader, ok := t.peers.Leader(g); ok {
-		t.sendReturn(r.Return, g, leader, u)
+// sendReturnedLocked sends one frame, or more if the queue has moved and only some consumers have followed it.
+func (t *tracker) sendReturnedLocked(batches ...returnBatch) {
+	groupOf := func(r returnBatch) mq.GroupID { return t.groupOfHeld(r.consumer, &r.held[0]) }
+	var lists []peer.Unacked
+	for i, r := range batches {
+		lists = append(lists, r.release())
+		g := groupOf(r)
+		if i+1 < len(batches) && groupOf(batches[i+1]) == g {
+			continue
+		}
+		if leader, ok := t.peers.Leader(g); ok {
+			t.sendReturn(r.Return, g, leader, lists...)
+		}
+		lists = nil
 	}
 }
 
