@@ -97,3 +97,24 @@ func TestShortTTLExpiresBeyondPrefetch(t *testing.T) {
 		}
 	})
 }
+
+func TestZeroTTLBehindHeadIsNotDeliveredLater(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		_, s := newSlowQueue(t)
+		s.publishTo(t, "", "q", "head", -1)
+		s.publishTo(t, "", "q", "now or never", 0)
+		s.publishTo(t, "", "q", "last", -1)
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		in.wantInOrder(t, "head", "last")
+	})
+}
+
+func TestMessagesWithZeroTTLDoNotFillQueue(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		_, s := newSlowQueue(t, "x-message-ttl", int32(0), "x-max-length", int32(1), "x-overflow", "reject-publish")
+		if got := s.publishAll(t, "", "q", "a", "b"); !slices.Equal(got, []mq.Outcome{mq.Confirmed, mq.Confirmed}) {
+			t.Errorf("outcomes %v, want two confirms", got)
+		}
+	})
+}

@@ -38,6 +38,7 @@ type queueExpiry struct {
 	dueMs     int64 // the earlier of headMs and retryMs; 0 if the queue is not in the heap
 	index     int   // position in expiries.heads
 
+	passedSeq  mq.Seq      // messages up to this one have waited while no consumer could take them
 	extensions []extension // in the order of their messages
 	clock      expiryClock
 }
@@ -72,6 +73,9 @@ func (ex *expiries) removeHeads(q *leaderQueue, st *queue.Queue, nowMs int64) {
 	// A consumer that still has credit waits for the commit of the high-water mark or for its node's
 	// window, and will take the ready messages. One that a pause or the rate holds back is like one without credit.
 	deliverable := q.allowance() > 0 && (q.dispatcher.CanDeliver() || q.dispatcher.ThrottledCanTakeAll(st.Count())) && !ex.l.keyOrders.isBlocked(q, st)
+	if !deliverable {
+		q.expiry.passedSeq = st.Last()
+	}
 	soonestMs := ex.expireHeads(q, st, nowMs, deliverable, &excess)
 	for excess.isPositive() && !deliverable && ex.l.lengths.dropHead(q, st, &excess) {
 		soonestMs = ex.expireHeads(q, st, nowMs, deliverable, &excess)

@@ -222,6 +222,10 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 // admit reserves a place for a message of a batch in the queue at a position of op, and reports whether it did.
 func (ll *lengthLimits) admit(q *leaderQueue, o queue.Origin, op *queue.Op, position int) bool {
 	r := &q.length.capacity
+	if op.ExpiryMs == queue.ExpiresAtOnce && r.isEmpty() { // it expires at the head, and leaves its place to the next message
+		unchanged := *r
+		r = &unchanged
+	}
 	if op.Flags&queue.WaitsInLine == 0 || op.Identity() == nil || r.buries {
 		return r.tryReserve(op.BodyBytes())
 	}
@@ -274,6 +278,9 @@ func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
 	}
 	return r
 }
+
+// isEmpty reports whether the next message would be the queue's head, and no consumer would take it.
+func (r *capacity) isEmpty() bool { return r.credit == 0 && r.messages == r.limits.messages }
 
 // tryReserve reserves a place that the line does not need, and reports whether there was one.
 func (r *capacity) tryReserve(bodyBytes int64) bool {

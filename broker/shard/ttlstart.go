@@ -22,6 +22,8 @@ const (
 	// queueExtensionsMin forgets its oldest.
 	extensionsMax      = 1 << 14
 	queueExtensionsMin = 8
+	// longAgoMs is the expiry of a message with a TTL of 0 that no consumer took when it arrived.
+	longAgoMs = 1
 )
 
 // extension replaces the stored expiry of consecutive messages.
@@ -79,6 +81,9 @@ func (ex *expiries) hasCurrentRecord(q *leaderQueue) bool {
 
 // expiryOf returns when a message expires, given its stored expiry.
 func (q *leaderQueue) expiryOf(seq mq.Seq, storedMs int64) int64 {
+	if storedMs == queue.ExpiresAtOnce && seq <= q.expiry.passedSeq {
+		return longAgoMs
+	}
 	all := q.expiry.extensions
 	if len(all) == 0 {
 		return storedMs
