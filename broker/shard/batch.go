@@ -101,6 +101,7 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 		if !slices.Equal(op.Queues, checkedQueues) {
 			checkedQueues = append(checkedQueues[:0], op.Queues...)
 			x.hasDeletedQueue = x.hasDeletedQueue || slices.ContainsFunc(op.Queues, in.l.isDeleted)
+			in.l.deliveries.reserveForFirstMessages(op.Queues)
 		}
 		if op.Flags&queue.Refusable == 0 {
 			return

@@ -29,8 +29,9 @@ const (
 // deliveries sends the messages of a queue to consumers and gets.
 type deliveries struct {
 	featureBase
-	outputs    map[mq.NodeID]*output
-	frameBytes int // the expected size of a frame
+	rankedArrivals []*leaderQueue // see noteRankedArrival
+	outputs        map[mq.NodeID]*output
+	frameBytes     int // the expected size of a frame
 }
 
 // output holds the deliveries that one dispatch has buffered for a node.
@@ -159,7 +160,7 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 	holdersKnown := dv.l.keyHolders.areKnown(q)
 	switch {
 	case dv.l.policies.awaitsRules(q):
-	case q.bucket != nil && q.bucket.getWasLast:
+	case dv.consumersGoFirst(q):
 		dv.deliverReady(q, st, now)
 		dv.respondToGets(q, st)
 	default:
@@ -186,6 +187,16 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 		dv.l.rates.shedGets(q)
 		dv.l.rates.awaitToken(q)
 	}
+}
+
+// consumersGoFirst reports whether consumers are served before waiting gets. They normally are, so that a get
+// does not take a message for which a consumer was waiting. Where both compete for tokens, for bodies from disk
+// or for a node's window, that order would starve the gets.
+func (dv *deliveries) consumersGoFirst(q *leaderQueue) bool {
+	if q.bucket != nil {
+		return q.bucket.getWasLast
+	}
+	return len(dv.l.requests.list(q.id, getRequest)) > 0 && !dv.bodies.Paged(uint64(q.id)) && !dv.flow.AnyClosed()
 }
 
 // deliverReady sends ready messages to consumers, as far as their credit, their nodes' windows and the

@@ -451,6 +451,7 @@ func (l *leader) applyEnqueued(m *queue.Enqueued, commit commitTimes) {
 	}
 	if q.rules.Priorities.Max > 0 {
 		q.dispatcher.Enqueued(m.Seq, q.rankOf(m.Flags, m.Priority))
+		l.deliveries.noteRankedArrival(q)
 	}
 	if q.delays != nil {
 		q.delays.add(delayedMessage{m.ExpiryMs, m.Seq})

@@ -188,6 +188,7 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 		s.awaitStagingTurnLocked(e.Data)
 		s.entry = *e
 		s.effects.Reset()
+		s.effects.FlushPriorities = s.leader != nil && !s.leader.passive && !s.group.Streams()
 		if e.Index > s.digests.Next {
 			s.takeDigestLocked(e.Index)
 		}
@@ -200,6 +201,9 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 			s.applyStreamsLocked(e)
 		}
 		s.applyEffectsLocked()
+		if s.leader != nil {
+			s.leader.deliveries.flushAll()
+		}
 		s.countStagedLocked(s.state.StagedBytes())
 		if s.effects.Mirror.Stepped {
 			s.finishMirrorStepLocked()
@@ -232,6 +236,9 @@ func (s *Replica) applyEffectsLocked() {
 // the batch is confirmed only after its last message.
 func (s *Replica) flushEffectsLocked() {
 	s.applyEffectsLocked()
+	if s.leader != nil {
+		s.leader.deliveries.dispatchRankedArrivals()
+	}
 	s.awaitPagerLocked()
 }
 
@@ -240,6 +247,9 @@ func (s *Replica) flushEffectsLocked() {
 func (s *Replica) awaitPagerLocked() {
 	if s.folder == nil || s.streams != nil || !s.folder.OverLimit() {
 		return
+	}
+	if s.leader != nil {
+		s.leader.deliveries.flushAll()
 	}
 	s.respondLocked()
 	s.mu.Unlock()
@@ -251,6 +261,7 @@ func (s *Replica) awaitPagerLocked() {
 func (s *Replica) respondLocked() {
 	if s.leader != nil {
 		s.leader.batches.sendResults()
+		s.leader.deliveries.forgetRankedArrivals()
 		s.leader.dispatch()
 	}
 }

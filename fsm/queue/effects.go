@@ -108,6 +108,10 @@ type Effects struct {
 	// state, which is as if the entry had ended there, except that the current batch has no Result yet.
 	Flush         func()
 	enqueuedBytes int
+	// FlushPriorities makes Apply also call Flush before a message whose priority is not that of the previous
+	// message. Replicas may differ in it, because a flush does not change the state.
+	FlushPriorities bool
+	lastPriority    [2]uint8 // the ExplicitPriority flag and the value; kept by Reset
 
 	RestoredLetters []HandedOver // messages from a backup that were enqueued as waiting dead letters
 
@@ -122,6 +126,15 @@ const (
 
 func (fx *Effects) flushIfFull() {
 	if fx.Flush != nil && (len(fx.Enqueued) >= flushMessages || fx.enqueuedBytes >= flushBytes) {
+		fx.Flush()
+		fx.Reset()
+	}
+}
+
+func (fx *Effects) flushIfPriorityChanges(e *enqueue) {
+	priority := [2]uint8{e.flags & ExplicitPriority, e.priority}
+	if fx.FlushPriorities && priority != fx.lastPriority {
+		fx.lastPriority = priority
 		fx.Flush()
 		fx.Reset()
 	}

@@ -200,8 +200,9 @@ func (s *State) applyOps(n *homeNode, ops []byte, refusals *refusalReader, fx *E
 			continue
 		}
 		fx.flushIfFull()
-		enqueuedStart = len(fx.Enqueued)
 		e, guard, complete := n.decodeEnqueue(kind, payload)
+		fx.flushIfPriorityChanges(&e)
+		enqueuedStart = len(fx.Enqueued)
 		if guard != nil {
 			guard.omitBuriedKeys = refusals.format != FormatKeepingKeys
 		}
