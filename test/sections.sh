@@ -67,6 +67,7 @@ section nightly standby 'first copies of 5 GB and of 20 000 queues, and a frozen
 section nightly loads 'the load suite: new seeds each day (TIME=20m), and the growth of CPU time'
 section nightly backstop 'loads with each memory account switched off, and floods of objects that have none'
 section nightly search 'the model checker: new seeds each day (TIME=20m, and as long for links)'
+section nightly differential 'random programs on Warren and on the RabbitMQ at RABBITMQ_URL: new seeds each day (PROGRAMS=1000)'
 section nightly mutants 'the model checker against planted faults, of which it may miss one'
 
 GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
@@ -169,6 +170,7 @@ section_recipes() {
 	local failed=0
 	pytest_in test/compat/pika --ignore test_tutorials.py || failed=1
 	pytest_in $CLIENTS test_pika_keys.py test_pika_pipeline.py || failed=1
+	pytest_in test/compat/differential test_allowances.py || failed=1
 	return $failed
 }
 
@@ -430,5 +432,7 @@ section_loads() {
 section_search() {
 	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} go_test -v -count=1 -timeout 0 -run 'Test(AMQP10|Link|MQTT|Standby|Stream)?Schedules' ./test/sim
 }
+
+section_differential() { SEED=${SEED:-$(date +%y%m%d)0000} pytest_in test/compat/differential --capture=no; }
 
 section_mutants() { SCHEDULES='' go run ./test/sim/mutants; }
