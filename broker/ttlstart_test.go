@@ -118,3 +118,14 @@ func TestMessagesWithZeroTTLDoNotFillQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestGetDoesNotCountExpiredSuccessors(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		_, s := newSlowQueue(t)
+		s.publishTo(t, "", "q", "head", -1)
+		s.publishTo(t, "", "q", "expired", 0)
+		if n := s.mustGet(t, "q").Remaining; n != 0 {
+			t.Errorf("%d messages remain, want 0", n)
+		}
+	})
+}

@@ -359,6 +359,7 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 		dv.stats.Delivered++
 		q.takeToken(true)
 		q.expiry.clock.countDelivery()
+		dv.l.expiries.expireAfterGet(q, st)
 		dv.respondToGet(q, g.Request, g.consumer, seq, redelivered, rec.Body)
 	}
 	dv.l.exits.commit(q)

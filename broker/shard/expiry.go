@@ -116,6 +116,14 @@ func (ex *expiries) expireHeads(q *leaderQueue, st *queue.Queue, nowMs int64, de
 	return soonestMs
 }
 
+// expireAfterGet withdraws the expired messages that a get has uncovered, so that its response does not count
+// them. A keyed queue leaves that to removeHeads, because the holders of its messages may be unknown.
+func (ex *expiries) expireAfterGet(q *leaderQueue, st *queue.Queue) {
+	if q.expiry.mayExpire && q.keys == nil && !q.awaitsReturn(st) {
+		ex.expireHeads(q, st, ex.nowMs(), true, &excess{})
+	}
+}
+
 // watchHead sets the time at which a queue's first message expires. 0 and ExpiresAtOnce cancel the watch.
 func (ex *expiries) watchHead(q *leaderQueue, headMs int64) {
 	q.expiry.headMs = max(0, headMs)
