@@ -23,19 +23,19 @@ func TestApplications(t *testing.T) {
 	exe := harness.Binary(t)
 	forEachSurrounding(t, func(t *testing.T, n *network, s surrounding, apps []app.Application) {
 		d := deployWarren(t, n, s, exe)
-		d.beforeStop = checkNoProtectionEngaged // a restart resets the counters
+		d.beforeStop = d.checkNoProtectionEngaged // a restart resets the counters
 		for i, result := range d.runTogether(t, apps, harness.WaitTimeout) {
 			if result.Problem != "" {
 				t.Errorf("%s: %s", apps[i].Name, result.Problem)
 			}
 		}
 		for _, node := range d.nodes {
-			checkNoProtectionEngaged(t, node)
+			d.checkNoProtectionEngaged(t, node)
 		}
 	})
 }
 
-func checkNoProtectionEngaged(t *testing.T, node *harness.Node) {
+func (d *deployment) checkNoProtectionEngaged(t *testing.T, node *harness.Node) {
 	_, body, err := node.Site().Get("/metrics")
 	must(t, err)
 	var family string
@@ -44,6 +44,10 @@ func checkNoProtectionEngaged(t *testing.T, node *harness.Node) {
 			continue
 		}
 		family += line
+		// After a node has stopped, about 50 clients log in at once. On a slow machine, some must wait for the others.
+		if d.broker.Restarts && strings.Contains(line, `"login_line"`) {
+			continue
+		}
 		if !strings.HasSuffix(line, " 0\n") {
 			t.Errorf("a protection engaged on %s: %s", node.Name(), line)
 		}
