@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"warren/internal/testwait"
@@ -22,6 +23,7 @@ func (s *client) publishInOneBatch(t *testing.T, priorities ...uint8) {
 	}
 	s.Flush()
 	time.Sleep(5 * slowCommit)
+	synctest.Wait()
 }
 
 func (in *inbox) wantInOrder(t *testing.T, want ...string) {
@@ -53,6 +55,7 @@ func TestLengthLimitAppliesAfterEachMessageOfBatch(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 		s.publishInOneBatch(t, 1, 2, 3)
 		time.Sleep(10 * slowCommit)
+		synctest.Wait()
 		if got, want := s.getAll(t, "dead"), []string{"2", "3"}; !slices.Equal(got, want) {
 			t.Errorf("the dead letters are %q, want %q", got, want)
 		}

@@ -3,6 +3,7 @@ package broker
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"warren/mq"
@@ -54,6 +55,7 @@ func TestWaitingConsumerGetsMessagesWithTTLShorterThanCommit(t *testing.T) {
 					time.Sleep(slowCommit / 3)
 				}
 				time.Sleep(20 * slowCommit)
+				synctest.Wait()
 				if n := len(in.all()); n != messages {
 					t.Errorf("%d deliveries, want %d", n, messages)
 				}
@@ -68,6 +70,7 @@ func TestTTLStartsAtCommit(t *testing.T) {
 		s.publishTo(t, "", "q", "m", -1)
 		for _, want := range []uint64{0, 1} {
 			time.Sleep(110 * time.Millisecond)
+			synctest.Wait()
 			if n := h.nodes[0].Shard(1).Stats().Expired; n != want {
 				t.Fatalf("%d messages have expired, want %d", n, want)
 			}
@@ -92,6 +95,7 @@ func TestShortTTLExpiresBeyondPrefetch(t *testing.T) {
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		s.publishAll(t, "", "q", "a", "b", "c")
 		time.Sleep(5 * slowCommit)
+		synctest.Wait()
 		if delivered, expired := len(in.all()), h.nodes[0].Shard(1).Stats().Expired; delivered != 1 || expired != 2 {
 			t.Errorf("%d delivered and %d expired, want 1 and 2", delivered, expired)
 		}
