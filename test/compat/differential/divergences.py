@@ -63,10 +63,10 @@ def expiry_in_full_queue(now: Situation) -> set[str]:
     return (now.touched() | now.dead_lettered().keys()) & now.with_zero_ttl() & now.limited()
 
 
-@DIVERGENCES.row("a dead letter in transit")
+@DIVERGENCES.row("expired messages in the count of `basic.get`")
 def count_with_expired_messages(now: Situation) -> set[str]:
     counted = {step.queue for step, _ in now.actions if step.op == "get"}
-    return counted & now.expiring & now.having("x-dead-letter-exchange")
+    return counted & now.expiring & (now.having("x-dead-letter-exchange") | now.having("x-queue-type", "quorum"))
 
 
 @DIVERGENCES.row("the order within a `tx.commit`")
