@@ -6,7 +6,7 @@
 //
 // A crowd fills its buffers faster than a timer would notice. Each busy connection therefore measures its own buffer,
 // and the one that finds the sum too high measures and limits them all. Clients can even fill their receive buffers
-// while the process does not run. On a crowded node these therefore start at half of their usual size, which still
+// while the process does not run. On a crowded node these therefore start below their usual size, which still
 // holds TCP's first window, and go to the kernel as soon as their connection is busy.
 package socketlimit
 
@@ -45,11 +45,11 @@ type Direction struct {
 }
 
 // Receive selects the receive buffers. Their highest floor is Linux's initial size. Below the lowest, a sender on
-// loopback waits for timers.
+// loopback waits for timers. With a smaller start, a distant sender that uses BBR sometimes ends its startup too early.
 func Receive() Direction {
 	return Direction{
 		measure: socket.ReceiveQueueBytes, limit: socket.LimitReceived, size: socket.ReceiveBufferBytes,
-		floorMin: 36 << 10, floorMax: 128 << 10, startBytes: 64 << 10,
+		floorMin: 36 << 10, floorMax: 128 << 10, startBytes: 80 << 10,
 	}
 }
 

@@ -57,7 +57,7 @@ func TestBuffersStartSmallOnlyInACrowd(t *testing.T) {
 	first := k.Add(new(net.TCPConn), false)
 	k.connect(2000, 0)
 	last := k.Add(new(net.TCPConn), false)
-	if k.limits[first.conn] != 0 || k.limits[last.conn] != 64<<10 {
+	if k.limits[first.conn] != 0 || k.limits[last.conn] != 80<<10 {
 		t.Errorf("the first limit is %d, and the last %d", k.limits[first.conn], k.limits[last.conn])
 	}
 }

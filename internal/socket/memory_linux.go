@@ -67,7 +67,8 @@ func resumeTuning(fd, size, window int) {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, window)
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, 1)
 	}
-	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_WINDOW_CLAMP, window)
+	// The kernel raises the clamp when it learns the overhead of the packets, but not while the size is fixed.
+	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_WINDOW_CLAMP, size)
 }
 
 // untunedBytes is the size up to which those older kernels grow a receive buffer by default.
