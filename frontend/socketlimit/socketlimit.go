@@ -203,6 +203,9 @@ func (b *Buffer) excessOver(limit int64) int64 {
 	if limit == 0 || size == nil {
 		return 0
 	}
+	if b.isStarting.Load() && b.bytes.Load() == 0 { // its peer has only the first window, like that of a new connection
+		return 0
+	}
 	return max(min(int64(size(b.conn)), keptBytesMax)-limit, 0)
 }
 
