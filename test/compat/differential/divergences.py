@@ -26,7 +26,8 @@ def requeue_into_full_queue(now: Situation) -> set[str]:
 
 @DIVERGENCES.row("settling the deliveries of several consumers at once")
 def settlement_for_several_holders(now: Situation) -> set[str]:
-    holders = {(delivery.queue, delivery.holder) for _, delivery in now.actions if delivery}
+    deliveries = [delivery for _, delivery in now.actions if delivery]
+    holders = {(queue, number if holder == "get" else holder) for queue, holder, number in deliveries}
     return {queue for queue, count in Counter(queue for queue, _ in holders).items() if count > 1}
 
 
