@@ -73,8 +73,7 @@ func TestAckSingleAndMultiple(t *testing.T) {
 	c.ExpectClose(1, mq.PreconditionFailed)
 }
 
-// Settling a delivery that the broker recalled is not an error and has no effect, even if the message was
-// redelivered.
+// Settling a delivery that the broker recalled is not an error and does not settle its redelivery.
 func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
 	for _, tt := range []struct {
 		name string

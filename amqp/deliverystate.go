@@ -143,17 +143,17 @@ func (o *writeQueue) removeSettled(ch *channel, n int) {
 	o.releaseParked(&ch.deliveries)
 }
 
-// takeResponders returns the consumers whose recalled deliveries a settlement covers.
-func (o *writeQueue) takeResponders(ch *channel, tag uint64, multiple bool) []mq.ConsumerID {
+// takeRecalled removes and returns the recalled deliveries that a settlement covers.
+func (o *writeQueue) takeRecalled(ch *channel, tag uint64, multiple bool) []mq.Held {
 	if !ch.deliveries.hadRecall.Load() {
 		return nil
 	}
 	o.Lock()
 	defer o.Unlock()
 	if multiple {
-		return ch.deliveries.unacked.TakeResponders(0, cmp.Or(tag, math.MaxUint64))
+		return ch.deliveries.unacked.TakeRecalled(0, cmp.Or(tag, math.MaxUint64), nil)
 	}
-	return ch.deliveries.unacked.TakeResponders(tag, tag)
+	return ch.deliveries.unacked.TakeRecalled(tag, tag, nil)
 }
 
 // unmarkSettled undoes markSettled, for tx.rollback.
@@ -186,7 +186,7 @@ func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) {
 }
 
 // isRecalled reports whether the broker recalled the delivery that the writer is about to encode. The writer
-// skips such a delivery: the client could not settle it, and the message's redelivery could time out while it
+// skips such a delivery: another consumer may have it, and the message's redelivery could time out while it
 // waits behind the obsolete copy.
 func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
 	if !c.hasRecalledTags.Load() {
@@ -195,6 +195,9 @@ func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
 	o.Lock()
 	defer o.Unlock()
 	i, found := slices.BinarySearch(c.recalledTags, tag)
+	if found {
+		c.ch.deliveries.unacked.ForgetRecalled(tag)
+	}
 	if c.recalledTags = c.recalledTags[i:]; len(c.recalledTags) == 0 {
 		c.recalledTags = nil
 		c.hasRecalledTags.Store(false)

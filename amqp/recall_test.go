@@ -38,4 +38,8 @@ func TestWriterSkipsRecalledDeliveries(t *testing.T) {
 	if got := b.Settled(); len(got) != 3 || got[0] != mq.Ack {
 		t.Errorf("verdicts = %v, want three acks", got)
 	}
+	late := b.SettledLate()
+	if len(late) != 1 {
+		t.Errorf("settled late: %v, want only the recalled delivery that was sent", late)
+	}
 }

@@ -78,14 +78,13 @@ func (s *slot) settle(v mq.Verdict, tag uint64, multiple bool) error {
 	}
 	batch.verdict = v
 	if ch.tx != nil {
-		defer s.reportResponders(tag, multiple)
 		return ch.tx.addSettlement(c.out, ch, v, tag, multiple)
 	}
 	var ok bool
 	if batch.held, ok = c.out.markSettled(ch, tag, multiple, batch.held); !ok {
 		return unknownTagError(tag)
 	}
-	s.reportResponders(tag, multiple)
+	s.settleRecalled(v, tag, multiple)
 	if s.backlog.Busy() || len(batch.held) >= settlementBatchMax {
 		return s.flushSettlements()
 	}
@@ -97,12 +96,9 @@ func unknownTagError(tag uint64) *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "unknown delivery tag %d", tag)
 }
 
-// reportResponders resumes the consumers that have timed out, if a settlement covers their deliveries.
-func (s *slot) reportResponders(tag uint64, multiple bool) {
-	consumers := s.conn.out.takeResponders(s.ch, tag, multiple)
-	if len(consumers) > 0 {
-		frontend.ReportResponders(s.conn.Context(), s.conn.session, consumers)
-	}
+// settleRecalled settles the deliveries that a settlement covers, and that have timed out.
+func (s *slot) settleRecalled(v mq.Verdict, tag uint64, multiple bool) {
+	frontend.SettleLate(s.conn.Context(), s.conn.session, v, s.conn.out.takeRecalled(s.ch, tag, multiple))
 }
 
 // flushSettlements passes the batch to the broker. It removes the tags only afterwards, so that the channel
@@ -156,7 +152,7 @@ func (s *slot) handleRecover(requeue bool, response wire.Method) error {
 		return err
 	}
 	held, _ := s.conn.out.markSettled(s.ch, 0, true, nil)
-	s.reportResponders(0, true)
+	s.settleRecalled(mq.Requeue, 0, true)
 	if len(held) > 0 {
 		s.ch.CountSettled(mq.Requeue, len(held))
 		if err := s.conn.session.Settle(s.conn.Context(), mq.Settlement{Verdict: mq.Requeue, Held: held}); err != nil {

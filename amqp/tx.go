@@ -15,6 +15,7 @@ type tx struct {
 	publishes    *frontend.Transaction
 	bytes        int
 	settlements  []mq.Settlement
+	late         []mq.Settlement    // of deliveries that had timed out
 	lostDelivery bool               // the commit must fail with frontend.ErrDeliveryLost
 	counts       *uncommittedCounts // points into the channel
 }
@@ -73,6 +74,10 @@ func (t *tx) addSettlement(out *writeQueue, ch *channel, v mq.Verdict, tag uint6
 	if last.Held, lost, ok = out.markInTransaction(ch, tag, multiple, last.Held); !ok {
 		return unknownTagError(tag)
 	}
+	late := out.takeRecalled(ch, tag, multiple)
+	if len(late) > 0 {
+		t.late = append(t.late, mq.Settlement{Verdict: v, Late: late})
+	}
 	t.lostDelivery = t.lostDelivery || lost && v.Removes()
 	t.counts.settlements.Add(int64(len(last.Held) - before))
 	return nil
@@ -87,9 +92,13 @@ func (s *slot) txCommit() error {
 	}
 	return s.runAsyncNoTimeout(func(ctx context.Context) error {
 		err := s.commit(ctx, t)
+		late := t.late
 		t.reset()
 		if err != nil {
 			return err
+		}
+		for _, settlement := range late { // only now, because the results of their jobs are stored
+			frontend.SettleLate(ctx, s.conn.session, settlement.Verdict, settlement.Late)
 		}
 		if err := s.requeueOrphans(); err != nil {
 			return err
@@ -120,6 +129,9 @@ func (s *slot) commit(ctx context.Context, t *tx) error {
 func (s *slot) txRollback() error {
 	if s.ch.tx == nil {
 		return errNotTransactional
+	}
+	for _, settlement := range s.ch.tx.late { // their messages stay in the queue
+		frontend.SettleLate(s.conn.Context(), s.conn.session, mq.Requeue, settlement.Late)
 	}
 	s.ch.tx.reset()
 	s.conn.out.unmarkSettled(s.ch) // the deliveries become unacknowledged again, without being redelivered

@@ -39,7 +39,7 @@ func TestSingleActiveWithoutUnackedStaysActive(t *testing.T) {
 
 func TestFormerActiveConsumerStaysInactiveAfterFailover(t *testing.T) {
 	// An older build's resume omits the consumer's fields from Arrived on, one byte each.
-	for name, omittedBytes := range map[string]int{"same build": 0, "active on an older build": 5 + len(new(peer.Attachment).AppendGrantState(nil))} {
+	for name, omittedBytes := range map[string]int{"same build": 0, "active on an older build": 6 + len(new(peer.Attachment).AppendGrantState(nil))} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				p, formerInbox, activeInbox := h.nodes[0].open(t), newInbox(), newInbox()

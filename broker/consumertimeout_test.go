@@ -263,16 +263,19 @@ func TestRecallFromFormerGroupIgnored(t *testing.T) {
 	})
 }
 
-func TestTimedOutConsumerGetsNothingUntilItResponds(t *testing.T) {
+func TestTimedOutConsumerRanksLastUntilItResponds(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, in := h.nodes[2].open(t), newRecallInbox()
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-consumer-timeout", int32(10_000))})
-		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 5}, in)
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, newInbox())
 		s.publishTo(t, "", "q", "m", -1)
 		for i := range 5 { // no leader lasts as long as the timeout
 			advanceTime(6 * time.Second)
 			h.setLeader(1, h.nodes[(i+1)%3])
 		}
+		s.publishTo(t, "", "q", "for the other", -1)
+		advanceTime(time.Second)
 		if len(in.recalled()) != 1 || len(in.all()) != 1 {
 			t.Fatalf("%d recalls and %d deliveries, want one of each", len(in.recalled()), len(in.all()))
 		}
@@ -280,6 +283,8 @@ func TestTimedOutConsumerGetsNothingUntilItResponds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		testwait.For(t, "the redelivery", func() bool { return len(in.all()) == 2 })
+		advanceTime(time.Minute)
+		s.publishTo(t, "", "q", "next", -1)
+		testwait.For(t, "the next delivery", func() bool { return len(in.all()) == 2 })
 	})
 }

@@ -1,23 +1,15 @@
 package frontend
 
 import (
-	"cmp"
-	"context"
 	"slices"
 	"sort"
 
+	"warren/internal/ordered"
 	"warren/mq"
 )
 
 // emptyUnackedCapMax is the largest capacity that an empty UnackedSet retains.
 const emptyUnackedCapMax = 1024
-
-// timedOutMax is the number of consumers that have timed out beyond which any settlement counts as a response of
-// all. The set does not learn when a consumer ends.
-const timedOutMax = 4096
-
-// recalledTagsMax bounds the recalled tags that are kept for a consumer: its oldest and its newest.
-const recalledTagsMax = 1024
 
 // UnackedSet holds unacknowledged deliveries by delivery tag, each with a protocol-specific value V. Tags
 // only increase and most settlements cover the oldest, so it is a slice in tag order that shrinks from the
@@ -40,8 +32,7 @@ type UnackedSet[V any] struct {
 	maxRecalledTag uint64
 	// atomicRecalled bounds the recalled tags of queues with atomic transactions. It is zero if there are none.
 	atomicRecalled struct{ min, max uint64 }
-	// timedOut holds the sorted recalled tags of each consumer, until TakeResponders returns it.
-	timedOut map[mq.ConsumerID][]uint64
+	recalled       ordered.Map[uint64, recalledEntry[V]] // by tag, until the client settles them
 }
 
 type unackedEntry[V any] struct {
@@ -126,21 +117,6 @@ func (u *UnackedSet[V]) TakeFunc(first, last uint64, take func(tag uint64, h mq.
 	u.compact()
 }
 
-// MayBeRecalled reports whether a tag that is not outstanding may have been removed by Recall.
-func (u *UnackedSet[V]) MayBeRecalled(tag uint64) bool { return tag > 0 && tag <= u.maxRecalledTag }
-
-// MayCoverAtomicRecall reports whether a settlement may cover a recalled delivery of a queue with atomic
-// transactions. Its transaction must fail: the settlement would be ignored, and another consumer may publish the
-// same results.
-func (u *UnackedSet[V]) MayCoverAtomicRecall(tag uint64, multiple bool) bool {
-	r := u.atomicRecalled
-	if r.min == 0 || multiple {
-		return r.min != 0 && (tag == 0 || tag >= r.min)
-	}
-	_, outstanding := u.Get(tag)
-	return !outstanding && r.min <= tag && tag <= r.max
-}
-
 // Mark marks the entries that a settlement covers (all of them for tag 0 with multiple) and appends them to
 // dst. It returns false if tag is not outstanding.
 func (u *UnackedSet[V]) Mark(tag uint64, multiple bool, dst []mq.Held) ([]mq.Held, bool) {
@@ -215,64 +191,6 @@ func (u *UnackedSet[V]) compact() {
 	if u.removedCount > 64 && u.removedCount > (len(u.entries)-u.head)/2 {
 		live := slices.DeleteFunc(u.entries[u.head:], func(e unackedEntry[V]) bool { return e.state == stateRemoved })
 		u.entries, u.removedCount = u.entries[:u.head+len(live)], 0
-	}
-}
-
-// Recall removes the live entries of consumer c whose seq is in the sorted seqs, and calls onRemove for each.
-func (u *UnackedSet[V]) Recall(c mq.ConsumerID, seqs []mq.Seq, onRemove func(tag uint64, value V)) {
-	for at, remaining := u.head, len(seqs); at < len(u.entries) && remaining > 0; at++ {
-		e := &u.entries[at]
-		if e.state != stateLive || e.held.Consumer != c {
-			continue
-		}
-		if _, found := slices.BinarySearch(seqs, e.held.Seq); found {
-			u.maxRecalledTag = max(u.maxRecalledTag, e.tag)
-			if r := &u.atomicRecalled; c.IsAtomic() {
-				r.min, r.max = min(cmp.Or(r.min, e.tag), e.tag), max(r.max, e.tag)
-			}
-			u.AddRecalled(c, e.tag)
-			onRemove(e.tag, e.value)
-			u.removeAt(at)
-			remaining--
-		}
-	}
-	u.compact()
-}
-
-// AddRecalled records a recalled delivery for TakeResponders. Recall implies it.
-func (u *UnackedSet[V]) AddRecalled(c mq.ConsumerID, tag uint64) {
-	if u.timedOut == nil {
-		u.timedOut = map[mq.ConsumerID][]uint64{}
-	}
-	tags := u.timedOut[c]
-	if len(tags) == recalledTagsMax {
-		tags = slices.Delete(tags, recalledTagsMax/4, recalledTagsMax*3/4)
-	}
-	at, _ := slices.BinarySearch(tags, tag)
-	u.timedOut[c] = slices.Insert(tags, at, tag)
-}
-
-// TakeResponders returns the mq.Settlement.Recalled for a client's settlement of the tags from first to last. It
-// must follow the marking or removal of their entries, because a recall may occur until then.
-func (u *UnackedSet[V]) TakeResponders(first, last uint64) (consumers []mq.ConsumerID) {
-	if len(u.timedOut) == 0 {
-		return nil
-	}
-	takesAll := len(u.timedOut) > timedOutMax
-	for c, tags := range u.timedOut {
-		at, _ := slices.BinarySearch(tags, first)
-		if takesAll || at < len(tags) && tags[at] <= last {
-			consumers = append(consumers, c)
-			delete(u.timedOut, c)
-		}
-	}
-	return consumers
-}
-
-// ReportResponders passes the result of TakeResponders to the broker.
-func ReportResponders(ctx context.Context, s Session, consumers []mq.ConsumerID) {
-	if len(consumers) > 0 {
-		_ = s.Settle(ctx, mq.Settlement{Verdict: mq.Ack, Recalled: consumers}) // it settles nothing, so it does not fail
 	}
 }
 

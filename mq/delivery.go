@@ -70,7 +70,9 @@ type Settlement struct {
 	// Annotations, if set, are added to each message by Requeue, Fail and Discard. Streams ignore them.
 	// They come from amqp10.ReturnAnnotations. The broker retains the slice.
 	Annotations []byte
-	// Recalled lists the consumers whose client has settled a delivery after its recall; see Recaller.
+	// Late lists the recalled deliveries that the verdict covers; see Recaller. Confirm does not wait for them.
+	Late []Held
+	// Recalled lists consumers that respond again after a recall, although the settlement has none of their deliveries.
 	Recalled []ConsumerID
 }
 
@@ -204,9 +206,8 @@ type Sink interface {
 }
 
 // Recaller is a Sink that is notified when the broker recalls its deliveries, that is, requeues them after a
-// consumer timeout. Recalled is called after their Deliver and before their redelivery. Settling a recalled
-// delivery does not affect its message. The consumer gets no more deliveries until a Settlement lists one of its
-// deliveries in Held, or lists it in Recalled. The rules of Sink apply.
+// consumer timeout. Recalled is called after their Deliver and before their redelivery. If the client settles
+// such a delivery, it belongs in Settlement.Late. The rules of Sink apply.
 type Recaller interface {
 	Recalled([]Seq)
 }

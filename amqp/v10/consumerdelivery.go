@@ -51,7 +51,7 @@ func (k *consumerLink) Recalled(seqs []mq.Seq) {
 		k.unsettledCount--
 		k.session.releaseRecalledLocked(id)
 	})
-	k.queued.Recall(k.id, seqs, func(uint64, struct{}) {})
+	k.queued.Recall(k.id, seqs, func(tag uint64, _ struct{}) { k.queued.ForgetRecalled(tag) })
 }
 
 // beginTransfer encodes the head of a queued delivery, and records that the client has it. A delivery that was
@@ -80,7 +80,7 @@ func (k *consumerLink) beginTransfer(it *item, id uint64, scratch []byte) (m out
 	case k.presettled:
 		k.written.held = append(k.written.held, d.Held())
 	case recalled:
-		deliveries.unsettled.AddRecalled(k.id, id)
+		deliveries.unsettled.AddRecalled(id, d.Held(), k)
 		k.session.releaseRecalledLocked(id)
 	default:
 		deliveries.unsettled.Add(id, d.Held(), false, k)

@@ -88,7 +88,7 @@ func (s *session) handleDisposition(d *wire.Disposition) error {
 	if err != nil {
 		return err
 	}
-	defer s.reportResponders(d)
+	defer s.settleRecalled(d)
 	if d.State.Transactional {
 		return s.stageDisposition(d, settlement)
 	}
@@ -164,12 +164,14 @@ func (s *session) releaseRecalledLocked(id uint64) {
 	s.queueLocked(&item{kind: itemFrame, encoded: encodeFrame(s.number, &d)})
 }
 
-// reportResponders resumes the links that have timed out, if a disposition covers their deliveries.
-func (s *session) reportResponders(d *wire.Disposition) {
+// settleRecalled reports the deliveries that a disposition covers, and that have timed out. They stay released whatever
+// the outcome is, because RabbitMQ's clients accept such a delivery to unblock their link, without having processed it.
+func (s *session) settleRecalled(d *wire.Disposition) {
 	s.conn.out.Lock()
-	consumers := s.deliveries.unsettled.TakeResponders(s.deliveries.widenRange(d.First, d.Last))
+	first, last := s.deliveries.widenRange(d.First, d.Last)
+	late := s.deliveries.unsettled.TakeRecalled(first, last, nil)
 	s.conn.out.Unlock()
-	frontend.ReportResponders(s.conn.Context(), s.conn.broker, consumers)
+	frontend.SettleLate(s.conn.Context(), s.conn.broker, mq.Requeue, late)
 }
 
 func (s *session) queueReleasedLocked(first, last uint64) {

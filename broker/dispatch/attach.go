@@ -32,9 +32,14 @@ func (q *Queue) Attach(c Consumer) error {
 	}
 	h.Consumer, h.linkMessages, h.linkBytes = c, q.linkMessages, LinkBytes
 	h.heldMax = q.heldMax
+	if c.TimedOut && c.Timeout > 0 {
+		h.beginProbation(q.now)
+	} else {
+		h.endProbation()
+	}
 	q.addToTotals(i)
 	q.updateRing(i)
-	q.electActive()
+	q.consumersChanged()
 	q.awaitAnswer(i)
 	q.noteActivity(i)
 	return nil
@@ -84,6 +89,9 @@ func (q *Queue) SetTimeout(k Key, timeout uint32) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].Timeout = timeout
 	}
+	if timeout == 0 && q.HasProbation() {
+		q.changeProbation(k, (*holder).endProbation)
+	}
 }
 
 // otherIsExclusive reports whether a consumer other than k has exclusive use of the queue.
@@ -108,7 +116,7 @@ func (q *Queue) Detach(k Key, requeue bool) (existed bool) {
 			}
 		})
 	}
-	q.electActive()
+	q.consumersChanged()
 	return existed
 }
 
@@ -134,7 +142,12 @@ func (q *Queue) addToTotals(i int32) {
 	if h.Exclusive {
 		q.exclusiveHolder = i
 	}
-	if q.singleActive && !h.TimedOut {
+	if h.probation.active {
+		q.nOnProbation++
+	}
+	if h.TimedOut {
+		q.nTimedOut++
+	} else if q.singleActive {
 		q.standby.add(h, i)
 	}
 }
@@ -144,6 +157,12 @@ func (q *Queue) removeFromTotals(i int32) {
 	q.totalMaxHeld -= h.maxHeld()
 	if q.exclusiveHolder == i {
 		q.exclusiveHolder = noHolder
+	}
+	if h.probation.active {
+		q.nOnProbation--
+	}
+	if h.TimedOut {
+		q.nTimedOut--
 	}
 	q.standby.remove(h)
 }
@@ -157,7 +176,7 @@ func (q *Queue) DropIncarnation(s mq.IncarnationID) {
 		q.forEachHeld(i, q.requeueHeld)
 	}
 	q.suspendedIncarnations = slices.DeleteFunc(q.suspendedIncarnations, func(x mq.IncarnationID) bool { return x == s })
-	q.electActive()
+	q.consumersChanged()
 }
 
 // RenameIncarnation transfers all state of incarnation from to incarnation to of the same node. The queue

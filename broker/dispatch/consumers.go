@@ -32,7 +32,8 @@ type Consumer struct {
 	Grant     Grant
 	Delivered uint64 // the deliveries that count against Grant
 	Epoch     uint64 // see mq.ConsumeSpec
-	TimedOut  bool   // a delivery has timed out, and the client has not responded since
+	TimedOut  bool   // a delivery has timed out, and the client has neither caught up nor settled a later one in time
+	Overdue   uint32 // the deliveries that have timed out and are not settled, while TimedOut is set
 }
 
 // Latest orders a consumer's latest delivery relative to those of other consumers. The seq alone is not
@@ -83,10 +84,12 @@ type holder struct {
 	linkBytes      int
 	withheldBytes  int // part of linkBytes that it may not use; see Queue.Sent
 
+	probation     probation
 	heldSeqs      heldList
 	countedCredit int // its contribution to Queue.credit
 
-	inRing     bool // in the priorityRing of its priority
+	inRing     bool // in the priorityRing of ringLevel
+	ringLevel  int64
 	prev, next int32
 }
 
@@ -96,9 +99,9 @@ func (h *holder) hasCredit() bool {
 	return h.attached && !h.suspended && h.linkMessages > 0 && h.linkBytes > h.withheldBytes && h.acceptsMore()
 }
 
-// acceptsMore reports whether the consumer responds, and its prefetch and grant allow another delivery.
+// acceptsMore reports whether the consumer's prefetch and grant allow another delivery.
 func (h *holder) acceptsMore() bool {
-	return !h.TimedOut && h.Prefetch != mq.NoCredit && h.prefetchLeft() > 0 && h.grantLeft() > 0
+	return h.Prefetch != mq.NoCredit && h.prefetchLeft() > 0 && h.grantLeft() > 0
 }
 
 // prefetchLeft returns how many more unsettled messages h may hold.
@@ -106,10 +109,17 @@ func (h *holder) prefetchLeft() int {
 	if h.NoAck {
 		return math.MaxInt
 	}
-	if h.Prefetch == 0 {
-		return h.heldMax - h.nUnsettled
+	if h.TimedOut {
+		return h.placesAfterTimeout(h.prefetchLimit())
 	}
-	return min(int(h.Prefetch), h.heldMax) - h.nUnsettled
+	return h.prefetchLimit() - h.nUnsettled
+}
+
+func (h *holder) prefetchLimit() int {
+	if h.Prefetch == 0 {
+		return h.heldMax
+	}
+	return min(int(h.Prefetch), h.heldMax)
 }
 
 // credit returns how many messages h can take at once.
@@ -129,27 +139,29 @@ func (h *holder) maxHeld() uint64 {
 // priorityRing is the round-robin ring of the consumers of one priority that can receive. It exists only
 // while it is not empty. The holder at index first gets the next message.
 type priorityRing struct {
-	priority int32
+	priority int64 // see holder.level
 	first    int32
 }
 
 const noHolder = -1
 
-func (q *Queue) findLevel(priority int32) (at int, found bool) {
+func (q *Queue) findLevel(priority int64) (at int, found bool) {
 	if top := len(q.levels) - 1; top >= 0 && q.levels[top].priority == priority {
 		return top, true
 	}
-	return slices.BinarySearchFunc(q.levels, priority, func(l priorityRing, p int32) int { return cmp.Compare(l.priority, p) })
+	return slices.BinarySearchFunc(q.levels, priority, func(l priorityRing, p int64) int { return cmp.Compare(l.priority, p) })
 }
 
 // updateRing adds holder i to its ring or removes it, depending on whether it can receive. It must be called
 // after every change of credit.
 func (q *Queue) updateRing(i int32) {
 	h := &q.holders[i]
-	if !h.canReceive() {
-		if h.inRing {
-			q.removeFromRing(i)
-		}
+	h.probation.isLastResort = q.allTimedOut
+	canReceive, level := h.canReceive(), h.level()
+	if h.inRing && (!canReceive || level != h.ringLevel) {
+		q.removeFromRing(i)
+	}
+	if !canReceive {
 		return
 	}
 	credit := h.credit()
@@ -157,20 +169,20 @@ func (q *Queue) updateRing(i int32) {
 	if h.inRing {
 		return
 	}
-	if at, found := q.findLevel(h.Priority); !found {
+	if at, found := q.findLevel(level); !found {
 		h.prev, h.next = i, i
-		q.levels = slices.Insert(q.levels, at, priorityRing{h.Priority, i})
+		q.levels = slices.Insert(q.levels, at, priorityRing{level, i})
 	} else { // insert at the end of the ring
 		first := q.levels[at].first
 		h.next, h.prev = first, q.holders[first].prev
 		q.holders[h.prev].next, q.holders[h.next].prev = i, i
 	}
-	h.inRing = true
+	h.inRing, h.ringLevel = true, level
 }
 
 func (q *Queue) removeFromRing(i int32) {
 	h := &q.holders[i]
-	if at, _ := q.findLevel(h.Priority); h.next == i {
+	if at, _ := q.findLevel(h.ringLevel); h.next == i {
 		q.levels = slices.Delete(q.levels, at, at+1)
 	} else {
 		q.holders[h.prev].next, q.holders[h.next].prev = h.next, h.prev
@@ -182,8 +194,17 @@ func (q *Queue) removeFromRing(i int32) {
 	h.inRing, h.countedCredit = false, 0
 }
 
-// nextHolder returns the holder that gets the next message, or noHolder.
+// nextHolder returns the holder that gets the next message in the current pass, or noHolder.
 func (q *Queue) nextHolder() int32 {
+	i := q.preferredHolder()
+	if i == noHolder || !q.pass.serves(q.holders[i].ringLevel) {
+		return noHolder
+	}
+	return i
+}
+
+// preferredHolder returns the first of all holders that can receive, or noHolder.
+func (q *Queue) preferredHolder() int32 {
 	if len(q.levels) == 0 {
 		return noHolder
 	}
@@ -209,15 +230,27 @@ func (q *Queue) AwaitsSuccessor() bool {
 	return q.activeHolder != noHolder && q.nAttached > 1 && q.nReturned > 0 && q.holders[q.activeHolder].Prefetch == mq.NoCredit
 }
 
-// electActive chooses the single active consumer: the highest priority wins, then the current active
-// consumer, then the oldest. A consumer that has timed out is not eligible.
-func (q *Queue) electActive() {
-	if !q.singleActive {
-		return
+// consumersChanged must be called when consumers have been attached or detached, or their probation has changed.
+func (q *Queue) consumersChanged() {
+	q.updateLastResort()
+	if q.singleActive {
+		q.electActive()
 	}
+}
+
+// electActive chooses the single active consumer: the highest priority wins, then the current active
+// consumer, then the oldest. A consumer that has timed out is eligible only if all have.
+func (q *Queue) electActive() {
 	best, a := q.standby.first(), q.activeHolder
-	if a == noHolder || !q.holders[a].attached || q.holders[a].TimedOut || q.holders[a].Priority < q.holders[best].Priority {
+	hasActive := a != noHolder && q.holders[a].attached
+	switch {
+	case best == noHolder && hasActive:
+	case best == noHolder:
+		q.setActive(q.nextAttached(noHolder))
+	case !hasActive || q.holders[a].TimedOut || q.holders[a].Priority < q.holders[best].Priority:
 		q.setActive(best)
+	default:
+		q.activeTimeouts = 0
 	}
 }
 
@@ -248,7 +281,7 @@ func (q *Queue) releaseIfUnused(i int32) {
 
 // NextPriority returns the priority of the consumer that would get the next message, if any has credit.
 func (q *Queue) NextPriority() (priority int32, ok bool) {
-	if i := q.nextHolder(); i != noHolder {
+	if i := q.preferredHolder(); i != noHolder {
 		return q.holders[i].Priority, true
 	}
 	return 0, false

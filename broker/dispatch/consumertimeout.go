@@ -48,24 +48,12 @@ func (q *Queue) RequeueTimedOut(onRequeue func(Key, mq.Seq)) (next uint32, pendi
 		default:
 			k := h.Key // requeueing its last seq may free the holder
 			q.requeueHeld(seq, s)
+			q.markOverdue(seq)
 			onRequeue(k, seq)
 		}
 		return true
 	})
 	return next, pending
-}
-
-// SetTimedOut stops or resumes the deliveries to an attached consumer; see Consumer.TimedOut.
-func (q *Queue) SetTimedOut(k Key, timedOut bool) {
-	i, ok := q.byKey[k]
-	if !ok || !q.holders[i].attached {
-		return
-	}
-	q.removeFromTotals(i)
-	q.holders[i].TimedOut = timedOut
-	q.addToTotals(i)
-	q.updateRing(i)
-	q.electActive()
 }
 
 // Backdate records that k has held seq for the given time, which includes the time under earlier leaders.

@@ -380,8 +380,8 @@ func TestReturnsHeapDropsSettled(t *testing.T) {
 	}
 	q.Claim(k, []mq.Seq{1995}, l)
 	q.Return(k, []mq.Seq{1995})
-	if len(q.returns) != 10 {
-		t.Errorf("heap length = %d, want 10", len(q.returns))
+	if len(q.returns.main) != 10 {
+		t.Errorf("heap length = %d, want 10", len(q.returns.main))
 	}
 	q.AddLinkCredit(k, 100, 0)
 	if got := len(drain(q, l, noLimit)); got != 10 {

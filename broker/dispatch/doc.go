@@ -10,6 +10,6 @@
 //     passes as limit.
 //   - A message that is not flagged as redelivered has reached no client before.
 //   - A consumer with a Grant gets no delivery beyond its limit.
-//   - A requeued message returns to its original position within its rank.
+//   - A requeued message returns to its original position within its rank. Only a consumer on probation skips it.
 //   - A keyed queue hands out a seq only after all earlier seqs with its key are settled or released.
 package dispatch

@@ -78,7 +78,7 @@ func (q *Queue) AnswerGrants(exhausted bool, report func(Report)) {
 		}
 		r := q.reportOf(i)
 		r.Echoed, h.Grant.Echo = h.Grant.Echo, false
-		if h.Grant.Drain && (exhausted || !h.acceptsMore() || q.singleActive && !q.isServedAlone(i)) {
+		if h.Grant.Drain && (exhausted || h.TimedOut || !h.acceptsMore() || q.singleActive && !q.isServedAlone(i)) {
 			r.Drained, h.Grant.Drain, h.Grant.Limit = true, false, h.Delivered
 			q.updateRing(i)
 		}
@@ -99,7 +99,8 @@ func (q *Queue) setActive(i int32) {
 	if i != q.activeHolder {
 		q.noteActivity(q.activeHolder)
 		q.noteActivity(i)
-		q.activeHolder = i
+		q.activeHolder, q.activeTimeouts = i, 0
+		q.clearAllOverdue()
 	}
 }
 

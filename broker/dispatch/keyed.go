@@ -16,7 +16,7 @@ type keyed struct {
 	unexamined mq.Seq // all seqs before it are examined
 	// candidates holds every examined seq that is ready and does not wait. It may also hold seqs that are no
 	// longer ready, but none that waits, because a head stays a head.
-	candidates returnHeap
+	candidates readyHeap
 	// withholds is set while inherited heads go to withheld instead of candidates; see WithholdInherited.
 	withholds bool
 	withheld  []mq.Seq
@@ -44,7 +44,7 @@ func (q *Queue) AddKeyed(seq mq.Seq, key keyorder.Key, bytes int) {
 	case q.keyed.withholds && seq <= q.inheritedHighWater && q.slots.get(seq) == slotNone:
 		q.keyed.withheld = append(q.keyed.withheld, seq)
 	default:
-		q.keyed.candidates.push(seq)
+		q.keyed.candidates.main.push(seq)
 	}
 }
 
@@ -52,7 +52,7 @@ func (q *Queue) AddKeyed(seq mq.Seq, key keyorder.Key, bytes int) {
 // out, and that nobody has claimed. It must be switched on before the first message is examined.
 func (q *Queue) WithholdInherited(on bool) {
 	for _, seq := range q.keyed.withheld {
-		q.keyed.candidates.push(seq)
+		q.keyed.candidates.main.push(seq)
 	}
 	q.keyed.withholds, q.keyed.withheld = on, nil
 }
@@ -63,13 +63,13 @@ func (q *Queue) WithholdsInherited() bool { return q.keyed != nil && q.keyed.wit
 // AddUnkeyed records that the seq that FirstUnexamined returned neither waits nor holds back other messages.
 func (q *Queue) AddUnkeyed(seq mq.Seq) {
 	q.keyed.unexamined = seq + 1
-	q.keyed.candidates.push(seq)
+	q.keyed.candidates.main.push(seq)
 }
 
 // ReleaseKeys records that first..last will never be delivered again, so they hold back no other message.
 // Settled implies it.
 func (q *Queue) ReleaseKeys(first, last mq.Seq) {
-	q.keyed.window.Remove(first, last, q.keyed.candidates.push)
+	q.keyed.window.Remove(first, last, q.keyed.candidates.main.push)
 }
 
 // PinKey makes a seq that is about to be settled hold its key until UnpinKey. It returns false if the seq is not
@@ -91,29 +91,45 @@ func (q *Queue) Upcoming(live Live) (seq mq.Seq, ok bool) {
 	if q.keyed == nil {
 		return q.First(live)
 	}
-	for h := &q.keyed.candidates; len(*h) > 0; h.pop() {
-		seq = (*h)[0]
-		if s := q.slots.get(seq); s == slotNone || s.isReady() {
-			if at, ok := live.Next(seq); ok && at == seq {
-				return seq, true
-			}
-		}
+	candidates := *q.frontOfCandidates(live)
+	if len(candidates) == 0 {
+		return 0, false
 	}
-	return 0, false
+	return candidates[0], true
+}
+
+// frontOfCandidates is front for the candidates of a keyed queue.
+func (q *Queue) frontOfCandidates(live Live) *returnHeap {
+	return q.front(&q.keyed.candidates, func(part *returnHeap) {
+		for len(*part) > 0 && !q.isReady((*part)[0], live) {
+			part.pop()
+		}
+	})
+}
+
+func (q *Queue) isReady(seq mq.Seq, live Live) bool {
+	s := q.slots.get(seq)
+	if s != slotNone && !s.isReady() {
+		return false
+	}
+	at, ok := live.Next(seq)
+	return ok && at == seq
 }
 
 // pickKeyed does the work of pick in a keyed queue. Like Claim, it leaves the cursor and the heap of requeued
 // seqs to skip the seq later.
 func (q *Queue) pickKeyed(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
-	q.trimReturns(&q.returns, live)
-	if seq, ok = q.Upcoming(live); !ok {
+	q.trimReturns(&q.returns.main, live)
+	candidates := q.frontOfCandidates(live)
+	if len(*candidates) == 0 {
 		return 0, false, false
 	}
+	seq = (*candidates)[0]
 	s := q.slots.get(seq)
 	if s != slotReturned && seq > limit {
 		return 0, false, false
 	}
-	q.keyed.candidates.pop()
+	candidates.pop()
 	q.uncountUnheld(s)
 	return seq, s == slotReturned || s == slotNone && seq <= q.inheritedHighWater, true
 }
@@ -121,6 +137,6 @@ func (q *Queue) pickKeyed(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok 
 // noteReady handles a seq that is ready again.
 func (k *keyed) noteReady(seq mq.Seq) {
 	if seq < k.unexamined && !k.window.Waits(seq) {
-		k.candidates.push(seq)
+		k.candidates.main.push(seq)
 	}
 }

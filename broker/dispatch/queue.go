@@ -36,7 +36,7 @@ type Queue struct {
 	inheritedHighWater mq.Seq // an earlier leader may have handed out seqs up to this one
 	highestHandedOut   mq.Seq // highest seq checked out to a client
 	slots              slotTable
-	returns            returnHeap // for a ranked queue, only those of the default rank
+	returns            readyHeap  // for a ranked queue, only those of the default rank
 	ranks              *ranks     // nil if all messages are of one priority
 	keyed              *keyed     // nil unless the queue is ordered by key
 	nHeapEntries       int        // total length of the returns heaps
@@ -47,6 +47,8 @@ type Queue struct {
 	nDetached          int        // held seqs whose holder is not an attached consumer
 	checkoutTimes      *slotTable // nil until SetTime is called
 	now                uint32     // see SetTime
+	overdue            *slotTable // a set; nil until a delivery times out
+	pass               Pass
 
 	byKey                 map[Key]int32 // never ranged over
 	holders               []holder
@@ -56,6 +58,10 @@ type Queue struct {
 	exclusiveHolder       int32          // the exclusive consumer, or noHolder
 	standby               standbyList    // empty unless singleActive
 	nAttached             int
+	nOnProbation          int
+	nTimedOut             int
+	allTimedOut           bool   // no attached consumer responds
+	activeTimeouts        int    // see rotateSilentActive
 	totalMaxHeld          uint64 // sum of maxHeld over the attached consumers
 	lastAttachOrder       uint64
 	activeHolder          int32
@@ -106,11 +112,12 @@ func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redeliv
 	h := &q.holders[i]
 	h.linkMessages--
 	h.served = true
+	h.probation.mayProbe, h.probation.mayRepeat = false, false
 	q.lastServed = i
 	redelivered = q.recordDelivery(i, seq) || redelivered
 	q.checkOut(seq, i, h.NoAck, redelivered)
 	if h.inRing { // the consumer can still receive, so move it to the end of its ring
-		at, _ := q.findLevel(h.Priority)
+		at, _ := q.findLevel(h.ringLevel)
 		q.levels[at].first = h.next
 	}
 	return seq, h.Key, h.NoAck, redelivered, true
@@ -154,13 +161,13 @@ func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool)
 	if q.ranks.isSorted() {
 		return q.pickRanked(live, limit)
 	}
-	q.trimReturns(&q.returns, live)
-	if len(q.returns) > 0 && q.returns[0] < q.cursor {
-		return q.pickReturned(&q.returns, limit)
+	returns := q.frontOfReturns(&q.returns, live)
+	if len(*returns) > 0 && (*returns)[0] < q.cursor {
+		return q.pickReturned(returns, limit)
 	}
 	fresh, hasFresh := q.firstFresh(live)
-	if len(q.returns) > 0 && (!hasFresh || q.returns[0] < fresh) {
-		return q.pickReturned(&q.returns, limit)
+	if len(*returns) > 0 && (!hasFresh || (*returns)[0] < fresh) {
+		return q.pickReturned(returns, limit)
 	}
 	if !hasFresh || fresh > limit {
 		return 0, false, false
@@ -206,6 +213,7 @@ func (q *Queue) trimReturns(h *returnHeap, live Live) {
 				return
 			}
 			q.slots.set(seq, slotNone)
+			q.clearOverdue(seq)
 			q.nReturned--
 		}
 		h.pop()
@@ -238,6 +246,7 @@ func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, redelivered bool) {
 	h.nHeld++
 	if !h.isLeader() {
 		q.appendHeld(i, seq)
+		q.clearOverdue(seq)
 	}
 	if q.OnHold != nil {
 		q.OnHold(seq, true)
@@ -284,7 +293,7 @@ func (q *Queue) makeReady(seq mq.Seq, state slot) {
 		q.rebuildReturns()
 		return
 	}
-	q.heapFor(seq).push(seq)
+	q.heapFor(seq).main.push(seq)
 	q.nHeapEntries++
 }
 
@@ -300,12 +309,13 @@ func (q *Queue) uncountUnheld(s slot) {
 
 // rebuildReturns rebuilds the heaps. It is called when most of their entries are stale.
 func (q *Queue) rebuildReturns() {
-	q.returns, q.nHeapEntries = q.returns[:0], 0
+	q.nHeapEntries = 0
+	q.returns.clear()
 	q.ranks.clearReturns()
 	q.slots.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
 		if s.isReady() {
 			h := q.heapFor(seq)
-			*h = append(*h, seq) // an ascending slice is a valid heap
+			h.main = append(h.main, seq) // an ascending slice is a valid heap
 			q.nHeapEntries++
 		}
 		return true
@@ -324,6 +334,9 @@ func (q *Queue) MarkSettling(seq mq.Seq) {
 	q.nSettling++
 	h := &q.holders[i]
 	h.nUnsettled, h.idleSinceMs = h.nUnsettled-1, 0
+	if !h.probation.active {
+		h.probation = probation{} // it is not slow
+	}
 	q.updateRing(i)
 }
 
@@ -353,6 +366,7 @@ func (q *Queue) removeSettled(seq mq.Seq, s slot) {
 		q.clearCheckoutTime(seq)
 	}
 	q.slots.set(seq, slotNone)
+	q.clearOverdue(seq)
 }
 
 // Return requeues those of seqs that k holds, at their original positions and flagged as redelivered.

@@ -42,14 +42,14 @@ type ranks struct {
 	nonEmpty    [RanksMax / 64]uint64 // bitmap of the ranks that may be non-empty
 	byRank      []rank                // count entries, allocated when the queue is first sorted
 
-	defaultReturns *returnHeap // Queue.returns
+	defaultReturns *readyHeap // Queue.returns
 }
 
 // rank holds the ready messages of one rank while the queue is sorted. Requeued messages of the default rank
 // are in Queue.returns instead.
 type rank struct {
 	fresh   spans // a seq in these spans is ready if it is live and not outstanding
-	returns returnHeap
+	returns readyHeap
 }
 
 func (r *ranks) isSorted() bool { return r != nil && r.sorted }
@@ -135,7 +135,7 @@ func (r *ranks) maybeStopSorting(cursor *mq.Seq) {
 	r.sorted, r.nonEmpty = false, [len(r.nonEmpty)]uint64{}
 }
 
-func (r *ranks) heap(rank int) *returnHeap {
+func (r *ranks) heap(rank int) *readyHeap {
 	if rank == int(r.defaultRank) {
 		return r.defaultReturns
 	}
@@ -143,7 +143,7 @@ func (r *ranks) heap(rank int) *returnHeap {
 }
 
 // heapFor returns the heap for a requeued seq. A seq outside the default rank makes the queue sorted.
-func (q *Queue) heapFor(seq mq.Seq) *returnHeap {
+func (q *Queue) heapFor(seq mq.Seq) *readyHeap {
 	r := q.ranks
 	if r == nil {
 		return &q.returns
@@ -164,15 +164,14 @@ func (r *ranks) clearReturns() {
 		return
 	}
 	for i := range r.byRank {
-		r.byRank[i].returns = r.byRank[i].returns[:0]
+		r.byRank[i].returns.clear()
 	}
 }
 
 // firstOfRank returns the next seq of one rank of a sorted queue, and whether it was requeued. Afterwards the
 // rank's first span starts at its first fresh seq, if any.
 func (q *Queue) firstOfRank(rank int, live Live) (seq mq.Seq, requeued, ok bool) {
-	h := q.ranks.heap(rank)
-	q.trimReturns(h, live)
+	h := q.frontOfReturns(q.ranks.heap(rank), live)
 	fresh, hasFresh := q.ranks.firstFresh(rank, live, &q.slots)
 	if len(*h) > 0 && (!hasFresh || (*h)[0] < fresh) {
 		return (*h)[0], true, true
@@ -213,7 +212,9 @@ func (q *Queue) firstReady(from int, live Live) (seq mq.Seq, rank int, requeued,
 		if seq, requeued, ok = q.firstOfRank(rank, live); ok {
 			return seq, rank, requeued, true
 		}
-		r.nonEmpty[rank/64] &^= 1 << (rank % 64)
+		if len(r.heap(rank).skipped) == 0 {
+			r.nonEmpty[rank/64] &^= 1 << (rank % 64)
+		}
 	}
 	return 0, 0, false, false
 }
@@ -225,7 +226,7 @@ func (q *Queue) pickRanked(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok
 	switch {
 	case !ok:
 	case requeued:
-		seq, redelivered, ok = q.pickReturned(q.ranks.heap(rank), limit)
+		seq, redelivered, ok = q.pickReturned(q.frontOfReturns(q.ranks.heap(rank), live), limit)
 	case seq > limit:
 		return 0, false, false
 	default:

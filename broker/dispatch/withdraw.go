@@ -20,10 +20,10 @@ func (q *Queue) First(live Live) (seq mq.Seq, ok bool) {
 		seq, _, ok = q.FirstFrom(live, 0)
 		return seq, ok
 	}
-	q.trimReturns(&q.returns, live)
+	returns := *q.frontOfReturns(&q.returns, live)
 	fresh, hasFresh := q.firstFresh(live)
-	if len(q.returns) > 0 && (!hasFresh || q.returns[0] < fresh) {
-		return q.returns[0], true
+	if len(returns) > 0 && (!hasFresh || returns[0] < fresh) {
+		return returns[0], true
 	}
 	return fresh, hasFresh
 }

@@ -51,7 +51,7 @@ const (
 
 // Frames that need feature level 21.
 const (
-	FrameResponded = 32 + iota // home to leader: a consumer that had timed out responds again
+	FrameResponded = 32 + iota // home to leader: a consumer that had timed out has settled a delivery; see LateSettlement
 	FrameWait                  // a source's leader to a full queue's leader: a Wait
 	FramePlaces                // the reverse: Places
 )
@@ -219,8 +219,8 @@ func ReadEpochs(p *fields.Reader, consumers []Attachment, held []Unacked) {
 	}
 }
 
-// ReadTimeoutStates reads the last part of a resume: whether each consumer has timed out, and the ages of each
-// holder's messages. An older build omits it.
+// ReadTimeoutStates reads the last part of a resume: whether each consumer has timed out, the ages of each
+// holder's messages, and each consumer's number of overdue deliveries. Older builds omit some or all of it.
 func ReadTimeoutStates(p *fields.Reader, consumers []Attachment, held []Unacked) {
 	for i := 0; i < len(consumers) && p.More(); i++ {
 		consumers[i].TimedOut = p.Bool()
@@ -229,6 +229,9 @@ func ReadTimeoutStates(p *fields.Reader, consumers []Attachment, held []Unacked)
 		for range p.Count() {
 			held[i].Ages = append(held[i].Ages, uint32(p.UpTo(math.MaxUint32)))
 		}
+	}
+	for i := 0; i < len(consumers) && p.More(); i++ {
+		consumers[i].Overdue = uint32(p.UpTo(math.MaxInt32))
 	}
 }
 

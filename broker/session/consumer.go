@@ -267,7 +267,7 @@ func (c *consumer) attachment() peer.Attachment {
 	a.Key.Consumer, a.Prefetch = c.id, c.prefetchLimitLocked()
 	a.NoAck, a.Exclusive, a.Priority = c.spec.NoAck, c.spec.Exclusive, c.spec.Priority
 	a.Grant, a.Delivered, a.Epoch = c.grant.forLeader(), c.grant.arrived, c.spec.Epoch
-	a.TimedOut = c.timeouts.timedOut.Load()
+	a.TimedOut, a.Overdue = c.timeouts.timedOut.Load(), uint32(c.timeouts.overdue.Len())
 	return a
 }
 

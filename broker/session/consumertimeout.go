@@ -19,8 +19,10 @@ import (
 type timeoutState struct {
 	start    time.Time                   // of the first arrival
 	arrivals ordered.Map[mq.Seq, uint32] // of the unacknowledged deliveries, in peer.TimeoutUnit since start
-	// timedOut is set from a recall until the client responds. It can be read without the lock.
-	timedOut atomic.Bool
+	// timedOut is dispatch.Consumer.TimedOut. It can be read without the lock.
+	timedOut    atomic.Bool
+	overdue     ordered.Map[mq.Seq, struct{}] // recalled while timedOut is set, and not settled since
+	settlesLate bool                          // the client's latest response was a late settlement
 	// owesSettlement is set if a client that has timed out has received a delivery that it can still settle. Any
 	// other client responds by reading from its socket.
 	owesSettlement bool
@@ -33,6 +35,20 @@ func (s *timeoutState) recordArrival(seq mq.Seq) {
 		s.start = time.Now()
 	}
 	s.arrivals.Set(seq, s.now()+1) // rounded up, so that no age is too high
+}
+
+// overdueMax bounds timeoutState.overdue, for a client that never settles.
+const overdueMax = 1 << 16
+
+func (s *timeoutState) addOverdue(seqs []mq.Seq) {
+	s.timedOut.Store(true)
+	for _, seq := range seqs {
+		s.overdue.Set(seq, struct{}{})
+		if s.overdue.Len() > overdueMax {
+			oldest, _, _ := s.overdue.First()
+			s.overdue.Delete(oldest)
+		}
+	}
 }
 
 // appendAges appends the peer.Unacked.Ages of the consumer's messages.
@@ -83,7 +99,7 @@ func (c *consumer) refreshTimeout(q *meta.Queue) bool {
 func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	recalled := peer.ReadUnacked(p)
-	stopsDeliveries := p.More() && p.Bool()
+	beginsProbation := p.More() && p.Bool()
 	if p.Err() != nil {
 		t.slog.Warn("dropped a malformed consumer timeout notice", "peer", from)
 		return
@@ -98,7 +114,7 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 		if c == nil || c.queue.ID != u.Queue || c.group() != g { // after a relocation, the resume to the new group listed the messages
 			continue
 		}
-		t.recallLocked(c, u.Seqs, stopsDeliveries)
+		t.recallLocked(c, u.Seqs, beginsProbation)
 		if c.hasEndedAndSettled() {
 			c.session.removeConsumer(c)
 		}
@@ -106,7 +122,7 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 }
 
 // recallLocked forgets recalled deliveries, and reports the unacknowledged ones to the sink.
-func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, stopsDeliveries bool) {
+func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	c.sinkMu.Lock()
 	defer c.sinkMu.Unlock()
@@ -118,15 +134,15 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, stopsDeliveries bool)
 	unwritten := c.unread.Messages - c.written.Messages - c.pending.Len() - len(dropped)
 	owedBefore := c.timeouts.owesSettlement && c.timeouts.timedOut.Load()
 	c.timeouts.owesSettlement = owedBefore || c.unacked.Len() > unwritten
-	if stopsDeliveries {
-		c.timeouts.timedOut.Store(true)
-	}
 	recalled := make([]mq.Seq, 0, len(seqs))
 	for _, seq := range seqs {
 		c.timeouts.arrivals.Delete(seq)
 		if c.unacked.Delete(seq) {
 			recalled = append(recalled, seq)
 		}
+	}
+	if beginsProbation {
+		c.timeouts.addOverdue(recalled)
 	}
 	c.mu.Unlock()
 	t.creditDroppedLocked(c, dropped)
@@ -135,33 +151,5 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, stopsDeliveries bool)
 	}
 	if len(recalled) == 0 && !owedBefore { // the client has settled them meanwhile, or they have not reached it
 		t.reportResponseLocked(c)
-	}
-}
-
-// reportResponse resumes the deliveries to c, which may be nil, if it has timed out.
-func (t *tracker) reportResponse(c *consumer) {
-	if c == nil || !c.timeouts.timedOut.Load() {
-		return
-	}
-	t.resumeMu.RLock()
-	defer t.resumeMu.RUnlock()
-	t.reportResponseLocked(c)
-}
-
-// reportResponseLocked implements reportResponse. If the frame is lost, the next resume has the new state.
-func (t *tracker) reportResponseLocked(c *consumer) {
-	if !c.timeouts.timedOut.Swap(false) {
-		return
-	}
-	f, leader, ok := t.beginConsumerFrame(peer.FrameResponded, c)
-	if ok {
-		t.peers.Send(leader, f)
-	}
-}
-
-// reportRead is called when a consumer's socket has accepted deliveries.
-func (t *tracker) reportRead(c *consumer) {
-	if c.timeouts.timedOut.Load() && !c.hasFlag(&c.timeouts.owesSettlement) {
-		t.reportResponse(c)
 	}
 }

@@ -54,7 +54,11 @@ func (t *tracker) returnCreditLocked(c *consumer, messages, bytes int) {
 
 // beginConsumerFrame starts a frame about a consumer for its leader. It returns false if there is no leader.
 func (t *tracker) beginConsumerFrame(kind byte, c *consumer) (f []byte, to mq.NodeID, ok bool) {
-	g := c.group()
+	return t.beginHolderFrame(kind, c.group(), c.queue.ID, c.id)
+}
+
+// beginHolderFrame is like beginConsumerFrame, for a consumer that may have ended.
+func (t *tracker) beginHolderFrame(kind byte, g mq.GroupID, q mq.QueueID, c mq.ConsumerID) (f []byte, to mq.NodeID, ok bool) {
 	leader, ok := t.peers.Leader(g)
 	if !ok {
 		return nil, "", false
@@ -62,8 +66,8 @@ func (t *tracker) beginConsumerFrame(kind byte, c *consumer) (f []byte, to mq.No
 	f = fields.AppendUint(append(make([]byte, 0, 48), kind), uint64(g))
 	f = fields.AppendUint(f, leader.Term)
 	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
-	f = fields.AppendUint(f, uint64(c.queue.ID))
-	return fields.AppendUint(f, uint64(c.id)), leader.Node, true
+	f = fields.AppendUint(f, uint64(q))
+	return fields.AppendUint(f, uint64(c)), leader.Node, true
 }
 
 // collectCredit adds to the credit of written deliveries. If that completes a step, it takes all of the credit.

@@ -45,7 +45,7 @@ func (s *Session) Grant(id mq.ConsumerID, g mq.Grant) {
 	case c.stream != nil:
 		c.stream.Grant(g)
 	default:
-		s.home.tracker.reportResponse(c) // first, or a drain would find nothing
+		s.home.tracker.reportGrant(c) // first, or a drain would find nothing
 		s.home.tracker.changeGrant(c, func(state *grantState) bool {
 			later := g.Number > state.Number
 			if later {

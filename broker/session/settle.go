@@ -24,6 +24,7 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 			return err
 		}
 	}
+	s.settleLate(st.Verdict, st.Late)
 	for _, id := range st.Recalled {
 		s.home.tracker.reportResponse(s.consumer(id))
 	}

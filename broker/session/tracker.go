@@ -193,7 +193,7 @@ func (t *tracker) unsentSettlements(g mq.GroupID) (all []peer.Unacked) {
 // the timeouts of those that hold messages, and each consumer's latest delivery, grant, epoch and timeoutState.
 func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []peer.Unacked) (frame, unread, tail []byte) {
 	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
-	var attachments, heldLists, servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants, epochs, heldEpochs, timedOutFlags, ages []byte
+	var attachments, heldLists, servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants, epochs, heldEpochs, timedOutFlags, ages, overdueCounts []byte
 	attachedCount, holderCount := 0, 0
 	for _, c := range consumers {
 		active, seqs := c.prepareResume()
@@ -206,6 +206,7 @@ func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []pee
 			latestTerms = fields.AppendUint(fields.AppendUint(latestTerms, a.Latest.Arrived), a.Latest.Term)
 			lapsedFlags = fields.AppendBool(lapsedFlags, a.Latest.Lapsed)
 			grants, timedOutFlags = a.AppendGrantState(grants), fields.AppendBool(timedOutFlags, a.TimedOut)
+			overdueCounts = fields.AppendUint(overdueCounts, uint64(a.Overdue))
 			attachedCount++
 		}
 		if len(seqs) > 0 {
@@ -221,5 +222,5 @@ func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []pee
 		holderCount++
 	}
 	f = append(fields.AppendUint(f, uint64(attachedCount)), attachments...)
-	return append(fields.AppendUint(f, uint64(holderCount)), heldLists...), unread, slices.Concat(servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants, epochs, heldEpochs, timedOutFlags, ages)
+	return append(fields.AppendUint(f, uint64(holderCount)), heldLists...), unread, slices.Concat(servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants, epochs, heldEpochs, timedOutFlags, ages, overdueCounts)
 }

@@ -38,11 +38,11 @@ func (cs *consumers) applyCredit(incarnation mq.IncarnationID, p *fields.Reader)
 
 func (cs *consumers) attach(q *leaderQueue, c dispatch.Consumer) error {
 	cs.l.epochs.raise(q, c.Epoch)
+	cs.l.timeouts.noteTimeout(q, c.Timeout) // before Attach, which may begin a probation
 	err := q.dispatcher.Attach(c)
 	q.deletion.consumerEnded, q.idleTimer.hadConsumer = q.deletion.consumerEnded && err != nil, q.idleTimer.hadConsumer || err == nil
 	if err == nil {
 		q.deletion.lastUse = useConsume
-		cs.l.timeouts.noteTimeout(q, c.Timeout)
 	}
 	return err
 }

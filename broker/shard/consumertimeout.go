@@ -2,22 +2,23 @@ package shard
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/ordered"
 	"warren/mq"
 )
 
 // When a consumer holds a delivery beyond its timeout, the leader requeues that message and notifies the
-// consumer's node, which then ignores a late settlement. Holders are not replicated, so nothing is
-// proposed unless the retry is delayed (returns.go). A settlement that the node sent before the notification
-// is committed as usual.
+// consumer's node. Holders are not replicated, so nothing is proposed unless the retry is delayed (returns.go). A
+// settlement that the node sent before the notification is committed as usual; for others, see latesettlement.go.
 //
-// The consumer then gets nothing until its node reports that it responds again. The node repeats that state, and
-// the ages of its deliveries, to each new leader.
+// The consumer is then on probation (see package dispatch). Its node repeats that state, and the ages of its
+// deliveries, to each new leader.
 
 const (
 	// A queue is scanned when a delivery may have timed out. The minimum scan interval is its shortest
@@ -32,7 +33,9 @@ type timeouts struct{ featureBase }
 
 type queueTimeout struct {
 	shortest uint32      // shortest timeout of the queue's consumers; 0 if none has a timeout
-	timer    *time.Timer // set while such a consumer may hold a message
+	timer    *time.Timer // set while such a consumer may hold a message, or is on probation
+	// lateVerdicts holds the late settlements that could not be applied when they arrived.
+	lateVerdicts ordered.Map[mq.Seq, mq.Verdict]
 }
 
 func (ts *timeouts) stop() { ts.l.eachQueue(ts.forget) }
@@ -72,33 +75,10 @@ func (ts *timeouts) inherit(q *leaderQueue, k dispatch.Key, held *peer.Unacked) 
 	ts.arm(q, 1)
 }
 
-// Responded handles a peer.FrameResponded.
-func (s *Replica) Responded(p *fields.Reader) {
-	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
-	id, k := mq.QueueID(p.Uint()), dispatch.Key{Incarnation: incarnation, Consumer: mq.ConsumerID(p.Uint())}
-	if p.Err() == nil {
-		s.withTerm(term, func(l *leader) { l.timeouts.resumeDeliveries(id, k) })
-	}
-}
-
-func (ts *timeouts) resumeDeliveries(id mq.QueueID, k dispatch.Key) {
-	ts.l.arrivals.updateDeferred(k, func(a *peer.Attachment) { a.TimedOut = false })
-	q := ts.l.queues[id]
-	if q == nil {
-		return
-	}
-	refused := q.findRefused(k)
-	if refused != nil {
-		refused.TimedOut = false
-	}
-	q.dispatcher.SetTimedOut(k, false)
-	ts.l.markDirty(q)
-	ts.l.dispatch()
-}
-
 // armIfUnacked sets the timer of a queue that has consumers with a timeout. It runs after their deliveries.
 func (ts *timeouts) armIfUnacked(q *leaderQueue) {
-	if q.timeout.timer == nil && q.dispatcher.Unacked() > q.dispatcher.Withdrawn() {
+	needsScan := q.dispatcher.Unacked() > q.dispatcher.Withdrawn() || q.dispatcher.HasProbation()
+	if q.timeout.timer == nil && needsScan {
 		ts.arm(q, q.timeout.shortest+1)
 	}
 }
@@ -125,6 +105,7 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 	}
 	now := ts.clock()
 	q.dispatcher.SetTime(now)
+	ts.reviewProbations(q)
 	var timedOut map[dispatch.Key][]mq.Seq
 	next, hasNext := q.dispatcher.RequeueTimedOut(func(k dispatch.Key, seq mq.Seq) {
 		if timedOut == nil {
@@ -132,17 +113,20 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 		}
 		timedOut[k] = append(timedOut[k], seq)
 	})
-	stopsDeliveries := ts.host.View().Level() >= meta.LevelTimedOut
+	beginsProbation := ts.host.View().Level() >= meta.LevelTimedOut
 	for k, seqs := range timedOut {
 		ts.stats.Returned += uint64(len(seqs))
 		ts.stats.Recalled += uint64(len(seqs))
 		ts.slog.Warn("consumer timed out; its unacknowledged messages were requeued", "vhost", q.rec.VHost, "queue", q.rec.Name,
 			"peer", ts.l.resumes.nodeOf[k.Incarnation], "deliveries", len(seqs))
-		q.dispatcher.SetTimedOut(k, stopsDeliveries)
-		ts.sendRecall(q, k, seqs, stopsDeliveries)
+		if beginsProbation {
+			q.dispatcher.RecordTimeout(k, len(seqs))
+		}
+		ts.sendRecall(q, k, seqs, beginsProbation)
+		ts.applyLateVerdicts(q, k, seqs)
 		if q.rules.Retry.Returned { // otherwise the messages are ready at once, and nothing is proposed
 			ts.l.returns.proposeCounts(q, false, nil, func(each func(mq.Seq)) {
-				for _, seq := range seqs {
+				for _, seq := range slices.DeleteFunc(seqs, q.dispatcher.IsWithdrawn) {
 					q.dispatcher.Withdraw(seq)
 					each(seq)
 				}
@@ -156,6 +140,14 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 	}
 }
 
+// reviewProbations must precede the requeues of a scan, whose messages have not waited yet.
+func (ts *timeouts) reviewProbations(q *leaderQueue) {
+	if q.dispatcher.HasProbation() {
+		q.dispatcher.ReviewProbations(ts.l.queueCounts(q.id).Ready > uint64(q.dispatcher.Expired()))
+		ts.l.markDirty(q)
+	}
+}
+
 func (ts *timeouts) forget(q *leaderQueue) {
 	if q.timeout.timer != nil {
 		q.timeout.timer.Stop()
@@ -163,10 +155,10 @@ func (ts *timeouts) forget(q *leaderQueue) {
 	}
 }
 
-func (ts *timeouts) sendRecall(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, stopsDeliveries bool) {
+func (ts *timeouts) sendRecall(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, beginsProbation bool) {
 	f := fields.AppendUint([]byte{peer.FrameRecall}, uint64(ts.group))
 	f = fields.AppendUint(f, ts.l.term)
 	f = fields.AppendUint(f, 1)
 	f = peer.Unacked{Queue: q.id, Consumer: k.Consumer, Seqs: seqs}.Append(f)
-	ts.lane.Send(ts.l.resumes.nodeOf[k.Incarnation], fields.AppendBool(f, stopsDeliveries))
+	ts.lane.Send(ts.l.resumes.nodeOf[k.Incarnation], fields.AppendBool(f, beginsProbation))
 }

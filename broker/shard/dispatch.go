@@ -202,6 +202,19 @@ func (dv *deliveries) consumersGoFirst(q *leaderQueue) bool {
 // deliverReady sends ready messages to consumers, as far as their credit, their nodes' windows and the
 // queue's rate allow.
 func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
+	dv.deliverPass(q, st, now)
+	if !q.dispatcher.HasProbation() {
+		return
+	}
+	for _, pass := range []dispatch.Pass{dispatch.SkipOverdue, dispatch.RepeatOverdue} {
+		q.dispatcher.SetPass(pass)
+		dv.deliverPass(q, st, now)
+	}
+	q.dispatcher.SetPass(dispatch.Regular)
+}
+
+// deliverPass makes the deliveries of the dispatcher's current pass.
+func (dv *deliveries) deliverPass(q *leaderQueue, st *queue.Queue, now int64) {
 	paged := dv.bodies.Paged(uint64(q.id))
 	var out *output // of the previous delivery, which went to outIncarnation
 	var outIncarnation mq.IncarnationID

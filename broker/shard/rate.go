@@ -109,7 +109,7 @@ func (rs *rates) shedGets(q *leaderQueue) {
 // awaitToken dispatches a queue again when it has a token, if a message is ready for a waiting client.
 func (rs *rates) awaitToken(q *leaderQueue) {
 	b := q.bucket
-	hasClient := q.dispatcher.CanDeliver() || len(rs.l.requests.list(q.id, getRequest)) > 0
+	hasClient := q.dispatcher.CanDeliver() || q.dispatcher.HasProbation() || len(rs.l.requests.list(q.id, getRequest)) > 0
 	if b.tokens >= 1 || b.timerSet || !hasClient || q.isPaused() || rs.l.queueCounts(q.id).Ready == 0 {
 		return
 	}

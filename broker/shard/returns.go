@@ -231,6 +231,7 @@ func (rt *returns) restore(q *leaderQueue, seq mq.Seq) {
 
 func (q *leaderQueue) forgetReturns(first, last mq.Seq) {
 	q.deliveryCounts.DeleteRange(first, last)
+	q.timeout.lateVerdicts.DeleteRange(first, last)
 	q.pendingReturns.bySeq.Ascend(first, func(seq mq.Seq, _ pendingReturn) bool { return seq <= last && q.pendingReturns.remove(seq) })
 }
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"slices"
 	"sync"
 
 	"warren/frontend"
@@ -34,6 +35,7 @@ type Broker struct {
 	holdConfirms   bool // confirms are withheld until Decide is called
 	heldConfirms   []heldConfirm
 	undrainedCount int
+	lateSeqs       []mq.Seq
 	verdicts       []mq.Verdict
 	flushCount     int
 	renewalCount   int
@@ -175,6 +177,13 @@ func (b *Broker) Recall(name string) {
 		c.sink.(mq.Recaller).Recalled(seqs)
 	}
 	q.dispatch()
+}
+
+// SettledLate returns the messages of all late settlements, which have no other effect.
+func (b *Broker) SettledLate() []mq.Seq {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.lateSeqs)
 }
 
 // ForceCloseAll closes every connection with e.

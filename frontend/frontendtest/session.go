@@ -237,6 +237,9 @@ func (s *session) Cancel(_ context.Context, id mq.ConsumerID) error {
 func (s *session) Settle(_ context.Context, settlement mq.Settlement) error {
 	b := s.broker
 	b.mu.Lock()
+	for _, h := range settlement.Late {
+		b.lateSeqs = append(b.lateSeqs, h.Seq)
+	}
 	for _, h := range settlement.Held {
 		b.verdicts = append(b.verdicts, settlement.Verdict)
 		for _, q := range b.queues {

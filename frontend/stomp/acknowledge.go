@@ -70,7 +70,6 @@ func (c *connection) handleAck(f *wire.Frame, r receipt) error {
 	} else {
 		err = c.settle(verdict, id.tag, r.requested)
 	}
-	frontend.ReportResponders(c.conn.Context(), c.session, c.out.takeResponders(id.tag))
 	if err == nil {
 		c.out.sendReceipt(r)
 	}
@@ -80,7 +79,9 @@ func (c *connection) handleAck(f *wire.Frame, r receipt) error {
 // settle passes an acknowledgement to the broker. With awaitCommit, the next response waits until it is
 // committed.
 func (c *connection) settle(verdict mq.Verdict, tag uint64, awaitCommit bool) error {
-	s := mq.Settlement{Verdict: verdict, Held: c.out.takeUnacked(c.heldScratch[:0], tag)}
+	held, late := c.out.takeUnacked(c.heldScratch[:0], tag)
+	frontend.SettleLate(c.conn.Context(), c.session, verdict, late)
+	s := mq.Settlement{Verdict: verdict, Held: held}
 	if len(s.Held) == 0 {
 		return nil
 	}

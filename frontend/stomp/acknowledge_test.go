@@ -86,20 +86,20 @@ func TestNackRequeuesOrDeadLetters(t *testing.T) {
 	}
 }
 
-func TestConsumerTimeoutRedeliversAndIgnoresLateAck(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.ConsumerTimeoutMs = 5000 }, func(t *testing.T, tc testCluster) {
-		c := tc.connect()
-		c.sendConfirmed("q", "m")
-		c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:client-individual")
-		expiredID := c.expectMessage("m")
-		<-time.After(time.Minute) // simulated
-		tc.awaitQueueCounts("q 1 0")
-		c.send("ACK", "", expiredID)
-		redeliveredID := c.expectMessage("m", "redelivered:true")
-		checkEqual(t, "unacknowledged", tc.formatList("channels", "messages_unacknowledged"), "1")
-		c.sendWithReceipt("ACK", "", redeliveredID)
-		tc.awaitQueueCounts("q 0 0")
-	})
+func TestLateAckRemovesItsMessages(t *testing.T) {
+	for mode, want := range map[string]string{"client": "q 0 0", "client-individual": "q 1 0"} {
+		withNode(t, func(c *node.Config) { c.ConsumerTimeoutMs = 60_000 }, func(t *testing.T, tc testCluster) {
+			c := tc.connect()
+			c.sendConfirmed("q", "1", "2")
+			c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:"+mode)
+			c.expectMessage("1")
+			expiredID := c.expectMessage("2")
+			<-time.After(time.Minute) // simulated
+			tc.awaitQueueCounts("q 2 0")
+			c.send("ACK", "", expiredID)
+			tc.awaitQueueCounts(want)
+		})
+	}
 }
 
 func TestConsumerPriority(t *testing.T) {

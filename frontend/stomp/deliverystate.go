@@ -75,7 +75,12 @@ func (s *subscription) Recalled(seqs []mq.Seq) {
 	state := &s.out.deliveries
 	s.out.Lock()
 	defer s.out.Unlock()
-	state.unacked.Recall(s.deliveryConsumerID, seqs, func(_ uint64, u *unackedDelivery) { u.taken.Store(true) })
+	state.unacked.Recall(s.deliveryConsumerID, seqs, func(tag uint64, u *unackedDelivery) {
+		wasSent := u.taken.Swap(true)
+		if !wasSent {
+			state.unacked.ForgetRecalled(tag)
+		}
+	})
 	for s.oldestUnacked != nil { // the list must not grow for a client that never acknowledges
 		if _, ok := state.unacked.Get(s.oldestUnacked.tag); ok {
 			break
@@ -200,19 +205,27 @@ func (o *writeQueue) checkUnacked(id messageID) error {
 	return mq.Errorf(mq.PreconditionFailed, "unknown delivery tag %d", id.tag)
 }
 
-// takeResponders returns the consumers whose recalled delivery the client may have settled with tag.
-func (o *writeQueue) takeResponders(tag uint64) []mq.ConsumerID {
+// takeUnacked removes a delivery and appends it to dst, or returns it as late if it was recalled. With ack:client it
+// also takes the older deliveries of the same subscription. It ignores a tag that is settled.
+func (o *writeQueue) takeUnacked(dst []mq.Held, tag uint64) (held, late []mq.Held) {
 	o.Lock()
 	defer o.Unlock()
-	return o.deliveries.unacked.TakeResponders(tag, tag)
+	late = o.takeRecalledLocked(tag)
+	return o.takeUnackedLocked(dst, tag), late
 }
 
-// takeUnacked removes a delivery and appends it to dst. With ack:client it also takes the older
-// deliveries of the same subscription. It ignores a tag that is settled or recalled.
-func (o *writeQueue) takeUnacked(dst []mq.Held, tag uint64) []mq.Held {
-	o.Lock()
-	defer o.Unlock()
-	return o.takeUnackedLocked(dst, tag)
+func (o *writeQueue) takeRecalledLocked(tag uint64) []mq.Held {
+	unacked := &o.deliveries.unacked
+	u, ok := unacked.Get(tag)
+	if !ok {
+		u, ok = unacked.GetRecalled(tag)
+	}
+	if !ok || u.subscription.mode != ackClient {
+		return unacked.TakeRecalled(tag, tag, nil)
+	}
+	s, first := u.subscription, u.subscription.lastSettledTag+1
+	s.lastSettledTag = tag
+	return unacked.TakeRecalled(first, tag, func(older *unackedDelivery) bool { return older.subscription == s })
 }
 
 func (o *writeQueue) takeUnackedLocked(dst []mq.Held, tag uint64) []mq.Held {

@@ -52,6 +52,7 @@ type subscription struct {
 	// does not scan those of other subscriptions. The list may include deliveries that the broker has since
 	// requeued.
 	oldestUnacked, newestUnacked *unackedDelivery
+	lastSettledTag               uint64 // with ack:client
 
 	linkCredit frontend.Credit // owned by the writer
 }

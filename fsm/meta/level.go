@@ -163,7 +163,7 @@ const LevelMQTT = 20
 // would never answer them.
 const LevelLines = 21
 
-// LevelTimedOut makes a leader stop the deliveries to a consumer that has timed out. An older node would never
+// LevelTimedOut makes a leader put a consumer that has timed out on probation. An older node would never
 // report that the consumer responds again.
 const LevelTimedOut = 21
 

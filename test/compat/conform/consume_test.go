@@ -415,7 +415,7 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 	equal(t, "redelivered", receive(t, other.consume(q, "other", true, nil)).Redelivered, true)
 	c.must(other.Cancel("other", false))
 	other.sendBodies("", q, "next")
-	r.send(basicAck(1, false)) // a late acknowledgement resumes the deliveries
+	r.send(basicAck(1, false)) // a late acknowledgement is no error
 	tag, _ := shortString(r.wantMethod(60, 60).body)
 	equal(t, "consumer", tag, "tag")
 }

@@ -8,20 +8,10 @@ import (
 )
 
 type consumer struct {
-	start              *history.Request
-	prefetch, priority int
-	timedOut           bool
-	recalled           []*history.Delivery // since its last late settlement
-}
-
-// noteResponse resumes a consumer that settles a delivery, unless that belongs to an earlier timeout.
-func (q *queue) noteResponse(c *consumer, d *history.Delivery) {
-	switch {
-	case slices.Contains(c.recalled, d):
-		c.timedOut, c.recalled = false, nil
-	case slices.ContainsFunc(q.messages, func(m *message) bool { return m.delivery == d }):
-		c.timedOut = false
-	}
+	start                 *history.Request
+	prefetch, priority    int
+	timedOut, settlesLate bool
+	overdue               []*history.Delivery
 }
 
 func (q *queue) countHeld(c *consumer) (n int) {
@@ -102,6 +92,8 @@ func (q *queue) deliverable() (next []*message) {
 func (q *queue) deliverNext() bool {
 	consumers := q.eligibleConsumers()
 	if len(consumers) == 0 {
+		q.endIf(q.mayProbe(q.current.To))
+		q.checkLastResort()
 		return false
 	}
 	next := q.deliverable()
@@ -141,29 +133,6 @@ func (q *queue) deliver(m *message, r *history.Request) bool {
 		q.remove(m, "delivered_without_ack")
 	}
 	return true
-}
-
-// burst identifies the deliveries that a consumer gets at about one time, and that time out together.
-type burst struct {
-	consumer *history.Request
-	at       history.Time
-}
-
-func burstOf(d *history.Delivery) burst { return burst{d.Request, d.At.Truncate(settleTime)} }
-
-func (q *queue) startTimeout(m *message, c *consumer) {
-	if !q.has("x-consumer-timeout") {
-		return
-	}
-	d := m.delivery
-	q.after(d.At+q.duration("x-consumer-timeout"), timeoutError, burstOf(d), func() bool { return q.contains(m) && m.delivery == d }, func() {
-		for _, held := range slices.Clone(q.messages) {
-			if held.delivery != nil && burstOf(held.delivery) == burstOf(d) {
-				c.timedOut, c.recalled = true, append(c.recalled, held.delivery)
-				q.requeue(held, false)
-			}
-		}
-	})
 }
 
 // get fetches the first deliverable message. It may skip one whose key has only just been settled.

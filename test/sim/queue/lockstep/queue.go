@@ -32,6 +32,9 @@ type message struct {
 	delivery *history.Delivery // nil unless a client holds it
 	failures int
 
+	recalled       []*history.Delivery // those that have timed out
+	lateSettlement ops.Settlement      // applies if the current delivery times out too
+
 	delivered, expired, awaitsRetry bool
 	// keyBusyUntil is the time by which the settlement of its key's previous message is replicated.
 	keyBusyUntil history.Time

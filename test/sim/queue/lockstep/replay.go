@@ -135,6 +135,9 @@ func (b *broker) process(e event, later []event) {
 		return
 	}
 	b.endIf(contested)
+	for _, q := range b.sortedQueues() {
+		b.endIf(q.mayProbe(e.From) || e.observes && q.mayProbe(e.To))
+	}
 	if e.From > b.current.To {
 		b.checkIdle(e.From)
 	}

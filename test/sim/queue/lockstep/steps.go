@@ -182,7 +182,7 @@ func (q *queue) dependsOnOrderOfReturns(ch *history.Channel) bool {
 	return q.has("x-max-priority") && (hasOtherConsumer || dropsByBytes)
 }
 
-// settle applies a client's settlement. A late one only shows that its consumer responds.
+// settle applies a client's settlement.
 func (b *broker) settle(d *history.Delivery) {
 	q := b.queues[d.Request.Queue]
 	if q == nil {
@@ -195,20 +195,24 @@ func (b *broker) settle(d *history.Delivery) {
 	}
 	at := slices.IndexFunc(q.messages, func(m *message) bool { return m.delivery == d })
 	if at < 0 {
-		return
+		q.settleLate(d)
+	} else {
+		q.applySettlement(q.messages[at], d.Settlement)
 	}
-	m := q.messages[at]
-	for _, later := range q.messages[at+1:] {
+}
+
+func (q *queue) applySettlement(m *message, settlement ops.Settlement) {
+	for _, later := range q.messages[slices.Index(q.messages, m)+1:] {
 		if m.Groups != "" && later.Groups == m.Groups {
-			later.keyBusyUntil = b.current.To
+			later.keyBusyUntil = q.current.To
 		}
 	}
-	switch d.Settlement {
+	switch settlement {
 	case ops.Ack:
 		q.remove(m, "acknowledged")
 	case ops.Reject:
 		q.deadLetter(m, "rejected")
 	default:
-		q.requeue(m, d.Settlement == ops.Fail)
+		q.requeue(m, settlement == ops.Fail)
 	}
 }

@@ -43,7 +43,7 @@ func (m *model) exits(s *stay, w window) []exit {
 	var exits []exit
 	for _, d := range m.deliveries[s.location] {
 		if d.Settlement == ops.Reject && d.At > s.arrival.From && !m.voidedSettlements[d.Delivery] {
-			exits = append(exits, m.deadLetterExits(s, reasonRejected, w.present.Intersect(span{From: d.SettledAt, To: d.settlementDeadline}), nil)...)
+			exits = append(exits, m.deadLetterExits(s, reasonRejected, w.present.Intersect(m.rejectSpan(d)), nil)...)
 		}
 	}
 	if s.earliestExpiry < m.lastRequestTime()+finalDrainMax {

@@ -66,11 +66,11 @@ func (m *model) mayDelayDeliveries(c *history.Consumer) bool {
 	return c.GlobalPrefetch || len(m.requestsDuring(allTime(), ops.StopReading)) > 0
 }
 
-// voidLateSettlements requires timeouts to happen: a message that is settled too late must be delivered again.
+// voidLateSettlements requires a message to be delivered again if an AMQP 1.0 client settles it too late.
 func (m *model) voidLateSettlements() {
 	for _, deliveries := range m.deliveries {
 		for _, d := range deliveries {
-			if m.latestTimeout(d) != never {
+			if d.channel.AMQP10 != "" && m.latestTimeout(d) != never {
 				m.voidedSettlements[d.Delivery] = true
 			}
 		}
@@ -92,7 +92,8 @@ func (m *model) checkTimeouts() {
 	}
 }
 
-// checkDeliveriesStop checks that the consumer of a delivery that has timed out gets nothing until it responds.
+// checkDeliveriesStop checks that the consumer of a delivery that has timed out gets almost nothing while it is
+// silent, if other consumers take each message at once. It may get a probe when those wait for their link credit.
 func (m *model) checkDeliveriesStop(held *delivery, timedOutAt timestamp) {
 	if held.channel.AMQP10 != "" || m.mayDelayDeliveries(held.Consumer) { // the history lacks their responses
 		return
@@ -103,8 +104,16 @@ func (m *model) checkDeliveriesStop(held *delivery, timedOutAt timestamp) {
 			silent.To = min(silent.To, d.SettledAt)
 		}
 	}
+	const probesMax = 2
+	probes := 0
 	for _, d := range m.Deliveries {
 		if d.Consumer == held.Consumer && silent.From < d.At && d.At < silent.To {
+			sinceTimeout := span{From: m.earliestTimeout(held), To: d.At}
+			if m.faults.undisturbed(sinceTimeout) && m.othersAreIdle(held.Consumer, sinceTimeout) {
+				probes++
+			}
+		}
+		if probes > probesMax {
 			m.addViolation(Obligation, "a consumer of %s timed out by %v, and got message %d at %v without having responded", d.Request.Queue, timedOutAt, d.Message, d.At)
 			return
 		}
@@ -120,13 +129,26 @@ func (m *model) checkTakeover(p location, left *history.Consumer, ready span) {
 		len(m.requestsDuring(allTime(), ops.MoveMessages)) > 0 || !m.isSameQueue(p.name, span{From: left.Start.From, To: ready.To}) {
 		return
 	}
-	others := slices.DeleteFunc(slices.Clone(m.consumers[p.name]), func(c *history.Consumer) bool { return c == left || c.Start.From > due })
+	if m.othersAreIdle(left, span{From: ready.From, To: due}) {
+		m.addViolation(Progress, "%v waited from %v until %v, although another consumer could take it over", p, ready.From, ready.To)
+	}
+}
+
+// othersAreIdle reports whether the queue of a consumer has other consumers, and all of them acknowledge at once.
+func (m *model) othersAreIdle(except *history.Consumer, during span) bool {
+	others := slices.DeleteFunc(slices.Clone(m.consumers[except.Start.Queue]), func(c *history.Consumer) bool { return c == except || c.Start.From > during.To })
 	mayBeBusy := func(c *history.Consumer) bool {
 		subscribed := m.certainSubscriptionSpan(c)
 		return c.Prefetch != 0 || c.Start.Channel.Transactional || m.mayDelayDeliveries(c) || !slices.Equal(c.Start.Settlements, []ops.Settlement{ops.Ack}) ||
-			subscribed.From > ready.From || subscribed.To < due
+			subscribed.From > during.From || subscribed.To < during.To
 	}
-	if len(others) > 0 && !slices.ContainsFunc(others, mayBeBusy) {
-		m.addViolation(Progress, "%v waited from %v until %v, although another consumer could take it over", p, ready.From, ready.To)
+	return len(others) > 0 && !slices.ContainsFunc(others, mayBeBusy)
+}
+
+// rejectSpan returns when a reject may take effect. A late one waits while another consumer has the message.
+func (m *model) rejectSpan(d *delivery) span {
+	if m.earliestTimeout(d) < d.settlementDeadline {
+		return since(d.SettledAt)
 	}
+	return span{From: d.SettledAt, To: d.settlementDeadline}
 }

@@ -1,0 +1,197 @@
+package dispatch
+
+import "math"
+
+// A consumer is on probation after a delivery has timed out. It may hang, be slow, or have forgotten that one
+// delivery, and only its next settlement tells which. These rules are safe in all three cases:
+//
+//   - It ranks below all other consumers, and skips the messages that have timed out (overdue.go), because it may
+//     still be working on them.
+//   - Its overdue deliveries keep their prefetch places until it settles them, or settles a later one in time.
+//   - While it is silent and others respond, it gets only single messages, called probes.
+//   - If no consumer responds, each has at least one place, so that the queue does not stop.
+//
+// The probation ends when the consumer has settled all overdue deliveries, or at the review that follows a
+// settlement in time. Any other review that finds waiting messages allows a probe, which may be a message that has
+// timed out. It also doubles the time until the next review, so a long job is repeated only a few times.
+
+// probation is a holder's state since its last timeout.
+type probation struct {
+	active       bool
+	settlesLate  bool   // its latest settlement was late, and came after the last review
+	isLastResort bool   // Queue.allTimedOut
+	mayProbe     bool   // it may get one delivery, regardless of its places
+	mayRepeat    bool   // that delivery may be a message that has timed out
+	probes       uint8  // the number that reviews have allowed since its last settlement in time
+	since        uint32 // the start of the wait for the next review
+}
+
+// The rings of consumers on probation, below those of all priorities.
+const (
+	levelSkipping = math.MinInt64 + iota
+	levelRepeating
+	levelResponding
+)
+
+// probesMax keeps the time of a review from overflowing.
+const probesMax = 24
+
+// level returns the priority of the ring to which h belongs.
+func (h *holder) level() int64 {
+	switch {
+	case !h.probation.active:
+		return int64(h.Priority)
+	case !h.TimedOut:
+		return levelResponding
+	case h.probation.mayRepeat:
+		return levelRepeating
+	}
+	return levelSkipping
+}
+
+// placesAfterTimeout returns how many more messages a consumer that has timed out may hold. limit is its prefetch.
+func (h *holder) placesAfterTimeout(limit int) int {
+	places := 0
+	switch p := &h.probation; {
+	case p.settlesLate && h.Grant.Version > 0:
+		// Late settlements do not count in AMQP 1.0, so a delivery that waits behind overdue ones would be wasted.
+	case p.settlesLate:
+		places = h.freePlaces(limit)
+	case p.isLastResort:
+		places = max(h.freePlaces(limit), 1-h.nUnsettled)
+	}
+	if h.probation.mayProbe {
+		return max(places, 1)
+	}
+	return places
+}
+
+// freePlaces is bounded even without a prefetch limit, because the consumer's node remembers each overdue delivery.
+func (h *holder) freePlaces(limit int) int {
+	return min(limit, LinkMessages) - h.nUnsettled - int(h.Overdue)
+}
+
+// changeProbation calls change for an attached consumer, and updates all state that depends on its probation.
+func (q *Queue) changeProbation(k Key, change func(*holder)) {
+	i, ok := q.byKey[k]
+	if !ok || !q.holders[i].attached {
+		return
+	}
+	q.removeFromTotals(i)
+	change(&q.holders[i])
+	q.addToTotals(i)
+	q.updateRing(i)
+	q.consumersChanged()
+}
+
+// RecordTimeout records that a number of k's deliveries have timed out.
+func (q *Queue) RecordTimeout(k Key, deliveries int) {
+	q.changeProbation(k, func(h *holder) {
+		h.Overdue = uint32(min(int64(h.Overdue)+int64(deliveries), math.MaxInt32))
+		if !h.TimedOut {
+			h.probation.mayProbe = !h.probation.settlesLate && h.freePlaces(h.prefetchLimit()) > 0
+		}
+		h.beginProbation(q.now)
+	})
+	active, ok := q.Active()
+	if ok && active == k {
+		q.rotateSilentActive()
+	}
+}
+
+func (h *holder) beginProbation(now uint32) {
+	h.TimedOut = true
+	if !h.probation.active {
+		h.probation.active, h.probation.since = true, now
+	}
+}
+
+// endProbation remembers whether the consumer is slow, because its next job will probably time out too.
+func (h *holder) endProbation() {
+	h.TimedOut, h.Overdue = false, 0
+	h.probation = probation{settlesLate: h.probation.settlesLate, probes: h.probation.probes}
+}
+
+// RecordResponse records that k has settled a delivery in time, so its overdue deliveries do not occupy it.
+func (q *Queue) RecordResponse(k Key) {
+	q.changeProbation(k, func(h *holder) {
+		h.TimedOut, h.Overdue = false, 0
+		if h.probation.active {
+			h.probation = probation{active: true, since: h.probation.since}
+		}
+	})
+}
+
+// RecordLateSettlement records that k has settled overdue deliveries, and how many it still has.
+func (q *Queue) RecordLateSettlement(k Key, overdue uint32) {
+	q.changeProbation(k, func(h *holder) {
+		h.probation = probation{settlesLate: true, probes: h.probation.probes}
+		h.Overdue = overdue
+		if overdue == 0 || h.Timeout == 0 {
+			h.endProbation()
+		} else {
+			h.beginProbation(q.now)
+		}
+	})
+}
+
+// HasProbation reports whether a consumer is on probation. The caller must then call ReviewProbations about once
+// in each timeout, and deliver in all passes.
+func (q *Queue) HasProbation() bool { return q.nOnProbation > 0 }
+
+// ReviewProbations makes the reviews that are due. messagesWait is set if no consumer takes the ready messages.
+func (q *Queue) ReviewProbations(messagesWait bool) {
+	for i := 0; i < len(q.holders) && q.HasProbation(); i++ {
+		h := &q.holders[i]
+		due := uint64(h.probation.since) + uint64(h.Timeout)<<h.probation.probes
+		if h.probation.active && due <= uint64(q.now) {
+			q.changeProbation(h.Key, func(h *holder) { h.review(q.now, messagesWait) })
+		}
+	}
+}
+
+func (h *holder) review(now uint32, messagesWait bool) {
+	p := &h.probation
+	p.settlesLate = false
+	switch {
+	case !h.TimedOut:
+		h.endProbation()
+	case messagesWait && !p.mayRepeat:
+		p.mayProbe, p.mayRepeat = true, true
+		p.probes, p.since = min(p.probes+1, probesMax), now
+	}
+}
+
+// updateLastResort changes the places of the consumers that have timed out, when the first other consumer has
+// come or the last has gone.
+func (q *Queue) updateLastResort() {
+	allTimedOut := q.nTimedOut > 0 && q.nTimedOut == q.nAttached
+	if allTimedOut == q.allTimedOut {
+		return
+	}
+	q.allTimedOut = allTimedOut
+	for i := range q.holders {
+		q.updateRing(int32(i))
+	}
+}
+
+// rotateSilentActive handles a timeout of a single active consumer that no responding consumer could replace.
+// After the second, another one gets its turn.
+func (q *Queue) rotateSilentActive() {
+	q.activeTimeouts++
+	active := &q.holders[q.activeHolder]
+	if q.activeTimeouts > 1 && active.nHeld == 0 && !active.probation.settlesLate {
+		q.setActive(q.nextAttached(q.activeHolder))
+	}
+}
+
+// nextAttached returns the first attached holder after i, in a circle, or noHolder.
+func (q *Queue) nextAttached(i int32) int32 {
+	for n := 0; n < len(q.holders) && q.nAttached > 0; n++ {
+		i = (i + 1) % int32(len(q.holders))
+		if q.holders[i].attached {
+			return i
+		}
+	}
+	return noHolder
+}

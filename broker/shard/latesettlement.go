@@ -1,0 +1,103 @@
+package shard
+
+import (
+	"warren/broker/dispatch"
+	"warren/broker/peer"
+	"warren/broker/route/address"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// A settlement counts even after its delivery has timed out, or a job that takes longer than the timeout would never
+// end. If another consumer has the message by then, that consumer decides, and the late verdict applies only if it
+// times out too.
+//
+// This is safe, because a client has asked for the removal, and it takes the same path as the leader's other
+// removals. No other consumer loses a message that it holds, so a key stays with its worker. A late settlement is
+// sent once: if it is lost with a leader, the message is delivered again.
+
+// Responded handles a peer.FrameResponded.
+func (s *Replica) Responded(p *fields.Reader) {
+	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
+	id, k := mq.QueueID(p.Uint()), dispatch.Key{Incarnation: incarnation, Consumer: mq.ConsumerID(p.Uint())}
+	late := peer.ReadLateSettlement(p)
+	if p.Err() == nil {
+		s.withTerm(term, func(l *leader) { l.timeouts.applyResponse(id, k, late) })
+	}
+}
+
+// applyResponse handles a settlement by a consumer that has timed out. late is zero if it came in time.
+func (ts *timeouts) applyResponse(id mq.QueueID, k dispatch.Key, late peer.LateSettlement) {
+	update := func(a *peer.Attachment) { a.TimedOut, a.Overdue = late.Overdue > 0, late.Overdue }
+	ts.l.arrivals.updateDeferred(k, update)
+	q := ts.l.queues[id]
+	if q == nil {
+		return
+	}
+	refused := q.findRefused(k)
+	if refused != nil {
+		update(&refused.Attachment)
+	}
+	q.dispatcher.SetTime(ts.clock())
+	if len(late.Seqs) == 0 {
+		q.dispatcher.RecordResponse(k)
+	} else {
+		q.dispatcher.RecordLateSettlement(k, late.Overdue)
+	}
+	for _, seq := range late.Seqs {
+		ts.settleLate(q, k, seq, late.Verdict)
+	}
+	ts.l.markDirty(q)
+	ts.l.dispatch()
+}
+
+// settleLate applies k's verdict on a delivery that has timed out, or keeps it for the message's next timeout.
+func (ts *timeouts) settleLate(q *leaderQueue, k dispatch.Key, seq mq.Seq, verdict mq.Verdict) {
+	st := ts.state.Queue(q.id)
+	hasEffect := verdict.Removes() || verdict == mq.Fail && q.countsAttempts()
+	if st == nil || !st.Live(seq) || !hasEffect {
+		return
+	}
+	if !ts.maySettle(q, k, seq, verdict) {
+		q.timeout.lateVerdicts.Set(seq, verdict)
+		return
+	}
+	switch verdict {
+	case mq.Ack:
+		q.dispatcher.Withdraw(seq)
+		q.remove(seq, mq.Acknowledged)
+		q.stats.Ack++
+	case mq.Discard:
+		ts.l.exits.withdraw(q, seq, address.Rejected)
+	default:
+		ts.l.returns.proposeCounts(q, true, nil, func(each func(mq.Seq)) {
+			q.dispatcher.Withdraw(seq)
+			each(seq)
+		})
+	}
+}
+
+// maySettle reports whether a late verdict can be applied now.
+func (ts *timeouts) maySettle(q *leaderQueue, k dispatch.Key, seq mq.Seq, verdict mq.Verdict) bool {
+	if !ts.l.opened || ts.l.relocations.isInTransit(q.id) || q.dispatcher.WithholdsInherited() {
+		return false // the message may have a holder that is not known yet
+	}
+	if q.deletion.inProgress || ts.l.isPurging(q) {
+		return false
+	}
+	holder, held := q.dispatcher.Holder(seq)
+	_, leaving, _ := q.dispatcher.DeliveryState(seq)
+	isOwnCopy := holder == k && !leaving && q.keys == nil // a second copy still holds its key
+	return !held || isOwnCopy && verdict.Removes()
+}
+
+// applyLateVerdicts applies the verdicts that were kept for messages that have timed out again.
+func (ts *timeouts) applyLateVerdicts(q *leaderQueue, k dispatch.Key, seqs []mq.Seq) {
+	for _, seq := range seqs {
+		verdict, found := q.timeout.lateVerdicts.Get(seq)
+		if found {
+			q.timeout.lateVerdicts.Delete(seq)
+			ts.settleLate(q, k, seq, verdict)
+		}
+	}
+}
