@@ -126,7 +126,7 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 	case kind == peer.CallDigests:
 		b.checker.Serve(req, p)
 	case kind == peer.CallResigned:
-		b.peers.HandleResigned(from, g)
+		b.handleResigned(from, g, p)
 	case kind == peer.CallFetch:
 		b.peers.Lent.Serve(req, p)
 	case kind == peer.CallWindow:
@@ -152,5 +152,13 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 		} else {
 			req.NotLeader()
 		}
+	}
+}
+
+func (b *Broker) handleResigned(from mq.NodeID, g mq.GroupID, p *fields.Reader) {
+	b.peers.HandleResigned(from, g)
+	s := b.Shard(g)
+	if s != nil {
+		s.Resigned(p)
 	}
 }

@@ -131,7 +131,7 @@ func (q *Queue) pickKeyed(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok 
 	}
 	candidates.pop()
 	q.uncountUnheld(s)
-	return seq, s == slotReturned || s == slotNone && seq <= q.inheritedHighWater, true
+	return seq, s == slotReturned || s == slotNone && q.IsInherited(seq), true
 }
 
 // noteReady handles a seq that is ready again.

@@ -31,10 +31,11 @@ type Queue struct {
 	reserveMax   uint64 // upper bound on how far WantReserve is ahead
 
 	singleActive       bool
-	cursor             mq.Seq // all fresh (never handed out) seqs are at or after it
-	undeliveredCursor  mq.Seq // see FirstUndelivered
-	inheritedHighWater mq.Seq // an earlier leader may have handed out seqs up to this one
-	highestHandedOut   mq.Seq // highest seq checked out to a client
+	cursor             mq.Seq  // all fresh (never handed out) seqs are at or after it
+	undeliveredCursor  mq.Seq  // see FirstUndelivered
+	inheritedHighWater mq.Seq  // an earlier leader may have handed out seqs up to this one
+	undelivered        []Range // except these; see InheritUndelivered
+	highestHandedOut   mq.Seq  // highest seq checked out to a client
 	slots              slotTable
 	returns            readyHeap  // for a ranked queue, only those of the default rank
 	ranks              *ranks     // nil if all messages are of one priority
@@ -88,9 +89,6 @@ func (q *Queue) Tune(l *tuning.Limits) {
 // InheritHighWater records that an earlier leader may have handed out every seq up to hw. These are flagged as
 // redelivered.
 func (q *Queue) InheritHighWater(hw mq.Seq) { q.inheritedHighWater = max(q.inheritedHighWater, hw) }
-
-// IsInherited reports whether an earlier leader may have delivered seq.
-func (q *Queue) IsInherited(seq mq.Seq) bool { return seq <= q.inheritedHighWater }
 
 // HandedOut returns the highest seq that this or an earlier leader may have handed out, capped at limit, the
 // delivered high-water mark.
@@ -173,7 +171,7 @@ func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool)
 		return 0, false, false
 	}
 	q.cursor = fresh + 1
-	return fresh, fresh <= q.inheritedHighWater, true
+	return fresh, q.IsInherited(fresh), true
 }
 
 // firstFresh returns the lowest ready seq that was never outstanding. It moves the cursor there, so that
@@ -539,7 +537,7 @@ func (q *Queue) DeliveryState(seq mq.Seq) (held, leaving, redelivered bool) {
 	i, held := s.holderIndex()
 	switch {
 	case !held:
-		return false, false, s == slotReturned || s == slotDeferred || s == slotNone && seq <= q.inheritedHighWater
+		return false, false, s == slotReturned || s == slotDeferred || s == slotNone && q.IsInherited(seq)
 	case q.holders[i].isLeader():
 		return true, true, true
 	}

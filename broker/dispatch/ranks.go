@@ -231,7 +231,7 @@ func (q *Queue) pickRanked(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok
 		return 0, false, false
 	default:
 		q.ranks.byRank[rank].fresh.advance()
-		redelivered = seq <= q.inheritedHighWater
+		redelivered = q.IsInherited(seq)
 	}
 	q.ranks.maybeStopSorting(&q.cursor)
 	return seq, redelivered, ok

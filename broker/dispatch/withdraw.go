@@ -46,7 +46,7 @@ func (q *Queue) Expire(seq mq.Seq) { q.withdraw(seq, expiredKey()) }
 
 func (q *Queue) withdraw(seq mq.Seq, k Key) {
 	s := q.slots.get(seq)
-	redelivered := s == slotReturned || s == slotDeferred || s == slotNone && seq <= q.inheritedHighWater
+	redelivered := s == slotReturned || s == slotDeferred || s == slotNone && q.IsInherited(seq)
 	if holderIndex, held := s.holderIndex(); held {
 		if q.holders[holderIndex].isLeader() {
 			return

@@ -231,7 +231,7 @@ func (m *Replica) Follow() {
 	m.mu.Unlock()
 	if v != nil {
 		v.close()
-		peer.Resign(m.peers, mq.MetadataGroup)
+		peer.Resign(m.peers, mq.MetadataGroup, nil)
 		m.slog.Debug("stopped serving as leader")
 	}
 }

@@ -22,11 +22,16 @@ const (
 	electionWait = 5 * time.Second
 )
 
-// Resign tells all nodes, including this one, that this node has stopped leading g. It is a request without a
-// caller, because an older build refuses an unknown request silently, but logs an unknown frame.
-func Resign(lane Lane, g mq.GroupID) {
+// Notify sends a request without a caller. An older build refuses an unknown request silently, but would log an unknown
+// frame.
+func Notify(lane Lane, to mq.NodeID, kind byte, g mq.GroupID, body []byte) {
+	lane.Send(to, append(appendCall(nil, 0, kind, g), body...))
+}
+
+// Resign tells all nodes, including this one, that this node has stopped leading g. body is for the next leader.
+func Resign(lane Lane, g mq.GroupID, body []byte) {
 	for _, to := range append(lane.Peers(), lane.Self()) {
-		lane.Send(to, appendCall(nil, 0, CallResigned, g))
+		Notify(lane, to, CallResigned, g, body)
 	}
 }
 

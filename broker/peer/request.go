@@ -57,6 +57,7 @@ const (
 	CallDropWaiting              // drop some of the handovers that wait for certain queues
 	CallStandby                  // any node: capture or read a group for a standby, or wait for the end of the clients
 	CallMirror                   // commit a queue.MirrorStep
+	CallUndelivered              // list the messages of an arriving queue that no client has received; there is no response
 )
 
 // The first byte of a response.

@@ -69,6 +69,7 @@ type leader struct {
 	queueTTL       *queueTTL
 	relocations    *relocations
 	arrivals       *arrivals
+	undelivered    *undeliveredLists
 	waiters        *waiters
 	demands        *demands
 	statistics     *statistics
@@ -135,6 +136,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.queueTTL = addFeature(l, &queueTTL{})
 	l.relocations = addFeature(l, &relocations{departures: map[mq.QueueID]*departure{}, blockedQueues: map[mq.QueueID]bool{}})
 	l.arrivals = addFeature(l, newArrivals())
+	l.undelivered = addFeature(l, &undeliveredLists{pending: map[mq.QueueID]undeliveredList{}})
 	l.waiters = addFeature(l, &waiters{})
 	l.demands = addFeature(l, &demands{})
 	l.stalls = addFeature(l, &stalls{holding: map[mq.QueueID]bool{}, refusals: map[mq.QueueID]refusalRun{}})
@@ -197,6 +199,9 @@ func (s *Replica) leadLocked(term uint64) {
 	l := newLeader(&s.core, term)
 	l.passive = s.mustBePassiveLocked()
 	l.opened = l.passive // it awaits no reports
+	l.undelivered.isFirstOfTerm = term > s.lastLedTerm
+	l.undelivered.applyResignation(s.lastResignation)
+	s.lastResignation = resignation{}
 	s.leader, s.lastLedTerm = l, term
 	l.relocations.start()
 	l.statistics.start()
@@ -214,7 +219,7 @@ func (s *Replica) Follow() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, local := s.group.Local(); s.leader != nil && !local {
-		peer.Resign(s.lane, s.group)
+		peer.Resign(s.lane, s.group, s.leader.undelivered.encodeResignation())
 	}
 	s.stepDownLocked()
 }
@@ -318,6 +323,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 		// yet.
 		q.dispatcher.InheritHighWater(min(st.HighWater(), st.Last()))
 		q.highWater.proposedSeq = st.HighWater()
+		l.undelivered.inherit(q)
 		l.keyHolders.inherit(q, st)
 	}
 	l.queues[rec.ID] = q
@@ -464,6 +470,7 @@ func (l *leader) applyEnqueued(m *queue.Enqueued, commit commitTimes) {
 
 // forgetQueue drops the leader's state of a queue that is deleted or has left the group.
 func (l *leader) forgetQueue(id mq.QueueID) {
+	delete(l.undelivered.pending, id)
 	l.statistics.replaceSample(id, queueSample{})
 	q := l.queues[id]
 	if q == nil {

@@ -163,6 +163,7 @@ func (rl *relocations) pause(id mq.QueueID) error {
 	if rl.isHeldByHandovers(id) {
 		return errHandoversPending
 	}
+	rl.l.undelivered.prepareMove(id)
 	rl.departures[id] = &departure{done: make(chan []byte, 1)}
 	rl.l.requests.retryGets(id, nil)
 	return nil

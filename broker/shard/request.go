@@ -62,6 +62,8 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		l.serveListWaiting(a, p)
 	case kind == peer.CallDropWaiting:
 		l.serveDropWaiting(a, p)
+	case kind == peer.CallUndelivered:
+		l.undelivered.receiveArriving(id, p)
 	case kind == peer.CallStep:
 		l.relocations.serveStep(a, id, p)
 	case rec == nil && meta.DeclaredAt(id) > view.Index():

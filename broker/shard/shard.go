@@ -51,9 +51,10 @@ type Replica struct {
 	// Guarded by mu.
 	applied         uint64
 	staging         staging
-	leader          *leader    // nil while another node leads
-	lastLedTerm     uint64     // the latest term that this node led in
-	lastPrioritized mq.QueueID // the latest addition to prioritizedQueues, which the next message probably repeats
+	leader          *leader     // nil while another node leads
+	lastResignation resignation // for the next term that this node leads in
+	lastLedTerm     uint64      // the latest term that this node led in
+	lastPrioritized mq.QueueID  // the latest addition to prioritizedQueues, which the next message probably repeats
 	digests         consistency.Digests
 	stateToken      uint64 // identifies state in a standby.Cursor; 0 until it is needed
 

@@ -49,7 +49,17 @@ func (t *relocationAttempt) transferQueue() error {
 	if _, err := t.copyAll(false); err != nil {
 		return err
 	}
+	t.sendUndelivered()
 	return t.commitStep(queue.StepActivate, state)
+}
+
+// sendUndelivered tells the new group's leader which messages no client has received.
+func (t *relocationAttempt) sendUndelivered() {
+	request := t.shard.Undelivered(t.queue, t.attempt)
+	leader, known := t.relocator.peers.Leader(t.to)
+	if request != nil && known {
+		peer.Notify(t.relocator.peers, leader.Node, peer.CallUndelivered, t.to, request)
+	}
 }
 
 // copyAll copies the remaining messages, and returns their size.

@@ -40,6 +40,7 @@ type Shard interface {
 	Unpause(id mq.QueueID)
 	// Leave closes a paused queue in this group, and returns its state apart from the messages.
 	Leave(ctx context.Context, id mq.QueueID, attempt uint64) (state []byte, err error)
+	Undelivered(id mq.QueueID, attempt uint64) (request []byte)
 }
 
 // Host is the interface to the Relocator's node.
