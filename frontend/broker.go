@@ -126,6 +126,9 @@ type BrokerSession interface {
 	// Exchanges returns the exchanges that the session has published to. It may forget some if
 	// there are many. It does not block.
 	Exchanges() []string
+	// MarkInterrupted records that the broker is closing the connection for a reason of its own. The end of its consumers
+	// then deletes no durable auto-delete queue. It does not block.
+	MarkInterrupted()
 	// Close ends the session. It cancels the consumers, requeues unacknowledged deliveries,
 	// and deletes exclusive queues.
 	Close() error

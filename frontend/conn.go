@@ -184,6 +184,9 @@ func (c *Conn) forceClose(reason *mq.Error) {
 	}
 	c.mu.Unlock()
 	if client != nil && !c.Closing() {
+		if c.ServerStopping() {
+			c.session.MarkInterrupted()
+		}
 		client.Close(reason)
 		c.InterruptWithTimeout()
 	}

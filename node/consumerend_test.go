@@ -130,18 +130,21 @@ func TestCancelOrderedAfterEarlierPublishes(t *testing.T) {
 	})
 }
 
+// plannedStops close all clients of a node, and return it when it serves again.
+var plannedStops = map[string]func(*testing.T, *testNode) *testNode{
+	"stop": func(t *testing.T, n *testNode) *testNode {
+		n.stop()
+		return start(t, n.cfg).awaitReady()
+	},
+	"drain": func(t *testing.T, n *testNode) *testNode {
+		n.Node.clients.Drain("maintenance")
+		n.Node.clients.Revive()
+		return n
+	},
+}
+
 func TestBrokerCloseDoesNotCountAsFailedDelivery(t *testing.T) {
-	for name, closeClients := range map[string]func(*testing.T, *testNode) *testNode{
-		"stop": func(t *testing.T, n *testNode) *testNode {
-			n.stop()
-			return start(t, n.cfg).awaitReady()
-		},
-		"drain": func(t *testing.T, n *testNode) *testNode {
-			n.Node.clients.Drain("maintenance")
-			n.Node.clients.Revive()
-			return n
-		},
-	} {
+	for name, closeClients := range plannedStops {
 		t.Run(name, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				n := start(t, singleNodeConfig(t, "one")).awaitReady()
@@ -200,4 +203,32 @@ func TestNoAckConsumerEndLosesNoMessages(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestDurableAutoDeleteQueueOutlivesPlannedStop(t *testing.T) {
+	for name, closeClients := range plannedStops {
+		for _, autoAck := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " autoAck=", autoAck), func(t *testing.T) {
+				runSimulated(t, func(t *testing.T) {
+					n := start(t, singleNodeConfig(t, "one")).awaitReady()
+					ch := n.channel()
+					_, err := ch.QueueDeclare("q", true, true, false, false, nil)
+					mustSucceed(t, err)
+					consume := func(tag string) {
+						_, err := ch.Consume("q", tag, autoAck, false, false, false, nil)
+						mustSucceed(t, err)
+					}
+					consume("interrupted")
+					consume("finished")
+					mustSucceed(t, ch.Cancel("finished", false))
+					n = closeClients(t, n)
+					<-time.After(time.Minute)
+					ch = n.channel()
+					consume("reconnected")
+					mustSucceed(t, ch.Cancel("reconnected", false))
+					await(t, "the deletion", func() bool { return n.broker.View().Queue("/", "q") == nil })
+				})
+			})
+		}
+	}
 }

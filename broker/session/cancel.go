@@ -198,6 +198,7 @@ type endedConsumer struct {
 	consumer    mq.ConsumerID
 	endIndex    uint64 // the metadata index when the consumer ended; 0 if unknown
 	wasAttached bool   // a leader is known to have attached it
+	interrupted bool   // see Session.MarkInterrupted
 	background  bool   // the request is sent in the background, possibly long after the consumer ended
 }
 
@@ -215,7 +216,7 @@ func (d *detacher) detach(ctx context.Context, x endedConsumer, mode detachMode)
 		body = fields.AppendBool(fields.AppendUint(body, uint64(x.consumer)), mode != keepHeld)
 		body = fields.AppendBool(body, x.wasAttached)
 		body = fields.AppendBool(fields.AppendBool(body, mode == failHeld), x.background) // an older leader ignores these
-		return fields.AppendUint(body, x.endIndex)
+		return fields.AppendBool(fields.AppendUint(body, x.endIndex), x.interrupted)
 	}, nil)
 	return err
 }

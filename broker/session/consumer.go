@@ -46,6 +46,7 @@ type consumer struct {
 	grant             grantState
 	timeouts          timeoutState
 	endIndex          uint64 // the metadata index when the consumer's cancellation started
+	interrupted       bool   // the broker started that cancellation; see Session.MarkInterrupted
 	attached          bool   // a leader has attached the consumer, so later leaders must attach it too
 	ended             bool   // no delivery may reach the sink any more
 	paused            bool   // the consumer is about to end, so its leader must send nothing more
@@ -235,6 +236,7 @@ func (c *consumer) end() (ended bool) {
 func (c *consumer) recordEndLocked() {
 	if c.endIndex == 0 {
 		c.endIndex = c.session.home.meta.View().Index()
+		c.interrupted = c.session.interrupted.Load()
 	}
 }
 
@@ -314,5 +316,11 @@ func (c *consumer) prepareResume() (active bool, held []mq.Seq) {
 func (c *consumer) detachArguments() endedConsumer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return endedConsumer{queue: c.queue, consumer: c.id, wasAttached: c.attached, endIndex: c.endIndex}
+	return endedConsumer{
+		queue:       c.queue,
+		consumer:    c.id,
+		wasAttached: c.attached,
+		endIndex:    c.endIndex,
+		interrupted: c.interrupted,
+	}
 }

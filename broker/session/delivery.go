@@ -89,7 +89,12 @@ func (t *tracker) detachRefusingConsumer(c *consumer, d *mq.Delivery) {
 	if c == nil {
 		mode = requeueHeld
 	}
-	t.detacher.detachLater(endedConsumer{queue: &meta.Queue{ID: d.Queue, Group: d.Group}, consumer: d.Consumer, wasAttached: true}, mode)
+	t.detacher.detachLater(endedConsumer{
+		queue:       &meta.Queue{ID: d.Queue, Group: d.Group},
+		consumer:    d.Consumer,
+		wasAttached: true,
+		interrupted: c != nil && c.hasFlag(&c.interrupted),
+	}, mode)
 }
 
 // recordGetHeld records a basic.get message as held. It returns false if the leader has changed or the queue has left

@@ -93,7 +93,7 @@ func (l *keyLease) closeHolders() {
 		c.mu.Unlock()
 		if held > 0 {
 			c.leaderUnreachable.Store(true) // the close must not wait for a leader
-			c.session.forceClose(errKeysLost)
+			c.session.interrupt(errKeysLost)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (r *registry) checkServing() *mq.Error {
 
 func (r *registry) closeUnlessServing() {
 	if err := r.checkServing(); err != nil {
-		r.forEach(func(s *Session) { s.forceClose(err) })
+		r.forEach(func(s *Session) { s.interrupt(err) })
 	}
 }
 

@@ -38,6 +38,7 @@ type Session struct {
 	channels     int64        // guarded by registry.mu
 	rejectCount  atomic.Int64 // see throttleSettlements
 	requeueCount atomic.Int64
+	interrupted  atomic.Bool // see MarkInterrupted
 	readsStreams atomic.Bool // it has had a consumer of a stream
 
 	mu              sync.Mutex
@@ -100,6 +101,16 @@ func (s *Session) scheduleExpiry(user mq.User) {
 	s.expiry = time.AfterFunc(time.Until(user.Rights.Until()), func() {
 		s.forceClose(mq.Errorf(mq.ConnectionForced, "the credentials of user '%s' have expired", s.user).WithCause(mq.LoginExpired))
 	})
+}
+
+// MarkInterrupted keeps the end of the session's consumers from deleting durable auto-delete queues. Their
+// application has not finished with them, and will reconnect.
+func (s *Session) MarkInterrupted() { s.interrupted.Store(true) }
+
+// interrupt closes the client's connection, for a reason that lies with the broker.
+func (s *Session) interrupt(err *mq.Error) {
+	s.MarkInterrupted()
+	s.forceClose(err)
 }
 
 // forceClose closes the client's connection. Only the first call has an effect.

@@ -118,6 +118,7 @@ func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Read
 	if p.More() {
 		endIndex = p.Uint()
 	}
+	interrupted := p.More() && p.Bool()
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return
@@ -132,8 +133,12 @@ func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Read
 	}
 	q.forgetRefused(k)
 	existed := q.dispatcher.Detach(k, requeue)
-	// A consumer that this leader does not know ended under an earlier leader, or before its node resumed.
-	if existed || wasAttached && q.deletion.lastUse.allowsAutoDelete(late) {
+	switch {
+	case interrupted && rec.Durable:
+		// The queue waits for the application to reconnect, even if other consumers have ended before.
+		q.deletion.consumerEnded, q.deletion.retryPending = false, false
+	case existed, wasAttached && q.deletion.lastUse.allowsAutoDelete(late):
+		// A consumer that this leader does not know ended under an earlier leader, or before its node resumed.
 		q.noteConsumerEnd(endIndex)
 	}
 	cs.l.deletions.autoDeleteIfUnused(q)

@@ -266,6 +266,8 @@ func (s *session) OpenChannel(context.Context) error { return nil }
 func (s *session) CloseChannel()                     {}
 func (s *session) Exchanges() []string               { return nil }
 
+func (s *session) MarkInterrupted() {}
+
 func (s *session) Close() error {
 	b := s.broker
 	b.mu.Lock()
