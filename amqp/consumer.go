@@ -24,6 +24,7 @@ type consumer struct {
 	credit credit // limits the consumer's unacknowledged deliveries
 	// ownPrefetch is its prefetch count if a new consumer follows the last basic.qos.
 	ownPrefetch uint32
+	hasWaited   bool // a higher prefetch count has waited for raiseDelay
 	// resizeLock is held while the consumer's credit is sent to the broker. It is a Go channel, because a
 	// goroutine that waits for a mutex keeps the simulated clock of tests from advancing.
 	resizeLock   chan struct{}
@@ -97,12 +98,14 @@ func (s *slot) handleConsume(m *wire.BasicConsume) error {
 	if k.noAck && s.conn.out.isClosing() { // a closing connection drops responses, so consume-ok could not be sent
 		return nil
 	}
-	if queue == replyQueue {
+	restored := s.conn.out.restorePrefetches(k)
+	if queue == replyQueue && len(restored) == 0 {
 		return s.consumeReplies(m, k)
 	}
 	return s.runAsync(func(ctx context.Context) error {
-		if !k.noAck {
-			s.conn.syncCredits(ctx, s.conn.out.restorePrefetches(&s.ch.deliveries))
+		s.conn.syncCredits(ctx, restored)
+		if queue == replyQueue {
+			return s.consumeReplies(m, k)
 		}
 		id, err := s.ch.Consume(ctx, k.tag, spec, k)
 		if err != nil {

@@ -18,7 +18,8 @@ type deliveryState struct {
 	unacked   frontend.UnackedSet[struct{}]
 	hadRecall atomic.Bool          // it can be read without the lock
 	consumers map[string]*consumer // started consumers, by tag
-	lastQos   *qosRequest          // nil if a consumer has started since the last basic.qos
+	hasNewQos bool                 // no consumer has started since the last basic.qos
+	qosWait   *qosWait             // nil unless a wait is running
 	// globalPrefetch is the channel-wide prefetch count (basic.qos global), or 0. See enforceLimit.
 	globalPrefetch int
 	limiterWake    chan struct{} // wakes enforceLimit; nil if it is not running

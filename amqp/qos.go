@@ -12,19 +12,20 @@ import (
 // it resizes the running ones instead, so that clients such as Celery can adapt to their load. The channel cannot know
 // yet which is meant. It therefore resizes them provisionally, and restores their counts when a consumer starts.
 
-// raiseDelay is how long a higher prefetch count waits for a new consumer, because deliveries cannot be taken back. It
-// does not apply to a basic.qos that follows another within this time.
+// raiseDelay is how long a higher prefetch count waits for a new consumer, because deliveries cannot be taken back.
+// Further requests neither end nor extend the wait. A consumer that has waited in vain belongs to a client that resizes
+// it, and never waits again.
 const raiseDelay = 500 * time.Millisecond
 
-// qosRequest is a basic.qos without the global flag.
-type qosRequest struct {
-	prefetch uint32
-	at       time.Time
+// qosWait is the raiseDelay after a basic.qos without the global flag.
+type qosWait struct {
+	prefetch uint32        // of the latest request
+	ended    chan struct{} // closed if a new consumer ends the wait
 }
 
-// raises reports whether the request would allow a consumer more deliveries. A count of 0 is unlimited.
-func (r *qosRequest) raises(k *consumer) bool {
-	return k.ownPrefetch != 0 && (r.prefetch == 0 || r.prefetch > k.ownPrefetch)
+// isRaisedBy reports whether a prefetch count would allow more deliveries than the consumer's own. 0 is unlimited.
+func (c *consumer) isRaisedBy(prefetch uint32) bool {
+	return c.ownPrefetch != 0 && (prefetch == 0 || prefetch > c.ownPrefetch)
 }
 
 // handleQos handles basic.qos. With the global flag, it immediately limits the total of the channel's
@@ -74,55 +75,69 @@ func (c *conn) setPrefetch(ch *channel, count uint16) []*consumer {
 	ch.sharedPrefetch.Store(uint32(count))
 	c.out.Lock()
 	defer c.out.Unlock()
-	state, request := &ch.deliveries, &qosRequest{uint32(count), time.Now()}
-	previous, isDelayed := state.lastQos, false
-	state.lastQos = request
+	state, prefetch, needsWait := &ch.deliveries, uint32(count), false
+	state.hasNewQos = true
 	resized := state.updateCredits(func(k *consumer) {
-		if previous != nil {
-			k.ownPrefetch, k.credit.prefetch = previous.prefetch, previous.prefetch
+		if k.hasWaited || state.qosWait == nil { // no consumer has followed the previous request
+			k.ownPrefetch = k.credit.prefetch
 		}
-		if request.raises(k) && (previous == nil || request.at.Sub(previous.at) > raiseDelay) {
-			isDelayed = true
-		} else {
-			k.credit.prefetch = request.prefetch
+		k.credit.prefetch = prefetch
+		if !k.hasWaited && k.isRaisedBy(prefetch) {
+			k.credit.prefetch = k.ownPrefetch
 		}
+		needsWait = needsWait || !k.hasWaited
 	})
-	if isDelayed {
-		c.limiters.Go(func() { c.raisePrefetchesLater(state, request) })
+	if state.qosWait != nil {
+		state.qosWait.prefetch = prefetch
+	} else if needsWait {
+		wait := &qosWait{prefetch, make(chan struct{})}
+		state.qosWait = wait
+		c.limiters.Go(func() { c.raisePrefetchesLater(state, wait) })
 	}
 	return resized
 }
 
-func (c *conn) raisePrefetchesLater(state *deliveryState, request *qosRequest) {
+func (c *conn) raisePrefetchesLater(state *deliveryState, wait *qosWait) {
 	defer c.Recover("qos")
 	select {
 	case <-time.After(raiseDelay):
+	case <-wait.ended:
+		return
 	case <-c.Context().Done():
 		return
 	}
 	ctx, cancel := c.WithRequestTimeout(c.Context())
 	defer cancel()
-	c.syncCredits(ctx, c.out.raisePrefetches(state, request))
+	c.syncCredits(ctx, c.out.raisePrefetches(state, wait))
 }
 
-// raisePrefetches applies a request to the running consumers, unless a consumer or another request has followed it.
-func (o *writeQueue) raisePrefetches(state *deliveryState, request *qosRequest) []*consumer {
+// raisePrefetches applies the latest request to the running consumers, unless a consumer has followed it.
+func (o *writeQueue) raisePrefetches(state *deliveryState, wait *qosWait) []*consumer {
 	o.Lock()
 	defer o.Unlock()
-	if state.closed || state.lastQos != request {
+	if state.closed || state.qosWait != wait {
 		return nil
 	}
-	return state.updateCredits(func(k *consumer) { k.credit.prefetch = request.prefetch })
+	state.qosWait = nil
+	return state.updateCredits(func(k *consumer) {
+		k.hasWaited = k.hasWaited || k.isRaisedBy(wait.prefetch)
+		k.credit.prefetch = wait.prefetch
+	})
 }
 
-// restorePrefetches takes the last basic.qos back from the running consumers, because it was meant for a new one.
-func (o *writeQueue) restorePrefetches(state *deliveryState) []*consumer {
+// restorePrefetches takes the last basic.qos back from the running consumers, because it was meant for the next one. A
+// consumer with automatic acknowledgement has no use for it, and counts only during the wait.
+func (o *writeQueue) restorePrefetches(next *consumer) []*consumer {
 	o.Lock()
 	defer o.Unlock()
-	if state.lastQos == nil {
+	state := &next.ch.deliveries
+	if !state.hasNewQos || next.noAck && state.qosWait == nil {
 		return nil
 	}
-	state.lastQos = nil
+	if state.qosWait != nil {
+		close(state.qosWait.ended)
+	}
+	state.hasNewQos, state.qosWait = false, nil
 	return state.updateCredits(func(k *consumer) { k.credit.prefetch = k.ownPrefetch })
 }
 
