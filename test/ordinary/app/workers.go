@@ -1,6 +1,7 @@
 package app
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -68,14 +69,23 @@ func lateAcks(r *run) {
 }
 
 // risingPrefetch has a worker that holds scheduled tasks, and raises its prefetch count for each, as Celery does.
-// RabbitMQ applies the new count only to later consumers, so the worker gets one task there.
+// RabbitMQ applies the new count only to later consumers, so the worker gets one task there. The measurement
+// begins after the first increase, for which Warren deliberately waits half a second.
 func risingPrefetch(r *run) {
-	queue := r.declare("tasks", nil)
+	queue, resized := r.declare("tasks", nil), make(chan struct{})
+	markResized := sync.OnceFunc(func() { close(resized) })
 	r.startWorker(queue, 1, r.forEach(func(ch *amqp091.Channel, d amqp091.Delivery) error {
-		r.finish(r.jobOf(d))
-		held := int(d.DeliveryTag)
+		job, held := r.jobOf(d), int(d.DeliveryTag)
+		if job != noJob {
+			r.finish(job)
+		}
+		if held > 1 {
+			markResized()
+		}
 		return ch.Qos(held+1, 0, false)
 	}))
+	r.session(func(ch *amqp091.Channel) error { return send(ch, queue, r.message(noJob), r.message(noJob)) })
+	r.await(resized)
 	r.publishJobs(queue, r.jobs)
 	r.await(r.allDone)
 }
