@@ -19,8 +19,9 @@ const raiseDelay = 500 * time.Millisecond
 
 // qosWait is the raiseDelay after a basic.qos without the global flag.
 type qosWait struct {
-	prefetch uint32        // of the latest request
-	ended    chan struct{} // closed if a new consumer ends the wait
+	prefetch    uint32 // of the latest request
+	delaysRaise bool
+	ended       chan struct{} // closed if the wait ends early
 }
 
 // isRaisedBy reports whether a prefetch count would allow more deliveries than the consumer's own. 0 is unlimited.
@@ -75,7 +76,7 @@ func (c *conn) setPrefetch(ch *channel, count uint16) []*consumer {
 	ch.sharedPrefetch.Store(uint32(count))
 	c.out.Lock()
 	defer c.out.Unlock()
-	state, prefetch, needsWait := &ch.deliveries, uint32(count), false
+	state, prefetch, needsWait, delaysRaise := &ch.deliveries, uint32(count), false, false
 	state.hasNewQos = true
 	resized := state.updateCredits(func(k *consumer) {
 		if k.hasWaited || state.qosWait == nil { // no consumer has followed the previous request
@@ -83,14 +84,17 @@ func (c *conn) setPrefetch(ch *channel, count uint16) []*consumer {
 		}
 		k.credit.prefetch = prefetch
 		if !k.hasWaited && k.isRaisedBy(prefetch) {
-			k.credit.prefetch = k.ownPrefetch
+			k.credit.prefetch, delaysRaise = k.ownPrefetch, true
 		}
 		needsWait = needsWait || !k.hasWaited
 	})
+	if delaysRaise && state.qosWait != nil && !state.qosWait.delaysRaise {
+		state.endQosWait() // the first increase gets the whole delay
+	}
 	if state.qosWait != nil {
 		state.qosWait.prefetch = prefetch
 	} else if needsWait {
-		wait := &qosWait{prefetch, make(chan struct{})}
+		wait := &qosWait{prefetch, delaysRaise, make(chan struct{})}
 		state.qosWait = wait
 		c.limiters.Go(func() { c.raisePrefetchesLater(state, wait) })
 	}
@@ -134,11 +138,16 @@ func (o *writeQueue) restorePrefetches(next *consumer) []*consumer {
 	if !state.hasNewQos || next.noAck && state.qosWait == nil {
 		return nil
 	}
+	state.endQosWait()
+	state.hasNewQos = false
+	return state.updateCredits(func(k *consumer) { k.credit.prefetch = k.ownPrefetch })
+}
+
+func (state *deliveryState) endQosWait() {
 	if state.qosWait != nil {
 		close(state.qosWait.ended)
+		state.qosWait = nil
 	}
-	state.hasNewQos, state.qosWait = false, nil
-	return state.updateCredits(func(k *consumer) { k.credit.prefetch = k.ownPrefetch })
 }
 
 // updateCredits calls update for each consumer that acknowledges, and returns those whose credit it has changed. The

@@ -74,6 +74,7 @@ func TestQosOfARunningConsumer(t *testing.T) {
 		"automatic acknowledgement":            {[]any{qos(50), automatic, time.Minute}, 5},
 		"automatic acknowledgement much later": {[]any{qos(50), time.Minute, automatic}, 50},
 		"direct replies":                       {[]any{qos(1), replies, time.Minute}, 5},
+		"an increase after another request":    {[]any{qos(5), 400 * time.Millisecond, qos(50), 200 * time.Millisecond}, 5},
 		"two increases":                        {[]any{qos(40), qos(50), manual, time.Minute}, 5},
 		"two decreases":                        {[]any{qos(2), qos(1), manual, time.Minute}, 5},
 		"two consumers":                        {[]any{qos(40), manual, time.Minute, qos(50)}, 5},
