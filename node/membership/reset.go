@@ -302,3 +302,6 @@ func (r *Resetter) forgetPredecessors(ctx context.Context) (err error) {
 	}
 	return err
 }
+
+// HasCluster reports whether the node in a data directory has formed or joined a cluster.
+func HasCluster(dataDir string) bool { return identity.HasCluster(dataDir) }

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"sync"
 
-	"warren/cluster/identity"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command"
+	"warren/node/membership"
 )
 
 // Options describe a command's target, besides the fields of client.Nodes.
@@ -124,7 +124,7 @@ func (r *resolver) reachWithoutDataDir(ctx context.Context) (*client.Nodes, erro
 	if r.given.Wanted == "" && r.name.hasDefaultPrefix() {
 		return &r.given, nil
 	}
-	if r.name.host != "" && !identity.HasCluster(r.given.DataDir) {
+	if r.name.host != "" && !membership.HasCluster(r.given.DataDir) {
 		n, err := r.reachClusterPort(ctx, localCluster{})
 		if !errors.Is(err, client.ErrNoSecret) {
 			return n, err
