@@ -236,7 +236,7 @@ func (c *consumer) end() (ended bool) {
 func (c *consumer) recordEndLocked() {
 	if c.endIndex == 0 {
 		c.endIndex = c.session.home.meta.View().Index()
-		c.interrupted = c.session.interrupted.Load()
+		c.interrupted = c.session.isInterrupted()
 	}
 }
 

@@ -56,6 +56,7 @@ type Home struct {
 	peers          *peer.Peers
 	meta           *metadata.Replica
 	slog           *slog.Logger
+	stopping       func() bool // may be nil
 	nowMs          func() int64
 	rules          atomic.Pointer[Rules]
 	queuesDeclared atomic.Uint64
@@ -71,6 +72,8 @@ type Options struct {
 	Budget  *budget.Budget
 	Streams streamclient.Replicas
 	Pacer   *streamclient.Pacer // for readers of streams
+	// Stopping, if set, reports whether the node has begun to shut down.
+	Stopping func() bool
 	// LocalShard returns the replica of an in-memory group, or nil.
 	LocalShard func(mq.GroupID) fanout.Shard
 	// AddStreamGroups returns once this node's View has a stream group.
@@ -94,7 +97,7 @@ type Rules struct {
 
 // New returns a Home without clients.
 func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
-	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, passwords: topology.NewPasswordChecker(o.NowMs)}
+	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, stopping: o.Stopping, passwords: topology.NewPasswordChecker(o.NowMs)}
 	h.rules.Store(&o.Rules)
 	h.backstop = o.Budget.Backstop()
 	h.sessions = &registry{peers: peers, meta: m, slog: o.Log, byConn: map[uint64]*Session{}, counts: map[scope]int64{}}

@@ -107,6 +107,13 @@ func (s *Session) scheduleExpiry(user mq.User) {
 // application has not finished with them, and will reconnect.
 func (s *Session) MarkInterrupted() { s.interrupted.Store(true) }
 
+// isInterrupted also covers the node's own links, which end their consumers themselves when it stops or is drained.
+func (s *Session) isInterrupted() bool {
+	h := s.home
+	isStopping := h.stopping != nil && h.stopping()
+	return s.interrupted.Load() || isStopping || h.meta.View().InMaintenance(h.peers.Self())
+}
+
 // interrupt closes the client's connection, for a reason that lies with the broker.
 func (s *Session) interrupt(err *mq.Error) {
 	s.MarkInterrupted()
