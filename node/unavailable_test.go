@@ -30,7 +30,7 @@ func TestMissingMajorityIsNoFailedLogin(t *testing.T) {
 		await(t, "three voters", func() bool { return len(voters(t, []*testNode{a, b, c}, groups.Metadata)) == 3 })
 		b.stop()
 		c.stop()
-		time.Sleep(10 * time.Second) // until all leases have ended
+		<-time.After(10 * time.Second) // until all leases have ended
 		expectRefusal(t, a, amqp091.InternalError)
 	})
 }

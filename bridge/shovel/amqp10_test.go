@@ -275,9 +275,9 @@ func TestBlockedShovelTakesNoMoreFromAMQP10Source(t *testing.T) {
 				c.Publish("", "out", "old")
 				c.Publish("", "in", "a", "b")
 				c.SetParameter("shovel", "s", between("amqp10", "amqp091", nil))
-				time.Sleep(10 * time.Second)
+				<-time.After(10 * time.Second)
 				c.Publish("", "in", "c", "d")
-				time.Sleep(10 * time.Second)
+				<-time.After(10 * time.Second)
 				if got, want := c.Ready("in"), 3-room; got != want {
 					t.Errorf("the source has %d ready messages, want %d", got, want)
 				}
