@@ -288,3 +288,12 @@ func TestTimedOutConsumerRanksLastUntilItResponds(t *testing.T) {
 		testwait.For(t, "the next delivery", func() bool { return len(in.all()) == 2 })
 	})
 }
+
+func TestSingleActiveConsumerKeepsOrderAfterTimeout(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s, in := h.declareWithMessages(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(10_000), "x-single-active-consumer", true)}), newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
+		advanceTime(15 * time.Second)
+		wantBodies(t, in, "00")
+	})
+}

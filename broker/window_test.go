@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"warren/broker/peer"
 	"warren/internal/budget"
@@ -157,5 +158,25 @@ func TestLinkCreditShrinksWhileOutputIsSpooled(t *testing.T) {
 				t.Fatalf("deliveries stopped after %d", done)
 			}
 		}
+	})
+}
+
+func TestConsumersOnProbationUseTheirTurns(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		const messages = 60
+		h.limitDeliveries()
+		s, in, queues := h.nodes[1].open(t), newInbox(), []string{"a", "b", "c"}
+		for _, q := range queues {
+			s.mustDeclare(t, mq.QueueDeclare{Name: q, Durable: true, Args: args("x-consumer-timeout", int32(60_000))})
+			s.mustConsume(t, mq.ConsumeSpec{Queue: q}, in)
+			s.publishRepeated(t, q, 1, "forgotten")
+		}
+		advanceTime(65 * time.Second)
+		release := h.nodes[1].exhaustDeliveries()
+		for _, q := range queues {
+			s.publishRepeated(t, q, messages, strings.Repeat("m", 20_000))
+		}
+		release()
+		testwait.For(t, "all deliveries", func() bool { return len(in.all()) == len(queues)*(messages+1) })
 	})
 }

@@ -18,6 +18,7 @@ type jobQueue struct {
 	t         *testing.T
 	node      *testNode
 	ch        *amqp091.Channel
+	isOrdered bool // it has a single active consumer
 	published int
 	workers   sync.WaitGroup
 
@@ -39,6 +40,7 @@ func forEachJobQueue(t *testing.T, name string, test func(*testing.T, *jobQueue)
 				n := start(t, singleNodeConfig(t, "one")).awaitReady()
 				await(t, "the newest feature level", func() bool { return n.broker.View().Level() == meta.LevelNewest })
 				q := &jobQueue{t: t, node: n, ch: n.channel(), runs: map[string]int{}}
+				q.isOrdered = kind == "single"
 				args["x-consumer-timeout"] = jobTimeout.Milliseconds()
 				declareFilledQueue(t, q.ch, "q", args, 0, 0)
 				defer q.workers.Wait()
@@ -100,8 +102,12 @@ func (q *jobQueue) wantRunsAtMost(limit int) {
 func TestForgottenAckDoesNotStopTheQueue(t *testing.T) {
 	for _, c := range []struct{ workers, prefetch int }{{1, 1}, {3, 1}, {3, 10}} {
 		forEachJobQueue(t, fmt.Sprintf("%+v", c), func(t *testing.T, q *jobQueue) {
+			prefetch := c.prefetch
+			if q.isOrdered {
+				prefetch++ // for the forgotten message, which it cannot skip
+			}
 			for range c.workers {
-				q.startWorker(q.node.channel(), c.prefetch, func(d amqp091.Delivery, _ int) {
+				q.startWorker(q.node.channel(), prefetch, func(d amqp091.Delivery, _ int) {
 					if string(d.Body) != "1" {
 						_ = d.Ack(false)
 					}
@@ -160,8 +166,12 @@ func TestSlowWorkersEmptyTheQueue(t *testing.T) {
 				})
 			}
 			q.publish(c.jobs)
-			q.wantLeftAfter(time.Duration(c.runsMax+2)*c.job, 0)
-			q.wantRunsAtMost(c.runsMax)
+			runsMax := c.runsMax
+			if q.isOrdered {
+				runsMax *= 2 // a silent worker gets copies instead of later messages
+			}
+			q.wantLeftAfter(time.Duration(runsMax+2)*c.job, 0)
+			q.wantRunsAtMost(runsMax)
 		})
 	}
 }
@@ -190,7 +200,7 @@ func TestLateAckLeavesTheMessageToItsNextConsumer(t *testing.T) {
 		mustSucceed(t, first.Ack(false))
 		q.wantLeftAfter(jobTimeout/4, 1)
 		mustSucceed(t, second.Nack(false, true))
-		q.wantLeftAfter(jobTimeout/4, 1)
+		q.wantLeftAfter(3*jobTimeout, 1)
 	})
 }
 
@@ -206,5 +216,23 @@ func TestLateAckThatIsRolledBackKeepsTheMessage(t *testing.T) {
 		mustSucceed(t, ch.TxRollback())
 		mustSucceed(t, ch.TxCommit())
 		q.wantLeftAfter(jobTimeout, 1)
+	})
+}
+
+func TestForgottenJobDoesNotHoldBackThoseOfAHungWorker(t *testing.T) {
+	forEachJobQueue(t, "prefetch 2", func(t *testing.T, q *jobQueue) {
+		q.startWorker(q.node.channel(), 2, func(d amqp091.Delivery, _ int) {
+			if string(d.Body) != "1" {
+				_ = d.Ack(false)
+			}
+		})
+		q.publish(1)
+		<-time.After(20 * jobTimeout)
+		hung := q.node.channel()
+		q.startWorker(hung, 0, func(amqp091.Delivery, int) {})
+		q.publish(10)
+		<-time.After(3 * jobTimeout / 2)
+		mustSucceed(t, hung.Close())
+		q.wantLeftAfter(5*jobTimeout, 1)
 	})
 }

@@ -156,7 +156,7 @@ func (q *Queue) findLevel(priority int64) (at int, found bool) {
 // after every change of credit.
 func (q *Queue) updateRing(i int32) {
 	h := &q.holders[i]
-	h.probation.isLastResort = q.allTimedOut
+	h.probation.isLastResort, h.probation.keepsOrder = q.allTimedOut, q.singleActive
 	canReceive, level := h.canReceive(), h.level()
 	if h.inRing && (!canReceive || level != h.ringLevel) {
 		q.removeFromRing(i)
@@ -249,8 +249,6 @@ func (q *Queue) electActive() {
 		q.setActive(q.nextAttached(noHolder))
 	case !hasActive || q.holders[a].TimedOut || q.holders[a].Priority < q.holders[best].Priority:
 		q.setActive(best)
-	default:
-		q.activeTimeouts = 0
 	}
 }
 

@@ -47,8 +47,8 @@ func (q *Queue) RequeueTimedOut(onRequeue func(Key, mq.Seq)) (next uint32, pendi
 			next, pending = minDeadline(next, pending, uint64(q.now)+1)
 		default:
 			k := h.Key // requeueing its last seq may free the holder
+			q.markOverdue(seq, h)
 			q.requeueHeld(seq, s)
-			q.markOverdue(seq)
 			onRequeue(k, seq)
 		}
 		return true

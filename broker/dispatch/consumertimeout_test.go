@@ -66,3 +66,14 @@ func TestNoCheckoutTimesBeforeSetTime(t *testing.T) {
 		t.Error("checkout times recorded before SetTime")
 	}
 }
+
+// A queue that may hold no message accepts a publish only for a consumer with credit.
+func TestConsumerOnProbationHasCredit(t *testing.T) {
+	q := New(false)
+	q.SetTime(1)
+	attach(t, q, Consumer{Key: key(1, 1), Timeout: 10, Prefetch: 10})
+	q.RecordTimeout(key(1, 1), 1)
+	if q.Credit() != 9 {
+		t.Errorf("Credit() = %d, want 9", q.Credit())
+	}
+}

@@ -99,8 +99,7 @@ func (q *Queue) setActive(i int32) {
 	if i != q.activeHolder {
 		q.noteActivity(q.activeHolder)
 		q.noteActivity(i)
-		q.activeHolder, q.activeTimeouts = i, 0
-		q.clearAllOverdue()
+		q.activeHolder = i
 	}
 }
 

@@ -86,8 +86,11 @@ func (q *Queue) UnpinKey(seq mq.Seq) {
 }
 
 // Upcoming returns the seq that Next or Take would check out, given enough credit and high-water mark. It
-// differs from First only in a keyed queue.
+// differs from First only in a keyed queue, and in RepeatOverdue.
 func (q *Queue) Upcoming(live Live) (seq mq.Seq, ok bool) {
+	if q.pass == RepeatOverdue {
+		return q.nextRepeat(live)
+	}
 	if q.keyed == nil {
 		return q.First(live)
 	}
@@ -136,7 +139,10 @@ func (q *Queue) pickKeyed(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok 
 
 // noteReady handles a seq that is ready again.
 func (k *keyed) noteReady(seq mq.Seq) {
-	if seq < k.unexamined && !k.window.Waits(seq) {
+	if k.isHead(seq) {
 		k.candidates.main.push(seq)
 	}
 }
+
+// isHead reports whether seq is examined, and waits for no other message.
+func (k *keyed) isHead(seq mq.Seq) bool { return seq < k.unexamined && !k.window.Waits(seq) }

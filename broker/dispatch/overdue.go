@@ -1,9 +1,12 @@
 package dispatch
 
-import "warren/mq"
+import (
+	"warren/internal/ordered"
+	"warren/mq"
+)
 
 // A message is overdue from its timeout until its next delivery. It is ready at its original position, but
-// consumers on probation skip it.
+// consumers on probation skip it. A queue with a single active consumer has no such messages, because it promises order.
 
 // Pass selects the consumers and the messages that a Queue considers.
 type Pass uint8
@@ -41,6 +44,7 @@ func (q *Queue) front(h *readyHeap, trim func(*returnHeap)) *returnHeap {
 	trim(&h.main)
 	if q.pass == SkipOverdue {
 		for len(h.main) > 0 && q.isOverdue(h.main[0]) {
+			q.overdue.noteReady(h.main[0])
 			h.skipped.push(h.main[0])
 			h.main.pop()
 			trim(&h.main)
@@ -62,13 +66,46 @@ func (q *Queue) frontOfReturns(h *readyHeap, live Live) *returnHeap {
 	return q.front(h, func(part *returnHeap) { q.trimReturns(part, live) })
 }
 
-func (q *Queue) isOverdue(seq mq.Seq) bool { return q.overdue != nil && q.overdue.get(seq) != slotNone }
+// overdueSet holds the overdue messages. They are repeated in turns, and not in the order of the queue, so that one that
+// always times out does not hold back the others.
+type overdueSet struct {
+	turnOf   ordered.Map[mq.Seq, uint64]
+	ready    ordered.Map[uint64, mq.Seq] // those that were skipped, by turn; some may not be ready any more
+	lastTurn uint64
+}
 
-func (q *Queue) markOverdue(seq mq.Seq) {
+// lastTurns begins the turns of the messages whose consumer had already timed out before.
+const lastTurns = 1 << 63
+
+func (q *Queue) isOverdue(seq mq.Seq) bool {
 	if q.overdue == nil {
-		q.overdue = &slotTable{}
+		return false
 	}
-	q.overdue.set(seq, slotReturned)
+	_, found := q.overdue.turnOf.Get(seq)
+	return found
+}
+
+// markOverdue adds a seq that h has left to time out.
+func (q *Queue) markOverdue(seq mq.Seq, h *holder) {
+	if q.singleActive {
+		return
+	}
+	if q.overdue == nil {
+		q.overdue = &overdueSet{}
+	}
+	q.overdue.lastTurn++
+	turn := q.overdue.lastTurn
+	if h.probation.active || h.probation.settlesLate {
+		turn += lastTurns
+	}
+	q.overdue.turnOf.Set(seq, turn)
+}
+
+func (s *overdueSet) noteReady(seq mq.Seq) {
+	turn, found := s.turnOf.Get(seq)
+	if found {
+		s.ready.Set(turn, seq)
+	}
 }
 
 func (q *Queue) clearOverdue(seq mq.Seq) {
@@ -77,10 +114,40 @@ func (q *Queue) clearOverdue(seq mq.Seq) {
 	}
 }
 
-// clearAllOverdue is called for a new single active consumer, which must get all messages in their order.
-func (q *Queue) clearAllOverdue() {
-	if q.overdue != nil {
-		q.overdue = nil
-		q.rebuildReturns()
+func (s *overdueSet) remove(seq mq.Seq) {
+	turn, found := s.turnOf.Get(seq)
+	if found {
+		s.turnOf.Delete(seq)
+		s.ready.Delete(turn)
 	}
+}
+
+// hasUntried reports whether a skipped message has not been repeated yet.
+func (q *Queue) hasUntried() bool {
+	if q.overdue == nil {
+		return false
+	}
+	turn, _, found := q.overdue.ready.First()
+	return found && turn < lastTurns
+}
+
+// nextRepeat returns the ready overdue seq whose turn it is.
+func (q *Queue) nextRepeat(live Live) (mq.Seq, bool) {
+	for q.overdue != nil && q.overdue.ready.Len() > 0 {
+		turn, seq, _ := q.overdue.ready.First()
+		if q.isReady(seq, live) && (q.keyed == nil || q.keyed.isHead(seq)) {
+			return seq, true
+		}
+		q.overdue.ready.Delete(turn)
+	}
+	return 0, false
+}
+
+// pickRepeat does the work of pick in RepeatOverdue. Like Claim, it leaves the heaps to skip the seq later.
+func (q *Queue) pickRepeat(live Live) (seq mq.Seq, redelivered, ok bool) {
+	seq, ok = q.nextRepeat(live)
+	if ok {
+		q.uncountUnheld(q.slots.get(seq))
+	}
+	return seq, true, ok
 }

@@ -20,6 +20,7 @@ type probation struct {
 	active       bool
 	settlesLate  bool   // its latest settlement was late, and came after the last review
 	isLastResort bool   // Queue.allTimedOut
+	keepsOrder   bool   // Queue.singleActive
 	mayProbe     bool   // it may get one delivery, regardless of its places
 	mayRepeat    bool   // that delivery may be a message that has timed out
 	probes       uint8  // the number that reviews have allowed since its last settlement in time
@@ -55,6 +56,8 @@ func (h *holder) placesAfterTimeout(limit int) int {
 	switch p := &h.probation; {
 	case p.settlesLate && h.Grant.Version > 0:
 		// Late settlements do not count in AMQP 1.0, so a delivery that waits behind overdue ones would be wasted.
+	case p.settlesLate && p.keepsOrder:
+		// It would get copies of the messages that it is working on.
 	case p.settlesLate:
 		places = h.freePlaces(limit)
 	case p.isLastResort:
@@ -87,7 +90,11 @@ func (q *Queue) changeProbation(k Key, change func(*holder)) {
 // RecordTimeout records that a number of k's deliveries have timed out.
 func (q *Queue) RecordTimeout(k Key, deliveries int) {
 	q.changeProbation(k, func(h *holder) {
-		h.Overdue = uint32(min(int64(h.Overdue)+int64(deliveries), math.MaxInt32))
+		overdue := int64(h.Overdue) + int64(deliveries)
+		if q.singleActive { // the same messages time out again and again, and the first one's copy needs a place
+			overdue = max(int64(h.Overdue), int64(deliveries)-1)
+		}
+		h.Overdue = uint32(min(overdue, math.MaxInt32))
 		if !h.TimedOut {
 			h.probation.mayProbe = !h.probation.settlesLate && h.freePlaces(h.prefetchLimit()) > 0
 		}
@@ -143,24 +150,29 @@ func (q *Queue) HasProbation() bool { return q.nOnProbation > 0 }
 func (q *Queue) ReviewProbations(messagesWait bool) {
 	for i := 0; i < len(q.holders) && q.HasProbation(); i++ {
 		h := &q.holders[i]
-		due := uint64(h.probation.since) + uint64(h.Timeout)<<h.probation.probes
-		if h.probation.active && due <= uint64(q.now) {
+		waited, timeout := uint64(q.now-h.probation.since), uint64(h.Timeout)
+		switch {
+		case !h.probation.active || waited < timeout:
+		case waited >= timeout<<h.probation.probes:
 			q.changeProbation(h.Key, func(h *holder) { h.review(q.now, messagesWait) })
+		case messagesWait && q.hasUntried() && h.nHeld == 0 && !h.probation.settlesLate: // it may be the work of a consumer that hangs
+			q.changeProbation(h.Key, (*holder).allowRepeat)
 		}
 	}
 }
 
 func (h *holder) review(now uint32, messagesWait bool) {
 	p := &h.probation
-	p.settlesLate = false
 	switch {
 	case !h.TimedOut:
 		h.endProbation()
-	case messagesWait && !p.mayRepeat:
-		p.mayProbe, p.mayRepeat = true, true
-		p.probes, p.since = min(p.probes+1, probesMax), now
+	case p.settlesLate, messagesWait && !p.mayRepeat:
+		p.settlesLate, p.probes, p.since = false, min(p.probes+1, probesMax), now
+		h.allowRepeat()
 	}
 }
+
+func (h *holder) allowRepeat() { h.probation.mayProbe, h.probation.mayRepeat = true, true }
 
 // updateLastResort changes the places of the consumers that have timed out, when the first other consumer has
 // come or the last has gone.
@@ -176,11 +188,10 @@ func (q *Queue) updateLastResort() {
 }
 
 // rotateSilentActive handles a timeout of a single active consumer that no responding consumer could replace.
-// After the second, another one gets its turn.
+// Another silent one gets its turn.
 func (q *Queue) rotateSilentActive() {
-	q.activeTimeouts++
 	active := &q.holders[q.activeHolder]
-	if q.activeTimeouts > 1 && active.nHeld == 0 && !active.probation.settlesLate {
+	if active.nHeld == 0 && !active.probation.settlesLate {
 		q.setActive(q.nextAttached(q.activeHolder))
 	}
 }

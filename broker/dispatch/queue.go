@@ -37,18 +37,18 @@ type Queue struct {
 	undelivered        []Range // except these; see InheritUndelivered
 	highestHandedOut   mq.Seq  // highest seq checked out to a client
 	slots              slotTable
-	returns            readyHeap  // for a ranked queue, only those of the default rank
-	ranks              *ranks     // nil if all messages are of one priority
-	keyed              *keyed     // nil unless the queue is ordered by key
-	nHeapEntries       int        // total length of the returns heaps
-	nReturned          int        // outstanding and ready again
-	nDeferred          int        // outstanding as deferred
-	nHeld              int        // outstanding and checked out
-	nSettling          int        // held seqs that are settling or withdrawn
-	nDetached          int        // held seqs whose holder is not an attached consumer
-	checkoutTimes      *slotTable // nil until SetTime is called
-	now                uint32     // see SetTime
-	overdue            *slotTable // a set; nil until a delivery times out
+	returns            readyHeap   // for a ranked queue, only those of the default rank
+	ranks              *ranks      // nil if all messages are of one priority
+	keyed              *keyed      // nil unless the queue is ordered by key
+	nHeapEntries       int         // total length of the returns heaps
+	nReturned          int         // outstanding and ready again
+	nDeferred          int         // outstanding as deferred
+	nHeld              int         // outstanding and checked out
+	nSettling          int         // held seqs that are settling or withdrawn
+	nDetached          int         // held seqs whose holder is not an attached consumer
+	checkoutTimes      *slotTable  // nil until SetTime is called
+	now                uint32      // see SetTime
+	overdue            *overdueSet // nil until a delivery times out
 	pass               Pass
 
 	byKey                 map[Key]int32 // never ranged over
@@ -62,7 +62,6 @@ type Queue struct {
 	nOnProbation          int
 	nTimedOut             int
 	allTimedOut           bool   // no attached consumer responds
-	activeTimeouts        int    // see rotateSilentActive
 	totalMaxHeld          uint64 // sum of maxHeld over the attached consumers
 	lastAttachOrder       uint64
 	activeHolder          int32
@@ -153,6 +152,9 @@ func (q *Queue) latestOf(i int32) *mq.Seq {
 
 // pick removes the first ready seq from the ready set.
 func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
+	if q.pass == RepeatOverdue {
+		return q.pickRepeat(live)
+	}
 	if q.keyed != nil {
 		return q.pickKeyed(live, limit)
 	}

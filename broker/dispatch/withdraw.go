@@ -165,7 +165,7 @@ func (q *Queue) CanDeliver() bool { return q.nextHolder() != noHolder }
 // Credit returns how many new messages the consumers can receive at once. In a keyed queue it is 0, because
 // each of them may have to wait.
 func (q *Queue) Credit() int {
-	if q.nextHolder() == noHolder || q.keyed != nil {
+	if q.preferredHolder() == noHolder || q.keyed != nil {
 		return 0
 	}
 	if q.singleActive {

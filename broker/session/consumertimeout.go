@@ -132,8 +132,9 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool)
 		return found
 	})
 	unwritten := c.unread.Messages - c.written.Messages - c.pending.Len() - len(dropped)
+	sent := max(0, c.unacked.Len()-unwritten)
 	owedBefore := c.timeouts.owesSettlement && c.timeouts.timedOut.Load()
-	c.timeouts.owesSettlement = owedBefore || c.unacked.Len() > unwritten
+	c.timeouts.owesSettlement = owedBefore || sent > 0
 	recalled := make([]mq.Seq, 0, len(seqs))
 	for _, seq := range seqs {
 		c.timeouts.arrivals.Delete(seq)
@@ -142,7 +143,7 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool)
 		}
 	}
 	if beginsProbation {
-		c.timeouts.addOverdue(recalled)
+		c.timeouts.addOverdue(recalled[:min(sent, len(recalled))]) // the client will never see the others
 	}
 	c.mu.Unlock()
 	t.creditDroppedLocked(c, dropped)

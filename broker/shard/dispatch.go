@@ -202,19 +202,22 @@ func (dv *deliveries) consumersGoFirst(q *leaderQueue) bool {
 // deliverReady sends ready messages to consumers, as far as their credit, their nodes' windows and the
 // queue's rate allow.
 func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
-	dv.deliverPass(q, st, now)
-	if !q.dispatcher.HasProbation() {
-		return
+	exhausted := dv.deliverPass(q, st, now)
+	if q.dispatcher.HasProbation() {
+		for _, pass := range []dispatch.Pass{dispatch.SkipOverdue, dispatch.RepeatOverdue} {
+			q.dispatcher.SetPass(pass)
+			exhausted = exhausted && dv.deliverPass(q, st, now)
+		}
+		q.dispatcher.SetPass(dispatch.Regular)
 	}
-	for _, pass := range []dispatch.Pass{dispatch.SkipOverdue, dispatch.RepeatOverdue} {
-		q.dispatcher.SetPass(pass)
-		dv.deliverPass(q, st, now)
+	if exhausted {
+		q.turns.endTurns()
 	}
-	q.dispatcher.SetPass(dispatch.Regular)
 }
 
-// deliverPass makes the deliveries of the dispatcher's current pass.
-func (dv *deliveries) deliverPass(q *leaderQueue, st *queue.Queue, now int64) {
+// deliverPass makes the deliveries of the dispatcher's current pass. It reports whether it has run out of messages or
+// consumers, and does not merely wait.
+func (dv *deliveries) deliverPass(q *leaderQueue, st *queue.Queue, now int64) (exhausted bool) {
 	paged := dv.bodies.Paged(uint64(q.id))
 	var out *output // of the previous delivery, which went to outIncarnation
 	var outIncarnation mq.IncarnationID
@@ -230,8 +233,7 @@ func (dv *deliveries) deliverPass(q *leaderQueue, st *queue.Queue, now int64) {
 		}
 		seq, k, noAck, redelivered, ok := q.dispatcher.Next(st, st.HighWater())
 		if !ok {
-			q.turns.endTurns()
-			break
+			return true
 		}
 		rec := mustExist(dv.bodies.Peek(uint64(q.id), uint64(seq))) // the body stays in memory until deliver has copied it
 		if q.hasExpired(seq, rec.ExpiryMs, now, redelivered) {
@@ -254,6 +256,7 @@ func (dv *deliveries) deliverPass(q *leaderQueue, st *queue.Queue, now int64) {
 			q.stats.Deliver++
 		}
 	}
+	return false
 }
 
 // loadRecord returns the message at seq, which must be in memory.

@@ -4,6 +4,7 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/broker/route/address"
+	"warren/broker/topology/arguments"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -87,7 +88,8 @@ func (ts *timeouts) maySettle(q *leaderQueue, k dispatch.Key, seq mq.Seq, verdic
 	}
 	holder, held := q.dispatcher.Holder(seq)
 	_, leaving, _ := q.dispatcher.DeliveryState(seq)
-	isOwnCopy := holder == k && !leaving && q.keys == nil // a second copy still holds its key
+	isOrdered := q.keys != nil || arguments.SingleActive(q.rec) // later messages must wait for a second copy too
+	isOwnCopy := holder == k && !leaving && !isOrdered
 	return !held || isOwnCopy && verdict.Removes()
 }
 
@@ -99,5 +101,12 @@ func (ts *timeouts) applyLateVerdicts(q *leaderQueue, k dispatch.Key, seqs []mq.
 			q.timeout.lateVerdicts.Delete(seq)
 			ts.settleLate(q, k, seq, verdict)
 		}
+	}
+}
+
+// dropLateVerdicts is called for messages that their consumer has returned in time.
+func (q *leaderQueue) dropLateVerdicts(seqs []mq.Seq) {
+	for _, seq := range seqs {
+		q.timeout.lateVerdicts.Delete(seq)
 	}
 }

@@ -131,7 +131,7 @@ func (q *queue) remove(m *message, reason string) {
 
 // requeue returns a message to its position, unless it has failed too often.
 func (q *queue) requeue(m *message, failed bool) {
-	m.delivery = nil
+	m.delivery, m.lateSettlement = nil, ""
 	limit, limited := q.args().Int("x-delivery-limit")
 	kind := "returned"
 	if failed {

@@ -39,7 +39,6 @@ func (q *queue) timeOut(m *message, c *consumer) {
 		return
 	}
 	q.applySettlement(m, m.lateSettlement)
-	m.lateSettlement = ""
 }
 
 // noteResponse ends the probation of a consumer that has settled all its overdue deliveries. After a settlement in
@@ -78,7 +77,7 @@ func (q *queue) mayProbe(t history.Time) bool {
 		waited := history.Span{From: c.overdue[0].At, To: next[0].At}
 		repeats := slices.ContainsFunc(c.overdue, func(d *history.Delivery) bool { return d.Message == next[0].Message })
 		return !repeats || waited.To-waited.From >= 2*q.duration(timeoutArgument)-timerLead ||
-			len(q.consumers) > 1 || slices.ContainsFunc(q.outages, waited.Overlaps) || q.wasFetched(next[0].Message, c)
+			q.has("x-single-active-consumer") || slices.ContainsFunc(q.outages, waited.Overlaps) || q.wasFetched(next[0].Message, c)
 	})
 }
 
