@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -178,5 +179,33 @@ func TestConsumersOnProbationUseTheirTurns(t *testing.T) {
 		}
 		release()
 		testwait.For(t, "all deliveries", func() bool { return len(in.all()) == len(queues)*(messages+1) })
+	})
+}
+
+// After a get, a queue with a rate limit serves its consumers first, even if it has none.
+func TestGetsUseTheirTurns(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		h.limitDeliveries()
+		s, queues := h.nodes[1].open(t), []string{"a", "b", "c"}
+		get := func(q string) {
+			_, found, err := s.Get(t.Context(), q, true)
+			if !found {
+				t.Errorf("got no message from %s: %v", q, err)
+			}
+		}
+		for _, q := range queues {
+			s.mustDeclare(t, mq.QueueDeclare{Name: q, Durable: true, Args: args("x-max-delivery-rate", int32(1000))})
+			s.publishRepeated(t, q, 2, "m")
+			get(q)
+		}
+		release := h.nodes[1].exhaustDeliveries()
+		s.consumeBacklogs(t, 1, 100, 20_000)
+		var gets sync.WaitGroup
+		for _, q := range queues {
+			gets.Go(func() { get(q) })
+		}
+		advanceTime(time.Second)
+		release()
+		gets.Wait()
 	})
 }

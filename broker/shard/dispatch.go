@@ -158,14 +158,18 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 	dv.l.heldLimits.update(q, st)
 	dv.l.expiries.restartClockForNewClients(q)
 	holdersKnown := dv.l.keyHolders.areKnown(q)
+	exhausted := false
 	switch {
 	case dv.l.policies.awaitsRules(q):
 	case dv.consumersGoFirst(q):
-		dv.deliverReady(q, st, now)
+		exhausted = dv.deliverReady(q, st, now)
 		dv.respondToGets(q, st)
 	default:
 		dv.respondToGets(q, st)
-		dv.deliverReady(q, st, now)
+		exhausted = dv.deliverReady(q, st, now)
+	}
+	if exhausted { // only now, because gets and all passes share the queue's turns
+		q.turns.endTurns()
 	}
 	dv.l.expiries.updateClock(q, st, now)
 	if holdersKnown && !q.awaitsReturn(st) {
@@ -200,9 +204,9 @@ func (dv *deliveries) consumersGoFirst(q *leaderQueue) bool {
 }
 
 // deliverReady sends ready messages to consumers, as far as their credit, their nodes' windows and the
-// queue's rate allow.
-func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
-	exhausted := dv.deliverPass(q, st, now)
+// queue's rate allow. It reports whether it has run out of messages or consumers, and does not merely wait.
+func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) (exhausted bool) {
+	exhausted = dv.deliverPass(q, st, now)
 	if q.dispatcher.HasProbation() {
 		for _, pass := range []dispatch.Pass{dispatch.SkipOverdue, dispatch.RepeatOverdue} {
 			q.dispatcher.SetPass(pass)
@@ -210,13 +214,10 @@ func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
 		}
 		q.dispatcher.SetPass(dispatch.Regular)
 	}
-	if exhausted {
-		q.turns.endTurns()
-	}
+	return exhausted
 }
 
-// deliverPass makes the deliveries of the dispatcher's current pass. It reports whether it has run out of messages or
-// consumers, and does not merely wait.
+// deliverPass does the work of deliverReady for the dispatcher's current pass.
 func (dv *deliveries) deliverPass(q *leaderQueue, st *queue.Queue, now int64) (exhausted bool) {
 	paged := dv.bodies.Paged(uint64(q.id))
 	var out *output // of the previous delivery, which went to outIncarnation
