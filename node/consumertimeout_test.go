@@ -236,3 +236,31 @@ func TestForgottenJobDoesNotHoldBackThoseOfAHungWorker(t *testing.T) {
 		q.wantLeftAfter(5*jobTimeout, 1)
 	})
 }
+
+func TestLateAckOutlastsTheCloseOfItsChannel(t *testing.T) {
+	forEachJobQueue(t, "with a second copy", func(t *testing.T, q *jobQueue) {
+		q.publish(1)
+		ch := q.node.channel()
+		deliveries := consumeWithPrefetch(t, ch, "q", 1)
+		first := <-deliveries
+		<-deliveries
+		mustSucceed(t, first.Ack(false))
+		mustSucceed(t, ch.Close())
+		q.wantLeftAfter(jobTimeout, 0)
+	})
+}
+
+func TestOneFreePlaceBesideForgottenJobsIsEnough(t *testing.T) {
+	forEachJobQueue(t, "prefetch 10", func(t *testing.T, q *jobQueue) {
+		q.startWorker(q.node.channel(), 10, func(d amqp091.Delivery, _ int) {
+			if len(d.Body) > 1 {
+				_ = d.Ack(false)
+			}
+		})
+		q.publish(9)
+		<-time.After(20 * jobTimeout)
+		q.wantRunsAtMost(90) // all of them at each timeout would be 170
+		q.publish(5)
+		q.wantLeftAfter(3*jobTimeout, 9)
+	})
+}

@@ -60,6 +60,8 @@ func (h *holder) placesAfterTimeout(limit int) int {
 		// It would get copies of the messages that it is working on.
 	case p.settlesLate:
 		places = h.freePlaces(limit)
+	case p.isLastResort && p.keepsOrder: // the first place may go to a message that it never settles
+		places = max(h.freePlaces(limit), min(limit, 2)-h.nUnsettled)
 	case p.isLastResort:
 		places = max(h.freePlaces(limit), 1-h.nUnsettled)
 	}
@@ -90,11 +92,7 @@ func (q *Queue) changeProbation(k Key, change func(*holder)) {
 // RecordTimeout records that a number of k's deliveries have timed out.
 func (q *Queue) RecordTimeout(k Key, deliveries int) {
 	q.changeProbation(k, func(h *holder) {
-		overdue := int64(h.Overdue) + int64(deliveries)
-		if q.singleActive { // the same messages time out again and again, and the first one's copy needs a place
-			overdue = max(int64(h.Overdue), int64(deliveries)-1)
-		}
-		h.Overdue = uint32(min(overdue, math.MaxInt32))
+		h.Overdue = uint32(min(int64(h.Overdue)+int64(deliveries), math.MaxInt32))
 		if !h.TimedOut {
 			h.probation.mayProbe = !h.probation.settlesLate && h.freePlaces(h.prefetchLimit()) > 0
 		}
@@ -167,6 +165,9 @@ func (h *holder) review(now uint32, messagesWait bool) {
 	case !h.TimedOut:
 		h.endProbation()
 	case p.settlesLate, messagesWait && !p.mayRepeat:
+		if p.keepsOrder && !p.settlesLate { // a single probe would always be the same message
+			h.Overdue = 0
+		}
 		p.settlesLate, p.probes, p.since = false, min(p.probes+1, probesMax), now
 		h.allowRepeat()
 	}
@@ -184,6 +185,20 @@ func (q *Queue) updateLastResort() {
 	q.allTimedOut = allTimedOut
 	for i := range q.holders {
 		q.updateRing(int32(i))
+	}
+}
+
+// ReachNewMessages frees the places of a single active consumer that has timed out, if it then gets beyond the
+// messages that it has had, which it cannot skip. count is the number of live messages.
+func (q *Queue) ReachNewMessages(count uint64) {
+	if q.activeHolder == noHolder {
+		return
+	}
+	h := &q.holders[q.activeHolder]
+	hasNew := count > uint64(q.nReturned+q.nHeld+q.nDeferred)
+	if hasNew && q.nReturned+h.nUnsettled < min(h.prefetchLimit(), LinkMessages) {
+		h.Overdue = 0
+		q.updateRing(q.activeHolder)
 	}
 }
 

@@ -35,7 +35,7 @@ type queueTimeout struct {
 	shortest uint32      // shortest timeout of the queue's consumers; 0 if none has a timeout
 	timer    *time.Timer // set while such a consumer may hold a message, or is on probation
 	// lateVerdicts holds the late settlements that could not be applied when they arrived.
-	lateVerdicts ordered.Map[mq.Seq, mq.Verdict]
+	lateVerdicts ordered.Map[mq.Seq, lateVerdict]
 }
 
 func (ts *timeouts) stop() { ts.l.eachQueue(ts.forget) }
@@ -123,7 +123,7 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 			q.dispatcher.RecordTimeout(k, len(seqs))
 		}
 		ts.sendRecall(q, k, seqs, beginsProbation)
-		ts.applyLateVerdicts(q, k, seqs)
+		ts.applyLateVerdicts(q, seqs)
 		if q.rules.Retry.Returned { // otherwise the messages are ready at once, and nothing is proposed
 			ts.l.returns.proposeCounts(q, false, nil, func(each func(mq.Seq)) {
 				for _, seq := range slices.DeleteFunc(seqs, q.dispatcher.IsWithdrawn) {

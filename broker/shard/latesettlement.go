@@ -17,6 +17,11 @@ import (
 // removals. No other consumer loses a message that it holds, so a key stays with its worker. A late settlement is
 // sent once: if it is lost with a leader, the message is delivered again.
 
+type lateVerdict struct {
+	consumer dispatch.Key
+	verdict  mq.Verdict
+}
+
 // Responded handles a peer.FrameResponded.
 func (s *Replica) Responded(p *fields.Reader) {
 	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
@@ -60,7 +65,7 @@ func (ts *timeouts) settleLate(q *leaderQueue, k dispatch.Key, seq mq.Seq, verdi
 		return
 	}
 	if !ts.maySettle(q, k, seq, verdict) {
-		q.timeout.lateVerdicts.Set(seq, verdict)
+		q.timeout.lateVerdicts.Set(seq, lateVerdict{k, verdict})
 		return
 	}
 	switch verdict {
@@ -94,19 +99,28 @@ func (ts *timeouts) maySettle(q *leaderQueue, k dispatch.Key, seq mq.Seq, verdic
 }
 
 // applyLateVerdicts applies the verdicts that were kept for messages that have timed out again.
-func (ts *timeouts) applyLateVerdicts(q *leaderQueue, k dispatch.Key, seqs []mq.Seq) {
+func (ts *timeouts) applyLateVerdicts(q *leaderQueue, seqs []mq.Seq) {
 	for _, seq := range seqs {
-		verdict, found := q.timeout.lateVerdicts.Get(seq)
+		late, found := q.timeout.lateVerdicts.Get(seq)
 		if found {
 			q.timeout.lateVerdicts.Delete(seq)
-			ts.settleLate(q, k, seq, verdict)
+			ts.settleLate(q, late.consumer, seq, late.verdict)
 		}
 	}
 }
 
-// dropLateVerdicts is called for messages that their consumer has returned in time.
-func (q *leaderQueue) dropLateVerdicts(seqs []mq.Seq) {
+// resolveLateVerdicts is called before k returns messages. That overrules the late verdicts of other consumers. Its
+// own ones apply, because it only returns a second copy, as when it closes its channel.
+func (ts *timeouts) resolveLateVerdicts(q *leaderQueue, k dispatch.Key, seqs []mq.Seq) {
 	for _, seq := range seqs {
+		late, found := q.timeout.lateVerdicts.Get(seq)
+		if !found {
+			continue
+		}
 		q.timeout.lateVerdicts.Delete(seq)
+		if late.consumer == k && late.verdict.Removes() {
+			q.dispatcher.Return(k, []mq.Seq{seq})
+			ts.settleLate(q, k, seq, late.verdict)
+		}
 	}
 }

@@ -99,7 +99,7 @@ func (q *leaderQueue) awaitsReturn(st *queue.Queue) bool {
 // return has annotations, it proposes the new counts first.
 func (rt *returns) requeue(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, how peer.Return) {
 	q.recordReturn(k, seqs, how.Kind)
-	q.dropLateVerdicts(seqs)
+	rt.l.timeouts.resolveLateVerdicts(q, k, seqs)
 	counted := q.countsReturn(k, how.Kind == peer.FrameFail) || len(how.Annotations) > 0
 	if !counted || rt.l.relocations.isAway(q.id) {
 		q.dispatcher.Return(k, seqs)
