@@ -69,6 +69,19 @@ func TestStreamSettlementsReturnCredit(t *testing.T) {
 	})
 }
 
+func TestUnreadOutputNarrowsTheCreditForSmallStreamMessages(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
+		h.appendMessages(0, 200, 1)
+		h.limitDeliveries()
+		h.nodes[1].peers.Flow.Account.Add(smallWindowBytes / 5 * 4)
+		_, _, in := h.consume(1, 1000, offsetFirst)
+		time.Sleep(time.Second)
+		if len(in.all()) != 62 {
+			t.Errorf("%d deliveries are unread, want 62", len(in.all()))
+		}
+	})
+}
+
 func TestStreamLinkCredit(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.appendMessages(0, 4, dispatch.LinkBytes/2)

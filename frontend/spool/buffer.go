@@ -11,9 +11,10 @@ var errNotStored = errors.New("the spool file cannot be written")
 // Buffer is a FIFO queue of bytes in the spool's file. It holds input that is processed later, such as an
 // open transaction. It is not safe for concurrent use.
 type Buffer struct {
-	spool   *Spool
-	backlog backlog
-	bytes   int64
+	spool    *Spool
+	backlog  backlog
+	bytes    int64
+	isOutput bool // it belongs to Deliveries, and counts for Spool.Bytes
 }
 
 // NewBuffer returns an empty Buffer. The caller must call Clear when it is done.
@@ -68,5 +69,7 @@ func (b *Buffer) Clear() {
 
 func (b *Buffer) addSize(delta int64) {
 	b.bytes += delta
-	b.spool.bufferBytes.Add(delta)
+	if !b.isOutput {
+		b.spool.bufferBytes.Add(delta)
+	}
 }

@@ -55,7 +55,9 @@ type Deliveries struct {
 }
 
 // NewDeliveries returns an empty Deliveries. The caller must call Clear when it is done.
-func (s *Spool) NewDeliveries() *Deliveries { return &Deliveries{buffer: Buffer{spool: s}} }
+func (s *Spool) NewDeliveries() *Deliveries {
+	return &Deliveries{buffer: Buffer{spool: s, isOutput: true}}
+}
 
 // Store appends the parts of a content, and reports whether it has. After a failure it stores nothing until Clear, and
 // earlier contents can still be loaded.

@@ -35,7 +35,7 @@ type Spool struct {
 	account     *budget.Account
 	file        blockFile
 	buffers     buffer.Pool
-	bufferBytes atomic.Int64 // bytes of the file that are in Buffers
+	bufferBytes atomic.Int64 // bytes of the file that are input
 
 	mu    sync.Mutex
 	conns map[*Conn]struct{}

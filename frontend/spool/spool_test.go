@@ -146,3 +146,13 @@ func TestClosedConnectionFreesItsBlocks(t *testing.T) {
 		}
 	})
 }
+
+// Link credit narrows by Bytes, also for deliveries that wait for a protocol's window.
+func TestDeliveriesCountAsOutput(t *testing.T) {
+	s := New(filepath.Join(t.TempDir(), "spool"), budget.NewAccount(accountBytes), slog.New(slog.DiscardHandler))
+	d := s.NewDeliveries()
+	defer d.Clear()
+	if !d.Store(make([]byte, 100)) || s.Bytes() != 100 {
+		t.Errorf("%d bytes are spooled, want 100", s.Bytes())
+	}
+}

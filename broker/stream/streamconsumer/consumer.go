@@ -250,7 +250,15 @@ func (c *Consumer) waitIdleLocked() {
 
 func (c *Consumer) hasCreditLocked() bool {
 	return c.limit != mq.NoCredit && (c.limit == 0 || c.offsets.unsettled.Len() < int(c.limit)) &&
-		c.unread.messages < dispatch.LinkMessages && c.unread.bytes < c.flow.LinkBytes() && c.grant.allowsDelivery()
+		c.hasLinkCreditLocked() && c.grant.allowsDelivery()
+}
+
+// hasLinkCreditLocked narrows the credit in messages as much as that in bytes. All consumers of a stream get each
+// message, and even a spooled delivery takes some memory.
+func (c *Consumer) hasLinkCreditLocked() bool {
+	bytes := c.flow.LinkBytes()
+	messages := dispatch.LinkMessages / (dispatch.LinkBytes / bytes)
+	return c.unread.messages < messages && c.unread.bytes < bytes
 }
 
 // deliverMessage delivers a message, unless the pass has ended meanwhile.
