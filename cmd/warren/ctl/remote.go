@@ -19,11 +19,7 @@ func ResolveForCluster(ctx context.Context, n client.Nodes) client.Nodes {
 
 // resolve returns a client for the node that the command line or the environment names.
 func (p *parser) resolve(ctx context.Context, n client.Nodes, clusterWide bool) client.Nodes {
-	defaultName := os.Getenv(nodeNameVariable)
-	if p.option("data-dir") != os.Getenv("WARREN_DATA_DIR") && len(n.Local()) == 1 {
-		defaultName = "" // the command line has chosen the node
-	}
-	return target.Resolve(ctx, n, target.Options{DefaultName: defaultName, Secret: p.secret, ClusterWide: clusterWide})
+	return target.Resolve(ctx, n, target.Options{DefaultName: os.Getenv(nodeNameVariable), Secret: p.secret, ClusterWide: clusterWide})
 }
 
 func (p *parser) secret() ([]byte, error) {
