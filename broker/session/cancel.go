@@ -181,6 +181,7 @@ type detacher struct {
 	outboxes      *outbox.Set
 	slog          *slog.Logger
 	isClosed      func() bool
+	background    backgroundTasks
 	activeRetries sync.Map // the requests of detachLater that are in progress
 }
 
@@ -233,7 +234,7 @@ func (d *detacher) detachLater(x endedConsumer, mode detachMode) {
 		return
 	}
 	x.background = true
-	go func() { // ends when a leader responds or the node closes
+	d.background.run(d.queues.GroupOf(x.queue), func() { // ends when a leader responds or the node closes
 		defer d.activeRetries.Delete(key)
 		for !d.isClosed() {
 			start := time.Now()
@@ -245,5 +246,5 @@ func (d *detacher) detachLater(x endedConsumer, mode detachMode) {
 				return
 			}
 		}
-	}()
+	})
 }

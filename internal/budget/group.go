@@ -7,11 +7,14 @@ import (
 )
 
 const (
-	groupLimitMin  = 16
-	groupStallTime = 250 * time.Millisecond
+	groupLimitMin = 16
+	// groupLimitFactor applies while the backstop is not engaged. Some limit must remain, because the tasks free memory:
+	// the first ones release the backstop, and all the others would then start at once.
+	groupLimitFactor = 8
+	groupStallTime   = 250 * time.Millisecond
 )
 
-// Group is like a sync.WaitGroup that limits its goroutines while the backstop is engaged. The limit quadruples whenever
+// Group is like a sync.WaitGroup that limits its goroutines, more so while the backstop is engaged. The limit quadruples whenever
 // none has ended for groupStallTime, so that tasks that wait for a failed node do not use up the others' time. One
 // goroutine calls Go, and then Wait.
 type Group struct {
@@ -29,7 +32,7 @@ func (b *Backstop) NewGroup() *Group {
 
 // Go runs f on a new goroutine, as soon as the limit allows.
 func (g *Group) Go(f func()) {
-	for g.backstop.Engaged() && g.running.Load() >= g.limit {
+	for g.isFull() {
 		select {
 		case <-g.ended:
 		case <-time.After(groupStallTime):
@@ -45,6 +48,13 @@ func (g *Group) Go(f func()) {
 		default:
 		}
 	})
+}
+
+func (g *Group) isFull() bool {
+	if g.backstop.Engaged() {
+		return g.running.Load() >= g.limit
+	}
+	return g.running.Load() >= g.limit*groupLimitFactor
 }
 
 // Wait returns when all tasks have ended.

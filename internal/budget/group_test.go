@@ -7,13 +7,13 @@ import (
 	"warren/internal/simtime"
 )
 
-func TestGroupIsLimitedOnlyWhileMemoryIsShortAndTasksEnd(t *testing.T) {
+func TestGroupIsLimitedWhileTasksEnd(t *testing.T) {
 	for _, c := range []struct {
 		engaged        bool
 		taskTime, want time.Duration
 	}{
-		{false, time.Millisecond, time.Millisecond},
-		{true, time.Millisecond, 8 * time.Millisecond},
+		{false, time.Millisecond, 2 * time.Millisecond},
+		{true, time.Millisecond, 16 * time.Millisecond},
 		{true, time.Hour, time.Hour + 2*groupStallTime},
 	} {
 		simtime.Test(t, func(t *testing.T) {
@@ -22,7 +22,7 @@ func TestGroupIsLimitedOnlyWhileMemoryIsShortAndTasksEnd(t *testing.T) {
 				b.Engage()
 			}
 			g, start := b.NewGroup(), time.Now()
-			for range 8 * groupLimitMin {
+			for range 16 * groupLimitMin {
 				g.Go(func() { time.Sleep(c.taskTime) })
 			}
 			g.Wait()
