@@ -5,8 +5,8 @@ package frontendtest
 import (
 	"context"
 	"fmt"
-	"strings"
 	"slices"
+	"strings"
 	"sync"
 
 	"warren/frontend"
