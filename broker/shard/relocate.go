@@ -397,6 +397,7 @@ func (rl *relocations) endLostArrival(id mq.QueueID) {
 	if rec == nil || !st.IsArriving() {
 		return
 	}
+	delete(rl.l.undelivered.pending, id) // the lost part of the log may have had deliveries
 	rl.slog.Warn("disaster recovery lost the last step of a queue's move between groups; messages may be missing", "vhost", rec.VHost, "queue", rec.Name)
 	rl.l.proposer.Propose(queue.AppendStep(nil, queue.StepActivate, id, st.Attempt(), rl.state.AppendPartial(nil, id)))
 }

@@ -57,7 +57,7 @@ func readUndeliveredList(p *fields.Reader) undeliveredList {
 func (ul *undeliveredLists) listOf(id mq.QueueID, limit int) undeliveredList {
 	q, st := ul.l.queues[id], ul.state.Queue(id)
 	switch {
-	case st == nil || st.Count() == 0 || st.Epoch() != 0: // with an epoch, the mark also decides which messages are kept
+	case st == nil || st.Count() == 0 || st.IsArriving() || st.Epoch() != 0: // with an epoch, the mark also decides which messages are kept
 		return undeliveredList{}
 	case q == nil:
 		list := ul.pending[id]
