@@ -97,6 +97,9 @@ func (s *Replica) Undelivered(id mq.QueueID, attempt uint64) (request []byte) {
 
 // receiveArriving handles a peer.CallUndelivered.
 func (ul *undeliveredLists) receiveArriving(id mq.QueueID, p *fields.Reader) {
+	if ul.assignedQueue(id) != nil {
+		return // the move has ended; see endLostArrival
+	}
 	list, st := readUndeliveredList(p), ul.state.Queue(id)
 	if p.Err() == nil && st != nil && st.IsArriving() && st.Attempt() == list.attempt {
 		ul.pending[id] = list
