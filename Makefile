@@ -12,6 +12,8 @@ JOBS        = 3
 TIME        = 30m
 SCALE       = go test -count=1 -v -timeout 5h
 
+export LONG_TESTS = 1
+
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 

@@ -3,13 +3,14 @@ package amqp
 import (
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/mq"
 )
 
 // Memory is allocated in proportion to the bytes received, and copying is bounded.
 func TestGrowBoundsCapacityAndCopying(t *testing.T) {
 	total := 128 << 20
-	if testing.Short() {
+	if !longtest.Enabled() {
 		total = 32 << 20
 	}
 	for _, frame := range []int{4088, 65528, 128 << 10, 131064} { // usually 8 bytes less than frame_max

@@ -9,6 +9,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/shard"
 	"warren/fsm/meta"
+	"warren/internal/longtest"
 	"warren/internal/testwait"
 	"warren/internal/tuning"
 	"warren/mq"
@@ -148,9 +149,7 @@ func TestMandatoryMessageForDeletedQueueIsReturned(t *testing.T) {
 }
 
 func TestDeletionDeadLettersExpiredMessagesOnDisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: pages out and dead-letters over WithdrawnMax messages")
-	}
+	longtest.Require(t, "pages out and dead-letters over WithdrawnMax messages")
 	for _, failover := range []bool{false, true} {
 		t.Run(fmt.Sprint("failover ", failover), func(t *testing.T) {
 			withSlowDisks(t, 20*time.Millisecond, func(t *testing.T, h *testCluster) {

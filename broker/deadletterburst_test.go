@@ -9,14 +9,13 @@ import (
 	"warren/broker/shard"
 	"warren/broker/shard/handover"
 	"warren/fsm/queue"
+	"warren/internal/longtest"
 	"warren/internal/tuning"
 	"warren/mq"
 )
 
 func TestLengthLimitHoldsAndKeepsDeadLettersInBurst(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: dead-letters twice WithdrawnMax messages")
-	}
+	longtest.Require(t, "dead-letters twice WithdrawnMax messages")
 	for _, overflow := range []string{"drop-head", "reject-publish-dlx"} {
 		t.Run(overflow, func(t *testing.T) {
 			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {

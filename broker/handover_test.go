@@ -13,6 +13,7 @@ import (
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/longtest"
 	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
@@ -170,9 +171,7 @@ func TestPendingDeadLettersKeepAddressOnPolicyChange(t *testing.T) {
 }
 
 func TestFullQueueBlocksOnlyItsDelayedMessages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: publishes over WithdrawnMax messages one by one")
-	}
+	longtest.Require(t, "publishes over WithdrawnMax messages one by one")
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		const n = shard.WithdrawnMax + 100
 		setUpDelayedExchange(t, h)

@@ -8,6 +8,7 @@ import (
 	"warren/broker/shard"
 	"warren/broker/shard/handover"
 	"warren/fsm/meta"
+	"warren/internal/longtest"
 	"warren/mq"
 	"warren/storage/vfs"
 )
@@ -36,9 +37,7 @@ func TestUncommittedRejectsOutliveQueue(t *testing.T) {
 }
 
 func TestDeadLetterBacklogOutlivesQueue(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: dead-letters over WithdrawnMax messages in each case")
-	}
+	longtest.Require(t, "dead-letters over WithdrawnMax messages in each case")
 	const n = shard.WithdrawnMax + 500
 	for _, reason := range []string{"x-message-ttl", "x-max-length"} {
 		for _, exclusive := range []bool{false, true} {
@@ -182,9 +181,7 @@ func TestDeadLettersOfDeletedQueuesAreBounded(t *testing.T) {
 }
 
 func TestPartlyDeliveredTransfersDoNotThrottleGroup(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: publishes twice WithdrawnMax messages one by one")
-	}
+	longtest.Require(t, "publishes twice WithdrawnMax messages one by one")
 	for _, failover := range []bool{false, true} {
 		t.Run(fmt.Sprint("failover ", failover), func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {

@@ -8,6 +8,7 @@ import (
 
 	"warren/internal/budget"
 	"warren/internal/costtest"
+	"warren/internal/longtest"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -34,9 +35,7 @@ func atLeastOnceArgs(extraArgs ...any) mq.Table {
 }
 
 func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: needs 100,000 messages to tell their cost from the fixed cost")
-	}
+	longtest.Require(t, "needs 100,000 messages to tell their cost from the fixed cost")
 	const n, bytesPerLetterMax = 100_000, 8 // the limit covers all three replicas
 	// A full outbox takes 2 MiB, and scheduling decides whether pooled buffers of up to 1 MiB more are in use.
 	// The heap therefore grows by 1.5 to 3 MB. One record for each letter would add 4.8 MB.
@@ -69,9 +68,7 @@ func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
 
 // Every second message expires, and the others are pushed out by the length limit.
 func TestDeadLettersWithAlternatingReasonsTakeLittleMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: needs 30,000 messages to tell their cost from the fixed cost")
-	}
+	longtest.Require(t, "needs 30,000 messages to tell their cost from the fixed cost")
 	withSmallBudget(t, 2, tuning.Limits{WithdrawnMax: 512}, func(t *testing.T, h *testCluster) {
 		const n = 30_000
 		setUpDeadLettering(t, h)

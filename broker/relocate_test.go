@@ -15,6 +15,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/internal/longtest"
 	"warren/internal/testwait"
 	"warren/mq"
 )
@@ -31,7 +32,7 @@ func newRelocationCluster(t *testing.T, n, groups int) *testCluster {
 
 // iterations returns n, or less in short mode.
 func iterations(n int) int {
-	if testing.Short() {
+	if !longtest.Enabled() {
 		return n / 4
 	}
 	return n
@@ -39,7 +40,7 @@ func iterations(n int) int {
 
 // seedCount returns n, or in short mode just enough seeds to start on each of three nodes.
 func seedCount(n int) int {
-	if testing.Short() {
+	if !longtest.Enabled() {
 		return 3
 	}
 	return n

@@ -14,6 +14,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/internal/longtest"
 	"warren/mq"
 )
 
@@ -388,9 +389,7 @@ func TestStartingNodeWaitsForUnloggedChanges(t *testing.T) {
 }
 
 func TestManyQueuesAndBindingsTakeFewSmallEntries(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: declares 3000 queues")
-	}
+	longtest.Require(t, "declares 3000 queues")
 	testSubscriber(t, func(t *testing.T, s subscriber) {
 		const count = 1500
 		entries := s.h.logLength(mq.MetadataGroup)

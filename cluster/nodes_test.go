@@ -13,6 +13,7 @@ import (
 	"warren/cluster/clustertest"
 	"warren/cluster/raftgroup"
 	"warren/cluster/transport"
+	"warren/internal/longtest"
 )
 
 // openGroups opens groups 1..n on every node, with all of them as members.
@@ -89,7 +90,7 @@ func checkLeaderLoss(t testing.TB, store string) {
 	waitConnected(t, nodes)
 	const count = 3
 	entries := 1000
-	if testing.Short() {
+	if !longtest.Enabled() {
 		entries = 100
 	}
 	groups, machines := openGroups(t, nodes, count)

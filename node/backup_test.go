@@ -16,6 +16,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/fsm/meta"
+	"warren/internal/longtest"
 	"warren/management/backup"
 	"warren/management/client"
 	"warren/management/command"
@@ -216,9 +217,7 @@ func TestRestoreServerNamedDurableQueue(t *testing.T) {
 }
 
 func TestRestoreDefinitionsLargerThanRequest(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: restores 70 MB of definitions")
-	}
+	longtest.Require(t, "restores 70 MB of definitions")
 	runSimulated(t, func(t *testing.T) {
 		target := start(t, singleNodeConfig(t, "empty")).awaitReady()
 		await(t, "the cluster to support backups", func() bool { return target.broker.View().Level() >= meta.LevelBackups })

@@ -15,6 +15,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/mq"
 	"warren/node/groups"
 )
@@ -43,9 +44,7 @@ type bitrotCluster struct {
 }
 
 func TestFlippedBitsInEveryFileOfANodeLoseNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: restarts the nodes of a cluster repeatedly")
-	}
+	longtest.Require(t, "restarts the nodes of a cluster repeatedly")
 	runSimulated(t, func(t *testing.T) {
 		seed, err := strconv.ParseUint(os.Getenv("SEED"), 10, 64)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	"warren/frontend/stream/wire"
+	"warren/internal/longtest"
 	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/mq"
@@ -60,9 +61,7 @@ func (r *testNode) knownSamples(ref api.ObjectRef, metric string, step int64, fr
 
 // No chart is requested before a failure, and each check asks a node that has served none.
 func TestChartsKeepHistoryWhenNodesFail(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs three nodes for minutes of simulated time")
-	}
+	longtest.Require(t, "runs three nodes for minutes of simulated time")
 	simtime.Test(t, func(t *testing.T) {
 		net, nodes := startOnOwnHosts(t, 3)
 		ch, lengths := nodes[2].channel(), map[api.ObjectRef]int64{}

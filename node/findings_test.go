@@ -11,6 +11,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/internal/simtime"
 	"warren/management/diagnosis"
 )
@@ -131,9 +132,7 @@ func TestMessagesThatWaitForAFullQueueAreReported(t *testing.T) {
 }
 
 func TestOutageIsDiagnosedAndLoggedOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: spreads ten groups over five nodes")
-	}
+	longtest.Require(t, "spreads ten groups over five nodes")
 	runSimulated(t, func(t *testing.T) {
 		log := &logBuffer{}
 		cfg := singleNodeConfig(t, "one")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/management/objects"
 )
@@ -150,9 +151,7 @@ func documentedConstants(t *testing.T) (patterns []string) {
 }
 
 func TestEveryFieldIsMeasuredOrDocumentedAsConstant(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: waits for samples on the real clock, because log writes take no simulated time")
-	}
+	longtest.Require(t, "waits for samples on the real clock, because log writes take no simulated time")
 	t.Parallel() // waits for a sample, for the rates
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	seen, documented := observations{}, documentedConstants(t)

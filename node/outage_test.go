@@ -14,6 +14,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/fsm/meta"
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/mq"
@@ -127,9 +128,7 @@ func (o *outage) list(verb string, args ...string) (reply api.Reply) {
 }
 
 func TestNewQueuesAvoidGroupsWithoutMajority(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: spreads ten groups over five nodes")
-	}
+	longtest.Require(t, "spreads ten groups over five nodes")
 	runSimulated(t, func(t *testing.T) {
 		o := prepareOutage(t)
 		o.freeze()
@@ -163,9 +162,7 @@ func TestNewQueuesAvoidGroupsWithoutMajority(t *testing.T) {
 }
 
 func TestListsDuringPartialOutage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: spreads ten groups over five nodes")
-	}
+	longtest.Require(t, "spreads ten groups over five nodes")
 	runSimulated(t, func(t *testing.T) {
 		o := prepareOutage(t)
 		o.freeze()
@@ -219,9 +216,7 @@ func TestListsDuringPartialOutage(t *testing.T) {
 }
 
 func TestBackupDuringPartialOutage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: spreads ten groups over five nodes")
-	}
+	longtest.Require(t, "spreads ten groups over five nodes")
 	runSimulated(t, func(t *testing.T) {
 		o := prepareOutage(t)
 		var omitted, saved []string
@@ -256,9 +251,7 @@ func TestBackupDuringPartialOutage(t *testing.T) {
 }
 
 func TestBackupNeedsGroupsWithoutQueues(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: spreads ten groups over five nodes")
-	}
+	longtest.Require(t, "spreads ten groups over five nodes")
 	runSimulated(t, func(t *testing.T) {
 		o := prepareOutage(t)
 		for q := range o.broker.View().EachQueue("/") {

@@ -9,6 +9,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/mq"
 	"warren/node/groups"
 )
@@ -55,9 +56,7 @@ func (r *testNode) segmentFiles() []string {
 }
 
 func TestDamagedLeaderStepsDownAndIsRebuilt(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: rebuilds a replica with a deep queue")
-	}
+	longtest.Require(t, "rebuilds a replica with a deep queue")
 	runSimulated(t, func(t *testing.T) {
 		cfg := singleNodeConfig(t, "one")
 		cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20

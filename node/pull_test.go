@@ -9,6 +9,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/cluster/transport"
+	"warren/internal/longtest"
 )
 
 // truncateLogPast publishes and takes snapshots until, on all running nodes, the first group's log starts
@@ -62,9 +63,7 @@ func wantDelivered(t *testing.T, n *testNode, queue string, count int) {
 }
 
 func TestRestartedNodePullsBodiesAndLeads(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: transfers a deep queue")
-	}
+	longtest.Require(t, "transfers a deep queue")
 	runSimulated(t, func(t *testing.T) {
 		cfg := singleNodeConfig(t, "one")
 		cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20

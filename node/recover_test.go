@@ -13,6 +13,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/fsm/meta"
+	"warren/internal/longtest"
 	"warren/mq"
 	"warren/node/groups"
 	"warren/node/recovery"
@@ -388,9 +389,7 @@ func TestRecoveredGroupNotBootstrappedByOtherInitialMembers(t *testing.T) {
 
 // Two survivors are no majority of five replicas, but each of them has every group.
 func TestRecoverFromTwoOfFiveReplicas(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: recovers a cluster of five nodes")
-	}
+	longtest.Require(t, "recovers a cluster of five nodes")
 	runSimulated(t, func(t *testing.T) {
 		var nodes []*testNode
 		add := func(name string) {

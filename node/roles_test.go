@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/management/command"
 )
@@ -223,9 +224,7 @@ func (b *rolesFixture) checkInvisible(attempts []attempt, makeObjects func()) {
 
 // Every role sends every route and command, for objects that it may and may not access.
 func TestRoleAccessMatchesDocs(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: every role sends every route and command")
-	}
+	longtest.Require(t, "every role sends every route and command")
 	all, b := allAttempts(t), startRolesFixture(t)
 	b.mustSend("PUT", "/api/global-parameters/shared", `{"value":1}`)
 	b.connect("restricted", "homevh", "own1.idle")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"warren/cluster/raftgroup"
+	"warren/internal/longtest"
 	"warren/mq"
 )
 
@@ -25,9 +26,7 @@ func (r *testNode) takeSnapshot(id mq.GroupID) {
 }
 
 func TestRestartFromSnapshotReadsNoBodies(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: fills a deep queue")
-	}
+	longtest.Require(t, "fills a deep queue")
 	runSimulated(t, func(t *testing.T) {
 		cfg := singleNodeConfig(t, "one")
 		cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
@@ -67,9 +66,7 @@ func TestRestartFromSnapshotReadsNoBodies(t *testing.T) {
 }
 
 func TestLaggingFollowerGetsSnapshotBodies(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: transfers a deep queue")
-	}
+	longtest.Require(t, "transfers a deep queue")
 	runSimulated(t, func(t *testing.T) {
 		cfg := singleNodeConfig(t, "one")
 		cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20

@@ -5,6 +5,7 @@ STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
 PYTHON=$PWD/.venv/bin/python
 
 export WARREN_BINARY="$PWD/bin/warren"
+export LONG_TESTS=1 # see internal/longtest; a section that omits the long tests passes -short
 export PIP_NO_CACHE_DIR=1 # pip must not write outside the checkout
 
 # An ordinary run shares the build cache with "go run ./cmd/warren". With RELEASE=1, everything is compiled with the

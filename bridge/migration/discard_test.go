@@ -8,6 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/test/sim/linktest"
 	simnet "warren/test/sim/network"
@@ -99,9 +100,7 @@ func TestLinkDoesNotConsumeAutoDeleteQueue(t *testing.T) {
 }
 
 func TestDestinationLimitKeepsBacklog(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs six migrations")
-	}
+	longtest.Require(t, "runs six migrations")
 	for key, value := range map[string]int{"max-length": 5, "max-length-bytes": 5, "message-ttl": 1000} {
 		for _, command := range []string{"switch", "back"} {
 			t.Run(key+" "+command, func(t *testing.T) {
@@ -235,9 +234,7 @@ func TestStartRejectsDiscardingPolicy(t *testing.T) {
 // A queue remembers only 65536 deduplication keys of closed channels, so a link must not close its channel at
 // each refusal.
 func TestRefusalsBeforeDelayedRedeliveryCauseNoDuplicates(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: moves 80,000 messages")
-	}
+	longtest.Require(t, "moves 80,000 messages")
 	withBrokers(t, func(p brokerPair) {
 		const count, delay = 80_000, 10 * time.Minute
 		p.rabbit.DeclareQueue("retried", amqp.Table{"x-queue-type": "quorum", "x-delayed-retry-type": "all", "x-delayed-retry-min": delay.Milliseconds()})

@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/test/sim/linktest"
 )
@@ -141,9 +142,7 @@ func TestLedgerNotFilledByQueueFederation(t *testing.T) {
 
 // Queues of the same name have ledgers of the same name.
 func TestLedgerNotConsumedByFederation(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers for minutes of simulated time")
-	}
+	longtest.Require(t, "runs two brokers for minutes of simulated time")
 	withBrokers(t, func(p brokerPair) {
 		const limitPath = "/api/vhost-limits/%2F/max-connections"
 		p.addVHost()

@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/test/sim/linktest"
 )
@@ -56,9 +57,7 @@ func TestStatusCountsMessagesAtOnce(t *testing.T) {
 }
 
 func TestFinishNoticesPublisherThatConnectsForEachMessage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers for minutes of simulated time")
-	}
+	longtest.Require(t, "runs two brokers for minutes of simulated time")
 	for _, interval := range []time.Duration{2 * time.Second, time.Minute} {
 		withBrokers(t, func(p brokerPair) {
 			p.migrate("start", p.source)

@@ -9,15 +9,14 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/test/harness/client"
 	"warren/test/sim/linktest"
 )
 
 func TestRedeclaredQueueGetsBindings(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers for minutes of simulated time")
-	}
+	longtest.Require(t, "runs two brokers for minutes of simulated time")
 	changedArgs := amqp.Table{"x-max-priority": 5}
 	for name, c := range map[string]struct {
 		args     amqp.Table
@@ -179,9 +178,7 @@ func TestExchangeShovelDoesNotDeclareDestination(t *testing.T) {
 }
 
 func TestSwitchWaitsForDeadLetterQueue(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	withBrokers(t, func(p brokerPair) {
 		const limitPath = "/api/vhost-limits/%2F/max-queues"
 		p.migrate("start", p.source)

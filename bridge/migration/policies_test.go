@@ -13,6 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/node"
 	"warren/test/sim/linktest"
@@ -42,9 +43,7 @@ func TestPoliciesImportedAtomically(t *testing.T) {
 }
 
 func TestUnsupportedPolicyStillHidesLimit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	unsupported := linktest.Object{"ha-mode": "all"}
 	for name, changes := range map[string]struct{ before, during func(brokerPair) }{
 		"exemption set before the start":        {func(p brokerPair) { p.limitAllExceptOrders(unsupported) }, func(brokerPair) {}},
@@ -266,9 +265,7 @@ func TestLocalPolicyCannotHideImportedDeadLetterExchange(t *testing.T) {
 }
 
 func TestExpiringMessagesWaitForDeadLetterExchange(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	for name, args := range map[string]amqp.Table{"message-ttl": {"x-message-ttl": 30_000}, "expiration": nil} {
 		t.Run(name, func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {

@@ -7,6 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/test/sim/linktest"
 )
@@ -83,9 +84,7 @@ func TestRetryQueuesFollowWorkQueue(t *testing.T) {
 }
 
 func TestDeathCountsContinueAfterMove(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	for name, ttlMs := range map[string]int{"from the work queue": 1, "from the retry queue": 30_000} {
 		t.Run(name, func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {

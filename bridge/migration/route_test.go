@@ -8,6 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/test/sim/linktest"
 	simnet "warren/test/sim/network"
@@ -27,9 +28,7 @@ func (p brokerPair) startWithRetryBacklog(exchange string) {
 }
 
 func TestSwitchLosesNoDeadLetters(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	remove := func(p brokerPair, path string) { p.warren.Do(http.MethodDelete, "/api/"+path, nil, nil) }
 	awaitPoll := func() { <-time.After(10 * time.Second) }
 	for name, c := range map[string]struct {
@@ -99,9 +98,7 @@ func declareRetryTopology(c *linktest.Cluster, kind string) {
 }
 
 func TestBackKeepsWarrenOnlyDeadLetters(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	for name, change := range map[string]func(brokerPair){
 		"shovel": func(p brokerPair) {
 			p.warren.SetParameter("shovel", "s", deadLetterShovel)
@@ -164,9 +161,7 @@ func TestBackKeepsExportedQueueDeadLetters(t *testing.T) {
 }
 
 func TestSwitchKeepsChainedDeadLetters(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	withBrokers(t, func(p brokerPair) {
 		declareRetryTopology(p.rabbit, "fanout")
 		p.rabbit.Bind("kept", "key", "dead")
@@ -225,9 +220,7 @@ func TestSwitchKeepsDefaultExchangeDeadLetters(t *testing.T) {
 }
 
 func TestLinkWaitsForDownstreamDeadLetterExchange(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	withBrokers(t, func(p brokerPair) {
 		p.rabbit.DeclareQueue("kept", nil)
 		p.rabbit.DeclareQueue("retry", amqp.Table{"x-message-ttl": 30_000})
@@ -261,9 +254,7 @@ func TestBackKeepsDeadLettersWithDifferentShovelKey(t *testing.T) {
 }
 
 func TestMissingRouteDoesNotDuplicateRound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	withBrokers(t, func(p brokerPair) {
 		p.rabbit.DeclareQueue("work", amqp.Table{"x-dead-letter-exchange": "amq.fanout"})
 		p.migrate("start", p.source)
@@ -299,9 +290,7 @@ func TestSwitchRefusedWhileDeadLetterQueueLimited(t *testing.T) {
 }
 
 func TestSwitchKeepsDeadLettersBehindShovel(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	toExchange := maps.Clone(deadLetterShovel)
 	delete(toExchange, "dest-queue")
 	toExchange["dest-exchange"] = "amq.fanout"
@@ -356,9 +345,7 @@ func TestSwitchKeepsReaddressedDeadLetters(t *testing.T) {
 }
 
 func TestSwitchKeepsDeadLettersShoveledToOwnExchange(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	withBrokers(t, func(p brokerPair) {
 		declareRetryTopology(p.rabbit, "fanout")
 		p.rabbit.Do(http.MethodPost, "/api/bindings/%2F/e/dead/e/amq.fanout", linktest.Object{}, nil)
@@ -401,9 +388,7 @@ func TestOtherShovelBufferIsNotDeadLetterRoute(t *testing.T) {
 
 // A consumer may retry a message by publishing it to the exchange that it came from.
 func TestRepublishedMessageIsNotReceipt(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	for cutDelay := 100 * time.Millisecond; cutDelay <= 300*time.Millisecond; cutDelay += 50 * time.Millisecond {
 		t.Run(cutDelay.String(), func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {
@@ -431,9 +416,7 @@ func TestRepublishedMessageIsNotReceipt(t *testing.T) {
 }
 
 func TestDisconnectWithDelayedRetryCausesNoDuplicates(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	for name, delayMs := range map[string]int{"back": 120_000, "switch": 20_000} {
 		t.Run(name, func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {

@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/test/sim/linktest"
 )
@@ -19,7 +20,7 @@ var seeds = flag.Uint64("seeds", 10, "the number of schedules in TestShovelSched
 
 // seedCount returns the number of schedules to run.
 func seedCount() uint64 {
-	if testing.Short() {
+	if !longtest.Enabled() {
 		return 1
 	}
 	return *seeds

@@ -13,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"warren/bridge/shovel"
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/test/sim/linktest"
 )
@@ -341,9 +342,7 @@ func TestFinishWaitsForPausedShovelStream(t *testing.T) {
 }
 
 func TestQueueReplacedByStreamIsNotMoved(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	for _, side := range []string{api.SideRabbitMQ, api.SideWarren} {
 		t.Run(side, func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {

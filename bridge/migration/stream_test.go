@@ -15,6 +15,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"warren/bridge/migration/streamcopy"
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/node"
 	"warren/test/sim/linktest"
@@ -112,9 +113,7 @@ func TestStreamOfShovelIsLeftAndReported(t *testing.T) {
 }
 
 func TestFinishWaitsForStreamCopyDespiteAcceptedRisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs two brokers through a long migration")
-	}
+	longtest.Require(t, "runs two brokers through a long migration")
 	withBrokers(t, func(p brokerPair) {
 		bodies := linktest.Numbered(20_000)
 		p.rabbit.DeclareQueue("events", streamType)

@@ -14,6 +14,7 @@ import (
 	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 	"warren/internal/costtest"
+	"warren/internal/longtest"
 	"warren/mq"
 )
 
@@ -265,9 +266,7 @@ func TestExchangeCycleVisitedOnce(t *testing.T) {
 }
 
 func TestRoutingToQueuesWithManyTTLsIsLinear(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: a search of all targets shows only with tens of thousands of queues")
-	}
+	longtest.Require(t, "a search of all targets shows only with tens of thousands of queues")
 	costtest.Linear(t, 38_400, func(n int) func() {
 		r := newFixture(t)
 		r.apply(meta.ExchangeDeclare{VHost: "/", Name: "e", Type: "fanout"})

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"warren/cluster/clustertest"
+	"warren/internal/longtest"
 )
 
 // faultyDisk simulates a disk that is full while full is set. The write that brings writesLeft to zero sets
@@ -166,7 +167,7 @@ func TestLeaderWithFullDiskIsReplaced(t *testing.T) {
 // group recovers when space is available.
 func TestFullDiskAtEachMetadataWrite(t *testing.T) {
 	step := 1
-	if testing.Short() {
+	if !longtest.Enabled() {
 		step = 6
 	}
 	for _, disks := range []int{1, 3} {

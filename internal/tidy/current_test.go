@@ -47,9 +47,6 @@ func TestIrreversibles(t *testing.T) {
 
 // A renamed primitive or a stale exception would silently disable the rule.
 func TestIrreversibleTablesNameExistingFunctions(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: parses all files of the module")
-	}
 	tree, err := Load(moduleRoot)
 	if err != nil {
 		t.Fatal(err)

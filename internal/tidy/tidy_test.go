@@ -31,12 +31,10 @@ var rules = []struct {
 	{"irreversibles", Irreversibles},
 	{"permissions", Permissions},
 	{"stored properties", StoredProperties},
+	{"long tests", LongTests},
 }
 
 func TestTreeIsTidy(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: parses all files of the module")
-	}
 	tree, err := Load(moduleRoot)
 	if err != nil {
 		t.Fatal(err)

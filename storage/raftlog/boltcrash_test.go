@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"warren/internal/longtest"
 )
 
 const diskSector = 512
@@ -28,7 +30,7 @@ func tornWrite(old, next []byte, from, to int, keep func() bool) []byte {
 // writes and syncs unreferenced pages, and then the meta page that refers to them.
 func TestBoltVoteAtomicOnPowerLoss(t *testing.T) {
 	votes, crashesPerVote := 12, 4
-	if testing.Short() {
+	if !longtest.Enabled() {
 		votes, crashesPerVote = 2, 1
 	}
 	seed := rand.Uint64()

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"warren/internal/longtest"
 )
 
 // smallDiskDirEnv is the environment variable that gives the child process its mount point.
@@ -47,9 +49,7 @@ func TestBoltRequestsSnapshotBeforeDiskFull(t *testing.T) {
 // exits.
 func runOnSmallDisk(t *testing.T, test func(dir string)) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("slow: fills a file system in a child process")
-	}
+	longtest.Require(t, "fills a file system in a child process")
 	if dir := os.Getenv(smallDiskDirEnv); dir != "" {
 		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=8m"); err != nil {
 			t.Skipf("mount a small disk: %v", err)

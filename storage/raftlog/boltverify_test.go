@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"warren/internal/longtest"
 )
 
 // dumpBolt returns the entries, term and vote of b as text.
@@ -34,9 +36,7 @@ func dumpBolt(b *Bolt) (out []string, err error) {
 }
 
 func TestBoltBitFlipDetectedOrHarmless(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: syncs and verifies a real file many times")
-	}
+	longtest.Require(t, "syncs and verifies a real file many times")
 	dir := t.TempDir()
 	path := filepath.Join(dir, "log")
 	b := openTestBolt(t, path, Options{CacheBytes: -1})

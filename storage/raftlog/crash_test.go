@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"warren/internal/longtest"
 	"warren/internal/testwait"
 	"warren/storage/vfs"
 )
@@ -293,7 +294,7 @@ func (wl *workload) resyncModels(t *testing.T) {
 
 func TestCrashOnFullDiskKeepsAckedEntries(t *testing.T) {
 	seeds, steps := uint64(3), 40
-	if testing.Short() {
+	if !longtest.Enabled() {
 		seeds, steps = 2, 12
 	}
 	for seed := range seeds {
@@ -304,7 +305,7 @@ func TestCrashOnFullDiskKeepsAckedEntries(t *testing.T) {
 // A crash at any point keeps all acknowledged writes, and adds nothing that was not requested.
 func TestCrashKeepsAckedEntries(t *testing.T) {
 	seeds, steps := uint64(3), 40
-	if testing.Short() {
+	if !longtest.Enabled() {
 		seeds, steps = 1, 20
 	}
 	for seed := range seeds {
@@ -377,7 +378,7 @@ func TestIOErrorKeepsAckedEntries(t *testing.T) {
 // failure.
 func TestIOErrorDuringRecoveryKeepsEntries(t *testing.T) {
 	seeds := uint64(4)
-	if testing.Short() {
+	if !longtest.Enabled() {
 		seeds = 1
 	}
 	for seed := range seeds {
@@ -440,7 +441,7 @@ func TestWALBitFlipDetectedOrHarmless(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	detected := 0
 	flips, minDetected := 3000, 100
-	if testing.Short() {
+	if !longtest.Enabled() {
 		flips, minDetected = 400, 10
 	}
 	for range flips {

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/internal/testwait"
 	"warren/storage/vfs"
 )
@@ -85,7 +86,7 @@ var faultScenarios = []faultScenario{{
 // acknowledged entries must be intact, and no descriptor or file may be leaked.
 func TestFaultInjectionKeepsAckedEntries(t *testing.T) {
 	stride := 1
-	if testing.Short() {
+	if !longtest.Enabled() {
 		stride = 17
 	}
 	broken := errors.New("broken")

@@ -23,6 +23,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"warren/internal/longtest"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
 )
@@ -37,9 +38,7 @@ const (
 
 func tortureDuration(t *testing.T) time.Duration {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("slow: runs for a fixed time")
-	}
+	longtest.Require(t, "runs for a fixed time")
 	s := os.Getenv(tortureTimeEnv)
 	if s == "" {
 		return 10 * time.Second

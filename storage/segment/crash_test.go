@@ -10,6 +10,7 @@ import (
 	"path"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
 )
@@ -219,7 +220,7 @@ func TestCrashLosesNoLoggedMessage(t *testing.T) {
 		}
 		crashPoints++
 		for i, crashed := range []*vfs.Mem{fs.Crash(vfs.LoseAll), fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r)} {
-			if testing.Short() && crashPoints%16 != 4*i {
+			if !longtest.Enabled() && crashPoints%16 != 4*i {
 				continue
 			}
 			what := fmt.Sprintf("crash %d before call %d, %s %s", i, crashPoints, op, name)
@@ -272,7 +273,7 @@ func TestIOErrorLosesNoLoggedMessage(t *testing.T) {
 		}
 		checkAfterCrash(t, what, fs.Crash(vfs.LoseAll), log)
 		checkAfterCrash(t, what, fs.Crash(vfs.LoseNothing), log)
-		if testing.Short() {
+		if !longtest.Enabled() {
 			failAt += 12
 		}
 	}
@@ -312,7 +313,7 @@ func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 		if crashed != nil {
 			checkAfterCrash(t, what, crashed, log)
 		}
-		if testing.Short() {
+		if !longtest.Enabled() {
 			failAt += 6
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/storage/vfs"
 )
 
@@ -67,7 +68,7 @@ var faultScenarios = []faultScenario{{
 // messages or report corruption. After a crash it must recover them all, and leak no descriptor or file.
 func TestFaultInjectionLosesNoMessage(t *testing.T) {
 	stride := 1
-	if testing.Short() {
+	if !longtest.Enabled() {
 		stride = 41
 	}
 	log := randomLog()[:2400]

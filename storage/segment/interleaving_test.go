@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"warren/internal/longtest"
 	"warren/storage/vfs"
 )
 
@@ -374,7 +375,7 @@ func (x *interleaver) checkBodies() {
 
 func TestInterleavedOperationsMatchModel(t *testing.T) {
 	maxSteps := 40
-	if testing.Short() {
+	if !longtest.Enabled() {
 		maxSteps = 10
 	}
 	rapid.Check(t, func(t *rapid.T) {

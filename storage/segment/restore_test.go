@@ -6,6 +6,7 @@ import (
 	"path"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/storage/vfs"
 )
 
@@ -143,7 +144,7 @@ func TestCorruptManifestYieldsNoWrongMessage(t *testing.T) {
 		s.Close()
 	}
 	flips := []byte{0x10, 0xff, 1, 0x80}
-	if testing.Short() {
+	if !longtest.Enabled() {
 		flips = flips[:2]
 	}
 	for i := range b {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/storage/vfs"
 )
 
@@ -194,7 +195,7 @@ func indexesIgnoringError(s *Store) (list []uint64) {
 // and no file may be leaked.
 func TestFaultInjectionLosesNoSnapshot(t *testing.T) {
 	stride, crashes := 1, []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing, lossTorn, lossTorn, lossTorn}
-	if testing.Short() {
+	if !longtest.Enabled() {
 		stride, crashes = 11, []vfs.Loss{vfs.LoseAll, lossTorn}
 	}
 	for _, sc := range faultScenarios {

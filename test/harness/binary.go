@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"warren/internal/longtest"
 )
 
 // BinaryEnv names the binary to test; without it Main builds one, with the
@@ -17,12 +19,12 @@ const (
 )
 
 // Main is called from TestMain. It builds the binary if necessary, runs the tests and returns the exit code.
-// With -short, tests that need the binary are skipped and nothing is built.
+// Unless long tests are enabled, tests that need the binary are skipped and nothing is built.
 func Main(m Runner) int { return runWithBinary(m.Run) }
 
 func runWithBinary(run func() int) int {
 	flag.Parse()
-	if testing.Short() || os.Getenv(BinaryEnv) != "" {
+	if !longtest.Enabled() || os.Getenv(BinaryEnv) != "" {
 		return run()
 	}
 	dir, err := os.MkdirTemp("", "warren-test-")
@@ -44,12 +46,10 @@ func runWithBinary(run func() int) int {
 	return run()
 }
 
-// Binary returns the path of the binary under test.
+// Binary returns the path of the binary under test. It skips the test unless long tests are enabled.
 func Binary(t testing.TB) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("slow: starts real processes")
-	}
+	longtest.Require(t, "starts real processes")
 	path := os.Getenv(BinaryEnv)
 	if path == "" {
 		t.Fatal("no binary: TestMain must call harness.Main")

@@ -63,7 +63,7 @@ func RequireRevision(t testing.TB, rev string) {
 // binary's path. A missing revision ends the test, as in RequireRevision.
 func BuildRevision(t testing.TB, rev string, edits ...func(string) string) string {
 	t.Helper()
-	Binary(t) // skips the test with -short
+	Binary(t) // skips unless long tests are enabled
 	RequireRevision(t, rev)
 	dir := t.TempDir()
 	archive := exec.Command("git", "-C", doctest.Root(t), "archive", rev)

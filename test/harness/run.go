@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"warren/internal/longtest"
 )
 
 // Runner runs all tests of a package. It is a *testing.M or a wrapper around one.
@@ -20,7 +22,7 @@ func MainWith(m Runner, n int, env string) int {
 		return m.Run()
 	}
 	return runWithBinary(func() int {
-		if testing.Short() || flag.Lookup("test.list").Value.String() != "" {
+		if !longtest.Enabled() || flag.Lookup("test.list").Value.String() != "" {
 			return m.Run()
 		}
 		run := &runTB{}

@@ -35,7 +35,7 @@ type browser struct {
 func requireChromium(t *testing.T) string {
 	t.Helper()
 	t.Parallel()
-	harness.Binary(t) // skips the test with -short
+	harness.Binary(t) // skips unless long tests are enabled
 	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
 		if path, err := exec.LookPath(name); err == nil {
 			return path

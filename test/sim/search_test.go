@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/longtest"
 	linkops "warren/test/sim/link/ops"
 	"warren/test/sim/schedule"
 	"warren/test/sim/search"
@@ -121,9 +122,7 @@ func (t *searchStats) add(r search.Result) {
 // TestStoredSchedules runs the shrunk schedules of past failures, or the file that SCHEDULE names.
 // Each runs RUNS times, with different timings of the network and the disks.
 func TestStoredSchedules(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs each schedule several times")
-	}
+	longtest.Require(t, "runs each schedule several times")
 	pool := newPool(t)
 	paths, err := filepath.Glob(cmp.Or(os.Getenv("SCHEDULE"), "testdata/*.schedule"))
 	if err != nil || len(paths) == 0 {

@@ -10,11 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/longtest"
 	"warren/test/sim/seeds"
 )
 
 // selectSeeds returns the seeds that the environment asks for: a range, or SEEDS, which is "all" or a list. The
-// default is CI's seeds, and with -short those of ./test.sh.
+// default is the seeds of ./test.sh, or CI's if long tests are enabled.
 func selectSeeds(t *testing.T, w seeds.Workload) iter.Seq[int] {
 	switch list := os.Getenv("SEEDS"); {
 	case os.Getenv("SEED")+os.Getenv("SCHEDULES")+os.Getenv("TIME") != "":
@@ -23,7 +24,7 @@ func selectSeeds(t *testing.T, w seeds.Workload) iter.Seq[int] {
 		return slices.Values(w.All())
 	case list != "":
 		return slices.Values(parseEnv(t, "SEEDS", nil, parseSeeds))
-	case testing.Short():
+	case !longtest.Enabled():
 		return slices.Values(w.Quick())
 	}
 	return slices.Values(w.CI())

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/longtest"
 	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/format"
@@ -385,9 +386,7 @@ func TestReversalAwaitsSlowRedelivery(t *testing.T) {
 // The applications' consumers have requeued their prefetched messages, and RabbitMQ redelivers the
 // interrupted round after those.
 func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: moves a backlog of 130 rounds twice")
-	}
+	longtest.Require(t, "moves a backlog of 130 rounds twice")
 	for _, nextDirection := range []Direction{Inward, Outward} {
 		simtime.Test(t, func(t *testing.T) {
 			const backlog = 130 * roundMax
@@ -419,9 +418,7 @@ func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
 }
 
 func TestManyDisconnectsCauseNoDuplicates(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: moves a backlog of 60 rounds")
-	}
+	longtest.Require(t, "moves a backlog of 60 rounds")
 	simtime.Test(t, func(t *testing.T) {
 		const backlog, cuts = 60 * roundMax, 16
 		sim := newModel()

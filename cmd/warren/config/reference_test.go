@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/node"
 	"warren/node/settings"
@@ -140,9 +141,7 @@ func forEachKey(check func(key string, row *settings.Row)) {
 }
 
 func TestDocumentedKeysTakeEffect(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: loads a configuration for each key")
-	}
+	longtest.Require(t, "loads a configuration for each key")
 	loader := newKeyLoader(t)
 	forEachKey(func(key string, row *settings.Row) {
 		example := row.Example
@@ -164,9 +163,7 @@ func TestDocumentedKeysTakeEffect(t *testing.T) {
 }
 
 func TestDocumentedDefaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: loads a configuration for each key")
-	}
+	longtest.Require(t, "loads a configuration for each key")
 	loader := newKeyLoader(t)
 	forEachKey(func(key string, row *settings.Row) {
 		value, hasLiteralDefault := row.Default, row.Default != ""

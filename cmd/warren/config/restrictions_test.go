@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/node"
 	"warren/node/settings"
@@ -68,9 +69,7 @@ func classifyKey(key string) string {
 }
 
 func TestRabbitMQKeyClassification(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: loads a configuration for each key")
-	}
+	longtest.Require(t, "loads a configuration for each key")
 	for key, want := range schemaKeys(t) {
 		if got := classifyKey(key); got != want {
 			t.Errorf("%s is %s, want %s", key, got, want)
@@ -79,9 +78,7 @@ func TestRabbitMQKeyClassification(t *testing.T) {
 }
 
 func TestMistypedRestrictionNeverIgnored(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: loads a configuration for each key")
-	}
+	longtest.Require(t, "loads a configuration for each key")
 	// In these families no key restricts access to a port of this node.
 	harmless := regexp.MustCompile(`^(amqp_client|amqp10_client|cluster_formation|default_policies|definitions|log)\.` +
 		// The HTTP server options restrict no access either, and earlier releases accepted any spelling of

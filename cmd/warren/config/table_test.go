@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/node"
 	"warren/node/settings"
 )
@@ -58,9 +59,7 @@ var fieldsWithoutKey = regexp.MustCompile(`^(Alias|ConfigFiles|Unused|Advice|Dis
 var unprintedFields = regexp.MustCompile(`\.(Versions|Ciphers|Pairs?\.Password)$|(Logins\.TLS|LinkTLS\.Client)\.Depth$|^MetricsTLS\.Listen$`)
 
 func TestEveryConfigFieldRoundTrips(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: loads a configuration for each key")
-	}
+	longtest.Require(t, "loads a configuration for each key")
 	loader := newKeyLoader(t)
 	uncovered, defaults := fieldValues(node.Config{}), loader.loadWithout("")
 	forEachKey(func(key string, row *settings.Row) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/command"
@@ -53,9 +54,7 @@ const commandsNeedingMock = `stop shutdown shrink forget_cluster_node peek cance
 	activate_stream_consumer reload_plugins delete_mqtt_session standby`
 
 func TestStdoutContainsOnlyData(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: runs every command in four formats")
-	}
+	longtest.Require(t, "runs every command in four formats")
 	dir := t.TempDir()
 	startNode(t, dir)
 	(&ctlStep{"await_startup", 0, ""}).check(t, dir)

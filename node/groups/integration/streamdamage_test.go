@@ -11,6 +11,7 @@ import (
 
 	"warren/cluster/identity"
 	"warren/cluster/raftgroup"
+	"warren/internal/longtest"
 	"warren/mq/chunk"
 	"warren/node"
 	"warren/node/groups"
@@ -126,9 +127,7 @@ func TestSnapshotDetectsLostSegment(t *testing.T) {
 }
 
 func TestNewNodeDoesNotCopyDamagedSegment(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: replicates streams in a simulated cluster")
-	}
+	longtest.Require(t, "replicates streams in a simulated cluster")
 	for name, change := range map[string]func(vfs.FS, string) error{"changed": corruptByte, "emptied": truncateFile} {
 		t.Run(name, func(t *testing.T) {
 			withStream(t, func(c *damageCluster) {

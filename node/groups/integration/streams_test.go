@@ -14,6 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node"
@@ -62,9 +63,7 @@ func injectAndHeal(t *testing.T, c *linktest.Cluster, f fault.Fault) {
 }
 
 func TestStreamGroupsTrackMembershipChanges(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: replicates streams in a simulated cluster")
-	}
+	longtest.Require(t, "replicates streams in a simulated cluster")
 	withCluster(t, 3, func(t *testing.T, c *linktest.Cluster) {
 		awaitStreamGroups(c, 0)
 		restart := c.Kill(c.Node(2))
@@ -144,9 +143,7 @@ func TestFirstStreamIsLocalDespiteLateNode(t *testing.T) {
 }
 
 func TestStreamRetentionInCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: replicates streams in a simulated cluster")
-	}
+	longtest.Require(t, "replicates streams in a simulated cluster")
 	withCluster(t, 3, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("sized", streamArgs("x-stream-max-segment-size-bytes", 1, "x-max-length-bytes", 2900))
 		c.DeclareQueue("aged", streamArgs("x-stream-max-segment-size-bytes", 1))

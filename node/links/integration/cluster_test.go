@@ -10,6 +10,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/test/harness/fault"
 	"warren/test/sim/linktest"
@@ -65,7 +66,7 @@ func TestLinkHasSingleRunnerUnderFaults(t *testing.T) {
 	withShovel(t, func(t *testing.T, home, peer *linktest.Cluster) {
 		kinds := []fault.Kind{fault.Isolate}
 		mayKeepOwner := map[fault.Kind]bool{fault.IsolateAll: true, fault.KillAll: true, fault.Recover: true}
-		if !testing.Short() {
+		if longtest.Enabled() {
 			kinds = append(kinds, fault.IsolateInbound, fault.IsolateOutbound, fault.Drain, fault.Restart, fault.IsolateAll, fault.KillAll, fault.Recover)
 		}
 		for _, kind := range kinds {

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"warren/internal/longtest"
 )
 
 // unsupportedFeatures lists the features that Warren lacks, as named in calls to newFixture. Their tests are
@@ -28,9 +30,7 @@ type fixture struct {
 // feature names any entries in unsupportedFeatures that it depends on.
 func newFixture(t *testing.T, source string, feature ...string) *fixture {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("needs a broker")
-	}
+	longtest.Require(t, "needs a broker")
 	t.Attr("source", source)
 	for _, f := range feature {
 		if onWarren() && slices.Contains(unsupportedFeatures, f) {

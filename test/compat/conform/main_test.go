@@ -16,6 +16,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/test/harness"
 )
 
@@ -35,7 +36,7 @@ type suite struct{ m *testing.M }
 
 // Run implements harness.Runner.
 func (s suite) Run() int {
-	if !testing.Short() && os.Getenv(addressEnv) != "" {
+	if longtest.Enabled() && os.Getenv(addressEnv) != "" {
 		product, err := productAt(addresses()[0])
 		if err != nil {
 			fmt.Fprintf(os.Stderr, "%s=%s: %v\n", addressEnv, os.Getenv(addressEnv), err)

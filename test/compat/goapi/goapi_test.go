@@ -14,6 +14,7 @@ import (
 	"golang.org/x/tools/go/packages"
 
 	"warren/internal/doctest"
+	"warren/internal/longtest"
 )
 
 // releasedFile lists the released API, one name per line. UPDATE_API=1 adds the current names to it.
@@ -123,9 +124,7 @@ func isUnstable(p *types.Package) bool {
 
 // The program is a module of its own, so it cannot import internal packages.
 func TestEmbeddingProgramRunsNode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: links a whole node")
-	}
+	longtest.Require(t, "links a whole node")
 	root, dir := doctest.Root(t), t.TempDir()
 	read := func(path string) string {
 		b, err := os.ReadFile(path)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/longtest"
 	"warren/test/harness/nemesis"
 )
 
@@ -22,7 +23,8 @@ const (
 // TestSchedules injects seeded network and node faults, and checks the clients' observations against Warren's
 // guarantees.
 func TestSchedules(t *testing.T) {
-	if reason := nemesis.MissingRequirement(); reason != "" || testing.Short() {
+	longtest.Require(t, "starts real processes")
+	if reason := nemesis.MissingRequirement(); reason != "" {
 		t.Skip(reason)
 	}
 	s := newSeries(t)

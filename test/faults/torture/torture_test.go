@@ -60,7 +60,7 @@ const (
 
 // runCrashTest records a scenario, and then restarts nodes from random crash points until the time is up.
 func runCrashTest(t *testing.T, n int, scenario func(*recorder), flags ...string) {
-	harness.Binary(t) // skips the test with -short
+	harness.Binary(t) // skips unless long tests are enabled
 	if err := exec.Command("strace", "-f", "--seccomp-bpf", "-o", os.DevNull, "true").Run(); err != nil {
 		t.Skipf("strace does not work here: %v", err)
 	}

@@ -11,7 +11,7 @@ import (
 const backupFile = "all.backup"
 
 func TestRestoreReleasedBackups(t *testing.T) {
-	harness.Binary(t) // skips the test with -short
+	harness.Binary(t) // skips unless long tests are enabled
 	for _, rev := range fixtureRevisions(t, backupFixture) {
 		t.Run(rev, func(t *testing.T) { checkBackup(t, fixturePath(rev, backupFixture)) })
 	}

@@ -28,7 +28,7 @@ func TestEachReleasedLevelHasFixtures(t *testing.T) {
 }
 
 func TestOpenReleasedDataDirectories(t *testing.T) {
-	harness.Binary(t) // skips the test with -short
+	harness.Binary(t) // skips unless long tests are enabled
 	for _, kind := range []string{stoppedFixture, killedFixture} {
 		for _, rev := range fixtureRevisions(t, kind) {
 			t.Run(rev+"."+kind, func(t *testing.T) { checkDataDirectory(t, fixturePath(rev, kind)) })

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"syscall"
-	"testing"
 
+	"warren/internal/longtest"
 	"warren/test/harness"
 )
 
@@ -62,7 +62,7 @@ func MissingRequirement() string {
 type namespaceRunner struct{ m harness.Runner }
 
 func (e namespaceRunner) Run() int {
-	if testing.Short() {
+	if !longtest.Enabled() {
 		return e.m.Run()
 	}
 	dir, err := os.MkdirTemp("", "warren-partition-")

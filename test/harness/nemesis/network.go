@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/test/harness"
 	"warren/test/harness/past"
 )
@@ -83,9 +84,7 @@ func (n *network) hostName(host int) string { return n.resourceName("host", host
 // newNetwork creates a network that is removed when the test ends.
 func newNetwork(t testing.TB, nodes int) *network {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("slow: starts real processes")
-	}
+	longtest.Require(t, "starts real processes")
 	if !inNamespaces() {
 		t.Skip(MissingRequirement())
 	}

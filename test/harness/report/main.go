@@ -4,7 +4,7 @@
 // "SKIPPED name - reason" for each skipped test, and the totals. With -v it prints
 // the output of all tests as it arrives. The caller checks the exit status of go test.
 //
-// A test whose reason for skipping begins with "slow: " is not reported. It skips only with -short, and
+// A test whose reason for skipping begins with "slow: " is not reported. Package longtest skips it, and
 // a longer tier runs it.
 package main
 

@@ -21,7 +21,7 @@ type lab struct {
 }
 
 func newLab(t *testing.T, alert string) *lab {
-	harness.Binary(t) // skips with -short
+	harness.Binary(t) // skips unless long tests are enabled
 	t.Parallel()
 	return &lab{t: t, alert: alert, prometheus: newPrometheus(t)}
 }

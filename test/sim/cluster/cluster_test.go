@@ -14,6 +14,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/internal/simtime"
 	"warren/internal/tuning"
 	"warren/test/harness/fault"
@@ -97,9 +98,7 @@ func deleteQueue(t *testing.T, c *Cluster) (count int) {
 }
 
 func TestInjectAndHeal(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: starts a cluster for each kind of fault")
-	}
+	longtest.Require(t, "starts a cluster for each kind of fault")
 	processEndingKinds := []fault.Kind{
 		fault.Kill, fault.KillAll, fault.PowerOff, fault.PowerOffAll, fault.Restart, fault.RestartAll, fault.HangDisk, fault.FailSync,
 		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.RestartLagging, fault.Drain, fault.Shrink, fault.Forget, fault.Recover,

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"warren/internal/longtest"
 )
 
 // An operator may switch a node off as soon as shrink has succeeded, regardless of which of the two nodes ran
@@ -33,9 +35,7 @@ func TestLastNodeRestartsAfterShrink(t *testing.T) {
 // Two running nodes are not a majority of four voters, but they are a majority of the three voters that
 // remain after a removal.
 func TestRemovedNodeExcludedFromQuorum(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: moves the replicas of many groups")
-	}
+	longtest.Require(t, "moves the replicas of many groups")
 	for _, verb := range []string{"shrink", "forget_cluster_node"} {
 		t.Run(verb, func(t *testing.T) {
 			simulate(t, Config{Seed: 1, Nodes: 4, Groups: 1}, func(t *testing.T, c *Cluster) {
@@ -59,9 +59,7 @@ func TestRemovedNodeExcludedFromQuorum(t *testing.T) {
 
 // The sixth node is a nonvoter in the metadata group, and cannot be promoted while it is down.
 func TestRemovalWithNonvoterDown(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: moves the replicas of many groups")
-	}
+	longtest.Require(t, "moves the replicas of many groups")
 	for _, verb := range []string{"shrink", "forget_cluster_node"} {
 		t.Run(verb, func(t *testing.T) {
 			simulate(t, Config{Seed: 1, Nodes: 5, Groups: 1, Replicas: 3}, func(t *testing.T, c *Cluster) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/longtest"
 	"warren/test/harness/fault"
 )
 
@@ -40,9 +41,7 @@ func TestFiveNodesSurviveTwoFailures(t *testing.T) {
 }
 
 func TestClusterSurvivesAnyZone(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: moves the replicas of many groups")
-	}
+	longtest.Require(t, "moves the replicas of many groups")
 	for _, cfg := range []Config{{Zones: "aabbcc", Replicas: 3}, {Zones: "aaabc"}} {
 		t.Run(cfg.Zones, func(t *testing.T) {
 			cfg.Seed, cfg.Nodes, cfg.Groups = 1, len(cfg.Zones), 4
@@ -59,9 +58,7 @@ func TestClusterSurvivesAnyZone(t *testing.T) {
 }
 
 func TestZonesAddedToRunningCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: moves the replicas of many groups")
-	}
+	longtest.Require(t, "moves the replicas of many groups")
 	simulate(t, Config{Seed: 1, Nodes: 6, Groups: 6, Replicas: 3}, func(t *testing.T, c *Cluster) {
 		for i, m := range c.currentMembers() {
 			c.stop(m)
@@ -93,9 +90,7 @@ func TestSetReplicasInBothDirections(t *testing.T) {
 
 // A node that fails before its promotion must not keep the groups from shrinking again.
 func TestSetReplicasReversedAfterFailure(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: moves the replicas of many groups")
-	}
+	longtest.Require(t, "moves the replicas of many groups")
 	simulate(t, Config{Seed: 1, Nodes: 6, Groups: 6, Replicas: 3}, func(t *testing.T, c *Cluster) {
 		via, failed := c.member(0), c.member(5)
 		c.goroutines.Go(func() { _ = c.runCommand(via, "set_replicas", "5") })

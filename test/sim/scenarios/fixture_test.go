@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/node"
 	"warren/test/sim/linktest"
@@ -84,9 +85,9 @@ func (f *fixture) ctl(verb string, words ...string) (r api.Reply, ok bool) {
 	return r, json.Unmarshal(response, &r) == nil && status == http.StatusOK
 }
 
-// cases returns all of its arguments, or only the first under -short.
+// cases returns all of its arguments, or only the first unless long tests are enabled.
 func cases[T any](all ...T) []T {
-	if testing.Short() {
+	if !longtest.Enabled() {
 		return all[:1]
 	}
 	return all
@@ -94,9 +95,7 @@ func cases[T any](all ...T) []T {
 
 func skipIfShort(t *testing.T, reason string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("slow: " + reason)
-	}
+	longtest.Require(t, reason)
 }
 
 func must[T any](v T, err error) T {

@@ -6,6 +6,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/test/sim/linktest"
 )
 
@@ -80,7 +81,7 @@ func TestQueueDeletionCausesNoDuplicatesInOthers(t *testing.T) {
 
 // deletionRounds returns the rounds for publishDuringDeletion. The messages are published in the millisecond of round 10.
 func deletionRounds() (rounds []int) {
-	if testing.Short() {
+	if !longtest.Enabled() {
 		return []int{10, 14, 18}
 	}
 	for round := range 40 {

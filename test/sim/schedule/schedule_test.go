@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/test/harness/fault"
 )
 
@@ -28,9 +29,7 @@ func TestGenerateIsDeterministic(t *testing.T) {
 }
 
 func TestMarshalParseRoundTrip(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: generates hundreds of schedules")
-	}
+	longtest.Require(t, "generates hundreds of schedules")
 	forEachMix(t, func(t *testing.T, workloads []Workload) {
 		for seed := range uint64(200) {
 			want := Generate(seed, workloads...)
@@ -47,9 +46,7 @@ func TestMarshalParseRoundTrip(t *testing.T) {
 }
 
 func TestWithAMQP10GeneratesValidSchedules(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: generates hundreds of schedules")
-	}
+	longtest.Require(t, "generates hundreds of schedules")
 	for seed := range uint64(100) {
 		text := WithAMQP10(seed).Marshal()
 		if _, err := Parse(text); err != nil {
@@ -62,9 +59,7 @@ func TestWithAMQP10GeneratesValidSchedules(t *testing.T) {
 }
 
 func TestGenerateCoversAllFaultKinds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: generates hundreds of schedules")
-	}
+	longtest.Require(t, "generates hundreds of schedules")
 	forEachMix(t, func(t *testing.T, workloads []Workload) {
 		seen, seeds := map[fault.Kind]bool{}, uint64(500)
 		if slices.Equal(workloads, []Workload{Stream}) {
@@ -86,9 +81,7 @@ func TestGenerateCoversAllFaultKinds(t *testing.T) {
 // Any MixedEvery consecutive seeds include a schedule with all workloads. In most of those schedules,
 // every workload has steps both before and after one fault of the shared cluster.
 func TestDefaultMixesWorkloads(t *testing.T) {
-	if testing.Short() {
-		t.Skip("slow: generates hundreds of schedules")
-	}
+	longtest.Require(t, "generates hundreds of schedules")
 	const windows = 50
 	countWorkloads := func(s *Schedule, steps []Step) int {
 		seen := map[Workload]bool{}

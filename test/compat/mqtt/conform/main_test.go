@@ -16,6 +16,7 @@ import (
 	"slices"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/test/harness"
 	"warren/test/harness/mqtt"
 )
@@ -66,7 +67,8 @@ func TestOneNode(t *testing.T) { runCases(t, startWarren(t, 1)) }
 func TestThreeNodes(t *testing.T) { runCases(t, startWarren(t, 3)) }
 
 func TestMosquitto(t *testing.T) {
-	if _, err := exec.LookPath("mosquitto"); err != nil || testing.Short() {
+	longtest.Require(t, "starts Mosquitto")
+	if _, err := exec.LookPath("mosquitto"); err != nil {
 		t.Skip("needs mosquitto; on Debian: apt-get install mosquitto")
 	}
 	address := harness.FreeAddress(t)
