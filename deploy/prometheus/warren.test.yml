@@ -1,5 +1,5 @@
 # Tests of the alerting rules for timings that the incidents in test/install/alerts cannot arrange.
-# `make alerts` runs both.
+# `make test NAME=alerts` runs both.
 rule_files: [warren.rules.yml]
 evaluation_interval: 1m
 tests:

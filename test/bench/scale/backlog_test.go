@@ -50,7 +50,7 @@ func TestDeepQueueMemoryAndOrder(t *testing.T) {
 
 func TestColdBacklogDrainRate(t *testing.T) {
 	if os.Getenv(roundsEnv) == "" {
-		t.Skip("run make bench-drain")
+		t.Skip("run make bench NAME=drain")
 	}
 	count, rates := envInt(messagesEnv, defaultBacklog), map[string][]float64{}
 	for range envInt(roundsEnv, 1) {

@@ -97,7 +97,7 @@ func messagesReceived(c *harness.Cluster) float64 {
 
 func TestSubscriberStorm(t *testing.T) {
 	if os.Getenv(subscribersEnv) == "" {
-		t.Skip("run make bench-churn")
+		t.Skip("run make bench NAME=churn")
 	}
 	c := startCluster(t)
 	m, bench, subscribers := newMeter(t, c), c.Node(1).Exe(), make([]*amqp091.Connection, envInt(subscribersEnv, 1))

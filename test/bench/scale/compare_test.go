@@ -18,7 +18,7 @@ import (
 	"warren/test/harness"
 )
 
-// Parameters of `make bench-compare`. Without OLD, the build is compared with itself.
+// Parameters of `make bench NAME=compare`. Without OLD, the build is compared with itself.
 const (
 	oldEnv          = "OLD"
 	scenariosEnv    = "SCENARIOS" // comma-separated names

@@ -15,7 +15,7 @@ import (
 func TestListsOfClients(t *testing.T) {
 	total := envInt("LISTED", 0)
 	if total == 0 {
-		t.Skip("run it with make bench-lists")
+		t.Skip("run it with make bench NAME=lists")
 	}
 	c := startCluster(t)
 	m := newMeter(t, c)

@@ -4,7 +4,7 @@
 // connections, delayed messages, large messages and a standby. It also compares an older build with this one.
 //
 // Each test prints its measurements next to the goals, and fails only on errors that do not depend on machine
-// speed. The default sizes are small; the Makefile's bench targets set large ones.
+// speed. The default sizes are small; the variants of `make bench` set large ones.
 package scale
 
 import (

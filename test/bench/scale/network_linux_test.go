@@ -21,7 +21,7 @@ const roundTripsEnv = "RTT"
 // netem. The relay costs CPU time, so compare each result with the result for a round-trip time of 0.
 func TestLoadsOnADelayedNetwork(t *testing.T) {
 	if os.Getenv(roundTripsEnv) == "" {
-		t.Skip("run make bench-network")
+		t.Skip("run make bench NAME=network")
 	}
 	var builds []*build
 	var roundTrips []time.Duration

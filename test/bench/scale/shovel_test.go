@@ -27,7 +27,7 @@ type shovelEnds struct{ source, sourceHTTP, destination string }
 func TestShovelBetweenTwoClusters(t *testing.T) {
 	messages, rounds := envInt("MESSAGES", 0), envInt(roundsEnv, 1)
 	if messages == 0 {
-		t.Skip("run it with make bench-shovel")
+		t.Skip("run it with make bench NAME=shovel")
 	}
 	rabbitMQ := shovelEnds{os.Getenv("RABBITMQ_URL"), os.Getenv("RABBITMQ_HTTP"), os.Getenv("RABBITMQ_DESTINATION")}
 	compareWithRabbitMQ := rabbitMQ != shovelEnds{}

@@ -37,7 +37,7 @@ type streamBench struct {
 func TestStreams(t *testing.T) {
 	length := envInt("LENGTH", 0)
 	if length == 0 {
-		t.Skip("run it with make bench-streams")
+		t.Skip("run it with make bench NAME=streams")
 	}
 	duration, err := time.ParseDuration(cmp.Or(os.Getenv("TIME"), "10s"))
 	if err != nil {

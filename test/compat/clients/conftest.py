@@ -12,7 +12,7 @@ import programs
 import pytest
 import secured as tokens
 
-FULL = os.environ.get("CLIENTS_FULL") == "1"  # the long runs: make clients-full
+FULL = os.environ.get("CLIENTS_FULL") == "1"  # the long runs: make test NAME=clients
 
 
 def pytest_configure():

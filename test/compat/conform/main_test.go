@@ -3,7 +3,7 @@
 //
 // The tests run against the comma-separated addresses in CONFORM_AMQP or, by default, a cluster of three
 // Warren nodes. Connections use the nodes in round-robin order, so that publishers and consumers are on
-// different nodes. The expectations were verified against RabbitMQ 4.3; see `make conform-rabbitmq`.
+// different nodes. The expectations were verified against RabbitMQ 4.3; see `make rabbitmq NAME=conform`.
 package conform
 
 import (

@@ -1,6 +1,6 @@
 // Package contract sends the same requests to the HTTP APIs of RabbitMQ and Warren after the same setup.
 // RabbitMQ's responses are recorded in testdata below each request, so the comparison needs no RabbitMQ.
-// `make contract` records them again.
+// `make rabbitmq NAME=contract` records them again.
 package contract
 
 import (

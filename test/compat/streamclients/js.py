@@ -1,4 +1,4 @@
-"""Runs the test suite of npm's rabbitmq-stream-js-client against three nodes: make stream-js.
+"""Runs the test suite of npm's rabbitmq-stream-js-client against three nodes: make test NAME=stream-js.
 
     python3 js.py BINARY FOLDER [MOCHA ARGUMENT...]
 

@@ -34,10 +34,10 @@ func TestLoads(t *testing.T) {
 	})
 }
 
-// TestGrowth is run by make envelope-growth. It compares each load with variants in which one large dimension
+// TestGrowth is run by make envelope NAME=growth. It compares each load with variants in which one large dimension
 // is reduced to a tenth.
 func TestGrowth(t *testing.T) {
-	s := newSuite(t, "envelope-growth")
+	s := newSuite(t, "envelope NAME=growth")
 	s.forEachLoad(func(l Load, reportDir string) (summary string, _ *Violation) {
 		if l.failsNode() { // the cost of a failure depends on its timing
 			l.Event = none

@@ -11,7 +11,7 @@ import (
 )
 
 // failoverMax is how long a confirm may take when nodes are killed. It tells a failover from a wait for the
-// killed nodes, also on a busy machine. `make failover` measures the time.
+// killed nodes, also on a busy machine. `make bench NAME=failover` measures the time.
 const failoverMax = 6 * time.Second
 
 // killAndRestart kills nodes at the same time, and restarts them after longer than failoverMax.

@@ -154,6 +154,8 @@ func TestInvalidInvocations(t *testing.T) {
 	}
 }
 
+var makeVariantPattern = regexp.MustCompile(`\bmake ([a-z]+) (?:NAME|WORKLOAD)=([a-z0-9-]+)`)
+
 func TestDocumentedMakeTargetsExist(t *testing.T) {
 	root := repository(t)
 	makefile, err := fs.ReadFile(root, "Makefile")
@@ -165,6 +167,11 @@ func TestDocumentedMakeTargetsExist(t *testing.T) {
 			for _, m := range makePattern.FindAllStringSubmatch(b.text, -1) {
 				if !bytes.Contains(makefile, []byte("\n"+m[1]+":")) {
 					t.Errorf("%s: the Makefile has no target %s", b, m[1])
+				}
+			}
+			for _, m := range makeVariantPattern.FindAllStringSubmatch(b.text, -1) {
+				if m[2] != "list" && !bytes.Contains(makefile, []byte("\n"+m[1]+"."+m[2]+" =")) {
+					t.Errorf("%s: the target %s has no variant %s", b, m[1], m[2])
 				}
 			}
 		}
