@@ -85,7 +85,7 @@ nightly: ## run the searches and benchmarks that take hours
 simulate: TIME = $(if $(SCHEDULES),,2m)
 simulate: ## run the model checker on WORKLOAD=queue from SEED=1, for TIME=2m or SCHEDULES=n
 	@$(call check,WORKLOAD,$(WORKLOAD))
-	@go test -c -o bin/sim.test ./test/sim
+	@go run ./test/sim/build
 	@SEED=$(SEED) TIME=$(TIME) SCHEDULES=$(SCHEDULES) bash -o pipefail -c 'bin/sim.test -test.run ^$(simulate.$(WORKLOAD))$$ | grep --line-buffered -vx PASS'
 
 ## queues and mixed workloads

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"warren/internal/simtime"
 	"warren/test/sim/schedule"
+	"warren/test/sim/scheduler"
 	"warren/test/sim/search"
 )
 
@@ -22,7 +22,7 @@ func TestWorker(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		simtime.Test(t, func(*testing.T) { result = Run(s) })
+		scheduler.Run(t, s.Seed, s.Order, func() { result = Run(s) })
 		return result
 	})
 }
@@ -31,9 +31,7 @@ func TestWorker(t *testing.T) {
 func workerCount(t *testing.T) int { return envNumber(t, "WORKERS", runtime.GOMAXPROCS(0)) }
 
 func newPool(t *testing.T) *search.Pool {
-	pool := search.NewPool(workerCount(t), "-test.run=^TestWorker$", "-test.timeout=0")
-	t.Cleanup(pool.Close)
-	return pool
+	return search.NewPool(workerCount(t), "-test.run=^TestWorker$", "-test.timeout=0")
 }
 
 func envNumber(t *testing.T, name string, fallback int) int {

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	"warren/node"
 	"warren/test/harness/fault"
 	"warren/test/sim/network"
+	"warren/test/sim/search"
 )
 
 // Config describes a cluster at its start.
@@ -119,7 +119,7 @@ const boltOneIn = 8
 // time.
 func tempDir() (string, error) {
 	const memory = "/dev/shm"
-	if !strings.HasPrefix(os.TempDir(), memory) {
+	if !search.IsWorker() { // a worker's directory is there already
 		if dir, err := os.MkdirTemp(memory, "warren-sim-"); err == nil {
 			return dir, nil
 		}

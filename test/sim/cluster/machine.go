@@ -29,6 +29,9 @@ const (
 	restartDelay = time.Second // after a process has exited on its own
 )
 
+// memoryBytes is the memory of a machine, from which a node derives its budgets.
+const memoryBytes = 16 << 30
+
 func address(node int, port uint16) string {
 	return netip.AddrPortFrom(network.Address(node), port).String()
 }
@@ -104,6 +107,7 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 	cfg.Access, cfg.LoopbackUsers = c.nextAccess(m), nil
 	cfg.DiskFreeLimitBytes, cfg.BallastBytes = 1, 1 // these apply to the real disk
 	cfg.MemoryHighWatermark = 1                     // all nodes share one process
+	cfg.TotalMemoryBytes = memoryBytes
 	cfg.Network, cfg.Files = p.host, p.disk
 	cfg.Tuning = tuning.Tuning{
 		Limits:      c.cfg.Limits,

@@ -128,3 +128,6 @@ func Copy(c *Cluster) (restore func()) {
 	})
 	return func() { whileDown(func(i int, m *machine) { m.dir, m.disk = dirs[i], disks[i] }) }
 }
+
+// TrafficHash returns the hash of the network, which all clusters of a run share.
+func (c *Cluster) TrafficHash() uint64 { return c.net.Hash() }

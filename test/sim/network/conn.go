@@ -204,6 +204,7 @@ func (c *conn) write(b []byte, blocking bool) (written int, err error) {
 			n = min(n, c.window-c.peer.unreadBytes)
 		}
 		if n > 0 {
+			c.host.net.record(c.local, c.remote, b[written:written+n])
 			c.peer.enqueue(segment{data: slices.Clone(b[written : written+n])})
 		}
 		written += n

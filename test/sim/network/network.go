@@ -52,6 +52,7 @@ type Network struct {
 	packetConns map[netip.AddrPort]*packetConn
 	streams     []*stream // in creation order, so that a seed draws the same delays
 	lastPort    uint16
+	traffic     uint64 // see Hash
 }
 
 // New returns a network whose delays and losses are drawn from seed.

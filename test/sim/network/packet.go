@@ -49,6 +49,7 @@ func (p *packetConn) WriteTo(b []byte, a net.Addr) (int, error) {
 	n.mu.Lock()
 	delay, lost := n.drawTransit(fault.Link{From: p.host.machine, To: machineOf(to.Addr().Unmap())})
 	lost = lost || p.host.terminated
+	n.record(p.addr, to, b)
 	n.mu.Unlock()
 	if lost {
 		return len(b), nil

@@ -70,6 +70,9 @@ func Run(w *World, workloads map[schedule.Workload]Workload) (result search.Resu
 			result.Add(healthProperty, fmt.Sprintf("side %d: %s", side, text))
 		}
 	}
+	if len(w.Clusters) > 0 {
+		result.Hash = w.Clusters[0].TrafficHash()
+	}
 	if len(result.Violations) > 0 {
 		for side, c := range w.Clusters {
 			result.Log += fmt.Sprintf("side %d:\n%s", side, c.Log())

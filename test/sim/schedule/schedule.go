@@ -30,6 +30,8 @@ const (
 type Schedule struct {
 	// Seed drives the simulated network and disks.
 	Seed uint64
+	// Order selects one of the orders of goroutines, and the random values of the nodes.
+	Order uint64 `json:",omitempty"`
 	// Clusters is indexed by side. Queues and streams run on side 0. Only links and the standby use side 1.
 	Clusters []Cluster `json:",omitempty"`
 	// LatencyMs is the mean one-way delay between the nodes of side 0. Zero means a local network.

@@ -64,7 +64,6 @@ func TestPoolSurvivesFailedJob(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.job, func(t *testing.T) {
 			p := NewPool(1, "-test.run=^TestWorker$")
-			defer p.Close()
 			p.tick = c.tick
 			if v := p.Run([]byte(c.job)).Violations; len(v) != 1 || v[0].Property != c.property || !strings.Contains(v[0].Text, c.text) {
 				t.Errorf("got %v, want a %s with %q", v, c.property, c.text)
@@ -101,20 +100,11 @@ func TestWatchdogUsesCPUTime(t *testing.T) {
 	}
 }
 
-func TestPoolReusesAndReplacesWorker(t *testing.T) {
+func TestEachJobHasItsOwnProcess(t *testing.T) {
 	p := NewPool(1, "-test.run=^TestWorker$")
-	defer p.Close()
-	var pids []int
-	for range jobsMax + 1 {
-		r := p.Run(nil)
-		if len(r.Violations) > 0 {
-			t.Fatal(r.Violations)
-		}
-		pids = append(pids, r.Messages)
-	}
-	pids = slices.Compact(pids)
-	if len(pids) != 2 {
-		t.Errorf("the jobs ran in the processes %v, want two", pids)
+	first, second := p.Run(nil), p.Run(nil)
+	if first.Messages == second.Messages {
+		t.Errorf("two jobs had the results %+v and %+v, want different process IDs", first, second)
 	}
 }
 

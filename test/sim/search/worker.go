@@ -3,8 +3,10 @@
 package search
 
 import (
+	"bytes"
 	"encoding/gob"
 	"fmt"
+	"io"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -19,6 +21,8 @@ type Result struct {
 	Messages   int
 	Violations []Violation
 	Log        string
+	// Hash identifies what happened. Two runs with the same hash had the same history.
+	Hash uint64
 	// Erased counts the valid histories from which a message was erased, and Noticed those that then failed.
 	Erased, Noticed int
 	// Replayed holds, for each program in lockstep, the share of its steps that was checked exactly.
@@ -52,20 +56,11 @@ const (
 // workerEnv marks a worker. Its value is the interval of the watchdog.
 const workerEnv = "WARREN_SEARCH_WORKER"
 
-// The file descriptors of a worker's pipes.
-const (
-	jobsFD      = 3
-	responsesFD = 4
-)
+// resultFile is where a worker writes its Result, in its working directory.
+const resultFile = "result.gob"
 
-const (
-	// A worker is replaced after jobsMax jobs, because a crash loses its coverage counters, or when more than
-	// retainedMax bytes are still in use after a job.
-	jobsMax     = 500
-	retainedMax = 256 << 20
-	// gcPercent trades memory for CPU time. Nearly all that a job allocates is garbage at its end.
-	gcPercent = 400
-)
+// gcPercent trades memory for CPU time. Nearly all that a job allocates is garbage at its end.
+const gcPercent = 400
 
 // The limits of the watchdog, in ticks. It measures CPU time, so that a stopped or starved process is not
 // reported as hung. A deadlock uses no CPU time, and is detected by counting ticks.
@@ -78,15 +73,10 @@ const (
 	memoryMax    = 4 << 30 // five simulated disks are in memory
 )
 
-type response struct {
-	Result Result
-	Last   bool // the worker takes no more jobs
-}
-
 // IsWorker reports whether a Pool has started this process.
 func IsWorker() bool { return os.Getenv(workerEnv) != "" }
 
-// Serve calls run for each job of the pool, on the caller's goroutine. The worker's test must end when Serve
+// Serve calls run with the worker's job, on the caller's goroutine. The worker's test must end when Serve
 // returns, so that the coverage counters are written.
 func Serve(run func(job []byte) Result) {
 	tick, err := time.ParseDuration(os.Getenv(workerEnv))
@@ -96,44 +86,51 @@ func Serve(run func(job []byte) Result) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
-	jobs, responses := gob.NewDecoder(os.NewFile(jobsFD, "jobs")), gob.NewEncoder(os.NewFile(responsesFD, "responses"))
-	for count := 1; ; count++ {
-		var job []byte
-		if jobs.Decode(&job) != nil {
-			return // the pool was closed
-		}
-		done := make(chan struct{})
-		go func() {
-			if reason := watchForHang(tick, done); reason != "" {
-				_ = responses.Encode(response{hangResult(reason), true}) // on an error the pool reports a crash
-				os.Exit(1)
-			}
-		}()
-		r := response{Result: run(job)}
-		done <- struct{}{}
-		r.Last = count == jobsMax || readMetric("/gc/heap/live:bytes") > retainedMax
-		if responses.Encode(r) != nil || r.Last {
-			return
-		}
+	job, err := io.ReadAll(os.Stdin)
+	if err != nil {
+		panic(err)
+	}
+	stop := startWatchdog(tick)
+	result := run(job)
+	stop()
+	writeResult(result)
+}
+
+// writeResult panics if it fails, which the pool reports as a crash.
+func writeResult(result Result) {
+	var encoded bytes.Buffer
+	if err := gob.NewEncoder(&encoded).Encode(result); err != nil {
+		panic(err)
+	}
+	if err := os.WriteFile(resultFile, encoded.Bytes(), 0o600); err != nil {
+		panic(err)
 	}
 }
 
-// watchForHang returns why the job counts as hung, or "" when it is done.
-func watchForHang(tick time.Duration, done <-chan struct{}) (reason string) {
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
+// startWatchdog ends the process if the job hangs before stop is called.
+func startWatchdog(tick time.Duration) (stop func()) {
+	// The first use of a timer or a metric initializes package variables. That must not occur at a random point of the job.
+	ticks := time.Tick(tick)
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
-	w, startCPU := watchdog{tick: tick, cpuMax: tick * time.Duration(jobTicks*slowdown())}, cpuTime()
-	for reason == "" {
-		select {
-		case <-done:
-			return ""
-		case <-ticker.C:
+	metrics.Read(samples)
+	w := watchdog{tick: tick, cpuMax: tick * time.Duration(jobTicks*slowdown())}
+	startCPU, done := cpuTime(), make(chan struct{})
+	go func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-ticks:
+			}
+			metrics.Read(samples)
+			reason := w.observe(usage{cpu: cpuTime() - startCPU, allocated: samples[0].Value.Uint64(), live: samples[1].Value.Uint64()})
+			if reason != "" {
+				writeResult(hangResult(reason))
+				os.Exit(1)
+			}
 		}
-		metrics.Read(samples)
-		reason = w.observe(usage{cpu: cpuTime() - startCPU, allocated: samples[0].Value.Uint64(), live: samples[1].Value.Uint64()})
-	}
-	return reason
+	}()
+	return func() { done <- struct{}{} }
 }
 
 // usage is the CPU time of a job, and the memory of its process in bytes.
@@ -174,12 +171,6 @@ func slowdown() int {
 		return raceSlowdown
 	}
 	return 1
-}
-
-func readMetric(name string) uint64 {
-	samples := []metrics.Sample{{Name: name}}
-	metrics.Read(samples)
-	return samples[0].Value.Uint64()
 }
 
 // hangResult returns the Result for a hung job. The log has the stacks of all goroutines. The violation's
