@@ -145,7 +145,17 @@ func (p *preparedNode) build() (*Node, error) {
 	c.OnCall(peers.Applied, n.groups.OnApplied)
 	c.OnCall(peers.Outside, n.groups.OnNonMemberQuery)
 	n.buildServices(p.plan)
+	if watch := cfg.Tuning.WatchQueues; watch != nil {
+		watch(n.visitQueues)
+	}
 	return n, nil
+}
+
+// visitQueues is a tuning.QueueLister.
+func (n *Node) visitQueues(group uint32, visit func(vhost, queue string)) {
+	for q := range n.broker.View().QueuesOf(mq.GroupID(group)) {
+		visit(q.VHost, q.Name)
+	}
 }
 
 // newPager returns a pager whose cache follows the memory budget, unless its size is configured.

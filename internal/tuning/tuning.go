@@ -17,7 +17,15 @@ type Tuning struct {
 	// ClockOffset is added to the wall clock of NowMs. It is called with mutexes held, and
 	// must not block.
 	ClockOffset func() time.Duration
+	// DiskSpace replaces the measurement of the data directory's disk, in bytes, for the alarm and for incoming
+	// snapshots. It must not block.
+	DiskSpace func() (free, size uint64)
+	// WatchQueues is called once, before the node starts.
+	WatchQueues func(QueueLister)
 }
+
+// QueueLister visits the queues that a node knows in a Raft group. It takes no lock, and has no effect on the node.
+type QueueLister func(group uint32, visit func(vhost, queue string))
 
 // NowMs reads the node's wall clock, in milliseconds of Unix time. All times of messages and
 // queues come from it. Timeouts and leases use the monotonic clock instead.

@@ -87,6 +87,12 @@ func New(c *settings.Config, log *slog.Logger) *Monitor {
 		MemoryUsed: memory.Used, DiskSpace: diskFree, setSoftLimit: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(c.BudgetWatermark()),
 		gc: collector{freeMemory: c.FreeMemory}, TotalMemory: c.TotalMemory,
 	}
+	if measure := c.Tuning.DiskSpace; measure != nil {
+		m.DiskSpace = func(string) (free, size uint64, ok bool) {
+			free, size = measure()
+			return free, size, true
+		}
+	}
 	m.Configure(c)
 	return m
 }

@@ -8,6 +8,7 @@
 //   - runner: the step loop and the Workload interface
 //   - cluster, network: real nodes on simulated machines, and fault injection
 //   - timeline: the times of histories, and their text
+//   - situation: the features that were in use during failovers, moves and other events
 //   - search: worker processes, hang detection and shrinking
 //
 // The workloads are queue, stream, link, mqtt and standby. Each has three packages:

@@ -17,6 +17,7 @@ import (
 	"warren/test/sim/schedule"
 	"warren/test/sim/search"
 	"warren/test/sim/seeds"
+	"warren/test/sim/situation"
 )
 
 const (
@@ -70,6 +71,7 @@ func searchSeeds(t *testing.T, w seeds.Workload, generate func(seed uint64) *sch
 	next, stop := iter.Pull(selectSeeds(t, w))
 	defer stop()
 	var total searchStats
+	coverage := situation.NewCoverage()
 	nextSeed := func() (seed int, ok bool) {
 		total.Lock()
 		defer total.Unlock()
@@ -85,6 +87,7 @@ func searchSeeds(t *testing.T, w seeds.Workload, generate func(seed uint64) *sch
 				s := generate(uint64(seed))
 				result := pool.Run(s.Marshal())
 				total.add(result)
+				coverage.Add(s, result.Situations)
 				if len(result.Violations) > 0 {
 					t.Fail()
 					name := fmt.Sprint(strings.Replace(w.Target, "simulate", "seed", 1), "-", seed)
@@ -94,6 +97,7 @@ func searchSeeds(t *testing.T, w seeds.Workload, generate func(seed uint64) *sch
 		})
 	}
 	wg.Wait()
+	reportSituations(t, w, coverage)
 	if total.erased > 0 {
 		fmt.Printf("the model noticed an erased message in %d of %d programs without lossy features\n", total.noticed, total.erased)
 	}

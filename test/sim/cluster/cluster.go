@@ -17,6 +17,7 @@ import (
 	"warren/test/harness/fault"
 	"warren/test/sim/network"
 	"warren/test/sim/search"
+	"warren/test/sim/situation"
 )
 
 // Config describes a cluster at its start.
@@ -55,6 +56,8 @@ type Cluster struct {
 	crashLock, membershipLock, drainLock semaphore
 
 	mu                 sync.Mutex // guards the remaining fields and the machines
+	events             []situation.Event
+	leaders            map[string]*machine // by group, the winner of the last election
 	leaderChanges      []leaderChange
 	rnd                *rand.Rand
 	machines           []*machine // every machine ever added, ordered by node number
@@ -84,7 +87,7 @@ func start(cfg Config, sharedNetwork *network.Network, base int) (*Cluster, erro
 	c := &Cluster{
 		cfg: cfg, base: base, dir: dir, logStore: "wal", net: sharedNetwork, journal: &journal{startedAt: time.Now()}, rnd: rand.New(rand.NewPCG(cfg.Seed, 3)),
 		proposedVoters: map[string]voterProposals{}, secretMode: drawSecretMode(cfg.Seed), replicaCount: initialReplicaCount(cfg),
-		crashLock: newSemaphore(), membershipLock: newSemaphore(), drainLock: newSemaphore(),
+		crashLock: newSemaphore(), membershipLock: newSemaphore(), drainLock: newSemaphore(), leaders: map[string]*machine{},
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.clientWindow = 2 << 10 << c.rnd.IntN(6)

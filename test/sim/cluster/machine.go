@@ -72,10 +72,11 @@ type process struct {
 	host          *network.Host
 	httpClient    *http.Client // for health checks
 	cancel        context.CancelFunc
-	stopping      bool             // a graceful stop was requested; Cluster.mu guards it
-	serving       chan struct{}    // closed when it accepts clients
-	detached      chan struct{}    // closed when it is detached from its machine
-	restoreCounts map[snapshot]int // guarded by Cluster.mu
+	stopping      bool               // a graceful stop was requested; Cluster.mu guards it
+	serving       chan struct{}      // closed when it accepts clients
+	detached      chan struct{}      // closed when it is detached from its machine
+	restoreCounts map[snapshot]int   // guarded by Cluster.mu
+	listQueues    tuning.QueueLister // guarded by Cluster.mu
 }
 
 // addMachine adds a machine with an empty disk. The caller holds c.mu.
@@ -113,6 +114,11 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 		Limits:      c.cfg.Limits,
 		BeforeApply: func(group uint32) { c.delayApply(m, p, group) },
 		ClockOffset: func() time.Duration { return time.Duration(m.clockOffset.Load()) },
+		WatchQueues: func(list tuning.QueueLister) {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			p.listQueues = list
+		},
 	}
 	cfg.Served = func() {
 		p.host.Refuse(amqpPort, false)
@@ -171,6 +177,7 @@ func (c *Cluster) handleReturn(m *machine, p *process, err error) {
 	if graceful {
 		c.journal.addEvent("%s has stopped", m.name)
 		m.detach(killed)
+		c.recordIfAllDown()
 		c.startProcess(m)
 	}
 	c.mu.Unlock()
@@ -239,6 +246,7 @@ func (c *Cluster) crashProcess(m *machine, mode crashMode) {
 	}
 	m.dir = dir
 	m.detach(mode)
+	c.recordIfAllDown()
 }
 
 // detach disconnects the process and makes it stop. The caller holds Cluster.mu.

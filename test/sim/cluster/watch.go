@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/test/harness/fault"
+	"warren/test/sim/situation"
 )
 
 // Messages that Raft logs. Unlike polling, they show each event at the instant when it occurs. TestTriggers
@@ -27,6 +28,7 @@ func (c *Cluster) watchLine(m *machine, p *process, l *logLine) {
 	defer c.mu.Unlock()
 	switch l.message {
 	case lineElected:
+		c.recordElection(m, p, l.value("group"))
 		c.fireTriggers(fault.Elected, m, l.value("group"))
 	case lineReconfiguring:
 		c.checkVoters(m, l)
@@ -35,6 +37,7 @@ func (c *Cluster) watchLine(m *machine, p *process, l *logLine) {
 	case lineRestored:
 		c.checkRestore(m, p, l)
 	case lineInstalled:
+		c.recordEvent(situation.Snapshot, p.queuesOf(l.value("group"))...)
 		c.fireTriggers(fault.Installed, m, l.value("group"))
 	}
 }
@@ -100,6 +103,9 @@ func (c *Cluster) noteLeaderChange(l *logLine) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.leaderChanges = append(c.leaderChanges, change)
+	if change.vhost != "" {
+		c.recordEvent(situation.Move, situation.Place{VHost: change.vhost, Queue: l.value("queue")})
+	}
 }
 
 // LeaderChanges returns the times at which a queue of a vhost may have got a new leader.

@@ -62,6 +62,7 @@ func Run(w *World, workloads map[schedule.Workload]Workload) (result search.Resu
 	for _, name := range w.Schedule.Workloads() {
 		workloads[name].Report(&result)
 	}
+	result.Situations = w.situations()
 	for side, c := range w.Clusters {
 		if len(result.Violations) > 0 {
 			break

@@ -10,6 +10,7 @@ import (
 	"warren/test/sim/cluster"
 	"warren/test/sim/network"
 	"warren/test/sim/schedule"
+	"warren/test/sim/situation"
 )
 
 // World is the state that the workloads of a run share.
@@ -25,7 +26,8 @@ type World struct {
 	// QueueLeader returns the name of the node that leads a program's queue, or "". The queue workload sets it.
 	QueueLeader func(program int, queue string) string
 
-	mu sync.Mutex // guards Faults while steps run
+	mu   sync.Mutex // guards uses, and Faults while steps run
+	uses []situation.Use
 	// Faults is complete before Verify and does not change afterwards.
 	Faults []Fault
 }

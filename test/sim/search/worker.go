@@ -27,6 +27,8 @@ type Result struct {
 	Erased, Noticed int
 	// Replayed holds, for each program in lockstep, the share of its steps that was checked exactly.
 	Replayed []float64
+	// Situations are those that the run has reached; see package situation.
+	Situations []string
 }
 
 // AddErasure counts one erased message, if there was one.

@@ -43,8 +43,8 @@ func (w Workload) Quick() []int { return UpTo(w.quick) }
 // All returns the seeds of ./test.sh all.
 func (w Workload) All() []int { return UpTo(w.all) }
 
-// CI returns the seeds of CI, which include those that detect the workload's planted faults.
-func (w Workload) CI() []int {
+// Required returns the seeds that CI runs whatever they reach, such as those that detect the workload's planted faults.
+func (w Workload) Required() []int {
 	chosen := map[int]bool{}
 	for _, seed := range UpTo(w.ci) {
 		chosen[seed] = true

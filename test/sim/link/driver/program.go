@@ -67,12 +67,15 @@ func (p *program) lastLinkNode(side int) (name string) {
 // startStep starts a step in the background. Publishers run concurrently. Operator requests run one at a
 // time, and so do the consumers of each queue.
 func (p *program) startStep(s ops.Step) (wait func()) {
+	start := func(key string, work func()) (wait func()) {
+		return p.sequencer.Start(&p.runningSteps, key, p.Using(&s, p.vhost, "", work))
+	}
 	switch s.Op {
 	case ops.Publish:
-		return p.sequencer.Start(&p.runningSteps, "", func() { p.publish(s) })
+		return start("", func() { p.publish(s) })
 	case ops.Consume:
 		q, end := ops.Place{Side: s.Side, Queue: s.Queue}, p.Now()+runner.Milliseconds(s.LastsMs)
-		return p.sequencer.Start(&p.runningSteps, q.String(), func() {
+		return start(q.String(), func() {
 			if remaining := end - p.Now(); remaining > 0 {
 				ctx, cancel := context.WithTimeout(context.Background(), remaining)
 				defer cancel()
@@ -80,7 +83,7 @@ func (p *program) startStep(s ops.Step) (wait func()) {
 			}
 		})
 	}
-	return p.sequencer.Start(&p.runningSteps, "operator", func() {
+	return start("operator", func() {
 		_ = p.executeRequest(s, true) // the history records the error
 	})
 }

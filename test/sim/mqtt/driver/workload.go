@@ -53,13 +53,16 @@ func (w *workload) SetUp() bool {
 func (w *workload) Start(step schedule.Step) (wait func()) {
 	s := *step.(*ops.Step)
 	p := w.programs[s.Program]
+	start := func(key string, work func()) (wait func()) {
+		return p.sequencer.Start(&w.steps, key, w.Using(step, p.vhost, "", work))
+	}
 	switch s.Op {
 	case ops.PublishAMQP:
-		return p.sequencer.Start(&w.steps, "amqp", func() { _ = p.publishAMQP(s) }) // the history has the outcome
+		return start("amqp", func() { _ = p.publishAMQP(s) }) // the history has the outcome
 	case ops.ReadRetained:
-		return p.sequencer.Start(&w.steps, "", func() { _ = p.readRetained(s.Node) })
+		return start("", func() { _ = p.readRetained(s.Node) })
 	}
-	return p.sequencer.Start(&w.steps, ops.ClientID(s.Device), func() { p.devices[s.Device].run(s) })
+	return start(ops.ClientID(s.Device), func() { p.devices[s.Device].run(s) })
 }
 
 // Wait implements runner.Workload. The devices stay connected.

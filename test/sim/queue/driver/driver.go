@@ -9,6 +9,7 @@ import (
 
 	"warren/test/sim/queue/history"
 	"warren/test/sim/queue/ops"
+	"warren/test/sim/runner"
 )
 
 const (
@@ -33,6 +34,7 @@ type Broker interface {
 
 // Driver runs the steps of one vhost.
 type Driver struct {
+	world        *runner.World
 	broker       Broker
 	clientSpecs  []ops.Client
 	name         string // of the vhost and of the restricted user
@@ -55,10 +57,11 @@ type Driver struct {
 	password        string // the restricted user's latest password
 }
 
-// newDriver returns a Driver for a vhost with the given name. The time of its history begins at start.
-func newDriver(b Broker, specs []ops.Client, name string, start time.Time) *Driver {
+// newDriver returns a Driver for a vhost with the given name.
+func newDriver(world *runner.World, b Broker, name string) *Driver {
+	specs := world.Schedule.Clients
 	d := &Driver{
-		broker: b, clientSpecs: specs, name: name, start: start,
+		world: world, broker: b, clientSpecs: specs, name: name, start: world.Epoch,
 		drainClients: map[string]*client{}, serverNames: map[string]string{}, rejectionCounts: map[int]int{}, sentAddresses: map[int]string{},
 	}
 	for _, c := range specs {
@@ -91,21 +94,22 @@ func (d *Driver) launchStep(s ops.Step) <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := d.clients[s.Client]
+	using := func(work func()) func() { return d.world.Using(&s, d.name, s.Queue, work) }
 	switch {
 	case s.UnlessCommitting && c.awaitsCommit():
 		return d.runAfter(nil, func() {})
 	case s.Op == ops.Tail:
-		return d.runAfter(nil, func() { d.pollTail(s) })
+		return d.runAfter(nil, using(func() { d.pollTail(s) }))
 	case s.Op == ops.List:
-		return d.runAfter(nil, func() { d.listConnections(s) })
+		return d.runAfter(nil, using(func() { d.listConnections(s) }))
 	case s.Op == ops.Login || s.Op == ops.HTTPLogin:
-		return d.runAfter(nil, func() { d.tryLogins(s) })
+		return d.runAfter(nil, using(func() { d.tryLogins(s) }))
 	case s.Op == ops.MoveQueue || s.Op == ops.MoveMessages || s.Op == ops.Backup && s.Async:
-		return d.runAfter(c.stepsDone, func() { d.runCommand(s) }) // these are slow, and overlap the client's next steps
+		return d.runAfter(c.stepsDone, using(func() { d.runCommand(s) })) // these are slow, and overlap the client's next steps
 	case s.Op.IsCommand():
-		return c.enqueue(func() { d.runCommand(s) })
+		return c.enqueue(using(func() { d.runCommand(s) }))
 	}
-	return c.enqueue(func() { c.perform(s) })
+	return c.enqueue(using(func() { c.perform(s) }))
 }
 
 // runAfter runs work once previous is closed, or at once if it is nil.

@@ -75,7 +75,7 @@ func (w *workload) SetUp() bool {
 	for _, step := range schedule.StepsOf[*ops.Step](s) {
 		vhost := s.ProgramOf(step).Index
 		if w.programs[vhost] == nil {
-			w.programs[vhost] = &program{workload: w, driver: newDriver(w.broker, s.Clients, fmt.Sprint(w.prefix, vhost), w.world.Epoch)}
+			w.programs[vhost] = &program{workload: w, driver: newDriver(w.world, w.broker, fmt.Sprint(w.prefix, vhost))}
 			w.programs[vhost].lossless = slices.Contains(s.Lossless, vhost)
 		}
 		w.programs[vhost].steps = append(w.programs[vhost].steps, *step)
@@ -147,6 +147,7 @@ func (w *workload) Report(result *search.Result) {
 		p := w.programs[vhost]
 		p.driver.History(func(h *history.History) {
 			result.Messages += len(h.Messages)
+			p.addLastingUses(h)
 			if len(p.violations) > 0 {
 				result.Log += fmt.Sprintf("history of %s:\n%s\n", p.driver.name, h.Timeline())
 			}

@@ -86,6 +86,9 @@ func (w *workload) SetUp() bool {
 // Start starts a step. Changes of role run one at a time, and everything else concurrently.
 func (w *workload) Start(step schedule.Step) (wait func()) {
 	s := *step.(*ops.Step)
+	start := func(key string, work func()) (wait func()) {
+		return w.sequencer.Start(&w.runningSteps, key, w.Using(step, vhost, s.Queue, work))
+	}
 	execute, isConcurrent := map[ops.Op]func(ops.Step){
 		ops.Publish:   w.publish,
 		ops.Consume:   w.consume,
@@ -93,9 +96,9 @@ func (w *workload) Start(step schedule.Step) (wait func()) {
 		ops.MoveQueue: w.moveQueue,
 	}[s.Op]
 	if isConcurrent {
-		return w.sequencer.Start(&w.runningSteps, "", func() { execute(s) })
+		return start("", func() { execute(s) })
 	}
-	return w.sequencer.Start(&w.runningSteps, "operator", func() { w.operator.execute(s) })
+	return start("operator", func() { w.operator.execute(s) })
 }
 
 // moveQueue asks both sides for the move. Whether they make it or not, it must have no effect on the messages.

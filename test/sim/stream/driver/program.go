@@ -91,9 +91,9 @@ func (p *program) startStep(s ops.Step) (wait func()) {
 	if s.Op == ops.Read && s.LastsMs == 0 {
 		group = &p.readers
 	}
-	return p.sequencer.Start(group, key, func() {
+	return p.sequencer.Start(group, key, p.Using(&s, p.vhost, streamName, func() {
 		_ = p.runRecordingFailure(s, func() error { return p.perform(s) }) // the history records the error
-	})
+	}))
 }
 
 func (p *program) perform(s ops.Step) error {

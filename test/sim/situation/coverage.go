@@ -1,0 +1,129 @@
+package situation
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	queueops "warren/test/sim/queue/ops"
+	"warren/test/sim/schedule"
+)
+
+const (
+	// detailedFrom is the number of schedules from which a report names what is missing.
+	detailedFrom = 100
+	// featuresShown bounds the features that a report names for each kind of event.
+	featuresShown = 20
+)
+
+// Coverage collects the situations of a search. It is safe for concurrent use.
+type Coverage struct {
+	mu      sync.Mutex
+	steps   map[string]int   // by feature, the number of steps that have it
+	reached map[int][]string // by seed
+}
+
+// NewCoverage returns the coverage of a search that has not begun.
+func NewCoverage() *Coverage { return &Coverage{steps: map[string]int{}, reached: map[int][]string{}} }
+
+// Add records the situations that a schedule has reached. A mixed schedule is left out, because the searches of
+// the other workloads cover their features.
+func (c *Coverage) Add(s *schedule.Schedule, situations []string) {
+	if len(s.Workloads()) > 1 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.reached[int(s.Seed)] = situations
+	for _, step := range s.Steps {
+		for _, feature := range FeaturesOfStep(s, step) {
+			c.steps[feature]++
+		}
+	}
+}
+
+// Possible returns each feature of the schedules during each kind of event, with the most used features first.
+// It omits moves if no step asks for one.
+func (c *Coverage) Possible() (situations []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	features := slices.Sorted(maps.Keys(c.steps))
+	slices.SortStableFunc(features, func(a, b string) int { return c.steps[b] - c.steps[a] })
+	for _, k := range kinds {
+		if k == Move && c.steps[string(queueops.MoveQueue)] == 0 {
+			continue
+		}
+		for _, feature := range features {
+			situations = append(situations, name(feature, k))
+		}
+	}
+	return situations
+}
+
+// Missed returns the possible situations that none of the given seeds has reached.
+func (c *Coverage) Missed(seeds []int) []string { return c.without(c.Possible(), seeds...) }
+
+func (c *Coverage) without(situations []string, seeds ...int) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	reached := map[string]bool{}
+	for _, seed := range seeds {
+		for _, s := range c.reached[seed] {
+			reached[s] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(situations), func(s string) bool { return reached[s] })
+}
+
+func (c *Coverage) seeds() []int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Sorted(maps.Keys(c.reached))
+}
+
+// Report counts the situations that the search has reached. After a long search, it also names the others.
+func (c *Coverage) Report() string {
+	seeds, possible := c.seeds(), len(c.Possible())
+	missed := c.Missed(seeds)
+	report := fmt.Sprintf("reached %d of %d situations\n", possible-len(missed), possible)
+	if len(seeds) < detailedFrom {
+		return report
+	}
+	byKind := map[Kind][]string{}
+	for _, s := range missed {
+		feature, k, _ := strings.Cut(s, separator)
+		byKind[Kind(k)] = append(byKind[Kind(k)], feature)
+	}
+	for _, k := range kinds {
+		features := byKind[k]
+		if len(features) > featuresShown {
+			features = append(features[:featuresShown], fmt.Sprintf("and %d more", len(features)-featuresShown))
+		}
+		if len(features) > 0 {
+			report += fmt.Sprintf("    never during %s: %s\n", k, strings.Join(features, ", "))
+		}
+	}
+	return report
+}
+
+// Cover returns up to limit seeds that reach what the search has reached and the given seeds have not. Each is the
+// one that adds the most to those before it.
+func (c *Coverage) Cover(given []int, limit int) (chosen []int) {
+	missed := c.Missed(given)
+	for len(chosen) < limit {
+		best, fewest := 0, missed
+		for _, seed := range c.seeds() {
+			remaining := c.without(missed, seed)
+			if len(remaining) < len(fewest) {
+				best, fewest = seed, remaining
+			}
+		}
+		if len(fewest) == len(missed) {
+			break
+		}
+		chosen, missed = append(chosen, best), fewest
+	}
+	return chosen
+}
