@@ -83,7 +83,7 @@ TEST_MODULES=(internal/tidy test/compat/goapi test/install/alerts test/install/u
 # model checker. The slowest packages come first, so that they do not run alone at the end. The go command
 # ignores the repetition.
 unit_packages() {
-	printf 'warren/%s\n' node bridge/migration test/sim/scenarios broker cmd/warren/ctl storage/raftlog storage/segment
+	printf 'warren/%s\n' node bridge/migration test/sim/scenarios broker/integration/{transfer,delivery} cmd/warren/ctl storage/raftlog storage/segment
 	go list ./... | grep -vxE 'warren/test/(sim|ordinary|harness/nemesis|(bench|compat|faults|install)/.*)'
 }
 

@@ -9,7 +9,7 @@ import (
 // subsystems lists the folders from the top down. A package may import its own subsystem and those after it.
 var subsystems = []string{
 	"test", "examples", "warrentest", "cmd", "node", "bridge", "management", "auth", "amqp", "frontend",
-	"broker", "broker/mqttsession", "broker/session", "broker/shard", "broker/standby", "broker/admin", "broker/compacted", "broker/stream", "broker/outbox", "broker/route",
+	"broker/integration", "broker/brokertest", "broker", "broker/mqttsession", "broker/session", "broker/shard", "broker/standby", "broker/admin", "broker/compacted", "broker/stream", "broker/outbox", "broker/route",
 	"broker/topology", "broker/metadata", "broker/peer", "broker/dispatch", "broker/browse",
 	"cluster", "storage", "fsm", "mq", "deploy", "internal",
 }

@@ -1,0 +1,2 @@
+// Package replication tests that whole brokers agree: metadata, leases, incarnations, deletions and feature levels.
+package replication

@@ -1,0 +1,133 @@
+package transfer
+
+import (
+	"testing"
+	"time"
+
+	"warren/broker/brokertest"
+	"warren/mq"
+)
+
+// fullQueue is the full queue "q", to which the queue "source" dead-letters.
+type fullQueue struct {
+	*brokertest.Client
+	t *testing.T
+}
+
+// newFullQueue limits the queue to one message of one byte, and fills it with "0".
+func newFullQueue(t *testing.T, h *brokertest.Cluster) fullQueue {
+	q := fullQueue{h.Nodes[0].Connect(t), t}
+	q.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-max-length-bytes", int32(1), "x-overflow", "reject-publish")})
+	q.MustDeclare(t, mq.QueueDeclare{Name: "source", Durable: true, Args: brokertest.Args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "q")})
+	q.PublishTo(t, "", "q", "0", -1)
+	return q
+}
+
+func (q fullQueue) deadLetter(bodies ...string) {
+	for _, body := range bodies {
+		q.PublishTo(q.t, "", "source", body, -1)
+		q.MustSettle(q.t, mq.Discard, q.MustGet(q.t, "source"))
+	}
+	brokertest.AdvanceTime(20 * time.Second)
+}
+
+// want takes one message for each letter, and tries to fill each free place with "x".
+func (q fullQueue) want(letters string) {
+	q.t.Helper()
+	got := ""
+	for range letters {
+		got += string(q.MustGet(q.t, "q").Content.Body())
+		q.MustPublish(q.t, "q", "x", brokertest.NewConfirms(), 1)
+		q.Flush()
+		brokertest.AdvanceTime(50 * time.Millisecond)
+	}
+	if got != letters {
+		q.t.Errorf("got %q, want %q", got, letters)
+	}
+}
+
+func TestDeadLettersGetFreePlacesInOrder(t *testing.T) {
+	for name, event := range map[string]func(*testing.T, *brokertest.Cluster){
+		"no event": func(*testing.T, *brokertest.Cluster) {},
+		"failover": func(_ *testing.T, h *brokertest.Cluster) {
+			h.SetLeader(1, h.Nodes[1])
+			brokertest.AdvanceTime(100 * time.Millisecond)
+		},
+		"move": func(t *testing.T, h *brokertest.Cluster) { h.RelocateWithLag(t, h.Nodes[2], 2)() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+				q := newFullQueue(t, h)
+				q.deadLetter("1", "2", "3", "4")
+				event(t, h)
+				q.want("01234x")
+			})
+		})
+	}
+}
+
+func TestGroupKeepsItsPlaceInLineThroughAFailover(t *testing.T) {
+	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+		q, view := newFullQueue(t, h), h.Nodes[0].View
+		h.RelocateWithLag(t, h.Nodes[2], 2)()
+		h.SetLeader(2, h.Nodes[1])
+		brokertest.AdvanceTime(time.Second)
+		h.Nodes[1].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "later", Durable: true, Args: view().Queue("/", "source").Args})
+		group := view().Queue("/", "source").Group
+		if group == view().Queue("/", "q").Group || group == view().Queue("/", "later").Group {
+			t.Fatal("the source must have a group of its own")
+		}
+		q.deadLetter("1", "2")
+		q.PublishTo(t, "", "later", "3", -1)
+		q.MustSettle(t, mq.Discard, q.MustGet(t, "later"))
+		brokertest.AdvanceTime(time.Second)
+		for _, n := range h.Nodes[1:] {
+			h.SetLeader(group, n)
+			brokertest.AdvanceTime(time.Second)
+		}
+		q.want("0123x")
+	})
+}
+
+func TestOversizedDeadLetterDoesNotBlockTheLine(t *testing.T) {
+	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		q := newFullQueue(t, h)
+		q.deadLetter("too large", "1", "2")
+		q.want("012x")
+	})
+}
+
+func TestLeaderWaitsForRulesOfNewQueue(t *testing.T) {
+	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		h.SetLeader(1, h.Nodes[1])
+		s := h.Nodes[0].Connect(t)
+		catchUp := h.Lag(mq.MetadataGroup, h.Nodes[1])
+		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-max-length", int32(1), "x-overflow", "reject-publish")})
+		for range 3 {
+			s.MustPublish(t, "q", "m", brokertest.NewConfirms(), 1)
+		}
+		s.Flush()
+		brokertest.AdvanceTime(100 * time.Millisecond)
+		catchUp()
+		brokertest.AdvanceTime(time.Second)
+		got := s.ReadyCount(t, "q")
+		if got != 1 {
+			t.Errorf("a queue with a limit of 1 has %d messages", got)
+		}
+	})
+}
+
+func TestUnavailableQueueDoesNotStallTheLineOfAnother(t *testing.T) {
+	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+		q := newFullQueue(t, h)
+		h.Nodes[2].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "remote"})
+		q.MustChange(t, mq.QueueDeclare{Name: "fanning", Durable: true, Args: brokertest.Args("x-dead-letter-exchange", "amq.fanout")},
+			mq.QueueBind{Queue: "q", Exchange: "amq.fanout"}, mq.QueueBind{Queue: "remote", Exchange: "amq.fanout"})
+		q.deadLetter("1")
+		q.PublishTo(t, "", "fanning", "f", -1)
+		defer h.Nodes[2].Pause()()
+		q.MustSettle(t, mq.Discard, q.MustGet(t, "fanning"))
+		q.deadLetter("2")
+		q.want("012x")
+	})
+}
