@@ -55,7 +55,7 @@ test.alerts = ./test.sh alerts
 ## check that a playbook with Ansible's community.rabbitmq modules converges; takes a few minutes
 test.ansible = $(WITH_WARREN) test/install/ansible/converge
 ## flip one bit in every file of a stopped node, TRIALS=200 times; SEED=n repeats a run
-test.bitrot = TRIALS=$(or $(TRIALS),200) $(GO_TEST) -timeout 12h -run TestFlippedBitsInEveryFile ./node
+test.bitrot = TRIALS=$(or $(TRIALS),200) $(GO_TEST) -timeout 12h -run TestFlippedBitsInEveryFile ./node/integration/durability
 ## validate the Helm chart with several sets of values against the Kubernetes schemas
 test.chart = test/install/kubernetes/chart check
 ## run the client library tests for minutes instead of seconds

@@ -9,6 +9,7 @@ import (
 
 	"warren/cluster"
 	"warren/cluster/identity"
+	"warren/node/internal/inspect"
 	"warren/node/listener"
 	"warren/node/membership"
 )
@@ -73,6 +74,11 @@ func (r *runner) runOnce(ctx context.Context, cfg Config) (*preparedNode, error)
 	}
 	if r.reset != nil {
 		n.resetter.Resume(r.reset)
+	}
+	if err := inspect.CallHook(ctx, n.parts(ports)); err != nil {
+		n.closeCluster()
+		n.logins.Close()
+		return nil, err
 	}
 	return p, n.run(ctx, ports)
 }

@@ -83,7 +83,7 @@ TEST_MODULES=(internal/tidy test/compat/goapi test/install/alerts test/install/u
 # model checker. The slowest packages come first, so that they do not run alone at the end. The go command
 # ignores the repetition.
 unit_packages() {
-	printf 'warren/%s\n' node bridge/migration test/sim/scenarios broker/integration/{transfer,delivery} cmd/warren/ctl storage/raftlog storage/segment
+	printf 'warren/%s\n' node/integration/{lifecycle,durability,management,protocols} bridge/migration test/sim/scenarios broker/integration/{transfer,delivery} cmd/warren/ctl storage/raftlog storage/segment
 	go list ./... | grep -vxE 'warren/test/(sim|ordinary|harness/nemesis|(bench|compat|faults|install)/.*)'
 }
 
@@ -197,7 +197,7 @@ section_promises() {
 	in_module test/install/up go_test -short -count=1 . || failed=1
 	go_test -short ./test/install/manual ./test/faults/envelope || failed=1
 	go_test ./cmd/warren/config || failed=1
-	go_test -run TestRoleAccessMatchesDocs ./node || failed=1
+	go_test -run TestRoleAccessMatchesDocs ./node/integration/management || failed=1
 	return $failed
 }
 
@@ -403,7 +403,7 @@ section_slowrace() { race_test -timeout 4h -p 2 $(race_packages); }
 
 section_transfer() { PIPE_AMQP='' MESSAGES=100000 process_test -timeout 10m -run TestTransfer ./test/install/pipe; }
 
-section_bitrot() { TRIALS=${TRIALS:-20} go_test -v -count=1 -timeout 12h -run TestFlippedBitsInEveryFile ./node; }
+section_bitrot() { TRIALS=${TRIALS:-20} go_test -v -count=1 -timeout 12h -run TestFlippedBitsInEveryFile ./node/integration/durability; }
 
 section_restart() { process_test -tags nightly -timeout 10m -run RollingRestart ./test/faults/upgrade; }
 

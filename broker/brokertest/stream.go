@@ -115,6 +115,7 @@ func (h *StreamCluster) OpenCursor(node int, start mq.StreamStart) mq.StreamCurs
 	return c
 }
 
+// Arguments of stream consumers.
 var (
 	OffsetFirst    = mq.Field{Key: mq.StreamOffsetHeader, Value: "first"}
 	OffsetTracking = mq.Field{Key: "x-stream-automatic-offset-tracking", Value: true}

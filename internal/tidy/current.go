@@ -121,7 +121,7 @@ func Irreversibles(t *Tree) (violations []Violation) {
 	for _, f := range t.Files {
 		for _, d := range f.AST.Decls {
 			fn, ok := d.(*ast.FuncDecl)
-			if !ok || f.Test || fn.Body == nil || exemptFunctions[f.Dir+"."+fn.Name.Name] != "" {
+			if !ok || f.isTestCode() || fn.Body == nil || exemptFunctions[f.Dir+"."+fn.Name.Name] != "" {
 				continue
 			}
 			primitive := firstUse(fn, func(name string) bool { return isPrimitive(f.Dir, name) })

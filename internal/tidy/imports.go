@@ -51,6 +51,10 @@ var prohibitions = []struct {
 	},
 }
 
+// fixtureDirs lists the fixtures of whole brokers and nodes. Only tests may import them, and the rules treat their
+// imports and their changes of a cluster like those of tests.
+var fixtureDirs = []string{"broker/brokertest", "node/nodetest"}
+
 // socketFreeDirs lists the folders that may not import net. They may import net/url, which only parses text.
 var socketFreeDirs = []string{"mq", "amqp/wire", "broker", "fsm", "storage"}
 
@@ -115,7 +119,7 @@ func checkImport(f *File, path string) string {
 	}
 	for name, users := range thirdPartyModules {
 		if within(path, name) {
-			if f.Test || within(f.Dir, users...) {
+			if f.isTestCode() || within(f.Dir, users...) {
 				return ""
 			}
 			return "the module is confined to " + strings.Join(users, ", ")
@@ -132,8 +136,10 @@ func checkOwnImport(f *File, dir string) string {
 	switch {
 	case from < 0 || to < 0:
 		return "one of them belongs to no subsystem"
-	case f.Test:
+	case f.isTestCode():
 		return ""
+	case within(dir, fixtureDirs...):
+		return "it is for tests"
 	case to < from:
 		return subsystems[to] + " is above " + subsystems[from]
 	}

@@ -32,6 +32,9 @@ type File struct {
 	Text []byte
 }
 
+// isTestCode reports whether f is a test, or belongs to one of fixtureDirs.
+func (f *File) isTestCode() bool { return f.Test || within(f.Dir, fixtureDirs...) }
+
 // Violation is a breach of a rule.
 type Violation struct {
 	At   string // file:line
