@@ -40,6 +40,10 @@ const (
 	HangDisk    Kind = "hang-disk"     // Node's syncs block until it exits
 	SlowDisk    Kind = "slow-disk"     // each sync of Node, or with All of every node, takes Amount
 	FailSync    Kind = "fail-sync"     // Node's next sync fails, and it exits
+	// FullDisk gives Node a disk alarm for Amount, and then makes its writes fail for Fault.Lasts.
+	FullDisk Kind = "full-disk"
+	// Freeze stops the process of Node as SIGSTOP does. Its sockets still accept data.
+	Freeze Kind = "freeze"
 )
 
 // Outages. The affected nodes stay down until every group that still has a running majority has made
@@ -80,7 +84,7 @@ const (
 )
 
 // Kinds returns the kinds that can strike a cluster of three nodes at any step. That excludes SetReplicas, and
-// SlowDisk, which matters only under a long load.
+// SlowDisk, which matters only under a long load. FullDisk and Freeze are drawn separately.
 func Kinds() []Kind {
 	return []Kind{
 		Isolate, IsolateInbound, IsolateOutbound, CutPair, OneWay, IsolateAll, SlowLinks, LossyLinks, HoldLink, ResetLinks,
@@ -125,8 +129,8 @@ type Fault struct {
 	Amount time.Duration `json:"amount,omitempty"`
 	// Percent is the packet loss of LossyLinks, or the share of writes that ResetLinks fails.
 	Percent int `json:"percent,omitempty"`
-	// All widens the fault. A lag then affects all nodes, HoldLink and ResetLinks affect both directions, and
-	// Outage affects the largest minority.
+	// All widens the fault. A lag, FullDisk and Freeze then affect all nodes, HoldLink and ResetLinks affect both
+	// directions, and Outage affects the largest minority.
 	All bool `json:"all,omitempty"`
 	// Zone widens an Outage to a zone.
 	Zone bool `json:"zone,omitempty"`
@@ -135,8 +139,11 @@ type Fault struct {
 	// Orderly applies to RestartLagging, outages and Recover. The nodes that will be restarted are shut down
 	// gracefully instead of being killed.
 	Orderly bool `json:"orderly,omitempty"`
-	// Torn makes a power loss keep a random part of the unsynced writes, instead of none.
+	// Torn makes a power loss keep a random part of the unsynced writes, instead of none. It makes a full disk
+	// keep half of each write that fails.
 	Torn bool `json:"torn,omitempty"`
+	// Preallocated lets the Raft log write to its existing files on a full disk, as most file systems do.
+	Preallocated bool `json:"preallocated,omitempty"`
 	// When, if set, defers the fault until an event.
 	When Trigger `json:"when,omitzero"`
 }
@@ -160,6 +167,7 @@ func (f Fault) String() string {
 	addIf(f.Replicas != 0, "replicas=%d", f.Replicas)
 	addIf(f.Orderly, "orderly")
 	addIf(f.Torn, "torn")
+	addIf(f.Preallocated, "preallocated")
 	addIf(f.When != Trigger{}, "when=%+v", f.When)
 	return s
 }
@@ -211,6 +219,13 @@ func Draw(rnd *rand.Rand, kind Kind, nodes int) Fault {
 	case ClockJump:
 		if f.Amount = logUniform(rnd, time.Second, 6*time.Hour); flipCoin() {
 			f.Amount = -f.Amount
+		}
+	case Freeze:
+		f.All = rnd.IntN(8) == 0
+	case FullDisk:
+		f.All, f.Torn, f.Preallocated = rnd.IntN(4) == 0, flipCoin(), flipCoin()
+		if rnd.IntN(3) == 0 {
+			f.Amount = logUniform(rnd, time.Second, 4*time.Second)
 		}
 	case Recover:
 		f.Orderly = flipCoin()

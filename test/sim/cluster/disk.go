@@ -41,6 +41,7 @@ func powerLoss(partial bool) crashMode {
 // preallocated files would fill the memory with zeros.
 type disk struct {
 	*vfs.Mem
+	space *space
 
 	mu           sync.Mutex
 	rnd          *rand.Rand
@@ -52,8 +53,8 @@ type disk struct {
 	faultCrash   crashMode // how the machine crashes after such an exit
 }
 
-func newDisk(m *vfs.Mem, seed uint64) *disk {
-	d := &disk{Mem: m, rnd: rand.New(rand.NewPCG(seed, 2)), faultCrash: killed}
+func newDisk(m *vfs.Mem, s *space, seed uint64) *disk {
+	d := &disk{Mem: m, space: s, rnd: rand.New(rand.NewPCG(seed, 2)), faultCrash: killed}
 	m.Inject(d.beforeOp)
 	return d
 }
@@ -67,11 +68,14 @@ func newFileSystem(dir string) *vfs.Mem {
 	return m.Crash(vfs.LoseNothing)
 }
 
-// beforeOp delays or fails the syncs of the WAL. Other syncs take no time, because nodes hold a mutex during
+func isInWAL(name string) bool { return filepath.Base(filepath.Dir(name)) == walDir }
+
+// beforeOp fails the writes to a full disk.
+// It also delays or fails the syncs of the WAL. Other syncs take no time, because nodes hold a mutex during
 // some of them, and the simulated clock stops while a goroutine waits for a mutex.
 func (d *disk) beforeOp(op vfs.Op, name string) (err error) {
-	if op != vfs.OpSync || filepath.Base(filepath.Dir(name)) != walDir {
-		return nil
+	if op != vfs.OpSync || !isInWAL(name) {
+		return d.space.check(op, name)
 	}
 	d.mu.Lock()
 	stall := max(0, time.Until(d.stalledUntil))
@@ -142,7 +146,7 @@ func (d *disk) afterCrash(mode crashMode, oldDir, newDir string) (*disk, error) 
 		survivingFS = d.Crash(vfs.LoseAll)
 	}
 	err := errors.Join(survivingFS.Rename(oldDir, newDir), survivingFS.SyncDir(filepath.Dir(newDir)))
-	return newDisk(survivingFS, d.rnd.Uint64()), err
+	return newDisk(survivingFS, d.space, d.rnd.Uint64()), err
 }
 
 type sparseFile struct{ vfs.File }

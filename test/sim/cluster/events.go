@@ -12,7 +12,11 @@ import (
 func (c *Cluster) Events() []situation.Event {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(c.events)
+	events := slices.Clone(c.events)
+	for _, m := range c.machines {
+		events = append(events, m.space.events()...)
+	}
+	return events
 }
 
 // recordEvent records an event at some places. The zero Place stands for all. The caller holds c.mu.

@@ -47,6 +47,10 @@ func (c *Cluster) injectNow(f fault.Fault) {
 		c.restart(f, c.machinesFrom(f.Node)...)
 	case fault.StallDisk, fault.HangDisk, fault.FailSync:
 		c.impairDisk(f, m)
+	case fault.FullDisk:
+		c.fillDisks(f, m)
+	case fault.Freeze:
+		c.freeze(f, m)
 	case fault.SlowDisk:
 		c.slowDisks(f, m)
 	case fault.LagMetadata, fault.LagGroup:

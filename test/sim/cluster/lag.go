@@ -60,8 +60,8 @@ func (c *Cluster) removeLag(m *machine, l *lag) {
 	close(l.done)
 }
 
-// laggingMachines returns the machines on which a fault delays a log.
-func (c *Cluster) laggingMachines(f fault.Fault, m *machine) []*machine {
+// affectedMachines returns m, or all machines for a fault with All.
+func (c *Cluster) affectedMachines(f fault.Fault, m *machine) []*machine {
 	if f.All {
 		return c.machinesFrom(f.Node)
 	}
@@ -76,7 +76,7 @@ func (c *Cluster) lagLog(f fault.Fault, m *machine) {
 		group = c.groups[modulo(f.Group, len(c.groups))]
 		c.mu.Unlock()
 	}
-	for _, m := range c.laggingMachines(f, m) {
+	for _, m := range c.affectedMachines(f, m) {
 		defer c.removeLag(m, c.addLag(m, group, f.Amount, make(chan struct{})))
 	}
 	c.sleep(f.Lasts)
@@ -86,7 +86,7 @@ func (c *Cluster) lagLog(f fault.Fault, m *machine) {
 // because the replay may have to wait for an election.
 func (c *Cluster) restartLagging(f fault.Fault, m *machine) {
 	defer c.endFault(c.beginFault(f))
-	machines := c.laggingMachines(f, m)
+	machines := c.affectedMachines(f, m)
 	c.shutDown(f.Orderly, machines...)
 	c.sleep(restartPause)
 	replaying := make(chan struct{})

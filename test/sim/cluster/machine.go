@@ -15,6 +15,7 @@ import (
 	"warren/internal/tuning"
 	"warren/node"
 	"warren/test/sim/network"
+	"warren/test/sim/scheduler"
 )
 
 const (
@@ -55,6 +56,7 @@ type machine struct {
 	dir             string
 	crashes         int
 	disk            *disk
+	space           space
 	process         *process // nil while none runs
 	downCount       int      // number of faults that keep the machine down
 	beingRemoved    bool
@@ -72,10 +74,12 @@ type process struct {
 	host          *network.Host
 	httpClient    *http.Client // for health checks
 	cancel        context.CancelFunc
-	stopping      bool               // a graceful stop was requested; Cluster.mu guards it
-	serving       chan struct{}      // closed when it accepts clients
-	detached      chan struct{}      // closed when it is detached from its machine
-	restoreCounts map[snapshot]int   // guarded by Cluster.mu
+	stopping      bool             // a graceful stop was requested; Cluster.mu guards it
+	serving       chan struct{}    // closed when it accepts clients
+	detached      chan struct{}    // closed when it is detached from its machine
+	restoreCounts map[snapshot]int // guarded by Cluster.mu
+	goroutines    *scheduler.Process
+	unfreeze      func()             // nil unless it is frozen; Cluster.mu guards it
 	listQueues    tuning.QueueLister // guarded by Cluster.mu
 }
 
@@ -87,7 +91,7 @@ func (c *Cluster) addMachine(bootstrapExpect int) *machine {
 		m.zone = string(zones[len(c.machines)%len(zones)])
 	}
 	m.dir = filepath.Join(c.dir, m.name)
-	m.disk = newDisk(newFileSystem(m.dir), c.rnd.Uint64())
+	m.disk = newDisk(newFileSystem(m.dir), &m.space, c.rnd.Uint64())
 	c.machines = append(c.machines, m)
 	return m
 }
@@ -106,14 +110,15 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 		}
 	}
 	cfg.Access, cfg.LoopbackUsers = c.nextAccess(m), nil
-	cfg.DiskFreeLimitBytes, cfg.BallastBytes = 1, 1 // these apply to the real disk
-	cfg.MemoryHighWatermark = 1                     // all nodes share one process
+	cfg.DiskFreeLimitBytes, cfg.BallastBytes = diskFreeLimit, 1 // the ballast would be a real file
+	cfg.MemoryHighWatermark = 1                                 // all nodes share one process
 	cfg.TotalMemoryBytes = memoryBytes
 	cfg.Network, cfg.Files = p.host, p.disk
 	cfg.Tuning = tuning.Tuning{
 		Limits:      c.cfg.Limits,
 		BeforeApply: func(group uint32) { c.delayApply(m, p, group) },
 		ClockOffset: func() time.Duration { return time.Duration(m.clockOffset.Load()) },
+		DiskSpace:   m.space.measure,
 		WatchQueues: func(list tuning.QueueLister) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
@@ -140,6 +145,7 @@ func (c *Cluster) startProcess(m *machine) {
 	p := &process{
 		dir: m.dir, disk: m.disk, host: c.net.Host(m.number), httpClient: &http.Client{Transport: c.transport(true)},
 		cancel: cancel, serving: make(chan struct{}), detached: make(chan struct{}), restoreCounts: map[snapshot]int{},
+		goroutines: scheduler.NewProcess(),
 	}
 	for _, port := range []uint16{amqpPort, stompPort} {
 		p.host.Refuse(port, true)
@@ -153,11 +159,12 @@ func (c *Cluster) startProcess(m *machine) {
 	cfg.Fatal = func(err error) {
 		p.host.Kill()
 		if !failed.Swap(true) {
-			c.goroutines.Go(func() { c.handleFailure(m, p, err) })
+			c.goOutside(func() { c.handleFailure(m, p, err) })
 		}
 	}
 	c.goroutines.Go(func() {
-		err := node.Run(ctx, cfg, slog.New(&logHandler{cluster: c, machine: m, process: p}))
+		var err error
+		p.goroutines.Run(func() { err = node.Run(ctx, cfg, slog.New(&logHandler{cluster: c, machine: m, process: p})) })
 		if !failed.Load() {
 			c.handleReturn(m, p, err)
 		}
@@ -193,7 +200,7 @@ func (c *Cluster) handleFailure(m *machine, p *process, err error) {
 			return
 		}
 		c.journal.addEvent("%s has exited: %v", m.name, err)
-		if removed := m.beingRemoved && isRemovedError(err); !removed && !p.disk.faulted() {
+		if removed := m.beingRemoved && isRemovedError(err); !removed && !p.disk.faulted() && !mayEndOnFullDisk(err) {
 			c.reportLocked("%s ended without an injected cause: %v", m.name, err)
 		}
 		c.recordProcessEnd(m)
@@ -261,6 +268,7 @@ func (m *machine) detach(mode crashMode) {
 	}
 	p.httpClient.CloseIdleConnections()
 	p.cancel()
+	p.thaw()
 }
 
 // stop gracefully stops the processes of machines, and keeps the machines down until release is called.
@@ -274,6 +282,7 @@ func (c *Cluster) stop(machines ...*machine) {
 			c.recordProcessEnd(m)
 			stopping[m], m.process.stopping = m.process, true
 			m.process.cancel()
+			m.process.thaw()
 		}
 	}
 	c.mu.Unlock()

@@ -196,7 +196,7 @@ func (c *Cluster) runRecover(survivors []*machine) (err error) {
 			err = errors.Join(err, importErr)
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			m.disk = newDisk(files, c.rnd.Uint64())
+			m.disk = newDisk(files, &m.space, c.rnd.Uint64())
 		}()
 		r, exportErr := recovery.Inspect(c.ctx, dir, fatal, log)
 		if exportErr != nil {

@@ -45,7 +45,7 @@ func (c *Cluster) fireTriggers(event fault.Event, m *machine, group string) (fir
 			}
 			fired = true
 			c.triggeredFaults.Add(1)
-			c.goroutines.Go(func() {
+			c.goOutside(func() {
 				defer c.triggeredFaults.Done()
 				if c.sleep(f.When.Delay) {
 					c.injectNow(f)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren/test/harness/fault"
+	"warren/test/sim/scheduler"
 )
 
 const (
@@ -122,4 +123,11 @@ func (n *Network) drawTransit(l fault.Link) (delay time.Duration, lost bool) {
 	i := n.impairment(l)
 	delay = i.Latency/2 + time.Duration(n.rnd.Int64N(int64(i.Latency)+1))
 	return delay, i.blocks() || i.Loss > 0 && n.rnd.Float64() < i.Loss
+}
+
+// afterFunc starts a timer of the network. It fires even if the process that caused it is frozen.
+func afterFunc(d time.Duration, do func()) (t *time.Timer) {
+	var simulator *scheduler.Process
+	simulator.Run(func() { t = time.AfterFunc(d, do) })
+	return t
 }

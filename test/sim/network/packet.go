@@ -55,7 +55,7 @@ func (p *packetConn) WriteTo(b []byte, a net.Addr) (int, error) {
 		return len(b), nil
 	}
 	pkt := packet{p.addr, slices.Clone(b)}
-	time.AfterFunc(delay, func() {
+	afterFunc(delay, func() {
 		n.mu.Lock()
 		receiver := n.packetConns[netip.AddrPortFrom(to.Addr().Unmap(), to.Port())]
 		n.mu.Unlock()

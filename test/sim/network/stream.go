@@ -51,7 +51,7 @@ func (s *stream) applyLinkState() {
 	}
 	switch cut := s.isCut(); {
 	case cut && s.timeout == nil:
-		s.timeout = time.AfterFunc(userTimeout, func() {
+		s.timeout = afterFunc(userTimeout, func() {
 			s.net.mu.Lock()
 			defer s.net.mu.Unlock()
 			if s.timeout != nil { // otherwise the link was repaired just as the timer fired

@@ -152,6 +152,7 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 	if g.queues != nil {
 		g.withStream(keysStream).addKeyOrder(g.queues, len(setUp))
 	}
+	g.withStream(machineStream).addMachineFaults(len(setUp), len(g.Steps)-len(deferred))
 	return g.Schedule
 }
 

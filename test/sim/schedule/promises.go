@@ -74,5 +74,6 @@ func (g *generator) drawScriptFault(s queueops.Script) *Fault {
 	if g.chance(0.7) {
 		step.AtLeaderOf, step.Program = pick(g, s.Queues...), s.Program
 	}
+	g.withStream(machineStream).replaceByMachineFault(step)
 	return step
 }

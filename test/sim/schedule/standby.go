@@ -27,6 +27,7 @@ func WithStandby(seed uint64) *Schedule {
 	for range pick(g, 0, 1, 1, 2, 3) {
 		g.insert(g.rnd.IntN(len(g.Steps)), g.standbyFault())
 	}
+	g.withStream(machineStream).addMachineFaults(0, len(g.Steps))
 	return g.Schedule
 }
 

@@ -45,7 +45,7 @@ func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 		switch f.Kind {
 		case fault.ClockJump:
 			continue
-		case fault.Kill, fault.Restart, fault.Drain, fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance, fault.SetReplicas:
+		case fault.Kill, fault.FullDisk, fault.Restart, fault.Drain, fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance, fault.SetReplicas:
 		default:
 			if f.Kind != fault.RestartLagging || f.All {
 				fs.disruptions = append(fs.disruptions, affected)
@@ -80,7 +80,8 @@ func (fs *faultSpans) affectedSpan(f history.Fault) span {
 // all. After a change of the members, a group may briefly depend on one node.
 func affectsOneNode(f history.Fault, all []history.Fault, latency time.Duration) bool {
 	widened := span{From: f.From - recoveryTime - latency, To: f.To + recoveryTime + latency}
-	return (f.Kind == fault.Isolate || f.Kind == fault.PowerOff) && !slices.ContainsFunc(all, func(other history.Fault) bool {
+	silencesOne := f.Kind == fault.Isolate || f.Kind == fault.PowerOff || f.Kind == fault.Freeze && !f.All
+	return silencesOne && !slices.ContainsFunc(all, func(other history.Fault) bool {
 		return other != f && other.Overlaps(widened) || slices.Contains([]fault.Kind{fault.Grow, fault.Shrink, fault.Forget, fault.Recover}, other.Kind)
 	})
 }
@@ -108,6 +109,31 @@ func (fs *faultSpans) keepsPrefetch(node int, s span) bool {
 		}
 	}
 	return fs.noDisruption(s)
+}
+
+// keyLease is how long a node may be cut off before it closes the connections that hold keys.
+const keyLease = 8 * time.Second
+
+// frozenAtKeyLeaseEnd returns the first time after t at which a node should close those connections, and cannot
+// because it is frozen. An earlier fault may have cut it off already.
+func (fs *faultSpans) frozenAtKeyLeaseEnd(node int, t timestamp) timestamp {
+	first := never
+	for _, f := range fs.faults {
+		if f.Kind != fault.Freeze || f.NodeNumber != node && !f.All {
+			continue
+		}
+		cutOffAt := f.From
+		for _, other := range fs.faults {
+			if other.Overlaps(f.Span) {
+				cutOffAt = min(cutOffAt, other.From)
+			}
+		}
+		at := max(t, f.From, cutOffAt+keyLease)
+		if at <= f.From+f.Lasts {
+			first = min(first, at)
+		}
+	}
+	return first
 }
 
 // reportWait is how long a new leader waits for a node to report its consumers' unacknowledged deliveries.

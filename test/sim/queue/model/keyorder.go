@@ -57,12 +57,12 @@ func (m *model) checkSuccession(earlier, later *stay) {
 	}
 }
 
-// keyHeldUntil returns the time until which a delivery holds its key, whatever the faults.
+// keyHeldUntil returns the time until which a delivery holds its key. Of all faults, only a long freeze shortens it.
 func (m *model) keyHeldUntil(d *delivery) timestamp {
 	if d.Request.NoAck {
 		return min(d.SettledAt, d.earliestRequeue)
 	}
-	return min(d.SettledAt, d.channel.End.From, m.earliestTimeout(d))
+	return min(d.SettledAt, d.channel.End.From, m.earliestTimeout(d), m.faults.frozenAtKeyLeaseEnd(d.channel.Node, d.At))
 }
 
 // checkSingleWorker checks that two clients never hold a message with a key at once.

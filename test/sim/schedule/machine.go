@@ -1,0 +1,59 @@
+package schedule
+
+import (
+	"cmp"
+
+	"warren/test/harness/fault"
+	linkops "warren/test/sim/link/ops"
+	queueops "warren/test/sim/queue/ops"
+)
+
+const (
+	// machineStream selects the random numbers for frozen processes and full disks.
+	machineStream = 102
+	// machineFaultShare is the share of the schedules that have them.
+	machineFaultShare = 0.2
+)
+
+// addMachineFaults sometimes freezes processes or fills disks, after steps with indexes in [from, to).
+func (g *generator) addMachineFaults(from, to int) {
+	if !g.chance(machineFaultShare) {
+		return
+	}
+	for range pick(g, 1, 1, 2) {
+		at := from + g.rnd.IntN(to-from)
+		step := &Fault{Op: Inject, Side: g.rnd.IntN(len(g.Clusters)), Async: true}
+		step.Fault = g.drawMachineFault(g.Clusters[step.Side].Nodes)
+		switch n := g.rnd.IntN(10); {
+		case n < 2:
+			step.Fault.When = fault.DrawTrigger(g.rnd, fault.Applying)
+		case n < 7:
+			g.aimAt(step, g.Steps[at])
+		}
+		g.insertAfter(at, step)
+	}
+}
+
+// aimAt directs a fault at the node that leads the queue of a step, or hosts its link.
+func (g *generator) aimAt(f *Fault, step Step) {
+	switch s := step.(type) {
+	case *queueops.Step:
+		f.Side, f.Program, f.AtLeaderOf = 0, g.ProgramOf(s).Index, cmp.Or(s.Queue, "q0")
+	case *linkops.Step:
+		f.Side, f.Program, f.AtHost = g.Links[s.Program].Host, s.Program, true
+	}
+}
+
+// replaceByMachineFault sometimes changes the only fault of a schedule with scripts. Only about a third of the
+// promise schedules have such a fault.
+func (g *generator) replaceByMachineFault(step *Fault) {
+	if g.chance(2 * machineFaultShare) {
+		step.Fault = g.drawMachineFault(g.Clusters[0].Nodes)
+	}
+}
+
+func (g *generator) drawMachineFault(nodes int) fault.Fault {
+	f := fault.Draw(g.rnd, pick(g, fault.Freeze, fault.FullDisk), nodes)
+	f.Lasts = pick(g, f.Lasts, g.beyondLeaseDuration(), g.beyondLeaseDuration(), g.declaredDownDuration())
+	return f
+}
