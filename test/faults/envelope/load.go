@@ -349,6 +349,16 @@ func (l Load) hotKeyCost() time.Duration {
 	return time.Duration(commits*l.Nodes) * commit
 }
 
+// streamReadCost is the CPU time that reading streams may add to estimatedCost. Unlike a queue's message, a stream's is
+// parsed for each delivery, and copied to add its offset. Only the stream protocol delivers chunks as they are.
+func (l Load) streamReadCost() time.Duration {
+	if l.Kind != stream || l.ConsumeProtocol == stream {
+		return 0
+	}
+	const conversion = 2500 * time.Nanosecond
+	return time.Duration(l.Messages*l.sinkCount()) * conversion
+}
+
 // standbyCost is the CPU time that a standby may add to estimatedCost: that of the load on one more node.
 func (l Load) standbyCost() time.Duration {
 	if l.Standby == none {

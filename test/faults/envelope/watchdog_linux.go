@@ -80,7 +80,9 @@ func (r *run) watchProgress() {
 			r.failStalled()
 		}
 		idle := time.Duration(idleShare * float64(len(r.allNodes())) * float64(r.now()))
-		if total, bound := time.Duration(r.cpu.Add(int64(used))), cpuFactor*(r.load.estimatedCost()+r.load.hotKeyCost()+r.load.standbyCost())+cpuSlack+idle; total > bound {
+		total := time.Duration(r.cpu.Add(int64(used)))
+		expected := r.load.estimatedCost() + r.load.hotKeyCost() + r.load.streamReadCost() + r.load.standbyCost()
+		if total > cpuFactor*expected+cpuSlack+idle {
 			r.fail("cost", "the nodes have used %.1f s of CPU time for a load that is estimated at %.1f s", total.Seconds(), r.load.estimatedCost().Seconds())
 		}
 	}
