@@ -163,6 +163,12 @@ func New(lane peer.Lane, o Options) *Broker {
 // PrefetchLimits returns the count of shard.Options.PrefetchLimits for all shards.
 func (b *Broker) PrefetchLimits() uint64 { return b.prefetchLimits.Load() }
 
+// WindowWaits returns the count of peer.Flow.WindowWaits.
+func (b *Broker) WindowWaits() uint64 { return b.peers.Flow.WindowWaits() }
+
+// ChangeWaits returns the count of metadata.Replica.ChangeWaits.
+func (b *Broker) ChangeWaits() uint64 { return b.meta.ChangeWaits() }
+
 // AddShard adds this node's replica of a queue group. The replica pages bodies out to folder and closes it
 // when it is closed. If folder is nil, bodies stay in memory.
 func (b *Broker) AddShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {

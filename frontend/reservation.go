@@ -163,6 +163,10 @@ func (c *Conn) checkProgress() {
 	}
 	state.mu.Unlock()
 	if stalled {
+		c.server.slowSenders.Add(1)
 		c.forceClose(errSlowMessage)
 	}
 }
+
+// SlowSenders returns how many connections were closed because they kept memory from other publishers.
+func (s *Server) SlowSenders() uint64 { return s.slowSenders.Load() }

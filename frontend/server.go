@@ -52,6 +52,7 @@ type Server struct {
 	txLoadAccount       *budget.Account // see txLoadBytes
 	txBlockedAccount    *budget.Account // see txBlockedBytes
 	txMetadataBytes     atomic.Int64    // see Transaction.ReserveMetadata
+	slowSenders         atomic.Uint64
 
 	writeBuffers sync.Pool // *[]byte for Writer.Buf, so that idle connections keep none
 

@@ -319,6 +319,10 @@ func collectProtections(out chan<- prometheus.Metric, p *api.Protections) {
 	for name, count := range p.Engaged {
 		out <- newConstMetric("warren_protection_engaged_total", "Times that a protection has delayed, limited or moved something", counter, float64(count), prometheus.Labels{"protection": name})
 	}
+	for name, count := range p.FlowWaits {
+		out <- newConstMetric("warren_flow_waits_total", "Times that work has waited for earlier work of its kind to finish", counter, float64(count), prometheus.Labels{"limit": name})
+	}
+	out <- newConstMetric("warren_standby_pause_seconds_total", "Time for which this node has paused the cluster's queues to capture them for a standby (seconds)", counter, p.StandbyPauseSeconds, nil)
 	out <- newConstMetric("warren_leaders_balanced_total", "Leadership transfers started because this node led more Raft groups than another", counter, float64(p.LeadersBalanced), nil)
 	out <- newConstMetric("warren_queues_rebalanced_total", "Moves of queues started by a rebalance, or because the cluster has grown", counter, float64(p.QueuesRebalanced), nil)
 	out <- newConstMetric("warren_cpu_scarcity", "0 while the node has CPU time to spare, and up to 1 as it uses up its processors or waits for them", gauge, p.CPUScarcity, nil)

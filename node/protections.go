@@ -21,9 +21,16 @@ func (n *Node) protections() api.Protections {
 			"stream_pacing":  n.broker.Streams.Pacer.Waits(),
 			"unfit":          n.fitness.UnfitVerdicts(),
 			"queue_move":     reliefMoves,
+			"slow_sender":    n.clients.SlowSenders(),
 		},
-		LeadersBalanced:  n.leaders.Balanced(),
-		QueuesRebalanced: requestedMoves,
+		FlowWaits: map[string]uint64{
+			"delivery_window":  n.broker.WindowWaits(),
+			"metadata_changes": n.broker.ChangeWaits(),
+			"rejects":          n.broker.SettlementWaits(),
+		},
+		LeadersBalanced:     n.leaders.Balanced(),
+		QueuesRebalanced:    requestedMoves,
+		StandbyPauseSeconds: n.site.PausedTime().Seconds(),
 	}
 	if n.cfg.CPUScarcity != nil {
 		p.CPUScarcity = n.cfg.CPUScarcity()

@@ -25,6 +25,7 @@ const (
 type admission struct {
 	slots     chan struct{} // a semaphore
 	succeeded atomic.Uint64
+	waits     atomic.Uint64
 }
 
 func newAdmission() *admission { return &admission{slots: make(chan struct{}, changesMax)} }
@@ -47,7 +48,11 @@ func (a *admission) run(ctx context.Context, change func() error) error {
 	return err
 }
 
+// ChangeWaits returns how many changes have waited for earlier ones to finish.
+func (m *Replica) ChangeWaits() uint64 { return m.admission.waits.Load() }
+
 func (a *admission) awaitSlot(ctx context.Context) error {
+	a.waits.Add(1)
 	ctx, cancel := progress.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()
 	a.reportProgress(ctx, a.succeeded.Load())

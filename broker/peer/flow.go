@@ -54,6 +54,15 @@ type Flow struct {
 // AnyClosed reports whether any window is full or has waiters. If not, a leader can skip checking them.
 func (f *Flow) AnyClosed() bool { return f.closedCount.Load() > 0 }
 
+// WindowWaits returns how often a queue has waited for a window.
+func (f *Flow) WindowWaits() (waits uint64) {
+	for _, value := range f.destinations.Range {
+		d := value.(*Destination)
+		waits += d.Frames.waits.Load() + d.Loans.waits.Load()
+	}
+	return waits
+}
+
 // To returns the sending side for a node.
 func (f *Flow) To(node mq.NodeID) *Destination {
 	if d, ok := f.destinations.Load(node); ok {

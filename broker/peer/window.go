@@ -9,6 +9,7 @@ import (
 // that find it closed wait, and are served in FIFO order. It is safe for concurrent use.
 type Window struct {
 	closedCount *atomic.Int32 // number of this node's windows that are closed; shared by all of them
+	waits       atomic.Uint64
 
 	mu       sync.Mutex
 	used     int
@@ -30,6 +31,7 @@ func (w *Window) State() (full, contended bool) {
 // Wait calls turn once, on another goroutine, when the window has space and earlier waiters have had
 // their turns.
 func (w *Window) Wait(turn func()) {
+	w.waits.Add(1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.waiters = append(w.waiters, turn)

@@ -53,14 +53,15 @@ type Home struct {
 	router        *route.Router
 	passwords     *topology.PasswordChecker
 
-	peers          *peer.Peers
-	meta           *metadata.Replica
-	slog           *slog.Logger
-	stopping       func() bool // may be nil
-	nowMs          func() int64
-	rules          atomic.Pointer[Rules]
-	queuesDeclared atomic.Uint64
-	backstop       *budget.Backstop
+	peers           *peer.Peers
+	meta            *metadata.Replica
+	slog            *slog.Logger
+	stopping        func() bool // may be nil
+	nowMs           func() int64
+	rules           atomic.Pointer[Rules]
+	queuesDeclared  atomic.Uint64
+	settlementWaits atomic.Uint64
+	backstop        *budget.Backstop
 }
 
 // Options are the settings of a Home.

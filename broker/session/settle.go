@@ -82,9 +82,13 @@ func (s *Session) throttleSettlements(ctx context.Context, count *atomic.Int64, 
 	if leader, ok := h.peers.Leader(g); ok {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), throttleTimeout) // a closing connection has a short deadline
 		defer cancel()
+		h.settlementWaits.Add(1)
 		wait(ctx, leader.Node, g)
 	}
 }
+
+// SettlementWaits returns how often a session has waited for a leader to handle its rejects or requeues.
+func (h *Home) SettlementWaits() uint64 { return h.settlementWaits.Load() }
 
 // rangeLength counts the leading deliveries that have one consumer and consecutive sequence numbers.
 func rangeLength(h []mq.Held) int {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"warren/broker/metadata"
@@ -65,8 +66,9 @@ func (c captureRef) request(call byte) []byte { return fields.AppendUint([]byte{
 
 // cutter makes the cuts that this node is asked for, one at a time.
 type cutter struct {
-	peers *peer.Peers
-	meta  *metadata.Replica
+	peers      *peer.Peers
+	meta       *metadata.Replica
+	pausedTime atomic.Int64 // a time.Duration
 
 	turn         chan struct{} // a lock for the fields below
 	pauseTimeout time.Duration
@@ -77,6 +79,9 @@ type cutter struct {
 func newCutter(peers *peer.Peers, m *metadata.Replica) *cutter {
 	return &cutter{peers: peers, meta: m, turn: make(chan struct{}, 1), pauseTimeout: pauseTimeoutMin}
 }
+
+// PausedTime returns for how long this node's cuts have paused the cluster's groups.
+func (s *Service) PausedTime() time.Duration { return time.Duration(s.cutter.pausedTime.Load()) }
 
 // cut returns a cut and its definitions. before is the View by which the request was admitted.
 func (c *cutter) cut(ctx context.Context, q *request, before *meta.View) (*cut, []byte, error) {
@@ -140,6 +145,7 @@ func (c *cutter) captureTogether(ctx context.Context, standby string, groups []*
 	v, err := c.pauseAll(ctx, standby, groups)
 	intact := c.resumeAll(ctx, groups)
 	took := time.Since(began)
+	c.pausedTime.Add(int64(min(took, c.pauseTimeout)))
 	c.nextPauseAt = time.Now().Add(min(pauseSpacing*min(took, c.pauseTimeout), pauseSpacingMax))
 	c.pauseTimeout = min(max(4*took, c.pauseTimeout*7/8, pauseTimeoutMin), pauseTimeoutMax)
 	if err == nil && !intact {

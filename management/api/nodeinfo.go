@@ -61,6 +61,9 @@ type Protections struct {
 	LeadersBalanced  uint64
 	QueuesRebalanced uint64
 	CPUScarcity      float64 // at present, from 0 to 1
+
+	FlowWaits           map[string]uint64 // by the name of the limit
+	StandbyPauseSeconds float64
 }
 
 // Scheduler describes a node's CPU load.

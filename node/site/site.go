@@ -139,3 +139,6 @@ func describe(st standby.Status) api.Standby {
 		Problem:    st.Problem,
 	}
 }
+
+// PausedTime returns the time of standby.Service.PausedTime.
+func (s *Site) PausedTime() time.Duration { return s.service.PausedTime() }
