@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync/atomic"
@@ -168,10 +169,12 @@ func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 	c := s.conn
 	release := func(ctx context.Context) error {
 		defer onReleased()
+		var err error
 		for _, k := range c.requeueAll(ctx, c.verdictAtClose(code), mq.Unsent, ch) {
-			if err := c.session.Cancel(ctx, k.id); err != nil {
-				c.Log.Warn("failed to cancel a consumer of a closed channel", "chan", ch.number, "err", err)
-			}
+			err = cmp.Or(err, c.session.Cancel(ctx, k.id))
+		}
+		if err != nil {
+			c.Log.Warn("failed to cancel the consumers of a closed channel", "chan", ch.number, "err", err)
 		}
 		return nil
 	}

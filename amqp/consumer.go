@@ -182,23 +182,20 @@ func (c *conn) requeueAll(ctx context.Context, sentVerdict, unsentVerdict mq.Ver
 	for _, ch := range channels {
 		consumers = append(consumers, c.out.allConsumers(ch)...)
 	}
-	for _, k := range consumers {
+	ids := make([]mq.ConsumerID, len(consumers))
+	for i, k := range consumers {
+		ids[i] = k.id
 		c.out.markCancelling(k)
 		if !k.noAck {
 			c.out.endConsumer(k) // the client cannot settle later deliveries
 		}
 	}
-	wg := c.Config.Budget.Backstop().NewGroup()
-	for _, k := range consumers {
-		wg.Go(func() {
-			defer c.Recover("pause")
-			if err := c.session.Pause(ctx, k.id); err != nil {
-				c.Log.Warn("failed to pause a consumer of a closed channel", "chan", k.ch.number, "err", err)
-			}
-			c.out.endConsumer(k)
-		})
+	if err := c.session.Pause(ctx, ids...); err != nil {
+		c.Log.Warn("failed to pause the consumers of a closed channel", "err", err)
 	}
-	wg.Wait()
+	for _, k := range consumers {
+		c.out.endConsumer(k)
+	}
 	for _, ch := range channels {
 		held, unsent := c.out.drainDeliveries(ch)
 		ch.CountSettled(mq.Requeue, len(held))

@@ -23,11 +23,11 @@ func (b lateDeliveryBroker) Open(ctx context.Context, u mq.User, vhost string, f
 	return lateDeliverySession{s}, err
 }
 
-func (s lateDeliverySession) Pause(ctx context.Context, id mq.ConsumerID) error {
+func (s lateDeliverySession) Pause(ctx context.Context, ids ...mq.ConsumerID) error {
 	if _, err := s.Publish(ctx, &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1}); err != nil {
 		return err
 	}
-	return s.BrokerSession.Pause(ctx, id)
+	return s.BrokerSession.Pause(ctx, ids...)
 }
 
 // The delivery must be requeued as a redelivery: other consumers may have received later messages, and rely

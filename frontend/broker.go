@@ -55,10 +55,10 @@ type Session interface {
 	// AwaitPublishes returns when the session's earlier publishes have reached the consumer's queue, and the
 	// queue has delivered as many of them as the consumer's credit allows.
 	AwaitPublishes(ctx context.Context, c mq.ConsumerID) error
-	// Pause stops the deliveries to a consumer before Cancel. When it returns, even with an error,
-	// the sink has received its last delivery. Messages that are requeued between Pause and Cancel
+	// Pause stops the deliveries to consumers before Cancel. When it returns, even with an error,
+	// each sink has received its last delivery. Messages that are requeued between Pause and Cancel
 	// are back in position before the next single active consumer receives any.
-	Pause(ctx context.Context, c mq.ConsumerID) error
+	Pause(ctx context.Context, consumers ...mq.ConsumerID) error
 	// Cancel ends a consumer. Its unacknowledged deliveries can still be settled.
 	Cancel(ctx context.Context, c mq.ConsumerID) error
 	// CheckConsumer returns mq.AccessRefused if the user may no longer read a consumer's queue. It may

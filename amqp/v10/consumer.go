@@ -44,12 +44,11 @@ type consumerLink struct {
 	flow           consumerFlow
 	queued         frontend.UnackedSet[struct{}] // by flow.received
 	queuedBytes    int
+	turn           linkTurn
 	unsettledCount int  // its entries in the session's unsettled set
 	stopped        bool // no further transfer may begin
 
-	// These belong to the handler.
-	paused   bool
-	pauseErr error
+	paused bool // belongs to the handler
 
 	written    writtenDeliveries
 	linkCredit frontend.Credit // belongs to the writer

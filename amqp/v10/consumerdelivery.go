@@ -20,6 +20,7 @@ func (k *consumerLink) Deliver(d mq.Delivery) {
 		if k.queueDeliveryLocked(&d, f.received) {
 			f.credit, f.deliveryCount = f.credit-1, f.deliveryCount+1
 			k.queuedBytes += len(d.Content)
+			k.countQueuedLocked()
 			k.queued.Add(f.received, d.Held(), false, struct{}{})
 			return
 		}
@@ -67,6 +68,7 @@ func (k *consumerLink) beginTransfer(it *item, id uint64, scratch []byte) (m out
 		k.fail(wire.Errorf(wire.MessageSizeExceeded, "the next message has %d bytes, and the link's max-message-size is %d", size, k.maxMessageSize))
 	}
 	k.queuedBytes -= len(d.Content)
+	k.countBegunLocked()
 	if k.isEndingLocked() {
 		return m, false
 	}

@@ -31,9 +31,6 @@ func (k *consumerLink) release() {
 	k.logFailure("cancel a consumer", c.callBroker(func(ctx context.Context) error {
 		cancelCtx, cancel := context.WithTimeout(ctx, pauseTimeout)
 		defer cancel()
-		if k.pauseErr != nil {
-			cancel() // do not wait for the leader again
-		}
 		return errors.Join(c.broker.Cancel(cancelCtx, k.id), c.resolver().Release(ctx, k.node))
 	}))
 }
@@ -59,24 +56,22 @@ func (k *consumerLink) endingWith() []*consumerLink {
 func (c *connection) pauseConsumers(links []*consumerLink) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context()), pauseTimeout)
 	defer cancel()
-	for _, k := range links {
+	ids := make([]mq.ConsumerID, len(links))
+	for i, k := range links {
 		k.stopTransfers()
 		k.paused = true
+		ids[i] = k.id
 	}
-	pauses := c.Config.Budget.Backstop().NewGroup()
-	for _, k := range links {
-		pauses.Go(func() {
-			defer c.Recover("pause")
-			k.pauseErr = c.broker.Pause(ctx, k.id)
-		})
+	if err := c.broker.Pause(ctx, ids...); err != nil {
+		c.Log.Warn("failed to pause the consumers of ended links", "err", err)
 	}
-	pauses.Wait()
 }
 
 func (k *consumerLink) stopTransfers() {
 	k.conn.out.Lock()
 	defer k.conn.out.Unlock()
 	k.stopped = true
+	k.leaveTurnsLocked()
 }
 
 // takeAll removes the link's unsettled deliveries, and those that the client will not get.

@@ -31,6 +31,7 @@ type session struct {
 
 	incoming incomingWindow
 	output   sessionOutput
+	turns    streamTurns
 
 	publishing   publishingState
 	deliveries   deliveryState

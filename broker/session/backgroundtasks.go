@@ -2,6 +2,7 @@ package session
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"warren/mq"
 )
@@ -9,8 +10,8 @@ import (
 // backgroundWorkersMax bounds the goroutines for the tasks of one group.
 const backgroundWorkersMax = 128
 
-// backgroundTasks runs requests for which no client waits. Each group has its own workers, so one without a leader
-// delays no other. The zero value is ready for use.
+// backgroundTasks runs requests on a bounded number of goroutines. Each group has its own workers, so one without a
+// leader delays no other. The zero value is ready for use.
 type backgroundTasks struct {
 	mu      sync.Mutex
 	byGroup map[mq.GroupID]*groupTasks
@@ -60,4 +61,48 @@ func (b *backgroundTasks) takeNext(g mq.GroupID) (task func()) {
 		delete(b.byGroup, g)
 	}
 	return nil
+}
+
+// forEach calls step for all consumers concurrently, and returns when all calls have. The caller works too, so a
+// session with few consumers does not wait behind a crowd that keeps the workers busy.
+func (b *backgroundTasks) forEach(consumers []*consumer, step func(*consumer)) {
+	var unfinished sync.WaitGroup
+	unfinished.Add(len(consumers))
+	var tasks []func()
+	for i, list := range splitByGroup(consumers) {
+		var taken atomic.Int64
+		task := func() {
+			for n := taken.Add(1); n <= int64(len(list)); n = taken.Add(1) {
+				step(list[n-1])
+				unfinished.Done()
+			}
+		}
+		tasks = append(tasks, task)
+		workers := min(len(list), backgroundWorkersMax)
+		if i == 0 {
+			workers-- // the caller begins with this group
+		}
+		for range workers {
+			b.run(list[0].group(), task)
+		}
+	}
+	for _, task := range tasks {
+		task()
+	}
+	unfinished.Wait()
+}
+
+func splitByGroup(consumers []*consumer) (lists [][]*consumer) {
+	indexes := map[mq.GroupID]int{}
+	for _, c := range consumers {
+		g := c.group()
+		i, known := indexes[g]
+		if !known {
+			i = len(lists)
+			indexes[g] = i
+			lists = append(lists, nil)
+		}
+		lists[i] = append(lists[i], c)
+	}
+	return lists
 }

@@ -46,11 +46,27 @@ func (s *Session) AwaitPublishes(ctx context.Context, id mq.ConsumerID) error {
 	return nil // an error response is still a barrier: the queue is deleted, or its leader does not support the call
 }
 
-// Pause stops the deliveries to a consumer that is about to end. On return, even with an error, every
-// delivery has reached the sink or been requeued, and no more follow.
-func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
-	c := s.consumer(id)
-	if c == nil || !c.pause() {
+// Pause stops the deliveries to consumers that are about to end. On return, even with an error, every
+// delivery has reached its sink or been requeued, and no more follow. It returns the first error.
+func (s *Session) Pause(ctx context.Context, ids ...mq.ConsumerID) error {
+	consumers := make([]*consumer, 0, len(ids))
+	for _, id := range ids {
+		if c := s.consumer(id); c != nil {
+			consumers = append(consumers, c)
+		}
+	}
+	var firstErr error
+	var failed sync.Once
+	s.home.endings.forEach(consumers, func(c *consumer) {
+		if err := s.pauseConsumer(ctx, c); err != nil {
+			failed.Do(func() { firstErr = err })
+		}
+	})
+	return firstErr
+}
+
+func (s *Session) pauseConsumer(ctx context.Context, c *consumer) error {
+	if !c.pause() {
 		return nil
 	}
 	if c.stream != nil {
@@ -114,7 +130,7 @@ func (s *Session) Cancel(ctx context.Context, id mq.ConsumerID) error {
 		c.cancelStream(ctx)
 		return nil
 	}
-	err := s.Pause(ctx, id)
+	err := s.pauseConsumer(ctx, c)
 	if !c.spec.NoAck && !c.leaderUnreachable.Load() {
 		c.setFlag(&c.cancelling)
 		if detachErr := c.detach(ctx, keepHeld); detachErr != nil {
@@ -162,11 +178,11 @@ func (c *consumer) endWithQueue() {
 		end()
 	case c.hasFlag(&c.cancelling): // drain is running, and its detach deleted the auto-delete queue
 	default: // the deletion may have overtaken the consumer's deliveries, even if this node is the leader
-		go func() { // bounded by peer.PieceTimeout per fetched piece
+		c.session.home.endings.run(c.group(), func() { // bounded by peer.PieceTimeout per fetched piece
 			c.awaitSenders(context.Background())
 			_ = c.awaitPending(context.Background())
 			end()
-		}()
+		})
 	}
 }
 

@@ -47,6 +47,7 @@ type Home struct {
 	tracker       *tracker
 	unrouted      *unroutedSet
 	detacher      *detacher
+	endings       backgroundTasks // not those of detacher, whose tasks can last indefinitely
 	tracer        *firehoseTracer
 	watches       queueWatches
 	replayAccount *budget.Account // memory for the histories that are being replayed
@@ -61,7 +62,6 @@ type Home struct {
 	rules           atomic.Pointer[Rules]
 	queuesDeclared  atomic.Uint64
 	settlementWaits atomic.Uint64
-	backstop        *budget.Backstop
 }
 
 // Options are the settings of a Home.
@@ -100,7 +100,6 @@ type Rules struct {
 func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, stopping: o.Stopping, passwords: topology.NewPasswordChecker(o.NowMs)}
 	h.rules.Store(&o.Rules)
-	h.backstop = o.Budget.Backstop()
 	h.sessions = &registry{peers: peers, meta: m, slog: o.Log, byConn: map[uint64]*Session{}, counts: map[scope]int64{}}
 	h.consumers = &consumers{byID: map[mq.ConsumerID]*consumer{}, byGroup: consumerIndex[mq.GroupID]{}, byQueue: consumerIndex[mq.QueueID]{}}
 	h.consumers.keyLease = keyLease{peers: peers, view: m.View, isClosed: h.sessions.isClosed}

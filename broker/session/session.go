@@ -251,11 +251,8 @@ func (s *Session) Close() error {
 		c.end()
 		s.home.consumers.remove(c)
 	}
-	wg := s.home.backstop.NewGroup()
-	for _, c := range consumers {
-		wg.Go(func() { c.endWithSession(ctx) })
-	}
-	wg.Wait() // so that the next client sees the messages requeued and auto-delete queues deleted
+	// Close waits, so that the next client sees the messages requeued and auto-delete queues deleted.
+	s.home.endings.forEach(consumers, func(c *consumer) { c.endWithSession(ctx) })
 	err := s.deleteExclusive(ctx)
 	s.home.sessions.remove(s)
 	return err

@@ -76,6 +76,9 @@ func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.Cons
 	if spec.Grant != nil {
 		reader.UseGrants(c.reportToSink)
 	}
+	if gate, ok := sink.(streamconsumer.Gate); ok {
+		reader.UseGate(gate)
+	}
 	s.readsStreams.Store(true)
 	if err := s.addStreamConsumer(c); err != nil {
 		close(c.stream.attachEnded)

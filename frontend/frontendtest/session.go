@@ -215,11 +215,13 @@ func (s *session) Grant(id mq.ConsumerID, g mq.Grant) {
 // AwaitPublishes returns at once, because Publish enqueues synchronously.
 func (s *session) AwaitPublishes(context.Context, mq.ConsumerID) error { return nil }
 
-func (s *session) Pause(_ context.Context, id mq.ConsumerID) error {
+func (s *session) Pause(_ context.Context, ids ...mq.ConsumerID) error {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
-	if c := s.consumers[id]; c != nil {
-		c.queue.consumers = slices.DeleteFunc(c.queue.consumers, func(k *consumer) bool { return k == c })
+	for _, id := range ids {
+		if c := s.consumers[id]; c != nil {
+			c.queue.consumers = slices.DeleteFunc(c.queue.consumers, func(k *consumer) bool { return k == c })
+		}
 	}
 	return nil
 }

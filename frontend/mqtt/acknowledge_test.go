@@ -21,8 +21,8 @@ func (s fakeConnection) Settle(_ context.Context, settlement mq.Settlement) erro
 	return nil
 }
 
-func (fakeConnection) Pause(context.Context, mq.ConsumerID) error { return nil }
-func (fakeConnection) Drained(mq.ConsumerID, int, int)            {}
+func (fakeConnection) Pause(context.Context, ...mq.ConsumerID) error { return nil }
+func (fakeConnection) Drained(mq.ConsumerID, int, int)               {}
 
 func TestQoS2DeliveryWaitsForEachCommit(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {

@@ -114,7 +114,7 @@ func (c *connection) closeSubscriber() {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.conn.Context()), leaveTimeout)
 	defer cancel()
-	c.forEachConsumer(func(q *consumer) error { return c.session.Pause(ctx, q.id) })
+	c.pauseConsumers(ctx)
 	if needsNotes {
 		_ = s.own.pinQoS(ctx) // an error leaves the deliveries as the failure of this node would
 	}
@@ -130,6 +130,16 @@ func (c *connection) closeSubscriber() {
 		q.returnUnsent(ctx)
 		return nil
 	})
+}
+
+func (c *connection) pauseConsumers(ctx context.Context) {
+	var ids []mq.ConsumerID
+	for _, q := range c.subscriber.consumers {
+		ids = append(ids, q.id)
+	}
+	if err := c.session.Pause(ctx, ids...); err != nil {
+		c.conn.Log.Debug("failed to pause the consumers of a closed connection", "err", err)
+	}
 }
 
 // forEachConsumer runs a step of the closing for all consumers concurrently. A failure delays nothing but the

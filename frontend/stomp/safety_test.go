@@ -113,11 +113,11 @@ func (b *slowPauseBroker) Open(ctx context.Context, user mq.User, vhost string, 
 	return b, err
 }
 
-func (b *slowPauseBroker) Pause(ctx context.Context, id mq.ConsumerID) error {
+func (b *slowPauseBroker) Pause(ctx context.Context, ids ...mq.ConsumerID) error {
 	time.Sleep(2 * time.Second)
 	must(b.Publish(ctx, &mq.Publish{Content: append(mq.NewContent("", "q", []byte{0, 0}, 0), "late"...)}))
 	time.Sleep(time.Second)
-	return b.BrokerSession.Pause(ctx, id)
+	return b.BrokerSession.Pause(ctx, ids...)
 }
 
 // The delivery arrives after the close timeout. It must still be written, because its queue has already

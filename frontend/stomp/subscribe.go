@@ -273,16 +273,13 @@ func (c *connection) unsubscribe(f *wire.Frame, r receipt) error {
 func (c *connection) requeueUnacked() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.conn.Context()), pauseTimeout)
 	defer cancel()
-	wg := c.conn.Config.Budget.Backstop().NewGroup()
+	var ids []mq.ConsumerID
 	for _, s := range c.out.allSubscriptions() {
-		wg.Go(func() {
-			defer c.conn.Recover("pause")
-			if err := c.session.Pause(ctx, s.id); err != nil {
-				c.conn.Log.Warn("failed to pause a consumer of a closed connection", "err", err)
-			}
-		})
+		ids = append(ids, s.id)
 	}
-	wg.Wait()
+	if err := c.session.Pause(ctx, ids...); err != nil {
+		c.conn.Log.Warn("failed to pause the consumers of a closed connection", "err", err)
+	}
 	var code mq.Code
 	if reason := c.closeReason.Load(); reason != nil {
 		code = reason.cause.Code

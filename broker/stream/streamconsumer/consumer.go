@@ -72,6 +72,7 @@ type Consumer struct {
 	offsets     offsetTracker
 	storeState  storeState
 	grant       grantState
+	gate        gateState
 }
 
 // Open checks a consumer's parameters and resolves its start. It closes s if it fails. Otherwise Stop
@@ -195,6 +196,9 @@ func (c *Consumer) runPass(ctx context.Context, d mq.Delivery, deliver func(mq.D
 				c.skip(offset)
 				continue
 			}
+			if !c.awaitGate(offset) {
+				return context.Canceled
+			}
 			err := c.flow.Account.WithSpace(ctx, int64(len(content)), func() {
 				d.Seq, d.Content = seqOf(offset), format.WithStreamOffset(content, offset)
 				c.deliverMessage(d, deliver)
@@ -250,7 +254,7 @@ func (c *Consumer) waitIdleLocked() {
 
 func (c *Consumer) hasCreditLocked() bool {
 	return c.limit != mq.NoCredit && (c.limit == 0 || c.offsets.unsettled.Len() < int(c.limit)) &&
-		c.hasLinkCreditLocked() && c.grant.allowsDelivery()
+		c.hasLinkCreditLocked() && c.grant.allowsDelivery() && c.gate.refusals <= 0
 }
 
 // hasLinkCreditLocked narrows the credit in messages as much as that in bytes. All consumers of a stream get each
