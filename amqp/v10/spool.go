@@ -15,18 +15,30 @@ func (s *session) SpoolWaiting() { s.queue(itemSpool) }
 
 // spoolWaiting moves the deliveries that wait for a session's window to the spool file.
 func (w *encoder) spoolWaiting(s *session) {
-	o, memory := &s.output, w.conn.OutputMemory()
-	for i := range o.waiting {
-		it := &o.waiting[i]
-		if it.kind != itemDelivery || it.spooledBytes > 0 || !w.spoolDelivery(it, i == 0 && o.inProgress) {
-			continue
-		}
-		memory.Release(it.memoryBytes())
-		if it.delivery.Memory != nil {
-			it.delivery.Memory.Release()
-		}
-		it.spooledBytes, it.delivery.Content, it.delivery.Memory = len(it.delivery.Content), nil, nil
+	o := &s.output
+	firstNew := len(o.waiting)
+	for firstNew > 0 && o.waiting[firstNew-1].spooledBytes == 0 {
+		firstNew--
 	}
+	if firstNew > 0 && o.inProgress { // it was loaded for its transfer
+		w.spoolItem(o, 0)
+	}
+	for i := firstNew; i < len(o.waiting); i++ {
+		w.spoolItem(o, i)
+	}
+}
+
+// spoolItem moves a waiting item to the spool file, if it is a delivery in memory.
+func (w *encoder) spoolItem(o *sessionOutput, i int) {
+	it := &o.waiting[i]
+	if it.kind != itemDelivery || it.spooledBytes > 0 || !w.spoolDelivery(it, i == 0 && o.inProgress) {
+		return
+	}
+	w.conn.OutputMemory().Release(it.memoryBytes())
+	if it.delivery.Memory != nil {
+		it.delivery.Memory.Release()
+	}
+	it.spooledBytes, it.delivery.Content, it.delivery.Memory = len(it.delivery.Content), nil, nil
 }
 
 // spoolDelivery writes what is left of a delivery to the file, and reports whether it did.
