@@ -200,7 +200,7 @@ func (c *Cluster) handleFailure(m *machine, p *process, err error) {
 			return
 		}
 		c.journal.addEvent("%s has exited: %v", m.name, err)
-		if removed := m.beingRemoved && isRemovedError(err); !removed && !p.disk.faulted() && !mayEndOnFullDisk(err) {
+		if removed := m.beingRemoved && isRemovedError(err); !removed && !p.disk.faulted() && !p.mayEndOnFullDisk(err) {
 			c.reportLocked("%s ended without an injected cause: %v", m.name, err)
 		}
 		c.recordProcessEnd(m)

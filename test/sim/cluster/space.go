@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -100,6 +99,6 @@ func (c *Cluster) fillDisks(f fault.Fault, target *machine) {
 
 // mayEndOnFullDisk reports whether a full disk explains the error with which a process has ended. A node needs
 // some space to start.
-func mayEndOnFullDisk(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) && strings.Contains(err.Error(), "free some space")
+func (p *process) mayEndOnFullDisk(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) && !isClosed(p.serving)
 }
