@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/test/harness"
 )
 
@@ -39,6 +40,7 @@ const amqp091LogBytes = 4 << 10
 // only after sending the request, and recovery may have replaced the channel by then. A refused call can then
 // hang, or consume the response to the recovery's channel.open.
 func TestAMQP091GoIntegration(t *testing.T) {
+	longtest.Require(t, "compiles the tests of another module, and starts real processes")
 	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
 		t.Skip("needs to start its own Warren cluster")
 	}

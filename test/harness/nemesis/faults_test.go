@@ -7,11 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/longtest"
 	"warren/test/harness"
 )
 
 // TestShiftWallClock briefly shifts the wall clock of the test process.
 func TestShiftWallClock(t *testing.T) {
+	longtest.Require(t, "belongs to the fault tests, and needs a kernel that lets it patch the vDSO")
 	const ahead = 5 * time.Hour
 	before := time.Now()
 	err := shiftClock(os.Getpid(), ahead)

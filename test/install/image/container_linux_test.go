@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/longtest"
 	"warren/test/harness"
 )
 
@@ -59,6 +60,7 @@ func runOnHost(t *testing.T, args ...string) string {
 
 // imageArchives returns the archives to test.
 func imageArchives(t *testing.T) []string {
+	longtest.Require(t, "builds images, and downloads their packages")
 	archives, dir := os.Getenv("IMAGE"), t.TempDir()
 	if archives == "" || os.Geteuid() != 0 {
 		t.Skip("needs root and IMAGE=build")
