@@ -2,11 +2,11 @@
 # The sections of test.sh, which sources this file. To add one, write a function section_NAME with the functions
 # of test/tools.sh, and register it below. A section sets up everything that it needs, so it can run alone.
 
-section quick tools 'Go modules, and pika in .venv'
 section quick build 'bin/warren'
-section quick unit 'unit tests, including clusters inside one process'
+waiting_section quick tools 'Go modules, and pika in .venv'
+waiting_section quick pika 'pika on three real nodes, with a killed leader'
+section quick core 'unit tests of AMQP, the queue engine, the storage and the cluster'
 section quick model 'a short model check of every workload'
-section quick pika 'pika on three real nodes, with a killed leader'
 
 background_section ci vet 'go vet'
 background_section ci staticcheck 'staticcheck'
@@ -20,6 +20,7 @@ section ci protocols 'one real client each for AMQP 1.0, MQTT, STOMP and streams
 section ci recipes "pika with the manual's programs, TLS, a lost site and the features for work queues"
 section ci ruff 'ruff and mypy on the Python files'
 section ci eslint 'eslint and tsc on the JavaScript files'
+section ci unit 'the other unit tests, including clusters inside one process; by name, all of them'
 section ci promises "the stable Go names, and the manual's links, commands, keys and access rules"
 section ci simulate 'the model checker: the stored schedules, and the seeds that detect planted faults'
 section ci race 'unit tests with the race detector'
@@ -53,10 +54,10 @@ section long migrate 'warren migrate between two Warren clusters, with cut conne
 section long links 'shovels between real nodes and ActiveMQ Artemis, with killed nodes'
 section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
 section long chaos 'real nodes that are killed, frozen and restarted'
-section long exhaustive 'unit tests without -short: the slow ones, more crash points and larger inputs'
+section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
 section long seeds 'the model checker: 500 seeds, and some with the race detector'
 
-section nightly slowrace 'unit tests without -short, with the race detector'
+section nightly slowrace 'unit tests at full size, with the race detector'
 section nightly transfer '100 000 messages through warren consume and warren publish'
 section nightly bitrot 'flipped bits in every file of a node (TRIALS=20)'
 section nightly restart 'a rolling restart under load'
@@ -73,7 +74,7 @@ section nightly mutants 'the model checker against planted faults, of which it m
 GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
 CLIENTS=test/compat/clients
 OTHER_SYSTEMS=(linux/arm darwin/arm64 windows/amd64) # linux/arm64 has no code that linux/amd64 and linux/arm lack
-OLDER_RELEASES=(88c2523 16017af5)
+OLDER_RELEASES=(88c2523 16017af5 d688ae40)
 COMPARED_RELEASES=d688ae40,047a5a00 # ordinary applications must be about as fast as on the best of these
 TEST_TAGS=browser,external,fixtures,nightly
 # These tests are modules of their own, so that Warren does not require their tools. ./... omits them.
@@ -87,17 +88,23 @@ unit_packages() {
 	go list ./... | grep -vxE 'warren/test/(sim|ordinary|harness/nemesis|(bench|compat|faults|install)/.*)'
 }
 
+# core_packages lists the unit packages of the quick group. None of them links a whole node.
+core_packages() { unit_packages | grep -E '^warren/(amqp|broker|cluster|fsm|storage)(/|$)' | grep -vE '/integration/(replication|transfer)$'; }
+
 # race_packages omits a package that has no concurrency, and takes minutes with the race detector.
 race_packages() { unit_packages | grep -vx warren/cmd/warren/config; }
 
 # The unit tests run more tests at once than there are CPUs, because some wait for sockets and timeouts.
-UNIT_FLAGS=(-p "$(($(nproc) + 1))" -parallel 8)
+UNIT_FLAGS=(-p "$(($(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 1))" -parallel 8)
+
+# unit_test PACKAGE... gives property tests a fixed seed, so that each run checks the same inputs.
+unit_test() { RAPID_SEED=1 go_test -short -timeout 15m "${UNIT_FLAGS[@]}" "$@"; }
 
 # model_test ARGUMENT... runs the model checker with the seeds of test/sim/seeds, and does not shrink failures.
 model_test() { SEEDS=${MODEL_SEEDS:-} SEED='' SCHEDULES='' TIME='' SCHEDULE='' SHRINK=0s go_test "$@" -count=1 -timeout 1h ./test/sim; }
 
-# lint COMMAND... runs a linter on all packages, with the tags that add tests. Packages that have other files
-# with the race detector are checked both ways.
+# lint COMMAND... runs a linter on all packages, with the tags that add tests. Packages to which the race
+# detector adds files are checked both ways.
 lint() {
 	"$@" -tags $TEST_TAGS ./... || return
 	local module
@@ -105,7 +112,7 @@ lint() {
 		(cd "$module" && "$@" -tags $TEST_TAGS ./...) || return
 	done
 	command -v "$(go env CC)" >/dev/null || return 0
-	CGO_ENABLED=1 GOFLAGS="$(go env GOFLAGS) -race" "$@" $(git grep -lE '^//go:build .*\brace\b' '*.go' | sed 's|^|./|; s|/[^/]*$||' | sort -u)
+	CGO_ENABLED=1 GOFLAGS="$(go env GOFLAGS) -race" "$@" $(git grep -lE '^//go:build(.*[^!])\brace\b' '*.go' | sed 's|^|./|; s|/[^/]*$||' | sort -u)
 }
 
 install_python_clients() { install_requirements $CLIENTS 'aio_pika, celery, kombu, rstream'; }
@@ -113,15 +120,13 @@ install_python_clients() { install_requirements $CLIENTS 'aio_pika, celery, komb
 # Quick sections
 
 section_tools() {
-	command -v go >/dev/null || { echo 'Go is not installed; see https://go.dev/dl/' && return 1; }
 	go version && go mod download && once install_pika &&
 		"$PYTHON" -c 'import pika, pytest, sys; print("Python", sys.version.split()[0], "pika", pika.__version__, "pytest", pytest.__version__)'
 }
 
 section_build() { once build_warren && "$WARREN_BINARY" version; }
 
-# Property tests have a fixed seed here and in CI, so that each run checks the same inputs.
-section_unit() { RAPID_SEED=1 go_test -short -timeout 15m "${UNIT_FLAGS[@]}" $(unit_packages); }
+section_core() { unit_test $(core_packages); }
 
 section_model() { model_test -short; }
 
@@ -188,6 +193,14 @@ section_eslint() {
 }
 
 section_tidy() { in_module internal/tidy go_test -count=1 .; }
+
+section_unit() {
+	if is_named unit; then
+		unit_test $(unit_packages)
+	else
+		unit_test $(unit_packages | grep -vxF "$(core_packages)")
+	fi
+}
 
 # With -short, the suites run only their tests that start no nodes.
 section_promises() {

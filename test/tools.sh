@@ -10,10 +10,10 @@ export PIP_NO_CACHE_DIR=1 # pip must not write outside the checkout
 
 # An ordinary run shares the build cache with "go run ./cmd/warren". With RELEASE=1, everything is compiled with the
 # settings of deploy/package/go-build instead, so the tests, the image and the packages share one compilation.
-GO_BUILD=(go build)
+GO_BUILD=(go build -ldflags '-s -w')
 if [ "${RELEASE:-}" = 1 ]; then
 	GO_BUILD=(deploy/package/go-build)
-	GOFLAGS="$(go env GOFLAGS) -trimpath"
+	GOFLAGS="$(go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false"
 	export GOFLAGS CGO_ENABLED=0
 fi
 
@@ -74,10 +74,10 @@ go_test() (
 	once build_report && go test -json -vet=off "$@" | "$TOOLS/report" -v=$verbose
 )
 
-# race_test ARGUMENT... runs go_test with the race detector.
+# race_test ARGUMENT... runs go_test with the race detector, which would otherwise sleep for a second after each package.
 race_test() {
 	command -v "$(go env CC)" >/dev/null || skip 'race detector' 'needs a C compiler; on Debian: apt-get install gcc' || return
-	once build_report && CGO_ENABLED=1 go_test "$@" -race
+	once build_report && GORACE="atexit_sleep_ms=0 ${GORACE:-}" CGO_ENABLED=1 go_test "$@" -race
 }
 
 # process_test ARGUMENT... runs Go tests that start bin/warren.
@@ -88,13 +88,23 @@ in_module() { once build_report && (cd "$1" && "${@:2}"); }
 
 pip_install() { "$PYTHON" -m pip install --quiet --disable-pip-version-check "$@"; }
 
-create_venv() {
-	command -v python3 >/dev/null || { echo 'Python 3 is not installed' && return 1; }
-	"$PYTHON" -c 'import pip' 2>/dev/null || python3 -m venv --clear .venv || {
-		echo 'cannot create .venv; on Debian: apt-get install python3-venv'
-		return 1
-	}
+# check_go and check_python print what is missing, and then fail.
+check_go() {
+	local problem
+	command -v go >/dev/null || { echo 'Go is not installed; see https://go.dev/dl/' && return 1; }
+	problem=$(go list -m 2>&1) || { echo "this Go cannot build Warren; see https://go.dev/dl/: $problem" && return 1; }
 }
+
+check_python() {
+	has_venv && return
+	command -v python3 >/dev/null || { echo 'Python 3 is not installed; on Debian: apt-get install python3 python3-venv' && return 1; }
+	python3 -c 'import ensurepip, venv' 2>/dev/null ||
+		{ echo 'Python cannot create a virtual environment; on Debian: apt-get install python3-venv' && return 1; }
+}
+
+has_venv() { "$PYTHON" -c 'import pip' 2>/dev/null; }
+
+create_venv() { has_venv || { check_python && python3 -m venv --clear .venv; }; }
 
 # install_pika installs the newest pika. Without network access, the installed version is used.
 install_pika() {

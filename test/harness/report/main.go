@@ -1,6 +1,6 @@
 // Command report turns the output of `go test -json` into the report that test.sh prints.
 //
-// It prints the output of failed tests, a line for each slow package, a line
+// It prints the output of failed tests, a line for each package, a line
 // "SKIPPED name - reason" for each skipped test, and the totals. With -v it prints
 // the output of all tests as it arrives. The caller checks the exit status of go test.
 //

@@ -13,9 +13,6 @@ import (
 	"strings"
 )
 
-// slowSeconds is the run time above which a package that passes gets a line of its own.
-const slowSeconds = 10
-
 // logLine matches the first line of a message from t.Log or t.Skip, and captures its text.
 var logLine = regexp.MustCompile(`(?m)^\s+\S+\.go:\d+: ?(.*)$`)
 
@@ -128,7 +125,7 @@ func (r *report) finishPackage(e event) {
 			r.print(tests[name])
 		}
 		r.print(packageOutput)
-	case e.Elapsed > slowSeconds && !r.verbose:
+	case e.Action == "pass" && !r.verbose:
 		fmt.Fprintf(r.out, "ok  %s  %.0f s\n", e.Package, e.Elapsed)
 	}
 }

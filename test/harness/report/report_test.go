@@ -18,9 +18,9 @@ func TestSummarize(t *testing.T) {
 	}{
 		"a passed test is only counted": {
 			events: []event{outputEvent("TestA", "noise"), actionEvent("pass", "TestA"), outputEvent("", "ok p"), actionEvent("pass", "")},
-			want:   "1 passed, 0 failed, 0 skipped\n",
+			want:   "ok  p  0 s\n1 passed, 0 failed, 0 skipped\n",
 		},
-		"a slow package is named": {
+		"a package that passes is named": {
 			events: []event{{Action: "pass", Package: "p", Elapsed: 12.3}},
 			want:   "ok  p  12 s\n0 passed, 0 failed, 0 skipped\n",
 		},
