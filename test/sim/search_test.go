@@ -6,67 +6,70 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"warren/internal/longtest"
-	linkops "warren/test/sim/link/ops"
 	"warren/test/sim/schedule"
+	"warren/test/sim/scheduler"
 	"warren/test/sim/search"
 	"warren/test/sim/seeds"
 	"warren/test/sim/situation"
 )
 
-const (
-	// replays is how often a failing schedule is rerun, to measure how reliably it fails.
-	replays = 5
-	// violationsShown bounds the violations of one schedule in the output. Its report has all.
-	violationsShown = 3
-	// A search that has erased erasuresMin messages must have noticed noticedPercentMin of them.
-	erasuresMin, noticedPercentMin = 1000, 95
-)
+// A search that has erased erasuresMin messages must have noticed noticedPercentMin of them.
+const erasuresMin, noticedPercentMin = 1000, 95
 
 type searchStats struct {
 	sync.Mutex
 	replayedPrograms, replayedShares               float64
 	schedules, messages, failures, erased, noticed int
+	hash                                           uint64 // the sum of the histories' hashes
 }
 
-func TestSchedules(t *testing.T) { searchSeeds(t, seeds.Queue, schedule.Default) }
+func TestSchedules(t *testing.T) { searchSeeds(t, seeds.Queue) }
 
-func TestAMQP10Schedules(t *testing.T) { searchSeeds(t, seeds.AMQP10, schedule.WithAMQP10) }
+func TestAMQP10Schedules(t *testing.T) { searchSeeds(t, seeds.AMQP10) }
 
-func TestPromiseSchedules(t *testing.T) { searchSeeds(t, seeds.Promises, schedule.Promises) }
+func TestPromiseSchedules(t *testing.T) { searchSeeds(t, seeds.Promises) }
 
-func TestMQTTSchedules(t *testing.T) { searchSeeds(t, seeds.MQTT, schedule.WithMQTT) }
+func TestMQTTSchedules(t *testing.T) { searchSeeds(t, seeds.MQTT) }
 
-func TestStandbySchedules(t *testing.T) { searchSeeds(t, seeds.Standby, schedule.WithStandby) }
+func TestStandbySchedules(t *testing.T) { searchSeeds(t, seeds.Standby) }
 
-func TestLinkSchedules(t *testing.T) {
-	var mu sync.Mutex
-	kinds := map[linkops.Kind]int{}
-	searchSeeds(t, seeds.Link, func(seed uint64) *schedule.Schedule {
-		s := schedule.Generate(seed, schedule.Link)
-		mu.Lock()
-		defer mu.Unlock()
-		for _, p := range programsOf(s) {
-			kinds[s.Links[p.Index].Kind]++
+func TestLinkSchedules(t *testing.T) { searchSeeds(t, seeds.Link) }
+
+func TestStreamSchedules(t *testing.T) { searchSeeds(t, seeds.Stream) }
+
+// generators returns the generator of each workload.
+func generators() map[seeds.Workload]func(seed uint64) *schedule.Schedule {
+	return map[seeds.Workload]func(uint64) *schedule.Schedule{
+		seeds.Queue:    schedule.Default,
+		seeds.AMQP10:   schedule.WithAMQP10,
+		seeds.Promises: schedule.Promises,
+		seeds.MQTT:     schedule.WithMQTT,
+		seeds.Standby:  schedule.WithStandby,
+		seeds.Link:     func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Link) },
+		seeds.Stream:   func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Stream) },
+	}
+}
+
+// runOrders runs a schedule in ORDERS orders of goroutines, beginning with its own. It stops at one that fails, and
+// leaves that order in s.
+func runOrders(t *testing.T, pool *search.Pool, s *schedule.Schedule) search.Result {
+	for remaining := envNumber(t, "ORDERS", 1); ; remaining-- {
+		result := pool.Run(s.Marshal())
+		if len(result.Violations) > 0 || remaining <= 1 {
+			return result
 		}
-		return s
-	})
-	fmt.Println("links:", strings.Trim(strings.TrimPrefix(fmt.Sprint(kinds), "map"), "[]"))
-}
-
-func TestStreamSchedules(t *testing.T) {
-	searchSeeds(t, seeds.Stream, func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Stream) })
+		s.Order++
+	}
 }
 
 // searchSeeds runs the schedules of the selected seeds, until FAILURES of them have failed.
-func searchSeeds(t *testing.T, w seeds.Workload, generate func(seed uint64) *schedule.Schedule) {
-	pool := newPool(t)
+func searchSeeds(t *testing.T, w seeds.Workload) {
+	pool, generate := newPool(t), generators()[w]
 	failuresMax := envNumber(t, "FAILURES", 1)
 	next, stop := iter.Pull(selectSeeds(t, w))
 	defer stop()
@@ -85,13 +88,12 @@ func searchSeeds(t *testing.T, w seeds.Workload, generate func(seed uint64) *sch
 		wg.Go(func() {
 			for seed, ok := nextSeed(); ok; seed, ok = nextSeed() {
 				s := generate(uint64(seed))
-				result := pool.Run(s.Marshal())
+				result := runOrders(t, pool, s)
 				total.add(result)
 				coverage.Add(s, result.Situations)
 				if len(result.Violations) > 0 {
 					t.Fail()
-					name := fmt.Sprint(strings.Replace(w.Target, "simulate", "seed", 1), "-", seed)
-					fmt.Print(shrinkAndReport(t, pool, s, result, name, fmt.Sprintf("make %s SEED=%d SCHEDULES=1", w.Target, seed)))
+					fmt.Print(shrinkAndReport(t, pool, s, result, fmt.Sprintf("seed-%s-%d", w.Name, seed)))
 				}
 			}
 		})
@@ -110,6 +112,9 @@ func searchSeeds(t *testing.T, w seeds.Workload, generate func(seed uint64) *sch
 	if total.replayedPrograms >= 100 && total.replayedShares < total.replayedPrograms/2 {
 		t.Error("the reference broker must follow half of the steps")
 	}
+	if scheduler.Deterministic() {
+		fmt.Printf("the histories have the hash %016x\n", total.hash)
+	}
 	fmt.Printf("%d schedules, %d messages, %d violations\n", total.schedules, total.messages, total.failures)
 }
 
@@ -117,6 +122,7 @@ func (t *searchStats) add(r search.Result) {
 	t.Lock()
 	defer t.Unlock()
 	t.schedules, t.messages, t.failures = t.schedules+1, t.messages+r.Messages, t.failures+min(1, len(r.Violations))
+	t.hash += r.Hash
 	t.erased, t.noticed = t.erased+r.Erased, t.noticed+r.Noticed
 	for _, share := range r.Replayed {
 		t.replayedPrograms, t.replayedShares = t.replayedPrograms+1, t.replayedShares+share
@@ -124,7 +130,7 @@ func (t *searchStats) add(r search.Result) {
 }
 
 // TestStoredSchedules runs the shrunk schedules of past failures, or the file that SCHEDULE names.
-// Each runs RUNS times, with different timings of the network and the disks.
+// Each runs RUNS times, first as it was saved, and then with the following seeds of the simulator.
 func TestStoredSchedules(t *testing.T) {
 	longtest.Require(t, "runs each schedule several times")
 	pool := newPool(t)
@@ -145,87 +151,12 @@ func TestStoredSchedules(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range envNumber(t, "RUNS", 3) {
-				if result := pool.Run(s.Marshal()); len(result.Violations) > 0 {
-					absolute, _ := filepath.Abs(path)
-					t.Fatal(shrinkAndReport(t, pool, s, result, name+"-again", "make replay SCHEDULE="+absolute))
+				result := runOrders(t, pool, s)
+				if len(result.Violations) > 0 {
+					t.Fatal(shrinkAndReport(t, pool, s, result, name+"-again"))
 				}
 				s.Seed++
 			}
 		})
 	}
-}
-
-// shrinkAndReport replays and shrinks a failing schedule for up to SHRINK, saves it, and returns a summary.
-func shrinkAndReport(t *testing.T, pool *search.Pool, s *schedule.Schedule, result search.Result, name, command string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "--- %s violates %s\n", name, formatViolations(result.Violations[:min(len(result.Violations), violationsShown)]))
-	fmt.Fprintf(&b, "    replay: %s\n", command)
-	if budget := envDuration(t, "SHRINK", time.Minute); budget > 0 {
-		property, failedReplays := result.Violations[0].Property, 0
-		fails := func(text []byte) bool {
-			r := pool.Run(text)
-			sameProperty := slices.ContainsFunc(r.Violations, func(v search.Violation) bool { return v.Property == property })
-			if sameProperty {
-				result = r
-			}
-			return sameProperty
-		}
-		for range replays {
-			if fails(s.Marshal()) {
-				failedReplays++
-			}
-		}
-		originalSteps := len(s.Steps)
-		shrink(s, func(text []byte) bool { return fails(text) || failedReplays < replays && fails(text) }, budget)
-		fmt.Fprintf(&b, "    %d of %d replays failed again; shrunk from %d to %d steps\n", failedReplays, replays, originalSteps, len(s.Steps))
-	}
-	path := saveReport(t, s, result, name)
-	fmt.Fprintf(&b, "    the history and the nodes' logs are in %s.log\n", path)
-	fmt.Fprintf(&b, "    copy %s.schedule to test/sim/testdata to make it a test\n", path)
-	return b.String()
-}
-
-// shrink removes whole programs, and then single steps, for as long as the schedule still fails.
-func shrink(s *schedule.Schedule, fails func(text []byte) bool, budget time.Duration) {
-	start, allSteps := time.Now(), s.Steps
-	failsWith := func(steps []schedule.Step) bool {
-		s.Steps = steps
-		return fails(s.Marshal())
-	}
-	stepsOfPrograms := func(kept []schedule.Program) []schedule.Step {
-		return slices.DeleteFunc(slices.Clone(allSteps), func(step schedule.Step) bool {
-			p := s.ProgramOf(step)
-			return p.Workload != "" && !slices.Contains(kept, p)
-		})
-	}
-	neededPrograms := search.Shrink(programsOf(s), func(kept []schedule.Program) bool { return failsWith(stepsOfPrograms(kept)) }, budget)
-	s.Steps = search.Shrink(stepsOfPrograms(neededPrograms), failsWith, budget-time.Since(start))
-}
-
-// programsOf returns the programs that have steps.
-func programsOf(s *schedule.Schedule) (programs []schedule.Program) {
-	for _, step := range s.Steps {
-		if p := s.ProgramOf(step); p.Workload != "" && !slices.Contains(programs, p) {
-			programs = append(programs, p)
-		}
-	}
-	return programs
-}
-
-// saveReport writes a schedule and its log to the directory REPORTS, and returns their path without a suffix.
-func saveReport(t *testing.T, s *schedule.Schedule, result search.Result, name string) string {
-	path := filepath.Join(cmp.Or(os.Getenv("REPORTS"), filepath.Join(os.TempDir(), "warren-simulate")), name)
-	report := formatViolations(result.Violations) + "\n\n" + string(s.Marshal()) + "\n" + result.Log
-	if err := cmp.Or(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path+".schedule", s.Marshal(), 0o644), os.WriteFile(path+".log", []byte(report), 0o644)); err != nil {
-		t.Error(err)
-	}
-	return path
-}
-
-func formatViolations(violations []search.Violation) string {
-	var lines []string
-	for _, v := range violations {
-		lines = append(lines, v.Property+": "+v.Text)
-	}
-	return strings.Join(lines, "\n    ")
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,12 +10,13 @@ import (
 	"slices"
 	"strings"
 
+	"warren/test/sim/overlay"
 	"warren/test/sim/seeds"
 )
 
 // checker builds and runs the test binary of test/sim with the faults.
 type checker struct {
-	dir       string // for the overlay, the binary and the markers
+	dir       string // for the binary and the markers
 	schedules int    // per fault, from seed 1; 0 selects CI's seeds
 }
 
@@ -24,21 +24,9 @@ func (c checker) binary() string { return filepath.Join(c.dir, "sim.test") }
 
 // build compiles the binary, with sources in place of the module's files.
 func (c checker) build(ctx context.Context, sources map[string]string) error {
-	replace := map[string]string{}
-	for path, source := range sources {
-		replace[path] = filepath.Join(c.dir, strings.ReplaceAll(path, "/", "-"))
-		if err := os.WriteFile(replace[path], []byte(source), 0o644); err != nil {
-			return err
-		}
-	}
-	overlay := filepath.Join(c.dir, "overlay.json")
-	text, err := json.Marshal(map[string]any{"Replace": replace})
-	if err := cmp.Or(err, os.WriteFile(overlay, text, 0o644)); err != nil {
-		return err
-	}
-	output, err := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", c.binary(), "./test/sim").CombinedOutput()
+	err := overlay.Build{Package: "./test/sim", Output: c.binary(), Sources: sources}.Run(ctx)
 	if err != nil {
-		return fmt.Errorf("build with the edits in %s: %w\n%s", dataDir, err, output)
+		return fmt.Errorf("build with the edits in %s: %w", dataDir, err)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// coveringJSON gives, by make target, the seeds that were chosen for the situations that they reach. Those that add
+// coveringJSON gives, by workload, the seeds that were chosen for the situations that they reach. Those that add
 // the most come first. This command chooses up to 20 for one workload:
 //
 //	make simulate SEED=1 SCHEDULES=500 COVER=20
@@ -24,7 +24,7 @@ func (w Workload) CI() []int {
 	if err := json.Unmarshal(coveringJSON, &covering); err != nil {
 		panic(fmt.Sprint("covering.json: ", err))
 	}
-	seeds := append(w.Required(), covering[w.Target]...)
+	seeds := append(w.Required(), covering[w.Name]...)
 	slices.Sort(seeds)
 	return slices.Compact(seeds)
 }
@@ -39,10 +39,10 @@ func (w Workload) WriteCovering(path string, seeds []int) error {
 	if err := json.Unmarshal(text, &covering); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	covering[w.Target] = seeds
+	covering[w.Name] = seeds
 	var lines []string
-	for _, target := range slices.Sorted(maps.Keys(covering)) {
-		lines = append(lines, fmt.Sprintf("  %q: %s", target, strings.ReplaceAll(fmt.Sprint(covering[target]), " ", ", ")))
+	for _, name := range slices.Sorted(maps.Keys(covering)) {
+		lines = append(lines, fmt.Sprintf("  %q: %s", name, strings.ReplaceAll(fmt.Sprint(covering[name]), " ", ", ")))
 	}
 	return os.WriteFile(path, []byte("{\n"+strings.Join(lines, ",\n")+"\n}\n"), 0o644)
 }

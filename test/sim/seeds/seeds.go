@@ -9,8 +9,8 @@ import (
 
 // Workload is a kind of schedule.
 type Workload struct {
-	Test   string // the test in test/sim that runs it
-	Target string // the make target that searches it
+	Test string // the test in test/sim that runs it
+	Name string // for make simulate WORKLOAD=
 
 	faultPrefix    string // of the planted faults that it is meant to detect
 	quick, ci, all int    // the last seeds of these tiers
@@ -18,13 +18,13 @@ type Workload struct {
 
 // The workloads.
 var (
-	Queue    = Workload{Test: "TestSchedules", Target: "simulate", quick: 6, all: 310}
-	AMQP10   = Workload{Test: "TestAMQP10Schedules", Target: "simulate-amqp10", faultPrefix: "amqp10-", quick: 1, all: 60}
-	Promises = Workload{Test: "TestPromiseSchedules", Target: "simulate-promises", faultPrefix: "promise-", quick: 2, ci: 80, all: 150}
-	Link     = Workload{Test: "TestLinkSchedules", Target: "simulate-links", faultPrefix: "link-", quick: 1, all: 56}
-	MQTT     = Workload{Test: "TestMQTTSchedules", Target: "simulate-mqtt", faultPrefix: "mqtt-", quick: 1, all: 50}
-	Stream   = Workload{Test: "TestStreamSchedules", Target: "simulate-streams", faultPrefix: "stream-", quick: 1, all: 24}
-	Standby  = Workload{Test: "TestStandbySchedules", Target: "simulate-standby", faultPrefix: "standby-", quick: 1, ci: 10, all: 100}
+	Queue    = Workload{Test: "TestSchedules", Name: "queue", quick: 6, all: 310}
+	AMQP10   = Workload{Test: "TestAMQP10Schedules", Name: "amqp10", faultPrefix: "amqp10-", quick: 1, all: 60}
+	Promises = Workload{Test: "TestPromiseSchedules", Name: "promises", faultPrefix: "promise-", quick: 2, ci: 80, all: 150}
+	Link     = Workload{Test: "TestLinkSchedules", Name: "links", faultPrefix: "link-", quick: 1, all: 56}
+	MQTT     = Workload{Test: "TestMQTTSchedules", Name: "mqtt", faultPrefix: "mqtt-", quick: 1, all: 50}
+	Stream   = Workload{Test: "TestStreamSchedules", Name: "streams", faultPrefix: "stream-", quick: 1, all: 24}
+	Standby  = Workload{Test: "TestStandbySchedules", Name: "standby", faultPrefix: "standby-", quick: 1, ci: 10, all: 100}
 )
 
 // WorkloadOf returns the workload that is meant to detect a planted fault.

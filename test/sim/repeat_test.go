@@ -1,0 +1,32 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+
+	"warren/test/sim/scheduler"
+)
+
+// TestSeedsRepeat runs SCHEDULES seeds of each workload twice, with collections at different points.
+func TestSeedsRepeat(t *testing.T) {
+	if !scheduler.Deterministic() {
+		t.Skip("slow: needs a build with the deterministic runtime; ./test.sh simulate runs it")
+	}
+	pool, firstSeed := newPool(t), envNumber(t, "SEED", 1)
+	for w, generate := range generators() {
+		for i := range envNumber(t, "SCHEDULES", 1) {
+			seed := firstSeed + i
+			t.Run(fmt.Sprint(w.Name, "-", seed), func(t *testing.T) {
+				t.Parallel()
+				first := pool.Run(generate(uint64(seed)).Marshal())
+				second := pool.Run(generate(uint64(seed)).Marshal(), "GOGC=250")
+				if first.Hash == 0 {
+					t.Fatalf("the run has no history: %s", formatViolations(first.Violations))
+				}
+				if first.Hash != second.Hash {
+					t.Errorf("two runs have the hashes %016x and %016x; see \"When a seed does not repeat\" in the manual", first.Hash, second.Hash)
+				}
+			})
+		}
+	}
+}
