@@ -5,6 +5,7 @@ package network
 import (
 	"math/rand/v2"
 	"net/netip"
+	"os"
 	"slices"
 	"sync"
 	"syscall"
@@ -53,13 +54,14 @@ type Network struct {
 	packetConns map[netip.AddrPort]*packetConn
 	streams     []*stream // in creation order, so that a seed draws the same delays
 	lastPort    uint16
-	traffic     uint64 // see Hash
+	traffic     uint64   // see Hash
+	trafficLog  *os.File // or nil
 }
 
 // New returns a network whose delays and losses are drawn from seed.
 func New(seed uint64) *Network {
 	return &Network{
-		rnd: rand.New(rand.NewPCG(seed, 1)), lastPort: firstPort,
+		rnd: rand.New(rand.NewPCG(seed, 1)), lastPort: firstPort, trafficLog: createTrafficLog(),
 		listeners: map[netip.AddrPort]*listener{}, packetConns: map[netip.AddrPort]*packetConn{},
 	}
 }

@@ -74,6 +74,10 @@ func memoryEdits() []edit {
 		replace("runtime/mheap.go", "new(weakHandleBox)", "new(simHandle)"),
 		atStart("runtime/mheap.go", "internal_weak_runtime_registerWeakPointer", "if Simulated() { simWeakTargets = append(simWeakTargets, p) }"),
 		replace("runtime/mgc.go", "if poolcleanup != nil {", "if false {"),
+		// A select visits its channels, and starts their timers, in the order of these keys.
+		after("runtime/chan.go", "\tlock mutex", "simNumber uintptr"),
+		after("runtime/chan.go", "c.dataqsiz = uint(size)", "c.simNumber = simChannels.Add(1)"),
+		after("runtime/select.go", "sortkey() uintptr {", "return c.simNumber"),
 		// It yields until the sweep has ended.
 		atStart("runtime/mgc.go", "GC", "if Simulated() { return }"),
 		replace("internal/sync/hashtriemap.go", "mapType.Hasher", "func(key unsafe.Pointer, seed uintptr) uintptr { return simHashKey(mapType, key, seed) }"),
@@ -96,6 +100,8 @@ func (t toolchain) hostEdits() []edit {
 		atStart("runtime/debug.go", "NumCPU", "if Simulated() { return 1 }"),
 		atStart("runtime/debug.go", "NumGoroutine", "if Simulated() { return getg().bubble.total }"),
 		after("runtime/metrics.go", "data.compute(&agg, &sample.value)", "if Simulated() { simClearMetric(&sample.value) }"),
+		atStart("runtime/mprof.go", "ThreadCreateProfile", "if Simulated() { return 0, true }"),
+		atStart("runtime/debug/garbage.go", "ReadGCStats", "if runtime.Simulated() { return }"),
 		atStart("os/file_unix.go", "openFileNolog", hideFile),
 		atStart("os/file_unix.go", "openDirNolog", hideFile),
 		atStart("os/stat_unix.go", "statNolog", hideFile),
