@@ -105,7 +105,7 @@ simulate.streams = TestStreamSchedules
 
 replay: ## run the saved schedule SCHEDULE=file in the model checker, in ORDERS=1 orders of goroutines
 	@go run ./test/sim/build
-	cd test/sim && LONG_TESTS=1 SCHEDULE=$(abspath $(SCHEDULE)) ../../bin/sim.test -test.v -test.run TestStoredSchedules
+	cd test/sim && SCHEDULE=$(abspath $(SCHEDULE)) ../../bin/sim.test -test.v -test.run TestStoredSchedules
 
 mutants: ## count the planted faults that CI's seeds or SCHEDULES=n detect; FAULTS='ttl-halved …'
 	SCHEDULES=$(SCHEDULES) go run ./test/sim/mutants $(FAULTS)

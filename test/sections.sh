@@ -22,7 +22,7 @@ section ci ruff 'ruff and mypy on the Python files'
 section ci eslint 'eslint and tsc on the JavaScript files'
 section ci unit 'the other unit tests, including clusters inside one process; by name, all of them'
 section ci promises "the stable Go names, and the manual's links, commands, keys and access rules"
-section ci simulate 'the model checker: the stored schedules, and the seeds that detect planted faults'
+section ci simulate 'the model checker: the stored schedules, its most telling seeds, and that a seed repeats'
 section ci race 'unit tests with the race detector'
 
 background_section long systems 'build and vet for linux/arm, macOS and Windows'
@@ -100,8 +100,8 @@ UNIT_FLAGS=(-p "$(($(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 1))" -par
 # unit_test PACKAGE... gives property tests a fixed seed, so that each run checks the same inputs.
 unit_test() { RAPID_SEED=1 go_test -short -timeout 15m "${UNIT_FLAGS[@]}" "$@"; }
 
-# model_test ARGUMENT... runs the model checker with the seeds of test/sim/seeds, and does not shrink failures.
-model_test() { SEEDS=${MODEL_SEEDS:-} SEED='' SCHEDULES='' TIME='' SCHEDULE='' SHRINK=0s go_test "$@" -count=1 -timeout 1h ./test/sim; }
+# with_listed_seeds COMMAND... runs the model checker with the seeds of test/sim/seeds, and does not shrink failures.
+with_listed_seeds() { SEEDS=${MODEL_SEEDS:-} SEED='' SCHEDULES='' TIME='' SCHEDULE='' SHRINK=0s "$@"; }
 
 # lint COMMAND... runs a linter on all packages, with the tags that add tests. Packages to which the race
 # detector adds files are checked both ways.
@@ -128,7 +128,7 @@ section_build() { once build_warren && "$WARREN_BINARY" version; }
 
 section_core() { unit_test $(core_packages); }
 
-section_model() { model_test -short; }
+section_model() { with_listed_seeds go_test -short -count=1 ./test/sim; }
 
 section_pika() {
 	local failed=0
@@ -214,7 +214,7 @@ section_promises() {
 	return $failed
 }
 
-section_simulate() { model_test; }
+section_simulate() { deterministic_test test/sim/scheduler && with_listed_seeds deterministic_test test/sim; }
 
 section_race() { RAPID_SEED=1 race_test -short -timeout 30m "${UNIT_FLAGS[@]}" $(race_packages); }
 
@@ -407,7 +407,8 @@ section_exhaustive() {
 }
 
 section_seeds() {
-	MODEL_SEEDS=all model_test -v && SEED=300 SCHEDULES=11 SHRINK=0s race_test -v -count=1 -timeout 20m -run TestSchedules ./test/sim
+	MODEL_SEEDS=all with_listed_seeds deterministic_test -v test/sim &&
+		SEED=300 SCHEDULES=11 SHRINK=0s race_test -v -count=1 -timeout 20m -run TestSchedules ./test/sim
 }
 
 # Nightly sections
@@ -443,7 +444,7 @@ section_loads() {
 
 # The first seed is derived from the date, so that each night covers different schedules.
 section_search() {
-	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} go_test -v -count=1 -timeout 0 -run 'Test(AMQP10|Link|MQTT|Standby|Stream)?Schedules' ./test/sim
+	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v test/sim -test.run 'Test(AMQP10|Link|MQTT|Standby|Stream)?Schedules'
 }
 
 section_differential() { SEED=${SEED:-$(date +%y%m%d)0000} pytest_in test/compat/differential --capture=no; }

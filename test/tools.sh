@@ -74,6 +74,16 @@ go_test() (
 	once build_report && go test -json -vet=off "$@" | "$TOOLS/report" -v=$verbose
 )
 
+# deterministic_test [-v] DIRECTORY FLAG... is like go_test for one package, with the runtime of test/sim/overlay.
+deterministic_test() (
+	set -o pipefail
+	verbose=false
+	if [ "$1" = -v ]; then verbose=true && shift; fi
+	binary=$TOOLS/${1##*/}.$BASHPID.test
+	once build_report && go run ./test/sim/build -package "./$1" -o "$binary" && cd "$1" &&
+		go tool test2json -p "warren/$1" "$binary" -test.v=test2json "${@:2}" | "$TOOLS/report" -v=$verbose
+)
+
 # race_test ARGUMENT... runs go_test with the race detector, which would otherwise sleep for a second after each package.
 race_test() {
 	command -v "$(go env CC)" >/dev/null || skip 'race detector' 'needs a C compiler; on Debian: apt-get install gcc' || return

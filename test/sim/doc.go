@@ -9,6 +9,7 @@
 //   - cluster, network: real nodes on simulated machines, and fault injection
 //   - timeline: the times of histories, and their text
 //   - situation: the features that were in use during failovers, moves and other events
+//   - scheduler, overlay: the order of goroutines, and the changes to Go's runtime that control it
 //   - search: worker processes, hang detection and shrinking
 //
 // The workloads are queue, stream, link, mqtt and standby. Each has three packages:
@@ -22,7 +23,7 @@
 //
 // A run takes place in one testing/synctest bubble in a worker process. Simulated time does not advance
 // while a goroutine waits for a mutex, so no mutex may be held during I/O or a sleep. A seed determines
-// the schedule and the delays of the network and the disks, but not the order of goroutines.
+// the schedule and the delays of the network and the disks. In the binary of command build, it determines the whole run.
 //
 // To add a workload, write its three packages, then add it to Run, to the models that internal/tidy lists,
 // and in package schedule to Schedule, ProgramOf, Workloads, parseStep, validate, profileOf and Default.

@@ -4,13 +4,15 @@ import (
 	"fmt"
 	"testing"
 
+	"warren/internal/longtest"
 	"warren/test/sim/scheduler"
 )
 
 // TestSeedsRepeat runs SCHEDULES seeds of each workload twice, with collections at different points.
 func TestSeedsRepeat(t *testing.T) {
+	longtest.Require(t, "runs each workload twice")
 	if !scheduler.Deterministic() {
-		t.Skip("slow: needs a build with the deterministic runtime; ./test.sh simulate runs it")
+		t.Skip("this binary has Go's own runtime")
 	}
 	pool, firstSeed := newPool(t), envNumber(t, "SEED", 1)
 	for w, generate := range generators() {

@@ -16,6 +16,7 @@ import (
 	"time"
 	"weak"
 
+	"warren/internal/longtest"
 	"warren/test/sim/search"
 )
 
@@ -39,7 +40,8 @@ func TestWorker(t *testing.T) {
 func runProgram(t *testing.T, name string, order int) string {
 	t.Helper()
 	if !Deterministic() {
-		t.Skip("needs the deterministic runtime; ./test.sh simulate runs it")
+		longtest.Require(t, "needs the build of ./test.sh simulate")
+		t.Skip("this binary has Go's own runtime")
 	}
 	result := search.NewPool(1, "-test.run=^TestWorker$").Run(fmt.Appendln(nil, name, order))
 	if len(result.Violations) > 0 {
@@ -69,7 +71,11 @@ func observeChance() string {
 	for i := range 20 {
 		wg.Go(func() {
 			for range 20 {
-				time.Sleep(time.Millisecond)
+				select {
+				case <-time.After(time.Millisecond):
+				case <-time.After(time.Millisecond):
+					runtime.Gosched()
+				}
 				status, _ := os.ReadFile("/proc/self/status")
 				_, _ = os.ReadDir(".") // a system call
 				mu.Lock()

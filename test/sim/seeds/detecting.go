@@ -5,7 +5,7 @@ package seeds
 //
 //	make mutants FAULTS=NAME SCHEDULES=310
 //
-// A seed does not determine the order of goroutines, so a fault has several seeds if each detects it only in some runs.
+// A change of the broker changes the order of goroutines, so a fault has several seeds if each detects it only in some orders.
 var Detecting = map[string][]int{
 	"amqp10-bare-changed":                         {4},
 	"amqp10-credit-after-failover":                {9},
