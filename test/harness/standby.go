@@ -27,6 +27,12 @@ func (c *Cluster) Follow(primary *Cluster, addresses []string) {
 	c.t.Helper()
 	primary.Node(1).MustCtl("add_user", feedUser, feedPassword)
 	primary.Node(1).MustCtl("set_user_tags", feedUser, "standby")
+	c.FollowAt(addresses)
+}
+
+// FollowAt is like Follow for a primary that already has the standby's account.
+func (c *Cluster) FollowAt(addresses []string) {
+	c.t.Helper()
 	args := []string{"standby", "follow"}
 	for _, address := range addresses {
 		args = append(args, fmt.Sprintf("http://%s:%s@%s", feedUser, feedPassword, address))

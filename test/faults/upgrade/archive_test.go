@@ -27,6 +27,7 @@ const (
 	stoppedFixture = "stopped" // a data directory after a graceful stop
 	killedFixture  = "killed"  // a data directory after a kill
 	backupFixture  = "backup"  // a backup, in backupFile
+	standbyFixture = "standby" // the data directory of the killed node's standby, after a kill
 )
 
 func fixturePath(rev, kind string) string {

@@ -6,20 +6,31 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/test/harness"
 )
 
-// firstCoveredLevel is the feature level from which each level has fixtures.
-const firstCoveredLevel = 8
+// The feature levels from which each level has fixtures of a kind.
+const (
+	levelDataDirectory = 8
+	levelBackup        = 20 // management/backup/testdata has the formats of older backups
+	levelStandby       = 23
+)
 
 func TestEachReleasedLevelHasFixtures(t *testing.T) {
+	longtest.Require(t, "reads the Git history")
 	released := revisionLevel(t, harness.ReleasedRevision(t))
-	for _, kind := range []string{stoppedFixture, killedFixture} {
+	for kind, first := range map[string]int{
+		stoppedFixture: levelDataDirectory,
+		killedFixture:  levelDataDirectory,
+		backupFixture:  levelBackup,
+		standbyFixture: levelStandby,
+	} {
 		covered := map[int]bool{}
 		for _, rev := range fixtureRevisions(t, kind) {
 			covered[revisionLevel(t, rev)] = true
 		}
-		for level := firstCoveredLevel; level <= released; level++ {
+		for level := first; level <= released; level++ {
 			if !covered[level] {
 				t.Errorf("feature level %d has no %s fixture; run make fixtures FROM=REV with a revision of that level", level, kind)
 			}
@@ -31,23 +42,33 @@ func TestOpenReleasedDataDirectories(t *testing.T) {
 	harness.Binary(t) // skips unless long tests are enabled
 	for _, kind := range []string{stoppedFixture, killedFixture} {
 		for _, rev := range fixtureRevisions(t, kind) {
-			t.Run(rev+"."+kind, func(t *testing.T) { checkDataDirectory(t, fixturePath(rev, kind)) })
+			t.Run(rev+"."+kind, func(t *testing.T) { openFixture(t, fixturePath(rev, kind)).check(t) })
 		}
 	}
 }
 
-// checkDataDirectory starts the build under test on a copy of an archived data directory, and compares its
-// contents with the manifest.
-func checkDataDirectory(t *testing.T, archive string) {
+// openedFixture is the build under test, running on a copy of an archived data directory.
+type openedFixture struct {
+	*harness.Cluster
+	mqttAddress string
+	expected    *manifest
+}
+
+// openFixture starts a node with further lines of configuration, and does not wait for it.
+func openFixture(t *testing.T, archive string, settings ...string) openedFixture {
 	c := harness.New(t, 1, "--join", "")
 	n := c.Node(1)
 	unpack(t, archive, filepath.Dir(n.Dir()))
-	expected := readManifest(t, filepath.Dir(n.Dir()))
-	mqttAddress := enableMQTT(t, n)
+	f := openedFixture{Cluster: c, mqttAddress: enableMQTT(t, n, settings...), expected: readManifest(t, filepath.Dir(n.Dir()))}
 	n.Start()
-	c.WaitReady()
-	checkContents(t, n, mqttAddress, expected)
-	checkDeduplication(t, n, expected.Seen)
+	return f
+}
+
+// check compares the node's contents with the manifest.
+func (f openedFixture) check(t *testing.T) {
+	f.WaitReady()
+	checkContents(t, f.Node(1), f.mqttAddress, f.expected)
+	checkDeduplication(t, f.Node(1), f.expected.Seen)
 }
 
 // checkDeduplication checks that the deduplication exchange remembers a key. Its queue must be empty.

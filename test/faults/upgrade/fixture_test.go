@@ -26,11 +26,10 @@ const (
 	levelKeyOrder    = 18
 	levelAMQP10      = 19
 	levelMQTT        = 20
-	levelBackup      = 20 // management/backup/testdata has the formats of older backups
 )
 
 // TestMakeFixtures archives two data directories of a revision: one after a graceful stop and one after a
-// later kill. It also archives a backup.
+// later kill. It also archives a backup, and the data directory of a standby.
 func TestMakeFixtures(t *testing.T) {
 	rev := os.Getenv(fixturesEnv)
 	if rev == "" {
@@ -39,12 +38,19 @@ func TestMakeFixtures(t *testing.T) {
 	f := newFixtureBuilder(t, rev)
 	dir := filepath.Dir(f.n.Dir())
 	f.start()
+	if f.level >= levelStandby {
+		f.startStandby()
+	}
 	f.createAdminObjects()
 	f.addLevelFeatures("first")
 	f.exceedMetadataSnapshotThreshold()
 	f.declareTopology()
 	f.publishRound("first")
-	f.awaitSnapshots()
+	f.awaitSnapshots(f.n)
+	if f.standby != nil {
+		f.standby.WaitCaughtUp()
+		f.awaitSnapshots(f.standby.Node(1))
+	}
 	f.publishRound("second") // these stay in the log after the snapshot
 	f.addLevelFeatures("second")
 	f.leaveUnacked()
@@ -58,6 +64,9 @@ func TestMakeFixtures(t *testing.T) {
 	f.leaveUnacked()
 	if f.level >= levelBackup {
 		f.packBackup(fixturePath(rev, backupFixture))
+	}
+	if f.standby != nil {
+		f.packStandby(fixturePath(rev, standbyFixture))
 	}
 	f.writeManifest(dir)
 	f.n.Kill()
@@ -73,7 +82,9 @@ func lowerSnapshotThreshold(text string) string {
 type fixtureBuilder struct {
 	t           testing.TB
 	level       int // the revision's feature level
+	exe         string
 	cluster     *harness.Cluster
+	standby     *harness.Cluster // nil below levelStandby
 	n           *harness.Node
 	mqttAddress string
 	ch          *amqp091.Channel
@@ -85,6 +96,7 @@ func newFixtureBuilder(t testing.TB, rev string) *fixtureBuilder {
 	f := &fixtureBuilder{
 		t:       t,
 		level:   revisionLevel(t, rev),
+		exe:     harness.BuildRevision(t, rev, lowerSnapshotThreshold),
 		cluster: c,
 		n:       c.Node(1),
 		manifest: &manifest{
@@ -97,7 +109,7 @@ func newFixtureBuilder(t testing.TB, rev string) *fixtureBuilder {
 			AMQP10:      map[string][]byte{},
 		},
 	}
-	f.n.SetExe(harness.BuildRevision(t, rev, lowerSnapshotThreshold))
+	f.n.SetExe(f.exe)
 	if f.level >= levelMQTT {
 		f.mqttAddress = enableMQTT(t, f.n)
 	}
@@ -157,10 +169,10 @@ func (f *fixtureBuilder) exceedMetadataSnapshotThreshold() {
 	ctl(f.t, f.n, "set_global_parameter", "padding", `"`+strings.Repeat("p", 40<<10)+`"`)
 }
 
-func (f *fixtureBuilder) awaitSnapshots() {
+func (f *fixtureBuilder) awaitSnapshots(n *harness.Node) {
 	f.t.Helper()
 	groupsWithoutSnapshot := func() (groups []string) {
-		groupDirs, _ := filepath.Glob(filepath.Join(f.n.Dir(), "groups", "*"))
+		groupDirs, _ := filepath.Glob(filepath.Join(n.Dir(), "groups", "*"))
 		for _, group := range groupDirs {
 			if found, _ := filepath.Glob(filepath.Join(group, "snapshots", "*")); len(found) == 0 {
 				groups = append(groups, group)
@@ -182,6 +194,28 @@ func (f *fixtureBuilder) writeManifest(dir string) {
 	if err := os.WriteFile(filepath.Join(dir, manifestFile), b, 0o644); err != nil {
 		f.t.Fatal(err)
 	}
+}
+
+func (f *fixtureBuilder) startStandby() {
+	f.t.Helper()
+	f.standby = harness.New(f.t, 1, "--join", "")
+	n := f.standby.Node(1)
+	n.SetExe(f.exe)
+	enableMQTT(f.t, n)
+	n.Start()
+	f.standby.WaitReady()
+	awaitLevel(f.t, f.standby, f.level)
+	f.standby.Follow(f.cluster, f.cluster.HTTPAddresses())
+}
+
+func (f *fixtureBuilder) packStandby(archive string) {
+	f.t.Helper()
+	n := f.standby.Node(1)
+	dir := filepath.Dir(n.Dir())
+	f.standby.WaitCaughtUp()
+	f.writeManifest(dir)
+	n.Kill()
+	pack(f.t, dir, archive)
 }
 
 func (f *fixtureBuilder) packBackup(archive string) {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"warren/test/harness"
@@ -45,10 +46,12 @@ func checkRetainedMessage(t *testing.T, address string, want mqttMessage) {
 
 // enableMQTT configures a listener for a node's next start, and returns its address. It lifts the limit on the
 // lifetime of sessions, because a fixture is opened at any later date.
-func enableMQTT(t testing.TB, n *harness.Node) string {
+// The settings are further lines of its configuration file.
+func enableMQTT(t testing.TB, n *harness.Node, settings ...string) string {
 	t.Helper()
 	address := harness.FreeAddress(t)
 	config := "mqtt.listeners.tcp.1 = " + address + "\nmqtt.max_session_expiry_interval_seconds = infinity\n"
+	config += strings.Join(settings, "\n")
 	file := filepath.Join(t.TempDir(), "warren.conf")
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)

@@ -35,6 +35,18 @@ func revisionLevel(t testing.TB, rev string) int {
 	return parseLevel(t, git(t, "show", rev+":"+levelSourceFile))
 }
 
+// revisionOfLevel returns a revision that has fixtures, and whose highest feature level is level.
+func revisionOfLevel(t testing.TB, level int) string {
+	t.Helper()
+	for _, rev := range fixtureRevisions(t, stoppedFixture) {
+		if revisionLevel(t, rev) == level {
+			return rev
+		}
+	}
+	t.Fatalf("feature level %d has no fixture; run make fixtures FROM=REV with a revision of that level", level)
+	return ""
+}
+
 func parseLevel(t testing.TB, source string) int {
 	t.Helper()
 	match := levelPattern.FindStringSubmatch(source)

@@ -8,7 +8,7 @@ import (
 	"warren/test/harness/load"
 )
 
-// TestUpgradeFromOlderRevision builds only the base revision, and runs the subtests that apply to it.
+// TestUpgradeFromOlderRevision builds the base revision, and runs the subtests that apply to it.
 func TestUpgradeFromOlderRevision(t *testing.T) {
 	base := harness.BaseRevision(t)
 	oldBinary := harness.BuildRevision(t, base)
@@ -20,9 +20,14 @@ func TestUpgradeFromOlderRevision(t *testing.T) {
 	if ignoresCookie(t, base) {
 		t.Run("previously ignored cookie is adopted", func(t *testing.T) { testCookieAdopted(t, oldBinary) })
 	}
-	if oldLevel < workingTreeLevel(t) {
-		t.Run("too old node exits", func(t *testing.T) { testOldNodeRejected(t, oldBinary, oldLevel) })
-	}
+	t.Run("too old node exits", func(t *testing.T) {
+		if oldLevel < workingTreeLevel(t) {
+			testOldNodeRejected(t, oldBinary, oldLevel)
+			return
+		}
+		level := workingTreeLevel(t) - 1
+		testOldNodeRejected(t, harness.BuildRevision(t, revisionOfLevel(t, level)), level)
+	})
 }
 
 func testCookieAdopted(t *testing.T, oldBinary string) {
