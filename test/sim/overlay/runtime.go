@@ -48,6 +48,8 @@ func schedulingEdits() []edit {
 		// This precedes decActive, which can wake the same goroutine again.
 		before(proc, "if bubble != nil {\n\t\tbubble.decActive()\n\t}\n\n\tschedule()", "simParked(gp)"),
 		before(proc, "if preempted && sched.gcwaiting.Load() {", "if !preempted && simYield(gp) { schedule() }"),
+		// A goroutine that clears a large allocation is preempted by a yield, which must not pass the turn on.
+		atStart(proc, "goschedguarded_m", "if canPreemptM(gp.m) { gopreempt_m(gp) }"),
 		after(proc, "\tgdestroy(gp)", "if gp == sim.turn.ptr() { simPassTurn() }"),
 		after("runtime/coro.go", "setMNoWB(&gnext.m, mp)", "if sim.active && gnext.bubble != nil { sim.turn.set(gnext) }"),
 		after("runtime/time.go", "type timer struct {", "simProcess *SimProcess"),

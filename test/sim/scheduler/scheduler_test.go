@@ -78,6 +78,7 @@ func observeChance() string {
 				}
 				status, _ := os.ReadFile("/proc/self/status")
 				_, _ = os.ReadDir(".") // a system call
+				runtime.KeepAlive(make([]byte, 1<<20))
 				mu.Lock()
 				runtime.Gosched()
 				fmt.Fprintln(hash, i, rand.Int(), cryptorand.Text(), os.Getpid(), status, selectCase())
