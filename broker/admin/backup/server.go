@@ -73,11 +73,16 @@ type heldCapture struct {
 	group     mq.GroupID
 	idleTimer *time.Timer
 
-	mu       sync.Mutex // held during reads, including disk I/O
-	capture  *Capture   // nil once it is released
-	prepared bool       // see Server.serveSummary
-	page     []byte     // the buffer of the last page, which the next one reuses; guarded by mu
+	// busy locks the remaining fields during reads. It is no mutex, because its holder may wait for a stream on a
+	// full disk, and simulated time stops while a goroutine waits for a mutex.
+	busy     chan struct{}
+	capture  *Capture // nil once it is released
+	prepared bool     // see Server.serveSummary
+	page     []byte   // the buffer of the last page, which the next one reuses
 }
+
+func (h *heldCapture) lock()   { h.busy <- struct{}{} }
+func (h *heldCapture) unlock() { <-h.busy }
 
 // NewServer returns a Server without captures. group returns this node's replica, or nil. lentBodies
 // holds the large bodies that other nodes may fetch from this node.
@@ -180,7 +185,7 @@ func (s *Server) serveCapture(req peer.Request, g mq.GroupID, withHandovers bool
 	rand.Read(b[:]) // never fails
 	number := binary.LittleEndian.Uint64(b[:])
 	s.mu.Lock()
-	s.captures[number] = &heldCapture{group: g, capture: c, idleTimer: time.AfterFunc(idleTimeout, func() { s.release(number) })}
+	s.captures[number] = &heldCapture{busy: make(chan struct{}, 1), group: g, capture: c, idleTimer: time.AfterFunc(idleTimeout, func() { s.release(number) })}
 	s.mu.Unlock()
 	response := fields.AppendUint(fields.AppendString(nil, string(req.Lane.Self())), number)
 	for _, g := range transient {
@@ -200,8 +205,8 @@ func (s *Server) release(number uint64) {
 		return
 	}
 	held.idleTimer.Stop()
-	held.mu.Lock()
-	defer held.mu.Unlock()
+	held.lock()
+	defer held.unlock()
 	held.capture.release()
 	held.capture = nil
 }
@@ -225,8 +230,8 @@ func (s *Server) Close() {
 //
 // If the capture has handovers, a record precedes each message. An empty response marks the end.
 func (s *Server) servePage(req peer.Request, held *heldCapture, q mq.QueueID, seq mq.Seq, which selection) {
-	held.mu.Lock()
-	defer held.mu.Unlock()
+	held.lock()
+	defer held.unlock()
 	if held.capture == nil || held.capture.streams != nil {
 		req.Fail(errCaptureGone)
 		return

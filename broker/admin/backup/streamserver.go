@@ -41,8 +41,8 @@ func (s *Server) ServeStreams(req peer.Request, p *fields.Reader) {
 		return
 	}
 	go func() { // may block on disk I/O
-		held.mu.Lock()
-		defer held.mu.Unlock()
+		held.lock()
+		defer held.unlock()
 		if held.capture == nil || held.capture.streams == nil {
 			req.Fail(errCaptureGone)
 		} else if response, err := s.readStreams(held.capture.streams, op, id, position); err != nil {

@@ -140,8 +140,8 @@ func readQueueSummary(p *fields.Reader) queueSummary {
 // serveSummary responds with the summary's bytes from an offset on. An empty response marks the end. The
 // first request prepares the capture, which the Reader postpones until it has released the holds.
 func (s *Server) serveSummary(req peer.Request, held *heldCapture, offset uint64) {
-	held.mu.Lock()
-	defer held.mu.Unlock()
+	held.lock()
+	defer held.unlock()
 	c := held.capture
 	if c == nil {
 		req.Fail(errCaptureGone)
