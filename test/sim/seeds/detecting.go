@@ -20,6 +20,7 @@ var Detecting = map[string][]int{
 	"dead-letter-lost":                            {5},
 	"delay-halved":                                {2, 13},
 	"delivery-count-reset":                        {65},
+	"freeze-taken-for-hung-disk":                  {223},
 	"key-blocks-others":                           {14},
 	"key-forgotten-after-failover":                {14, 87},
 	"key-released-by-requeue":                     {9},
@@ -85,6 +86,7 @@ var Detecting = map[string][]int{
 	"standby-round-skips-group":                   {2},
 	"stream-forgets-requeue":                      {1},
 	"stream-repeats-last-id":                      {1},
+	"stream-skips-write-to-full-disk":             {8},
 	"stream-snapshot-no-offsets":                  {1, 2, 10},
 	"stream-trims-one-more":                       {10},
 	"term-unchecked":                              nil, // takes effect in no known schedule
