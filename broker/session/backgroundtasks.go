@@ -1,6 +1,8 @@
 package session
 
 import (
+	"fmt"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 
@@ -63,33 +65,45 @@ func (b *backgroundTasks) takeNext(g mq.GroupID) (task func()) {
 	return nil
 }
 
-// forEach calls step for all consumers concurrently, and returns when all calls have. The caller works too, so a
-// session with few consumers does not wait behind a crowd that keeps the workers busy.
+// forEach calls step for all consumers concurrently, and returns when all calls have. A panic of step continues on
+// the caller, whose connection recovers from it.
+//
+// Each group also gets one goroutine beside the shared workers. A session with few consumers therefore waits neither
+// behind a crowd that keeps the workers busy, nor for its own consumers in a group without a leader.
 func (b *backgroundTasks) forEach(consumers []*consumer, step func(*consumer)) {
 	var unfinished sync.WaitGroup
 	unfinished.Add(len(consumers))
-	var tasks []func()
-	for i, list := range splitByGroup(consumers) {
+	var panicked atomic.Value
+	runStep := func(c *consumer) {
+		defer unfinished.Done()
+		defer func() {
+			if v := recover(); v != nil {
+				panicked.Store(fmt.Sprintf("%v\n%s", v, debug.Stack()))
+			}
+		}()
+		step(c)
+	}
+	lists := splitByGroup(consumers)
+	for i, list := range lists {
 		var taken atomic.Int64
 		task := func() {
 			for n := taken.Add(1); n <= int64(len(list)); n = taken.Add(1) {
-				step(list[n-1])
-				unfinished.Done()
+				runStep(list[n-1])
 			}
 		}
-		tasks = append(tasks, task)
-		workers := min(len(list), backgroundWorkersMax)
-		if i == 0 {
-			workers-- // the caller begins with this group
-		}
-		for range workers {
+		for range min(len(list)-1, backgroundWorkersMax) {
 			b.run(list[0].group(), task)
 		}
-	}
-	for _, task := range tasks {
-		task()
+		if i < len(lists)-1 {
+			go task() // ends with the list
+		} else {
+			task()
+		}
 	}
 	unfinished.Wait()
+	if v := panicked.Load(); v != nil {
+		panic(v)
+	}
 }
 
 func splitByGroup(consumers []*consumer) (lists [][]*consumer) {

@@ -72,6 +72,9 @@ func TestGroupWithoutLeaderDelaysNoOtherConsumer(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		var tasks backgroundTasks
 		var ended atomic.Int64
+		for range backgroundWorkersMax { // other sessions occupy the healthy group's workers
+			tasks.run(2, func() { <-t.Context().Done() })
+		}
 		consumers := append(consumersOfGroup(1, 2*backgroundWorkersMax), consumersOfGroup(2, 1)...)
 		go tasks.forEach(consumers, func(c *consumer) {
 			if c.group() == 1 {
@@ -84,4 +87,14 @@ func TestGroupWithoutLeaderDelaysNoOtherConsumer(t *testing.T) {
 			t.Errorf("%d consumers have ended, want 1", ended.Load())
 		}
 	})
+}
+
+func TestPanicOfWorkerReachesCaller(t *testing.T) {
+	defer func() {
+		if recover() == nil {
+			t.Error("forEach returned, want a panic")
+		}
+	}()
+	var tasks backgroundTasks
+	tasks.forEach(append(consumersOfGroup(1, 2), consumersOfGroup(2, 2)...), func(*consumer) { panic("on purpose") })
 }

@@ -178,7 +178,7 @@ func (c *consumer) endWithQueue() {
 		end()
 	case c.hasFlag(&c.cancelling): // drain is running, and its detach deleted the auto-delete queue
 	default: // the deletion may have overtaken the consumer's deliveries, even if this node is the leader
-		c.session.home.endings.run(c.group(), func() { // bounded by peer.PieceTimeout per fetched piece
+		c.session.home.deletions.run(c.group(), func() { // bounded by peer.PieceTimeout per fetched piece
 			c.awaitSenders(context.Background())
 			_ = c.awaitPending(context.Background())
 			end()

@@ -48,6 +48,7 @@ type Home struct {
 	unrouted      *unroutedSet
 	detacher      *detacher
 	endings       backgroundTasks // not those of detacher, whose tasks can last indefinitely
+	deletions     backgroundTasks // for consumers of deleted queues, which can take longer than a closing session waits
 	tracer        *firehoseTracer
 	watches       queueWatches
 	replayAccount *budget.Account // memory for the histories that are being replayed
