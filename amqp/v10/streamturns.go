@@ -11,6 +11,9 @@ import (
 const (
 	// aheadMessagesMax is the number of deliveries from streams that may wait for the window before turns begin.
 	aheadMessagesMax = 512
+	// turnsEndMessages is the number at which unfinished turns end. Links at the end of their streams keep what is left
+	// of theirs, and would otherwise all use it in the next burst.
+	turnsEndMessages = 4 * aheadMessagesMax
 	// turnMessages is the length of a turn. A consumer may have to read its chunk again for each turn.
 	turnMessages = 128
 	// turnIntervalMax is the longest time between two turns while there is space. Transfers normally start the next
@@ -42,6 +45,9 @@ func (k *consumerLink) AdmitDelivery(resume func()) bool {
 	}
 	s := k.session
 	k.turn.takesPart = true
+	if s.countAheadLocked() >= turnsEndMessages {
+		k.turn.remaining = 0
+	}
 	if k.turn.remaining > 0 {
 		k.turn.remaining--
 		return true
@@ -55,9 +61,12 @@ func (k *consumerLink) AdmitDelivery(resume func()) bool {
 	return false
 }
 
-func (s *session) hasSpaceForTurnLocked() bool {
-	return int64(s.turns.queued) < int64(s.output.remainingWindow())+aheadMessagesMax
+// countAheadLocked returns by how many the deliveries from streams exceed the window.
+func (s *session) countAheadLocked() int64 {
+	return int64(s.turns.queued) - int64(s.output.remainingWindow())
 }
+
+func (s *session) hasSpaceForTurnLocked() bool { return s.countAheadLocked() < aheadMessagesMax }
 
 func (s *session) isTurnDueLocked() bool {
 	return len(s.turns.waiting) > 0 && s.hasSpaceForTurnLocked()

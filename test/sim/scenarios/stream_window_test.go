@@ -3,6 +3,7 @@ package scenarios
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -56,13 +57,48 @@ func (f *streamFixture) receiveAll(s *v10test.Session, first uint32) {
 	}
 }
 
+func (f *streamFixture) readDeliveryBytes() (used float64) {
+	_, metrics := f.request(1, "GET", "/metrics", "")
+	_, value, _ := bytes.Cut(metrics, []byte(`warren_budget_used_bytes{holder="deliveries"}`))
+	must(fmt.Sscan(string(value), &used))
+	return used
+}
+
+func TestUnfinishedTurnsDoNotAdmitTheNextBurst(t *testing.T) {
+	simulateStreams(t, 1, func(f *streamFixture) {
+		const links, first, burst = 200, 10, 120
+		c := f.connect(1)
+		must(c.Call(&streamwire.Create{Stream: "s"}))
+		must(c.Call(&streamwire.DeclarePublisher{Stream: "s"}))
+		s := v10test.Connect(f.t, must(f.dialPort(1, 5672)), v10test.Login{}).Begin(f.t, 0, windowFrames)
+		for range links {
+			s.Grant(s.AttachReceiver("/queues/s"), first+burst)
+		}
+		publish := func(count int) {
+			entry := mq.StreamEntry{Entry: chunk.AppendEntry(nil, numberedData(0))}
+			check(f.t, c.Send(&streamwire.Publish{Entries: slices.Repeat([]mq.StreamEntry{entry}, count)}))
+			must(c.Next())
+			<-time.After(10 * time.Second)
+		}
+		publish(first)
+		for frames := range links * first { // most links get a turn, and use little of it
+			if frames%windowFrames == 0 {
+				s.Flow(wire.Flow{})
+			}
+			s.Next()
+		}
+		publish(burst)
+		used := f.readDeliveryBytes()
+		if used > 3<<19 { // the rest of the turns would take about 4 MiB
+			f.t.Errorf("%.0f bytes wait for the window", used)
+		}
+	})
+}
+
 func TestStreamConsumersDoNotReadFarAheadOfTheirWindow(t *testing.T) {
 	simulateStreams(t, 1, func(f *streamFixture) {
 		s := f.fillWindow()
-		_, metrics := f.request(1, "GET", "/metrics", "")
-		_, value, _ := bytes.Cut(metrics, []byte(`warren_budget_used_bytes{holder="deliveries"}`))
-		var used float64
-		must(fmt.Sscan(string(value), &used))
+		used := f.readDeliveryBytes()
 		if used > 512<<10 { // all deliveries would take over 2 MiB
 			f.t.Errorf("%.0f bytes wait for the window", used)
 		}
