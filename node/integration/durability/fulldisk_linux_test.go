@@ -1,6 +1,7 @@
 package durability
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -32,7 +33,7 @@ func mountSmallDisk(t *testing.T) (disk string) {
 	t.Helper()
 	disk = os.Getenv(smallDiskEnv)
 	if disk == "" {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=2m")
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=2m", "-test.v")
 		cmd.Env = append(os.Environ(), smallDiskEnv+"="+t.TempDir())
 		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 		if os.Geteuid() != 0 { // the root user of a new user namespace may mount
@@ -40,10 +41,14 @@ func mountSmallDisk(t *testing.T) (disk string) {
 			cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Geteuid(), Size: 1}}
 			cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getegid(), Size: 1}}
 		}
-		if out, err := cmd.CombinedOutput(); errors.Is(err, os.ErrPermission) {
+		out, err := cmd.CombinedOutput()
+		switch {
+		case cmd.Process == nil:
 			t.Skipf("create a mount namespace: %v", err)
-		} else if err != nil {
+		case err != nil:
 			t.Errorf("%v\n%s", err, out)
+		case bytes.Contains(out, []byte("--- SKIP")):
+			t.Skip("this user may not mount a small disk")
 		}
 		return ""
 	}
