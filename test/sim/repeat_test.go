@@ -22,10 +22,11 @@ func TestSeedsRepeat(t *testing.T) {
 				t.Parallel()
 				first := pool.Run(generate(uint64(seed)).Marshal())
 				second := pool.Run(generate(uint64(seed)).Marshal(), "GOGC=250")
-				if first.Hash == 0 {
-					t.Fatalf("the run has no history: %s", formatViolations(first.Violations))
+				if len(first.Violations)+len(second.Violations) > 0 {
+					t.Errorf("violations: %s", formatViolations(append(first.Violations, second.Violations...)))
 				}
-				if first.Hash != second.Hash {
+				t.Logf("hash %016x", first.Hash)
+				if first.Hash == 0 || first.Hash != second.Hash {
 					t.Errorf("two runs have the hashes %016x and %016x; see \"When a seed does not repeat\" in the manual", first.Hash, second.Hash)
 				}
 			})

@@ -38,16 +38,17 @@ func (b Build) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	sources, err := t.prepareRuntime(ctx)
+	sources, err := t.editRuntime()
 	tags := "deterministic"
 	if errors.Is(err, errUnfit) {
-		fmt.Fprintf(os.Stderr, "%v\nThe model checker uses Go's own runtime, so a seed will not repeat exactly.\n", err)
+		fmt.Fprintf(os.Stderr, "%s %s/%s: %v\nThe model checker uses Go's own runtime, so a seed will not repeat exactly.\n",
+			t.GOVERSION, t.GOOS, t.GOARCH, err)
 		sources, tags = map[string]string{}, ""
 	} else if err != nil {
 		return err
 	}
 	maps.Copy(sources, b.Sources)
-	return t.run(ctx, sources, "test", "-c", "-vet=off", "-tags="+tags, "-o", b.Output, b.Package)
+	return t.buildTest(ctx, sources, "-tags="+tags, "-o", b.Output, b.Package)
 }
 
 // toolchain is the installed Go. Its exported fields are variables of go env.
@@ -73,23 +74,8 @@ func linkToolchain(ctx context.Context, dir string) (toolchain, error) {
 	return t, os.Symlink(installed, t.GOROOT)
 }
 
-// prepareRuntime returns the changed files of the standard library, after it has checked that they compile.
-func (t toolchain) prepareRuntime(ctx context.Context) (map[string]string, error) {
-	sources, err := t.editRuntime()
-	if err == nil {
-		err = t.run(ctx, sources, "build", "os")
-	}
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%w (%s %s/%s): %w", errUnfit, t.GOVERSION, t.GOOS, t.GOARCH, err)
-	}
-	return sources, nil
-}
-
-// run runs a subcommand of go, with sources in place of the files at their paths.
-func (t toolchain) run(ctx context.Context, sources map[string]string, subcommand string, args ...string) error {
+// buildTest compiles a test binary, with sources in place of the files at their paths.
+func (t toolchain) buildTest(ctx context.Context, sources map[string]string, args ...string) error {
 	replace := map[string]string{}
 	for path, source := range sources {
 		replace[path] = filepath.Join(t.dir, fmt.Sprint(len(replace), ".go"))
@@ -103,12 +89,12 @@ func (t toolchain) run(ctx context.Context, sources map[string]string, subcomman
 		return err
 	}
 	// Without -trimpath, the name of the link would keep the build cache from being used.
-	flags := []string{subcommand, "-trimpath", "-overlay", list}
+	flags := []string{"test", "-c", "-vet=off", "-trimpath", "-overlay", list}
 	cmd := exec.CommandContext(ctx, filepath.Join(t.GOROOT, "bin", "go"), slices.Concat(flags, args)...)
 	cmd.Env = append(os.Environ(), "GOROOT="+t.GOROOT, "GOTOOLCHAIN=local", "CGO_ENABLED=0")
 	output, err := cmd.CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("go %s: %w\n%s", subcommand, err, strings.TrimSpace(string(output)))
+		return fmt.Errorf("go test: %w\n%s", err, strings.TrimSpace(string(output)))
 	}
 	return nil
 }

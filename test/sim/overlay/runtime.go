@@ -119,8 +119,8 @@ func (t toolchain) hostEdits() []edit {
 // editRuntime returns the changed and the added files of the standard library, by their absolute paths.
 func (t toolchain) editRuntime() (map[string]string, error) {
 	release, _, _ := strings.Cut(t.GOVERSION, " ") // experiments may follow
-	if version.Lang(release) != goVersion {
-		return nil, fmt.Errorf("it needs %s", goVersion)
+	if version.Lang(release) != goVersion || !slices.Contains([]string{"linux", "darwin"}, t.GOOS) {
+		return nil, fmt.Errorf("%w: it needs %s on Linux or macOS", errUnfit, goVersion)
 	}
 	locate := func(file string) string { return filepath.Join(t.GOROOT, "src", file) }
 	sources := map[string]string{
@@ -141,7 +141,7 @@ func (t toolchain) editRuntime() (map[string]string, error) {
 		}
 		edited, err := e.apply(sources[path])
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w: %w", errUnfit, err)
 		}
 		sources[path] = edited
 	}
