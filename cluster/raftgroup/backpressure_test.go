@@ -54,6 +54,7 @@ func (c *memCluster) waitRaftLeader() (l *memNode) {
 // A replay must be throttled, because the entries that Raft queues for the Machine are in memory, and could
 // otherwise be the whole log.
 func TestReplayIsThrottled(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, want := newReplayingCluster(t)
 		defer c.stop()
@@ -86,6 +87,7 @@ func TestReplayIsThrottled(t *testing.T) {
 
 // The three replicas share an account here, as the groups of one node do.
 func TestReplayingGroupsShareMemoryBudget(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		const entries, entryBytes, limit = 200, 20_000, 1 << 20
 		c := newMemCluster(t, 3, 3, false)
@@ -110,6 +112,7 @@ func TestReplayingGroupsShareMemoryBudget(t *testing.T) {
 
 // To send the commit index, a leader reads the previous entry, which may be far ahead of its own Machine.
 func TestFollowersLearnCommitWhileLeaderReplays(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _ := newReplayingCluster(t)
 		defer c.stop()
@@ -135,6 +138,7 @@ func TestFollowersLearnCommitWhileLeaderReplays(t *testing.T) {
 }
 
 func TestLeaderReadsAfterBackpressureTimeout(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _ := newReplayingCluster(t)
 		defer c.stop()
@@ -155,6 +159,7 @@ func TestLeaderReadsAfterBackpressureTimeout(t *testing.T) {
 
 // The next entry is always within the limit, regardless of its size.
 func TestEntryLargerThanLimitIsApplied(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
 		c.aheadLimit = 1

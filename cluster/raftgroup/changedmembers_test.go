@@ -9,6 +9,7 @@ import (
 )
 
 func TestStaleVoterVotesForNewMember(t *testing.T) {
+	t.Parallel()
 	for name, sawNonvoter := range map[string]bool{"unknown": false, "known as a nonvoter": true} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.RunWithFakeClock(t, func(t *testing.T) {
@@ -39,6 +40,7 @@ func TestStaleVoterVotesForNewMember(t *testing.T) {
 // The other two replicas still count the removed replica as a voter, but it cannot vote for them because its
 // log is longer.
 func TestElectionWhenOnlyRemovedReplicaHasRemoval(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 4, 4, false)
 		configEntry := func(index, term uint64, nodes []*memNode) *raft.Log {
@@ -69,6 +71,7 @@ func TestElectionWhenOnlyRemovedReplicaHasRemoval(t *testing.T) {
 }
 
 func TestUnknownCandidateNeedsNewerLogAndNoPromise(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader := newConvergedCluster(t)
 		defer c.stop()
@@ -107,6 +110,7 @@ func TestUnknownCandidateNeedsNewerLogAndNoPromise(t *testing.T) {
 // Raft makes a non-voting leader step down only if that leader commits its own demotion. A replica whose
 // demotion is already committed must therefore not be elected.
 func TestCommittedDemotionPreventsCampaign(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader := startMemCluster(t, 4, 4, false)
 		rest := c.others(leader)

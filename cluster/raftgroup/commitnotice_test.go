@@ -12,6 +12,7 @@ import (
 // A commit notice, with which a leader announces its commit index, may arrive after the follower's log has
 // changed.
 func TestCommitNoticeRejectedOnLogMismatch(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, true)
 		c.mustPropose(l, "x")
@@ -36,6 +37,7 @@ func TestCommitNoticeRejectedOnLogMismatch(t *testing.T) {
 }
 
 func TestNewLeaderAnnouncesCommit(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _ := newStoppedCluster(t)
 		defer c.stop()

@@ -92,6 +92,7 @@ var logKinds = []struct {
 
 // Raft panics if it cannot read an entry to apply it.
 func TestCorruptEntryStopsFollowerWithoutPanic(t *testing.T) {
+	t.Parallel()
 	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
 			clustertest.RunWithFakeClock(t, func(t *testing.T) {
@@ -142,6 +143,7 @@ func TestCorruptEntryStopsLeader(t *testing.T) {
 
 // A restart in place reads the log again.
 func TestCorruptEntryStopsRestartInPlace(t *testing.T) {
+	t.Parallel()
 	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
 			clustertest.RunWithFakeClock(t, func(t *testing.T) {
@@ -160,6 +162,7 @@ func TestCorruptEntryStopsRestartInPlace(t *testing.T) {
 // A leader cannot send an entry that it cannot read. It keeps serving until another node leads, because the
 // rest of its log is intact.
 func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
+	t.Parallel()
 	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
 			clustertest.RunWithFakeClock(t, func(t *testing.T) {
@@ -184,6 +187,7 @@ func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
 // The leader may first offer leadership to the follower that lacks the unreadable entry. While that transfer
 // is in progress, Raft rejects offers to other nodes, so the leader must retry.
 func TestDamagedLeaderRetriesTransfer(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newUncachedCluster(t, true)
 		defer c.stop()
@@ -212,6 +216,7 @@ func TestDamagedLeaderRetriesTransfer(t *testing.T) {
 // Raft panics if it cannot write a term. The corruption must be detected before bbolt is called, which would
 // also panic.
 func TestCorruptStableStoreStopsReplicaAtNextElection(t *testing.T) {
+	t.Parallel()
 	for _, text := range []string{"CurrentTerm", "conf"} { // a page of values, and the page that refers to it
 		t.Run(text, func(t *testing.T) {
 			clustertest.RunWithFakeClock(t, func(t *testing.T) {
@@ -230,6 +235,7 @@ func TestCorruptStableStoreStopsReplicaAtNextElection(t *testing.T) {
 }
 
 func TestNoVoteIfLastVoteUnreadable(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newUncachedCluster(t, false)
 		defer c.stop()

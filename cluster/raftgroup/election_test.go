@@ -40,6 +40,7 @@ func newStoppedCluster(t *testing.T) (c *memCluster, order []*memNode) {
 
 // The initial members open a group at different times. The preferred node is the first in election order.
 func TestFirstElectionWaitsForPreferredNode(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
 		c.heartbeat = time.Minute // keeps Raft's own timers from interfering
@@ -56,6 +57,7 @@ func TestFirstElectionWaitsForPreferredNode(t *testing.T) {
 }
 
 func TestFirstElectionWithoutPreferredNode(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
 		c.heartbeat = time.Minute
@@ -83,6 +85,7 @@ func (c *memCluster) electionOrder() []*memNode {
 // The first node in election order may restart before the others. Each node withholds its vote for a fixed
 // time after its own restart.
 func TestElectionAfterRestartWaitsForLateVoters(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, order := newStoppedCluster(t)
 		defer c.stop()
@@ -100,6 +103,7 @@ func TestElectionAfterRestartWaitsForLateVoters(t *testing.T) {
 }
 
 func TestNextVoterCampaignsIfPreferredIsBehind(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, order := newStoppedCluster(t)
 		defer c.stop()
@@ -135,6 +139,7 @@ func newSlowTimerClusterOf(t *testing.T, size int) (c *memCluster, leader *memNo
 }
 
 func TestIsolatedLeaderReplacedAfterLease(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
@@ -149,6 +154,7 @@ func TestIsolatedLeaderReplacedAfterLease(t *testing.T) {
 }
 
 func TestCrashedLeaderReplacedImmediately(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
@@ -162,6 +168,7 @@ func TestCrashedLeaderReplacedImmediately(t *testing.T) {
 }
 
 func TestCrashedLeaderReplacedWhenPreferredIsBehind(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
@@ -195,6 +202,7 @@ func (c *memCluster) crash(n *memNode) {
 
 // Two simultaneous candidates get one vote each.
 func TestSplitVoteRetriedQuickly(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
@@ -218,6 +226,7 @@ func TestSplitVoteRetriedQuickly(t *testing.T) {
 }
 
 func TestPartitionedFollowerDoesNotDeposeLeader(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
@@ -232,6 +241,7 @@ func TestPartitionedFollowerDoesNotDeposeLeader(t *testing.T) {
 
 // A leader steps down when it sees a newer term on any node.
 func TestElectionFollowsStepDownImmediately(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
@@ -253,6 +263,7 @@ func TestElectionFollowsStepDownImmediately(t *testing.T) {
 
 // The node with the longer log was down while the other node raised its term in failed elections.
 func TestVoterWithOlderTermElectedQuickly(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, order := newStoppedCluster(t)
 		defer c.stop()
@@ -289,6 +300,7 @@ func (f slowVoterTransport) RequestPreVote(id raft.ServerID, _ raft.ServerAddres
 }
 
 func TestPollWaitsForSlowVoter(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
@@ -315,6 +327,7 @@ func (f unevenVoterTransport) RequestPreVote(id raft.ServerID, to raft.ServerAdd
 }
 
 func TestPollWaitsForSecondGrant(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerClusterOf(t, 5)
 		defer c.stop()
@@ -329,6 +342,7 @@ func TestPollWaitsForSecondGrant(t *testing.T) {
 
 // The leader crashes, the first in turn is cut off, and only the last in turn has all entries.
 func TestSilentVoterDelaysElectionOnce(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerClusterOf(t, 5)
 		defer c.stop()
@@ -357,6 +371,7 @@ func TestSilentVoterDelaysElectionOnce(t *testing.T) {
 }
 
 func TestPollDoesNotChangeTerm(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
@@ -376,6 +391,7 @@ func TestPollDoesNotChangeTerm(t *testing.T) {
 }
 
 func TestLastEntryFallsBackToSnapshot(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		_, order := newStoppedCluster(t)
 		withStores(t, order[0], func(s *groupStores) {
@@ -395,6 +411,7 @@ func TestLastEntryFallsBackToSnapshot(t *testing.T) {
 }
 
 func TestCandidateWaitsForVotes(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _, others := newSlowTimerCluster(t)
 		defer c.stop()

@@ -89,6 +89,7 @@ func newDivergedCluster(t *testing.T) (c *memCluster, disk *faultyDisk) {
 // A replica whose tail was deleted just before its disk filled up must neither claim that tail in an election
 // nor wait for entries after it.
 func TestFullDiskAfterTruncationResetsLastIndex(t *testing.T) {
+	t.Parallel()
 	for _, leaderDies := range []bool{false, true} {
 		clustertest.RunWithFakeClock(t, func(t *testing.T) {
 			c, disk := newDivergedCluster(t)
@@ -127,6 +128,7 @@ func newFaultyLeaderCluster(t *testing.T) (c *memCluster, l *memNode, disk *faul
 // Raft keeps using a configuration that it could not store. No log has it, so no later entry would correct
 // it.
 func TestUnstoredConfigurationIsDiscarded(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, disk := newFaultyLeaderCluster(t)
 		defer c.stop()
@@ -148,6 +150,7 @@ func TestUnstoredConfigurationIsDiscarded(t *testing.T) {
 // A leader with a full disk must yield. Otherwise it would be reelected repeatedly, because it has all
 // entries and campaigns first.
 func TestLeaderWithFullDiskIsReplaced(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, disk := newFaultyLeaderCluster(t)
 		defer c.stop()
@@ -166,6 +169,7 @@ func TestLeaderWithFullDiskIsReplaced(t *testing.T) {
 // Whichever metadata write first hits a full disk, on one node or on all, no confirmed entry is lost, and the
 // group recovers when space is available.
 func TestFullDiskAtEachMetadataWrite(t *testing.T) {
+	t.Parallel()
 	step := 1
 	if !longtest.Enabled() {
 		step = 6
@@ -234,6 +238,7 @@ func runWithFullDiskAt(t *testing.T, disks, nthWrite int) (rejected bool) {
 // A gap in the log counts as damage, because entries that this replica may have acknowledged are missing. It
 // is not fatal, because the other replicas have those entries.
 func TestLogGapIsDamage(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, true)
 		c.mustProposeMany(l, "e", 10)

@@ -12,6 +12,7 @@ import (
 // After a shutdown, Raft still queues requests up to its channels' capacity, and completes none of them. The
 // test relies on testing/synctest, which panics if a goroutine leaks.
 func TestFutureWaitersExitOnClose(t *testing.T) {
+	t.Parallel()
 	const attempts = 20 // Raft selects randomly between two ready channels
 	for name, submit := range map[string]func(r *raftRun) raft.Future{
 		"an entry":       func(r *raftRun) raft.Future { return r.ApplyLog(raft.Log{}, 0) },
@@ -41,6 +42,7 @@ func TestFutureWaitersExitOnClose(t *testing.T) {
 }
 
 func TestOrphanedProposalsFailOnClose(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 1, 1, false)
 		r := l.group.raft.Load()
@@ -64,6 +66,7 @@ func TestOrphanedProposalsFailOnClose(t *testing.T) {
 
 // Only the first Shutdown of a Raft returns a future that waits for its goroutines.
 func TestCloseAfterAbortWaitsForRaft(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 1, 1, false)
 		c.applyGate = make(chan struct{})

@@ -17,6 +17,7 @@ import (
 )
 
 func TestReplicasApplySameEntriesInOrder(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		if got, err := propose(l.group, "first"); err != nil || got != "did first" {
@@ -31,6 +32,7 @@ func TestReplicasApplySameEntriesInOrder(t *testing.T) {
 }
 
 func TestProposalCallbacksRunOnceInOrder(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		var mu sync.Mutex
@@ -63,6 +65,7 @@ func TestProposalCallbacksRunOnceInOrder(t *testing.T) {
 }
 
 func TestFollowerRejectsProposalImmediately(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		start := time.Now()
@@ -76,6 +79,7 @@ func TestFollowerRejectsProposalImmediately(t *testing.T) {
 }
 
 func TestLeadAndFollowOrdering(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, oldLeader := startMemCluster(t, 3, 3, false)
 		c.mustProposeMany(oldLeader, "e", 50)
@@ -104,6 +108,7 @@ func TestLeadAndFollowOrdering(t *testing.T) {
 }
 
 func TestMetadataFollowersApplyWithinRoundTrip(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, true)
 		clustertest.Pause(5 * time.Second)
@@ -131,6 +136,7 @@ func TestMetadataFollowersApplyWithinRoundTrip(t *testing.T) {
 }
 
 func TestIdleMetadataGroupWritesNothing(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, true)
 		c.mustPropose(l, "x")
@@ -147,6 +153,7 @@ func TestIdleMetadataGroupWritesNothing(t *testing.T) {
 }
 
 func TestAppliedIndexReachesCommitIndex(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, true)
 		c.start()
@@ -168,6 +175,7 @@ func TestAppliedIndexReachesCommitIndex(t *testing.T) {
 }
 
 func TestRestartFromSnapshotAndLog(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		c.mustProposeMany(l, "a", 20)
@@ -191,6 +199,7 @@ func TestRestartFromSnapshotAndLog(t *testing.T) {
 }
 
 func TestLaggingFollowerGetsSnapshot(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		lagging := c.others(l)[0]
@@ -215,6 +224,7 @@ func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 }
 
 func TestMembershipChanges(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 1, false)
 		c.start()
@@ -259,6 +269,7 @@ func TestMembershipChanges(t *testing.T) {
 }
 
 func TestTransferOfferedOncePerPeerAndTerm(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		target := c.others(l)[0]
@@ -288,6 +299,7 @@ func newHungFollowerCluster(t *testing.T, nodes int) (c *memCluster, leader, hun
 }
 
 func TestSecondOfferToHungFollowerRejected(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, hung := newHungFollowerCluster(t, 3)
 		clustertest.Pause(transferRetryMin)
@@ -300,6 +312,7 @@ func TestSecondOfferToHungFollowerRejected(t *testing.T) {
 
 // A second offer would block, and leak its goroutine if replication ended first.
 func TestCloseSkipsSecondOfferToHungFollower(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, _ := newHungFollowerCluster(t, 2)
 		start := time.Now()
@@ -311,6 +324,7 @@ func TestCloseSkipsSecondOfferToHungFollower(t *testing.T) {
 }
 
 func TestCloseTransfersLeadership(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		c.mustPropose(l, "x")
@@ -327,6 +341,7 @@ func TestCloseTransfersLeadership(t *testing.T) {
 }
 
 func TestProposeAfterCloseFails(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 1, 1, false)
 		c.start()
@@ -361,6 +376,7 @@ func corruptSnapshotState(t *testing.T, n *memNode) {
 }
 
 func TestCorruptSnapshotFallsBackToPrevious(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, n := startMemCluster(t, 1, 1, false)
 		for _, prefix := range []string{"a", "b", "c"} {
@@ -381,6 +397,7 @@ func TestCorruptSnapshotFallsBackToPrevious(t *testing.T) {
 }
 
 func TestOpenRejectsMissingEntries(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 1, 1, false)
 		c.start()

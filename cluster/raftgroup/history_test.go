@@ -70,6 +70,7 @@ func checkCopySaved(t *testing.T, witness *memNode) {
 }
 
 func TestCommittedEntriesSavedBeforeOverwrite(t *testing.T) {
+	t.Parallel()
 	for _, wal := range []bool{true, false} {
 		clustertest.RunWithFakeClock(t, func(t *testing.T) {
 			c, witness, leader := newLostCommitCluster(t, wal, func(*memNode) {})
@@ -83,6 +84,7 @@ func TestCommittedEntriesSavedBeforeOverwrite(t *testing.T) {
 }
 
 func TestCommittedMarkSurvivesCrash(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		var mark []byte
 		c, witness, leader := newLostCommitCluster(t, true, func(w *memNode) {
@@ -97,6 +99,7 @@ func TestCommittedMarkSurvivesCrash(t *testing.T) {
 }
 
 func TestNoOverwriteUntilCopyIsSaved(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, witness, leader := newLostCommitCluster(t, true, func(*memNode) {})
 		witness.diskFull.Store(true)
@@ -109,6 +112,7 @@ func TestNoOverwriteUntilCopyIsSaved(t *testing.T) {
 }
 
 func TestContradictedSnapshotIsSavedAndDamaged(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, witness, _ := newLostCommitCluster(t, true, func(w *memNode) { clustertest.Must(t, w.group.Snapshot(t.Context())) })
 		clustertest.Must(t, c.open(witness))
@@ -120,6 +124,7 @@ func TestContradictedSnapshotIsSavedAndDamaged(t *testing.T) {
 // A replica that was restored from an old copy can vote twice in a term, so two leaders can append different
 // entries with the same index and term.
 func TestSameTermConflictIsReplaced(t *testing.T) {
+	t.Parallel()
 	for name, committed := range map[string]bool{"committed": true, "uncommitted": false} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.RunWithFakeClock(t, func(t *testing.T) {
@@ -156,6 +161,7 @@ func (n *memNode) checkRequest(cmd any, prevStamp time.Time) error {
 }
 
 func TestCheckHistoryDetectsConflicts(t *testing.T) {
+	t.Parallel()
 	type request func(last raft.Log) any
 	appendRequest := func(change func(l *raft.Log, a *raft.AppendEntriesRequest)) request {
 		return func(l raft.Log) any {
@@ -219,6 +225,7 @@ func TestCheckHistoryDetectsConflicts(t *testing.T) {
 }
 
 func TestUncommittedTailOverwrittenWithoutCopy(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, oldLeader := newConvergedCluster(t)
 		defer c.stop()
@@ -240,6 +247,7 @@ func TestUncommittedTailOverwrittenWithoutCopy(t *testing.T) {
 
 // A snapshot does not store the entries' timestamps, but the trailing entries in the log still have them.
 func TestSameTermConflictDetectedWithinSnapshot(t *testing.T) {
+	t.Parallel()
 	for name, stampOffset := range map[string]time.Duration{"the same leader": 0, "another leader": 1} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.RunWithFakeClock(t, func(t *testing.T) {

@@ -33,6 +33,7 @@ func (s slowSnapshot) WriteTo(w io.Writer) (int64, error) {
 
 // A leader that has lost a follower's responses sends a snapshot that is older than the follower's log.
 func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		writeStarted, finish := make(chan struct{}), make(chan struct{})
 		c := newMemCluster(t, 4, 4, false)
@@ -71,6 +72,7 @@ func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
 // Raft treats the snapshot that finished last as its newest. If that were the older, local snapshot, Raft
 // could not find the term of the entry that precedes its log.
 func TestConcurrentLocalAndInstalledSnapshots(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader := startMemCluster(t, 3, 3, false)
 		lagging, third := c.others(leader)[0], c.others(leader)[1]

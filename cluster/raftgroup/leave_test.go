@@ -29,6 +29,7 @@ func newClusterAfterLeave(t *testing.T) (c *memCluster, leader, removed *memNode
 }
 
 func TestLeaveKeepsOnlyTermAndVote(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _, removed := newClusterAfterLeave(t)
 		defer c.stop()
@@ -57,6 +58,7 @@ func TestLeaveKeepsOnlyTermAndVote(t *testing.T) {
 
 // A candidate that missed both the node's removal and its return still requests the node's vote.
 func TestReturningNodeVotesOnlyAfterCatchUp(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader, removed := newClusterAfterLeave(t)
 		defer c.stop()

@@ -10,6 +10,7 @@ import (
 // A crash between storing the first term and storing the first entry leaves a group that is not bootstrapped.
 // The next start must complete the bootstrap, even if an older build has raised the stored term since.
 func TestInterruptedBootstrapCompletesOnRestart(t *testing.T) {
+	t.Parallel()
 	for _, size := range []int{1, 3} {
 		for _, term := range []uint64{0, 1, 7} {
 			clustertest.RunWithFakeClock(t, func(t *testing.T) {
@@ -32,6 +33,7 @@ func TestInterruptedBootstrapCompletesOnRestart(t *testing.T) {
 }
 
 func TestStartupScanSkipsEntryData(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _ := newStoppedCluster(t)
 		defer c.stop()

@@ -24,6 +24,7 @@ func followerPromise(t *testing.T) (p *transport.VotePromise, leader string, ter
 }
 
 func TestPromiseRejectsOtherCandidates(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		p, leader, term := followerPromise(t)
 		isRejected := func(id string, transfer bool) (rejected bool) {
@@ -60,6 +61,7 @@ func TestPromiseRejectsOtherCandidates(t *testing.T) {
 }
 
 func TestNoPromiseToStaleLeader(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		p, leader, term := followerPromise(t)
 		clustertest.Pause(p.Duration())

@@ -21,6 +21,7 @@ import (
 // A plain FSM never sees membership entries, and Raft then refuses to snapshot
 // an idle group after each membership change.
 func TestIdleSnapshotAfterMembershipChange(t *testing.T) {
+	t.Parallel()
 	var _ raft.BatchingFSM = (*fsm)(nil)
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, a := startMemCluster(t, 2, 1, false)
@@ -56,6 +57,7 @@ func TestRaftConfigAvoidsKnownDefects(t *testing.T) {
 // Raft keeps a follower's uncommitted entries that extend past a leader's snapshot, and then installs that
 // snapshot again and again (hashicorp/raft #697).
 func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 2, 2, false)
 		a, b := c.nodes[0], c.nodes[1]
@@ -102,6 +104,7 @@ func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 // Before Raft is stopped so that the log can be wiped, it may have replaced the uncommitted entries itself,
 // and acknowledged the leader's entries.
 func TestRepairedTailIsNotWiped(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 2, 2, false)
 		c.mustProposeMany(l, "e", 10)
@@ -139,6 +142,7 @@ func withStores(t *testing.T, n *memNode, f func(*groupStores)) {
 // A leadership transfer can leave Raft rejecting every proposal forever (#696). The remedy is a restart in
 // place, which must neither lose nor repeat an entry.
 func TestRestartInPlaceAppliesExactlyOnce(t *testing.T) {
+	t.Parallel()
 	for _, snapshots := range []bool{false, true} {
 		t.Run(fmt.Sprintf("snapshots=%v", snapshots), func(t *testing.T) {
 			clustertest.RunWithFakeClock(t, func(t *testing.T) {
@@ -184,6 +188,7 @@ func TestRestartInPlaceAppliesExactlyOnce(t *testing.T) {
 type rejectedFuture struct{ failedApply }
 
 func TestStuckTransferRequestsRestart(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		restarts := 0
 		c := newProposals(2*time.Second, func() { restarts++ })
@@ -220,6 +225,7 @@ func TestStuckTransferRequestsRestart(t *testing.T) {
 
 // Raft never completes the futures that are queued when it shuts down.
 func TestFlushCompletesOrphanedProposals(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newProposals(time.Second, func() {})
 		go c.run()

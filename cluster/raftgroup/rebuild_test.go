@@ -55,6 +55,7 @@ func (c *memCluster) waitRebuilt(n *memNode) {
 }
 
 func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
+	t.Parallel()
 	for _, k := range []struct {
 		name    string
 		meta    bool // the log is a Bolt file
@@ -111,6 +112,7 @@ func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 // An entry is stored only on the leader and on a replica that then loses it. The third node, which lacks the
 // entry, must not be elected with that replica's vote.
 func TestWipedReplicaDoesNotVote(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
@@ -146,6 +148,7 @@ func TestWipedReplicaDoesNotVote(t *testing.T) {
 // A rebuild ends at the leader's last index, not its commit index: the leader may commit the rest by counting
 // earlier acknowledgements.
 func TestRebuildWaitsForLeadersLastIndex(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
@@ -166,6 +169,7 @@ func TestRebuildWaitsForLeadersLastIndex(t *testing.T) {
 // The entry that a rebuild waits for may be lost with its leader. The rebuild then waits for the next
 // leader's last index.
 func TestRebuildRetargetsAfterLeaderChange(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
@@ -189,6 +193,7 @@ func TestRebuildRetargetsAfterLeaderChange(t *testing.T) {
 // Corruption that the WAL finds only when it frees old files must also mark the replica as damaged. Otherwise
 // the log would grow until the disk is full.
 func TestCorruptionFoundByWALCleanup(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
@@ -218,6 +223,7 @@ func TestCorruptionFoundByWALCleanup(t *testing.T) {
 // A rebuilding replica must not elect itself in an early configuration of which it was the only member. Its
 // timeouts are restored after the rebuild.
 func TestRebuildingReplicaNeverCampaigns(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, a := startMemCluster(t, 3, 1, false)
 		for _, n := range c.others(a) {
@@ -249,6 +255,7 @@ func TestRebuildingReplicaNeverCampaigns(t *testing.T) {
 }
 
 func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
+	t.Parallel()
 	for _, k := range []struct {
 		name  string
 		crash func(t *testing.T, dir string)
@@ -305,6 +312,7 @@ func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 // If a replica has lost its term and vote, it must reach all peers, because it may have voted for any of
 // them.
 func TestLostVoteRecoveryNeedsAllPeers(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		c.mustPropose(l, "e")
@@ -332,6 +340,7 @@ func TestLostVoteRecoveryNeedsAllPeers(t *testing.T) {
 // A node whose Raft is restarting does not know its term, so it must not report one to a replica that is
 // recovering a lost vote.
 func TestReportFailsBetweenRuns(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		other := c.others(l)[0]
@@ -345,6 +354,7 @@ func TestReportFailsBetweenRuns(t *testing.T) {
 
 // A replica with a damaged state and an intact log votes and acknowledges, but does not lead.
 func TestDamagedReplicaDoesNotLead(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		damaged, other := c.others(l)[0], c.others(l)[1]
@@ -387,6 +397,7 @@ func quietLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // A leader whose snapshots are corrupt still has the state in its Machine.
 func TestLeaderReplacesCorruptSnapshot(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		lagging := c.others(l)[0]
@@ -411,6 +422,7 @@ func TestLeaderReplacesCorruptSnapshot(t *testing.T) {
 // A rebuilt replica may vote once it has the last entry that the leader reports. The report must therefore
 // include entries that were sent ahead, whose acknowledgements the leader may count.
 func TestReportIncludesEntriesSentAhead(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, _ := newSlowTimerCluster(t)
 		defer c.stop()

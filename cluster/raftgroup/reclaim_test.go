@@ -64,6 +64,7 @@ func startBodyCluster(t *testing.T, nodes int) (c *memCluster, machines map[*mem
 }
 
 func TestDrainedSpaceReclaimedOnAllReplicas(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, machines, l := startBodyCluster(t, 3)
 		for i := range int64(2) { // the snapshots that are kept
@@ -91,6 +92,7 @@ func TestDrainedSpaceReclaimedOnAllReplicas(t *testing.T) {
 
 // The newest snapshot may already hold the drained state, so that no new one is needed.
 func TestOldSnapshotDeletedWithoutNewSnapshot(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, machines, l := startBodyCluster(t, 1)
 		for _, bodies := range []int64{40 << 20, 0} {
@@ -110,6 +112,7 @@ func TestOldSnapshotDeletedWithoutNewSnapshot(t *testing.T) {
 }
 
 func TestIdleGroupSkipsReclaimCheck(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, machines, l := startBodyCluster(t, 1)
 		c.mustPropose(l, "x")

@@ -54,6 +54,7 @@ func TestForceSingleMemberKeepsEntriesAfterSnapshot(t *testing.T) {
 }
 
 func TestForceSingleMemberIsIdempotent(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader := newConvergedCluster(t)
 		defer c.stop()
@@ -107,6 +108,7 @@ func TestReplicaWithCorruptSnapshotIsUnfit(t *testing.T) {
 // A crash between the installation of a leader's snapshot and the wipe of the log leaves entries that were never
 // committed. Raft may have deleted the beginning of that log by then.
 func TestRecoveryDropsEntriesContradictingSnapshot(t *testing.T) {
+	t.Parallel()
 	for name, first := range map[string]uint64{"the whole log": 1, "compacted log": 21} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.RunWithFakeClock(t, func(t *testing.T) {

@@ -109,6 +109,7 @@ func TestFailedRestoreLeavesReplicaUnchanged(t *testing.T) {
 }
 
 func TestSnapshotCorruptedBeforeRestoreIsResent(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader, lagging := newLaggingCluster(t)
 		var once sync.Once
@@ -177,6 +178,7 @@ func corruptSnapshotMeta(t *testing.T, n *memNode) {
 
 // Raft falls back to the previous snapshot, and panics if the log does not reach back to it.
 func TestRestartInPlaceWithCorruptSnapshotStopsReplica(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 1, 1, false)
 		for range 2 {
@@ -192,6 +194,7 @@ func TestRestartInPlaceWithCorruptSnapshotStopsReplica(t *testing.T) {
 // The log is contiguous from the previous snapshot, but ends before the entries that the replica has
 // acknowledged.
 func TestRestartInPlaceWithCorruptInstalledSnapshotStopsReplica(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader, lagging := newLaggingCluster(t)
 		clustertest.Must(t, c.open(lagging))

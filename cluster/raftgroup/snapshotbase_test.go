@@ -53,6 +53,7 @@ func storeSnapshot(t *testing.T, s *groupStores, index, term uint64) {
 // A leader repeats a request whose response was lost. If the follower rejected the repeat, the leader would
 // send the snapshot again.
 func TestAppendStartingWithinSnapshotAccepted(t *testing.T) {
+	t.Parallel()
 	for _, wal := range []bool{true, false} {
 		clustertest.RunWithFakeClock(t, func(t *testing.T) {
 			c := newMemCluster(t, 2, 2, false)

@@ -42,6 +42,7 @@ func (s failingSnapshot) WriteTo(w io.Writer) (int64, error) {
 // A failed snapshot is retried with a backoff, without waiting for more log growth. The log is not compacted
 // meanwhile.
 func TestFailedSnapshotIsRetried(t *testing.T) {
+	t.Parallel()
 	for name, failFlag := range map[string]func(*failingMachine) *atomic.Bool{
 		"capturing": func(b *failingMachine) *atomic.Bool { return &b.failCapture },
 		"writing":   func(b *failingMachine) *atomic.Bool { return &b.failWrite },

@@ -41,6 +41,7 @@ func TestTrailingCount(t *testing.T) {
 }
 
 func TestTrailingLogsScaleWithState(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, machines, l := startBodyCluster(t, 1)
 		before := l.group.raft.Load().ReloadableConfig()

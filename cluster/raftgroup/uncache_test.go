@@ -9,6 +9,7 @@ import (
 )
 
 func TestFollowerEvictsAppliedEntries(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _, l := startBodyCluster(t, 3)
 		c.mustProposeMany(l, strings.Repeat("x", 1000), 100)

@@ -31,6 +31,7 @@ func seedLog(t *testing.T, s *groupStores, ids []string, last, term uint64) {
 // An older build stored a vote's term before its candidate, so a crash can pair the new term with the
 // candidate of an earlier term. That candidate, whose log is behind, must not get the vote.
 func TestPartialVoteDoesNotElectStaleCandidate(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
 		a, lagging := c.nodes[0], c.nodes[2]

@@ -23,6 +23,7 @@ func fillLog(c *memCluster, l *memNode, mib int) {
 }
 
 func TestSmallStateRecyclesWALFiles(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _, l := startBodyCluster(t, 1)
 		fillLog(c, l, fillMiB)
@@ -33,6 +34,7 @@ func TestSmallStateRecyclesWALFiles(t *testing.T) {
 }
 
 func TestLargeStateSkipsRecyclingSnapshot(t *testing.T) {
+	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, machines, l := startBodyCluster(t, 1)
 		machines[l].bodyBytes.Store(4 << 20)
