@@ -22,8 +22,11 @@ import (
 	"warren/mq/format"
 )
 
-// opCaptureHeld is the operation of a peer.CallBackup that captures a held group.
-const opCaptureHeld = 7
+// Operations of a peer.CallBackup.
+const (
+	opHold        = 5
+	opCaptureHeld = 7
+)
 
 // handoverCluster has "q" in group 1, whose dead letters go to amq.fanout. Node 2 leads no group, and takes the
 // backups.
@@ -145,7 +148,13 @@ func TestBackupRepeatsCapturesAfterLostHold(t *testing.T) {
 	for name, lose := range map[string]func(*handoverCluster){
 		"leader change":  func(h *handoverCluster) { h.SetLeader(1, h.Nodes[1]) },
 		"leader returns": func(h *handoverCluster) { h.SetLeader(1, h.Nodes[1]); h.SetLeader(1, h.Nodes[0]) },
-		"expiry":         func(*handoverCluster) { <-time.After(6 * time.Second) },
+		"expiry": func(h *handoverCluster) {
+			// The next attempt starts when the hold expires, and could hold the dead letter again.
+			isHold := func(p *fields.Reader) bool { return p.Uint() == 1 && p.Byte() == opHold }
+			deliver := <-h.DelayCall(peer.CallBackup, isHold)
+			<-time.After(time.Second)
+			deliver()
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
