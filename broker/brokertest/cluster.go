@@ -183,7 +183,7 @@ func (h *Cluster) Disconnect(a, b *Node) {
 	}
 }
 
-// Reconnect undoes disconnect.
+// Reconnect undoes Disconnect.
 func (h *Cluster) Reconnect(a, b *Node) {
 	for _, p := range [][2]*Node{{a, b}, {b, a}} {
 		p[0].Mu.Lock()

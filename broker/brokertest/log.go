@@ -122,7 +122,7 @@ func (l *Log) CatchUp(n *Node) (result any) {
 	return result
 }
 
-// Lag stops a node from applying a group's entries until CatchUp is called.
+// Lag stops a node from applying a group's entries until catchUp is called.
 func (h *Cluster) Lag(g mq.GroupID, n *Node) (catchUp func()) {
 	l := h.Groups[g]
 	l.Mu.Lock()

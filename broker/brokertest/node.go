@@ -36,7 +36,7 @@ type Node struct {
 	crashed        bool
 }
 
-// Frame is a frame or, if do is set, a function that runs in order with the frames.
+// Frame is a frame or, if Do is set, a function that runs in order with the frames.
 type Frame struct {
 	From  mq.NodeID
 	Frame []byte

@@ -64,7 +64,7 @@ func (h *Cluster) StartRelocation(t *testing.T, node *Node, to mq.GroupID) <-cha
 	return result
 }
 
-// RelocateWithLag relocates "q". laggingNode learns that the relocation has ended only when CatchUp is
+// RelocateWithLag relocates "q". laggingNode learns that the relocation has ended only when catchUp is
 // called.
 func (h *Cluster) RelocateWithLag(t *testing.T, laggingNode *Node, to mq.GroupID) (catchUp func()) {
 	t.Helper()

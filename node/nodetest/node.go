@@ -44,13 +44,13 @@ type Node struct {
 	RunErr chan error
 }
 
-// Start runs a node until stop is called or the test ends.
+// Start runs a node until Stop is called or the test ends.
 func Start(t *testing.T, cfg node.Config) *Node {
 	t.Helper()
 	return StartWith(t, cfg, func(*inspect.Parts) {})
 }
 
-// StartWith is like start, but calls change on the node before running it.
+// StartWith is like Start, but calls change on the node before running it.
 func StartWith(t *testing.T, cfg node.Config, change func(*inspect.Parts)) *Node {
 	t.Helper()
 	return StartLogging(t, cfg, NewLog(t), change)

@@ -82,7 +82,7 @@ func TestDeadLetterTermsRequireFeatureLevel(t *testing.T) {
 }
 
 // The first leader's dead letter is delayed until the second leader has sent more dead letters than the
-// destination remembers for deduplication. This test runs below meta.LevelHandovers; handover_test.go covers
+// destination remembers for deduplication. This test runs below meta.LevelHandovers; package transfer covers
 // the newer protocol.
 func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {

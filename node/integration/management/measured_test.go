@@ -60,8 +60,10 @@ func (o observations) record(name string, value any) {
 	if o[name] == nil {
 		o[name] = map[string]bool{}
 	}
-	o[name][fmt.Sprintf("%T %[1]v", value)] = true
+	o[name][typedText(value)] = true
 }
+
+func typedText(value any) string { return fmt.Sprintf("%T %[1]v", value) }
 
 func (o observations) recordJSON(name string, v any) {
 	switch v := v.(type) {
@@ -116,7 +118,7 @@ func (o observations) scrape(n *nodetest.Node) {
 func (o observations) unchangedFields(documented []string) (names []string) {
 	for name, values := range o {
 		distinct := slices.Collect(maps.Keys(values))
-		if len(distinct) == 1 && (strings.HasPrefix(distinct[0], "float64") || distinct[0] == "node.emptiness true") && !unaffectedByWorkload.MatchString(name) &&
+		if len(distinct) == 1 && (strings.HasPrefix(distinct[0], "float64") || distinct[0] == typedText(emptiness(true))) && !unaffectedByWorkload.MatchString(name) &&
 			!slices.ContainsFunc(documented, func(pattern string) bool { return matchesGlob(pattern, name) }) {
 			names = append(names, name)
 		}
