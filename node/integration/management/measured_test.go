@@ -35,6 +35,8 @@ var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	`metrics (rabbitmq_(alarms|raft|unreachable)|warren_(raft|snapshots?|queues_without|state|peer|bodies|damaged))_.*`,
 	`metrics warren_(deliveries_recalled|direct_replies_dropped|messages_deduplicated|messages_refused|dead_letters_dropped|unconfirmed_publishes_dropped)_total`,
 	`nodes memory_budget.*`, `metrics warren_(budget_.*|memory_backstop_engaged|node_unfit)`,
+	// Protections, which an ordinary workload does not engage.
+	`metrics warren_(cpu_scarcity|(protection_engaged|flow_waits|leaders_balanced|queues_rebalanced)_total)`,
 	// Links and events, which have tests of their own.
 	`metrics rabbitmq_(federation_links|shovel_dynamic)`, `metrics warren_events_dropped_total`,
 	// The role of a standby, on which the tests of the alerts depend.
