@@ -41,6 +41,8 @@ var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	`metrics rabbitmq_(federation_links|shovel_dynamic)`, `metrics warren_events_dropped_total`,
 	// The role of a standby, on which the tests of the alerts depend.
 	`metrics warren_standby_passive`,
+	// The workload has no standby.
+	`metrics warren_standby_pause_seconds_total`,
 	// MQTT, which has TestMQTTMetrics.
 	`metrics warren_mqtt_.*`,
 	// Pauses and rate limits, which have tests of their own.
