@@ -7,24 +7,27 @@ import (
 	"strings"
 )
 
+// quickSeed gives a short schedule in every workload.
+const quickSeed = 2
+
 // Workload is a kind of schedule.
 type Workload struct {
 	Test string // the test in test/sim that runs it
 	Name string // for make simulate WORKLOAD=
 
-	faultPrefix    string // of the planted faults that it is meant to detect
-	quick, ci, all int    // the last seeds of these tiers
+	faultPrefix string // of the planted faults that it is meant to detect
+	ci, all     int    // the last seeds of these tiers
 }
 
 // The workloads.
 var (
-	Queue    = Workload{Test: "TestSchedules", Name: "queue", quick: 6, all: 310}
-	AMQP10   = Workload{Test: "TestAMQP10Schedules", Name: "amqp10", faultPrefix: "amqp10-", quick: 1, all: 60}
-	Promises = Workload{Test: "TestPromiseSchedules", Name: "promises", faultPrefix: "promise-", quick: 2, ci: 80, all: 150}
-	Link     = Workload{Test: "TestLinkSchedules", Name: "links", faultPrefix: "link-", quick: 1, all: 56}
-	MQTT     = Workload{Test: "TestMQTTSchedules", Name: "mqtt", faultPrefix: "mqtt-", quick: 1, all: 50}
-	Stream   = Workload{Test: "TestStreamSchedules", Name: "streams", faultPrefix: "stream-", quick: 1, all: 24}
-	Standby  = Workload{Test: "TestStandbySchedules", Name: "standby", faultPrefix: "standby-", quick: 1, ci: 10, all: 100}
+	Queue    = Workload{Test: "TestSchedules", Name: "queue", ci: 6, all: 310}
+	AMQP10   = Workload{Test: "TestAMQP10Schedules", Name: "amqp10", faultPrefix: "amqp10-", ci: 1, all: 60}
+	Promises = Workload{Test: "TestPromiseSchedules", Name: "promises", faultPrefix: "promise-", ci: 80, all: 150}
+	Link     = Workload{Test: "TestLinkSchedules", Name: "links", faultPrefix: "link-", ci: 1, all: 56}
+	MQTT     = Workload{Test: "TestMQTTSchedules", Name: "mqtt", faultPrefix: "mqtt-", ci: 1, all: 50}
+	Stream   = Workload{Test: "TestStreamSchedules", Name: "streams", faultPrefix: "stream-", ci: 1, all: 24}
+	Standby  = Workload{Test: "TestStandbySchedules", Name: "standby", faultPrefix: "standby-", ci: 10, all: 100}
 )
 
 // WorkloadOf returns the workload that is meant to detect a planted fault.
@@ -38,7 +41,7 @@ func WorkloadOf(fault string) Workload {
 }
 
 // Quick returns the seeds of ./test.sh.
-func (w Workload) Quick() []int { return UpTo(w.quick) }
+func (w Workload) Quick() []int { return []int{quickSeed} }
 
 // All returns the seeds of ./test.sh all.
 func (w Workload) All() []int { return UpTo(w.all) }
