@@ -25,7 +25,7 @@ func TestSeedsRepeat(t *testing.T) {
 				if len(first.Violations)+len(second.Violations) > 0 {
 					t.Errorf("violations: %s", formatViolations(append(first.Violations, second.Violations...)))
 				}
-				t.Logf("hash %016x", first.Hash)
+				t.Logf("%s-%d has the hash %016x", w.Name, seed, first.Hash)
 				if first.Hash == 0 || first.Hash != second.Hash {
 					t.Errorf("two runs have the hashes %016x and %016x; see \"When a seed does not repeat\" in the manual", first.Hash, second.Hash)
 				}

@@ -89,6 +89,7 @@ func searchSeeds(t *testing.T, w seeds.Workload) {
 			for seed, ok := nextSeed(); ok; seed, ok = nextSeed() {
 				s := generate(uint64(seed))
 				result := runOrders(t, pool, s)
+				t.Logf("%s-%d has the hash %016x", w.Name, seed, result.Hash)
 				total.add(result)
 				coverage.Add(s, result.Situations)
 				if len(result.Violations) > 0 {
