@@ -82,7 +82,7 @@ fresh: ## run the README's two commands as a new user with empty caches; SECTION
 nightly: ## run the searches and benchmarks that take hours
 	./test.sh nightly
 
-simulate: TIME = $(if $(SCHEDULES),,2m)
+simulate: TIME = $(if $(SCHEDULES)$(filter command,$(origin SEEDS)),,2m)
 simulate: ## run the model checker on WORKLOAD=queue from SEED=1, for TIME=2m or SCHEDULES=n
 	@$(call check,WORKLOAD,$(WORKLOAD))
 	@go run ./test/sim/build

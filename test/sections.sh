@@ -55,7 +55,7 @@ section long links 'shovels between real nodes and ActiveMQ Artemis, with killed
 section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
 section long chaos 'real nodes that are killed, frozen and restarted'
 section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
-section long seeds 'the model checker: 500 seeds, and some with the race detector'
+section long seeds 'the model checker: 750 seeds, and some with the race detector'
 
 section nightly slowrace 'unit tests at full size, with the race detector'
 section nightly transfer '100 000 messages through warren consume and warren publish'
@@ -444,7 +444,7 @@ section_loads() {
 
 # The first seed is derived from the date, so that each night covers different schedules.
 section_search() {
-	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v test/sim -test.run 'Test(AMQP10|Link|MQTT|Standby|Stream)?Schedules'
+	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v test/sim -test.run 'Test(AMQP10|Link|MQTT|Promise|Standby|Stream)?Schedules'
 }
 
 section_differential() { SEED=${SEED:-$(date +%y%m%d)0000} pytest_in test/compat/differential --capture=no; }

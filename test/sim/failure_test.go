@@ -108,7 +108,11 @@ func programsOf(s *schedule.Schedule) (programs []schedule.Program) {
 
 // saveReport writes a schedule and its log to the directory REPORTS, and returns their path without a suffix.
 func saveReport(t *testing.T, s *schedule.Schedule, result search.Result, name string) string {
-	path := filepath.Join(cmp.Or(os.Getenv("REPORTS"), filepath.Join(os.TempDir(), "warren-simulate")), name)
+	dir := cmp.Or(os.Getenv("REPORTS"), filepath.Join(os.TempDir(), "warren-simulate"))
+	path, err := filepath.Abs(filepath.Join(dir, name))
+	if err != nil {
+		t.Error(err)
+	}
 	report := formatViolations(result.Violations) + "\n\n" + string(s.Marshal()) + "\n" + result.Log
 	if err := cmp.Or(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path+".schedule", s.Marshal(), 0o644), os.WriteFile(path+".log", []byte(report), 0o644)); err != nil {
 		t.Error(err)

@@ -16,7 +16,7 @@ func TestSeedsRepeat(t *testing.T) {
 	}
 	pool, firstSeed := newPool(t), envNumber(t, "SEED", 1)
 	for w, generate := range generators() {
-		for i := range envNumber(t, "SCHEDULES", 1) {
+		for i := range envCount(t, "SCHEDULES", 1) {
 			seed := firstSeed + i
 			t.Run(fmt.Sprint(w.Name, "-", seed), func(t *testing.T) {
 				t.Parallel()

@@ -55,10 +55,10 @@ func generators() map[seeds.Workload]func(seed uint64) *schedule.Schedule {
 	}
 }
 
-// runOrders runs a schedule in ORDERS orders of goroutines, beginning with its own. It stops at one that fails, and
+// runOrders runs a schedule in several orders of goroutines, beginning with its own. It stops at one that fails, and
 // leaves that order in s.
-func runOrders(t *testing.T, pool *search.Pool, s *schedule.Schedule) search.Result {
-	for remaining := envNumber(t, "ORDERS", 1); ; remaining-- {
+func runOrders(pool *search.Pool, s *schedule.Schedule, orders int) search.Result {
+	for remaining := orders; ; remaining-- {
 		result := pool.Run(s.Marshal())
 		if len(result.Violations) > 0 || remaining <= 1 {
 			return result
@@ -70,7 +70,7 @@ func runOrders(t *testing.T, pool *search.Pool, s *schedule.Schedule) search.Res
 // searchSeeds runs the schedules of the selected seeds, until FAILURES of them have failed.
 func searchSeeds(t *testing.T, w seeds.Workload) {
 	pool, generate := newPool(t), generators()[w]
-	failuresMax := envNumber(t, "FAILURES", 1)
+	failuresMax, orders := envCount(t, "FAILURES", 1), envCount(t, "ORDERS", 1)
 	next, stop := iter.Pull(selectSeeds(t, w))
 	defer stop()
 	var total searchStats
@@ -88,7 +88,7 @@ func searchSeeds(t *testing.T, w seeds.Workload) {
 		wg.Go(func() {
 			for seed, ok := nextSeed(); ok; seed, ok = nextSeed() {
 				s := generate(uint64(seed))
-				result := runOrders(t, pool, s)
+				result := runOrders(pool, s, orders)
 				t.Logf("%s-%d has the hash %016x", w.Name, seed, result.Hash)
 				total.add(result)
 				coverage.Add(s, result.Situations)
@@ -135,9 +135,10 @@ func (t *searchStats) add(r search.Result) {
 func TestStoredSchedules(t *testing.T) {
 	longtest.Require(t, "runs each schedule several times")
 	pool := newPool(t)
-	paths, err := filepath.Glob(cmp.Or(os.Getenv("SCHEDULE"), "testdata/*.schedule"))
+	pattern := cmp.Or(os.Getenv("SCHEDULE"), "testdata/*.schedule")
+	paths, err := filepath.Glob(pattern)
 	if err != nil || len(paths) == 0 {
-		t.Fatalf("no schedules found: %v", err)
+		t.Fatalf("no file matches %s", pattern)
 	}
 	for _, path := range paths {
 		name := strings.TrimSuffix(filepath.Base(path), ".schedule")
@@ -151,8 +152,8 @@ func TestStoredSchedules(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for range envNumber(t, "RUNS", 3) {
-				result := runOrders(t, pool, s)
+			for range envCount(t, "RUNS", 3) {
+				result := runOrders(pool, s, envCount(t, "ORDERS", 1))
 				if len(result.Violations) > 0 {
 					t.Fatal(shrinkAndReport(t, pool, s, result, name+"-again"))
 				}

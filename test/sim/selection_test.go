@@ -32,7 +32,7 @@ func selectSeeds(t *testing.T, w seeds.Workload) iter.Seq[int] {
 
 // selectRange returns consecutive seeds from SEED, and ends after SCHEDULES of them or after TIME.
 func selectRange(t *testing.T) iter.Seq[int] {
-	first, count := envNumber(t, "SEED", 1), envNumber(t, "SCHEDULES", math.MaxInt)
+	first, count := envNumber(t, "SEED", 1), envCount(t, "SCHEDULES", math.MaxInt)
 	limit := envDuration(t, "TIME", math.MaxInt64)
 	if limit == math.MaxInt64 && count == math.MaxInt {
 		count = 20
