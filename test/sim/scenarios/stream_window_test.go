@@ -89,7 +89,7 @@ func TestUnfinishedTurnsDoNotAdmitTheNextBurst(t *testing.T) {
 		}
 		publish(burst)
 		used := f.readDeliveryBytes()
-		if used > 3<<19 { // the rest of the turns would take about 4 MiB
+		if used > 3<<19 { // the rest of the turns would take about 3 MiB
 			f.t.Errorf("%.0f bytes wait for the window", used)
 		}
 	})
