@@ -54,7 +54,7 @@ type machine struct {
 	id              string // node ID, once a status has reported it
 	bootstrapExpect int
 	dir             string
-	crashes         int
+	copies          int // of its files
 	disk            *disk
 	space           space
 	process         *process // nil while none runs
@@ -242,16 +242,7 @@ func (c *Cluster) crash(mode crashMode, machines ...*machine) {
 // crashProcess moves the machine's files away from its process and detaches it. It must be called through
 // runQuiesced.
 func (c *Cluster) crashProcess(m *machine, mode crashMode) {
-	m.crashes++
-	dir := filepath.Join(c.dir, fmt.Sprintf("%s.%d", m.name, m.crashes))
-	err := copyDir(m.dir, dir)
-	if err == nil {
-		m.disk, err = m.disk.afterCrash(mode, m.dir, dir)
-	}
-	if err != nil {
-		panic(fmt.Sprintf("the simulator cannot copy the files of %s: %v", m.name, err))
-	}
-	m.dir = dir
+	m.dir, m.disk = c.copyFiles(m, m.dir, m.disk, mode)
 	m.detach(mode)
 	c.recordIfAllDown()
 }

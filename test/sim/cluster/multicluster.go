@@ -102,31 +102,12 @@ func (c *Cluster) Kill(node int) (restart func()) {
 	}
 }
 
-// Copy kills all members of a cluster, copies their data directories, and restarts the members. The returned
-// function kills the members again, replaces their data with the copies, and restarts them. It may be called
-// once.
+// Copy copies the disks of all members of a cluster, and restarts the members. The returned function restores the
+// copies.
 func Copy(c *Cluster) (restore func()) {
-	members := c.currentMembers()
-	whileDown := func(do func(i int, m *machine)) {
-		defer c.endFault(c.beginFault(fault.Fault{Kind: fault.KillAll}))
-		c.crash(killed, members...)
-		for i, m := range members {
-			c.mu.Lock()
-			do(i, m)
-			c.mu.Unlock()
-			c.release(m)
-		}
-	}
-	dirs, disks := make([]string, len(members)), make([]*disk, len(members))
-	whileDown(func(i int, m *machine) {
-		var err error
-		dirs[i] = m.dir + ".copy"
-		disks[i], err = m.disk.afterCrash(killed, m.dir, dirs[i])
-		if err = errors.Join(err, copyDir(m.dir, dirs[i])); err != nil {
-			panic(fmt.Sprintf("the simulator cannot copy the files of %s: %v", m.name, err))
-		}
-	})
-	return func() { whileDown(func(i int, m *machine) { m.dir, m.disk = dirs[i], disks[i] }) }
+	images := c.SnapshotDisks()
+	c.RestoreDisks(images...)
+	return func() { c.RestoreDisks(images...) }
 }
 
 // TrafficHash returns the hash of the network, which all clusters of a run share.
