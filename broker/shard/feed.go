@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/broker/shard/proposer"
 	"warren/broker/standby"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -49,20 +50,38 @@ func (ap *applyPauses) end(ended chan struct{}) (wasActive bool) {
 	return true
 }
 
-// generationLocked returns the argument of queue.State.Changes for a cursor, which may be another replica's.
-func (s *Replica) generationLocked(c standby.Cursor) uint64 {
+// cursorTokenLocked identifies this replica's state within one branch of its lineage.
+func (s *Replica) cursorTokenLocked() uint64 {
 	if s.stateToken == 0 {
 		s.stateToken = rand.Uint64() | 1
 	}
-	if c.Token != s.stateToken {
+	return s.stateToken + s.state.Lineage().Position().Branch
+}
+
+// generationLocked returns the argument of queue.State.Changes for a cursor, which may be another replica's.
+func (s *Replica) generationLocked(c standby.Cursor) uint64 {
+	if c.Token != s.cursorTokenLocked() {
 		return 0
 	}
 	return c.Generation
 }
 
+// ensureBranchName reports whether the lineage can be copied. Otherwise it proposes a name, and the caller retries.
+func (l *leader) ensureBranchName() bool {
+	isSupported := l.host.View().Level() >= meta.LevelRecovery || !l.state.Lineage().IsEmpty()
+	if !isSupported || !l.state.NeedsBranchName() {
+		return true
+	}
+	l.proposer.Add(proposer.Part{Ops: queue.AppendNameBranch(nil, standby.NewBranchName()), Own: true})
+	return false
+}
+
 // HasChanges implements standby.Group.
 func (s *Replica) HasChanges(since standby.Cursor) (changed, leads bool) {
-	s.withLeader(func(l *leader) { changed, leads = s.state.HasChanges(s.generationLocked(since)), l.log.Lease() })
+	s.withLeader(func(l *leader) {
+		changed = s.state.HasChanges(s.generationLocked(since))
+		leads = l.log.Lease() && l.ensureBranchName()
+	})
 	return changed, leads
 }
 
@@ -70,7 +89,7 @@ func (s *Replica) HasChanges(since standby.Cursor) (changed, leads bool) {
 func (s *Replica) CaptureChanges(since standby.Cursor, pause time.Duration) *standby.Capture {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.leader == nil || !s.log.Lease() || s.damageErr != nil {
+	if s.leader == nil || !s.log.Lease() || s.damageErr != nil || !s.leader.ensureBranchName() {
 		return nil
 	}
 	view, generation := s.host.View(), s.generationLocked(since)
@@ -79,7 +98,7 @@ func (s *Replica) CaptureChanges(since standby.Cursor, pause time.Duration) *sta
 		return c
 	}
 	changes := s.state.Changes(generation)
-	c.Cursor = standby.Cursor{Token: s.stateToken, Generation: changes.Next}
+	c.Cursor = standby.Cursor{Token: s.cursorTokenLocked(), Generation: changes.Next}
 	c.Images = s.state.NewImages(changes.Complete)
 	for _, id := range changes.Deleted {
 		c.Images.AddDeleted(id)

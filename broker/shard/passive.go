@@ -1,9 +1,12 @@
 package shard
 
 import (
+	"errors"
+
 	"warren/broker/peer"
 	"warren/broker/shard/proposer"
 	"warren/broker/standby"
+	"warren/fsm/lineage"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -111,6 +114,8 @@ func (l *leader) serveMirror(a peer.Request, p *fields.Reader) {
 	l.proposer.Add(proposer.Part{Ops: queue.AppendMirrorStep(nil, encoded), Own: true, Last: true, Applied: func() {
 		l.requests.take(0, mirrorRequest, token)
 		switch err := l.state.CheckMirrorStep(&step); {
+		case errors.Is(err, lineage.ErrDiverged):
+			a.Fail(standby.ErrDiverged)
 		case err != nil:
 			a.Fail(err)
 		case listsWants:

@@ -94,7 +94,7 @@ func (c *cutter) cut(ctx context.Context, q *request, before *meta.View) (*cut, 
 	if err := sleep(ctx, time.Until(c.nextPauseAt)); err != nil {
 		return nil, nil, errPauseLost
 	}
-	if err := c.meta.Await(ctx, q.Index); err != nil {
+	if err := c.prepareLineage(ctx, q); err != nil {
 		return nil, nil, err
 	}
 	v, result := c.meta.View(), &cut{}
@@ -112,7 +112,13 @@ func (c *cutter) cut(ctx context.Context, q *request, before *meta.View) (*cut, 
 	if len(v.Groups()) != len(result.Groups) || v.Level() != before.Level() || v.Site().Fence != before.Site().Fence || historyOf(v) != q.History {
 		return nil, nil, errors.New("the primary's groups, level or role changed during the round")
 	}
+	if v.NeedsBranchName() {
+		return nil, nil, errPauseLost
+	}
 	base := c.exchangeView(q.Index, v)
+	if base != nil && base.Lineage().Position() != q.Position { // a restored cluster repeats its indexes
+		base = nil
+	}
 	result.Index, result.Incremental = v.Index(), base != nil
 	result.Spacing = max(0, time.Until(c.nextPauseAt))
 	return result, meta.DefinitionChanges(base, v), nil

@@ -10,6 +10,7 @@
 //
 // Invariants:
 //   - The committed state of a standby is one that its primary had, at or after the replication point.
+//   - A standby copies only a state that descends from its own (lineage.go).
 //   - A round is numbered by a revision that its follower has written, so no two followers share a number.
 //   - All groups learn that a round is committed before the next one begins.
 //   - In a handover, the primary becomes a standby before its successor is promoted.

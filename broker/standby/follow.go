@@ -78,6 +78,7 @@ func (s *Service) Follow(ctx context.Context, o FollowOptions) error {
 			MustClear:  true,
 			Supersedes: st.Supersedes,
 		}
+		st.HasOwnDefinitions = true
 		return nil
 	})
 	return err

@@ -104,14 +104,14 @@ func (f *follower) pullRounds(ctx context.Context) (err error) {
 // advance pulls one round, takes the next step of a handover, and returns the time until the next round.
 func (f *follower) advance(ctx context.Context) (time.Duration, error) {
 	began, pointMs := time.Now(), f.NowMs()
-	answer, definitions, err := f.call(ctx, f.url, request{Op: opCut, Index: f.index, Cursors: f.cursors})
+	answer, definitions, err := f.call(ctx, f.url, request{Op: opCut, Index: f.index, Position: f.heldPosition(), Cursors: f.cursors})
 	if err != nil {
 		return 0, err
 	}
 	primary, v := answer.Site, f.Meta.View()
 	isSuccessor := primary.Successor == v.ClusterID() && primary.History == historyOf(v)
 	if isSuccessor && primary.Role == meta.SiteStandby && primary.Handovers == f.st.Handovers+1 {
-		return 0, f.takeOver(ctx)
+		return 0, f.takeOver(ctx, &primary)
 	}
 	if f.st.Successor == primary.Cluster && primary.Role != meta.SitePrimary && f.NowMs()-f.st.SinceMs < caughtUp.Milliseconds() && answer.Cut == nil {
 		return handoverInterval, nil // this cluster's successor is being promoted
@@ -127,7 +127,7 @@ func (f *follower) advance(ctx context.Context) (time.Duration, error) {
 	}
 	isFirst := f.cursors == nil
 	spacing := time.Since(began) + min(answer.Cut.Spacing, pauseSpacingMax)
-	r := &round{follower: f, cut: answer.Cut, pointMs: pointMs, handovers: primary.Handovers}
+	r := &round{follower: f, cut: answer.Cut, pointMs: pointMs, primary: &primary}
 	if err := r.run(ctx, definitions); err != nil {
 		return 0, err
 	}

@@ -165,11 +165,16 @@ func (s *Service) serveComplete(ctx context.Context, q *request, v *meta.View) e
 		PointMs:    s.NowMs(),
 		Successor:  st.Successor,
 		Supersedes: st.Supersedes,
+
+		FinalRevision: st.Revision,
 	}, 0)
 }
 
 // takeOver promotes a standby whose primary has completed a handover. The history continues.
-func (f *follower) takeOver(ctx context.Context) error {
+func (f *follower) takeOver(ctx context.Context, primary *peerSite) error {
+	if primary.Level >= meta.LevelRecovery && primary.FinalRevision != f.st.FinalRevision {
+		return errLastRoundLost
+	}
 	next := f.st
 	next.Role, next.Activate = meta.SitePromoting, queue.MirrorResume
 	next.Handovers++

@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"warren/fsm/lineage"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -41,6 +42,7 @@ type request struct {
 	Level   int
 
 	Index     uint64                `json:",omitempty"` // opCut: that of the last cut, or 0
+	Position  lineage.Position      `json:",omitzero"`  // opCut: that of the definitions that the sender has
 	Cursors   map[mq.GroupID]Cursor `json:",omitempty"` // opCut
 	Capture   captureRef            `json:",omitzero"`  // opImages and opMessages
 	Wants     []byte                `json:",omitempty"` // opMessages
@@ -65,20 +67,22 @@ type peerSite struct {
 	Revision, Handovers uint64
 	Offered             bool
 	Successor           string
+	FinalRevision       uint64 // see state
 }
 
 func peerSiteOf(v *meta.View) peerSite {
 	st := stateOf(v)
 	return peerSite{
-		Cluster:   v.ClusterID(),
-		History:   historyOf(v),
-		Origin:    v.OriginID(),
-		Level:     v.Level(),
-		Role:      st.Role,
-		Revision:  st.Revision,
-		Handovers: st.Handovers,
-		Offered:   st.Offered,
-		Successor: st.Successor,
+		Cluster:       v.ClusterID(),
+		History:       historyOf(v),
+		Origin:        v.OriginID(),
+		Level:         v.Level(),
+		Role:          st.Role,
+		Revision:      st.Revision,
+		Handovers:     st.Handovers,
+		Offered:       st.Offered,
+		Successor:     st.Successor,
+		FinalRevision: st.FinalRevision,
 	}
 }
 

@@ -21,10 +21,10 @@ const transfersMax = 16
 // round brings a standby to one cut of its primary.
 type round struct {
 	*follower
-	cut       *cut
-	pointMs   int64  // when the cut was requested
-	handovers uint64 // of the primary
-	cutBytes  int64  // the size of all messages in the cut
+	cut      *cut
+	pointMs  int64 // when the cut was requested
+	primary  *peerSite
+	cutBytes int64 // the size of all messages in the cut
 
 	imageBytes, messageBytes, lackingBytes atomic.Int64
 }
@@ -51,7 +51,7 @@ func (r *round) run(ctx context.Context, definitions []byte) error {
 	}
 	// A first copy has no state to preserve. It shows its queues at once, and a forced promotion can use them.
 	if r.st.Round == 0 {
-		r.st.Problem = ""
+		r.st.Problem, r.st.HasOwnDefinitions = "", false
 		if err := r.commit(ctx, &r.st, r.cut.Index); err != nil {
 			return err
 		}
@@ -63,7 +63,10 @@ func (r *round) run(ctx context.Context, definitions []byte) error {
 	if hasDefinitions || len(changed) > 0 {
 		r.st.Round = r.st.Revision
 	}
-	r.st.PointMs, r.st.LagBytes, r.st.Handovers = r.pointMs, r.messageBytes.Load(), r.handovers
+	r.st.PointMs, r.st.LagBytes, r.st.Handovers = r.pointMs, r.messageBytes.Load(), r.primary.Handovers
+	if r.primary.Role == meta.SiteStopped {
+		r.st.FinalRevision = r.primary.Revision
+	}
 	r.st.HeldBytes = r.cutBytes
 	r.st.Problem, r.st.Successor = "", ""
 	if err := r.commit(ctx, &r.st, r.cut.Index); err != nil {
@@ -86,6 +89,9 @@ func (r *round) stageDefinitions(ctx context.Context, received []byte) (differ b
 	wanted, err := meta.WithDefinitions(base, received)
 	if err != nil {
 		return false, err
+	}
+	if !wanted.Lineage().Contains(r.heldPosition()) {
+		return false, ErrDiverged
 	}
 	changes := received
 	if !r.cut.Incremental {
@@ -115,11 +121,22 @@ func (r *round) transferAll(ctx context.Context, groups []*groupCut) error {
 			_, _ = r.Meta.Propose(ctx, progressOp(r.st.Revision, max(0, r.lackingBytes.Load()))) // only for display
 		}
 	})
+	var transfers []*transfer
+	for _, g := range groups {
+		transfers = append(transfers, &transfer{round: r, group: g})
+	}
+	// Any group may find in its images that the primary has diverged.
+	if err := runTransfers(ctx, transfers, (*transfer).copyImages); err != nil {
+		return err
+	}
+	return runTransfers(ctx, transfers, (*transfer).copyMessages)
+}
+
+func runTransfers(ctx context.Context, transfers []*transfer, phase func(*transfer, context.Context) error) error {
 	slots := make(chan struct{}, transfersMax)
-	return inParallel(ctx, groups, func(ctx context.Context, g *groupCut) error {
+	return inParallel(ctx, transfers, func(ctx context.Context, t *transfer) error {
 		slots <- struct{}{}
 		defer func() { <-slots }()
-		t := transfer{round: r, group: g}
-		return t.run(ctx)
+		return phase(t, ctx)
 	})
 }

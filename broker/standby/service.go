@@ -133,7 +133,7 @@ func (s *Service) runTask(ctx context.Context, st state) {
 }
 
 func delayAfter(err error) time.Duration {
-	if errors.Is(err, ErrRefused) {
+	if errors.Is(err, ErrRefused) || (err != nil && isDiverged(err.Error())) {
 		return refusedDelay
 	}
 	return retryDelay

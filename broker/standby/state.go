@@ -25,6 +25,10 @@ type state struct {
 	Recoveries int    // View.RecoveryCount when History was set
 	Handovers  uint64 // within History
 
+	HasOwnDefinitions bool // a new standby has not copied the primary's yet
+	// FinalRevision is the revision of the stopped primary in the last round of a handover. Both clusters store it.
+	FinalRevision uint64
+
 	URLs      []string // of the other cluster, with credentials
 	SinceMs   int64    // when the cluster began to follow
 	PointMs   int64    // see Status

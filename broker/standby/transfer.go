@@ -29,14 +29,19 @@ type transfer struct {
 	*round
 	group  *groupCut
 	pieces uint64
+	wants  []byte // encoded; set by copyImages
 }
 
-func (t *transfer) run(ctx context.Context) error {
-	wants, err := t.copyRecords(ctx, request{Op: opImages, Capture: t.group.Capture}, &t.imageBytes)
-	if err != nil || len(wants) == 0 {
-		return err
+func (t *transfer) copyImages(ctx context.Context) (err error) {
+	t.wants, err = t.copyRecords(ctx, request{Op: opImages, Capture: t.group.Capture}, &t.imageBytes)
+	return err
+}
+
+func (t *transfer) copyMessages(ctx context.Context) error {
+	if len(t.wants) == 0 {
+		return nil
 	}
-	wants, err = t.copyRecords(ctx, request{Op: opMessages, Capture: t.group.Capture, Wants: wants}, &t.messageBytes)
+	wants, err := t.copyRecords(ctx, request{Op: opMessages, Capture: t.group.Capture, Wants: t.wants}, &t.messageBytes)
 	if err != nil || len(wants) == 0 {
 		return err
 	}

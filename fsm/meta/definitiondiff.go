@@ -42,7 +42,7 @@ func isCopiedSetting(name string) bool {
 	if parameter, ok := GlobalParameterName(name); ok {
 		return parameter != clusterNameParameter
 	}
-	return IsLimitsSetting(name) || strings.HasPrefix(name, LinkFilePrefix) || name == DefinitionsDigestSetting
+	return IsLimitsSetting(name) || strings.HasPrefix(name, LinkFilePrefix) || name == DefinitionsDigestSetting || name == lineageSetting
 }
 
 type definitionTable struct {

@@ -36,6 +36,7 @@ const (
 	opStreamGroupAdd   opcode = 9
 	opSiteChange       opcode = 10
 	opSiteStage        opcode = 11
+	opNameBranch       opcode = 12
 	opVHostPut         opcode = 16
 	opVHostDelete      opcode = 17
 	opUserPut          opcode = 18
@@ -223,6 +224,8 @@ func (d *decoder) op(code opcode) Op {
 		return StreamGroupAdd(*d.group())
 	case opSiteChange:
 		return SiteChange{Revision: d.Uint(), Role: SiteRole(d.Text()), Round: d.Uint(), Details: d.Text(), PrimaryIndex: d.Uint()}
+	case opNameBranch:
+		return NameBranch{Name: d.Uint()}
 	case opSiteStage:
 		return SiteStage{Revision: d.Uint(), Number: d.Uint(), Piece: d.Text()}
 	case opSettingPut:

@@ -43,7 +43,8 @@ import (
 //	21: lines for full queues; consumers that have timed out get no deliveries; dead letters in backups
 //	22: AMQP 1.0 in shovels; x-jms-topic; returns with an mq.Ending
 //	23: SiteChange, SiteStage, queue.MirrorStep, snapshot version 17 of queue groups
-const LevelNewest = 23
+//	24: lineages; snapshot version 18 of queue groups
+const LevelNewest = 24
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -182,6 +183,9 @@ const LevelJMSTopic = 22
 
 // LevelStandby enables following another cluster, and being followed.
 const LevelStandby = 23
+
+// LevelRecovery enables what protects data around a restore of disks and a promotion. See ADR 89.
+const LevelRecovery = 24
 
 // CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.
 func CheckFeature(v *View, feature string, level int) error {

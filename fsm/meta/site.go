@@ -173,6 +173,9 @@ func (s *State) siteChange(op SiteChange) Result {
 			s.endIncarnation(incarnation)
 		}
 	}
+	if op.Role == SitePromoting {
+		s.endCopiedBranch()
+	}
 	site.Role, site.Round = op.Role, op.Round
 	site.Revision++
 	s.settingPut(SettingPut{Name: siteSetting, Value: site.encode()})
@@ -195,7 +198,7 @@ func (s *State) isLocalOp(op Op) bool {
 	switch op := op.(type) {
 	case ClusterInit, IfUninitialized, NodePut, NodeRemove, IncarnationBegin, IncarnationEnd, GroupSet, StreamGroupAdd:
 		return true
-	case SiteChange, SiteStage, Release, Attribution:
+	case SiteChange, SiteStage, NameBranch, Release, Attribution:
 		return true
 	case SettingPut:
 		return !isCopiedSetting(op.Name)

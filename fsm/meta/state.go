@@ -142,6 +142,7 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 	s.nowMs = max(s.nowMs, nowMs)
 	s.term, s.incarnationBegun, s.unusedStamp = term, false, index<<12+uint64(len(ops))
 	s.changes = nil
+	s.advanceLineage(ops)
 	users := authorsOfOps(ops)
 	for i := 0; i < len(ops); i++ {
 		s.opStamp, s.author = index<<12|uint64(i), users[i]
@@ -185,6 +186,8 @@ func (s *State) apply(op Op) Result {
 		return s.streamGroupAdd(op)
 	case SiteChange:
 		return s.siteChange(op)
+	case NameBranch:
+		return s.nameBranch(op)
 	case SiteStage:
 		return s.siteStage(op)
 	case SettingPut:

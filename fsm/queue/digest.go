@@ -70,6 +70,10 @@ func (s *State) Digest() uint64 {
 	if s.mirror != nil { // nor one that has been passive
 		d += s.mirror.digest()
 	}
+	if !s.lineage.IsEmpty() { // nor one with a lineage
+		position := s.lineage.Position()
+		d += mix(position.Branch, position.Length)
+	}
 	for _, id := range s.tombstones { // nor one with a closed queue
 		d = mix(d, uint64(id))
 	}

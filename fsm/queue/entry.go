@@ -45,6 +45,7 @@ const (
 	partEpoch              = 0x4A // uvarint queue | uvarint epoch. Since level 20
 	partUnreserve          = 0x4B // uvarint queue | uvarint upTo. Since level 20
 	partMirror             = 0x4C // see MirrorStep. Since level 23
+	partNameBranch         = 0x4D // uvarint name. Since level 24
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
@@ -171,6 +172,9 @@ func checkPart(opcode byte, payload []byte) error {
 		return checkOpsForApply(batch.ops)
 	case partMirror:
 		_, err := ParseMirrorStep(payload)
+		return err
+	case partNameBranch:
+		_, err := parseNameBranch(payload)
 		return err
 	case partDrop:
 		_, _, _, err := parseRange(payload)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"warren/fsm/lineage"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -86,10 +87,12 @@ type mirror struct {
 	fence       uint64
 	round       uint64
 	pieces      uint64 // of the round
-	failed      bool   // the round has a malformed record
+	failed      bool   // the round has a malformed record, or has diverged
+	diverged    bool   // the round does not descend from what the group has
 	partial     []byte // the start of a record that the next piece continues
 	images      []byte // the round's records, without the messages
 	uncommitted map[mq.QueueID]uncommitted
+	received    lineage.Position // of the last round that was accepted, whether committed or not
 }
 
 // uncommitted describes the messages that a queue has received since its last image.
@@ -128,6 +131,8 @@ func (s *State) CheckMirrorStep(x *MirrorStep) error {
 	switch m := s.mirror; {
 	case m == nil || m.round != x.Round:
 		return errors.New("a later round has begun")
+	case m.diverged:
+		return lineage.ErrDiverged
 	case m.failed, x.Action == MirrorAppend && m.pieces <= x.Number:
 		return errors.New("the primary's data is malformed")
 	}
@@ -155,13 +160,14 @@ func (s *State) beginRound(x *MirrorStep, fx *Effects) {
 	if s.HasPendingRound(x.Committed) {
 		s.commitRound(fx)
 	}
-	*m = mirror{passive: true, fence: m.fence, round: x.Round, uncommitted: m.uncommitted}
+	*m = mirror{passive: true, fence: m.fence, round: x.Round, uncommitted: m.uncommitted, received: m.received}
 	switch x.Action {
 	case MirrorClear:
 		for _, id := range s.Queues() {
 			s.deleteMirrored(id, fx)
 		}
 		s.sourceID, s.lastTicket, s.tombstones = 0, 0, nil
+		s.lineage, m.received = lineage.Lineage{}, lineage.Position{}
 	case MirrorResume, MirrorPromote, MirrorSalvage:
 		s.activate(x, fx)
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"iter"
 
+	"warren/fsm/lineage"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -11,7 +12,7 @@ import (
 // A primary's group describes its changes to a standby as records: u32 size | u8 kind | payload. All but
 // messages are called images, and take effect when their round is committed.
 const (
-	recordGroup   = 1 // bool complete | uvarint source | uvarint last ticket
+	recordGroup   = 1 // bool complete | uvarint source | uvarint last ticket | lineage, unless it is empty
 	recordQueue   = 2 // bytes command | uvarint attempt | u8 phase | bytes closure | u8 version | queue, as in a snapshot
 	recordDeleted = 3 // uvarint queue
 	recordMessage = 4 // uvarint queue | uvarint seq | u8 flags | u8 priority | varint ExpiryMs | content
@@ -63,9 +64,10 @@ type compactedImage struct {
 }
 
 // NewImages begins the images of a round. If complete is set, the standby deletes the queues that are not added.
+// It must be set unless the standby has committed a round of the lineage's last branch.
 func (s *State) NewImages(complete bool) *Images {
 	head := fields.AppendUint(fields.AppendUint(fields.AppendBool(nil, complete), s.sourceID), uint64(s.lastTicket))
-	return &Images{records: appendRecord(nil, recordGroup, head, 0)}
+	return &Images{records: appendRecord(nil, recordGroup, s.appendImageLineage(head, complete), 0)}
 }
 
 // AddDeleted adds the deletion of a queue.
@@ -107,6 +109,7 @@ type image struct {
 	complete   bool
 	sourceID   uint64
 	lastTicket Ticket
+	lineage    lineage.Lineage
 
 	// The fields of a recordQueue.
 	command []byte
@@ -123,6 +126,9 @@ func parseImage(record []byte) (x image, ok bool) {
 	switch x.kind {
 	case recordGroup:
 		x.complete, x.sourceID, x.lastTicket = p.Bool(), p.Uint(), Ticket(p.Uint())
+		if p.More() {
+			x.lineage = lineage.Read(&p)
+		}
 	case recordDeleted:
 		x.id = mq.QueueID(p.Uint())
 	case recordQueue:

@@ -45,6 +45,9 @@ func (s *State) addRecord(record []byte, fx *Effects) bool {
 	if !ok || (x.kind == recordQueue && x.decodeQueue() == nil) {
 		return false
 	}
+	if x.kind == recordGroup && !s.acceptLineage(x.lineage) {
+		return false
+	}
 	s.mirror.images = append(s.mirror.images, record...)
 	return true
 }
@@ -124,6 +127,7 @@ func (s *State) commitRound(fx *Effects) {
 		switch x.kind {
 		case recordGroup:
 			complete, s.sourceID, s.lastTicket = x.complete, x.sourceID, x.lastTicket
+			s.lineage.Extend(x.lineage)
 		case recordDeleted:
 			s.deleteMirrored(x.id, fx)
 		case recordQueue:

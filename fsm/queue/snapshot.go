@@ -67,6 +67,8 @@ const (
 	// Version 17 adds the mirror after the closed queues, and each queue's last seq at a promotion after its
 	// Epoch. They come from a MirrorStep (feature level 23).
 	snapshotVersionMirror = 17
+	// Version 18 adds the lineage after the mirror (feature level 24).
+	snapshotVersionRecovery = 18
 )
 
 const (
@@ -158,6 +160,9 @@ func (s *State) appendHead(dst []byte, version byte, appendIndex func([]byte, *I
 	}
 	if version >= snapshotVersionMirror {
 		dst = s.mirror.appendTo(dst)
+	}
+	if version >= snapshotVersionRecovery {
+		dst = s.appendLineage(dst)
 	}
 	if version >= snapshotVersionMoves {
 		dst = s.appendMoves(dst)
@@ -251,6 +256,9 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
+	if s.hasLineage() { // a lineage implies counting
+		return snapshotVersionRecovery
+	}
 	if s.mirror != nil || slices.ContainsFunc(s.sortedQueues, (*Queue).wasPromoted) { // a MirrorStep implies counting
 		return snapshotVersionMirror
 	}
@@ -380,8 +388,8 @@ func restore(b []byte) (*State, error) {
 		return nil, errSnapshot
 	}
 	version := b[0]
-	if version < snapshotVersion || version > snapshotVersionMirror {
-		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionMirror)
+	if version < snapshotVersion || version > snapshotVersionRecovery {
+		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionRecovery)
 	}
 	s, b := New(), b[1:]
 	if s.countsRemovals = version >= snapshotVersionCounting; s.countsRemovals {
@@ -431,6 +439,9 @@ func restore(b []byte) (*State, error) {
 	}
 	if version >= snapshotVersionMirror {
 		s.mirror, b = restoreMirror(b)
+	}
+	if version >= snapshotVersionRecovery {
+		b = s.restoreLineage(b)
 	}
 	if b != nil && version >= snapshotVersionMoves {
 		var err error

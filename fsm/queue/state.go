@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"warren/fsm/lineage"
 	"warren/mq"
 )
 
@@ -25,8 +26,9 @@ type State struct {
 	lastTicket     Ticket
 	lastTurn       uint64 // the last Handover.Turn
 
-	mirror  *mirror   // nil unless the group has been passive
-	changes changeLog // not part of the replicated state
+	mirror  *mirror         // nil unless the group has been passive
+	lineage lineage.Lineage // empty unless a standby has copied the group
+	changes changeLog       // not part of the replicated state
 }
 
 // homeNode is the state kept for a home node: its latest incarnation and last applied batch. There is one for
@@ -56,17 +58,21 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 	if err != nil {
 		return fmt.Errorf("apply entry: %w", err)
 	}
+	s.advanceLineage(term)
 	// parseEntry has validated the whole entry, so the errors below are nil.
 	for len(parts) > 0 {
 		opcode, payload, rest, _ := nextPart(parts)
 		parts = rest
-		if s.IsPassive() && opcode != partMirror {
+		if s.IsPassive() && opcode != partMirror && opcode != partNameBranch {
 			continue
 		}
 		switch opcode {
 		case partMirror:
 			step, _ := ParseMirrorStep(payload)
 			s.applyMirrorStep(&step, fx)
+		case partNameBranch:
+			name, _ := parseNameBranch(payload)
+			s.nameBranch(name, term)
 		case partBatch, partRefusalBatch, partRefusalBatchNoKeys, partTypedBatch:
 			if opcode == partTypedBatch {
 				s.startCounting()
