@@ -56,6 +56,7 @@ type Cluster struct {
 	lifelines         *crash.Lifelines
 	bootstrapper      *member.Bootstrapper
 	priorLeases       *priorLeases
+	awaitNodesUntil   func() time.Time // the same for all groups
 	overwrittenCopies overwrittenCopies
 	advertisedAddr    atomic.Pointer[string] // set by Start; status queries may come earlier
 	bulkRate          *transport.Limiter
@@ -106,7 +107,8 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.addresses = member.NewAddresses(id, c.log)
 	c.openGate()
 	c.client = rpc.NewClient(c.dial)
-	c.groups = groupTable{groups: map[uint64]*raftgroup.Group{}, transports: map[uint64]*transport.Transport{}, hasRun: map[uint64]bool{}}
+	c.groups = groupTable{groups: map[uint64]*raftgroup.Group{}, transports: map[uint64]*transport.Transport{}, hasRun: map[uint64]bool{}, triedOpen: map[uint64]bool{}}
+	c.awaitNodesUntil = sync.OnceValue(c.awaitNodesDeadline)
 	c.lanes = lane.New(c.id, c.log, func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleLane) })
 	c.inspector = &inspector{id: c.id, identity: id, addresses: c.addresses, groups: &c.groups, hasGroup: c.HasGroup, peers: c.Peers, call: c.Call, forget: c.Forget}
 	c.initRelaying()

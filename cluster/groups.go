@@ -29,6 +29,7 @@ type groupTable struct {
 	groups     map[uint64]*raftgroup.Group // nil while the group is being opened
 	transports map[uint64]*transport.Transport
 	hasRun     map[uint64]bool // whether this process has run a group's Raft before
+	triedOpen  map[uint64]bool // whether an attempt to open a group has ended
 }
 
 // lastRun returns the latest time at which a group's previous run of Raft can have ended, and whether it was
@@ -62,11 +63,21 @@ func (t *groupTable) reserve(gid uint64) error {
 func (t *groupTable) put(gid uint64, g *raftgroup.Group) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.triedOpen[gid] = true
 	if g == nil {
 		delete(t.groups, gid)
 		return
 	}
 	t.groups[gid] = g
+}
+
+// isFirstOpenPending reports whether this process has yet to open a group. A node that has failed to open its
+// metadata opens no other group.
+func (t *groupTable) isFirstOpenPending(gid uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	lacksMetadata := t.triedOpen[0] && t.groups[0] == nil
+	return !t.triedOpen[gid] && !lacksMetadata
 }
 
 // get returns an open group, or nil.
@@ -155,7 +166,10 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 	}
 	env := c.environment()
 	env.Heartbeat, env.Report, env.Terms = c.cfg.HeartbeatTimeout, c.requestReport, c.newestTerm
-	env.SaveCopy = c.saveOverwritten
+	env.SaveCopy, env.Survey = c.saveOverwritten, c.survey
+	if deadline := c.awaitNodesUntil(); !lockedAt.IsZero() {
+		env.AwaitNodesUntil = deadline
+	}
 	env.Tuning, env.Memory = c.cfg.Tuning, c.cfg.LogMemory
 	env.Transport = func(gid uint64, s *transport.Health, snapshots *snapshot.Store) raftgroup.Transport {
 		return c.newTransport(gid, s, lockedAt, snapshots)

@@ -32,6 +32,9 @@ type inspector struct {
 // onReplica serves KindReplica. A replica that exists but is not open is an error, because its
 // term and vote are unknown.
 func (in *inspector) onReplica(_ context.Context, _ string, req []byte) ([]byte, error) {
+	if len(req) == 9 && req[8] == positionRequest {
+		return in.position(binary.BigEndian.Uint64(req)).Encode(), nil
+	}
 	if len(req) != 8 {
 		return nil, wire.ErrMalformed
 	}

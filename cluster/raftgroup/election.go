@@ -99,16 +99,26 @@ func (e *election) advance(ctx context.Context, g *Group) time.Duration {
 	if remaining := transport.ElectionMax - time.Since(e.campaignedAt); remaining > 0 { // vote requests are in flight, regardless of other events
 		return remaining
 	}
+	lastIndex, lastTerm, err := g.stores.lastEntry()
+	if err == nil && !g.mayElect(lastIndex, lastTerm) {
+		*e = election{term: r.CurrentTerm()}
+		return idleWait // runSurveys reports a change
+	}
+	first := g.currentVerdict()
+	contenders := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return slices.Contains(first.passedOver, id) })
 	if term := r.CurrentTerm(); e.startedAt.IsZero() {
 		*e = election{startedAt: time.Now(), term: term}
 	} else if term != e.term { // another node has campaigned meanwhile; give it time
 		*e = election{startedAt: time.Now(), term: term, extraDelay: transport.ElectionMax}
 	}
-	turnAt := e.startedAt.Add(e.extraDelay + time.Duration(electionRank(p, voters, self, g.gid, e.term))*g.staggerFor(e.term))
+	turnAt := e.startedAt.Add(e.extraDelay + time.Duration(electionRank(p, contenders, self, g.gid, e.term))*g.staggerFor(e.term))
 	if wait := max(time.Until(turnAt), p.YieldFor()); wait > 0 {
 		return wait
 	}
 	e.seenTerm = max(e.seenTerm, p.RejectedByTerm())
+	if first.skipsTerms {
+		e.seenTerm = max(e.seenTerm, lastTerm+skippedTerms)
+	}
 	if !g.pollPreVotes(ctx, r, voters, &e.seenTerm) || p.IsLeader() {
 		return min(max(time.Since(e.startedAt)/pollDivisor, pollMin), pollMax)
 	}
@@ -190,6 +200,7 @@ func (g *Group) campaign(r *raftRun, seenTerm uint64) {
 	if r.State() == raft.Candidate {
 		seenTerm = max(seenTerm, term+1)
 	}
+	g.recordCampaign(max(seenTerm, term) + 1)
 	if seenTerm > term && r.LastIndex() > 0 {
 		r.transport.Inject(&raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
 			Term: seenTerm, LeadershipTransfer: true})

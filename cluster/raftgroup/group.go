@@ -63,6 +63,7 @@ type Group struct {
 	leaderCheck chan struct{}  // cap 1: the group may need a leader
 	turnCheck   chan struct{}  // cap 1: a voter has lost its turn in an election
 
+	first     firstElection
 	transfers transferLog
 	committed committedMark
 	history   history

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"warren/cluster/await"
 )
 
 // Every leader has all committed entries, as long as no replica loses what it has acknowledged. A node that
@@ -77,6 +79,9 @@ func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 	case *raft.InstallSnapshotRequest:
 		mark := g.committed.get()
 		diff, found := g.conflictAt(&raft.Log{Index: c.LastLogIndex, Term: c.LastLogTerm}, mark)
+		if !found && c.LastLogTerm > mark.term && mark.index > 0 {
+			diff, found = g.conflictWithResumption(mark)
+		}
 		if !found || r.isStaleTerm(c.Term) {
 			return nil
 		}
@@ -87,6 +92,17 @@ func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 		return err
 	}
 	return nil
+}
+
+// conflictWithResumption asks the other nodes whether the group has continued from a log that lacked the committed
+// entry mark. A leader's snapshot does not show that, because it names only its last entry.
+func (g *Group) conflictWithResumption(mark entryID) (c conflict, found bool) {
+	for _, p := range g.env.Survey(await.Closed(g.stop), g.gid) {
+		if mark.term < p.resumed.term && p.resumed.last.isBefore(mark) {
+			return conflict{index: min(p.resumed.last.index+1, mark.index)}, true
+		}
+	}
+	return c, false
 }
 
 // isStaleTerm reports whether Raft will reject the leader of term. Such a leader may legitimately lack

@@ -140,6 +140,7 @@ func (l *leadership) sleep(ctx context.Context, d time.Duration) bool {
 
 func (l *leadership) lead(term uint64) {
 	l.group.log.Debug("became Raft leader", "term", term)
+	l.group.first.recordLead(term)
 	now := time.Now()
 	l.leadingSince.Store(&now)
 	l.leadingTerm.Store(term) // first, so that the Machine has its lease in Lead

@@ -56,6 +56,7 @@ type memNode struct {
 	// copies counts the calls of saveCopy, which fail while diskFull is set.
 	copies   atomic.Int32
 	diskFull atomic.Bool
+	opening  atomic.Bool // surveys report it as Opening while it is down
 }
 
 // memCluster is one group on several nodes in one process.
@@ -67,6 +68,7 @@ type memCluster struct {
 	nodes []*memNode
 
 	heartbeat  time.Duration
+	awaitNodes time.Duration   // how long a first election waits for nodes that are down
 	cache      int64           // cache size in bytes; 0: the default, -1: none
 	memory     *budget.Account // of all nodes; may be nil
 	aheadLimit int64           // apply-ahead limit in bytes; 0: the default
@@ -117,7 +119,7 @@ func (c *memCluster) open(n *memNode) error {
 	if c.wrapMachine != nil {
 		m = c.wrapMachine(n)
 	}
-	g, err := Open(c.t.Context(), Environment{
+	g, err := Open(c.t.Context(), c.withSurveys(Environment{
 		Node: n.id, Folder: Folder(n.dir), Log: log,
 		Fatal:     func(err error) { n.fatal <- err },
 		Heartbeat: c.heartbeat, CacheMax: c.cache, aheadMax: c.aheadLimit, Memory: c.memory,
@@ -126,7 +128,7 @@ func (c *memCluster) open(n *memNode) error {
 		SaveCopy:  n.saveCopy,
 		Terms:     func(ctx context.Context, _ uint64) (uint64, error) { return c.newestTerm(ctx, n.id) },
 		Transport: func(_ uint64, s *transport.Health, _ *snapshot.Store) Transport { return c.net.join(n.id, s) },
-	}, testGroup, m, o)
+	}), testGroup, m, o)
 	n.group = g
 	c.net.setGroup(n.id, g)
 	if err != nil {

@@ -93,6 +93,10 @@ type Environment struct {
 	// knows.
 	Report func(ctx context.Context, node string, gid uint64) (Report, error)
 	Terms  func(ctx context.Context, gid uint64) (uint64, error)
+	// Survey returns the positions of the cluster's other nodes in a group, by id, in a new map.
+	Survey func(ctx context.Context, gid uint64) map[string]Position
+	// AwaitNodesUntil is when the first election stops waiting for unreachable nodes. It is zero for a new replica.
+	AwaitNodesUntil time.Time
 	// SaveCopy saves a replica whose committed entries are about to be overwritten (Group.Export), and
 	// returns the directory.
 	SaveCopy func(g *Group) (dir string, err error)
@@ -139,6 +143,7 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 	g.proposals.work.Go(g.proposals.run) // ends with the last flush, in Close
 	g.work.Go(func() { g.leadership.run(ctx) })
 	g.work.Go(func() { g.runSnapshots(ctx) })
+	g.work.Go(func() { g.runSurveys(ctx) })
 	g.work.Go(func() { g.runElections(ctx) })
 	g.work.Go(func() { g.runCommittedSaver(ctx) })
 	if marker.step != stepNone {

@@ -61,6 +61,7 @@ func (g *Group) startRun(replay bool) error {
 	run.transport.SetPacer(&run.pacer)
 	run.transport.Promise().OnBehind = func() { await.Wake(g.turnCheck) }
 	run.transport.Promise().LastEntry = g.stores.lastEntry
+	run.transport.Promise().SetMayElect(g.mayElect)
 	conf := g.config(run.notify)
 	conf.NoSnapshotRestoreOnStart = replay
 	if err := g.stores.bootstrap(g.opts.Bootstrap); err != nil {
@@ -90,7 +91,7 @@ func (r *raftRun) start(g *Group, conf *raft.Config) (err error) {
 	go func() {
 		defer close(r.startDone)
 		log, stable := guardedLog{g.stores.log, g, r}, &guardedStable{StableStore: g.stores.stable, group: g, run: r}
-		if r.Raft, err = raft.NewRaft(conf, g.fsm, log, stable, g.stores.snapshots, scanDetector{r.transport, r}); err == nil {
+		if r.Raft, err = raft.NewRaft(conf, g.fsm, log, stable, g.stores.snapshots, scanDetector{fallbackGuard{r.transport, g}, r}); err == nil {
 			r.startedRaft.Store(r.Raft)
 			r.transport.Promise().Raft.Store(r.Raft)
 		}

@@ -48,6 +48,8 @@ type VotePromise struct {
 	earlyLeader atomic.Pointer[nodeEvent] // the last sender of an AppendEntries before Raft started; may be nil
 	lastVote    atomic.Pointer[nodeEvent] // this node's last vote; may be nil
 
+	mayElect atomic.Pointer[func(lastIndex, lastTerm uint64) bool] // may be nil
+
 	laggingCandidates laggingCandidates
 	// OnBehind, if set, is called when IsBehind becomes true for a node. Set it before Raft starts.
 	OnBehind func()
@@ -243,7 +245,7 @@ func (p *VotePromise) remainingAfter(at *atomic.Int64, d time.Duration) time.Dur
 func (p *VotePromise) Enforce(cmd any, header raft.RPCHeader) (r raft.RPCResponse, handled bool) {
 	switch v := cmd.(type) {
 	case *raft.RequestVoteRequest:
-		if !v.LeadershipTransfer && (p.IsLeader() || p.Remaining(string(v.ID)) > 0) {
+		if !v.LeadershipTransfer && (p.IsLeader() || p.Remaining(string(v.ID)) > 0 || p.refusesLog(v.LastLogIndex, v.LastLogTerm)) {
 			return raft.RPCResponse{Response: &raft.RequestVoteResponse{RPCHeader: header}}, true
 		}
 		v.LeadershipTransfer = true
@@ -252,6 +254,10 @@ func (p *VotePromise) Enforce(cmd any, header raft.RPCHeader) (r raft.RPCRespons
 		}
 	case *raft.RequestPreVoteRequest:
 		if p.IsLeader() || p.Remaining(string(v.ID)) > 0 || p.votedForOther(string(v.ID)) {
+			return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{RPCHeader: header}}, true
+		}
+		if p.refusesLog(v.LastLogIndex, v.LastLogTerm) {
+			p.recordIfBehind(string(v.ID), v.LastLogIndex)
 			return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{RPCHeader: header}}, true
 		}
 		if p.mayBeNewMember(v.ID, v.LastLogIndex, v.LastLogTerm) {
@@ -265,6 +271,14 @@ func (p *VotePromise) Enforce(cmd any, header raft.RPCHeader) (r raft.RPCRespons
 		}
 	}
 	return r, false
+}
+
+// SetMayElect makes Enforce also reject candidates for whose last entry f returns false.
+func (p *VotePromise) SetMayElect(f func(lastIndex, lastTerm uint64) bool) { p.mayElect.Store(&f) }
+
+func (p *VotePromise) refusesLog(lastIndex, lastTerm uint64) bool {
+	mayElect := p.mayElect.Load()
+	return mayElect != nil && !(*mayElect)(lastIndex, lastTerm)
 }
 
 // RecordResponse records a vote that Raft has granted.
