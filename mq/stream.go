@@ -63,6 +63,7 @@ type StreamStats struct {
 	FirstMs, LastMs int64  // the times of the first and the last chunk
 	Bytes           int64  // the size of one replica's files
 	Segments        int
+	LastGap         *StreamGap `json:",omitempty"` // nil if the offsets are consecutive
 }
 
 // StreamStartKind selects where a reader starts.

@@ -207,6 +207,6 @@ func (s *Session) countUnread(ctx context.Context, d mq.QueueDeclare, r *mq.Repl
 	if start.Kind == mq.StartNext {
 		first = stats.Next
 	}
-	r.Messages = uint32(min(stats.Next-min(first, stats.Next), math.MaxUint32))
+	r.Messages = uint32(min(stats.MessagesFrom(first), math.MaxUint32))
 	return err
 }

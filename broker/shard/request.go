@@ -153,7 +153,7 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	st := l.queueCounts(rec.ID)
 	if l.streams != nil { // done only here, because statistics must not count a stream's length as a backlog
 		stats := l.streams.Stats(rec.ID)
-		st.Ready = stats.Next - stats.First
+		st.Ready = stats.MessagesFrom(0)
 	}
 	response := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, st.Ready), st.Unacked), uint64(st.Consumers))
 	response = fields.AppendUint(fields.AppendUint(response, uint64(st.SingleActive.Incarnation)), uint64(st.SingleActive.Consumer))

@@ -9,6 +9,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/mq"
 )
 
 const (
@@ -103,7 +104,11 @@ func (s *Service) activateGroups(ctx context.Context, st state) error {
 	for q := range v.CompactedQueues() {
 		step.Unusable = append(step.Unusable, q.ID)
 	}
-	if err := s.stepAll(ctx, groupsOf(v), step); err != nil {
+	err := inParallel(ctx, groupsOf(v), func(ctx context.Context, g mq.GroupID) error {
+		_, err := s.step(ctx, g, withForkedStreams(step, v, g), false)
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	s.awaitIncarnations(ctx)

@@ -80,6 +80,7 @@ type MirrorEffects struct {
 	Changed    []mq.QueueID // queues with a new image or new messages
 	RolledBack []mq.QueueID // queues and streams whose uncommitted messages are dropped
 	Salvaged   []mq.QueueID // queues and streams whose uncommitted messages are kept without an image
+	Forked     []mq.QueueID // see AppendForkedStream
 }
 
 type mirror struct {
@@ -195,6 +196,7 @@ func (s *State) activate(x *MirrorStep, fx *Effects) {
 	for i := range s.nodes {
 		s.nodes[i].partialMessage = nil
 	}
+	s.forkStreams(x, fx)
 	clear(s.mirror.uncommitted)
 	s.mirror.passive, s.mirror.fence = false, x.Fence
 }

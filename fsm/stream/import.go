@@ -46,10 +46,13 @@ func (st *Stream) importPart(at LogEntry, source uint64, p Part, fx *Effects) {
 
 func (st *Stream) importChunk(at LogEntry, p Part, fx *Effects) bool {
 	h := p.Chunk.Header()
-	if last := st.lastSegment(); last != nil && (h.First != st.nextOffset || h.TimeMs < last.LastMs) {
+	switch last := st.lastSegment(); {
+	case last == nil:
+		st.nextOffset = h.First // the first chunk may begin at any offset
+	case !CanFollow(st.nextOffset, h.First) || h.TimeMs < last.LastMs:
 		return false
 	}
-	st.nextOffset = h.First // the first chunk may begin at any offset
+	st.skipTo(h.First)
 	st.beginChunk(at, h, fx)
 	fx.Writes[st.openWrite].Chunk = p.Chunk
 	st.nextOffset, st.openIndex = h.Next(), 0 // closes the chunk

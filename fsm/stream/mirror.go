@@ -22,10 +22,15 @@ func BeginStageCommand(buf []byte) []byte { return beginCommand(buf, commandStag
 // state of st:
 //
 //	next | first | segment bytes | u8 filter bytes | imported: source | steps | next | publishers | offsets
+//	| gaps, if it has any
 func (st *Stream) MirrorCommand() mq.Content {
 	b := appendUints(beginCommand(nil, commandMirror), st.nextOffset, st.Stats().First, uint64(st.config.SegmentBytes))
 	b = appendUints(append(b, st.config.FilterBytes), st.importProgress.Source, st.importProgress.Steps, st.importProgress.Next)
-	return st.offsets.appendTo(st.publishers.appendTo(b))
+	b = st.offsets.appendTo(st.publishers.appendTo(b))
+	if st.hasGaps() {
+		b = st.appendGaps(b)
+	}
+	return b
 }
 
 // Lacks reports whether chunks must be staged before a MirrorCommand, which may be empty, and from which offset.
@@ -39,7 +44,8 @@ func (s *State) Lacks(id mq.QueueID, command mq.Content) (from uint64, lacking b
 }
 
 func (s *State) stageChunk(at LogEntry, id mq.QueueID, c chunk.Chunk, fx *Effects) {
-	if c.Header().First > s.Stream(stagingID(id)).Stats().Next {
+	next, first := s.Stream(stagingID(id)).Stats().Next, c.Header().First
+	if first > next && !CanFollow(next, first) {
 		s.DropStaged(id, fx) // the primary's retention has removed them, and the chunks in between
 	}
 	config := s.ensureStream(id).config
@@ -63,7 +69,11 @@ func (s *State) applyMirrorCommand(id mq.QueueID, p *fields.Reader, fx *Effects)
 	st.publishers.restore(p)
 	st.offsets.restore(p)
 	s.CommitStaged(id, fx)
-	st.trim(first, fx)
+	st.trim(first, fx) // also if retention has made what CommitStaged took for a gap
+	st.resumeOffset, st.lastGap = 0, nil
+	if p.More() {
+		st.restoreGaps(p)
+	}
 	return p.Done() == nil
 }
 
@@ -75,18 +85,24 @@ func (s *State) CommitStaged(id mq.QueueID, fx *Effects) {
 		return
 	}
 	st := s.ensureStream(id)
-	if staged.Stats().First != st.nextOffset { // the primary's retention has removed all that st has
+	first := staged.Stats().First
+	if CanFollow(st.nextOffset, first) {
+		st.skipTo(first)
+	} else { // the primary's retention has removed all that st has
 		s.removeSegments(st.segments, fx)
 		st.segments, st.marks, st.bytes = nil, nil, 0
 	}
 	last := st.lastSegment()
-	if last != nil && last.End < st.sealBytes() && len(staged.segments) == 1 && staged.bytes <= copyBytesMax {
+	if last != nil && !st.endsInGap() && last.End < st.sealBytes() && len(staged.segments) == 1 && staged.bytes <= copyBytesMax {
 		st.copySegment(staged.segments[0], staged.marks, fx)
 	} else {
 		st.sealLastSegment(fx)
 		st.segments, st.marks = append(st.segments, staged.segments...), staged.marks
 		st.bytes += staged.bytes
 		staged.segments = nil
+	}
+	for _, g := range staged.openedGaps() {
+		st.addGap(g.From, g.To)
 	}
 	st.nextOffset, st.lastChunk = staged.nextOffset, staged.lastChunk
 	s.DropStaged(id, fx)

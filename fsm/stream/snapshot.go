@@ -3,6 +3,7 @@ package stream
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"warren/internal/fields"
 	"warren/mq"
@@ -17,13 +18,24 @@ import (
 //	  | marks, each: offset | time | position
 //	  | imported: source | steps | next
 //	  | publishers | offsets
-const snapshotVersion = 1
+const (
+	snapshotVersion = 1
+	// Version 2 adds the gaps at the end of each stream. It is written only if a stream has one (feature level 24).
+	snapshotVersionGaps = 2
+)
 
 // AppendTo appends the state.
 func (s *State) AppendTo(dst []byte) []byte {
-	dst = appendUints(append(dst, snapshotVersion), uint64(len(s.byID)))
+	version := byte(snapshotVersion)
+	if slices.ContainsFunc(s.sortedStreams, (*Stream).hasGaps) {
+		version = snapshotVersionGaps
+	}
+	dst = appendUints(append(dst, version), uint64(len(s.byID)))
 	for _, st := range s.sortedStreams {
 		dst = st.appendTo(dst)
+		if version >= snapshotVersionGaps {
+			dst = st.appendGaps(dst)
+		}
 	}
 	return dst
 }
@@ -53,8 +65,9 @@ func appendUints(dst []byte, values ...uint64) []byte {
 // Restore returns the state that AppendTo wrote.
 func Restore(b []byte) (*State, error) {
 	s, p := New(), fields.Read(b)
-	if version := p.Byte(); version != snapshotVersion {
-		return nil, fmt.Errorf("restore streams: the state has version %d, but this version of Warren reads only %d", version, snapshotVersion)
+	version := p.Byte()
+	if version < snapshotVersion || version > snapshotVersionGaps {
+		return nil, fmt.Errorf("restore streams: the state has version %d, but this version of Warren reads only up to %d", version, snapshotVersionGaps)
 	}
 	for n := p.Count(); n > 0 && p.Err() == nil; n-- {
 		st := &Stream{id: mq.QueueID(p.Uint()), config: readConfig(&p), nextOffset: p.Uint(), lastChunk: p.Uint()}
@@ -62,6 +75,9 @@ func Restore(b []byte) (*State, error) {
 		st.importProgress = ImportProgress{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
 		st.publishers.restore(&p)
 		st.offsets.restore(&p)
+		if version >= snapshotVersionGaps {
+			st.restoreGaps(&p)
+		}
 		if s.byID[st.id] != nil {
 			p.Fail()
 		}

@@ -52,6 +52,8 @@ type Stream struct {
 	id             mq.QueueID
 	config         Config
 	nextOffset     uint64
+	resumeOffset   uint64 // the lowest offset for a new message; see Fork
+	lastGap        *mq.StreamGap
 	lastChunk      uint64       // the first offset of the last chunk
 	segments       []Segment    // all but the last are sealed
 	marks          []chunk.Mark // of the last segment
@@ -91,7 +93,7 @@ func (st *Stream) Stats() mq.StreamStats {
 	if st == nil {
 		return mq.StreamStats{}
 	}
-	stats := mq.StreamStats{First: st.nextOffset, Next: st.nextOffset, LastChunk: st.lastChunk, Bytes: st.bytes, Segments: len(st.segments)}
+	stats := mq.StreamStats{First: st.nextOffset, Next: st.nextOffset, LastChunk: st.lastChunk, Bytes: st.bytes, Segments: len(st.segments), LastGap: st.lastGap}
 	if last := st.lastSegment(); last != nil {
 		stats.First, stats.FirstMs, stats.LastMs = st.segments[0].First, st.segments[0].FirstMs, last.LastMs
 	}
@@ -108,6 +110,7 @@ func (st *Stream) lastSegment() *Segment {
 // addEntry appends one entry that holds the given number of messages. A chunk never spans log entries, so a
 // snapshot, which is taken between entries, has only complete chunks.
 func (st *Stream) addEntry(at LogEntry, kind chunk.Kind, r chunk.Record, messages int, fx *Effects) {
+	st.skipTo(st.resumeOffset)
 	size := r.Size(kind)
 	if st.openIndex != at.Index || !fitsInChunk(fx.Writes[st.openWrite].Header, kind, size) {
 		st.beginChunk(at, chunk.Header{Kind: kind, FilterBytes: st.config.FilterBytes, TimeMs: at.NowMs, Epoch: at.Term}, fx)
@@ -134,7 +137,7 @@ func (st *Stream) beginChunk(at LogEntry, h chunk.Header, fx *Effects) {
 	if s != nil {
 		h.TimeMs, position = max(h.TimeMs, s.LastMs), s.End
 	}
-	if s == nil || s.End >= st.sealBytes() {
+	if s == nil || s.End >= st.sealBytes() || st.endsInGap() {
 		s, position = st.beginSegment(at, h.TimeMs, fx), 0
 	}
 	if n := len(st.marks); n == 0 || s.End-st.marks[n-1].Position >= markBytes {

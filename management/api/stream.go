@@ -57,7 +57,7 @@ func (shares StreamShares) Counts() map[string]int64 {
 	if stats == nil {
 		return nil
 	}
-	n, readers := int64(stats.Next-stats.First), 0
+	n, readers := int64(stats.MessagesFrom(0)), 0
 	for _, s := range shares {
 		readers += s.Readers
 	}
@@ -84,7 +84,7 @@ func SharesOfStreams(ctx context.Context, source Streams, queues []*meta.Queue) 
 
 // StreamLag returns how many retained messages lie at and after a reader's next offset.
 func StreamLag(stats *mq.StreamStats, next uint64) uint64 {
-	return stats.Next - min(max(next, stats.First), stats.Next)
+	return stats.MessagesFrom(next)
 }
 
 // StreamClient is a reader of a stream, or a publisher of the stream protocol.

@@ -236,7 +236,7 @@ func (r *partReader) read(b []byte) (stream.Part, error) {
 	ordered := !r.started || p.Step == r.nextStep
 	if p.Chunk != nil {
 		h := p.Chunk.Header()
-		ordered = ordered && (r.nextOffset == 0 || h.First == r.nextOffset && h.TimeMs >= r.lastChunkTimeMs)
+		ordered = ordered && (r.nextOffset == 0 || stream.CanFollow(r.nextOffset, h.First) && h.TimeMs >= r.lastChunkTimeMs)
 		r.nextOffset, r.lastChunkTimeMs = h.Next(), h.TimeMs
 	}
 	if r.started, r.nextStep = true, p.Step+1; !ordered {

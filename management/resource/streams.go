@@ -192,6 +192,13 @@ func setStreamCounts(o object, shares api.StreamShares) {
 	}
 	o["segments"], o["readers"], o["first_offset"], o["next_offset"] = stats.Segments, readers, stats.First, stats.Next
 	o["first_timestamp"], o["last_timestamp"] = stats.FirstMs, stats.LastMs
+	var gaps []object
+	for g := stats.LastGap; g != nil; g = g.Earlier {
+		gaps = append(gaps, object{"from": g.From, "to": g.To})
+	}
+	if gaps != nil {
+		o["offset_gaps"] = gaps
+	}
 }
 
 // rankWithStreams is like History.Rank, but also includes the counts of the streams among queues.

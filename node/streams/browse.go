@@ -27,7 +27,7 @@ func (r *Reporter) Browse(ctx context.Context, q *meta.Queue, req api.StreamBrow
 		return page, err
 	}
 	if req.Start == (mq.StreamStart{}) {
-		req.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: stats.Next - min(stats.Next, uint64(req.Count))}
+		req.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: stats.OffsetOfLast(uint64(req.Count))}
 	}
 	cursor, err := s.Read(ctx, mq.StreamReadSpec{Start: req.Start})
 	if err != nil {

@@ -156,7 +156,7 @@ func (s *streamReader) emitChunks(ctx context.Context, offset, end uint64) error
 				continue
 			}
 		}
-		if err != nil || c.Header().First != offset {
+		if err != nil || !stream.CanFollow(offset, c.Header().First) {
 			_, _ = s.call(ctx, opVerify, position) // marks the replica, so that it is rebuilt
 			return fmt.Errorf("%w at offset %d on node %s: run the backup again when that replica has been rebuilt", chunk.ErrDamaged, offset, s.ref.node)
 		}

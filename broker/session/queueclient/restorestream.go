@@ -26,6 +26,9 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 	if !q.IsStream() {
 		return 0, false, errNotStream
 	}
+	if err := checkGaps(c.meta.View(), parts); err != nil {
+		return 0, false, err
+	}
 	before, next, err := c.importProgress(ctx, q)
 	if err != nil {
 		return 0, false, err
@@ -58,6 +61,16 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 		restored += p.Messages()
 	}
 	return restored, true, nil
+}
+
+// checkGaps refuses chunks that the replicas of older versions could ignore, while newer ones import them.
+func checkGaps(v *meta.View, parts []stream.Part) error {
+	for _, p := range parts {
+		if p.Chunk != nil && p.Chunk.Header().First >= stream.GapEndMin {
+			return meta.CheckFeature(v, "restoring a stream of a promoted standby", meta.LevelRecovery)
+		}
+	}
+	return nil
 }
 
 func (c *Client) importProgress(ctx context.Context, q *meta.Queue) (stream.ImportProgress, uint64, error) {

@@ -15,7 +15,7 @@ type grantState struct {
 	delivered uint64
 	examined  uint64 // the current pass has delivered or skipped all offsets before it
 
-	end        uint64 // the stream's next offset after the grant arrived, if endKnown
+	end        mq.StreamStats // of the stream after the grant arrived, if endKnown
 	endKnown   bool
 	findingEnd bool // findEnd is running
 }
@@ -53,12 +53,12 @@ func (c *Consumer) findEnd() {
 		ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
 		stats, err := c.stream.Stats(ctx)
 		cancel()
-		if err != nil || stats.First == stats.Next {
-			stats.Next = 0
+		if err != nil {
+			stats = mq.StreamStats{}
 		}
 		c.mu.Lock()
 		g := &c.grant
-		g.end, g.endKnown = stats.Next, g.Number == number
+		g.end, g.endKnown = stats, g.Number == number
 		again = !g.endKnown && (g.Drain || g.Echo) && !c.stopped
 		g.findingEnd = again
 		c.mu.Unlock()
@@ -97,7 +97,7 @@ func (c *Consumer) takeReportLocked() (r mq.GrantReport, due bool) {
 	if !g.endKnown || c.stopped {
 		return r, false
 	}
-	r = mq.GrantReport{Number: g.Number, Available: g.end - min(g.end, max(g.examined, c.offsets.nextDue())), Echoed: g.Echo}
+	r = mq.GrantReport{Number: g.Number, Available: g.end.MessagesFrom(max(g.examined, c.offsets.nextDue())), Echoed: g.Echo}
 	g.Echo = false
 	if g.Drain && (r.Available == 0 || !g.allowsDelivery()) {
 		r.Drained, g.Drain, g.Limit = true, false, g.delivered

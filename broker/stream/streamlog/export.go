@@ -26,6 +26,7 @@ type Exported struct {
 	First, Next uint64 // offsets
 	Names       []stream.Names
 	segments    []stream.Segment
+	lastGap     *mq.StreamGap
 	marks       []chunk.Mark // of the last segment
 }
 
@@ -58,7 +59,7 @@ func (r *Replica) exportLocked(ids []mq.QueueID) *Export {
 			continue
 		}
 		stats := st.Stats()
-		x.Streams = append(x.Streams, Exported{ID: id, First: stats.First, Next: stats.Next, segments: slices.Clone(st.Segments()), marks: st.Marks()})
+		x.Streams = append(x.Streams, Exported{ID: id, First: stats.First, Next: stats.Next, segments: slices.Clone(st.Segments()), marks: st.Marks(), lastGap: stats.LastGap})
 		segments = append(segments, st.Segments()...)
 	}
 	x.unpin = r.pinLocked(segments)
@@ -70,6 +71,7 @@ func (x *Export) Span(s *Exported, offset uint64) (start, end int64, err error) 
 	if offset >= s.Next {
 		return 0, 0, nil
 	}
+	offset = s.lastGap.Skip(offset)
 	for i, segment := range s.segments {
 		isLast := i == len(s.segments)-1
 		if segment.First <= offset && (isLast || s.segments[i+1].First > offset) {

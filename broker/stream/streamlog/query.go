@@ -47,7 +47,8 @@ func (r *Replica) Serve(id mq.QueueID, query *fields.Reader) ([]byte, error) {
 	}
 	b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, resp.Imported.Source), resp.Imported.Steps), resp.Imported.Next)
 	b = fields.AppendInt(fields.AppendInt(fields.AppendInt(b, resp.Stats.FirstMs), resp.Stats.LastMs), resp.Stats.Bytes)
-	return fields.AppendBool(fields.AppendBool(b, resp.HasSequence), resp.HasOffset), nil
+	b = fields.AppendBool(fields.AppendBool(b, resp.HasSequence), resp.HasOffset)
+	return stream.AppendGaps(b, resp.Stats.LastGap), nil
 }
 
 // ParseResponse reads the result of Serve.
@@ -58,5 +59,8 @@ func ParseResponse(b []byte) (resp Response, err error) {
 	resp.Imported = stream.ImportProgress{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
 	resp.Stats.FirstMs, resp.Stats.LastMs, resp.Stats.Bytes = p.Int(), p.Int(), p.Int()
 	resp.HasSequence, resp.HasOffset = p.Bool(), p.Bool()
+	if p.More() { // older versions know no gaps
+		resp.Stats.LastGap = stream.ReadGaps(&p)
+	}
 	return resp, p.Err()
 }

@@ -78,6 +78,7 @@ func (r *Replica) findSegmentLocked(id mq.QueueID, t Target) (span, bool) {
 		return span{}, false
 	}
 	st := r.state.Stream(id)
+	t.Offset = st.Stats().LastGap.Skip(t.Offset)
 	segments := st.Segments()
 	i := sort.Search(len(segments)-1, func(i int) bool { return segments[i+1].First > t.Offset && segments[i].LastMs >= t.TimeMs })
 	s := span{Segment: segments[i], folder: r.folder}

@@ -103,6 +103,9 @@ func (r *Replica) Apply(entry stream.LogEntry, fx *queue.Effects) {
 		r.recentlyDeleted.Put(id, struct{}{})
 		r.wakeReadersLocked(id)
 	}
+	for _, id := range fx.Mirror.Forked {
+		r.state.Fork(entry, id)
+	}
 }
 
 // EachPublished calls visit for each chunk that the last Apply has added, except for restored ones. Call it

@@ -21,6 +21,23 @@ const rowsMax = 200;
 /** @param {Obj} q */
 export const isStream = (q) => q.type === 'stream';
 
+/** Counts the retained messages at and after an offset. @param {Obj} q @param {number} offset */
+function messagesFrom(q, offset) {
+	const start = Math.max(offset, q.first_offset);
+	let count = Math.max(0, q.next_offset - start);
+	for (const gap of q.offset_gaps ?? []) count -= Math.max(0, gap.to - Math.max(gap.from, start));
+	return count;
+}
+
+/** Returns the start of the page that ends before an offset. @param {Obj} q @param {number} end */
+function earlierPage(q, end) {
+	let start = end - pageSize;
+	for (const gap of q.offset_gaps ?? []) {
+		if (start < gap.to && gap.to <= end) start -= gap.to - gap.from;
+	}
+	return Math.max(0, start);
+}
+
 /** The age of the oldest retained message, or null if there is none. @param {Obj} q */
 export function streamAge(q) {
 	if (q.messages === undefined) return amount(undefined);
@@ -58,7 +75,7 @@ export async function loadReaders(_, q) {
 export function showReaders(_, q, { readers, tracking }) {
 	const stored = Object.entries(tracking.offsets ?? {});
 	const cut = (/** @type {number} */ all) => all > rowsMax && h('p.muted', null, t('{n} of {all} are shown.', { n: rowsMax, all: exact(all) }));
-	const after = (/** @type {any} */ offset) => Math.max(0, q.next_offset - Math.max(Number(offset) + 1, q.first_offset));
+	const after = (/** @type {any} */ offset) => messagesFrom(q, Number(offset) + 1);
 	return [
 		small(
 			[t('Name'), t('Connection'), t('Protocol'), t('Next offset'), t('Lag')],
@@ -107,7 +124,7 @@ export function showStream(c, q, page) {
 			'div.tools',
 			null,
 			step(t('Oldest'), from > q.first_offset, { offset: '0' }),
-			step(t('Earlier'), from > q.first_offset, { offset: String(Math.max(0, from - pageSize)) }),
+			step(t('Earlier'), from > q.first_offset, { offset: String(earlierPage(q, from)) }),
 			step(t('Later'), Boolean(page.next), { offset: String(page.next) }),
 			step(t('Newest'), Boolean(c.query.offset || c.query.time), {}),
 			opener(c, seek),

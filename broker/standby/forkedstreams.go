@@ -1,0 +1,17 @@
+package standby
+
+import (
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/mq"
+)
+
+// withForkedStreams returns the step that activates one group.
+func withForkedStreams(step queue.MirrorStep, v *meta.View, g mq.GroupID) *queue.MirrorStep {
+	if g.Streams() && v.Level() >= meta.LevelRecovery {
+		for q := range v.QueuesOf(g) {
+			step.Piece = queue.AppendForkedStream(step.Piece, q.ID)
+		}
+	}
+	return &step
+}

@@ -1,0 +1,106 @@
+package scenarios
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"warren/broker/standby"
+	"warren/test/sim/cluster"
+	"warren/test/sim/linktest"
+)
+
+func (f *fixture) startFromDisks(images []*cluster.DiskImage) {
+	f.t.Helper()
+	f.RestoreDisks(images...)
+	check(f.t, f.Heal())
+}
+
+func (f *fixture) awaitDivergence() {
+	f.t.Helper()
+	f.Await("the standby to stop", func() bool { return strings.Contains(f.standbyStatus().Problem, standby.ErrDiverged.Error()) })
+}
+
+func TestStandbyKeepsItsMessagesIfARestoredPrimaryOvertakesIt(t *testing.T) {
+	simulateStandby(t, func(t *testing.T, east, west *fixture) {
+		east.DeclareQueue("q", nil)
+		east.Publish("", "q", "monday")
+		west.awaitRound()
+		monday := east.SnapshotDisks()
+		east.Publish("", "q", "tuesday")
+		west.awaitRound()
+
+		repair := west.Cut(east.Cluster)
+		east.startFromDisks(monday)
+		for _, body := range linktest.Numbered(20) {
+			east.Publish("", "q", body)
+		}
+		repair()
+		west.awaitDivergence()
+		west.standby("promote", nil, "force")
+		checkEqual(t, "messages", linktest.Bodies(west.Drain("q", 2)), []string{"monday", "tuesday"})
+	})
+}
+
+func TestStandbyKeepsDefinitionsThatARestoredPrimaryLacks(t *testing.T) {
+	simulateStandby(t, func(t *testing.T, east, west *fixture) {
+		monday := east.SnapshotDisks()
+		east.Do("PUT", "/api/users/tuesday", linktest.Object{"password": "secret", "tags": ""}, nil)
+		west.awaitRound()
+		east.startFromDisks(monday)
+		west.awaitDivergence()
+		west.Do("GET", "/api/users/tuesday", nil, nil)
+		west.follow(east, "discard")
+	})
+}
+
+func TestStandbyContinuesWhenTheRightDisksReturn(t *testing.T) {
+	simulateStandby(t, func(t *testing.T, east, west *fixture) {
+		east.DeclareQueue("q", nil)
+		east.DeclareQueue("other", nil)
+		west.awaitRound()
+		wrong := east.SnapshotDisks()
+		east.Publish("", "q", "m")
+		west.awaitRound()
+		repair := west.Cut(east.Cluster)
+		right := east.SnapshotDisks()
+
+		east.startFromDisks(wrong)
+		east.Publish("", "other", "on the wrong disks")
+		repair()
+		west.awaitDivergence()
+		east.startFromDisks(right)
+		west.failOver(east, 0)
+		checkEqual(t, "messages", []int{west.Ready("q"), west.Ready("other")}, []int{1, 0})
+	})
+}
+
+func TestFormerPrimaryKeepsWhatItsRestoredSuccessorLacks(t *testing.T) {
+	simulateStandby(t, func(t *testing.T, east, west *fixture) {
+		east.DeclareQueue("q", nil)
+		east.standby("handover", west.feedURLs())
+		monday := west.SnapshotDisks()
+		west.Publish("", "q", "tuesday")
+		east.awaitRound()
+		west.startFromDisks(monday)
+		east.awaitDivergence()
+		east.standby("promote", nil, "force")
+		checkEqual(t, "messages", east.Ready("q"), 1)
+	})
+}
+
+func TestRestoredStandbyCatchesUp(t *testing.T) {
+	simulateStandby(t, func(t *testing.T, east, west *fixture) {
+		east.DeclareQueue("q", nil)
+		east.Publish("", "q", "monday")
+		west.awaitRound()
+		monday := west.SnapshotDisks()
+		east.startFromDisks(east.SnapshotDisks())
+		east.Publish("", "q", "tuesday")
+		west.awaitRound()
+		west.RestoreDisks(monday...)
+		<-time.After(10 * time.Second)
+		west.failOver(east, 0)
+		checkEqual(t, "messages", linktest.Bodies(west.Drain("q", 2)), []string{"monday", "tuesday"})
+	})
+}
