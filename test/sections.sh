@@ -54,6 +54,7 @@ section long migrate 'warren migrate between two Warren clusters, with cut conne
 section long links 'shovels between real nodes and ActiveMQ Artemis, with killed nodes'
 section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
 section long chaos 'real nodes that are killed, frozen and restarted'
+section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
 section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
 section long seeds 'the model checker: 750 seeds, and some with the race detector'
 
@@ -61,6 +62,7 @@ section nightly slowrace 'unit tests at full size, with the race detector'
 section nightly transfer '100 000 messages through warren consume and warren publish'
 section nightly bitrot 'flipped bits in every file of a node (TRIALS=20)'
 section nightly restart 'a rolling restart under load'
+section nightly restores 'the same as volumes, 50 times'
 section nightly growth 'a cluster that grows, shrinks, changes its replicas, and loses nodes or a zone'
 section nightly scale 'the scale and write amplification benchmarks, at small sizes'
 section nightly comparison 'the speed of ordinary applications, against earlier releases (OLD=) and RABBITMQ='
@@ -420,6 +422,10 @@ section_transfer() { PIPE_AMQP='' MESSAGES=100000 process_test -timeout 10m -run
 section_bitrot() { TRIALS=${TRIALS:-20} go_test -v -count=1 -timeout 12h -run TestFlippedBitsInEveryFile ./node/integration/durability; }
 
 section_restart() { process_test -tags nightly -timeout 10m -run RollingRestart ./test/faults/upgrade; }
+
+section_volumes() { process_test -timeout 45m ./test/faults/volumes; }
+
+section_restores() { RESTORES=${RESTORES:-50} section_volumes; }
 
 section_growth() { process_test -timeout 30m ./test/faults/growth; }
 
