@@ -19,7 +19,9 @@ func checkContents(t *testing.T, n *harness.Node, mqttAddress string, expected *
 	checkPasswords(t, n, expected.Passwords)
 	checkEach(t, n, expected.DeadLetters, checkDeadLetters) // first, so that checkQueue sees any duplicate that this causes
 	checkEach(t, n, expected.Queues, checkQueue)
-	checkEach(t, n, expected.Streams, checkStream)
+	checkEach(t, n, expected.Streams, func(t *testing.T, n *harness.Node, stream string, want []expectedMessage) {
+		checkStream(t, n, stream, want, expected.promoted)
+	})
 	checkEach(t, n, expected.Paused, checkPausedQueue)
 	checkEach(t, n, expected.Keyed, checkKeyedQueue)
 	checkEach(t, n, expected.AMQP10, checkAMQP10Message)

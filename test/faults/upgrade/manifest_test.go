@@ -36,6 +36,8 @@ type manifest struct {
 	AMQP10      map[string][]byte // the bare message of the queue's only message
 	Sessions    []mqttSession
 	Retained    []mqttMessage
+
+	promoted bool // the test has promoted the fixture, which was a standby
 }
 
 type expectedMessage struct {

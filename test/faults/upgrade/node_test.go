@@ -15,6 +15,19 @@ import (
 	"warren/test/harness/client"
 )
 
+// startCluster starts three nodes of a build, with the environment variables in env.
+func startCluster(t *testing.T, exe string, env ...string) *harness.Cluster {
+	t.Helper()
+	c := harness.New(t, 3)
+	for i := 1; i <= 3; i++ {
+		c.Node(i).SetExe(exe)
+		c.Node(i).Env(env...)
+		c.Node(i).Start()
+	}
+	c.WaitReady()
+	return c
+}
+
 func exportDefinitions(t testing.TB, n *harness.Node) json.RawMessage {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "definitions.json")

@@ -29,8 +29,9 @@ func checkQueue(t *testing.T, n *harness.Node, queue string, want []expectedMess
 	}
 }
 
-// checkStream reads a stream from its start, and checks that a new message gets the next offset.
-func checkStream(t *testing.T, n *harness.Node, stream string, want []expectedMessage) {
+// checkStream reads a stream from its start, and checks that a new message gets the next offset, or a
+// higher one after a promotion.
+func checkStream(t *testing.T, n *harness.Node, stream string, want []expectedMessage, promoted bool) {
 	ch := connect(t, n.URL())
 	confirm, err := ch.PublishWithDeferredConfirm("", stream, true, false, amqp091.Publishing{MessageId: "new"})
 	if err != nil || !confirm.Wait() {
@@ -44,8 +45,10 @@ func checkStream(t *testing.T, n *harness.Node, stream string, want []expectedMe
 		checkMessage(t, receive(t, deliveries), w)
 	}
 	d := receive(t, deliveries)
-	if offset := d.Headers[streamOffsetHeader]; d.MessageId != "new" || offset != int64(len(want)) {
-		t.Errorf("the last message is %q at offset %v, want the new one at %d", d.MessageId, offset, len(want))
+	offset := d.Headers[streamOffsetHeader]
+	hasGap := offset != int64(len(want))
+	if d.MessageId != "new" || hasGap != promoted {
+		t.Errorf("the last message is %q at offset %v, want the new one after %d others", d.MessageId, offset, len(want))
 	}
 }
 

@@ -35,13 +35,7 @@ type rollingRun struct {
 // startRollingRun starts a cluster of exe with the given environment, and clients at each node.
 func startRollingRun(t *testing.T, exe string, env ...string) *rollingRun {
 	t.Helper()
-	c := harness.New(t, 3)
-	for i := 1; i <= 3; i++ {
-		c.Node(i).SetExe(exe)
-		c.Node(i).Env(env...)
-		c.Node(i).Start()
-	}
-	c.WaitReady()
+	c := startCluster(t, exe, env...)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	r := &rollingRun{t: t, cluster: c, history: &past.Record{}}

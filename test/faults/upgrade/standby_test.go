@@ -14,7 +14,7 @@ func TestPromoteReleasedStandbys(t *testing.T) {
 	for _, rev := range fixtureRevisions(t, standbyFixture) {
 		t.Run(rev, func(t *testing.T) {
 			standby := openStandby(t, rev, "none")
-			ctl(t, standby.Node(1), "standby", "promote")
+			standby.promote(t)
 			standby.check(t)
 		})
 	}
@@ -39,10 +39,16 @@ func TestReleasedStandbysKeepFollowing(t *testing.T) {
 
 			standby.WaitCaughtUp()
 			primary.Node(1).Kill()
-			ctl(t, standby.Node(1), "standby", "promote")
+			standby.promote(t)
 			standby.check(t)
 		})
 	}
+}
+
+func (f openedFixture) promote(t *testing.T) {
+	awaitLevel(t, f.Cluster, workingTreeLevel(t))
+	ctl(t, f.Node(1), "standby", "promote")
+	f.expected.promoted = true
 }
 
 // openStandby waits until an archived standby has its role and a replication point. It may connect only to

@@ -17,6 +17,9 @@ func TestUpgradeFromOlderRevision(t *testing.T) {
 	t.Run("with cluster secret", func(t *testing.T) {
 		upgradeOnce(t, oldBinary, "WARREN_SECRET=the secret of this cluster")
 	})
+	if oldLevel >= levelStandby {
+		t.Run("primary and standby", func(t *testing.T) { testPairUpgrade(t, oldBinary, oldLevel) })
+	}
 	if ignoresCookie(t, base) {
 		t.Run("previously ignored cookie is adopted", func(t *testing.T) { testCookieAdopted(t, oldBinary) })
 	}
