@@ -2,10 +2,12 @@ package scenarios
 
 import (
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"warren/broker/standby"
+	"warren/management/api"
 	"warren/test/sim/cluster"
 	"warren/test/sim/linktest"
 )
@@ -102,5 +104,26 @@ func TestRestoredStandbyCatchesUp(t *testing.T) {
 		<-time.After(10 * time.Second)
 		west.failOver(east, 0)
 		checkEqual(t, "messages", linktest.Bodies(west.Drain("q", 2)), []string{"monday", "tuesday"})
+	})
+}
+
+func TestSuccessorThatHasLostTheLastRoundDoesNotTakeOver(t *testing.T) {
+	simulateStandby(t, func(t *testing.T, east, west *fixture) {
+		monday := west.SnapshotDisks()
+		east.DeclareQueue("q", nil)
+		east.Publish("", "q", "tuesday")
+		var command sync.WaitGroup
+		command.Go(func() {
+			east.Request("POST", api.ControlPath, api.Request{Verb: "standby handover", Args: west.feedURLs(), Seconds: 300})
+		})
+		for east.standbyStatus().Role != api.RoleStandby {
+			<-time.After(time.Millisecond)
+		}
+		west.RestoreDisks(monday...)
+		command.Wait()
+		west.Await("the refusal", func() bool { return strings.Contains(west.standbyStatus().Problem, "lost the last round") })
+		east.standby("promote", nil, "force")
+		west.follow(east, "discard")
+		checkEqual(t, "messages", east.Ready("q"), 1)
 	})
 }
