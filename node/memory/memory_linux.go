@@ -35,6 +35,9 @@ func cgroupLimit(proc string) (smallest uint64) {
 				smallest = minLimit(smallest, limit)
 			}
 		}
+		// Version 1 also reports the limits of ancestors that a container cannot see, such as its ECS task.
+		inherited, _ := readNumber(path.Join(dir, "memory.stat"), "hierarchical_memory_limit ")
+		smallest = minLimit(smallest, inherited)
 	}
 	return smallest
 }
@@ -50,6 +53,12 @@ func Mapped() uint64 {
 
 // readKilobytes reads a line of the form "name 123 kB" from file and returns the value in bytes.
 func readKilobytes(file, name string) (uint64, bool) {
+	n, ok := readNumber(file, name)
+	return n << 10, ok
+}
+
+// readNumber returns the number that follows name at the start of a line of file.
+func readNumber(file, name string) (uint64, bool) {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return 0, false
@@ -60,8 +69,8 @@ func readKilobytes(file, name string) (uint64, bool) {
 			continue
 		}
 		if f := strings.Fields(rest); len(f) > 0 {
-			n, err := strconv.ParseUint(f[0], 10, 54)
-			return n << 10, err == nil
+			n, err := strconv.ParseUint(f[0], 10, 64)
+			return n, err == nil
 		}
 	}
 	return 0, false

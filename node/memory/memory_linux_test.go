@@ -32,6 +32,8 @@ func TestCgroupLimit(t *testing.T) {
 		{"version 1", v1, "/", "5:cpu,cpuacct:/x\n4:memory:/system.slice/warren.service\n0::/",
 			map[string]string{"system.slice/warren.service/memory.limit_in_bytes": "1000", "memory.limit_in_bytes": "9223372036854771712"}, 1000},
 		{"version 1 with a lower parent limit", v1, "/", "4:hugetlb,memory:/a/b/c", map[string]string{"a/b/c/memory.limit_in_bytes": "1000", "a/memory.limit_in_bytes": "500"}, 500},
+		{"version 1 with a limit in a hidden parent", v1, "/task/container", "9:memory:/task/container",
+			map[string]string{"memory.limit_in_bytes": "9223372036854771712", "memory.stat": "rss 0\nhierarchical_memory_limit 400\nhierarchical_memsw_limit 800"}, 400},
 		{"no control groups", "23 1 8:1 / / rw - ext4 /dev/sda1 rw", "", "", nil, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
