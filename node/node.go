@@ -148,6 +148,9 @@ func (n *Node) fatal(err error) {
 		n.cfg.Fatal(err)
 		return
 	}
+	if n.cfg.LogPipes != nil {
+		n.cfg.LogPipes.Flush()
+	}
 	if errors.Is(err, raftlog.ErrHung) {
 		os.Exit(exitDiskHung)
 	}

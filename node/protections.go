@@ -35,5 +35,8 @@ func (n *Node) protections() api.Protections {
 	if n.cfg.CPUScarcity != nil {
 		p.CPUScarcity = n.cfg.CPUScarcity()
 	}
+	if n.cfg.LogPipes != nil {
+		p.Engaged["log_drop"] = n.cfg.LogPipes.Dropped()
+	}
 	return p
 }

@@ -19,8 +19,9 @@ type Handler struct {
 }
 
 type sharedState struct {
-	level  *slog.LevelVar
-	config atomic.Pointer[outputConfig]
+	level   *slog.LevelVar
+	repeats repeatCounter
+	config  atomic.Pointer[outputConfig]
 }
 
 // outputConfig is one immutable configuration of a Handler's outputs and levels.
@@ -88,8 +89,16 @@ func (h *Handler) Enabled(_ context.Context, level slog.Level) bool {
 	return false
 }
 
-// Handle implements slog.Handler. A failing output does not affect the others.
-func (h *Handler) Handle(ctx context.Context, record slog.Record) (err error) {
+// Handle implements slog.Handler.
+func (h *Handler) Handle(_ context.Context, record slog.Record) error {
+	if !h.shared.repeats.admit(h, record) {
+		return nil
+	}
+	return h.write(record)
+}
+
+// write passes a record to its outputs. A failing output does not affect the others.
+func (h *Handler) write(record slog.Record) (err error) {
 	r := h.shared.config.Load()
 	overridden := h.shared.level.Level() != r.level
 	category := h.category
@@ -100,7 +109,7 @@ func (h *Handler) Handle(ctx context.Context, record slog.Record) (err error) {
 	}
 	for _, o := range r.outputs {
 		if overridden || record.Level >= o.level && (!filtered || record.Level >= minLevel) {
-			err = errors.Join(err, h.derive(o.format).Handle(ctx, record))
+			err = errors.Join(err, h.derive(o.format).Handle(context.Background(), record))
 		}
 	}
 	return err

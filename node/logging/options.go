@@ -1,5 +1,5 @@
-// Package logging formats a node's log, filters it by level and category, and rotates its file. It
-// does not know what is logged.
+// Package logging formats a node's log, filters it by level and category, summarises repeats, and writes it
+// to files and pipes. It does not know what is logged.
 package logging
 
 import "log/slog"

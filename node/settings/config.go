@@ -208,6 +208,8 @@ type Config struct {
 	Unused, Advice []string
 	// LogLevelVar is the level of the node's logger, for a command to change.
 	LogLevelVar *slog.LevelVar
+	// LogPipes is set if the node's logger writes in the background.
+	LogPipes LogPipes
 	// CPUScarcity, if set, returns 0 while this process has CPU time to spare, and up to 1 as it runs short.
 	CPUScarcity func() float64
 	// Audit receives the audit log, one line of JSON per Write.

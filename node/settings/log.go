@@ -86,3 +86,11 @@ func levelValue(p *slog.Level) value {
 		return 0, fmt.Errorf("%q must be debug, info, warning, error or none", v)
 	}).printAs(names[current][0])
 }
+
+// LogPipes are the outputs of a log that drop lines instead of waiting for their readers.
+type LogPipes interface {
+	// Dropped returns the number of lines that were dropped.
+	Dropped() uint64
+	// Flush waits briefly for the readers. The node calls it before it ends the process.
+	Flush()
+}

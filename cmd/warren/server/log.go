@@ -18,20 +18,23 @@ type logOutputSet struct {
 	stdout, stderr io.Writer
 	level          slog.LevelVar
 	handler        *logging.Handler
+	pipes          logPipes
 
 	logConsole, logFile, audit output
 }
 
 func newLogOutputSet(stdout, stderr io.Writer) *logOutputSet {
-	o := &logOutputSet{stdout: stdout, stderr: stderr}
+	o := &logOutputSet{}
 	o.handler = logging.NewHandler(&o.level)
+	o.pipes.log = slog.New(o.handler)
+	o.stdout, o.stderr = o.pipes.wrap(stdout), o.pipes.wrap(stderr)
 	return o
 }
 
 // open applies a configuration. It reopens files even if their paths are unchanged, because log rotation may
 // have moved them. If a file cannot be opened, nothing changes.
 func (o *logOutputSet) open(cfg *node.Config) error {
-	audit, err := openFile("log.audit.file", cfg.AuditFile, logging.Rotation{})
+	audit, err := o.openFile("log.audit.file", cfg.AuditFile, logging.Rotation{})
 	if err != nil {
 		return err
 	}
@@ -39,11 +42,9 @@ func (o *logOutputSet) open(cfg *node.Config) error {
 	if sameFile(cfg.LogFile, cfg.AuditFile) { // rotation would eventually delete the file that holds the audit trail
 		rotation = logging.Rotation{}
 	}
-	log, err := openFile("log.file", cfg.LogFile, rotation)
+	log, err := o.openFile("log.file", cfg.LogFile, rotation)
 	if err != nil {
-		if audit != nil {
-			_ = audit.Close() // nothing was written
-		}
+		closeFile(audit)
 		return err
 	}
 	console := o.stderr
@@ -66,34 +67,43 @@ func sameFile(a, b string) bool {
 }
 
 // openFile opens a file for appending. It returns nil if path is empty.
-func openFile(key, path string, rotation logging.Rotation) (*logging.File, error) {
+func (o *logOutputSet) openFile(key, path string, rotation logging.Rotation) (io.Writer, error) {
 	if path == "" {
 		return nil, nil
 	}
-	f, err := logging.Open(path, rotation)
+	f, err := o.pipes.open(path)
+	if f == nil && err == nil {
+		f, err = logging.Open(path, rotation)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}
 	return f, nil
 }
 
+// closeFile closes a result of openFile, unless that is nil or a pipe.
+func closeFile(w io.Writer) {
+	file, isFile := w.(*logging.File)
+	if isFile {
+		_ = file.Close() // writes are unbuffered
+	}
+}
+
 // output writes lines to the console, a file, both or neither.
 type output struct {
-	mu      sync.Mutex    // guards console and file
-	console io.Writer     // nil if console output is off
-	file    *logging.File // nil if there is none
+	mu      sync.Mutex // guards console and file
+	console io.Writer  // nil if console output is off
+	file    io.Writer  // nil if there is none
 }
 
 // setDestinations replaces the destinations. It returns o, or nil if there are none.
-func (o *output) setDestinations(file *logging.File, console io.Writer, consoleEnabled bool) io.Writer {
+func (o *output) setDestinations(file, console io.Writer, consoleEnabled bool) io.Writer {
 	if !consoleEnabled {
 		console = nil
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.file != nil {
-		_ = o.file.Close() // writes are unbuffered
-	}
+	closeFile(o.file)
 	if o.console, o.file = console, file; console == nil && file == nil {
 		return nil
 	}

@@ -95,9 +95,7 @@ func TestFileErrorDoesNotAffectConsole(t *testing.T) {
 	if err := out.open(&node.Config{LogFile: filepath.Join(t.TempDir(), "warren.log")}); err != nil {
 		t.Fatal(err)
 	}
-	if err := out.logFile.file.Close(); err != nil { // each write fails from now on, as on a full disk
-		t.Fatal(err)
-	}
+	closeFile(out.logFile.file) // each write fails from now on, as on a full disk
 	slog.New(out.handler).Info("full")
 	if logMessages(console.String()) != "full" {
 		t.Errorf("console = %q, want the message", console.String())
@@ -135,5 +133,29 @@ func TestAuditFileNotRotated(t *testing.T) {
 	}
 	if b, _ := os.ReadFile(cfg.AuditFile); strings.Count(string(b), " event\n") != 2 || !strings.Contains(console.String(), "not rotated") {
 		t.Errorf("file = %q, console = %q; want both events and a warning", b, &console)
+	}
+}
+
+func TestStalledConsoleLeavesTheAuditFileComplete(t *testing.T) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	defer r.Close()
+	cfg := node.Config{AuditFile: filepath.Join(t.TempDir(), "audit.json"), AuditConsole: true}
+	out := newLogOutputSet(nil, w)
+	if err := out.open(&cfg); err != nil {
+		t.Fatal(err)
+	}
+	const events = 300
+	text := strings.Repeat("x", 4000)
+	for range events {
+		out.audit.Write([]byte(text + "\n"))
+		slog.New(out.handler).Info(text)
+	}
+	b, _ := os.ReadFile(cfg.AuditFile)
+	if strings.Count(string(b), "\n") != events || out.pipes.Dropped() == 0 {
+		t.Errorf("the audit file has %d bytes, and %d lines were dropped", len(b), out.pipes.Dropped())
 	}
 }

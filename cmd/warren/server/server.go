@@ -103,11 +103,13 @@ func serve(ctx context.Context, c *cobra.Command) error {
 		cfg.Advice = append(cfg.Advice, advice...)
 		return config.Print(c.OutOrStdout(), &cfg)
 	}
+	surviveClosedPipes()
 	out := newLogOutputSet(c.OutOrStdout(), c.ErrOrStderr())
+	defer out.pipes.Flush()
 	if err := out.open(&cfg); err != nil {
 		return err
 	}
-	cfg.Audit = &out.audit
+	cfg.Audit, cfg.LogPipes = &out.audit, &out.pipes
 	go trimHeap(ctx) // ends with the process's context
 	sampler := newScarcitySampler("/proc/self/task")
 	cfg.CPUScarcity = sampler.scarcity
