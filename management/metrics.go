@@ -332,6 +332,13 @@ func collectProtections(out chan<- prometheus.Metric, p *api.Protections) {
 func collectStandby(out chan<- prometheus.Metric, st *api.Standby) {
 	add := func(name, help string, value float64) { out <- newConstMetric(name, help, gauge, value, nil) }
 	add("warren_standby_passive", "1 if the cluster refuses clients because it is not the primary", boolToFloat(st.IsPassive()))
+	if st == nil {
+		return
+	}
+	add("warren_standby_other_primaries", "Former primaries and standbys of this cluster that serve clients beside it", float64(len(st.OtherPrimaries)))
+	for _, c := range st.Standbys {
+		out <- newConstMetric("warren_standby_reported_lag_seconds", "Lag of a standby as its primary knows it; grows while the standby is silent", gauge, c.LagSeconds, prometheus.Labels{"standby": c.ID})
+	}
 	if !st.IsPassive() {
 		return
 	}

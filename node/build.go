@@ -41,7 +41,6 @@ import (
 	"warren/node/preload"
 	"warren/node/recovery"
 	"warren/node/report"
-	"warren/node/site"
 	"warren/node/statistics"
 	"warren/node/streams"
 	"warren/node/tunnel"
@@ -193,7 +192,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: reportedVersion(), Started: n.startedAt,
 		EventsDropped: n.events.Dropped, Fitness: n.fitness, Protections: n.protections,
 	}
-	n.site = site.New(site.Config{Name: n.reporter.UniqueClusterName, Broker: b, Dialer: migrator.Dialer, Settings: config, Nodes: n.reporter.Figures, Log: n.slog})
+	n.site = n.newSite(network, migrator.Dialer)
 	n.reporter.Standby = n.site.Summary
 	n.resetter = &membership.Resetter{
 		Manager: n.members, Maintenance: n.maintenance, CaughtUp: n.reporter.CaughtUp, Stop: func() { n.cancelRun() },
@@ -214,7 +213,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	mqtt := admin.MQTT{Name: n.cfg.Name, Broker: b, Frontend: n.clients, Peers: network}
 	refusals := n.audit.ShareRefusals(network)
 	n.streamDirectory = &advertise.Directory{Transport: c, Own: n.streamAddresses}
-	for _, service := range []interface{ HandlePeers() }{n.recovery, n.members, n.reporter, history, clients, flows, moves, tails, mqtt, n.links, streamReports, n.streamDirectory} {
+	for _, service := range []interface{ HandlePeers() }{n.recovery, n.members, n.reporter, history, clients, flows, moves, tails, mqtt, n.links, streamReports, n.streamDirectory, n.site} {
 		service.HandlePeers()
 	}
 	n.source = management.Source{

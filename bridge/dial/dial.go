@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"net/url"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -162,6 +163,11 @@ func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, id Iden
 	if err != nil {
 		return nil, err
 	}
+	return secure(ctx, nc, tlsConfig)
+}
+
+// secure completes the TLS handshake, unless tlsConfig is nil. It closes nc if that fails.
+func secure(ctx context.Context, nc net.Conn, tlsConfig *tls.Config) (net.Conn, error) {
 	if tlsConfig == nil {
 		return nc, nil
 	}
@@ -174,7 +180,8 @@ func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, id Iden
 }
 
 // DialEndpoint connects to the host of a remote URI as an administrator's link would, and completes any TLS handshake.
-func (d *Dialer) DialEndpoint(ctx context.Context, u uri.URI) (net.Conn, error) {
+// proxy is nil for a direct connection.
+func (d *Dialer) DialEndpoint(ctx context.Context, u uri.URI, proxy *url.URL) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(u.Options().ConnectTimeout, timeoutDefault))
 	defer cancel()
 	rules := d.Rules()
@@ -185,7 +192,14 @@ func (d *Dialer) DialEndpoint(ctx context.Context, u uri.URI) (net.Conn, error) 
 	if err != nil {
 		return nil, err
 	}
-	return d.dialRemote(ctx, u, rules, Identity{}, tlsConfig)
+	if proxy == nil {
+		return d.dialRemote(ctx, u, rules, Identity{}, tlsConfig)
+	}
+	nc, err := d.dialThrough(ctx, proxy, u, rules)
+	if err != nil {
+		return nil, err
+	}
+	return secure(ctx, nc, tlsConfig)
 }
 
 // DialContext opens a TCP connection for an http.Transport, if Rules.AllowedHosts permits the address.

@@ -14,9 +14,11 @@ import (
 )
 
 var (
-	errStalled  = errors.New("the other cluster does not respond")
-	errNoFeed   = errors.New("the response is not that of a Warren cluster: check the URL")
-	errCutShort = errors.New("the other cluster's response ended early")
+	errStalled      = errors.New("the other cluster does not respond")
+	errNoFeed       = errors.New("the response is not that of a Warren cluster: check the URL")
+	errCutShort     = errors.New("the other cluster's response ended early")
+	errNoURL        = errors.New("no URL is known")
+	errOtherCluster = errors.New("another cluster answers at this address")
 )
 
 // response is a reply, and a reader of its body. It returns io.EOF only after the whole body.
@@ -33,7 +35,10 @@ type response struct {
 // open sends a request to the other cluster. The caller must close the response.
 func (s *Service) open(ctx context.Context, url string, q request) (*response, error) {
 	v := s.Meta.View()
-	q.Cluster, q.History, q.Level = v.ClusterID(), cmp.Or(q.History, historyOf(v)), v.Level()
+	q.Cluster, q.Level = v.ClusterID(), v.Level()
+	if q.History == "" {
+		q.History, q.Pairing = historyOf(v), stateOf(v).Pairing
+	}
 	encoded, err := json.Marshal(q)
 	if err != nil {
 		return nil, err
@@ -44,6 +49,9 @@ func (s *Service) open(ctx context.Context, url string, q request) (*response, e
 	r.raw, err = s.Post(r.ctx, url, encoded)
 	if err == nil {
 		err = r.readReply()
+	}
+	if err == nil && q.Recipient != "" && q.Recipient != r.Site.Cluster {
+		err = errOtherCluster
 	}
 	if err != nil {
 		err = fmt.Errorf("%s: %w", withoutCredentials(url), cmp.Or(context.Cause(r.ctx), err))
@@ -65,6 +73,7 @@ func (s *Service) call(ctx context.Context, url string, q request) (reply, []byt
 }
 
 // callAny sends a request to all URLs, and returns the first reply. A node that is down delays nothing.
+// With ErrRefused, it returns the URL that refused.
 func (s *Service) callAny(ctx context.Context, urls []string, q request, timeout time.Duration) (url string, site peerSite, _ error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errStalled)
 	defer cancel()
@@ -87,9 +96,9 @@ func (s *Service) callAny(ctx context.Context, urls []string, q request, timeout
 		return url, site, nil
 	}
 	if i := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, ErrRefused) }); i >= 0 {
-		return "", site, errs[i]
+		return urls[i], site, errs[i]
 	}
-	return "", site, cmp.Or(cmp.Or(errs...), errors.New("no URL is known"))
+	return "", site, cmp.Or(cmp.Or(errs...), errNoURL)
 }
 
 func (r *response) readReply() error {
@@ -107,6 +116,7 @@ func (r *response) readReply() error {
 	if json.Unmarshal(encoded, &r.reply) != nil {
 		return errNoFeed
 	}
+	r.makePlain()
 	if r.Error != "" {
 		return errors.New(r.Error)
 	}

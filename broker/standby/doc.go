@@ -8,6 +8,9 @@
 // The role and its progress are replicated (state.go), and change only by compare-and-swap. Whichever node leads
 // the metadata does the work that they call for (service.go), so any node may die at any step.
 //
+// Beside the rounds, that node reports to the primary (watch.go), learns its addresses (addresses.go), and calls
+// former primaries (former.go). A primary stores the reports (records.go).
+//
 // Invariants:
 //   - The committed state of a standby is one that its primary had, at or after the replication point.
 //   - A standby copies only a state that descends from its own (lineage.go).

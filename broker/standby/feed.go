@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/fsm/meta"
 	"warren/internal/fields"
 )
 
@@ -22,6 +23,7 @@ func (s *Service) Serve(ctx context.Context, encoded []byte, w io.Writer) error 
 	var body []byte
 	err := json.Unmarshal(encoded, &q)
 	if err == nil {
+		q.makePlain()
 		body, err = s.prepareReply(ctx, &q, &r)
 	}
 	if err != nil {
@@ -56,11 +58,27 @@ func (s *Service) prepareReply(ctx context.Context, q *request, r *reply) (body 
 	if err != nil {
 		return nil, err
 	}
+	if q.Recipient != "" && q.Recipient != v.ClusterID() {
+		return nil, errOtherCluster
+	}
 	r.Site = peerSiteOf(v)
-	r.Site.Name = s.Name()
+	r.Site.Name, r.Site.Node = s.Name(), s.Peers.Self()
+	r.Site.Unpaired = hasUnpaired(v, q.Cluster, q.Pairing)
+	if r.Site.Unpaired {
+		if q.Op == opHello || q.Op == opSupersede || q.Op == opUnpair {
+			return nil, nil
+		}
+		return nil, refuse("the primary has ended the pairing")
+	}
 	switch q.Op {
 	case opHello:
+		if q.Describe != "" && v.Level() >= meta.LevelRecovery {
+			r.Site.Members, r.Site.Leaderless = s.describeMembers(ctx, v, MemberQuery{URL: q.Describe}), s.countLeaderless(v)
+		}
 	case opCut:
+		if q.Level < meta.LevelRecovery {
+			q.Report = s.outdatedReport(v, q.Cluster)
+		}
 		if !s.running.Load() {
 			return nil, refuse("this node is starting")
 		}
@@ -73,10 +91,16 @@ func (s *Service) prepareReply(ctx context.Context, q *request, r *reply) (body 
 		err = s.serveComplete(ctx, q, v)
 	case opSupersede:
 		err = s.serveSupersede(ctx, q, v)
+	case opUnpair:
+		err = s.serveUnpair(ctx, q, v)
 	default:
 		err = refuse("this version of Warren does not know the request: upgrade this cluster")
 	}
-	return body, err
+	if err != nil {
+		return nil, err
+	}
+	_ = s.storeReport(ctx, q, s.Meta.View()) // the sender repeats it
+	return body, nil
 }
 
 func (s *Service) beginRead(ctx context.Context, q *request) (bytes int64, _ error) {

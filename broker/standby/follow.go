@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -49,6 +50,10 @@ func (s *Service) Follow(ctx context.Context, o FollowOptions) error {
 	}
 	_, primary, err := s.callAny(ctx, o.URLs, request{Op: opHello}, helloTimeout)
 	if err != nil {
+		// An operator who gives up this cluster's data does not want it to stop the other one.
+		if o.Discard && s.withdrawPromotion(ctx, o.URLs) == nil {
+			return refuse("cannot read the primary's feed: %v; this cluster still serves and has its data, but will no longer stop its former primary: repeat the command when that one is reachable", err)
+		}
 		return refuse("cannot read the primary's feed: %v", err)
 	}
 	_, err = s.update(ctx, func(v *meta.View, st *state) error {
@@ -56,7 +61,7 @@ func (s *Service) Follow(ctx context.Context, o FollowOptions) error {
 			return refuse("the URL leads to this cluster itself: run the command on the standby, with the URL of the primary")
 		}
 		if st.Role == meta.SiteStandby && historyOf(v) == primary.History && !o.Discard {
-			st.URLs, st.Problem = o.URLs, ""
+			st.URLs, st.Pairing, st.Problem = o.URLs, rand.Uint64(), ""
 			return nil
 		}
 		if err := primary.checkFollower(primary.History, v.Level()); err != nil {
@@ -67,7 +72,7 @@ func (s *Service) Follow(ctx context.Context, o FollowOptions) error {
 				return err
 			}
 		}
-		st.forgetFormerPrimary(primary.History)
+		st.forgetFormerPrimaries(func(p partner) bool { return p.Cluster == primary.Cluster || derivesFrom(primary.History, p.History) })
 		*st = state{
 			Site:       meta.Site{Role: meta.SiteStandby, Revision: st.Revision},
 			History:    primary.History,
@@ -77,6 +82,8 @@ func (s *Service) Follow(ctx context.Context, o FollowOptions) error {
 			SinceMs:    s.NowMs(),
 			MustClear:  true,
 			Supersedes: st.Supersedes,
+			Watched:    st.Watched,
+			Pairing:    rand.Uint64(),
 		}
 		st.HasOwnDefinitions = true
 		return nil

@@ -46,7 +46,7 @@ func (s *Service) follow(ctx context.Context, st state) error {
 	for {
 		began := time.Now()
 		failure := f.pullRounds(ctx)
-		problem := textOf(failure)
+		problem := plainText(textOf(failure))
 		if ctx.Err() == nil && time.Since(reportedAt) >= reportInterval {
 			reportedAt = time.Now()
 			s.Log.Warn("a round of the standby failed; retrying", "err", problem)
@@ -89,8 +89,9 @@ func (f *follower) pullRounds(ctx context.Context) (err error) {
 	if historyOf(f.Meta.View()) != f.st.History {
 		return refuse("a disaster recovery may have taken this standby back in time: follow the primary again with --discard")
 	}
-	f.url, _, err = f.callAny(ctx, f.st.URLs, request{Op: opHello}, helloTimeout)
+	err = f.connect(ctx)
 	for err == nil {
+		f.preferGivenURL()
 		began := time.Now()
 		var interval time.Duration
 		interval, err = f.advance(ctx)

@@ -33,6 +33,7 @@ const (
 	opAccept    = "accept"    // accepts the offer of a handover
 	opComplete  = "complete"  // reports that the last round of a handover is committed
 	opSupersede = "supersede" // reports a promotion
+	opUnpair    = "unpair"    // reports the end of the pairing
 )
 
 type request struct {
@@ -40,6 +41,11 @@ type request struct {
 	Cluster string // the sender's ID
 	History string
 	Level   int
+	Pairing uint64 `json:",omitempty"` // see state
+
+	Recipient string  `json:",omitempty"` // if set, the ID of the only cluster that may answer
+	Report    *report `json:",omitempty"` // opHello and opSupersede
+	Describe  string  `json:",omitempty"` // opHello: asks for the members; see MemberQuery.URL
 
 	Index     uint64                `json:",omitempty"` // opCut: that of the last cut, or 0
 	Position  lineage.Position      `json:",omitzero"`  // opCut: that of the definitions that the sender has
@@ -68,6 +74,13 @@ type peerSite struct {
 	Offered             bool
 	Successor           string
 	FinalRevision       uint64 // see state
+	Test                bool   `json:",omitempty"`
+
+	Node     mq.NodeID // that has answered
+	Unpaired bool      `json:",omitempty"` // it has ended the sender's pairing, and has ignored the request
+	// These answer request.Describe.
+	Members    []Member `json:",omitempty"`
+	Leaderless int      `json:",omitempty"` // Raft groups
 }
 
 func peerSiteOf(v *meta.View) peerSite {
@@ -83,6 +96,7 @@ func peerSiteOf(v *meta.View) peerSite {
 		Offered:       st.Offered,
 		Successor:     st.Successor,
 		FinalRevision: st.FinalRevision,
+		Test:          st.Test,
 	}
 }
 
@@ -93,6 +107,8 @@ func (p *peerSite) checkFollower(history string, level int) error {
 		return refuse("the primary has feature level %d, and this cluster only %d: upgrade this cluster, and run release_feature_level if its level is held", p.Level, level)
 	case p.Role != meta.SitePrimary && p.Role != meta.SiteStopping && p.Role != meta.SiteStopped:
 		return refuse("the other cluster is not a primary: its role is %q", p.Role)
+	case p.Test:
+		return refuse("the other cluster was promoted only for a test")
 	case p.History != history:
 		return refuse("the primary was replaced, recovered or promoted, and no longer continues this standby's data: promote this standby, or follow again with --discard")
 	}

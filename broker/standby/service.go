@@ -42,6 +42,8 @@ type Node struct {
 	CheckURL func(url string, allowHTTP bool) error
 	// OwnURLs returns the URLs of this cluster's nodes, with the credentials and options of primaryURL.
 	OwnURLs func(ctx context.Context, primaryURL string) []string
+	// Members describes the nodes of this cluster that respond, without their IDs and names.
+	Members func(context.Context, MemberQuery) map[mq.NodeID]Member
 	// Name returns the name by which other brokers know this cluster.
 	Name func() string
 }
@@ -61,8 +63,9 @@ type Options struct {
 // Service serves the feed and the operator's commands on one node. It is safe for concurrent use.
 type Service struct {
 	Options
-	cutter  *cutter
-	running atomic.Bool
+	cutter     *cutter
+	running    atomic.Bool
+	workingURL atomic.Value // a string: where the primary has answered the last report
 }
 
 // New returns a Service. It does its part of the cluster's tasks while Run runs.
@@ -74,7 +77,7 @@ func (s *Service) Run(ctx context.Context) {
 	s.running.Store(true)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { s.supersedeFormerPrimaries(ctx) })
+	wg.Go(func() { s.watchPartners(ctx) })
 	for ctx.Err() == nil {
 		v, err := s.awaitView(ctx, func(v *meta.View) bool { return v.Site().Revision > 0 && s.taskOf(stateOf(v)) != nil })
 		if err == nil && s.Meta.Leads() {
@@ -113,23 +116,31 @@ func hasSameTask(a, b state) bool {
 // runTask runs a task once. It cancels the task when it becomes obsolete, for speed alone: each step of a task
 // names the revision that it belongs to.
 func (s *Service) runTask(ctx context.Context, st state) {
+	isObsolete := func(v *meta.View) bool { return !hasSameTask(st, stateOf(v)) }
+	s.whileLeading(ctx, isObsolete, func(ctx context.Context) {
+		if err := s.taskOf(st)(ctx, st); err != nil && ctx.Err() == nil {
+			s.Log.Debug("a task of the standby replication failed", "role", st.Role, "err", err)
+			_ = sleep(ctx, retryDelay)
+		}
+	})
+}
+
+// whileLeading runs work, and cancels it when it is obsolete or this node no longer leads the metadata.
+func (s *Service) whileLeading(ctx context.Context, isObsolete func(*meta.View) bool, work func(context.Context)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	wg.Go(func() {
 		defer cancel()
-		_, _ = s.awaitView(ctx, func(v *meta.View) bool { return !hasSameTask(st, stateOf(v)) })
+		_, _ = s.awaitView(ctx, isObsolete)
 	})
 	wg.Go(func() {
 		defer cancel()
 		for s.Meta.Leads() && sleep(ctx, leadershipPoll) == nil {
 		}
 	})
-	if err := s.taskOf(st)(ctx, st); err != nil && ctx.Err() == nil {
-		s.Log.Debug("a task of the standby replication failed", "role", st.Role, "err", err)
-		_ = sleep(ctx, retryDelay)
-	}
+	work(ctx)
 }
 
 func delayAfter(err error) time.Duration {

@@ -30,19 +30,30 @@ type state struct {
 	FinalRevision uint64
 
 	URLs      []string // of the other cluster, with credentials
+	Pairing   uint64   // random; names the last "standby follow", so that the end of a pairing does not affect a later one
 	SinceMs   int64    // when the cluster began to follow
 	PointMs   int64    // see Status
 	LagBytes  int64
 	HeldBytes int64 // estimates the messages of a standby, including uncommitted ones
 	Problem   string
 
-	MustClear   bool               // a standby's groups may have messages of another history
-	MustSuspend bool               // a superseded cluster's groups may be active
-	Activate    queue.MirrorAction // how a promotion activates the groups
-	Supersedes  []formerPrimary    // kept in every role
-	Offered     bool               // a primary waits for a standby that accepts a handover
-	OfferedURLs []string           // of that standby
-	Successor   string             // the ID of the cluster that has accepted it
+	MustClear      bool               // a standby's groups may have messages of another history
+	MustSuspend    bool               // a superseded cluster's groups may be active
+	Activate       queue.MirrorAction // how a promotion activates the groups
+	Offered        bool               // a primary waits for a standby that accepts a handover
+	OfferedURLs    []string           // of that standby
+	Successor      string             // the ID of the cluster that has accepted it
+	Discard, Force bool               // of the HandoverOptions
+	// MustCount means that a stopping primary has yet to count its transient messages. It has suspended no group.
+	MustCount bool
+	Drained   bool // it has closed its clients, and has counted
+
+	// The former primaries are kept in every role.
+	Supersedes []partner // those that have not learned of the promotion
+	Watched    []partner // the others
+
+	Test   bool     // the cluster was promoted for a test
+	Spared *partner // the primary during a test, unless the pairing has ended
 }
 
 func stateOf(v *meta.View) (st state) {

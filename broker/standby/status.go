@@ -25,18 +25,27 @@ type Status struct {
 	// LagBytes is what a long round still has to copy, and otherwise the size of the last round's messages.
 	LagBytes int64
 	Problem  string // why the last round or handover failed
+
+	// See api.Standby for these.
+	PeerID                   string
+	Learned, Unreachable     []string
+	Test, Unpaired           bool
+	Standbys, OtherPrimaries []OtherCluster
+}
+
+// OtherCluster is what a primary knows of another cluster.
+type OtherCluster struct {
+	ID        string
+	URLs      []string
+	Lag       time.Duration
+	FirstCopy bool
+	Problem   string
 }
 
 // StatusOf returns the status that a View shows.
 func StatusOf(v *meta.View, nowMs int64) Status {
 	st := stateOf(v)
 	status := Status{Role: st.Role, Configured: st.Revision > 0, PointMs: st.PointMs, Problem: st.Problem}
-	if n := len(st.Supersedes); n > 0 && len(st.URLs) == 0 {
-		st.URLs = st.Supersedes[n-1].URLs
-	}
-	for _, address := range st.URLs {
-		status.Peer = append(status.Peer, withoutCredentials(address))
-	}
 	if st.Role == meta.SiteStandby {
 		status.Lag = time.Duration(max(0, nowMs-cmp.Or(st.PointMs, st.SinceMs))) * time.Millisecond
 		status.LagBytes = st.LagBytes
@@ -45,7 +54,57 @@ func StatusOf(v *meta.View, nowMs int64) Status {
 			status.LagBytes, status.Problem = p.Int(), ""
 		}
 	}
+	status.addPartner(v, st)
+	status.addRecords(v, st, nowMs)
 	return status
+}
+
+func (status *Status) addPartner(v *meta.View, st state) {
+	status.Test = st.Test
+	status.Unpaired = st.Role == meta.SiteStandby && len(st.URLs) == 0
+	if status.Unpaired {
+		status.Problem = "the pairing has ended: promote this cluster, or make it follow again"
+		return
+	}
+	partners := partnersOf(v, st)
+	if len(partners) == 0 {
+		return
+	}
+	p, book := partners[len(partners)-1], addressBookOf(v, st)
+	status.PeerID, status.Peer = p.Cluster, allWithoutCredentials(p.URLs)
+	status.Learned, status.Unreachable = allWithoutCredentials(p.Verified), book.unreachable()
+}
+
+func (status *Status) addRecords(v *meta.View, st state, nowMs int64) {
+	if st.Role == meta.SiteSuperseded || st.Test {
+		return
+	}
+	serves := map[string]bool{}
+	for _, r := range servingRecordsOf(v, st, nowMs) {
+		serves[r.Cluster] = true
+		problem := cmp.Or(r.Problem, "a former standby serves clients too")
+		status.OtherPrimaries = append(status.OtherPrimaries, OtherCluster{ID: r.Cluster, URLs: r.URLs, Problem: problem})
+		status.Problem = problem
+	}
+	for _, r := range recordsOf(v, st, standbyPrefix) {
+		if !serves[r.Cluster] {
+			status.Standbys = append(status.Standbys, r.describeStandby(nowMs))
+		}
+	}
+}
+
+// describeStandby assumes that a standby has copied nothing since its last report, once the next one is overdue.
+func (r record) describeStandby(nowMs int64) OtherCluster {
+	standby := OtherCluster{ID: r.Cluster, URLs: r.URLs, Lag: max(0, milliseconds(r.LagMs)), FirstCopy: r.FirstCopy, Problem: r.Problem}
+	if r.age(nowMs) <= recordLifetime {
+		return standby
+	}
+	standby.Lag += r.age(nowMs)
+	standby.Problem = "it has stopped reporting, so it is down, cut off or unable to log in"
+	if r.Problem != "" {
+		standby.Problem += "; before that: " + r.Problem
+	}
+	return standby
 }
 
 func progressOp(revision uint64, lacking int64) meta.Op {
@@ -59,4 +118,11 @@ func withoutCredentials(address string) string {
 		return "(invalid URL)"
 	}
 	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()
+}
+
+func allWithoutCredentials(addresses []string) (urls []string) {
+	for _, address := range addresses {
+		urls = append(urls, withoutCredentials(address))
+	}
+	return urls
 }

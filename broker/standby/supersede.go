@@ -3,70 +3,32 @@ package standby
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
 	"warren/fsm/meta"
 )
 
-// formerPrimary is a cluster that has not learned of its standby's promotion.
-type formerPrimary struct {
-	History string
-	URLs    []string
-}
-
 // derivesFrom reports whether a history is an earlier one, or came from it by disaster recoveries.
 func derivesFrom(history, earlier string) bool { return strings.HasPrefix(history+"+", earlier+"+") }
 
-// forgetFormerPrimary stops the calls to the cluster that has a history.
-func (st *state) forgetFormerPrimary(history string) {
-	st.Supersedes = slices.DeleteFunc(st.Supersedes, func(p formerPrimary) bool { return derivesFrom(history, p.History) })
-}
-
-// supersedeFormerPrimaries calls each former primary until it returns, while this node leads the metadata.
-func (s *Service) supersedeFormerPrimaries(ctx context.Context) {
-	for ctx.Err() == nil {
-		v, err := s.awaitView(ctx, func(v *meta.View) bool { return v.Site().Revision > 0 && len(stateOf(v).Supersedes) > 0 })
-		if err == nil && s.Meta.Leads() {
-			err = inParallel(ctx, stateOf(v).Supersedes, func(_ context.Context, p formerPrimary) error { return s.supersede(ctx, p) })
-		}
-		_ = sleep(ctx, delayAfter(err))
-	}
-}
-
-func (s *Service) supersede(ctx context.Context, p formerPrimary) error {
-	url, _, err := s.callAny(ctx, p.URLs, request{Op: opSupersede, History: p.History}, answerTimeout)
-	if errors.Is(err, ErrRefused) {
-		s.reportRefusal(ctx, err)
-	}
-	if err != nil {
-		return err
-	}
-	_, err = s.update(ctx, func(_ *meta.View, st *state) error {
-		if st.Role == meta.SitePromoting { // a promotion needs its revision until it ends
+// withdrawPromotion keeps a promoted cluster from stopping the former primary that has one of the URLs, or else
+// the latest one. It returns errUnchanged if it would stop none.
+func (s *Service) withdrawPromotion(ctx context.Context, urls []string) error {
+	named := allWithoutCredentials(urls)
+	isNamed := func(url string) bool { return slices.Contains(named, withoutCredentials(url)) }
+	_, err := s.update(ctx, func(v *meta.View, st *state) error {
+		if st.Role != meta.SitePrimary || st.Test || len(st.Supersedes) == 0 {
 			return errUnchanged
 		}
-		st.forgetFormerPrimary(p.History)
-		st.Problem = ""
+		i := slices.IndexFunc(st.Supersedes, func(p partner) bool { return slices.ContainsFunc(p.URLs, isNamed) })
+		if i < 0 {
+			i = len(st.Supersedes) - 1
+		}
+		st.onlyWatch(v, st.Supersedes[i])
 		return nil
 	})
-	if err == nil {
-		s.Log.Info("the former primary has learned of the promotion", "url", withoutCredentials(url))
-	}
 	return err
-}
-
-func (s *Service) reportRefusal(ctx context.Context, refusal error) {
-	problem := fmt.Sprintf("the former primary may be serving clients, and cannot be told of the promotion: stop it, or make it follow this cluster (%v)", refusal)
-	s.Log.Error("there may be two primaries", "err", problem)
-	_, _ = s.update(ctx, func(_ *meta.View, st *state) error { // the next refusal repeats it
-		if st.Role != meta.SitePrimary || st.Offered || st.Problem == problem {
-			return errUnchanged
-		}
-		st.Problem = problem
-		return nil
-	})
 }
 
 // serveSupersede stops a cluster that has the sender's former history. Its data stay as they are.

@@ -25,6 +25,36 @@ type Standby struct {
 	// LagBytes is what a long round still has to copy, and otherwise the size of the last round's messages.
 	LagBytes int64  `json:"lag_bytes"`
 	Problem  string `json:"problem,omitempty"`
+
+	PeerID string `json:"peer_id,omitempty"` // the cluster ID of Peer, if it is known
+	// Learned has further URLs at which that cluster has answered.
+	Learned []string `json:"learned,omitempty"`
+	// Unreachable describes the running nodes of the primary to which no URL leads.
+	Unreachable []string `json:"unreachable,omitempty"`
+	Test        bool     `json:"test,omitempty"`     // this primary is a standby that was promoted for a test
+	Unpaired    bool     `json:"unpaired,omitempty"` // this standby has no primary
+
+	Standbys []OtherCluster `json:"standbys,omitempty"`
+	// OtherPrimaries are former primaries and standbys of this cluster that serve clients too, or may do so.
+	OtherPrimaries []OtherCluster `json:"other_primaries,omitempty"`
+}
+
+// OtherCluster is what a primary knows of another cluster.
+type OtherCluster struct {
+	ID   string   `json:"id"`
+	URLs []string `json:"urls,omitempty"`
+	// LagSeconds is the lag in a standby's last report, plus the age of that report once the next is overdue.
+	LagSeconds float64 `json:"lag_seconds"`
+	FirstCopy  bool    `json:"first_copy,omitempty"` // a standby has no replication point yet
+	Problem    string  `json:"problem,omitempty"`
+}
+
+// Label returns the ID and the URLs.
+func (c OtherCluster) Label() string {
+	if len(c.URLs) == 0 {
+		return c.ID
+	}
+	return c.ID + " (" + strings.Join(c.URLs, " ") + ")"
 }
 
 // IsPassive reports whether the cluster refuses clients. s may be nil.
@@ -35,6 +65,19 @@ type StandbyFollow struct {
 	URLs      []string // with credentials
 	AllowHTTP bool
 	Discard   bool
+}
+
+// StandbyPromote is a request to become a primary.
+type StandbyPromote struct {
+	Force bool
+	Test  bool // leave the primary alone, and run no links
+}
+
+// StandbyHandover is a request to exchange roles with the standby.
+type StandbyHandover struct {
+	URLs    []string // if any, they replace those that the standby gives for itself
+	Discard bool     // delete the messages of transient queues
+	Force   bool     // do not check that the standby can serve
 }
 
 // Passive begins the readiness error of a node that would be ready if its cluster were a primary.

@@ -28,7 +28,7 @@ type Status struct {
 	Replicas int `json:"replicas,omitempty"`
 	// LevelHeld is set if a hold keeps Level from rising.
 	LevelHeld bool `json:"feature_level_held,omitempty"`
-	// Standby is nil if the cluster has only ever been a primary.
+	// Standby is nil if the cluster has only ever been a primary, and knows no other cluster.
 	Standby *Standby `json:"standby,omitempty"`
 
 	// The remaining fields describe the responding node. A node of an older version omits them.

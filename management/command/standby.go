@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/url"
@@ -18,9 +19,11 @@ type Standby interface {
 	// Follow makes the cluster a standby, or changes the URLs of one.
 	Follow(context.Context, api.StandbyFollow) error
 	// Promote makes a standby the primary, and returns its last status as a standby.
-	Promote(ctx context.Context, force bool) (api.Standby, error)
-	// Handover exchanges the roles of this primary and its standby. The URLs replace those that the standby reports.
-	Handover(ctx context.Context, standbyURLs []string) error
+	Promote(context.Context, api.StandbyPromote) (api.Standby, error)
+	// Handover exchanges the roles of this primary and its standby.
+	Handover(context.Context, api.StandbyHandover) error
+	// Unpair ends the pairing with the cluster that has an ID, which may be empty if there is only one.
+	Unpair(ctx context.Context, cluster string) error
 }
 
 // roleChangeSeconds is the default timeout of a promotion or a handover.
@@ -32,7 +35,7 @@ func standbyCommands() []Command {
 			Name: "standby follow", Group: GroupStandby, Args: "<url> ...",
 			Help: "Make this cluster the warm standby of another",
 			Details: "Each URL names a management port of the primary, and a user with the tag standby. If it has a user but no password, " +
-				"the password is read from standard input. It accepts the TLS options of a link's URI, such as cacertfile.\n" +
+				"the password is read from standard input. It accepts the TLS options of a link's URI, such as cacertfile. One URL is enough if the other nodes can be reached at their own addresses.\n" +
 				"The primary's users and definitions replace those of this cluster. On a standby, the command changes the URLs.",
 			Examples: []string{"standby follow https://standby@east1:15671 https://standby@east2:15671 < password.txt"},
 			NumArgs:  Count{1, -1},
@@ -45,7 +48,7 @@ func standbyCommands() []Command {
 		},
 		{
 			Name: "standby status", Group: GroupStandby,
-			Help:      "Show the cluster's role, and the lag of a standby",
+			Help:      "Show the cluster's role, the other cluster, and the lag",
 			Examples:  []string{"standby status --formatter json"},
 			AllowedTo: Monitors,
 			Do:        newAction(standbyTask.describe), ReadOnly: true,
@@ -53,25 +56,43 @@ func standbyCommands() []Command {
 		},
 		{
 			Name: "standby promote", Group: GroupStandby,
-			Help:     "Make this standby the primary, after the primary is lost",
-			Details:  "Whatever the primary did after the replication point is lost. While the primary runs, use 'standby handover' there.",
-			Examples: []string{"standby promote"},
-			Options:  []Option{{Name: "force", Default: false, Help: "Promote even if the primary responds or the first copy is incomplete"}},
-			Seconds:  roleChangeSeconds,
-			Do:       newAction(standbyTask.promote), LongRunning: true,
+			Help: "Make this standby the primary, after the primary is lost",
+			Details: "Whatever the primary did after the replication point is lost. While the primary runs, use 'standby handover' there.\n" +
+				"After --test, 'standby follow --discard' makes the cluster a standby again, and 'standby promote' makes the promotion real.",
+			Examples: []string{"standby promote", "standby promote --test"},
+			Options: []Option{
+				{Name: "force", Default: false, Help: "Promote even if the primary responds or the first copy is incomplete"},
+				{Name: "test", Default: false, Help: "Serve the copy for a test: never stop the primary, and run no shovels or federation"},
+			},
+			Seconds: roleChangeSeconds,
+			Do:      newAction(standbyTask.promote), LongRunning: true,
 			Local: showStandby("This cluster is now the primary. Changes after the replication point may be lost.\n"),
 		},
 		{
 			Name: "standby handover", Group: GroupStandby, Args: "[<url> ...]",
 			Help: "Exchange the roles of this primary and its standby, without loss",
 			Details: "Run it on the primary. It closes the clients' connections, waits until the standby has everything, and then follows the standby. " +
-				"Transient queues are not copied, and are deleted with their messages.\n" +
+				"Transient queues are not copied, so it refuses while they have messages. It also refuses if the standby could not serve.\n" +
 				"Give URLs, as for 'standby follow', if this cluster cannot reach the standby's nodes at their own addresses.",
 			Examples: []string{"standby handover", "standby handover https://standby@west:15671 < password.txt"},
 			NumArgs:  Count{0, -1},
-			Seconds:  roleChangeSeconds,
-			Do:       newAction(standbyTask.handOver), LongRunning: true,
+			Options: []Option{
+				{Name: "discard", Default: false, Help: "Delete the messages of transient queues"},
+				{Name: "force", Default: false, Help: "Hand over even if the standby has an alarm, is drained, or lacks a leader or a listener"},
+			},
+			Seconds: roleChangeSeconds,
+			Do:      newAction(standbyTask.handOver), LongRunning: true,
 			Local: showStandby("The other cluster is now the primary, and this one is its standby.\n"),
+		},
+		{
+			Name: "standby unpair", Group: GroupStandby, Args: "[<cluster>]",
+			Help: "End the pairing with another cluster, and keep the data of both",
+			Details: "Run it on either cluster. The standby stops copying, and its promotion no longer stops the primary. 'standby follow' pairs them again.\n" +
+				"If this cluster knows several others, give an ID that 'standby status' shows.",
+			Examples: []string{"standby unpair"},
+			NumArgs:  Count{0, 1},
+			Do:       newAction(standbyTask.unpair), LongRunning: true,
+			Local: showStandby("The pairing has ended. If the other cluster still shows it in a minute, run this command there too.\n"),
 		},
 	}
 }
@@ -97,7 +118,11 @@ func showStandby(heading string) func(context.Context, *Line) error {
 		if err := json.Unmarshal(b, &st); err != nil {
 			return err
 		}
-		l.Print.Show(output.Result{Text: heading + output.Standby(&st), JSON: st})
+		text := output.Standby(&st)
+		if !st.Test { // no heading is true of a test
+			text = heading + text
+		}
+		l.Print.Show(output.Result{Text: text, JSON: st})
 		return nil
 	}
 }
@@ -158,16 +183,26 @@ func (t standbyTask) follow(ctx context.Context) (api.Reply, error) {
 
 // promote replies with the new role, and the lag at the promotion.
 func (t standbyTask) promote(ctx context.Context) (api.Reply, error) {
-	st, err := t.standby.Promote(ctx, t.Options["force"] == "true")
+	p := api.StandbyPromote{Force: t.Options["force"] == "true", Test: t.Options["test"] == "true"}
+	st, err := t.standby.Promote(ctx, p)
 	if err != nil {
 		return api.Reply{}, err
 	}
 	st.Role, st.Problem = api.RolePrimary, ""
+	st.Test, st.Unpaired = p.Test, false
 	return standbyReply(st)
 }
 
 func (t standbyTask) handOver(ctx context.Context) (api.Reply, error) {
-	if err := t.standby.Handover(ctx, t.Args); err != nil {
+	h := api.StandbyHandover{URLs: t.Args, Discard: t.Options["discard"] == "true", Force: t.Options["force"] == "true"}
+	if err := t.standby.Handover(ctx, h); err != nil {
+		return api.Reply{}, err
+	}
+	return t.describe(ctx)
+}
+
+func (t standbyTask) unpair(ctx context.Context) (api.Reply, error) {
+	if err := t.standby.Unpair(ctx, cmp.Or(t.Args...)); err != nil {
 		return api.Reply{}, err
 	}
 	return t.describe(ctx)

@@ -79,6 +79,9 @@ const (
 	RoleChanging      Kind = "role_changing"
 	Superseded        Kind = "superseded"
 	TwoPrimaries      Kind = "two_primaries"
+	StandbyStalled    Kind = "standby_stalled"
+	TestPromotion     Kind = "test_promotion"
+	PrimaryAddresses  Kind = "primary_addresses"
 	Degraded          Kind = "degraded"
 	HandoverStalled   Kind = "handover_stalled"
 	RelocationStalled Kind = "relocation_stalled"
@@ -102,7 +105,7 @@ type Report struct {
 	Anonymous bool `json:"anonymous,omitempty"`
 	// Aliases maps those aliases to names, so that a client can read a later anonymous Report.
 	Aliases map[string]string `json:"node_aliases,omitempty"`
-	// Standby is nil if the cluster has only ever been a primary.
+	// Standby is nil if the cluster has only ever been a primary, and knows no other cluster.
 	Standby *api.Standby `json:"standby,omitempty"`
 }
 

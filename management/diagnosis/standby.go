@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"math"
+	"strings"
 	"time"
 
 	"warren/management/api"
@@ -17,6 +18,8 @@ func (s *State) visibleStandby() *api.Standby {
 	}
 	st := *s.Standby
 	st.Peer, st.Problem = []string{}, ""
+	st.PeerID, st.Learned, st.Unreachable = "", nil, nil
+	st.Standbys, st.OtherPrimaries = nil, nil
 	return &st
 }
 
@@ -30,8 +33,8 @@ func (s *State) standbyLag() time.Duration {
 	return time.Duration(math.Ceil(s.Standby.LagSeconds)) * time.Second
 }
 
-// standbyFindings reports a passive cluster that could not take over without a large loss, and a promoted
-// one that fails to stop its former primary.
+// standbyFindings reports a passive cluster that could not take over without a large loss, and the problems
+// of the clusters that this one is paired with.
 func (s *State) standbyFindings() []Finding {
 	st := s.visibleStandby()
 	if st == nil {
@@ -45,10 +48,12 @@ func (s *State) standbyFindings() []Finding {
 		return []Finding{clusterFinding(kind, level, text, v).withAdvice(advice, ctlCommand("standby", "status"))}
 	}
 	switch {
-	case st.Role == api.RolePrimary && len(st.Peer) > 0 && st.Problem != "":
-		return report(TwoPrimaries, Critical, textTwoPrimaries, adviceStandbyProblem)
+	case st.Test:
+		return []Finding{clusterFinding(TestPromotion, Warning, textTestPromotion, v).withAdvice(adviceTestPromotion, "")}
 	case st.Role == api.RolePrimary:
-		return nil
+		return primaryFindings(st)
+	case st.Unpaired:
+		return []Finding{clusterFinding(StandbyBehind, Warning, textUnpaired, v).withAdvice(adviceUnpaired, "")}
 	case st.Role == api.RoleSuperseded:
 		return report(Superseded, Critical, textSuperseded, adviceSuperseded)
 	case st.Role != api.RoleStandby:
@@ -57,6 +62,31 @@ func (s *State) standbyFindings() []Finding {
 		return report(StandbyBehind, Warning, textFirstCopy, adviceFirstCopy)
 	case s.standbyLag() > standbyLagMax:
 		return report(StandbyBehind, Warning, textStandbyBehind, adviceStandbyBehind)
+	case len(st.Unreachable) > 0:
+		v["nodes"] = strings.Join(st.Unreachable, ", ")
+		return []Finding{clusterFinding(PrimaryAddresses, Warning, textPrimaryUnreachable, v).withAdvice(advicePrimaryUnreachable, "")}
 	}
 	return nil
+}
+
+func primaryFindings(st *api.Standby) (all []Finding) {
+	command := ctlCommand("standby", "status")
+	for _, c := range st.OtherPrimaries {
+		v := Values{"cluster": c.Label(), "reason": c.Problem}
+		all = append(all, clusterFinding(TwoPrimaries, Critical, textTwoPrimaries, v).withAdvice(adviceTwoPrimaries, command))
+	}
+	for _, c := range st.Standbys {
+		if c.LagSeconds <= standbyLagMax.Seconds() {
+			continue
+		}
+		text := textStandbyLags
+		if c.Problem != "" {
+			text = textStandbyStalled
+		} else if c.FirstCopy {
+			text = textStandbyCopies
+		}
+		v := Values{"cluster": c.Label(), "reason": c.Problem, "lag_ms": int64(math.Ceil(c.LagSeconds)) * 1000}
+		all = append(all, clusterFinding(StandbyStalled, Warning, text, v).withAdvice(adviceStandbyStalled, command))
+	}
+	return all
 }

@@ -42,10 +42,27 @@ func TestOnlyMonitorsSeeThePrimarysAddress(t *testing.T) {
 	}
 }
 
-func TestRefusedReportOfAPromotionIsCritical(t *testing.T) {
-	st := &api.Standby{Role: api.RolePrimary, Peer: []string{"https://east1"}, Problem: "status 401"}
-	findings := (&State{Standby: st, Monitor: true}).standbyFindings()
-	if len(findings) != 1 || findings[0].Kind != TwoPrimaries || findings[0].Level != Critical {
-		t.Errorf("got %+v", findings)
+func TestFindingsAboutTheOtherCluster(t *testing.T) {
+	for _, tt := range []struct {
+		standby api.Standby
+		want    string
+	}{
+		{api.Standby{Role: api.RolePrimary, Peer: []string{"https://east1"}, Problem: "the handover was cancelled"}, ""},
+		{api.Standby{Role: api.RolePrimary, OtherPrimaries: []api.OtherCluster{{ID: "east1"}}}, "critical two_primaries;"},
+		{api.Standby{Role: api.RolePrimary, Standbys: []api.OtherCluster{{LagSeconds: 5}, {ID: "east1", LagSeconds: 31}}}, "warning standby_stalled;"},
+		{api.Standby{Role: api.RolePrimary, Test: true}, "warning test_promotion;"},
+		{api.Standby{Role: api.RoleStandby, PointMs: 1, Unpaired: true}, "warning standby_behind;"},
+		{api.Standby{Role: api.RoleStandby, PointMs: 1, Unreachable: []string{"east1"}}, "warning primary_addresses;"},
+	} {
+		got := ""
+		for _, f := range (&State{Standby: &tt.standby, Monitor: true}).standbyFindings() {
+			got += fmt.Sprintf("%s %s;", f.Level, f.Kind)
+		}
+		if got != tt.want {
+			t.Errorf("%+v: got %q, want %q", tt.standby, got, tt.want)
+		}
+		if b, err := json.Marshal(Diagnose(&State{Standby: &tt.standby})); err != nil || strings.Contains(string(b), "east1") {
+			t.Errorf("a user who is no monitor sees %s, %v", b, err)
+		}
 	}
 }

@@ -197,5 +197,20 @@ const (
 	adviceRoleChanging   = "If that lasts for minutes, check the other cluster and the network between the two."
 	textSuperseded       = "This cluster has stopped serving, because its standby was promoted."
 	adviceSuperseded     = "Take a backup if you need its last messages. Then make it the standby of the new primary."
-	textTwoPrimaries     = "The former primary has not learned of the promotion, and may still serve clients."
+)
+
+// Texts about the other cluster of a pair.
+const (
+	textTwoPrimaries         = "There may be two primaries, this cluster and {cluster}: {reason}."
+	adviceTwoPrimaries       = "Keep clients away from one of them, back it up, and make it follow the other. If both are meant to serve, end the pairing with standby unpair."
+	textStandbyLags          = "The standby {cluster} is {lag_ms} behind."
+	textStandbyStalled       = "The standby {cluster} is {lag_ms} behind: {reason}."
+	textStandbyCopies        = "The standby {cluster} has not completed its first copy after {lag_ms}."
+	adviceStandbyStalled     = "Run doctor on the standby. If it no longer exists, end the pairing with standby unpair."
+	textTestPromotion        = "This cluster was promoted for a test, and copies nothing from its primary."
+	adviceTestPromotion      = "End the test with standby follow --discard, or make the promotion real with standby promote."
+	textUnpaired             = "This standby copies nothing, because its pairing has ended."
+	adviceUnpaired           = "It still has its data. Promote it, or make it follow a primary."
+	textPrimaryUnreachable   = "This standby cannot reach some running nodes of its primary: {nodes}."
+	advicePrimaryUnreachable = "The loss of the other nodes would look like the loss of the site. Repeat standby follow with a URL for each node, or with that of a load balancer without session affinity."
 )

@@ -34,7 +34,7 @@ type assigner struct {
 }
 
 func (a *assigner) assignFreeLinks(ctx context.Context, set *linkSet) error {
-	if !set.view.HasLinks() || set.view.IsPassive() || !a.cfg.Metadata.Leads() {
+	if !set.view.HasLinks() || set.suspended || !a.cfg.Metadata.Leads() {
 		return nil
 	}
 	if err := a.cfg.EndDead(ctx); err != nil { // the node's reconcile loop does this too, but only once a second

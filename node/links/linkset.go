@@ -6,6 +6,7 @@ import (
 
 	"warren/bridge"
 	"warren/bridge/catalog"
+	"warren/broker/standby"
 	"warren/fsm/meta"
 )
 
@@ -19,6 +20,8 @@ const (
 
 // linkSet holds the links of one View. It is immutable.
 type linkSet struct {
+	suspended bool // the cluster has links, but is passive or was promoted for a test
+
 	view *meta.View
 	// links are the links that the View defines.
 	links map[meta.LinkID]*bridge.Link
@@ -49,6 +52,7 @@ func (c *linkSetCache) forView(v *meta.View) *linkSet {
 	if !v.HasLinks() {
 		return c.last
 	}
+	c.last.suspended = v.IsPassive() || standby.IsTest(v)
 	if old == nil {
 		old = &linkSet{}
 	}

@@ -158,6 +158,8 @@ func (m *Manager) List(ctx context.Context) (all []api.LinkStatus, err error) {
 			s = reported
 		} else if set.view.IsPassive() {
 			s.Reason = "links run only on the primary"
+		} else if set.suspended {
+			s.Reason = "links do not run after a promotion for a test"
 		} else if !owned {
 			s.Reason = "waiting for a node to run it"
 		} else if reports[node] == nil {

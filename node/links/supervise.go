@@ -65,10 +65,10 @@ func (s *supervisor) reconcileTasks(ctx context.Context, set *linkSet) error {
 }
 
 // updateAssignments derives this node's assignments from set, and discards the status of other links.
-// A passive cluster has none: its links would take messages from their sources, or clean up after the primary's links.
+// A suspended set has none: its links would take messages from their sources, or clean up after the primary's links.
 func (s *supervisor) updateAssignments(set *linkSet) {
 	self := s.cfg.Incarnation()
-	if _, live := set.view.IncarnationNode(self); !live || set.view.IsPassive() {
+	if _, live := set.view.IncarnationNode(self); !live || set.suspended {
 		s.set, s.assignments = nil, nil
 	} else if set != s.set {
 		s.set, s.assignments = set, map[meta.LinkID]assignment{}

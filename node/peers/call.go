@@ -46,6 +46,7 @@ const (
 	Fitness                               // the node's fitness to lead, and the delays of its peers
 	Holders                               // the consumers that a diagnosis may name
 	Subscriptions                         // a page of the topic filters of connected MQTT clients
+	SiteMember                            // the node's addresses and readiness, for a primary or a standby
 )
 
 // ErrMalformed is the error for a request or a response that cannot be decoded.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"warren/broker"
+	"warren/broker/standby"
 	"warren/cluster"
 	"warren/frontend"
 	"warren/fsm/meta"
@@ -63,6 +64,9 @@ func (r *Reporter) Ready() error {
 	}
 	if e := r.Broker.View().PassiveError(); e != nil {
 		return fmt.Errorf("%s: %s", api.Passive, e.Text)
+	}
+	if standby.IsTest(r.Broker.View()) { // a load balancer in front of both clusters must not use it
+		return fmt.Errorf("%s in production: this cluster was promoted for a test", api.Passive)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync"
 	"time"
@@ -34,6 +35,7 @@ const (
 // client requests the feed of another cluster, within the rules for links. It is safe for concurrent use.
 type client struct {
 	dialer *dial.Dialer
+	proxy  func(*http.Request) (*url.URL, error) // as in http.Transport
 
 	mu         sync.Mutex
 	transports map[string]*http.Transport // by URL, which holds the TLS options
@@ -116,7 +118,7 @@ func isTLSRefusal(err error) bool {
 func responseError(resp *http.Response) error {
 	var body struct{ Reason string }
 	_ = json.NewDecoder(io.LimitReader(resp.Body, refusalBytesMax)).Decode(&body) // a proxy gives no reason
-	status := fmt.Sprintf("status %d, %.300s", resp.StatusCode, cmp.Or(body.Reason, http.StatusText(resp.StatusCode)))
+	status := fmt.Sprintf("status %d, %.300q", resp.StatusCode, cmp.Or(body.Reason, http.StatusText(resp.StatusCode)))
 	switch resp.StatusCode {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		return fmt.Errorf("%w (%s): check the password, and that the user has the tag standby", standby.ErrRefused, status)
@@ -140,7 +142,7 @@ func (c *client) transportFor(url string, endpoint uri.URI) *http.Transport {
 	if c.transports == nil || len(c.transports) == transportsMax {
 		c.transports = map[string]*http.Transport{} // the connections of the others end with idleTimeout
 	}
-	connect := func(ctx context.Context, _, _ string) (net.Conn, error) { return c.dialer.DialEndpoint(ctx, endpoint) }
+	connect := func(ctx context.Context, _, _ string) (net.Conn, error) { return c.connect(ctx, endpoint) }
 	c.transports[url] = &http.Transport{
 		DialContext:         connect,
 		DialTLSContext:      connect,
@@ -149,6 +151,19 @@ func (c *client) transportFor(url string, endpoint uri.URI) *http.Transport {
 		IdleConnTimeout:     idleTimeout,
 	}
 	return c.transports[url]
+}
+
+// connect uses no proxy for plain HTTP, because it could read the messages.
+func (c *client) connect(ctx context.Context, endpoint uri.URI) (net.Conn, error) {
+	isSimulated := c.dialer.Network != nil
+	if isSimulated || !endpoint.IsSecure() {
+		return c.dialer.DialEndpoint(ctx, endpoint, nil)
+	}
+	proxy, err := c.proxy(&http.Request{URL: &url.URL{Scheme: "https", Host: endpoint.Address()}})
+	if err != nil {
+		return nil, errors.New("HTTPS_PROXY is malformed: write http://HOST:PORT") // err may have its password
+	}
+	return c.dialer.DialEndpoint(ctx, endpoint, proxy)
 }
 
 // disconnect implements standby.Node.Disconnect.

@@ -8,18 +8,24 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/http"
 	"sync/atomic"
 	"time"
 
 	"warren/bridge/dial"
 	"warren/broker"
 	"warren/broker/standby"
+	"warren/frontend"
 	"warren/management/api"
+	"warren/mq"
+	"warren/node/peers"
 	"warren/node/settings"
 )
 
 // Config holds the dependencies of a Site.
 type Config struct {
+	ID       mq.NodeID
+	Peers    peers.Network
 	Broker   *broker.Broker
 	Dialer   *dial.Dialer
 	Settings func() *settings.Config
@@ -28,6 +34,12 @@ type Config struct {
 	Nodes func(context.Context) []api.NodeInfo
 	// Name returns the name by which other brokers know this cluster.
 	Name func() string
+
+	// These describe this node.
+	Listeners   func() []api.Listener
+	Connections func() []frontend.ConnectionInfo
+	HasAlarm    func() bool
+	Refusal     func() error // why it would refuse clients on a primary
 }
 
 // Site is this node's part in standby replication, whichever role its cluster has. It is safe for concurrent use.
@@ -42,15 +54,17 @@ type Site struct {
 
 // New returns a Site that does not run yet.
 func New(cfg Config) *Site {
-	c := &client{dialer: cfg.Dialer}
-	service := cfg.Broker.NewStandby(standby.Node{
+	c := &client{dialer: cfg.Dialer, proxy: http.ProxyFromEnvironment}
+	s := &Site{cfg: cfg, client: c, createdAt: time.Now()}
+	s.service = cfg.Broker.NewStandby(standby.Node{
 		Post:       c.post,
 		Disconnect: c.disconnect,
 		CheckURL:   c.checkURL,
 		Name:       cfg.Name,
+		Members:    s.members,
 		OwnURLs:    func(ctx context.Context, primaryURL string) []string { return ownURLs(cfg.Nodes(ctx), primaryURL) },
 	})
-	return &Site{cfg: cfg, client: c, service: service, createdAt: time.Now()}
+	return s
 }
 
 // Run does the work of the cluster's role until ctx is done. The node must have started an incarnation.
@@ -81,14 +95,19 @@ func (s *Site) Follow(ctx context.Context, f api.StandbyFollow) error {
 }
 
 // Promote implements command.Standby.
-func (s *Site) Promote(ctx context.Context, force bool) (api.Standby, error) {
-	last, err := s.service.Promote(ctx, force)
+func (s *Site) Promote(ctx context.Context, p api.StandbyPromote) (api.Standby, error) {
+	last, err := s.service.Promote(ctx, standby.PromoteOptions(p))
 	return describe(last), err
 }
 
 // Handover implements command.Standby.
-func (s *Site) Handover(ctx context.Context, standbyURLs []string) error {
-	return s.service.Handover(ctx, standbyURLs)
+func (s *Site) Handover(ctx context.Context, h api.StandbyHandover) error {
+	return s.service.Handover(ctx, standby.HandoverOptions(h))
+}
+
+// Unpair implements command.Standby.
+func (s *Site) Unpair(ctx context.Context, cluster string) error {
+	return s.service.Unpair(ctx, cluster)
 }
 
 // Status implements command.Standby.
@@ -101,10 +120,10 @@ func (s *Site) Status() api.Standby {
 	return st
 }
 
-// Summary returns the Status, or nil if the cluster has only ever been a primary.
+// Summary returns the Status, or nil if the cluster has only ever been a primary, and knows no other cluster.
 func (s *Site) Summary() *api.Standby {
 	st := s.Status()
-	if !st.IsPassive() && !s.status().Configured {
+	if !st.IsPassive() && len(st.Standbys)+len(st.OtherPrimaries) == 0 && !s.status().Configured {
 		return nil
 	}
 	return &st
@@ -137,7 +156,22 @@ func describe(st standby.Status) api.Standby {
 		LagSeconds: float64(st.Lag.Milliseconds()) / 1000,
 		LagBytes:   st.LagBytes,
 		Problem:    st.Problem,
+
+		PeerID:         st.PeerID,
+		Learned:        st.Learned,
+		Unreachable:    st.Unreachable,
+		Test:           st.Test,
+		Unpaired:       st.Unpaired,
+		Standbys:       describeOthers(st.Standbys),
+		OtherPrimaries: describeOthers(st.OtherPrimaries),
 	}
+}
+
+func describeOthers(others []standby.OtherCluster) (all []api.OtherCluster) {
+	for _, c := range others {
+		all = append(all, api.OtherCluster{ID: c.ID, URLs: c.URLs, LagSeconds: float64(c.Lag.Milliseconds()) / 1000, FirstCopy: c.FirstCopy, Problem: c.Problem})
+	}
+	return all
 }
 
 // PausedTime returns the time of standby.Service.PausedTime.

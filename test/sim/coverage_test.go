@@ -88,7 +88,8 @@ func exemptions() map[string][]string {
 		"they change only a node that is alone, and the simulator's clusters form by configuration": {
 			"command reset", "command force_reset", "command join_cluster",
 		},
-		"simulated nodes read no configuration files": {"command reload_plugins"},
+		"the standby schedules keep their pair, and scenarios end one": {"command standby unpair"},
+		"simulated nodes read no configuration files":                  {"command reload_plugins"},
 		"simulated nodes have no TLS, and share their memory and disk": {
 			"command reload_tls", "command set_vm_memory_high_watermark", "command set_disk_free_limit",
 		},

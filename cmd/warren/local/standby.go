@@ -36,7 +36,7 @@ func (c *Cluster) StartStandby(o Options) (*Cluster, error) {
 	return standby, nil
 }
 
-// Role returns the role of a running cluster, or nil if it has only ever been a primary.
+// Role returns the role of a running cluster, or nil if it has only ever been a primary, and knows no other cluster.
 func (c *Cluster) Role(ctx context.Context) (*api.Standby, error) {
 	b, err := c.client().Status(ctx, 0)
 	if err != nil {

@@ -12,8 +12,20 @@ import (
 func Standby(st *api.Standby) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "role: %s\n", st.Role)
+	if st.Test {
+		b.WriteString("test: this cluster serves its copy, runs no links, and does not stop the real primary\n")
+	}
 	if len(st.Peer) > 0 {
 		fmt.Fprintf(&b, "other cluster: %s\n", strings.Join(st.Peer, " "))
+	}
+	if st.PeerID != "" {
+		fmt.Fprintf(&b, "its ID: %s\n", Printable(st.PeerID))
+	}
+	if len(st.Learned) > 0 {
+		fmt.Fprintf(&b, "its other nodes: %s\n", Printable(strings.Join(st.Learned, " ")))
+	}
+	for _, node := range st.Unreachable {
+		fmt.Fprintf(&b, "unreachable node: %s\n", Printable(node))
 	}
 	hasLag := st.Role == api.RoleStandby || st.LagSeconds > 0
 	switch {
@@ -25,8 +37,25 @@ func Standby(st *api.Standby) string {
 	if hasLag {
 		fmt.Fprintf(&b, "lag: %.1f s, %d bytes\n", st.LagSeconds, st.LagBytes)
 	}
+	for _, c := range st.Standbys {
+		b.WriteString(standbyOfPrimary(c))
+	}
+	for _, c := range st.OtherPrimaries {
+		fmt.Fprintf(&b, "other primary: %s\n", Printable(c.Label()))
+	}
 	if st.Problem != "" {
 		fmt.Fprintf(&b, "problem: %s\n", Printable(st.Problem))
 	}
 	return b.String()
+}
+
+func standbyOfPrimary(c api.OtherCluster) string {
+	text := fmt.Sprintf("standby: %s\n  lag: %.1f s\n", Printable(c.Label()), c.LagSeconds)
+	if c.FirstCopy {
+		text += "  its first copy is incomplete\n"
+	}
+	if c.Problem != "" {
+		text += fmt.Sprintf("  problem: %s\n", Printable(c.Problem))
+	}
+	return text
 }
