@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -199,7 +200,11 @@ func (c *Cluster) GroupDir(gid uint64) string {
 
 // StoredGroups returns the groups that have a directory in the data directory, in ascending order.
 func (c *Cluster) StoredGroups() (gids []uint64, err error) {
-	entries, err := os.ReadDir(string(c.folder()))
+	return storedGroups(string(c.folder()))
+}
+
+func storedGroups(folder string) (gids []uint64, err error) {
+	entries, err := os.ReadDir(folder)
 	for _, e := range entries {
 		if gid, err := strconv.ParseUint(e.Name(), 16, 64); err == nil {
 			gids = append(gids, gid)
@@ -230,6 +235,16 @@ func (c *Cluster) LeaveGroup(gid uint64) error {
 	}
 	log.Info("removed this node's replica of the Raft group")
 	return nil
+}
+
+// EraseGroup is like LeaveGroup, but also removes the term and the vote. It is for a group that the cluster has
+// never had, so that no election counts that vote.
+func (c *Cluster) EraseGroup(gid uint64) error {
+	if err := c.LeaveGroup(gid); err != nil {
+		return err
+	}
+	dir := c.GroupDir(gid)
+	return errors.Join(os.RemoveAll(dir), c.cfg.Files.Remove(dir), vfs.OS{}.SyncDir(string(c.folder())))
 }
 
 // Rebuild durably records that this node's replica of a group must be rebuilt from its peers, and reports

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
@@ -50,6 +51,50 @@ func (c *Cluster) saveOverwritten(g *raftgroup.Group) (string, error) {
 	}
 	o.savedGroups[g.ID()] = true
 	return o.dir, nil
+}
+
+// SavedCopies returns the directories with copies of overwritten replicas, oldest first.
+func (c *Cluster) SavedCopies() (dirs []string) {
+	parent := filepath.Join(c.cfg.DataDir, overwrittenDir)
+	entries, _ := os.ReadDir(parent) // it rarely exists
+	for _, e := range entries {
+		if e.IsDir() {
+			dirs = append(dirs, filepath.Join(parent, e.Name()))
+		}
+	}
+	return dirs
+}
+
+// SaveOrphan saves a replica of a group that the cluster's metadata does not list.
+func (c *Cluster) SaveOrphan(g *raftgroup.Group) error {
+	c.continueNewestCopy()
+	dir, err := c.saveOverwritten(g)
+	if err != nil {
+		return fmt.Errorf("save the replica of group %d, which the cluster does not have: %w", g.ID(), err)
+	}
+	c.log.Error("the cluster continued from disks that lack this Raft group; a copy of its replica was saved; see docs/operate/disaster-recovery.md",
+		"group", g.ID(), "saved_in", dir)
+	return nil
+}
+
+// continueNewestCopy makes a restarted node add groups to the copy that has the metadata from before the restart.
+func (c *Cluster) continueNewestCopy() {
+	o := &c.overwrittenCopies
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	dirs := c.SavedCopies()
+	if o.dir != "" || len(dirs) == 0 {
+		return
+	}
+	newest := dirs[len(dirs)-1]
+	saved, err := storedGroups(filepath.Join(newest, identity.GroupsDir))
+	if err != nil {
+		return
+	}
+	o.dir, o.savedGroups = newest, map[uint64]bool{}
+	for _, gid := range saved {
+		o.savedGroups[gid] = true
+	}
 }
 
 func (c *Cluster) newOverwrittenDir() (string, error) {

@@ -102,6 +102,7 @@ type Node struct {
 	cancelRun     func()         // makes run return
 	serving       atomic.Bool    // clients can connect
 	stopping      atomic.Bool
+	mustRestart   atomic.Bool // see restart
 	stopRequested atomic.Bool // by Stop, which cancels a pending reset
 	throttle      logging.Throttle
 }

@@ -26,14 +26,25 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) error {
 			return err
 		}
 		n := p.node
-		if r.reset = n.resetter.Pending(); r.reset == nil || n.stopRequested.Load() || ctx.Err() != nil {
+		r.reset = n.resetter.Pending()
+		startsAgain := r.reset != nil || n.mustRestart.Load()
+		if !startsAgain || n.stopRequested.Load() || ctx.Err() != nil {
 			return nil
 		}
-		if err := r.replace(ctx, p); err != nil || ctx.Err() != nil {
+		if r.reset != nil {
+			err = r.replace(ctx, p)
+		}
+		if err != nil || ctx.Err() != nil {
 			return err
 		}
 		cfg = *n.liveCfg.Load()
 	}
+}
+
+// restart makes Run stop the node, and start it again with its data.
+func (n *Node) restart() {
+	n.mustRestart.Store(true)
+	n.cancelRun()
 }
 
 // runner runs the successive nodes of one call to Run.

@@ -117,7 +117,7 @@ func (e *election) advance(ctx context.Context, g *Group) time.Duration {
 	}
 	e.seenTerm = max(e.seenTerm, p.RejectedByTerm())
 	if first.skipsTerms {
-		e.seenTerm = max(e.seenTerm, lastTerm+skippedTerms)
+		e.seenTerm = max(e.seenTerm, lastTerm+termsToSkip(g.stampOf(lastIndex)))
 	}
 	if !g.pollPreVotes(ctx, r, voters, &e.seenTerm) || p.IsLeader() {
 		return min(max(time.Since(e.startedAt)/pollDivisor, pollMin), pollMax)

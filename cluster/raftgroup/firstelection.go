@@ -21,9 +21,22 @@ const (
 	surveyMax = 200 * time.Millisecond
 	// skippedTerms is the number of terms that a first election skips if a node is missing. That node's disk may
 	// be from a later instant, and know later terms. With one of them, it would depose the new leader, and
-	// overwrite what that has confirmed. The number is far below the gap that `warren recover` leaves.
+	// overwrite what that has confirmed.
 	skippedTerms = 1000
+	// That node may have seen terms being skipped too, so an old log skips one more for each agePerTerm.
+	agePerTerm = 10 * time.Second
+	// skippedTermsMax is far below the gap that `warren recover` leaves.
+	skippedTermsMax = 20_000
 )
+
+// termsToSkip returns how many terms to skip after a last entry of the given time, which is zero if it is unknown.
+func termsToSkip(appendedAt time.Time) uint64 {
+	if appendedAt.IsZero() {
+		return skippedTerms
+	}
+	age := max(time.Since(appendedAt), 0)
+	return min(skippedTerms+uint64(age/agePerTerm), skippedTermsMax)
+}
 
 // firstElection makes a group continue from its longest log after a start.
 //

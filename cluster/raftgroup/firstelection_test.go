@@ -162,6 +162,38 @@ func TestLateReplicaDoesNotOverwriteNewEntries(t *testing.T) {
 	}
 }
 
+func TestLateReplicaThatSawSkippedTermsDoesNotOverwrite(t *testing.T) {
+	t.Parallel()
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		c, latest := newRestoredCluster(t, 0, 2, func(*memNode) {})
+		restored := c.nodes[1]
+		again := filepath.Join(t.TempDir(), "again")
+		clustertest.Must(t, os.CopyFS(again, os.DirFS(restored.dir)))
+		c.openAllBut(c.nodes[2])
+		c.waitConverged(c.leader())
+		c.stop()
+		restored.dir = again
+		c.openAllBut(latest)
+		c.mustPropose(c.leader(), "new")
+		clustertest.Must(t, c.open(latest))
+		c.expectEverywhere("early", "new")
+	})
+}
+
+func TestReplicaThatIsAheadIsSavedBeforeRemoval(t *testing.T) {
+	t.Parallel()
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		c, latest := newRestoredCluster(t, 0, 0, func(*memNode) {})
+		c.openAllBut(latest)
+		c.net.cutLink(c.leader().id, latest.id) // a leader sends nothing to a node that is not its member
+		clustertest.Must(t, c.open(latest))
+		clustertest.Must(t, latest.group.SaveIfAhead())
+		if got := latest.savedEntries(t); !slices.Equal(got, []string{"early", "late"}) {
+			t.Errorf("the saved copy has %q", got)
+		}
+	})
+}
+
 func TestLateReplicaIsSavedBeforeSnapshotReplacesIt(t *testing.T) {
 	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
@@ -172,7 +204,7 @@ func TestLateReplicaIsSavedBeforeSnapshotReplacesIt(t *testing.T) {
 		clustertest.Must(t, leader.group.Snapshot(t.Context()))
 		clustertest.Must(t, leader.group.stores.log.DeleteRange(1, leader.group.LastIndex()-1))
 		clustertest.Must(t, c.open(latest))
-		c.eventually("the conflict to be found", func() bool { return errors.Is(latest.group.Damaged(), errDiverged) })
+		c.eventually("the conflict to be found", func() bool { return errors.Is(latest.group.Damaged(), ErrDiverged) })
 		if got := latest.savedEntries(t); !slices.Equal(got, []string{"early", "late"}) {
 			t.Errorf("the saved copy has %q", got)
 		}

@@ -17,8 +17,8 @@ import (
 // replicas can notice, so each compares a leader's requests with what it knows to be committed, and saves a
 // copy of itself before it is overwritten (docs/internals/adr/0037).
 
-// errDiverged means that the Machine has applied entries that the group's leader does not have.
-var errDiverged = errors.New("it has applied committed entries that the leader lacks; if the other replicas do not rebuild it, restart this node")
+// ErrDiverged means that the Machine has applied entries that the group's leader does not have.
+var ErrDiverged = errors.New("it has applied committed entries that the leader lacks; if the other replicas do not rebuild it, restart this node")
 
 // errSameTermConflict rejects requests after a same-term conflict was found, until Raft has been restarted and the
 // conflicting entries truncated. The leader has none of those entries, so it has not counted them toward a
@@ -103,6 +103,23 @@ func (g *Group) conflictWithResumption(mark entryID) (c conflict, found bool) {
 		}
 	}
 	return c, false
+}
+
+// SaveIfAhead saves a copy of this replica if the group has continued without entries that the replica knows to be
+// committed. Call it before deleting a replica, which no leader may have compared with its log.
+func (g *Group) SaveIfAhead() error {
+	if g.hasHadLeader() {
+		return nil
+	}
+	if _, found := g.conflictWithResumption(g.committed.get()); !found {
+		return nil
+	}
+	dir, err := g.env.SaveCopy(g)
+	if err != nil {
+		return fmt.Errorf("save committed entries that group %d lacks: %w", g.gid, err)
+	}
+	g.log.Error("the leader lacks entries that this replica has committed; a copy was saved before its removal", "saved_in", dir)
+	return nil
 }
 
 // isStaleTerm reports whether Raft will reject the leader of term. Such a leader may legitimately lack
@@ -203,7 +220,7 @@ func (g *Group) resolveConflict(r *raftRun, leader string, c conflict, mark entr
 			"leader", leader, "differs_at", c.index, "committed", mark.index, "saved_in", dir)
 	}
 	if c.index <= max(g.AppliedIndex(), g.CommitIndex()) {
-		r.fail(g, errDiverged)
+		r.fail(g, ErrDiverged)
 		return g.Damaged()
 	}
 	return nil

@@ -116,7 +116,7 @@ func TestContradictedSnapshotIsSavedAndDamaged(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, witness, _ := newLostCommitCluster(t, true, func(w *memNode) { clustertest.Must(t, w.group.Snapshot(t.Context())) })
 		clustertest.Must(t, c.open(witness))
-		c.eventually("the witness is marked as damaged", func() bool { return errors.Is(witness.group.Damaged(), errDiverged) })
+		c.eventually("the witness is marked as damaged", func() bool { return errors.Is(witness.group.Damaged(), ErrDiverged) })
 		checkCopySaved(t, witness)
 	})
 }

@@ -24,7 +24,7 @@ const currentFile = "fsm/meta/current.go"
 // are checked.
 var primitives = []struct{ names, dirs []string }{
 	{ // changes to group membership, replicas and nodes
-		[]string{"AddVoter", "AddNonvoter", "DemoteVoter", "RemoveServer", "LeaveGroup", "OpenGroup", "MarkBootstrapped", "Forget", "removeReplica", "openOne", "tryOpenWith"},
+		[]string{"AddVoter", "AddNonvoter", "DemoteVoter", "RemoveServer", "LeaveGroup", "EraseGroup", "OpenGroup", "MarkBootstrapped", "Forget", "removeReplica", "openOne", "tryOpenWith"},
 		[]string{"node"},
 	},
 	{[]string{"Propose"}, []string{"node"}},

@@ -33,6 +33,8 @@ type NodeInfo struct {
 
 	Unfit *Unfit `json:"unfit,omitempty"` // nil if the node is fit to lead
 
+	SavedCopies int `json:"saved_copies,omitempty"` // the directories in DataDir/overwritten
+
 	Protections Protections `json:"-"` // local node only
 
 	Standby *Standby `json:"-"` // see Status; local node only

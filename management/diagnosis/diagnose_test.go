@@ -132,6 +132,8 @@ func TestClusterFindings(t *testing.T) {
 		{"damaged replica and unprotected cluster port", 3, func(s *State) {
 			s.Nodes[0].Stats.Groups[1].Damaged, s.Nodes[0].Warnings = true, []string{"no secret"}
 		}, []string{"warning: node1 has 1 damaged replica.", "warning replica_damaged: = $ warren ctl status -n node1", "warning cluster_port: The cluster port of node1 is not fully protected. $ warren ctl listeners -n node1"}},
+		{"a saved copy", 3, func(s *State) { s.Nodes[0].SavedCopies = 1 }, []string{
+			"warning: node1 has saved data that the cluster lost when it continued from older disks.", "warning replica_saved: = $ warren ctl status -n node1"}},
 		{"stalled memory budget account", 3, func(s *State) {
 			s.Nodes[0].Budget = []api.BudgetAccount{
 				{Holder: "links", Used: 9 << 20, Limit: 8 << 20, StalledMs: 45_000}, {Holder: "outboxes", Used: 8 << 20, Limit: 8 << 20, StalledMs: 2000},

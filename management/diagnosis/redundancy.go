@@ -38,7 +38,7 @@ func (s *State) groupsWhere(match func(g *groupState) bool) (ids []uint64) {
 	return ids
 }
 
-// replicaFindings reports the voters of a running node that do not count toward the tolerance.
+// replicaFindings reports the voters of a running node that do not count toward the tolerance, and its saved copies.
 func (s *State) replicaFindings(m *api.Member, n *api.NodeInfo) (findings []Finding) {
 	var damagedIDs, rebuildingIDs []uint64
 	for _, r := range n.Stats.Groups {
@@ -56,6 +56,10 @@ func (s *State) replicaFindings(m *api.Member, n *api.NodeInfo) (findings []Find
 	add(damagedIDs, ReplicaDamaged, textDamaged, adviceDamaged)
 	add(rebuildingIDs, ReplicaRebuilding, textRebuilding, adviceRebuilding)
 	add(s.groupsWhere(func(g *groupState) bool { return g.voters[m.ID] == lagging }), ReplicaLagging, textLagging, adviceLagging)
+	if n.SavedCopies > 0 {
+		saved := nodeFinding(m, ReplicaSaved, Warning, textSaved, Values{"dir": n.DataDir + "/overwritten"})
+		findings = append(findings, saved.withAdvice(adviceSaved, nodeCommand(m, "status")))
+	}
 	return findings
 }
 

@@ -46,6 +46,7 @@ const (
 	DiskAlarm         Kind = "disk_alarm"
 	NoLeader          Kind = "no_leader"
 	ReplicaDamaged    Kind = "replica_damaged"
+	ReplicaSaved      Kind = "replica_saved"
 	BudgetStalled     Kind = "budget_stalled"
 	OutboxStalled     Kind = "outbox_stalled"
 	Maintenance       Kind = "maintenance"

@@ -28,6 +28,8 @@ const (
 	adviceElecting          = "An election takes a few seconds. The queues resume afterwards."
 	textNoLeader            = "{n} Raft {n|group has|groups have} a majority but no leader."
 	adviceNoLeader          = "Check that their nodes ({group_nodes}) can reach each other, and read their logs. This command lists the groups:"
+	textSaved               = "{node} has saved data that the cluster lost when it continued from older disks."
+	adviceSaved             = "Extract the messages that you need from {dir}, as docs/operate/disaster-recovery.md describes. Then delete that directory."
 	textDamaged             = "{node} has {n} damaged {n|replica|replicas}."
 	adviceDamaged           = "The other nodes rebuild damaged replicas automatically. Keep them running, and check the disk of this node."
 	textOutboxStalled       = "{node} has waited {oldest_ms} for {n} {n|group|groups} to store {waiting_bytes} of messages and acknowledgements."

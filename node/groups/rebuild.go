@@ -18,8 +18,8 @@ const (
 )
 
 // RebuildDamaged rebuilds each damaged local replica for which a majority of peers is available. Other
-// damaged replicas are logged and left unchanged.
-func (r *Replicas) RebuildDamaged(ctx context.Context) {
+// damaged replicas are logged and left unchanged. It calls restart if the node must restart for that.
+func (r *Replicas) RebuildDamaged(ctx context.Context, restart func()) {
 	for _, group := range r.All() {
 		id := mq.GroupID(group.ID())
 		damage := r.Damage(id)
@@ -31,6 +31,11 @@ func (r *Replicas) RebuildDamaged(ctx context.Context) {
 		}
 		if !r.scheduleRebuild(ctx, id, damage) {
 			continue
+		}
+		if id == Metadata && errors.Is(damage, raftgroup.ErrDiverged) { // the disk and the process are sound
+			r.slog.Warn("restarting the node to rebuild its metadata", "err", damage)
+			restart()
+			return
 		}
 		if id == Metadata {
 			// Connected clients depend on this replica, so it cannot be emptied while the node runs.

@@ -51,6 +51,9 @@ func (r *Replicas) retireUnassigned(ctx context.Context, c meta.Current) error {
 		if !r.isUnassigned(c.View(), id) || !r.isConfirmedNonMember(ctx, id) {
 			continue
 		}
+		if err := group.SaveIfAhead(); err != nil {
+			return err
+		}
 		r.closeUnneededReplica(ctx, group)
 		deadline := time.Now().Add(recheckTimeout)
 		for !r.isConfirmedNonMember(ctx, id) {

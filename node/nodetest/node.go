@@ -33,7 +33,7 @@ func SingleNodeConfig(t *testing.T, name string) node.Config {
 	return c
 }
 
-// Node is a running node. It does not support the commands that restart a node, such as reset.
+// Node is a running node. If it restarts itself, the test must call AwaitRestart.
 type Node struct {
 	*inspect.Parts
 	T      *testing.T
@@ -42,6 +42,8 @@ type Node struct {
 	Stream string // "" unless the stream protocol is enabled
 	Cancel context.CancelFunc
 	RunErr chan error
+
+	built chan *inspect.Parts
 }
 
 // Start runs a node until Stop is called or the test ends.
@@ -62,6 +64,7 @@ func StartLogging(t *testing.T, cfg node.Config, log *slog.Logger, change func(*
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &Node{T: t, Cancel: cancel, RunErr: make(chan error, 1)}
 	built, start := make(chan *inspect.Parts), make(chan struct{})
+	r.built = built
 	defer close(start)
 	ctx = inspect.WithHook(ctx, func(parts *inspect.Parts) error {
 		built <- parts
@@ -76,11 +79,26 @@ func StartLogging(t *testing.T, cfg node.Config, log *slog.Logger, change func(*
 	}
 	t.Cleanup(r.Stop)
 	change(r.Parts)
+	r.readAddresses()
+	return r
+}
+
+// AwaitRestart waits until the node has restarted itself.
+func (r *Node) AwaitRestart() {
+	r.T.Helper()
+	select {
+	case r.Parts = <-r.built:
+		r.readAddresses()
+	case <-time.After(WaitTimeout):
+		r.T.Fatalf("%s does not restart", r.Config.Name)
+	}
+}
+
+func (r *Node) readAddresses() {
 	r.AMQP, r.HTTP = r.PortAddress(listener.AMQP, 0), "http://"+r.PortAddress(listener.HTTP, 0)
 	for _, port := range r.Ports.For(listener.Stream) {
 		r.Stream = port.Addr().String()
 	}
-	return r
 }
 
 // WithUnstarted builds a node, passes it to use, and closes it without having started it.

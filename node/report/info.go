@@ -36,6 +36,7 @@ func (r *Reporter) HandlePeers() {
 func (r *Reporter) infoWithProgress() api.NodeInfo {
 	info := r.Info()
 	info.Progress = r.progress()
+	info.SavedCopies = len(r.Cluster.SavedCopies())
 	return info
 }
 

@@ -53,6 +53,8 @@ export default {
 	'An election takes a few seconds. The queues resume afterwards.': '选举需要几秒钟，之后队列即会恢复。',
 	'{n} Raft {n|group has|groups have} a majority but no leader.': '{n} 个 Raft 组拥有多数，但没有领导者。',
 	'Check that their nodes ({group_nodes}) can reach each other, and read their logs. This command lists the groups:': '请检查这些组的节点（{group_nodes}）能否互相连通，并查看其日志。此命令列出各组：',
+	'{node} has saved data that the cluster lost when it continued from older disks.': '集群从较旧的磁盘继续运行时丢失了数据，{node} 已保存这些数据。',
+	'Extract the messages that you need from {dir}, as docs/operate/disaster-recovery.md describes. Then delete that directory.': '请按照 docs/operate/disaster-recovery.md 的说明，从 {dir} 提取所需的消息，然后删除该目录。',
 	'{node} has {n} damaged {n|replica|replicas}.': '{node} 有 {n} 个副本已损坏。',
 	'The other nodes rebuild damaged replicas automatically. Keep them running, and check the disk of this node.': '其他节点会自动重建损坏的副本。请保持它们运行，并检查此节点的磁盘。',
 	'On {node}, the memory for {holder} has been full for {stalled_ms} without progress: {used_bytes} of {limit_bytes}.': '{node} 上供 {holder} 使用的内存已满 {stalled_ms}，且没有进展：已用 {used_bytes}，上限 {limit_bytes}。',
