@@ -325,6 +325,27 @@ groups:
             A promotion would lose the changes of that time. `warren ctl standby status` on the standby shows the
             last error.
 
+      - alert: WarrenStandbyStalled
+        expr: min by (cluster, namespace, service, standby) (warren_standby_reported_lag_seconds{job="warren"}) > 1 * 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenstandbystalled
+          summary: "The standby {{ $labels.standby }} is {{ $value | humanizeDuration }} behind this primary"
+          description: >-
+            It is slow, has stopped copying, or is down. `warren ctl standby status` on the primary shows its last
+            report.
+
+      - alert: WarrenTwoPrimaries
+        expr: max by (cluster, namespace, service) (warren_standby_other_primaries{job="warren"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrentwoprimaries
+          summary: "Both clusters of a pair serve clients"
+          description: >-
+            Each accepts messages that the other lacks. `warren ctl standby status` names the other cluster.
+
       - alert: WarrenNeitherPrimaryNorStandby
         expr: max by (cluster, namespace, service, role) (warren_standby_role{job="warren",role!="standby"}) == 1
         for: 3m

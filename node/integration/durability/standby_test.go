@@ -93,6 +93,20 @@ func TestPromotedStandbyServesThePrimarysMessages(t *testing.T) {
 	})
 }
 
+func TestRebuiltPrimaryAndPromotedStandbyReportEachOther(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		east := startPrimary(t, nodetest.SingleNodeConfig(t, "east"))
+		west := follow(nodetest.Start(t, otherSiteConfig(east)), feedURL(east))
+		east.Stop()
+		mustCtl(west, "standby promote")
+		cfg := otherSiteConfig(east)
+		cfg.Name, cfg.HTTPListen = "rebuilt", strings.TrimPrefix(east.HTTP, "http://")
+		for _, n := range []*nodetest.Node{startPrimary(t, cfg), west} {
+			nodetest.Await(t, n.Config.Name+" to report it", func() bool { return len(n.Site.Status().OtherPrimaries) == 1 })
+		}
+	})
+}
+
 func TestHandoverReversesTheRoles(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		east := startPrimary(t, nodetest.SingleNodeConfig(t, "east"))

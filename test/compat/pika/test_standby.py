@@ -51,7 +51,7 @@ def sites(tmp_path: pathlib.Path) -> Iterator[tuple[Site, Site]]:
         stack.callback(standby.destroy)
         primary.ctl("add_user", "feed", "secret")
         primary.ctl("set_user_tags", "feed", "standby")
-        standby.standby("follow", *(f"http://feed:secret@127.0.0.1:{primary.base + 10000 + i}" for i in range(clusters.NODES)))
+        standby.standby("follow", f"http://feed:secret@127.0.0.1:{primary.base + 10000}")
         yield primary, standby
         print(standby.logs())
 

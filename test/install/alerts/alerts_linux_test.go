@@ -47,6 +47,8 @@ var incidents = map[string]func(*lab){
 	"WarrenClusterWithoutConsumers":   workersNeverStarted,
 	"WarrenLinkStuck":                 shovelWithoutDestination,
 	"WarrenStandbyBehind":             lostPrimary,
+	"WarrenStandbyStalled":            lostStandby,
+	"WarrenTwoPrimaries":              twoPrimaries,
 	"WarrenNeitherPrimaryNorStandby":  supersededPrimary,
 	"WarrenCertificateEnds":           expiringCertificate,
 	"WarrenNodesNotScraped":           allPodsDeleted,

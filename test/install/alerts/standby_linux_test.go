@@ -43,3 +43,25 @@ func supersededPrimary(l *lab) {
 	l.ctl("standby", "follow", "--discard", "http://guest:guest@"+other.HTTPAddresses()[0])
 	l.resolves()
 }
+
+func lostStandby(l *lab) {
+	other := l.startWithStandby()
+	l.watch()
+	l.prometheus.await("warren_standby_reported_lag_seconds")
+	other.Node(1).Kill()
+	l.fires("")
+	other.Node(1).Start()
+	l.resolves()
+}
+
+func twoPrimaries(l *lab) {
+	other := l.startWithStandby()
+	l.watch()
+	other.ctl("standby", "promote", "--force")
+	l.prometheus.await(`warren_standby_role{role="superseded"}`)
+	l.spares("")
+	l.ctl("standby", "promote", "--force")
+	l.fires("")
+	l.ctl("standby", "unpair")
+	l.resolves()
+}

@@ -23,6 +23,8 @@ func operateStandby(l *lab) {
 	l.section(standbyPage + "set-up-a-standby").run("node1").run("node2")
 	l.awaitScript("node2", "warren ctl standby status | grep 'replication point: 2'")
 	l.section(standbyPage+"watch-the-lag").run("node2").wantOutput(`^other cluster: https://node1:15671$`, `^lag: `)
+	l.section(standbyPage + "test-a-failover").run("node2").wantOutput(`^test: `).run("node2")
+	l.awaitScript("node2", "warren ctl standby status | grep 'replication point: 2'")
 	l.sh("node2", "systemctl restart warren; warren ctl await_startup")
 
 	l.section(standbyPage + "switch-sites-without-loss").skip().run("node1")
@@ -36,4 +38,5 @@ func operateStandby(l *lab) {
 	l.section(standbyPage + "bring-the-old-primary-back").run("node1")
 	l.sh("node2", "warren ctl standby handover")
 	l.wantMessages("node1", guestURL, "orders")
+	l.section(standbyPage + "end-the-pairing").run("node2").wantOutput(`^problem: the pairing has ended`)
 }

@@ -245,13 +245,18 @@ func TestHandoverNeedsConsentForTransientMessages(t *testing.T) {
 		must(ch.QueueDeclare("empty", false, false, false, false, nil))
 		must(ch.QueueDeclare("exclusive", false, false, true, false, nil))
 		west.Publish("", "exclusive", "m")
+		(&mqttFixture{fixture: west}).connect(west.Node(0)).subscribe("a", 1)
+		west.Publish("amq.topic", "a", "for a clean session")
 		west.standby("handover", east.feedURLs())
 	})
 }
 
 func TestHandoverKeepsTransientMessagesThatArriveAfterItsCheck(t *testing.T) {
 	simulatePairOf(t, 3, func(int, *node.Config) {}, func(t *testing.T, east, west *fixture) {
+		east.DeclareQueue("in", nil)
 		east.DeclareQueue("durable", nil)
+		east.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "durable"})
+		east.AwaitShovel("s", "running")
 		ch := east.Channel()
 		must(ch.QueueDeclare("jobs", false, false, false, false, nil))
 		repair := west.Stall(east.Cluster)
@@ -263,7 +268,8 @@ func TestHandoverKeepsTransientMessagesThatArriveAfterItsCheck(t *testing.T) {
 		})
 		east.wantStandbyRefusal("cancelled, because it would delete", "handover", nil)
 		checkEqual(t, "kept", linktest.Bodies(east.Drain("jobs", 1)), []string{"late"})
-		east.Publish("", "durable", "m")
+		east.Publish("", "in", "m")
+		east.AwaitReady("durable", 1)
 		east.standby("handover", nil)
 		checkEqual(t, "copied", west.Ready("durable"), 1)
 	})
