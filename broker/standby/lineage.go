@@ -17,11 +17,19 @@ import (
 var ErrDiverged = errors.New("the primary has gone back in time, as after a restore of its disks, so this standby has stopped copying and keeps its data: " +
 	`run "standby promote --force" here to continue with this data, or "standby follow --discard" to delete it and copy the primary's`)
 
+var errOtherHistory = errors.New("the primary was replaced, recovered or promoted, and no longer continues this standby's data: " +
+	"promote this standby, or follow again with --discard")
+
 var errLastRoundLost = errors.New("this cluster has lost the last round of a handover, as after a restore of its disks, and does not take over: " +
 	`run "standby promote --force" on the other cluster, which has all data, and then "standby follow --discard" here`)
 
 // isDiverged also recognises the error of a group on another node, and the text of a Status.Problem.
 func isDiverged(problem string) bool { return strings.Contains(problem, ErrDiverged.Error()) }
+
+// needsChoice reports whether a standby's problem lasts until an operator chooses between the two clusters' data.
+func needsChoice(problem string) bool {
+	return isDiverged(problem) || problem == errOtherHistory.Error() || problem == errLastRoundLost.Error()
+}
 
 // NewBranchName returns a name for lineage.Lineage.Name.
 func NewBranchName() uint64 { return rand.Uint64() | 1 }

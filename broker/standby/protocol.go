@@ -110,7 +110,7 @@ func (p *peerSite) checkFollower(history string, level int) error {
 	case p.Test:
 		return refuse("the other cluster was promoted only for a test")
 	case p.History != history:
-		return refuse("the primary was replaced, recovered or promoted, and no longer continues this standby's data: promote this standby, or follow again with --discard")
+		return refuse("%v", errOtherHistory)
 	}
 	return nil
 }

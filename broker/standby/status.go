@@ -29,7 +29,7 @@ type Status struct {
 	// See api.Standby for these.
 	PeerID                   string
 	Learned, Unreachable     []string
-	Test, Unpaired           bool
+	Test, Unpaired, Diverged bool
 	Standbys, OtherPrimaries []OtherCluster
 }
 
@@ -39,6 +39,7 @@ type OtherCluster struct {
 	URLs      []string
 	Lag       time.Duration
 	FirstCopy bool
+	Diverged  bool
 	Problem   string
 }
 
@@ -54,6 +55,7 @@ func StatusOf(v *meta.View, nowMs int64) Status {
 			status.LagBytes, status.Problem = p.Int(), ""
 		}
 	}
+	status.Diverged = st.Role == meta.SiteStandby && needsChoice(status.Problem)
 	status.addPartner(v, st)
 	status.addRecords(v, st, nowMs)
 	return status
@@ -96,6 +98,7 @@ func (status *Status) addRecords(v *meta.View, st state, nowMs int64) {
 // describeStandby assumes that a standby has copied nothing since its last report, once the next one is overdue.
 func (r record) describeStandby(nowMs int64) OtherCluster {
 	standby := OtherCluster{ID: r.Cluster, URLs: r.URLs, Lag: max(0, milliseconds(r.LagMs)), FirstCopy: r.FirstCopy, Problem: r.Problem}
+	standby.Diverged = needsChoice(r.Problem)
 	if r.age(nowMs) <= recordLifetime {
 		return standby
 	}

@@ -33,6 +33,8 @@ type Standby struct {
 	Unreachable []string `json:"unreachable,omitempty"`
 	Test        bool     `json:"test,omitempty"`     // this primary is a standby that was promoted for a test
 	Unpaired    bool     `json:"unpaired,omitempty"` // this standby has no primary
+	// Diverged means that this standby has stopped, because the other cluster does not continue its data.
+	Diverged bool `json:"diverged,omitempty"`
 
 	Standbys []OtherCluster `json:"standbys,omitempty"`
 	// OtherPrimaries are former primaries and standbys of this cluster that serve clients too, or may do so.
@@ -46,6 +48,7 @@ type OtherCluster struct {
 	// LagSeconds is the lag in a standby's last report, plus the age of that report once the next is overdue.
 	LagSeconds float64 `json:"lag_seconds"`
 	FirstCopy  bool    `json:"first_copy,omitempty"` // a standby has no replication point yet
+	Diverged   bool    `json:"diverged,omitempty"`   // as in Standby
 	Problem    string  `json:"problem,omitempty"`
 }
 

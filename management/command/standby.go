@@ -189,7 +189,7 @@ func (t standbyTask) promote(ctx context.Context) (api.Reply, error) {
 		return api.Reply{}, err
 	}
 	st.Role, st.Problem = api.RolePrimary, ""
-	st.Test, st.Unpaired = p.Test, false
+	st.Test, st.Unpaired, st.Diverged = p.Test, false, false
 	return standbyReply(st)
 }
 

@@ -42,7 +42,7 @@ func (s *State) standbyFindings() []Finding {
 	}
 	v := Values{"lag_ms": s.standbyLag().Milliseconds(), "role": st.Role, "reason": st.Problem}
 	report := func(kind Kind, level Level, text, advice string) []Finding {
-		if st.Problem != "" && level == Warning {
+		if st.Problem != "" && kind != Superseded {
 			advice = adviceStandbyProblem
 		}
 		return []Finding{clusterFinding(kind, level, text, v).withAdvice(advice, ctlCommand("standby", "status"))}
@@ -54,6 +54,8 @@ func (s *State) standbyFindings() []Finding {
 		return primaryFindings(st)
 	case st.Unpaired:
 		return []Finding{clusterFinding(StandbyBehind, Warning, textUnpaired, v).withAdvice(adviceUnpaired, "")}
+	case st.Diverged:
+		return report(StandbyBehind, Critical, textDiverged, adviceUnpaired)
 	case st.Role == api.RoleSuperseded:
 		return report(Superseded, Critical, textSuperseded, adviceSuperseded)
 	case st.Role != api.RoleStandby:
@@ -76,7 +78,7 @@ func primaryFindings(st *api.Standby) (all []Finding) {
 		all = append(all, clusterFinding(TwoPrimaries, Critical, textTwoPrimaries, v).withAdvice(adviceTwoPrimaries, command))
 	}
 	for _, c := range st.Standbys {
-		if c.LagSeconds <= standbyLagMax.Seconds() {
+		if c.LagSeconds <= standbyLagMax.Seconds() && !c.Diverged {
 			continue
 		}
 		text := textStandbyLags

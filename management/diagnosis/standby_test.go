@@ -50,6 +50,8 @@ func TestFindingsAboutTheOtherCluster(t *testing.T) {
 		{api.Standby{Role: api.RolePrimary, Peer: []string{"https://east1"}, Problem: "the handover was cancelled"}, ""},
 		{api.Standby{Role: api.RolePrimary, OtherPrimaries: []api.OtherCluster{{ID: "east1"}}}, "critical two_primaries;"},
 		{api.Standby{Role: api.RolePrimary, Standbys: []api.OtherCluster{{LagSeconds: 5}, {ID: "east1", LagSeconds: 31}}}, "warning standby_stalled;"},
+		{api.Standby{Role: api.RolePrimary, Standbys: []api.OtherCluster{{LagSeconds: 5, Diverged: true}}}, "warning standby_stalled;"},
+		{api.Standby{Role: api.RoleStandby, PointMs: 1, LagSeconds: 5, Diverged: true}, "critical standby_behind;"},
 		{api.Standby{Role: api.RolePrimary, Test: true}, "warning test_promotion;"},
 		{api.Standby{Role: api.RoleStandby, PointMs: 1, Unpaired: true}, "warning standby_behind;"},
 		{api.Standby{Role: api.RoleStandby, PointMs: 1, Unreachable: []string{"east1"}}, "warning primary_addresses;"},

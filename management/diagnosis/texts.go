@@ -211,6 +211,7 @@ const (
 	adviceStandbyStalled     = "Run doctor on the standby. If it no longer exists, end the pairing with standby unpair."
 	textTestPromotion        = "This cluster was promoted for a test, and copies nothing from its primary."
 	adviceTestPromotion      = "End the test with standby follow --discard, or make the promotion real with standby promote."
+	textDiverged             = "This standby has stopped copying, because the primary does not continue its data."
 	textUnpaired             = "This standby copies nothing, because its pairing has ended."
 	adviceUnpaired           = "It still has its data. Promote it, or make it follow a primary."
 	textPrimaryUnreachable   = "This standby cannot reach some running nodes of its primary: {nodes}."

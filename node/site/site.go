@@ -162,6 +162,7 @@ func describe(st standby.Status) api.Standby {
 		Unreachable:    st.Unreachable,
 		Test:           st.Test,
 		Unpaired:       st.Unpaired,
+		Diverged:       st.Diverged,
 		Standbys:       describeOthers(st.Standbys),
 		OtherPrimaries: describeOthers(st.OtherPrimaries),
 	}
@@ -169,7 +170,9 @@ func describe(st standby.Status) api.Standby {
 
 func describeOthers(others []standby.OtherCluster) (all []api.OtherCluster) {
 	for _, c := range others {
-		all = append(all, api.OtherCluster{ID: c.ID, URLs: c.URLs, LagSeconds: float64(c.Lag.Milliseconds()) / 1000, FirstCopy: c.FirstCopy, Problem: c.Problem})
+		all = append(all, api.OtherCluster{
+			ID: c.ID, URLs: c.URLs, LagSeconds: float64(c.Lag.Milliseconds()) / 1000, FirstCopy: c.FirstCopy, Diverged: c.Diverged, Problem: c.Problem,
+		})
 	}
 	return all
 }

@@ -1,12 +1,12 @@
 package scenarios
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"warren/broker/standby"
 	"warren/management/api"
 	"warren/test/sim/cluster"
 	"warren/test/sim/linktest"
@@ -20,7 +20,7 @@ func (f *fixture) startFromDisks(images []*cluster.DiskImage) {
 
 func (f *fixture) awaitDivergence() {
 	f.t.Helper()
-	f.Await("the standby to stop", func() bool { return strings.Contains(f.standbyStatus().Problem, standby.ErrDiverged.Error()) })
+	f.Await("the standby to stop", func() bool { return f.standbyStatus().Diverged })
 }
 
 func TestStandbyKeepsItsMessagesIfARestoredPrimaryOvertakesIt(t *testing.T) {
@@ -51,6 +51,9 @@ func TestStandbyKeepsDefinitionsThatARestoredPrimaryLacks(t *testing.T) {
 		west.awaitRound()
 		east.startFromDisks(monday)
 		west.awaitDivergence()
+		east.Await("the standby's report", func() bool {
+			return slices.ContainsFunc(east.standbyStatus().Standbys, func(c api.OtherCluster) bool { return c.Diverged })
+		})
 		west.Do("GET", "/api/users/tuesday", nil, nil)
 		west.follow(east, "discard")
 	})

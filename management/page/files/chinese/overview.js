@@ -157,6 +157,7 @@ export default {
 	'Run doctor on the standby. If it no longer exists, end the pairing with standby unpair.': '请在备用集群上运行 doctor。如果它已不存在，请用 standby unpair 解除配对。',
 	'This cluster was promoted for a test, and copies nothing from its primary.': '此集群因测试而被提升，不再从主集群复制任何数据。',
 	'End the test with standby follow --discard, or make the promotion real with standby promote.': '请用 standby follow --discard 结束测试，或用 standby promote 正式提升。',
+	'This standby has stopped copying, because the primary does not continue its data.': '此备用集群的数据与主集群的数据已分叉，因此已停止复制。',
 	'This standby copies nothing, because its pairing has ended.': '配对已解除，此备用集群不再复制任何数据。',
 	'It still has its data. Promote it, or make it follow a primary.': '它的数据仍然保留。请提升它，或让它跟随一个主集群。',
 	'This standby cannot reach some running nodes of its primary: {nodes}.': '此备用集群无法连接主集群中部分正在运行的节点：{nodes}。',
