@@ -4,12 +4,13 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 func TestRepeatedWarningsAreSummarised(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var console strings.Builder
 		h := NewHandler(new(slog.LevelVar))
 		h.Configure(slog.LevelInfo, Options{}, &console, nil)
