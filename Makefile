@@ -187,7 +187,7 @@ bench.queues = $(WITH_WARREN) QUEUES=$(or $(QUEUES),50000) $(SCALE) TestManyQueu
 bench.shovel = $(WITH_WARREN) MESSAGES=$(or $(MESSAGES),200000) ROUNDS=$(or $(ROUNDS),3) $(SCALE) TestShovel
 ## measure the lag, the promotion and the cost to the primary of a standby that is 50 ms away; needs Linux
 bench.standby = $(WITH_WARREN) ROUNDS=$(or $(ROUNDS),5) TIME=$(or $(TIME),5s) $(SCALE) 'TestStandby(Lag|Cost)'
-## on nodes of 256 MiB, copy MEGABYTES=5000 and QUEUES=20000 to a standby, and freeze one; needs Linux
+## on nodes of 256 MiB, copy MEGABYTES=5000 and QUEUES=20000 to a standby, and give one a freeze, many keys, a slow link or a small disk; needs Linux
 bench.standby-bounds = $(WITH_WARREN) MEGABYTES=$(or $(MEGABYTES),5000) QUEUES=$(or $(QUEUES),20000) TIME=$(or $(TIME),4s) $(SCALE) TestStandbyBounds
 ## measure how long warren up --temp takes to start one node and three, ROUNDS=10 times, and their disk use
 bench.startup = $(WITH_WARREN) go test -C test/install/up -run '^$$' -bench TempReady -benchtime $(or $(ROUNDS),10)x .

@@ -16,6 +16,7 @@ func (b *Broker) NewStandby(n standby.Node) *standby.Service {
 		Limits:      b.limits,
 		Survey:      b.Queues.Survey,
 		AwaitAlarms: b.awaitAlarms,
+		LowOnDisk:   b.Alarms.LowOnDisk,
 	})
 }
 

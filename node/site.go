@@ -24,6 +24,7 @@ func (n *Node) newSite(network peers.Network, dialer *dial.Dialer) *site.Site {
 		Listeners:   n.listenerInfos,
 		Connections: n.clients.Connections,
 		Refusal:     func() error { return cmp.Or(n.notServingReason(), n.maintenance.Reason()) },
+		CheckAlarms: n.alarm.Wake,
 		HasAlarm: func() bool {
 			var info api.NodeInfo
 			n.alarm.Describe(&info)

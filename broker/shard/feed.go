@@ -11,6 +11,7 @@ import (
 	"warren/fsm/queue"
 	"warren/fsm/stream"
 	"warren/mq"
+	"warren/storage/segment"
 )
 
 // applyPauses keeps a leader from applying entries while the other groups are captured for a standby. Raft
@@ -100,6 +101,7 @@ func (s *Replica) CaptureChanges(since standby.Cursor, pause time.Duration) *sta
 	changes := s.state.Changes(generation)
 	c.Cursor = standby.Cursor{Token: s.cursorTokenLocked(), Generation: changes.Next}
 	c.Images = s.state.NewImages(changes.Complete)
+	c.MayPatch = view.Level() >= meta.LevelRecovery
 	for _, id := range changes.Deleted {
 		c.Images.AddDeleted(id)
 	}
@@ -121,8 +123,28 @@ func (s *Replica) CaptureChanges(since standby.Cursor, pause time.Duration) *sta
 		c.Streams = s.streams.ExportChunks(streams)
 	} else {
 		c.Bodies = s.bodies.ViewOf(withBodies)
+		c.ReadRemaining = s.remainingReaderLocked(changes.Queues)
 	}
 	return c
+}
+
+// remainingReaderLocked returns standby.Capture.ReadRemaining for the present messages of some queues.
+func (s *Replica) remainingReaderLocked(queues []*queue.Queue) func(id, seq uint64) (*segment.UncachedRead, uint64) {
+	// The key is the pointer, because a queue that is deleted and created again repeats its seqs.
+	lastSeqs := make(map[*queue.Queue]uint64, len(queues))
+	for _, q := range queues {
+		lastSeqs[q] = uint64(q.Last())
+	}
+	return func(id, seq uint64) (*segment.UncachedRead, uint64) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		last := lastSeqs[s.state.Queue(mq.QueueID(id))]
+		if seq > last {
+			return nil, 0
+		}
+		read, _, _ := s.bodies.UncachedRead(id, seq, false)
+		return read, last
+	}
 }
 
 func (s *Replica) mirrorCommand(id mq.QueueID) (command mq.Content) {

@@ -43,9 +43,23 @@ func (s *Replica) finishMirrorStepLocked() {
 	if s.streams != nil {
 		s.streams.ForgetDeletions()
 	}
+	switch s.effects.Mirror.Action {
+	case queue.MirrorPrune: // a long round may follow, and replace the present messages
+		if s.folder != nil {
+			s.folder.StartNewFiles()
+		}
+	case queue.MirrorReclaim:
+		select {
+		case s.reclaimWanted <- struct{}{}:
+		default:
+		}
+	}
 	s.effects.Mirror.Appended = nil
 	s.updateRoleLocked()
 }
+
+// ReclaimWanted signals that a standby needs the disk space of the messages that it has dropped.
+func (s *Replica) ReclaimWanted() <-chan struct{} { return s.reclaimWanted }
 
 // withActiveLeader is like withLeader, but does nothing while the leader is passive.
 func (s *Replica) withActiveLeader(f func(l *leader)) {

@@ -56,7 +56,8 @@ type Replica struct {
 	lastLedTerm     uint64      // the latest term that this node led in
 	lastPrioritized mq.QueueID  // the latest addition to prioritizedQueues, which the next message probably repeats
 	digests         consistency.Digests
-	stateToken      uint64 // identifies state in a standby.Cursor; 0 until it is needed
+	reclaimWanted   chan struct{} // cap 1
+	stateToken      uint64        // identifies state in a standby.Cursor; 0 until it is needed
 
 	// Owned by Apply.
 	entry     peer.LogEntry // the entry being applied
@@ -142,6 +143,7 @@ func New(g mq.GroupID, o Options) *Replica {
 		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, rewrite: o.Rewrite, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
 	}}
 	s.prefetchLimits = cmp.Or(o.PrefetchLimits, new(atomic.Uint64))
+	s.reclaimWanted = make(chan struct{}, 1)
 	s.registered = cmp.Or(o.Registered, new(atomic.Uint64))
 	s.bodies, s.effects.Flush = s.newBodies(), s.flushEffectsLocked
 	if o.Streams != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"math"
 
 	"warren/broker/stream/streamlog"
 	"warren/fsm/queue"
@@ -18,9 +19,29 @@ type Capture struct {
 	Images    *queue.Images     // nil if nothing has changed
 	Bodies    *segment.View     // of a queue group that has changed
 	Streams   *streamlog.Export // of a stream group that has changed
+	MayPatch  bool              // the feature level lets images travel as changes
+	// ReadRemaining reads a queue's next messages from the group instead of Bodies, or returns nil. Those after
+	// last are newer than the capture.
+	ReadRemaining func(id, seq uint64) (read *segment.UncachedRead, last uint64)
 	// Resume ends the group's pause, and reports whether it has lasted until now.
 	Resume   func() bool
 	OnDamage func(error)
+
+	detached bool // Bodies and Streams are released
+}
+
+// releaseFiles lets the group delete the captured messages. Later reads omit those that it has removed.
+func (c *Capture) releaseFiles() {
+	if c.detached {
+		return
+	}
+	c.detached = true
+	if c.Bodies != nil {
+		c.Bodies.Release()
+	}
+	if c.Streams != nil {
+		c.Streams.Release()
+	}
 }
 
 // pieceFunc receives bytes of records, which are valid until it returns. It returns false to end the read.
@@ -46,13 +67,8 @@ func (c *Capture) messages(ctx context.Context, wants []queue.Want) (_ iter.Seq2
 func (c *Capture) yieldQueue(id, seq uint64, yield pieceFunc) (more bool) {
 	var head []byte
 	for {
-		c.Bodies.ReleaseBefore(id, seq)
-		read, first, found := c.Bodies.UncachedRead(id, seq)
-		if !found {
-			return true
-		}
-		if read.Queue() != id {
-			read.Release()
+		read, limit := c.nextRead(id, seq)
+		if read == nil {
 			return true
 		}
 		err := c.reportDamage(read.Load())
@@ -61,8 +77,8 @@ func (c *Capture) yieldQueue(id, seq uint64, yield pieceFunc) (more bool) {
 			yield(nil, err)
 			return false
 		}
-		_, last := read.Span()
-		for seq = first; seq <= last; seq++ {
+		first, last := read.Span()
+		for seq = max(seq, first); seq <= min(last, limit); seq++ {
 			if !read.Has(seq) {
 				continue
 			}
@@ -74,6 +90,20 @@ func (c *Capture) yieldQueue(id, seq uint64, yield pieceFunc) (more bool) {
 			}
 		}
 	}
+}
+
+// nextRead is like ReadRemaining, but uses Bodies while it can.
+func (c *Capture) nextRead(id, seq uint64) (_ *segment.UncachedRead, last uint64) {
+	if c.detached {
+		return c.ReadRemaining(id, seq)
+	}
+	c.Bodies.ReleaseBefore(id, seq)
+	read, _, found := c.Bodies.UncachedRead(id, seq)
+	if found && read.Queue() != id {
+		read.Release()
+		return nil, 0
+	}
+	return read, math.MaxUint64
 }
 
 func (c *Capture) reportDamage(err error) error {

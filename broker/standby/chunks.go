@@ -27,6 +27,9 @@ func (c *Capture) chunks(ctx context.Context, wants []queue.Want) (_ iter.Seq2[[
 			return nil, 0, errors.New("a stream was deleted during the round")
 		}
 		start, end, err := c.Streams.Span(&all[i], w.From)
+		if c.detached && errors.Is(err, streamlog.ErrSeek) {
+			continue
+		}
 		if err != nil {
 			return nil, 0, err
 		}
@@ -47,6 +50,7 @@ type streamReader struct {
 	export        *streamlog.Export
 	stream        *streamlog.Exported
 	position, end int64
+	removed       bool // retention has removed a file that the capture no longer pins
 }
 
 // Read implements io.Reader.
@@ -56,6 +60,7 @@ func (r *streamReader) Read(b []byte) (int, error) {
 	}
 	n, err := r.export.ReadAt(r.stream, r.position, b)
 	r.position += int64(n)
+	r.removed = errors.Is(err, streamlog.ErrSeek)
 	return n, err
 }
 
@@ -67,6 +72,9 @@ func (r *streamReader) yieldChunks(yield pieceFunc) (more bool) {
 		prefix := len(command)
 		var err error
 		command, err = appendChunk(command, in, r.end-position)
+		if err != nil && r.removed {
+			return true // the standby still wants the rest, and does not commit the round
+		}
 		if err != nil {
 			_ = r.export.Verify(r.stream, position) // marks the replica, so that it is rebuilt
 			yield(nil, err)

@@ -17,5 +17,6 @@
 //   - A round is numbered by a revision that its follower has written, so no two followers share a number.
 //   - All groups learn that a round is committed before the next one begins.
 //   - In a handover, the primary becomes a standby before its successor is promoted.
-//   - The primary keeps one capture of each group for a standby, and only while that standby reads it.
+//   - The primary keeps one capture of each group for a standby, and few messages that only it needs (pins.go).
+//   - A standby records that it has no replication point before it drops a committed message early (space.go).
 package standby

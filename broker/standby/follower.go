@@ -15,9 +15,9 @@ const (
 	roundInterval = 500 * time.Millisecond
 	// handoverInterval replaces roundInterval while clients wait for a handover.
 	handoverInterval = 50 * time.Millisecond
-	// imageBytesPerSecond spaces the rounds of queues whose state is large, because a changed queue's state
-	// travels whole.
-	imageBytesPerSecond = 4 << 20
+	// imageBytesPerSecond limits the traffic of images, and expandedBytesPerSecond the CPU time that decodes them.
+	imageBytesPerSecond    = 4 << 20
+	expandedBytesPerSecond = 16 << 20
 	// caughtUp is the longest round after which a standby accepts a handover.
 	caughtUp = 10 * time.Second
 	// reportInterval is how often a lasting problem is logged.
@@ -138,7 +138,7 @@ func (f *follower) advance(ctx context.Context) (time.Duration, error) {
 	case primary.Offered && time.Since(began) < caughtUp:
 		_, _, err = f.call(ctx, f.url, request{Op: opAccept, URLs: f.OwnURLs(ctx, f.url), AllowHTTP: f.CheckURL(f.url, false) != nil})
 	case !isSuccessor && !isFirst:
-		return max(roundInterval, spacing, time.Duration(r.imageBytes.Load())*time.Second/imageBytesPerSecond), nil
+		return max(roundInterval, spacing, r.imageSpacing()), nil
 	}
 	return handoverInterval, err
 }

@@ -3,22 +3,25 @@ package standby
 import (
 	"context"
 	"iter"
-	"sync"
 	"time"
 
 	"warren/fsm/queue"
-	"warren/mq"
 )
 
 // heldCapture is a Capture in a Server, with the progress of its reader.
 type heldCapture struct {
 	*Capture
-	group                  mq.GroupID
-	standby                string
-	isEmpty                bool
-	idleTimer, unloadTimer *time.Timer
+	readerKey
+	isEmpty                          bool
+	idleTimer, unloadTimer, pinTimer *time.Timer
 
-	mu       sync.Mutex // held during reads, including disk I/O
+	// Server.mu guards these fields.
+	reader      *reader
+	usedAt      time.Time
+	pinnedBytes int64
+
+	turn     chan struct{}  // a lock for the Capture and the fields below; held during disk I/O
+	base     queue.Baseline // what the standby has
 	released bool
 	reading  byte // callImages or callMessages; 0 before the first read
 	next     func() ([]byte, error, bool)
@@ -27,17 +30,41 @@ type heldCapture struct {
 	pending  []byte
 }
 
-// beginRead begins to read the images or, after them, the messages. Each can be read once.
-func (h *heldCapture) beginRead(ctx context.Context, call byte, wants []queue.Want) (bytes int64, err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (h *heldCapture) lock()   { h.turn <- struct{}{} }
+func (h *heldCapture) unlock() { <-h.turn }
+
+// beginReadLocked begins to read the images or, after them, the messages. Each can be read once.
+func (h *heldCapture) beginReadLocked(call byte) error {
 	if h.released || h.isEmpty || call <= h.reading {
-		return 0, errCaptureGone
+		return errCaptureGone
 	}
 	h.reading, h.offset, h.pending = call, 0, nil
-	if call == callImages {
-		h.pending, h.Images = h.Images.Encode(), nil
-		return int64(len(h.pending)), nil
+	return nil
+}
+
+// beginImages returns the size of the images that the standby will decode, and its baseline if it commits them.
+func (h *heldCapture) beginImages() (bytes int, next queue.Baseline, _ error) {
+	h.lock()
+	defer h.unlock()
+	if err := h.beginReadLocked(callImages); err != nil {
+		return 0, next, err
+	}
+	if h.MayPatch {
+		h.pending, next, bytes = h.Images.EncodeChanges(h.base)
+	} else {
+		h.pending = h.Images.Encode()
+		bytes = len(h.pending)
+	}
+	h.Images, h.base = nil, queue.Baseline{}
+	return bytes, next, nil
+}
+
+// beginMessages returns the estimated size of the wanted messages.
+func (h *heldCapture) beginMessages(ctx context.Context, wants []queue.Want) (bytes int64, _ error) {
+	h.lock()
+	defer h.unlock()
+	if err := h.beginReadLocked(callMessages); err != nil {
+		return 0, err
 	}
 	pieces, bytes, err := h.messages(ctx, wants)
 	if err == nil {
@@ -48,8 +75,8 @@ func (h *heldCapture) beginRead(ctx context.Context, call byte, wants []queue.Wa
 
 // readPage returns the next bytes of the read, which begin at offset. finished is set after the last message.
 func (h *heldCapture) readPage(offset uint64, size int) (page []byte, finished bool, _ error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.lock()
+	defer h.unlock()
 	if h.released || offset != h.offset {
 		return nil, false, errCaptureGone
 	}
@@ -70,14 +97,17 @@ func (h *heldCapture) readPage(offset uint64, size int) (page []byte, finished b
 		n := min(size-len(page), len(h.pending))
 		page, h.pending = append(page, h.pending[:n]...), h.pending[n:]
 	}
+	if len(h.pending) == 0 {
+		h.pending = nil // frees the images
+	}
 	h.offset += uint64(len(page))
 	return page, len(page) == 0 && h.reading == callMessages, nil
 }
 
 // unload frees the memory of bodies that only the capture may still hold.
 func (h *heldCapture) unload() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.lock()
+	defer h.unlock()
 	if !h.released && h.Bodies != nil && h.Bodies.InMemory() > pageBytes {
 		_ = h.reportDamage(h.Bodies.Unload()) // after an error, they stay in memory
 	}
@@ -86,17 +116,13 @@ func (h *heldCapture) unload() {
 func (h *heldCapture) release() {
 	h.idleTimer.Stop()
 	h.unloadTimer.Stop()
+	h.pinTimer.Stop()
 	h.Resume()
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	h.lock()
+	defer h.unlock()
 	h.released = true
 	if h.stop != nil {
 		h.stop()
 	}
-	if h.Bodies != nil {
-		h.Bodies.Release()
-	}
-	if h.Streams != nil {
-		h.Streams.Release()
-	}
+	h.releaseFiles()
 }

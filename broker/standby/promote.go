@@ -55,6 +55,8 @@ func (s *Service) Promote(ctx context.Context, o PromoteOptions) (Status, error)
 			return errUnchanged
 		case !hasSameTask(checked, *st):
 			return refuse("the cluster's role has just changed to %s: check its status, and try again", st.Role)
+		case st.IncompleteSinceMs != 0 && st.Role == meta.SiteStandby && !o.Force: // since the check
+			return st.refuseIncomplete()
 		case st.Role == meta.SiteStopping || st.Role == meta.SiteStopped:
 			st.cancelHandover("an operator has cancelled it")
 		default:
@@ -78,7 +80,7 @@ func checkTest(v *meta.View, st state, force bool) error {
 	case st.Role != meta.SiteStandby:
 		return refuse("only a standby can be promoted for a test, and this cluster's role is %s", st.Role)
 	case st.Round == 0 && !force:
-		return refuse("the first copy is incomplete: wait for it, or add --force to test with the messages that have arrived")
+		return refuse("%s: wait for it, or add --force to test with the messages that have arrived", st.incompleteCopy())
 	}
 	return meta.CheckFeature(v, "a promotion for a test", meta.LevelRecovery)
 }
@@ -94,6 +96,8 @@ func (s *Service) checkPromotion(ctx context.Context, v *meta.View, force bool) 
 		return nil
 	case st.Role == meta.SiteSuperseded:
 		return refuse("this cluster's standby was promoted, so there would be two primaries: follow that cluster, or add --force if it is lost for good; nothing stops it if it returns")
+	case st.IncompleteSinceMs != 0 && st.Role == meta.SiteStandby:
+		return st.refuseIncomplete()
 	case st.Spared != nil:
 		return s.checkPrimaryIsLost(ctx, st, *st.Spared)
 	case st.Role == meta.SiteStandby:
@@ -103,7 +107,7 @@ func (s *Service) checkPromotion(ctx context.Context, v *meta.View, force bool) 
 }
 
 func (s *Service) checkPrimaryIsLost(ctx context.Context, st state, primary partner) error {
-	lag := milliseconds(max(0, s.NowMs()-cmp.Or(st.PointMs, st.SinceMs))).Round(100 * time.Millisecond)
+	lag := milliseconds(max(0, s.NowMs()-cmp.Or(st.PointMs, st.IncompleteSinceMs, st.SinceMs))).Round(100 * time.Millisecond)
 	url, other, err := s.reach(ctx, primary, request{Op: opHello}, answerTimeout)
 	answers := err == nil && other.Role != meta.SiteSuperseded
 	switch {
@@ -114,13 +118,13 @@ func (s *Service) checkPrimaryIsLost(ctx context.Context, st state, primary part
 	case answers && isDiverged(st.Problem):
 		return refuse("the primary still answers at %s, but lacks data that this standby has: add --force, which stops it", withoutCredentials(url))
 	case err == nil && st.Round == 0:
-		return refuse("the first copy is incomplete, and the primary still answers: wait for the copy; --force would stop the primary, and serve only the messages that have arrived")
+		return refuse("%s, and the primary still answers: wait for the copy; --force would stop the primary, and serve only the messages that have arrived", st.incompleteCopy())
 	case errors.Is(err, ErrRefused):
 		return refuse("the primary may still be serving (%v), and the lag is %v: stop it, or add --force", err, lag)
 	case answers:
 		return refuse("the primary still answers at %s, and the lag is %v: run \"standby handover\" there to lose nothing, add --test to leave it alone, or add --force, which stops it", withoutCredentials(url), lag)
 	case st.Round == 0:
-		return refuse("the first copy is incomplete: if the primary is lost, add --force to keep the messages that have arrived")
+		return refuse("%s: if the primary is lost, add --force to keep the messages that have arrived", st.incompleteCopy())
 	}
 	return nil
 }

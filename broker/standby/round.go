@@ -2,6 +2,8 @@ package standby
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -18,6 +20,8 @@ const progressInterval = time.Second
 // transfersMax limits the groups that are copied at once, and so the requests to the primary.
 const transfersMax = 16
 
+var errOutrun = errors.New("the primary removed messages before they arrived: if this lasts, this standby or its network is slower than the publishers")
+
 // round brings a standby to one cut of its primary.
 type round struct {
 	*follower
@@ -27,6 +31,8 @@ type round struct {
 	cutBytes int64 // the size of all messages in the cut
 
 	imageBytes, messageBytes, lackingBytes atomic.Int64
+	expandedBytes                          atomic.Int64 // of the images, with their deltas applied
+	reclaimed                              atomic.Bool  // the groups have had a MirrorReclaim
 }
 
 func (r *round) run(ctx context.Context, definitions []byte) error {
@@ -49,7 +55,7 @@ func (r *round) run(ctx context.Context, definitions []byte) error {
 	if err != nil {
 		return err
 	}
-	// A first copy has no state to preserve. It shows its queues at once, and a forced promotion can use them.
+	// An incomplete copy has no instant to preserve. It shows its queues at once, and a forced promotion can use them.
 	if r.st.Round == 0 {
 		r.st.Problem, r.st.HasOwnDefinitions = "", false
 		if err := r.commit(ctx, &r.st, r.cut.Index); err != nil {
@@ -58,7 +64,7 @@ func (r *round) run(ctx context.Context, definitions []byte) error {
 	}
 	if err := r.transferAll(ctx, changed); err != nil {
 		r.st.HeldBytes += r.messageBytes.Load()
-		return err
+		return r.giveUpInstantIfFull(ctx, err)
 	}
 	if hasDefinitions || len(changed) > 0 {
 		r.st.Round = r.st.Revision
@@ -67,7 +73,7 @@ func (r *round) run(ctx context.Context, definitions []byte) error {
 	if r.primary.Role == meta.SiteStopped {
 		r.st.FinalRevision = r.primary.Revision
 	}
-	r.st.HeldBytes = r.cutBytes
+	r.st.HeldBytes, r.st.IncompleteSinceMs = r.cutBytes, 0
 	r.st.Problem, r.st.Successor = "", ""
 	if err := r.commit(ctx, &r.st, r.cut.Index); err != nil {
 		return err
@@ -127,9 +133,37 @@ func (r *round) transferAll(ctx context.Context, groups []*groupCut) error {
 	}
 	// Any group may find in its images that the primary has diverged.
 	if err := runTransfers(ctx, transfers, (*transfer).copyImages); err != nil {
+		for _, t := range transfers {
+			if t.refused { // it may lack the base of a patch, and gets whole images without a cursor
+				delete(r.cursors, t.group.ID)
+			}
+		}
 		return err
 	}
-	return runTransfers(ctx, transfers, (*transfer).copyMessages)
+	if err := r.prune(ctx, transfers); err != nil {
+		return err
+	}
+	if err := runTransfers(ctx, transfers, (*transfer).copyMessages); err != nil {
+		return err
+	}
+	return r.checkComplete(transfers)
+}
+
+// checkComplete returns an error if a group lacks messages.
+func (r *round) checkComplete(transfers []*transfer) error {
+	i := slices.IndexFunc(transfers, func(t *transfer) bool { return len(t.wants) > 0 })
+	switch {
+	case i < 0:
+		return nil
+	case r.NowMs()-r.pointMs >= pinCheckInterval.Milliseconds():
+		return errOutrun
+	}
+	return fmt.Errorf("the messages of group %d do not continue those of this standby; if this lasts, follow again with --discard", transfers[i].group.ID)
+}
+
+// imageSpacing returns the time until the next round that limits the cost of large images.
+func (r *round) imageSpacing() time.Duration {
+	return max(time.Duration(r.imageBytes.Load())*time.Second/imageBytesPerSecond, time.Duration(r.expandedBytes.Load())*time.Second/expandedBytesPerSecond)
 }
 
 func runTransfers(ctx context.Context, transfers []*transfer, phase func(*transfer, context.Context) error) error {

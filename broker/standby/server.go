@@ -20,9 +20,12 @@ const (
 	standbysMax = 4
 	// unloadAfter is the age at which a capture's bodies leave memory. Most captures end much earlier.
 	unloadAfter = 2 * time.Second
-	// idleTimeout is how long an unused capture is retained.
-	idleTimeout = 30 * time.Second
-	pageBytes   = peer.LendAbove
+	// idleTimeout is how long an unused capture or baseline is retained. A capture may wait that long for the
+	// transfers of other groups.
+	idleTimeout = 5 * time.Minute
+	// displaceAfter replaces idleTimeout if another standby needs the capture's place.
+	displaceAfter = 30 * time.Second
+	pageBytes     = peer.LendAbove
 )
 
 // The requests of a peer.CallStandby. The first two go to a leader, and the next four name a capture.
@@ -34,6 +37,7 @@ const (
 	callMessages        // wants; like callImages, and the end of the read releases the capture
 	callPage            // offset; an empty response ends the read
 	callDrain           // responds when the node's clients have ended
+	callSize            // goes to a leader; the response is the size of the messages. Since feature level 24
 )
 
 var errCaptureGone = errors.New("the primary has discarded the round, because a node restarted or the standby was too slow")
@@ -51,19 +55,20 @@ type Group interface {
 
 // Server holds the captures of the groups that this node leads, for the node that serves the feed.
 type Server struct {
-	group     func(mq.GroupID) Group
-	drain     func(context.Context) error
-	pageBytes int
-	ctx       context.Context // ends with Close
-	cancel    context.CancelFunc
+	group  func(mq.GroupID) Group
+	drain  func(context.Context) error
+	limits tuning.Limits
+	ctx    context.Context // ends with Close
+	cancel context.CancelFunc
 
 	mu       sync.Mutex
 	captures map[uint64]*heldCapture
+	readers  map[readerKey]*reader
 }
 
 // NewServer returns a Server without captures. group returns this node's replica, or nil.
 func NewServer(group func(mq.GroupID) Group, drain func(context.Context) error, l tuning.Limits) *Server {
-	s := &Server{group: group, drain: drain, pageBytes: tuning.Lower(l.BackupPageBytes, pageBytes), captures: map[uint64]*heldCapture{}}
+	s := &Server{group: group, drain: drain, limits: l, readers: map[readerKey]*reader{}, captures: map[uint64]*heldCapture{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
@@ -73,14 +78,18 @@ func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 	switch call, group := p.Byte(), s.group(g); {
 	case call == callDrain:
 		go s.respond(req, func(ctx context.Context) ([]byte, error) { return nil, s.drain(ctx) })
-	case call > callCapture:
+	case call > callCapture && call != callSize:
 		s.serveHeld(req, call, p)
 	case group == nil:
 		req.NotLeader()
 	case call == callCapture:
 		s.serveCapture(req, g, group, p)
+	case call == callSize:
+		req.OK(fields.AppendInt(nil, group.BodyBytes()))
 	default:
-		if changed, leads := group.HasChanges(readCursor(p)); leads {
+		since := readCursor(p)
+		if changed, leads := group.HasChanges(since); leads {
+			s.keepReader(g, since)
 			req.OK(fields.AppendInt(fields.AppendBool(nil, changed), group.BodyBytes()))
 		} else {
 			req.NotLeader()
@@ -116,7 +125,11 @@ func (s *Server) serveCapture(req peer.Request, g mq.GroupID, group Group, p *fi
 		return
 	}
 	number := rand.Uint64() | 1
-	held := &heldCapture{Capture: c, group: g, standby: standby, isEmpty: c.Images == nil}
+	held := &heldCapture{Capture: c, readerKey: readerKey{g, standby}, isEmpty: c.Images == nil, usedAt: time.Now(), turn: make(chan struct{}, 1)}
+	held.reader = s.ensureReaderLocked(held.readerKey)
+	held.reader.advance(since)
+	held.base = held.reader.committed.images
+	held.pinTimer = time.AfterFunc(pinCheckInterval, func() { s.checkPins(held) })
 	held.idleTimer = time.AfterFunc(idleTimeout, func() { s.release(number) })
 	held.unloadTimer = time.AfterFunc(unloadAfter, held.unload)
 	s.captures[number] = held
@@ -126,6 +139,7 @@ func (s *Server) serveCapture(req peer.Request, g mq.GroupID, group Group, p *fi
 
 // releaseEarlierLocked releases a standby's capture of a group, and returns how many other standbys have one.
 func (s *Server) releaseEarlierLocked(g mq.GroupID, standby string) (others int) {
+	var unused uint64
 	for number, held := range s.captures {
 		switch {
 		case held.group != g:
@@ -133,7 +147,14 @@ func (s *Server) releaseEarlierLocked(g mq.GroupID, standby string) (others int)
 			go s.release(number) // may wait for a read
 		default:
 			others++
+			if time.Since(held.usedAt) >= displaceAfter {
+				unused = number
+			}
 		}
+	}
+	if others >= standbysMax && unused != 0 {
+		go s.release(unused)
+		others--
 	}
 	return others
 }
@@ -143,7 +164,9 @@ func (s *Server) serveHeld(req peer.Request, call byte, p *fields.Reader) {
 	s.mu.Lock()
 	held := s.captures[number]
 	if held != nil {
+		held.usedAt = time.Now()
 		held.idleTimer.Reset(idleTimeout)
+		s.ensureReaderLocked(held.readerKey).expiry.Reset(idleTimeout)
 	}
 	s.mu.Unlock()
 	switch {
@@ -161,19 +184,32 @@ func (s *Server) serveHeld(req peer.Request, call byte, p *fields.Reader) {
 	case call == callPage:
 		offset := p.Uint()
 		go s.respond(req, func(context.Context) ([]byte, error) {
-			page, finished, err := held.readPage(offset, s.pageBytes)
+			page, finished, err := held.readPage(offset, tuning.Lower(s.limits.BackupPageBytes, pageBytes))
 			if finished {
 				s.release(number)
 			}
 			return page, err
 		})
+	case call == callImages:
+		go s.respond(req, func(context.Context) ([]byte, error) { return s.beginImages(held) })
 	default:
 		wants := readWants(p)
 		go s.respond(req, func(ctx context.Context) ([]byte, error) {
-			bytes, err := held.beginRead(ctx, call, wants)
+			bytes, err := held.beginMessages(ctx, wants)
 			return fields.AppendInt(nil, bytes), err
 		})
 	}
+}
+
+func (s *Server) beginImages(held *heldCapture) ([]byte, error) {
+	bytes, next, err := held.beginImages()
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	held.reader.sent = baseline{held.Cursor, next}
+	return fields.AppendInt(nil, int64(bytes)), nil
 }
 
 func (s *Server) release(number uint64) {
@@ -191,6 +227,9 @@ func (s *Server) Close() {
 	s.cancel()
 	s.mu.Lock()
 	numbers := slices.Collect(maps.Keys(s.captures))
+	for key := range s.readers {
+		s.forgetReaderLocked(key)
+	}
 	s.mu.Unlock()
 	for _, number := range numbers {
 		s.release(number)

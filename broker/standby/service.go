@@ -44,6 +44,8 @@ type Node struct {
 	OwnURLs func(ctx context.Context, primaryURL string) []string
 	// Members describes the nodes of this cluster that respond, without their IDs and names.
 	Members func(context.Context, MemberQuery) map[mq.NodeID]Member
+	// CheckAlarms makes this node measure its memory and disk space soon.
+	CheckAlarms func()
 	// Name returns the name by which other brokers know this cluster.
 	Name func() string
 }
@@ -58,6 +60,7 @@ type Options struct {
 	Limits      tuning.Limits
 	Survey      func(context.Context, []*meta.Queue) map[mq.QueueID]peer.QueueStat
 	AwaitAlarms func(context.Context, mq.GroupID) error
+	LowOnDisk   func(mq.GroupID) bool
 }
 
 // Service serves the feed and the operator's commands on one node. It is safe for concurrent use.

@@ -37,6 +37,8 @@ type state struct {
 	HeldBytes int64 // estimates the messages of a standby, including uncommitted ones
 	Problem   string
 
+	IncompleteSinceMs int64 // see Status
+
 	MustClear      bool               // a standby's groups may have messages of another history
 	MustSuspend    bool               // a superseded cluster's groups may be active
 	Activate       queue.MirrorAction // how a promotion activates the groups

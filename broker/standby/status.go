@@ -20,7 +20,10 @@ type Status struct {
 	// PointMs is the replication point, by the standby's clock: the standby has all that the primary had
 	// confirmed by then. It is 0 during the first copy.
 	PointMs int64
-	// Lag is the time since PointMs, or since the first copy began. It is 0 unless the cluster is a standby.
+	// IncompleteSinceMs is the last replication point of a standby that has given it up for disk space, and
+	// otherwise 0. PointMs is then 0.
+	IncompleteSinceMs int64
+	// Lag is the time since that point, or since the first copy began. It is 0 unless the cluster is a standby.
 	Lag time.Duration
 	// LagBytes is what a long round still has to copy, and otherwise the size of the last round's messages.
 	LagBytes int64
@@ -48,8 +51,8 @@ func StatusOf(v *meta.View, nowMs int64) Status {
 	st := stateOf(v)
 	status := Status{Role: st.Role, Configured: st.Revision > 0, PointMs: st.PointMs, Problem: st.Problem}
 	if st.Role == meta.SiteStandby {
-		status.Lag = time.Duration(max(0, nowMs-cmp.Or(st.PointMs, st.SinceMs))) * time.Millisecond
-		status.LagBytes = st.LagBytes
+		status.Lag = time.Duration(max(0, nowMs-cmp.Or(st.PointMs, st.IncompleteSinceMs, st.SinceMs))) * time.Millisecond
+		status.LagBytes, status.IncompleteSinceMs = st.LagBytes, st.IncompleteSinceMs
 		progress, _ := v.Setting(progressSetting)
 		if p := fields.Read([]byte(progress)); p.Uint() == st.Revision {
 			status.LagBytes, status.Problem = p.Int(), ""

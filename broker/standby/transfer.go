@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"sync/atomic"
 	"time"
 
 	"warren/broker/peer"
@@ -18,8 +16,6 @@ import (
 
 const (
 	pieceBytesMax = 256 << 10
-	// alarmBytesMax is how much a group may receive during a resource alarm.
-	alarmBytesMax = 16 << 20
 	// stepTimeout is how long a group of this cluster may take for one step. It allows for an election.
 	stepTimeout = 20 * time.Second
 )
@@ -27,69 +23,75 @@ const (
 // transfer stages one group's part of a round: its images, and then the messages that they lack.
 type transfer struct {
 	*round
-	group  *groupCut
-	pieces uint64
-	wants  []byte // encoded; set by copyImages
+	group   *groupCut
+	pieces  uint64
+	wants   []byte // encoded; what the group still lacks
+	refused bool   // the group has not accepted a piece
 }
 
-func (t *transfer) copyImages(ctx context.Context) (err error) {
-	t.wants, err = t.copyRecords(ctx, request{Op: opImages, Capture: t.group.Capture}, &t.imageBytes)
-	return err
+func (t *transfer) copyImages(ctx context.Context) error {
+	in, err := t.open(ctx, t.url, request{Op: opImages, Capture: t.group.Capture})
+	if err != nil {
+		return err
+	}
+	defer in.close()
+	t.expandedBytes.Add(in.Bytes)
+	return t.eachPiece(in, func(piece []byte, isLast bool) error {
+		t.imageBytes.Add(int64(len(piece)))
+		return t.appendPiece(ctx, piece, isLast)
+	})
 }
 
+// copyMessages leaves wants if the primary no longer has all messages. That is no error, so the other groups continue.
 func (t *transfer) copyMessages(ctx context.Context) error {
 	if len(t.wants) == 0 {
 		return nil
 	}
-	wants, err := t.copyRecords(ctx, request{Op: opMessages, Capture: t.group.Capture, Wants: t.wants}, &t.messageBytes)
-	if err != nil || len(wants) == 0 {
+	in, err := t.open(ctx, t.url, request{Op: opMessages, Capture: t.group.Capture, Wants: t.wants})
+	if err != nil {
 		return err
 	}
-	return fmt.Errorf("the messages of group %d do not continue those of this standby; if this lasts, follow again with --discard", t.group.ID)
-}
-
-// copyRecords appends a response to the group's log, and returns the encoded wants that remain.
-func (t *transfer) copyRecords(ctx context.Context, q request, copied *atomic.Int64) (wants []byte, _ error) {
-	in, err := t.open(ctx, t.url, q)
-	if err != nil {
-		return nil, err
-	}
 	defer in.close()
-	t.lackingBytes.Add(in.Bytes)
-	// Only a commit frees space, so an alarm must not stop a round that leaves fewer bytes than there are now.
-	freesSpace := t.cutBytes < t.st.HeldBytes && in.Bytes <= alarmBytesMax
-	var piece bytes.Buffer
-	for lacking := in.Bytes; ; {
-		piece.Reset()
-		n, err := io.CopyN(&piece, in, int64(t.pieceBytes()))
-		isLast := errors.Is(err, io.EOF)
-		if err != nil && !isLast {
-			return nil, err
+	lacking, copied := in.Bytes, int64(0)
+	t.lackingBytes.Add(lacking)
+	return t.eachPiece(in, func(piece []byte, isLast bool) error {
+		if err := t.awaitSpace(ctx, max(in.Bytes, copied), lacking); err != nil { // a detached capture has no estimate
+			return err
 		}
-		if q.Op == opMessages && !freesSpace {
-			if err := t.awaitSpace(ctx); err != nil {
-				return nil, err
-			}
+		n := int64(len(piece))
+		copied += n
+		total := t.messageBytes.Add(n)
+		if total%measureBytes < n {
+			t.CheckAlarms()
 		}
-		step := queue.MirrorStep{Action: queue.MirrorAppend, Round: t.st.Revision, Committed: t.st.Round, Number: t.pieces, Piece: piece.Bytes()}
-		wants, err = t.step(ctx, t.group.ID, &step, isLast)
-		t.pieces++
-		copied.Add(n)
 		t.lackingBytes.Add(-min(n, lacking))
 		lacking -= min(n, lacking)
-		if err != nil || isLast {
-			return wants, err
+		return t.appendPiece(ctx, piece, isLast)
+	})
+}
+
+func (t *transfer) eachPiece(in io.Reader, f func(piece []byte, isLast bool) error) error {
+	var piece bytes.Buffer
+	for {
+		piece.Reset()
+		_, err := io.CopyN(&piece, in, int64(t.pieceBytes()))
+		isLast := errors.Is(err, io.EOF)
+		if err != nil && !isLast {
+			return err
+		}
+		if err := f(piece.Bytes(), isLast); err != nil || isLast {
+			return err
 		}
 	}
 }
 
-func (t *transfer) awaitSpace(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
-	defer cancel()
-	if t.AwaitAlarms(ctx, t.group.ID) != nil {
-		return errors.New("this standby has a memory or disk alarm: run doctor on it")
-	}
-	return nil
+// appendPiece appends records to the group's log. After the last piece of a response, it updates the wants.
+func (t *transfer) appendPiece(ctx context.Context, piece []byte, isLast bool) (err error) {
+	step := queue.MirrorStep{Action: queue.MirrorAppend, Round: t.st.Revision, Committed: t.st.Round, Number: t.pieces, Piece: piece}
+	t.pieces++
+	t.wants, err = t.step(ctx, t.group.ID, &step, isLast)
+	t.refused = err != nil && ctx.Err() == nil
+	return err
 }
 
 func (s *Service) pieceBytes() int { return tuning.Lower(s.Limits.BackupPageBytes, pieceBytesMax) }

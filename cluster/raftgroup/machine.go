@@ -44,6 +44,12 @@ type Linker interface {
 	BodyBytes() int64
 }
 
+// Reclaimer is a Machine that can ask for the disk space that only its snapshots and its log still use.
+type Reclaimer interface {
+	// ReclaimWanted returns the channel that signals such requests.
+	ReclaimWanted() <-chan struct{}
+}
+
 // Snapshot is a captured state. WriteTo runs in the background, concurrently with Apply. Release is called
 // once, even if WriteTo was not.
 type Snapshot interface {

@@ -22,7 +22,8 @@ const (
 type reclaimCheck struct {
 	appliedIndex, snapshotCount uint64
 	logBytes                    int64 // the log's growth since the last snapshot
-	unchanged                   bool  // appliedIndex and snapshotCount are the same as at the previous check
+	machineBytes                int64 // Linker.LinkedBytes, which also falls when a reader releases files
+	unchanged                   bool  // appliedIndex, snapshotCount and machineBytes are the same as at the previous check
 	shouldReclaim               bool  // older snapshots, and most of the log, should be deleted
 	snapshotCurrent             bool  // the newest snapshot is current, so no new one is needed
 }
@@ -32,8 +33,11 @@ type reclaimCheck struct {
 func (g *Group) checkReclaimable(previous reclaimCheck) reclaimCheck {
 	check := reclaimCheck{appliedIndex: g.fsm.applied.Load(), snapshotCount: g.snapshots.taken.Load(), logBytes: g.fsm.logGrowth.bytesSinceSnapshot()}
 	check.snapshotCurrent = g.fsm.logGrowth.entriesSinceSnapshot() == 0
-	check.unchanged = check.appliedIndex == previous.appliedIndex && check.snapshotCount == previous.snapshotCount
 	m, isLinker := g.machine.(Linker)
+	if isLinker {
+		check.machineBytes = m.LinkedBytes()
+	}
+	check.unchanged = check.appliedIndex == previous.appliedIndex && check.snapshotCount == previous.snapshotCount && check.machineBytes == previous.machineBytes
 	if !isLinker || !g.health.MayLead() || check.unchanged && previous.unchanged {
 		return check
 	}
@@ -46,7 +50,7 @@ func (g *Group) checkReclaimable(previous reclaimCheck) reclaimCheck {
 	if recentGrowth < 0 { // there was a snapshot
 		recentGrowth = check.logBytes
 	}
-	check.shouldReclaim = isSnapshotWorthwhile(linkedBytes-m.LinkedBytes(), check.logBytes, recentGrowth, m.BodyBytes())
+	check.shouldReclaim = isSnapshotWorthwhile(linkedBytes-check.machineBytes, check.logBytes, recentGrowth, m.BodyBytes())
 	return check
 }
 

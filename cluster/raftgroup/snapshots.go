@@ -39,6 +39,10 @@ func (g *Group) runSnapshots(ctx context.Context) {
 	defer periodic.Stop()
 	reclaimTicker := time.NewTicker(reclaimEvery + time.Duration(g.gid%8)*time.Second)
 	defer reclaimTicker.Stop()
+	var reclaimWanted <-chan struct{}
+	if m, ok := g.machine.(Reclaimer); ok {
+		reclaimWanted = m.ReclaimWanted()
+	}
 	var check reclaimCheck
 	var retry <-chan time.Time // nil unless a snapshot has failed
 	var backoff time.Duration
@@ -66,6 +70,11 @@ func (g *Group) runSnapshots(ctx context.Context) {
 				g.trimSnapshots()
 				continue
 			}
+		case <-reclaimWanted:
+			if !g.health.MayLead() { // a damaged replica may need its older snapshots
+				continue
+			}
+			trim = true
 		case <-g.stores.spaceNeeded: // old entries occupy space that is needed
 			if err := g.stores.corruptionErr(); err != nil {
 				g.markDamaged(err, transport.LogLost)

@@ -29,7 +29,13 @@ const (
 	MirrorClear                       // deletes all queues
 	MirrorResume                      // makes the group active in its committed state
 	MirrorPromote                     // like MirrorResume, and marks all messages as possibly delivered
-	MirrorSalvage                     // like MirrorPromote, but keeps the uncommitted messages of an incomplete first copy
+	MirrorSalvage                     // like MirrorPromote, but keeps the uncommitted messages of an incomplete copy
+
+	// These need feature level 24, and follow the images of their round.
+
+	MirrorPrune          // drops the uncommitted messages that the images do not have
+	MirrorPruneCommitted // like MirrorPrune, and also drops committed ones
+	MirrorReclaim        // only asks each replica to delete the files that its snapshots keep
 )
 
 // MirrorStep is an operation of a standby. It needs feature level 23. It is valid in any term, and has no
@@ -59,7 +65,7 @@ func (x *MirrorStep) AppendTo(dst []byte) []byte {
 // ParseMirrorStep decodes a step, which aliases b.
 func ParseMirrorStep(b []byte) (MirrorStep, error) {
 	p := fields.Read(b)
-	x := MirrorStep{Action: MirrorAction(p.UpTo(uint64(MirrorSalvage))), Round: p.Uint(), Committed: p.Uint(), Number: p.Uint(), Fence: p.Uint()}
+	x := MirrorStep{Action: MirrorAction(p.UpTo(uint64(MirrorReclaim))), Round: p.Uint(), Committed: p.Uint(), Number: p.Uint(), Fence: p.Uint()}
 	for range p.Count() {
 		x.Unusable = append(x.Unusable, mq.QueueID(p.Uint()))
 	}
@@ -80,6 +86,8 @@ type MirrorEffects struct {
 	Changed    []mq.QueueID // queues with a new image or new messages
 	RolledBack []mq.QueueID // queues and streams whose uncommitted messages are dropped
 	Salvaged   []mq.QueueID // queues and streams whose uncommitted messages are kept without an image
+	Pruned     []PrunedStream
+	Action     MirrorAction // of the step
 	Forked     []mq.QueueID // see AppendForkedStream
 }
 
@@ -93,7 +101,8 @@ type mirror struct {
 	partial     []byte // the start of a record that the next piece continues
 	images      []byte // the round's records, without the messages
 	uncommitted map[mq.QueueID]uncommitted
-	received    lineage.Position // of the last round that was accepted, whether committed or not
+	received    lineage.Position      // of the last round that was accepted, whether committed or not
+	bases       map[mq.QueueID][]byte // the large images of the committed state; see recordPatch
 }
 
 // uncommitted describes the messages that a queue has received since its last image.
@@ -135,13 +144,13 @@ func (s *State) CheckMirrorStep(x *MirrorStep) error {
 	case m.diverged:
 		return lineage.ErrDiverged
 	case m.failed, x.Action == MirrorAppend && m.pieces <= x.Number:
-		return errors.New("the primary's data is malformed")
+		return errors.New("the primary's data is malformed, or continues images that this standby does not have")
 	}
 	return nil
 }
 
 func (s *State) applyMirrorStep(x *MirrorStep, fx *Effects) {
-	fx.Mirror.Stepped = true
+	fx.Mirror.Stepped, fx.Mirror.Action = true, x.Action
 	s.startCounting()
 	if s.mirror == nil {
 		s.mirror = &mirror{uncommitted: map[mq.QueueID]uncommitted{}}
@@ -150,9 +159,19 @@ func (s *State) applyMirrorStep(x *MirrorStep, fx *Effects) {
 	if x.Round > m.round {
 		s.beginRound(x, fx)
 	}
-	if x.Action == MirrorAppend && m.passive && x.Round == m.round && x.Number == m.pieces {
-		m.pieces++
-		m.failed = m.failed || !s.addPiece(x.Piece, fx)
+	if !m.passive || x.Round != m.round {
+		return
+	}
+	switch x.Action {
+	case MirrorAppend:
+		if x.Number == m.pieces {
+			m.pieces++
+			m.failed = m.failed || !s.addPiece(x.Piece, fx)
+		}
+	case MirrorPrune, MirrorPruneCommitted:
+		if !m.failed {
+			s.prune(x.Action == MirrorPruneCommitted, fx)
+		}
 	}
 }
 
@@ -161,7 +180,7 @@ func (s *State) beginRound(x *MirrorStep, fx *Effects) {
 	if s.HasPendingRound(x.Committed) {
 		s.commitRound(fx)
 	}
-	*m = mirror{passive: true, fence: m.fence, round: x.Round, uncommitted: m.uncommitted, received: m.received}
+	*m = mirror{passive: true, fence: m.fence, round: x.Round, uncommitted: m.uncommitted, received: m.received, bases: m.bases}
 	switch x.Action {
 	case MirrorClear:
 		for _, id := range s.Queues() {
@@ -198,6 +217,7 @@ func (s *State) activate(x *MirrorStep, fx *Effects) {
 	}
 	s.forkStreams(x, fx)
 	clear(s.mirror.uncommitted)
+	s.mirror.bases = nil
 	s.mirror.passive, s.mirror.fence = false, x.Fence
 }
 

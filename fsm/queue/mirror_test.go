@@ -21,6 +21,9 @@ type mirrorPair struct {
 	pieces           uint64
 	pieceBytes       int
 	copied           map[Want]bool
+	base             *Baseline // nil for a primary that sends whole images
+	prunes           bool
+	imageBytes       int // of the last round
 }
 
 func newMirrorPair(t *testing.T) *mirrorPair {
@@ -69,8 +72,8 @@ func (p *mirrorPair) send(records []byte) {
 	}
 }
 
-// stage sends a round, and returns the function that commits it.
-func (p *mirrorPair) stage() (commit func()) {
+// beginRound returns the images of the next round, and the function that commits it.
+func (p *mirrorPair) beginRound() (records []byte, commit func()) {
 	p.round, p.pieces = p.round+1, 0
 	changes := p.primary.Changes(p.since)
 	images := p.primary.NewImages(changes.Complete)
@@ -80,7 +83,24 @@ func (p *mirrorPair) stage() (commit func()) {
 	for _, q := range changes.Queues {
 		images.Add(q, nil)
 	}
-	p.send(images.Encode())
+	var next *Baseline
+	if p.base == nil {
+		records = images.Encode()
+	} else {
+		next = new(Baseline)
+		records, *next, _ = images.EncodeChanges(*p.base)
+	}
+	p.imageBytes = len(records)
+	return records, func() { p.committed, p.since, p.base = p.round, changes.Next, next }
+}
+
+// stage sends a round, and returns the function that commits it.
+func (p *mirrorPair) stage() (commit func()) {
+	images, commit := p.beginRound()
+	p.send(images)
+	if p.prunes {
+		p.step(MirrorStep{Action: MirrorPrune})
+	}
 	var records []byte
 	for _, w := range p.standby.Wants(nil) {
 		q := p.primary.Queue(w.Queue)
@@ -97,7 +117,7 @@ func (p *mirrorPair) stage() (commit func()) {
 	if wants := p.standby.Wants(nil); len(wants) > 0 {
 		p.t.Fatalf("still wanted: %v", wants)
 	}
-	return func() { p.committed, p.since = p.round, changes.Next }
+	return commit
 }
 
 func (p *mirrorPair) activate(action MirrorAction) {
@@ -120,6 +140,9 @@ func TestActivatedMirrorHasTheLastCommittedRound(t *testing.T) {
 	for seed := range uint64(40) {
 		p, random := newMirrorPair(t), rand.New(rand.NewPCG(seed, 0))
 		p.pieceBytes = 3 + random.IntN(200)
+		if seed%2 == 0 {
+			p.base, p.prunes = &Baseline{}, true
+		}
 		ids := []mq.QueueID{10, 11, 12}
 		var want []string
 		for range 150 {

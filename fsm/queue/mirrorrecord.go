@@ -16,6 +16,10 @@ const (
 	recordQueue   = 2 // bytes command | uvarint attempt | u8 phase | bytes closure | u8 version | queue, as in a snapshot
 	recordDeleted = 3 // uvarint queue
 	recordMessage = 4 // uvarint queue | uvarint seq | u8 flags | u8 priority | varint ExpiryMs | content
+
+	// Since feature level 24. The payload is that of a recordQueue, with an empty index.
+	recordPatch   = 6 // uvarint queue | bytes delta of the payload | Index.appendChanges
+	recordPatched = 7 // bytes payload | Index.appendChanges. A standby stages a recordPatch in this form
 )
 
 const (
@@ -53,25 +57,29 @@ func readMessageRecord(p *fields.Reader) (m Enqueued, ok bool) {
 
 // Images describes some queues of a group at one moment. Another goroutine may encode it.
 type Images struct {
-	records   []byte
-	compacted []compactedImage
+	records  []byte // all but those of queues
+	complete bool
+	deleted  []mq.QueueID
+	queues   []queueImage
 }
 
-// compactedImage is the payload of a recordQueue, whose index is encoded without the state's lock.
-type compactedImage struct {
-	head  []byte
-	index *Index
+// queueImage is the payload of a recordQueue, up to the index, which is encoded without the state's lock.
+type queueImage struct {
+	id      mq.QueueID
+	payload []byte
+	index   *Index // nil unless the queue is compacted
 }
 
 // NewImages begins the images of a round. If complete is set, the standby deletes the queues that are not added.
 // It must be set unless the standby has committed a round of the lineage's last branch.
 func (s *State) NewImages(complete bool) *Images {
 	head := fields.AppendUint(fields.AppendUint(fields.AppendBool(nil, complete), s.sourceID), uint64(s.lastTicket))
-	return &Images{records: appendRecord(nil, recordGroup, s.appendImageLineage(head, complete), 0)}
+	return &Images{complete: complete, records: appendRecord(nil, recordGroup, s.appendImageLineage(head, complete), 0)}
 }
 
 // AddDeleted adds the deletion of a queue.
 func (im *Images) AddDeleted(id mq.QueueID) {
+	im.deleted = append(im.deleted, id)
 	im.records = appendRecord(im.records, recordDeleted, fields.AppendUint(nil, uint64(id)), 0)
 }
 
@@ -84,18 +92,20 @@ func (im *Images) Add(q *Queue, command mq.Content) {
 	head := fields.AppendUint(fields.AppendBytes(make([]byte, 0, 64), command), q.Attempt())
 	head = fields.AppendBytes(append(head, byte(q.phase)), closure)
 	head = q.appendInVersion(append(head, snapshotVersionMirror), snapshotVersionMirror)
+	added := queueImage{id: q.id, payload: head}
 	if q.isCompacted() {
-		im.compacted = append(im.compacted, compactedImage{head, q.Index().Clone()})
-		return
+		added.index = q.Index().Clone()
 	}
-	im.records = appendRecord(im.records, recordQueue, head, 0)
+	im.queues = append(im.queues, added)
 }
 
 // Encode returns the records. The Images must not be used afterwards.
 func (im *Images) Encode() []byte {
-	for _, c := range im.compacted {
-		payload, _ := c.index.appendTo(c.head) // the next snapshot reports an inconsistent index
-		im.records = appendRecord(im.records, recordQueue, payload, 0)
+	for _, q := range im.queues {
+		if q.index != nil {
+			q.payload, _ = q.index.appendTo(q.payload) // the next snapshot reports an inconsistent index
+		}
+		im.records = appendRecord(im.records, recordQueue, q.payload, 0)
 	}
 	return im.records
 }
@@ -118,11 +128,19 @@ type image struct {
 	closure []byte
 	version byte
 	state   []byte
+
+	// A recordPatched is parsed as a recordQueue that also has these fields.
+	base         []byte // of the next patch
+	indexChanges []byte
 }
 
 func parseImage(record []byte) (x image, ok bool) {
 	p := fields.Read(record[recordSizeBytes:])
 	x.kind = p.Byte()
+	if x.kind == recordPatched {
+		x.kind, x.base, x.indexChanges = recordQueue, p.Bytes(), p.Rest()
+		p = fields.Read(x.base)
+	}
 	switch x.kind {
 	case recordGroup:
 		x.complete, x.sourceID, x.lastTicket = p.Bool(), p.Uint(), Ticket(p.Uint())

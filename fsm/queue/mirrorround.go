@@ -37,12 +37,15 @@ func (s *State) addPiece(piece []byte, fx *Effects) bool {
 
 func (s *State) addRecord(record []byte, fx *Effects) bool {
 	p := fields.Read(record[recordSizeBytes:])
-	if p.Byte() == recordMessage {
+	switch p.Byte() {
+	case recordPatch:
+		return s.addPatch(&p)
+	case recordMessage:
 		m, ok := readMessageRecord(&p)
 		return ok && s.addUncommitted(m, fx)
 	}
 	x, ok := parseImage(record)
-	if !ok || (x.kind == recordQueue && x.decodeQueue() == nil) {
+	if !ok || (x.kind == recordQueue && s.decodeImage(&x) == nil) {
 		return false
 	}
 	if x.kind == recordGroup && !s.acceptLineage(x.lineage) {
@@ -146,12 +149,13 @@ func (s *State) commitRound(fx *Effects) {
 }
 
 func (s *State) installImage(x *image, fx *Effects) {
-	q, final := s.ensureQueue(x.id), x.decodeQueue()
+	q, final := s.ensureQueue(x.id), s.decodeImage(x)
 	if final == nil || !q.hasMessagesOf(final) {
 		return // impossible if Wants was empty, and no live message may lack its body
 	}
 	s.replaceQueue(q, final, fx)
 	delete(s.mirror.uncommitted, x.id)
+	s.mirror.setBase(x.id, x.base)
 	fx.Mirror.Changed = append(fx.Mirror.Changed, x.id)
 	if q.count == 0 {
 		fx.Mirror.Emptied = append(fx.Mirror.Emptied, x.id)
@@ -168,6 +172,7 @@ func (s *State) deleteMirrored(id mq.QueueID, fx *Effects) {
 		s.delete(id, fx)
 	}
 	delete(s.mirror.uncommitted, id)
+	delete(s.mirror.bases, id)
 }
 
 func (s *State) dropUncommitted(id mq.QueueID, fx *Effects) {

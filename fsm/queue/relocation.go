@@ -329,6 +329,13 @@ func (q *Queue) hasMessagesOf(final *Queue) bool {
 // replaceQueue gives q the state of a decoded queue whose messages it has, and drops its other messages.
 func (s *State) replaceQueue(q, final *Queue, fx *Effects) {
 	s.markDirty(q)
+	q.listRemoved(final, fx)
+	final.dirty, final.summedDigest, final.changedIn = q.dirty, q.summedDigest, q.changedIn
+	*q = *final
+}
+
+// listRemoved adds the messages of q that final does not have to fx.Settled. It does not change q.
+func (q *Queue) listRemoved(final *Queue, fx *Effects) {
 	for i := range q.chunks[q.head:] {
 		number := q.base + uint64(i)
 		removed, kept := q.liveBitmap(number), final.liveBitmap(number)
@@ -338,8 +345,6 @@ func (s *State) replaceQueue(q, final *Queue, fx *Effects) {
 		first := mq.Seq(number) << chunkBits
 		removed.remove(q.id, first, first|(chunkSeqs-1), fx)
 	}
-	final.dirty, final.summedDigest, final.changedIn = q.dirty, q.summedDigest, q.changedIn
-	*q = *final
 }
 
 // liveBitmap returns the live seqs of a chunk.

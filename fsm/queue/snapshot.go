@@ -67,7 +67,7 @@ const (
 	// Version 17 adds the mirror after the closed queues, and each queue's last seq at a promotion after its
 	// Epoch. They come from a MirrorStep (feature level 23).
 	snapshotVersionMirror = 17
-	// Version 18 adds the lineage after the mirror (feature level 24).
+	// Version 18 adds the lineage and the bases of patches after the mirror (feature level 24).
 	snapshotVersionRecovery = 18
 )
 
@@ -163,6 +163,7 @@ func (s *State) appendHead(dst []byte, version byte, appendIndex func([]byte, *I
 	}
 	if version >= snapshotVersionRecovery {
 		dst = s.appendLineage(dst)
+		dst = s.mirror.appendBases(dst)
 	}
 	if version >= snapshotVersionMoves {
 		dst = s.appendMoves(dst)
@@ -256,7 +257,7 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
-	if s.hasLineage() { // a lineage implies counting
+	if s.hasLineage() || s.mirror.hasBases() { // a lineage implies counting
 		return snapshotVersionRecovery
 	}
 	if s.mirror != nil || slices.ContainsFunc(s.sortedQueues, (*Queue).wasPromoted) { // a MirrorStep implies counting
@@ -442,6 +443,7 @@ func restore(b []byte) (*State, error) {
 	}
 	if version >= snapshotVersionRecovery {
 		b = s.restoreLineage(b)
+		b = s.mirror.restoreBases(b)
 	}
 	if b != nil && version >= snapshotVersionMoves {
 		var err error

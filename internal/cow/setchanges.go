@@ -1,6 +1,9 @@
 package cow
 
-import "iter"
+import (
+	"cmp"
+	"iter"
+)
 
 // Changes iterates in order over the differences from old to s, with true for an added item and false for a
 // removed one. Both sets must use the same ordering. Shared nodes are skipped, so the cost depends on the
@@ -32,6 +35,19 @@ func (s *Set[T]) Changes(old *Set[T]) iter.Seq2[T, bool] {
 			}
 		}
 	}
+}
+
+// ChangesFunc is like Changes. It also reports an item as removed and then added if same is false for its two
+// versions.
+func (s *Set[T]) ChangesFunc(old *Set[T], same func(a, b T) bool) iter.Seq2[T, bool] {
+	strict := *s
+	strict.compare = func(a, b T) int {
+		if same(a, b) {
+			return 0
+		}
+		return cmp.Or(s.compare(a, b), 1)
+	}
+	return strict.Changes(old)
 }
 
 // cursor holds the unvisited part of a tree: the remaining items of a leaf, then a stack of nodes.

@@ -87,6 +87,9 @@ type Limits struct {
 	DeliveryMemoryBytes int
 	// LookAheadMessages is how many keyed messages of a queue its leader tracks. Minimum: 1.
 	LookAheadMessages int
+	// StandbySlackBytes is how much a standby's group receives during an alarm, and how many bytes of removed
+	// messages a primary's node keeps for a slow round. Minimum: 1.
+	StandbySlackBytes int
 }
 
 // Lower returns the value in effect for a field of Limits: the lower of limit and production, or production
@@ -135,6 +138,7 @@ func (l *Limits) fields() []field {
 		{"DeliveryMemoryBytes", &l.DeliveryMemoryBytes, 1, 64 << 10},
 		{"RefusedWaitMs", &l.RefusedWaitMs, 1, 2000},
 		{"LookAheadMessages", &l.LookAheadMessages, 1, 0},
+		{"StandbySlackBytes", &l.StandbySlackBytes, 1, 0},
 	}
 }
 

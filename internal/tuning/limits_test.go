@@ -26,7 +26,7 @@ func TestDrawCoversMinimumAndProductionValues(t *testing.T) {
 		}
 	}
 	for f := range reflect.TypeFor[Limits]().Fields() {
-		if f.Name == "LookAheadMessages" { // drawn together with the queues that it applies to
+		if f.Name == "LookAheadMessages" || f.Name == "StandbySlackBytes" { // left to the tests of their features
 			continue
 		}
 		if n := production[f.Name]; n < draws*4/10 || n > draws*6/10 || minimum[f.Name] == 0 {

@@ -20,6 +20,9 @@ type Standby struct {
 	// PointMs is the replication point: the time up to which the standby has the primary's state. It is 0
 	// during the first copy, and remains after a promotion.
 	PointMs int64 `json:"replication_point_ms"`
+	// IncompleteSinceMs replaces PointMs while a standby that was short of disk space catches up. The standby may
+	// lack any message that the primary has received, moved or dead-lettered since then.
+	IncompleteSinceMs int64 `json:"incomplete_since_ms,omitempty"`
 	// LagSeconds is the age of that point, or else of the first copy.
 	LagSeconds float64 `json:"lag_seconds"`
 	// LagBytes is what a long round still has to copy, and otherwise the size of the last round's messages.

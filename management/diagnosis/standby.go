@@ -60,6 +60,8 @@ func (s *State) standbyFindings() []Finding {
 		return report(Superseded, Critical, textSuperseded, adviceSuperseded)
 	case st.Role != api.RoleStandby:
 		return report(RoleChanging, Warning, textRoleChanging, adviceRoleChanging)
+	case st.IncompleteSinceMs != 0:
+		return report(StandbyBehind, Warning, textIncompleteCopy, adviceFirstCopy)
 	case st.PointMs == 0:
 		return report(StandbyBehind, Warning, textFirstCopy, adviceFirstCopy)
 	case s.standbyLag() > standbyLagMax:

@@ -194,6 +194,7 @@ const (
 	adviceStandbyBehind  = "A promotion would lose the changes of that time. Check the primary, the network, and the disks of this cluster."
 	adviceStandbyProblem = "The last attempt failed: {reason}"
 	textFirstCopy        = "This standby has not completed its first copy after {lag_ms}."
+	textIncompleteCopy   = "This standby ran out of disk space and has deleted a part of its copy. It is {lag_ms} behind."
 	adviceFirstCopy      = "It cannot replace the primary until the copy is complete."
 	textRoleChanging     = "This cluster refuses clients during a promotion or a handover. Its state is {role}."
 	adviceRoleChanging   = "If that lasts for minutes, check the other cluster and the network between the two."

@@ -41,7 +41,8 @@ func toLogEntries(batch []raftgroup.Entry) []peer.LogEntry {
 }
 
 var (
-	_ raftgroup.Machine = shardMachine{}
-	_ raftgroup.Machine = metadataMachine{}
-	_ io.WriterTo       = (raftgroup.Snapshot)(nil)
+	_ raftgroup.Machine   = shardMachine{}
+	_ raftgroup.Reclaimer = shardMachine{}
+	_ raftgroup.Machine   = metadataMachine{}
+	_ io.WriterTo         = (raftgroup.Snapshot)(nil)
 )

@@ -40,6 +40,8 @@ type Config struct {
 	Connections func() []frontend.ConnectionInfo
 	HasAlarm    func() bool
 	Refusal     func() error // why it would refuse clients on a primary
+	// CheckAlarms makes this node measure its memory and disk space soon.
+	CheckAlarms func()
 }
 
 // Site is this node's part in standby replication, whichever role its cluster has. It is safe for concurrent use.
@@ -57,12 +59,13 @@ func New(cfg Config) *Site {
 	c := &client{dialer: cfg.Dialer, proxy: http.ProxyFromEnvironment}
 	s := &Site{cfg: cfg, client: c, createdAt: time.Now()}
 	s.service = cfg.Broker.NewStandby(standby.Node{
-		Post:       c.post,
-		Disconnect: c.disconnect,
-		CheckURL:   c.checkURL,
-		Name:       cfg.Name,
-		Members:    s.members,
-		OwnURLs:    func(ctx context.Context, primaryURL string) []string { return ownURLs(cfg.Nodes(ctx), primaryURL) },
+		Post:        c.post,
+		Disconnect:  c.disconnect,
+		CheckURL:    c.checkURL,
+		Name:        cfg.Name,
+		CheckAlarms: cfg.CheckAlarms,
+		Members:     s.members,
+		OwnURLs:     func(ctx context.Context, primaryURL string) []string { return ownURLs(cfg.Nodes(ctx), primaryURL) },
 	})
 	return s
 }
@@ -156,6 +159,8 @@ func describe(st standby.Status) api.Standby {
 		LagSeconds: float64(st.Lag.Milliseconds()) / 1000,
 		LagBytes:   st.LagBytes,
 		Problem:    st.Problem,
+
+		IncompleteSinceMs: st.IncompleteSinceMs,
 
 		PeerID:         st.PeerID,
 		Learned:        st.Learned,

@@ -205,6 +205,17 @@ func (f *Folder) Bytes() (n int64) {
 	return n
 }
 
+// StartNewFiles keeps later messages out of the present files, which can then be removed without them. Small
+// files continue, so frequent calls do not create many.
+func (f *Folder) StartNewFiles() {
+	const chunksMin = 16
+	for _, x := range f.listFiles() {
+		if x.size.Load() >= chunksMin*f.pager.chunkBytes {
+			x.frozen.Store(true)
+		}
+	}
+}
+
 func (f *Folder) listFiles() []*file {
 	f.pager.mu.Lock()
 	defer f.pager.mu.Unlock()

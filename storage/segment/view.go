@@ -96,6 +96,33 @@ func (v *View) InMemory() (bytes int64) {
 	return bytes
 }
 
+// PinnedBytes returns the size of the view's files in which the store no longer has a message. The caller must
+// not hold the owner's lock.
+func (v *View) PinnedBytes() (bytes int64) {
+	files := map[*file]struct{}{}
+	for _, q := range v.queues {
+		for i := range q.chunks {
+			if f := q.chunks[i].file; f != nil {
+				files[f] = struct{}{}
+			}
+		}
+	}
+	if len(files) == 0 {
+		return 0
+	}
+	v.store.owner.Lock()
+	defer v.store.owner.Unlock()
+	for _, q := range v.store.queues {
+		for _, c := range q.chunks {
+			delete(files, c.file)
+		}
+	}
+	for f := range files {
+		bytes += f.size.Load()
+	}
+	return bytes
+}
+
 // Each calls f for every live message, ordered by queue and sequence number, until f returns an error. It
 // reads paged-out chunks, and returns ErrDamaged if one is corrupt.
 func (v *View) Each(f func(q, seq uint64, r Record) error) error {

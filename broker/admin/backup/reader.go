@@ -72,7 +72,7 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, now
 		return nil, mq.Errorf(mq.PreconditionFailed, "backups are unavailable until all nodes are upgraded")
 	}
 	if site := before.View().Site(); site.Role == meta.SiteStandby && site.Round == 0 {
-		return nil, mq.Errorf(mq.PreconditionFailed, "this standby has not completed its first copy: wait, or back up its primary")
+		return nil, mq.Errorf(mq.PreconditionFailed, "this standby has not completed its first copy, or is catching up after its disk was full: wait, or back up its primary")
 	}
 	for deletionRepeats := 0; ; {
 		// Leaders of older builds select the queues to capture by their own View.

@@ -79,6 +79,12 @@ func (t *Table) LowOnMemory(g mq.GroupID) bool {
 	return known && strings.Contains(t.Alarm(leader.Node), "memory")
 }
 
+// LowOnDisk reports whether a disk alarm blocks this node's messages for a group.
+func (t *Table) LowOnDisk(g mq.GroupID) bool {
+	reason, _ := t.blockingReason([]route.Target{{Group: g}})
+	return strings.Contains(reason, "disk")
+}
+
 // AnyAlarm returns the reason of one of the alarms, or "".
 func (t *Table) AnyAlarm() string {
 	t.mu.Lock()

@@ -16,6 +16,7 @@ import (
 type Export struct {
 	Streams []Exported // sorted by ID
 	folder  *streamfile.Folder
+	pinned  []stream.Segment
 	unpin   func() error
 	replica *Replica
 }
@@ -52,7 +53,6 @@ func (r *Replica) ExportChunks(ids []mq.QueueID) *Export {
 
 func (r *Replica) exportLocked(ids []mq.QueueID) *Export {
 	x := &Export{folder: r.folder, replica: r}
-	var segments []stream.Segment
 	for _, id := range ids {
 		st := r.state.Stream(id)
 		if st == nil || id != id.Source() { // the latter has a standby's uncommitted chunks
@@ -60,9 +60,9 @@ func (r *Replica) exportLocked(ids []mq.QueueID) *Export {
 		}
 		stats := st.Stats()
 		x.Streams = append(x.Streams, Exported{ID: id, First: stats.First, Next: stats.Next, segments: slices.Clone(st.Segments()), marks: st.Marks(), lastGap: stats.LastGap})
-		segments = append(segments, st.Segments()...)
+		x.pinned = append(x.pinned, st.Segments()...)
 	}
-	x.unpin = r.pinLocked(segments)
+	x.unpin = r.pinLocked(x.pinned)
 	return x
 }
 
@@ -134,7 +134,7 @@ func (x *Export) ReadAt(s *Exported, position int64, b []byte) (int, error) {
 	}
 	n, err := file.ReadAt(b[:min(int64(len(b)), file.End-fileOffset)], fileOffset)
 	if err != nil {
-		_ = x.replica.classifyReadError(file, err) // marks the replica as damaged if it still owns the file
+		err = x.replica.classifyReadError(file, err) // marks the replica as damaged if it still owns the file
 	}
 	return n, err
 }
@@ -147,5 +147,18 @@ func (x *Export) Verify(s *Exported, position int64) error {
 	return nil
 }
 
-// Release allows the export's files to be removed.
+// PinnedBytes returns the size of the export's files that the replica has removed.
+func (x *Export) PinnedBytes() (bytes int64) {
+	r := x.replica
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range x.pinned {
+		if _, present := r.segmentLocked(s.SegmentID); !present || r.folder != x.folder {
+			bytes += s.Bytes
+		}
+	}
+	return bytes
+}
+
+// Release allows the export's files to be removed. A later read of a removed file returns ErrSeek.
 func (x *Export) Release() { x.replica.logRemovalError(x.unpin()) }

@@ -90,6 +90,12 @@ func (r *Replica) Apply(entry stream.LogEntry, fx *queue.Effects) {
 			r.log.Error("ignored a command of a stream", "stream", uint64(m.Queue), "index", entry.Index, "err", err)
 		}
 	}
+	for _, pruned := range fx.Mirror.Pruned {
+		r.state.Prune(pruned, &r.fx)
+		if r.state.Stream(pruned.ID).Stats().Segments == 0 {
+			delete(r.writtenExtents, pruned.ID)
+		}
+	}
 	for _, id := range fx.Mirror.RolledBack {
 		r.state.DropStaged(id, &r.fx)
 	}

@@ -31,6 +31,9 @@ func Standby(st *api.Standby) string {
 	switch {
 	case st.PointMs != 0:
 		fmt.Fprintf(&b, "replication point: %s\n", time.UnixMilli(st.PointMs).UTC().Format("2006-01-02 15:04:05.000 UTC"))
+	case st.IncompleteSinceMs != 0:
+		since := time.UnixMilli(st.IncompleteSinceMs).UTC().Format("2006-01-02 15:04:05 UTC")
+		fmt.Fprintf(&b, "replication point: none, because disk space ran out and the copy is incomplete: it may lack any message that the primary has received, moved or dead-lettered since %s\n", since)
 	case hasLag:
 		b.WriteString("replication point: none, because the first copy is incomplete\n")
 	}

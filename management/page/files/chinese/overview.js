@@ -143,6 +143,7 @@ export default {
 	'This standby is {lag_ms} behind its primary.': '此备用集群落后主集群 {lag_ms}。',
 	'A promotion would lose the changes of that time. Check the primary, the network, and the disks of this cluster.': '此时提升会丢失这段时间内的变更。请检查主集群、网络以及本集群的磁盘。',
 	'The last attempt failed: {reason}': '上次尝试失败：{reason}',
+	'This standby ran out of disk space and has deleted a part of its copy. It is {lag_ms} behind.': '此备用集群磁盘空间不足，已删除部分副本，目前落后 {lag_ms}。',
 	'This standby has not completed its first copy after {lag_ms}.': '此备用集群在 {lag_ms} 后仍未完成首次复制。',
 	'It cannot replace the primary until the copy is complete.': '复制完成之前，它无法接替主集群。',
 	'This cluster refuses clients during a promotion or a handover. Its state is {role}.': '此集群在提升或切换期间拒绝客户端。当前状态为 {role}。',

@@ -1,0 +1,130 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/internal/fields"
+	"warren/internal/tuning"
+	"warren/mq"
+)
+
+// Until a round is committed, a standby stores both its last instant and the new messages. If its disk cannot
+// hold both, it gives up that instant, and continues as in a first copy with the messages that are still valid.
+
+const (
+	// alarmBytesMax is how much a group may receive during a resource alarm.
+	alarmBytesMax = 16 << 20
+	// alarmTimeout is how long a round waits for an alarm to end.
+	alarmTimeout = 12 * time.Second
+	// measureBytes is how much a round copies between two measurements of the disk. A fast link could otherwise fill
+	// a small disk before its alarm, and leave no space for pruning.
+	measureBytes = 4 << 20
+	// pruneLag is the lag from which a round spends a step on pruning.
+	pruneLag = 5 * time.Second
+)
+
+var (
+	errAlarm     = errors.New("this standby has a memory or disk alarm: run doctor on it")
+	errDiskAlarm = errors.New("this standby has a disk alarm: run doctor on it")
+	errFreeing   = errors.New("this standby has a disk alarm, and deletes what the primary has removed before it copies the rest")
+)
+
+func (r *round) canPrune() bool { return r.Meta.View().Level() >= meta.LevelRecovery }
+
+// prune drops the messages that the round's images no longer have, as far as the state allows.
+func (r *round) prune(ctx context.Context, transfers []*transfer) error {
+	if !r.canPrune() || r.pointMs-r.st.PointMs < pruneLag.Milliseconds() {
+		return nil
+	}
+	step := queue.MirrorStep{Action: queue.MirrorPrune, Round: r.st.Revision, Committed: r.st.Round}
+	if r.st.IncompleteSinceMs != 0 {
+		step.Action = queue.MirrorPruneCommitted
+	}
+	err := inParallel(ctx, transfers, func(ctx context.Context, t *transfer) (err error) {
+		t.wants, err = r.step(ctx, t.group.ID, &step, true)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return r.measureHeldBytes(ctx)
+}
+
+func (r *round) measureHeldBytes(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	var sum atomic.Int64
+	err := inParallel(ctx, r.prepared, func(ctx context.Context, g mq.GroupID) error {
+		b, err := r.Peers.CallLeader(ctx, peer.CallStandby, g, []byte{callSize})
+		p := fields.Read(b)
+		sum.Add(p.Int())
+		return err
+	})
+	if err == nil {
+		r.st.HeldBytes = sum.Load()
+	}
+	return err
+}
+
+// awaitSpace waits until the group may receive more messages. Of wantedBytes, it still lacks lackingBytes.
+func (t *transfer) awaitSpace(ctx context.Context, wantedBytes, lackingBytes int64) error {
+	// A commit frees space, so an alarm must not stop a small round that leaves fewer bytes than there are now.
+	small := tuning.Lower(t.Limits.StandbySlackBytes, int64(alarmBytesMax))
+	if t.cutBytes < t.st.HeldBytes && wantedBytes <= small {
+		return nil
+	}
+	if t.LowOnDisk(t.group.ID) && t.canPrune() && !t.reclaimed.Swap(true) {
+		step := queue.MirrorStep{Action: queue.MirrorReclaim, Round: t.st.Revision, Committed: t.st.Round}
+		if err := t.stepAll(ctx, t.prepared, step); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, alarmTimeout)
+	defer cancel()
+	switch {
+	case t.AwaitAlarms(ctx, t.group.ID) == nil:
+		return nil
+	case t.LowOnDisk(t.group.ID) && lackingBytes > small:
+		return errDiskAlarm
+	}
+	return errAlarm
+}
+
+// giveUpInstantIfFull takes the error of a round's transfers, and returns that of the round. If only the
+// committed messages leave no space for the cut, it records that the copy is incomplete. The next round then
+// prunes them, so no promotion can take the remainder for one instant.
+func (r *round) giveUpInstantIfFull(ctx context.Context, failure error) error {
+	cutFits := r.cutBytes < r.st.HeldBytes
+	if !errors.Is(failure, errDiskAlarm) || !cutFits || r.st.Round == 0 || !r.canPrune() {
+		return failure
+	}
+	next := r.st
+	next.IncompleteSinceMs = r.st.PointMs
+	next.Round, next.PointMs = 0, 0 // all groups have committed that round before this one began
+	if err := r.commit(ctx, &next, 0); err != nil {
+		return err
+	}
+	r.st, r.index, r.cursors = next, 0, nil
+	r.Log.Warn("the standby has no space for both its old and its new messages; its copy is incomplete until it has caught up")
+	return errFreeing
+}
+
+// incompleteCopy describes a standby that has no replication point.
+func (st *state) incompleteCopy() string {
+	if st.IncompleteSinceMs == 0 {
+		return "the first copy is incomplete"
+	}
+	return fmt.Sprintf("the copy is incomplete, because this standby ran out of disk space: it may lack any message that the primary has received, moved or dead-lettered since %s",
+		time.UnixMilli(st.IncompleteSinceMs).UTC().Format("2006-01-02 15:04:05 UTC"))
+}
+
+func (st *state) refuseIncomplete() error {
+	return refuse("%s: wait until it has caught up or, if the primary is lost, add --force to keep the messages that have arrived", st.incompleteCopy())
+}
