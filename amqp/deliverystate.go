@@ -88,7 +88,7 @@ func (o *writeQueue) queueDelivery(c *consumer, d *mq.Delivery) {
 	c.lastTag = state.lastTag
 	o.add(&item{
 		kind: itemDeliver, redelivered: d.Redelivered, channel: c.ch.number,
-		tag: state.lastTag, consumerID: d.Consumer, queue: d.Queue, seq: d.Seq, content: d.Content, memory: d.Memory, consumer: c,
+		tag: state.lastTag, consumerID: d.Consumer, queue: d.Queue, seq: d.Seq, stamp: d.Stamp, content: d.Content, memory: d.Memory, consumer: c,
 	})
 }
 
@@ -104,7 +104,7 @@ func (o *writeQueue) queueGetOk(ch *channel, d *mq.Delivery, noAck bool) {
 	}
 	o.add(&item{
 		kind: itemGetOk, redelivered: d.Redelivered, noAck: noAck, channel: ch.number,
-		tag: state.lastTag, content: d.Content, remainingMessages: d.Remaining, queue: d.Queue, seq: d.Seq, lineageHash: ch.link.lineageHash,
+		tag: state.lastTag, content: d.Content, remainingMessages: d.Remaining, queue: d.Queue, seq: d.Seq, stamp: d.Stamp, lineageHash: ch.link.lineageHash,
 	})
 }
 

@@ -26,11 +26,11 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // messageIdentity returns an id that is the same for each delivery of a message and differs between messages.
 // A queue's id is never reused within one Config.Lineage, and the queue's sequence numbers only increase,
-// even when it moves to another group. Only a restore from an older backup repeats sequence numbers;
-// mq.Evidence handles that case.
-func (h *lineageHash) messageIdentity(q mq.QueueID, seq mq.Seq, c mq.Content) (id [16]byte) {
+// even when it moves to another group. Only a start from restored disks repeats sequence numbers, and it
+// does not repeat their stamps. For messages without a stamp, mq.Evidence handles most such cases.
+func (h *lineageHash) messageIdentity(q mq.QueueID, seq mq.Seq, stamp uint32, c mq.Content) (id [16]byte) {
 	sum := uint64(crc32.Checksum(c.Body(), castagnoli))
-	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(h[:])^uint64(q))
+	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(h[:])^uint64(q)^uint64(stamp)<<32)
 	binary.BigEndian.PutUint64(id[8:], binary.BigEndian.Uint64(h[8:])^uint64(seq)^sum<<32)
 	return id
 }
@@ -104,7 +104,7 @@ func (w *encoder) encodeGetOkForLink(it item) error {
 // that a link forwards the same content in each attempt.
 func (w *encoder) prepareForLink(it *item, hash *lineageHash) {
 	if hash != nil && it.seq != 0 { // a direct reply has no queue
-		w.Buf = wire.AppendIdentity(w.Buf, it.channel, hash.messageIdentity(it.queue, it.seq, it.content))
+		w.Buf = wire.AppendIdentity(w.Buf, it.channel, hash.messageIdentity(it.queue, it.seq, it.stamp, it.content))
 	}
 	if it.redelivered {
 		it.content = format.WithoutCounts(it.content)

@@ -35,6 +35,7 @@ type item struct {
 	noAck             bool // for itemGetOk
 	channel           uint16
 	remainingMessages uint32
+	stamp             uint32
 	tag               uint64
 	consumerID        mq.ConsumerID
 	queue             mq.QueueID

@@ -15,6 +15,8 @@ type Delivery struct {
 	Memory Memory
 	// Remaining is the number of ready messages left in the queue. Only Session.Get sets it.
 	Remaining uint32
+	// Stamp distinguishes the messages to which a restored cluster has given one Queue and Seq. It is 0 if unknown.
+	Stamp uint32
 }
 
 // Memory is a reference-counted buffer. It is reused after the last Release.

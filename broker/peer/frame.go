@@ -82,6 +82,27 @@ func RedeliveryMarks(note uint8) byte { return 1 + note }
 // NoteOfMarks returns the note in the marks of a delivery.
 func NoteOfMarks(marks byte) uint8 { return max(marks, 1) - 1 }
 
+// StampShift places mq.Delivery.Stamp above the count of ready messages, in the response to a CallGet.
+const StampShift = 32
+
+// AppendStampedQueue appends the queue ID of a delivery. If its stamp differs from the previous one in the frame,
+// a 0 and the stamp come first. Stamps exist since meta.LevelRecovery.
+func AppendStampedQueue(f []byte, id mq.QueueID, stamp, previous uint32) []byte {
+	if stamp != previous {
+		f = fields.AppendUint(append(f, 0), uint64(stamp))
+	}
+	return fields.AppendUint(f, uint64(id))
+}
+
+// ReadStampedQueue decodes the output of AppendStampedQueue, and updates stamp.
+func ReadStampedQueue(p *fields.Reader, stamp *uint32) mq.QueueID {
+	if id := p.Uint(); id != 0 {
+		return mq.QueueID(id)
+	}
+	*stamp = uint32(p.Uint())
+	return mq.QueueID(p.Uint())
+}
+
 // BatchUnreadable is a result code in addition to those of queue.Code. It means that the leader cannot decode
 // the batch. Nodes support it from meta.LevelFenced on.
 const BatchUnreadable = 0x7f

@@ -21,9 +21,10 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 	fromFormerLeader := t.isFormerLeader(g, from, term)
 	var refused []peer.Unacked
 	var c *consumer
+	var stamp uint32
 	now := time.Now()
 	for p.More() {
-		q, id, seq := mq.QueueID(p.Uint()), mq.ConsumerID(p.Uint()), mq.Seq(p.Uint())
+		q, id, seq := peer.ReadStampedQueue(p, &stamp), mq.ConsumerID(p.Uint()), mq.Seq(p.Uint())
 		marks, content := p.Byte(), p.Bytes()
 		body, valid := mq.ParseContent(content)
 		if p.Err() != nil || !valid {
@@ -37,7 +38,7 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 		if isStale && !c.acceptsFromFormerLeader() {
 			continue // the resume to the queue's current leader did not list the message
 		}
-		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: marks != 0 || isStale, Note: peer.NoteOfMarks(marks), Content: body}
+		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Stamp: stamp, Redelivered: marks != 0 || isStale, Note: peer.NoteOfMarks(marks), Content: body}
 		if c != nil && c.noteDeliveryAndCheckStall(now) {
 			d.Content = slices.Clone(body) // otherwise a small message would pin the whole frame
 		} else {
@@ -58,7 +59,8 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 // refused message is sent back to the leader.
 func (t *tracker) handleBodyRef(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
-	d := mq.Delivery{Group: g, Queue: mq.QueueID(p.Uint()), Consumer: mq.ConsumerID(p.Uint()), Seq: mq.Seq(p.Uint())}
+	d := mq.Delivery{Group: g}
+	d.Queue, d.Consumer, d.Seq = peer.ReadStampedQueue(p, &d.Stamp), mq.ConsumerID(p.Uint()), mq.Seq(p.Uint())
 	marks, body := p.Byte(), peer.ReadBody(from, p)
 	if p.Err() != nil {
 		t.slog.Error("dropped a malformed delivery", "peer", from, "group", g)

@@ -3,7 +3,6 @@ package session
 import (
 	"context"
 	"errors"
-	"math"
 
 	"warren/broker/peer"
 	"warren/broker/topology/arguments"
@@ -191,7 +190,9 @@ func readGetResult(c *consumer, from mq.NodeID, response []byte) (r getResult, e
 	if kind == peer.GotNothing {
 		return r, p.Err()
 	}
-	r.delivery = mq.Delivery{Consumer: c.id, Group: c.group(), Queue: c.queue.ID, Seq: mq.Seq(p.Uint()), Redelivered: p.Bool(), Remaining: uint32(min(p.Uint(), math.MaxUint32))}
+	r.delivery = mq.Delivery{Consumer: c.id, Group: c.group(), Queue: c.queue.ID, Seq: mq.Seq(p.Uint()), Redelivered: p.Bool()}
+	packed := p.Uint()
+	r.delivery.Remaining, r.delivery.Stamp = uint32(packed), uint32(packed>>peer.StampShift)
 	if kind == peer.GotLent {
 		r.body, r.found = peer.ReadBody(from, &p), true
 	} else {

@@ -40,6 +40,7 @@ type output struct {
 	node     mq.NodeID
 	frame    []byte // nil if no deliveries are buffered
 	messages int
+	stamp    uint32 // of the last delivery in frame
 }
 
 func (dv *deliveries) forgetNode(id mq.NodeID) { delete(dv.outputs, id) }
@@ -119,7 +120,7 @@ func (dv *deliveries) flush(out *output) {
 	dv.frameBytes = max(bytes, dv.frameBytes-dv.frameBytes/8)
 	dv.lane.SendOwned(out.node, out.frame)
 	out.Sent(out.messages, bytes)
-	out.frame, out.messages = nil, 0
+	out.frame, out.messages, out.stamp = nil, 0, 0
 }
 
 func (dv *deliveries) dispatchQueue(q *leaderQueue) {
@@ -297,7 +298,7 @@ func (dv *deliveries) sendBodyRef(out *output, q *leaderQueue, k dispatch.Key, s
 	head, bodyBytes := dv.prepareContent(q, k, seq, redelivered, c.Head()), len(c.Body())
 	f := fields.AppendUint(append(make([]byte, 0, 64+len(head)), peer.FrameBodyRef), uint64(dv.group))
 	f = fields.AppendUint(f, dv.l.term)
-	f = fields.AppendUint(f, uint64(q.id))
+	f = peer.AppendStampedQueue(f, q.id, dv.stampOf(q, seq), 0)
 	f = fields.AppendUint(f, uint64(k.Consumer))
 	f = fields.AppendUint(f, uint64(seq))
 	f = append(f, dv.deliveryMarks(q, seq, redelivered))
@@ -316,7 +317,9 @@ func (dv *deliveries) appendDelivery(out *output, q *leaderQueue, k dispatch.Key
 		f = fields.AppendUint(f, dv.l.term)
 	}
 	f = dv.buffers.Grow(f, deliveryHeadBytes+len(content))
-	f = fields.AppendUint(f, uint64(q.id))
+	stamp := dv.stampOf(q, seq)
+	f = peer.AppendStampedQueue(f, q.id, stamp, out.stamp)
+	out.stamp = stamp
 	f = fields.AppendUint(f, uint64(k.Consumer))
 	f = fields.AppendUint(f, uint64(seq))
 	f = append(f, dv.deliveryMarks(q, seq, redelivered))
@@ -393,7 +396,8 @@ func (dv *deliveries) respondToGet(q *leaderQueue, a peer.Request, k dispatch.Ke
 	b := append(make([]byte, 0, 32), kind)
 	b = fields.AppendUint(b, uint64(seq))
 	b = fields.AppendBool(b, redelivered)
-	b = fields.AppendUint(b, min(dv.l.queueCounts(q.id).Ready, math.MaxUint32))
+	ready := min(dv.l.queueCounts(q.id).Ready, math.MaxUint32)
+	b = fields.AppendUint(b, ready|uint64(dv.stampOf(q, seq))<<peer.StampShift)
 	to := dv.flow.To(a.From)
 	if kind == peer.GotWhole {
 		a.OKJoined(b, content)

@@ -144,7 +144,7 @@ func newLeader(c *core, term uint64) *leader {
 	_, local := c.group.Local()
 	l.proposer = proposer.New(proposer.Options{
 		Mu: &c.mu, Log: c.log, Local: local, Term: term, NowMs: c.nowMs, Buffers: c.buffers, Limits: c.limits, Logger: c.slog, Resend: l.batches.requestResend,
-		Scarcity: c.cpuScarcity,
+		Scarcity: c.cpuScarcity, Stamp: c.drawStamp(),
 	})
 	return l
 }

@@ -135,6 +135,9 @@ func (q *Queue) digest() uint64 {
 	for _, w := range q.windows() {
 		h = mix(h, w.digest())
 	}
+	for _, r := range q.Stamps() {
+		h = mix(mix(mix(h, uint64(r.First)), uint64(r.Last)), uint64(r.Stamp))
+	}
 	if q.wasRelocated() { // added without a new DigestVersion, because older builds cannot read a relocated queue
 		h = mix(mix(h, q.Attempt()), uint64(q.phase))
 	}

@@ -46,6 +46,7 @@ const (
 	partUnreserve          = 0x4B // uvarint queue | uvarint upTo. Since level 20
 	partMirror             = 0x4C // see MirrorStep. Since level 23
 	partNameBranch         = 0x4D // uvarint name. Since level 24
+	partStamp              = 0x53 // u32 stamp. Since level 24
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
@@ -175,6 +176,9 @@ func checkPart(opcode byte, payload []byte) error {
 		return err
 	case partNameBranch:
 		_, err := parseNameBranch(payload)
+		return err
+	case partStamp:
+		_, err := parseStamp(payload)
 		return err
 	case partDrop:
 		_, _, _, err := parseRange(payload)

@@ -42,6 +42,7 @@ type Queue struct {
 	base         uint64
 	notes        *notes      // nil if there is none
 	extra        *extraState // nil for most queues
+	stamps       *Stamps     // nil if there is none
 	holesDigest  uint64      // digest of the settled seqs between front and lastSeq; see holeDigest
 	summedDigest uint64      // this queue's contribution to State.digestSum
 	changedIn    uint64      // see changeLog

@@ -91,7 +91,7 @@ func (im *Images) Add(q *Queue, command mq.Content) {
 	}
 	head := fields.AppendUint(fields.AppendBytes(make([]byte, 0, 64), command), q.Attempt())
 	head = fields.AppendBytes(append(head, byte(q.phase)), closure)
-	head = q.appendInVersion(append(head, snapshotVersionMirror), snapshotVersionMirror)
+	head = q.appendInVersion(append(head, q.imageVersion()), q.imageVersion())
 	added := queueImage{id: q.id, payload: head}
 	if q.isCompacted() {
 		added.index = q.Index().Clone()
@@ -162,7 +162,7 @@ func parseImage(record []byte) (x image, ok bool) {
 // decodeQueue returns the queue of a recordQueue, or nil if it is malformed.
 func (x *image) decodeQueue() *Queue {
 	isFrozen := x.phase == phaseFrozen && x.attempt != 0 && len(x.closure) == 0
-	if x.version != snapshotVersionMirror || !(x.phase == phaseResident || isFrozen) {
+	if x.version < snapshotVersionMirror || x.version > snapshotVersionRecovery || !(x.phase == phaseResident || isFrozen) {
 		return nil
 	}
 	q, rest, err := restoreQueueInVersion(x.state, x.version)

@@ -83,8 +83,8 @@ func (s *State) AppendPartial(dst []byte, id mq.QueueID) []byte {
 func (s *State) appendActivation(dst []byte, q *Queue) []byte {
 	version := byte(snapshotVersionTerms)
 	switch {
-	case q.wasPromoted():
-		version = snapshotVersionMirror
+	case q.wasPromoted(), q.hasStamps():
+		version = q.imageVersion()
 		q = q.withoutLocalState()
 	case q.hasEpoch():
 		version = snapshotVersionEpochs
@@ -201,7 +201,7 @@ func (m *copiedMessage) next(b []byte) []byte {
 
 // restoreQueue reads what AppendQueue wrote.
 func restoreQueue(b []byte) (*Queue, error) {
-	if len(b) == 0 || !slices.Contains([]byte{snapshotVersionTerms, snapshotVersionCounting, snapshotVersionClaims, snapshotVersionAnnotations, snapshotVersionEpochs, snapshotVersionMirror}, b[0]) {
+	if len(b) == 0 || !slices.Contains([]byte{snapshotVersionTerms, snapshotVersionCounting, snapshotVersionClaims, snapshotVersionAnnotations, snapshotVersionEpochs, snapshotVersionMirror, snapshotVersionRecovery}, b[0]) {
 		return nil, errSnapshot
 	}
 	q, rest, err := restoreQueueInVersion(b[1:], b[0])

@@ -68,6 +68,7 @@ const (
 	// Epoch. They come from a MirrorStep (feature level 23).
 	snapshotVersionMirror = 17
 	// Version 18 adds the lineage and the bases of patches after the mirror (feature level 24).
+	// It also adds each queue's Stamps after its last seq at a promotion.
 	snapshotVersionRecovery = 18
 )
 
@@ -200,6 +201,9 @@ func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 	if version >= snapshotVersionMirror {
 		dst = binary.AppendUvarint(dst, uint64(q.promotedAt()))
 	}
+	if version >= snapshotVersionRecovery {
+		dst = q.Stamps().AppendTo(dst)
+	}
 	if version >= snapshotVersionCompacted {
 		dst = fields.AppendBool(dst, q.isCompacted()) // appendHead adds the index
 	}
@@ -243,6 +247,9 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 	if err == nil && version >= snapshotVersionMirror {
 		b = q.restorePromotion(b) // restoreIndex reports an error
 	}
+	if err == nil && version >= snapshotVersionRecovery {
+		b = q.restoreStamps(b)
+	}
 	if err == nil && version >= snapshotVersionCompacted {
 		if b = q.restoreIndex(b); b == nil {
 			err = errSnapshot
@@ -258,6 +265,9 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
 	if s.hasLineage() || s.mirror.hasBases() { // a lineage implies counting
+		return snapshotVersionRecovery
+	}
+	if s.HasStamps() { // stamps imply counting
 		return snapshotVersionRecovery
 	}
 	if s.mirror != nil || slices.ContainsFunc(s.sortedQueues, (*Queue).wasPromoted) { // a MirrorStep implies counting

@@ -24,6 +24,7 @@ type State struct {
 	countsRemovals bool   // see IsCountingRemovals
 	sourceID       uint64 // see Source
 	lastTicket     Ticket
+	entryStamp     uint32 // of the entry that is being applied, and otherwise 0
 	lastTurn       uint64 // the last Handover.Turn
 
 	mirror  *mirror         // nil unless the group has been passive
@@ -87,6 +88,9 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 				n.recordResult(batch.origin.Seq, result.Refused, result.Outcomes)
 			}
 			fx.Results = append(fx.Results, result)
+		case partStamp:
+			s.startCounting()
+			s.entryStamp, _ = parseStamp(payload)
 		case partDrop:
 			id, first, last, _ := parseRange(payload)
 			s.settle(id, first, last, mq.Acknowledged, fx)
@@ -149,6 +153,7 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			}
 		}
 	}
+	s.entryStamp = 0
 	return nil
 }
 
@@ -302,6 +307,9 @@ func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, guard *enque
 		return Stored
 	}
 	seq := q.push(&s.bitmaps)
+	if s.entryStamp != 0 {
+		q.stampLast(s.entryStamp)
+	}
 	if bury {
 		q.markBuried(seq)
 	}

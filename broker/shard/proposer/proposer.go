@@ -60,7 +60,8 @@ type Options struct {
 	Logger  *slog.Logger
 	// Scarcity, if set, returns the share of entryPace that applies; see settings.Config.CPUScarcity.
 	Scarcity func() float64
-	Resend   func() // called after a failed proposal: the nodes must resend their unanswered batches
+	Stamp    func() uint32 // if set, returns the stamp of new messages, or 0; see queue.AppendStamp
+	Resend   func()        // called after a failed proposal: the nodes must resend their unanswered batches
 }
 
 // Proposer builds and proposes the entries of one term.
@@ -217,6 +218,7 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	// The term makes decisions of this leader void in any other term: an entry
 	// can wait inside Raft while leadership is lost and won again.
 	entry = queue.AppendEntry(p.allocate(size+32), p.o.Term, p.o.NowMs())
+	entry = p.appendStamp(entry)
 	before := p.queued
 	for i := range p.parts[:n] {
 		x := &p.parts[i]
@@ -241,6 +243,16 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	}
 	p.inFlight++
 	return entry, own
+}
+
+func (p *Proposer) appendStamp(entry []byte) []byte {
+	if p.o.Stamp == nil || len(p.batches) == 0 {
+		return entry
+	}
+	if stamp := p.o.Stamp(); stamp != 0 {
+		return queue.AppendStamp(entry, stamp)
+	}
+	return entry
 }
 
 // dropParts removes the first n parts. It moves the others only if they are few: each deletion of a

@@ -29,6 +29,7 @@ func TestRestoredSourceMessagesArrive(t *testing.T) {
 		redelivered bool
 	}{
 		"equal messages":              {id: "old"},
+		"equal and redelivered":       {id: "old", redelivered: true},
 		"redelivered with another ID": {id: "new", redelivered: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -56,6 +57,25 @@ func TestRestoredSourceMessagesArrive(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestEqualMessagesOfRestoredStreamArrive(t *testing.T) {
+	simulateOnce(t, 1, func(f *onceFixture) {
+		f.src.DeclareQueue("events", amqp091.Table{"x-queue-type": "stream"})
+		f.dst.SetParameter("shovel", "s", linktest.Object{
+			"src-uri": f.src.URIs(), "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "out", "reconnect-delay": 1,
+			"src-consumer-args": linktest.Object{"x-stream-offset": "first"},
+		})
+		restore := cluster.Copy(f.src.Cluster)
+		check(f.t, f.src.Heal())
+		f.src.Publish("", "events", "tick")
+		f.dst.AwaitReady("out", 1)
+
+		restore()
+		check(f.t, f.src.Heal())
+		f.src.Publish("", "events", "tick")
+		f.dst.AwaitReady("out", 2)
+	})
 }
 
 // The restarts raise the link's epoch, and the restore lowers it.
