@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"warren/broker/admin/backup"
+	"warren/fsm/fork"
 	"warren/mq"
 )
 
@@ -19,4 +20,9 @@ func (b *Broker) backupGroup(g mq.GroupID) backup.Group {
 // See backup.Open for partial.
 func (b *Broker) Capture(ctx context.Context, partial bool) (*backup.Reader, error) {
 	return backup.Open(ctx, b.peers, b.meta, b.Router(), b.nowMs, partial)
+}
+
+// Holds reports for each message whether it is still in its queue or stream.
+func (b *Broker) Holds(ctx context.Context, messages []fork.Message) ([]bool, error) {
+	return backup.Holds(ctx, b.peers, b.meta, b.meta.View, messages)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"warren/fsm/fork"
 	"warren/fsm/meta"
 	"warren/fsm/stream"
 	"warren/management/api"
@@ -27,6 +29,10 @@ type Backups interface {
 	// RestoreStream is like RestoreMessages for consecutive parts of a stream. complete is false if the
 	// stream cannot accept all parts, because it has other messages or publishers, or lacks earlier parts.
 	RestoreStream(ctx context.Context, target *meta.Queue, sourceID uint64, parts []stream.Part) (enqueued int, complete bool, err error)
+	// RescueStream is like RestoreMessages for the chunks of a stream, which get new offsets.
+	RescueStream(ctx context.Context, target *meta.Queue, sourceID uint64, parts []stream.Part) (enqueued int, err error)
+	// Holds reports for each message whether it is still in its queue or stream.
+	Holds(ctx context.Context, messages []fork.Message) ([]bool, error)
 }
 
 const (
@@ -40,6 +46,11 @@ const (
 	backupRateMax = 1 << 20
 	// omittedHeader holds the number of queues and streams that a backup omits.
 	omittedHeader = "Warren-Omitted"
+	// pointHeader holds the replication point of a standby's backup, and warningHeader why a backup is outdated.
+	pointHeader   = "Warren-Replication-Point"
+	warningHeader = "Warren-Warning"
+	// questionBytesMax limits a backup.Question.
+	questionBytesMax = 8 << 20
 )
 
 // requireBackupAccess admits only administrators, because a backup contains all users' messages. It also
@@ -104,6 +115,13 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set(omittedHeader, strconv.Itoa(len(snapshot.Omitted)))
+	if pointMs := snapshot.Source.PointMs; pointMs != 0 {
+		w.Header().Set(pointHeader, time.UnixMilli(pointMs).UTC().Format(time.RFC3339Nano))
+	}
+	if warning := snapshot.Source.Warning(); warning != "" {
+		w.Header().Set(warningHeader, warning)
+		s.log.Warn("backing up outdated data", "operator", o.Name, "reason", warning)
+	}
 	out := &rateLimitedWriter{ctx: r.Context(), w: w, control: control, bytesPerSecond: float64(rate) * (1 << 20)}
 	messages, err := snapshot.Write(r.Context(), out)
 	if err != nil {
@@ -145,6 +163,47 @@ func (p *rateLimitedWriter) Write(b []byte) (int, error) {
 	return n, p.ctx.Err()
 }
 
+// serveCompare answers a backup.Question.
+func (s *Server) serveCompare(w http.ResponseWriter, r *http.Request, _ *operator) {
+	control := http.NewResponseController(w)
+	_ = control.SetReadDeadline(time.Now().Add(2 * pieceTimeout))
+	_ = control.SetWriteDeadline(time.Now().Add(3 * pieceTimeout))
+	var question backup.Question
+	var messages []fork.Message
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, questionBytesMax)).Decode(&question)
+	if err == nil {
+		messages, err = fork.ParseMessages(question.Messages)
+	}
+	if err != nil {
+		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitData, "the request is malformed: %v", err))
+		return
+	}
+	if len(messages) == 0 {
+		writeJSON(w, http.StatusOK, backup.Relate(s.source.Metadata.View(), &question))
+		return
+	}
+	held, err := s.compareMessages(r.Context(), messages)
+	if err != nil {
+		code, apiErr := toAPIError(err)
+		writeControlError(w, code, apiErr)
+		return
+	}
+	writeJSON(w, http.StatusOK, backup.Answer{Held: held})
+}
+
+func (s *Server) compareMessages(ctx context.Context, messages []fork.Message) ([]bool, error) {
+	if err := meta.CheckFeature(s.source.Metadata.View(), "comparing messages", meta.LevelRecovery); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
+	defer cancel()
+	held, err := s.source.Backups.Holds(ctx, messages)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = api.Refused(api.ExitUnavailable, "timed out comparing the backup with a queue")
+	}
+	return held, err
+}
+
 // serveRestore restores one piece of a backup into its queue.
 func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operator) {
 	if e := s.source.Metadata.View().PassiveError(); e != nil {
@@ -174,7 +233,7 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 	p.ShiftExpiry(time.Now().UnixMilli())
 	ctx, cancel := context.WithTimeout(r.Context(), pieceTimeout)
 	defer cancel()
-	result, err := s.restorePiece(ctx, p, target)
+	result, err := s.restorePiece(ctx, p, target, r.URL.Query().Get(backup.RescueParameter) == "true")
 	if err != nil {
 		s.log.Warn("failed to restore messages", "vhost", sourceQueue.VHost, "queue", sourceQueue.Name, "operator", o.Name, "err", err)
 		if errors.Is(err, context.DeadlineExceeded) {
@@ -187,7 +246,7 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 	writeJSON(w, http.StatusOK, result)
 }
 
-func (s *Server) restorePiece(ctx context.Context, p *backup.ParsedPiece, target *meta.Queue) (r api.Restored, err error) {
+func (s *Server) restorePiece(ctx context.Context, p *backup.ParsedPiece, target *meta.Queue, isRescue bool) (r api.Restored, err error) {
 	if p.NeedsAMQP10() {
 		if err := meta.CheckFeature(s.source.Metadata.View(), "restoring AMQP 1.0 messages", meta.LevelAMQP10); err != nil {
 			return r, err
@@ -199,6 +258,8 @@ func (s *Server) restorePiece(ctx context.Context, p *backup.ParsedPiece, target
 		r.Conflict = "the cluster has a queue of that name"
 	case !isStream && target.IsStream():
 		r.Conflict = "the cluster has a stream of that name"
+	case isStream && isRescue:
+		r.Entered, err = s.source.Backups.RescueStream(ctx, target, source, p.Parts)
 	case isStream:
 		var complete bool
 		if r.Entered, complete, err = s.source.Backups.RestoreStream(ctx, target, source, p.Parts); !complete {

@@ -220,7 +220,7 @@ func TestBackupRequiresAdministrator(t *testing.T) {
 	n.Tags["ann"] = []string{"administrator:/", "monitoring", "policymaker"}
 	n.Apply(meta.UserPut{Name: "ann"})
 	n.Apply(meta.PermissionSet{User: "ann", VHost: "/"})
-	for _, name := range []string{"backup", "restore"} {
+	for _, name := range []string{"backup", "restore", "restore/compare"} {
 		r := httptest.NewRequestWithContext(t.Context(), "POST", "/api/warren/"+name, nil)
 		r.RemoteAddr = localAddr
 		r.SetBasicAuth("ann", "ann")
@@ -248,11 +248,11 @@ func TestRestoreRetryCreatesMissingBindings(t *testing.T) {
 	if _, err := runCtl(t, source, "", "backup", nil, file); err != nil {
 		t.Fatal(err)
 	}
-	target := &managementtest.Node{Tags: source.Tags, Err: errors.New("the response is lost")}
+	target := &managementtest.Node{Tags: source.Tags, DeclareErr: errors.New("the response is lost")}
 	if _, err := runCtl(t, target, "", "restore", nil, file, "a"); err == nil {
 		t.Fatal("restore succeeded, want an error")
 	}
-	target.Err = nil
+	target.DeclareErr = nil
 	target.DeclareIn("a", 1)
 	if got := restoredBindings(t, target, file, "a"); len(got) != 1 {
 		t.Errorf("retry declared bindings %q, want one", got)

@@ -62,6 +62,7 @@ func (s *Service) Promote(ctx context.Context, o PromoteOptions) (Status, error)
 		default:
 			status = StatusOf(v, s.NowMs())
 			st.Test = o.Test
+			st.planFork(v, s.NowMs())
 			st.beginPromotion(v)
 		}
 		return nil

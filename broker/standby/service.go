@@ -96,6 +96,8 @@ func (s *Service) taskOf(st state) func(context.Context, state) error {
 	switch {
 	case st.Role == meta.SiteStandby:
 		return s.follow
+	case st.Role == meta.SitePromoting && st.Fork != nil:
+		return s.saveFork
 	case st.Role == meta.SitePromoting:
 		return s.activateGroups
 	case st.Role == meta.SiteStopping:

@@ -41,6 +41,7 @@ type state struct {
 
 	MustClear      bool               // a standby's groups may have messages of another history
 	MustSuspend    bool               // a superseded cluster's groups may be active
+	Fork           *pendingFork       // a promotion must record it first
 	Activate       queue.MirrorAction // how a promotion activates the groups
 	Offered        bool               // a primary waits for a standby that accepts a handover
 	OfferedURLs    []string           // of that standby

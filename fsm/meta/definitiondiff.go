@@ -39,6 +39,9 @@ const LinkFilePrefix = "link_file:"
 const DefinitionsDigestSetting = "definitions_digest"
 
 func isCopiedSetting(name string) bool {
+	if isForkSetting(name) {
+		return true
+	}
 	if parameter, ok := GlobalParameterName(name); ok {
 		return parameter != clusterNameParameter
 	}

@@ -201,9 +201,9 @@ func (s *State) isLocalOp(op Op) bool {
 	case SiteChange, SiteStage, NameBranch, Release, Attribution:
 		return true
 	case SettingPut:
-		return !isCopiedSetting(op.Name)
+		return s.isLocalSetting(op.Name)
 	case SettingDelete:
-		return !isCopiedSetting(op.Name)
+		return s.isLocalSetting(op.Name)
 	case QueueDelete:
 		q := s.queueByID(op.IfID)
 		return q != nil && q.Owner != 0

@@ -30,3 +30,11 @@ func (q *Queue) restorePromotion(b []byte) []byte {
 	}
 	return b
 }
+
+// CommittedLast returns the last seq of a mirrored queue, without the messages that a promotion would drop.
+func (s *State) CommittedLast(q *Queue) mq.Seq {
+	if first := s.FirstUncommitted(q.id); first != 0 {
+		return first - 1
+	}
+	return q.lastSeq
+}

@@ -11,14 +11,15 @@ import (
 // A command is sent as the body of a message with the flag queue.StreamCommand. It therefore has the
 // guarantees of a message: it is applied once, in its node's order, and may be sent in parts.
 const (
-	commandPublish     = 1 // reference | { uvarint ID | u8 has filter | filter, if it has one | entry }*
-	commandStoreOffset = 2 // name | uvarint offset
-	commandConfigure   = 3 // uvarint segment bytes | u8 filter bytes
-	commandTrim        = 4 // uvarint first offset
-	commandImport      = 5 // uvarint source | Part
-	commandRaiseOffset = 6 // name | uvarint offset
-	commandStage       = 7 // chunk. Since feature level 23
-	commandMirror      = 8 // see Stream.MirrorCommand. Since feature level 23
+	commandPublish     = 1  // reference | { uvarint ID | u8 has filter | filter, if it has one | entry }*
+	commandStoreOffset = 2  // name | uvarint offset
+	commandConfigure   = 3  // uvarint segment bytes | u8 filter bytes
+	commandTrim        = 4  // uvarint first offset
+	commandImport      = 5  // uvarint source | Part
+	commandRaiseOffset = 6  // name | uvarint offset
+	commandStage       = 7  // chunk. Since feature level 23
+	commandMirror      = 8  // see Stream.MirrorCommand. Since feature level 23
+	commandRescue      = 12 // chunk. Since feature level 24
 )
 
 // SegmentBytesMax is the largest configured size of a segment, as in RabbitMQ.
@@ -98,6 +99,11 @@ func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effe
 		}
 	case commandMirror:
 		if s.applyMirrorCommand(id, &p, fx) {
+			return nil
+		}
+	case commandRescue:
+		if isValidChunk(p.Rest()) {
+			s.ensureStream(id).appendRescued(at, p.Rest(), fx)
 			return nil
 		}
 	case commandImport:

@@ -12,6 +12,8 @@ import (
 const (
 	BackupPath  = "/api/warren/backup"
 	RestorePath = "/api/warren/restore"
+	// ComparePath tells a restore which parts of a backup the cluster does not need.
+	ComparePath = "/api/warren/restore/compare"
 )
 
 // Captured is a snapshot of a cluster's durable queues and streams, from which a backup is written. Each Raft

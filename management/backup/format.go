@@ -53,6 +53,7 @@ const (
 	recordAborted     = 5 // replaces the end record, and holds the error text
 	recordPart        = 6 // a stream.Part
 	recordOmitted     = 7 // a Queue that was unavailable
+	recordOrigin      = 8 // the fork.Message of the next message or part
 )
 
 // messageNeedsAMQP10 reports whether a message needs feature level 19.

@@ -13,10 +13,11 @@ import (
 const (
 	amqp10Notice     = "it has AMQP 1.0 messages, which this version cannot read: use a newer version of Warren"
 	deadLetterNotice = "it has waiting dead letters, which this version cannot read: use a newer version of Warren"
+	originNotice     = "it has messages in transit, which this version cannot read: use a newer version of Warren"
 )
 
 func isNotice(kind byte, payload []byte) bool {
-	return kind == recordAborted && (string(payload) == amqp10Notice || string(payload) == deadLetterNotice)
+	return kind == recordAborted && slices.Contains([]string{amqp10Notice, deadLetterNotice, originNotice}, string(payload))
 }
 
 // notices are those that have been written or read.

@@ -11,7 +11,9 @@ import (
 	"hash/crc32"
 	"io"
 
+	"warren/fsm/fork"
 	"warren/fsm/stream"
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -30,13 +32,14 @@ type Reader struct {
 	buf         bytes.Buffer
 }
 
-// Record is one record of a backup. At most one field is set.
+// Record is one record of a backup. At most one field is set, apart from Origin.
 type Record struct {
 	Definitions []byte // valid until the next record is read, like a message's content
 	Omitted     *Queue
 	Queue       *Queue
 	Message     *mq.Stored
-	Part        *stream.Part // valid until the next record is read
+	Part        *stream.Part  // valid until the next record is read
+	Origin      *fork.Message // of a Message or Part that was captured at another position
 }
 
 // NewReader reads the header of a backup.
@@ -91,7 +94,12 @@ func (r *Reader) Next() (x Record, err error) {
 
 // isExpectedKind reports whether a record of a kind may come next.
 func (r *Reader) isExpectedKind(kind byte) bool {
+	if r.prevKind == recordOrigin {
+		return kind == r.contentKind || kind == recordAborted
+	}
 	switch kind {
+	case recordOrigin:
+		return r.contentKind != 0
 	case recordDefinitions:
 		return r.prevKind == 0
 	case recordAborted:
@@ -110,6 +118,14 @@ func (r *Reader) decodeRecord(kind byte, payload []byte) (x Record, err error) {
 	switch kind {
 	case recordDefinitions:
 		x.Definitions = payload
+	case recordOrigin:
+		p := fields.Read(payload)
+		origin := fork.ReadMessage(&p)
+		if p.Done() != nil {
+			return x, damagedErrorf("the origin of a message is malformed")
+		}
+		x, err = r.Next()
+		x.Origin = &origin
 	case recordOmitted:
 		var q Queue
 		q, err = r.readQueue(payload, KindGroup)
@@ -163,6 +179,9 @@ type Contents struct {
 	Queues      []Queue // queues with messages, and streams with messages or tracked names
 	Omitted     []Queue // queues and streams that were unavailable
 	Messages    uint64
+	Source      Source
+
+	lastChunks map[uint64]fork.Message // by stream
 }
 
 // Check verifies a whole backup, and returns its Contents.
@@ -171,7 +190,7 @@ func Check(in io.Reader) (*Contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Contents{Header: r.Header}
+	c := &Contents{Header: r.Header, lastChunks: map[uint64]fork.Message{}}
 	indexByID, current := map[uint64]int{}, 0 // a queue can have several records
 	for {
 		x, err := r.Next()
@@ -181,7 +200,7 @@ func Check(in io.Reader) (*Contents, error) {
 		case err != nil:
 			return nil, err
 		case x.Definitions != nil:
-			c.Definitions = bytes.Clone(x.Definitions)
+			c.Definitions, c.Source = bytes.Clone(x.Definitions), parseSource(x.Definitions)
 		case x.Omitted != nil:
 			c.Omitted = append(c.Omitted, *x.Omitted)
 		case x.Queue != nil:
@@ -191,6 +210,9 @@ func Check(in io.Reader) (*Contents, error) {
 				c.Queues = append(c.Queues, *x.Queue)
 			}
 		case x.Part != nil:
+			if id := c.Queues[current].ID; x.Part.Chunk != nil && x.Origin == nil {
+				c.lastChunks[id] = fork.OfChunk(mq.QueueID(id), x.Part.Chunk.Header())
+			}
 			c.Queues[current].Messages += uint64(x.Part.Messages())
 			c.Messages += uint64(x.Part.Messages())
 		default:

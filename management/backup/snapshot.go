@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"warren/fsm/fork"
 	"warren/fsm/meta"
 	"warren/fsm/stream"
 	"warren/management/api"
@@ -25,6 +26,10 @@ type Captured interface {
 	api.Captured
 	// Omitted returns the queues and streams that were unavailable.
 	Omitted() []*meta.Queue
+	// Source describes the cluster. Begin adds what the View tells.
+	Source() Source
+	// Origin identifies the message that Each or EachPart is passing on, if it was captured at another position.
+	Origin() *fork.Message
 }
 
 // Begin captures a cluster. It reports all errors that can occur before the first write. With partial,
@@ -36,7 +41,9 @@ func Begin(ctx context.Context, source Cluster, cluster, version string, partial
 	}
 	// A newer view could lack a queue whose dead letters the capture has left in it.
 	snapshot := &Snapshot{captured: captured, view: captured.View(), Omitted: queueRecords(captured.Omitted())}
-	d := definitions.ExportForBackup(snapshot.view)
+	snapshot.Source = captured.Source()
+	snapshot.Source.Level = snapshot.view.Level()
+	d := describedFile{definitions.ExportForBackup(snapshot.view), snapshot.Source}
 	d.RabbitMQ, d.Product, d.Version, d.Format, d.ClusterName = mq.RabbitMQVersion, "Warren", version, "cluster", cluster
 	if snapshot.definitions, err = json.Marshal(d); err == nil && len(snapshot.definitions) > payloadBytesMax {
 		err = api.Refused(api.ExitData, "the definitions are %d MiB, but a backup can hold at most %d MiB of definitions", len(snapshot.definitions)>>20, payloadBytesMax>>20)
@@ -51,8 +58,9 @@ func Begin(ctx context.Context, source Cluster, cluster, version string, partial
 // Snapshot is a captured cluster, ready to be written as a backup.
 type Snapshot struct {
 	Omitted []Queue // the queues and streams whose messages the backup lacks
+	Source  Source
 
-	captured    api.Captured
+	captured    Captured
 	view        *meta.View
 	definitions []byte
 }
@@ -90,6 +98,7 @@ func (s *Snapshot) Write(ctx context.Context, out io.Writer) (messages uint64, e
 		if !beginQueue(id) {
 			return nil
 		}
+		s.writeOrigin(w)
 		return w.Part(p)
 	})
 	if err == nil {
@@ -97,6 +106,7 @@ func (s *Snapshot) Write(ctx context.Context, out io.Writer) (messages uint64, e
 			if !beginQueue(id) {
 				return nil
 			}
+			s.writeOrigin(w)
 			return w.Message(x)
 		})
 	}
@@ -105,6 +115,13 @@ func (s *Snapshot) Write(ctx context.Context, out io.Writer) (messages uint64, e
 		return 0, err
 	}
 	return w.End()
+}
+
+// writeOrigin writes nothing while some node of the cluster could not read it.
+func (s *Snapshot) writeOrigin(w *Writer) {
+	if origin := s.captured.Origin(); origin != nil && s.Source.Level >= meta.LevelRecovery {
+		_ = w.Origin(origin) // the next record returns the same error
+	}
 }
 
 func hasStreams(v *meta.View) bool {

@@ -7,6 +7,7 @@ import (
 	"hash"
 	"io"
 
+	"warren/fsm/fork"
 	"warren/fsm/stream"
 	"warren/mq"
 )
@@ -49,6 +50,12 @@ func (w *Writer) Omitted(q *Queue) error { return w.writeRecord(recordOmitted, q
 
 // Queue starts the messages of a queue.
 func (w *Writer) Queue(q *Queue) error { return w.writeRecord(recordQueue, q.append) }
+
+// Origin identifies the next message or part, which was captured on its way out of a queue.
+func (w *Writer) Origin(m *fork.Message) error {
+	w.buf = w.notices.appendOnce(w.buf, originNotice)
+	return w.writeRecord(recordOrigin, m.AppendTo)
+}
 
 // Message adds the queue's next message.
 func (w *Writer) Message(m *mq.Stored) error {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -34,7 +33,9 @@ func backupCommands() []Command {
 				"so the file is created readable only by its owner.\n" +
 				"<path> is a file, an existing directory, or - for standard output. In a directory, the file is named warren-DATE.backup.\n" +
 				"If queues or streams are unavailable, the command names them and fails. With --partial, it omits their messages, and names them " +
-				"in its output and in the file. In a directory, such a file is named warren-DATE.partial-backup, and --keep counts it separately.",
+				"in its output and in the file. In a directory, such a file is named warren-DATE.partial-backup, and --keep counts it separately.\n" +
+				"On a standby, the command prints the replication point, and warns if that is more than 30 seconds old. --keep counts such backups separately too, " +
+				"and deletes no file that has newer data.",
 			Examples: []string{"backup all.backup", "backup --keep 7 /backups", "backup - > all.backup"},
 			NumArgs:  Count{1, 1}, WritesFile: true,
 			Options: []Option{
@@ -57,7 +58,7 @@ func writeBackup(ctx context.Context, l *Line) error {
 	case path == stdioPath: // even if a file has that name
 	case err != nil: // the file does not exist yet, or writing it will report the error
 	case info.IsDir():
-		dir, path = path, filepath.Join(path, backupPrefix+time.Now().UTC().Format("20060102T150405Z")+backupSuffix)
+		dir, path = path, filepath.Join(path, backupPrefix+time.Now().UTC().Format(backupTimeLayout)+backupSuffix)
 	case !info.Mode().IsRegular():
 		return client.Fail(api.ExitUsage, "%s is neither a regular file nor a directory, and the backup would replace it. To write to it, use 'backup - > %s'", path, path)
 	default:
@@ -89,6 +90,7 @@ func writeBackup(ctx context.Context, l *Line) error {
 		if err != nil {
 			return client.Fail(api.ExitUnavailable, "%v\nThe output is not a valid backup.", err)
 		}
+		l.warnIfOutdated(&contents.Source)
 		l.warnAboutOmitted(contents.Omitted)
 		return nil
 	}
@@ -103,10 +105,12 @@ func writeBackup(ctx context.Context, l *Line) error {
 	}
 	l.Print.Summaryf("Backed up all definitions, and %s from %s, to %s (%.1f MiB)",
 		formatCount(contents.Messages, "message"), describeSources(contents), path, float64(bytes)/(1<<20))
+	l.summarizePoint(&contents.Source)
+	l.warnIfOutdated(&contents.Source)
 	l.warnAboutOmitted(contents.Omitted)
 	l.summarizeOmitted(contents.Omitted)
 	if keep > 0 {
-		return removeOldBackups(dir, keep)
+		return removeOldBackups(path, keep)
 	}
 	return nil
 }
@@ -120,6 +124,18 @@ func isCompleteBackup(path string) bool {
 	defer f.Close()
 	r, err := backup.NewReader(f)
 	return err == nil && !r.Partial
+}
+
+func (l *Line) summarizePoint(source *backup.Source) {
+	if source.PointMs != 0 {
+		l.Print.Summaryf("The backup is from a standby. Its replication point is %s.", backup.FormatTime(source.PointMs))
+	}
+}
+
+func (l *Line) warnIfOutdated(source *backup.Source) {
+	if warning := source.Warning(); warning != "" {
+		l.warn("%s.", warning)
+	}
 }
 
 // summarizeOmitted adds a line to a command's summary if the backup lacks the messages of some queues.
@@ -201,39 +217,10 @@ func saveBackup(dir, name string, src io.Reader, target func(*backup.Contents) s
 // The names of backups that are written to a directory.
 const (
 	backupPrefix        = "warren-"
+	backupTimeLayout    = "20060102T150405Z"
 	backupSuffix        = ".backup"
 	partialBackupSuffix = ".partial-backup" // of a backup that omits queues
 	partSuffix          = ".part"           // of a file that is being written
 	// abandonedPartAge is the age at which an unmodified unfinished file is considered abandoned.
 	abandonedPartAge = time.Hour
 )
-
-// removeOldBackups deletes all but the newest keep backups in a directory, whose names sort by time. Partial
-// backups are counted separately, so that an outage does not displace the complete ones. It also deletes
-// abandoned unfinished files.
-func removeOldBackups(dir string, keep int) error {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return client.Fail(api.ExitData, "%v", err)
-	}
-	var old []os.DirEntry
-	for _, e := range entries {
-		if name := e.Name(); strings.HasPrefix(name, "."+backupPrefix) && strings.HasSuffix(name, partSuffix) {
-			if info, err := e.Info(); err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > abandonedPartAge {
-				old = append(old, e)
-			}
-		}
-	}
-	for _, suffix := range []string{backupSuffix, partialBackupSuffix} {
-		backups := slices.DeleteFunc(slices.Clone(entries), func(e os.DirEntry) bool {
-			return !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), backupPrefix) || !strings.HasSuffix(e.Name(), suffix)
-		})
-		old = append(old, backups[:max(len(backups)-keep, 0)]...)
-	}
-	for _, e := range old {
-		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
-			return client.Fail(api.ExitData, "The backup was written, but an old backup could not be deleted: %v", err)
-		}
-	}
-	return nil
-}

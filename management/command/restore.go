@@ -45,14 +45,17 @@ func restoreCommands() []Command {
 				"vhost is restored. With queue names, only those queues are restored.\n" +
 				"Shovels and federation upstreams are restored only with --links, because they consume from their peers at once.\n" +
 				"If the node is still starting, the command waits for it.\n" +
-				"An interrupted restore can be repeated: it resumes without duplicating messages. However, if you restore into the cluster that was backed up, " +
-				"messages that are still queued there are duplicated.\n" +
-				"A stream keeps its offsets, so it is restored only if it has no other messages.",
+				"Messages that are still in their queues are skipped. An interrupted restore can be repeated: it resumes without duplicating messages.\n" +
+				"On a promoted standby, a backup that its former primary took after the promotion is rescued: the command adds only the messages " +
+				"and queues that never reached the standby.\n" +
+				"Except in a rescue, a stream keeps its offsets, so it is restored only if it has no other messages.",
 			Examples: []string{"restore all.backup", "restore --dry-run all.backup", "restore --vhost shop all.backup orders invoices"},
 			NumArgs:  Count{1, argsMax / 2},
 			Options: []Option{
 				{Name: "dry-run", Default: false, Help: "Show the planned changes without applying them"},
 				{Name: "links", Default: false, Help: "Also restore shovels and federation upstreams, after the messages"},
+				{Name: "rescue", Default: false, Help: "Add only what never reached this promoted standby, even if the backup is older than the promotion"},
+				{Name: "everything", Default: false, Help: "Restore all of a former primary's backup, including what was consumed or deleted here"},
 			},
 			Do: newAction((*task).restoreTopology), NumSentArgs: &Count{1, argsMax},
 			Seconds: backupTimeoutSeconds, LongRunning: true,
@@ -66,6 +69,9 @@ func restoreCommands() []Command {
 func restoreBackup(ctx context.Context, l *Line) error {
 	if l.Switch("links") && len(l.Args) > 1 {
 		return client.Fail(api.ExitUsage, "--links cannot be combined with queue names")
+	}
+	if l.Switch("rescue") && l.Switch("everything") {
+		return client.Fail(api.ExitUsage, "--rescue cannot be combined with --everything")
 	}
 	if info, err := os.Stat(l.Args[0]); err == nil && info.IsDir() && l.Args[0] != stdioPath {
 		return directoryError(l.Args[0])
@@ -95,20 +101,11 @@ func restoreBackup(ctx context.Context, l *Line) error {
 	r := restore{line: l, queueNames: l.Args[1:], allVHosts: len(l.Args) == 1 && !l.Explicit["vhost"]}
 	omitted := slices.DeleteFunc(contents.Omitted, func(q backup.Queue) bool { return !r.isSelected(&q) })
 	l.warnAboutOmitted(omitted)
-	r.warnAboutDuplicates(ctx, contents.Queues)
-	if err := r.sendTopology(ctx, contents.Definitions); err != nil {
+	if err := r.makePlan(ctx, contents); err != nil {
 		return err
 	}
-	if l.option("dry-run") == "true" {
-		count := uint64(0)
-		for i := range contents.Queues {
-			if r.isSelected(&contents.Queues[i]) {
-				count += contents.Queues[i].Messages
-			}
-		}
-		l.Print.Summaryf("%d messages would be restored, except any that were already restored from this backup.", count)
-		l.summarizeOmitted(omitted)
-		return r.restoreLinks(ctx, contents.Definitions)
+	if err := r.sendDefinitions(ctx, contents.Definitions); err != nil {
+		return err
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return client.Fail(api.ExitData, "%v", err)
@@ -116,12 +113,14 @@ func restoreBackup(ctx context.Context, l *Line) error {
 	if err := r.sendMessages(ctx, f); err != nil {
 		return err
 	}
-	l.Print.Summaryf("%d messages restored; %d skipped as already restored.", r.enqueuedCount, r.sentCount-r.enqueuedCount)
-	if r.mqttSent > 0 {
-		l.Print.Summaryf("%d MQTT records restored; %d skipped as transient, superseded or already restored.", r.mqttAdded, r.mqttSent-r.mqttAdded)
-	}
+	r.summarize()
 	l.summarizeOmitted(omitted)
-	r.warnAboutGuestUser(ctx, contents.Definitions)
+	if r.plan.Fork != nil {
+		return r.skippedError()
+	}
+	if !l.Switch("dry-run") {
+		r.warnAboutGuestUser(ctx, contents.Definitions)
+	}
 	if err := r.restoreLinks(ctx, contents.Definitions); err != nil {
 		return err
 	}
@@ -251,12 +250,21 @@ func openSeekable(l *Line) (f *os.File, cleanup func(), err error) {
 // restore is the state of one restore command.
 type restore struct {
 	line                     *Line
+	plan                     *backup.Plan
 	allVHosts                bool // if false, the named queues of one vhost are restored, or all its queues if none are named
 	queueNames               []string
 	sentCount, enqueuedCount int
 	mqttSent, mqttAdded      int // sessions, inbound QoS 2 messages and retained messages
 	missingQueues            []string
 	conflicts                []string // queues and streams that cannot accept their messages, with the reasons
+}
+
+// onlyVHost returns the selected vhost, or nil for all.
+func (r *restore) onlyVHost() *string {
+	if r.allVHosts {
+		return nil
+	}
+	return new(r.line.vhost())
 }
 
 func (r *restore) isSelected(q *backup.Queue) bool {
@@ -293,8 +301,8 @@ func (r *restore) warnAboutDuplicates(ctx context.Context, queues []backup.Queue
 		}
 	}
 	if n := nonEmpty[backup.KindQueue]; n > 0 {
-		r.line.warn("the cluster already has messages in %s. If the backup was taken from this cluster, "+
-			"restoring it duplicates every message that is still in its queue.", formatCount(n, "target queue"))
+		r.line.warn("the cluster already has messages in %s. They cannot be compared with this backup, "+
+			"so restoring it duplicates every message that is in both.", formatCount(n, "target queue"))
 	}
 	if n := nonEmpty[backup.KindStream]; n > 0 {
 		r.line.warn("the cluster already has messages in %s. Such a stream is skipped, unless its messages were restored from this backup.", formatCount(n, "target stream"))
@@ -324,11 +332,7 @@ func (r *restore) warnAboutGuestUser(ctx context.Context, file []byte) {
 // the same remote brokers as the original cluster.
 func (r *restore) restoreLinks(ctx context.Context, file []byte) error {
 	l := r.line
-	var onlyVHost *string
-	if !r.allVHosts {
-		onlyVHost = new(l.vhost())
-	}
-	links, names, err := definitions.OnlyLinks(file, onlyVHost)
+	links, names, err := definitions.OnlyLinks(file, r.onlyVHost())
 	switch {
 	case err != nil:
 		return client.Fail(api.ExitData, "The links of the backup cannot be read: %v", err)
@@ -355,12 +359,8 @@ func (r *restore) restoreLinks(ctx context.Context, file []byte) error {
 func (r *restore) sendTopology(ctx context.Context, file []byte) error {
 	pieces := []definitions.Piece{{File: file, Queues: r.queueNames}}
 	if len(file) > definitionsPieceBytes {
-		var onlyVHost *string
-		if !r.allVHosts {
-			onlyVHost = new(r.line.vhost())
-		}
 		var err error
-		if pieces, err = definitions.Split(file, definitionsPieceBytes, onlyVHost, r.queueNames); err != nil {
+		if pieces, err = definitions.Split(file, definitionsPieceBytes, r.onlyVHost(), r.queueNames); err != nil {
 			return client.Fail(api.ExitData, "The backup cannot be restored: %v", err)
 		}
 	}
@@ -411,64 +411,49 @@ func (r *restore) sendPieces(ctx context.Context, l Line, pieces []definitions.P
 
 // sendMessages sends the messages of the selected queues one piece at a time, which preserves their order.
 func (r *restore) sendMessages(ctx context.Context, src io.Reader) error {
-	in, err := backup.NewReader(src)
-	if err != nil {
-		return client.Fail(api.ExitData, "%v", err)
-	}
-	var q *backup.Queue // nil if its messages are not wanted
-	var p *backup.Piece
-	// A queue can have several records. If a later one were accepted, a repeated restore would skip the refused one.
-	refused := map[uint64]bool{}
-	for {
-		record, err := in.Next()
-		atEOF := errors.Is(err, io.EOF)
-		if err != nil && !atEOF {
-			return client.Fail(api.ExitData, "the backup file changed during the restore: %v", err)
+	return asDataError(r.plan.EachPiece(src, r.isSelected, func(q *backup.Queue, p *backup.Piece) (bool, error) {
+		if r.line.Switch("dry-run") {
+			r.sentCount += p.Messages
+			return true, nil
 		}
-		if p != nil && p.Records > 0 && (atEOF || record.Queue != nil || len(p.Bytes()) >= backup.PieceBytes) {
-			accepted, err := r.uploadPiece(ctx, q, p)
-			if err != nil {
-				return err
-			}
-			if p = backup.NewPiece(&in.Header, q); !accepted {
-				refused[q.ID] = true
-				q, p = nil, nil
-			}
-		}
-		switch {
-		case atEOF:
-			return nil
-		case record.Queue != nil:
-			if q, p = nil, nil; r.isSelected(record.Queue) && !refused[record.Queue.ID] {
-				q, p = record.Queue, backup.NewPiece(&in.Header, record.Queue)
-			}
-		case record.Message != nil && q != nil:
-			p.Add(record.Message)
-		case record.Part != nil && q != nil:
-			p.AddPart(*record.Part)
-		}
-	}
+		return r.uploadPiece(ctx, q, p)
+	}))
 }
 
-// uploadPiece retries a piece until its messages are in the queue. Retrying is safe, because each message is
-// enqueued at most once. accepted is false if the queue is missing or cannot accept the piece.
-func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Piece) (accepted bool, err error) {
+// asDataError gives an exit code to an error that has none.
+func asDataError(err error) error {
+	if _, hasExit := errors.AsType[*client.Error](err); hasExit || err == nil {
+		return err
+	}
+	return client.Fail(api.ExitData, "%v", err)
+}
+
+// post retries a request while the node is unavailable. That is safe, because each message is enqueued at most once.
+func (r *restore) post(ctx context.Context, path string, body []byte) ([]byte, error) {
 	retry := time.NewTicker(restoreRetryInterval)
 	defer retry.Stop()
-	var response []byte
 	for start := time.Now(); ; {
-		response, err = r.line.Nodes.Upload(ctx, api.RestorePath, p.Bytes())
+		response, err := r.line.Nodes.Upload(ctx, path, body)
+		if err == nil || r.plan == nil { // without a plan, nothing has been changed
+			return response, err
+		}
 		var cliErr *client.Error
-		if err == nil || !errors.As(err, &cliErr) || cliErr.Exit != api.ExitUnavailable || ctx.Err() != nil || time.Since(start) > restoreRetryTimeout {
-			break
+		if !errors.As(err, &cliErr) || cliErr.Exit != api.ExitUnavailable || ctx.Err() != nil || time.Since(start) > restoreRetryTimeout {
+			return nil, client.Fail(api.ExitUnavailable, "%v\n%d messages were restored. Run the command again: it resumes without duplicating messages.", strings.TrimPrefix(err.Error(), "Error:\n"), r.enqueuedCount)
 		}
 		select {
 		case <-retry.C:
 		case <-ctx.Done():
 		}
 	}
+}
+
+// uploadPiece returns when the messages of a piece are in the queue. accepted is false if the queue is missing or
+// cannot accept the piece.
+func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Piece) (accepted bool, err error) {
+	response, err := r.post(ctx, r.plan.UploadPath(), p.Bytes())
 	if err != nil {
-		return false, client.Fail(api.ExitUnavailable, "%v\n%d messages were restored. Run the command again: it resumes without duplicating messages.", strings.TrimPrefix(err.Error(), "Error:\n"), r.enqueuedCount)
+		return false, err
 	}
 	var result api.Restored
 	if err := json.Unmarshal(response, &result); err != nil {

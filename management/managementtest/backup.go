@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"warren/fsm/fork"
 	"warren/fsm/meta"
 	"warren/fsm/stream"
 	"warren/management/backup"
@@ -43,6 +44,20 @@ func (fakeSnapshot) EachPart(context.Context, func(mq.QueueID, stream.Part) erro
 func (n *Node) RestoreStream(context.Context, *meta.Queue, uint64, []stream.Part) (int, bool, error) {
 	return 0, false, errors.ErrUnsupported
 }
+
+// RescueStream fails, because a Node keeps no streams.
+func (n *Node) RescueStream(context.Context, *meta.Queue, uint64, []stream.Part) (int, error) {
+	return 0, errors.ErrUnsupported
+}
+
+// Holds recognizes no message.
+func (n *Node) Holds(_ context.Context, messages []fork.Message) ([]bool, error) {
+	return make([]bool, len(messages)), nil
+}
+
+func (fakeSnapshot) Source() backup.Source { return backup.Source{Role: meta.SitePrimary} }
+
+func (fakeSnapshot) Origin() *fork.Message { return nil }
 
 // Omitted returns the queues named lost*.
 func (c fakeSnapshot) Omitted() (queues []*meta.Queue) {

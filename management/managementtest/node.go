@@ -3,6 +3,7 @@
 package managementtest
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"fmt"
@@ -51,6 +52,7 @@ type Node struct {
 	mu                sync.Mutex        // guards Calls while definitions are imported
 	Calls             []string          // descriptions of the recorded calls
 	DeclaredOps       []string          // operations passed to Declare, without their zero fields
+	DeclareErr        error             // fails only declarations
 	OnQueueStatus     func(*meta.Queue) // called by QueueStatus, if set
 
 	Events      []mq.Event        // recorded by Note
@@ -255,7 +257,7 @@ func (n *Node) Declare(_ context.Context, operator, vhost string, op mq.Op) erro
 	defer n.mu.Unlock()
 	n.Calls = append(n.Calls, fmt.Sprintf("%s declares in %s %+v", operator, vhost, op))
 	n.DeclaredOps = append(n.DeclaredOps, formatOp(op))
-	return n.Err
+	return cmp.Or(n.DeclareErr, n.Err)
 }
 
 // formatOp formats the non-zero fields of an operation.

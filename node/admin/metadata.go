@@ -10,7 +10,9 @@ import (
 	"warren/broker"
 	capture "warren/broker/admin/backup"
 	"warren/broker/compacted"
+	"warren/broker/standby"
 	"warren/broker/topology"
+	"warren/fsm/fork"
 	"warren/fsm/meta"
 	"warren/fsm/stream"
 	"warren/management/backup"
@@ -57,7 +59,32 @@ func (m Metadata) Capture(ctx context.Context, partial bool) (backup.Captured, e
 	if err != nil {
 		return nil, err
 	}
-	return r, nil
+	return captured{r, m.Config().Tuning.NowMs()}, nil
+}
+
+type captured struct {
+	*capture.Reader
+	atMs int64
+}
+
+// Source implements backup.Captured.
+func (c captured) Source() backup.Source {
+	status := standby.StatusOf(c.View(), c.atMs)
+	source := backup.Source{History: standby.History(c.View()), Role: status.Role, Stamps: c.Stamps()}
+	if status.Role == meta.SiteStandby {
+		source.PointMs, source.LagMs = status.PointMs, status.Lag.Milliseconds()
+	}
+	return source
+}
+
+// Holds reports for each message of a backup whether it is still in its queue or stream.
+func (m Metadata) Holds(ctx context.Context, messages []fork.Message) ([]bool, error) {
+	return m.Broker.Holds(ctx, messages)
+}
+
+// RescueStream appends chunks of a backup to a stream.
+func (m Metadata) RescueStream(ctx context.Context, to *meta.Queue, from uint64, parts []stream.Part) (int, error) {
+	return m.Broker.RescueStream(ctx, to, from, parts)
 }
 
 // RestoreMessages imports messages from a backup into a queue.

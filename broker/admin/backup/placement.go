@@ -28,6 +28,7 @@ type placement struct {
 
 	sourceIDs map[mq.GroupID]uint64 // see queue.State.Source
 	receipts  map[mq.QueueID]queue.Receipts
+	stamps    map[mq.QueueID]queue.Stamps
 	closed    map[mq.QueueID]bool
 	sources   []source // the queues that may have redirected messages
 	addresses addressCache
@@ -41,6 +42,7 @@ type source struct {
 	capture captureRef
 	id      mq.QueueID
 	final   FinalLetters
+	stamps  queue.Stamps
 }
 
 // Router routes the messages that leave their queues.
@@ -64,6 +66,7 @@ func (r *Reader) loadPlacement(ctx context.Context, pl *placement, before *meta.
 		return err
 	}
 	pl.sourceIDs, pl.receipts, pl.closed = map[mq.GroupID]uint64{}, map[mq.QueueID]queue.Receipts{}, map[mq.QueueID]bool{}
+	pl.stamps = map[mq.QueueID]queue.Stamps{}
 	for i, c := range r.captures {
 		if summaries[i] == nil {
 			continue
@@ -95,6 +98,9 @@ func (pl *placement) addQueue(c captureRef, s *queueSummary, before *meta.View) 
 	if len(s.receipts) > 0 && (q != nil || c.isHomeOf(before, s.id) || s.hasRecords) {
 		pl.receipts[s.id] = receipts
 	}
+	if q != nil && len(s.stamps) > 0 {
+		pl.stamps[s.id] = s.stamps
+	}
 	if s.closed {
 		pl.closed[s.id] = true
 	}
@@ -104,7 +110,7 @@ func (pl *placement) addQueue(c captureRef, s *queueSummary, before *meta.View) 
 		pl.sourceDeleted = pl.sourceDeleted || s.hasMessages && !isTransient(c.group)
 	}
 	if s.hasMessages && !isTransient(c.group) && (s.hasDeparting || !pl.hasQueue(s.id) && (s.hasRecords || s.final.Address != nil)) {
-		pl.sources = append(pl.sources, source{c, s.id, s.final})
+		pl.sources = append(pl.sources, source{c, s.id, s.final, s.stamps})
 	}
 	return ok
 }

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/fsm/fork"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -35,6 +37,7 @@ type Reader struct {
 	unavailable []mq.GroupID       // the groups that were not captured
 	view        *meta.View         // selects the group whose capture of a queue is used
 	placement   *placement         // nil below meta.LevelBackupHolds
+	origin      *fork.Message      // see Origin
 	stop        context.CancelFunc // nil until the captures are renewed
 	wg          sync.WaitGroup
 }
@@ -126,6 +129,14 @@ func anyGroupAdded(since, latest *meta.View) bool {
 // View returns the metadata that the messages belong to. It has every queue and stream that the Reader reads,
 // except that Each may read deleted queues below meta.LevelBackupHolds.
 func (r *Reader) View() *meta.View { return r.view }
+
+// Stamps returns the stamps of the captured messages, by queue.
+func (r *Reader) Stamps() map[mq.QueueID]queue.Stamps {
+	if r.placement == nil {
+		return nil
+	}
+	return r.placement.stamps
+}
 
 // newReader returns a Reader without captures, and the groups to capture: those that are available.
 func newReader(ctx context.Context, peers *peer.Peers, v *meta.View, partial bool) (r *Reader, groups []mq.GroupID, err error) {

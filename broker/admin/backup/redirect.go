@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"warren/fsm/fork"
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -14,9 +16,35 @@ const (
 	redirectOverheadBytes = 64
 )
 
+// redirected is a message, and its identity in the queue in which it was captured.
+type redirected struct {
+	mq.Stored
+	origin fork.Message
+}
+
+// Origin identifies the message that Each or EachPart is passing on, if it is redirected, because its position is
+// then made up. Otherwise it returns nil.
+func (r *Reader) Origin() *fork.Message { return r.origin }
+
+func (r *Reader) withOrigin(m *redirected, emit func() error) error {
+	r.origin = &m.origin
+	defer func() { r.origin = nil }()
+	return emit()
+}
+
+func (r *Reader) originOf(s *source, m *mq.Stored) fork.Message {
+	origin := fork.OfStored(s.id, m, s.stamps.Of(m.Seq))
+	q := r.view.QueueByID(s.id)
+	isCompacted := q != nil && q.Role == meta.RoleCompacted
+	if isCompacted || s.id.IsTransactionQueue() {
+		origin.StagedIn = s.capture.group
+	}
+	return origin
+}
+
 // eachRedirected calls f with each redirected message and its destination, in the order of the sources. It
 // reads the messages from the captures each time, because there may be millions.
-func (r *Reader) eachRedirected(ctx context.Context, f func(mq.QueueID, mq.Stored) error) error {
+func (r *Reader) eachRedirected(ctx context.Context, f func(mq.QueueID, redirected) error) error {
 	pl := r.placement
 	if pl == nil {
 		return nil
@@ -27,7 +55,9 @@ func (r *Reader) eachRedirected(ctx context.Context, f func(mq.QueueID, mq.Store
 			which = selectDeparting
 		}
 		if err := r.readMessages(ctx, s.capture, s.id, which, func(_ mq.QueueID, m *mq.Stored, x *record) error {
-			return pl.redirect(s, m, x, f)
+			return pl.redirect(s, m, x, func(to mq.QueueID, saved mq.Stored) error {
+				return f(to, redirected{saved, r.originOf(s, m)})
+			})
 		}); err != nil {
 			return err
 		}
@@ -39,11 +69,12 @@ func (r *Reader) eachRedirected(ctx context.Context, f func(mq.QueueID, mq.Store
 // lastSeqs, because a restore skips a message unless its position is above those that the queue has received.
 func (r *Reader) emitRedirected(ctx context.Context, lastSeqs map[mq.QueueID]mq.Seq, f func(mq.QueueID, *mq.Stored) error) error {
 	var queues []mq.QueueID
-	byQueue, bytes := map[mq.QueueID][]mq.Stored{}, 0
+	byQueue, bytes := map[mq.QueueID][]redirected{}, 0
 	flush := func() error {
 		for _, id := range queues {
 			for i := range byQueue[id] {
-				if err := f(id, &byQueue[id][i]); err != nil {
+				m := &byQueue[id][i]
+				if err := r.withOrigin(m, func() error { return f(id, &m.Stored) }); err != nil {
 					return err
 				}
 			}
@@ -52,7 +83,7 @@ func (r *Reader) emitRedirected(ctx context.Context, lastSeqs map[mq.QueueID]mq.
 		queues, bytes = nil, 0
 		return nil
 	}
-	err := r.eachRedirected(ctx, func(id mq.QueueID, m mq.Stored) error {
+	err := r.eachRedirected(ctx, func(id mq.QueueID, m redirected) error {
 		if r.view.QueueByID(id).IsStream() {
 			return nil
 		}
@@ -78,7 +109,7 @@ func (r *Reader) findRedirectStreams(ctx context.Context) (streams []mq.QueueID,
 	if !slices.ContainsFunc(r.captures, func(c captureRef) bool { return c.group.Streams() }) {
 		return nil, nil
 	}
-	err = r.eachRedirected(ctx, func(id mq.QueueID, _ mq.Stored) error {
+	err = r.eachRedirected(ctx, func(id mq.QueueID, _ redirected) error {
 		if r.view.QueueByID(id).IsStream() && !slices.Contains(streams, id) {
 			streams = append(streams, id)
 		}

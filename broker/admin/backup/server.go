@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/fsm/fork"
 	"warren/internal/fields"
 	"warren/internal/tuning"
 	"warren/mq"
@@ -37,6 +39,11 @@ const (
 	opCaptureHeld  // like opCapture, with handovers and unprepared; the response also lists in-memory destination groups
 	opSummary      // uvarint number | uvarint offset
 	opSelectedPage // like opPage, followed by: uvarint selection
+
+	// The following need meta.LevelRecovery, and go to a leader.
+
+	opCompare // fork.Messages of one queue; the response has a bool for each
+	opEnds    // uvarint fence | uvarint first queue; the response has fork.Ends
 )
 
 var (
@@ -56,6 +63,10 @@ type Group interface {
 	HoldHandovers(timeout time.Duration, respond func(number uint64, err error))
 	// ReleaseHandovers ends a hold, and reports whether it was in effect until now.
 	ReleaseHandovers(number uint64) (wasHeld bool)
+	// Holds reports which messages are still in their queue or stream, which is the same for all.
+	Holds(ctx context.Context, messages []fork.Message) ([]bool, error)
+	// Ends returns the ends of the queues from an ID on. It fails once the promotion with a fence has activated the group.
+	Ends(fence uint64, from mq.QueueID, limit int) ([]fork.End, error)
 }
 
 // Server holds this node's captures, and serves their pages to the node that runs a backup.
@@ -99,6 +110,12 @@ func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 	switch kind {
 	case opCapture, opCaptureHeld:
 		go s.serveCapture(req, g, kind == opCaptureHeld) // may block on disk I/O
+		return
+	case opCompare:
+		s.serveCompare(req, g, p)
+		return
+	case opEnds:
+		s.serveEnds(req, g, p)
 		return
 	case opProbe, opHold, opReleaseHold:
 		s.serveHold(req, kind, g, p)

@@ -126,13 +126,14 @@ func (s *streamReader) emitParts(ctx context.Context, first, next uint64, hasRed
 
 // emitRedirectedChunks emits a chunk for each message that is redirected to the stream, from offset on.
 func (s *streamReader) emitRedirectedChunks(ctx context.Context, offset uint64) error {
-	return s.eachRedirected(ctx, func(id mq.QueueID, m mq.Stored) error {
+	return s.eachRedirected(ctx, func(id mq.QueueID, m redirected) error {
 		if id != s.id {
 			return nil
 		}
 		h := chunk.Header{Kind: chunk.Content, Entries: 1, Records: 1, First: offset, Epoch: s.lastChunk.Epoch, TimeMs: max(s.lastChunk.TimeMs, s.placement.capturedAtMs)}
 		offset++
-		return s.emit(stream.Part{Chunk: chunk.Append(nil, h, []chunk.Record{{Data: m.Content}})})
+		part := stream.Part{Chunk: chunk.Append(nil, h, []chunk.Record{{Data: m.Content}})}
+		return s.withOrigin(&m, func() error { return s.emit(part) })
 	})
 }
 

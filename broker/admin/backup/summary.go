@@ -32,6 +32,7 @@ type queueSummary struct {
 	closed   bool
 	final    FinalLetters // without an address unless the queue is deleted and has a dead-letter exchange
 	receipts []byte       // see queue.ParseReceipts
+	stamps   queue.Stamps
 }
 
 // AddHandovers adds the handover records and the receipts of the queues for which inGroup returns true. The
@@ -53,7 +54,10 @@ func (c *Capture) AddHandovers(state *queue.State, inGroup func(mq.QueueID) bool
 			summary.hasDeparting = true
 			c.queues[id] = s
 		}
-		if hasMessages || summary.closed || summary.receipts != nil {
+		if hasMessages || q.Index() != nil {
+			summary.stamps = slices.Clone(q.Stamps())
+		}
+		if hasMessages || summary.stamps != nil || summary.closed || summary.receipts != nil {
 			c.summaries = append(c.summaries, summary)
 		}
 	}
@@ -79,6 +83,8 @@ func (a *addressCache) parse(encoded []byte) (*address.Address, []mq.QueueID, er
 //
 //	uvarint source ID, then for each queue: uvarint ID | 4 x bool | bytes receipts | bytes final address, and
 //	if that is not empty: varint time | uvarint n | n x uvarint seq
+//
+// If a queue has stamps, which needs meta.LevelRecovery, a 0 and the stamps precede its ID.
 func (c *Capture) summarize() (transient []mq.GroupID) {
 	b := fields.AppendUint(nil, c.sourceID)
 	for _, s := range c.summaries {
@@ -106,6 +112,9 @@ func isTransient(g mq.GroupID) bool {
 }
 
 func (s *queueSummary) append(b []byte) []byte {
+	if len(s.stamps) > 0 {
+		b = s.stamps.AppendTo(append(b, 0))
+	}
 	b = fields.AppendUint(b, uint64(s.id))
 	for _, flag := range [...]bool{s.hasMessages, s.hasRecords, s.hasDeparting, s.closed} {
 		b = fields.AppendBool(b, flag)
@@ -123,7 +132,12 @@ func (s *queueSummary) append(b []byte) []byte {
 }
 
 func readQueueSummary(p *fields.Reader) queueSummary {
-	s := queueSummary{id: mq.QueueID(p.Uint()), hasMessages: p.Bool(), hasRecords: p.Bool(), hasDeparting: p.Bool(), closed: p.Bool(), receipts: p.Bytes()}
+	var stamps queue.Stamps
+	id := p.Uint()
+	if id == 0 {
+		stamps, id = queue.ReadStamps(p), p.Uint()
+	}
+	s := queueSummary{id: mq.QueueID(id), stamps: stamps, hasMessages: p.Bool(), hasRecords: p.Bool(), hasDeparting: p.Bool(), closed: p.Bool(), receipts: p.Bytes()}
 	if encoded := p.Bytes(); len(encoded) > 0 {
 		var err error
 		if s.final.Address, _, err = address.Parse(encoded); err != nil {

@@ -3,6 +3,7 @@ package queueclient
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"warren/broker/outbox"
 	"warren/broker/peer"
@@ -71,6 +72,32 @@ func checkGaps(v *meta.View, parts []stream.Part) error {
 		}
 	}
 	return nil
+}
+
+// RescueStream appends the chunks among some parts to a stream, each at most once, and returns the number of messages
+// appended. See Restore for source.
+func (c *Client) RescueStream(ctx context.Context, q *meta.Queue, source uint64, parts []stream.Part) (rescued int, err error) {
+	if !q.IsStream() {
+		return 0, errNotStream
+	}
+	if err := meta.CheckFeature(c.meta.View(), "a rescue", meta.LevelRecovery); err != nil {
+		return 0, err
+	}
+	parts = slices.DeleteFunc(slices.Clone(parts), func(p stream.Part) bool { return p.Chunk == nil })
+	var command mq.Content
+	appended, err := c.enqueueAll(ctx, q, len(parts), func(i int) outbox.Message {
+		command = stream.Rescue(command, parts[i].Chunk)
+		m := restoredMessage(q, source, &mq.Stored{Seq: mq.Seq(parts[i].Chunk.Header().Next()), Content: command})
+		m.Flags = queue.StreamCommand
+		return m
+	})
+	if err != nil {
+		return 0, err
+	}
+	for _, p := range parts[len(parts)-appended:] { // an earlier attempt has appended the others
+		rescued += p.Messages()
+	}
+	return rescued, c.checkRestored(ctx, q, false)
 }
 
 func (c *Client) importProgress(ctx context.Context, q *meta.Queue) (stream.ImportProgress, uint64, error) {

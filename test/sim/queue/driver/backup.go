@@ -14,16 +14,10 @@ import (
 	"warren/test/sim/queue/history"
 )
 
-// savedBackup is a backup, prepared for the requests that restore it.
+// savedBackup is a backup, and the request that made it.
 type savedBackup struct {
-	request     *history.Request
-	definitions string
-	queues      []savedQueue
-}
-
-type savedQueue struct {
-	backup.Queue
-	piece *backup.Piece
+	request *history.Request
+	file    []byte
 }
 
 func (d *Driver) makeBackup(node int, r *history.Request) error {
@@ -37,21 +31,17 @@ func (d *Driver) makeBackup(node int, r *history.Request) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	b := &savedBackup{request: r}
+	var q *backup.Queue
 	for {
 		switch record, err := reader.Next(); {
 		case errors.Is(err, io.EOF):
-			d.backup = b
+			d.backup = &savedBackup{r, file}
 			return nil
 		case err != nil:
 			return err
-		case record.Definitions != nil:
-			b.definitions = string(record.Definitions)
 		case record.Queue != nil:
-			b.queues = append(b.queues, savedQueue{*record.Queue, backup.NewPiece(&reader.Header, record.Queue)})
-		case record.Message != nil && b.queues[len(b.queues)-1].VHost == d.name:
-			q := b.queues[len(b.queues)-1]
-			q.piece.Add(record.Message)
+			q = record.Queue
+		case record.Message != nil && q.VHost == d.name:
 			p, err := format.Decode(record.Message.Content)
 			if err != nil {
 				return err
@@ -68,7 +58,7 @@ func (d *Driver) makeBackup(node int, r *history.Request) error {
 	}
 }
 
-// restore sends the requests of `warren restore --vhost`, for the whole vhost or for one queue.
+// restore sends the requests of `warren restore --everything --vhost`, for the whole vhost or for one queue.
 func (d *Driver) restore(node int, r *history.Request) error {
 	d.mu.Lock()
 	b := d.backup
@@ -79,25 +69,39 @@ func (d *Driver) restore(node int, r *history.Request) error {
 	if b == nil {
 		return errNothingToDo
 	}
-	args := []string{b.definitions, d.name}
+	contents, err := backup.Check(bytes.NewReader(b.file))
+	if err != nil {
+		return err
+	}
+	post := func(path string, body []byte) ([]byte, error) {
+		return d.doHTTP(node, http.MethodPost, path, body, adminUser, adminPassword)
+	}
+	plan, err := backup.NewPlan(contents, backup.Everything, post)
+	if err != nil {
+		return err
+	}
+	args := []string{string(contents.Definitions), d.name}
 	if r.Queue != "" {
 		args = append(args, r.Queue)
 	}
 	if _, err := d.sendControlRequest(node, api.Request{Verb: string(r.Op), Args: args}); err != nil {
 		return err
 	}
-	for _, q := range b.queues {
-		if q.piece.Messages == 0 || r.Queue != "" && (q.Name != r.Queue || q.Kind != backup.KindQueue) {
-			continue
+	isSelected := func(q *backup.Queue) bool {
+		if r.Queue != "" {
+			return q.VHost == d.name && q.Kind == backup.KindQueue && q.Name == r.Queue
 		}
-		response, err := d.doHTTP(node, http.MethodPost, api.RestorePath, q.piece.Bytes(), adminUser, adminPassword)
+		return q.VHost == d.name && q.Kind != backup.KindStream
+	}
+	return plan.EachPiece(bytes.NewReader(b.file), isSelected, func(q *backup.Queue, p *backup.Piece) (bool, error) {
+		response, err := post(plan.UploadPath(), p.Bytes())
 		if err != nil {
-			return err
+			return false, err
 		}
 		var restored api.Restored
 		if err := json.Unmarshal(response, &restored); err != nil || restored.Missing {
-			return errors.Join(err, fmt.Errorf("%s was not restored", q.Name))
+			return false, errors.Join(err, fmt.Errorf("%s was not restored", q.Name))
 		}
-	}
-	return nil
+		return true, nil
+	})
 }

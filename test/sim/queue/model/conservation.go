@@ -84,12 +84,12 @@ func (mc *messageChecker) isProven(s *stay) bool {
 }
 
 // mustRestore reports whether a restore must create the stay. It is not required to if the same backup was
-// restored earlier, because the queue remembers that restore.
+// restored earlier, because the queue remembers that restore, or if the original may still be there.
 func (mc *messageChecker) mustRestore(s *stay) bool {
 	restoredBefore := slices.ContainsFunc(mc.requestsDuring(span{To: s.cause.To}, ops.Restore), func(r *history.Request) bool {
 		return r != s.cause && r.Source == s.cause.Source
 	})
-	return s.cause.Outcome == history.Done && s.exchangeType != historyExchange && !restoredBefore &&
+	return s.cause.Outcome == history.Done && s.exchangeType != historyExchange && !restoredBefore && mc.hasLeftBefore(s.parent, s.cause) &&
 		!slices.ContainsFunc(mc.stays[s.location], func(other *stay) bool { return other.cause == s.cause && other.origin != s.origin })
 }
 

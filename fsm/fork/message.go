@@ -1,0 +1,74 @@
+package fork
+
+import (
+	"hash/crc32"
+	"math"
+
+	"warren/internal/fields"
+	"warren/mq"
+	"warren/mq/chunk"
+)
+
+// Message identifies a message of a queue, or a chunk of a stream, in a cluster and all its copies.
+type Message struct {
+	Queue mq.QueueID
+	Seq   mq.Seq // of a chunk: its first offset plus 1
+	Stamp uint32 // see queue.Stamps; 0 for a chunk, and for a message from below feature level 24
+	// Checksum covers the content. It is needed only without a Stamp.
+	Checksum uint32
+	TimeMs   int64 // of a chunk
+	// StagedIn is the group of a message that was stored before its client committed or released it, and otherwise 0.
+	StagedIn mq.GroupID
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Checksum returns the Message.Checksum of a content.
+func Checksum(c mq.Content) uint32 { return crc32.Checksum(c, castagnoli) }
+
+// OfStored identifies a message of a queue.
+func OfStored(id mq.QueueID, m *mq.Stored, stamp uint32) Message {
+	return Message{Queue: id, Seq: m.Seq, Stamp: stamp, Checksum: Checksum(m.Content)}
+}
+
+// OfChunk identifies a chunk of a stream.
+func OfChunk(id mq.QueueID, h chunk.Header) Message {
+	return Message{Queue: id, Seq: mq.Seq(h.First + 1), TimeMs: h.TimeMs}
+}
+
+// AppendTo appends the input of ReadMessage.
+func (m Message) AppendTo(dst []byte) []byte {
+	for _, n := range [...]uint64{uint64(m.Queue), uint64(m.Seq), uint64(m.Stamp), uint64(m.Checksum), uint64(m.StagedIn)} {
+		dst = fields.AppendUint(dst, n)
+	}
+	return fields.AppendInt(dst, m.TimeMs)
+}
+
+// ReadMessage decodes the output of AppendTo.
+func ReadMessage(p *fields.Reader) Message {
+	return Message{
+		Queue:    mq.QueueID(p.Uint()),
+		Seq:      mq.Seq(p.Uint()),
+		Stamp:    uint32(p.UpTo(math.MaxUint32)),
+		Checksum: uint32(p.UpTo(math.MaxUint32)),
+		StagedIn: mq.GroupID(p.Uint()),
+		TimeMs:   p.Int(),
+	}
+}
+
+// AppendMessages appends the input of ParseMessages.
+func AppendMessages(dst []byte, messages []Message) []byte {
+	for _, m := range messages {
+		dst = m.AppendTo(dst)
+	}
+	return dst
+}
+
+// ParseMessages decodes the output of AppendMessages.
+func ParseMessages(b []byte) (messages []Message, _ error) {
+	p := fields.Read(b)
+	for p.More() {
+		messages = append(messages, ReadMessage(&p))
+	}
+	return messages, p.Err()
+}

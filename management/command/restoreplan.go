@@ -1,0 +1,121 @@
+package command
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/management/backup"
+	"warren/management/client"
+)
+
+// makePlan finds out which parts of a backup the cluster needs, and tells the operator what kind of restore follows.
+func (r *restore) makePlan(ctx context.Context, c *backup.Contents) error {
+	l := r.line
+	post, err := r.comparer(ctx, &c.Source)
+	if err != nil {
+		return err
+	}
+	r.plan, err = backup.NewPlan(c, r.mode(), post)
+	switch {
+	case errors.Is(err, backup.ErrNoFork):
+		return client.Fail(api.ExitData, "Nothing can be rescued, because %v. Without --rescue, the command restores all definitions, "+
+			"and all messages that are not in their queues.", err)
+	case err != nil:
+		return asDataError(err)
+	case r.plan.Fork != nil:
+		return r.announceRescue(&c.Source)
+	case !r.plan.Related:
+		r.warnAboutDuplicates(ctx, c.Queues)
+	}
+	l.summarizePoint(&c.Source)
+	l.warnIfOutdated(&c.Source)
+	return nil
+}
+
+// comparer returns nil if the backup or the cluster is too old for a comparison.
+func (r *restore) comparer(ctx context.Context, source *backup.Source) (backup.Post, error) {
+	if source.Cluster == "" {
+		return nil, nil
+	}
+	text, err := r.line.fetchStatus(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	var status api.Status
+	if err := json.Unmarshal(text, &status); err != nil {
+		return nil, client.Fail(api.ExitSoftware, "the node's response is malformed: %v", err)
+	}
+	if status.Level < meta.LevelRecovery {
+		return nil, nil
+	}
+	return func(path string, body []byte) ([]byte, error) { return r.post(ctx, path, body) }, nil
+}
+
+func (r *restore) mode() backup.Mode {
+	switch {
+	case r.line.Switch("rescue"):
+		return backup.Rescue
+	case r.line.Switch("everything"):
+		return backup.Everything
+	}
+	return backup.Automatic
+}
+
+func (r *restore) announceRescue(source *backup.Source) error {
+	l, f := r.line, r.plan.Fork
+	if l.Switch("links") {
+		return client.Fail(api.ExitUsage, "The backup is from this cluster's former primary, and a rescue restores no links. Omit --links, or add --everything.")
+	}
+	l.Print.Summaryf("The backup is from the primary that this cluster replaced at %s. Only messages, queues, exchanges and vhosts that never arrived here are rescued.\n"+
+		"Users, permissions, policies and links stay as they are. --everything restores the whole backup instead.", backup.FormatTime(f.PromotedMs))
+	if f.PointMs == 0 {
+		l.warn("the first copy was incomplete at the promotion, so copied messages that were consumed since are restored too.")
+	}
+	if source.Level < meta.LevelRecovery {
+		l.warn("the former primary was below feature level %d, so its messages are recognized by their positions alone. "+
+			"If it was recovered or started from restored disks, use --everything.", meta.LevelRecovery)
+	}
+	return nil
+}
+
+// sendDefinitions sends the definitions that the plan selects.
+func (r *restore) sendDefinitions(ctx context.Context, file []byte) error {
+	if r.plan.Fork == nil {
+		return r.sendTopology(ctx, file)
+	}
+	selected, err := r.plan.RescueDefinitions(r.onlyVHost(), r.queueNames)
+	if err != nil {
+		return client.Fail(api.ExitData, "The backup cannot be restored: %v", err)
+	}
+	whole := restore{line: r.line, allVHosts: true}
+	return whole.sendTopology(ctx, selected)
+}
+
+// summarize says what was restored, and why the rest was skipped.
+func (r *restore) summarize() {
+	l, skipped := r.line, &r.plan.Skipped
+	if l.Switch("dry-run") {
+		l.Print.Summaryf("%d messages would be restored, except any that were already restored from this backup.", r.sentCount)
+	} else {
+		l.Print.Summaryf("%d messages restored; %d skipped as already restored.", r.enqueuedCount, r.sentCount-r.enqueuedCount)
+	}
+	if skipped.Present > 0 {
+		l.Print.Summaryf("%d messages skipped, because they are still in their queues.", skipped.Present)
+	}
+	if skipped.Streams > 0 {
+		l.Print.Summaryf("%d messages skipped, because their streams have received them and still exist.", skipped.Streams)
+	}
+	if skipped.Copied > 0 {
+		l.Print.Summaryf("%d messages skipped, because they had reached this cluster before its promotion.", skipped.Copied)
+	}
+	if r.mqttSent > 0 {
+		l.Print.Summaryf("%d MQTT records restored; %d skipped as transient, superseded or already restored.", r.mqttAdded, r.mqttSent-r.mqttAdded)
+	}
+	for _, q := range skipped.Deleted {
+		l.warn("skipped %s of %s, which was deleted after the promotion. To rescue what it missed, declare it and repeat the command.",
+			formatCount(q.Messages, "message"), q.Printable())
+	}
+}
