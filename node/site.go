@@ -21,6 +21,7 @@ func (n *Node) newSite(network peers.Network, dialer *dial.Dialer) *site.Site {
 		Log:         n.slog,
 		Nodes:       n.reporter.Figures,
 		Name:        n.reporter.UniqueClusterName,
+		ForgetLinks: n.links.ForgetDeletedInTest,
 		Listeners:   n.listenerInfos,
 		Connections: n.clients.Connections,
 		Refusal:     func() error { return cmp.Or(n.notServingReason(), n.maintenance.Reason()) },

@@ -34,6 +34,8 @@ type Config struct {
 	Nodes func(context.Context) []api.NodeInfo
 	// Name returns the name by which other brokers know this cluster.
 	Name func() string
+	// ForgetLinks keeps the links that a test has deleted from removing their queues on other brokers.
+	ForgetLinks func(context.Context) error
 
 	// These describe this node.
 	Listeners   func() []api.Listener
@@ -99,6 +101,9 @@ func (s *Site) Follow(ctx context.Context, f api.StandbyFollow) error {
 
 // Promote implements command.Standby.
 func (s *Site) Promote(ctx context.Context, p api.StandbyPromote) (api.Standby, error) {
+	if err := s.cfg.ForgetLinks(ctx); err != nil {
+		return api.Standby{}, err
+	}
 	last, err := s.service.Promote(ctx, standby.PromoteOptions(p))
 	return describe(last), err
 }
