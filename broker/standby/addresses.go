@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -62,7 +63,22 @@ func learnedURL(given []string, address string) string {
 	if err != nil {
 		return ""
 	}
-	return (&url.URL{Scheme: template.Scheme, User: template.User, Host: address, RawQuery: template.RawQuery}).String()
+	learned := &url.URL{Scheme: template.Scheme, User: template.User, Host: address, RawQuery: template.RawQuery}
+	// A URL on loopback may skip the verification because a tunnel protects it. Other hosts are outside that tunnel.
+	if learned.Scheme == "https" && isLoopback(template) && !isLoopback(learned) {
+		learned.RawQuery = withVerification(learned.RawQuery)
+	}
+	return learned.String()
+}
+
+func isLoopback(u *url.URL) bool {
+	ip, _ := netip.ParseAddr(u.Hostname())
+	return ip.IsLoopback() || strings.EqualFold(u.Hostname(), "localhost")
+}
+
+func withVerification(query string) string {
+	others := slices.DeleteFunc(strings.Split(query, "&"), func(pair string) bool { return pair == "" || strings.HasPrefix(pair, "verify=") })
+	return strings.Join(append(others, "verify=verify_peer"), "&")
 }
 
 // checkLearned allows plain HTTP across a network only if the given URLs already use it.

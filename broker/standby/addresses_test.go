@@ -40,3 +40,17 @@ func TestNodesBehindALoadBalancerNeedNoAddresses(t *testing.T) {
 		t.Errorf("with two nodes behind the URL: %q", got)
 	}
 }
+
+func TestTunnelOnLoopbackAllowsNoUnverifiedTLSElsewhere(t *testing.T) {
+	for _, tt := range []struct{ given, address, want string }{
+		{"https://localhost?verify=verify_none&depth=2", "east2:1", "https://east2:1?depth=2&verify=verify_peer"},
+		{"https://[::1]:1", "east2:1", "https://east2:1?verify=verify_peer"}, // the configuration may skip it too
+		{"https://localhost?verify=verify_none", "127.0.0.1:1", "https://127.0.0.1:1?verify=verify_none"},
+		{"https://east1?verify=verify_none", "east2:1", "https://east2:1?verify=verify_none"},
+	} {
+		got := learnedURL([]string{tt.given}, tt.address)
+		if got != tt.want {
+			t.Errorf("%+v: got %s", tt, got)
+		}
+	}
+}
