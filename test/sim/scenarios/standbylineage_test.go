@@ -130,3 +130,23 @@ func TestSuccessorThatHasLostTheLastRoundDoesNotTakeOver(t *testing.T) {
 		checkEqual(t, "messages", east.Ready("q"), 1)
 	})
 }
+
+func TestSecondStandbyContinuesAfterHandoversAndRestarts(t *testing.T) {
+	simulateSites(t, 3, func(t *testing.T, sites []*fixture) {
+		primary, successor, north := sites[0], sites[1], sites[2]
+		primary.DeclareQueue("q", nil)
+		north.follow(primary)
+		bodies := linktest.Numbered(4)
+		for i, body := range bodies {
+			primary.Publish("", "q", body)
+			primary.standby("handover", successor.feedURLs())
+			primary, successor = successor, primary
+			primary.startFromDisks(primary.SnapshotDisks())
+			if i != 1 { // it misses one primary
+				north.follow(primary)
+			}
+		}
+		north.failOver(primary, 0)
+		checkEqual(t, "messages", linktest.Bodies(north.Drain("q", len(bodies))), bodies)
+	})
+}

@@ -68,3 +68,24 @@ func TestStandbyCopiesTheGapsOfAStream(t *testing.T) {
 		checkEqual(t, "length", east.Ready("s"), 3)
 	})
 }
+
+func TestStandbyTellsRetentionFromAGap(t *testing.T) {
+	simulateSites(t, 3, func(t *testing.T, sites []*fixture) {
+		east, west, north := sites[0], sites[1], sites[2]
+		east.DeclareQueue("s", amqp091.Table{"x-queue-type": "stream", "x-stream-max-segment-size-bytes": 500, "x-max-length-bytes": 2000})
+		east.Publish("", "s", "a")
+		west.failOver(east, 0)
+		west.Publish("", "s", "b")
+		north.follow(west)
+		repair := north.Cut(west.Cluster)
+		for _, body := range linktest.Numbered(80) {
+			west.Publish("", "s", body)
+		}
+		<-time.After(time.Minute)
+		retained := west.readStreamAt(0)()
+		repair()
+		north.failOver(west, 0)
+		checkEqual(t, "whole stream", north.readStreamAt(0)(), retained)
+		checkEqual(t, "length", north.Ready("s"), len(retained))
+	})
+}
