@@ -16,13 +16,13 @@ import (
 // bodyMachine is a journal that also has message bodies, in one segment.
 type bodyMachine struct {
 	*journal
-	dir         string
-	bodyBytes   atomic.Int64 // bytes of messages, all of which are in the segment
-	linkedCalls atomic.Int64
+	dir        string
+	bodyBytes  atomic.Int64 // bytes of messages, all of which are in the segment
+	fullChecks atomic.Int64 // only a check that lists the snapshots calls BodyBytes
 }
 
-func (h *bodyMachine) LinkedBytes() int64 { h.linkedCalls.Add(1); return h.bodyBytes.Load() }
-func (h *bodyMachine) BodyBytes() int64   { return h.bodyBytes.Load() }
+func (h *bodyMachine) LinkedBytes() int64 { return h.bodyBytes.Load() }
+func (h *bodyMachine) BodyBytes() int64   { h.fullChecks.Add(1); return h.bodyBytes.Load() }
 
 func (h *bodyMachine) Snapshot() (Snapshot, error) {
 	s, err := h.journal.Snapshot()
@@ -111,23 +111,42 @@ func TestOldSnapshotDeletedWithoutNewSnapshot(t *testing.T) {
 	})
 }
 
+// A slow reader, such as a standby, releases its files without an entry in the log.
+func TestSpaceIsReclaimedAfterAnIdleGroupReleasesFiles(t *testing.T) {
+	t.Parallel()
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		c, machines, l := startBodyCluster(t, 1)
+		c.mustPropose(l, "publish")
+		machines[l].bodyBytes.Store(40 << 20)
+		clustertest.Must(t, l.group.Snapshot(t.Context()))
+		c.mustPropose(l, "purge")
+		clustertest.Pause(time.Minute)
+		machines[l].bodyBytes.Store(0)
+		clustertest.Pause(time.Minute)
+		linked, err := l.group.stores.snapshots.LinkedBytes()
+		if err != nil || linked > 0 {
+			t.Errorf("snapshots hold %d bytes, %v", linked, err)
+		}
+	})
+}
+
 func TestIdleGroupSkipsReclaimCheck(t *testing.T) {
 	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, machines, l := startBodyCluster(t, 1)
 		c.mustPropose(l, "x")
 		clustertest.Pause(time.Minute)
-		before := machines[l].linkedCalls.Load()
+		before := machines[l].fullChecks.Load()
 		if before == 0 {
 			t.Error("no reclaim check ran")
 		}
 		clustertest.Pause(10 * time.Minute)
-		if after := machines[l].linkedCalls.Load(); after != before {
+		if after := machines[l].fullChecks.Load(); after != before {
 			t.Errorf("%d reclaim checks ran while idle", after-before)
 		}
 		c.mustPropose(l, "y")
 		clustertest.Pause(time.Minute)
-		if after := machines[l].linkedCalls.Load(); after == before {
+		if after := machines[l].fullChecks.Load(); after == before {
 			t.Error("no reclaim check ran after new activity")
 		}
 	})
