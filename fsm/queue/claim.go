@@ -218,7 +218,7 @@ func (q *Queue) restoreClaims(b []byte) []byte {
 		var c mq.Claim
 		b = parseClaimSender(b, &c)
 		w := newClaimWindow(c.Owner, c.Window)
-		if b = w.earlierKeys.restoreKeys(w.currentKeys.restoreKeys(b, q), q); b == nil || q.findClaimWindow(&c) != nil {
+		if b = w.earlierKeys.restoreKeys(w.currentKeys.restoreKeys(b, q, indexNow), q, indexNow); b == nil || q.findClaimWindow(&c) != nil {
 			return nil
 		}
 		w.sender, w.currentKeys.sum, w.earlierKeys.sum = c.Sender, w.currentKeys.computeKeySum(), w.earlierKeys.computeKeySum()

@@ -289,7 +289,7 @@ func (k *keyEntry) digest() uint64 {
 // digest covers the set of keys and which one is first. The first key is evicted next, so a difference in
 // order is detected before it has an effect.
 func (w *window) digest() uint64 {
-	h := mix(mix(mix(mix(seedWindow, w.id), w.term), uint64(len(w.byKey))), w.sum)
+	h := mix(mix(mix(mix(seedWindow, w.id), w.term), uint64(w.keyCount())), w.sum)
 	if len(w.entries) > 0 {
 		h = mix(h, w.entries[0].digest())
 	}

@@ -207,6 +207,7 @@ func (s *State) activate(x *MirrorStep, fx *Effects) {
 			q.markPromoted()
 		}
 		for _, w := range q.windows() {
+			w.ensureIndex()
 			if w.id&RestoreWindowBit == 0 {
 				w.term = 0 // a term of the other cluster could fence the leaders of this one
 			}

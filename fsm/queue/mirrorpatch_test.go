@@ -110,3 +110,27 @@ func TestPatchOfAnotherBaseFailsItsRound(t *testing.T) {
 		})
 	}
 }
+
+// The pair's steps restore a snapshot, which builds the index, so this test applies its own.
+func TestPatchedKeysAreIndexedAtTheActivation(t *testing.T) {
+	p := newPairWithList(t, largeLists()[2])
+	p.batch(AppendSettle(nil, 1, 2, largeListItems-1))
+	images, _ := p.beginRound()
+	for _, step := range []MirrorStep{
+		{Action: MirrorAppend, Round: p.round, Committed: p.committed, Piece: images},
+		{Action: MirrorPruneCommitted, Round: p.round},
+		{Action: MirrorSalvage, Round: p.round + 1},
+	} {
+		p.apply(p.standby, AppendMirrorStep(nil, step.AppendTo(nil)))
+		restored := New()
+		if err := restored.Restore(p.standby.AppendTo(nil)); err != nil || restored.Digest() != p.standby.Digest() {
+			t.Fatalf("after action %d, the snapshot differs: %v", step.Action, err)
+		}
+	}
+	w := p.standby.Queue(1).window(OwnWindow)
+	for _, e := range p.primary.Queue(1).window(OwnWindow).entries {
+		if !w.has(e.key, 0) || len(w.byKey) != 2 {
+			t.Errorf("%d keys are indexed, want 2 including that of message %d", len(w.byKey), e.seq)
+		}
+	}
+}

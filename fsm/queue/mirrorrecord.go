@@ -165,7 +165,11 @@ func (x *image) decodeQueue() *Queue {
 	if x.version < snapshotVersionMirror || x.version > snapshotVersionRecovery || !(x.phase == phaseResident || isFrozen) {
 		return nil
 	}
-	q, rest, err := restoreQueueInVersion(x.state, x.version)
+	indexing := indexNow
+	if x.base != nil { // the checksum of a patch replaces the search for repeated keys
+		indexing = indexLater
+	}
+	q, rest, err := restoreQueueInVersion(x.state, x.version, indexing)
 	if err != nil || len(rest) > 0 {
 		return nil
 	}

@@ -204,7 +204,7 @@ func restoreQueue(b []byte) (*Queue, error) {
 	if len(b) == 0 || !slices.Contains([]byte{snapshotVersionTerms, snapshotVersionCounting, snapshotVersionClaims, snapshotVersionAnnotations, snapshotVersionEpochs, snapshotVersionMirror, snapshotVersionRecovery}, b[0]) {
 		return nil, errSnapshot
 	}
-	q, rest, err := restoreQueueInVersion(b[1:], b[0])
+	q, rest, err := restoreQueueInVersion(b[1:], b[0], indexNow)
 	if err != nil || len(rest) > 0 || q.HasHandovers() {
 		return nil, errSnapshot
 	}

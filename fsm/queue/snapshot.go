@@ -211,13 +211,13 @@ func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 }
 
 // restoreQueueInVersion reads what Queue.appendInVersion wrote.
-func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err error) {
+func restoreQueueInVersion(b []byte, version byte, indexing keyIndexing) (q *Queue, rest []byte, err error) {
 	q = &Queue{}
 	if b, err = q.restore(b); err == nil && version >= snapshotVersionNotes {
 		b, err = q.restoreNotes(b, version)
 	}
 	if err == nil && version >= snapshotVersionWindows {
-		b, err = q.restoreWindows(b, version)
+		b, err = q.restoreWindows(b, version, indexing)
 	}
 	if err == nil && version >= snapshotVersionCounting {
 		if b = q.restoreHandovers(q.restoreReceipts(q.restoreRemovalCounts(b))); b == nil {
@@ -428,7 +428,7 @@ func restore(b []byte) (*State, error) {
 	}
 	n, b = uvarint(b)
 	for range n {
-		q, rest, err := restoreQueueInVersion(b, version)
+		q, rest, err := restoreQueueInVersion(b, version, indexNow)
 		if b = rest; err != nil {
 			return nil, err
 		}

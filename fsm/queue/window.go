@@ -54,7 +54,7 @@ const RestoreWindowBit = 1 << 63
 // order, not on their layout in memory, so all replicas agree.
 type window struct {
 	id             uint64
-	byKey          map[Key]uint64 // each key's arrival number; never iterated
+	byKey          map[Key]uint64 // each key's arrival number; never iterated. See indexLater
 	entries        []keyEntry     // in arrival order; entries[0] has number base
 	base           uint64
 	forgottenCount int    // entries that are no longer in byKey
@@ -68,6 +68,29 @@ type keyEntry struct {
 	expiresMs int64
 	seq       mq.Seq // the message's seq, in OwnWindow
 	forgotten bool
+}
+
+// keyIndexing says when a decoded queue's windows get their maps, which take most of the time and memory.
+type keyIndexing uint8
+
+const (
+	indexNow keyIndexing = iota
+	// indexLater leaves window.byKey nil until ensureIndex. A passive group only counts, encodes and forgets keys.
+	indexLater
+)
+
+func (w *window) keyCount() int { return len(w.entries) - w.forgottenCount }
+
+func (w *window) ensureIndex() {
+	if w.byKey != nil {
+		return
+	}
+	w.byKey = make(map[Key]uint64, w.keyCount())
+	for i, s := range w.entries {
+		if !s.forgotten {
+			w.byKey[s.key] = w.base + uint64(i)
+		}
+	}
 }
 
 // has reports whether k is present and unexpired at nowMs.
@@ -121,7 +144,7 @@ func (w *window) trim() {
 	if len(w.entries) == 0 {
 		w.entries = nil
 	}
-	if w.forgottenCount < 64 || w.forgottenCount < len(w.entries)/2 {
+	if w.forgottenCount < 64 || w.forgottenCount < len(w.entries)/2 || w.byKey == nil {
 		return
 	}
 	kept := make([]keyEntry, 0, len(w.entries)-w.forgottenCount)
@@ -139,12 +162,8 @@ func (w *window) shrink() {
 	if w.peakKeys = max(w.peakKeys, len(w.byKey)); w.peakKeys <= 2*len(w.byKey)+windowWeight {
 		return
 	}
-	w.byKey, w.entries, w.peakKeys = make(map[Key]uint64, len(w.byKey)), slices.Clone(w.entries), len(w.byKey)
-	for i, s := range w.entries {
-		if !s.forgotten {
-			w.byKey[s.key] = w.base + uint64(i)
-		}
-	}
+	w.byKey, w.entries, w.peakKeys = nil, slices.Clone(w.entries), len(w.byKey)
+	w.ensureIndex()
 }
 
 // forgetRange forgets the keys of messages first..last, which are being removed from the queue.
@@ -430,7 +449,7 @@ func (q *Queue) appendWindows(dst []byte, version byte) []byte {
 }
 
 func (w *window) appendKeys(dst []byte) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(w.byKey)))
+	dst = binary.AppendUvarint(dst, uint64(w.keyCount()))
 	for i := range w.entries {
 		s := &w.entries[i]
 		if s.forgotten {
@@ -443,7 +462,7 @@ func (w *window) appendKeys(dst []byte) []byte {
 	return dst
 }
 
-func (q *Queue) restoreWindows(b []byte, version byte) ([]byte, error) {
+func (q *Queue) restoreWindows(b []byte, version byte, indexing keyIndexing) ([]byte, error) {
 	n, b := uvarint(b)
 	if b == nil || n > windowsMax {
 		return nil, errSnapshot
@@ -455,7 +474,7 @@ func (q *Queue) restoreWindows(b []byte, version byte) ([]byte, error) {
 			term, rest = uvarint(rest)
 		}
 		w := &window{id: id, term: term}
-		if b = w.restoreKeys(rest, q); b == nil || q.window(id) != nil {
+		if b = w.restoreKeys(rest, q, indexing); b == nil || q.window(id) != nil {
 			return nil, errSnapshot
 		}
 		q.addWindow(w)
@@ -464,12 +483,15 @@ func (q *Queue) restoreWindows(b []byte, version byte) ([]byte, error) {
 }
 
 // restoreKeys reads what appendKeys wrote. It returns nil if b is malformed.
-func (w *window) restoreKeys(b []byte, q *Queue) []byte {
+func (w *window) restoreKeys(b []byte, q *Queue, indexing keyIndexing) []byte {
 	keys, b := uvarint(b)
 	if keys > uint64(len(b))/(KeyBytes+2) {
 		return nil
 	}
-	w.byKey = make(map[Key]uint64, keys)
+	w.entries = slices.Grow(w.entries, int(keys))
+	if indexing == indexNow {
+		w.byKey = make(map[Key]uint64, keys)
+	}
 	for range keys {
 		if b = w.restoreKey(b, q); b == nil {
 			return nil
@@ -494,7 +516,9 @@ func (w *window) restoreKey(b []byte, q *Queue) []byte {
 	if _, duplicate := w.byKey[s.key]; b == nil || duplicate || w.id == OwnWindow && !w.isValidNextKey(&s, q) {
 		return nil
 	}
-	w.byKey[s.key] = uint64(len(w.entries))
+	if w.byKey != nil {
+		w.byKey[s.key] = uint64(len(w.entries))
+	}
 	w.entries = append(w.entries, s)
 	return b
 }

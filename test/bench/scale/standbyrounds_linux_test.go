@@ -130,10 +130,11 @@ func mount(t *testing.T, source, dir, kind string, flags uintptr, options string
 func TestStandbyBoundsOnASmallDisk(t *testing.T) {
 	const backlog = 50_000
 	primary := startSmallCluster(t, 1)
-	standby := harness.New(t, 1, append(nodeFlags(), "--disk-ballast", "1MiB", "--disk-free-limit", "50MB")...)
+	standby := harness.New(t, 1, append(nodeFlags(), "--disk-ballast", "1MiB")...)
 	n := standby.Node(1)
 	mount(t, "disk", n.Dir(), "tmpfs", 0, "size=350000000,mode=700")
 	mount(t, t.TempDir(), filepath.Join(n.Dir(), "wal"), "", unix.MS_BIND, "")
+	n.Env("WARREN_DISK_FREE_LIMIT=50MB")
 	n.Flags("--join", "")
 	n.Start()
 	defer n.Kill()
