@@ -19,6 +19,7 @@ import (
 	"warren/broker/compacted"
 	"warren/broker/compacted/retained"
 	"warren/broker/metadata"
+	"warren/broker/metadata/restart"
 	"warren/broker/mqttsession"
 	"warren/broker/outbox/alarm"
 	"warren/broker/outbox/forward"
@@ -51,6 +52,7 @@ type Broker struct {
 	Compacted    *compacted.Store
 	Retained     *retained.Store
 	MQTTSessions *mqttsession.Manager
+	Restart      *restart.Checker
 
 	slog            *slog.Logger
 	nowMs           func() int64
@@ -140,6 +142,7 @@ func New(lane peer.Lane, o Options) *Broker {
 		Watched:  func() bool { return b.watcher != nil && b.watcher.Enabled() },
 		Backstop: o.Budget.Backstop(),
 	})
+	b.Restart = b.newRestartChecker()
 	b.Home = session.New(b.peers, b.meta, session.Options{
 		NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Budget: o.Budget, Streams: b.streamReplica, AddStreamGroups: o.AddStreamGroups,
 		Pacer: streamclient.NewPacer(streamclient.Contention(b.appliedEntries)), LocalShard: b.fanoutShard, Stopping: o.Stopping,
@@ -192,7 +195,7 @@ func (b *Broker) addShard(s *shard.Replica) *shard.Replica {
 
 func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streamlog.Replica) *shard.Replica {
 	return shard.New(g, shard.Options{
-		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
+		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers, b.Restart}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
 		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
 		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, PrefetchLimits: &b.prefetchLimits, Registered: &b.registered, WakeFanout: b.Fanout.Wake, Rewrite: b.Compacted.StartRewrite,
 	})
@@ -202,7 +205,8 @@ func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streaml
 type shardHost struct {
 	*metadata.Replica
 	*forward.Forwarder
-	peers *peer.Peers
+	peers   *peer.Peers
+	restart *restart.Checker
 }
 
 // Leased implements shard.Host. It first waits for an incarnation, because a node that has just started may

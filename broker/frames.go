@@ -125,6 +125,8 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 	switch {
 	case kind == peer.CallDigests:
 		b.checker.Serve(req, p)
+	case kind == peer.CallChecked:
+		b.Restart.Serve(req)
 	case kind == peer.CallResigned:
 		b.handleResigned(from, g, p)
 	case kind == peer.CallFetch:

@@ -50,6 +50,9 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			if !n.broker.View().Initialized() {
 				continue
 			}
+			if n.recovery.Recovered() && n.broker.Restart.OwesSkip() {
+				continue
+			}
 			n.warnFailed("saving the addresses of members", n.raftMembers.TrackMembers())
 			n.warnFailed("recording this node's new address", n.recordAddress(ctx))
 			n.warnFailed("releasing the resources of nodes that are down", n.raftMembers.EndDeadIncarnations(ctx))

@@ -277,6 +277,8 @@ func (n *Node) serve(ctx context.Context) error {
 	// Clients must not connect before a recovery has finished. The recovery deletes and redeclares the queues
 	// of lost groups, so a message published meanwhile could be confirmed and then lost.
 	poll.Until(ctx, openInterval, n.recovery.Recovered)
+	startTask(n.broker.Restart.Run)
+	n.broker.Restart.AwaitDecision(ctx)
 	err := n.broker.BeginIncarnation(ctx, n.cfg.Name, n.cluster.Advertised())
 
 	var serveWG sync.WaitGroup

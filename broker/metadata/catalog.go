@@ -53,6 +53,11 @@ func (m *Replica) AwaitVisible(ctx context.Context, index uint64) error {
 	if err := m.Unlogged.AwaitVisible(ctx); err != nil {
 		return m.peers.ClientError(ctx, mq.MetadataGroup, err)
 	}
+	return m.AwaitLoggedVisible(ctx, index)
+}
+
+// AwaitLoggedVisible is like AwaitVisible, without the unlogged changes.
+func (m *Replica) AwaitLoggedVisible(ctx context.Context, index uint64) error {
 	if index <= m.visibleIndex.Load() {
 		return nil
 	}

@@ -27,8 +27,8 @@ func (hs *handovers) stop() { hs.l.sender.Stop() }
 // start continues the handovers recorded in the log.
 func (hs *handovers) start() {
 	hs.l.sender = handover.New(handover.Options{
-		Group: hs.group, Term: hs.l.term, State: hs.state, Bodies: hs.bodies, Node: hs.host, Log: hs.slog, Limits: hs.limits, Shard: hs,
-		Transit: hs.transit,
+		Group: hs.group, Term: hs.l.term, State: hs.state, Bodies: hs.bodies, Log: hs.slog, Limits: hs.limits, Shard: hs,
+		Transit: hs.transit, Node: newStoredForwarder(hs.l.dependencies),
 	})
 	if hs.l.passive {
 		return

@@ -58,6 +58,7 @@ type leader struct {
 	lengths        *lengthLimits
 	policies       *policies
 	handovers      *handovers
+	dependencies   *dependencies
 	transactions   *transactions
 	backupHolds    *backupHolds
 	applyPauses    *applyPauses
@@ -125,6 +126,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.lengths = addFeature(l, &lengthLimits{admissions: map[queue.Origin]admission{}})
 	l.policies = addFeature(l, &policies{waitingQueues: map[*leaderQueue]bool{}})
 	l.handovers = addFeature(l, &handovers{Locker: &c.mu, removals: map[mq.QueueID][]removal{}})
+	l.dependencies = addFeature(l, newDependencies())
 	l.transactions = addFeature(l, &transactions{arrivalRequests: map[queue.Completed][]peer.Request{}})
 	l.backupHolds = addFeature(l, &backupHolds{byNumber: map[uint64]*backupHold{}})
 	l.applyPauses = addFeature(l, &applyPauses{})
@@ -144,7 +146,7 @@ func newLeader(c *core, term uint64) *leader {
 	_, local := c.group.Local()
 	l.proposer = proposer.New(proposer.Options{
 		Mu: &c.mu, Log: c.log, Local: local, Term: term, NowMs: c.nowMs, Buffers: c.buffers, Limits: c.limits, Logger: c.slog, Resend: l.batches.requestResend,
-		Scarcity: c.cpuScarcity, Stamp: c.drawStamp(),
+		Scarcity: c.cpuScarcity, Stamp: c.drawStamp(), Prefix: l.dependencies.appendUnrecorded,
 	})
 	return l
 }
@@ -191,7 +193,9 @@ func (s *Replica) Lead(term uint64) {
 	<-s.ready
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.leadLocked(term)
+	s.stepDownLocked()
+	s.heldTerm = term
+	s.leadIfCheckedLocked()
 }
 
 func (s *Replica) leadLocked(term uint64) {
@@ -225,6 +229,7 @@ func (s *Replica) Follow() {
 }
 
 func (s *Replica) stepDownLocked() {
+	s.heldTerm = 0
 	l := s.leader
 	if l == nil {
 		return

@@ -367,7 +367,7 @@ func (rl *relocations) resolveAway(id mq.QueueID) {
 		rl.l.requests.retryGets(id, nil)
 		rl.l.forgetQueue(id)
 		if !st.HasNoContent() {
-			rl.l.proposer.Propose(queue.AppendStep(nil, queue.StepDiscard, id, st.Attempt(), nil))
+			rl.l.dependencies.proposeAfterMove(v, rec, queue.AppendStep(nil, queue.StepDiscard, id, st.Attempt(), nil))
 		}
 		rl.unblockQueue(id)
 	}

@@ -42,6 +42,10 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		a.Fail(peer.ErrFrame)
 	case kind == peer.CallVerify:
 		peer.ServeVerify(a, l.log)
+	case kind == peer.CallStored:
+		l.dependencies.serveStored(a, p)
+	case kind == peer.CallNeed:
+		l.dependencies.receive(p)
 	case kind == peer.CallMirror:
 		l.serveMirror(a, p)
 	case l.passive:

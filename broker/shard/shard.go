@@ -16,6 +16,7 @@ import (
 	"warren/broker/shard/handover"
 	"warren/broker/shard/timeline"
 	"warren/broker/stream/streamlog"
+	"warren/fsm/dependency"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/budget"
@@ -37,6 +38,13 @@ type Host interface {
 	// Delete deletes a queue on every node if confirm is nil or returns true. It calls done with the outcome, or with
 	// an error after timeout at the latest. Must not block.
 	Delete(id mq.QueueID, timeout time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error))
+	// IsChecked reports whether a group is known to match the others; see broker/metadata/restart. It must not block.
+	IsChecked(g mq.GroupID) bool
+	// AwaitLoggedVisible waits until every live node has applied a metadata entry.
+	AwaitLoggedVisible(ctx context.Context, index uint64) error
+	// AwaitStored and AnnounceNeed are those of peer.Peers.
+	AwaitStored(ctx context.Context, groups []mq.GroupID, cause ...dependency.Need) ([]dependency.Need, error)
+	AnnounceNeed(g mq.GroupID, cause dependency.Need)
 }
 
 // Replica is one group's queues on one node. It applies the group's log, stores message bodies and
@@ -52,6 +60,7 @@ type Replica struct {
 	applied         uint64
 	staging         staging
 	leader          *leader     // nil while another node leads
+	heldTerm        uint64      // a term that this node has won, while its leader waits for Host.IsChecked
 	lastResignation resignation // for the next term that this node leads in
 	lastLedTerm     uint64      // the latest term that this node led in
 	lastPrioritized mq.QueueID  // the latest addition to prioritizedQueues, which the next message probably repeats
@@ -87,6 +96,7 @@ type core struct {
 	flow           *peer.Flow         // shared by the node's shards
 	buffers        *buffer.Pool       // shared by the node's shards
 	streams        *streamlog.Replica // nil unless this is a stream group
+	diskLog        peer.DiskLog       // set by Start; nil if the log is in memory
 	browseSlots    chan struct{}      // a semaphore for the browse requests that are reading messages
 
 	mu     sync.Mutex // held for one batch of entries or one frame, never over I/O
@@ -164,6 +174,7 @@ func (s *Replica) StartLocal(term uint64) {
 func (s *Replica) Start(log peer.GroupLog) {
 	s.mu.Lock()
 	s.log = log
+	s.diskLog, _ = log.(peer.DiskLog)
 	s.mu.Unlock()
 	close(s.ready)
 }
@@ -289,6 +300,9 @@ func (s *Replica) lockForTerm(term uint64) {
 		default:
 			return
 		}
+	}
+	if s.heldTerm < term {
+		s.heldTerm = 0
 	}
 }
 

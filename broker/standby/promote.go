@@ -53,6 +53,8 @@ func (s *Service) Promote(ctx context.Context, o PromoteOptions) (Status, error)
 			return refuse("another command has just changed this cluster: check its status, and try again")
 		case st.Role == meta.SitePromoting || st.Role == meta.SitePrimary:
 			return errUnchanged
+		case v.Mismatch() != "":
+			return refuse("%s", v.MismatchError().Text)
 		case !hasSameTask(checked, *st):
 			return refuse("the cluster's role has just changed to %s: check its status, and try again", st.Role)
 		case st.IncompleteSinceMs != 0 && st.Role == meta.SiteStandby && !o.Force: // since the check
@@ -181,7 +183,7 @@ func (s *Service) activateGroups(ctx context.Context, st state) error {
 	s.awaitIncarnations(ctx)
 	s.Log.Info("this cluster becomes the primary")
 	st.Role, st.MustClear = meta.SitePrimary, false
-	return s.commit(ctx, &st, 0)
+	return s.commitAfterGroups(ctx, &st, 0)
 }
 
 // awaitIncarnations gives the running nodes time to register, so that they accept clients once the role changes.

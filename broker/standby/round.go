@@ -75,7 +75,7 @@ func (r *round) run(ctx context.Context, definitions []byte) error {
 	}
 	r.st.HeldBytes, r.st.IncompleteSinceMs = r.cutBytes, 0
 	r.st.Problem, r.st.Successor = "", ""
-	if err := r.commit(ctx, &r.st, r.cut.Index); err != nil {
+	if err := r.commitAfterGroups(ctx, &r.st, r.cut.Index); err != nil {
 		return err
 	}
 	r.index, r.cursors = r.cut.Index, cursors

@@ -82,14 +82,14 @@ var errConflict = errors.New("the cluster's role was changed concurrently")
 var errUnchanged = errors.New("unchanged")
 
 // commit replaces the state that has st.Revision by st, and then updates st. See meta.SiteChange for primaryIndex.
-func (s *Service) commit(ctx context.Context, st *state, primaryIndex uint64) error {
+func (s *Service) commit(ctx context.Context, st *state, primaryIndex uint64, also ...meta.Op) error {
 	st.Token = rand.Uint64()
 	details, err := json.Marshal(st)
 	if err != nil {
 		return err
 	}
 	op := meta.SiteChange{Revision: st.Revision, Role: st.Role, Round: st.Round, Details: string(details), PrimaryIndex: primaryIndex}
-	results, err := s.Meta.Propose(ctx, op)
+	results, err := s.Meta.Propose(ctx, append([]meta.Op{op}, also...)...)
 	if err != nil {
 		return err
 	}

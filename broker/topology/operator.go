@@ -362,10 +362,11 @@ func (o *Operator) PurgeQueue(ctx context.Context, q *meta.Queue) (uint32, error
 }
 
 // checkSetting restricts operators to limits, global parameters, the session key (created at the first login),
-// restore marks and the hold on the feature level.
+// restore marks, the acceptance of restored disks and the hold on the feature level.
 func checkSetting(name string) error {
 	_, global := meta.GlobalParameterName(name)
-	if !global && !meta.IsLimitsSetting(name) && !meta.IsRestoringSetting(name) && name != meta.SessionKey && name != meta.LevelHoldSetting {
+	isMark := meta.IsRestoringSetting(name) || meta.IsRecoverySetting(name)
+	if !global && !meta.IsLimitsSetting(name) && !isMark && name != meta.SessionKey && name != meta.LevelHoldSetting {
 		return fmt.Errorf("setting '%s' is internal and cannot be changed", name)
 	}
 	if len(name) > maxSettingNameBytes {

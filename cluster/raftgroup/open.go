@@ -59,6 +59,8 @@ type Transport interface {
 	SendAhead(entries []*raft.Log, commit uint64)
 	// SkipDelay briefly sends entries to all followers without delay, including spare ones.
 	SkipDelay()
+	// AwaitStored waits briefly until the voters have stored an entry, except those that are unreachable or lag.
+	AwaitStored(term, index uint64, voters []string)
 	// Replicated returns the lowest match index among the followers that have accepted entries in term, or
 	// math.MaxUint64 if there are none.
 	Replicated(term uint64) uint64

@@ -19,9 +19,10 @@ type progress struct {
 }
 
 type replicationResult struct {
-	term       uint64
-	match      uint64    // the follower's log matches the leader's up to here
-	acceptedAt time.Time // zero if the request failed or was refused
+	term        uint64
+	match       uint64    // the follower's log matches the leader's up to here
+	unreachable bool      // the request failed
+	acceptedAt  time.Time // zero if the request failed or was refused
 }
 
 func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse, err error) {
@@ -30,7 +31,7 @@ func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *r
 	if p.followers == nil {
 		p.followers = map[string]replicationResult{}
 	}
-	old, result := p.followers[to], replicationResult{term: a.Term}
+	old, result := p.followers[to], replicationResult{term: a.Term, unreachable: err != nil}
 	switch {
 	case err == nil && r.Success:
 		result.match, result.acceptedAt = a.PrevLogEntry+uint64(len(a.Entries)), time.Now()
@@ -41,6 +42,7 @@ func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *r
 	}
 	p.followers[to] = result
 	p.mu.Unlock()
+	t.recordStored(to, result.match)
 	if err == nil && !r.Success && r.Term == a.Term && old.term == a.Term && r.LastLog < old.match {
 		t.Log.Warn("a follower lacks entries that it had acknowledged: its replica is being rebuilt, or its data directory was restored from an old copy",
 			"peer", to, "acknowledged", old.match, "last_index", r.LastLog)

@@ -37,6 +37,7 @@ type spareTracker struct {
 	followers    map[string]*followerStatus
 	lastIndex    uint64 // the last index of the leader's log
 	bytes        uint64 // the total size of the entries passed to the log
+	flushIndex   uint64 // see flush
 	noDelayUntil time.Time
 }
 
@@ -128,7 +129,7 @@ func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest
 		}
 	}
 	f.spare = ackedByOthers > len(voters)/2 && slices.Contains(voters, to) && now.After(s.noDelayUntil)
-	if !f.spare || s.hasFullBatch(f) || len(a.Entries) >= spareEntries { // Raft may have more entries waiting
+	if !f.spare || f.match < s.flushIndex || s.hasFullBatch(f) || len(a.Entries) >= spareEntries { // Raft may have more entries waiting
 		return nil
 	}
 	select {

@@ -64,6 +64,7 @@ type Transport struct {
 	acks             ackTable
 	sendAhead        sendAheadTracker
 	spares           spareTracker
+	stored           storedWaits
 	progress         progress
 	recycler         recycleQueue
 	peerOpenNotifier openNotifier

@@ -37,6 +37,7 @@ const (
 	opSiteChange       opcode = 10
 	opSiteStage        opcode = 11
 	opNameBranch       opcode = 12
+	opSkip             opcode = 13
 	opVHostPut         opcode = 16
 	opVHostDelete      opcode = 17
 	opUserPut          opcode = 18
@@ -226,6 +227,8 @@ func (d *decoder) op(code opcode) Op {
 		return SiteChange{Revision: d.Uint(), Role: SiteRole(d.Text()), Round: d.Uint(), Details: d.Text(), PrimaryIndex: d.Uint()}
 	case opNameBranch:
 		return NameBranch{Name: d.Uint()}
+	case opSkip:
+		return Skip{}
 	case opSiteStage:
 		return SiteStage{Revision: d.Uint(), Number: d.Uint(), Piece: d.Text()}
 	case opSettingPut:

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"fmt"
 
 	"warren/internal/fields"
@@ -67,10 +68,10 @@ func (v *View) SiteDetails() string {
 }
 
 // IsPassive reports whether the cluster refuses clients and changes of its definitions.
-func (v *View) IsPassive() bool { return v.Site().Role != SitePrimary }
+func (v *View) IsPassive() bool { return v.Site().Role != SitePrimary || v.Mismatch() != "" }
 
-// PassiveError returns why the cluster refuses clients, or nil if it is a primary.
-func (v *View) PassiveError() *mq.Error { return v.Site().Role.refusal() }
+// PassiveError returns why the cluster refuses clients, or nil.
+func (v *View) PassiveError() *mq.Error { return cmp.Or(v.Site().Role.refusal(), v.MismatchError()) }
 
 func (r SiteRole) refusal() *mq.Error {
 	switch r {
@@ -176,6 +177,9 @@ func (s *State) siteChange(op SiteChange) Result {
 	if op.Role == SitePromoting {
 		s.endCopiedBranch()
 	}
+	if op.Round != site.Round { // the first round after a start replaces all states
+		s.settingDelete(SettingDelete{Name: mismatchSetting})
+	}
 	site.Role, site.Round = op.Role, op.Round
 	site.Revision++
 	s.settingPut(SettingPut{Name: siteSetting, Value: site.encode()})
@@ -198,7 +202,7 @@ func (s *State) isLocalOp(op Op) bool {
 	switch op := op.(type) {
 	case ClusterInit, IfUninitialized, NodePut, NodeRemove, IncarnationBegin, IncarnationEnd, GroupSet, StreamGroupAdd:
 		return true
-	case SiteChange, SiteStage, NameBranch, Release, Attribution:
+	case SiteChange, SiteStage, NameBranch, Skip, Release, Attribution:
 		return true
 	case SettingPut:
 		return s.isLocalSetting(op.Name)

@@ -55,6 +55,8 @@ type State struct {
 	unusedStamp          uint64 // the entry's first stamp that no operation or Reservation has
 	term                 uint64 // the Raft term of the entry
 	incarnationBegun     bool   // the entry's index is already in use as an incarnation ID
+	previousIndex        uint64 // of the entry before
+	hasOneOp             bool   // the entry has no other operation
 	author               string
 	autoDeleteCandidates []*Exchange
 	changes              []Change
@@ -131,6 +133,7 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 		return nil, nil, fmt.Errorf("metadata entry %d: %w", index, err)
 	}
 	s.view = nil
+	s.previousIndex, s.hasOneOp = s.index, len(ops) == 1
 	s.index = index
 	results = make([]Result, len(ops))
 	if decidedTerm != term {
@@ -188,6 +191,8 @@ func (s *State) apply(op Op) Result {
 		return s.siteChange(op)
 	case NameBranch:
 		return s.nameBranch(op)
+	case Skip:
+		return s.skip()
 	case SiteStage:
 		return s.siteStage(op)
 	case SettingPut:

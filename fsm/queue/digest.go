@@ -74,6 +74,9 @@ func (s *State) Digest() uint64 {
 		position := s.lineage.Position()
 		d += mix(position.Branch, position.Length)
 	}
+	if len(s.terms) > 0 { // nor one with dependencies
+		d += s.dependenciesDigest()
+	}
 	for _, id := range s.tombstones { // nor one with a closed queue
 		d = mix(d, uint64(id))
 	}

@@ -46,6 +46,7 @@ const (
 	partUnreserve          = 0x4B // uvarint queue | uvarint upTo. Since level 20
 	partMirror             = 0x4C // see MirrorStep. Since level 23
 	partNameBranch         = 0x4D // uvarint name. Since level 24
+	partDependencies       = 0x50 // a dependency.Set. Since level 24
 	partStamp              = 0x53 // u32 stamp. Since level 24
 )
 
@@ -173,6 +174,9 @@ func checkPart(opcode byte, payload []byte) error {
 		return checkOpsForApply(batch.ops)
 	case partMirror:
 		_, err := ParseMirrorStep(payload)
+		return err
+	case partDependencies:
+		_, err := parseDependencies(payload)
 		return err
 	case partNameBranch:
 		_, err := parseNameBranch(payload)

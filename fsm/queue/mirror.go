@@ -179,6 +179,7 @@ func (s *State) beginRound(x *MirrorStep, fx *Effects) {
 	m := s.mirror
 	if s.HasPendingRound(x.Committed) {
 		s.commitRound(fx)
+		s.dependencies.Needs = nil // the state is now that of the primary
 	}
 	*m = mirror{passive: true, fence: m.fence, round: x.Round, uncommitted: m.uncommitted, received: m.received, bases: m.bases}
 	switch x.Action {

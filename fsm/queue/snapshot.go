@@ -67,7 +67,7 @@ const (
 	// Version 17 adds the mirror after the closed queues, and each queue's last seq at a promotion after its
 	// Epoch. They come from a MirrorStep (feature level 23).
 	snapshotVersionMirror = 17
-	// Version 18 adds the lineage and the bases of patches after the mirror (feature level 24).
+	// Version 18 adds the lineage, the dependencies, the terms and the bases of patches after the mirror (feature level 24).
 	// It also adds each queue's Stamps after its last seq at a promotion.
 	snapshotVersionRecovery = 18
 )
@@ -164,6 +164,7 @@ func (s *State) appendHead(dst []byte, version byte, appendIndex func([]byte, *I
 	}
 	if version >= snapshotVersionRecovery {
 		dst = s.appendLineage(dst)
+		dst = s.terms.AppendTo(s.dependencies.AppendTo(dst))
 		dst = s.mirror.appendBases(dst)
 	}
 	if version >= snapshotVersionMoves {
@@ -264,6 +265,9 @@ func restoreQueueInVersion(b []byte, version byte, indexing keyIndexing) (q *Que
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
+	if len(s.terms) > 0 { // dependencies imply counting
+		return snapshotVersionRecovery
+	}
 	if s.hasLineage() || s.mirror.hasBases() { // a lineage implies counting
 		return snapshotVersionRecovery
 	}
@@ -453,6 +457,7 @@ func restore(b []byte) (*State, error) {
 	}
 	if version >= snapshotVersionRecovery {
 		b = s.restoreLineage(b)
+		b = s.restoreDependencies(b)
 		b = s.mirror.restoreBases(b)
 	}
 	if b != nil && version >= snapshotVersionMoves {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"warren/fsm/dependency"
 	"warren/fsm/lineage"
 	"warren/mq"
 )
@@ -26,6 +27,9 @@ type State struct {
 	lastTicket     Ticket
 	entryStamp     uint32 // of the entry that is being applied, and otherwise 0
 	lastTurn       uint64 // the last Handover.Turn
+
+	dependencies dependency.Set
+	terms        dependency.History // empty until the first partDependencies
 
 	mirror  *mirror         // nil unless the group has been passive
 	lineage lineage.Lineage // empty unless a standby has copied the group
@@ -60,17 +64,23 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 		return fmt.Errorf("apply entry: %w", err)
 	}
 	s.advanceLineage(term)
+	if len(s.terms) > 0 {
+		s.terms.Advance(term, EntryTime(entry))
+	}
 	// parseEntry has validated the whole entry, so the errors below are nil.
 	for len(parts) > 0 {
 		opcode, payload, rest, _ := nextPart(parts)
 		parts = rest
-		if s.IsPassive() && opcode != partMirror && opcode != partNameBranch {
+		if s.IsPassive() && opcode != partMirror && opcode != partNameBranch && opcode != partDependencies {
 			continue
 		}
 		switch opcode {
 		case partMirror:
 			step, _ := ParseMirrorStep(payload)
 			s.applyMirrorStep(&step, fx)
+		case partDependencies:
+			set, _ := parseDependencies(payload)
+			s.applyDependencies(set, term, EntryTime(entry))
 		case partNameBranch:
 			name, _ := parseNameBranch(payload)
 			s.nameBranch(name, term)

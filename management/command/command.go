@@ -134,7 +134,7 @@ func Groups() []Group {
 // All returns the commands in the order of the help.
 func All() []Command {
 	return slices.Concat(
-		clusterCommands(), levelCommands(), membershipCommands(), stopCommands(), joinCommands(), nodeCommands(), thresholdCommands(), startupCommands(),
+		clusterCommands(), levelCommands(), acceptRestoreCommands(), membershipCommands(), stopCommands(), joinCommands(), nodeCommands(), thresholdCommands(), startupCommands(),
 		userCommands(), passwordCommands(), userTagCommands(), permissionCommands(), topicPermissionCommands(),
 		policyCommands(), vhostLimitCommands(), userLimitCommands(), parameterCommands(), vhostEditCommands(), vhostLifecycleCommands(), tracingCommands(),
 		queueListCommands(), queueChangeCommands(), exchangeCommands(), messageCommands(), tailCommands(), moveCommands(), delayedMessageCommands(),

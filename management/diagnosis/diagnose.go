@@ -25,6 +25,7 @@ type State struct {
 	Replicas     int // see api.Status
 	FeatureLevel int
 	LevelHeld    bool
+	HasMismatch  bool           // see meta.View.Mismatch
 	Standby      *api.Standby   // see api.Status
 	Nodes        []api.NodeInfo // reports of the nodes that responded; nil if no node was queried
 
@@ -62,6 +63,10 @@ func Diagnose(state *State) Report {
 		s.dropTraffic()
 	}
 	findings := slices.Concat(s.clusterFindings(), s.standbyFindings(), s.queueFindings(), s.linkFindings())
+	if s.HasMismatch { // first, because it explains the groups without a leader
+		mismatch := clusterFinding(RestoreMismatch, Critical, textMismatch, Values{})
+		findings = slices.Insert(findings, 0, mismatch.withAdvice(adviceMismatch, ctlCommand("accept_restore")))
+	}
 	sortby.StableFunc(findings, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
 	r := Report{Level: OK, Tolerance: s.tolerance(), Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: state.topQueues(), Standby: s.visibleStandby()}
 	if s.MoreUnavailable > 0 {

@@ -77,6 +77,7 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 	}
 	s.Members, s.Groups, s.Replicas = st.Members, st.Groups, st.Replicas
 	s.FeatureLevel, s.LevelHeld, s.Standby = st.Level, st.LevelHeld, st.Standby
+	s.HasMismatch = v.Mismatch() != ""
 	if s.metadataMajorityLost() { // the queue statistics predate the outage
 		s.Queues, s.Unrouted, s.Links, s.SizeRequests, s.Paused, s.Incomplete = nil, nil, nil, nil, nil, false
 	} else {

@@ -79,6 +79,7 @@ const (
 	StandbyBehind     Kind = "standby_behind"
 	RoleChanging      Kind = "role_changing"
 	Superseded        Kind = "superseded"
+	RestoreMismatch   Kind = "restore_mismatch"
 	TwoPrimaries      Kind = "two_primaries"
 	StandbyStalled    Kind = "standby_stalled"
 	TestPromotion     Kind = "test_promotion"

@@ -200,6 +200,8 @@ const (
 	adviceRoleChanging   = "If that lasts for minutes, check the other cluster and the network between the two."
 	textSuperseded       = "This cluster has stopped serving, because its standby was promoted."
 	adviceSuperseded     = "Take a backup if you need its last messages. Then make it the standby of the new primary."
+	textMismatch         = "This cluster cannot serve, because its disks were restored from instants that do not match."
+	adviceMismatch       = "Restore other snapshots, or accept that some messages may be lost or doubled."
 )
 
 // Texts about the other cluster of a pair.

@@ -27,6 +27,7 @@ type unfiltered interface {
 	IncarnationNode(mq.IncarnationID) (mq.NodeID, bool)
 	InMaintenance(mq.NodeID) bool
 	PassiveError() *mq.Error
+	Mismatch() string
 	Group(mq.GroupID) *meta.Group
 	User(name string) *meta.User
 	Users() iter.Seq[*meta.User]

@@ -44,5 +44,6 @@ var (
 	_ raftgroup.Machine   = shardMachine{}
 	_ raftgroup.Reclaimer = shardMachine{}
 	_ raftgroup.Machine   = metadataMachine{}
+	_ peer.DiskLog        = (*raftgroup.Group)(nil)
 	_ io.WriterTo         = (raftgroup.Snapshot)(nil)
 )

@@ -46,7 +46,7 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 		if err := propose(ctx, meta.AddGroup(id, initial)...); err != nil {
 			return err
 		}
-		if view().IsPassive() {
+		if view().Site().Role != meta.SitePrimary {
 			continue // its definitions cannot change, and it will be copied again or promoted as it is
 		}
 		for _, q := range slices.Collect(view().QueuesOf(id)) {

@@ -84,6 +84,9 @@ func (r *Reporter) CaughtUp() error {
 	if err := r.Phase(); err != nil {
 		return err
 	}
+	if e := v.MismatchError(); e != nil {
+		return errors.New(e.Text)
+	}
 	if _, ok := v.Incarnation(mq.NodeID(r.Cluster.ID())); !ok {
 		return errors.New("the cluster declared this node down, and it has not registered again yet")
 	}

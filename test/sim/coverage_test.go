@@ -50,6 +50,7 @@ func exemptions() map[string][]string {
 			"policy ha-mode", "policy ha-params", "policy ha-sync-mode", "policy ha-sync-batch-size",
 			"policy ha-promote-on-shutdown", "policy ha-promote-on-failure", "policy target-group-size", "command post_upgrade",
 		},
+		"the scenarios run it after restores that do not match": {"command accept_restore"},
 		"simulated nodes have one build; test/faults/upgrade holds the level between two": {
 			"command hold_feature_level", "command release_feature_level",
 		},

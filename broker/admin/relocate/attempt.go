@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/mq"
 )
 
 var errSuperseded = errors.New("a later attempt to move the queue has superseded this one")
@@ -50,7 +52,23 @@ func (t *relocationAttempt) transferQueue() error {
 		return err
 	}
 	t.sendUndelivered()
-	return t.commitStep(queue.StepActivate, state)
+	if err := t.commitStep(queue.StepActivate, state); err != nil {
+		return err
+	}
+	return t.awaitStored()
+}
+
+// awaitStored lets the steps reach all responsive replicas, so that no disk has the end of the move without them.
+func (t *relocationAttempt) awaitStored() error {
+	v := t.relocator.host.View()
+	if _, transient := t.from.Local(); transient || v.Level() < meta.LevelRecovery {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(t.relocator.ctx, pausedStepTimeout)
+	defer cancel()
+	needs, err := t.relocator.peers.AwaitStored(ctx, []mq.GroupID{t.from, t.to})
+	t.needs = v.RecordNeeds(needs)
+	return err
 }
 
 // sendUndelivered tells the new group's leader which messages no client has received.

@@ -237,7 +237,8 @@ func (r *Relocator) finishAttempt(t *relocationAttempt, abort bool) (moved bool)
 		if r.host.View().IsPassive() {
 			return false // the metadata refuses the outcome, and EndAbandoned ends the attempt on the next primary
 		}
-		_, err := r.host.Propose(r.ctx, meta.QueueRelocate{ID: t.queue, Attempt: t.attempt, Abort: abort})
+		outcome := meta.QueueRelocate{ID: t.queue, Attempt: t.attempt, Abort: abort}
+		_, err := r.host.Propose(r.ctx, append([]meta.Op{outcome}, t.needs...)...)
 		abort = abort || err != nil // the first proposal to commit wins
 		if err != nil {
 			t.sleep(finishRetryDelay)
@@ -277,4 +278,5 @@ type relocationAttempt struct {
 	shard     Shard
 	nextSeq   mq.Seq    // the first message that has not been copied
 	pausedAt  time.Time // when the clients were paused
+	needs     []meta.Op // record the steps on which the outcome relies
 }

@@ -58,6 +58,8 @@ type Options struct {
 	Buffers *buffer.Pool
 	Limits  tuning.Limits
 	Logger  *slog.Logger
+	// Prefix, if set, appends the operations with which the next entry begins.
+	Prefix func(dst []byte) []byte
 	// Scarcity, if set, returns the share of entryPace that applies; see settings.Config.CPUScarcity.
 	Scarcity func() float64
 	Stamp    func() uint32 // if set, returns the stamp of new messages, or 0; see queue.AppendStamp
@@ -215,9 +217,14 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 			break
 		}
 	}
+	var prefix []byte
+	if p.o.Prefix != nil {
+		prefix = p.o.Prefix(nil)
+	}
 	// The term makes decisions of this leader void in any other term: an entry
 	// can wait inside Raft while leadership is lost and won again.
-	entry = queue.AppendEntry(p.allocate(size+32), p.o.Term, p.o.NowMs())
+	entry = queue.AppendEntry(p.allocate(size+len(prefix)+32), p.o.Term, p.o.NowMs())
+	entry = append(entry, prefix...)
 	entry = p.appendStamp(entry)
 	before := p.queued
 	for i := range p.parts[:n] {

@@ -40,11 +40,16 @@ func Run(t *testing.T, sizes []int, test func(t *testing.T, c []*Cluster)) {
 
 // RunWith is like Run. It calls configure before each start of a node, with the index of its cluster.
 func RunWith(t *testing.T, sizes []int, configure func(cluster int, cfg *node.Config), test func(t *testing.T, c []*Cluster)) {
+	var configs []cluster.Config
+	for i, size := range sizes {
+		configs = append(configs, cluster.Config{Seed: 1, Nodes: size, Groups: 1, Configure: func(cfg *node.Config) { configure(i, cfg) }})
+	}
+	RunConfigs(t, configs, test)
+}
+
+// RunConfigs is like Run, for clusters of any configuration.
+func RunConfigs(t *testing.T, configs []cluster.Config, test func(t *testing.T, c []*Cluster)) {
 	simtime.Test(t, func(t *testing.T) {
-		var configs []cluster.Config
-		for i, size := range sizes {
-			configs = append(configs, cluster.Config{Seed: 1, Nodes: size, Groups: 1, Configure: func(cfg *node.Config) { configure(i, cfg) }})
-		}
 		started, err := cluster.StartAll(configs...)
 		if err != nil {
 			t.Fatal(err)

@@ -150,6 +150,8 @@ export default {
 	'If that lasts for minutes, check the other cluster and the network between the two.': '如果持续数分钟，请检查另一个集群以及两者之间的网络。',
 	'This cluster has stopped serving, because its standby was promoted.': '此集群已停止服务，因为其备用集群已被提升。',
 	'Take a backup if you need its last messages. Then make it the standby of the new primary.': '如需保留其最后的消息，请先备份。然后将其设为新主集群的备用集群。',
+	'This cluster cannot serve, because its disks were restored from instants that do not match.': '此集群无法提供服务，因为其磁盘恢复自互不匹配的时间点。',
+	'Restore other snapshots, or accept that some messages may be lost or doubled.': '请恢复其他快照，或接受部分消息可能丢失或重复。',
 	'There may be two primaries, this cluster and {cluster}: {reason}.': '可能存在两个主集群，即此集群和 {cluster}：{reason}。',
 	'Keep clients away from one of them, back it up, and make it follow the other. If both are meant to serve, end the pairing with standby unpair.': '请让客户端停止使用其中一个，对其备份，再让它跟随另一个。如果两者都应提供服务，请用 standby unpair 解除配对。',
 	'The standby {cluster} is {lag_ms} behind.': '备用集群 {cluster} 落后 {lag_ms}。',

@@ -1,0 +1,41 @@
+package broker
+
+import (
+	"context"
+
+	"warren/broker/metadata/restart"
+	"warren/broker/standby"
+	"warren/fsm/dependency"
+	"warren/mq"
+)
+
+func (b *Broker) newRestartChecker() *restart.Checker {
+	return restart.New(restart.Options{
+		Peers: b.peers,
+		Meta:  b.meta,
+		Log:   b.slog,
+		AppendReports: func(dst []byte) []byte {
+			for _, s := range b.allShards() {
+				dst = s.AppendDependencyReport(dst)
+			}
+			return dst
+		},
+		RepeatPromotion: standby.New(standby.Options{Peers: b.peers, Meta: b.meta}).RepeatPromotion,
+		Changed: func() {
+			for _, s := range b.allShards() {
+				s.Checked()
+			}
+		},
+	})
+}
+
+// IsChecked implements shard.Host.
+func (h shardHost) IsChecked(g mq.GroupID) bool { return h.restart.IsChecked(g) }
+
+// AwaitStored implements shard.Host.
+func (h shardHost) AwaitStored(ctx context.Context, groups []mq.GroupID, cause ...dependency.Need) ([]dependency.Need, error) {
+	return h.peers.AwaitStored(ctx, groups, cause...)
+}
+
+// AnnounceNeed implements shard.Host.
+func (h shardHost) AnnounceNeed(g mq.GroupID, cause dependency.Need) { h.peers.AnnounceNeed(g, cause) }

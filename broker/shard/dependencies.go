@@ -1,0 +1,134 @@
+package shard
+
+import (
+	"context"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/dependency"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// A follower receives each group's entries separately, so a copy of its disk can have an effect without its cause.
+// A step that relies on another group's entry therefore waits until the responsive replicas have that entry, and
+// the step's own entry records the dependency. Package broker/metadata/restart checks the records.
+//
+// The waits only delay steps, as a slow network would. Nothing but the consistency of restored disks relies on them.
+
+// storedTimeout is how long a step waits for the leader of another group. It covers a failover.
+const storedTimeout = 2 * time.Second
+
+// dependencies records the entries of other groups on which the group relies.
+type dependencies struct {
+	featureBase
+	ctx    context.Context // ends with the term
+	cancel context.CancelFunc
+	wanted dependency.Set
+	view   *meta.View // from which wanted.Recovery was read
+}
+
+func newDependencies() *dependencies {
+	ctx, cancel := context.WithCancel(context.Background())
+	return &dependencies{ctx: ctx, cancel: cancel}
+}
+
+func (d *dependencies) stop() { d.cancel() }
+
+// isEnabled needs no lock.
+func (d *dependencies) isEnabled() bool {
+	return d.diskLog != nil && d.host.View().Level() >= meta.LevelRecovery
+}
+
+// appendUnrecorded begins an entry. Each entry repeats the records until one is applied, because the log may
+// reject an entry and accept a later one.
+func (d *dependencies) appendUnrecorded(dst []byte) []byte {
+	if !d.isEnabled() {
+		return dst
+	}
+	if v := d.host.View(); v != d.view {
+		d.view, d.wanted.Recovery = v, v.LastRecovery()
+	}
+	return d.state.AppendDependencies(dst, &d.wanted)
+}
+
+// receive handles CallNeed.
+func (d *dependencies) receive(p *fields.Reader) {
+	if set := dependency.ReadSet(p); p.Err() == nil && !d.l.passive {
+		d.wanted.Add(set.Needs...)
+	}
+}
+
+// serveStored serves CallStored.
+func (d *dependencies) serveStored(a peer.Request, p *fields.Reader) {
+	if d.diskLog == nil {
+		a.OK(dependency.Position{}.AppendTo(nil))
+		return
+	}
+	d.receive(p)
+	position := d.state.Position()
+	go func() { // ends with the brief wait
+		if d.diskLog.AwaitStored() {
+			a.OK(position.AppendTo(nil))
+		} else {
+			a.NotLeader()
+		}
+	}()
+}
+
+// placementIndex returns an index of this cluster's metadata from which on a queue is in its present group. The
+// indexes in a record that a standby has copied are those of its primary.
+func placementIndex(v *meta.View, rec *meta.Queue) uint64 {
+	return max(meta.DeclaredAt(rec.ID), rec.Arrived, v.Site().Fence)
+}
+
+// awaitMetadata waits until the responsive nodes have a metadata entry. It runs without the lock.
+func (d *dependencies) awaitMetadata(index uint64) dependency.Need {
+	ctx, cancel := context.WithTimeout(d.ctx, storedTimeout)
+	defer cancel()
+	_ = d.host.AwaitLoggedVisible(ctx, index) // after a timeout, the record still reveals a loss
+	return dependency.Need{Group: mq.MetadataGroup, Position: dependency.Position{Count: index}}
+}
+
+// proposeAfterMove proposes operations that rely on a queue's move. They must be safe at any later time.
+func (d *dependencies) proposeAfterMove(v *meta.View, rec *meta.Queue, ops []byte) {
+	if !d.isEnabled() {
+		d.l.proposer.Propose(ops)
+		return
+	}
+	go func() { // ends after storedTimeout
+		need := d.awaitMetadata(placementIndex(v, rec))
+		d.l.ifLeading(func() {
+			d.wanted.Add(need)
+			d.l.proposer.Propose(ops)
+		})
+	}()
+}
+
+// leadIfCheckedLocked starts the leader of heldTerm, unless the group may not match the others. A group that records
+// no dependencies cannot be checked.
+func (s *Replica) leadIfCheckedLocked() {
+	if s.heldTerm != 0 && (s.state.Position().Count == 0 || s.host.IsChecked(s.group)) {
+		s.leadLocked(s.heldTerm)
+	}
+}
+
+// Checked must be called when Host.IsChecked has changed.
+func (s *Replica) Checked() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.leadIfCheckedLocked()
+}
+
+// AppendDependencyReport appends the group's ID and its dependency.Report, if this node certainly leads the log.
+func (s *Replica) AppendDependencyReport(dst []byte) []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isElected := s.leader != nil || s.heldTerm != 0
+	if !isElected || s.diskLog == nil || !s.log.Lease() {
+		return dst
+	}
+	report := s.state.DependencyReport()
+	return report.AppendTo(fields.AppendUint(dst, uint64(s.group)))
+}

@@ -1,0 +1,160 @@
+package shard
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"warren/broker/route"
+	"warren/broker/shard/handover"
+	"warren/fsm/dependency"
+	"warren/mq"
+)
+
+// storedForwarder is the handover.Node of a leader. It sends a parcel once the source's replicas have its ticket, and
+// reports the result once the destinations' replicas have its message; see dependencies.go. It keeps the order of
+// both, and runs without the shard's lock.
+type storedForwarder struct {
+	handover.Node
+	d        *dependencies
+	outgoing batchWorker[outgoingParcels]
+	results  batchWorker[arrivedParcel]
+}
+
+// outgoingParcels are the arguments of one Forward.
+type outgoingParcels struct {
+	parcels   []route.Parcel
+	confirmer route.ParcelConfirmer
+}
+
+// sentParcels receives the results of outgoingParcels, without keeping their messages.
+type sentParcels struct {
+	f         *storedForwarder
+	confirmer route.ParcelConfirmer
+	source    dependency.Need
+	queues    map[uint64][]mq.QueueID // by tag
+}
+
+type arrivedParcel struct {
+	sent   *sentParcels
+	result route.ParcelResult
+}
+
+func newStoredForwarder(d *dependencies) *storedForwarder {
+	f := &storedForwarder{Node: d.host, d: d}
+	f.outgoing.process, f.results.process = f.send, f.confirm
+	return f
+}
+
+// Forward implements handover.Node.
+func (f *storedForwarder) Forward(parcels []route.Parcel, to route.ParcelConfirmer) {
+	if f.d.isEnabled() {
+		f.outgoing.add(outgoingParcels{parcels, to})
+	} else {
+		f.Node.Forward(parcels, to)
+	}
+}
+
+func (f *storedForwarder) send(batch []outgoingParcels) {
+	source := dependency.Need{Group: f.d.group}
+	f.d.l.ifLeading(func() { source.Position = f.d.state.Position() })
+	var queues []mq.QueueID
+	sent := make([]*sentParcels, len(batch))
+	for i, out := range batch {
+		sent[i] = &sentParcels{f: f, confirmer: out.confirmer, source: source, queues: make(map[uint64][]mq.QueueID, len(out.parcels))}
+		for j := range out.parcels {
+			p := &out.parcels[j]
+			sent[i].queues[p.Tag] = append(p.Queues(), p.Source.Source())
+			queues = append(queues, sent[i].queues[p.Tag]...)
+		}
+	}
+	groups := f.awaitPlacement(queues)
+	if len(groups) > 0 {
+		f.d.diskLog.AwaitStored()
+	}
+	if f.d.ctx.Err() != nil {
+		return // the next leader sends them
+	}
+	for _, g := range groups {
+		f.d.host.AnnounceNeed(g, source)
+	}
+	for i, out := range batch {
+		f.Node.Forward(out.parcels, sent[i])
+	}
+}
+
+// ConfirmParcel implements route.ParcelConfirmer.
+func (s *sentParcels) ConfirmParcel(r route.ParcelResult) { s.f.results.add(arrivedParcel{s, r}) }
+
+func (f *storedForwarder) confirm(batch []arrivedParcel) {
+	if f.d.ctx.Err() != nil {
+		return
+	}
+	var queues []mq.QueueID
+	var source dependency.Set // repeated for a destination whose leader has changed
+	for _, x := range batch {
+		queues = append(queues, x.sent.queues[x.result.Tag]...)
+		source.Add(x.sent.source)
+	}
+	groups := f.awaitPlacement(queues)
+	ctx, cancel := context.WithTimeout(f.d.ctx, storedTimeout)
+	defer cancel()
+	needs, _ := f.d.host.AwaitStored(ctx, groups, source.Needs...) // a group that has just lost its majority must not stop the others
+	f.d.l.ifLeading(func() { f.d.wanted.Add(needs...) })
+	for _, x := range batch {
+		x.sent.confirmer.ConfirmParcel(x.result)
+	}
+}
+
+// awaitPlacement waits for the metadata that put durable queues into their groups. It returns those groups, without
+// the leader's own.
+func (f *storedForwarder) awaitPlacement(queues []mq.QueueID) (groups []mq.GroupID) {
+	v, index := f.View(), uint64(0)
+	slices.Sort(queues)
+	for _, id := range slices.Compact(queues) {
+		rec := v.QueueByID(id)
+		if rec == nil || rec.Owner != 0 {
+			continue
+		}
+		index = max(index, placementIndex(v, rec))
+		if rec.Group != f.d.group && !slices.Contains(groups, rec.Group) {
+			groups = append(groups, rec.Group)
+		}
+	}
+	need := f.d.awaitMetadata(index)
+	f.d.l.ifLeading(func() { f.d.wanted.Add(need) })
+	return groups
+}
+
+// batchWorker processes items in order. Those that arrive during one call of process share the next.
+type batchWorker[T any] struct {
+	process func([]T)
+
+	mu      sync.Mutex
+	items   []T // limited by the Sender's transfers in flight
+	running bool
+}
+
+func (w *batchWorker[T]) add(item T) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.items = append(w.items, item)
+	if !w.running {
+		w.running = true
+		go w.run() // ends when no item is left
+	}
+}
+
+func (w *batchWorker[T]) run() {
+	for batch := w.take(); len(batch) > 0; batch = w.take() {
+		w.process(batch)
+	}
+}
+
+func (w *batchWorker[T]) take() []T {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	batch := w.items
+	w.items, w.running = nil, len(batch) > 0
+	return batch
+}

@@ -1,0 +1,123 @@
+package transport
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"warren/cluster/await"
+)
+
+// storedWaitMax is how long AwaitStored waits for a follower before that follower counts as lagging.
+const storedWaitMax = 250 * time.Millisecond
+
+// storedWaits has the state of AwaitStored.
+type storedWaits struct {
+	mu      sync.Mutex
+	changed chan struct{} // closed at a follower's next response; nil without waiters
+	lagging map[string]catchUpGoal
+}
+
+// catchUpGoal is an entry that a lagging follower must store within storedWaitMax, to be waited for again.
+type catchUpGoal struct {
+	index uint64
+	setAt time.Time
+}
+
+// AwaitStored implements raftgroup.Transport.
+func (t *Transport) AwaitStored(term, index uint64, voters []string) {
+	t.spares.flush(index)
+	timeout := time.NewTimer(storedWaitMax)
+	defer timeout.Stop()
+	awaited := slices.Clone(voters)
+	for {
+		changed := t.stored.watch()
+		awaited = slices.DeleteFunc(awaited, func(id string) bool {
+			return id == t.Node || t.stored.isLagging(id) || t.progress.hasStoredOrFailed(id, term, index)
+		})
+		if len(awaited) == 0 {
+			return
+		}
+		select {
+		case <-changed:
+		case <-t.closed:
+			return
+		case <-timeout.C:
+			t.stored.markLagging(awaited, index)
+			return
+		}
+	}
+}
+
+// flush ends the delay of the spare followers until they have an entry.
+func (s *spareTracker) flush(index uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.flushIndex = max(s.flushIndex, index)
+	for _, f := range s.followers {
+		if f.match < index {
+			await.Wake(f.wake)
+		}
+	}
+}
+
+func (s *spareTracker) leaderIndex() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lastIndex
+}
+
+func (p *progress) hasStoredOrFailed(id string, term, index uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := p.followers[id]
+	return r.term == term && (r.match >= index || r.unreachable)
+}
+
+func (w *storedWaits) watch() <-chan struct{} {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.changed == nil {
+		w.changed = make(chan struct{})
+	}
+	return w.changed
+}
+
+func (w *storedWaits) isLagging(id string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	_, lags := w.lagging[id]
+	return lags
+}
+
+func (w *storedWaits) markLagging(ids []string, index uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.lagging == nil {
+		w.lagging = map[string]catchUpGoal{}
+	}
+	for _, id := range ids {
+		w.lagging[id] = catchUpGoal{index: index} // its time has run out already
+	}
+}
+
+// recordStored wakes the waiters after a request to a follower, and checks whether that follower still lags.
+func (t *Transport) recordStored(id string, match uint64) {
+	w := &t.stored
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.changed != nil {
+		close(w.changed)
+		w.changed = nil
+	}
+	goal, lags := w.lagging[id]
+	if !lags || match < goal.index {
+		return
+	}
+	last := t.spares.leaderIndex()
+	if match >= last || time.Since(goal.setAt) < storedWaitMax {
+		delete(w.lagging, id)
+	} else {
+		w.lagging[id] = catchUpGoal{last, time.Now()}
+	}
+}

@@ -1,0 +1,38 @@
+package transport
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"warren/cluster/clustertest"
+)
+
+func TestAwaitStoredWaitsOnlyForResponsiveVoters(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		l := newLeaderTransport(t, "self", "a", "b")
+		expectWait := func(index uint64, want time.Duration) {
+			t.Helper()
+			l.expectDelay("a", index, 0)
+			began := time.Now()
+			l.AwaitStored(3, index, l.Voters())
+			if waited := time.Since(began); waited != want {
+				t.Errorf("waited %s for entry %d, want %s", waited, index, want)
+			}
+		}
+		expectWait(8, storedWaitMax)
+		expectWait(9, 0)
+
+		l.expectDelay("b", 8, 0) // a spare voter that lacks an awaited entry is not delayed
+		l.expectDelay("b", 9, spareDelay)
+		time.AfterFunc(time.Millisecond, func() {
+			l.recordProgress("b", &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 10}, &raft.AppendEntriesResponse{Success: true}, nil)
+		})
+		expectWait(10, time.Millisecond)
+
+		l.recordProgress("b", &raft.AppendEntriesRequest{Term: 3}, &raft.AppendEntriesResponse{}, errors.New("down"))
+		expectWait(11, 0)
+	})
+}

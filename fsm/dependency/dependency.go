@@ -1,0 +1,157 @@
+// Package dependency describes which entries of other Raft groups a group's state relies on, and which entries a
+// group has. Together they reveal groups that were restored from different instants.
+//
+// Unlike a lineage, these records describe the logs of one cluster, and a standby does not copy them.
+package dependency
+
+import (
+	"cmp"
+	"slices"
+
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// Position identifies a committed entry. In the metadata, Count is its index, and the other fields are 0.
+type Position struct {
+	Term    uint64
+	BeganMs int64  // the time of the term's first entry, because a restored group can repeat a term
+	Count   uint64 // of the term's entries up to this one
+}
+
+// AppendTo appends the input of ReadPosition.
+func (x Position) AppendTo(dst []byte) []byte {
+	return fields.AppendUint(fields.AppendInt(fields.AppendUint(dst, x.Term), x.BeganMs), x.Count)
+}
+
+// ReadPosition decodes a Position.
+func ReadPosition(p *fields.Reader) Position {
+	return Position{Term: p.Uint(), BeganMs: p.Int(), Count: p.Uint()}
+}
+
+func (x Position) isAfter(y Position) bool {
+	return cmp.Or(cmp.Compare(x.Term, y.Term), cmp.Compare(x.Count, y.Count)) > 0
+}
+
+// termsKept limits a History. Entries of earlier terms count as present.
+const termsKept = 64
+
+// History has the last entry of each of a group's latest terms, oldest first.
+type History []Position
+
+// Advance counts an entry.
+func (h *History) Advance(term uint64, entryMs int64) {
+	if len(*h) == 0 || h.Last().Term != term {
+		kept := (*h)[max(0, len(*h)+1-termsKept):]
+		*h = append(kept, Position{Term: term, BeganMs: entryMs})
+	}
+	(*h)[len(*h)-1].Count++
+}
+
+// Last returns the latest entry, or the zero Position.
+func (h History) Last() Position {
+	if len(h) == 0 {
+		return Position{}
+	}
+	return h[len(h)-1]
+}
+
+// Contains reports whether the group has an entry. A lost entry stays lost, whatever the group commits afterwards.
+func (h History) Contains(x Position) bool {
+	if len(h) == termsKept && x.Term < h[0].Term {
+		return true
+	}
+	return slices.ContainsFunc(h, func(end Position) bool {
+		return end.Term == x.Term && end.BeganMs == x.BeganMs && end.Count >= x.Count
+	})
+}
+
+// AppendTo appends the input of ReadHistory.
+func (h History) AppendTo(dst []byte) []byte {
+	dst = fields.AppendUint(dst, uint64(len(h)))
+	for _, x := range h {
+		dst = x.AppendTo(dst)
+	}
+	return dst
+}
+
+// ReadHistory decodes a History.
+func ReadHistory(p *fields.Reader) (h History) {
+	for range p.UpTo(termsKept) {
+		h = append(h, ReadPosition(p))
+	}
+	return h
+}
+
+// Need is an entry on which another group relies.
+type Need struct {
+	Group    mq.GroupID
+	Position Position
+}
+
+// Set has the latest Need for each group.
+type Set struct {
+	// Recovery is the cluster's last disaster recovery; see meta.View.LastRecovery. A later one voids the Needs,
+	// because the operator has accepted their loss.
+	Recovery uint64
+	Needs    []Need // by group
+}
+
+func (s *Set) find(g mq.GroupID) (int, bool) {
+	return slices.BinarySearchFunc(s.Needs, g, func(n Need, g mq.GroupID) int { return cmp.Compare(n.Group, g) })
+}
+
+// Covers reports whether adding n would change nothing.
+func (s *Set) Covers(n Need) bool {
+	i, found := s.find(n.Group)
+	return n.Position.Count == 0 || (found && !n.Position.isAfter(s.Needs[i].Position))
+}
+
+// Add adds needs, unless the Set has later ones.
+func (s *Set) Add(needs ...Need) {
+	for _, n := range needs {
+		switch i, found := s.find(n.Group); {
+		case s.Covers(n):
+		case found:
+			s.Needs[i] = n
+		default:
+			s.Needs = slices.Insert(s.Needs, i, n)
+		}
+	}
+}
+
+// AppendTo appends the input of ReadSet.
+func (s *Set) AppendTo(dst []byte) []byte {
+	dst = fields.AppendUint(fields.AppendUint(dst, s.Recovery), uint64(len(s.Needs)))
+	for _, n := range s.Needs {
+		dst = n.Position.AppendTo(fields.AppendUint(dst, uint64(n.Group)))
+	}
+	return dst
+}
+
+// ReadSet decodes a Set.
+func ReadSet(p *fields.Reader) Set {
+	s := Set{Recovery: p.Uint()}
+	for range p.Count() {
+		s.Add(Need{Group: mq.GroupID(p.Uint()), Position: ReadPosition(p)})
+	}
+	return s
+}
+
+// Report describes one queue group.
+type Report struct {
+	Set
+	History History
+	Round   uint64 // the group's last round as a standby
+	Passive bool
+}
+
+// AppendTo appends the input of ReadReport.
+func (r *Report) AppendTo(dst []byte) []byte {
+	return fields.AppendBool(fields.AppendUint(r.History.AppendTo(r.Set.AppendTo(dst)), r.Round), r.Passive)
+}
+
+// ReadReport decodes a Report.
+func ReadReport(p *fields.Reader) Report {
+	return Report{Set: ReadSet(p), History: ReadHistory(p), Round: p.Uint(), Passive: p.Bool()}
+}

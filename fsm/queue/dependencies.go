@@ -1,0 +1,71 @@
+package queue
+
+import (
+	"slices"
+
+	"warren/fsm/dependency"
+	"warren/internal/fields"
+)
+
+// A group records the entries of other groups on which it relies. From its first such record on, it also counts
+// its own entries. No other operation reads either.
+
+// recoveryTickets is the number of tickets that a group skips after a disaster recovery: those of 65536 terms.
+// Destinations may remember tickets from a lost part of the log, and would drop new messages that had them.
+// Skipping is always safe, because tickets only need to increase.
+const recoveryTickets = 1 << (ticketTermBits + 16)
+
+// AppendDependencies appends a part that records what the state lacks of wanted, if anything. It must be the first
+// part of its entry, and needs feature level 24.
+func (s *State) AppendDependencies(dst []byte, wanted *dependency.Set) []byte {
+	isLacking := func(n dependency.Need) bool { return !s.dependencies.Covers(n) }
+	if len(s.terms) > 0 && s.dependencies.Recovery >= wanted.Recovery && !slices.ContainsFunc(wanted.Needs, isLacking) {
+		return dst
+	}
+	return fields.AppendBytes(append(dst, partDependencies), wanted.AppendTo(nil))
+}
+
+func parseDependencies(payload []byte) (dependency.Set, error) {
+	p := fields.Read(payload)
+	set := dependency.ReadSet(&p)
+	return set, p.Done()
+}
+
+func (s *State) applyDependencies(set dependency.Set, term uint64, entryMs int64) {
+	if len(s.terms) == 0 {
+		s.startCounting() // implied by the snapshot's version
+		s.terms.Advance(term, entryMs)
+	}
+	if set.Recovery > s.dependencies.Recovery {
+		s.dependencies = dependency.Set{Recovery: set.Recovery}
+		s.lastTicket = max(s.lastTicket, Ticket(term<<ticketTermBits)) + recoveryTickets
+	}
+	s.dependencies.Add(set.Needs...)
+}
+
+// Position identifies the last entry. It is zero until the group records dependencies.
+func (s *State) Position() dependency.Position { return s.terms.Last() }
+
+// DependencyReport describes the group. The result is valid until the next Apply.
+func (s *State) DependencyReport() dependency.Report {
+	r := dependency.Report{Set: s.dependencies, History: s.terms, Passive: s.IsPassive()}
+	if s.mirror != nil {
+		r.Round = s.mirror.round
+	}
+	return r
+}
+
+func (s *State) dependenciesDigest() uint64 {
+	h := mix(mix(s.Position().Term, s.Position().Count), s.dependencies.Recovery)
+	for _, n := range s.dependencies.Needs {
+		h = mix(mix(mix(h, uint64(n.Group)), n.Position.Term), n.Position.Count)
+	}
+	return h
+}
+
+// restoreDependencies reads the dependencies and terms in a snapshot. It returns nil if b is malformed.
+func (s *State) restoreDependencies(b []byte) []byte {
+	p := fields.Read(b)
+	s.dependencies, s.terms = dependency.ReadSet(&p), dependency.ReadHistory(&p)
+	return p.Rest()
+}

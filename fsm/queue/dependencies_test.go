@@ -1,0 +1,33 @@
+package queue
+
+import (
+	"reflect"
+	"testing"
+
+	"warren/fsm/dependency"
+)
+
+func TestDependenciesLastUntilARecovery(t *testing.T) {
+	s := New()
+	record := func(wanted dependency.Set) {
+		t.Helper()
+		if err := s.Apply(2, s.AppendDependencies(AppendEntry(nil, 2, 7), &wanted), &Effects{}); err != nil {
+			t.Fatal(err)
+		}
+		digest := s.Digest()
+		if err := s.Restore(s.AppendTo(nil)); err != nil || s.Digest() != digest {
+			t.Fatalf("a snapshot changes the state: %v", err)
+		}
+		if got := s.DependencyReport().Set; !reflect.DeepEqual(got, wanted) || s.AppendDependencies(nil, &wanted) != nil {
+			t.Fatalf("recorded %v, want %v", got, wanted)
+		}
+	}
+	record(dependency.Set{Needs: []dependency.Need{{Group: 3, Position: dependency.Position{Term: 1, Count: 5}}}})
+	record(dependency.Set{Recovery: 1})
+	if want := (dependency.Position{Term: 2, BeganMs: 7, Count: 2}); s.Position() != want {
+		t.Errorf("the position is %v, want %v", s.Position(), want)
+	}
+	if s.lastTicket < 1000<<ticketTermBits {
+		t.Errorf("a lost term may have used the tickets after %d", s.lastTicket)
+	}
+}
