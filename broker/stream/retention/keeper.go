@@ -139,6 +139,7 @@ func (k *Keeper) findCandidates() (candidates []observation) {
 			o := observation{id: q.ID, nowMs: nowMs, config: stream.DefaultConfig}
 			if st != nil {
 				o.config, o.segments, o.bytes = st.Config(), st.Segments(), st.Stats().Bytes
+				o.lastGap = st.Stats().LastGap
 			}
 			if o.config != settings.Config || o.excessSegments(settings) > 0 {
 				o.segments = slices.Clone(o.segments)
@@ -172,13 +173,14 @@ type observation struct {
 	config   stream.Config
 	segments []stream.Segment
 	bytes    int64
+	lastGap  *mq.StreamGap
 }
 
 // excessSegments returns how many of the oldest segments must be removed. As in RabbitMQ, the remaining
 // segments must fit the size limit, a segment is as old as its newest message, and the last segment always
 // stays.
 func (o observation) excessSegments(s arguments.StreamSettings) (n int) {
-	for bytes := o.bytes; n+1 < len(o.segments); n++ {
+	for bytes := o.bytes; n+o.newestSegments() < len(o.segments); n++ {
 		tooLarge := s.MaxBytes >= 0 && bytes > s.MaxBytes
 		tooOld := s.MaxAgeMs > 0 && o.nowMs-o.segments[n].LastMs > s.MaxAgeMs
 		if !tooLarge && !tooOld {
@@ -187,4 +189,15 @@ func (o observation) excessSegments(s arguments.StreamSettings) (n int) {
 		bytes -= o.segments[n].Bytes
 	}
 	return n
+}
+
+// newestSegments returns how many segments count as the last one. A gap seals a segment early, just when readers
+// reconnect after a promotion. That segment stays for as long as it would have stayed open.
+func (o observation) newestSegments() int {
+	n := len(o.segments)
+	followsGap := n > 1 && o.lastGap != nil && o.lastGap.To == o.segments[n-1].First
+	if followsGap && o.segments[n-2].Bytes+o.segments[n-1].Bytes < o.config.SegmentBytes {
+		return 2
+	}
+	return 1
 }

@@ -89,3 +89,14 @@ func TestStandbyTellsRetentionFromAGap(t *testing.T) {
 		checkEqual(t, "length", north.Ready("s"), len(retained))
 	})
 }
+
+func TestPromotionDoesNotHastenRetention(t *testing.T) {
+	simulateStandby(t, func(t *testing.T, east, west *fixture) {
+		east.DeclareQueue("s", amqp091.Table{"x-queue-type": "stream", "x-max-length-bytes": 10})
+		east.Publish("", "s", "a")
+		west.failOver(east, 0)
+		west.Publish("", "s", "b")
+		<-time.After(time.Minute)
+		checkEqual(t, "stream", west.readStreamAt(0)(), []string{"a", "b"})
+	})
+}
