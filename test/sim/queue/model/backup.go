@@ -73,15 +73,6 @@ func (m *model) hasOnlyOriginal(p location, t timestamp) bool {
 	return n == 1 || m.hasSingleCopy(p)
 }
 
-// hasLeftBefore reports whether a saved message was certainly gone when a restore began, which must then not skip it.
-func (m *model) hasLeftBefore(s *stay, restore *history.Request) bool {
-	if !m.hasOnlyOriginal(s.location, restore.From-1) || !m.isPresentBefore(s, restore.Source.Span) {
-		return false // the restore may find another copy, or find the message in the queue that it comes from
-	}
-	wasAcknowledged := func(d *delivery) bool { return d.Settlement == ops.Ack && d.tookEffectBefore(nil, restore.From) }
-	return m.widestWindow(s).present.To < restore.From || slices.ContainsFunc(m.deliveries[s.location], wasAcknowledged)
-}
-
 // restoredDeadLetterExits returns the exits of a stay that a restore has created as a waiting dead letter. It keeps
 // an address from before the backup, but follows later policies while it waits for a route.
 func (m *model) restoredDeadLetterExits(s *stay) (exits []exit) {

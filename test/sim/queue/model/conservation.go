@@ -72,8 +72,8 @@ func (mc *messageChecker) checkReachableStays(from fork) {
 		if len(provenReasons) > 1 && mc.hasSingleCopy(s.location) {
 			mc.addViolation(Uniqueness, "%v left in several ways: %q", s.location, slices.Sorted(maps.Keys(provenReasons)))
 		}
-		if s.restored && mc.mustRestore(s) && !mc.hasExplainedEnd(s) {
-			mc.addViolation(Backup, "%v is missing after the restore at %v", s.location, s.cause.From)
+		if s.restored {
+			mc.checkRestored(s)
 		}
 	}
 }
@@ -81,16 +81,6 @@ func (mc *messageChecker) checkReachableStays(from fork) {
 // isProven reports whether a delivery shows that the stay occurred.
 func (mc *messageChecker) isProven(s *stay) bool {
 	return mc.hasSingleCopy(s.location) && len(mc.deliveries[s.location]) > 0
-}
-
-// mustRestore reports whether a restore must create the stay. It is not required to if the same backup was
-// restored earlier, because the queue remembers that restore, or if the original may still be there.
-func (mc *messageChecker) mustRestore(s *stay) bool {
-	restoredBefore := slices.ContainsFunc(mc.requestsDuring(span{To: s.cause.To}, ops.Restore), func(r *history.Request) bool {
-		return r != s.cause && r.Source == s.cause.Source
-	})
-	return s.cause.Outcome == history.Done && s.exchangeType != historyExchange && !restoredBefore && mc.hasLeftBefore(s.parent, s.cause) &&
-		!slices.ContainsFunc(mc.stays[s.location], func(other *stay) bool { return other.cause == s.cause && other.origin != s.origin })
 }
 
 // findMissing returns a stay that must have occurred but whose end the history does not explain, or nil.

@@ -65,7 +65,8 @@ const (
 	Atomicity Property = "atomicity"
 	// Progress: a healthy cluster responds, and keeps its connections, queues and consumers.
 	Progress Property = "progress"
-	// Backup: a backup has every message that was in durable queues during the whole backup, once.
+	// Backup: a backup has every message that was in durable queues during the whole backup, once. A restore
+	// adds those that have left their queues, and no others.
 	Backup Property = "backup"
 	// Access: no revoked credential or permission is accepted.
 	Access Property = "access"
@@ -135,6 +136,7 @@ func Check(h *history.History, b Broker) []Violation {
 	m.checkDepths()
 	m.checkReplies()
 	m.checkBackups()
+	m.checkRestoredCopies()
 	m.checkTails()
 	m.checkLists()
 	m.checkAccess()

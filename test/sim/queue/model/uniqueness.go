@@ -11,15 +11,7 @@ func (m *model) checkUniqueness() {
 		if m.skippedMessages[p.message] || m.copies[p] == 0 {
 			continue
 		}
-		firstDeliveries, removals := 0, 0
-		for _, d := range deliveries {
-			if !d.Redelivered {
-				firstDeliveries++
-			}
-			if d.removesMessage() {
-				removals++
-			}
-		}
+		firstDeliveries, removals := countDeliveries(deliveries)
 		switch {
 		case firstDeliveries > m.copies[p]:
 			m.addViolation(Uniqueness, "%v was delivered %d times with redelivered=false; copies: %d", p, firstDeliveries, m.copies[p])
@@ -30,6 +22,19 @@ func (m *model) checkUniqueness() {
 		}
 	}
 	m.checkDeduplication()
+}
+
+// countDeliveries counts two kinds of delivery, each of which can occur once for each copy.
+func countDeliveries(deliveries []*delivery) (firstDeliveries, removals int) {
+	for _, d := range deliveries {
+		if !d.Redelivered {
+			firstDeliveries++
+		}
+		if d.removesMessage() {
+			removals++
+		}
+	}
+	return firstDeliveries, removals
 }
 
 func (m *model) checkSingleCopy(p location, deliveries []*delivery) {
