@@ -1,9 +1,14 @@
 package metadata
 
 import (
+	"strconv"
+
 	"warren/fsm/meta"
 	"warren/mq"
 )
+
+// stampsSinceSetting holds the time at which the cluster was raised to meta.LevelRecovery, in milliseconds.
+const stampsSinceSetting = "stamps_since_ms"
 
 // RaiseLevel returns the operations that raise the cluster's feature level to the highest that all members
 // support and that no hold forbids. It returns nil if the level cannot be raised or this node is not the leader.
@@ -22,7 +27,29 @@ func (m *Replica) RaiseLevel() []meta.Op {
 	if level <= view.Level() {
 		return nil
 	}
-	return []meta.Op{meta.SetLevel(level)}
+	var ops []meta.Op
+	if view.Level() < meta.LevelRecovery && level >= meta.LevelRecovery {
+		ops = append(ops, meta.SettingPut{Name: stampsSinceSetting, Value: strconv.FormatInt(m.nowMs(), 10)})
+	}
+	return append(ops, meta.SetLevel(level))
+}
+
+// ChunkStamp returns the mq.Delivery.Stamp of the messages in a stream's chunk. It is the chunk's time, because a
+// restored stream repeats offsets only later. A chunk from below meta.LevelRecovery has none, so its messages keep the
+// identities under which links have forwarded them.
+func (m *Replica) ChunkStamp(timeMs int64) uint32 {
+	view := m.View()
+	if view.Level() < meta.LevelRecovery {
+		return 0
+	}
+	var sinceMs int64
+	if text, ok := view.Setting(stampsSinceSetting); ok {
+		sinceMs, _ = strconv.ParseInt(text, 10, 64) // RaiseLevel has written it
+	}
+	if timeMs <= sinceMs {
+		return 0
+	}
+	return uint32(timeMs)
 }
 
 // levelReport is what a node tells the leader about its build. One frame carries both fields, so the leader never

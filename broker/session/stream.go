@@ -68,8 +68,8 @@ func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.Cons
 	if err != nil {
 		return 0, err
 	}
-	reader.UsesStamps = func() bool { return h.meta.View().Level() >= meta.LevelRecovery } // all nodes must agree
-	spec.Exclusive = false                                                                 // RabbitMQ ignores it too
+	reader.StampOf = h.meta.ChunkStamp
+	spec.Exclusive = false // RabbitMQ ignores it too
 	attachCtx, cancel := context.WithCancel(context.Background())
 	c := &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, credit: spec.Credit, sink: sink}
 	c.stream = &streamReader{reader, stream, cancel, make(chan struct{})}

@@ -49,9 +49,8 @@ type rewinder interface {
 // It reads in passes. A pass reads forward from the first message that is due, and ends when the cursor has
 // to be rewound.
 type Consumer struct {
-	// UsesStamps may be set before Start. While it returns true, the time of a message's chunk is its
-	// mq.Delivery.Stamp, because a restored stream repeats offsets only at a later time.
-	UsesStamps func() bool
+	// StampOf may be set before Start. It returns the mq.Delivery.Stamp for the time of a chunk.
+	StampOf func(timeMs int64) uint32
 
 	queue           *meta.Queue
 	stream          Stream
@@ -187,8 +186,8 @@ func (c *Consumer) runPass(ctx context.Context, d mq.Delivery, deliver func(mq.D
 		if err != nil {
 			return err
 		}
-		if c.UsesStamps != nil && c.UsesStamps() {
-			d.Stamp = uint32(next.Header().TimeMs)
+		if c.StampOf != nil {
+			d.Stamp = c.StampOf(next.Header().TimeMs)
 		}
 		for offset, content := range c.unpacker.ContentsFrom(next, from, c.queue.Name, c.maxMessageBytes, c.cursor.NoteUnpacked) {
 			due, ok := c.awaitCredit(offset)
