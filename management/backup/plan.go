@@ -42,6 +42,7 @@ type Plan struct {
 type Skipped struct {
 	Present int     // they are still in their queues
 	Streams int     // their stream still has the backup's last chunk
+	Trimmed []Queue // those of these streams that no longer have its first chunk
 	Copied  int     // they had reached the standby
 	Deleted []Queue // deleted since the promotion, each with the number of messages that had not reached the standby
 }

@@ -3,6 +3,7 @@ package backup
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -181,7 +182,7 @@ type Contents struct {
 	Messages    uint64
 	Source      Source
 
-	lastChunks map[uint64]fork.Message // by stream
+	firstChunks, lastChunks map[uint64]fork.Message // by stream
 }
 
 // Check verifies a whole backup, and returns its Contents.
@@ -190,7 +191,7 @@ func Check(in io.Reader) (*Contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Contents{Header: r.Header, lastChunks: map[uint64]fork.Message{}}
+	c := &Contents{Header: r.Header, firstChunks: map[uint64]fork.Message{}, lastChunks: map[uint64]fork.Message{}}
 	indexByID, current := map[uint64]int{}, 0 // a queue can have several records
 	for {
 		x, err := r.Next()
@@ -212,6 +213,7 @@ func Check(in io.Reader) (*Contents, error) {
 		case x.Part != nil:
 			if id := c.Queues[current].ID; x.Part.Chunk != nil && x.Origin == nil {
 				c.lastChunks[id] = fork.OfChunk(mq.QueueID(id), x.Part.Chunk.Header())
+				c.firstChunks[id] = cmp.Or(c.firstChunks[id], c.lastChunks[id])
 			}
 			c.Queues[current].Messages += uint64(x.Part.Messages())
 			c.Messages += uint64(x.Part.Messages())

@@ -87,11 +87,15 @@ func (s *selection) beginQueue(q *Queue, isSelected func(*Queue) bool) error {
 	}
 	// An ordinary restore keeps a stream's offsets, so it takes all of the stream or nothing.
 	if last, ok := s.contents.lastChunks[q.ID]; ok && s.Related && s.Fork == nil {
-		held, err := s.holds([]fork.Message{last})
+		held, err := s.holds([]fork.Message{s.contents.firstChunks[q.ID], last})
 		if err != nil {
 			return err
 		}
-		if held[0] {
+		hasFirst, hasLast := held[0], held[1]
+		if hasLast && !hasFirst {
+			s.Skipped.Trimmed = append(s.Skipped.Trimmed, *q)
+		}
+		if hasLast {
 			s.Skipped.Streams += int(s.contents.Queues[indexOf(s.contents.Queues, q)].Messages)
 			return nil
 		}

@@ -21,11 +21,16 @@ type keptBackup struct {
 	outdated bool // when it was taken
 }
 
+// timeInName returns the zero time for a file that an operator has named.
+func timeInName(path string) time.Time {
+	name := filepath.Base(path)
+	named, _ := time.Parse(backupPrefix+backupTimeLayout, strings.TrimSuffix(name, filepath.Ext(name)))
+	return named
+}
+
 // describeBackup falls back on the time in the name if it cannot read the file.
 func describeBackup(path string) keptBackup {
-	date, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(path), backupPrefix), ".")
-	named, _ := time.Parse(backupTimeLayout, date)
-	b := keptBackup{path: path, dataMs: named.UnixMilli()}
+	b := keptBackup{path: path, dataMs: timeInName(path).UnixMilli()}
 	f, err := os.Open(path)
 	if err != nil {
 		return b
@@ -52,7 +57,7 @@ func removeOldBackups(written string, keep int) error {
 		case !e.Type().IsRegular():
 		case isAbandonedPart(e):
 			abandoned = append(abandoned, path)
-		case !strings.HasPrefix(name, backupPrefix):
+		case timeInName(name).IsZero():
 		case strings.HasSuffix(name, backupSuffix):
 			complete = append(complete, describeBackup(path))
 		case strings.HasSuffix(name, partialBackupSuffix):

@@ -72,7 +72,7 @@ func (r *restore) announceRescue(source *backup.Source) error {
 	l.Print.Summaryf("The backup is from the primary that this cluster replaced at %s. Only messages, queues, exchanges and vhosts that never arrived here are rescued.\n"+
 		"Users, permissions, policies and links stay as they are. --everything restores the whole backup instead.", backup.FormatTime(f.PromotedMs))
 	if f.PointMs == 0 {
-		l.warn("the first copy was incomplete at the promotion, so copied messages that were consumed since are restored too.")
+		l.warn("the copy was incomplete at the promotion, so copied messages that were consumed since are restored too.")
 	}
 	if source.Level < meta.LevelRecovery {
 		l.warn("the former primary was below feature level %d, so its messages are recognized by their positions alone. "+
@@ -107,6 +107,9 @@ func (r *restore) summarize() {
 	}
 	if skipped.Streams > 0 {
 		l.Print.Summaryf("%d messages skipped, because their streams have received them and still exist.", skipped.Streams)
+	}
+	for _, q := range skipped.Trimmed {
+		l.Print.Summaryf("Retention has removed the oldest of them from %s. To get them back, save its newer messages, delete it, and repeat the command.", q.Printable())
 	}
 	if skipped.Copied > 0 {
 		l.Print.Summaryf("%d messages skipped, because they had reached this cluster before its promotion.", skipped.Copied)

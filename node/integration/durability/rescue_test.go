@@ -249,3 +249,31 @@ func TestBackupOfStalledStandbyIsMarkedAndDisplacesNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestKeepLeavesAFileThatAnOperatorHasNamed(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n, dir := startStampingPrimary(t), t.TempDir()
+		named := filepath.Join(dir, "warren-before-upgrade.backup")
+		nodetest.MustSucceed(t, os.Rename(backUp(n), named))
+		for range 2 {
+			<-time.After(time.Minute)
+			_, err := n.RunCtl("backup", map[string]string{"keep": "2"}, dir)
+			nodetest.MustSucceed(t, err)
+		}
+		if files, _ := filepath.Glob(filepath.Join(dir, "*")); len(files) != 3 {
+			t.Errorf("got %v, want %s and two others", files, named)
+		}
+	})
+}
+
+func TestRestoreNamesAStreamThatHasLostItsOldestMessages(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := startStampingPrimary(t)
+		s := n.DeclareStream("s", amqp091.Table{"x-stream-max-segment-size-bytes": 1000})
+		nodetest.MustSucceed(t, appendChunks(t.Context(), s, 2000, 2000, 2000))
+		file := backUp(n)
+		n.API("guest").Must(t, http.MethodPut, "/api/policies/%2F/short", map[string]any{"pattern": "^s$", "definition": map[string]int{"max-length-bytes": 3000}})
+		<-time.After(time.Minute)
+		wantRestore(n, file, "", "Retention has removed the oldest")
+	})
+}
