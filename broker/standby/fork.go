@@ -34,7 +34,11 @@ func (s *Service) saveFork(ctx context.Context, st state) error {
 		return err
 	}
 	f := fork.Fork{History: st.Fork.History, PointMs: st.PointMs, PromotedMs: st.Fork.PromotedMs, Names: fork.NamesOf(v)}
-	for _, g := range groupsOf(v) {
+	groups := groupsOf(v)
+	if st.Round == 0 {
+		groups = nil // an incomplete copy can lack messages below a queue's end, if the queue has left its group and returned
+	}
+	for _, g := range groups {
 		ends, err := backup.Ends(ctx, s.Peers, g, st.Fence)
 		if err != nil {
 			return err

@@ -15,7 +15,7 @@ type Fork struct {
 	PointMs    int64  // the replication point; 0 if the first copy was incomplete
 	PromotedMs int64
 	Names      Names
-	Ends       []End // by queue
+	Ends       []End // by queue; none if the copy was incomplete
 }
 
 // End is how far a queue or stream had been copied.

@@ -14,6 +14,7 @@ func Rescue(buf []byte, c chunk.Chunk) mq.Content {
 // appendRescued adds a chunk without a Bloom filter, which matches every reader's filter. The filter values
 // themselves are not stored.
 func (st *Stream) appendRescued(at LogEntry, c chunk.Chunk, fx *Effects) {
+	st.skipTo(st.resumeOffset)
 	h := c.Header()
 	h.FilterBytes, h.TimeMs, h.Epoch = 0, at.NowMs, at.Term
 	st.beginChunk(at, h, fx)

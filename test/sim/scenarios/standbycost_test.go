@@ -227,12 +227,14 @@ func (p *meteredPair) refill() {
 	p.fill("q", "n", costMessages)
 }
 
-func (p *meteredPair) move() {
+func (p *meteredPair) move() { p.east.moveToOtherGroup("q") }
+
+func (f *fixture) moveToOtherGroup(queue string) {
 	var status api.Status
-	p.east.Do("GET", "/api/warren/status", nil, &status)
+	f.Do("GET", "/api/warren/status", nil, &status)
 	for _, q := range status.Queues {
-		if q.Name == "q" {
-			p.east.Do("POST", api.ControlPath, api.Request{Verb: "move_queue", Args: []string{"q", fmt.Sprint(3 - q.Group)}, VHost: "/", Seconds: 60}, nil)
+		if q.Name == queue {
+			f.Do("POST", api.ControlPath, api.Request{Verb: "move_queue", Args: []string{queue, fmt.Sprint(3 - q.Group)}, VHost: "/", Seconds: 60}, nil)
 		}
 	}
 }
