@@ -57,12 +57,14 @@ type firstElection struct {
 type verdict struct {
 	waits      bool     // no node may be elected yet
 	longest    entryID  // the log that a candidate needs
+	isOverdue  bool     // the longest log has not won in time
 	skipsTerms bool     // see skippedTerms
 	passedOver []string // the voters that get no turn to campaign
 }
 
 func (v verdict) equal(o verdict) bool {
-	return v.waits == o.waits && v.longest == o.longest && v.skipsTerms == o.skipsTerms && slices.Equal(v.passedOver, o.passedOver)
+	return v.waits == o.waits && v.longest == o.longest && v.isOverdue == o.isOverdue && v.skipsTerms == o.skipsTerms &&
+		slices.Equal(v.passedOver, o.passedOver)
 }
 
 // hasHadLeader reports whether this replica has led, or heard from a leader, since it was opened.
@@ -92,14 +94,14 @@ func (g *Group) mayElect(index, term uint64) bool {
 }
 
 // fallbackGuard wraps the transport that Raft itself uses. It keeps Raft's timers from starting a first election,
-// which would ignore the verdict.
+// which would ignore the verdict, until that election is overdue. Only they wait for a slow vote after a quick refusal.
 type fallbackGuard struct {
 	Transport
 	group *Group
 }
 
 func (f fallbackGuard) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
-	if !f.group.hasHadLeader() {
+	if !f.group.currentVerdict().isOverdue && !f.group.hasHadLeader() {
 		return nil // r grants nothing
 	}
 	return f.Transport.RequestPreVote(id, to, q, r)
@@ -195,7 +197,7 @@ func (s *surveyor) judge(positions map[string]Position, voters []string) (v verd
 		s.decidedAt = time.Now()
 	}
 	if time.Since(s.decidedAt) > preferenceHeartbeats*s.heartbeat {
-		v.longest = entryID{}
+		v.longest, v.isOverdue = entryID{}, true
 	}
 	if !s.isNew { // a new group waits for each voter's turn; see firstElectionStagger
 		v.passedOver = slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return !positions[id].last.isBefore(v.longest) })

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren/cluster/clustertest"
+	"warren/cluster/transport"
 )
 
 // survey is like Cluster.survey.
@@ -207,6 +208,21 @@ func TestLateReplicaIsSavedBeforeSnapshotReplacesIt(t *testing.T) {
 		c.eventually("the conflict to be found", func() bool { return errors.Is(latest.group.Damaged(), ErrDiverged) })
 		if got := latest.savedEntries(t); !slices.Equal(got, []string{"early", "late"}) {
 			t.Errorf("the saved copy has %q", got)
+		}
+	})
+}
+
+func TestFirstElectionSucceedsWithDistantVoter(t *testing.T) {
+	t.Parallel()
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		c, latest := newRestoredCluster(t, 0, 0, func(*memNode) {})
+		near, distant := c.nodes[1], c.nodes[2]
+		c.net.distantID.Store(distant.id)
+		c.openAllBut(latest)
+		near.group.health.Degrade(transport.Rebuilding) // it refuses each vote at once
+		clustertest.Must(t, c.open(latest))
+		if leader := c.leader(); leader != latest {
+			t.Errorf("%s leads, want %s", leader.id, latest.id)
 		}
 	})
 }

@@ -30,6 +30,8 @@ type memNet struct {
 	mutedID atomic.Value
 	// hungID is the id of a node that responds to heartbeats, but not to replication requests.
 	hungID atomic.Value
+	// distantID is the id of a node that responds to pre-votes later than pollNextWait.
+	distantID atomic.Value
 }
 
 func (n *memNet) setGroup(id string, g *Group) {
@@ -105,6 +107,9 @@ func (t *memTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, q *r
 func (t *memTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
 	if !t.health.MayLead() {
 		return transport.ErrMustNotLead
+	}
+	if t.net.distantID.Load() == string(to) {
+		clustertest.Pause(2 * pollNextWait)
 	}
 	return t.InmemTransport.RequestPreVote(id, to, q, r)
 }
