@@ -8,20 +8,28 @@ import (
 	"warren/cluster/await"
 )
 
-// storedWaitMax is how long AwaitStored waits for a follower before that follower counts as lagging.
-const storedWaitMax = 250 * time.Millisecond
+const (
+	// storedWaitMax is how long AwaitStored waits for a follower before that follower counts as lagging.
+	storedWaitMax = 250 * time.Millisecond
+	// After timeoutsMax timeouts in a row, a follower counts as lagging for at least slowPeriod. Under a light load it
+	// would otherwise catch up between any two waits, and delay each of them.
+	timeoutsMax = 3
+	slowPeriod  = 30 * time.Second
+)
 
 // storedWaits has the state of AwaitStored.
 type storedWaits struct {
-	mu      sync.Mutex
-	changed chan struct{} // closed at a follower's next response; nil without waiters
-	lagging map[string]catchUpGoal
+	mu       sync.Mutex
+	changed  chan struct{} // closed at a follower's next response; nil without waiters
+	lagging  map[string]catchUpGoal
+	timeouts map[string]int // in a row, by follower
 }
 
 // catchUpGoal is an entry that a lagging follower must store within storedWaitMax, to be waited for again.
 type catchUpGoal struct {
-	index uint64
-	setAt time.Time
+	index     uint64
+	setAt     time.Time
+	notBefore time.Time // see slowPeriod
 }
 
 // AwaitStored implements raftgroup.Transport.
@@ -33,7 +41,14 @@ func (t *Transport) AwaitStored(term, index uint64, voters []string) {
 	for {
 		changed := t.stored.watch()
 		awaited = slices.DeleteFunc(awaited, func(id string) bool {
-			return id == t.Node || t.stored.isLagging(id) || t.progress.hasStoredOrFailed(id, term, index)
+			if id == t.Node || t.stored.isLagging(id) {
+				return true
+			}
+			hasResponded := t.progress.hasStoredOrFailed(id, term, index)
+			if hasResponded {
+				t.stored.resetTimeouts(id)
+			}
+			return hasResponded
 		})
 		if len(awaited) == 0 {
 			return
@@ -90,14 +105,27 @@ func (w *storedWaits) isLagging(id string) bool {
 	return lags
 }
 
+func (w *storedWaits) resetTimeouts(id string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.timeouts, id)
+}
+
 func (w *storedWaits) markLagging(ids []string, index uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.lagging == nil {
-		w.lagging = map[string]catchUpGoal{}
+		w.lagging, w.timeouts = map[string]catchUpGoal{}, map[string]int{}
 	}
 	for _, id := range ids {
-		w.lagging[id] = catchUpGoal{index: index} // its time has run out already
+		if _, lags := w.lagging[id]; !lags { // concurrent waits count once
+			w.timeouts[id]++
+		}
+		goal := catchUpGoal{index: index} // its time has run out already
+		if w.timeouts[id] >= timeoutsMax {
+			goal.notBefore = time.Now().Add(slowPeriod)
+		}
+		w.lagging[id] = goal
 	}
 }
 
@@ -111,13 +139,13 @@ func (t *Transport) recordStored(id string, match uint64) {
 		w.changed = nil
 	}
 	goal, lags := w.lagging[id]
-	if !lags || match < goal.index {
+	if !lags || match < goal.index || time.Now().Before(goal.notBefore) {
 		return
 	}
 	last := t.spares.leaderIndex()
 	if match >= last || time.Since(goal.setAt) < storedWaitMax {
 		delete(w.lagging, id)
 	} else {
-		w.lagging[id] = catchUpGoal{last, time.Now()}
+		w.lagging[id] = catchUpGoal{index: last, setAt: time.Now()}
 	}
 }

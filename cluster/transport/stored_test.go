@@ -36,3 +36,31 @@ func TestAwaitStoredWaitsOnlyForResponsiveVoters(t *testing.T) {
 		expectWait(11, 0)
 	})
 }
+
+func TestAwaitStoredRarelyWaitsForVoterThatIsAlwaysLate(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		l := newLeaderTransport(t, "self", "b")
+		index := uint64(1)
+		expectWait := func(storesAfter, want time.Duration) {
+			t.Helper()
+			index++
+			request := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: index}
+			time.AfterFunc(storesAfter, func() { l.recordProgress("b", request, &raft.AppendEntriesResponse{Success: true}, nil) })
+			began := time.Now()
+			l.AwaitStored(3, index, l.Voters())
+			if waited := time.Since(began); waited != want {
+				t.Errorf("waited %s for entry %d, want %s", waited, index, want)
+			}
+			clustertest.Pause(time.Second)
+		}
+		for range 2 { // a timely response resets the count
+			for range 3 {
+				expectWait(2*storedWaitMax, storedWaitMax)
+			}
+			expectWait(2*storedWaitMax, 0)
+			clustertest.Pause(time.Minute)
+			expectWait(time.Millisecond, 0)
+			expectWait(time.Millisecond, time.Millisecond)
+		}
+	})
+}
