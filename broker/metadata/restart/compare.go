@@ -62,7 +62,8 @@ func (c *Checker) compare(ctx context.Context, v *meta.View) error {
 	if err := c.repeatLostPromotion(ctx, v, dependents); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(v.Groups(), func(g meta.Group) bool { return !c.IsChecked(g.ID) }) {
+	// Groups that were checked at different times may not have been compared with each other.
+	if !slices.ContainsFunc(v.Groups(), func(g meta.Group) bool { return !slices.Contains(answered, g.ID) }) {
 		c.advance(stageComplete)
 	}
 	return nil
