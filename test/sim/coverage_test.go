@@ -50,7 +50,7 @@ func exemptions() map[string][]string {
 			"policy ha-mode", "policy ha-params", "policy ha-sync-mode", "policy ha-sync-batch-size",
 			"policy ha-promote-on-shutdown", "policy ha-promote-on-failure", "policy target-group-size", "command post_upgrade",
 		},
-		"the scenarios run it after restores that do not match": {"command accept_restore"},
+		"the standby schedules run it when a restored cluster asks for it": {"command accept_restore"},
 		"simulated nodes have one build; test/faults/upgrade holds the level between two": {
 			"command hold_feature_level", "command release_feature_level",
 		},
@@ -89,8 +89,7 @@ func exemptions() map[string][]string {
 		"they change only a node that is alone, and the simulator's clusters form by configuration": {
 			"command reset", "command force_reset", "command join_cluster",
 		},
-		"the standby schedules keep their pair, and scenarios end one": {"command standby unpair"},
-		"simulated nodes read no configuration files":                  {"command reload_plugins"},
+		"simulated nodes read no configuration files": {"command reload_plugins"},
 		"simulated nodes have no TLS, and share their memory and disk": {
 			"command reload_tls", "command set_vm_memory_high_watermark", "command set_disk_free_limit",
 		},

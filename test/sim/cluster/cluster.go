@@ -67,6 +67,7 @@ type Cluster struct {
 	proposedVoters     map[string]voterProposals // by group
 	replicaCount       int                       // the number of replicas that the operator has chosen
 	bootstrapped       bool                      // Start has succeeded
+	restored           bool                      // disks were restored, so a node that starts late may have to rebuild its replicas
 	watchingRecovery   bool                      // watchRecovery is running
 	memberChangeFailed bool                      // a membership change did not finish
 	groups             []uint32                  // IDs of the queue and stream groups at the last health check

@@ -27,6 +27,12 @@ func (c *Cluster) Heal() error {
 	return c.awaitHealth(healTimeout)
 }
 
+// CheckReadiness returns an error unless all members are ready, and agree on the leaders. Faults may be running.
+func (c *Cluster) CheckReadiness() error {
+	_, err := c.fetchHealthyStatuses()
+	return err
+}
+
 func (c *Cluster) awaitHealth(limit time.Duration) error {
 	var committed map[uint64]uint64
 	for start := time.Now(); ; {

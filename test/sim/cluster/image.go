@@ -57,8 +57,15 @@ func (c *Cluster) replaceDisk(image *DiskImage) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := image.machine
+	c.restored = true
 	c.journal.addEvent("the disk of %s is restored", m.name)
 	m.dir, m.disk = c.copyFiles(m, image.dir, image.disk, killed)
+}
+
+func (c *Cluster) wasRestored() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.restored
 }
 
 // copyFiles returns a new directory and disk for m, with the data of dir and d that survives a crash. The caller

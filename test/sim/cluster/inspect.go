@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"warren/cluster/raftgroup"
 )
 
 const (
@@ -39,10 +41,12 @@ func (c *Cluster) Inspect() []string {
 	return slices.Clone(c.violations)
 }
 
+const rebuildsMetric = "warren_raft_rebuilds_total"
+
 // zeroMetrics are the series that are 0 on a healthy node without messages.
 func zeroMetrics() []string {
 	return []string{
-		"warren_state_hash_mismatches_total", "warren_raft_damaged", "warren_raft_rebuilds_total", "warren_damaged_connections_total",
+		"warren_state_hash_mismatches_total", "warren_raft_damaged", rebuildsMetric, "warren_damaged_connections_total",
 		"warren_body_memory_bytes", `warren_memory_bytes{owner="transient_bodies"}`, `warren_memory_bytes{owner="outboxes"}`,
 	}
 }
@@ -57,6 +61,9 @@ func (c *Cluster) inspectMetrics(m *machine) (problems []string) {
 	}
 	text := string(body)
 	for _, name := range zeroMetrics() {
+		if name == rebuildsMetric && c.wasRestored() {
+			continue
+		}
 		series := strings.Split(text, "\n"+name)[1:]
 		if len(series) == 0 {
 			problems = append(problems, "there is no metric "+name)
@@ -80,6 +87,7 @@ func (c *Cluster) inspectLine(m *machine, l *logLine) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.recordProcessEnd(m)
+	case strings.Contains(l.value("err"), raftgroup.ErrDiverged.Error()) && c.wasRestored():
 	case l.level >= slog.LevelError && (contains("damaged") || contains("corrupted") || contains("have diverged") || contains("malformed") || contains("cannot be applied")):
 		c.report("%s logs: %s", m.name, l.text())
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -125,11 +126,11 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 			p.listQueues = list
 		},
 	}
-	cfg.Served = func() {
+	cfg.Served = sync.OnceFunc(func() { // a node can restart itself
 		p.host.Refuse(amqpPort, false)
 		p.host.Refuse(stompPort, false)
 		close(p.serving)
-	}
+	})
 	if c.cfg.Configure != nil {
 		c.cfg.Configure(&cfg)
 	}

@@ -23,12 +23,20 @@ func WithStandby(seed uint64) *Schedule {
 	}
 	program, steps := standbyops.Generate(g.rnd)
 	g.Standby, g.Steps = program, toSteps(steps)
+	if restores := g.restores(); len(restores) > 0 { // most of the CPU time is for the side that is restored
+		side := restores[0].Side
+		g.Clusters[side].Nodes, g.Clusters[1-side].Nodes = pick(g, 1, 3, 3), pick(g, 1, 1, 1, g.Clusters[1-side].Nodes)
+	}
 	g.targetRoleChanges()
 	for range pick(g, 0, 1, 1, 2, 3) {
 		g.insert(g.rnd.IntN(len(g.Steps)), g.standbyFault())
 	}
 	g.withStream(machineStream).addMachineFaults(0, len(g.Steps))
 	return g.Schedule
+}
+
+func (g *generator) restores() []*standbyops.Step {
+	return slices.DeleteFunc(StepsOf[*standbyops.Step](g.Schedule), func(s *standbyops.Step) bool { return s.Op != standbyops.Restore })
 }
 
 // standbyLimits returns the limits of both clusters. They are equal, because each continues the other's handovers.
@@ -45,21 +53,27 @@ func (g *generator) standbyLimits() (limits tuning.Limits) {
 
 // targetRoleChanges adds a disaster before most promotions, and a fault during some of the operator's commands.
 func (g *generator) targetRoleChanges() {
-	primary := 0
+	targets := []standbyops.Op{standbyops.Follow, standbyops.Promote, standbyops.Handover, standbyops.Snapshot, standbyops.Restore}
 	for _, s := range StepsOf[*standbyops.Step](g.Schedule) {
-		reverses := s.Op == standbyops.Promote || s.Op == standbyops.Handover
 		at := slices.Index(g.Steps, Step(s))
-		if (reverses || s.Op == standbyops.Follow) && g.chance(0.25) {
+		if slices.Contains(targets, s.Op) && g.chance(0.2) {
 			s.Async = true
 			g.insert(at+1, g.standbyFault())
 		}
-		if s.Op == standbyops.Promote && g.chance(0.6) {
-			g.insert(at, g.disaster(primary))
+		if s.Op == standbyops.Snapshot && g.chance(0.25) {
+			s.GapMs, g.Clusters[s.Side].Groups = max(s.GapMs, 400), 3
+			g.insert(at, g.unevenDisk(s))
 		}
-		if reverses {
-			primary = 1 - primary
+		if s.Op == standbyops.Promote && g.chance(0.6) {
+			g.insert(at, g.disaster(1-s.Side))
 		}
 	}
+}
+
+// unevenDisk returns a fault that keeps one leader's entries from the last disk of a snapshot.
+func (g *generator) unevenDisk(snapshot *standbyops.Step) *Fault {
+	f := fault.Fault{Kind: pick(g, fault.HoldLink, fault.CutPair), Node: snapshot.Node + g.rnd.IntN(2), Peer: snapshot.Node + 2, Lasts: 3 * time.Second}
+	return &Fault{Op: Inject, Side: snapshot.Side, Async: true, Fault: f}
 }
 
 // disaster returns a fault that makes a whole side unreachable for the other.
@@ -85,6 +99,10 @@ func (g *generator) standbyFault() *Fault {
 	}
 	if g.chance(0.4) {
 		kinds = slices.DeleteFunc(fault.Kinds(), func(k fault.Kind) bool { return k == fault.Recover })
+	}
+	if len(g.restores()) > 0 { // a snapshot is of fixed members, and the model compares its time with replication points
+		excluded := []fault.Kind{fault.Grow, fault.Shrink, fault.Forget, fault.ClockJump}
+		kinds = slices.DeleteFunc(kinds, func(k fault.Kind) bool { return slices.Contains(excluded, k) })
 	}
 	step.Fault = fault.Draw(g.rnd, pick(g, kinds...), nodes)
 	if step.Fault.Kind == fault.ClockJump {

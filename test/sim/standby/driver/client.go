@@ -1,8 +1,7 @@
 package driver
 
 import (
-	"bytes"
-	"fmt"
+	"net"
 	"strconv"
 	"time"
 
@@ -13,55 +12,27 @@ import (
 	"warren/test/sim/runner"
 	"warren/test/sim/standby/model"
 	"warren/test/sim/standby/ops"
-	"warren/test/sim/timeline"
 )
 
-// connectAttempts is how often a client tries each side, pollInterval apart.
-const connectAttempts = 4
-
-// client is a connection to one side.
+// client is an AMQP connection to one side.
 type client struct {
-	*workload
-	session  *remote.Session
-	id, side int
+	connection
+	session *remote.Session
 }
 
-// connect connects like a client that has the addresses of both clusters, and calls the methods.
+// connect connects to either side, and calls the methods.
 func (w *workload) connect(step ops.Step, methods ...wire.Method) (c *client, ok bool) {
-	for range connectAttempts {
-		for _, side := range []int{step.Side, 1 - step.Side} {
-			session, err := remote.Connect(w.Clusters[side], step.Node, vhost, methods...)
-			if err == nil {
-				return &client{workload: w, session: session, id: int(w.connections.Add(1)), side: side}, true
-			}
-		}
-		time.Sleep(pollInterval)
-	}
-	return nil, false
-}
-
-func (c *client) beginAction() model.Action {
-	return model.Action{Side: c.side, Span: timeline.Span{From: c.Now(), To: timeline.Never}}
-}
-
-func (c *client) confirm(a *model.Action) { c.record(func(*model.History) { a.To = c.Now() }) }
-
-func bodyOf(m *model.Message) []byte {
-	return bytes.Repeat(fmt.Appendf(nil, "%d;", m.ID), m.Bytes)[:m.Bytes]
+	c = &client{}
+	c.connection, ok = w.connectToEither(step, func(side int) (_ net.Conn, err error) {
+		c.session, err = remote.Connect(w.Clusters[side], step.Node, vhost, methods...)
+		return c.session, err
+	})
+	return c, ok
 }
 
 // send publishes one message with the queue and the properties of a step.
 func (c *client) send(step ops.Step) *model.Message {
-	m := &model.Message{
-		Action:     c.beginAction(),
-		Connection: c.id,
-		Queue:      step.Queue,
-		Key:        step.Key,
-		Priority:   step.Priority,
-		Bytes:      step.Bytes,
-		Due:        runner.Milliseconds(step.DueMs),
-	}
-	c.record(func(h *model.History) { m.ID, h.Messages = len(h.Messages), append(h.Messages, m) })
+	m := c.newMessage(step)
 	exchange, properties := "", format.Properties{
 		Present:   format.HasMessageID | format.HasPriority | format.HasHeaders,
 		MessageID: strconv.Itoa(m.ID),
@@ -81,6 +52,10 @@ func (c *client) send(step ops.Step) *model.Message {
 
 // publish executes a Publish step. With a gap, it awaits each confirm before it sends the next message.
 func (w *workload) publish(step ops.Step) {
+	if step.Queue == ops.Session {
+		w.publishToSession(step)
+		return
+	}
 	c, ok := w.connect(step, wire.ConfirmSelect{})
 	if !ok {
 		return

@@ -1,8 +1,7 @@
 package driver
 
 import (
-	"bytes"
-	"strconv"
+	"slices"
 	"time"
 
 	"warren/amqp/wire"
@@ -18,11 +17,13 @@ type consumer struct {
 	step      ops.Step
 	startedAt time.Duration
 	final     bool
+	reading   *model.Reading    // of a stream
 	received  []*model.Delivery // the index is one less than the delivery tag
 }
 
-// subscription returns the methods that start the consumer of a step.
-func subscription(step ops.Step) []wire.Method {
+// subscription returns the methods that start the consumer of a step. It reads a stream from the start, or
+// after a delivery.
+func subscription(step ops.Step, after *model.Delivery) []wire.Method {
 	var mode wire.Method = wire.TxSelect{}
 	if step.Settlement == ops.Work || step.Settlement == ops.Read {
 		mode = wire.ConfirmSelect{}
@@ -31,20 +32,56 @@ func subscription(step ops.Step) []wire.Method {
 	if step.Queue == ops.Stream {
 		consume.Arguments = mq.Table{{Key: mq.StreamOffsetHeader, Value: "first"}}
 	}
+	if after != nil {
+		consume.Arguments[0].Value = after.Offset + 1
+	}
 	return []wire.Method{mode, wire.BasicQos{PrefetchCount: uint16(step.Prefetch)}, consume}
 }
 
 // consume executes a Consume step. The consumer holds the messages beyond Count until it disconnects.
 func (w *workload) consume(step ops.Step) {
+	if step.Queue == ops.Session {
+		w.resumeSession(step)
+		return
+	}
 	startedAt := w.Now()
-	client, ok := w.connect(step, subscription(step)...)
+	var after *model.Delivery
+	if positions := w.streamPositions(); step.Resumes && len(positions) > 0 {
+		after = positions[step.Node%len(positions)]
+	}
+	client, ok := w.connect(step, subscription(step, after)...)
 	if !ok {
 		return
 	}
 	defer client.session.Close()
 	client.session.SetTimeout(runner.Milliseconds(step.LastsMs))
 	c := consumer{client: client, step: step, startedAt: startedAt}
+	if step.Queue == ops.Stream {
+		c.beginReading(after, false)
+	}
 	c.run()
+}
+
+// streamPositions returns the stream's delivery with the highest offset on each branch.
+func (w *workload) streamPositions() (positions []*model.Delivery) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, d := range w.history.Deliveries {
+		i := slices.IndexFunc(positions, func(p *model.Delivery) bool { return p.Branch == d.Branch })
+		switch {
+		case d.Queue != ops.Stream:
+		case i < 0:
+			positions = append(positions, d)
+		case d.Offset > positions[i].Offset:
+			positions[i] = d
+		}
+	}
+	return positions
+}
+
+func (c *consumer) beginReading(after *model.Delivery, complete bool) {
+	c.reading = &model.Reading{Action: c.beginAction(), After: after, Complete: complete}
+	c.record(func(h *model.History) { h.Readings = append(h.Readings, c.reading) })
 }
 
 func (c *consumer) run() {
@@ -74,20 +111,15 @@ func (c *consumer) receive(redelivered bool) bool {
 		return false
 	}
 	d := &model.Delivery{Queue: c.step.Queue, Redelivered: redelivered, Final: c.final}
-	d.Side, d.From, d.To = c.side, c.startedAt, c.Now()
 	offset, _ := properties.Headers.Get(mq.StreamOffsetHeader)
 	d.Offset, _ = offset.(int64)
-	id, err := strconv.Atoi(properties.MessageID)
-	c.record(func(h *model.History) {
-		if err == nil && id < len(h.Messages) && bytes.Equal(body, bodyOf(h.Messages[id])) {
-			d.Message, h.Deliveries = h.Messages[id], append(h.Deliveries, d)
-		}
-	})
-	if d.Message == nil {
-		c.fail(model.Origin, "%s delivered a corrupt message %q at %v", d.Queue, properties.MessageID, d.To)
+	if !c.recordDelivery(d, c.startedAt, properties.MessageID, body) {
 		return false
 	}
 	c.received = append(c.received, d)
+	if c.reading != nil {
+		c.record(func(*model.History) { c.reading.Deliveries = c.received })
+	}
 	return true
 }
 

@@ -1,14 +1,12 @@
 package driver
 
 import (
-	"errors"
 	"fmt"
-	"net/http"
-	"sync"
 	"time"
 
 	"warren/management/api"
 	"warren/test/sim/cluster"
+	"warren/test/sim/network"
 	"warren/test/sim/remote"
 	"warren/test/sim/runner"
 	"warren/test/sim/standby/model"
@@ -16,23 +14,26 @@ import (
 	"warren/test/sim/timeline"
 )
 
-const (
-	feedUser, feedPassword = "copier", "password-of-the-feed"
-	pollInterval           = 100 * time.Millisecond
-	// retryTimeout is how long the operator repeats a command or a check. It is longer than the faults.
-	retryTimeout = 2 * time.Minute
-)
+const feedUser, feedPassword = "copier", "password-of-the-feed"
 
 // operator changes the roles. It repeats each change until it has succeeded, so it always knows the primary.
 // Only one goroutine may use it at a time.
 type operator struct {
 	*workload
-	urls       [2][]string // of each side's feed
-	node       int         // the member that gets the next command
-	primary    int
-	hasStandby bool
-	promoted   bool // at least once
-	failed     bool
+	urls      [2][]string // of each side's feed
+	snapshots [2]*snapshot
+	restores  [2]*model.Restore // the latest
+	node      int               // the member that gets the next command
+	primary   int
+	failed    bool
+
+	// What the operator knows of the other side.
+	hasStandby    bool
+	hasFollowed   bool // at least once, so it may have data
+	isSuperseding bool // it is a former primary that must stop serving
+	mayDiverge    bool
+	followedAt    time.Duration
+	pointMs       int64 // the standby has reported this replication point
 }
 
 func newOperator(w *workload) *operator {
@@ -45,17 +46,31 @@ func newOperator(w *workload) *operator {
 	return o
 }
 
-// execute executes a Follow, Promote or Handover, and reports whether all changes so far have succeeded.
+// execute executes a step of the operator, and reports whether all steps so far have succeeded.
 func (o *operator) execute(step ops.Step) bool {
-	o.node = step.Node
-	if !o.hasStandby {
-		o.follow()
+	if o.failed {
+		return false
 	}
+	o.node = step.Node
 	switch step.Op {
+	case ops.Follow:
+		o.ensureStandby()
 	case ops.Promote:
 		o.promote(step)
+	case ops.Salvage:
+		o.salvage(step)
+	case ops.Revert:
+		o.revert()
 	case ops.Handover:
-		o.handOver()
+		o.handOver(step)
+	case ops.Rehearse:
+		o.rehearse()
+	case ops.Unpair:
+		o.unpair(step)
+	case ops.Snapshot:
+		o.takeSnapshot(step)
+	case ops.Restore:
+		o.restore(step)
 	}
 	return !o.failed
 }
@@ -68,49 +83,56 @@ func (o *operator) catchUp() bool {
 	return !o.failed
 }
 
+func (o *operator) ensureStandby() {
+	if !o.hasStandby {
+		o.follow()
+	}
+}
+
 func (o *operator) follow() {
 	change, options := o.beginChange(ops.Follow, o.primary), []string{"allow-http"}
 	follow := func() error { return o.command(1-o.primary, "follow", o.urls[o.primary], options...) }
-	if o.promoted {
-		hasStopped := func(st api.Standby) bool { return st.Role == api.RoleSuperseded || st.Role == api.RoleStandby }
-		if o.await("stop serving", hasStopped, nil).Role == api.RoleSuperseded && follow() == nil {
-			o.fail(model.Roles, "a superseded primary followed without --discard at %v", o.Now())
-		}
+	if o.isSuperseding && o.awaitSuperseded() && follow() == nil {
+		o.fail(model.Roles, "a superseded primary followed without --discard at %v", o.Now())
+	}
+	if o.hasFollowed {
 		options = append(options, "discard")
 	}
+	o.outdateSnapshots(1 - o.primary)
 	o.retry("follow", follow)
-	change.To, o.hasStandby = o.Now(), true
+	change.To = o.Now()
+	o.hasStandby, o.hasFollowed, o.isSuperseding, o.mayDiverge = true, true, false, false
+	o.followedAt, o.pointMs = change.From, 0
 }
 
-func (o *operator) promote(step ops.Step) {
-	o.await("finish its first copy", func(st api.Standby) bool { return st.PointMs > 0 }, nil)
-	standby := 1 - o.primary
-	change := o.beginChange(ops.Promote, standby)
-	if step.GapMs > 0 {
-		colleague := *o
-		var handover sync.WaitGroup
-		defer handover.Wait()
-		handover.Go(func() { _ = colleague.requestHandover() }) // the promotion may make it fail
+// unpair executes an Unpair step. The standby must keep its data, and then continue without a new first copy.
+func (o *operator) unpair(step ops.Step) {
+	o.ensureStandby()
+	o.awaitFirstCopy()
+	o.outdateSnapshots(0, 1)
+	if o.command(step.Side, "unpair", nil) == nil {
 		time.Sleep(runner.Milliseconds(step.GapMs))
 	} else {
-		change.Unforced = o.command(standby, "promote", nil) == nil
+		time.Sleep(remote.ResponseWait) // it may still take effect
 	}
-	st := o.await("be promoted", isPrimary, func() error { return o.command(standby, "promote", nil, "force") })
-	change.To, change.Point = o.Now(), time.UnixMilli(st.PointMs).Sub(o.Epoch)
-	o.primary, o.hasStandby, o.promoted = standby, false, true
+	o.retry("pair again", func() error { return o.command(1-o.primary, "follow", o.urls[o.primary], "allow-http") })
 }
 
-func (o *operator) handOver() {
-	change := o.beginChange(ops.Handover, 1-o.primary)
-	o.await("take over", isPrimary, o.requestHandover)
-	change.To, o.primary = o.Now(), change.Primary
+// observeStandby returns the standby's status. No later promotion may fall behind its replication point.
+func (o *operator) observeStandby() api.Standby {
+	st := o.await("report its status", func(api.Standby) bool { return true }, nil)
+	o.pointMs = max(o.pointMs, st.PointMs)
+	return st
 }
 
-func (o *operator) requestHandover() error {
-	return o.command(o.primary, "handover", o.urls[1-o.primary])
+func (o *operator) awaitFirstCopy() {
+	st := o.await("finish its first copy", func(st api.Standby) bool { return st.PointMs > 0 }, nil)
+	o.pointMs = max(o.pointMs, st.PointMs)
 }
 
-func isPrimary(st api.Standby) bool { return st.Role == api.RolePrimary }
+func (o *operator) timeOf(unixMs int64) time.Duration {
+	return max(0, time.UnixMilli(unixMs).Sub(o.Epoch))
+}
 
 func (o *operator) beginChange(op ops.Op, primary int) *model.Change {
 	change := &model.Change{Span: timeline.Span{From: o.Now(), To: timeline.Never}, Op: op, Primary: primary}
@@ -118,57 +140,19 @@ func (o *operator) beginChange(op ops.Op, primary int) *model.Change {
 	return change
 }
 
-// await waits until the status of the side that is not the primary is as wanted. After each other status it calls
-// act, unless that is nil.
-func (o *operator) await(goal string, isWanted func(api.Standby) bool, act func() error) (st api.Standby) {
-	o.retry(goal, func() (err error) {
-		st, err = o.status(1 - o.primary)
-		if err != nil || isWanted(st) {
-			return err
-		}
-		if act != nil {
-			err = act()
-		}
-		return errors.Join(fmt.Errorf("its status is %+v", st), err)
-	})
-	return st
-}
-
-// retry repeats an attempt on one member after another.
-func (o *operator) retry(goal string, attempt func() error) {
-	for start := time.Now(); !o.failed; o.node++ {
-		err := attempt()
-		if err == nil {
-			return
-		}
-		if time.Since(start) > retryTimeout {
-			o.failed = true
-			o.fail(model.Progress, "at %v, side %d has failed to %s: %v", o.Now(), 1-o.primary, goal, err)
-		}
-		time.Sleep(max(pollInterval, time.Since(start)/10))
+// separateIf cuts the network between the clusters, if that is wanted, until reconnect is called.
+func (o *operator) separateIf(wanted bool) (reconnect func()) {
+	if !wanted {
+		return func() {}
 	}
-}
-
-func (o *operator) status(side int) (api.Standby, error) {
-	var reply struct {
-		Rows  []api.Standby
-		Stale bool
+	a, b, from := o.Clusters[0], o.Clusters[1], o.Now()
+	repairForward := a.Impair(b, network.Impairment{Cut: true})
+	repairBackward := b.Impair(a, network.Impairment{Cut: true})
+	return func() {
+		a.Reset(b)
+		repairForward()
+		repairBackward()
+		f := model.Fault{Span: timeline.Span{From: from, To: o.Now()}, Name: "the operator separates the clusters", Between: true}
+		o.record(func(h *model.History) { h.Faults = append(h.Faults, f) })
 	}
-	err := remote.Request(o.Clusters[side], o.node, http.MethodPost, api.ControlPath, api.Request{Verb: "standby status"}, &reply)
-	if err != nil {
-		return api.Standby{}, err
-	}
-	if reply.Stale {
-		return api.Standby{}, errors.New("its status is stale")
-	}
-	return reply.Rows[0], nil
-}
-
-// command runs a subcommand of `warren ctl standby`.
-func (o *operator) command(side int, name string, args []string, options ...string) error {
-	request := api.Request{Verb: "standby " + name, Args: args, Options: map[string]string{}}
-	for _, option := range options {
-		request.Options[option] = "true"
-	}
-	return remote.Request(o.Clusters[side], o.node, http.MethodPost, api.ControlPath, request, nil)
 }

@@ -2,11 +2,12 @@
 package driver
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"warren/management/api"
 	"warren/node"
@@ -31,6 +32,7 @@ type workload struct {
 	drained      bool // the history is complete
 
 	mu       sync.Mutex // guards the remaining fields
+	sites    [2]site
 	history  model.History
 	failures []model.Violation // those that the driver notices itself
 }
@@ -61,26 +63,23 @@ func (w *workload) succeeded(err error) bool {
 	return err == nil
 }
 
-func (w *workload) Configure(int, *node.Config) {}
+func (w *workload) Configure(_ int, cfg *node.Config) {
+	host, _, _ := strings.Cut(cfg.AMQPListen, ":")
+	cfg.MQTT.Listen = fmt.Sprint(host, ":", mqttPort)
+}
 
 // SetUp creates the feed's user and the program's queues on side 0.
 func (w *workload) SetUp() bool {
 	w.operator = newOperator(w)
+	w.history.RetainedBytes = w.RetainedBytes
 	for side, c := range w.Clusters {
+		w.admitClients(side)
 		c.ForbidInLog(feedPassword)
 		if w.LatencyMs > 0 {
 			c.Impair(w.Clusters[1-side], network.Impairment{Latency: runner.Milliseconds(w.LatencyMs)})
 		}
 	}
-	put := func(path string, body map[string]string) error {
-		return remote.Request(w.Clusters[0], 0, http.MethodPut, path, body, nil)
-	}
-	return w.succeeded(cmp.Or(
-		put("/api/users/"+feedUser, map[string]string{"password": feedPassword, "tags": "standby"}),
-		put("/api/vhosts/"+vhost, map[string]string{}),
-		put("/api/permissions/"+vhost+"/guest", map[string]string{"configure": ".*", "write": ".*", "read": ".*"}),
-		remote.CallOnce(w.Clusters[0], 0, vhost, w.declarations()...),
-	))
+	return w.succeeded(w.define(0, 0))
 }
 
 // Start starts a step. Changes of role run one at a time, and everything else concurrently.
@@ -90,10 +89,13 @@ func (w *workload) Start(step schedule.Step) (wait func()) {
 		return w.sequencer.Start(&w.runningSteps, key, w.Using(step, vhost, s.Queue, work))
 	}
 	execute, isConcurrent := map[ops.Op]func(ops.Step){
-		ops.Publish:   w.publish,
-		ops.Consume:   w.consume,
-		ops.Recreate:  w.recreate,
-		ops.MoveQueue: w.moveQueue,
+		ops.Publish:     w.publish,
+		ops.Consume:     w.consume,
+		ops.Recreate:    w.recreate,
+		ops.Retain:      w.retain,
+		ops.Subscribe:   w.changeSubscription,
+		ops.Unsubscribe: w.changeSubscription,
+		ops.MoveQueue:   w.moveQueue,
 	}[s.Op]
 	if isConcurrent {
 		return start("", func() { execute(s) })
@@ -103,6 +105,8 @@ func (w *workload) Start(step schedule.Step) (wait func()) {
 
 // moveQueue asks both sides for the move. Whether they make it or not, it must have no effect on the messages.
 func (w *workload) moveQueue(step ops.Step) {
+	time.Sleep(runner.Milliseconds(step.DueMs))
+	w.record(func(h *model.History) { h.Moved = append(h.Moved, step.Queue) })
 	request := api.Request{Verb: "move_queue", Args: []string{step.Queue}, VHost: vhost}
 	for _, side := range []int{step.Side, 1 - step.Side} {
 		_ = remote.Request(w.Clusters[side], step.Node, http.MethodPost, api.ControlPath, request, nil)
@@ -114,16 +118,19 @@ func (w *workload) Wait() { w.runningSteps.Wait() }
 // Verify checks that the standby catches up, empties the last primary, and deletes the vhost on both sides.
 func (w *workload) Verify() bool {
 	for _, f := range w.Faults {
-		action := model.Action{Side: f.Side, Span: timeline.Span{From: f.From, To: f.To}}
-		name := fmt.Sprintf("%v, between=%t", f.Fault, f.Between)
-		w.history.Faults = append(w.history.Faults, model.Fault{Action: action, Name: name, ClockShift: f.ClockShift})
+		span := timeline.Span{From: f.From, To: f.To}
+		w.history.Faults = append(w.history.Faults, model.Fault{Span: span, Side: f.Side, Between: f.Between, Name: fmt.Sprint(f.Fault), ClockShift: f.ClockShift})
 	}
 	o := w.operator
+	var stranded []byte
+	if w.LastChange == "" {
+		stranded = o.backUpFormerPrimary()
+	}
 	ok := o.catchUp()
 	if ok && w.LastChange != "" {
 		ok = o.execute(ops.Step{Op: w.LastChange}) && w.succeeded(w.Clusters[o.primary].Heal())
 	}
-	return ok && w.succeeded(w.drain()) && w.succeeded(remote.Remove(w.Clusters[o.primary], 0, "/api/vhosts/"+vhost)) && o.catchUp()
+	return ok && w.succeeded(w.drain(stranded)) && w.succeeded(remote.Remove(w.Clusters[o.primary], 0, "/api/vhosts/"+vhost)) && o.catchUp()
 }
 
 // TearDown does nothing, because Verify stops all clients.

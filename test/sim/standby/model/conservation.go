@@ -9,22 +9,25 @@ import (
 // checkConservation checks that a stored message remains, unless a client has removed it. If that was a worker,
 // its outputs must remain.
 func (c *checker) checkConservation(m *Message) {
-	if !c.wasStored(m) || c.remains(m) || c.mayBeDeleted(m) {
+	if !c.wasStored(m) || c.remains(m) || c.mayBeDeleted(m) || c.mayBeTrimmed(m) {
 		return
 	}
 	acks := c.possibleSettlements(m, ops.Ack, ops.Work, ops.Transact)
-	outputsRemain := func(d *Delivery) bool { return !slices.ContainsFunc(d.Outputs, c.isGone) }
+	outputsRemain := func(d *Delivery) bool {
+		mayBeSeparated := d.Settlement == ops.Work && !c.keepsCauses(d.Settled)
+		return mayBeSeparated || !slices.ContainsFunc(d.Outputs, c.isGone)
+	}
 	switch {
 	case len(acks) == 0:
-		c.report(Conservation, "%v is lost", m)
+		c.reportLoss(m)
 	case !slices.ContainsFunc(acks, outputsRemain):
 		c.report(Conservation, "%v is gone, and so is what its worker published before the acknowledgement", m)
 	}
 }
 
 func (c *checker) wasStored(m *Message) bool {
-	delivered := slices.ContainsFunc(c.deliveries[m], func(d *Delivery) bool { return c.fateOf(d.Action) == kept })
-	return delivered || c.fateOf(m.Action) == kept
+	delivered := slices.ContainsFunc(c.deliveries[m], func(d *Delivery) bool { return c.isDurable(d.Action) })
+	return delivered || c.isDurable(m.Action)
 }
 
 // mayBeDeleted reports whether a message may have been deleted with its queue, or have found none.
@@ -50,7 +53,7 @@ func (c *checker) checkTransactions(m *Message) {
 	commits := 0
 	for _, d := range c.possibleSettlements(m, ops.Transact) {
 		hasEffect := c.fateOf(d.Settled) == kept || slices.ContainsFunc(d.Outputs, c.remains)
-		if !hasEffect {
+		if !hasEffect || c.precedesLoss(d.Settled) {
 			continue
 		}
 		commits++

@@ -41,7 +41,7 @@ func (c *checker) checkRepetition(d *Delivery) {
 	for _, earlier := range all[:slices.Index(all, d)] {
 		isKept := c.fateOf(earlier.Action) == kept
 		switch {
-		case earlier.Final:
+		case earlier.Final && d.Final:
 			c.report(Uniqueness, "%v remained twice, in %s and in %s", m, earlier.Queue, d.Queue)
 		case d.Queue == ops.Stream:
 			if earlier.Offset != d.Offset {
@@ -54,7 +54,7 @@ func (c *checker) checkRepetition(d *Delivery) {
 			}
 		case c.wasRemoved(earlier) && earlier.Settled.To < d.From:
 			c.report(Uniqueness, "%v returned at %v, after its %s at %v", m, d.To, earlier.Settlement, earlier.Settled.To)
-		case !d.Redelivered:
+		case !d.Redelivered && (isKept || c.endsInPromotion(earlier.Action)):
 			c.report(Uniqueness, "%v was delivered at %v, and at %v with redelivered=false", m, earlier.To, d.To)
 		}
 	}

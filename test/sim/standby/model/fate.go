@@ -1,9 +1,9 @@
 package model
 
 import (
+	"slices"
 	"time"
 
-	"warren/test/sim/standby/ops"
 	"warren/test/sim/timeline"
 )
 
@@ -16,37 +16,58 @@ const (
 	kept
 )
 
-// fork is a promotion, after which the old primary's actions are discarded until it follows the new one.
+// fork is the beginning of a branch in the last primary's past.
 type fork struct {
-	oldPrimary int
-	instant    timeline.Span // contains the instant whose state the new primary has
-	rejoined   time.Duration
+	*Branch
+	keptUntil time.Duration // the branch has all that its parent had confirmed before
 }
 
-func (f fork) concerns(a Action) bool { return a.Side == f.oldPrimary && a.From < f.rejoined }
-
 func (c *checker) findForks() {
-	for i, change := range c.Changes {
-		if change.Op != ops.Promote {
-			continue
-		}
-		f := fork{
-			oldPrimary: 1 - change.Primary,
-			instant:    timeline.Span{From: change.Point - c.clockLead(change.Primary), To: change.To},
-			rejoined:   timeline.Never,
-		}
-		if i+1 < len(c.Changes) {
-			f.rejoined = c.Changes[i+1].To
-		}
-		// A message that reached the new primary proves that the instant is not before its publication.
-		for _, d := range c.Deliveries {
-			m := d.Message
-			if f.concerns(m.Action) && !f.concerns(d.Action) && m.From <= change.To {
-				f.instant.From = max(f.instant.From, m.From)
-			}
-		}
-		c.forks = append(c.forks, f)
+	for b := c.Last; b != nil; b = b.Parent {
+		c.forks = slices.Insert(c.forks, 0, fork{Branch: b})
 	}
+	for i, f := range c.forks {
+		c.forks[i].keptUntil = max(c.promisedInstant(f.Branch), c.provenInstant(f.Branch))
+	}
+}
+
+// forksAfter returns the forks between an action and the last primary. There are none for an abandoned branch.
+func (c *checker) forksAfter(a Action) []fork {
+	i := slices.IndexFunc(c.forks, func(f fork) bool { return f.Parent == a.Branch })
+	if i < 0 {
+		return nil
+	}
+	return c.forks[i:]
+}
+
+// isOnLaterBranch reports whether the last primary's past has the branch of a after that of another action.
+func (c *checker) isOnLaterBranch(a, other Action) bool {
+	return slices.ContainsFunc(c.forksAfter(other), func(f fork) bool { return f.Branch == a.Branch })
+}
+
+// promisedInstant returns the time up to which a branch must have its parent's state.
+func (c *checker) promisedInstant(b *Branch) time.Duration {
+	switch {
+	case b.Restore == nil:
+		return b.Instant.From - c.clockLead(b.Side)
+	case c.wasHealthy(b.Restore):
+		return max(b.Instant.From, b.Restore.OnStandby, b.Restore.OnNewestDisk)
+	}
+	return max(b.Instant.From, b.Restore.OnStandby)
+}
+
+// provenInstant returns the latest publication that has reached a branch, if the branch begins with one instant.
+func (c *checker) provenInstant(b *Branch) (instant time.Duration) {
+	if !b.isOneInstant() {
+		return 0
+	}
+	for _, d := range c.Deliveries {
+		m := d.Message
+		if m.Branch == b.Parent && c.isOnLaterBranch(d.Action, m.Action) && m.From <= b.Instant.To {
+			instant = max(instant, m.From)
+		}
+	}
+	return instant
 }
 
 // clockLead returns how far a clock of a side may have been ahead.
@@ -60,18 +81,39 @@ func (c *checker) clockLead(side int) (lead time.Duration) {
 }
 
 func (c *checker) fateOf(a Action) fate {
-	result := kept
-	if a.To == timeline.Never {
-		result = uncertain
-	}
-	for _, f := range c.forks {
-		switch {
-		case !f.concerns(a):
-		case a.From > f.instant.To:
+	keptUntil, discardedFrom := timeline.Never, timeline.Never
+	if a.Branch != c.Last {
+		forks := c.forksAfter(a)
+		if len(forks) == 0 {
 			return discarded
-		case a.To >= f.instant.From:
-			result = uncertain
 		}
+		keptUntil, discardedFrom = forks[0].keptUntil, forks[0].Instant.To
 	}
-	return result
+	switch {
+	case a.To < keptUntil:
+		return kept
+	case a.From > discardedFrom:
+		return discarded
+	}
+	return uncertain
+}
+
+// precedesLoss reports whether the operator has accepted the loss of arbitrary data after an action.
+func (c *checker) precedesLoss(a Action) bool {
+	return slices.ContainsFunc(c.forksAfter(a), func(f fork) bool { return f.Incomplete })
+}
+
+// isDurable reports whether the last primary must reflect what an action has stored.
+func (c *checker) isDurable(a Action) bool { return c.fateOf(a) == kept && !c.precedesLoss(a) }
+
+// keepsCauses reports whether an action can only be kept together with all that was confirmed before it.
+func (c *checker) keepsCauses(a Action) bool {
+	forks := c.forksAfter(a)
+	return len(forks) == 0 || (!c.precedesLoss(a) && (forks[0].isOneInstant() || a.From < forks[0].keptUntil))
+}
+
+// endsInPromotion reports whether the last primary's past leaves the branch of an action by a promotion.
+func (c *checker) endsInPromotion(a Action) bool {
+	forks := c.forksAfter(a)
+	return len(forks) > 0 && forks[0].Restore == nil
 }

@@ -2,7 +2,8 @@
 //
 // A handover changes no guarantee, so the model treats both clusters as one broker. A promotion continues from the
 // state that the old primary had at one instant, between the reported replication point and the end of the
-// promotion. Each action therefore has a fate: it is part of the last primary's past, or it may be, or it is not.
+// promotion. A restore continues from the instants of its snapshots. Both begin a branch of the history.
+// Each action therefore has a fate: it is part of the last primary's past, or it may be, or it is not.
 package model
 
 import (
@@ -18,6 +19,9 @@ const (
 	Order        = "order"
 	Atomicity    = "atomicity"
 	Offsets      = "offsets"
+	LastCopy     = "last-copy"
+	Recovery     = "recovery"
+	Values       = "values"
 	Roles        = "roles"
 	Progress     = "progress"
 )
@@ -34,6 +38,12 @@ type checker struct {
 
 // Check returns the violations in a history whose final consumers have received everything.
 func Check(h *History) []Violation {
+	var rescued []*Delivery
+	if h.Rescue != nil {
+		drained, first := *h, h.Rescue.FirstDelivery
+		drained.Deliveries, rescued = h.Deliveries[:first], h.Deliveries[first:]
+		h = &drained
+	}
 	c := &checker{History: h, deliveries: map[*Message][]*Delivery{}}
 	for _, d := range h.Deliveries {
 		c.deliveries[d.Message] = append(c.deliveries[d.Message], d)
@@ -41,17 +51,27 @@ func Check(h *History) []Violation {
 	c.findForks()
 	c.checkRoles()
 	for _, m := range h.Messages {
-		c.checkConservation(m)
-		c.checkTransactions(m)
+		if !c.isAffectedByRepair(m) {
+			c.checkConservation(m)
+			c.checkTransactions(m)
+		}
 	}
 	for _, d := range h.Deliveries {
-		if c.fateOf(d.Action) == kept {
+		if c.fateOf(d.Action) == kept && !c.isAffectedByRepair(d.Message) {
 			c.checkOrigin(d)
 			c.checkRepetition(d)
 			c.checkKeyOrder(d)
 		}
 	}
+	for _, r := range h.Readings {
+		c.checkReading(r)
+	}
 	c.checkFinalOrder()
+	c.checkRegisters()
+	c.checkRepairs()
+	if h.Rescue != nil {
+		c.checkRescue(rescued)
+	}
 	return c.violations
 }
 

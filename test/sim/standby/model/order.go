@@ -26,7 +26,7 @@ func (c *checker) checkKeyOrder(d *Delivery) {
 	}
 	isEarlier := func(other *Delivery) bool { return other.Settled.From <= d.To }
 	for _, m := range c.Messages {
-		if !precedes(m, d.Message) || !c.wasStored(m) {
+		if !precedes(m, d.Message) || !c.wasStored(m) || c.isAffectedByRepair(m) {
 			continue
 		}
 		if !slices.ContainsFunc(c.possibleSettlements(m, ops.Ack, ops.Reject, ops.Work, ops.Read), isEarlier) {

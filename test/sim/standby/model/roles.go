@@ -10,11 +10,15 @@ import (
 // checkRoles checks that only a promotion makes both clusters serve, and that it needs force or a fault.
 func (c *checker) checkRoles() {
 	for i, change := range c.Changes {
-		if change.Op == ops.Promote {
-			disturbed := slices.ContainsFunc(c.Faults, func(f Fault) bool { return f.Overlaps(change.Span) })
-			if change.Unforced && !disturbed {
-				c.report(Roles, "the promotion at %v needed no force, although the primary was reachable", change.From)
-			}
+		disturbed := slices.ContainsFunc(c.Faults, func(f Fault) bool { return f.Overlaps(change.Span) })
+		switch {
+		case !change.Unforced || disturbed:
+		case change.Op == ops.Promote:
+			c.report(Roles, "the promotion at %v needed no force, although the primary was reachable", change.From)
+		default:
+			c.report(LastCopy, "the handover at %v deleted a transient message without consent", change.From)
+		}
+		if change.Op != ops.Follow && change.Op != ops.Handover {
 			continue
 		}
 		passive := timeline.Span{From: change.To, To: timeline.Never}
@@ -51,6 +55,9 @@ func (c *checker) clientActions() (actions []Action) {
 	}
 	for _, r := range c.Recreations {
 		actions = append(actions, *r)
+	}
+	for _, w := range c.Writes {
+		actions = append(actions, w.Action)
 	}
 	return actions
 }

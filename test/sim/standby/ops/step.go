@@ -13,6 +13,7 @@ const (
 	Delayed   = "delayed"  // it receives its messages from a delayed exchange
 	Recreated = "recreated"
 	Stream    = "stream"
+	Session   = "session" // a persistent MQTT session, with MQTT publishers
 
 	Dead = "dead"
 	// Output and SecondOutput receive what workers publish, and have consumers only at the end.
@@ -20,15 +21,21 @@ const (
 	SecondOutput = "second-output"
 )
 
+// SegmentBytes is the size at which Stream begins a new segment.
+const SegmentBytes = 1024
+
 // Program is the fixed part of the workload. A schedule has at most one, because a role belongs to a whole cluster.
 type Program struct {
 	// Queues lists the queues that exist besides Dead, Output and SecondOutput.
 	Queues []string
 	// FullAt is the length limit of Dead and SecondOutput. Dead letters and atomic commits wait beyond it.
 	FullAt int `json:",omitempty"`
+	// RetainedBytes is the size limit of Stream.
+	RetainedBytes int `json:",omitempty"`
 	// LatencyMs is the mean one-way delay between the clusters.
 	LatencyMs int `json:",omitempty"`
 	// LastChange is a Promote or Handover that follows the healing, so that the standby's last copy is read too.
+	// Without it, a run that ends with a superseded primary rescues that cluster's messages.
 	LastChange Op `json:",omitempty"`
 }
 
@@ -40,14 +47,32 @@ const (
 	Publish  Op = "publish"  // publishes Count messages with confirms, GapMs apart
 	Consume  Op = "consume"  // settles up to Count messages, GapMs apart, and disconnects after LastsMs
 	Recreate Op = "recreate" // deletes the queue Recreated, and declares it again after GapMs
+
+	Retain      Op = "retain"    // sets the retained messages of Count topics that begin with Key, or deletes them if Bytes is 0
+	Subscribe   Op = "subscribe" // subscribes the persistent MQTT session that Key names
+	Unsubscribe Op = "unsubscribe"
 )
 
 // Actions of the operator. Promote and Handover begin with Follow if there is no standby.
 const (
-	MoveQueue Op = "move_queue" // moves Queue to another Raft group
+	MoveQueue Op = "move_queue" // moves Queue to another Raft group after DueMs
 	Follow    Op = "follow"     // makes the other side the primary's standby, discarding its data
 	Promote   Op = "promote"    // uses force if needed. With GapMs, it interrupts a handover of that age
 	Handover  Op = "handover"
+	// Salvage follows, and promotes after GapMs, without waiting for the first copy. The clusters are separated for
+	// LastsMs before that.
+	Salvage Op = "salvage"
+	// Revert promotes a superseded primary again.
+	Revert Op = "revert"
+	// Rehearse promotes the standby as a test.
+	Rehearse Op = "rehearse"
+	// Unpair ends the pairing on Side, and follows again after GapMs.
+	Unpair Op = "unpair"
+	// Snapshot copies the disks of Side, GapMs apart. It begins with Node, after DueMs.
+	Snapshot Op = "snapshot"
+	// Restore starts the first Count nodes of the latest snapshot of Side from their copies, or all if Count is 0.
+	// A restored primary serves for LastsMs before its standby can reach it.
+	Restore Op = "restore"
 )
 
 // Settlement is what a consumer does with each message.
@@ -84,6 +109,21 @@ type Step struct {
 	Settlement Settlement `json:",omitempty"`
 	Prefetch   int        `json:",omitempty"`
 	LastsMs    int        `json:",omitempty"`
+
+	// Resumes makes a reader of Stream continue after an offset that it has received from any cluster.
+	Resumes bool `json:",omitempty"`
+	// Transient publishes to a transient queue GapMs after the start of a Handover, whose first attempt has no consent.
+	Transient bool `json:",omitempty"`
+	// Defined makes Salvage wait for the definitions.
+	Defined bool `json:",omitempty"`
+	// Running keeps the other nodes running during a Restore.
+	Running bool `json:",omitempty"`
+	// LateMs delays the start of the node with the latest disk after a Restore.
+	LateMs int `json:",omitempty"`
+	// InHandover restores a standby at the moment when its primary has handed over to it.
+	InHandover bool `json:",omitempty"`
+	// Promotes is set if the operator promotes a restored standby at once, and a diverged one instead of discarding it.
+	Promotes bool `json:",omitempty"`
 }
 
 // Timing implements schedule.Step.

@@ -1,0 +1,44 @@
+package driver
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+
+	"warren/management/api"
+	"warren/test/sim/remote"
+	"warren/test/sim/standby/model"
+)
+
+const repairVerb = "accept_restore"
+
+func asksForRepair(err error) bool { return err != nil && strings.Contains(err.Error(), repairVerb) }
+
+// awaitStart waits until a restored cluster is ready. It repairs one that tells its clients to do so.
+func (o *operator) awaitStart(b *model.Branch) {
+	c := o.Clusters[b.Side]
+	o.retry("start from its disks", func() error {
+		notReady := c.CheckReadiness()
+		if notReady != nil && !asksForRepair(notReady) {
+			return notReady
+		}
+		refusal := remote.CallOnce(c, o.node, "/")
+		if !asksForRepair(refusal) {
+			return nil
+		}
+		return errors.Join(refusal, o.repair(b))
+	})
+}
+
+// repair accepts the losses of the latest restore of a branch's side.
+func (o *operator) repair(b *model.Branch) error {
+	r := o.restores[b.Side]
+	if r == nil {
+		return errors.New("it asks for a repair, but was never restored")
+	}
+	if !b.Repaired {
+		b.Repaired, r.RepairedAt = true, o.Now()
+	}
+	request := api.Request{Verb: repairVerb, Options: map[string]string{"force": "true"}}
+	return remote.Request(o.Clusters[b.Side], o.node, http.MethodPost, api.ControlPath, request, nil)
+}
