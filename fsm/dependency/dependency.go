@@ -141,17 +141,19 @@ func ReadSet(p *fields.Reader) Set {
 // Report describes one queue group.
 type Report struct {
 	Set
-	History History
-	Round   uint64 // the group's last round as a standby
-	Passive bool
+	History     History
+	Round       uint64 // the group's last round as a standby
+	Passive     bool
+	Incarnation mq.IncarnationID // the latest that has sent the group a batch
 }
 
 // AppendTo appends the input of ReadReport.
 func (r *Report) AppendTo(dst []byte) []byte {
-	return fields.AppendBool(fields.AppendUint(r.History.AppendTo(r.Set.AppendTo(dst)), r.Round), r.Passive)
+	dst = fields.AppendBool(fields.AppendUint(r.History.AppendTo(r.Set.AppendTo(dst)), r.Round), r.Passive)
+	return fields.AppendUint(dst, uint64(r.Incarnation))
 }
 
 // ReadReport decodes a Report.
 func ReadReport(p *fields.Reader) Report {
-	return Report{Set: ReadSet(p), History: ReadHistory(p), Round: p.Uint(), Passive: p.Bool()}
+	return Report{Set: ReadSet(p), History: ReadHistory(p), Round: p.Uint(), Passive: p.Bool(), Incarnation: mq.IncarnationID(p.Uint())}
 }

@@ -25,10 +25,13 @@ const (
 // Skip raises the index, and a standby's revision, above all that a lost end of the log may have used. Queue groups
 // can still know those as queue IDs, incarnations, attempts and rounds. It is safe at any time, because these
 // numbers only need to increase.
-type Skip struct{}
+type Skip struct {
+	// Known is the highest index that a queue group has reported. It matters if the lost entries had a Skip too.
+	Known uint64
+}
 
-func (Skip) code() opcode               { return opSkip }
-func (Skip) appendTo(dst []byte) []byte { return dst }
+func (Skip) code() opcode                 { return opSkip }
+func (o Skip) appendTo(dst []byte) []byte { return fields.AppendUint(dst, o.Known) }
 
 // skipped is the record of a Skip.
 type skipped struct {
@@ -45,10 +48,10 @@ func skipsOf(settings tree[*Setting]) (all []skipped) {
 	return all
 }
 
-func (s *State) skip() Result {
+func (s *State) skip(op Skip) Result {
 	site := s.site()
-	site.IndexOffset += skipLength
-	record := skipped{before: s.index, after: s.index + skipLength}
+	record := skipped{before: s.index, after: max(s.index, op.Known) + skipLength}
+	site.IndexOffset += record.after - s.index
 	if s.hasOneOp { // otherwise the others may have used the entry's own index
 		record.before = s.previousIndex
 	}

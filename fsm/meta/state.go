@@ -192,7 +192,7 @@ func (s *State) apply(op Op) Result {
 	case NameBranch:
 		return s.nameBranch(op)
 	case Skip:
-		return s.skip()
+		return s.skip(op)
 	case SiteStage:
 		return s.siteStage(op)
 	case SettingPut:

@@ -52,6 +52,9 @@ func (s *State) DependencyReport() dependency.Report {
 	if s.mirror != nil {
 		r.Round = s.mirror.round
 	}
+	for i := range s.nodes {
+		r.Incarnation = max(r.Incarnation, s.nodes[i].incarnation)
+	}
 	return r
 }
 

@@ -30,12 +30,29 @@ func (c *Checker) check(ctx context.Context) error {
 		c.advance(stageComplete)
 		return nil
 	case !c.hasReached(stageSkipped):
-		if _, err := c.Meta.Propose(ctx, meta.Skip{}); err != nil {
+		groups := c.poll(ctx)
+		if c.awaitsElection(v, groups) {
+			return nil
+		}
+		if _, err := c.Meta.Propose(ctx, meta.Skip{Known: knownIndex(groups)}); err != nil {
 			return err
 		}
 		c.advance(stageSkipped)
 	}
 	return c.compare(ctx, c.Meta.View())
+}
+
+// knownIndex returns the highest metadata index in the reports. An incarnation's ID is an index.
+func knownIndex(groups reports) (index uint64) {
+	for _, r := range groups {
+		index = max(index, uint64(r.Incarnation))
+		for _, n := range r.Needs {
+			if n.Group == mq.MetadataGroup {
+				index = max(index, n.Position.Count)
+			}
+		}
+	}
+	return index
 }
 
 // compare records a mismatch, or marks the groups that have a leader as checked.

@@ -18,7 +18,8 @@ func TestGroupsBehind(t *testing.T) {
 		return state.View()
 	}
 	apply(10, meta.SiteChange{Role: meta.SiteStandby})
-	started := apply(13, meta.Skip{})
+	const afterLostSkip = 5 << 20
+	started := apply(13, meta.Skip{Known: knownIndex(reports{1: {Incarnation: afterLostSkip}})})
 	recovered := apply(14, meta.MarkRecovered(1))
 	needing := func(g mq.GroupID, x dependency.Position) (r dependency.Report) {
 		r.Add(dependency.Need{Group: g, Position: x})
@@ -31,16 +32,17 @@ func TestGroupsBehind(t *testing.T) {
 		report dependency.Report
 		behind []mq.GroupID
 	}{
-		"the last restored index":  {needing(0, dependency.Position{Count: 10}), nil},
-		"a lost index":             {needing(0, dependency.Position{Count: 11}), []mq.GroupID{0}},
-		"an index after the start": {needing(0, dependency.Position{Count: recovered.Index()}), nil},
-		"the last restored round":  {dependency.Report{Round: 1}, nil},
-		"a lost round":             {dependency.Report{Round: 2}, []mq.GroupID{0}},
-		"a round after the start":  {dependency.Report{Round: started.Site().Revision}, nil},
-		"a restored entry":         {needing(2, history[0]), nil},
-		"a lost entry":             {needing(2, dependency.Position{Term: 2, BeganMs: 100, Count: 2}), []mq.GroupID{2}},
-		"a repeated term":          {needing(2, dependency.Position{Term: 3, BeganMs: 200, Count: 1}), []mq.GroupID{2}},
-		"a group without a leader": {needing(3, history[0]), nil},
+		"the last restored index":     {needing(0, dependency.Position{Count: 10}), nil},
+		"a lost index":                {needing(0, dependency.Position{Count: 11}), []mq.GroupID{0}},
+		"an index after the start":    {needing(0, dependency.Position{Count: recovered.Index()}), nil},
+		"the last restored round":     {dependency.Report{Round: 1}, nil},
+		"an index after a lost start": {needing(0, dependency.Position{Count: afterLostSkip + 9}), []mq.GroupID{0}},
+		"a lost round":                {dependency.Report{Round: 2}, []mq.GroupID{0}},
+		"a round after the start":     {dependency.Report{Round: started.Site().Revision}, nil},
+		"a restored entry":            {needing(2, history[0]), nil},
+		"a lost entry":                {needing(2, dependency.Position{Term: 2, BeganMs: 100, Count: 2}), []mq.GroupID{2}},
+		"a repeated term":             {needing(2, dependency.Position{Term: 3, BeganMs: 200, Count: 1}), []mq.GroupID{2}},
+		"a group without a leader":    {needing(3, history[0]), nil},
 	} {
 		all := reports{1: c.report, 2: {History: history}}
 		if got := groupsBehind(started, all, all); !slices.Equal(got, c.behind) {
