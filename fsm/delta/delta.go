@@ -26,6 +26,17 @@ func Append(dst, base, target []byte) []byte {
 	for _, blockBytes := range [...]int{8192, 256, 16} {
 		spans = refine(spans, base, target, blockBytes)
 	}
+	encoded := appendSpans(dst, spans, target)
+	if uint64(len(target)) > targetBytesMax(base, encoded[len(dst):]) {
+		return Append(dst, nil, target)
+	}
+	return encoded
+}
+
+// targetBytesMax keeps a small delta from taking much memory by copying its base many times.
+func targetBytesMax(base, delta []byte) uint64 { return 2*uint64(len(base)) + uint64(len(delta)) }
+
+func appendSpans(dst []byte, spans []span, target []byte) []byte {
 	dst = fields.AppendUint(append(dst, checksum(target)...), uint64(len(target)))
 	for _, s := range spans {
 		size := uint64(s.end - s.start)
@@ -42,8 +53,8 @@ func Append(dst, base, target []byte) []byte {
 // target of more than bytesMax.
 func Apply(base, delta []byte, bytesMax uint64) (target []byte, ok bool) {
 	p := fields.Read(delta)
-	sum, size := p.Take(checksumBytes), p.UpTo(bytesMax)
-	target = make([]byte, 0, min(size, uint64(len(base)+len(delta))))
+	sum, size := p.Take(checksumBytes), p.UpTo(min(bytesMax, targetBytesMax(base, delta)))
+	target = make([]byte, 0, size)
 	for p.More() {
 		head := p.Uint()
 		n := head >> 1

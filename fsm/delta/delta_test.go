@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"warren/internal/fields"
 )
 
 const testBytesMax = 1 << 24
@@ -70,5 +72,19 @@ func TestWrongBaseOrDamageNeverGivesAWrongResult(t *testing.T) {
 		if got, ok := Apply(base, edit(random, d, 1), testBytesMax); ok && !bytes.Equal(got, target) {
 			t.Fatalf("size %d: accepted a damaged delta", size)
 		}
+	}
+}
+
+func TestSmallDeltaCannotMultiplyItsBase(t *testing.T) {
+	const copies = 100
+	base := generate(10_000, func(i int) byte { return byte(i % 251) })
+	target := bytes.Repeat(base, copies)
+	copyBase := fields.AppendUint(fields.AppendUint(nil, uint64(len(base))<<1|1), 0)
+	d := append(fields.AppendUint(checksum(target), uint64(len(target))), bytes.Repeat(copyBase, copies)...)
+	if got, ok := Apply(base, d, testBytesMax); ok || cap(got) > 3*len(base) {
+		t.Errorf("a delta of %d bytes took %d bytes", len(d), cap(got))
+	}
+	if got, ok := Apply(base, Append(nil, base, target), testBytesMax); !ok || !bytes.Equal(got, target) {
+		t.Error("a target that repeats its base has no valid delta")
 	}
 }
