@@ -74,10 +74,10 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, now
 	if before.View().Level() < meta.LevelBackups {
 		return nil, mq.Errorf(mq.PreconditionFailed, "backups are unavailable until all nodes are upgraded")
 	}
-	if site := before.View().Site(); site.Role == meta.SiteStandby && site.Round == 0 {
-		return nil, mq.Errorf(mq.PreconditionFailed, "this standby has not completed its first copy, or is catching up after its disk was full: wait, or back up its primary")
-	}
 	for deletionRepeats := 0; ; {
+		if site := before.View().Site(); site.Role == meta.SiteStandby && site.Round == 0 {
+			return nil, mq.Errorf(mq.PreconditionFailed, "this standby has not completed its first copy, or is catching up after its disk was full: wait, or back up its primary")
+		}
 		// Leaders of older builds select the queues to capture by their own View.
 		if err := m.AwaitVisible(ctx, before.View().Index()); err != nil {
 			return nil, err
