@@ -102,6 +102,7 @@ func (s *Replica) CaptureChanges(since standby.Cursor, pause time.Duration) *sta
 	c.Cursor = standby.Cursor{Token: s.cursorTokenLocked(), Generation: changes.Next}
 	c.Images = s.state.NewImages(changes.Complete)
 	c.MayPatch = view.Level() >= meta.LevelRecovery
+	c.MayDetach = view.Level() >= meta.LevelRecovery
 	for _, id := range changes.Deleted {
 		c.Images.AddDeleted(id)
 	}

@@ -21,6 +21,9 @@ const (
 
 // checkPins detaches a capture, or schedules its next check.
 func (s *Server) checkPins(held *heldCapture) {
+	if !held.MayDetach {
+		return
+	}
 	pinned := held.measurePins()
 	s.mu.Lock()
 	held.pinnedBytes = pinned

@@ -1,0 +1,52 @@
+package standby
+
+import (
+	"log/slog"
+	"math"
+	"sync"
+	"testing"
+
+	"warren/internal/tuning"
+	"warren/storage/segment"
+	"warren/storage/vfs"
+)
+
+type storeOwner struct{ sync.Mutex }
+
+func (*storeOwner) Arrived(uint64) {}
+func (*storeOwner) Damaged(error)  {}
+
+// viewOfRemovedMessage returns a view that alone keeps a file.
+func viewOfRemovedMessage(t *testing.T) *segment.View {
+	index := segment.IndexOptions{Weigh: func([]byte) uint32 { return 1 }}
+	pager := segment.NewPager(vfs.NewMem(), 1<<20, math.MaxInt64, index, slog.New(slog.DiscardHandler))
+	t.Cleanup(pager.Close)
+	folder, err := pager.Folder("/segments")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var owner storeOwner
+	store := folder.NewStore(&owner)
+	owner.Lock()
+	store.Put(1, 1, 0, 0, 0, make([]byte, 1000))
+	view := store.View()
+	store.DropQueue(1)
+	owner.Unlock()
+	if err := view.Unload(); err != nil {
+		t.Fatal(err)
+	}
+	return view
+}
+
+func TestCaptureIsDetachedOnlyForAStandbyThatPrunes(t *testing.T) {
+	for _, mayDetach := range []bool{false, true} {
+		s := NewServer(nil, nil, tuning.Limits{StandbySlackBytes: 1})
+		c := &Capture{Bodies: viewOfRemovedMessage(t), MayDetach: mayDetach}
+		s.captures[1] = &heldCapture{Capture: c, reader: &reader{}, turn: make(chan struct{}, 1)}
+		s.checkPins(s.captures[1])
+		if c.detached != mayDetach {
+			t.Errorf("detached is %t, want %t", c.detached, mayDetach)
+		}
+		c.releaseFiles()
+	}
+}
