@@ -27,7 +27,7 @@ const (
 // follower pulls rounds while this node leads the metadata of a standby.
 type follower struct {
 	*Service
-	st       state        // as this follower has written it; its Revision numbers the current round
+	st       state        // as this follower has written it; its Revision numbers the next round
 	url      string       // the one in use; empty after a failure
 	prepared []mq.GroupID // the groups that are passive, and know of the last committed round
 
@@ -128,7 +128,7 @@ func (f *follower) advance(ctx context.Context) (time.Duration, error) {
 	}
 	isFirst := f.cursors == nil
 	spacing := time.Since(began) + min(answer.Cut.Spacing, pauseSpacingMax)
-	r := &round{follower: f, cut: answer.Cut, pointMs: pointMs, primary: &primary}
+	r := &round{follower: f, number: f.st.Revision, cut: answer.Cut, pointMs: pointMs, primary: &primary}
 	if err := r.run(ctx, definitions); err != nil {
 		return 0, err
 	}

@@ -25,6 +25,7 @@ var errOutrun = errors.New("the primary removed messages before they arrived: if
 // round brings a standby to one cut of its primary.
 type round struct {
 	*follower
+	number   uint64 // the revision at which it began
 	cut      *cut
 	pointMs  int64 // when the cut was requested
 	primary  *peerSite
@@ -55,19 +56,12 @@ func (r *round) run(ctx context.Context, definitions []byte) error {
 	if err != nil {
 		return err
 	}
-	// An incomplete copy has no instant to preserve. It shows its queues at once, and a forced promotion can use them.
-	if r.st.Round == 0 {
-		r.st.Problem, r.st.HasOwnDefinitions = "", false
-		if err := r.commit(ctx, &r.st, r.cut.Index); err != nil {
-			return err
-		}
-	}
 	if err := r.transferAll(ctx, changed); err != nil {
 		r.st.HeldBytes += r.messageBytes.Load()
 		return r.giveUpInstantIfFull(ctx, err)
 	}
 	if hasDefinitions || len(changed) > 0 {
-		r.st.Round = r.st.Revision
+		r.st.Round = r.number
 	}
 	r.st.PointMs, r.st.LagBytes, r.st.Handovers = r.pointMs, r.messageBytes.Load(), r.primary.Handovers
 	if r.primary.Role == meta.SiteStopped {
@@ -115,18 +109,6 @@ func (r *round) stageDefinitions(ctx context.Context, received []byte) (differ b
 }
 
 func (r *round) transferAll(ctx context.Context, groups []*groupCut) error {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	wg.Go(func() {
-		for sleep(ctx, progressInterval) == nil {
-			if r.messageBytes.Load() == 0 {
-				continue // the last problem may still hold
-			}
-			_, _ = r.Meta.Propose(ctx, progressOp(r.st.Revision, max(0, r.lackingBytes.Load()))) // only for display
-		}
-	})
 	var transfers []*transfer
 	for _, g := range groups {
 		transfers = append(transfers, &transfer{round: r, group: g})
@@ -140,9 +122,39 @@ func (r *round) transferAll(ctx context.Context, groups []*groupCut) error {
 		}
 		return err
 	}
+	if err := r.commitDefinitionsIfIncomplete(ctx); err != nil {
+		return err
+	}
 	if err := r.prune(ctx, transfers); err != nil {
 		return err
 	}
+	return r.transferMessages(ctx, transfers)
+}
+
+// commitDefinitionsIfIncomplete lets a copy without an instant show its queues, so that a forced promotion can use
+// them. All groups must have accepted their images, because the definitions may delete queues. The round keeps its
+// number, which is safe because any other follower or promotion begins with a higher one.
+func (r *round) commitDefinitionsIfIncomplete(ctx context.Context) error {
+	if r.st.Round != 0 {
+		return nil
+	}
+	r.st.Problem, r.st.HasOwnDefinitions = "", false
+	return r.commit(ctx, &r.st, r.cut.Index)
+}
+
+func (r *round) transferMessages(ctx context.Context, transfers []*transfer) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wg.Go(func() {
+		for sleep(ctx, progressInterval) == nil {
+			if r.messageBytes.Load() == 0 {
+				continue // the last problem may still hold
+			}
+			_, _ = r.Meta.Propose(ctx, progressOp(r.st.Revision, max(0, r.lackingBytes.Load()))) // only for display
+		}
+	})
 	if err := runTransfers(ctx, transfers, (*transfer).copyMessages); err != nil {
 		return err
 	}

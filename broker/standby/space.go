@@ -43,7 +43,7 @@ func (r *round) prune(ctx context.Context, transfers []*transfer) error {
 	if !r.canPrune() || r.pointMs-r.st.PointMs < pruneLag.Milliseconds() {
 		return nil
 	}
-	step := queue.MirrorStep{Action: queue.MirrorPrune, Round: r.st.Revision, Committed: r.st.Round}
+	step := queue.MirrorStep{Action: queue.MirrorPrune, Round: r.number, Committed: r.st.Round}
 	if r.st.IncompleteSinceMs != 0 {
 		step.Action = queue.MirrorPruneCommitted
 	}
@@ -81,7 +81,7 @@ func (t *transfer) awaitSpace(ctx context.Context, wantedBytes, lackingBytes int
 		return nil
 	}
 	if t.LowOnDisk(t.group.ID) && t.canPrune() && !t.reclaimed.Swap(true) {
-		step := queue.MirrorStep{Action: queue.MirrorReclaim, Round: t.st.Revision, Committed: t.st.Round}
+		step := queue.MirrorStep{Action: queue.MirrorReclaim, Round: t.number, Committed: t.st.Round}
 		if err := t.stepAll(ctx, t.prepared, step); err != nil {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 // all responsive replicas, and records the dependency, so that restored disks cannot mix two rounds unnoticed.
 func (s *Service) commitAfterGroups(ctx context.Context, st *state, primaryIndex uint64) error {
 	v := s.Meta.View()
-	isEmptyRound := st.Role == meta.SiteStandby && st.Round != st.Revision
+	isEmptyRound := st.Role == meta.SiteStandby && st.Round == v.Site().Round
 	if v.Level() < meta.LevelRecovery || isEmptyRound {
 		return s.commit(ctx, st, primaryIndex)
 	}

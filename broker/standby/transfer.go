@@ -87,7 +87,7 @@ func (t *transfer) eachPiece(in io.Reader, f func(piece []byte, isLast bool) err
 
 // appendPiece appends records to the group's log. After the last piece of a response, it updates the wants.
 func (t *transfer) appendPiece(ctx context.Context, piece []byte, isLast bool) (err error) {
-	step := queue.MirrorStep{Action: queue.MirrorAppend, Round: t.st.Revision, Committed: t.st.Round, Number: t.pieces, Piece: piece}
+	step := queue.MirrorStep{Action: queue.MirrorAppend, Round: t.number, Committed: t.st.Round, Number: t.pieces, Piece: piece}
 	t.pieces++
 	t.wants, err = t.step(ctx, t.group.ID, &step, isLast)
 	t.refused = err != nil && ctx.Err() == nil

@@ -109,7 +109,7 @@ func (w *primaryWatcher) report(ctx context.Context, v *meta.View) error {
 		return errConflict
 	}
 	r := &report{
-		LagMs:     w.NowMs() - cmp.Or(st.PointMs, st.SinceMs),
+		LagMs:     w.NowMs() - cmp.Or(st.PointMs, st.IncompleteSinceMs, st.SinceMs),
 		FirstCopy: st.PointMs == 0,
 		Problem:   StatusOf(v, w.NowMs()).Problem,
 		URLs:      w.ownAddresses(ctx, v, p),

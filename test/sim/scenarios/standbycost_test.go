@@ -40,8 +40,12 @@ type meteredPair struct {
 }
 
 func simulateMeteredPair(t *testing.T, test func(*testing.T, *meteredPair)) {
+	simulateMeteredClusters(t, 1, test)
+}
+
+func simulateMeteredClusters(t *testing.T, nodes int, test func(*testing.T, *meteredPair)) {
 	p := &meteredPair{}
-	linktest.RunWith(t, []int{1, 1}, p.configure, func(t *testing.T, c []*linktest.Cluster) {
+	linktest.RunWith(t, []int{nodes, nodes}, p.configure, func(t *testing.T, c []*linktest.Cluster) {
 		p.east, p.west = &fixture{c[0], t}, &fixture{c[1], t}
 		p.east.Do("PUT", "/api/users/copier", linktest.Object{"password": "secret", "tags": "standby"}, nil)
 		p.west.follow(p.east)
