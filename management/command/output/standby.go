@@ -55,7 +55,7 @@ func Standby(st *api.Standby) string {
 func standbyOfPrimary(c api.OtherCluster) string {
 	text := fmt.Sprintf("standby: %s\n  lag: %.1f s\n", Printable(c.Label()), c.LagSeconds)
 	if c.FirstCopy {
-		text += "  its first copy is incomplete\n"
+		text += "  its copy is incomplete\n"
 	}
 	if c.Problem != "" {
 		text += fmt.Sprintf("  problem: %s\n", Printable(c.Problem))

@@ -5,7 +5,7 @@ import { bytes, duration } from './format.js';
 import { t } from './texts.js';
 
 /** @typedef {{id: string, urls?: string[], lag_seconds: number, problem?: string}} OtherCluster */
-/** @typedef {{role: string, peer: string[], replication_point_ms: number, lag_seconds: number, lag_bytes: number, test?: boolean, standbys?: OtherCluster[], other_primaries?: OtherCluster[]}} Standby */
+/** @typedef {{role: string, peer: string[], replication_point_ms: number, incomplete_since_ms?: number, lag_seconds: number, lag_bytes: number, test?: boolean, standbys?: OtherCluster[], other_primaries?: OtherCluster[]}} Standby */
 
 /** @param {Standby | undefined} standby */
 export function standbyNotice(standby) {
@@ -24,9 +24,10 @@ export function standbyNotice(standby) {
 /** @param {Standby} standby */
 function progress(standby) {
 	const lag = { time: duration(Math.ceil(standby.lag_seconds) * 1000), size: bytes(standby.lag_bytes) };
+	const copying = standby.incomplete_since_ms ? t('Incomplete after a full disk: {size} to go', lag) : t('First copy: {size} to go', lag);
 	return [
 		standby.peer.length > 0 && h('span', { title: standby.peer.join(' ') }, t('Primary: {url}', { url: standby.peer[0] })),
-		h('span', null, standby.replication_point_ms ? t('Lag: {time}, {size}', lag) : t('First copy: {size} to go', lag)),
+		h('span', null, standby.replication_point_ms ? t('Lag: {time}, {size}', lag) : copying),
 	];
 }
 

@@ -78,6 +78,7 @@ export default {
 	'Lag: {time}': '延迟：{time}',
 	'Lag: {time}, {size}': '延迟：{time}，{size}',
 	'First copy: {size} to go': '首次复制：还剩 {size}',
+	'Incomplete after a full disk: {size} to go': '磁盘写满后副本不完整：还剩 {size}',
 	'User “{name}” does not exist.': '用户“{name}”不存在。',
 	'Views': '视图',
 	'Virtual host “{name}” does not exist.': '虚拟主机“{name}”不存在。',
