@@ -116,7 +116,7 @@ func Generate(seed uint64) Load {
 	}
 	l = g.addKeys(l, seed).nearestFeasible()
 	if g.oneIn(5) { // drawn late, so that it changes nothing else in a load
-		l.Standby = g.pick(standbyEarly, standbyEarly, standbyLate, standbyFrozen)
+		l.Standby = g.pick(standbyEarly, standbyDown, standbyLate, standbyFrozen)
 	}
 	if seed%millionKeysEvery != millionKeysFirst && g.oneIn(3) {
 		return withPolling(l)

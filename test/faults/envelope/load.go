@@ -76,6 +76,7 @@ const (
 
 	standbyEarly, standbyLate = "early", "late" // it follows from the start, or from the peak
 	standbyFrozen             = "frozen"        // it follows from the start, but stands still until the peak
+	standbyDown               = "down"          // like standbyFrozen, but it is killed and restarted
 
 	readFast, readSlow, readStalled = "fast", "slow", "stalled"
 	readThenReconnect               = "reconnecting" // slow, and all reconnect at the peak
@@ -131,7 +132,7 @@ func (l *Load) fields() []field {
 		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause, eventResize, eventFreeze, eventLimp, eventDiskAlarm, eventSlowDisk, eventNoMajority, eventDropWaiting),
 		number("channels", &l.Channels, 1), number("idle", &l.IdleQueues, 0), number("observers", &l.Observers, 0),
 		number("deadlimit", &l.DeadLimit, 0), number("timeout", &l.Timeout, 0),
-		option("standby", &l.Standby, none, standbyEarly, standbyLate, standbyFrozen),
+		option("standby", &l.Standby, none, standbyEarly, standbyLate, standbyFrozen, standbyDown),
 		option("fetch", &l.FetchMode, fetchConsume, fetchGet),
 	}
 }

@@ -50,6 +50,7 @@ func (r *run) phases() []phase {
 		{"copying the backlog", r.compareStandby},
 		{"draining", r.drain},
 		{"copying the removals", r.compareStandby},
+		{"reporting the lag", r.awaitStandbyReport},
 		{"cleaning up", r.cleanUp},
 	}
 }

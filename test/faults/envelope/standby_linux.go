@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/test/harness"
 )
@@ -38,29 +39,40 @@ func (r *run) startStandby() {
 	if s == nil {
 		return
 	}
-	r.startNodes(s.node)
-	r.await(func() bool {
-		code, _, _ := s.node.Site().Readiness()
-		return code == http.StatusOK
-	})
+	r.startStandbyNode()
 	if r.load.Standby != standbyLate {
 		s.follow()
 		r.awaitRound()
 	}
-	if r.load.Standby == standbyFrozen {
+	switch r.load.Standby {
+	case standbyFrozen:
 		s.node.Pause()
+	case standbyDown:
+		s.node.pid.Store(0)
+		s.node.Kill()
 	}
 }
 
-func (s *standbySite) follow() { s.cluster.Follow(s.primary, s.primary.HTTPAddresses()) }
+func (r *run) startStandbyNode() {
+	r.startNodes(r.standby.node)
+	r.await(func() bool {
+		code, _, _ := r.standby.node.Site().Get("/readyz?standby=ok")
+		return code == http.StatusOK
+	})
+}
 
-// releaseStandby lets a late or frozen standby begin to copy the backlog, so that the event occurs during that copy.
+// follow gives the standby one URL. It learns the others.
+func (s *standbySite) follow() { s.cluster.Follow(s.primary, s.primary.HTTPAddresses()[:1]) }
+
+// releaseStandby lets a standby that has waited copy the backlog, so that the event occurs during that copy.
 func (r *run) releaseStandby() {
 	switch r.load.Standby {
 	case standbyLate:
 		r.standby.follow()
 	case standbyFrozen:
 		r.standby.node.Resume()
+	case standbyDown:
+		r.startStandbyNode()
 	}
 }
 
@@ -103,6 +115,29 @@ func (r *run) compareStandby() {
 		first, got, last := countMessages(before, queues), countMessages(copied, queues), countMessages(after, queues)
 		r.stallReason.Store(&Violation{Kind: "standby", Detail: fmt.Sprintf("the standby has %d messages, but the primary had %d and then %d", got, first, last)})
 		return min(first, last) <= got && got <= max(first, last)
+	})
+}
+
+// awaitStandbyReport waits until the primary shows that its standby has caught up.
+func (r *run) awaitStandbyReport() {
+	if r.standby == nil {
+		return
+	}
+	hasCaughtUp := func(c api.OtherCluster) bool {
+		return !c.FirstCopy && c.Problem == "" && c.LagSeconds < progressTimeout.Seconds()
+	}
+	r.await(func() bool {
+		sleep(r.ctx, retryPeriod)
+		st, err := r.standby.primary.Status(1)
+		if err != nil {
+			r.stallReason.Store(&Violation{Kind: "service", Detail: err.Error()})
+			return false
+		}
+		if st.Level < meta.LevelRecovery { // an older release gets no reports
+			return true
+		}
+		r.stallReason.Store(&Violation{Kind: "standby", Detail: fmt.Sprintf("the standby has caught up, but its primary shows %+v", st.Standby)})
+		return st.Standby != nil && slices.ContainsFunc(st.Standby.Standbys, hasCaughtUp)
 	})
 }
 
