@@ -55,7 +55,7 @@ var prohibitions = []struct {
 // imports and their changes of a cluster like those of tests.
 var fixtureDirs = []string{"broker/brokertest", "node/nodetest"}
 
-// socketFreeDirs lists the folders that may not import net. They may import net/url, which only parses text.
+// socketFreeDirs lists the folders that may not import net. They may import net/url and net/netip, which only parse text.
 var socketFreeDirs = []string{"mq", "amqp/wire", "broker", "fsm", "storage"}
 
 // thirdPartyModules maps each module to the folders that may import it. Tests may import any of them.
@@ -112,7 +112,7 @@ func checkImport(f *File, path string) string {
 		return checkOwnImport(f, dir)
 	}
 	if first, _, _ := strings.Cut(path, "/"); !strings.Contains(first, ".") { // the standard library
-		if first == "net" && path != "net/url" && !f.Test && within(f.Dir, socketFreeDirs...) {
+		if first == "net" && path != "net/url" && path != "net/netip" && !f.Test && within(f.Dir, socketFreeDirs...) {
 			return "it must work without sockets"
 		}
 		return ""
