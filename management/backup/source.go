@@ -24,6 +24,7 @@ type Source struct {
 	Level   int           `json:"feature_level"`
 	PointMs int64         `json:"replication_point_ms,omitempty"` // of a standby
 	LagMs   int64         `json:"lag_ms,omitempty"`
+	Test    bool          `json:"test,omitempty"` // the cluster was promoted for a test, at PointMs
 
 	Stamps map[mq.QueueID]queue.Stamps `json:"stamps,omitempty"`
 }
@@ -66,6 +67,8 @@ func (c *Contents) DataMs() int64 { return cmp.Or(c.Source.PointMs, c.CreatedMs)
 func (s *Source) Warning() string {
 	lag := time.Duration(s.LagMs) * time.Millisecond
 	switch {
+	case s.Test:
+		return "this backup is from a standby that was promoted for a test, so it has the changes of the test instead of those of the primary"
 	case s.Role == meta.SiteSuperseded:
 		return "this backup is from a superseded cluster, so it lacks all that the promoted cluster has received"
 	case lag > lagMax:

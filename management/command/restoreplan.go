@@ -35,7 +35,7 @@ func (r *restore) makePlan(ctx context.Context, c *backup.Contents) error {
 	return nil
 }
 
-// comparer returns nil if the backup or the cluster is too old for a comparison.
+// comparer returns nil if the backup or the cluster is too old for a comparison, and for a dry run on a standby.
 func (r *restore) comparer(ctx context.Context, source *backup.Source) (backup.Post, error) {
 	if source.Cluster == "" {
 		return nil, nil
@@ -48,7 +48,10 @@ func (r *restore) comparer(ctx context.Context, source *backup.Source) (backup.P
 	if err := json.Unmarshal(text, &status); err != nil {
 		return nil, client.Fail(api.ExitSoftware, "the node's response is malformed: %v", err)
 	}
-	if status.Level < meta.LevelRecovery {
+	if status.Standby.IsPassive() && !r.line.Switch("dry-run") { // it could hold all messages, which would pass for success
+		return nil, client.Fail(api.ExitData, "This cluster's role is %s. Run the restore on the primary.\nNothing was changed.", status.Standby.Role)
+	}
+	if status.Level < meta.LevelRecovery || status.Standby.IsPassive() {
 		return nil, nil
 	}
 	return func(path string, body []byte) ([]byte, error) { return r.post(ctx, path, body) }, nil

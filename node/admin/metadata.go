@@ -70,8 +70,8 @@ type captured struct {
 // Source implements backup.Captured.
 func (c captured) Source() backup.Source {
 	status := standby.StatusOf(c.View(), c.atMs)
-	source := backup.Source{History: standby.History(c.View()), Role: status.Role, Stamps: c.Stamps()}
-	if status.Role == meta.SiteStandby {
+	source := backup.Source{History: standby.History(c.View()), Role: status.Role, Test: status.Test, Stamps: c.Stamps()}
+	if status.Role == meta.SiteStandby || status.Test {
 		source.PointMs, source.LagMs = status.PointMs, status.Lag.Milliseconds()
 	}
 	return source

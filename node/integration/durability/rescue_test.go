@@ -277,3 +277,32 @@ func TestRestoreNamesAStreamThatHasLostItsOldestMessages(t *testing.T) {
 		wantRestore(n, file, "", "Retention has removed the oldest")
 	})
 }
+
+func TestBackupDuringAFailoverTestDisplacesNothing(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		east, dir := startStampingPrimary(t), t.TempDir()
+		west := follow(nodetest.Start(t, otherSiteConfig(east)), feedURL(east))
+		_, err := west.RunCtl("backup", map[string]string{"keep": "1"}, dir)
+		nodetest.MustSucceed(t, err)
+		<-time.After(time.Minute)
+		_, err = west.RunCtl("standby promote", map[string]string{"test": "true"})
+		nodetest.MustSucceed(t, err)
+		_, err = west.RunCtl("backup", map[string]string{"keep": "1"}, dir)
+		nodetest.MustSucceed(t, err)
+		files, _ := filepath.Glob(filepath.Join(dir, "*"))
+		if len(files) != 2 {
+			t.Errorf("got %v, want the backups from before and during the test", files)
+		}
+	})
+}
+
+func TestRestoreFailsOnAPassiveClusterThatHasEverything(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		east := startStampingPrimary(t)
+		west := follow(nodetest.Start(t, otherSiteConfig(east)), feedURL(east))
+		out, err := west.RunCtl("restore", nil, backUp(west))
+		if err == nil || !strings.Contains(err.Error(), "Run the restore on the primary") {
+			t.Errorf("got output %q and error %v", out, err)
+		}
+	})
+}
