@@ -61,7 +61,10 @@ func (s *Service) Follow(ctx context.Context, o FollowOptions) error {
 			return refuse("the URL leads to this cluster itself: run the command on the standby, with the URL of the primary")
 		}
 		if st.Role == meta.SiteStandby && historyOf(v) == primary.History && !o.Discard {
-			st.URLs, st.Pairing, st.Problem = o.URLs, rand.Uint64(), ""
+			st.URLs, st.Pairing = o.URLs, rand.Uint64()
+			if !isDiverged(st.Problem) { // only a round can show that this has ended
+				st.Problem = ""
+			}
 			return nil
 		}
 		if err := primary.checkFollower(primary.History, v.Level()); err != nil {

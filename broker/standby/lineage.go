@@ -14,14 +14,15 @@ import (
 // their own when they receive the images. No message is copied before all checks have passed.
 
 // ErrDiverged is the problem of a standby whose primary does not descend from the state that the standby holds.
-var ErrDiverged = errors.New("the primary has gone back in time, as after a restore of its disks, so this standby has stopped copying and keeps its data: " +
-	`run "standby promote --force" here to continue with this data, or "standby follow --discard" to delete it and copy the primary's`)
+// The primary shows the text too.
+var ErrDiverged = errors.New("the primary has gone back in time, as after a restore of its disks, so the standby has stopped copying and keeps its data: " +
+	`on the standby, run "standby promote --force" to continue with that data, or take a backup and run "standby follow --discard URL" to delete it and copy the primary's`)
 
 var errOtherHistory = errors.New("the primary was replaced, recovered or promoted, and no longer continues this standby's data: " +
 	"promote this standby, or follow again with --discard")
 
 var errLastRoundLost = errors.New("this cluster has lost the last round of a handover, as after a restore of its disks, and does not take over: " +
-	`run "standby promote --force" on the other cluster, which has all data, and then "standby follow --discard" here`)
+	`run "standby promote --force" on the other cluster, which has all data, and then "standby follow --discard URL" here`)
 
 // isDiverged also recognises the error of a group on another node, and the text of a Status.Problem.
 func isDiverged(problem string) bool { return strings.Contains(problem, ErrDiverged.Error()) }

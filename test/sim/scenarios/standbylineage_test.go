@@ -39,6 +39,8 @@ func TestStandbyKeepsItsMessagesIfARestoredPrimaryOvertakesIt(t *testing.T) {
 		}
 		repair()
 		west.awaitDivergence()
+		west.standby("follow", east.feedURLs(), "allow-http")
+		checkEqual(t, "diverged after a new follow", west.standbyStatus().Diverged, true)
 		west.standby("promote", nil, "force")
 		checkEqual(t, "messages", linktest.Bodies(west.Drain("q", 2)), []string{"monday", "tuesday"})
 	})
