@@ -20,6 +20,8 @@ const (
 	statusTimeout   = 2 * time.Second
 )
 
+var errDrained = errors.New("it sees a drained member")
+
 // Heal waits until all members are up and have caught up, and every group has a leader.
 // It is called after all calls of Inject have returned.
 func (c *Cluster) Heal() error {
@@ -28,8 +30,12 @@ func (c *Cluster) Heal() error {
 }
 
 // CheckReadiness returns an error unless all members are ready, and agree on the leaders. Faults may be running.
+// It revives the nodes that a restore has returned to maintenance mode.
 func (c *Cluster) CheckReadiness() error {
 	_, err := c.fetchHealthyStatuses()
+	if errors.Is(err, errDrained) {
+		c.reviveAll()
+	}
 	return err
 }
 
@@ -169,7 +175,10 @@ func checkStatus(s, first *api.Status, members []*machine) error {
 		return fmt.Errorf("it knows %d members and %d groups, not %d and %d", len(s.Members), len(s.Groups), len(members), len(first.Groups))
 	}
 	for _, m := range s.Members {
-		if !m.Alive || m.Resting || m.Via != "" {
+		if m.Resting {
+			return fmt.Errorf("%w: %s", errDrained, m.Name)
+		}
+		if !m.Alive || m.Via != "" {
 			return fmt.Errorf("it sees the member %+v", m)
 		}
 	}

@@ -114,7 +114,7 @@ func (c *Cluster) drain(f fault.Fault, m *machine) {
 
 // reviveIfStillDrained revives a node that is still in maintenance mode after its Drain fault has ended. This
 // can happen because a drain command with an unknown outcome can commit after the revive command, and because
-// a recovery can lose the revive command.
+// a recovery or a restore can lose the revive command.
 func (c *Cluster) reviveIfStillDrained(m *machine, s *api.Status) {
 	inMaintenance := slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.ID == s.NodeID && other.Resting })
 	if !inMaintenance || c.isLeaving(m) {
@@ -126,6 +126,17 @@ func (c *Cluster) reviveIfStillDrained(m *machine, s *api.Status) {
 	if drained && c.drainLock.tryLock() {
 		defer c.drainLock.unlock()
 		_ = c.runCommand(m, "revive") // the next health check tries again
+	}
+}
+
+func (c *Cluster) reviveAll() {
+	statuses := c.fetchStatuses(c.runningProcesses())
+	for _, m := range c.currentMembers() {
+		for _, s := range statuses {
+			if s.Node == m.name {
+				c.reviveIfStillDrained(m, &s)
+			}
+		}
 	}
 }
 

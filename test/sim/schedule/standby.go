@@ -32,7 +32,26 @@ func WithStandby(seed uint64) *Schedule {
 		g.insert(g.rnd.IntN(len(g.Steps)), g.standbyFault())
 	}
 	g.withStream(machineStream).addMachineFaults(0, len(g.Steps))
+	g.withStream(spreadStream).spreadRestoredGroups()
 	return g.Schedule
+}
+
+// spreadStream selects the random numbers of spreadRestoredGroups.
+const spreadStream = 110
+
+// spreadRestoredGroups sometimes gives the first primary more nodes than replicas. No disk then has all groups, so
+// its snapshots can need a repair.
+func (g *generator) spreadRestoredGroups() {
+	snapshots := slices.DeleteFunc(StepsOf[*standbyops.Step](g.Schedule), func(s *standbyops.Step) bool { return s.Op != standbyops.Snapshot })
+	if len(snapshots) != 1 || snapshots[0].Side != 0 || snapshots[0].GapMs < 400 || g.Clusters[0].Nodes == 1 || !g.chance(0.5) {
+		return
+	}
+	c := &g.Clusters[0]
+	c.Nodes, c.Groups, c.Replicas = 5, 4, 3
+	snapshots[0].DueMs, snapshots[0].GapMs = 0, 150 // while the steady clients run
+	for _, s := range g.restores() {
+		s.Count = 0
+	}
 }
 
 func (g *generator) restores() []*standbyops.Step {

@@ -19,12 +19,9 @@ func (o *operator) awaitStart(b *model.Branch) {
 	c := o.Clusters[b.Side]
 	o.retry("start from its disks", func() error {
 		notReady := c.CheckReadiness()
-		if notReady != nil && !asksForRepair(notReady) {
-			return notReady
-		}
 		refusal := remote.CallOnce(c, o.node, "/")
 		if !asksForRepair(refusal) {
-			return nil
+			return notReady
 		}
 		return errors.Join(refusal, o.repair(b))
 	})

@@ -50,7 +50,7 @@ func (c *checker) promisedInstant(b *Branch) time.Duration {
 	switch {
 	case b.Restore == nil:
 		return b.Instant.From - c.clockLead(b.Side)
-	case c.wasHealthy(b.Restore):
+	case c.hasCompleteDisks(b.Restore):
 		return max(b.Instant.From, b.Restore.OnStandby, b.Restore.OnNewestDisk)
 	}
 	return max(b.Instant.From, b.Restore.OnStandby)

@@ -6,22 +6,26 @@ import (
 	"warren/test/sim/standby/ops"
 )
 
-// wasHealthy reports whether a restore was the only fault of its cluster, from the first snapshot to its own end.
-func (c *checker) wasHealthy(r *Restore) bool {
+// replicas is the number of disks that have each Raft group.
+const replicas = 3
+
+// hasCompleteDisks reports whether each disk of a restore must have all groups, without a lag. For that, the restore
+// must be the only fault of its cluster, from the first snapshot to its own end.
+func (c *checker) hasCompleteDisks(r *Restore) bool {
 	faults := 0
 	for _, f := range c.Faults {
 		if f.Side == r.Side && !f.Between && f.Overlaps(r.Span) {
 			faults++
 		}
 	}
-	return faults <= 1
+	return faults <= 1 && r.Disks <= replicas
 }
 
-// checkRepairs checks that the snapshots of a healthy cluster need no repair, and that a cluster serves nobody
+// checkRepairs checks that complete disks need no repair, and that a cluster serves nobody
 // while it needs one.
 func (c *checker) checkRepairs() {
 	for _, r := range c.Restores {
-		if r.RepairedAt > 0 && c.wasHealthy(r) {
+		if r.RepairedAt > 0 && c.hasCompleteDisks(r) {
 			c.report(Recovery, "side %d needed a repair at %v, although it had no fault since its first snapshot", r.Side, r.To)
 		}
 	}
