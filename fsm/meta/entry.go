@@ -228,7 +228,7 @@ func (d *decoder) op(code opcode) Op {
 	case opNameBranch:
 		return NameBranch{Name: d.Uint()}
 	case opSkip:
-		return Skip{Known: d.Uint()}
+		return Skip{Known: d.Uint(), KnownRound: d.Uint()}
 	case opSiteStage:
 		return SiteStage{Revision: d.Uint(), Number: d.Uint(), Piece: d.Text()}
 	case opSettingPut:

@@ -43,7 +43,8 @@ import (
 //	21: lines for full queues; consumers that have timed out get no deliveries; dead letters in backups
 //	22: AMQP 1.0 in shovels; x-jms-topic; returns with an mq.Ending
 //	23: SiteChange, SiteStage, queue.MirrorStep, snapshot version 17 of queue groups
-//	24: lineages; dependencies between groups, and Skip; snapshot version 18 of queue groups
+//	24: lineages, stamps and forks; dependencies between groups, and Skip; gaps in streams; patched images and
+//	    pruning on a standby; snapshot version 18 of queue groups, and 2 of streams
 const LevelNewest = 24
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.

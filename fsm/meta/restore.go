@@ -26,23 +26,26 @@ const (
 // can still know those as queue IDs, incarnations, attempts and rounds. It is safe at any time, because these
 // numbers only need to increase.
 type Skip struct {
-	// Known is the highest index that a queue group has reported. It matters if the lost entries had a Skip too.
-	Known uint64
+	// The highest index and round that a queue group has reported. They matter if the lost entries had a Skip too.
+	Known, KnownRound uint64
 }
 
-func (Skip) code() opcode                 { return opSkip }
-func (o Skip) appendTo(dst []byte) []byte { return fields.AppendUint(dst, o.Known) }
+func (Skip) code() opcode { return opSkip }
+func (o Skip) appendTo(dst []byte) []byte {
+	return fields.AppendUint(fields.AppendUint(dst, o.Known), o.KnownRound)
+}
 
 // skipped is the record of a Skip.
 type skipped struct {
 	before, after uint64 // no index between these was used
 	revision      uint64 // of a standby before the Skip, and otherwise 0
+	nextRevision  uint64 // of a standby after it
 }
 
 func skipsOf(settings tree[*Setting]) (all []skipped) {
 	if setting := findRecord(settings, []byte(skipsSetting)); setting != nil {
 		for p := fields.Read([]byte(setting.Value)); p.More(); {
-			all = append(all, skipped{before: p.Uint(), after: p.Uint(), revision: p.Uint()})
+			all = append(all, skipped{before: p.Uint(), after: p.Uint(), revision: p.Uint(), nextRevision: p.Uint()})
 		}
 	}
 	return all
@@ -58,12 +61,15 @@ func (s *State) skip(op Skip) Result {
 	s.index = record.after
 	if site.Role == SiteStandby {
 		record.revision = site.Revision
-		site.Revision += skipLength
+		site.Revision = max(site.Revision, op.KnownRound) + skipLength
+		record.nextRevision = site.Revision
 	}
 	all := append(skipsOf(s.settings.tree), record)
 	var b []byte
 	for _, x := range all[max(0, len(all)-skipsKept):] {
-		b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, x.before), x.after), x.revision)
+		for _, n := range [...]uint64{x.before, x.after, x.revision, x.nextRevision} {
+			b = fields.AppendUint(b, n)
+		}
 	}
 	s.settingPut(SettingPut{Name: skipsSetting, Value: string(b)})
 	return s.settingPut(SettingPut{Name: siteSetting, Value: site.encode()})
@@ -77,7 +83,7 @@ func (v *View) SkippedIndex(index uint64) bool {
 // SkippedRound reports whether only a lost entry can have begun a standby's round.
 func (v *View) SkippedRound(round uint64) bool {
 	return slices.ContainsFunc(skipsOf(v.settings), func(x skipped) bool {
-		return x.revision != 0 && x.revision < round && round < x.revision+skipLength
+		return x.revision < round && round < x.nextRevision
 	})
 }
 

@@ -34,7 +34,7 @@ func (c *Checker) check(ctx context.Context) error {
 		if c.awaitsElection(v, groups) {
 			return nil
 		}
-		if _, err := c.Meta.Propose(ctx, meta.Skip{Known: knownIndex(groups)}); err != nil {
+		if _, err := c.Meta.Propose(ctx, skipAbove(groups)); err != nil {
 			return err
 		}
 		c.advance(stageSkipped)
@@ -42,17 +42,18 @@ func (c *Checker) check(ctx context.Context) error {
 	return c.compare(ctx, c.Meta.View())
 }
 
-// knownIndex returns the highest metadata index in the reports. An incarnation's ID is an index.
-func knownIndex(groups reports) (index uint64) {
+// skipAbove returns the operation that skips all indexes and rounds in the reports. An incarnation's ID is an index.
+func skipAbove(groups reports) (op meta.Skip) {
 	for _, r := range groups {
-		index = max(index, uint64(r.Incarnation))
+		op.KnownRound = max(op.KnownRound, r.Round)
+		op.Known = max(op.Known, uint64(r.Incarnation))
 		for _, n := range r.Needs {
 			if n.Group == mq.MetadataGroup {
-				index = max(index, n.Position.Count)
+				op.Known = max(op.Known, n.Position.Count)
 			}
 		}
 	}
-	return index
+	return op
 }
 
 // compare records a mismatch, or marks the groups that have a leader as checked.

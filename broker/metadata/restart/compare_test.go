@@ -19,7 +19,7 @@ func TestGroupsBehind(t *testing.T) {
 	}
 	apply(10, meta.SiteChange{Role: meta.SiteStandby})
 	const afterLostSkip = 5 << 20
-	started := apply(13, meta.Skip{Known: knownIndex(reports{1: {Incarnation: afterLostSkip}})})
+	started := apply(13, skipAbove(reports{1: {Incarnation: afterLostSkip, Round: afterLostSkip}}))
 	recovered := apply(14, meta.MarkRecovered(1))
 	needing := func(g mq.GroupID, x dependency.Position) (r dependency.Report) {
 		r.Add(dependency.Need{Group: g, Position: x})
@@ -38,6 +38,7 @@ func TestGroupsBehind(t *testing.T) {
 		"the last restored round":     {dependency.Report{Round: 1}, nil},
 		"an index after a lost start": {needing(0, dependency.Position{Count: afterLostSkip + 9}), []mq.GroupID{0}},
 		"a lost round":                {dependency.Report{Round: 2}, []mq.GroupID{0}},
+		"a round after a lost start":  {dependency.Report{Round: afterLostSkip}, []mq.GroupID{0}},
 		"a round after the start":     {dependency.Report{Round: started.Site().Revision}, nil},
 		"a restored entry":            {needing(2, history[0]), nil},
 		"a lost entry":                {needing(2, dependency.Position{Term: 2, BeganMs: 100, Count: 2}), []mq.GroupID{2}},
