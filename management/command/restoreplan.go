@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 
 	"warren/fsm/meta"
@@ -35,23 +34,22 @@ func (r *restore) makePlan(ctx context.Context, c *backup.Contents) error {
 	return nil
 }
 
-// comparer returns nil if the backup or the cluster is too old for a comparison, and for a dry run on a standby.
+// comparer returns nil if the backup or the cluster is too old for a comparison.
 func (r *restore) comparer(ctx context.Context, source *backup.Source) (backup.Post, error) {
 	if source.Cluster == "" {
 		return nil, nil
 	}
-	text, err := r.line.fetchStatus(ctx, 0)
+	status, err := r.line.FetchNodeStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var status api.Status
-	if err := json.Unmarshal(text, &status); err != nil {
-		return nil, client.Fail(api.ExitSoftware, "the node's response is malformed: %v", err)
+	if status.Standby.IsPassive() { // it could hold all messages, which would pass for success
+		if !r.line.Switch("dry-run") {
+			return nil, client.Fail(api.ExitData, "This cluster's role is %s. Run the restore on the primary.\nNothing was changed.", status.Standby.Role)
+		}
+		r.line.warn("this cluster's role is %s, so it would refuse the restore. Only a dry run on the primary shows what is missing there.", status.Standby.Role)
 	}
-	if status.Standby.IsPassive() && !r.line.Switch("dry-run") { // it could hold all messages, which would pass for success
-		return nil, client.Fail(api.ExitData, "This cluster's role is %s. Run the restore on the primary.\nNothing was changed.", status.Standby.Role)
-	}
-	if status.Level < meta.LevelRecovery || status.Standby.IsPassive() {
+	if status.Level < meta.LevelRecovery {
 		return nil, nil
 	}
 	return func(path string, body []byte) ([]byte, error) { return r.post(ctx, path, body) }, nil

@@ -109,12 +109,8 @@ func promoteStandby(ctx context.Context, l *Line) error {
 
 // checkTestIsKnown refuses a cluster that may have an older node. That would ignore --test, and stop the primary.
 func (l *Line) checkTestIsKnown(ctx context.Context) error {
-	text, err := l.fetchStatus(ctx, 0)
+	st, err := l.FetchNodeStatus(ctx)
 	if err != nil {
-		return err
-	}
-	var st api.Status
-	if err := json.Unmarshal(text, &st); err != nil {
 		return err
 	}
 	if st.Level < meta.LevelRecovery {
