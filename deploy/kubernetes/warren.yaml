@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: 4f442811f35684b01bf60b66d4725419e9b78738635a0e90a31c887cd4530e00
+# Chart: bd116faa793d3bc4d8c1ea75facf016b3e92d3589c2e5f53cc3478a040a3de85
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
