@@ -39,3 +39,14 @@ func (h shardHost) AwaitStored(ctx context.Context, groups []mq.GroupID, cause .
 
 // AnnounceNeed implements shard.Host.
 func (h shardHost) AnnounceNeed(g mq.GroupID, cause dependency.Need) { h.peers.AnnounceNeed(g, cause) }
+
+// ForgetUnknownGroups forgets the terms of leaderless groups that the metadata do not list. After a restore, such a
+// group can be added again, and then begins with a lower term. A stale View does no harm: this node is then like one
+// that has not heard from that group yet.
+func (b *Broker) ForgetUnknownGroups() {
+	v := b.View()
+	b.peers.ForgetLost(func(g mq.GroupID) bool {
+		_, isLocal := g.Local()
+		return isLocal || g == mq.MetadataGroup || v.Group(g) != nil
+	})
+}

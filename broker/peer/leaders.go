@@ -87,6 +87,18 @@ func (l *leaderTable) remove(g mq.GroupID) {
 	l.mu.Unlock()
 }
 
+// removeLost drops the groups whose leader is lost, unless they exist.
+func (l *leaderTable) removeLost(exists func(mq.GroupID) bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for g := range l.lostAt {
+		if !exists(g) {
+			l.byGroup.Delete(g)
+			delete(l.lostAt, g)
+		}
+	}
+}
+
 func (l *leaderTable) notifyLocked() {
 	close(l.changed)
 	l.changed = make(chan struct{})

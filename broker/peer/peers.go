@@ -86,6 +86,9 @@ func (ps *Peers) SetLeader(g mq.GroupID, node mq.NodeID, term uint64) { ps.leade
 // Forget drops a deleted group.
 func (ps *Peers) Forget(g mq.GroupID) { ps.leaders.remove(g) }
 
+// ForgetLost drops the groups that have lost their leader, unless they exist.
+func (ps *Peers) ForgetLost(exists func(mq.GroupID) bool) { ps.leaders.removeLost(exists) }
+
 // LeaderLost removes a node as the leader of its groups, and returns them.
 func (ps *Peers) LeaderLost(node mq.NodeID) []mq.GroupID { return ps.leaders.clearNode(node) }
 

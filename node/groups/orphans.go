@@ -14,6 +14,7 @@ import (
 // replicas if the others have continued from disks that are older than those groups. They would never get a
 // leader, and would bring their contents into the next groups of the same numbers.
 func (r *Replicas) RemoveOrphans(ctx context.Context) error {
+	defer r.broker.ForgetUnknownGroups() // also on the nodes that have no such replica
 	candidates := unknownTo(r.broker.View(), r.All())
 	if len(candidates) == 0 {
 		return nil
