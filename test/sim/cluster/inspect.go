@@ -87,7 +87,7 @@ func (c *Cluster) inspectLine(m *machine, l *logLine) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.recordProcessEnd(m)
-	case strings.Contains(l.value("err"), raftgroup.ErrDiverged.Error()) && c.wasRestored():
+	case strings.Contains(l.text(), raftgroup.ErrDiverged.Error()) && c.wasRestored():
 	case l.level >= slog.LevelError && (contains("damaged") || contains("corrupted") || contains("have diverged") || contains("malformed") || contains("cannot be applied")):
 		c.report("%s logs: %s", m.name, l.text())
 	}

@@ -15,15 +15,22 @@ const repairVerb = "accept_restore"
 func asksForRepair(err error) bool { return err != nil && strings.Contains(err.Error(), repairVerb) }
 
 // awaitStart waits until a restored cluster is ready. It repairs one that tells its clients to do so.
-func (o *operator) awaitStart(b *model.Branch) {
+//
+// A passive cluster tells only its operator, and a standby must heal by itself. It cannot if its role has changed
+// since the first image, or if it is cut off for a promotion, which then repairs it.
+func (o *operator) awaitStart(b *model.Branch, changedRole, promotes bool) {
 	c := o.Clusters[b.Side]
 	o.retry("start from its disks", func() error {
 		notReady := c.CheckReadiness()
 		refusal := remote.CallOnce(c, o.node, "/")
-		if !asksForRepair(refusal) {
-			return notReady
+		isPassiveMismatch := refusal != nil && asksForRepair(notReady)
+		switch {
+		case asksForRepair(refusal), isPassiveMismatch && changedRole:
+			return errors.Join(refusal, o.repair(b))
+		case isPassiveMismatch && promotes:
+			return nil
 		}
-		return errors.Join(refusal, o.repair(b))
+		return notReady
 	})
 }
 

@@ -169,11 +169,12 @@ func (o *operator) restoreDisks(step ops.Step, s *snapshot) *model.Branch {
 		time.AfterFunc(runner.Milliseconds(step.LateMs), c.Kill(s.nodes[r.Disks-1]))
 	}
 	c.RestoreDisks(images...)
+	changedRole := s.outdated
 	s.outdated, s.restored = true, true
 	b := o.beginBranch(step.Side, o.site(step.Side).branch)
 	b.Instant, b.Restore, o.restores[step.Side] = instant, r, r
 	o.admitClients(step.Side)
-	o.awaitStart(b)
+	o.awaitStart(b, changedRole, step.Promotes && step.Side != o.primary)
 	r.From, r.To, change.To = s.taken.From, o.Now(), o.Now()
 	o.record(func(h *model.History) { h.Restores = append(h.Restores, r) })
 	return b
