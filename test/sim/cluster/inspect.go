@@ -21,10 +21,11 @@ const (
 )
 
 // Inspect returns the violations that are visible on the nodes. It is called after Heal,
-// when all queues are empty or deleted.
-func (c *Cluster) Inspect() []string {
+// when all queues are empty or deleted. c may have copied the leftovers of a fault in one of the others.
+func (c *Cluster) Inspect(others ...*Cluster) []string {
 	deadline := time.Now().Add(memoryReleaseTimeout)
-	if len(c.Disturbances()) > 0 {
+	wasDisturbed := func(x *Cluster) bool { return len(x.Disturbances()) > 0 }
+	if wasDisturbed(c) || slices.ContainsFunc(others, wasDisturbed) {
 		deadline = deadline.Add(sweepInterval)
 	}
 	for _, m := range c.currentMembers() {

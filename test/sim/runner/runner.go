@@ -67,7 +67,7 @@ func Run(w *World, workloads map[schedule.Workload]Workload) (result search.Resu
 		if len(result.Violations) > 0 {
 			break
 		}
-		for _, text := range c.Inspect() {
+		for _, text := range c.Inspect(w.Clusters...) {
 			result.Add(healthProperty, fmt.Sprintf("side %d: %s", side, text))
 		}
 	}
