@@ -51,6 +51,7 @@ func exemptions() map[string][]string {
 			"policy ha-promote-on-shutdown", "policy ha-promote-on-failure", "policy target-group-size", "command post_upgrade",
 		},
 		"the standby schedules run it when a restored cluster asks for it": {"command accept_restore"},
+		"the standby schedules raise a disk alarm with it":                 {"command set_disk_free_limit"},
 		"simulated nodes have one build; test/faults/upgrade holds the level between two": {
 			"command hold_feature_level", "command release_feature_level",
 		},
@@ -91,7 +92,7 @@ func exemptions() map[string][]string {
 		},
 		"simulated nodes read no configuration files": {"command reload_plugins"},
 		"simulated nodes have no TLS, and share their memory and disk": {
-			"command reload_tls", "command set_vm_memory_high_watermark", "command set_disk_free_limit",
+			"command reload_tls", "command set_vm_memory_high_watermark",
 		},
 		"the model has no limits of users and no second password": {
 			"command set_user_limits", "command clear_user_limits", "command clear_old_password",

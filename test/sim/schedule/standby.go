@@ -33,7 +33,24 @@ func WithStandby(seed uint64) *Schedule {
 	}
 	g.withStream(machineStream).addMachineFaults(0, len(g.Steps))
 	g.withStream(spreadStream).spreadRestoredGroups()
+	g.withStream(alarmStream).addStandbyAlarm()
 	return g.Schedule
+}
+
+// alarmStream selects the random numbers of addStandbyAlarm.
+const alarmStream = 111
+
+// addStandbyAlarm sometimes makes a standby catch up without space for two states, while clients run.
+func (g *generator) addStandbyAlarm() {
+	follows := slices.DeleteFunc(StepsOf[*standbyops.Step](g.Schedule), func(s *standbyops.Step) bool { return s.Op != standbyops.Follow })
+	if len(follows) == 0 || len(g.restores()) > 0 || !g.chance(0.15) {
+		return
+	}
+	for i := range g.Clusters {
+		g.Clusters[i].Limits.StandbySlackBytes = 1
+	}
+	step := &standbyops.Step{Op: standbyops.DiskAlarm, Async: true, GapMs: 100 + g.rnd.IntN(1000)}
+	g.insert(slices.Index(g.Steps, Step(follows[0]))+1, step)
 }
 
 // spreadStream selects the random numbers of spreadRestoredGroups.

@@ -67,6 +67,8 @@ func (o *operator) execute(step ops.Step) bool {
 		o.rehearse()
 	case ops.Unpair:
 		o.unpair(step)
+	case ops.DiskAlarm:
+		o.raiseDiskAlarm(step)
 	case ops.Snapshot:
 		o.takeSnapshot(step)
 	case ops.Restore:

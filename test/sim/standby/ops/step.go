@@ -68,6 +68,8 @@ const (
 	Rehearse Op = "rehearse"
 	// Unpair ends the pairing on Side, and follows again after GapMs.
 	Unpair Op = "unpair"
+	// DiskAlarm gives the standby a disk alarm, and shrinks the primary after GapMs, so that the standby prunes its groups.
+	DiskAlarm Op = "disk_alarm"
 	// Snapshot copies the disks of Side, GapMs apart. It begins with Node, after DueMs.
 	Snapshot Op = "snapshot"
 	// Restore starts the first Count nodes of the latest snapshot of Side from their copies, or all if Count is 0.
