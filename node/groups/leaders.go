@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren/cluster/await"
 	"warren/cluster/placement"
 	"warren/cluster/raftgroup"
 	"warren/fsm/meta"
@@ -24,6 +25,9 @@ const (
 	transferTimeout = 2 * time.Second
 	// candidateProbeTimeout is how long peers may take to report whether they can lead a group.
 	candidateProbeTimeout = time.Second
+	// successorWait and successorPoll are the limit and the interval of awaitSuccessor.
+	successorWait = 250 * time.Millisecond
+	successorPoll = 5 * time.Millisecond
 )
 
 // Leaders transfers the leaderships of this node's replicas to other nodes.
@@ -167,16 +171,29 @@ func (l *Leaders) StepDownAll(ctx context.Context) {
 	var work sync.WaitGroup
 	rotation := 0
 	for _, group := range l.replicas.All() {
-		if _, leading := group.LeadingTerm(); leading {
+		if term, leading := group.LeadingTerm(); leading {
 			offset := rotation
 			rotation++
 			work.Go(func() {
 				c := l.probeCandidates(ctx, group, offset)
 				l.transferToFirst(ctx, group, slices.Concat(l.notInMaintenance(c.ready), c.ready, l.notInMaintenance(c.healthy), c.healthy, c.unhealthy))
+				l.awaitSuccessor(ctx, group, term)
 			})
 		}
 	}
 	work.Wait()
+}
+
+// awaitSuccessor waits briefly for the announcement of a group's next leader, to which this node then reports its
+// consumers. Without that report, the leader would withhold messages until it was sure of this node's end.
+func (l *Leaders) awaitSuccessor(ctx context.Context, group *raftgroup.Group, term uint64) {
+	ctx, cancel := context.WithTimeout(ctx, successorWait)
+	defer cancel()
+	await.Until(ctx, successorPoll, func() bool {
+		leader, _, _ := group.Leader()
+		_, announcedTerm, _ := l.broker.Leader(mq.GroupID(group.ID()))
+		return leader == l.cluster.ID() || announcedTerm > term
+	})
 }
 
 // transferCandidates classifies the other reachable voters of a group.
