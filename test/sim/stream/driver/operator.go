@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -136,14 +138,23 @@ func (p *program) redeclare(s ops.Step) error {
 	return p.replaceStream(s, new(model.Break), func(node int) error { return p.declare(node, s.Route) })
 }
 
+var storedAgain = regexp.MustCompile(`the offset is (\d+) again`)
+
 // resetOffset runs `warren ctl reset_offset`. If no offset is stored under the name, the refusal is recorded
-// as a query that returned 0.
+// as a query that returned 0. If a client has stored one again, it is recorded as a reset and a query.
 func (p *program) resetOffset(s ops.Step) error {
 	reset := &model.Number{Span: p.beginSpan(), Op: model.Reset, Name: s.Name}
 	p.withHistory(func(h *model.History) { h.Numbers = append(h.Numbers, reset) })
 	request := api.Request{Verb: "reset_offset", VHost: p.vhost, Options: map[string]string{"stream": streamName, "reference": s.Name}}
 	err := remote.Request(p.cluster, s.Node, http.MethodPost, api.ControlPath, request, nil)
-	p.withHistory(func(*model.History) {
+	p.withHistory(func(h *model.History) {
+		match := storedAgain.FindStringSubmatch(fmt.Sprint(err))
+		if match != nil {
+			query := &model.Number{Span: reset.Span, Op: model.QueryOffset, Name: s.Name}
+			query.To = p.Now()
+			query.Value, err = strconv.ParseUint(match[1], 10, 64)
+			h.Numbers = append(h.Numbers, query)
+		}
 		if err != nil && strings.Contains(err.Error(), "no offset is stored") {
 			reset.Op, err = model.QueryOffset, nil
 		}
