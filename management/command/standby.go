@@ -88,7 +88,7 @@ func standbyCommands() []Command {
 		{
 			Name: "standby unpair", Group: GroupStandby, Args: "[<cluster>]",
 			Help: "End the pairing with another cluster, and keep the data of both",
-			Details: "Run it on either cluster. The standby stops copying, and its promotion no longer stops the primary. 'standby follow' pairs them again.\n" +
+			Details: "Run it on either cluster. The standby stops copying, and its promotion does not stop the primary. 'standby follow' pairs them again.\n" +
 				"If this cluster knows several others, give an ID that 'standby status' shows.",
 			Examples: []string{"standby unpair"},
 			NumArgs:  Count{0, 1},
