@@ -43,10 +43,15 @@ func (c Caller) Call(ctx context.Context, addr string, kind uint8, req []byte) (
 	if err != nil {
 		return nil, err
 	}
+	return callOnce(ctx, conn, w.ID, kind, req)
+}
+
+// callOnce makes one call on a connection to the node id, and closes the connection.
+func callOnce(ctx context.Context, conn net.Conn, id string, kind uint8, req []byte) ([]byte, error) {
 	defer conn.Close()
 	client := rpc.NewClient(func(context.Context, string, port.Role) (net.Conn, error) { return conn, nil })
 	defer client.Close()
-	return client.Call(ctx, w.ID, port.RoleCall, rpc.Head{Type: rpc.TypeCall, Group: uint64(kind)}, req, nil)
+	return client.Call(ctx, id, port.RoleCall, rpc.Head{Type: rpc.TypeCall, Group: uint64(kind)}, req, nil)
 }
 
 type callerHasSecretKey struct{}

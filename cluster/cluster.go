@@ -20,6 +20,7 @@ import (
 	"warren/cluster/identity"
 	"warren/cluster/lane"
 	"warren/cluster/member"
+	"warren/cluster/mtu"
 	"warren/cluster/port"
 	"warren/cluster/raftgroup"
 	"warren/cluster/relay"
@@ -48,6 +49,7 @@ type Cluster struct {
 	lanes             *lane.Lanes
 	dialer            *relay.Dialer
 	relay             *relay.Relay
+	paths             *mtu.Checker
 	addresses         *member.Addresses
 	gate              *admission.Gate
 	groups            groupTable
@@ -112,6 +114,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.lanes = lane.New(c.id, c.log, func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleLane) })
 	c.inspector = &inspector{id: c.id, identity: id, addresses: c.addresses, groups: &c.groups, hasGroup: c.HasGroup, peers: c.Peers, call: c.Call, forget: c.Forget}
 	c.initRelaying()
+	c.initPathChecks()
 	c.crashes = crash.NewDetector(c.log)
 	c.crashes.Name = c.nameOf
 	c.crashes.Addrs = c.addresses.Find
@@ -130,7 +133,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.lifelines.OnExit = func(id string) { c.crashes.Watch(c.ctx, id) }
 	c.crashes.LifelineEnded = c.lifelines.HasEnded
 	c.lanes.OnUp = c.onLaneUp
-	c.lanes.OnDown = func(id string) { c.crashes.Watch(c.ctx, id) }
+	c.lanes.OnDown = c.onLaneDown
 	c.bootstrapper = member.NewBootstrapper(id, cfg.BootstrapExpect, cfg.Join, c.Call, c.log)
 	c.bootstrapper.Level = cfg.Level
 	c.registerCalls()
@@ -142,6 +145,7 @@ func (c *Cluster) onLaneUp(id string) {
 	c.dialer.OnLaneUp()
 	c.lifelines.Maintain(c.ctx, id)
 	c.checkLeaders()
+	c.work.Go(func() { c.paths.Watch(c.ctx, id) })
 	c.work.Go(func() { c.requestAddresses(c.ctx, id) })
 	c.work.Go(func() { c.exchangePasses(c.ctx, id) })
 	c.work.Go(func() { c.requestPingInterval(c.ctx, id) })
@@ -150,6 +154,11 @@ func (c *Cluster) onLaneUp(id string) {
 			c.checkLeaders()
 		}
 	})
+}
+
+func (c *Cluster) onLaneDown(id string) {
+	c.crashes.Watch(c.ctx, id)
+	c.work.Go(func() { c.paths.Watch(c.ctx, id) })
 }
 
 func (c *Cluster) registerCalls() {

@@ -17,7 +17,7 @@ import (
 // initRelaying creates the dialer and the relay, and connects them to the other components.
 func (c *Cluster) initRelaying() {
 	c.dialer = relay.NewDialer(c.log)
-	c.dialer.Direct, c.dialer.Peers = c.dialDirect, c.lanes.Connected
+	c.dialer.Direct, c.dialer.Peers = c.dialIntactPath, c.lanes.Connected
 	c.dialer.Handshake = func(ctx context.Context, relayed net.Conn, id string, r port.Role) (net.Conn, error) {
 		return c.port.HandshakeRelayed(ctx, relayed, id, r)
 	}
@@ -25,7 +25,9 @@ func (c *Cluster) initRelaying() {
 	c.dialer.Redial = c.lanes.Disconnect
 	c.relay = relay.NewRelay()
 	c.relay.Addrs = c.addresses.Find
-	c.relay.Reaches = func(id string) bool { return id != c.id && c.lanes.IsUp(id) && c.dialer.ReachesDirectly(id) }
+	c.relay.Reaches = func(id string) bool {
+		return id != c.id && c.lanes.IsUp(id) && c.dialer.ReachesDirectly(id) && !c.paths.IsDropping(id)
+	}
 	c.lanes.OnLost = func(id string, silent bool) {
 		c.dialer.OnLaneLost(id, silent)
 		c.relay.OnLaneLost(id)

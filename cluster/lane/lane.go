@@ -397,7 +397,7 @@ func (l *lane) serve(ctx context.Context, c net.Conn) {
 	}
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		out.Run(c, PingInterval, pingFrame)
+		out.Run(c, PingInterval, new(pinger).next)
 		c.Close()
 	})
 	l.mu.Lock()
@@ -428,12 +428,6 @@ func (l *lane) serve(ctx context.Context, c net.Conn) {
 // newSendQueue returns an unbounded queue. Senders have flow control windows, and the write timeout
 // disconnects a peer that stops reading. Closing a full lane would lose frames between healthy nodes.
 func newSendQueue() *wire.SendQueue { return wire.NewSendQueue(math.MaxInt) }
-
-func pingFrame() wire.Frame {
-	f := wire.Frame{HeadBytes: 4}
-	binary.BigEndian.PutUint32(f.Head[:], lanePing)
-	return f
-}
 
 func (l *lane) read(c net.Conn) error {
 	r := bufio.NewReaderSize(&timeoutReader{conn: c, silenceMax: func() time.Duration { return time.Duration(l.silenceMax.Load()) }}, wire.ReadBytes)

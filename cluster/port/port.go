@@ -335,7 +335,7 @@ func (p *Port) clientHandshake(ctx context.Context, raw net.Conn, key *secretKey
 	conn := raw
 	if key != nil {
 		config := key.creds.config()
-		config.ServerName = key.name
+		config.ServerName, config.CurvePreferences = key.name, keyExchanges(ctx)
 		t := tls.Client(socket.Wrap(raw), config)
 		if err := t.HandshakeContext(ctx); err != nil {
 			return nil, HelloResponse{}, dialError(err)

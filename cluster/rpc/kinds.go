@@ -16,6 +16,7 @@ const (
 	KindReplicating
 	KindPasses
 	KindAllow
+	KindEcho
 )
 
 // KindNode is the first kind that Cluster.OnCall accepts.

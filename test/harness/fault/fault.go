@@ -24,6 +24,9 @@ const (
 	SlowLinks       Kind = "slow"         // all links have a latency of Amount
 	LossyLinks      Kind = "loss"         // all links lose Percent of their packets
 	HoldLink        Kind = "pair-delayed" // bytes from Node to Peer are held back, but connections stay open
+	// SmallMTU drops the large packets that Node sends to Peer, and SmallMTUAtNode all that it sends.
+	SmallMTU       Kind = "pair-mtu"
+	SmallMTUAtNode Kind = "mtu"
 	// ResetLinks makes Percent of Node's writes lose their data and reset the connection.
 	ResetLinks Kind = "reset"
 )
@@ -84,7 +87,7 @@ const (
 )
 
 // Kinds returns the kinds that can strike a cluster of three nodes at any step. That excludes SetReplicas, and
-// SlowDisk, which matters only under a long load. FullDisk and Freeze are drawn separately.
+// SlowDisk, which matters only under a long load. FullDisk, Freeze and small MTUs are drawn separately.
 func Kinds() []Kind {
 	return []Kind{
 		Isolate, IsolateInbound, IsolateOutbound, CutPair, OneWay, IsolateAll, SlowLinks, LossyLinks, HoldLink, ResetLinks,
@@ -129,8 +132,8 @@ type Fault struct {
 	Amount time.Duration `json:"amount,omitempty"`
 	// Percent is the packet loss of LossyLinks, or the share of writes that ResetLinks fails.
 	Percent int `json:"percent,omitempty"`
-	// All widens the fault. A lag, FullDisk and Freeze then affect all nodes, HoldLink and ResetLinks affect both
-	// directions, and Outage affects the largest minority.
+	// All widens the fault. A lag, FullDisk and Freeze then affect all nodes, HoldLink, ResetLinks and small
+	// MTUs affect both directions, and Outage affects the largest minority.
 	All bool `json:"all,omitempty"`
 	// Zone widens an Outage to a zone.
 	Zone bool `json:"zone,omitempty"`
@@ -180,7 +183,7 @@ const groupIndexRange = 12
 // ms and 4 s, and some up to 10 s.
 func Draw(rnd *rand.Rand, kind Kind, nodes int) Fault {
 	f := Fault{Kind: kind, Node: rnd.IntN(max(1, nodes)), Lasts: drawDuration(rnd)}
-	if slices.Contains([]Kind{CutPair, OneWay, HoldLink, OutageInTurn, Shrink, Forget, Rebalance}, kind) && nodes > 1 {
+	if slices.Contains([]Kind{CutPair, OneWay, HoldLink, SmallMTU, OutageInTurn, Shrink, Forget, Rebalance}, kind) && nodes > 1 {
 		f.Peer = (f.Node + 1 + rnd.IntN(nodes-1)) % nodes
 	}
 	flipCoin := func() bool { return rnd.IntN(2) == 0 }
@@ -189,7 +192,7 @@ func Draw(rnd *rand.Rand, kind Kind, nodes int) Fault {
 		f.Amount = logUniform(rnd, 5*time.Millisecond, 150*time.Millisecond)
 	case LossyLinks:
 		f.Percent = 2 + rnd.IntN(19)
-	case HoldLink:
+	case HoldLink, SmallMTU, SmallMTUAtNode:
 		f.All = flipCoin()
 	case ResetLinks:
 		f.Percent, f.All = 1+rnd.IntN(1+rnd.IntN(60)), flipCoin()

@@ -22,11 +22,11 @@ func (k Kind) affects(node, peer int, l Link) bool {
 		return l.From == node || l.To == node
 	case IsolateInbound:
 		return l.To == node
-	case IsolateOutbound, ResetLinks:
+	case IsolateOutbound, ResetLinks, SmallMTUAtNode:
 		return l.From == node
 	case CutPair:
 		return l == Link{node, peer} || l == Link{peer, node}
-	case OneWay, HoldLink:
+	case OneWay, HoldLink, SmallMTU:
 		return l == Link{node, peer}
 	case IsolateAll, SlowLinks, LossyLinks:
 		return true

@@ -78,8 +78,15 @@ func (c *conn) inboundLink() fault.Link {
 	return fault.Link{From: c.peer.host.machine, To: c.host.machine}
 }
 
-func (c *conn) inboundBlocked() bool {
-	return c.stream.poweredOff || c.host.net.impairment(c.inboundLink()).blocks()
+func (c *conn) inboundBlocked(s segment) bool {
+	i := c.host.net.impairment(c.inboundLink())
+	return c.stream.poweredOff || i.blocks() || i.dropsForSize(s)
+}
+
+// lacksLargeSegment reports whether a segment to c is being dropped for its size.
+func (c *conn) lacksLargeSegment() bool {
+	i := c.host.net.impairment(c.inboundLink())
+	return i.SmallMTU && slices.ContainsFunc(c.segments, func(s segment) bool { return s.blocked && i.dropsForSize(s) })
 }
 
 // enqueue schedules a segment to arrive at c, after all earlier ones.
@@ -88,13 +95,16 @@ func (c *conn) enqueue(s segment) {
 	if lost {
 		delay += Retransmit
 	}
-	s.arrivalTime, s.blocked = time.Now().Add(delay), c.inboundBlocked()
+	s.arrivalTime, s.blocked = time.Now().Add(delay), c.inboundBlocked(s)
 	if len(c.segments) > 0 && s.arrivalTime.Before(c.segments[len(c.segments)-1].arrivalTime) {
 		s.arrivalTime = c.segments[len(c.segments)-1].arrivalTime
 	}
 	c.segments, c.unreadBytes = append(c.segments, s), c.unreadBytes+len(s.data)
 	if len(c.segments) == 1 {
 		c.reader.setWakeTime(c.nextReadTime())
+	}
+	if s.blocked && c.lacksLargeSegment() {
+		c.stream.applyLinkState()
 	}
 }
 

@@ -22,6 +22,7 @@ const (
 	// Retransmit is the minimum time that TCP waits before it resends a segment.
 	Retransmit     = 200 * time.Millisecond
 	defaultLatency = 200 * time.Microsecond
+	smallMTUBytes  = 1400
 	firstPort      = 1 << 15 // first ephemeral port
 )
 
@@ -30,14 +31,17 @@ const Clients = 0
 
 // Impairment describes how a link is degraded.
 type Impairment struct {
-	Cut     bool          // nothing arrives, and connections time out
-	Held    bool          // nothing arrives, but connections stay open
-	Latency time.Duration // mean, one way
-	Loss    float64       // fraction of packets that are lost
-	Reset   float64       // fraction of TCP writes that are lost and reset their connection
+	Cut      bool          // nothing arrives, and connections time out
+	Held     bool          // nothing arrives, but connections stay open
+	Latency  time.Duration // mean, one way
+	Loss     float64       // fraction of packets that are lost
+	Reset    float64       // fraction of TCP writes that are lost and reset their connection
+	SmallMTU bool          // a TCP write above smallMTUBytes does not arrive, and its connection times out
 }
 
 func (i Impairment) blocks() bool { return i.Cut || i.Held }
+
+func (i Impairment) dropsForSize(s segment) bool { return i.SmallMTU && len(s.data) > smallMTUBytes }
 
 // rule is an active impairment of a set of links.
 type rule struct {
@@ -108,7 +112,7 @@ func (n *Network) impairment(l fault.Link) Impairment {
 	sum := Impairment{Latency: defaultLatency}
 	for _, r := range n.rules {
 		if slices.Contains(r.links, l) {
-			sum = Impairment{sum.Cut || r.Cut, sum.Held || r.Held, max(sum.Latency, r.Latency), max(sum.Loss, r.Loss), max(sum.Reset, r.Reset)}
+			sum = Impairment{sum.Cut || r.Cut, sum.Held || r.Held, max(sum.Latency, r.Latency), max(sum.Loss, r.Loss), max(sum.Reset, r.Reset), sum.SmallMTU || r.SmallMTU}
 		}
 	}
 	return sum

@@ -28,15 +28,17 @@ func (s *stream) linkCut() bool {
 }
 
 // isCut reports whether segments go unacknowledged.
-func (s *stream) isCut() bool { return s.poweredOff || s.linkCut() }
+func (s *stream) isCut() bool {
+	return s.poweredOff || s.linkCut() || s.ends[0].lacksLargeSegment() || s.ends[1].lacksLargeSegment()
+}
 
 // applyLinkState blocks or releases the segments in flight, and starts or stops the timeout.
 func (s *stream) applyLinkState() {
 	now := time.Now()
 	for _, c := range s.ends {
-		blocked := c.inboundBlocked()
 		for i := range c.segments {
 			seg := &c.segments[i]
+			blocked := c.inboundBlocked(*seg)
 			if blocked && seg.arrivalTime.After(now) {
 				seg.blocked = true
 			} else if !blocked && seg.blocked {

@@ -153,6 +153,7 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 		g.withStream(keysStream).addKeyOrder(g.queues, len(setUp))
 	}
 	g.withStream(machineStream).addMachineFaults(len(setUp), len(g.Steps)-len(deferred))
+	g.withStream(partialStream).addPartialFailure(len(setUp), len(g.Steps)-len(deferred))
 	return g.Schedule
 }
 
