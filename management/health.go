@@ -15,7 +15,7 @@ func registerHealth(mux router, ready func() error) {
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		writeHealth(w, http.StatusOK, "ok", "")
 	})
-	// The readiness probe returns 503 with a reason until the node can serve all its groups.
+	// The readiness probe returns 503 with a reason while clients should use another node.
 	// With standby=ok it ignores the cluster's role, so that rolling restarts work on a standby.
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
 		err := ready()

@@ -350,8 +350,15 @@ func collectStandby(out chan<- prometheus.Metric, st *api.Standby) {
 	}
 }
 
+func collectService(out chan<- prometheus.Metric, s api.Service) {
+	out <- newConstMetric("warren_node_ready", "1 while this node passes the readiness check", gauge, boolToFloat(s.Ready), nil)
+	for _, state := range api.ServiceStates() {
+		out <- newConstMetric("warren_node_service", "1 for what the clients of this node experience, by state", gauge, boolToFloat(s.State == state), prometheus.Labels{"state": string(state)})
+	}
+}
+
 func collectFitness(out chan<- prometheus.Metric, unfit *api.Unfit) {
-	for _, reason := range []api.UnfitReason{api.UnfitDiskAlarm, api.UnfitSlowDisk, api.UnfitStalls} {
+	for _, reason := range []api.UnfitReason{api.UnfitDiskAlarm, api.UnfitMemoryAlarm, api.UnfitNoCommits, api.UnfitSlowDisk, api.UnfitStalls} {
 		value := 0.0
 		if unfit != nil && unfit.Reason == reason {
 			value = 1
@@ -435,6 +442,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	collectBackstop(out, &f)
 	collectProtections(out, &f.Protections)
 	collectFitness(out, f.Unfit)
+	collectService(out, f.Service)
 	collectLeaders(out, s.LeaderReachable)
 	collectStandby(out, f.Standby)
 	collectDeadLetters(out, &s)

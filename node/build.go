@@ -133,7 +133,8 @@ func (p *preparedNode) build() (*Node, error) {
 	n.pager = n.newPager(files)
 	n.alarm.Unwritten = n.pager.Unwritten
 	n.groups = groups.NewReplicas(c, n.broker, n.pager, files, n.fatal, n.slog)
-	n.fitness = fitness.New(fitness.Sources{ID: c.ID(), Peers: c, DiskAlarm: n.hasDiskAlarm, LogWrites: c.LogWrites, CPUScarcity: cfg.CPUScarcity}, n.slog)
+	observe := func() fitness.Observation { return n.reporter.Observe() } // the reporter is built later
+	n.fitness = fitness.New(fitness.Sources{ID: c.ID(), Peers: c, Observe: observe, LogWrites: c.LogWrites, CPUScarcity: cfg.CPUScarcity}, n.slog)
 	n.leaders, n.placer, n.spreader = groups.NewLeaders(n.groups, n.fitness), groups.NewPlacer(n.groups), groups.NewSpreader(n.groups, n.fitness)
 	n.raftMembers = groups.NewMembers(n.leaders)
 	n.logins.Attach(n.broker)

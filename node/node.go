@@ -136,11 +136,6 @@ func (n *Node) hasMetadataLeader() (ok bool) {
 	return ok
 }
 
-func (n *Node) hasDiskAlarm() bool {
-	_, disk := n.alarm.Raised()
-	return disk
-}
-
 // fatal exits the process. Continuing after an error such as a failed fsync would violate durability
 // guarantees.
 func (n *Node) fatal(err error) {

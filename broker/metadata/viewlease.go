@@ -129,6 +129,16 @@ func (l *ViewLease) await(ctx context.Context, withDeadline bool) error {
 	}
 }
 
+// Silence returns how long this node has tried in vain to renew the lease.
+func (l *ViewLease) Silence() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.renewing {
+		return 0
+	}
+	return l.now() - l.lastResponse
+}
+
 func (l *ViewLease) startRenewingLocked() {
 	if !l.renewing {
 		l.renewing, l.lastResponse = true, l.now()

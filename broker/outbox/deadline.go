@@ -41,6 +41,7 @@ func (b *Sender) registerWaiter(w Waiter) Waiter {
 func (b *Sender) recordProgress() {
 	b.leaderProgressed, b.leaderUnresponsive, b.leaderSilent = true, false, false
 	b.progressCount++
+	b.progressedAt = time.Now()
 	b.endStall()
 }
 

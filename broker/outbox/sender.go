@@ -114,6 +114,7 @@ type Sender struct {
 	leaderProgressed   bool                         // a leader has responded since the last check
 	leaderUnresponsive bool                         // no leader has responded for peer.ResponseTimeout
 	leaderSilent       bool                         // no leader has responded for lossyWaitMax
+	progressedAt       time.Time                    // the last call of recordProgress
 	progressCount      uint32                       // the calls of recordProgress
 	lastGap            uint64                       // the group's last applied batch at the latest gap
 	checkpoints        []checkpoint                 // oldest first; at most peer.ResponseTimeout / peer.DeadlineCheckInterval + 1

@@ -64,6 +64,8 @@ type Backlog struct {
 	Group mq.GroupID
 	Bytes int
 	Age   time.Duration // age of the oldest operation
+	// Silence is the part of Age in which no leader has made progress.
+	Silence time.Duration
 }
 
 func (b *Sender) backlog() Backlog {
@@ -75,6 +77,7 @@ func (b *Sender) backlog() Backlog {
 			backlog.Age = max(backlog.Age, now.Sub(x.startedAt))
 		}
 	})
+	backlog.Silence = min(backlog.Age, now.Sub(b.progressedAt))
 	return backlog
 }
 

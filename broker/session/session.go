@@ -138,6 +138,18 @@ func (s *Session) checkConnectionLimits(ctx context.Context) error {
 	return nil
 }
 
+// ReachedLimit returns the limit of this node that one more connection or channel would exceed, or "".
+func (h *Home) ReachedLimit() string {
+	rules := h.rules.Load()
+	switch {
+	case rules.ConnectionMax > 0 && h.sessions.count(scope{}) >= int64(rules.ConnectionMax):
+		return "it has reached connection_max"
+	case rules.ChannelMax > 0 && h.sessions.count(scope{channels: true}) >= int64(rules.ChannelMax):
+		return "it has reached channel_max_per_node"
+	}
+	return ""
+}
+
 // OpenChannel counts a channel, unless it exceeds the limit of the node or the user.
 func (s *Session) OpenChannel(ctx context.Context) error {
 	s.home.sessions.addChannels(s, 1)

@@ -65,6 +65,7 @@ type Group struct {
 
 	first     firstElection
 	transfers transferLog
+	stall     stallClock
 	committed committedMark
 	history   history
 	snapshots snapshotCounters
@@ -244,6 +245,16 @@ func (g *Group) LastContact() time.Time {
 		return r.LastContact()
 	}
 	return time.Time{}
+}
+
+// LeaderlessFor returns how long this node has neither led the group nor had contact with a leader or a candidate that
+// it voted for.
+func (g *Group) LeaderlessFor() time.Duration {
+	_, leading := g.LeadingTerm()
+	if leading { // Raft records the end of a leadership as a contact, but only after it has stepped down
+		return 0
+	}
+	return time.Since(g.LastContact())
 }
 
 // Snapshot takes a snapshot and waits for it. It returns nil if there is nothing new to snapshot.

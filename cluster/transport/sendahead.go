@@ -61,7 +61,7 @@ type aheadRequest struct {
 // SendAhead implements raftgroup.Transport.
 func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 	t.spares.recordAppend(entries)
-	if countFitting(entries) < len(entries) {
+	if countFitting(entries) < len(entries) || t.Votes.hasResigned(entries[0].Term) {
 		return
 	}
 	prev, last := entries[0].Index-1, entries[len(entries)-1]

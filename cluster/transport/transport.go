@@ -348,6 +348,9 @@ func countFitting(entries []*raft.Log) int {
 }
 
 func (t *Transport) sendAppend(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
+	if t.Votes.hasResigned(a.Term) {
+		return errStaleTerm
+	}
 	body, data := encodeAppend(a)
 	sentAt := time.Now()
 	if len(a.Entries) == 0 {

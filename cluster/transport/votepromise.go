@@ -33,7 +33,7 @@ type VotePromise struct {
 	ShortLeases func() bool
 
 	heartbeat       time.Duration
-	logFailureYield time.Duration             // how long this node yields after a log failure
+	logFailureYield time.Duration             // how long this node yields after a log failure or a resignation
 	HasExited       func(id string) bool      // reports whether a node's process has certainly exited
 	Raft            atomic.Pointer[raft.Raft] // nil until Raft runs
 
@@ -41,8 +41,9 @@ type VotePromise struct {
 	lastContact          atomic.Int64               // its last request, relative to start
 	timeoutNowReceivedAt atomic.Int64               // relative to start; 0: never
 	timeoutNowSentAt     atomic.Int64               // relative to start; 0: never
-	logFailedAt          atomic.Int64               // relative to start; 0: never
+	failedAt             atomic.Int64               // relative to start; 0: never
 
+	resignedTerm   atomic.Uint64 // see Resign
 	rejectedByTerm atomic.Uint64 // the term of the follower that last rejected this node as a stale leader
 
 	earlyLeader atomic.Pointer[nodeEvent] // the last sender of an AppendEntries before Raft started; may be nil
@@ -217,15 +218,15 @@ func (p *VotePromise) OutgoingRequest(v raft.RequestVoteRequest) *raft.RequestVo
 
 // RecordLogFailure records that the log failed to store entries, as on a full disk. This node could still win
 // an election, but would be useless as a leader.
-func (p *VotePromise) RecordLogFailure() { p.storeNow(&p.logFailedAt) }
+func (p *VotePromise) RecordLogFailure() { p.storeNow(&p.failedAt) }
 
 // RecordTransfer records that this node is sending TimeoutNow.
 func (p *VotePromise) RecordTransfer() { p.storeNow(&p.timeoutNowSentAt) }
 
 // YieldFor returns how long this node must not campaign, so that the target of its leadership transfer, or a
-// node with a working disk, can win the election.
+// node that can commit, can win the election.
 func (p *VotePromise) YieldFor() time.Duration {
-	return max(p.remainingAfter(&p.timeoutNowSentAt, transferClaimMax), p.remainingAfter(&p.logFailedAt, p.logFailureYield))
+	return max(p.remainingAfter(&p.timeoutNowSentAt, transferClaimMax), p.remainingAfter(&p.failedAt, p.logFailureYield))
 }
 
 func (p *VotePromise) storeNow(at *atomic.Int64) { at.Store(int64(max(time.Since(p.start), 1))) }

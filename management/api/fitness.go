@@ -12,7 +12,9 @@ type UnfitReason string
 
 // The reasons. Later versions may add others.
 const (
-	UnfitDiskAlarm UnfitReason = "disk_alarm"
-	UnfitSlowDisk  UnfitReason = "slow_disk"
-	UnfitStalls    UnfitReason = "stalls"
+	UnfitDiskAlarm   UnfitReason = "disk_alarm"
+	UnfitMemoryAlarm UnfitReason = "memory_alarm"
+	UnfitNoCommits   UnfitReason = "no_commits"
+	UnfitSlowDisk    UnfitReason = "slow_disk"
+	UnfitStalls      UnfitReason = "stalls"
 )

@@ -31,7 +31,11 @@ type NodeInfo struct {
 	SocketMemory uint64 `json:"socket_memory,omitempty"` // the kernel's bytes for client sockets; not part of Memory
 	Backstop     bool   `json:"backstop,omitempty"`      // the sum of both is near the total, so new work pauses
 
-	Unfit *Unfit `json:"unfit,omitempty"` // nil if the node is fit to lead
+	Unfit   *Unfit  `json:"unfit,omitempty"`  // nil if the node is fit to lead
+	Service Service `json:"service,omitzero"` // an older node omits it
+
+	// MTUFaults has the IDs of the nodes to which the direct network path drops large packets.
+	MTUFaults []string `json:"mtu_faults,omitempty"`
 
 	SavedCopies int `json:"saved_copies,omitempty"` // the directories in DataDir/overwritten
 

@@ -17,7 +17,7 @@ type Status struct {
 	Version     string   `json:"version"`
 	Level       int      `json:"feature_level"` // supported by all builds in the cluster; 0 from an older node
 	UptimeMs    int64    `json:"uptime_ms"`
-	NotReady    string   `json:"not_ready,omitempty"` // the reason, if the node is not ready
+	NotReady    string   `json:"not_ready,omitempty"` // the reason, if the node has not started or cannot serve anyone
 	Warnings    []string `json:"warnings,omitempty"`  // about this node's cluster port, and ReplacementWarnings
 	Members     []Member `json:"members"`             // sorted by name
 	Groups      []Group  `json:"groups"`              // sorted by ID
@@ -35,6 +35,9 @@ type Status struct {
 	Budget   []BudgetAccount `json:"memory_budget,omitempty"`
 	Files    int             `json:"fd_used,omitempty"`
 	FilesMax uint64          `json:"fd_total,omitempty"`
+	Service  Service         `json:"service,omitzero"`
+	// Behind is the reason, if a group on the node has no leader or has not caught up.
+	Behind string `json:"behind,omitempty"`
 }
 
 // Critical returns the groups that would lose their majority if the responding node stopped. A voter on

@@ -126,13 +126,14 @@ const (
 	startupTimeoutSeconds = 300
 )
 
-// checkStarted fails unless the node is ready, passive or in maintenance mode. Maintenance mode counts as started,
+// checkStarted fails unless the node is in service, passive or in maintenance mode. Maintenance mode counts as started,
 // because an upgrade waits for the start before it runs revive.
 func (l *Line) checkStarted(ctx context.Context) error {
-	if err := l.Nodes.Ready(ctx); err != nil && !strings.Contains(err.Error(), api.InMaintenance) && !api.IsPassiveError(err) {
-		return err
+	err := l.Nodes.Ready(ctx)
+	if err == nil || strings.Contains(err.Error(), api.InMaintenance) || api.IsPassiveError(err) || api.IsHealthierNodesError(err) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 func awaitStartup(ctx context.Context, l *Line) error {

@@ -1,6 +1,10 @@
 package diagnosis
 
-import "warren/management/api"
+import (
+	"slices"
+
+	"warren/management/api"
+)
 
 // fitnessFindings reports a node that leaves leadership to others. unfit is nil if the node is fit.
 func fitnessFindings(m *api.Member, unfit *api.Unfit) []Finding {
@@ -14,10 +18,36 @@ func fitnessFindings(m *api.Member, unfit *api.Unfit) []Finding {
 		level = Notice
 	case unfit.Reason == api.UnfitDiskAlarm:
 		text, advice = textUnfitDiskAlarm, adviceDiskAlarm
+	case unfit.Reason == api.UnfitMemoryAlarm:
+		text, advice = textUnfitMemoryAlarm, adviceUnfitMemoryAlarm
+	case unfit.Reason == api.UnfitNoCommits:
+		text, advice = textUnfitNoCommits, adviceUnfitNoCommits
 	case unfit.Reason == api.UnfitSlowDisk:
 		text, advice, verb = textUnfitSlowDisk, adviceUnfitSlowDisk, "drain"
 	case unfit.Reason == api.UnfitStalls:
 		text, advice, verb = textUnfitStalls, adviceUnfitStalls, "drain"
 	}
 	return []Finding{nodeFinding(m, NodeUnfit, level, text, Values{"reason": string(unfit.Reason)}).withAdvice(advice, nodeCommand(m, verb))}
+}
+
+// serviceFindings reports a node that refuses clients at a limit, or leaves them to healthier nodes.
+func serviceFindings(m *api.Member, s api.Service) []Finding {
+	v := Values{"reason": s.Reason}
+	switch {
+	case s.State == api.ServiceRefusing:
+		return []Finding{nodeFinding(m, NodeNotServing, Critical, textRefusing, v).withAdvice(adviceRefusing, ctlCommand("list_connections", "peer_host", "user", "channels"))}
+	case s.State == api.ServiceBlocking && !s.Ready:
+		return []Finding{nodeFinding(m, NodeNotServing, Warning, textNotReady, v).withAdvice(adviceNotReady, "")}
+	}
+	return nil // the other states have findings of their own
+}
+
+// mtuFindings reports the paths from a node that drop large packets.
+func (s *State) mtuFindings(m *api.Member, peers []string) (findings []Finding) {
+	for _, peer := range s.Members {
+		if slices.Contains(peers, peer.ID) {
+			findings = append(findings, nodeFinding(m, MTUFault, Warning, textMTUFault, Values{"peer": peer.Name}).withAdvice(adviceMTUFault, ""))
+		}
+	}
+	return findings
 }

@@ -41,6 +41,8 @@ const (
 	NodeDown          Kind = "node_down"
 	NodeUnresponsive  Kind = "node_unresponsive"
 	NodeUnfit         Kind = "node_unfit"
+	NodeNotServing    Kind = "node_not_serving"
+	MTUFault          Kind = "mtu_fault"
 	MemoryAlarm       Kind = "memory_alarm"
 	MemoryExhausted   Kind = "memory_exhausted"
 	DiskAlarm         Kind = "disk_alarm"

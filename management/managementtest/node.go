@@ -116,6 +116,14 @@ func (n *Node) SignIn() api.SignIn { return n.Provider }
 
 func (n *Node) Ready() error { return n.NotReady }
 
+// Service agrees with Ready.
+func (n *Node) Service() api.Service {
+	if n.NotReady != nil {
+		return api.Service{State: api.ServiceNone, Reason: n.NotReady.Error()}
+	}
+	return api.Service{State: api.ServiceFull, Ready: true}
+}
+
 // OwnFigures returns Counts with fixed resource values.
 func (n *Node) OwnFigures() api.NodeInfo {
 	return api.NodeInfo{Stats: n.Counts, MemoryLimit: 1000, Files: 7, DiskAlarm: true}

@@ -27,8 +27,8 @@ func healthRoutes() []route {
 		check("node-is-mirror-sync-critical", operators, healthOK), // a RabbitMQ 3 check; Warren has no mirrored queues
 		check("node-is-quorum-critical", operators, checkQuorumCritical),
 		check("is-in-service", public, checkReady),
-		check("ready-to-serve-clients", public, checkReady),
-		check("below-node-connection-limit", public, healthOK),
+		check("ready-to-serve-clients", public, checkReadyForClients),
+		check("below-node-connection-limit", public, checkBelowLimits),
 		check("reached-target-cluster-size", public, checkClusterSize),
 		check("reached-target-cluster-size/{size}", public, checkClusterSize),
 		check("metadata-store/initialized", public, checkStarted),
@@ -183,9 +183,27 @@ func checkReady(q *request) (any, error) {
 	return healthOK(q)
 }
 
-// checkStarted is like checkReady, but passes on a standby.
+// checkReadyForClients is like checkReady, but fails at a limit even if no other node has room, as in RabbitMQ.
+func checkReadyForClients(q *request) (any, error) {
+	err := q.node.Status.Ready()
+	if err != nil {
+		return healthFailure(err.Error(), nil)
+	}
+	return checkBelowLimits(q)
+}
+
+func checkBelowLimits(q *request) (any, error) {
+	service := q.node.Status.Service()
+	if service.State == api.ServiceRefusing {
+		return healthFailure("the node refuses new clients: "+service.Reason, nil)
+	}
+	return healthOK(q)
+}
+
+// checkStarted is like checkReady, but passes on a standby, and also if other nodes are healthier.
 func checkStarted(q *request) (any, error) {
-	if api.IsPassiveError(q.node.Status.Ready()) {
+	err := q.node.Status.Ready()
+	if api.IsPassiveError(err) || api.IsHealthierNodesError(err) {
 		return healthOK(q)
 	}
 	return checkReady(q)

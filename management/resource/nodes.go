@@ -18,6 +18,8 @@ type Status interface {
 	Critical(ctx context.Context) ([]uint64, error)
 	// Ready returns the reason why the node cannot serve clients, or nil. It does not block.
 	Ready() error
+	// Service returns the judgement from which Ready derives. It does not block.
+	Service() api.Service
 	// Figures describes all nodes that respond before ctx ends, this one first.
 	Figures(ctx context.Context) []api.NodeInfo
 }

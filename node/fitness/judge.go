@@ -41,6 +41,8 @@ type report struct {
 	// Symptom is what is wrong with the node at this moment, and Unfit is its verdict.
 	Symptom api.UnfitReason `json:"symptom,omitempty"`
 	Unfit   api.UnfitReason `json:"unfit,omitempty"`
+	// Service is what its clients experience at this moment. An older build omits it.
+	Service api.ServiceState `json:"service,omitempty"`
 	// HandedOver is set for handoverInterval after the node has given up a leadership because it was slow.
 	HandedOver bool `json:"handed_over,omitempty"`
 }
@@ -128,26 +130,31 @@ func findSuccessors(self string, voters, connected []string, reports map[string]
 	if own.Unfit == "" || own.Symptom == "" {
 		return nil
 	}
-	// A disk alarm stops publishers altogether, and does not move with the leadership.
-	urgent := own.Symptom == api.UnfitDiskAlarm
-	well := 0
-	for _, id := range connected {
+	// An alarm stops publishers altogether, so it does not wait for handoverInterval. But memory can run short wherever
+	// the leader is, so only a disk alarm also turns to nodes that have been unfit recently.
+	urgent, acceptsRecovering := isAlarm(own.Symptom), own.Symptom == api.UnfitDiskAlarm
+	replicating := 0
+	for _, id := range append(slices.Clone(connected), self) {
 		r, known := reports[id]
 		switch {
 		case !known: // the balancer of an older build would hand the group back
 			return nil
-		case r.HandedOver && !urgent:
+		case r.HandedOver && !urgent && id != self:
 			return nil
-		case r.Symptom != "" || !slices.Contains(voters, id):
+		case !slices.Contains(voters, id):
 			continue
 		}
-		well++
-		if r.Unfit == "" || urgent {
+		if r.Symptom == "" || r.Symptom == api.UnfitMemoryAlarm {
+			replicating++
+		}
+		if r.Symptom == "" && (r.Unfit == "" || acceptsRecovering) {
 			successors = append(successors, id)
 		}
 	}
-	if well <= len(voters)/2 { // each commit would still wait for a sick node
+	if replicating <= len(voters)/2 { // each commit would still wait for a sick node
 		return nil
 	}
 	return successors
 }
+
+func isAlarm(r api.UnfitReason) bool { return r == api.UnfitDiskAlarm || r == api.UnfitMemoryAlarm }

@@ -1,6 +1,7 @@
 package fitness
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math/rand/v2"
@@ -30,9 +31,9 @@ const (
 
 // Sources are the parts of a node that a Monitor observes.
 type Sources struct {
-	ID        string
-	Peers     peers.Transport
-	DiskAlarm func() bool
+	ID      string
+	Peers   peers.Transport
+	Observe func() Observation
 	// LogWrites returns the number and the total time of the writes to the node's Raft logs.
 	LogWrites func() (uint64, time.Duration)
 	// CPUScarcity, if set, is settings.Config.CPUScarcity.
@@ -54,6 +55,7 @@ type Monitor struct {
 	peers        map[string]*peer
 	syncs        window
 	verdict      verdict
+	service      serviceVerdict
 	handedOverAt time.Time
 	cpuScarcity  float64 // a moving average
 }
@@ -68,6 +70,7 @@ type peer struct {
 // New returns a Monitor, and registers its handler. The cluster must not have started yet.
 func New(sources Sources, log *slog.Logger) *Monitor {
 	m := &Monitor{sources: sources, log: log, peers: map[string]*peer{}, syncs: newSyncWindow()}
+	m.service.State = api.ServiceNone
 	probeCall.Handle(sources.Peers, func(context.Context, string, struct{}) (report, error) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -88,7 +91,9 @@ func (m *Monitor) Run(ctx context.Context) {
 		}
 		m.sampleWrites()
 		m.sampleCPU()
-		m.judge()
+		o := m.sources.Observe()
+		m.judgeFitness(&o)
+		m.judgeService(&o)
 	}
 }
 
@@ -149,11 +154,8 @@ func (m *Monitor) sampleWrites() {
 	m.writes, m.writeTime = writes, writeTime
 }
 
-func (m *Monitor) judge() {
-	symptom := api.UnfitDiskAlarm
-	if !m.sources.DiskAlarm() {
-		symptom = findSymptom(m.sources.ID, m.reports())
-	}
+func (m *Monitor) judgeFitness(o *Observation) {
+	symptom := cmp.Or(o.symptom(), findSymptom(m.sources.ID, m.reports()))
 	m.mu.Lock()
 	before := m.verdict.unfit
 	// A node on its own has no use for a verdict.
@@ -180,6 +182,7 @@ func (m *Monitor) reportLocked(now time.Time) report {
 		CPUScarcity: new(m.cpuScarcity),
 		Symptom:     m.verdict.symptom,
 		Unfit:       m.verdict.unfit,
+		Service:     m.service.State,
 		HandedOver:  now.Sub(m.handedOverAt) < handoverInterval,
 	}
 	if typical, known := m.syncs.median(now); known {
@@ -232,7 +235,7 @@ func (m *Monitor) Successors(voters []string) []string {
 func (m *Monitor) RecordHandover() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.verdict.unfit != api.UnfitDiskAlarm {
+	if !isAlarm(m.verdict.unfit) {
 		m.handedOverAt = time.Now()
 	}
 }

@@ -45,7 +45,7 @@ func startNodes(t *testing.T, delay func(id string) time.Duration) map[string]*t
 		n.Monitor = New(Sources{
 			ID:        id,
 			Peers:     n,
-			DiskAlarm: func() bool { return false },
+			Observe:   func() Observation { return Observation{} },
 			LogWrites: func() (uint64, time.Duration) { return 0, 0 },
 		}, slog.New(slog.DiscardHandler))
 		nodes[id] = n
@@ -150,17 +150,23 @@ func TestLoadThatSlowsEachLeaderMovesAtMostOnceAMinute(t *testing.T) {
 func TestSuccessors(t *testing.T) {
 	slow := report{Symptom: api.UnfitStalls, Unfit: api.UnfitStalls}
 	full := report{Symptom: api.UnfitDiskAlarm, Unfit: api.UnfitDiskAlarm}
+	short := report{Symptom: api.UnfitMemoryAlarm, Unfit: api.UnfitMemoryAlarm}
+	stalled := report{Symptom: api.UnfitNoCommits, Unfit: api.UnfitNoCommits}
 	recovering := report{Unfit: api.UnfitStalls}
 	for name, c := range map[string]struct {
 		reports map[string]report
 		want    string
 	}{
-		"two fit nodes":          {map[string]report{"a": slow, "b": {}, "c": {}}, "bc"},
-		"no symptom any more":    {map[string]report{"a": recovering, "b": {}, "c": {}}, ""},
-		"a recovering peer":      {map[string]report{"a": slow, "b": recovering, "c": {}}, "c"},
-		"no majority is well":    {map[string]report{"a": full, "b": full, "c": {}}, ""},
-		"an older build":         {map[string]report{"a": full, "b": {}}, ""},
-		"a disk alarm is urgent": {map[string]report{"a": full, "b": recovering, "c": {HandedOver: true}}, "bc"},
+		"two fit nodes":           {map[string]report{"a": slow, "b": {}, "c": {}}, "bc"},
+		"no symptom any more":     {map[string]report{"a": recovering, "b": {}, "c": {}}, ""},
+		"a recovering peer":       {map[string]report{"a": slow, "b": recovering, "c": {}}, "c"},
+		"no majority is well":     {map[string]report{"a": full, "b": full, "c": {}}, ""},
+		"two memory alarms":       {map[string]report{"a": short, "b": short, "c": {HandedOver: true}}, "c"},
+		"a memory alarm circles":  {map[string]report{"a": short, "b": recovering, "c": recovering}, ""},
+		"a stall circles":         {map[string]report{"a": stalled, "b": {HandedOver: true}, "c": {}}, ""},
+		"followers cause a stall": {map[string]report{"a": stalled, "b": full, "c": {}}, ""},
+		"an older build":          {map[string]report{"a": full, "b": {}}, ""},
+		"a disk alarm is urgent":  {map[string]report{"a": full, "b": recovering, "c": {HandedOver: true}}, "bc"},
 	} {
 		if got := strings.Join(findSuccessors("a", nodeIDs, nodeIDs[1:], c.reports), ""); got != c.want {
 			t.Errorf("%s: successors %q, want %q", name, got, c.want)

@@ -21,6 +21,8 @@ const (
 	// LeaderHoldDown is how long after an election a leadership is not moved, and how long a node must be
 	// continuously connected before it receives one. A flapping node would interrupt its queues.
 	LeaderHoldDown = 5 * time.Second
+	// resignAfter is how long a group of an unfit node may commit nothing before a transfer is considered hopeless.
+	resignAfter = 2500 * time.Millisecond
 	// transferTimeout limits one leadership transfer.
 	transferTimeout = 2 * time.Second
 	// candidateProbeTimeout is how long peers may take to report whether they can lead a group.
@@ -74,8 +76,8 @@ func (l *Leaders) Balance(ctx context.Context) {
 // Balanced returns how many transfers Balance has started.
 func (l *Leaders) Balanced() uint64 { return l.balanced.Load() }
 
-// HandOverIfUnfit transfers this node's leaderships, including that of the metadata, to fitter nodes if it has a
-// disk alarm or is much slower than they are.
+// HandOverIfUnfit transfers this node's leaderships, including that of the metadata, to fitter nodes if it has an
+// alarm, cannot commit, or is much slower than they are.
 func (l *Leaders) HandOverIfUnfit(ctx context.Context) {
 	if !l.fitness.IsUnfit(l.cluster.ID()) {
 		return
@@ -85,10 +87,14 @@ func (l *Leaders) HandOverIfUnfit(ctx context.Context) {
 		ledCount[g.Leader]++
 	}
 	for _, group := range l.replicas.All() {
+		successors := l.notInMaintenance(l.fitness.Successors(VotersOf(group)))
+		if len(successors) > 0 && group.StalledFor() >= resignAfter {
+			l.resign(group)
+			continue
+		}
 		if _, leading := group.LeadingTerm(); !leading {
 			continue
 		}
-		successors := l.notInMaintenance(l.fitness.Successors(VotersOf(group)))
 		sortby.StableFunc(successors, func(a, b string) int { return ledCount[a] - ledCount[b] })
 		for _, id := range successors {
 			if l.offerLeadership(ctx, group, id) {
@@ -97,6 +103,13 @@ func (l *Leaders) HandOverIfUnfit(ctx context.Context) {
 				break
 			}
 		}
+	}
+}
+
+func (l *Leaders) resign(group *raftgroup.Group) {
+	if group.Resign() {
+		l.fitness.RecordHandover()
+		l.slog.Warn("this node cannot commit, and lets the other nodes elect a leader", "group", group.ID())
 	}
 }
 

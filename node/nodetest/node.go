@@ -141,7 +141,10 @@ func (r *Node) AwaitReady() *Node {
 			r.T.Logf("%s: %v", r.Config.Name, lastErr)
 		}
 	}()
-	Await(r.T, r.Config.Name+" to be ready", func() bool { lastErr = r.Reporter.Ready(); return lastErr == nil })
+	Await(r.T, r.Config.Name+" to be ready", func() bool {
+		lastErr = errors.Join(r.Reporter.CaughtUp(), r.Reporter.Ready())
+		return lastErr == nil
+	})
 	return r
 }
 

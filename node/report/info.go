@@ -90,7 +90,8 @@ func (r *Reporter) Info() api.NodeInfo {
 		info.LogFiles = append(info.LogFiles, "<stderr>")
 	}
 	r.Alarm.Describe(&info)
-	info.Unfit = r.Fitness.Describe()
+	info.Unfit, info.Service = r.Fitness.Describe(), r.Service()
+	info.MTUFaults = r.Cluster.PathsDroppingLargePackets()
 	info.Standby = r.Standby()
 	return info
 }

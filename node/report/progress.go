@@ -33,17 +33,17 @@ type progressTracker struct {
 // replicaSample is one observation of a replica.
 type replicaSample struct {
 	group           uint64
-	leads           bool
 	busy            bool // it leads; see isBusyWithIdleCPUs
-	commit, last    uint64
+	commit          uint64
+	stalledFor      time.Duration
 	voters, desired []string // desired is nil for the metadata group
 }
 
 type replicaHistory struct {
-	commits                         []uint64 // the oldest first
-	voters                          []string
-	uncommittedSince, changingSince time.Time // zero unless the replica is in that state
-	busy                            busyHistory
+	commits       []uint64 // the oldest first
+	voters        []string
+	changingSince time.Time // zero unless the voters differ from the desired ones
+	busy          busyHistory
 }
 
 // WatchProgress observes this node's replicas and queues until ctx is done.
@@ -72,9 +72,9 @@ func (r *Reporter) progress() *api.Progress {
 
 func (r *Reporter) sampleReplicas(v *meta.View) (samples []replicaSample) {
 	for _, g := range r.Replicas.All() {
-		s := replicaSample{group: g.ID(), last: g.LastIndex(), commit: g.CommitIndex(), voters: groups.VotersOf(g)}
-		_, s.leads = g.LeadingTerm()
-		s.busy = s.leads && r.isBusyWithIdleCPUs(mq.GroupID(s.group))
+		s := replicaSample{group: g.ID(), commit: g.CommitIndex(), stalledFor: g.StalledFor(), voters: groups.VotersOf(g)}
+		_, leads := g.LeadingTerm()
+		s.busy = leads && r.isBusyWithIdleCPUs(mq.GroupID(s.group))
 		if rec := v.Group(mq.GroupID(s.group)); rec != nil {
 			s.desired = groups.IDs(rec.Replicas)
 		}
@@ -95,8 +95,6 @@ func (t *progressTracker) observe(now time.Time, samples []replicaSample) {
 		if h == nil {
 			h = &replicaHistory{}
 		}
-		committed := len(h.commits) == 0 || h.commits[len(h.commits)-1] != s.commit
-		h.uncommittedSince = stateSince(h.uncommittedSince, now, s.leads && s.last > s.commit && !committed)
 		h.changingSince = stateSince(h.changingSince, now, s.desired != nil && !slices.Equal(s.voters, s.desired) && slices.Equal(s.voters, h.voters))
 		h.commits, h.voters = append(h.commits[max(0, len(h.commits)+1-commitHistory):], s.commit), s.voters
 		h.busy.record(s.busy)
@@ -126,9 +124,9 @@ func (t *progressTracker) describe(now time.Time, samples []replicaSample) (all 
 		return now.Sub(since).Milliseconds()
 	}
 	for _, s := range samples {
-		p := api.ReplicaProgress{Group: s.group, Voters: s.voters}
+		p := api.ReplicaProgress{Group: s.group, Voters: s.voters, UncommittedMs: s.stalledFor.Milliseconds()}
 		if h := t.replicas[s.group]; h != nil {
-			p.UncommittedMs, p.ChangingMs = ageMs(h.uncommittedSince), ageMs(h.changingSince)
+			p.ChangingMs = ageMs(h.changingSince)
 			p.Saturated = h.busy.isSaturated()
 			if len(h.commits) == commitHistory {
 				p.EarlierCommit = h.commits[0]

@@ -18,21 +18,10 @@ func observeFor(seconds int, sample func(second uint64) replicaSample) api.Repli
 	return t.describe(time.Unix(int64(seconds), 0), samples)[0]
 }
 
-func TestBusyGroupIsNotStalled(t *testing.T) {
-	p := observeFor(30, func(i uint64) replicaSample { return replicaSample{leads: true, commit: 100 * i, last: 100*i + 50} })
-	if p.UncommittedMs != 0 || p.EarlierCommit != 2600 {
-		t.Errorf("got %+v, want no stall and the commit index of four seconds ago", p)
-	}
-}
-
-func TestLeaderThatCommitsNothing(t *testing.T) {
-	for _, c := range []struct {
-		sample replicaSample
-		wantMs int64
-	}{{replicaSample{leads: true, commit: 5, last: 6}, 29_000}, {replicaSample{leads: true, commit: 5, last: 5}, 0}, {replicaSample{commit: 5, last: 6}, 0}} {
-		if p := observeFor(30, func(uint64) replicaSample { return c.sample }); p.UncommittedMs != c.wantMs {
-			t.Errorf("%+v: uncommitted for %d ms, want %d", c.sample, p.UncommittedMs, c.wantMs)
-		}
+func TestEarlierCommitIsRemembered(t *testing.T) {
+	p := observeFor(30, func(i uint64) replicaSample { return replicaSample{commit: 100 * i} })
+	if p.EarlierCommit != 2600 {
+		t.Errorf("got %+v, want the commit index of four seconds ago", p)
 	}
 }
 

@@ -17,7 +17,7 @@ func TestOnlyLastingLoadSaturatesGroup(t *testing.T) {
 		{"a heavy load", 60, 3, true},
 		{"no load", 40, 0, false},
 	} {
-		samples := []replicaSample{{group: 1, leads: true}}
+		samples := []replicaSample{{group: 1}}
 		for i := range phase.observations {
 			samples[0].busy = i%4 < phase.busyOfFour
 			tracker.observe(time.Now(), samples)

@@ -3,16 +3,13 @@
 package report
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren/broker"
-	"warren/broker/standby"
 	"warren/cluster"
 	"warren/frontend"
 	"warren/fsm/meta"
@@ -27,10 +24,6 @@ import (
 	"warren/node/settings"
 	"warren/storage/segment"
 )
-
-// catchUpSlack is how many entries a replica may lag and still count as caught up. On a busy node the latest
-// entries are always in flight.
-const catchUpSlack = 4096
 
 // Reporter reports the state of this node and of its cluster.
 type Reporter struct {
@@ -54,92 +47,8 @@ type Reporter struct {
 	Version       string
 	Started       time.Time
 
-	tracker progressTracker
-}
-
-// Ready returns the reason why this node should not receive clients, or nil.
-func (r *Reporter) Ready() error {
-	if err := cmp.Or(r.CaughtUp(), r.Maintenance.Reason()); err != nil {
-		return err
-	}
-	if e := r.Broker.View().PassiveError(); e != nil {
-		return fmt.Errorf("%s: %s", api.Passive, e.Text)
-	}
-	if standby.IsTest(r.Broker.View()) { // a load balancer in front of both clusters must not use it
-		return fmt.Errorf("%s in production: this cluster was promoted for a test", api.Passive)
-	}
-	return nil
-}
-
-// CaughtUp returns nil if clients can be served and every group on this node has a leader and has caught up.
-// Groups that have lost their majority are ignored, because the remaining nodes can serve the other groups.
-func (r *Reporter) CaughtUp() error {
-	v := r.Broker.View()
-	if err := r.Replicas.Failure(groups.Metadata); err != nil {
-		return fmt.Errorf("metadata group: %w", r.Replicas.AnnotateDamage(groups.Metadata, err))
-	}
-	if !v.Initialized() {
-		return errors.New(cmp.Or(r.Cluster.WaitingReason(), "the cluster has not formed yet, or the metadata group has no leader") + "; see the node's log")
-	}
-	if err := r.Phase(); err != nil {
-		return err
-	}
-	if e := v.MismatchError(); e != nil {
-		return errors.New(e.Text)
-	}
-	if _, ok := v.Incarnation(mq.NodeID(r.Cluster.ID())); !ok {
-		return errors.New("the cluster declared this node down, and it has not registered again yet")
-	}
-	for _, g := range v.Groups() {
-		if !slices.Contains(g.Replicas, mq.NodeID(r.Cluster.ID())) || r.Replicas.Get(g.ID) != nil {
-			continue
-		}
-		if err := r.Replicas.Failure(g.ID); err != nil {
-			return fmt.Errorf("group %d cannot be opened: %w", g.ID, r.Replicas.AnnotateDamage(g.ID, err))
-		}
-		return fmt.Errorf("group %d is not open yet", g.ID)
-	}
-	for _, g := range r.Replicas.All() {
-		if err := r.Replicas.CheckUsable(g); err != nil {
-			return fmt.Errorf("group %d: %w", g.ID(), err)
-		}
-		rec := v.Group(mq.GroupID(g.ID()))
-		if r.lostMajority(v, rec) || rec != nil && !slices.Contains(rec.Replicas, mq.NodeID(r.Cluster.ID())) {
-			continue // in the second case the replica will be retired
-		}
-		if _, _, ok := g.Leader(); !ok {
-			return fmt.Errorf("group %d has no leader", g.ID())
-		}
-		applied, committed := g.AppliedIndex(), g.CommitIndex()
-		if committed == 0 { // every leader starts its term with an entry
-			return fmt.Errorf("group %d has not received the commit index from its leader yet", g.ID())
-		}
-		if applied+catchUpSlack < committed {
-			return fmt.Errorf("group %d has applied %d of %d entries", g.ID(), applied, committed)
-		}
-	}
-	for _, g := range v.Groups() {
-		if _, _, ok := r.Broker.Leader(g.ID); !ok && !r.lostMajority(v, &g) {
-			return fmt.Errorf("group %d has no leader known to this node", g.ID)
-		}
-	}
-	return nil
-}
-
-// lostMajority reports whether a queue group lacks a majority of running nodes. A node counts as running if
-// it has an incarnation or is connected: a starting node has no incarnation yet, and an unreachable node
-// keeps its incarnation for a while.
-func (r *Reporter) lostMajority(v *meta.View, g *meta.Group) bool {
-	if g == nil { // the metadata group
-		return false
-	}
-	up, alive := r.Cluster.Peers(), 0
-	for _, id := range g.Replicas {
-		if _, running := v.Incarnation(id); running || slices.Contains(up, string(id)) {
-			alive++
-		}
-	}
-	return alive <= len(g.Replicas)/2
+	tracker     progressTracker
+	hasCaughtUp atomic.Bool // see checkRunning
 }
 
 // Status returns the state of the cluster as this node sees it.
@@ -154,9 +63,7 @@ func (r *Reporter) Status(ctx context.Context, maxQueues int) (api.Status, error
 	s.LevelHeld = v.LevelLimit(slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.HoldsLevel })) == s.Level
 	s.Files, s.FilesMax = openFiles()
 	s.Warnings = append(s.Warnings, api.ReplacementWarnings(s.Members)...)
-	if err := r.CaughtUp(); err != nil {
-		s.NotReady = err.Error()
-	}
+	s.NotReady, s.Behind, s.Service = errorText(r.checkRunning()), errorText(r.checkProgress()), r.Service()
 	s.Queues = r.Queues.QueueStatuses(ctx, firstQueues(v, maxQueues))
 	return s, nil
 }

@@ -34,7 +34,7 @@ var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	`nodes silent_ms`, `queues removals\.reasons\.(dead_letter_destination_full|delivery_limit|duplicate|moved|purged|rejected)`,
 	`metrics (rabbitmq_(alarms|raft|unreachable)|warren_(raft|snapshots?|queues_without|state|peer|bodies|damaged))_.*`,
 	`metrics warren_(deliveries_recalled|direct_replies_dropped|messages_deduplicated|messages_refused|dead_letters_dropped|unconfirmed_publishes_dropped)_total`,
-	`nodes memory_budget.*`, `metrics warren_(budget_.*|memory_backstop_engaged|node_unfit)`,
+	`nodes memory_budget.*`, `metrics warren_(budget_.*|memory_backstop_engaged|node_unfit|node_service)`,
 	// Protections, which an ordinary workload does not engage.
 	`metrics warren_(cpu_scarcity|(protection_engaged|flow_waits|leaders_balanced|queues_rebalanced)_total)`,
 	// Links and events, which have tests of their own.

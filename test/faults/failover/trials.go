@@ -109,6 +109,9 @@ func healthProblem(st *api.Status) string {
 	if st.NotReady != "" {
 		return st.NotReady
 	}
+	if st.Behind != "" {
+		return st.Behind
+	}
 	for _, m := range st.Members {
 		if !m.Alive || m.Resting {
 			return m.Name + " is down or drained"

@@ -171,6 +171,9 @@ func checkStatus(s, first *api.Status, members []*machine) error {
 	if !isReadyOrPassive(s) {
 		return errors.New(s.NotReady)
 	}
+	if s.Behind != "" {
+		return errors.New(s.Behind)
+	}
 	if len(s.Members) != len(members) || len(s.Groups) != len(first.Groups) {
 		return fmt.Errorf("it knows %d members and %d groups, not %d and %d", len(s.Members), len(s.Groups), len(members), len(first.Groups))
 	}

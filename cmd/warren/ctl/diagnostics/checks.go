@@ -1,6 +1,7 @@
 package diagnostics
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -18,7 +19,7 @@ func readinessChecks() []command.Command {
 		{
 			Name: "check_running", Group: command.GroupChecks,
 			Help:    "Check that the node is ready to serve clients",
-			Details: "The check fails if, for example, the node cannot reach a majority or its replicas lag behind.",
+			Details: "The check fails if, for example, the node cannot reach a majority or has not caught up since its start.",
 			Local:   readinessCheck(runningFormat),
 		},
 		{
@@ -33,8 +34,8 @@ func readinessChecks() []command.Command {
 		},
 		{
 			Name: "check_if_new_quorum_queue_replicas_have_finished_initial_sync", Group: command.GroupChecks,
-			Help:  "Same as check_running: a ready node's replicas have caught up",
-			Local: readinessCheck("Node %s reported no queues with promotable replicas"),
+			Help:  "Check that the node's replicas have caught up",
+			Local: withStatus(checkCaughtUp),
 		},
 	}
 }
@@ -106,6 +107,15 @@ func readinessCheck(format string) func(context.Context, *command.Line) error {
 		l.Print.Summaryf(format, s.Node)
 		return nil
 	})
+}
+
+func checkCaughtUp(l *command.Line, s *command.NodeStatus) error {
+	reason := cmp.Or(s.NotReady, s.Behind)
+	if reason != "" {
+		return client.Fail(api.ExitUnavailable, "%s has not caught up: %s", s.Node, reason)
+	}
+	l.Print.Message("Node %s reported no queues with promotable replicas", s.Node)
+	return nil
 }
 
 func showBool(l *command.Line, result bool, text string) {

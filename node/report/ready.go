@@ -1,0 +1,196 @@
+package report
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"warren/broker/standby"
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/mq"
+	"warren/node/groups"
+)
+
+const (
+	// catchUpSlack is how many entries a replica may lag and still count as caught up. On a busy node the latest
+	// entries are always in flight.
+	catchUpSlack = 4096
+	// electionTimeMax is how long a connected majority may lack a metadata leader before its nodes are out of service.
+	electionTimeMax = 6 * time.Second
+)
+
+// Ready returns the reason why this node should not receive clients, or nil.
+func (r *Reporter) Ready() error {
+	s := r.Service()
+	switch {
+	case s.Ready:
+		return nil
+	case s.State == api.ServiceNone:
+		return errors.New(s.Reason)
+	}
+	return fmt.Errorf("%s: %s", api.HealthierNodes, s.Reason)
+}
+
+// Service returns the judgement of package fitness. That is up to a second old, so whether the node is in service at
+// all is checked anew: a start, a drain and a stop take effect at once.
+func (r *Reporter) Service() api.Service {
+	err := r.checkInService()
+	if err != nil {
+		return api.Service{State: api.ServiceNone, Reason: err.Error()}
+	}
+	judged := r.Fitness.Service()
+	if judged.State == api.ServiceNone {
+		return api.Service{State: api.ServiceFull, Ready: true}
+	}
+	return judged
+}
+
+// checkInService returns the reason why this node should receive no clients even if no other node can, or nil.
+func (r *Reporter) checkInService() error {
+	err := cmp.Or(r.checkRunning(), r.Maintenance.Reason())
+	if err != nil {
+		return err
+	}
+	v := r.Broker.View()
+	passive := v.PassiveError()
+	switch {
+	case passive != nil:
+		return fmt.Errorf("%s: %s", api.Passive, passive.Text)
+	case standby.IsTest(v): // a load balancer in front of both clusters must not use it
+		return fmt.Errorf("%s in production: this cluster was promoted for a test", api.Passive)
+	}
+	return nil
+}
+
+// checkRunning returns nil if this node is a working member of a majority, and has caught up since it became one.
+// Later elections and lag do not change that.
+func (r *Reporter) checkRunning() error {
+	err := cmp.Or(r.checkMember(), r.checkMajority())
+	if err != nil {
+		r.hasCaughtUp.Store(false)
+		return err
+	}
+	if r.hasCaughtUp.Load() {
+		return nil
+	}
+	err = r.checkProgress()
+	if err == nil {
+		r.hasCaughtUp.Store(true)
+	}
+	return err
+}
+
+// CaughtUp returns nil if clients can be served and every group on this node has a leader and has caught up.
+func (r *Reporter) CaughtUp() error { return cmp.Or(r.checkRunning(), r.checkProgress()) }
+
+// checkMember returns nil if this node has started, is registered in its cluster, and has no damaged replica.
+func (r *Reporter) checkMember() error {
+	v := r.Broker.View()
+	if err := r.Replicas.Failure(groups.Metadata); err != nil {
+		return fmt.Errorf("metadata group: %w", r.Replicas.AnnotateDamage(groups.Metadata, err))
+	}
+	if !v.Initialized() {
+		return errors.New(cmp.Or(r.Cluster.WaitingReason(), "the cluster has not formed yet, or the metadata group has no leader") + "; see the node's log")
+	}
+	if err := r.Phase(); err != nil {
+		return err
+	}
+	if e := v.MismatchError(); e != nil {
+		return errors.New(e.Text)
+	}
+	if _, ok := v.Incarnation(mq.NodeID(r.Cluster.ID())); !ok {
+		return errors.New("the cluster declared this node down, and it has not registered again yet")
+	}
+	for _, id := range r.unopenedGroups(v) {
+		err := r.Replicas.Failure(id)
+		if err != nil {
+			return fmt.Errorf("group %d cannot be opened: %w", id, r.Replicas.AnnotateDamage(id, err))
+		}
+	}
+	for _, g := range r.Replicas.All() {
+		err := r.Replicas.CheckUsable(g)
+		if err != nil {
+			return fmt.Errorf("group %d: %w", g.ID(), err)
+		}
+	}
+	return nil
+}
+
+// unopenedGroups returns the groups of which this node should have a replica, but has none open.
+func (r *Reporter) unopenedGroups(v *meta.View) (ids []mq.GroupID) {
+	for _, g := range v.Groups() {
+		if slices.Contains(g.Replicas, mq.NodeID(r.Cluster.ID())) && r.Replicas.Get(g.ID) == nil {
+			ids = append(ids, g.ID)
+		}
+	}
+	return ids
+}
+
+// checkMajority returns nil if the metadata, which every login needs, has a leader or is electing one.
+func (r *Reporter) checkMajority() error {
+	g := r.Replicas.Get(groups.Metadata)
+	if g == nil {
+		return fmt.Errorf("group %d is not open yet", groups.Metadata)
+	}
+	_, _, hasLeader := g.Leader()
+	if hasLeader {
+		return nil
+	}
+	voters, reachable := groups.VotersOf(g), append(r.Cluster.Peers(), r.Cluster.ID())
+	reachable = slices.DeleteFunc(reachable, func(id string) bool { return !slices.Contains(voters, id) })
+	if len(reachable) > len(voters)/2 && g.LeaderlessFor() < electionTimeMax {
+		return nil
+	}
+	return fmt.Errorf("group %d has no leader", groups.Metadata)
+}
+
+// checkProgress returns nil if every group has a leader, and this node's replicas have caught up. Groups that have lost
+// their majority are ignored, because the remaining nodes can serve the other groups.
+func (r *Reporter) checkProgress() error {
+	v := r.Broker.View()
+	unopened := r.unopenedGroups(v)
+	if len(unopened) > 0 {
+		return fmt.Errorf("group %d is not open yet", unopened[0])
+	}
+	for _, g := range r.Replicas.All() {
+		rec := v.Group(mq.GroupID(g.ID()))
+		if r.lostMajority(v, rec) || rec != nil && !slices.Contains(rec.Replicas, mq.NodeID(r.Cluster.ID())) {
+			continue // in the second case the replica will be retired
+		}
+		if _, _, ok := g.Leader(); !ok {
+			return fmt.Errorf("group %d has no leader", g.ID())
+		}
+		applied, committed := g.AppliedIndex(), g.CommitIndex()
+		if committed == 0 { // every leader starts its term with an entry
+			return fmt.Errorf("group %d has not received the commit index from its leader yet", g.ID())
+		}
+		if applied+catchUpSlack < committed {
+			return fmt.Errorf("group %d has applied %d of %d entries", g.ID(), applied, committed)
+		}
+	}
+	for _, g := range v.Groups() {
+		if _, _, ok := r.Broker.Leader(g.ID); !ok && !r.lostMajority(v, &g) {
+			return fmt.Errorf("group %d has no leader known to this node", g.ID)
+		}
+	}
+	return nil
+}
+
+// lostMajority reports whether a queue group lacks a majority of running nodes. A node counts as running if
+// it has an incarnation or is connected: a starting node has no incarnation yet, and an unreachable node
+// keeps its incarnation for a while.
+func (r *Reporter) lostMajority(v *meta.View, g *meta.Group) bool {
+	if g == nil { // the metadata group
+		return false
+	}
+	up, alive := r.Cluster.Peers(), 0
+	for _, id := range g.Replicas {
+		if _, running := v.Incarnation(id); running || slices.Contains(up, string(id)) {
+			alive++
+		}
+	}
+	return alive <= len(g.Replicas)/2
+}
