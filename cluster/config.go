@@ -65,7 +65,7 @@ type Config struct {
 	// LogStore selects the store for the entries of all groups except the metadata group: LogStoreWAL or
 	// LogStoreBolt. It cannot change while such groups exist. Default: LogStoreWAL.
 	LogStore string
-	// LogFileBytes is the size of the WAL's files. Default: raftlog.WALFileBytes.
+	// LogFileBytes is the size of the WAL's files. Default: raftlog.FileBytesFor the disk.
 	LogFileBytes int64
 	// FetchBytesPerSecond limits the rate at which this node fetches or serves snapshot files. Default: 64
 	// MiB.

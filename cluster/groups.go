@@ -18,6 +18,7 @@ import (
 	"warren/cluster/port"
 	"warren/cluster/raftgroup"
 	"warren/cluster/transport"
+	"warren/storage/raftlog"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
 )
@@ -146,8 +147,8 @@ func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt ti
 		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers,
 		Stamps:    func() bool { return c.cfg.Stamps > 0 && c.identity.Level() >= c.cfg.Stamps },
 		Snapshots: snapshots, Rate: c.bulkRate, Fetches: &c.fetches, Retains: c.cfg.Retains != nil && c.cfg.Retains(gid),
-		FreeBytes: c.freeBytes,
-		DialBulk:  func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },
+		FreeBytes: c.freeBytes, FreeBytesMin: uint64(raftlog.FileBytesFor(c.DiskBytes())),
+		DialBulk: func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },
 	})
 	c.groups.register(t)
 	c.notifyOpen(gid)
@@ -263,14 +264,4 @@ func (c *Cluster) Rebuild(gid uint64, reason error) (started bool, err error) {
 		c.log.Warn("rebuilding the replica from its peers", "group", gid, "err", reason)
 	}
 	return started, err
-}
-
-// freeBytes returns the free space on the disk of the data directory.
-func (c *Cluster) freeBytes() (uint64, error) {
-	if measure := c.cfg.Tuning.DiskSpace; measure != nil {
-		free, _ := measure()
-		return free, nil
-	}
-	free, _, err := vfs.Space(c.cfg.DataDir)
-	return free, err
 }

@@ -131,7 +131,7 @@ func (p *preparedNode) build() (*Node, error) {
 	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})
 	n.pager = n.newPager(files)
-	n.alarm.Unwritten = n.pager.Unwritten
+	n.alarm.Unwritten, n.alarm.Reclaim = n.unwrittenBytes, c.Reclaim
 	n.groups = groups.NewReplicas(c, n.broker, n.pager, files, n.fatal, n.slog)
 	observe := func() fitness.Observation { return n.reporter.Observe() } // the reporter is built later
 	n.fitness = fitness.New(fitness.Sources{ID: c.ID(), Peers: c, Observe: observe, LogWrites: c.LogWrites, CPUScarcity: cfg.CPUScarcity}, n.slog)
@@ -171,7 +171,14 @@ func (n *Node) newPager(files vfs.FS) *segment.Pager {
 	if cfg.BodyMemoryBytes == 0 {
 		p.LimitBacklog()
 	}
+	p.FitDisk(n.cluster.DiskBytes())
 	return p
+}
+
+// unwrittenBytes returns the disk space that the accepted messages still need. Those in the outboxes are written
+// twice: to the log, and to a segment.
+func (n *Node) unwrittenBytes() int64 {
+	return n.pager.Unsaved() + 2*n.alarm.Budget.Account(budget.Outboxes).Used()
 }
 
 // buildServices creates the services for operators and other nodes. It needs the components that build

@@ -35,6 +35,14 @@ func (s *Replica) LinkedBytes() int64 {
 	return s.folder.Bytes()
 }
 
+// Segments returns the folder of the paged-out messages, or nil if the group has none.
+func (s *Replica) Segments() *segment.Folder {
+	if s.streams != nil {
+		return nil
+	}
+	return s.folder
+}
+
 // BodyBytes returns the size of all live bodies, in memory and on disk.
 func (s *Replica) BodyBytes() int64 {
 	if s.streams != nil {

@@ -69,6 +69,10 @@ type Group struct {
 	committed committedMark
 	history   history
 	snapshots snapshotCounters
+
+	reclaiming      atomic.Bool         // a request is in reclaimRequests, or is being served
+	reclaimRequests chan reclaimRequest // cap 1
+	shortage        shortageState
 }
 
 // Server is a member of a group.

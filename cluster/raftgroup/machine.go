@@ -4,6 +4,7 @@ import (
 	"io"
 
 	"warren/internal/buffer"
+	"warren/storage/segment"
 )
 
 // Entry is one committed command of a group's log.
@@ -42,6 +43,12 @@ type Linker interface {
 	LinkedBytes() int64
 	// BodyBytes returns the total size of the stored messages.
 	BodyBytes() int64
+}
+
+// Segmenter is a Linker whose files can be compacted.
+type Segmenter interface {
+	// Segments returns the folder of the files, or nil if they are not segments.
+	Segments() *segment.Folder
 }
 
 // Reclaimer is a Machine that can ask for the disk space that only its snapshots and its log still use.

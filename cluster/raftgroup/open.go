@@ -119,7 +119,7 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	g := &Group{
 		gid: gid, opts: o, env: env, log: log, machine: m, stores: stores,
-		stop: ctx.Done(), cancel: cancel,
+		stop: ctx.Done(), cancel: cancel, reclaimRequests: make(chan reclaimRequest, 1),
 		logGrown: make(chan struct{}, 1), leaderCheck: make(chan struct{}, 1), turnCheck: make(chan struct{}, 1),
 	}
 	if marker.step != stepNone {

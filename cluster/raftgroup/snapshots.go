@@ -70,6 +70,9 @@ func (g *Group) runSnapshots(ctx context.Context) {
 				g.trimSnapshots()
 				continue
 			}
+		case r := <-g.reclaimRequests:
+			g.serveReclaim(ctx, r)
+			continue
 		case <-reclaimWanted:
 			if !g.health.MayLead() { // a damaged replica may need its older snapshots
 				continue

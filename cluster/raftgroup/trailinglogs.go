@@ -1,7 +1,11 @@
 package raftgroup
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"math"
+	"time"
 
 	"warren/internal/tuning"
 )
@@ -28,6 +32,9 @@ const (
 	trailingDivisor    = 2
 	trailingBytesMax   = 256 << 20
 	trailingEntriesMax = 64 << 10
+	// A peer that does not report its position within peerIndexTimeout is asked again after peerIndexRetry.
+	peerIndexTimeout = 500 * time.Millisecond
+	peerIndexRetry   = 5 * time.Second
 )
 
 // tailSizer is a log that knows the sizes of its entries. The Bolt log does not implement it.
@@ -65,4 +72,64 @@ func (g *Group) updateTrailingLogs(r *raftRun) error {
 		return fmt.Errorf("set how much of the log stays: %w", err)
 	}
 	return nil
+}
+
+// dropTrailingLogs deletes the trailing entries that no replica lacks, if the log has more than gainMin bytes to
+// spare. The others stay even on a full disk: their replica would need a snapshot instead, and its disk is
+// probably too full for one.
+//
+// This is as safe as Raft's own compaction. It deletes only entries before the end of a durable snapshot that
+// the Machine has taken or restored, keeps trailingEntriesMin, and does not run during another snapshot.
+func (g *Group) dropTrailingLogs(ctx context.Context, gainMin int64) error {
+	log, hasSizes := g.stores.log.(tailSizer)
+	r := g.raft.Load()
+	if !hasSizes || r == nil || log.BytesBefore(trailingEntriesMin) <= gainMin {
+		return nil
+	}
+	peerIndex := g.lowestPeerIndex(ctx)
+	select {
+	case r.pacer.Snapshotting <- struct{}{}:
+		defer func() { <-r.pacer.Snapshotting }()
+	default:
+		return nil
+	}
+	base := g.fsm.snapshotBase.Load()
+	list, listErr := g.stores.snapshots.List()
+	first, firstErr := g.stores.log.FirstIndex()
+	last, lastErr := g.stores.log.LastIndex()
+	if err := errors.Join(listErr, firstErr, lastErr); err != nil {
+		return err
+	}
+	if base == nil || len(list) == 0 || g.Damaged() != nil {
+		return nil
+	}
+	end := min(last, peerIndex) + 1
+	keepFrom := min(base.index, list[0].Index, end-min(end, trailingEntriesMin))
+	if keepFrom <= first {
+		return nil
+	}
+	return g.stores.log.DeleteRange(first, keepFrom-1)
+}
+
+// lowestPeerIndex returns the last index of the shortest log of the other replicas, or 0 if one is unknown.
+func (g *Group) lowestPeerIndex(ctx context.Context) uint64 {
+	servers, _, err := g.Servers()
+	if err != nil || time.Now().Before(g.shortage.askPeersAt) {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, peerIndexTimeout)
+	defer cancel()
+	lowest := uint64(math.MaxUint64)
+	for _, s := range servers {
+		if s.ID == g.env.Node {
+			continue
+		}
+		report, err := g.env.Report(ctx, s.ID, g.gid)
+		if err != nil {
+			g.shortage.askPeersAt = time.Now().Add(peerIndexRetry)
+			return 0
+		}
+		lowest = min(lowest, report.lastIndex)
+	}
+	return lowest
 }

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -153,8 +154,9 @@ func (t *Transport) checkFreeSpace(neededBytes int64) error {
 	if err != nil {
 		return fmt.Errorf("read the free disk space: %w", err)
 	}
-	if free < freeSpaceMin || uint64(neededBytes) > free-freeSpaceMin {
-		return fmt.Errorf("%w: it needs %d more bytes, %d are free, and %d must remain free", errNoSpace, neededBytes, free, freeSpaceMin)
+	reserved := cmp.Or(t.FreeBytesMin, freeSpaceMin)
+	if free < reserved || uint64(neededBytes) > free-reserved {
+		return fmt.Errorf("%w: it needs %d more bytes, %d are free, and %d must remain free", errNoSpace, neededBytes, free, reserved)
 	}
 	return nil
 }

@@ -94,12 +94,13 @@ type Options struct {
 	// Buffers receives the buffers of requests whose entries are applied. If it is nil, none is reused.
 	Buffers *buffer.Pool
 
-	Snapshots   *snapshot.Store        // stores incoming snapshots
-	BulkTimeout time.Duration          // idle timeout of bulk connections; 0: bulkIdleTimeout
-	Rate        *Limiter               // shared by the node
-	Retains     bool                   // the group keeps all its data, so a snapshot transfer must outpace the group's writes; see rateExemption
-	Fetches     *FetchCounters         // shared by the node
-	FreeBytes   func() (uint64, error) // free disk space
+	Snapshots    *snapshot.Store        // stores incoming snapshots
+	BulkTimeout  time.Duration          // idle timeout of bulk connections; 0: bulkIdleTimeout
+	Rate         *Limiter               // shared by the node
+	Retains      bool                   // the group keeps all its data, so a snapshot transfer must outpace the group's writes; see rateExemption
+	Fetches      *FetchCounters         // shared by the node
+	FreeBytes    func() (uint64, error) // free disk space
+	FreeBytesMin uint64                 // what a snapshot must leave of it; 0 selects freeSpaceMin
 }
 
 var (

@@ -137,8 +137,9 @@ func (m *Monitor) ReleaseBallast() {
 func (m *Monitor) refillBallast() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	free, size, ok := m.DiskSpace(m.dir)
-	if !ok || time.Since(m.ballastFailedAt) < ballastRetryDelay {
+	d := m.measureDiskLocked()
+	free, size := d.free, d.size
+	if !d.measured || time.Since(m.ballastFailedAt) < ballastRetryDelay {
 		return
 	}
 	if err := m.ballast.shrink(size); err != nil {
@@ -146,7 +147,7 @@ func (m *Monitor) refillBallast() {
 		m.slog.Warn("failed to shrink the reserved disk space", "err", err, "retry", ballastRetryDelay)
 		return
 	}
-	if !m.ballast.shouldGrow(free, size, m.diskLimitLocked(size)) {
+	if d.isLow() || !m.ballast.shouldGrow(free, size, d.limit) {
 		return
 	}
 	if err := m.ballast.allocate(m.ballast.targetSize(size)); err != nil {

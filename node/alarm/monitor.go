@@ -43,6 +43,8 @@ type Monitor struct {
 	slog *slog.Logger
 	wake chan struct{} // cap 1
 
+	alarmChanged chan struct{} // cap 1: wakes watchDisk
+
 	gc           collector     // owned by Run
 	socketBytes  atomic.Uint64 // the last result of SocketBytes
 	processBytes atomic.Uint64 // the backstop's last result of MemoryUsed
@@ -58,7 +60,8 @@ type Monitor struct {
 	alarmState              // current
 	lastReported    alarmState
 	ballast         ballast
-	ballastFailedAt time.Time // when creating or resizing the ballast last failed
+	ballastFailedAt time.Time                   // when creating or resizing the ballast last failed
+	inodes          func() (free, total uint64) // may be nil
 	setSoftLimit    func(bytes uint64)
 
 	// Budget is the node's memory for messages. It follows the memory high watermark.
@@ -70,6 +73,9 @@ type Monitor struct {
 	// Unwritten, if set before Run, returns the disk space that accepted messages will need once they are
 	// written.
 	Unwritten func() int64
+	// Reclaim, if set before Run, frees some unused disk space, and reports whether another call would free more.
+	// alarm means that publishers are blocked.
+	Reclaim func(ctx context.Context, alarm bool) (more bool)
 	// SocketBytes, if set before Run, returns the kernel's memory for the sockets of clients.
 	SocketBytes func() uint64
 	// TotalMemory, if set before Run, returns the memory that this process may use now, or 0 if that is unknown.
@@ -86,8 +92,10 @@ func New(c *settings.Config, log *slog.Logger) *Monitor {
 		dir: c.DataDir, slog: log, ballast: newBallast(c.DataDir, c.BodyMemory(), c.BallastBytes), totalMemory: c.TotalMemory(),
 		MemoryUsed: memory.Used, DiskSpace: diskFree, setSoftLimit: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(c.BudgetWatermark()),
 		gc: collector{freeMemory: c.FreeMemory}, TotalMemory: c.TotalMemory,
+		inodes: inodeCounter(c.DataDir), alarmChanged: make(chan struct{}, 1),
 	}
 	if measure := c.Tuning.DiskSpace; measure != nil {
+		m.inodes = nil
 		m.DiskSpace = func(string) (free, size uint64, ok bool) {
 			free, size = measure()
 			return free, size, true
@@ -153,14 +161,8 @@ func (m *Monitor) checkLocked() string {
 		reasons = append(reasons, formatReason("memory", measured, "%d MiB used, the limit is %d MiB", used, limit))
 	}
 	m.observed.alarmRaised.Store(m.memory)
-	free, size, measured := m.DiskSpace(m.dir)
-	if m.Unwritten != nil {
-		free -= min(free, uint64(max(m.Unwritten(), 0)))
-	}
-	limit = m.diskLimitLocked(size)
-	// Less free space is worse, so limit and value swap places.
-	if m.updateAlarmLocked(&m.disk, measured, limit > 0 || !measured, float64(limit), float64(free)) {
-		reasons = append(reasons, formatReason("disk", measured, "%d MiB free, the minimum is %d MiB", free, limit))
+	if reason := m.checkDiskLocked(); reason != "" {
+		reasons = append(reasons, reason)
 	}
 	return strings.Join(reasons, "; ")
 }
@@ -242,6 +244,11 @@ func (m *Monitor) Run(ctx context.Context, notify func(reason string)) {
 	defer watchers.Wait()
 	watchers.Go(func() { m.runBackstop(ctx) })
 	watchers.Go(func() { m.followTotalMemory(ctx) })
+	shrunk := make(chan struct{}, 1)
+	watchers.Go(func() { m.watchDisk(ctx, shrunk) })
+	if m.Reclaim != nil {
+		watchers.Go(func() { m.runReclaim(ctx, shrunk) })
+	}
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	for queuesGrowing := false; ; {
@@ -251,6 +258,7 @@ func (m *Monitor) Run(ctx context.Context, notify func(reason string)) {
 		}
 		m.collectGarbage()
 		if reason, changed := m.poll(); changed {
+			await.Wake(m.alarmChanged)
 			notify(reason)
 		}
 		if queuesGrowing && !await.For(ctx, growthCheckInterval) {

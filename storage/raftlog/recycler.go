@@ -52,6 +52,10 @@ type recycler struct {
 	filesAtIdleCheck    uint64        // owned by cleanLoop
 	filesAtAgedSignal   uint64        // owned by cleanLoop
 	idleBudget          int           // files that compactIdle may still release; owned by cleanLoop
+	rewriteThrough      uint64        // the last file that shrink releases, or 0; owned by cleanLoop
+	preparedBytes       atomic.Int64  // size of the prepared file, or 0
+	shrinkRequests      chan shrinkRequest
+	releaseRequests     chan chan struct{} // see ReleaseReserve
 	stop                chan struct{}
 	wg                  sync.WaitGroup
 	nextSeq             uint64 // owned by WAL.open, then by prepareLoop
@@ -66,6 +70,7 @@ func (rc *recycler) init(w *WAL, nextSeq uint64) {
 	*rc = recycler{
 		w: w, nextSeq: nextSeq, prepared: make(chan preparedFile), spares: make(chan *walFile, sparesMax),
 		wakeCh: make(chan struct{}, 1), stop: make(chan struct{}),
+		shrinkRequests: make(chan shrinkRequest), releaseRequests: make(chan chan struct{}),
 	}
 }
 
@@ -95,6 +100,9 @@ func (rc *recycler) nextFile(minSize int64) (*walFile, error) {
 	if prepared.err != nil {
 		prepared = <-rc.prepared // the error may be stale
 	}
+	for errors.Is(prepared.err, errReserveReleased) {
+		prepared = <-rc.prepared
+	}
 	if prepared.err != nil {
 		return nil, prepared.err
 	}
@@ -113,13 +121,35 @@ func (rc *recycler) nextFile(minSize int64) (*walFile, error) {
 func (rc *recycler) prepareLoop() {
 	for {
 		f, err := rc.createFile(rc.w.opts.FileBytes)
-		select {
-		case rc.prepared <- preparedFile{f, err}:
-		case <-rc.stop:
-			if err == nil {
-				rc.discard(f)
-			}
+		if !rc.offer(preparedFile{f, err}) {
 			return
+		}
+	}
+}
+
+// offer waits until the writer takes p, and returns false if the recycler stops first.
+func (rc *recycler) offer(p preparedFile) bool {
+	if p.err == nil {
+		rc.preparedBytes.Store(p.file.size)
+	}
+	release := func() {
+		if p.err == nil {
+			rc.discard(p.file)
+		}
+		p = preparedFile{err: errReserveReleased}
+		rc.preparedBytes.Store(0)
+	}
+	for {
+		select {
+		case rc.prepared <- p:
+			rc.preparedBytes.Store(0)
+			return true
+		case done := <-rc.releaseRequests:
+			release()
+			close(done)
+		case <-rc.stop:
+			release()
+			return false
 		}
 	}
 }
@@ -189,6 +219,9 @@ func (rc *recycler) cleanLoop() {
 		select {
 		case <-rc.wakeCh:
 			rc.cleanAll()
+		case r := <-rc.shrinkRequests:
+			rc.shrink(r.freeBytes)
+			close(r.done)
 		case <-ticker.C:
 			if rc.idleSinceLastCheck() {
 				rc.compactIdle()
@@ -234,7 +267,7 @@ func (rc *recycler) cleanOldest() (more bool, err error) {
 	case live == 0:
 		return true, rc.retire(oldest)
 	case time.Since(rc.lastRewriteFailure) >= diskFullInterval &&
-		(live <= min(rewriteBytesMax, w.opts.FileBytes/16) || files > 2*threshold || rc.idleBudget > 0 && rc.isSparse()):
+		(live <= min(rewriteBytesMax, w.opts.FileBytes/16) || files > 2*threshold || oldest.seq <= rc.rewriteThrough || rc.idleBudget > 0 && rc.isSparse()):
 		more, err := rc.rewriteLiveEntries(oldest)
 		if vfs.IsFull(err) || vfs.IsOutOfDescriptors(err) { // avoid a busy loop: the failure wakes the recycler
 			rc.lastRewriteFailure = time.Now()

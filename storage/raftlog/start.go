@@ -19,13 +19,15 @@ const (
 	firstFileMin = 4 * vfs.PageBytes
 )
 
+func headroomFor(fileBytes int64) int64 { return min(headroomMax, fileBytes/4) }
+
 // allocateWithHeadroom preallocates a new file, and fails if that would leave no headroom on the disk.
 func allocateWithHeadroom(f vfs.File, size int64) error {
 	s, ok := f.(vfs.Shrinker)
 	if !ok {
 		return f.Allocate(size)
 	}
-	if err := f.Allocate(size + min(headroomMax, size/4)); err != nil {
+	if err := f.Allocate(size + headroomFor(size)); err != nil {
 		return err
 	}
 	return s.Shrink(size)

@@ -1,5 +1,10 @@
 package segment
 
+import (
+	"cmp"
+	"slices"
+)
+
 const (
 	// sparsePercent is the utilization below which a file is compacted.
 	sparsePercent = 35
@@ -43,12 +48,43 @@ func (s *Store) sparsestFile() *file {
 	if s.folder == nil {
 		return nil
 	}
-	files := s.folder.listFiles()
-	if len(files) < 2 {
+	if len(s.folder.listFiles()) < 2 {
 		return nil
 	}
-	liveBytes := make(map[*file]int64, len(files))
+	for _, x := range s.sparseFiles(sparsePercent) {
+		if !x.file.isCurrent.Load() {
+			return x.file
+		}
+	}
+	return nil
+}
+
+// sparseFile is a file with the size of its extents, and an estimate of their live part.
+type sparseFile struct {
+	file                   *file
+	extentBytes, liveBytes int64
+}
+
+func (x sparseFile) utilization() float64 { return float64(x.liveBytes) / float64(x.extentBytes) }
+
+// sparseFiles returns the store's files below a utilization, the sparsest first.
+func (s *Store) sparseFiles(belowPercent int64) (sparse []sparseFile) {
+	liveBytes := s.liveBytesByFile()
+	for _, f := range s.folder.listFiles() {
+		n, inUse := liveBytes[f] // a file not in use is referenced only by a view or by another store of the folder
+		x := sparseFile{file: f, extentBytes: f.size.Load() - fileHeaderBytes, liveBytes: n}
+		if inUse && x.liveBytes*100 < x.extentBytes*belowPercent {
+			sparse = append(sparse, x)
+		}
+	}
+	slices.SortStableFunc(sparse, func(a, b sparseFile) int { return cmp.Compare(a.utilization(), b.utilization()) })
+	return sparse
+}
+
+func (s *Store) liveBytesByFile() map[*file]int64 {
+	liveBytes := map[*file]int64{}
 	s.owner.Lock()
+	defer s.owner.Unlock()
 	for _, qu := range s.queues {
 		for _, c := range qu.chunks {
 			if c.file != nil {
@@ -57,18 +93,7 @@ func (s *Store) sparsestFile() *file {
 			}
 		}
 	}
-	s.owner.Unlock()
-	var sparsest *file
-	for _, f := range files {
-		n, inUse := liveBytes[f] // a file not in use is referenced only by a view or by another store of the folder
-		if f.isCurrent.Load() || !inUse || n*100 >= f.size.Load()*sparsePercent {
-			continue
-		}
-		if sparsest == nil || n*sparsest.size.Load() < liveBytes[sparsest]*f.size.Load() {
-			sparsest = f
-		}
-	}
-	return sparsest
+	return liveBytes
 }
 
 // compact rewrites the chunks that are stored in f.

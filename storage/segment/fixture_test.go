@@ -118,10 +118,14 @@ func (fx *fixture) checkAll(t fataler, m model, highest map[uint64]uint64) {
 
 // checkMemory compares the memory counters with the chunks' actual memory.
 func (fx *fixture) checkMemory(t fataler) {
+	unsaved := int64(0)
 	memory, shares := int64(0), map[*share]bool{nil: true}
 	for _, r := range []*ring{&fx.ring, &fx.backlog} {
 		for mem := r.root.next; mem != &r.root; mem = mem.next {
 			memory += mem.bytes
+			if c := mem.chunk; c.file == nil {
+				unsaved += c.usage.bytes + int64(c.liveCount)*indexEntryBytes
+			}
 			for _, use := range mem.refs {
 				if !shares[use.share] {
 					shares[use.share] = true
@@ -129,6 +133,9 @@ func (fx *fixture) checkMemory(t fataler) {
 				}
 			}
 		}
+	}
+	if got := fx.unsavedBytes.Load(); got != unsaved {
+		t.Fatalf("the store counts %d unsaved bytes, its chunks %d", got, unsaved)
 	}
 	for _, x := range fx.excerpts {
 		memory += x.countedBytes

@@ -97,6 +97,7 @@ func (s *Store) finishPageOut(v *victim) {
 		}
 		c.file, c.extentAt, c.size, c.storedCount = v.view.file, v.view.extentAt, v.view.size, v.view.storedCount
 		s.clearExtraDiskBytes(c)
+		s.countUnsaved(c)
 		// If a reader has reached the chunk meanwhile, keep it in memory. It can be evicted later without a
 		// write.
 		if c.mem != nil && !v.compacting && !v.queue.isReading(c) {

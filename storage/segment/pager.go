@@ -49,7 +49,9 @@ type Pager struct {
 	lastWriteFailed bool   // owned by writeLoop
 	readBuf         []byte // owned by readLoop
 
-	compactDue <-chan time.Time // owned by writeLoop
+	compactDue         <-chan time.Time // owned by writeLoop
+	compactRequests    chan *compactRequest
+	lastCompactRequest time.Time // owned by writeLoop
 
 	backlogBytes    atomic.Int64 // memory of the backlog chunks
 	backlogBytesMax atomic.Int64 // 0 if only the budget limits the backlog
@@ -121,7 +123,7 @@ func NewPagerWithin(fs vfs.FS, l Limits, indexOpts IndexOptions, log *slog.Logge
 func newPager(fs vfs.FS, budget int64, indexOpts IndexOptions, log *slog.Logger) *Pager {
 	p := &Pager{
 		fs: fs, cacheBytes: budget, epoch: time.Now(), maxBytes: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, indexOpts: indexOpts, log: log,
-		wakeWriter: make(chan struct{}, 1), stopCh: make(chan struct{}),
+		wakeWriter: make(chan struct{}, 1), stopCh: make(chan struct{}), compactRequests: make(chan *compactRequest),
 	}
 	p.changed = sync.NewCond(&p.mu)
 	return p
@@ -136,7 +138,7 @@ func (p *Pager) budget() int64 {
 }
 
 // Unwritten returns how many more bytes the in-memory bodies will need on disk than they use in memory,
-// because a body that several queues share is written once for each queue.
+// because a body that several queues share is written once for each queue. Unsaved includes them.
 func (p *Pager) Unwritten() int64 { return p.extraDiskBytes.Load() }
 
 // Tune lowers the size of chunks. It must be called before the Pager has a store.
@@ -261,6 +263,8 @@ func (p *Pager) writeLoop() {
 		case <-retry.C:
 		case <-p.compactDue:
 			p.compactFiles()
+		case r := <-p.compactRequests:
+			p.serveCompaction(r)
 		}
 		p.removeUnusedFiles()
 		if time.Now().Before(pausedUntil) && !p.isStopped() {
@@ -322,6 +326,8 @@ func (p *Pager) reclaimDiskSpace() {
 	select {
 	case <-p.compactDue:
 		p.compactFiles()
+	case r := <-p.compactRequests:
+		p.serveCompaction(r)
 	default:
 	}
 	p.removeUnusedFiles()
@@ -329,7 +335,9 @@ func (p *Pager) reclaimDiskSpace() {
 
 func (p *Pager) compactFiles() {
 	p.retireEmptyFiles()
-	p.compactOneFile()
+	if time.Since(p.lastCompactRequest) >= compactInterval {
+		p.compactOneFile()
+	}
 }
 
 func (p *Pager) isStopped() bool {

@@ -39,6 +39,7 @@ type resident struct {
 	bytes          int64 // memory that the chunk allocated itself
 	sharedPart     int64 // the chunk's portion of the memory shared with other queues
 	extraDiskBytes int64 // the chunk's contribution to Pager.extraDiskBytes
+	unsavedBytes   int64 // the chunk's contribution to Store.unsavedBytes
 	// reservedUntil is the time (see Pager.now) until which the chunk is kept for a waiting reader, or 0.
 	reservedUntil time.Duration
 

@@ -156,6 +156,7 @@ func (x *pendingSave) finish(s *Store) {
 	c.commonAttrs, c.attrs = v.commonAttrs, v.attrs
 	c.file.ref()
 	s.clearExtraDiskBytes(c)
+	s.countUnsaved(c)
 }
 
 // savedFile is a file that a View refers to, with its durable length.

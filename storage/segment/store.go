@@ -42,6 +42,7 @@ type Store struct {
 	ring           ring         // resident chunks other than the backlog
 	backlog        ring         // resident backlog chunks
 	bytes          atomic.Int64 // memory of both rings, the shares and the excerpts; changed under the owner's lock
+	unsavedBytes   atomic.Int64 // see Pager.Unsaved; changed under the owner's lock
 	pagedOutChunks int          // number of chunks that are only on disk
 	closed         bool
 
@@ -142,6 +143,7 @@ func (s *Store) countMessage(qu *queue, c *chunk, seq uint64, r *rec) {
 	qu.lastSeq, qu.hasLastSeq = seq, true
 	qu.usage.add(v)
 	s.total.add(v)
+	s.countUnsaved(c)
 }
 
 // startChunk starts a new tail chunk, and releases the old one if it is empty.
@@ -177,6 +179,7 @@ func (s *Store) detachResident(c *chunk) {
 	s.addExtraDiskBytes(mem, -mem.extraDiskBytes)
 	s.countChunkMemory(mem, -mem.bytes)
 	if s.folder != nil {
+		s.unsavedBytes.Add(-mem.unsavedBytes)
 		mem.unlink()
 	}
 	c.mem = nil
@@ -251,6 +254,7 @@ func (s *Store) Drop(q, first, last uint64) {
 		}
 		qu.usage.sub(freed)
 		s.total.sub(freed)
+		s.countUnsaved(c)
 		switch {
 		case c.liveCount > 0:
 			i++

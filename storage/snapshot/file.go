@@ -33,4 +33,7 @@ func (f *File) valid() bool {
 type metadata struct {
 	raft.SnapshotMeta
 	Files []File `json:",omitempty"`
+	// Generation orders the snapshots of one entry. They hold the same state, but a later one may link smaller
+	// files. Older versions ignore it, and may safely use any of them.
+	Generation uint64 `json:",omitempty"`
 }

@@ -149,7 +149,11 @@ func (s *Sink) finish() error {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
 	s.block = nil
-	if err := s.store.writeMeta(s.tmpDir, metadata{s.meta, s.files}); err != nil {
+	generation, err := s.store.nextGeneration(s.meta.Term, s.meta.Index)
+	if err != nil {
+		return fmt.Errorf("finish snapshot: %w", err)
+	}
+	if err := s.store.writeMeta(s.tmpDir, metadata{s.meta, s.files, generation}); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
 	// This sync makes the names of the state, metadata and linked files durable. The contents of linked files

@@ -125,7 +125,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, c raft.
 	if version != raft.SnapshotVersionMax {
 		return nil, fmt.Errorf("create snapshot: version %d is not supported", version)
 	}
-	id := fmt.Sprintf("%016x-%016x-%s", term, index, strings.ToLower(rand.Text()[:8]))
+	id := idPrefix(term, index) + strings.ToLower(rand.Text()[:8])
 	tmp := filepath.Join(s.dir, id+tmpSuffix)
 	if err := s.fs.MkdirAll(tmp); err != nil {
 		return nil, fmt.Errorf("create snapshot: %w", err)
@@ -143,6 +143,22 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, c raft.
 	}, nil
 }
 
+func idPrefix(term, index uint64) string { return fmt.Sprintf("%016x-%016x-", term, index) }
+
+// nextGeneration returns the generation of a new snapshot of an entry.
+func (s *Store) nextGeneration(term, index uint64) (next uint64, err error) {
+	names, err := s.fs.List(s.dir)
+	for _, name := range names {
+		if !strings.HasPrefix(name, idPrefix(term, index)) || strings.HasSuffix(name, tmpSuffix) {
+			continue
+		}
+		if d, err := s.readMeta(name); err == nil { // List skips an unreadable snapshot
+			next = max(next, d.Generation+1)
+		}
+	}
+	return next, err
+}
+
 // List returns the snapshots, newest first. It logs and skips those with unreadable metadata.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	names, err := s.fs.List(s.dir)
@@ -150,6 +166,7 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 		return nil, fmt.Errorf("list snapshots: %w", err)
 	}
 	var list []*raft.SnapshotMeta
+	generations := map[string]uint64{}
 	for _, name := range names {
 		if strings.HasSuffix(name, tmpSuffix) || strings.HasSuffix(name, damagedSuffix) {
 			continue
@@ -160,9 +177,10 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 			continue
 		}
 		list = append(list, &d.SnapshotMeta)
+		generations[d.ID] = d.Generation
 	}
 	slices.SortFunc(list, func(a, b *raft.SnapshotMeta) int {
-		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index), cmp.Compare(b.ID, a.ID))
+		return cmp.Or(cmp.Compare(b.Term, a.Term), cmp.Compare(b.Index, a.Index), cmp.Compare(generations[b.ID], generations[a.ID]), cmp.Compare(b.ID, a.ID))
 	})
 	return list, nil
 }
@@ -289,7 +307,10 @@ func (s *Store) reap() error { return s.reapBeyond(s.retain) }
 func (s *Store) Trim() error { return s.reapBeyond(1) }
 
 // LinkedBytes returns the total size of the linked files, counting shared files once.
-func (s *Store) LinkedBytes() (bytes int64, err error) {
+func (s *Store) LinkedBytes() (bytes int64, err error) { return s.LinkedBytesExcept(nil) }
+
+// LinkedBytesExcept is like LinkedBytes, but leaves out the files with the given IDs.
+func (s *Store) LinkedBytesExcept(ids map[string]bool) (bytes int64, err error) {
 	list, err := s.List()
 	if err != nil {
 		return 0, err
@@ -304,8 +325,10 @@ func (s *Store) LinkedBytes() (bytes int64, err error) {
 			longest[f.ID] = max(longest[f.ID], f.Bytes)
 		}
 	}
-	for _, n := range longest {
-		bytes += n
+	for id, n := range longest {
+		if !ids[id] {
+			bytes += n
+		}
 	}
 	return bytes, nil
 }

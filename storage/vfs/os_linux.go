@@ -76,3 +76,12 @@ func (f *osFile) Data(off int64) (int64, error) {
 	}
 	return at, err
 }
+
+// Inodes returns the free and total inodes of dir's file system. The total is 0 if it has no such limit.
+func Inodes(dir string) (free, total uint64, err error) {
+	var s unix.Statfs_t
+	if err := unix.Statfs(dir, &s); err != nil {
+		return 0, 0, os.NewSyscallError("statfs", err)
+	}
+	return s.Ffree, s.Files, nil
+}

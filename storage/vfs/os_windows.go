@@ -152,3 +152,6 @@ func Space(dir string) (free, size uint64, err error) {
 
 // Data implements File. It does not detect holes.
 func (*osFile) Data(off int64) (int64, error) { return off, nil }
+
+// Inodes returns zeros, because Windows has no separate limit for the number of files.
+func Inodes(dir string) (free, total uint64, err error) { return 0, 0, nil }

@@ -1,0 +1,83 @@
+package cluster
+
+import (
+	"context"
+	"math"
+
+	"warren/cluster/raftgroup"
+	"warren/storage/raftlog"
+	"warren/storage/vfs"
+)
+
+// Reclaim takes one step towards freeing the disk space that no message needs, and reports whether another
+// should follow at once. alarm means that publishers are blocked. The groups take turns, because each needs free
+// space to work in.
+func (c *Cluster) Reclaim(ctx context.Context, alarm bool) (more bool) {
+	shortage := raftgroup.Shortage{Alarm: alarm, FreeBytes: c.freeBytesOrZero}
+	if !alarm {
+		shortage.GainMin = raftlog.FileBytesFor(c.DiskBytes())
+	}
+	var stalled []raftgroup.Reclaimed
+	for _, g := range c.groups.all() {
+		r := g.Reclaim(ctx, shortage)
+		if !r.Progressed {
+			stalled = append(stalled, r)
+		} else if r.GarbageBytes > 0 {
+			more = true
+		}
+	}
+	if c.wal == nil {
+		return more
+	}
+	c.wal.Shrink(c.freeBytesOrZero())
+	return more || c.releaseLogReserve(stalled)
+}
+
+// releaseLogReserve gives up the WAL's unused files if the groups can free more than that with their space.
+// Another program may have taken all other space, including that of the ballast.
+func (c *Cluster) releaseLogReserve(stalled []raftgroup.Reclaimed) (released bool) {
+	free, reserve := c.freeBytesOrZero(), c.wal.ReserveBytes()
+	garbage := int64(0)
+	for _, r := range stalled {
+		lacksSpace := free < r.NeededBytes+reserve
+		if lacksSpace && r.NeededBytes <= free+reserve {
+			garbage += r.GarbageBytes
+		}
+	}
+	if reserve == 0 || garbage <= reserve {
+		return false
+	}
+	c.wal.ReleaseReserve()
+	return true
+}
+
+// DiskBytes returns the size of the data directory's disk. A disk that cannot be measured counts as large.
+func (c *Cluster) DiskBytes() int64 {
+	_, size, err := c.diskSpace()
+	if err != nil || size == 0 {
+		return math.MaxInt64
+	}
+	return int64(min(size, math.MaxInt64))
+}
+
+// freeBytes returns the free space on the data directory's disk.
+func (c *Cluster) freeBytes() (uint64, error) {
+	free, _, err := c.diskSpace()
+	return free, err
+}
+
+func (c *Cluster) freeBytesOrZero() int64 {
+	free, err := c.freeBytes()
+	if err != nil {
+		return 0
+	}
+	return int64(min(free, math.MaxInt64/2))
+}
+
+func (c *Cluster) diskSpace() (free, size uint64, err error) {
+	if measure := c.cfg.Tuning.DiskSpace; measure != nil {
+		free, size = measure()
+		return free, size, nil
+	}
+	return vfs.Space(c.cfg.DataDir)
+}
