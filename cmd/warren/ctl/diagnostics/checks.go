@@ -114,7 +114,7 @@ func checkCaughtUp(l *command.Line, s *command.NodeStatus) error {
 	if reason != "" {
 		return client.Fail(api.ExitUnavailable, "%s has not caught up: %s", s.Node, reason)
 	}
-	l.Print.Message("Node %s reported no queues with promotable replicas", s.Node)
+	l.Print.Summaryf("Node %s reported no queues with promotable replicas", s.Node)
 	return nil
 }
 
