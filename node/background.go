@@ -68,6 +68,7 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			n.warnFailed("changing a group's members", n.raftMembers.Reconcile(ctx, n.placementConfig()))
 			n.warnFailed("removing a replica", n.groups.Retire(ctx))
 			n.warnFailed("removing a replica of an unknown group", n.groups.RemoveOrphans(ctx))
+			n.warnFailed("leaving maintenance mode", n.maintenance.EndExpiredDrain(ctx))
 			n.leaders.TransferLeaderships(ctx)
 			n.maintenance.Apply(ctx)
 			n.groups.RebuildDamaged(ctx, n.restart)

@@ -194,7 +194,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	n.members = &membership.Manager{
 		Cluster: c, Broker: b, Replicas: n.groups, Placer: n.placer, Config: config, Log: n.slog, Serving: n.serving.Load, Recovered: n.recovery.Recovered,
 	}
-	n.maintenance = membership.NewMaintenance(n.members, n.leaders, n.clients, n.links.Idle)
+	n.maintenance = membership.NewMaintenance(n.members, n.leaders, n.clients, n.links.Idle, n.suspendPorts)
 	n.reporter = &report.Reporter{
 		Broker: b, Frontend: n.clients, Peers: network, Cluster: c, Replicas: n.groups, Pager: n.pager, Alarm: n.alarm, Members: n.members,
 		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: reportedVersion(), Started: n.startedAt,

@@ -209,6 +209,8 @@ func (n *Node) closePortLocked(l *listener.Listener) {
 	n.ports.Remove(l)
 }
 
+func (n *Node) suspendPorts(suspended bool) error { return n.ports.SetSuspended(suspended) }
+
 // listenerInfos describes this node's ports for the API.
 func (n *Node) listenerInfos() (all []api.Listener) {
 	add := func(address string, l api.Listener) {

@@ -335,9 +335,11 @@ func (n *Node) admitClients(ctx context.Context, startTask func(func(context.Con
 		startTask(n.loadContentsOncePrimary)
 	}
 	poll.Until(ctx, pollInterval, func() bool { return n.broker.View().Initialized() }) // otherwise a new cluster would reject its default user
+	poll.Until(ctx, pollInterval, func() bool { return n.maintenance.EndExpiredDrain(ctx) == nil })
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	n.maintenance.WarnOfLastingDrain()
 	n.loader.WarnOfGuest()
 	n.members.WarnOfReplicaCount()
 	n.maintenance.Apply(ctx) // otherwise clients would be accepted and then disconnected

@@ -49,9 +49,10 @@ func (n *Node) restart() {
 
 // runner runs the successive nodes of one call to Run.
 type runner struct {
-	log    *slog.Logger
-	reset  *membership.Reset            // the latest, or nil
-	reload atomic.Pointer[func(Config)] // of the latest node
+	log         *slog.Logger
+	reset       *membership.Reset            // the latest, or nil
+	maintenance *membership.Maintenance      // of the latest node, or nil
+	reload      atomic.Pointer[func(Config)] // of the latest node
 }
 
 // wrapHooks makes the successive nodes appear as one to the hooks of cfg.
@@ -86,6 +87,10 @@ func (r *runner) runOnce(ctx context.Context, cfg Config) (*preparedNode, error)
 	if r.reset != nil {
 		n.resetter.Resume(r.reset)
 	}
+	if r.maintenance != nil {
+		n.maintenance.Continue(r.maintenance)
+	}
+	r.maintenance = n.maintenance
 	if err := inspect.CallHook(ctx, n.parts(ports)); err != nil {
 		n.closeCluster()
 		n.logins.Close()

@@ -171,6 +171,21 @@ func BeginMaintenance(id mq.NodeID) Op {
 	return SettingPut{Name: maintenancePrefix + string(id), Value: "1"}
 }
 
+// untilRestartPrefix begins the value of a maintenance setting that its node deletes after a restart. Older
+// versions ignore the value, so they too treat the node as in maintenance.
+const untilRestartPrefix = "until-restart/"
+
+// BeginMaintenanceUntilRestart is like BeginMaintenance, for as long as the node remembers the token.
+func BeginMaintenanceUntilRestart(id mq.NodeID, token string) Op {
+	return SettingPut{Name: maintenancePrefix + string(id), Value: untilRestartPrefix + token}
+}
+
+// MaintenanceToken reports whether BeginMaintenanceUntilRestart is in effect for a node, and with which token.
+func (v *View) MaintenanceToken(id mq.NodeID) (token string, untilRestart bool) {
+	value, _ := v.Setting(maintenancePrefix + string(id))
+	return strings.CutPrefix(value, untilRestartPrefix)
+}
+
 // EndMaintenance returns the operations that end a node's maintenance and cancel a pending BeginLeave.
 func EndMaintenance(id mq.NodeID) []Op {
 	return []Op{SettingDelete{Name: leavingPrefix + string(id)}, SettingDelete{Name: maintenancePrefix + string(id)}}

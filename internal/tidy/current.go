@@ -47,7 +47,6 @@ var exemptFunctions = map[string]string{
 	"node/groups.DropForgotten":  "a node that was removed never becomes a member again",
 	"node/groups.EndIncarnation": "the operation names the incarnation, which is this node's",
 	"node/links.commit":          "each operation names the epoch that it expects",
-	"node/membership.Drain":      "an operator's command that reads no metadata",
 	"node/membership.Revive":     "an operator's command that reads no metadata",
 
 	"broker/shard.decideBy":              "is itself a primitive",

@@ -15,6 +15,8 @@ type Maintenance interface {
 	// returns when the node can be stopped. Revive leaves that mode.
 	Drain(ctx context.Context) error
 	Revive(ctx context.Context) error
+	// DrainUntilRestart is like Drain, but a restart also ends the mode, unless the node was drained before.
+	DrainUntilRestart(ctx context.Context) (lasts bool, err error)
 	// SetAppStopped closes and refuses client connections, or accepts them again. The node
 	// continues to replicate and to lead.
 	SetAppStopped(ctx context.Context, stopped bool) error
@@ -45,10 +47,14 @@ func upgradeCommands() []Command {
 			Name: "drain", Group: GroupNode,
 			Help: "Put the node into maintenance mode",
 			Details: "The node transfers leadership of its Raft groups to other nodes, closes its client " +
-				"connections and refuses new ones. The command returns when the node can " +
-				"be stopped. Use 'revive' to leave maintenance mode.",
+				"ports and connections. The command returns when the node can " +
+				"be stopped. Use 'revive' to leave maintenance mode.\n" +
+				"The mode lasts across restarts. With --until-restart, or as 'rabbitmq-upgrade drain', a restart ends it, unless the node was already drained without that option.",
+			Options:    []Option{{Name: untilRestartOption, Default: false, Help: "Leave maintenance mode at the node's next start"}},
+			Examples:   []string{"drain --until-restart"},
+			Local:      drainNode,
 			NodeScoped: true,
-			Do:         newAction(func(t nodeTask, ctx context.Context) (api.Reply, error) { return api.Reply{}, t.maintenance.Drain(ctx) }),
+			Do:         newAction(nodeTask.drain),
 			Seconds:    stopTimeoutSeconds, LongRunning: true,
 			Banner: bannerf("Will put %s into maintenance mode. The node will no longer serve any client traffic!", nodeName),
 		},
@@ -77,6 +83,32 @@ func upgradeCommands() []Command {
 			Done:     bannerf("Rebalancing has started, and continues in the background."),
 		},
 	}
+}
+
+const untilRestartOption = "until-restart"
+
+func (t nodeTask) drain(ctx context.Context) (api.Reply, error) {
+	if t.Options[untilRestartOption] != "true" {
+		return api.Reply{}, t.maintenance.Drain(ctx)
+	}
+	lasts, err := t.maintenance.DrainUntilRestart(ctx)
+	return api.Reply{Rows: []api.Row{{"lasts": lasts}}}, err
+}
+
+func drainNode(ctx context.Context, l *Line) error {
+	if l.Program == "rabbitmq-upgrade" && !l.Explicit[untilRestartOption] { // hooks for RabbitMQ never call revive
+		l.Options[untilRestartOption], l.Explicit[untilRestartOption] = "true", true
+	}
+	reply, err := l.send(ctx)
+	switch {
+	case err != nil || !l.Switch(untilRestartOption):
+		return err
+	case len(reply.Rows) == 0:
+		l.warn("the node's version keeps maintenance mode across restarts. Run 'revive' after the restart.")
+	case reply.Rows[0]["lasts"] == true:
+		l.warn("the node was already in a maintenance mode that lasts across restarts. Run 'revive' to end it.")
+	}
+	return nil
 }
 
 // PatternOptions are the filters of rabbitmq-queues. Only the pattern that selects everything is supported.

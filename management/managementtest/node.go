@@ -204,6 +204,8 @@ func (n *Node) Rebalance(context.Context) error { return n.Err }
 
 func (n *Node) Drain(context.Context) error { return n.Err }
 
+func (n *Node) DrainUntilRestart(context.Context) (bool, error) { return false, n.Err }
+
 func (n *Node) Revive(context.Context) error { return n.Err }
 
 func (n *Node) ReloadCertificates() error { return n.Err }

@@ -63,7 +63,7 @@ type Listener struct {
 	Endpoint
 	net.Listener
 	reloader *certificate.Reloader // nil for plaintext
-	admit    func() error          // set while the listener refuses clients
+	gate     *gate                 // nil unless the port can refuse clients
 	log      *slog.Logger
 	unwatch  func() // set while its certificate files are watched
 }
@@ -93,6 +93,7 @@ type Set struct {
 	mu        sync.Mutex
 	listeners []*Listener
 	admitted  bool
+	suspended bool
 	watch     func(*Listener) // set while WatchCertificates runs
 }
 
@@ -190,15 +191,23 @@ func (s *Set) open(p Endpoint, log *slog.Logger) error {
 		return err
 	}
 	s.listeners = append(s.listeners, l)
-	rawListener := l.Listener
+	_, port, _ := net.SplitHostPort(p.Address)
+	if p.Use.ForClients() && p.Network == nil && port != "0" { // an ephemeral port is released when its socket stops listening
+		l.gate = newGate(l.Listener)
+		l.Listener = l.gate
+	}
 	if p.Proxied {
-		l.Listener = proxyListener{rawListener}
+		l.Listener = proxyListener{l.Listener}
 	}
-	if _, port, _ := net.SplitHostPort(p.Address); s.admitted || !p.Use.ForClients() || port == "0" || p.Network != nil {
-		return nil // an ephemeral port is released when its socket stops listening
+	return s.updateGateLocked(l)
+}
+
+// updateGateLocked makes a client port accept or refuse connections, as the state of the set requires.
+func (s *Set) updateGateLocked(l *Listener) error {
+	if l.gate == nil {
+		return nil
 	}
-	l.admit, err = refuse(rawListener)
-	return err
+	return l.gate.setRefusing(!s.admitted || s.suspended)
 }
 
 // PortTaken reports whether err means that the address is already in use.
@@ -207,24 +216,35 @@ func PortTaken(err error) bool {
 	return errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, onWindows)
 }
 
-// Admit makes the client ports accept connections.
+// Admit makes the client ports accept connections, unless they are suspended.
 func (s *Set) Admit() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.admitted = true
 	for _, l := range slices.Clone(s.listeners) {
-		if l.admit == nil {
-			continue
-		}
-		if err := l.admit(); err != nil {
+		if err := s.updateGateLocked(l); err != nil {
 			if !l.tolerate(err, l.log) {
-				return err
+				return l.listenError(err)
 			}
 			s.removeLocked(l)
 		}
-		l.admit = nil
 	}
-	s.admitted = true
 	return nil
+}
+
+// SetSuspended makes the client ports refuse connections, or ends that. It returns the errors of the ports that are
+// not optional. Each call tries the failed ports again.
+func (s *Set) SetSuspended(suspended bool) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.suspended = suspended
+	var errs []error
+	for _, l := range s.listeners {
+		if err := s.updateGateLocked(l); err != nil && !l.Optional {
+			errs = append(errs, l.listenError(err))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // For returns the listeners for a use, plaintext ones first.

@@ -10,24 +10,26 @@ import (
 // backlog is the length of the accept queue. The kernel caps it at net.core.somaxconn.
 const backlog = 4096
 
-// refuse makes a listener refuse connections but keep its port until admit is called. On Linux, a socket that
-// is shut down for reading stops listening and stays bound.
-func refuse(ln net.Listener) (admit func() error, err error) {
-	err = withSocketFD(ln, func(fd int) error {
+// stopListening makes a listener refuse connections but keep its port. On Linux, a socket that is shut down for
+// reading stops listening and stays bound.
+func stopListening(ln net.Listener) error {
+	return withSocketFD(ln, func(fd int) error {
 		// Without SO_REUSEADDR no other socket can bind the port meanwhile.
 		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 0); err != nil {
 			return err
 		}
 		return unix.Shutdown(fd, unix.SHUT_RD)
 	})
-	return func() error {
-		return withSocketFD(ln, func(fd int) error {
-			if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
-				return err
-			}
-			return unix.Listen(fd, backlog)
-		})
-	}, err
+}
+
+// resumeListening undoes stopListening.
+func resumeListening(ln net.Listener) (net.Listener, error) {
+	return ln, withSocketFD(ln, func(fd int) error {
+		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
+			return err
+		}
+		return unix.Listen(fd, backlog)
+	})
 }
 
 func withSocketFD(ln net.Listener, fn func(fd int) error) error {

@@ -2,35 +2,12 @@
 
 package listener
 
-import (
-	"errors"
-	"net"
-	"time"
-)
+import "net"
 
-// refuse closes every connection to a listener immediately, until admit is called. Only Linux can keep a port
-// bound without listening.
-func refuse(ln net.Listener) (admit func() error, err error) {
-	t, ok := ln.(*net.TCPListener)
-	if !ok {
-		return nil, errors.New("not a TCP listener")
-	}
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		for {
-			c, err := t.Accept()
-			if err != nil { // the listener is closed, or admit was called
-				return
-			}
-			c.Close()
-		}
-	}()
-	return func() error {
-		if err := t.SetDeadline(time.Unix(1, 0)); err != nil {
-			return err
-		}
-		<-ended
-		return t.SetDeadline(time.Time{})
-	}, nil
+// stopListening closes a listener. Only Linux can keep its port bound without listening.
+func stopListening(ln net.Listener) error { return ln.Close() }
+
+// resumeListening undoes stopListening. It fails if another process has taken the port.
+func resumeListening(ln net.Listener) (net.Listener, error) {
+	return net.Listen("tcp", ln.Addr().String())
 }
