@@ -435,7 +435,7 @@ func (c *Cluster) WaitFormed(ctx context.Context) (member.Formation, error) {
 	}
 }
 
-// WaitingReason describes why this node is not in a cluster yet; it is empty once the node is in one.
+// WaitingReason explains why a new node has no metadata; see member.Bootstrapper.WaitingReason.
 func (c *Cluster) WaitingReason() string { return c.bootstrapper.WaitingReason() }
 
 // MarkBootstrapped records that the groups requested by Formation.Bootstrap exist, so that no later start

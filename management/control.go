@@ -111,6 +111,7 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	}
 	ctx, cancel := withTimeout(r.Context(), timeout)
 	defer cancel()
+	awaitsPeers := c != nil && c.WhileAwaitingPeers && s.source.AwaitsPeers != nil && s.source.AwaitsPeers()
 	switch {
 	case c == nil || c.Do == nil:
 		writeControlError(w, http.StatusNotFound, api.Refused(api.ExitUsage, "Command '%s' not found.", req.Verb))
@@ -118,13 +119,13 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	case !c.Accepts(len(req.Args)):
 		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitUsage, "%s does not take %d arguments", req.Verb, len(req.Args)))
 		return
-	case !c.WithoutMetadata && !s.source.Metadata.View().Initialized():
+	case !c.WithoutMetadata && !awaitsPeers && !s.source.Metadata.View().Initialized():
 		writeControlError(w, http.StatusServiceUnavailable, s.errNotInitialized())
 		return
 	case c.NeedsMajority() && !s.requireCurrentMetadata(w, r):
 		return
 	}
-	stale := (c.WithoutMajority || !c.Changes()) && s.isStale(r)
+	stale := (c.WithoutMajority || !c.Changes()) && !awaitsPeers && s.isStale(r)
 	stream := replyStream{w: w}
 	reply, err := c.Stream(mq.By(ctx, author), &s.source.Commands, &o.User, req, func(rows []api.Row) {
 		release()

@@ -25,6 +25,8 @@ type Source struct {
 	// ControlSecret returns the credential of the local CLI. If it is empty, no request can authenticate with
 	// it.
 	ControlSecret func() string
+	// AwaitsPeers reports whether the node is new, and can do nothing until other nodes start. It may be nil.
+	AwaitsPeers func() bool
 }
 
 // Metadata reads and changes the cluster's metadata.

@@ -239,6 +239,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},
 		Tunnels:   tunnel.Service{Cluster: c, Config: config},
 		Migration: migrator, ControlSecret: func() string { return n.controlSecret },
+		AwaitsPeers: func() bool { return membership.AwaitsPeers(c.WaitingReason()) },
 	}
 }
 

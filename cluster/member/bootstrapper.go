@@ -3,7 +3,6 @@ package member
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -148,13 +147,15 @@ func (f *Bootstrapper) finish(self *identity.File, joined bool) {
 	}
 	switch {
 	case joined:
+		f.lastWaitingReason.Store(notJoined + "it is copying the metadata")
 		f.log.Info("joined the cluster", "cluster", self.ClusterID)
 	case f.Formation.Bootstrap:
+		f.lastWaitingReason.Store(notFormed + "it is electing its first leader")
 		f.log.Info("bootstrapped a new cluster", "cluster", self.ClusterID, "initial_nodes", self.InitialMembers)
 	default:
+		f.lastWaitingReason.Store("")
 		f.log.Info("restarting as a member of the cluster", "cluster", self.ClusterID)
 	}
-	f.lastWaitingReason.Store("")
 	close(f.Done)
 }
 
@@ -196,26 +197,3 @@ func (f *Bootstrapper) logWaiting(members []Member) {
 }
 
 func formatList(items []string) string { return cmp.Or(strings.Join(items, ", "), "none") }
-
-// WaitingReason describes why this node is not in a cluster yet. It is empty before Run, and once the node is in one.
-func (f *Bootstrapper) WaitingReason() string {
-	reason, _ := f.lastWaitingReason.Load().(string)
-	return reason
-}
-
-// describeWait returns the text of WaitingReason for a membership view.
-func (f *Bootstrapper) describeWait(members []Member) string {
-	switch {
-	case f.anyInCluster(members):
-		return "this node has not joined the cluster yet: it is waiting for the members to admit it"
-	case f.expectedNodes <= 1:
-		return "this node has not joined a cluster yet: it has reached no member"
-	}
-	aliveCount := 0
-	for _, m := range members {
-		if m.Alive {
-			aliveCount++
-		}
-	}
-	return fmt.Sprintf("the cluster has not formed yet: found %d of %d initial nodes, including this one", min(aliveCount, f.expectedNodes), f.expectedNodes)
-}

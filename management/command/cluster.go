@@ -51,13 +51,13 @@ func clusterCommands() []Command {
 				{Name: "memory", Default: false, Help: "Show the node's memory use by category instead"},
 				{Name: "unit", Value: "bytes|mb|gb", Help: "Unit of the node's memory and disk space (default gb)"},
 			},
-			Do: newAction(nodeTask.nodeStatus), ReadOnly: true,
+			Do: newAction(nodeTask.nodeStatus), ReadOnly: true, WhileAwaitingPeers: true,
 			Local: printStatus,
 		},
 		{
 			Name: "cluster_status", Group: GroupCluster,
 			Help: "Show members, maintenance mode and alarms in rabbitmqctl's format",
-			Do:   newAction((*task).clusterStatus), ReadOnly: true,
+			Do:   newAction((*task).clusterStatus), ReadOnly: true, WhileAwaitingPeers: true,
 			Local: printClusterStatus,
 		},
 	}
@@ -181,6 +181,10 @@ func (t *task) clusterStatus(ctx context.Context) (api.Reply, error) {
 	if err != nil {
 		return api.Reply{}, err
 	}
+	warnings := append([]string{}, api.ReplacementWarnings(st.Members)...)
+	if len(st.Members) == 0 && st.NotReady != "" {
+		warnings = append(warnings, st.NotReady)
+	}
 	memberNames, running, maintenance := []string{}, []string{}, map[string]string{}
 	for _, m := range st.Members {
 		memberNames, maintenance[m.Name] = append(memberNames, m.Name), "not under maintenance"
@@ -195,7 +199,7 @@ func (t *task) clusterStatus(ctx context.Context) (api.Reply, error) {
 		"cluster_name": st.Cluster, "cluster_id": st.ClusterID, "disk_nodes": memberNames, "running_nodes": running,
 		"node": st.Node, "version": st.Version, "not_ready": st.NotReady, "maintenance_status": maintenance, "alarms": memberAlarms(&st),
 		"versions": memberVersions(&st), "feature_level": st.Level, "feature_level_held": st.LevelHeld,
-		"warnings":   append([]string{}, api.ReplacementWarnings(st.Members)...),
+		"warnings":   warnings,
 		"partitions": map[string]any{}, // RabbitMQ lists sides that have diverged, which Raft rules out
 	}}}, nil
 }

@@ -40,6 +40,8 @@ type Command struct {
 	LongRunning bool
 	// WithoutMetadata commands also work on a node that has no metadata yet.
 	WithoutMetadata bool
+	// WhileAwaitingPeers commands also work on a new node that waits for its peers. Ordered start-ups use them as checks.
+	WhileAwaitingPeers bool
 	// WithoutMajority marks a command that is audited as a change but bases no decision on the metadata, so
 	// it works without a majority.
 	WithoutMajority bool

@@ -111,7 +111,14 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	deadline := time.Now().Add(timeout)
+	if needsCluster(c) {
+		deadline, err = p.awaitCluster(ctx, deadline, warnings)
+		if err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	l := p.buildLine(in, out)
 	l.Nodes = p.resolve(ctx, l.Nodes, !c.NodeScoped && !l.Switch("local"))

@@ -11,6 +11,7 @@ import (
 	"warren/management/client"
 	"warren/management/command"
 	"warren/management/command/output"
+	"warren/node/membership"
 )
 
 // readinessChecks returns the checks that pass if the node is ready.
@@ -18,9 +19,10 @@ func readinessChecks() []command.Command {
 	return []command.Command{
 		{
 			Name: "check_running", Group: command.GroupChecks,
-			Help:    "Check that the node is ready to serve clients",
-			Details: "The check fails if, for example, the node cannot reach a majority or has not caught up since its start.",
-			Local:   readinessCheck(runningFormat),
+			Help: "Check that the node is ready to serve clients",
+			Details: "The check fails if, for example, the node cannot reach a majority or has not caught up since its start. " +
+				"A new node that waits for its peers passes, so that they can be started after it. To wait for the cluster, use await_startup.",
+			Local: readinessCheck(runningFormat),
 		},
 		{
 			Name: "node_health_check", Group: command.GroupChecks,
@@ -98,9 +100,16 @@ func clusterChecks() []command.Command {
 
 const runningFormat = "Warren on node %s is fully booted and running"
 
-// readinessCheck returns a check that passes if the node is ready. format receives the node's name.
+const awaitsPeersFormat = "Warren on node %s is fully booted and running, and waits for its peers: %s"
+
+// readinessCheck returns a check that passes if the node is ready, or if an ordered start-up must proceed to
+// its peers. format receives the node's name.
 func readinessCheck(format string) func(context.Context, *command.Line) error {
 	return withStatus(func(l *command.Line, s *command.NodeStatus) error {
+		if membership.AwaitsPeers(s.NotReady) {
+			l.Print.Summaryf(awaitsPeersFormat, s.Node, s.NotReady)
+			return nil
+		}
 		if s.NotReady != "" {
 			return client.Fail(api.ExitUnavailable, "%s does not serve clients: %s", s.Node, s.NotReady)
 		}
@@ -123,6 +132,10 @@ func showBool(l *command.Line, result bool, text string) {
 }
 
 func showIsRunning(l *command.Line, s *command.NodeStatus) error {
+	if membership.AwaitsPeers(s.NotReady) {
+		showBool(l, true, fmt.Sprintf(awaitsPeersFormat, s.Node, s.NotReady))
+		return nil
+	}
 	text := fmt.Sprintf(runningFormat, s.Node)
 	if s.NotReady != "" {
 		text = fmt.Sprintf("Warren on node %s is not running or has not fully booted yet: %s", s.Node, s.NotReady)
@@ -133,7 +146,7 @@ func showIsRunning(l *command.Line, s *command.NodeStatus) error {
 
 func showIsBooting(l *command.Line, s *command.NodeStatus) error {
 	text := fmt.Sprintf("Warren on node %s is fully booted (check with is_running), stopped or has not started booting yet", s.Node)
-	booting := s.NotReady != "" && s.NotReady != api.AppStopped
+	booting := s.NotReady != "" && s.NotReady != api.AppStopped && !membership.AwaitsPeers(s.NotReady)
 	if booting {
 		text = fmt.Sprintf("Warren on node %s is booting: %s", s.Node, s.NotReady)
 	}

@@ -14,6 +14,7 @@ import (
 	"warren/management/client"
 	"warren/management/command"
 	"warren/management/command/output"
+	"warren/node/membership"
 )
 
 // listenerCommands returns the commands for a node's listeners and their certificates.
@@ -27,6 +28,7 @@ func listenerCommands() []command.Command {
 		{
 			Name: "check_port_connectivity", Group: command.GroupChecks,
 			Help:    "Check that all of the node's ports accept TCP connections",
+			Details: "On a new node that waits for its peers, the check skips the client ports, which open when the cluster has formed.",
 			Options: []command.Option{{Name: "address", Value: "<ip>", Help: "Connect to this IP address instead of each listener's address"}},
 			Local:   withListeners(checkPortConnectivity),
 		},
@@ -111,6 +113,9 @@ func listenerHost(x command.Listener, nodeHost string) string {
 
 func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
+// operatorProtocols are those whose ports are open before the node has a cluster.
+var operatorProtocols = []string{"clustering", "http", "https", "http/prometheus", "https/prometheus"}
+
 func checkPortConnectivity(l *command.Line, s *command.NodeStatus) error {
 	nodeHost := "localhost"
 	if l.IsRemote() {
@@ -121,6 +126,10 @@ func checkPortConnectivity(l *command.Line, s *command.NodeStatus) error {
 		nodeHost, _, _ = net.SplitHostPort(self.Address) // the node has validated it
 	}
 	for _, x := range s.Listeners {
+		if membership.AwaitsPeers(s.NotReady) && !slices.Contains(operatorProtocols, x.Protocol) {
+			l.Print.Infof("Port %d (%s) is not checked, because it opens when the cluster has formed", x.Port, x.Protocol)
+			continue
+		}
 		host := cmp.Or(l.Options["address"], listenerHost(x, nodeHost))
 		if host == "" {
 			l.Print.Infof("Port %d (%s) is not checked, because it is open only on the node's own machine", x.Port, x.Protocol)
