@@ -242,6 +242,9 @@ func (n *Node) joinAndServe(ctx context.Context, cancel func(error)) error {
 	if n.cfg.Begun != nil {
 		n.cfg.Begun(n.reload)
 	}
+	if n.cfg.Waiting != nil {
+		wg.Go(func() { n.reportWaiting(monitorCtx) })
+	}
 	formation, err := n.cluster.WaitFormed(ctx)
 	if err != nil {
 		return err

@@ -97,6 +97,9 @@ func load(flags *pflag.FlagSet, getenv func(string) string, withoutMQTT bool) (n
 	if err := r.applyFlags(); err != nil {
 		return cfg, err
 	}
+	if err := r.chooseDataDir(); err != nil {
+		return cfg, err
+	}
 	if err := applyCookie(&cfg, getenv); err != nil {
 		return cfg, err
 	}

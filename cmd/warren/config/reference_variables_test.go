@@ -14,6 +14,7 @@ type variableGroup struct {
 func variableDocs() []variableGroup {
 	warren := [][2]string{
 		{"WARREN_CONFIG", "The configuration file, or a directory of `.conf` files. The flag is `--config`."},
+		{"WARREN_SERVICE_DATA_DIR", "Set by the systemd unit. A `--data-dir` with this value is only a default: `data_dir` overrides it, unless it holds a node's data."},
 		{"WARREN_LOG_DIR", "The directory for a `log.file` that is only a file name, unless `log.dir` or `RABBITMQ_LOG_BASE` is set. The container image sets it to `/var/log/rabbitmq`."},
 	}
 	for _, e := range entryDocs() {

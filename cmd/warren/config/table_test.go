@@ -51,7 +51,7 @@ func changedFields(a, b node.Config) (paths []string) {
 }
 
 // fieldsWithoutKey matches the fields that no configuration key sets, because the loader or the program does.
-var fieldsWithoutKey = regexp.MustCompile(`^(Alias|ConfigFiles|Unused|Advice|DiscoveryProblem|LogPipes|LogLevelVar|Audit|HoldMemory|FreeMemory|CPUScarcity|Network|Files|Fatal|Begun|Served|Reread|Plugins\.\w+|Tuning)$|` +
+var fieldsWithoutKey = regexp.MustCompile(`^(Alias|ConfigFiles|Unused|Advice|DiscoveryProblem|LogPipes|LogLevelVar|Audit|HoldMemory|FreeMemory|CPUScarcity|Network|Files|Fatal|Begun|Served|Waiting|Reread|Plugins\.\w+|Tuning)$|` +
 	`^(AMQP10)?LinkTLS\.(Refusal|ShovelFiles)|\.AnyName$|` +
 	`^Web(AMQP|MQTT)\.Options\.(Binary|HTTPAuth)$|^MQTT\.Optional$|\.(SecretIsCookie|IssuersFile|Subprotocols|OtherPath|BinaryOnly)$|^HTTP\.\w+\.(PathPrefix|MetricsPath|Origins|PreflightSeconds|BodyBytesMax)$`)
 

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"io"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -33,6 +34,19 @@ func fakeSystemd(t *testing.T, path string) (expect func(want string)) {
 		if n, err := l.Read(b); err != nil || !strings.HasPrefix(string(b[:n]), want) {
 			t.Fatalf("notification = %q, %v, want %s", b[:n], err, want)
 		}
+	}
+}
+
+func TestWaitingNodeCompletesStartJob(t *testing.T) {
+	t.Chdir(t.TempDir()) // socket paths must be short
+	expectNotify := fakeSystemd(t, "notify")
+	s := &systemdNotifier{log: slog.New(slog.DiscardHandler)}
+	for _, reason := range []string{"", "found\n1", "found\n1", "found 2", ""} {
+		s.notifyWaiting(reason)
+	}
+	const status = "STATUS=Not serving clients; waiting for peers: "
+	for _, want := range []string{status + "found 1", "READY=1", status + "found 2", "STATUS="} {
+		expectNotify(want)
 	}
 }
 

@@ -100,6 +100,9 @@ func serve(ctx context.Context, c *cobra.Command) error {
 		if err != nil {
 			return err
 		}
+		if os.Getenv("MAINPID") != "" { // systemd runs the check for a reload, and the settings would fill the journal
+			return nil
+		}
 		cfg.Advice = append(cfg.Advice, advice...)
 		return config.Print(c.OutOrStdout(), &cfg)
 	}
@@ -131,9 +134,13 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	cfg.LogLevelVar = &out.level
 	cfg.LogLevelVar.Set(cfg.LogLevel)
 	log := slog.New(out.handler)
+	if err := config.LinkDataDir(&cfg, c.Flags(), os.Getenv); err != nil {
+		log.Warn("cannot link to the data directory, so 'warren ctl' may need --data-dir", "err", err)
+	}
 	notifier := newSystemdNotifier(ctx, log)
 	cfg.Reread = load
 	cfg.Served = notifier.notifyReady
+	cfg.Waiting = notifier.notifyWaiting
 	cfg.Begun = func(apply func(node.Config)) {
 		reload := newReloadFunc(load, out, apply, log)
 		go handleSIGHUP(ctx, stop, func() { notifier.runReload(reload) }) // ends with the node

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -13,8 +14,9 @@ import (
 // show only that the process is being scheduled. For other hangs, the node exits by itself (see exitDiskHung
 // in package node). Without systemd, the notifier does nothing.
 type systemdNotifier struct {
-	log       *slog.Logger
-	readySent atomic.Bool
+	log        *slog.Logger
+	readySent  atomic.Bool
+	waitingFor string // the latest argument of notifyWaiting
 }
 
 // newSystemdNotifier returns a notifier that reports STOPPING when ctx ends.
@@ -30,9 +32,27 @@ func (s *systemdNotifier) notify(state string) {
 	}
 }
 
+// notifyWaiting shows the reason as the unit's status. It also completes the start job, because the machine must
+// finish booting even if the other nodes never come.
+func (s *systemdNotifier) notifyWaiting(reason string) {
+	if reason == s.waitingFor {
+		return
+	}
+	s.waitingFor = reason
+	if reason == "" {
+		s.notify("STATUS=")
+		return
+	}
+	line := strings.Join(strings.Fields(reason), " ") // a line break would begin another notification
+	s.notify("STATUS=Not serving clients; waiting for peers: " + line)
+	s.notifyReady()
+}
+
 func (s *systemdNotifier) notifyReady() {
+	if s.readySent.Swap(true) {
+		return
+	}
 	s.notify(daemon.SdNotifyReady)
-	s.readySent.Store(true)
 	timeout, err := daemon.SdWatchdogEnabled(false)
 	if err != nil || timeout == 0 {
 		return

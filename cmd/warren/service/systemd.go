@@ -161,6 +161,8 @@ func unitText(program string, args []string) (string, error) {
 		switch {
 		case strings.HasPrefix(line, "ExecStart="):
 			lines[i] = "ExecStart=" + strings.Join(words, " ")
+		case strings.HasPrefix(line, "ExecReload=") && strings.HasSuffix(line, " --check"):
+			lines[i] = "ExecReload=" + strings.Join(words, " ") + " --check"
 		case strings.HasPrefix(line, "StateDirectory=") && data != "/var/lib/warren":
 			lines[i] = "ReadWritePaths=" + quoteUnitWord(data)
 		}

@@ -23,7 +23,8 @@ func TestUnitText(t *testing.T) {
 	got, err = unitText("/opt/my warren", []string{"server", "--config", "/etc/warren/warren.conf", "--data-dir", "/srv/100%"})
 	for _, want := range []string{
 		"\nExecStart=\"/opt/my warren\" server --config /etc/warren/warren.conf --data-dir /srv/100%%\n",
-		"\nReadWritePaths=/srv/100%%\n", "\nExecReload=",
+		"\nReadWritePaths=/srv/100%%\n",
+		"\nExecReload=\"/opt/my warren\" server --config /etc/warren/warren.conf --data-dir /srv/100%% --check\n", "\nExecReload=/bin/kill",
 	} {
 		if err != nil || !strings.Contains(got, want) {
 			t.Errorf("%v: the unit lacks %q: %s", err, want, got)

@@ -97,4 +97,6 @@ func installService(l *lab) {
 	l.wantCluster("node1")
 	l.publish("node1", guestURL, "orders")
 	l.sh("node1", "warren ctl list_queues | grep orders")
+	l.section("start/install.md#move-the-data-directory").run("node1")
+	l.sh("node1", "test -e /srv/warren/control.json; warren ctl list_queues | grep orders")
 }

@@ -152,7 +152,7 @@ func (s *serviceManager) launch() (*process, error) {
 		exec setpriv --reuid $User --regid $Group --init-groups $ExecStart`, func(key string) string { return unit[key] }))
 	s.starts++
 	address := fmt.Sprintf("@notify%d", s.starts)
-	cmd.Env = []string{searchPath, "NOTIFY_SOCKET=" + address}
+	cmd.Env = []string{searchPath, "NOTIFY_SOCKET=" + address, unit["Environment"]}
 	var notifications net.PacketConn
 	err = s.machine.inAllNamespaces(func() (err error) {
 		if notifications, err = net.ListenPacket("unixgram", address); err != nil {
