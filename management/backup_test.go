@@ -220,7 +220,7 @@ func TestBackupRequiresAdministrator(t *testing.T) {
 	n.Tags["ann"] = []string{"administrator:/", "monitoring", "policymaker"}
 	n.Apply(meta.UserPut{Name: "ann"})
 	n.Apply(meta.PermissionSet{User: "ann", VHost: "/"})
-	for _, name := range []string{"backup", "restore", "restore/compare"} {
+	for _, name := range []string{"backup", "backup/stored", "restore", "restore/compare"} {
 		r := httptest.NewRequestWithContext(t.Context(), "POST", "/api/warren/"+name, nil)
 		r.RemoteAddr = localAddr
 		r.SetBasicAuth("ann", "ann")

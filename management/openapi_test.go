@@ -30,7 +30,7 @@ func TestOpenAPIMatchesRouter(t *testing.T) {
 	s.register(&registered, "0.1.0")
 	undocumented := []string{
 		"GET /{$}", "GET " + page.Prefix, "GET " + signInCallbackPath, // the web UI
-		"POST " + api.ControlPath, "POST " + api.BackupPath, "POST " + api.RestorePath, "POST " + api.ComparePath, "POST " + api.StandbyFeedPath, // private to the warren program
+		"POST " + api.ControlPath, "POST " + api.BackupPath, "POST " + api.BackupStoredPath, "POST " + api.RestorePath, "POST " + api.ComparePath, "POST " + api.StandbyFeedPath, // private to the warren program
 	}
 	for _, pattern := range registered {
 		if d.Operation(pattern) == nil && !slices.Contains(undocumented, pattern) {

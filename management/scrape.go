@@ -119,7 +119,7 @@ func registerMetrics(mux router, authorize func(http.Handler) http.HandlerFunc, 
 func newRegistry(source Source, version, endpoint string) *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(
-		newCollector(source.Metrics, version, endpoint), linkCollector{source.API.Links},
+		newCollector(source.Metrics, version, endpoint), linkCollector{source.API.Links}, source.LastBackup.collector(),
 		collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{Namespace: "rabbitmq"}),

@@ -81,6 +81,7 @@ func (s *Server) register(mux router, version string) {
 	mux.HandleFunc("GET "+statusPath, s.serveStatus)
 	mux.HandleFunc("POST "+api.ControlPath, s.requireControlAccess(s.serveControl))
 	mux.HandleFunc("POST "+api.BackupPath, s.requireBackupAccess(s.serveBackup))
+	mux.HandleFunc("POST "+api.BackupStoredPath, s.requireBackupAccess(s.serveBackupStored))
 	mux.HandleFunc("POST "+api.RestorePath, s.requireBackupAccess(s.serveRestore))
 	mux.HandleFunc("POST "+api.ComparePath, s.requireBackupAccess(s.serveCompare))
 	mux.HandleFunc("POST "+api.StandbyFeedPath, s.serveFeed)

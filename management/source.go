@@ -22,6 +22,8 @@ type Source struct {
 	Migration Migration
 	Metrics   objects.Node
 	Tunnels   Tunnels
+	// LastBackup is shared by the management port, which sets it, and the metrics port.
+	LastBackup *LastBackup
 	// ControlSecret returns the credential of the local CLI. If it is empty, no request can authenticate with
 	// it.
 	ControlSecret func() string

@@ -240,6 +240,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		Tunnels:   tunnel.Service{Cluster: c, Config: config},
 		Migration: migrator, ControlSecret: func() string { return n.controlSecret },
 		AwaitsPeers: func() bool { return membership.AwaitsPeers(c.WaitingReason()) },
+		LastBackup:  management.ReadLastBackup(n.cfg.DataDir),
 	}
 }
 

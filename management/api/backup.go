@@ -12,6 +12,8 @@ import (
 const (
 	BackupPath  = "/api/warren/backup"
 	RestorePath = "/api/warren/restore"
+	// BackupStoredPath takes the report that a good backup has been stored.
+	BackupStoredPath = "/api/warren/backup/stored"
 	// ComparePath tells a restore which parts of a backup the cluster does not need.
 	ComparePath = "/api/warren/restore/compare"
 )

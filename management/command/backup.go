@@ -22,6 +22,8 @@ const (
 	backupTimeoutSeconds = 24 * 60 * 60
 	// defaultBackupRate is the default read rate of a backup, in MiB per second.
 	defaultBackupRate = 20
+	// storedReportTimeout limits the report that follows a backup.
+	storedReportTimeout = 10 * time.Second
 )
 
 func backupCommands() []Command {
@@ -92,6 +94,7 @@ func writeBackup(ctx context.Context, l *Line) error {
 		}
 		l.warnIfOutdated(&contents.Source)
 		l.warnAboutOmitted(contents.Omitted)
+		l.reportStored(ctx, contents)
 		return nil
 	}
 	contents, bytes, err := saveBackup(filepath.Dir(path), filepath.Base(path), download, func(c *backup.Contents) string {
@@ -109,10 +112,21 @@ func writeBackup(ctx context.Context, l *Line) error {
 	l.warnIfOutdated(&contents.Source)
 	l.warnAboutOmitted(contents.Omitted)
 	l.summarizeOmitted(contents.Omitted)
+	l.reportStored(ctx, contents)
 	if keep > 0 {
 		return removeOldBackups(path, keep)
 	}
 	return nil
+}
+
+// reportStored tells a node about a backup that is complete and up to date, for its metrics.
+func (l *Line) reportStored(ctx context.Context, contents *backup.Contents) {
+	if contents.Partial || contents.Source.Warning() != "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, storedReportTimeout)
+	defer cancel()
+	_, _ = l.Nodes.Upload(ctx, api.BackupStoredPath, nil) // an older node lacks the route, and the backup is good anyway
 }
 
 // isCompleteBackup reports whether a file begins like a backup that omits nothing.

@@ -29,12 +29,11 @@ func upgradeCommands() []Command {
 	return []Command{
 		{
 			Name: "await_online_quorum_plus_one", Group: GroupCluster,
-			Help:       "Wait until the node can stop without any queue losing its majority",
-			Details:    "Run this command before you stop each node in a rolling restart or upgrade.",
+			Help: "Wait until the node can stop without any queue losing its majority",
+			Details: "Run this command before you stop each node in a rolling restart or upgrade.\n" +
+				"In a Kubernetes pod, the wait also ends when the Service that " + headlessServiceVariable + " names is deleted. That Service must publish pods that are not ready.",
 			NodeScoped: true,
-			Local: func(ctx context.Context, l *Line) error {
-				return Await(ctx, func() error { return checkQuorumCritical(ctx, l) })
-			},
+			Local:      awaitQuorumPlusOne,
 		},
 		{
 			Name: "check_if_node_is_quorum_critical", Group: GroupChecks,
@@ -137,6 +136,18 @@ func printOnly(message string) func(context.Context, *Line) error {
 func (t nodeTask) listCriticalGroups(ctx context.Context) (api.Reply, error) {
 	groups, err := t.status.Critical(ctx)
 	return api.Reply{Rows: []api.Row{{"node": t.status.Stats().Node, "groups": groups}}}, err
+}
+
+func awaitQuorumPlusOne(ctx context.Context, l *Line) error {
+	service := ownHeadlessService()
+	return Await(ctx, func() error {
+		err := checkQuorumCritical(ctx, l)
+		if err != nil && service.isDeleted(ctx) {
+			l.Print.Summaryf("The cluster's Service was deleted, so its stopped nodes do not return")
+			return nil
+		}
+		return err
+	})
 }
 
 func checkQuorumCritical(ctx context.Context, l *Line) error {
