@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: bd116faa793d3bc4d8c1ea75facf016b3e92d3589c2e5f53cc3478a040a3de85
+# Chart: 0aeb9fa38bc49c0abbf6a75c9122b933e499c1ae1ee17497853055ed8108e914
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -20,21 +20,23 @@ spec:
     matchLabels:
       app.kubernetes.io/name: warren
       app.kubernetes.io/instance: warren
-
 ---
 apiVersion: v1
 kind: Secret
 metadata:
-  name: warren-configuration
+  name: warren-configuration-141380bfa6
   labels:
     app.kubernetes.io/instance: warren
     app.kubernetes.io/name: warren
+  annotations:
+    # Argo CD cannot look up which files the pods use. With this, it deletes old ones only after the rollout.
+    argocd.argoproj.io/sync-options: PruneLast=true
 stringData:
   10-kubernetes.conf: |
     cluster_name = warren
     cluster_formation.peer_discovery_backend = k8s
     cluster_formation.target_cluster_size_hint = 3
-
+    cluster.replace_lost = auto
 ---
 # For clients.
 apiVersion: v1
@@ -56,7 +58,6 @@ spec:
     - name: http
       port: 15672
       targetPort: http
-
 ---
 # For Prometheus, peer discovery and the nodes' advertised stream addresses. It includes pods that are not ready yet.
 apiVersion: v1
@@ -80,7 +81,24 @@ spec:
     - name: metrics
       port: 15692
       targetPort: metrics
-
+---
+# For backups and restores, which need the cluster port of a pod that is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: warren-ready
+  labels:
+    app.kubernetes.io/instance: warren
+    app.kubernetes.io/name: warren
+spec:
+  clusterIP: None
+  selector:
+    app.kubernetes.io/name: warren
+    app.kubernetes.io/instance: warren
+  ports:
+    - name: cluster
+      port: 25672
+      targetPort: cluster
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -158,6 +176,9 @@ spec:
           env:
             - name: WARREN_CONFIG
               value: /etc/warren
+            # Once an uninstallation has deleted this Service, a stopping pod does not wait for the others.
+            - name: WARREN_HEADLESS_SERVICE
+              value: warren-nodes
             # Kubernetes 1.35 and later copy this label from the pod's host. Without it, the variable is empty.
             - name: WARREN_ZONE
               valueFrom:
@@ -233,7 +254,7 @@ spec:
       volumes:
         - name: configuration
           secret:
-            secretName: warren-configuration
+            secretName: warren-configuration-141380bfa6
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -366,6 +366,19 @@ groups:
           description: >-
             Replace {{ $labels.file }} (port {{ $labels.port }}), then run `warren ctl reload_tls` on the node.
 
+      # Only one node learns of each backup, and it may be down. The Helm chart replaces the 26 hours to fit its schedule.
+      - alert: WarrenBackupTooOld
+        expr: >-
+          time() - max by (cluster, namespace, service)
+          (max_over_time(warren_backup_last_success_timestamp_seconds{job="warren"}[26h]) > 0) > 26 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenbackuptooold
+          summary: "The last good backup is {{ $value | humanizeDuration }} old"
+          description: >-
+            The scheduled backups fail, do not run, or are partial or outdated. Read the output of the latest one.
+
       - alert: WarrenNodesNotScraped
         expr: absent(up{job="warren"})
         for: 5m

@@ -87,3 +87,15 @@ tests:
       - expr: 'count by (link) (ALERTS{alertname="WarrenLinkStuck",alertstate="firing"})'
         eval_time: 10m
         exp_samples: [{labels: '{link="blocked"}', value: 1}]
+
+  - name: the newest backup counts although its node is down, and a cluster without backups is not reported
+    interval: 5m
+    input_series:
+      - {series: 'warren_backup_last_success_timestamp_seconds{job="warren",cluster="a",instance="1"}', values: "1x330"}
+      - {series: 'warren_backup_last_success_timestamp_seconds{job="warren",cluster="a",instance="2"}', values: "0x288 86400"}
+      - {series: 'warren_backup_last_success_timestamp_seconds{job="warren",cluster="b"}', values: "1x330"}
+      - {series: 'warren_backup_last_success_timestamp_seconds{job="warren",cluster="c"}', values: "0x330"}
+    promql_expr_test:
+      - expr: 'count by (cluster) (ALERTS{alertname="WarrenBackupTooOld",alertstate="firing"})'
+        eval_time: 27h
+        exp_samples: [{labels: '{cluster="b"}', value: 1}]

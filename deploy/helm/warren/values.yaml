@@ -37,6 +37,8 @@ mqtt: false
 # Additional configuration, in the syntax of rabbitmq.conf. The ports of listeners that it or extraEnv
 # enables are added to the pods, the Service and the NetworkPolicy.
 configuration: ""
+# Check the configuration, the definitions and the variables in a Job before each upgrade.
+checkConfiguration: true
 # Ports of listeners that the chart cannot see, such as those from extraEnvFrom. For example: {stomp: 61613}.
 extraPorts: {}
 # Definitions in JSON, as RabbitMQ exports them. They are imported when a node starts.
@@ -75,8 +77,16 @@ backup:
   size: 50Gi
   # Name of an existing PersistentVolumeClaim to use instead.
   existingClaim: ""
-  # Name of a Secret with an administrator's username and password. If empty, the first user is used.
+  # Name of a Secret with an administrator's username and password. If empty, the cluster secret or the first user is used.
   existingSecret: ""
+  # Age of the last good backup that raises an alert. If null, it is two hours more than the day, week, month or year
+  # with which the schedule repeats.
+  maxAgeHours: null
+
+# For RabbitMQ's Messaging Topology Operator, whose connectionSecret is the Secret that the chart generates.
+topologyOperator:
+  # Other namespaces whose resources may use that Secret, or ["*"].
+  allowedNamespaces: []
 
 # Install the cluster as the warm standby of another. This applies only when the cluster is bootstrapped.
 standby:
@@ -146,11 +156,11 @@ openShift: false
 serviceAccountName: ""
 priorityClassName: ""
 
-# The pods that take a backup or check a rollback.
+# The pods that take a backup, or check an upgrade or a rollback.
 jobs:
   # They override podAnnotations, for example to omit a sidecar that would keep a Job from ending.
   podAnnotations: {}
-  # By default, they request 100m of CPU and 64Mi of memory, and have no limits.
+  # By default, they request 100m of CPU and 64Mi of memory, and have no limits. The check of an upgrade has the nodes' limits.
   resources: {}
 
 # Pods are spread evenly over hosts. ScheduleAnyway makes that a preference, DoNotSchedule a requirement.

@@ -51,6 +51,7 @@ var incidents = map[string]func(*lab){
 	"WarrenTwoPrimaries":              twoPrimaries,
 	"WarrenNeitherPrimaryNorStandby":  supersededPrimary,
 	"WarrenCertificateEnds":           expiringCertificate,
+	"WarrenBackupTooOld":              missedBackups,
 	"WarrenNodesNotScraped":           allPodsDeleted,
 	"WarrenQueuesNotScraped":          missingScrapeJob,
 }

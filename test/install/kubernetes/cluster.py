@@ -5,7 +5,7 @@ import http.server
 import json
 
 KINDS = {
-    "v1": ["Secret", "Service"],
+    "v1": ["Pod", "Secret", "Service"],
     "apps/v1": ["StatefulSet"],
     "policy/v1": ["PodDisruptionBudget"],
 }
@@ -30,6 +30,17 @@ ANSWERS = {
         "kind": "Secret",
         "metadata": METADATA,
         "data": {"username": OLD, "password": OLD, "cluster-secret": OLD},
+    },
+    "/api/v1/namespaces/default/pods/warren-0": {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "spec": {"volumes": [{"name": "configuration", "secret": {"secretName": "warren-configuration"}}]},
+    },
+    "/api/v1/namespaces/default/secrets/warren-configuration": {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": METADATA | {"name": "warren-configuration"},
+        "data": {"old.conf": OLD},
     },
     "/apis/apps/v1/namespaces/default/statefulsets/warren": {
         "apiVersion": "apps/v1",

@@ -1,5 +1,6 @@
 """Checks the objects that the chart renders. The arguments are the command that renders the chart."""
 
+import base64
 import json
 import pathlib
 import re
@@ -19,14 +20,15 @@ def render(name="warren", **values):
     return [o for o in yaml.safe_load_all(text) if o]
 
 
-def only(kind, objects):
-    (found,) = (o for o in objects if o["kind"] == kind)
+def only(kind, objects, name=".*"):
+    (found,) = (o for o in objects if o["kind"] == kind and re.fullmatch(name, o["metadata"]["name"]))
     return found
 
 
 def pods(objects):
-    """Returns the pod templates of the nodes, the backup and the rollback check."""
-    owners = only("StatefulSet", objects), only("CronJob", objects)["spec"]["jobTemplate"], only("Job", objects)
+    """Returns the pod templates of the nodes, the backup and the Jobs."""
+    jobs = (o for o in objects if o["kind"] == "Job")
+    owners = only("StatefulSet", objects), only("CronJob", objects)["spec"]["jobTemplate"], *jobs
     return [owner["spec"]["template"] for owner in owners]
 
 
@@ -222,10 +224,10 @@ class Pods(unittest.TestCase):
 
     def test_jobs_override_annotations(self):
         objects = render(podAnnotations={"mesh": "on"}, jobs={"podAnnotations": {"mesh": "off"}}, **EVERYTHING)
-        self.assertEqual([pod["metadata"]["annotations"]["mesh"] for pod in pods(objects)], ["on", "off", "off"])
+        self.assertEqual([pod["metadata"]["annotations"]["mesh"] for pod in pods(objects)], ["on"] + 4 * ["off"])
 
     def test_rollback_check_knows_the_size_of_its_revision(self):
-        job = only("Job", render(replicas=5))
+        job = only("Job", render(replicas=5), "warren-rollback")
         self.assertEqual(job["metadata"]["annotations"]["helm.sh/hook"], "pre-rollback")
         addresses = {"FIRST_POD": "warren-0.warren-nodes:15692", "SURPLUS_POD": "warren-5.warren-nodes:15692"}
         want = env(REPLICAS="5", CLUSTER="warren:15672", **addresses)
@@ -273,6 +275,72 @@ class Monitoring(unittest.TestCase):
         monitor = only("ServiceMonitor", render(serviceMonitor={"enabled": True, "basicAuthSecret": "scraper"}))
         for endpoint in monitor["spec"]["endpoints"]:
             self.assertEqual(endpoint["basicAuth"]["password"], {"name": "scraper", "key": "password"})
+
+
+class Configuration(unittest.TestCase):
+    def test_each_content_has_its_own_secret(self):
+        hint = "cluster_formation.target_cluster_size_hint = "
+        sets = {}, {"configuration": hint + "3"}, {"configuration": hint + "5"}, {"definitions": "{}"}, {"mqtt": True}
+        self.assertEqual(len({Release(**values).pod["volumes"][0]["secret"]["secretName"] for values in sets}), len(sets))
+
+    def test_scaling_restarts_no_pod(self):
+        self.assertEqual(Release(replicas=3).pod, Release(replicas=5).pod)
+
+    def test_check_reads_what_a_node_reads(self):
+        extras = {"extraEnv": env(A="b"), "extraEnvFrom": [{"secretRef": {"name": "a"}}], "extraVolumes": [{"name": "a"}]}
+        objects = render(existingSecret="own", tlsSecret="tls", configuration="a = b", definitions="{}", **extras)
+        owners = only("StatefulSet", objects), only("Job", objects, "warren-check")
+        node, check = (owner["spec"]["template"]["spec"] for owner in owners)
+        for field in "name", "image", "env", "envFrom", "volumeMounts":
+            self.assertEqual(check["containers"][0][field], node["containers"][0][field])
+        self.assertEqual(check["volumes"][2:], node["volumes"][1:])
+        names = (volume["secret"]["secretName"] for volume in (check["volumes"][1], node["volumes"][0]))
+        self.assertEqual(*(only("Secret", objects, name)["stringData"] for name in names))
+
+    def test_check_can_be_left_out(self):
+        self.assertNotIn(("Job", "warren-check"), Release(checkConfiguration=False).specs)
+
+    def test_connection_secret_names_an_open_port(self):
+        https = "management.ssl.port = 8443\n"
+        for configuration, want in {
+            "": "http://warren.default.svc:15672",
+            "management.ssl.certfile = /a": "https://warren.default.svc:15671",
+            https: "https://warren.default.svc:8443",
+            https + "management.tcp.port = 15672": "http://warren.default.svc:15672",
+            https + "management.tcp.port = 15672\nmanagement.tcp.ip = 127.0.0.1": "https://warren.default.svc:8443",
+        }.items():
+            secret = only("Secret", render(configuration=configuration), "warren")
+            self.assertEqual(base64.b64decode(secret["data"]["uri"]).decode(), want)
+
+    def test_connection_secret_admits_namespaces(self):
+        secret = only("Secret", render(topologyOperator={"allowedNamespaces": ["a", "b"]}), "warren")
+        self.assertEqual(secret["metadata"]["annotations"]["rabbitmq.com/topology-allowed-namespaces"], "a,b")
+
+
+class Backups(unittest.TestCase):
+    def alerts(self, **backup):
+        rule = only("PrometheusRule", render(serviceMonitor={"enabled": True}, backup=backup))
+        return [alert for alert in rule["spec"]["groups"][0]["rules"] if alert["alert"] == "WarrenBackupTooOld"]
+
+    def test_alert_follows_the_schedule(self):
+        limits = {"15 3 * * *": 26, "@hourly": 26, "@every 48h": 50, "0 3 * * 1-5": 170, "0 3 1 * *": 746, "0 0 1 1 *": 8786}
+        for schedule, hours in limits.items():
+            old, never = self.alerts(schedule=schedule)
+            self.assertIn(f"[{hours}h]) > 0) > {hours} * 3600", old["expr"])
+            self.assertEqual(never["for"], f"{hours}h")
+
+    def test_alert_needs_a_schedule_or_an_age(self):
+        self.assertEqual(self.alerts(), [])
+        self.assertIn("> 3 * 3600", self.alerts(maxAgeHours=3)[0]["expr"])
+
+    def test_network_policy_admits_the_job(self):
+        objects = render(**EVERYTHING)
+        sources = only("NetworkPolicy", objects)["spec"]["ingress"][1]["from"]
+        self.assertIn({"podSelector": {"matchLabels": pods(objects)[1]["metadata"]["labels"]}}, sources)
+
+    def test_changed_binding_job_has_a_new_name(self):
+        jobs = (only("Job", render(image={"tag": tag}, **EVERYTHING), "warren-bind-.*") for tag in "ab")
+        self.assertNotEqual(*(job["metadata"]["name"] for job in jobs))
 
 
 class Standby(unittest.TestCase):

@@ -16,6 +16,9 @@ uses the result as a label. The hash keeps different names apart.
 {{- else if lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "replicas" 0 }}
   {{- /* Kubernetes accepts some such names, and has created this one's pods. */}}
   {{- $name }}
+{{- else if lookup "v1" "Pod" .Release.Namespace (printf "%s-0" $name) }}
+  {{- /* Its StatefulSet is being replaced, for larger volumes. */}}
+  {{- $name }}
 {{- else }}
   {{- $valid }}
 {{- end }}
@@ -52,6 +55,7 @@ app.kubernetes.io/instance: {{ toYaml .Release.Name }}
 cluster_name = {{ include "warren.name" . }}
 cluster_formation.peer_discovery_backend = k8s
 cluster_formation.target_cluster_size_hint = {{ .Values.replicas }}
+cluster.replace_lost = auto
 {{- if .Values.tlsSecret }}
 listeners.ssl.default = 5671
 ssl_options.certfile = /etc/warren-tls/tls.crt

@@ -93,3 +93,24 @@ the node does not open, which is harmless.
 {{- end }}
 {{- toYaml $ports }}
 {{- end }}
+
+{{/*
+The URL of the HTTP API. The argument is a list of the root context and a name of the Service. HTTPS closes the plain
+port, unless the configuration opens that port too.
+*/}}
+{{- define "warren.managementURL" -}}
+{{- $root := first . }}
+{{- $https := dig "management.ssl" "" "" (include "warren.listeners" $root | fromJson) | replace "default" "15671" | regexFind `[0-9]+$` }}
+{{- $plain := regexFindAll `(?m)^\s*management\.tcp\.(port|ip|listen)\s*=[^#\n]*` ($root.Values.configuration | default "") -1 | join " " }}
+{{- range $root.Values.extraEnv }}
+  {{- if and .value (eq .name "WARREN_HTTP_LISTEN") }}
+    {{- $plain = .value }}
+  {{- end }}
+{{- end }}
+{{- $isPlainOpen := and $plain (not (regexMatch `127\.0\.0\.1|::1\b|localhost|none` $plain)) }}
+{{- if and $https (not $isPlainOpen) -}}
+https://{{ last . }}:{{ $https }}
+{{- else -}}
+http://{{ last . }}:15672
+{{- end }}
+{{- end }}

@@ -46,14 +46,22 @@ spec:
 {{- $disabled := $rule.disabled | default list }}
 {{- $unknown := $disabled }}
 {{- $alerts := list }}
+{{- $backupHours := include "warren.backupMaxAge" . }}
 {{- range $group.rules }}
   {{- $unknown = without $unknown .alert }}
   {{- $_ := mergeOverwrite .labels ($rule.alertLabels | default dict) }}
   {{- if $rule.runbookURL }}
     {{- $_ := set .annotations "runbook_url" (printf "%s#%s" $rule.runbookURL (lower .alert)) }}
   {{- end }}
-  {{- if not (has .alert $disabled) }}
+  {{- if has .alert $disabled }}
+  {{- else if ne .alert "WarrenBackupTooOld" }}
     {{- $alerts = append $alerts . }}
+  {{- else if $backupHours }}
+    {{- $_ := set . "expr" (.expr | replace "[26h]" (printf "[%sh]" $backupHours) | replace "26 * 3600" (printf "%s * 3600" $backupHours)) }}
+    {{- /* The chart knows that backups are expected, so it also reports that the first one is overdue. */}}
+    {{- $never := printf `max by (cluster, namespace, service) (warren_backup_last_success_timestamp_seconds%s"warren"}) == 0` $scope }}
+    {{- $first := dict "expr" $never "for" (printf "%sh" $backupHours) "labels" (dict "backup" "none") "annotations" (dict "summary" "No backup has succeeded") }}
+    {{- $alerts = concat $alerts (list . (mergeOverwrite (deepCopy .) $first)) }}
   {{- end }}
 {{- end }}
 {{- if $unknown }}

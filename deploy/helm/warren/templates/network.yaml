@@ -21,6 +21,10 @@ spec:
     - from:
         - podSelector:
             matchLabels: {{- include "warren.selector" . | nindent 14 }}
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: {{ .Chart.Name }}-backup
+              app.kubernetes.io/instance: {{ toYaml .Release.Name }}
       ports:
         - port: 25672
         - port: 25672

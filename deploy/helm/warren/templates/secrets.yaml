@@ -8,23 +8,13 @@ metadata:
   annotations:
     # Kept after an uninstall, like the volumes: it holds the credentials of the cluster stored in them.
     helm.sh/resource-policy: keep
+    {{- with (.Values.topologyOperator).allowedNamespaces }}
+    rabbitmq.com/topology-allowed-namespaces: {{ join "," . | quote }}
+    {{- end }}
 data:
   username: {{ get $kept "username" | default (b64enc .Values.username) }}
   password: {{ get $kept "password" | default (randAlphaNum 32 | b64enc) }}
   cluster-secret: {{ get $kept "cluster-secret" | default (randAlphaNum 32 | b64enc) }}
----
+  # With this key, the Secret is a connectionSecret for RabbitMQ's Messaging Topology Operator.
+  uri: {{ include "warren.managementURL" (list . (printf "%s.%s.svc" (include "warren.name" .) .Release.Namespace)) | b64enc }}
 {{- end }}
-apiVersion: v1
-kind: Secret
-metadata:
-  name: {{ include "warren.name" . }}-configuration
-  labels: {{- include "warren.labels" . | nindent 4 }}
-stringData:
-  10-kubernetes.conf: |
-    {{- include "warren.configuration" . | nindent 4 }}
-  {{- with .Values.configuration }}
-  20-values.conf: {{ toJson . }}
-  {{- end }}
-  {{- with .Values.definitions }}
-  definitions.json: {{ toJson . }}
-  {{- end }}

@@ -41,3 +41,17 @@ spec:
       targetPort: {{ .name }}
     {{- end }}
     {{- end }}
+---
+# For backups and restores, which need the cluster port of a pod that is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "warren.name" . }}-ready
+  labels: {{- include "warren.labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  selector: {{- include "warren.selector" . | nindent 4 }}
+  ports:
+    - name: cluster
+      port: 25672
+      targetPort: cluster

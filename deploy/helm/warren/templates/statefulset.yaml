@@ -68,52 +68,7 @@ spec:
         - name: warren
           {{- include "warren.container" . | nindent 10 }}
           args: [server]
-          env:
-            - name: WARREN_CONFIG
-              value: /etc/warren
-            {{- if not (has "WARREN_ZONE" $extraVariables) }}
-            # Kubernetes 1.35 and later copy this label from the pod's host. Without it, the variable is empty.
-            - name: WARREN_ZONE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
-            {{- end }}
-            {{- if .Values.holdFeatureLevel }}
-            - name: WARREN_HOLD_FEATURE_LEVEL
-              value: "true"
-            {{- end }}
-            {{- with .Values.raftReplicas }}
-            - name: WARREN_REPLICAS
-              value: {{ quote . }}
-            {{- end }}
-            {{- if .Values.definitions }}
-            - name: WARREN_KEEP_DEFAULT_USER
-              value: "true"
-            {{- end }}
-            {{- with (.Values.standby).existingSecret }}
-            - name: WARREN_STANDBY_FOLLOW
-              valueFrom:
-                secretKeyRef:
-                  name: {{ quote . }}
-                  key: url
-            {{- end }}
-            {{- if (.Values.standby).allowHTTP }}
-            - name: WARREN_STANDBY_ALLOW_HTTP
-              value: "true"
-            {{- end }}
-            {{- range $variable, $key := dict "RABBITMQ_DEFAULT_USER" "username" "RABBITMQ_DEFAULT_PASS" "password" "WARREN_SECRET" "cluster-secret" }}
-            - name: {{ $variable }}
-              valueFrom:
-                secretKeyRef:
-                  name: {{ include "warren.secret" $ }}
-                  key: {{ $key }}
-            {{- end }}
-            {{- with .Values.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-          {{- with .Values.extraEnvFrom }}
-          envFrom: {{- toYaml . | nindent 12 }}
-          {{- end }}
+          {{- include "warren.environment" (list . false) | nindent 10 }}
           ports:
             {{- range include "warren.ports" . | fromYamlArray }}
             - name: {{ .name }}
@@ -155,32 +110,8 @@ spec:
               exec:
                 command: [/usr/bin/warren, ctl, await_online_quorum_plus_one, --timeout, "{{ sub .Values.terminationGracePeriodSeconds 60 }}"]
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          volumeMounts:
-            - name: data
-              mountPath: /var/lib/warren
-            - name: configuration
-              mountPath: /etc/warren
-              readOnly: true
-            {{- if .Values.tlsSecret }}
-            - name: tls
-              mountPath: /etc/warren-tls
-              readOnly: true
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-      volumes:
-        - name: configuration
-          secret:
-            secretName: {{ include "warren.name" . }}-configuration
-        {{- with .Values.tlsSecret }}
-        - name: tls
-          secret:
-            secretName: {{ . }}
-        {{- end }}
-        {{- with .Values.extraVolumes }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+          volumeMounts: {{- include "warren.mounts" . | nindent 12 }}
+      volumes: {{- include "warren.volumes" (list . (include "warren.filesSecret" .)) | nindent 8 }}
   volumeClaimTemplates:
     - metadata:
         name: data
