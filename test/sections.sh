@@ -64,6 +64,7 @@ section nightly bitrot 'flipped bits in every file of a node (TRIALS=20)'
 section nightly restart 'a rolling restart under load'
 section nightly restores 'the same as volumes, 50 times'
 section nightly growth 'a cluster that grows, shrinks, changes its replicas, and loses nodes or a zone'
+section nightly platform 'the package under systemd and the chart under Kubernetes, in a guest (needs root and micromamba)'
 section nightly scale 'the scale and write amplification benchmarks, at small sizes'
 section nightly comparison 'the speed of ordinary applications, against earlier releases (OLD=) and RABBITMQ='
 section nightly standby 'first copies of 5 GB and of 20 000 queues, and a frozen, slow or full standby, on nodes of 256 MiB'
@@ -78,6 +79,7 @@ CLIENTS=test/compat/clients
 OTHER_SYSTEMS=(linux/arm darwin/arm64 windows/amd64) # linux/arm64 has no code that linux/amd64 and linux/arm lack
 OLDER_RELEASES=(88c2523 16017af5 d688ae40 047a5a00)
 COMPARED_RELEASES=d688ae40,047a5a00 # ordinary applications must be about as fast as on the best of these
+PLATFORM_RELEASE=047a5a00          # the package and the chart are upgraded from this one
 TEST_TAGS=browser,external,fixtures,nightly
 # These tests are modules of their own, so that Warren does not require their tools. ./... omits them.
 TEST_MODULES=(internal/tidy test/compat/goapi test/install/alerts test/install/up test/page)
@@ -428,6 +430,17 @@ section_volumes() { process_test -timeout 45m ./test/faults/volumes; }
 section_restores() { RESTORES=${RESTORES:-50} section_volumes; }
 
 section_growth() { process_test -timeout 30m ./test/faults/growth; }
+
+section_platform() {
+	local work status=0
+	[ "$(id -u)" -eq 0 ] && [ -c /dev/net/tun ] || skip 'the guest' 'needs root and /dev/net/tun' || return
+	needs apt-get && needs micromamba || return
+	installs ip iproute2 && installs ssh openssh-client && installs gcc gcc && installs mkfs.ext4 e2fsprogs && installs openssl openssl || return
+	work=$(mktemp -d /var/tmp/warren-rig.XXXX) || return
+	WORK=$work HELM='' PYTHON='' test/platform/run $PLATFORM_RELEASE || status=1
+	if [ $status -eq 0 ]; then rm -rf --one-file-system "$work"; else echo "The logs are in $work/log."; fi
+	return $status
+}
 
 # TIME is meant for the search section, but test/bench/scale reads it too.
 section_scale() { TIME='' AMPLIFICATION=100000 process_test -p 1 -timeout 1h -skip TestStandbyBounds ./test/bench/scale ./test/bench/amplification; }
