@@ -5,13 +5,19 @@ package recover
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"syscall"
+
+	"warren/cluster/identity"
 )
 
-// checkOwner fails unless the current user owns dir. Otherwise the node could not read the files that
-// recovery writes.
+// checkOwner fails unless the current user owns the node's files in dir. Otherwise the node could not read the files
+// that recovery writes. The directory itself may belong to root, as a volume in Kubernetes does.
 func checkOwner(dir string) error {
-	info, err := os.Stat(dir)
+	info, err := os.Stat(filepath.Join(dir, identity.FileName))
+	if err != nil { // the directory may be closed to this user
+		info, err = os.Stat(dir)
+	}
 	if err != nil {
 		return err
 	}
