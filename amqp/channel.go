@@ -19,6 +19,7 @@ const (
 	methodClose          = 40
 	methodChannelCloseOk = 41
 
+	methodCancel  = 30
 	methodPublish = 40
 	methodAck     = 80
 	methodReject  = 90

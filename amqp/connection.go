@@ -16,10 +16,6 @@ import (
 	"warren/mq"
 )
 
-// orphanedPublishTimeout is how long a client's publishes may make no progress after the client has gone.
-// The wait is limited because it also delays requeueing the connection's unacknowledged messages.
-const orphanedPublishTimeout = 30 * time.Second
-
 // pauseTimeout is how long a closing connection waits for deliveries to its consumers to stop.
 const pauseTimeout = 4 * time.Second
 
@@ -98,13 +94,9 @@ func (c *conn) serve() {
 	var writer sync.WaitGroup
 	writer.Go(func() {
 		defer c.Recover("writer")
-		if c.out.Run(w.encode, frontend.Keepalive{Frame: heartbeatFrame, Tick: tick}) == nil {
-			return
+		if c.out.Run(w.encode, frontend.Keepalive{Frame: heartbeatFrame, Tick: tick}) != nil {
+			c.ReportWriteFailure() // the reader logs it
 		}
-		c.CloseSocket() // the reader logs the failure
-		// The reader notices the failure, unless it is waiting for the broker.
-		defer c.CancelWhenStalled(orphanedPublishTimeout)()
-		<-c.Context().Done()
 	})
 	c.readLoop()
 	c.clientLeft.Store(c.closedByClient || c.disconnected)
@@ -252,7 +244,7 @@ func (c *conn) setCloseDeadline() { c.SetWriteDeadline(time.Now().Add(c.Config.C
 func (c *conn) Close(reason *mq.Error) { c.closeWithError(reason, 0, 0) }
 
 // drainChannels waits up to CloseTimeout for busy channels to handle the frames received before the close. If
-// a channel is publishing without confirms, it waits until there is no progress for orphanedPublishTimeout,
+// a channel is publishing without confirms, it waits until there is no progress for frontend.OrphanTimeout,
 // because the client would not learn that those messages were lost.
 func (c *conn) drainChannels() {
 	defer c.Recover("finish")
@@ -265,7 +257,7 @@ func (c *conn) drainChannels() {
 		c.AwaitBacklog()
 		close(done)
 	}()
-	defer c.CancelWhenStalled(orphanedPublishTimeout)()
+	defer c.CancelWhenStalled(frontend.OrphanTimeout)()
 	for c.Context().Err() == nil {
 		select {
 		case <-done:

@@ -49,6 +49,8 @@ func (s *slot) reserveForFrame(f *wire.Frame) bool {
 	if err != nil {
 		if c.Context().Err() == nil {
 			c.closeWithError(c.ClientError(err, "basic.publish"), classBasic, methodPublish)
+		} else if !s.backlog.Busy() {
+			s.discardFrame(*f)
 		}
 		c.Interrupt()
 		return false

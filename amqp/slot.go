@@ -200,6 +200,11 @@ func (s *slot) processFrame(f wire.Frame) error {
 	if s.ch == nil && !isChannelOpen(f) {
 		return s.rejectUnlessJustClosed(f)
 	}
+	if s.conn.HasOrphans() && !mayPassOrphans(class, method) {
+		if err := s.conn.AwaitOrphans(); err != nil {
+			return err
+		}
+	}
 	if ok && class == classBasic {
 		switch method {
 		case methodPublish:
@@ -213,6 +218,12 @@ func (s *slot) processFrame(f wire.Frame) error {
 		return err
 	}
 	return s.handleMethod(m)
+}
+
+// mayPassOrphans reports whether a method may take effect while earlier messages of a client that has gone still wait.
+// A further publish waits behind them, and the others do no more than the end of the connection.
+func mayPassOrphans(class, method uint16) bool {
+	return class == classChannel || class == classBasic && (method == methodPublish || method == methodCancel)
 }
 
 // handleFrameWhileClosing ignores frames between the server's channel.close and the client's close-ok

@@ -88,6 +88,17 @@ type DirectSession interface {
 	StartGet(origin *mq.Origin, queue string, noAck bool) (finish func(context.Context) (mq.Delivery, bool, error), ready bool)
 }
 
+// AlarmWaiter waits for an alarm by calling awaitEnd, or returns an error. It may keep awaitEnd.
+type AlarmWaiter = func(ctx context.Context, awaitEnd func(context.Context) error) error
+
+// orphanSession is a BrokerSession whose blocked messages can wait without their connection.
+type orphanSession interface {
+	// PublishWith is like Publish, but leaves the wait for an alarm to waiter. It returns an error of waiter unchanged,
+	// and has then had no effect. It may be called after Close, and so may Flush.
+	PublishWith(ctx context.Context, p *mq.Publish, waiter AlarmWaiter) (mq.Outcome, error)
+	Flush()
+}
+
 // BrokerSession extends Session with the methods that a protocol must not call directly. Conn and Channel
 // wrap them to apply limits, to list connections and consumers, and to count messages.
 type BrokerSession interface {

@@ -42,7 +42,7 @@ var ErrNoMemoryForChannel = mq.NoMemoryFor("channel")
 // must not be in use. fillState supplies the protocol's part of the channel's state, and may be called from
 // any goroutine.
 func (c *Conn) OpenChannel(number uint16, fillState func(*ChannelState)) (*Channel, error) {
-	if c.Config.Budget.Backstop().Exhausted() { // waiting would stop the acknowledgements of other channels
+	if !c.hasMemoryForChannel() {
 		return nil, ErrNoMemoryForChannel
 	}
 	if err := c.session.OpenChannel(c.ctx); err != nil {
@@ -109,8 +109,8 @@ func (ch *Channel) markClosed() bool {
 // Consume starts a consumer and registers it under the client's tag; see BrokerSession.Consume.
 func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
 	spec.Origin = &ch.Origin
-	if !ch.conn.Config.Budget.Backstop().Admit(ctx) {
-		return 0, mq.NoMemoryFor("consumer")
+	if err := ch.conn.AdmitConsumers(ctx, 1); err != nil {
+		return 0, err
 	}
 	spec.Tag, spec.MaxMessageBytes = tag, int(ch.conn.Config.MaxMessageBytes)
 	return ch.addConsumer(tag, spec, func() (mq.ConsumerID, error) { return ch.conn.session.Consume(ctx, spec, sink) })

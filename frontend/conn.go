@@ -56,6 +56,12 @@ type Conn struct {
 	backlog        backlog
 	txMemory       txMemory
 
+	place        *place // nil unless the connection was admitted as a provisional one
+	departure    departure
+	orphans      atomic.Pointer[orphans] // nil until the first message is to become one
+	keptMessages atomic.Int32            // messages without a confirm that wait with the connection, although the client has gone
+	onAlarm      AlarmWaiter             // awaitAlarmWhilePresent, allocated once
+
 	// The handshake sets these. They do not change after Start.
 	info        ConnectionInfo
 	credentials mq.Credentials // without the password
@@ -97,6 +103,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 	}
 	c.in = input{nc: nc, createdAt: time.Now(), deadline: deadline, quickAck: quickAck(rawSocket(nc))}
 	c.onBlocked, c.publishAccount = c.MarkBlocked, config.Budget.Account(budget.Publishes)
+	c.onAlarm = c.awaitAlarmWhilePresent
 	c.backlog.memory.Account, c.backlog.changed.L = config.Budget.Account(budget.Backlogs), &c.backlog.mu
 	c.SetWriteDeadline(deadline)
 	return c
@@ -232,6 +239,7 @@ func (c *Conn) release() {
 	c.endTurn()
 	c.endReadAhead()
 	c.stopHeartbeats()
+	c.stopStallTimers()
 	c.releaseAllInput()
 	c.CloseSession()
 }

@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"log/slog"
 	"sync"
 	"time"
 
@@ -71,9 +72,13 @@ func (c *Conn) reportDrop(reason *mq.Error) {
 }
 
 func (c *Conn) countDrop(reason string) {
-	total := c.server.counters.unconfirmedDropped.Add(1)
-	if c.server.dropLog.allow(time.Now()) {
-		c.Log.Warn("dropped a publish without a confirm", "reason", reason, "user", c.User(), "vhost", c.VHost(), "total", total)
+	c.server.countDrops(1, c.Log, reason, "user", c.User(), "vhost", c.VHost())
+}
+
+func (s *Server) countDrops(count int, log *slog.Logger, reason string, attrs ...any) {
+	total := s.counters.unconfirmedDropped.Add(uint64(count))
+	if s.dropLog.allow(time.Now()) {
+		log.With(attrs...).Warn("dropped a publish without a confirm", "reason", reason, "total", total)
 	}
 }
 

@@ -23,18 +23,29 @@ type Heartbeats struct {
 	// heartbeats. The socket is closed if the reader stays blocked for Timeout, and at least for
 	// stallTimeoutMin, while the client reads nothing.
 	Stalled func() bool
+	// Probe, if set, queues output that the client ignores, and does not block. It is for a protocol whose writer sends no
+	// heartbeats. Output reveals a client that has closed its socket behind input that the node does not read.
+	Probe func()
 }
 
 // StartHeartbeats starts to enforce h.Timeout, and returns a channel that receives a value every
-// h.Interval. The reader calls it at most once.
+// h.Interval, and for each probe unless h.Probe is set. The reader calls it at most once.
 func (c *Conn) StartHeartbeats(h Heartbeats) <-chan struct{} {
 	c.reservations.isReaderStalled = h.Stalled // must be set before the first call of ReserveInput
+	var due chan struct{}
+	if h.Probe == nil {
+		due = make(chan struct{}, 1)
+		h.Probe = func() { signalHeartbeat(due) }
+	}
+	c.mu.Lock()
+	c.departure.probe, c.departure.heartbeatTimeout = h.Probe, h.Timeout
+	c.mu.Unlock()
 	if h.Interval == 0 && h.Timeout == 0 {
-		return nil
+		return due
 	}
 	m := &heartbeatMonitor{Heartbeats: h, conn: c, checkInterval: cmp.Or(h.Interval, h.Timeout)}
 	if h.Interval > 0 {
-		m.heartbeatDue = make(chan struct{}, 1)
+		m.heartbeatDue = due
 	}
 	if h.Timeout > 0 { // checks must not be further apart than the timeout
 		m.checkInterval = min(m.checkInterval, h.Timeout)
@@ -44,7 +55,14 @@ func (c *Conn) StartHeartbeats(h Heartbeats) <-chan struct{} {
 	m.nextHeartbeatAt, m.lastProgressAt = now.Add(h.Interval), now
 	c.in.heartbeatTimeout = h.Timeout
 	c.in.heartbeatTimer = c.server.wheel.Add(now.Add(m.checkInterval), m.checkHeartbeats)
-	return m.heartbeatDue
+	return due
+}
+
+func signalHeartbeat(due chan<- struct{}) {
+	select {
+	case due <- struct{}{}:
+	default: // the writer is busy, and its frames serve as heartbeats
+	}
 }
 
 func (c *Conn) stopHeartbeats() {
@@ -95,10 +113,7 @@ func (m *heartbeatMonitor) signalIfDue(now time.Time) {
 	if now.Before(m.nextHeartbeatAt) {
 		return
 	}
-	select {
-	case m.heartbeatDue <- struct{}{}:
-	default: // the writer is busy, and its frames serve as heartbeats
-	}
+	signalHeartbeat(m.heartbeatDue)
 	if m.nextHeartbeatAt = m.nextHeartbeatAt.Add(m.Interval); m.nextHeartbeatAt.Before(now) { // the machine was suspended
 		m.nextHeartbeatAt = now.Add(m.Interval)
 	}

@@ -103,6 +103,9 @@ func (c *Conn) readOnce(b []byte) (int, error) {
 	in.bytesReceived.Add(uint64(n))
 	if err != nil {
 		c.server.closeRounds.Wait()
+		if n == 0 && c.isReplaced() {
+			c.forceClose(errReplaced)
+		}
 	}
 	if n == 0 && err != nil && !in.ignoreInterrupt && in.interrupted.Load() {
 		err = ErrInterrupted
@@ -130,6 +133,9 @@ func (c *Conn) Closing() bool { return c.in.interrupted.Load() }
 // that a closing connection can read the client's last frame.
 func (c *Conn) ReadFor(d time.Duration) {
 	c.endReadAhead()
+	if c.isReplaced() { // another client waits for its place
+		d = 0
+	}
 	c.in.ignoreInterrupt, c.in.deadline = c.client != nil, time.Now().Add(d)
 }
 

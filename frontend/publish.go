@@ -71,6 +71,9 @@ func (ch *Channel) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, erro
 // TryPublish passes a counted message to BrokerSession.TryPublish. If the message must wait, the protocol passes
 // it to PublishStaged, usually through a BacklogQueue.
 func (ch *Channel) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	if ch.conn.HasOrphans() {
+		return mq.Throttled, nil
+	}
 	ch.watchForDrop(p)
 	return ch.publish(ctx, p, ch.conn.session.TryPublish)
 }
@@ -93,7 +96,7 @@ func (ch *Channel) Check(ctx context.Context, p *mq.Publish) error {
 // PublishStaged publishes a message that is already counted.
 func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
 	ch.watchForDrop(p)
-	return ch.publish(ctx, p, ch.conn.session.Publish)
+	return ch.publish(ctx, p, ch.publishOrOrphan)
 }
 
 // watchForDrop has the loss of a message without a confirm reported.

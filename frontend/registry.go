@@ -90,6 +90,9 @@ type ConsumerInfo struct {
 func (s *Server) register(c *Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if len(s.conns) == 0 {
+		s.connectionCheck = s.wheel.Add(time.Now().Add(departureCheckInterval), s.checkConnections)
+	}
 	s.conns[c.info.Name] = append(s.conns[c.info.Name], c)
 }
 
@@ -139,25 +142,31 @@ func (s *Server) CloseConnection(name, reason string) (found bool) {
 	return found
 }
 
-// Channels returns the open channels, ordered by connection and number.
-func (s *Server) Channels() (all []ChannelInfo) {
-	for _, c := range s.connections() {
+// Channels returns all that EachChannel yields.
+func (s *Server) Channels() []ChannelInfo { return slices.Collect(s.EachChannel) }
+
+// EachChannel yields the open channels, ordered by connection and number. It makes no list of them, which could take more
+// memory than the channels do.
+func (s *Server) EachChannel(yield func(ChannelInfo) bool) {
+	conns := s.connections()
+	sortby.Func(conns, func(a, b *Conn) int { return cmp.Compare(a.info.ID, b.info.ID) })
+	var state ChannelState
+	for _, c := range conns {
 		connection := c.snapshot()
 		open, _ := c.listChannels()
 		for _, ch := range open {
-			info := ChannelInfo{Connection: connection, Number: ch.number, Consumers: ch.consumerCount(), Messages: ch.stats()}
-			ch.fillState(&info.ChannelState)
-			all = append(all, info)
+			state = ChannelState{}
+			ch.fillState(&state)
+			if !yield(ChannelInfo{ChannelState: state, Connection: connection, Number: ch.number, Consumers: ch.consumerCount(), Messages: ch.stats()}) {
+				return
+			}
 		}
 	}
-	sortby.Func(all, func(a, b ChannelInfo) int {
-		return cmp.Or(cmp.Compare(a.Connection.ID, b.Connection.ID), cmp.Compare(a.Number, b.Number))
-	})
-	return all
 }
 
 // Consumers returns the clients' consumers, ordered by ID.
 func (s *Server) Consumers() (all []ConsumerInfo) {
+	all = slices.Grow(all, max(int(s.Stats().Consumers), 0))
 	for _, c := range s.connections() {
 		c.mu.Lock()
 		for _, ch := range c.channels {

@@ -1,9 +1,11 @@
 package frontend
 
 import (
+	"context"
 	"sync"
 	"time"
 
+	"warren/internal/budget"
 	"warren/mq"
 )
 
@@ -40,7 +42,11 @@ var (
 )
 
 // Reservation is the memory of one incoming message. The zero value holds none.
-type Reservation struct{ bytes, overdraft int64 }
+type Reservation struct {
+	bytes int64
+	// The same bytes may also count in one of the accounts that exceed the limit.
+	overdraft, orphaned int64
+}
 
 // reservations tracks the memory that a connection has reserved for incoming messages.
 type reservations struct {
@@ -60,6 +66,9 @@ type reservations struct {
 // not passed to ReleaseInput are released when the connection ends.
 func (c *Conn) ReserveInput(bytes int64, beforeWait func()) (Reservation, error) {
 	r, err := c.reserveFromAccounts(bytes, beforeWait)
+	if err == errDeparted {
+		r, err = c.reserveForDeparted(bytes)
+	}
 	if err != nil {
 		return Reservation{}, err
 	}
@@ -67,6 +76,7 @@ func (c *Conn) ReserveInput(bytes int64, beforeWait func()) (Reservation, error)
 	state.mu.Lock()
 	defer state.mu.Unlock()
 	state.total.bytes, state.total.overdraft = state.total.bytes+r.bytes, state.total.overdraft+r.overdraft
+	state.total.orphaned += r.orphaned
 	if state.incompleteMessages++; !state.timerActive {
 		state.timerActive, state.lastBytesReceived, state.lastBytesWritten = true, c.in.bytesReceived.Load(), c.outputProgress()
 		state.timer = time.AfterFunc(progressInterval, c.checkProgress)
@@ -87,15 +97,29 @@ func (c *Conn) reserveFromAccounts(bytes int64, beforeWait func()) (Reservation,
 		return Reservation{bytes: bytes}, nil
 	case bytes > overdraftMessageBytesMax:
 		beforeWait()
-		return Reservation{bytes: bytes}, account.Reserve(c.ctx, bytes)
+		return Reservation{bytes: bytes}, c.reserveWhilePresent(account, bytes)
 	case !overdraft.TryReserve(bytes):
 		beforeWait()
-		if err := overdraft.Reserve(c.ctx, bytes); err != nil {
+		if err := c.reserveWhilePresent(overdraft, bytes); err != nil {
 			return Reservation{}, err
 		}
 	}
 	account.Add(bytes)
-	return Reservation{bytes, bytes}, nil
+	return Reservation{bytes: bytes, overdraft: bytes}, nil
+}
+
+func (c *Conn) reserveWhilePresent(account *budget.Account, bytes int64) error {
+	return c.waitWhilePresent(c.ctx, func(ctx context.Context) error { return account.Reserve(ctx, bytes) })
+}
+
+// reserveForDeparted lets a client that has gone pass the blocked publishers that are still there. Its message needs the
+// memory only until it is an orphan.
+func (c *Conn) reserveForDeparted(bytes int64) (Reservation, error) {
+	if err := c.server.orphanSpace.reading.Reserve(c.ctx, bytes); err != nil {
+		return Reservation{}, err
+	}
+	c.publishAccount.Add(bytes)
+	return Reservation{bytes: bytes, orphaned: bytes}, nil
 }
 
 // InputArrived records that the reader has read all of a reserved message, or expects no more of it.
@@ -114,11 +138,13 @@ func (c *Conn) ReleaseInput(r *Reservation) {
 	state := &c.reservations
 	state.mu.Lock()
 	state.total.bytes, state.total.overdraft = state.total.bytes-r.bytes, state.total.overdraft-r.overdraft
+	state.total.orphaned -= r.orphaned
 	state.mu.Unlock()
 	c.publishAccount.Release(r.bytes)
 	if r.overdraft > 0 {
 		c.server.overdraft.Release(r.overdraft)
 	}
+	c.server.orphanSpace.reading.Release(r.orphaned)
 	*r = Reservation{}
 }
 

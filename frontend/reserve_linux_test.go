@@ -27,6 +27,9 @@ func TestClientsCannotTakeReservedDescriptors(t *testing.T) {
 	setLimit(uint64(len(openFDs)) + 8)
 	dial(t, s).expectEOF()
 
+	setLimit(uint64(len(openFDs)) + 28) // within the reserve of 32, which has two places
+	dial(t, s).loginAndOpen().mustRun("consume a")
+
 	setLimit(limit.Cur)
 	dial(t, s).loginAndOpen()
 }

@@ -47,24 +47,30 @@ type Server struct {
 	sendBuffers         *socketlimit.Group
 	dropLog             dropLogLimiter
 	outageRefusals      refusalLogLimiter
-	wheel               timerWheel      // runs heartbeats
+	wheel               timerWheel      // runs heartbeats and checkConnections
 	overdraft           *budget.Account // see overdraftBytes
 	txLoadAccount       *budget.Account // see txLoadBytes
 	txBlockedAccount    *budget.Account // see txBlockedBytes
 	txMetadataBytes     atomic.Int64    // see Transaction.ReserveMetadata
 	slowSenders         atomic.Uint64
+	orphanSpace         orphanSpace
+
+	memoryPlaces, descriptorPlaces places
+	replacedConnections            atomic.Uint64
 
 	writeBuffers sync.Pool // *[]byte for Writer.Buf, so that idle connections keep none
 
-	mu            sync.Mutex         // guards conns and closedTraffic
-	conns         map[string][]*Conn // connections that completed the handshake, by name
-	closedTraffic map[string]Traffic // the total traffic of closed connections, by vhost
+	mu              sync.Mutex         // guards the fields below
+	conns           map[string][]*Conn // connections that completed the handshake, by name
+	closedTraffic   map[string]Traffic // the total traffic of closed connections, by vhost
+	connectionCheck *wheelEntry        // scheduled while conns is not empty
 }
 
 // New returns a Server for a broker. It starts no goroutine.
 func New(b Broker, c Config, log *slog.Logger) *Server {
 	s := &Server{broker: b, log: log, conns: map[string][]*Conn{}, closedTraffic: map[string]Traffic{}}
 	s.overdraft = budget.NewAccount(overdraftBytes)
+	s.orphanSpace.reading, s.orphanSpace.loading = budget.NewAccount(orphanTransitBytes), budget.NewAccount(orphanTransitBytes)
 	s.closeRounds = admission.NewRounds()
 	s.txLoadAccount, s.txBlockedAccount = budget.NewAccount(txLoadBytes), budget.NewAccount(txBlockedBytes)
 	s.receiveBuffers = socketlimit.NewGroup(socketlimit.Receive(), s.spareMemory)
@@ -97,14 +103,16 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, p Protocol) error {
 		}
 		nc, err := ln.Accept()
 		switch {
-		case err == nil && descriptors.InReserve(nc): // checked before starting a goroutine, so that a burst cannot use up the reserved descriptors
-			s.recordRefusal(rawSocket(nc).RemoteAddr(), descriptors.ErrReserved.Error())
-			nc.Close()
 		case err == nil:
 			delay = 0
-			s.config.Load().Budget.Backstop().AwaitEntry(ctx) // further clients wait in the kernel's queue
+			place, admitted := s.awaitEntry(ctx, nc) // before starting a goroutine, so that a burst cannot use up the reserves
+			if !admitted {
+				s.recordRefusal(rawSocket(nc).RemoteAddr(), descriptors.ErrReserved.Error())
+				nc.Close()
+				continue
+			}
 			conns.Add(1)
-			go s.startConn(ctx, nc, p, conns.Done)
+			go s.startConn(ctx, nc, p, place, conns.Done)
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, net.ErrClosed):
@@ -127,18 +135,23 @@ var errShutdown = mq.Errorf(mq.ConnectionForced, "broker forced connection closu
 // this connection.
 func (s *Server) ServeConn(ctx context.Context, nc net.Conn, p Protocol) {
 	ended := make(chan struct{})
-	s.startConn(ctx, nc, p, func() { close(ended) })
+	s.startConn(ctx, nc, p, nil, func() { close(ended) })
 	<-ended
 }
 
 // startConn runs a connection until it ends or its protocol calls Conn.Continue. It calls ended when the connection is
-// closed.
-func (s *Server) startConn(ctx context.Context, nc net.Conn, p Protocol, ended func()) {
+// closed. place may be nil.
+func (s *Server) startConn(ctx context.Context, nc net.Conn, p Protocol, place *place, ended func()) {
 	c, address := s.admit(ctx, nc, p)
 	if c == nil {
 		nc.Close()
+		s.leavePlace(place)
 		ended()
 		return
+	}
+	if place != nil {
+		c.place = place
+		place.conn.Store(c)
 	}
 	stopWatching := context.AfterFunc(ctx, func() { c.forceClose(errShutdown) })
 	c.end = func() {
@@ -149,6 +162,7 @@ func (s *Server) startConn(ctx context.Context, nc net.Conn, p Protocol, ended f
 		s.counters.connectionsClosed.Add(1)
 		s.acceptLimiter.Release(address)
 		nc.Close()
+		s.leavePlace(place)
 		ended()
 	}
 	c.run(func() {

@@ -16,7 +16,7 @@ func (c *Conn) WithRequestTimeout(ctx context.Context) (context.Context, context
 	return progress.WithTimeout(ctx, c.Config.SlowTimeout)
 }
 
-// stallTimer is an element of a list. A connection's reader and its writer may each add one.
+// stallTimer is an element of a list.
 type stallTimer struct {
 	*progress.Timer
 	next *stallTimer
@@ -36,5 +36,13 @@ func (c *Conn) CancelWhenStalled(timeout time.Duration) (stop func()) {
 func (c *Conn) restartStallTimers() {
 	for t := c.stallTimers.Load(); t != nil; t = t.next {
 		t.Restart()
+	}
+}
+
+// stopStallTimers keeps the timers from retaining a connection that has ended.
+func (c *Conn) stopStallTimers() {
+	c.departure.detected.Store(true) // so that no check starts another
+	for t := c.stallTimers.Load(); t != nil; t = t.next {
+		t.Stop()
 	}
 }

@@ -68,6 +68,9 @@ func (s *Server) unregister(c *Conn) {
 	if s.conns[name] = slices.DeleteFunc(s.conns[name], func(other *Conn) bool { return other == c }); len(s.conns[name]) == 0 {
 		delete(s.conns, name)
 	}
+	if len(s.conns) == 0 {
+		s.wheel.Remove(s.connectionCheck)
+	}
 	sum := s.closedTraffic[c.VHost()]
 	sum.Add(&total)
 	s.closedTraffic[c.VHost()] = sum

@@ -163,7 +163,7 @@ func (w *Writer) waitWhileIdle(k Keepalive) (err error) {
 	if !ticked || w.borrowErr != nil {
 		return w.borrowErr
 	}
-	due := k.Always || !w.wroteSinceTick
+	due := w.conn.departure.probeDue.Swap(false) || k.Always || !w.wroteSinceTick
 	w.wroteSinceTick = false
 	if due && len(w.Buf) == 0 { // Buf may begin within a frame
 		_, err = w.conn.Write(k.Frame)

@@ -447,7 +447,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	collectStandby(out, f.Standby)
 	collectDeadLetters(out, &s)
 	if c.endpoint == aggregatedEndpoint {
-		objects.EachChannelSum(c.source.OwnChannels(), func(name, help string, sum float64) { out <- newConstMetric(name, help, gauge, sum, nil) })
+		objects.EachChannelSum(c.source.OwnChannels, func(name, help string, sum float64) { out <- newConstMetric(name, help, gauge, sum, nil) })
 	}
 	for _, o := range f.MemoryOwners() {
 		out <- prometheus.MustNewConstMetric(c.memoryDesc, gauge, float64(o.Bytes), o.Name)

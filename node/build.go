@@ -212,7 +212,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	streamReports := &streams.Reporter{
 		ID: mq.NodeID(c.ID()), Name: n.cfg.Name, Broker: b, Frontend: n.clients, Peers: network, MaxMessageBytes: func() int { return int(config().MaxMessageBytes) },
 	}
-	clients := &report.Clients{ID: c.ID(), Name: n.cfg.Name, Frontend: n.clients, Broker: b, Peers: network}
+	clients := &report.Clients{ID: c.ID(), Name: n.cfg.Name, Frontend: n.clients, Broker: b, Peers: network, Backstop: n.alarm.Budget.Backstop()}
 	migrator.Metadata, migrator.Manager, migrator.Clients, migrator.Cluster = n.metadata, n.links, clients, n.reporter
 	flows := report.Flows{Clients: clients, Trends: n.statistics.Trends, Members: func() int { return len(b.View().Nodes()) }, Links: n.links.Publishers}
 	moves := &admin.Mover{ID: mq.NodeID(c.ID()), Name: n.cfg.Name, Broker: b, Peers: network, Audit: n.audit.Record, Log: n.slog}

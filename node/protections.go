@@ -22,6 +22,7 @@ func (n *Node) protections() api.Protections {
 			"unfit":          n.fitness.UnfitVerdicts(),
 			"queue_move":     reliefMoves,
 			"slow_sender":    n.clients.SlowSenders(),
+			"replaced":       n.clients.ReplacedConnections(),
 		},
 		FlowWaits: map[string]uint64{
 			"delivery_window":  n.broker.WindowWaits(),

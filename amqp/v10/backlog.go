@@ -60,10 +60,10 @@ func (p *publisher) awaitBacklogAtDetach() {
 	}
 }
 
-// finishBacklogs waits for the backlogs of an ending connection. It drops what is left after lingerTimeout
+// finishBacklogs waits for the backlogs of an ending connection. It drops what is left after frontend.OrphanTimeout
 // without progress.
 func (c *connection) finishBacklogs() {
-	defer c.CancelWhenStalled(lingerTimeout)()
+	defer c.CancelWhenStalled(frontend.OrphanTimeout)()
 	c.AwaitBacklog()
 }
 

@@ -17,8 +17,7 @@ import (
 	"warren/mq"
 )
 
-// lingerTimeout is how long a client may take, after its close, to read the remaining frames. It is also how
-// long the handler may wait for the broker after the socket has failed.
+// lingerTimeout is how long a client may take, after its close, to read the remaining frames.
 const lingerTimeout = 30 * time.Second
 
 // releaseTimeout is how long a closing connection waits for the broker to end its links.
@@ -115,8 +114,7 @@ func (c *connection) runWriter(tick <-chan struct{}) {
 	w := newEncoder(c)
 	defer w.clearAllSpools()
 	if c.out.Run(w.encode, frontend.Keepalive{Frame: []byte(wire.Heartbeat), Tick: tick, Always: true}) != nil {
-		c.CloseSocket()                    // the reader logs the failure,
-		c.CancelWhenStalled(lingerTimeout) // unless it is waiting for the broker
+		c.ReportWriteFailure() // the reader logs it
 	}
 }
 

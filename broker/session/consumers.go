@@ -152,7 +152,9 @@ type Consumer struct {
 // queue's consumers. It asks the leaders which single active consumers are active; if a leader does not
 // respond, its consumers are reported as inactive.
 func (h *Home) Consumers(ctx context.Context, vhost, queue string) (list []Consumer) {
-	for _, c := range h.consumers.listMatching(func(c *consumer) bool { return c.queue.VHost == vhost && (queue == "" || c.queue.Name == queue) }) {
+	matching := h.consumers.listMatching(func(c *consumer) bool { return c.queue.VHost == vhost && (queue == "" || c.queue.Name == queue) })
+	list = slices.Grow(list, len(matching))
+	for _, c := range matching {
 		singleActive := arguments.SingleActive(c.queue)
 		c.mu.Lock()
 		if c.isActiveLocked() && !c.paused {

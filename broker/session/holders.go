@@ -1,6 +1,8 @@
 package session
 
 import (
+	"slices"
+
 	"warren/broker/dispatch"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
@@ -18,7 +20,9 @@ type Holder struct {
 // omits an idle single active consumer.
 func (h *Home) Holders() (list []Holder) {
 	incarnation := h.peers.IncarnationID()
-	for _, c := range h.consumers.listMatching(nil) {
+	consumers := h.consumers.listMatching(nil)
+	list = slices.Grow(list, len(consumers))
+	for _, c := range consumers {
 		c.mu.Lock()
 		origin, unacked, isActive := c.spec.Origin, c.unsettledCountLocked(), c.isActiveLocked()
 		c.mu.Unlock()

@@ -313,9 +313,10 @@ func (h *Home) Open(ctx context.Context, user mq.User, vhost string, closeConn f
 		return nil, err
 	}
 	s := &Session{
-		home: h, vhost: vhost, user: user.Name, closeConn: closeConn,
+		home: h, vhost: vhost, user: user.Name,
 		consumers: map[mq.ConsumerID]*consumer{}, getters: map[mq.QueueID]*consumer{}, exclusiveQueues: map[mq.QueueID]struct{}{},
 	}
+	s.closeConn.Store(&closeConn)
 	if err := h.sessions.add(s, user); err != nil {
 		return nil, err
 	}

@@ -21,9 +21,18 @@ import (
 // Publish routes a message and puts it into the outbox of every group that it reaches. It waits for the routing lease,
 // for alarms and for space in the outboxes, in this order.
 func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	return s.PublishWith(ctx, p, nil)
+}
+
+// alarmWaiter calls awaitEnd, or returns an error. It may keep awaitEnd, which does not refer to the message.
+type alarmWaiter = func(ctx context.Context, awaitEnd func(context.Context) error) error
+
+// PublishWith is like Publish, but leaves the wait for an alarm to waiter, unless that is nil. It returns an error of
+// waiter unchanged, and has then had no effect.
+func (s *Session) PublishWith(ctx context.Context, p *mq.Publish, waiter alarmWaiter) (mq.Outcome, error) {
 	mayRoute, upToDate := s.checkLease()
 	if !mayRoute {
-		held, err := s.awaitRoutingOrHold(ctx, p)
+		held, err := s.awaitRoutingOrHold(ctx, p, waiter)
 		switch {
 		case errors.Is(err, metadata.ErrNoView):
 			return mq.Rejected, nil
@@ -38,7 +47,7 @@ func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 	}
 	// The wait precedes all effects, because a caller may cancel it and publish the message again.
 	if s.home.Alarms.Raised() && len(r.Targets) > 0 {
-		if err := s.awaitAlarms(ctx, r.Targets, p.Waits); err != nil {
+		if err := s.awaitAlarms(ctx, r.Targets, p.Waits, waiter); err != nil {
 			return 0, err
 		}
 	}
@@ -191,14 +200,23 @@ func outcomeIfDeleted(p *mq.Publish) outbox.IfDeleted {
 	return outbox.ConfirmIfDeleted
 }
 
-// awaitAlarms waits until no alarm blocks a message for targets. onBlocked may be nil.
-func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, onBlocked func(reason string)) error {
-	return s.home.Alarms.AwaitAlarms(ctx, targets, func(reason string) {
-		s.Flush() // earlier messages must not wait for this one
-		if onBlocked != nil {
-			onBlocked(reason)
-		}
-	})
+// awaitAlarms waits until no alarm blocks a message for targets. onBlocked and waiter may be nil.
+func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, onBlocked func(reason string), waiter alarmWaiter) error {
+	alarms := s.home.Alarms
+	reason := alarms.Reason(targets)
+	if reason == "" {
+		return nil
+	}
+	s.Flush() // earlier messages must not wait for this one
+	if onBlocked != nil {
+		onBlocked(reason)
+	}
+	kept := slices.Clone(targets)
+	awaitEnd := func(ctx context.Context) error { return alarms.AwaitAlarms(ctx, kept, func(string) {}) }
+	if waiter == nil {
+		return awaitEnd(ctx)
+	}
+	return waiter(ctx, awaitEnd)
 }
 
 // sendToTarget adds a message to the outbox of a target. For admitted, see outbox.Message.

@@ -29,8 +29,7 @@ type Session struct {
 	claimOwnerID uint64
 	trustsDeaths func(mq.Content) bool // see mq.User; nil for clients
 	topology     *topology.Editor
-	closeConn    func(*mq.Error)
-	closeOnce    sync.Once
+	closeConn    atomic.Pointer[func(*mq.Error)] // nil once it was called, or the session is closed
 	routes       routeCache
 	unrouted     unroutedQueue
 	exchanges    exchangeCounterCache
@@ -121,7 +120,12 @@ func (s *Session) interrupt(err *mq.Error) {
 }
 
 // forceClose closes the client's connection. Only the first call has an effect.
-func (s *Session) forceClose(err *mq.Error) { s.closeOnce.Do(func() { s.closeConn(err) }) }
+func (s *Session) forceClose(err *mq.Error) {
+	closeConn := s.closeConn.Swap(nil)
+	if closeConn != nil {
+		(*closeConn)(err)
+	}
+}
 
 func (s *Session) checkConnectionLimits(ctx context.Context) error {
 	sessions := s.home.sessions
@@ -267,7 +271,17 @@ func (s *Session) Close() error {
 	s.home.endings.forEach(consumers, func(c *consumer) { c.endWithSession(ctx) })
 	err := s.deleteExclusive(ctx)
 	s.home.sessions.remove(s)
+	s.forgetConnection()
 	return err
+}
+
+// forgetConnection drops all that refers to the connection, because messages that still wait keep the session in memory.
+func (s *Session) forgetConnection() {
+	s.closeConn.Store(nil)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.consumers)
+	s.subscriber = nil
 }
 
 // deleteExclusive deletes the connection's queues, including those whose declare timed out.

@@ -205,7 +205,7 @@ func (c *atomicCommit) awaitTargets(ctx context.Context, targets []route.Target,
 	h := c.session.home
 	if len(targets) > 0 && h.Alarms.Raised() {
 		c.outbox.Flush()
-		if err := c.session.awaitAlarms(ctx, append(slices.Clip(targets), route.Target{Group: c.source.Group}), onBlocked); err != nil {
+		if err := c.session.awaitAlarms(ctx, append(slices.Clip(targets), route.Target{Group: c.source.Group}), onBlocked, nil); err != nil {
 			return err
 		}
 	}

@@ -145,7 +145,7 @@ func (set *unroutedSet) awaitAllRouted(ctx context.Context) int {
 
 // awaitRoutingOrHold waits until a message may be routed, while the lease has lapsed or earlier messages are held. A
 // message without a confirm may be held instead.
-func (s *Session) awaitRoutingOrHold(ctx context.Context, p *mq.Publish) (held bool, err error) {
+func (s *Session) awaitRoutingOrHold(ctx context.Context, p *mq.Publish, waiter alarmWaiter) (held bool, err error) {
 	s.Flush() // earlier messages must not wait for this one
 	if !p.Unconfirmed {
 		return false, s.awaitRouting(ctx)
@@ -160,7 +160,7 @@ func (s *Session) awaitRoutingOrHold(ctx context.Context, p *mq.Publish) (held b
 		}
 	}
 	if ok, _ := lease.Check(); !ok {
-		held, err := s.holdMessage(ctx, p)
+		held, err := s.holdMessage(ctx, p, waiter)
 		if held || err != nil {
 			return held, err
 		}
@@ -173,7 +173,7 @@ func (s *Session) awaitRoutingOrHold(ctx context.Context, p *mq.Publish) (held b
 
 // holdMessage queues a message for routeHeld. It returns false if there is no memory for it, or if the last known
 // metadata would refuse or return it; the publisher must then wait for the result.
-func (s *Session) holdMessage(ctx context.Context, p *mq.Publish) (bool, error) {
+func (s *Session) holdMessage(ctx context.Context, p *mq.Publish, waiter alarmWaiter) (bool, error) {
 	v, resets := s.home.meta.View(), s.routes.resets.Load()
 	if permit.Exchange(s.topology.Access(), v, string(exchangeOf(p))) != nil {
 		return false, nil
@@ -187,7 +187,7 @@ func (s *Session) holdMessage(ctx context.Context, p *mq.Publish) (bool, error) 
 		return false, nil
 	}
 	if s.home.Alarms.Raised() {
-		if err := s.awaitAlarms(ctx, routed.Targets, p.Waits); err != nil {
+		if err := s.awaitAlarms(ctx, routed.Targets, p.Waits, waiter); err != nil {
 			return false, err
 		}
 	}

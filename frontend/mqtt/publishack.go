@@ -263,7 +263,7 @@ func (c *connection) awaitPublishes(timeout time.Duration) {
 	c.flush()
 	c.out.Lock()
 	defer c.out.Unlock()
-	if !c.out.hasNoPublishesLocked() {
+	if !c.out.hasNoPublishesLocked() && !c.conn.HasOrphans() {
 		ctx, cancel := context.WithTimeout(c.conn.Context(), timeout)
 		defer cancel()
 		_ = c.out.WaitLocked(ctx, c.out.hasNoPublishesLocked) // the caller proceeds after a timeout too

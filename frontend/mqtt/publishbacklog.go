@@ -112,6 +112,8 @@ func (c *connection) submit(r *request) {
 	ctx, p := c.conn.Context(), &r.publish
 	err := c.backlogError()
 	switch {
+	case err != nil && p.Unconfirmed && ctx.Err() != nil:
+		c.conn.ReportAbandoned()
 	case err != nil:
 	case r.step == stepRelease:
 		err = c.mqttSession.Release(ctx, r.packetID, c.out, p.Tag)

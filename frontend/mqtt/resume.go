@@ -43,10 +43,7 @@ func (c *connection) checkConsumers(ctx context.Context, count int) error {
 	if limit := c.conn.Config.ConsumerMax; limit > 0 && count > limit {
 		return mq.Errorf(mq.ResourceError, "the session needs %d consumers, but consumer_max_per_channel is %d", count, limit)
 	}
-	if count > 0 && !c.conn.Config.Budget.Backstop().Admit(ctx) {
-		return mq.NoMemoryFor("consumer")
-	}
-	return nil
+	return c.conn.AdmitConsumers(ctx, count)
 }
 
 // refusesResume reports whether a result of Queues.CheckReceive refuses the connection. That loses no message, so it

@@ -19,8 +19,7 @@ import (
 const (
 	// pauseTimeout is how long a closing connection waits for its deliveries to stop.
 	pauseTimeout = 4 * time.Second
-	// lingerTimeout is how long a client may take, after its DISCONNECT, to read the remaining frames. It is
-	// also how long a publish may wait for the broker after the socket has failed.
+	// lingerTimeout is how long a client may take, after its DISCONNECT, to read the remaining frames.
 	lingerTimeout = 30 * time.Second
 )
 
@@ -163,6 +162,11 @@ func (c *connection) handleReadError(err error) {
 
 // handleFrame executes a frame. If it returns nil, the frame's receipt is queued or will be sent later.
 func (c *connection) handleFrame(f *wire.Frame, r receipt) error {
+	if c.conn.HasOrphans() && !mayPassOrphans(f.Command) {
+		if err := c.conn.AwaitOrphans(); err != nil {
+			return err
+		}
+	}
 	switch f.Command {
 	case "SEND":
 		return c.handleSend(f, r)
@@ -183,6 +187,9 @@ func (c *connection) handleFrame(f *wire.Frame, r receipt) error {
 	}
 	return rejection("Bad command", "Could not interpret command %q\n", f.Command)
 }
+
+// mayPassOrphans reports whether a frame may take effect while earlier messages of a client that has gone still wait.
+func mayPassOrphans(command string) bool { return command == "SEND" || command == "DISCONNECT" }
 
 // sendError responds to a frame with an ERROR, and closes the connection if the error requires it.
 func (c *connection) sendError(err error, r receipt) {
@@ -278,6 +285,9 @@ func (c *connection) finish() {
 // frames succeeded. If DISCONNECT requested a receipt, it also waits for the broker to confirm the messages
 // that were sent without one.
 func (c *connection) awaitResponses() bool {
+	if c.conn.HasOrphans() {
+		return false
+	}
 	if c.disconnectReceipt.requested {
 		c.out.queueResponse(response{receipt: c.disconnectReceipt, omitReceipt: true, cumulative: true})
 	}
@@ -302,8 +312,7 @@ func (c *connection) runWriter() (ok bool) {
 	defer func() {
 		if !ok {
 			c.out.BeginClosing()
-			c.conn.CloseSocket()
-			time.AfterFunc(lingerTimeout, c.conn.Cancel) // the reader may be waiting for the broker
+			c.conn.ReportWriteFailure()
 		}
 	}()
 	defer c.conn.Recover("writer")

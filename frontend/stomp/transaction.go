@@ -237,7 +237,7 @@ func (c *connection) commitAtomically(tx *transaction, r receipt) error {
 	if !ok {
 		return frontend.ErrDeliveryLost
 	}
-	peek, stopReadAhead := c.conn.ReadAhead(lingerTimeout)
+	peek, stopReadAhead := c.conn.ReadAhead(frontend.OrphanTimeout)
 	defer stopReadAhead()
 	sends, publishedCount := tx.sends, 0
 	err := tx.publishes.CommitAtomically(c.conn.Context(), settlements, func(ctx context.Context, p *mq.Publish) error {

@@ -63,8 +63,7 @@ func (c *connection) serve(heartbeat <-chan struct{}) {
 		defer c.conn.Recover("writer")
 		ok = c.out.Run(c.out.writeBatch, frontend.Keepalive{Frame: heartbeatFrame, Tick: heartbeat, Always: true}) == nil
 		if !ok {
-			// The reader still handles the frames that have arrived, unless it waits for the broker too long.
-			time.AfterFunc(c.conn.Config.SlowTimeout, c.conn.InterruptWithTimeout)
+			c.conn.ReportWriteFailure()
 		}
 	}()
 	c.readLoop()

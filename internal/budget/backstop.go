@@ -3,13 +3,16 @@ package budget
 import (
 	"context"
 	"math"
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// An engaged Backstop lets entriesMax new connections in during each entryInterval. It cannot tell which of them are
-// the consumers that would free the memory, so it stops them altogether only while memory is exhausted.
-const entriesMax, entryInterval = 10, time.Second
+// measureAfterBytes is how much clients may add before one of them measures the memory.
+const measureAfterBytes = 1 << 20
+
+// admittedBytes is a generous estimate of an object that Admit allows, with its arguments.
+const admittedBytes = 16 << 10
 
 // admitTimeout is how long a request waits for exhausted memory.
 const admitTimeout = 5 * time.Second
@@ -18,44 +21,41 @@ const admitTimeout = 5 * time.Second
 // that would take more memory then pauses, and work that frees memory goes on. It is safe for concurrent use. A nil
 // *Backstop is never engaged.
 type Backstop struct {
-	current    atomic.Pointer[engagement]    // nil unless it is engaged
+	engaged    atomic.Bool
 	exhausted  atomic.Pointer[chan struct{}] // closed when memory is no longer exhausted; nil unless it is
 	totalBytes atomic.Uint64                 // 0 if unknown
-}
+	usedBytes  atomic.Uint64
 
-type engagement struct {
-	ended   chan struct{}
-	entries chan struct{} // a semaphore
+	measure    atomic.Pointer[func()] // see SetMeasure
+	addedBytes atomic.Int64           // since the last call of measure
+	measureMu  sync.Mutex             // held during that call
 }
 
 // Engaged reports whether work that takes memory must pause.
-func (b *Backstop) Engaged() bool { return b != nil && b.current.Load() != nil }
+func (b *Backstop) Engaged() bool { return b != nil && b.engaged.Load() }
 
-// Engage engages the backstop, unless it is engaged already.
-func (b *Backstop) Engage() {
-	b.current.CompareAndSwap(nil, &engagement{ended: make(chan struct{}), entries: make(chan struct{}, entriesMax)})
-}
+// Engage engages the backstop.
+func (b *Backstop) Engage() { b.engaged.Store(true) }
 
 // Release reverses Engage.
-func (b *Backstop) Release() {
-	if e := b.current.Swap(nil); e != nil {
-		close(e.ended)
-	}
-}
+func (b *Backstop) Release() { b.engaged.Store(false) }
 
-// AwaitEntry waits until a new connection may be served, or ctx ends.
-func (b *Backstop) AwaitEntry(ctx context.Context) {
-	if b == nil {
+// SetMeasure sets the function that measures the memory and updates the Backstop.
+func (b *Backstop) SetMeasure(measure func()) { b.measure.Store(&measure) }
+
+// CountAddition precedes the decision about an object that has no account. After each measureAfterBytes, the caller
+// measures the memory, and all others wait for that. A timer alone sets no bound: on busy CPUs, its goroutine can wait
+// for seconds while those of the clients run.
+func (b *Backstop) CountAddition(bytes int64) {
+	if b == nil || b.addedBytes.Add(bytes) < measureAfterBytes {
 		return
 	}
-	b.awaitMemory(ctx)
-	if e := b.current.Load(); e != nil {
-		select {
-		case e.entries <- struct{}{}:
-			time.AfterFunc(entryInterval, func() { <-e.entries })
-		case <-e.ended:
-		case <-ctx.Done():
-		}
+	b.measureMu.Lock()
+	defer b.measureMu.Unlock()
+	measure := b.measure.Load()
+	if measure != nil && b.addedBytes.Load() >= measureAfterBytes {
+		(*measure)()
+		b.addedBytes.Store(0)
 	}
 }
 
@@ -76,6 +76,7 @@ func (b *Backstop) Exhausted() bool { return b != nil && b.exhausted.Load() != n
 
 // Admit reports whether a client may add something that has no account. It waits briefly while memory is exhausted.
 func (b *Backstop) Admit(ctx context.Context) bool {
+	b.CountAddition(admittedBytes)
 	if !b.Exhausted() {
 		return true
 	}
@@ -96,15 +97,30 @@ func (b *Backstop) awaitMemory(ctx context.Context) {
 	}
 }
 
-// bytesPerObject is the memory that a node must have for each queue, exchange and binding. One takes about 400 bytes, and
+// bytes is the memory that a node must have for each queue, exchange and binding. One takes about 400 bytes, and
 // as much again while its vhost is deleted. Together they must stay below the watermark, or the alarm would never clear.
 const bytesPerObject = 1280
 
 // SetTotal reports the memory of the node.
 func (b *Backstop) SetTotal(bytes uint64) { b.totalBytes.Store(bytes) }
 
+// SetUsed reports how much of that memory is in use.
+func (b *Backstop) SetUsed(bytes uint64) { b.usedBytes.Store(bytes) }
+
+// Affords reports whether one request may take that much memory for a moment, which is up to half of what is left.
+func (b *Backstop) Affords(bytes int) bool {
+	const alwaysBytes = 1 << 20
+	if b == nil || b.totalBytes.Load() == 0 || bytes <= alwaysBytes {
+		return true
+	}
+	return b.usedBytes.Load()+2*uint64(bytes) <= b.totalBytes.Load()
+}
+
 // ObjectsMax returns for how many queues, exchanges and bindings the node has memory.
-func (b *Backstop) ObjectsMax() int {
+func (b *Backstop) ObjectsMax() int { return b.Capacity(bytesPerObject) }
+
+// Capacity returns how often a size fits into the memory of the node.
+func (b *Backstop) Capacity(bytes uint64) int {
 	if b == nil || b.totalBytes.Load() == 0 {
 		return math.MaxInt
 	}

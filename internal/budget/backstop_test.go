@@ -1,36 +1,25 @@
 package budget
 
-import (
-	"sync/atomic"
-	"testing"
-	"testing/synctest"
-	"time"
+import "testing"
 
-	"warren/internal/simtime"
-)
+func TestAdditionsMeasureMemoryWithoutTimer(t *testing.T) {
+	const objectBytes, limit = 1 << 10, 10 << 20
+	var b Backstop
+	used := 0
+	b.SetMeasure(func() { b.SetExhausted(used > limit) })
+	for ; !b.Exhausted(); used += objectBytes {
+		if used > limit+measureAfterBytes {
+			t.Fatalf("%d bytes were admitted, with a limit of %d", used, limit)
+		}
+		b.CountAddition(objectBytes)
+	}
+}
 
-func TestEngagedBackstopSlowsNewConnections(t *testing.T) {
-	simtime.Test(t, func(t *testing.T) {
-		var b Backstop
-		b.Engage()
-		var entered atomic.Int32
-		for range 5 * entriesMax {
-			go func() {
-				b.AwaitEntry(t.Context())
-				entered.Add(1)
-			}()
-		}
-		expect := func(want int32) {
-			t.Helper()
-			synctest.Wait()
-			if got := entered.Load(); got != want {
-				t.Errorf("%d connections have entered, want %d", got, want)
-			}
-		}
-		expect(entriesMax)
-		time.Sleep(entryInterval)
-		expect(2 * entriesMax)
-		b.Release()
-		expect(5 * entriesMax)
-	})
+func TestRequestMayTakeHalfOfRemainingMemory(t *testing.T) {
+	var b Backstop
+	b.SetTotal(100 << 20)
+	b.SetUsed(80 << 20)
+	if !b.Affords(10<<20) || b.Affords(11<<20) {
+		t.Error("the limit is not 10 MiB")
+	}
 }

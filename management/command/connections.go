@@ -24,6 +24,10 @@ type Clients interface {
 	Sessions(ctx context.Context, c api.Connection) ([]api.Session, error)
 	// Consumers returns the consumers in a vhost, or those of one of its queues.
 	Consumers(ctx context.Context, vhost, queue string) []api.Consumer
+	// CheckChannelList and CheckConsumerList return an error if this node has no memory for the list, and so would be
+	// omitted from it.
+	CheckChannelList() error
+	CheckConsumerList() error
 	Holders(ctx context.Context, q api.HolderQuery) []api.Holder
 	// CloseConnection sends the reason to the client. False means that the connection
 	// is gone, or that its node did not respond.
@@ -162,6 +166,9 @@ func structToRow(v any) (api.Row, error) {
 }
 
 func (t clientTask) listChannels(ctx context.Context) (r api.Reply, err error) {
+	if err := t.clients.CheckChannelList(); err != nil {
+		return r, api.Refused(api.ExitUnavailable, "%v", err)
+	}
 	ctx, cancel := context.WithTimeout(ctx, ConnectionsTimeout)
 	defer cancel()
 	for _, x := range t.clients.Channels(ctx) {
@@ -178,6 +185,9 @@ func (t clientTask) listChannels(ctx context.Context) (r api.Reply, err error) {
 
 // listConsumers lists the consumers in a vhost, sorted by queue.
 func (t clientTask) listConsumers(ctx context.Context) (r api.Reply, err error) {
+	if err := t.clients.CheckConsumerList(); err != nil {
+		return r, api.Refused(api.ExitUnavailable, "%v", err)
+	}
 	ctx, cancel := context.WithTimeout(ctx, ConnectionsTimeout)
 	defer cancel()
 	consumers := t.clients.Consumers(ctx, t.VHost, "")

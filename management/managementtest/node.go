@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 
@@ -131,7 +132,13 @@ func (n *Node) OwnFigures() api.NodeInfo {
 
 func (n *Node) OwnConnections() []api.Connection { return n.OpenConnections }
 
-func (n *Node) OwnChannels() []api.Channel { return n.OpenChannels }
+func (n *Node) OwnChannels(yield func(api.Channel) bool) { slices.Values(n.OpenChannels)(yield) }
+
+// CheckChannelList returns nil.
+func (*Node) CheckChannelList() error { return nil }
+
+// CheckConsumerList returns nil.
+func (*Node) CheckConsumerList() error { return nil }
 
 // OwnExchange counts 8 messages for amq.topic, otherwise none.
 func (n *Node) OwnExchange(_, name string) mq.MessageStats {

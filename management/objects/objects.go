@@ -20,7 +20,7 @@ type Node interface {
 	View() *meta.View
 	OwnFigures() api.NodeInfo
 	OwnConnections() []api.Connection
-	OwnChannels() []api.Channel
+	OwnChannels(yield func(api.Channel) bool)
 	// OwnExchange counts the messages that the node's clients have published to an exchange.
 	OwnExchange(vhost, name string) mq.MessageStats
 	// OwnQueues calls visit for each queue that the node leads. It reads the queues in batches.
@@ -120,17 +120,22 @@ func metricNames[T any](families map[string][]metric[T]) (names []string) {
 }
 
 // EachChannelSum calls visit with each channel metric, summed over the given channels.
-func EachChannelSum(channels []api.Channel, visit func(name, help string, sum float64)) {
+func EachChannelSum(channels iter.Seq[api.Channel], visit func(name, help string, sum float64)) {
+	var metrics []metric[api.Channel]
 	for _, family := range channelFamilies {
-		for _, m := range family {
-			sum := 0.0
-			for i := range channels {
-				if v := m.value(&channels[i]); v != absentValue {
-					sum += v
-				}
+		metrics = append(metrics, family...)
+	}
+	sums := make([]float64, len(metrics))
+	var c api.Channel // allocated once
+	for c = range channels {
+		for i, m := range metrics {
+			if v := m.value(&c); v != absentValue {
+				sums[i] += v
 			}
-			visit(plainPrefix+m.name, m.help+", summed over all channels", sum)
 		}
+	}
+	for i, m := range metrics {
+		visit(plainPrefix+m.name, m.help+", summed over all channels", sums[i])
 	}
 }
 
@@ -174,7 +179,7 @@ func writeChannels(w *writer, n Node, q *Query) {
 	if len(states.metrics)+len(traffic.metrics) == 0 {
 		return
 	}
-	for _, c := range n.OwnChannels() {
+	for c := range n.OwnChannels {
 		name := api.ChannelName(c.Connection, c.Number)
 		states.add(&c, "channel", name)
 		if q.matchesVHost(c.VHost) {

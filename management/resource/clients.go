@@ -151,6 +151,9 @@ func closeUserConnections(q *request) (any, error) {
 }
 
 func (q *request) listChannelsWhere(match func(*api.Channel) bool) (any, error) {
+	if err := q.allClients.CheckChannelList(); err != nil {
+		return nil, errNoMemoryForList
+	}
 	channels := slices.DeleteFunc(q.node.Clients.Channels(q.ctx), func(c api.Channel) bool { return !match(&c) })
 	sortby.Func(channels, func(a, b api.Channel) int {
 		return cmp.Or(cmp.Compare(a.Connection, b.Connection), cmp.Compare(a.Number, b.Number))
@@ -178,6 +181,9 @@ func channelObject(c api.Channel) object {
 }
 
 func showChannel(q *request) (any, error) {
+	if err := q.allClients.CheckChannelList(); err != nil {
+		return nil, errNoMemoryForList
+	}
 	for _, c := range q.allClients.Channels(q.ctx) {
 		if api.ChannelName(c.Connection, c.Number) == q.PathValue("name") {
 			if !q.visibility().Client(c.User, c.VHost) {
@@ -186,7 +192,7 @@ func showChannel(q *request) (any, error) {
 			return objectWithStats(q, c, channelRef, func(c api.Channel) object {
 				o := channelObject(c)
 				o["publishes"], o["deliveries"] = []object{}, []object{} // not counted by exchange and queue
-				o["consumer_details"] = q.consumerObjects(q.consumersWhere(c.VHost, func(x *api.Consumer) bool {
+				o["consumer_details"] = q.consumerDetails(q.consumersWhere(c.VHost, func(x *api.Consumer) bool {
 					return x.Connection == c.Connection && x.Channel == c.Number
 				}))
 				return o
@@ -210,6 +216,9 @@ func connectionDetails(name, client string) object {
 }
 
 func (q *request) listConsumers(vhosts []*meta.VHost) (any, error) {
+	if err := q.allClients.CheckConsumerList(); err != nil {
+		return nil, errNoMemoryForList
+	}
 	var consumers []api.Consumer
 	for _, h := range vhosts {
 		consumers = append(consumers, q.consumersWhere(h.Name, func(c *api.Consumer) bool { return q.visibility().Client(c.User, c.VHost) })...)
@@ -222,6 +231,15 @@ func (q *request) listConsumers(vhosts []*meta.VHost) (any, error) {
 		aliases:   func(c api.Consumer) []string { return []string{c.Client, c.Queue} },
 		toObjects: func(page []api.Consumer) ([]object, error) { return q.consumerObjects(page), nil },
 	})
+}
+
+// consumerDetails returns the consumers within another object: only the first ones, if the node has no memory for all.
+func (q *request) consumerDetails(consumers []api.Consumer) []object {
+	const objectBytes = 4 << 10
+	if !q.node.Backstop.Affords(len(consumers) * objectBytes) {
+		consumers = consumers[:min(len(consumers), smallListObjects)]
+	}
+	return q.consumerObjects(consumers)
 }
 
 func (q *request) consumersWhere(vhost string, match func(*api.Consumer) bool) []api.Consumer {

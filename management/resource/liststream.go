@@ -26,6 +26,11 @@ var errListTooLarge = &httpError{
 	fmt.Sprintf("the node is nearly out of memory; try again, or request pages of at most %d items", smallListObjects),
 }
 
+var errNoMemoryForList = &httpError{
+	http.StatusServiceUnavailable, "service_unavailable",
+	"the node has too little memory for this list; look for connections with many channels, or queues with many consumers",
+}
+
 // listSource builds the objects of a list, from index first to before end.
 type listSource struct {
 	length int

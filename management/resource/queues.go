@@ -285,7 +285,7 @@ func (q *request) withConsumers(x *meta.Queue, o object) object {
 	o["consumer_details"] = []object{}
 	if columns := q.URL.Query().Get("columns"); columns == "" || strings.Contains(columns, "consumer_") { // this queries all nodes
 		consumers := q.node.Clients.Consumers(q.ctx, x.VHost, x.Name)
-		o["consumer_details"] = q.consumerObjects(consumers)
+		o["consumer_details"] = q.consumerDetails(consumers)
 		addConsumerTags(o, consumers)
 	}
 	return o

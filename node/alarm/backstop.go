@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,6 +39,7 @@ const switchOffVariable = "TEST_WARREN_ACCOUNT_OFF"
 type observedLimits struct {
 	watermark, total atomic.Uint64
 	alarmRaised      atomic.Bool
+	checkMu          sync.Mutex // held during checkBackstop
 }
 
 // runBackstop engages and releases the backstop until ctx ends. It has its own goroutine, because Run waits for the
@@ -47,6 +49,9 @@ func (m *Monitor) runBackstop(ctx context.Context) {
 	name := os.Getenv(switchOffVariable)
 	if name != "" && m.Budget.SwitchOff(name) {
 		m.slog.Warn("a memory account is switched off for a test", "account", name)
+	}
+	if m.Budget != nil {
+		m.Budget.Backstop().SetMeasure(func() { m.checkBackstop() })
 	}
 	for interval := measureIntervalMin; m.Budget != nil && await.For(ctx, interval); {
 		if start := time.Now(); m.SocketBytes != nil && !start.Before(socketsDue) {
@@ -60,6 +65,8 @@ func (m *Monitor) runBackstop(ctx context.Context) {
 
 // checkBackstop measures the memory, and returns how many bytes are left until the backstop engages.
 func (m *Monitor) checkBackstop() (left uint64) {
+	m.observed.checkMu.Lock()
+	defer m.observed.checkMu.Unlock()
 	used, measured := m.MemoryUsed()
 	watermark, total := m.observed.watermark.Load(), m.observed.total.Load()
 	if !measured || total == 0 {
@@ -84,6 +91,7 @@ func (m *Monitor) checkBackstop() (left uint64) {
 		m.slog.Info("memory is available again; paused work continues")
 	}
 	backstop.SetTotal(total)
+	backstop.SetUsed(charged)
 	backstop.SetExhausted(used > limit || charged > limit/2+total/2)
 	left = limit - min(charged, limit)
 	m.Budget.SetHeadroom(int64(left))

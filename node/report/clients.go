@@ -10,6 +10,7 @@ import (
 
 	"warren/broker"
 	"warren/frontend"
+	"warren/internal/budget"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/certificate"
@@ -45,6 +46,7 @@ type Clients struct {
 	Frontend *frontend.Server
 	Broker   *broker.Broker
 	Peers    peers.Network
+	Backstop *budget.Backstop // may be nil
 }
 
 // HandlePeers registers the handlers for other nodes' requests.
@@ -68,7 +70,7 @@ func (cs *Clients) HandlePeers() {
 	holdersCall.Handle(cs.Peers, func(_ context.Context, _ string, q api.HolderQuery) ([]api.Holder, error) {
 		return cs.localHolders(q), nil
 	})
-	listChannels.Handle(cs.Peers, func(context.Context, peers.Filter) []api.Channel { return cs.OwnChannels() })
+	listChannels.Handle(cs.Peers, func(context.Context, peers.Filter) []api.Channel { return cs.localChannels() })
 	listSessions.Handle(cs.Peers, func(_ context.Context, f peers.Filter) []api.Session { return cs.localSessions(f.Connection) })
 	listConsumers.Handle(cs.Peers, func(ctx context.Context, f peers.Filter) []api.Consumer {
 		return cs.localConsumers(ctx, f.VHost, f.Queue)
@@ -135,7 +137,7 @@ func (cs *Clients) CloseConnection(ctx context.Context, c api.Connection, reason
 
 // Channels returns all open channels.
 func (cs *Clients) Channels(ctx context.Context) []api.Channel {
-	return listChannels.AppendAll(ctx, cs.Peers, cs.OwnChannels(), peers.Filter{})
+	return listChannels.AppendAll(ctx, cs.Peers, cs.localChannels(), peers.Filter{})
 }
 
 // Consumers returns the consumers in a vhost, or those of one of its queues.
@@ -173,29 +175,31 @@ func (cs *Clients) toAPIConnection(c *frontend.ConnectionInfo) api.Connection {
 	}
 }
 
-// OwnChannels returns the channels on this node.
-func (cs *Clients) OwnChannels() (out []api.Channel) {
-	for _, c := range cs.Frontend.Channels() {
-		out = append(out, api.Channel{
+// OwnChannels yields the channels on this node.
+func (cs *Clients) OwnChannels(yield func(api.Channel) bool) {
+	for c := range cs.Frontend.EachChannel {
+		channel := api.Channel{
 			Connection: c.Connection.Name, Node: cs.Name, Number: c.Number, User: c.Connection.User, VHost: c.Connection.VHost,
 			Transactional: c.Transactional, Confirm: c.Confirm, Consumers: c.Consumers,
 			Unacked: c.Unacked, Unconfirmed: c.Unconfirmed, Prefetch: c.Prefetch, GlobalLimit: c.GlobalLimit,
 			Uncommitted: new(c.Uncommitted), AcksUncommitted: new(c.AcksUncommitted), Client: c.Connection.ClientName(), Messages: c.Messages,
-		})
+		}
+		if !yield(channel) {
+			return
+		}
 	}
-	return out
 }
 
 // localConsumers joins the broker's consumers on this node with the consumer tags from their connections.
 func (cs *Clients) localConsumers(ctx context.Context, vhost, queue string) (out []api.Consumer) {
 	consumers := cs.Broker.Consumers(ctx, vhost, queue)
-	indexByID := map[mq.ConsumerID]int{}
-	frontendConsumers := cs.Frontend.Consumers()
-	for i := range frontendConsumers {
-		indexByID[frontendConsumers[i].ID] = i
+	if !cs.mayList("consumers", len(consumers)) {
+		return nil
 	}
+	out = slices.Grow(out, len(consumers))
+	frontendConsumers := cs.Frontend.Consumers()
 	for _, c := range consumers {
-		i, known := indexByID[c.ID]
+		i, known := findConsumer(frontendConsumers, c.ID)
 		if !known {
 			continue // the consumer has just ended
 		}
@@ -212,6 +216,10 @@ func (cs *Clients) localConsumers(ctx context.Context, vhost, queue string) (out
 		}
 	}
 	return out
+}
+
+func findConsumer(sorted []frontend.ConsumerInfo, id mq.ConsumerID) (index int, found bool) {
+	return slices.BinarySearchFunc(sorted, id, func(c frontend.ConsumerInfo, id mq.ConsumerID) int { return cmp.Compare(c.ID, id) })
 }
 
 // describeSubscription converts a subscription of the stream protocol to a consumer, with RabbitMQ's tag.

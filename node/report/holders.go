@@ -59,10 +59,7 @@ func (cs *Clients) eachHolder(yield func(mq.QueueID, api.Holder) bool) {
 	for i := range connections {
 		byName[connections[i].Name] = &connections[i]
 	}
-	tags := map[mq.ConsumerID]string{}
-	for _, c := range cs.Frontend.Consumers() {
-		tags[c.ID] = c.Tag
-	}
+	consumers := cs.Frontend.Consumers()
 	for _, h := range cs.Broker.Holders() {
 		c := byName[h.Connection]
 		if c == nil {
@@ -72,13 +69,16 @@ func (cs *Clients) eachHolder(yield func(mq.QueueID, api.Holder) bool) {
 			ID:         api.HolderID(h.Key),
 			VHost:      h.Queue.VHost,
 			Queue:      h.Queue.Name,
-			Tag:        shortenLabel(tags[h.Consumer]),
 			Connection: c.Name,
 			Client:     shortenLabel(cmp.Or(c.ClientName(), c.ClientID, c.ContainerID)),
 			User:       c.User,
 			Node:       cs.Name,
 			Unacked:    h.Unacked,
 			Blocked:    h.Unacked > 0 && blocksAcknowledgements(c),
+		}
+		i, isConsumer := findConsumer(consumers, h.Consumer)
+		if isConsumer {
+			described.Tag = shortenLabel(consumers[i].Tag)
 		}
 		if !yield(h.Queue.ID, described) {
 			return

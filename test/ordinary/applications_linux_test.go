@@ -15,7 +15,7 @@ const protectionFamily = "warren_protection_engaged_total"
 // protections lists the series that the family must have.
 var protections = []string{
 	"memory_alarm", "disk_alarm", "backstop", "socket_receive", "socket_send", "prefetch", "spool",
-	"login_line", "login_throttle", "stream_pacing", "unfit", "queue_move", "slow_sender", "log_drop",
+	"login_line", "login_throttle", "stream_pacing", "unfit", "queue_move", "slow_sender", "replaced", "log_drop",
 }
 
 // Every application gets the right result, and no protection engages. Speed is not judged.

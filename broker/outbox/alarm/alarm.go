@@ -147,9 +147,12 @@ func (t *Table) AwaitAlarms(ctx context.Context, targets []route.Target, onBlock
 }
 
 // Blocks reports whether AwaitAlarms would wait.
-func (t *Table) Blocks(targets []route.Target) bool {
+func (t *Table) Blocks(targets []route.Target) bool { return t.Reason(targets) != "" }
+
+// Reason returns the alarm that blocks a message for targets, or "".
+func (t *Table) Reason(targets []route.Target) string {
 	reason, _ := t.blockingReason(targets)
-	return reason != ""
+	return reason
 }
 
 // blockingReason returns the alarm of this node or of a target's group.

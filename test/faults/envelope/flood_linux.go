@@ -38,17 +38,19 @@ func (r *run) flood() {
 			for err == nil {
 				err = r.floodOnConnection(ctx, &count)
 			}
-			if ctx.Err() == nil && !strings.Contains(err.Error(), "the node has no memory for") {
+			if ctx.Err() != nil {
+				return
+			}
+			replaced := r.hasReplacedConnections() // this also checks that a full node survives its metrics
+			if ctx.Err() == nil && !strings.Contains(err.Error(), "the node has no memory for") && !replaced {
 				r.fail("service", "after %d %s: %v", count.Load(), r.load.flood, err)
 			}
 			cancel()
 		})
 	}
-	for ctx.Err() == nil { // a new connection is not refused, but waits
-		before := count.Load()
-		sleep(ctx, 8*time.Second)
-		engaged, _ := r.nodes[0].Site().Metric("warren_memory_backstop_engaged")
-		if engaged == 1 && count.Load() < before+topologyWorkers {
+	for ctx.Err() == nil { // a new connection is not refused, but replaces another
+		sleep(ctx, time.Second)
+		if r.hasReplacedConnections() {
 			cancel()
 		}
 	}
@@ -57,6 +59,11 @@ func (r *run) flood() {
 	r.mustRequest(http.MethodDelete, "queues/%2F/"+floodExchange, nil, nil)
 	r.stallReason.Store(&Violation{Kind: "alarm", Detail: "an alarm stays after the flood"})
 	r.await(func() bool { return r.nodeWithAlarm() == "" })
+}
+
+func (r *run) hasReplacedConnections() bool {
+	count, _ := r.nodes[0].Site().Metric(`warren_protection_engaged_total{protection="replaced"}`)
+	return count > 0
 }
 
 // floodOnConnection opens a connection that lasts as long as ctx, and creates its share of the objects.

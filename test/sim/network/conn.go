@@ -225,6 +225,17 @@ func (c *conn) write(b []byte, blocking bool) (written int, err error) {
 	}
 }
 
+// HasHungUp reports whether the end of the input has arrived, even behind unread data; see socket.HasHungUp.
+func (c *conn) HasHungUp() bool {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	if c.err != nil || len(c.segments) == 0 {
+		return c.err != nil
+	}
+	last := c.segments[len(c.segments)-1]
+	return last.endErr != nil && !last.blocked && !last.arrivalTime.After(time.Now())
+}
+
 // CloseWrite half-closes the connection.
 func (c *conn) CloseWrite() error {
 	c.host.net.mu.Lock()

@@ -1,0 +1,187 @@
+package scenarios
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"warren/amqp/amqptest"
+	"warren/amqp/v10/v10test"
+	v10wire "warren/amqp/v10/wire"
+	"warren/amqp/wire"
+	"warren/frontend"
+	"warren/frontend/mqtt/mqtttest"
+	mqttwire "warren/frontend/mqtt/wire"
+	streamwire "warren/frontend/stream/wire"
+	"warren/mq"
+	"warren/mq/chunk"
+	"warren/mq/format"
+	"warren/node"
+	"warren/test/sim/linktest"
+)
+
+// noticeTime is how long a node may take to release a client that has hung up.
+const noticeTime = 4 * time.Second
+
+// departureFixture is a node with the queue "jobs", and clients without heartbeats.
+type departureFixture struct{ *fixture }
+
+func simulateDepartures(t *testing.T, test func(departureFixture)) {
+	simulate(t, 1, func(f *fixture) {
+		f.DeclareQueue("jobs", nil)
+		f.Bind("jobs", "jobs", "amq.topic")
+		test(departureFixture{f})
+	}, func(cfg *node.Config) {
+		cfg.MQTT.Listen, cfg.STOMP.Listen, cfg.Stream.Listen = openPort(cfg, mqttPort), openPort(cfg, 61613), openPort(cfg, streamPort)
+	})
+}
+
+func (f departureFixture) setAlarm(raised bool) {
+	_, ok := f.ctl("set_disk_free_limit", map[bool]string{true: "1000000GB", false: "1"}[raised])
+	checkEqual(f.t, "the command has succeeded", ok, true)
+	<-time.After(2 * time.Second)
+}
+
+func (f departureFixture) connectAMQP() *amqptest.Client {
+	return amqptest.NewClient(f.t, must(f.dialPort(1, 5672))).Open(1)
+}
+
+// expectReleased also notices a connection that is closing, because its channel is still listed.
+func (f departureFixture) expectReleased() {
+	f.t.Helper()
+	var channels []any
+	check(f.t, json.Unmarshal(f.mustRequest("GET", "channels", ""), &channels))
+	checkEqual(f.t, "channels", len(channels), 0)
+}
+
+func (f departureFixture) expectDropped(count int) {
+	f.t.Helper()
+	_, text := f.request(1, "GET", "/metrics", "")
+	_, rest, _ := strings.Cut(string(text), "\nwarren_unconfirmed_publishes_dropped_total ")
+	value, _, _ := strings.Cut(rest, "\n")
+	checkEqual(f.t, "dropped publishes", value, fmt.Sprint(count))
+}
+
+func publishJob(c *amqptest.Client, body string) {
+	c.Publish(1, wire.BasicPublish{RoutingKey: []byte("jobs")}, format.Properties{}, body)
+}
+
+// jobPublishers connect, and return their socket and a function that publishes without a confirm.
+var jobPublishers = map[string]func(departureFixture) (net.Conn, func(body string)){
+	"AMQP 0-9-1": func(f departureFixture) (net.Conn, func(string)) {
+		c := f.connectAMQP()
+		return c.Conn, func(body string) { publishJob(c, body) }
+	},
+	"AMQP 1.0": func(f departureFixture) (net.Conn, func(string)) {
+		socket := must(f.dialPort(1, 5672))
+		s := v10test.Begin(f.t, socket)
+		transfer := v10wire.Transfer{Handle: s.AttachSender("/queues/jobs"), Settled: true}
+		return socket, func(body string) { s.Transfer(transfer, v10test.Data([]byte(body))) }
+	},
+	"MQTT": func(f departureFixture) (net.Conn, func(string)) {
+		socket := must(f.dialPort(1, mqttPort))
+		c := mqtttest.New(socket, mqttwire.V5)
+		must(c.Connect(&mqttwire.Connect{Version: mqttwire.V5, CleanStart: true, HasUser: true, HasPassword: true, User: "guest", Password: "guest"}))
+		return socket, func(body string) { check(f.t, c.Send(message("jobs", body, 0))) }
+	},
+	"STOMP": func(f departureFixture) (net.Conn, func(string)) {
+		socket := must(f.dialPort(1, 61613))
+		fmt.Fprint(socket, "CONNECT\nlogin:guest\npasscode:guest\n\n\x00")
+		must(bufio.NewReader(socket).ReadString(0))
+		return socket, func(body string) { fmt.Fprintf(socket, "SEND\ndestination:/amq/queue/jobs\n\n%s\x00", body) }
+	},
+}
+
+// forEachDeparture runs a test after a blocked publisher of each protocol has hung up, and has been released.
+func forEachDeparture(t *testing.T, test func(f departureFixture, bodies []string)) {
+	bodies := append(linktest.Numbered(100), strings.Repeat("x", 2*frontend.ReserveAbove))
+	for protocol, connect := range jobPublishers {
+		t.Run(protocol, func(t *testing.T) {
+			simulateDepartures(t, func(f departureFixture) {
+				socket, publish := connect(f)
+				f.setAlarm(true)
+				for _, body := range bodies {
+					publish(body)
+				}
+				<-time.After(5 * time.Second)
+				socket.Close()
+				<-time.After(noticeTime)
+				f.expectReleased()
+				test(f, bodies)
+			})
+		})
+	}
+}
+
+func TestMessagesOfDepartedPublisherOutlastShortAlarm(t *testing.T) {
+	forEachDeparture(t, func(f departureFixture, bodies []string) {
+		<-time.After(frontend.OrphanTimeout - 2*noticeTime)
+		checkEqual(f.t, "messages during the alarm", f.Ready("jobs"), 0)
+		f.setAlarm(false)
+		checkEqual(f.t, "messages", linktest.Bodies(f.Drain("jobs", len(bodies))), bodies)
+		f.expectDropped(0)
+	})
+}
+
+func TestMessagesOfDepartedPublisherAreCountedWhenDropped(t *testing.T) {
+	forEachDeparture(t, func(f departureFixture, bodies []string) {
+		<-time.After(frontend.OrphanTimeout)
+		f.expectDropped(len(bodies))
+	})
+}
+
+// blockedWorker returns a client that has an exclusive queue, holds a delivery, and has published during an alarm.
+func (f departureFixture) blockedWorker() *amqptest.Client {
+	f.Publish("", "jobs", "input")
+	c := f.connectAMQP()
+	c.Send(1, &wire.QueueDeclare{Queue: "own", Exclusive: true})
+	amqptest.Expect[wire.QueueDeclareOk](c)
+	c.Send(1, &wire.BasicConsume{Queue: "jobs"})
+	amqptest.Expect[wire.BasicConsumeOk](c)
+	amqptest.ExpectContent[wire.BasicDeliver](c)
+	f.setAlarm(true)
+	publishJob(c, "output")
+	return c
+}
+
+func TestDepartedWorkerReleasesDeliveryAndExclusiveQueue(t *testing.T) {
+	simulateDepartures(t, func(f departureFixture) {
+		f.blockedWorker().Conn.Close()
+		<-time.After(noticeTime)
+		checkEqual(f.t, "ready messages", f.Ready("jobs"), 1)
+		status, _ := f.request(1, "GET", "/api/"+queuePath("own"), "")
+		checkEqual(f.t, "status of the exclusive queue", status, 404)
+	})
+}
+
+func TestAcknowledgementOfDepartedWorkerDependsOnItsOutput(t *testing.T) {
+	for left, alarmTime := range map[string]time.Duration{"output": noticeTime, "input": frontend.OrphanTimeout + noticeTime} {
+		simulateDepartures(t, func(f departureFixture) {
+			c := f.blockedWorker()
+			c.Write(wire.AppendAck(nil, 1, 1, false))
+			c.Conn.Close()
+			<-time.After(alarmTime)
+			f.setAlarm(false)
+			checkEqual(f.t, "ready messages", f.Ready("jobs"), 1)
+			checkEqual(f.t, "messages", linktest.Bodies(f.Drain("jobs", 1)), []string{left})
+		})
+	}
+}
+
+func TestDepartedStreamPublisherIsReleased(t *testing.T) {
+	simulateDepartures(t, func(f departureFixture) {
+		socket := must(f.dialPort(1, streamPort))
+		c := must(streamwire.Connect(socket, "guest", "guest", "/"))
+		must(c.Call(&streamwire.Create{Stream: "s"}))
+		must(c.Call(&streamwire.DeclarePublisher{Stream: "s"}))
+		f.setAlarm(true)
+		check(f.t, c.Send(&streamwire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: chunk.AppendEntry(nil, []byte("m"))}}}))
+		socket.Close()
+		<-time.After(frontend.OrphanTimeout + noticeTime)
+		f.expectReleased()
+	})
+}
