@@ -188,6 +188,7 @@ func TestReplicaThatIsAheadIsSavedBeforeRemoval(t *testing.T) {
 		c.openAllBut(latest)
 		c.net.cutLink(c.leader().id, latest.id) // a leader sends nothing to a node that is not its member
 		clustertest.Must(t, c.open(latest))
+		latest.group.first.over.Store(true) // as after a delayed request, which compares none of the newest entries
 		clustertest.Must(t, latest.group.SaveIfAhead())
 		if got := latest.savedEntries(t); !slices.Equal(got, []string{"early", "late"}) {
 			t.Errorf("the saved copy has %q", got)

@@ -106,11 +106,9 @@ func (g *Group) conflictWithResumption(mark entryID) (c conflict, found bool) {
 }
 
 // SaveIfAhead saves a copy of this replica if the group has continued without entries that the replica knows to be
-// committed. Call it before deleting a replica, which no leader may have compared with its log.
+// committed. Call it before deleting a replica, which no leader may have compared with its log. Contact with a
+// leader proves no such comparison: a request from before the replica's removal can arrive late.
 func (g *Group) SaveIfAhead() error {
-	if g.hasHadLeader() {
-		return nil
-	}
 	if _, found := g.conflictWithResumption(g.committed.get()); !found {
 		return nil
 	}
