@@ -72,6 +72,7 @@ section nightly loads 'the load suite: new seeds each day (TIME=20m), and the gr
 section nightly backstop 'loads with each memory account switched off, and floods of objects that have none'
 section nightly search 'the model checker: new seeds each day (TIME=20m, and as long for links)'
 section nightly differential 'random programs on Warren and on the RabbitMQ at RABBITMQ_URL: new seeds each day (PROGRAMS=1000)'
+section nightly topology "the HTTP calls of RabbitMQ's Messaging Topology Operator, on real nodes"
 section nightly mutants 'the model checker against planted faults, of which it may miss one'
 
 GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
@@ -82,7 +83,7 @@ COMPARED_RELEASES=d688ae40,047a5a00 # ordinary applications must be about as fas
 PLATFORM_RELEASE=047a5a00          # the package and the chart are upgraded from this one
 TEST_TAGS=browser,external,fixtures,nightly
 # These tests are modules of their own, so that Warren does not require their tools. ./... omits them.
-TEST_MODULES=(internal/tidy test/compat/goapi test/install/alerts test/install/up test/page)
+TEST_MODULES=(internal/tidy test/compat/goapi test/compat/topology test/install/alerts test/install/up test/page)
 
 # unit_packages lists the packages whose tests start no real nodes. test/sim itself belongs to the sections of the
 # model checker. The slowest packages come first, so that they do not run alone at the end. The go command
@@ -467,5 +468,7 @@ section_search() {
 }
 
 section_differential() { SEED=${SEED:-$(date +%y%m%d)0000} pytest_in test/compat/differential --capture=no; }
+
+section_topology() { once build_warren && in_module test/compat/topology process_test -timeout 10m .; }
 
 section_mutants() { SCHEDULES='' go run ./test/sim/mutants; }

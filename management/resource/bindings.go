@@ -164,11 +164,18 @@ func propertiesKey(b *meta.Binding) string {
 }
 
 // bindingFromPath returns the binding that the path names: by its properties key, or by its routing key if it has no
-// arguments.
+// arguments. RabbitMQ's topology operator escapes only the tildes of a routing key.
 func (q *request) bindingFromPath() (*meta.Binding, error) {
 	key := q.PathValue("key")
-	for _, b := range q.bindingsFromPath() {
-		if propertiesKey(b) == key || len(b.Args) == 0 && b.Key != "" && b.Key == key {
+	bindings := q.bindingsFromPath()
+	for _, b := range bindings {
+		if propertiesKey(b) == key {
+			return b, nil
+		}
+	}
+	for _, b := range bindings {
+		hasKey := b.Key == key || strings.ReplaceAll(b.Key, "~", "%7E") == key
+		if len(b.Args) == 0 && b.Key != "" && hasKey {
 			return b, nil
 		}
 	}
