@@ -190,6 +190,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	n.links = n.newLinks(network, migrator)
 	n.metadata = admin.Metadata{Operator: b.Operator(), Broker: b, Links: n.links, Config: config}
 	n.loader = &preload.Loader{Target: n.metadata, Broker: b, Replicas: n.groups, Members: n.raftMembers, Config: config, Log: n.slog}
+	n.startup = groups.NewStartup(n.raftMembers, n.placementConfig)
 	n.recovery = &recovery.Finisher{Plan: plan, DataDir: n.cfg.DataDir, Cluster: c, Broker: b, Replicas: n.groups, Log: n.slog}
 	n.members = &membership.Manager{
 		Cluster: c, Broker: b, Replicas: n.groups, Placer: n.placer, Config: config, Log: n.slog, Serving: n.serving.Load, Recovered: n.recovery.Recovered,
@@ -198,7 +199,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	n.reporter = &report.Reporter{
 		Broker: b, Frontend: n.clients, Peers: network, Cluster: c, Replicas: n.groups, Pager: n.pager, Alarm: n.alarm, Members: n.members,
 		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: reportedVersion(), Started: n.startedAt,
-		EventsDropped: n.events.Dropped, Fitness: n.fitness, Protections: n.protections,
+		EventsDropped: n.events.Dropped, Fitness: n.fitness, Protections: n.protections, Startup: n.startup,
 	}
 	n.site = n.newSite(network, migrator.Dialer)
 	n.reporter.Standby = n.site.Summary
@@ -221,7 +222,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	mqtt := admin.MQTT{Name: n.cfg.Name, Broker: b, Frontend: n.clients, Peers: network}
 	refusals := n.audit.ShareRefusals(network)
 	n.streamDirectory = &advertise.Directory{Transport: c, Own: n.streamAddresses}
-	for _, service := range []interface{ HandlePeers() }{n.recovery, n.members, n.reporter, history, clients, flows, moves, tails, mqtt, n.links, streamReports, n.streamDirectory, n.site} {
+	for _, service := range []interface{ HandlePeers() }{n.recovery, n.startup, n.members, n.reporter, history, clients, flows, moves, tails, mqtt, n.links, streamReports, n.streamDirectory, n.site} {
 		service.HandlePeers()
 	}
 	n.source = management.Source{

@@ -269,7 +269,7 @@ func localOrigin(l *listener.Listener) string {
 
 // logReady waits until the node is ready, and logs the RabbitMQ startup lines that Testcontainers waits for.
 func (n *Node) logReady(ctx context.Context) {
-	poll.Until(ctx, pollInterval, func() bool { return n.reporter.CaughtUp() == nil })
+	poll.Until(ctx, pollInterval, func() bool { return n.reporter.CaughtUp() == nil && n.startup.Pending() == nil })
 	if ctx.Err() != nil {
 		return
 	}

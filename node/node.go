@@ -79,6 +79,7 @@ type Node struct {
 	fitness     *fitness.Monitor
 	leaders     *groups.Leaders
 	raftMembers *groups.Members
+	startup     *groups.Startup
 	placer      *groups.Placer
 	spreader    *groups.Spreader
 
@@ -285,6 +286,7 @@ func (n *Node) serve(ctx context.Context) error {
 	defer stopClients()
 	serveDone := make(chan struct{})
 	if err == nil {
+		startTask(n.startup.Run)
 		startTask(n.links.Run)
 		startTask(n.site.Run)
 		err = n.admitClients(ctx, startTask)

@@ -13,6 +13,7 @@ import (
 // Node is a member of the cluster.
 type Node struct {
 	ID    string
+	Name  string
 	Zone  string // "" if the node has none
 	Alive bool
 	// Cordoned nodes are alive, but get no leaderships and no new replicas.

@@ -114,7 +114,7 @@ func ReplacementWarnings(members []Member) (warnings []string) {
 			argument = m.ID
 		}
 		warnings = append(warnings, fmt.Sprintf("the member %s (ID %s) is down, and a running member has the same name. "+
-			"If the old node is permanently lost, remove it so that its replicas are rebuilt: warren ctl forget_cluster_node %s", m.Name, m.ID, argument))
+			"If the old node is permanently lost, remove it: warren ctl forget_cluster_node %s", m.Name, m.ID, argument))
 	}
 	return warnings
 }

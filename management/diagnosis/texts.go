@@ -21,7 +21,7 @@ const (
 	textNodeDownTolerated   = "{node} has been unreachable for {silent_ms}. The cluster works, and tolerates the loss of {spare} more {spare|node|nodes}."
 	adviceNodeNeeded        = "Start this node with its data. It cannot be removed without a majority."
 	adviceNodeDown          = "Start the node: it catches up automatically. Only if it is permanently lost, remove it with “{forget}” and add a new node. This command waits for the node:"
-	adviceNodeReplaced      = "A running node has the same name. If the old node is permanently lost, remove it so that its replicas are rebuilt:"
+	adviceNodeReplaced      = "A running node has the same name. If the old node is permanently lost, remove it:"
 	textUnresponsive        = "{node} is connected but did not respond in time. Findings about its queues may be missing."
 	adviceUnresponsive      = "Check the CPU load, the disk and the log of the node."
 	textElecting            = "{n} Raft {n|group is|groups are} electing a leader."

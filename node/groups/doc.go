@@ -4,6 +4,7 @@
 //   - Members admits nodes and changes the Raft configurations of the groups that this node leads.
 //   - Leaders transfers leaderships.
 //   - Placer assigns replicas to nodes, on the metadata leader.
+//   - Startup waits until a starting node has all of its replicas.
 //   - Spreader assigns queues to groups, on the metadata leader.
 //
 // The local View can be arbitrarily stale, so it only indicates whether there may be work. The work is then

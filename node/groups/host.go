@@ -40,7 +40,7 @@ func (h host) placementNodes(v *meta.View) (out []placement.Node) {
 	}
 	for _, n := range v.Nodes() {
 		out = append(out, placement.Node{
-			ID: string(n.ID), Zone: v.Zone(n.ID), Alive: alive[string(n.ID)], Cordoned: v.InMaintenance(n.ID), Leaving: v.IsLeaving(n.ID),
+			ID: string(n.ID), Name: n.Name, Zone: v.Zone(n.ID), Alive: alive[string(n.ID)], Cordoned: v.InMaintenance(n.ID), Leaving: v.IsLeaving(n.ID),
 		})
 	}
 	return out

@@ -48,9 +48,14 @@ func TestMembershipNextChange(t *testing.T) {
 		{"lost nonvoter is not promoted and blocks no removal", "a b c z- x", "a b c z", "z", 5, true, change{changeRemove, "x"}},
 		{"lost voter is demoted before its replacement is promoted", "a b c d z e-", "a b c d e z", "b c e", 5, true, change{changeDemote, "z"}},
 		{"lost voter of three is kept", "a b z", "a b z", "", 5, true, change{}},
+		{"a predecessor votes until its successor has caught up", "a b p s-", "a b s", "b", 3, false, change{}},
+		{"a predecessor is demoted before its successor is promoted", "a b p s-", "a b s", "b s", 3, false, change{changeDemote, "p"}},
+		{"a successor is promoted after that", "a b p- s-", "a b s", "b s", 3, false, change{changePromote, "s"}},
+		{"a predecessor votes while the others lag", "a b p s-", "a b s", "s", 3, false, change{changePromote, "s"}},
 		{"metadata group removes a forgotten member", "a b c x", "a b c", "", 5, true, change{changeRemove, "x"}},
 	} {
 		m := membership{forgottenIDs: []string{"x", "y"}, reachableIDs: []string{"b", "c", "d", "e", "y"}, leavingIDs: []string{"e"}, lostIDs: []string{"z"}, servers: parseServers(tt.servers), desiredIDs: strings.Fields(tt.desired), selfID: "a", quota: placement.Quota{Size: tt.votersMax, PerZone: tt.votersMax}, removeOnlyForgotten: tt.removeOnlyForgotten}
+		m.predecessors = map[string][]string{"s": {"p"}}
 		got := m.nextChange(func(id string) bool { return strings.Contains(tt.caughtUp, id) })
 		if got != tt.wantChange {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.wantChange)

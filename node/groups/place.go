@@ -21,7 +21,7 @@ type PlacementConfig struct {
 }
 
 // Placer decides, on the metadata leader, which nodes replicate each group. Only BlockingNodes, IsSettled,
-// Quota and AddStreamGroups are safe for concurrent use.
+// IsReplaced, Quota and AddStreamGroups are safe for concurrent use.
 type Placer struct {
 	host
 	replicas     *Replicas
@@ -42,6 +42,9 @@ func (p *Placer) Place(ctx context.Context, cfg PlacementConfig) error {
 		}
 		if missing := v.MissingGroups(); len(missing) > 0 {
 			return p.mirroredGroupOps(v, missing), nil
+		}
+		if moves := p.allowedSuccessions(ctx, v); len(moves) > 0 {
+			return p.groupSetOps(moves...), nil
 		}
 		var additions, removals, replacements []placement.Move
 		for _, m := range placement.Plan(p.nodesWithLeaving(v, cfg.MoveAfter), p.placementGroups(v), v.ReplicaCount()) {

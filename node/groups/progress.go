@@ -94,6 +94,21 @@ func (r *Replicas) CanRemove(ctx context.Context, id mq.GroupID, node string) er
 	return nil
 }
 
+// LacksMajority reports whether too few voters of a queue or stream group are running to elect a leader. Its
+// replicas have nothing to catch up with, and their nodes can serve the other groups. A node with an incarnation counts
+// as running, because this node may not have connected to it yet.
+func (r *Replicas) LacksMajority(v *meta.View, group *raftgroup.Group) bool {
+	if _, _, hasLeader := group.Leader(); hasLeader || group.ID() == uint64(Metadata) {
+		return false
+	}
+	voters := VotersOf(group)
+	running := slices.DeleteFunc(slices.Clone(voters), func(id string) bool {
+		_, hasIncarnation := v.Incarnation(mq.NodeID(id))
+		return !hasIncarnation && !r.isAlive(id)
+	})
+	return len(voters) > 0 && !isMajority(running, voters)
+}
+
 // leader returns the last known leader of a group.
 func (r *Replicas) leader(id mq.GroupID) string {
 	if group := r.Get(id); group != nil {

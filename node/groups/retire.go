@@ -39,10 +39,14 @@ func (r *Replicas) Retire(ctx context.Context) error {
 	return r.retireUnassigned(ctx, c)
 }
 
-// isUnassigned reports whether the metadata assigns a group only to other nodes.
+// isUnassigned reports whether the metadata assigns a group only to other nodes. A group that this node is about to
+// inherit does not count, so a volume that returns keeps its replicas, and their leaders compare the logs.
 func (r *Replicas) isUnassigned(v *meta.View, id mq.GroupID) bool {
 	rec := v.Group(id)
-	return rec != nil && !hasReplicaOn(*rec, r.cluster.ID())
+	if rec == nil || hasReplicaOn(*rec, r.cluster.ID()) {
+		return false
+	}
+	return !slices.ContainsFunc(r.predecessors(v, r.cluster.ID()), func(node string) bool { return hasReplicaOn(*rec, node) })
 }
 
 func (r *Replicas) retireUnassigned(ctx context.Context, c meta.Current) error {

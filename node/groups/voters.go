@@ -25,14 +25,25 @@ type membership struct {
 	removeOnlyForgotten bool            // remove only the members that are in forgottenIDs
 	forgottenIDs        []string        // permanently removed from the cluster
 	reachableIDs        []string
-	leavingIDs          []string // being removed from the cluster by an operator
-	lostIDs             []string // unreachable for a long time; must not vote
+	leavingIDs          []string            // being removed from the cluster by an operator
+	lostIDs             []string            // unreachable for a long time, or replaced by a successor; must not vote
+	predecessors        map[string][]string // by the ID of a nonvoter
 }
 
 func (ms *Members) newMembership(v *meta.View, cfg PlacementConfig, id uint64, servers []raftgroup.Server) membership {
 	m := membership{servers: servers, selfID: ms.cluster.ID(), reachableIDs: ms.cluster.Peers(), forgottenIDs: IDs(slices.Collect(v.ForgottenNodes()))}
+	m.predecessors = map[string][]string{}
+	for _, s := range servers {
+		if !s.Voter {
+			m.predecessors[s.ID] = ms.predecessors(v, s.ID)
+		}
+	}
 	if id == uint64(Metadata) {
-		m.setMetadataMembers(ms.nodesWithLeaving(v, cfg.MoveAfter))
+		nodes, successors := ms.nodesWithLeaving(v, cfg.MoveAfter), ms.successors(v)
+		for i, n := range nodes {
+			nodes[i].Leaving = n.Leaving || successors[n.ID] != ""
+		}
+		m.setMetadataMembers(nodes)
 		return m
 	}
 	if rec := v.Group(mq.GroupID(id)); rec != nil {
@@ -86,20 +97,16 @@ const (
 // itself. A voter is kept while the remaining voters need it for a majority. A zone's surplus voters are demoted
 // last, once other zones have replaced them. If desiredIDs is empty, nothing changes.
 func (m *membership) nextChange(caughtUp func(id string) bool) change {
-	var voters []string
+	voters := m.stayingVoters()
 	isVoter := map[string]bool{}
 	for _, s := range m.servers {
 		isVoter[s.ID] = s.Voter
-		if s.Voter && slices.Contains(m.desiredIDs, s.ID) && !slices.Contains(m.lostIDs, s.ID) {
-			voters = append(voters, s.ID)
-		}
 	}
 	for _, id := range m.lostIDs {
 		if isVoter[id] && len(voters) >= votersMin && m.canLoseVoter(id, caughtUp) {
 			return change{changeDemote, id}
 		}
 	}
-	hasQuota := len(m.zones.Fill(nil, voters, m.quota.PerZone)) >= m.quota.Size
 	awaitingCatchUp := false
 	for _, id := range m.desiredIDs {
 		voter, member := isVoter[id]
@@ -107,9 +114,9 @@ func (m *membership) nextChange(caughtUp func(id string) bool) change {
 		case slices.Contains(m.lostIDs, id):
 		case !member:
 			return change{changeAdd, id}
-		case voter || hasQuota || m.zones.Neighbors(id, voters) >= m.quota.PerZone:
+		case voter || !m.hasRoomForVoter(id):
 		case caughtUp(id):
-			return change{changePromote, id}
+			return m.promotionStep(id, caughtUp)
 		case !m.removeOnlyForgotten || slices.Contains(m.reachableIDs, id): // the metadata group does not wait for a node that is down
 			awaitingCatchUp = true
 		}
@@ -131,10 +138,41 @@ func (m *membership) nextChange(caughtUp func(id string) bool) change {
 			return change{kind: changeLeave}
 		}
 	}
-	if id, ok := m.surplusVoter(voters); ok && hasQuota && m.canLoseVoter(id, caughtUp) {
+	if id, ok := m.surplusVoter(voters); ok && m.hasQuota() && m.canLoseVoter(id, caughtUp) {
 		return change{changeDemote, id}
 	}
 	return change{}
+}
+
+// stayingVoters returns the voters that are desired and not lost.
+func (m *membership) stayingVoters() (ids []string) {
+	for _, s := range m.servers {
+		if s.Voter && slices.Contains(m.desiredIDs, s.ID) && !slices.Contains(m.lostIDs, s.ID) {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+func (m *membership) hasQuota() bool {
+	return len(m.zones.Fill(nil, m.stayingVoters(), m.quota.PerZone)) >= m.quota.Size
+}
+
+// hasRoomForVoter reports whether the group, and the zone of a nonvoter, have fewer voters than their quota.
+func (m *membership) hasRoomForVoter(id string) bool {
+	return !m.hasQuota() && m.zones.Neighbors(id, m.stayingVoters()) < m.quota.PerZone
+}
+
+// promotionStep returns the next step toward a vote for a member that has caught up. Its predecessor loses its vote
+// first. One machine would otherwise have two of four votes, and could stop the group by failing again. No entry is
+// lost, because the demotion commits only when a majority of the remaining voters has the whole log.
+func (m *membership) promotionStep(id string, caughtUp func(id string) bool) change {
+	for _, s := range m.servers {
+		if s.Voter && slices.Contains(m.predecessors[id], s.ID) && m.canLoseVoter(s.ID, caughtUp) {
+			return change{changeDemote, s.ID}
+		}
+	}
+	return change{changePromote, id}
 }
 
 // surplusVoter returns a voter, other than this node, of a zone that has too many. It returns none while a voter

@@ -27,7 +27,7 @@ var ErrExpelled = errors.New("this node was removed from its cluster")
 // done. It polls the peers while no metadata leader is known, because a leader sends nothing to a removed
 // node.
 func (m *Manager) AwaitExpulsion(ctx context.Context) error {
-	expelledErr := fmt.Errorf("%w: to rejoin as a new node, delete the data directory %s and start the node again", ErrExpelled, m.Config().DataDir)
+	expelledErr := fmt.Errorf("%w: to rejoin as a new node, move or delete the data directory %s and start the node again", ErrExpelled, m.Config().DataDir)
 	ticker := time.NewTicker(expulsionCheckDelay)
 	defer ticker.Stop()
 	for {

@@ -114,8 +114,8 @@ func (m *Manager) WarnOfReplaced() {
 	}
 }
 
-// ReplaceLost removes a member that is down if another node is running under its name and the configuration
-// allows it. The metadata leader makes the decision.
+// ReplaceLost removes a member that is down once a node with its name has taken over its replicas, if the
+// configuration allows it. The metadata leader makes the decision.
 func (m *Manager) ReplaceLost(ctx context.Context) error {
 	if !m.Config().ReplaceLost {
 		return nil
@@ -124,22 +124,17 @@ func (m *Manager) ReplaceLost(ctx context.Context) error {
 }
 
 func (m *Manager) forgetReplaced(ctx context.Context, c meta.Current) error {
-	aliveByID, aliveByName := map[string]bool{}, map[string]bool{}
-	for _, id := range append(m.Cluster.Peers(), m.Cluster.ID()) {
-		aliveByID[id] = true
+	if c.View().Mismatch() != "" { // the member's disk may have what the restored ones lack
+		return nil
 	}
-	v := c.View()
-	for _, peer := range v.Nodes() {
-		aliveByName[peer.Name] = aliveByName[peer.Name] || aliveByID[string(peer.ID)]
-	}
-	for _, peer := range v.Nodes() {
-		if aliveByName[peer.Name] && !aliveByID[string(peer.ID)] && m.Cluster.UnreachableFor(string(peer.ID)) > replaceAfter {
+	for _, peer := range c.View().Nodes() {
+		if m.Cluster.UnreachableFor(string(peer.ID)) > replaceAfter && m.Placer.IsReplaced(ctx, c, string(peer.ID)) {
 			return m.forgetDownNode(ctx, string(peer.ID)) // no awaitRemoval here: this goroutine also removes the voter
 		}
 	}
 	return nil
 }
 
-// replaceAfter is how long a node must be down before another node with its name replaces it. A node that is
-// only restarting is not replaced: either it is back by then, or no other node is running under its name.
+// replaceAfter is how long a member must be down before it is removed in favour of another with its name. If two
+// running members share a name, either can therefore restart.
 const replaceAfter = 30 * time.Second

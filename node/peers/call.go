@@ -47,6 +47,7 @@ const (
 	Holders                               // the consumers that a diagnosis may name
 	Subscriptions                         // a page of the topic filters of connected MQTT clients
 	SiteMember                            // the node's addresses and readiness, for a primary or a standby
+	Started                               // whether the node has caught up since its start
 )
 
 // ErrMalformed is the error for a request or a response that cannot be decoded.

@@ -50,7 +50,7 @@ func (r *Reporter) Service() api.Service {
 
 // checkInService returns the reason why this node should receive no clients even if no other node can, or nil.
 func (r *Reporter) checkInService() error {
-	err := cmp.Or(r.checkRunning(), r.Maintenance.Reason())
+	err := cmp.Or(r.checkRunning(), r.Maintenance.Reason(), r.Startup.Pending())
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (r *Reporter) checkRunning() error {
 		r.hasCaughtUp.Store(false)
 		return err
 	}
-	if r.hasCaughtUp.Load() {
+	if r.hasCaughtUp.Load() || r.Startup.IsExempt() {
 		return nil
 	}
 	err = r.checkProgress()
@@ -185,6 +185,10 @@ func (r *Reporter) checkProgress() error {
 func (r *Reporter) lostMajority(v *meta.View, g *meta.Group) bool {
 	if g == nil { // the metadata group
 		return false
+	}
+	local := r.Replicas.Get(g.ID)
+	if local != nil && r.Replicas.LacksMajority(v, local) { // a replica that is still being copied has no vote
+		return true
 	}
 	up, alive := r.Cluster.Peers(), 0
 	for _, id := range g.Replicas {

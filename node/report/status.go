@@ -32,6 +32,7 @@ type Reporter struct {
 	Peers         peers.Network
 	Cluster       *cluster.Cluster
 	Replicas      *groups.Replicas
+	Startup       *groups.Startup
 	Pager         *segment.Pager
 	Alarm         *alarm.Monitor
 	Fitness       *fitness.Monitor

@@ -88,7 +88,7 @@ type Config struct {
 	// DiscoveryProblem explains why the node cannot find the peers that its configuration asks for, and what to
 	// do. If it is set, only a node that already belongs to a cluster starts.
 	DiscoveryProblem string
-	// ReplaceLost lets a new node replace a member of the same name that is down.
+	// ReplaceLost removes a member that is down once a node of the same name has taken over its replicas.
 	ReplaceLost bool
 	// MoveReplicasAfter is how long a node must be down before its replicas move to other nodes.
 	MoveReplicasAfter time.Duration

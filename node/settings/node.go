@@ -89,7 +89,7 @@ func clusterRows(c *Config) []Row {
 			Env: "WARREN_CLUSTER_ADVERTISE", Flag: "cluster-advertise", Help: "`host:port` at which other nodes reach this node's cluster port",
 			Text: "The address at which other nodes reach this node's cluster port."},
 		{Key: "cluster.replace_lost", Env: "WARREN_REPLACE_LOST", Value: choice(&c.ReplaceLost, "auto manual", true, false), Effect: OnReload, Default: "manual", Example: "auto",
-			Text: "With `auto`, a new node replaces a member of the same name that has been down for 30 seconds. With `manual`, an operator runs `warren ctl forget_cluster_node`."},
+			Text: "A new node takes over the replicas of a member of the same name that is down. With `auto`, that member is then removed, once it has been down for 30 seconds. With `manual`, an operator runs `warren ctl forget_cluster_node`."},
 		{Key: "cluster.move_replicas_after", Env: "WARREN_MOVE_REPLICAS_AFTER", Value: durationValue(&c.MoveReplicasAfter), Effect: OnReload, Default: "10m", Example: "1h",
 			Text: "How long a node must be down before its replicas move to other nodes. The metadata leader's value applies, so set it on all nodes."},
 		{Key: "raft.log_thread", Value: boolean(&c.LogThread).printWhen(!c.LogThread), Unset: "enabled", Example: "false",

@@ -47,6 +47,8 @@ const (
 	FullDisk Kind = "full-disk"
 	// Freeze stops the process of Node as SIGSTOP does. Its sockets still accept data.
 	Freeze Kind = "freeze"
+	// LoseVolume kills Node, and starts it under its old name with an empty disk. The cluster must heal by itself.
+	LoseVolume Kind = "lose-volume"
 )
 
 // Outages. The affected nodes stay down until every group that still has a running majority has made
@@ -87,7 +89,7 @@ const (
 )
 
 // Kinds returns the kinds that can strike a cluster of three nodes at any step. That excludes SetReplicas, and
-// SlowDisk, which matters only under a long load. FullDisk, Freeze and small MTUs are drawn separately.
+// SlowDisk, which matters only under a long load. FullDisk, Freeze, LoseVolume and small MTUs are drawn separately.
 func Kinds() []Kind {
 	return []Kind{
 		Isolate, IsolateInbound, IsolateOutbound, CutPair, OneWay, IsolateAll, SlowLinks, LossyLinks, HoldLink, ResetLinks,

@@ -101,10 +101,10 @@ func TestInjectAndHeal(t *testing.T) {
 	longtest.Require(t, "starts a cluster for each kind of fault")
 	processEndingKinds := []fault.Kind{
 		fault.Kill, fault.KillAll, fault.PowerOff, fault.PowerOffAll, fault.Restart, fault.RestartAll, fault.HangDisk, fault.FailSync,
-		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.RestartLagging, fault.Drain, fault.Shrink, fault.Forget, fault.Recover,
+		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.RestartLagging, fault.Drain, fault.Shrink, fault.Forget, fault.LoseVolume, fault.Recover,
 	}
 	wantMembers := map[fault.Kind][]int{fault.Grow: {1, 2, 3, 4}, fault.Shrink: {2, 3}, fault.Forget: {2, 3, 4}, fault.Recover: {3, 4, 5}}
-	for _, kind := range append(fault.Kinds(), fault.FullDisk, fault.Freeze) {
+	for _, kind := range append(fault.Kinds(), fault.FullDisk, fault.Freeze, fault.LoseVolume) {
 		t.Run(string(kind), func(t *testing.T) {
 			simulate(t, Config{Seed: 1, Nodes: 3, Groups: 2}, func(t *testing.T, c *Cluster) {
 				if err := withChannel(c, 1, publish); err != nil {

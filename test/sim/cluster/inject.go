@@ -65,7 +65,7 @@ func (c *Cluster) injectNow(f fault.Fault) {
 		c.drain(f, m)
 	case fault.Rebalance:
 		c.rebalance(f)
-	case fault.Grow, fault.Shrink, fault.Forget, fault.Recover, fault.SetReplicas:
+	case fault.Grow, fault.Shrink, fault.Forget, fault.LoseVolume, fault.Recover, fault.SetReplicas:
 		c.changeMembers(f)
 	default:
 		c.report("the simulator does not know the fault %q", f.Kind)

@@ -110,6 +110,7 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 			cfg.Join = append(cfg.Join, address(other.number, clusterPort))
 		}
 	}
+	cfg.ReplaceLost = true
 	cfg.Access, cfg.LoopbackUsers = c.nextAccess(m), nil
 	cfg.DiskFreeLimitBytes, cfg.BallastBytes = diskFreeLimit, 1 // the ballast would be a real file
 	cfg.MemoryHighWatermark = 1                                 // all nodes share one process

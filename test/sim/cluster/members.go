@@ -15,7 +15,7 @@ import (
 
 const membersMax = 6
 
-// changeMembers injects the faults Grow, Shrink, Forget, Recover and SetReplicas, one at a time. A change ends
+// changeMembers injects the faults Grow, Shrink, Forget, LoseVolume, Recover and SetReplicas, one at a time. A change ends
 // only when the cluster is healthy. At the start of the next change, every group therefore has its full number of
 // voters, and a cluster of three or more nodes keeps a majority if it loses one node.
 func (c *Cluster) changeMembers(f fault.Fault) {
@@ -38,6 +38,8 @@ func (c *Cluster) changeMembers(f fault.Fault) {
 		done = c.shrink(m, c.peerOf(m, f.Peer))
 	case fault.Forget:
 		done = c.forget(f, m, c.peerOf(m, f.Peer)) && c.joinNodes(1)
+	case fault.LoseVolume:
+		done = c.loseVolume(f, m)
 	case fault.Recover:
 		done = c.recoverMinority(f) && c.joinNodes(n-len(c.currentMembers()))
 	case fault.SetReplicas:
@@ -58,7 +60,7 @@ func (c *Cluster) permitsChange(f fault.Fault) bool {
 		return false
 	case f.Kind == fault.Grow:
 		return n < membersMax
-	case f.Kind == fault.Forget:
+	case f.Kind == fault.Forget || f.Kind == fault.LoseVolume:
 		return n >= replicasMin
 	case f.Kind == fault.SetReplicas:
 		return f.Replicas == replicasMin || f.Replicas == replicasMax && groupSize(zonesOf(c.members), replicasMax) == replicasMax
@@ -78,16 +80,7 @@ func (c *Cluster) joinNodes(count int) bool {
 	}
 	c.mu.Unlock()
 	for _, m := range newMachines {
-		tries := 0
-		joined := c.retry("the join of "+m.name, func() error {
-			_, err := c.servingProcesses([]*machine{m})
-			tries++
-			if err != nil {
-				c.allowJoin(m, c.member(tries))
-			}
-			return err
-		})
-		if !joined {
+		if !c.awaitJoin(m) {
 			return false
 		}
 		c.mu.Lock()
@@ -95,6 +88,19 @@ func (c *Cluster) joinNodes(count int) bool {
 		c.mu.Unlock()
 	}
 	return true
+}
+
+// awaitJoin admits a machine with an empty disk, and waits until it serves clients.
+func (c *Cluster) awaitJoin(m *machine) bool {
+	tries := 0
+	return c.retry("the join of "+m.name, func() error {
+		_, err := c.servingProcesses([]*machine{m})
+		tries++
+		if err != nil {
+			c.allowJoin(m, c.member(tries))
+		}
+		return err
+	})
 }
 
 // removeMember repeats a command on the machine via until m has been removed from the cluster.

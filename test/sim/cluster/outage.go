@@ -95,7 +95,7 @@ func (c *Cluster) runningProcesses() map[*machine]*process {
 func (c *Cluster) hasInterferingFault() bool {
 	harmless := []fault.Kind{
 		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.ClockJump, fault.Kill, fault.Restart,
-		fault.Drain, fault.Grow, fault.Shrink, fault.Forget, fault.Recover, fault.Rebalance, fault.SetReplicas,
+		fault.Drain, fault.Grow, fault.Shrink, fault.Forget, fault.LoseVolume, fault.Recover, fault.Rebalance, fault.SetReplicas,
 	}
 	return slices.ContainsFunc(c.disturbances, func(d *disturbance) bool {
 		return d.endedAt.IsZero() && !slices.Contains(harmless, d.Fault.Kind)

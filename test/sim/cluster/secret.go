@@ -53,5 +53,5 @@ func (c *Cluster) nextAccess(m *machine) node.Access {
 // allowJoin asks a member to admit a new node. A member with a secret rejects the command, and does not need
 // it.
 func (c *Cluster) allowJoin(m, via *machine) {
-	_ = c.runCommand(via, "allow_join", network.Address(m.number).String()) // joinNodes retries until the new node serves clients
+	_ = c.runCommand(via, "allow_join", network.Address(m.number).String()) // awaitJoin retries until the new node serves clients
 }

@@ -46,7 +46,7 @@ export default {
 	'{node} has been unreachable for {silent_ms}. The cluster works, and tolerates the loss of {spare} more {spare|node|nodes}.': '{node} 已有 {silent_ms} 不可达。集群仍在工作，还可以再失去 {spare} 个节点。',
 	'Start this node with its data. It cannot be removed without a majority.': '请启动此节点并保留其数据。失去多数时无法移除它。',
 	'Start the node: it catches up automatically. Only if it is permanently lost, remove it with “{forget}” and add a new node. This command waits for the node:': '请启动该节点，它会自动追上。仅当它永久丢失时，才用 “{forget}” 移除它并添加新节点。此命令会等待该节点上线：',
-	'A running node has the same name. If the old node is permanently lost, remove it so that its replicas are rebuilt:': '有一个运行中的节点与它同名。如果旧节点已永久丢失，请移除它，以便重建其副本：',
+	'A running node has the same name. If the old node is permanently lost, remove it:': '有一个运行中的节点与它同名。如果旧节点已永久丢失，请移除它：',
 	'{node} is connected but did not respond in time. Findings about its queues may be missing.': '{node} 已连接，但未及时响应。关于其队列的诊断结果可能缺失。',
 	'Check the CPU load, the disk and the log of the node.': '请检查该节点的 CPU 负载、磁盘和日志。',
 	'{n} Raft {n|group is|groups are} electing a leader.': '{n} 个 Raft 组正在选举领导者。',

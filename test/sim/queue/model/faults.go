@@ -82,7 +82,7 @@ func affectsOneNode(f history.Fault, all []history.Fault, latency time.Duration)
 	widened := span{From: f.From - recoveryTime - latency, To: f.To + recoveryTime + latency}
 	silencesOne := f.Kind == fault.Isolate || f.Kind == fault.PowerOff || f.Kind == fault.Freeze && !f.All
 	return silencesOne && !slices.ContainsFunc(all, func(other history.Fault) bool {
-		return other != f && other.Overlaps(widened) || slices.Contains([]fault.Kind{fault.Grow, fault.Shrink, fault.Forget, fault.Recover}, other.Kind)
+		return other != f && other.Overlaps(widened) || slices.Contains([]fault.Kind{fault.Grow, fault.Shrink, fault.Forget, fault.LoseVolume, fault.Recover}, other.Kind)
 	})
 }
 
