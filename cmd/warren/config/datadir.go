@@ -43,9 +43,12 @@ func (r *configReader) chooseDataDir() error {
 	}
 	switch {
 	case isSameDir(wanted, serviceDir):
-	case holdsNode(serviceDir): // older versions ignored the setting, so what it names is empty or an outdated copy
+	case holdsNode(serviceDir) && holdsNode(wanted): // older versions ignored the setting, so it may name an outdated copy
+		r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("the data directory %s is not used, because %s also holds a node's data. "+
+			"If the right data is in %[1]s, stop the node, and move the contents of %[2]s to a third place", wanted, serviceDir))
+	case holdsNode(serviceDir):
 		r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("the data directory %s is not used, because %s holds a node's data. "+
-			"To use it, stop the node, and move that data there, or elsewhere if it is not needed", wanted, serviceDir))
+			"To use it, stop the node, and move that data there", wanted, serviceDir))
 	case isTemporary(wanted) && !isTemporary(serviceDir):
 		return fmt.Errorf("data_dir: systemd deletes the service's files in %s whenever it stops: choose a directory outside /tmp and /var/tmp", wanted)
 	default:
