@@ -15,6 +15,9 @@ import (
 func TestStandbyFollowReadsMissingPasswordOnce(t *testing.T) {
 	requests := make(chan api.Request, 1)
 	dir, _ := startMockNode(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != api.ControlPath {
+			return
+		}
 		var req api.Request
 		_ = json.NewDecoder(r.Body).Decode(&req)
 		requests <- req
@@ -41,6 +44,9 @@ func TestPromotionForATestIsNotSentToAnOlderNode(t *testing.T) {
 	for level, want := range map[int]bool{meta.LevelStandby: false, meta.LevelRecovery: true} {
 		var sent atomic.Bool
 		dir, _ := startMockNode(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != api.ControlPath {
+				return
+			}
 			var req api.Request
 			_ = json.NewDecoder(r.Body).Decode(&req)
 			if req.Verb == "status" {
