@@ -165,7 +165,7 @@ func (c *Cluster) onLaneDown(id string) {
 func (c *Cluster) registerCalls() {
 	c.bootstrapper.Register(c.handlers)
 	c.handlers.On(rpc.KindAddresses, c.onAddresses)
-	c.handlers.On(rpc.KindReplica, c.onReplica)
+	c.handlers.On(rpc.KindReplica, c.onReplicaCall)
 	c.handlers.On(rpc.KindForgotten, c.onForgotten)
 	c.handlers.On(rpc.KindReplicating, c.onReplicating)
 	c.handlers.On(rpc.KindOpen, c.onOpen)

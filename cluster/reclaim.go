@@ -26,11 +26,14 @@ func (c *Cluster) Reclaim(ctx context.Context, alarm bool) (more bool) {
 			more = true
 		}
 	}
-	if c.wal == nil {
-		return more
+	if c.wal != nil {
+		c.wal.Shrink(c.freeBytesOrZero())
+		more = more || c.releaseLogReserve(stalled)
 	}
-	c.wal.Shrink(c.freeBytesOrZero())
-	return more || c.releaseLogReserve(stalled)
+	if alarm && !more {
+		c.replaceFullFollowers(ctx)
+	}
+	return more
 }
 
 // releaseLogReserve gives up the WAL's unused files if the groups can free more than that with their space.

@@ -12,6 +12,7 @@ import (
 	"warren/cluster/transport"
 	"warren/storage/raftlog"
 	"warren/storage/snapshot"
+	"warren/storage/vfs"
 )
 
 // ErrDamaged means that this node's replica of a group has lost data that it may have acknowledged.
@@ -135,6 +136,7 @@ func (w guardedLog) StoreLogs(logs []*raft.Log) error {
 		w.run.transport.SendAhead(logs, r.CommitIndex())
 	}
 	err := w.groupLog.StoreLogs(logs)
+	w.group.health.LacksSpace.Store(vfs.IsFull(err))
 	if err != nil {
 		w.run.transport.Promise().RecordLogFailure()
 	}

@@ -42,7 +42,11 @@ func (f Folder) MarkForRebuild(gid uint64, cause error) (started bool, err error
 	if err != nil || old.step == stepVoteLost || old.step == stepDrop {
 		return false, err
 	}
-	return true, rebuildMarker{stepDrop, cause.Error()}.write(dir)
+	err = rebuildMarker{stepDrop, cause.Error()}.write(dir)
+	if vfs.IsFull(err) {
+		err = createEmptyMarker(dir)
+	}
+	return true, err
 }
 
 // openOrRebuild opens a group's stores, and first empties them if the rebuild marker requires it.

@@ -68,6 +68,15 @@ func (n rebuildMarker) write(dir string) error {
 	return (vfs.OS{}).SyncDir(dir)
 }
 
+// createEmptyMarker durably creates a marker that needs no disk block. It reads as stepDrop, and a crash leaves
+// either it or the previous marker.
+func createEmptyMarker(dir string) error {
+	if err := vfs.WriteSynced(filepath.Join(dir, rebuildFile), nil); err != nil {
+		return fmt.Errorf("note a rebuild: %w", err)
+	}
+	return (vfs.OS{}).SyncDir(dir)
+}
+
 func removeRebuildMarker(dir string) error {
 	if err := os.Remove(filepath.Join(dir, rebuildFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err

@@ -236,6 +236,9 @@ func TestSnapshotRejectedWithoutFreeSpace(t *testing.T) {
 		if got := f.counters.Stats(); got.Refused != 1 || got.FetchedBytes != 0 {
 			t.Errorf("fetch stats = %+v", got)
 		}
+		if !f.tr.Health.LacksSpace.Load() {
+			t.Error("the lack of space was not recorded")
+		}
 		f.freeBytes++
 		if err := f.fetchFrom(o, noWrap); err != nil {
 			t.Fatal(err)

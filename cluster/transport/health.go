@@ -9,7 +9,11 @@ import (
 
 // Health determines what a replica may do in its group. The group sets it, and the transport, through which
 // every request passes, enforces it.
-type Health struct{ State atomic.Int32 }
+type Health struct {
+	State atomic.Int32
+	// LacksSpace means that the disk had no space for the latest entries or snapshot.
+	LacksSpace atomic.Bool
+}
 
 const (
 	// Healthy: no restrictions.

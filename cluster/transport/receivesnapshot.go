@@ -98,6 +98,7 @@ func (t *Transport) receiveSnapshot(c net.Conn, cmd *raft.InstallSnapshotRequest
 	defer context.AfterFunc(await.Closed(t.closed), in.cancel)()
 	log := t.Log.With("index", cmd.LastLogIndex, "term", cmd.LastLogTerm)
 	receiver, err := t.Snapshots.StartReceive(files, func(bytes int64) error { return t.checkFreeSpace(bytes + cmd.Size) })
+	t.Health.LacksSpace.Store(errors.Is(err, errNoSpace))
 	if err != nil {
 		t.Fetches.refused.Add(1)
 		log.Error("rejected a snapshot from a peer", "err", err)

@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"math"
+
+	"warren/cluster/raftgroup"
+	"warren/cluster/rpc"
+	"warren/cluster/wire"
+	"warren/internal/fields"
+	"warren/storage/raftlog"
+)
+
+// replacementRequest follows the group's number in a call of rpc.KindReplica, and precedes a
+// raftgroup.FullFollower. Older versions reject the call, and the follower then keeps its data.
+const replacementRequest = positionRequest + 1
+
+// replaceFullFollowers starts the rebuild of the replicas that have no space to catch up, if that frees space.
+func (c *Cluster) replaceFullFollowers(ctx context.Context) {
+	gainMin := raftlog.FileBytesFor(c.DiskBytes()) // what an incoming snapshot must leave free
+	for _, g := range c.groups.all() {
+		asked, isFull := g.FullFollower(gainMin)
+		if !isFull || !c.requestReplacement(ctx, g, asked) || c.CanRebuild(ctx, g.ID()) != nil {
+			continue
+		}
+		current, isFull := g.FullFollower(gainMin)
+		if isFull && current.LastIndex == asked.LastIndex {
+			g.MarkOutOfSpace()
+		}
+	}
+}
+
+func (c *Cluster) requestReplacement(ctx context.Context, g *raftgroup.Group, f raftgroup.FullFollower) (ready bool) {
+	leader, _, known := g.Leader()
+	if !known || leader == c.id {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, raftgroup.ReportTimeout)
+	defer cancel()
+	req := append(binary.BigEndian.AppendUint64(nil, g.ID()), replacementRequest)
+	req = binary.AppendUvarint(binary.AppendUvarint(req, f.LastIndex), uint64(f.Bytes))
+	response, err := c.Call(ctx, leader, rpc.KindReplica, req)
+	d := wire.Decode(response)
+	return err == nil && d.Bool()
+}
+
+// onReplicaCall serves rpc.KindReplica.
+func (c *Cluster) onReplicaCall(ctx context.Context, from string, req []byte) ([]byte, error) {
+	if len(req) < 9 || req[8] != replacementRequest {
+		return c.onReplica(ctx, from, req)
+	}
+	d := wire.Decode(req[9:])
+	f := raftgroup.FullFollower{LastIndex: d.Uint(), Bytes: int64(min(d.Uint(), math.MaxInt64))}
+	if err := d.Err(); err != nil {
+		return nil, err
+	}
+	g := c.groups.get(binary.BigEndian.Uint64(req))
+	return fields.AppendBool(nil, g != nil && g.PrepareReplacement(ctx, f, c.freeBytesOrZero)), nil
+}
