@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: 0aeb9fa38bc49c0abbf6a75c9122b933e499c1ae1ee17497853055ed8108e914
+# Chart: eaa7eb3021f076d1c07cc09ab1020fa26edeafedf1dbd44079bb01f9e9b6c3dc
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -315,6 +315,7 @@ class Configuration(unittest.TestCase):
     def test_connection_secret_admits_namespaces(self):
         secret = only("Secret", render(topologyOperator={"allowedNamespaces": ["a", "b"]}), "warren")
         self.assertEqual(secret["metadata"]["annotations"]["rabbitmq.com/topology-allowed-namespaces"], "a,b")
+        self.assertEqual(secret["metadata"]["labels"]["rabbitmq.com/topology-operator"], "true")
 
 
 class Backups(unittest.TestCase):

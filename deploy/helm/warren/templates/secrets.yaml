@@ -4,7 +4,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ include "warren.name" . }}
-  labels: {{- include "warren.labels" . | nindent 4 }}
+  labels: {{- include "warren.labelsWith" (list . (dict "rabbitmq.com/topology-operator" "true")) | nindent 4 }}
   annotations:
     # Kept after an uninstall, like the volumes: it holds the credentials of the cluster stored in them.
     helm.sh/resource-policy: keep
@@ -15,6 +15,6 @@ data:
   username: {{ get $kept "username" | default (b64enc .Values.username) }}
   password: {{ get $kept "password" | default (randAlphaNum 32 | b64enc) }}
   cluster-secret: {{ get $kept "cluster-secret" | default (randAlphaNum 32 | b64enc) }}
-  # With this key, the Secret is a connectionSecret for RabbitMQ's Messaging Topology Operator.
+  # With this key and its label, the Secret is a connectionSecret for RabbitMQ's Messaging Topology Operator.
   uri: {{ include "warren.managementURL" (list . (printf "%s.%s.svc" (include "warren.name" .) .Release.Namespace)) | b64enc }}
 {{- end }}
