@@ -70,6 +70,7 @@ var thirdPartyModules = map[string][]string{
 	"github.com/spf13/pflag":                 {"cmd"},
 	"github.com/rabbitmq/amqp091-go":         {"cmd", "test", "examples"},
 	"github.com/chromedp":                    {"test/page"},
+	"github.com/michaelklishin/rabbit-hole":  {"test/compat/topology"},
 	"github.com/eclipse":                     {"test/compat/mqtt/drivers/go"},
 	"github.com/coreos/go-systemd":           {"cmd/warren/server"},
 	"go.yaml.in/yaml":                        {"test/install/up"},
