@@ -77,8 +77,13 @@ func (s *Server) awaitDescriptorPlace(ctx context.Context, nc net.Conn) *place {
 	}
 	for {
 		p := s.descriptorPlaces.take(nc, descriptors.Current().ProvisionalConnections())
-		if p != nil || !s.makeSpace(&s.descriptorPlaces, true) || !pauseEntry(ctx) {
+		if p != nil {
 			return p
+		}
+		// During an alarm, a new connection may be about to turn out as a blocked publisher.
+		mayFree := s.makeSpace(&s.descriptorPlaces, true) || s.alarmReason.Load() != nil && s.descriptorPlaces.hasNew()
+		if !mayFree || !pauseEntry(ctx) {
+			return nil
 		}
 	}
 }
@@ -126,6 +131,12 @@ func (ps *places) take(nc net.Conn, limit int) *place {
 	p := &place{socket: rawSocket(nc), takenAt: time.Now()}
 	ps.taken = append(ps.taken, p)
 	return p
+}
+
+func (ps *places) hasNew() bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return slices.ContainsFunc(ps.taken, (*place).isNew)
 }
 
 func (ps *places) staysCrowded() bool {

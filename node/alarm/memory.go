@@ -19,6 +19,8 @@ const (
 	// Closed connections and deleted queues have no account that could announce their garbage. During an alarm, it is
 	// collected every gcRepeatInterval, or less often so that it takes at most 1/gcRepeatFactor of the time.
 	gcRepeatInterval, gcRepeatFactor = 5 * time.Second, 20
+	// gcRepeatIntervalMax limits that, because a collection on busy CPUs takes seconds, and publishers wait for the next.
+	gcRepeatIntervalMax = 10 * time.Second
 )
 
 // adjustQueueAccountLimit adjusts the limit of the budget account for in-memory queues. The account then signals
@@ -74,6 +76,6 @@ func (m *Monitor) collectGarbage() {
 	c.freeMemory()
 	end := time.Now()
 	c.nextRunAt = end.Add(gcPauseFactor * end.Sub(start))
-	c.repeatAt = end.Add(max(gcRepeatInterval, gcRepeatFactor*end.Sub(start)))
+	c.repeatAt = end.Add(min(max(gcRepeatInterval, gcRepeatFactor*end.Sub(start)), gcRepeatIntervalMax))
 	c.peakUsed = budgetUsed
 }

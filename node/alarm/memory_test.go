@@ -115,3 +115,21 @@ func TestGarbageWithoutAnAccountIsCollectedDuringAlarm(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowCollectionIsRepeatedSoon(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		collections := 0
+		m := &Monitor{memoryBytes: 1, Budget: budget.New(0), MemoryUsed: func() (uint64, bool) { return 2, true }}
+		m.memory = true
+		m.gc.freeMemory = func() {
+			collections++
+			time.Sleep(3 * time.Second)
+		}
+		m.collectGarbage()
+		time.Sleep(gcRepeatIntervalMax)
+		m.collectGarbage()
+		if collections != 2 {
+			t.Errorf("%d collections, want 2", collections)
+		}
+	})
+}
