@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	responseBytesMax = 64 << 20 // limit on a response body
+	responseBytesMax = 64 << 20 // limit on a response body, except for a command's reply
 	controlBytesMax  = 64 << 10 // limit on a control file
 	// fallbackURL is the address of a local node on RabbitMQ's default port.
 	fallbackURL = "http://127.0.0.1:15672"
@@ -198,9 +198,14 @@ func (n *Nodes) Send(ctx context.Context, req *api.Request) (reply api.Reply, er
 	if err != nil {
 		return reply, err
 	}
-	response, err := n.request(ctx, http.MethodPost, api.ControlPath, b)
+	body, node, err := n.open(ctx, http.MethodPost, api.ControlPath, b)
 	if err != nil {
 		return reply, err
+	}
+	defer body.Close()
+	response, err := io.ReadAll(body) // a list has no maximum length
+	if err != nil {
+		return reply, describeError(ctx, node, err)
 	}
 	decoder := json.NewDecoder(bytes.NewReader(response))
 	decoder.UseNumber() // a header may have more digits than a float64 holds
