@@ -18,7 +18,7 @@ var protections = []string{
 	"login_line", "login_throttle", "stream_pacing", "unfit", "queue_move", "slow_sender", "replaced", "log_drop",
 }
 
-// Every application gets the right result, and no protection engages. Speed is not judged.
+// Every application gets the right result, no protection engages, and readiness and leaders stay. Speed is not judged.
 func TestApplications(t *testing.T) {
 	exe := harness.Binary(t)
 	forEachSurrounding(t, func(t *testing.T, n *network, s surrounding, apps []app.Application) {
@@ -29,6 +29,7 @@ func TestApplications(t *testing.T) {
 				t.Errorf("%s: %s", apps[i].Name, result.Problem)
 			}
 		}
+		d.checkStability(t)
 		for _, node := range d.nodes {
 			d.checkNoProtectionEngaged(t, node)
 		}

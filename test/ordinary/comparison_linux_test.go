@@ -133,6 +133,9 @@ func (c *comparison) take(t *testing.T, n *network, s surrounding, next turn) {
 		} else {
 			results = d.runInTurn(t, next.apps, limit)
 		}
+		if next.broker.Role == score.Tested { // the releases are watched too, so that all bear the same cost
+			d.checkStability(t)
+		}
 	})
 	if results == nil {
 		t.Fatalf("%s did not run", next.broker.Name)

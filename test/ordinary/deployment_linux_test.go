@@ -28,6 +28,7 @@ type deployment struct {
 	broker     app.Broker
 	backends   []app.Dialer                    // one for each node
 	nodes      []*harness.Node                 // none for RabbitMQ
+	stability  *stability                      // nil for RabbitMQ
 	beforeStop func(*testing.T, *harness.Node) // optional; called in a rolling restart
 }
 
@@ -61,6 +62,7 @@ func deployWarren(t *testing.T, n *network, s surrounding, exe string) *deployme
 	}
 	c.WaitReady()
 	d.awaitHealth(t)
+	d.stability = watchStability(t, d.nodes)
 	if s.afterStart != nil {
 		s.afterStart(t, d)
 	}

@@ -94,9 +94,11 @@ func (d *deployment) restartInTurn(t *testing.T) {
 		if d.beforeStop != nil {
 			d.beforeStop(t, node)
 		}
+		d.stability.stopPolls[node]()
 		node.Stop()
 		node.Start()
 		d.awaitHealth(t)
+		d.stability.pollReadiness(t, node)
 	}
 }
 
