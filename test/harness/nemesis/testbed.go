@@ -3,6 +3,7 @@ package nemesis
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -48,6 +49,21 @@ type testbedConfig struct {
 func NewTestbed(t *testing.T, n int, flags ...string) *Testbed {
 	t.Helper()
 	return startTestbed(t, n, testbedConfig{flags: flags})
+}
+
+// NewTestbedOf is like NewTestbed, with another program in place of the binary under test.
+func NewTestbedOf(t *testing.T, exe string, n int, flags ...string) *Testbed {
+	t.Helper()
+	return startTestbed(t, n, testbedConfig{exe: exe, flags: flags})
+}
+
+// Address returns the IP address of a host. The host after the last node is unused.
+func (b *Testbed) Address(host int) string { return b.net.address(host) }
+
+// Command returns a command that runs on a host, and is killed when the test ends.
+func (b *Testbed) Command(host int, words ...string) *exec.Cmd {
+	line := append(b.net.execPrefix(host), words...)
+	return exec.CommandContext(b.t.Context(), line[0], line[1:]...)
 }
 
 func startTestbed(t *testing.T, n int, cfg testbedConfig) *Testbed {
