@@ -53,6 +53,7 @@ section long upgrades 'rolling upgrades from older releases'
 section long migrate 'warren migrate between two Warren clusters, with cut connections and killed nodes'
 section long links 'shovels between real nodes and ActiveMQ Artemis, with killed nodes'
 section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
+section long haproxy 'pika behind the shipped HAProxy configuration, while one node is ill (needs root)'
 section long chaos 'real nodes that are killed, frozen and restarted'
 section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
 section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
@@ -69,6 +70,7 @@ section nightly scale 'the scale and write amplification benchmarks, at small si
 section nightly comparison 'the speed of ordinary applications, against earlier releases (OLD=) and RABBITMQ='
 section nightly standby 'first copies of 5 GB and of 20 000 queues, and a frozen, slow or full standby, on nodes of 256 MiB'
 section nightly loads 'the load suite: new seeds each day (TIME=20m), and the growth of CPU time'
+section nightly limits "a node at each of its limits: the health checks, and the manual's remedy (some need root)"
 section nightly backstop 'loads with each memory account switched off, and floods of objects that have none'
 section nightly search 'the model checker: new seeds each day (TIME=20m, and as long for links)'
 section nightly differential 'random programs on Warren and on the RabbitMQ at RABBITMQ_URL: new seeds each day (PROGRAMS=1000)'
@@ -213,7 +215,7 @@ section_promises() {
 	in_module test/compat/goapi go_test -short -count=1 . || failed=1
 	in_module test/install/alerts go_test -short -count=1 . || failed=1
 	in_module test/install/up go_test -short -count=1 . || failed=1
-	go_test -short ./test/install/manual ./test/faults/envelope || failed=1
+	go_test -short ./test/install/manual ./test/faults/envelope ./test/faults/balancer || failed=1
 	go_test ./cmd/warren/config || failed=1
 	go_test -run TestRoleAccessMatchesDocs ./node/integration/management || failed=1
 	return $failed
@@ -405,6 +407,12 @@ section_links() {
 
 section_envelope() { SEED=1 TIME=2m LOADS='' LOAD='' OLD='' process_test -timeout 30m -run TestLoads ./test/faults/envelope; }
 
+section_haproxy() {
+	PATH=$PATH:/usr/sbin
+	installs ip iproute2 && installs nft nftables && installs haproxy haproxy && once install_pika || return
+	PYTHON=$PYTHON process_test -parallel 3 -timeout 30m ./test/faults/balancer
+}
+
 section_chaos() { SEED=${SEED:-1} process_test -p 1 -parallel 4 -timeout 45m ./test/faults/chaos ./test/faults/failover; }
 
 section_exhaustive() {
@@ -453,6 +461,8 @@ section_comparison() {
 section_standby() { TIME='' MEGABYTES=5000 QUEUES=20000 process_test -timeout 1h -run TestStandbyBounds ./test/bench/scale; }
 
 section_backstop() { process_test -parallel 2 -timeout 1h -run TestBackstop ./test/faults/envelope; }
+
+section_limits() { process_test -parallel 2 -timeout 2h -run "TestLimits/${ONLY:-}" ./test/faults/envelope; }
 
 section_loads() {
 	local failed=0 seed=${SEED:-$(date +%y%m%d)000}

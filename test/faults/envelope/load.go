@@ -56,6 +56,8 @@ type Load struct {
 	// Only TestBackstop sets these, so they have no text form.
 	accountOff string // the memory account that the nodes switch off
 	flood      string // what clients create, before the load, until a node refuses
+	// drive, if set, names the limit to which the run takes a node, in place of all other work.
+	drive string
 }
 
 // The values of a Load's options.

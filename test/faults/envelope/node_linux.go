@@ -29,6 +29,7 @@ type node struct {
 	namePrefix   string
 	listeners    map[string]string // by protocol
 	pprofAddress string
+	memory       int64        // its limit in bytes
 	pid          atomic.Int64 // 0 while it has no process
 	socketBytes  atomic.Int64 // see watchSockets
 	down         atomic.Bool  // set from when the load's event stops the node until it is ready again
@@ -36,16 +37,23 @@ type node struct {
 	// lastServed and lastCtlResponse are the times, on the run's clock, of the last success of the bystander
 	// (a client unrelated to the load) and of `warren ctl`. They also advance while no success is expected.
 	lastServed, lastCtlResponse atomic.Int64
-	blocked                     atomic.Bool            // the bystander has received connection.blocked
-	lastError                   atomic.Pointer[string] // the last error of the bystander or of ctl
+	blocked                     atomic.Bool             // the bystander has received connection.blocked
+	lastError                   atomic.Pointer[string]  // the last error of the bystander or of ctl
+	newClient                   atomic.Pointer[outcome] // see runProbes
 }
 
 // Name distinguishes the nodes of both clusters.
 func (n *node) Name() string { return n.namePrefix + n.Node.Name() }
 
+// setMemory changes the limit of a node that has not started.
+func (n *node) setMemory(bytes int64) {
+	n.memory = bytes
+	n.Env(fmt.Sprint("WARREN_TOTAL_MEMORY=", bytes))
+}
+
 // fileLimit returns an open-file limit that suffices for the active connections, but not for many idle ones.
 func (l Load) fileLimit() int {
-	if l.flood == floodConnections {
+	if l.flood == floodConnections || drives[l.drive].manyFiles {
 		return floodFilesMax
 	}
 	return max(filesMin, filesMin/2+2*(l.consumerConnections()+l.Publishers)/l.Nodes)
@@ -73,7 +81,7 @@ func (r *run) createCluster(binary, dir string, size int) (_ *harness.Cluster, n
 	}
 	cluster := harness.NewOn(r, hosts, dir, "--config", config, "--disk-ballast", "1MiB")
 	for i := range hosts {
-		n := &node{Node: cluster.Node(i + 1), pprofAddress: harness.FreeAddress(r)}
+		n := &node{Node: cluster.Node(i + 1), memory: memoryLimit, pprofAddress: harness.FreeAddress(r)}
 		n.listeners = map[string]string{amqp: n.AMQP(), amqpV10: n.AMQP(), stomp: harness.FreeAddress(r), stream: harness.FreeAddress(r)}
 		n.SetExe(binary)
 		n.Env("TEST_WARREN_ACCOUNT_OFF=" + r.load.accountOff)

@@ -35,6 +35,9 @@ type phase struct {
 }
 
 func (r *run) phases() []phase {
+	if r.load.drive != "" {
+		return r.drivePhases()
+	}
 	return []phase{
 		{"starting", r.start},
 		{"starting the standby", r.startStandby},

@@ -48,8 +48,8 @@ func (r *run) watchMemory() {
 			sockets := n.socketBytes.Load()
 			used := harness.Memory(int(n.pid.Load()), "RssAnon") + sockets
 			r.peakMemory.Store(max(r.peakMemory.Load(), used))
-			if used > memoryLimit {
-				r.fail("memory", "%s uses %d MiB of %d MiB, including %d MiB in sockets", n.Name(), used>>20, memoryLimit>>20, sockets>>20)
+			if used > n.memory {
+				r.fail("memory", "%s uses %d MiB of %d MiB, including %d MiB in sockets", n.Name(), used>>20, n.memory>>20, sockets>>20)
 			}
 		}
 	}
@@ -82,7 +82,8 @@ func (r *run) watchProgress() {
 		idle := time.Duration(idleShare * float64(len(r.allNodes())) * float64(r.now()))
 		total := time.Duration(r.cpu.Add(int64(used)))
 		expected := r.load.estimatedCost() + r.load.hotKeyCost() + r.load.streamReadCost() + r.load.standbyCost()
-		if total > cpuFactor*expected+cpuSlack+idle {
+		hasEstimate := r.load.drive == ""
+		if hasEstimate && total > cpuFactor*expected+cpuSlack+idle {
 			r.fail("cost", "the nodes have used %.1f s of CPU time for a load that is estimated at %.1f s", total.Seconds(), r.load.estimatedCost().Seconds())
 		}
 	}

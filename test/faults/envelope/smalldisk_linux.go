@@ -1,0 +1,50 @@
+package envelope
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"warren/test/harness"
+)
+
+const smallDiskMiB, smallDiskInodes = 512, 2000
+
+func mountTmpfs(dir string) error {
+	return syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm,nr_inodes=%d,mode=700", smallDiskMiB, smallDiskInodes))
+}
+
+// mountSmallDisk gives a node a file system of its own. The log stays outside, and is linked before and after the mount.
+func (r *run) mountSmallDisk(n *node) {
+	linkLog := func() error { return os.Symlink(n.Dir()+".log", filepath.Join(n.Dir(), harness.LogFile)) }
+	r.Cleanup(func() { _ = syscall.Unmount(n.Dir(), syscall.MNT_DETACH) }) // the mount may have failed
+	err := errors.Join(os.Mkdir(n.Dir(), 0o700), linkLog(), mountTmpfs(n.Dir()), linkLog())
+	if err != nil {
+		r.Fatal(err)
+	}
+	n.Flags("--disk-ballast", fmt.Sprintf("%dMiB", smallDiskMiB/50)) // the default
+}
+
+// foreignDir holds another program's files on the first node's disk.
+func (r *run) foreignDir() string { return filepath.Join(r.nodes[0].Dir(), "foreign") }
+
+// writeForeignFiles writes files of one size until the disk takes no more.
+func (r *run) writeForeignFiles(size int) {
+	content := make([]byte, size)
+	err := os.Mkdir(r.foreignDir(), 0o700)
+	for i := 0; err == nil; i++ {
+		err = os.WriteFile(filepath.Join(r.foreignDir(), fmt.Sprint(i)), content, 0o600)
+	}
+	if !errors.Is(err, syscall.ENOSPC) {
+		r.Fatal(err)
+	}
+}
+
+func (r *run) deleteForeignFiles() {
+	err := os.RemoveAll(r.foreignDir())
+	if err != nil {
+		r.Fatal(err)
+	}
+}
