@@ -161,6 +161,21 @@ func TestServerWaitsForCloseOk(t *testing.T) {
 	}
 }
 
+func TestServerWaitsBrieflyForCloseOkDuringAnAlarm(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
+		s, connect := serveInMemory(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Second}})
+		c := connect().Open(1)
+		s.Block("low on memory")
+		s.CloseConnection(s.Connections()[0].Name, "leak")
+		amqptest.Expect[wire.ConnectionClose](c)
+		start := time.Now()
+		c.ReadAll()
+		if time.Since(start) > 2*time.Second {
+			t.Errorf("the server kept the connection for %v", time.Since(start))
+		}
+	})
+}
+
 func TestCrossingClosesAreAnswered(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(1)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren/frontend/socketlimit"
+	"warren/internal/descriptors"
 )
 
 // ErrInterrupted is the error of Read after Interrupt.
@@ -158,8 +159,9 @@ func closeWrite(nc net.Conn) {
 
 // AwaitCloseResponse calls read, which may take up to timeout to read the client's response to the server's last
 // frame. CloseTimeout applies instead after Shutdown, and if the connection holds memory for incoming messages.
+// It also applies on a node that is short of resources, because leaked connections never respond.
 func (c *Conn) AwaitCloseResponse(timeout time.Duration, read func()) {
-	if c.holdsInput() {
+	if c.holdsInput() || c.Alarmed() || descriptors.Exhausted() {
 		timeout = 0
 	}
 	c.ReadFor(max(timeout, c.Config.CloseTimeout))
