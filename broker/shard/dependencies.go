@@ -26,7 +26,9 @@ type dependencies struct {
 	ctx    context.Context // ends with the term
 	cancel context.CancelFunc
 	wanted dependency.Set
-	view   *meta.View // from which wanted.Recovery was read
+	// viewIndex identifies the View from which wanted.Recovery was read. The View itself would keep deleted objects in
+	// memory while the group is idle.
+	viewIndex uint64
 }
 
 func newDependencies() *dependencies {
@@ -47,8 +49,8 @@ func (d *dependencies) appendUnrecorded(dst []byte) []byte {
 	if !d.isEnabled() {
 		return dst
 	}
-	if v := d.host.View(); v != d.view {
-		d.view, d.wanted.Recovery = v, v.LastRecovery()
+	if v := d.host.View(); v.Index() != d.viewIndex {
+		d.viewIndex, d.wanted.Recovery = v.Index(), v.LastRecovery()
 	}
 	return d.state.AppendDependencies(dst, &d.wanted)
 }

@@ -347,7 +347,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 		l.returns.inherit(q, st)
 	}
 	l.moves.inherit(q)
-	l.queueTTL.restart(q)
+	l.queueTTL.startTimer(q)
 	return q
 }
 

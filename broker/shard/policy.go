@@ -44,6 +44,9 @@ func (ps *policies) queueChanged(rec *meta.Queue) {
 		return // ensureQueue reads the record if the queue appears later
 	}
 	if q == nil {
+		if ps.l.queueTTL.keepDormant(rec) {
+			return
+		}
 		rules := arguments.RulesOf(rec)
 		if rules.ExpiresMs >= 0 || st != nil && st.Count() > 0 && rules.Limited() {
 			ps.l.markDirty(ps.l.ensureQueue(rec))
@@ -67,7 +70,7 @@ func (ps *policies) applyRecord(q *leaderQueue, rec *meta.Queue) {
 	case expiresMs < 0:
 		q.idleTimer.stop()
 	case expiresMs != old.ExpiresMs:
-		ps.l.queueTTL.restart(q)
+		ps.l.queueTTL.restartForPolicy(q)
 	}
 	ps.l.lengths.trackSizes(q)
 	ps.l.rates.applyRules(q)

@@ -2,8 +2,10 @@ package shard
 
 import (
 	"maps"
+	"slices"
 	"time"
 	"unsafe"
+	"weak"
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
@@ -67,11 +69,12 @@ type QueueBytes struct {
 type statistics struct {
 	featureBase
 	changedQueues  []*leaderQueue
+	forgotten      int                        // queues that were forgotten since changedQueues was last pruned
 	lastSamples    map[mq.QueueID]queueSample // the last sample of each queue that has messages or has been used
 	totalDepth     Depth                      // total depth of the queues in lastSamples
 	vhostDepths    map[string]Depth           // the same, for each vhost that has messages
 	unackedBytes   uint64                     // total for the queues in lastSamples
-	view           *meta.View                 // the View from which clientQueues and internalQueues were computed
+	view           weak.Pointer[meta.View]    // the View from which clientQueues and internalQueues were computed
 	clientQueues   uint64                     // number of clients' queues
 	internalQueues []mq.QueueID               // the internal queues of exchanges
 	heads          headCache
@@ -83,6 +86,16 @@ type queueSampling struct {
 }
 
 func (sc *statistics) stop() { sc.savedCounters.save(sc.l.queues) }
+
+// forget prunes changedQueues, which would keep deleted queues in memory until the next sample.
+func (sc *statistics) forget(*leaderQueue) {
+	const pruneDivisor = 8 // bounds the work for each queue
+	sc.forgotten++
+	if sc.forgotten > len(sc.changedQueues)/pruneDivisor {
+		sc.forgotten = 0
+		sc.changedQueues = slices.DeleteFunc(sc.changedQueues, func(q *leaderQueue) bool { return sc.l.queues[q.id] != q })
+	}
+}
 
 // Depth counts the messages in one or more queues.
 type Depth struct{ Ready, Unacked uint64 }
@@ -364,8 +377,8 @@ func (s *Replica) Load(v *meta.View) (queues uint64, depth Depth, bytes uint64) 
 }
 
 func (sc *statistics) load(v *meta.View) (queues uint64, depth Depth, bytes uint64) {
-	if sc.view != v {
-		sc.view, sc.clientQueues, sc.internalQueues = v, 0, sc.internalQueues[:0]
+	if sc.view.Value() != v {
+		sc.view, sc.clientQueues, sc.internalQueues = weak.Make(v), 0, sc.internalQueues[:0]
 		for q := range v.QueuesOf(sc.group) {
 			if q.Role == meta.ClientQueue {
 				sc.clientQueues++

@@ -18,9 +18,16 @@ import (
 // expireRetry is the delay before an expired queue is checked again while a node's report is missing.
 const expireRetry = 500 * time.Millisecond
 
-type queueTTL struct{ featureBase }
+type queueTTL struct {
+	featureBase
+	bulkExpiry
+}
 
-func (qt *queueTTL) stop()              { qt.l.eachQueue(qt.forget) }
+func (qt *queueTTL) stop() {
+	qt.stopScan()
+	qt.l.eachQueue(qt.forget)
+}
+
 func (*queueTTL) forget(q *leaderQueue) { q.idleTimer.stop() }
 
 // idleTimer measures the time that a queue with x-expires has left.
@@ -34,8 +41,8 @@ type idleTimer struct {
 func (t *idleTimer) isRunning() bool { return !t.deadline.IsZero() }
 
 func (t *idleTimer) stop() {
-	if t.isRunning() {
-		t.deadline = time.Time{}
+	t.deadline = time.Time{}
+	if t.timer != nil {
 		t.timer.Stop()
 	}
 }
@@ -56,6 +63,7 @@ func (qt *queueTTL) restart(q *leaderQueue) {
 }
 
 func (qt *queueTTL) expireAfter(q *leaderQueue, d time.Duration) {
+	delete(qt.dormant, q.id)
 	q.idleTimer.deadline = time.Now().Add(d)
 	if q.idleTimer.timer == nil {
 		q.idleTimer.timer = qt.l.after(d, func() { qt.expireQueue(q) })
@@ -70,6 +78,10 @@ func (qt *queueTTL) expireQueue(q *leaderQueue) {
 	if !q.idleTimer.isRunning() || time.Now().Before(q.idleTimer.deadline) {
 		return // stopped or restarted
 	}
+	if !qt.mayDelete() {
+		qt.addDue(q.id)
+		return
+	}
 	q.idleTimer.stop()
 	switch {
 	case q.deletion.inProgress || q.dispatcher.Consumers() > 0:
@@ -78,6 +90,7 @@ func (qt *queueTTL) expireQueue(q *leaderQueue) {
 	case !qt.l.resumes.knowsAllConsumers(qt.host.View(), q):
 		qt.expireAfter(q, expireRetry)
 	default:
+		qt.deleting = append(qt.deleting, q.id)
 		ms := q.rules.ExpiresMs
 		qt.l.deletions.deleteUnused(q, func(rec *meta.Queue) bool {
 			return arguments.Expires(rec) == ms && !q.idleTimer.isRunning() && !isMigrating(qt.host.View(), rec)
@@ -96,7 +109,7 @@ func isMigrating(v *meta.View, q *meta.Queue) bool {
 // startAll starts the timers of the queues with x-expires for which this leader has no state yet.
 func (qt *queueTTL) startAll() {
 	for rec := range qt.host.View().QueuesOf(qt.group) {
-		if arguments.Expires(rec) >= 0 && !qt.state.IsClosed(rec.ID) {
+		if arguments.Expires(rec) >= 0 && !qt.state.IsClosed(rec.ID) && !qt.keepDormant(rec) {
 			qt.l.ensureQueue(rec)
 		}
 	}

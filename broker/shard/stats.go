@@ -156,6 +156,8 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 		st.BlockedBatches += len(batches)
 	}
 	st.DeadLettering, st.DeadLettersDone = l.sender.Backlog()
+	dormant := idleTimer{deadline: l.queueTTL.dormant[id].deadline}
+	st.ExpiresAtMs = dormant.endMs(s.nowMs)
 	if q := l.queues[id]; q != nil {
 		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(l.requests.list(id, getRequest)), q.deletion.inProgress, q.dispatcher.Withdrawn(), q.pendingReturns.bySeq.Len()
 		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.dispatcher.Deferred(), q.expiry.retryMs, q.idleTimer.endMs(s.nowMs)

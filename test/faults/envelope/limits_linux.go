@@ -108,8 +108,14 @@ func leakExclusiveQueue(c *amqpConn, _ int64, _ uint16) error {
 	return c.call(1, &wire.QueueDeclare{Exclusive: true, Arguments: leakArguments})
 }
 
+// leakDurableQueue uses every second queue once, because a leader keeps no state for the others.
 func leakDurableQueue(c *amqpConn, number int64, _ uint16) error {
-	return c.call(1, &wire.QueueDeclare{Queue: fmt.Sprint("reply.", number), Durable: true, Arguments: leakArguments})
+	name := fmt.Sprint("reply.", number)
+	err := c.call(1, &wire.QueueDeclare{Queue: name, Durable: true, Arguments: leakArguments})
+	if err != nil || number%2 == 0 {
+		return err
+	}
+	return c.call(1, &wire.BasicGet{Queue: name})
 }
 
 // leak runs an application that closes nothing, and connects again after an error. If create is nil, it leaks only
