@@ -156,7 +156,10 @@ func await(ctx context.Context, nodes []*Process, out io.Writer, accept func(rea
 }
 
 // hasStarted reports whether a result of probeReadiness is that of a working node, in a cluster of any role.
-func hasStarted(reason string) bool { return reason == "" || strings.HasPrefix(reason, api.Passive) }
+// The node may have an alarm, or be at a limit.
+func hasStarted(reason string) bool {
+	return reason == "" || strings.HasPrefix(reason, api.Passive) || strings.HasPrefix(reason, api.HealthierNodes)
+}
 
 // noResponse is the reason of probeReadiness for a node that does not serve HTTP.
 const noResponse = "no response yet"

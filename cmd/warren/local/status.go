@@ -7,10 +7,13 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+
+	"warren/management/api"
 )
 
 const statusAction = "status"
@@ -66,10 +69,10 @@ func (n *Process) status(ctx context.Context) nodeStatus {
 		return s
 	}
 	s.State, s.Reason = "ready", probeReadiness(ctx, n)
-	if !hasStarted(s.Reason) {
-		s.State = "not ready"
-	} else if s.Reason != "" {
+	if strings.HasPrefix(s.Reason, api.Passive) {
 		s.State, s.Reason = "passive", ""
+	} else if s.Reason != "" {
+		s.State = "not ready"
 	}
 	return s
 }
