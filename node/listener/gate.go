@@ -34,7 +34,8 @@ func (g *gate) Accept() (net.Conn, error) {
 		if err == nil {
 			return conn, nil
 		}
-		if _, after := g.awaitSocket(); after == before { // otherwise setRefusing has interrupted the call
+		_, after := g.awaitSocket()
+		if after == before { // otherwise setRefusing has interrupted the call
 			return nil, err
 		}
 	}

@@ -240,7 +240,8 @@ func (s *Set) SetSuspended(suspended bool) error {
 	s.suspended = suspended
 	var errs []error
 	for _, l := range s.listeners {
-		if err := s.updateGateLocked(l); err != nil && !l.Optional {
+		err := s.updateGateLocked(l)
+		if err != nil && !l.Optional {
 			errs = append(errs, l.listenError(err))
 		}
 	}

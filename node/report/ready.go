@@ -98,10 +98,12 @@ func (r *Reporter) checkMember() error {
 	if err := r.Phase(); err != nil {
 		return err
 	}
-	if e := v.MismatchError(); e != nil {
-		return errors.New(e.Text)
+	mismatch := v.MismatchError()
+	if mismatch != nil {
+		return errors.New(mismatch.Text)
 	}
-	if _, ok := v.Incarnation(mq.NodeID(r.Cluster.ID())); !ok {
+	_, registered := v.Incarnation(mq.NodeID(r.Cluster.ID()))
+	if !registered {
 		return errors.New("the cluster declared this node down, and it has not registered again yet")
 	}
 	for _, id := range r.unopenedGroups(v) {
@@ -160,7 +162,8 @@ func (r *Reporter) checkProgress() error {
 		if r.lostMajority(v, rec) || rec != nil && !slices.Contains(rec.Replicas, mq.NodeID(r.Cluster.ID())) {
 			continue // in the second case the replica will be retired
 		}
-		if _, _, ok := g.Leader(); !ok {
+		_, _, hasLeader := g.Leader()
+		if !hasLeader {
 			return fmt.Errorf("group %d has no leader", g.ID())
 		}
 		applied, committed := g.AppliedIndex(), g.CommitIndex()
@@ -172,7 +175,8 @@ func (r *Reporter) checkProgress() error {
 		}
 	}
 	for _, g := range v.Groups() {
-		if _, _, ok := r.Broker.Leader(g.ID); !ok && !r.lostMajority(v, &g) {
+		_, _, hasLeader := r.Broker.Leader(g.ID)
+		if !hasLeader && !r.lostMajority(v, &g) {
 			return fmt.Errorf("group %d has no leader known to this node", g.ID)
 		}
 	}
@@ -192,7 +196,8 @@ func (r *Reporter) lostMajority(v *meta.View, g *meta.Group) bool {
 	}
 	up, alive := r.Cluster.Peers(), 0
 	for _, id := range g.Replicas {
-		if _, running := v.Incarnation(id); running || slices.Contains(up, string(id)) {
+		_, running := v.Incarnation(id)
+		if running || slices.Contains(up, string(id)) {
 			alive++
 		}
 	}

@@ -60,7 +60,8 @@ func (r *configReader) chooseDataDir() error {
 // holdsNode reports whether dir may have a node's data, also if that is damaged or unreadable.
 func holdsNode(dir string) bool {
 	for _, name := range []string{"node.json", "groups"} {
-		if _, err := os.Lstat(filepath.Join(dir, name)); !errors.Is(err, fs.ErrNotExist) {
+		_, err := os.Lstat(filepath.Join(dir, name))
+		if !errors.Is(err, fs.ErrNotExist) {
 			return true
 		}
 	}
@@ -88,7 +89,8 @@ func LinkDataDir(cfg *node.Config, flags *pflag.FlagSet, getenv func(string) str
 		return nil
 	}
 	link := filepath.Join(serviceDir, dataDirLink)
-	if _, err := os.Readlink(link); err == nil && cfg.DataDir != link {
+	_, err := os.Readlink(link)
+	if err == nil && cfg.DataDir != link {
 		if err := os.Remove(link); err != nil {
 			return err
 		}
