@@ -47,10 +47,7 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 		case <-sweep.C:
 			n.broker.Sweep()
 		case <-ticker.C:
-			if !n.broker.View().Initialized() {
-				continue
-			}
-			if n.recovery.Recovered() && n.broker.Restart.OwesSkip() {
+			if !n.mayReconcile() {
 				continue
 			}
 			n.warnFailed("saving the addresses of members", n.raftMembers.TrackMembers())
@@ -72,9 +69,32 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			n.leaders.TransferLeaderships(ctx)
 			n.maintenance.Apply(ctx)
 			n.groups.RebuildDamaged(ctx, n.restart)
-			n.leaders.HandOverIfUnfit(ctx)
-			n.leaders.Balance(ctx)
 			n.maintainContents(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (n *Node) mayReconcile() bool {
+	if !n.broker.View().Initialized() {
+		return false
+	}
+	return !n.recovery.Recovered() || !n.broker.Restart.OwesSkip()
+}
+
+// moveLeadersLoop hands over and balances leaderships until ctx is done. It is separate from reconcileLoop, whose
+// tasks wait for commits, and would keep a leader that cannot commit from giving way.
+func (n *Node) moveLeadersLoop(ctx context.Context) {
+	ticker := time.NewTicker(reconcileInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			if n.mayReconcile() {
+				n.leaders.HandOverIfUnfit(ctx)
+				n.leaders.Balance(ctx)
+			}
 		case <-ctx.Done():
 			return
 		}

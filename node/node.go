@@ -264,6 +264,7 @@ func (n *Node) serve(ctx context.Context) error {
 	startTask := func(task func(context.Context)) { tasks.Go(func() { task(tasksCtx) }) }
 	startTask(n.openGroupsLoop)
 	startTask(n.reconcileLoop)
+	startTask(n.moveLeadersLoop)
 	startTask(n.renewIncarnationLoop)
 	startTask(n.evacuateLoop)
 	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })

@@ -130,9 +130,11 @@ func findSuccessors(self string, voters, connected []string, reports map[string]
 	if own.Unfit == "" || own.Symptom == "" {
 		return nil
 	}
-	// An alarm stops publishers altogether, so it does not wait for handoverInterval. But memory can run short wherever
-	// the leader is, so only a disk alarm also turns to nodes that have been unfit recently.
-	urgent, acceptsRecovering := isAlarm(own.Symptom), own.Symptom == api.UnfitDiskAlarm
+	// An alarm stops publishers altogether, so it does not wait for handoverInterval.
+	urgent := isAlarm(own.Symptom)
+	// A node that has been unfit recently is better than one that confirms nothing. A memory alarm is the exception:
+	// memory can run short wherever the leader is, and nothing else would limit those moves.
+	acceptsRecovering := own.Symptom == api.UnfitDiskAlarm || own.Symptom == api.UnfitNoCommits
 	replicating := 0
 	for _, id := range append(slices.Clone(connected), self) {
 		r, known := reports[id]

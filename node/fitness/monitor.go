@@ -132,6 +132,9 @@ func (m *Monitor) probe(ctx context.Context, id string, p *peer) {
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if err != nil && p.report != nil { // otherwise all nodes could leave their clients to one that has stopped serving since
+		p.report.Service = ""
+	}
 	switch {
 	case err == nil:
 		p.report = &r

@@ -147,6 +147,22 @@ func TestLoadThatSlowsEachLeaderMovesAtMostOnceAMinute(t *testing.T) {
 	})
 }
 
+func TestNodeLeavesNoClientsToPeersThatStopReporting(t *testing.T) {
+	nodes := map[string]*testNode{"b": {}}
+	a := &testNode{id: "a", nodes: nodes, delay: func(string) time.Duration { return 0 }}
+	nodes["b"].handler = func(context.Context, string, []byte) ([]byte, error) { return nil, context.DeadlineExceeded }
+	m := New(Sources{ID: "a", Peers: a}, slog.New(slog.DiscardHandler))
+	b := m.beginProbing("b")
+	b.report = &report{Service: api.ServiceFull}
+	m.probe(t.Context(), "b", b)
+	for range worseJudgements {
+		m.judgeService(&Observation{Blocking: "an alarm"})
+	}
+	if !m.Service().Ready {
+		t.Error("the node is not ready")
+	}
+}
+
 func TestSuccessors(t *testing.T) {
 	slow := report{Symptom: api.UnfitStalls, Unfit: api.UnfitStalls}
 	full := report{Symptom: api.UnfitDiskAlarm, Unfit: api.UnfitDiskAlarm}

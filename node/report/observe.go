@@ -1,6 +1,8 @@
 package report
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -27,7 +29,7 @@ func (r *Reporter) Observe() fitness.Observation {
 		OutOfService:  errorText(r.checkInService()),
 		Refusing:      r.refusalReason(),
 		Blocking:      r.blockingReason(),
-		Behind:        errorText(r.checkProgress()),
+		Behind:        cmp.Or(errorText(r.checkProgress()), r.stuckReason()),
 		SilentLeaders: r.silentLeaders(),
 	}
 	o.MemoryAlarm, o.DiskAlarm = r.Alarm.Raised()
@@ -49,6 +51,16 @@ func longestStall(replicas []*raftgroup.Group) (longest time.Duration) {
 	return longest
 }
 
+// stuckReason names a replica of this node that applies nothing, or returns "".
+func (r *Reporter) stuckReason() string {
+	for _, g := range r.Replicas.All() {
+		if r.tracker.isStuck(g.ID()) {
+			return fmt.Sprintf("its replica of group %d applies no entries", g.ID())
+		}
+	}
+	return ""
+}
+
 // refusalReason returns the limit of this node that keeps a new client from connecting or opening a channel, or "".
 func (r *Reporter) refusalReason() string {
 	switch {
@@ -60,10 +72,13 @@ func (r *Reporter) refusalReason() string {
 	return r.Broker.ReachedLimit()
 }
 
-// blockingReason returns why alarms block the publishers of this node, whichever queue they use, or "".
+// blockingReason returns what blocks the publishers of this node, whichever queue they use, or "".
 func (r *Reporter) blockingReason() string {
 	if r.Broker.Alarm(mq.NodeID(r.Cluster.ID())) != "" {
 		return "a memory or disk alarm blocks its publishers"
+	}
+	if r.tracker.isStuck(uint64(groups.Metadata)) { // logins fail too, so no publisher may come whose wait would show it
+		return "its replica of the metadata applies no entries"
 	}
 	acceptsMessages := func(g meta.Group) bool { return !r.Broker.Blocks([]route.Target{{Group: g.ID}}) }
 	if r.Broker.Raised() && !slices.ContainsFunc(r.Broker.View().Groups(), acceptsMessages) {

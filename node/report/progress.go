@@ -18,6 +18,8 @@ const (
 	commitHistory = 5
 	// stallObservations is how many observations pass between two of the queues, which cost more.
 	stallObservations = 3
+	// stuckTime is how long a replica may apply nothing, although entries are committed.
+	stuckTime = 1500 * time.Millisecond
 )
 
 // progressTracker remembers since when this node's replicas, and the queues that move, have been in their
@@ -34,7 +36,7 @@ type progressTracker struct {
 type replicaSample struct {
 	group           uint64
 	busy            bool // it leads; see isBusyWithIdleCPUs
-	commit          uint64
+	commit, applied uint64
 	stalledFor      time.Duration
 	voters, desired []string // desired is nil for the metadata group
 }
@@ -44,6 +46,9 @@ type replicaHistory struct {
 	voters        []string
 	changingSince time.Time // zero unless the voters differ from the desired ones
 	busy          busyHistory
+	applied       uint64
+	waitingSince  time.Time // since when committed entries have waited at applied, or zero
+	stuck         bool
 }
 
 // WatchProgress observes this node's replicas and queues until ctx is done.
@@ -72,7 +77,7 @@ func (r *Reporter) progress() *api.Progress {
 
 func (r *Reporter) sampleReplicas(v *meta.View) (samples []replicaSample) {
 	for _, g := range r.Replicas.All() {
-		s := replicaSample{group: g.ID(), commit: g.CommitIndex(), stalledFor: g.StalledFor(), voters: groups.VotersOf(g)}
+		s := replicaSample{group: g.ID(), commit: g.CommitIndex(), applied: g.AppliedIndex(), stalledFor: g.StalledFor(), voters: groups.VotersOf(g)}
 		_, leads := g.LeadingTerm()
 		s.busy = leads && r.isBusyWithIdleCPUs(mq.GroupID(s.group))
 		if rec := v.Group(mq.GroupID(s.group)); rec != nil {
@@ -98,8 +103,27 @@ func (t *progressTracker) observe(now time.Time, samples []replicaSample) {
 		h.changingSince = stateSince(h.changingSince, now, s.desired != nil && !slices.Equal(s.voters, s.desired) && slices.Equal(s.voters, h.voters))
 		h.commits, h.voters = append(h.commits[max(0, len(h.commits)+1-commitHistory):], s.commit), s.voters
 		h.busy.record(s.busy)
+		h.recordApplied(now, s)
 		t.replicas[s.group] = h
 	}
+}
+
+func (h *replicaHistory) recordApplied(now time.Time, s replicaSample) {
+	if s.applied != h.applied {
+		h.applied, h.waitingSince = s.applied, time.Time{}
+	}
+	waits := s.applied < s.commit
+	h.waitingSince = stateSince(h.waitingSince, now, waits)
+	h.stuck = waits && now.Sub(h.waitingSince) >= stuckTime
+}
+
+// isStuck reports whether a replica has applied none of its committed entries for stuckTime. The number of those
+// entries does not show that, because it stays small in a quiet group.
+func (t *progressTracker) isStuck(group uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	h := t.replicas[group]
+	return h != nil && h.stuck
 }
 
 // stateSince returns when a state began, or the zero time if it does not hold.

@@ -25,6 +25,16 @@ func TestEarlierCommitIsRemembered(t *testing.T) {
 	}
 }
 
+func TestBusyReplicaIsNotStuck(t *testing.T) {
+	var tracker progressTracker
+	for i := range uint64(10) {
+		tracker.observe(time.Unix(int64(i), 0), []replicaSample{{group: 1, commit: 100 * i, applied: i}})
+		if tracker.isStuck(1) {
+			t.Fatalf("stuck after %d s", i)
+		}
+	}
+}
+
 func TestReplicaChangeIsTimedFromItsLastStep(t *testing.T) {
 	desired := []string{"a", "b", "c", "d", "e"}
 	sample := func(i uint64) replicaSample { return replicaSample{voters: desired[:3+i/20], desired: desired} }
