@@ -205,7 +205,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	n.reporter.Standby = n.site.Summary
 	n.resetter = &membership.Resetter{
 		Manager: n.members, Maintenance: n.maintenance, CaughtUp: n.reporter.CaughtUp, Stop: func() { n.cancelRun() },
-		Placed: func() bool { return n.placer.IsSettled(n.placementConfig()) },
+		Placed: func() bool { return n.placer.IsSettled(n.placementConfig()) && n.startup.Pending() == nil },
 	}
 	n.statistics = statistics.New(statistics.Sources{Node: c.ID(), NodeInfo: n.reporter.Info, Peers: c.Peers, Broker: b, Clients: n.clients})
 	history := statistics.History{Sampler: n.statistics, Peers: network}

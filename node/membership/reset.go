@@ -54,7 +54,7 @@ type Resetter struct {
 	*Manager
 	Maintenance *Maintenance
 	CaughtUp    func() error
-	Placed      func() bool // the cluster has no replicas to move and no groups to add
+	Placed      func() bool // the cluster has no replicas to move and no groups to add, and this node has its votes
 	Stop        func()      // stops the node, whose owner then executes Pending
 
 	finished *Reset // the reset that preceded this start, or nil
