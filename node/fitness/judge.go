@@ -43,6 +43,8 @@ type report struct {
 	Unfit   api.UnfitReason `json:"unfit,omitempty"`
 	// Service is what its clients experience at this moment. An older build omits it.
 	Service api.ServiceState `json:"service,omitempty"`
+	// Commits is Observation.Commits. An older build omits it.
+	Commits map[uint64]uint64 `json:"commits,omitempty"`
 	// HandedOver is set for handoverInterval after the node has given up a leadership because it was slow.
 	HandedOver bool `json:"handed_over,omitempty"`
 }

@@ -56,6 +56,7 @@ type Monitor struct {
 	syncs        window
 	verdict      verdict
 	service      serviceVerdict
+	commits      map[uint64]uint64 // of the latest Observation
 	handedOverAt time.Time
 	cpuScarcity  float64 // a moving average
 }
@@ -186,6 +187,7 @@ func (m *Monitor) reportLocked(now time.Time) report {
 		Symptom:     m.verdict.symptom,
 		Unfit:       m.verdict.unfit,
 		Service:     m.service.State,
+		Commits:     m.commits,
 		HandedOver:  now.Sub(m.handedOverAt) < handoverInterval,
 	}
 	if typical, known := m.syncs.median(now); known {

@@ -22,6 +22,8 @@ type Observation struct {
 	Behind       string
 	// SilentLeaders are the nodes for whose responses publishes have waited for seconds.
 	SilentLeaders []string
+	// Commits has the commit index of each group that the node leads. It must not be modified later.
+	Commits map[uint64]uint64
 }
 
 // symptom returns the symptom that needs no comparison with other nodes, or "".
@@ -89,6 +91,7 @@ func (m *Monitor) judgeService(o *Observation) {
 	state, reason := o.service(reports)
 
 	m.mu.Lock()
+	m.commits = o.Commits
 	before := m.service
 	m.service.observe(state, reason, peers)
 	after := m.service
@@ -107,4 +110,16 @@ func (m *Monitor) Service() api.Service {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.service.Service
+}
+
+// ReportedCommit returns the commit index that another node has reported as the leader of a group, or 0.
+func (m *Monitor) ReportedCommit(group uint64) (index uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.peers {
+		if p.report != nil {
+			index = max(index, p.report.Commits[group])
+		}
+	}
+	return index
 }

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -29,8 +28,9 @@ func (r *Reporter) Observe() fitness.Observation {
 		OutOfService:  errorText(r.checkInService()),
 		Refusing:      r.refusalReason(),
 		Blocking:      r.blockingReason(),
-		Behind:        cmp.Or(errorText(r.checkProgress()), r.stuckReason()),
+		Behind:        errorText(r.checkKeepingUp()),
 		SilentLeaders: r.silentLeaders(),
+		Commits:       commitsOfLedGroups(r.Replicas.All()),
 	}
 	o.MemoryAlarm, o.DiskAlarm = r.Alarm.Raised()
 	o.LeaderStalled = longestStall(r.Replicas.All()) >= leaderStallTime
@@ -51,14 +51,36 @@ func longestStall(replicas []*raftgroup.Group) (longest time.Duration) {
 	return longest
 }
 
-// stuckReason names a replica of this node that applies nothing, or returns "".
-func (r *Reporter) stuckReason() string {
-	for _, g := range r.Replicas.All() {
-		if r.tracker.isStuck(g.ID()) {
-			return fmt.Sprintf("its replica of group %d applies no entries", g.ID())
+// commitsOfLedGroups returns the commit index of each group that this node leads.
+func commitsOfLedGroups(replicas []*raftgroup.Group) map[uint64]uint64 {
+	commits := map[uint64]uint64{}
+	for _, g := range replicas {
+		_, leads := g.LeadingTerm()
+		if leads {
+			commits[g.ID()] = g.CommitIndex()
 		}
 	}
-	return ""
+	return commits
+}
+
+// checkKeepingUp is like checkProgress, but ignores replicas that move to or from this node: no majority needs them.
+func (r *Reporter) checkKeepingUp() error {
+	v, self := r.Broker.View(), r.Cluster.ID()
+	for _, g := range r.Replicas.All() {
+		record := v.Group(mq.GroupID(g.ID()))
+		isLeaving := record != nil && !slices.Contains(record.Replicas, mq.NodeID(self))
+		if isLeaving || !slices.Contains(groups.VotersOf(g), self) {
+			continue
+		}
+		if r.tracker.isStuck(g.ID()) {
+			return fmt.Errorf("its replica of group %d applies no entries", g.ID())
+		}
+		err := r.checkReplica(v, g)
+		if err != nil {
+			return err
+		}
+	}
+	return r.checkLeaders(v)
 }
 
 // refusalReason returns the limit of this node that keeps a new client from connecting or opening a channel, or "".

@@ -37,6 +37,7 @@ type replicaSample struct {
 	group           uint64
 	busy            bool // it leads; see isBusyWithIdleCPUs
 	commit, applied uint64
+	leaderCommit    uint64 // as the leader reports it; heartbeats carry none
 	stalledFor      time.Duration
 	voters, desired []string // desired is nil for the metadata group
 }
@@ -78,6 +79,7 @@ func (r *Reporter) progress() *api.Progress {
 func (r *Reporter) sampleReplicas(v *meta.View) (samples []replicaSample) {
 	for _, g := range r.Replicas.All() {
 		s := replicaSample{group: g.ID(), commit: g.CommitIndex(), applied: g.AppliedIndex(), stalledFor: g.StalledFor(), voters: groups.VotersOf(g)}
+		s.leaderCommit = r.Fitness.ReportedCommit(s.group)
 		_, leads := g.LeadingTerm()
 		s.busy = leads && r.isBusyWithIdleCPUs(mq.GroupID(s.group))
 		if rec := v.Group(mq.GroupID(s.group)); rec != nil {
@@ -112,7 +114,7 @@ func (h *replicaHistory) recordApplied(now time.Time, s replicaSample) {
 	if s.applied != h.applied {
 		h.applied, h.waitingSince = s.applied, time.Time{}
 	}
-	waits := s.applied < s.commit
+	waits := s.applied < max(s.commit, s.leaderCommit)
 	h.waitingSince = stateSince(h.waitingSince, now, waits)
 	h.stuck = waits && now.Sub(h.waitingSince) >= stuckTime
 }

@@ -35,6 +35,16 @@ func TestBusyReplicaIsNotStuck(t *testing.T) {
 	}
 }
 
+func TestReplicaThatReceivesOnlyHeartbeatsIsStuck(t *testing.T) {
+	var tracker progressTracker
+	for i := range int64(3) {
+		tracker.observe(time.Unix(i, 0), []replicaSample{{group: 1, commit: 5, applied: 5, leaderCommit: 6}})
+	}
+	if !tracker.isStuck(1) {
+		t.Error("the replica is not stuck")
+	}
+}
+
 func TestReplicaChangeIsTimedFromItsLastStep(t *testing.T) {
 	desired := []string{"a", "b", "c", "d", "e"}
 	sample := func(i uint64) replicaSample { return replicaSample{voters: desired[:3+i/20], desired: desired} }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/broker/standby"
+	"warren/cluster/raftgroup"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
@@ -158,22 +159,34 @@ func (r *Reporter) checkProgress() error {
 		return fmt.Errorf("group %d is not open yet", unopened[0])
 	}
 	for _, g := range r.Replicas.All() {
-		rec := v.Group(mq.GroupID(g.ID()))
-		if r.lostMajority(v, rec) || rec != nil && !slices.Contains(rec.Replicas, mq.NodeID(r.Cluster.ID())) {
-			continue // in the second case the replica will be retired
-		}
-		_, _, hasLeader := g.Leader()
-		if !hasLeader {
-			return fmt.Errorf("group %d has no leader", g.ID())
-		}
-		applied, committed := g.AppliedIndex(), g.CommitIndex()
-		if committed == 0 { // every leader starts its term with an entry
-			return fmt.Errorf("group %d has not received the commit index from its leader yet", g.ID())
-		}
-		if applied+catchUpSlack < committed {
-			return fmt.Errorf("group %d has applied %d of %d entries", g.ID(), applied, committed)
+		err := r.checkReplica(v, g)
+		if err != nil {
+			return err
 		}
 	}
+	return r.checkLeaders(v)
+}
+
+func (r *Reporter) checkReplica(v *meta.View, g *raftgroup.Group) error {
+	rec := v.Group(mq.GroupID(g.ID()))
+	if r.lostMajority(v, rec) || rec != nil && !slices.Contains(rec.Replicas, mq.NodeID(r.Cluster.ID())) {
+		return nil // in the second case the replica will be retired
+	}
+	_, _, hasLeader := g.Leader()
+	if !hasLeader {
+		return fmt.Errorf("group %d has no leader", g.ID())
+	}
+	applied, committed := g.AppliedIndex(), g.CommitIndex()
+	if committed == 0 { // every leader starts its term with an entry
+		return fmt.Errorf("group %d has not received the commit index from its leader yet", g.ID())
+	}
+	if applied+catchUpSlack < committed {
+		return fmt.Errorf("group %d has applied %d of %d entries", g.ID(), applied, committed)
+	}
+	return nil
+}
+
+func (r *Reporter) checkLeaders(v *meta.View) error {
 	for _, g := range v.Groups() {
 		_, _, hasLeader := r.Broker.Leader(g.ID)
 		if !hasLeader && !r.lostMajority(v, &g) {
