@@ -13,10 +13,14 @@ import (
 	"time"
 
 	"warren/cluster"
+	"warren/cluster/identity"
 	"warren/cluster/raftgroup"
 	"warren/fsm/meta"
 	"warren/storage/vfs"
 )
+
+// IdentityFile is a file that every node writes to its data directory.
+const IdentityFile = identity.FileName
 
 // fileName is the file in the data directory that holds the Plan until it is done. The file is then renamed
 // to a name with a timestamp.

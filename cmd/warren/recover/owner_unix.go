@@ -8,13 +8,13 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"warren/cluster/identity"
+	"warren/node/recovery"
 )
 
 // checkOwner fails unless the current user owns the node's files in dir. Otherwise the node could not read the files
 // that recovery writes. The directory itself may belong to root, as a volume in Kubernetes does.
 func checkOwner(dir string) error {
-	info, err := os.Stat(filepath.Join(dir, identity.FileName))
+	info, err := os.Stat(filepath.Join(dir, recovery.IdentityFile))
 	if err != nil { // the directory may be closed to this user
 		info, err = os.Stat(dir)
 	}

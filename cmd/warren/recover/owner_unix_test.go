@@ -7,13 +7,13 @@ import (
 	"path/filepath"
 	"testing"
 
-	"warren/cluster/identity"
+	"warren/node/recovery"
 )
 
 func TestOwnerOfTheFilesMayRecover(t *testing.T) {
-	for foreign, wantAllowed := range map[string]bool{".": true, identity.FileName: false} {
+	for foreign, wantAllowed := range map[string]bool{".": true, recovery.IdentityFile: false} {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, identity.FileName), nil, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, recovery.IdentityFile), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.Chown(filepath.Join(dir, foreign), os.Geteuid()+1, -1); err != nil {
