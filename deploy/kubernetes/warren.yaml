@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: eaa7eb3021f076d1c07cc09ab1020fa26edeafedf1dbd44079bb01f9e9b6c3dc
+# Chart: 533f37e7467fb4a53e2c78a5aa33ba9a601656d013776e6d600a6ea50f32766c
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

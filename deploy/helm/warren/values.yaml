@@ -85,7 +85,7 @@ backup:
 
 # For RabbitMQ's Messaging Topology Operator, whose connectionSecret is the Secret that the chart generates.
 topologyOperator:
-  # Other namespaces whose resources may use that Secret, or ["*"].
+  # Other namespaces whose resources may use that Secret, or ["*"]. If you use existingSecret, annotate it yourself.
   allowedNamespaces: []
 
 # Install the cluster as the warm standby of another. This applies only when the cluster is bootstrapped.
