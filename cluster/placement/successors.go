@@ -2,9 +2,25 @@ package placement
 
 import "slices"
 
-// succeeds reports whether n runs under the name of a member that is down. That is how a node appears after it has
-// lost its data directory, and with it its ID.
-func (n Node) succeeds(other Node) bool { return n.Alive && !other.Alive && n.Name == other.Name }
+// Predecessors returns the members that are down and have the name of the member id. That is how a node appears after
+// it has lost its data directory, and with it its ID. There are none if another running member has the name too,
+// because such a name identifies no machine.
+func Predecessors(nodes []Node, id string) (ids []string) {
+	self := slices.IndexFunc(nodes, func(n Node) bool { return n.ID == id })
+	if self < 0 {
+		return nil
+	}
+	for _, n := range nodes {
+		if n.ID == id || n.Name != nodes[self].Name {
+			continue
+		}
+		if n.Alive {
+			return nil
+		}
+		ids = append(ids, n.ID)
+	}
+	return ids
+}
 
 // Successions returns the moves that give the replicas of nodes that are down to their successors, at most one for
 // each group. The moves are independent of each other. There are none while any group lacks a majority; see
@@ -27,13 +43,14 @@ func Successions(nodes []Node, groups []Group) (moves []Move) {
 func Successors(nodes []Node, groups []Group) map[string]string {
 	successors := map[string]string{}
 	replaceable := ReplaceableNodes(nodes, groups)
-	for _, lost := range nodes {
-		if !slices.Contains(replaceable, lost.ID) {
+	for _, n := range nodes {
+		if !n.Alive || n.Cordoned || n.Leaving {
 			continue
 		}
-		i := slices.IndexFunc(nodes, func(n Node) bool { return n.succeeds(lost) && !n.Cordoned && !n.Leaving })
-		if i >= 0 {
-			successors[lost.ID] = nodes[i].ID
+		for _, lost := range Predecessors(nodes, n.ID) {
+			if slices.Contains(replaceable, lost) {
+				successors[lost] = n.ID
+			}
 		}
 	}
 	return successors

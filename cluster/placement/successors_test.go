@@ -15,6 +15,7 @@ func TestSuccessions(t *testing.T) {
 		{"all groups move at once", "a b c2", "c1", "", []string{"a b c1", "a b c1"}, []string{"a b c2", "a b c2"}},
 		{"another name inherits nothing", "a b d", "c1", "", []string{"a b c1"}, nil},
 		{"two running nodes share a name", "a b c1 c2", "", "", []string{"a b c1"}, nil},
+		{"several running nodes have the name", "a b c2 c3", "c1", "", []string{"a b c1"}, nil},
 		{"both have a replica", "a c2", "c1", "", []string{"a c1 c2"}, nil},
 		{"more nodes than replicas", "a b c2 d", "c1", "", []string{"a b d", "a c1 d"}, []string{"a c2 d"}},
 		{"the successor is lost too", "a b c3", "c1 c2", "", []string{"a b c1", "a b c2"}, []string{"a b c3", "a b c3"}},

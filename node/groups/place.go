@@ -43,8 +43,9 @@ func (p *Placer) Place(ctx context.Context, cfg PlacementConfig) error {
 		if missing := v.MissingGroups(); len(missing) > 0 {
 			return p.mirroredGroupOps(v, missing), nil
 		}
-		if moves := p.allowedSuccessions(ctx, v); len(moves) > 0 {
-			return p.groupSetOps(moves...), nil
+		successions := p.allowedSuccessions(ctx, v)
+		if len(successions) > 0 {
+			return p.groupSetOps(successions...), nil
 		}
 		var additions, removals, replacements []placement.Move
 		for _, m := range placement.Plan(p.nodesWithLeaving(v, cfg.MoveAfter), p.placementGroups(v), v.ReplicaCount()) {

@@ -98,7 +98,8 @@ func (r *Replicas) CanRemove(ctx context.Context, id mq.GroupID, node string) er
 // replicas have nothing to catch up with, and their nodes can serve the other groups. A node with an incarnation counts
 // as running, because this node may not have connected to it yet.
 func (r *Replicas) LacksMajority(v *meta.View, group *raftgroup.Group) bool {
-	if _, _, hasLeader := group.Leader(); hasLeader || group.ID() == uint64(Metadata) {
+	_, _, hasLeader := group.Leader()
+	if hasLeader || group.ID() == uint64(Metadata) {
 		return false
 	}
 	voters := VotersOf(group)

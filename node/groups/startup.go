@@ -59,7 +59,8 @@ func (s *Startup) Pending() error {
 	if s.done.Load() || s.IsExempt() {
 		return nil
 	}
-	if v := s.broker.View(); s.isSoleVoter() && len(v.Nodes()) == 1 { // its check needs no other node, so it need not wait for Run
+	v := s.broker.View()
+	if s.isSoleVoter() && len(v.Nodes()) == 1 { // its check needs no other node, so it need not wait for Run
 		return s.checkVotes(v)
 	}
 	return *s.pending.Load()
@@ -102,7 +103,8 @@ func (s *Startup) Run(ctx context.Context) {
 // started for the time being, so that one stuck group does not keep clients from all the others. A single ready
 // node satisfies no disruption budget.
 func (s *Startup) isLastResort(ctx context.Context) bool {
-	if _, leading := s.replicas.Get(Metadata).LeadingTerm(); !leading || s.isSoleVoter() { // a single node only replays its logs
+	_, leading := s.replicas.Get(Metadata).LeadingTerm()
+	if !leading || s.isSoleVoter() { // a single node only replays its logs
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
@@ -200,7 +202,8 @@ func (s *Startup) checkVote(v *meta.View, id mq.GroupID, predecessors []string) 
 	if len(voters)%2 == 0 && slices.ContainsFunc(voters, isGone) { // that vote only raises the quorum
 		return fmt.Errorf("group %d still counts the vote of a lost node", id)
 	}
-	if _, _, ok := group.Leader(); !ok || group.CommitIndex() == 0 { // every leader starts its term with an entry
+	_, _, hasLeader := group.Leader()
+	if !hasLeader || group.CommitIndex() == 0 { // every leader starts its term with an entry
 		return fmt.Errorf("group %d has no leader yet", id)
 	}
 	return nil
@@ -223,7 +226,8 @@ func (s *Startup) awaitCatchUp(ctx context.Context, v *meta.View, id mq.GroupID)
 	if group == nil {
 		return fmt.Errorf("group %d is not open yet", id)
 	}
-	if _, leading := group.LeadingTerm(); leading || s.replicas.LacksMajority(v, group) {
+	_, leading := group.LeadingTerm()
+	if leading || s.replicas.LacksMajority(v, group) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)

@@ -6,7 +6,6 @@ import (
 
 	"warren/cluster/placement"
 	"warren/fsm/meta"
-	"warren/mq"
 )
 
 // A node that loses its data directory returns with a new ID and its old name. It is then the successor of the
@@ -16,18 +15,8 @@ import (
 // change of members, which a majority of the group commits. A group without a majority therefore keeps waiting for
 // the predecessor, and a predecessor that returns is still a member of the cluster.
 
-// predecessors returns the members that are down and have the name of the member id.
-func (h host) predecessors(v *meta.View, id string) (ids []string) {
-	self := v.NodeByID(mq.NodeID(id))
-	if self == nil {
-		return nil
-	}
-	for _, n := range v.Nodes() {
-		if n.ID != self.ID && n.Name == self.Name && !h.isAlive(string(n.ID)) {
-			ids = append(ids, string(n.ID))
-		}
-	}
-	return ids
+func (h host) predecessors(v *meta.View, id string) []string {
+	return placement.Predecessors(h.placementNodes(v), id)
 }
 
 func (h host) successors(v *meta.View) map[string]string {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,12 +22,16 @@ const (
 	volumeMessages = 3
 )
 
-// volumeFixture is a cluster with three replicas of each group, and a filled queue in each.
+// volumeFixture is a cluster with a filled queue in each group.
 type volumeFixture struct{ *fixture }
 
 func simulateVolumes(t *testing.T, nodes int, replaceLost string, test func(volumeFixture)) {
 	configure := func(cfg *node.Config) { cfg.ReplaceLost = replaceLost == "auto" }
-	cfg := cluster.Config{Seed: 1, Nodes: nodes, Groups: volumeGroups, Replicas: 3, Configure: configure}
+	simulateVolumesOf(t, cluster.Config{Nodes: nodes, Replicas: 3, Configure: configure}, test)
+}
+
+func simulateVolumesOf(t *testing.T, cfg cluster.Config, test func(volumeFixture)) {
+	cfg.Seed, cfg.Groups = 1, volumeGroups
 	linktest.RunConfigs(t, []cluster.Config{cfg}, func(t *testing.T, c []*linktest.Cluster) {
 		f := volumeFixture{&fixture{Cluster: c[0], t: t}}
 		for i := range volumeGroups {
@@ -82,7 +87,8 @@ func (f volumeFixture) awaitProbes(nodes ...int) {
 func (f volumeFixture) wantUnreadyFor(d time.Duration, nodes ...int) {
 	f.t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); <-time.After(250 * time.Millisecond) {
-		if i := slices.IndexFunc(nodes, f.passesProbe); i >= 0 {
+		i := slices.IndexFunc(nodes, f.passesProbe)
+		if i >= 0 {
 			f.t.Fatalf("node %d is ready", nodes[i])
 		}
 	}
@@ -120,6 +126,44 @@ func TestNodeWithLostVolumeIsReadyOnlyWhenAnotherMayStop(t *testing.T) {
 	}
 }
 
+func TestVolumeLostInZones(t *testing.T) {
+	skipIfShort(t, "simulates several clusters")
+	for _, tt := range []struct {
+		zones, returnsIn string
+		replicas         int
+	}{{"abc", "c", 5}, {"abc", "a", 3}, {"aab", "b", 3}, {"abcab", "a", 5}, {"abcaa", "c", 5}, {"abcabc", "a", 3}} {
+		t.Run(fmt.Sprint(tt), func(t *testing.T) {
+			var isLost atomic.Bool
+			configure := func(cfg *node.Config) {
+				cfg.ReplaceLost = false
+				if isLost.Load() {
+					cfg.Zone = tt.returnsIn
+				}
+			}
+			cfg := cluster.Config{Nodes: len(tt.zones), Zones: tt.zones, Replicas: tt.replicas, Configure: configure}
+			simulateVolumesOf(t, cfg, func(f volumeFixture) {
+				isLost.Store(true)
+				f.LoseVolume(3)
+				f.awaitProbes(3)
+				f.Kill(2)
+				f.wantService()
+			})
+		})
+	}
+}
+
+func TestPredecessorCanBeForgottenByName(t *testing.T) {
+	simulateVolumes(t, 3, "manual", func(f volumeFixture) {
+		f.LoseVolume(3)
+		f.awaitProbes(3)
+		reply, ok := f.ctl("forget_cluster_node", f.Name(3))
+		if !ok {
+			f.t.Fatalf("forget_cluster_node failed: %+v", reply)
+		}
+		check(f.t, f.Heal())
+	})
+}
+
 func TestPredecessorIsRemovedOnlyAfterItsSuccessorHasCaughtUp(t *testing.T) {
 	simulateVolumes(t, 3, "auto", func(f volumeFixture) {
 		for range 100 { // more entries than a new voter may lack
@@ -130,7 +174,8 @@ func TestPredecessorIsRemovedOnlyAfterItsSuccessorHasCaughtUp(t *testing.T) {
 		f.LoseVolume(3)
 		go f.Inject(fault.Fault{Kind: fault.LagGroup, Node: 2, Amount: time.Minute, Lasts: time.Minute})
 		f.wantUnreadyFor(50*time.Second, 3)
-		if members := f.statusOf(1).Members; len(members) != 4 {
+		members := f.statusOf(1).Members
+		if len(members) != 4 {
 			f.t.Errorf("members = %+v, want the predecessor among them", members)
 		}
 		f.awaitProbes(3)
@@ -254,7 +299,8 @@ func TestOneNodeIsReadyIfNoneCanCatchUp(t *testing.T) {
 		go f.Inject(fault.Fault{Kind: fault.LagGroup, All: true, Amount: time.Hour, Lasts: time.Minute})
 		f.RestoreDisks(f.SnapshotDisks()...)
 		<-time.After(50 * time.Second)
-		if unready := slices.DeleteFunc([]int{1, 2, 3}, f.passesProbe); len(unready) != 2 {
+		unready := slices.DeleteFunc([]int{1, 2, 3}, f.passesProbe)
+		if len(unready) != 2 {
 			f.t.Errorf("the nodes %v are unready, want two", unready)
 		}
 		f.awaitProbes(1, 2, 3)
