@@ -63,8 +63,15 @@ func (c *Conn) ReportUnconfirmed(o mq.Outcome) (reason *mq.Error) {
 // ReportAbandoned counts and logs a publish without a confirm that was dropped because the connection ended.
 func (c *Conn) ReportAbandoned() { c.reportDrop(errDropAbandoned) }
 
-// Dropped returns the reason for the first publish that was reported as dropped, or nil.
-func (c *Conn) Dropped() *mq.Error { return c.firstDropReason.Load() }
+// Dropped returns the reason for the first publish that was reported as dropped, or nil. Orphans that still wait count
+// too: a client that was replaced, or has closed only its sending side, must not take its close for a success.
+func (c *Conn) Dropped() *mq.Error {
+	reason := c.firstDropReason.Load()
+	if reason == nil && c.hasWaitingOrphans() {
+		return errDropAbandoned
+	}
+	return reason
+}
 
 func (c *Conn) reportDrop(reason *mq.Error) {
 	c.firstDropReason.CompareAndSwap(nil, reason)

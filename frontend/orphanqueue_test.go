@@ -38,7 +38,8 @@ func TestOrphansOverflowToSpoolInOrderUnlessDiskIsFull(t *testing.T) {
 		}
 		q.pop()
 	}
-	if memory, disk := s.orphanSpace.memoryBytes.Load(), s.orphanSpace.spoolBytes.Load(); memory != 0 || disk != 0 {
+	memory, disk := s.orphanSpace.memoryBytes.Load(), s.orphanSpace.spoolBytes.Load()
+	if memory != 0 || disk != 0 {
 		t.Errorf("%d bytes of memory and %d of the disk are still counted", memory, disk)
 	}
 }

@@ -49,6 +49,8 @@ func (ch *Channel) publishOrOrphan(ctx context.Context, p *mq.Publish) (mq.Outco
 		if alarm == nil {
 			return outcome, err
 		}
+	} else if err := c.session.Check(ctx, p); err != nil { // only the protocol can audit a refusal, and discard what follows it
+		return 0, err
 	}
 	if ch.mayOrphan(p) && c.ownOrphans(session).add(p, alarm) {
 		return mq.Pending, nil
@@ -64,7 +66,11 @@ func (ch *Channel) publishOrOrphan(ctx context.Context, p *mq.Publish) (mq.Outco
 }
 
 // mayOrphan reports whether nothing depends on a message's outcome. A commit and a link do, and a will must follow it.
+// A message that its client must send again has to end with its connection, or it could follow newer ones of that session.
 func (ch *Channel) mayOrphan(p *mq.Publish) bool {
+	if ch.conn.info.Resends && !p.Unconfirmed {
+		return false
+	}
 	return p.Fault == nil && p.Mark == nil && ch.stagedCount.Load() == 0 && !ch.conn.info.HasWill
 }
 
@@ -76,7 +82,7 @@ func (c *Conn) hasWaitingOrphans() bool {
 	return o != nil && !o.allPublished()
 }
 
-// AwaitOrphans waits until the connection's orphans are published. If they are dropped, it ends the connection's context
+// AwaitOrphans waits until the connection's orphans are published. If one is dropped, it ends the connection's context
 // and returns its error. A protocol calls it before a request that must not take effect without the earlier messages,
 // such as an acknowledgement.
 func (c *Conn) AwaitOrphans() error {
@@ -118,7 +124,7 @@ type orphans struct {
 
 	mu      sync.Mutex
 	queue   orphanQueue
-	dropped bool
+	dropped bool          // at least one is lost
 	stepped chan struct{} // see nextStep; nil while nobody waits
 }
 
@@ -214,7 +220,9 @@ func (o *orphans) publishFirst(ctx context.Context) error {
 		return err
 	}
 	outcome, err := o.session.PublishWith(ctx, p, reportAlarm)
-	if _, isRefusal := errors.AsType[*mq.Error](err); isRefusal && ctx.Err() == nil {
+	_, isRefusal := errors.AsType[*mq.Error](err)
+	if isRefusal && ctx.Err() == nil {
+		o.markDropped()
 		outcome, err = mq.Rejected, nil
 	}
 	o.Confirm(p.Tag, outcome)
@@ -238,6 +246,12 @@ func (o *orphans) Confirm(tag uint64, outcome mq.Outcome) {
 	if tag == tagWithoutConfirm && (outcome == mq.Rejected || outcome == mq.Gone) {
 		o.server.countDrops(1, o.log, errDropRejected.Text)
 	}
+}
+
+func (o *orphans) markDropped() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.dropped = true
 }
 
 func (o *orphans) removeFirst() (left int) {

@@ -46,7 +46,8 @@ func TestExhaustedNodeKeepsPlacesForConsumers(t *testing.T) {
 		connect().mustRun("consume b")
 		consumer.mustRun("consume c")
 		regular.mustRun("publish m")
-		if open := len(s.Connections()); open > crowd/2 {
+		open := len(s.Connections())
+		if open > crowd/2 {
 			t.Errorf("%d connections are open", open)
 		}
 	})
@@ -68,7 +69,8 @@ func TestEngagedBackstopSlowsNewConnectionsAndClosesNone(t *testing.T) {
 		for range crowd {
 			connect()
 		}
-		if open, took := len(s.Connections()), time.Since(start); open != crowd || took < 10*time.Second {
+		open, took := len(s.Connections()), time.Since(start)
+		if open != crowd || took < 10*time.Second {
 			t.Errorf("%d connections are open after %v", open, took)
 		}
 	})

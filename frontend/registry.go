@@ -26,6 +26,7 @@ type Details struct {
 	Implicit         bool   // the client was logged in without asking for it
 	CleanStart       bool   // an MQTT client asked for a new session
 	HasWill          bool   // an MQTT client has set a will
+	Resends          bool   // an MQTT client has a persistent session, and sends its unacknowledged messages again
 }
 
 // ConnectionInfo is a snapshot of an open connection.

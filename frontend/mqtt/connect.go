@@ -192,6 +192,7 @@ func (c *connection) start(p *wire.Connect) {
 	c.conn.Start(c, frontend.Details{
 		Protocol: "MQTT " + strings.ReplaceAll(c.version.String(), ".", "-"), ChannelMax: 1, Heartbeat: keepAlive,
 		ClientProperties: mq.Table{{Key: "client_id", Value: c.clientID}}, CleanStart: p.CleanStart, HasWill: p.Will != nil,
+		Resends: c.persistent,
 	})
 	if c.closeReason.Load() != nil { // Start has cleared the deadline of the close
 		c.conn.InterruptWithTimeout()

@@ -97,7 +97,7 @@ func (b *Backstop) awaitMemory(ctx context.Context) {
 	}
 }
 
-// bytes is the memory that a node must have for each queue, exchange and binding. One takes about 400 bytes, and
+// bytesPerObject is the memory that a node must have for each queue, exchange and binding. One takes about 400 bytes, and
 // as much again while its vhost is deleted. Together they must stay below the watermark, or the alarm would never clear.
 const bytesPerObject = 1280
 
@@ -124,5 +124,5 @@ func (b *Backstop) Capacity(bytes uint64) int {
 	if b == nil || b.totalBytes.Load() == 0 {
 		return math.MaxInt
 	}
-	return int(b.totalBytes.Load() / bytesPerObject)
+	return int(b.totalBytes.Load() / bytes)
 }

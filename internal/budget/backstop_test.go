@@ -23,3 +23,12 @@ func TestRequestMayTakeHalfOfRemainingMemory(t *testing.T) {
 		t.Error("the limit is not 10 MiB")
 	}
 }
+
+func TestCapacityDependsOnSize(t *testing.T) {
+	var b Backstop
+	b.SetTotal(100 << 20)
+	got := b.Capacity(1 << 20)
+	if got != 100 {
+		t.Errorf("the capacity is %d, want 100", got)
+	}
+}

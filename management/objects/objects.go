@@ -129,7 +129,8 @@ func EachChannelSum(channels iter.Seq[api.Channel], visit func(name, help string
 	var c api.Channel // allocated once
 	for c = range channels {
 		for i, m := range metrics {
-			if v := m.value(&c); v != absentValue {
+			v := m.value(&c)
+			if v != absentValue {
 				sums[i] += v
 			}
 		}

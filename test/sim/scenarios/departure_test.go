@@ -145,6 +145,7 @@ func (f departureFixture) blockedWorker() *amqptest.Client {
 	amqptest.ExpectContent[wire.BasicDeliver](c)
 	f.setAlarm(true)
 	publishJob(c, "output")
+	amqptest.Expect[wire.ConnectionBlocked](c) // after a close, this would cause a reset that discards the later frames
 	return c
 }
 
@@ -170,6 +171,56 @@ func TestAcknowledgementOfDepartedWorkerDependsOnItsOutput(t *testing.T) {
 			checkEqual(f.t, "messages", linktest.Bodies(f.Drain("jobs", 1)), []string{left})
 		})
 	}
+}
+
+func TestRefusedOutputOfDepartedWorkerKeepsItsInput(t *testing.T) {
+	for name, exchange := range map[string]string{"at once": "missing", "after the wait": "deleted"} {
+		t.Run(name, func(t *testing.T) {
+			simulateDepartures(t, func(f departureFixture) {
+				f.mustRequest("PUT", "exchanges/%2F/deleted", `{"type":"fanout"}`)
+				c := f.blockedWorker()
+				c.Publish(1, wire.BasicPublish{Exchange: []byte(exchange)}, format.Properties{}, "refused")
+				c.Write(wire.AppendAck(nil, 1, 1, false))
+				c.Conn.Close()
+				<-time.After(noticeTime)
+				f.mustRequest("DELETE", "exchanges/%2F/deleted", "")
+				f.setAlarm(false)
+				checkEqual(f.t, "the input and the first output", f.Ready("jobs"), 2)
+			})
+		})
+	}
+}
+
+func TestCloseDoesNotSucceedWhileMessagesMayBeDropped(t *testing.T) {
+	simulateDepartures(t, func(f departureFixture) {
+		c := f.connectAMQP()
+		f.setAlarm(true)
+		publishJob(c, "m")
+		c.Send(0, &wire.ConnectionClose{})
+		check(f.t, c.Conn.(interface{ CloseWrite() error }).CloseWrite())
+		amqptest.Expect[wire.ConnectionBlocked](c)
+		checkEqual(f.t, "code", amqptest.Expect[wire.ConnectionClose](c).ReplyCode, mq.ConnectionForced)
+	})
+}
+
+func TestResumedMQTTSessionDoesNotRepeatBlockedMessage(t *testing.T) {
+	simulateDepartures(t, func(f departureFixture) {
+		connectAndPublish := func() net.Conn {
+			socket := must(f.dialPort(1, mqttPort))
+			c := mqtttest.New(socket, mqttwire.V311)
+			must(c.Connect(&mqttwire.Connect{Version: mqttwire.V311, ClientID: "c", HasUser: true, HasPassword: true, User: "guest", Password: "guest"}))
+			f.setAlarm(true)
+			m := message("jobs", "m", 1)
+			m.ID = 1
+			check(f.t, c.Send(m))
+			<-time.After(noticeTime)
+			return socket
+		}
+		connectAndPublish().Close()
+		defer connectAndPublish().Close()
+		f.setAlarm(false)
+		checkEqual(f.t, "messages", f.Ready("jobs"), 1)
+	})
 }
 
 func TestDepartedStreamPublisherIsReleased(t *testing.T) {
