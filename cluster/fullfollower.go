@@ -9,19 +9,23 @@ import (
 	"warren/cluster/rpc"
 	"warren/cluster/wire"
 	"warren/internal/fields"
-	"warren/storage/raftlog"
 )
 
 // replacementRequest follows the group's number in a call of rpc.KindReplica, and precedes a
 // raftgroup.FullFollower. Older versions reject the call, and the follower then keeps its data.
 const replacementRequest = positionRequest + 1
 
-// replaceFullFollowers starts the rebuild of the replicas that have no space to catch up, if that frees space.
-func (c *Cluster) replaceFullFollowers(ctx context.Context) {
-	gainMin := raftlog.FileBytesFor(c.DiskBytes()) // what an incoming snapshot must leave free
+// ReplaceFullFollowers starts the rebuild of the replicas that have no space to catch up, if that frees space. It does
+// not depend on the disk alarm, which the rebuild of one group can end while the snapshot of another does not fit.
+func (c *Cluster) ReplaceFullFollowers(ctx context.Context) {
+	gainMin := c.freeBytesMin()
 	for _, g := range c.groups.all() {
 		asked, isFull := g.FullFollower(gainMin)
-		if !isFull || !c.requestReplacement(ctx, g, asked) || c.CanRebuild(ctx, g.ID()) != nil {
+		if !isFull || !c.requestReplacement(ctx, g, asked) {
+			continue
+		}
+		fitsBeside := c.freeBytesOrZero() >= asked.Bytes+gainMin
+		if fitsBeside || c.CanRebuild(ctx, g.ID()) != nil || g.IsAhead() {
 			continue
 		}
 		current, isFull := g.FullFollower(gainMin)

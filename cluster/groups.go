@@ -18,7 +18,6 @@ import (
 	"warren/cluster/port"
 	"warren/cluster/raftgroup"
 	"warren/cluster/transport"
-	"warren/storage/raftlog"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
 )
@@ -147,7 +146,7 @@ func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt ti
 		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers,
 		Stamps:    func() bool { return c.cfg.Stamps > 0 && c.identity.Level() >= c.cfg.Stamps },
 		Snapshots: snapshots, Rate: c.bulkRate, Fetches: &c.fetches, Retains: c.cfg.Retains != nil && c.cfg.Retains(gid),
-		FreeBytes: c.freeBytes, FreeBytesMin: uint64(raftlog.FileBytesFor(c.DiskBytes())),
+		FreeBytes: c.freeBytes, FreeBytesMin: uint64(c.freeBytesMin()),
 		DialBulk: func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },
 	})
 	c.groups.register(t)

@@ -30,9 +30,6 @@ func (c *Cluster) Reclaim(ctx context.Context, alarm bool) (more bool) {
 		c.wal.Shrink(c.freeBytesOrZero())
 		more = more || c.releaseLogReserve(stalled)
 	}
-	if alarm && !more {
-		c.replaceFullFollowers(ctx)
-	}
 	return more
 }
 
@@ -62,6 +59,9 @@ func (c *Cluster) DiskBytes() int64 {
 	}
 	return int64(min(size, math.MaxInt64))
 }
+
+// freeBytesMin returns the space that an incoming snapshot must leave free.
+func (c *Cluster) freeBytesMin() int64 { return min(raftlog.WALFileBytes, c.DiskBytes()/64) }
 
 // freeBytes returns the free space on the data directory's disk.
 func (c *Cluster) freeBytes() (uint64, error) {

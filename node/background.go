@@ -68,6 +68,7 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			n.warnFailed("leaving maintenance mode", n.maintenance.EndExpiredDrain(ctx))
 			n.leaders.TransferLeaderships(ctx)
 			n.maintenance.Apply(ctx)
+			n.cluster.ReplaceFullFollowers(ctx)
 			n.groups.RebuildDamaged(ctx, n.restart)
 			n.maintainContents(ctx)
 		case <-ctx.Done():

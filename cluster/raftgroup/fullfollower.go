@@ -12,7 +12,12 @@ import (
 // leader has a snapshot that fits in the place of that data.
 //
 // This loses no committed entry. The snapshot ends after the follower's log, so a majority without the follower
-// has stored everything up to there. The rebuild has its usual safeguards; see Cluster.Rebuild.
+// has stored everything up to there, unless that majority was restored from older disks; see IsAhead. The rebuild
+// has its usual safeguards; see Cluster.Rebuild.
+
+// replacementPercent limits a replacement's share of the follower's size. A queue that hovers around the size of the
+// disk would otherwise be copied again and again.
+const replacementPercent = 90
 
 // errOutOfSpace is the reason for such a rebuild.
 var errOutOfSpace = errors.New("it has no disk space to catch up, and will be replaced by its leader's smaller copy")
@@ -31,7 +36,7 @@ func (g *Group) FullFollower(gainMin int64) (f FullFollower, ok bool) {
 		return f, false
 	}
 	// The log does not count, or a replica would be replaced while its queues are still growing.
-	f = FullFollower{LastIndex: r.LastIndex(), Bytes: max(m.LinkedBytes(), m.BodyBytes()) - gainMin}
+	f = FullFollower{LastIndex: r.LastIndex(), Bytes: max(m.LinkedBytes(), m.BodyBytes())/100*replacementPercent - gainMin}
 	return f, f.Bytes > 0
 }
 
@@ -63,5 +68,7 @@ func (g *Group) canReplace(f FullFollower) bool {
 	linkedBytes, err := g.stores.snapshots.LinkedBytes()
 	laterBytes := 2 * g.fsm.logGrowth.bytesSinceSnapshot() // in the log, and in files
 	fits := linkedBytes+g.snapshots.lastBytes.Load()+laterBytes <= f.Bytes
-	return err == nil && fits && g.snapshots.lastIndex.Load() > f.LastIndex
+	first, firstErr := g.stores.log.FirstIndex()
+	sendsSnapshot := firstErr == nil && first != 1 // a complete log would fill the follower's disk again
+	return err == nil && fits && sendsSnapshot && g.snapshots.lastIndex.Load() > f.LastIndex
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -28,8 +29,15 @@ var errSameTermConflict = errors.New("the log has entries of another leader of t
 // history is the state of checkHistory.
 type history struct {
 	savedAtMark entryID // the committed mark at which a copy was last saved; owned by the transport's goroutine
+	// lackedMark is the latest committed mark that a leader was found to lack while no copy could be saved.
+	lackedMark atomic.Pointer[entryID]
 	// exportMu prevents the reuse of entry buffers while Export reads them.
 	exportMu sync.RWMutex
+}
+
+func (h *history) isLacked(mark entryID) bool {
+	lacked := h.lackedMark.Load()
+	return lacked != nil && *lacked == mark
 }
 
 // conflict is an index at which a leader's log differs from committed entries of this replica.
@@ -97,6 +105,9 @@ func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 // conflictWithResumption asks the other nodes whether the group has continued from a log that lacked the committed
 // entry mark. A leader's snapshot does not show that, because it names only its last entry.
 func (g *Group) conflictWithResumption(mark entryID) (c conflict, found bool) {
+	if g.history.isLacked(mark) {
+		return conflict{index: mark.index}, true
+	}
 	for _, p := range g.env.Survey(await.Closed(g.stop), g.gid) {
 		if mark.term < p.resumed.term && p.resumed.last.isBefore(mark) {
 			return conflict{index: min(p.resumed.last.index+1, mark.index)}, true
@@ -118,6 +129,18 @@ func (g *Group) SaveIfAhead() error {
 	}
 	g.log.Error("the leader lacks entries that this replica has committed; a copy was saved before its removal", "saved_in", dir)
 	return nil
+}
+
+// IsAhead reports whether this replica has the only copy of committed entries. It remembers a finding, because the
+// node that knows of it may not respond to the next survey.
+func (g *Group) IsAhead() bool {
+	mark := g.committed.get()
+	_, found := g.conflictWithResumption(mark)
+	if found && !g.history.isLacked(mark) {
+		g.history.lackedMark.Store(&mark)
+		g.log.Error("the leader lacks entries that this replica has committed; free disk space, so that a copy of them can be saved")
+	}
+	return found
 }
 
 // isStaleTerm reports whether Raft will reject the leader of term. Such a leader may legitimately lack
@@ -207,6 +230,7 @@ func (g *Group) resolveConflict(r *raftRun, leader string, c conflict, mark entr
 	if c.index <= mark.index && g.history.savedAtMark != mark {
 		dir, err := g.env.SaveCopy(g)
 		if err != nil {
+			g.history.lackedMark.Store(&mark)
 			g.log.Error("the leader lacks entries that this replica has committed, and saving a copy of them failed; "+
 				"replication is paused until the copy is saved",
 				"leader", leader, "committed", mark.index, "err", err)

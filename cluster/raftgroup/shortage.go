@@ -90,7 +90,6 @@ func (g *Group) reclaimStep(ctx context.Context, s Shortage) (Reclaimed, error) 
 	use, snapshotErr := g.replaceSnapshots(ctx, m, s)
 	compacted, compactErr := g.compactSegments(ctx, s, use)
 	if compacted.Files > 0 {
-		s.GainMin = 0
 		use, snapshotErr = g.replaceSnapshots(ctx, m, s)
 	}
 	result := Reclaimed{
@@ -178,6 +177,8 @@ func (g *Group) compactSegments(ctx context.Context, s Shortage, use diskUse) (s
 	limits := segment.Compaction{BelowPercent: shortagePercent, Bytes: s.FreeBytes()/4*3 - use.pinnedBytes}
 	if s.Alarm {
 		limits.BelowPercent = alarmPercent
+	} else if max(use.pinnedBytes, use.heldBytes) > max(s.GainMin, g.snapshots.lastBytes.Load()) {
+		limits.Bytes = 0 // a backup or a transfer keeps the originals, so further copies would only raise the alarm
 	}
 	limits.SavedBytes = limits.Bytes - use.heldBytes - use.writeBytes - snapshotSlackBytes
 	return folder.Compact(ctx, limits)

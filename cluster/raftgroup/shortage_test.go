@@ -7,6 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
 
 	"warren/cluster/clustertest"
 	"warren/internal/tuning"
@@ -81,7 +84,7 @@ func runWithSparseSegments(t *testing.T, test func(*testing.T, *Group, *segmentM
 		c.start()
 		defer c.stop()
 		l := c.leader()
-		c.mustPropose(l, "publish")
+		c.mustProposeMany(l, "publish", 2*trailingEntriesMin)
 		m.Lock()
 		for seq := range uint64(storedMessages) {
 			m.store.Put(1, seq, 0, 0, 0, make([]byte, storedMessageBytes))
@@ -164,6 +167,15 @@ func TestReplacementMustBeSmallerAndNewer(t *testing.T) {
 	})
 }
 
+func TestReplacementIsNotAReplayOfTheWholeLog(t *testing.T) {
+	runWithSparseSegments(t, func(t *testing.T, g *Group, _ *segmentMachine) {
+		ready := g.PrepareReplacement(t.Context(), FullFollower{1, 2 * storedBytes}, alarmWith(1<<30).FreeBytes)
+		if first := g.Stats().FirstIndex; !ready || first == 1 {
+			t.Errorf("PrepareReplacement = %v, and the log starts at %d", ready, first)
+		}
+	})
+}
+
 func TestReclaimKeepsEntriesThatNoSnapshotCovers(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _, l := startBodyCluster(t, 1)
@@ -198,10 +210,68 @@ func TestReclaimKeepsEntriesUntilAllReplicasHaveThem(t *testing.T) {
 	})
 }
 
+func TestSnapshotWaitsForTheCopyThatAFullDiskPrevented(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		c, _, l := startBodyCluster(t, 1)
+		c.mustPropose(l, "confirmed")
+		g := l.group
+		g.env.SaveCopy = func(*Group) (string, error) { return "", clustertest.Err }
+		mark := g.committed.get()
+		term := mark.term + 1
+		for _, request := range []any{
+			&raft.AppendEntriesRequest{Term: term, PrevLogEntry: mark.index, PrevLogTerm: term},
+			&raft.InstallSnapshotRequest{Term: term, LastLogIndex: mark.index + 100, LastLogTerm: term},
+		} {
+			if g.checkHistory(g.raft.Load(), request, time.Time{}) == nil || !g.IsAhead() {
+				t.Errorf("after %T, the only copy may be lost", request)
+			}
+		}
+	})
+}
+
 func TestRebuildMarkerNeedsNoSpace(t *testing.T) {
 	dir := t.TempDir()
 	clustertest.Must(t, createEmptyMarker(dir))
 	if marker, err := readRebuildMarker(dir); marker.step != stepDrop {
 		t.Errorf("marker = %+v, %v", marker, err)
 	}
+}
+
+// dropMore leaves 30 % of each file in use.
+func (m *segmentMachine) dropMore() {
+	m.Lock()
+	defer m.Unlock()
+	for seq := uint64(0); seq < storedMessages; seq += 10 {
+		m.store.Drop(1, seq+3, seq+6)
+	}
+}
+
+func TestReclaimWithoutAlarmTakesNoSnapshotForASmallGain(t *testing.T) {
+	runWithSparseSegments(t, func(t *testing.T, g *Group, m *segmentMachine) {
+		m.dropMore()
+		before := g.Stats().Snapshots
+		g.Reclaim(t.Context(), Shortage{GainMin: 10 * storedBytes, FreeBytes: alarmWith(1 << 30).FreeBytes})
+		if g.Stats().Snapshots != before {
+			t.Error("a snapshot was taken")
+		}
+	})
+}
+
+func TestReclaimWithoutAlarmStopsCopyingWhileABackupKeepsTheOriginals(t *testing.T) {
+	runWithSparseSegments(t, func(t *testing.T, g *Group, m *segmentMachine) {
+		backup, err := m.Snapshot()
+		clustertest.Must(t, err)
+		m.dropMore()
+		step := func(freeBytes int64) bool {
+			return g.Reclaim(t.Context(), Shortage{GainMin: 1, FreeBytes: alarmWith(freeBytes).FreeBytes}).Progressed
+		}
+		step(storedBytes / 10)
+		if step(storedBytes) {
+			t.Error("further files were copied")
+		}
+		backup.Release()
+		if !step(storedBytes) {
+			t.Error("no file was copied after the backup")
+		}
+	})
 }
