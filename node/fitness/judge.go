@@ -47,6 +47,8 @@ type report struct {
 	Commits map[uint64]uint64 `json:"commits,omitempty"`
 	// HandedOver is set for handoverInterval after the node has given up a leadership because it was slow.
 	HandedOver bool `json:"handed_over,omitempty"`
+	// HandedOverForMemory is the same for a memory alarm.
+	HandedOverForMemory bool `json:"handed_over_for_memory,omitempty"`
 }
 
 // figure summarizes the samples of a node.
@@ -133,10 +135,7 @@ func findSuccessors(self string, voters, connected []string, reports map[string]
 		return nil
 	}
 	// An alarm stops publishers altogether, so it does not wait for handoverInterval.
-	urgent := isAlarm(own.Symptom)
-	// A node that has been unfit recently is better than one that confirms nothing. A memory alarm is the exception:
-	// memory can run short wherever the leader is, and nothing else would limit those moves.
-	acceptsRecovering := own.Symptom == api.UnfitDiskAlarm || own.Symptom == api.UnfitNoCommits
+	urgent := own.Symptom == api.UnfitDiskAlarm || own.Symptom == api.UnfitMemoryAlarm
 	replicating := 0
 	for _, id := range append(slices.Clone(connected), self) {
 		r, known := reports[id]
@@ -151,7 +150,7 @@ func findSuccessors(self string, voters, connected []string, reports map[string]
 		if r.Symptom == "" || r.Symptom == api.UnfitMemoryAlarm {
 			replicating++
 		}
-		if r.Symptom == "" && (r.Unfit == "" || acceptsRecovering) {
+		if mayRelieve(r, own.Symptom) {
 			successors = append(successors, id)
 		}
 	}
@@ -161,4 +160,15 @@ func findSuccessors(self string, voters, connected []string, reports map[string]
 	return successors
 }
 
-func isAlarm(r api.UnfitReason) bool { return r == api.UnfitDiskAlarm || r == api.UnfitMemoryAlarm }
+// mayRelieve reports whether a node may take groups from one that has a symptom.
+func mayRelieve(r report, symptom api.UnfitReason) bool {
+	switch {
+	case r.Symptom != "":
+		return false
+	case symptom == api.UnfitMemoryAlarm: // memory can run short wherever the leader is
+		return !r.HandedOverForMemory
+	case symptom == api.UnfitDiskAlarm, symptom == api.UnfitNoCommits:
+		return true // a node that has been unfit recently is better than one that confirms nothing
+	}
+	return r.Unfit == ""
+}

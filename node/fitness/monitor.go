@@ -51,14 +51,15 @@ type Monitor struct {
 	writes    uint64
 	writeTime time.Duration
 
-	mu           sync.Mutex
-	peers        map[string]*peer
-	syncs        window
-	verdict      verdict
-	service      serviceVerdict
-	commits      map[uint64]uint64 // of the latest Observation
-	handedOverAt time.Time
-	cpuScarcity  float64 // a moving average
+	mu                    sync.Mutex
+	peers                 map[string]*peer
+	syncs                 window
+	verdict               verdict
+	service               serviceVerdict
+	commits               map[uint64]uint64 // of the latest Observation
+	handedOverAt          time.Time
+	handedOverForMemoryAt time.Time
+	cpuScarcity           float64 // a moving average
 }
 
 // peer is what this node knows about another. It outlives a connection, which a long stall ends.
@@ -181,14 +182,15 @@ func (m *Monitor) judgeFitness(o *Observation) {
 
 func (m *Monitor) reportLocked(now time.Time) report {
 	r := report{
-		Delays:      map[string]time.Duration{},
-		DelayPeaks:  map[string]time.Duration{},
-		CPUScarcity: new(m.cpuScarcity),
-		Symptom:     m.verdict.symptom,
-		Unfit:       m.verdict.unfit,
-		Service:     m.service.State,
-		Commits:     m.commits,
-		HandedOver:  now.Sub(m.handedOverAt) < handoverInterval,
+		Delays:              map[string]time.Duration{},
+		DelayPeaks:          map[string]time.Duration{},
+		CPUScarcity:         new(m.cpuScarcity),
+		Symptom:             m.verdict.symptom,
+		Unfit:               m.verdict.unfit,
+		Service:             m.service.State,
+		Commits:             m.commits,
+		HandedOver:          now.Sub(m.handedOverAt) < handoverInterval,
+		HandedOverForMemory: now.Sub(m.handedOverForMemoryAt) < handoverInterval,
 	}
 	if typical, known := m.syncs.median(now); known {
 		r.Sync, r.SyncPeak = &typical.usual, typical.peak
@@ -240,7 +242,11 @@ func (m *Monitor) Successors(voters []string) []string {
 func (m *Monitor) RecordHandover() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !isAlarm(m.verdict.unfit) {
+	switch m.verdict.unfit {
+	case api.UnfitDiskAlarm: // it does not follow the leadership
+	case api.UnfitMemoryAlarm:
+		m.handedOverForMemoryAt = time.Now()
+	default:
 		m.handedOverAt = time.Now()
 	}
 }

@@ -173,16 +173,17 @@ func TestSuccessors(t *testing.T) {
 		reports map[string]report
 		want    string
 	}{
-		"two fit nodes":           {map[string]report{"a": slow, "b": {}, "c": {}}, "bc"},
-		"no symptom any more":     {map[string]report{"a": recovering, "b": {}, "c": {}}, ""},
-		"a recovering peer":       {map[string]report{"a": slow, "b": recovering, "c": {}}, "c"},
-		"no majority is well":     {map[string]report{"a": full, "b": full, "c": {}}, ""},
-		"two memory alarms":       {map[string]report{"a": short, "b": short, "c": {HandedOver: true}}, "c"},
-		"a memory alarm circles":  {map[string]report{"a": short, "b": recovering, "c": recovering}, ""},
-		"a stall circles":         {map[string]report{"a": stalled, "b": {HandedOver: true}, "c": {}}, ""},
-		"followers cause a stall": {map[string]report{"a": stalled, "b": full, "c": {}}, ""},
-		"an older build":          {map[string]report{"a": full, "b": {}}, ""},
-		"a disk alarm is urgent":  {map[string]report{"a": full, "b": recovering, "c": {HandedOver: true}}, "bc"},
+		"two fit nodes":               {map[string]report{"a": slow, "b": {}, "c": {}}, "bc"},
+		"no symptom any more":         {map[string]report{"a": recovering, "b": {}, "c": {}}, ""},
+		"a recovering peer":           {map[string]report{"a": slow, "b": recovering, "c": {}}, "c"},
+		"no majority is well":         {map[string]report{"a": full, "b": full, "c": {}}, ""},
+		"two memory alarms":           {map[string]report{"a": short, "b": short, "c": {HandedOver: true}}, "c"},
+		"a memory alarm circles":      {map[string]report{"a": short, "b": {HandedOverForMemory: true}, "c": {HandedOverForMemory: true}}, ""},
+		"a memory alarm after others": {map[string]report{"a": short, "b": recovering, "c": recovering}, "bc"},
+		"a stall circles":             {map[string]report{"a": stalled, "b": {HandedOver: true}, "c": {}}, ""},
+		"followers cause a stall":     {map[string]report{"a": stalled, "b": full, "c": {}}, ""},
+		"an older build":              {map[string]report{"a": full, "b": {}}, ""},
+		"a disk alarm is urgent":      {map[string]report{"a": full, "b": recovering, "c": {HandedOver: true}}, "bc"},
 	} {
 		if got := strings.Join(findSuccessors("a", nodeIDs, nodeIDs[1:], c.reports), ""); got != c.want {
 			t.Errorf("%s: successors %q, want %q", name, got, c.want)
