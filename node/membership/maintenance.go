@@ -184,8 +184,11 @@ func (m *Maintenance) Reason() error {
 	if m.AppStopped() {
 		return errors.New(api.AppStopped)
 	}
-	if m.inMaintenance() {
+	if !m.inMaintenance() {
+		return m.portError()
+	}
+	if m.hasLastingDrain(m.view()) || m.view().IsForgotten(m.id) {
 		return errors.New(api.InMaintenance)
 	}
-	return m.portError()
+	return errors.New(api.InMaintenance + " or its restart")
 }
