@@ -105,7 +105,7 @@ func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 // conflictWithResumption asks the other nodes whether the group has continued from a log that lacked the committed
 // entry mark. A leader's snapshot does not show that, because it names only its last entry.
 func (g *Group) conflictWithResumption(mark entryID) (c conflict, found bool) {
-	if g.history.isLacked(mark) {
+	if g.history.isLacked(mark) || g.hasLackedFile(mark) {
 		return conflict{index: mark.index}, true
 	}
 	for _, p := range g.env.Survey(await.Closed(g.stop), g.gid) {
@@ -137,7 +137,7 @@ func (g *Group) IsAhead() bool {
 	mark := g.committed.get()
 	_, found := g.conflictWithResumption(mark)
 	if found && !g.history.isLacked(mark) {
-		g.history.lackedMark.Store(&mark)
+		g.recordLacked(mark)
 		g.log.Error("the leader lacks entries that this replica has committed; free disk space, so that a copy of them can be saved")
 	}
 	return found
@@ -230,7 +230,7 @@ func (g *Group) resolveConflict(r *raftRun, leader string, c conflict, mark entr
 	if c.index <= mark.index && g.history.savedAtMark != mark {
 		dir, err := g.env.SaveCopy(g)
 		if err != nil {
-			g.history.lackedMark.Store(&mark)
+			g.recordLacked(mark)
 			g.log.Error("the leader lacks entries that this replica has committed, and saving a copy of them failed; "+
 				"replication is paused until the copy is saved",
 				"leader", leader, "committed", mark.index, "err", err)
