@@ -49,7 +49,8 @@ func (d *dependencies) appendUnrecorded(dst []byte) []byte {
 	if !d.isEnabled() {
 		return dst
 	}
-	if v := d.host.View(); v.Index() != d.viewIndex {
+	v := d.host.View()
+	if v.Index() != d.viewIndex {
 		d.viewIndex, d.wanted.Recovery = v.Index(), v.LastRecovery()
 	}
 	return d.state.AppendDependencies(dst, &d.wanted)

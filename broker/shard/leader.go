@@ -476,6 +476,7 @@ func (l *leader) applyEnqueued(m *queue.Enqueued, commit commitTimes) {
 // forgetQueue drops the leader's state of a queue that is deleted or has left the group.
 func (l *leader) forgetQueue(id mq.QueueID) {
 	delete(l.undelivered.pending, id)
+	delete(l.queueTTL.dormant, id)
 	l.statistics.replaceSample(id, queueSample{})
 	q := l.queues[id]
 	if q == nil {

@@ -43,12 +43,15 @@ func (d dormantQueue) isFor(rec *meta.Queue) bool {
 
 // keepDormant updates the timer of a queue, and reports whether that runs without a leaderQueue.
 func (qt *queueTTL) keepDormant(rec *meta.Queue) bool {
+	if qt.l.queues[rec.ID] != nil { // its entry, if any, is its only timer
+		return false
+	}
 	if qt.dormant[rec.ID].isFor(rec) {
 		return true
 	}
 	delete(qt.dormant, rec.ID)
 	ms := arguments.Expires(rec)
-	if ms < 0 || len(qt.l.queues) < eagerQueuesMax || qt.l.queues[rec.ID] != nil || isMigrating(qt.host.View(), rec) {
+	if ms < 0 || len(qt.l.queues) < eagerQueuesMax || isMigrating(qt.host.View(), rec) {
 		return false
 	}
 	st := qt.state.Queue(rec.ID)
