@@ -56,5 +56,7 @@ uncordon() {
 trap 'uncordon; finish publisher' EXIT
 
 kubectl apply -f - >/dev/null <<END || exit
-{apiVersion: v1, kind: Namespace, metadata: {name: $NAMESPACE, labels: {pod-security.kubernetes.io/enforce: restricted}}}
+apiVersion: v1
+kind: Namespace
+metadata: {name: $NAMESPACE, labels: {pod-security.kubernetes.io/enforce: restricted}}
 END
