@@ -89,7 +89,8 @@ func warnIgnoredConfig(cfg *node.Config, path string, getenv func(string) string
 func serve(ctx context.Context, c *cobra.Command) error {
 	ctx, stop := context.WithCancel(local.WithParent(ctx))
 	defer stop()
-	load := func() (node.Config, error) { return config.Load(c.Flags(), os.Getenv) }
+	flags := configFlags(c.Flags(), "/proc", os.Getenv("MAINPID"))
+	load := func() (node.Config, error) { return config.Load(flags, os.Getenv) }
 	cfg, err := load()
 	if err != nil {
 		return err
