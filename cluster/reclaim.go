@@ -78,7 +78,8 @@ func (c *Cluster) freeBytesOrZero() int64 {
 }
 
 func (c *Cluster) diskSpace() (free, size uint64, err error) {
-	if measure := c.cfg.Tuning.DiskSpace; measure != nil {
+	measure := c.cfg.Tuning.DiskSpace
+	if measure != nil {
 		free, size = measure()
 		return free, size, nil
 	}

@@ -109,7 +109,8 @@ type diskUse struct {
 }
 
 func (g *Group) segments() *segment.Folder {
-	if m, ok := g.machine.(Segmenter); ok {
+	m, ok := g.machine.(Segmenter)
+	if ok {
 		return m.Segments()
 	}
 	return nil
@@ -148,7 +149,8 @@ func (g *Group) replaceSnapshots(ctx context.Context, m Linker, s Shortage) (dis
 	if unchanged || !isWorthwhile || use.writeBytes+snapshotSlackBytes > s.FreeBytes() {
 		return use, nil
 	}
-	if folder := g.segments(); folder != nil {
+	folder := g.segments()
+	if folder != nil {
 		folder.SealTails()
 	}
 	if err := g.Snapshot(ctx); err != nil {

@@ -161,7 +161,8 @@ func (m *Monitor) checkLocked() string {
 		reasons = append(reasons, formatReason("memory", measured, "%d MiB used, the limit is %d MiB", used, limit))
 	}
 	m.observed.alarmRaised.Store(m.memory)
-	if reason := m.checkDiskLocked(); reason != "" {
+	reason := m.checkDiskLocked()
+	if reason != "" {
 		reasons = append(reasons, reason)
 	}
 	return strings.Join(reasons, "; ")

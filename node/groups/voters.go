@@ -138,7 +138,8 @@ func (m *membership) nextChange(caughtUp func(id string) bool) change {
 			return change{kind: changeLeave}
 		}
 	}
-	if id, ok := m.surplusVoter(voters); ok && m.hasQuota() && m.canLoseVoter(id, caughtUp) {
+	id, ok := m.surplusVoter(voters)
+	if ok && m.hasQuota() && m.canLoseVoter(id, caughtUp) {
 		return change{changeDemote, id}
 	}
 	return change{}

@@ -145,7 +145,8 @@ func (f *Folder) endWriting(x *file) bool {
 	if f.pageWriter.current == x {
 		f.pageWriter.retire()
 	}
-	if w := f.takeSnapshotWriter(); w != nil {
+	w := f.takeSnapshotWriter()
+	if w != nil {
 		if w.current == x {
 			w.retire()
 		}

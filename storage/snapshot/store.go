@@ -152,7 +152,8 @@ func (s *Store) nextGeneration(term, index uint64) (next uint64, err error) {
 		if !strings.HasPrefix(name, idPrefix(term, index)) || strings.HasSuffix(name, tmpSuffix) {
 			continue
 		}
-		if d, err := s.readMeta(name); err == nil { // List skips an unreadable snapshot
+		d, err := s.readMeta(name)
+		if err == nil { // List skips an unreadable snapshot
 			next = max(next, d.Generation+1)
 		}
 	}
