@@ -39,7 +39,12 @@ func (c *Cluster) dialIntactPath(ctx context.Context, id string, r port.Role, on
 	if c.paths.IsDropping(id) {
 		return nil, errDropsLargePackets
 	}
-	return c.dialDirect(ctx, id, r, onConnected)
+	conn, err := c.dialDirect(ctx, id, r, onConnected)
+	if err == nil && c.paths.IsDropping(id) { // closePath has missed it
+		conn.Close()
+		return nil, errDropsLargePackets
+	}
+	return conn, err
 }
 
 // PathsDroppingLargePackets returns the peers whose direct path is not used, because it drops large packets.
