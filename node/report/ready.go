@@ -19,6 +19,8 @@ const (
 	// catchUpSlack is how many entries a replica may lag and still count as caught up. On a busy node the latest
 	// entries are always in flight.
 	catchUpSlack = 4096
+	// leaderSilenceMax is how long a node that reaches no majority counts on a silent leader. Raft takes up to 6 s.
+	leaderSilenceMax = 2 * time.Second
 	// electionTimeMax is how long a connected majority may lack a metadata leader before its nodes are out of service.
 	electionTimeMax = 6 * time.Second
 )
@@ -139,12 +141,13 @@ func (r *Reporter) checkMajority() error {
 		return fmt.Errorf("group %d is not open yet", groups.Metadata)
 	}
 	_, _, hasLeader := g.Leader()
-	if hasLeader {
+	silence := g.LeaderlessFor()
+	if hasLeader && silence < leaderSilenceMax {
 		return nil
 	}
 	voters, reachable := groups.VotersOf(g), append(r.Cluster.Peers(), r.Cluster.ID())
 	reachable = slices.DeleteFunc(reachable, func(id string) bool { return !slices.Contains(voters, id) })
-	if len(reachable) > len(voters)/2 && g.LeaderlessFor() < electionTimeMax {
+	if len(reachable) > len(voters)/2 && (hasLeader || silence < electionTimeMax) {
 		return nil
 	}
 	return fmt.Errorf("group %d has no leader", groups.Metadata)
