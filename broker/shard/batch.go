@@ -3,7 +3,6 @@ package shard
 import (
 	"slices"
 
-	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/broker/shard/proposer"
 	"warren/fsm/meta"
@@ -15,34 +14,17 @@ import (
 // batchReceiver passes the nodes' batches to the proposer, in order per node, and returns their results.
 type batchReceiver struct {
 	featureBase
-	origins map[uint32]mq.NodeID // by the node numbers in batches
 	// senders holds, for each connected node, the incarnation in its latest batch. A node that was
 	// partitioned for a long time may already have a later incarnation than the one in its batches.
 	senders           map[mq.NodeID]mq.IncarnationID
-	results           map[mq.NodeID][]byte         // results of each node's batches, collected during one Apply
-	nBlockedQueues    int                          // see block
-	retryPending      bool                         // see deferBriefly
-	deferredBatches   map[mq.NodeID][]blockedBatch // deferred batches of each node, in arrival order
-	batchesBeforeOpen []batch                      // batches deferred until the leader starts dispatching, in arrival order
+	results           map[mq.NodeID][]byte // results of each node's batches, collected during one Apply
+	nBlockedQueues    int                  // see block
+	retryPending      bool                 // see deferBriefly
+	batchesBeforeOpen []batch              // batches deferred until the leader starts dispatching, in arrival order
 }
 
 func newBatchReceiver() *batchReceiver {
-	return &batchReceiver{origins: map[uint32]mq.NodeID{}, senders: map[mq.NodeID]mq.IncarnationID{}, results: map[mq.NodeID][]byte{}, deferredBatches: map[mq.NodeID][]blockedBatch{}}
-}
-
-// Batch receives one batch from a node's outbox and takes ownership of frame, which p reads. Settlements in
-// the batch free their prefetch credit before they are committed. A batch for another term is dropped; its
-// sender resends it to the new leader.
-func (s *Replica) Batch(from mq.NodeID, frame []byte, p *fields.Reader) {
-	term := p.Uint()
-	node := p.Uint()
-	o := queue.Origin{Node: uint32(node), Incarnation: mq.IncarnationID(p.Uint()), Seq: p.Uint()}
-	if p.Err() != nil {
-		s.slog.Warn("dropped a malformed batch", "peer", from)
-		return
-	}
-	x := batch{Part: proposer.Part{Origin: o, Ops: p.Rest(), Frame: frame, Idle: node&peer.Urgent == 0}}
-	s.withTerm(term, func(l *leader) { l.batches.receive(from, x) })
+	return &batchReceiver{senders: map[mq.NodeID]mq.IncarnationID{}, results: map[mq.NodeID][]byte{}}
 }
 
 // batch is a node's batch that is not proposed yet.
@@ -60,72 +42,9 @@ type blockedBatch struct {
 	ops    []byte
 }
 
-// receive admits a batch, or keeps it until its queues are unblocked.
-func (in *batchReceiver) receive(from mq.NodeID, x batch) {
-	o := x.Origin
-	in.senders[from] = o.Incarnation
-	if in.deferIfBlocked(from, o, x.Ops) {
-		// Begin the settlements although the batch waits, because the node's next resume omits the messages
-		// that it has settled.
-		_ = queue.CheckOps(x.Ops, func(op queue.Op) { // admit reports errors
-			if op.Kind == queue.Settle {
-				in.beginSettlement(from, op, o.Incarnation)
-			}
-		})
-	} else {
-		in.admit(from, x)
-	}
-	in.l.dispatch()
-}
-
 // deferIfBlocked defers a batch if one of its queues is blocked, or an earlier batch of its node waits.
 func (in *batchReceiver) deferIfBlocked(from mq.NodeID, o queue.Origin, ops []byte) bool {
-	return (in.anyBlocked() || len(in.deferredBatches[from]) > 0) && in.deferBatch(from, o, ops)
-}
-
-// admit validates a batch, and proposes or defers it.
-func (in *batchReceiver) admit(from mq.NodeID, x batch) {
-	// Validate the batch first, so that a faulty peer cannot add an entry to the log that no replica can
-	// apply.
-	o, ops := x.Origin, x.Ops
-	var limited limitedQueues
-	var checkedQueues []mq.QueueID // those of the previous message, which the next one probably repeats
-	err := queue.CheckOps(ops, func(op queue.Op) {
-		if op.Kind == queue.Settle {
-			// A reject is urgent, because dead-lettering waits for its commit.
-			x.Idle = x.Idle && !op.Rejected && !in.l.keyOrders.holdsBack(op.Queue)
-			in.beginSettlement(from, op, o.Incarnation)
-			return
-		}
-		x.Idle = false
-		if !slices.Equal(op.Queues, checkedQueues) {
-			checkedQueues = append(checkedQueues[:0], op.Queues...)
-			x.hasDeletedQueue = x.hasDeletedQueue || slices.ContainsFunc(op.Queues, in.l.isDeleted)
-			in.l.deliveries.reserveForFirstMessages(op.Queues)
-		}
-		if op.Flags&queue.Refusable == 0 {
-			return
-		}
-		x.hasLimitedQueue = true
-		limited.add(in.l, op.Queues)
-	})
-	if err != nil {
-		in.slog.Error("rejected a batch that cannot be applied", "peer", from, "seq", o.Seq, "err", err)
-		// In a stream group, the batch number stays unused until the node has dropped its later batches too.
-		// Otherwise their publishing IDs would make the resent messages of this batch look like duplicates.
-		if !in.reportUnreadable(from, o) || in.group.Streams() {
-			return
-		}
-		x.Ops = queue.ValidPrefix(ops) // its settlements are already recorded
-	}
-	in.origins[o.Node] = from
-	in.l.ensureRecording() // so that the batch is counted
-	if in.deferIfBlocked(from, o, x.Ops) || in.deferForLimits(from, &x, &limited) {
-		return
-	}
-	if !in.deferUntilOpen(x) {
-		in.propose(x)
-	}
+	return (in.anyBlocked() || len(in.l.deferredBatches[from]) > 0) && in.deferBatch(from, o, ops)
 }
 
 // isDeleted reports whether the View shows a queue as deleted. The replicated state forgets such a queue, so
@@ -146,58 +65,6 @@ func batchFormat(v *meta.View) queue.BatchFormat {
 	return queue.FormatKeepingKeys
 }
 
-// beginSettlement frees the prefetch credit for a range of messages whose settlement is not committed yet.
-// Messages that an earlier leader delivered are checked out until the commit, so that they are not delivered
-// again. Only live messages in the range are affected. A message that another node holds is not marked as
-// settling: the sender may crash before the commit, and the end of its incarnation requeues only the sender's
-// own messages.
-func (in *batchReceiver) beginSettlement(from mq.NodeID, op queue.Op, incarnation mq.IncarnationID) {
-	st := in.state.Queue(op.Queue)
-	q := in.l.queues[op.Queue]
-	if q == nil {
-		view := in.host.View()
-		rec := in.residentQueue(view, op.Queue)
-		if rec == nil && in.arrivedAfterView(view, op.Queue) {
-			in.l.arrivals.keepSettlement(from, op, incarnation)
-			return
-		}
-		if rec == nil {
-			in.l.lag.noteAhead(view, from, op.Queue)
-			return
-		}
-		q = in.l.ensureQueue(rec)
-	}
-	if st == nil {
-		return
-	}
-	settlingBefore, sender := q.dispatcher.SettlingCount(), in.l.resumes.currentIncarnation(from, incarnation)
-	var unheldSeqs []mq.Seq
-	for seq, ok := st.Next(op.First); ok && seq <= op.Last; seq, ok = st.Next(seq + 1) {
-		switch holder, held := q.dispatcher.Holder(seq); {
-		case !held:
-			unheldSeqs = append(unheldSeqs, seq)
-		case holder.Incarnation == sender:
-			q.dispatcher.MarkSettling(seq)
-		}
-	}
-	if len(unheldSeqs) > 0 {
-		q.dispatcher.Claim(settledHolderKey(sender), unheldSeqs, st)
-		for _, seq := range unheldSeqs {
-			q.dispatcher.MarkSettling(seq)
-		}
-	}
-	if !op.Rejected {
-		q.stats.Ack += uint64(q.dispatcher.SettlingCount() - settlingBefore)
-	}
-	in.l.markDirty(q)
-}
-
-// settledHolderKey returns the holder of settled messages that an earlier leader delivered. Consumer IDs
-// start at 1.
-func settledHolderKey(incarnation mq.IncarnationID) dispatch.Key {
-	return dispatch.Key{Incarnation: incarnation}
-}
-
 // reportUnreadable rejects a malformed batch, if its node understands that response. Without a response,
 // the batch would block all later ones of that node. The node reports an unknown outcome to its clients,
 // and sends an empty batch under the same number. Settlements may be lost, so the node is suspended until
@@ -206,7 +73,7 @@ func (in *batchReceiver) reportUnreadable(from mq.NodeID, o queue.Origin) bool {
 	if in.host.View().Level() < meta.LevelFenced {
 		return false
 	}
-	in.l.resumes.suspend(from)
+	in.l.homes.suspend(from)
 	f := fields.AppendUint([]byte{peer.FrameResults}, uint64(in.group))
 	f = fields.AppendUint(fields.AppendUint(fields.AppendUint(f, in.l.term), uint64(o.Incarnation)), o.Seq)
 	in.lane.Send(from, fields.AppendUint(append(f, peer.BatchUnreadable), 0))
@@ -216,12 +83,12 @@ func (in *batchReceiver) reportUnreadable(from mq.NodeID, o queue.Origin) bool {
 // deferBatch defers a batch that has messages for a blocked queue, or follows a deferred batch of its
 // node. The node's outbox bounds the number of deferred batches.
 func (in *batchReceiver) deferBatch(from mq.NodeID, o queue.Origin, ops []byte) bool {
-	waiting := in.deferredBatches[from]
+	waiting := in.l.deferredBatches[from]
 	if len(waiting) == 0 && !in.hitsBlockedQueue(ops) {
 		return false
 	}
 	if n := len(waiting); n == 0 || waiting[n-1].origin.Incarnation != o.Incarnation || waiting[n-1].origin.Seq < o.Seq { // otherwise the batch is a duplicate
-		in.deferredBatches[from] = append(waiting, blockedBatch{o, ops})
+		in.l.deferredBatches[from] = append(waiting, blockedBatch{o, ops})
 	}
 	return true
 }
@@ -246,8 +113,8 @@ func (in *batchReceiver) block(q *leaderQueue) {
 	in.nBlockedQueues++
 }
 
-// unblock reverses block. The caller must call dispatch afterwards. If the queue was deleted, removeLeftovers
-// drops the messages of the deferred batches.
+// unblock reverses block. If the queue was deleted, removeLeftovers drops the messages of the
+// deferred batches.
 func (in *batchReceiver) unblock(q *leaderQueue) {
 	if !q.blocked {
 		return
@@ -262,8 +129,8 @@ func (in *batchReceiver) anyBlocked() bool {
 }
 
 func (in *batchReceiver) admitDeferred() {
-	waiting := in.deferredBatches
-	in.deferredBatches = map[mq.NodeID][]blockedBatch{}
+	waiting := in.l.deferredBatches
+	in.l.deferredBatches = map[mq.NodeID][]blockedBatch{}
 	for node, batches := range waiting {
 		for _, b := range batches {
 			if !in.deferIfBlocked(node, b.origin, b.ops) {
@@ -280,10 +147,10 @@ func (in *batchReceiver) admitDeferred() {
 func (in *batchReceiver) mayContinueMessage(view *meta.View, number uint32, incarnation mq.IncarnationID) bool {
 	nodes := view.Nodes()
 	i := slices.IndexFunc(nodes, func(n *meta.Node) bool { return n.Number == number })
-	if i < 0 || !in.l.resumes.announcedTo[nodes[i].ID] {
+	if i < 0 || !in.l.homes.announcedTo[nodes[i].ID] {
 		return false
 	}
-	_, resumed := in.l.resumes.resumedNodes[nodes[i].ID]
+	_, resumed := in.l.homes.resumedNodes[nodes[i].ID]
 	return !resumed || in.senders[nodes[i].ID] == incarnation
 }
 
@@ -303,11 +170,11 @@ func (in *batchReceiver) requestResend() {
 func (in *batchReceiver) forgetNode(id mq.NodeID) {
 	delete(in.results, id)
 	delete(in.senders, id)
-	delete(in.deferredBatches, id)
+	delete(in.l.deferredBatches, id)
 }
 
 func (in *batchReceiver) addResult(r *queue.Result) {
-	node, ok := in.origins[r.Origin.Node]
+	node, ok := in.l.homes.origins[r.Origin.Node]
 	if !ok {
 		return // the batch was replayed from an earlier term, and its node will resend it
 	}
@@ -357,26 +224,9 @@ func (in *batchReceiver) deferUntilOpen(x batch) bool {
 	return true
 }
 
-// propose proposes a batch, unless a copy of it is already queued. Copies occur because a slow node resends
-// its batches once for each resend request.
-func (in *batchReceiver) propose(x batch) {
-	if in.l.proposer.Has(x.Origin) {
-		return
-	}
-	x.Format = batchFormat(in.host.View())
-	if x.hasLimitedQueue || x.hasDeletedQueue {
-		x.Refusals = in.l.lengths.decideRefusals(&x)
-	}
-	if in.group.Streams() {
-		x.After = appendStreamDeletions(nil, in.host.View(), x.Ops)
-		x.Last = x.After != nil
-	}
-	in.l.proposer.Add(x.Part)
-}
-
-func (in *batchReceiver) lastDeferredByNode() map[mq.NodeID]queue.Origin {
+func (l *leader) lastDeferredByNode() map[mq.NodeID]queue.Origin {
 	last := map[mq.NodeID]queue.Origin{}
-	for node, batches := range in.deferredBatches {
+	for node, batches := range l.deferredBatches {
 		last[node] = batches[len(batches)-1].origin
 	}
 	return last

@@ -69,7 +69,7 @@ func (in *batchReceiver) deferForLimits(from mq.NodeID, x *batch, limited *limit
 		case in.l.policies.timedOut:
 			x.policiesUnconfirmed = true
 		default:
-			in.deferredBatches[from] = append(in.deferredBatches[from], blockedBatch{x.Origin, x.Ops})
+			in.l.deferredBatches[from] = append(in.l.deferredBatches[from], blockedBatch{x.Origin, x.Ops})
 			in.l.policies.requestConfirmation(q)
 			return true
 		}
@@ -79,7 +79,7 @@ func (in *batchReceiver) deferForLimits(from mq.NodeID, x *batch, limited *limit
 
 // deferBriefly defers a batch, and admits it again after a moment.
 func (in *batchReceiver) deferBriefly(from mq.NodeID, x *batch) {
-	in.deferredBatches[from] = append(in.deferredBatches[from], blockedBatch{x.Origin, x.Ops})
+	in.l.deferredBatches[from] = append(in.l.deferredBatches[from], blockedBatch{x.Origin, x.Ops})
 	if in.retryPending {
 		return
 	}
@@ -87,6 +87,5 @@ func (in *batchReceiver) deferBriefly(from mq.NodeID, x *batch) {
 	in.l.after(aheadPoll, func() {
 		in.retryPending = false
 		in.admitDeferred()
-		in.l.dispatch()
 	})
 }

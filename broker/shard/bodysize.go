@@ -1,6 +1,67 @@
 package shard
 
-import "warren/mq"
+import (
+	"warren/fsm/queue"
+	"warren/mq"
+	"warren/storage/segment"
+)
+
+// sizes tracks the body sizes of the queues that have a limit in bytes.
+type sizes struct{ featureBase }
+
+// BodySense returns the index options that record what leaders need to know about messages on disk: the body
+// size and whether the message has a priority.
+func BodySense() segment.IndexOptions {
+	return segment.IndexOptions{Weigh: bodySize32, Flags: queue.ExplicitPriority}
+}
+
+// bodySize32 returns the size that counts against a byte limit: the body without the properties.
+func bodySize32(content []byte) uint32 { return uint32(len(mq.Content(content).Body())) }
+
+// trackSizes starts or stops tracking body sizes, according to the queue's limit in bytes. Reading sizes
+// from disk takes time. Meanwhile that limit drops no head, and messages that it may refuse wait.
+func (sz *sizes) trackSizes(q *leaderQueue) {
+	if q.rules.MaxBytes < 0 {
+		q.sizes, q.dispatcher.OnHold = nil, nil
+		return
+	}
+	if q.sizes != nil {
+		return
+	}
+	w := newBodySizes()
+	for _, seq := range q.dispatcher.HeldSeqs() {
+		w.setHeld(seq, true)
+	}
+	q.sizes, q.dispatcher.OnHold = w, w.setHeld
+	sz.l.scanBodies(q, func(seq mq.Seq, r *segment.Record) {
+		if r.Body == nil {
+			w.Add(seq, int64(r.Weight))
+		} else {
+			w.Add(seq, int64(bodySize32(r.Body)))
+		}
+	}, &w.complete)
+}
+
+// applySizes updates the tracked sizes when an entry's bodies are stored.
+func (sz *sizes) applySizes(fx *queue.Effects) {
+	for i := range fx.Enqueued {
+		m := &fx.Enqueued[i]
+		if q := sz.l.queues[m.Queue]; q != nil && q.sizes != nil {
+			q.sizes.Add(m.Seq, int64(bodySize32(m.Content)))
+		}
+	}
+	for _, r := range fx.Settled {
+		if q := sz.l.queues[r.Queue]; q != nil && q.sizes != nil {
+			q.sizes.Remove(r.First, r.Last)
+		}
+	}
+}
+
+func (q *leaderQueue) awaitsSizes() bool { return q.sizes != nil && !q.sizes.complete }
+
+// readyBytes returns the size of the ready bodies of a queue with a byte limit. Checked-out messages do not
+// count (RabbitMQ, "Queue Length Limit").
+func (q *leaderQueue) readyBytes() int64 { return q.sizes.totalBytes - q.sizes.heldBytes }
 
 // bodySizes holds the body sizes of one queue, at 4 bytes for each message. The caller serializes its use.
 type bodySizes struct {

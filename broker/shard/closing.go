@@ -8,6 +8,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/route/address"
 	"warren/broker/shard/proposer"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -41,8 +42,8 @@ func (cs *closings) stop() {
 func (cs *closings) forget(q *leaderQueue) { q.failClosing(nil) }
 
 func (q *leaderQueue) failClosing(err error) {
-	if d := q.deletion.closing; d != nil {
-		q.deletion.closing = nil
+	if d := q.closing; d != nil {
+		q.closing = nil
 		go d.done(false, err)
 	}
 }
@@ -64,7 +65,7 @@ func (cs *closings) closeIfValid(q *leaderQueue, d *deletion) {
 }
 
 func (cs *closings) proposeIfValid(c meta.Current, q *leaderQueue, d *deletion) bool {
-	rec := cs.l.deletions.confirmDeletion(c, q, d)
+	rec := cs.confirmDeletion(c, q, d)
 	if rec == nil {
 		return false
 	}
@@ -73,10 +74,10 @@ func (cs *closings) proposeIfValid(c meta.Current, q *leaderQueue, d *deletion) 
 	}
 	op := cs.describeEnd(q, rec)
 	op.IfUnchanged, op.Last = d.ifEmpty, cs.lastSeq(q.id)
-	q.deletion.closing = d
+	q.closing = d
 	cs.l.proposer.Add(proposer.Part{Ops: queue.AppendClose(nil, op), Own: true, Applied: func() {
 		switch {
-		case q.deletion.closing != d: // the queue is closed
+		case q.closing != d: // the queue is closed
 		case d.ifEmpty && cs.lastSeq(q.id) != op.Last:
 			q.failClosing(rec.NotEmptyError())
 		default:
@@ -107,11 +108,11 @@ func (cs *closings) describeEnd(q *leaderQueue, rec *meta.Queue) *queue.CloseOp 
 		cs.l.policies.applyRecord(q, rec)
 		if knowsReady && q.rules.DeadLetter && !cs.l.isPurging(q) {
 			q.length.arrivals = math.MaxInt
-			cs.l.expiries.removeHeads(q, st, cs.nowMs())
+			cs.l.removeHeads(q, st, cs.nowMs())
 			q.length.arrivals = 0
 		}
 		cs.l.exits.decideBy(rec, q, math.MaxUint64)
-		cs.l.exits.commit(q)
+		cs.l.policies.commitExits(q)
 	}
 	to := address.DeadLetter(rec, address.TimedOut)
 	if to == nil || rec.Role != meta.ClientQueue || st.IsFrozen() || st.IsArriving() {
@@ -147,12 +148,12 @@ func (cs *closings) logDeletedMessages(rec *meta.Queue) {
 
 func (cs *closings) applyClosed(id mq.QueueID) {
 	q := cs.l.queues[id]
-	if q == nil || q.deletion.closing == nil { // it has left the metadata since the proposal
+	if q == nil || q.closing == nil { // it has left the metadata since the proposal
 		cs.continueClosing(id)
 		return
 	}
-	d := q.deletion.closing
-	q.deletion.closing = nil
+	d := q.closing
+	q.closing = nil
 	cs.logDeletedMessages(q.rec)
 	cs.l.requests.retryGets(id, nil)
 	cs.l.forgetQueue(id)
@@ -194,7 +195,7 @@ func (cs *closings) deleteFromMetadata(id mq.QueueID) {
 	if len(cs.metadataWaiters[id]) == 0 && cs.host.View().IsDeleted(id) {
 		delete(cs.metadataWaiters, id)
 		if cs.state.Queue(id) != nil {
-			cs.l.deletions.removeQueue(id)
+			cs.removeQueue(id)
 		}
 		return
 	}
@@ -215,4 +216,32 @@ func (cs *closings) notifyWaiters(id mq.QueueID, deleted bool, err error) {
 		go done(deleted, err)
 	}
 	cs.metadataWaiters[id] = nil
+}
+
+// confirmDeletion returns the current record of a queue, or nil if the deletion must not proceed. The leader's
+// own View may have been stale, so the queue must be in this group by c, and the condition must hold for c.
+func (cs *closings) confirmDeletion(c meta.Current, q *leaderQueue, d *deletion) *meta.Queue {
+	rec := cs.residentQueue(c.View(), q.id)
+	if rec == nil || !cs.l.stillServes(q) || !cs.log.Lease() || cs.l.relocations.isAway(q.id) || !d.stillValid(c.View(), rec) {
+		return nil
+	}
+	if cs.l.relocations.isInTransit(q.id) && arguments.RulesOf(rec).DeadLetter {
+		return nil // the leader cannot tell which messages are due for dead-lettering
+	}
+	return rec
+}
+
+// removeQueue removes the messages of a deleted queue, except those in a handover; it is called again when
+// the handovers end, and when those of its final dead letters have begun. If the handovers are in the log, the state keeps just their messages. If they exist only
+// in this leader's memory, the removal of the whole queue waits for them.
+func (cs *closings) removeQueue(id mq.QueueID) {
+	cs.l.ensureRecording() // so that the messages are counted
+	remove := func() { cs.l.proposer.Add(proposer.Part{Ops: queue.AppendDelete(nil, id), Own: true, Last: true}) }
+	switch {
+	case cs.hasFinalLetters(id), cs.l.sender.HasUnloggedHandovers(id):
+	case cs.l.sender.HasUncommittedBegin(id): // wait for the Begin to commit, because the log may reject its entry and accept a later one
+		cs.l.proposer.AfterApplied(remove)
+	default:
+		remove()
+	}
 }

@@ -89,7 +89,10 @@ func (cq *compactedQueues) applyHandedOver(h queue.HandedOver) {
 
 // LeadOf describes a compacted queue if this node leads it.
 func (s *Replica) LeadOf(rec *meta.Queue) (lead compacted.Lead, ok bool) {
-	s.withActiveLeader(func(l *leader) {
+	s.withLeader(func(l *leader) {
+		if l.passive {
+			return
+		}
 		x := l.state.Queue(rec.ID).Index()
 		lead, ok = compacted.Lead{Name: compacted.NameOf(rec), Term: l.term, NextDueMs: x.NextDueMs(), Count: uint64(x.Len()), Bytes: x.Bytes()}, true
 	})

@@ -33,16 +33,15 @@ func (cs *consumers) applyCredit(incarnation mq.IncarnationID, p *fields.Reader)
 			cs.l.markDirty(q)
 		}
 	}
-	cs.l.dispatch()
 }
 
 func (cs *consumers) attach(q *leaderQueue, c dispatch.Consumer) error {
 	cs.l.epochs.raise(q, c.Epoch)
 	cs.l.timeouts.noteTimeout(q, c.Timeout) // before Attach, which may begin a probation
 	err := q.dispatcher.Attach(c)
-	q.deletion.consumerEnded, q.idleTimer.hadConsumer = q.deletion.consumerEnded && err != nil, q.idleTimer.hadConsumer || err == nil
+	q.use.consumerEnded, q.idleTimer.hadConsumer = q.use.consumerEnded && err != nil, q.idleTimer.hadConsumer || err == nil
 	if err == nil {
-		q.deletion.lastUse = useConsume
+		q.use.lastUse = useConsume
 	}
 	return err
 }
@@ -75,13 +74,13 @@ func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Read
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	if cs.l.resumes.resumedNodes[a.From] != incarnation || !cs.l.opened {
+	if cs.l.homes.resumedNodes[a.From] != incarnation || !cs.l.opened {
 		a.TryAgain() // a resume is pending: the requester's would omit this consumer, and another node's may report an exclusive consumer
 		return
 	}
 	at.Incarnation = incarnation
 	q := cs.l.ensureQueue(rec)
-	if q.deletion.inProgress {
+	if q.deleting {
 		a.TryAgain() // the queue is being deleted
 		return
 	}
@@ -95,7 +94,7 @@ func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Read
 	}
 	if isUpdate {
 		q.setPrefetch(at.Key, at.Prefetch)
-		cs.l.timeouts.setTimeout(q, at.Key, at.Timeout)
+		cs.setTimeout(q, at.Key, at.Timeout)
 	} else if err := cs.attach(q, at.Consumer); err != nil {
 		a.Fail(rec.ExclusiveUseError())
 		return
@@ -106,15 +105,15 @@ func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Read
 		a.OK(nil)
 	}
 	cs.l.markDirty(q)
-	cs.l.dispatch()
 }
 
-func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
+// serveDetach ends a consumer, which may delete its queue.
+func (l *leader) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	k := dispatch.Key{Incarnation: mq.IncarnationID(p.Uint()), Consumer: mq.ConsumerID(p.Uint())}
 	requeue, wasAttached := p.Bool(), p.Bool()
 	failed := !p.More() || p.Bool() // an older build omits it
 	late := p.More() && p.Bool()
-	endIndex := cs.host.View().Index() // default for requests that omit the index
+	endIndex := l.host.View().Index() // default for requests that omit the index
 	if p.More() {
 		endIndex = p.Uint()
 	}
@@ -123,32 +122,31 @@ func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Read
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	if rec.AutoDelete && !cs.l.opened {
+	if rec.AutoDelete && !l.opened {
 		a.TryAgain() // the leader does not know yet whether this was the last consumer
 		return
 	}
-	q := cs.l.ensureQueue(rec)
+	q := l.ensureQueue(rec)
 	if requeue {
-		cs.l.returns.countConsumerReturns(q, k, failed)
+		l.returns.countConsumerReturns(q, k, failed)
 	}
 	q.forgetRefused(k)
 	existed := q.dispatcher.Detach(k, requeue)
 	switch {
 	case interrupted && rec.Durable:
 		// The queue waits for the application to reconnect, even if other consumers have ended before.
-		q.deletion.consumerEnded, q.deletion.retryPending = false, false
-	case existed, wasAttached && q.deletion.lastUse.allowsAutoDelete(late):
+		q.use.consumerEnded, q.use.retryPending = false, false
+	case existed, wasAttached && q.use.lastUse.allowsAutoDelete(late):
 		// A consumer that this leader does not know ended under an earlier leader, or before its node resumed.
 		q.noteConsumerEnd(endIndex)
 	}
-	cs.l.deletions.autoDeleteIfUnused(q)
-	if q.deletion.inProgress {
-		cs.l.requests.add(q.id, detachRequest, request{Request: a}) // the response follows the deletion
+	l.deletions.autoDeleteIfUnused(q)
+	if q.deleting {
+		l.requests.add(q.id, detachRequest, request{Request: a}) // the response follows the deletion
 	} else {
 		a.OK(nil)
 	}
-	cs.l.markDirty(q)
-	cs.l.dispatch()
+	l.markDirty(q)
 }
 
 // reattach adds a consumer from a node's report. The deliveries that its client has not read are deducted
@@ -180,7 +178,7 @@ func (cs *consumers) attachRefused(q *leaderQueue) {
 	}
 	for _, r := range slices.Clone(q.refusedConsumers) {
 		q.forgetRefused(r.Key)
-		if cs.l.resumes.nodeOf[r.Key.Incarnation] == r.from { // otherwise its incarnation has ended
+		if cs.l.homes.nodeOf[r.Key.Incarnation] == r.from { // otherwise its incarnation has ended
 			cs.reattach(q, &r.Attachment, r.from)
 		}
 	}
@@ -240,6 +238,26 @@ func (q *leaderQueue) setPrefetch(k dispatch.Key, prefetch uint32) {
 	}
 }
 
+func (cs *consumers) setTimeout(q *leaderQueue, k dispatch.Key, timeout uint32) {
+	q.dispatcher.SetTimeout(k, timeout)
+	if r := q.findRefused(k); r != nil {
+		r.Timeout = timeout
+	}
+	cs.l.timeouts.noteTimeout(q, timeout)
+}
+
+// updateUnattached changes a consumer that is refused, or whose report is deferred.
+func (cs *consumers) updateUnattached(id mq.QueueID, k dispatch.Key, update func(*peer.Attachment)) {
+	cs.l.arrivals.updateDeferred(k, update)
+	q := cs.l.queues[id]
+	if q == nil {
+		return
+	}
+	if r := q.findRefused(k); r != nil {
+		update(&r.Attachment)
+	}
+}
+
 func (q *leaderQueue) addCredit(k dispatch.Key, messages, bytes int) {
 	q.dispatcher.AddLinkCredit(k, messages, bytes)
 	if r := q.findRefused(k); r != nil {
@@ -250,4 +268,31 @@ func (q *leaderQueue) addCredit(k dispatch.Key, messages, bytes int) {
 // forgetRefused drops a consumer that has ended, or is reported again.
 func (q *leaderQueue) forgetRefused(k dispatch.Key) {
 	q.refusedConsumers = slices.DeleteFunc(q.refusedConsumers, func(r refusedConsumer) bool { return r.Key == k })
+}
+
+// queueUse records the uses of a queue on which its auto-deletion depends.
+type queueUse struct {
+	consumerEnded    bool   // a consumer has ended since the last one was attached
+	consumerEndIndex uint64 // the metadata index at which a consumer last ended
+	retryPending     bool   // an auto-deletion has failed, and is retried unless a client declares the queue
+	lastUse          lastUse
+}
+
+// lastUse is the latest use of a queue that this leader has seen. Auto-deletion depends on it.
+type lastUse uint8
+
+const (
+	useUnknown lastUse = iota
+	useConsume         // a consumer was attached
+	useDeclare         // the queue was declared while it had no consumer
+)
+
+// allowsAutoDelete reports whether the end of a consumer that is unknown to this leader may trigger an
+// auto-deletion. Below meta.LevelRedeclare, declares are not logged. If the detach request is late, an
+// earlier leader may therefore have accepted a declare, and confirmed messages, since the consumer ended.
+func (u lastUse) allowsAutoDelete(late bool) bool { return u == useConsume || u == useUnknown && !late }
+
+// noteConsumerEnd records that a consumer has ended. at is the metadata index of its node at that time.
+func (q *leaderQueue) noteConsumerEnd(at uint64) {
+	q.use.consumerEnded, q.use.consumerEndIndex = true, max(q.use.consumerEndIndex, at)
 }

@@ -57,14 +57,6 @@ func (ts *timeouts) noteTimeout(q *leaderQueue, timeout uint32) {
 	}
 }
 
-func (ts *timeouts) setTimeout(q *leaderQueue, k dispatch.Key, timeout uint32) {
-	q.dispatcher.SetTimeout(k, timeout)
-	if r := q.findRefused(k); r != nil {
-		r.Timeout = timeout
-	}
-	ts.noteTimeout(q, timeout)
-}
-
 // inherit continues the timeouts of the messages that a node has reported as held by k.
 func (ts *timeouts) inherit(q *leaderQueue, k dispatch.Key, held *peer.Unacked) {
 	q.dispatcher.SetTimeout(k, held.Timeout)
@@ -91,7 +83,6 @@ func (ts *timeouts) arm(q *leaderQueue, units uint32) {
 	q.timeout.timer = ts.l.after(wait, func() {
 		if ts.l.stillServes(q) {
 			ts.requeueTimedOut(q)
-			ts.l.dispatch()
 		}
 	})
 }
@@ -118,7 +109,7 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 		ts.stats.Returned += uint64(len(seqs))
 		ts.stats.Recalled += uint64(len(seqs))
 		ts.slog.Warn("consumer timed out; its unacknowledged messages were requeued", "vhost", q.rec.VHost, "queue", q.rec.Name,
-			"peer", ts.l.resumes.nodeOf[k.Incarnation], "deliveries", len(seqs))
+			"peer", ts.l.homes.nodeOf[k.Incarnation], "deliveries", len(seqs))
 		if beginsProbation {
 			q.dispatcher.RecordTimeout(k, len(seqs))
 		}
@@ -160,5 +151,5 @@ func (ts *timeouts) sendRecall(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, be
 	f = fields.AppendUint(f, ts.l.term)
 	f = fields.AppendUint(f, 1)
 	f = peer.Unacked{Queue: q.id, Consumer: k.Consumer, Seqs: seqs}.Append(f)
-	ts.lane.Send(ts.l.resumes.nodeOf[k.Incarnation], fields.AppendBool(f, beginsProbation))
+	ts.lane.Send(ts.l.homes.nodeOf[k.Incarnation], fields.AppendBool(f, beginsProbation))
 }

@@ -26,15 +26,6 @@ const deleteWait = 5 * time.Second
 // deletions decides the deletion of queues, and removes their messages.
 type deletions struct{ featureBase }
 
-type queueDeletion struct {
-	inProgress       bool      // the queue is being deleted, so it accepts no consumer, get or declare
-	closing          *deletion // set while its closing is proposed, which pauses the queue's dispatch
-	consumerEnded    bool      // a consumer has ended since the last one was attached
-	consumerEndIndex uint64    // the metadata index at which a consumer last ended
-	retryPending     bool      // an auto-deletion has failed, and is retried unless a client declares the queue
-	lastUse          lastUse
-}
-
 // deletion is one attempt to delete a queue.
 type deletion struct {
 	ifEmpty bool
@@ -51,20 +42,6 @@ type deletion struct {
 // error the outcome is unknown.
 type deletionCallback func(deleted bool, err error)
 
-// lastUse is the latest use of a queue that this leader has seen. Auto-deletion depends on it.
-type lastUse uint8
-
-const (
-	useUnknown lastUse = iota
-	useConsume         // a consumer was attached
-	useDeclare         // the queue was declared while it had no consumer
-)
-
-// allowsAutoDelete reports whether the end of a consumer that is unknown to this leader may trigger an
-// auto-deletion. Below meta.LevelRedeclare, declares are not logged. If the detach request is late, an
-// earlier leader may therefore have accepted a declare, and confirmed messages, since the consumer ended.
-func (u lastUse) allowsAutoDelete(late bool) bool { return u == useConsume || u == useUnknown && !late }
-
 type conditionalDelete struct {
 	request           peer.Request
 	q                 *leaderQueue
@@ -78,12 +55,12 @@ func (ds *deletions) serveDelete(a peer.Request, rec *meta.Queue, p *fields.Read
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	if r.ifUnused && !ds.l.resumes.knowsAllConsumers(ds.host.View(), ds.l.ensureQueue(rec)) {
+	if r.ifUnused && !ds.l.homes.knowsAllConsumers(ds.host.View(), ds.l.ensureQueue(rec)) {
 		a.TryAgain() // not all consumers are known yet
 		return
 	}
 	r.q = ds.l.ensureQueue(rec)
-	if r.q.deletion.inProgress {
+	if r.q.deleting {
 		a.TryAgain() // another deletion is in progress
 		return
 	}
@@ -91,13 +68,16 @@ func (ds *deletions) serveDelete(a peer.Request, rec *meta.Queue, p *fields.Read
 		a.Fail(e)
 		return
 	}
-	r.q.deletion.inProgress = true
+	r.q.deleting = true
 	ds.deleteQueue(r.q, &deletion{
 		ifEmpty: r.ifEmpty, timeout: deleteWait,
 		stillValid: func(v *meta.View, _ *meta.Queue) bool {
 			return ds.checkConditions(r) == nil && (!r.ifUnused || ds.hasNoConsumers(v, r.q))
 		},
-		done: func(deleted bool, err error) { ds.finishDelete(r, deleted, err) },
+		done: func(deleted bool, err error) {
+			ds.finishDelete(r, deleted, err)
+			ds.l.ifLeading(func() { ds.endDeletion(r.q) })
+		},
 	})
 }
 
@@ -110,7 +90,7 @@ func (ds *deletions) prepareUnconditional(a peer.Request, rec *meta.Queue, respo
 		return
 	}
 	q := ds.l.ensureQueue(rec)
-	q.deletion.inProgress = true
+	q.deleting = true
 	ds.deleteQueue(q, &deletion{
 		byRequester: true, timeout: deleteWait,
 		stillValid: func(*meta.View, *meta.Queue) bool { return true },
@@ -120,7 +100,7 @@ func (ds *deletions) prepareUnconditional(a peer.Request, rec *meta.Queue, respo
 			} else {
 				a.TryAgain()
 			}
-			ds.l.ifLeading(func() { ds.endDeletion(q); ds.l.dispatch() })
+			ds.l.ifLeading(func() { ds.endDeletion(q) })
 		},
 	})
 }
@@ -138,7 +118,7 @@ func (ds *deletions) checkConditions(r *conditionalDelete) *mq.Error {
 	return nil
 }
 
-// deleteQueue is the only way in which a leader decides a deletion. The caller has set inProgress.
+// deleteQueue is the only way in which a leader decides a deletion. The caller has set q.deleting.
 func (ds *deletions) deleteQueue(q *leaderQueue, d *deletion) {
 	proceed := func() { ds.l.closings.closeIfValid(q, d) }
 	if ds.host.View().Level() < meta.LevelClosing {
@@ -155,26 +135,13 @@ func (ds *deletions) deleteFromMetadataIfValid(q *leaderQueue, d *deletion) {
 	ds.host.Delete(q.id, d.timeout, func(c meta.Current) bool {
 		ds.mu.Lock()
 		defer ds.mu.Unlock()
-		return ds.confirmDeletion(c, q, d) != nil
+		return ds.l.closings.confirmDeletion(c, q, d) != nil
 	}, d.done)
-}
-
-// confirmDeletion returns the current record of a queue, or nil if the deletion must not proceed. The leader's
-// own View may have been stale, so the queue must be in this group by c, and the condition must hold for c.
-func (ds *deletions) confirmDeletion(c meta.Current, q *leaderQueue, d *deletion) *meta.Queue {
-	rec := ds.residentQueue(c.View(), q.id)
-	if rec == nil || !ds.l.stillServes(q) || !ds.log.Lease() || ds.l.relocations.isAway(q.id) || !d.stillValid(c.View(), rec) {
-		return nil
-	}
-	if ds.l.relocations.isInTransit(q.id) && arguments.RulesOf(rec).DeadLetter {
-		return nil // the leader cannot tell which messages are due for dead-lettering
-	}
-	return rec
 }
 
 // hasNoConsumers reports whether it is certain that a queue has no consumer.
 func (ds *deletions) hasNoConsumers(v *meta.View, q *leaderQueue) bool {
-	return q.dispatcher.Consumers() == 0 && ds.l.resumes.knowsAllConsumers(v, q)
+	return q.dispatcher.Consumers() == 0 && ds.l.homes.knowsAllConsumers(v, q)
 }
 
 // finishDelete takes mu and responds to a conditional deletion.
@@ -189,43 +156,34 @@ func (ds *deletions) finishDelete(r *conditionalDelete, deleted bool, err error)
 	default:
 		r.request.OK(fields.AppendUint(fields.AppendUint(nil, r.readyCount), ds.host.View().Index()))
 	}
-	if !ds.l.termEnded {
-		ds.endDeletion(r.q)
-		ds.l.dispatch()
-	}
 }
 
 // endDeletion unblocks a queue whose deletion has succeeded or failed.
 func (ds *deletions) endDeletion(q *leaderQueue) {
-	q.deletion.inProgress = false
+	q.deleting = false
 	ds.l.batches.unblock(q)
 	if ds.l.queues[q.id] == q {
 		ds.l.markDirty(q)
 		ds.l.queueTTL.restart(q)
 		ds.autoDeleteIfUnused(q)
 	}
-	if !q.deletion.inProgress {
+	if !q.deleting {
 		ds.l.requests.respond(q.id, detachRequest, nil, func(a peer.Request) { a.OK(nil) })
 	}
-}
-
-// noteConsumerEnd records that a consumer has ended. at is the metadata index of its node at that time.
-func (q *leaderQueue) noteConsumerEnd(at uint64) {
-	q.deletion.consumerEnded, q.deletion.consumerEndIndex = true, max(q.deletion.consumerEndIndex, at)
 }
 
 // endedSinceDeclare reports whether a consumer has ended after the last declare of a queue. The declaring
 // client regards the queue as new, so the end of an earlier consumer must not delete it. A node whose
 // metadata lag behind reports too low an index, which can only prevent a deletion.
 func (q *leaderQueue) endedSinceDeclare(rec *meta.Queue) bool {
-	return rec != nil && q.deletion.consumerEndIndex >= rec.Redeclared
+	return rec != nil && q.use.consumerEndIndex >= rec.Redeclared
 }
 
 // autoDeleteIfUnused deletes an auto-delete queue whose last consumer has ended, once all nodes have reported
 // their consumers. It also restarts the x-expires timer.
 func (ds *deletions) autoDeleteIfUnused(q *leaderQueue) {
 	ds.l.consumers.attachRefused(q)
-	if v := ds.host.View(); q.rec.AutoDelete && !q.remoteUse.declareWaits && q.deletion.consumerEnded && !q.deletion.inProgress && q.endedSinceDeclare(v.QueueByID(q.id)) && ds.hasNoConsumers(v, q) {
+	if v := ds.host.View(); q.rec.AutoDelete && !q.remoteUse.declareWaits && q.use.consumerEnded && !q.deleting && q.endedSinceDeclare(v.QueueByID(q.id)) && ds.hasNoConsumers(v, q) {
 		ds.deleteUnused(q, q.endedSinceDeclare)
 	}
 	if q.idleTimer.hadConsumer && q.dispatcher.Consumers() == 0 {
@@ -239,8 +197,7 @@ const autoDeleteRetryDelay = time.Second
 // finishDeleteUnused handles the outcome of deleteUnused. If retry is set, the auto-deletion is repeated later.
 func (ds *deletions) finishDeleteUnused(q *leaderQueue, retry bool) {
 	ds.endDeletion(q)
-	ds.l.dispatch()
-	q.deletion.retryPending = retry
+	q.use.retryPending = retry
 	if retry {
 		ds.l.after(autoDeleteRetryDelay, func() { ds.retryAutoDelete(q) })
 	}
@@ -250,18 +207,17 @@ func (ds *deletions) finishDeleteUnused(q *leaderQueue, retry bool) {
 // attempt. The declaring client regards it as a new queue that has never had a consumer. A passive declare
 // does not count.
 func (ds *deletions) retryAutoDelete(q *leaderQueue) {
-	if ds.l.stillServes(q) && q.deletion.retryPending && q.dispatcher.Consumers() == 0 {
-		q.deletion.consumerEnded = true
+	if ds.l.stillServes(q) && q.use.retryPending && q.dispatcher.Consumers() == 0 {
+		q.use.consumerEnded = true
 		ds.autoDeleteIfUnused(q)
-		ds.l.dispatch()
 	}
 }
 
 // deleteUnused deletes an unused queue. Clients cannot use the queue until the outcome is known. stillUnused
 // reports whether the reason for the deletion still holds for the queue's current record.
 func (ds *deletions) deleteUnused(q *leaderQueue, stillUnused func(*meta.Queue) bool) {
-	consumerEnded := q.deletion.consumerEnded
-	q.deletion.consumerEnded, q.deletion.inProgress = false, true
+	consumerEnded := q.use.consumerEnded
+	q.use.consumerEnded, q.deleting = false, true
 	ds.l.requests.retryGets(q.id, nil)
 	ds.deleteQueue(q, &deletion{
 		timeout:    peer.ChangeWait,
@@ -270,4 +226,62 @@ func (ds *deletions) deleteUnused(q *leaderQueue, stillUnused func(*meta.Queue) 
 			ds.l.ifLeading(func() { ds.finishDeleteUnused(q, consumerEnded && !deleted) })
 		},
 	})
+}
+
+// expireQueues acts on the timer of queueTTL that has just fired, if any.
+func (ds *deletions) expireQueues() {
+	q, turnBegan := ds.l.queueTTL.takeFired()
+	if q != nil {
+		ds.expireQueue(q)
+	}
+	if turnBegan {
+		ds.expireDue()
+	}
+}
+
+// expireQueue deletes a queue whose x-expires period has elapsed. If the queue has consumers, it is kept, and
+// the period restarts when the last consumer ends.
+func (ds *deletions) expireQueue(q *leaderQueue) {
+	qt := ds.l.queueTTL
+	if !q.idleTimer.isRunning() || time.Now().Before(q.idleTimer.deadline) {
+		return // stopped or restarted
+	}
+	if !qt.mayDelete() {
+		qt.addDue(q.id)
+		return
+	}
+	q.idleTimer.stop()
+	switch {
+	case q.deleting || q.dispatcher.Consumers() > 0:
+	case q.idleTimer.migrating || isMigrating(ds.host.View(), q.rec):
+		qt.restart(q)
+	case !ds.l.homes.knowsAllConsumers(ds.host.View(), q):
+		qt.expireAfter(q, expireRetry)
+	default:
+		qt.deleting = append(qt.deleting, q.id)
+		ms := q.rules.ExpiresMs
+		ds.deleteUnused(q, func(rec *meta.Queue) bool {
+			return arguments.Expires(rec) == ms && !q.idleTimer.isRunning() && !isMigrating(ds.host.View(), rec)
+		})
+	}
+}
+
+func (ds *deletions) expireDue() {
+	qt := ds.l.queueTTL
+	for i := 0; i < expiriesMax && len(qt.due) > 0 && qt.mayDelete(); i++ {
+		id := qt.due[0]
+		qt.due = qt.due[1:]
+		d, isDormant := qt.dormant[id]
+		if isDormant && !d.isDue { // a policy has restarted its period
+			continue
+		}
+		q := ds.l.findQueue(id)
+		delete(qt.dormant, id) // also if the queue is gone
+		if q != nil {
+			ds.expireQueue(q)
+		}
+	}
+	if len(qt.due) > 0 {
+		qt.scheduleTurn()
+	}
 }

@@ -20,7 +20,7 @@ func TestDuplicateOfDeferredBatchIsDropped(t *testing.T) {
 			}
 		}
 	}
-	if n := len(l.batches.deferredBatches["n"]); n != 2 {
+	if n := len(l.deferredBatches["n"]); n != 2 {
 		t.Errorf("deferred batches = %d, want 2", n)
 	}
 	if l.batches.deferBatch("m", queue.Origin{Node: 2, Incarnation: 1, Seq: 1}, queue.AppendSettle(nil, 7, 1, 1)) {

@@ -50,7 +50,6 @@ func (ds *demands) serve(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	})
 	q.watches = append(q.watches, w)
 	ds.l.markDirty(q)
-	ds.l.dispatch()
 }
 
 // notify responds to the watches whose lastDemand is out of date. It is called after each dispatch of a

@@ -7,7 +7,6 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/broker/route"
-	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -54,58 +53,6 @@ func (dv *deliveries) outputTo(node mq.NodeID) *output {
 	return out
 }
 
-// dispatch makes all possible deliveries from the dirty queues.
-func (l *leader) dispatch() {
-	if l.reportWaitEnded {
-		l.reportWaitEnded = false
-		l.batches.admitDeferred()
-	}
-	if !l.opened || len(l.dirtyQueues) == 0 {
-		return
-	}
-	if !l.log.Lease() {
-		// Another node may be the leader. Delivering would break the order that single active consumers rely
-		// on.
-		l.dispatchLater()
-		return
-	}
-	var withWaiters []*leaderQueue
-	for i := 0; i < len(l.dirtyQueues); i++ { // the list grows if a queue's rules are found to be stale
-		q := l.dirtyQueues[i]
-		q.dirty = false
-		if l.queues[q.id] != q {
-			continue // deleted since it was marked
-		}
-		l.statistics.markChanged(q) // again, in case the dispatch was delayed for a lease
-		l.grants.announceActivity(q)
-		l.deliveries.dispatchQueue(q)
-		l.grants.answer(q)
-		l.demands.notify(q)
-		l.lines.offerPlaces(q.id)
-		if len(q.waiters) > 0 {
-			withWaiters = append(withWaiters, q)
-		}
-	}
-	clear(l.dirtyQueues)
-	l.dirtyQueues = l.dirtyQueues[:0]
-	l.deliveries.flushAll()
-	l.expiries.arm()
-	for _, q := range withWaiters {
-		l.waiters.runReady(q) // last, because a request may call dispatch
-	}
-}
-
-func (l *leader) dispatchLater() {
-	if l.dispatchRetryPending {
-		return
-	}
-	l.dispatchRetryPending = true
-	l.after(leaseRetryDelay, func() {
-		l.dispatchRetryPending = false
-		l.dispatch()
-	})
-}
-
 func (dv *deliveries) flushAll() {
 	for _, out := range dv.outputs {
 		dv.flush(out)
@@ -121,77 +68,6 @@ func (dv *deliveries) flush(out *output) {
 	dv.lane.SendOwned(out.node, out.frame)
 	out.Sent(out.messages, bytes)
 	out.frame, out.messages, out.stamp = nil, 0, 0
-}
-
-func (dv *deliveries) dispatchQueue(q *leaderQueue) {
-	st := dv.state.Queue(q.id)
-	if st == nil {
-		dv.respondToGets(q, nil)
-		return
-	}
-	if q.rec.Role != meta.ClientQueue {
-		dv.l.internalQueues.dispatchQueue(q, st)
-		return
-	}
-	if dv.l.relocations.isInTransit(q.id) || dv.l.isPurging(q) || q.deletion.closing != nil || q.epoch.blocksDeliveries() {
-		if !dv.l.relocations.isAway(q.id) {
-			dv.l.exits.commit(q) // relocation waits for the withdrawn messages
-		}
-		return // dispatched again when the relocation, the purge or the wait for a commit ends, or the closing fails
-	}
-	if required := st.RequiredView(); required > q.pause.recordIndex && !dv.l.pauses.catchUp(q, required) {
-		dv.l.exits.commit(q)
-		return // dispatched again when the View has caught up
-	}
-	if q.timeout.shortest > 0 {
-		q.dispatcher.SetTime(dv.l.timeouts.clock())
-	}
-	if q.pendingReturns.needsLimitCheck {
-		dv.l.returns.checkDeliveryLimit(q, st)
-	}
-	if q.retries != nil {
-		dv.l.retries.releaseDue(q, st)
-	}
-	now := dv.nowMs()
-	dv.advanceHighWater(q, st, now)
-	dv.l.exits.commit(q)
-	q.refill()
-	dv.l.heldLimits.update(q, st)
-	dv.l.expiries.restartClockForNewClients(q)
-	holdersKnown := dv.l.keyHolders.areKnown(q)
-	exhausted := false
-	switch {
-	case dv.l.policies.awaitsRules(q):
-	case dv.consumersGoFirst(q):
-		exhausted = dv.deliverReady(q, st, now)
-		dv.respondToGets(q, st)
-	default:
-		dv.respondToGets(q, st)
-		exhausted = dv.deliverReady(q, st, now)
-	}
-	if exhausted { // only now, because gets and all passes share the queue's turns
-		q.turns.endTurns()
-	}
-	dv.l.expiries.updateClock(q, st, now)
-	if holdersKnown && !q.awaitsReturn(st) {
-		dv.l.expiries.removeHeads(q, st, now)
-		q.length.arrivals = 0
-	}
-	q.dispatcher.Trim(st)
-	dv.l.heldLimits.charge(q, q.dispatcher.Unacked())
-	if q.keys != nil {
-		dv.l.keyOrders.charge(q, q.dispatcher.Window().Len())
-	}
-	q.dispatcher.UpdateUtilisation(now, st.Count())
-	dv.advanceHighWater(q, st, now)
-	dv.l.exits.commit(q)
-	if q.timeout.shortest > 0 {
-		dv.l.timeouts.armIfUnacked(q)
-	}
-	if q.bucket != nil {
-		dv.l.rates.shedGets(q)
-		dv.l.rates.awaitToken(q)
-	}
 }
 
 // consumersGoFirst reports whether consumers are served before waiting gets. They normally are, so that a get
@@ -249,7 +125,7 @@ func (dv *deliveries) deliverPass(q *leaderQueue, st *queue.Queue, now int64) (e
 		q.takeToken(false)
 		q.expiry.clock.countDelivery()
 		if out == nil || k.Incarnation != outIncarnation {
-			out, outIncarnation = dv.outputTo(dv.l.resumes.nodeOf[k.Incarnation]), k.Incarnation
+			out, outIncarnation = dv.outputTo(dv.l.homes.nodeOf[k.Incarnation]), k.Incarnation
 		}
 		dv.deliver(out, q, k, seq, redelivered, rec.Body)
 		if noAck {
@@ -351,7 +227,7 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 				seq, redelivered, ok = q.dispatcher.Take(st, st.HighWater(), g.consumer, g.noAck)
 			}
 		}
-		if !ok && !q.isPaused() && dv.l.queueCounts(q.id).Ready > uint64(q.dispatcher.Expired()) && !dv.l.keyHolders.getFindsNothing(q, st) {
+		if !ok && !q.isPaused() && dv.l.queueCounts(q.id).Ready > uint64(q.dispatcher.Expired()) && (q.dispatcher.WithholdsInherited() || !dv.getFindsNothing(q, st)) {
 			return // waits for a token, for a key, or for the high-water mark to be committed
 		}
 		dv.l.requests.set(q.id, getRequest, gets[1:])
@@ -383,7 +259,7 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 		dv.l.expiries.expireAfterGet(q, st)
 		dv.respondToGet(q, g.Request, g.consumer, seq, redelivered, rec.Body)
 	}
-	dv.l.exits.commit(q)
+	dv.l.policies.commitExits(q)
 }
 
 func (dv *deliveries) respondToGet(q *leaderQueue, a peer.Request, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) {
@@ -421,41 +297,6 @@ func (c *core) sendsByReference(m mq.Content, to mq.NodeID) bool {
 
 func (c *core) canLend(to mq.NodeID) bool {
 	return to == c.lane.Self() || c.host.View().Level() >= meta.LevelParts
-}
-
-func (dv *deliveries) newDispatcher(q *leaderQueue) *dispatch.Queue {
-	if q.rules.GroupHeader != "" {
-		dv.l.keyOrders.add(q)
-		return dispatch.NewKeyed()
-	}
-	if q.rules.Priorities.Max == 0 {
-		return dispatch.New(arguments.SingleActive(q.rec))
-	}
-	defaultRank := q.rules.Priorities.Rank(0, 0)
-	return dispatch.NewRanked(arguments.SingleActive(q.rec), dispatch.Ranks{
-		N: int(q.rules.Priorities.Max) + 1, Default: defaultRank,
-		Of: func(seq mq.Seq) uint8 {
-			if flags, priority, ok := dv.bodies.FlagsAndPriority(uint64(q.id), uint64(seq)); ok {
-				return q.rankOf(flags, priority)
-			}
-			return defaultRank // the message was removed, so its rank is unused
-		},
-	})
-}
-
-// rankAll reports the rank of every message to a new dispatcher. It skips the scan if no message has had a
-// priority.
-func (dv *deliveries) rankAll(q *leaderQueue, st *queue.Queue) {
-	if q.rules.Priorities.Max == 0 {
-		return
-	}
-	if dv.prioritizedQueues[q.id] {
-		for seq, ok := st.Next(1); ok; seq, ok = st.Next(seq + 1) {
-			flags, priority, _ := dv.bodies.FlagsAndPriority(uint64(q.id), uint64(seq))
-			q.dispatcher.Enqueued(seq, q.rankOf(flags, priority))
-		}
-	}
-	q.dispatcher.Enqueued(st.Last(), q.rules.Priorities.Rank(0, 0)) // without a scan, this gives all messages the default rank
 }
 
 // prepareContent returns a message as it is delivered: with the annotations and counts of its returns, and
@@ -508,17 +349,23 @@ func (dv *deliveries) serveGet(a peer.Request, rec *meta.Queue, p *fields.Reader
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	if dv.l.resumes.resumedNodes[a.From] != g.consumer.Incarnation {
+	if dv.l.homes.resumedNodes[a.From] != g.consumer.Incarnation {
 		a.TryAgain()
 		return
 	}
 	q := dv.l.ensureQueue(rec)
-	if q.deletion.inProgress {
+	if q.deleting {
 		a.TryAgain() // it is being deleted
 		return
 	}
 	dv.l.queueTTL.restart(q)
 	dv.l.requests.add(q.id, getRequest, g)
 	dv.l.markDirty(q)
-	dv.l.dispatch()
+}
+
+// getFindsNothing reports whether a basic.get that found no message is answered now, although the queue has
+// ready messages. It waits for the settlements and exits in progress, because its client may have caused them.
+func (dv *deliveries) getFindsNothing(q *leaderQueue, st *queue.Queue) bool {
+	return dv.l.keyOrders.isBlocked(q, st) && q.dispatcher.SettlingCount() == 0 && !dv.l.sender.HasUncommittedBegin(q.id) &&
+		(q.dispatcher.Withdrawn() <= dv.l.exits.countHandedOver(q) || dv.l.policies.timedOut)
 }

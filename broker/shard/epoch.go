@@ -49,7 +49,9 @@ func (es *epochs) raise(q *leaderQueue, epoch uint64) {
 }
 
 func (es *epochs) propose(q *leaderQueue, epoch uint64) {
-	es.l.proposer.Add(proposer.Part{Ops: queue.AppendEpoch(nil, q.id, epoch), Own: true, Applied: func() { es.finishRaise(q, epoch) }})
+	es.l.proposer.Add(proposer.Part{Ops: queue.AppendEpoch(nil, q.id, epoch), Own: true, Applied: func() {
+		es.l.reenter(func() { es.finishRaise(q, epoch) })
+	}})
 }
 
 // finishRaise follows the commit of an epoch. It responds to the consumers that wait for it.
@@ -70,7 +72,6 @@ func (es *epochs) finishRaise(q *leaderQueue, epoch uint64) {
 	es.l.requests.respond(q.id, attachRequest, func(r request) bool { return r.key == epoch }, func(a peer.Request) { a.OK(nil) })
 	es.l.requests.respond(q.id, attachRequest, nil, func(a peer.Request) { a.Fail(q.rec.SupersededError()) })
 	es.l.markDirty(q)
-	es.l.dispatch()
 }
 
 func (es *epochs) forget(q *leaderQueue) {
@@ -80,27 +81,10 @@ func (es *epochs) forget(q *leaderQueue) {
 // cancel tells a consumer's node that the consumer has been replaced. If the frame is lost, the node's next resume
 // lists the consumer, and the frame is sent again.
 func (es *epochs) cancel(k dispatch.Key) {
-	if node, ok := es.l.resumes.nodeOf[k.Incarnation]; ok {
+	if node, ok := es.l.homes.nodeOf[k.Incarnation]; ok {
 		f := fields.AppendUint([]byte{peer.FrameSuperseded}, uint64(k.Incarnation))
 		es.lane.Send(node, fields.AppendUint(f, uint64(k.Consumer)))
 	}
-}
-
-// unreserve lowers the high-water mark of a queue without consumers to what has been handed out. Otherwise the
-// next leader would take the messages that arrive while the client is away for delivered ones, and keep them
-// beyond their expiry. Nothing is delivered until the commit, so no delivery can be above the new mark.
-func (es *epochs) unreserve(q *leaderQueue, st *queue.Queue) {
-	upTo := q.dispatcher.HandedOut(st.HighWater())
-	if q.epoch.number == 0 || q.epoch.unreserving || upTo == st.HighWater() || q.highWater.proposedSeq > st.HighWater() || len(q.waiters) > 0 { // a waiter may need the mark
-		return
-	}
-	q.epoch.unreserving, q.highWater.proposedSeq = true, upTo
-	es.l.proposer.Add(proposer.Part{Ops: queue.AppendUnreserve(nil, q.id, upTo), Own: true, Idle: true, Applied: func() {
-		if q.epoch.unreserving = false; es.l.stillServes(q) {
-			es.l.markDirty(q)
-			es.l.dispatch()
-		}
-	}})
 }
 
 // removableHead returns the first message at or after a rank that the TTL or the length limit may remove.

@@ -29,14 +29,15 @@ func (c *core) withdrawnMax() int { return tuning.Lower(c.limits.WithdrawnMax, W
 // exits removes the messages that leave a queue by the leader's decision.
 type exits struct {
 	featureBase
-	logLines removalLog
+	logLines           removalLog
+	confirmationsBegun uint64 // the number of the latest request to confirm the metadata
 }
 
 type pendingExit struct {
 	seq                mq.Seq
 	reason             address.Reason
 	overLimit          bool   // the message leaves only if the queue's limit still applies
-	confirmationNumber uint64 // policies.confirmationsBegun when the message was withdrawn
+	confirmationNumber uint64 // exits.confirmationsBegun when the message was withdrawn
 }
 
 type queueExits struct {
@@ -52,7 +53,7 @@ type removal struct {
 	reason      mq.Removal
 }
 
-// withdraw withdraws a message that leaves its queue whatever the policy. The caller must call commit
+// withdraw withdraws a message that leaves its queue whatever the policy. The caller must call policies.commitExits
 // afterwards.
 func (xs *exits) withdraw(q *leaderQueue, seq mq.Seq, why address.Reason) {
 	xs.add(q, pendingExit{seq: seq, reason: why})
@@ -72,7 +73,7 @@ func (xs *exits) add(q *leaderQueue, x pendingExit) {
 		q.dispatcher.Withdraw(x.seq)
 	}
 	xs.bodies.CancelReservation(uint64(q.id), uint64(x.seq)) // a consumer may have been waiting for it
-	x.confirmationNumber = xs.l.policies.confirmationsBegun
+	x.confirmationNumber = xs.confirmationsBegun
 	q.exits.undecided = append(q.exits.undecided, x)
 }
 
@@ -98,7 +99,7 @@ func (xs *exits) pausesDeliveries(q *leaderQueue) bool {
 }
 
 // remove records a removal that no policy affects, such as that of a message delivered without ack or deleted
-// by an operator. The caller must call exits.commit afterwards.
+// by an operator. The caller must call policies.commitExits afterwards.
 func (q *leaderQueue) remove(seq mq.Seq, why mq.Removal) {
 	q.exits.removals = addRemoval(q.exits.removals, seq, why)
 }
@@ -109,20 +110,6 @@ func addRemoval(all []removal, seq mq.Seq, why mq.Removal) []removal {
 		return all
 	}
 	return append(all, removal{seq, seq, why})
-}
-
-// commit decides on the withdrawn messages of a queue if the metadata are known to be current, or else
-// requests a confirmation. It proposes the removals.
-func (xs *exits) commit(q *leaderQueue) {
-	if len(q.exits.undecided) > 0 {
-		if c, ok := xs.host.Held(); ok {
-			xs.decide(c, q, ^uint64(0))
-		} else {
-			xs.l.policies.requestConfirmation(q)
-		}
-	}
-	xs.proposeRemovals(q.id, q.exits.removals)
-	q.exits.removals = q.exits.removals[:0]
 }
 
 // proposeRemovals is the only way in which a leader removes single messages. Applying a removal
@@ -144,24 +131,9 @@ func (xs *exits) proposeRemovals(id mq.QueueID, all []removal) {
 	xs.l.proposer.Add(proposer.Part{Ops: ops, Own: true, Idle: !awaited})
 }
 
-// decide drops or dead-letters the messages that were withdrawn before the metadata confirmation with the
-// given number began. c is the result of that confirmation.
-func (xs *exits) decide(c meta.Current, q *leaderQueue, confirmation uint64) {
-	v := c.View()
-	if latest := xs.host.View(); latest.Index() > v.Index() { // the queue may already have newer rules, which must not be reverted
-		v = latest
-	}
-	if rec := xs.residentQueue(v, q.id); rec != nil { // otherwise QueueDeleted decides, using the queue's last record
-		xs.decideBy(rec, q, confirmation)
-	}
-}
-
 // decideBy drops or dead-letters the messages that were withdrawn before the given confirmation began,
-// according to the queue's record rec.
+// according to the queue's record rec, which the caller has applied.
 func (xs *exits) decideBy(rec *meta.Queue, q *leaderQueue, confirmation uint64) {
-	if rec != q.rec {
-		xs.l.policies.applyRecord(q, rec)
-	}
 	st, e := xs.state.Queue(q.id), &q.exits
 	var to *address.Address
 	var deadLetterSeqs []mq.Seq
@@ -222,7 +194,7 @@ func (xs *exits) restoreOverLimit(q *leaderQueue, shouldRestore func(x pendingEx
 		}
 		e.nOverLimit--
 		if x.reason == address.DeliveryLimit {
-			xs.l.returns.restore(q, x.seq)
+			xs.l.retries.restore(q, x.seq)
 		} else {
 			q.dispatcher.CancelWithdrawal(x.seq)
 		}
@@ -239,16 +211,6 @@ func (e *queueExits) cancelOverLimit(seq mq.Seq) bool {
 		e.undecided, e.nOverLimit = slices.Delete(e.undecided, i, i+1), e.nOverLimit-1
 	}
 	return i >= 0
-}
-
-// applyRejected handles a committed reject. It overrides any reversible withdrawal (a pending return or a
-// limit), because the log records no second reject of the message.
-func (xs *exits) applyRejected(q *leaderQueue, seq mq.Seq) {
-	if !q.pendingReturns.remove(seq) && q.dispatcher.IsWithdrawn(seq) && !q.exits.cancelOverLimit(seq) {
-		return
-	}
-	xs.withdraw(q, seq, address.Rejected)
-	xs.l.markDirty(q)
 }
 
 // ensureRecording reports whether the log may contain the operations of feature level 9: removal reasons and

@@ -63,29 +63,6 @@ func (ex *expiries) expire(q *leaderQueue, k dispatch.Key, seq mq.Seq) bool {
 	return true
 }
 
-// removeHeads withdraws expired heads and messages over the length limit, and watches the remaining heads.
-// It runs after the deliveries.
-func (ex *expiries) removeHeads(q *leaderQueue, st *queue.Queue, nowMs int64) {
-	excess := ex.l.lengths.excessOf(q, st)
-	if !q.expiry.mayExpire && !excess.isPositive() {
-		return
-	}
-	// A consumer that still has credit waits for the commit of the high-water mark or for its node's
-	// window, and will take the ready messages. One that a pause or the rate holds back is like one without credit.
-	deliverable := q.allowance() > 0 && (q.dispatcher.CanDeliver() || q.dispatcher.ThrottledCanTakeAll(st.Count())) && !ex.l.keyOrders.isBlocked(q, st)
-	if !deliverable {
-		q.expiry.passedSeq = st.Last()
-	}
-	soonestMs := ex.expireHeads(q, st, nowMs, deliverable, &excess)
-	for excess.isPositive() && !deliverable && ex.l.lengths.dropHead(q, st, &excess) {
-		soonestMs = ex.expireHeads(q, st, nowMs, deliverable, &excess)
-	}
-	if q.expiry.clock.isStopped() {
-		soonestMs = 0
-	}
-	ex.watchHead(q, soonestMs)
-}
-
 // expireHeads withdraws the expired head of each rank (RabbitMQ 4.3, "Priority-Aware Message Expiration"),
 // and returns the earliest expiry of the remaining heads; 0 if none expires.
 func (ex *expiries) expireHeads(q *leaderQueue, st *queue.Queue, nowMs int64, deliverable bool, excess *excess) (soonestMs int64) {
@@ -155,7 +132,7 @@ func (ex *expiries) arm() {
 	ex.armedMs = min(ex.heads[0].expiry.dueMs, now+expiryWaitMax.Milliseconds())
 	wait := time.Duration(max(0, ex.armedMs-now)) * time.Millisecond
 	if ex.timer == nil {
-		ex.timer = ex.l.after(wait, ex.dispatchDue)
+		ex.timer = ex.l.after(wait, ex.markDueQueues)
 		return
 	}
 	ex.timer.Reset(wait)
@@ -167,7 +144,7 @@ func (ex *expiries) stop() {
 	}
 }
 
-func (ex *expiries) dispatchDue() {
+func (ex *expiries) markDueQueues() {
 	now := ex.nowMs()
 	ex.armedMs = 0
 	for work := 0; work < expiryBatchMax && len(ex.heads) > 0 && ex.heads[0].expiry.dueMs <= now; { // if work remains, the timer fires again at once
@@ -185,7 +162,6 @@ func (ex *expiries) dispatchDue() {
 		}
 	}
 	ex.arm()
-	ex.l.dispatch()
 }
 
 type dueHeap []*leaderQueue

@@ -14,7 +14,8 @@ func TestExpiryProceedsInBatches(t *testing.T) {
 		s := log.shard
 		s.withLeader(func(l *leader) {
 			s.nowMs = func() int64 { return time.Now().Add(time.Minute).UnixMilli() }
-			l.expiries.dispatchDue()
+			l.expiries.markDueQueues()
+			l.dispatch()
 			if s.stats.Expired != expiryBatchMax {
 				t.Errorf("%d messages expired in one step, want %d", s.stats.Expired, expiryBatchMax)
 			}

@@ -36,7 +36,7 @@ func (s *Replica) TakeFanout(id mq.QueueID, dst []mq.Content) (_ []mq.Content, f
 			q.remove(seq, mq.AutoAcked)
 		}
 		q.dispatcher.Trim(st)
-		l.exits.commit(q)
+		l.policies.commitExits(q)
 	})
 	return dst, first
 }

@@ -127,7 +127,7 @@ func (cs *closings) sendFinalLetters(id mq.QueueID, f *finalLetters) {
 		cs.l.sender.Send(id, &to, seqs, cs.l.ensureRecording())
 		cs.l.proposer.AfterApplied(func() { cs.sendFinalLetters(id, f) })
 	case cs.host.View().IsDeleted(id):
-		cs.l.deletions.removeQueue(id)
+		cs.removeQueue(id)
 	}
 }
 

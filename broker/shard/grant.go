@@ -33,7 +33,6 @@ func (gs *grants) apply(id mq.QueueID, k dispatch.Key, g dispatch.Grant) {
 	}
 	q.dispatcher.SetGrant(k, g)
 	gs.l.markDirty(q)
-	gs.l.dispatch()
 }
 
 // announceActivity tells consumers whether they are active. It precedes each dispatch of a queue, so a consumer
@@ -61,7 +60,7 @@ func (gs *grants) isExhausted(q *leaderQueue) bool {
 	case q.pendingReturns.undelayedSeqs.Len() > 0:
 		return false
 	}
-	return gs.l.queueCounts(q.id).Ready <= uint64(q.dispatcher.Expired()) || gs.l.keyOrders.getFindsNothing(q, st)
+	return gs.l.queueCounts(q.id).Ready <= uint64(q.dispatcher.Expired()) || gs.l.deliveries.getFindsNothing(q, st)
 }
 
 // send sends a report, after the deliveries that are buffered for its node.
@@ -70,7 +69,7 @@ func (gs *grants) send(q *leaderQueue, r dispatch.Report) {
 	if r.Active || !r.SingleActive {
 		report.Available = gs.l.queueCounts(q.id).Ready
 	}
-	out := gs.l.deliveries.outputTo(gs.l.resumes.nodeOf[r.Incarnation])
+	out := gs.l.deliveries.outputTo(gs.l.homes.nodeOf[r.Incarnation])
 	gs.l.deliveries.flush(out)
 	f := fields.AppendUint(append(make([]byte, 0, 48), peer.FrameGrantReport), uint64(gs.group))
 	gs.lane.Send(out.node, report.Append(fields.AppendUint(f, gs.l.term)))

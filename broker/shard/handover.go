@@ -92,7 +92,7 @@ func (hs *handovers) Blocked(x *handover.Transfer) {
 func (hs *handovers) Drained(id mq.QueueID) {
 	hs.l.closings.resumeFinalLetters(id)
 	if hs.host.View().IsDeleted(id) {
-		hs.l.deletions.removeQueue(id)
+		hs.l.closings.removeQueue(id)
 	}
 }
 
@@ -118,7 +118,7 @@ func (hs *handovers) applyStaged(h *queue.Staged) {
 		hs.l.markDirtyByID(h.Queue) // it may have been throttled
 	case h.Stage != queue.Rejected:
 	case q != nil:
-		hs.l.exits.applyRejected(q, h.Seq)
+		hs.l.returns.applyRejected(q, h.Seq)
 	default:
 		if rec := hs.residentQueue(hs.host.View(), h.Queue); rec != nil { // otherwise QueuesCreated activates the queue later
 			hs.l.markDirty(hs.l.ensureQueue(rec))
@@ -128,8 +128,8 @@ func (hs *handovers) applyStaged(h *queue.Staged) {
 
 // withdrawInherited withdraws the messages whose handover or rejection began before this leader created the
 // queue's state.
-func (hs *handovers) withdrawInherited(q *leaderQueue, st *queue.Queue) {
-	for seq, why := range hs.l.sender.MessagesInHandover(q.id) {
+func (l *leader) withdrawInherited(q *leaderQueue, st *queue.Queue) {
+	for seq, why := range l.sender.MessagesInHandover(q.id) {
 		if why == address.TimedOut {
 			q.dispatcher.Expire(seq)
 		} else {
@@ -144,6 +144,6 @@ func (hs *handovers) withdrawInherited(q *leaderQueue, st *queue.Queue) {
 	}
 	sortby.StableFunc(rejected, func(a, b queue.Handover) int { return cmp.Compare(a.Turn, b.Turn) })
 	for _, h := range rejected {
-		hs.l.exits.applyRejected(q, h.Seq)
+		l.returns.applyRejected(q, h.Seq)
 	}
 }

@@ -56,7 +56,6 @@ func (hl *heldLimits) update(q *leaderQueue, st *queue.Queue) {
 			hl.prefetchLimits.Add(1)
 		}
 		hl.l.markDirtyByID(q.id)
-		hl.l.dispatch()
 	})
 }
 

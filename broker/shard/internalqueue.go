@@ -33,7 +33,7 @@ func (iq *internalQueues) dispatchQueue(q *leaderQueue, st *queue.Queue) {
 		iq.l.compacted.dispatchQueue(q, st)
 	}
 	iq.l.requests.remove(q.id, listRequest, func(r request) bool { return r.detail.(func() bool)() })
-	iq.l.exits.commit(q)
+	iq.l.policies.commitExits(q)
 }
 
 func (iq *internalQueues) serveRequest(a peer.Request, kind byte, rec *meta.Queue, p *fields.Reader) {
@@ -235,7 +235,6 @@ func (iq *internalQueues) listNextDue(a peer.Request, rec *meta.Queue) {
 		return true
 	})
 	iq.l.markDirty(q)
-	iq.l.dispatch()
 }
 
 // sendDelayed serves CallSendDelayed: it releases a message early. If the term ends before the release is
@@ -278,7 +277,7 @@ func (iq *internalQueues) cancelDelayed(a peer.Request, rec *meta.Queue, p *fiel
 	q.dispatcher.Withdraw(seq)
 	q.remove(seq, mq.Purged)
 	iq.l.requests.add(q.id, cancelRequest, request{Request: a, key: uint64(seq)})
-	iq.l.exits.commit(q)
+	iq.l.policies.commitExits(q)
 }
 
 // applySettled responds to the cancellations of the messages first..last.

@@ -59,10 +59,10 @@ func (ko *keyOrders) applyCompleted(c queue.Completed) {
 }
 
 // hasPendingCommits reports whether a queue is keyed, and messages of its transactions have not arrived.
-func (ko *keyOrders) hasPendingCommits(id mq.QueueID) bool {
-	if staged := ko.state.Queue(id.TransactionQueue()); staged == nil || !staged.HasHandovers() {
+func (l *leader) hasPendingCommits(id mq.QueueID) bool {
+	if staged := l.state.Queue(id.TransactionQueue()); staged == nil || !staged.HasHandovers() {
 		return false
 	}
-	q := ko.l.findQueue(id)
+	q := l.findQueue(id)
 	return q != nil && q.keys != nil
 }

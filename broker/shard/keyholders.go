@@ -43,7 +43,6 @@ func (kh *keyHolders) checkAll() {
 		kh.askAgainIfOverdue()
 		kh.l.after(lostNodePoll, kh.checkAll)
 	}
-	kh.l.dispatch()
 }
 
 // askAgainIfOverdue requests a full report from the connected nodes that have sent none for a moved queue. A node
@@ -53,16 +52,16 @@ func (kh *keyHolders) askAgainIfOverdue() {
 		return
 	}
 	kh.askedAt = time.Now()
-	for node := range kh.l.resumes.resumedNodes {
+	for node := range kh.l.homes.resumedNodes {
 		if slices.ContainsFunc(kh.uncertain, func(q *leaderQueue) bool { return !kh.hasReported(node, q) }) {
-			kh.l.resumes.suspend(node)
-			kh.l.resumes.announce(node)
+			kh.l.homes.suspend(node)
+			kh.l.homes.announce(node)
 		}
 	}
 }
 
 func (kh *keyHolders) hasReported(node mq.NodeID, q *leaderQueue) bool {
-	index, reported := kh.l.resumes.reportIndex[node]
+	index, reported := kh.l.homes.reportIndex[node]
 	return reported && index >= kh.l.arrivals.arrivedAt(q) || slices.Contains(q.reportedNodes, node)
 }
 
@@ -91,9 +90,4 @@ func (kh *keyHolders) areKnown(q *leaderQueue) bool {
 	q.dispatcher.WithholdInherited(false)
 	kh.l.markDirty(q)
 	return true
-}
-
-// getFindsNothing is like keyOrders.getFindsNothing, but also waits for the withheld keys.
-func (kh *keyHolders) getFindsNothing(q *leaderQueue, st *queue.Queue) bool {
-	return !q.dispatcher.WithholdsInherited() && kh.l.keyOrders.getFindsNothing(q, st)
 }

@@ -49,7 +49,8 @@ type keyOrders struct {
 
 	// All queues share the current slice, so its size does not grow with their number.
 	sliceMessages, sliceBytes int
-	awaitingSlice             []*leaderQueue // in the order of their turns; a timer is set unless it is empty
+	awaitingSlice             []*leaderQueue // in the order of their turns
+	sliceScheduled            bool
 }
 
 // queueKeys is the state of a keyed queue.
@@ -148,31 +149,37 @@ func (ko *keyOrders) sliceEnded() bool {
 	return ko.sliceMessages >= ko.withdrawnMax() || ko.sliceBytes >= lookAheadSliceBytes
 }
 
-// awaitSlice dispatches a queue again in a later slice.
+// awaitSlice gives a queue a turn in a later slice; see leader.scheduleSlice.
 func (ko *keyOrders) awaitSlice(q *leaderQueue) {
-	if q.keys.awaitsSlice {
-		return
+	if !q.keys.awaitsSlice {
+		q.keys.awaitsSlice, ko.awaitingSlice = true, append(ko.awaitingSlice, q)
 	}
-	q.keys.awaitsSlice, ko.awaitingSlice = true, append(ko.awaitingSlice, q)
-	if len(ko.awaitingSlice) == 1 {
-		ko.l.after(0, ko.runSlice)
+}
+
+// scheduleSlice follows the dispatch of a keyed queue. It sets a timer if a queue waits for the next slice.
+func (l *leader) scheduleSlice() {
+	ko := l.keyOrders
+	if len(ko.awaitingSlice) > 0 && !ko.sliceScheduled {
+		ko.sliceScheduled = true
+		l.after(0, l.runSlice)
 	}
 }
 
 // runSlice begins a slice, and dispatches the waiting queues in turn until it ends.
-func (ko *keyOrders) runSlice() {
+func (l *leader) runSlice() {
+	ko := l.keyOrders
 	ko.sliceMessages, ko.sliceBytes = 0, 0
 	for len(ko.awaitingSlice) > 0 && !ko.sliceEnded() {
-		q := ko.awaitingSlice[0] // it stays in the list during its dispatch, so that awaitSlice sets no timer
-		if q.keys.awaitsSlice = false; ko.l.stillServes(q) {
-			ko.l.markDirty(q)
-			ko.l.dispatch()
-		}
+		q := ko.awaitingSlice[0]
 		ko.awaitingSlice[0], ko.awaitingSlice = nil, ko.awaitingSlice[1:]
+		q.keys.awaitsSlice = false
+		if l.stillServes(q) {
+			l.markDirty(q)
+			l.dispatch()
+		}
 	}
-	if len(ko.awaitingSlice) > 0 {
-		ko.l.after(0, ko.runSlice)
-	}
+	ko.sliceScheduled = false
+	l.scheduleSlice()
 }
 
 func (ko *keyOrders) retryLater(q *leaderQueue) {
@@ -183,7 +190,6 @@ func (ko *keyOrders) retryLater(q *leaderQueue) {
 	ko.l.after(lookAheadRetry, func() {
 		if q.keys.retryPending = false; ko.l.stillServes(q) {
 			ko.l.markDirty(q)
-			ko.l.dispatch()
 		}
 	})
 }
@@ -229,13 +235,6 @@ func (ko *keyOrders) holdsBack(id mq.QueueID) bool {
 	}
 	waiting, _ := q.dispatcher.Window().Waiting()
 	return waiting > 0 || ko.isFull(q)
-}
-
-// getFindsNothing reports whether a basic.get that found no message is answered now, although the queue has
-// ready messages. It waits for the settlements and exits in progress, because its client may have caused them.
-func (ko *keyOrders) getFindsNothing(q *leaderQueue, st *queue.Queue) bool {
-	return ko.isBlocked(q, st) && q.dispatcher.SettlingCount() == 0 && !ko.l.sender.HasUncommittedBegin(q.id) &&
-		(q.dispatcher.Withdrawn() <= ko.l.exits.countHandedOver(q) || ko.l.policies.timedOut)
 }
 
 // appendStalls reports a key for each queue whose consumers have credit and get nothing: the key that fills

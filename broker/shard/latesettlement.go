@@ -28,21 +28,18 @@ func (s *Replica) Responded(p *fields.Reader) {
 	id, k := mq.QueueID(p.Uint()), dispatch.Key{Incarnation: incarnation, Consumer: mq.ConsumerID(p.Uint())}
 	late := peer.ReadLateSettlement(p)
 	if p.Err() == nil {
-		s.withTerm(term, func(l *leader) { l.timeouts.applyResponse(id, k, late) })
+		s.withTerm(term, func(l *leader) {
+			l.consumers.updateUnattached(id, k, func(a *peer.Attachment) { a.TimedOut, a.Overdue = late.Overdue > 0, late.Overdue })
+			l.timeouts.applyResponse(id, k, late)
+		})
 	}
 }
 
 // applyResponse handles a settlement by a consumer that has timed out. late is zero if it came in time.
 func (ts *timeouts) applyResponse(id mq.QueueID, k dispatch.Key, late peer.LateSettlement) {
-	update := func(a *peer.Attachment) { a.TimedOut, a.Overdue = late.Overdue > 0, late.Overdue }
-	ts.l.arrivals.updateDeferred(k, update)
 	q := ts.l.queues[id]
 	if q == nil {
 		return
-	}
-	refused := q.findRefused(k)
-	if refused != nil {
-		update(&refused.Attachment)
 	}
 	q.dispatcher.SetTime(ts.clock())
 	if len(late.Seqs) == 0 {
@@ -54,7 +51,6 @@ func (ts *timeouts) applyResponse(id mq.QueueID, k dispatch.Key, late peer.LateS
 		ts.settleLate(q, k, seq, late.Verdict)
 	}
 	ts.l.markDirty(q)
-	ts.l.dispatch()
 }
 
 // settleLate applies k's verdict on a delivery that has timed out, or keeps it for the message's next timeout.
@@ -88,7 +84,7 @@ func (ts *timeouts) maySettle(q *leaderQueue, k dispatch.Key, seq mq.Seq, verdic
 	if !ts.l.opened || ts.l.relocations.isInTransit(q.id) || q.dispatcher.WithholdsInherited() {
 		return false // the message may have a holder that is not known yet
 	}
-	if q.deletion.inProgress || ts.l.isPurging(q) {
+	if q.deleting || ts.l.isPurging(q) {
 		return false
 	}
 	holder, held := q.dispatcher.Holder(seq)

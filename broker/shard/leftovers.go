@@ -3,7 +3,6 @@ package shard
 import (
 	"slices"
 
-	"warren/broker/shard/proposer"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -14,39 +13,23 @@ import (
 // QueueDeleted handles the deletion of a queue from the metadata. It needs no Current: queue ids are not
 // reused, so a deletion is final, and rec, the queue's last record, has its final policy.
 func (s *Replica) QueueDeleted(rec *meta.Queue) {
-	s.withActiveLeader(func(l *leader) { l.deletions.queueDeleted(rec) })
+	s.withActiveLeader(func(l *leader) { l.queueDeleted(rec) })
 }
 
-func (ds *deletions) queueDeleted(rec *meta.Queue) {
+func (l *leader) queueDeleted(rec *meta.Queue) {
 	id := rec.ID
-	if ds.host.View().QueueByID(id) != nil {
+	if l.host.View().QueueByID(id) != nil {
 		return // a replay of the metadata: a standby has discarded this ID, and copied it again
 	}
-	q := ds.l.queues[id]
-	if !ds.state.IsClosed(id) {
-		ds.l.closings.closeInMemory(rec)
+	q := l.queues[id]
+	if !l.state.IsClosed(id) {
+		l.closings.closeInMemory(rec)
 	}
-	ds.l.forgetQueue(id)
-	ds.removeQueue(id)
-	ds.l.relocations.unblockQueue(id)
+	l.forgetQueue(id)
+	l.closings.removeQueue(id)
+	l.relocator.unblockQueue(id)
 	if q != nil {
-		ds.l.batches.unblock(q)
-		ds.l.dispatch()
-	}
-}
-
-// removeQueue removes the messages of a deleted queue, except those in a handover; it is called again when
-// the handovers end, and when those of its final dead letters have begun. If the handovers are in the log, the state keeps just their messages. If they exist only
-// in this leader's memory, the removal of the whole queue waits for them.
-func (ds *deletions) removeQueue(id mq.QueueID) {
-	ds.l.ensureRecording() // so that the messages are counted
-	remove := func() { ds.l.proposer.Add(proposer.Part{Ops: queue.AppendDelete(nil, id), Own: true, Last: true}) }
-	switch {
-	case ds.l.closings.hasFinalLetters(id), ds.l.sender.HasUnloggedHandovers(id):
-	case ds.l.sender.HasUncommittedBegin(id): // wait for the Begin to commit, because the log may reject its entry and accept a later one
-		ds.l.proposer.AfterApplied(remove)
-	default:
-		remove()
+		l.batches.unblock(q)
 	}
 }
 
@@ -65,7 +48,7 @@ func (ds *deletions) removeLeftovers(id mq.QueueID) {
 	case ds.isCancelledCopy(view, id):
 		ds.removeCancelledCopy(id)
 	case view.IsDeleted(id) && ds.l.queues[id] == nil && !st.HasHandovers():
-		ds.removeQueue(id)
+		ds.l.closings.removeQueue(id)
 	}
 }
 
@@ -107,27 +90,27 @@ func (s *Replica) Sweep() {
 	view := s.host.View()
 	s.savedCounters.forgetDeleted(view)
 	if s.leader != nil && !s.leader.passive {
-		s.leader.deletions.sweep(view)
+		s.leader.sweep(view)
 	}
 }
 
-func (ds *deletions) sweep(view *meta.View) {
-	ds.l.relocations.resolveAllAway()
-	ds.l.closings.continueAll()
-	for _, id := range ds.state.Queues() {
-		if ds.isCancelledCopy(view, id) {
-			ds.removeCancelledCopy(id)
-		} else if ds.l.transactions.isOrphaned(view, id) {
-			ds.removeQueue(id)
-		} else if q := ds.l.queues[id]; view.IsDeleted(id) && (q == nil || len(q.exits.undecided) == 0) { // with undecided messages, QueueDeleted removes the queue instead
-			ds.l.forgetQueue(id)
-			ds.removeQueue(id)
+func (l *leader) sweep(view *meta.View) {
+	l.relocator.resolveAllAway()
+	l.closings.continueAll()
+	for _, id := range l.state.Queues() {
+		if l.isCancelledCopy(view, id) {
+			l.deletions.removeCancelledCopy(id)
+		} else if l.transactions.isOrphaned(view, id) {
+			l.closings.removeQueue(id)
+		} else if q := l.queues[id]; view.IsDeleted(id) && (q == nil || len(q.exits.undecided) == 0) { // with undecided messages, QueueDeleted removes the queue instead
+			l.forgetQueue(id)
+			l.closings.removeQueue(id)
 		}
 	}
-	ds.l.transactions.rollBackAbandoned(view)
-	ds.state.EachStaged(func(node uint32, incarnation mq.IncarnationID) {
-		if _, ok := view.IncarnationNode(incarnation); !ok && uint64(incarnation) <= view.Index() && !ds.l.batches.mayContinueMessage(view, node, incarnation) {
-			ds.l.proposer.Propose(queue.AppendDiscardPartial(nil, node, incarnation))
+	l.transactions.rollBackAbandoned(view)
+	l.state.EachStaged(func(node uint32, incarnation mq.IncarnationID) {
+		if _, ok := view.IncarnationNode(incarnation); !ok && uint64(incarnation) <= view.Index() && !l.batches.mayContinueMessage(view, node, incarnation) {
+			l.proposer.Propose(queue.AppendDiscardPartial(nil, node, incarnation))
 		}
 	})
 }

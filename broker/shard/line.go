@@ -43,7 +43,7 @@ type lineEntry struct {
 func (s *Replica) Wait(from mq.NodeID, p *fields.Reader) {
 	w := peer.ReadWait(p)
 	if p.Err() == nil {
-		s.withActiveLeader(func(l *leader) { l.lines.update(from, w) })
+		s.withActiveLeader(func(l *leader) { l.lengths.lines.update(from, w) })
 	}
 }
 

@@ -6,73 +6,22 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
-	"warren/storage/segment"
 )
 
 // lengthLimits enforces max-length and max-length-bytes, by dropping heads or refusing publishes.
 type lengthLimits struct {
 	featureBase
+	lines         *lines
 	lastAdmission uint64                     // number of the latest admission
 	admissions    map[queue.Origin]admission // unapplied batches with messages for queues that may refuse them
 }
 
 type queueLength struct {
-	sizes    *bodySizes     // nil if the queue has no limit in bytes
 	admitted admittedCounts // messages admitted and not applied yet; kept only if the queue refuses publishes
 	capacity capacity       // scratch space for decideRefusals
 	arrivals int            // messages enqueued since the last dispatch; see dropHead
 	// inOrderSenders holds, by source, the node whose latest handover was admitted; see lines.admit.
 	inOrderSenders map[uint64]mq.NodeID
-}
-
-// BodySense returns the index options that record what leaders need to know about messages on disk: the body
-// size and whether the message has a priority.
-func BodySense() segment.IndexOptions {
-	return segment.IndexOptions{Weigh: bodySize32, Flags: queue.ExplicitPriority}
-}
-
-// bodySize32 returns the size that counts against a byte limit: the body without the properties.
-func bodySize32(content []byte) uint32 { return uint32(len(mq.Content(content).Body())) }
-
-// trackSizes starts or stops tracking body sizes, according to the queue's limit in bytes. Reading sizes
-// from disk takes time. Meanwhile that limit drops no head, and messages that it may refuse wait.
-func (ll *lengthLimits) trackSizes(q *leaderQueue) {
-	if q.rules.MaxBytes < 0 {
-		q.length.sizes, q.dispatcher.OnHold = nil, nil
-		return
-	}
-	if q.length.sizes != nil {
-		return
-	}
-	w := newBodySizes()
-	for _, seq := range q.dispatcher.HeldSeqs() {
-		w.setHeld(seq, true)
-	}
-	q.length.sizes, q.dispatcher.OnHold = w, w.setHeld
-	ll.l.scanBodies(q, func(seq mq.Seq, r *segment.Record) {
-		if r.Body == nil {
-			w.Add(seq, int64(r.Weight))
-		} else {
-			w.Add(seq, int64(bodySize32(r.Body)))
-		}
-	}, &w.complete)
-}
-
-func (q *leaderQueue) awaitsSizes() bool { return q.length.sizes != nil && !q.length.sizes.complete }
-
-// applySizes updates the tracked sizes when an entry's bodies are stored.
-func (ll *lengthLimits) applySizes(fx *queue.Effects) {
-	for i := range fx.Enqueued {
-		m := &fx.Enqueued[i]
-		if q := ll.l.queues[m.Queue]; q != nil && q.length.sizes != nil {
-			q.length.sizes.Add(m.Seq, int64(bodySize32(m.Content)))
-		}
-	}
-	for _, r := range fx.Settled {
-		if q := ll.l.queues[r.Queue]; q != nil && q.length.sizes != nil {
-			q.length.sizes.Remove(r.First, r.Last)
-		}
-	}
 }
 
 // excess is the amount by which a queue exceeds its limits.
@@ -82,8 +31,8 @@ func (e excess) isPositive() bool { return e.messages > 0 || e.bytes > 0 }
 
 func (e *excess) subtract(q *leaderQueue, seq mq.Seq) {
 	e.messages--
-	if q.length.sizes != nil {
-		e.bytes -= q.length.sizes.sizeOf(seq)
+	if q.sizes != nil {
+		e.bytes -= q.sizes.sizeOf(seq)
 	}
 }
 
@@ -98,7 +47,7 @@ func (ll *lengthLimits) excessOf(q *leaderQueue, st *queue.Queue) (e excess) {
 	if q.rules.MaxLength >= 0 {
 		e.messages = int64(st.Count()) - int64(q.dispatcher.Unacked()) - q.rules.MaxLength
 	}
-	if w := q.length.sizes; w != nil && w.complete && w.totalBytes > q.rules.MaxBytes {
+	if w := q.sizes; w != nil && w.complete && w.totalBytes > q.rules.MaxBytes {
 		e.bytes = q.readyBytes() - q.rules.MaxBytes
 	}
 	if e.isPositive() && ll.l.policies.timedOut {
@@ -107,10 +56,6 @@ func (ll *lengthLimits) excessOf(q *leaderQueue, st *queue.Queue) (e excess) {
 	}
 	return e
 }
-
-// readyBytes returns the size of the ready bodies of a queue with a byte limit. Checked-out messages do not
-// count (RabbitMQ, "Queue Length Limit").
-func (q *leaderQueue) readyBytes() int64 { return q.length.sizes.totalBytes - q.length.sizes.heldBytes }
 
 // A queue with x-overflow=reject-publish refuses a message that would exceed its limit. The leader decides
 // when a batch arrives, and the entry records the decision. Admitted messages count until their entry is
@@ -229,7 +174,7 @@ func (ll *lengthLimits) admit(q *leaderQueue, o queue.Origin, op *queue.Op, posi
 	if op.Flags&queue.WaitsInLine == 0 || op.Identity() == nil || r.buries {
 		return r.tryReserve(op.BodyBytes())
 	}
-	return ll.l.lines.admit(q, r, ll.l.batches.origins[o.Node], op, position)
+	return ll.lines.admit(q, r, ll.l.homes.origins[o.Node], op, position)
 }
 
 // refusingQueue returns the queue if it may refuse a message with these flags, or nil.
@@ -257,7 +202,7 @@ func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
 	}
 	r.buries = r.limits.deadLetter && ll.excessBlocked(q) == 0
 	if !r.buries {
-		r.line = ll.l.lines.byQueue[q.id]
+		r.line = ll.lines.byQueue[q.id]
 	}
 	ready := q.length.admitted.messages - int64(q.dispatcher.Unacked())
 	if st := ll.state.Queue(q.id); st != nil {
@@ -272,8 +217,8 @@ func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
 	}
 	if blocked := ll.excessBlocked(q); blocked > 0 {
 		r.messages, r.credit = r.limits.messages-nDelayed-ready-blocked, 0
-		if q.length.sizes != nil {
-			r.bytes -= q.length.sizes.heldBytes // the sizes of dead letters are not tracked separately
+		if q.sizes != nil {
+			r.bytes -= q.sizes.heldBytes // the sizes of dead letters are not tracked separately
 		}
 	}
 	return r

@@ -69,7 +69,7 @@ func (ml *metadataLag) noteAhead(v *meta.View, from mq.NodeID, id mq.QueueID) {
 // again. If it were kept, it could overtake a later resume. When the View has caught up, the leader is
 // announced again, and the node sends a new resume. The node is suspended until then.
 func (ml *metadataLag) deferResume(from mq.NodeID) {
-	ml.l.resumes.suspend(from)
+	ml.l.homes.suspend(from)
 	a := ml.aheadNodes[from]
 	ml.l.after(aheadPoll, func() {
 		switch {
@@ -79,7 +79,7 @@ func (ml *metadataLag) deferResume(from mq.NodeID) {
 			ml.deferResume(from)
 		default:
 			ml.forgetNode(from)
-			ml.l.resumes.announce(from)
+			ml.l.homes.announce(from)
 		}
 	})
 }
@@ -139,6 +139,6 @@ func (ml *metadataLag) transferLeadership(log peer.GroupLog, candidates []mq.Nod
 func (ml *metadataLag) forgetNode(id mq.NodeID) {
 	if ml.aheadNodes[id] != nil {
 		delete(ml.aheadNodes, id)
-		ml.l.resumes.extendDeadline()
+		ml.l.homes.extendDeadline()
 	}
 }

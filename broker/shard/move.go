@@ -48,8 +48,8 @@ type moveJob struct {
 }
 
 // serveMove responds when the outcome for each message is known. The request may arrive twice.
-func (mv *moves) serveMove(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	job := moveJob{id: p.Uint(), queue: rec.ID}
+func (mv *moves) serveMove(a peer.Request, q *leaderQueue, p *fields.Reader) {
+	job := moveJob{id: p.Uint(), queue: q.id}
 	deletes, to := p.Bool(), browse.ReadDestination(p)
 	last := mq.Seq(0)
 	for p.More() && p.Err() == nil && len(job.seqs) < MoveMax {
@@ -60,7 +60,6 @@ func (mv *moves) serveMove(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		last += distance
 		job.seqs = append(job.seqs, last)
 	}
-	q := mv.l.ensureQueue(rec)
 	switch existingJob := mv.activeJobs[job.id]; {
 	case p.Err() != nil || p.More():
 		a.Fail(peer.ErrFrame)
@@ -74,13 +73,13 @@ func (mv *moves) serveMove(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	case !deletes && to.Copy == 0 && mv.host.View().Level() < meta.LevelMoves: // older nodes could not read the log
 		a.Fail(mq.Errorf(mq.PreconditionFailed, "messages cannot be moved until all nodes are upgraded: copy and delete them instead"))
 		return
-	case !mv.l.opened || len(mv.activeJobs) >= concurrentMovesMax || q.deletion.inProgress || q.dispatcher.Withdrawn()-mv.l.exits.countHandedOver(q) > max(0, mv.withdrawnMax()-MoveMax):
+	case !mv.l.opened || len(mv.activeJobs) >= concurrentMovesMax || q.deleting || q.dispatcher.Withdrawn()-mv.l.exits.countHandedOver(q) > max(0, mv.withdrawnMax()-MoveMax):
 		a.TryAgain()
 		return
 	}
 	job.outcomes, job.nPending = make([]byte, len(job.seqs)), len(job.seqs)
 	mv.activeJobs[job.id] = &job
-	mv.l.requests.add(rec.ID, moveRequest, request{Request: a, key: job.id})
+	mv.l.requests.add(q.id, moveRequest, request{Request: a, key: job.id})
 	switch {
 	case deletes:
 		mv.deleteMessages(q, &job)
@@ -91,7 +90,6 @@ func (mv *moves) serveMove(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	}
 	mv.respondIfDone(&job)
 	mv.l.markDirty(q)
-	mv.l.dispatch()
 }
 
 // withdraw withdraws and returns the messages of a job that are not checked out. The job also waits for
@@ -125,7 +123,7 @@ func (mv *moves) deleteMessages(q *leaderQueue, job *moveJob) {
 	for _, seq := range mv.withdraw(q, job, true) {
 		q.remove(seq, mq.Purged)
 	}
-	mv.l.exits.commit(q)
+	mv.l.policies.commitExits(q)
 }
 
 func (mv *moves) moveMessages(q *leaderQueue, job *moveJob, to *browse.Destination) {

@@ -109,8 +109,7 @@ func (l *leader) scanBodies(q *leaderQueue, visit func(mq.Seq, *segment.Record),
 		func() {
 			*complete = true
 			if !synchronous && l.stillServes(q) {
-				l.markDirty(q)
-				l.dispatch()
+				l.reenter(func() { l.markDirty(q) })
 			}
 		})
 	synchronous = false

@@ -61,11 +61,12 @@ func (s *Replica) finishMirrorStepLocked() {
 // ReclaimWanted signals that a standby needs the disk space of the messages that it has dropped.
 func (s *Replica) ReclaimWanted() <-chan struct{} { return s.reclaimWanted }
 
-// withActiveLeader is like withLeader, but does nothing while the leader is passive.
+// withActiveLeader is like withTerm, for any term.
 func (s *Replica) withActiveLeader(f func(l *leader)) {
 	s.withLeader(func(l *leader) {
 		if !l.passive {
 			f(l)
+			l.dispatch()
 		}
 	})
 }

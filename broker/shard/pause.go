@@ -16,11 +16,6 @@ import (
 // pauses keeps a leader from dispatching a queue by a record that predates its latest pause or resume.
 type pauses struct{ featureBase }
 
-type queuePause struct {
-	recordIndex uint64 // the queue's record is at least as new as this metadata index
-	awaitsView  bool   // the View is older than the queue requires; a timer checks it again
-}
-
 // serve responds to a CallRequireView once the index is committed.
 func (ps *pauses) serve(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	index := p.Uint()
@@ -33,7 +28,7 @@ func (ps *pauses) serve(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	token := ps.l.lastToken
 	ps.l.requests.add(q.id, viewRequest, request{Request: a, key: token})
 	ps.l.proposer.Propose(queue.AppendRequireView(nil, q.id, index))
-	ps.l.proposer.AfterApplied(func() {
+	ps.l.afterApplied(func() {
 		r, waiting := ps.l.requests.take(q.id, viewRequest, token)
 		switch st := ps.state.Queue(q.id); {
 		case !waiting:
@@ -43,7 +38,6 @@ func (ps *pauses) serve(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 			r.OK(nil)
 		}
 		ps.l.markDirtyByID(q.id)
-		ps.l.dispatch()
 	})
 }
 
@@ -62,7 +56,7 @@ func (ps *pauses) catchUp(q *leaderQueue, required uint64) bool {
 		}
 		v = current.View()
 	}
-	q.pause = queuePause{recordIndex: required}
+	q.recordIndex, q.awaitsView = required, false
 	if rec := ps.residentQueue(v, q.id); rec != nil && rec != q.rec {
 		ps.l.policies.applyRecord(q, rec)
 	}
@@ -70,18 +64,18 @@ func (ps *pauses) catchUp(q *leaderQueue, required uint64) bool {
 }
 
 func (ps *pauses) awaitView(q *leaderQueue, required uint64) {
-	if q.pause.awaitsView {
+	if q.awaitsView {
 		return
 	}
-	q.pause.awaitsView = true
+	q.awaitsView = true
 	ps.l.lag.resignIfBehind(required)
 	ps.l.after(aheadPoll, func() {
-		if q.pause.awaitsView = false; ps.l.stillServes(q) {
+		q.awaitsView = false
+		if ps.l.stillServes(q) {
 			ps.l.markDirty(q)
-			ps.l.dispatch()
 		}
 	})
 }
 
 // isPaused reports whether the queue is paused, or may be.
-func (q *leaderQueue) isPaused() bool { return q.rec.IsPaused() || q.pause.awaitsView }
+func (q *leaderQueue) isPaused() bool { return q.rec.IsPaused() || q.awaitsView }

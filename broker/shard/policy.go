@@ -16,44 +16,12 @@ import (
 // metadata leader to confirm that the policies are current. At most one such confirmation is in progress.
 type policies struct {
 	featureBase
-	confirmationsBegun uint64
-	timedOut           bool               // the confirmation in progress is older than confirmTimeout
-	cancel             context.CancelFunc // cancels the confirmation in progress; nil if there is none
-	waitingQueues      map[*leaderQueue]bool
+	timedOut      bool               // the confirmation in progress is older than confirmTimeout
+	cancel        context.CancelFunc // cancels the confirmation in progress; nil if there is none
+	waitingQueues map[*leaderQueue]bool
 	// confirmedBatches is, for each node, the last batch that had arrived before the latest completed
 	// confirmation began.
 	confirmedBatches map[mq.NodeID]queue.Origin
-}
-
-// QueuesChanged applies changed policies to queues and their messages at once. A message keeps the TTL that
-// it got during routing, as in RabbitMQ. A changed consumer timeout is not applied here: the consumer's node
-// sends it.
-func (s *Replica) QueuesChanged(recs []*meta.Queue) {
-	s.withActiveLeader(func(l *leader) { // a later leader reads the records when it needs them
-		for _, rec := range recs {
-			l.policies.queueChanged(rec)
-		}
-		l.dispatch()
-	})
-}
-
-func (ps *policies) queueChanged(rec *meta.Queue) {
-	st, q := ps.state.Queue(rec.ID), ps.l.queues[rec.ID]
-	rec = ps.residentQueue(ps.host.View(), rec.ID)
-	if rec == nil {
-		return // ensureQueue reads the record if the queue appears later
-	}
-	if q == nil {
-		if ps.l.queueTTL.keepDormant(rec) {
-			return
-		}
-		rules := arguments.RulesOf(rec)
-		if rules.ExpiresMs >= 0 || st != nil && st.Count() > 0 && rules.Limited() {
-			ps.l.markDirty(ps.l.ensureQueue(rec))
-		}
-		return
-	}
-	ps.applyRecord(q, rec)
 }
 
 // applyRecord applies a newer record of a queue, also to the messages that are withdrawn for a limit.
@@ -72,9 +40,40 @@ func (ps *policies) applyRecord(q *leaderQueue, rec *meta.Queue) {
 	case expiresMs != old.ExpiresMs:
 		ps.l.queueTTL.restartForPolicy(q)
 	}
-	ps.l.lengths.trackSizes(q)
+	ps.l.sizes.trackSizes(q)
 	ps.l.rates.applyRules(q)
 	ps.l.markDirty(q)
+}
+
+// commitExits decides on the withdrawn messages of a queue if the metadata are known to be current, or else
+// requests a confirmation. It proposes the removals.
+func (ps *policies) commitExits(q *leaderQueue) {
+	if len(q.exits.undecided) > 0 {
+		if c, ok := ps.host.Held(); ok {
+			ps.decide(c, q, ^uint64(0))
+		} else {
+			ps.requestConfirmation(q)
+		}
+	}
+	ps.l.exits.proposeRemovals(q.id, q.exits.removals)
+	q.exits.removals = q.exits.removals[:0]
+}
+
+// decide drops or dead-letters the messages that were withdrawn before the metadata confirmation with the
+// given number began. c is the result of that confirmation.
+func (ps *policies) decide(c meta.Current, q *leaderQueue, confirmation uint64) {
+	v := c.View()
+	if latest := ps.host.View(); latest.Index() > v.Index() { // the queue may already have newer rules, which must not be reverted
+		v = latest
+	}
+	rec := ps.residentQueue(v, q.id)
+	if rec == nil {
+		return // QueueDeleted decides, using the queue's last record
+	}
+	if rec != q.rec {
+		ps.applyRecord(q, rec)
+	}
+	ps.l.exits.decideBy(rec, q, confirmation)
 }
 
 // confirmTimeout is how long consumers and requests wait for the metadata leader to confirm the rules of a
@@ -105,15 +104,16 @@ func (ps *policies) requestConfirmation(q *leaderQueue) {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	ps.confirmationsBegun, ps.cancel = ps.confirmationsBegun+1, cancel
-	go ps.requestCurrent(ctx, ps.confirmationsBegun) // runs without mu; ends with its response, or at stop
+	ps.cancel = cancel
+	ps.l.exits.confirmationsBegun++
+	go ps.requestCurrent(ctx, ps.l.exits.confirmationsBegun) // runs without mu; ends with its response, or at stop
 }
 
 func (ps *policies) requestCurrent(ctx context.Context, confirmation uint64) {
 	timeoutTimer := ps.l.after(confirmTimeout, func() { ps.markTimedOut(confirmation) })
 	defer timeoutTimer.Stop()
 	var lastBatches map[mq.NodeID]queue.Origin
-	ps.l.ifLeading(func() { lastBatches = ps.l.batches.lastDeferredByNode() })
+	ps.l.ifLeading(func() { lastBatches = ps.l.lastDeferredByNode() })
 	for {
 		if current, err := ps.host.Leased(ctx); err == nil {
 			ps.l.ifLeading(func() { ps.applyConfirmation(current, confirmation, lastBatches) })
@@ -133,18 +133,17 @@ func (ps *policies) applyConfirmation(current meta.Current, confirmation uint64,
 	ps.waitingQueues, ps.cancel, ps.timedOut, ps.confirmedBatches = map[*leaderQueue]bool{}, nil, false, lastBatches
 	for q := range waiting {
 		if ps.l.queues[q.id] == q {
-			ps.l.exits.decide(current, q, confirmation)
+			ps.decide(current, q, confirmation)
 			q.exits.rulesConfirmed = true
 			ps.l.markDirty(q)
 		}
 	}
-	ps.l.batches.admitDeferred()
-	ps.l.dispatch()
+	ps.l.readmitsBatches = true
 }
 
 // markTimedOut lets deliveries and batches proceed without a confirmation, if it is still in progress.
 func (ps *policies) markTimedOut(confirmation uint64) {
-	if ps.confirmationsBegun != confirmation || ps.cancel == nil {
+	if ps.l.exits.confirmationsBegun != confirmation || ps.cancel == nil {
 		return
 	}
 	ps.timedOut = true
@@ -155,6 +154,5 @@ func (ps *policies) markTimedOut(confirmation uint64) {
 			ps.l.markDirty(q)
 		}
 	}
-	ps.l.batches.admitDeferred()
-	ps.l.dispatch()
+	ps.l.readmitsBatches = true
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"time"
 
-	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -18,9 +17,18 @@ import (
 // expireRetry is the delay before an expired queue is checked again while a node's report is missing.
 const expireRetry = 500 * time.Millisecond
 
+// queueTTL measures how long queues are unused. It decides nothing; see deletions.expireQueue.
 type queueTTL struct {
 	featureBase
 	bulkExpiry
+	fired *leaderQueue // the queue whose timer has fired in this hold of the lock, or nil
+}
+
+// takeFired returns and resets fired and turnBegan.
+func (qt *queueTTL) takeFired() (q *leaderQueue, turnBegan bool) {
+	q, turnBegan = qt.fired, qt.turnBegan
+	qt.fired, qt.turnBegan = nil, false
+	return q, turnBegan
 }
 
 func (qt *queueTTL) stop() {
@@ -66,35 +74,9 @@ func (qt *queueTTL) expireAfter(q *leaderQueue, d time.Duration) {
 	delete(qt.dormant, q.id)
 	q.idleTimer.deadline = time.Now().Add(d)
 	if q.idleTimer.timer == nil {
-		q.idleTimer.timer = qt.l.after(d, func() { qt.expireQueue(q) })
+		q.idleTimer.timer = qt.l.after(d, func() { qt.fired = q })
 	} else {
 		q.idleTimer.timer.Reset(d)
-	}
-}
-
-// expireQueue deletes a queue whose x-expires period has elapsed. If the queue has consumers, it is kept, and
-// the period restarts when the last consumer ends.
-func (qt *queueTTL) expireQueue(q *leaderQueue) {
-	if !q.idleTimer.isRunning() || time.Now().Before(q.idleTimer.deadline) {
-		return // stopped or restarted
-	}
-	if !qt.mayDelete() {
-		qt.addDue(q.id)
-		return
-	}
-	q.idleTimer.stop()
-	switch {
-	case q.deletion.inProgress || q.dispatcher.Consumers() > 0:
-	case q.idleTimer.migrating || isMigrating(qt.host.View(), q.rec):
-		qt.restart(q)
-	case !qt.l.resumes.knowsAllConsumers(qt.host.View(), q):
-		qt.expireAfter(q, expireRetry)
-	default:
-		qt.deleting = append(qt.deleting, q.id)
-		ms := q.rules.ExpiresMs
-		qt.l.deletions.deleteUnused(q, func(rec *meta.Queue) bool {
-			return arguments.Expires(rec) == ms && !q.idleTimer.isRunning() && !isMigrating(qt.host.View(), rec)
-		})
 	}
 }
 
@@ -104,13 +86,4 @@ func isMigrating(v *meta.View, q *meta.Queue) bool {
 	sum := sha256.Sum256([]byte(q.Name))
 	name := hex.EncodeToString(sum[:12])
 	return v.Parameter(q.VHost, "migration", "queue-"+name) != nil || v.Parameter(q.VHost, "migration", "excluded-"+name) != nil
-}
-
-// startAll starts the timers of the queues with x-expires for which this leader has no state yet.
-func (qt *queueTTL) startAll() {
-	for rec := range qt.host.View().QueuesOf(qt.group) {
-		if arguments.Expires(rec) >= 0 && !qt.state.IsClosed(rec.ID) && !qt.keepDormant(rec) {
-			qt.l.ensureQueue(rec)
-		}
-	}
 }

@@ -22,11 +22,12 @@ const (
 
 // bulkExpiry is the part of queueTTL that serves many queues.
 type bulkExpiry struct {
-	dormant  map[mq.QueueID]dormantQueue
-	scanAt   time.Time    // zero if no scan is scheduled
-	scan     *time.Timer  // nil before the first
-	due      []mq.QueueID // they wait for their turn; expireDue is scheduled while there are any
-	deleting []mq.QueueID // some may have ended
+	dormant   map[mq.QueueID]dormantQueue
+	scanAt    time.Time    // zero if no scan is scheduled
+	scan      *time.Timer  // nil before the first
+	due       []mq.QueueID // they wait for their turn, which is scheduled while there are any
+	turnBegan bool         // the timer of that turn has fired in this hold of the lock
+	deleting  []mq.QueueID // some may have ended
 }
 
 // dormantQueue is a deadline that scanDormant watches in place of a timer. A use of the queue starts a real timer.
@@ -129,37 +130,20 @@ func (qt *queueTTL) scanDormant() {
 
 func (qt *queueTTL) addDue(id mq.QueueID) {
 	if len(qt.due) == 0 {
-		qt.l.after(expiryPause, qt.expireDue)
+		qt.scheduleTurn()
 	}
 	qt.due = append(qt.due, id)
 }
+
+func (qt *queueTTL) scheduleTurn() { qt.l.after(expiryPause, func() { qt.turnBegan = true }) }
 
 // mayDelete reports whether fewer than expiriesMax deletions of expired queues are in progress.
 func (qt *queueTTL) mayDelete() bool {
 	if len(qt.deleting) >= expiriesMax {
 		qt.deleting = slices.DeleteFunc(qt.deleting, func(id mq.QueueID) bool {
 			q := qt.l.queues[id]
-			return q == nil || !q.deletion.inProgress
+			return q == nil || !q.deleting
 		})
 	}
 	return len(qt.deleting) < expiriesMax
-}
-
-func (qt *queueTTL) expireDue() {
-	for i := 0; i < expiriesMax && len(qt.due) > 0 && qt.mayDelete(); i++ {
-		id := qt.due[0]
-		qt.due = qt.due[1:]
-		d, isDormant := qt.dormant[id]
-		if isDormant && !d.isDue { // a policy has restarted its period
-			continue
-		}
-		q := qt.l.findQueue(id)
-		delete(qt.dormant, id) // also if the queue is gone
-		if q != nil {
-			qt.expireQueue(q)
-		}
-	}
-	if len(qt.due) > 0 {
-		qt.l.after(expiryPause, qt.expireDue)
-	}
 }

@@ -121,7 +121,6 @@ func (rs *rates) awaitToken(q *leaderQueue) {
 	b.timer = rs.l.after(wait, func() {
 		if b.timerSet = false; q.bucket == b {
 			rs.l.markDirty(q)
-			rs.l.dispatch()
 		}
 	})
 }

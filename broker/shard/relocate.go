@@ -39,65 +39,14 @@ var (
 	errMessageTooLarge  = errors.New("the queue has a message that is too large to move to another group")
 )
 
-// relocations moves queues out of this group and into it.
-type relocations struct {
-	featureBase
-	departures map[mq.QueueID]*departure // per paused queue
-	// blockedQueues holds the queues that are away or about to be, and whose move may still be cancelled.
-	// Batches for them are deferred, because the log would refuse them.
-	blockedQueues map[mq.QueueID]bool
-}
-
-// departure is one attempt's wait for the freeze of its queue.
-//
-// Only that attempt's own StepFreeze may complete it. The freeze of an abandoned attempt can be applied later,
-// and is followed by a StepUnfreeze, so its state would lack the messages that the queue stores afterwards.
-type departure struct {
-	attempt uint64      // 0 until the freeze is proposed
-	done    chan []byte // receives the queue's encoded state, or nil if it did not leave; closed when the term ends
-}
-
-// stop fails the pending calls of Leave.
-func (rl *relocations) stop() {
-	for _, d := range rl.departures {
-		close(d.done)
-	}
-}
+// relocator moves queues out of this group and into it.
+type relocator struct{ featureBase }
 
 // Leads reports whether this node leads the group, and the nodes have resumed.
 func (s *Replica) Leads() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.leader != nil && s.leader.opened && !s.leader.passive
-}
-
-// residentQueue returns the record of a queue that is in this group according to v, or nil. It returns nil
-// for a closed queue, and for one that is still being copied here, even if an old View shows it in this group from before an
-// earlier move. Otherwise a leaderQueue for the partial copy would outlive the arrival, with a high-water mark
-// reservation that the log ignored.
-func (c *core) residentQueue(v *meta.View, id mq.QueueID) *meta.Queue {
-	rec, st := v.QueueByID(id), c.state.Queue(id)
-	if rec == nil || rec.Group != c.group || st != nil && st.IsArriving() || c.state.IsClosed(id) {
-		return nil
-	}
-	return rec
-}
-
-// arrivedAfterView reports whether a queue has arrived in this group, and the View is too old to show it.
-func (c *core) arrivedAfterView(v *meta.View, id mq.QueueID) bool {
-	rec, st := v.QueueByID(id), c.state.Queue(id)
-	return rec != nil && rec.Group != c.group && st != nil && !st.IsFrozen()
-}
-
-// isInTransit reports whether a queue is arriving or leaving. Requests for it are retried.
-func (rl *relocations) isInTransit(id mq.QueueID) bool {
-	return rl.l.arrivals.isAwaited(id) || rl.departures[id] != nil || rl.isAway(id)
-}
-
-// isAway reports whether the log ignores new proposals for a queue.
-func (rl *relocations) isAway(id mq.QueueID) bool {
-	st := rl.state.Queue(id)
-	return rl.blockedQueues[id] || st != nil && st.IsFrozen()
 }
 
 // Copy reads a queue's messages from seq on, encoded for a queue.StepCopy, and returns the next position. An
@@ -149,44 +98,45 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 func (s *Replica) Pause(id mq.QueueID) error {
 	for deadline := time.Now().Add(pauseWait); ; <-time.After(leavePoll) {
 		err := ErrNotLeader
-		s.withActiveLeader(func(l *leader) { err = l.relocations.pause(id) })
+		s.withActiveLeader(func(l *leader) { err = l.relocator.pause(id) })
 		if !errors.Is(err, errHandoversPending) || time.Now().After(deadline) {
 			return err
 		}
 	}
 }
 
-func (rl *relocations) pause(id mq.QueueID) error {
-	if !rl.l.opened || rl.departures[id] != nil {
+func (rl *relocator) pause(id mq.QueueID) error {
+	if !rl.l.opened || rl.l.relocations.departures[id] != nil {
 		return ErrNotLeader
 	}
 	if rl.isHeldByHandovers(id) {
 		return errHandoversPending
 	}
-	rl.l.undelivered.prepareMove(id)
-	rl.departures[id] = &departure{done: make(chan []byte, 1)}
+	if _, isPending := rl.l.undelivered.pending[id]; isPending {
+		rl.l.findQueue(id) // it inherits the list, which the departure would void
+	}
+	rl.l.relocations.departures[id] = &departure{done: make(chan []byte, 1)}
 	rl.l.requests.retryGets(id, nil)
 	return nil
 }
 
 // isHeldByHandovers reports whether a queue has messages that wait for their destination, and keep it from leaving.
-func (rl *relocations) isHeldByHandovers(id mq.QueueID) bool {
-	return rl.l.sender.Blocked(id) > 0 || rl.l.sender.Blocked(id.TransactionQueue()) > 0 && rl.l.keyOrders.hasPendingCommits(id)
+func (rl *relocator) isHeldByHandovers(id mq.QueueID) bool {
+	return rl.l.sender.Blocked(id) > 0 || rl.l.sender.Blocked(id.TransactionQueue()) > 0 && rl.l.hasPendingCommits(id)
 }
 
 // Unpause reverses Pause. A queue that is away stays so until the metadata show the outcome of its move.
 func (s *Replica) Unpause(id mq.QueueID) {
-	s.withActiveLeader(func(l *leader) { l.relocations.unpause(id) })
+	s.withActiveLeader(func(l *leader) { l.relocator.unpause(id) })
 }
 
-func (rl *relocations) unpause(id mq.QueueID) {
-	if rl.departures[id] == nil {
+func (rl *relocator) unpause(id mq.QueueID) {
+	if rl.l.relocations.departures[id] == nil {
 		return
 	}
-	delete(rl.departures, id)
+	delete(rl.l.relocations.departures, id)
 	if q := rl.l.queues[id]; q != nil {
 		rl.l.markDirty(q)
-		rl.l.dispatch()
 	}
 }
 
@@ -195,7 +145,7 @@ func (rl *relocations) unpause(id mq.QueueID) {
 func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (state []byte, err error) {
 	for {
 		done, err := (<-chan []byte)(nil), ErrNotLeader
-		s.withActiveLeader(func(l *leader) { done, err = l.relocations.tryLeave(id, attempt) })
+		s.withActiveLeader(func(l *leader) { done, err = l.relocator.tryLeave(id, attempt) })
 		if err != nil {
 			return nil, err
 		}
@@ -224,9 +174,9 @@ func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (sta
 }
 
 // tryLeave proposes the departure of a queue, unless it has messages in transit.
-func (rl *relocations) tryLeave(id mq.QueueID, attempt uint64) (done <-chan []byte, err error) {
+func (rl *relocator) tryLeave(id mq.QueueID, attempt uint64) (done <-chan []byte, err error) {
 	switch {
-	case rl.departures[id] == nil:
+	case rl.l.relocations.departures[id] == nil:
 		return nil, ErrNotLeader
 	case rl.state.IsClosed(id):
 		return nil, errMoveSuperseded
@@ -236,28 +186,28 @@ func (rl *relocations) tryLeave(id mq.QueueID, attempt uint64) (done <-chan []by
 		return nil, errMessageTooLarge
 	}
 	if q := rl.l.queues[id]; q != nil {
-		rl.l.exits.commit(q)
+		rl.l.policies.commitExits(q)
 	}
-	rl.blockedQueues[id], rl.departures[id].attempt = true, attempt
+	rl.l.relocations.blockedQueues[id], rl.l.relocations.departures[id].attempt = true, attempt
 	rl.l.proposer.Propose(queue.AppendStep(nil, queue.StepFreeze, id, attempt, nil))
-	return rl.departures[id].done, nil
+	return rl.l.relocations.departures[id].done, nil
 }
 
 // canLeave reports whether a queue has no message, and no copy of one, in transit.
-func (rl *relocations) canLeave(id mq.QueueID) bool {
+func (rl *relocator) canLeave(id mq.QueueID) bool {
 	if len(rl.l.requests.list(id, moveRequest)) > 0 {
 		return false
 	}
-	if rl.l.keyOrders.hasPendingCommits(id) { // they stay in this group, so the next one could not wait for them
+	if rl.l.hasPendingCommits(id) { // they stay in this group, so the next one could not wait for them
 		return false
 	}
 	q := rl.l.queues[id]
 	st := rl.state.Queue(id)
-	return !rl.state.HasMoves(id) && (st == nil || !st.HasHandovers()) && (q == nil || q.dispatcher.Withdrawn() == 0 && q.pendingReturns.bySeq.Len() == 0 && !q.deletion.inProgress)
+	return !rl.state.HasMoves(id) && (st == nil || !st.HasHandovers()) && (q == nil || q.dispatcher.Withdrawn() == 0 && q.pendingReturns.bySeq.Len() == 0 && !q.deleting)
 }
 
 // serveStep proposes a step of a queue's move to this group. Requests and steps may be repeated.
-func (rl *relocations) serveStep(a peer.Request, id mq.QueueID, p *fields.Reader) {
+func (rl *relocator) serveStep(a peer.Request, id mq.QueueID, p *fields.Reader) {
 	step := p.Rest()
 	r, err := queue.CheckStep(step)
 	if err != nil || r.Queue != id || r.Step > queue.StepActivate {
@@ -274,7 +224,7 @@ func (rl *relocations) serveStep(a peer.Request, id mq.QueueID, p *fields.Reader
 // encodeDeparture encodes the state of the queue that a StepFreeze has frozen, for a queue.StepActivate. It
 // returns nil if the queue is not away. It encodes the state after the whole entry, whose later parts may
 // have deleted the queue.
-func (rl *relocations) encodeDeparture(r *queue.RelocationResult) []byte {
+func (rl *relocator) encodeDeparture(r *queue.RelocationResult) []byte {
 	st := rl.state.Queue(r.Queue)
 	if !r.Done || st == nil || !st.IsFrozen() {
 		return nil
@@ -286,16 +236,16 @@ func (rl *relocations) encodeDeparture(r *queue.RelocationResult) []byte {
 	return rl.state.AppendQueue(nil, r.Queue, lastDelivered)
 }
 
-func (rl *relocations) applyStep(r *queue.RelocationResult) {
+func (rl *relocator) applyStep(r *queue.RelocationResult) {
 	switch r.Step {
 	case queue.StepFreeze:
 		defer rl.resolveAway(r.Queue) // the metadata may already show that the move was cancelled
 		if !r.Done {
 			rl.unblockQueue(r.Queue)
 		} else if st := rl.state.Queue(r.Queue); st != nil && st.IsFrozen() {
-			rl.blockedQueues[r.Queue] = true // the StepUnfreeze of an earlier attempt may have unblocked the queue
+			rl.l.relocations.blockedQueues[r.Queue] = true // the StepUnfreeze of an earlier attempt may have unblocked the queue
 		}
-		if d := rl.departures[r.Queue]; d != nil && d.attempt == r.Attempt {
+		if d := rl.l.relocations.departures[r.Queue]; d != nil && d.attempt == r.Attempt {
 			select {
 			case d.done <- rl.encodeDeparture(r):
 			default: // the step was applied twice
@@ -321,10 +271,10 @@ func (rl *relocations) applyStep(r *queue.RelocationResult) {
 
 // QueueRelocated is called when the metadata show the end of a queue's move from or to this group.
 func (s *Replica) QueueRelocated(c *meta.QueueRelocated) {
-	s.withActiveLeader(func(l *leader) { l.relocations.queueRelocated(c) })
+	s.withActiveLeader(func(l *leader) { l.relocator.queueRelocated(c) })
 }
 
-func (rl *relocations) queueRelocated(c *meta.QueueRelocated) {
+func (rl *relocator) queueRelocated(c *meta.QueueRelocated) {
 	if rec := rl.residentQueue(rl.host.View(), c.Queue.ID); rec != nil && c.From != rl.group {
 		rl.l.markDirty(rl.l.ensureQueue(rec))
 	} else {
@@ -337,19 +287,18 @@ func (rl *relocations) queueRelocated(c *meta.QueueRelocated) {
 	if q := rl.l.queues[c.Queue.ID]; q != nil {
 		rl.l.arrivals.recheckAwaited(q)
 	}
-	rl.l.dispatch()
 }
 
 // unblockQueue admits the batches that wait for a queue in blockedQueues.
-func (rl *relocations) unblockQueue(id mq.QueueID) {
-	if rl.blockedQueues[id] {
-		delete(rl.blockedQueues, id)
+func (rl *relocator) unblockQueue(id mq.QueueID) {
+	if rl.l.relocations.blockedQueues[id] {
+		delete(rl.l.relocations.blockedQueues, id)
 		rl.l.batches.admitDeferred()
 	}
 }
 
 // resolveAway unfreezes or removes a queue that is away, once the View shows how its move attempt ended.
-func (rl *relocations) resolveAway(id mq.QueueID) {
+func (rl *relocator) resolveAway(id mq.QueueID) {
 	rl.endLostArrival(id)
 	v, st := rl.host.View(), rl.state.Queue(id)
 	rec := v.QueueByID(id)
@@ -373,17 +322,6 @@ func (rl *relocations) resolveAway(id mq.QueueID) {
 	}
 }
 
-// assignedQueue returns a queue's record if the View assigns the queue to this group and includes the last
-// move attempt that the replicated state knows. Otherwise it returns nil.
-func (c *core) assignedQueue(id mq.QueueID) *meta.Queue {
-	v, st := c.host.View(), c.state.Queue(id)
-	rec := v.QueueByID(id)
-	if rec == nil || rec.Group != c.group || st == nil || v.Index() < meta.AttemptedAt(st.Attempt()) {
-		return nil
-	}
-	return rec
-}
-
 // endLostArrival completes the arrival of a queue with the messages copied so far, if the rest can never
 // arrive. That happens when "warren recover" has kept the end of the move in the metadata, but not in this
 // group's log.
@@ -392,7 +330,7 @@ func (c *core) assignedQueue(id mq.QueueID) *meta.Queue {
 // and the metadata assign it to this group only after a StepActivate of that attempt or a later one is
 // committed here. Unless a recovery has lost that step, it precedes the step proposed here, which then
 // changes nothing.
-func (rl *relocations) endLostArrival(id mq.QueueID) {
+func (rl *relocator) endLostArrival(id mq.QueueID) {
 	rec, st := rl.assignedQueue(id), rl.state.Queue(id)
 	if rec == nil || !st.IsArriving() {
 		return
@@ -402,33 +340,9 @@ func (rl *relocations) endLostArrival(id mq.QueueID) {
 	rl.l.proposer.Propose(queue.AppendStep(nil, queue.StepActivate, id, st.Attempt(), rl.state.AppendPartial(nil, id)))
 }
 
-// livesElsewhere reports whether a queue in the replicated state is certainly in another group. That requires
-// a View that includes the end of the queue's last move attempt into or out of this group.
-func (c *core) livesElsewhere(v *meta.View, id mq.QueueID) bool {
-	rec, attempt := v.QueueByID(id), c.state.Queue(id).Attempt()
-	if rec == nil || rec.Group == c.group || attempt == 0 || v.Index() < meta.AttemptedAt(attempt) {
-		return false
-	}
-	return rec.Leaving == nil || rec.Leaving.Attempt != attempt
-}
-
-// isCancelledCopy reports whether it is certain that a queue's move to this group was cancelled.
-func (c *core) isCancelledCopy(v *meta.View, id mq.QueueID) bool {
-	return !c.state.Queue(id).IsFrozen() && c.livesElsewhere(v, id)
-}
-
-// start blocks the queues that are away, until the leader knows whether they stay.
-func (rl *relocations) start() {
-	rl.state.EachRelocated(func(q *queue.Queue) {
-		if q.IsFrozen() {
-			rl.blockedQueues[q.ID()] = true
-		}
-	})
-}
-
 // resolveAllAway calls resolveAway for all queues, and looks for queues whose departure was lost. It is
 // called by a new leader and by Sweep.
-func (rl *relocations) resolveAllAway() {
+func (rl *relocator) resolveAllAway() {
 	rl.state.EachRelocated(func(q *queue.Queue) { rl.resolveAway(q.ID()) })
 	if len(rl.findLostDepartures(rl.host.View())) > 0 {
 		go rl.endLostDepartures() // ends after peer.ChangeWait at the latest
@@ -453,7 +367,7 @@ func (c *core) findLostDepartures(v *meta.View) (ids []mq.QueueID) {
 // This is safe only with current metadata: if a recovery has lost the steps in the new group, an old View
 // makes the live queue look like such a copy. A later move to this group has a higher attempt number than the
 // one used here, so these steps either precede its StepPrepare or change nothing.
-func (rl *relocations) endLostDepartures() {
+func (rl *relocator) endLostDepartures() {
 	ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
 	defer cancel()
 	current, err := rl.host.Leased(ctx)

@@ -7,7 +7,6 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -22,41 +21,27 @@ type arrivals struct {
 	reportIndex      map[mq.NodeID]uint64              // the metadata index of a node's full report; 0 while it is suspended
 	reportGeneration map[mq.NodeID]uint64              // incremented whenever the node's reportIndex changes
 	awaitedNodes     map[mq.QueueID]map[mq.NodeID]bool // nodes that have not reported their consumers of a moved queue
-	earlySettlements map[mq.QueueID][]earlySettlement  // for queues that have arrived but are not in the View yet
 	deferredReports  []*queueReport                    // reports on queues that are not in the View yet
 }
 
 func newArrivals() *arrivals {
-	return &arrivals{reportIndex: map[mq.NodeID]uint64{}, reportGeneration: map[mq.NodeID]uint64{}, awaitedNodes: map[mq.QueueID]map[mq.NodeID]bool{}, earlySettlements: map[mq.QueueID][]earlySettlement{}}
+	return &arrivals{reportIndex: map[mq.NodeID]uint64{}, reportGeneration: map[mq.NodeID]uint64{}, awaitedNodes: map[mq.QueueID]map[mq.NodeID]bool{}}
 }
 
 // isAwaited reports whether a moved queue waits for reports.
 func (ar *arrivals) isAwaited(id mq.QueueID) bool { return len(ar.awaitedNodes[id]) > 0 }
 
-// earlySettlement is a settlement for a queue that is not in the View yet. The settled messages must not be
-// delivered again.
-type earlySettlement struct {
-	from        mq.NodeID
-	op          queue.Op
-	incarnation mq.IncarnationID
-}
-
 // awaitReports pauses a queue that has arrived from another group. It waits for each node whose full
 // report was made before that node knew of the arrival.
-func (ar *arrivals) awaitReports(q *leaderQueue) {
+func (ar *arrivals) awaitReports(q *leaderQueue, resumedNodes map[mq.NodeID]mq.IncarnationID) {
 	v := ar.host.View()
-	for node := range ar.l.resumes.resumedNodes {
+	for node := range resumedNodes {
 		ar.awaitNode(q, node)
 	}
 	for _, n := range v.Nodes() { // also await nodes that disconnected only a moment ago
 		if _, running := v.Incarnation(n.ID); running && !ar.isNodeLost(n.ID) {
 			ar.awaitNode(q, n.ID)
 		}
-	}
-	early := ar.earlySettlements[q.id]
-	delete(ar.earlySettlements, q.id)
-	for _, x := range early {
-		ar.l.batches.beginSettlement(x.from, x.op, x.incarnation)
 	}
 }
 
@@ -92,7 +77,6 @@ func (ar *arrivals) awaitNode(q *leaderQueue, node mq.NodeID) {
 			if len(awaited) > 0 {
 				ar.endWait(q.id)
 				ar.l.markDirty(q)
-				ar.l.dispatch()
 			}
 		})
 	}
@@ -118,30 +102,16 @@ func (ar *arrivals) markReported(id mq.QueueID, node mq.NodeID) {
 	}
 }
 
-// endWait ends the wait for the reports on a moved queue. The caller must call dispatch afterwards.
+// endWait ends the wait for the reports on a moved queue.
 func (ar *arrivals) endWait(id mq.QueueID) {
 	delete(ar.awaitedNodes, id)
-	ar.l.reportWaitEnded = true
+	ar.l.readmitsBatches = true
 }
 
 // resetNode records that a node will send a new full report.
 func (ar *arrivals) resetNode(node mq.NodeID) {
 	ar.reportGeneration[node]++
 	ar.reportIndex[node] = 0
-}
-
-// watchDisconnected stops waiting for a node's reports if it stays unreachable.
-func (ar *arrivals) watchDisconnected(node mq.NodeID) {
-	ar.l.after(lostNodePoll, func() {
-		switch {
-		case ar.l.resumes.announcedTo[node]:
-		case ar.isNodeLost(node):
-			ar.markAllReported(node, ^uint64(0))
-			ar.l.dispatch()
-		default:
-			ar.watchDisconnected(node)
-		}
-	})
 }
 
 // markAllReported records a node's full report at a metadata index, or the loss of the node.
@@ -218,52 +188,48 @@ func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 	}
 	s.withTerm(term, func(l *leader) {
 		x.generation = l.arrivals.reportGeneration[from]
-		l.arrivals.applyReport(&x)
+		l.resumes.applyQueueReport(&x)
 	})
 }
 
-// applyReport applies a report, or defers it until the View has its queue.
-func (ar *arrivals) applyReport(x *queueReport) {
-	if ar.l.resumes.resumedNodes[x.from] != x.incarnation || ar.reportGeneration[x.from] != x.generation {
+// applyQueueReport applies a report, or defers it until the View has its queue.
+func (rs *resumes) applyQueueReport(x *queueReport) {
+	ar := rs.l.arrivals
+	if rs.l.homes.resumedNodes[x.from] != x.incarnation || ar.reportGeneration[x.from] != x.generation {
 		return // a later full report supersedes this one
 	}
-	v := ar.host.View()
-	rec := ar.residentQueue(v, x.queue)
+	v := rs.host.View()
+	rec := rs.residentQueue(v, x.queue)
 	if rec == nil {
-		if ar.arrivedAfterView(v, x.queue) || meta.DeclaredAt(x.queue) > v.Index() {
+		if rs.arrivedAfterView(v, x.queue) || meta.DeclaredAt(x.queue) > v.Index() {
 			ar.deferredReports = append(ar.deferredReports, x)
-			ar.l.after(aheadPoll, func() {
+			rs.l.after(aheadPoll, func() {
 				ar.deferredReports = slices.DeleteFunc(ar.deferredReports, func(y *queueReport) bool { return y == x })
-				ar.applyReport(x)
+				rs.applyQueueReport(x)
 			})
 		}
 		return
 	}
-	q, reported, heldByConsumer := ar.l.ensureQueue(rec), map[dispatch.Key]bool{}, map[mq.ConsumerID]peer.Unacked{}
+	q, reported, heldByConsumer := rs.l.ensureQueue(rec), map[dispatch.Key]bool{}, map[mq.ConsumerID]peer.Unacked{}
 	for _, a := range x.consumers {
 		a.Incarnation = x.incarnation
 		reported[a.Key] = true
-		ar.l.consumers.reattach(q, &a, x.from)
+		rs.l.consumers.reattach(q, &a, x.from)
 	}
 	for _, h := range x.held {
 		heldByConsumer[h.Consumer] = h
 	}
-	ar.l.consumers.reconcile(q, x.incarnation, reported, heldByConsumer)
-	if st := ar.state.Queue(q.id); st != nil {
+	rs.l.consumers.reconcile(q, x.incarnation, reported, heldByConsumer)
+	if st := rs.state.Queue(q.id); st != nil {
 		for _, r := range x.returns { // apply the returns before any dispatch, so that the messages keep their positions
 			k := dispatch.Key{Incarnation: x.incarnation, Consumer: r.Consumer}
 			q.dispatcher.Claim(k, r.Seqs, st)
-			ar.l.returns.handleReturn(q, r.how, k, r.Seqs)
+			rs.l.settlements.handleReturn(q, r.how, k, r.Seqs)
 		}
 	}
 	ar.markReported(x.queue, x.from)
 	q.reportedNodes = append(q.reportedNodes, x.from)
-	ar.l.deletions.autoDeleteIfUnused(q)
-	ar.l.dispatch()
-}
-
-func (ar *arrivals) keepSettlement(from mq.NodeID, op queue.Op, incarnation mq.IncarnationID) {
-	ar.earlySettlements[op.Queue] = append(ar.earlySettlements[op.Queue], earlySettlement{from, op, incarnation})
+	rs.l.deletions.autoDeleteIfUnused(q)
 }
 
 // updateDeferred changes a consumer in the reports that are not processed yet, because its node sends each change

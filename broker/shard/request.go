@@ -20,6 +20,7 @@ func (s *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 		return
 	}
 	s.leader.receiveRequest(a, kind, p)
+	s.leader.dispatch()
 }
 
 func (l *leader) receiveRequest(a peer.Request, kind byte, p *fields.Reader) {
@@ -27,11 +28,13 @@ func (l *leader) receiveRequest(a peer.Request, kind byte, p *fields.Reader) {
 	if kind == peer.CallAttach {
 		l.consumers.pauseIfNoCredit(id, *p)
 	}
-	if q := l.queues[id]; q == nil || !l.waiters.postpone(q, a, kind, p.Rest()) {
+	w := l.waiters.postpone(id, a, kind, p.Rest())
+	if w == nil {
 		l.serveRequest(a, kind, id, p)
-	} else {
-		l.dispatch() // the postponed request may be waiting for a dispatch
+		return
 	}
+	body := slices.Clone(p.Rest())
+	w.proceed = func() { l.serveRequest(a, kind, id, new(fields.Read(body))) }
 }
 
 func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *fields.Reader) {
@@ -69,7 +72,7 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 	case kind == peer.CallUndelivered:
 		l.undelivered.receiveArriving(id, p)
 	case kind == peer.CallStep:
-		l.relocations.serveStep(a, id, p)
+		l.relocator.serveStep(a, id, p)
 	case rec == nil && meta.DeclaredAt(id) > view.Index():
 		a.TryAgain() // the queue is declared, but this node has not applied the declaration yet
 	case rec == nil:
@@ -94,7 +97,7 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 	case kind == peer.CallAttach:
 		l.consumers.serveAttach(a, rec, p)
 	case kind == peer.CallDetach:
-		l.consumers.serveDetach(a, rec, p)
+		l.serveDetach(a, rec, p)
 	case kind == peer.CallGet:
 		l.deliveries.serveGet(a, rec, p)
 	case kind == peer.CallPurge:
@@ -102,7 +105,7 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 	case kind == peer.CallBrowse:
 		l.serveBrowse(a, rec, p)
 	case kind == peer.CallMove:
-		l.moves.serveMove(a, rec, p)
+		l.moves.serveMove(a, l.ensureQueue(rec), p)
 	case kind == peer.CallRequireView:
 		l.pauses.serve(a, rec, p)
 	case kind == peer.CallCapacity:
@@ -131,7 +134,7 @@ func (l *leader) isServable(v *meta.View, id mq.QueueID) bool {
 func (l *leader) isUpToDate() bool { return l.opened && l.log.Lease() }
 
 func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	if q := l.queues[rec.ID]; q != nil && q.deletion.inProgress {
+	if q := l.queues[rec.ID]; q != nil && q.deleting {
 		a.TryAgain() // retried until the queue is deleted; a declare then creates a new queue
 		return
 	}
@@ -139,9 +142,9 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	if declares && !l.passive { // a declare counts as use of the queue, even if the request must be retried
 		q := l.ensureQueue(rec)
 		if !passive {
-			q.deletion.consumerEnded, q.deletion.retryPending = false, false // the client regards the queue as new, so no pending auto-deletion may proceed
+			q.use.consumerEnded, q.use.retryPending = false, false // the client regards the queue as new, so no pending auto-deletion may proceed
 			if q.dispatcher.Consumers() == 0 {
-				q.deletion.lastUse = useDeclare
+				q.use.lastUse = useDeclare
 			}
 		}
 		l.queueTTL.restart(q)

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"maps"
-	"slices"
 	"time"
 
 	"warren/broker/dispatch"
@@ -28,34 +27,18 @@ const (
 	lostNodePoll = 50 * time.Millisecond
 )
 
-// resumes tracks which nodes have reported their consumers to this leader, and their incarnations.
+// resumes applies the nodes' reports and the ends of their incarnations, and decides when dispatch begins.
 type resumes struct {
 	featureBase
 	awaitedNodes map[mq.NodeID]bool // nodes that have not resumed yet
-	deadline     time.Time          // when the leader stops waiting for them
-	// announcedTo holds the nodes to which this leader was announced over their current connection. The leader
-	// must not be announced twice, because the node's second report would omit the deliveries in transit.
-	announcedTo      map[mq.NodeID]bool
-	resumedNodes     map[mq.NodeID]mq.IncarnationID // nodes that have resumed, with their incarnations
-	nodeOf           map[mq.IncarnationID]mq.NodeID // the destinations of deliveries
-	renewalDeadlines map[mq.NodeID]time.Time        // live nodes whose incarnation has ended, and the deadline for their next one
-	suspendIndex     map[mq.IncarnationID]uint64    // the metadata index at which an incarnation was suspended, until it resumes
-	reportIndex      map[mq.NodeID]uint64           // the metadata index of each node's last full report
-}
-
-func newResumes() *resumes {
-	return &resumes{
-		awaitedNodes: map[mq.NodeID]bool{}, announcedTo: map[mq.NodeID]bool{}, resumedNodes: map[mq.NodeID]mq.IncarnationID{}, nodeOf: map[mq.IncarnationID]mq.NodeID{},
-		renewalDeadlines: map[mq.NodeID]time.Time{}, suspendIndex: map[mq.IncarnationID]uint64{}, reportIndex: map[mq.NodeID]uint64{},
-	}
 }
 
 // start announces the leader, and begins the wait for the nodes' reports.
 func (rs *resumes) start() {
-	rs.extendDeadline()
+	rs.l.homes.extendDeadline()
 	for _, node := range append(rs.lane.Peers(), rs.lane.Self()) {
 		rs.awaitedNodes[node] = true
-		rs.connect(node)
+		rs.l.homes.connect(node)
 	}
 	view := rs.host.View()
 	for _, n := range view.Nodes() { // also await a node that disconnected a moment ago, because its clients are still running
@@ -64,18 +47,6 @@ func (rs *resumes) start() {
 		}
 	}
 	rs.l.after(lostNodePoll, rs.checkDeadline)
-}
-
-// connect announces the leader to a node, once for each connection.
-func (rs *resumes) connect(node mq.NodeID) {
-	if !rs.announcedTo[node] {
-		rs.announce(node)
-	}
-}
-
-func (rs *resumes) disconnect(node mq.NodeID) {
-	rs.suspend(node)
-	delete(rs.announcedTo, node)
 }
 
 // Resume receives a node's report of all its consumers and unacknowledged messages.
@@ -125,7 +96,7 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, rep
 		consumers, held = nil, nil
 	}
 	rs.registerIncarnation(from, incarnation)
-	rs.reportIndex[from] = reportIndex
+	rs.l.homes.reportIndex[from] = reportIndex
 	reported := map[dispatch.Key]bool{}
 	for _, a := range consumers {
 		rec := rs.residentQueue(view, a.Queue)
@@ -151,14 +122,6 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, rep
 	}
 	delete(rs.awaitedNodes, from)
 	rs.openIfResumed()
-	rs.l.dispatch()
-}
-
-// hasEnded reports whether an incarnation has ended. It returns false for an incarnation that is newer than
-// the View, which may be a node's next one.
-func hasEnded(v *meta.View, incarnation mq.IncarnationID) bool {
-	_, alive := v.IncarnationNode(incarnation)
-	return !alive && uint64(incarnation) <= v.Index()
 }
 
 func (rs *resumes) groupHeld(view *meta.View, held []peer.Unacked) map[mq.QueueID]map[mq.ConsumerID]peer.Unacked {
@@ -179,11 +142,11 @@ func (rs *resumes) groupHeld(view *meta.View, held []peer.Unacked) map[mq.QueueI
 // too long. Its clients keep their messages until it reports under its next incarnation. The node is
 // suspended meanwhile, because that report might omit deliveries in transit.
 func (rs *resumes) awaitNextIncarnation(node mq.NodeID) {
-	rs.suspend(node)
+	rs.l.homes.suspend(node)
 	deadline := time.Now().Add(nextIncarnationWait)
-	rs.renewalDeadlines[node] = deadline
+	rs.l.homes.renewalDeadlines[node] = deadline
 	if !rs.l.opened {
-		rs.awaitedNodes[node], rs.deadline = true, time.Now().Add(ResumeWait)
+		rs.awaitedNodes[node], rs.l.homes.deadline = true, time.Now().Add(ResumeWait)
 	}
 	rs.l.after(lostNodePoll, func() { rs.checkNextIncarnation(node, deadline) })
 }
@@ -191,20 +154,19 @@ func (rs *resumes) awaitNextIncarnation(node mq.NodeID) {
 // checkNextIncarnation ends the wait begun by awaitNextIncarnation if the node is lost or the deadline has
 // passed.
 func (rs *resumes) checkNextIncarnation(node mq.NodeID, deadline time.Time) {
-	if rs.renewalDeadlines[node] != deadline {
+	if rs.l.homes.renewalDeadlines[node] != deadline {
 		return
 	}
 	if !rs.isNodeLost(node) && time.Now().Before(deadline) {
 		rs.l.after(lostNodePoll, func() { rs.checkNextIncarnation(node, deadline) })
 		return
 	}
-	delete(rs.renewalDeadlines, node)
-	for incarnation, owner := range rs.nodeOf {
+	delete(rs.l.homes.renewalDeadlines, node)
+	for incarnation, owner := range rs.l.homes.nodeOf {
 		if owner == node {
 			rs.dropIncarnation(incarnation)
 		}
 	}
-	rs.l.dispatch()
 }
 
 func parseAttachments(p *fields.Reader) []peer.Attachment {
@@ -256,14 +218,14 @@ func readGrants(p *fields.Reader, consumers []peer.Attachment) {
 // node that has no incarnation yet reports 0. Incarnation 0 gets no entry in nodeOf, because withdrawn
 // messages are held under 0 and would be requeued when the node gets an incarnation.
 func (rs *resumes) registerIncarnation(from mq.NodeID, incarnation mq.IncarnationID) {
-	_, renewing := rs.renewalDeadlines[from]
-	delete(rs.renewalDeadlines, from)
-	for old, node := range rs.nodeOf {
+	_, renewing := rs.l.homes.renewalDeadlines[from]
+	delete(rs.l.homes.renewalDeadlines, from)
+	for old, node := range rs.l.homes.nodeOf {
 		switch {
 		case node != from || old == incarnation:
 		case renewing && incarnation != 0:
-			delete(rs.nodeOf, old)
-			delete(rs.suspendIndex, old)
+			delete(rs.l.homes.nodeOf, old)
+			delete(rs.l.homes.suspendIndex, old)
 			for _, q := range rs.l.queues {
 				q.dispatcher.RenameIncarnation(old, incarnation)
 			}
@@ -271,12 +233,12 @@ func (rs *resumes) registerIncarnation(from mq.NodeID, incarnation mq.Incarnatio
 			rs.dropIncarnation(old)
 		}
 	}
-	rs.resumedNodes[from] = incarnation
+	rs.l.homes.resumedNodes[from] = incarnation
 	if incarnation == 0 {
 		return
 	}
-	rs.nodeOf[incarnation] = from
-	delete(rs.suspendIndex, incarnation)
+	rs.l.homes.nodeOf[incarnation] = from
+	delete(rs.l.homes.suspendIndex, incarnation)
 	for _, q := range rs.l.queues {
 		q.dispatcher.Suspend(incarnation, false)
 	}
@@ -285,12 +247,12 @@ func (rs *resumes) registerIncarnation(from mq.NodeID, incarnation mq.Incarnatio
 // dropIncarnation ends the consumers of an incarnation. They may have ended at any time since the incarnation
 // was suspended, so their end must not auto-delete a queue that was declared after the suspension.
 func (rs *resumes) dropIncarnation(incarnation mq.IncarnationID) {
-	endedAt, suspended := rs.suspendIndex[incarnation]
+	endedAt, suspended := rs.l.homes.suspendIndex[incarnation]
 	if !suspended {
 		endedAt = rs.host.View().Index()
 	}
-	delete(rs.nodeOf, incarnation)
-	delete(rs.suspendIndex, incarnation)
+	delete(rs.l.homes.nodeOf, incarnation)
+	delete(rs.l.homes.suspendIndex, incarnation)
 	for _, q := range rs.l.queues {
 		before := q.dispatcher.Consumers()
 		rs.l.returns.countIncarnationReturns(q, incarnation)
@@ -309,55 +271,11 @@ func (s *Replica) IncarnationEnded(incarnation mq.IncarnationID) {
 }
 
 func (rs *resumes) endIncarnation(incarnation mq.IncarnationID) {
-	if node, ok := rs.nodeOf[incarnation]; ok && rs.resumedNodes[node] == incarnation {
+	if node, ok := rs.l.homes.nodeOf[incarnation]; ok && rs.l.homes.resumedNodes[node] == incarnation {
 		rs.awaitNextIncarnation(node) // the node is still connected
 		return
 	}
 	rs.dropIncarnation(incarnation)
-	rs.l.dispatch()
-}
-
-// knowsAllConsumers reports whether every node has reported its consumers of a queue. Dispatch stops waiting
-// for an unresponsive node, but a deletion must keep waiting. If a node sent its resume before it knew that
-// the queue had moved here, it reports the consumers of that queue separately.
-func (rs *resumes) knowsAllConsumers(v *meta.View, q *leaderQueue) bool {
-	rec := rs.residentQueue(v, q.id)
-	if rec == nil || !rs.l.opened || len(rs.renewalDeadlines) > 0 {
-		return false
-	}
-	for _, n := range v.Nodes() {
-		incarnation, running := v.Incarnation(n.ID)
-		if running && (rs.nodeOf[incarnation] != n.ID || rs.reportIndex[n.ID] < rec.Arrived && !slices.Contains(q.reportedNodes, n.ID)) {
-			return false
-		}
-	}
-	return true
-}
-
-// suspend stops the deliveries to a node until it has resumed. Its waiting gets are retried, because its
-// report could omit their responses.
-func (rs *resumes) suspend(id mq.NodeID) {
-	rs.l.arrivals.resetNode(id)
-	if incarnation, ok := rs.resumedNodes[id]; ok {
-		delete(rs.resumedNodes, id)
-		if incarnation == 0 {
-			return
-		}
-		rs.suspendIndex[incarnation] = rs.host.View().Index()
-		for _, q := range rs.l.queues {
-			rs.l.requests.retryGets(q.id, sentBy(id))
-			q.dispatcher.Suspend(incarnation, true)
-		}
-	}
-}
-
-// isNodeLost reports whether a node has ended, or is unreachable by any route. A removed node is lost as soon as
-// it is disconnected: it cannot come back, and the lane keeps no time for it.
-func (c *core) isNodeLost(id mq.NodeID) bool {
-	if c.lane.DisconnectedFor(id) >= lostWait || c.lane.Dead(id) {
-		return true
-	}
-	return id != c.lane.Self() && c.host.View().NodeByID(id) == nil && !slices.Contains(c.lane.Peers(), id)
 }
 
 func (rs *resumes) stopAwaitingLostNodes() {
@@ -376,7 +294,7 @@ func (rs *resumes) checkDeadline() {
 		return
 	}
 	rs.stopAwaitingLostNodes()
-	if !rs.l.opened && len(rs.l.lag.aheadNodes) == 0 && time.Now().After(rs.deadline) {
+	if !rs.l.opened && len(rs.l.lag.aheadNodes) == 0 && time.Now().After(rs.l.homes.deadline) {
 		rs.slog.Warn("some nodes did not report their unacknowledged messages; resuming delivery without them", "term", rs.l.term, "missing_nodes", len(rs.awaitedNodes))
 		clear(rs.awaitedNodes)
 		rs.openIfResumed()
@@ -393,31 +311,23 @@ func (rs *resumes) openIfResumed() {
 	rs.l.opened = true
 	rs.slog.Debug("dispatching", "term", rs.l.term, "queues", len(rs.l.queues))
 	rs.l.activateQueues()
-	rs.l.relocations.resolveAllAway()
+	rs.l.relocator.resolveAllAway()
 	for _, q := range rs.l.queues {
 		rs.l.markDirty(q)
 		rs.l.deletions.autoDeleteIfUnused(q)
 	}
 	rs.l.batches.proposeDeferredUntilOpen()
-	rs.l.dispatch()
 }
 
-// currentIncarnation returns a node's incarnation. Its batches may carry an earlier one.
-func (rs *resumes) currentIncarnation(node mq.NodeID, sender mq.IncarnationID) mq.IncarnationID {
-	for incarnation, owner := range rs.nodeOf {
-		if owner == node {
-			return incarnation
+// watchDisconnected stops waiting for a node's reports if it stays unreachable.
+func (rs *resumes) watchDisconnected(node mq.NodeID) {
+	rs.l.after(lostNodePoll, func() {
+		switch {
+		case rs.l.homes.announcedTo[node]:
+		case rs.isNodeLost(node):
+			rs.l.arrivals.markAllReported(node, ^uint64(0))
+		default:
+			rs.watchDisconnected(node)
 		}
-	}
-	if incarnation, ok := rs.host.View().Incarnation(node); ok {
-		return incarnation
-	}
-	return sender
+	})
 }
-
-func (rs *resumes) announce(to mq.NodeID) {
-	f := fields.AppendUint([]byte{peer.FrameLead}, uint64(rs.group))
-	rs.announcedTo[to] = rs.lane.Send(to, fields.AppendUint(f, rs.l.term))
-}
-
-func (rs *resumes) extendDeadline() { rs.deadline = time.Now().Add(ResumeWait) }

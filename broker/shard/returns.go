@@ -1,16 +1,13 @@
 package shard
 
 import (
-	"container/heap"
 	"math"
 	"slices"
 
 	"warren/broker/dispatch"
-	"warren/broker/peer"
 	"warren/broker/route/address"
 	"warren/broker/shard/proposer"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/internal/ordered"
 	"warren/mq"
 	"warren/mq/amqp10"
@@ -93,19 +90,6 @@ func (r *pendingReturns) isPendingUpTo(proposal uint64) bool {
 func (q *leaderQueue) awaitsReturn(st *queue.Queue) bool {
 	first, _, ok := q.pendingReturns.undelayedSeqs.First()
 	return ok && !q.dispatcher.NextIsBefore(st, first)
-}
-
-// requeue makes those of seqs that k holds ready again. If the queue counts delivery attempts, or the
-// return has annotations, it proposes the new counts first.
-func (rt *returns) requeue(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, how peer.Return) {
-	q.recordReturn(k, seqs, how.Kind)
-	rt.l.timeouts.resolveLateVerdicts(q, k, seqs)
-	counted := q.countsReturn(k, how.Kind == peer.FrameFail) || len(how.Annotations) > 0
-	if !counted || rt.l.relocations.isAway(q.id) {
-		q.dispatcher.Return(k, seqs)
-		return
-	}
-	rt.proposeCounts(q, how.Kind == peer.FrameFail, how.Annotations, func(each func(mq.Seq)) { q.dispatcher.WithdrawFrom(k, seqs, each) })
 }
 
 // countConsumerReturns counts the return of all unsettled messages of a consumer that has ended.
@@ -216,18 +200,9 @@ func (rt *returns) applyReturned(r *queue.Returned) {
 	if q.rules.Exhausted(r.Failed) { // reversible, because the policy with the limit may have been removed meanwhile
 		rt.l.exits.withdrawOverLimit(q, r.Seq, address.DeliveryLimit)
 	} else {
-		rt.restore(q, r.Seq)
+		rt.l.retries.restore(q, r.Seq)
 	}
 	rt.l.markDirty(q)
-}
-
-// restore makes a returned message ready, or delays it until it is due.
-func (rt *returns) restore(q *leaderQueue, seq mq.Seq) {
-	if st := rt.state.Queue(q.id); st != nil && st.DueTime(seq) > rt.nowMs() {
-		q.delayRetry(seq, st.DueTime(seq))
-	} else {
-		q.dispatcher.Restore(seq)
-	}
 }
 
 func (q *leaderQueue) forgetReturns(first, last mq.Seq) {
@@ -259,148 +234,12 @@ func (rt *returns) checkDeliveryLimit(q *leaderQueue, st *queue.Queue) {
 	})
 }
 
-// Returned handles a frame of messages that consumers return. They are requeued, except for FrameReject,
-// which removes them. FrameFail also counts a failed attempt. The frame may end with annotations.
-func (s *Replica) Returned(kind byte, p *fields.Reader) {
-	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
-	held, how := peer.ReadUnacked(p), peer.Return{Kind: kind}
-	if p.More() {
-		how.Annotations = p.Bytes()
+// applyRejected handles a committed reject. It overrides any reversible withdrawal (a pending return or a
+// limit), because the log records no second reject of the message.
+func (rt *returns) applyRejected(q *leaderQueue, seq mq.Seq) {
+	if !q.pendingReturns.remove(seq) && q.dispatcher.IsWithdrawn(seq) && !q.exits.cancelOverLimit(seq) {
+		return
 	}
-	if p.Err() == nil { // after a malformed frame, the node's next resume corrects the state
-		s.withTerm(term, func(l *leader) { l.returns.applyFrame(how, incarnation, held) })
-	}
-}
-
-func (rt *returns) applyFrame(how peer.Return, incarnation mq.IncarnationID, held []peer.Unacked) {
-	for _, h := range held {
-		rt.l.arrivals.applyReturnToDeferred(incarnation, &h)
-		q := rt.l.queues[h.Queue]
-		if q == nil {
-			continue
-		}
-		k := dispatch.Key{Incarnation: incarnation, Consumer: h.Consumer}
-		if rt.l.relocations.isAway(h.Queue) { // the returns cannot be counted here; the node sends them again to the queue's next group
-			q.dispatcher.Return(k, h.Seqs)
-			rt.l.markDirty(q)
-			continue
-		}
-		rt.handleReturn(q, how, k, h.Seqs)
-	}
-	rt.l.dispatch()
-}
-
-func (rt *returns) handleReturn(q *leaderQueue, how peer.Return, k dispatch.Key, seqs []mq.Seq) {
-	switch how.Kind {
-	case peer.FrameReject:
-		q.dispatcher.WithdrawFrom(k, seqs, func(seq mq.Seq) { rt.l.exits.withdraw(q, seq, address.Rejected) })
-	case peer.FrameUnsent: // the client never saw the messages, so no attempt is counted
-		q.recordReturn(k, seqs, how.Kind)
-		q.dispatcher.ReturnUnsent(k, seqs)
-		rt.stats.Returned += uint64(len(seqs))
-	default:
-		rt.requeue(q, k, seqs, how)
-		rt.stats.Returned += uint64(len(seqs))
-	}
-	rt.l.exits.commit(q)
+	rt.l.exits.withdraw(q, seq, address.Rejected)
 	rt.l.markDirty(q)
-}
-
-// A queue with x-delayed-retry-type delays returned messages (RabbitMQ 4.3, "Quorum Queues": delayed
-// retry). The leader commits a wall clock time with the message's counts, so the delay
-// survives a failover. A delayed message has no holder, and a purge removes it. It returns to its place
-// when the delay is over, and cannot expire earlier.
-
-const (
-	// retryHeapSlack is how many stale items the heap may have before they can cause a compaction.
-	retryHeapSlack = 64
-)
-
-// retries delays the messages that consumers return.
-type retries struct{ featureBase }
-
-// delayedRetries are a queue's delayed messages by due time: 16 bytes for each.
-type delayedRetries struct {
-	dueHeap        delayHeap
-	inheritPending bool // the messages that an earlier leader delayed are not in dueHeap yet
-}
-
-func (q *leaderQueue) delayRetry(seq mq.Seq, dueMs int64) {
-	if q.retries == nil {
-		q.retries = &delayedRetries{}
-	}
-	q.dispatcher.Defer(seq)
-	heap.Push(&q.retries.dueHeap, delayedMessage{dueMs, seq})
-}
-
-// applyRestored handles a message that was restored from a backup. Later leaders find its delivery history in
-// the replicated state. This leader flags it as redelivered if it may have been delivered, and continues its
-// delay.
-func (re *retries) applyRestored(r *queue.Restored) {
-	q, st := re.l.queues[r.Queue], re.state.Queue(r.Queue)
-	if q == nil || st == nil || !st.Live(r.Seq) {
-		return
-	}
-	q.dispatcher.InheritHighWater(min(r.Seq, st.HighWater()))
-	if r.DueMs > re.nowMs() && !q.dispatcher.IsHeld(r.Seq) && !q.dispatcher.IsDeferred(r.Seq) {
-		q.delayRetry(r.Seq, r.DueMs)
-	}
-}
-
-// inheritRetries records that an earlier leader delayed messages. releaseDue reads them after the nodes
-// have resumed.
-func (q *leaderQueue) inheritRetries(st *queue.Queue) {
-	st.EachDueTime(func(mq.Seq, int64) {
-		if q.retries == nil {
-			q.retries = &delayedRetries{inheritPending: true}
-		}
-	})
-}
-
-// releaseDue makes the due messages ready, and sets the timer for the next one.
-func (re *retries) releaseDue(q *leaderQueue, st *queue.Queue) {
-	w, nowMs := q.retries, re.nowMs()
-	if w.inheritPending {
-		w.inheritPending = false
-		st.EachDueTime(func(seq mq.Seq, dueMs int64) {
-			if dueMs > nowMs && !q.dispatcher.IsHeld(seq) && !q.dispatcher.IsDeferred(seq) {
-				q.delayRetry(seq, dueMs)
-			}
-		})
-	}
-	w.compact(q, st, retryHeapSlack)
-	for n := 0; n < returnsBatchMax && len(w.dueHeap) > 0; n++ { // if more are due, the timer fires again at once
-		next := w.dueHeap[0]
-		stale := next.isStale(q, st)
-		if !stale && next.dueMs > nowMs {
-			break
-		}
-		heap.Pop(&w.dueHeap)
-		if !stale {
-			q.dispatcher.Restore(next.seq)
-		}
-	}
-	if len(w.dueHeap) == 0 {
-		w.dueHeap = nil
-		re.l.expiries.watchRetry(q, 0)
-		return
-	}
-	re.l.expiries.watchRetry(q, w.dueHeap[0].dueMs)
-}
-
-// isStale reports whether a heap item is obsolete, because its message was settled or purged, or a client
-// holds it.
-func (d delayedMessage) isStale(q *leaderQueue, st *queue.Queue) bool {
-	return !q.dispatcher.IsDeferred(d.seq) || st.DueTime(d.seq) != d.dueMs
-}
-
-// compact removes stale items from the heap. If slack is positive, it does so only when the heap has more
-// than slack items and most of them are stale.
-func (w *delayedRetries) compact(q *leaderQueue, st *queue.Queue, slack int) {
-	if n, nDeferred := len(w.dueHeap), q.dispatcher.Deferred(); n == nDeferred || slack > 0 && (n <= slack || n <= 2*nDeferred) {
-		return
-	}
-	w.dueHeap = slices.DeleteFunc(w.dueHeap, func(d delayedMessage) bool { return d.isStale(q, st) })
-	w.dueHeap = slices.Clone(w.dueHeap)
-	heap.Init(&w.dueHeap)
 }

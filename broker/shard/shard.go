@@ -251,7 +251,7 @@ func (s *Replica) applyEffectsLocked() {
 func (s *Replica) flushEffectsLocked() {
 	s.applyEffectsLocked()
 	if s.leader != nil {
-		s.leader.deliveries.dispatchRankedArrivals()
+		s.leader.dispatchRankedArrivals()
 	}
 	s.awaitPagerLocked()
 }
@@ -315,11 +315,12 @@ func (s *Replica) withLeader(f func(l *leader)) {
 	}
 }
 
-// withTerm calls f under the lock if this node leads in term, and is not passive.
+// withTerm calls f under the lock if this node leads in term, and is not passive. It then dispatches.
 func (s *Replica) withTerm(term uint64, f func(l *leader)) {
 	s.withLeader(func(l *leader) {
 		if l.term == term && !l.passive {
 			f(l)
+			l.dispatch()
 		}
 	})
 }
@@ -331,7 +332,7 @@ func (s *Replica) storeBodiesLocked() {
 	s.storeMessagesLocked(s.effects.Placed)
 	s.storeMirroredLocked(&s.effects.Mirror)
 	if s.leader != nil {
-		s.leader.lengths.applySizes(&s.effects)
+		s.leader.sizes.applySizes(&s.effects)
 	}
 	for i := range s.effects.Settled {
 		r := &s.effects.Settled[i]

@@ -148,18 +148,18 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 		return st
 	}
 	st = Status{
-		Open: l.opened, Resumed: slices.Sorted(maps.Keys(l.resumes.resumedNodes)), HeldBack: len(l.batches.batchesBeforeOpen), Admitted: len(l.lengths.admissions),
+		Open: l.opened, Resumed: slices.Sorted(maps.Keys(l.homes.resumedNodes)), HeldBack: len(l.batches.batchesBeforeOpen), Admitted: len(l.lengths.admissions),
 		Blocked: l.batches.nBlockedQueues,
 	}
 	st.Gathered, st.Urgent, st.GatheredBytes = l.proposer.Backlog()
-	for _, batches := range l.batches.deferredBatches {
+	for _, batches := range l.deferredBatches {
 		st.BlockedBatches += len(batches)
 	}
 	st.DeadLettering, st.DeadLettersDone = l.sender.Backlog()
 	dormant := idleTimer{deadline: l.queueTTL.dormant[id].deadline}
 	st.ExpiresAtMs = dormant.endMs(s.nowMs)
 	if q := l.queues[id]; q != nil {
-		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(l.requests.list(id, getRequest)), q.deletion.inProgress, q.dispatcher.Withdrawn(), q.pendingReturns.bySeq.Len()
+		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(l.requests.list(id, getRequest)), q.deleting, q.dispatcher.Withdrawn(), q.pendingReturns.bySeq.Len()
 		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.dispatcher.Deferred(), q.expiry.retryMs, q.idleTimer.endMs(s.nowMs)
 	}
 	return st

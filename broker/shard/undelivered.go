@@ -75,15 +75,6 @@ func (ul *undeliveredLists) inherit(q *leaderQueue) {
 	}
 }
 
-// prepareMove must precede a queue's departure, which would void a pending list.
-func (ul *undeliveredLists) prepareMove(id mq.QueueID) {
-	_, isPending := ul.pending[id]
-	rec := ul.residentQueue(ul.host.View(), id)
-	if isPending && rec != nil {
-		ul.l.ensureQueue(rec)
-	}
-}
-
 // Undelivered returns the body of a peer.CallUndelivered for a queue that has left in the given attempt, or nil.
 func (s *Replica) Undelivered(id mq.QueueID, attempt uint64) (request []byte) {
 	s.withActiveLeader(func(l *leader) {

@@ -28,15 +28,20 @@ type waiter struct {
 
 	barrierPending bool
 	reachedExits   bool // it has reached the awaitExits stage
-	// confirmationNumber is the value of policies.confirmationsBegun when reachedExits was set.
+	// confirmationNumber is the value of exits.confirmationsBegun when reachedExits was set.
 	confirmationNumber uint64
 
 	proceed func()
 	cancel  func() // called instead when the queue or the leadership ends
 }
 
-// postpone makes a request wait if its outcome depends on unfinished work, and reports whether it does.
-func (ws *waiters) postpone(q *leaderQueue, a peer.Request, kind byte, body []byte) bool {
+// postpone makes a request wait if its outcome depends on unfinished work. It returns the waiter, whose proceed the
+// caller must set, or nil.
+func (ws *waiters) postpone(id mq.QueueID, a peer.Request, kind byte, body []byte) *waiter {
+	q := ws.l.queues[id]
+	if q == nil {
+		return nil
+	}
 	var w waiter
 	switch kind {
 	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallRemove:
@@ -55,15 +60,14 @@ func (ws *waiters) postpone(q *leaderQueue, a peer.Request, kind byte, body []by
 	case peer.CallBarrier: // its response must follow the deliveries for which consumers have credit
 		w.awaitDispatch = true
 	default:
-		return false
+		return nil
 	}
 	if !ws.mustWait(q, &w) {
-		return false
+		return nil
 	}
-	body = slices.Clone(body)
-	w.proceed, w.cancel = func() { ws.l.serveRequest(a, kind, q.id, new(fields.Read(body))) }, a.TryAgain
+	w.cancel = a.TryAgain
 	q.waiters = append(q.waiters, &w)
-	return true
+	return &w
 }
 
 // beforeDeletion calls proceed once every rejected message of a queue has been dropped or dead-lettered, and
@@ -116,7 +120,7 @@ func (ws *waiters) mustWait(q *leaderQueue, w *waiter) bool {
 		return true
 	}
 	if !w.reachedExits {
-		w.reachedExits, w.confirmationNumber = true, ws.l.policies.confirmationsBegun
+		w.reachedExits, w.confirmationNumber = true, ws.l.exits.confirmationsBegun
 	}
 	if w.awaitExits && w.hasUndecidedExits(q) && (w.ignoreConfirmTimeout || !ws.l.policies.timedOut) {
 		return true
@@ -141,25 +145,21 @@ func (ws *waiters) isBeingRead(q *leaderQueue, seq mq.Seq) bool {
 // awaitBarrier makes a waiter wait until all earlier proposals are applied.
 func (ws *waiters) awaitBarrier(q *leaderQueue, w *waiter) {
 	w.barrierPending = true
-	ws.l.proposer.AfterApplied(func() {
+	ws.l.afterApplied(func() {
 		w.barrierPending = false
 		ws.l.markDirty(q)
-		ws.l.dispatch()
 	})
 }
 
-// runReady runs, in order, the waiters of a queue whose wait is over. It follows the dispatch, so consumers
-// get a message before a later request sees it.
-func (ws *waiters) runReady(q *leaderQueue) {
-	for {
-		i := slices.IndexFunc(q.waiters, func(w *waiter) bool { return !ws.mustWait(q, w) })
-		if i < 0 {
-			return
-		}
-		w := q.waiters[i]
-		q.waiters = slices.Delete(q.waiters, i, i+1)
-		w.proceed()
+// takeReady removes and returns the first waiter of a queue whose wait is over, or nil.
+func (ws *waiters) takeReady(q *leaderQueue) *waiter {
+	i := slices.IndexFunc(q.waiters, func(w *waiter) bool { return !ws.mustWait(q, w) })
+	if i < 0 {
+		return nil
 	}
+	w := q.waiters[i]
+	q.waiters = slices.Delete(q.waiters, i, i+1)
+	return w
 }
 
 func (*waiters) forget(q *leaderQueue) {

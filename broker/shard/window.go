@@ -28,7 +28,7 @@ func (t windowTurns) endTurns() {
 // message, and reports whether it did.
 func (dv *deliveries) throttleNextConsumer(q *leaderQueue, st *queue.Queue) bool {
 	k, ok := q.dispatcher.NextConsumer()
-	if !ok || dv.admitHead(q, st, dv.l.resumes.nodeOf[k.Incarnation]) {
+	if !ok || dv.admitHead(q, st, dv.l.homes.nodeOf[k.Incarnation]) {
 		return false
 	}
 	q.dispatcher.Throttle(k)
@@ -75,7 +75,6 @@ func (dv *deliveries) awaitTurn(q *leaderQueue, w *peer.Window) {
 				q.turns[w] = turnBytes
 				q.dispatcher.Unthrottle()
 				l.markDirty(q)
-				l.dispatch()
 			}
 		})
 	})
