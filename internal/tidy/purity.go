@@ -36,6 +36,11 @@ func LoadPure(root string) (*token.FileSet, []TypedFile, error) {
 	for _, dir := range purePackages {
 		patterns = append(patterns, "./"+dir+"/...")
 	}
+	return loadTyped(root, patterns...)
+}
+
+// loadTyped type-checks the packages that match patterns, without their tests.
+func loadTyped(root string, patterns ...string) (*token.FileSet, []TypedFile, error) {
 	cfg := &packages.Config{
 		Mode: packages.NeedName | packages.NeedFiles | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesInfo | packages.NeedImports,
 		Dir:  root,
@@ -43,7 +48,7 @@ func LoadPure(root string) (*token.FileSet, []TypedFile, error) {
 	}
 	loaded, err := packages.Load(cfg, patterns...)
 	if err != nil {
-		return nil, nil, fmt.Errorf("load pure packages: %w", err)
+		return nil, nil, fmt.Errorf("load %v: %w", patterns, err)
 	}
 	var files []TypedFile
 	for _, p := range loaded {
