@@ -44,6 +44,9 @@ func (t *Transport) retryWhileAbsent(to string, term uint64, send func() error) 
 	for begin := time.Now(); ; {
 		sentAt := time.Now()
 		err := send()
+		if err != nil {
+			t.recordProgress(to, &raft.AppendEntriesRequest{Term: term}, nil, err) // so that AwaitStored does not wait for the retries
+		}
 		timedOut := errors.Is(err, context.DeadlineExceeded)
 		if timedOut && time.Since(sentAt) < absentPollInterval { // the cached error of the last dial
 			await.For(await.Closed(t.closed), absentPollInterval)

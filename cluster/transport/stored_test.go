@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"warren/cluster/clustertest"
+	"warren/cluster/rpc"
 )
 
 func TestAwaitStoredWaitsOnlyForResponsiveVoters(t *testing.T) {
@@ -62,5 +63,23 @@ func TestAwaitStoredRarelyWaitsForVoterThatIsAlwaysLate(t *testing.T) {
 			expectWait(time.Millisecond, 0)
 			expectWait(time.Millisecond, time.Millisecond)
 		}
+	})
+}
+
+// Raft learns of such a failure only when the peer is back.
+func TestAwaitStoredSkipsVoterWhoseReplicaIsAbsent(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		l := newTransportWithPeer(t, func(q rpc.Request) { q.Respond(nil, ErrNoGroup) })
+		done := make(chan error)
+		go func() {
+			done <- l.AppendEntries("", "b", &raft.AppendEntriesRequest{Term: 3, Entries: entryAt(1, 10)}, &raft.AppendEntriesResponse{})
+		}()
+		began := time.Now()
+		l.AwaitStored(3, 1, []string{"b"})
+		waited := time.Since(began)
+		if waited != 0 {
+			t.Errorf("waited %s for a stopped follower", waited)
+		}
+		<-done
 	})
 }
