@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -15,6 +16,8 @@ const (
 	// WaitTerm is how long a full queue keeps a place in its line without a repetition. It exceeds a failover of
 	// the source.
 	WaitTerm = 5 * time.Second
+	// PlacesMax is the largest offer. It bounds how many messages of one group overtake an older one of another.
+	PlacesMax = 512
 )
 
 // Wait describes the messages of one group that wait in line for a full queue. It replaces that group's earlier Wait.
@@ -56,12 +59,13 @@ type Places struct {
 	Queue       mq.QueueID
 	Term, Round uint64
 	Count       int
+	Received    queue.Ticket // see queue.Queue.ReceivedUpTo; builds below feature level 25 omit it
 }
 
 // Answer returns the FramePlaces for the request in w.
-func (w *Wait) Answer(count int64) []byte {
+func (w *Wait) Answer(count int64, received queue.Ticket) []byte {
 	f := []byte{FramePlaces}
-	for _, n := range [...]uint64{uint64(w.Group), uint64(w.Queue), w.Term, w.Round, uint64(count)} {
+	for _, n := range [...]uint64{uint64(w.Group), uint64(w.Queue), w.Term, w.Round, uint64(count), uint64(received)} {
 		f = fields.AppendUint(f, n)
 	}
 	return f
@@ -69,7 +73,11 @@ func (w *Wait) Answer(count int64) []byte {
 
 // ReadPlaces decodes a FramePlaces after its group.
 func ReadPlaces(p *fields.Reader) Places {
-	return Places{Queue: mq.QueueID(p.Uint()), Term: p.Uint(), Round: p.Uint(), Count: int(p.UpTo(math.MaxInt32))}
+	places := Places{Queue: mq.QueueID(p.Uint()), Term: p.Uint(), Round: p.Uint(), Count: int(p.UpTo(math.MaxInt32))}
+	if p.More() {
+		places.Received = queue.Ticket(p.Uint())
+	}
+	return places
 }
 
 // waitTable holds the latest Waits of the groups that this node leads.

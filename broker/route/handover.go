@@ -27,10 +27,8 @@ type Handover struct {
 	Content         mq.Content
 	Failed          uint32 // its failed deliveries in the source queue
 	Annotations     string // of its returns and its reject in the source queue
-	// Owed lists the destination queues that do not have the message yet. It is nil before routing.
+	// Owed lists the destination queues. It is nil before routing.
 	Owed []mq.QueueID
-	// SeenByTails is set if live tails have seen an earlier attempt, whose route was discarded.
-	SeenByTails bool
 }
 
 // Parcel is a routed Handover: the message to enqueue, and its targets.
@@ -38,10 +36,8 @@ type Parcel struct {
 	Message
 	Targets []Target
 	Trail   Trail
-	Source  mq.QueueID // parcels of one source keep their order
-	Tag     uint64     // identifies its confirm
-	// Progress, which may be nil, learns of the results of single targets, before the parcel's result is complete.
-	Progress ParcelProgress
+	Source  mq.QueueID
+	Tag     uint64 // identifies its results
 }
 
 // Queues lists the queues of all targets.
@@ -52,27 +48,22 @@ func (p *Parcel) Queues() (all []mq.QueueID) {
 	return all
 }
 
-// ParcelResult is what the queues of a parcel did with it.
+// ParcelResult is what some queues of a parcel did with it.
 type ParcelResult struct {
-	Tag uint64
-	// Owed lists the queues that have neither stored nor buried the message, or whose result is unknown. Full
-	// lists those of them that are full.
-	Owed, Full []mq.QueueID
-	// Unknown is set if the result of an owed queue is unknown, for example because its node has ended.
+	Tag    uint64
+	Group  mq.GroupID // to which it was sent
+	Queues []mq.QueueID
+	Result queue.EnqueueResult
+	// Unknown is set instead of Result if the queues may have the message, for example because their node has ended.
 	Unknown bool
-	// MaybeBuried is set if a full queue may have buried the message; see queue.Unspecified.
-	MaybeBuried bool
 }
 
-// ParcelConfirmer receives the result of each parcel once. It must not block.
+// IsTaken reports whether the queues have the message. One that has buried it passes it on.
+func (r *ParcelResult) IsTaken() bool { return r.Result == queue.Stored || r.Result == queue.Buried }
+
+// ParcelConfirmer receives one result for each queue of a parcel. It must not block.
 type ParcelConfirmer interface {
 	ConfirmParcel(ParcelResult)
-}
-
-// ParcelProgress is told when some queues of a parcel's target, which is given by its index, have a result. It must
-// not block.
-type ParcelProgress interface {
-	CountResults(target, queues int)
 }
 
 // Window returns the deduplication window that makes a handover enter each queue once, even if several

@@ -121,7 +121,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 		Account: o.Budget.Account(budget.StreamReads),
 	})
 	h.Tails = tail.New(o.NowMs)
-	h.Forwarder = forward.New(h.router, h.Outboxes, h.Tails, m.View, o.NowMs, h.sessions.isClosed)
+	h.Forwarder = forward.New(h.router, h.Outboxes, h.Tails, o.NowMs)
 	h.tracer = &firehoseTracer{
 		View: m.View, NodeName: h.nodeName, Forwarder: h.Forwarder, Log: o.Log,
 		Account: o.Budget.Account(budget.Handovers), LowOnMemory: h.Alarms.LowOnMemory,

@@ -55,11 +55,7 @@ func (bh *backupHolds) add(timeout time.Duration, respond func(number uint64, er
 	h := &backupHold{respond: respond, expiry: bh.l.after(timeout, func() { bh.remove(number) })}
 	bh.byNumber[number] = h
 	bh.l.sender.SetSuspended(true)
-	// The Sender proposes a queue.Narrow only after its earlier proposals are applied, so it takes a second
-	// wait until the state shows every ticket that the Sender has revoked.
-	bh.l.proposer.AfterApplied(func() {
-		bh.l.proposer.AfterApplied(func() { h.respondOnce(number, nil) })
-	})
+	bh.l.proposer.AfterApplied(func() { h.respondOnce(number, nil) })
 }
 
 // remove ends a hold, and reports whether it existed.

@@ -20,7 +20,7 @@ func (ll *lengthLimits) serveCapacity(a peer.Request, rec *meta.Queue, p *fields
 		return
 	}
 	r := ll.capacityOf(q, false)
-	fits := r.tryReserve(bodyBytes)
+	fits := r.askForPlace(bodyBytes)
 	if !fits {
 		ll.stats.Refused++
 		ll.l.stalls.noteRefusal(q.id)

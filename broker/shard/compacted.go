@@ -1,8 +1,6 @@
 package shard
 
 import (
-	"fmt"
-
 	"warren/broker/compacted"
 	"warren/broker/peer"
 	"warren/fsm/meta"
@@ -82,9 +80,7 @@ func (cq *compactedQueues) dispatchQueue(q *leaderQueue, st *queue.Queue) {
 }
 
 func (cq *compactedQueues) applyHandedOver(h queue.HandedOver) {
-	if err := cq.l.sender.Adopt(h.Queue, []mq.Seq{h.Seq}); err != nil { // only home nodes write these addresses
-		panic(fmt.Sprintf("group %d: the address of a compacted queue's message cannot be read: %v", cq.group, err))
-	}
+	cq.l.sender.Adopt(h.Queue, h.Seq)
 }
 
 // LeadOf describes a compacted queue if this node leads it.

@@ -7,6 +7,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/dependency"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -52,6 +53,9 @@ func (d *dependencies) appendUnrecorded(dst []byte) []byte {
 	v := d.host.View()
 	if v.Index() != d.viewIndex {
 		d.viewIndex, d.wanted.Recovery = v.Index(), v.LastRecovery()
+	}
+	if v.Level() >= meta.LevelOrderedHandovers && !d.state.KeepsTurns() {
+		dst = queue.AppendKeepTurns(dst)
 	}
 	return d.state.AppendDependencies(dst, &d.wanted)
 }

@@ -86,7 +86,10 @@ func (xs *exits) isThrottled(q *leaderQueue) bool {
 // countHandedOver returns how many withdrawn messages of a queue have a handover in the log or, below feature
 // level 9, wait for a blocked destination.
 func (xs *exits) countHandedOver(q *leaderQueue) int {
-	n := xs.l.sender.Blocked(q.id)
+	n := 0
+	if xs.l.sender.HasUnloggedHandovers(q.id) {
+		n = xs.l.sender.Blocked(q.id)
+	}
 	if st := xs.state.Queue(q.id); st != nil {
 		n = max(n, st.HandoverCount())
 	}

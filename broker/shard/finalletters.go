@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"warren/broker/route/address"
-	"warren/broker/shard/handover"
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/storage/segment"
@@ -19,7 +18,7 @@ import (
 // finalLetters are the remaining dead letters of a deleted queue.
 type finalLetters struct {
 	address *address.Address // its reason is replaced for each message
-	seqs    handover.SeqList // the messages whose handover has not begun
+	seqs    seqList          // the messages whose handover has not begun
 	// busy is set while the messages are being collected, or a proposal for some of them is pending.
 	busy bool
 	// closedAtMs and held are the conditions of expiry, for backups.
@@ -30,7 +29,7 @@ type finalLetters struct {
 // hasFinalLetters reports whether a deleted queue may have a dead letter whose handover has not begun.
 func (cs *closings) hasFinalLetters(id mq.QueueID) bool {
 	f := cs.finalLetters[id]
-	return f != nil && (f.busy || f.seqs.Len() > 0)
+	return f != nil && (f.busy || !f.seqs.isEmpty())
 }
 
 // startFinalLetters starts to hand over the final dead letters of a queue, once per term. held lists, in
@@ -57,7 +56,7 @@ func (cs *closings) collectFinalLetters(id mq.QueueID, f *finalLetters, closedAt
 	}
 	add := func(seq mq.Seq, why address.Reason) {
 		if cs.finalReason(id, seq) == why {
-			f.seqs.Push(seq, 0)
+			f.seqs.push(seq)
 		}
 	}
 	for h := range st.Handovers() {
@@ -108,13 +107,13 @@ func (cs *closings) sendFinalLetters(id mq.QueueID, f *finalLetters) {
 	}
 	to := *f.address
 	var seqs []mq.Seq
-	for f.seqs.Len() > 0 && len(seqs) < cs.withdrawnMax() {
-		seq, _ := f.seqs.First()
+	for !f.seqs.isEmpty() && len(seqs) < cs.withdrawnMax() {
+		seq := f.seqs.first()
 		why := cs.finalReason(id, seq)
 		if why != "" && len(seqs) > 0 && (why != to.Why || seq < seqs[len(seqs)-1]) {
 			break
 		}
-		f.seqs.Pop()
+		f.seqs.pop()
 		if why != "" {
 			to.Why, seqs = why, append(seqs, seq)
 			cs.stats.countExit(why)
@@ -133,7 +132,7 @@ func (cs *closings) sendFinalLetters(id mq.QueueID, f *finalLetters) {
 
 // resumeFinalLetters is called when a queue has no handovers left.
 func (cs *closings) resumeFinalLetters(id mq.QueueID) {
-	if f := cs.finalLetters[id]; f != nil && !f.busy && f.seqs.Len() > 0 {
+	if f := cs.finalLetters[id]; f != nil && !f.busy && !f.seqs.isEmpty() {
 		f.busy = true
 		cs.l.proposer.AfterApplied(func() { cs.sendFinalLetters(id, f) })
 	}

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"cmp"
-	"fmt"
 	"sync"
 
 	"warren/broker/peer"
@@ -30,11 +29,8 @@ func (hs *handovers) start() {
 		Group: hs.group, Term: hs.l.term, State: hs.state, Bodies: hs.bodies, Log: hs.slog, Limits: hs.limits, Shard: hs,
 		Transit: hs.transit, Node: newStoredForwarder(hs.l.dependencies),
 	})
-	if hs.l.passive {
-		return
-	}
-	if err := hs.l.sender.Inherit(hs.state); err != nil { // only leaders write addresses
-		panic(fmt.Sprintf("group %d: the address of a handover cannot be read: %v", hs.group, err))
+	if !hs.l.passive {
+		hs.l.sender.Inherit()
 	}
 }
 
@@ -80,13 +76,13 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 	hs.removals[x.Source] = addRemoval(hs.removals[x.Source], x.Seq, why)
 }
 
-// Blocked implements handover.Shard.
-func (hs *handovers) Blocked(x *handover.Transfer) {
-	if x.Why == address.Moved {
-		hs.l.moves.finishMessage(messageKey{x.Source, x.Seq}, peer.MessageWaits)
-	}
-	hs.l.markDirtyByID(x.Source) // the source queue may have been throttled
+// MoveWaits implements handover.Shard.
+func (hs *handovers) MoveWaits(x *handover.Transfer) {
+	hs.l.moves.finishMessage(messageKey{x.Source, x.Seq}, peer.MessageWaits)
 }
+
+// Blocked implements handover.Shard. The queue may have been throttled.
+func (hs *handovers) Blocked(id mq.QueueID) { hs.l.markDirtyByID(id) }
 
 // Drained implements handover.Shard.
 func (hs *handovers) Drained(id mq.QueueID) {

@@ -152,7 +152,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.expiries = addFeature(l, &expiries{})
 	l.moves = addFeature(l, &moves{activeJobs: map[uint64]*moveJob{}, jobByMessage: map[messageKey]*moveJob{}, cancelOutcomes: map[messageKey]byte{}})
 	l.lengths = addFeature(l, &lengthLimits{admissions: map[queue.Origin]admission{}})
-	l.lengths.lines = addFeature(l, &lines{byQueue: map[mq.QueueID][]*lineEntry{}})
+	l.lengths.lines = addFeature(l, &lines{byQueue: map[mq.QueueID]*line{}})
 	l.batches = addFeature(l, newBatchReceiver())
 	l.transactions = addFeature(l, &transactions{arrivalRequests: map[queue.Completed][]peer.Request{}})
 	l.pauses = addFeature(l, &pauses{})

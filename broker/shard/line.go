@@ -11,21 +11,24 @@ import (
 	"warren/mq"
 )
 
-// A handover that a full queue refuses waits at its source (handover/line.go), and the source's group joins the
+// A handover that a full queue refuses waits at its source (handover/full.go), and the source's group joins the
 // queue's line. The leader keeps free places for the line, and offers them to the group that has waited longest.
-// Other messages get only the places that the line does not need.
+// Publishers get their share (publishershare.go), and the places that the line does not need.
 //
-// After a refusal, the queue refuses the group's later handovers too, until it has offered places. They therefore
-// cannot overtake the refused one. A line is not replicated: the sources repeat their Waits to each new leader.
-
-// placesMax is the largest offer. It bounds how many messages of one group overtake an older one of another.
-const placesMax = 512
+// After a refusal, the queue refuses the group's later handovers too, until it has offered places. A line is not
+// replicated: the sources repeat their Waits to each new leader.
 
 // lines holds the lines of the leader's queues. A line may precede its queue's arrival in the View.
 type lines struct {
 	featureBase
-	byQueue      map[mq.QueueID][]*lineEntry // no line is empty
+	byQueue      map[mq.QueueID]*line
 	timerRunning bool
+}
+
+// line holds those who wait for the places of one queue.
+type line struct {
+	entries    []*lineEntry // not empty
+	publishers publisherShare
 }
 
 // lineEntry is one source group in a line.
@@ -63,7 +66,7 @@ func (ls *lines) update(from mq.NodeID, w peer.Wait) {
 		return
 	}
 	if w.Term > e.Term && e.Term != 0 {
-		e.inherited = min(e.Messages, placesMax)
+		e.inherited = min(e.Messages, peer.PlacesMax)
 	}
 	if e.inherited > 0 {
 		w.Since = e.Since
@@ -76,12 +79,19 @@ func (ls *lines) update(from mq.NodeID, w peer.Wait) {
 	e.Wait, e.node, e.renewedAt = w, from, time.Now()
 	ls.removeEntries(w.Queue, func(x *lineEntry) bool { return x == e && leaves })
 	if ls.offerPlaces(w.Queue) && e.Round != 0 {
-		ls.lane.Send(from, e.Answer(0))
+		ls.answer(e, 0)
 	}
 }
 
+func (ls *lines) answer(e *lineEntry, places int64) {
+	ls.lane.Send(e.node, e.Answer(places, ls.state.Queue(e.Queue).ReceivedUpTo(e.Source)))
+}
+
 func (ls *lines) findEntry(id mq.QueueID, source uint64) *lineEntry {
-	for _, e := range ls.byQueue[id] {
+	if ls.byQueue[id] == nil {
+		return nil
+	}
+	for _, e := range ls.byQueue[id].entries {
 		if e.Source == source {
 			return e
 		}
@@ -93,15 +103,19 @@ func (ls *lines) ensureEntry(id mq.QueueID, source uint64) *lineEntry {
 	e := ls.findEntry(id, source)
 	if e == nil {
 		e = &lineEntry{Wait: peer.Wait{Queue: id, Source: source, Since: time.Now()}, renewedAt: time.Now()}
-		ls.byQueue[id] = append(ls.byQueue[id], e)
+		if ls.byQueue[id] == nil {
+			ls.byQueue[id] = &line{}
+		}
+		ls.byQueue[id].entries = append(ls.byQueue[id].entries, e)
 		ls.watchExpiry()
 	}
 	return e
 }
 
 func (ls *lines) removeEntries(id mq.QueueID, match func(*lineEntry) bool) {
-	ls.byQueue[id] = slices.DeleteFunc(ls.byQueue[id], match)
-	if len(ls.byQueue[id]) == 0 {
+	line := ls.byQueue[id]
+	line.entries = slices.DeleteFunc(line.entries, match)
+	if len(line.entries) == 0 {
 		delete(ls.byQueue, id)
 	}
 }
@@ -126,25 +140,21 @@ func (ls *lines) watchExpiry() {
 // dispatch of the queue. It reports whether the places ran out.
 func (ls *lines) offerPlaces(id mq.QueueID) (full bool) {
 	line := ls.byQueue[id]
-	if len(line) == 0 {
+	if line == nil {
 		return false
 	}
 	free, known := ls.freePlaces(id)
 	if !known {
 		return false
 	}
-	slices.SortStableFunc(line, func(a, b *lineEntry) int { return a.Since.Compare(b.Since) })
-	for _, e := range line {
-		free.reserveUpTo(e.offered, e.FirstBytes)
-	}
-	for _, e := range line {
-		wanted := max(0, min(e.Messages, placesMax)-e.offered)
-		count := free.reserveUpTo(wanted, e.FirstBytes)
-		if free.limits.bytes >= 0 && e.FirstBytes > free.limits.bytes {
-			wanted, count = 1, 1 // the limit has fallen; the source sets the message aside when it is refused
-		}
+	slices.SortStableFunc(line.entries, func(a, b *lineEntry) int { return a.Since.Compare(b.Since) })
+	line.reserveOffered(&free)
+	line.publishers.reserve(&free, free.limits.handoverBytes(line.entries[0].FirstBytes))
+	for _, e := range line.entries {
+		wanted := max(0, min(e.Messages, peer.PlacesMax)-e.offered)
+		count := free.reserveUpTo(wanted, free.limits.handoverBytes(e.FirstBytes))
 		if count > 0 && e.Round != 0 {
-			ls.lane.Send(e.node, e.Answer(count))
+			ls.answer(e, count)
 			e.offered, e.Round = count, 0
 		}
 		if count < wanted {
@@ -152,6 +162,29 @@ func (ls *lines) offerPlaces(id mq.QueueID) (full bool) {
 		}
 	}
 	return false
+}
+
+func (line *line) reserveOffered(free *capacity) {
+	for _, e := range line.entries {
+		free.reserveUpTo(e.offered, free.limits.handoverBytes(e.FirstBytes))
+	}
+}
+
+// hasKeptPlace reports whether one of the free places is kept for a publisher.
+func (line *line) hasKeptPlace(free capacity, bodyBytes int64) bool {
+	line.reserveOffered(&free)
+	return line.publishers.kept > 0 && free.fits(bodyBytes)
+}
+
+// hasSparePlace reports whether the line does not need one of the free places.
+func (line *line) hasSparePlace(free capacity, bodyBytes int64) bool {
+	for _, e := range line.entries {
+		wanted := min(e.Messages, peer.PlacesMax)
+		if free.reserveUpTo(wanted, free.limits.handoverBytes(e.FirstBytes)) < wanted {
+			return false
+		}
+	}
+	return free.fits(bodyBytes)
 }
 
 // freePlaces returns a queue's capacity, including what its line needs.
@@ -174,14 +207,14 @@ func (ls *lines) freePlaces(id mq.QueueID) (free capacity, known bool) {
 // admit reserves a place for a message with the flag queue.WaitsInLine from a node, and reports whether it did.
 // position is the queue's index in op.
 func (ls *lines) admit(q *leaderQueue, r *capacity, from mq.NodeID, op *queue.Op, position int) bool {
-	id, bodyBytes := op.Identity(), op.BodyBytes()
+	id, bodyBytes := op.Identity(), r.limits.handoverBytes(op.BodyBytes())
 	e := ls.findEntry(q.id, id.Source)
 	admitted := false
 	switch {
 	case e == nil:
-		// An earlier leader may have refused the handover before this one.
-		inOrder := q.length.inOrderSenders[id.Source] == from || ls.state.Queue(q.id).HasPredecessor(id, position)
-		admitted = inOrder && r.tryReserve(bodyBytes)
+		// Below feature level 25, Apply does not check whether an earlier leader has refused the previous handover.
+		inOrder := id.InOrder || q.length.inOrderSenders[id.Source] == from || ls.state.Queue(q.id).HasPredecessor(id, position)
+		admitted = inOrder && (r.line == nil || r.line.hasSparePlace(*r, bodyBytes)) && r.reserveUpTo(1, bodyBytes) == 1
 	case e.node == from && e.offered > 0:
 		admitted = r.reserveUpTo(1, bodyBytes) == 1
 	}
@@ -198,6 +231,7 @@ func (ls *lines) admit(q *leaderQueue, r *capacity, from mq.NodeID, op *queue.Op
 	if e != nil {
 		e.offered, e.admitted, e.Messages = e.offered-1, e.admitted+1, max(0, e.Messages-1)
 		e.inherited = max(0, e.inherited-1)
+		ls.byQueue[q.id].publishers.earnPlace()
 	}
 	return true
 }

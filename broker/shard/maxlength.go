@@ -69,7 +69,7 @@ type capacity struct {
 	messages, bytes int64          // remaining until the queue is full; bytes is ignored without a byte limit
 	credit          int64          // messages that go straight to consumers
 	usedByBatch     admittedCounts // capacity used by this batch
-	line            []*lineEntry   // the handovers that wait for places
+	line            *line          // nil unless handovers wait for places
 	buries          bool           // a refused message is dead-lettered
 }
 
@@ -84,6 +84,15 @@ func limitsOf(r arguments.Rules) limits {
 		return limits{messages: -1, bytes: -1}
 	}
 	return limits{r.MaxLength, r.MaxBytes, r.DeadLetterRefused}
+}
+
+// handoverBytes returns the room that a handover needs. One that exceeds the limit enters an empty queue alone,
+// because it would otherwise block the later messages of its source forever.
+func (l limits) handoverBytes(bodyBytes int64) int64 {
+	if l.bytes <= 0 {
+		return bodyBytes
+	}
+	return min(bodyBytes, l.bytes)
 }
 
 // declaredLimits returns the limits set by the queue's arguments. A policy can only make them stricter.
@@ -171,8 +180,11 @@ func (ll *lengthLimits) admit(q *leaderQueue, o queue.Origin, op *queue.Op, posi
 		unchanged := *r
 		r = &unchanged
 	}
-	if op.Flags&queue.WaitsInLine == 0 || op.Identity() == nil || r.buries {
+	if op.Identity() == nil || r.buries {
 		return r.tryReserve(op.BodyBytes())
+	}
+	if op.Flags&queue.WaitsInLine == 0 {
+		return r.tryReserve(r.limits.handoverBytes(op.BodyBytes()))
 	}
 	return ll.lines.admit(q, r, ll.l.homes.origins[o.Node], op, position)
 }
@@ -227,16 +239,30 @@ func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
 // isEmpty reports whether the next message would be the queue's head, and no consumer would take it.
 func (r *capacity) isEmpty() bool { return r.credit == 0 && r.messages == r.limits.messages }
 
-// tryReserve reserves a place that the line does not need, and reports whether there was one.
+// tryReserve reserves a place for a publisher, and reports whether there was one.
 func (r *capacity) tryReserve(bodyBytes int64) bool {
-	spare := *r
-	for _, e := range r.line {
-		if spare.reserveUpTo(e.Messages, e.FirstBytes) < e.Messages {
+	if r.line != nil {
+		if !r.askForPlace(bodyBytes) {
 			return false
 		}
+		r.line.publishers.usePlace()
 	}
-	return spare.reserveUpTo(1, bodyBytes) == 1 && r.reserveUpTo(1, bodyBytes) == 1
+	return r.reserveUpTo(1, bodyBytes) == 1
 }
+
+// askForPlace reports whether a publisher may have a place. If not, it asks the line to keep one.
+func (r *capacity) askForPlace(bodyBytes int64) bool {
+	switch {
+	case r.line == nil:
+		return r.fits(bodyBytes)
+	case r.line.hasKeptPlace(*r, bodyBytes) || r.line.hasSparePlace(*r, bodyBytes):
+		return true
+	}
+	r.line.publishers.noteRefusal(r.limits, bodyBytes)
+	return false
+}
+
+func (r *capacity) fits(bodyBytes int64) bool { return new(*r).reserveUpTo(1, bodyBytes) == 1 }
 
 // reserveUpTo reserves places for up to n messages of one size, and returns their number.
 func (r *capacity) reserveUpTo(n, bodyBytes int64) int64 {

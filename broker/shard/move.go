@@ -107,7 +107,7 @@ func (mv *moves) withdraw(q *leaderQueue, job *moveJob, deletes bool) (withdrawn
 		case q.dispatcher.IsHeld(seq) && !alreadyMoving:
 			job.setOutcomeAt(i, peer.MessageHeld)
 			continue
-		case alreadyMoving && x.Blocked(): // the sender reports a blocked transfer only once, and has already done so
+		case alreadyMoving && x.Waits():
 			job.setOutcomeAt(i, peer.MessageWaits)
 			continue
 		case !alreadyMoving:
@@ -138,15 +138,8 @@ func (mv *moves) moveMessages(q *leaderQueue, job *moveJob, to *browse.Destinati
 
 // copyMessages sends copies, and does not change the originals.
 func (mv *moves) copyMessages(q *leaderQueue, job *moveJob, to *browse.Destination) {
-	st := mv.state.Queue(q.id)
 	to.Copy = job.id
-	for i, seq := range job.seqs {
-		if st == nil || !st.Live(seq) {
-			job.setOutcomeAt(i, peer.MessageGone)
-			continue
-		}
-		mv.l.sender.Send(q.id, address.Move(q.rec, *to), []mq.Seq{seq}, false)
-	}
+	mv.l.sender.Send(q.id, address.Move(q.rec, *to), job.seqs, false)
 }
 
 // applyMoving handles, below feature level 9, the committed start or cancellation of a move.
@@ -177,12 +170,7 @@ func (mv *moves) inherit(q *leaderQueue) {
 // isMoving reports whether a move has withdrawn a message of a queue. Unlike a dead letter, that message
 // returns if its destination does not take it, so it would not outlive the queue.
 func (mv *moves) isMoving(id mq.QueueID) bool {
-	for x := range mv.l.sender.Transfers(id) {
-		if x.Why == address.Moved {
-			return true
-		}
-	}
-	return false
+	return mv.l.sender.IsMoving(id)
 }
 
 func moveOutcome(outcome handover.Outcome) byte {

@@ -1,11 +1,8 @@
 package shard
 
 import (
-	"fmt"
-
 	"warren/broker/route/address"
 	"warren/fsm/queue"
-	"warren/mq"
 )
 
 // applyRestored continues the handovers of dead letters from a backup. It withdraws them before the first
@@ -17,13 +14,8 @@ func (hs *handovers) applyRestored(letters []queue.HandedOver) {
 			continue
 		}
 		h, _ := st.Handover(x.Seq)
-		to, _, err := address.Parse(h.Address)
-		if err == nil {
-			err = hs.l.sender.Adopt(x.Queue, []mq.Seq{x.Seq})
-		}
-		if err != nil { // only home nodes write these addresses
-			panic(fmt.Sprintf("group %d: the address of a restored dead letter cannot be read: %v", hs.group, err))
-		}
+		hs.l.sender.Adopt(x.Queue, x.Seq)
+		to, _, _ := address.Parse(h.Address) // Adopt has checked it
 		switch q := hs.l.queues[x.Queue]; {
 		case q == nil: // withdrawInherited follows when the queue is activated
 		case to.Why == address.TimedOut:

@@ -13,12 +13,14 @@ import (
 
 // storedForwarder is the handover.Node of a leader. It sends a parcel once the source's replicas have its ticket, and
 // reports the result once the destinations' replicas have its message; see dependencies.go. It keeps the order of
-// both, and runs without the shard's lock.
+// the parcels, and runs without the shard's lock.
 type storedForwarder struct {
 	handover.Node
 	d        *dependencies
 	outgoing batchWorker[outgoingParcels]
-	results  batchWorker[arrivedParcel]
+
+	mu      sync.Mutex
+	results map[mq.GroupID]*batchWorker[arrivedParcel] // by destination, so that none delays another
 }
 
 // outgoingParcels are the arguments of one Forward.
@@ -32,7 +34,6 @@ type sentParcels struct {
 	f         *storedForwarder
 	confirmer route.ParcelConfirmer
 	source    dependency.Need
-	queues    map[uint64][]mq.QueueID // by tag
 }
 
 type arrivedParcel struct {
@@ -41,8 +42,8 @@ type arrivedParcel struct {
 }
 
 func newStoredForwarder(d *dependencies) *storedForwarder {
-	f := &storedForwarder{Node: d.host, d: d}
-	f.outgoing.process, f.results.process = f.send, f.confirm
+	f := &storedForwarder{Node: d.host, d: d, results: map[mq.GroupID]*batchWorker[arrivedParcel]{}}
+	f.outgoing.process = f.send
 	return f
 }
 
@@ -61,11 +62,10 @@ func (f *storedForwarder) send(batch []outgoingParcels) {
 	var queues []mq.QueueID
 	sent := make([]*sentParcels, len(batch))
 	for i, out := range batch {
-		sent[i] = &sentParcels{f: f, confirmer: out.confirmer, source: source, queues: make(map[uint64][]mq.QueueID, len(out.parcels))}
+		sent[i] = &sentParcels{f: f, confirmer: out.confirmer, source: source}
 		for j := range out.parcels {
 			p := &out.parcels[j]
-			sent[i].queues[p.Tag] = append(p.Queues(), p.Source.Source())
-			queues = append(queues, sent[i].queues[p.Tag]...)
+			queues = append(append(queues, p.Queues()...), p.Source.Source())
 		}
 	}
 	groups := f.awaitPlacement(queues)
@@ -84,7 +84,20 @@ func (f *storedForwarder) send(batch []outgoingParcels) {
 }
 
 // ConfirmParcel implements route.ParcelConfirmer.
-func (s *sentParcels) ConfirmParcel(r route.ParcelResult) { s.f.results.add(arrivedParcel{s, r}) }
+func (s *sentParcels) ConfirmParcel(r route.ParcelResult) {
+	_, inMemory := r.Group.Local()
+	if inMemory || !r.IsTaken() {
+		s.confirmer.ConfirmParcel(r)
+		return
+	}
+	f := s.f
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.results[r.Group] == nil {
+		f.results[r.Group] = &batchWorker[arrivedParcel]{process: f.confirm}
+	}
+	f.results[r.Group].add(arrivedParcel{s, r})
+}
 
 func (f *storedForwarder) confirm(batch []arrivedParcel) {
 	if f.d.ctx.Err() != nil {
@@ -93,13 +106,13 @@ func (f *storedForwarder) confirm(batch []arrivedParcel) {
 	var queues []mq.QueueID
 	var source dependency.Set // repeated for a destination whose leader has changed
 	for _, x := range batch {
-		queues = append(queues, x.sent.queues[x.result.Tag]...)
+		queues = append(queues, x.result.Queues...)
 		source.Add(x.sent.source)
 	}
 	groups := f.awaitPlacement(queues)
 	ctx, cancel := context.WithTimeout(f.d.ctx, storedTimeout)
 	defer cancel()
-	needs, _ := f.d.host.AwaitStored(ctx, groups, source.Needs...) // a group that has just lost its majority must not stop the others
+	needs, _ := f.d.host.AwaitStored(ctx, groups, source.Needs...) // the group may have just lost its majority
 	f.d.l.ifLeading(func() { f.d.wanted.Add(needs...) })
 	for _, x := range batch {
 		x.sent.confirmer.ConfirmParcel(x.result)
@@ -131,7 +144,7 @@ type batchWorker[T any] struct {
 	process func([]T)
 
 	mu      sync.Mutex
-	items   []T // limited by the Sender's transfers in flight
+	items   []T // limited by the Sender's messages in flight
 	running bool
 }
 

@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -42,9 +41,7 @@ func (ts *transactions) applyCommitted(c *queue.Committed) {
 	if q := ts.l.queues[c.Source]; q != nil {
 		q.stats.Ack += uint64(len(c.Acknowledged))
 	}
-	if err := ts.l.sender.Adopt(c.Source.TransactionQueue(), c.Published); err != nil { // only home nodes write these addresses
-		panic(fmt.Sprintf("group %d: the address of a transaction's message cannot be read: %v", ts.group, err))
-	}
+	ts.l.sender.Adopt(c.Source.TransactionQueue(), c.Published...)
 }
 
 // serveArrival serves CallArrival: it responds when all messages of a committed transaction have left the

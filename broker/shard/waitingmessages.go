@@ -21,7 +21,7 @@ func (l *leader) serveListWaiting(a peer.Request, p *fields.Reader) {
 		return
 	}
 	var entries []byte
-	rest := l.sender.ListParked(vhost)
+	rest := l.sender.ListWaiting(vhost)
 	for ; len(rest) > 0 && len(entries) < waitingListBytesMax; rest = rest[1:] {
 		w := &rest[0]
 		entries = fields.AppendBytes(entries, w.Address.Append(nil, w.Targets))
@@ -46,7 +46,7 @@ func (l *leader) serveDropWaiting(a peer.Request, p *fields.Reader) {
 	if term != l.term || lastOrder == 0 {
 		lastOrder = l.sender.LastOrder()
 	}
-	dropped, more := l.sender.DropParked(queues, lastOrder)
+	dropped, more := l.sender.DropWaiting(queues, lastOrder)
 	response := fields.AppendUint(fields.AppendUint(nil, l.term), lastOrder)
 	response = fields.AppendBool(fields.AppendUint(response, uint64(dropped)), more)
 	if dropped == 0 {

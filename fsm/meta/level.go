@@ -45,7 +45,8 @@ import (
 //	23: SiteChange, SiteStage, queue.MirrorStep, snapshot version 17 of queue groups
 //	24: lineages, stamps and forks; dependencies between groups, and Skip; gaps in streams; patched images and
 //	    pruning on a standby; snapshot version 18 of queue groups, and 2 of streams
-const LevelNewest = 24
+//	25: queue.EnqueueInOrder, queue.AppendKeepTurns, snapshot version 19 of queue groups
+const LevelNewest = 25
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -187,6 +188,9 @@ const LevelStandby = 23
 
 // LevelRecovery enables what protects data around a restore of disks and a promotion. See ADR 89.
 const LevelRecovery = 24
+
+// LevelOrderedHandovers makes the destination of a handover enforce its order. See ADR 95.
+const LevelOrderedHandovers = 25
 
 // CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.
 func CheckFeature(v *View, feature string, level int) error {

@@ -12,8 +12,9 @@ import (
 // HandoverCopy is an immutable copy of a queue's handover records, which a backup reads without the state's
 // lock. The zero value has no records.
 type HandoverCopy struct {
-	queue mq.QueueID
-	pages []recordPage // by number
+	queue     mq.QueueID
+	pages     []recordPage // by number
+	addresses []sharedAddress
 }
 
 // CopyHandovers copies the queue's records in their compact form, so that the cost of a backlog is
@@ -22,8 +23,9 @@ func (q *Queue) CopyHandovers() HandoverCopy {
 	c := HandoverCopy{queue: q.id}
 	if q.HasHandovers() {
 		for p := range cow.Of(&q.extra.handovers.pages).All() {
-			c.pages = append(c.pages, recordPage{p.number, p.used, slices.Clone(p.records), slices.Clone(p.sets)})
+			c.pages = append(c.pages, recordPage{p.number, slices.Clone(p.runs)})
 		}
+		c.addresses = slices.Clone(q.extra.handovers.addresses.all)
 	}
 	return c
 }
@@ -35,23 +37,15 @@ func (c *HandoverCopy) Get(seq mq.Seq) (Handover, bool) {
 	if i == len(c.pages) || c.pages[i].number != number {
 		return Handover{}, false
 	}
-	return c.pages[i].get(c.queue, slotOf(uint64(seq)))
+	return c.pages[i].get(c.queue, seq, c.addresses)
 }
 
-// Addresses iterates over the addresses of the records. It may repeat an address, but not for each member of
-// a backlog.
+// Addresses iterates over the addresses of the records.
 func (c *HandoverCopy) Addresses() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		for i := range c.pages {
-			for _, r := range c.pages[i].records {
-				if r.stage.address != nil && !yield(r.stage.address) {
-					return
-				}
-			}
-			for _, s := range c.pages[i].sets {
-				if s.stage.address != nil && !yield(s.stage.address) {
-					return
-				}
+		for _, a := range c.addresses {
+			if a.bytes != nil && !yield(a.bytes) {
+				return
 			}
 		}
 	}

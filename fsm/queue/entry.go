@@ -48,6 +48,7 @@ const (
 	partNameBranch         = 0x4D // uvarint name. Since level 24
 	partDependencies       = 0x50 // a dependency.Set. Since level 24
 	partStamp              = 0x53 // u32 stamp. Since level 24
+	partKeepTurns          = 0x54 // no payload. Since level 25
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
@@ -187,9 +188,9 @@ func checkPart(opcode byte, payload []byte) error {
 	case partDrop:
 		_, _, _, err := parseRange(payload)
 		return err
-	case partStartCounting:
+	case partStartCounting, partKeepTurns:
 		if len(payload) > 0 {
-			return errors.New("start of counting is malformed")
+			return errors.New("part has an unexpected payload")
 		}
 		return nil
 	case partRemove:

@@ -8,7 +8,6 @@ import (
 	"hash/crc32"
 	"iter"
 
-	"warren/internal/cow"
 	"warren/mq"
 )
 
@@ -22,8 +21,6 @@ import (
 //   - routed: the address lists the destination queues, and the handover has a ticket. A leader sends the
 //     message only after this is committed, so every leader sends it to the same queues under the same
 //     identity (receipt.go).
-//   - narrowed: like begun, but the address lists the queues that still lack the message. The other
-//     destinations have it. Records without a ticket are stored compactly, so a long wait takes this form.
 //
 // Handovers need feature level 9.
 
@@ -41,9 +38,8 @@ type Handover struct {
 	Seq     mq.Seq
 	Ticket  Ticket // 0 until it is routed
 	Address []byte // nil while the message is only rejected; opaque, shared, and never changed
-	// Turn increases in the order in which messages were rejected or begun, so that a later leader keeps that
-	// order. It is 0 in a record from a snapshot, and shared by neighbours in a backlog. It may differ between
-	// replicas, which is safe because Apply, snapshots and digests never read it.
+	// Turn increases in the order in which messages were rejected or begun, so that a later leader routes them in
+	// that order. It is 0 in a routed record, and if it is unknown; see State.KeepsTurns.
 	Turn uint64
 }
 
@@ -55,9 +51,8 @@ const (
 	Route                 // replaces the address and issues a new ticket
 	Abandon               // ends a routed or begun handover: the message stays in its queue
 	Rejected              // appears in effects only: a Reject operation was applied
-	// Narrow replaces the address of a routed handover and revokes its ticket. The leader must know that no
-	// queue of the new address has received, or will receive, the message under that ticket. It needs feature
-	// level 15.
+	// Narrow revokes the ticket of a routed handover, and replaces its address by one with the queues that lack the
+	// message. Only builds of feature levels 15 to 24 propose it.
 	Narrow
 )
 
@@ -143,7 +138,7 @@ func (s *State) applyHandover(op *HandoverOp, term uint64, fx *Effects) {
 		case op.Stage == Route && hasAddress && h.Ticket == op.Ticket:
 			s.sourceID = cmp.Or(s.sourceID, op.Source)
 			s.lastTicket = max(s.lastTicket+1, Ticket(term<<ticketTermBits))
-			h.Ticket, h.Address = s.lastTicket, address
+			h.Ticket, h.Address, h.Turn = s.lastTicket, address, 0
 			q.putHandover(h)
 		case op.Stage == Narrow && h.Ticket != 0 && h.Ticket == op.Ticket:
 			h.Ticket, h.Address, h.Turn = 0, address, s.nextTurn()
@@ -177,6 +172,32 @@ func (s *State) nextTurn() uint64 {
 	return s.lastTurn
 }
 
+// KeepsTurns reports whether snapshots contain Handover.Turn. Until then, a replica forgets the turns when it restores
+// a snapshot. That is safe, because neither Apply nor a digest reads them.
+func (s *State) KeepsTurns() bool { return s.keepsTurns }
+
+// AppendKeepTurns appends the operation that sets State.KeepsTurns. It needs feature level 25.
+func AppendKeepTurns(dst []byte) []byte { return append(dst, partKeepTurns, 0) }
+
+// keepTurns first forgets the present turns, which may differ between replicas.
+func (s *State) keepTurns() {
+	if s.keepsTurns {
+		return
+	}
+	s.keepsTurns, s.lastTurn = true, 0
+	for _, q := range s.sortedQueues {
+		if !q.HasHandovers() {
+			continue
+		}
+		records := newHandovers()
+		for h := range q.Handovers() {
+			h.Turn = 0
+			records.put(h)
+		}
+		q.extra.handovers = records
+	}
+}
+
 // Source returns the ID by which destination queues know this group, or 0 before the first Route. The ID is
 // random instead of the group's number, because a group that has lost all its replicas restarts with the same
 // number and would reuse its tickets.
@@ -199,13 +220,11 @@ func (q *Queue) HandoverCount() int {
 
 // Handover returns the handover record of a message. If there is none, it returns an empty record and false.
 func (q *Queue) Handover(seq mq.Seq) (Handover, bool) {
-	blank := Handover{Queue: q.id, Seq: seq}
-	if q.HasHandovers() {
-		if h, ok := q.extra.handovers.page(seq).get(q.id, slotOf(uint64(seq))); ok {
-			return h, true
-		}
+	if !q.HasHandovers() {
+		return Handover{Queue: q.id, Seq: seq}, false
 	}
-	return blank, false
+	t := q.extra.handovers
+	return t.page(seq).get(q.id, seq, t.addresses.all)
 }
 
 // Handovers iterates over the records in the order of seqs.
@@ -214,9 +233,10 @@ func (q *Queue) Handovers() iter.Seq[Handover] {
 		return func(func(Handover) bool) {}
 	}
 	return func(yield func(Handover) bool) {
-		for p := range cow.Of(&q.extra.handovers.pages).All() {
-			for slot := range uint64(recordPageSeqs) {
-				if h, ok := p.get(q.id, slot); ok && !yield(h) {
+		t := q.extra.handovers
+		for p, r := range t.runs() {
+			for seq := p.seqAt(r.first); seq <= p.seqAt(r.last); seq++ {
+				if !yield(r.record(q.id, seq, t.addresses.all)) {
 					return
 				}
 			}
@@ -264,50 +284,4 @@ func (q *Queue) forgetHandovers(first, last mq.Seq) {
 	if q.extra.handovers.count == 0 {
 		q.extra.handovers = nil
 	}
-}
-
-// appendHandovers appends the records:
-//
-//	uvarint n, each: uvarint seq distance | uvarint ticket | uvarint len+1 | address
-//
-// A 0 in place of len+1 repeats the address of the record before.
-func (q *Queue) appendHandovers(dst []byte) []byte {
-	if !q.HasHandovers() {
-		return append(dst, 0)
-	}
-	dst = binary.AppendUvarint(dst, uint64(q.extra.handovers.count))
-	var prev Handover
-	for h := range q.Handovers() {
-		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(h.Seq-prev.Seq)), uint64(h.Ticket))
-		if bytes.Equal(h.Address, prev.Address) {
-			dst = append(dst, 0)
-		} else {
-			dst = append(binary.AppendUvarint(dst, uint64(len(h.Address))+1), h.Address...)
-		}
-		prev = h
-	}
-	return dst
-}
-
-// restoreHandovers reads the output of appendHandovers. It returns the rest of b, or nil if b is malformed.
-func (q *Queue) restoreHandovers(b []byte) []byte {
-	n, b := uvarint(b)
-	h := Handover{Queue: q.id}
-	for range n {
-		var distance, ticket, size uint64
-		distance, b = uvarint(b)
-		ticket, b = uvarint(b)
-		size, b = uvarint(b)
-		if b == nil || distance == 0 || distance > uint64(q.lastSeq-h.Seq) || size > uint64(len(b))+1 {
-			return nil
-		}
-		if h.Seq, h.Ticket = h.Seq+mq.Seq(distance), Ticket(ticket); !q.Live(h.Seq) {
-			return nil
-		}
-		if size > 0 {
-			h.Address, b = append([]byte(nil), b[:size-1]...), b[size-1:]
-		}
-		q.putHandover(h)
-	}
-	return b
 }

@@ -206,3 +206,51 @@ func TestCorruptHandoverDataDoesNotPanic(t *testing.T) {
 		_ = New().Restore(corrupt(t, snapshotRoundTrip(t, l.s).AppendTo(nil))) // must not panic
 	})
 }
+
+func TestQueueAcceptsTicketOnlyAfterItsPredecessor(t *testing.T) {
+	l := &testLog{t: t, s: New(), term: 1}
+	for i, step := range []struct {
+		ticket, after, wantReceived Ticket
+		want                        EnqueueResult
+	}{{5, 3, 0, OutOfOrder}, {3, 0, 3, Stored}, {9, 5, 3, OutOfOrder}, {5, 3, 5, Stored}, {3, 0, 5, Stored}, {12, 0, 12, Stored}} {
+		id := &Identity{Source: 7, Ticket: step.ticket, After: []Ticket{step.after}, InOrder: true}
+		op := AppendEnqueueHandover(nil, id, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))
+		got := Stored
+		for _, x := range l.apply(AppendRefusalBatch(nil, FormatTyped, Origin{Node: 1, Incarnation: 1, Seq: uint64(i + 1)}, nil, op)).Results[0].Refused {
+			got = x.Result
+		}
+		received := l.s.Queue(1).ReceivedUpTo(7)
+		if got != step.want || received != step.wantReceived {
+			t.Errorf("step %+v has the result %d, and the queue has the tickets up to %d", step, got, received)
+		}
+		l.restart()
+	}
+}
+
+// restart replaces the state by its snapshot.
+func (l *testLog) restart() {
+	err := l.s.Restore(l.s.AppendTo(nil))
+	if err != nil {
+		l.t.Fatalf("%v", err)
+	}
+}
+
+func TestReplicasAgreeOnTurnsOnceTheyAreKept(t *testing.T) {
+	running, restarted := newLogWithMessages(t, 4), newLogWithMessages(t, 4)
+	for _, seq := range []mq.Seq{1, 4, 2, 3} {
+		for _, l := range []*testLog{running, restarted} {
+			if seq != 1 {
+				l.apply(AppendKeepTurns(nil))
+			}
+			l.applyBatch(AppendReject(nil, 1, seq, seq))
+		}
+		restarted.restart()
+	}
+	var turns []uint64
+	for h := range restarted.s.Queue(1).Handovers() {
+		turns = append(turns, h.Turn)
+	}
+	if !slices.Equal(turns, []uint64{0, 2, 3, 1}) || running.s.Hash() != restarted.s.Hash() {
+		t.Errorf("the turns are %v, want the order of the rejects on both replicas", turns)
+	}
+}

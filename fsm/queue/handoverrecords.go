@@ -1,8 +1,8 @@
 package queue
 
 import (
-	"bytes"
 	"cmp"
+	"iter"
 	"slices"
 
 	"warren/internal/cow"
@@ -13,53 +13,41 @@ const (
 	// recordPageSeqs is the number of seqs that a page of records covers.
 	recordPageSeqs = 1 << recordPageBits
 	recordPageBits = 8
-	// singleRecordsMax is the number of records from which a queue stores those without a ticket in sets.
-	singleRecordsMax = 4096
 )
 
 // handovers holds the handover records of one queue, ordered by seq. Millions of messages may be waiting for
-// their destination. A single record takes 16 bytes, and a member of a recordSet about one bit.
+// their destination, so neighbours share a recordRun of 16 bytes.
 type handovers struct {
-	pages        cow.SetField[*recordPage] // contains no empty page
-	edit         cow.Edit                  // the set is never copied
-	count        int
-	sum          uint64          // sum of the records' digests
-	recentStages [4]*recordStage // recently used stages without a ticket, which new records with the same address reuse
+	pages     cow.SetField[*recordPage] // contains no empty page
+	edit      cow.Edit                  // the set is never copied
+	addresses addressTable
+	count     int
+	sum       uint64 // sum of the records' digests
 }
 
 type recordPage struct {
-	number  mq.Seq   // the seqs' bits above recordPageBits
-	used    slotSet  // the slots that have a record, in records or in one of sets
-	records []record // by seq
-	sets    []recordSet
+	number mq.Seq      // the seqs' bits above recordPageBits
+	runs   []recordRun // by seq; no run continues the one before it, so equal records form equal runs
 }
 
-// recordSet holds records of a page that have the same address and no ticket.
-type recordSet struct {
-	slots slotSet
-	turn  uint64 // of the first member
-	stage *recordStage
+// recordRun holds records with one address, whose seqs and numbers are consecutive.
+type recordRun struct {
+	number      uint64 // the first record's Ticket if routed is set, and otherwise its Turn. 0 applies to all records
+	address     uint32 // index in the addressTable
+	first, last uint8  // slots: the low recordPageBits bits of the seqs
+	routed      bool
 }
 
-// slotSet is a set of positions in a page.
-type slotSet [recordPageSeqs / 64]uint64
-
-func (s *slotSet) has(slot uint64) bool { return s[slot/64]>>(slot%64)&1 == 1 }
-func (s *slotSet) add(slot uint64)      { s[slot/64] |= 1 << (slot % 64) }
-func (s *slotSet) remove(slot uint64)   { s[slot/64] &^= 1 << (slot % 64) }
-
-type record struct {
-	turnAndSlot uint64 // Handover.Turn, followed by the low recordPageBits bits of the seq
-	stage       *recordStage
+func (r recordRun) numberAt(slot uint8) uint64 {
+	if r.number == 0 {
+		return 0
+	}
+	return r.number + uint64(slot-r.first)
 }
 
-// recordStage is the immutable part of a record, which many records can share.
-type recordStage struct {
-	ticket  Ticket
-	address []byte
+func (r recordRun) continuesWith(next recordRun) bool {
+	return r.last+1 == next.first && r.address == next.address && r.routed == next.routed && r.numberAt(next.first) == next.number
 }
-
-func slotOf(n uint64) uint64 { return n % recordPageSeqs }
 
 func newHandovers() *handovers {
 	return &handovers{pages: cow.NewSetField(func(a, b *recordPage) int { return cmp.Compare(a.number, b.number) })}
@@ -70,90 +58,95 @@ func (t *handovers) page(seq mq.Seq) *recordPage {
 	return p
 }
 
-// search returns the position of a slot in records, or the position at which to insert it.
-func (p *recordPage) search(slot uint64) (int, bool) {
-	return slices.BinarySearchFunc(p.records, slot, func(r record, slot uint64) int { return cmp.Compare(slotOf(r.turnAndSlot), slot) })
-}
-
-// get returns the record in a slot of p, which may be nil.
-func (p *recordPage) get(id mq.QueueID, slot uint64) (Handover, bool) {
-	if p == nil || !p.used.has(slot) {
-		return Handover{}, false
-	}
-	h := Handover{Queue: id, Seq: p.number<<recordPageBits | mq.Seq(slot)}
-	if i, ok := p.search(slot); ok {
-		r := p.records[i]
-		h.Ticket, h.Address, h.Turn = r.stage.ticket, r.stage.address, r.turnAndSlot>>recordPageBits
-		return h, true
-	}
-	set := p.sets[slices.IndexFunc(p.sets, func(s recordSet) bool { return s.slots.has(slot) })]
-	h.Address, h.Turn = set.stage.address, set.turn
-	return h, true
-}
-
-// dropUnused drops the records of the slots from first to last, which have left p.used.
-func (p *recordPage) dropUnused(first, last uint64) {
-	from, _ := p.search(first)
-	to, _ := p.search(last + 1)
-	p.records = slices.Delete(p.records, from, to)
-	for i := range p.sets {
-		for w := range p.used {
-			p.sets[i].slots[w] &= p.used[w]
+// runs iterates over the runs in the order of seqs.
+func (t *handovers) runs() iter.Seq2[*recordPage, recordRun] {
+	return func(yield func(*recordPage, recordRun) bool) {
+		for p := range cow.Of(&t.pages).All() {
+			for _, r := range p.runs {
+				if !yield(p, r) {
+					return
+				}
+			}
 		}
 	}
-	p.sets = slices.DeleteFunc(p.sets, func(s recordSet) bool { return s.slots == slotSet{} })
-	if len(p.records) < cap(p.records)/4 {
-		p.records = append([]record(nil), p.records...)
+}
+
+func (p *recordPage) seqAt(slot uint8) mq.Seq { return p.number<<recordPageBits | mq.Seq(slot) }
+
+// search returns the position of the first run that ends at or after a slot.
+func (p *recordPage) search(slot uint8) int {
+	i, _ := slices.BinarySearchFunc(p.runs, slot, func(r recordRun, slot uint8) int { return cmp.Compare(r.last, slot) })
+	return i
+}
+
+// get returns the record of a message in p, which may be nil.
+func (p *recordPage) get(id mq.QueueID, seq mq.Seq, addresses []sharedAddress) (Handover, bool) {
+	if p != nil {
+		i := p.search(uint8(seq))
+		if i < len(p.runs) && p.runs[i].first <= uint8(seq) {
+			return p.runs[i].record(id, seq, addresses), true
+		}
 	}
+	return Handover{Queue: id, Seq: seq}, false
+}
+
+func (r recordRun) record(id mq.QueueID, seq mq.Seq, addresses []sharedAddress) Handover {
+	h := Handover{Queue: id, Seq: seq, Address: addresses[r.address].bytes}
+	if r.routed {
+		h.Ticket = Ticket(r.numberAt(uint8(seq)))
+	} else {
+		h.Turn = r.numberAt(uint8(seq))
+	}
+	return h
 }
 
 func (t *handovers) put(h Handover) {
-	p, slot := t.page(h.Seq), slotOf(uint64(h.Seq))
+	p := t.page(h.Seq)
 	if p == nil {
 		p = &recordPage{number: h.Seq >> recordPageBits}
 		cow.Of(&t.pages).Put(&t.edit, p)
 	}
-	if t.uncount(p, h.Queue, slot) {
-		p.dropUnused(slot, slot)
-	}
-	p.used.add(slot)
+	slot := uint8(h.Seq)
+	r := recordRun{number: cmp.Or(uint64(h.Ticket), h.Turn), address: t.addresses.acquire(h.Address), first: slot, last: slot, routed: h.Ticket != 0}
+	t.removeSlots(p, h.Queue, slot, slot)
 	t.count, t.sum = t.count+1, t.sum+h.digest()
-	stage := t.internStage(&h)
-	if h.Ticket != 0 || t.count <= singleRecordsMax {
-		i, _ := p.search(slot)
-		p.records = slices.Insert(p.records, i, record{h.Turn<<recordPageBits | slot, stage})
-		return
+
+	from := p.search(slot)
+	to := from
+	if to < len(p.runs) && r.continuesWith(p.runs[to]) {
+		r.last = p.runs[to].last
+		to++
 	}
-	i := slices.IndexFunc(p.sets, func(s recordSet) bool { return bytes.Equal(s.stage.address, h.Address) })
-	if i < 0 {
-		i, p.sets = len(p.sets), append(p.sets, recordSet{turn: h.Turn, stage: stage})
+	if from > 0 && p.runs[from-1].continuesWith(r) {
+		from--
+		r.first, r.number = p.runs[from].first, p.runs[from].number
 	}
-	p.sets[i].slots.add(slot)
+	p.runs = slices.Replace(p.runs, from, to, r)
 }
 
-// uncount removes a slot from p.used, and its record from the totals. It reports whether there was a record.
-// The caller must call dropUnused.
-func (t *handovers) uncount(p *recordPage, id mq.QueueID, slot uint64) bool {
-	h, ok := p.get(id, slot)
-	if ok {
-		p.used.remove(slot)
-		t.count, t.sum = t.count-1, t.sum-h.digest()
-	}
-	return ok
-}
-
-func (t *handovers) internStage(h *Handover) *recordStage {
-	if h.Ticket != 0 {
-		return &recordStage{h.Ticket, h.Address}
-	}
-	for _, s := range t.recentStages {
-		if s != nil && bytes.Equal(s.address, h.Address) {
-			return s
+// removeSlots drops the records of the slots first..last of a page.
+func (t *handovers) removeSlots(p *recordPage, id mq.QueueID, first, last uint8) {
+	kept := make([]recordRun, 0, 2)
+	from := p.search(first)
+	to := from
+	for ; to < len(p.runs) && p.runs[to].first <= last; to++ {
+		r := p.runs[to]
+		for seq := p.seqAt(max(first, r.first)); seq <= p.seqAt(min(last, r.last)); seq++ {
+			h := r.record(id, seq, t.addresses.all)
+			t.count, t.sum = t.count-1, t.sum-h.digest()
+			t.addresses.release(r.address)
+		}
+		if r.first < first {
+			kept = append(kept, recordRun{r.number, r.address, r.first, first - 1, r.routed})
+		}
+		if r.last > last {
+			kept = append(kept, recordRun{r.numberAt(last + 1), r.address, last + 1, r.last, r.routed})
 		}
 	}
-	copy(t.recentStages[1:], t.recentStages[:])
-	t.recentStages[0] = &recordStage{address: h.Address}
-	return t.recentStages[0]
+	p.runs = slices.Replace(p.runs, from, to, kept...)
+	if len(p.runs) < cap(p.runs)/8 {
+		p.runs = append([]recordRun(nil), p.runs...)
+	}
 }
 
 // remove drops the records of first..last.
@@ -163,17 +156,56 @@ func (t *handovers) remove(id mq.QueueID, first, last mq.Seq) {
 		if p.number > last>>recordPageBits {
 			break
 		}
-		start := p.number << recordPageBits
-		from, to := uint64(max(first, start)-start), uint64(min(last-start, recordPageSeqs-1))
-		for slot := from; slot <= to; slot++ {
-			t.uncount(p, id, slot)
-		}
-		p.dropUnused(from, to)
-		if p.used == (slotSet{}) {
+		t.removeSlots(p, id, uint8(max(first, p.seqAt(0))), uint8(min(last, p.seqAt(recordPageSeqs-1))))
+		if len(p.runs) == 0 {
 			emptyPages = append(emptyPages, p)
 		}
 	}
 	for _, p := range emptyPages {
 		cow.Of(&t.pages).Delete(&t.edit, p)
+	}
+}
+
+// addressTable holds each address of a queue's records once.
+type addressTable struct {
+	all       []sharedAddress
+	byContent map[string]uint32 // indexes in all
+	unused    []uint32          // likewise
+}
+
+type sharedAddress struct {
+	bytes   []byte
+	records int
+}
+
+// acquire counts one more record with an address, and returns its index.
+func (t *addressTable) acquire(address []byte) uint32 {
+	i, ok := t.byContent[string(address)]
+	if !ok {
+		i = t.add(address)
+	}
+	t.all[i].records++
+	return i
+}
+
+func (t *addressTable) add(address []byte) uint32 {
+	if t.byContent == nil {
+		t.byContent = map[string]uint32{}
+	}
+	if len(t.unused) == 0 {
+		t.unused = append(t.unused, uint32(len(t.all)))
+		t.all = append(t.all, sharedAddress{})
+	}
+	i := t.unused[len(t.unused)-1]
+	t.unused = t.unused[:len(t.unused)-1]
+	t.all[i].bytes, t.byContent[string(address)] = address, i
+	return i
+}
+
+func (t *addressTable) release(i uint32) {
+	t.all[i].records--
+	if t.all[i].records == 0 {
+		delete(t.byContent, string(t.all[i].bytes))
+		t.all[i].bytes, t.unused = nil, append(t.unused, i)
 	}
 }

@@ -26,6 +26,8 @@ const (
 	EnqueueHandover OpKind = 0x17
 	// EnqueueClaimed enqueues a link's message with its mq.Claim (claim.go). It needs feature level 11.
 	EnqueueClaimed OpKind = 0x18
+	// EnqueueInOrder is an EnqueueHandover with Identity.InOrder. It needs feature level 25.
+	EnqueueInOrder OpKind = 0x19
 	Settle         OpKind = 0x20 // acknowledges a range of one queue
 	// EnqueuedHistory carries the delivery history of the preceding message (history.go). It may be sent only
 	// at a feature level at which all nodes can read it.
@@ -52,7 +54,7 @@ func (k OpKind) hasResult() bool { return k.isEnqueue() || k == Commit }
 
 // hasGuard reports whether the payload starts with a deduplication header (enqueueGuard).
 func (k OpKind) hasGuard() bool {
-	return k == EnqueueOnce || k == EnqueueFenced || k == EnqueueHandover || k == EnqueueClaimed
+	return k == EnqueueOnce || k == EnqueueFenced || k == EnqueueHandover || k == EnqueueInOrder || k == EnqueueClaimed
 }
 
 // Op is one operation of a batch, decoded in place.
@@ -149,7 +151,7 @@ func checkOpsPrefix(ops []byte, each func(op Op)) (invalid []byte, err error) {
 		}
 		op := Op{Kind: OpKind(opcode)}
 		switch op.Kind {
-		case Enqueue, EnqueueOnce, EnqueueFenced, EnqueueHandover, EnqueueClaimed:
+		case Enqueue, EnqueueOnce, EnqueueFenced, EnqueueHandover, EnqueueInOrder, EnqueueClaimed:
 			e, guard, err := parseAnyEnqueue(op.Kind, payload)
 			if err != nil {
 				return ops, err
@@ -226,7 +228,7 @@ func checkOpsForApply(ops []byte) error {
 			return err
 		}
 		switch OpKind(opcode) {
-		case Enqueue, EnqueueOnce, EnqueueFenced, EnqueueHandover, EnqueueClaimed:
+		case Enqueue, EnqueueOnce, EnqueueFenced, EnqueueHandover, EnqueueInOrder, EnqueueClaimed:
 			_, _, err = parseAnyEnqueue(OpKind(opcode), payload)
 		case EnqueuePart:
 			_, err = parseContentPart(payload)

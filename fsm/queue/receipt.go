@@ -21,14 +21,17 @@ type Identity struct {
 	// After holds, for each queue of the operation, the highest lower ticket that may still be pending for
 	// that queue, or 0.
 	After []Ticket
+	// InOrder makes a queue refuse the message until it has the one in After.
+	InOrder bool
 }
 
 // Receipt identifies a handover like Identity does, but covers all destination queues. The sender derives an
 // Identity from it for each operation.
 type Receipt struct {
-	Source uint64
-	Ticket Ticket
-	After  map[mq.QueueID]Ticket
+	Source  uint64
+	Ticket  Ticket
+	After   map[mq.QueueID]Ticket
+	InOrder bool
 }
 
 // Identity returns the identity for a subset of the queues, or nil if r is nil.
@@ -36,7 +39,7 @@ func (r *Receipt) Identity(queues []mq.QueueID) *Identity {
 	if r == nil {
 		return nil
 	}
-	id := &Identity{Source: r.Source, Ticket: r.Ticket, After: make([]Ticket, len(queues))}
+	id := &Identity{Source: r.Source, Ticket: r.Ticket, After: make([]Ticket, len(queues)), InOrder: r.InOrder}
 	for i, q := range queues {
 		id.After[i] = r.After[q]
 	}
@@ -54,14 +57,14 @@ func (id *Identity) appendTo(dst []byte) []byte {
 }
 
 // parseIdentity decodes an Identity. rest is nil if b is malformed.
-func parseIdentity(b []byte) (id *Identity, rest []byte) {
+func parseIdentity(b []byte, kind OpKind) (id *Identity, rest []byte) {
 	source, b := uvarint(b)
 	ticket, b := uvarint(b)
 	n, b := uvarint(b)
 	if b == nil || n > uint64(len(b)) {
 		return nil, nil
 	}
-	id = &Identity{Source: source, Ticket: Ticket(ticket), After: make([]Ticket, n)}
+	id = &Identity{Source: source, Ticket: Ticket(ticket), After: make([]Ticket, n), InOrder: kind == EnqueueInOrder}
 	for i := range id.After {
 		var distance uint64
 		if distance, b = uvarint(b); distance == 0 || distance > ticket {
@@ -124,6 +127,27 @@ func (op *Op) Identity() *Identity {
 func (q *Queue) HasPredecessor(id *Identity, position int) bool {
 	previous := Identity{Source: id.Source, Ticket: id.After[position]}
 	return previous.Ticket == 0 || q != nil && q.hasReceived(&previous)
+}
+
+// isEarly reports whether the queue must refuse a handover to keep the order of its source. id may be nil.
+//
+// This cannot block a source, even if the queue has lost receipts in a recovery: after a refusal the source sends again
+// from its oldest message, which has no predecessor. A repetition is never refused, because its source could conclude
+// that no queue has the message.
+func (q *Queue) isEarly(id *Identity, position int) bool {
+	return id != nil && id.InOrder && !q.HasPredecessor(id, position) && !q.hasReceived(id)
+}
+
+// ReceivedUpTo returns the highest ticket up to which the queue needs no handover of a source. q may be nil.
+func (q *Queue) ReceivedUpTo(source uint64) Ticket {
+	if q == nil {
+		return 0
+	}
+	r := q.receiptsOf(source)
+	if r == nil || r.doneRanges[0].after != 0 {
+		return 0
+	}
+	return r.doneRanges[0].last
 }
 
 // recordReceipt records that the queue has received the message. position is the queue's index in the
@@ -199,5 +223,9 @@ func (q *Queue) restoreReceipts(b []byte) []byte {
 //	uvarint len | ...: identity | the payload of an EnqueueFenced
 func AppendEnqueueHandover(dst []byte, id *Identity, nowMs int64, windows []Window, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
 	head := appendWindows(id.appendTo(make([]byte, 0, 64)), nowMs, windows, true)
-	return appendGuarded(dst, EnqueueHandover, head, queues, flags, priority, expiryMs, content)
+	kind := EnqueueHandover
+	if id.InOrder {
+		kind = EnqueueInOrder
+	}
+	return appendGuarded(dst, kind, head, queues, flags, priority, expiryMs, content)
 }

@@ -26,6 +26,7 @@ const (
 	Fenced                    // the queue has seen a successor of the message's sender
 	Incomplete                // parts of the message are missing
 	Conflict                  // a Commit settles a message that has left its queue, or is leaving it
+	OutOfOrder                // the queue lacks the predecessor of an EnqueueInOrder
 	// Stored means that the queue has the message, or has discarded it as a duplicate. It is not recorded.
 	Stored
 )

@@ -70,6 +70,9 @@ const (
 	// Version 18 adds the lineage, the dependencies, the terms and the bases of patches after the mirror (feature level 24).
 	// It also adds each queue's Stamps after its last seq at a promotion.
 	snapshotVersionRecovery = 18
+	// Version 19 adds the last turn after the last ticket, and stores handovers as runs, with their turns. It comes from
+	// AppendKeepTurns (feature level 25).
+	snapshotVersionTurns = 19
 )
 
 const (
@@ -138,6 +141,9 @@ func (s *State) appendHead(dst []byte, version byte, appendIndex func([]byte, *I
 	if version >= snapshotVersionCounting {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.sourceID), uint64(s.lastTicket))
 	}
+	if version >= snapshotVersionTurns {
+		dst = binary.AppendUvarint(dst, s.lastTurn)
+	}
 	dst = binary.AppendUvarint(dst, uint64(len(s.nodes)))
 	for _, n := range s.nodes {
 		dst = binary.AppendUvarint(dst, uint64(n.number))
@@ -185,7 +191,7 @@ func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 		dst = q.appendWindows(dst, version)
 	}
 	if version >= snapshotVersionCounting {
-		dst = q.appendHandovers(q.appendReceipts(q.appendRemovalCounts(dst)))
+		dst = q.appendHandovers(q.appendReceipts(q.appendRemovalCounts(dst)), version)
 	}
 	if version >= snapshotVersionClaims {
 		dst = q.appendClaims(dst)
@@ -221,7 +227,8 @@ func restoreQueueInVersion(b []byte, version byte, indexing keyIndexing) (q *Que
 		b, err = q.restoreWindows(b, version, indexing)
 	}
 	if err == nil && version >= snapshotVersionCounting {
-		if b = q.restoreHandovers(q.restoreReceipts(q.restoreRemovalCounts(b))); b == nil {
+		b = q.restoreHandovers(q.restoreReceipts(q.restoreRemovalCounts(b)), version)
+		if b == nil {
 			err = errSnapshot
 		}
 	}
@@ -265,6 +272,9 @@ func restoreQueueInVersion(b []byte, version byte, indexing keyIndexing) (q *Que
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
+	if s.keepsTurns { // it implies counting
+		return snapshotVersionTurns
+	}
 	if len(s.terms) > 0 { // dependencies imply counting
 		return snapshotVersionRecovery
 	}
@@ -403,8 +413,8 @@ func restore(b []byte) (*State, error) {
 		return nil, errSnapshot
 	}
 	version := b[0]
-	if version < snapshotVersion || version > snapshotVersionRecovery {
-		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionRecovery)
+	if version < snapshotVersion || version > snapshotVersionTurns {
+		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionTurns)
 	}
 	s, b := New(), b[1:]
 	if s.countsRemovals = version >= snapshotVersionCounting; s.countsRemovals {
@@ -412,6 +422,10 @@ func restore(b []byte) (*State, error) {
 		s.sourceID, b = uvarint(b)
 		ticket, b = uvarint(b)
 		s.lastTicket = Ticket(ticket)
+	}
+	s.keepsTurns = version >= snapshotVersionTurns
+	if s.keepsTurns {
+		s.lastTurn, b = uvarint(b)
 	}
 	n, b := uvarint(b)
 	for range n {

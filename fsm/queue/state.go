@@ -27,6 +27,7 @@ type State struct {
 	lastTicket     Ticket
 	entryStamp     uint32 // of the entry that is being applied, and otherwise 0
 	lastTurn       uint64 // the last Handover.Turn
+	keepsTurns     bool   // see KeepsTurns
 
 	dependencies dependency.Set
 	terms        dependency.History // empty until the first partDependencies
@@ -106,6 +107,9 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			s.settle(id, first, last, mq.Acknowledged, fx)
 		case partStartCounting:
 			s.startCounting()
+		case partKeepTurns:
+			s.startCounting()
+			s.keepTurns()
 		case partRemove:
 			r, reason, _ := parseRemove(payload)
 			s.startCounting()
@@ -303,6 +307,9 @@ func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, guard *enque
 	q := s.ensureQueue(id)
 	if q.phase != phaseResident {
 		return Moved
+	}
+	if guard != nil && q.isEarly(guard.identity, int(position)) {
+		return OutOfOrder
 	}
 	if guard != nil {
 		switch admitted, fenced := s.deduplicate(q, position, guard, bury, fx); {

@@ -384,8 +384,8 @@ var errGuard = errors.New("enqueue once is malformed")
 func parseGuard(b []byte, kind OpKind) (guard enqueueGuard, rest []byte, err error) {
 	guard.hasTerms = kind != EnqueueOnce
 	switch kind {
-	case EnqueueHandover:
-		guard.identity, b = parseIdentity(b)
+	case EnqueueHandover, EnqueueInOrder:
+		guard.identity, b = parseIdentity(b, kind)
 	case EnqueueClaimed:
 		b = parseClaim(b, &guard.claim)
 	}

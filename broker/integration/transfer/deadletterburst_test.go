@@ -9,7 +9,6 @@ import (
 	"warren/broker/brokertest"
 	"warren/broker/shard"
 	"warren/broker/shard/handover"
-	"warren/fsm/queue"
 	"warren/internal/longtest"
 	"warren/internal/tuning"
 	"warren/mq"
@@ -47,7 +46,7 @@ func declareFullDestination(t *testing.T, s *brokertest.Client, withCopy bool) {
 	}
 }
 
-// With a copy, the waiting dead letters are narrowed, and the next leader must not send them to it again.
+// With a copy, the next leader must not add the waiting dead letters to it again.
 func TestBurstWaitsForFullDestination(t *testing.T) {
 	for _, withCopy := range []bool{false, true} {
 		t.Run(fmt.Sprint("copy ", withCopy), func(t *testing.T) {
@@ -59,9 +58,6 @@ func TestBurstWaitsForFullDestination(t *testing.T) {
 				q := s.Node.View().Queue("/", "q")
 				if withCopy {
 					s.WantReady(t, "copy", 600)
-					if n := countTickets(s.Node.State(t, q.Group).Queue(q.ID)); n > 100 {
-						t.Errorf("%d of 500 waiting dead letters have a ticket, want few", n)
-					}
 				}
 				h.SetLeader(q.Group, h.Nodes[2])
 				brokertest.WantSameElements(t, s.GetUntilIdle(t, "dead"), want)
@@ -73,7 +69,7 @@ func TestBurstWaitsForFullDestination(t *testing.T) {
 	}
 }
 
-func TestNarrowedDeadLetterIsNotRoutedAnew(t *testing.T) {
+func TestPartlyDeliveredDeadLetterIsNotRoutedAnew(t *testing.T) {
 	brokertest.WithLimits(t, tuning.Limits{WithdrawnMax: 16, RefusedMax: 4}, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		declareFullDestination(t, s, true)
@@ -176,13 +172,4 @@ func TestPurgeKeepsWaitingDeadLetters(t *testing.T) {
 		h.SetLeader(2, h.Nodes[1])
 		brokertest.WantSameElements(t, s.GetUntilIdle(t, "dead"), want)
 	})
-}
-
-func countTickets(q *queue.Queue) (n int) {
-	for h := range q.Handovers() {
-		if h.Ticket != 0 {
-			n++
-		}
-	}
-	return n
 }

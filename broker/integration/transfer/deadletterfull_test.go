@@ -80,8 +80,7 @@ func TestAtLeastOnceIgnoresRefusedMax(t *testing.T) {
 			s.MustPublish(t, "q", "m", acks, uint64(i+1))
 		}
 		testwait.For(t, "confirms", func() bool { return acks.Count() == n })
-		shard := h.Nodes[0].Shard(1)
-		testwait.For(t, "all refusals and one retry", func() bool { return shard.Stats().Refused > n })
+		brokertest.AdvanceTime(2 * handover.RefusedWait)
 		st, err := h.Nodes[0].Stat(t.Context(), h.Nodes[0].View().Queue("/", "q"))
 		if err != nil || st.Ready+st.Unacked != n {
 			t.Errorf("%d messages remain, want %d; err = %v", st.Ready+st.Unacked, n, err)
@@ -221,10 +220,10 @@ func TestRefusedMoveNotAcceptedAfterLimitCleared(t *testing.T) {
 		if _, err := n.Mover().Begin(&move.Order{Queue: n.View().Queue("/", "q"), To: browse.Destination{Queue: "full"}}); err != nil {
 			t.Fatal(err)
 		}
-		testwait.For(t, "all refusals but the last", func() bool { return n.Shard(1).Stats().Refused >= 2 })
+		testwait.For(t, "the refusal", func() bool { return n.Shard(1).Stats().Refused > 0 })
 		brokertest.AdvanceTime(50 * time.Millisecond)
-		h.Administer(brokertest.PolicyOf("^full$", "max-length", int64(0), "overflow", "reject-publish-dlx"))
 		h.DropResults(h.Nodes[2], 1)
+		h.Administer(brokertest.PolicyOf("^full$", "max-length", int64(0), "overflow", "reject-publish-dlx"))
 		testwait.For(t, "the dead letter", func() bool { return s.ReadyCount(t, "last") == 1 })
 		h.Administer(meta.PolicyClear{VHost: "/", Name: "p"}) // before the source learns of the refusal
 		h.Mu.Lock()

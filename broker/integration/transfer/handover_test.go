@@ -451,20 +451,22 @@ func TestInDoubtDeadLetterReroutedOnlyIfAtLeastOnce(t *testing.T) {
 	}
 }
 
-// The new leader sends the dead letter to its only destination, which refuses it. The leader therefore knows
-// that no queue has the message.
-func TestDeadLetterRefusedAfterFailoverIsRerouted(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
-		s := h.Nodes[0].Connect(t)
-		s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-dead-letter-exchange", "amq.fanout")},
-			mq.QueueDeclare{Name: "full", Durable: true, Args: brokertest.RejectPublishArgs(0)}, mq.QueueBind{Queue: "full", Exchange: "amq.fanout"})
-		s.PublishTo(t, "", "q", "m", -1)
-		s.MustSettle(t, mq.Discard, s.MustGet(t, "q"))
-		brokertest.AdvanceTime(time.Second)
-		h.SetLeader(1, h.Nodes[1])
-		brokertest.AdvanceTime(time.Minute)
-		s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"}, mq.QueueDelete{Name: "full"})
-		brokertest.WantSameElements(t, s.GetUntilIdle(t, "dead"), []string{"m"})
-		h.WantEmptyAndEqual(t)
-	})
+func TestOnlyAtLeastOnceDeadLettersEnterSuccessorOfDeletedQueue(t *testing.T) {
+	for strategy, want := range map[string]int{"at-most-once": 0, "at-least-once": 20} {
+		t.Run(strategy, func(t *testing.T) {
+			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+				s := h.Nodes[0].Connect(t)
+				s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(0)},
+					mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs("x-message-ttl", int32(1), "x-dead-letter-strategy", strategy)})
+				sent := s.PublishNumbers(t, "q", 20)
+				brokertest.AdvanceTime(time.Second)
+				s.MustChange(t, mq.QueueDelete{Name: "dead"}, mq.QueueDeclare{Name: "dead", Durable: true})
+				got := s.GetUntilIdle(t, "dead")
+				if !slices.Equal(got, sent[:want]) {
+					t.Errorf("the new queue got %q, want %q", got, sent[:want])
+				}
+				h.WantEmptyAndEqual(t)
+			})
+		})
+	}
 }

@@ -142,7 +142,7 @@ func TestDeadLettersOfDeletedQueuesAreBounded(t *testing.T) {
 	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(0)})
-		for range handover.RefusedOfGroupMax/handover.RefusedMax + 2 {
+		for range handover.RefusedSourcesMax + 2 {
 			s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs("x-max-length", int32(0))})
 			s.PublishNumbers(t, "q", handover.RefusedMax)
 			s.MustChange(t, mq.QueueDelete{Name: "q"})
@@ -152,8 +152,9 @@ func TestDeadLettersOfDeletedQueuesAreBounded(t *testing.T) {
 		for _, id := range st.Queues() {
 			n += st.Queue(id).Count()
 		}
-		if n != handover.RefusedOfGroupMax {
-			t.Errorf("%d dead letters wait, want %d", n, handover.RefusedOfGroupMax)
+		const want = handover.RefusedSourcesMax * handover.RefusedMax
+		if n != want {
+			t.Errorf("%d dead letters wait, want %d", n, want)
 		}
 	})
 }

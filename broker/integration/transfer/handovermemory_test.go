@@ -87,7 +87,7 @@ func TestDeadLettersWithAlternatingReasonsTakeLittleMemory(t *testing.T) {
 		before := costtest.LiveHeapBytes()
 		h.Administer(brokertest.PolicyOf("^q$", "max-length", int64(0)))
 		brokertest.AdvanceTime(10 * time.Second)
-		if heapGrowth := costtest.LiveHeapBytes() - before; heapGrowth > 200*n { // most of it is the test's log, with one operation for each message
+		if heapGrowth := costtest.LiveHeapBytes() - before; heapGrowth > 400*n { // about 210 bytes, mostly in the test's log; one object for each letter would add 500
 			t.Errorf("a waiting dead letter takes %d bytes", heapGrowth/n)
 		}
 		h.SetLeader(2, h.Nodes[1])

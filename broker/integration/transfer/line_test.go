@@ -31,12 +31,13 @@ func (q fullQueue) deadLetter(bodies ...string) {
 	brokertest.AdvanceTime(20 * time.Second)
 }
 
-// want takes one message for each letter, and tries to fill each free place with "x".
+// want takes one message for each letter. A publisher sends "x" whenever the line has had time to take the free place.
 func (q fullQueue) want(letters string) {
 	q.t.Helper()
 	got := ""
-	for range letters {
+	for len(got) < len(letters) {
 		got += string(q.MustGet(q.t, "q").Content.Body())
+		brokertest.AdvanceTime(50 * time.Millisecond)
 		q.MustPublish(q.t, "q", "x", brokertest.NewConfirms(), 1)
 		q.Flush()
 		brokertest.AdvanceTime(50 * time.Millisecond)
@@ -60,8 +61,44 @@ func TestDeadLettersGetFreePlacesInOrder(t *testing.T) {
 				q := newFullQueue(t, h)
 				q.deadLetter("1", "2", "3", "4")
 				event(t, h)
-				q.want("01234x")
+				q.want("012x3x4x")
 			})
+		})
+	}
+}
+
+func TestLineUsesPlacesOfPublisherThatHasGone(t *testing.T) {
+	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		q := newFullQueue(t, h)
+		q.deadLetter("1", "2", "3", "4")
+		q.want("01")
+		q.MustGet(t, "q")
+		brokertest.AdvanceTime(2 * time.Second)
+		q.want("34")
+	})
+}
+
+func TestBacklogAndPublisherShareFullQueue(t *testing.T) {
+	for _, publishesPerGet := range []float64{0.1, 3} {
+		brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			const gets = 300
+			s := h.Nodes[0].Connect(t)
+			s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(10)},
+				mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs("x-message-ttl", int32(1))})
+			s.PublishNumbers(t, "q", 2*gets)
+			published, live := 0.0, 0.0
+			for i := range gets {
+				brokertest.AdvanceTime(10 * time.Millisecond)
+				for ; published < float64(i)*publishesPerGet; published++ {
+					s.MustPublish(t, "dead", "live", brokertest.NewConfirms(), 1)
+				}
+				if string(s.MustGet(t, "dead").Content.Body()) == "live" {
+					live++
+				}
+			}
+			if live < 0.8*min(published, gets/2) || live > gets/2 {
+				t.Errorf("%v of %v publishes got one of %d places, want nearly all, up to half of the places", live, published, gets)
+			}
 		})
 	}
 }
@@ -85,15 +122,15 @@ func TestGroupKeepsItsPlaceInLineThroughAFailover(t *testing.T) {
 			h.SetLeader(group, n)
 			brokertest.AdvanceTime(time.Second)
 		}
-		q.want("0123x")
+		q.want("012x3x")
 	})
 }
 
-func TestOversizedDeadLetterDoesNotBlockTheLine(t *testing.T) {
+func TestOversizedDeadLetterEntersAloneAndInOrder(t *testing.T) {
 	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		q := newFullQueue(t, h)
 		q.deadLetter("too large", "1", "2")
-		q.want("012x")
+		q.want("0too large1x2x")
 	})
 }
 
@@ -128,6 +165,6 @@ func TestUnavailableQueueDoesNotStallTheLineOfAnother(t *testing.T) {
 		defer h.Nodes[2].Pause()()
 		q.MustSettle(t, mq.Discard, q.MustGet(t, "fanning"))
 		q.deadLetter("2")
-		q.want("012x")
+		q.want("01fx2x")
 	})
 }

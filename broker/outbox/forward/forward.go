@@ -7,7 +7,6 @@ package forward
 import (
 	"errors"
 	"slices"
-	"sync"
 
 	"warren/broker/outbox"
 	"warren/broker/route"
@@ -23,17 +22,12 @@ type Forwarder struct {
 	router   *route.Router
 	outboxes *outbox.Set
 	tails    *tail.Hub
-	view     func() *meta.View
 	nowMs    func() int64
-	isClosed func() bool
-
-	mu        sync.Mutex
-	postponed map[mq.QueueID][]transfer // by source queue; a key stays until the source's last transfer is in an outbox
 }
 
-// New returns a Forwarder, which stops retrying once closed returns true.
-func New(r *route.Router, outboxes *outbox.Set, tails *tail.Hub, view func() *meta.View, nowMs func() int64, closed func() bool) *Forwarder {
-	return &Forwarder{router: r, outboxes: outboxes, tails: tails, view: view, nowMs: nowMs, isClosed: closed, postponed: map[mq.QueueID][]transfer{}}
+// New returns a Forwarder.
+func New(r *route.Router, outboxes *outbox.Set, tails *tail.Hub, nowMs func() int64) *Forwarder {
+	return &Forwarder{router: r, outboxes: outboxes, tails: tails, nowMs: nowMs}
 }
 
 // Pack routes a message that leaves its queue for other queues.
@@ -48,63 +42,7 @@ func (f *Forwarder) Pack(c meta.Current, x *route.Handover) (route.Parcel, error
 // shouldTail reports whether live tails see this attempt to route a handover. They do not see a retry, or an
 // unroutable message that stays in its queue.
 func shouldTail(x *route.Handover, p *route.Parcel) bool {
-	return x.Owed == nil && !x.SeenByTails && (len(p.Targets) > 0 || !x.AtLeastOnce && x.Why != address.Moved)
-}
-
-// Forward sends each parcel to all of its targets, and reports its outcome.
-func (f *Forwarder) Forward(parcels []route.Parcel, confirmer route.ParcelConfirmer) {
-	var toFlush []*outbox.Sender
-	for i := range parcels {
-		p := &parcels[i]
-		results := newParcelResults(p, confirmer, f.view().Site().Fence)
-		for index, target := range p.Targets {
-			t := transfer{target, index, p.Message, results}
-			if f.hasPostponed(p.Source) || !f.enqueue(&t, &toFlush) {
-				f.postpone(p.Source, t)
-			}
-		}
-	}
-	for _, o := range toFlush {
-		o.Flush()
-	}
-}
-
-// transfer is a parcel's message for one of its targets.
-type transfer struct {
-	target      route.Target
-	targetIndex int // in the parcel
-	message     route.Message
-	results     *parcelResults
-}
-
-// confirmerFor returns the confirmer for some of the transfer's queues.
-func (t *transfer) confirmerFor(queues []mq.QueueID) *targetConfirmer {
-	return &targetConfirmer{t.results, t.targetIndex, queues}
-}
-
-// enqueue puts a transfer into its outbox, and adds the outbox to toFlush. It returns false, and does
-// nothing, if one of the queues is moving to another group or has moved.
-func (f *Forwarder) enqueue(t *transfer, toFlush *[]*outbox.Sender) bool {
-	confirmer := t.confirmerFor(t.target.Queues)
-	o, err := f.outboxes.Open(t.target.Group)
-	if err == nil {
-		m := ToTarget(&t.message, &t.target, f.nowMs)
-		if t.target.Fanout == route.MaybeSubscribed { // its node is probably unreachable
-			o.Offer(&m)
-			confirmer.Confirm(0, mq.Confirmed)
-		} else {
-			err = o.Forward(&m, outbox.Waiter{Confirm: confirmer, NoDeadline: true})
-		}
-	}
-	switch {
-	case errors.Is(err, outbox.ErrRelocated):
-		return false
-	case err != nil: // the queues have ended with their node
-		confirmer.Confirm(0, mq.Gone)
-	case !slices.Contains(*toFlush, o):
-		*toFlush = append(*toFlush, o)
-	}
-	return true
+	return x.Owed == nil && (len(p.Targets) > 0 || !x.AtLeastOnce && x.Why != address.Moved)
 }
 
 var errDropped = errors.New("the outbox of a queue did not take the message")
@@ -165,4 +103,22 @@ func ToTarget(m *route.Message, t *route.Target, nowMs func() int64) outbox.Mess
 // ForDownstream calls route.Router.ForDownstream on the Forwarder's router.
 func (f *Forwarder) ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Content {
 	return f.router.ForDownstream(v, q, c)
+}
+
+// Split divides a target into one part for each group that its queues have in v, and the deleted queues.
+func Split(v *meta.View, t *route.Target) (parts []route.Target, deleted []mq.QueueID) {
+	for _, id := range t.Queues {
+		q := v.QueueByID(id)
+		if q == nil {
+			deleted = append(deleted, id)
+			continue
+		}
+		i := slices.IndexFunc(parts, func(p route.Target) bool { return p.Group == q.Group })
+		if i < 0 {
+			i, parts = len(parts), append(parts, *t)
+			parts[i].Group, parts[i].Queues = q.Group, nil
+		}
+		parts[i].Queues = append(parts[i].Queues, id)
+	}
+	return parts, deleted
 }

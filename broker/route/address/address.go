@@ -43,7 +43,7 @@ type Address struct {
 	Rekey         bool
 	AtLeastOnce   bool                // a dead letter waits instead of being dropped (x-dead-letter-strategy)
 	To            *browse.Destination // set for a message that is moved or copied; nil otherwise
-	Narrowed      bool                // some destinations have the message, so it is never routed anew; see queue.Narrow
+	Narrowed      bool                // the message is never routed anew, and counts as arrived if its queues are deleted
 }
 
 // DeadLetter returns the address of a dead letter of q, or nil if q has no dead-letter exchange.

@@ -1,17 +1,30 @@
 // Package handover transfers messages from the queues of one group to other queues: dead letters, delayed
 // messages that are due, messages that an operator moves or copies, and those of atomic transactions.
 //
-// A Sender belongs to the leader of a group and lives for one term. It does not decide which messages leave,
-// and knows nothing of consumers or of whether the source queue still exists.
+// Messages from one source reach each destination once and in order, and one destination never delays another.
 //
-// The Shard's lock guards the Sender and its Transfers. Sender.mu guards only the confirms that the outboxes
-// deliver, and Transit.mu the counters shared by a node's Senders. Both may be taken with the Shard's lock
-// held, never the reverse. Routing and sending run on the Sender's goroutine without the Shard's lock.
+// A Sender belongs to the leader of a group and lives for one term. The leader decides that a message leaves, for
+// example when a consumer's reject is committed, and withdraws it from consumers. The message stays stored in its
+// queue until the last of these steps:
 //
-// Invariants:
-//   - A message stays in its queue until its destinations have committed it.
-//   - It enters each destination once.
-//   - The transfers of one queue enter a destination in the order in which they began, also if it is full. Only
-//     one that waits for another group, or does not wait in line, can be overtaken.
-//   - A waiting transfer takes about two bytes of memory, apart from a bounded number.
+//  1. Begin (source.go). The log records the message's address. It waits behind the earlier ones of its source.
+//  2. Route (routing.go). The log records its destination queues, whether or not they have room, and gives it a ticket.
+//  3. Send (list.go). It joins one list for each destination, in the order of tickets. A list sends a window from its
+//     head. After any refusal it waits, and sends again from its head. For a full queue, it first asks that queue's
+//     leader for places (full.go).
+//  4. End (transfer.go). When all its lists have passed the message, the log removes it from its source.
+//
+// A destination accepts a ticket once, and only after its predecessor (fsm/queue/receipt.go). Sending a message again,
+// or too early, is therefore harmless, and timers affect only speed. If a destination gets a new leader, this node's
+// outbox resends what has no result. If the source does, a new Sender rebuilds the lists from the records of steps 1
+// and 2, and sends again from their heads. It knows nothing else: not the refusals, nor how long messages have waited.
+//
+// A message ends without reaching a destination if it has none, if all are deleted, if an operator drops it, or if it
+// may not wait any longer for a full queue (full.go).
+//
+// A waiting message takes a few bytes (entries.go). Its body is loaded only to route or send it (load.go).
+//
+// The Shard's lock guards the Sender, except for the results under Sender.mu. Transit.mu guards what a node's Senders
+// share. Both may be taken with the Shard's lock held, never the reverse. Messages are routed and passed to the
+// outboxes on the Sender's goroutine, without the Shard's lock.
 package handover

@@ -2,7 +2,8 @@ package handover
 
 import (
 	"cmp"
-	"container/heap"
+	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -11,167 +12,148 @@ import (
 	"warren/mq"
 )
 
-// This file lets an operator list and drop the transfers of the retry queues.
+// This file lets an operator see and drop the messages that wait.
 
-// dropSliceMax is how many messages one call of DropParked handles.
-const dropSliceMax = 1024
-
-// Parked describes the messages of one source that wait for the same queues.
-type Parked struct {
+// Waiting describes some messages of one source that do not reach their destination.
+type Waiting struct {
+	Source   mq.QueueID
 	Address  *address.Address // of one of them
-	Targets  []mq.QueueID     // empty if they are unroutable
+	Targets  []mq.QueueID     // the queues that they wait for; empty if they are unroutable
 	Messages int
 	For      time.Duration // the longest wait under this leader
 }
 
-// ListParked returns the waiting messages of a vhost, longest wait first. It does not visit the members of bundles.
-func (c *Sender) ListParked(vhost string) (all []Parked) {
-	type key struct {
-		source     mq.QueueID
-		retryQueue *retryQueue
-		isMove     bool
-	}
-	v, now, positions := c.node.View(), time.Since(c.startTime), map[key]int{}
-	add := func(x *Transfer, l *retryQueue, messages int) {
-		k := key{x.Source, l, x.To != nil}
-		at, ok := positions[k]
-		if !ok {
-			if x.VHost != vhost || v.VHostIsNewer(vhost, x.Source.Source()) {
-				return
+// Waiting returns the queues whose handovers have waited for at least limit: none has ended for that long, or one
+// has been blocked for that long while others passed it. It counts all their handovers, and omits the Targets.
+func (c *Sender) Waiting(limit time.Duration) (all []Waiting) {
+	oldest := c.findOldestBlocked()
+	for _, s := range c.sources {
+		w := Waiting{Source: s.id, Messages: c.countHandovers(s), For: c.since(s.progressMs)}
+		include := func(p *path, sinceMs int64) {
+			if w.Address == nil || c.since(sinceMs) >= w.For {
+				w.Address, w.For = p.Address, max(w.For, c.since(sinceMs))
 			}
-			at, positions[k] = len(all), len(all)
-			all = append(all, Parked{Address: x.Address, Targets: l.targets})
 		}
-		all[at].Messages += messages
-		all[at].For = max(all[at].For, now-cmp.Or(x.blockedAt, c.sourceOf(x.Source).progressAt))
-	}
-	for x := range c.retriedTransfers {
-		add(x, x.retryQueue, 1)
-	}
-	for _, l := range c.retryQueues {
-		for _, b := range l.bundles {
-			add(b, l, b.bundle.seqs.Len())
+		if s.pending.count > 0 {
+			include(s.pending.at(0).path, s.progressMs)
+		}
+		if s.unroutable.entries.count > 0 {
+			include(s.unroutable.entries.at(0).path, s.unroutable.entries.at(0).sinceMs)
+		}
+		for _, p := range s.paths {
+			include(p, cmp.Or(oldest[p], c.nowMs()))
+		}
+		if w.Address != nil && w.For >= limit {
+			all = append(all, w)
 		}
 	}
-	sortby.Func(all, func(a, b Parked) int { return cmp.Compare(b.For, a.For) })
 	return all
 }
 
-// retriedTransfers yields the unbundled transfers that are parked, or have left their retry queue for another attempt.
-func (c *Sender) retriedTransfers(yield func(*Transfer) bool) {
-	for _, s := range c.sources {
-		for _, x := range s.transfers {
-			if x.retryQueue != nil && !x.ended && !yield(x) {
-				return
-			}
-		}
-	}
-}
-
-// LastOrder returns the position of the latest transfer in the order in which this Sender has begun them.
-func (c *Sender) LastOrder() uint64 { return c.nAdded }
-
-// dropSlice is one call of DropParked.
-type dropSlice struct {
-	sender    *Sender
-	queues    map[mq.QueueID]bool
-	lastOrder uint64
-	budget    int
-	taken     []*Transfer
-}
-
-// DropParked ends some of the transfers up to lastOrder that wait only for the given queues, except moves. more is set
-// if others may remain: the slice was full, an attempt to send one is in progress, or the Sender is suspended.
-func (c *Sender) DropParked(queues map[mq.QueueID]bool, lastOrder uint64) (dropped int, more bool) {
-	d := dropSlice{sender: c, queues: queues, lastOrder: lastOrder, budget: dropSliceMax}
-	for _, l := range c.retryQueues {
-		if d.budget == 0 || l.size() == 0 || !d.covers(l.targets) {
+// findOldestBlocked returns the lowest entry.sinceMs of each path in the blocked lists.
+func (c *Sender) findOldestBlocked() map[*path]int64 {
+	oldest := map[*path]int64{}
+	for _, l := range c.lists {
+		if !l.isBlocked() {
 			continue
 		}
-		if c.suspended {
-			return 0, true
-		}
-		d.takeBundled(l)
-		d.takeParked(l)
-		for _, id := range l.targets {
-			if c.hasLine(id) {
-				c.markChanged(c.lines[id])
-			}
+		paths := maps.Clone(l.paths)
+		for e := range l.entries.onPaths(paths) {
+			oldest[e.path] = min(e.sinceMs, cmp.Or(oldest[e.path], e.sinceMs))
+			delete(paths, e.path)
 		}
 	}
-	for _, x := range d.taken {
-		x.retryQueue = nil // its destination has made no progress, so it releases no other transfer
-		c.endTransfer(x, Dropped)
+	return oldest
+}
+
+// ListWaiting returns the blocked messages of a vhost by source and targets, longest wait first.
+func (c *Sender) ListWaiting(vhost string) (all []Waiting) {
+	v, positions := c.node.View(), map[string]int{}
+	add := func(p *path, targets []mq.QueueID, messages int, sinceMs int64) {
+		s := p.source
+		if p.VHost != vhost || c.sources[s.id] != s || v.VHostIsNewer(vhost, s.id.Source()) {
+			return
+		}
+		key := fmt.Sprint(s.id, targets, p.To != nil)
+		at, ok := positions[key]
+		if !ok {
+			at, positions[key] = len(all), len(all)
+			all = append(all, Waiting{Source: s.id, Address: p.Address, Targets: targets})
+		}
+		all[at].Messages += messages
+		all[at].For = max(all[at].For, c.since(sinceMs))
 	}
-	c.shard.Flush()
-	return len(d.taken), d.budget == 0 || d.missesAttempt()
-}
-
-// covers reports whether the targets that still exist are all named, and there is at least one.
-func (d *dropSlice) covers(targets []mq.QueueID) (named bool) {
-	for _, id := range targets {
-		if !d.queues[id] && !d.sender.node.View().IsDeleted(id) {
-			return false
-		}
-		named = named || d.queues[id]
+	for p, sinceMs := range c.findOldestBlocked() {
+		p.eachTargetSet(func(targets []mq.QueueID, messages int) { add(p, targets, messages, sinceMs) })
 	}
-	return named
-}
-
-func (d *dropSlice) selects(x *Transfer) bool {
-	return x.To == nil && x.order <= d.lastOrder && (x.Owed == nil || d.covers(x.Owed))
-}
-
-func (d *dropSlice) takeParked(l *retryQueue) {
-	l.transfers = slices.DeleteFunc(l.transfers, func(x *Transfer) bool {
-		if d.budget == 0 || !d.selects(x) {
-			return false
+	for _, s := range c.sources {
+		entries := &s.unroutable.entries
+		if entries.count > 0 {
+			add(entries.at(0).path, nil, entries.count, entries.at(0).sinceMs)
 		}
-		d.budget--
-		d.sender.countParked(x, -1)
-		if !x.removed {
-			d.taken = append(d.taken, x)
-		}
-		return true
-	})
-	heap.Init(&l.transfers)
+	}
+	sortby.Func(all, func(a, b Waiting) int { return cmp.Compare(b.For, a.For) })
+	return all
 }
 
-func (d *dropSlice) takeBundled(l *retryQueue) {
-	for _, b := range l.bundles {
-		for d.budget > 0 && b.bundle.seqs.Len() > 0 && b.order <= d.lastOrder {
-			if l.openBundles[b.bundleKey()] == b {
-				delete(l.openBundles, b.bundleKey())
-			}
-			d.budget--
-			l.nBundled--
-			x := d.sender.unbundle(b)
+// eachTargetSet divides the messages of a path by the blocked queues that they wait for. Each list holds the path's
+// latest messages, so a longer one holds all that a shorter one does.
+func (p *path) eachTargetSet(visit func(targets []mq.QueueID, messages int)) {
+	lists := slices.DeleteFunc(slices.Collect(maps.Keys(p.lists)), func(l *list) bool { return !l.isBlocked() })
+	sortby.Func(lists, func(a, b *list) int { return cmp.Compare(p.lists[b], p.lists[a]) })
+	var targets []mq.QueueID
+	for i, l := range lists {
+		targets = append(targets, l.queue)
+		messages := p.lists[l]
+		if i+1 < len(lists) {
+			messages -= p.lists[lists[i+1]]
+		}
+		if messages > 0 {
+			visit(slices.Sorted(slices.Values(targets)), messages)
+		}
+	}
+}
+
+// LastOrder returns a bound for DropWaiting that covers as many messages as have begun so far.
+func (c *Sender) LastOrder() uint64 {
+	last := c.lastOrder
+	for _, s := range c.sources {
+		last += uint64(s.pending.count + len(s.routing))
+	}
+	return last
+}
+
+// DropWaiting ends some of the messages up to lastOrder that wait only for the given full queues, except moves. more is
+// set if others may remain: some were dropped, are being routed or sent, or the Sender is suspended.
+func (c *Sender) DropWaiting(queues map[mq.QueueID]bool, lastOrder uint64) (dropped int, more bool) {
+	isNamed := func(l *list) bool { return queues[l.queue] && l.isFull() || c.node.View().IsDeleted(l.queue) }
+	for id := range queues {
+		l := c.lists[id]
+		if l == nil || !l.isFull() {
+			continue
+		}
+		var selected []entry
+		paths := l.selectPaths(func(p *path) bool { return p.To == nil })
+		for e := range l.entries.onPaths(paths) {
 			switch {
-			case x == nil:
-			case d.selects(x) && !l.hasOtherTargets:
-				d.taken = append(d.taken, x)
-			default: // it may have other destinations too
-				x.retryQueue = l
-				d.sender.makePending(x)
+			case e.order > lastOrder || len(selected) == sliceMax || !e.waitsOnlyFor(isNamed):
+				delete(paths, e.path)
+			case c.suspended:
+				return 0, true
+			case e.isBeingSent():
+				more = true
+			default:
+				selected = append(selected, e)
 			}
 		}
-	}
-	l.bundles = slices.DeleteFunc(l.bundles, func(b *Transfer) bool { return b.bundle.seqs.Len() == 0 })
-	sortby.Func(l.bundles, func(a, b *Transfer) int { return cmp.Compare(a.order, b.order) })
-}
-
-// missesAttempt reports whether a selected transfer is being sent, or may not have been routed yet. It can be dropped
-// only after its refusal.
-func (d *dropSlice) missesAttempt() bool {
-	for _, pq := range d.sender.pending.lists {
-		if d.sender.Blocked(pq.id) > 0 && !pq.last().blocked && pq.transfers[0].order <= d.lastOrder {
-			return true
+		if len(selected) > 0 {
+			c.giveUp(selected, Dropped)
+			return len(selected), true
+		}
+		for p := range l.paths {
+			isRouting := p.source.pending.count+len(p.source.routing) > 0
+			more = more || isRouting && c.lastOrder < lastOrder
 		}
 	}
-	for x := range d.sender.retriedTransfers {
-		if d.covers(x.retryQueue.targets) && d.selects(x) {
-			return true
-		}
-	}
-	return false
+	return 0, more
 }

@@ -1,0 +1,65 @@
+package transfer
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"warren/broker/admin/move"
+	"warren/broker/brokertest"
+	"warren/broker/browse"
+	"warren/internal/tuning"
+	"warren/mq"
+)
+
+func TestNewLeaderDoesNotResendBacklogOfAnotherDestination(t *testing.T) {
+	brokertest.WithLimits(t, tuning.Limits{HandoversInFlight: 8}, func(t *testing.T, h *brokertest.Cluster) {
+		s := h.Nodes[0].Connect(t)
+		declareFullDestination(t, s, true)
+		want := s.PublishNumbers(t, "q", 500)
+		brokertest.AdvanceTime(5 * time.Second)
+		h.SetLeader(h.GroupOf("q"), h.Nodes[2])
+		s.PublishTo(t, "", "q", "last", -1)
+		for _, name := range []string{"copy", "dead"} {
+			got := s.GetUntilIdle(t, name)
+			if !slices.Equal(got, append(want, "last")) {
+				t.Errorf("%s got %d dead letters, want %d in order", name, len(got), len(want)+1)
+			}
+		}
+		for _, n := range h.Nodes {
+			repeated := n.Shard(h.GroupOf("copy")).Stats().Deduplicated
+			if repeated > 20 {
+				t.Errorf("%s got %d dead letters again, want hardly any", n.ID, repeated)
+			}
+		}
+	})
+}
+
+// The leader fails before the end of the move is committed, and a later ticket waits behind that of the move.
+func TestMoveThatIsBeingAbandonedSurvivesFailover(t *testing.T) {
+	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+		s := h.Nodes[0].Connect(t)
+		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs()})
+		h.Nodes[1].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(1)})
+		s.PublishTo(t, "", "dead", "own", -1)
+		s.PublishTo(t, "", "q", "rejected", -1)
+		held := s.MustGet(t, "q")
+		s.PublishTo(t, "", "q", "moved", -1)
+		_, err := s.Node.Mover().Begin(&move.Order{Queue: s.Node.View().Queue("/", "q"), To: browse.Destination{Queue: "dead"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		brokertest.AdvanceTime(100 * time.Millisecond)
+		s.MustSettle(t, mq.Discard, held)
+		brokertest.AdvanceTime(100 * time.Millisecond)
+		l := h.Groups[1]
+		l.Mu.Lock()
+		l.ShouldFail = func() bool { return l.Leader == h.Nodes[0].ID }
+		l.Mu.Unlock()
+		brokertest.AdvanceTime(time.Second)
+		s.MustGet(t, "dead")
+		brokertest.AdvanceTime(time.Second)
+		h.SetLeader(1, h.Nodes[2])
+		brokertest.WantSameElements(t, append(s.GetUntilIdle(t, "dead"), s.GetAll(t, "q")...), []string{"moved", "rejected"})
+	})
+}

@@ -1,0 +1,61 @@
+package shard
+
+import (
+	"time"
+
+	"warren/broker/peer"
+)
+
+// A publisher cannot wait in line: it gets a nack unless a place is free at that instant. A line that took every free
+// place would refuse all publishes until its backlog has drained. Once a publish is refused, the line therefore leaves
+// one place free for each that it uses.
+
+// keptPlacesWait is how long places that no publisher uses may hold up a line.
+const keptPlacesWait = time.Second
+
+// publisherShare holds the places that a line leaves to publishers.
+type publisherShare struct {
+	wanted    int64     // the limit of kept; it grows with each refusal
+	kept      int64     // earned and not used yet
+	bodyBytes int64     // the size of a place
+	holdsUpAt time.Time // since when only the kept places hold up the line, or zero
+}
+
+// noteRefusal asks for one more place, up to half of the queue, so that the line can continue in the other half.
+func (s *publisherShare) noteRefusal(l limits, bodyBytes int64) {
+	places := int64(peer.PlacesMax)
+	if l.messages >= 0 {
+		places = min(places, l.messages/2)
+	}
+	if l.bytes >= 0 {
+		places = min(places, l.bytes/2/max(1, bodyBytes))
+	}
+	canFit := l.bytes < 0 || bodyBytes <= l.bytes
+	if canFit {
+		s.wanted, s.bodyBytes = max(1, min(s.wanted+1, places)), bodyBytes
+		s.kept = min(s.kept, s.wanted)
+	}
+}
+
+func (s *publisherShare) earnPlace() { s.kept, s.holdsUpAt = min(s.kept+1, s.wanted), time.Time{} }
+
+func (s *publisherShare) usePlace() { s.kept, s.holdsUpAt = max(0, s.kept-1), time.Time{} }
+
+// reserve takes the kept places from free. nextBytes is the size of the line's first message. The share ends when it
+// has held up that message for keptPlacesWait, because the publishers may have gone.
+func (s *publisherShare) reserve(free *capacity, nextBytes int64) {
+	rest := *free
+	if rest.reserveUpTo(s.kept, s.bodyBytes) < s.kept { // smaller messages must not take the start of a place
+		rest.bytes = min(rest.bytes, 0)
+	}
+	switch {
+	case rest.fits(nextBytes) || !free.fits(nextBytes):
+		s.holdsUpAt = time.Time{}
+	case s.holdsUpAt.IsZero():
+		s.holdsUpAt = time.Now()
+	case time.Since(s.holdsUpAt) >= keptPlacesWait:
+		*s = publisherShare{}
+		return
+	}
+	*free = rest
+}
