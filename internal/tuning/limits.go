@@ -61,12 +61,12 @@ type Limits struct {
 	// of a queue that refuses publishes. Minimum: 1.
 	WithdrawnMax int
 	// RefusedMax is how many at-most-once dead letters of one queue may wait for a full queue without a time
-	// limit. The limit for a whole group is 32 times that. Minimum: 1.
+	// limit. The limit for all queues of a group is 32 times that. Minimum: 1.
 	RefusedMax int
 	// RefusedWaitMs is how long the others wait. Minimum: 1.
 	RefusedWaitMs int
-	// HandoversInFlight is how many handovers a group may have in flight. It is also bounded
-	// by a quarter of KeysRemembered. Minimum: 1.
+	// HandoversInFlight is how many handovers a group may have in flight to one queue. It is also
+	// bounded by a quarter of KeysRemembered. Minimum: 1.
 	HandoversInFlight int
 	// KeysRemembered is how many handovers from one group a queue remembers in order to discard duplicates.
 	// It applies to copies, and to all handovers below feature level 9. Minimum: 8.
