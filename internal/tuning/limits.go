@@ -65,8 +65,8 @@ type Limits struct {
 	RefusedMax int
 	// RefusedWaitMs is how long the others wait. Minimum: 1.
 	RefusedWaitMs int
-	// HandoversInFlight is how many handovers a group may have in flight to one queue. It is also
-	// bounded by a quarter of KeysRemembered. Minimum: 1.
+	// HandoversInFlight is how many handovers a queue routes at once; a destination has up to four times as many in
+	// flight. It is also bounded by a quarter of KeysRemembered. Minimum: 1.
 	HandoversInFlight int
 	// KeysRemembered is how many handovers from one group a queue remembers in order to discard duplicates.
 	// It applies to copies, and to all handovers below feature level 9. Minimum: 8.

@@ -22,6 +22,9 @@ const (
 	checkInterval = peer.WaitRenewInterval
 	retryMin      = time.Millisecond
 	unlimited     = math.MaxInt32
+	// batchesInFlight is how many batches with tickets a list has in flight. Sending takes more round trips than
+	// routing, and a list that falls behind must load its messages again.
+	batchesInFlight = 4
 	// sliceMax is how many entries leave a list while the Shard's lock is held.
 	sliceMax = 1024
 )
@@ -186,7 +189,11 @@ func (c *Sender) countSendable(l *list) int {
 	for l.next < l.entries.count && l.entries.at(l.next).isDone() {
 		l.next++
 	}
-	return min(l.places, c.limits.window-l.inFlight, l.entries.count-l.next)
+	window := c.limits.window
+	if l.next < l.entries.count && l.entries.at(l.next).ticket != 0 {
+		window *= batchesInFlight
+	}
+	return max(0, min(l.places, window-l.inFlight, l.entries.count-l.next))
 }
 
 // send sends a message to each destination whose list has it next. Lists that keep pace therefore share one read, and

@@ -19,7 +19,7 @@ const metadataRetry = 200 * time.Millisecond
 
 type limits struct {
 	dedupWindow int           // route.DeadLettersRemembered, or less
-	window      int           // how many messages a source routes at once, and a list has in flight
+	window      int           // how many messages a source routes in one batch
 	refused     int           // RefusedMax, or less
 	refusedWait time.Duration // RefusedWait, or less
 }
