@@ -16,8 +16,9 @@ import (
 // The line is not replicated. The list repeats its request, also to a new leader.
 //
 // Most messages wait without a limit. An ordinary dead letter must not make its queue grow without bound, so it is
-// dropped after RefusedWait, unless it is among the first. RabbitMQ drops it at once. A message that an operator moves
-// stays in its queue instead of waiting.
+// dropped after RefusedWait, unless it is among the first. RabbitMQ drops it at once. A queue counts as full while it
+// offers fewer places than are asked for, even if it is being consumed. A message that an operator moves stays in its
+// queue instead of waiting.
 
 const (
 	// RefusedWait is how long an at-most-once dead letter waits for a full destination, at least.
@@ -64,7 +65,7 @@ func (c *Sender) noteCapacity(l *list, r *route.ParcelResult) {
 	switch {
 	case r.IsTaken():
 		l.arrived = l.reported
-	case !r.Unknown && (r.Result == queue.Full || r.Result == queue.Unspecified):
+	case !r.Unknown && (r.Result == queue.Full || r.Result == queue.Unspecified): // the only refusal below feature level 15
 		c.markFull(l)
 	}
 }

@@ -58,7 +58,8 @@ type list struct {
 // isBlocked reports whether the list's messages may have to wait for long.
 func (l *list) isBlocked() bool { return l.stalled || l.isFull() }
 
-// holds reports whether the list has not passed an entry of one of its paths.
+// holds reports whether the list has an entry, which must be on one of its paths. An entry leaves a list only at its
+// head, or leaves all lists at once.
 func (l *list) holds(e entry) bool { return l.entries.at(0).order <= e.order }
 
 func (c *Sender) ensureList(id mq.QueueID) *list {
