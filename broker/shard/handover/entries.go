@@ -43,10 +43,11 @@ type entryList struct {
 
 // block holds consecutive entries. Each is encoded as the index of its path and its differences from the one before.
 type block struct {
-	paths   []*path
-	encoded []byte
-	last    entry
-	count   int
+	paths     []*path
+	encoded   []byte
+	last      entry
+	count     int
+	inherited map[*path]int // the number of entries by path, if lists share the block; see inheritance
 }
 
 func (b *block) push(e entry) {

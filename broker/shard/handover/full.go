@@ -183,6 +183,9 @@ func (c *Sender) giveUpOverdue(l *list) {
 
 // findOverdueLetters returns the first ordinary dead letters of a list that are to be dropped.
 func (c *Sender) findOverdueLetters(l *list) (overdue []entry) {
+	if l.entries.count <= c.limits.refused {
+		return nil
+	}
 	paths := l.selectPaths(func(p *path) bool { return p.IsDeadLetter() && !p.AtLeastOnce })
 	kept, keptBySource := 0, map[*source]int{}
 	for e := range l.entries.onPaths(paths) {
@@ -260,7 +263,7 @@ func (c *Sender) giveUp(entries []entry, outcome Outcome) {
 		for l := range e.path.lists {
 			if l.holds(e) {
 				orders[l] = append(orders[l], e.order)
-				l.uncount(e.path)
+				l.uncount(e.path, 1)
 			}
 		}
 		if e.path.Why == address.Copied && e.order <= e.path.lastStored {
@@ -273,6 +276,8 @@ func (c *Sender) giveUp(entries []entry, outcome Outcome) {
 		l.entries.remove(orders[l])
 		l.ending++
 	}
+	c.upgrade.routed -= len(entries)
+	c.resumeHeldBack()
 	c.shard.Flush()
 	c.shard.AfterApplied(func() {
 		for l := range orders {

@@ -73,10 +73,17 @@ func (c *Sender) ensureList(id mq.QueueID) *list {
 	return l
 }
 
+// assignOrder prepares an entry that is about to join its lists.
+func (c *Sender) assignOrder(e entry) entry {
+	c.lastOrder++
+	c.upgrade.routed++
+	e.order, e.sinceMs = c.lastOrder, c.nowMs()
+	return e
+}
+
 // addToLists adds a routed message to the lists of its destinations. m is its parcel, if that is still in memory.
 func (c *Sender) addToLists(e entry, m *message) {
-	c.lastOrder++
-	e.order, e.sinceMs = c.lastOrder, c.nowMs()
+	e = c.assignOrder(e)
 	for _, id := range e.path.queues {
 		l := c.ensureList(id)
 		l.entries.push(e)
@@ -93,9 +100,9 @@ func (c *Sender) addToLists(e entry, m *message) {
 	}
 }
 
-// uncount is called when an entry has left a list.
-func (l *list) uncount(p *path) {
-	p.lists[l]--
+// uncount is called when n entries of a path have left a list.
+func (l *list) uncount(p *path, n int) {
+	p.lists[l] -= n
 	if p.lists[l] > 0 {
 		return
 	}
@@ -131,6 +138,9 @@ func (c *Sender) advance(l *list) {
 		c.stopSending(l)
 		return
 	}
+	if c.loader.followBatch(&l.reader, l.entries.at(l.next).order) {
+		return
+	}
 	c.load(&l.reader, &l.entries, l.next, l.next+count, c.windowBytes()-l.inFlightBytes, func(messages []*message) {
 		for _, m := range messages {
 			s := l.entries.findSlot(m.order)
@@ -144,10 +154,13 @@ func (c *Sender) advance(l *list) {
 
 func (l *list) isAmong(to route.Target) bool { return slices.Contains(to.Queues, l.queue) }
 
-// passHead removes the first entries while they are done, and returns their number.
+// passHead removes the first entries while they are done, and returns the number of steps that it took.
 func (c *Sender) passHead(l *list) (n int) {
 	isDeleted := c.node.View().IsDeleted(l.queue)
 	for ; n < sliceMax && l.entries.count > 0; n++ {
+		if l.skipArrivedBlock() {
+			continue
+		}
 		first := l.entries.at(0)
 		stored := first.stored || l.hasArrived(first.ticket)
 		isAwaited := !stored && !first.obsolete && !isDeleted && c.isLive(first.entry)
@@ -156,13 +169,14 @@ func (c *Sender) passHead(l *list) (n int) {
 		}
 		e := l.entries.pop().entry
 		l.next = max(0, l.next-1)
-		l.uncount(e.path)
+		l.uncount(e.path, 1)
 		if stored {
 			e.path.lastStored = max(e.path.lastStored, e.order)
 		}
 		if e.isInList() {
 			c.shard.Blocked(e.path.source.id)
 		} else {
+			c.upgrade.routed--
 			c.finish(e)
 		}
 	}

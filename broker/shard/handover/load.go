@@ -24,8 +24,9 @@ type loader struct {
 	bodies    *segment.Store
 	memory    reservation
 	scheduled []*reader
-	onChunks  []*reader // those that wait for reader.chunk
-	loaded    []*batch  // ready to be packed
+	onChunks  map[mq.QueueID][]*reader // those that wait for reader.chunk, by its queue
+	reading   map[uint64]*batch        // the unfinished batches with single reads, by their first order
+	loaded    []*batch                 // ready to be packed
 }
 
 // reader is the part of a source or a list that takes turns. It has at most one batch.
@@ -38,12 +39,13 @@ type reader struct {
 
 // batch holds the messages of consecutive entries.
 type batch struct {
-	reader   *reader
-	messages []*message
-	surplus  []*message // loaded, and left for the next batch
-	unread   int        // how many are being read from disk
-	packed   bool
-	handle   func([]*message) // takes the messages once they are packed
+	reader    *reader
+	followers []*reader // see followBatch
+	messages  []*message
+	surplus   []*message // loaded, and left for the next batch
+	unread    int        // how many are being read from disk
+	packed    bool
+	handle    func([]*message) // takes the messages once they are packed
 }
 
 // message is an entry whose body is in memory.
@@ -100,6 +102,20 @@ func (c *Sender) finishBatch(b *batch) {
 	}
 	b.handle(b.messages)
 	c.resume(b.reader)
+	delete(c.loader.reading, b.messages[0].order)
+	for _, r := range b.followers {
+		c.resume(r)
+	}
+}
+
+// followBatch reports whether another list is reading the message with an order from disk. That list will send it for
+// both, so the reader waits for its batch.
+func (ld *loader) followBatch(r *reader, order uint64) bool {
+	b := ld.reading[order]
+	if b != nil {
+		r.busy, b.followers = true, append(b.followers, r)
+	}
+	return b != nil
 }
 
 // load starts a batch with the entries from position from up to position to, as far as memory allows. The entries
@@ -134,7 +150,9 @@ func (c *Sender) load(r *reader, entries *entryList, from, to, bytesMax int, han
 			r.chunk = entry{}
 		}
 	}
-	if len(b.messages) > 0 && b.unread == 0 {
+	if b.unread > 0 {
+		ld.reading[b.messages[0].order] = b
+	} else if len(b.messages) > 0 {
 		ld.loaded = append(ld.loaded, b)
 	}
 }
@@ -158,16 +176,14 @@ func isNear(a, b entry) bool {
 }
 
 func (c *Sender) requestChunk(r *reader, e entry) {
-	r.chunk, c.loader.onChunks = e, append(c.loader.onChunks, r)
-	c.loader.bodies.ResidentOrPrefetch(uint64(e.path.source.id), uint64(e.seq))
+	id := e.path.source.id
+	r.chunk, c.loader.onChunks[id] = e, append(c.loader.onChunks[id], r)
+	c.loader.bodies.ResidentOrPrefetch(uint64(id), uint64(e.seq))
 }
 
 // Loaded is called when messages of a queue have been read from disk, or removed.
 func (c *Sender) Loaded(id mq.QueueID) {
-	c.loader.onChunks = slices.DeleteFunc(c.loader.onChunks, func(r *reader) bool {
-		if r.chunk.path.source.id != id {
-			return false
-		}
+	waiting := slices.DeleteFunc(c.loader.onChunks[id], func(r *reader) bool {
 		_, onDisk := c.loader.bodies.PagedOutSize(uint64(id), uint64(r.chunk.seq))
 		if !c.isLive(r.chunk) {
 			c.loader.bodies.CancelReservation(uint64(id), uint64(r.chunk.seq))
@@ -177,6 +193,11 @@ func (c *Sender) Loaded(id mq.QueueID) {
 		c.resume(r)
 		return true
 	})
+	if len(waiting) == 0 {
+		delete(c.loader.onChunks, id)
+	} else {
+		c.loader.onChunks[id] = waiting
+	}
 }
 
 func (c *Sender) readSingle(b *batch, m *message) {

@@ -130,7 +130,12 @@ func New(o Options) *Sender {
 		sources:   map[mq.QueueID]*source{},
 		lists:     map[mq.QueueID]*list{},
 		inFlight:  map[uint64]*message{},
-		loader:    loader{bodies: o.Bodies, memory: reservation{account: o.Transit.Account}},
+		loader: loader{
+			bodies:   o.Bodies,
+			memory:   reservation{account: o.Transit.Account},
+			onChunks: map[mq.QueueID][]*reader{},
+			reading:  map[uint64]*batch{},
+		},
 	}
 }
 

@@ -143,17 +143,27 @@ func (c *Sender) Inherit() {
 	sortby.Func(runs, func(a, b run) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.queue, b.queue), cmp.Compare(a.first, b.first))
 	})
+	routed := inheritance{sender: c}
 	for _, r := range runs {
 		for seq := r.first; seq <= r.last; seq++ {
-			c.Adopt(r.queue, seq)
+			if r.rank >= unrouted {
+				c.Adopt(r.queue, seq)
+				continue
+			}
+			s := c.ensureSource(r.queue)
+			h, _ := c.state.Queue(r.queue).Handover(seq)
+			e := entry{path: s.ensurePath(s.paths, h.Address, true), seq: seq, ticket: h.Ticket}
+			s.track(e)
+			routed.add(e)
 		}
 	}
+	routed.addSingly()
 	for _, l := range c.lists {
 		c.askWhatArrived(l)
 	}
 }
 
-// Adopt continues handovers that have begun without a proposal of this Sender.
+// Adopt continues handovers that have begun without a proposal of this Sender, and have no ticket.
 func (c *Sender) Adopt(id mq.QueueID, seqs ...mq.Seq) {
 	for _, seq := range seqs {
 		h, _ := c.state.Queue(id).Handover(seq)
@@ -161,15 +171,9 @@ func (c *Sender) Adopt(id mq.QueueID, seqs ...mq.Seq) {
 			continue
 		}
 		s := c.ensureSource(id)
-		e := entry{seq: seq, ticket: h.Ticket}
-		if h.Ticket == 0 {
-			e.path = s.unroutedPath(h.Address, true)
-			s.pending.push(e)
-			c.schedule(&s.reader)
-		} else {
-			e.path = s.ensurePath(s.paths, h.Address, true)
-			c.addToLists(e, nil)
-		}
+		e := entry{path: s.unroutedPath(h.Address, true), seq: seq}
+		s.pending.push(e)
+		c.schedule(&s.reader)
 		s.track(e)
 	}
 }

@@ -13,12 +13,13 @@ import (
 // This file slows a Sender down where the cluster's feature level lacks a mechanism. It has no effect from
 // meta.LevelOrderedHandovers on.
 
-// oldBuildTicketsMax is how many waiting messages a group routes while an older build may become its leader. Such a
-// build takes about 600 bytes for each.
-const oldBuildTicketsMax = 32768
+// oldBuildBatchesMax is how many full batches of waiting messages a group routes while an older build may become its
+// leader. Such a build takes about 600 bytes for each message.
+const oldBuildBatchesMax = 64
 
 type upgradeLimits struct {
 	heldBack []*reader
+	routed   int // messages in lists
 	ended    int // unrecorded handovers whose outcome is not committed
 }
 
@@ -31,7 +32,7 @@ func (c *Sender) awaitsResults(l *list) bool {
 	return len(c.outgoing) == 0 || l.firstTag < c.outgoing[0].Tag
 }
 
-// holdBackSource reports whether a source must not route now. It then gets another turn when a list has advanced.
+// holdBackSource reports whether a source must not route now. It then gets another turn when entries leave a list.
 func (c *Sender) holdBackSource(s *source) bool {
 	switch {
 	case c.node.View().Level() >= meta.LevelOrderedHandovers:
@@ -39,7 +40,7 @@ func (c *Sender) holdBackSource(s *source) bool {
 	case s.nUnrecorded > 0 && c.sources[s.id] == s:
 		return c.holdBackIf(&s.reader, c.mayExceedDedupWindow())
 	}
-	return c.holdBackIf(&s.reader, s.hasBlockedList() && c.countRouted() >= oldBuildTicketsMax)
+	return c.holdBackIf(&s.reader, c.upgrade.routed >= oldBuildBatchesMax*c.limits.window && s.hasBlockedList())
 }
 
 // holdBackList is like holdBackSource, for a list.
@@ -59,13 +60,6 @@ func (c *Sender) resumeHeldBack() {
 		c.resume(r)
 	}
 	c.upgrade.heldBack = nil
-}
-
-func (c *Sender) countRouted() (n int) {
-	for _, s := range c.sources {
-		n += c.countHandovers(s) - s.pending.count - s.unroutable.entries.count
-	}
-	return n
 }
 
 // mayExceedDedupWindow reports whether more handovers without a ticket could make a destination forget one that a
