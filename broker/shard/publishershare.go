@@ -41,15 +41,16 @@ func (s *publisherShare) earnPlace() { s.kept, s.holdsUpAt = min(s.kept+1, s.wan
 
 func (s *publisherShare) usePlace() { s.kept, s.holdsUpAt = max(0, s.kept-1), time.Time{} }
 
-// reserve takes the kept places from free. nextBytes is the size of the line's first message. The share ends when it
-// has held up that message for keptPlacesWait, because the publishers may have gone.
+// reserve takes the kept places from free. nextBytes is the size of the line's first message. The share ends when a
+// whole place has been free, and has held up that message, for keptPlacesWait. The publishers may have gone.
 func (s *publisherShare) reserve(free *capacity, nextBytes int64) {
 	rest := *free
-	if rest.reserveUpTo(s.kept, s.bodyBytes) < s.kept { // smaller messages must not take the start of a place
+	reserved := rest.reserveUpTo(s.kept, free.limits.handoverBytes(s.bodyBytes)) // the limit may have fallen
+	if reserved < s.kept { // smaller messages must not take the start of a place
 		rest.bytes = min(rest.bytes, 0)
 	}
 	switch {
-	case rest.fits(nextBytes) || !free.fits(nextBytes):
+	case reserved == 0 || rest.fits(nextBytes) || !free.fits(nextBytes):
 		s.holdsUpAt = time.Time{}
 	case s.holdsUpAt.IsZero():
 		s.holdsUpAt = time.Now()

@@ -172,6 +172,9 @@ func (pl *placement) redirect(s *source, m *mq.Stored, x *record, f func(mq.Queu
 	if err != nil || pl.staysInSource(s.id, x, &p) || p.received && len(p.lacking) == 0 {
 		return err
 	}
+	if x.ticket != 0 && len(p.lacking) == 0 && !p.address.OutlivesDestinations() {
+		return nil
+	}
 	if p.address == nil {
 		if p.address = pl.addressOfUnbegun(s, m, x); p.address == nil {
 			return nil

@@ -45,6 +45,8 @@ type Mover struct {
 type job struct {
 	Progress
 	cancelled chan struct{} // closed by Cancel
+
+	destinationFull bool // its only destination has refused messages; used by its goroutine alone
 }
 
 // New returns a Mover without orders.
@@ -170,6 +172,9 @@ func (m *Mover) execute(x *job) error {
 		if err != nil || messages == nil {
 			return err
 		}
+		if x.destinationFull {
+			return errNoProgress // these messages would overtake those that have stayed
+		}
 		if !x.Order.Delete && !m.awaitAlarms(x) {
 			return nil
 		}
@@ -235,6 +240,7 @@ func (m *Mover) moveBatch(x *job, b batch) error {
 		reason = "the messages are delivered to consumers and not yet acknowledged"
 	}
 	m.recordOutcome(x, outcome, outcome.Held+outcome.Full+outcome.Nowhere+outcome.Waiting, reason)
+	x.destinationFull = outcome.Full > 0 && o.To.Queue != "" && !o.Origin
 	if outcome.Full+outcome.Nowhere+outcome.Waiting > 0 && outcome.Moved == 0 && !o.Origin {
 		return errNoProgress // later messages would fail too
 	}

@@ -63,3 +63,25 @@ func TestMoveThatIsBeingAbandonedSurvivesFailover(t *testing.T) {
 		brokertest.WantSameElements(t, append(s.GetUntilIdle(t, "dead"), s.GetAll(t, "q")...), []string{"moved", "rejected"})
 	})
 }
+
+func TestMoveIntoFullQueueLeavesNoGaps(t *testing.T) {
+	for pause, wantAll := range map[time.Duration]bool{100 * time.Millisecond: true, 950 * time.Millisecond: false} {
+		brokertest.WithLimits(t, tuning.Limits{MoveStepMessages: 20}, func(t *testing.T, h *brokertest.Cluster) {
+			s := h.Nodes[0].Connect(t)
+			s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "full", Durable: true, Args: brokertest.RejectPublishArgs(2)})
+			want := s.PublishNumbers(t, "q", 60)
+			_, err := s.Node.Mover().Begin(&move.Order{Queue: s.Node.View().Queue("/", "q"), To: browse.Destination{Queue: "full"}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			var got []string
+			for brokertest.AdvanceTime(pause); s.ReadyCount(t, "full") > 0; brokertest.AdvanceTime(pause) {
+				got = append(got, string(s.MustGet(t, "full").Content.Body()))
+			}
+			stayed := s.GetAll(t, "q")
+			if !slices.Equal(append(got, stayed...), want) || wantAll && len(stayed) > 0 {
+				t.Errorf("with a get every %v, %q were moved and %q stayed", pause, got, stayed)
+			}
+		})
+	}
+}

@@ -23,10 +23,7 @@ func TestSourceContinuesAfterDropDuringUpgrade(t *testing.T) {
 		declareFullDestination(t, s, true)
 		s.PublishNumbers(t, "q", 200)
 		brokertest.AdvanceTime(5200 * time.Millisecond)
-		_, _, err := h.dropWaiting(nil, "dead")
-		if err != nil {
-			t.Fatal(err)
-		}
+		h.wantDropOf(100, "dead")
 		brokertest.AdvanceTime(5 * time.Second)
 		s.WantReady(t, "copy", 200)
 	})

@@ -1,10 +1,12 @@
 package transfer
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"warren/broker/brokertest"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -101,6 +103,47 @@ func TestBacklogAndPublisherShareFullQueue(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLargePublishGetsPlaceBesideSmallDeadLetters(t *testing.T) {
+	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		s, large := h.Nodes[0].Connect(t), strings.Repeat("x", 30)
+		s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.Args("x-max-length-bytes", int32(40), "x-overflow", "reject-publish")},
+			mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs("x-message-ttl", int32(1))})
+		s.PublishNumbers(t, "q", 200)
+		for range 100 {
+			brokertest.AdvanceTime(300 * time.Millisecond)
+			s.MustPublish(t, "dead", large, brokertest.NewConfirms(), 1)
+			if string(s.MustGet(t, "dead").Content.Body()) == large {
+				return
+			}
+		}
+		t.Error("every publish was refused")
+	})
+}
+
+func TestBacklogIsNotDroppedWhileConsumerKeepsUp(t *testing.T) {
+	brokertest.WithLimits(t, tuning.Limits{RefusedMax: 4, RefusedWaitMs: 5000}, func(t *testing.T, h *brokertest.Cluster) {
+		const n = 200
+		s, in := h.Nodes[0].Connect(t), brokertest.NewInbox()
+		s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(2)},
+			mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs("x-message-ttl", int32(1))})
+		s.PublishNumbers(t, "q", n)
+		brokertest.AdvanceTime(time.Second)
+		h.SetCommitDelay(h.GroupOf("dead"), 200*time.Millisecond)
+		s.MustConsume(t, mq.ConsumeSpec{Queue: "dead", Prefetch: 2}, in)
+		acknowledged := 0
+		for range 6000 {
+			brokertest.AdvanceTime(10 * time.Millisecond)
+			for _, d := range in.All()[acknowledged:] {
+				s.MustSettle(t, mq.Ack, d)
+				acknowledged++
+			}
+		}
+		if acknowledged != n {
+			t.Errorf("got %d of %d dead letters", acknowledged, n)
+		}
+	})
 }
 
 func TestGroupKeepsItsPlaceInLineThroughAFailover(t *testing.T) {

@@ -82,6 +82,9 @@ func Move(q *meta.Queue, to browse.Destination) *Address {
 	return a
 }
 
+// OutlivesDestinations reports whether a message is routed again if all its destinations are deleted before one has it.
+func (a *Address) OutlivesDestinations() bool { return a.AtLeastOnce || a.To != nil }
+
 // Append encodes the address for a group's log, with the queues that it was routed to, if any:
 //
 //	why | vhost | queue | exchange | key | bool rekey | bool at least once | bool moved | destination, if moved | n | n x queue | 1, if narrowed

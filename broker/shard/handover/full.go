@@ -16,9 +16,8 @@ import (
 // The line is not replicated. The list repeats its request, also to a new leader.
 //
 // Most messages wait without a limit. An ordinary dead letter must not make its queue grow without bound, so it is
-// dropped after RefusedWait, unless it is among the first. RabbitMQ drops it at once. A queue counts as full while it
-// offers fewer places than are asked for, even if it is being consumed. A message that an operator moves stays in its
-// queue instead of waiting.
+// dropped after RefusedWait, unless it is among the first. RabbitMQ drops it at once. A message that an operator moves
+// stays in its queue instead of waiting.
 
 const (
 	// RefusedWait is how long an at-most-once dead letter waits for a full destination, at least.
@@ -28,8 +27,10 @@ const (
 	// RefusedSourcesMax times RefusedMax is the same limit for a whole list. Dead letters outlive their queue, so
 	// short-lived queues would otherwise accumulate them while the destination stays full.
 	RefusedSourcesMax = 32
-	// moveWait is how long a move or a copy waits for a full destination, at least.
-	moveWait = 400 * time.Millisecond
+	// moveWait is how long a move or a copy waits for the next place in a full destination, and moveWaitMax how long
+	// in all. The operator's request must end within a minute.
+	moveWait    = 400 * time.Millisecond
+	moveWaitMax = 30 * time.Second
 	// moveOutageWait is how long the operator waits for a move to an unavailable queue. It exceeds a failover.
 	moveOutageWait = 3 * time.Second
 )
@@ -37,7 +38,7 @@ const (
 // fullQueue is what a list knows about the capacity of its destination.
 type fullQueue struct {
 	fullSinceMs int64 // since when the queue has lacked places, or 0
-	lastFullMs  int64 // when it last lacked them, or 0 if it has met a whole request since
+	lastFullMs  int64 // when it last had none, or 0 if it has met a whole request since
 
 	line    *peer.Wait // as last sent; nil unless the list is in line
 	offered int        // the size of the offer that the list is using, or 0
@@ -51,7 +52,8 @@ func (f *fullQueue) isFull() bool { return f.fullSinceMs != 0 }
 
 func (f *fullQueue) hasArrived(t queue.Ticket) bool { return t != 0 && t <= f.arrived }
 
-// isStillFull reports whether a queue has recently lacked places, and so is not merely unavailable.
+// isStillFull reports whether a queue has recently had no place at all. One that is unavailable, or whose
+// consumers keep up with the list, has not.
 func (c *Sender) isStillFull(l *list) bool {
 	return l.lastFullMs != 0 && c.since(l.lastFullMs) <= 3*checkInterval
 }
@@ -65,7 +67,8 @@ func (c *Sender) noteCapacity(l *list, r *route.ParcelResult) {
 	switch {
 	case r.IsTaken():
 		l.arrived = l.reported
-	case !r.Unknown && (r.Result == queue.Full || r.Result == queue.Unspecified): // the only refusal below feature level 15
+	case r.Unknown || l.line != nil: // in line, a refusal means only that the message was larger than its place
+	case r.Result == queue.Full || r.Result == queue.Unspecified: // the only refusal below feature level 15
 		c.markFull(l)
 	}
 }
@@ -129,15 +132,16 @@ func (c *Sender) UsePlaces(p peer.Places) {
 	if l.entries.at(0).ticket <= p.Received {
 		p.Count = max(p.Count, 1) // a repetition needs no place
 	}
-	l.lastFullMs = 0
-	if int64(p.Count) < l.line.Messages {
-		c.markFull(l)
-	}
-	if p.Count > 0 {
-		l.places, l.offered, l.line.Round = p.Count, p.Count, 0
-		c.sendWait(l) // so that no new leader answers the request again
-	}
 	c.schedule(&l.reader)
+	if p.Count == 0 {
+		c.markFull(l)
+		return
+	}
+	if int64(p.Count) >= l.line.Messages {
+		l.lastFullMs = 0
+	}
+	l.places, l.offered, l.line.Round = p.Count, p.Count, 0
+	c.sendWait(l) // so that no new leader answers the request again
 }
 
 // updateRequest keeps a list's open request up to date, and makes the next when an offer is used up. The list leaves
@@ -148,7 +152,7 @@ func (c *Sender) updateRequest(l *list) {
 	}
 	isOutdated := l.line.Round != 0 && l.line.Messages != int64(l.countWanted())
 	switch {
-	case l.offered > 0 && l.offered < peer.PlacesMax && l.lastFullMs == 0:
+	case int64(l.offered) >= l.line.Messages && l.offered < peer.PlacesMax:
 		c.leaveLine(l)
 		l.places, l.fullSinceMs = unlimited, 0
 	case l.offered > 0 || isOutdated:
@@ -209,7 +213,8 @@ func (c *Sender) findOverdueLetters(l *list) (overdue []entry) {
 func (c *Sender) findOverdueMoves(l *list) (overdue []entry) {
 	for e := range l.entries.onPaths(l.selectPaths(func(p *path) bool { return p.To != nil })) {
 		x, waited := e.path.source.tracked[e.seq], c.since(e.sinceMs)
-		isRefused := waited >= moveWait && e.waitsOnlyFor(c.isStillFull) && !e.isBeingSent()
+		advances := e.path.lastStored != 0 && c.since(l.progressMs) < moveWait && waited < moveWaitMax
+		isRefused := !advances && waited >= moveWait && e.waitsOnlyFor(c.isStillFull) && !e.isBeingSent()
 		switch {
 		case x == nil:
 		case isRefused && (x.Why == address.Copied || !x.mayBeStored):

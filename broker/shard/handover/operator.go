@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/broker/route/address"
+	"warren/broker/topology/arguments"
 	"warren/internal/sortby"
 	"warren/mq"
 )
@@ -129,14 +130,21 @@ func (c *Sender) DropWaiting(queues map[mq.QueueID]bool, lastOrder uint64) (drop
 	isNamed := func(l *list) bool { return queues[l.queue] && l.isFull() || c.node.View().IsDeleted(l.queue) }
 	for id := range queues {
 		l := c.lists[id]
-		if l == nil || !l.isFull() {
+		if l == nil || l.entries.count == 0 {
+			continue
+		}
+		if !l.isFull() { // its first refusal may be on the way
+			more = more || !l.stalled && l.entries.at(0).order <= lastOrder && c.mayBeFull(id)
 			continue
 		}
 		var selected []entry
 		paths := l.selectPaths(func(p *path) bool { return p.To == nil })
 		for e := range l.entries.onPaths(paths) {
 			switch {
-			case e.order > lastOrder || len(selected) == sliceMax || !e.waitsOnlyFor(isNamed):
+			case e.order > lastOrder || len(selected) == sliceMax:
+				clear(paths)
+			case !e.waitsOnlyFor(isNamed):
+				more = more || e.waitsOnlyFor(func(l *list) bool { return isNamed(l) || !l.isBlocked() })
 				delete(paths, e.path)
 			case c.suspended:
 				return 0, true
@@ -150,10 +158,21 @@ func (c *Sender) DropWaiting(queues map[mq.QueueID]bool, lastOrder uint64) (drop
 			c.giveUp(selected, Dropped)
 			return len(selected), true
 		}
-		for p := range l.paths {
-			isRouting := p.source.pending.count+len(p.source.routing) > 0
-			more = more || isRouting && c.lastOrder < lastOrder
+	}
+	return 0, more || c.lastOrder < lastOrder && c.isRouting()
+}
+
+func (c *Sender) mayBeFull(id mq.QueueID) bool {
+	q := c.node.View().QueueByID(id)
+	return q != nil && arguments.RulesOf(q).Refuse
+}
+
+// isRouting reports whether more messages are about to join the lists.
+func (c *Sender) isRouting() bool {
+	for _, s := range c.sources {
+		if s.pending.count+len(s.routing) > 0 && !c.hasTooManyTickets(s) {
+			return true
 		}
 	}
-	return 0, more
+	return false
 }

@@ -72,7 +72,7 @@ func (c *Sender) finish(e entry) {
 	switch {
 	case e.order <= p.lastStored || p.Narrowed:
 		c.end(e, Arrived)
-	case p.AtLeastOnce || p.To != nil:
+	case p.OutlivesDestinations():
 		e.path = s.unroutedPath(p.Address.Append(nil, nil), p.recorded)
 		s.pending.push(e)
 		c.schedule(&s.reader)

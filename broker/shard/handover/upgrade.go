@@ -34,13 +34,14 @@ func (c *Sender) awaitsResults(l *list) bool {
 
 // holdBackSource reports whether a source must not route now. It then gets another turn when entries leave a list.
 func (c *Sender) holdBackSource(s *source) bool {
-	switch {
-	case c.node.View().Level() >= meta.LevelOrderedHandovers:
-		return false
-	case s.nUnrecorded > 0 && c.sources[s.id] == s:
+	if s.nUnrecorded > 0 && c.sources[s.id] == s { // a source of copies is not in the map
 		return c.holdBackIf(&s.reader, c.mayExceedDedupWindow())
 	}
-	return c.holdBackIf(&s.reader, c.upgrade.routed >= oldBuildBatchesMax*c.limits.window && s.hasBlockedList())
+	return c.holdBackIf(&s.reader, c.hasTooManyTickets(s))
+}
+
+func (c *Sender) hasTooManyTickets(s *source) bool {
+	return c.node.View().Level() < meta.LevelOrderedHandovers && c.upgrade.routed >= oldBuildBatchesMax*c.limits.window && s.hasBlockedList()
 }
 
 // holdBackList is like holdBackSource, for a list.
