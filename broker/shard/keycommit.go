@@ -57,12 +57,3 @@ func (ko *keyOrders) applyCompleted(c queue.Completed) {
 	delete(q.keys.commits.unexamined, c.ID)
 	ko.l.markDirty(q)
 }
-
-// hasPendingCommits reports whether a queue is keyed, and messages of its transactions have not arrived.
-func (l *leader) hasPendingCommits(id mq.QueueID) bool {
-	if staged := l.state.Queue(id.TransactionQueue()); staged == nil || !staged.HasHandovers() {
-		return false
-	}
-	q := l.findQueue(id)
-	return q != nil && q.keys != nil
-}

@@ -34,7 +34,7 @@ const (
 var (
 	// ErrNotLeader is returned if another node leads the group, or may lead it.
 	ErrNotLeader        = errors.New("another node is the leader of the queue's group")
-	errHandoversPending = errors.New("the queue has dead-lettered or moved messages that have not reached their target queues; see warren ctl list_waiting_messages")
+	errHandoversPending = errors.New("the queue has dead-lettered, committed or moved messages that have not reached their target queues; see warren ctl list_waiting_messages")
 	errMoveSuperseded   = errors.New("the queue was deleted, or a later move has begun")
 	errMessageTooLarge  = errors.New("the queue has a message that is too large to move to another group")
 )
@@ -122,7 +122,7 @@ func (rl *relocator) pause(id mq.QueueID) error {
 
 // isHeldByHandovers reports whether a queue has messages that wait for their destination, and keep it from leaving.
 func (rl *relocator) isHeldByHandovers(id mq.QueueID) bool {
-	return rl.l.sender.Blocked(id) > 0 || rl.l.sender.Blocked(id.TransactionQueue()) > 0 && rl.l.hasPendingCommits(id)
+	return rl.l.sender.Blocked(id) > 0 || rl.l.sender.Blocked(id.TransactionQueue()) > 0
 }
 
 // Unpause reverses Pause. A queue that is away stays so until the metadata show the outcome of its move.
@@ -198,7 +198,8 @@ func (rl *relocator) canLeave(id mq.QueueID) bool {
 	if len(rl.l.requests.list(id, moveRequest)) > 0 {
 		return false
 	}
-	if rl.l.hasPendingCommits(id) { // they stay in this group, so the next one could not wait for them
+	staged := rl.state.Queue(id.TransactionQueue())
+	if staged != nil && staged.HasHandovers() { // they stay in this group, so commits in the next one could overtake them
 		return false
 	}
 	q := rl.l.queues[id]

@@ -225,7 +225,6 @@ func TestCommittedMessageWaitsForFullQueue(t *testing.T) {
 	for name, event := range map[string]func(*atomicCluster){
 		"failover":       func(h *atomicCluster) { h.RestoreFromOwnSnapshot(1, h.Nodes[1]); h.SetLeader(1, h.Nodes[1]) },
 		"source deleted": func(h *atomicCluster) { h.s.MustChange(h.T, mq.QueueDelete{Name: "in"}) },
-		"source moved":   func(h *atomicCluster) { h.wantCommitted(h.RelocateQueue(h.T, h.Nodes[0], "in", 2)) },
 		"target moved":   func(h *atomicCluster) { h.wantCommitted(h.RelocateQueue(h.T, h.Nodes[0], "full", 1)) },
 	} {
 		t.Run(name, func(t *testing.T) {
