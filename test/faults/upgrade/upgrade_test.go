@@ -20,6 +20,10 @@ func TestUpgradeFromOlderRevision(t *testing.T) {
 	if oldLevel >= levelStandby {
 		t.Run("primary and standby", func(t *testing.T) { testPairUpgrade(t, oldBinary, oldLevel) })
 	}
+	if oldLevel >= levelHandoverTests {
+		t.Run("stored handovers", func(t *testing.T) { testStoredHandovers(t, oldBinary, oldLevel) })
+		t.Run("handovers under way", func(t *testing.T) { testRollingHandovers(t, oldBinary, oldLevel) })
+	}
 	if ignoresCookie(t, base) {
 		t.Run("previously ignored cookie is adopted", func(t *testing.T) { testCookieAdopted(t, oldBinary) })
 	}

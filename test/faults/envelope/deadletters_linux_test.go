@@ -1,0 +1,183 @@
+package envelope
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/management/api"
+	"warren/test/harness"
+	"warren/test/harness/client"
+)
+
+const (
+	waitingLetters = 1_000_000
+	// letterWindow is the length limit of the full queues, and the number of messages that a client handles at once.
+	letterWindow = 1000
+	healthyQueue = "healthy"
+)
+
+// letterRun is a cluster whose queue "source" dead-letters to its full queues in turn.
+type letterRun struct {
+	*testing.T
+	cluster *harness.Cluster
+	full    []string
+	pids    [3]atomic.Int64
+	peak    atomic.Int64 // of any node's memory, in the current phase
+}
+
+// TestMillionWaitingDeadLetters is run by ./test.sh deadletters.
+func TestMillionWaitingDeadLetters(t *testing.T) {
+	t.Run("beside a healthy destination", func(t *testing.T) {
+		r := startLetterRun(t, "full")
+		r.declareDestination(healthyQueue, "#", nil)
+		r.phase("rejecting", r.rejectAll)
+		r.phase("reading the healthy queue", func() { r.read(healthyQueue, 0, 1) })
+		r.phase("failing over", r.killSourceLeader)
+		r.phase("draining", r.drain)
+	})
+	t.Run("for two queues in turn", func(t *testing.T) {
+		r := startLetterRun(t, "even", "odd")
+		r.phase("rejecting", r.rejectAll)
+		r.phase("failing over", r.killSourceLeader)
+		r.phase("draining", r.drain)
+	})
+}
+
+func startLetterRun(t *testing.T, full ...string) *letterRun {
+	r := &letterRun{T: t, full: full}
+	r.cluster = harness.New(t, len(r.pids), "--disk-ballast", "1MiB")
+	for i := range r.pids {
+		r.cluster.Node(i + 1).Env(fmt.Sprint("WARREN_TOTAL_MEMORY=", memoryLimit))
+		r.startNode(i + 1)
+	}
+	r.cluster.WaitReady()
+	var watcher sync.WaitGroup
+	watcher.Go(func() { r.watchMemory(t.Context()) })
+	t.Cleanup(watcher.Wait)
+	ch := r.channel()
+	_, err := ch.QueueDeclare("source", true, false, false, false, amqp091.Table{"x-dead-letter-exchange": "amq.topic", "x-dead-letter-strategy": "at-least-once"})
+	r.must(err)
+	r.must(ch.QueueBind("source", "", "amq.fanout", false, nil))
+	for _, queue := range full {
+		r.declareDestination(queue, queue, amqp091.Table{"x-max-length": int32(letterWindow), "x-overflow": "reject-publish"})
+	}
+	return r
+}
+
+func (r *letterRun) must(err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r *letterRun) channel() *amqp091.Channel { return client.Channel(r, r.cluster.Node(1).URL()) }
+
+func (r *letterRun) startNode(i int) {
+	r.cluster.Node(i).Start()
+	r.pids[i-1].Store(int64(r.cluster.Node(i).PID()))
+}
+
+func (r *letterRun) declareDestination(queue, key string, args amqp091.Table) {
+	ch := client.Channel(r, r.cluster.Node(2).URL()) // so that another node leads it
+	_, err := ch.QueueDeclare(queue, true, false, false, false, args)
+	r.must(err)
+	r.must(ch.QueueBind(queue, key, "amq.topic", false, nil))
+}
+
+func (r *letterRun) watchMemory(ctx context.Context) {
+	for sleep(ctx, memoryPeriod) {
+		for i := range r.pids {
+			r.peak.Store(max(r.peak.Load(), harness.Memory(int(r.pids[i].Load()), "RssAnon")))
+		}
+	}
+}
+
+func (r *letterRun) phase(name string, run func()) {
+	start := time.Now()
+	run()
+	peak := r.peak.Swap(0)
+	r.Logf("%s: %.0f s, %d MiB", name, time.Since(start).Seconds(), peak>>20)
+	if peak > memoryLimit {
+		r.Errorf("while %s, a node used more than %d MiB", name, memoryLimit>>20)
+	}
+}
+
+func (r *letterRun) consume(ch *amqp091.Channel, queue string) <-chan amqp091.Delivery {
+	r.must(ch.Qos(2*letterWindow, 0, false))
+	deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
+	r.must(err)
+	return deliveries
+}
+
+// receiveWindow requires letterWindow messages whose numbers rise by step, and returns the last one.
+func (r *letterRun) receiveWindow(deliveries <-chan amqp091.Delivery, first, step int) (d amqp091.Delivery) {
+	timeout := time.After(harness.WaitTimeout)
+	for i := range letterWindow {
+		want := strconv.Itoa(first + i*step)
+		select {
+		case d = <-deliveries:
+		case <-timeout:
+			r.Fatalf("message %s did not arrive; the memory has peaked at %d MiB", want, r.peak.Load()>>20)
+		}
+		if string(d.Body) != want {
+			r.Fatalf("got message %q in place of %s", d.Body, want)
+		}
+	}
+	return d
+}
+
+func (r *letterRun) rejectAll() {
+	publisher, deliveries := r.channel(), r.consume(r.channel(), "source")
+	for first := 0; first < waitingLetters; first += letterWindow {
+		for n := first; n < first+letterWindow; n++ {
+			r.must(publisher.Publish("amq.fanout", r.full[n%len(r.full)], false, false, amqp091.Publishing{Body: []byte(strconv.Itoa(n))}))
+		}
+		r.must(r.receiveWindow(deliveries, first, 1).Nack(true, false))
+	}
+	r.awaitAllWaiting(1)
+}
+
+func (r *letterRun) awaitAllWaiting(node int) {
+	r.cluster.Node(node).AwaitWaitingMessages(waitingLetters - len(r.full)*letterWindow)
+}
+
+func (r *letterRun) killSourceLeader() {
+	leader := r.cluster.Leader(1, "source")
+	r.pids[leader-1].Store(0)
+	r.cluster.Node(leader).Kill()
+	r.awaitAllWaiting(leader%len(r.pids) + 1)
+	r.startNode(leader)
+	r.cluster.WaitReady()
+}
+
+// read consumes all messages of a queue, whose numbers rise by step.
+func (r *letterRun) read(queue string, first, step int) {
+	ch := r.channel()
+	deliveries := r.consume(ch, queue)
+	for n := first; n < waitingLetters; n += letterWindow * step {
+		r.must(r.receiveWindow(deliveries, n, step).Ack(true))
+	}
+	r.must(ch.Close())
+}
+
+// drain reads one full queue after the other, so that the first must not wait for the second. No message may remain.
+func (r *letterRun) drain() {
+	for i, queue := range r.full {
+		r.read(queue, i, len(r.full))
+	}
+	var queues []api.Queue
+	harness.Await(r, "all queues are empty", func() bool {
+		status, err := r.cluster.Status(1)
+		queues = status.Queues
+		return err == nil && !slices.ContainsFunc(queues, func(q api.Queue) bool { return q.Ready+q.Unacked > 0 })
+	}, func() string { return fmt.Sprintf("%+v", queues) })
+}
