@@ -94,6 +94,8 @@ simulate.queue = TestSchedules
 simulate.amqp10 = TestAMQP10Schedules
 ## a short script for each promise of the manual
 simulate.promises = TestPromiseSchedules
+## dead letters, delays and transactions with several destinations
+simulate.handovers = TestHandoverSchedules
 ## shovels, federation and migrations between two clusters
 simulate.links = TestLinkSchedules
 ## MQTT sessions, wills and retained messages

@@ -52,12 +52,13 @@ section long manual 'the shell recipes of the manual and its programs for delays
 section long upgrades 'rolling upgrades from older releases'
 section long migrate 'warren migrate between two Warren clusters, with cut connections and killed nodes'
 section long links 'shovels between real nodes and ActiveMQ Artemis, with killed nodes'
+section long deadletters 'a million dead letters wait for full queues, on nodes of 256 MiB'
 section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
 section long haproxy 'pika behind the shipped HAProxy configuration, while one node is ill (needs root)'
 section long chaos 'real nodes that are killed, frozen and restarted'
 section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
 section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
-section long seeds 'the model checker: 750 seeds, and some with the race detector'
+section long seeds 'the model checker: 810 seeds, and some with the race detector'
 
 section nightly slowrace 'unit tests at full size, with the race detector'
 section nightly transfer '100 000 messages through warren consume and warren publish'
@@ -405,6 +406,8 @@ section_links() {
 	ARTEMIS_HOME=$home process_test -timeout 10m ./test/faults/links
 }
 
+section_deadletters() { process_test -timeout 30m -run TestMillionWaitingDeadLetters ./test/faults/envelope; }
+
 section_envelope() { SEED=1 TIME=2m LOADS='' LOAD='' OLD='' process_test -timeout 30m -run TestLoads ./test/faults/envelope; }
 
 section_haproxy() {
@@ -474,7 +477,7 @@ section_loads() {
 
 # The first seed is derived from the date, so that each night covers different schedules.
 section_search() {
-	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v test/sim -test.run 'Test(AMQP10|Link|MQTT|Promise|Standby|Stream)?Schedules'
+	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v test/sim -test.run 'Test(AMQP10|Handover|Link|MQTT|Promise|Standby|Stream)?Schedules'
 }
 
 section_differential() { SEED=${SEED:-$(date +%y%m%d)0000} pytest_in test/compat/differential --capture=no; }

@@ -46,7 +46,7 @@ func (s *publisherShare) usePlace() { s.kept, s.holdsUpAt = max(0, s.kept-1), ti
 func (s *publisherShare) reserve(free *capacity, nextBytes int64) {
 	rest := *free
 	reserved := rest.reserveUpTo(s.kept, free.limits.handoverBytes(s.bodyBytes)) // the limit may have fallen
-	if reserved < s.kept { // smaller messages must not take the start of a place
+	if reserved < s.kept {                                                       // smaller messages must not take the start of a place
 		rest.bytes = min(rest.bytes, 0)
 	}
 	switch {

@@ -37,6 +37,7 @@ func TestModelAgainstRabbitMQ(t *testing.T) {
 	broker := rabbitMQ(strings.Split(nodes, ","))
 	traits := model.Broker{
 		Latency: time.Second, ReordersRequests: true, ReordersReturns: true, HeaderBytes: 500, FailsAtDeletions: true, CachesPermissions: true,
+		BlocksDeadLetters: true,
 	}
 	firstSeed := envNumber(t, "SEED", 1)
 	for seed := firstSeed; seed < firstSeed+envNumber(t, "SCHEDULES", 20); seed++ {

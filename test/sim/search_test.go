@@ -34,6 +34,8 @@ func TestAMQP10Schedules(t *testing.T) { searchSeeds(t, seeds.AMQP10) }
 
 func TestPromiseSchedules(t *testing.T) { searchSeeds(t, seeds.Promises) }
 
+func TestHandoverSchedules(t *testing.T) { searchSeeds(t, seeds.Handover) }
+
 func TestMQTTSchedules(t *testing.T) { searchSeeds(t, seeds.MQTT) }
 
 func TestStandbySchedules(t *testing.T) { searchSeeds(t, seeds.Standby) }
@@ -48,6 +50,7 @@ func generators() map[seeds.Workload]func(seed uint64) *schedule.Schedule {
 		seeds.Queue:    schedule.Default,
 		seeds.AMQP10:   schedule.WithAMQP10,
 		seeds.Promises: schedule.Promises,
+		seeds.Handover: schedule.Handovers,
 		seeds.MQTT:     schedule.WithMQTT,
 		seeds.Standby:  schedule.WithStandby,
 		seeds.Link:     func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Link) },

@@ -24,6 +24,7 @@ var (
 	Queue    = Workload{Test: "TestSchedules", Name: "queue", ci: 6, all: 310}
 	AMQP10   = Workload{Test: "TestAMQP10Schedules", Name: "amqp10", faultPrefix: "amqp10-", ci: 1, all: 60}
 	Promises = Workload{Test: "TestPromiseSchedules", Name: "promises", faultPrefix: "promise-", ci: 80, all: 150}
+	Handover = Workload{Test: "TestHandoverSchedules", Name: "handovers", faultPrefix: "handover-", ci: 10, all: 60}
 	Link     = Workload{Test: "TestLinkSchedules", Name: "links", faultPrefix: "link-", ci: 1, all: 56}
 	MQTT     = Workload{Test: "TestMQTTSchedules", Name: "mqtt", faultPrefix: "mqtt-", ci: 1, all: 50}
 	Stream   = Workload{Test: "TestStreamSchedules", Name: "streams", faultPrefix: "stream-", ci: 1, all: 24}
@@ -32,7 +33,7 @@ var (
 
 // WorkloadOf returns the workload that is meant to detect a planted fault.
 func WorkloadOf(fault string) Workload {
-	for _, w := range []Workload{AMQP10, Promises, Link, MQTT, Stream, Standby} {
+	for _, w := range []Workload{AMQP10, Promises, Handover, Link, MQTT, Stream, Standby} {
 		if strings.HasPrefix(fault, w.faultPrefix) {
 			return w
 		}

@@ -14,7 +14,7 @@ type handover struct {
 	message
 	remaining int // the destinations that lack it
 	arrived   func()
-	reroute   func() // called instead if all destinations are deleted first; may be nil
+	orphaned  func() // called instead if all destinations are deleted first; may be nil
 	dropped   func() // called instead if an operator drops it
 }
 
@@ -57,6 +57,7 @@ func (b *broker) publish(m *history.Message) (accepted bool) {
 	}
 	accepted = true
 	for _, q := range b.routePublished(m) {
+		q.askForShare(m)
 		stored := len(q.line) == 0 && q.offer(&message{Message: m})
 		b.endIf(m.From < q.lineMovesUntil && (stored || q.has("x-max-length-bytes"))) // it may take a spare place first
 		accepted = accepted && stored
@@ -81,12 +82,7 @@ func (q *queue) neverFits(m *history.Message) bool {
 func handOver(m message, destinations []*queue, arrived func()) *handover {
 	h := &handover{message: m, remaining: len(destinations), arrived: arrived, dropped: arrived}
 	for _, q := range destinations {
-		if q.neverFits(m.Message) {
-			q.hasOversized = true
-			q.endIf(slices.ContainsFunc(destinations, func(other *queue) bool { return other != q && other.refuses(&m) })) // it is in no line
-		} else {
-			q.line = append(q.line, h)
-		}
+		q.line = append(q.line, h)
 	}
 	if len(destinations) == 0 {
 		arrived()
@@ -94,7 +90,7 @@ func handOver(m message, destinations []*queue, arrived func()) *handover {
 	return h
 }
 
-// deleteWithLine deletes a queue. Its expired messages become dead letters, and its line is routed again.
+// deleteWithLine deletes a queue. Its expired messages become dead letters, and its line ends.
 func (q *queue) deleteWithLine() {
 	for _, m := range q.ready() {
 		if m.expired {
@@ -102,28 +98,31 @@ func (q *queue) deleteWithLine() {
 		}
 	}
 	delete(q.queues, q.declaration.Queue)
-	q.endIf(q.hasOversized)
 	for _, h := range q.line {
 		h.remaining--
 		switch {
 		case h.remaining > 0:
-		case h.reroute != nil:
-			h.reroute()
+		case h.orphaned != nil:
+			h.orphaned()
 		default:
 			h.arrived()
 		}
 	}
 }
 
-// routeOnward hands a message over to the queues of an exchange, and again if they are all deleted first.
+// routeOnward hands a message over to the queues of an exchange. If they are all deleted first, only an at-least-once
+// dead letter is routed again.
 func (b *broker) routeOnward(m message, exchange, key string, ended func(removal string)) {
 	h := handOver(m, b.route(exchange, key), func() { ended("dead_lettered") })
-	h.reroute, h.dropped = func() { b.routeOnward(m, exchange, key, ended) }, func() { ended("purged") }
+	h.dropped = func() { ended("purged") }
+	h.orphaned = func() { ended("dead_letter_unroutable") }
+	if m.atLeastOnce {
+		h.orphaned = func() { b.routeOnward(m, exchange, key, ended) }
+	}
 }
 
 // dropWaiting drops the messages that wait only for this queue.
 func (q *queue) dropWaiting() {
-	q.endIf(q.hasOversized)
 	q.line = slices.DeleteFunc(q.line, func(h *handover) bool {
 		if h.remaining == 1 {
 			h.dropped()
@@ -135,14 +134,20 @@ func (q *queue) dropWaiting() {
 // admitFromLine gives a free place to the oldest waiting message, and reports whether it did.
 func (q *queue) admitFromLine() bool {
 	if len(q.line) == 0 {
+		q.share = publisherShare{}
 		return false
 	}
 	h := q.line[0]
-	if !q.offer(new(h.message)) && q.args()["x-overflow"] == "reject-publish" {
+	entersAlone := q.neverFits(h.Message) && len(q.unheld()) == 0
+	if entersAlone {
+		q.enqueue(new(h.message))
+	} else if !q.offer(new(h.message)) && q.args()["x-overflow"] == "reject-publish" {
 		return false
 	}
+	q.endIf(q.mayKeepPlaces())
+	q.earnShare()
 	q.lineMovesUntil = q.current.To
-	q.line, h.remaining, h.reroute = q.line[1:], h.remaining-1, nil
+	q.line, h.remaining, h.orphaned = q.line[1:], h.remaining-1, nil
 	if h.remaining == 0 {
 		h.arrived()
 	}
@@ -156,17 +161,18 @@ func (q *queue) deadLetter(m *message, reason string) {
 	if reason == "expired" {
 		expired = 1
 	}
+	atLeastOnce := q.args()["x-dead-letter-strategy"] == "at-least-once"
 	q.take(m)
 	switch {
 	case !hasExchange:
 		q.removals[strings.Replace(reason, "maxlen", "max_length", 1)]++
 	case len(destinations) > 0:
 		q.expiredLetters += expired
-		q.routeOnward(message{Message: m.Message, death: reason}, exchange, key, func(removal string) {
+		q.routeOnward(message{Message: m.Message, death: reason, atLeastOnce: atLeastOnce}, exchange, key, func(removal string) {
 			q.expiredLetters -= expired
 			q.removals[removal]++
 		})
-	case q.args()["x-dead-letter-strategy"] == "at-least-once":
+	case atLeastOnce:
 		q.expiredLetters, q.hasUnroutableLetters = q.expiredLetters+expired, true
 	default:
 		q.removals["dead_letter_unroutable"]++

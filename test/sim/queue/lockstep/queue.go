@@ -19,7 +19,7 @@ type queue struct {
 	consumers      []*consumer
 	active         *consumer // the single active consumer; nil while the broker may choose it
 	line           []*handover
-	hasOversized   bool           // a handover that never fits waits outside the line
+	share          publisherShare
 	lineMovesUntil history.Time   // the end of the event in which the line last got a place
 	removals       map[string]int // by reason
 
@@ -31,6 +31,8 @@ type message struct {
 	death    string            // the reason for which it was last dead-lettered
 	delivery *history.Delivery // nil unless a client holds it
 	failures int
+
+	atLeastOnce bool // the strategy by which it was last dead-lettered
 
 	recalled       []*history.Delivery // those that have timed out
 	lateSettlement ops.Settlement      // applies if the current delivery times out too

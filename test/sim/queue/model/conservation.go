@@ -131,12 +131,16 @@ func (mc *messageChecker) mayBeRefused(s *stay) bool {
 	if s.parent == nil {
 		return mc.mayBeDeduplicated(s)
 	}
-	// A message that never fits into the queue waits forever, and a dead letter is dropped if it has waited for
+	// A message waits forever for a queue with a limit of 0, and a dead letter is dropped if it has waited for
 	// long among too many others.
+	neededBytes := 1 // a message above the byte limit enters an empty queue
+	if mc.broker.BlocksDeadLetters {
+		neededBytes = s.message.Bytes + mc.broker.HeaderBytes
+	}
 	mayBeOverdue := slices.ContainsFunc(mc.Requests, func(r *history.Request) bool { return r.To >= s.arrival.From+mc.broker.DeadLetterWait })
 	full := slices.ContainsFunc(mc.settingsOf(s, s.arrival), func(x setting) bool {
 		waiting := len(mc.staysByQueue[s.name])
-		return x.rejectsPublishes() && (x.exceededBy(1, s.message.Bytes+mc.broker.HeaderBytes) || s.droppable && mayBeOverdue && (waiting > mc.broker.WaitingDeadLettersMax || mc.truncated))
+		return x.rejectsPublishes() && (x.exceededBy(1, neededBytes) || s.droppable && mayBeOverdue && (waiting > mc.broker.WaitingDeadLettersMax || mc.truncated))
 	})
 	dropped := slices.ContainsFunc(mc.requestsDuring(s.arrival, ops.DropWaiting), func(r *history.Request) bool { return r.Queue == s.name })
 	return full || dropped || mc.mayStayFull(s.name) || mc.mayBeDeduplicated(s)

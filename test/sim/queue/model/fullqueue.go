@@ -1,7 +1,9 @@
 package model
 
 import (
+	"math"
 	"slices"
+	"time"
 
 	"warren/test/sim/queue/history"
 	"warren/test/sim/queue/ops"
@@ -32,6 +34,12 @@ func (m *model) checkAdmissions(queue string, periods []readyPeriod) {
 	}
 }
 
+// isNacked reports whether a message for a single queue got a basic.nack.
+func isNacked(x *history.Message) bool {
+	nacked := x.Outcome == history.Unknown && !x.Channel.Transactional && x.Channel.AMQP10 == "" && x.Channel.Ending == history.Open
+	return nacked && x.Exchange+x.CC+x.BCC == ""
+}
+
 // checkRefusals checks that a queue refuses a message only if it may be full.
 func (m *model) checkRefusals(queue string) {
 	if !m.mayHaveSetting(queue, allTime(), setting.rejectsPublishes) {
@@ -39,8 +47,7 @@ func (m *model) checkRefusals(queue string) {
 	}
 	for _, s := range m.staysByQueue[queue] {
 		x := s.message
-		nacked := x.Outcome == history.Unknown && !x.Channel.Transactional && x.Channel.AMQP10 == "" && x.Channel.Ending == history.Open
-		if s.parent != nil || !nacked || x.Exchange+x.CC+x.BCC != "" || m.lacksStays() || m.mayHoldDeadLetters[queue] ||
+		if s.parent != nil || !isNacked(x) || m.lacksStays() || m.mayHoldDeadLetters[queue] ||
 			!m.faults.undisturbed(span{From: -never, To: x.To}) || !m.isSameQueue(queue, x.Span) {
 			continue
 		}
@@ -56,7 +63,7 @@ func (m *model) checkRefusals(queue string) {
 	}
 }
 
-// mayBeTooLarge reports whether a message may exceed the byte limit of some queue. It then waits outside the line.
+// mayBeTooLarge reports whether a message may exceed the byte limit of some queue.
 func (m *model) mayBeTooLarge(message *history.Message) bool {
 	for queue := range m.settings {
 		if m.mayHaveSetting(queue, allTime(), func(x setting) bool { return x.rejectsPublishes() && x.exceededBy(0, message.Bytes) }) {
@@ -66,23 +73,11 @@ func (m *model) mayBeTooLarge(message *history.Message) bool {
 	return false
 }
 
-// waitsFrom returns the time by which a dead letter, a delayed message or a message of an atomic transaction has
-// arrived or waits in line. It returns never for other stays.
-func (m *model) waitsFrom(s *stay) timestamp {
-	begins := never
-	switch reject, t := m.causingReject(s), m.transactionOf[s.message]; {
-	case !s.required || s.cause != nil || m.mayBeTooLarge(s.message):
-	case reject != nil:
-		begins = reject.settlementDeadline
-	case s.parent == nil && t != nil:
-		begins = t.Commit.From
-	case s.parent != nil && s.parent.exchangeType == delayedExchange && s.parent.parent == nil:
-		begins = s.parent.arrival.To + milliseconds(s.message.DelayMs) + m.faults.clockError()
-	}
-	return m.faults.deadlineAfter(begins, handoverTime+m.partsTimeUntil(begins))
-}
+// A full queue keeps places for refused publishers. If those places alone hold up the waiting messages, it does so for
+// a time between these two.
+const keptPlacesMin, keptPlacesMax = time.Second, 1500 * time.Millisecond
 
-// checkLines checks that the messages that wait for a full queue get its free places.
+// checkLines checks that the messages that wait for a full queue share its free places with its publishers.
 func (m *model) checkLines() {
 	for _, queue := range sortedKeys(m.staysByQueue) {
 		limit := 0
@@ -98,25 +93,21 @@ func (m *model) checkLines() {
 				m.checkWaiting(readyPeriod{s, nil, m.deliveries[s.location][0]}, limit)
 			}
 		}
+		m.checkPublishersShare(queue, limit)
 	}
 }
 
-// checkWaiting bounds the later publishes that overtake a waiting message. Those that find a place beside it may
-// do so, which are fewer than the queue's limit. It also checks that the queue does not stay empty meanwhile.
+// checkWaiting checks that a waiting message does not starve, and that the queue does not stay empty meanwhile.
 func (m *model) checkWaiting(w readyPeriod, limit int) {
-	waits := span{From: m.waitsFrom(w.stay), To: w.next.earliestDispatch}
+	waits := span{From: m.routedBy(w.stay), To: w.next.earliestDispatch}
 	if waits.Empty() || !w.isFirstDispatch() || !m.faults.keepsLeaders(waits) || !m.isSameQueue(w.name, span{From: w.arrival.From, To: waits.To}) ||
 		m.mayBeMoving(w, allTime()) || m.mayHaveUnobservedDelivery(w.name, span{From: w.arrival.From, To: waits.To - 1}) {
 		return
 	}
-	overtakers := 0
-	for _, s := range m.staysByQueue[w.name] {
-		if s.parent == nil && m.transactionOf[s.message] == nil && m.hasSingleCopy(s.location) && s.arrival.From > waits.From && m.firstDeliveryTime(s) < waits.To {
-			overtakers++
-		}
-	}
-	if overtakers >= limit {
-		m.addViolation(Order, "%v waited from %v, and was overtaken by %d later publishes", w.location, waits.From, overtakers)
+	m.checkOvertakers(w, waits, limit)
+	emptyMax := enforcementTime
+	if m.countRefusals(w.name, waits.To) > 0 {
+		emptyMax += keptPlacesMax
 	}
 	freedAt := waits.From
 	for _, r := range m.requestsDuring(waits, ops.Get, ops.Purge, ops.ForcePurge) {
@@ -124,10 +115,99 @@ func (m *model) checkWaiting(w readyPeriod, limit int) {
 		case r.Queue != w.name:
 		case !r.Empty:
 			freedAt = r.To
-		case r.From > m.faults.deadlineAfter(freedAt, enforcementTime) && r.To < waits.To && !m.mayWithhold(r) && m.holdsOnlyReady(w.name):
+		case r.From > m.faults.deadlineAfter(freedAt, emptyMax) && r.To < waits.To && !m.mayWithhold(r) && m.holdsOnlyReady(w.name):
 			m.addViolation(Progress, "%v still waited at %v, although the queue was empty", w.location, r.From)
 		}
 	}
+}
+
+// mayBeNacked reports whether the stay is that of a publish, which a full queue refuses instead of letting it wait.
+func (m *model) mayBeNacked(s *stay) bool {
+	return s.parent == nil && m.transactionOf[s.message] == nil
+}
+
+// countRefusals bounds the publishes that a queue has refused by t.
+func (m *model) countRefusals(queue string, t timestamp) (n int) {
+	for _, s := range m.staysByQueue[queue] {
+		if m.mayBeNacked(s) && s.message.Outcome != history.Done && s.arrival.From < t {
+			n++
+		}
+	}
+	return n
+}
+
+// checkOvertakers bounds the later publishes that overtake a waiting message. Those that find a place beside it may
+// do so, which are fewer than the queue's limit. After a refusal, publishers also have the places that were kept
+// already, and earn one for each waiting message that enters.
+func (m *model) checkOvertakers(w readyPeriod, waits span, limit int) {
+	overtakers, earned := 0, 0
+	for _, s := range m.staysByQueue[w.name] {
+		deliveredAt := m.firstDeliveryTime(s)
+		mayEnterMeanwhile := !m.hasSingleCopy(s.location) || deliveredAt == never || waits.From < deliveredAt && deliveredAt < waits.To
+		switch {
+		case !m.mayBeNacked(s) && mayEnterMeanwhile:
+			earned++
+		case m.mayBeNacked(s) && m.hasSingleCopy(s.location) && s.arrival.From > waits.From && deliveredAt < waits.To:
+			overtakers++
+		}
+	}
+	permitted := limit - 1
+	if m.countRefusals(w.name, waits.To) > 0 {
+		permitted += max(1, limit/2) + earned
+	}
+	if overtakers > permitted {
+		m.addViolation(Order, "%v waited from %v, and was overtaken by %d later publishes", w.location, waits.From, overtakers)
+	}
+}
+
+// checkPublishersShare checks that a queue does not give all its free places to waiting messages, while it refuses a
+// publisher that keeps trying. As many places as its limit may have been offered to them before the first refusal.
+func (m *model) checkPublishersShare(queue string, limit int) {
+	hasOtherLimit := func(x setting) bool { return x.exceededBy(limit, math.MaxInt) }
+	if m.broker.BlocksDeadLetters || m.lacksStays() || !m.holdsOnlyReady(queue) || m.mayHaveSetting(queue, allTime(), hasOtherLimit) {
+		return
+	}
+	var refusals []*history.Message // without an accepted publish or a long pause between them
+	for _, s := range m.staysByQueue[queue] {
+		if !m.mayBeNacked(s) {
+			continue
+		}
+		x := s.message
+		if !isNacked(x) || len(refusals) > 0 && x.To > refusals[len(refusals)-1].From+keptPlacesMin {
+			refusals = nil
+			continue
+		}
+		refusals = append(refusals, x)
+		during := span{From: refusals[0].To, To: x.From}
+		if !m.removesPromptly(span{From: during.From, To: x.To}) || !m.isSameQueue(queue, during) {
+			refusals = nil
+			continue
+		}
+		freed := m.countFreedPlaces(queue, during)
+		if freed > limit+2 {
+			m.addViolation(Progress, "%s refused all %d publishes from %v to %v, although %d places became free", queue, len(refusals), during.From, during.To, freed)
+			return
+		}
+	}
+}
+
+// countFreedPlaces counts the messages that basic.get has taken from a queue during a span. It returns 0 if returned
+// messages may have taken their places.
+func (m *model) countFreedPlaces(queue string, during span) (n int) {
+	if m.mayHaveUnobservedDelivery(queue, span{To: during.To}) {
+		return 0
+	}
+	for _, s := range m.staysByQueue[queue] {
+		for _, d := range m.deliveries[s.location] {
+			if d.earliestRequeue < during.To {
+				return 0
+			}
+			if m.hasSingleCopy(s.location) && during.From < d.earliestDispatch && d.At < during.To {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // holdsOnlyReady reports whether only ready messages take a queue's places, and only clients free them.

@@ -34,6 +34,9 @@ type Broker struct {
 	ReordersRequests bool
 	// ReordersReturns is set if a quorum queue requeues messages in the order in which they were returned.
 	ReordersReturns bool
+	// BlocksDeadLetters is set if a queue never accepts a dead letter above its byte limit, and a full queue may
+	// delay the dead letters for others.
+	BlocksDeadLetters bool
 	// HeaderBytes bounds the bytes that a length limit counts for a message besides its body.
 	HeaderBytes int
 	// FailsAtDeletions is set if a request that races with the deletion of a queue or an exchange may close
@@ -131,6 +134,7 @@ func Check(h *history.History, b Broker) []Violation {
 	m.checkOrder()
 	m.checkObligations()
 	m.checkTimeouts()
+	m.checkHandovers()
 	m.checkLines()
 	m.checkDeliveryControls()
 	m.checkDepths()

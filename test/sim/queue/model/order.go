@@ -2,7 +2,6 @@ package model
 
 import (
 	"slices"
-	"time"
 
 	"warren/test/sim/queue/history"
 	"warren/test/sim/queue/ops"
@@ -15,13 +14,12 @@ type readyPeriod struct {
 	previous, next *delivery
 }
 
-// checkOrder checks the delivery order of published messages and of messages that were dead-lettered by a
-// reject. It considers only messages with a single copy in their queue, because a later delivery then proves
-// that the message was still in the queue.
+// checkOrder checks the delivery order of published messages and of handovers. It considers only messages with a
+// single copy in their queue, because a later delivery then proves that the message was still in the queue.
 func (m *model) checkOrder() {
 	for _, queue := range sortedKeys(m.staysByQueue) {
 		orderedStays := slices.DeleteFunc(slices.Clone(m.staysByQueue[queue]), func(s *stay) bool {
-			return !m.hasSingleCopy(s.location) || (s.parent != nil || m.outcomeOf(s.message) != history.Done) && m.causingReject(s) == nil
+			return !m.hasSingleCopy(s.location) || !m.isConfirmed(s) && !m.isRoutedAtOnce(s)
 		})
 		for _, s := range orderedStays {
 			var previous *delivery
@@ -84,11 +82,11 @@ func (m *model) findOvertaker(w readyPeriod, orderedStays []*stay) *delivery {
 	}
 	priorities := m.mayHaveSetting(w.name, allTime(), setting.hasPriorities)
 	for _, later := range orderedStays {
-		if !m.entersBefore(w.stay, later) || priorities && w.message.Priority != later.message.Priority {
+		if priorities && w.message.Priority != later.message.Priority {
 			continue
 		}
 		for _, d := range m.deliveries[later.location] {
-			if !d.precedes(w.next) || m.mayBeRequeuedUnsent(w, d.At) || m.mayBeMoving(w, span{From: d.earliestDispatch, To: d.At}) {
+			if !d.precedes(w.next) || !m.entersBefore(w.stay, later) || m.mayBeRequeuedUnsent(w, d.At) || m.mayBeMoving(w, span{From: d.earliestDispatch, To: d.At}) {
 				continue
 			}
 			if w.isFirstDispatch() || m.isReadyFor(w, d.channel, d.earliestDispatch) || m.hadSoleConsumer(w, d) {
@@ -103,50 +101,9 @@ func (m *model) findOvertaker(w readyPeriod, orderedStays []*stay) *delivery {
 func (m *model) entersBefore(s, later *stay) bool {
 	if s.parent == nil && later.parent == nil {
 		a, b := s.message, later.message
-		return s.arrival.To != never && a.To < b.From || a.Channel == b.Channel && a.ID < b.ID
+		return s.arrival.To != never && a.To < b.From || a.Channel == b.Channel && a.ID < b.ID || m.commitsBefore(s, later)
 	}
-	a, b := m.causingReject(s), m.causingReject(later)
-	if a == nil || b == nil || s.parent.name != later.parent.name || a.channel != b.channel || a.SettledAt >= b.SettledAt {
-		return false
-	}
-	// A dead letter that meets a queue being deleted waits, and may reach its successor after later ones.
-	during := span{From: a.SettledAt, To: min(later.arrival.To, m.firstDeliveryTime(later))}
-	return m.faults.keepsLeaders(during) && !m.queues[s.name].hasDeletionDuring(during) && !m.mayWaitApart(s, later, during)
-}
-
-// unavailableAfter is how long a queue may delay a dead letter before the broker considers it unavailable.
-const unavailableAfter = 500 * time.Millisecond
-
-// mayWaitApart reports whether two dead letters have different destinations while a slow move makes a queue
-// unavailable. One of them may then wait without the other, until the backlog is sent (docs/develop/guarantees.md).
-func (m *model) mayWaitApart(a, b *stay, during span) bool {
-	during.From -= recoveryTime
-	isSlow := func(r *history.Request) bool { return r.To-r.From >= unavailableAfter }
-	return slices.ContainsFunc(m.requestsDuring(during, ops.MoveQueue), isSlow) && !slices.Equal(m.destinationsWith(a), m.destinationsWith(b))
-}
-
-// destinationsWith returns the queues that may get a dead letter together with the queue of its stay.
-func (m *model) destinationsWith(s *stay) []string {
-	return slices.DeleteFunc(sortedKeys(m.staysByQueue), func(queue string) bool {
-		return len(m.stays[location{s.location.message, queue, s.location.header}]) == 0
-	})
-}
-
-// causingReject returns the delivery whose reject has certainly caused the stay, or nil. It also returns nil if the
-// dead letter may have waited outside a line, such as for a route.
-func (m *model) causingReject(s *stay) *delivery {
-	if s.parent == nil || s.parent.exchangeType != "" || s.cause != nil || !m.hasSingleCopy(s.parent.location) {
-		return nil
-	}
-	if s.arrival.To == never && (!s.required || m.mayBeTooLarge(s.message) || len(m.stays[s.location]) > 1) {
-		return nil
-	}
-	for _, d := range m.deliveries[s.parent.location] {
-		if d.settlementCertain && d.Settlement == ops.Reject && !d.channel.Transactional {
-			return d
-		}
-	}
-	return nil
+	return s.parent != nil && later.parent != nil && m.leavesBefore(s, later)
 }
 
 // isFirstDispatch reports whether the message has not been dispatched before.

@@ -156,6 +156,9 @@ func (m *model) findStays() {
 // mayBeRoutedAgain reports whether a queue may accept or dead-letter a message from another queue, and be
 // deleted before the sender learns the result. The sender then routes it again (docs/develop/guarantees.md).
 func (m *model) mayBeRoutedAgain(s *stay) bool {
+	if s.isRoutedOnce() {
+		return false
+	}
 	if m.resentAfterFailover(s) {
 		return true
 	}
@@ -167,7 +170,7 @@ func (m *model) mayBeRoutedAgain(s *stay) bool {
 // deletion of its destination, and its sender may have failed over meanwhile.
 func (m *model) resentAfterFailover(s *stay) bool {
 	deliveries := m.deliveries[s.location]
-	if s.parent == nil || s.droppable || s.cause != nil && s.cause.Op != ops.MoveMessages || len(deliveries) < 2 {
+	if s.parent == nil || s.cause != nil && s.cause.Op != ops.MoveMessages || len(deliveries) < 2 {
 		return false
 	}
 	between := span{From: deliveries[0].earliestDispatch, To: deliveries[len(deliveries)-1].At}
