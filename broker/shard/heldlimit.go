@@ -41,9 +41,15 @@ func (hl *heldLimits) charge(q *leaderQueue, messages int) {
 	hl.budget.Account(budget.Unacknowledged).Adjust(&q.held.chargedBytes, bytes)
 }
 
+// chargeDelivered charges the messages that consumers hold. A withdrawn one, such as a dead letter that waits for its
+// destination, has no such record, and a lower prefetch would not release it.
+func (hl *heldLimits) chargeDelivered(q *leaderQueue) {
+	hl.charge(q, q.dispatcher.Unacked()-q.dispatcher.Withdrawn())
+}
+
 // update gives a queue's consumers the limit that the node's memory allows now.
 func (hl *heldLimits) update(q *leaderQueue, st *queue.Queue) {
-	hl.charge(q, q.dispatcher.Unacked())
+	hl.chargeDelivered(q)
 	limit := hl.currentLimit()
 	q.dispatcher.LimitHeld(limit)
 	if st.Count() <= uint64(limit) || q.dispatcher.Consumers() == 0 || q.held.retryPending {

@@ -355,7 +355,7 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 
 	// Account for memory, propose the decisions, and set the timers.
 	q.dispatcher.Trim(st)
-	l.heldLimits.charge(q, q.dispatcher.Unacked())
+	l.heldLimits.chargeDelivered(q)
 	if q.keys != nil {
 		l.keyOrders.charge(q, q.dispatcher.Window().Len())
 		l.scheduleSlice()

@@ -89,3 +89,22 @@ func TestHeldMessagesAreChargedUntilTheyAreGone(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitingDeadLettersAreNotChargedAsHeld(t *testing.T) {
+	brokertest.RunSimulated(t, func(t *testing.T) {
+		memory := budget.New(1 << 30)
+		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Budget = memory }).WithNewestLevel(t)
+		h.AwaitLeaders(t)
+		s := h.Nodes[0].Connect(t)
+		s.MustDeclare(t, mq.QueueDeclare{Name: "source", Durable: true, Args: brokertest.DeadLetterArgs()})
+		s.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(1)})
+		for range s.PublishNumbers(t, "source", 200) {
+			s.MustSettle(t, mq.Discard, s.MustGet(t, "source"))
+		}
+		brokertest.AdvanceTime(time.Second)
+		used := memory.Account(budget.Unacknowledged).Used()
+		if used != 0 {
+			t.Errorf("%d bytes are charged, although no client holds a message", used)
+		}
+	})
+}
