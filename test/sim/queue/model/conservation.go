@@ -102,7 +102,8 @@ func (mc *messageChecker) hasExplainedEnd(s *stay) bool {
 		return !e.keepsOriginal && mc.findMissing(e.fork) == nil && (!e.needsTarget || slices.ContainsFunc(e.possible, mc.hasExplainedEnd))
 	}
 	ok := mc.isAcknowledged(s) || mc.mayBeRefused(s) || !mc.leftEarly(s) &&
-		(mc.Undrained[s.name] || mc.mayBeRemoved(s, mc.narrowestWindow(s)) || mc.mayStillBeDelayed(s) || slices.ContainsFunc(mc.exitsOf[s], explainsEnd))
+		(mc.Undrained[s.name] || mc.mayBeRemoved(s, mc.narrowestWindow(s)) || mc.mayStillBeDelayed(s) ||
+			slices.ContainsFunc(mc.exitsOf[s], explainsEnd) || mc.mayFollowEndlessMove(s))
 	mc.explainedEndCache[s] = ok
 	return ok
 }
@@ -121,6 +122,25 @@ func (mc *messageChecker) mayStillBeDelayed(s *stay) bool {
 	}
 	delayed := s.exchangeType == delayedExchange || mc.mayHaveSetting(s.name, since(s.arrival.From), hasArgument("x-delayed-retry-min"))
 	return delayed && slices.ContainsFunc(mc.Faults, func(x history.Fault) bool { return x.ClockShift != 0 && x.To >= s.firstArrival() })
+}
+
+// mayFollowEndlessMove reports whether the message's key may be held forever, by a message that an operator is moving
+// to a queue that never has room.
+func (m *model) mayFollowEndlessMove(s *stay) bool {
+	if s.message.Groups == "" || !m.mayBeKeyed(s.name) {
+		return false
+	}
+	holdsKey := func(moved *stay) bool {
+		r := moved.cause
+		isUnfinished := r != nil && r.Op == ops.MoveMessages && !r.Copy && m.requestSpan(r).To == never
+		return isUnfinished && r.Queue == s.name && moved.message != s.message && moved.message.Groups == s.message.Groups
+	}
+	for name, stays := range m.staysByQueue {
+		if slices.ContainsFunc(stays, holdsKey) && m.mayHaveSetting(name, allTime(), func(x setting) bool { return x.rejectsPublishes() && x.exceededBy(1, 1) }) {
+			return true
+		}
+	}
+	return false
 }
 
 // mayBeRefused reports whether the queue may not have accepted the message.
