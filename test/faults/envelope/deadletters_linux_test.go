@@ -143,7 +143,6 @@ func (r *letterRun) rejectAll() {
 		}
 		r.must(r.receiveWindow(deliveries, first, 1).Nack(true, false))
 	}
-	r.awaitAllWaiting(1)
 }
 
 func (r *letterRun) awaitAllWaiting(node int) {
@@ -151,6 +150,7 @@ func (r *letterRun) awaitAllWaiting(node int) {
 }
 
 func (r *letterRun) killSourceLeader() {
+	r.awaitAllWaiting(1)
 	leader := r.cluster.Leader(1, "source")
 	r.pids[leader-1].Store(0)
 	r.cluster.Node(leader).Kill()
