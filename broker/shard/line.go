@@ -25,9 +25,10 @@ type lines struct {
 	timerRunning bool
 }
 
-// line holds those who wait for the places of one queue.
+// line holds those who wait for the places of one queue. It lasts while publishers are refused, so that a series
+// of short waits, such as those of transactions, cannot starve them.
 type line struct {
-	entries    []*lineEntry // not empty
+	entries    []*lineEntry
 	publishers publisherShare
 }
 
@@ -115,7 +116,7 @@ func (ls *lines) ensureEntry(id mq.QueueID, source uint64) *lineEntry {
 func (ls *lines) removeEntries(id mq.QueueID, match func(*lineEntry) bool) {
 	line := ls.byQueue[id]
 	line.entries = slices.DeleteFunc(line.entries, match)
-	if len(line.entries) == 0 {
+	if len(line.entries) == 0 && !line.publishers.isWanted() {
 		delete(ls.byQueue, id)
 	}
 }
@@ -140,7 +141,7 @@ func (ls *lines) watchExpiry() {
 // dispatch of the queue. It reports whether the places ran out.
 func (ls *lines) offerPlaces(id mq.QueueID) (full bool) {
 	line := ls.byQueue[id]
-	if line == nil {
+	if line == nil || len(line.entries) == 0 {
 		return false
 	}
 	free, known := ls.freePlaces(id)

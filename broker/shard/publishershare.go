@@ -10,14 +10,19 @@ import (
 // place would refuse all publishes until its backlog has drained. Once a publish is refused, the line therefore leaves
 // one place free for each that it uses.
 
-// keptPlacesWait is how long places that no publisher uses may hold up a line.
-const keptPlacesWait = time.Second
+const (
+	// keptPlacesWait is how long places that no publisher uses may hold up a line.
+	keptPlacesWait = time.Second
+	// publisherTerm is how long a refused publisher is expected to try again.
+	publisherTerm = 5 * time.Second
+)
 
 // publisherShare holds the places that a line leaves to publishers.
 type publisherShare struct {
-	wanted    int64     // the limit of kept; it grows with each refusal
-	kept      int64     // earned and not used yet
-	bodyBytes int64     // the size of a place
+	wanted    int64 // the limit of kept; it grows with each refusal
+	kept      int64 // earned and not used yet
+	bodyBytes int64 // the size of a place
+	refusedAt time.Time
 	holdsUpAt time.Time // since when only the kept places hold up the line, or zero
 }
 
@@ -33,24 +38,27 @@ func (s *publisherShare) noteRefusal(l limits, bodyBytes int64) {
 	canFit := l.bytes < 0 || bodyBytes <= l.bytes
 	if canFit {
 		s.wanted, s.bodyBytes = max(1, min(s.wanted+1, places)), bodyBytes
-		s.kept = min(s.kept, s.wanted)
+		s.kept, s.refusedAt = min(s.kept, s.wanted), time.Now()
 	}
 }
+
+func (s *publisherShare) isWanted() bool { return time.Since(s.refusedAt) < publisherTerm }
 
 func (s *publisherShare) earnPlace() { s.kept, s.holdsUpAt = min(s.kept+1, s.wanted), time.Time{} }
 
 func (s *publisherShare) usePlace() { s.kept, s.holdsUpAt = max(0, s.kept-1), time.Time{} }
 
-// reserve takes the kept places from free. nextBytes is the size of the line's first message. The share ends when a
-// whole place has been free, and has held up that message, for keptPlacesWait. The publishers may have gone.
+// reserve takes the kept places from free. nextBytes is the size of the line's first message. The share ends when it
+// has held up that message for keptPlacesWait, because the publishers may have gone.
 func (s *publisherShare) reserve(free *capacity, nextBytes int64) {
 	rest := *free
 	reserved := rest.reserveUpTo(s.kept, free.limits.handoverBytes(s.bodyBytes)) // the limit may have fallen
 	if reserved < s.kept {                                                       // smaller messages must not take the start of a place
 		rest.bytes = min(rest.bytes, 0)
 	}
+	isBeingFreed := reserved == 0 && s.isWanted()
 	switch {
-	case reserved == 0 || rest.fits(nextBytes) || !free.fits(nextBytes):
+	case isBeingFreed || rest.fits(nextBytes) || !free.fits(nextBytes):
 		s.holdsUpAt = time.Time{}
 	case s.holdsUpAt.IsZero():
 		s.holdsUpAt = time.Now()

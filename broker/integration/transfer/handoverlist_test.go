@@ -8,6 +8,7 @@ import (
 	"warren/broker/admin/move"
 	"warren/broker/brokertest"
 	"warren/broker/browse"
+	"warren/fsm/meta"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -84,4 +85,27 @@ func TestMoveIntoFullQueueLeavesNoGaps(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The second dead letter is sent before its source learns that the first was refused, and meets no limit.
+func TestDestinationRefusesDeadLetterThatOvertakes(t *testing.T) {
+	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.SetUpDeadLettering(t, h, "x-message-ttl", int32(1))
+		s := h.Nodes[0].Connect(t)
+		h.Administer(brokertest.PolicyOf("^dead$", "max-length", int64(0), "overflow", "reject-publish"))
+		h.DropResults(h.Nodes[0], 2)
+		s.PublishTo(t, "", "q", "first", -1)
+		brokertest.AdvanceTime(100 * time.Millisecond)
+		h.Administer(meta.PolicyClear{VHost: "/", Name: "p"})
+		s.PublishTo(t, "", "q", "second", -1)
+		brokertest.AdvanceTime(100 * time.Millisecond)
+		h.Mu.Lock()
+		h.DropFrame = nil
+		h.Mu.Unlock()
+		h.SetLeader(2, h.Nodes[2])
+		got := s.GetUntilIdle(t, "dead")
+		if !slices.Equal(got, []string{"first", "second"}) {
+			t.Errorf("got %q, want the original order", got)
+		}
+	})
 }

@@ -122,6 +122,23 @@ func TestLargePublishGetsPlaceBesideSmallDeadLetters(t *testing.T) {
 	})
 }
 
+func TestLineUsesPartOfPlaceWhosePublisherHasGone(t *testing.T) {
+	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		s := h.Nodes[0].Connect(t)
+		s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.Args("x-max-length-bytes", int32(5), "x-overflow", "reject-publish")},
+			mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs("x-message-ttl", int32(1))})
+		s.PublishNumbers(t, "q", 10)
+		brokertest.AdvanceTime(time.Second)
+		s.MustPublish(t, "dead", "large", brokertest.NewConfirms(), 1)
+		for range 3 {
+			s.MustGet(t, "dead")
+			brokertest.AdvanceTime(100 * time.Millisecond)
+		}
+		brokertest.AdvanceTime(10 * time.Second)
+		s.WantReady(t, "dead", 5)
+	})
+}
+
 func TestBacklogIsNotDroppedWhileConsumerKeepsUp(t *testing.T) {
 	brokertest.WithLimits(t, tuning.Limits{RefusedMax: 4, RefusedWaitMs: 5000}, func(t *testing.T, h *brokertest.Cluster) {
 		const n = 200

@@ -213,8 +213,10 @@ func (c *Sender) findOverdueLetters(l *list) (overdue []entry) {
 func (c *Sender) findOverdueMoves(l *list) (overdue []entry) {
 	for e := range l.entries.onPaths(l.selectPaths(func(p *path) bool { return p.To != nil })) {
 		x, waited := e.path.source.tracked[e.seq], c.since(e.sinceMs)
-		advances := e.path.lastStored != 0 && c.since(l.progressMs) < moveWait && waited < moveWaitMax
-		isRefused := !advances && waited >= moveWait && e.waitsOnlyFor(c.isStillFull) && !e.isBeingSent()
+		advances := e.path.lastStored != 0 && c.since(l.progressMs) < moveWait
+		hasNoPlace := !advances && waited >= moveWait && e.waitsOnlyFor(c.isStillFull)
+		isTooLate := waited >= moveWaitMax && e.waitsOnlyFor((*list).isFull)
+		isRefused := (hasNoPlace || isTooLate) && !e.isBeingSent()
 		switch {
 		case x == nil:
 		case isRefused && (x.Why == address.Copied || !x.mayBeStored):

@@ -151,7 +151,7 @@ func (c *Sender) DropWaiting(queues map[mq.QueueID]bool, lastOrder uint64) (drop
 			case e.isBeingSent():
 				more = true
 			default:
-				selected = append(selected, e)
+				selected, e.path.source.hadDrop = append(selected, e), true
 			}
 		}
 		if len(selected) > 0 {
@@ -167,10 +167,10 @@ func (c *Sender) mayBeFull(id mq.QueueID) bool {
 	return q != nil && arguments.RulesOf(q).Refuse
 }
 
-// isRouting reports whether more messages are about to join the lists.
+// isRouting reports whether more messages are about to join the lists, from sources whose messages have waited.
 func (c *Sender) isRouting() bool {
 	for _, s := range c.sources {
-		if s.pending.count+len(s.routing) > 0 && !c.hasTooManyTickets(s) {
+		if s.pending.count+len(s.routing) > 0 && (s.hadDrop || s.hasBlockedList()) && !c.hasTooManyTickets(s) {
 			return true
 		}
 	}

@@ -26,6 +26,7 @@ type source struct {
 
 	paths, unroutedPaths map[string]*path // by path.encoded; the former are in lists
 	progressMs           int64            // when the first handover began, or the latest ended
+	hadDrop              bool             // an operator has dropped some of its messages
 }
 
 // path is what many entries have in common.

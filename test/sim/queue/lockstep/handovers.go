@@ -134,7 +134,6 @@ func (q *queue) dropWaiting() {
 // admitFromLine gives a free place to the oldest waiting message, and reports whether it did.
 func (q *queue) admitFromLine() bool {
 	if len(q.line) == 0 {
-		q.share = publisherShare{}
 		return false
 	}
 	h := q.line[0]

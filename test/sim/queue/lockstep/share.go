@@ -15,7 +15,7 @@ type publisherShare struct {
 
 // askForShare is called for each publish. While messages wait, it is refused unless a place is kept for it.
 func (q *queue) askForShare(m *history.Message) {
-	if len(q.line) == 0 {
+	if len(q.line) == 0 && m.From >= q.lineMovesUntil {
 		return
 	}
 	q.endIf(q.mayKeepPlaces() && !q.refuses(&message{Message: m}))
