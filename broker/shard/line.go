@@ -188,6 +188,12 @@ func (line *line) hasSparePlace(free capacity, bodyBytes int64) bool {
 	return free.fits(bodyBytes)
 }
 
+// hasUnclaimedPlace reports whether one of the free places is neither kept for publishers nor needed by the line.
+func (line *line) hasUnclaimedPlace(free capacity, bodyBytes int64) bool {
+	free.reserveUpTo(line.publishers.kept, line.publishers.bodyBytes)
+	return line.hasSparePlace(free, bodyBytes)
+}
+
 // freePlaces returns a queue's capacity, including what its line needs.
 func (ls *lines) freePlaces(id mq.QueueID) (free capacity, known bool) {
 	unlimited := capacity{limits: limitsOf(arguments.Rules{})}
@@ -215,7 +221,7 @@ func (ls *lines) admit(q *leaderQueue, r *capacity, from mq.NodeID, op *queue.Op
 	case e == nil:
 		// Below feature level 25, Apply does not check whether an earlier leader has refused the previous handover.
 		inOrder := id.InOrder || q.length.inOrderSenders[id.Source] == from || ls.state.Queue(q.id).HasPredecessor(id, position)
-		admitted = inOrder && (r.line == nil || r.line.hasSparePlace(*r, bodyBytes)) && r.reserveUpTo(1, bodyBytes) == 1
+		admitted = inOrder && (r.line == nil || r.line.hasUnclaimedPlace(*r, bodyBytes)) && r.reserveUpTo(1, bodyBytes) == 1
 	case e.node == from && e.offered > 0:
 		admitted = r.reserveUpTo(1, bodyBytes) == 1
 	}
