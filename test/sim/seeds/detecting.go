@@ -20,7 +20,7 @@ var Detecting = map[string][]int{
 	"dead-letter-lost":                            {5},
 	"delay-halved":                                {1, 2, 13},
 	"delivery-count-reset":                        {65},
-	"freeze-taken-for-hung-disk":                  {54, 600},
+	"freeze-taken-for-hung-disk":                  {223},
 	"handover-outage-delays-others":               {65, 76},
 	"handover-publishers-starve":                  {1},
 	"handover-routed-again":                       {1},
