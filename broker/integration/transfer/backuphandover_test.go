@@ -223,7 +223,6 @@ func TestBackupOmitsMessageInTransientDestination(t *testing.T) {
 	})
 }
 
-// Beyond WithdrawnMax parked transfers, the records are narrowed.
 func TestBackupCompletesPartialHandovers(t *testing.T) {
 	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
 		h.addFullDestination()

@@ -96,7 +96,7 @@ func TestDeadLettersWithAlternatingReasonsTakeLittleMemory(t *testing.T) {
 	})
 }
 
-func TestBundledDeadLettersSurviveFailoverAndDeletion(t *testing.T) {
+func TestWaitingDeadLettersSurviveFailoverAndDeletion(t *testing.T) {
 	withSmallBudget(t, 2, tuning.Limits{WithdrawnMax: 8}, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: atLeastOnceArgs("x-message-ttl", int32(1))},

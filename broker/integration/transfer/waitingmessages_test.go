@@ -42,7 +42,7 @@ func (h *handoverCluster) wantDropOf(want uint64, names ...string) {
 
 func TestDropWaitingNeedsAllDestinations(t *testing.T) {
 	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
-		const n = 1100 // more than a slice, and mostly bundled
+		const n = 1100 // more than a slice
 		h.addFullDestination()
 		h.addDestination("zero", "x-max-length", int32(0), "x-overflow", "reject-publish")
 		for range n {
