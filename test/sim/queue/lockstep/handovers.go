@@ -1,6 +1,7 @@
 package lockstep
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,8 @@ type handover struct {
 	arrived   func()
 	orphaned  func() // called instead if all destinations are deleted first; may be nil
 	dropped   func() // called instead if an operator drops it
+
+	sourceDeletedAt history.Time // 0 unless it has outlived a queue that may be its source
 }
 
 // commit is an atomic transaction whose messages wait.
@@ -98,6 +101,11 @@ func (q *queue) deleteWithLine() {
 		}
 	}
 	delete(q.queues, q.declaration.Queue)
+	for _, other := range q.queues {
+		for _, h := range other.line {
+			h.sourceDeletedAt = cmp.Or(h.sourceDeletedAt, q.current.From)
+		}
+	}
 	for _, h := range q.line {
 		h.remaining--
 		switch {
@@ -143,7 +151,7 @@ func (q *queue) admitFromLine() bool {
 	} else if !q.offer(new(h.message)) && q.args()["x-overflow"] == "reject-publish" {
 		return false
 	}
-	q.endIf(q.mayKeepPlaces())
+	q.endIf(q.mayKeepPlaces() || q.mayHaveLostTurn())
 	q.earnShare()
 	q.lineMovesUntil = q.current.To
 	q.line, h.remaining, h.orphaned = q.line[1:], h.remaining-1, nil
@@ -151,6 +159,14 @@ func (q *queue) admitFromLine() bool {
 		h.arrived()
 	}
 	return true
+}
+
+// mayHaveLostTurn reports whether the line has messages of a deleted queue and of its successor, and has outlasted a
+// leader. These sources may be in different groups, which then have no order.
+func (q *queue) mayHaveLostTurn() bool {
+	deletedAt := q.line[0].sourceDeletedAt
+	isMixed := deletedAt != q.line[len(q.line)-1].sourceDeletedAt
+	return isMixed && slices.ContainsFunc(q.history.LeaderChanges, func(at history.Time) bool { return deletedAt < at && at < q.current.To })
 }
 
 func (q *queue) deadLetter(m *message, reason string) {
