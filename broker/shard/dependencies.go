@@ -45,7 +45,8 @@ func (d *dependencies) isEnabled() bool {
 }
 
 // appendUnrecorded begins an entry. Each entry repeats the records until one is applied, because the log may
-// reject an entry and accept a later one.
+// reject an entry and accept a later one. The same holds for the operation that makes snapshots keep the order of
+// handovers, which must precede the first reject.
 func (d *dependencies) appendUnrecorded(dst []byte) []byte {
 	if !d.isEnabled() {
 		return dst
