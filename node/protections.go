@@ -2,7 +2,7 @@ package node
 
 import "warren/management/api"
 
-// protections collects the counters of the mechanisms in docs/operate/protections.md.
+// protections collects the counters of the mechanisms in docs/reference/protections.md.
 func (n *Node) protections() api.Protections {
 	memoryAlarms, diskAlarms, backstops := n.alarm.Engagements()
 	receiveLimits, sendLimits := n.clients.SocketLimits()

@@ -149,3 +149,23 @@ func TestPagesMentionedInSourceExist(t *testing.T) {
 	}
 	reportProblems(t, brokenLinks(root, readPages(t, root), links))
 }
+
+// TestReleasedLinksStillWork covers the links in released alerts, findings, messages, charts and the web UI. Users have
+// copies of those, so a link must work even after the source has stopped naming it. Only add to the list.
+func TestReleasedLinksStillWork(t *testing.T) {
+	const list = "test/install/manual/testdata/released-links.txt"
+	root := repository(t)
+	text, err := fs.ReadFile(root, list)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var links []link
+	for i, target := range strings.Fields(string(text)) {
+		file, anchor, _ := strings.Cut(target, "#")
+		links = append(links, link{fmt.Sprintf("%s:%d", list, i+1), file, anchor})
+	}
+	if len(links) == 0 {
+		t.Fatalf("%s is empty", list)
+	}
+	reportProblems(t, brokenLinks(root, readPages(t, root), links))
+}
