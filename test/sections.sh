@@ -183,12 +183,13 @@ section_recipes() {
 	local failed=0
 	pytest_in test/compat/pika --ignore test_tutorials.py || failed=1
 	pytest_in $CLIENTS test_pika_keys.py test_pika_pipeline.py || failed=1
+	install_python_clients && pytest_in $CLIENTS test_recipes.py test_examples.py::test_the_python_excerpts_match_their_files || failed=1
 	pytest_in test/compat/differential test_allowances.py || failed=1
 	return $failed
 }
 
 section_ruff() {
-	once install_pika && pip_install -r test/lint-requirements.txt || return
+	install_python_clients && pip_install -r test/lint-requirements.txt || return
 	"$PYTHON" -m ruff check --no-cache . && "$PYTHON" -m mypy --strict --cache-dir .venv/mypy-cache examples/python examples/testing/python
 }
 

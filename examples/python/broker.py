@@ -34,7 +34,7 @@ def run(work: Callable[[BlockingChannel], None]) -> None:
     delay = 0.1
     for url in itertools.cycle(URLS):
         parameters = pika.URLParameters(url)
-        parameters.heartbeat = 10
+        parameters.heartbeat = parameters.heartbeat or 10
         started = time.monotonic()
         try:
             with pika.BlockingConnection(parameters) as connection:

@@ -7,6 +7,7 @@ import base64
 import json
 import os
 import pathlib
+import signal
 import subprocess
 import time
 import urllib.error
@@ -85,6 +86,10 @@ class Nodes:
         self._processes[i].kill()
         self._processes[i].wait()
         self._processes[i] = None
+
+    def freeze(self, i: int) -> None:
+        """Stops the process and leaves its connections open. The caller must kill the node afterwards."""
+        self._processes[i].send_signal(signal.SIGSTOP)
 
     def declare(self, queue):
         """Makes a durable queue."""

@@ -133,7 +133,7 @@ def test_a_reader_of_a_stream_continues_at_its_stored_offset(nodes, run):
     assert "1 paid" not in second.lines
 
 
-@pytest.mark.parametrize("page", ["guide.md", "dead-letters.md", "streams.md"])
+@pytest.mark.parametrize("page", ["guide.md", "dead-letters.md", "streams.md", "python.md"])
 def test_the_python_excerpts_match_their_files(page):
     sections = pages.sections(cluster.ROOT / "docs" / "develop" / page).values()
     excerpts = [text.split("\n", 1) for blocks in sections for _, text in blocks if text.startswith("# examples/")]

@@ -43,6 +43,18 @@ func createClusterWithoutPackage(l *lab) {
 	l.wantMessages(workstation, "amqp://guest:guest@127.0.0.1:5773/", "orders")
 }
 
+// growToThreeNodes checks that the users and messages of a single node survive its loss once two nodes have joined it.
+func growToThreeNodes(l *lab) {
+	l.install(threeNodes...)
+	l.publish("node1", guestURL, "orders")
+	l.section(createUsersSection).run("node1")
+
+	l.section("operate/clustering.md#from-one-node-to-three").run("node2", "node3").run("node1").run("node2", "node3").run("node1")
+
+	l.destroy("node1")
+	l.wantMessages("node3", "amqp://app:change-me@127.0.0.1/", "orders")
+}
+
 func addAndRemoveNode(l *lab) {
 	l.createClusterWithMessages()
 	l.addNode("node4")

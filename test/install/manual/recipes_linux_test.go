@@ -24,6 +24,7 @@ var recipes = []struct {
 	{"OneSurvivor", recoverOneSurvivor},
 	{"OldCopy", extractOverwrittenMessages},
 	{"AddAndRemoveNode", addAndRemoveNode},
+	{"OneNodeToThree", growToThreeNodes},
 	{"ReplaceNode", replaceNode},
 	{"DrainAndUpgrade", drainAndUpgrade},
 	{"RotateSecret", rotateSecret},
