@@ -15,7 +15,7 @@ def publish(channel: BlockingChannel) -> None:
     channel.confirm_delivery()
     while line:
         order_id, _, amount = line.strip().partition(" ")
-        properties = pika.BasicProperties(message_id=order_id, delivery_mode=2)
+        properties = pika.BasicProperties(message_id=order_id, delivery_mode=2)  # the mode is for RabbitMQ
         # Raises an exception after a nack, a return or a lost connection.
         channel.basic_publish("", "orders", amount, properties, mandatory=True)
         print("confirmed", order_id)
