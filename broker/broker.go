@@ -25,6 +25,7 @@ import (
 	"warren/broker/outbox/forward"
 	"warren/broker/peer"
 	"warren/broker/peer/consistency"
+	"warren/broker/route/loss"
 	"warren/broker/session"
 	"warren/broker/session/fanout"
 	"warren/broker/session/queueclient"
@@ -78,7 +79,8 @@ type Broker struct {
 	incarnationLost chan struct{}
 	groupsChanged   chan struct{}
 	churn           churn
-	watcher         Watcher // may be nil
+	losses          *loss.Buffer // may be nil
+	watcher         Watcher      // may be nil
 
 	mu               sync.RWMutex
 	transientShard   *shard.Replica // in-memory queues of the current incarnation
@@ -102,6 +104,8 @@ type Options struct {
 	HoldsLevel bool           // the node's configuration holds the cluster's level
 	Fatal      func(error)    // terminates the process after an unrecoverable error
 	Note       func(mq.Event) // if set, called with each requested change and its requester
+	// Losses, if set, receives what queues and exchanges lose.
+	Losses *loss.Buffer
 	// Watcher, if set, receives metadata changes.
 	Watcher Watcher
 	// AddStreamGroups is called before the cluster's first stream is created; see session.Options.
@@ -131,6 +135,7 @@ type Watcher interface {
 // clients.
 func New(lane peer.Lane, o Options) *Broker {
 	b := &Broker{slog: o.Log, nowMs: o.NowMs, stopping: o.Stopping, cpuScarcity: o.CPUScarcity, zone: o.Zone, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
+	b.losses = o.Losses
 	b.staging = budget.NewAccount(o.Budget.Account(budget.RaftLog).Limit())
 	b.groupsChanged, b.retentionKeepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.IsGroupGone(g) })
@@ -145,7 +150,7 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.Restart = b.newRestartChecker()
 	b.Home = session.New(b.peers, b.meta, session.Options{
 		NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Budget: o.Budget, Streams: b.streamReplica, AddStreamGroups: o.AddStreamGroups,
-		Pacer: streamclient.NewPacer(streamclient.Contention(b.appliedEntries)), LocalShard: b.fanoutShard, Stopping: o.Stopping,
+		Pacer: streamclient.NewPacer(streamclient.Contention(b.appliedEntries)), LocalShard: b.fanoutShard, Losses: o.Losses, Stopping: o.Stopping,
 	})
 	b.transit = &handover.Transit{Account: o.Budget.Account(budget.Handovers), LowOnMemory: b.Alarms.LowOnMemory, Peers: b.peers}
 	b.Client, b.Table, b.ExchangeCounters = b.Queues, b.Alarms, b.Exchanges
@@ -196,7 +201,7 @@ func (b *Broker) addShard(s *shard.Replica) *shard.Replica {
 func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streamlog.Replica) *shard.Replica {
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers, b.Restart}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
-		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
+		Tails: b.Tails, Losses: b.losses, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
 		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, PrefetchLimits: &b.prefetchLimits, Registered: &b.registered, WakeFanout: b.Fanout.Wake, Rewrite: b.Compacted.StartRewrite,
 	})
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"warren/broker/route/loss"
 	"warren/broker/shard"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -82,6 +83,7 @@ func (b *Broker) applyChanges(changes []meta.Change) {
 				s.MoveCancelled(c.Queue.ID)
 			}
 		case meta.IncarnationEnded:
+			b.reportLostQueues(changes, c.Incarnation)
 			for _, s := range b.allShards() {
 				s.IncarnationEnded(c.Incarnation)
 			}
@@ -99,6 +101,20 @@ func (b *Broker) applyChanges(changes []meta.Change) {
 		b.Home.Changed(c)
 		if c, ok := c.(meta.IncarnationEnded); ok && c.Node == b.peers.Self() && c.Incarnation == b.peers.IncarnationID() && !b.isClosed() {
 			b.reportIncarnationLost()
+		}
+	}
+}
+
+// reportLostQueues reports the transient queues that have ended with an incarnation. As in churn.record, only the
+// metadata leader does.
+func (b *Broker) reportLostQueues(changes []meta.Change, ended mq.IncarnationID) {
+	if !b.meta.Leads() {
+		return
+	}
+	for _, c := range changes {
+		deleted, ok := c.(meta.QueueDeleted)
+		if ok && deleted.Queue.Owner == ended && deleted.Queue.Role == meta.ClientQueue {
+			b.losses.Count(loss.OfQueue(loss.Queue, deleted.Queue, loss.NodeLost), 1)
 		}
 	}
 }

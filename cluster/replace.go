@@ -65,7 +65,7 @@ func Replace(ctx context.Context, cfg Config, r Replacement, log *slog.Logger) (
 	if f := id.Get(); f.ID != r.Old || len(f.Members) > 0 { // a node is recorded before it learns that it was admitted
 		return "", fmt.Errorf("another node has just joined this node's cluster; %w", identity.ErrNotReplaced)
 	}
-	files := identity.Replacement{Old: []string{admission.FileName, ackedPeersFile, walDir}, Empty: r.Empty}
+	files := identity.Replacement{Old: []string{admission.FileName, ackedPeersFile, walDir, identity.HistoryDir}, Empty: r.Empty}
 	if r.Join != "" {
 		cfg.DataDir = filepath.Join(cfg.DataDir, identity.StagingDir)
 		if err := joinAsNewNode(ctx, cfg, r, log); err != nil {

@@ -42,11 +42,16 @@ type Server struct {
 	proxyWarningOnce sync.Once
 }
 
+// NewDoctor returns a Doctor for the node.
+func (source *Source) NewDoctor() *diagnosis.Doctor {
+	return &diagnosis.Doctor{Status: source.API.Status, History: source.API.History, Messages: source.API.Messages, Links: source.API.Links, Clients: source.API.Clients}
+}
+
 // NewServer returns a Server for the services in source. version is Warren's.
 func NewServer(source Source, version string, log *slog.Logger) *Server {
 	source.Metadata = restrictedMetadata{source.Metadata, source.API.Restrictions}
 	source.Commands.Metadata, source.API.Metadata = source.Metadata, source.Metadata
-	doctor := &diagnosis.Doctor{Status: source.API.Status, History: source.API.History, Messages: source.API.Messages, Links: source.API.Links, Clients: source.API.Clients}
+	doctor := source.NewDoctor()
 	source.Commands.Doctor, source.API.Doctor = doctor, doctor
 	s := &Server{
 		source:            source,

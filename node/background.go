@@ -229,7 +229,9 @@ func (n *Node) renewIncarnationLoop(ctx context.Context) {
 // As in RabbitMQ, a client that is already blocked is not notified of a new reason.
 func (n *Node) onAlarm(reason string) {
 	n.broker.SetAlarm(reason)
-	n.events.SetAlarms(n.alarm.Raised())
+	memory, disk := n.alarm.Raised()
+	n.events.SetAlarms(memory, disk)
+	n.recorder.SetAlarms(memory, disk, reason)
 	if reason == "" {
 		n.slog.Info("resource alarm cleared; publishers are unblocked")
 		n.clients.Unblock()

@@ -25,6 +25,7 @@ import (
 	"warren/management"
 	"warren/management/command"
 	"warren/management/resource"
+	"warren/management/timeline"
 	"warren/mq"
 	"warren/node/admin"
 	"warren/node/advertise"
@@ -117,21 +118,24 @@ func (p *preparedNode) build() (*Node, error) {
 	n.alarm.Budget.Lower(budget.Deliveries, cfg.Tuning.Limits.DeliveryMemoryBytes)
 	n.spool = spool.New(filepath.Join(cfg.DataDir, spoolFile), n.alarm.Budget.Account(budget.Deliveries), n.slog)
 	n.events = &events.Publisher{Config: n.liveCfg.Load, Started: n.startedAt, Log: n.slog}
+	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})
+	n.recorder = n.openHistory(files)
+	n.audit.Observe = n.recorder.NoteAudit
 	n.broker = broker.New(lane{c, n.metadataLedFor}, broker.Options{
 		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits, Budget: n.alarm.Budget, SpooledBytes: n.spool.Bytes,
 		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Record, Watcher: n.events,
 		AddStreamGroups:  func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
 		Absent:           func(ctx context.Context, id mq.NodeID) bool { return c.IsAbsent(ctx, string(id)) },
 		Stopping:         n.stopping.Load,
+		Losses:           n.recorder.Losses,
 		Zone:             cfg.Zone,
 		RetainedMaxBytes: cfg.MQTT.RetainedBytesMax,
 		CPUScarcity:      cfg.CPUScarcity,
 		HoldsLevel:       cfg.HoldFeatureLevel,
 	})
 	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
-	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})
 	n.pager = n.newPager(files)
-	n.alarm.Unwritten, n.alarm.Reclaim = n.unwrittenBytes, c.Reclaim
+	n.alarm.Unwritten, n.alarm.Reclaim = n.unwrittenBytes, n.reclaimDisk
 	n.groups = groups.NewReplicas(c, n.broker, n.pager, files, n.fatal, n.slog)
 	observe := func() fitness.Observation { return n.reporter.Observe() } // the reporter is built later
 	n.fitness = fitness.New(fitness.Sources{ID: c.ID(), Peers: c, Observe: observe, LogWrites: c.LogWrites, CPUScarcity: cfg.CPUScarcity}, n.slog)
@@ -140,7 +144,7 @@ func (p *preparedNode) build() (*Node, error) {
 	n.logins.Attach(n.broker)
 	n.clients = frontend.New(clientBroker{n.broker, n.logins.Guard}, n.frontendConfig(&cfg), n.slog)
 	n.alarm.SocketBytes = n.clients.CheckSockets
-	c.Handle(frameHandler{n.broker})
+	c.Handle(frameHandler{n.broker, n.recorder})
 	c.OnJoin(n.admitNode)
 	c.OnCall(peers.Applied, n.groups.OnApplied)
 	c.OnCall(peers.Outside, n.groups.OnNonMemberQuery)
@@ -207,7 +211,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		Manager: n.members, Maintenance: n.maintenance, CaughtUp: n.reporter.CaughtUp, Stop: func() { n.cancelRun() },
 		Placed: func() bool { return n.placer.IsSettled(n.placementConfig()) && n.startup.Pending() == nil },
 	}
-	n.statistics = statistics.New(statistics.Sources{Node: c.ID(), NodeInfo: n.reporter.Info, Peers: c.Peers, Broker: b, Clients: n.clients})
+	n.statistics = statistics.New(statistics.Sources{Node: c.ID(), NodeInfo: n.reporter.Info, Peers: c.Peers, Broker: b, Clients: n.clients, OnActivity: n.recorder.NoteActivity})
 	history := statistics.History{Sampler: n.statistics, Peers: network}
 	n.history = history
 	streamReports := &streams.Reporter{
@@ -222,19 +226,20 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	mqtt := admin.MQTT{Name: n.cfg.Name, Broker: b, Frontend: n.clients, Peers: network}
 	refusals := n.audit.ShareRefusals(network)
 	n.streamDirectory = &advertise.Directory{Transport: c, Own: n.streamAddresses}
-	for _, service := range []interface{ HandlePeers() }{n.recovery, n.startup, n.members, n.reporter, history, clients, flows, moves, tails, mqtt, n.links, streamReports, n.streamDirectory, n.site} {
+	for _, service := range []interface{ HandlePeers() }{n.recovery, n.startup, n.members, n.reporter, history, clients, flows, moves, tails, mqtt, n.links, streamReports, n.streamDirectory, n.site, n.recorder} {
 		service.HandlePeers()
 	}
+	past := &timeline.Service{Source: n.recorder, Messages: messages, Status: n.reporter, Rank: history.Rank}
 	n.source = management.Source{
 		Commands: command.Node{
 			Status: n.reporter, Logins: logins, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
 			Explainer: explainer, Members: n.members, Maintenance: n.maintenance, Alarms: n.alarm, Process: n, Refusals: refusals, Links: n.links,
-			Streams: streamReports, ConsumerGroups: queues.ConsumerGroups, Resetter: n.resetter, MQTT: mqtt, Standby: n.site,
+			Streams: streamReports, ConsumerGroups: queues.ConsumerGroups, Resetter: n.resetter, MQTT: mqtt, Timeline: past, Standby: n.site,
 		},
 		API: resource.Node{
 			Status: n.reporter, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
 			Explainer: explainer, Environment: n.Environment, Restrictions: n.Restrictions, Note: n.audit.Record, Refusals: refusals, Flows: flows.List,
-			Links: n.links, Streams: streamReports, MQTT: mqtt, Backstop: n.alarm.Budget.Backstop(),
+			Links: n.links, Streams: streamReports, MQTT: mqtt, Timeline: past, Backstop: n.alarm.Budget.Backstop(),
 		},
 		Metadata: n.metadata, Logins: logins, Backups: n.metadata, Feed: n.site,
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},
@@ -243,6 +248,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		AwaitsPeers: func() bool { return membership.AwaitsPeers(c.WaitingReason()) },
 		LastBackup:  management.ReadLastBackup(n.cfg.DataDir),
 	}
+	n.doctor = n.source.NewDoctor()
 }
 
 // newLinks builds the manager of this node's shovels, federation links and migration links.

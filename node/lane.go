@@ -8,6 +8,7 @@ import (
 	"warren/cluster"
 	"warren/internal/buffer"
 	"warren/mq"
+	"warren/node/history"
 )
 
 // lane adapts the cluster's lane to the broker's node ID type.
@@ -48,11 +49,20 @@ func (l lane) Peers() []mq.NodeID {
 }
 
 // frameHandler forwards the lane's frames and events to the broker.
-type frameHandler struct{ b *broker.Broker }
+type frameHandler struct {
+	b        *broker.Broker
+	recorder *history.Recorder
+}
 
-func (f frameHandler) PeerUp(id string) { f.b.PeerUp(mq.NodeID(id)) }
+func (f frameHandler) PeerUp(id string) {
+	f.b.PeerUp(mq.NodeID(id))
+	f.recorder.PeerChanged(id)
+}
 
-func (f frameHandler) PeerDown(id string) { f.b.PeerDown(mq.NodeID(id)) }
+func (f frameHandler) PeerDown(id string) {
+	f.b.PeerDown(mq.NodeID(id))
+	f.recorder.PeerChanged(id)
+}
 
 func (f frameHandler) Frame(from string, frame []byte) { f.b.Frame(mq.NodeID(from), frame) }
 

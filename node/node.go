@@ -18,6 +18,7 @@ import (
 	"warren/frontend/spool"
 	"warren/fsm/meta"
 	"warren/management"
+	"warren/management/diagnosis"
 	"warren/node/admin"
 	"warren/node/advertise"
 	"warren/node/alarm"
@@ -25,6 +26,7 @@ import (
 	"warren/node/events"
 	"warren/node/fitness"
 	"warren/node/groups"
+	"warren/node/history"
 	"warren/node/links"
 	"warren/node/listener"
 	"warren/node/logging"
@@ -95,6 +97,8 @@ type Node struct {
 	streamDirectory *advertise.Directory
 	statistics      *statistics.Sampler
 	history         statistics.History
+	recorder        *history.Recorder
+	doctor          *diagnosis.Doctor // for the recorder
 	source          management.Source
 
 	ports         *listener.Set  // empty before run
@@ -272,7 +276,8 @@ func (n *Node) serve(ctx context.Context) error {
 	startTask(n.compareReplicasLoop)
 	startTask(n.statistics.Run)
 	startTask(n.reporter.WatchProgress)
-	startTask(n.leaders.LogOutages)
+	tasks.Go(func() { n.leaders.LogOutages(tasksCtx, n.recorder.SetOutage) })
+	startTask(n.recorder.Run)
 	startTask(n.history.CopySamples)
 	// Clients must not connect before a recovery has finished. The recovery deletes and redeclares the queues
 	// of lost groups, so a message published meanwhile could be confirmed and then lost.
@@ -396,6 +401,7 @@ func (n *Node) shutdown(stopClients func(), serveDone <-chan struct{}) {
 	n.broker.AwaitLoans(shutdownContext(bodyFetchTimeout))
 	n.broker.Close()
 	n.raftMembers.EndIncarnation(shutdownContext(endIncarnationTimeout))
+	n.recorder.Close()
 	n.pager.CancelWaits()
 	n.groups.Close(shutdownContext(closeTimeout))
 	n.recordLevel()

@@ -11,6 +11,7 @@ import (
 	"warren/broker/outbox/forward"
 	"warren/broker/peer"
 	"warren/broker/route"
+	"warren/broker/route/loss"
 	"warren/broker/route/tail"
 	"warren/broker/session/directreply"
 	"warren/broker/session/fanout"
@@ -58,7 +59,8 @@ type Home struct {
 	peers           *peer.Peers
 	meta            *metadata.Replica
 	slog            *slog.Logger
-	stopping        func() bool // may be nil
+	stopping        func() bool  // may be nil
+	losses          *loss.Buffer // may be nil
 	nowMs           func() int64
 	rules           atomic.Pointer[Rules]
 	queuesDeclared  atomic.Uint64
@@ -76,6 +78,8 @@ type Options struct {
 	Pacer   *streamclient.Pacer // for readers of streams
 	// Stopping, if set, reports whether the node has begun to shut down.
 	Stopping func() bool
+	// Losses, if set, receives the unroutable messages.
+	Losses *loss.Buffer
 	// LocalShard returns the replica of an in-memory group, or nil.
 	LocalShard func(mq.GroupID) fanout.Shard
 	// AddStreamGroups returns once this node's View has a stream group.
@@ -120,6 +124,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 		Peers: peers, Meta: m, Outboxes: h.Outboxes, Alarms: h.Alarms, Replicas: o.Streams, Pacer: o.Pacer, Log: o.Log,
 		Account: o.Budget.Account(budget.StreamReads),
 	})
+	h.losses = o.Losses
 	h.Tails = tail.New(o.NowMs)
 	h.Forwarder = forward.New(h.router, h.Outboxes, h.Tails, o.NowMs)
 	h.tracer = &firehoseTracer{

@@ -11,6 +11,7 @@ import (
 	"warren/broker/outbox/forward"
 	"warren/broker/peer"
 	"warren/broker/route"
+	"warren/broker/route/loss"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/progress"
@@ -119,7 +120,7 @@ func (s *Session) enqueue(ctx context.Context, p *mq.Publish, r *routing) (mq.Ou
 		}
 	}
 	if len(targets) == 0 {
-		s.exchanges.CountUnroutable(exchangeOf(p), p.Mandatory)
+		s.observeUnroutable(p)
 		return mq.Unroutable, nil
 	}
 	m := route.Message{Flags: priorityFlag(p.Content), Priority: p.Priority, TTLMs: p.ExpirationMs, Claim: s.claimOf(p)}
@@ -188,6 +189,16 @@ func (s *Session) observePublish(routed *route.Result, p *mq.Publish) (traced bo
 		s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Origin: p.Origin, Targets: routed.Targets, Content: p.Content})
 	}
 	return traced
+}
+
+// observeUnroutable follows observePublish for a message that reaches no queue.
+func (s *Session) observeUnroutable(p *mq.Publish) {
+	s.exchanges.CountUnroutable(exchangeOf(p), p.Mandatory)
+	subject := loss.Subject{VHost: s.vhost, Name: string(exchangeOf(p)), IsExchange: true, Reason: loss.Unroutable}
+	if p.Mandatory {
+		subject.Reason = loss.Returned
+	}
+	s.home.losses.AddMessage(subject, p.Content)
 }
 
 func outcomeIfDeleted(p *mq.Publish) outbox.IfDeleted {

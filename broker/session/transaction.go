@@ -187,7 +187,7 @@ func (c *atomicCommit) stage(ctx context.Context, p *mq.Publish) (mq.Outcome, er
 	p.Content = routed.senderKeys.Strip(withBCC)
 	s.observePublish(&routed.Result, p)
 	if len(routed.Targets) == 0 {
-		s.exchanges.CountUnroutable(exchangeOf(p), p.Mandatory)
+		s.observeUnroutable(p)
 		return mq.Unroutable, nil
 	}
 	if err := c.enqueue(ctx, p, withBCC, routed.Targets); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/broker/route/address"
+	"warren/broker/route/loss"
 	"warren/broker/shard/proposer"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
@@ -133,6 +134,9 @@ func (cs *closings) describeEnd(q *leaderQueue, rec *meta.Queue) *queue.CloseOp 
 func (cs *closings) closeInMemory(rec *meta.Queue) {
 	op := cs.describeEnd(cs.l.queues[rec.ID], rec)
 	cs.logDeletedMessages(rec)
+	if rec.Exclusive {
+		cs.countLoss(loss.Queue, rec, loss.Exclusive, 1)
+	}
 	if len(op.Address) > 0 && cs.host.View().VHost(rec.VHost) != nil {
 		cs.startFinalLetters(rec.ID, &op.Closure, op.Held)
 	}
@@ -144,6 +148,7 @@ func (cs *closings) logDeletedMessages(rec *meta.Queue) {
 		n -= min(n, uint64(q.dispatcher.Expired()))
 	}
 	cs.l.exits.logRemoval(rec, mq.QueueDeleted, n)
+	cs.countLoss(loss.Messages, rec, mq.QueueDeleted.String(), n)
 }
 
 func (cs *closings) applyClosed(id mq.QueueID) {

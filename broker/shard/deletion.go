@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/broker/route/loss"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/internal/fields"
@@ -184,10 +185,13 @@ func (q *leaderQueue) endedSinceDeclare(rec *meta.Queue) bool {
 func (ds *deletions) autoDeleteIfUnused(q *leaderQueue) {
 	ds.l.consumers.attachRefused(q)
 	if v := ds.host.View(); q.rec.AutoDelete && !q.remoteUse.declareWaits && q.use.consumerEnded && !q.deleting && q.endedSinceDeclare(v.QueueByID(q.id)) && ds.hasNoConsumers(v, q) {
-		ds.deleteUnused(q, q.endedSinceDeclare)
+		ds.deleteUnused(q, loss.AutoDeleted, q.endedSinceDeclare)
 	}
 	if q.idleTimer.hadConsumer && q.dispatcher.Consumers() == 0 {
 		q.idleTimer.hadConsumer = false
+		if !q.rec.AutoDelete && !q.rec.Exclusive && !ds.l.relocations.isInTransit(q.id) {
+			ds.countLoss(loss.LastConsumer, q.rec, loss.LastLeft, 1)
+		}
 		ds.l.queueTTL.restart(q)
 	}
 }
@@ -215,14 +219,17 @@ func (ds *deletions) retryAutoDelete(q *leaderQueue) {
 
 // deleteUnused deletes an unused queue. Clients cannot use the queue until the outcome is known. stillUnused
 // reports whether the reason for the deletion still holds for the queue's current record.
-func (ds *deletions) deleteUnused(q *leaderQueue, stillUnused func(*meta.Queue) bool) {
-	consumerEnded := q.use.consumerEnded
+func (ds *deletions) deleteUnused(q *leaderQueue, reason string, stillUnused func(*meta.Queue) bool) {
+	consumerEnded, record := q.use.consumerEnded, q.rec
 	q.use.consumerEnded, q.deleting = false, true
 	ds.l.requests.retryGets(q.id, nil)
 	ds.deleteQueue(q, &deletion{
 		timeout:    peer.ChangeWait,
 		stillValid: func(v *meta.View, rec *meta.Queue) bool { return stillUnused(rec) && ds.hasNoConsumers(v, q) },
 		done: func(deleted bool, _ error) {
+			if deleted {
+				ds.countLoss(loss.Queue, record, reason, 1)
+			}
 			ds.l.ifLeading(func() { ds.finishDeleteUnused(q, consumerEnded && !deleted) })
 		},
 	})
@@ -260,7 +267,7 @@ func (ds *deletions) expireQueue(q *leaderQueue) {
 	default:
 		qt.deleting = append(qt.deleting, q.id)
 		ms := q.rules.ExpiresMs
-		ds.deleteUnused(q, func(rec *meta.Queue) bool {
+		ds.deleteUnused(q, loss.Unused, func(rec *meta.Queue) bool {
 			return arguments.Expires(rec) == ms && !q.idleTimer.isRunning() && !isMigrating(ds.host.View(), rec)
 		})
 	}

@@ -6,6 +6,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/broker/route/address"
+	"warren/broker/route/loss"
 	"warren/broker/shard/handover"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -67,6 +68,9 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 			why = mq.DestinationFull
 		}
 		hs.l.exits.logRemoval(&meta.Queue{VHost: x.VHost, Name: x.Queue}, why, 1)
+		if hs.host.View().IsDeleted(x.Source) { // reportUnconsumed will not find its name
+			hs.losses.AddStored(loss.Subject{VHost: x.VHost, Name: x.Queue, Reason: why.String()}, hs.bodies, x.Source, x.Seq, x.Seq)
+		}
 	case x.Why == address.DelayOver:
 		hs.stats.DeadLettered++
 	default:

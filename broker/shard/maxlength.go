@@ -2,6 +2,7 @@ package shard
 
 import (
 	"warren/broker/route/address"
+	"warren/broker/route/loss"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -158,6 +159,10 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			result := queue.Full
 			if r.buries && !op.HasClaim() {
 				result = queue.Buried
+			}
+			isRetried := op.HasClaim() || op.Identity() != nil // by a link or a handover
+			if result == queue.Full && !isRetried && q.rec.Role == meta.ClientQueue {
+				ll.losses.AddMessage(loss.OfQueue(loss.Messages, q.rec, loss.Refused), op.Content)
 			}
 			ll.stats.Refused++
 			ll.l.stalls.noteRefusal(id)

@@ -12,6 +12,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/broker/peer/consistency"
+	"warren/broker/route/loss"
 	"warren/broker/route/tail"
 	"warren/broker/shard/handover"
 	"warren/broker/shard/timeline"
@@ -89,6 +90,7 @@ type core struct {
 	prefetchLimits *atomic.Uint64    // see Options
 	rewrite        func(*meta.Queue) // may be nil
 	wakeFanout     func(mq.QueueID)
+	losses         *loss.Buffer // may be nil
 	limits         tuning.Limits
 	budget         *budget.Budget     // shared by the node's shards
 	transit        *handover.Transit  // shared by the node's shards
@@ -125,7 +127,8 @@ type Options struct {
 	Folder *segment.Folder
 	// Streams is set for a stream group. The shard closes it.
 	Streams *streamlog.Replica
-	Tails   *tail.Hub // shared by the node's shards; may be nil
+	Tails   *tail.Hub    // shared by the node's shards; may be nil
+	Losses  *loss.Buffer // shared by the node's shards; may be nil
 	// WakeFanout is called, with the shard's lock held, when a fan-out queue has messages; see TakeFanout.
 	WakeFanout func(mq.QueueID)
 	Log        *slog.Logger
@@ -153,6 +156,7 @@ func New(g mq.GroupID, o Options) *Replica {
 		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, rewrite: o.Rewrite, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
 	}}
 	s.prefetchLimits = cmp.Or(o.PrefetchLimits, new(atomic.Uint64))
+	s.losses = o.Losses
 	s.reclaimWanted = make(chan struct{}, 1)
 	s.registered = cmp.Or(o.Registered, new(atomic.Uint64))
 	s.bodies, s.effects.Flush = s.newBodies(), s.flushEffectsLocked
@@ -234,6 +238,9 @@ func (s *Replica) applyEffectsLocked() {
 	// therefore gets each message once across a leader change, and none from a replay of the log.
 	if s.entry.Term == s.lastLedTerm && s.tails.Active() {
 		s.tails.OfferEnqueued(s.effects.Enqueued)
+	}
+	if len(s.effects.Unconsumed) > 0 && s.isReporterLocked() {
+		s.reportUnconsumed(s.effects.Unconsumed)
 	}
 	s.storeBodiesLocked()
 	proposedMs := queue.EntryTime(s.entry.Data)

@@ -32,6 +32,8 @@ const (
 	StagingDir = "joining"
 	// PreviousDir holds the data directories of replaced nodes.
 	PreviousDir = "previous"
+	// HistoryDir holds the timeline of the node's cluster.
+	HistoryDir = "history"
 
 	// emptySuffix marks a directory in PreviousDir that holds no messages.
 	emptySuffix = "-empty"

@@ -47,6 +47,15 @@ func (v *View) VHostIsNewer(vhost string, queueID mq.QueueID) bool {
 	return x != nil && x.Version > uint64(queueID)
 }
 
+// VHostVersion returns a number that differs for each vhost that has had a name, or 0 if there is none now.
+func (v *View) VHostVersion(vhost string) uint64 {
+	x := v.Exchange(vhost, "") // see VHostIsNewer
+	if x == nil {
+		return 0
+	}
+	return x.Version
+}
+
 // SameVHost reports whether both Views have the vhost, and it was not deleted and recreated between them.
 func (v *View) SameVHost(other *View, vhost string) bool {
 	a, b := v.Exchange(vhost, ""), other.Exchange(vhost, "") // see VHostIsNewer

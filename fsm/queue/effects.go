@@ -85,10 +85,11 @@ type Effects struct {
 	Results     []Result
 	Filtered    uint64 // enqueues dropped by deduplication
 	Enqueued    []Enqueued
-	Streamed    []Enqueued // replaces Enqueued after State.SetStreamMode; without Seq
-	Placed      []Enqueued // copied from another group by a relocation, and not yet deliverable
-	Settled     []Range    // maximal runs of removed messages
-	Removed     []Removed  // reasons for the removals, once the group counts them
+	Streamed    []Enqueued   // replaces Enqueued after State.SetStreamMode; without Seq
+	Placed      []Enqueued   // copied from another group by a relocation, and not yet deliverable
+	Settled     []Range      // maximal runs of removed messages
+	Removed     []Removed    // reasons for the removals, once the group counts them
+	Unconsumed  []Unconsumed // the part of Settled that no consumer has taken
 	Reserved    []Reserved
 	Returned    []Returned
 	Restored    []Restored
@@ -156,6 +157,7 @@ func (fx *Effects) Reset() {
 	fx.Moving, fx.Staged, fx.Removed = fx.Moving[:0], fx.Staged[:0], fx.Removed[:0]
 	fx.Results, fx.Enqueued, fx.Settled = fx.Results[:0], fx.Enqueued[:0], fx.Settled[:0]
 	fx.Reserved, fx.Returned = fx.Reserved[:0], fx.Returned[:0]
+	fx.Unconsumed = fx.Unconsumed[:0]
 	fx.RestoredLetters = fx.RestoredLetters[:0]
 	fx.Mirror = MirrorEffects{}
 	fx.Restored, fx.Purged, fx.Deleted = fx.Restored[:0], fx.Purged[:0], fx.Deleted[:0]

@@ -86,7 +86,12 @@ func (q *Queue) storedCounters() mq.Removals {
 // queue.
 func (s *State) remove(q *Queue, first, last mq.Seq, reason mq.Removal, fx *Effects) {
 	countBefore := q.count
-	q.settle(first, last, &s.bitmaps, fx)
+	switch reason {
+	case mq.Acknowledged, mq.AutoAcked, mq.Moved, mq.QueueDeleted:
+		q.settle(first, last, &s.bitmaps, fx)
+	default:
+		s.settleUnconsumed(q, first, last, reason, fx)
+	}
 	if q.id.IsTransactionQueue() { // its messages are counted in their destinations
 		q.trimTransactions(first, last, fx)
 		return
@@ -98,6 +103,27 @@ func (s *State) remove(q *Queue, first, last mq.Seq, reason mq.Removal, fx *Effe
 		s.forgetMoves(q.id, first, last)
 	}
 	s.countRemoved(q, reason, countBefore-q.count, fx)
+}
+
+// Unconsumed is a run of messages that were dropped or dead-lettered.
+type Unconsumed struct {
+	Range
+	Why mq.Removal
+}
+
+// settleUnconsumed removes the live messages of first..last, and also lists them in fx.Unconsumed.
+func (s *State) settleUnconsumed(q *Queue, first, last mq.Seq, reason mq.Removal, fx *Effects) {
+	earlier := fx.Settled
+	fx.Settled = earlier[len(earlier):] // so that no run is merged with one of another reason
+	q.settle(first, last, &s.bitmaps, fx)
+	runs := fx.Settled
+	fx.Settled = earlier
+	for _, r := range runs {
+		fx.addSettled(r.Queue, r.First, r.Last)
+		if q.phase == phaseResident {
+			fx.Unconsumed = append(fx.Unconsumed, Unconsumed{r, reason})
+		}
+	}
 }
 
 func (s *State) countRemoved(q *Queue, reason mq.Removal, n uint64, fx *Effects) {

@@ -10,6 +10,7 @@ import (
 	"warren/management/definitions"
 	"warren/management/diagnosis"
 	"warren/management/role"
+	"warren/management/timeline"
 	"warren/mq"
 )
 
@@ -36,6 +37,7 @@ type Node struct {
 	Alarms      Alarms
 	Process     Process
 	Doctor      *diagnosis.Doctor
+	Timeline    *timeline.Service
 	// ConsumerGroups queries the leaders of the streams.
 	ConsumerGroups ConsumerGroups
 	// Refusals returns the refusals of all nodes that respond, the latest first.

@@ -18,6 +18,7 @@ import (
 	"warren/management/diagnosis"
 	"warren/management/flowmap"
 	"warren/management/managementtest"
+	"warren/management/timeline"
 	"warren/mq"
 )
 
@@ -33,6 +34,7 @@ type fakeNode interface {
 	Messages
 	Commands() *command.Node
 	Doctor() *diagnosis.Doctor
+	Timeline() *timeline.Service
 	Environment() []api.Setting
 	Restrictions() api.Restrictions
 	Note(mq.Event)
@@ -41,7 +43,7 @@ type fakeNode interface {
 
 func servicesOf(n fakeNode) Node {
 	return Node{
-		Metadata: n, Clients: n, Moves: n, Explainer: n, Status: n, History: n, Queues: n, Messages: n, Doctor: n.Doctor(),
+		Metadata: n, Clients: n, Moves: n, Explainer: n, Status: n, History: n, Queues: n, Messages: n, Doctor: n.Doctor(), Timeline: n.Timeline(),
 		Environment: n.Environment, Restrictions: n.Restrictions, Note: n.Note, Refusals: n.Refusals,
 		Links: n.Commands().Links, Streams: n.Commands().Streams, MQTT: n.Commands().MQTT,
 		Tails: echoTails{}, Flows: func(context.Context, string) ([]flowmap.Client, bool) { return nil, true },

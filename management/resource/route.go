@@ -13,6 +13,7 @@ import (
 	"warren/management/command"
 	"warren/management/diagnosis"
 	"warren/management/flowmap"
+	"warren/management/timeline"
 	"warren/mq"
 )
 
@@ -31,6 +32,7 @@ type Node struct {
 	Queues    Queues
 	Messages  Messages
 	Doctor    *diagnosis.Doctor
+	Timeline  *timeline.Service
 	Flows     flowmap.Clients
 	Backstop  *budget.Backstop // may be nil
 	// Environment returns the effective configuration, and Restrictions the part that limits access over HTTP.
@@ -98,7 +100,7 @@ func routes() []route {
 	return slices.Concat(
 		overviewRoutes(), nodeRoutes(), healthRoutes(), vhostRoutes(), userRoutes(), permissionRoutes(), exchangeRoutes(), queueRoutes(), bindingRoutes(), messageRoutes(), browseRoutes(), tailRoutes(), moveRoutes(),
 		policyRoutes(), explainRoutes(), delayedMessageRoutes(), parameterRoutes(), limitRoutes(), clientRoutes(), definitionRoutes(), featureRoutes(), replicaRoutes(), internalRoutes(),
-		groupRoutes(), linkRoutes(), streamRoutes(), superStreamRoutes(), mqttRoutes(), waitingMessageRoutes(),
+		groupRoutes(), linkRoutes(), streamRoutes(), superStreamRoutes(), mqttRoutes(), waitingMessageRoutes(), timelineRoutes(),
 	)
 }
 

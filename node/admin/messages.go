@@ -83,6 +83,24 @@ func (s Messages) MayRead(ctx context.Context, user mq.User, q *meta.Queue) erro
 	return s.authorize(ctx, api.Caller{User: user}, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) })
 }
 
+// MayReadRecord implements timeline.Messages. It requires the permissions with which the caller could have received
+// the message.
+func (s Messages) MayReadRecord(ctx context.Context, caller api.Caller, vhost, objectType, name, routingKey string) error {
+	return s.authorize(ctx, caller, vhost, func(g *permit.Grant) error {
+		if objectType == "queue" {
+			return g.ReadQueue(name)
+		}
+		if name == "amq.default" {
+			return g.ReadQueue(routingKey)
+		}
+		x := g.View().Exchange(vhost, name)
+		if x == nil || g.LimitsTopics(x) {
+			return cmp.Or(g.TakeKept(name), g.ReadTopic(name, routingKey))
+		}
+		return g.TakeKept(name)
+	})
+}
+
 // ListDelayed returns the messages of a delayed exchange that are due next.
 func (s Messages) ListDelayed(ctx context.Context, caller api.Caller, x *meta.Exchange) (messages []api.Delayed, err error) {
 	if err := s.authorize(ctx, caller, x.VHost, func(g *permit.Grant) error { return g.TakeKept(x.Name) }); err != nil {

@@ -3,6 +3,7 @@ package alarm
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"warren/cluster/await"
@@ -77,6 +78,15 @@ func (m *Monitor) measureDisk() (d diskState, raised bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.measureDiskLocked(), m.disk
+}
+
+// Disk returns the free bytes, the limit of the alarm and the size of the disk. A disk that cannot be measured has room.
+func (m *Monitor) Disk() (free, limit, size uint64) {
+	d, _ := m.measureDisk()
+	if !d.measured {
+		return math.MaxInt64, 0, math.MaxInt64
+	}
+	return d.free, d.limit, d.size
 }
 
 // checkDiskLocked updates the disk alarm and returns its reason, or "".

@@ -27,6 +27,9 @@ const (
 
 // Trail writes audit events and keeps recent refusals. It is safe for concurrent use.
 type Trail struct {
+	// Observe, if set before the first event, receives each event without its secrets.
+	Observe func(mq.Event)
+
 	node string
 	w    io.Writer
 
@@ -61,6 +64,9 @@ func (t *Trail) Record(e mq.Event) {
 	now := time.Now()
 	for _, text := range []*string{&e.By.User, &e.VHost, &e.Object, &e.Detail, &e.Reason} {
 		*text = truncate(safetext.Redact(*text))
+	}
+	if t.Observe != nil {
+		t.Observe(e)
 	}
 	if e.Result == mq.EventRefused {
 		t.recordRefusal(&e, now)

@@ -23,12 +23,16 @@ const (
 	outageNamesMax = 5
 )
 
+// OutageObserver receives all that is unavailable whenever a line is logged: the metadata, and a number of queues.
+type OutageObserver func(since time.Time, metadata bool, queues int, examples []string)
+
 // LogOutages logs one line when queues or the metadata become unavailable to this node, and one when they return,
 // until ctx is done. It replaces Raft's messages about elections, which repeat for each group.
-func (l *Leaders) LogOutages(ctx context.Context) {
+func (l *Leaders) LogOutages(ctx context.Context, observer OutageObserver) {
 	ticker := time.NewTicker(outageLogInterval)
 	defer ticker.Stop()
 	log := newOutageLog(l.slog, time.Now())
+	log.observer = observer
 	for {
 		select {
 		case <-ticker.C:
@@ -71,6 +75,7 @@ func (l *Leaders) leaderlessGroups(v *meta.View, up []string) (ids []mq.GroupID)
 // outageLog turns observations of the groups without a leader into log lines.
 type outageLog struct {
 	log       *slog.Logger
+	observer  OutageObserver // may be nil
 	startedAt time.Time
 	outages   map[mq.GroupID]*outage
 }
@@ -133,6 +138,7 @@ func (l *outageLog) logBegun(now time.Time, v *meta.View, up []string) {
 	}
 	slices.Sort(down)
 	l.log.Warn(subject+" unavailable", append(attrs, "nodes_down", down)...)
+	l.notifyObserver(now, v)
 }
 
 // logEnded logs the outages that have ended, as soon as all have, or else after outageAfter.
@@ -147,6 +153,7 @@ func (l *outageLog) logEnded(now time.Time, v *meta.View) {
 		longest = max(longest, l.outages[id].ended.Sub(l.outages[id].began))
 		delete(l.outages, id)
 	}
+	l.notifyObserver(now, v)
 	if subject, attrs := describeGroups(v, ids); subject != "" {
 		attrs = append(attrs, "duration", longest.Round(time.Second))
 		if len(remaining) > 0 {
@@ -156,9 +163,38 @@ func (l *outageLog) logEnded(now time.Time, v *meta.View) {
 	}
 }
 
+func (l *outageLog) notifyObserver(now time.Time, v *meta.View) {
+	if l.observer == nil {
+		return
+	}
+	ids, since := l.groupsWhere(func(o *outage) bool { return o.logged && o.ended.IsZero() }), now
+	for _, id := range ids {
+		if l.outages[id].began.Before(since) {
+			since = l.outages[id].began
+		}
+	}
+	count, names := countClientQueues(v, ids)
+	l.observer(since, slices.Contains(ids, Metadata), count, names)
+}
+
 // describeGroups returns the subject of a line about some groups, and its attributes. The subject is empty if
 // the groups hold neither queues nor the metadata.
 func describeGroups(v *meta.View, ids []mq.GroupID) (subject string, attrs []any) {
+	count, names := countClientQueues(v, ids)
+	attrs = []any{"queues", count, "examples", names, "groups", ids}
+	switch hasMetadata := slices.Contains(ids, Metadata); {
+	case hasMetadata && count > 0:
+		return "the metadata and queues are", attrs
+	case hasMetadata:
+		return "the metadata is", nil
+	case count > 0:
+		return "queues are", attrs
+	}
+	return "", nil
+}
+
+// countClientQueues returns the number of queues in some groups, and the first names.
+func countClientQueues(v *meta.View, ids []mq.GroupID) (int, []string) {
 	count, names := 0, []string{}
 	for _, id := range ids {
 		if id == Metadata {
@@ -173,16 +209,7 @@ func describeGroups(v *meta.View, ids []mq.GroupID) (subject string, attrs []any
 			}
 		}
 	}
-	attrs = []any{"queues", count, "examples", names, "groups", ids}
-	switch hasMetadata := slices.Contains(ids, Metadata); {
-	case hasMetadata && count > 0:
-		return "the metadata and queues are", attrs
-	case hasMetadata:
-		return "the metadata is", nil
-	case count > 0:
-		return "queues are", attrs
-	}
-	return "", nil
+	return count, names
 }
 
 func qualifiedName(q *meta.Queue) string {

@@ -48,6 +48,9 @@ const (
 	Subscriptions                         // a page of the topic filters of connected MQTT clients
 	SiteMember                            // the node's addresses and readiness, for a primary or a standby
 	Started                               // whether the node has caught up since its start
+	Events                                // events for the timeline
+	Activity                              // the caller has had activity, so findings may have changed
+	DroppedMessages                       // a search of the records of dropped messages
 )
 
 // ErrMalformed is the error for a request or a response that cannot be decoded.

@@ -8,14 +8,14 @@ import (
 
 // coarseBytes holds the memory limits of the low-resolution stores, which serve the charts for an hour, 8
 // hours and a day. The store at level i has the interval and the retention of totalSpans[i+1].
-var coarseBytes = [...]int{2 << 20, 512 << 10, 512 << 10}
+var coarseBytes = [...]int{2 << 20, 2 << 20, 2 << 20}
 
 // coarseLevels returns the number of coarse stores that keep a kind of object.
 func coarseLevels(kind byte) int {
 	switch api.ObjectKind(kind) {
-	case api.ObjectVHost:
+	case api.ObjectVHost, api.ObjectQueue, objectStreamReads:
 		return len(coarseBytes)
-	case api.ObjectQueue, api.ObjectExchange, objectStreamReads:
+	case api.ObjectExchange:
 		return 1
 	}
 	return 0

@@ -136,7 +136,7 @@ func (cs *copySet) shrink(all []timelineInfo, now int64, v *meta.View) {
 		if now%pruneTicks == 0 {
 			t.pruneLengths(v)
 		}
-		if age := now - t.tick; !t.totalsOnly && (age > totalSpans[1].keep || age > 2 && bytes+t.bytes() > copiesBytes) {
+		if age := now - t.tick; !t.totalsOnly && (age > queueTicks || age > 2 && bytes+t.bytes() > copiesBytes) {
 			t.totalsOnly = true
 			t.removeObjects(func(k key) bool { return k.Kind != byte(api.ObjectVHost) })
 			t.lengths = maps.Collect(maps.All(t.lengths)) // a map does not release memory when entries are deleted

@@ -28,12 +28,15 @@ func streamReadsRow(n *mq.MessageStats) []int64 {
 func (s *Sampler) recordQueues(state *clusterState) {
 	v := s.src.Broker.View()
 	s.metadataIndexes.add(s.tick, []int64{int64(v.Index())})
-	s.metadataIndexes.trim(s.tick - totalSpans[1].keep)
+	s.metadataIndexes.trim(s.tick - queueTicks)
 	var previous map[mq.GroupID]uint64
 	if len(s.states) > 0 {
 		previous = s.states[len(s.states)-1].terms
 	}
 	s.src.Broker.EachChangedQueue(queueBatchSize, func(q *shard.QueueStats) {
+		if s.src.OnActivity != nil {
+			s.src.OnActivity()
+		}
 		k, g := queueKey(q.ID), mq.MetadataGroup
 		if record := v.QueueByID(q.ID); record != nil {
 			g = record.Group
@@ -141,7 +144,7 @@ func (t *timeline) leaderTrends(q *meta.Queue, stats *shard.QueueStats, r *api.R
 // formerLeaderTrends returns the samples of a queue that the node has led, or nil.
 func (t *timeline) formerLeaderTrends(q *meta.Queue, r *api.Ranges) api.Trends {
 	t.mu.Lock()
-	hasSamples := t.led[q.Group] && (r.Idle || t.objects.get(queueKey(q.ID)) != nil || t.coarse[0].get(queueKey(q.ID)) != nil)
+	hasSamples := t.led[q.Group] && (r.Idle || slices.ContainsFunc(t.stores(), func(st *store) bool { return st.get(queueKey(q.ID)) != nil }))
 	t.mu.Unlock()
 	if _, wantsPast := firstTickOf(r); !wantsPast || !hasSamples {
 		return nil
@@ -169,11 +172,5 @@ func (t *timeline) arrivalTick(q *meta.Queue) int64 {
 	if t.metadataIndexes.empty() || t.metadataIndexes.oldestRow[0] >= int64(q.Arrived) {
 		return 0
 	}
-	from := t.tick + 1
-	t.metadataIndexes.eachRow(t.tick, 1, int(totalSpans[1].keep), func(index []int64) {
-		if index[0] >= int64(q.Arrived) {
-			from--
-		}
-	})
-	return from
+	return min(t.tick+1, t.metadataIndexes.firstTickReaching(int64(q.Arrived)))
 }

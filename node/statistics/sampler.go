@@ -20,10 +20,12 @@ import (
 const (
 	tickSeconds = api.TickSeconds
 	// objectTicks is how long an object's samples are kept at full resolution, as long as they fit into
-	// objectBytes. Together with coarseBytes, the samples of objects use at most 16 MiB.
+	// objectBytes. Together with coarseBytes, the samples of objects use at most 19 MiB.
 	objectTicks = 610 / tickSeconds
 	objectBytes = 13 << 20
 	pruneTicks  = 12
+	// queueTicks is how far back the coarsest samples of a queue reach.
+	queueTicks = 90_000 / tickSeconds
 	// queueBatchSize is the number of queues read at a time while their group is locked.
 	queueBatchSize = 256
 )
@@ -41,6 +43,8 @@ type Sources struct {
 	Peers    func() []string // the ids of the connected nodes
 	Broker   *broker.Broker
 	Clients  *frontend.Server
+	// OnActivity, if set, is called for each queue that has changed since the last tick. It must not block.
+	OnActivity func()
 }
 
 // Sampler records the history of a node's metrics. It is safe for concurrent use.

@@ -2,6 +2,7 @@ package statistics
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 
 	"warren/internal/fields"
@@ -79,6 +80,20 @@ func (s *series) rowAt(tick int64) (row []int64) {
 	}
 	s.eachRow(max(tick, s.firstTick), 1, 1, func(r []int64) { row = slices.Clone(r) })
 	return row
+}
+
+// firstTickReaching returns the tick of the first row whose first value is at least n, or math.MaxInt64.
+func (s *series) firstTickReaching(n int64) int64 {
+	row, tick, rest := slices.Clone(s.oldestRow), s.firstTick, s.deltas
+	for row[0] < n {
+		if len(rest) == 0 {
+			return math.MaxInt64
+		}
+		ticks, size := binary.Uvarint(rest)
+		tick += int64(ticks)
+		rest = applyDeltas(row, rest[size:])
+	}
+	return tick
 }
 
 // eachRow calls f with the row in effect at each of the ticks until, until-step, until-2*step and so on,

@@ -61,7 +61,7 @@ func (t *timeline) nodeSeries() (all []*series, keep []int64) {
 	for i, span := range totalSpans {
 		all, keep = append(all, &t.totals[i]), append(keep, span.keep)
 	}
-	return append(all, &t.metadataIndexes), append(keep, totalSpans[1].keep)
+	return append(all, &t.metadataIndexes), append(keep, queueTicks)
 }
 
 // addLengths adds a row of a queue or a vhost. Both kinds of rows begin with the ready and the unacknowledged

@@ -220,6 +220,19 @@ func (s *Store) Get(q, seq uint64) (Record, bool) { return s.get(q, seq, true) }
 // instead of being left to the garbage collector.
 func (s *Store) Peek(q, seq uint64) (Record, bool) { return s.get(q, seq, false) }
 
+// Inspect is like Peek, but does not count as a read when the store decides what to keep in memory.
+func (s *Store) Inspect(q, seq uint64) (body []byte, inMemory bool) {
+	qu := s.queue(q)
+	if qu == nil {
+		return nil, false
+	}
+	c := qu.find(seq)
+	if c == nil || c.mem == nil || !c.isLive(seq) {
+		return nil, false
+	}
+	return c.mem.record(int(seq-c.first), false).Body, true
+}
+
 func (s *Store) get(q, seq uint64, mayRetain bool) (Record, bool) {
 	qu := s.queue(q)
 	if qu == nil {

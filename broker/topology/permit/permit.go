@@ -127,6 +127,11 @@ func (g *Grant) Take(ctx context.Context, q *meta.Queue) error {
 	return err
 }
 
+// ReadQueue checks only the read permission for the name of a queue, which need not exist.
+func (g *Grant) ReadQueue(name string) error {
+	return g.access.Read(g.current, topology.QueueResource, name)
+}
+
 // TakeKept checks that the user may take the messages that an exchange retains, such as delayed messages. It
 // requires read permission on the exchange.
 func (g *Grant) TakeKept(exchange string) error {

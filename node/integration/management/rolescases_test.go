@@ -87,6 +87,9 @@ func (all expectations) addVHostRoutes() {
 		"DELETE permissions/{vhost}/{user}", "DELETE topic-permissions/{vhost}/{user}", "DELETE topic-permissions/{vhost}/{user}/{exchange}")
 
 	all.add(expectation{needs: persona.always, shows: "{first}.q", shownTo: persona.canAudit}, "GET warren/changes")
+	all.add(expectation{needs: persona.always, input: "limit=5000"}, "GET warren/timeline")
+	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.q", shownTo: persona.canAudit, input: "vhost={vhost}&kind=change&limit=5000"}, "GET warren/timeline")
+	all.add(expectation{needs: persona.canAccessVHost, input: "vhost={vhost}&id=none"}, "GET warren/find-message")
 	all.add(expectation{needs: persona.always, shows: "vhost-limits:{vhost}", shownTo: persona.canSeeClients, input: "vhost={vhost}"}, "GET warren/changes")
 	all.add(expectation{needs: persona.canAudit, shows: `"has_access":true`, input: "vhost={vhost}&user={user}&name={first}.q"}, "GET warren/access")
 	all.add(expectation{
@@ -193,6 +196,8 @@ func (all expectations) addCommands() {
 	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.q", shownTo: persona.canSeeObjects}, "list_queues", "list_removals", "list_bindings")
 	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.q", shownTo: persona.canSeeObjects, input: "name message_bytes"}, "list_queues")
 	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}.q", input: "{first}.q"}, "list_removals")
+	all.add(expectation{needs: persona.canAccessVHost}, "timeline")
+	all.add(expectation{needs: persona.canAccessVHost, input: "none"}, "find_message")
 	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.x", shownTo: persona.canSeeObjects}, "list_exchanges")
 	all.add(expectation{needs: persona.canAccessVHost, shows: "{vhost}-policy"}, "list_policies", "list_operator_policies")
 	all.add(expectation{needs: persona.canAccessVHost, shows: "max-queues"}, "list_vhost_limits")

@@ -1,0 +1,219 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"warren/management/api"
+	"warren/management/command/output"
+	"warren/management/timeline"
+)
+
+func timelineCommands() []Command {
+	return []Command{
+		{
+			Name: "timeline", Group: GroupDiagnostics,
+			Help: "Show what has happened: outages, alarms, findings, dropped messages and changes",
+			Details: "The timeline covers a week, and lists the oldest event first. Without --vhost, an administrator's command shows all vhosts. " +
+				"On a node's own machine, it also works without a majority.",
+			Examples: []string{"timeline --since 12h", "timeline --since 7d --queue orders", "timeline --incidents --formatter json"},
+			Options: []Option{
+				{Name: "since", Value: "<time>", Help: "Begin at this age, such as 12h or 7d, or time, such as 2026-03-01T22:00:00Z (default 24h)"},
+				{Name: "until", Value: "<time>", Help: "End at this age or time (default now)"},
+				{Name: "queue", Value: "<queue>", Help: "Show only this queue, and the outages, alarms and policies that may have affected it"},
+				{Name: "kind", Value: "<kind>", Help: "Show only events with this value of the kind column"},
+				{Name: "incidents", Default: false, Help: "Show only warnings and critical events"},
+				{Name: "limit", Value: "<n>", Help: "Show at most n events, up to 5000 (default 200)"},
+			},
+			AllowedTo: VHostUsers,
+			Do:        newAction(timelineTask.listEvents, requireVHostIfNamed),
+			Columns: []Term{
+				{"time", "Beginning of the event, in UTC"},
+				{"duration", "How long it lasted; ongoing if it still does, and with a + if its end is unknown"},
+				{"level", "notice, warning or critical"},
+				{"kind", "node, outage, alarm, finding, consumers, dropped, queue_deleted or change"},
+				{"reason", "Cause within the kind, such as expired"},
+				{"vhost", "Vhost name"},
+				{"object", "Name of the node, queue or other object"},
+				{"count", "Number of messages, queues or repetitions"},
+				{"text", "Description"},
+				{"detail", "Details, such as a policy's definition"},
+			},
+			Local: printHistory("No events match.", formatEvent),
+		},
+		{
+			Name: "find_message", Group: GroupMessages, Args: "[<id>]",
+			Help: "Find a message by its message_id or correlation_id, in queues and among dropped messages",
+			Details: "Warren keeps a record of messages that were not consumed, for up to a week. A consumed message leaves none. Without --vhost, " +
+				"an administrator's command searches all vhosts. A warning says if the search was incomplete.",
+			Examples:  []string{"find_message ORDER-4711", "find_message --queue orders"},
+			NumArgs:   Count{0, 1},
+			Options:   []Option{{Name: "queue", Value: "<queue>", Help: "Search only this queue. Without an ID, list the latest messages that it has dropped"}},
+			AllowedTo: VHostUsers,
+			Do:        newAction(timelineTask.findMessage, requireVHostIfNamed),
+			Columns: []Term{
+				{"time", "When the message was dropped, in UTC"},
+				{"kind", "dropped or queued"},
+				{"reason", "Why it was dropped, or its state in the queue"},
+				{"vhost", "Vhost name"},
+				{"object", "Name of the queue or exchange"},
+				{"position", "Position in the queue, as in list_messages"},
+				{"exchange", "Exchange that the message was published to"},
+				{"routing_key", "Routing key"},
+				{"message_id", "The message_id property"},
+				{"correlation_id", "The correlation_id property"},
+				{"text", "Description"},
+			},
+			Local: printHistory("No message matches. A message that was consumed leaves no record.", formatMatch),
+		},
+	}
+}
+
+// timelineTask runs the commands that read the history.
+type timelineTask struct {
+	*task
+	service *timeline.Service
+}
+
+func (timelineTask) Bind(t *task, n *Node) timelineTask { return timelineTask{t, n.Timeline} }
+
+func requireVHostIfNamed(t *task) error {
+	if t.VHost == "" {
+		return nil
+	}
+	return requireVHost(t)
+}
+
+func (t timelineTask) listEvents(context.Context) (r api.Reply, err error) {
+	query, err := timeline.ParseQuery(t.VHost, func(name string) string { return t.Options[name] }, time.Now())
+	if err != nil {
+		return r, api.Refused(api.ExitUsage, "--%v", err)
+	}
+	listing := t.service.List(t.view, query)
+	for _, x := range listing.Entries {
+		r.Rows = append(r.Rows, api.Row{
+			"time":     time.UnixMilli(x.BeginMs).UTC().Format(time.RFC3339),
+			"duration": formatEventDuration(x),
+			"level":    x.Level,
+			"kind":     x.Kind,
+			"reason":   x.Reason,
+			"vhost":    x.VHost,
+			"object":   x.Object,
+			"count":    x.Count,
+			"text":     x.Text,
+			"detail":   x.Detail,
+		})
+	}
+	var warnings []string
+	if listing.More > 0 {
+		warnings = append(warnings, fmt.Sprintf("%d older events of the most frequent kinds are not shown. Raise --limit, or narrow the query.", listing.More))
+	}
+	if len(listing.Omitted) > 0 {
+		warnings = append(warnings, "There were too many events of these kinds to keep them all: "+strings.Join(listing.Omitted, ", ")+".")
+	}
+	r.Warning = strings.Join(warnings, " ")
+	return r, nil
+}
+
+func formatEventDuration(x *timeline.Entry) string {
+	d := (time.Duration(x.EndMs-x.BeginMs) * time.Millisecond).Round(time.Second)
+	switch {
+	case x.State == timeline.Ongoing:
+		return "ongoing"
+	case x.State == timeline.EndUnknown:
+		return d.String() + "+"
+	case d == 0:
+		return ""
+	}
+	return d.String()
+}
+
+func (t timelineTask) findMessage(ctx context.Context) (r api.Reply, err error) {
+	search := timeline.Search{ID: t.arg(0), VHost: t.VHost, Queue: t.Options["queue"]}
+	err = search.Check()
+	if err != nil {
+		return r, api.Refused(api.ExitUsage, "%v", err)
+	}
+	caller := api.Caller{User: *t.operator, Command: t.operator.Has("administrator")} // others need their permissions
+	found, err := t.service.Find(ctx, t.view, caller, search)
+	for _, m := range found.Matches {
+		row := api.Row{
+			"time":           "",
+			"kind":           m.Kind,
+			"reason":         m.Reason,
+			"vhost":          m.VHost,
+			"object":         m.Object,
+			"position":       "",
+			"exchange":       m.Exchange,
+			"routing_key":    m.RoutingKey,
+			"message_id":     m.MessageID,
+			"correlation_id": m.CorrelationID,
+			"text":           m.Text,
+		}
+		if m.Kind == timeline.Queued {
+			row["position"] = m.Position
+		} else {
+			row["time"] = time.UnixMilli(m.TimeMs).UTC().Format(time.RFC3339)
+		}
+		r.Rows = append(r.Rows, row)
+	}
+	for _, caveat := range found.Caveats {
+		r.Warning = strings.TrimSpace(r.Warning + " " + caveat.Text)
+	}
+	return r, err
+}
+
+// printHistory returns the Local function of a command that covers all vhosts by default, and prints sentences.
+func printHistory(ifEmpty string, format func(cell func(column string) string) string) func(context.Context, *Line) error {
+	return func(ctx context.Context, l *Line) error {
+		req := l.buildRequest()
+		if !l.Explicit["vhost"] {
+			req.VHost = ""
+		}
+		reply, err := l.Call(ctx, req)
+		if err != nil {
+			return err
+		}
+		var text strings.Builder
+		if l.formatter() != "pretty_table" {
+			for _, row := range reply.Rows {
+				text.WriteString(format(func(column string) string { return output.Cell(row[column]) }) + "\n")
+			}
+		}
+		l.Print.Show(output.Result{Text: text.String(), Columns: Names(l.Command.Columns), Rows: reply.Rows})
+		if len(reply.Rows) == 0 {
+			l.Print.Infof("%s", ifEmpty)
+		}
+		if reply.Warning != "" {
+			l.warn("%s", output.Printable(reply.Warning))
+		}
+		return nil
+	}
+}
+
+func formatEvent(cell func(string) string) string {
+	line := fmt.Sprintf("%s  %-8s %-8s  %s", cell("time"), cell("duration"), cell("level"), cell("text"))
+	if cell("vhost") != "" && cell("vhost") != "/" {
+		line += " (vhost " + cell("vhost") + ")"
+	}
+	if cell("detail") != "" {
+		line += " [" + cell("detail") + "]"
+	}
+	return line
+}
+
+func formatMatch(cell func(string) string) string {
+	when := cell("time")
+	if when == "" {
+		when = "now"
+	}
+	line := fmt.Sprintf("%-20s  %s\n%21s", when, cell("text"), "")
+	for _, column := range []string{"vhost", "exchange", "routing_key", "message_id", "correlation_id", "position"} {
+		if cell(column) != "" {
+			line += " " + column + "=" + cell(column)
+		}
+	}
+	return line
+}

@@ -1,0 +1,41 @@
+package resource
+
+import (
+	"time"
+
+	"warren/management/timeline"
+)
+
+func timelineRoutes() []route {
+	return []route{
+		{"GET /api/warren/timeline", operators, withLoaded((*request).optionalVHost, listTimeline)},
+		{"GET /api/warren/find-message", operators, withLoaded((*request).optionalVHost, findMessage)},
+	}
+}
+
+// optionalVHost returns the parameter vhost, which must be empty or name an accessible vhost.
+func (q *request) optionalVHost() (string, error) {
+	name := q.URL.Query().Get("vhost")
+	if name == "" {
+		return "", nil
+	}
+	_, err := q.accessibleVHost(name)
+	return name, err
+}
+
+func listTimeline(q *request, vhost string) (any, error) {
+	query, err := timeline.ParseQuery(vhost, q.URL.Query().Get, time.Now())
+	if err != nil {
+		return nil, badRequest("%v", err)
+	}
+	return q.node.Timeline.List(q.view, query), nil
+}
+
+func findMessage(q *request, vhost string) (any, error) {
+	search := timeline.Search{ID: q.URL.Query().Get("id"), VHost: vhost, Queue: q.URL.Query().Get("queue")}
+	err := search.Check()
+	if err != nil {
+		return nil, badRequest("%v", err)
+	}
+	return q.node.Timeline.Find(q.ctx, q.view, q.caller(), search)
+}

@@ -1,0 +1,192 @@
+package timeline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"warren/internal/sortby"
+	"warren/management/api"
+	"warren/management/diagnosis"
+	"warren/management/role"
+	"warren/mq"
+)
+
+const (
+	// MatchesMax bounds the records in a result, and also the messages in queues.
+	MatchesMax = 200
+	idBytesMax = 255
+	// namedMax is how many objects a caveat names.
+	namedMax = 5
+)
+
+// Queued is the Kind of a Match that is still in its queue. Its Reason is its state there.
+const Queued Kind = "queued"
+
+// Message is the place or the fate of a message.
+type Message struct {
+	Subject
+	TimeMs        int64  `json:"time,omitempty"`     // when it was dropped
+	Position      uint64 `json:"position,omitempty"` // where it is in its queue
+	Exchange      string `json:"exchange"`
+	RoutingKey    string `json:"routing_key"`
+	MessageID     string `json:"message_id"`
+	CorrelationID string `json:"correlation_id"`
+}
+
+// Record is what a node keeps of a message that was not consumed.
+type Record struct {
+	Message
+	VHostVersion uint64 `json:"vhost_version"`
+}
+
+// Search selects messages. Without an ID, it selects the latest records of Queue.
+type Search struct {
+	ID    string `json:"id"`
+	VHost string `json:"vhost"`
+	Queue string `json:"queue"`
+}
+
+// Check returns an error that says what is wrong with a Search.
+func (s Search) Check() error {
+	if s.ID == "" && s.Queue == "" {
+		return errors.New("give a message_id or correlation_id, or a queue whose dropped messages to list")
+	}
+	if len(s.ID) > idBytesMax {
+		return fmt.Errorf("an ID has at most %d bytes", idBytesMax)
+	}
+	return nil
+}
+
+// RecordQuery is a Search among the vhosts that an operator can access.
+type RecordQuery struct {
+	Search
+	Accessible []string `json:"accessible"` // nil for all
+}
+
+// Covers reports whether the query includes the records of a subject.
+func (q *RecordQuery) Covers(s Subject) bool {
+	inVHost := (q.VHost == "" || q.VHost == s.VHost) && (q.Accessible == nil || slices.Contains(q.Accessible, s.VHost))
+	return inVHost && (q.Queue == "" || s.ObjectType == "queue" && s.Object == q.Queue)
+}
+
+// RecordResult is the response to a RecordQuery.
+type RecordResult struct {
+	Records []Record `json:"records"`
+	More    bool     `json:"more"`
+	// Gaps are the events of messages without a record, and those of the kind Omitted.
+	Gaps        []*Event `json:"gaps"`
+	SilentNodes []string `json:"-"`
+}
+
+// Match is a Message with its description.
+type Match struct {
+	Message
+	diagnosis.Phrase
+}
+
+// Found is the result of a Search.
+type Found struct {
+	Matches []Match `json:"matches"` // the records, oldest first, and then the messages in queues
+	// Caveats are the reasons why matches may be missing.
+	Caveats []diagnosis.Phrase `json:"caveats"`
+}
+
+func (f *Found) addMatch(m Message) {
+	f.Matches = append(f.Matches, Match{m, m.describe(diagnosis.Values{"n": 1})})
+}
+
+func (f *Found) addCaveat(template string, n uint64, names []string) {
+	slices.Sort(names)
+	names = slices.Compact(names)
+	if len(names) > namedMax {
+		names = append(names[:namedMax], "…")
+	}
+	if !slices.ContainsFunc(f.Caveats, func(p diagnosis.Phrase) bool { return p.Template == template }) {
+		f.Caveats = append(f.Caveats, diagnosis.NewPhrase(template, diagnosis.Values{"n": n, "names": strings.Join(names, ", ")}))
+	}
+}
+
+// Find searches the queues and the records that the caller may read. The queues come first, so that a message that is
+// dropped meanwhile is found in one of them.
+func (s *Service) Find(ctx context.Context, v role.View, caller api.Caller, search Search) (Found, error) {
+	f := Found{Matches: []Match{}, Caveats: []diagnosis.Phrase{}}
+	query := RecordQuery{Search: search, Accessible: accessibleVHosts(v)}
+	queued, unsearched, err := s.searchQueues(ctx, v, caller, &query)
+	if err != nil {
+		return f, err
+	}
+	result := s.Source.SearchRecords(ctx, query)
+	records, err := s.readableRecords(ctx, v, caller, result.Records)
+	if err != nil {
+		return f, err
+	}
+	sortby.StableFunc(records, func(a, b Message) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
+	for _, m := range slices.Concat(records[max(0, len(records)-MatchesMax):], queued[:min(len(queued), MatchesMax)]) {
+		f.addMatch(m)
+	}
+	if result.More || len(f.Matches) < len(records)+len(queued) {
+		f.addCaveat(textMoreMatches, 0, nil)
+	}
+	if len(unsearched) > 0 {
+		f.addCaveat(textUnsearched, uint64(len(unsearched)), unsearched)
+	}
+	if len(result.SilentNodes) > 0 {
+		f.addCaveat(textSilentNodes, 0, result.SilentNodes)
+	}
+	f.addGaps(v, result.Gaps)
+	return f, nil
+}
+
+// accessibleVHosts returns nil for an administrator, who also sees the records of deleted vhosts.
+func accessibleVHosts(v role.View) []string {
+	if v.Visibility.User.Has("administrator") {
+		return nil
+	}
+	names := []string{}
+	for h := range v.VHosts() {
+		if v.Visibility.CanAccess(h.Name) {
+			names = append(names, h.Name)
+		}
+	}
+	return names
+}
+
+func (s *Service) readableRecords(ctx context.Context, v role.View, caller api.Caller, all []Record) (readable []Message, err error) {
+	for _, r := range all {
+		if !caller.User.Has("administrator") && !isOfCurrentVHost(v, r.VHost, r.VHostVersion) {
+			continue
+		}
+		err := s.Messages.MayReadRecord(ctx, caller, r.VHost, r.ObjectType, r.Object, r.RoutingKey)
+		if err == nil {
+			readable = append(readable, r.Message)
+		} else if !isRefusedOrGone(err) {
+			return nil, err
+		}
+	}
+	return readable, nil
+}
+
+func isRefusedOrGone(err error) bool {
+	e, ok := errors.AsType[*mq.Error](err)
+	return ok && (e.Code == mq.AccessRefused || e.Code == mq.NotAllowed || e.Code == mq.NotFound)
+}
+
+func (f *Found) addGaps(v role.View, gaps []*Event) {
+	var n uint64
+	var names []string
+	for _, e := range gaps {
+		if e.Kind == Omitted {
+			f.addCaveat(textOverwritten, 0, nil)
+		} else if isVisible(v, e) {
+			n += e.Unrecorded
+			names = append(names, e.Object)
+		}
+	}
+	if n > 0 {
+		f.addCaveat(textUnrecorded, n, names)
+	}
+}

@@ -1,0 +1,96 @@
+package timeline
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	limitDefault = 200
+	limitMax     = 5000
+)
+
+// Query selects events. Empty texts select all.
+type Query struct {
+	SinceMs, UntilMs int64
+	VHost, Queue     string
+	Kind             Kind
+	Incidents        bool // omit notices
+	Limit            int
+}
+
+// ParseQuery reads the options of a command, or the parameters of a request.
+func ParseQuery(vhost string, option func(name string) string, now time.Time) (Query, error) {
+	q := Query{UntilMs: math.MaxInt64, VHost: vhost, Queue: option("queue"), Kind: Kind(option("kind"))}
+	var err error
+	q.SinceMs, err = parseTime("since", cmp.Or(option("since"), "24h"), now)
+	if err != nil {
+		return q, err
+	}
+	if option("until") != "" {
+		q.UntilMs, err = parseTime("until", option("until"), now)
+		if err != nil {
+			return q, err
+		}
+	}
+	if q.UntilMs < q.SinceMs {
+		return q, errors.New("until must be later than since, whose default is 24h")
+	}
+	if q.Kind != "" && !slices.Contains(Kinds(), q.Kind) {
+		return q, fmt.Errorf("kind must be one of %v, not '%s'", Kinds(), q.Kind)
+	}
+	q.Incidents, err = strconv.ParseBool(cmp.Or(option("incidents"), "false"))
+	if err != nil {
+		return q, fmt.Errorf("incidents must be true or false, not '%s'", option("incidents"))
+	}
+	q.Limit, err = strconv.Atoi(cmp.Or(option("limit"), strconv.Itoa(limitDefault)))
+	if err != nil || q.Limit < 1 || q.Limit > limitMax {
+		return q, fmt.Errorf("limit must be a number from 1 to %d, not '%s'", limitMax, option("limit"))
+	}
+	return q, nil
+}
+
+// parseTime reads an age, or a time that is in UTC unless it has an offset.
+func parseTime(name, text string, now time.Time) (ms int64, err error) {
+	age, err := time.ParseDuration(text)
+	if err == nil && age >= 0 {
+		return now.Add(-age).UnixMilli(), nil
+	}
+	number, inDays := strings.CutSuffix(text, "d")
+	days, err := strconv.ParseUint(number, 10, 16)
+	if inDays && err == nil {
+		return now.UTC().AddDate(0, 0, -int(days)).UnixMilli(), nil
+	}
+	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", time.DateOnly} {
+		t, err := time.Parse(layout, text)
+		if err == nil {
+			return t.UnixMilli(), nil
+		}
+	}
+	return 0, fmt.Errorf("%s must be an age such as 30m, 12h or 7d, or a time such as 2026-03-01T22:00:00Z, not '%s'", name, text)
+}
+
+// selects reports whether an event matches. The events of a queue include those that can affect any queue.
+func (q *Query) selects(e *Event) bool {
+	switch {
+	case e.BeginMs > q.UntilMs, e.EndMs < q.SinceMs && e.State != Ongoing:
+		return false
+	case e.Kind == Omitted:
+		return e.Reason != Records && (q.Kind == "" || e.Reason == string(q.Kind))
+	case q.Kind != "" && e.Kind != q.Kind, q.Incidents && !e.isIncident():
+		return false
+	case q.VHost != "" && e.VHost != "" && e.VHost != q.VHost:
+		return false
+	case q.Queue == "":
+		return true
+	case e.ObjectType == "queue":
+		return e.Object == q.Queue
+	}
+	return e.Kind == Outage || e.Kind == Alarm || e.Reason == Unreachable || e.ObjectType == "policy"
+}

@@ -1,0 +1,91 @@
+package timeline
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/internal/sortby"
+	"warren/management/api"
+	"warren/management/diagnosis"
+	"warren/management/role"
+	"warren/mq/format"
+)
+
+const (
+	// queueSearchTime bounds the search of all queues, which have no index of IDs.
+	queueSearchTime = 10 * time.Second
+	// exhaustiveMax is the number of queues up to which even those that the statistics show as empty are searched.
+	exhaustiveMax = 100
+)
+
+// searchQueues returns the matching messages in queues, and the names of the queues that may have more. It reads one
+// queue at a time, the shortest first.
+func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Caller, query *RecordQuery) (found []Message, unsearched []string, err error) {
+	if query.ID == "" {
+		return nil, nil, nil
+	}
+	status, err := s.Status.Status(ctx, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, queueSearchTime)
+	defer cancel()
+	hasLeader, depths := diagnosis.GroupsWithLeader(&status), s.Rank(ctx, "messages")
+	queues := queuesOf(v, query)
+	sortby.StableFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(depths[a.ID], depths[b.ID]) })
+	for _, q := range queues {
+		_, transient := q.Group.Local()
+		switch {
+		case !transient && !hasLeader[uint64(q.Group)]:
+			unsearched = append(unsearched, q.Name)
+		case depths[q.ID] == 0 && (q.Exclusive || len(queues) > exhaustiveMax):
+		default:
+			found, err = s.appendMatches(ctx, found, caller, q, query.ID)
+			if err != nil && !isRefusedOrGone(err) {
+				unsearched = append(unsearched, q.Name)
+			}
+		}
+	}
+	return found, unsearched, nil
+}
+
+func queuesOf(v role.View, query *RecordQuery) (queues []*meta.Queue) {
+	for h := range v.VHosts() {
+		if query.VHost == "" || query.VHost == h.Name {
+			queues = slices.AppendSeq(queues, v.EachQueue(h.Name))
+		}
+	}
+	return slices.DeleteFunc(queues, func(q *meta.Queue) bool { return q.IsStream() || query.Queue != "" && q.Name != query.Queue })
+}
+
+// appendMatches searches one queue. Its leader finds the ID anywhere in a message, which every version can do.
+func (s *Service) appendMatches(ctx context.Context, found []Message, caller api.Caller, q *meta.Queue, id string) ([]Message, error) {
+	request := api.Browse{Search: id, Count: MatchesMax}
+	for len(found) <= MatchesMax && ctx.Err() == nil {
+		page, err := s.Messages.Browse(ctx, caller, q, request)
+		if err != nil {
+			return found, err
+		}
+		for _, item := range page.Items {
+			m := Message{
+				Subject:       Subject{Kind: Queued, Reason: item.State, VHost: q.VHost, ObjectType: "queue", Object: q.Name},
+				Position:      item.Position,
+				Exchange:      item.Exchange,
+				RoutingKey:    item.RoutingKey,
+				MessageID:     string(format.MessageID(item.Content)),
+				CorrelationID: string(format.CorrelationID(item.Content)),
+			}
+			if m.MessageID == id || m.CorrelationID == id {
+				found = append(found, m)
+			}
+		}
+		if page.Next == nil {
+			return found, nil
+		}
+		request.From = *page.Next
+	}
+	return found, ctx.Err()
+}

@@ -1,0 +1,71 @@
+package timeline
+
+import (
+	"cmp"
+	"strings"
+
+	"warren/management/diagnosis"
+)
+
+// templates has the text for each kind and reason. Each is a key in management/page/files/chinese/timeline.js.
+var templates = map[string]string{
+	"node started":             "{name} started.",
+	"node started_after_crash": "{name} started again after a crash, a kill or a power loss.",
+	"node stopped":             "{name} was shut down.",
+	"node unreachable":         "{name} was unreachable from {nodes}.",
+	"outage no_majority":       "{name} could not reach a majority of the cluster, and could not serve its clients.",
+	"outage no_leader":         "{n} {n|queue was|queues were} unavailable for lack of a leader.",
+	"alarm memory":             "{name} had a memory alarm. Publishers were blocked.",
+	"alarm disk":               "{name} had a disk alarm. Publishers were blocked.",
+	"consumers last_left":      "Queue {name} lost its last consumer ({n} {n|time|times}).",
+
+	"dropped expired":                      "{n} {n|message|messages} expired in queue {name}.",
+	"dropped max_length":                   "Queue {name} dropped {n} {n|message|messages} at its length limit.",
+	"dropped refused":                      "Queue {name} refused {n} {n|message|messages} at its length limit.",
+	"dropped rejected":                     "Consumers of {name} rejected {n} {n|message|messages}, and the queue had no dead-letter exchange.",
+	"dropped delivery_limit":               "Queue {name} dropped {n} {n|message|messages} at the delivery limit.",
+	"dropped purged":                       "{n} {n|message was|messages were} purged or deleted from queue {name}.",
+	"dropped queue_deleted":                "Queue {name} was deleted with {n} {n|message|messages}.",
+	"dropped dead_lettered":                "Queue {name} passed {n} {n|message|messages} to its dead-letter exchange.",
+	"dropped dead_letter_unroutable":       "Queue {name} lost {n} dead {n|letter|letters}: its dead-letter exchange was missing or had no matching binding.",
+	"dropped dead_letter_destination_full": "Queue {name} lost {n} dead {n|letter|letters}: the destination was full.",
+	"dropped unroutable":                   "Exchange {name} dropped {n} {n|message|messages} that matched no queue.",
+	"dropped returned":                     "Exchange {name} returned {n} {n|message|messages} that matched no queue.",
+
+	"queue_deleted auto_delete": "The auto-delete queue {name} deleted itself after its last consumer had left.",
+	"queue_deleted unused":      "Queue {name} deleted itself, because it was unused for its x-expires period.",
+	"queue_deleted exclusive":   "The exclusive queue {name} has ended.",
+	"queue_deleted node_lost":   "The transient queue {name} was lost with its node.",
+
+	"change command": "{user} ran the command {name}.",
+	"change request": "{user} sent the request {name}.",
+	"change":         "Change by {user}: {reason} {name}",
+
+	"queued ready":          "The message is ready in queue {name}.",
+	"queued unacknowledged": "A consumer of {name} holds the message, and has not acknowledged it.",
+	"queued waiting":        "The message waits for a retry in queue {name}.",
+	"queued leaving":        "The message is leaving queue {name}.",
+}
+
+// The caveats of a search. Each is a key in management/page/files/chinese/timeline.js.
+const (
+	textMoreMatches = "More messages match than are shown."
+	textSilentNodes = "The records of {names} are missing: no response, or an older version."
+	textUnrecorded  = "No record was kept of {n} {n|message|messages} from {names}."
+	textOverwritten = "Some records of the last week were omitted for lack of space."
+	textUnsearched  = "{n} {n|queue|queues} could not be searched to the end: {names}."
+)
+
+// describe words a subject. One that a later version has recorded is shown by its reason.
+func (s *Subject) describe(v diagnosis.Values) diagnosis.Phrase {
+	v["name"], v["reason"] = cmp.Or(s.Object, s.VHost), s.Reason
+	template := cmp.Or(templates[string(s.Kind)+" "+s.Reason], templates[string(s.Kind)], "{name}: {reason}")
+	return diagnosis.NewPhrase(template, v)
+}
+
+func (x *Entry) describe() diagnosis.Phrase {
+	if x.first.Phrase != nil {
+		return *x.first.Phrase
+	}
+	return x.Subject.describe(diagnosis.Values{"n": x.Count, "user": x.User, "nodes": strings.Join(x.SeenBy, ", ")})
+}

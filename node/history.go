@@ -1,0 +1,46 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+
+	"warren/cluster/identity"
+	"warren/fsm/meta"
+	"warren/management/diagnosis"
+	"warren/management/role"
+	"warren/mq"
+	"warren/node/history"
+	"warren/storage/vfs"
+)
+
+// openHistory opens the history of this node. It precedes the broker, which reports to it.
+func (n *Node) openHistory(files vfs.FS) *history.Recorder {
+	return history.Open(history.Config{
+		NodeID:         n.cluster.ID(),
+		Node:           n.cfg.Name,
+		Dir:            filepath.Join(n.cfg.DataDir, identity.HistoryDir),
+		Files:          files,
+		Peers:          n.cluster,
+		View:           func() *meta.View { return n.broker.View() },
+		UnreachableFor: n.cluster.UnreachableFor,
+		Disk:           n.alarm.Disk,
+		Examine:        n.examine,
+		Log:            n.slog,
+	})
+}
+
+// examine diagnoses the cluster as an administrator would.
+func (n *Node) examine(ctx context.Context) (diagnosis.Report, error) {
+	if !n.serving.Load() {
+		return diagnosis.Report{}, errors.New("this node's metadata may be old")
+	}
+	all := &role.Visibility{View: n.broker.View(), User: &mq.User{Tags: []string{"administrator"}}, ContextErr: ctx.Err}
+	return n.doctor.Examine(ctx, all.FilteredView(), "")
+}
+
+// reclaimDisk implements alarm.Monitor.Reclaim.
+func (n *Node) reclaimDisk(ctx context.Context, alarm bool) (more bool) {
+	n.recorder.Reclaim(ctx)
+	return n.cluster.Reclaim(ctx, alarm)
+}

@@ -1,0 +1,122 @@
+package history
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"warren/cluster/await"
+	"warren/management/diagnosis"
+	"warren/management/timeline"
+)
+
+const (
+	// unreachableAfter is how long a node must be disconnected to count as lost. A new connection takes less.
+	unreachableAfter = 2 * time.Second
+	// startGrace is that time after this node's start, when its peers may be starting too.
+	startGrace = 10 * time.Second
+)
+
+func nodeEvent(kind timeline.Kind, reason, node string, level diagnosis.Level) timeline.Event {
+	subject := timeline.Subject{Kind: kind, Reason: reason, ObjectType: "node", Object: node}
+	return timeline.Event{Facts: timeline.Facts{Subject: subject, Level: level, BeginMs: nowMs()}}
+}
+
+// noteStart records the node's start, and whether its last run ended with a shutdown.
+func (r *Recorder) noteStart() {
+	e := nodeEvent(timeline.Node, timeline.Started, r.cfg.Node, diagnosis.Notice)
+	if r.markRunning() {
+		e.Reason, e.Level = timeline.Recovered, diagnosis.Warning
+	}
+	r.update(func(s *eventSet) { s.add(e) })
+}
+
+func (r *Recorder) runningPath() string { return filepath.Join(r.cfg.Dir, "running") }
+
+// markRunning creates the empty file that noteStop deletes, and reports whether it existed.
+func (r *Recorder) markRunning() (existed bool) {
+	_, err := fileSize(r.cfg.Files, r.runningPath())
+	if err == nil {
+		return true
+	}
+	f, err := openAt(r.cfg.Files, r.runningPath(), 0)
+	if err == nil {
+		err = f.Close()
+	}
+	r.warn("saving the timeline", err)
+	return false
+}
+
+func (r *Recorder) noteStop() {
+	r.warn("saving the timeline", r.cfg.Files.Remove(r.runningPath()))
+	r.update(func(s *eventSet) {
+		s.abandonOngoing(nowMs())
+		s.add(nodeEvent(timeline.Node, timeline.Stopped, r.cfg.Node, diagnosis.Notice))
+	})
+}
+
+// observeMembers begins and ends the events of unreachable nodes.
+func (r *Recorder) observeMembers() {
+	connected, lost := r.cfg.Peers.Peers(), map[string]time.Duration{}
+	if time.Since(r.startedAt) < startGrace {
+		await.Wake(r.flushWanted)
+		return
+	}
+	for _, n := range r.cfg.View().Nodes() {
+		id := string(n.ID)
+		if id != r.cfg.NodeID && !slices.Contains(connected, id) {
+			lost[n.Name] = r.cfg.UnreachableFor(id)
+		}
+	}
+	r.update(func(s *eventSet) {
+		for name, silence := range lost {
+			e := nodeEvent(timeline.Node, timeline.Unreachable, name, diagnosis.Warning)
+			e.BeginMs -= silence.Milliseconds()
+			if silence >= unreachableAfter {
+				s.begin(e)
+			} else {
+				await.Wake(r.flushWanted)
+			}
+		}
+		for name := range r.lostNodes {
+			_, isLost := lost[name]
+			if !isLost {
+				s.end(nodeEvent(timeline.Node, timeline.Unreachable, name, diagnosis.Warning).Subject, timeline.Ended, nowMs())
+			}
+		}
+		r.lostNodes = lost
+	})
+}
+
+// setOngoing begins or ends an event.
+func (r *Recorder) setOngoing(e timeline.Event, ongoing bool) {
+	r.update(func(s *eventSet) {
+		if ongoing {
+			s.begin(e)
+		} else {
+			s.end(e.Subject, timeline.Ended, nowMs())
+		}
+	})
+	r.NoteActivity()
+}
+
+// SetAlarms records the state of this node's alarms.
+func (r *Recorder) SetAlarms(memory, disk bool, reason string) {
+	for resource, raised := range map[string]bool{"memory": memory, "disk": disk} {
+		e := nodeEvent(timeline.Alarm, resource, r.cfg.Node, diagnosis.Critical)
+		e.Detail = reason
+		r.setOngoing(e, raised)
+	}
+}
+
+// SetOutage records what is unavailable to this node: the metadata, and a number of queues with some of their names.
+func (r *Recorder) SetOutage(since time.Time, metadata bool, queues int, examples []string) {
+	e := nodeEvent(timeline.Outage, timeline.NoMajority, r.cfg.Node, diagnosis.Critical)
+	e.BeginMs = since.UnixMilli()
+	r.setOngoing(e, metadata)
+
+	e.Subject = timeline.Subject{Kind: timeline.Outage, Reason: timeline.NoLeader, ObjectType: "cluster"}
+	e.Count, e.Detail = uint64(queues), "including "+strings.Join(examples, ", ")
+	r.setOngoing(e, queues > 0 && !metadata)
+}

@@ -1,0 +1,207 @@
+// Package history keeps a week of a cluster's events, and the records of messages that were not consumed. It is
+// outside Raft, so it works without a majority, and no queue waits for it. Package management/timeline shows it.
+//
+// Each node has the events of all nodes in memory (eventSet) and on disk (eventFile). Only the node that observed an
+// event changes it, and sends each revision to its peers (share.go). Records stay on the node that dropped the message
+// (recordRing), and a search asks all nodes.
+//
+// Observers only append to bounded buffers. One goroutine moves their contents to the set, the disk and the peers, and
+// sleeps while they are empty.
+//
+// Lock order: Recorder.diskSlot, then mu, which is never held during I/O.
+package history
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"warren/broker/route/loss"
+	"warren/cluster/await"
+	"warren/fsm/meta"
+	"warren/management/diagnosis"
+	"warren/management/timeline"
+	"warren/node/logging"
+	"warren/node/peers"
+	"warren/storage/vfs"
+)
+
+const (
+	// flushDelay is how long observations are collected. Each event of the previous flush adds delayPerEvent, which
+	// bounds the CPU time of a flood.
+	flushDelay    = time.Second
+	delayPerEvent = 4 * time.Millisecond
+	flushDelayMax = 10 * time.Second
+)
+
+// Config holds the dependencies of a Recorder.
+type Config struct {
+	NodeID, Node string
+	Dir          string
+	Files        vfs.FS
+	Peers        peers.Transport
+	View         func() *meta.View
+	// UnreachableFor returns how long a node has had no connection to this one.
+	UnreachableFor func(id string) time.Duration
+	// Disk returns the free bytes, the limit of the disk alarm, and the size of the disk.
+	Disk func() (free, limit, size uint64)
+	// Examine diagnoses the whole cluster.
+	Examine func(context.Context) (diagnosis.Report, error)
+	Log     *slog.Logger
+}
+
+// Recorder is the history of one node. It is safe for concurrent use.
+type Recorder struct {
+	// Losses receives the reports of the broker.
+	Losses *loss.Buffer
+
+	cfg         Config
+	processID   uint64
+	startedAt   time.Time
+	changes     changeBuffer
+	flushWanted chan struct{}
+	shareWanted chan struct{}
+	activity    chan struct{}
+	searchSlots chan struct{}
+	running     atomic.Bool
+	throttle    logging.Throttle
+
+	diskSlot    chan struct{} // a lock for the files
+	eventFile   eventFile
+	rare, flood recordRing
+
+	mu        sync.Mutex
+	events    eventSet
+	cursors   map[string]*shareCursor  // by peer
+	lostNodes map[string]time.Duration // by name, as last observed
+}
+
+// Open reads the history in cfg.Dir. Damage costs the events concerned, and never keeps a node from starting.
+func Open(cfg Config) *Recorder {
+	r := &Recorder{
+		cfg:         cfg,
+		processID:   rand.Uint64(),
+		flushWanted: make(chan struct{}, 1),
+		shareWanted: make(chan struct{}, 1),
+		activity:    make(chan struct{}, 1),
+		searchSlots: make(chan struct{}, searchesMax),
+		diskSlot:    make(chan struct{}, 1),
+		eventFile:   eventFile{files: cfg.Files, path: filepath.Join(cfg.Dir, "events"+fileSuffix)},
+		rare:        recordRing{files: cfg.Files, dir: cfg.Dir, prefix: "rare-"},
+		flood:       recordRing{files: cfg.Files, dir: cfg.Dir, prefix: "flood-"},
+		events:      newEventSet(cfg.NodeID, cfg.Node),
+		cursors:     map[string]*shareCursor{},
+	}
+	r.Losses = loss.NewBuffer(cfg.View, nowMs, func() { await.Wake(r.flushWanted) })
+	r.warn("reading the timeline", r.eventFile.read(r.events.merge))
+	r.warn("reading the records of dropped messages", r.rare.open())
+	r.warn("reading the records of dropped messages", r.flood.open())
+	r.events.abandonOngoing(0)
+	return r
+}
+
+func nowMs() int64 { return time.Now().UnixMilli() }
+
+func (r *Recorder) warn(task string, err error) { r.throttle.WarnFailed(r.cfg.Log, task, err) }
+
+// HandlePeers serves the requests of other nodes.
+func (r *Recorder) HandlePeers() {
+	shareCall.Handle(r.cfg.Peers, r.receiveEvents)
+	examineCall.Handle(r.cfg.Peers, r.receiveActivity)
+	searchCall.Handle(r.cfg.Peers, func(ctx context.Context, _ string, q timeline.RecordQuery) (timeline.RecordResult, error) {
+		return r.searchOwnRecords(ctx, q)
+	})
+}
+
+// Run records until ctx is done. The caller must call Close afterwards.
+func (r *Recorder) Run(ctx context.Context) {
+	r.startedAt = time.Now()
+	r.noteStart()
+	r.running.Store(true)
+	var wg sync.WaitGroup
+	wg.Go(func() { r.shareLoop(ctx) })
+	wg.Go(func() { r.watchFindings(ctx) })
+	r.flushLoop(ctx)
+	r.running.Store(false)
+	wg.Wait()
+	r.noteStop()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastShareTimeout)
+	defer cancel()
+	r.shareWithAll(ctx)
+}
+
+// Close saves what has been observed until the end of the node's shutdown.
+func (r *Recorder) Close() { r.flush(context.Background()) }
+
+func (r *Recorder) flushLoop(ctx context.Context) {
+	for delay := flushDelay; ; {
+		select {
+		case <-r.flushWanted:
+		case <-ctx.Done():
+			return
+		}
+		if !await.For(ctx, delay) {
+			return
+		}
+		r.observeMembers()
+		delay = min(flushDelay+time.Duration(r.flush(ctx))*delayPerEvent, flushDelayMax)
+	}
+}
+
+// flush empties the buffers and writes to disk. It returns the number of events that this has changed.
+func (r *Recorder) flush(ctx context.Context) (changed int) {
+	r.withDisk(ctx, func() {
+		changed = r.collectLosses() + r.collectChanges()
+		await.Wake(r.shareWanted)
+		r.trimRecords()
+		r.warn("saving the timeline", r.saveEvents())
+	})
+	return changed
+}
+
+// withDisk calls f with exclusive use of the files, unless ctx ends first.
+func (r *Recorder) withDisk(ctx context.Context, f func()) {
+	select {
+	case r.diskSlot <- struct{}{}:
+		defer func() { <-r.diskSlot }()
+		f()
+	case <-ctx.Done():
+	}
+}
+
+// update calls f under the lock, and schedules a flush if it changes an event.
+func (r *Recorder) update(f func(*eventSet)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := r.events.sequence
+	f(&r.events)
+	if r.events.sequence != before {
+		await.Wake(r.flushWanted)
+	}
+}
+
+// Events implements timeline.Source.
+func (r *Recorder) Events(sinceMs int64) (events []*timeline.Event) {
+	r.collectChanges()
+	sinceMs = max(sinceMs, nowMs()-timeline.Retention.Milliseconds())
+	connected := r.cfg.Peers.Peers()
+	r.mu.Lock()
+	all := r.events.changedSince(0)
+	r.mu.Unlock()
+	for _, x := range all {
+		e := x.Event
+		if e.State == timeline.Ongoing && e.NodeID != r.cfg.NodeID && !slices.Contains(connected, e.NodeID) {
+			e = new(*e)
+			e.State = timeline.EndUnknown
+		}
+		if e.State == timeline.Ongoing || e.EndMs >= sinceMs {
+			events = append(events, e)
+		}
+	}
+	return events
+}

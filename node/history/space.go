@@ -1,0 +1,45 @@
+package history
+
+import (
+	"context"
+
+	"warren/management/timeline"
+)
+
+const (
+	// A ring takes at most ringBytesMax, a hundredth of the disk, and an eighth of the space above the alarm's limit. It
+	// may always keep ringBytesMin, so that an alarm does not erase what preceded it.
+	ringBytesMax = 64 << 20
+	ringBytesMin = 1 << 20
+	// spareBytes must remain above the alarm's limit after a write, and alarmSpareBytes on the disk during an alarm.
+	spareBytes      = 4 << 20
+	alarmSpareBytes = 256 << 20
+)
+
+// mayWrite reports whether a write can neither raise the disk alarm, nor take the space that queues need during one.
+func (r *Recorder) mayWrite(bytes int) bool {
+	free, limit, _ := r.cfg.Disk()
+	if free < limit {
+		return free > alarmSpareBytes
+	}
+	return free-limit > 2*uint64(bytes)+spareBytes
+}
+
+func (r *Recorder) ringLimit() int64 {
+	free, limit, size := r.cfg.Disk()
+	available := free - min(free, limit) + uint64(r.rare.size()+r.flood.size())
+	return int64(max(ringBytesMin, min(ringBytesMax, size/100, available/8)))
+}
+
+func (r *Recorder) trimRecords() {
+	for _, ring := range []*recordRing{&r.flood, &r.rare} {
+		goneMs, err := ring.trim(r.ringLimit())
+		r.warn("deleting old records of dropped messages", err)
+		if goneMs != 0 {
+			r.update(func(s *eventSet) { s.noteOmitted(timeline.Records, goneMs, goneMs) })
+		}
+	}
+}
+
+// Reclaim gives up records as the disk approaches its alarm.
+func (r *Recorder) Reclaim(ctx context.Context) { r.withDisk(ctx, r.trimRecords) }

@@ -1,0 +1,174 @@
+package management
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rabbitmq/amqp091-go"
+
+	"warren/node/nodetest"
+)
+
+func publishWithID(t *testing.T, ch *amqp091.Channel, exchange, key, id string) {
+	t.Helper()
+	confirm, err := ch.PublishWithDeferredConfirm(exchange, key, false, false, amqp091.Publishing{MessageId: id, CorrelationId: "re-" + id})
+	nodetest.MustSucceed(t, err)
+	confirm.Wait()
+}
+
+// expectEvent fails unless the timeline has exactly one line with a text, and returns that line.
+func expectEvent(t *testing.T, n *nodetest.Node, text string) string {
+	t.Helper()
+	out, err := n.RunCtl("timeline", nil)
+	for line := range strings.Lines(out) {
+		if strings.Contains(line, text) && strings.Count(out, text) == 1 {
+			return line
+		}
+	}
+	t.Errorf("the timeline (%v) does not have %q once:\n%s", err, text, out)
+	return ""
+}
+
+func TestFindMessageTellsEachFateAfterRestart(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := nodetest.StartAtPauseLevel(t, "one")
+		ch := n.Channel()
+		fates := []struct {
+			queue string
+			args  amqp091.Table
+			want  string
+		}{
+			{"ttl", amqp091.Table{"x-message-ttl": 10}, "1 message expired in queue ttl"},
+			{"short", amqp091.Table{"x-max-length": 0}, "short dropped 1 message at its length limit"},
+			{"full", amqp091.Table{"x-max-length": 0, "x-overflow": "reject-publish"}, "full refused 1 message"},
+			{"typo", amqp091.Table{"x-message-ttl": 10, "x-dead-letter-exchange": "none"}, "typo lost 1 dead letter:"},
+			{"rejected", nil, "Consumers of rejected rejected 1 message"},
+			{"purged", nil, "purged or deleted from queue purged"},
+		}
+		for _, f := range fates {
+			nodetest.DeclareWithArgs(t, ch, f.queue, f.args)
+			publishWithID(t, ch, "", f.queue, f.queue)
+		}
+		nodetest.Declare(t, ch, "work")
+		publishWithID(t, ch, "", "work", "job")
+		publishWithID(t, ch, "", "work", "job-2")
+		publishWithID(t, ch, "amq.direct", "nowhere", "astray")
+		nodetest.GetBody(t, ch, "work")
+		d, _, err := ch.Get("rejected", false)
+		nodetest.MustSucceed(t, err)
+		nodetest.MustSucceed(t, d.Reject(false))
+		n.ExpectCtl("", "purge_queue", "purged")
+		nodetest.PassTime(t, 3*time.Second)
+		cfg := n.RestartConfig()
+		n.Stop()
+		n = nodetest.Start(t, cfg).AwaitReady()
+
+		for _, f := range fates {
+			n.ExpectCtl(f.want, "find_message", f.queue)
+			n.ExpectCtl(f.want, "find_message", "re-"+f.queue)
+			expectEvent(t, n, f.want)
+		}
+		n.ExpectCtl("exchange=amq.direct routing_key=nowhere", "find_message", "astray")
+		n.ExpectCtl("ready in queue work", "find_message", "job-2")
+		n.ExpectCtl("No message matches", "find_message", "job")
+		expectEvent(t, n, "queue.purge purged")
+		expectEvent(t, n, "one was shut down")
+	})
+}
+
+func TestFindMessageReadsDroppedHeadFromDisk(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		cfg := nodetest.SingleNodeConfig(t, "one")
+		cfg.Tuning.Limits.BodyMemoryBytes = 256 << 10
+		n := nodetest.Start(t, cfg).AwaitReady()
+		ch := n.Channel()
+		nodetest.Declare(t, ch, "long")
+		for i := range 200 {
+			publishWithID(t, ch, "", "long", fmt.Sprint("id-", i))
+			nodetest.Publish(t, ch, "long", strings.Repeat("x", 10_000))
+		}
+		nodetest.PassTime(t, 3*time.Second)
+		n.ExpectCtl("", "set_policy", "limit", "long", `{"max-length": 350}`)
+		nodetest.PassTime(t, 3*time.Second)
+		n.ExpectCtl("at its length limit", "find_message", "id-20")
+	})
+}
+
+func TestTimelineOutlivesItsNodesAndTheMajority(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		_, nodes := nodetest.StartOnOwnHosts(t, 3)
+		publishWithID(t, nodes[2].Channel(), "amq.direct", "nowhere", "astray")
+		nodes[0].ExpectCtl("routing_key=nowhere", "find_message", "astray")
+		nodetest.PassTime(t, 12*time.Second)
+		nodes[2].Kill()
+		nodetest.PassTime(t, 15*time.Second)
+		_, body := nodes[0].HTTPCall(http.MethodGet, "/api/warren/find-message?id=astray", "guest")
+		if !strings.Contains(string(body), "The records of "+nodes[2].Config.Name+" are missing") {
+			t.Errorf("the search does not name the lost node: %s", body)
+		}
+		nodes[1].Kill()
+		nodetest.PassTime(t, 15*time.Second)
+		expectEvent(t, nodes[0], "amq.direct dropped 1 message")
+		expectEvent(t, nodes[0], nodes[2].Config.Name+" was unreachable")
+		expectEvent(t, nodes[0], "ongoing  critical  "+nodes[0].Config.Name+" could not reach a majority")
+	})
+}
+
+func TestTimelineShowsFindingsAndLivesOfQueues(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := startWithPausedQueue(t, "one")
+		ch := n.Channel()
+		nodetest.DeclareWithArgs(t, ch, "brief", amqp091.Table{"x-expires": 1000})
+		nodetest.ConsumeWithPrefetch(t, ch, "brief", 1)
+		nodetest.MustSucceed(t, ch.Close())
+		nodetest.PassTime(t, 25*time.Second)
+		expectEvent(t, n, "brief lost its last consumer")
+		expectEvent(t, n, "brief deleted itself")
+		during := expectEvent(t, n, "q has been paused")
+		n.ExpectCtl("", "resume_queue", "q")
+		nodetest.PassTime(t, 25*time.Second)
+		after := expectEvent(t, n, "q has been paused")
+		if !strings.Contains(during, "ongoing") || strings.Contains(after, "ongoing") {
+			t.Errorf("during the pause: %safter it: %s", during, after)
+		}
+	})
+}
+
+func TestHistoryHonoursPermissions(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := nodetest.StartAtPauseLevel(t, "one")
+		ch := n.Channel()
+		for _, q := range []string{"readable", "writable", "hidden"} {
+			nodetest.DeclareWithArgs(t, ch, q, amqp091.Table{"x-max-length": 1})
+			publishWithID(t, ch, "", q, "id")
+			publishWithID(t, ch, "", q, "id")
+			publishWithID(t, ch, "", q+"-typo", "id")
+		}
+		n.ExpectCtl("", "add_user", "ann", "ann-secret")
+		n.ExpectCtl("", "set_user_tags", "ann", "restricted-management")
+		n.ExpectCtl("", "set_permissions", "ann", "^$", "^writable", "^readable")
+		nodetest.PassTime(t, 3*time.Second)
+		expectNames := func(method, path, body, want string) {
+			t.Helper()
+			code, response := n.RequestAs("ann", method, "/api/warren/"+path, body)
+			for _, q := range []string{"readable", "writable", "hidden"} {
+				if code != http.StatusOK || strings.Contains(response, q) != strings.Contains(want, q) {
+					t.Fatalf("%s = %d %s, want the names %q", path, code, response, want)
+				}
+			}
+		}
+		expectNames("GET", "timeline", "", "readable writable")
+		expectNames("GET", "find-message?id=id", "", "readable")
+		expectNames("POST", "control", `{"verb":"find_message","vhost":"/","args":["id"]}`, "readable")
+
+		n.ExpectCtl("", "delete_vhost", "/")
+		n.ExpectCtl("", "add_vhost", "/")
+		n.ExpectCtl("", "set_permissions", "ann", ".*", ".*", ".*")
+		nodetest.PassTime(t, 3*time.Second)
+		expectNames("GET", "timeline", "", "")
+		expectNames("GET", "find-message?id=id", "", "")
+	})
+}
