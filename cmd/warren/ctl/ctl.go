@@ -101,7 +101,7 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 		return newUsageError(path, nil, "Command '%s' needs one of: %s.", name, strings.Join(command.Names(members), ", "))
 	}
 	if c == nil {
-		return cmp.Or(unavailableError(name), newUsageError(path, nil, "Command '%s' not found.%s", name, suggestName(name, commandNames())))
+		return cmp.Or(unavailableError(name), newUsageError(path, nil, "Command '%s' not found.%s", name, suggestCommand(name)))
 	}
 	p := parser{path: path, command: c, flags: flags, args: args}
 	if err := p.validate(ctx, in); err != nil {

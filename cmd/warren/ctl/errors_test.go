@@ -45,6 +45,9 @@ func TestTypoSuggestions(t *testing.T) {
 	for line, want := range map[string]string{
 		"list_queue":                  "list_queues",
 		"list-queues":                 "list_queues",
+		"lsit_queues":                 "list_queues",
+		"listqueues":                  "list_queues",
+		"declare_vhost":               "add_vhost",
 		"STATUS":                      "status",
 		"purge":                       "purge_queue",
 		"list_queues name mesages":    "messages",
@@ -55,6 +58,8 @@ func TestTypoSuggestions(t *testing.T) {
 	} {
 		checkFails(t, line, api.ExitUsage, "\nDid you mean '"+want+"'?\n")
 	}
+	checkFails(t, "declare_queue q", api.ExitUsage, "not found.\nTo create queues")
+	checkFails(t, "select_queue q", api.ExitUsage, "not found.\n\nUsage:")
 	checkFails(t, "xyzzy", api.ExitUsage, "Command 'xyzzy' not found.\n\nUsage:")
 }
 

@@ -109,7 +109,7 @@ func usageLine(prefix string, c *command.Command) string {
 // printHelp prints the help of a command, or the list of all commands if name is not one.
 func printHelp(path, name string, out io.Writer) error {
 	var b strings.Builder
-	c, advice, hint := findCommand(name), compat.ReplacementAdvice(name), suggestName(name, commandNames())
+	c, advice, hint := findCommand(name), compat.ReplacementAdvice(name), suggestCommand(name)
 	switch {
 	case c != nil:
 		writeCommand(&b, path, c)

@@ -3,6 +3,8 @@ package ctl
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -56,6 +58,30 @@ func suggestOption(name string, c *command.Command) string {
 		known = append(known, "--"+o.Name)
 	}
 	return suggestName("--"+name, known)
+}
+
+// suggestCommand returns a line of advice about an unknown command, or "". It proposes no command with another verb,
+// which could do the opposite of what was meant.
+func suggestCommand(unknown string) string {
+	unknown = strings.ToLower(strings.ReplaceAll(unknown, "-", "_"))
+	verb, object, _ := strings.Cut(unknown, "_")
+	if slices.Contains([]string{"declare", "create", "add"}, verb) {
+		if slices.Contains([]string{"queue", "exchange", "binding", "stream"}, object) {
+			return "\nTo create queues, exchanges and bindings, use import_definitions, the web UI or the HTTP API."
+		}
+		verb, unknown = "add", "add_"+object
+	}
+	hasOtherVerb := func(name string) bool {
+		known, _, _ := strings.Cut(name, "_")
+		return !isSameWord(verb, known) && !isSameWord(unknown, name) && !strings.Contains(name, unknown)
+	}
+	return suggestName(unknown, slices.DeleteFunc(commandNames(), hasOtherVerb))
+}
+
+// isSameWord reports whether two words differ by at most one letter, or only in the order of their letters.
+func isSameWord(a, b string) bool {
+	sortLetters := func(word string) []byte { return slices.Sorted(slices.Values([]byte(word))) }
+	return typo.Edits(a, b) <= 1 || slices.Equal(sortLetters(a), sortLetters(b))
 }
 
 // suggestName returns a line that proposes the known name nearest to an unknown one, or "".
