@@ -202,10 +202,10 @@ func (c *conn) handleReadError(err error) {
 		c.Log.Warn("missed heartbeats from client", "timeout", c.heartbeat)
 		c.disconnect()
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed):
-		c.Log.Warn("client unexpectedly closed TCP connection", "user", c.User())
+		c.Log.Warn("client unexpectedly closed TCP connection")
 		c.disconnect()
 	default:
-		c.Log.Warn("failed to read from the client connection", "err", err, "user", c.User())
+		c.Log.Warn("failed to read from the client connection", "err", err)
 		c.disconnect()
 	}
 }

@@ -172,6 +172,8 @@ func (c *conn) exchangeStart() error {
 		return unexpectedMethodError("starting")
 	}
 	c.properties = startOk.ClientProperties
+	clientName, _ := c.properties.String("connection_name")
+	c.NameClient(clientName)
 	caps, _ := startOk.ClientProperties.Get("capabilities")
 	if t, ok := caps.(mq.Table); ok {
 		c.caps = capabilities{

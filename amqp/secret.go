@@ -19,7 +19,7 @@ func (c *conn) updateSecret(m *wire.ConnectionUpdateSecret) *mq.Error {
 	if err := c.Renew(m.NewSecret); err != nil {
 		return err
 	}
-	c.Log.Info("secret updated", "user", c.User(), "reason", m.Reason)
+	c.Log.Info("secret updated", "reason", m.Reason)
 	c.out.queueMethod(0, &wire.ConnectionUpdateSecretOk{})
 	for number := range c.slots {
 		c.dispatchFrame(wire.Frame{Type: frameRecheck, Channel: number})
@@ -54,7 +54,7 @@ func (s *slot) revokeConsumer(ctx context.Context, k *consumer, refusal error) e
 	const action = "basic.consume"
 	c := s.conn
 	e := c.ClientError(refusal, action)
-	c.Log.Warn("cancelling consumer after a secret update", "chan", s.number, "tag", k.tag, "err", e.Error(), "user", c.User(), c.Audit(e, action))
+	c.Log.Warn("cancelling consumer after a secret update", "chan", s.number, "tag", k.tag, "err", e.Error(), c.Audit(e, action))
 	ctx, cancel := c.WithRequestTimeout(ctx)
 	defer cancel()
 	pauseErr := c.session.Pause(ctx, k.id)

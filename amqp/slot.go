@@ -256,7 +256,7 @@ func (s *slot) fail(err error) {
 	}
 	s.ch.CountError()
 	action := wire.MethodName(s.class, s.method)
-	c.Log.Warn("closing channel", "chan", s.number, "err", e.Error(), "method", action, "user", c.User(), c.Audit(e, action))
+	c.Log.Warn("closing channel", "chan", s.number, "err", e.Error(), "method", action, c.Audit(e, action))
 	ch := s.ch
 	if s.incoming.stage != stageNone {
 		s.incoming = partialPublish{}

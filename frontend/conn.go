@@ -32,8 +32,8 @@ type Client interface {
 // Conn is the protocol-independent state of one client connection. The goroutine that runs
 // Protocol.Serve does the handshake and all reads. Any goroutine may call the other methods.
 type Conn struct {
-	Config *Config // the Server's configuration when the connection was accepted
-	Log    *slog.Logger
+	Config *Config      // the Server's configuration when the connection was accepted
+	Log    *slog.Logger // names the client; it does not change after Open
 
 	server      *Server
 	protocol    string    // Protocol.Name
@@ -64,6 +64,7 @@ type Conn struct {
 
 	// The handshake sets these. They do not change after Start.
 	info        ConnectionInfo
+	clientName  string         // see NameClient
 	credentials mq.Credentials // without the password
 	user        *mq.User       // nil before a successful login
 	lastRefusal *mq.Error      // the last error that Refuse reported
@@ -94,7 +95,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 	c := &Conn{Config: config, server: s, protocol: protocol, counters: &s.counters, shutdownCtx: shutdown, nc: nc}
 	c.info.ID = s.nextID.Add(1)
 	c.recordAddresses()
-	c.Log = s.log.With("conn", c.info.ID, "peer", nc.RemoteAddr().String())
+	c.updateLogger()
 	c.ctx, c.cancel = context.WithCancel(progress.WithListener(context.WithoutCancel(shutdown), c.restartStallTimers))
 	var found bool
 	if c.out.spoolConn, found = findLayer[*spool.Conn](nc); !found {
@@ -230,7 +231,7 @@ func (c *Conn) CloseSession() {
 // release frees everything that the connection holds after Protocol.Serve has returned.
 func (c *Conn) release() {
 	if c.client != nil {
-		defer c.Log.Info("connection closed", "user", c.User(), "vhost", c.VHost())
+		defer c.Log.Info("connection closed")
 		defer c.server.unregister(c)
 	}
 	defer c.out.spoolConn.Memory.ReleaseAll()
@@ -285,7 +286,7 @@ func (c *Conn) ReportError(e *mq.Error, action string, attrs ...any) {
 		level = slog.LevelInfo
 	}
 	attrs = append([]any{"err", e.Error()}, attrs...)
-	c.Log.Log(c.ctx, level, "closing connection", append(attrs, "user", c.User(), c.Audit(e, action))...)
+	c.Log.Log(c.ctx, level, "closing connection", append(attrs, c.Audit(e, action))...)
 }
 
 // Audit records an error in the audit trail if it is a refusal. It returns the cause for the log,

@@ -79,13 +79,13 @@ func (c *Conn) reportDrop(reason *mq.Error) {
 }
 
 func (c *Conn) countDrop(reason string) {
-	c.server.countDrops(1, c.Log, reason, "user", c.User(), "vhost", c.VHost())
+	c.server.countDrops(1, c.Log, reason)
 }
 
-func (s *Server) countDrops(count int, log *slog.Logger, reason string, attrs ...any) {
+func (s *Server) countDrops(count int, log *slog.Logger, reason string) {
 	total := s.counters.unconfirmedDropped.Add(uint64(count))
 	if s.dropLog.allow(time.Now()) {
-		log.With(attrs...).Warn("dropped a publish without a confirm", "reason", reason, "total", total)
+		log.Warn("dropped a publish without a confirm", "reason", reason, "total", total)
 	}
 }
 

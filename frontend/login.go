@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"net"
 	"time"
 
@@ -132,6 +131,7 @@ func (c *Conn) Open(vhost, action string) (Session, error) {
 		return nil, c.Refuse(errors.New("a connection opens one session, after a successful login"), action)
 	}
 	c.info.VHost = vhost
+	c.updateLogger()
 	if err := c.awaitTurn(); err != nil {
 		return nil, c.Refuse(err, action)
 	}
@@ -142,7 +142,7 @@ func (c *Conn) Open(vhost, action string) (Session, error) {
 		return nil, c.Refuse(err, action)
 	}
 	c.session, c.info.SessionID = session, session.ID()
-	c.Log.Info("connection opened", "user", c.User(), "vhost", vhost)
+	c.Log.Info("connection opened")
 	c.Config.Audit(mq.Event{Action: mq.ActionLogin, By: c.auditAuthor(), VHost: vhost, Result: mq.EventDone})
 	return session, nil
 }
@@ -194,12 +194,13 @@ func (c *Conn) endTurn() {
 // see it. It does not report an error of Login or Open a second time.
 func (c *Conn) Refuse(err error, action string) *mq.Error {
 	c.endTurn()
+	c.updateLogger()
 	e := c.ClientError(err, action)
 	if e == c.lastRefusal {
 		return e
 	}
 	c.lastRefusal = e
-	attrs := []any{"err", e.Error(), "user", c.User(), c.Audit(e, action)}
+	attrs := []any{"err", e.Error(), c.Audit(e, action)}
 	if !IsUnavailable(e) {
 		c.Log.Warn("connection refused", attrs...)
 	} else if suppressed, due := c.server.outageRefusals.count(time.Now()); due { // all clients retry
@@ -217,17 +218,6 @@ func (c *Conn) Refuse(err error, action string) *mq.Error {
 // here or at another address. A cluster without a majority refuses in this way, and so does a standby.
 func IsUnavailable(e *mq.Error) bool {
 	return e.Code == mq.InternalError || e.Code == mq.ConnectionForced
-}
-
-// LogHandshakeFailure logs an error of the handshake that cannot be sent to the client.
-func (c *Conn) LogHandshakeFailure(err error) {
-	switch {
-	case errors.Is(err, ErrInterrupted):
-	case errors.Is(err, io.EOF): // port probes do this
-		c.Log.Info("client disconnected during the handshake", "err", err)
-	default:
-		c.Log.Warn("handshake failed", "err", err)
-	}
 }
 
 // Renew replaces the token of an open session before it expires. As in RabbitMQ, it accepts any

@@ -107,7 +107,7 @@ func (c *Conn) ownOrphans(session orphanSession) *orphans {
 	if !c.HasOrphans() {
 		c.orphans.CompareAndSwap(nil, &orphans{
 			server: c.server, session: session, shutdown: c.shutdownCtx, connection: c.info.Name,
-			log: c.Log.With("user", c.User(), "vhost", c.VHost()), queue: orphanQueue{server: c.server},
+			log: c.Log, queue: orphanQueue{server: c.server},
 		})
 	}
 	return c.orphans.Load()

@@ -137,7 +137,7 @@ func (s *Server) Connections() (all []ConnectionInfo) {
 func (s *Server) CloseConnection(name, reason string) (found bool) {
 	for _, c := range s.connectionsNamed(name) {
 		found = true
-		c.Log.Info("closing connection at an operator's request", "reason", reason, "user", c.User())
+		c.Log.Info("closing connection at an operator's request", "reason", reason)
 		c.forceClose(&mq.Error{Code: mq.ConnectionForced, Text: reason})
 	}
 	return found

@@ -5,10 +5,12 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"time"
 
+	"warren/internal/handshake"
 	"warren/mq"
 )
 
@@ -94,7 +96,7 @@ func (c *Conn) handshakeTransport() error {
 	if t, ok := findLayer[Transport](c.nc); ok && err == nil {
 		err = t.Handshake(ctx)
 	}
-	if err != nil {
+	if err != nil && !c.isHealthCheck(err) {
 		c.server.counters.connectionErrors.Add(1)
 	}
 	return err
@@ -108,11 +110,23 @@ func (c *Conn) handshakeTLS(ctx context.Context) error {
 		return nil
 	}
 	err := t.HandshakeContext(ctx)
-	recordErr, isPlaintext := errors.AsType[tls.RecordHeaderError](err)
-	switch name := strings.ToUpper(c.protocol); {
-	case err == nil:
-		c.info.TLS = new(t.ConnectionState())
+	state := t.ConnectionState()
+	if err == nil {
+		c.info.TLS = &state
 		return nil
+	}
+	recordErr, isPlaintext := errors.AsType[tls.RecordHeaderError](err)
+	rejection := handshake.ExplainRejection(err.Error())
+	sentCertificate := state.CipherSuite != 0
+	switch name := strings.ToUpper(c.protocol); {
+	case rejection != "":
+		err = errors.New(rejection)
+	case sentCertificate && errors.Is(err, io.EOF): // some libraries send no alert
+		err = errors.New("the client disconnected, and may have rejected this node's certificate: " + handshake.CertificateAdvice)
+	case sentCertificate && isTimeout(err):
+		err = errors.New("the client began the handshake, but did not finish it in time")
+	case handshake.IsSSLProbe(err):
+		err = handshake.ErrProbe
 	case isPlaintext && strings.HasPrefix(string(recordErr.RecordHeader[:]), name):
 		err = fmt.Errorf("the client uses %s without TLS, but this port requires TLS", name)
 	case isPlaintext:

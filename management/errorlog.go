@@ -5,11 +5,16 @@ import (
 	"log/slog"
 	"regexp"
 	"strings"
+
+	"warren/internal/handshake"
 )
 
-// revocationPattern matches net/http's report of a client that package certificate has refused because of crl_check.
-// net/http gives no other access to the error of a handshake.
-var revocationPattern = regexp.MustCompile(`^http: TLS handshake error from (\S+): (the certificate of .* is revoked|crl_sources .*)`)
+var (
+	// handshakePattern matches net/http's report of a failed handshake. It gives no other access to that error.
+	handshakePattern = regexp.MustCompile(`^http: TLS handshake error from (\S+): (.*)`)
+	// revocationPattern matches the error for a client that package certificate has refused because of crl_check.
+	revocationPattern = regexp.MustCompile(`^(the certificate of .* is revoked|crl_sources )`)
+)
 
 // errorLog receives the errors of an http.Server. Most are caused by port scans and probes, and need no attention.
 type errorLog struct{ log *slog.Logger }
@@ -18,9 +23,18 @@ func newErrorLog(to *slog.Logger) *log.Logger { return log.New(errorLog{to}, "",
 
 func (e errorLog) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
-	if m := revocationPattern.FindStringSubmatch(text); m != nil {
-		e.log.Warn("HTTPS client refused", "peer", m[1], "why", m[2])
-	} else {
+	var peer, cause string
+	m := handshakePattern.FindStringSubmatch(text)
+	if m != nil {
+		peer, cause = m[1], m[2]
+	}
+	rejection := handshake.ExplainRejection(cause)
+	switch {
+	case revocationPattern.MatchString(cause):
+		e.log.Warn("HTTPS client refused", "peer", peer, "why", cause)
+	case rejection != "":
+		e.log.Warn("HTTPS handshake failed", "peer", peer, "err", rejection)
+	default:
 		e.log.Debug(text)
 	}
 	return len(line), nil

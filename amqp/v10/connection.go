@@ -205,9 +205,9 @@ func (c *connection) handleReadError(err error) {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.fail(wire.Errorf(wire.ResourceLimitExceeded, "no frame received from the client within the idle time-out"), "heartbeat")
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed):
-		c.Log.Warn("client unexpectedly closed TCP connection", "user", c.User())
+		c.Log.Warn("client unexpectedly closed TCP connection")
 	default:
-		c.Log.Warn("failed to read from the client connection", "err", err, "user", c.User())
+		c.Log.Warn("failed to read from the client connection", "err", err)
 	}
 	c.disconnected = true
 }

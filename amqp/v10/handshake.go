@@ -156,6 +156,7 @@ func (c *connection) readOpen() (*wire.Open, error) {
 		return nil, wire.Errorf(wire.InvalidField, "container-id must not exceed %d bytes", nameBytesMax)
 	}
 	c.containerID = open.ContainerID
+	c.NameClient(open.ContainerID)
 	c.isShovel = open.DesiredCapabilities.HasSymbol(wire.ShovelCapability)
 	c.outgoingFrameMax = int(min(open.MaxFrameSize, c.config.FrameMax))
 	c.channelMax = min(open.ChannelMax, c.config.SessionMax-1)

@@ -161,7 +161,7 @@ func (l *link) failNow(err error, action string) {
 		l.release()
 	default:
 		e := c.fitError(c.toWireError(err, action))
-		c.Log.Info("detaching link", "channel", l.session.number, "handle", l.handle, "err", e, "user", c.User())
+		c.Log.Info("detaching link", "channel", l.session.number, "handle", l.handle, "err", e)
 		l.detach(true, e)
 	}
 }

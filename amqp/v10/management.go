@@ -226,10 +226,10 @@ func (c *connection) serveManagement(payload []byte) ([]byte, error) {
 // renewToken replaces the connection's permissions, and detaches the links that the new ones do not allow.
 func (c *connection) renewToken(token string) error {
 	if e := c.Renew(token); e != nil {
-		c.Log.Warn("token refused", "user", c.User(), c.Audit(e, mq.ActionLogin))
+		c.Log.Warn("token refused", c.Audit(e, mq.ActionLogin))
 		return connectionError(wire.Errorf(wire.UnauthorizedAccess, "%s", e.Text))
 	}
-	c.Log.Info("token renewed", "user", c.User())
+	c.Log.Info("token renewed")
 	c.post(c.recheckLinks)
 	return nil
 }

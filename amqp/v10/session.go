@@ -224,7 +224,7 @@ func (s *session) fail(err error, action string) {
 		return
 	}
 	e := c.fitError(c.toWireError(err, action))
-	c.Log.Warn("ending session", "channel", s.number, "err", e, "user", c.User())
+	c.Log.Warn("ending session", "channel", s.number, "err", e)
 	if s.channel != nil {
 		s.channel.CountError()
 	}

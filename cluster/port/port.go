@@ -18,6 +18,7 @@ import (
 	"warren/cluster/await"
 	"warren/cluster/identity"
 	"warren/cluster/wire"
+	"warren/internal/handshake"
 	"warren/internal/socket"
 )
 
@@ -135,7 +136,7 @@ func (p *Port) run(ctx context.Context) {
 			defer p.closeConn(c)
 			conn, h, err := p.serverHandshake(ctx, c)
 			<-handshakes
-			if errors.Is(err, io.EOF) { // a probe of whether the port is open
+			if handshake.IsHangUp(err) { // a probe of whether the port is open
 				return
 			}
 			if errors.Is(err, ErrSelf) && incarnationOf(h.flags) == p.incarnations.own { // the join list may name this node

@@ -225,9 +225,9 @@ func (c *connection) handleReadError(err error) {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.close(wire.Errorf(wire.KeepAliveTimeout, "the client was silent for one and a half times its keep-alive"))
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed):
-		c.conn.Log.Info("client closed the connection without a DISCONNECT", "user", c.conn.User(), "client_id", c.clientID)
+		c.conn.Log.Info("client closed the connection without a DISCONNECT")
 	default:
-		c.conn.Log.Warn("failed to read from the client connection", "err", err, "user", c.conn.User(), "client_id", c.clientID)
+		c.conn.Log.Warn("failed to read from the client connection", "err", err)
 	}
 }
 

@@ -107,7 +107,7 @@ func (c *connection) reportRefusal(err error, action string) *fault {
 	why := c.conn.Audit(f.cause, action)
 	if !c.refusalLogged.Swap(true) {
 		c.conn.Log.Warn("refused an MQTT request; further refusals on this connection are not logged",
-			"packet", action, "err", f.cause.Error(), "user", c.conn.User(), "client_id", c.clientID, why)
+			"packet", action, "err", f.cause.Error(), why)
 	}
 	return f
 }

@@ -152,11 +152,11 @@ func (c *connection) handleReadError(err error) {
 		c.close(frameFault(wireErr))
 	case errors.Is(err, frontend.ErrInterrupted), errors.Is(err, context.Canceled):
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		c.conn.Log.Warn("missed heartbeats from client", "user", c.conn.User())
+		c.conn.Log.Warn("missed heartbeats from client")
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed):
-		c.conn.Log.Warn("client unexpectedly closed TCP connection", "user", c.conn.User())
+		c.conn.Log.Warn("client unexpectedly closed TCP connection")
 	default:
-		c.conn.Log.Warn("failed to read from the client connection", "err", err, "user", c.conn.User())
+		c.conn.Log.Warn("failed to read from the client connection", "err", err)
 	}
 }
 
@@ -207,7 +207,7 @@ func (c *connection) sendError(err error, r receipt) {
 	}
 	if !c.rejectionLogged { // a client must not be able to flood the log
 		c.rejectionLogged = true
-		c.conn.Log.Warn("rejected a STOMP frame; further rejections on this connection are not logged", "command", c.command, "err", f.Error(), "user", c.conn.User())
+		c.conn.Log.Warn("rejected a STOMP frame; further rejections on this connection are not logged", "command", c.command, "err", f.Error())
 	}
 	c.out.queueResponse(response{frame: f.encode(c.out.version)})
 }

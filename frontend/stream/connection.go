@@ -203,11 +203,11 @@ func (c *connection) handleReadError(err error) {
 		c.Close(mq.Errorf(mq.FrameError, "%s", wireErr.Reason))
 	case errors.Is(err, frontend.ErrInterrupted), errors.Is(err, context.Canceled):
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		c.conn.Log.Warn("missed heartbeats from client", "user", c.conn.User())
+		c.conn.Log.Warn("missed heartbeats from client")
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed):
-		c.conn.Log.Warn("client unexpectedly closed TCP connection", "user", c.conn.User())
+		c.conn.Log.Warn("client unexpectedly closed TCP connection")
 	default:
-		c.conn.Log.Warn("failed to read from the client connection", "err", err, "user", c.conn.User())
+		c.conn.Log.Warn("failed to read from the client connection", "err", err)
 	}
 }
 

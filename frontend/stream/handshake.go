@@ -71,6 +71,8 @@ func (h *handshake) handleCommand(cmd wire.Command) error {
 	case *wire.PeerProperties:
 		r := wire.ResponseTo(m, wire.OK)
 		h.properties, r.Properties = m.Properties, h.serverProperties()
+		clientName, _ := h.properties.Table().String("connection_name")
+		h.conn.NameClient(clientName)
 		return h.write(r)
 	case *wire.SaslHandshake:
 		r := wire.ResponseTo(m, wire.OK)

@@ -83,7 +83,7 @@ func (c *connection) reportError(err error) wire.Code {
 	case wire.StreamDoesNotExist, wire.StreamExists, wire.NoOffset: // normal results of queries
 		return code
 	}
-	attrs := []any{"command", c.command.String(), "err", err.Error(), "user", c.conn.User()}
+	attrs := []any{"command", c.command.String(), "err", err.Error()}
 	if e, ok := errors.AsType[*mq.Error](err); ok {
 		attrs = append(attrs, c.conn.Audit(e, c.command.String()))
 	}

@@ -131,7 +131,7 @@ func (s *subscription) run(work func() error) {
 	defer c.conn.Recover("subscription")
 	defer s.close()
 	if err := work(); err != nil && !errors.Is(err, context.Canceled) && responseCode(err) != wire.StreamDoesNotExist {
-		c.conn.Log.Warn("ending a subscription", "stream", s.streamName, "err", err.Error(), "user", c.conn.User())
+		c.conn.Log.Warn("ending a subscription", "stream", s.streamName, "err", err.Error())
 	}
 	c.leaveStreamOf(&s.member)
 }

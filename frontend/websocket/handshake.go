@@ -13,6 +13,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"warren/internal/handshake"
 )
 
 // requestBytesMax bounds the HTTP request, which is read before the client has logged in.
@@ -51,10 +53,18 @@ func (c *Conn) Handshake(context.Context) error {
 	} else if refusal, ok := errors.AsType[*rejection](err); ok && refusal.writeTo(c.Conn) == nil {
 		c.linger()
 	}
+	if err != nil && r != nil && isPlainHTTP(r) {
+		return fmt.Errorf("WebSocket: %w (%w)", err, handshake.ErrProbe)
+	}
 	if err != nil {
 		return fmt.Errorf("WebSocket: %w", err)
 	}
 	return nil
+}
+
+// isPlainHTTP reports whether a request is not from a WebSocket client. A proxy that drops Upgrade still passes the key.
+func isPlainHTTP(r *http.Request) bool {
+	return r.Header.Get("Upgrade") == "" && r.Header.Get("Sec-WebSocket-Key") == ""
 }
 
 // readRequest reads the request's head. Frames that arrived with it stay in c.in.
