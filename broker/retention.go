@@ -7,6 +7,7 @@ import (
 	"warren/broker/shard"
 	"warren/broker/stream/retention"
 	"warren/broker/stream/streamlog"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -59,4 +60,18 @@ func (b *Broker) wakeRetention(q *meta.Queue) {
 	if k := b.retentionKeepers[q.Group]; k != nil {
 		k.Wake()
 	}
+}
+
+// ForecastTrim returns how many messages of a stream other settings would remove. ok is false unless this node leads
+// the stream.
+func (b *Broker) ForecastTrim(q *meta.Queue, settings arguments.StreamSettings) (messages uint64, ok bool) {
+	s := b.Shard(q.Group)
+	if s == nil {
+		return 0, false
+	}
+	g := retentionGroup{s.Streams(), s, b.Queues}
+	if !g.Leads() {
+		return 0, false
+	}
+	return retention.CountExcess(g, q.ID, settings, b.nowMs()), true
 }

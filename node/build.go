@@ -36,6 +36,7 @@ import (
 	"warren/node/groups"
 	"warren/node/links"
 	"warren/node/listener"
+	"warren/node/logging"
 	"warren/node/login"
 	"warren/node/membership"
 	"warren/node/peers"
@@ -55,6 +56,7 @@ const spoolFile = "spool"
 // preparedNode is the part of a node that can be built without side effects.
 type preparedNode struct {
 	node     *Node
+	logNames *logging.Names
 	cluster  cluster.Config
 	defaults topology.VHostDefaults
 	plan     *recovery.Plan // the unfinished recovery plan, or nil
@@ -67,9 +69,10 @@ func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, slog: log.With("node", cfg.Name), startedAt: time.Now(), ports: &listener.Set{}}
+	logNames := &logging.Names{}
+	n := &Node{cfg: cfg, slog: logNames.Wrap(log).With("node", cfg.Name), startedAt: time.Now(), ports: &listener.Set{}}
 	n.liveCfg.Store(&n.cfg) // reload stores a copy
-	p := &preparedNode{node: n, cluster: cluster.Config{
+	p := &preparedNode{node: n, logNames: logNames, cluster: cluster.Config{
 		Retains: func(gid uint64) bool { return mq.GroupID(gid).Streams() },
 		DataDir: cfg.DataDir, Name: cfg.Name, Zone: cfg.Zone, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
 		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Access: cfg.Access, LogStore: cfg.LogStore, LogThread: cfg.LogThread, LogFileBytes: int64(cfg.LogFileBytes),
@@ -133,6 +136,7 @@ func (p *preparedNode) build() (*Node, error) {
 		CPUScarcity:      cfg.CPUScarcity,
 		HoldsLevel:       cfg.HoldFeatureLevel,
 	})
+	p.logNames.SetDirectory(logDirectory{n.broker, c})
 	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
 	n.pager = n.newPager(files)
 	n.alarm.Unwritten, n.alarm.Reclaim = n.unwrittenBytes, n.reclaimDisk
@@ -189,7 +193,8 @@ func (n *Node) unwrittenBytes() int64 {
 // creates.
 func (n *Node) buildServices(plan *recovery.Plan) {
 	c, b, config, network := n.cluster, n.broker, n.liveCfg.Load, peers.Network{Transport: n.cluster, Log: n.slog}
-	queues, messages, explainer := admin.Queues{Broker: b, Replicas: n.groups}, admin.Messages{Broker: b}, admin.Explainer{Broker: b}
+	queues, messages, explainer := admin.Queues{Broker: b, Replicas: n.groups}, admin.Messages{Broker: b}, admin.Explainer{Broker: b, Peers: network}
+	explainer.HandlePeers()
 	migrator := &migration.Service{Dialer: n.newDialer()}
 	n.links = n.newLinks(network, migrator)
 	n.metadata = admin.Metadata{Operator: b.Operator(), Broker: b, Links: n.links, Config: config}

@@ -26,3 +26,33 @@ func (q *Queue) ObserveHolders(nowMs, minMs int64) (idle IdleHolders) {
 	}
 	return idle
 }
+
+// Imbalance compares the consumer that holds the most messages with the others.
+type Imbalance struct {
+	Largest  Key
+	Messages int // that Largest has not settled
+	Waiting  int // the other consumers that have at most one message, and could take more
+}
+
+// Imbalance returns zero for a queue whose shares are meant to be uneven. For the same reason, it ignores consumers
+// with a lower priority.
+func (q *Queue) Imbalance() Imbalance {
+	if q.singleActive || q.keyed != nil || q.nAttached < 2 {
+		return Imbalance{}
+	}
+	var largest *holder
+	for i := range q.holders {
+		h := &q.holders[i]
+		if h.attached && (largest == nil || h.nUnsettled > largest.nUnsettled) {
+			largest = h
+		}
+	}
+	b := Imbalance{Largest: largest.Key, Messages: largest.nUnsettled}
+	for i := range q.holders {
+		h := &q.holders[i]
+		if h != largest && h.nUnsettled <= 1 && h.canReceive() && h.Priority >= largest.Priority {
+			b.Waiting++
+		}
+	}
+	return b
+}

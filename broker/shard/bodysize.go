@@ -33,13 +33,15 @@ func (sz *sizes) trackSizes(q *leaderQueue) {
 		w.setHeld(seq, true)
 	}
 	q.sizes, q.dispatcher.OnHold = w, w.setHeld
-	sz.l.scanBodies(q, func(seq mq.Seq, r *segment.Record) {
-		if r.Body == nil {
-			w.Add(seq, int64(r.Weight))
-		} else {
-			w.Add(seq, int64(bodySize32(r.Body)))
-		}
-	}, &w.complete)
+	sz.l.scanBodies(q, func(seq mq.Seq, r *segment.Record) { w.Add(seq, int64(recordBodySize(r))) }, &w.complete)
+}
+
+// recordBodySize is bodySize32 for a record of a scan, which has no body if it is on disk.
+func recordBodySize(r *segment.Record) uint32 {
+	if r.Body == nil {
+		return r.Weight
+	}
+	return bodySize32(r.Body)
 }
 
 // applySizes updates the tracked sizes when an entry's bodies are stored.

@@ -147,7 +147,7 @@ func (cs *closings) logDeletedMessages(rec *meta.Queue) {
 	if q := cs.l.queues[rec.ID]; q != nil {
 		n -= min(n, uint64(q.dispatcher.Expired()))
 	}
-	cs.l.exits.logRemoval(rec, mq.QueueDeleted, n)
+	cs.l.recentLosses.record(rec, mq.QueueDeleted, n)
 	cs.countLoss(loss.Messages, rec, mq.QueueDeleted.String(), n)
 }
 

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"slices"
-	"time"
 
 	"warren/broker/route/address"
 	"warren/broker/shard/proposer"
@@ -29,7 +28,6 @@ func (c *core) withdrawnMax() int { return tuning.Lower(c.limits.WithdrawnMax, W
 // exits removes the messages that leave a queue by the leader's decision.
 type exits struct {
 	featureBase
-	logLines           removalLog
 	confirmationsBegun uint64 // the number of the latest request to confirm the metadata
 }
 
@@ -230,48 +228,6 @@ func (l *leader) ensureRecording() bool {
 	return l.recordsRemovals
 }
 
-const removalLogEvery = time.Minute
-
-// removalLog rate-limits, per reason, the log lines about removals that no consumer requested. The first
-// removal is logged at once, and later ones are logged as a total.
-type removalLog [len(mq.Removals{})]struct {
-	timerSet bool
-	count    uint64
-	queue    *meta.Queue // the queue of the latest removal; nil if it is not known
-}
-
-func (xs *exits) logRemoval(q *meta.Queue, why mq.Removal, count uint64) {
-	switch why {
-	case mq.Acknowledged, mq.AutoAcked, mq.Discarded, mq.Moved, mq.DeadLettered:
-		return
-	}
-	line := &xs.logLines[why]
-	line.count += count
-	if q != nil {
-		line.queue = q
-	}
-	if line.timerSet {
-		return
-	}
-	line.timerSet = line.count > 0
-	if !line.timerSet {
-		return
-	}
-	log, attrs := xs.slog.Info, []any{"reason", why.String(), "messages", line.count}
-	if why == mq.Undelivered || why == mq.DestinationFull || why == mq.OverDelivered {
-		log = xs.slog.Warn
-	}
-	if line.queue != nil {
-		attrs = append(attrs, "vhost", line.queue.VHost, "last_queue", line.queue.Name)
-	}
-	log("messages removed without being consumed", attrs...)
-	line.count, line.queue = 0, nil
-	xs.l.after(removalLogEvery, func() {
-		line.timerSet = false
-		xs.logRemoval(nil, why, 0)
-	})
-}
-
 // withdrawRefused withdraws a refused message for dead-lettering, unless it is checked out.
 func (xs *exits) withdrawRefused(q *leaderQueue, seq mq.Seq) {
 	if !q.dispatcher.IsHeld(seq) {
@@ -288,8 +244,8 @@ func (xs *exits) applyRemoved(r queue.Removed) {
 	}
 	if q := xs.l.queues[r.Queue]; q != nil {
 		xs.l.statistics.markChanged(q)
-		xs.logRemoval(q.rec, r.Why, r.Count)
+		xs.l.recentLosses.record(q.rec, r.Why, r.Count)
 	} else {
-		xs.logRemoval(xs.host.View().QueueByID(r.Queue), r.Why, r.Count)
+		xs.l.recentLosses.record(xs.host.View().QueueByID(r.Queue), r.Why, r.Count)
 	}
 }

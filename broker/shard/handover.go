@@ -52,7 +52,7 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 		why = mq.Purged
 		if x.Source.IsTransactionQueue() { // the state reports no removals from such a queue
 			hs.stats.Removed[why]++
-			hs.l.exits.logRemoval(&meta.Queue{VHost: x.VHost, Name: x.Queue}, why, 1)
+			hs.l.recentLosses.recordHandover(x, why)
 		}
 	case x.Why == address.Copied:
 		hs.l.moves.finishCopy(x, outcome)
@@ -67,7 +67,7 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 		if outcome == handover.Refused && hs.host.View().Level() >= meta.LevelClosing {
 			why = mq.DestinationFull
 		}
-		hs.l.exits.logRemoval(&meta.Queue{VHost: x.VHost, Name: x.Queue}, why, 1)
+		hs.l.recentLosses.recordHandover(x, why)
 		if hs.host.View().IsDeleted(x.Source) { // reportUnconsumed will not find its name
 			hs.losses.AddStored(loss.Subject{VHost: x.VHost, Name: x.Queue, Reason: why.String()}, hs.bodies, x.Source, x.Seq, x.Seq)
 		}

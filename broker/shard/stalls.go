@@ -16,6 +16,9 @@ const (
 	handoverStallTime = 20 * time.Second
 	// refusalMemory is how long a full queue is reported after it last refused a message.
 	refusalMemory = 30 * time.Second
+	// An imbalance needs a consumer with imbalanceMessagesMin. It ends when no other has waited for imbalanceMemory.
+	imbalanceMessagesMin = 10
+	imbalanceMemory      = 15 * time.Second
 )
 
 // StallKind identifies what a Stall waits for.
@@ -32,6 +35,7 @@ const (
 	LookAheadFull                  // waiting messages fill the look-ahead, so later messages wait whatever their key
 	Committed                      // the messages of atomic transactions wait for their destination
 	Published                      // wills or QoS 2 messages of MQTT wait for their destination
+	Imbalanced                     // one consumer works through a backlog of its own, while others wait
 )
 
 // Stall is work of one queue that makes no progress. Handovers outlive their queue, so it may be deleted.
@@ -43,15 +47,23 @@ type Stall struct {
 	For                 time.Duration
 	Key                 string       // quoted; only for KeyHeld and LookAheadFull
 	Head                mq.Seq       // the oldest message with Key
-	Holder              dispatch.Key // the client that causes a Held or KeyHeld stall, or zero
+	Holder              dispatch.Key // the client that causes a Held, KeyHeld or Imbalanced stall, or zero
 }
 
 // stalls finds the work of a leader that makes no progress. Its cost does not depend on the number of idle
 // queues.
 type stalls struct {
 	featureBase
-	holding  map[mq.QueueID]bool // the queues whose last sample had unacknowledged messages
-	refusals map[mq.QueueID]refusalRun
+	holding    map[mq.QueueID]bool // the queues whose last sample had unacknowledged messages
+	refusals   map[mq.QueueID]refusalRun
+	imbalances map[mq.QueueID]imbalanceRun // of queues in holding
+}
+
+// imbalanceRun is a period during which one consumer has held many messages while others waited.
+type imbalanceRun struct {
+	firstMs, lastMs int64
+	firstOldest     mq.Seq // the queue's oldest message at firstMs
+	waiting         int    // the waiting consumers at lastMs
 }
 
 // refusalRun counts a queue's refusals since the last pause of refusalMemory.
@@ -65,6 +77,7 @@ func (st *stalls) noteUnacked(id mq.QueueID, unacked uint64) {
 		st.holding[id] = true
 	} else {
 		delete(st.holding, id)
+		delete(st.imbalances, id)
 	}
 }
 
@@ -114,9 +127,41 @@ func (st *stalls) appendHeld(all []Stall) []Stall {
 			x := q.newStall(Held, idle.Messages, idle.LongestMs)
 			x.Consumers, x.Holder = idle.Holders, idle.Longest
 			all = append(all, x)
+		} else {
+			all = st.appendImbalanced(all, q, termMs)
 		}
 	}
 	return all
+}
+
+func (st *stalls) appendImbalanced(all []Stall, q *leaderQueue, termMs int64) []Stall {
+	b, stored := q.dispatcher.Imbalance(), st.state.Queue(q.id)
+	run, began := st.imbalances[q.id]
+	continues := began && termMs-run.lastMs <= imbalanceMemory.Milliseconds()
+	allAreBusy := b.Waiting == 0 && !continues
+	if stored == nil || b.Messages < imbalanceMessagesMin || allAreBusy {
+		delete(st.imbalances, q.id)
+		return all
+	}
+	oldest, _ := stored.Next(1)
+	if !began {
+		run = imbalanceRun{firstMs: termMs, firstOldest: oldest}
+	}
+	if b.Waiting > 0 {
+		run.lastMs, run.waiting = termMs, b.Waiting
+	}
+	st.imbalances[q.id] = run
+
+	// The messages of a fast consumer are young, however many it holds. One that keeps scheduled tasks until they are
+	// due does not work on the oldest.
+	enqueuedMs, _ := st.enqueueTimes.At(q.id, oldest)
+	forMs := min(termMs-run.firstMs, st.nowMs()-enqueuedMs)
+	if forMs < q.heldStallMs()/2 || oldest == run.firstOldest {
+		return all
+	}
+	x := q.newStall(Imbalanced, b.Messages, forMs)
+	x.Consumers, x.Holder = run.waiting, b.Largest
+	return append(all, x)
 }
 
 func (q *leaderQueue) newStall(kind StallKind, messages int, forMs int64) Stall {

@@ -29,3 +29,13 @@ type Delayed struct {
 	RoutingKey   string `json:"routing_key"`
 	PayloadBytes uint64 `json:"payload_bytes"`
 }
+
+// Forecast is what a change of policies would do to the present messages of a queue or a stream.
+type Forecast struct {
+	Removed   int64 `json:"removed,omitempty"`   // at once, by a length limit or a stream's retention
+	Estimated bool  `json:"estimated,omitempty"` // Removed is an estimate
+	// Exhausted counts the messages that have already failed more often than a new delivery limit allows.
+	Exhausted int64 `json:"exhausted,omitempty"`
+	// Expiring counts the remaining messages of a queue that has no consumers, and gets a new x-expires.
+	Expiring int64 `json:"expiring,omitempty"`
+}

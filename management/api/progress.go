@@ -1,10 +1,26 @@
 package api
 
+import "warren/mq"
+
 // Progress is what a node has observed over time about its replicas and about the queues that it leads.
 type Progress struct {
 	Replicas      []ReplicaProgress `json:"replicas,omitempty"`
 	Stalls        []Stall           `json:"stalls,omitempty"` // the longest first
 	StallsOmitted int               `json:"stalls_omitted,omitempty"`
+	// An older node omits the remaining fields.
+	Losses     []Loss `json:"losses,omitempty"`       // the largest of each reason
+	LogWriteMs int64  `json:"log_write_ms,omitempty"` // the typical time of a recent write to the Raft log
+}
+
+// Loss counts the messages that a queue has dropped for one reason, since the last minute in which it dropped none.
+type Loss struct {
+	VHost    string     `json:"vhost"`
+	Name     string     `json:"name"`
+	Delayed  bool       `json:"delayed,omitempty"` // Name is that of a delayed exchange
+	Reason   mq.Removal `json:"reason"`
+	Messages uint64     `json:"messages"`
+	Acked    uint64     `json:"acked,omitempty"`     // the queue's acknowledgements during the same time
+	ByPolicy bool       `json:"by_policy,omitempty"` // a policy has set the TTL or the length limit
 }
 
 // ReplicaProgress describes one node's replica of a Raft group.
@@ -38,6 +54,7 @@ const (
 	StallRelocation  StallKind = "relocation"   // the queue's move to another group has not ended
 	StallKeyHeld     StallKind = "key_held"     // messages wait for an earlier one with their key, which does not leave
 	StallLookAhead   StallKind = "look_ahead"   // messages that wait for their key fill the queue's look-ahead
+	StallImbalance   StallKind = "imbalance"    // one consumer works through a backlog of its own, while others wait
 )
 
 // Stall is work of one queue that makes no progress. The queue may have been deleted.
@@ -51,7 +68,7 @@ type Stall struct {
 	Key       string    `json:"key,omitempty"` // with StallKeyHeld and StallLookAhead: the key, quoted and escaped
 	// An older node omits the remaining fields.
 	Position uint64   `json:"position,omitempty"` // of the oldest message with Key
-	Holder   HolderID `json:"holder,omitzero"`    // the client that causes a StallHeld or StallKeyHeld
+	Holder   HolderID `json:"holder,omitzero"`    // the client that causes a StallHeld, StallKeyHeld or StallImbalance
 }
 
 // MessageSample counts some messages of a queue, from all parts of it.

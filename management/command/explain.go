@@ -1,20 +1,15 @@
 package command
 
 import (
-	"cmp"
 	"context"
-	"maps"
-	"reflect"
-	"slices"
 	"time"
 
 	"warren/fsm/meta"
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/mq"
 )
 
-// Explainer evaluates routing and permissions without side effects.
+// Explainer evaluates routing, permissions and policies without side effects.
 type Explainer interface {
 	// Path returns the route that a message would take from an exchange; more is true if steps are omitted.
 	Path(vhost, exchange, key string, headers mq.Table) (steps []api.Step, more bool, err error)
@@ -24,6 +19,9 @@ type Explainer interface {
 	// MayUse returns a predicate for the queues and exchanges of a vhost that a user may configure, write or
 	// read. The predicate may query an authentication backend, and is not safe for concurrent use.
 	MayUse(user mq.User, vhost string) func(kind, name string) bool
+	// Forecast returns what would happen to the messages of some queues of v if they had the proposed records. It
+	// omits the queues whose leader does not respond.
+	Forecast(ctx context.Context, v *meta.View, proposed []*meta.Queue) map[mq.QueueID]api.Forecast
 }
 
 // explainTask runs the commands that explain routing, permissions and refusals.
@@ -72,9 +70,10 @@ func explainCommands() []Command {
 		{
 			Name: "preview_policy", Group: GroupPolicies, Args: "<name> <pattern> <definition>",
 			Help:     "Show the changes that set_policy would make, without applying them",
+			Details:  "The command also counts the messages that the policy would remove. A new message-ttl applies only to later messages.",
 			Examples: []string{`preview_policy lengths '^logs\.' '{"max-length": 100000}'`},
 			NumArgs:  Count{3, 3},
-			Options:  policyOptions(),
+			Options:  append(policyOptions(), Option{Name: "operator", Default: false, Help: "Preview set_operator_policy"}),
 			Do:       newAction(explainTask.previewPolicy),
 			Columns: []Term{
 				{"type", "queue or exchange"},
@@ -84,6 +83,7 @@ func explainCommands() []Command {
 				{"key", "Argument that would change"},
 				{"before", "Present value"},
 				{"after", "New value"},
+				{"removes", "Messages that the queue would lose, in its first row"},
 			},
 			Banner: bannerf(`Previewing policy "%s" `+policyBannerSuffix, bannerArg(0), bannerArg(1), bannerArg(2), priorityOption, vhostName),
 		},
@@ -159,30 +159,6 @@ func (t explainTask) explainAccess(context.Context) (r api.Reply, err error) {
 	return r, nil
 }
 
-func (t explainTask) previewPolicy(context.Context) (r api.Reply, err error) {
-	p, err := t.parsePolicy()
-	if err != nil {
-		return r, err
-	}
-	op := meta.PolicySet{Policy: p}
-	if err := t.metadata.CheckChange(op); err != nil {
-		return r, err
-	}
-	changes, err := PreviewPolicy(t.view.Unfiltered(), op)
-	for _, c := range changes {
-		row := api.Row{"type": c.Type, "name": c.Name, "policy_before": c.Before, "policy_after": c.After}
-		if len(c.Arguments) == 0 {
-			r.Rows = append(r.Rows, row)
-		}
-		for _, a := range c.Arguments {
-			argumentRow := maps.Clone(row)
-			argumentRow["key"], argumentRow["before"], argumentRow["after"] = a.Key, a.Before, a.After
-			r.Rows = append(r.Rows, argumentRow)
-		}
-	}
-	return r, err
-}
-
 func (t explainTask) listChanges(context.Context) (r api.Reply, err error) {
 	for _, a := range t.view.Audits() {
 		r.Rows = append(r.Rows, api.Row{
@@ -204,78 +180,4 @@ func (t explainTask) listRefusals(ctx context.Context) (r api.Reply, err error) 
 		})
 	}
 	return r, nil
-}
-
-// PolicyChange is the effect of a policy change on one queue or exchange.
-type PolicyChange struct {
-	Type      string           `json:"type"` // queue or exchange
-	Name      string           `json:"name"`
-	Before    string           `json:"policy_before"` // the applicable policy; "" for none
-	After     string           `json:"policy_after"`
-	Arguments []ArgumentChange `json:"arguments"`
-}
-
-// ArgumentChange is an effective argument before and after a change; nil means unset.
-type ArgumentChange struct {
-	Key    string `json:"key"`
-	Before any    `json:"before"`
-	After  any    `json:"after"`
-}
-
-// exchangePolicyKey is the only policy key that applies to exchanges. All others apply to queues.
-const exchangePolicyKey = "alternate-exchange"
-
-// PreviewPolicy returns the effects of setting or clearing a policy, queues first. It omits exchanges for
-// which only the policy's name changes.
-func PreviewPolicy(v *meta.View, op meta.Op) (policyChanges []PolicyChange, err error) {
-	vhost, operator := "", false
-	switch op := op.(type) {
-	case meta.PolicySet:
-		vhost, operator = op.VHost, op.Operator
-	case meta.PolicyClear:
-		vhost, operator = op.VHost, op.Operator
-	}
-	next, r := v.With(op)
-	if err := r.Error(); err != nil {
-		return nil, err
-	}
-	for q := range next.EachQueue(vhost) {
-		old := v.Queue(vhost, q.Name)
-		before, after := old.Policy(), q.Policy()
-		if operator {
-			before, after = old.OperatorPolicy(), q.OperatorPolicy()
-		}
-		if before != after {
-			changes := argumentChanges(old.EffectiveArgs(), q.EffectiveArgs())
-			changes = slices.DeleteFunc(changes, func(a ArgumentChange) bool { return a.Key == "x-"+exchangePolicyKey })
-			policyChanges = append(policyChanges, PolicyChange{"queue", q.Name, policyName(before), policyName(after), changes})
-		}
-	}
-	for x := range next.EachExchange(vhost) {
-		old := v.Exchange(vhost, x.Name)
-		if old.Policy() == x.Policy() {
-			continue
-		}
-		changes := argumentChanges(old.EffectiveArgs(), x.EffectiveArgs())
-		changes = slices.DeleteFunc(changes, func(a ArgumentChange) bool { return a.Key != exchangePolicyKey })
-		if len(changes) > 0 {
-			policyChanges = append(policyChanges, PolicyChange{"exchange", x.Name, policyName(old.Policy()), policyName(x.Policy()), changes})
-		}
-	}
-	return policyChanges, nil
-}
-
-// argumentChanges returns the arguments that differ, sorted by key.
-func argumentChanges(oldArgs, newArgs mq.Table) []ArgumentChange {
-	before, after := api.Object(oldArgs), api.Object(newArgs)
-	keys := maps.Clone(before)
-	maps.Copy(keys, after)
-	changes := []ArgumentChange{}
-	for key := range keys {
-		if !reflect.DeepEqual(before[key], after[key]) {
-			changes = append(changes, ArgumentChange{key, before[key], after[key]})
-		}
-	}
-	sortby.Func(changes, func(a, b ArgumentChange) int { return cmp.Compare(a.Key, b.Key) })
-	return changes
 }

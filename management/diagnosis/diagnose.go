@@ -38,6 +38,8 @@ type State struct {
 	Unrouted        []Unrouted
 	Incomplete      bool // the state of some queues or links is unknown
 	Stalls          []api.Stall
+	Losses          []api.Loss
+	Declarations    []Finding          // about the arguments of queues and exchanges
 	Holders         []api.Holder       // the clients that findings may name
 	Paused          map[Name]time.Time // when each paused queue was paused
 	SizeRequests    []SizeRequest

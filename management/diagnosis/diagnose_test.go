@@ -273,7 +273,7 @@ func TestTopQueuesSortedByDepthThenRate(t *testing.T) {
 
 func TestNamesAreEscaped(t *testing.T) {
 	s := healthyState(3)
-	s.Unrouted = []Unrouted{{Name{"it's $(x)", "{n}"}, 2}}
+	s.Unrouted = []Unrouted{{Name{"it's $(x)", "{n}"}, 2, false}}
 	f := Diagnose(s).Findings[0]
 	if f.Text != "Exchange {n} could not route 2 messages in the last minute." || f.Command != `warren ctl list_bindings -p 'it'\''s $(x)'` {
 		t.Errorf("got %q and %q", f.Text, f.Command)

@@ -79,8 +79,10 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 	s.FeatureLevel, s.LevelHeld, s.Standby = st.Level, st.LevelHeld, st.Standby
 	s.HasMismatch = v.Mismatch() != ""
 	if s.metadataMajorityLost() { // the queue statistics predate the outage
-		s.Queues, s.Unrouted, s.Links, s.SizeRequests, s.Paused, s.Incomplete = nil, nil, nil, nil, nil, false
+		s.dropTraffic()
+		s.Incomplete = false
 	} else {
+		s.Losses = visibleLosses(s.Nodes, v, vhost)
 		var allStalls bool
 		s.Stalls, allStalls = visibleStalls(s.Nodes, v, vhost)
 		d.hideKeys(ctx, s.Stalls, v)
@@ -180,6 +182,7 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 		return nil
 	}
 	s.SizeRequests = list.selectSizeRequests(v, vhosts)
+	s.Declarations = list.misdeclared.findings(v, vhosts)
 	queues := list.selectQueues(v, vhosts)
 	s.notePausedAmong(v, vhosts, slices.Concat(list.paused, queues)) // the shortlist may predate a pause
 	vhosts = vhosts[:min(len(vhosts), searchedObjectsMax)]
@@ -218,7 +221,7 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 	var unrouted []Unrouted
 	for i, t := range trends[len(queues):] {
 		if n := countUnroutable(t); n > 0 {
-			unrouted = append(unrouted, Unrouted{Name{VHost: vhosts[i]}, n})
+			unrouted = append(unrouted, Unrouted{Name: Name{VHost: vhosts[i]}, Count: n})
 		}
 	}
 	if unrouted != nil {
@@ -241,17 +244,20 @@ func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []U
 		}
 	}
 	r.Idle = false
+	unsampledBroadcasts := map[string]int64{} // by vhost; an exchange gets its first sample a tick after its first message
 	for i, t := range d.History.Trends(ctx, refs, r) {
+		name, dropped := Name{refs[i].VHost, refs[i].Name}, t["drop_unroutable"]
+		if dropped.Now > 0 && len(dropped.Past) == 0 && isBroadcast(v.Unfiltered(), name) {
+			unsampledBroadcasts[name.VHost] += dropped.Now
+		}
 		if n := countUnroutable(t); n > 0 {
-			name := Name{refs[i].VHost, refs[i].Name}
-			if name.Name == "" {
-				name.Name = "amq.default"
-			}
-			unrouted = append(unrouted, Unrouted{name, n})
+			isOptional := countRecent(t["return_unroutable"]) == 0 && isBroadcast(v.Unfiltered(), name)
+			unrouted = append(unrouted, Unrouted{Name{name.VHost, cmp.Or(name.Name, "amq.default")}, n, isOptional})
 		}
 	}
 	for _, u := range vhosts {
 		if !v.Visibility.Restricted(u.VHost) && !slices.ContainsFunc(unrouted, func(x Unrouted) bool { return x.VHost == u.VHost }) {
+			u.IsOptional = unsampledBroadcasts[u.VHost] >= u.Count
 			unrouted = append(unrouted, u)
 		}
 	}
@@ -260,14 +266,48 @@ func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []U
 
 // countUnroutable returns the number of unroutable messages of a vhost or an exchange, in its samples and since
 // the latest one.
-func countUnroutable(t api.Trends) (n int64) {
-	for _, counter := range []api.Trend{t["drop_unroutable"], t["return_unroutable"]} {
-		n += counter.Late
-		for _, step := range counter.Past {
-			n += step
-		}
+func countUnroutable(t api.Trends) int64 {
+	return countRecent(t["drop_unroutable"]) + countRecent(t["return_unroutable"])
+}
+
+func countRecent(counter api.Trend) int64 {
+	n := counter.Late
+	for _, step := range counter.Past {
+		n += step
 	}
 	return n
+}
+
+// isBroadcast reports whether an exchange serves only subscribers that come and go, as that of Celery's events does.
+func isBroadcast(v *meta.View, name Name) bool {
+	x := v.Exchange(name.VHost, name.Name)
+	if x == nil || !slices.Contains([]string{"fanout", "topic", "headers"}, x.Type) {
+		return false
+	}
+	remaining := searchedObjectsMax
+	for b := range v.BindingsFrom(x.VHost, x.Name) {
+		q := v.Queue(x.VHost, b.Destination)
+		isTemporary := !b.ToExchange && q != nil && (q.AutoDelete || q.Exclusive)
+		remaining--
+		if !isTemporary || remaining == 0 {
+			return isTemporary
+		}
+	}
+	return true
+}
+
+// limitsItself reports whether a queue's arguments or its policy make it drop old messages. An operator policy does not
+// count, because it says nothing about the purpose of a queue.
+func limitsItself(q *meta.Queue) bool {
+	isSet := func(key string) bool {
+		_, found := q.Args.Get("x-" + key)
+		if !found && q.Policy() != nil {
+			_, found = q.Policy().Definition.Get(key)
+		}
+		return found
+	}
+	isCapped := arguments.RulesOf(q).DropsHead() && (isSet("max-length") || isSet("max-length-bytes"))
+	return isCapped || isSet("message-ttl")
 }
 
 // newQueueState converts the statistics of a queue.
@@ -284,7 +324,16 @@ func newQueueState(x *meta.Queue, t api.Trends, r *api.Ranges) Queue {
 		q.Unheld = int64(state.UnackedUnheld)
 	}
 	if b := t.Backlog(); b != nil {
-		q.Trend = b.Rate
+		q.Trend, q.OldestMs = b.Rate, b.AgeMs
+	}
+	q.TimeoutMs, _ = x.EffectiveArgs().Int(arguments.ConsumerTimeoutArg)
+	var removed mq.Removals // they reveal the TTLs of single messages, and survive a restart
+	if counters := t[api.RemovalsName].Removals; counters != nil {
+		removed = counters.Removed
+	}
+	if removed[mq.Acknowledged]+removed[mq.AutoAcked] == 0 && !q.WasConsumed {
+		q.IsCache = limitsItself(x) || removed[mq.Expired] > 0
+		q.Delays = q.Delays || removed[mq.DeadLettered] > 0
 	}
 	for i := range min(len(ready.Past), len(unacked.Past)) {
 		if ready.Doubt.At(i) != 0 {

@@ -30,6 +30,18 @@ func fitnessFindings(m *api.Member, unfit *api.Unfit) []Finding {
 	return []Finding{nodeFinding(m, NodeUnfit, level, text, Values{"reason": string(unfit.Reason)}).withAdvice(advice, nodeCommand(m, verb))}
 }
 
+// slowWriteMs is the time of a log write from which a disk is slow, as for the alert WarrenSlowDisk.
+const slowWriteMs = 100
+
+// slowDiskFindings reports a slow disk that does not make its node unfit, because no other node is faster.
+func slowDiskFindings(m *api.Member, n *api.NodeInfo) []Finding {
+	isUnfit := n.Unfit != nil && !n.Unfit.Recovering
+	if isUnfit || n.Progress == nil || n.Progress.LogWriteMs < slowWriteMs {
+		return nil
+	}
+	return []Finding{nodeFinding(m, SlowDisk, Warning, textSlowDisk, Values{"milliseconds": n.Progress.LogWriteMs}).withAdvice(adviceSlowDisk, "")}
+}
+
 // serviceFindings reports a node that refuses clients at a limit, or leaves them to healthier nodes.
 func serviceFindings(m *api.Member, s api.Service) []Finding {
 	v := Values{"reason": s.Reason}

@@ -66,7 +66,7 @@ func (s *State) withHolders(findings []Finding) (named []Finding) {
 	for _, f := range findings {
 		var h *api.Holder
 		switch f.Template {
-		case textHeld, textKeyHeld: // the queue's other consumers may be healthy
+		case textHeld, textKeyHeld, textImbalance: // the queue's other consumers may be healthy
 			h = byID[f.holder]
 		case textStuck, textLooping, textStarved:
 			h = byQueue[Name{f.VHost, f.Object}]
@@ -87,6 +87,8 @@ func (f Finding) causedBy(h *api.Holder) Finding {
 	switch f.Template {
 	case textKeyHeld:
 		return f.withHolder(h, adviceKeyHolder, closeCommand(h))
+	case textImbalance:
+		return f.withHolder(h, adviceImbalanceHolder, closeCommand(h))
 	case textLooping:
 		return f.withHolder(h, adviceLoopingHolder, Name{h.VHost, h.Queue}.command("pause_queue"))
 	case textStarved:

@@ -12,7 +12,7 @@ import (
 func (s *State) withPauses(findings []Finding) []Finding {
 	findings = slices.DeleteFunc(findings, func(f Finding) bool {
 		_, paused := s.Paused[Name{f.VHost, f.Object}]
-		return paused && (f.Kind == StuckConsumers || f.Kind == FallingBehind || f.Kind == NoConsumer)
+		return paused && slices.Contains([]Kind{StuckConsumers, UnevenConsumers, FallingBehind, NoConsumer, OldMessages}, f.Kind)
 	})
 	for q, since := range s.Paused {
 		f := queueFinding(q, QueuePaused, Notice, textPaused, Values{"paused_ms": max(0, s.Now.Sub(since).Milliseconds())})

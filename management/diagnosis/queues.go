@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"warren/internal/sortby"
 	"warren/management/api"
@@ -23,6 +24,8 @@ const (
 	unconsumedMessagesMin = 1000
 	// A backlog has at least backlogMin messages, and takes at least backlogSeconds to consume.
 	backlogMin, backlogSeconds = 20, 15
+	// oldMessageAge is the age at which a message is reported, as by the alert WarrenOldMessages.
+	oldMessageAge = 15 * time.Minute
 )
 
 // Queue is a queue whose leader has responded.
@@ -30,8 +33,11 @@ type Queue struct {
 	Name
 	// Sample is taken only of a queue without consumers that is the final destination of other queues' dead letters.
 	Sample      api.MessageSample
-	WasConsumed bool // it has delivered messages to consumers
-	Delays      bool // the queue has a TTL and a dead-letter exchange, so it may be a delay queue that needs no consumers
+	WasConsumed bool  // it has delivered messages to consumers
+	Delays      bool  // the queue has a TTL and a dead-letter exchange, so it may be a delay queue that needs no consumers
+	IsCache     bool  // it drops its old messages, and none has ever been consumed
+	OldestMs    int64 // the age of its oldest message
+	TimeoutMs   int64 // its consumer-timeout, or 0
 	Consumers   int64
 	IsStream    bool
 	IsKeyed     bool   // it is ordered by key
@@ -59,7 +65,8 @@ type Step struct {
 // Unrouted counts the unroutable messages of the last minute. Its Name is empty if the exchange is unknown.
 type Unrouted struct {
 	Name
-	Count int64
+	Count      int64
+	IsOptional bool // they were broadcasts for whoever listens, and not mandatory
 }
 
 // sumSteps sums the latest n steps. The result has the depths at the beginning of the earliest one.
@@ -152,6 +159,29 @@ func queueFinding(q Name, kind Kind, level Level, template string, v Values) Fin
 	return Finding{Kind: kind, Level: level, VHost: q.VHost, ObjectType: "queue", Object: q.Name, Phrase: newPhrase(template, v)}
 }
 
+func exchangeFinding(x Name, kind Kind, level Level, template string, v Values) Finding {
+	name := cmp.Or(x.Name, "amq.default")
+	v["exchange"] = name
+	return Finding{Kind: kind, Level: level, VHost: x.VHost, ObjectType: "exchange", Object: name, Phrase: newPhrase(template, v)}
+}
+
+// hasOldMessage reports whether a message has waited for long, in a queue that is not meant to keep messages.
+func (q *Queue) hasOldMessage() bool {
+	isMeantToWait := q.Consumers == 0 && (q.Delays || q.IsCache)
+	return q.OldestMs >= max(oldMessageAge.Milliseconds(), q.TimeoutMs/2) && q.Ready+q.Unacked > q.Unheld && !isMeantToWait
+}
+
+// oldMessageFinding warns if the consumers are gone or far behind. Otherwise the wait may be intended: workers keep
+// scheduled tasks, and some queues are read only by people.
+func (q *Queue) oldMessageFinding() Finding {
+	v := Values{"ready": q.Ready, "age_ms": q.OldestMs}
+	if q.isUnconsumed() {
+		return queueFinding(q.Name, NoConsumer, warningIf(q.WasConsumed), textOldWithoutConsumer, v).withAdvice(adviceNoConsumer, q.command("list_messages"))
+	}
+	isBehind := q.Consumers > 0 && q.Ready > q.settledSince(q.sumSteps(len(q.Steps))) && !q.isAtRateLimit()
+	return queueFinding(q.Name, OldMessages, warningIf(isBehind), textOldMessage, v).withAdvice(adviceOldMessage, q.command("list_messages"))
+}
+
 // diagnose returns the one finding about a queue, if there is any.
 func (q *Queue) diagnose() (f Finding, found bool) {
 	growth := q.growthRate()
@@ -190,9 +220,11 @@ func (q *Queue) diagnose() (f Finding, found bool) {
 		v["client"] = clientID
 		return queueFinding(q.Name, NoConsumer, Notice, textSessionOffline, v).withAdvice(adviceSessionOffline, Name{q.VHost, clientID}.command("list_mqtt_sessions")), true
 	case lacksConsumer:
-		return queueFinding(q.Name, NoConsumer, Warning, chooseText(textNoConsumerGrowing, textNoConsumer), v).withAdvice(adviceNoConsumer, q.command("list_messages")), true
+		return queueFinding(q.Name, NoConsumer, warningIf(!q.IsCache), chooseText(textNoConsumerGrowing, textNoConsumer), v).withAdvice(adviceNoConsumer, q.command("list_messages")), true
 	case q.deadLetterCount() > 0:
 		return queueFinding(q.Name, DeadLetters, Notice, textSomeDeadLetters, v).withAdvice(adviceDeadLetters, q.command("list_messages")), true
+	case q.hasOldMessage() && !isSession:
+		return q.oldMessageFinding(), true
 	}
 	return Finding{}, false
 }
@@ -219,18 +251,25 @@ func (s *State) queueFindings() (findings []Finding) {
 			findings = append(findings, f)
 		}
 	}
-	findings = s.withPauses(s.withHolders(findings))
+	findings = slices.Concat(s.withPauses(s.withHolders(findings)), s.lossFindings(), s.Declarations)
 	for _, u := range s.Unrouted {
 		f := Finding{Kind: Unroutable, Level: Warning, VHost: u.VHost, ObjectType: "vhost", Object: u.VHost, Phrase: newPhrase(textUnroutableInVHost, Values{"n": u.Count})}
 		if u.Name.Name != "" {
-			f.ObjectType, f.Object, f.Phrase = "exchange", u.Name.Name, newPhrase(textUnroutable, Values{"n": u.Count, "exchange": u.Name.Name})
+			f = exchangeFinding(u.Name, Unroutable, Warning, textUnroutable, f.Values)
 		}
-		findings = append(findings, f.withAdvice(adviceUnroutable, ctlCommand("list_bindings", "-p", u.VHost)))
+		advice := adviceUnroutable
+		if u.IsOptional {
+			f.Level, advice = Notice, adviceNoSubscriber
+		}
+		findings = append(findings, f.withAdvice(advice, ctlCommand("list_bindings", "-p", u.VHost)))
 	}
 	if s.Incomplete {
 		findings = append(findings, clusterFinding(Incomplete, Warning, textIncomplete, Values{}).withAdvice(adviceIncomplete, ctlCommand("status")))
 	}
-	order := []Kind{Incomplete, QueueUnavailable, RelocationStalled, HandoverStalled, StuckConsumers, KeyBlocked, QueueFull, FallingBehind, NoConsumer, Unroutable, QueuePaused, DeadLetters}
+	order := []Kind{
+		Incomplete, QueueUnavailable, RelocationStalled, HandoverStalled, MissingDestination, MessagesLost, StuckConsumers, UnevenConsumers, KeyBlocked,
+		QueueFull, FallingBehind, NoConsumer, OldMessages, Unroutable, UnknownArgument, QueuePaused, DeadLetters,
+	}
 	sortby.Func(findings, func(a, b Finding) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Template, b.Template))
 	})
@@ -241,10 +280,10 @@ func (s *State) queueFindings() (findings []Finding) {
 // those, waiting dead letters look like stuck consumers, and a blocked key like too few consumers.
 func isExplainedBy(sampled Kind, stalls []Kind) bool {
 	switch sampled {
-	case StuckConsumers:
+	case StuckConsumers, OldMessages:
 		return slices.ContainsFunc(stalls, func(k Kind) bool { return k != QueueFull })
 	case FallingBehind:
-		return slices.Contains(stalls, KeyBlocked)
+		return slices.Contains(stalls, KeyBlocked) || slices.Contains(stalls, UnevenConsumers)
 	}
 	return false
 }

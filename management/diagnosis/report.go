@@ -92,6 +92,13 @@ const (
 	QueueFull         Kind = "queue_full"
 	KeyBlocked        Kind = "key_blocked"
 	Incomplete        Kind = "incomplete"
+
+	MessagesLost       Kind = "messages_lost"
+	OldMessages        Kind = "old_messages"
+	UnevenConsumers    Kind = "uneven_consumers"
+	MissingDestination Kind = "missing_destination"
+	UnknownArgument    Kind = "unknown_argument"
+	SlowDisk           Kind = "slow_disk"
 )
 
 // Report is a diagnosis.

@@ -29,17 +29,18 @@ const (
 // statistics are read on each request, so an outdated shortlist can delay a finding, but cannot keep a
 // resolved finding visible. A shortlist is immutable.
 type shortlist struct {
-	rankings          [4][]*meta.Queue // sorted by depth, growth, rate and rate of redeliveries, the highest first
+	rankings          [5][]*meta.Queue // sorted by depth, growth, rate, rate of redeliveries and age, the highest first
 	deadLetterTargets map[mq.QueueID]bool
 	sizeRequests      []*meta.Queue // the durable queues that ask for several replicas
 	paused            []*meta.Queue
+	misdeclared       misdeclared
 	expiresAt         time.Time
 }
 
 func (d *Doctor) newShortlist(v *meta.View) *shortlist {
 	l := &shortlist{deadLetterTargets: address.DeadLetterTargets(v, v.AllQueues())}
 	var wg sync.WaitGroup
-	for i, column := range [len(l.rankings)]string{"messages", "backlog_rate", "message_stats.publish_details.rate", "message_stats.redeliver_details.rate"} {
+	for i, column := range [len(l.rankings)]string{"messages", "backlog_rate", "message_stats.publish_details.rate", "message_stats.redeliver_details.rate", "oldest_message_age"} {
 		wg.Go(func() { l.rankings[i] = rankQueues(v, d.History.Rank(context.Background(), column)) }) // Rank has a timeout
 	}
 	for q := range v.AllQueues() {
@@ -50,6 +51,7 @@ func (d *Doctor) newShortlist(v *meta.View) *shortlist {
 			l.sizeRequests = append(l.sizeRequests, q)
 		}
 	}
+	l.misdeclared = findMisdeclared(v)
 	wg.Wait()
 	l.expiresAt = time.Now().Add(min(shortlistTTL+time.Duration(v.QueueCount())*ttlPerQueue, ttlMax))
 	return l

@@ -72,6 +72,9 @@ func (s *State) stallFindings() (findings []Finding) {
 		case api.StallHeld:
 			v["consumers"] = x.Consumers
 			add(StuckConsumers, textHeld, adviceHeld, ctlCommand("list_consumers", "-p", x.VHost))
+		case api.StallImbalance:
+			v["consumers"] = x.Consumers
+			add(UnevenConsumers, textImbalance, adviceImbalance, ctlCommand("list_consumers", "-p", x.VHost))
 		case api.StallDeadLetters:
 			add(HandoverStalled, textDeadLettersWait, adviceHandoverStalled, listWaiting)
 		case api.StallMoved:
@@ -92,8 +95,7 @@ func (s *State) stallFindings() (findings []Finding) {
 		case api.StallRelocation:
 			add(RelocationStalled, textRelocationStalled, adviceChangeStalled, ctlCommand("status"))
 		case api.StallDelayed:
-			v["exchange"] = x.Name
-			f := Finding{Kind: HandoverStalled, Level: Warning, VHost: x.VHost, ObjectType: "exchange", Object: x.Name, Phrase: newPhrase(textDelayedWait, v)}
+			f := exchangeFinding(k.Name, HandoverStalled, Warning, textDelayedWait, v)
 			findings = append(findings, f.withAdvice(adviceHandoverStalled, listWaiting))
 		}
 	}

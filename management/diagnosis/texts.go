@@ -230,3 +230,42 @@ const (
 	textPrimaryUnreachable   = "This standby cannot reach some running nodes of its primary: {nodes}."
 	advicePrimaryUnreachable = "The loss of the other nodes would look like the loss of the site. Repeat standby follow with a URL for each node, or with that of a load balancer without session affinity."
 )
+
+// Lost messages.
+const (
+	textLettersUnroutable   = "Queue {queue} has recently lost {n} dead {n|letter|letters} that reached no queue."
+	adviceLettersUnroutable = "Check that its dead-letter exchange exists, and has a binding to another queue that matches them. This command counts its removed messages:"
+	textLettersRefused      = "Queue {queue} has recently lost {n} dead {n|letter|letters}, because a destination was full."
+	adviceLettersRefused    = "Make room in the destination, or set dead-letter-strategy to at-least-once for this queue. This command counts its removed messages:"
+	textOverDelivered       = "Queue {queue} has recently dropped {n} {n|message|messages} at its delivery limit."
+	textRejected            = "Queue {queue} has recently dropped {n} {n|message|messages} that consumers rejected."
+	adviceFailedMessages    = "Read the errors of the consumers. To keep such messages, give the queue a dead-letter exchange. This command counts its removed messages:"
+	textExpired             = "Queue {queue} has recently dropped {n} expired {n|message|messages}."
+	textOverflowed          = "Queue {queue} has recently dropped {n} {n|message|messages} at its length limit."
+	adviceLimitLosses       = "If that is not intended, add consumers, raise the limit, or give the queue a dead-letter exchange. This command counts its removed messages:"
+	textDelayedLost         = "The delayed exchange {exchange} has recently lost {n} due {n|message|messages} that reached no queue."
+	adviceNoSubscriber      = "That is normal for events to which nobody is listening. If the messages must be kept, bind a durable queue."
+)
+
+// Mistakes in declarations.
+const (
+	textNoDeadLetterExchange = "The dead-letter exchange {destination} of queue {queue} does not exist."
+	textNoDeadLetterQueue    = "Queue {queue} sends its dead letters to the queue {destination}, which does not exist."
+	textNoAlternate          = "The alternate exchange {destination} of exchange {exchange} does not exist."
+	adviceMissingDestination = "Messages that are sent there reach no queue. Declare {destination}, or correct the name in the arguments or the policy."
+	textQueueArgument        = "The argument {argument} of queue {queue} has no effect. Did you mean {intended}?"
+	textExchangeArgument     = "The argument {argument} of exchange {exchange} has no effect. Did you mean {intended}?"
+	adviceArgument           = "Arguments cannot be changed after the declaration. Use a policy for this setting if it has a policy key, or declare a replacement with the right argument."
+)
+
+// Slow work.
+const (
+	textOldMessage         = "The oldest message of {queue} has waited {age_ms}. Ready: {ready}."
+	textOldWithoutConsumer = "Queue {queue} has no consumer, and its oldest message has waited {age_ms}. Ready: {ready}."
+	adviceOldMessage       = "If many messages are ready, add consumers. Otherwise, look for a missing acknowledgement or a low priority. This command shows the messages:"
+	textImbalance          = "One consumer of {queue} holds {n} messages, while {consumers} {consumers|other has|others have} lacked work for {stalled_ms}."
+	adviceImbalance        = "Give the consumers a low prefetch count (basic.qos), so that messages stay in the queue until a consumer is free."
+	adviceImbalanceHolder  = "Set a low prefetch count (basic.qos) in the client on {connection} ({client}). This command closes the connection, which returns its messages:"
+	textSlowDisk           = "The disk of {node} is slow: a write takes {milliseconds} ms."
+	adviceSlowDisk         = "Publisher confirms wait for these writes. Check the disk for other workloads, an IOPS limit and exhausted burst credits."
+)

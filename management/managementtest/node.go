@@ -445,3 +445,12 @@ func (n *Node) Restrictions() api.Restrictions { return n.HTTPRestrictions }
 func (n *Node) SetAppStopped(context.Context, bool) error { return n.Err }
 
 func (n *Node) AppStopped() bool { return false }
+
+// Forecast implements command.Explainer for empty queues.
+func (n *Node) Forecast(_ context.Context, _ *meta.View, proposed []*meta.Queue) map[mq.QueueID]api.Forecast {
+	all := map[mq.QueueID]api.Forecast{}
+	for _, q := range proposed {
+		all[q.ID] = api.Forecast{}
+	}
+	return all
+}

@@ -172,9 +172,15 @@ func previewPolicy(q *request, b *definitions.Object) (any, error) {
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	changes, err := command.PreviewPolicy(q.view.Unfiltered(), op)
+	changes, err := command.PreviewPolicy(q.ctx, q.node.Explainer, q.view.Unfiltered(), op)
 	if err != nil {
 		return nil, err
 	}
-	return object{"matched": len(changes), "changes": append([]command.PolicyChange{}, changes[:min(previewMax, len(changes))]...)}, nil
+	listed := append([]command.PolicyChange{}, changes[:min(previewMax, len(changes))]...)
+	preview := object{"matched": len(changes), "changes": listed}
+	removals := command.SumRemovals(changes)
+	if removals != (command.PolicyRemovals{}) {
+		preview["removals"] = removals
+	}
+	return preview, nil
 }

@@ -7,10 +7,14 @@ import (
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/format"
+	"warren/node/peers"
 )
 
-// Explainer evaluates routing and permissions without side effects.
-type Explainer struct{ Broker *broker.Broker }
+// Explainer evaluates routing, permissions and policies without side effects.
+type Explainer struct {
+	Broker *broker.Broker
+	Peers  peers.Transport
+}
 
 // Path returns the route of a message from an exchange to its queues; more is true if steps are omitted.
 func (e Explainer) Path(vhost, exchange, key string, headers mq.Table) (path []api.Step, more bool, err error) {

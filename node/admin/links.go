@@ -42,7 +42,7 @@ func (m Metadata) CheckLink(p meta.Parameter, lenient bool) (localEndKey string,
 }
 
 func (m Metadata) checkLinkPermission(user string, use api.LinkUse) error {
-	rights := Explainer{m.Broker}.Rights(user, use.VHost, use.Name, "")
+	rights := Explainer{Broker: m.Broker}.Rights(user, use.VHost, use.Name, "")
 	switch {
 	case len(rights) == 0: // also for a missing vhost, so as not to reveal that it does not exist
 		return mq.Errorf(mq.AccessRefused, "%s: access to vhost '%s' refused for user '%s'", use.Key, use.VHost, user)

@@ -232,6 +232,14 @@ func (m *Monitor) Describe() *api.Unfit {
 	return &api.Unfit{Reason: m.verdict.unfit, Recovering: m.verdict.symptom == ""}
 }
 
+// LogWriteTime returns the typical time of this node's recent log writes, or 0 if it has hardly written.
+func (m *Monitor) LogWriteTime() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	typical, _ := m.syncs.median(time.Now())
+	return typical.usual
+}
+
 // Successors returns those of a group's voters to which this node should hand over the group. It returns none if
 // the node should keep leading.
 func (m *Monitor) Successors(voters []string) []string {

@@ -1,5 +1,5 @@
 // Package logging formats a node's log, filters it by level and category, summarises repeats, and writes it
-// to files and pipes. It does not know what is logged.
+// to files and pipes. It also replaces the IDs of nodes and queues with their names.
 package logging
 
 import "log/slog"

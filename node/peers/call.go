@@ -51,6 +51,7 @@ const (
 	Events                                // events for the timeline
 	Activity                              // the caller has had activity, so findings may have changed
 	DroppedMessages                       // a search of the records of dropped messages
+	Forecast                              // the messages that other limits would remove from the queues that the node leads
 )
 
 // ErrMalformed is the error for a request or a response that cannot be decoded.

@@ -54,6 +54,29 @@ func TestRoutingPermissionAndPolicyPreviews(t *testing.T) {
 	b.waitUntil("[...document.querySelector('.preview tbody tr').cells].map((x) => x.innerText.replace(/\\s+/g, ' ')).join('; ').endsWith('max-length: not set no policy; max-length: 10 policy short')")
 }
 
+func TestPolicyPreviewCountsMessages(t *testing.T) {
+	exe := requireChromium(t)
+	n := harness.Start(t, 3).Node(1)
+	apiRequest(t, n, "PUT", "queues/%2F/orders", object{"durable": true})
+	apiRequest(t, n, "PUT", "queues/%2F/offers", object{"durable": true})
+	apiRequest(t, n, "PUT", "policies/%2F/generous", object{"pattern": "^o", "priority": 1, "definition": object{"max-length": 100}})
+	apiRequest(t, n, "PUT", "policies/%2F/strict", object{"pattern": "^o", "definition": object{"max-length": 1}})
+	for range 5 {
+		apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish", object{
+			"routing_key": "orders", "payload": "m", "payload_encoding": "string", "properties": object{},
+		})
+	}
+	b := openBrowser(t, exe)
+	b.login(n, "guest", "guest")
+	b.waitForText("Findings")
+	b.visit("#/policies")
+	b.click("Edit")
+	b.withElement("document.querySelectorAll('.argument input')[1]", "x.value = '2'; x.dispatchEvent(new Event('input'))")
+	b.waitForText("Messages that would be removed: 3 deleted at once.")
+	b.click("Delete")
+	b.waitForText("Messages that would be removed: 4 deleted at once.")
+}
+
 func TestSendAndDropDelayedMessages(t *testing.T) {
 	exe := requireChromium(t)
 	n := harness.Start(t, 3).Node(1)

@@ -53,3 +53,18 @@ func addDeadLetterTargets(targets map[mq.QueueID]bool, v *meta.View, vhost strin
 		}
 	}
 }
+
+// MissingDeadLetterTarget returns the name of a queue's dead-letter exchange if that does not exist. For the default
+// exchange, it returns the queue that the routing key names, if that does not exist. At most one result is set.
+func MissingDeadLetterTarget(v *meta.View, q *meta.Queue) (exchange, queue string) {
+	exchange, isSet := q.EffectiveArgs().String(arguments.DeadLetterExchange)
+	key, _ := q.EffectiveArgs().String(arguments.DeadLetterRoutingKey)
+	switch {
+	case !isSet || q.IsStream():
+	case exchange != "" && v.Exchange(q.VHost, exchange) == nil:
+		return exchange, ""
+	case exchange == "" && v.Queue(q.VHost, key) == nil:
+		return "", key
+	}
+	return "", ""
+}

@@ -136,11 +136,7 @@ func (k *Keeper) findCandidates() (candidates []observation) {
 	for q := range k.meta.View().QueuesOf(k.id) {
 		settings := arguments.OfStream(q)
 		k.group.Inspect(q.ID, func(st *stream.Stream) {
-			o := observation{id: q.ID, nowMs: nowMs, config: stream.DefaultConfig}
-			if st != nil {
-				o.config, o.segments, o.bytes = st.Config(), st.Segments(), st.Stats().Bytes
-				o.lastGap = st.Stats().LastGap
-			}
+			o := observe(q.ID, st, nowMs)
 			if o.config != settings.Config || o.excessSegments(settings) > 0 {
 				o.segments = slices.Clone(o.segments)
 				candidates = append(candidates, o)
@@ -174,6 +170,35 @@ type observation struct {
 	segments []stream.Segment
 	bytes    int64
 	lastGap  *mq.StreamGap
+}
+
+// observe shares the segments with st, which may be nil.
+func observe(id mq.QueueID, st *stream.Stream, nowMs int64) observation {
+	o := observation{id: id, nowMs: nowMs, config: stream.DefaultConfig}
+	if st != nil {
+		o.config, o.segments, o.bytes = st.Config(), st.Segments(), st.Stats().Bytes
+		o.lastGap = st.Stats().LastGap
+	}
+	return o
+}
+
+// CountExcess returns how many messages of a stream the given settings would remove.
+func CountExcess(g Group, id mq.QueueID, s arguments.StreamSettings, nowMs int64) (messages uint64) {
+	g.Inspect(id, func(st *stream.Stream) {
+		o := observe(id, st, nowMs)
+		n := o.excessSegments(s)
+		if n == 0 {
+			return
+		}
+		first, end := o.segments[0].First, o.segments[n].First
+		messages = end - first
+		for _, gap := range st.Gaps() {
+			if first < gap.To && gap.To <= end {
+				messages -= gap.To - max(first, gap.From)
+			}
+		}
+	})
+	return messages
 }
 
 // excessSegments returns how many of the oldest segments must be removed. As in RabbitMQ, the remaining

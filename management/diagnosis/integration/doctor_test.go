@@ -131,8 +131,8 @@ func TestShortlistSharedAndBounded(t *testing.T) {
 			collectFindings(t, c, d, "guest", "administrator", "")
 		}
 		time.Sleep(time.Hour)
-		if ranks, examined := c.rankCalls.Load(), c.examinedQueues.Load(); ranks != 4 || examined != 2*400 {
-			t.Errorf("two requests and an idle hour took %d rankings and examined %d queues, want 4 and 800", ranks, examined)
+		if ranks, examined := c.rankCalls.Load(), c.examinedQueues.Load(); ranks != 5 || examined != 2*500 {
+			t.Errorf("two requests and an idle hour took %d rankings and examined %d queues, want 5 and 1000", ranks, examined)
 		}
 	})
 }

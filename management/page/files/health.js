@@ -75,6 +75,11 @@ export function badge(f) {
 		handover_stalled: t('waiting'),
 		relocation_stalled: t('waiting'),
 		queue_full: t('full'),
+		messages_lost: t('drops messages'),
+		old_messages: t('old messages'),
+		uneven_consumers: t('uneven load'),
+		missing_destination: t('missing destination'),
+		unknown_argument: t('unknown argument'),
 		key_blocked: t('key blocked'),
 		no_consumer: f.values.client ? t('offline') : t('no consumer'), // only the queue of an MQTT session has a client
 		dead_letters: t('dead letters'),
@@ -86,7 +91,7 @@ export function badge(f) {
 export function addressOf(f) {
 	const vhost = f.vhost ?? '';
 	if (f.kind === 'dead_letters') return link(['dead-letters'], { vhost, queue: f.object });
-	if (f.kind === 'stuck_consumers' || f.kind === 'falling_behind') return link(['queues', vhost, f.object], { tab: 'consumers' });
+	if (['stuck_consumers', 'uneven_consumers', 'falling_behind'].includes(f.kind)) return link(['queues', vhost, f.object], { tab: 'consumers' });
 	if (f.kind === 'incomplete') return link(['queues']);
 	if (f.object_type === 'link') return link(['links'], { vhost });
 	if (f.object_type === 'queue') return link(['queues', vhost, f.object]);

@@ -2,6 +2,7 @@
 
 import { h } from './dom.js';
 import { ask } from './api.js';
+import { why } from './action.js';
 import { link } from './address.js';
 import { valueOf } from './arguments.js';
 import { named } from './bindings.js';
@@ -73,7 +74,7 @@ function changes(vhost, found) {
 	return [
 		h('b', null, t('This policy would change {what}:', { what: what.filter(Boolean).join(t(' and ')) })),
 		small(
-			[t('Name'), t('Before'), t('After')],
+			[t('Name'), t('Before'), t('After'), ...(found.removals ? [t('Messages removed')] : [])],
 			all.slice(0, shownMax).map((x) => [
 				[
 					h('a', { href: link([`${x.type}s`, vhost, named(x.name)]) }, x.name || t('(default exchange)')),
@@ -81,9 +82,11 @@ function changes(vhost, found) {
 				],
 				side(x, 'before'),
 				side(x, 'after'),
+				...(found.removals ? [x.removals ? h('span.bad', null, removals(x.removals)) : '0'] : []),
 			]),
 		),
 		all.length > shownMax && h('p.muted', null, t('{some} of {all}', { some: shownMax, all: exact(all.length) })),
+		h('p', null, total(found)),
 	];
 }
 
@@ -98,4 +101,40 @@ function side(x, when) {
 		),
 		h('li.muted', null, policy ? t('policy {name}', { name: policy }) : t('no policy')),
 	);
+}
+
+/** @param {Obj} found */
+function total(found) {
+	if (!found.removals) return t('None of the present messages would be removed.');
+	return h('b.bad', null, t('Messages that would be removed: {what}.', { what: removals(found.removals) }));
+}
+
+/** @param {Obj} r */
+function removals(r) {
+	const count = (/** @type {number} */ n) => (r.estimated ? '≈ ' : '') + exact(n);
+	const parts = [
+		r.deleted && t('{n} deleted at once', { n: count(r.deleted) }),
+		r.dead_lettered && t('{n} dead-lettered at once', { n: count(r.dead_lettered) }),
+		r.exhausted && t('{n} already over the delivery limit', { n: exact(r.exhausted) }),
+		r.expiring && t('{n} deleted with their queue if it stays unused', { n: exact(r.expiring) }),
+		r.unknown_queues && t('unknown for {n} of the queues, whose leader did not respond', { n: exact(r.unknown_queues) }),
+	];
+	return parts.filter(Boolean).join('; ');
+}
+
+/**
+ * The messages that the deletion of a policy would remove, because a stricter one would take its place.
+ * @param {Context} c @param {string} key of the action that deletes it @param {Obj} policy @param {boolean} operator
+ */
+export function previewDeletion(c, key, policy, operator) {
+	/** @type {Obj | undefined} */
+	const question = c.acts[key];
+	if (question?.stage !== 'ask') return null;
+	if (!question.preview) {
+		question.preview = {};
+		ask('POST', 'warren/policies/preview', { vhost: policy.vhost, name: policy.name, operator, delete: true })
+			.then((found) => (question.preview = { found }), (e) => (question.preview = { bad: why(e) }))
+			.then(() => c.redraw());
+	}
+	return question.preview.found ? total(question.preview.found) : question.preview.bad;
 }

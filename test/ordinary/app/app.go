@@ -16,8 +16,9 @@ import (
 // Application is a program with its publishers and workers.
 type Application struct {
 	Name       string
-	Distant    bool // it needs Broker.DialDistant
-	AtMostOnce bool // it loses jobs with its connection, so a restart leaves nothing to check
+	Distant    bool   // it needs Broker.DialDistant
+	AtMostOnce bool   // it loses jobs with its connection, so a restart leaves nothing to check
+	Finding    string // the kind of finding of doctor that its deliberate bug may cause
 
 	jobs     int
 	scalable bool // fewer jobs make the same situation
@@ -28,9 +29,9 @@ type Application struct {
 
 // All lists the applications. The function of each one describes it.
 var All = []Application{
-	{Name: "web", jobs: 100, main: web},
+	{Name: "web", jobs: 100, Finding: "no_consumer", main: web},
 	{Name: "slow-workers", jobs: 120, scalable: true, main: slowWorkers},
-	{Name: "forgotten-ack", jobs: 50, timesOut: true, main: forgottenAck},
+	{Name: "forgotten-ack", jobs: 50, timesOut: true, Finding: "stuck_consumers", main: forgottenAck},
 	{Name: "late-acks", jobs: 100, timesOut: true, main: lateAcks},
 	{Name: "rising-prefetch", jobs: 200, main: risingPrefetch},
 	{Name: "rpc", jobs: 200, scalable: true, main: rpc},
@@ -51,6 +52,9 @@ func (a Application) Light() Application {
 	return a
 }
 
+// QueuePrefix begins the names of the application's queues.
+func (a Application) QueuePrefix() string { return "ordinary." + a.Name + "." }
+
 // Dialer opens a TCP connection to a broker.
 type Dialer func(context.Context) (net.Conn, error)
 
@@ -61,6 +65,8 @@ type Broker struct {
 	DialDistant Dialer
 	TLS         *tls.Config // nil for plain TCP
 	Restarts    bool        // nodes restart, which explains errors and repeated jobs
+	// AfterJobs, if set, is called when an application has done its jobs, and still has its queues and workers.
+	AfterJobs func()
 }
 
 // run is one execution of an application.
@@ -82,11 +88,14 @@ func (a Application) Run(ctx context.Context, b Broker, timeLimit time.Duration)
 	active, stop := context.WithCancel(limit)
 	r := &run{
 		ledger: newLedger(a.jobs), broker: b, padding: newPadding(a.bytes),
-		limit: limit, active: active, name: "ordinary." + a.Name + "." + rand.Text(),
+		limit: limit, active: active, name: a.QueuePrefix() + rand.Text(),
 	}
 	a.main(r)
 	if limit.Err() != nil {
 		r.recordFault("not finished after %v", timeLimit)
+	}
+	if b.AfterJobs != nil {
+		b.AfterJobs()
 	}
 	stop()
 	r.clients.Wait()

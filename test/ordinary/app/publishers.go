@@ -8,7 +8,7 @@ import (
 )
 
 // web has 16 processes that serve 50 requests a second. Each request connects to publish one job. The application also
-// logs 2000 events a second.
+// logs 2000 events a second, to a queue that nobody consumes.
 func web(r *run) {
 	queue := r.declare("jobs", nil)
 	events := r.declare("events", nil)

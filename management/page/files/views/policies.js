@@ -5,7 +5,7 @@ import { ask, at, get } from '../api.js';
 import { action } from '../action.js';
 import { policyKeys, valueOf } from '../arguments.js';
 import { argumentsOf, form, opener, rowsOf, usualVHost, vhostField } from '../form.js';
-import { preview } from '../preview.js';
+import { preview, previewDeletion } from '../preview.js';
 import { administered, administers } from '../role.js';
 import { small } from '../table.js';
 import { t } from '../texts.js';
@@ -48,6 +48,7 @@ export function show(c, { users, operators }) {
 /** @param {Context} c @param {Obj[]} all @param {boolean} operator */
 function rows(c, all, operator) {
 	const kind = operator ? 'operator-policies' : 'policies';
+	const deletionKey = (/** @type {Obj} */ p) => `delete ${kind} ${p.vhost} ${p.name}`;
 	return small(
 		[t('Name'), t('Pattern'), t('Apply to'), t('Priority'), t('Definition'), ''],
 		all.map((p) => [
@@ -87,10 +88,14 @@ function rows(c, all, operator) {
 						t('Edit'),
 					),
 					action(c, {
-						key: `delete ${kind} ${p.vhost} ${p.name}`,
+						key: deletionKey(p),
 						label: t('Delete'),
 						quiet: true,
-						loses: t('Matching queues and exchanges will lose this policy’s settings.'),
+						loses: [
+							t('Matching queues and exchanges will lose this policy’s settings.'),
+							' ',
+							previewDeletion(c, deletionKey(p), p, operator),
+						],
 						run: async () => {
 							await ask('DELETE', at`${kind}/${p.vhost}/${p.name}`);
 						},

@@ -1,0 +1,76 @@
+package management
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/node/nodetest"
+)
+
+// Both nodes must predict what the policy then removes.
+func TestPolicyPreviewCountsRemovals(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		one, two := nodetest.StartTwoVoters(t, nodetest.SingleNodeConfig(t, "one"))
+		ch := one.Channel()
+		nodetest.Declare(t, ch, "dead")
+		stream := amqp091.Table{"x-queue-type": "stream", "x-stream-max-segment-size-bytes": 1}
+		for _, c := range []struct {
+			queue, definition, want string
+			args                    amqp091.Table
+			held, left              int
+			operator                bool
+		}{
+			{queue: "length", definition: `{"max-length":3}`, want: "7 deleted at once", left: 3},
+			{queue: "held", definition: `{"max-length":3}`, held: 2, want: "5 deleted at once", left: 3},
+			{queue: "bytes", definition: `{"max-length-bytes":200}`, want: "8 deleted at once", left: 2},
+			{queue: "priorities", definition: `{"max-length-bytes":200}`, args: amqp091.Table{"x-max-priority": 9}, want: "5 deleted at once", left: 5},
+			{queue: "operator", definition: `{"max-length":4}`, operator: true, want: "6 deleted at once", left: 4},
+			{queue: "refusing", definition: `{"max-length":3,"overflow":"reject-publish"}`, want: "none", left: 10},
+			{queue: "letters", definition: `{"max-length":3,"dead-letter-exchange":"","dead-letter-routing-key":"dead"}`, want: "7 dead-lettered", left: 3},
+			{queue: "misspelt", definition: `{"max-length":3,"dead-letter-exchange":"missing"}`, want: "7 deleted at once", left: 3},
+			{queue: "ttl", definition: `{"message-ttl":1}`, want: "none", left: 10},
+			{queue: "expires", definition: `{"expires":600000}`, want: "10 deleted with their queue", left: 10},
+			{queue: "stream-bytes", definition: `{"max-length-bytes":1}`, args: stream, want: "9 deleted at once", left: 1},
+			{queue: "stream-age", definition: `{"max-age":"1s"}`, args: stream, want: "9 deleted at once", left: 1},
+		} {
+			nodetest.DeclareWithArgs(t, ch, c.queue, c.args)
+			for i := range 10 {
+				confirm, err := ch.PublishWithDeferredConfirm("", c.queue, false, false, amqp091.Publishing{Priority: uint8(i), Body: make([]byte, 10*(i+1))})
+				nodetest.MustSucceed(t, err)
+				confirm.Wait()
+			}
+			if c.held > 0 {
+				nodetest.ConsumeWithPrefetch(t, one.Channel(), c.queue, c.held)
+			}
+			nodetest.PassTime(t, 2*time.Second)
+			policy := []string{c.queue, "^" + c.queue + "$", c.definition}
+			verb, options := "set_policy", map[string]string{}
+			if c.operator {
+				verb, options["operator"] = "set_operator_policy", "true"
+			}
+			for _, n := range []*nodetest.Node{one, two} {
+				out, err := n.RunCtl("preview_policy", options, policy...)
+				if err != nil || !strings.Contains(out, c.want) {
+					t.Errorf("%s: want %q, got %v\n%s", c.queue, c.want, err, out)
+				}
+			}
+			one.ExpectCtl("", verb, policy...)
+			nodetest.PassTime(t, 2*time.Second)
+			one.ExpectCtl(fmt.Sprintf("\n%s\t%d\n", c.queue, c.left), "list_queues", "name", "messages_ready")
+		}
+	})
+}
+
+func TestPolicyPreviewCountsMessagesOverTheDeliveryLimit(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		nodetest.DeclareFilledQueue(t, ch, "q", amqp091.Table{"x-queue-type": "quorum"}, 3, 0)
+		deliveries := nodetest.ConsumeWithPrefetch(t, ch, "q", 1)
+		nodetest.MustSucceed(t, (<-deliveries).Reject(true))
+		nodetest.PassTime(t, time.Second)
+		n.ExpectCtl("1 already over the delivery limit", "preview_policy", "p", "q", `{"delivery-limit":0}`)
+	})
+}
