@@ -71,6 +71,7 @@ func TestPolicyPreviewCountsMessages(t *testing.T) {
 	b.waitForText("Findings")
 	b.visit("#/policies")
 	b.click("Edit")
+	b.waitForText("This policy would change no existing queue")
 	b.withElement("document.querySelectorAll('.argument input')[1]", "x.value = '2'; x.dispatchEvent(new Event('input'))")
 	b.waitForText("Messages that would be removed: 3 deleted at once.")
 	b.click("Delete")
