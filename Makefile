@@ -165,6 +165,8 @@ bench.backlog = $(WITH_WARREN) MESSAGES=$(or $(MESSAGES),20000000) $(SCALE) Test
 bench.churn = $(WITH_WARREN) SUBSCRIBERS=$(or $(SUBSCRIBERS),10000) TIME=$(or $(TIME),6s) $(SCALE) 'TestShortLived|TestSubscriberStorm'
 ## compare revision OLD= with the working tree, in ROUNDS=3 runs of TIME=8s; SCENARIOS=one,four
 bench.compare = $(call require,OLD,main)$(WITH_WARREN) ROUNDS=$(or $(ROUNDS),3) TIME=$(or $(TIME),8s) $(SCALE) TestTwoBuilds
+## compare costs with the revisions OLD=a,b precisely, in ROUNDS=20 slices of TIME=1s; SCENARIOS=idle,one; SECURE=1 adds a secret and TLS; needs Linux
+bench.costs = $(WITH_WARREN) ROUNDS=$(or $(ROUNDS),20) $(GO_TEST) -timeout 5h ./test/bench/costs
 ## measure CPU and memory with CONNECTIONS=10000 idle connections to one node
 bench.connections = $(WITH_WARREN) CONNECTIONS=$(or $(CONNECTIONS),10000) $(SCALE) TestIdleConnections
 ## measure restart time, lateness and memory with MESSAGES=1000000 delayed messages

@@ -456,7 +456,7 @@ section_platform() {
 }
 
 # TIME is meant for the search section, but test/bench/scale reads it too.
-section_scale() { TIME='' AMPLIFICATION=100000 process_test -p 1 -timeout 1h -skip TestStandbyBounds ./test/bench/scale ./test/bench/amplification; }
+section_scale() { TIME='' AMPLIFICATION=100000 process_test -p 1 -timeout 1h -skip TestStandbyBounds ./test/bench/scale ./test/bench/amplification ./test/bench/costs; }
 
 section_comparison() {
 	optionally installs ip iproute2 && OLD=${OLD:-$COMPARED_RELEASES} process_test -timeout 2h -run TestComparison ./test/ordinary

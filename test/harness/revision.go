@@ -121,3 +121,12 @@ func rewriteGoFiles(t testing.TB, dir string, edit func(string) string) {
 		t.Fatal(err)
 	}
 }
+
+// BinaryOf builds a revision. It returns an absolute path, which names a finished build, unchanged.
+func BinaryOf(t testing.TB, revisionOrPath string) string {
+	t.Helper()
+	if filepath.IsAbs(revisionOrPath) {
+		return revisionOrPath
+	}
+	return BuildRevision(t, revisionOrPath)
+}

@@ -28,13 +28,34 @@ func CPUTime(pid int) time.Duration {
 }
 
 // CPUWait returns the total time for which the threads of a process were runnable, but had no CPU.
-func CPUWait(pid int) (wait time.Duration) {
+func CPUWait(pid int) time.Duration { return SchedulingOf(pid).Waiting }
+
+// Scheduling holds the scheduler's totals for the living threads of a process. It is more precise than CPUTime.
+type Scheduling struct {
+	Running, Waiting time.Duration
+	Switches         int64
+}
+
+// SchedulingOf returns the totals of a process.
+func SchedulingOf(pid int) (s Scheduling) {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
 	for _, file := range threads {
 		b, _ := os.ReadFile(file)
-		wait += time.Duration(numberAt(string(b), 1))
+		s.Running += time.Duration(numberAt(string(b), 0))
+		s.Waiting += time.Duration(numberAt(string(b), 1))
+		s.Switches += numberAt(string(b), 2)
 	}
-	return wait
+	return s
+}
+
+// DiskWrites returns the number of writes and cache flushes on all disks of the machine.
+func DiskWrites() (count int64) {
+	devices, _ := filepath.Glob("/sys/block/*/device")
+	for _, device := range devices {
+		b, _ := os.ReadFile(filepath.Join(filepath.Dir(device), "stat"))
+		count += numberAt(string(b), 4)
+	}
+	return count
 }
 
 // numberAt parses the whitespace-separated field at index. It returns 0 if the field is missing or not a

@@ -51,11 +51,7 @@ func newComparison(t *testing.T) *comparison {
 	c := &comparison{binaries: map[score.Broker]string{}, rabbitURLs: listIn("RABBITMQ"), roundsMin: rounds, timeLimit: limit}
 	c.addBuild(score.Broker{Name: "this build", Role: score.Tested}, harness.Binary(t))
 	for _, old := range listIn("OLD") {
-		exe := old
-		if !filepath.IsAbs(old) {
-			exe = harness.BuildRevision(t, old)
-		}
-		c.addBuild(score.Broker{Name: old, Role: score.Release}, exe)
+		c.addBuild(score.Broker{Name: old, Role: score.Release}, harness.BinaryOf(t, old))
 	}
 	return c
 }
