@@ -46,7 +46,7 @@ func (s *foreignPeer) joinError(dir string) error {
 		return fmt.Errorf("cannot join: %w; start with an empty data directory instead of %s", s, dir)
 	case s.clusterID != "":
 		return fmt.Errorf("cannot join the node at %s: the data directory %s belongs to another cluster; "+
-			"start with an empty data directory to join, or omit --join to stay in the current cluster", s.name, dir)
+			"to keep its data, omit --join and let the other nodes join this one; to discard it and join them, start with an empty data directory", s.name, dir)
 	}
 	return fmt.Errorf("cannot join: %w", s)
 }
