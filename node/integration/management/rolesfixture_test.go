@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -312,9 +313,11 @@ func (b *rolesFixture) expand(text string, p scope) string {
 // snapshotState returns everything that a refused request could have changed.
 func (b *rolesFixture) snapshotState() string {
 	parts := []string{fmt.Sprint(len(b.Broker.View().Audits()))}
-	for _, path := range []string{"definitions", "queues?columns=name,messages", "connections?columns=name", "warren/moves"} {
+	for _, path := range []string{"definitions", "queues?columns=name,messages", "warren/moves"} {
 		parts = append(parts, b.mustSend("GET", "/api/"+path, ""))
 	}
+	clientName := regexp.MustCompile(`[\d.:]+ -> [\d.:]+`) // the connection of a link that retries comes and goes
+	parts = append(parts, clientName.FindAllString(b.mustSend("GET", "/api/connections?columns=name", ""), -1)...)
 	for _, p := range []scope{primaryScope(), secondaryScope(), hiddenScope(), forbiddenScope()} {
 		parts = append(parts, b.firstPosition(p, false), b.firstPosition(p, true))
 	}
