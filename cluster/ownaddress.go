@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"warren/cluster/await"
 	"warren/cluster/member"
+	"warren/internal/tick"
 )
 
 // addressCheckInterval is how often a node checks that its host still has the advertised address.
@@ -22,7 +22,7 @@ func (c *Cluster) choseOwnAddress() bool {
 
 // followOwnAddress announces each new address of this host, as after a new DHCP lease, until ctx is done.
 func (c *Cluster) followOwnAddress(ctx context.Context, initial netip.AddrPort, discovery *member.Discovery) {
-	for await.For(ctx, addressCheckInterval) {
+	for tick.Wait(ctx, addressCheckInterval) {
 		peers := slices.Sorted(maps.Values(c.identity.Get().Members))
 		ip, found := member.FindAddr(ctx, initial.Addr(), append(peers, c.cfg.Join...))
 		addr := netip.AddrPortFrom(ip, initial.Port())

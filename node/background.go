@@ -5,7 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"warren/cluster/await"
 	"warren/fsm/meta"
+	"warren/internal/tick"
 	"warren/mq"
 	"warren/node/preload"
 )
@@ -13,8 +15,7 @@ import (
 // openGroupsLoop initializes the metadata of a new cluster and opens the groups that the metadata assigns to
 // this node, until ctx is done.
 func (n *Node) openGroupsLoop(ctx context.Context) {
-	ticker := time.NewTicker(openInterval)
-	defer ticker.Stop()
+	interval := openInterval
 	n.groups.Reopen(time.Now())
 	for {
 		if !n.broker.View().Initialized() {
@@ -24,10 +25,10 @@ func (n *Node) openGroupsLoop(ctx context.Context) {
 			n.warnFailed("creating replicas", n.groups.Sync(ctx, time.Now()))
 		}
 		if n.serving.Load() {
-			ticker.Reset(reconcileInterval) // later changes are not urgent, and an idle node should wake up rarely
+			interval = reconcileInterval // later changes are not urgent, and an idle node should wake up rarely
 		}
 		select {
-		case <-ticker.C:
+		case <-tick.After(interval):
 		case <-n.broker.GroupsChanged(): // declaring the first stream blocks until its new group is open
 		case <-ctx.Done():
 			return
@@ -38,15 +39,13 @@ func (n *Node) openGroupsLoop(ctx context.Context) {
 // reconcileLoop reconciles replicas, leaders and incarnations until ctx is done. A failed task is retried in
 // the next round.
 func (n *Node) reconcileLoop(ctx context.Context) {
-	ticker := time.NewTicker(reconcileInterval)
-	defer ticker.Stop()
 	sweep := time.NewTicker(sweepInterval)
 	defer sweep.Stop()
 	for {
 		select {
 		case <-sweep.C:
 			n.broker.Sweep()
-		case <-ticker.C:
+		case <-tick.After(reconcileInterval):
 			if !n.mayReconcile() {
 				continue
 			}
@@ -87,17 +86,10 @@ func (n *Node) mayReconcile() bool {
 // moveLeadersLoop hands over and balances leaderships until ctx is done. It is separate from reconcileLoop, whose
 // tasks wait for commits, and would keep a leader that cannot commit from giving way.
 func (n *Node) moveLeadersLoop(ctx context.Context) {
-	ticker := time.NewTicker(reconcileInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			if n.mayReconcile() {
-				n.leaders.HandOverIfUnfit(ctx)
-				n.leaders.Balance(ctx)
-			}
-		case <-ctx.Done():
-			return
+	for tick.Wait(ctx, reconcileInterval) {
+		if n.mayReconcile() {
+			n.leaders.HandOverIfUnfit(ctx)
+			n.leaders.Balance(ctx)
 		}
 	}
 }
@@ -146,18 +138,9 @@ const evacuateRetryDelay = 30 * time.Second
 
 // evacuateLoop moves transient queues to other nodes while this node is drained, until ctx is done.
 func (n *Node) evacuateLoop(ctx context.Context) {
-	timer := time.NewTimer(reconcileInterval)
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return
-		}
-		if n.broker.EvacuateDrained(ctx) {
-			timer.Reset(reconcileInterval)
-		} else {
-			timer.Reset(evacuateRetryDelay)
+	for tick.Wait(ctx, reconcileInterval) {
+		if !n.broker.EvacuateDrained(ctx) {
+			await.For(ctx, evacuateRetryDelay)
 		}
 	}
 }
@@ -201,15 +184,8 @@ func (n *Node) recordLevel() {
 // compareReplicasLoop compares this node's replicas with those of other nodes until ctx is done. It is
 // separate from reconcileLoop, which must not wait for a hung node.
 func (n *Node) compareReplicasLoop(ctx context.Context) {
-	ticker := time.NewTicker(reconcileInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			n.broker.CompareReplicas(ctx)
-		case <-ctx.Done():
-			return
-		}
+	for tick.Wait(ctx, reconcileInterval) {
+		n.broker.CompareReplicas(ctx)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/broker/compacted"
+	"warren/internal/tick"
 	"warren/mq"
 )
 
@@ -79,7 +80,7 @@ func (j *janitor) tick() {
 		j.partitions[lead.Name] = p
 		j.startWorkLocked(p, lead.NextDueMs)
 	}
-	time.AfterFunc(interval, j.tick)
+	time.AfterFunc(tick.Until(interval), j.tick)
 }
 
 // isIsolated reports whether the node has been cut off for isolationLimit. A long election is no reason to close

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"warren/cluster/await"
 	"warren/cluster/wire"
+	"warren/internal/tick"
 )
 
 // A connection must regain its throughput soon after a period of packet loss. This file works around two
@@ -43,7 +43,7 @@ func limitRetransmitBackoff(fd uintptr) {
 func (p *Port) watchPacing(ctx context.Context) {
 	defaultBBR := ""
 	withSocket(p.listener, func(fd int) { defaultBBR = bbrName(fd) })
-	for defaultBBR != "" && await.For(ctx, pacingCheckInterval) {
+	for defaultBBR != "" && tick.Wait(ctx, pacingCheckInterval) {
 		p.mu.Lock()
 		conns := slices.Collect(maps.Keys(p.conns))
 		p.mu.Unlock()

@@ -8,11 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 
 	"warren/cluster/await"
+	"warren/internal/tick"
 )
 
 const (
@@ -23,8 +23,8 @@ const (
 	// ordered with the log's. An old value or a missing file only hides the newest commits, and a value is
 	// used only if the log has exactly that entry.
 	committedFile = "committed"
-	// committedEvery is the minimum interval between writes of the file. It is synced when the group closes.
-	committedEvery = 50 * time.Millisecond
+	// committedEvery is the interval between writes of the file. It is synced when the group closes.
+	committedEvery = tick.Base
 )
 
 // committedMark is the newest entry that this replica knows to be committed.
@@ -80,7 +80,7 @@ func (g *Group) runCommittedSaver(ctx context.Context) {
 			return
 		}
 		g.saveCommitted(false)
-		await.For(ctx, committedEvery)
+		tick.Wait(ctx, committedEvery)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/cluster/await"
+	"warren/internal/tick"
 )
 
 // The alarm blocks publishers, which is enough while messages take the memory. The backstop pauses other work too.
@@ -53,7 +54,7 @@ func (m *Monitor) runBackstop(ctx context.Context) {
 	if m.Budget != nil {
 		m.Budget.Backstop().SetMeasure(func() { m.checkBackstop() })
 	}
-	for interval := measureIntervalMin; m.Budget != nil && await.For(ctx, interval); {
+	for interval := measureIntervalMin; m.Budget != nil && await.For(ctx, tick.RoundDown(interval)); {
 		if start := time.Now(); m.SocketBytes != nil && !start.Before(socketsDue) {
 			m.socketBytes.Store(m.SocketBytes())
 			socketsDue = start.Add(min(socketPauseFactor*time.Since(start), socketPauseMax))
@@ -114,7 +115,7 @@ func (m *Monitor) SpareMemory() int64 {
 
 // followTotalMemory applies changes of the container's memory limit until ctx ends.
 func (m *Monitor) followTotalMemory(ctx context.Context) {
-	for m.TotalMemory != nil && await.For(ctx, totalCheckInterval) {
+	for m.TotalMemory != nil && tick.Wait(ctx, totalCheckInterval) {
 		total := m.TotalMemory()
 		m.mu.Lock()
 		if total > 0 && total != m.totalMemory {

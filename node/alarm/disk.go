@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/cluster/await"
+	"warren/internal/tick"
 	"warren/storage/vfs"
 )
 
@@ -125,7 +126,7 @@ func (m *Monitor) watchDisk(ctx context.Context, shrunk chan struct{}) {
 			interval = max(diskCheckIntervalMin, time.Duration(d.headroom())*time.Second/fillRateMax)
 		}
 		select {
-		case <-time.After(interval):
+		case <-time.After(tick.RoundDown(interval)):
 		case <-m.alarmChanged:
 		case <-ctx.Done():
 			return
@@ -138,7 +139,7 @@ func (m *Monitor) runReclaim(ctx context.Context, shrunk <-chan struct{}) {
 	for {
 		select {
 		case <-shrunk:
-		case <-time.After(checkInterval):
+		case <-tick.After(checkInterval):
 		case <-ctx.Done():
 			return
 		}

@@ -14,6 +14,7 @@ import (
 
 	"warren/cluster/await"
 	"warren/internal/budget"
+	"warren/internal/tick"
 	"warren/management/api"
 	"warren/node/memory"
 	"warren/node/settings"
@@ -250,8 +251,7 @@ func (m *Monitor) Run(ctx context.Context, notify func(reason string)) {
 	if m.Reclaim != nil {
 		watchers.Go(func() { m.runReclaim(ctx, shrunk) })
 	}
-	ticker := time.NewTicker(checkInterval)
-	defer ticker.Stop()
+	due := tick.After(checkInterval)
 	for queuesGrowing := false; ; {
 		if !queuesGrowing {
 			m.ReleaseBallast()
@@ -267,7 +267,8 @@ func (m *Monitor) Run(ctx context.Context, notify func(reason string)) {
 		}
 		queuesGrowing = false
 		select {
-		case <-ticker.C:
+		case <-due:
+			due = tick.After(checkInterval)
 		case <-m.wake:
 		case <-m.Budget.Account(budget.MemoryQueues).Pressure():
 			queuesGrowing = true

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren/cluster/await"
+	"warren/internal/tick"
 	"warren/management/api"
 	"warren/node/peers"
 )
@@ -85,7 +86,7 @@ func New(sources Sources, log *slog.Logger) *Monitor {
 func (m *Monitor) Run(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
-	for await.For(ctx, judgeInterval) {
+	for tick.Wait(ctx, judgeInterval) {
 		for _, id := range m.sources.Peers.Peers() {
 			if p := m.beginProbing(id); p != nil {
 				probes.Go(func() { m.probeWhileConnected(ctx, id, p) })

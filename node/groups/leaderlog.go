@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"warren/internal/tick"
 )
 
 // leaderLogInterval is how often changes of leadership are summarized.
@@ -15,15 +17,8 @@ const leaderLogInterval = time.Second
 // start or a failover changes many groups at once, so they share a line. Individual changes are logged at
 // debug level.
 func (l *Leaders) LogLeadership(ctx context.Context) {
-	ticker := time.NewTicker(leaderLogInterval)
-	defer ticker.Stop()
 	var previousTerms map[uint64]uint64
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for tick.Wait(ctx, leaderLogInterval) {
 		currentTerms := map[uint64]uint64{}
 		for _, g := range l.replicas.All() {
 			if term, ok := g.LeadingTerm(); ok {

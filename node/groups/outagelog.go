@@ -9,6 +9,7 @@ import (
 
 	"warren/cluster/raftgroup"
 	"warren/fsm/meta"
+	"warren/internal/tick"
 	"warren/mq"
 )
 
@@ -29,16 +30,9 @@ type OutageObserver func(since time.Time, metadata bool, queues int, examples []
 // LogOutages logs one line when queues or the metadata become unavailable to this node, and one when they return,
 // until ctx is done. It replaces Raft's messages about elections, which repeat for each group.
 func (l *Leaders) LogOutages(ctx context.Context, observer OutageObserver) {
-	ticker := time.NewTicker(outageLogInterval)
-	defer ticker.Stop()
 	log := newOutageLog(l.slog, time.Now())
 	log.observer = observer
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for tick.Wait(ctx, outageLogInterval) {
 		if v := l.broker.View(); v.Initialized() {
 			up := append(l.cluster.Peers(), l.cluster.ID())
 			log.observe(time.Now(), v, l.leaderlessGroups(v, up), up)

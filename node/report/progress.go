@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/tick"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/groups"
@@ -54,17 +55,10 @@ type replicaHistory struct {
 
 // WatchProgress observes this node's replicas and queues until ctx is done.
 func (r *Reporter) WatchProgress(ctx context.Context) {
-	ticker := time.NewTicker(observeInterval)
-	defer ticker.Stop()
-	for n := 1; ; n++ {
-		select {
-		case <-ticker.C:
-			r.tracker.observe(time.Now(), r.sampleReplicas(r.Broker.View()))
-			if n%stallObservations == 0 {
-				r.tracker.recordStalls(r.stalls(r.Broker.View()))
-			}
-		case <-ctx.Done():
-			return
+	for n := 1; tick.Wait(ctx, observeInterval); n++ {
+		r.tracker.observe(time.Now(), r.sampleReplicas(r.Broker.View()))
+		if n%stallObservations == 0 {
+			r.tracker.recordStalls(r.stalls(r.Broker.View()))
 		}
 	}
 }

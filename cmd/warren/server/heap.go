@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"warren/internal/tick"
 )
 
 // Go's collector runs when the heap has grown by a percentage of the live heap. With short queues the live
@@ -16,9 +18,9 @@ const (
 	// paceInterval is how often the collector's CPU use is sampled.
 	paceInterval = time.Second
 	// The headroom is unchanged while the collector's CPU share is between gcShareLow and gcShareHigh.
-	gcShareLow, gcShareHigh = 0.03, 0.08
+	gcShareLow, gcShareHigh = 0.015, 0.03
 	// headroomMin is the minimum headroom. Up to headroomBase is allowed however small the live heap is.
-	headroomMin, headroomBase = 4 << 20, 8 << 20
+	headroomMin, headroomBase = 4 << 20, 16 << 20
 	// initialHeap is the live heap that Go assumes before the first collection.
 	initialHeap = 4 << 20
 	// headroomRatioMin is the minimum headroom as a fraction of the live heap. The maximum is about the size
@@ -59,8 +61,7 @@ func (p *gcPacer) gcPercent(liveBytes uint64) int {
 // paceCollector updates GOGC until ctx ends. It does so after each collection, because the percentage is
 // relative to the live heap.
 func paceCollector(ctx context.Context) {
-	tick := time.NewTicker(paceInterval)
-	defer tick.Stop()
+	due := tick.After(paceInterval)
 	collected := notifyGC()
 	prev, p, percent := readHeap(), gcPacer{}, 0
 	for {
@@ -72,7 +73,8 @@ func paceCollector(ctx context.Context) {
 		}
 		select {
 		case <-collected:
-		case <-tick.C:
+		case <-due:
+			due = tick.After(paceInterval)
 			cur = readHeap()
 			p.adjustHeadroom(&prev, &cur)
 			prev = cur

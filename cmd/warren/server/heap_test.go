@@ -44,7 +44,7 @@ func TestHeadroomFollowsGCLoad(t *testing.T) {
 	for range 100 {
 		runOneSecond(0.1)
 	}
-	if maxPercent := runOneSecond(0.1); maxPercent != 100*(live-headroomBase)/live {
+	if maxPercent := runOneSecond(0.1); maxPercent != 100*headroomBase/live {
 		t.Errorf("maximum GOGC = %d %%", maxPercent)
 	}
 	for range 100 {

@@ -5,6 +5,8 @@ import (
 	"os"
 	"runtime"
 	"time"
+
+	"warren/internal/tick"
 )
 
 // While a P is idle, Go wakes another thread for each goroutine that becomes runnable, and that thread
@@ -14,7 +16,7 @@ import (
 
 const (
 	// The intervals at which a busy and an idle node sample their CPU load.
-	busySampleInterval, idleSampleInterval = 200 * time.Millisecond, time.Second
+	busySampleInterval, idleSampleInterval = tick.Base, time.Second
 	// loadIdle is the load, in CPUs, below which a node is idle.
 	loadIdle = 0.05
 	// A node uses one processor below loadLow, and all above loadHigh.
@@ -70,9 +72,9 @@ func watchLoad(ctx context.Context, sampler *scarcitySampler) {
 			}
 		}
 		if load < loadIdle {
-			timer.Reset(idleSampleInterval)
+			timer.Reset(tick.RoundDown(idleSampleInterval))
 		} else {
-			timer.Reset(busySampleInterval)
+			timer.Reset(tick.Until(busySampleInterval))
 		}
 	}
 }

@@ -65,6 +65,7 @@ func TestElectionLeavesSurvivorsReady(t *testing.T) {
 	for _, kind := range []fault.Kind{fault.Kill, fault.Freeze, fault.Isolate, fault.Restart} {
 		t.Run(string(kind), func(t *testing.T) {
 			simulate(t, 3, func(f *fixture) {
+				f.Await("the end of the start", func() bool { return len(f.passing("/readyz", 1, 2, 3)) == 3 })
 				lost := f.metadataLeaderNumber()
 				go f.Inject(fault.Fault{Kind: kind, Node: lost - 1, Lasts: 12 * time.Second})
 				f.requireReadyThroughout(25*time.Second, nodesExcept(lost)...)

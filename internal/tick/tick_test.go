@@ -1,0 +1,33 @@
+package tick
+
+import (
+	"testing"
+	"time"
+
+	"warren/internal/simtime"
+)
+
+func TestWaitsEndAtTheNextMultiple(t *testing.T) {
+	for _, offset := range []time.Duration{0, 1, 300 * time.Millisecond, time.Second - 1} {
+		simtime.Test(t, func(t *testing.T) {
+			start := time.Now()
+			time.Sleep(offset)
+			Wait(t.Context(), time.Second)
+			if time.Since(start) != time.Second {
+				t.Errorf("a wait that began at %s ended at %s", offset, time.Since(start))
+			}
+		})
+	}
+}
+
+func TestRoundDown(t *testing.T) {
+	const ms = time.Millisecond
+	simtime.Test(t, func(t *testing.T) {
+		time.Sleep(100 * ms)
+		for wait, want := range map[time.Duration]time.Duration{200 * ms: 200 * ms, 250 * ms: 150 * ms, 400 * ms: 400 * ms, 1000 * ms: 900 * ms} {
+			if RoundDown(wait) != want {
+				t.Errorf("RoundDown(%s) = %s, want %s", wait, RoundDown(wait), want)
+			}
+		}
+	})
+}
