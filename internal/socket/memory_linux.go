@@ -2,6 +2,7 @@ package socket
 
 import (
 	"net"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -15,9 +16,12 @@ func ReceiveQueueBytes(t *net.TCPConn) int { return queueBytes(t, unix.SIOCINQ) 
 // SendQueueBytes returns the bytes that are written and that the peer has not acknowledged yet.
 func SendQueueBytes(t *net.TCPConn) int { return queueBytes(t, unix.SIOCOUTQ) }
 
-func queueBytes(t *net.TCPConn, request uint) (bytes int) {
-	withDescriptor(t, func(fd int) { bytes, _ = unix.IoctlGetInt(fd, request) })
-	return bytes
+func queueBytes(t *net.TCPConn, request uint) int {
+	var bytes int32                  // stays 0 after an error
+	withDescriptor(t, func(fd int) { // a raw call, because it accompanies reads and writes
+		_, _, _ = unix.RawSyscall(unix.SYS_IOCTL, uintptr(fd), uintptr(request), uintptr(unsafe.Pointer(&bytes)))
+	})
+	return int(bytes)
 }
 
 // ReceiveBufferBytes returns the size of the receive buffer.
