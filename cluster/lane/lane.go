@@ -197,7 +197,7 @@ func (ls *Lanes) queueFrame(to string, frame []byte, pool *buffer.Pool) bool {
 	}
 	f := wire.Frame{HeadBytes: 4, Body: frame, Pool: pool}
 	binary.BigEndian.PutUint32(f.Head[:], uint32(len(frame)))
-	ok, _ := out.PushNow(f)
+	ok, _ := out.Push(f)
 	return ok
 }
 
@@ -387,6 +387,7 @@ func (l *lane) connect(ctx context.Context, wait time.Duration) net.Conn {
 // serve runs one connection, from PeerUp to PeerDown.
 func (l *lane) serve(ctx context.Context, c net.Conn) {
 	out := newSendQueue()
+	out.Gathers = true
 	l.mu.Lock()
 	l.conn = c
 	l.mu.Unlock()

@@ -5,6 +5,8 @@ import (
 	"net"
 	"os"
 	"time"
+
+	"warren/internal/tick"
 )
 
 // timeoutReader fails when no data, not even a ping, arrives for silenceMax. Time between calls of Read does
@@ -14,9 +16,9 @@ import (
 // If this process was paused for longer than silenceMax, Read fails even if data has arrived. That data is
 // stale, because the peer has abandoned the connection and reassigned its messages.
 type timeoutReader struct {
-	conn          net.Conn
-	silenceMax    func() time.Duration
-	deadlineSetAt time.Time
+	conn       net.Conn
+	silenceMax func() time.Duration
+	deadline   time.Time
 }
 
 var (
@@ -36,12 +38,13 @@ func (l *lane) peerNoticeDelay(err error) time.Duration {
 
 func (a *timeoutReader) Read(b []byte) (int, error) {
 	limit, began := a.silenceMax(), time.Now()
-	for steps := 0; ; {
-		step := a.silenceMax() / silenceSteps
-		if now := time.Now(); steps > 0 || now.Sub(a.deadlineSetAt) > step/4 {
-			a.deadlineSetAt = now
-			a.conn.SetReadDeadline(now.Add(step))
-		}
+	left := a.deadline.Sub(began)
+	if left <= limit/4 || left > limit/2 {
+		// A deadline that was extended still wakes the process at its old time, so the first one falls on a tick.
+		a.setDeadline(began.Add(tick.RoundDown(limit / 2)))
+	}
+	firstStep := a.deadline.Sub(began)
+	for step := 1; ; step++ {
 		n, err := a.conn.Read(b)
 		if n > 0 && time.Since(began) > limit {
 			return 0, errPaused
@@ -49,8 +52,15 @@ func (a *timeoutReader) Read(b []byte) (int, error) {
 		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
-		if steps++; steps == silenceSteps {
+		if step == silenceSteps {
 			return 0, errSilent
 		}
+		rest := max(a.silenceMax()-firstStep, a.silenceMax()/2) // the limit can fall meanwhile
+		a.setDeadline(time.Now().Add(rest / (silenceSteps - 1)))
 	}
+}
+
+func (a *timeoutReader) setDeadline(t time.Time) {
+	a.deadline = t
+	a.conn.SetReadDeadline(t)
 }

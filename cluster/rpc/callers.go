@@ -33,6 +33,7 @@ type rpcConn struct {
 
 func newRPCConn(c net.Conn, r port.Role) *rpcConn {
 	rc := &rpcConn{conn: c, bytesMax: roleBytesMax(r), out: wire.NewSendQueue(rpcQueueBytesMax), pending: map[uint64]chan response{}}
+	rc.out.Gathers = true
 	rc.work.Go(func() {
 		rc.out.Run(c, 0, nil) // the reader sees the error too
 		rc.close()
@@ -101,7 +102,7 @@ func (c *rpcConn) send(h Head, body []byte, more [][]byte) (*PendingCall, error)
 	c.pending[h.Correlation] = result
 	c.mu.Unlock()
 	binary.BigEndian.PutUint64(f.Head[16:], h.Correlation)
-	ok, full := c.out.PushNow(f)
+	ok, full := c.out.Push(f)
 	if !ok {
 		c.forget(h.Correlation)
 		if full {

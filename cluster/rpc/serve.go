@@ -25,6 +25,7 @@ type Request struct {
 // closed. Large bodies are read into memory from pool, which may be nil.
 func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) error {
 	out := wire.NewSendQueue(rpcQueueBytesMax)
+	out.Gathers = h.Role != port.RoleData // a commit must not wait while the follower applies earlier entries
 	var work sync.WaitGroup
 	defer work.Wait()
 	defer c.Close()
@@ -54,7 +55,7 @@ func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) er
 				a.Flags |= FlagError
 				body = []byte(err.Error())
 			}
-			if _, full := out.PushNow(NewFrame(a, body, nil)); full {
+			if _, full := out.Push(NewFrame(a, body, nil)); full {
 				c.Close()
 			}
 			<-inFlight

@@ -2,16 +2,19 @@ package wire
 
 import (
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
 	"warren/internal/buffer"
-	"warren/internal/socket"
+	"warren/internal/tick"
 )
 
 const (
 	// flushBytes is the size at which a write is issued although more frames are queued.
 	flushBytes = 256 << 10
+	// gatherBytesMax is the size from which a write gains little by being shared; see SendQueue.Gathers.
+	gatherBytesMax = 16 << 10
 	// scratchBytes is the maximum size of the buffer that coalesces small slices.
 	scratchBytes = 64 << 10
 	// copyBytesMax is the largest slice that is copied. Larger ones are written in place.
@@ -49,18 +52,17 @@ func (f *Frame) Bytes() int {
 // SendQueue is the queue of a connection's writer. Push never blocks: it fails when bytesMax are pending, and
 // the owner then closes the connection.
 type SendQueue struct {
-	bytesMax   int
-	wake       chan struct{} // cap 1: frames are queued, or the queue is closed
-	processors processorCache
+	// Gathers, if set before Run, lets the goroutines that are ready to run add their frames to a write. Otherwise Go
+	// runs the writer right after the first sender.
+	Gathers bool
+
+	bytesMax int
+	wake     chan struct{} // cap 1: frames are queued, or the queue is closed
 
 	mu     sync.Mutex
 	frames []Frame
 	bytes  int // of frames, and of the batch that is being written
 	closed bool
-
-	writeMu sync.Mutex   // held while writing; guards the fields below
-	writer  *batchWriter // nil before Run
-	batch   []Frame
 }
 
 // NewSendQueue returns a queue that holds up to bytesMax bytes.
@@ -69,9 +71,7 @@ func NewSendQueue(bytesMax int) *SendQueue {
 }
 
 // Push queues a frame. full reports that the queue is at its limit. If both results are false, it is closed.
-func (q *SendQueue) Push(f Frame) (ok, full bool) { return q.push(f, true) }
-
-func (q *SendQueue) push(f Frame, wake bool) (ok, full bool) {
+func (q *SendQueue) Push(f Frame) (ok, full bool) {
 	n := f.Bytes()
 	q.mu.Lock()
 	if q.closed {
@@ -86,7 +86,7 @@ func (q *SendQueue) push(f Frame, wake bool) (ok, full bool) {
 	q.frames = append(q.frames, f)
 	first := len(q.frames) == 1
 	q.mu.Unlock()
-	if first && wake {
+	if first {
 		q.signal()
 	}
 	return true, false
@@ -118,62 +118,38 @@ func (q *SendQueue) PendingBytes() int {
 // Run writes queued frames to c in as few writes as possible, until Close or an error. If ping is not nil,
 // Run also writes its frame at each interval.
 func (q *SendQueue) Run(c net.Conn, interval time.Duration, ping func() Frame) error {
-	q.writeMu.Lock()
-	q.writer = newBatchWriter(c)
-	q.writeMu.Unlock()
-	var tick <-chan time.Time
+	writer := &batchWriter{conn: Unwrap(c)}
+	var batch []Frame
+	var pingDue <-chan time.Time
 	if ping != nil {
-		t := time.NewTicker(interval)
-		defer t.Stop()
-		tick = t.C
+		pingDue = tick.After(interval)
 	}
 	for {
-		var f *Frame
 		select {
 		case <-q.wake:
-		case <-tick:
-			p := ping()
-			f = &p
+			if q.Gathers && q.PendingBytes() < gatherBytesMax {
+				runtime.Gosched()
+			}
+		case <-pingDue:
+			pingDue = tick.After(interval)
+			q.Push(ping())
 		}
-		if closed, err := q.write(f); closed || err != nil {
-			return err
-		}
-	}
-}
-
-// write writes first, if it is not nil, and then all queued frames.
-func (q *SendQueue) write(first *Frame) (closed bool, err error) {
-	q.writeMu.Lock()
-	defer q.writeMu.Unlock()
-	g := q.writer
-	if err := g.writeRemainder(); err != nil {
-		return false, err
-	}
-	if first != nil {
-		g.add(first)
-		if err := g.flush(); err != nil {
-			return false, err
-		}
-	}
-	for {
-		closed = q.nextBatch()
-		if closed || len(q.batch) == 0 {
-			return closed, nil
-		}
-		if err := g.writeBatch(q.batch); err != nil {
-			return false, err
+		for written := 0; ; {
+			var closed bool
+			batch, closed = q.swap(batch, written)
+			if closed {
+				return nil
+			}
+			if len(batch) == 0 {
+				break
+			}
+			var err error
+			written, err = writer.writeBatch(batch)
+			if err != nil {
+				return err
+			}
 		}
 	}
-}
-
-// nextBatch releases the written batch and takes the queued frames as the next. q.writeMu must be held.
-func (q *SendQueue) nextBatch() (closed bool) {
-	for i := range q.batch {
-		q.batch[i].Pool.Put(q.batch[i].Body)
-	}
-	q.batch, closed = q.swap(q.batch, q.writer.writtenBytes)
-	q.writer.writtenBytes = 0
-	return closed
 }
 
 // swap returns the queued frames, and reuses last, the previous batch, as the new queue.
@@ -196,36 +172,26 @@ type batchWriter struct {
 	scratchStart int    // start of the part of scratch that is not in bufs yet
 	bufs         net.Buffers
 	bytes        int
-	writtenBytes int // frame bytes since the last swap
 	records      recordWriter
-	checksummed  bool // conn is a ChecksumConn
-
-	tcp       socket.VectorWriter // the socket beneath the records; nil with TLS
-	unwritten net.Buffers         // the remainder of a non-blocking write
-	lastWrite time.Time
 }
 
-func newBatchWriter(c net.Conn) *batchWriter {
-	g := &batchWriter{conn: Unwrap(c)}
-	inner := g.conn
-	if s, ok := inner.(*ChecksumConn); ok {
-		inner, g.checksummed = s.Conn, true
-	}
-	g.tcp, _ = socket.Wrap(inner).(socket.VectorWriter)
-	return g
-}
-
-func (g *batchWriter) writeBatch(batch []Frame) error {
+// writeBatch writes frames, returns their bodies to their pools, and returns their size.
+func (g *batchWriter) writeBatch(batch []Frame) (bytes int, _ error) {
 	for i := range batch {
 		g.add(&batch[i])
-		g.writtenBytes += batch[i].Bytes()
-		if g.bytes >= flushBytes {
-			if err := g.flush(); err != nil {
-				return err
-			}
+		bytes += batch[i].Bytes()
+		if g.bytes < flushBytes && i < len(batch)-1 {
+			continue
+		}
+		err := g.flush()
+		if err != nil {
+			return 0, err
 		}
 	}
-	return g.flush()
+	for i := range batch {
+		batch[i].Pool.Put(batch[i].Body)
+	}
+	return bytes, nil
 }
 
 // add appends a frame, which must not change until flush.
@@ -262,7 +228,6 @@ func (g *batchWriter) flush() error {
 	if len(g.bufs) == 0 {
 		return nil
 	}
-	g.lastWrite = time.Now()
 	g.setDeadline()
 	allBufs := g.bufs
 	var err error
@@ -281,22 +246,9 @@ func (g *batchWriter) setDeadline() {
 	g.conn.SetWriteDeadline(time.Now().Add(WriteTimeout + time.Duration(g.bytes/BytesPerSecondMin)*time.Second))
 }
 
-// writeRemainder writes the remainder of a non-blocking write.
-func (g *batchWriter) writeRemainder() error {
-	if g.unwritten == nil {
-		return nil
-	}
-	g.setDeadline()
-	err := g.tcp.WriteAll(g.unwritten)
-	g.unwritten = nil
-	g.reset()
-	return err
-}
-
 // reset releases the written slices.
 func (g *batchWriter) reset() {
 	clear(g.bufs)
-	clear(g.records.bufs)
 	g.bufs, g.scratch, g.scratchStart, g.bytes = g.bufs[:0], g.scratch[:0], 0, 0
 }
 

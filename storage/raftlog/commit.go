@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"runtime"
 	"slices"
 	"time"
 
@@ -61,6 +62,10 @@ func (w *WAL) submit(r *request, closeAfter bool) error {
 	w.mu.Unlock()
 	if writerActive && !<-r.wake {
 		return r.err
+	}
+	if !writerActive && r.bytes < gatherBytesMax {
+		// The other groups that are ready to run can share the sync. The order of writes is still that of the queue.
+		runtime.Gosched()
 	}
 	for !r.done { // runs once, because r is first in the queue
 		w.takeBatch()

@@ -21,6 +21,8 @@ const (
 	walCacheBytes   = 8 << 20
 	// batchBytesMax limits the size of a batch. A single larger request is written whole.
 	batchBytesMax = 8 << 20
+	// gatherBytesMax is the size from which a request is written at once, without letting others join it.
+	gatherBytesMax = 16 << 10
 	// entryBytesMax limits one store, because file offsets have 32 bits.
 	entryBytesMax = 1 << 30
 	// zeroFillBytes is how much of a new file is zeroed at a time.
@@ -38,8 +40,7 @@ var (
 // WAL stores the Raft logs of many groups in one sequence of files. It is safe for concurrent use.
 //
 // At most one write is in progress. A caller that finds none becomes the writer and writes all queued
-// requests, so an append to an idle WAL needs no goroutine switch. Requests queued meanwhile form the next
-// batch, which the first waiting caller writes.
+// requests. Requests queued meanwhile form the next batch, which the first waiting caller writes.
 type WAL struct {
 	fs   vfs.FS
 	dir  string

@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"warren/internal/buffer"
+	"warren/internal/simtime"
 )
 
 // loopbackPair returns both ends of a loopback TCP connection.
@@ -42,8 +43,7 @@ func numberedFrame(producer, n, size int) Frame {
 	return f
 }
 
-func TestPushAndPushNowPreserveOrder(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // PushNow writes inline only with GOMAXPROCS 1
+func TestFramesKeepTheirOrder(t *testing.T) {
 	for _, useChecksums := range []bool{false, true} {
 		t.Run(fmt.Sprintf("checksums %v", useChecksums), func(t *testing.T) {
 			const producers, frames = 4, 2000
@@ -59,13 +59,9 @@ func TestPushAndPushNowPreserveOrder(t *testing.T) {
 			for producer := range producers {
 				work.Go(func() {
 					for n := range frames {
-						push := q.PushNow
-						if (n+producer)%3 == 0 {
-							push = q.Push
-						}
 						f := numberedFrame(producer, n, n*37%(3*copyBytesMax)) // in total more than the socket buffer
 						f.Body, f.Pool = append(pool.Get(len(f.Body)), f.Body...), pool
-						push(f)
+						q.Push(f)
 					}
 				})
 			}
@@ -90,16 +86,33 @@ func TestPushAndPushNowPreserveOrder(t *testing.T) {
 	}
 }
 
-func TestPushNowWritesInlineWhenIdle(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	from, to := loopbackPair(t)
-	q := NewSendQueue(1 << 20)
-	q.writer = newBatchWriter(from) // as Run would, but without a writer goroutine
-	if ok, _ := q.PushNow(numberedFrame(0, 1, 100)); !ok {
-		t.Fatal("PushNow rejected the frame")
-	}
-	to.SetReadDeadline(time.Now().Add(time.Minute))
-	if _, err := io.ReadFull(to, make([]byte, 112)); err != nil {
-		t.Error(err)
-	}
+func TestSendersThatAreReadyShareWrites(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		const senders, rounds = 8, 100
+		conn, q := new(writeCounter), NewSendQueue(1<<20)
+		q.Gathers = true
+		defer q.Close()
+		go q.Run(conn, 0, nil)
+		for n := range rounds {
+			for sender := range senders {
+				go q.Push(numberedFrame(sender, n, 100))
+			}
+			synctest.Wait()
+		}
+		if conn.writes > 2*rounds {
+			t.Errorf("%d rounds of %d frames took %d writes", rounds, senders, conn.writes)
+		}
+	})
 }
+
+type writeCounter struct {
+	net.Conn
+	writes int
+}
+
+func (c *writeCounter) Write(b []byte) (int, error) {
+	c.writes++
+	return len(b), nil
+}
+
+func (*writeCounter) SetWriteDeadline(time.Time) error { return nil }
