@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"warren/cluster/clustertest"
+	"warren/cluster/raftgroup"
 	"warren/cluster/transport"
 )
 
@@ -16,9 +17,9 @@ func TestDeposedLeaderLearnsFollowerTerm(t *testing.T) {
 	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
-		leader := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
+		leader := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil, raftgroup.Options{})
 		defer leader.Close()
-		follower := nodes[1].newTransport(7, new(transport.Health), time.Time{}, nil)
+		follower := nodes[1].newTransport(7, new(transport.Health), time.Time{}, nil, raftgroup.Options{})
 		defer follower.Close()
 		go func() { q := <-follower.Consumer(); q.Respond(&raft.AppendEntriesResponse{Term: 12}, nil) }()
 		var r raft.AppendEntriesResponse

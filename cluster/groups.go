@@ -128,7 +128,7 @@ func (t *groupTable) deregister(tr *transport.Transport) {
 // promised a leader not to vote for another node (transport.VotePromise). The new run does not know that
 // leader, so it withholds all votes for a period that starts at the end of the previous run. lockedAt is the
 // time since which no other process has run this replica, or zero if none ever did.
-func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt time.Time, snapshots *snapshot.Store) *transport.Transport {
+func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt time.Time, snapshots *snapshot.Store, o raftgroup.Options) *transport.Transport {
 	endedAt, inThisProcess := c.groups.lastRun(gid, lockedAt)
 	p := transport.NewVotePromise(c.cfg.HeartbeatTimeout, endedAt, c.crashes.HasCrashed)
 	p.ShortLeases = c.usesShortLeases
@@ -144,8 +144,10 @@ func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt ti
 		Group: gid, Node: c.id, Health: health, Votes: p, Client: c.client, OnClose: c.groups.deregister,
 		CallTimeout: max(c.cfg.HeartbeatTimeout, time.Second), Log: c.log.With("group", gid),
 		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers,
-		Stamps:    func() bool { return c.cfg.Stamps > 0 && c.identity.Level() >= c.cfg.Stamps },
-		Snapshots: snapshots, Rate: c.bulkRate, Fetches: &c.fetches, Retains: c.cfg.Retains != nil && c.cfg.Retains(gid),
+		FollowerReads:     o.FollowerReads,
+		HeartbeatInterval: c.cfg.HeartbeatTimeout / transport.HeartbeatsPerTimeout,
+		Stamps:            func() bool { return c.cfg.Stamps > 0 && c.identity.Level() >= c.cfg.Stamps },
+		Snapshots:         snapshots, Rate: c.bulkRate, Fetches: &c.fetches, Retains: c.cfg.Retains != nil && c.cfg.Retains(gid),
 		FreeBytes: c.freeBytes, FreeBytesMin: uint64(c.freeBytesMin()),
 		DialBulk: func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },
 	})
@@ -173,7 +175,7 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 	}
 	env.Tuning, env.Memory = c.cfg.Tuning, c.cfg.LogMemory
 	env.Transport = func(gid uint64, s *transport.Health, snapshots *snapshot.Store) raftgroup.Transport {
-		return c.newTransport(gid, s, lockedAt, snapshots)
+		return c.newTransport(gid, s, lockedAt, snapshots, o)
 	}
 	g, err := raftgroup.Open(context.WithoutCancel(c.ctx), env, gid, m, o)
 	c.groups.put(gid, g)

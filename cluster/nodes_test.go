@@ -183,7 +183,7 @@ func TestRequestForUnknownGroupFails(t *testing.T) {
 	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
-		tr := nodes[0].newTransport(77, new(transport.Health), time.Time{}, nil)
+		tr := nodes[0].newTransport(77, new(transport.Health), time.Time{}, nil, raftgroup.Options{})
 		defer tr.Close()
 		var r raft.RequestVoteResponse
 		err := tr.RequestVote("", raft.ServerAddress(nodes[1].id), &raft.RequestVoteRequest{Term: 1}, &r)
@@ -197,9 +197,9 @@ func TestRestartedNodeWithholdsVote(t *testing.T) {
 	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, func(c *Config) { c.HeartbeatTimeout = time.Minute })
 		waitConnected(t, nodes)
-		sender := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
+		sender := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil, raftgroup.Options{})
 		defer sender.Close()
-		restarted := nodes[1].newTransport(7, new(transport.Health), time.Now(), nil)
+		restarted := nodes[1].newTransport(7, new(transport.Health), time.Now(), nil, raftgroup.Options{})
 		defer restarted.Close()
 		var v raft.RequestVoteResponse
 		if err := sender.RequestVote("", raft.ServerAddress(nodes[1].id), &raft.RequestVoteRequest{Term: 9}, &v); err != nil || v.Granted || v.Term != 0 {
@@ -216,9 +216,9 @@ func TestSnapshotStateTransfer(t *testing.T) {
 	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodes(t, nil)
 		waitConnected(t, nodes)
-		sender := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
+		sender := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil, raftgroup.Options{})
 		defer sender.Close()
-		receiver := nodes[1].newTransport(7, new(transport.Health), time.Time{}, clustertest.Snapshots(t))
+		receiver := nodes[1].newTransport(7, new(transport.Health), time.Time{}, clustertest.Snapshots(t), raftgroup.Options{})
 		defer receiver.Close()
 		for _, size := range []int{0, 1, 256 << 10, 3*256<<10 + 17, 8 << 20} {
 			want := bytes.Repeat([]byte("snapshot"), size/8+1)[:size]

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"warren/cluster/await"
@@ -47,6 +48,18 @@ func (in *inspector) ReplicatingVoters(ctx context.Context, gid uint64, leader s
 	return r.Voters, replicating, d.End()
 }
 
+// FlushSpareVoters makes the leaders of this node's groups send their entries to all voters, and waits for that.
+func (c *Cluster) FlushSpareVoters(ctx context.Context) {
+	var calls sync.WaitGroup
+	for _, g := range c.groups.all() {
+		leader, _, known := g.Leader()
+		if known && c.lanes.IsUp(leader) {
+			calls.Go(func() { _, _, _ = c.ReplicatingVoters(ctx, g.ID(), leader) }) // a majority has the entries anyway
+		}
+	}
+	calls.Wait()
+}
+
 // onReplicating serves KindReplicating. The request holds a group, a term and an index.
 func (in *inspector) onReplicating(ctx context.Context, _ string, req []byte) ([]byte, error) {
 	d := wire.Decode(req)
@@ -58,6 +71,7 @@ func (in *inspector) onReplicating(ctx context.Context, _ string, req []byte) ([
 	if t == nil {
 		return nil, raftgroup.ErrNotOpen
 	}
+	t.SkipDelay()
 	ctx, cancel := context.WithTimeout(ctx, replicatingWait)
 	defer cancel()
 	for {

@@ -10,6 +10,7 @@ import (
 
 	"warren/cluster/clustertest"
 	"warren/cluster/port"
+	"warren/cluster/raftgroup"
 	"warren/cluster/rpc"
 	"warren/cluster/transport"
 )
@@ -28,7 +29,7 @@ func TestGarbageAfterValidHello(t *testing.T) {
 		append([]byte{0, 0, 0, 3, rpc.TypeCall, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, rpc.KindPrepare, 0, 0, 0, 0, 0, 0, 0, 0}, 1, 2, 3),
 		{0, 0, 0, 0, rpc.TypeCall, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, rpc.KindJoin, 0, 0, 0, 0, 0, 0, 0, 0},
 	}
-	tr := n.newTransport(5, new(transport.Health), time.Time{}, clustertest.Snapshots(t))
+	tr := n.newTransport(5, new(transport.Health), time.Time{}, clustertest.Snapshots(t), raftgroup.Options{})
 	defer tr.Close()
 	for r := port.RoleControl; r < port.RoleEnd; r++ {
 		for _, g := range garbage {

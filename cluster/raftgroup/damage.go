@@ -136,6 +136,9 @@ func (w guardedLog) StoreLogs(logs []*raft.Log) error {
 		w.run.transport.SendAhead(logs, r.CommitIndex())
 	}
 	err := w.groupLog.StoreLogs(logs)
+	if isLeader && changesMembers(logs) {
+		w.run.transport.SkipDelay() // the transport has not seen these entries, and the majority changes
+	}
 	w.group.health.LacksSpace.Store(vfs.IsFull(err))
 	if err != nil {
 		w.run.transport.Promise().RecordLogFailure()

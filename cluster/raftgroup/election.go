@@ -9,6 +9,7 @@ import (
 
 	"warren/cluster/await"
 	"warren/cluster/transport"
+	"warren/internal/tick"
 )
 
 const (
@@ -18,6 +19,8 @@ const (
 	// initial members open the group at different times, and the slowest member should lead as many groups as
 	// the others.
 	firstElectionStagger = time.Second
+	// votersWithOneSpare is the largest number of voters of which a commit can leave out only one.
+	votersWithOneSpare = 4
 	// firstTerm is the term of a group that has had no election.
 	firstTerm = 1
 	// pollMin and pollMax bound the interval between pre-vote polls, which is the time without a leader
@@ -79,7 +82,7 @@ func (g *Group) CheckLeader() { await.Wake(g.leaderCheck) }
 
 // advance campaigns if it is this node's turn, and returns the delay until the next call.
 func (e *election) advance(ctx context.Context, g *Group) time.Duration {
-	r, idleWait := g.raft.Load(), g.env.Heartbeat
+	r, idleWait := g.raft.Load(), tick.RoundDown(g.env.Heartbeat)
 	if r == nil || g.closing.Load() || !g.health.MayLead() {
 		return idleWait
 	}
@@ -94,7 +97,7 @@ func (e *election) advance(ctx context.Context, g *Group) time.Duration {
 	}
 	if remaining := p.Remaining(self); remaining > 0 {
 		*e = election{term: r.CurrentTerm()}
-		return remaining
+		return tick.RoundDown(remaining)
 	}
 	if remaining := transport.ElectionMax - time.Since(e.campaignedAt); remaining > 0 { // vote requests are in flight, regardless of other events
 		return remaining
@@ -108,6 +111,11 @@ func (e *election) advance(ctx context.Context, g *Group) time.Duration {
 	contenders := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return slices.Contains(first.passedOver, id) })
 	if term := r.CurrentTerm(); e.startedAt.IsZero() {
 		*e = election{startedAt: time.Now(), term: term}
+		if len(voters) > votersWithOneSpare {
+			// Spare voters lag alike, so one would wait for another's turn, and the voters that can win would wait for
+			// both. A poll shows them at once that this node is behind.
+			g.work.Go(func() { g.pollPreVotes(ctx, r, voters, new(uint64)) })
+		}
 	} else if term != e.term { // another node has campaigned meanwhile; give it time
 		*e = election{startedAt: time.Now(), term: term, extraDelay: transport.ElectionMax}
 	}

@@ -189,6 +189,29 @@ func TestCrashedLeaderReplacedWhenPreferredIsBehind(t *testing.T) {
 	})
 }
 
+func TestCrashedLeaderReplacedWhenBothSparesComeFirst(t *testing.T) {
+	t.Parallel()
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		c, l, others := newSlowTimerClusterOf(t, 5)
+		defer c.stop()
+		isolateSpares := func(isolated bool) {
+			for rank := range 2 {
+				c.net.isolate(others[(testGroup+rank)%len(others)].id, isolated)
+			}
+		}
+		isolateSpares(true)
+		c.mustProposeMany(l, "f", 10)
+		c.net.isolate(l.id, true)
+		isolateSpares(false)
+		c.crash(l)
+		begin := time.Now()
+		next := c.leader(others...)
+		if time.Since(begin) > electionStagger/2 {
+			t.Errorf("%s leads after %s", next.id, time.Since(begin))
+		}
+	})
+}
+
 // crash isolates a node permanently, and reports its exit to the others.
 func (c *memCluster) crash(n *memNode) {
 	c.net.isolate(n.id, true)

@@ -225,6 +225,8 @@ func (t *memTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) 
 // SkipDelay does nothing: no follower is spare.
 func (t *memTransport) SkipDelay() {}
 
+func (t *memTransport) ExpediteHeartbeats() func() { return func() {} }
+
 func (t *memTransport) AwaitStored(uint64, uint64, []string) {}
 
 func (t *memTransport) Replicated(uint64) uint64 { return 1 }

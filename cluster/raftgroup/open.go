@@ -59,6 +59,8 @@ type Transport interface {
 	SendAhead(entries []*raft.Log, commit uint64)
 	// SkipDelay briefly sends entries to all followers without delay, including spare ones.
 	SkipDelay()
+	// ExpediteHeartbeats sends each heartbeat at once, instead of with those of the other groups, until end is called.
+	ExpediteHeartbeats() (end func())
 	// AwaitStored waits briefly until the voters have stored an entry, except those that are unreachable or lag.
 	AwaitStored(term, index uint64, voters []string)
 	// Replicated returns the lowest match index among the followers that have accepted entries in term, or

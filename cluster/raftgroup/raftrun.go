@@ -53,7 +53,7 @@ func (g *Group) startRun(replay bool) error {
 	run.pacer.CommitLimit = func(commit uint64) uint64 {
 		return g.applyLimit(commit, g.unappliedBytesLimit(g.env.commitAheadLimit()))
 	}
-	run.pacer.Allowance, run.pacer.RepeatFor = g.unappliedBytesLimit, g.env.Heartbeat/10 // Raft's interval between heartbeats
+	run.pacer.Allowance, run.pacer.RepeatFor = g.unappliedBytesLimit, g.env.Heartbeat/transport.HeartbeatsPerTimeout // the interval between heartbeats
 	run.pacer.Trim, run.pacer.Stamp = g.skipSnapshotted, g.stampOf
 	run.pacer.Check = func(cmd any, prev time.Time) error { return g.checkHistory(run, cmd, prev) }
 	run.pacer.Snapshotting = make(chan struct{}, 1)
@@ -116,8 +116,8 @@ func (s scanDetector) SetHeartbeatHandler(f func(raft.RPC)) {
 	s.Transport.SetHeartbeatHandler(f)
 }
 
-// config returns the Raft configuration. CommitTimeout determines the cost of an idle group: one empty
-// AppendEntries per follower every one to two timeouts.
+// config returns the Raft configuration. A follower learns of a commit with the next entry, or after one to two
+// times CommitTimeout.
 func (g *Group) config(notify chan<- bool) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(g.env.Node)

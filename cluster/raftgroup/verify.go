@@ -20,13 +20,14 @@ type verification struct {
 }
 
 // VerifyLeader returns nil once a quorum has confirmed that this node leads. The confirmation may precede the
-// call by a round trip, so it must not be used to order reads.
+// call by a round trip and the delay of a spare voter, so it must not be used to order reads.
 func (g *Group) VerifyLeader(ctx context.Context) error {
 	r := g.raft.Load()
 	if r == nil {
 		return ErrClosed
 	}
 	v := r.verifier.join(func() error {
+		defer r.transport.ExpediteHeartbeats()()
 		return r.awaitFuture(context.Background(), func() raft.Future { return r.VerifyLeader() }, nil)
 	})
 	select {

@@ -49,7 +49,7 @@ func (t *Transport) retryWhileAbsent(to string, term uint64, send func() error) 
 		}
 		timedOut := errors.Is(err, context.DeadlineExceeded)
 		if timedOut && time.Since(sentAt) < absentPollInterval { // the cached error of the last dial
-			await.For(await.Closed(t.closed), absentPollInterval)
+			await.For(t.ctx, absentPollInterval)
 		}
 		if err == nil || !timedOut && t.awaitPeer(to, err, min(absentRetryInterval, absentPeerTimeout-time.Since(begin))) {
 			return err
@@ -82,7 +82,12 @@ func (t *Transport) awaitPeer(id string, sendErr error, d time.Duration) bool {
 }
 
 // PeerOpened is called when a peer has opened its replica.
-func (t *Transport) PeerOpened(peer string) { t.peerOpenNotifier.notify(peer) }
+func (t *Transport) PeerOpened(peer string) {
+	t.progress.doubt(peer)
+	t.idle.probes.Notify()
+	t.idle.heartbeats.Notify()
+	t.peerOpenNotifier.notify(peer)
+}
 
 // openNotifier wakes the goroutines that wait for a peer's replica to open.
 type openNotifier struct {

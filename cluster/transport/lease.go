@@ -40,6 +40,14 @@ func (a *ackTable) record(peer string, term uint64, sentAt time.Time) {
 	a.term = max(a.term, term)
 }
 
+// lastAccepted returns the send time of the newest request of term that a peer has accepted.
+func (a *ackTable) lastAccepted(peer string, term uint64) (sentAt time.Time, ok bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	p, ok := a.peers[peer]
+	return p.sentAt, ok && p.term == term
+}
+
 // invalidate ignores a peer's responses to all requests sent so far, including those in flight.
 func (a *ackTable) invalidate(peer string) {
 	a.mu.Lock()

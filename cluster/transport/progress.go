@@ -7,9 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// progressAgeMax is how long a follower's success counts as evidence that it replicates. Raft sends an idle
-// follower a request every one to two commit timeouts, so at least once a second.
-const progressAgeMax = 3 * time.Second
+// progressAgeMax is how long a follower's success counts as evidence that it replicates.
+const progressAgeMax = probeInterval + 2*time.Second
 
 // progress is the outcome of a leader's latest replication request to each follower. Heartbeats do
 // not count: a follower that accepts no entries still accepts them.
@@ -21,6 +20,7 @@ type progress struct {
 type replicationResult struct {
 	term        uint64
 	match       uint64    // the follower's log matches the leader's up to here
+	commit      uint64    // the commit index of the request, if that was an accepted probe; see doubt
 	unreachable bool      // the request failed
 	acceptedAt  time.Time // zero if the request failed or was refused
 }
@@ -35,17 +35,41 @@ func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *r
 	switch {
 	case err == nil && r.Success:
 		result.match, result.acceptedAt = a.PrevLogEntry+uint64(len(a.Entries)), time.Now()
+		if len(a.Entries) == 0 {
+			result.commit = a.LeaderCommitIndex
+		}
 	case old.term == a.Term && err == nil:
 		result.match = min(old.match, r.LastLog)
 	case old.term == a.Term:
 		result.match = old.match
 	}
-	p.followers[to] = result
+	if a.Term >= old.term { // a request of an earlier term can end late
+		p.followers[to] = result
+	}
 	p.mu.Unlock()
 	t.recordStored(to, result.match)
 	if err == nil && !r.Success && r.Term == a.Term && old.term == a.Term && r.LastLog < old.match {
 		t.Log.Warn("a follower lacks entries that it had acknowledged: its replica is being rebuilt, or its data directory was restored from an old copy",
 			"peer", to, "acknowledged", old.match, "last_index", r.LastLog)
+	}
+}
+
+// findAccepted returns when a follower accepted the same probe, if that was its last request.
+func (p *progress) findAccepted(follower string, a *raft.AppendEntriesRequest) (at time.Time, found bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	o := p.followers[follower]
+	return o.acceptedAt, o.term == a.Term && o.match == a.PrevLogEntry && o.commit >= a.PrevLogEntry
+}
+
+// doubt records that a follower may have failed or restarted, so that its next probe is sent at once.
+func (p *progress) doubt(follower string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	o, known := p.followers[follower]
+	if known {
+		o.commit = 0
+		p.followers[follower] = o
 	}
 }
 

@@ -95,7 +95,7 @@ func (t *Transport) receiveSnapshot(c net.Conn, cmd *raft.InstallSnapshotRequest
 		return nil, err
 	}
 	defer t.installSlot.release(in)
-	defer context.AfterFunc(await.Closed(t.closed), in.cancel)()
+	defer context.AfterFunc(t.ctx, in.cancel)()
 	log := t.Log.With("index", cmd.LastLogIndex, "term", cmd.LastLogTerm)
 	receiver, err := t.Snapshots.StartReceive(files, func(bytes int64) error { return t.checkFreeSpace(bytes + cmd.Size) })
 	t.Health.LacksSpace.Store(errors.Is(err, errNoSpace))
@@ -138,7 +138,7 @@ func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, recei
 		if t.Retains {
 			p.rate = nil
 		}
-		if err := p.run(await.Closed(t.closed)); err != nil {
+		if err := p.run(t.ctx); err != nil {
 			return err
 		}
 		if err := rpc.Write(c, rpc.Head{Type: rpc.TypeState, Group: t.Group}, nil); err != nil {

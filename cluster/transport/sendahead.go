@@ -61,6 +61,7 @@ type aheadRequest struct {
 // SendAhead implements raftgroup.Transport.
 func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 	t.spares.recordAppend(entries)
+	t.idle.probes.Notify()
 	if countFitting(entries) < len(entries) || t.Votes.hasResigned(entries[0].Term) {
 		return
 	}

@@ -10,18 +10,24 @@ import (
 	"github.com/hashicorp/raft"
 
 	"warren/cluster/await"
+	"warren/internal/tick"
 )
 
 // A commit needs only a majority. A voter that responds after a majority has the entries is spare: no commit
-// waits for it. Its response is briefly withheld from Raft, so that Raft's next request carries all entries
+// waits for it. Its response is withheld from Raft, so that Raft's next request carries all entries
 // that arrived meanwhile. That takes one write, one sync and one round trip instead of one per entry.
 //
 // This is safe: Raft merely sees a slower response, and still commits only what a majority has synced. If
-// another voter fails or is slow, the spare one is the first to have the next entries. It then stops being
-// spare, and the commit has been delayed by at most spareDelay.
+// another voter fails or is slow, the spare one gets the entries after spareDelay, and is the first to have them.
+// It then stops being spare.
 const (
-	// spareDelay is how long entries accumulate for a spare voter.
+	// spareDelay is how long a commit, or a client that reads from followers, can wait for a spare voter's entries.
 	spareDelay = 8 * time.Millisecond
+	// spareInterval is how often entries that nobody waits for are sent to a spare voter. They leave with the first entry
+	// after each tick, so that the voter competes for that entry, and stops being spare if it is the faster one.
+	spareInterval = tick.Base
+	// spareLagTicks is the number of those ticks after which the entries leave in any case.
+	spareLagTicks = 2
 	// spareEntries and spareBytes end the delay early. Raft sends up to 16 entries per request.
 	spareEntries = 12
 	spareBytes   = 512 << 10
@@ -33,12 +39,15 @@ const (
 
 // spareTracker tracks which followers of a leader are spare.
 type spareTracker struct {
-	mu           sync.Mutex
-	followers    map[string]*followerStatus
-	lastIndex    uint64 // the last index of the leader's log
-	bytes        uint64 // the total size of the entries passed to the log
-	flushIndex   uint64 // see flush
-	noDelayUntil time.Time
+	mu            sync.Mutex
+	followers     map[string]*followerStatus
+	lastIndex     uint64 // the last index of the leader's log
+	bytes         uint64 // the total size of the entries passed to the log
+	flushIndex    uint64 // see flush
+	noDelayUntil  time.Time
+	majorityIndex uint64      // the last entry that needs no further follower for its commit
+	overdue       *time.Timer // calls flushAll; nil until it is needed
+	overdueArmed  bool
 }
 
 // followerStatus is the result of a follower's last response.
@@ -56,6 +65,7 @@ func (t *Transport) SkipDelay() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.noDelayUntil = time.Now().Add(skipDelayFor)
+	t.idle.probes.Notify()
 	for _, f := range s.followers {
 		await.Wake(f.wake)
 	}
@@ -76,7 +86,7 @@ func (t *Transport) Replicated(term uint64) uint64 {
 }
 
 // delayIfSpare is called when a follower has accepted a request, and sleeps if the follower is spare.
-// startBytes is the result of appendedBytes when the request started.
+// startBytes is the result of beginRequest when the request started.
 func (t *Transport) delayIfSpare(to string, a *raft.AppendEntriesRequest, startBytes uint64) {
 	if t.Voters == nil {
 		return
@@ -85,19 +95,23 @@ func (t *Transport) delayIfSpare(to string, a *raft.AppendEntriesRequest, startB
 	if wake == nil || t.sendAhead.hasPending(to) { // Raft must first collect the responses to the requests sent ahead
 		return
 	}
-	delay := time.NewTimer(spareDelay)
-	defer delay.Stop()
-	select {
-	case <-delay.C:
-	case <-wake:
-	case <-t.closed:
+	due := tick.Next(time.Now(), spareInterval).Add((spareLagTicks - 1) * spareInterval)
+	if t.FollowerReads {
+		due = time.Now().Add(spareDelay)
 	}
+	t.sleepUntil(due, wake)
 }
 
-// appendedBytes returns the total size of the entries passed to the log so far.
-func (s *spareTracker) appendedBytes() uint64 {
+// beginRequest ends the delays that have passed a tick, if a request has an entry that the followers can compete for. It
+// returns the total size of the entries passed to the log so far.
+func (s *spareTracker) beginRequest(a *raft.AppendEntriesRequest) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, f := range s.followers {
+		if f.spare && len(a.Entries) > 0 && time.Now().After(tick.Next(f.ackedAt, spareInterval)) {
+			await.Wake(f.wake)
+		}
+	}
 	return s.bytes
 }
 
@@ -128,6 +142,10 @@ func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest
 			ackedByOthers++
 		}
 	}
+	if slices.Contains(voters, to) && ackedByOthers+1 > len(voters)/2 && f.match > s.majorityIndex {
+		s.majorityIndex, s.overdueArmed = f.match, false
+		s.watchCommit()
+	}
 	f.spare = ackedByOthers > len(voters)/2 && slices.Contains(voters, to) && now.After(s.noDelayUntil)
 	if !f.spare || f.match < s.flushIndex || s.hasFullBatch(f) || len(a.Entries) >= spareEntries { // Raft may have more entries waiting
 		return nil
@@ -144,6 +162,8 @@ func (s *spareTracker) recordAppend(entries []*raft.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastIndex = entries[len(entries)-1].Index
+	s.majorityIndex = min(s.majorityIndex, entries[0].Index-1) // the log may have been truncated since the last term
+	s.watchCommit()
 	for _, e := range entries {
 		s.bytes += uint64(len(e.Data))
 	}
@@ -152,6 +172,56 @@ func (s *spareTracker) recordAppend(entries []*raft.Log) {
 			await.Wake(f.wake)
 		}
 	}
+}
+
+// watchCommit makes sure that the spare followers get all entries if the others do not complete a majority for the next
+// one within spareDelay. s.mu must be held.
+func (s *spareTracker) watchCommit() {
+	if s.overdueArmed || len(s.followers) == 0 {
+		return
+	}
+	if s.overdue == nil {
+		s.overdue = time.AfterFunc(spareDelay, s.flushAll)
+	}
+	s.overdueArmed = s.majorityIndex < s.lastIndex
+	if s.overdueArmed {
+		s.overdue.Reset(spareDelay)
+	} else {
+		s.overdue.Stop()
+	}
+}
+
+func (s *spareTracker) flushAll() {
+	s.mu.Lock()
+	s.overdueArmed = false
+	last := s.lastIndex
+	s.mu.Unlock()
+	s.flush(last)
+}
+
+// flush ends the delay of the spare followers until they have an entry.
+func (s *spareTracker) flush(index uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.flushIndex = max(s.flushIndex, index)
+	for _, f := range s.followers {
+		if f.match < index {
+			await.Wake(f.wake)
+		}
+	}
+}
+
+func (s *spareTracker) leaderIndex() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lastIndex
+}
+
+// skipsDelays reports whether SkipDelay is in effect.
+func (s *spareTracker) skipsDelays() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Now().Before(s.noDelayUntil)
 }
 
 // hasFullBatch reports whether enough entries wait for a follower to justify a request. s.mu must be held.

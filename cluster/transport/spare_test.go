@@ -3,6 +3,7 @@ package transport
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -30,6 +31,9 @@ func newLeaderTransport(t *testing.T, voters ...string) *leaderTransport {
 	}
 	return l
 }
+
+// spareLagMax is the delay of a spare voter that responds at a tick.
+const spareLagMax = spareLagTicks * spareInterval
 
 func entryAt(index uint64, bytes int) []*raft.Log {
 	return []*raft.Log{{Index: index, Term: 3, Data: make([]byte, bytes)}}
@@ -64,7 +68,7 @@ func TestOnlySpareVotersDelayed(t *testing.T) {
 			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				l := newLeaderTransport(t, c.voters...)
 				for i, id := range []string{"a", "b", "c", "d"} {
-					l.expectDelay(id, 8, map[byte]time.Duration{'r': spareDelay}[c.wantDelayed[i]])
+					l.expectDelay(id, 8, map[byte]time.Duration{'r': spareLagMax}[c.wantDelayed[i]])
 				}
 			})
 		})
@@ -75,9 +79,9 @@ func TestSpareVoterNotDelayedWhenNeeded(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")
 		l.expectDelay("a", 8, 0)
-		l.expectDelay("b", 8, spareDelay)
+		l.expectDelay("b", 8, spareLagMax)
 		l.expectDelay("b", 9, 0)
-		l.expectDelay("a", 9, spareDelay)
+		l.expectDelay("a", 9, spareLagMax)
 	})
 }
 
@@ -97,6 +101,39 @@ func TestSpareDelayEndsEarly(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSpareVoterGetsAnOverdueEntry(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		l := newLeaderTransport(t, "self", "a", "b")
+		l.expectDelay("a", 8, 0)
+		time.AfterFunc(time.Millisecond, func() { l.SendAhead(entryAt(9, 1), 8) })
+		l.expectDelay("b", 8, time.Millisecond+spareDelay)
+	})
+}
+
+func TestSpareVoterCompetesForTheFirstEntryAfterATick(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		l := newLeaderTransport(t, "self", "a", "b")
+		l.expectDelay("a", 8, 0)
+		for i, at := range []time.Duration{spareInterval / 2, spareInterval + time.Millisecond} {
+			time.AfterFunc(at, func() {
+				l.SendAhead(entryAt(uint64(9+i), 10), 8)
+				l.expectDelay("a", uint64(9+i), 0)
+			})
+		}
+		l.expectDelay("b", 8, spareInterval+time.Millisecond)
+		synctest.Wait()
+	})
+}
+
+func TestSpareVoterWithReadersLagsLittle(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		l := newLeaderTransport(t, "self", "a", "b")
+		l.FollowerReads = true
+		l.expectDelay("a", 8, 0)
+		l.expectDelay("b", 8, spareDelay)
+	})
 }
 
 func TestLaggingVoterNotDelayed(t *testing.T) {
@@ -134,7 +171,7 @@ func TestSendAheadSkipsSpareVoter(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")
 		l.expectDelay("a", 8, 0)
-		l.expectDelay("b", 8, spareDelay)
+		l.expectDelay("b", 8, spareLagMax)
 		l.SendAhead(entryAt(9, 10), 8)
 		l.expectDelay("a", 9, 0)
 		if got := l.requests.Load(); got != 3 || l.sendAhead.hasPending("b") {
@@ -147,7 +184,7 @@ func TestReplicatedIsMinimumMatchInTerm(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")
 		l.expectDelay("a", 9, 0)
-		l.expectDelay("b", 7, spareDelay)
+		l.expectDelay("b", 7, spareLagMax)
 		if got := l.Replicated(3); got != 7 {
 			t.Errorf("Replicated(3) = %d, want 7", got)
 		}
@@ -161,7 +198,7 @@ func TestReplicatedIgnoresRemovedFollower(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")
 		l.expectDelay("a", 7, 0)
-		l.expectDelay("b", 7, spareDelay)
+		l.expectDelay("b", 7, spareLagMax)
 		l.Voters = func() []string { return []string{"self", "a"} }
 		for _, want := range []uint64{7, 9} { // at first, b may be a non-voter that is catching up
 			l.expectDelay("a", 9, 0)

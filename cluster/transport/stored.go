@@ -19,8 +19,9 @@ const (
 
 // storedWaits has the state of AwaitStored.
 type storedWaits struct {
+	changed await.Broadcast // at each response of a follower
+
 	mu       sync.Mutex
-	changed  chan struct{} // closed at a follower's next response; nil without waiters
 	lagging  map[string]catchUpGoal
 	timeouts map[string]int // in a row, by follower
 }
@@ -39,7 +40,7 @@ func (t *Transport) AwaitStored(term, index uint64, voters []string) {
 	defer timeout.Stop()
 	awaited := slices.Clone(voters)
 	for {
-		changed := t.stored.watch()
+		changed := t.stored.changed.Next()
 		awaited = slices.DeleteFunc(awaited, func(id string) bool {
 			if id == t.Node || t.stored.isLagging(id) {
 				return true
@@ -64,38 +65,11 @@ func (t *Transport) AwaitStored(term, index uint64, voters []string) {
 	}
 }
 
-// flush ends the delay of the spare followers until they have an entry.
-func (s *spareTracker) flush(index uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.flushIndex = max(s.flushIndex, index)
-	for _, f := range s.followers {
-		if f.match < index {
-			await.Wake(f.wake)
-		}
-	}
-}
-
-func (s *spareTracker) leaderIndex() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.lastIndex
-}
-
 func (p *progress) hasStoredOrFailed(id string, term, index uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := p.followers[id]
 	return r.term == term && (r.match >= index || r.unreachable)
-}
-
-func (w *storedWaits) watch() <-chan struct{} {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.changed == nil {
-		w.changed = make(chan struct{})
-	}
-	return w.changed
 }
 
 func (w *storedWaits) isLagging(id string) bool {
@@ -134,10 +108,7 @@ func (t *Transport) recordStored(id string, match uint64) {
 	w := &t.stored
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.changed != nil {
-		close(w.changed)
-		w.changed = nil
-	}
+	w.changed.Notify()
 	goal, lags := w.lagging[id]
 	if !lags || match < goal.index || time.Now().Before(goal.notBefore) {
 		return

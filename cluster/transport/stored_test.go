@@ -27,7 +27,7 @@ func TestAwaitStoredWaitsOnlyForResponsiveVoters(t *testing.T) {
 		expectWait(9, 0)
 
 		l.expectDelay("b", 8, 0) // a spare voter that lacks an awaited entry is not delayed
-		l.expectDelay("b", 9, spareDelay)
+		l.expectDelay("b", 9, spareLagMax)
 		time.AfterFunc(time.Millisecond, func() {
 			l.recordProgress("b", &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 10}, &raft.AppendEntriesResponse{Success: true}, nil)
 		})

@@ -14,7 +14,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"warren/cluster/await"
 	"warren/cluster/port"
 	"warren/cluster/rpc"
 	"warren/cluster/wire"
@@ -56,7 +55,9 @@ type Transport struct {
 
 	rpcs             chan raft.RPC
 	inbox            chan inbound
-	closed           chan struct{}
+	ctx              context.Context // canceled by Close
+	cancel           context.CancelFunc
+	closed           <-chan struct{} // of ctx
 	once             sync.Once
 	consumerStarted  chan struct{} // closed by the first call of Consumer
 	consumeOnce      sync.Once
@@ -64,6 +65,7 @@ type Transport struct {
 	acks             ackTable
 	sendAhead        sendAheadTracker
 	spares           spareTracker
+	idle             idleRequests
 	stored           storedWaits
 	progress         progress
 	recycler         recycleQueue
@@ -88,6 +90,11 @@ type Options struct {
 	// Voters returns the group's voters. If it is nil, no follower is spare, and all get each entry
 	// immediately.
 	Voters func() []string
+	// FollowerReads means that clients read from the followers, so a spare one must not lag noticeably.
+	FollowerReads bool
+	// HeartbeatInterval is the interval at which the heartbeats of all groups are sent together; see idle.go. If it is
+	// 0, each request is sent at once.
+	HeartbeatInterval time.Duration
 	// Stamps reports whether all nodes can decode the timestamp in a request (see stamp.go). Nil means that
 	// they cannot.
 	Stamps func() bool
@@ -120,7 +127,8 @@ func New(o Options) *Transport {
 func (t *Transport) start() {
 	t.rpcs = make(chan raft.RPC)
 	t.inbox = make(chan inbound, inboxMax)
-	t.closed = make(chan struct{})
+	t.ctx, t.cancel = context.WithCancel(context.Background())
+	t.closed = t.ctx.Done()
 	t.consumerStarted = make(chan struct{})
 	t.installSlot = newInstallSlot()
 	t.notifier.Send = t.sendNotice
@@ -200,7 +208,7 @@ func (t *Transport) callRaft(rpc raft.RPC) raft.RPCResponse {
 	}
 }
 
-func (t *Transport) isClosed() bool { return await.Closed(t.closed).Err() != nil }
+func (t *Transport) isClosed() bool { return t.ctx.Err() != nil }
 
 // deliver queues a request. in.done is called once, possibly before deliver returns.
 func (t *Transport) deliver(in inbound) {
@@ -239,7 +247,7 @@ func (t *Transport) drainInbox() {
 func (t *Transport) Close() error {
 	t.once.Do(func() {
 		t.OnClose(t)
-		close(t.closed)
+		t.cancel()
 	})
 	t.work.Wait()
 	t.notifier.close()
@@ -280,7 +288,7 @@ func (t *Transport) call(to raft.ServerAddress, r port.Role, typ uint8, timeout 
 }
 
 func (t *Transport) context(timeout time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(await.Closed(t.closed), timeout)
+	return context.WithTimeout(t.ctx, timeout)
 }
 
 // AppendEntries sends entries, or a heartbeat if there are none. Heartbeats use their own connection, so that
@@ -292,16 +300,15 @@ func (t *Transport) context(timeout time.Duration) (context.Context, context.Can
 // those that it already has.
 func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	if isHeartbeat(a) {
-		err := t.sendAppend(string(to), a, r)
-		if err == nil {
-			t.peerOpenNotifier.notify(string(to))
-		}
-		return err
+		return t.sendHeartbeat(string(to), a, r)
+	}
+	if t.delayProbe(string(to), a, r) {
+		return nil
 	}
 	if len(a.Entries) > 0 && t.isStaleTerm(a.Term) {
 		return errStaleTerm
 	}
-	startBytes := t.spares.appendedBytes()
+	startBytes := t.spares.beginRequest(a)
 	var err error
 	if len(a.Entries) == 0 || !t.useAheadResponse(string(to), a, r) {
 		err = t.appendInParts(string(to), a, r)
@@ -349,7 +356,7 @@ func countFitting(entries []*raft.Log) int {
 }
 
 func (t *Transport) sendAppend(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
-	if t.Votes.hasResigned(a.Term) {
+	if t.Votes.hasResigned(a.Term) || len(a.Entries) == 0 && t.hasSteppedDown(a.Term) {
 		return errStaleTerm
 	}
 	body, data := encodeAppend(a)
@@ -477,12 +484,12 @@ func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, q *r
 		t.awaitPeer(string(to), err, absentPeerSnapshotTimeout)
 		return err
 	}
-	defer context.AfterFunc(await.Closed(t.closed), func() { c.Close() })()
+	defer context.AfterFunc(t.ctx, func() { c.Close() })()
 	s := sender{conn: c, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches}
 	if t.Retains {
 		s.exemption = &rateExemption{replicatedBytes: &t.replicatedBytes, initialBytes: t.replicatedBytes.Load()}
 	}
-	b, err := s.send(await.Closed(t.closed), t.Group, q, data)
+	b, err := s.send(t.ctx, t.Group, q, data)
 	c.Close()
 	if err != nil {
 		t.awaitPeer(string(to), err, absentPeerSnapshotTimeout)

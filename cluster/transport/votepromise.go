@@ -254,10 +254,10 @@ func (p *VotePromise) Enforce(cmd any, header raft.RPCHeader) (r raft.RPCRespons
 			v.Addr, v.ID = v.ID, nil // without an ID Raft skips the membership check, and votes for Addr
 		}
 	case *raft.RequestPreVoteRequest:
-		if p.IsLeader() || p.Remaining(string(v.ID)) > 0 || p.votedForOther(string(v.ID)) {
+		if p.IsLeader() || p.votedForOther(string(v.ID)) {
 			return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{RPCHeader: header}}, true
 		}
-		if p.refusesLog(v.LastLogIndex, v.LastLogTerm) {
+		if p.Remaining(string(v.ID)) > 0 || p.refusesLog(v.LastLogIndex, v.LastLogTerm) {
 			p.recordIfBehind(string(v.ID), v.LastLogIndex)
 			return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{RPCHeader: header}}, true
 		}
