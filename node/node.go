@@ -50,11 +50,12 @@ const (
 	openInterval           = 100 * time.Millisecond // how often the metadata is checked for groups to open
 	reconcileInterval      = time.Second            // how often members, leaders and incarnations are reconciled
 	sweepInterval          = time.Minute
-	leaderTransferTimeout  = 3 * time.Second // for leadership transfers at shutdown
-	endIncarnationTimeout  = time.Second     // for ending the incarnation; other nodes also detect the shutdown
-	closeClientsTimeout    = 5 * time.Second // for connections to end
-	finishPublishesTimeout = 3 * time.Second // for the results of publishes without confirms
-	bodyFetchTimeout       = 3 * time.Second // for other nodes to fetch the large messages of their clients
+	leaderTransferTimeout  = 3 * time.Second        // for leadership transfers at shutdown
+	endIncarnationTimeout  = time.Second            // for ending the incarnation; other nodes also detect the shutdown
+	closeClientsTimeout    = 5 * time.Second        // for connections to end
+	finishPublishesTimeout = 3 * time.Second        // for the results of publishes without confirms
+	flushTimeout           = 500 * time.Millisecond // for flushDeferredWork
+	bodyFetchTimeout       = 3 * time.Second        // for other nodes to fetch the large messages of their clients
 	closeTimeout           = 10 * time.Second
 	pollInterval           = 50 * time.Millisecond // for conditions during startup
 )
@@ -384,6 +385,7 @@ func (n *Node) notServingReason() error {
 // then connections and transient queues, then the incarnation.
 func (n *Node) shutdown(stopClients func(), serveDone <-chan struct{}) {
 	n.groups.Stop()
+	n.flushDeferredWork() // already now, because the other nodes may be stopping too
 	n.leaders.StepDownAll(shutdownContext(leaderTransferTimeout))
 	stopClients()
 	clientsClosed := make(chan struct{})
@@ -396,6 +398,7 @@ func (n *Node) shutdown(stopClients func(), serveDone <-chan struct{}) {
 	}
 	n.broker.MQTTSessions.Finish(shutdownContext(finishPublishesTimeout))
 	n.broker.FinishPublishes(shutdownContext(finishPublishesTimeout))
+	n.flushDeferredWork()
 	close(clientsClosed)
 	evacuation.Wait()
 	n.broker.AwaitLoans(shutdownContext(bodyFetchTimeout))
@@ -405,6 +408,13 @@ func (n *Node) shutdown(stopClients func(), serveDone <-chan struct{}) {
 	n.pager.CancelWaits()
 	n.groups.Close(shutdownContext(closeTimeout))
 	n.recordLevel()
+}
+
+// flushDeferredWork commits this node's acknowledgements, and brings the spare voters of its groups up to date.
+func (n *Node) flushDeferredWork() {
+	ctx := shutdownContext(flushTimeout)
+	n.broker.Outboxes.CommitAll(ctx)
+	n.cluster.FlushSpareVoters(ctx)
 }
 
 // shutdownContext returns a context with timeout d for a shutdown step. It is independent of the node's own

@@ -483,6 +483,13 @@ func (q *Queue) Reconcile(k Key, held []mq.Seq) {
 // Unacked returns the number of checked-out seqs.
 func (q *Queue) Unacked() int { return q.nHeld }
 
+// NeedsPromptCommits reports whether settlements should be committed without delay. The turn of a single active consumer
+// can depend on them, and a holder that is not attached may be about to leave.
+func (q *Queue) NeedsPromptCommits() bool {
+	_, hasActive := q.Active()
+	return hasActive || q.nDetached > 0
+}
+
 // SettlingCount returns the number of checked-out seqs whose removal awaits a commit: those settled by a consumer
 // or delivered without ack.
 func (q *Queue) SettlingCount() int { return q.nSettling - q.Withdrawn() }

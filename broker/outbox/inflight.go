@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/internal/pipeline"
 	"warren/mq"
@@ -46,6 +47,7 @@ func (b *Sender) Leaderless(node mq.NodeID) {
 func (b *Sender) resendAfter(seq uint64) {
 	for i := range b.window {
 		if b.window[i].seq > seq {
+			b.window[i].urgency &^= peer.Deferrable // it has waited once
 			b.transmit(&b.window[i])
 		}
 	}

@@ -137,18 +137,11 @@ func (b *batch) size() int { return len(b.settlements) + len(b.messages) }
 type sentBatch struct {
 	batch
 	seq       uint64
+	urgency   uint64    // peer.Urgent, peer.Deferrable or 0
 	sentAt    time.Time // set only if the batch has messages
 	hasResult bool
 	refused   []queue.Span // its refused messages, from the result
 	outcomes  []byte       // see recordOutcomes
-}
-
-// urgentFlag returns peer.Urgent if a client waits for one of the batch's settlements.
-func (s *sentBatch) urgentFlag() uint64 {
-	if len(s.settlementWaiters) > 0 {
-		return peer.Urgent
-	}
-	return 0
 }
 
 // New returns a Sender for a group. supportsParts reports whether all nodes support messages in parts.
@@ -507,6 +500,7 @@ func (b *Sender) sealWithSettlements(x batch) {
 		b.messageBytes += len(s.messages)
 		s.sentAt = time.Now()
 	}
+	s.urgency = b.urgencyOf(&s.batch)
 	b.nextSeq++
 	b.window = append(b.window, s)
 	b.transmit(&s)
@@ -521,7 +515,7 @@ func (b *Sender) transmit(s *sentBatch) {
 	f = append(f, peer.FrameBatch)
 	f = fields.AppendUint(f, uint64(b.group))
 	f = fields.AppendUint(f, b.term)
-	f = fields.AppendUint(f, uint64(b.Origin.Node)|s.urgentFlag())
+	f = fields.AppendUint(f, uint64(b.Origin.Node)|s.urgency)
 	f = fields.AppendUint(f, uint64(b.Origin.Incarnation))
 	f = fields.AppendUint(f, s.seq)
 	f = append(f, s.settlements...)

@@ -18,6 +18,7 @@ var ErrLeaderUnresponsive = errors.New("the publish buffer is full, and the grou
 // waiters. A publisher without confirms cannot be nacked, so it keeps waiting. Runs with mu held.
 func (b *Sender) awaitCapacity(ctx context.Context, w Waiter) error {
 	b.sendBatches(true)
+	b.expediteDeferred()
 	stop := b.broadcastOnDone(ctx)
 	defer stop()
 	for b.isFull() && !b.ended {
@@ -46,6 +47,7 @@ func (b *Sender) AwaitResults(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	b.expediteDeferred()
 	return b.awaitBatchesWhile(ctx, func() bool { return len(b.window) > 0 && b.window[0].seq <= last })
 }
 

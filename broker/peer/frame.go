@@ -276,6 +276,10 @@ const (
 // usual delay.
 const Urgent = 1 << 32
 
+// Deferrable is another such flag. It lets the leader keep a batch of acknowledgements for proposer.DeferWait. The node
+// resends the batch as Urgent if it comes to need the result. An older node would not do that, and never sets the flag.
+const Deferrable = 1 << 33
+
 // QueueStat holds a queue's counts.
 type QueueStat struct {
 	Ready, Unacked uint64 // Unacked includes messages that wait for a retry

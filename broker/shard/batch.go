@@ -30,6 +30,7 @@ func newBatchReceiver() *batchReceiver {
 // batch is a node's batch that is not proposed yet.
 type batch struct {
 	proposer.Part
+	deferrable          bool // see peer.Deferrable
 	hasLimitedQueue     bool // some of its messages have the flag queue.Refusable
 	hasDeletedQueue     bool // some of its messages were for a deleted queue when it arrived
 	policiesUnconfirmed bool // the policies cannot be confirmed, so only a queue's arguments refuse a message
@@ -51,6 +52,12 @@ func (in *batchReceiver) deferIfBlocked(from mq.NodeID, o queue.Origin, ops []by
 // the leader must report it as closed. A stream's messages are handled by appendStreamDeletions.
 func (l *leader) isDeleted(id mq.QueueID) bool {
 	return l.queues[id] == nil && !l.group.Streams() && l.host.View().IsDeleted(id)
+}
+
+// mayDeferAcks reports whether a queue's deliveries are independent of the commit of its acknowledgements.
+func (in *batchReceiver) mayDeferAcks(id mq.QueueID) bool {
+	q := in.l.queues[id]
+	return q != nil && in.l.keyOrders.queues[id] == nil && !q.dispatcher.NeedsPromptCommits()
 }
 
 // batchFormat returns the newest format that all nodes can read. The level never falls, so an old View is
@@ -168,6 +175,7 @@ func (in *batchReceiver) requestResend() {
 
 // forgetNode drops the state of a node whose connection is lost. The node resends its batches.
 func (in *batchReceiver) forgetNode(id mq.NodeID) {
+	in.l.proposer.Flush() // before the end of its incarnation requeues the messages that it has acknowledged
 	delete(in.results, id)
 	delete(in.senders, id)
 	delete(in.l.deferredBatches, id)

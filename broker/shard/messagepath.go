@@ -42,6 +42,7 @@ func (s *Replica) Batch(from mq.NodeID, frame []byte, p *fields.Reader) {
 		return
 	}
 	x := batch{Part: proposer.Part{Origin: o, Ops: p.Rest(), Frame: frame, Idle: node&peer.Urgent == 0}}
+	x.deferrable = node&peer.Deferrable != 0
 	s.withTerm(term, func(l *leader) { l.batches.receive(from, x) })
 }
 
@@ -67,12 +68,15 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 	// Validate the batch first, so that a faulty peer cannot add an entry to the log that no replica can
 	// apply.
 	o, ops := x.Origin, x.Ops
+	var acks int
 	var limited limitedQueues
 	var checkedQueues []mq.QueueID // those of the previous message, which the next one probably repeats
 	err := queue.CheckOps(ops, func(op queue.Op) {
 		if op.Kind == queue.Settle {
 			// A reject is urgent, because dead-lettering waits for its commit.
 			x.Idle = x.Idle && !op.Rejected && !in.l.keyOrders.holdsBack(op.Queue)
+			x.deferrable = x.deferrable && in.mayDeferAcks(op.Queue)
+			acks += int(min(op.Last-op.First, proposer.DeferredAcksMax)) + 1
 			in.beginSettlement(from, op, o.Incarnation)
 			return
 		}
@@ -97,6 +101,9 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 		}
 		x.Ops = queue.ValidPrefix(ops) // its settlements are already recorded
 	}
+	if x.Idle && x.deferrable {
+		x.DeferrableAcks = acks
+	}
 	in.l.homes.origins[o.Node] = from
 	in.l.ensureRecording() // so that the batch is counted
 	if in.deferIfBlocked(from, o, x.Ops) || in.deferForLimits(from, &x, &limited) {
@@ -108,9 +115,12 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 }
 
 // propose proposes a batch, unless a copy of it is already queued. Copies occur because a slow node resends
-// its batches once for each resend request.
+// its batches once for each resend request, and because a node resends a deferred batch whose result it needs.
 func (in *batchReceiver) propose(x batch) {
 	if in.l.proposer.Has(x.Origin) {
+		if !x.Idle {
+			in.l.proposer.Flush()
+		}
 		return
 	}
 	x.Format = batchFormat(in.host.View())

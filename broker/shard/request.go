@@ -28,6 +28,9 @@ func (l *leader) receiveRequest(a peer.Request, kind byte, p *fields.Reader) {
 	if kind == peer.CallAttach {
 		l.consumers.pauseIfNoCredit(id, *p)
 	}
+	if kind == peer.CallDetach {
+		l.proposer.Flush() // a worker that has left should not have its work repeated after a crash
+	}
 	w := l.waiters.postpone(id, a, kind, p.Rest())
 	if w == nil {
 		l.serveRequest(a, kind, id, p)

@@ -28,6 +28,12 @@ const (
 	// transaction are idle, because their credit is returned before the commit. If they share an entry with
 	// an enqueue, they cost no extra fsync.
 	settleWait = 5 * time.Millisecond
+	// DeferWait replaces settleWait while all queued parts are deferrable, and acknowledge at most DeferredAcksMax
+	// messages. This is safe because a batch stays in its node's outbox until it is committed. If that node and the
+	// leader crash meanwhile, the messages are delivered again, and are flagged as redelivered.
+	DeferWait = 200 * time.Millisecond
+	// DeferredAcksMax bounds those redeliveries.
+	DeferredAcksMax = 32
 	// refusalBytes is about how much a refusal adds to an entry.
 	refusalBytes = 2
 	// idlePartsMax is the number of idle parts at which an entry is proposed without further waiting. It is
@@ -72,11 +78,11 @@ type Proposer struct {
 	parts         []Part
 	queued        summary                   // totals of parts
 	batches       map[queue.Origin]struct{} // the nodes' batches in parts
-	idleSince     time.Time                 // arrival of the oldest idle part; zero if there is none
+	idleUntil     time.Time                 // when the idle parts are due; zero if there are none
 	inFlight      int
 	path          pipeline.Path // observed commit latency, which sets the number of entries in flight
 	pace          pace
-	paceTimer     *time.Timer   // ends a pacing delay; nil until it is needed
+	timer         *time.Timer   // ends the wait of the queued parts; nil until it is needed
 	failed        bool          // nothing is proposed until the next retry
 	retryDelay    time.Duration // the last retry's delay; 0 after a success
 	partsToRepeat []Part        // the leader's own parts of failed entries
@@ -87,16 +93,17 @@ type Proposer struct {
 
 // Part is one numbered batch of a node, or operations of the leader.
 type Part struct {
-	Origin   queue.Origin
-	Ops      []byte
-	Frame    []byte // the buffer that contains Ops; returned to the pool once Ops is copied into an entry; may be nil
-	Refusals []queue.Refusal
-	After    []byte            // operations of the leader that follow a node's batch in its entry, and are not repeated
-	Format   queue.BatchFormat // of a node's batch
-	Own      bool              // the operations are the leader's
-	Idle     bool              // no client waits for the commit: the part has only settlements, or a high-water mark that is not needed yet
-	Applied  func()            // for an Own part: called when it and all earlier parts are applied
-	Last     bool              // the part ends its entry: it is slow to apply, or it deletes a queue, and a deletion is unordered with the enqueues of the same entry
+	Origin         queue.Origin
+	Ops            []byte
+	Frame          []byte // the buffer that contains Ops; returned to the pool once Ops is copied into an entry; may be nil
+	Refusals       []queue.Refusal
+	After          []byte            // operations of the leader that follow a node's batch in its entry, and are not repeated
+	Format         queue.BatchFormat // of a node's batch
+	Own            bool              // the operations are the leader's
+	Idle           bool              // no client waits for the commit: the part has only settlements, or a high-water mark that is not needed yet
+	DeferrableAcks int               // if not 0, the part is Idle, only acknowledges that many messages, and may wait for DeferWait
+	Applied        func()            // for an Own part: called when it and all earlier parts are applied
+	Last           bool              // the part ends its entry: it is slow to apply, or it deletes a queue, and a deletion is unordered with the enqueues of the same entry
 }
 
 // New returns a Proposer, which proposes nothing until Run is called.
@@ -129,11 +136,19 @@ func (p *Proposer) Add(x Part) {
 		p.batches[x.Origin] = struct{}{}
 	}
 	switch {
-	case !x.Idle:
+	case !x.Idle || len(p.parts) >= idlePartsMax:
 		p.wake()
-	case p.idleSince.IsZero():
-		p.startIdleWait()
-	case len(p.parts) >= idlePartsMax:
+	case x.DeferrableAcks > 0 && p.queued.deferrableAcks <= DeferredAcksMax:
+		p.limitIdleWait(DeferWait)
+	default:
+		p.limitIdleWait(settleWait)
+	}
+}
+
+// Flush ends the wait of all idle parts.
+func (p *Proposer) Flush() {
+	if len(p.parts) > 0 {
+		p.idleUntil = time.Now()
 		p.wake()
 	}
 }
@@ -155,9 +170,16 @@ func (p *Proposer) Has(o queue.Origin) bool {
 	return queued
 }
 
-func (p *Proposer) startIdleWait() {
-	p.idleSince = time.Now()
-	time.AfterFunc(settleWait, p.wake)
+// limitIdleWait makes the queued parts due after d at the latest.
+func (p *Proposer) limitIdleWait(d time.Duration) {
+	due := time.Now().Add(d)
+	if !p.idleUntil.IsZero() && !due.Before(p.idleUntil) {
+		return
+	}
+	p.idleUntil = due
+	if p.queued.urgent() == 0 { // otherwise the timer may be running for them
+		p.wakeAfter(d)
+	}
 }
 
 func (p *Proposer) wake() {
@@ -168,11 +190,11 @@ func (p *Proposer) wake() {
 }
 
 func (p *Proposer) wakeAfter(d time.Duration) {
-	if p.paceTimer == nil {
-		p.paceTimer = time.AfterFunc(d, p.wake)
+	if p.timer == nil {
+		p.timer = time.AfterFunc(d, p.wake)
 		return
 	}
-	p.paceTimer.Reset(d)
+	p.timer.Reset(d)
 }
 
 // Run proposes entries until Stop. Its caller does not hold the lock.
@@ -202,7 +224,7 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	if p.stopped || p.failed || p.inFlight >= tuning.Lower(p.o.Limits.EntriesInFlight, p.path.Depth(entriesInFlightDefault)) || len(p.parts) == 0 {
 		return nil, nil
 	}
-	if p.queued.urgent() == 0 && len(p.parts) < idlePartsMax && time.Since(p.idleSince) < settleWait {
+	if p.queued.urgent() == 0 && len(p.parts) < idlePartsMax && time.Now().Before(p.idleUntil) {
 		return nil, nil
 	}
 	if left := p.pace.delay(p.queued, p.inFlight); left > 0 && p.queued.urgent() > 0 {
@@ -244,9 +266,12 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	}
 	p.pace.begin(before.batches-p.queued.batches, p.queued)
 	p.dropParts(n)
-	p.idleSince = time.Time{}
+	p.idleUntil = time.Time{}
+	if p.timer != nil {
+		p.timer.Stop()
+	}
 	if len(p.parts) > p.queued.urgent() {
-		p.startIdleWait()
+		p.limitIdleWait(settleWait)
 	}
 	p.inFlight++
 	return entry, own
@@ -330,7 +355,7 @@ func (p *Proposer) retry() {
 	// copies.
 	own := slices.DeleteFunc(p.parts, func(x Part) bool { return !x.Own })
 	p.parts = append(p.partsToRepeat, own...)
-	p.queued, p.idleSince = summary{}, time.Time{}
+	p.queued, p.idleUntil = summary{}, time.Time{}
 	clear(p.batches)
 	for i := range p.parts {
 		p.parts[i].Idle = false
@@ -383,15 +408,17 @@ func (p *pace) end(began time.Time, queued summary) {
 
 // summary holds the totals of a list of parts.
 type summary struct {
-	batches int // urgent batches of nodes
-	own     int // urgent parts of the leader, on which a delivery may depend
-	bytes   int
+	batches        int // urgent batches of nodes
+	own            int // urgent parts of the leader, on which a delivery may depend
+	bytes          int
+	deferrableAcks int
 }
 
 func (g summary) urgent() int { return g.batches + g.own }
 
 func (g *summary) add(x *Part, sign int) {
 	g.bytes += sign * len(x.Ops)
+	g.deferrableAcks += sign * x.DeferrableAcks
 	switch {
 	case x.Idle:
 	case x.Own:

@@ -280,3 +280,34 @@ func TestLoadDoesNotDeepenThePipeline(t *testing.T) {
 		}
 	})
 }
+
+func TestWaitOfAcknowledgements(t *testing.T) {
+	acks := func(count int) Part {
+		x := batchOf(1)
+		x.Idle, x.DeferrableAcks = true, count
+		return x
+	}
+	for name, c := range map[string]struct {
+		next func(*Proposer)
+		want time.Duration
+	}{
+		"more acknowledgements": {func(p *Proposer) { p.Add(acks(1)) }, DeferWait - time.Millisecond},
+		"too many":              {func(p *Proposer) { p.Add(acks(DeferredAcksMax)) }, settleWait},
+		"another idle part":     {func(p *Proposer) { p.Add(acks(0)) }, settleWait},
+		"a publish":             {func(p *Proposer) { p.Add(batchOf(2)) }, 0},
+		"a flush":               {(*Proposer).Flush, 0},
+	} {
+		simtime.Test(t, func(t *testing.T) {
+			p := newProposer(1, nil)
+			p.Add(acks(1))
+			time.Sleep(time.Millisecond)
+			began := time.Now()
+			c.next(p)
+			<-p.kick
+			p.nextEntry()
+			if len(p.parts) > 0 || time.Since(began) != c.want {
+				t.Errorf("%s: %d parts are left after %s, want none after %s", name, len(p.parts), time.Since(began), c.want)
+			}
+		})
+	}
+}
