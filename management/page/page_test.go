@@ -151,6 +151,16 @@ func TestChineseTranslationsComplete(t *testing.T) {
 			t.Errorf("the diagnosis: %q has no translation in chinese/", m[1])
 		}
 	}
+	templates, err = os.ReadFile("../timeline/texts.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sources.Write(templates)
+	for _, m := range regexp.MustCompile(`(?m)[:=] +"(.*)",?$`).FindAllStringSubmatch(string(templates), -1) {
+		if chinese[m[1]] == "" {
+			t.Errorf("the timeline: %q has no translation in chinese/", m[1])
+		}
+	}
 	for name, f := range bundleFiles {
 		if path.Dir(name) != "chinese" {
 			sources.Write(f.plain)

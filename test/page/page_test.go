@@ -49,7 +49,7 @@ func createXSSObjects(t *testing.T, n *harness.Node) (connection string) {
 	}
 	for _, body := range []string{xssName, `{"name":"` + xssName + `"}`} {
 		confirm, err := ch.PublishWithDeferredConfirmWithContext(t.Context(), xssName, xssName, false, false, amqp.Publishing{
-			Body: []byte(body), DeliveryMode: 2, ContentType: xssName, Headers: amqp.Table{xssName: xssName},
+			Body: []byte(body), DeliveryMode: 2, ContentType: xssName, MessageId: xssName, Headers: amqp.Table{xssName: xssName},
 		})
 		if err != nil || !confirm.Wait() {
 			t.Fatalf("publish: %v", err)
@@ -85,6 +85,8 @@ func TestAllViewsEscapeNames(t *testing.T) {
 		{"#/channels/" + escapedConn + "%20(1)", xssName}, {"#/queues/%2F/" + escapedName, xssName}, {"#/queues/%2F/" + escapedName + "?at=1", "onerror"},
 		{"#/queues/%2F/" + escapedName + "?tab=consumers", xssName}, {"#/queues/%2F/" + escapedName + "?tab=bindings", xssName}, {"#/queues/%2F/" + escapedName + "?tab=settings", xssName},
 		{"#/queues/%2F/" + escapedName + "?tab=replicas", "follower"}, {"#/mqtt", "Retained messages"},
+		{"#/timeline", xssName}, {"#/find-message?id=" + url.QueryEscape(xssName), "is ready in queue " + xssName},
+		{"#/queues/%2F/" + escapedName + "?tab=charts&range=86400", "queue.declare " + xssName},
 	} {
 		b.runActions(chromedp.EmulateViewport(1280, 800))
 		b.visit(view.address)

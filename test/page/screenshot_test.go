@@ -33,6 +33,9 @@ const (
 // demoViews lists the views to capture for review. If link is set, the screenshot shows that link's target.
 var demoViews = []struct{ name, address, link string }{
 	{"overview", "#/?range=60&", ""},
+	{"timeline", "#/timeline?", ""},
+	{"find-message", "#/timeline?", "Show their IDs"},
+	{"queue-charts", "#/queues/demo/sms?tab=charts&", ""},
 	{"map", "#/map/demo?", ""},
 	{"queues", "#/queues?", ""},
 	{"queue", "#/queues/demo/emails?", ""},

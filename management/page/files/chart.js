@@ -17,7 +17,8 @@ import { t } from './texts.js';
  * @property {number} [colour] selects a class from l0 to l5; the default is the line's index
  * @property {number | null} [current] the value for the legend, or null if it is unknown; the default is the latest sample
  */
-/** @typedef {{age: number, step: number, strip?: boolean}} Over age and step are in seconds; a strip is 60 px high and has no axes */
+/** @typedef {{from: number, to: number, colour: string, text: string}} Mark an event of the timeline */
+/** @typedef {{age: number, step: number, strip?: boolean, marks?: Mark[]}} Over age and step are in seconds; a strip is 60 px high and has no axes */
 /** @typedef {Over & {title: string, lines: Line[], unit?: (n: number) => string, whole?: boolean}} Chart whole: the values are counts */
 /** @typedef {{from: number, to: number, ticks: number[], left: number, right: number, top: number, bottom: number}} Frame */
 
@@ -32,7 +33,6 @@ const ranges = /** @type {[() => string, number, number][]} */ ([
 
 /** For how many seconds nodes keep samples, by the first part of the address. All others are kept for a day. */
 const retention = new Map([
-	['queues', 3600],
 	['exchanges', 3600],
 	['connections', 600],
 	['channels', 600],
@@ -329,8 +329,26 @@ function plot(data, frame, cross, values) {
 				centred(pointed ? `${moment(cross)} · ${explain(pointed.reason)}` : moment(cross), x(cross), strip ? middle : bottom + 16),
 				values.map((v) => v.p && h('circle', { class: v.class, cx: x(v.p.at), cy: y(v.p.value), r: 3 })),
 			),
+		(data.marks ?? []).filter((m) => m.to >= from).map((m) => drawMark(m, frame, x)),
 		empty && centred(t('No samples yet'), (left + right) / 2, middle),
 	];
+}
+
+/**
+ * A line at the beginning of an event, and a bar above the plot while it lasts. An event after the latest sample is at the right edge.
+ * @param {Mark} mark
+ * @param {Frame} frame
+ * @param {(at: number) => number} x
+ */
+function drawMark(mark, { from, to, top, bottom }, x) {
+	const [begin, end] = [mark.from, mark.to].map((at) => x(Math.max(from, Math.min(at, to))));
+	return h(
+		'g.mark',
+		{ class: mark.colour },
+		h('title', null, `${moment(mark.from)} ${mark.text}`),
+		mark.from >= from && h('line', { x1: begin, x2: begin, y1: top, y2: bottom }),
+		h('rect', { x: begin - 4, y: top - 4, width: end - begin + 8, height: 7, rx: 3.5 }),
+	);
 }
 
 /** @param {Chart} data */

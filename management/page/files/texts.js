@@ -20,6 +20,7 @@ const subjects = [
 	'queues',
 	'streams',
 	'tail',
+	'timeline',
 ];
 
 /** Empty until the language is Chinese. @type {Map<string, string>} */

@@ -16,11 +16,13 @@ import { t } from './texts.js';
 /** @type {Entry[]} */
 export const views = [
 	{ at: '', files: { 0: 'overview' }, name: () => t('Overview'), group: '', icon: 'M3 10l7-6 7 6M5 9v8h10V9' },
+	{ at: 'timeline', files: { 0: 'timeline' }, name: () => t('Timeline'), group: '', icon: 'M2 10h4l2-5 4 10 2-5h4' },
 
 	{ at: 'map', files: { 0: 'map', 1: 'map' }, name: () => t('Map'), group: 'messaging', icon: 'M2 8h4v4H2zM14 3h4v4h-4zM14 13h4v4h-4zM6 10c5 0 3-5 8-5M6 10c5 0 3 5 8 5' },
 	{ at: 'queues', files: { 0: 'queues', 2: 'queue' }, name: () => t('Queues'), group: 'messaging', icon: 'M3 5h14M3 10h14M3 15h9' },
 	{ at: 'exchanges', files: { 0: 'exchanges', 2: 'exchange' }, name: () => t('Exchanges'), group: 'messaging', icon: 'M3 10h5l4-5h5M8 10l4 5h5' },
 	{ at: 'dead-letters', files: { 0: 'deadletters' }, name: () => t('Dead letters'), group: 'messaging', icon: 'M3 11l2-7h10l2 7v5H3zM3 11h4l1 2h4l1-2h4' },
+	{ at: 'find-message', files: { 0: 'findmessage' }, name: () => t('Find a message'), group: 'messaging', icon: 'M9 4a5 5 0 1 0 0 10A5 5 0 0 0 9 4M13 13l4 4' },
 	{ at: 'links', files: { 0: 'links' }, name: () => t('Links'), group: 'messaging', tag: 'monitoring policymaker', ofVHost: true, icon: 'M3 7h14l-3-3M17 13H3l3 3' },
 
 	{ at: 'connections', files: { 0: 'connections', 1: 'connection' }, name: () => t('Connections'), group: 'clients', icon: 'M7 13l6-6M8 5l2-2a4 4 0 0 1 6 6l-2 2M12 15l-2 2a4 4 0 0 1-6-6l2-2' },

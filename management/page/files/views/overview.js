@@ -4,6 +4,7 @@ import { h } from '../dom.js';
 import { maybe, Refusal } from '../api.js';
 import { link } from '../address.js';
 import { lengthChart, range, rangePicker, rateChart } from '../chart.js';
+import { marks, recentIncidents, refreshEvents } from '../events.js';
 import { amount, bytes, duration, exact, rate } from '../format.js';
 import { addressOf, adviceText, colour, diagnose, findingText, headline } from '../health.js';
 import { readAndKeep, recall } from '../lastknown.js';
@@ -29,6 +30,7 @@ export async function load(c) {
 	const s = c.state;
 	const monitors = c.may('monitoring');
 	const { vhost } = c.query;
+	refreshEvents(c, { vhost, incidents: 'true' });
 	const found = (s.awaited = diagnose(vhost));
 	found.then((diagnosis) => {
 		if (s.awaited !== found) return;
@@ -66,6 +68,7 @@ export function show(c, { overview, past, pastAt, nodes, groups }) {
 		),
 		lead && h('p.todo', { key: 'todo' }, advice(lead)),
 		diagnosis?.tolerance && h('p.todo.tolerance', { key: 'tolerance' }, findingText(diagnosis.tolerance)),
+		recentIncidents(c),
 		totals(diagnosis?.anonymous ? {} : (overview ?? {})),
 		h('div.panels', { key: 'panels' }, findings(c, diagnosis, lead), topQueues(c, diagnosis)),
 		h('div.heads', { key: 'heads' }, h('h2', null, t('Messages')), rangePicker(c)),
@@ -73,8 +76,8 @@ export function show(c, { overview, past, pastAt, nodes, groups }) {
 		h(
 			'div.charts',
 			{ key: 'charts', class: pastAt ? 'stale' : null },
-			rateChart(past.message_stats ?? {}, { age, step }),
-			lengthChart(past.queue_totals ?? {}, { age, step }),
+			rateChart(past.message_stats ?? {}, { age, step, marks: marks(c) }),
+			lengthChart(past.queue_totals ?? {}, { age, step, marks: marks(c) }),
 		),
 		nodes && h('section', { key: 'nodes' }, h('h2', null, t('Nodes')), nodeRows(nodes, groups ?? [])),
 	];

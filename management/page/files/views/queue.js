@@ -9,6 +9,7 @@ import { age, trend } from '../backlog.js';
 import { bindingForm, bindingRows } from '../bindings.js';
 import { lengthChart, range, rangePicker, rateChart, samples } from '../chart.js';
 import { consumerRows } from './consumers.js';
+import { eventTable, marks, refreshEvents } from '../events.js';
 import { amount, size } from '../format.js';
 import { form, opener } from '../form.js';
 import { heading, inside } from '../heading.js';
@@ -46,7 +47,7 @@ const queueTabs = () => [
 	},
 	{ id: 'bindings', label: t('Bindings'), load: (_, q) => get(at`queues/${q.vhost}/${q.name}/bindings`), show: bindings },
 	{ id: 'removals', label: t('Removals'), show: (_, q) => removals(q) },
-	{ id: 'charts', label: t('Charts'), show: (c, q) => [h('div.heads', null, h('span'), rangePicker(c)), charts(c, q, false)] },
+	{ id: 'charts', label: t('Charts'), show: chartsAndEvents },
 	{ id: 'settings', label: t('Settings'), show: settings },
 	{ id: 'replicas', label: t('Replicas'), load: (c) => (c.may('monitoring') ? maybe('warren/groups') : null), show: replicas },
 ];
@@ -68,6 +69,7 @@ const openTab = (c, q) => tabs(q).find((tab) => tab.id === c.query.tab) ?? tabs(
 export async function load(c) {
 	const [vhost, name] = c.path;
 	refreshDiagnosis(c, vhost);
+	refreshEvents(c, { vhost, queue: name });
 	const queue = await get(at`queues/${vhost}/${name}`, samples(c.query, 'lengths', 'msg_rates'));
 	const tab = openTab(c, queue);
 	return { queue, id: tab.id, rest: await tab.load?.(c, queue) };
@@ -126,10 +128,19 @@ function figures(q) {
 	);
 }
 
+/** @param {Context} c @param {Obj} q */
+function chartsAndEvents(c, q) {
+	return [
+		h('div.heads', null, h('span'), rangePicker(c)),
+		charts(c, q, false),
+		c.state.events && [h('h2', null, t('Events of the last 24 hours')), eventTable(c.state.events)],
+	];
+}
+
 /** @param {Context} c @param {Obj} q @param {boolean} strip */
 function charts(c, q, strip) {
 	const [, seconds, step] = range(c.query);
-	const options = { age: seconds, step, strip };
+	const options = { age: seconds, step, strip, marks: marks(c) };
 	return h(strip ? 'div.charts.strips' : 'div.charts', null, !isStream(q) && lengthChart(q, options), rateChart(q.message_stats ?? {}, options));
 }
 

@@ -1,0 +1,84 @@
+// The search for a message by its ID, in the queues and among dropped messages.
+
+import { h } from '../dom.js';
+import { get } from '../api.js';
+import { link } from '../address.js';
+import { moment } from '../format.js';
+import { findingText } from '../health.js';
+import { small } from '../table.js';
+import { t } from '../texts.js';
+
+/** @typedef {import('../app.js').Context} Context */
+/** @typedef {import('../events.js').Entry} Entry */
+
+export const title = () => t('Find a message');
+
+/** A search reads whole queues, so the page's updates neither repeat it nor wait for it. @param {Context} c */
+export async function load(c) {
+	const { id = '', queue = '', vhost } = c.query;
+	const key = JSON.stringify([id, queue, vhost]);
+	if (c.state.search?.key === key) return {};
+	const search = { key, id, queue, pending: Boolean(id || queue) };
+	/** @param {object} outcome */
+	const finish = (outcome) => {
+		Object.assign(search, outcome, { pending: false });
+		c.redraw();
+	};
+	c.state.search = search;
+	if (search.pending) get('warren/find-message', { id, queue, vhost }).then(finish, (error) => finish({ error }));
+	return {};
+}
+
+/** @param {Context} c */
+export function show(c) {
+	const { search } = c.state;
+	/** @param {string} name @param {string} label */
+	const field = (name, label) =>
+		h(
+			'span.filter',
+			null,
+			h('input', {
+				type: 'search',
+				name,
+				value: search[name],
+				placeholder: label,
+				'aria-label': label,
+				oninput: (/** @type {any} */ e) => (search[name] = e.target.value),
+			}),
+		);
+	/** @param {Event} e */
+	const onsubmit = (e) => {
+		e.preventDefault();
+		search.key = null;
+		if (search.id === (c.query.id ?? '') && search.queue === (c.query.queue ?? '')) c.reload();
+		else c.set({ id: search.id, queue: search.queue });
+	};
+	return [
+		h('h1', null, t('Find a message')),
+		h('p.words', null, t('Searches the queues, and the messages that were dropped in the last week. With only a queue, it lists what that queue has dropped.')),
+		h('form.tools', { onsubmit }, field('id', t('message_id or correlation_id')), field('queue', t('Queue (optional)')), h('button', { type: 'submit' }, t('Search'))),
+		search.pending && h('p.muted', { role: 'status' }, t('Searching…')),
+		search.error && h('p.bad', { role: 'alert' }, search.error.message),
+		search.caveats?.map((/** @type {Entry} */ caveat) => h('p.muted', null, findingText(caveat))),
+		search.matches && matchTable(search.matches),
+	];
+}
+
+/** @param {Entry[]} matches */
+function matchTable(matches) {
+	const rows = matches.map((m) => [
+		m.time ? moment(m.time) : t('now'),
+		h(
+			'span.long',
+			null,
+			m.position ? h('a', { href: link(['queues', m.vhost, m.object], { at: m.position }) }, findingText(m)) : findingText(m),
+			m.vhost !== '/' && h('small', null, t('vhost {name}', { name: m.vhost })),
+		),
+		m.exchange || 'amq.default',
+		m.routing_key,
+		m.message_id,
+		m.correlation_id,
+	]);
+	const heads = [t('Time'), t('Event'), t('Exchange'), t('Routing key'), 'message_id', 'correlation_id'];
+	return h('div.events', null, small(heads, rows.reverse(), t('No message matches. A message that was consumed leaves no record.')));
+}
