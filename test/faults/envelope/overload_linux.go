@@ -154,7 +154,7 @@ func (r *run) startObservers() {
 }
 
 func readLists(ctx context.Context, n *node) error {
-	for _, list := range []string{"queues", "bindings", "connections", "channels", "consumers"} {
+	for _, list := range []string{"queues", "bindings", "connections", "channels", "consumers", "warren/timeline", "warren/find-message?id=none"} {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.HTTP()+"/api/"+list, nil)
 		if err != nil {
 			return err

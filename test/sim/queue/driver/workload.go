@@ -119,6 +119,7 @@ func (w *workload) Verify() bool {
 	time.Sleep(calmAt - w.world.Now())
 	return runner.All(w.programs, func(p *program) bool {
 		if len(w.world.Clusters) > 0 { // RabbitMQ's statistics lag by seconds
+			p.driver.recordLosses(p.driver.broker.Node(1))
 			p.driver.recordDepths()
 		}
 		p.violations = p.replay()

@@ -50,6 +50,7 @@ type History struct {
 	Tails        []*Tail
 	Listings     []Listing
 	Depths       []Depth
+	Losses       []Loss
 	Faults       []Fault
 	// LeaderChanges are the times of elections and of moves of queues. They are set only in lockstep.
 	LeaderChanges []Time
@@ -249,6 +250,9 @@ type Removals struct {
 	Enqueued, Present int
 	Reasons           map[string]int
 }
+
+// Loss is a command's report that a queue has dropped messages. It precedes the Depths.
+type Loss struct{ Command, Queue, Reason string }
 
 // Fault is an injected fault. Its span lasts from the injection until the cluster is healthy again.
 type Fault struct {

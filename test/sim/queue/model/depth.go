@@ -17,6 +17,7 @@ func (m *model) checkDepths() {
 		m.checkDepth(d)
 		if d.Removals != nil {
 			m.checkRemovals(d)
+			m.checkLosses(d)
 		}
 	}
 }
@@ -111,6 +112,17 @@ func (m *model) checkRemovals(d history.Depth) {
 	certain, possible := m.countAcknowledgements(d)
 	if count := d.Removals.Reasons["acknowledged"]; count < certain || count > possible {
 		m.addViolation(Obligation, "%s counted %d acknowledgements at %v, and had %d to %d", d.Queue, count, d.From, certain, possible)
+	}
+}
+
+// checkLosses checks that the timeline and find_message name only reasons that a queue may have had. Unlike its
+// counters, they also cover earlier queues of the same name.
+func (m *model) checkLosses(d history.Depth) {
+	for _, l := range m.Losses {
+		_, isRemoval := d.Removals.Reasons[l.Reason]
+		if l.Queue == d.Queue && isRemoval && l.Reason != "queue_deleted" && !m.mayRemoveFor(l.Reason, d) {
+			m.addViolation(Obligation, "%s shows a loss of %s as %s, without a cause", l.Command, l.Queue, l.Reason)
+		}
 	}
 }
 
