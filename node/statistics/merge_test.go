@@ -298,3 +298,21 @@ func TestRecreatedVHostHasNoOldSamples(t *testing.T) {
 		t.Error("the new vhost has the samples of the deleted one")
 	}
 }
+
+func TestQueueSamplesCoverOneDay(t *testing.T) {
+	const last, step = 88_200 / tickSeconds, 1800 / tickSeconds
+	s, row := New(Sources{}), make([]int64, len(queueNames))
+	s.reset(0)
+	for tick := range int64(last + 1) {
+		s.beginTick(tick, []int64{0})
+		row[0] = tick
+		s.addLengths(queueKey(1), nil, row)
+		s.recordCoarse(tick - 1)
+		s.objects.prune(tick)
+	}
+	day := &api.Ranges{Until: last * tickSeconds, Lengths: api.Range{Age: 86_400, Step: 1800}}
+	got := s.buildTrends(s.finderFor(queueKey(1), 0, row, true), queueNames, row, day)["messages_ready"].Past
+	if len(got) != 49 || got[0] != last || got[48] != step {
+		t.Errorf("samples = %v, want 49 from %d down to %d", got, last, step)
+	}
+}
