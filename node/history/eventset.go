@@ -215,9 +215,14 @@ func (s *eventSet) shrink(class string) {
 		minute        int64
 	}
 	bySubject, byBurst, successors := map[timeline.Subject]int{}, map[burst]int{}, map[uint64]int{}
+	busyMinutes := map[burst]int{} // by hour, for a steady trickle of new names
 	for _, e := range events {
 		b := burst{e.VHost, e.Reason, e.BeginMs / time.Minute.Milliseconds()}
-		successors[e.ID] = bySubject[e.Subject] + byBurst[b]
+		hour := burst{e.VHost, e.Reason, b.minute - b.minute%60}
+		if byBurst[b] == 0 {
+			busyMinutes[hour]++
+		}
+		successors[e.ID] = bySubject[e.Subject] + byBurst[b] + busyMinutes[hour]
 		bySubject[e.Subject]++
 		byBurst[b]++
 	}

@@ -122,8 +122,9 @@ func TestNothingIsWrittenNearTheDiskAlarm(t *testing.T) {
 
 func TestFloodOfEventsDisplacesItself(t *testing.T) {
 	for name, flood := range map[string]func(i int64) (queue string, ageMs int64){
-		"many queues at once": func(i int64) (string, int64) { return fmt.Sprint(i), 0 },
-		"one queue often":     func(i int64) (string, int64) { return "cache", i * 61_000 },
+		"many queues at once":     func(i int64) (string, int64) { return fmt.Sprint(i), 0 },
+		"a new queue each minute": func(i int64) (string, int64) { return fmt.Sprint(i), i * 61_000 },
+		"one queue often":         func(i int64) (string, int64) { return "cache", i * 61_000 },
 	} {
 		r := openRecorder(t.TempDir(), 1<<30)
 		add := func(queue string, ageMs int64) {
