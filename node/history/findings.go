@@ -19,8 +19,9 @@ const (
 	// The cost of an examination grows with the number of queues, and so does the interval.
 	examineInterval  = 10 * time.Second
 	intervalPerQueue = 2500 * time.Microsecond
-	// In an idle cluster, the interval grows with the idle time, up to idleIntervalMax.
+	// In an idle cluster, the interval grows with the idle time, up to idleIntervalMax. Each queue adds idlePerQueue.
 	idleIntervalMax = 15 * time.Minute
+	idlePerQueue    = 80 * time.Millisecond
 	// findingDelayMax is about how long after the last activity the rules for queues reach their verdict.
 	findingDelayMax = 90 * time.Second
 )
@@ -67,8 +68,16 @@ func (r *Recorder) watchFindings(ctx context.Context) {
 			r.recordFindings(&report)
 			examinedMs = nowMs()
 		}
-		idle = time.After(min(2*(time.Since(activeAt)-findingDelayMax), idleIntervalMax))
+		idle = time.After(idleInterval(time.Since(activeAt), r.cfg.View().QueueCount()))
 	}
+}
+
+// idleInterval returns how long the next examination can wait if there is no further activity.
+func idleInterval(idleFor time.Duration, queues int) time.Duration {
+	if idleFor < findingDelayMax {
+		return 0
+	}
+	return min(2*(idleFor-findingDelayMax), idleIntervalMax) + time.Duration(queues)*idlePerQueue
 }
 
 // delegateExamination reports whether a node with a lower ID examines the cluster.
