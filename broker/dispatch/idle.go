@@ -1,5 +1,7 @@
 package dispatch
 
+import "warren/mq"
+
 // IdleHolders describes the clients that hold messages and have settled or returned none for some time.
 type IdleHolders struct {
 	Holders, Messages int
@@ -9,12 +11,13 @@ type IdleHolders struct {
 
 // ObserveHolders returns the consumers and basic.get sessions that have been idle for at least minMs. A holder
 // is idle from the first call that finds it with unsettled messages, until it settles or returns one. The
-// message path thus needs no clock. nowMs must be positive.
-func (q *Queue) ObserveHolders(nowMs, minMs int64) (idle IdleHolders) {
+// message path thus needs no clock. nowMs must be positive. A holder is not idle while its first and its last message
+// are scheduled for later.
+func (q *Queue) ObserveHolders(nowMs, minMs int64, isScheduled func(mq.Seq) bool) (idle IdleHolders) {
 	for i := range q.holders {
 		switch h := &q.holders[i]; {
 		case h.nUnsettled == 0 || h.isLeader():
-		case h.idleSinceMs == 0:
+		case h.idleSinceMs == 0, q.holdsScheduled(int32(i), isScheduled):
 			h.idleSinceMs = nowMs
 		case nowMs-h.idleSinceMs >= minMs:
 			idle.Holders++
@@ -25,6 +28,15 @@ func (q *Queue) ObserveHolders(nowMs, minMs int64) (idle IdleHolders) {
 		}
 	}
 	return idle
+}
+
+func (q *Queue) holdsScheduled(i int32, isScheduled func(mq.Seq) bool) bool {
+	l := &q.holders[i].heldSeqs
+	if len(l.seqs)-l.head != q.holders[i].nHeld {
+		q.compactHeld(i)
+	}
+	held := l.seqs[l.head:]
+	return len(held) > 0 && isScheduled(held[0]) && isScheduled(held[len(held)-1])
 }
 
 // Imbalance compares the consumer that holds the most messages with the others.

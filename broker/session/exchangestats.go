@@ -8,6 +8,7 @@ import (
 
 	"warren/broker/route"
 	"warren/fsm/meta"
+	"warren/mq"
 )
 
 // ExchangeStats are the counts of one exchange.
@@ -24,8 +25,9 @@ type exchangeKey struct{ vhost, exchange string }
 type exchangeCounter struct {
 	in, out           atomic.Uint64
 	dropped, returned atomic.Uint64
-	removed           atomic.Bool // the counter was deleted from ExchangeCounters
-	listed            bool        // EachExchange has returned it; guarded by ExchangeCounters.mu
+	lateReplies       atomic.Uint64 // see ExchangeLateReplies
+	removed           atomic.Bool   // the counter was deleted from ExchangeCounters
+	listed            bool          // EachExchange has returned it; guarded by ExchangeCounters.mu
 }
 
 // ExchangeCounters counts the messages that this node's clients publish to each exchange. It does not include
@@ -66,6 +68,18 @@ func (cs *ExchangeCounters) ExchangeUnroutable(vhost, exchange string) (dropped,
 		dropped, returned = c.dropped.Load(), c.returned.Load()
 	}
 	return dropped, returned
+}
+
+// ExchangeLateReplies returns how many replies to departed requesters an exchange has dropped since it last dropped
+// another message.
+func (cs *ExchangeCounters) ExchangeLateReplies(vhost, exchange string) uint64 {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	c := cs.byName[exchangeKey{vhost, exchange}]
+	if c == nil {
+		return 0
+	}
+	return c.lateReplies.Load()
 }
 
 // EachExchange returns the counts of the exchanges that exist in v, and removes all others.
@@ -130,12 +144,16 @@ func (k *exchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchang
 
 // CountUnroutable records that the message just passed to Count reached no queue. It misses the message if a
 // concurrent Count has evicted the exchange.
-func (k *exchangeCounterCache) CountUnroutable(exchange []byte, mandatory bool) {
-	switch c := (*k.counters.Load())[string(exchange)]; {
+func (k *exchangeCounterCache) CountUnroutable(p *mq.Publish) {
+	switch c := (*k.counters.Load())[string(exchangeOf(p))]; {
 	case c == nil:
-	case mandatory:
+	case p.Mandatory:
 		c.returned.Add(1)
+	case isLateReply(p):
+		c.lateReplies.Add(1)
+		c.dropped.Add(1)
 	default:
+		c.lateReplies.Store(0)
 		c.dropped.Add(1)
 	}
 }

@@ -193,7 +193,7 @@ func (s *Session) observePublish(routed *route.Result, p *mq.Publish) (traced bo
 
 // observeUnroutable follows observePublish for a message that reaches no queue.
 func (s *Session) observeUnroutable(p *mq.Publish) {
-	s.exchanges.CountUnroutable(exchangeOf(p), p.Mandatory)
+	s.exchanges.CountUnroutable(p)
 	subject := loss.Subject{VHost: s.vhost, Name: string(exchangeOf(p)), IsExchange: true, Reason: loss.Unroutable}
 	if p.Mandatory {
 		subject.Reason = loss.Returned

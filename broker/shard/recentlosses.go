@@ -17,7 +17,7 @@ const (
 	lossPeriod = time.Minute
 	// lossLinesMax is how many queues the log names for one reason, both during a period and at its end.
 	lossLinesMax = 10
-	// lossRunsMax bounds the runs of one reason. At that number, they are logged and forgotten.
+	// lossRunsMax bounds the runs of one reason. At that number, the smaller half is reduced to a sum.
 	lossRunsMax = 1024
 )
 
@@ -29,6 +29,8 @@ type Loss struct {
 	Reason      mq.Removal
 	Messages    uint64
 	Acked       uint64 // the queue's acknowledgements during the same time
+	// WasAcked and WasAutoAcked tell how the queue has been consumed since its declaration.
+	WasAcked, WasAutoAcked bool
 }
 
 // recentLosses counts and logs the messages that are removed without being consumed. The first loss of a queue is logged at
@@ -42,6 +44,30 @@ type recentLosses struct {
 type lossRuns struct {
 	byQueue    map[mq.QueueID]*lossRun
 	firstLines int // logged in this period
+	// The losses that the log will give only as a sum. A queue counts again each time that its run is evicted.
+	otherQueues, otherMessages uint64
+}
+
+// sortByUnlogged returns the runs, beginning with those that have lost the most since their last line.
+func (runs *lossRuns) sortByUnlogged() []*lossRun {
+	return sortby.Collect(maps.Values(runs.byQueue), func(a, b *lossRun) int {
+		return cmp.Or(cmp.Compare(b.unlogged, a.unlogged), cmp.Compare(a.Queue, b.Queue))
+	})
+}
+
+func (runs *lossRuns) addToOthers(run *lossRun) {
+	if run.unlogged > 0 {
+		runs.otherQueues++
+		runs.otherMessages += run.unlogged
+		run.unlogged = 0
+	}
+}
+
+func (runs *lossRuns) evictSmallerHalf() {
+	for _, run := range runs.sortByUnlogged()[len(runs.byQueue)/2:] {
+		runs.addToOthers(run)
+		delete(runs.byQueue, run.Queue)
+	}
 }
 
 type lossRun struct {
@@ -86,8 +112,10 @@ func (ls *recentLosses) add(x Loss) {
 		run.continues = true
 		return
 	}
-	if runs.byQueue == nil || len(runs.byQueue) == lossRunsMax {
-		ls.logTotals(x.Reason)
+	if len(runs.byQueue) == lossRunsMax {
+		runs.evictSmallerHalf()
+	}
+	if runs.byQueue == nil {
 		runs.byQueue = map[mq.QueueID]*lossRun{}
 	}
 	run = &lossRun{Loss: x, ackedBefore: ls.countAcked(x.Queue), unlogged: x.Messages, continues: true}
@@ -138,24 +166,18 @@ func (ls *recentLosses) stop() {
 
 // logTotals logs the queues that have lost the most since their last line, and the sum of all others.
 func (ls *recentLosses) logTotals(why mq.Removal) {
-	runs := sortby.Collect(maps.Values(ls.byReason[why].byQueue), func(a, b *lossRun) int {
-		return cmp.Or(cmp.Compare(b.unlogged, a.unlogged), cmp.Compare(a.Queue, b.Queue))
-	})
-	var otherQueues, otherMessages uint64
-	for i, run := range runs {
-		switch {
-		case run.unlogged == 0:
-		case i < lossLinesMax:
+	runs := &ls.byReason[why]
+	for i, run := range runs.sortByUnlogged() {
+		if i < lossLinesMax && run.unlogged > 0 {
 			ls.logRun(run)
-		default:
-			otherQueues++
-			otherMessages += run.unlogged
-			run.unlogged = 0
+		} else {
+			runs.addToOthers(run)
 		}
 	}
-	if otherQueues > 0 {
-		ls.logLine(why, otherMessages, "other_queues", otherQueues)
+	if runs.otherQueues > 0 {
+		ls.logLine(why, runs.otherMessages, "other_queues", runs.otherQueues)
 	}
+	runs.otherQueues, runs.otherMessages = 0, 0
 }
 
 func (ls *recentLosses) logRun(run *lossRun) {
@@ -163,7 +185,8 @@ func (ls *recentLosses) logRun(run *lossRun) {
 	if run.IsDelayed {
 		key = "exchange"
 	}
-	ls.logLine(run.Reason, run.unlogged, "vhost", run.VHost, key, cmp.Or(run.Name, "(deleted)"))
+	name := cmp.Or(run.Name, "(deleted)")
+	ls.logLine(run.Reason, run.unlogged, "vhost", run.VHost, key, name, "last_queue", name) // earlier releases have only last_queue
 	run.unlogged = 0
 }
 
@@ -181,6 +204,8 @@ func (s *Replica) Losses(why mq.Removal) (all []Loss) {
 		for id, run := range l.recentLosses.byReason[why].byQueue {
 			x := run.Loss
 			x.Acked = max(l.recentLosses.countAcked(id), run.ackedBefore) - run.ackedBefore
+			removed := l.state.Removals(id)
+			x.WasAcked, x.WasAutoAcked = removed[mq.Acknowledged] > 0, removed[mq.AutoAcked] > 0
 			all = append(all, x)
 		}
 	})

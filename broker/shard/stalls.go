@@ -5,7 +5,9 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/route/address"
+	"warren/fsm/meta"
 	"warren/mq"
+	"warren/mq/format"
 )
 
 const (
@@ -36,6 +38,7 @@ const (
 	Committed                      // the messages of atomic transactions wait for their destination
 	Published                      // wills or QoS 2 messages of MQTT wait for their destination
 	Imbalanced                     // one consumer works through a backlog of its own, while others wait
+	Scheduled                      // consumers keep tasks until they are due, which is no fault
 )
 
 // Stall is work of one queue that makes no progress. Handovers outlive their queue, so it may be deleted.
@@ -123,27 +126,55 @@ func (st *stalls) appendHeld(all []Stall) []Stall {
 		if q == nil {
 			continue
 		}
-		if idle := q.dispatcher.ObserveHolders(termMs, q.heldStallMs()); idle.Holders > 0 {
+		isScheduled := func(seq mq.Seq) bool { return q.rec.Role == meta.ClientQueue && st.isScheduled(id, seq) }
+		idle := q.dispatcher.ObserveHolders(termMs, q.heldStallMs(), isScheduled)
+		switch {
+		case idle.Holders > 0:
 			x := q.newStall(Held, idle.Messages, idle.LongestMs)
 			x.Consumers, x.Holder = idle.Holders, idle.Longest
 			all = append(all, x)
-		} else {
+		case isScheduled(st.findOldest(id)):
+			delete(st.imbalances, id)
+			all = append(all, q.newStall(Scheduled, 0, 0))
+		default:
 			all = st.appendImbalanced(all, q, termMs)
 		}
 	}
 	return all
 }
 
+// findOldest returns the first message of a queue, or 0.
+func (st *stalls) findOldest(id mq.QueueID) mq.Seq {
+	stored := st.state.Queue(id)
+	if stored == nil {
+		return 0
+	}
+	oldest, _ := stored.Next(1)
+	return oldest
+}
+
+// isScheduled reports whether a message is a task that is not overdue. Celery's workers keep such a task unacknowledged
+// until the time in its header. The result is false for a message that is only on disk.
+func (st *stalls) isScheduled(id mq.QueueID, seq mq.Seq) bool {
+	const header = "eta"
+	content, inMemory := st.bodies.Inspect(uint64(id), uint64(seq))
+	if !inMemory || !format.MayContain(content, header) {
+		return false
+	}
+	text, _ := format.Headers(content).String(header)
+	due, err := time.Parse(time.RFC3339, text)
+	return err == nil && st.nowMs() < due.Add(heldStallTime).UnixMilli()
+}
+
 func (st *stalls) appendImbalanced(all []Stall, q *leaderQueue, termMs int64) []Stall {
-	b, stored := q.dispatcher.Imbalance(), st.state.Queue(q.id)
+	b, oldest := q.dispatcher.Imbalance(), st.findOldest(q.id)
 	run, began := st.imbalances[q.id]
 	continues := began && termMs-run.lastMs <= imbalanceMemory.Milliseconds()
 	allAreBusy := b.Waiting == 0 && !continues
-	if stored == nil || b.Messages < imbalanceMessagesMin || allAreBusy {
+	if oldest == 0 || b.Messages < imbalanceMessagesMin || allAreBusy {
 		delete(st.imbalances, q.id)
 		return all
 	}
-	oldest, _ := stored.Next(1)
 	if !began {
 		run = imbalanceRun{firstMs: termMs, firstOldest: oldest}
 	}

@@ -21,6 +21,9 @@ type Loss struct {
 	Messages uint64     `json:"messages"`
 	Acked    uint64     `json:"acked,omitempty"`     // the queue's acknowledgements during the same time
 	ByPolicy bool       `json:"by_policy,omitempty"` // a policy has set the TTL or the length limit
+	// WasAcked and WasAutoAcked tell how the queue has been consumed since its declaration.
+	WasAcked     bool `json:"was_acked,omitempty"`
+	WasAutoAcked bool `json:"was_auto_acked,omitempty"`
 }
 
 // ReplicaProgress describes one node's replica of a Raft group.
@@ -55,6 +58,7 @@ const (
 	StallKeyHeld     StallKind = "key_held"     // messages wait for an earlier one with their key, which does not leave
 	StallLookAhead   StallKind = "look_ahead"   // messages that wait for their key fill the queue's look-ahead
 	StallImbalance   StallKind = "imbalance"    // one consumer works through a backlog of its own, while others wait
+	StallScheduled   StallKind = "scheduled"    // consumers keep tasks until they are due, which is no fault
 )
 
 // Stall is work of one queue that makes no progress. The queue may have been deleted.

@@ -98,6 +98,19 @@ func (d Doubt) add(other Doubt) Doubt {
 // can read them.
 const RemovalsName = "removals"
 
+// LateRepliesName is a key in an exchange's Trends. Its Now is how many of the latest dropped messages were replies to
+// requesters that had left. It has no other values, and an older node omits it.
+const LateRepliesName = "late_replies"
+
+// Increase returns the growth of a counter, in its samples and since the latest one.
+func (t Trend) Increase() int64 {
+	n := t.Late
+	for _, step := range t.Past {
+		n += step
+	}
+	return n
+}
+
 // Trends maps RabbitMQ's names of statistics to their values. It is nil if nothing is known.
 type Trends map[string]Trend
 

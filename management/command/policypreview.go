@@ -27,6 +27,35 @@ func (t explainTask) previewPolicy(ctx context.Context) (r api.Reply, err error)
 	if err := t.metadata.CheckChange(op); err != nil {
 		return r, err
 	}
+	return t.previewPolicyChange(ctx, op)
+}
+
+func (t explainTask) previewClearPolicy(ctx context.Context) (api.Reply, error) {
+	op := meta.PolicyClear{VHost: t.VHost, Name: t.arg(0), Operator: t.Options["operator"] != ""}
+	kind, find := "policy", t.view.Unfiltered().Policy
+	if op.Operator {
+		kind, find = "operator policy", t.view.Unfiltered().OperatorPolicy
+	}
+	if find(op.VHost, op.Name) == nil {
+		return api.Reply{}, api.Refused(api.ExitUnavailable, "%s '%s' does not exist in vhost '%s'", kind, op.Name, op.VHost)
+	}
+	return t.previewPolicyChange(ctx, op)
+}
+
+func policyPreviewColumns() []Term {
+	return []Term{
+		{"type", "queue or exchange"},
+		{"name", "Name of the queue or exchange"},
+		{"policy_before", "Policy that applies at present"},
+		{"policy_after", "Policy that would apply"},
+		{"key", "Argument that would change"},
+		{"before", "Present value"},
+		{"after", "New value"},
+		{"removes", "Messages that the queue would lose, in its first row"},
+	}
+}
+
+func (t explainTask) previewPolicyChange(ctx context.Context, op meta.Op) (r api.Reply, err error) {
 	changes, err := PreviewPolicy(ctx, t.explainer, t.view.Unfiltered(), op)
 	for _, c := range changes {
 		row := api.Row{"type": c.Type, "name": c.Name, "policy_before": c.Before, "policy_after": c.After}
@@ -43,7 +72,7 @@ func (t explainTask) previewPolicy(ctx context.Context) (r api.Reply, err error)
 	}
 	total := SumRemovals(changes).describe()
 	if total != "" {
-		r.Warning = "messages that this policy would remove: " + total
+		r.Warning = "messages that this change would remove: " + total
 	}
 	return r, err
 }
@@ -79,7 +108,20 @@ func keepsDeadLetters(v *meta.View, q *meta.Queue) bool {
 		return false
 	}
 	missingExchange, missingQueue := address.MissingDeadLetterTarget(v, q)
-	return rules.NeverDropped || missingExchange+missingQueue == ""
+	exchange, _ := q.EffectiveArgs().String(arguments.DeadLetterExchange)
+	return rules.NeverDropped || missingExchange+missingQueue == "" && hasDestinations(v, q.VHost, exchange)
+}
+
+// hasDestinations reports whether an existing exchange can route any message.
+func hasDestinations(v *meta.View, vhost, exchange string) bool {
+	if exchange == "" {
+		return true
+	}
+	for range v.BindingsFrom(vhost, exchange) {
+		return true
+	}
+	_, hasAlternate := v.Exchange(vhost, exchange).EffectiveArgs().String(exchangePolicyKey)
+	return hasAlternate
 }
 
 // SumRemovals returns the total of all changes.

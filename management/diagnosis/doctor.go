@@ -244,20 +244,23 @@ func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []U
 		}
 	}
 	r.Idle = false
-	unsampledBroadcasts := map[string]int64{} // by vhost; an exchange gets its first sample a tick after its first message
+	unsampledOptional := map[string]int64{} // by vhost; an exchange gets its first sample a tick after its first message
 	for i, t := range d.History.Trends(ctx, refs, r) {
 		name, dropped := Name{refs[i].VHost, refs[i].Name}, t["drop_unroutable"]
-		if dropped.Now > 0 && len(dropped.Past) == 0 && isBroadcast(v.Unfiltered(), name) {
-			unsampledBroadcasts[name.VHost] += dropped.Now
+		areOptional := func(drops int64) bool {
+			return drops <= t[api.LateRepliesName].Now || isBroadcast(v.Unfiltered(), name)
+		}
+		if len(dropped.Past) == 0 && areOptional(dropped.Now) {
+			unsampledOptional[name.VHost] += dropped.Now
 		}
 		if n := countUnroutable(t); n > 0 {
-			isOptional := countRecent(t["return_unroutable"]) == 0 && isBroadcast(v.Unfiltered(), name)
+			isOptional := t["return_unroutable"].Increase() == 0 && areOptional(n)
 			unrouted = append(unrouted, Unrouted{Name{name.VHost, cmp.Or(name.Name, "amq.default")}, n, isOptional})
 		}
 	}
 	for _, u := range vhosts {
 		if !v.Visibility.Restricted(u.VHost) && !slices.ContainsFunc(unrouted, func(x Unrouted) bool { return x.VHost == u.VHost }) {
-			u.IsOptional = unsampledBroadcasts[u.VHost] >= u.Count
+			u.IsOptional = unsampledOptional[u.VHost] >= u.Count
 			unrouted = append(unrouted, u)
 		}
 	}
@@ -267,15 +270,7 @@ func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []U
 // countUnroutable returns the number of unroutable messages of a vhost or an exchange, in its samples and since
 // the latest one.
 func countUnroutable(t api.Trends) int64 {
-	return countRecent(t["drop_unroutable"]) + countRecent(t["return_unroutable"])
-}
-
-func countRecent(counter api.Trend) int64 {
-	n := counter.Late
-	for _, step := range counter.Past {
-		n += step
-	}
-	return n
+	return t["drop_unroutable"].Increase() + t["return_unroutable"].Increase()
 }
 
 // isBroadcast reports whether an exchange serves only subscribers that come and go, as that of Celery's events does.

@@ -4,6 +4,7 @@ import (
 	"warren/management/api"
 	"warren/management/role"
 	"warren/mq"
+	"warren/mq/mqtt"
 )
 
 // rejectionsMin is the number of rejected messages from which consumers can count as failing.
@@ -35,8 +36,10 @@ func (s *State) lossFindings() (findings []Finding) {
 		add := func(level Level, text, advice string) {
 			findings = append(findings, queueFinding(name, MessagesLost, level, text, v).withAdvice(advice, name.command("list_removals")))
 		}
-		// Caches and capped queues drop messages by design. A policy can also hit a queue whose workers need them all.
-		limitLevel := warningIf(x.ByPolicy && x.Acked > 0)
+		// Caches, live feeds and offline sessions drop messages by design. Workers that acknowledge need them all, and no
+		// consumer has asked for the limit of a policy.
+		_, isSession := mqtt.SessionOfQueue(x.Name)
+		limitLevel := warningIf(!isSession && (x.WasAcked || x.WasAutoAcked && x.ByPolicy))
 		switch { // a newer node may report other reasons
 		case x.Delayed:
 			f := exchangeFinding(name, MessagesLost, Warning, textDelayedLost, v)

@@ -66,7 +66,7 @@ type Step struct {
 type Unrouted struct {
 	Name
 	Count      int64
-	IsOptional bool // they were broadcasts for whoever listens, and not mandatory
+	IsOptional bool // they were broadcasts for whoever listens or late replies, and not mandatory
 }
 
 // sumSteps sums the latest n steps. The result has the depths at the beginning of the earliest one.
@@ -114,9 +114,11 @@ func (q *Queue) growthRate() float64 {
 	return increase / w.Seconds
 }
 
-// isStuck reports whether consumers hold messages and settle none, while more messages wait or arrive.
+// isStuck reports whether consumers hold messages and settle none, while more messages wait or arrive. Only the
+// leader can judge jobs that may take longer than the samples reach back.
 func (q *Queue) isStuck() bool {
-	if q.Consumers == 0 || q.Unacked <= q.Unheld || len(q.Steps) <= stuckSteps {
+	hasLongJobs := q.TimeoutMs/2 > windowSeconds*1000
+	if hasLongJobs || q.Consumers == 0 || q.Unacked <= q.Unheld || len(q.Steps) <= stuckSteps {
 		return false
 	}
 	stuckWindow, fullWindow := q.sumSteps(stuckSteps+1), q.sumSteps(len(q.Steps))
@@ -244,6 +246,9 @@ func (s *State) queueFindings() (findings []Finding) {
 	findings = append(findings, stalls...)
 	for i := range s.Queues {
 		if s.Queues[i].IsStream { // it keeps its messages, and needs no consumers
+			continue
+		}
+		if s.awaitsScheduledTasks(&s.Queues[i]) {
 			continue
 		}
 		f, found := s.Queues[i].diagnose()

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"context"
+	"slices"
 	"strconv"
 
 	"warren/management/api"
@@ -100,6 +101,12 @@ func (s *State) stallFindings() (findings []Finding) {
 		}
 	}
 	return findings
+}
+
+// awaitsScheduledTasks reports whether a queue's backlog consists of tasks that its consumers keep until they are due.
+func (s *State) awaitsScheduledTasks(q *Queue) bool {
+	isScheduled := func(x api.Stall) bool { return x.Kind == api.StallScheduled && q.Name == Name{x.VHost, x.Name} }
+	return q.Ready < backlogMin && slices.ContainsFunc(s.Stalls, isScheduled)
 }
 
 // showHeadCommand returns the command that shows the oldest message of a blocked key.

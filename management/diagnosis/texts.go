@@ -244,7 +244,7 @@ const (
 	textOverflowed          = "Queue {queue} has recently dropped {n} {n|message|messages} at its length limit."
 	adviceLimitLosses       = "If that is not intended, add consumers, raise the limit, or give the queue a dead-letter exchange. This command counts its removed messages:"
 	textDelayedLost         = "The delayed exchange {exchange} has recently lost {n} due {n|message|messages} that reached no queue."
-	adviceNoSubscriber      = "That is normal for events to which nobody is listening. If the messages must be kept, bind a durable queue."
+	adviceNoSubscriber      = "That is normal for events to which nobody is listening, and for replies to clients that have left. If the messages must be kept, bind a durable queue."
 )
 
 // Mistakes in declarations.

@@ -33,7 +33,7 @@ var (
 	queueIDPattern = regexp.MustCompile(`\bqueue \d+\b`)
 
 	// verbatimKeys are the attributes that an operator may have to copy: explicit IDs, paths, names and commands.
-	verbatimKeys = []string{"id", "dir", "file", "path", "saved_in", "record", "name", "queue", "stream", "vhost", "user", "warning"}
+	verbatimKeys = []string{"id", "dir", "file", "path", "saved_in", "record", "name", "queue", "last_queue", "stream", "vhost", "user", "warning"}
 )
 
 type namingHandler struct {

@@ -24,21 +24,31 @@ func (r *Reporter) losses(v *meta.View) (all []api.Loss) {
 	for _, why := range reportedLosses {
 		losses := slices.DeleteFunc(r.Broker.Losses(why), func(x shard.Loss) bool { return !isReported(v.QueueByID(x.Queue), x) })
 		sortby.Func(losses, func(a, b shard.Loss) int {
-			return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Queue, b.Queue))
+			return cmp.Or(cmp.Compare(countLostJobs(b), countLostJobs(a)), cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Queue, b.Queue))
 		})
 		for _, x := range losses[:min(len(losses), lossesPerReasonMax)] {
 			all = append(all, api.Loss{
-				VHost:    x.VHost,
-				Name:     x.Name,
-				Delayed:  x.IsDelayed,
-				Reason:   why,
-				Messages: x.Messages,
-				Acked:    x.Acked,
-				ByPolicy: isLimitedByPolicy(v.QueueByID(x.Queue), why),
+				VHost:        x.VHost,
+				Name:         x.Name,
+				Delayed:      x.IsDelayed,
+				Reason:       why,
+				Messages:     x.Messages,
+				Acked:        x.Acked,
+				ByPolicy:     isLimitedByPolicy(v.QueueByID(x.Queue), why),
+				WasAcked:     x.WasAcked,
+				WasAutoAcked: x.WasAutoAcked,
 			})
 		}
 	}
 	return all
+}
+
+// countLostJobs returns 0 for a cache, so that many caches cannot displace a work queue from the report.
+func countLostJobs(x shard.Loss) uint64 {
+	if x.WasAcked {
+		return x.Messages
+	}
+	return 0
 }
 
 // isReported excludes deleted and hidden queues, and the limits of queues that end with their client anyway.

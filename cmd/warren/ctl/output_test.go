@@ -51,7 +51,7 @@ func sampleArguments(dir string) map[string]string {
 // commandsNeedingMock lists the commands that need state that the test node lacks, or that would stop it.
 const commandsNeedingMock = `stop shutdown shrink forget_cluster_node peek cancel_move cancel_delayed_message send_delayed_message close_connection
 	delete_queue move_queue check_port_listener join_cluster reset force_reset restart_shovel delete_shovel restart_federation_link list_stream_group_consumers reset_offset
-	activate_stream_consumer reload_plugins delete_mqtt_session standby`
+	activate_stream_consumer reload_plugins delete_mqtt_session standby preview_clear_policy`
 
 func TestStdoutContainsOnlyData(t *testing.T) {
 	longtest.Require(t, "runs every command in four formats")

@@ -28,8 +28,8 @@ func AddSelectedTrends(o object, t api.Trends, r *api.Ranges, selected Fields) {
 	}
 	stats, nonZero := object{}, false
 	for name, v := range withSums(t) {
-		if name == api.RemovalsName {
-			continue // not a number
+		if name == api.RemovalsName || name == api.LateRepliesName {
+			continue // not a series
 		}
 		dst, needsDetails := o, selected.Has(name+"_details")
 		if api.IsMessageStat(name) {

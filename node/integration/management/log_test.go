@@ -15,6 +15,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/longtest"
 	"warren/node"
 	"warren/node/internal/inspect"
 	"warren/node/listener"
@@ -51,14 +52,10 @@ func TestLogNamesTheLargestLossAmongMany(t *testing.T) {
 		nodetest.PassTime(t, 2*time.Second)
 		nodetest.DeclareFilledQueue(t, ch, "payments", ttl, 20, 0)
 		nodetest.PassTime(t, time.Minute)
-		text, total := log.Take(), 0
-		lines := regexp.MustCompile(`reason=expired messages=(\d+)`).FindAllStringSubmatch(text, -1)
-		for _, line := range lines {
-			count, _ := strconv.Atoi(line[1])
-			total += count
-		}
-		if total != 120 || len(lines) >= 100 || !strings.Contains(text, "messages=20 vhost=/ queue=payments") {
-			t.Errorf("%d lines count %d of 120 messages:\n%s", len(lines), total, text)
+		text := log.Take()
+		lines, total := countLoggedExpiries(text)
+		if total != 120 || lines >= 100 || !strings.Contains(text, "messages=20 vhost=/ queue=payments last_queue=payments") {
+			t.Errorf("%d lines count %d of 120 messages:\n%s", lines, total, text)
 		}
 	})
 }
@@ -104,4 +101,36 @@ func TestLogTellsHealthChecksFromRejectedCertificates(t *testing.T) {
 	if strings.Count(text, "peer=") != 2 {
 		t.Errorf("a health check was logged:\n%s", text)
 	}
+}
+
+func TestLogOfLossesDoesNotGrowWithTheQueues(t *testing.T) {
+	longtest.Require(t, "declares over a thousand queues")
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		const queues = 1100 // exclusive ones, which share a group
+		n, log := startWithLog(t, nodetest.SingleNodeConfig(t, "one"))
+		ch := n.Channel()
+		for i := range queues {
+			_, err := ch.QueueDeclare(fmt.Sprint("q", i), false, false, true, false, amqp091.Table{"x-message-ttl": 100})
+			nodetest.MustSucceed(t, err)
+			nodetest.MustSucceed(t, ch.QueueBind(fmt.Sprint("q", i), "", "amq.fanout", false, nil))
+		}
+		for range 3 {
+			nodetest.MustSucceed(t, ch.Publish("amq.fanout", "", false, false, amqp091.Publishing{}))
+			nodetest.PassTime(t, 2*time.Second)
+		}
+		nodetest.PassTime(t, time.Minute)
+		lines, total := countLoggedExpiries(log.Take())
+		if total != 3*queues || lines > 21 {
+			t.Errorf("%d lines count %d of %d messages", lines, total, 3*queues)
+		}
+	})
+}
+
+func countLoggedExpiries(text string) (lines, messages int) {
+	matches := regexp.MustCompile(`reason=expired messages=(\d+)`).FindAllStringSubmatch(text, -1)
+	for _, match := range matches {
+		count, _ := strconv.Atoi(match[1])
+		messages += count
+	}
+	return len(matches), messages
 }

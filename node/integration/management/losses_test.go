@@ -153,3 +153,19 @@ func TestOldMessageInAnAbandonedQueueIsReported(t *testing.T) {
 		wantWarnings(n, "no_consumer abandoned")
 	})
 }
+
+func TestLimitsThatDropJobsAreReportedWithoutTheirWorkers(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		nodetest.DeclareFilledQueue(t, ch, "cache", amqp091.Table{"x-max-length": 1}, 2, 0)
+		for queue, args := range map[string]amqp091.Table{"capped": {"x-max-length": 1}, "expiring": {"x-message-ttl": 3000}} {
+			nodetest.DeclareFilledQueue(t, ch, queue, args, 1, 0)
+			worker := n.Channel()
+			nodetest.MustSucceed(t, (<-nodetest.ConsumeWithPrefetch(t, worker, queue, 1)).Ack(false))
+			nodetest.MustSucceed(t, worker.Close())
+			nodetest.Publish(t, ch, queue, "first")
+			nodetest.Publish(t, ch, queue, "second")
+		}
+		nodetest.PassTime(t, 5*time.Second)
+		wantWarnings(n, "messages_lost capped", "messages_lost expiring")
+	})
+}

@@ -32,6 +32,7 @@ func TestPolicyPreviewCountsRemovals(t *testing.T) {
 			{queue: "refusing", definition: `{"max-length":3,"overflow":"reject-publish"}`, want: "none", left: 10},
 			{queue: "letters", definition: `{"max-length":3,"dead-letter-exchange":"","dead-letter-routing-key":"dead"}`, want: "7 dead-lettered", left: 3},
 			{queue: "misspelt", definition: `{"max-length":3,"dead-letter-exchange":"missing"}`, want: "7 deleted at once", left: 3},
+			{queue: "unbound", definition: `{"max-length":3,"dead-letter-exchange":"amq.direct"}`, want: "7 deleted at once", left: 3},
 			{queue: "ttl", definition: `{"message-ttl":1}`, want: "none", left: 10},
 			{queue: "expires", definition: `{"expires":600000}`, want: "10 deleted with their queue", left: 10},
 			{queue: "stream-bytes", definition: `{"max-length-bytes":1}`, args: stream, want: "9 deleted at once", left: 1},
@@ -72,5 +73,20 @@ func TestPolicyPreviewCountsMessagesOverTheDeliveryLimit(t *testing.T) {
 		nodetest.MustSucceed(t, (<-deliveries).Reject(true))
 		nodetest.PassTime(t, time.Second)
 		n.ExpectCtl("1 already over the delivery limit", "preview_policy", "p", "q", `{"delivery-limit":0}`)
+	})
+}
+
+func TestPreviewOfClearingCountsRemovalsByTheNextPolicy(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		nodetest.DeclareFilledQueue(t, ch, "q", nil, 10, 0)
+		_, err := n.RunCtl("set_policy", map[string]string{"priority": "1"}, "exception", "q", `{"max-length":100}`)
+		nodetest.MustSucceed(t, err)
+		n.ExpectCtl("", "set_policy", "default", ".*", `{"max-length":3}`)
+		n.ExpectCtl("7 deleted at once", "preview_clear_policy", "exception")
+		n.ExpectCtl("exception", "list_policies")
+		_, err = n.RunCtl("preview_clear_policy", map[string]string{"operator": "true"}, "exception")
+		if err == nil {
+			t.Error("the preview accepted an operator policy that does not exist")
+		}
 	})
 }
