@@ -164,6 +164,18 @@ func (b *Broker) EachBusyQueue(batchSize int, visit func(*shard.QueueStats)) {
 	}
 }
 
+// EachNonEmptyQueue is like EachBusyQueue, but computes no statistics for empty queues.
+func (b *Broker) EachNonEmptyQueue(batchSize int, visit func(*shard.QueueStats)) {
+	for _, s := range b.allShards() {
+		for ids := range slices.Chunk(s.ActiveQueueIDs(), batchSize) {
+			batch := s.QueueStats(s.KeepNonEmpty(ids))
+			for i := range batch {
+				visit(&batch[i])
+			}
+		}
+	}
+}
+
 // QueueStats returns the statistics of the given queues, omitting those that this node does not lead.
 func (b *Broker) QueueStats(ids []mq.QueueID) map[mq.QueueID]shard.QueueStats {
 	v, byGroup := b.View(), map[mq.GroupID][]mq.QueueID{}

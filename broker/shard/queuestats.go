@@ -245,6 +245,17 @@ func (s *Replica) ActiveQueueIDs() (all []mq.QueueID) {
 	return all
 }
 
+// KeepNonEmpty removes from ids all but the queues that this node leads and that hold messages.
+func (s *Replica) KeepNonEmpty(ids []mq.QueueID) (kept []mq.QueueID) {
+	s.withLeader(func(l *leader) {
+		kept = slices.DeleteFunc(ids, func(id mq.QueueID) bool {
+			st := l.queueCounts(id)
+			return st.Ready+st.Unacked == 0
+		})
+	})
+	return kept
+}
+
 // SampledDepths returns the depths in the last samples of the queues, or nil if this node is not the leader. It
 // may omit empty queues.
 func (s *Replica) SampledDepths() (all map[mq.QueueID]Depth) {

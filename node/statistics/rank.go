@@ -56,8 +56,12 @@ type Ranked struct {
 // Rank returns a column's nonzero values for the queues that this node leads and the streams that it reads,
 // sorted by ID. ok is false if the column is not one that queue leaders report.
 func (s *Sampler) Rank(column string) (all []Ranked, ok bool) {
+	eachQueue := s.src.Broker.EachBusyQueue
+	if column == "messages" || backlogColumns[column] != nil {
+		eachQueue = s.src.Broker.EachNonEmptyQueue
+	}
 	if value := s.stateColumn(column); value != nil {
-		s.src.Broker.EachBusyQueue(queueBatchSize, func(q *shard.QueueStats) {
+		eachQueue(queueBatchSize, func(q *shard.QueueStats) {
 			if v := value(q); v != 0 {
 				all = append(all, Ranked{q.ID, v})
 			}
@@ -98,7 +102,7 @@ func (s *Sampler) Rank(column string) (all []Ranked, ok bool) {
 				all = append(all, Ranked{id, sum * 1000})
 			}
 		}
-		s.src.Broker.EachBusyQueue(queueBatchSize, func(q *shard.QueueStats) {
+		eachQueue(queueBatchSize, func(q *shard.QueueStats) {
 			row, sum := queueRow(q), int64(0)
 			for _, i := range indexes {
 				if i < 0 {
