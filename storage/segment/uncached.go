@@ -114,6 +114,9 @@ func (l *UncachedRead) Has(seq uint64) bool {
 	return seq >= first && seq <= last && !l.chunk.isDead(int(seq-l.chunk.first))
 }
 
+// DiskBytes returns how much Load reads if the messages are on disk.
+func (l *UncachedRead) DiskBytes() int { return int(l.chunk.size) }
+
 // Load reads the messages from disk if necessary. It returns ErrDamaged if they are corrupt.
 func (l *UncachedRead) Load() error {
 	if l.chunk.recs != nil {

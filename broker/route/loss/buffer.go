@@ -28,6 +28,8 @@ const (
 	// readsMax is the number of chunks that are read from disk for their records.
 	readsMax         = 32
 	readsPerBatchMax = 8
+	// readBytesMax is the size of the largest such chunk. It is read whole, outside the node's memory budget.
+	readBytesMax = 4 << 20
 )
 
 // Kind is what was lost.

@@ -28,6 +28,10 @@ func (c *contents) readLater(x *Batch, store *segment.Store, queue, seq uint64) 
 		if !found {
 			return false
 		}
+		if chunk.DiskBytes() > readBytesMax {
+			chunk.Release()
+			return false
+		}
 		r = &diskRead{chunk: chunk}
 		x.reads = append(x.reads, r)
 		c.reads++
