@@ -41,6 +41,6 @@ func (n *Node) examine(ctx context.Context) (diagnosis.Report, error) {
 
 // reclaimDisk implements alarm.Monitor.Reclaim.
 func (n *Node) reclaimDisk(ctx context.Context, alarm bool) (more bool) {
-	n.recorder.Reclaim(ctx)
+	n.recorder.Reclaim()
 	return n.cluster.Reclaim(ctx, alarm)
 }

@@ -37,12 +37,6 @@ type Message struct {
 	CorrelationID string `json:"correlation_id"`
 }
 
-// Record is what a node keeps of a message that was not consumed.
-type Record struct {
-	Message
-	VHostVersion uint64 `json:"vhost_version"`
-}
-
 // Search selects messages. Without an ID, it selects the latest records of Queue.
 type Search struct {
 	ID    string `json:"id"`
@@ -64,20 +58,21 @@ func (s Search) Check() error {
 // RecordQuery is a Search among the vhosts that an operator can access.
 type RecordQuery struct {
 	Search
-	Accessible []string `json:"accessible"` // nil for all
+	Accessible map[string]uint64 `json:"accessible"` // the version of each vhost; nil for all
 }
 
 // Covers reports whether the query includes the records of a subject.
-func (q *RecordQuery) Covers(s Subject) bool {
-	inVHost := (q.VHost == "" || q.VHost == s.VHost) && (q.Accessible == nil || slices.Contains(q.Accessible, s.VHost))
+func (q *RecordQuery) Covers(s Subject, vhostVersion uint64) bool {
+	version, isListed := q.Accessible[s.VHost]
+	inVHost := (q.VHost == "" || q.VHost == s.VHost) && (q.Accessible == nil || isListed && version == vhostVersion)
 	return inVHost && (q.Queue == "" || s.ObjectType == "queue" && s.Object == q.Queue)
 }
 
 // RecordResult is the response to a RecordQuery.
 type RecordResult struct {
-	Records []Record `json:"records"`
-	More    bool     `json:"more"`
-	// Gaps are the events of messages without a record, and those of the kind Omitted.
+	Records []Message `json:"records"`
+	More    bool      `json:"more"`
+	// Gaps are the events of messages without a record, of crashes, and those of the kind Omitted.
 	Gaps        []*Event `json:"gaps"`
 	SilentNodes []string `json:"-"`
 }
@@ -110,17 +105,23 @@ func (f *Found) addCaveat(template string, n uint64, names []string) {
 	}
 }
 
+// addCaveatAbout adds a caveat unless names is empty.
+func (f *Found) addCaveatAbout(template string, names []string) {
+	if len(names) > 0 {
+		f.addCaveat(template, uint64(len(names)), names)
+	}
+}
+
 // Find searches the queues and the records that the caller may read. The queues come first, so that a message that is
 // dropped meanwhile is found in one of them.
 func (s *Service) Find(ctx context.Context, v role.View, caller api.Caller, search Search) (Found, error) {
 	f := Found{Matches: []Match{}, Caveats: []diagnosis.Phrase{}}
-	query := RecordQuery{Search: search, Accessible: accessibleVHosts(v)}
-	queued, unsearched, err := s.searchQueues(ctx, v, caller, &query)
+	queued, err := s.searchQueues(ctx, v, caller, search, &f)
 	if err != nil {
 		return f, err
 	}
-	result := s.Source.SearchRecords(ctx, query)
-	records, err := s.readableRecords(ctx, v, caller, result.Records)
+	result := s.Source.SearchRecords(ctx, RecordQuery{Search: search, Accessible: s.accessibleVHosts(ctx, v, caller, search.Queue)})
+	records, err := s.readableRecords(ctx, caller, result.Records)
 	if err != nil {
 		return f, err
 	}
@@ -131,38 +132,34 @@ func (s *Service) Find(ctx context.Context, v role.View, caller api.Caller, sear
 	if result.More || len(f.Matches) < len(records)+len(queued) {
 		f.addCaveat(textMoreMatches, 0, nil)
 	}
-	if len(unsearched) > 0 {
-		f.addCaveat(textUnsearched, uint64(len(unsearched)), unsearched)
-	}
-	if len(result.SilentNodes) > 0 {
-		f.addCaveat(textSilentNodes, 0, result.SilentNodes)
-	}
+	f.addCaveatAbout(textSilentNodes, result.SilentNodes)
 	f.addGaps(v, result.Gaps)
 	return f, nil
 }
 
-// accessibleVHosts returns nil for an administrator, who also sees the records of deleted vhosts.
-func accessibleVHosts(v role.View) []string {
+// accessibleVHosts returns nil for an administrator, who also sees the records of deleted vhosts. If a queue is named,
+// it omits the vhosts in which the caller may not read it, so that those records do not count towards MatchesMax.
+func (s *Service) accessibleVHosts(ctx context.Context, v role.View, caller api.Caller, queue string) map[string]uint64 {
 	if v.Visibility.User.Has("administrator") {
 		return nil
 	}
-	names := []string{}
+	versions := map[string]uint64{}
 	for h := range v.VHosts() {
-		if v.Visibility.CanAccess(h.Name) {
-			names = append(names, h.Name)
-		}
-	}
-	return names
-}
-
-func (s *Service) readableRecords(ctx context.Context, v role.View, caller api.Caller, all []Record) (readable []Message, err error) {
-	for _, r := range all {
-		if !caller.User.Has("administrator") && !isOfCurrentVHost(v, r.VHost, r.VHostVersion) {
+		if !v.Visibility.CanAccess(h.Name) {
 			continue
 		}
+		if queue == "" || !isRefusedOrGone(s.Messages.MayReadRecord(ctx, caller, h.Name, "queue", queue, "")) {
+			versions[h.Name] = v.Unfiltered().VHostVersion(h.Name)
+		}
+	}
+	return versions
+}
+
+func (s *Service) readableRecords(ctx context.Context, caller api.Caller, all []Message) (readable []Message, err error) {
+	for _, r := range all {
 		err := s.Messages.MayReadRecord(ctx, caller, r.VHost, r.ObjectType, r.Object, r.RoutingKey)
 		if err == nil {
-			readable = append(readable, r.Message)
+			readable = append(readable, r)
 		} else if !isRefusedOrGone(err) {
 			return nil, err
 		}
@@ -179,9 +176,12 @@ func (f *Found) addGaps(v role.View, gaps []*Event) {
 	var n uint64
 	var names []string
 	for _, e := range gaps {
-		if e.Kind == Omitted {
+		switch {
+		case e.Kind == Omitted:
 			f.addCaveat(textOverwritten, 0, nil)
-		} else if isVisible(v, e) {
+		case e.Reason == Recovered:
+			f.addCaveat(textCrashed, 0, nil)
+		case isVisible(v, e):
 			n += e.Unrecorded
 			names = append(names, e.Object)
 		}

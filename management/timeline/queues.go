@@ -11,6 +11,7 @@ import (
 	"warren/management/api"
 	"warren/management/diagnosis"
 	"warren/management/role"
+	"warren/mq"
 	"warren/mq/format"
 )
 
@@ -21,24 +22,27 @@ const (
 	exhaustiveMax = 100
 )
 
-// searchQueues returns the matching messages in queues, and the names of the queues that may have more. It reads one
-// queue at a time, the shortest first.
-func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Caller, query *RecordQuery) (found []Message, unsearched []string, err error) {
+// searchQueues returns the matching messages in queues, and adds caveats to f for the places that may have more. It
+// reads one queue at a time, the shortest first.
+func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Caller, query Search, f *Found) (found []Message, err error) {
 	if query.ID == "" {
-		return nil, nil, nil
+		return nil, nil
 	}
 	status, err := s.Status.Status(ctx, 0)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, queueSearchTime)
 	defer cancel()
 	hasLeader, depths := diagnosis.GroupsWithLeader(&status), s.Rank(ctx, "messages")
 	queues := queuesOf(v, query)
 	sortby.StableFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(depths[a.ID], depths[b.ID]) })
+	var unsearched, unsearchable []string
 	for _, q := range queues {
 		_, transient := q.Group.Local()
 		switch {
+		case q.IsStream():
+			unsearchable = append(unsearchable, q.Name)
 		case !transient && !hasLeader[uint64(q.Group)]:
 			unsearched = append(unsearched, q.Name)
 		case depths[q.ID] == 0 && (q.Exclusive || len(queues) > exhaustiveMax):
@@ -49,16 +53,33 @@ func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Call
 			}
 		}
 	}
-	return found, unsearched, nil
+	if query.Queue == "" {
+		unsearchable = append(unsearchable, delayingExchanges(v, query.VHost, depths)...)
+	}
+	f.addCaveatAbout(textUnsearched, unsearched)
+	f.addCaveatAbout(textUnsearchable, unsearchable)
+	return found, nil
 }
 
-func queuesOf(v role.View, query *RecordQuery) (queues []*meta.Queue) {
+// delayingExchanges returns the visible exchanges in which messages wait.
+func delayingExchanges(v role.View, vhost string, depths map[mq.QueueID]float64) (names []string) {
+	for id := range depths {
+		q := v.Unfiltered().QueueByID(id)
+		isDelayed := q != nil && q.Role == meta.RoleDelayed
+		if isDelayed && (vhost == "" || vhost == q.VHost) && v.Visibility.Exchange(q.VHost, q.Name) {
+			names = append(names, q.Name)
+		}
+	}
+	return names
+}
+
+func queuesOf(v role.View, query Search) (queues []*meta.Queue) {
 	for h := range v.VHosts() {
 		if query.VHost == "" || query.VHost == h.Name {
 			queues = slices.AppendSeq(queues, v.EachQueue(h.Name))
 		}
 	}
-	return slices.DeleteFunc(queues, func(q *meta.Queue) bool { return q.IsStream() || query.Queue != "" && q.Name != query.Queue })
+	return slices.DeleteFunc(queues, func(q *meta.Queue) bool { return query.Queue != "" && q.Name != query.Queue })
 }
 
 // appendMatches searches one queue. Its leader finds the ID anywhere in a message, which every version can do.

@@ -49,11 +49,13 @@ var templates = map[string]string{
 
 // The caveats of a search. Each is a key in management/page/files/chinese/timeline.js.
 const (
-	textMoreMatches = "More messages match than are shown."
-	textSilentNodes = "The records of {names} are missing: no response, or an older version."
-	textUnrecorded  = "No record was kept of {n} {n|message|messages} from {names}."
-	textOverwritten = "Some records of the last week were omitted for lack of space."
-	textUnsearched  = "{n} {n|queue|queues} could not be searched to the end: {names}."
+	textMoreMatches  = "More messages match than are shown."
+	textSilentNodes  = "The records of {names} are missing: no response, or an older version."
+	textUnrecorded   = "No record was kept of {n} {n|message|messages} from {names}."
+	textOverwritten  = "Some records of the last week were omitted for lack of space."
+	textCrashed      = "A node has crashed in the last week. The records of its last seconds may be missing."
+	textUnsearchable = "Streams and delayed exchanges are not searched: {names}."
+	textUnsearched   = "{n} {n|queue|queues} could not be searched to the end: {names}."
 )
 
 // describe words a subject. One that a later version has recorded is shown by its reason.

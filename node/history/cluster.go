@@ -34,7 +34,7 @@ func (r *Recorder) noteStart() {
 
 func (r *Recorder) runningPath() string { return filepath.Join(r.cfg.Dir, "running") }
 
-// markRunning creates the empty file that noteStop deletes, and reports whether it existed.
+// markRunning creates the empty file that Close deletes, and reports whether it existed.
 func (r *Recorder) markRunning() (existed bool) {
 	_, err := fileSize(r.cfg.Files, r.runningPath())
 	if err == nil {
@@ -49,7 +49,6 @@ func (r *Recorder) markRunning() (existed bool) {
 }
 
 func (r *Recorder) noteStop() {
-	r.warn("saving the timeline", r.cfg.Files.Remove(r.runningPath()))
 	r.update(func(s *eventSet) {
 		s.abandonOngoing(nowMs())
 		s.add(nodeEvent(timeline.Node, timeline.Stopped, r.cfg.Node, diagnosis.Notice))

@@ -222,7 +222,9 @@ func (s *eventSet) shrink(class string) {
 		if byBurst[b] == 0 {
 			busyMinutes[hour]++
 		}
-		successors[e.ID] = bySubject[e.Subject] + byBurst[b] + busyMinutes[hour]
+		if e.State != timeline.Ongoing { // those go last, or peers would never learn of their end
+			successors[e.ID] = bySubject[e.Subject] + byBurst[b] + busyMinutes[hour]
+		}
 		bySubject[e.Subject]++
 		byBurst[b]++
 	}

@@ -69,6 +69,7 @@ type Recorder struct {
 	activity    chan struct{}
 	searchSlots chan struct{}
 	running     atomic.Bool
+	flusher     sync.WaitGroup
 	throttle    logging.Throttle
 
 	diskSlot    chan struct{} // a lock for the files
@@ -118,7 +119,8 @@ func (r *Recorder) HandlePeers() {
 	})
 }
 
-// Run records until ctx is done. The caller must call Close afterwards.
+// Run records until ctx is done. It does not wait for the disk then, because the node has yet to hand over its queues.
+// The caller must call Close afterwards.
 func (r *Recorder) Run(ctx context.Context) {
 	r.startedAt = time.Now()
 	r.noteStart()
@@ -126,7 +128,8 @@ func (r *Recorder) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { r.shareLoop(ctx) })
 	wg.Go(func() { r.watchFindings(ctx) })
-	r.flushLoop(ctx)
+	r.flusher.Go(func() { r.flushLoop(ctx) })
+	<-ctx.Done()
 	r.running.Store(false)
 	wg.Wait()
 	r.noteStop()
@@ -136,7 +139,12 @@ func (r *Recorder) Run(ctx context.Context) {
 }
 
 // Close saves what has been observed until the end of the node's shutdown.
-func (r *Recorder) Close() { r.flush(context.Background()) }
+func (r *Recorder) Close() {
+	r.flusher.Wait()
+	r.flush(context.Background())
+	r.warn("saving the timeline", r.cfg.Files.Remove(r.runningPath()))
+	r.warn("saving the timeline", r.cfg.Files.SyncDir(r.cfg.Dir))
+}
 
 func (r *Recorder) flushLoop(ctx context.Context) {
 	for delay := flushDelay; ; {

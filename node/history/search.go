@@ -5,12 +5,14 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"warren/broker/route/loss"
 	"warren/internal/fields"
 	"warren/internal/sortby"
 	"warren/management/timeline"
+	"warren/mq"
 	"warren/node/peers"
 )
 
@@ -32,14 +34,14 @@ func appendRecordFrame(b []byte, e *timeline.Event, records []byte) []byte {
 }
 
 // matchRecords returns the latest records of a frame that match a query, and at most one more than a result has.
-func matchRecords(payload []byte, q *timeline.RecordQuery) (records []timeline.Record) {
+func matchRecords(payload []byte, q *timeline.RecordQuery) (records []timeline.Message) {
 	if !bytes.Contains(payload, []byte(q.ID)) {
 		return nil
 	}
 	p := fields.Read(payload)
 	beginMs, vhostVersion := p.Int(), p.Uint()
 	subject := timeline.Subject{Kind: timeline.Dropped, Reason: p.Text(), VHost: p.Text(), ObjectType: p.Text(), Object: p.Text()}
-	if !q.Covers(subject) || beginMs < nowMs()-timeline.Retention.Milliseconds() {
+	if !q.Covers(subject, vhostVersion) || beginMs < nowMs()-timeline.Retention.Milliseconds() {
 		return nil
 	}
 	var matches []loss.Record
@@ -49,14 +51,14 @@ func matchRecords(payload []byte, q *timeline.RecordQuery) (records []timeline.R
 		}
 	}
 	for _, x := range matches {
-		records = append(records, timeline.Record{VHostVersion: vhostVersion, Message: timeline.Message{
+		records = append(records, timeline.Message{
 			Subject:       subject,
 			TimeMs:        beginMs + x.AfterMs,
 			Exchange:      string(x.Exchange),
 			RoutingKey:    string(x.RoutingKey),
 			MessageID:     string(x.MessageID),
 			CorrelationID: string(x.CorrelationID),
-		}})
+		})
 	}
 	return records
 }
@@ -72,9 +74,14 @@ func (r *Recorder) SearchRecords(ctx context.Context, q timeline.RecordQuery) (a
 		all.Gaps = append(all.Gaps, result.Gaps...)
 		all.More = all.More || result.More
 	}
-	own, err := r.searchOwnRecords(ctx, q)
-	merge(r.cfg.NodeID, own, err)
+	var own timeline.RecordResult
+	var ownErr error
+	var wg sync.WaitGroup
+	wg.Go(func() { own, ownErr = r.searchOwnRecords(ctx, q) })
 	peers.CallAll(r.cfg.Peers, func(peer string) (timeline.RecordResult, error) { return searchCall.Send(ctx, r.cfg.Peers, peer, q) }, merge)
+	wg.Wait()
+	merge(r.cfg.NodeID, own, ownErr)
+	all.Gaps = append(all.Gaps, r.gapsOfRemovedNodes(&q)...)
 	for _, n := range r.cfg.View().Nodes() {
 		if !responded[string(n.ID)] {
 			all.SilentNodes = append(all.SilentNodes, n.Name)
@@ -120,16 +127,30 @@ func (r *Recorder) searchOwnRecords(ctx context.Context, q timeline.RecordQuery)
 func keepLatest(result *timeline.RecordResult) {
 	excess := len(result.Records) - timeline.MatchesMax
 	if excess > 0 {
-		sortby.StableFunc(result.Records, func(a, b timeline.Record) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
+		sortby.StableFunc(result.Records, func(a, b timeline.Message) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
 		result.Records, result.More = slices.Delete(result.Records, 0, excess), true
 	}
+}
+
+// gapsOfRemovedNodes returns the events whose records have left the cluster with their node.
+func (r *Recorder) gapsOfRemovedNodes(q *timeline.RecordQuery) (gaps []*timeline.Event) {
+	v := r.cfg.View()
+	for _, e := range r.Events(0) {
+		isForeignLoss := e.Kind == timeline.Dropped && e.NodeID != r.cfg.NodeID
+		if isForeignLoss && v.NodeByID(mq.NodeID(e.NodeID)) == nil && q.Covers(e.Subject, e.VHostVersion) {
+			gap := *e
+			gap.Unrecorded = e.Count
+			gaps = append(gaps, &gap)
+		}
+	}
+	return gaps
 }
 
 // ownGaps returns the events that tell which records this node lacks.
 func (r *Recorder) ownGaps(q *timeline.RecordQuery) (gaps []*timeline.Event) {
 	for _, e := range r.Events(0) {
 		isOmission := e.Kind == timeline.Omitted && (e.Reason == timeline.Records || e.Reason == string(timeline.Dropped))
-		if e.NodeID == r.cfg.NodeID && (isOmission || e.Unrecorded > 0 && q.Covers(e.Subject)) {
+		if e.NodeID == r.cfg.NodeID && (isOmission || e.Reason == timeline.Recovered || e.Unrecorded > 0 && q.Covers(e.Subject, e.VHostVersion)) {
 			gaps = append(gaps, e)
 		}
 	}

@@ -1,10 +1,6 @@
 package history
 
-import (
-	"context"
-
-	"warren/management/timeline"
-)
+import "warren/management/timeline"
 
 const (
 	// A ring takes at most ringBytesMax, a hundredth of the disk, and an eighth of the space above the alarm's limit. It
@@ -41,5 +37,13 @@ func (r *Recorder) trimRecords() {
 	}
 }
 
-// Reclaim gives up records as the disk approaches its alarm.
-func (r *Recorder) Reclaim(ctx context.Context) { r.withDisk(ctx, r.trimRecords) }
+// Reclaim gives up records as the disk approaches its alarm. It does not wait for another user of the files, because
+// each of them does the same.
+func (r *Recorder) Reclaim() {
+	select {
+	case r.diskSlot <- struct{}{}:
+		r.trimRecords()
+		<-r.diskSlot
+	default:
+	}
+}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/rabbitmq/amqp091-go"
 
+	"warren/broker/shard"
+	"warren/management/timeline"
 	"warren/node/nodetest"
 )
 
@@ -170,5 +172,87 @@ func TestHistoryHonoursPermissions(t *testing.T) {
 		nodetest.PassTime(t, 3*time.Second)
 		expectNames("GET", "timeline", "", "")
 		expectNames("GET", "find-message?id=id", "", "")
+	})
+}
+
+func TestSearchDoesNotRevealHowMuchHiddenQueueDropped(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := nodetest.StartAtPauseLevel(t, "one")
+		ch := n.Channel()
+		nodetest.DeclareWithArgs(t, ch, "hidden", amqp091.Table{"x-max-length": 0})
+		for range timeline.MatchesMax + 10 {
+			publishWithID(t, ch, "", "hidden", "id")
+		}
+		n.ExpectCtl("", "add_user", "ann", "ann-secret")
+		n.ExpectCtl("", "set_user_tags", "ann", "restricted-management")
+		expectCaveat := func(read string, want bool) {
+			t.Helper()
+			n.ExpectCtl("", "set_permissions", "ann", "^$", "^$", read)
+			code, body := n.RequestAs("ann", "GET", "/api/warren/find-message?queue=hidden", "")
+			if code != http.StatusOK || strings.Contains(body, "More messages") != want {
+				t.Errorf("got %d %.300s, want a caveat: %v", code, body, want)
+			}
+		}
+		expectCaveat(".*", true)
+		expectCaveat("^other", false)
+		n.ExpectCtl("", "delete_vhost", "/")
+		n.ExpectCtl("", "add_vhost", "/")
+		expectCaveat(".*", false)
+	})
+}
+
+func expectSearchToSay(t *testing.T, n *nodetest.Node, want string) {
+	t.Helper()
+	_, body := n.HTTPCall(http.MethodGet, "/api/warren/find-message?id=id", "guest")
+	if !strings.Contains(string(body), want) {
+		t.Errorf("the search does not say %q: %s", want, body)
+	}
+}
+
+func TestSearchNamesStreamsAndDelayedExchanges(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := nodetest.StartAtPauseLevel(t, "one")
+		ch := n.Channel()
+		n.DeclareStream("events", amqp091.Table{})
+		for _, name := range []string{"empty", "later"} {
+			nodetest.MustSucceed(t, ch.ExchangeDeclare(name, "x-delayed-message", true, false, false, false, amqp091.Table{"x-delayed-type": "fanout"}))
+		}
+		nodetest.MustSucceed(t, ch.Publish("later", "", false, false, amqp091.Publishing{Headers: amqp091.Table{"x-delay": int32(3_600_000)}}))
+		nodetest.PassTime(t, time.Second)
+		cfg := n.RestartConfig()
+		n.Stop()
+		expectSearchToSay(t, nodetest.Start(t, cfg).AwaitReady(), "are not searched: events, later.")
+	})
+}
+
+func TestLargeBodyIsNotReadForItsRecord(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		cfg := nodetest.SingleNodeConfig(t, "one")
+		cfg.Tuning.Limits.BodyMemoryBytes = 256 << 10
+		n := nodetest.Start(t, cfg).AwaitReady()
+		ch := n.Channel()
+		nodetest.Declare(t, ch, "videos")
+		nodetest.Publish(t, ch, "videos", strings.Repeat("x", 5<<20))
+		nodetest.PassTime(t, 3*time.Second)
+		n.ExpectCtl("", "purge_queue", "videos")
+		expectSearchToSay(t, n, "No record was kept of 1 message from videos.")
+	})
+}
+
+func TestRankingOfBacklogsSkipsEmptyQueues(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := nodetest.StartAtPauseLevel(t, "one")
+		ch := n.Channel()
+		for _, q := range []string{"drained", "full"} {
+			nodetest.Declare(t, ch, q)
+			publishWithID(t, ch, "", q, "id")
+		}
+		nodetest.GetBody(t, ch, "drained")
+		nodetest.PassTime(t, time.Second)
+		var visited []string
+		n.Broker.EachNonEmptyQueue(10, func(q *shard.QueueStats) { visited = append(visited, n.Broker.View().QueueByID(q.ID).Name) })
+		if fmt.Sprint(visited) != "[full]" {
+			t.Errorf("visited %v, want [full]", visited)
+		}
 	})
 }

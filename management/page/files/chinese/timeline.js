@@ -37,6 +37,8 @@ export default {
 	'More messages match than are shown.': '还有更多匹配的消息未显示。',
 	'The records of {names} are missing: no response, or an older version.': '缺少 {names} 的记录：节点未响应或版本较旧。',
 	'No record was kept of {n} {n|message|messages} from {names}.': '来自 {names} 的 {n} 条消息没有留下记录。',
+	'Streams and delayed exchanges are not searched: {names}.': '不搜索流和延迟交换机：{names}。',
+	'A node has crashed in the last week. The records of its last seconds may be missing.': '最近一周有节点崩溃，其最后几秒的记录可能缺失。',
 	'Some records of the last week were omitted for lack of space.': '由于空间不足，最近一周的部分记录已被省略。',
 	'{n} {n|queue|queues} could not be searched to the end: {names}.': '{n} 个队列未能搜索完毕：{names}。',
 	'No incidents in the last 24 hours.': '最近 24 小时没有异常事件。',

@@ -1,0 +1,102 @@
+package history
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"warren/internal/simtime"
+	"warren/management/timeline"
+	"warren/storage/vfs"
+)
+
+// hungDisk blocks renames, and so the first save of the events, until it is released.
+type hungDisk struct {
+	vfs.FS
+	released chan struct{}
+}
+
+func (d hungDisk) Rename(from, to string) error {
+	<-d.released
+	return d.FS.Rename(from, to)
+}
+
+// respondingPeer has one record for every search.
+type respondingPeer struct{ noPeers }
+
+func (respondingPeer) Peers() []string { return []string{"peer"} }
+
+func (respondingPeer) Call(ctx context.Context, _ string, _ uint8, _ []byte) ([]byte, error) {
+	return []byte(`{"records":[{}]}`), ctx.Err()
+}
+
+func (r *Recorder) runBriefly() {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*flushDelay)
+	defer cancel()
+	r.Run(ctx)
+}
+
+func TestHungWriteDelaysOnlyClose(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		r, disk := openRecorder(t.TempDir(), 1<<30), hungDisk{vfs.OS{}, make(chan struct{})}
+		r.eventFile.files, r.cfg.Peers = disk, respondingPeer{}
+		start := time.Now()
+		time.AfterFunc(time.Hour, func() { close(disk.released) })
+		r.runBriefly()
+		r.Reclaim()
+		if len(r.find("id").Records) != 1 {
+			t.Error("the search lacks the peer's record")
+		}
+		if time.Since(start) > time.Minute {
+			t.Error("Run, Reclaim or the search waited for the disk")
+		}
+		r.Close()
+	})
+}
+
+func TestKillDuringShutdownIsReportedAsCrash(t *testing.T) {
+	for _, killed := range []bool{false, true} {
+		simtime.Test(t, func(t *testing.T) {
+			dir := t.TempDir()
+			r := openRecorder(dir, 1<<30)
+			r.runBriefly()
+			if !killed {
+				r.Close()
+			}
+			r = openRecorder(dir, 1<<30)
+			r.noteStart()
+			gaps := r.find("id").Gaps
+			if killed != (len(gaps) == 1 && gaps[0].Reason == timeline.Recovered) {
+				t.Errorf("killed %v: gaps %v", killed, gaps)
+			}
+		})
+	}
+}
+
+func TestSearchReportsRecordsOfRemovedNode(t *testing.T) {
+	r := openRecorder(t.TempDir(), 1<<30)
+	facts := timeline.Facts{Subject: timeline.Subject{Kind: timeline.Dropped}, EndMs: nowMs(), Count: 3}
+	r.events.merge(&timeline.Event{Facts: facts, ID: 1, NodeID: "removed"})
+	gaps := r.find("id").Gaps
+	if len(gaps) != 1 || gaps[0].Unrecorded != 3 {
+		t.Errorf("gaps %v, want one of 3 messages", gaps)
+	}
+}
+
+func TestFloodDoesNotDisplaceOngoingEvent(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		s := newEventSet("id", "node")
+		finding := func(queue string) timeline.Event {
+			return timeline.Event{Facts: timeline.Facts{Subject: timeline.Subject{Kind: timeline.Finding, Object: queue}, BeginMs: nowMs()}}
+		}
+		s.begin(finding("payments"))
+		time.Sleep(time.Second)
+		for i := range 3000 {
+			s.add(finding(fmt.Sprint(i)))
+		}
+		if len(s.ongoing()) != 1 {
+			t.Error("the event is gone, so peers would never learn of its end")
+		}
+	})
+}
