@@ -145,5 +145,11 @@ func (g *generator) deadLetterQueues(steps []Step) map[string]bool {
 			addRoute(s.ToExchange, s.ToQueue)
 		}
 	}
+	retries := len(targets) > 0 && slices.ContainsFunc(steps, func(s Step) bool { return s.ToOrigin })
+	for _, s := range steps {
+		if retries && s.Op == DeclareQueue { // g.queues lacks those that a script declares
+			targets[s.Queue] = true
+		}
+	}
 	return targets
 }
