@@ -143,7 +143,11 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	}
 	if c.Changes() {
 		s.log.Info("command completed", "verb", req.Verb, "vhost", req.VHost, "operator", o.Name) // arguments are not logged: they can contain passwords
-		s.source.API.Note(mq.Event{Action: "command", By: author, VHost: req.VHost, Object: req.Verb, Result: mq.EventDone})
+		event := mq.Event{Action: "command", By: author, VHost: req.VHost, Object: req.Verb, Result: mq.EventDone}
+		if c.AuditArgs {
+			event.Detail = strings.Join(req.Args, " ")
+		}
+		s.source.API.Note(event)
 	}
 	reply.Stale = stale
 	stream.finish(reply)

@@ -25,6 +25,7 @@ func (n *Node) openHistory(files vfs.FS) *history.Recorder {
 		View:           func() *meta.View { return n.broker.View() },
 		UnreachableFor: n.cluster.UnreachableFor,
 		Disk:           n.alarm.Disk,
+		LateReplies:    func(vhost, exchange string) uint64 { return n.broker.ExchangeLateReplies(vhost, exchange) },
 		Examine:        n.examine,
 		Log:            n.slog,
 	})

@@ -64,6 +64,8 @@ type Command struct {
 	Formatter string
 	// NodeScoped marks a command that concerns the receiving node, not the cluster.
 	NodeScoped bool
+	// AuditArgs puts the arguments into the audit trail and the timeline. They must never be secret.
+	AuditArgs bool
 	// WritesFile marks a command whose first argument is an output file, or standard output.
 	WritesFile bool
 	// Local runs in the CLI, instead of the default of sending the request and printing the reply.

@@ -59,7 +59,8 @@ func nodeCommands() []Command {
 			Details:  "<level> is debug, info, warning, error or none. RabbitMQ's other levels are mapped to the nearest of these.",
 			Examples: []string{"set_log_level debug"},
 			NumArgs:  Count{1, 1}, NodeScoped: true,
-			Do: newAction(nodeTask.setLogLevel), WithoutMetadata: true,
+			AuditArgs: true,
+			Do:        newAction(nodeTask.setLogLevel), WithoutMetadata: true,
 			Banner: bannerf(`Setting log level to "%s" ...`, bannerArg(0)),
 		},
 		{
@@ -126,7 +127,8 @@ func thresholdCommands() []Command {
 				"to 1.",
 			Examples: []string{"set_vm_memory_high_watermark 0.6", "set_vm_memory_high_watermark absolute 2GiB"},
 			NumArgs:  Count{1, 2}, NodeScoped: true,
-			Do: newAction(nodeTask.setMemoryHighWatermark), WithoutMajority: true,
+			AuditArgs: true,
+			Do:        newAction(nodeTask.setMemoryHighWatermark), WithoutMajority: true,
 			Banner: bannerf("Setting memory threshold on %s to %s ...", nodeName, func(l *Line) string { return strings.Join(l.Args, " ") }),
 		},
 		{
@@ -135,7 +137,8 @@ func thresholdCommands() []Command {
 			Details:  "Publishers are blocked while free disk space is below <size>.",
 			Examples: []string{"set_disk_free_limit 5GB"},
 			NumArgs:  Count{1, 1}, NodeScoped: true,
-			Do: newAction(nodeTask.setDiskFreeLimit), WithoutMajority: true,
+			AuditArgs: true,
+			Do:        newAction(nodeTask.setDiskFreeLimit), WithoutMajority: true,
 			Banner: bannerf("Setting disk free limit on %s to %s bytes ...", nodeName, bannerArg(0)),
 		},
 	}

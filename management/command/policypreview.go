@@ -70,6 +70,9 @@ func (t explainTask) previewPolicyChange(ctx context.Context, op meta.Op) (r api
 			row["removes"] = ""
 		}
 	}
+	if err == nil && len(changes) == 0 {
+		r.Warning = "no queue or exchange would change. Check the pattern, the vhost, and whether a policy with a higher priority applies."
+	}
 	total := SumRemovals(changes).describe()
 	if total != "" {
 		r.Warning = "messages that this change would remove: " + total
@@ -85,6 +88,8 @@ type PolicyRemovals struct {
 	Exhausted     int64 `json:"exhausted,omitempty"`
 	Expiring      int64 `json:"expiring,omitempty"`
 	UnknownQueues int64 `json:"unknown_queues,omitempty"`
+
+	remark string // about the dead-letter exchange; it continues the phrase for Deleted or DeadLettered
 }
 
 // removalsOf interprets the forecast for a queue of the proposed View.
@@ -94,7 +99,11 @@ func removalsOf(proposed *meta.View, q *meta.Queue, forecasts map[mq.QueueID]api
 		return PolicyRemovals{UnknownQueues: 1}
 	}
 	r := PolicyRemovals{Estimated: f.Estimated, Exhausted: f.Exhausted, Expiring: f.Expiring}
-	if keepsDeadLetters(proposed, q) {
+	kept, remark := predictDeadLetters(proposed, q)
+	if f.Removed > 0 {
+		r.remark = remark
+	}
+	if kept {
 		r.DeadLettered = f.Removed
 	} else {
 		r.Deleted = f.Removed
@@ -102,14 +111,27 @@ func removalsOf(proposed *meta.View, q *meta.Queue, forecasts map[mq.QueueID]api
 	return r
 }
 
-func keepsDeadLetters(v *meta.View, q *meta.Queue) bool {
+// predictDeadLetters reports whether the dead letters of a queue can reach another queue, with the condition or the obstacle.
+func predictDeadLetters(v *meta.View, q *meta.Queue) (kept bool, remark string) {
 	rules := arguments.RulesOf(q)
 	if !rules.DeadLetter || q.IsStream() {
-		return false
+		return false, ""
 	}
 	missingExchange, missingQueue := address.MissingDeadLetterTarget(v, q)
 	exchange, _ := q.EffectiveArgs().String(arguments.DeadLetterExchange)
-	return rules.NeverDropped || missingExchange+missingQueue == "" && hasDestinations(v, q.VHost, exchange)
+	switch {
+	case rules.NeverDropped:
+		return true, ""
+	case missingExchange != "":
+		return false, ", because the dead-letter exchange does not exist"
+	case missingQueue != "":
+		return false, ", because the dead-letter queue does not exist"
+	case !hasDestinations(v, q.VHost, exchange):
+		return false, ", because the dead-letter exchange has no bindings"
+	case exchange == "" || v.Exchange(q.VHost, exchange).Type == "fanout":
+		return true, ""
+	}
+	return true, ", but lost unless a binding matches them"
 }
 
 // hasDestinations reports whether an existing exchange can route any message.
@@ -153,8 +175,8 @@ func (r PolicyRemovals) describe() string {
 	if r.Estimated {
 		about = "about "
 	}
-	add(r.Deleted, about+"%d deleted at once")
-	add(r.DeadLettered, about+"%d dead-lettered at once")
+	add(r.Deleted, about+"%d deleted at once"+r.remark)
+	add(r.DeadLettered, about+"%d dead-lettered at once"+r.remark)
 	add(r.Exhausted, "%d already over the delivery limit")
 	add(r.Expiring, "%d deleted with their queue if it stays unused")
 	add(r.UnknownQueues, "unknown for %d of the queues, whose leader did not respond")

@@ -5,12 +5,16 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"math"
+	"slices"
 	"strings"
+	"time"
 
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command/output"
 	"warren/management/diagnosis"
+	"warren/management/timeline"
 )
 
 // The exit statuses of doctor, following the convention of monitoring plugins.
@@ -36,10 +40,11 @@ func diagnosisCommands() []Command {
 // doctorTask runs the diagnosis.
 type doctorTask struct {
 	*task
-	doctor *diagnosis.Doctor
+	doctor  *diagnosis.Doctor
+	history *timeline.Service
 }
 
-func (doctorTask) Bind(t *task, n *Node) doctorTask { return doctorTask{t, n.Doctor} }
+func (doctorTask) Bind(t *task, n *Node) doctorTask { return doctorTask{t, n.Doctor, n.Timeline} }
 
 // diagnose diagnoses all vhosts if the request names none.
 func (t doctorTask) diagnose(ctx context.Context) (api.Reply, error) {
@@ -53,7 +58,22 @@ func (t doctorTask) diagnose(ctx context.Context) (api.Reply, error) {
 		return api.Reply{}, err
 	}
 	row, err := structToRow(report)
-	return api.Reply{Rows: []api.Row{row}}, err
+	return api.Reply{Rows: []api.Row{row}, Warning: t.describePastIncidents()}, err
+}
+
+// describePastIncidents returns "" unless an incident has ended recently.
+func (t doctorTask) describePastIncidents() string {
+	listing := t.history.List(t.view, timeline.Query{
+		SinceMs:   time.Now().Add(-time.Hour).UnixMilli(),
+		UntilMs:   math.MaxInt64,
+		VHost:     t.VHost,
+		Incidents: true,
+		Limit:     100,
+	})
+	if !slices.ContainsFunc(listing.Entries, func(x *timeline.Entry) bool { return x.State != timeline.Ongoing }) {
+		return ""
+	}
+	return "There were incidents in the last hour. To list them, run: warren ctl timeline --incidents --since 1h"
 }
 
 func printDiagnosis(ctx context.Context, l *Line) error {
@@ -71,6 +91,9 @@ func printDiagnosis(ctx context.Context, l *Line) error {
 	}
 	var text strings.Builder
 	reports[0].Print(&text, output.Printable)
+	if reply.Warning != "" {
+		text.WriteString("\n" + output.Printable(reply.Warning) + "\n")
+	}
 	result := output.Result{Text: text.String(), JSON: reply.Rows[0], Columns: []string{"level", "kind", "vhost", "object", "text", "advice", "command"}}
 	for _, f := range reports[0].Findings {
 		result.Rows = append(result.Rows, api.Row{

@@ -20,7 +20,7 @@ func timelineCommands() []Command {
 				"On a node's own machine, it also works without a majority.",
 			Examples: []string{"timeline --since 12h", "timeline --since 7d --queue orders", "timeline --incidents --formatter json"},
 			Options: []Option{
-				{Name: "since", Value: "<time>", Help: "Begin at this age, such as 12h or 7d, or time, such as 2026-03-01T22:00:00Z (default 24h)"},
+				{Name: "since", Value: "<time>", Help: "Begin at this age, such as 12h or 7d, or time in UTC, such as 22:00 or 2026-03-01T22:00 (default 24h)"},
 				{Name: "until", Value: "<time>", Help: "End at this age or time (default now)"},
 				{Name: "queue", Value: "<queue>", Help: "Show only this queue, and the outages, alarms and policies that may have affected it"},
 				{Name: "kind", Value: "<kind>", Help: "Show only events with this value of the kind column"},
@@ -50,7 +50,7 @@ func timelineCommands() []Command {
 				"an administrator's command searches all vhosts. A warning says if the search was incomplete.",
 			Examples:  []string{"find_message ORDER-4711", "find_message --queue orders"},
 			NumArgs:   Count{0, 1},
-			Options:   []Option{{Name: "queue", Value: "<queue>", Help: "Search only this queue. Without an ID, list the latest messages that it has dropped"}},
+			Options:   []Option{{Name: "queue", Value: "<queue>", Help: "Search only this queue and the exchanges. Without an ID, list the latest messages that it has dropped"}},
 			AllowedTo: VHostUsers,
 			Do:        newAction(timelineTask.findMessage, requireVHostIfNamed),
 			Columns: []Term{
@@ -107,6 +107,9 @@ func (t timelineTask) listEvents(context.Context) (r api.Reply, err error) {
 		})
 	}
 	var warnings []string
+	for _, caveat := range timeline.CheckQueueName(t.view, query.VHost, query.Queue) {
+		warnings = append(warnings, caveat.Text)
+	}
 	if listing.More > 0 {
 		warnings = append(warnings, fmt.Sprintf("%d older events of the most frequent kinds are not shown. Raise --limit, or narrow the query.", listing.More))
 	}
@@ -166,7 +169,7 @@ func (t timelineTask) findMessage(ctx context.Context) (r api.Reply, err error) 
 }
 
 // printHistory returns the Local function of a command that covers all vhosts by default, and prints sentences.
-func printHistory(ifEmpty string, format func(cell func(column string) string) string) func(context.Context, *Line) error {
+func printHistory(ifEmpty string, format func(cell func(column string) string, previousText string) string) func(context.Context, *Line) error {
 	return func(ctx context.Context, l *Line) error {
 		req := l.buildRequest()
 		if !l.Explicit["vhost"] {
@@ -178,8 +181,10 @@ func printHistory(ifEmpty string, format func(cell func(column string) string) s
 		}
 		var text strings.Builder
 		if l.formatter() != "pretty_table" {
+			previousText := ""
 			for _, row := range reply.Rows {
-				text.WriteString(format(func(column string) string { return output.Cell(row[column]) }) + "\n")
+				text.WriteString(format(func(column string) string { return output.Cell(row[column]) }, previousText) + "\n")
+				previousText = output.Cell(row["text"])
 			}
 		}
 		l.Print.Show(output.Result{Text: text.String(), Columns: Names(l.Command.Columns), Rows: reply.Rows})
@@ -193,7 +198,7 @@ func printHistory(ifEmpty string, format func(cell func(column string) string) s
 	}
 }
 
-func formatEvent(cell func(string) string) string {
+func formatEvent(cell func(string) string, _ string) string {
 	line := fmt.Sprintf("%s  %-8s %-8s  %s", cell("time"), cell("duration"), cell("level"), cell("text"))
 	if cell("vhost") != "" && cell("vhost") != "/" {
 		line += " (vhost " + cell("vhost") + ")"
@@ -204,12 +209,16 @@ func formatEvent(cell func(string) string) string {
 	return line
 }
 
-func formatMatch(cell func(string) string) string {
+// formatMatch describes only the first of consecutive messages with the same fate.
+func formatMatch(cell func(string) string, previousText string) string {
 	when := cell("time")
 	if when == "" {
 		when = "now"
 	}
 	line := fmt.Sprintf("%-20s  %s\n%21s", when, cell("text"), "")
+	if cell("text") == previousText {
+		line = fmt.Sprintf("%-21s", when)
+	}
 	for _, column := range []string{"vhost", "exchange", "routing_key", "message_id", "correlation_id", "position"} {
 		if cell(column) != "" {
 			line += " " + column + "=" + cell(column)

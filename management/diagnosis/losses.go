@@ -53,7 +53,7 @@ func (s *State) lossFindings() (findings []Finding) {
 		case x.Reason == mq.Discarded:
 			add(warningIf(x.Messages >= rejectionsMin && x.Messages > x.Acked), textRejected, adviceFailedMessages)
 		case x.Reason == mq.Expired:
-			add(limitLevel, textExpired, adviceLimitLosses)
+			add(limitLevel, textExpired, adviceExpired)
 		case x.Reason == mq.OverLength:
 			add(limitLevel, textOverflowed, adviceLimitLosses)
 		}

@@ -262,11 +262,13 @@ func (s *State) queueFindings() (findings []Finding) {
 		if u.Name.Name != "" {
 			f = exchangeFinding(u.Name, Unroutable, Warning, textUnroutable, f.Values)
 		}
-		advice := adviceUnroutable
+		advice, command := adviceUnroutable, ctlCommand("list_bindings", "-p", u.VHost)
 		if u.IsOptional {
 			f.Level, advice = Notice, adviceNoSubscriber
+		} else if u.Name.Name == "amq.default" {
+			advice, command = adviceNoSuchQueue, ctlCommand("timeline", "-p", u.VHost)
 		}
-		findings = append(findings, f.withAdvice(advice, ctlCommand("list_bindings", "-p", u.VHost)))
+		findings = append(findings, f.withAdvice(advice, command))
 	}
 	if s.Incomplete {
 		findings = append(findings, clusterFinding(Incomplete, Warning, textIncomplete, Values{}).withAdvice(adviceIncomplete, ctlCommand("status")))

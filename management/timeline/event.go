@@ -41,6 +41,7 @@ func Kinds() []Kind {
 const (
 	Started     = "started"
 	Recovered   = "started_after_crash"
+	Damaged     = "history_damaged"
 	Stopped     = "stopped"
 	Unreachable = "unreachable"
 	NoMajority  = "no_majority"

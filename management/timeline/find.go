@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"warren/internal/sortby"
 	"warren/management/api"
@@ -61,10 +62,14 @@ type RecordQuery struct {
 	Accessible map[string]uint64 `json:"accessible"` // the version of each vhost; nil for all
 }
 
-// Covers reports whether the query includes the records of a subject.
+// Covers reports whether the query includes the records of a subject. A search for an ID includes the exchanges, because
+// the message may have been lost on its way to the queue.
 func (q *RecordQuery) Covers(s Subject, vhostVersion uint64) bool {
 	version, isListed := q.Accessible[s.VHost]
 	inVHost := (q.VHost == "" || q.VHost == s.VHost) && (q.Accessible == nil || isListed && version == vhostVersion)
+	if s.ObjectType == "exchange" && q.ID != "" {
+		return inVHost
+	}
 	return inVHost && (q.Queue == "" || s.ObjectType == "queue" && s.Object == q.Queue)
 }
 
@@ -94,14 +99,18 @@ func (f *Found) addMatch(m Message) {
 	f.Matches = append(f.Matches, Match{m, m.describe(diagnosis.Values{"n": 1})})
 }
 
-func (f *Found) addCaveat(template string, n uint64, names []string) {
+func joinNames(names []string) string {
 	slices.Sort(names)
 	names = slices.Compact(names)
 	if len(names) > namedMax {
 		names = append(names[:namedMax], "…")
 	}
+	return strings.Join(names, ", ")
+}
+
+func (f *Found) addCaveat(template string, n uint64, names []string) {
 	if !slices.ContainsFunc(f.Caveats, func(p diagnosis.Phrase) bool { return p.Template == template }) {
-		f.Caveats = append(f.Caveats, diagnosis.NewPhrase(template, diagnosis.Values{"n": n, "names": strings.Join(names, ", ")}))
+		f.Caveats = append(f.Caveats, diagnosis.NewPhrase(template, diagnosis.Values{"n": n, "names": joinNames(names)}))
 	}
 }
 
@@ -116,6 +125,7 @@ func (f *Found) addCaveatAbout(template string, names []string) {
 // dropped meanwhile is found in one of them.
 func (s *Service) Find(ctx context.Context, v role.View, caller api.Caller, search Search) (Found, error) {
 	f := Found{Matches: []Match{}, Caveats: []diagnosis.Phrase{}}
+	f.Caveats = append(f.Caveats, CheckQueueName(v, search.VHost, search.Queue)...)
 	queued, err := s.searchQueues(ctx, v, caller, search, &f)
 	if err != nil {
 		return f, err
@@ -175,8 +185,11 @@ func isRefusedOrGone(err error) bool {
 func (f *Found) addGaps(v role.View, gaps []*Event) {
 	var n uint64
 	var names []string
+	var latest *Event
 	for _, e := range gaps {
 		switch {
+		case e.Reason == Damaged:
+			f.addCaveat(textDamaged, 0, nil)
 		case e.Kind == Omitted:
 			f.addCaveat(textOverwritten, 0, nil)
 		case e.Reason == Recovered:
@@ -184,9 +197,17 @@ func (f *Found) addGaps(v role.View, gaps []*Event) {
 		case isVisible(v, e):
 			n += e.Unrecorded
 			names = append(names, e.Object)
+			if latest == nil || e.EndMs > latest.EndMs {
+				latest = e
+			}
 		}
 	}
 	if n > 0 {
-		f.addCaveat(textUnrecorded, n, names)
+		f.Caveats = append(f.Caveats, diagnosis.NewPhrase(textUnrecorded, diagnosis.Values{
+			"n":      n,
+			"names":  joinNames(names),
+			"time":   time.UnixMilli(latest.EndMs).UTC().Format(time.RFC3339),
+			"reason": latest.Reason,
+		}))
 	}
 }

@@ -37,9 +37,11 @@ type Listing struct {
 func (s *Service) List(v role.View, q Query) Listing {
 	l := Listing{Omitted: []string{}}
 	var events []*Event
-	for _, e := range withAudits(s.Source.Events(q.SinceMs-takeoverTime.Milliseconds()), v) {
+	all := withAudits(s.Source.Events(0), v)
+	related := indexEvents(all, q.Queue)
+	for _, e := range all {
 		switch {
-		case !q.selects(e):
+		case !q.selects(e), related.isOtherPolicy(e), related.repeatsNodeEvent(e):
 		case e.Kind == Omitted:
 			l.Omitted = append(l.Omitted, e.Reason)
 		case isVisible(v, e):
@@ -52,6 +54,9 @@ func (s *Service) List(v role.View, q Query) Listing {
 	l.Entries = limitFairly(merged, q.Limit)
 	l.More = len(merged) - len(l.Entries)
 	for _, x := range l.Entries {
+		if related.isLossByQueueExpiry(x.first) {
+			x.Detail = "unused for its x-expires period"
+		}
 		x.hideDetails(v.Visibility)
 		x.Phrase = x.describe()
 	}
@@ -100,6 +105,13 @@ func withAudits(events []*Event, v role.View) []*Event {
 
 func (f *Facts) isIncident() bool { return f.Level != diagnosis.Notice }
 
+// Escalate turns a notice into the incident that continues it.
+func (f *Facts) Escalate(next *Facts) {
+	if !f.isIncident() && next.isIncident() {
+		f.Level, f.Detail = next.Level, next.Detail
+	}
+}
+
 // mergeObservations orders events by time, and joins the overlapping observations of one occurrence.
 func mergeObservations(events []*Event) (entries []*Entry) {
 	sortby.StableFunc(events, func(a, b *Event) int { return cmp.Compare(a.BeginMs, b.BeginMs) })
@@ -133,6 +145,7 @@ func (x *Entry) extend(e *Event) {
 		x.State = e.State
 	}
 	x.EndMs = max(x.EndMs, e.EndMs)
+	x.Escalate(&e.Facts)
 	x.Unrecorded += e.Unrecorded
 	if x.Kind == Outage { // all nodes count the same queues
 		x.Count = max(x.Count, e.Count)

@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"testing"
 	"time"
+
+	"warren/management/diagnosis"
 )
 
 func observation(kind Kind, node string, beginMs, endMs int64, state State) *Event {
@@ -45,7 +47,7 @@ func TestParseQuery(t *testing.T) {
 		values, _ := url.ParseQuery(text)
 		return ParseQuery("", values.Get, now)
 	}
-	for _, since := range []string{"7d", "168h", "2026-03-01", "2026-03-01T01:00:00%2B01:00"} {
+	for _, since := range []string{"7d", "168h", "2026-03-01T00:00", "2026-03-01+00:00:00", "2026-03-01", "2026-03-01T01:00:00%2B01:00"} {
 		q, err := parse("since=" + since)
 		if err != nil || q.SinceMs != now.Add(-Retention).UnixMilli() {
 			t.Errorf("since %s = %v, %v", since, time.UnixMilli(q.SinceMs), err)
@@ -55,6 +57,27 @@ func TestParseQuery(t *testing.T) {
 		_, err := parse(text)
 		if err == nil {
 			t.Errorf("%s was accepted", text)
+		}
+	}
+}
+
+func TestTimeOfDayIsItsLatestOccurrence(t *testing.T) {
+	now := time.Date(2026, 3, 8, 9, 0, 0, 0, time.UTC)
+	for text, hours := range map[string]time.Duration{"08:00": 1, "22:00:00": 11, "08:00+02:00": 3} {
+		ms, err := parseTime("since", text, now)
+		if err != nil || ms != now.Add(-hours*time.Hour).UnixMilli() {
+			t.Errorf("%s = %v, %v", text, time.UnixMilli(ms), err)
+		}
+	}
+}
+
+func TestUnresponsiveNodeIsShownOnlyWithoutItsOwnEvent(t *testing.T) {
+	related := indexEvents([]*Event{observation(Node, "a", 60_000, 90_000, Ended)}, "")
+	for beginMs, want := range map[int64]bool{0: false, 59_000: true} {
+		e := observation(Finding, "a", beginMs, 59_000, EndUnknown)
+		e.Reason = string(diagnosis.NodeUnresponsive)
+		if related.repeatsNodeEvent(e) != want {
+			t.Errorf("from %d ms: want hidden = %v", beginMs, want)
 		}
 	}
 }

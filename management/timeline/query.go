@@ -2,7 +2,6 @@ package timeline
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -29,7 +28,8 @@ type Query struct {
 func ParseQuery(vhost string, option func(name string) string, now time.Time) (Query, error) {
 	q := Query{UntilMs: math.MaxInt64, VHost: vhost, Queue: option("queue"), Kind: Kind(option("kind"))}
 	var err error
-	q.SinceMs, err = parseTime("since", cmp.Or(option("since"), "24h"), now)
+	since := cmp.Or(option("since"), "24h")
+	q.SinceMs, err = parseTime("since", since, now)
 	if err != nil {
 		return q, err
 	}
@@ -40,7 +40,7 @@ func ParseQuery(vhost string, option func(name string) string, now time.Time) (Q
 		}
 	}
 	if q.UntilMs < q.SinceMs {
-		return q, errors.New("until must be later than since, whose default is 24h")
+		return q, fmt.Errorf("until (%s) must be later than since (%s); an age counts back from now", option("until"), since)
 	}
 	if q.Kind != "" && !slices.Contains(Kinds(), q.Kind) {
 		return q, fmt.Errorf("kind must be one of %v, not '%s'", Kinds(), q.Kind)
@@ -56,7 +56,7 @@ func ParseQuery(vhost string, option func(name string) string, now time.Time) (Q
 	return q, nil
 }
 
-// parseTime reads an age, or a time that is in UTC unless it has an offset.
+// parseTime reads an age, or a time that is in UTC unless it has an offset. A time of day is its latest occurrence.
 func parseTime(name, text string, now time.Time) (ms int64, err error) {
 	age, err := time.ParseDuration(text)
 	if err == nil && age >= 0 {
@@ -67,13 +67,22 @@ func parseTime(name, text string, now time.Time) (ms int64, err error) {
 	if inDays && err == nil {
 		return now.UTC().AddDate(0, 0, -int(days)).UnixMilli(), nil
 	}
-	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", time.DateOnly} {
-		t, err := time.Parse(layout, text)
+	date, err := time.Parse(time.DateOnly, text)
+	if err == nil {
+		return date.UnixMilli(), nil
+	}
+	for _, clock := range []string{"15:04:05Z07:00", "15:04Z07:00", time.TimeOnly, "15:04"} {
+		layout := time.DateOnly + "T" + clock
+		t, err := time.Parse(layout, strings.Replace(text, " ", "T", 1))
 		if err == nil {
 			return t.UnixMilli(), nil
 		}
+		t, err = time.Parse(layout, "1970-01-01T"+text)
+		if err == nil {
+			return now.Add(-(now.Sub(t) % (24 * time.Hour))).UnixMilli(), nil
+		}
 	}
-	return 0, fmt.Errorf("%s must be an age such as 30m, 12h or 7d, or a time such as 2026-03-01T22:00:00Z, not '%s'", name, text)
+	return 0, fmt.Errorf("%s must be an age such as 30m, 12h or 7d, or a time in UTC such as 22:00 or 2026-03-01T22:00, not '%s'", name, text)
 }
 
 // selects reports whether an event matches. The events of a queue include those that can affect any queue.

@@ -73,6 +73,15 @@ func delayingExchanges(v role.View, vhost string, depths map[mq.QueueID]float64)
 	return names
 }
 
+// CheckQueueName returns a caveat if a queue is named that the operator does not see. That is no error, because a
+// deleted queue has a history too.
+func CheckQueueName(v role.View, vhost, queue string) []diagnosis.Phrase {
+	if queue == "" || len(queuesOf(v, Search{VHost: vhost, Queue: queue})) > 0 {
+		return nil
+	}
+	return []diagnosis.Phrase{diagnosis.NewPhrase(textNoQueue, diagnosis.Values{"name": queue})}
+}
+
 func queuesOf(v role.View, query Search) (queues []*meta.Queue) {
 	for h := range v.VHosts() {
 		if query.VHost == "" || query.VHost == h.Name {

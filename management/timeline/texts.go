@@ -11,6 +11,7 @@ import (
 var templates = map[string]string{
 	"node started":             "{name} started.",
 	"node started_after_crash": "{name} started again after a crash, a kill or a power loss.",
+	"node history_damaged":     "{name} could not read a part of its history. Earlier events may be missing.",
 	"node stopped":             "{name} was shut down.",
 	"node unreachable":         "{name} was unreachable from {nodes}.",
 	"outage no_majority":       "{name} could not reach a majority of the cluster, and could not serve its clients.",
@@ -51,7 +52,9 @@ var templates = map[string]string{
 const (
 	textMoreMatches  = "More messages match than are shown."
 	textSilentNodes  = "The records of {names} are missing: no response, or an older version."
-	textUnrecorded   = "No record was kept of {n} {n|message|messages} from {names}."
+	textUnrecorded   = "No record was kept of {n} {n|message|messages} from {names}. The latest of them left at {time} ({reason})."
+	textNoQueue      = "Queue {name} was not found. Unless it has been deleted, check its name."
+	textDamaged      = "Some records are missing, because a file of the history is damaged."
 	textOverwritten  = "Some records of the last week were omitted for lack of space."
 	textCrashed      = "A node has crashed in the last week. The records of its last seconds may be missing."
 	textUnsearchable = "Streams and delayed exchanges are not searched: {names}."

@@ -56,6 +56,7 @@ func (r *Recorder) NoteAudit(a mq.Event) {
 	b.counts[key]++
 	if a.Action == timeline.Command { // every command names a vhost, even one about a node
 		a.VHost = ""
+		a.Detail += " on " + r.cfg.Node
 	}
 	e := timeline.ChangeOf(meta.Audit{
 		TimeMs:  nowMs(),

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"warren/management/diagnosis"
 	"warren/management/timeline"
 	"warren/storage/vfs"
 )
@@ -24,13 +25,19 @@ type eventFile struct {
 	saved       uint64 // the eventSet.sequence that the file has
 }
 
-func (f *eventFile) read(visit func(*timeline.Event)) error {
-	_, err := readFrames(f.files, f.path, func(payload []byte) {
+// loadEvents reads the file, and adds an event if a part of it is unreadable.
+func (r *Recorder) loadEvents() error {
+	f := &r.eventFile
+	valid, err := readFrames(f.files, f.path, func(payload []byte) {
 		e := new(timeline.Event)
 		if json.Unmarshal(payload, e) == nil {
-			visit(e)
+			r.events.merge(e)
 		}
 	})
+	size, sizeErr := fileSize(f.files, f.path)
+	if sizeErr == nil && valid < size {
+		r.events.add(nodeEvent(timeline.Node, timeline.Damaged, r.cfg.Node, diagnosis.Warning))
+	}
 	return err
 }
 

@@ -130,6 +130,7 @@ func (s *eventSet) addToSeries(e timeline.Event) {
 	}
 	s.revise(old, func(x *timeline.Event) {
 		x.EndMs = max(x.EndMs, e.EndMs)
+		x.Escalate(&e.Facts)
 		x.Count += e.Count
 		x.Unrecorded += e.Unrecorded
 	})

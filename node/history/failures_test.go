@@ -1,8 +1,11 @@
 package history
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -99,4 +102,29 @@ func TestFloodDoesNotDisplaceOngoingEvent(t *testing.T) {
 			t.Error("the event is gone, so peers would never learn of its end")
 		}
 	})
+}
+
+func TestDamagedFrameIsSkippedAndReported(t *testing.T) {
+	dir := t.TempDir()
+	r := openRecorder(dir, 1<<30)
+	r.expire("first", "first", 1)
+	r.expire("later", "later", 1)
+	for path := range fileSizes(t, dir) {
+		b, err := os.ReadFile(path)
+		if err == nil {
+			err = os.WriteFile(path, bytes.ReplaceAll(b, []byte("first"), []byte("wrong")), 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	r = openRecorder(dir, 1<<30)
+	isDamage := func(e *timeline.Event) bool { return e.Reason == timeline.Damaged }
+	found := r.find("later")
+	if len(found.Records) != 1 || !slices.ContainsFunc(found.Gaps, isDamage) {
+		t.Errorf("the search returned %+v", found)
+	}
+	if !r.hasEvent("later") || !slices.ContainsFunc(r.Events(0), isDamage) {
+		t.Error("the timeline lacks the later event or the damage")
+	}
 }

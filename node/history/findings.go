@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"warren/cluster/await"
@@ -30,6 +31,12 @@ const (
 var recordedDirectly = []diagnosis.Kind{
 	diagnosis.MajorityLost, diagnosis.NodeDown, diagnosis.MemoryAlarm, diagnosis.DiskAlarm, diagnosis.NoLeader, diagnosis.QueueUnavailable,
 	diagnosis.Unroutable, diagnosis.QueueFull, diagnosis.MessagesLost, diagnosis.Incomplete,
+}
+
+// repeatsAlarm reports whether a finding repeats the event of an alarm, which it outlasts.
+func repeatsAlarm(f *diagnosis.Finding) bool {
+	reason, _ := f.Values["reason"].(string)
+	return (f.Kind == diagnosis.NodeUnfit || f.Kind == diagnosis.NodeNotServing) && strings.Contains(reason, "alarm")
 }
 
 // NoteActivity reports that findings may have changed. It does not block.
@@ -103,7 +110,7 @@ func (r *Recorder) recordFindings(report *diagnosis.Report) {
 		for i := range report.Findings {
 			f := &report.Findings[i]
 			isPartial = isPartial || f.Kind == diagnosis.Incomplete || f.Kind == diagnosis.MajorityLost || f.Kind == diagnosis.NoLeader
-			if slices.Contains(recordedDirectly, f.Kind) {
+			if slices.Contains(recordedDirectly, f.Kind) || repeatsAlarm(f) {
 				continue
 			}
 			summary := f.Summary()

@@ -17,7 +17,8 @@ import (
 //
 //	u32 length | u32 CRC-32 (IEEE) of the payload | payload
 //
-// It ends before the first frame that is empty, incomplete or damaged. The version of the format is the suffix of the
+// A frame with a wrong checksum is skipped. The file ends before a frame that is empty, too long or incomplete.
+// The version of the format is the suffix of the
 // file's name, so a build neither reads nor changes the files of a later format.
 const (
 	fileSuffix       = ".v1"
@@ -60,8 +61,11 @@ func readFrames(files vfs.FS, path string, visit func(payload []byte)) (size int
 		}
 		payload = slices.Grow(payload[:0], int(length))[:length]
 		_, err = io.ReadFull(in, payload)
-		if err != nil || crc32.ChecksumIEEE(payload) != binary.BigEndian.Uint32(header[4:]) {
+		if err != nil {
 			break
+		}
+		if crc32.ChecksumIEEE(payload) != binary.BigEndian.Uint32(header[4:]) {
+			continue
 		}
 		visit(payload)
 		size += frameHeaderBytes + int64(length)

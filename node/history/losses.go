@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"strings"
 
 	"warren/broker/route/loss"
@@ -24,7 +25,7 @@ func (r *Recorder) collectLosses() int {
 	events, rings := make([]timeline.Event, len(batches)), make([]*recordRing, len(batches))
 	frames := map[*recordRing][]byte{}
 	for i, b := range batches {
-		events[i] = eventOfLoss(r.cfg.View(), b)
+		events[i] = r.eventOfLoss(b)
 		if b.Recorded > 0 {
 			rings[i] = r.ringFor(&events[i])
 			frames[rings[i]] = appendRecordFrame(frames[rings[i]], &events[i], b.Records)
@@ -66,7 +67,8 @@ func (r *Recorder) ringFor(e *timeline.Event) *recordRing {
 	return &r.rare
 }
 
-func eventOfLoss(v *meta.View, b *loss.Batch) timeline.Event {
+func (r *Recorder) eventOfLoss(b *loss.Batch) timeline.Event {
+	v := r.cfg.View()
 	e := timeline.Event{VHostVersion: b.VHostVersion, Temporary: b.Temporary}
 	e.Subject = timeline.Subject{Kind: kindOfLoss[b.Kind], Reason: b.Reason, VHost: b.VHost, ObjectType: "queue", Object: b.Name}
 	e.BeginMs, e.EndMs, e.Count = b.FirstMs, b.LastMs, b.Count
@@ -76,7 +78,9 @@ func eventOfLoss(v *meta.View, b *loss.Batch) timeline.Event {
 	if b.Kind == loss.Messages {
 		e.Unrecorded, e.Detail = b.Count, describeCause(v, b)
 	}
-	if !isRoutine(v, b) {
+	areLateReplies := b.Reason == loss.Unroutable && b.Count <= r.cfg.LateReplies(b.VHost, b.Name)
+	e.Level = diagnosis.Notice
+	if !isRoutine(v, b) && !areLateReplies {
 		e.Level = diagnosis.Warning
 	}
 	return e
@@ -85,7 +89,7 @@ func eventOfLoss(v *meta.View, b *loss.Batch) timeline.Event {
 // isRoutine reports whether healthy applications have such losses.
 func isRoutine(v *meta.View, b *loss.Batch) bool {
 	switch b.Reason {
-	case loss.LastLeft, loss.Unused, mq.DeadLettered.String(), mq.Purged.String():
+	case loss.LastLeft, loss.Unused, mq.DeadLettered.String():
 		return true
 	case loss.Unroutable: // a broadcast need not have subscribers
 		x := v.Exchange(b.VHost, b.Name)
@@ -121,8 +125,22 @@ func describeCause(v *meta.View, b *loss.Batch) string {
 	for _, key := range keys {
 		value, isSet := q.EffectiveArgs().Get(key)
 		if isSet {
-			settings = append(settings, fmt.Sprintf("%s: %v", key, value))
+			settings = append(settings, fmt.Sprintf("%s: %v%s", key, value, describeOrigin(q, key, value)))
 		}
 	}
 	return strings.Join(settings, ", ")
+}
+
+// describeOrigin names the policy that gives an argument its value, or returns "".
+func describeOrigin(q *meta.Queue, key string, value any) string {
+	for _, p := range []*meta.Policy{q.OperatorPolicy(), q.Policy()} {
+		if p == nil {
+			continue
+		}
+		defined, _ := p.Definition.Get(strings.TrimPrefix(key, "x-"))
+		if reflect.DeepEqual(defined, value) {
+			return " from policy " + p.Name
+		}
+	}
+	return ""
 }

@@ -52,7 +52,9 @@ type Config struct {
 	Disk func() (free, limit, size uint64)
 	// Examine diagnoses the whole cluster.
 	Examine func(context.Context) (diagnosis.Report, error)
-	Log     *slog.Logger
+	// LateReplies is session.ExchangeCounters.ExchangeLateReplies.
+	LateReplies func(vhost, exchange string) uint64
+	Log         *slog.Logger
 }
 
 // Recorder is the history of one node. It is safe for concurrent use.
@@ -99,7 +101,7 @@ func Open(cfg Config) *Recorder {
 		cursors:     map[string]*shareCursor{},
 	}
 	r.Losses = loss.NewBuffer(cfg.View, nowMs, func() { await.Wake(r.flushWanted) })
-	r.warn("reading the timeline", r.eventFile.read(r.events.merge))
+	r.warn("reading the timeline", r.loadEvents())
 	r.warn("reading the records of dropped messages", r.rare.open())
 	r.warn("reading the records of dropped messages", r.flood.open())
 	r.events.abandonOngoing(0)

@@ -98,12 +98,14 @@ func (r *Recorder) searchOwnRecords(ctx context.Context, q timeline.RecordQuery)
 		return result, ctx.Err()
 	}
 	var paths []string
+	sizes := map[string]int64{}
 	r.withDisk(ctx, func() {
 		r.collectLosses()
 		r.trimRecords()
 		for _, ring := range []*recordRing{&r.flood, &r.rare} {
 			for _, part := range ring.parts {
 				paths = append(paths, ring.path(part))
+				sizes[ring.path(part)] = part.size
 			}
 		}
 	})
@@ -111,16 +113,21 @@ func (r *Recorder) searchOwnRecords(ctx context.Context, q timeline.RecordQuery)
 		if ctx.Err() != nil {
 			break
 		}
-		_, readErr := readFrames(r.cfg.Files, path, func(payload []byte) {
+		valid, readErr := readFrames(r.cfg.Files, path, func(payload []byte) {
 			result.Records = append(result.Records, matchRecords(payload, &q)...)
 			if len(result.Records) > 2*timeline.MatchesMax {
 				keepLatest(&result)
 			}
 		})
 		err = cmp.Or(err, readErr)
+		_, sizeErr := fileSize(r.cfg.Files, path) // the ring may have deleted the file meanwhile
+		if sizeErr == nil && valid < sizes[path] {
+			subject := timeline.Subject{Kind: timeline.Omitted, Reason: timeline.Damaged}
+			result.Gaps = append(result.Gaps, &timeline.Event{Facts: timeline.Facts{Subject: subject}})
+		}
 	}
 	keepLatest(&result)
-	result.Gaps = r.ownGaps(&q)
+	result.Gaps = append(result.Gaps, r.ownGaps(&q)...)
 	return result, cmp.Or(err, ctx.Err())
 }
 

@@ -31,7 +31,7 @@ func TestPolicyPreviewCountsRemovals(t *testing.T) {
 			{queue: "operator", definition: `{"max-length":4}`, operator: true, want: "6 deleted at once", left: 4},
 			{queue: "refusing", definition: `{"max-length":3,"overflow":"reject-publish"}`, want: "none", left: 10},
 			{queue: "letters", definition: `{"max-length":3,"dead-letter-exchange":"","dead-letter-routing-key":"dead"}`, want: "7 dead-lettered", left: 3},
-			{queue: "misspelt", definition: `{"max-length":3,"dead-letter-exchange":"missing"}`, want: "7 deleted at once", left: 3},
+			{queue: "misspelt", definition: `{"max-length":3,"dead-letter-exchange":"missing"}`, want: "7 deleted at once, because the dead-letter exchange does not exist", left: 3},
 			{queue: "unbound", definition: `{"max-length":3,"dead-letter-exchange":"amq.direct"}`, want: "7 deleted at once", left: 3},
 			{queue: "ttl", definition: `{"message-ttl":1}`, want: "none", left: 10},
 			{queue: "expires", definition: `{"expires":600000}`, want: "10 deleted with their queue", left: 10},

@@ -149,6 +149,8 @@ export default {
 	'Publisher confirms wait for these writes. Check the disk for other workloads, an IOPS limit and exhausted burst credits.': '发布确认需要等待这些写入。请检查磁盘上是否有其他负载、IOPS 限制，或突发额度是否已耗尽。',
 	'Exchange {exchange} could not route {n} {n|message|messages} in the last minute.': '最近一分钟内，交换机 {exchange} 有 {n} 条消息无法路由。',
 	'{n} published {n|message was|messages were} unroutable in the last minute.': '最近一分钟内，有 {n} 条已发布的消息无法路由。',
+	'The default exchange routes by the name of the queue, and no such queue existed. Declare it, or correct the routing key. This command shows the key:': '默认交换机按队列名称路由，但该队列不存在。请声明队列，或更正路由键。此命令显示该路由键：',
+	'If that is not intended, add consumers, or give the queue a dead-letter exchange. Messages expire by the expiration that their publisher sets, or by the message-ttl of the queue if it has one. This command counts its removed messages:': '如果这不是预期行为，请增加消费者，或为队列设置死信交换机。消息按发布者设置的 expiration 或队列的 message-ttl（如有）过期。此命令统计其已移除的消息：',
 	'No binding matched. Compare the routing keys with the bindings, or set an alternate exchange.': '没有匹配的绑定。请对照路由键与绑定，或设置备用交换机。',
 	'Some queues or links could not be examined, so findings may be missing.': '部分队列或链路未能检查，诊断结果可能缺失。',
 	'Try again. If this persists, check the load of the nodes.': '请重试。如果问题持续，请检查节点的负载。',
