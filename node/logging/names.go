@@ -25,7 +25,8 @@ type Names struct{ directory atomic.Pointer[Directory] }
 // SetDirectory sets the source of the names.
 func (n *Names) SetDirectory(d Directory) { n.directory.Store(&d) }
 
-// Wrap returns a logger that passes its records to log, with names. It leaves the attributes of Logger.With unchanged.
+// Wrap returns a logger that passes its records to log, with names. It leaves the attributes of Logger.With unchanged,
+// and also debug records, whose readers must tell a node from its successor of the same name.
 func (n *Names) Wrap(log *slog.Logger) *slog.Logger { return slog.New(namingHandler{log.Handler(), n}) }
 
 var (
@@ -44,7 +45,7 @@ type namingHandler struct {
 // Handle implements slog.Handler.
 func (h namingHandler) Handle(ctx context.Context, record slog.Record) error {
 	d := h.names.directory.Load()
-	if d == nil {
+	if d == nil || record.Level < slog.LevelInfo {
 		return h.Handler.Handle(ctx, record)
 	}
 	named := slog.NewRecord(record.Time, record.Level, record.Message, record.PC)

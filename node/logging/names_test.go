@@ -33,3 +33,13 @@ func TestIDsBecomeNames(t *testing.T) {
 		}
 	}
 }
+
+func TestDebugRecordsKeepIDs(t *testing.T) {
+	var names Names
+	var out strings.Builder
+	names.SetDirectory(fixedDirectory{})
+	names.Wrap(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))).Debug("m", "peer", knownID)
+	if !strings.Contains(out.String(), knownID) {
+		t.Errorf("got %s", &out)
+	}
+}
