@@ -18,18 +18,32 @@ type member struct {
 	stream     mq.Stream
 	ctx        context.Context // ends when the member is removed from its connection
 	cancel     context.CancelFunc
-	failed     chan struct{} // signalled when the member cannot continue
 }
 
-// openMember opens a stream for a new member. The caller must pass the member to watchMember, or close it.
+// openMember opens a stream for a new member. The caller must add the member to its connection, or close it.
 func (c *connection) openMember(ctx context.Context, id uint8, name string, access mq.StreamAccess) (member, error) {
+	err := c.admitMember(ctx, access)
+	if err != nil {
+		return member{}, err
+	}
 	stream, err := c.session.OpenStream(ctx, name, access)
 	if err != nil {
 		return member{}, err
 	}
-	m := member{id: id, streamName: name, access: access, stream: stream, failed: newSignal()}
+	m := member{id: id, streamName: name, access: access, stream: stream}
 	m.ctx, m.cancel = context.WithCancel(c.conn.Context())
 	return m, nil
+}
+
+// admitMember returns an error if the node has no memory for a new member.
+func (c *connection) admitMember(ctx context.Context, access mq.StreamAccess) error {
+	if access == mq.StreamRead {
+		return c.conn.AdmitConsumers(ctx, 1)
+	}
+	if !c.conn.Config.Budget.Backstop().Admit(ctx) {
+		return mq.NoMemoryFor("publisher")
+	}
+	return nil
 }
 
 // firstRefusal chooses between the error of openMember and that of the request's fields, which may be nil.
@@ -46,20 +60,31 @@ func (m *member) close() {
 	m.stream.Close()
 }
 
-// watchMember blocks until a member has ended. It ends the member if the member fails or its stream is deleted.
+// endNotifier is an mq.Stream that needs no goroutine to wait for its Done channel. A connection can have 512 members.
+type endNotifier interface {
+	// AfterDone calls f on its own goroutine once Done is closed.
+	AfterDone(f func())
+}
+
+// watchMember makes a member end when its stream is deleted.
 func (c *connection) watchMember(m *member) {
-	defer c.conn.Recover("member")
-	select {
-	case <-m.ctx.Done():
-	case <-m.stream.Done():
-		c.leaveStreamOf(m)
-	case <-m.failed:
-		c.leaveStreamOf(m)
+	notifier, notifies := m.stream.(endNotifier)
+	if notifies {
+		notifier.AfterDone(func() { c.leaveStreamOf(m) })
+		return
 	}
+	c.tasks.Go(func() {
+		select {
+		case <-m.ctx.Done():
+		case <-m.stream.Done():
+			c.leaveStreamOf(m)
+		}
+	})
 }
 
 // leaveStreamOf calls leaveStream for a member's stream, unless the member has ended.
 func (c *connection) leaveStreamOf(m *member) {
+	defer c.conn.Recover("member")
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if m.ctx.Err() == nil {
@@ -95,6 +120,7 @@ func (c *connection) endMembersLocked(match func(*member) bool) (found bool) {
 	for id, p := range c.publishers {
 		if match(&p.member) {
 			p.end()
+			c.tasks.Go(p.close)
 			delete(c.publishers, id)
 			found = true
 		}

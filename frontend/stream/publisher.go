@@ -21,6 +21,7 @@ type publisher struct {
 	member
 	connection   *connection
 	reference    string
+	failure      sync.Once
 	pendingEmpty chan struct{} // signalled when pendingConfirms becomes empty
 
 	mu                                         sync.Mutex
@@ -64,10 +65,7 @@ func (c *connection) declarePublisher(ctx context.Context, m *wire.DeclarePublis
 	defer c.mu.Unlock()
 	c.publishers[p.id] = p
 	c.out.send(wire.ResponseTo(m, wire.OK))
-	c.tasks.Go(func() {
-		defer p.close()
-		c.watchMember(&p.member)
-	})
+	c.watchMember(&p.member)
 	return errResponded
 }
 
@@ -131,8 +129,9 @@ func (p *publisher) expectConfirm(ids []uint64) (tag uint64, ok bool) {
 
 // Confirm implements mq.Confirmer.
 func (p *publisher) Confirm(tag uint64, o mq.Outcome) {
-	if p.finishAppend(tag, o == mq.Confirmed); o != mq.Confirmed {
-		signal(p.failed)
+	p.finishAppend(tag, o == mq.Confirmed)
+	if o != mq.Confirmed {
+		p.failure.Do(func() { go p.connection.leaveStreamOf(&p.member) }) // a Confirmer must not block
 	}
 }
 

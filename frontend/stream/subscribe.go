@@ -84,7 +84,7 @@ func (c *connection) subscribe(ctx context.Context, m *wire.Subscribe) error {
 	defer c.mu.Unlock()
 	c.subscriptions[s.id], c.revokedSubscriptions[s.id] = s, false
 	c.out.send(wire.ResponseTo(m, wire.OK))
-	c.tasks.Go(func() { c.watchMember(&s.member) })
+	c.watchMember(&s.member)
 	c.tasks.Go(func() { s.run(run) })
 	return errResponded
 }

@@ -24,7 +24,7 @@ func (c *connection) createSuperStream(ctx context.Context, m *wire.CreateSuperS
 }
 
 // deleteSuperStream deletes a super stream. The publishers and subscriptions of its partitions are ended by
-// their watchMember goroutines.
+// watchMember.
 func (c *connection) deleteSuperStream(ctx context.Context, m *wire.DeleteSuperStream) error {
 	_, err := c.session.Change(ctx, mq.SuperStreamDelete{Name: m.Name})
 	return err

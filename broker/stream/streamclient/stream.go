@@ -45,6 +45,9 @@ var errClosed = errors.New("the stream's handle is closed")
 // Done implements mq.Stream.
 func (s *Stream) Done() <-chan struct{} { return s.ctx.Done() }
 
+// AfterDone calls f on its own goroutine once Done is closed.
+func (s *Stream) AfterDone(f func()) { context.AfterFunc(s.ctx, f) }
+
 // Close implements mq.Stream. Cursors stay open.
 func (s *Stream) Close() {
 	s.closeOnce.Do(func() {

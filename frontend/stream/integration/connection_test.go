@@ -18,6 +18,7 @@ import (
 	"warren/frontend/frontendtest"
 	"warren/frontend/stream"
 	"warren/frontend/stream/wire"
+	"warren/internal/budget"
 	"warren/internal/simtime"
 	"warren/mq"
 )
@@ -154,6 +155,19 @@ func TestAlarmBlocksNewPublishers(t *testing.T) {
 		checkEqual(t, "clients", f.server.StreamClients(), []frontend.StreamClient{{
 			Connection: "pipe -> pipe", Conn: 1, User: "guest", VHost: "/", Stream: "s", Publisher: true, Reference: "p", Published: 2, Confirmed: 2,
 		}})
+	})
+}
+
+func TestMembersAreRefusedWhileMemoryIsExhausted(t *testing.T) {
+	withFakeServer(t, stream.Config{}, func(f *fakeServer) {
+		memory := budget.New(1 << 30)
+		f.server = frontend.New(f, frontend.Config{Budget: memory}, slog.New(slog.DiscardHandler))
+		c := f.connect()
+		memory.Backstop().SetExhausted(true)
+		c.call(wire.PreconditionFailed, &wire.DeclarePublisher{Stream: "s"})
+		c.call(wire.PreconditionFailed, &wire.Subscribe{Stream: "s"})
+		memory.Backstop().SetExhausted(false)
+		c.call(wire.OK, &wire.DeclarePublisher{Stream: "s"})
 	})
 }
 
