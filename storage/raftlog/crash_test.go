@@ -557,13 +557,7 @@ func TestRewriteSkipsDeletedEntry(t *testing.T) {
 	rewrite := liveEntry{log: *testEntry(2, 1, 100)}
 	rewrite.oldRef, _ = g.findRef(2)
 	syncStarted, releaseSync := make(chan struct{}), make(chan struct{})
-	var once sync.Once
-	fs.Inject(func(op vfs.Op, _ string) error {
-		if op == vfs.OpSync {
-			once.Do(func() { close(syncStarted); <-releaseSync })
-		}
-		return nil
-	})
+	onNextSync(fs, w, func() error { close(syncStarted); <-releaseSync; return nil })
 	var wg sync.WaitGroup
 	wg.Go(func() { appendEntries(t, g, 5, 5, 1, 10) })
 	<-syncStarted

@@ -171,13 +171,7 @@ func TestGroupsShareSyncs(t *testing.T) {
 	w := openWAL(t, fs, walOptions(t))
 	defer w.Close()
 	syncStarted, releaseSync := make(chan struct{}), make(chan struct{})
-	var once sync.Once
-	fs.Inject(func(op vfs.Op, _ string) error {
-		if op == vfs.OpSync {
-			once.Do(func() { close(syncStarted); <-releaseSync })
-		}
-		return nil
-	})
+	onNextSync(fs, w, func() error { close(syncStarted); <-releaseSync; return nil })
 	var wg sync.WaitGroup
 	wg.Go(func() { appendEntries(t, mustGroup(t, w, 1), 1, 1, 1, 10) })
 	<-syncStarted

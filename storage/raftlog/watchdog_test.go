@@ -33,11 +33,12 @@ func (n *syncBuffer) String() string {
 	return n.text.String()
 }
 
-// onNextSync calls f during the next sync.
-func onNextSync(fs *vfs.Mem, f func() error) {
+// onNextSync calls f during the next sync of the active file. The recycler syncs the next file at any time.
+func onNextSync(fs *vfs.Mem, w *WAL, f func() error) {
 	var done atomic.Bool
-	fs.Inject(func(op vfs.Op, _ string) error {
-		if op == vfs.OpSync && !done.Swap(true) {
+	active := w.file.path
+	fs.Inject(func(op vfs.Op, path string) error {
+		if op == vfs.OpSync && strings.HasPrefix(path, active) && !done.Swap(true) {
 			return f()
 		}
 		return nil
@@ -82,7 +83,7 @@ func TestSlowSyncLoggedAndCounted(t *testing.T) {
 		o.SlowAfter, o.HungAfter = time.Second, 5*time.Second
 		w := openIdleWAL(t, fs, o)
 		defer w.Close()
-		onNextSync(fs, func() error {
+		onNextSync(fs, w, func() error {
 			time.Sleep(2 * o.SlowAfter)
 			return nil
 		})
@@ -102,7 +103,7 @@ func TestHungSyncIsFatal(t *testing.T) {
 		w := openIdleWAL(t, fs, o)
 		defer w.Close()
 		var fatalErr error
-		onNextSync(fs, func() error { fatalErr = <-fatal; return nil })
+		onNextSync(fs, w, func() error { fatalErr = <-fatal; return nil })
 		appendEntries(t, mustGroup(t, w, 1), 1, 1, 1, 10)
 		if !errors.Is(fatalErr, ErrHung) {
 			t.Errorf("Fatal was called with %v, want ErrHung", fatalErr)
@@ -125,7 +126,7 @@ func TestFailedSyncIsFatal(t *testing.T) {
 	w := openIdleWAL(t, fs, o)
 	g := mustGroup(t, w, 1)
 	appendEntries(t, g, 1, 1, 1, 10)
-	onNextSync(fs, func() error { return broken })
+	onNextSync(fs, w, func() error { return broken })
 	err := g.StoreLog(testEntry(2, 1, 10))
 	returned = true
 	if !errors.Is(err, broken) || len(fatal) != 1 || !errors.Is(fatal[0], broken) {
