@@ -2,6 +2,8 @@ package frontend_test
 
 import (
 	"os"
+	"os/exec"
+	"slices"
 	"syscall"
 	"testing"
 
@@ -9,6 +11,15 @@ import (
 )
 
 func TestClientsCannotTakeReservedDescriptors(t *testing.T) {
+	// The test predicts the numbers of new descriptors, which those left by other tests would disturb.
+	alone := "-test.run=^" + t.Name() + "$"
+	if !slices.Contains(os.Args, alone) {
+		out, err := exec.Command(os.Args[0], alone).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return
+	}
 	s, _ := serve(t, frontend.Config{})
 	var limit syscall.Rlimit
 	setLimit := func(n uint64) {
