@@ -92,7 +92,8 @@ func (l *leadership) reconcile(ctx context.Context) {
 		}
 		if err == nil {
 			// Followers that have just started have no commit index, and would otherwise get it only after
-			// CommitTimeout.
+			// CommitTimeout. A spare one needs the entry first.
+			r.transport.SkipDelay()
 			r.transport.AnnounceCommit(transport.CommitNotice{Term: term, Index: index, EntryTerm: term})
 			l.lead(term)
 			continue
