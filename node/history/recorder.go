@@ -135,9 +135,9 @@ func (r *Recorder) Run(ctx context.Context) {
 	r.running.Store(false)
 	wg.Wait()
 	r.noteStop()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastShareTimeout)
+	lastCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastShareTimeout)
 	defer cancel()
-	r.shareWithAll(ctx)
+	r.shareWithAll(lastCtx)
 }
 
 // Close saves what has been observed until the end of the node's shutdown.
