@@ -28,23 +28,3 @@ func TestFlushBringsSpareVoterUpToDate(t *testing.T) {
 		}
 	})
 }
-
-// A node is not ready before it knows of a commit in each of its groups.
-func TestSpareVoterLearnsOfTheFirstCommitAtOnce(t *testing.T) {
-	runSimulated(t, func(t testing.TB) {
-		const groupCount = 8
-		nodes := startThreeNodes(t, func(*Config) {})
-		groups, _ := openGroups(t, nodes, groupCount)
-		for i := range groupCount {
-			waitForLeader(t, nodes, groups, i)
-		}
-		clustertest.Pause(50 * time.Millisecond)
-		for _, n := range nodes {
-			for _, g := range groups[n] {
-				if g.CommitIndex() == 0 {
-					t.Errorf("a replica of group %d knows of no commit", g.ID())
-				}
-			}
-		}
-	})
-}

@@ -25,10 +25,6 @@ func (f *fixture) passing(path string, nodes ...int) []int {
 	})
 }
 
-func (f *fixture) awaitStarted() {
-	f.Await("the end of the start", func() bool { return len(f.passing("/readyz", 1, 2, 3)) == 3 })
-}
-
 func (f *fixture) requireReadyThroughout(duration time.Duration, nodes ...int) {
 	f.t.Helper()
 	for start := time.Now(); time.Since(start) < duration; <-time.After(50 * time.Millisecond) {
@@ -69,7 +65,6 @@ func TestElectionLeavesSurvivorsReady(t *testing.T) {
 	for _, kind := range []fault.Kind{fault.Kill, fault.Freeze, fault.Isolate, fault.Restart} {
 		t.Run(string(kind), func(t *testing.T) {
 			simulate(t, 3, func(f *fixture) {
-				f.awaitStarted()
 				lost := f.metadataLeaderNumber()
 				go f.Inject(fault.Fault{Kind: kind, Node: lost - 1, Lasts: 12 * time.Second})
 				f.requireReadyThroughout(25*time.Second, nodesExcept(lost)...)
@@ -80,7 +75,6 @@ func TestElectionLeavesSurvivorsReady(t *testing.T) {
 
 func TestBlockingNodeIsUnreadyWhileAnotherIsHealthier(t *testing.T) {
 	simulate(t, 3, func(f *fixture) {
-		f.awaitStarted()
 		f.setDiskFreeLimit(3, moreThanAnyDisk)
 		f.requireReadyThroughout(reactionTime, 1, 2)
 		f.requireOnlyReady(1, 2)
