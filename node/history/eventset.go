@@ -136,12 +136,17 @@ func (s *eventSet) addToSeries(e timeline.Event) {
 	})
 }
 
-// begin stores e as ongoing, unless its subject is.
+// begin stores e as ongoing, unless its subject is. An incident replaces the level and the text of an ongoing notice.
 func (s *eventSet) begin(e timeline.Event) {
 	old := s.latest(e.Subject)
 	if old == nil || old.State != timeline.Ongoing {
 		e.State, e.EndMs = timeline.Ongoing, nowMs()
 		s.add(e)
+	} else if old.Level == diagnosis.Notice && e.Level != diagnosis.Notice {
+		s.revise(old, func(x *timeline.Event) {
+			x.Escalate(&e.Facts)
+			x.Phrase, x.Private = e.Phrase, e.Private
+		})
 	}
 }
 
