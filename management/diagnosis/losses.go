@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/role"
 	"warren/mq"
@@ -59,6 +60,13 @@ func (s *State) lossFindings() (findings []Finding) {
 		}
 	}
 	return findings
+}
+
+// KeepsLatestValue reports whether an application has declared a queue so that each message replaces the previous one.
+func KeepsLatestValue(q *meta.Queue) bool {
+	declared, _ := q.Args.Int("x-max-length")
+	effective, _ := q.EffectiveArgs().Int("x-max-length")
+	return declared == 1 && effective == 1
 }
 
 func warningIf(isFault bool) Level {

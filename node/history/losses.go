@@ -94,6 +94,9 @@ func isRoutine(v *meta.View, b *loss.Batch) bool {
 	case loss.Unroutable: // a broadcast need not have subscribers
 		x := v.Exchange(b.VHost, b.Name)
 		return x != nil && (x.Type == "topic" || x.Type == "fanout")
+	case mq.OverLength.String():
+		q := v.Queue(b.VHost, b.Name)
+		return b.Temporary || q != nil && diagnosis.KeepsLatestValue(q)
 	}
 	return b.Temporary
 }

@@ -8,6 +8,7 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/sortby"
 	"warren/management/api"
+	"warren/management/diagnosis"
 	"warren/mq"
 )
 
@@ -22,7 +23,10 @@ var (
 // losses returns the largest recent losses of the queues that this node leads.
 func (r *Reporter) losses(v *meta.View) (all []api.Loss) {
 	for _, why := range reportedLosses {
-		losses := slices.DeleteFunc(r.Broker.Losses(why), func(x shard.Loss) bool { return !isReported(v.QueueByID(x.Queue), x) })
+		losses := slices.DeleteFunc(r.Broker.Losses(why), func(x shard.Loss) bool {
+			q := v.QueueByID(x.Queue)
+			return !isReported(q, x) || why == mq.OverLength && r.deliversLatestValue(q)
+		})
 		sortby.Func(losses, func(a, b shard.Loss) int {
 			return cmp.Or(cmp.Compare(countLostJobs(b), countLostJobs(a)), cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Queue, b.Queue))
 		})
@@ -62,6 +66,11 @@ func isReported(q *meta.Queue, x shard.Loss) bool {
 		return limitArguments[x.Reason] == nil
 	}
 	return true
+}
+
+// deliversLatestValue reports whether a queue has consumers that want only its latest message.
+func (r *Reporter) deliversLatestValue(q *meta.Queue) bool {
+	return diagnosis.KeepsLatestValue(q) && r.Broker.QueueStats([]mq.QueueID{q.ID})[q.ID].Consumers > 0
 }
 
 func isLimitedByPolicy(q *meta.Queue, why mq.Removal) bool {
