@@ -189,6 +189,37 @@ func TestCrashedLeaderReplacedWhenPreferredIsBehind(t *testing.T) {
 	})
 }
 
+// Otherwise both voters would campaign at once after a crash, and split the vote.
+func TestVoterThatHasCaughtUpKeepsItsTurn(t *testing.T) {
+	t.Parallel()
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		c := newMemCluster(t, 3, 3, false)
+		c.heartbeat = time.Second
+		c.start()
+		defer c.stop()
+		l := c.leader()
+		first, second := c.others(l)[testGroup%2], c.others(l)[(testGroup+1)%2]
+		rankOfSecond := func() int {
+			r := second.group.raft.Load()
+			return electionRank(r.transport.Promise(), r.voters(), second.id, testGroup, r.CurrentTerm())
+		}
+		c.mustProposeMany(l, "a", 3)
+		c.waitConverged(l)
+		c.net.cutLink(l.id, first.id)
+		c.mustProposeMany(l, "b", 3)
+		clustertest.Pause(c.heartbeat)
+		if rankOfSecond() != 0 {
+			t.Fatal("the second voter would wait for one that is behind")
+		}
+		c.net.isolate(l.id+first.id, false)
+		c.waitConverged(l)
+		clustertest.Pause(c.heartbeat)
+		if rankOfSecond() != 1 {
+			t.Error("the second voter would take the turn of the first")
+		}
+	})
+}
+
 func TestCrashedLeaderReplacedWhenBothSparesComeFirst(t *testing.T) {
 	t.Parallel()
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {

@@ -1,8 +1,8 @@
 package transport
 
 import (
-	"slices"
 	"sync"
+	"time"
 )
 
 // laggingCandidates holds the nodes that requested a pre-vote in the given term with a shorter log than this
@@ -10,9 +10,9 @@ import (
 // unlikely to get its vote. The set affects which node campaigns first, and whether a non-voter must
 // campaign, but never the result of a vote.
 type laggingCandidates struct {
-	mu   sync.Mutex
-	term uint64
-	ids  []string
+	mu          sync.Mutex
+	term        uint64
+	requestedAt map[string]time.Duration // by node: its last request, relative to VotePromise.start
 }
 
 // recordIfBehind adds a candidate to the set if its log is shorter than this node's.
@@ -21,29 +21,29 @@ func (p *VotePromise) recordIfBehind(id string, lastIndex uint64) {
 	if r == nil || r.LastIndex() <= lastIndex {
 		return
 	}
-	if p.laggingCandidates.add(r.CurrentTerm(), id) && p.OnBehind != nil {
+	term := r.CurrentTerm()
+	wasBehind := p.IsBehind(id, term)
+	p.laggingCandidates.add(term, id, time.Since(p.start))
+	if !wasBehind && p.OnBehind != nil {
 		p.OnBehind()
 	}
 }
 
-// IsBehind reports whether a node has requested a pre-vote in term with a shorter log.
+// IsBehind reports whether a node has requested a pre-vote in term with a shorter log. A request does not count if the
+// leader has outlasted that election, because the node may have caught up since.
 func (p *VotePromise) IsBehind(id string, term uint64) bool {
 	b := &p.laggingCandidates
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.term == term && slices.Contains(b.ids, id)
+	at, requested := b.requestedAt[id]
+	return requested && b.term == term && time.Duration(p.lastContact.Load()) < at+ElectionMax
 }
 
-// add reports whether id is new.
-func (b *laggingCandidates) add(term uint64, id string) bool {
+func (b *laggingCandidates) add(term uint64, id string, at time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.term != term {
-		b.term, b.ids = term, nil
+	if b.term != term || b.requestedAt == nil {
+		b.term, b.requestedAt = term, map[string]time.Duration{}
 	}
-	if slices.Contains(b.ids, id) {
-		return false
-	}
-	b.ids = append(b.ids, id)
-	return true
+	b.requestedAt[id] = at
 }
