@@ -108,6 +108,8 @@ func responseCode(err error) wire.Code {
 		return wire.AccessRefused
 	case e.Code == mq.InternalError && e.ChannelOnly: // no majority; clients retry after this code
 		return wire.StreamNotAvailable
+	case e.Code == mq.ResourceError && e.ChannelOnly: // no memory
+		return wire.StreamNotAvailable
 	case e.Code == mq.InternalError:
 		return wire.InternalError
 	}
