@@ -54,7 +54,7 @@ const (
 	endIncarnationTimeout  = time.Second            // for ending the incarnation; other nodes also detect the shutdown
 	closeClientsTimeout    = 5 * time.Second        // for connections to end
 	finishPublishesTimeout = 3 * time.Second        // for the results of publishes without confirms
-	flushTimeout           = 500 * time.Millisecond // for flushDeferredWork
+	flushTimeout           = 500 * time.Millisecond // for each step of flushDeferredWork
 	bodyFetchTimeout       = 3 * time.Second        // for other nodes to fetch the large messages of their clients
 	closeTimeout           = 10 * time.Second
 	pollInterval           = 50 * time.Millisecond // for conditions during startup
@@ -412,9 +412,8 @@ func (n *Node) shutdown(stopClients func(), serveDone <-chan struct{}) {
 
 // flushDeferredWork commits this node's acknowledgements, and brings the spare voters of its groups up to date.
 func (n *Node) flushDeferredWork() {
-	ctx := shutdownContext(flushTimeout)
-	n.broker.Outboxes.CommitAll(ctx)
-	n.cluster.FlushSpareVoters(ctx)
+	n.broker.Outboxes.CommitAll(shutdownContext(flushTimeout)) // a group without a leader takes all of this time
+	n.cluster.FlushSpareVoters(shutdownContext(flushTimeout))
 }
 
 // shutdownContext returns a context with timeout d for a shutdown step. It is independent of the node's own
