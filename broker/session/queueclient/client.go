@@ -102,7 +102,14 @@ func (c *Client) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, e
 type statReason struct{ declare, deleting, passive bool }
 
 func (c *Client) stat(ctx context.Context, q *meta.Queue, reason statReason) (peer.QueueStat, error) {
-	if err := c.outboxes.AwaitResults(ctx, c.GroupOf(q)); err != nil {
+	await := c.outboxes.AwaitResults
+	if reason.declare && !reason.passive {
+		// Many programs declare before each publish, and must not wait for the commit of deferred acknowledgements.
+		// The leader's counts already omit those messages.
+		await = c.outboxes.AwaitPublishes
+	}
+	err := await(ctx, c.GroupOf(q))
+	if err != nil {
 		return peer.QueueStat{}, err
 	}
 	return c.askStat(ctx, q, reason)

@@ -41,8 +41,10 @@ func TestAcknowledgementsShareTheNextEntry(t *testing.T) {
 		}
 		f.DeclareQueue("jobs", nil)
 		deliveries := must(f.Channel().Consume("jobs", "", false, false, false, false, nil))
+		publisher := f.Channel()
 		before := countEntries()
 		for range messages {
+			must(publisher.QueueDeclare("jobs", true, false, false, false, nil))
 			f.Publish("", "jobs", "m")
 			check(f.t, (<-deliveries).Ack(false))
 			<-time.After(proposer.DeferWait / 2)
