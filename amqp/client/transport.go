@@ -40,6 +40,9 @@ func newTransport(nc net.Conn, memory Memory) *transport {
 	return t
 }
 
+// AfterEnd calls f in its own goroutine when the connection has ended.
+func (t *transport) AfterEnd(f func()) { context.AfterFunc(t.lifetime.ctx, f) }
+
 // runHandshake calls handshake. It ends the connection if that fails, or if ctx ends first.
 func (t *transport) runHandshake(ctx context.Context, handshake func() error) error {
 	stop := context.AfterFunc(ctx, func() { t.lifetime.end(context.Cause(ctx)) })

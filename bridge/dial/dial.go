@@ -89,7 +89,7 @@ func (d *Dialer) DialAMQP10(ctx context.Context, uris []uri.URI, id Identity) (*
 
 // Connection is a connection of either protocol.
 type Connection interface {
-	Done() <-chan struct{}
+	AfterEnd(func())
 	Close()
 }
 
@@ -102,7 +102,7 @@ func dialAny[C Connection](ctx context.Context, d *Dialer, uris []uri.URI, id Id
 			return err
 		})
 		if err == nil {
-			go closeOnCancel(ctx, c)
+			closeOnCancel(ctx, c)
 			return c, uris[i], nil
 		}
 		err = fmt.Errorf("connecting to %s: %w", uris[i], err)
@@ -111,11 +111,8 @@ func dialAny[C Connection](ctx context.Context, d *Dialer, uris []uri.URI, id Id
 }
 
 func closeOnCancel(ctx context.Context, c Connection) {
-	select {
-	case <-ctx.Done():
-		c.Close()
-	case <-c.Done():
-	}
+	stop := context.AfterFunc(ctx, c.Close)
+	c.AfterEnd(func() { stop() })
 }
 
 // dial connects to u, and passes the socket to handshake.

@@ -64,10 +64,7 @@ func dialWithin[C dial.Connection](ctx context.Context, h *host, open DialFunc[C
 		cancel()
 		return conn, usedURI, err
 	}
-	go func() {
-		<-conn.Done()
-		cancel()
-	}()
+	conn.AfterEnd(cancel)
 	return conn, usedURI, nil
 }
 
