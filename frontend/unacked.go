@@ -54,7 +54,7 @@ const (
 // Add appends a delivery. Its tag must be higher than all earlier ones. If countsForPrefetch is set, the
 // delivery counts toward a shared prefetch limit; see PrefetchCount.
 func (u *UnackedSet[V]) Add(tag uint64, h mq.Held, countsForPrefetch bool, value V) {
-	if u.head > 64 && u.head > len(u.entries)/2 {
+	if len(u.entries) == cap(u.entries) && u.head > len(u.entries)/8 { // reuse the settled entries instead of growing
 		u.entries = append(u.entries[:0], u.entries[u.head:]...)
 		u.head = 0
 	}

@@ -17,6 +17,10 @@ import (
 // blocks, and the connection holds only this much memory.
 const probeBytes = 1 << 10
 
+// flushBytes is the size of the later writes. Each slow reader holds that much, so with whole blocks a hundred of them
+// would keep a small node's account under pressure.
+const flushBytes = 8 << 10
+
 // Conn is a connection whose writes can be diverted to the spool. Once that has happened, Write stores all
 // bytes until the next Flush. The writer must call Flush before it waits for more output, and before Close.
 type Conn struct {
@@ -115,10 +119,10 @@ func (c *Conn) flushLocked() error {
 	if err := c.flushPiece(make([]byte, probeBytes)); err != nil {
 		return err
 	}
-	buf := c.spool.buffers.Get(blockBytes)[:blockBytes]
+	buf := c.spool.buffers.Get(flushBytes)[:flushBytes]
 	defer c.spool.buffers.Put(buf)
-	c.Memory.Add(blockBytes)
-	defer c.Memory.Release(blockBytes)
+	c.Memory.Add(flushBytes)
+	defer c.Memory.Release(flushBytes)
 	for !c.backlog.isEmpty() && !c.diverted {
 		if err := c.flushPiece(buf); err != nil {
 			return err
