@@ -11,6 +11,9 @@ import (
 const (
 	// The limit leaves space for garbage: a sixteenth of the live heap, and at least garbageBytesMin.
 	garbageDivisor, garbageBytesMin = 16, 4 << 20
+	// With so little, the collector can take half of the CPU time. It gets a quarter of the live heap as long as the limit
+	// exceeds the target by at most excessPercent, which is still below the memory alarm.
+	ampleGarbageDivisor, excessPercent = 4, 11
 	// runtimeReservePercent is the part of the limit that the Go runtime keeps as a safety margin.
 	runtimeReservePercent = 3
 	// limitStepBytes is the granularity of a raised limit, because each change stops the world.
@@ -51,7 +54,7 @@ func (m *memoryLimiter) updateLimit() {
 	defer m.mu.Unlock()
 	limit := int64(math.MaxInt64)
 	if m.target > 0 {
-		limit = int64(min(max(m.target, lowestUsefulLimit()), math.MaxInt64))
+		limit = int64(min(readFootprint().limitFor(m.target), math.MaxInt64))
 	}
 	if limit != m.limit {
 		m.limit = limit
@@ -59,15 +62,26 @@ func (m *memoryLimiter) updateLimit() {
 	}
 }
 
-// lowestUsefulLimit returns the limit at which the collector has just enough space for garbage.
-func lowestUsefulLimit() uint64 {
+// footprint is the memory that a collection cannot free.
+type footprint struct{ live, overhead uint64 }
+
+func readFootprint() footprint {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
 	}
 	metrics.Read(samples)
 	value := func(i int) uint64 { return samples[i].Value.Uint64() }
-	live, overhead := value(0), value(1)-value(2)-value(3)-value(4)
-	needed := (live+max(live/garbageDivisor, garbageBytesMin))/(100-runtimeReservePercent)*100 + overhead
+	return footprint{live: value(0), overhead: value(1) - value(2) - value(3) - value(4)}
+}
+
+// limitFor returns the target, or a higher limit if the target leaves too little space for garbage.
+func (f footprint) limitFor(target uint64) uint64 {
+	ample := min(f.limitWithGarbage(f.live/ampleGarbageDivisor), target/100*(100+excessPercent))
+	return max(target, ample, f.limitWithGarbage(max(f.live/garbageDivisor, garbageBytesMin)))
+}
+
+func (f footprint) limitWithGarbage(bytes uint64) uint64 {
+	needed := (f.live+bytes)/(100-runtimeReservePercent)*100 + f.overhead
 	return (needed/limitStepBytes + 1) * limitStepBytes
 }

@@ -18,6 +18,16 @@ func TestMemoryLimitFollowsTarget(t *testing.T) {
 	}
 }
 
+func TestLimitUsesTheSpaceBelowTheAlarmOnlyIfGarbageNeedsIt(t *testing.T) {
+	const targetMiB = 850 // for an alarm at 1000
+	for liveMiB, wantMiB := range map[uint64]uint64{600: targetMiB, 700: 903, 800: 943, 1000: 1096} {
+		got := footprint{live: liveMiB << 20}.limitFor(targetMiB<<20) >> 20
+		if got != wantMiB {
+			t.Errorf("limit for a live heap of %d MiB = %d MiB, want %d", liveMiB, got, wantMiB)
+		}
+	}
+}
+
 func TestLiveHeapAboveTargetDoesNotCollectContinuously(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	const liveBytes, garbageBytes, blockBytes = 128 << 20, 32 << 20, 64 << 10
