@@ -43,6 +43,19 @@ func releaseStuckConsumer(l *lab) {
 	l.sh("node1", "warren ctl list_queues name policy | grep 'orders.*timeout'")
 }
 
+func traceExpiredMessage(l *lab) {
+	const expiry = "expired in queue orders"
+	l.install("node1")
+	l.must(l.withChannel("node1", guestURL, amqp.Config{}, func(ch *amqp.Channel) error {
+		_, err := ch.QueueDeclare("orders", true, false, false, false, nil)
+		l.must(err)
+		return ch.Publish("", "orders", false, false, amqp.Publishing{MessageId: "ORDER-4711", Expiration: "1"})
+	}))
+	l.awaitScript("node1", "warren ctl timeline | grep expired")
+	l.section("operate/history.md#what-happened-last-night").run("node1").wantOutput(expiry)
+	l.section("operate/history.md#where-did-my-message-go").run("node1").wantOutput(expiry, "message_id=ORDER-4711")
+}
+
 func operateStreams(l *lab) {
 	l.install("node1")
 	l.must(l.withChannel("node1", guestURL, amqp.Config{}, func(ch *amqp.Channel) error {

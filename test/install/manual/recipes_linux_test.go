@@ -37,6 +37,7 @@ var recipes = []struct {
 	{"Users", manageUsers},
 	{"Ctl", useCtl},
 	{"StuckConsumer", releaseStuckConsumer},
+	{"History", traceExpiredMessage},
 	{"Streams", operateStreams},
 	{"Configuration", configure},
 	{"Migration", migrate},
