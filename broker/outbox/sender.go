@@ -86,6 +86,7 @@ type Sender struct {
 	leader           mq.NodeID // "" while there is none
 	term             uint64
 	nextSeq          uint64        // number of the next batch
+	lastRejectSeq    uint64        // number of the latest batch with a reject
 	batch                          // the batch being filled
 	queuedBatches    []batch       // complete batches of messages that wait for a number, in order
 	takeCount        uint64        // number of calls to takeMessages
@@ -356,6 +357,9 @@ func (b *Sender) appendSettlement(q mq.QueueID, s Settled) {
 		b.settlements = queue.AppendReject(b.settlements, q, s.First, s.Last)
 	default:
 		b.settlements = queue.AppendSettle(b.settlements, q, s.First, s.Last)
+	}
+	if s.Rejected {
+		b.lastRejectSeq = b.nextSeq // the next batch takes all settlements
 	}
 	if s.Waiter.Confirm != nil {
 		b.settlementWaiters = append(b.settlementWaiters, b.registerWaiter(s.Waiter))

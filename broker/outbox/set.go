@@ -213,6 +213,15 @@ func (s *Set) AwaitResults(ctx context.Context, g mq.GroupID) error {
 	return nil
 }
 
+// AwaitPublishesAndRejects is like AwaitResults, except that acknowledgements need only be sent, not committed.
+func (s *Set) AwaitPublishesAndRejects(ctx context.Context, g mq.GroupID) error {
+	o := s.Get(g)
+	if o == nil {
+		return nil
+	}
+	return s.peers.ClientError(ctx, g, o.AwaitPublishesAndRejects(ctx))
+}
+
 // AwaitPublishes is like AwaitResults, except that settlements need only be sent, not committed.
 func (s *Set) AwaitPublishes(ctx context.Context, g mq.GroupID) error {
 	if o := s.Get(g); o != nil {

@@ -82,6 +82,17 @@ func (b *Sender) AwaitPublishes(ctx context.Context) error {
 	return b.awaitBatchesWhile(ctx, func() bool { return b.hasPendingMessages(last) })
 }
 
+// AwaitPublishesAndRejects is like AwaitResults, except that acknowledgements need only be sent, and so stay deferred.
+func (b *Sender) AwaitPublishesAndRejects(ctx context.Context) error {
+	b.mu.Lock()
+	hasRejects := b.lastRejectSeq >= b.oldestPendingSeq()
+	b.mu.Unlock()
+	if hasRejects {
+		return b.AwaitResults(ctx)
+	}
+	return b.AwaitPublishes(ctx)
+}
+
 // TryAwaitPublishes is like AwaitPublishes, but returns false where that would block.
 func (b *Sender) TryAwaitPublishes() bool {
 	b.mu.Lock()

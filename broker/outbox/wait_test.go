@@ -9,6 +9,21 @@ import (
 	"warren/mq"
 )
 
+func TestAwaitPublishesAndRejects(t *testing.T) {
+	b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+	b.Lead("node", 1)
+	canceledCtx, cancel := context.WithCancel(t.Context())
+	cancel() // a call that would block fails immediately
+	for i, rejected := range []bool{false, true, false} {
+		b.Add(1, Settled{First: mq.Seq(i + 1), Last: mq.Seq(i + 1), Rejected: rejected})
+		blocks := b.AwaitPublishesAndRejects(canceledCtx) != nil
+		if blocks != rejected {
+			t.Errorf("settlement %d: blocks = %v, want %v", i, blocks, rejected)
+		}
+		b.Result(uint64(i+1), queue.Applied, nil)
+	}
+}
+
 func TestAwaitPublishes(t *testing.T) {
 	lane := &peertest.Counting{}
 	b := New(1, Origin{1, 1}, lane, noParts)

@@ -106,7 +106,7 @@ func (c *Client) stat(ctx context.Context, q *meta.Queue, reason statReason) (pe
 	if reason.declare && !reason.passive {
 		// Many programs declare before each publish, and must not wait for the commit of deferred acknowledgements.
 		// The leader's counts already omit those messages.
-		await = c.outboxes.AwaitPublishes
+		await = c.outboxes.AwaitPublishesAndRejects
 	}
 	err := await(ctx, c.GroupOf(q))
 	if err != nil {
