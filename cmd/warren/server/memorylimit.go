@@ -12,8 +12,9 @@ const (
 	// The limit leaves space for garbage: a sixteenth of the live heap, and at least garbageBytesMin.
 	garbageDivisor, garbageBytesMin = 16, 4 << 20
 	// With so little, the collector can take half of the CPU time. It gets a quarter of the live heap as long as the limit
-	// exceeds the target by at most excessPercent, which is still below the memory alarm.
-	ampleGarbageDivisor, excessPercent = 4, 11
+	// exceeds the target by at most excessPercent, which is still below the memory alarm. If that alarm is set high, the
+	// limit must also stay within ampleTotalPercent of the total memory, because sockets need the rest.
+	ampleGarbageDivisor, excessPercent, ampleTotalPercent = 4, 11, 66
 	// runtimeReservePercent is the part of the limit that the Go runtime keeps as a safety margin.
 	runtimeReservePercent = 3
 	// limitStepBytes is the granularity of a raised limit, because each change stops the world.
@@ -26,13 +27,14 @@ const (
 type memoryLimiter struct {
 	mu     sync.Mutex
 	target uint64
-	limit  int64 // the last value set
+	total  uint64 // the node's memory; 0 if unknown
+	limit  int64  // the last value set
 }
 
 // setTarget changes the target; 0 removes it.
-func (m *memoryLimiter) setTarget(bytes uint64) {
+func (m *memoryLimiter) setTarget(bytes, total uint64) {
 	m.mu.Lock()
-	m.target = bytes
+	m.target, m.total = bytes, total
 	m.mu.Unlock()
 	m.updateLimit()
 }
@@ -54,7 +56,7 @@ func (m *memoryLimiter) updateLimit() {
 	defer m.mu.Unlock()
 	limit := int64(math.MaxInt64)
 	if m.target > 0 {
-		limit = int64(min(readFootprint().limitFor(m.target), math.MaxInt64))
+		limit = int64(min(readFootprint().limitFor(m.target, m.total), math.MaxInt64))
 	}
 	if limit != m.limit {
 		m.limit = limit
@@ -76,8 +78,8 @@ func readFootprint() footprint {
 }
 
 // limitFor returns the target, or a higher limit if the target leaves too little space for garbage.
-func (f footprint) limitFor(target uint64) uint64 {
-	ample := min(f.limitWithGarbage(f.live/ampleGarbageDivisor), target/100*(100+excessPercent))
+func (f footprint) limitFor(target, total uint64) uint64 {
+	ample := min(f.limitWithGarbage(f.live/ampleGarbageDivisor), target/100*(100+excessPercent), total/100*ampleTotalPercent)
 	return max(target, ample, f.limitWithGarbage(max(f.live/garbageDivisor, garbageBytesMin)))
 }
 

@@ -123,7 +123,7 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	}
 	if os.Getenv("GOMEMLIMIT") == "" {
 		limiter := &memoryLimiter{}
-		cfg.HoldMemory = limiter.setTarget
+		cfg.HoldMemory = func(bytes uint64) { limiter.setTarget(bytes, cfg.TotalMemory()) }
 		go limiter.run(ctx)
 	}
 	cfg.FreeMemory = debug.FreeOSMemory
