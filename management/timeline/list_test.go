@@ -64,7 +64,7 @@ func TestParseQuery(t *testing.T) {
 func TestTimeOfDayIsItsLatestOccurrence(t *testing.T) {
 	now := time.Date(2026, 3, 8, 9, 0, 0, 0, time.UTC)
 	for text, hours := range map[string]time.Duration{"08:00": 1, "22:00:00": 11, "08:00+02:00": 3} {
-		ms, err := parseTime("since", text, now)
+		ms, err := parseTime("since", text, now, 0)
 		if err != nil || ms != now.Add(-hours*time.Hour).UnixMilli() {
 			t.Errorf("%s = %v, %v", text, time.UnixMilli(ms), err)
 		}
@@ -78,6 +78,18 @@ func TestUnresponsiveNodeIsShownOnlyWithoutItsOwnEvent(t *testing.T) {
 		e.Reason = string(diagnosis.NodeUnresponsive)
 		if related.repeatsNodeEvent(e) != want {
 			t.Errorf("from %d ms: want hidden = %v", beginMs, want)
+		}
+	}
+}
+
+func TestNightCanBeQueriedAtAnyHour(t *testing.T) {
+	options := map[string]string{"since": "22:00", "until": "06:00"}
+	for hour := range 24 {
+		now := time.Date(2026, 3, 1, hour, 30, 0, 0, time.UTC)
+		q, err := ParseQuery("", func(name string) string { return options[name] }, now)
+		span := time.Duration(q.UntilMs-q.SinceMs) * time.Millisecond
+		if err != nil || span != 8*time.Hour {
+			t.Errorf("at %d:30, the query spans %v (%v), want 8h", hour, span, err)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 const (
 	limitDefault = 200
 	limitMax     = 5000
+	day          = 24 * time.Hour
 )
 
 // Query selects events. Empty texts select all.
@@ -29,12 +30,12 @@ func ParseQuery(vhost string, option func(name string) string, now time.Time) (Q
 	q := Query{UntilMs: math.MaxInt64, VHost: vhost, Queue: option("queue"), Kind: Kind(option("kind"))}
 	var err error
 	since := cmp.Or(option("since"), "24h")
-	q.SinceMs, err = parseTime("since", since, now)
+	q.SinceMs, err = parseTime("since", since, now, math.MinInt64)
 	if err != nil {
 		return q, err
 	}
 	if option("until") != "" {
-		q.UntilMs, err = parseTime("until", option("until"), now)
+		q.UntilMs, err = parseTime("until", option("until"), now, q.SinceMs)
 		if err != nil {
 			return q, err
 		}
@@ -56,8 +57,9 @@ func ParseQuery(vhost string, option func(name string) string, now time.Time) (Q
 	return q, nil
 }
 
-// parseTime reads an age, or a time that is in UTC unless it has an offset. A time of day is its latest occurrence.
-func parseTime(name, text string, now time.Time) (ms int64, err error) {
+// parseTime reads an age, or a time that is in UTC unless it has an offset. A time of day is its latest occurrence, or
+// its next one if that was before earliestMs.
+func parseTime(name, text string, now time.Time, earliestMs int64) (ms int64, err error) {
 	age, err := time.ParseDuration(text)
 	if err == nil && age >= 0 {
 		return now.Add(-age).UnixMilli(), nil
@@ -78,9 +80,14 @@ func parseTime(name, text string, now time.Time) (ms int64, err error) {
 			return t.UnixMilli(), nil
 		}
 		t, err = time.Parse(layout, "1970-01-01T"+text)
-		if err == nil {
-			return now.Add(-(now.Sub(t) % (24 * time.Hour))).UnixMilli(), nil
+		if err != nil {
+			continue
 		}
+		t = now.Add(-(now.Sub(t) % day))
+		if t.UnixMilli() < earliestMs {
+			t = t.Add(day)
+		}
+		return t.UnixMilli(), nil
 	}
 	return 0, fmt.Errorf("%s must be an age such as 30m, 12h or 7d, or a time in UTC such as 22:00 or 2026-03-01T22:00, not '%s'", name, text)
 }
