@@ -70,8 +70,7 @@ func (cs *ExchangeCounters) ExchangeUnroutable(vhost, exchange string) (dropped,
 	return dropped, returned
 }
 
-// ExchangeLateReplies returns how many replies to departed requesters an exchange has dropped since it last dropped
-// another message.
+// ExchangeLateReplies returns how many of an exchange's latest unroutable messages were replies to departed requesters.
 func (cs *ExchangeCounters) ExchangeLateReplies(vhost, exchange string) uint64 {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -145,15 +144,18 @@ func (k *exchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchang
 // CountUnroutable records that the message just passed to Count reached no queue. It misses the message if a
 // concurrent Count has evicted the exchange.
 func (k *exchangeCounterCache) CountUnroutable(p *mq.Publish) {
-	switch c := (*k.counters.Load())[string(exchangeOf(p))]; {
-	case c == nil:
-	case p.Mandatory:
-		c.returned.Add(1)
-	case isLateReply(p):
+	c := (*k.counters.Load())[string(exchangeOf(p))]
+	if c == nil {
+		return
+	}
+	if isLateReply(p) { // also if it is mandatory, which is the default of some libraries
 		c.lateReplies.Add(1)
-		c.dropped.Add(1)
-	default:
+	} else {
 		c.lateReplies.Store(0)
+	}
+	if p.Mandatory {
+		c.returned.Add(1)
+	} else {
 		c.dropped.Add(1)
 	}
 }

@@ -98,7 +98,7 @@ func (d Doubt) add(other Doubt) Doubt {
 // can read them.
 const RemovalsName = "removals"
 
-// LateRepliesName is a key in an exchange's Trends. Its Now is how many of the latest dropped messages were replies to
+// LateRepliesName is a key in an exchange's Trends. Its Now is how many of the latest unroutable messages were replies to
 // requesters that had left. It has no other values, and an older node omits it.
 const LateRepliesName = "late_replies"
 

@@ -246,15 +246,15 @@ func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []U
 	r.Idle = false
 	unsampledOptional := map[string]int64{} // by vhost; an exchange gets its first sample a tick after its first message
 	for i, t := range d.History.Trends(ctx, refs, r) {
-		name, dropped := Name{refs[i].VHost, refs[i].Name}, t["drop_unroutable"]
-		areOptional := func(drops int64) bool {
-			return drops <= t[api.LateRepliesName].Now || isBroadcast(v.Unfiltered(), name)
+		name, dropped, returned := Name{refs[i].VHost, refs[i].Name}, t["drop_unroutable"], t["return_unroutable"]
+		areOptional := func(drops, returns int64) bool {
+			return drops+returns <= t[api.LateRepliesName].Now || returns == 0 && isBroadcast(v.Unfiltered(), name)
 		}
-		if len(dropped.Past) == 0 && areOptional(dropped.Now) {
-			unsampledOptional[name.VHost] += dropped.Now
+		if len(dropped.Past)+len(returned.Past) == 0 && areOptional(dropped.Now, returned.Now) {
+			unsampledOptional[name.VHost] += dropped.Now + returned.Now
 		}
 		if n := countUnroutable(t); n > 0 {
-			isOptional := t["return_unroutable"].Increase() == 0 && areOptional(n)
+			isOptional := areOptional(dropped.Increase(), returned.Increase())
 			unrouted = append(unrouted, Unrouted{Name{name.VHost, cmp.Or(name.Name, "amq.default")}, n, isOptional})
 		}
 	}

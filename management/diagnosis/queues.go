@@ -66,7 +66,7 @@ type Step struct {
 type Unrouted struct {
 	Name
 	Count      int64
-	IsOptional bool // they were broadcasts for whoever listens or late replies, and not mandatory
+	IsOptional bool // they were late replies, or broadcasts for whoever listens that were not mandatory
 }
 
 // sumSteps sums the latest n steps. The result has the depths at the beginning of the earliest one.

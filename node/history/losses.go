@@ -78,7 +78,8 @@ func (r *Recorder) eventOfLoss(b *loss.Batch) timeline.Event {
 	if b.Kind == loss.Messages {
 		e.Unrecorded, e.Detail = b.Count, describeCause(v, b)
 	}
-	areLateReplies := b.Reason == loss.Unroutable && b.Count <= r.cfg.LateReplies(b.VHost, b.Name)
+	isUnroutable := b.Reason == loss.Unroutable || b.Reason == loss.Returned
+	areLateReplies := isUnroutable && b.Count <= r.cfg.LateReplies(b.VHost, b.Name)
 	e.Level = diagnosis.Notice
 	if !isRoutine(v, b) && !areLateReplies {
 		e.Level = diagnosis.Warning

@@ -74,9 +74,9 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 
 // addLateReplies counts only the replies within the samples, so that older ones cannot explain another node's drops.
 func addLateReplies(exchange api.Trends, replies int64) {
-	dropped := exchange["drop_unroutable"]
-	if len(dropped.Past) > 0 {
-		replies = min(replies, dropped.Increase())
+	dropped, returned := exchange["drop_unroutable"], exchange["return_unroutable"]
+	if len(dropped.Past)+len(returned.Past) > 0 {
+		replies = min(replies, dropped.Increase()+returned.Increase())
 	}
 	if replies > 0 {
 		exchange[api.LateRepliesName] = api.Trend{Now: replies}

@@ -59,9 +59,10 @@ func TestLateRepliesAreToldFromMisspeltQueues(t *testing.T) {
 			}
 		}
 		nodetest.PassTime(t, 10*time.Second)
-		for range 40 {
+		for round := range 40 {
+			mandatory := round%20 < 10
 			for _, key := range []string{"amq.gen-gone", "amq.rabbitmq.reply-to.gone", "spring.gen-gone", uuid} {
-				nodetest.MustSucceed(t, server.Publish("", key, false, false, message))
+				nodetest.MustSucceed(t, server.Publish("", key, mandatory, false, message))
 			}
 			nodetest.MustSucceed(t, server.Publish("reply.celery.pidbox", uuid, false, false, amqp091.Publishing{}))
 			nodetest.PassTime(t, 2*time.Second)

@@ -73,8 +73,10 @@ func TestIncidentsIncludePurgeAndQueueExpiry(t *testing.T) {
 func TestLateReplyIsNoIncidentButMissingQueueIs(t *testing.T) {
 	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
 		publishWithID(t, ch, "", "amq.gen-gone", "id")
+		nodetest.MustSucceed(t, ch.Publish("", "amq.gen-gone", true, false, amqp091.Publishing{}))
 		nodetest.PassTime(t, 12*time.Second)
-		expectEvent(t, n, "notice    Exchange amq.default")
+		expectCounts(t, n, map[string]int{"amq.default": 0}, "timeline", map[string]string{"incidents": "true"})
+		expectEvent(t, n, "notice    Exchange amq.default dropped")
 		publishWithID(t, ch, "", "typo", "id")
 		nodetest.PassTime(t, 6*time.Second)
 		expectCounts(t, n, map[string]int{"key: typo": 1}, "timeline", map[string]string{"incidents": "true"})
