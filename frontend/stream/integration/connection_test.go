@@ -165,7 +165,7 @@ func TestMembersAreRefusedWhileMemoryIsExhausted(t *testing.T) {
 		c := f.connect()
 		memory.Backstop().SetExhausted(true)
 		c.call(wire.StreamNotAvailable, &wire.DeclarePublisher{Stream: "s"})
-		c.call(wire.StreamNotAvailable, &wire.Subscribe{Stream: "s"})
+		c.call(wire.StreamNotAvailable, &wire.Subscribe{Stream: "s", Offset: wire.OffsetSpec{Type: wire.OffsetFirst}})
 		memory.Backstop().SetExhausted(false)
 		c.call(wire.OK, &wire.DeclarePublisher{Stream: "s"})
 	})
