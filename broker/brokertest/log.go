@@ -43,6 +43,18 @@ func (s Replica) Lease() bool { return !s.Node.NoLease.Load() }
 
 func (s Replica) VerifyLeader(context.Context) error { return nil }
 
+// CommitIndex implements metadata.Log.
+func (s Replica) CommitIndex() uint64 {
+	s.Log.Mu.Lock()
+	defer s.Log.Mu.Unlock()
+	return uint64(len(s.Log.Entries))
+}
+
+// WaitApplied implements metadata.Log.
+func (s Replica) WaitApplied(ctx context.Context, index uint64) error {
+	return s.Node.Metadata().Await(ctx, index)
+}
+
 // TransferTo implements peer.GroupLog.
 func (s Replica) TransferTo(_ context.Context, node string) error {
 	to := s.Log.Cluster.Node(mq.NodeID(node))

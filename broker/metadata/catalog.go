@@ -82,9 +82,14 @@ func (m *Replica) ReadIndex(ctx context.Context) error {
 	if _, upToDate := m.Lease.Check(); upToDate {
 		return nil
 	}
+	return m.awaitLeaderIndex(ctx, nil)
+}
+
+// awaitLeaderIndex sends a CallReadIndex, and waits until this node has applied the index in the response.
+func (m *Replica) awaitLeaderIndex(ctx context.Context, request []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()
-	r, err := m.peers.CallLeader(ctx, peer.CallReadIndex, mq.MetadataGroup, nil)
+	r, err := m.peers.CallLeader(ctx, peer.CallReadIndex, mq.MetadataGroup, request)
 	if err != nil {
 		return err
 	}
@@ -102,19 +107,19 @@ func (m *Replica) Current(ctx context.Context) (meta.Current, error) {
 	return meta.Certify(m.View()), nil
 }
 
-// Located returns a View that contains the end of every queue relocation that a group acted on before the
-// call. Current is not enough: a group drops a queue as soon as the end is committed, which is before it is
-// acknowledged. A relocation's start is always acknowledged earlier, so Located goes through the log only if
-// the View shows a relocation in progress.
+// Located returns a View that has every queue in the group that held its messages before the call. Current is not
+// enough, because nodes act on a change as soon as it is committed, which is before it is acknowledged: they
+// accept messages for a new queue, and drop one that has been relocated. Located writes to the log only during
+// a relocation, so it also works on full disks.
 func (m *Replica) Located(ctx context.Context) (meta.Current, error) {
-	c, err := m.Current(ctx)
-	if err != nil || !c.View().HasPendingRelocation() {
-		return c, err
+	err := m.awaitLeaderIndex(ctx, fields.AppendUint(nil, readCommitted))
+	if err == nil && m.View().HasPendingRelocation() {
+		_, err = m.Propose(ctx) // it is applied after all committed entries, even by a leader without readCommitted
 	}
-	if _, err := m.Propose(ctx); err != nil { // an empty proposal is applied after all committed entries
+	if err != nil {
 		return meta.Current{}, err
 	}
-	return m.Current(ctx)
+	return meta.Certify(m.View()), nil
 }
 
 // Note emits an event for a requested change.

@@ -48,13 +48,22 @@ type Replica struct {
 	visibleIndex  atomic.Uint64 // every live node is known to have applied this index
 
 	mu          sync.Mutex
-	log         peer.GroupLog
+	log         Log
 	state       stateMachine  // touched by Apply and Restore only
 	viewChanged chan struct{} // closed and replaced with each new View
 	leaderTerm  uint64        // 0 while following
 	visibility  *visibility   // for the current term
 
 	digests digests
+}
+
+// Log is the log of the metadata group.
+type Log interface {
+	peer.GroupLog
+	// CommitIndex returns the newest index that this node knows to be committed.
+	CommitIndex() uint64
+	// WaitApplied waits until this node has applied the entry at index.
+	WaitApplied(ctx context.Context, index uint64) error
 }
 
 // stateMachine is a *meta.State. The interface keeps the compiler from building the State's generic tables
@@ -109,7 +118,7 @@ func New(peers *peer.Peers, o Options) *Replica {
 func (m *Replica) View() *meta.View { return m.view.Load() }
 
 // Start attaches the log and starts the proposer goroutine.
-func (m *Replica) Start(log peer.GroupLog) {
+func (m *Replica) Start(log Log) {
 	m.mu.Lock()
 	m.log = log
 	m.mu.Unlock()
@@ -297,11 +306,12 @@ func (m *Replica) Serve(req peer.Request, kind byte, p *fields.Reader) {
 	}
 }
 
-// Modes of CallReadIndex. An older build sends no mode.
+// Modes of CallReadIndex. An older build sends no mode, and takes an unknown one for readPlain.
 const (
-	readPlain   = iota
-	readLease   // request a View lease; its milliseconds follow the index in the response
-	readVisible // respond once every live node has applied the index that follows
+	readPlain     = iota
+	readLease     // request a View lease; its milliseconds follow the index in the response
+	readVisible   // respond once every live node has applied the index that follows
+	readCommitted // respond once the leader has applied all that is committed
 )
 
 // serveReadIndex responds with the leader's applied index. The Raft lease must hold.
@@ -331,9 +341,24 @@ func (m *Replica) serveReadIndex(v *visibility, req peer.Request, p *fields.Read
 				req.TryAgain()
 			}
 		})
+	case readCommitted:
+		go m.respondWhenApplied(req, m.log.CommitIndex())
 	default:
 		req.OK(fields.AppendUint(nil, m.View().Index()))
 	}
+}
+
+// respondWhenApplied responds with the index of a View that has all entries up to commitIndex. A follower may apply an
+// entry before the leader does, but never one that the leader has not committed.
+func (m *Replica) respondWhenApplied(req peer.Request, commitIndex uint64) {
+	ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
+	defer cancel()
+	err := m.log.WaitApplied(ctx, commitIndex)
+	if err != nil {
+		req.TryAgain()
+		return
+	}
+	req.OK(fields.AppendUint(nil, m.View().Index()))
 }
 
 func (m *Replica) isStopped() bool {

@@ -20,7 +20,11 @@ import (
 )
 
 // manualLog is a log whose entries the test commits.
-type manualLog struct{ pending chan pendingEntry }
+type manualLog struct {
+	pending     chan pendingEntry
+	commitIndex uint64
+	replica     *Replica
+}
 
 type pendingEntry struct {
 	entry []byte
@@ -31,6 +35,11 @@ func (l *manualLog) Propose(entry []byte, done func(any, error)) {
 	l.pending <- pendingEntry{entry, done}
 }
 func (l *manualLog) Lease() bool { return true }
+
+func (l *manualLog) CommitIndex() uint64 { return l.commitIndex }
+func (l *manualLog) WaitApplied(ctx context.Context, index uint64) error {
+	return l.replica.Await(ctx, index)
+}
 
 func (l *manualLog) VerifyLeader(context.Context) error { return nil }
 func (l *manualLog) TransferTo(context.Context, string) error {
@@ -79,6 +88,7 @@ func newTestLeader(t *testing.T) (*Replica, *manualLog, *recordingLane) {
 			v.recordApplied("a", index, levelReport{})
 		}
 	}
+	log.replica = m
 	m.Start(log)
 	m.Lead(1)
 	t.Cleanup(m.Stop)
@@ -224,6 +234,23 @@ func TestBatchSplitAtSizeLimit(t *testing.T) {
 		}
 		if ok, _ := lane.countResponses(); ok != count {
 			t.Errorf("%d OK responses, want %d", ok, count)
+		}
+	})
+}
+
+func TestCommittedReadWaitsForLeaderToApply(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		m, log, lane := newTestLeader(t)
+		log.commitIndex = 1
+		request := fields.Read(fields.AppendUint(nil, readCommitted))
+		m.Serve(peer.Request{Lane: lane, From: "a"}, peer.CallReadIndex, &request)
+		synctest.Wait()
+		before, _ := lane.countResponses()
+		m.Apply([]peer.LogEntry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0)}})
+		synctest.Wait()
+		after, _ := lane.countResponses()
+		if before != 0 || after != 1 {
+			t.Errorf("%d responses before the entry was applied and %d after, want 0 and 1", before, after)
 		}
 	})
 }

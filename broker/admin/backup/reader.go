@@ -50,7 +50,7 @@ type captureRef struct {
 
 // Metadata is the interface to this node's metadata replica.
 type Metadata interface {
-	// Located returns a View that contains the end of every relocation that a group has acted on.
+	// Located returns a View that contains every declaration and relocation that a group has acted on.
 	Located(ctx context.Context) (meta.Current, error)
 	// AwaitVisible returns once every live node has applied an index.
 	AwaitVisible(ctx context.Context, index uint64) error

@@ -1,7 +1,9 @@
 package transfer
 
 import (
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"warren/broker/brokertest"
@@ -82,6 +84,36 @@ func TestBackupDuringUnacknowledgedRelocation(t *testing.T) {
 		wantCompleteBackup(t, laggingNode)
 		if err := <-relocationDone; err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// A node accepts messages for a queue as soon as it has applied the declaration, which is before that is acknowledged.
+func TestBackupDuringUnacknowledgedDeclaration(t *testing.T) {
+	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+		laggingNode, declarer, publisher := h.Nodes[2], h.Nodes[0].Connect(t), h.Nodes[0].Connect(t)
+		h.SetLeader(1, h.Nodes[0])
+		h.AwaitLeaders(t)
+		_, err := laggingNode.Metadata().MayRoute(t.Context()) // takes a lease
+		if err != nil {
+			t.Fatal(err)
+		}
+		catchUp := h.Lag(mq.MetadataGroup, laggingNode)
+		var declaration sync.WaitGroup
+		defer declaration.Wait()
+		declaration.Go(func() { declarer.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true}) })
+		synctest.Wait()
+		for range brokertest.InitialMessageCount {
+			publisher.PublishTo(t, "", "q", "confirmed", -1)
+		}
+		time.AfterFunc(50*time.Millisecond, catchUp)
+		captured := laggingNode.MustCapture(t)
+		if captured.View().Queue("/", "q") == nil {
+			t.Fatal("the backup lacks the queue")
+		}
+		count := len(laggingNode.ReadBackup(t, captured, "q"))
+		if count != brokertest.InitialMessageCount {
+			t.Errorf("the backup has %d messages, want %d", count, brokertest.InitialMessageCount)
 		}
 	})
 }
