@@ -18,6 +18,7 @@ import (
 	"warren/frontend"
 	"warren/frontend/frontendtest"
 	"warren/internal/simtime"
+	"warren/internal/socket"
 	"warren/mq"
 )
 
@@ -138,6 +139,20 @@ func TestLocalEndRunsAsLinkUser(t *testing.T) {
 		if got := <-broker.sessionUsers; got.Name != want || (got.Rights != nil) != (user == "") {
 			t.Errorf("the link of %q runs as %+v", user, got)
 		}
+	}
+}
+
+func TestServerSeesLocalLinkLeaveWithoutReading(t *testing.T) {
+	served := make(chan net.Conn)
+	d := &Dialer{Serve: func(nc net.Conn) { served <- nc }}
+	link := d.dialLocal(mustParseURIs(t, "amqp://")[0], Identity{})
+	server := <-served
+	if socket.HasHungUp(server) {
+		t.Error("an open link has hung up")
+	}
+	link.Close()
+	if !socket.HasHungUp(server) {
+		t.Error("a closed link has not hung up")
 	}
 }
 

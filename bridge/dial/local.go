@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"warren/bridge/uri"
@@ -24,7 +25,8 @@ func checkLocalUser(u uri.URI, linkUser string) error {
 // dialLocal opens an in-memory connection to this node.
 func (d *Dialer) dialLocal(u uri.URI, id Identity) net.Conn {
 	clientEnd, serverEnd := net.Pipe()
-	end := localEnd{Conn: serverEnd, restricted: id.User != ""}
+	link := &linkEnd{Conn: clientEnd}
+	end := localEnd{Conn: serverEnd, link: link, restricted: id.User != ""}
 	switch user := cmp.Or(id.User, u.Options().User); {
 	case u.HasLogin():
 	case user != "":
@@ -33,12 +35,24 @@ func (d *Dialer) dialLocal(u uri.URI, id Identity) net.Conn {
 		end.user = &mq.User{Name: UnrestrictedUser, Tags: []string{"impersonator"}, Rights: allRights{}, TrustsDeaths: id.TrustsDeaths}
 	}
 	go d.Serve(end)
-	return clientEnd
+	return link
+}
+
+// linkEnd is the link's side of a connection to this node.
+type linkEnd struct {
+	net.Conn
+	closed atomic.Bool
+}
+
+func (e *linkEnd) Close() error {
+	e.closed.Store(true)
+	return e.Conn.Close()
 }
 
 // localEnd is the server's side of a connection to this node. It implements frontend.Internal.
 type localEnd struct {
 	net.Conn
+	link       *linkEnd
 	user       *mq.User
 	restricted bool
 }
@@ -47,6 +61,9 @@ func (e localEnd) User() *mq.User       { return e.user }
 func (e localEnd) IsLoopback() bool     { return !e.restricted }
 func (e localEnd) LocalAddr() net.Addr  { return linkAddr{} }
 func (e localEnd) RemoteAddr() net.Addr { return linkAddr{} }
+
+// HasHungUp tells a server that is not reading, as during an alarm, that the link has gone.
+func (e localEnd) HasHungUp() bool { return e.link.closed.Load() }
 
 type linkAddr struct{}
 

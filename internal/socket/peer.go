@@ -11,7 +11,7 @@ func HasHungUp(c net.Conn) bool {
 	switch c := c.(type) {
 	case *net.TCPConn:
 		return hasHungUp(c)
-	case interface{ HasHungUp() bool }: // a simulated connection
+	case interface{ HasHungUp() bool }: // a connection in memory
 		return c.HasHungUp()
 	}
 	return false
