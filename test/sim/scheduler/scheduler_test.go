@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,7 +26,7 @@ func TestWorker(t *testing.T) {
 	if !search.IsWorker() {
 		return
 	}
-	programs := map[string]func() string{"chance": observeChance, "order": observeOrder, "freeze": observeFreeze}
+	programs := map[string]func() string{"chance": observeChance, "order": observeOrder, "freeze": observeFreeze, "starvation": observeStarvation}
 	search.Serve(func(job []byte) (result search.Result) {
 		var name string
 		var order uint64
@@ -146,6 +147,32 @@ func observeOrder() string {
 		go func() { names <- name }()
 	}
 	return <-names + <-names + <-names
+}
+
+func TestGoroutinesThatWakeEachOtherStarveNobody(t *testing.T) {
+	for order := range 16 {
+		if runProgram(t, "starvation", order) != "ran" {
+			t.Errorf("in order %d, a third goroutine never ran", order)
+		}
+	}
+}
+
+func observeStarvation() string {
+	var ran atomic.Bool
+	go ran.Store(true)
+	requests := make(chan struct{})
+	defer close(requests)
+	go func() {
+		for range requests {
+		}
+	}()
+	for range 1_000_000 {
+		requests <- struct{}{}
+		if ran.Load() {
+			return "ran"
+		}
+	}
+	return "starved"
 }
 
 func TestFrozenProcessRunsOnlyAfterThaw(t *testing.T) {
