@@ -363,7 +363,23 @@ section_fixtures() {
 	return $failed
 }
 
-section_conform() { process_test -timeout 20m ./test/compat/conform; }
+# unpack_rabbitmqadmin adds the script from Debian's RabbitMQ package to PATH. Without it, its test skips.
+unpack_rabbitmqadmin() {
+	command -v apt-get >/dev/null || return 0
+	(cd "$SCRATCH" && apt-get download rabbitmq-server && dpkg --extract rabbitmq-server_*.deb rabbitmq) >/dev/null &&
+		PATH=$SCRATCH/rabbitmq/usr/bin:$PATH
+}
+
+# The clients' own tests name foreign hosts, so they get only the loopback device wherever that is possible.
+section_conform() {
+	local isolated=()
+	unpack_rabbitmqadmin
+	if [ -z "${CONFORM_AMQP:-}" ] && unshare --map-root-user --net ip link set lo up 2>/dev/null; then
+		process_test -run TestClientSuitesBuild ./test/compat/conform || return
+		isolated=(-exec "unshare --map-root-user --net sh -c 'ip link set lo up && GOPROXY=off exec \"\$@\"' sh")
+	fi
+	process_test "${isolated[@]}" -timeout 20m ./test/compat/conform
+}
 
 section_contract() { once build_warren && go_test -count=1 -timeout 10m ./test/compat/contract; }
 

@@ -60,13 +60,8 @@ func startClusterForLinks(t *testing.T, dir string) *harness.Cluster {
 	return c
 }
 
-// TestRabbitHole runs the test suite of rabbit-hole, a client of RabbitMQ's HTTP API. Only the addresses and
-// the 5 s sleeps for RabbitMQ's statistics are patched.
-func TestRabbitHole(t *testing.T) {
-	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
-		t.Skip("needs to start its own Warren cluster")
-	}
-	t.Parallel()
+// copyRabbitHole downloads rabbit-hole, and returns the directory of a writable copy.
+func copyRabbitHole(t *testing.T) string {
 	download := exec.CommandContext(t.Context(), "go", "mod", "download", "-json", rabbitHoleModule)
 	download.Dir, download.Stderr = t.TempDir(), os.Stderr // outside of this module
 	b, err := download.Output()
@@ -79,7 +74,30 @@ func TestRabbitHole(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "module")
 	copyTree(t, module.Dir, dir)
+	return dir
+}
 
+// TestClientSuitesBuild also fills the module cache, so that the suites can then run without a network.
+func TestClientSuitesBuild(t *testing.T) {
+	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
+		t.Skip("the suites need to start their own Warren clusters")
+	}
+	for _, dir := range []string{copyModule(t, amqp091Module), copyRabbitHole(t)} {
+		err := goTestCommand(t, dir, "-c").Run()
+		if err != nil {
+			t.Errorf("build the tests in %s: %v", dir, err)
+		}
+	}
+}
+
+// TestRabbitHole runs the test suite of rabbit-hole, a client of RabbitMQ's HTTP API. Only the addresses and
+// the 5 s sleeps for RabbitMQ's statistics are patched.
+func TestRabbitHole(t *testing.T) {
+	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
+		t.Skip("needs to start its own Warren cluster")
+	}
+	t.Parallel()
+	dir := copyRabbitHole(t)
 	if err := os.WriteFile(filepath.Join(dir, "await_test.go"), []byte(awaitLinksSource), 0o600); err != nil {
 		t.Fatal(err)
 	}

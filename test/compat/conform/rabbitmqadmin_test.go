@@ -11,31 +11,19 @@ import (
 	"warren/test/harness"
 )
 
-// findRabbitmqadmin returns the path of the Python rabbitmqadmin script. If it is not installed, it is
-// extracted from Debian's RabbitMQ package.
+// findRabbitmqadmin returns the path of the Python rabbitmqadmin script.
 func findRabbitmqadmin(t *testing.T) string {
 	t.Helper()
-	isScript := func(path string) bool {
-		b, err := os.ReadFile(path)
-		first, _, _ := bytes.Cut(b, []byte("\n"))
-		return err == nil && bytes.Contains(first, []byte("python"))
+	path, err := exec.LookPath("rabbitmqadmin")
+	if err != nil {
+		t.Skip("rabbitmqadmin is not installed; on Debian, ./test.sh conform provides it")
 	}
-	if path, err := exec.LookPath("rabbitmqadmin"); err == nil && isScript(path) {
-		return path
+	script, err := os.ReadFile(path)
+	firstLine, _, _ := bytes.Cut(script, []byte("\n"))
+	if err != nil || !bytes.Contains(firstLine, []byte("python")) {
+		t.Skipf("%s is not the Python script", path)
 	}
-	dir := t.TempDir()
-	for _, line := range []string{"apt-get download rabbitmq-server", "dpkg-deb -x rabbitmq-server*.deb ."} {
-		cmd := exec.CommandContext(t.Context(), "sh", "-c", line)
-		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Skipf("rabbitmqadmin is not installed, and Debian's package is unavailable: %v\n%s", err, out)
-		}
-	}
-	if path := filepath.Join(dir, "usr/bin/rabbitmqadmin"); isScript(path) {
-		return path
-	}
-	t.Skip("rabbitmqadmin is not installed, and Debian's package has the newer one")
-	return ""
+	return path
 }
 
 func TestRabbitmqadminCommands(t *testing.T) {
