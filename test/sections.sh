@@ -367,18 +367,22 @@ section_fixtures() {
 unpack_rabbitmqadmin() {
 	command -v apt-get >/dev/null || return 0
 	(cd "$SCRATCH" && apt-get download rabbitmq-server && dpkg --extract rabbitmq-server_*.deb rabbitmq) >/dev/null &&
-		PATH=$SCRATCH/rabbitmq/usr/bin:$PATH
+		grep -q '^#!.*python' "$SCRATCH/rabbitmq/usr/bin/rabbitmqadmin" && PATH=$SCRATCH/rabbitmq/usr/bin:$PATH
 }
 
-# The clients' own tests name foreign hosts, so they get only the loopback device wherever that is possible.
+# The clients' own tests name foreign hosts, so they get only the loopback device.
 section_conform() {
-	local isolated=()
+	local flags=()
+	optionally installs ip iproute2 || return
 	unpack_rabbitmqadmin
 	if [ -z "${CONFORM_AMQP:-}" ] && unshare --map-root-user --net ip link set lo up 2>/dev/null; then
 		process_test -run TestClientSuitesBuild ./test/compat/conform || return
-		isolated=(-exec "unshare --map-root-user --net sh -c 'ip link set lo up && GOPROXY=off exec \"\$@\"' sh")
+		flags=(-exec "unshare --map-root-user --net sh -c 'ip link set lo up && GOPROXY=off exec \"\$@\"' sh")
+	elif [ -z "${CONFORM_AMQP:-}" ]; then
+		skip "the clients' own tests" 'need a network namespace'
+		flags=(-skip 'TestAMQP091GoIntegration|TestRabbitHole')
 	fi
-	process_test "${isolated[@]}" -timeout 20m ./test/compat/conform
+	process_test "${flags[@]}" -timeout 20m ./test/compat/conform
 }
 
 section_contract() { once build_warren && go_test -count=1 -timeout 10m ./test/compat/contract; }
