@@ -34,7 +34,7 @@ var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	`nodes silent_ms`, `queues removals\.reasons\.(dead_letter_destination_full|delivery_limit|duplicate|moved|purged|rejected)`,
 	`metrics (rabbitmq_(alarms|raft|unreachable)|warren_(raft|snapshots?|queues_without|state|peer|bodies|damaged))_.*`,
 	`metrics warren_(deliveries_recalled|direct_replies_dropped|messages_deduplicated|messages_refused|dead_letters_dropped|unconfirmed_publishes_dropped)_total`,
-	`nodes memory_budget.*`, `metrics warren_(budget_.*|memory_backstop_engaged|node_unfit|node_service)`,
+	`nodes memory_budget.*`, `metrics warren_(budget_.*|memory_backstop_engaged|node_unfit|node_ready|node_service)`,
 	// Protections, which an ordinary workload does not engage.
 	`metrics warren_(cpu_scarcity|(protection_engaged|flow_waits|leaders_balanced|queues_rebalanced)_total)`,
 	// Links and events, which have tests of their own.
@@ -43,6 +43,8 @@ var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	`metrics warren_standby_passive`,
 	// The workload has no standby.
 	`metrics warren_standby_pause_seconds_total`,
+	// Backups, which have TestLastBackupSurvivesRestart.
+	`metrics warren_backup_last_success_timestamp_seconds`,
 	// MQTT, which has TestMQTTMetrics.
 	`metrics warren_mqtt_.*`,
 	// Pauses and rate limits, which have tests of their own.
