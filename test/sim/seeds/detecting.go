@@ -12,7 +12,7 @@ var Detecting = map[string][]int{
 	"amqp10-drain-forgotten":                      {80, 244, 66, 83},
 	"amqp10-drained-grant-final":                  {4},
 	"batch-repeated":                              {8, 10, 15, 118},
-	"binding-not-awaited":                         {15, 34, 174},
+	"binding-not-awaited":                         {15, 26, 34, 174},
 	"commit-ignores-recall":                       {8},
 	"commit-lost-after-failover":                  {10},
 	"dead-letter-doubled":                         {23},
