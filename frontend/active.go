@@ -17,8 +17,8 @@ type ActiveConnection struct {
 
 // ActiveConnections returns the publishers and consumers of a vhost, oldest first.
 func (s *Server) ActiveConnections(vhost string) (all []ActiveConnection) {
-	for _, c := range s.connections() {
-		if c.VHost() != vhost || c.Closing() {
+	for _, c := range s.listedConnections() {
+		if c.VHost() != vhost {
 			continue
 		}
 		openChannels, closedStats := c.listChannels()

@@ -112,6 +112,12 @@ func (s *Server) connectionsLocked() []*Conn {
 	return all
 }
 
+// listedConnections returns the connections that lists show, in no order. A closing connection is omitted at once,
+// with its channels and consumers, although it stays registered until its client responds or CloseTimeout passes.
+func (s *Server) listedConnections() []*Conn {
+	return slices.DeleteFunc(s.connections(), (*Conn).Closing)
+}
+
 // connectionsNamed returns the connections with a name. There can be several behind a proxy.
 func (s *Server) connectionsNamed(name string) []*Conn {
 	s.mu.Lock()
@@ -121,12 +127,10 @@ func (s *Server) connectionsNamed(name string) []*Conn {
 
 // Connections returns the connections that are past their handshake and not closing, oldest first.
 func (s *Server) Connections() (all []ConnectionInfo) {
-	for _, c := range s.connections() {
-		if !c.Closing() {
-			info := c.snapshot()
-			_, info.BytesPending = c.client.Buffers()
-			all = append(all, info)
-		}
+	for _, c := range s.listedConnections() {
+		info := c.snapshot()
+		_, info.BytesPending = c.client.Buffers()
+		all = append(all, info)
 	}
 	sortby.Func(all, func(a, b ConnectionInfo) int { return cmp.Compare(a.ID, b.ID) })
 	return all
@@ -149,7 +153,7 @@ func (s *Server) Channels() []ChannelInfo { return slices.Collect(s.EachChannel)
 // EachChannel yields the open channels, ordered by connection and number. It makes no list of them, which could take more
 // memory than the channels do.
 func (s *Server) EachChannel(yield func(ChannelInfo) bool) {
-	conns := s.connections()
+	conns := s.listedConnections()
 	sortby.Func(conns, func(a, b *Conn) int { return cmp.Compare(a.info.ID, b.info.ID) })
 	var state ChannelState
 	for _, c := range conns {
@@ -168,7 +172,7 @@ func (s *Server) EachChannel(yield func(ChannelInfo) bool) {
 // Consumers returns the clients' consumers, ordered by ID.
 func (s *Server) Consumers() (all []ConsumerInfo) {
 	all = slices.Grow(all, max(int(s.Stats().Consumers), 0))
-	for _, c := range s.connections() {
+	for _, c := range s.listedConnections() {
 		c.mu.Lock()
 		for _, ch := range c.channels {
 			for id, entry := range ch.consumers {

@@ -34,8 +34,8 @@ type StreamLister interface {
 
 // StreamClients returns the publishers and subscriptions of all connections, oldest connection first.
 func (s *Server) StreamClients() (all []StreamClient) {
-	for _, c := range s.connections() {
-		if lister, ok := c.client.(StreamLister); ok && !c.Closing() {
+	for _, c := range s.listedConnections() {
+		if lister, ok := c.client.(StreamLister); ok {
 			for _, client := range lister.StreamClients() {
 				client.Connection, client.Conn, client.User, client.VHost = c.info.Name, c.info.ID, c.User(), c.VHost()
 				all = append(all, client)

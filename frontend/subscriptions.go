@@ -9,9 +9,9 @@ type SubscriptionLister interface {
 // Subscriptions returns the topic filters of the selected clients of a vhost, by client ID.
 func (s *Server) Subscriptions(vhost string, selects func(clientID string) bool) map[string][]string {
 	filters := map[string][]string{}
-	for _, c := range s.connections() {
+	for _, c := range s.listedConnections() {
 		lister, ok := c.client.(SubscriptionLister)
-		if !ok || c.Closing() {
+		if !ok {
 			continue
 		}
 		if c.info.VHost == vhost && selects(c.info.ClientID) {
