@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/jsonnumber"
 	"warren/mq"
 )
 
@@ -109,6 +110,15 @@ func TableValue(v any) any {
 	return v
 }
 
+// TableField converts a member of a JSON object of arguments or headers, as TableValue does. Names that begin with
+// "x-" are the broker's, which expects integers, so a whole number is an integer there whatever its spelling.
+func TableField(name string, v any) mq.Field {
+	if n, isNumber := v.(json.Number); isNumber && strings.HasPrefix(name, "x-") {
+		v = json.Number(jsonnumber.Normalize(string(n)))
+	}
+	return mq.Field{Key: name, Value: TableValue(v)}
+}
+
 // EditTable returns a copy of t with some fields set to JSON values that were decoded with json.Number. The
 // other fields keep their positions, types and values. A number keeps the type of the number that it
 // replaces, and is rejected if it does not fit.
@@ -166,7 +176,7 @@ func editValue(old, v any) (_ any, err error) {
 
 func editNumber(old any, n json.Number) (any, error) {
 	f, err := n.Float64()
-	integer, intErr := n.Int64()
+	integer, intErr := jsonnumber.ParseInt(string(n))
 	var v any
 	fits := intErr == nil
 	switch old := old.(type) {

@@ -15,6 +15,7 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/sortby"
 	"warren/management/api"
+	"warren/management/definitions"
 	"warren/mq"
 	"warren/mq/queuearg"
 )
@@ -147,8 +148,9 @@ func (t *task) parsePolicy() (p meta.Policy, err error) {
 		return p, api.Refused(api.ExitUnavailable, "Could not parse JSON document: %v", err)
 	}
 	p = meta.Policy{
-		VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy(), Pattern: t.arg(1), ApplyTo: meta.ApplyToAll, Definition: definition,
+		VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy(), Pattern: t.arg(1), ApplyTo: meta.ApplyToAll,
 	}
+	p.Definition, p.Given = definitions.PolicyDefinition(t.view.Unfiltered(), definition)
 	if applyTo := t.Options["apply-to"]; applyTo != "" {
 		p.ApplyTo = applyTo
 	}
@@ -206,7 +208,7 @@ func parseDefinition(b []byte) (mq.Table, error) {
 		if err := d.Decode(&v); err != nil {
 			return nil, err
 		}
-		out = append(out, mq.Field{Key: key.(string), Value: api.TableValue(v)})
+		out = append(out, api.TableField(key.(string), v))
 	}
 	if _, err := d.Token(); err != nil {
 		return nil, err

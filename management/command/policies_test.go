@@ -52,3 +52,18 @@ func TestSetAndListPolicies(t *testing.T) {
 		t.Errorf("calls = %q, want %q", n.Calls, want)
 	}
 }
+
+func TestPolicyNumberWithDecimalPoint(t *testing.T) {
+	n := &managementtest.Node{}
+	n.Bootstrap()
+	for _, set := range []string{"set_policy", "set_operator_policy"} {
+		n.Do(t, set, "p", "^q", `{"max-length":10.0,"message-ttl":6e4}`)
+	}
+
+	for _, list := range []string{"list_policies", "list_operator_policies"} {
+		const want = `{"max-length":10,"message-ttl":60000}`
+		if got := n.Do(t, list).Rows[0]["definition"]; got != want {
+			t.Errorf("%s shows %v, want %s", list, got, want)
+		}
+	}
+}

@@ -3,11 +3,11 @@ package definitions
 import (
 	"encoding/json"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
 
+	"warren/internal/jsonnumber"
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/fieldtable"
@@ -114,11 +114,8 @@ func parseInteger(v any) (int64, bool) {
 	default:
 		return 0, false
 	}
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
-		return n, true
-	}
-	f, err := strconv.ParseFloat(text, 64)
-	return int64(f), err == nil && f == math.Trunc(f) && math.Abs(f) < 1<<53
+	n, err := jsonnumber.ParseInt(text)
+	return n, err == nil
 }
 
 // list returns a list of strings, which may be given as a comma-separated string.
@@ -165,12 +162,7 @@ func (r *record) table(key string) mq.Table {
 	object := r.object(key)
 	var t mq.Table
 	for name, p := range object {
-		v := api.TableValue(plainJSON(p))
-		_, isNumber := p.v.(json.Number)
-		if n, ok := parseInteger(p.v); ok && isNumber && strings.HasPrefix(name, "x-") {
-			v = n
-		}
-		t = append(t, mq.Field{Key: name, Value: v})
+		t = append(t, api.TableField(name, plainJSON(p)))
 	}
 	slices.SortFunc(t, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
 	err := fieldtable.CheckLimits(t)

@@ -14,6 +14,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/fsm/meta"
+	"warren/internal/jsonnumber"
 	"warren/management/api"
 	"warren/management/command"
 	"warren/management/definitions"
@@ -386,6 +387,7 @@ func editProperties(p format.Properties, o *definitions.Object, remove []string)
 	editString(format.HasCorrelationID, "correlation_id", &p.CorrelationID)
 	editString(format.HasReplyTo, "reply_to", &p.ReplyTo)
 	editString(format.HasExpiration, "expiration", &p.Expiration)
+	p.Expiration = jsonnumber.Normalize(p.Expiration)
 	editString(format.HasMessageID, "message_id", &p.MessageID)
 	editString(format.HasType, "type", &p.Type)
 	editString(format.HasUserID, "user_id", &p.UserID)

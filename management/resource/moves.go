@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/internal/jsonnumber"
 	"warren/internal/sortby"
 	"warren/management/api"
 )
@@ -41,9 +42,9 @@ type moveBody struct {
 		Exchange   *string `json:"exchange"`
 		RoutingKey *string `json:"routing_key"`
 	} `json:"to"`
-	Copy   bool `json:"copy"`
-	Delete bool `json:"delete"`
-	Rate   int  `json:"rate"`
+	Copy   bool           `json:"copy"`
+	Delete bool           `json:"delete"`
+	Rate   jsonnumber.Int `json:"rate"`
 }
 
 // decodeBody reads a body that is one JSON object without unknown fields.
@@ -96,7 +97,7 @@ func beginMove(q *request, x *meta.Queue) (any, error) {
 
 // toMoveOrder validates the request, and converts it to a MoveOrder.
 func (b *moveBody) toMoveOrder() (o api.MoveOrder, err error) {
-	o = api.MoveOrder{Search: b.Search, DeadLetters: b.DeadLetters, Copy: b.Copy, Delete: b.Delete, Rate: b.Rate}
+	o = api.MoveOrder{Search: b.Search, DeadLetters: b.DeadLetters, Copy: b.Copy, Delete: b.Delete, Rate: int(b.Rate)}
 	if b.Messages != nil {
 		o.Positions = *b.Messages
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"warren/fsm/meta"
+	"warren/internal/jsonnumber"
 	"warren/management/definitions"
 	"warren/mq"
 )
@@ -143,10 +144,16 @@ func putParameter(q *request) (any, error) {
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	limits := map[string]int64{}
-	if err := json.Unmarshal([]byte(b.JSON("value")), &limits); err != nil {
+
+	var given map[string]jsonnumber.Int
+	if err := json.Unmarshal([]byte(b.JSON("value")), &given); err != nil {
 		return nil, badRequest("Validation failed\n\n%v\n", err)
 	}
+	limits := map[string]int64{}
+	for name, n := range given {
+		limits[name] = int64(n)
+	}
+
 	_, existed := q.view.Setting(meta.VHostLimitsSetting(q.PathValue("vhost")))
 	if _, err := q.putLimits(meta.VHostLimitsSetting(q.PathValue("vhost")), limits); err != nil || existed {
 		return nil, err

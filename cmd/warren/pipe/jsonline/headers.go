@@ -1,7 +1,6 @@
 package jsonline
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -10,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"warren/internal/jsonnumber"
 	"warren/mq"
 	"warren/mq/fieldtable"
 )
@@ -187,7 +187,7 @@ func parseField(v, types value, depth int) (any, error) {
 		return string(text), err
 	case v.startsWith('t'), v.startsWith('f'):
 		return v.startsWith('t'), nil
-	case bytes.ContainsAny(v, ".eE"):
+	case strings.ContainsAny(jsonnumber.Normalize(string(v)), ".eE"):
 		return parseTyped(v, "float64")
 	}
 	return parseTyped(v, "int64")
@@ -275,7 +275,7 @@ func parseTyped(v value, typeName string) (any, error) {
 }
 
 func parseInteger[T int8 | uint8 | int16 | uint16 | int32 | uint32 | int64](text string) (T, error) {
-	n, err := strconv.ParseInt(text, 10, 64)
+	n, err := jsonnumber.ParseInt(text)
 	if err != nil || int64(T(n)) != n {
 		return 0, fmt.Errorf("must be a whole number in the range of %T", T(0))
 	}

@@ -128,6 +128,22 @@ func TestHandWrittenLines(t *testing.T) {
 	}
 }
 
+func TestWholeNumbersInAnySpelling(t *testing.T) {
+	const line = `{"body":"","header_types":{"b":"int8","c":"timestamp","d":"float64"},` +
+		`"properties":{"headers":{"a":N,"b":N,"c":N,"d":N,"e":[N]},"priority":N,"expiration":N,"timestamp":N}}`
+	want, err := Parse([]byte(strings.ReplaceAll(line, "N", "10")))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, number := range []string{"10.0", "1e1", "1.0E+1"} {
+		got, err := Parse([]byte(strings.ReplaceAll(line, "N", number)))
+		if err != nil || !bytes.Equal(got.content(), want.content()) {
+			t.Errorf("%s: got %q, %v; want %q", number, got.content(), err, want.content())
+		}
+	}
+}
+
 func TestMalformedLines(t *testing.T) {
 	header := func(v, types string) string {
 		return `{"body":"","properties":{"headers":{"h":` + v + `}},"header_types":{"h":` + types + `}}`

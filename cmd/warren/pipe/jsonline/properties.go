@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/internal/jsonnumber"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -84,6 +85,7 @@ func SetProperty(p *format.Properties, name, text string) (err error) {
 	case "reply_to":
 		setText(format.HasReplyTo, &p.ReplyTo)
 	case "expiration":
+		text = jsonnumber.Normalize(text)
 		setText(format.HasExpiration, &p.Expiration)
 		if _, err := strconv.ParseInt(text, 10, 64); err != nil {
 			return errors.New("must be a whole number of milliseconds")
@@ -115,7 +117,7 @@ func SetProperty(p *format.Properties, name, text string) (err error) {
 }
 
 func parseTimestamp(text string) (time.Time, error) {
-	if seconds, err := strconv.ParseInt(text, 10, 64); err == nil {
+	if seconds, err := jsonnumber.ParseInt(text); err == nil {
 		return time.Unix(seconds, 0).UTC(), nil
 	}
 	t, err := time.Parse(time.RFC3339, text)
