@@ -3,6 +3,7 @@ package shovel
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -228,7 +229,12 @@ func parseProperties(o jsonkey.Object) (p format.Properties) {
 
 // parseTable returns a nested object as a field table.
 func parseTable(o jsonkey.Object, key string) mq.Table {
-	t, _ := api.TableValue(o.Nested(key).Unread()).(mq.Table)
+	members := o.Nested(key).Unread()
+	var t mq.Table
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		t = append(t, api.TableField(name, members[name]))
+	}
+
 	if err := fieldtable.CheckLimits(t); err != nil {
 		o.Fail(key, "%v", err)
 	}

@@ -81,6 +81,16 @@ func TestLegacyKeys(t *testing.T) {
 	}
 }
 
+func TestArgumentWithDecimalPoint(t *testing.T) {
+	d, err := parseDefinition([]byte(`{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "src-consumer-args": {"x-priority": 2.0}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := d.consumerArgs.Get("x-priority"); got != int64(2) {
+		t.Errorf("x-priority is %T %v, want the integer 2", got, got)
+	}
+}
+
 func TestNeedsCoverLocalEndsWithoutLogin(t *testing.T) {
 	access := func(key, vhost string) bridge.Use { return bridge.Use{Key: key, VHost: vhost} }
 	use := func(key, vhost, resource, name, permission string) bridge.Use {
