@@ -2,10 +2,9 @@ package resource
 
 import (
 	"cmp"
-	"hash/fnv"
 	"net/url"
-	"strconv"
-	"strings"
+	"path"
+	"slices"
 
 	"warren/fsm/meta"
 	"warren/internal/sortby"
@@ -34,11 +33,23 @@ func bindingRoutes() []route {
 	}
 }
 
+// bindingListResponse lists bindings. They must include all siblings of each; see propertiesKey.
 func (q *request) bindingListResponse(bindings []*meta.Binding) (any, error) {
-	sortby.StableFunc(bindings, func(a, b *meta.Binding) int {
-		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Destination, b.Destination), cmp.Compare(a.Key, b.Key))
+	sortby.StableFunc(bindings, compareBindings)
+	sorted := slices.Clone(bindings) // the list filters and sorts its own
+
+	return simpleList(q, bindings, func(b *meta.Binding) string { return b.Source }, func(b *meta.Binding) object {
+		return bindingObject(b, func(routingKey string) bool {
+			sibling := *b
+			sibling.Key = routingKey
+			_, found := slices.BinarySearchFunc(sorted, &sibling, compareBindings)
+			return found
+		})
 	})
-	return simpleList(q, bindings, func(b *meta.Binding) string { return b.Source }, bindingObject)
+}
+
+func compareBindings(a, b *meta.Binding) int {
+	return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Destination, b.Destination), cmp.Compare(a.Key, b.Key))
 }
 
 // defaultBinding returns a queue's implicit binding from the default exchange.
@@ -137,53 +148,33 @@ func (q *request) bindingsFromPath() (bindings []*meta.Binding) {
 
 func listBindingsBetween(q *request) (any, error) { return q.bindingListResponse(q.bindingsFromPath()) }
 
-func bindingObject(b *meta.Binding) object {
+func bindingObject(b *meta.Binding, hasSibling func(routingKey string) bool) object {
 	kind := "queue"
 	if b.ToExchange {
 		kind = "exchange"
 	}
 	return object{
 		"source": b.Source, "vhost": b.VHost, "destination": b.Destination, "destination_type": kind,
-		"routing_key": b.Key, "arguments": api.Object(b.Args), "properties_key": propertiesKey(b),
+		"routing_key": b.Key, "arguments": api.Object(b.Args), "properties_key": propertiesKey(b, hasSibling),
 	}
 }
 
-// propertiesKey identifies a binding among those between the same source and destination. Clients treat it as
-// opaque: only its prefix, and "~" for no key and no arguments, match RabbitMQ's.
-func propertiesKey(b *meta.Binding) string {
-	key := strings.ReplaceAll(url.QueryEscape(b.Key), "~", "%7E")
-	if len(b.Args) == 0 {
-		if key == "" {
-			return "~"
-		}
-		return key
-	}
-	h := fnv.New64a()
-	h.Write(api.Properties(b.Args))
-	return key + "~" + strconv.FormatUint(h.Sum64(), 36)
-}
-
-// bindingFromPath returns the binding that the path names: by its properties key, or by its routing key if it has no
-// arguments. RabbitMQ's topology operator escapes only the tildes of a routing key.
+// bindingFromPath returns the binding that the path names by its properties key.
 func (q *request) bindingFromPath() (*meta.Binding, error) {
-	key := q.PathValue("key")
-	bindings := q.bindingsFromPath()
-	for _, b := range bindings {
-		if propertiesKey(b) == key {
-			return b, nil
-		}
+	b := findByPropertiesKey(q.bindingsFromPath(), q.PathValue("key"), path.Base(q.URL.EscapedPath()))
+	if b == nil {
+		return nil, notFound()
 	}
-	for _, b := range bindings {
-		hasKey := b.Key == key || strings.ReplaceAll(b.Key, "~", "%7E") == key
-		if len(b.Args) == 0 && b.Key != "" && hasKey {
-			return b, nil
-		}
-	}
-	return nil, notFound()
+	return b, nil
+}
+
+// hasBindingWithKey reports whether a binding from the source in the path to its destination has a routing key.
+func (q *request) hasBindingWithKey(routingKey string) bool {
+	return slices.ContainsFunc(q.bindingsFromPath(), func(b *meta.Binding) bool { return b.Key == routingKey })
 }
 
 func showBinding(q *request, b *meta.Binding) (any, error) {
-	return objectResponse(q, bindingObject(b))
+	return objectResponse(q, bindingObject(b, q.hasBindingWithKey))
 }
 
 func postBinding(q *request, body *definitions.Object) (any, error) {
@@ -200,7 +191,8 @@ func postBinding(q *request, body *definitions.Object) (any, error) {
 		return nil, err
 	}
 	destination := cmp.Or(q.PathValue("queue"), q.PathValue("destination"))
-	return createdResponse{url.PathEscape(destination) + "/" + url.QueryEscape(propertiesKey(&meta.Binding{Key: key, Args: args}))}, nil
+	listedKey := propertiesKey(&meta.Binding{Key: key, Args: args}, q.hasBindingWithKey)
+	return createdResponse{url.PathEscape(destination) + "/" + url.QueryEscape(listedKey)}, nil
 }
 
 func deleteBinding(q *request) (any, error) {
