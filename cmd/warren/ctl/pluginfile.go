@@ -10,6 +10,12 @@ import (
 
 // readFile returns the node's enabled_plugins file, which may be on another machine, or os.ErrNotExist.
 func (t *pluginTool) readFile(ctx context.Context) ([]byte, error) {
+	if t.fileErr != nil && t.node != nil { // the node has told what it read
+		if len(t.list.Names) == 0 {
+			return nil, os.ErrNotExist
+		}
+		return []byte(plugins.Format(t.list.Names)), nil
+	}
 	if !t.isElsewhere {
 		return plugins.ReadFile(t.list.File)
 	}

@@ -79,7 +79,7 @@ func namesOtherNode(nodes client.Nodes) bool {
 	return strings.Contains(nodes.Wanted, ":") || hasHost && !api.IsOwnHostName(host)
 }
 
-// connect selects the node. An HTTP address is not enough, because the HTTP API gives no access to the file.
+// connect selects the node.
 func (t *pluginTool) connect(ctx context.Context) error {
 	p := &parser{flags: t.flags}
 	nodes := p.resolve(ctx, p.nodes(), false)
@@ -91,7 +91,7 @@ func (t *pluginTool) connect(ctx context.Context) error {
 		return err
 	case found[0].Remote:
 	case found[0].Secret == "" && nodes.Wanted != "":
-		return client.Fail(api.ExitUnavailable, "%s is not a local node: give its name, or run rabbitmq-plugins on its machine", safetext.URL(nodes.Wanted))
+		return t.connectByAddress(ctx, nodes)
 	case found[0].Secret == "":
 		return &client.Error{Exit: api.ExitUnavailable, Down: true, Text: "Error:\nno node is running in " + nodes.DataDir + ": give --data-dir, or use --offline"}
 	case len(found) > 1:
@@ -104,6 +104,24 @@ func (t *pluginTool) connect(ctx context.Context) error {
 	}
 	t.isElsewhere = found[0].Remote
 	return nil
+}
+
+// connectByAddress selects a node by the address of its HTTP API. That tells the state of the plugins, but gives no
+// access to the file. Much of the command needs no node at all, so it continues if the node does not respond.
+func (t *pluginTool) connectByAddress(ctx context.Context, nodes client.Nodes) error {
+	t.isElsewhere = false
+	notLocal := client.Fail(api.ExitUnavailable, "%s is not a local node: give its name, or run rabbitmq-plugins on its machine", safetext.URL(nodes.Wanted))
+	if t.flags.Changed("enabled-plugins-file") { // the command names a file of this machine
+		return notLocal
+	}
+
+	t.node, t.fileErr = &nodes, notLocal
+	err := t.fetchState(ctx)
+	if err != nil {
+		t.node = nil
+		fmt.Fprintln(t.stderr, "Warning: using this machine's list of plugins, because the node's is unknown:", safetext.Message(reasonOf(err)))
+	}
+	return err
 }
 
 func (t *pluginTool) fetchState(ctx context.Context) error {

@@ -24,14 +24,14 @@ type pluginNode struct {
 	t                        *testing.T
 	dir, file                string
 	stomp, webSTOMP, streams string // addresses
-	cluster                  string
+	cluster, http            string
 }
 
 // startPluginNode starts a pluginNode. An empty list stands for a missing file. In the configuration, $STOMP,
 // $WEB and $STREAM stand for free addresses.
 func startPluginNode(t *testing.T, list, conf string) *pluginNode {
 	etc := t.TempDir()
-	n := &pluginNode{t, t.TempDir(), filepath.Join(etc, "enabled_plugins"), harness.FreeAddress(t), harness.FreeAddress(t), harness.FreeAddress(t), ""}
+	n := &pluginNode{t, t.TempDir(), filepath.Join(etc, "enabled_plugins"), harness.FreeAddress(t), harness.FreeAddress(t), harness.FreeAddress(t), "", ""}
 	path := filepath.Join(etc, "rabbitmq.conf")
 	err := os.WriteFile(path, []byte(strings.NewReplacer("$STOMP", n.stomp, "$WEB", n.webSTOMP, "$STREAM", n.streams).Replace(conf)), 0o600)
 	if err == nil && list != "" {
@@ -51,6 +51,7 @@ func startPluginNode(t *testing.T, list, conf string) *pluginNode {
 	}
 	startNode(t, n.dir, func(c *node.Config) {
 		c.Secret, c.SecretIsCookie, n.cluster = []byte("cookie"), true, c.ClusterListen
+		n.http = c.HTTPListen
 		c.Reread, c.Plugins, c.STOMP, c.WebSTOMP, c.Stream = load, loaded.Plugins, loaded.STOMP, loaded.WebSTOMP, loaded.Stream
 	})
 	(&ctlStep{"-q await_startup", 0, ""}).check(t, n.dir)
@@ -149,4 +150,53 @@ func TestOnlinePluginChangeNeedsNode(t *testing.T) {
 	t.Setenv("WARREN_CONFIG", filepath.Join(t.TempDir(), "rabbitmq.conf"))
 	t.Setenv("WARREN_DATA_DIR", t.TempDir())
 	runPluginSteps(t, []pluginStep{{"enable --online rabbitmq_stomp", 69, ""}, {"list -E mq_stomp", 0, ""}})
+}
+
+// useAddress makes rabbitmq-plugins reach a node by an HTTP address alone. This machine's list is empty, and must stay so.
+func useAddress(t *testing.T, address string) {
+	file := filepath.Join(t.TempDir(), "enabled_plugins")
+	if err := os.WriteFile(file, []byte("[]."), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if text, _ := os.ReadFile(file); string(text) != "[]." {
+			t.Errorf("this machine's list has become %q", text)
+		}
+	})
+
+	t.Setenv("RABBITMQ_ENABLED_PLUGINS_FILE", file)
+	t.Setenv("WARREN_DATA_DIR", t.TempDir())
+	t.Setenv("WARREN_NODE", address)
+}
+
+func TestPluginsOfNodeAtHTTPAddress(t *testing.T) {
+	n := startPluginNode(t, "[rabbitmq_stomp].", allPluginPorts)
+	useAddress(t, n.http)
+	t.Setenv("WARREN_USER", "guest")
+	t.Setenv("WARREN_PASSWORD", "guest")
+
+	runPluginSteps(t, []pluginStep{
+		{"list -E", 0, "[E*] rabbitmq_stomp V\n"},
+		{"-q enable rabbitmq_stomp rabbitmq_shovel", 0, ""},
+		{"-q is_enabled rabbitmq_stomp rabbitmq_shovel", 0, ""},
+		{"-q disable rabbitmq_stream", 0, ""},
+		{"is_enabled rabbitmq_stream", 69, ""},
+		{"enable rabbitmq_stream", 69, ""},
+		{"disable rabbitmq_stomp", 69, ""},
+		{"set rabbitmq_management", 69, ""},
+	})
+	n.expect("stomp", "[rabbitmq_stomp].")
+}
+
+func TestPluginsWhileHTTPAddressDoesNotRespond(t *testing.T) {
+	useAddress(t, harness.FreeAddress(t))
+	runPluginSteps(t, []pluginStep{
+		{"list -m mq_prometheus", 0, "rabbitmq_prometheus\n"},
+		{"enable rabbitmq_management", 0, "rabbitmq_management is built in\n"},
+		{"-q is_enabled rabbitmq_management", 0, ""},
+		{"-q enable rabbitmq_stomp --enabled-plugins-file " + filepath.Join(t.TempDir(), "other"), 0, ""},
+		{"enable rabbitmq_stomp", 69, ""},
+		{"set rabbitmq_management", 69, ""},
+		{"disable --all", 69, ""},
+	})
 }

@@ -28,7 +28,8 @@ const pluginsHelp = pluginsUsage + `
 Warren cannot load plugins, but has the features of many RabbitMQ plugins built in.
 This command edits the enabled_plugins file. The local node, or the one in -n,
 applies the change at once: it opens or closes the ports of a protocol.
-Most built-in plugins keep running even if they are disabled.
+Most built-in plugins keep running even if they are disabled. With an HTTP
+address as the node, the command does all that starts or stops no plugin.
 
   -E         List only explicitly enabled plugins
   -e         List explicitly and implicitly enabled plugins
@@ -65,6 +66,7 @@ type pluginTool struct {
 	node        *client.Nodes  // nil if no node runs, or with --offline
 	connectErr  error          // why node is nil; nil with --offline
 	isElsewhere bool           // the command names a node that does not read this machine's file
+	fileErr     error          // why the node's file is out of reach; set if the command names an HTTP address
 	active      []string       // the plugins that run on that node
 }
 
@@ -172,19 +174,15 @@ func (t *pluginTool) changeEnabled(ctx context.Context, verb string, names []str
 			return slices.ContainsFunc(switchable, func(name string) bool { return plugins.Enables([]string{listed}, name) })
 		})
 	}
-	affectsNode := len(switchable) > 0 || differ(next, t.enabled) || t.node != nil && differ(next, slices.Concat(t.list.Names, t.list.Unlisted))
-	if affectsNode {
-		if err := t.checkOffline(); err != nil {
+
+	if t.fileErr == nil {
+		if err := t.storeAndApply(ctx, verb, next, names, switchable); err != nil {
 			return err
 		}
+	} else if t.needsFile(verb, next, switchable) {
+		return t.fileErr
 	}
-	undo, err := t.writeEnabled(ctx, next, names, verb == "set")
-	if err == nil && affectsNode && t.node != nil {
-		err = t.apply(ctx, next, names, undo)
-	}
-	if err != nil {
-		return err
-	}
+
 	for _, name := range names {
 		switch p, builtIn := plugins.Find(name); {
 		case !builtIn, !p.AlwaysRuns() && t.node != nil:
@@ -197,6 +195,35 @@ func (t *pluginTool) changeEnabled(ctx context.Context, verb string, names []str
 		}
 	}
 	return nil
+}
+
+// storeAndApply writes the list next, and has a running node apply it. switchable are those of the names that do
+// not always run.
+func (t *pluginTool) storeAndApply(ctx context.Context, verb string, next, names, switchable []string) error {
+	nodeDiffers := t.node != nil && differ(next, slices.Concat(t.list.Names, t.list.Unlisted))
+	affectsNode := len(switchable) > 0 || differ(next, t.enabled) || nodeDiffers
+	if affectsNode {
+		if err := t.checkOffline(); err != nil {
+			return err
+		}
+	}
+
+	undo, err := t.writeEnabled(ctx, next, names, verb == "set")
+	if err == nil && affectsNode && t.node != nil {
+		err = t.apply(ctx, next, names, undo)
+	}
+	return err
+}
+
+// needsFile reports whether a change may start or stop a plugin, which only the node's file can do.
+func (t *pluginTool) needsFile(verb string, next, switchable []string) bool {
+	if t.node == nil { // any plugin may be running
+		disablesOthers := verb == "set" || verb == "disable" && t.hasFlag("all")
+		return disablesOthers || len(switchable) > 0
+	}
+
+	mustSwitch := func(name string) bool { return slices.Contains(t.active, name) == (verb == "disable") }
+	return differ(next, t.enabled) || slices.ContainsFunc(switchable, mustSwitch)
 }
 
 // differ reports whether a node behaves differently with two lists.
@@ -276,6 +303,9 @@ func (t *pluginTool) checkEnabled(names []string) error {
 		p, builtIn := plugins.Find(name)
 		if t.node != nil && !p.AlwaysRuns() {
 			return slices.Contains(t.active, name)
+		}
+		if t.fileErr != nil && p.AlwaysRuns() { // enable has succeeded without listing it
+			return builtIn
 		}
 		return builtIn && t.pluginState(name) != stateNotEnabled
 	})
