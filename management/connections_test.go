@@ -91,7 +91,7 @@ func TestListConnections(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", key, got[key], want)
 		}
 	}
-	if body := requestAs(t, &managementtest.Node{Tags: managementtest.SampleNode().Tags}, "GET", "/api/connections", "guest").Body.String(); body != "[]\n" {
+	if body := requestAs(t, &managementtest.Node{Tags: managementtest.SampleNode().Tags}, "GET", "/api/connections", "guest").Body.String(); body != "[]" {
 		t.Errorf("no connections: %q, want an empty list", body)
 	}
 	body := requestAs(t, managementtest.SampleNode(), "GET", "/api/connections/"+url.PathEscape(managementtest.SecondConn), "guest").Body.String()

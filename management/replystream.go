@@ -26,7 +26,7 @@ func (s *replyStream) finish(reply api.Reply) {
 	if len(fields) > 0 {
 		fields = append([]byte(","), fields...)
 	}
-	s.write(fmt.Appendf(nil, "]%s}\n", fields))
+	s.write(fmt.Appendf(nil, "]%s}", fields))
 }
 
 // fail reports an error. Once the status is sent, only a broken response can show that the list is incomplete.

@@ -31,7 +31,7 @@ func TestStreamedReplyKeepsItsOtherFields(t *testing.T) {
 	stream := replyStream{w: w}
 	stream.sendRows([]api.Row{{"n": 1}})
 	stream.finish(api.Reply{Rows: []api.Row{{"n": 2}}, Stale: true})
-	const want = `{"rows":[{"n":1},{"n":2}],"stale":true}` + "\n"
+	const want = `{"rows":[{"n":1},{"n":2}],"stale":true}`
 	if w.Body.String() != want {
 		t.Errorf("got %s, want %s", w.Body, want)
 	}

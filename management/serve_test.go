@@ -3,6 +3,7 @@ package management
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"io"
 	"log/slog"
 	"net"
@@ -156,7 +157,8 @@ func TestResponseCompression(t *testing.T) {
 			}
 			body, err := io.ReadAll(r.Body)
 			r.Body.Close()
-			if err != nil || r.StatusCode != 200 || !strings.HasSuffix(string(body), "\n") || r.Uncompressed != (isLarge && !disabled) {
+			isComplete := json.Valid(body) || strings.HasSuffix(string(body), "\n")
+			if err != nil || r.StatusCode != 200 || !isComplete || r.Uncompressed != (isLarge && !disabled) {
 				t.Errorf("%s, compression disabled: %v: status %d, %d bytes, compressed: %v, %v", path, disabled, r.StatusCode, len(body), r.Uncompressed, err)
 			}
 		}

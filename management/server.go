@@ -195,5 +195,5 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(code)
-	w.Write(append(b, '\n')) // fails only if the client disconnected
+	w.Write(b) // fails only if the client disconnected
 }

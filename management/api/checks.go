@@ -15,6 +15,12 @@ func Protocol(name string) string {
 		return "mqtt/ssl"
 	case "web-mqtt", "web_mqtt":
 		return "http/web-mqtt"
+	case "stomp1.0", "stomp1.1", "stomp1.2", "stomp10", "stomp11", "stomp12":
+		return "stomp"
+	case "stomps", "stomp+tls", "stomp+ssl":
+		return "stomp/ssl"
+	case "web-stomp", "web_stomp":
+		return "http/web-stomp"
 	case "management", "management_ui", "ui", "http_api":
 		return "http"
 	case "prometheus":

@@ -38,6 +38,18 @@ type Status struct {
 	Service  Service         `json:"service,omitzero"`
 	// Behind is the reason, if a group on the node has no leader or has not caught up.
 	Behind string `json:"behind,omitempty"`
+	// Refusal is the reason, if a client that connects now is not served. Alarms and limits do not count.
+	Refusal string `json:"refusal,omitempty"`
+}
+
+// Serves reports whether the responding node serves those who connect to its listener for a protocol. The ports for
+// operators and other nodes work even while clients are refused.
+func (s *Status) Serves(protocol string) bool {
+	switch protocol {
+	case "clustering", "http", "https", "http/prometheus", "https/prometheus":
+		return true
+	}
+	return s.Refusal == ""
 }
 
 // Critical returns the groups that would lose their majority if the responding node stopped. A voter on

@@ -120,7 +120,7 @@ func changeReplica(add bool) func(*request) (any, error) {
 // quorumStatus returns this node's view of the replicas of a queue's group.
 func quorumStatus(q *request, x *meta.Queue) (any, error) {
 	if !x.Durable || x.Type() != "quorum" {
-		return &failedCheck{object{"status": "failed", "reason": x.Type() + "_queue_not_supported"}}, nil
+		return healthFailure(x.Type()+"_queue_not_supported", health{})
 	}
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {

@@ -10,8 +10,27 @@ import (
 	"warren/management/diagnosis"
 )
 
-// failedCheck is the response to a health check that failed.
-type failedCheck struct{ object }
+// health is the response to a health check. Programs compare whole bodies, so the fields are in RabbitMQ's order.
+type health struct {
+	Port      int      `json:"port,omitzero"`
+	Ports     []int    `json:"ports,omitzero"`
+	Reason    string   `json:"reason,omitzero"`
+	Status    string   `json:"status"`
+	Protocol  string   `json:"protocol,omitzero"` // as in RabbitMQ 3
+	Protocols []string `json:"protocols,omitzero"`
+	Missing   any      `json:"missing,omitzero"` // a port, or a list of protocols
+	Alarms    []object `json:"alarms,omitzero"`
+	Expired   []object `json:"expired,omitzero"`
+	Queues    []object `json:"queues,omitzero"`
+	Online    *int     `json:"online,omitzero"`
+	Target    *int     `json:"target,omitzero"`
+}
+
+// The values of health.Status.
+const (
+	checkPassed = "ok"
+	checkFailed = "failed"
+)
 
 func healthRoutes() []route {
 	check := func(name string, access access, do func(*request) (any, error)) route {
@@ -53,7 +72,7 @@ func showFindings(q *request) (any, error) {
 	return q.node.Doctor.Examine(q.ctx, q.view, vhost)
 }
 
-func healthOK(*request) (any, error) { return object{"status": "ok"}, nil }
+func healthOK(*request) (any, error) { return health{Status: checkPassed}, nil }
 
 // checkCertificates finds the certificates of this node's listeners that expire soon.
 func checkCertificates(q *request) (any, error) {
@@ -65,7 +84,7 @@ func checkCertificates(q *request) (any, error) {
 	if !ok {
 		return nil, badRequest("Time unit not recognised. Supported units: days, weeks, months, years.")
 	}
-	listeners, err := q.localListeners()
+	listeners, _, err := q.localListeners()
 	if err != nil {
 		return nil, err
 	}
@@ -90,17 +109,14 @@ func checkCertificates(q *request) (any, error) {
 		}
 	}
 	if len(expiring) > 0 {
-		return healthFailure("Certificates expiring", object{"expired": expiring})
+		return healthFailure("Certificates expiring", health{Expired: expiring})
 	}
 	return healthOK(q)
 }
 
-func healthFailure(reason string, extraFields object) (any, error) {
-	o := object{"status": "failed", "reason": reason}
-	for key, v := range extraFields {
-		o[key] = v
-	}
-	return &failedCheck{o}, nil
+func healthFailure(reason string, details health) (any, error) {
+	details.Status, details.Reason = checkFailed, reason
+	return details, nil
 }
 
 func (q *request) checkAlarms(localOnly bool) (any, error) {
@@ -121,20 +137,33 @@ func (q *request) checkAlarms(localOnly bool) (any, error) {
 	if localOnly {
 		reason = "There are alarms in effect on the node"
 	}
-	return healthFailure(reason, object{"alarms": alarms})
+	return healthFailure(reason, health{Alarms: alarms})
 }
 
-func (q *request) localListeners() ([]api.Listener, error) {
+// localListeners returns this node's listeners, and its status.
+func (q *request) localListeners() ([]api.Listener, *api.Status, error) {
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, f := range q.node.Status.Figures(q.ctx) {
 		if f.Stats.NodeID == st.NodeID {
-			return f.Listeners, nil
+			return f.Listeners, &st, nil
 		}
 	}
-	return nil, nil
+	return nil, &st, nil
+}
+
+// activeListeners omits the client ports while the node refuses clients, because scripts start applications when a
+// port check passes.
+func (q *request) activeListeners() (active []api.Listener, _ error) {
+	listeners, st, err := q.localListeners()
+	for _, l := range listeners {
+		if st.Serves(l.Protocol) {
+			active = append(active, l)
+		}
+	}
+	return active, err
 }
 
 func checkPort(q *request) (any, error) {
@@ -142,43 +171,49 @@ func checkPort(q *request) (any, error) {
 	if err != nil {
 		return nil, badRequest("Invalid port")
 	}
-	listeners, err := q.localListeners()
+	listeners, err := q.activeListeners()
 	if err != nil {
 		return nil, err
 	}
+
 	ports := []int{}
 	for _, l := range listeners {
-		if l.Port == port {
-			return object{"status": "ok", "port": port}, nil
-		}
 		ports = append(ports, l.Port)
 	}
-	return healthFailure("No active listener", object{"missing": port, "ports": ports})
+	if !slices.Contains(ports, port) {
+		return healthFailure("No active listener", health{Missing: port, Ports: ports})
+	}
+	return health{Status: checkPassed, Port: port}, nil
 }
 
 func checkProtocol(q *request) (any, error) {
-	listeners, err := q.localListeners()
+	listeners, err := q.activeListeners()
 	if err != nil {
 		return nil, err
 	}
-	active, missing := []string{}, []string{}
+
+	active := []string{}
 	for _, l := range listeners {
 		active = append(active, l.Protocol)
 	}
-	for protocol := range strings.SplitSeq(q.PathValue("protocol"), ",") {
-		if !slices.Contains(active, api.Protocol(protocol)) {
+	slices.Sort(active)
+	active = slices.Compact(active)
+
+	var missing []string
+	for name := range strings.SplitSeq(q.PathValue("protocol"), ",") {
+		if protocol := api.Protocol(name); !slices.Contains(active, protocol) {
 			missing = append(missing, protocol)
 		}
 	}
 	if len(missing) > 0 {
-		return healthFailure("No active listener", object{"missing": missing, "protocols": active})
+		return healthFailure("No active listener", health{Missing: missing, Protocols: active})
 	}
-	return object{"status": "ok", "protocol": q.PathValue("protocol"), "protocols": active}, nil
+	return health{Status: checkPassed, Protocol: q.PathValue("protocol"), Protocols: active}, nil
 }
 
 func checkReady(q *request) (any, error) {
 	if err := q.node.Status.Ready(); err != nil {
-		return healthFailure(err.Error(), nil)
+		return healthFailure(err.Error(), health{})
 	}
 	return healthOK(q)
 }
@@ -187,7 +222,7 @@ func checkReady(q *request) (any, error) {
 func checkReadyForClients(q *request) (any, error) {
 	err := q.node.Status.Ready()
 	if err != nil {
-		return healthFailure(err.Error(), nil)
+		return healthFailure(err.Error(), health{})
 	}
 	return checkBelowLimits(q)
 }
@@ -195,7 +230,7 @@ func checkReadyForClients(q *request) (any, error) {
 func checkBelowLimits(q *request) (any, error) {
 	service := q.node.Status.Service()
 	if service.State == api.ServiceRefusing {
-		return healthFailure("the node refuses new clients: "+service.Reason, nil)
+		return healthFailure("the node refuses new clients: "+service.Reason, health{})
 	}
 	return healthOK(q)
 }
@@ -227,10 +262,14 @@ func checkClusterSize(q *request) (any, error) {
 			online++
 		}
 	}
+
 	if online < target {
-		return healthFailure("Fewer nodes are online than the target cluster size", object{"online": online, "target": target})
+		return healthFailure("Fewer nodes are online than the target cluster size", health{Online: &online, Target: &target})
 	}
-	return object{"status": "ok", "online": online, "target": target}, nil
+	if q.PathValue("size") == "" { // only this route is RabbitMQ's
+		return healthOK(q)
+	}
+	return health{Status: checkPassed, Online: &online, Target: &target}, nil
 }
 
 // checkQuorumCritical finds the groups that would lose their majority if this node stopped.
@@ -239,6 +278,10 @@ func checkQuorumCritical(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(groups) == 0 && len(q.view.Unfiltered().Nodes()) == 1 {
+		return health{Status: checkPassed, Reason: "single node cluster"}, nil
+	}
+
 	var critical []object
 	for _, group := range groups {
 		critical = append(critical, object{"name": "group " + strconv.FormatUint(group, 10)})
@@ -246,7 +289,7 @@ func checkQuorumCritical(q *request) (any, error) {
 	if critical == nil {
 		return healthOK(q)
 	}
-	return healthFailure("There are queues that would lose their quorum if the target node is shut down", object{"queues": critical})
+	return healthFailure("There are queues that would lose their quorum if the target node is shut down", health{Queues: critical})
 }
 
 // checkLeaders finds durable queues whose group has no leader.
@@ -277,5 +320,5 @@ func checkLeaders(q *request) (any, error) {
 	if leaderless == nil {
 		return healthOK(q)
 	}
-	return healthFailure("Detected quorum queues without an elected leader", object{"queues": leaderless})
+	return healthFailure("Detected quorum queues without an elected leader", health{Queues: leaderless})
 }

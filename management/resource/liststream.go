@@ -92,17 +92,12 @@ func (q *request) streamList(source listSource, columns [][]string) (*listStream
 }
 
 func (s *listStream) encodeBatch() error {
-	encoder := newJSONEncoder(&s.text)
 	return s.request.visitBatch(s.source, s.encoded, func(o object) error {
 		if s.encoded > 0 {
 			s.text.WriteByte(',')
 		}
 		s.encoded++
-		if err := encoder.Encode(selectColumns(o, s.columns)); err != nil {
-			return err
-		}
-		s.text.Truncate(s.text.Len() - len("\n"))
-		return nil
+		return appendJSON(&s.text, selectColumns(o, s.columns))
 	})
 }
 
@@ -117,7 +112,7 @@ func (s *listStream) writeTo(w io.Writer) error {
 			return err
 		}
 	}
-	s.text.WriteString("]\n")
+	s.text.WriteByte(']')
 	_, err := s.text.WriteTo(w)
 	return err
 }

@@ -251,22 +251,31 @@ func writeResponse(w http.ResponseWriter, v any, err error) {
 		if v.writeTo(renewingWriter{w}) != nil {
 			panic(http.ErrAbortHandler) // the status is sent, so only a broken response can show that the list is incomplete
 		}
-	case *failedCheck:
-		writeJSON(w, http.StatusServiceUnavailable, v.object)
+	case health:
+		code := http.StatusOK
+		if v.Status == checkFailed {
+			code = http.StatusServiceUnavailable
+		}
+		writeJSON(w, code, v)
 	default:
 		writeJSON(w, http.StatusOK, v)
 	}
 }
 
-func newJSONEncoder(w io.Writer) *json.Encoder {
-	e := json.NewEncoder(w)
+// appendJSON encodes a value. As in RabbitMQ, no line feed follows it: programs compare whole bodies.
+func appendJSON(b *bytes.Buffer, v any) error {
+	e := json.NewEncoder(b)
 	e.SetEscapeHTML(false) // scripts look for "->" in names of connections
-	return e
+	if err := e.Encode(v); err != nil {
+		return err
+	}
+	b.Truncate(b.Len() - len("\n"))
+	return nil
 }
 
 func writeJSON(w http.ResponseWriter, code int, v any) {
 	var b bytes.Buffer
-	if err := newJSONEncoder(&b).Encode(v); err != nil {
+	if err := appendJSON(&b, v); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}

@@ -68,6 +68,19 @@ func (r *Reporter) checkInService() error {
 	return nil
 }
 
+// checkServesClients returns the reason why a client that connects now is not served, or nil. Unlike checkInService, it
+// passes on a node that serves clients while it catches up, and on a cluster that was promoted for a test.
+func (r *Reporter) checkServesClients() error {
+	err := cmp.Or(r.checkMember(), r.checkMajority(), r.Maintenance.Reason())
+	if err != nil {
+		return err
+	}
+	if passive := r.Broker.View().PassiveError(); passive != nil {
+		return errors.New(passive.Text)
+	}
+	return nil
+}
+
 // checkRunning returns nil if this node is a working member of a majority, and has caught up since it became one.
 // Later elections and lag do not change that.
 func (r *Reporter) checkRunning() error {

@@ -65,6 +65,7 @@ func (r *Reporter) Status(ctx context.Context, maxQueues int) (api.Status, error
 	s.Files, s.FilesMax = openFiles()
 	s.Warnings = append(s.Warnings, api.ReplacementWarnings(s.Members)...)
 	s.NotReady, s.Behind, s.Service = errorText(r.checkRunning()), errorText(r.checkProgress()), r.Service()
+	s.Refusal = errorText(r.checkServesClients())
 	s.Queues = r.Queues.QueueStatuses(ctx, firstQueues(v, maxQueues))
 	return s, nil
 }

@@ -46,8 +46,9 @@ func TestChecksOfNodeThatAwaitsPeers(t *testing.T) {
 		n.ctl(line, 0, "")
 	}
 	n.ctl("is_running", 0, "waits for its peers")
-	n.ctl("check_protocol_listener amqp", 0, "")
-	n.ctl("check_port_connectivity", 0, "(amqp) is not checked")
+	n.ctl("check_protocol_listener http", 0, "")
+	n.ctl("check_protocol_listener amqp", 69, "found 1 of 2")
+	n.ctl("check_port_connectivity", 69, "found 1 of 2")
 	n.ctl("check_if_metadata_store_is_initialized", 69, "found 1 of 2")
 	n.ctl("has_reached_target_cluster_size", 69, "")
 	n.ctl("add_vhost shop --timeout 1", 69, "")

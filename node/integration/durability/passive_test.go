@@ -136,6 +136,7 @@ func TestStandbyIsStartedButNotReady(t *testing.T) {
 		west := follow(nodetest.Start(t, otherSiteConfig(east)), feedURL(east))
 		for path, status := range map[string]int{
 			"/readyz": 503, "/api/health/checks/is-in-service": 503, "/api/health/checks/ready-to-serve-clients": 503, "/api/aliveness-test/%2F": 503,
+			"/api/health/checks/protocol-listener/amqp": 503, "/api/health/checks/protocol-listener/http": 200,
 			"/readyz?standby=ok": 200, "/api/health/checks/metadata-store/initialized": 200, "/api/health/checks/node-is-quorum-critical": 200,
 		} {
 			west.API("guest").Want(t, status, http.MethodGet, path, nil)

@@ -95,7 +95,7 @@ var differences = []difference{
 	{`PUT /api/policies/.*("nonsense":5|"max-length":"x").*`, `reason`, "keys and values are quoted as in JSON, not as Erlang terms, and a misspelt key gets a suggestion"},
 	{`POST /api/login \{.*`, matchAll, "credentials in the request header are accepted"},
 	{`.*/actions \{"action":"sync"\}`, matchAll, "this RabbitMQ 3 action succeeds as a no-op"},
-	{`.*/health/checks/(protocol-listener|reached-target|node-is-mirror).*`, matchAll, "Warren keeps the paths and responses of RabbitMQ 3"},
+	{`.*/health/checks/(protocol-listener|reached-target|node-is-mirror).*`, matchAll, "Warren also keeps the paths and fields of RabbitMQ 3"},
 }
 
 func isKnownDifference(request, field string) bool {

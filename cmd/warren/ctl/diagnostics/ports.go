@@ -14,8 +14,10 @@ import (
 	"warren/management/client"
 	"warren/management/command"
 	"warren/management/command/output"
-	"warren/node/membership"
 )
+
+const clientPortDetails = "A client port passes only if the node serves clients, which it does not while it waits for its peers, " +
+	"lacks a majority, is drained, or is part of a standby."
 
 // listenerCommands returns the commands for a node's listeners and their certificates.
 func listenerCommands() []command.Command {
@@ -28,13 +30,14 @@ func listenerCommands() []command.Command {
 		{
 			Name: "check_port_connectivity", Group: command.GroupChecks,
 			Help:    "Check that all of the node's ports accept TCP connections",
-			Details: "On a new node that waits for its peers, the check skips the client ports, which open when the cluster has formed.",
+			Details: clientPortDetails,
 			Options: []command.Option{{Name: "address", Value: "<ip>", Help: "Connect to this IP address instead of each listener's address"}},
 			Local:   withListeners(checkPortConnectivity),
 		},
 		{
 			Name: "check_port_listener", Group: command.GroupChecks, Args: "<port>",
 			Help:     "Check that the node listens on a port",
+			Details:  clientPortDetails,
 			Examples: []string{"check_port_listener 5672"},
 			NumArgs:  oneArgument(),
 			Local:    withListeners(checkPortListener),
@@ -42,7 +45,7 @@ func listenerCommands() []command.Command {
 		{
 			Name: "check_protocol_listener", Group: command.GroupChecks, Args: "<protocol>",
 			Help:     "Check that the node has a listener for a protocol",
-			Details:  "<protocol> is a name such as amqp, amqps, http or prometheus.",
+			Details:  "<protocol> is a name such as amqp, amqps, http or prometheus. " + clientPortDetails,
 			Examples: []string{"check_protocol_listener amqps"},
 			NumArgs:  oneArgument(),
 			Local:    withListeners(checkProtocolListener),
@@ -113,8 +116,14 @@ func listenerHost(x command.Listener, nodeHost string) string {
 
 func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
-// operatorProtocols are those whose ports are open before the node has a cluster.
-var operatorProtocols = []string{"clustering", "http", "https", "http/prometheus", "https/prometheus"}
+// requireServed fails for a listener whose clients the node refuses. Scripts start applications when a port check
+// passes, and a port may accept connections although no login succeeds.
+func requireServed(s *command.NodeStatus, x command.Listener) error {
+	if s.Serves(x.Protocol) {
+		return nil
+	}
+	return client.Fail(api.ExitUnavailable, "port %d (%s) of %s does not accept connections: %s", x.Port, x.Protocol, s.Node, s.Refusal)
+}
 
 func checkPortConnectivity(l *command.Line, s *command.NodeStatus) error {
 	nodeHost := "localhost"
@@ -126,10 +135,10 @@ func checkPortConnectivity(l *command.Line, s *command.NodeStatus) error {
 		nodeHost, _, _ = net.SplitHostPort(self.Address) // the node has validated it
 	}
 	for _, x := range s.Listeners {
-		if membership.AwaitsPeers(s.NotReady) && !slices.Contains(operatorProtocols, x.Protocol) {
-			l.Print.Infof("Port %d (%s) is not checked, because it opens when the cluster has formed", x.Port, x.Protocol)
-			continue
+		if err := requireServed(s, x); err != nil {
+			return err
 		}
+
 		host := cmp.Or(l.Options["address"], listenerHost(x, nodeHost))
 		if host == "" {
 			l.Print.Infof("Port %d (%s) is not checked, because it is open only on the node's own machine", x.Port, x.Protocol)
@@ -146,9 +155,14 @@ func checkPortConnectivity(l *command.Line, s *command.NodeStatus) error {
 }
 
 func checkPortListener(l *command.Line, s *command.NodeStatus) error {
-	if !slices.ContainsFunc(s.Listeners, func(x command.Listener) bool { return strconv.Itoa(x.Port) == l.Args[0] }) {
+	at := slices.IndexFunc(s.Listeners, func(x command.Listener) bool { return strconv.Itoa(x.Port) == l.Args[0] })
+	if at < 0 {
 		return client.Fail(api.ExitUnavailable, "No listener for port %s is active on node %s", l.Args[0], s.Node)
 	}
+	if err := requireServed(s, s.Listeners[at]); err != nil {
+		return err
+	}
+
 	l.Print.Summaryf("A listener for port %s is running on node %s", l.Args[0], s.Node)
 	return nil
 }
@@ -159,11 +173,17 @@ func checkProtocolListener(l *command.Line, s *command.NodeStatus) error {
 	for _, x := range s.Listeners {
 		found = append(found, x.Protocol)
 	}
-	if !slices.Contains(found, wanted) {
+
+	at := slices.Index(found, wanted)
+	if at < 0 {
 		slices.Sort(found)
 		return client.Fail(api.ExitUnavailable, "No listener for protocol %s is active on node %s. Found listeners for the following protocols: %s",
 			wanted, s.Node, strings.Join(slices.Compact(found), ", "))
 	}
+	if err := requireServed(s, s.Listeners[at]); err != nil {
+		return err
+	}
+
 	l.Print.Summaryf("A listener for protocol %s is running on node %s.", wanted, s.Node)
 	return nil
 }
