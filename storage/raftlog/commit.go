@@ -22,6 +22,8 @@ type request struct {
 	rewrites    []liveEntry // opRewrite
 	bytes       int         // maximum encoded size
 	prevState   writeState  // of the group, before this request was encoded
+	previous    *request    // if set, an earlier request without which this one fails
+	isAwaited   bool        // its submitter can become the writer; guarded by WAL.mu
 
 	// wake has capacity 1. It receives true if the submitter becomes the writer, and false if the request is
 	// done.
@@ -49,25 +51,42 @@ type deletion struct {
 
 // submit queues r and returns when it is durable. If closeAfter is set, the WAL accepts no further requests.
 func (w *WAL) submit(r *request, closeAfter bool) error {
+	if err := w.enqueue(r, closeAfter); err != nil {
+		return err
+	}
+	return w.complete(r)
+}
+
+// enqueue fixes the position of r among the writes. It is written once complete is called for it, or for a later one.
+func (w *WAL) enqueue(r *request, closeAfter bool) error {
 	r.wake = make(chan bool, 1)
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	if w.closed {
-		w.mu.Unlock()
 		return ErrClosed
 	}
+
 	w.closed = closeAfter
 	w.queue = append(w.queue, r)
-	writerActive := w.writing
-	w.writing = true
+	return nil
+}
+
+// complete returns when a queued request is durable. The caller may become the writer.
+func (w *WAL) complete(r *request) error {
+	w.mu.Lock()
+	isDone := len(r.wake) > 0 // a writer signals its batches before it resigns
+	startsWrite := !isDone && !w.writing
+	r.isAwaited, w.writing = true, w.writing || startsWrite
 	w.mu.Unlock()
-	if writerActive && !<-r.wake {
+
+	if !startsWrite && !<-r.wake {
 		return r.err
 	}
-	if !writerActive && r.bytes < gatherBytesMax {
+	if startsWrite && r.bytes < gatherBytesMax {
 		// The other groups that are ready to run can share the sync. The order of writes is still that of the queue.
 		runtime.Gosched()
 	}
-	for !r.done { // runs once, because r is first in the queue
+	for !r.done { // runs once, unless requests that nobody awaits yet precede r
 		w.takeBatch()
 		w.commitBatch()
 		for _, other := range w.batch {
@@ -79,8 +98,8 @@ func (w *WAL) submit(r *request, closeAfter bool) error {
 	}
 	w.mu.Lock()
 	var next *request
-	if len(w.queue) > 0 {
-		next = w.queue[0]
+	if i := slices.IndexFunc(w.queue, func(r *request) bool { return r.isAwaited }); i >= 0 {
+		next = w.queue[i]
 	}
 	w.writing = next != nil
 	w.mu.Unlock()
@@ -157,6 +176,9 @@ func (w *WAL) encodeBatch() []byte {
 	buf := w.appendBatchRecord(w.pages.appendSlice())
 	w.batchRefs = w.batchRefs[:0]
 	for _, r := range w.batch {
+		if r.err == nil && r.previous != nil {
+			r.err = r.previous.err // its entries would follow a gap, which discards the log before it
+		}
 		if r.err != nil || r.group == nil {
 			continue
 		}

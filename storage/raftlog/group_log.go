@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -199,31 +198,7 @@ func (r *entryRef) readHead(gid, index uint64, l *raft.Log) error {
 func (g *GroupLog) StoreLog(l *raft.Log) error { return g.StoreLogs([]*raft.Log{l}) }
 
 // StoreLogs makes entries durable. The caller must not modify their Data afterwards.
-func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
-	start := time.Now()
-	bytes := 0
-	for _, l := range logs {
-		bytes += entryDiskSize(l)
-		if l.Index == 0 {
-			return errors.New("store entries: one has the index 0")
-		}
-	}
-	if len(logs) == 0 {
-		return nil
-	}
-	if bytes > entryBytesMax {
-		return fmt.Errorf("store entries: %d bytes at once, the limit is %d", bytes, entryBytesMax)
-	}
-	err := g.wal.submit(&request{group: g, op: opStore, logs: logs, bytes: bytes}, false)
-	g.stores.Add(1)
-	g.storeNanos.Add(uint64(time.Since(start)))
-	if err != nil {
-		return fmt.Errorf("store entries: %w", err)
-	}
-	g.storedEntries.Add(uint64(len(logs)))
-	g.storedBytes.Add(uint64(bytes))
-	return nil
-}
+func (g *GroupLog) StoreLogs(logs []*raft.Log) error { return g.QueueLogs(logs, nil).Wait() }
 
 // DeleteRange durably deletes the entries first..last, which must be a prefix, a suffix or the whole log.
 func (g *GroupLog) DeleteRange(first, last uint64) error {

@@ -50,8 +50,11 @@ func (r *request) maxDiskSize() int64 {
 // deletesSuffix reports whether the request deletes a suffix, but not the whole log.
 func (r *request) deletesSuffix() bool { return r.op == opDelete && r.first > r.group.firstIndex }
 
-// replacesSuffix reports whether the request stores the replacement of a deleted suffix.
-func (r *request) replacesSuffix() bool { return r.op == opStore && r.group.suffixDeleted }
+// replacesSuffix reports whether the request stores the replacement of a deleted suffix. Only the first of several
+// parts does, so that the reserved space is used once.
+func (r *request) replacesSuffix() bool {
+	return r.op == opStore && r.previous == nil && r.group.suffixDeleted
+}
 
 // batchReplacesSuffix reports whether the batch holds a suffix replacement, which must not fail.
 func (w *WAL) batchReplacesSuffix() bool {

@@ -56,7 +56,7 @@ type WAL struct {
 	groupCorruption map[uint64]error
 	rebuiltGroups   map[uint64]bool
 	queue           []*request
-	writing         bool // a writer is active, and will wake the first request in queue
+	writing         bool // a writer is active, and will wake the first awaited request in queue
 	closed          bool
 	groups          map[uint64]*GroupLog
 	files           []*walFile // in order; the last is the active file
