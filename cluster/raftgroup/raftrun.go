@@ -91,7 +91,7 @@ func (r *raftRun) start(g *Group, conf *raft.Config) (err error) {
 	go func() {
 		defer close(r.startDone)
 		log, stable := guardedLog{g.stores.log, g, r}, &guardedStable{StableStore: g.stores.stable, group: g, run: r}
-		if r.Raft, err = raft.NewRaft(conf, g.fsm, log, stable, g.stores.snapshots, scanDetector{fallbackGuard{r.transport, g}, r}); err == nil {
+		if r.Raft, err = raft.NewRaft(conf, g.fsm, log, stable, g.stores.snapshots, scanDetector{fallbackGuard{catchUpTransport{r.transport, g.stores.log}, g}, r}); err == nil {
 			r.startedRaft.Store(r.Raft)
 			r.transport.Promise().Raft.Store(r.Raft)
 		}
