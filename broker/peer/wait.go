@@ -32,6 +32,8 @@ type Wait struct {
 	// Round identifies a request for places, and is 0 without one. A source asks only while it has no message on
 	// the way to the queue, so the next message that arrives is its oldest.
 	Round uint64
+	// Overdue is set while some of the messages have waited long enough to be dropped. Older builds omit it.
+	Overdue bool
 }
 
 func (w *Wait) frame(to mq.GroupID) []byte {
@@ -41,7 +43,7 @@ func (w *Wait) frame(to mq.GroupID) []byte {
 	} {
 		f = fields.AppendUint(f, n)
 	}
-	return f
+	return fields.AppendBool(f, w.Overdue)
 }
 
 // ReadWait decodes a FrameWait after its group.
@@ -50,6 +52,7 @@ func ReadWait(p *fields.Reader) Wait {
 		Queue: mq.QueueID(p.Uint()), Source: p.Uint(), Group: mq.GroupID(p.Uint()), Term: p.Uint(),
 		Messages: int64(p.UpTo(math.MaxInt32)), FirstBytes: int64(p.UpTo(math.MaxInt32)),
 		Since: time.Now().Add(-time.Duration(p.UpTo(math.MaxInt64))), Round: p.Uint(),
+		Overdue: p.More() && p.Bool(),
 	}
 }
 
@@ -60,15 +63,16 @@ type Places struct {
 	Term, Round uint64
 	Count       int
 	Received    queue.Ticket // see queue.Queue.ReceivedUpTo; builds below feature level 25 omit it
+	Shared      bool         // the line has left places to publishers; older builds omit it
 }
 
 // Answer returns the FramePlaces for the request in w.
-func (w *Wait) Answer(count int64, received queue.Ticket) []byte {
+func (w *Wait) Answer(count int64, received queue.Ticket, shared bool) []byte {
 	f := []byte{FramePlaces}
 	for _, n := range [...]uint64{uint64(w.Group), uint64(w.Queue), w.Term, w.Round, uint64(count), uint64(received)} {
 		f = fields.AppendUint(f, n)
 	}
-	return f
+	return fields.AppendBool(f, shared)
 }
 
 // ReadPlaces decodes a FramePlaces after its group.
@@ -77,6 +81,7 @@ func ReadPlaces(p *fields.Reader) Places {
 	if p.More() {
 		places.Received = queue.Ticket(p.Uint())
 	}
+	places.Shared = p.More() && p.Bool()
 	return places
 }
 

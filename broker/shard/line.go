@@ -30,6 +30,7 @@ type lines struct {
 type line struct {
 	entries    []*lineEntry
 	publishers publisherShare
+	shared     bool // publishers have had places, or places were kept for them, since the line was last empty
 }
 
 // lineEntry is one source group in a line.
@@ -85,7 +86,7 @@ func (ls *lines) update(from mq.NodeID, w peer.Wait) {
 }
 
 func (ls *lines) answer(e *lineEntry, places int64) {
-	ls.lane.Send(e.node, e.Answer(places, ls.state.Queue(e.Queue).ReceivedUpTo(e.Source)))
+	ls.lane.Send(e.node, e.Answer(places, ls.state.Queue(e.Queue).ReceivedUpTo(e.Source), ls.byQueue[e.Queue].shared))
 }
 
 func (ls *lines) findEntry(id mq.QueueID, source uint64) *lineEntry {
@@ -116,7 +117,12 @@ func (ls *lines) ensureEntry(id mq.QueueID, source uint64) *lineEntry {
 func (ls *lines) removeEntries(id mq.QueueID, match func(*lineEntry) bool) {
 	line := ls.byQueue[id]
 	line.entries = slices.DeleteFunc(line.entries, match)
-	if len(line.entries) == 0 && !line.publishers.isWanted() {
+	if len(line.entries) > 0 {
+		return
+	}
+
+	line.shared = false
+	if !line.publishers.isWanted() {
 		delete(ls.byQueue, id)
 	}
 }
@@ -150,7 +156,7 @@ func (ls *lines) offerPlaces(id mq.QueueID) (full bool) {
 	}
 	slices.SortStableFunc(line.entries, func(a, b *lineEntry) int { return a.Since.Compare(b.Since) })
 	line.reserveOffered(&free)
-	line.publishers.reserve(&free, free.limits.handoverBytes(line.entries[0].FirstBytes))
+	line.reserveShare(&free)
 	for _, e := range line.entries {
 		wanted := max(0, min(e.Messages, peer.PlacesMax)-e.offered)
 		count := free.reserveUpTo(wanted, free.limits.handoverBytes(e.FirstBytes))

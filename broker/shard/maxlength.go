@@ -250,7 +250,7 @@ func (r *capacity) tryReserve(bodyBytes int64) bool {
 		if !r.askForPlace(bodyBytes) {
 			return false
 		}
-		r.line.publishers.usePlace()
+		r.line.notePublish()
 	}
 	return r.reserveUpTo(1, bodyBytes) == 1
 }
@@ -260,6 +260,8 @@ func (r *capacity) askForPlace(bodyBytes int64) bool {
 	switch {
 	case r.line == nil:
 		return r.fits(bodyBytes)
+	case r.line.hasOverdue():
+		return false
 	case r.line.hasKeptPlace(*r, bodyBytes) || r.line.hasSparePlace(*r, bodyBytes):
 		return true
 	}

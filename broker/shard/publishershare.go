@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"slices"
 	"time"
 
 	"warren/broker/peer"
@@ -9,6 +10,9 @@ import (
 // A publisher cannot wait in line: it gets a nack unless a place is free at that instant. A line that took every free
 // place would refuse all publishes until its backlog has drained. Once a publish is refused, the line therefore leaves
 // one place free for each that it uses.
+//
+// The share must cost no dead letter its place, because a nack can be retried and a drop cannot. It therefore pauses
+// while a source has overdue dead letters, and the sources keep those that it has delayed (handover/overdue.go).
 
 const (
 	// keptPlacesWait is how long places that no publisher uses may hold up a line.
@@ -24,6 +28,27 @@ type publisherShare struct {
 	bodyBytes int64 // the size of a place
 	refusedAt time.Time
 	holdsUpAt time.Time // since when only the kept places hold up the line, or zero
+}
+
+func (line *line) hasOverdue() bool {
+	return slices.ContainsFunc(line.entries, func(e *lineEntry) bool { return e.Overdue })
+}
+
+// reserveShare takes the publishers' places from free. The line must not be empty.
+func (line *line) reserveShare(free *capacity) {
+	if line.hasOverdue() {
+		line.publishers = publisherShare{}
+		return
+	}
+
+	line.shared = line.shared || line.publishers.kept > 0
+	line.publishers.reserve(free, free.limits.handoverBytes(line.entries[0].FirstBytes))
+}
+
+// notePublish is called when a publisher takes a place.
+func (line *line) notePublish() {
+	line.shared = len(line.entries) > 0
+	line.publishers.usePlace()
 }
 
 // noteRefusal asks for one more place, up to half of the queue, so that the line can continue in the other half.

@@ -20,7 +20,7 @@
 // and 2, and sends again from their heads. It knows nothing else: not the refusals, nor how long messages have waited.
 //
 // A message ends without reaching a destination if it has none, if all are deleted, if an operator drops it, or if it
-// may not wait any longer for a full queue (full.go).
+// may not wait any longer for a full queue (full.go and overdue.go).
 //
 // A waiting message takes a few bytes (entries.go). Its body is loaded only to route or send it (load.go).
 //

@@ -152,6 +152,30 @@ func (l *entryList) onPaths(paths map[*path]bool) iter.Seq[entry] {
 	}
 }
 
+// after returns the entries from a position on, for reading. It decodes at most one block.
+func (l *entryList) after(position int) *entryList {
+	position = min(position, l.count)
+	rest := &entryList{blocks: l.blocks, count: l.count - position}
+	if position < len(l.head) {
+		rest.head = l.head[position:]
+		return rest
+	}
+
+	position -= len(l.head)
+	for len(rest.blocks) > 0 && position > 0 {
+		first := rest.blocks[0]
+		rest.blocks = rest.blocks[1:]
+		if position < first.count {
+			for e := range first.all {
+				rest.head = append(rest.head, slot{entry: e})
+			}
+			rest.head = rest.head[position:]
+		}
+		position -= first.count
+	}
+	return rest
+}
+
 // remove deletes the entries with some orders. Both must be sorted by order.
 func (l *entryList) remove(orders []uint64) {
 	takeIfNext := func(e entry) bool {

@@ -15,18 +15,10 @@ import (
 // instead (broker/shard/line.go): it asks the queue's leader for places, and sends as many messages as it is offered.
 // The line is not replicated. The list repeats its request, also to a new leader.
 //
-// Most messages wait without a limit. An ordinary dead letter must not make its queue grow without bound, so it is
-// dropped after RefusedWait, unless it is among the first. RabbitMQ drops it at once. A message that an operator moves
-// stays in its queue instead of waiting.
+// Most messages wait without a limit. An ordinary dead letter may be dropped (overdue.go), and a message that an
+// operator moves stays in its queue instead of waiting.
 
 const (
-	// RefusedWait is how long an at-most-once dead letter waits for a full destination, at least.
-	RefusedWait = time.Minute
-	// RefusedMax is how many of a queue's dead letters may wait longer for one destination.
-	RefusedMax = 512
-	// RefusedSourcesMax times RefusedMax is the same limit for a whole list. Dead letters outlive their queue, so
-	// short-lived queues would otherwise accumulate them while the destination stays full.
-	RefusedSourcesMax = 32
 	// moveWait is how long a move or a copy waits for the next place in a full destination, and moveWaitMax how long
 	// in all. The operator's request must end within a minute.
 	moveWait    = 400 * time.Millisecond
@@ -44,8 +36,10 @@ type fullQueue struct {
 	offered int        // the size of the offer that the list is using, or 0
 
 	// The queue's leader has reported that it has the tickets up to reported. That counts from its next confirm,
-	// which comes only when its replicas have stored them (broker/shard/storedhandover.go).
+	// which makes their removal depend on their arrival (broker/shard/storedhandover.go).
 	reported, arrived queue.Ticket
+
+	overdue overdueLetters
 }
 
 func (f *fullQueue) isFull() bool { return f.fullSinceMs != 0 }
@@ -118,6 +112,7 @@ func (l *list) countWanted() int {
 func (c *Sender) sendWait(l *list) {
 	q := c.node.View().QueueByID(l.queue)
 	if q != nil {
+		l.line.Overdue = l.overdue.stage != notOverdue
 		c.transit.Peers.SendWait(q.Group, *l.line)
 	}
 }
@@ -129,6 +124,7 @@ func (c *Sender) UsePlaces(p peer.Places) {
 		return
 	}
 	l.reported = p.Received
+	l.overdue.shared = l.overdue.shared || p.Shared
 	if l.entries.at(0).ticket <= p.Received {
 		p.Count = max(p.Count, 1) // a repetition needs no place
 	}
@@ -154,7 +150,7 @@ func (c *Sender) updateRequest(l *list) {
 	switch {
 	case int64(l.offered) >= l.line.Messages && l.offered < peer.PlacesMax:
 		c.leaveLine(l)
-		l.places, l.fullSinceMs = unlimited, 0
+		l.places, l.fullSinceMs, l.overdue = unlimited, 0, overdueLetters{}
 	case l.offered > 0 || isOutdated:
 		c.askForPlaces(l)
 	}
@@ -176,36 +172,13 @@ func (c *Sender) giveUpOverdue(l *list) {
 	}
 	overdue := c.findOverdueMoves(l)
 	// Without the lease, a refusal may be due to a stale term.
-	if len(overdue) == 0 && c.isStillFull(l) && c.since(l.fullSinceMs) >= c.limits.refusedWait && c.shard.Lease() {
-		overdue = c.findOverdueLetters(l)
+	if len(overdue) == 0 && l.overdue.stage == dropping && c.shard.Lease() {
+		overdue = c.findDroppable(l, l.overdue.countSpared())
 	}
 	c.giveUp(overdue, Refused)
 	if len(overdue) == sliceMax {
 		c.shard.AfterApplied(func() { c.giveUpOverdue(l) })
 	}
-}
-
-// findOverdueLetters returns the first ordinary dead letters of a list that are to be dropped.
-func (c *Sender) findOverdueLetters(l *list) (overdue []entry) {
-	if l.entries.count <= c.limits.refused {
-		return nil
-	}
-	paths := l.selectPaths(func(p *path) bool { return p.IsDeadLetter() && !p.AtLeastOnce })
-	kept, keptBySource := 0, map[*source]int{}
-	for e := range l.entries.onPaths(paths) {
-		switch {
-		case c.since(e.sinceMs) < c.limits.refusedWait || len(overdue) == sliceMax:
-			return overdue
-		case keptBySource[e.path.source] < c.limits.refused && kept < RefusedSourcesMax*c.limits.refused:
-			kept++
-			keptBySource[e.path.source]++
-		case !e.waitsOnlyFor(c.isStillFull):
-			delete(paths, e.path) // its later entries wait for that destination too
-		case !e.isBeingSent():
-			overdue = append(overdue, e)
-		}
-	}
-	return overdue
 }
 
 // findOverdueMoves returns the moves and copies of a list that are to be abandoned. It reports those that must wait

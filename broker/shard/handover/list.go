@@ -338,6 +338,7 @@ func (c *Sender) check(l *list) {
 	}
 	if l.isBlocked() && !c.suspended {
 		c.reportBlocked(l)
+		c.updateOverdue(l)
 		c.giveUpOverdue(l)
 	}
 	waits := l.places == 0 && l.inFlight == 0 && l.entries.count > 0

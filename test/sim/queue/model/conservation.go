@@ -159,8 +159,7 @@ func (mc *messageChecker) mayBeRefused(s *stay) bool {
 	}
 	mayBeOverdue := slices.ContainsFunc(mc.Requests, func(r *history.Request) bool { return r.To >= s.arrival.From+mc.broker.DeadLetterWait })
 	full := slices.ContainsFunc(mc.settingsOf(s, s.arrival), func(x setting) bool {
-		waiting := len(mc.staysByQueue[s.name])
-		return x.rejectsPublishes() && (x.exceededBy(1, neededBytes) || s.droppable && mayBeOverdue && (waiting > mc.broker.WaitingDeadLettersMax || mc.truncated))
+		return x.rejectsPublishes() && (x.exceededBy(1, neededBytes) || mayBeOverdue && mc.mayDropIfOverdue(s))
 	})
 	dropped := slices.ContainsFunc(mc.requestsDuring(s.arrival, ops.DropWaiting), func(r *history.Request) bool { return r.Queue == s.name })
 	return full || dropped || mc.mayStayFull(s.name) || mc.mayBeDeduplicated(s)

@@ -73,6 +73,54 @@ func (m *model) mayBeTooLarge(message *history.Message) bool {
 	return false
 }
 
+// mayDropIfOverdue reports whether a message may be dropped after it has waited too long for a full queue.
+func (mc *messageChecker) mayDropIfOverdue(s *stay) bool {
+	isAmongMany := len(mc.staysByQueue[s.name]) > mc.broker.WaitingDeadLettersMax || mc.truncated
+	return s.droppable && isAmongMany && !mc.gaveWayToPublisher(s)
+}
+
+// earliestOverdue returns the time before which a dead letter is not dropped.
+func (m *model) earliestOverdue(s *stay) timestamp {
+	begins := s.arrival.From
+	if reject := m.causingReject(s); reject != nil {
+		begins = max(begins, reject.SettledAt)
+	}
+	return begins + m.broker.DeadLetterWait
+}
+
+// gaveWayToPublisher reports whether a queue has accepted a publish when a dead letter had either arrived, or was
+// waiting and not yet overdue. That dead letter must arrive: the publish could have been refused instead.
+func (m *model) gaveWayToPublisher(s *stay) bool {
+	waits := span{From: m.routedBy(s), To: m.earliestOverdue(s)}
+	if m.broker.BlocksDeadLetters || waits.Empty() || len(m.settings[s.name]) > 1 {
+		return false
+	}
+
+	// The line is not replicated, so it can forget the publish together with its leader or group.
+	afterwards := since(waits.From)
+	movesDestination := func(r *history.Request) bool { return r.Queue == s.name }
+	if !m.faults.keepsLeaders(afterwards) || slices.ContainsFunc(m.requestsDuring(afterwards, ops.MoveQueue), movesDestination) {
+		return false
+	}
+
+	return slices.ContainsFunc(m.staysByQueue[s.name], func(x *stay) bool {
+		isAccepted := m.mayBeNacked(x) && m.isConfirmed(x) && x.required
+		return isAccepted && waits.From < x.arrival.From && x.arrival.To < waits.To && m.isSameQueue(s.name, span{From: s.arrival.From, To: x.arrival.To})
+	})
+}
+
+// mayHaveOverdueLetters reports whether dead letters may have become overdue for a queue by t. Its publishers then have
+// no share.
+func (m *model) mayHaveOverdueLetters(queue string, t timestamp) bool {
+	old := 0
+	for _, s := range m.staysByQueue[queue] {
+		if s.droppable && m.earliestOverdue(s) <= t {
+			old++
+		}
+	}
+	return old > m.broker.WaitingDeadLettersMax
+}
+
 // A full queue keeps places for refused publishers. If those places alone hold up the waiting messages, it does so for
 // a time between these two.
 const keptPlacesMin, keptPlacesMax = time.Second, 1500 * time.Millisecond
@@ -161,7 +209,8 @@ func (m *model) checkOvertakers(w readyPeriod, waits span, limit int) {
 }
 
 // checkPublishersShare checks that a queue does not give all its free places to waiting messages, while it refuses a
-// publisher that keeps trying. As many places as its limit may have been offered to them before the first refusal.
+// publisher that keeps trying and no dead letter is overdue. As many places as its limit may have been offered to them
+// before the first refusal.
 func (m *model) checkPublishersShare(queue string, limit int) {
 	hasOtherLimit := func(x setting) bool { return x.exceededBy(limit, math.MaxInt) }
 	if m.broker.BlocksDeadLetters || m.lacksStays() || !m.holdsOnlyReady(queue) || m.mayHaveSetting(queue, allTime(), hasOtherLimit) {
@@ -176,6 +225,9 @@ func (m *model) checkPublishersShare(queue string, limit int) {
 		if !isNacked(x) || len(refusals) > 0 && x.To > refusals[len(refusals)-1].From+keptPlacesMin {
 			refusals = nil
 			continue
+		}
+		if m.mayHaveOverdueLetters(queue, x.To) {
+			return
 		}
 		refusals = append(refusals, x)
 		during := span{From: refusals[0].To, To: x.From}

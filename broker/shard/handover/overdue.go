@@ -1,0 +1,115 @@
+package handover
+
+import (
+	"iter"
+	"time"
+)
+
+// An ordinary dead letter must not make its queue grow without bound. It is overdue once it has waited RefusedWait for
+// a full queue, unless it is among the first, and is then dropped. RabbitMQ drops it at once.
+//
+// No dead letter is dropped for a publisher, whose nack can be retried. Publishers share the queue's places only while
+// none is overdue (broker/shard/publishershare.go). Without that share, the list would at best have been empty when the
+// first became overdue. So if they have had one, the limits begin behind as many entries as the list had at that time.
+// That still bounds the list, because the number stays fixed for as long as a dead letter is overdue.
+
+const (
+	// RefusedWait is how long an at-most-once dead letter waits for a full destination, at least.
+	RefusedWait = time.Minute
+	// RefusedMax is how many of a queue's dead letters may wait longer for one destination.
+	RefusedMax = 512
+	// RefusedSourcesMax times RefusedMax is the same limit for a whole list. Dead letters outlive their queue, so
+	// short-lived queues would otherwise accumulate them while the destination stays full.
+	RefusedSourcesMax = 32
+)
+
+// overdueStage is how far a list has come towards dropping dead letters.
+type overdueStage uint8
+
+const (
+	notOverdue overdueStage = iota
+	// announced lasts for one checkInterval. The queue stops the publishers' share meanwhile, and reports whether
+	// they have had one.
+	announced
+	dropping
+)
+
+// overdueLetters is what a list knows about its overdue dead letters.
+type overdueLetters struct {
+	stage   overdueStage
+	backlog int  // the length of the list when the first became overdue
+	shared  bool // the queue has left places to publishers while the list waited
+}
+
+// countSpared returns how many of the list's first entries may be there only because of publishers.
+func (o *overdueLetters) countSpared() int {
+	if !o.shared {
+		return 0
+	}
+	return o.backlog
+}
+
+// updateOverdue is called at each check of a blocked list.
+func (c *Sender) updateOverdue(l *list) {
+	o := &l.overdue
+	switch {
+	case o.stage == notOverdue && len(c.findDroppable(l, 0)) > 0:
+		o.stage, o.backlog = announced, l.entries.count
+	case o.stage != notOverdue && c.hasOverdueLetters(l):
+		o.stage = dropping
+	default:
+		o.stage = notOverdue
+	}
+}
+
+func (c *Sender) hasOverdueLetters(l *list) bool {
+	for range c.overdueAmong(&l.entries, l.selectPaths((*path).mayBeDropped)) {
+		return true
+	}
+	return false
+}
+
+// findDroppable returns the first overdue dead letters that wait only for queues which are still full. It leaves out
+// the list's first entries, if some are spared.
+func (c *Sender) findDroppable(l *list, spared int) (droppable []entry) {
+	if !c.isStillFull(l) || c.since(l.fullSinceMs) < c.limits.refusedWait {
+		return nil
+	}
+
+	paths := l.selectPaths((*path).mayBeDropped)
+	for e := range c.overdueAmong(l.entries.after(spared), paths) {
+		switch {
+		case len(droppable) == sliceMax:
+			return droppable
+		case !e.waitsOnlyFor(c.isStillFull):
+			delete(paths, e.path) // its later entries wait for that destination too
+		case !e.isBeingSent():
+			droppable = append(droppable, e)
+		}
+	}
+	return droppable
+}
+
+func (p *path) mayBeDropped() bool { return p.IsDeadLetter() && !p.AtLeastOnce }
+
+// overdueAmong iterates over the overdue entries on some paths. The caller may delete paths from the set meanwhile.
+func (c *Sender) overdueAmong(entries *entryList, paths map[*path]bool) iter.Seq[entry] {
+	return func(yield func(entry) bool) {
+		if entries.count <= c.limits.refused {
+			return
+		}
+
+		kept, keptBySource := 0, map[*source]int{}
+		for e := range entries.onPaths(paths) {
+			switch {
+			case c.since(e.sinceMs) < c.limits.refusedWait:
+				return
+			case keptBySource[e.path.source] < c.limits.refused && kept < RefusedSourcesMax*c.limits.refused:
+				kept++
+				keptBySource[e.path.source]++
+			case !yield(e):
+				return
+			}
+		}
+	}
+}
