@@ -32,13 +32,15 @@ func (b *Broker) newRestartChecker() *restart.Checker {
 // IsChecked implements shard.Host.
 func (h shardHost) IsChecked(g mq.GroupID) bool { return h.restart.IsChecked(g) }
 
-// AwaitStored implements shard.Host.
-func (h shardHost) AwaitStored(ctx context.Context, groups []mq.GroupID, cause ...dependency.Need) ([]dependency.Need, error) {
-	return h.peers.AwaitStored(ctx, groups, cause...)
+// AskNeeds implements shard.Host.
+func (h shardHost) AskNeeds(ctx context.Context, groups []mq.GroupID, cause []dependency.Need) ([]dependency.Need, error) {
+	return h.peers.AskNeeds(ctx, groups, cause)
 }
 
-// AnnounceNeed implements shard.Host.
-func (h shardHost) AnnounceNeed(g mq.GroupID, cause dependency.Need) { h.peers.AnnounceNeed(g, cause) }
+// AnnounceNeeds implements shard.Host.
+func (h shardHost) AnnounceNeeds(g mq.GroupID, cause []dependency.Need) {
+	h.peers.AnnounceNeeds(g, cause)
+}
 
 // ForgetUnknownGroups forgets the terms of leaderless groups that the metadata do not list. After a restore, such a
 // group can be added again, and then begins with a lower term. A stale View does no harm: this node is then like one

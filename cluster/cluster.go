@@ -44,6 +44,7 @@ type Cluster struct {
 	identity          *identity.Identity
 	probeIdentity     *identity.Identity // see Probe
 	wal               *raftlog.WAL       // nil with LogStoreBolt
+	logEnds           raftgroup.LogEnds
 	handlers          *rpc.Handlers
 	onTunnel          func(net.Conn) // may be nil
 	client            *rpc.Client

@@ -173,7 +173,7 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 	if deadline := c.awaitNodesUntil(); !lockedAt.IsZero() {
 		env.AwaitNodesUntil = deadline
 	}
-	env.Tuning, env.Memory = c.cfg.Tuning, c.cfg.LogMemory
+	env.Tuning, env.Memory, env.LogEnds = c.cfg.Tuning, c.cfg.LogMemory, &c.logEnds
 	env.Transport = func(gid uint64, s *transport.Health, snapshots *snapshot.Store) raftgroup.Transport {
 		return c.newTransport(gid, s, lockedAt, snapshots, o)
 	}

@@ -23,6 +23,7 @@ type Peers struct {
 	calls              *calls
 	fetches            *fetchLimiter
 	waits              waitTable
+	needs              needTable
 
 	pieceBytes int // maximum size of a fetched piece
 }

@@ -58,7 +58,7 @@ const (
 	CallStandby                  // any node: capture or read a group for a standby, or wait for the end of the clients
 	CallMirror                   // commit a queue.MirrorStep
 	CallUndelivered              // list the messages of an arriving queue that no client has received; there is no response
-	CallStored                   // respond with the group's position once its responsive replicas have stored it
+	CallStored                   // respond with the group's position, at once or when its responsive replicas have stored it
 	CallNeed                     // name an entry of another group on which the next batches rely; there is no response
 	CallChecked                  // any node: report on the check of the groups after a stop of all nodes
 )

@@ -100,6 +100,7 @@ func (t *tracker) handleLead(from mq.NodeID, p *fields.Reader) {
 		return
 	}
 	if g != mq.MetadataGroup {
+		t.peers.RepeatNeeds(g, from)
 		if o := t.outboxes.Get(g); o != nil {
 			o.Lead(from, term)
 		}

@@ -13,10 +13,12 @@ import (
 )
 
 // A follower receives each group's entries separately, so a copy of its disk can have an effect without its cause.
-// A step that relies on another group's entry therefore waits until the responsive replicas have that entry, and
-// the step's own entry records the dependency. Package broker/metadata/restart checks the records.
+// The entry of a step that relies on another group's entry therefore records that dependency. For a handover, each
+// replica then stores the two in order (cluster/raftgroup/causes.go), so no leader waits for a slow one. The rare steps
+// that involve the metadata wait until the responsive replicas have their cause. Package broker/metadata/restart checks
+// the records.
 //
-// The waits only delay steps, as a slow network would. Nothing but the consistency of restored disks relies on them.
+// All this only delays writes, as a slow disk would. Nothing but the consistency of restored disks relies on it.
 
 // storedTimeout is how long a step waits for the leader of another group. It covers a failover.
 const storedTimeout = 2 * time.Second
@@ -76,6 +78,11 @@ func (d *dependencies) serveStored(a peer.Request, p *fields.Reader) {
 	}
 	d.receive(p)
 	position := d.state.Position()
+	if atOnce := p.More() && p.Bool(); atOnce {
+		a.OK(fields.AppendUint(fields.AppendUint(position.AppendTo(nil), d.l.term), d.diskLog.ExpediteCommitted()))
+		return
+	}
+
 	go func() { // ends with the brief wait
 		if d.diskLog.AwaitStored() {
 			a.OK(position.AppendTo(nil))
@@ -83,6 +90,14 @@ func (d *dependencies) serveStored(a peer.Request, p *fields.Reader) {
 			a.NotLeader()
 		}
 	}()
+}
+
+// asCause returns what another group records if it relies on the entries that this one has applied.
+func (d *dependencies) asCause() []dependency.Need {
+	return []dependency.Need{
+		{Group: d.group, Position: d.state.Position()},
+		dependency.LogNeed(d.group, d.l.term, d.diskLog.ExpediteCommitted()),
+	}
 }
 
 // placementIndex returns an index of this cluster's metadata from which on a queue is in its present group. The

@@ -43,9 +43,9 @@ type Host interface {
 	IsChecked(g mq.GroupID) bool
 	// AwaitLoggedVisible waits until every live node has applied a metadata entry.
 	AwaitLoggedVisible(ctx context.Context, index uint64) error
-	// AwaitStored and AnnounceNeed are those of peer.Peers.
-	AwaitStored(ctx context.Context, groups []mq.GroupID, cause ...dependency.Need) ([]dependency.Need, error)
-	AnnounceNeed(g mq.GroupID, cause dependency.Need)
+	// AskNeeds and AnnounceNeeds are those of peer.Peers.
+	AskNeeds(ctx context.Context, groups []mq.GroupID, cause []dependency.Need) ([]dependency.Need, error)
+	AnnounceNeeds(g mq.GroupID, cause []dependency.Need)
 }
 
 // Replica is one group's queues on one node. It applies the group's log, stores message bodies and

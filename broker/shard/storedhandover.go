@@ -11,9 +11,9 @@ import (
 	"warren/mq"
 )
 
-// storedForwarder is the handover.Node of a leader. It sends a parcel once the source's replicas have its ticket, and
-// reports the result once the destinations' replicas have its message; see dependencies.go. It keeps the order of
-// the parcels, and runs without the shard's lock.
+// storedForwarder is the handover.Node of a leader. It makes a parcel's arrival depend on its ticket in the source, and
+// the removal from the source on that arrival; see dependencies.go. It keeps the order of the parcels, and runs without
+// the shard's lock.
 type storedForwarder struct {
 	handover.Node
 	d        *dependencies
@@ -33,7 +33,7 @@ type outgoingParcels struct {
 type sentParcels struct {
 	f         *storedForwarder
 	confirmer route.ParcelConfirmer
-	source    dependency.Need
+	source    []dependency.Need
 }
 
 type arrivedParcel struct {
@@ -57,29 +57,28 @@ func (f *storedForwarder) Forward(parcels []route.Parcel, to route.ParcelConfirm
 }
 
 func (f *storedForwarder) send(batch []outgoingParcels) {
-	source := dependency.Need{Group: f.d.group}
-	f.d.l.ifLeading(func() { source.Position = f.d.state.Position() })
 	var queues []mq.QueueID
-	sent := make([]*sentParcels, len(batch))
-	for i, out := range batch {
-		sent[i] = &sentParcels{f: f, confirmer: out.confirmer, source: source}
-		for j := range out.parcels {
-			p := &out.parcels[j]
+	for _, out := range batch {
+		for i := range out.parcels {
+			p := &out.parcels[i]
 			queues = append(append(queues, p.Queues()...), p.Source.Source())
 		}
 	}
 	groups := f.awaitPlacement(queues)
+
+	var source []dependency.Need
 	if len(groups) > 0 {
-		f.d.diskLog.AwaitStored()
+		f.d.l.ifLeading(func() { source = f.d.asCause() })
 	}
 	if f.d.ctx.Err() != nil {
 		return // the next leader sends them
 	}
+
 	for _, g := range groups {
-		f.d.host.AnnounceNeed(g, source)
+		f.d.host.AnnounceNeeds(g, source)
 	}
-	for i, out := range batch {
-		f.Node.Forward(out.parcels, sent[i])
+	for _, out := range batch {
+		f.Node.Forward(out.parcels, &sentParcels{f: f, confirmer: out.confirmer, source: source})
 	}
 }
 
@@ -107,12 +106,12 @@ func (f *storedForwarder) confirm(batch []arrivedParcel) {
 	var source dependency.Set // repeated for a destination whose leader has changed
 	for _, x := range batch {
 		queues = append(queues, x.result.Queues...)
-		source.Add(x.sent.source)
+		source.Add(x.sent.source...)
 	}
 	groups := f.awaitPlacement(queues)
 	ctx, cancel := context.WithTimeout(f.d.ctx, storedTimeout)
 	defer cancel()
-	needs, _ := f.d.host.AwaitStored(ctx, groups, source.Needs...) // the group may have just lost its majority
+	needs, _ := f.d.host.AskNeeds(ctx, groups, source.Needs) // the group may have just lost its majority
 	f.d.l.ifLeading(func() { f.d.wanted.Add(needs...) })
 	for _, x := range batch {
 		x.sent.confirmer.ConfirmParcel(x.result)

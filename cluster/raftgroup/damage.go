@@ -123,7 +123,12 @@ func (r *raftRun) failAndExit(g *Group, cause error) {
 // therefore sends nothing more. The next run starts from the actual end of the log; the deleted entries were
 // never committed.
 func (r *raftRun) abortAfterTruncation(g *Group, cause error) {
-	g.leadership.requestRestart(restartReason{description: "the log was truncated, and the replacement entries were not stored: " + cause.Error()})
+	r.abort(g, "the log was truncated, and the replacement entries were not stored: "+cause.Error())
+}
+
+// abort replaces the run with one that starts from the actual end of the log.
+func (r *raftRun) abort(g *Group, reason string) {
+	g.leadership.requestRestart(restartReason{description: reason})
 	r.failOnce.Do(func() { close(r.failed) })
 	runtime.Goexit() // as in failAndExit
 }
@@ -135,7 +140,7 @@ func (w guardedLog) StoreLogs(logs []*raft.Log) error {
 		w.run.lastSentAhead.Store(logs[len(logs)-1].Index)
 		w.run.transport.SendAhead(logs, r.CommitIndex())
 	}
-	err := w.groupLog.StoreLogs(logs)
+	storedPart, err := w.storeAfterCauses(logs, isLeader)
 	if isLeader && changesMembers(logs) {
 		w.run.transport.SkipDelay() // the transport has not seen these entries, and the majority changes
 	}
@@ -150,6 +155,8 @@ func (w guardedLog) StoreLogs(logs []*raft.Log) error {
 		w.run.fail(w.group, err)
 	case w.run.tailTruncated.Load():
 		w.run.abortAfterTruncation(w.group, err)
+	case storedPart: // Raft assumes that it has none of the entries, and would overlook a membership change among them
+		w.run.abort(w.group, "only some of the entries were stored: "+err.Error())
 	case isLeader && changesMembers(logs):
 		// Raft v1.8.0 keeps using a configuration that it could not store, and would write it into its next
 		// snapshot. The next run starts with the configuration in the log.

@@ -329,6 +329,7 @@ func (g *Group) afterRestore(err error) {
 	if err == nil {
 		g.stores.snapshots.MarkRestored()
 		g.committed.raise(*g.fsm.snapshotBase.Load())
+		g.resetLogEnd()
 		return
 	}
 	g.snapshots.failed.Add(1)
@@ -384,6 +385,7 @@ func (g *Group) Close(ctx context.Context) error {
 	g.cancel()
 	g.work.Wait() // first, so that no new run is started
 	g.endRun(true)
+	g.env.LogEnds.remove(g.gid)
 	g.proposals.work.Wait()
 	g.fsm.unappliedBytes.ReleaseAll()
 	g.saveCommitted(true)

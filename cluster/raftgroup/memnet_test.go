@@ -227,6 +227,8 @@ func (t *memTransport) SkipDelay() {}
 
 func (t *memTransport) ExpediteHeartbeats() func() { return func() {} }
 
+func (t *memTransport) Expedite(uint64) {}
+
 func (t *memTransport) AwaitStored(uint64, uint64, []string) {}
 
 func (t *memTransport) Replicated(uint64) uint64 { return 1 }

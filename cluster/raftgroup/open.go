@@ -36,6 +36,8 @@ type Options struct {
 	// FollowerReads marks a group whose followers serve readers. As with Meta, they apply an entry within a
 	// round trip of its commit.
 	FollowerReads bool
+	// Causes, if set, returns the entries of other groups that this node stores before an entry with the given data.
+	Causes func(data []byte) []Cause
 }
 
 // Transport is raft.Transport, extended with the state that the transport keeps about peers and their
@@ -59,6 +61,9 @@ type Transport interface {
 	SendAhead(entries []*raft.Log, commit uint64)
 	// SkipDelay briefly sends entries to all followers without delay, including spare ones.
 	SkipDelay()
+	// Expedite sends the entries up to index to all followers without delay. Those that keep up with the majority
+	// briefly get the next entries as early as it does.
+	Expedite(index uint64)
 	// ExpediteHeartbeats sends each heartbeat at once, instead of with those of the other groups, until end is called.
 	ExpediteHeartbeats() (end func())
 	// AwaitStored waits briefly until the voters have stored an entry, except those that are unreachable or lag.
@@ -93,6 +98,8 @@ type Environment struct {
 	aheadMax  int64           // if not 0, overrides commitAheadBytes and readAheadBytes
 
 	WAL *raftlog.WAL // the shared log of all queue groups; nil if each has a log.bolt
+	// LogEnds is shared by the node's groups. If it is nil, they store their entries independently.
+	LogEnds *LogEnds
 	// Report queries another node's replica of a group. Terms returns the newest term that any other node
 	// knows.
 	Report func(ctx context.Context, node string, gid uint64) (Report, error)
@@ -142,6 +149,7 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 	g.loadCommitted()
 	if err := g.startFirstRun(); err != nil {
 		cancel()
+		env.LogEnds.remove(gid)
 		return nil, errors.Join(fmt.Errorf("open group %d: %w", gid, err), stores.close())
 	}
 	g.proposals.work.Go(g.proposals.run) // ends with the last flush, in Close

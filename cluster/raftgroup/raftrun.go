@@ -28,9 +28,10 @@ type raftRun struct {
 	ended            chan struct{} // closed when this run is being shut down
 	failed           chan struct{} // closed by fail
 	failOnce         sync.Once
-	initialScanDone  atomic.Bool // Raft has finished its initial log scan; see scanDetector
-	tailTruncated    atomic.Bool // the log's tail was deleted, and nothing stored since; see abortAfterTruncation
-	sameTermConflict atomic.Bool // see errSameTermConflict
+	initialScanDone  atomic.Bool     // Raft has finished its initial log scan; see scanDetector
+	tailTruncated    atomic.Bool     // the log's tail was deleted, and nothing stored since; see abortAfterTruncation
+	sameTermConflict atomic.Bool     // see errSameTermConflict
+	laggingLogs      map[uint64]bool // the groups whose causes are not awaited; owned by Raft's main loop
 	work             sync.WaitGroup
 	futures          futureWaits
 	verifier         verifier
@@ -43,12 +44,13 @@ type raftRun struct {
 // has already applied are skipped.
 func (g *Group) startRun(replay bool) error {
 	run := &raftRun{
-		transport: g.env.Transport(g.gid, &g.health, g.stores.snapshots),
-		notify:    make(chan bool, 16),
-		startDone: make(chan struct{}),
-		ended:     make(chan struct{}),
-		failed:    make(chan struct{}),
-		futures:   futureWaits{raftDone: make(chan struct{})},
+		transport:   g.env.Transport(g.gid, &g.health, g.stores.snapshots),
+		notify:      make(chan bool, 16),
+		startDone:   make(chan struct{}),
+		ended:       make(chan struct{}),
+		failed:      make(chan struct{}),
+		futures:     futureWaits{raftDone: make(chan struct{})},
+		laggingLogs: map[uint64]bool{},
 	}
 	run.pacer.CommitLimit = func(commit uint64) uint64 {
 		return g.applyLimit(commit, g.unappliedBytesLimit(g.env.commitAheadLimit()))
@@ -68,6 +70,7 @@ func (g *Group) startRun(replay bool) error {
 		close(run.startDone)
 		return errors.Join(err, run.transport.Close())
 	}
+	g.resetLogEnd()
 	g.fsm.lastSeen, g.fsm.memoryOf = entryID{}, run.transport.MemoryOf // Raft may apply entries before g.raft is set
 	g.fsm.starting.Store(true)
 	err := run.start(g, conf)

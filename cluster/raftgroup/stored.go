@@ -11,3 +11,15 @@ func (g *Group) AwaitStored() bool {
 	r.transport.AwaitStored(term, r.CommitIndex(), r.voters())
 	return r.CurrentTerm() == term
 }
+
+// ExpediteCommitted returns the commit index, and sends that entry to the spare followers. Call it before another group
+// names that entry as a Cause, so that no replica of that group waits for a delayed request.
+func (g *Group) ExpediteCommitted() (index uint64) {
+	r := g.raft.Load()
+	if r == nil {
+		return 0
+	}
+	index = r.CommitIndex()
+	r.transport.Expedite(index)
+	return index
+}

@@ -33,21 +33,26 @@ const (
 	spareBytes   = 512 << 10
 	// skipDelayFor is how long no voter is spare after SkipDelay: the duration of a leadership transfer.
 	skipDelayFor = ElectionMax
+	// expediteFor is how long Expedite has an effect on later entries, and keepsUpEntries how far behind the majority a
+	// voter may be meanwhile without becoming spare. A slower one needs large requests to keep up.
+	expediteFor    = 300 * time.Millisecond
+	keepsUpEntries = 3
 	// nonvoterSilenceMax is the time without a response after which a non-voter is assumed to have been removed.
 	nonvoterSilenceMax = 5 * time.Second
 )
 
 // spareTracker tracks which followers of a leader are spare.
 type spareTracker struct {
-	mu            sync.Mutex
-	followers     map[string]*followerStatus
-	lastIndex     uint64 // the last index of the leader's log
-	bytes         uint64 // the total size of the entries passed to the log
-	flushIndex    uint64 // see flush
-	noDelayUntil  time.Time
-	majorityIndex uint64      // the last entry that needs no further follower for its commit
-	overdue       *time.Timer // calls flushAll; nil until it is needed
-	overdueArmed  bool
+	mu             sync.Mutex
+	followers      map[string]*followerStatus
+	lastIndex      uint64 // the last index of the leader's log
+	bytes          uint64 // the total size of the entries passed to the log
+	flushIndex     uint64 // see flush
+	noDelayUntil   time.Time
+	expeditedUntil time.Time
+	majorityIndex  uint64      // the last entry that needs no further follower for its commit
+	overdue        *time.Timer // calls flushAll; nil until it is needed
+	overdueArmed   bool
 }
 
 // followerStatus is the result of a follower's last response.
@@ -69,6 +74,15 @@ func (t *Transport) SkipDelay() {
 	for _, f := range s.followers {
 		await.Wake(f.wake)
 	}
+}
+
+// Expedite implements raftgroup.Transport.
+func (t *Transport) Expedite(index uint64) {
+	s := &t.spares
+	s.mu.Lock()
+	s.expeditedUntil = time.Now().Add(expediteFor)
+	s.mu.Unlock()
+	s.flush(index)
 }
 
 // Replicated implements raftgroup.Transport.
@@ -146,7 +160,8 @@ func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest
 		s.majorityIndex, s.overdueArmed = f.match, false
 		s.watchCommit()
 	}
-	f.spare = ackedByOthers > len(voters)/2 && slices.Contains(voters, to) && now.After(s.noDelayUntil)
+	isExpedited := now.Before(s.expeditedUntil) && s.majorityIndex <= f.match+keepsUpEntries
+	f.spare = ackedByOthers > len(voters)/2 && slices.Contains(voters, to) && now.After(s.noDelayUntil) && !isExpedited
 	if !f.spare || f.match < s.flushIndex || s.hasFullBatch(f) || len(a.Entries) >= spareEntries { // Raft may have more entries waiting
 		return nil
 	}

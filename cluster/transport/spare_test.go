@@ -209,3 +209,15 @@ func TestReplicatedIgnoresRemovedFollower(t *testing.T) {
 		}
 	})
 }
+
+func TestExpeditedVoterIsSpareOnlyIfFarBehind(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		l := newLeaderTransport(t, "self", "a", "b")
+		l.Expedite(7)
+		l.expectDelay("a", 8, 0)
+		l.expectDelay("b", 8, 0)
+
+		l.expectDelay("a", 10+keepsUpEntries, 0)
+		l.expectDelay("b", 9, spareLagMax)
+	})
+}

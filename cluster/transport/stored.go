@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	// storedWaitMax is how long AwaitStored waits for a follower before that follower counts as lagging.
-	storedWaitMax = 250 * time.Millisecond
+	// storedWaitMax is how long AwaitStored waits for a follower before that follower counts as lagging. One
+	// that stores handovers in the order of their causes is a few syncs behind.
+	storedWaitMax = time.Second
 	// After timeoutsMax timeouts in a row, a follower counts as lagging for at least slowPeriod. Under a light load it
 	// would otherwise catch up between any two waits, and delay each of them.
 	timeoutsMax = 3

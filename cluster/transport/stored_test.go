@@ -52,7 +52,7 @@ func TestAwaitStoredRarelyWaitsForVoterThatIsAlwaysLate(t *testing.T) {
 			if waited := time.Since(began); waited != want {
 				t.Errorf("waited %s for entry %d, want %s", waited, index, want)
 			}
-			clustertest.Pause(time.Second)
+			clustertest.Pause(4 * storedWaitMax)
 		}
 		for range 2 { // a timely response resets the count
 			for range 3 {

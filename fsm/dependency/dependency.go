@@ -89,6 +89,20 @@ type Need struct {
 	Position Position
 }
 
+// logBit marks the Group of a Need that names its entry by Raft's term and index. No real group has that bit, so the
+// comparison after a restart skips such a Need, and so do builds that do not know it.
+const logBit mq.GroupID = 1 << 62
+
+// LogNeed returns the Need with which a replica recognizes an entry that it has stored, but not applied yet.
+func LogNeed(g mq.GroupID, term, index uint64) Need {
+	return Need{Group: g | logBit, Position: Position{Term: term, Count: index}}
+}
+
+// LogEntry returns the arguments of LogNeed, if that has made n.
+func (n Need) LogEntry() (g mq.GroupID, term, index uint64, ok bool) {
+	return n.Group &^ logBit, n.Position.Term, n.Position.Count, n.Group&logBit != 0
+}
+
 // Set has the latest Need for each group.
 type Set struct {
 	// Recovery is the cluster's last disaster recovery; see meta.View.LastRecovery. A later one voids the Needs,

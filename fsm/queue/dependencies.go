@@ -25,6 +25,18 @@ func (s *State) AppendDependencies(dst []byte, wanted *dependency.Set) []byte {
 	return fields.AppendBytes(append(dst, partDependencies), wanted.AppendTo(nil))
 }
 
+// EntryNeeds returns the dependencies that an entry records. It reads only the first part, and ignores malformed input.
+func EntryNeeds(entry []byte) []dependency.Need {
+	_, parts, err := parseEntryHeader(entry)
+	if err != nil || len(parts) == 0 || parts[0] != partDependencies {
+		return nil
+	}
+
+	_, payload, _, _ := nextPart(parts)
+	set, _ := parseDependencies(payload)
+	return set.Needs
+}
+
 func parseDependencies(payload []byte) (dependency.Set, error) {
 	p := fields.Read(payload)
 	set := dependency.ReadSet(&p)

@@ -138,8 +138,8 @@ func AppendDrop(dst []byte, q mq.QueueID, first, last mq.Seq) []byte {
 	return appendRange(dst, partDrop, q, first, last)
 }
 
-// parseEntry validates a whole entry and returns its parts.
-func parseEntry(b []byte) (decidedTerm uint64, parts []byte, err error) {
+// parseEntryHeader returns the parts of an entry, without validating them.
+func parseEntryHeader(b []byte) (decidedTerm uint64, parts []byte, err error) {
 	if len(b) < 2 || b[0] != entryMagic {
 		return 0, nil, errors.New("not an entry of a queue group")
 	}
@@ -151,8 +151,16 @@ func parseEntry(b []byte) (decidedTerm uint64, parts []byte, err error) {
 	if b == nil {
 		return 0, nil, errors.New("entry is cut short")
 	}
-	parts = b
-	for len(b) > 0 {
+	return decidedTerm, b, nil
+}
+
+// parseEntry validates a whole entry and returns its parts.
+func parseEntry(entry []byte) (decidedTerm uint64, parts []byte, err error) {
+	decidedTerm, parts, err = parseEntryHeader(entry)
+	if err != nil {
+		return 0, nil, err
+	}
+	for b := parts; len(b) > 0; {
 		opcode, payload, rest, err := nextPart(b)
 		if err != nil {
 			return 0, nil, err

@@ -7,6 +7,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/shard"
 	"warren/cluster/raftgroup"
+	"warren/fsm/queue"
 )
 
 // shardMachine adapts a shard to raftgroup.Machine.
@@ -20,6 +21,16 @@ func (m shardMachine) Apply(batch []raftgroup.Entry) []any {
 
 // Snapshot returns a snapshot of the shard.
 func (m shardMachine) Snapshot() (raftgroup.Snapshot, error) { return m.Replica.Snapshot() }
+
+// causesOf implements raftgroup.Options.Causes for a shard.
+func causesOf(entry []byte) (causes []raftgroup.Cause) {
+	for _, n := range queue.EntryNeeds(entry) {
+		if g, term, index, ok := n.LogEntry(); ok {
+			causes = append(causes, raftgroup.Cause{Group: uint64(g), Term: term, Index: index})
+		}
+	}
+	return causes
+}
 
 // metadataMachine adapts this node's metadata replica to raftgroup.Machine.
 type metadataMachine struct{ *metadata.Replica }

@@ -256,7 +256,7 @@ func (r *Replicas) openOne(id mq.GroupID, initial []string) (*raftgroup.Group, e
 	if err != nil {
 		return nil, err
 	}
-	o := raftgroup.Options{Bootstrap: initial, CheckFile: check}
+	o := raftgroup.Options{Bootstrap: initial, CheckFile: check, Causes: causesOf}
 	if id.Streams() {
 		o.FollowerReads, o.Verifier = true, s.Streams().Verifier()
 	}

@@ -21,6 +21,8 @@ const (
 	restoresDefault = 3
 	// snapshotGapMax is the longest time between the snapshots of two nodes.
 	snapshotGapMax = 600 * time.Millisecond
+	// slowSync is what each sync of a slow node takes in addition.
+	slowSync = 50 * time.Millisecond
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -57,14 +59,47 @@ func snapshot(t *testing.T, n *harness.Node) {
 }
 
 func TestStaggeredSnapshotsKeepEachMessageOnce(t *testing.T) {
-	c := harness.Start(t, nodes, "--disk-ballast", "1MiB")
+	t.Run("equal nodes", func(t *testing.T) { restoreRepeatedly(t, nil, min(restores(t), restoresDefault)) })
+	t.Run("one slow node", func(t *testing.T) { restoreRepeatedly(t, delayingSyncs(t), restores(t)) })
+}
+
+// delayingSyncs returns a command prefix that gives a node a slow disk. The node stays the test's own child.
+func delayingSyncs(t *testing.T) []string {
+	const calls = "fsync,fdatasync"
+	inject := fmt.Sprintf("inject=%s:delay_enter=%d", calls, slowSync.Microseconds())
+	prefix := []string{"strace", "--daemonize", "--seccomp-bpf", "-f", "-qq", "-o", os.DevNull, "-e", "trace=" + calls, "-e", inject}
+	if out, err := exec.Command(prefix[0], append(prefix[1:], "true")...).CombinedOutput(); err != nil {
+		t.Skipf("a slow disk needs strace, and the permission to trace a process: %v: %s", err, out)
+	}
+	return prefix
+}
+
+// startCluster runs the last node with a command prefix.
+func startCluster(t *testing.T, lastPrefix []string) *harness.Cluster {
+	hosts := make([]harness.Host, nodes)
+	for i := range hosts {
+		hosts[i] = harness.Loopback(t)
+	}
+	hosts[nodes-1].Run = lastPrefix
+
+	c := harness.NewOn(t, hosts, t.TempDir(), "--disk-ballast", "1MiB")
+	c.ShowLogsOnFailure()
+	for i := 1; i <= nodes; i++ {
+		c.Node(i).Start()
+	}
+	c.WaitReady()
+	return c
+}
+
+func restoreRepeatedly(t *testing.T, lastPrefix []string, rounds int) {
+	c := startCluster(t, lastPrefix)
 	harness.Await(t, "the newest feature level", func() bool {
 		st, err := c.Status(1)
 		return err == nil && st.Level == meta.LevelNewest
 	}, nil)
 	declareTopology(t, load.Channel(t, c.Node(1).URL()))
 	book := newLedger() // of all rounds, so that it also finds a duplicate that arrives late
-	for round := range restores(t) {
+	for round := range rounds {
 		w := startWorkload(t, c, book, fmt.Sprint("round", round))
 		w.awaitProgress()
 		required := book.takeConfirmed()
