@@ -200,10 +200,8 @@ func (s *slot) processFrame(f wire.Frame) error {
 	if s.ch == nil && !isChannelOpen(f) {
 		return s.rejectUnlessJustClosed(f)
 	}
-	if s.conn.HasOrphans() && !mayPassOrphans(class, method) {
-		if err := s.conn.AwaitOrphans(); err != nil {
-			return err
-		}
+	if s.conn.HasOrphans() && !s.conn.awaitOrphansBefore(class, method) {
+		return s.conn.Context().Err()
 	}
 	if ok && class == classBasic {
 		switch method {
@@ -220,10 +218,35 @@ func (s *slot) processFrame(f wire.Frame) error {
 	return s.handleMethod(m)
 }
 
-// mayPassOrphans reports whether a method may take effect while earlier messages of a client that has gone still wait.
-// A further publish waits behind them, and the others do no more than the end of the connection.
-func mayPassOrphans(class, method uint16) bool {
-	return class == classChannel || class == classBasic && (method == methodPublish || method == methodCancel)
+// awaitOrphansBefore reports whether a method may take effect, although a client that has gone has left earlier messages.
+func (c *conn) awaitOrphansBefore(class, method uint16) bool {
+	const classConfirm, classTx, methodTxSelect, methodTxCommit = 85, 90, 10, 20
+	switch {
+	case class == classChannel, class == classBasic && method == methodCancel:
+		return true // they do no more than the end of the connection
+	case class == classBasic && method == methodPublish:
+		return true // it waits behind them
+	case class == wire.ClassLink, class == classConfirm, class == classTx && method == methodTxSelect:
+		return true // they only affect later publishes
+	case class == classTx && method == methodTxCommit:
+		return c.AwaitOrphansToCommit()
+	case addsRoute(class, method):
+		// Later messages may need it, and it takes no queue from the earlier ones. It may therefore pass them in the end.
+		return c.AwaitOrphans() || c.Context().Err() == nil
+	}
+	return c.AwaitOrphans()
+}
+
+// addsRoute reports whether a method declares or binds an exchange or a queue.
+func addsRoute(class, method uint16) bool {
+	const classExchange, classQueue, methodDeclare, methodQueueBind, methodExchangeBind = 40, 50, 10, 20, 30
+	switch class {
+	case classExchange:
+		return method == methodDeclare || method == methodExchangeBind
+	case classQueue:
+		return method == methodDeclare || method == methodQueueBind
+	}
+	return false
 }
 
 // handleFrameWhileClosing ignores frames between the server's channel.close and the client's close-ok

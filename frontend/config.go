@@ -42,6 +42,8 @@ type Config struct {
 	Budget *budget.Budget // limits the memory of incoming messages and open transactions; nil for no limit
 	// SpareMemory, if set, returns the bytes that the process leaves for socket buffers. It must not block.
 	SpareMemory func() int64
+	// FreeDisk, if set, returns the free bytes on the disk of the Spool.
+	FreeDisk func() uint64
 
 	Stamps stamp.Options // the timestamp and node name to add to each published message; default none
 	Node   string        // the node name that Stamps adds

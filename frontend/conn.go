@@ -59,8 +59,10 @@ type Conn struct {
 	place        *place // nil unless the connection was admitted as a provisional one
 	departure    departure
 	orphans      atomic.Pointer[orphans] // nil until the first message is to become one
-	keptMessages atomic.Int32            // messages without a confirm that wait with the connection, although the client has gone
+	keptMessages atomic.Int32            // see keepForMessage
 	onAlarm      AlarmWaiter             // awaitAlarmWhilePresent, allocated once
+
+	foundNoOrphanSpace bool // when it was accepted; see Server.hasRoomForOrphans
 
 	// The handshake sets these. They do not change after Start.
 	info        ConnectionInfo
@@ -104,7 +106,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 	}
 	c.in = input{nc: nc, createdAt: time.Now(), deadline: deadline, quickAck: quickAck(rawSocket(nc))}
 	c.onBlocked, c.publishAccount = c.MarkBlocked, config.Budget.Account(budget.Publishes)
-	c.onAlarm = c.awaitAlarmWhilePresent
+	c.onAlarm, c.foundNoOrphanSpace = c.awaitAlarmWhilePresent, !s.hasRoomForOrphans()
 	c.backlog.memory.Account, c.backlog.changed.L = config.Budget.Account(budget.Backlogs), &c.backlog.mu
 	c.SetWriteDeadline(deadline)
 	return c
@@ -197,6 +199,8 @@ func (c *Conn) forceClose(reason *mq.Error) {
 		}
 		client.Close(reason)
 		c.InterruptWithTimeout()
+	} else if c.keepsMessages() { // nothing else limits this close
+		time.AfterFunc(c.Config.CloseTimeout, c.cancel)
 	}
 }
 

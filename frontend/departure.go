@@ -13,7 +13,8 @@ import (
 // connection that is not being read, whatever it waits for, and below all layers such as TLS.
 
 const (
-	// OrphanTimeout is how long a client's publishes may make no progress after the client has gone.
+	// OrphanTimeout is how long a connection may make no progress after its client has gone. It does not limit the
+	// messages that wait for an alarm; see orphans.go.
 	OrphanTimeout = 30 * time.Second
 
 	departureCheckInterval = time.Second
@@ -21,8 +22,8 @@ const (
 	// their message, and thousands can do so within departureCheckInterval.
 	firstCheckDelay = 10 * time.Millisecond
 
-	// A probe makes a closed socket discard what it has not sent, so the first one waits as long as the node waits for
-	// what has arrived. Both constants count checks.
+	// A probe makes a closed socket discard what it has not sent, so the first one waits for as long as a client that has
+	// gone may keep its deliveries. Both constants count checks.
 	checksBeforeProbe, checksBetweenProbes = int32(OrphanTimeout / departureCheckInterval), 5
 	// unansweredTimeout matches the time after which TCP keepalives end an idle connection.
 	unansweredTimeout = (keepAliveProbes + 1) * keepAliveInterval
@@ -35,6 +36,8 @@ var errDeparted = errors.New("the client has gone")
 type departure struct {
 	detected atomic.Bool
 	probeDue atomic.Bool // the writer must send its next heartbeat, even after other output
+	// skipsRequests is set once a request has given up waiting for orphans; see AwaitOrphans.
+	skipsRequests atomic.Bool
 
 	// Conn.mu guards these.
 	unreadChecks     int32  // consecutive checks without a read
@@ -87,6 +90,8 @@ func (c *Conn) checkUnread() {
 	case checks < checksBeforeProbe || checks%checksBetweenProbes != 0:
 	case socket.UnansweredFor(raw) > timeout:
 		socket.EndInput(raw)
+	case c.blockedByAlarm.Load() && !c.isConsumer():
+		// A probe could destroy messages in the client's socket, and this connection holds none that others wait for.
 	case probe != nil && socket.MayHideHangUp(raw):
 		d.probeDue.Store(true)
 		probe()
@@ -112,6 +117,13 @@ func (c *Conn) markDeparted() {
 	for _, cancel := range c.departure.waits {
 		cancel(errDeparted)
 	}
+}
+
+// hasWaitsWhilePresent reports whether markDeparted would end a wait.
+func (c *Conn) hasWaitsWhilePresent() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.departure.waits) > 0 && !c.departure.detected.Load()
 }
 
 // ReportWriteFailure ends a connection whose writer has failed. If the client has hung up, the reader still gets all

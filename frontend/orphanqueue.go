@@ -3,58 +3,34 @@ package frontend
 import (
 	"bytes"
 	"encoding/binary"
-	"strings"
-	"sync/atomic"
 
 	"warren/frontend/spool"
-	"warren/internal/budget"
 	"warren/mq"
 )
 
 const (
-	// Orphans may take 1/orphanMemoryDivisor of the spare memory, and then orphanSpoolBytesMax of the disk.
-	orphanMemoryDivisor, orphanSpoolBytesMax = 4, 1 << 30
-	// orphanTransitBytes limits the orphans that are being read from sockets, and likewise those being published.
-	orphanTransitBytes = 2 << 20
-	// memoryPerLateSession is the memory that a node must have for each connection that leaves orphans while memory is
-	// exhausted. Its session and its goroutine take about a twentieth of that.
-	memoryPerLateSession = 128 << 10
 	// orphanEntryBytes is the memory of a record besides its bytes.
 	orphanEntryBytes = 48
+	// spoolPageBytes is the disk space that even the smallest spool.Buffer takes.
+	spoolPageBytes = 4 << 10
 )
 
-// orphanSpace counts what the orphans of all connections take.
-type orphanSpace struct {
-	memoryBytes, spoolBytes atomic.Int64
-	lateSessions            atomic.Int64 // see memoryPerLateSession
-	reading, loading        *budget.Account
-}
-
-// hasRoomForOrphans reports whether another connection may leave orphans.
-func (s *Server) hasRoomForOrphans() bool {
-	b := s.backstop()
-	return !b.Exhausted() || s.orphanSpace.lateSessions.Load() < int64(b.Capacity(memoryPerLateSession))
-}
-
-// countOrphanedSession counts a connection for hasRoomForOrphans, until done is called.
-func (s *Server) countOrphanedSession() (done func()) {
-	if !s.backstop().Exhausted() {
-		return func() {}
-	}
-	s.orphanSpace.lateSessions.Add(1)
-	return func() { s.orphanSpace.lateSessions.Add(-1) }
-}
-
-// orphanHeader precedes the content in the record of an orphan.
+// orphanHeader starts the record of an orphan. The name of a link's target queue and the content follow it.
 type orphanHeader struct {
-	ContentBytes                  uint32
-	ExpirationMs                  int64
-	Channel                       uint16
-	Priority                      uint8
-	Persistent, MQTT, Unconfirmed bool
+	ContentBytes         uint32
+	ExpirationMs         int64
+	Channel              uint16
+	Priority, QueueBytes uint8
+	Persistent, MQTT     bool
+	Link                 bool
+	Unconfirmed          bool // its sender may rely on it without a confirm, so its loss must be reported
 }
 
-const orphanHeaderBytes = 18
+const orphanHeaderBytes = 20
+
+func (h *orphanHeader) recordBytes() int {
+	return orphanHeaderBytes + int(h.QueueBytes) + int(h.ContentBytes)
+}
 
 // orphanQueue stores records in order: the older ones in memory, and the others in the spool. It is not safe for
 // concurrent use.
@@ -71,17 +47,33 @@ type orphanQueue struct {
 
 // push appends a copy of a message, and reports whether there was space.
 func (q *orphanQueue) push(p *mq.Publish) bool {
-	head, err := binary.Append(nil, binary.BigEndian, &orphanHeader{
-		uint32(len(p.Content)), p.ExpirationMs, p.Origin.Channel, p.Priority, p.Persistent, p.MQTT, p.Unconfirmed,
-	})
+	var queue string
+	if p.Mark != nil {
+		queue = p.Mark.Queue
+	}
+	header := orphanHeader{
+		ContentBytes: uint32(len(p.Content)),
+		ExpirationMs: p.ExpirationMs,
+		Channel:      p.Origin.Channel,
+		Priority:     p.Priority,
+		QueueBytes:   uint8(len(queue)),
+		Persistent:   p.Persistent,
+		MQTT:         p.MQTT,
+		Link:         p.Mark != nil,
+		Unconfirmed:  p.Unconfirmed || p.Mark != nil, // a link may acknowledge at its source before the confirm
+	}
+	head, err := binary.Append(nil, binary.BigEndian, &header)
 	if err != nil {
 		return false
 	}
+
+	head = append(head, queue...)
 	if !q.pushToMemory(head, p.Content) && !q.pushToSpool(head, p.Content) {
 		return false
 	}
+
 	q.count++
-	if p.Unconfirmed {
+	if header.Unconfirmed {
 		q.unconfirmed++
 	}
 	return true
@@ -104,6 +96,7 @@ func (q *orphanQueue) pushToSpool(head, content []byte) bool {
 	}
 	if q.spooled == nil {
 		q.spooled = q.server.config.Load().Spool.NewBuffer()
+		q.server.orphanSpace.spoolBytes.Add(spoolPageBytes)
 	}
 	q.spoolFailed = q.spooled.Append(head) != nil || q.spooled.Append(content) != nil
 	if q.spoolFailed {
@@ -113,20 +106,13 @@ func (q *orphanQueue) pushToSpool(head, content []byte) bool {
 	return !q.spoolFailed
 }
 
-func (s *Server) maySpoolOrphan(size int64) bool {
-	reason := s.alarmReason.Load()
-	if reason != nil && strings.Contains(*reason, "disk") {
-		return false
-	}
-	return s.config.Load().Spool != nil && s.orphanSpace.spoolBytes.Load()+size <= orphanSpoolBytesMax
-}
-
 func (q *orphanQueue) addSpooledBytes(delta int64) {
 	q.server.orphanSpace.spoolBytes.Add(delta)
 	q.spooledBytes += delta
 	if q.spooledBytes == 0 && q.spooled != nil {
 		q.spooled.Clear()
 		q.spooled = nil
+		q.server.orphanSpace.spoolBytes.Add(-spoolPageBytes)
 	}
 }
 
@@ -139,7 +125,7 @@ func (q *orphanQueue) peek(size int) ([]byte, error) {
 	return b, q.spooled.Peek(b)
 }
 
-// peekHeader returns the header of the first record. It must precede peekContent and pop.
+// peekHeader returns the header of the first record. It must precede the other peeks, and pop.
 func (q *orphanQueue) peekHeader() (orphanHeader, error) {
 	b, err := q.peek(orphanHeaderBytes)
 	if err == nil {
@@ -149,8 +135,17 @@ func (q *orphanQueue) peekHeader() (orphanHeader, error) {
 }
 
 func (q *orphanQueue) peekContent() (mq.Content, error) {
-	b, err := q.peek(orphanHeaderBytes + int(q.first.ContentBytes))
-	return b[orphanHeaderBytes:], err
+	b, err := q.peek(q.first.recordBytes())
+	return b[len(b)-int(q.first.ContentBytes):], err
+}
+
+// peekMark returns nil unless the first record is a link's.
+func (q *orphanQueue) peekMark() (*mq.Mark, error) {
+	if !q.first.Link {
+		return nil, nil
+	}
+	b, err := q.peek(orphanHeaderBytes + int(q.first.QueueBytes))
+	return &mq.Mark{Queue: string(b[orphanHeaderBytes:])}, err
 }
 
 func (q *orphanQueue) pop() {
@@ -162,7 +157,7 @@ func (q *orphanQueue) pop() {
 		q.popFromMemory()
 		return
 	}
-	size := orphanHeaderBytes + int(q.first.ContentBytes)
+	size := q.first.recordBytes()
 	q.spooled.Discard(size)
 	q.addSpooledBytes(-int64(size))
 }

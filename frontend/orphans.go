@@ -14,20 +14,21 @@ import (
 // reader reaches the end of its input, and the socket, the deliveries and the exclusive queues are released. All later
 // messages of the connection follow it. An orphan is never confirmed.
 //
-// A message that cannot become an orphan waits with its connection, for the same OrphanTimeout.
+// A message that cannot become an orphan waits with its connection. Neither wait has a time limit, unless the client is
+// going to send the message again. orphanspace.go has the bounds.
 
 // alarmError is the error of a publish that has not waited for an alarm, and has had no effect.
 type alarmError struct{ awaitEnd func(context.Context) error }
 
 func (*alarmError) Error() string { return "an alarm blocks the message" }
 
-// reportAlarm is the AlarmWaiter of orphans.
-func reportAlarm(_ context.Context, awaitEnd func(context.Context) error) error {
-	return &alarmError{awaitEnd}
-}
-
 // awaitAlarmWhilePresent is the AlarmWaiter of a connection.
 func (c *Conn) awaitAlarmWhilePresent(ctx context.Context, awaitEnd func(context.Context) error) error {
+	// Only clients that came too late are refused, so an established publisher goes on waiting.
+	if c.foundNoOrphanSpace && !c.server.hasRoomForOrphans() {
+		return errNoOrphanSpace
+	}
+
 	err := c.waitWhilePresent(ctx, awaitEnd)
 	if err == errDeparted {
 		return &alarmError{awaitEnd}
@@ -42,9 +43,13 @@ func (ch *Channel) publishOrOrphan(ctx context.Context, p *mq.Publish) (mq.Outco
 	if !canOrphan {
 		return c.session.Publish(ctx, p)
 	}
+
 	var alarm *alarmError
 	if !c.hasWaitingOrphans() {
 		outcome, err := session.PublishWith(ctx, p, c.onAlarm)
+		if errors.Is(err, errNoOrphanSpace) && p.Unconfirmed {
+			c.reportDrop(errNoOrphanSpace)
+		}
 		alarm, _ = errors.AsType[*alarmError](err)
 		if alarm == nil {
 			return outcome, err
@@ -52,26 +57,51 @@ func (ch *Channel) publishOrOrphan(ctx context.Context, p *mq.Publish) (mq.Outco
 	} else if err := c.session.Check(ctx, p); err != nil { // only the protocol can audit a refusal, and discard what follows it
 		return 0, err
 	}
+
 	if ch.mayOrphan(p) && c.ownOrphans(session).add(p, alarm) {
 		return mq.Pending, nil
 	}
-	if p.Unconfirmed {
-		c.keptMessages.Add(1)
-		defer c.keptMessages.Add(-1)
-	}
-	if err := c.AwaitOrphans(); err != nil {
-		return 0, err
-	}
-	return c.session.Publish(ctx, p)
+	return ch.publishWithConnection(ctx, session, p)
 }
 
-// mayOrphan reports whether nothing depends on a message's outcome. A commit and a link do, and a will must follow it.
-// A message that its client must send again has to end with its connection, or it could follow newer ones of that session.
+// publishWithConnection publishes a blocked message of a client that has gone, if it cannot become an orphan.
+func (ch *Channel) publishWithConnection(ctx context.Context, session orphanSession, p *mq.Publish) (mq.Outcome, error) {
+	c := ch.conn
+	isCommit := ch.stagedCount.Load() > 0 && !p.Unconfirmed
+	switch {
+	case c.willRepeat(p):
+	case isCommit:
+		defer c.keepForCommit()()
+	default:
+		defer c.keepForMessage()()
+	}
+
+	if err := c.awaitOrphans(c.ctx); err != nil {
+		return 0, err
+	}
+
+	// A stop could end a commit between two of its messages.
+	if isCommit || c.willRepeat(p) {
+		return c.session.Publish(ctx, p)
+	}
+	return session.PublishWith(ctx, p, func(ctx context.Context, awaitEnd func(context.Context) error) error {
+		return c.server.orphanSpace.passOrAwaitAlarm(ctx, len(p.Content), awaitEnd)
+	})
+}
+
+// willRepeat reports whether a message's sender keeps it until its confirm, and sends it again on its next connection.
+// Such a message has to end with its connection, or it could follow newer ones of that sender.
+func (c *Conn) willRepeat(p *mq.Publish) bool {
+	hasClaim := p.Mark != nil && p.Mark.Claim.Key != [16]byte{}
+	return hasClaim || c.info.Resends && !p.Unconfirmed
+}
+
+// mayOrphan reports whether nothing depends on a message's outcome. A commit does, and a will must follow it.
 func (ch *Channel) mayOrphan(p *mq.Publish) bool {
-	if ch.conn.info.Resends && !p.Unconfirmed {
+	if ch.conn.willRepeat(p) || p.Fault != nil {
 		return false
 	}
-	return p.Fault == nil && p.Mark == nil && ch.stagedCount.Load() == 0 && !ch.conn.info.HasWill
+	return ch.stagedCount.Load() == 0 && !ch.conn.info.HasWill
 }
 
 // HasOrphans reports whether the client has gone, and has left messages whose outcomes the protocol will never get.
@@ -82,10 +112,39 @@ func (c *Conn) hasWaitingOrphans() bool {
 	return o != nil && !o.allPublished()
 }
 
-// AwaitOrphans waits until the connection's orphans are published. If one is dropped, it ends the connection's context
-// and returns its error. A protocol calls it before a request that must not take effect without the earlier messages,
-// such as an acknowledgement.
-func (c *Conn) AwaitOrphans() error {
+// AwaitOrphans precedes a request that must not take effect without the earlier messages, such as an acknowledgement.
+// It reports whether the connection's orphans are published. If not, the protocol skips the request, and reads on.
+//
+// The wait ends after OrphanTimeout without progress, so that the client's deliveries return to their queues. The client
+// has had no response to the request, and the messages behind it are kept.
+func (c *Conn) AwaitOrphans() bool {
+	if c.departure.skipsRequests.Load() {
+		return false
+	}
+
+	defer c.keepForMessage()()
+	ctx, cancel := progress.WithTimeout(c.ctx, OrphanTimeout)
+	defer cancel()
+	if c.awaitOrphans(ctx) != nil {
+		c.departure.skipsRequests.Store(true)
+		return false
+	}
+	return true
+}
+
+// AwaitOrphansToCommit is AwaitOrphans for a commit, which has messages of its own.
+func (c *Conn) AwaitOrphansToCommit() bool {
+	if c.isConsumer() {
+		return c.AwaitOrphans()
+	}
+
+	defer c.keepForMessage()()
+	return c.awaitOrphans(c.ctx) == nil
+}
+
+// awaitOrphans waits until the connection's orphans are published. If one is dropped, it ends the connection's context
+// and returns its error.
+func (c *Conn) awaitOrphans(ctx context.Context) error {
 	o := c.orphans.Load()
 	for o != nil && !o.allPublished() {
 		stepped, dropped := o.nextStep()
@@ -95,9 +154,9 @@ func (c *Conn) AwaitOrphans() error {
 		}
 		select {
 		case <-stepped:
-			c.restartStallTimers()
-		case <-c.ctx.Done():
-			return c.ctx.Err()
+			progress.Report(ctx)
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
 	return nil
@@ -106,7 +165,7 @@ func (c *Conn) AwaitOrphans() error {
 func (c *Conn) ownOrphans(session orphanSession) *orphans {
 	if !c.HasOrphans() {
 		c.orphans.CompareAndSwap(nil, &orphans{
-			server: c.server, session: session, shutdown: c.shutdownCtx, connection: c.info.Name,
+			server: c.server, session: session, connection: c.info.Name,
 			log: c.Log, queue: orphanQueue{server: c.server},
 		})
 	}
@@ -118,7 +177,6 @@ func (c *Conn) ownOrphans(session orphanSession) *orphans {
 type orphans struct {
 	server     *Server
 	session    orphanSession
-	shutdown   context.Context
 	connection string
 	log        *slog.Logger
 
@@ -136,7 +194,7 @@ func (o *orphans) add(p *mq.Publish, alarm *alarmError) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	isFirst := o.queue.count == 0
-	if o.dropped || isFirst && !o.server.hasRoomForOrphans() || !o.queue.push(p) {
+	if o.dropped || !o.queue.push(p) {
 		return false
 	}
 	if isFirst {
@@ -172,15 +230,19 @@ func (o *orphans) signalStepLocked() {
 	}
 }
 
-// run publishes the orphans in order, until none is left or they make no progress for OrphanTimeout. It holds no body
-// while it waits for an alarm.
+// run publishes the orphans in order, until none is left or the node has stopped. It holds no body while it waits for
+// an alarm.
 func (o *orphans) run(alarm *alarmError, done func()) {
 	defer done()
 	defer o.session.Flush()
-	ctx, cancel := progress.WithTimeout(o.shutdown, OrphanTimeout)
-	defer cancel()
-	for alarm == nil || alarm.awaitEnd(ctx) == nil {
-		err := o.publishFirst(ctx)
+
+	space := &o.server.orphanSpace
+	for space.ended.Err() == nil {
+		if alarm != nil {
+			space.awaitAlarm(alarm)
+		}
+
+		err := o.publishFirst(space.ended)
 		alarm, _ = errors.AsType[*alarmError](err)
 		if alarm != nil {
 			continue
@@ -188,7 +250,6 @@ func (o *orphans) run(alarm *alarmError, done func()) {
 		if err != nil {
 			break
 		}
-		progress.Report(ctx)
 		if o.removeFirst() == 0 {
 			return
 		}
@@ -204,7 +265,9 @@ func (o *orphans) publishFirst(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	account, bytes := o.server.orphanSpace.loading, int64(head.ContentBytes)
+
+	space := &o.server.orphanSpace
+	account, bytes := space.loading, int64(head.ContentBytes)
 	if account.Full() {
 		o.session.Flush() // earlier messages must not wait for this one
 	}
@@ -212,14 +275,18 @@ func (o *orphans) publishFirst(ctx context.Context) error {
 		return err
 	}
 	defer account.Release(bytes)
-	p := o.publishOf(head)
-	o.mu.Lock()
-	p.Content, err = o.queue.peekContent()
-	o.mu.Unlock()
+
+	p, err := o.loadFirst(head)
 	if err != nil {
 		return err
 	}
-	outcome, err := o.session.PublishWith(ctx, p, reportAlarm)
+
+	outcome, err := o.session.PublishWith(ctx, p, func(ctx context.Context, awaitEnd func(context.Context) error) error {
+		if space.stopping.Err() == nil {
+			return &alarmError{awaitEnd}
+		}
+		return space.passOrAwaitAlarm(ctx, len(p.Content), awaitEnd)
+	})
 	_, isRefusal := errors.AsType[*mq.Error](err)
 	if isRefusal && ctx.Err() == nil {
 		o.markDropped()
@@ -229,8 +296,8 @@ func (o *orphans) publishFirst(ctx context.Context) error {
 	return err
 }
 
-func (o *orphans) publishOf(head orphanHeader) *mq.Publish {
-	p := &mq.Publish{
+func (o *orphans) loadFirst(head orphanHeader) (p *mq.Publish, err error) {
+	p = &mq.Publish{
 		Persistent: head.Persistent, Priority: head.Priority, ExpirationMs: head.ExpirationMs, MQTT: head.MQTT,
 		Origin:  &mq.Origin{Connection: o.connection, Channel: head.Channel},
 		Confirm: o, Tag: tagWithConfirm, Unconfirmed: true,
@@ -238,7 +305,13 @@ func (o *orphans) publishOf(head orphanHeader) *mq.Publish {
 	if head.Unconfirmed {
 		p.Tag = tagWithoutConfirm
 	}
-	return p
+
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if p.Mark, err = o.queue.peekMark(); err == nil {
+		p.Content, err = o.queue.peekContent()
+	}
+	return p, err
 }
 
 // Confirm implements mq.Confirmer.

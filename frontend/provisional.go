@@ -186,21 +186,37 @@ func (s *Server) makeSpace(ps *places, exhausted bool) bool {
 	ps.mu.Lock()
 	taken := slices.Clone(ps.taken)
 	ps.mu.Unlock()
-	closingMax := max(len(taken)/replacedDivisor, 1)
-	staying := slices.DeleteFunc(slices.Clone(taken), func(p *place) bool { return p.replaced.Load() })
-	closing := len(taken) - len(staying)
-	for _, p := range s.replaceable(staying, len(taken)/2, exhausted) {
+
+	var staying, keeping []*place
+	for _, p := range taken {
+		switch {
+		case p.keepsMessages():
+			keeping = append(keeping, p)
+		case !p.replaced.Load():
+			staying = append(staying, p)
+		}
+	}
+
+	closing, closingMax := len(taken)-len(staying)-len(keeping), max(len(taken)/replacedDivisor, 1)
+	for _, p := range replaceable(staying, len(taken)/2, exhausted) {
 		if closing < closingMax {
 			closing++
 			s.replace(p)
 		}
+	}
+
+	// The last resort loses messages. Without it, clients that have gone could keep out the consumers that would end
+	// their alarm.
+	if closing == 0 && exhausted && len(keeping) > len(taken)/2 {
+		s.evict(keeping[len(keeping)-1])
+		return true
 	}
 	return closing > 0
 }
 
 // replaceable returns the places that a new client may take, the best first. A client that has received a message keeps
 // its place. So do idleConsumersMax consumers that have not; more would let a leak of consumers take all places.
-func (s *Server) replaceable(taken []*place, idleConsumersMax int, exhausted bool) []*place {
+func replaceable(taken []*place, idleConsumersMax int, exhausted bool) []*place {
 	var blocked, others, idleConsumers []*place
 	for _, p := range taken {
 		c := p.conn.Load()
@@ -208,7 +224,6 @@ func (s *Server) replaceable(taken []*place, idleConsumersMax int, exhausted boo
 		isBlocked := c != nil && c.blocked.Load()
 		switch {
 		case hasReceived:
-		case isBlocked && (c.keptMessages.Load() > 0 || !s.hasRoomForOrphans()): // its messages must get their OrphanTimeout
 		case isBlocked && consumers == 0:
 			blocked = append(blocked, p)
 		case p.isNew() || !exhausted:
@@ -223,6 +238,20 @@ func (s *Server) replaceable(taken []*place, idleConsumersMax int, exhausted boo
 }
 
 func (p *place) isNew() bool { return time.Since(p.takenAt) < provisionalGrace }
+
+// keepsMessages reports whether messages wait with the connection of a client that has gone.
+func (p *place) keepsMessages() bool {
+	c := p.conn.Load()
+	return c != nil && c.keepsMessages() && c.departure.detected.Load()
+}
+
+// evict ends a connection with the messages that it keeps.
+func (s *Server) evict(p *place) {
+	s.replace(p)
+	if c := p.conn.Load(); c != nil {
+		c.cancel()
+	}
+}
 
 // replace ends a connection as if its client had gone, so that the messages that have arrived are kept. The reader
 // sends errReplaced at the end of that input.
@@ -247,7 +276,7 @@ func (s *Server) closeReplacedLater(p *place, delay time.Duration) {
 		c := p.conn.Load()
 		switch {
 		case c == nil: // it has ended
-		case c.keptMessages.Load() > 0:
+		case c.keepsMessages():
 			s.closeReplacedLater(p, delay)
 		default:
 			c.forceClose(errReplaced)
@@ -261,6 +290,12 @@ func (s *Server) ReplacedConnections() uint64 { return s.replacedConnections.Loa
 func (c *Conn) isProvisional() bool { return c.place != nil && !c.place.promoted.Load() }
 
 func (c *Conn) isReplaced() bool { return c.place != nil && c.place.replaced.Load() }
+
+// isConsumer reports whether a connection may hold deliveries, or get some.
+func (c *Conn) isConsumer() bool {
+	consumers, hasReceived := c.consumption()
+	return consumers > 0 || hasReceived
+}
 
 // consumption returns the number of a connection's consumers, and whether it has received a message. c may be nil.
 func (c *Conn) consumption() (consumers int, hasReceived bool) {

@@ -20,8 +20,8 @@ type readAhead struct {
 	err   error // follows input
 }
 
-// ReadAhead reads up to BacklogBytesMin from the socket until stop is called, and calls Cancel if a read has failed
-// timeout ago. The reader calls it before it waits for the broker without a time limit. Otherwise a client that has
+// ReadAhead reads up to BacklogBytesMin from the socket until stop is called, and calls CancelWhenStalled if a read
+// fails. The reader calls it before it waits for the broker without a time limit. Otherwise a client that has
 // died would keep its deliveries.
 //
 // stop does not abort a read in progress, because a WebSocket could not continue after that.
@@ -40,11 +40,8 @@ func (c *Conn) ReadAhead(timeout time.Duration) (peek PeekFunc, stop func()) {
 			if c.in.heartbeatsMissed.Load() { // the client has had its time
 				timeout = c.Config.CloseTimeout
 			}
-			select {
-			case <-stopped:
-			case <-time.After(timeout):
-				c.Cancel()
-			}
+			defer c.CancelWhenStalled(timeout)()
+			<-stopped
 		}
 	})
 	return r.peek, func() {

@@ -115,6 +115,7 @@ func (c *Conn) reserveWhilePresent(account *budget.Account, bytes int64) error {
 // reserveForDeparted lets a client that has gone pass the blocked publishers that are still there. Its message needs the
 // memory only until it is an orphan.
 func (c *Conn) reserveForDeparted(bytes int64) (Reservation, error) {
+	defer c.keepForMessage()()
 	if err := c.server.orphanSpace.reading.Reserve(c.ctx, bytes); err != nil {
 		return Reservation{}, err
 	}

@@ -70,7 +70,7 @@ type Server struct {
 func New(b Broker, c Config, log *slog.Logger) *Server {
 	s := &Server{broker: b, log: log, conns: map[string][]*Conn{}, closedTraffic: map[string]Traffic{}}
 	s.overdraft = budget.NewAccount(overdraftBytes)
-	s.orphanSpace.reading, s.orphanSpace.loading = budget.NewAccount(orphanTransitBytes), budget.NewAccount(orphanTransitBytes)
+	s.orphanSpace.init()
 	s.closeRounds = admission.NewRounds()
 	s.txLoadAccount, s.txBlockedAccount = budget.NewAccount(txLoadBytes), budget.NewAccount(txBlockedBytes)
 	s.receiveBuffers = socketlimit.NewGroup(socketlimit.Receive(), s.spareMemory)

@@ -91,18 +91,21 @@ type loadFunc func(ctx context.Context, onWait func(reason string)) error
 
 // publishLarge repeats tryPublishLarge until the message is published or fails.
 func (t *Transaction) publishLarge(ctx context.Context, bytes int64, load loadFunc) error {
-	c, holdStarted := t.channel.conn, false
+	c := t.channel.conn
+	var stopKeeping func() // nil before the first alarm
 	onAlarm := func(reason string) {
-		if !holdStarted { // the connection stays blocked between attempts
-			holdStarted = true
+		if stopKeeping == nil { // the connection stays blocked between attempts
+			stopKeeping = c.keepForCommit()
 			c.BeginHold(reason)
 		}
 	}
 	defer func() {
-		if holdStarted {
+		if stopKeeping != nil {
+			stopKeeping()
 			c.EndHold()
 		}
 	}()
+
 	for {
 		if dropped, err := t.tryPublishLarge(ctx, bytes, load, onAlarm); !dropped {
 			return err

@@ -132,6 +132,10 @@ func (n *Node) frontendConfig(c *Config) frontend.Config {
 		Version: reportedVersion(), MaxMessageBytes: int64(c.MaxMessageBytes), HandshakeTimeout: c.HandshakeTimeout, Socket: c.Socket, Spool: n.spool, Budget: n.alarm.Budget,
 		Entrance:    frontend.AcceptLimits{PerAddress: c.AddressConnectionMax, PerSecond: c.ConnectionRate},
 		SpareMemory: n.alarm.SpareMemory,
+		FreeDisk: func() uint64 {
+			free, _, _ := n.alarm.Disk()
+			return free
+		},
 		CPUScarcity: n.cfg.CPUScarcity,
 		ConsumerMax: c.ConsumerMax, TxMessageMax: c.TxMessageMax, Stamps: c.Stamps, Node: c.Name,
 		Mechanisms: c.Mechanisms, Anonymous: c.AnonymousLogin(), CertificateUser: c.Certificates.UserName, Audit: n.audit.Record, Observe: n.events.Observe,

@@ -387,6 +387,7 @@ func (n *Node) shutdown(stopClients func(), serveDone <-chan struct{}) {
 	n.groups.Stop()
 	n.flushDeferredWork() // already now, because the other nodes may be stopping too
 	n.leaders.StepDownAll(shutdownContext(leaderTransferTimeout))
+	n.clients.ReleaseOrphans()
 	stopClients()
 	clientsClosed := make(chan struct{})
 	var evacuation sync.WaitGroup
@@ -396,6 +397,7 @@ func (n *Node) shutdown(stopClients func(), serveDone <-chan struct{}) {
 	case <-time.After(closeClientsTimeout):
 		n.slog.Warn("timed out waiting for client connections to close")
 	}
+	n.clients.FinishOrphans(shutdownContext(finishPublishesTimeout))
 	n.broker.MQTTSessions.Finish(shutdownContext(finishPublishesTimeout))
 	n.broker.FinishPublishes(shutdownContext(finishPublishesTimeout))
 	n.flushDeferredWork()

@@ -96,9 +96,11 @@ func (c *connection) submitRetained(r *request) bool {
 		err = c.channel.Check(c.conn.Context(), &r.publish)
 	}
 	if err == nil {
+		waits, done := c.conn.KeepWhileBlocked(&r.publish)
+		defer done()
 		err = c.mqttSession.Retain(c.conn.Context(), core.Retained{
 			Topic: r.topic, Content: r.publish.Content, ExpiresMs: r.expiresMs,
-			Waits: c.conn.MarkBlocked, Done: func(err error) { r.retained <- err },
+			Waits: waits, Done: func(err error) { r.retained <- err },
 		})
 	}
 	if err != nil {

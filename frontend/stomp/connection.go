@@ -160,12 +160,11 @@ func (c *connection) handleReadError(err error) {
 	}
 }
 
-// handleFrame executes a frame. If it returns nil, the frame's receipt is queued or will be sent later.
+// handleFrame executes a frame. If it returns nil, the frame's receipt is queued or will be sent later,
+// unless the client has gone.
 func (c *connection) handleFrame(f *wire.Frame, r receipt) error {
-	if c.conn.HasOrphans() && !mayPassOrphans(f.Command) {
-		if err := c.conn.AwaitOrphans(); err != nil {
-			return err
-		}
+	if c.conn.HasOrphans() && !c.awaitOrphansBefore(f.Command) {
+		return c.conn.Context().Err()
 	}
 	switch f.Command {
 	case "SEND":
@@ -188,8 +187,16 @@ func (c *connection) handleFrame(f *wire.Frame, r receipt) error {
 	return rejection("Bad command", "Could not interpret command %q\n", f.Command)
 }
 
-// mayPassOrphans reports whether a frame may take effect while earlier messages of a client that has gone still wait.
-func mayPassOrphans(command string) bool { return command == "SEND" || command == "DISCONNECT" }
+// awaitOrphansBefore reports whether a frame may take effect, although a client that has gone has left earlier messages.
+func (c *connection) awaitOrphansBefore(command string) bool {
+	switch command {
+	case "SEND", "BEGIN", "ABORT", "DISCONNECT":
+		return true
+	case "COMMIT":
+		return c.conn.AwaitOrphansToCommit()
+	}
+	return c.conn.AwaitOrphans()
+}
 
 // sendError responds to a frame with an ERROR, and closes the connection if the error requires it.
 func (c *connection) sendError(err error, r receipt) {

@@ -21,11 +21,15 @@ import (
 	"warren/mq/chunk"
 	"warren/mq/format"
 	"warren/node"
+	"warren/test/harness/fault"
 	"warren/test/sim/linktest"
 )
 
 // noticeTime is how long a node may take to release a client that has hung up.
 const noticeTime = 4 * time.Second
+
+// longAlarm outlasts every timeout of a connection.
+const longAlarm = 5 * frontend.OrphanTimeout
 
 // departureFixture is a node with the queue "jobs", and clients without heartbeats.
 type departureFixture struct{ *fixture }
@@ -117,9 +121,9 @@ func forEachDeparture(t *testing.T, test func(f departureFixture, bodies []strin
 	}
 }
 
-func TestMessagesOfDepartedPublisherOutlastShortAlarm(t *testing.T) {
+func TestMessagesOfDepartedPublisherOutlastAlarm(t *testing.T) {
 	forEachDeparture(t, func(f departureFixture, bodies []string) {
-		<-time.After(frontend.OrphanTimeout - 2*noticeTime)
+		<-time.After(longAlarm)
 		checkEqual(f.t, "messages during the alarm", f.Ready("jobs"), 0)
 		f.setAlarm(false)
 		checkEqual(f.t, "messages", linktest.Bodies(f.Drain("jobs", len(bodies))), bodies)
@@ -129,9 +133,106 @@ func TestMessagesOfDepartedPublisherOutlastShortAlarm(t *testing.T) {
 
 func TestMessagesOfDepartedPublisherAreCountedWhenDropped(t *testing.T) {
 	forEachDeparture(t, func(f departureFixture, bodies []string) {
-		<-time.After(frontend.OrphanTimeout)
+		f.mustRequest("PUT", "permissions/%2F/guest", `{"configure":".*","write":"","read":".*"}`)
+		f.setAlarm(false)
 		f.expectDropped(len(bodies))
 	})
+}
+
+func TestMessagesOfDepartedPublisherOutlastStop(t *testing.T) {
+	forEachDeparture(t, func(f departureFixture, bodies []string) {
+		f.Inject(fault.Fault{Kind: fault.Restart, Lasts: time.Second})
+		check(f.t, f.Heal())
+		checkEqual(f.t, "messages", linktest.Bodies(f.Drain("jobs", len(bodies))), bodies)
+	})
+}
+
+func (f departureFixture) connectMQTT(will *mqttwire.Will) (net.Conn, *mqtttest.Client) {
+	socket := must(f.dialPort(1, mqttPort))
+	c := mqtttest.New(socket, mqttwire.V5)
+	must(c.Connect(&mqttwire.Connect{Version: mqttwire.V5, CleanStart: true, HasUser: true, HasPassword: true, User: "guest", Password: "guest", Will: will}))
+	return socket, c
+}
+
+// unusualDepartures publish the messages "1" and "2" during an alarm, in ways that tie them to their connection.
+var unusualDepartures = map[string]func(departureFixture){
+	"requests between them": func(f departureFixture) {
+		c := f.connectAMQP()
+		publishJob(c, "1")
+		amqptest.Expect[wire.ConnectionBlocked](c)
+		c.Send(1, &wire.QueueBind{Queue: "jobs", Exchange: "amq.fanout", NoWait: true})
+		c.Write(wire.AppendAck(nil, 1, 0, true))
+		c.Publish(1, wire.BasicPublish{Exchange: []byte("amq.fanout")}, format.Properties{}, "2")
+		c.Conn.Close()
+		<-time.After(frontend.OrphanTimeout + noticeTime)
+		f.expectReleased()
+	},
+	"STOMP transaction": func(f departureFixture) {
+		socket, publish := jobPublishers["STOMP"](f)
+		publish("1")
+		fmt.Fprint(socket, "BEGIN\ntransaction:t\n\n\x00SEND\ndestination:/amq/queue/jobs\ntransaction:t\n\n2\x00COMMIT\ntransaction:t\n\n\x00")
+		socket.Close()
+	},
+	"MQTT will": func(f departureFixture) {
+		socket, c := f.connectMQTT(&mqttwire.Will{Topic: "jobs", Payload: []byte("2")})
+		check(f.t, c.Send(message("jobs", "1", 0)))
+		socket.Close()
+	},
+	"MQTT retained": func(f departureFixture) {
+		socket, c := f.connectMQTT(nil)
+		check(f.t, c.Send(retained("jobs", "1", 0)))
+		check(f.t, c.Send(message("jobs", "2", 0)))
+		socket.Close()
+	},
+	"MQTT DISCONNECT on an open socket": func(f departureFixture) {
+		_, c := f.connectMQTT(nil)
+		check(f.t, c.Send(message("jobs", "1", 0)))
+		check(f.t, c.Send(message("jobs", "2", 0)))
+		check(f.t, c.Send(&mqttwire.Disconnect{}))
+	},
+}
+
+func TestMessagesThatWaitWithTheirConnectionOutlastAlarm(t *testing.T) {
+	for name, depart := range unusualDepartures {
+		t.Run(name, func(t *testing.T) {
+			simulateDepartures(t, func(f departureFixture) {
+				f.setAlarm(true)
+				depart(f)
+				<-time.After(longAlarm)
+				f.setAlarm(false)
+				checkEqual(f.t, "messages", linktest.Bodies(f.Drain("jobs", 2)), []string{"1", "2"})
+				f.expectReleased()
+			})
+		})
+	}
+}
+
+func TestMessagesOfDeletedShovelOutlastAlarm(t *testing.T) {
+	for _, mode := range []string{"on-publish", "no-ack"} {
+		t.Run(mode, func(t *testing.T) {
+			linktest.Run(t, []int{1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
+				f, source := departureFixture{&fixture{Cluster: clusters[0], t: t}}, clusters[1]
+				source.DeclareQueue("in", nil)
+				f.DeclareQueue("jobs", nil)
+				f.SetParameter("shovel", "s", linktest.Object{
+					"src-uri": source.URIs(), "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "jobs", "ack-mode": mode,
+				})
+				source.Publish("", "in", "before")
+				f.AwaitReady("jobs", 1)
+
+				f.setAlarm(true)
+				source.Publish("", "in", "blocked")
+				<-time.After(noticeTime)
+				f.ClearParameter("shovel", "s")
+				<-time.After(longAlarm)
+				f.expectReleased()
+
+				f.setAlarm(false)
+				checkEqual(t, "messages at the source", source.Ready("in"), 0)
+				checkEqual(t, "messages", f.Ready("jobs"), 2)
+			})
+		})
+	}
 }
 
 // blockedWorker returns a client that has an exclusive queue, holds a delivery, and has published during an alarm.
@@ -160,15 +261,15 @@ func TestDepartedWorkerReleasesDeliveryAndExclusiveQueue(t *testing.T) {
 }
 
 func TestAcknowledgementOfDepartedWorkerDependsOnItsOutput(t *testing.T) {
-	for left, alarmTime := range map[string]time.Duration{"output": noticeTime, "input": frontend.OrphanTimeout + noticeTime} {
+	for alarmTime, want := range map[time.Duration][]string{noticeTime: {"output"}, longAlarm: {"input", "output"}} {
 		simulateDepartures(t, func(f departureFixture) {
 			c := f.blockedWorker()
 			c.Write(wire.AppendAck(nil, 1, 1, false))
 			c.Conn.Close()
 			<-time.After(alarmTime)
 			f.setAlarm(false)
-			checkEqual(f.t, "ready messages", f.Ready("jobs"), 1)
-			checkEqual(f.t, "messages", linktest.Bodies(f.Drain("jobs", 1)), []string{left})
+			checkEqual(f.t, "ready messages", f.Ready("jobs"), len(want))
+			checkEqual(f.t, "messages", linktest.Bodies(f.Drain("jobs", len(want))), want)
 		})
 	}
 }
