@@ -41,6 +41,7 @@ func (n *Node) openGroupsLoop(ctx context.Context) {
 func (n *Node) reconcileLoop(ctx context.Context) {
 	sweep := time.NewTicker(sweepInterval)
 	defer sweep.Stop()
+	var reprievesCheckedAt time.Time
 	for {
 		select {
 		case <-sweep.C:
@@ -66,14 +67,23 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			n.warnFailed("removing a replica of an unknown group", n.groups.RemoveOrphans(ctx))
 			n.warnFailed("leaving maintenance mode", n.maintenance.EndExpiredDrain(ctx))
 			n.leaders.TransferLeaderships(ctx)
+			n.markConsumed(ctx) // before a drain closes the consumers
 			n.maintenance.Apply(ctx)
 			n.cluster.ReplaceFullFollowers(ctx)
 			n.groups.RebuildDamaged(ctx, n.restart)
 			n.maintainContents(ctx)
+			if time.Since(reprievesCheckedAt) >= reprieveInterval && !n.broker.View().IsPassive() {
+				reprievesCheckedAt = time.Now()
+				n.warnFailed("cleaning up after auto-delete queues", n.broker.CheckReprieves(ctx))
+			}
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+func (n *Node) markConsumed(ctx context.Context) {
+	n.warnFailed("recording the consumers of auto-delete queues", n.broker.MarkConsumed(ctx))
 }
 
 func (n *Node) mayReconcile() bool {

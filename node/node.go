@@ -49,6 +49,7 @@ const FeatureLevel = meta.LevelNewest
 const (
 	openInterval           = 100 * time.Millisecond // how often the metadata is checked for groups to open
 	reconcileInterval      = time.Second            // how often members, leaders and incarnations are reconciled
+	reprieveInterval       = 5 * time.Second
 	sweepInterval          = time.Minute
 	leaderTransferTimeout  = 3 * time.Second        // for leadership transfers at shutdown
 	endIncarnationTimeout  = time.Second            // for ending the incarnation; other nodes also detect the shutdown
@@ -320,7 +321,8 @@ func (n *Node) serve(ctx context.Context) error {
 	n.stopping.Store(true) // before any client is closed, because it may redeclare its transient queues elsewhere at once
 	n.serving.Store(false)
 	n.slog.Info("shutting down")
-	stopTasks() // the tasks would otherwise reclaim leaderships and start a new incarnation
+	n.markConsumed(shutdownContext(flushTimeout)) // before the links and clients end
+	stopTasks()                                   // the tasks would otherwise reclaim leaderships and start a new incarnation
 	tasks.Wait()
 	n.shutdown(stopClients, serveDone)
 	serveWG.Wait()

@@ -62,6 +62,7 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 	if c.spec.Grant != nil {
 		c.grant.version = 1 // with a limit of 0, because a repeated attach request resets the leader's count
 	}
+	c.allowsReprieve = s.allowsReprieve(c.queue)
 	h.tracker.add(c)
 	q := h.meta.View().QueueByID(c.queue.ID)
 	if q == nil { // Home.Changed may have handled the deletion before the consumer was added

@@ -47,6 +47,7 @@ type consumer struct {
 	timeouts          timeoutState
 	endIndex          uint64 // the metadata index when the consumer's cancellation started
 	interrupted       bool   // the broker started that cancellation; see Session.MarkInterrupted
+	allowsReprieve    bool   // see Session.allowsReprieve; constant
 	attached          bool   // a leader has attached the consumer, so later leaders must attach it too
 	ended             bool   // no delivery may reach the sink any more
 	paused            bool   // the consumer is about to end, so its leader must send nothing more
@@ -236,7 +237,7 @@ func (c *consumer) end() (ended bool) {
 func (c *consumer) recordEndLocked() {
 	if c.endIndex == 0 {
 		c.endIndex = c.session.home.meta.View().Index()
-		c.interrupted = c.session.isInterrupted()
+		c.interrupted = c.allowsReprieve && c.session.isInterrupted()
 	}
 }
 

@@ -20,6 +20,8 @@ type consumers struct {
 	byID    map[mq.ConsumerID]*consumer
 	byGroup consumerIndex[mq.GroupID]
 	byQueue consumerIndex[mq.QueueID]
+
+	byAutoDeleteQueue consumerIndex[mq.QueueID] // only durable ones
 }
 
 type consumerIndex[Key comparable] map[Key]map[mq.ConsumerID]*consumer
@@ -58,6 +60,9 @@ func (r *consumers) add(c *consumer, q *meta.Queue) {
 	defer r.mu.Unlock()
 	r.byID[c.id] = c
 	r.byQueue.add(c.queue.ID, c)
+	if q.Durable && q.AutoDelete {
+		r.byAutoDeleteQueue.add(c.queue.ID, c)
+	}
 	r.joinGroupLocked(c, q)
 }
 
@@ -67,6 +72,7 @@ func (r *consumers) remove(c *consumer) {
 	defer r.mu.Unlock()
 	delete(r.byID, c.id)
 	r.byQueue.remove(c.queue.ID, c)
+	r.byAutoDeleteQueue.remove(c.queue.ID, c)
 	r.byGroup.remove(c.group(), c)
 }
 

@@ -107,6 +107,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.rules.Store(&o.Rules)
 	h.sessions = &registry{peers: peers, meta: m, slog: o.Log, byConn: map[uint64]*Session{}, counts: map[scope]int64{}}
 	h.consumers = &consumers{byID: map[mq.ConsumerID]*consumer{}, byGroup: consumerIndex[mq.GroupID]{}, byQueue: consumerIndex[mq.QueueID]{}}
+	h.consumers.byAutoDeleteQueue = consumerIndex[mq.QueueID]{}
 	h.consumers.keyLease = keyLease{peers: peers, view: m.View, isClosed: h.sessions.isClosed}
 	h.tracker = &tracker{peers: peers, meta: m, slog: o.Log, consumers: h.consumers, creditStep: creditStep(o.Limits), resumeCounts: map[mq.GroupID]uint64{}}
 	h.Outboxes = outbox.NewSet(peers, m, o.Limits, o.Budget.Account(budget.Outboxes), &h.tracker.resumeMu)

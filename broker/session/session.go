@@ -40,6 +40,8 @@ type Session struct {
 	interrupted  atomic.Bool // see MarkInterrupted
 	readsStreams atomic.Bool // it has had a consumer of a stream
 
+	generatedNames sync.Map // see recordGeneratedName
+
 	mu              sync.Mutex
 	expiry          *time.Timer      // closes the connection when the user's login expires; nil if it never does
 	toFlush         []*outbox.Sender // the outboxes that Publish and Settle have used since the last Flush
@@ -100,17 +102,6 @@ func (s *Session) scheduleExpiry(user mq.User) {
 	s.expiry = time.AfterFunc(time.Until(user.Rights.Until()), func() {
 		s.forceClose(mq.Errorf(mq.ConnectionForced, "the credentials of user '%s' have expired", s.user).WithCause(mq.LoginExpired))
 	})
-}
-
-// MarkInterrupted keeps the end of the session's consumers from deleting durable auto-delete queues. Their
-// application has not finished with them, and will reconnect.
-func (s *Session) MarkInterrupted() { s.interrupted.Store(true) }
-
-// isInterrupted also covers the node's own links, which end their consumers themselves when it stops or is drained.
-func (s *Session) isInterrupted() bool {
-	h := s.home
-	isStopping := h.stopping != nil && h.stopping()
-	return s.interrupted.Load() || isStopping || h.meta.View().InMaintenance(h.peers.Self())
 }
 
 // interrupt closes the client's connection, for a reason that lies with the broker.
@@ -186,6 +177,7 @@ func (s *Session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 	r, err := s.topology.Change(ctx, op)
 	if d, ok := op.(mq.QueueDeclare); ok && !d.Passive && err == nil {
 		s.home.queuesDeclared.Add(1)
+		s.recordGeneratedName(d, r.Queue)
 	} else if ok && err == nil {
 		err = s.countUnread(ctx, d, &r)
 	}

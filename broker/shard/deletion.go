@@ -188,7 +188,7 @@ func (ds *deletions) autoDeleteIfUnused(q *leaderQueue) {
 		ds.deleteUnused(q, loss.AutoDeleted, q.endedSinceDeclare)
 	}
 	if q.idleTimer.hadConsumer && q.dispatcher.Consumers() == 0 {
-		q.idleTimer.hadConsumer = false
+		q.idleTimer.hadConsumer, q.idleTimer.reprieve = false, reprieve{}
 		if !q.rec.AutoDelete && !q.rec.Exclusive && !ds.l.relocations.isInTransit(q.id) {
 			ds.countLoss(loss.LastConsumer, q.rec, loss.LastLeft, 1)
 		}

@@ -42,8 +42,9 @@ func (*queueTTL) forget(q *leaderQueue) { q.idleTimer.stop() }
 type idleTimer struct {
 	deadline    time.Time // zero while the timer is stopped
 	timer       *time.Timer
-	hadConsumer bool // the queue has had a consumer since the timer started
-	migrating   bool // the queue was being migrated when the timer started
+	hadConsumer bool     // the queue has had a consumer since the timer started
+	migrating   bool     // the queue was being migrated when the timer started
+	reprieve    reprieve // see deletions.checkReprieve
 }
 
 func (t *idleTimer) isRunning() bool { return !t.deadline.IsZero() }

@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"warren/test/sim/queue/history"
 	"warren/test/sim/queue/ops"
@@ -12,7 +13,7 @@ import (
 // expiry. They are recorded as possible, never as certain.
 func (m *model) addImplicitDeletions() {
 	for name, reg := range m.queues {
-		writes := slices.Concat(reg, m.transientDeletions(name), m.autoDeletions(name), m.expiryDeletions(name))
+		writes := slices.Concat(reg, m.transientDeletions(name), m.autoDeletions(name), m.reprieveEnds(name), m.expiryDeletions(name))
 		writes = m.applyEvacuations(name, writes)
 		m.queues[name] = slices.DeleteFunc(writes, func(w write) bool { return m.isDisprovedDeletion(name, w) })
 	}
@@ -102,6 +103,52 @@ func (m *model) autoDeletions(queue string) (deletions register) {
 		}
 	}
 	return deletions
+}
+
+// reprieveTime is how long a named auto-delete queue outlives a consumer that a fault has ended. The leader acts within
+// reprieveCheckTime.
+const reprieveTime, reprieveCheckTime = 5 * time.Minute, 7 * time.Second
+
+// reprieveEnds returns the possible deletions of a durable auto-delete queue that has outlived its last consumer, because
+// the broker ended that consumer or no leader saw it end.
+func (m *model) reprieveEnds(queue string) (deletions register) {
+	for _, c := range m.consumers[queue] {
+		subscribed := m.possibleSubscriptionSpan(c)
+		mayBeReprieved := m.queues[queue].mayMatch(c.Start.Span, func(q *ops.Step) bool { return q.AutoDelete && !isInMemory(q) })
+		if !mayBeReprieved || !slices.ContainsFunc(m.faults.delays, subscribed.Overlaps) {
+			continue
+		}
+
+		earliestEnd := max(c.Start.From, m.certainSubscriptionSpan(c).To)
+		for _, d := range m.faults.delays {
+			if d.Overlaps(subscribed) { // the client may notice the end of its consumer much later
+				earliestEnd = min(earliestEnd, max(d.From, c.Start.From))
+			}
+		}
+
+		wait := reprieveTime
+		if m.queues[queue].mayMatch(c.Start.Span, func(q *ops.Step) bool { return q.ServerNamed }) {
+			wait = 0
+		}
+
+		// Each failover restarts the time, and a later declaration ends the reprieve.
+		latest := min(m.faults.deadlineAfter(subscribed.To, wait+reprieveCheckTime), m.nextDeclaration(queue, subscribed.To))
+		if due := (span{From: earliestEnd + wait, To: latest}); !due.Empty() {
+			deletions = append(deletions, write{span: due, retried: true})
+		}
+	}
+	return deletions
+}
+
+// nextDeclaration returns the end of the first certain declaration of a queue that began after t, or never.
+func (m *model) nextDeclaration(queue string, t timestamp) timestamp {
+	end := never
+	for _, w := range m.queues[queue] {
+		if w.value != nil && w.certain && w.From > t {
+			end = min(end, w.To)
+		}
+	}
+	return end
 }
 
 // expiryDeletions returns the possible deletions of a queue that was unused for its x-expires.
