@@ -32,6 +32,7 @@ func (q *Queue) Attach(c Consumer) error {
 	}
 	h.Consumer, h.linkMessages, h.linkBytes = c, q.linkMessages, LinkBytes
 	h.heldMax = q.heldMax
+	h.lastTimeout, h.overdueSince = 0, q.now
 	if c.TimedOut && c.Timeout > 0 {
 		h.beginProbation(q.now)
 	} else {
@@ -89,7 +90,7 @@ func (q *Queue) SetTimeout(k Key, timeout uint32) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].Timeout = timeout
 	}
-	if timeout == 0 && q.HasProbation() {
+	if timeout == 0 && q.NeedsReviews() {
 		q.changeProbation(k, (*holder).endProbation)
 	}
 }
@@ -145,6 +146,9 @@ func (q *Queue) addToTotals(i int32) {
 	if h.probation.active {
 		q.nOnProbation++
 	}
+	if h.Overdue > 0 {
+		q.nWithOverdue++
+	}
 	if h.TimedOut {
 		q.nTimedOut++
 	} else if q.singleActive {
@@ -160,6 +164,9 @@ func (q *Queue) removeFromTotals(i int32) {
 	}
 	if h.probation.active {
 		q.nOnProbation--
+	}
+	if h.Overdue > 0 {
+		q.nWithOverdue--
 	}
 	if h.TimedOut {
 		q.nTimedOut--

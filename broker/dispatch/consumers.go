@@ -33,7 +33,7 @@ type Consumer struct {
 	Delivered uint64 // the deliveries that count against Grant
 	Epoch     uint64 // see mq.ConsumeSpec
 	TimedOut  bool   // a delivery has timed out, and the client has neither caught up nor settled a later one in time
-	Overdue   uint32 // the deliveries that have timed out and are not settled, while TimedOut is set
+	Overdue   uint32 // the deliveries that have timed out and are not settled
 }
 
 // Latest orders a consumer's latest delivery relative to those of other consumers. The seq alone is not
@@ -84,7 +84,11 @@ type holder struct {
 	linkBytes      int
 	withheldBytes  int // part of linkBytes that it may not use; see Queue.Sent
 
-	probation     probation
+	probation    probation
+	lastTimeout  uint32 // the time of its latest timeout since it was attached, or 0
+	overdueSince uint32 // since when it has had overdue deliveries
+	isForgetful  bool   // see prefetchcount.go
+
 	heldSeqs      heldList
 	countedCredit int // its contribution to Queue.credit
 
@@ -110,9 +114,9 @@ func (h *holder) prefetchLeft() int {
 		return math.MaxInt
 	}
 	if h.TimedOut {
-		return h.placesAfterTimeout(h.prefetchLimit())
+		return min(h.placesAfterTimeout(h.prefetchLimit()), h.placesInCount())
 	}
-	return h.prefetchLimit() - h.nUnsettled
+	return min(h.prefetchLimit()-h.nUnsettled, h.placesInCount())
 }
 
 func (h *holder) prefetchLimit() int {

@@ -77,3 +77,26 @@ func TestConsumerOnProbationHasCredit(t *testing.T) {
 		t.Errorf("Credit() = %d, want 9", q.Credit())
 	}
 }
+
+func TestResponseThatCrossesATimeoutFreesOnlyItsOwnPlace(t *testing.T) {
+	q, k := New(false), key(1, 1)
+	attach(t, q, Consumer{Key: k, Timeout: 10, Prefetch: 2})
+	for _, now := range []uint32{12, 15} {
+		q.SetTime(now)
+		q.RecordTimeout(k, 1)
+	}
+
+	q.RecordResponse(k, Response{Late: 1, Overdue: 0, LastTimeout: 12})
+	if q.Credit() != 1 {
+		t.Errorf("Credit() = %d, want 1", q.Credit())
+	}
+}
+
+func TestOverdueDeliveryKeepsItsPlaceUnderANewLeader(t *testing.T) {
+	q := New(false)
+	q.SetTime(1)
+	attach(t, q, Consumer{Key: key(1, 1), Timeout: 10, Prefetch: 3, Overdue: 2})
+	if q.Credit() != 1 {
+		t.Errorf("Credit() = %d, want 1", q.Credit())
+	}
+}

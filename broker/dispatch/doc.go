@@ -9,7 +9,7 @@
 //   - A seq that was never delivered is not handed out above the delivered high-water mark, which the caller
 //     passes as limit.
 //   - A message that is not flagged as redelivered has reached no client before.
-//   - A consumer with a Grant gets no delivery beyond its limit.
+//   - A consumer gets no delivery beyond the limit of its Grant, or beyond its prefetch count (see prefetchcount.go).
 //   - A requeued message returns to its original position within its rank. Only a consumer on probation skips it.
 //   - A keyed queue hands out a seq only after all earlier seqs with its key are settled or released.
 package dispatch

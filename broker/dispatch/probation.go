@@ -7,9 +7,9 @@ import "math"
 //
 //   - It ranks below all other consumers, and skips the messages that have timed out (overdue.go), because it may
 //     still be working on them.
-//   - Its overdue deliveries keep their prefetch places until it settles them, or settles a later one in time.
+//   - Its prefetch count bounds all other rules, and includes its overdue deliveries (prefetchcount.go).
 //   - While it is silent and others respond, it gets only single messages, called probes.
-//   - If no consumer responds, each has at least one place, so that the queue does not stop.
+//   - If no consumer responds, each uses its free places, so that the queue does not stop.
 //
 // The probation ends when the consumer has settled all overdue deliveries, or at the review that follows a
 // settlement in time. Any other review that finds waiting messages allows a probe, which may be a message that has
@@ -89,9 +89,13 @@ func (q *Queue) changeProbation(k Key, change func(*holder)) {
 	q.consumersChanged()
 }
 
-// RecordTimeout records that a number of k's deliveries have timed out.
+// RecordTimeout records that a number of k's deliveries have timed out at the present time.
 func (q *Queue) RecordTimeout(k Key, deliveries int) {
 	q.changeProbation(k, func(h *holder) {
+		if h.Overdue == 0 {
+			h.overdueSince = q.now
+		}
+		h.lastTimeout = q.now
 		h.Overdue = uint32(min(int64(h.Overdue)+int64(deliveries), math.MaxInt32))
 		if !h.TimedOut {
 			h.probation.mayProbe = !h.probation.settlesLate && h.freePlaces(h.prefetchLimit()) > 0
@@ -113,39 +117,69 @@ func (h *holder) beginProbation(now uint32) {
 
 // endProbation remembers whether the consumer is slow, because its next job will probably time out too.
 func (h *holder) endProbation() {
-	h.TimedOut, h.Overdue = false, 0
+	h.TimedOut = false
+	h.freeOverduePlaces()
 	h.probation = probation{settlesLate: h.probation.settlesLate, probes: h.probation.probes}
 }
 
-// RecordResponse records that k has settled a delivery in time, so its overdue deliveries do not occupy it.
-func (q *Queue) RecordResponse(k Key) {
+// Response is what a consumer's node reports about a settlement after a timeout.
+type Response struct {
+	Late    uint32 // the overdue deliveries that were settled; 0 if the settlement came in time
+	Overdue uint32 // those that remain
+	// LastTimeout is the time of the consumer's latest timeout that its node knew of, or 0 if it does not tell.
+	LastTimeout uint32
+}
+
+// RecordResponse records a settlement by a consumer that has timed out.
+func (q *Queue) RecordResponse(k Key, r Response) {
 	q.changeProbation(k, func(h *holder) {
-		h.TimedOut, h.Overdue = false, 0
-		if h.probation.active {
-			h.probation = probation{active: true, since: h.probation.since}
+		// A response that has crossed the notice of another timeout does not count those deliveries.
+		isOutdated := r.LastTimeout != 0 && h.lastTimeout != 0 && r.LastTimeout != h.lastTimeout
+		if isOutdated {
+			r.Overdue = h.Overdue - min(r.Late, h.Overdue)
+		}
+		h.Overdue = r.Overdue
+
+		switch {
+		case r.Late > 0:
+			q.lastLateSettlement = q.now
+			h.recordLateSettlement(q.now)
+		case !isOutdated:
+			h.recordSettlementInTime()
 		}
 	})
 }
 
-// RecordLateSettlement records that k has settled overdue deliveries, and how many it still has.
-func (q *Queue) RecordLateSettlement(k Key, overdue uint32) {
-	q.changeProbation(k, func(h *holder) {
-		h.probation = probation{settlesLate: true, probes: h.probation.probes}
-		h.Overdue = overdue
-		if overdue == 0 || h.Timeout == 0 {
-			h.endProbation()
-		} else {
-			h.beginProbation(q.now)
-		}
-	})
+func (h *holder) recordSettlementInTime() {
+	h.TimedOut = false
+	h.freeOverduePlaces()
+	if h.probation.active {
+		h.probation = probation{active: true, since: h.probation.since}
+	}
 }
 
-// HasProbation reports whether a consumer is on probation. The caller must then call ReviewProbations about once
-// in each timeout, and deliver in all passes.
+func (h *holder) recordLateSettlement(now uint32) {
+	h.isForgetful = false
+	h.probation = probation{settlesLate: true, probes: h.probation.probes}
+	if h.Overdue == 0 || h.Timeout == 0 {
+		h.endProbation()
+	} else {
+		h.beginProbation(now)
+	}
+}
+
+// HasProbation reports whether a consumer is on probation. The caller must then deliver in all passes.
 func (q *Queue) HasProbation() bool { return q.nOnProbation > 0 }
+
+// NeedsReviews reports whether the caller must call ReviewProbations, about once in each timeout.
+func (q *Queue) NeedsReviews() bool { return q.HasProbation() || q.nWithOverdue > 0 }
 
 // ReviewProbations makes the reviews that are due. messagesWait is set if no consumer takes the ready messages.
 func (q *Queue) ReviewProbations(messagesWait bool) {
+	if messagesWait {
+		q.releaseForgotten()
+	}
+
 	for i := 0; i < len(q.holders) && q.HasProbation(); i++ {
 		h := &q.holders[i]
 		waited, timeout := uint64(q.now-h.probation.since), uint64(h.Timeout)
@@ -166,7 +200,7 @@ func (h *holder) review(now uint32, messagesWait bool) {
 		h.endProbation()
 	case p.settlesLate, messagesWait && !p.mayRepeat:
 		if p.keepsOrder && !p.settlesLate { // a single probe would always be the same message
-			h.Overdue = 0
+			h.freeOverduePlaces()
 		}
 		p.settlesLate, p.probes, p.since = false, min(p.probes+1, probesMax), now
 		h.allowRepeat()
@@ -196,9 +230,9 @@ func (q *Queue) ReachNewMessages(count uint64) {
 	}
 	h := &q.holders[q.activeHolder]
 	hasNew := count > uint64(q.nReturned+q.nHeld+q.nDeferred)
-	if hasNew && q.nReturned+h.nUnsettled < min(h.prefetchLimit(), LinkMessages) {
-		h.Overdue = 0
-		q.updateRing(q.activeHolder)
+	reachesNew := hasNew && q.nReturned+h.nUnsettled < min(h.prefetchLimit(), LinkMessages)
+	if reachesNew && h.Overdue > 0 {
+		q.changeProbation(h.Key, (*holder).freeOverduePlaces)
 	}
 }
 

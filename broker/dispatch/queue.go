@@ -61,6 +61,8 @@ type Queue struct {
 	nAttached             int
 	nOnProbation          int
 	nTimedOut             int
+	nWithOverdue          int    // attached consumers that have overdue deliveries
+	lastLateSettlement    uint32 // the time at which a consumer last settled an overdue delivery
 	allTimedOut           bool   // no attached consumer responds
 	totalMaxHeld          uint64 // sum of maxHeld over the attached consumers
 	lastAttachOrder       uint64

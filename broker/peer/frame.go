@@ -51,7 +51,7 @@ const (
 
 // Frames that need feature level 21.
 const (
-	FrameResponded = 32 + iota // home to leader: a consumer that had timed out has settled a delivery; see LateSettlement
+	FrameResponded = 32 + iota // home to leader: a consumer that had timed out has settled a delivery; see Response
 	FrameWait                  // a source's leader to a full queue's leader: a Wait
 	FramePlaces                // the reverse: Places
 )

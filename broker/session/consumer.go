@@ -188,7 +188,8 @@ func (c *consumer) addUnackedLocked(seq mq.Seq) {
 
 func (c *consumer) removeUnacked(first, last mq.Seq) {
 	c.mu.Lock()
-	c.unacked.DeleteRange(first, last)
+	deleted := c.unacked.DeleteRange(first, last)
+	c.timeouts.noteCrossedSettlements(int(last-first) + 1 - deleted)
 	if c.timeouts.arrivals.Len() > 0 {
 		c.timeouts.arrivals.DeleteRange(first, last)
 	}
@@ -270,7 +271,7 @@ func (c *consumer) attachment() peer.Attachment {
 	a.Key.Consumer, a.Prefetch = c.id, c.prefetchLimitLocked()
 	a.NoAck, a.Exclusive, a.Priority = c.spec.NoAck, c.spec.Exclusive, c.spec.Priority
 	a.Grant, a.Delivered, a.Epoch = c.grant.forLeader(), c.grant.arrived, c.spec.Epoch
-	a.TimedOut, a.Overdue = c.timeouts.timedOut.Load(), uint32(c.timeouts.overdue.Len())
+	a.TimedOut, a.Overdue = c.timeouts.timedOut.Load(), uint32(c.timeouts.overdue)
 	return a
 }
 

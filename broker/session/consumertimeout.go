@@ -3,6 +3,7 @@ package session
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -21,8 +22,9 @@ type timeoutState struct {
 	arrivals ordered.Map[mq.Seq, uint32] // of the unacknowledged deliveries, in peer.TimeoutUnit since start
 	// timedOut is dispatch.Consumer.TimedOut. It can be read without the lock.
 	timedOut    atomic.Bool
-	overdue     ordered.Map[mq.Seq, struct{}] // recalled while timedOut is set, and not settled since
-	settlesLate bool                          // the client's latest response was a late settlement
+	overdue     int    // the recalled deliveries that the client has received and not settled
+	lastTimeout uint32 // the leader's time of the latest recall
+	settlesLate bool   // the client's latest response was a late settlement
 	// owesSettlement is set if a client that has timed out has received a delivery that it can still settle. Any
 	// other client responds by reading from its socket.
 	owesSettlement bool
@@ -37,17 +39,20 @@ func (s *timeoutState) recordArrival(seq mq.Seq) {
 	s.arrivals.Set(seq, s.now()+1) // rounded up, so that no age is too high
 }
 
-// overdueMax bounds timeoutState.overdue, for a client that never settles.
+// overdueMax bounds timeoutState.overdue. The frontend remembers as many, and ignores the settlement of earlier ones.
 const overdueMax = 1 << 16
 
-func (s *timeoutState) addOverdue(seqs []mq.Seq) {
+func (s *timeoutState) addOverdue(deliveries int) {
 	s.timedOut.Store(true)
-	for _, seq := range seqs {
-		s.overdue.Set(seq, struct{}{})
-		if s.overdue.Len() > overdueMax {
-			oldest, _, _ := s.overdue.First()
-			s.overdue.Delete(oldest)
-		}
+	s.overdue = min(s.overdue+deliveries, overdueMax)
+}
+
+// noteCrossedSettlements records ordinary settlements of recalled deliveries. The frontend had accepted them before
+// the recall, as in an open transaction. Their places are free once the response is reported.
+func (s *timeoutState) noteCrossedSettlements(deliveries int) {
+	if deliveries > 0 && s.overdue > 0 {
+		s.overdue = max(0, s.overdue-deliveries)
+		s.timedOut.Store(true)
 	}
 }
 
@@ -100,6 +105,10 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	recalled := peer.ReadUnacked(p)
 	beginsProbation := p.More() && p.Bool()
+	var timeoutTime uint32 // an older build omits it
+	if p.More() {
+		timeoutTime = uint32(p.UpTo(math.MaxUint32))
+	}
 	if p.Err() != nil {
 		t.slog.Warn("dropped a malformed consumer timeout notice", "peer", from)
 		return
@@ -114,7 +123,7 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 		if c == nil || c.queue.ID != u.Queue || c.group() != g { // after a relocation, the resume to the new group listed the messages
 			continue
 		}
-		t.recallLocked(c, u.Seqs, beginsProbation)
+		t.recallLocked(c, u.Seqs, beginsProbation, timeoutTime)
 		if c.hasEndedAndSettled() {
 			c.session.removeConsumer(c)
 		}
@@ -122,7 +131,7 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 }
 
 // recallLocked forgets recalled deliveries, and reports the unacknowledged ones to the sink.
-func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool) {
+func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool, timeoutTime uint32) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	c.sinkMu.Lock()
 	defer c.sinkMu.Unlock()
@@ -143,7 +152,8 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool)
 		}
 	}
 	if beginsProbation {
-		c.timeouts.addOverdue(recalled[:min(sent, len(recalled))]) // the client will never see the others
+		c.timeouts.addOverdue(min(sent, len(recalled))) // the client will never see the others
+		c.timeouts.lastTimeout = timeoutTime
 	}
 	c.mu.Unlock()
 	t.creditDroppedLocked(c, dropped)

@@ -14,8 +14,8 @@ func TestRecallReportsOnlyUnsettledDeliveries(t *testing.T) {
 		c.deliver(mq.Delivery{Seq: seq + 1}, 1)
 	}
 	c.removeUnacked(2, 3)
-	new(tracker).recallLocked(c, []mq.Seq{1, 2, 4, 9}, false)
-	new(tracker).recallLocked(c, []mq.Seq{4}, false)
+	new(tracker).recallLocked(c, []mq.Seq{1, 2, 4, 9}, false, 0)
+	new(tracker).recallLocked(c, []mq.Seq{4}, false, 0)
 	if got := sink.recalled; !slices.Equal(got, []mq.Seq{1, 4}) {
 		t.Errorf("recalled = %v, want [1 4]", got)
 	}

@@ -1,9 +1,10 @@
 package session
 
 import (
+	"cmp"
+
 	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/ordered"
 	"warren/mq"
 )
 
@@ -21,12 +22,14 @@ func (t *tracker) reportResponse(c *consumer) {
 
 // reportResponseLocked implements reportResponse. If the frame is lost, the next resume has the new state.
 func (t *tracker) reportResponseLocked(c *consumer) {
-	if !c.clearOverdue() {
+	response, hadTimedOut := c.respondInTime()
+	if !hadTimedOut {
 		return
 	}
+
 	f, leader, ok := t.beginConsumerFrame(peer.FrameResponded, c)
 	if ok {
-		t.peers.Send(leader, f)
+		t.peers.Send(leader, response.Append(f))
 	}
 }
 
@@ -54,18 +57,18 @@ func (s *Session) settleLate(verdict mq.Verdict, late []mq.Held) {
 		for len(seqs) < min(len(late), maxReturnsPerFrame) && late[len(seqs)].Consumer == late[0].Consumer {
 			seqs = append(seqs, late[len(seqs)].Seq)
 		}
-		s.home.tracker.sendLateSettlement(&late[0], peer.LateSettlement{Verdict: verdict, Seqs: seqs})
+		s.home.tracker.sendLateSettlement(&late[0], peer.Response{Verdict: verdict, Late: seqs})
 		late = late[len(seqs):]
 	}
 }
 
 // sendLateSettlement sends a late settlement of one consumer, which may have ended. first is one of its deliveries.
-func (t *tracker) sendLateSettlement(first *mq.Held, settlement peer.LateSettlement) {
+func (t *tracker) sendLateSettlement(first *mq.Held, settlement peer.Response) {
 	t.resumeMu.RLock()
 	defer t.resumeMu.RUnlock()
 	c := t.consumers.get(first.Consumer)
 	if c != nil {
-		settlement.Overdue = c.removeOverdue(settlement.Seqs)
+		c.respondLate(&settlement)
 	}
 	f, leader, ok := t.beginHolderFrame(peer.FrameResponded, t.groupOfHeld(c, first), first.Queue, first.Consumer)
 	if ok {
@@ -73,23 +76,31 @@ func (t *tracker) sendLateSettlement(first *mq.Held, settlement peer.LateSettlem
 	}
 }
 
-// removeOverdue records a late settlement, and returns the number of deliveries that are still overdue.
-func (c *consumer) removeOverdue(seqs []mq.Seq) uint32 {
+// respondLate records a late settlement, and adds the consumer's new state to it.
+func (c *consumer) respondLate(r *peer.Response) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	s := &c.timeouts
-	for _, seq := range seqs {
-		s.overdue.Delete(seq)
-	}
+	s.overdue = max(0, s.overdue-len(r.Late))
 	s.settlesLate = true
-	s.timedOut.Store(s.overdue.Len() > 0)
-	return uint32(s.overdue.Len())
+	s.timedOut.Store(s.overdue > 0)
+	r.Overdue, r.LastTimeout = uint32(s.overdue), s.lastTimeout
 }
 
-// clearOverdue records a response in time, and reports whether the consumer had timed out.
-func (c *consumer) clearOverdue() bool {
+// respondInTime records a response in time. It returns the consumer's new state, and whether it had timed out.
+func (c *consumer) respondInTime() (r peer.Response, hadTimedOut bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.timeouts.overdue, c.timeouts.settlesLate = ordered.Map[mq.Seq, struct{}]{}, false
-	return c.timeouts.timedOut.Swap(false)
+
+	// Overdue deliveries keep their places only in a prefetch count. If they fill it, and the consumer has had another
+	// delivery nevertheless, its leader has judged them forgotten. Later leaders need not wait for that again.
+	s := &c.timeouts
+	count := cmp.Or(c.prefetch, c.credit)
+	if uint32(s.overdue) >= count {
+		s.overdue = 0
+	}
+
+	s.settlesLate = false
+	return peer.Response{Overdue: uint32(s.overdue), LastTimeout: s.lastTimeout}, s.timedOut.Swap(false)
 }

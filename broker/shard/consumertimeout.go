@@ -69,7 +69,7 @@ func (ts *timeouts) inherit(q *leaderQueue, k dispatch.Key, held *peer.Unacked) 
 
 // armIfUnacked sets the timer of a queue that has consumers with a timeout. It runs after their deliveries.
 func (ts *timeouts) armIfUnacked(q *leaderQueue) {
-	needsScan := q.dispatcher.Unacked() > q.dispatcher.Withdrawn() || q.dispatcher.HasProbation()
+	needsScan := q.dispatcher.Unacked() > q.dispatcher.Withdrawn() || q.dispatcher.NeedsReviews()
 	if q.timeout.timer == nil && needsScan {
 		ts.arm(q, q.timeout.shortest+1)
 	}
@@ -113,7 +113,7 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 		if beginsProbation {
 			q.dispatcher.RecordTimeout(k, len(seqs))
 		}
-		ts.sendRecall(q, k, seqs, beginsProbation)
+		ts.sendRecall(q, k, seqs, beginsProbation, now)
 		ts.applyLateVerdicts(q, seqs)
 		if q.rules.Retry.Returned { // otherwise the messages are ready at once, and nothing is proposed
 			ts.l.returns.proposeCounts(q, false, nil, func(each func(mq.Seq)) {
@@ -133,7 +133,7 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 
 // reviewProbations must precede the requeues of a scan, whose messages have not waited yet.
 func (ts *timeouts) reviewProbations(q *leaderQueue) {
-	if q.dispatcher.HasProbation() {
+	if q.dispatcher.NeedsReviews() {
 		q.dispatcher.ReviewProbations(ts.l.queueCounts(q.id).Ready > uint64(q.dispatcher.Expired()))
 		ts.l.markDirty(q)
 	}
@@ -146,10 +146,12 @@ func (ts *timeouts) forget(q *leaderQueue) {
 	}
 }
 
-func (ts *timeouts) sendRecall(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, beginsProbation bool) {
+func (ts *timeouts) sendRecall(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, beginsProbation bool, now uint32) {
 	f := fields.AppendUint([]byte{peer.FrameRecall}, uint64(ts.group))
 	f = fields.AppendUint(f, ts.l.term)
 	f = fields.AppendUint(f, 1)
 	f = peer.Unacked{Queue: q.id, Consumer: k.Consumer, Seqs: seqs}.Append(f)
-	ts.lane.Send(ts.l.homes.nodeOf[k.Incarnation], fields.AppendBool(f, beginsProbation))
+	f = fields.AppendBool(f, beginsProbation)
+	f = fields.AppendUint(f, uint64(now))
+	ts.lane.Send(ts.l.homes.nodeOf[k.Incarnation], f)
 }

@@ -26,29 +26,26 @@ type lateVerdict struct {
 func (s *Replica) Responded(p *fields.Reader) {
 	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
 	id, k := mq.QueueID(p.Uint()), dispatch.Key{Incarnation: incarnation, Consumer: mq.ConsumerID(p.Uint())}
-	late := peer.ReadLateSettlement(p)
+	r := peer.ReadResponse(p)
 	if p.Err() == nil {
 		s.withTerm(term, func(l *leader) {
-			l.consumers.updateUnattached(id, k, func(a *peer.Attachment) { a.TimedOut, a.Overdue = late.Overdue > 0, late.Overdue })
-			l.timeouts.applyResponse(id, k, late)
+			isCatchingUp := len(r.Late) > 0 && r.Overdue > 0
+			l.consumers.updateUnattached(id, k, func(a *peer.Attachment) { a.TimedOut, a.Overdue = isCatchingUp, r.Overdue })
+			l.timeouts.applyResponse(id, k, r)
 		})
 	}
 }
 
-// applyResponse handles a settlement by a consumer that has timed out. late is zero if it came in time.
-func (ts *timeouts) applyResponse(id mq.QueueID, k dispatch.Key, late peer.LateSettlement) {
+// applyResponse handles a settlement by a consumer that has timed out.
+func (ts *timeouts) applyResponse(id mq.QueueID, k dispatch.Key, r peer.Response) {
 	q := ts.l.queues[id]
 	if q == nil {
 		return
 	}
 	q.dispatcher.SetTime(ts.clock())
-	if len(late.Seqs) == 0 {
-		q.dispatcher.RecordResponse(k)
-	} else {
-		q.dispatcher.RecordLateSettlement(k, late.Overdue)
-	}
-	for _, seq := range late.Seqs {
-		ts.settleLate(q, k, seq, late.Verdict)
+	q.dispatcher.RecordResponse(k, dispatch.Response{Late: uint32(len(r.Late)), Overdue: r.Overdue, LastTimeout: r.LastTimeout})
+	for _, seq := range r.Late {
+		ts.settleLate(q, k, seq, r.Verdict)
 	}
 	ts.l.markDirty(q)
 }
@@ -87,11 +84,16 @@ func (ts *timeouts) maySettle(q *leaderQueue, k dispatch.Key, seq mq.Seq, verdic
 	if q.deleting || ts.l.isPurging(q) {
 		return false
 	}
+
 	holder, held := q.dispatcher.Holder(seq)
 	_, leaving, _ := q.dispatcher.DeliveryState(seq)
-	isOrdered := q.keys != nil || arguments.SingleActive(q.rec) // later messages must wait for a second copy too
-	isOwnCopy := holder == k && !leaving && !isOrdered
-	return !held || isOwnCopy && verdict.Removes()
+	isOwnCopy := holder == k && !leaving
+
+	// The client may be working on its second copy. Later messages may have to wait for that, and it may take a place
+	// in the prefetch count.
+	isOrdered := q.keys != nil || arguments.SingleActive(q.rec)
+	awaitsCopy := isOrdered || q.dispatcher.KeepsPlaces(k)
+	return !held || isOwnCopy && !awaitsCopy && verdict.Removes()
 }
 
 // applyLateVerdicts applies the verdicts that were kept for messages that have timed out again.

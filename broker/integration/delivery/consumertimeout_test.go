@@ -294,7 +294,7 @@ func TestSingleActiveConsumerKeepsOrderAfterTimeout(t *testing.T) {
 	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, in := h.DeclareWithMessages(t, mq.QueueDeclare{Args: brokertest.Args("x-consumer-timeout", int32(10_000), "x-single-active-consumer", true)}), brokertest.NewInbox()
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-		brokertest.AdvanceTime(15 * time.Second)
+		brokertest.AdvanceTime(2 * time.Minute) // until the delivery counts as forgotten
 		brokertest.WantBodies(t, in, "00")
 	})
 }

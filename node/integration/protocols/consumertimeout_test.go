@@ -2,7 +2,9 @@ package protocols
 
 import (
 	"fmt"
+	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -130,7 +132,57 @@ func TestOnlyWorkerGetsAForgottenJobAgain(t *testing.T) {
 			}
 		})
 		q.publish(1)
-		q.wantLeftAfter(4*jobTimeout, 0)
+		q.wantLeftAfter(14*jobTimeout, 0)
+	})
+}
+
+// startBackgroundWorker runs each job in a goroutine, and fails the test if more run at once than the prefetch count.
+func (q *jobQueue) startBackgroundWorker(prefetch int, duration func(job string) time.Duration) {
+	var running atomic.Int32
+	q.startWorker(q.node.Channel(), prefetch, func(d amqp091.Delivery, _ int) {
+		if n := running.Add(1); int(n) > prefetch {
+			q.t.Errorf("a worker with prefetch %d runs %d jobs at once", prefetch, n)
+		}
+		q.workers.Go(func() {
+			<-time.After(duration(string(d.Body)))
+			running.Add(-1)
+			_ = d.Ack(false)
+		})
+	})
+}
+
+func TestPrefetchCountIncludesOverdueJobs(t *testing.T) {
+	for _, c := range []struct{ workers, prefetch, longJobs int }{{1, 1, 2}, {3, 1, 2}, {3, 1, 5}, {1, 3, 1}, {2, 2, 3}} {
+		forEachJobQueue(t, fmt.Sprintf("%+v", c), func(t *testing.T, q *jobQueue) {
+			for range c.workers {
+				q.startBackgroundWorker(c.prefetch, func(job string) time.Duration {
+					number, _ := strconv.Atoi(job)
+					if number <= c.longJobs {
+						return 8 * jobTimeout
+					}
+					return jobTimeout / 3
+				})
+			}
+			q.publish(30)
+			q.wantLeftAfter(100*jobTimeout, 0)
+		})
+	}
+}
+
+func TestAcknowledgementInOpenTransactionFreesItsPlace(t *testing.T) {
+	forEachJobQueue(t, "prefetch 1", func(t *testing.T, q *jobQueue) {
+		ch, err := q.node.Dial(t.Name()).Channel()
+		nodetest.MustSucceed(t, err)
+		nodetest.MustSucceed(t, ch.Tx())
+		q.startWorker(ch, 1, func(d amqp091.Delivery, run int) {
+			_ = d.Ack(false)
+			if string(d.Body) == "1" && run == 1 {
+				<-time.After(3 * jobTimeout / 2)
+			}
+			_ = ch.TxCommit()
+		})
+		q.publish(5)
+		q.wantLeftAfter(3*jobTimeout, 0)
 	})
 }
 
@@ -242,7 +294,7 @@ func TestLateAckOutlastsTheCloseOfItsChannel(t *testing.T) {
 	forEachJobQueue(t, "with a second copy", func(t *testing.T, q *jobQueue) {
 		q.publish(1)
 		ch := q.node.Channel()
-		deliveries := nodetest.ConsumeWithPrefetch(t, ch, "q", 1)
+		deliveries := nodetest.ConsumeWithPrefetch(t, ch, "q", 2)
 		first := <-deliveries
 		<-deliveries
 		nodetest.MustSucceed(t, first.Ack(false))

@@ -86,12 +86,21 @@ func (q *queue) wasFetched(message int, c *consumer) bool {
 	return slices.ContainsFunc(q.history.Deliveries, func(d *history.Delivery) bool { return d.Message == message && d.Request != c.start })
 }
 
-// checkLastResort requires a new message to be delivered if all consumers have timed out, and are silent.
+// checkLastResort requires a new message to be delivered if all consumers have timed out and are silent, unless
+// their overdue deliveries fill their prefetch counts.
 func (q *queue) checkLastResort() {
 	mayBeBusy := func(c *consumer) bool { return !c.timedOut || c.settlesLate || q.countHeld(c) > 0 }
 	if len(q.consumers) == 0 || q.paused || q.has("x-group-header") || slices.ContainsFunc(q.consumers, mayBeBusy) {
 		return
 	}
+
+	isFull := func(c *consumer) bool { return c.prefetch > 0 && len(c.overdue) >= c.prefetch }
+	withPlaces := slices.DeleteFunc(slices.Clone(q.consumers), isFull)
+	activeMayBeFull := q.has("x-single-active-consumer") && len(withPlaces) < len(q.consumers)
+	if len(withPlaces) == 0 || activeMayBeFull {
+		return
+	}
+
 	if slices.ContainsFunc(q.ready(), func(m *message) bool { return !m.delivered && !m.expired }) {
 		q.fail("%s has stopped, because all its consumers have timed out", q.declaration.Queue)
 	}

@@ -79,6 +79,10 @@ func (m *model) voidLateSettlements() {
 
 // checkTimeouts checks that the work of a consumer that has timed out goes to others.
 func (m *model) checkTimeouts() {
+	for _, c := range m.Consumers {
+		m.checkOverduePlaces(c)
+	}
+
 	for p, deliveries := range m.deliveries {
 		d := deliveries[0] // during a later delivery, the settlement of an earlier one may remove the message
 		timedOutAt := m.latestTimeout(d)
@@ -89,6 +93,47 @@ func (m *model) checkTimeouts() {
 		if len(deliveries) > 1 {
 			m.checkTakeover(p, d.Consumer, span{From: timedOutAt, To: deliveries[1].At})
 		}
+	}
+}
+
+// forgottenAfter is the number of timeouts after which an overdue delivery may lose its prefetch place.
+const forgottenAfter = 10
+
+// checkOverduePlaces checks that a consumer's prefetch count includes its deliveries that have timed out.
+func (m *model) checkOverduePlaces(c *history.Consumer) {
+	ch := c.Start.Channel
+	if c.Prefetch <= 0 || c.Start.NoAck || ch.Transactional || ch.AMQP10 != "" || m.mayDelayDeliveries(c) {
+		return
+	}
+
+	timeout := never
+	mayLackTimeout := m.mayHaveSetting(c.Start.Queue, since(c.Start.From), func(x setting) bool {
+		d, ok := x.duration(timeoutArgument)
+		timeout = min(timeout, d)
+		return !ok
+	})
+	if mayLackTimeout || timeout == never {
+		return
+	}
+
+	var unsettled []*history.Delivery
+	for _, d := range m.Deliveries {
+		if d.Consumer != c {
+			continue
+		}
+		mayBeForgotten := func(earlier *history.Delivery) bool {
+			return min(earlier.SettledAt, d.At)-earlier.At >= forgottenAfter*timeout-m.broker.Latency
+		}
+		if slices.ContainsFunc(unsettled, mayBeForgotten) || !m.faults.noDisruption(span{From: c.Start.From, To: d.At}) {
+			return
+		}
+
+		unsettled = slices.DeleteFunc(unsettled, func(earlier *history.Delivery) bool { return earlier.SettledAt < d.At })
+		if len(unsettled) >= c.Prefetch {
+			m.addViolation(Progress, "a consumer of %s received message %d beyond its prefetch count, after a timeout", d.Request.Queue, d.Message)
+			return
+		}
+		unsettled = append(unsettled, d)
 	}
 }
 
