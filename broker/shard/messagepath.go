@@ -81,6 +81,7 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 			return
 		}
 		x.Idle = false
+		x.Messages += len(op.Queues)
 		if !slices.Equal(op.Queues, checkedQueues) {
 			checkedQueues = append(checkedQueues[:0], op.Queues...)
 			x.hasDeletedQueue = x.hasDeletedQueue || slices.ContainsFunc(op.Queues, in.l.isDeleted)

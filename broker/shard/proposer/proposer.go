@@ -28,9 +28,9 @@ const (
 	// transaction are idle, because their credit is returned before the commit. If they share an entry with
 	// an enqueue, they cost no extra fsync.
 	settleWait = 5 * time.Millisecond
-	// DeferWait replaces settleWait while all queued parts are deferrable, and acknowledge at most DeferredAcksMax
-	// messages. This is safe because a batch stays in its node's outbox until it is committed. If that node and the
-	// leader crash meanwhile, the messages are delivered again, and are flagged as redelivered.
+	// DeferWait is the longest that acknowledgements wait for the entry of an expected publish; see writeForecast. This
+	// is safe because a batch stays in its node's outbox until it is committed. If that node and the leader crash
+	// meanwhile, the messages are delivered again, and are flagged as redelivered.
 	DeferWait = 200 * time.Millisecond
 	// DeferredAcksMax bounds those redeliveries.
 	DeferredAcksMax = 32
@@ -82,6 +82,7 @@ type Proposer struct {
 	inFlight      int
 	path          pipeline.Path // observed commit latency, which sets the number of entries in flight
 	pace          pace
+	forecast      writeForecast
 	timer         *time.Timer   // ends the wait of the queued parts; nil until it is needed
 	failed        bool          // nothing is proposed until the next retry
 	retryDelay    time.Duration // the last retry's delay; 0 after a success
@@ -101,7 +102,8 @@ type Part struct {
 	Format         queue.BatchFormat // of a node's batch
 	Own            bool              // the operations are the leader's
 	Idle           bool              // no client waits for the commit: the part has only settlements, or a high-water mark that is not needed yet
-	DeferrableAcks int               // if not 0, the part is Idle, only acknowledges that many messages, and may wait for DeferWait
+	DeferrableAcks int               // if not 0, the part is Idle, only acknowledges that many messages, and may wait for an expected publish
+	Messages       int               // the messages that a node's batch adds to queues
 	Applied        func()            // for an Own part: called when it and all earlier parts are applied
 	Last           bool              // the part ends its entry: it is slow to apply, or it deletes a queue, and a deletion is unordered with the enqueues of the same entry
 }
@@ -135,11 +137,15 @@ func (p *Proposer) Add(x Part) {
 	if !x.Own {
 		p.batches[x.Origin] = struct{}{}
 	}
+	if x.Messages > 0 && !p.o.Local {
+		p.forecast.recordPublishes(x.Messages, time.Now())
+	}
+
 	switch {
 	case !x.Idle || len(p.parts) >= idlePartsMax:
 		p.wake()
 	case x.DeferrableAcks > 0 && p.queued.deferrableAcks <= DeferredAcksMax:
-		p.limitIdleWait(DeferWait)
+		p.limitIdleWait(p.forecast.waitOf(x.DeferrableAcks, time.Now()))
 	default:
 		p.limitIdleWait(settleWait)
 	}

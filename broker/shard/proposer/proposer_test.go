@@ -281,12 +281,54 @@ func TestLoadDoesNotDeepenThePipeline(t *testing.T) {
 	})
 }
 
-func TestWaitOfAcknowledgements(t *testing.T) {
-	acks := func(count int) Part {
+func acks(count int) Part {
+	x := batchOf(1)
+	x.Idle, x.DeferrableAcks = true, count
+	return x
+}
+
+// publishAtIntervals commits three batches that have the given number of messages.
+func publishAtIntervals(p *Proposer, messages int, interval time.Duration) {
+	for range 3 {
+		time.Sleep(interval)
 		x := batchOf(1)
-		x.Idle, x.DeferrableAcks = true, count
-		return x
+		x.Messages = messages
+		p.Add(x)
+		<-p.kick
+		p.nextEntry()
+		p.finishEntry(nil, time.Now(), nil)
 	}
+}
+
+func TestAcknowledgementsWaitOnlyForExpectedPublishes(t *testing.T) {
+	for name, c := range map[string]struct {
+		messages        int
+		interval, pause time.Duration
+		want            time.Duration
+	}{
+		"steady publishes":       {messages: 4, interval: 30 * time.Millisecond, want: 60 * time.Millisecond},
+		"publishes have stopped": {messages: 4, interval: 30 * time.Millisecond, pause: 60 * time.Millisecond, want: settleWait},
+		"rare publishes":         {messages: 4, interval: 2 * DeferWait, want: settleWait},
+		"a burst":                {messages: 4, interval: time.Millisecond, want: settleWait},
+		"a backlog drains":       {messages: 1, interval: 30 * time.Millisecond, want: settleWait},
+		"no publishes":           {messages: 0, interval: 30 * time.Millisecond, want: settleWait},
+	} {
+		simtime.Test(t, func(t *testing.T) {
+			p := newProposer(1, nil)
+			publishAtIntervals(p, c.messages, c.interval)
+			time.Sleep(c.pause)
+
+			began := time.Now()
+			p.Add(acks(4))
+			<-p.kick
+			if time.Since(began) != c.want {
+				t.Errorf("%s: the acknowledgements waited %s, want %s", name, time.Since(began), c.want)
+			}
+		})
+	}
+}
+
+func TestWaitOfAcknowledgements(t *testing.T) {
 	for name, c := range map[string]struct {
 		next func(*Proposer)
 		want time.Duration
@@ -299,6 +341,7 @@ func TestWaitOfAcknowledgements(t *testing.T) {
 	} {
 		simtime.Test(t, func(t *testing.T) {
 			p := newProposer(1, nil)
+			publishAtIntervals(p, DeferredAcksMax, DeferWait/2)
 			p.Add(acks(1))
 			time.Sleep(time.Millisecond)
 			began := time.Now()

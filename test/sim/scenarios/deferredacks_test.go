@@ -10,7 +10,7 @@ import (
 	"warren/test/harness/fault"
 )
 
-// simulateWorker runs a test shortly after a consumer has acknowledged the only message of the queue "jobs". The
+// simulateWorker runs a test shortly after a consumer has acknowledged all messages of the queue "jobs". The
 // consumer's node, which is f.Via, does not lead the queue unless it is alone.
 func simulateWorker(t *testing.T, nodes int, test func(f *fixture, ch *amqp091.Channel)) {
 	simulate(t, nodes, func(f *fixture) {
@@ -21,10 +21,13 @@ func simulateWorker(t *testing.T, nodes int, test func(f *fixture, ch *amqp091.C
 		f.Via = (f.NodeNamed(q.Leader) - f.Node(0) + 1) % nodes
 		ch := f.Channel()
 		deliveries := must(ch.Consume("jobs", "", false, false, false, false, nil))
-		f.Publish("", "jobs", "done")
-		d := <-deliveries
-		<-time.After(time.Second)
-		check(f.t, d.Ack(false))
+		var last amqp091.Delivery
+		for range 3 { // more publishes are then expected
+			<-time.After(proposer.DeferWait / 2)
+			f.Publish("", "jobs", "done")
+			last = <-deliveries
+		}
+		check(f.t, last.Ack(true))
 		<-time.After(proposer.DeferWait / 10)
 		test(f, ch)
 	}, withThreeGroups)
