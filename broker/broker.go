@@ -381,6 +381,15 @@ func (b *Broker) Leader(g mq.GroupID) (node mq.NodeID, term uint64, ok bool) {
 	return k.Node, k.Term, ok
 }
 
+// ReturnReserves calls shard.Replica.ReturnReserves for all groups.
+func (b *Broker) ReturnReserves(ctx context.Context) {
+	var returns sync.WaitGroup
+	for _, s := range b.allShards() {
+		returns.Go(func() { s.ReturnReserves(ctx) })
+	}
+	returns.Wait()
+}
+
 // OutboxBytes returns the size of this node's batches that await a result.
 func (b *Broker) OutboxBytes() int { return b.Outboxes.Bytes() }
 

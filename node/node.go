@@ -414,9 +414,11 @@ func (n *Node) shutdown(stopClients func(), serveDone <-chan struct{}) {
 	n.recordLevel()
 }
 
-// flushDeferredWork commits this node's acknowledgements, and brings the spare voters of its groups up to date.
+// flushDeferredWork commits this node's acknowledgements, gives back the deliveries that its leaders have reserved, and
+// brings the spare voters of its groups up to date.
 func (n *Node) flushDeferredWork() {
 	n.broker.Outboxes.CommitAll(shutdownContext(flushTimeout)) // a group without a leader takes all of this time
+	n.broker.ReturnReserves(shutdownContext(flushTimeout))
 	n.cluster.FlushSpareVoters(shutdownContext(flushTimeout))
 }
 

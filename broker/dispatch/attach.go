@@ -77,10 +77,7 @@ func (q *Queue) SetPrefetch(k Key, prefetch uint32) {
 	if !ok || !q.holders[i].attached {
 		return
 	}
-	h := &q.holders[i]
-	q.totalMaxHeld -= h.maxHeld()
-	h.Prefetch = prefetch
-	q.totalMaxHeld += h.maxHeld()
+	q.holders[i].Prefetch = prefetch
 	q.updateRing(i)
 }
 
@@ -139,7 +136,6 @@ func (q *Queue) detachHolder(i int32) {
 
 func (q *Queue) addToTotals(i int32) {
 	h := &q.holders[i]
-	q.totalMaxHeld += h.maxHeld()
 	if h.Exclusive {
 		q.exclusiveHolder = i
 	}
@@ -158,7 +154,6 @@ func (q *Queue) addToTotals(i int32) {
 
 func (q *Queue) removeFromTotals(i int32) {
 	h := &q.holders[i]
-	q.totalMaxHeld -= h.maxHeld()
 	if q.exclusiveHolder == i {
 		q.exclusiveHolder = noHolder
 	}
@@ -284,24 +279,4 @@ func (q *Queue) Active() (Key, bool) {
 		return Key{}, false
 	}
 	return q.holders[q.activeHolder].Key, true
-}
-
-// Bounds on how far WantReserve is ahead of the cursor. A larger reservation needs fewer log entries; a
-// smaller one wrongly flags fewer messages as redelivered after a failure.
-const (
-	reserveMin = 1024
-	reserveMax = 1 << 16
-)
-
-// WantReserve returns the delivered high-water mark to reserve: the cursor plus the expected deliveries, or
-// four times what the consumers may hold, within bounds. A sorted queue can deliver any seq next, so its
-// reservation starts after the last seq. That of a keyed queue starts after the examined seqs.
-func (q *Queue) WantReserve(expected uint64) mq.Seq {
-	from := q.cursor
-	if q.ranks.isSorted() {
-		from = q.ranks.lastSeq + 1
-	} else if q.keyed != nil {
-		from = q.keyed.unexamined
-	}
-	return from + mq.Seq(min(max(reserveMin, 4*q.totalMaxHeld, expected), q.reserveMax))
 }

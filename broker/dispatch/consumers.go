@@ -129,17 +129,6 @@ func (h *holder) prefetchLimit() int {
 // credit returns how many messages h can take at once.
 func (h *holder) credit() int { return min(h.linkMessages, h.grantLeft(), h.prefetchLeft()) }
 
-// maxHeld returns how many deliveries h may hold, for WantReserve.
-func (h *holder) maxHeld() uint64 {
-	switch {
-	case h.Prefetch == 0, h.NoAck:
-		return LinkMessages
-	case h.Prefetch == mq.NoCredit:
-		return 0
-	}
-	return uint64(h.Prefetch)
-}
-
 // priorityRing is the round-robin ring of the consumers of one priority that can receive. It exists only
 // while it is not empty. The holder at index first gets the next message.
 type priorityRing struct {

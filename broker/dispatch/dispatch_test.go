@@ -192,33 +192,6 @@ func TestNoFreshDeliveryAboveLimit(t *testing.T) {
 	}
 }
 
-func TestReserveFollowsTheFirstFreshMessage(t *testing.T) {
-	q, l := New(false), newLiveSet(100)
-	for seq := range mq.Seq(90) {
-		l.removed[seq] = true
-	}
-	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1000})
-	drain(q, l, 0)
-	if got := q.WantReserve(0); got != 90+4000 {
-		t.Errorf("WantReserve = %d, want 90+4000", got)
-	}
-	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 10})
-	if got := q.WantReserve(0); got != 90+1024 {
-		t.Errorf("with a small prefetch: WantReserve = %d, want 90+1024", got)
-	}
-	if got := q.WantReserve(6000); got != 90+6000 {
-		t.Errorf("with 6000 expected deliveries: WantReserve = %d, want 90+6000", got)
-	}
-	attach(t, q, Consumer{Key: key(1, 2), Prefetch: math.MaxInt32})
-	if got := q.WantReserve(0); got != 90+reserveMax {
-		t.Errorf("with a huge prefetch: WantReserve = %d, want 90+reserveMax", got)
-	}
-	q.DropIncarnation(1)
-	if got := q.WantReserve(0); got != 90+1024 {
-		t.Errorf("without consumers: WantReserve = %d, want 90+1024", got)
-	}
-}
-
 func TestLinkCredit(t *testing.T) {
 	q, l := New(false), newLiveSet(3*LinkMessages)
 	k := key(1, 1)

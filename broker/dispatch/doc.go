@@ -6,8 +6,7 @@
 //
 // Invariants:
 //   - A live seq is ready, deferred, or checked out to exactly one Key.
-//   - A seq that was never delivered is not handed out above the delivered high-water mark, which the caller
-//     passes as limit.
+//   - No seq is handed out above the delivered high-water mark, which the caller passes as limit.
 //   - A message that is not flagged as redelivered has reached no client before.
 //   - A consumer gets no delivery beyond the limit of its Grant, or beyond its prefetch count (see prefetchcount.go).
 //   - A requeued message returns to its original position within its rank. Only a consumer on probation skips it.

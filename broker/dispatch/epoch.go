@@ -9,6 +9,15 @@ func (q *Queue) SetEpoch(k Key, epoch uint64) {
 	}
 }
 
+// MergeRanks must be called when the first epoch gives all messages the same rank. What was handed out of any rank
+// then counts for all.
+func (q *Queue) MergeRanks() {
+	q.InheritHighWater(q.inherited.Highest())
+	for rank := range q.reserve.handedOutByRank {
+		q.reserve.handedOutByRank[rank] = q.reserve.handedOut
+	}
+}
+
 // KeysBefore returns the consumers that are attached or hold messages, and have an epoch below the given one.
 func (q *Queue) KeysBefore(epoch uint64) []Key {
 	var keys []Key
@@ -22,7 +31,7 @@ func (q *Queue) KeysBefore(epoch uint64) []Key {
 
 // FirstUndelivered returns the lowest ready seq that no leader has handed out.
 func (q *Queue) FirstUndelivered(live Live) (seq mq.Seq, ok bool) {
-	seq, ok = live.Next(max(q.undeliveredCursor, q.inheritedHighWater+1))
+	seq, ok = live.Next(max(q.undeliveredCursor, q.inherited.Highest()+1))
 	for ok && q.slots.get(seq) != slotNone { // a seq is outstanding until it is removed, so the cursor can pass it
 		q.undeliveredCursor = seq + 1
 		seq, ok = live.Next(seq + 1)

@@ -41,7 +41,7 @@ func (q *Queue) AddKeyed(seq mq.Seq, key keyorder.Key, bytes int) {
 	isHead := q.keyed.window.Add(seq, key, bytes)
 	switch {
 	case !isHead:
-	case q.keyed.withholds && seq <= q.inheritedHighWater && q.slots.get(seq) == slotNone:
+	case q.keyed.withholds && seq <= q.inherited.Highest() && q.slots.get(seq) == slotNone:
 		q.keyed.withheld = append(q.keyed.withheld, seq)
 	default:
 		q.keyed.candidates.main.push(seq)
@@ -128,10 +128,10 @@ func (q *Queue) pickKeyed(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok 
 		return 0, false, false
 	}
 	seq = (*candidates)[0]
-	s := q.slots.get(seq)
-	if s != slotReturned && seq > limit {
+	if !q.mayHandOut(seq, limit) {
 		return 0, false, false
 	}
+	s := q.slots.get(seq)
 	candidates.pop()
 	q.uncountUnheld(s)
 	return seq, s == slotReturned || s == slotNone && q.IsInherited(seq), true

@@ -58,7 +58,7 @@ func (m *keyedModel) take(t *rapid.T) {
 		}
 	}
 	want := append(m.seqs(m.isDeliverable), 0)[0]
-	seq, redelivered, _ := m.q.Take(m.live, m.q.WantReserve(0), keyedClient, false)
+	seq, redelivered, _ := m.q.Take(m.live, m.q.WantedMarks(m.live, m.live.last, 1).Highest(), keyedClient, false)
 	if seq != want || seq != 0 && m.seen[seq] && !redelivered {
 		t.Fatalf("Take = %d, redelivered %v; want %d, seen %v", seq, redelivered, want, m.seen[want])
 	}

@@ -330,7 +330,12 @@ func (m *model) check(t *rapid.T) {
 	if len(m.q.byKey) != len(holders) || m.q.nReturned > m.q.nHeapEntries {
 		t.Fatalf("%d holders, want %d; %d requeued seqs, %d heap entries", len(m.q.byKey), len(holders), m.q.nReturned, m.q.nHeapEntries)
 	}
-	if first, found := m.firstReady(); found && m.q.ranks.isSorted() && first > m.q.WantReserve(0) {
-		t.Fatalf("next ready seq %d is above WantReserve = %d", first, m.q.WantReserve(0))
+	m.checkWantedMarks(t)
+}
+
+func (m *model) checkWantedMarks(t *rapid.T) {
+	first, found := m.firstReady()
+	if found && !m.q.Covers(m.q.WantedMarks(m.live, m.live.last, 1), first) {
+		t.Fatalf("the marks for one delivery do not cover the next ready seq %d", first)
 	}
 }

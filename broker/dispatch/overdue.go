@@ -145,6 +145,10 @@ func (q *Queue) nextRepeat(live Live) (mq.Seq, bool) {
 
 // pickRepeat does the work of pick in RepeatOverdue. Like Claim, it leaves the heaps to skip the seq later.
 func (q *Queue) pickRepeat(live Live) (seq mq.Seq, redelivered, ok bool) {
+	if q.reserve.awaited != 0 { // a new message goes first, and only waits for its high-water mark
+		return 0, false, false
+	}
+
 	seq, ok = q.nextRepeat(live)
 	if ok {
 		q.uncountUnheld(q.slots.get(seq))

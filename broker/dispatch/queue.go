@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"warren/fsm/queue"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -26,30 +27,29 @@ type Queue struct {
 	// OnHold, if not nil, is called when a seq is checked out or checked in.
 	OnHold func(seq mq.Seq, held bool)
 
-	linkMessages int    // a consumer's initial link credit
-	heldMax      int    // see LimitHeld
-	reserveMax   uint64 // upper bound on how far WantReserve is ahead
+	linkMessages int // a consumer's initial link credit
+	heldMax      int // see LimitHeld
 
-	singleActive       bool
-	cursor             mq.Seq  // all fresh (never handed out) seqs are at or after it
-	undeliveredCursor  mq.Seq  // see FirstUndelivered
-	inheritedHighWater mq.Seq  // an earlier leader may have handed out seqs up to this one
-	undelivered        []Range // except these; see InheritUndelivered
-	highestHandedOut   mq.Seq  // highest seq checked out to a client
-	slots              slotTable
-	returns            readyHeap   // for a ranked queue, only those of the default rank
-	ranks              *ranks      // nil if all messages are of one priority
-	keyed              *keyed      // nil unless the queue is ordered by key
-	nHeapEntries       int         // total length of the returns heaps
-	nReturned          int         // outstanding and ready again
-	nDeferred          int         // outstanding as deferred
-	nHeld              int         // outstanding and checked out
-	nSettling          int         // held seqs that are settling or withdrawn
-	nDetached          int         // held seqs whose holder is not an attached consumer
-	checkoutTimes      *slotTable  // nil until SetTime is called
-	now                uint32      // see SetTime
-	overdue            *overdueSet // nil until a delivery times out
-	pass               Pass
+	singleActive      bool
+	cursor            mq.Seq      // all fresh (never handed out) seqs are at or after it
+	undeliveredCursor mq.Seq      // see FirstUndelivered
+	inherited         queue.Marks // an earlier leader may have handed out seqs up to these
+	undelivered       []Range     // except these; see InheritUndelivered
+	reserve           reserve
+	slots             slotTable
+	returns           readyHeap   // for a ranked queue, only those of the default rank
+	ranks             *ranks      // nil if all messages are of one priority
+	keyed             *keyed      // nil unless the queue is ordered by key
+	nHeapEntries      int         // total length of the returns heaps
+	nReturned         int         // outstanding and ready again
+	nDeferred         int         // outstanding as deferred
+	nHeld             int         // outstanding and checked out
+	nSettling         int         // held seqs that are settling or withdrawn
+	nDetached         int         // held seqs whose holder is not an attached consumer
+	checkoutTimes     *slotTable  // nil until SetTime is called
+	now               uint32      // see SetTime
+	overdue           *overdueSet // nil until a delivery times out
+	pass              Pass
 
 	byKey                 map[Key]int32 // never ranged over
 	holders               []holder
@@ -64,7 +64,6 @@ type Queue struct {
 	nWithOverdue          int    // attached consumers that have overdue deliveries
 	lastLateSettlement    uint32 // the time at which a consumer last settled an overdue delivery
 	allTimedOut           bool   // no attached consumer responds
-	totalMaxHeld          uint64 // sum of maxHeld over the attached consumers
 	lastAttachOrder       uint64
 	activeHolder          int32
 	lastServed            int32  // see findServed
@@ -78,27 +77,16 @@ type Queue struct {
 
 // New returns a new leader's Queue for messages without priorities.
 func New(singleActive bool) *Queue {
-	return &Queue{singleActive: singleActive, cursor: 1, activeHolder: noHolder, exclusiveHolder: noHolder, byKey: map[Key]int32{}, linkMessages: LinkMessages, heldMax: math.MaxInt, reserveMax: reserveMax}
+	return &Queue{singleActive: singleActive, cursor: 1, activeHolder: noHolder, exclusiveHolder: noHolder, byKey: map[Key]int32{}, linkMessages: LinkMessages, heldMax: math.MaxInt}
 }
 
-// Tune lowers the link credit and the reservation. It must be called before a consumer is attached.
+// Tune lowers the link credit. It must be called before a consumer is attached.
 func (q *Queue) Tune(l *tuning.Limits) {
 	q.linkMessages = tuning.Lower(l.LinkMessages, q.linkMessages)
-	q.reserveMax = tuning.Lower(l.ReserveMessages, q.reserveMax)
-}
-
-// InheritHighWater records that an earlier leader may have handed out every seq up to hw. These are flagged as
-// redelivered.
-func (q *Queue) InheritHighWater(hw mq.Seq) { q.inheritedHighWater = max(q.inheritedHighWater, hw) }
-
-// HandedOut returns the highest seq that this or an earlier leader may have handed out, capped at limit, the
-// delivered high-water mark.
-func (q *Queue) HandedOut(limit mq.Seq) mq.Seq {
-	return min(limit, max(q.inheritedHighWater, q.highestHandedOut))
 }
 
 // Next checks out the lowest ready seq of the first non-empty rank. Consumers of the highest priority with
-// credit are served round-robin. No fresh seq above limit, the delivered high-water mark, is picked. If
+// credit are served round-robin. No seq above limit, the delivered high-water mark, is picked. If
 // redelivered is false, no client has received the message before.
 func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redelivered, ok bool) {
 	i := q.nextHolder()
@@ -111,6 +99,10 @@ func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redeliv
 	h := &q.holders[i]
 	h.linkMessages--
 	h.served = true
+	q.reserve.deliveries++
+	if h.NoAck {
+		q.reserve.turnover++
+	}
 	h.probation.mayProbe, h.probation.mayRepeat = false, false
 	q.lastServed = i
 	redelivered = q.recordDelivery(i, seq) || redelivered
@@ -128,6 +120,9 @@ func (q *Queue) Take(live Live, limit mq.Seq, k Key, noAck bool) (seq mq.Seq, re
 	if seq, redelivered, ok = q.pick(live, limit); !ok {
 		return 0, false, false
 	}
+	q.reserve.deliveries++
+	q.reserve.turnover++
+
 	i := q.ensureHolder(k)
 	redelivered = q.recordDelivery(i, seq) || redelivered
 	q.checkOut(seq, i, noAck, redelivered)
@@ -171,15 +166,14 @@ func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool)
 	if len(*returns) > 0 && (!hasFresh || (*returns)[0] < fresh) {
 		return q.pickReturned(returns, limit)
 	}
-	if !hasFresh || fresh > limit {
+	if !hasFresh || !q.mayHandOut(fresh, limit) {
 		return 0, false, false
 	}
 	q.cursor = fresh + 1
 	return fresh, q.IsInherited(fresh), true
 }
 
-// firstFresh returns the lowest ready seq that was never outstanding. It moves the cursor there, so that
-// WantReserve reserves enough.
+// firstFresh returns the lowest ready seq that was never outstanding. It moves the cursor there.
 func (q *Queue) firstFresh(live Live) (seq mq.Seq, ok bool) {
 	seq, ok = live.Next(q.cursor)
 	for ok && q.slots.get(seq) != slotNone { // claimed or withdrawn ahead of the cursor
@@ -192,14 +186,15 @@ func (q *Queue) firstFresh(live Live) (seq mq.Seq, ok bool) {
 	return seq, ok
 }
 
-// pickReturned pops the top of a heap, which must be ready. A seq that CancelWithdrawal requeued may never
-// have been delivered, so it is subject to limit like a fresh seq.
+// pickReturned pops the top of a heap, which must be ready. A seq that the leader had withdrawn may never have been
+// delivered, so it is subject to limit like a fresh seq.
 func (q *Queue) pickReturned(h *returnHeap, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
 	seq = (*h)[0]
-	redelivered = q.slots.get(seq) != slotUnsent
-	if !redelivered && seq > limit {
+	if !q.mayHandOut(seq, limit) {
 		return 0, false, false
 	}
+
+	redelivered = q.slots.get(seq) != slotUnsent
 	h.pop()
 	q.nHeapEntries--
 	q.nReturned--
@@ -240,7 +235,7 @@ func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, redelivered bool) {
 		q.nDetached++
 	}
 	if !h.isLeader() {
-		q.highestHandedOut = max(q.highestHandedOut, seq)
+		q.recordHandedOut(seq)
 	}
 	q.slots.set(seq, s)
 	q.recordCheckoutTime(seq)
@@ -267,7 +262,7 @@ func (q *Queue) checkIn(seq mq.Seq, s slot) {
 		q.nDetached--
 	}
 	if s&flagSettling == 0 {
-		h.nUnsettled, h.idleSinceMs = h.nUnsettled-1, 0
+		q.freePlace(h)
 	} else {
 		q.nSettling--
 	}
@@ -276,6 +271,14 @@ func (q *Queue) checkIn(seq mq.Seq, s slot) {
 	}
 	q.updateRing(i)
 	q.releaseIfUnused(i)
+}
+
+// freePlace records that a delivery no longer counts against the prefetch of h.
+func (q *Queue) freePlace(h *holder) {
+	h.nUnsettled, h.idleSinceMs = h.nUnsettled-1, 0
+	if h.attached {
+		q.reserve.turnover++
+	}
 }
 
 func (q *Queue) requeueHeld(seq mq.Seq, s slot) {
@@ -335,7 +338,7 @@ func (q *Queue) MarkSettling(seq mq.Seq) {
 	q.slots.set(seq, s|flagSettling)
 	q.nSettling++
 	h := &q.holders[i]
-	h.nUnsettled, h.idleSinceMs = h.nUnsettled-1, 0
+	q.freePlace(h)
 	if !h.probation.active {
 		h.probation = probation{} // it is not slow
 	}

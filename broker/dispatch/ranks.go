@@ -54,6 +54,9 @@ type rank struct {
 
 func (r *ranks) isSorted() bool { return r != nil && r.sorted }
 
+// wasSorted reports whether the queue has ever had a ready message outside the default rank.
+func (r *ranks) wasSorted() bool { return r != nil && r.byRank != nil }
+
 // Enqueued records a new seq. Calls must be in ascending order; a known seq is ignored. Seqs of the default
 // rank may be omitted until the first seq of another rank; after that every live seq must be reported.
 func (q *Queue) Enqueued(seq mq.Seq, rank uint8) {
@@ -227,7 +230,7 @@ func (q *Queue) pickRanked(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok
 	case !ok:
 	case requeued:
 		seq, redelivered, ok = q.pickReturned(q.frontOfReturns(q.ranks.heap(rank), live), limit)
-	case seq > limit:
+	case !q.mayHandOut(seq, limit):
 		return 0, false, false
 	default:
 		q.ranks.byRank[rank].fresh.advance()

@@ -109,8 +109,8 @@ func TestRankedHeadWaitsForMark(t *testing.T) {
 	r := newRanked(5, 5, 1)
 	attach(t, r.Queue, Consumer{Key: key(1, 1), Prefetch: 10})
 	wantSeqs(t, "head is above the limit", drain(r.Queue, r.live, 2))
-	if want := r.WantReserve(0); want < 3 {
-		t.Errorf("WantReserve = %d, want at least 3", want)
+	if !r.Covers(r.WantedMarks(r.live, 3, 1), 3) {
+		t.Error("the marks for one delivery do not cover the head")
 	}
 	wantSeqs(t, "all", drain(r.Queue, r.live, 3), 3, 1, 2)
 }

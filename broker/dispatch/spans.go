@@ -1,6 +1,10 @@
 package dispatch
 
-import "warren/mq"
+import (
+	"iter"
+
+	"warren/mq"
+)
 
 // span is the range first..last. Some of its seqs may have been removed.
 type span struct{ first, last mq.Seq }
@@ -41,6 +45,21 @@ func (r *spans) last() *span {
 	}
 	b := r.blocks[len(r.blocks)-1]
 	return &b[len(b)-1]
+}
+
+// all yields the spans in order.
+func (r *spans) all() iter.Seq[span] {
+	return func(yield func(span) bool) {
+		from := r.head
+		for _, block := range r.blocks {
+			for _, x := range block[from:] {
+				if !yield(x) {
+					return
+				}
+			}
+			from = 0
+		}
+	}
 }
 
 // advance removes the first seq from the first span.

@@ -31,7 +31,7 @@ func (q *Queue) First(live Live) (seq mq.Seq, ok bool) {
 // NextIsBefore reports whether a ready message certainly precedes seq, which is not ready. It returns false
 // once the queue has had several priorities, because seqs then do not give the order.
 func (q *Queue) NextIsBefore(live Live, seq mq.Seq) bool {
-	if q.ranks != nil && q.ranks.byRank != nil {
+	if q.ranks.wasSorted() {
 		return false
 	}
 	first, ok := q.Upcoming(live)
@@ -165,11 +165,8 @@ func (q *Queue) CanDeliver() bool { return q.nextHolder() != noHolder }
 // Credit returns how many new messages the consumers can receive at once. In a keyed queue it is 0, because
 // each of them may have to wait.
 func (q *Queue) Credit() int {
-	if q.preferredHolder() == noHolder || q.keyed != nil {
+	if q.keyed != nil {
 		return 0
 	}
-	if q.singleActive {
-		return q.holders[q.activeHolder].credit()
-	}
-	return q.credit
+	return q.Capacity()
 }

@@ -32,6 +32,7 @@ type batch struct {
 	proposer.Part
 	deferrable          bool // see peer.Deferrable
 	hasLimitedQueue     bool // some of its messages have the flag queue.Refusable
+	restoresHistory     bool // some of its messages have a delivery history
 	hasDeletedQueue     bool // some of its messages were for a deleted queue when it arrived
 	policiesUnconfirmed bool // the policies cannot be confirmed, so only a queue's arguments refuse a message
 }

@@ -98,6 +98,7 @@ func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) (
 // deliverPass does the work of deliverReady for the dispatcher's current pass.
 func (dv *deliveries) deliverPass(q *leaderQueue, st *queue.Queue, now int64) (exhausted bool) {
 	paged := dv.bodies.Paged(uint64(q.id))
+	limit := q.marks.limit(st).Highest()
 	var out *output // of the previous delivery, which went to outIncarnation
 	var outIncarnation mq.IncarnationID
 	for q.allowance() > 0 && !dv.l.exits.pausesDeliveries(q) && (q.keys != nil || !q.awaitsReturn(st)) { // a returned message holds back only its key
@@ -110,7 +111,7 @@ func (dv *deliveries) deliverPass(q *leaderQueue, st *queue.Queue, now int64) (e
 		if paged && q.dispatcher.CanDeliver() && !dv.isHeadInMemory(q, st) {
 			break // dispatched again when the message is loaded
 		}
-		seq, k, noAck, redelivered, ok := q.dispatcher.Next(st, st.HighWater())
+		seq, k, noAck, redelivered, ok := q.dispatcher.Next(st, limit)
 		if !ok {
 			return true
 		}
@@ -224,7 +225,7 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 				break // dispatched again when the return is committed or the message is loaded
 			}
 			if q.allowance() > 0 {
-				seq, redelivered, ok = q.dispatcher.Take(st, st.HighWater(), g.consumer, g.noAck)
+				seq, redelivered, ok = q.dispatcher.Take(st, q.marks.limit(st).Highest(), g.consumer, g.noAck)
 			}
 		}
 		if !ok && !q.isPaused() && dv.l.queueCounts(q.id).Ready > uint64(q.dispatcher.Expired()) && (q.dispatcher.WithholdsInherited() || !dv.getFindsNothing(q, st)) {

@@ -26,11 +26,10 @@ type epochs struct{ featureBase }
 type queueEpoch struct {
 	number      uint64 // the highest epoch, which may be uncommitted; 0 if no consumer had one
 	uncommitted bool
-	unreserving bool // the high-water mark is about to be lowered
 }
 
 // blocksDeliveries reports whether the queue waits for a commit, after which it is dispatched again.
-func (e *queueEpoch) blocksDeliveries() bool { return e.uncommitted || e.unreserving }
+func (e *queueEpoch) blocksDeliveries() bool { return e.uncommitted }
 
 // isStale reports whether a consumer with the given epoch has been replaced.
 func (e *queueEpoch) isStale(epoch uint64) bool { return epoch != 0 && epoch < e.number }
@@ -41,6 +40,7 @@ func (es *epochs) raise(q *leaderQueue, epoch uint64) {
 		return
 	}
 	q.epoch.number, q.epoch.uncommitted = epoch, true
+	q.dispatcher.MergeRanks()
 	for _, k := range q.dispatcher.KeysBefore(epoch) {
 		q.dispatcher.Detach(k, true)
 		es.cancel(k)

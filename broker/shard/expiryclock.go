@@ -54,8 +54,10 @@ func (ex *expiries) updateClock(q *leaderQueue, st *queue.Queue, nowMs int64) {
 	if !q.expiry.mayExpire {
 		return
 	}
-	next, ok := q.dispatcher.First(st)
-	if ok && (next > st.HighWater() || q.awaitsReturn(st)) {
+
+	_, hasReady := q.dispatcher.First(st)
+	_, awaitsMarks := q.dispatcher.Awaited(st, q.marks.limit(st))
+	if hasReady && (awaitsMarks || q.awaitsReturn(st)) {
 		ex.stopClock(q, nowMs)
 	} else {
 		q.expiry.clock = expiryClock{}

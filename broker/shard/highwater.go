@@ -1,100 +1,325 @@
 package shard
 
 import (
+	"context"
+
+	"warren/broker/dispatch"
 	"warren/broker/shard/proposer"
+	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/tick"
 	"warren/internal/tuning"
 	"warren/mq"
 )
 
+// Deliveries are not replicated. Instead, a leader commits high-water marks, and delivers nothing above them. The next
+// leader flags the messages up to the marks as redelivered. The part of the marks that is not delivered yet is the
+// reserve. It saves deliveries the wait for a commit, but a crash flags it needlessly. So it holds only what the
+// clients can take now, and what they have lately taken in the time of a few commits. The rest is given back.
+//
+// Lowering the marks is safe for three reasons:
+//   - The new marks cover each live message that this or an earlier leader may have delivered.
+//   - The leader keeps to them from their proposal on, because it cannot tell when a proposal takes effect.
+//   - The operation is void in a later term, whose leader may have delivered more.
+
 const (
-	// reserveStep is the number of deliveries between two raises of the high-water mark.
-	reserveStep = 512
-	// reservePeriodMs is how long the reservation lasts at a queue's recent rate. It must outlast a commit
-	// at full load. Otherwise consumers get one reservation for each commit, and publishers outrun them.
-	reservePeriodMs = 50
+	// The reserve lasts for reserveBaseMs plus reserveCommits commits. If it did not outlast a commit, consumers would
+	// get one reserve for each commit, and publishers would outrun them.
+	reserveBaseMs  = 20
+	reserveCommits = 4
+	// reserveSlack is the inverse of the share of a reserve that is used before it is refilled.
+	reserveSlack = 4
+	// busyTurnover is the expected count from which the refill for a backlog is worth a log entry of its own.
+	busyTurnover = 16
+	// localReserve is added in a group whose log is in memory. It has no next leader, so the reserve costs nothing.
+	localReserve = 1024
 )
 
-// highWaters proposes the delivered high-water marks.
-type highWaters struct{ featureBase }
-
-type highWaterProposal struct {
-	proposedSeq mq.Seq
-	idle        bool // the proposal may still be waiting to share a log entry
-	rate        deliveryRate
+// highWaters raises and lowers the delivered high-water marks.
+type highWaters struct {
+	featureBase
+	// lastAtStart has the last seq, when the term began, of the queues that had a higher mark and have no leaderQueue yet.
+	lastAtStart map[mq.QueueID]mq.Seq
+	watched     []*leaderQueue // their reserves may become too large; a timer is set unless it is empty
+	restores    int            // uncommitted batches that may raise marks
+	stopping    bool           // the node is about to stop, so no more deliveries are expected
 }
 
-// deliveryRate measures a queue's deliveries in reservePeriodMs.
-type deliveryRate struct {
-	startMs    int64
-	startTotal uint64
-	perPeriod  uint64 // the result of the last complete measurement
+// queueMarks is a leader's state of one queue's marks.
+type queueMarks struct {
+	proposed queue.Marks  // the marks once all proposals are applied
+	lowering *queue.Marks // the marks of an uncommitted lowering, or nil
+	lastsTo  uint64       // the value of dispatch.Queue.Deliveries at which the proposed reserve is used up
+	turnover turnover
+
+	isIdle       bool // the latest raise may still be waiting to share a log entry
+	isAwaited    bool // a client waits for the commit of a raise
+	needsCheck   bool // the proposed marks may not cover the messages that were delivered
+	isWatched    bool
+	hadConsumers bool
+	wasInUse     bool // it had consumers or a demand at the last dispatch
 }
 
-// update takes the total number of deliveries, and returns the rate.
-func (r *deliveryRate) update(total uint64, nowMs int64) uint64 {
-	switch elapsed := nowMs - r.startMs; {
-	case elapsed < 0: // the clock was set back
-		*r = deliveryRate{nowMs, total, 0}
-	case elapsed >= reservePeriodMs:
-		*r = deliveryRate{nowMs, total, (total - r.startTotal) * reservePeriodMs / uint64(elapsed)}
-	}
-	return r.perPeriod
-}
-
-// advance commits the delivered high-water mark ahead of dispatch, so that after a failover every
-// message that may have been delivered is flagged as redelivered. Dispatch never passes the committed mark.
-func (hw *highWaters) advance(q *leaderQueue, st *queue.Queue, nowMs int64, hasWaiters bool) {
-	if q.dispatcher.Consumers() == 0 && len(hw.l.requests.list(q.id, getRequest)) == 0 {
-		if !hasWaiters { // a waiter may need the mark
-			hw.unreserve(q, st)
+// start records which messages existed when the term began.
+func (hw *highWaters) start() {
+	hw.lastAtStart = map[mq.QueueID]mq.Seq{}
+	for _, id := range hw.state.Queues() {
+		st := hw.state.Queue(id)
+		if st.HighWater() > st.Last() {
+			hw.lastAtStart[id] = st.Last()
 		}
-		return
 	}
-	// If no message is beyond the committed mark, the proposal is not urgent, and can share a log entry with
-	// later messages.
-	needed := st.Last() > st.HighWater()
-	step := tuning.Lower((hw.limits.ReserveMessages+1)/2, reserveStep)
-	expected := q.highWater.rate.update(q.stats.Deliver+q.stats.DeliverNoAck, nowMs)
-	if want := q.dispatcher.WantReserve(expected); want >= q.highWater.proposedSeq+mq.Seq(step) {
-		q.highWater.proposedSeq, q.highWater.idle = want, !needed
-		hw.l.proposer.Add(proposer.Part{Ops: queue.AppendReserve(nil, q.id, want), Own: true, Idle: !needed})
-	} else if needed && q.highWater.idle {
-		q.highWater.idle = false
+}
+
+// inherit tells a new dispatcher which messages an earlier leader may have delivered. The marks can be beyond the last
+// message, but that leader cannot have delivered messages that did not exist yet.
+func (hw *highWaters) inherit(q *leaderQueue, st *queue.Queue) {
+	last, found := hw.lastAtStart[q.id]
+	if !found {
+		last = st.Last()
+	}
+	hw.forgetStart(q.id)
+
+	q.dispatcher.InheritMarks(st.Marks().Min(queue.SameMark(last)))
+	q.marks.proposed, q.marks.wasInUse = st.Marks(), true
+}
+
+// forgetStart must be called when a queue gets messages that may have been delivered elsewhere.
+func (hw *highWaters) forgetStart(id mq.QueueID) { delete(hw.lastAtStart, id) }
+
+// protectRestore follows the proposal of a batch that restores delivered messages. Their enqueue raises the marks, and a
+// lowering that did not know of them would undo that.
+func (hw *highWaters) protectRestore() {
+	hw.restores++
+	hw.l.proposer.AfterApplied(func() { hw.restores-- })
+}
+
+// limit returns the marks up to which a queue may deliver.
+func (m *queueMarks) limit(st *queue.Queue) queue.Marks {
+	if m.lowering != nil {
+		return st.Marks().Min(*m.lowering)
+	}
+	return st.Marks()
+}
+
+// adjust follows the deliveries of a queue, and proposes the marks for the next ones.
+func (hw *highWaters) adjust(q *leaderQueue, st *queue.Queue, limit queue.Marks, nowMs int64) {
+	m := &q.marks
+	if m.lowering == nil && limit.Exceeds(m.proposed) { // a restore or a cancelled move has raised them
+		m.proposed = m.proposed.Max(limit)
+	}
+
+	hasConsumers := q.dispatcher.Consumers() > 0
+	if m.hadConsumers && !hasConsumers {
+		m.turnover.forget(q.dispatcher.Turnover())
+	}
+	m.hadConsumers = hasConsumers
+
+	now, soon := hw.estimateDemand(q, nowMs)
+	deliveries := hw.reserveFor(now + soon)
+	var awaited mq.Seq
+	coversAll := st.Last() <= limit.Highest() && !limit.DiffersByRank()
+	if now > 0 && !coversAll {
+		awaited, m.isAwaited = q.dispatcher.Awaited(st, limit)
+	}
+
+	runsLow := m.lastsTo < q.dispatcher.Deliveries()+uint64(deliveries-deliveries/reserveSlack) && deliveries > 0
+	fallsShort := m.isAwaited && !q.dispatcher.Covers(m.proposed, awaited)
+	if runsLow || fallsShort || m.needsCheck {
+		isBusy := soon >= busyTurnover && st.Last() > limit.Highest()
+		hw.raise(q, hw.wantedMarks(q, st, deliveries), deliveries, isBusy)
+	}
+	if m.isAwaited && m.isIdle {
+		m.isIdle = false
 		hw.l.proposer.ExpediteOwn()
 	}
-}
 
-// unreserve lowers the high-water mark of a queue without consumers to what has been handed out. Otherwise the
-// next leader would take the messages that arrive while the client is away for delivered ones, and keep them
-// beyond their expiry. Nothing is delivered until the commit, so no delivery can be above the new mark.
-func (hw *highWaters) unreserve(q *leaderQueue, st *queue.Queue) {
-	upTo := q.dispatcher.HandedOut(st.HighWater())
-	if q.epoch.number == 0 || q.epoch.unreserving || upTo == st.HighWater() || q.highWater.proposedSeq > st.HighWater() {
+	isInUse := hasConsumers || deliveries > 0
+	hasLeft := m.wasInUse && !isInUse
+	m.wasInUse = isInUse
+	hasReserve := m.proposed.DiffersByRank() || m.proposed.Highest() > q.dispatcher.HandedOut(m.proposed.Highest())
+	if !hasReserve {
 		return
 	}
-	q.epoch.unreserving, q.highWater.proposedSeq = true, upTo
-	hw.l.proposer.Add(proposer.Part{Ops: queue.AppendUnreserve(nil, q.id, upTo), Own: true, Idle: true, Applied: func() {
-		q.epoch.unreserving = false
-		if hw.l.stillServes(q) {
-			hw.l.reenter(func() { hw.l.markDirty(q) })
-		}
-	}})
+
+	// Without clients, a queue with an epoch must not wait for a review: the next leader would take the messages that
+	// arrive meanwhile for delivered ones, and keep them beyond their expiry.
+	if hasLeft {
+		hw.lowerSurplus(q, st, 0)
+	}
+	hw.watch(q)
 }
 
-// reserveForFirstMessages proposes a high-water mark ahead of the first messages of queues that have consumers.
-// Those messages would otherwise pile up during a second commit. An early mark is safe, because it can only
-// make a later leader flag more messages as redelivered.
+// estimateDemand returns how many messages a queue's clients can take now, and how many more they will take before
+// further marks are committed.
+func (hw *highWaters) estimateDemand(q *leaderQueue, nowMs int64) (now, soon int) {
+	now = min(q.dispatcher.Demand()+len(hw.l.requests.list(q.id, getRequest)), q.allowance())
+
+	windowMs := min(reserveBaseMs+reserveCommits*hw.l.proposer.CommitTime().Milliseconds(), turnoverPeriodMs)
+	soon = q.marks.turnover.update(q.dispatcher.Turnover(), nowMs, windowMs)
+	if hw.stopping {
+		return now, 0
+	}
+	return now, soon
+}
+
+// reserveFor returns the number of deliveries to reserve for a demand.
+func (hw *highWaters) reserveFor(demand int) int {
+	if demand > 0 && hw.isLocal() {
+		demand += localReserve
+	}
+	return min(demand, tuning.Lower(hw.limits.ReserveMessages, dispatch.ReserveMax))
+}
+
+func (hw *highWaters) isLocal() bool {
+	_, local := hw.group.Local()
+	return local
+}
+
+// wantedMarks returns the marks for a reserve of the given size, in a form that all replicas can read.
+func (hw *highWaters) wantedMarks(q *leaderQueue, st *queue.Queue, deliveries int) queue.Marks {
+	marks := q.dispatcher.WantedMarks(st, st.Last(), deliveries)
+	if !marks.DiffersByRank() {
+		return marks
+	}
+
+	storesRanks := !hw.isLocal() && q.epoch.number == 0 && hw.host.View().Level() >= meta.LevelRankMarks
+	if storesRanks {
+		return marks
+	}
+	return queue.SameMark(marks.Highest())
+}
+
+// raise proposes marks that allow the given number of deliveries. Unless the queue is busy, they wait for an entry that
+// is written for another reason, or until a client needs them.
+func (hw *highWaters) raise(q *leaderQueue, marks queue.Marks, deliveries int, isBusy bool) {
+	m := &q.marks
+	m.lastsTo, m.needsCheck = q.dispatcher.Deliveries()+uint64(deliveries), false
+	if !marks.Exceeds(m.proposed) {
+		return
+	}
+
+	m.proposed, m.isIdle = m.proposed.Max(marks), true
+	hw.l.proposer.Add(proposer.Part{
+		Ops:       queue.AppendReserveMarks(nil, q.id, marks),
+		Own:       true,
+		Idle:      true,
+		Passenger: !isBusy,
+	})
+}
+
+// reserveForFirstMessages proposes marks ahead of the first messages of queues that have consumers. Those messages
+// would otherwise wait for a second commit.
 func (hw *highWaters) reserveForFirstMessages(ids []mq.QueueID) {
 	for _, id := range ids {
 		q := hw.l.queues[id]
-		if q == nil || q.highWater.proposedSeq != 0 || q.dispatcher.Consumers() == 0 {
+		if q == nil || q.marks.proposed.Highest() != 0 || q.dispatcher.Consumers() == 0 {
 			continue
 		}
 		if hw.state.Queue(id) != nil || hw.l.relocations.isInTransit(id) || q.deleting {
 			continue
 		}
-		q.highWater.proposedSeq, q.highWater.idle = q.dispatcher.WantReserve(0), true
-		hw.l.proposer.Add(proposer.Part{Ops: queue.AppendReserve(nil, id, q.highWater.proposedSeq), Own: true, Idle: true})
+
+		deliveries := hw.reserveFor(min(q.dispatcher.Demand(), q.allowance()))
+		hw.raise(q, queue.SameMark(mq.Seq(deliveries)), deliveries, false)
+	}
+}
+
+// lowerSurplus gives back the reserve beyond the given number of deliveries, if that is much too large. It returns false
+// if it must be called again later.
+func (hw *highWaters) lowerSurplus(q *leaderQueue, st *queue.Queue, deliveries int) (done bool) {
+	if hw.isLocal() || hw.host.View().Level() < meta.LevelUnreserve {
+		return true
+	}
+	m := &q.marks
+	if m.lowering != nil || hw.restores > 0 {
+		return false
+	}
+	if !m.proposed.Exceeds(hw.wantedMarks(q, st, 2*deliveries)) {
+		return true
+	}
+
+	marks := hw.wantedMarks(q, st, deliveries)
+	m.lowering, m.proposed = &marks, m.proposed.Min(marks)
+	m.lastsTo = min(m.lastsTo, q.dispatcher.Deliveries()+uint64(deliveries))
+	hw.l.proposer.Add(proposer.Part{
+		Ops:     queue.AppendUnreserveMarks(nil, q.id, marks),
+		Own:     true,
+		Idle:    true,
+		Applied: func() { hw.finishLowering(q) },
+	})
+	return true
+}
+
+func (hw *highWaters) finishLowering(q *leaderQueue) {
+	q.marks.lowering, q.marks.needsCheck = nil, true
+	if hw.l.stillServes(q) {
+		hw.l.reenter(func() { hw.l.markDirty(q) })
+	}
+}
+
+// watch has the reserve of a queue reviewed at each tick, until its clients have stopped.
+func (hw *highWaters) watch(q *leaderQueue) {
+	if q.marks.isWatched || hw.isLocal() {
+		return
+	}
+
+	q.marks.isWatched = true
+	hw.watched = append(hw.watched, q)
+	if len(hw.watched) == 1 {
+		hw.l.after(tick.Until(tick.Base), hw.reviewWatched)
+	}
+}
+
+func (hw *highWaters) reviewWatched() {
+	queues := hw.watched
+	hw.watched = nil
+	for _, q := range queues {
+		q.marks.isWatched = false
+		if hw.l.stillServes(q) && !hw.review(q) {
+			hw.watch(q)
+		}
+	}
+}
+
+// review gives back what a queue's clients no longer need. It returns false if they may need still less later.
+func (hw *highWaters) review(q *leaderQueue) (done bool) {
+	st := hw.state.Queue(q.id)
+	if st == nil {
+		return true
+	}
+
+	now, soon := hw.estimateDemand(q, hw.nowMs())
+	return hw.lowerSurplus(q, st, hw.reserveFor(now+soon)) && soon == 0
+}
+
+// ReturnReserves prepares for a stop of the node, after which no successor may be told what was not delivered. From now
+// on, the leader reserves only what its clients can take at once. It waits for the commit, or until ctx ends.
+func (s *Replica) ReturnReserves(ctx context.Context) {
+	var committed chan struct{}
+	s.withActiveLeader(func(l *leader) {
+		hw := l.highWaters
+		hw.stopping = true
+
+		isLowering := false
+		for _, q := range l.queues {
+			if q.marks.isWatched {
+				hw.review(q)
+			}
+			isLowering = isLowering || q.marks.lowering != nil
+		}
+
+		if isLowering {
+			committed = make(chan struct{})
+			l.proposer.AfterApplied(func() { close(committed) })
+		}
+	})
+	if committed == nil {
+		return
+	}
+
+	select {
+	case <-committed:
+	case <-ctx.Done():
 	}
 }

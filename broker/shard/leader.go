@@ -199,6 +199,7 @@ func (s *Replica) leadLocked(term uint64) {
 	s.leader, s.lastLedTerm = l, term
 	l.relocations.start()
 	l.statistics.start()
+	l.highWaters.start()
 	go l.proposer.Run() // returns at Stop; the log limits how long a Propose in progress can take
 	l.handovers.start()
 	if !l.passive {

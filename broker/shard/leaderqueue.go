@@ -26,7 +26,7 @@ type leaderQueue struct {
 	reportedNodes    []mq.NodeID       // arrivals: nodes that have reported their consumers since the queue moved here
 	remoteUse        remoteUse         // relocations
 	epoch            queueEpoch        // epochs
-	highWater        highWaterProposal // highWaters
+	marks            queueMarks        // highWaters
 	bucket           *tokenBucket      // rates; nil without a rate limit
 	sizes            *bodySizes        // sizes; nil without a limit in bytes
 	held             queueHeld         // heldLimits
@@ -76,11 +76,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 		q.expiry.mayExpire = st.Count() > 0 // assumed until the messages have been examined
 		q.epoch.number = st.Epoch()
 		l.rankAll(q, st)
-		// Messages that an earlier leader may have delivered are flagged as redelivered. The high-water mark
-		// can be beyond the last message, but that leader cannot have delivered messages that did not exist
-		// yet.
-		q.dispatcher.InheritHighWater(min(st.HighWater(), st.Last()))
-		q.highWater.proposedSeq = st.HighWater()
+		l.highWaters.inherit(q, st)
 		l.undelivered.inherit(q)
 		l.keyHolders.inherit(q, st)
 	}
@@ -144,6 +140,7 @@ func (l *leader) rankAll(q *leaderQueue, st *queue.Queue) {
 func (l *leader) forgetQueue(id mq.QueueID) {
 	delete(l.undelivered.pending, id)
 	delete(l.queueTTL.dormant, id)
+	l.highWaters.forgetStart(id)
 	l.statistics.replaceSample(id, queueSample{})
 	q := l.queues[id]
 	if q == nil {
@@ -177,7 +174,7 @@ func (l *leader) activateQueue(rec *meta.Queue) {
 	if st == nil || l.queues[rec.ID] != nil {
 		return
 	}
-	if st.Epoch() != 0 && st.HighWater() > st.Last() { // see highWaters.unreserve
+	if st.Epoch() != 0 && st.HighWater() > st.Last() { // see highWaters.adjust
 		l.markDirty(l.ensureQueue(rec))
 		return
 	}

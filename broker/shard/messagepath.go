@@ -82,6 +82,7 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 		}
 		x.Idle = false
 		x.Messages += len(op.Queues)
+		x.restoresHistory = x.restoresHistory || op.Kind == queue.EnqueuedHistory
 		if !slices.Equal(op.Queues, checkedQueues) {
 			checkedQueues = append(checkedQueues[:0], op.Queues...)
 			x.hasDeletedQueue = x.hasDeletedQueue || slices.ContainsFunc(op.Queues, in.l.isDeleted)
@@ -133,6 +134,9 @@ func (in *batchReceiver) propose(x batch) {
 		x.Last = x.After != nil
 	}
 	in.l.proposer.Add(x.Part)
+	if x.restoresHistory {
+		in.l.highWaters.protectRestore()
+	}
 }
 
 // Step 2: apply.
@@ -304,6 +308,7 @@ func (l *leader) dispatchLater() {
 
 // dispatchQueue makes the deliveries and removals of one queue.
 func (l *leader) dispatchQueue(q *leaderQueue) {
+	q.marks.isAwaited = false
 	st := l.state.Queue(q.id)
 	if st == nil {
 		l.deliveries.respondToGets(q, nil)
@@ -334,8 +339,8 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 	if q.retries != nil {
 		l.expiries.watchRetry(q, l.retries.releaseDue(q, st))
 	}
-	now := l.nowMs()
-	l.highWaters.advance(q, st, now, len(q.waiters) > 0)
+	now, limit := l.nowMs(), q.marks.limit(st)
+	q.dispatcher.LimitRanks(limit)
 	l.policies.commitExits(q)
 	q.refill()
 	l.heldLimits.update(q, st)
@@ -372,7 +377,7 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 		l.scheduleSlice()
 	}
 	q.dispatcher.UpdateUtilisation(now, st.Count())
-	l.highWaters.advance(q, st, now, len(q.waiters) > 0)
+	l.highWaters.adjust(q, st, limit, now)
 	l.policies.commitExits(q)
 	if q.timeout.shortest > 0 {
 		l.timeouts.armIfUnacked(q)

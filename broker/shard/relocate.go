@@ -238,6 +238,10 @@ func (rl *relocator) encodeDeparture(r *queue.RelocationResult) []byte {
 }
 
 func (rl *relocator) applyStep(r *queue.RelocationResult) {
+	if r.Step == queue.StepPrepare || r.Step == queue.StepActivate {
+		rl.l.highWaters.forgetStart(r.Queue)
+	}
+
 	switch r.Step {
 	case queue.StepFreeze:
 		defer rl.resolveAway(r.Queue) // the metadata may already show that the move was cancelled

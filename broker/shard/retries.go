@@ -39,6 +39,7 @@ func (q *leaderQueue) delayRetry(seq mq.Seq, dueMs int64) {
 // the replicated state. This leader flags it as redelivered if it may have been delivered, and continues its
 // delay.
 func (re *retries) applyRestored(r *queue.Restored) {
+	re.l.highWaters.forgetStart(r.Queue)
 	q, st := re.l.queues[r.Queue], re.state.Queue(r.Queue)
 	if q == nil || st == nil || !st.Live(r.Seq) {
 		return

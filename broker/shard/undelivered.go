@@ -71,7 +71,7 @@ func (ul *undeliveredLists) inherit(q *leaderQueue) {
 	list, st := ul.pending[q.id], ul.state.Queue(q.id)
 	delete(ul.pending, q.id)
 	if st != nil && st.Attempt() == list.attempt {
-		q.dispatcher.InheritUndelivered(list.ranges)
+		q.dispatcher.InheritUndelivered(list.ranges, st)
 	}
 }
 

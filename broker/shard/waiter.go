@@ -19,7 +19,7 @@ type waiter struct {
 	awaitSettlements     bool   // the commit of the batches that have arrived, with their settlements
 	awaitReturnsUpTo     uint64 // the commit of all return proposals up to this number
 	awaitDispatch        bool   // the pending dispatch of the queue
-	awaitHighWater       mq.Seq // the commit of this delivered high-water mark
+	awaitMarks           bool   // the commit of the high-water marks for which a consumer waits
 	awaitBody            mq.Seq // the read of this message from disk, while a consumer waits for it
 	awaitExits           bool   // the decisions to drop or dead-letter the messages withdrawn so far
 	ignoreConfirmTimeout bool   // keep waiting for those decisions even if the metadata confirmation times out
@@ -46,6 +46,7 @@ func (ws *waiters) postpone(id mq.QueueID, a peer.Request, kind byte, body []byt
 	switch kind {
 	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallRemove:
 		w.awaitReturnsUpTo, w.awaitExits = q.pendingReturns.lastProposal, true
+		w.awaitMarks = true // a message for which a consumer has credit is not ready
 		w.awaitKeyHolders = kind == peer.CallPurge || kind == peer.CallMove
 		w.awaitDispatch = kind == peer.CallPurge && ws.l.isUpToDate() // consumers first get what they have credit for
 		if kind == peer.CallStat {
@@ -58,7 +59,7 @@ func (ws *waiters) postpone(id mq.QueueID, a peer.Request, kind byte, body []byt
 		}
 		w.awaitSettlements = w.awaitHandoverCommit && q.dispatcher.SettlingCount() > 0 // rejects may be among them
 	case peer.CallBarrier: // its response must follow the deliveries for which consumers have credit
-		w.awaitDispatch = true
+		w.awaitDispatch, w.awaitMarks = true, true
 	default:
 		return nil
 	}
@@ -109,11 +110,16 @@ func (ws *waiters) mustWait(q *leaderQueue, w *waiter) bool {
 		}
 		w.awaitDispatch = false
 		if st := ws.state.Queue(q.id); st != nil && !ws.l.relocations.isInTransit(q.id) {
-			w.awaitHighWater = min(q.highWater.proposedSeq, st.Last())
 			w.awaitBody, _ = q.dispatcher.Upcoming(st)
 		}
 	}
-	if st := ws.state.Queue(q.id); w.barrierPending || q.pendingReturns.isPendingUpTo(w.awaitReturnsUpTo) || st != nil && st.HighWater() < w.awaitHighWater {
+	if w.awaitMarks && !w.barrierPending {
+		w.awaitMarks = false
+		if q.marks.isAwaited {
+			ws.awaitBarrier(q, w)
+		}
+	}
+	if w.barrierPending || q.pendingReturns.isPendingUpTo(w.awaitReturnsUpTo) {
 		return true
 	}
 	if ws.isBeingRead(q, w.awaitBody) || ws.l.isPurging(q) || w.awaitKeyHolders && q.dispatcher.WithholdsInherited() {

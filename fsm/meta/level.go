@@ -46,7 +46,8 @@ import (
 //	24: lineages, stamps and forks; dependencies between groups, and Skip; gaps in streams; patched images and
 //	    pruning on a standby; snapshot version 18 of queue groups, and 2 of streams
 //	25: queue.EnqueueInOrder, queue.AppendKeepTurns, snapshot version 19 of queue groups
-const LevelNewest = 25
+//	26: high-water marks by rank, snapshot version 20 of queue groups
+const LevelNewest = 26
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -191,6 +192,12 @@ const LevelRecovery = 24
 
 // LevelOrderedHandovers makes the destination of a handover enforce its order. See ADR 95.
 const LevelOrderedHandovers = 25
+
+// LevelUnreserve enables queue.AppendUnreserve, with which a leader gives back deliveries that it has reserved.
+const LevelUnreserve = 20
+
+// LevelRankMarks enables a delivered high-water mark for each rank of priority; see queue.Marks.
+const LevelRankMarks = 26
 
 // CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.
 func CheckFeature(v *View, feature string, level int) error {

@@ -164,6 +164,9 @@ func (r *extraState) digest(h uint64) uint64 {
 	if r.promotedAt != 0 {
 		h = mix(mix(h, uint64(r.promotedAt)), 2)
 	}
+	for _, mark := range r.rankMarks {
+		h = mix(h, uint64(mark))
+	}
 	if r.requiredView != 0 {
 		h = mix(h, r.requiredView)
 	}

@@ -19,8 +19,9 @@ const (
 )
 
 // The opcodes of parts. Step defines more. The purges, partClose, partMove, partCancelMove,
-// partHandover, partUnreserve and StepFreeze take effect only if they are logged in the term in which the leader
-// decided them. All other parts are idempotent and valid in any term. "Level" means the cluster's feature level.
+// partHandover, partUnreserve, partUnreserveRanks and StepFreeze take effect only if they are logged in the term in
+// which the leader decided them. All other parts are idempotent and valid in any term. "Level" means the cluster's
+// feature level.
 const (
 	partBatch              = 0x10 // uvarint node | uvarint incarnation | uvarint seq | operations
 	partRefusalBatch       = 0x12 // uvarint node | uvarint incarnation | uvarint seq | uvarint n | n x (uvarint message distance | uvarint queue<<1|bury) | operations
@@ -49,6 +50,8 @@ const (
 	partDependencies       = 0x50 // a dependency.Set. Since level 24
 	partStamp              = 0x53 // u32 stamp. Since level 24
 	partKeepTurns          = 0x54 // no payload. Since level 25
+	partReserveRanks       = 0x55 // uvarint queue | uvarint n | n x uvarint upTo. Since level 26
+	partUnreserveRanks     = 0x56 // as partReserveRanks. Since level 26
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
@@ -77,11 +80,6 @@ func AppendBatch(dst []byte, o Origin, ops []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(o.Incarnation))
 	dst = binary.AppendUvarint(dst, o.Seq)
 	return append(dst, ops...)
-}
-
-// AppendReserve appends a reservation, which raises the delivered high-water mark of q to at least upTo.
-func AppendReserve(dst []byte, q mq.QueueID, upTo mq.Seq) []byte {
-	return appendQueueNumber(dst, partReserve, q, uint64(upTo))
 }
 
 // AppendPurge appends a purge of the live messages of q up to and including upTo, apart from those in except.
@@ -213,7 +211,10 @@ func checkPart(opcode byte, payload []byte) error {
 	case partClose:
 		_, err := parseClose(payload)
 		return err
-	case partReserve, partUnreserve, partEpoch:
+	case partReserve, partUnreserve, partReserveRanks, partUnreserveRanks:
+		_, _, err := parseMarks(opcode, payload)
+		return err
+	case partEpoch:
 		_, _, err := parseQueueNumber(payload)
 		return err
 	case partRequireView:

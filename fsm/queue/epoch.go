@@ -16,12 +16,6 @@ func AppendEpoch(dst []byte, q mq.QueueID, epoch uint64) []byte {
 	return appendQueueNumber(dst, partEpoch, q, epoch)
 }
 
-// AppendUnreserve appends an operation that lowers the delivered high-water mark of q to at most upTo. It has no
-// effect if it is logged in a later term, because that term's leader may have delivered more.
-func AppendUnreserve(dst []byte, q mq.QueueID, upTo mq.Seq) []byte {
-	return appendQueueNumber(dst, partUnreserve, q, uint64(upTo))
-}
-
 // AppendKeep appends an operation that raises Note.Progress of the live messages of first..last to at least
 // progress.
 //
@@ -54,12 +48,7 @@ func (s *State) raiseEpoch(id mq.QueueID, epoch uint64) {
 	s.startCounting() // implied by the snapshot's version
 	if q := s.ensureQueue(id); q.phase == phaseResident && epoch > q.Epoch() {
 		q.ensureExtra().epoch = epoch
-	}
-}
-
-func (s *State) unreserve(id mq.QueueID, upTo mq.Seq) {
-	if q := s.mutableQueue(id); q != nil {
-		q.highWater = min(q.highWater, upTo)
+		q.setMarks(SameMark(q.highWater))
 	}
 }
 

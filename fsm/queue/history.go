@@ -101,7 +101,7 @@ func (s *State) restoreHistory(history DeliveryHistory, enqueued []Enqueued, fx 
 			continue
 		}
 		if history.Delivered {
-			q.highWater = max(q.highWater, m.Seq)
+			q.raiseMarks(SameMark(m.Seq))
 		}
 		returns := len(fx.Returned)
 		if history.Acquired != 0 {

@@ -61,6 +61,7 @@ type extraState struct {
 	requiredView  uint64           // see RequiredView
 	epoch         uint64           // see Epoch
 	promotedAt    mq.Seq           // see PredatesPromotion
+	rankMarks     []mq.Seq         // see Marks
 	index         *Index           // only a compacted queue has one
 }
 
@@ -78,9 +79,6 @@ func (q *Queue) Count() uint64 { return q.count }
 
 // Last returns the last assigned seq, or 0.
 func (q *Queue) Last() mq.Seq { return q.lastSeq }
-
-// HighWater returns the delivered high-water mark. No leader has delivered a higher seq.
-func (q *Queue) HighWater() mq.Seq { return q.highWater }
 
 // Live reports whether seq is in the queue.
 func (q *Queue) Live(seq mq.Seq) bool {

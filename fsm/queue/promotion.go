@@ -4,7 +4,7 @@ import "warren/mq"
 
 // markPromoted records that the former primary may have delivered or passed on all present messages.
 func (q *Queue) markPromoted() {
-	q.highWater = max(q.highWater, q.lastSeq)
+	q.raiseMarks(SameMark(q.lastSeq))
 	if q.count > 0 {
 		q.ensureExtra().promotedAt = q.lastSeq
 	}

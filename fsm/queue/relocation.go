@@ -66,23 +66,24 @@ func AppendCopiedMessage(dst []byte, last, seq mq.Seq, flags, priority uint8, ex
 // may have received. The high-water mark in the payload is lowered to delivered. That is safe, because the
 // next leader commits a new high-water mark before it delivers more messages.
 func (s *State) AppendQueue(dst []byte, id mq.QueueID, delivered mq.Seq) []byte {
-	q := *s.Queue(id)
-	q.highWater = min(q.highWater, delivered)
-	return s.appendActivation(dst, &q)
+	q := s.Queue(id)
+	return s.appendActivation(dst, q.withMarks(q.Marks().Min(SameMark(delivered))))
 }
 
 // AppendPartial appends the payload of a StepActivate for a queue that is still being copied to this group,
 // with the messages copied so far. It marks all of them as delivered, because the source group may have
 // delivered any of them.
 func (s *State) AppendPartial(dst []byte, id mq.QueueID) []byte {
-	q := *s.Queue(id)
-	q.highWater = q.lastSeq
-	return s.appendActivation(dst, &q)
+	q := s.Queue(id)
+	return s.appendActivation(dst, q.withMarks(SameMark(q.lastSeq)))
 }
 
 func (s *State) appendActivation(dst []byte, q *Queue) []byte {
 	version := byte(snapshotVersionTerms)
 	switch {
+	case q.hasRankMarks():
+		version = snapshotVersionRankMarks
+		q = q.withoutLocalState()
 	case q.wasPromoted(), q.hasStamps():
 		version = q.imageVersion()
 		q = q.withoutLocalState()
@@ -201,7 +202,7 @@ func (m *copiedMessage) next(b []byte) []byte {
 
 // restoreQueue reads what AppendQueue wrote.
 func restoreQueue(b []byte) (*Queue, error) {
-	if len(b) == 0 || !slices.Contains([]byte{snapshotVersionTerms, snapshotVersionCounting, snapshotVersionClaims, snapshotVersionAnnotations, snapshotVersionEpochs, snapshotVersionMirror, snapshotVersionRecovery}, b[0]) {
+	if len(b) == 0 || !slices.Contains([]byte{snapshotVersionTerms, snapshotVersionCounting, snapshotVersionClaims, snapshotVersionAnnotations, snapshotVersionEpochs, snapshotVersionMirror, snapshotVersionRecovery, snapshotVersionRankMarks}, b[0]) {
 		return nil, errSnapshot
 	}
 	q, rest, err := restoreQueueInVersion(b[1:], b[0], indexNow)
@@ -308,6 +309,7 @@ func (s *State) completeArrival(q, final *Queue, fx *Effects) bool {
 		return false
 	}
 	final.ensureExtra().attempt = q.Attempt()
+	s.admitMarks(final.Marks())
 	s.replaceQueue(q, final, fx)
 	return true
 }

@@ -73,6 +73,9 @@ const (
 	// Version 19 adds the last turn after the last ticket, and stores handovers as runs, with their turns. It comes from
 	// AppendKeepTurns (feature level 25).
 	snapshotVersionTurns = 19
+	// Version 20 adds each queue's marks by rank after its Stamps. It is written only while a queue has some (feature
+	// level 26).
+	snapshotVersionRankMarks = 20
 )
 
 const (
@@ -211,6 +214,9 @@ func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 	if version >= snapshotVersionRecovery {
 		dst = q.Stamps().AppendTo(dst)
 	}
+	if version >= snapshotVersionRankMarks {
+		dst = q.Marks().appendRanks(dst)
+	}
 	if version >= snapshotVersionCompacted {
 		dst = fields.AppendBool(dst, q.isCompacted()) // appendHead adds the index
 	}
@@ -258,6 +264,9 @@ func restoreQueueInVersion(b []byte, version byte, indexing keyIndexing) (q *Que
 	if err == nil && version >= snapshotVersionRecovery {
 		b = q.restoreStamps(b)
 	}
+	if err == nil && version >= snapshotVersionRankMarks {
+		b = q.restoreRankMarks(b)
+	}
 	if err == nil && version >= snapshotVersionCompacted {
 		if b = q.restoreIndex(b); b == nil {
 			err = errSnapshot
@@ -272,6 +281,9 @@ func restoreQueueInVersion(b []byte, version byte, indexing keyIndexing) (q *Que
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
+	if slices.ContainsFunc(s.sortedQueues, (*Queue).hasRankMarks) { // see admitMarks
+		return snapshotVersionRankMarks
+	}
 	if s.keepsTurns { // it implies counting
 		return snapshotVersionTurns
 	}
@@ -413,8 +425,8 @@ func restore(b []byte) (*State, error) {
 		return nil, errSnapshot
 	}
 	version := b[0]
-	if version < snapshotVersion || version > snapshotVersionTurns {
-		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionTurns)
+	if version < snapshotVersion || version > snapshotVersionRankMarks {
+		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionRankMarks)
 	}
 	s, b := New(), b[1:]
 	if s.countsRemovals = version >= snapshotVersionCounting; s.countsRemovals {

@@ -128,15 +128,12 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			if op, _ := parseClose(payload); decidedTerm == term {
 				s.close(&op, fx)
 			}
-		case partReserve:
-			id, upTo, _ := parseQueueNumber(payload)
-			if q := s.ensureQueue(id); q.phase == phaseResident {
-				q.highWater = max(q.highWater, mq.Seq(upTo))
-				fx.Reserved = append(fx.Reserved, Reserved{id, q.highWater})
-			}
-		case partUnreserve:
-			if id, upTo, _ := parseQueueNumber(payload); decidedTerm == term {
-				s.unreserve(id, mq.Seq(upTo))
+		case partReserve, partReserveRanks:
+			id, marks, _ := parseMarks(opcode, payload)
+			s.reserve(id, marks, fx)
+		case partUnreserve, partUnreserveRanks:
+			if id, marks, _ := parseMarks(opcode, payload); decidedTerm == term {
+				s.unreserve(id, marks)
 			}
 		case partEpoch:
 			id, epoch, _ := parseQueueNumber(payload)

@@ -49,7 +49,7 @@ type Limits struct {
 	// ChunkBytes is how many bytes of bodies are paged out and in together. Minimum: 1.
 	ChunkBytes int
 
-	// ReserveMessages is how far ahead of its deliveries a leader commits the delivered high-water mark.
+	// ReserveMessages bounds how many deliveries ahead a leader commits the delivered high-water mark.
 	// Minimum: 1.
 	ReserveMessages int
 	// LinkMessages is a consumer's link credit: how many deliveries may be on their way to its

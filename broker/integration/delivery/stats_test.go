@@ -62,14 +62,14 @@ func TestUncommittedSettlementsNotCounted(t *testing.T) {
 		s.PublishTo(t, "", "q", "m", -1)
 	}
 	in := brokertest.NewInbox()
-	s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
-	testwait.For(t, "deliveries", func() bool { return len(in.All()) == 2 })
+	s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 3}, in)
+	testwait.For(t, "deliveries", func() bool { return len(in.All()) == 3 })
 	h.Groups[1].Mu.Lock()
 	h.Groups[1].ShouldFail = func() bool { return true }
 	h.Groups[1].Mu.Unlock()
-	s.MustSettle(t, mq.Ack, in.All()...)
-	testwait.For(t, "the third delivery", func() bool { return len(in.All()) == 3 })
-	if st := n.Shard(1).Stat(n.View().Queue("/", "q").ID); st.Ready != 0 || st.Unacked != 1 {
-		t.Errorf("Stat = %+v, want 0 ready and 1 unacked", st)
-	}
+	s.MustSettle(t, mq.Ack, in.All()[:2]...)
+	testwait.For(t, "0 ready messages and 1 unacknowledged one", func() bool {
+		st := n.Shard(1).Stat(n.View().Queue("/", "q").ID)
+		return st.Ready == 0 && st.Unacked == 1
+	})
 }

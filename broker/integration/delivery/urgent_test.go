@@ -1,9 +1,7 @@
 package delivery
 
 import (
-	"context"
 	"testing"
-	"time"
 
 	"warren/broker/brokertest"
 	"warren/internal/testwait"
@@ -11,30 +9,16 @@ import (
 )
 
 func TestGetDoesNotWaitForSettlementCommit(t *testing.T) {
-	h := brokertest.NewCluster(t, 2, 1)
-	s := h.Nodes[1].Connect(t)
-	s.MustDeclare(t, brokertest.DurableQueue)
-	s.MustDeclare(t, mq.QueueDeclare{Name: "busy", Durable: true})
-	for _, body := range []string{"a", "b", "c"} {
-		s.PublishTo(t, "", "q", body, -1)
-	}
-	first := s.MustGet(t, "q") // commits a delivered high-water mark
-	blocked, unblock := h.StallProposals(1)
-	h.Nodes[0].Connect(t).MustPublish(t, "busy", "x", nil, 0)
-	<-blocked // nothing is committed from here on
-	s.MustSettle(t, mq.Ack, first)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	second, ok, err := s.Get(ctx, "q", false)
-	if err != nil || !ok {
-		t.Fatalf("no message while the ack is not committed: %v, %v", ok, err)
-	}
-	if string(second.Content.Body()) != "b" || second.Redelivered || second.Remaining != 1 {
-		t.Errorf("got %q, redelivered=%v, %d remaining; want b, false, 1", second.Content.Body(), second.Redelivered, second.Remaining)
-	}
-	unblock()
-	s.MustSettle(t, mq.Ack, second, s.MustGet(t, "q"))
-	h.AwaitEmpty(t, "q")
+	withReserve(t, func(t *testing.T, h *brokertest.Cluster, s *brokertest.Client) {
+		first := s.MustGet(t, "q")
+		h.DelayCommit(t, 1)
+		s.MustSettle(t, mq.Ack, first)
+
+		second := s.MustGet(t, "q")
+		if second.Seq != first.Seq+1 || second.Redelivered {
+			t.Errorf("got message %d with redelivered=%v, want %d and false", second.Seq, second.Redelivered, first.Seq+1)
+		}
+	})
 }
 
 func TestOnlyTransactionSettlementsAreUrgent(t *testing.T) {

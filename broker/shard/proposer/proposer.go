@@ -52,6 +52,8 @@ const (
 	// quickCommit is the commit time at or above which parts are not delayed, because enough of them
 	// accumulate during a commit.
 	quickCommit = 2 * time.Millisecond
+	// commitTimeMemory is about for how many entries CommitTime remembers a slow one.
+	commitTimeMemory = 8
 )
 
 // Options are the dependencies of a Proposer.
@@ -78,9 +80,10 @@ type Proposer struct {
 	parts         []Part
 	queued        summary                   // totals of parts
 	batches       map[queue.Origin]struct{} // the nodes' batches in parts
-	idleUntil     time.Time                 // when the idle parts are due; zero if there are none
+	idleUntil     time.Time                 // when the idle parts are due; zero if there are none, or only passengers
 	inFlight      int
 	path          pipeline.Path // observed commit latency, which sets the number of entries in flight
+	commitTime    time.Duration // see CommitTime
 	pace          pace
 	forecast      writeForecast
 	timer         *time.Timer   // ends the wait of the queued parts; nil until it is needed
@@ -102,6 +105,7 @@ type Part struct {
 	Format         queue.BatchFormat // of a node's batch
 	Own            bool              // the operations are the leader's
 	Idle           bool              // no client waits for the commit: the part has only settlements, or a high-water mark that is not needed yet
+	Passenger      bool              // the part is Own and Idle, and causes no entry of its own until ExpediteOwn
 	DeferrableAcks int               // if not 0, the part is Idle, only acknowledges that many messages, and may wait for an expected publish
 	Messages       int               // the messages that a node's batch adds to queues
 	Applied        func()            // for an Own part: called when it and all earlier parts are applied
@@ -124,6 +128,9 @@ func (p *Proposer) Backlog() (parts, urgent, bytes int) {
 	return len(p.parts), p.queued.urgent(), p.queued.bytes
 }
 
+// CommitTime returns about the longest time that a recent entry has taken to commit.
+func (p *Proposer) CommitTime() time.Duration { return p.commitTime }
+
 // Propose queues operations of the leader.
 func (p *Proposer) Propose(ops []byte) { p.Add(Part{Ops: ops, Own: true}) }
 
@@ -144,6 +151,7 @@ func (p *Proposer) Add(x Part) {
 	switch {
 	case !x.Idle || len(p.parts) >= idlePartsMax:
 		p.wake()
+	case x.Passenger:
 	case x.DeferrableAcks > 0 && p.queued.deferrableAcks <= DeferredAcksMax:
 		p.limitIdleWait(p.forecast.waitOf(x.DeferrableAcks, time.Now()))
 	default:
@@ -230,7 +238,8 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	if p.stopped || p.failed || p.inFlight >= tuning.Lower(p.o.Limits.EntriesInFlight, p.path.Depth(entriesInFlightDefault)) || len(p.parts) == 0 {
 		return nil, nil
 	}
-	if p.queued.urgent() == 0 && len(p.parts) < idlePartsMax && time.Now().Before(p.idleUntil) {
+	idlePartsWait := p.idleUntil.IsZero() || time.Now().Before(p.idleUntil)
+	if p.queued.urgent() == 0 && len(p.parts) < idlePartsMax && idlePartsWait {
 		return nil, nil
 	}
 	if left := p.pace.delay(p.queued, p.inFlight); left > 0 && p.queued.urgent() > 0 {
@@ -333,7 +342,9 @@ func (p *Proposer) finishEntry(own []Part, began time.Time, err error) {
 		p.partsToRepeat = append(p.partsToRepeat, own...)
 	} else {
 		p.retryDelay = 0
-		p.path.Observe(time.Since(began))
+		commitTime := time.Since(began)
+		p.path.Observe(commitTime)
+		p.commitTime = max(commitTime, p.commitTime-p.commitTime/commitTimeMemory)
 		for _, x := range own {
 			if x.Applied != nil {
 				x.Applied()

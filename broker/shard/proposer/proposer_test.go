@@ -328,6 +328,19 @@ func TestAcknowledgementsWaitOnlyForExpectedPublishes(t *testing.T) {
 	}
 }
 
+func TestPassengerWaitsForAnotherEntry(t *testing.T) {
+	p := newProposer(1, nil)
+	p.Add(Part{Ops: queue.AppendReserve(nil, 5, 1), Own: true, Idle: true, Passenger: true})
+	if entry, _ := p.nextEntry(); entry != nil {
+		t.Fatal("a passenger has caused an entry")
+	}
+
+	p.Add(batchOf(1))
+	if _, own := p.nextEntry(); len(own) != 1 {
+		t.Error("the next entry lacks the passenger")
+	}
+}
+
 func TestWaitOfAcknowledgements(t *testing.T) {
 	for name, c := range map[string]struct {
 		next func(*Proposer)

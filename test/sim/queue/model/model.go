@@ -57,7 +57,7 @@ const (
 	// Origin: a delivered message was published, is intact, and took a permitted route.
 	Origin Property = "origin"
 	// Uniqueness: there are no duplicates beyond those of at-least-once delivery, and a message with
-	// redelivered=false has not been delivered before.
+	// redelivered=false has not been delivered before. One with redelivered=true may have been.
 	Uniqueness Property = "uniqueness"
 	// Order: a ready message is not overtaken by a later one, a basic.get or a purge.
 	Order Property = "order"
@@ -130,6 +130,7 @@ func Check(h *history.History, b Broker) []Violation {
 		}
 	}
 	m.checkUniqueness()
+	m.checkNeedlessFlags()
 	m.checkTransactions()
 	m.checkOrder()
 	m.checkObligations()
