@@ -10,7 +10,14 @@ import (
 // checkRestored checks that the message of a restored stay was present after the restore, as that stay or as its
 // original.
 func (mc *messageChecker) checkRestored(s *stay) {
-	if mc.mustRestore(s) && !mc.hasExplainedEnd(s) && !mc.mayBeLeaving(s.parent, s.cause.From) {
+	if !mc.mustRestore(s) || mc.hasExplainedEnd(s) {
+		return
+	}
+
+	// The restore skips a message that is still in its queue. What removes that original would also explain the end
+	// of a copy, unless it began before the restore.
+	original, restoredAt := s.parent, s.cause.From
+	if !mc.mayBeLeaving(original, restoredAt) && !mc.mayBeRetriedAfter(original, restoredAt) {
 		mc.addViolation(Backup, "%v is missing after the restore at %v", s.location, s.cause.From)
 	}
 }
@@ -26,7 +33,7 @@ func (mc *messageChecker) mustRestore(s *stay) bool {
 }
 
 // mayBeLeaving reports whether a message may still be in its queue at t, although the event that removes it is
-// earlier. Any later event would also explain the end of a restored copy.
+// earlier.
 func (mc *messageChecker) mayBeLeaving(s *stay, t timestamp) bool {
 	if mc.widestWindow(s).present.To < t {
 		return false
@@ -43,6 +50,16 @@ func (mc *messageChecker) mayBeLeaving(s *stay, t timestamp) bool {
 		}
 	}
 	return slices.ContainsFunc(mc.exitsOf[s], func(e exit) bool { return !e.keepsOriginal && mc.mayBeUnfinished(e, t) })
+}
+
+// mayBeRetriedAfter reports whether the retry of a group of dead letters may have moved a message after t. Such a
+// move takes only the messages that were counted before it began, and so no copy that is restored meanwhile.
+func (mc *messageChecker) mayBeRetriedAfter(s *stay, t timestamp) bool {
+	isLateRetry := func(next *stay) bool {
+		r := next.cause
+		return r != nil && r.Group && mc.requestSpan(r).To >= t && mc.hasExplainedEnd(next)
+	}
+	return slices.ContainsFunc(mc.exitsOf[s], func(e exit) bool { return slices.ContainsFunc(e.possible, isLateRetry) })
 }
 
 // mayBeUnfinished reports whether a message that has taken an exit before t may still wait for a destination.

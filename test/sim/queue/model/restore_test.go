@@ -2,6 +2,7 @@ package model
 
 import (
 	"testing"
+	"time"
 
 	"warren/test/sim/queue/history"
 	"warren/test/sim/queue/ops"
@@ -37,6 +38,22 @@ func TestRestoreProvidesEachMessageOnce(t *testing.T) {
 			if !invalid {
 				b.Deliveries[0].SettledAt = b.nextSpan().From
 			}
+		}},
+		{"unless a running retry takes the original later", Backup, func(b *historyBuilder, invalid bool) {
+			b.declareWithDeadLetters()
+			b.publish("q")
+			b.get("q", 0, ops.Reject)
+			backup := b.addRequest(ops.Step{Op: ops.Backup})
+			backup.SavedMessages = []history.SavedMessage{{Queue: "dead", Deaths: []history.Death{rejectedDeath("q")}}}
+
+			retry := b.addRequest(ops.Step{Op: ops.MoveMessages, Queue: "dead", ToOrigin: true, Group: true})
+			retry.RetriedGroup, retry.CountedAt = rejectedDeath("q"), retry.From
+			restore := b.addRequest(ops.Step{Op: ops.Restore})
+			restore.Source = backup
+			if !invalid {
+				retry.To = restore.To + time.Second
+			}
+			b.get("q", 0, ops.Ack, rejectedDeath("q"))
 		}},
 		{"not beside the original", Backup, func(b *historyBuilder, invalid bool) {
 			b.restoreAfter(func() {})
