@@ -155,6 +155,7 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 	g.withStream(machineStream).addMachineFaults(len(setUp), len(g.Steps)-len(deferred))
 	g.withStream(partialStream).addPartialFailure(len(setUp), len(g.Steps)-len(deferred))
 	g.withStream(volumeStream).addVolumeLoss(len(setUp), len(g.Steps)-len(deferred))
+	g.withStream(requeuesStream).addUnfinishedRequeues()
 	return g.Schedule
 }
 

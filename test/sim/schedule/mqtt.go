@@ -35,5 +35,6 @@ func WithMQTT(seed uint64) *Schedule {
 			g.insert(g.rnd.IntN(len(g.Steps)+1), toSteps(steps)...)
 		}
 	}
+	g.Steps = append(g.Steps, toSteps(mqttops.MixedPublishes(g.rnd, g.MQTT))...) // last, so that no other step is affected
 	return g.Schedule
 }

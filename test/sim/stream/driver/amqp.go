@@ -160,12 +160,12 @@ func respond(s *remote.Session, tag uint64, response ops.Response) {
 	}
 }
 
-// finishRedelivery records a redelivery, and calls acknowledge unless the reader has ended.
+// finishRedelivery records a redelivery, and calls acknowledge unless the reader has ended or holds it.
 func (p *program) finishRedelivery(ctx context.Context, r *model.Reading, offset int, body []byte, acknowledge func()) {
 	p.withHistory(func(h *model.History) { // the lock orders the acknowledgement before the close
 		again := model.Delivery{At: p.Now(), Offset: offset, ID: identifyMessage(h, body)}
 		r.Redeliveries = append(r.Redeliveries, model.Redelivery{Delivery: again, After: len(r.Deliveries)})
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || r.Step.HoldsRedeliveries {
 			return
 		}
 		acknowledge()

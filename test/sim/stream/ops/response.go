@@ -1,6 +1,9 @@
 package ops
 
-import "math/rand/v2"
+import (
+	"math/rand/v2"
+	"strings"
+)
 
 // Response is how an AMQP reader settles a delivery.
 type Response byte
@@ -36,4 +39,22 @@ func AddResponses(rnd *rand.Rand, steps []*Step) {
 			s.Responses += string(pick(g, Ack, Ack, Nack, Reject, NackRequeue, RejectRequeue))
 		}
 	}
+}
+
+// UnfinishedRequeues returns, for each program, a Tracked reader that ends while it holds messages that it has
+// requeued, and the reader that must get them next.
+func UnfinishedRequeues(rnd *rand.Rand, programs int) (steps []Step) {
+	g := generator{rnd}
+	for program := range programs {
+		next := Step{Op: Read, Program: program, Async: true, Route: Direct, Start: Tracked, Name: "unfinished", Credit: 10, LastsMs: 200}
+		first := next
+		first.Credit, first.HoldsRedeliveries = pick(g, 2, 5, 10), true
+
+		// Mostly the first response requeues, because then no earlier update of the offset delays the next one.
+		first.Responses = strings.Repeat(string(Ack), pick(g, 0, 0, 0, 2)) + string(pick(g, NackRequeue, RejectRequeue))
+
+		first.Node, next.Node = rnd.IntN(5), rnd.IntN(5)
+		steps = append(steps, first, next)
+	}
+	return steps
 }

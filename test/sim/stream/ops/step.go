@@ -112,6 +112,8 @@ type Step struct {
 	// Responses are those of an AMQP reader to its first deliveries of messages, repeated cyclically. Each byte is
 	// a Response. Without any, and for a redelivery, the response is Ack.
 	Responses string `json:",omitempty"`
+	// HoldsRedeliveries makes an AMQP reader leave its redeliveries unsettled instead.
+	HoldsRedeliveries bool `json:",omitempty"`
 
 	Retention Retention `json:",omitzero"`
 }
