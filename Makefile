@@ -96,6 +96,8 @@ simulate.amqp10 = TestAMQP10Schedules
 simulate.promises = TestPromiseSchedules
 ## dead letters, delays and transactions with several destinations
 simulate.handovers = TestHandoverSchedules
+## acknowledgements and delays that a move or a crash interrupts
+simulate.interruptions = TestInterruptionSchedules
 ## shovels, federation and migrations between two clusters
 simulate.links = TestLinkSchedules
 ## MQTT sessions, wills and retained messages

@@ -36,6 +36,8 @@ func TestPromiseSchedules(t *testing.T) { searchSeeds(t, seeds.Promises) }
 
 func TestHandoverSchedules(t *testing.T) { searchSeeds(t, seeds.Handover) }
 
+func TestInterruptionSchedules(t *testing.T) { searchSeeds(t, seeds.Interruption) }
+
 func TestMQTTSchedules(t *testing.T) { searchSeeds(t, seeds.MQTT) }
 
 func TestStandbySchedules(t *testing.T) { searchSeeds(t, seeds.Standby) }
@@ -47,14 +49,15 @@ func TestStreamSchedules(t *testing.T) { searchSeeds(t, seeds.Stream) }
 // generators returns the generator of each workload.
 func generators() map[seeds.Workload]func(seed uint64) *schedule.Schedule {
 	return map[seeds.Workload]func(uint64) *schedule.Schedule{
-		seeds.Queue:    schedule.Default,
-		seeds.AMQP10:   schedule.WithAMQP10,
-		seeds.Promises: schedule.Promises,
-		seeds.Handover: schedule.Handovers,
-		seeds.MQTT:     schedule.WithMQTT,
-		seeds.Standby:  schedule.WithStandby,
-		seeds.Link:     func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Link) },
-		seeds.Stream:   func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Stream) },
+		seeds.Queue:        schedule.Default,
+		seeds.AMQP10:       schedule.WithAMQP10,
+		seeds.Promises:     schedule.Promises,
+		seeds.Handover:     schedule.Handovers,
+		seeds.Interruption: schedule.Interruptions,
+		seeds.MQTT:         schedule.WithMQTT,
+		seeds.Standby:      schedule.WithStandby,
+		seeds.Link:         func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Link) },
+		seeds.Stream:       func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Stream) },
 	}
 }
 

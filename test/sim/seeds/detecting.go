@@ -6,7 +6,9 @@ package seeds
 //	make mutants FAULTS=NAME SCHEDULES=310
 //
 // A change of the broker changes the order of goroutines, so a fault has several seeds if each detects it only in some orders.
+// It needs none if most seeds detect it.
 var Detecting = map[string][]int{
+	"ack-deferred-without-limit":                  nil,
 	"amqp10-bare-changed":                         {4},
 	"amqp10-credit-after-failover":                {9},
 	"amqp10-drain-forgotten":                      {80, 244, 66, 83},
@@ -18,7 +20,8 @@ var Detecting = map[string][]int{
 	"dead-letter-doubled":                         {23},
 	"dead-letter-headers-lost":                    {5},
 	"dead-letter-lost":                            {5},
-	"delay-halved":                                {1, 2, 13},
+	"delay-halved":                                nil,
+	"delay-unsorted-after-failover":               nil,
 	"delivery-count-reset":                        {65},
 	"freeze-taken-for-hung-disk":                  {223},
 	"handover-outage-delays-others":               {65, 76},
@@ -32,6 +35,8 @@ var Detecting = map[string][]int{
 	"link-repeats":                                {1, 3},
 	"max-length-ignored":                          {21},
 	"max-length-one-short":                        {8},
+	"move-acks-to-old-group":                      nil,
+	"mqtt-backlog-overtaken":                      nil,
 	"mqtt-bridge-echo":                            {9},
 	"mqtt-dotted-filter-missed":                   {3},
 	"mqtt-forgets-release":                        {2},
@@ -92,6 +97,7 @@ var Detecting = map[string][]int{
 	"standby-round-skips-group":                   {2},
 	"standby-stream-reuses-offsets":               {15},
 	"stream-forgets-requeue":                      {1},
+	"stream-offset-skips-requeued":                nil,
 	"stream-repeats-last-id":                      {1},
 	"stream-skips-write-to-full-disk":             {8},
 	"stream-snapshot-no-offsets":                  {2, 1, 10},

@@ -15,27 +15,30 @@ type Workload struct {
 	Test string // the test in test/sim that runs it
 	Name string // for make simulate WORKLOAD=
 
-	faultPrefix string // of the planted faults that it is meant to detect
-	ci, all     int    // the last seeds of these tiers
+	faultPrefixes string // of the planted faults that it is meant to detect, separated by spaces
+	ci, all       int    // the last seeds of these tiers
 }
 
 // The workloads.
 var (
-	Queue    = Workload{Test: "TestSchedules", Name: "queue", ci: 6, all: 310}
-	AMQP10   = Workload{Test: "TestAMQP10Schedules", Name: "amqp10", faultPrefix: "amqp10-", ci: 1, all: 60}
-	Promises = Workload{Test: "TestPromiseSchedules", Name: "promises", faultPrefix: "promise-", ci: 80, all: 150}
-	Handover = Workload{Test: "TestHandoverSchedules", Name: "handovers", faultPrefix: "handover-", ci: 10, all: 60}
-	Link     = Workload{Test: "TestLinkSchedules", Name: "links", faultPrefix: "link-", ci: 1, all: 56}
-	MQTT     = Workload{Test: "TestMQTTSchedules", Name: "mqtt", faultPrefix: "mqtt-", ci: 1, all: 50}
-	Stream   = Workload{Test: "TestStreamSchedules", Name: "streams", faultPrefix: "stream-", ci: 1, all: 24}
-	Standby  = Workload{Test: "TestStandbySchedules", Name: "standby", faultPrefix: "standby-", ci: 10, all: 100}
+	Queue        = Workload{Test: "TestSchedules", Name: "queue", ci: 6, all: 310}
+	AMQP10       = Workload{Test: "TestAMQP10Schedules", Name: "amqp10", faultPrefixes: "amqp10-", ci: 1, all: 60}
+	Promises     = Workload{Test: "TestPromiseSchedules", Name: "promises", faultPrefixes: "promise-", ci: 80, all: 150}
+	Handover     = Workload{Test: "TestHandoverSchedules", Name: "handovers", faultPrefixes: "handover-", ci: 10, all: 60}
+	Interruption = Workload{Test: "TestInterruptionSchedules", Name: "interruptions", faultPrefixes: "ack- delay- move-", ci: 10, all: 40}
+	Link         = Workload{Test: "TestLinkSchedules", Name: "links", faultPrefixes: "link-", ci: 1, all: 56}
+	MQTT         = Workload{Test: "TestMQTTSchedules", Name: "mqtt", faultPrefixes: "mqtt-", ci: 1, all: 50}
+	Stream       = Workload{Test: "TestStreamSchedules", Name: "streams", faultPrefixes: "stream-", ci: 1, all: 24}
+	Standby      = Workload{Test: "TestStandbySchedules", Name: "standby", faultPrefixes: "standby-", ci: 10, all: 100}
 )
 
 // WorkloadOf returns the workload that is meant to detect a planted fault.
 func WorkloadOf(fault string) Workload {
-	for _, w := range []Workload{AMQP10, Promises, Handover, Link, MQTT, Stream, Standby} {
-		if strings.HasPrefix(fault, w.faultPrefix) {
-			return w
+	for _, w := range []Workload{AMQP10, Promises, Handover, Interruption, Link, MQTT, Stream, Standby} {
+		for prefix := range strings.FieldsSeq(w.faultPrefixes) {
+			if strings.HasPrefix(fault, prefix) {
+				return w
+			}
 		}
 	}
 	return Queue

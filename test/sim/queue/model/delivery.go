@@ -90,6 +90,8 @@ func (m *model) boundSettlement(d *delivery, mayTimeOut bool) {
 		d.settlementCertain = faults.noDisruption(span{From: dispatchedAt, To: max(dispatchedAt, d.CommittedAt-m.broker.Latency)})
 	case d.Request.NoAck: // a new leader repeats the delivery unless its removal was committed
 		d.settlementCertain = faults.undisturbed(span{From: dispatchedAt - rebalanceWait, To: d.settlementDeadline})
+	case m.isStoredBeforeFault(d, span{From: dispatchedAt, To: sentAt}):
+		d.settlementCertain, d.settlementDeadline = true, min(d.settlementDeadline, sentAt+m.ackStoreTime())
 	case closed && d.settlementDeadline > d.channel.End.From:
 		d.settlementCertain = faults.undisturbed(during)
 	default:

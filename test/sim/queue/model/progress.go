@@ -34,11 +34,15 @@ func (m *model) checkProgress() {
 		}
 	}
 	for _, ch := range m.Channels {
-		closeRequests := m.requestsDuring(ch.End, ops.CloseAllConnections, ops.CloseUserConnections, ops.DeleteUser, ops.DeleteVHost)
-		if ch.Ending == history.Lost && m.faults.undisturbed(ch.End) && len(closeRequests) == 0 && !(m.broker.FailsAtDeletions && m.hasDeletionDuring(ch.End)) {
+		if ch.Ending == history.Lost && m.faults.undisturbed(ch.End) && !m.mayBeClosedByOperator(ch) && !(m.broker.FailsAtDeletions && m.hasDeletionDuring(ch.End)) {
 			m.addViolation(Progress, "the broker closed %v at %v without a cause", ch, ch.End.To)
 		}
 	}
+}
+
+// mayBeClosedByOperator reports whether a command may have ended the connection of a channel.
+func (m *model) mayBeClosedByOperator(ch *history.Channel) bool {
+	return len(m.requestsDuring(ch.End, ops.CloseAllConnections, ops.CloseUserConnections, ops.DeleteUser, ops.DeleteVHost)) > 0
 }
 
 func (m *model) hasDeletionDuring(during span) bool {
