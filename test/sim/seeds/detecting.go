@@ -8,6 +8,7 @@ package seeds
 // A change of the broker changes the order of goroutines, so a fault has several seeds if each detects it only in some orders.
 // It needs none if most seeds detect it.
 var Detecting = map[string][]int{
+	"ack-awaits-publish-without-limit":            nil,
 	"ack-deferred-without-limit":                  nil,
 	"amqp10-bare-changed":                         {4},
 	"amqp10-credit-after-failover":                {9},
