@@ -25,9 +25,12 @@ func (s *State) AppendDependencies(dst []byte, wanted *dependency.Set) []byte {
 	return fields.AppendBytes(append(dst, partDependencies), wanted.AppendTo(nil))
 }
 
-// EntryNeeds returns the dependencies that an entry records. It reads only the first part, and ignores malformed input.
+// EntryNeeds returns the dependencies that an entry records. It reads only its beginning, and ignores malformed input.
 func EntryNeeds(entry []byte) []dependency.Need {
 	_, parts, err := parseEntryHeader(entry)
+	if err == nil && len(parts) > 0 && parts[0] == partKeepTurns { // it may come first in a group's first entries
+		_, _, parts, err = nextPart(parts)
+	}
 	if err != nil || len(parts) == 0 || parts[0] != partDependencies {
 		return nil
 	}

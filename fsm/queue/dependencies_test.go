@@ -31,3 +31,15 @@ func TestDependenciesLastUntilARecovery(t *testing.T) {
 		t.Errorf("a lost term may have used the tickets after %d", s.lastTicket)
 	}
 }
+
+func TestEntryNeedsAreReadBeforeApply(t *testing.T) {
+	wanted := dependency.Set{Needs: []dependency.Need{dependency.LogNeed(3, 2, 70)}}
+	for _, entry := range [][]byte{AppendEntry(nil, 2, 7), AppendKeepTurns(AppendEntry(nil, 2, 7))} {
+		if got := EntryNeeds(entry); got != nil {
+			t.Errorf("an entry without a record needs %v", got)
+		}
+		if got := EntryNeeds(New().AppendDependencies(entry, &wanted)); !reflect.DeepEqual(got, wanted.Needs) {
+			t.Errorf("got %v, want %v", got, wanted.Needs)
+		}
+	}
+}
