@@ -23,7 +23,7 @@ func Handovers(seed uint64) *Schedule {
 		faults = append(faults, g.drawHandoverFault(pick(g, scripts...)))
 	}
 	g.mergeScripts(w, scripts, faults)
-	if g.chance(0.3) { // dead letters become overdue after publishers have had places
+	if len(faults) == 0 || g.chance(0.2) { // dead letters become overdue after publishers have had places
 		limits := &g.Clusters[0].Limits
 		limits.RefusedMax, limits.RefusedWaitMs = pick(g, 1, 3), pick(g, 3000, 4000)
 	}

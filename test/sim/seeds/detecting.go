@@ -25,6 +25,7 @@ var Detecting = map[string][]int{
 	"delay-unsorted-after-failover":               nil,
 	"delivery-count-reset":                        {65},
 	"freeze-taken-for-hung-disk":                  {223},
+	"handover-dropped-for-publisher":              {31},
 	"handover-outage-delays-others":               {65, 76},
 	"handover-publishers-starve":                  {1},
 	"handover-routed-again":                       {1},
