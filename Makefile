@@ -132,7 +132,7 @@ ordinary: ROUNDS = 1
 ordinary: $(if $(WARREN_BINARY),,build) ## compare ordinary applications with OLD=revision; APPS=web,rpc SURROUNDINGS=tls
 	$(call require,OLD,main)
 	WARREN_BINARY=$(abspath $(or $(WARREN_BINARY),bin/warren)) ROUNDS=$(ROUNDS) \
-		bash -o pipefail -c '$(GO_TEST) -vet=off -timeout 2h -run TestComparison ./test/ordinary | grep --line-buffered -vE "^(=== | {8}--- PASS)"'
+		bash -o pipefail -c '$(GO_TEST) -vet=off -timeout 4h -run TestComparison ./test/ordinary | grep --line-buffered -vE "^(=== | {8}--- PASS)"'
 
 chaos: ROUNDS = 20
 chaos: ## kill, freeze and restart real nodes for ROUNDS=20; SEED=n repeats the timing

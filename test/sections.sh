@@ -15,7 +15,7 @@ background_section ci types 'a type check for linux/arm, macOS and Windows'
 section ci upgrade 'a rolling upgrade from the last release, and data directories of all releases'
 section ci crashes 'real nodes under kills and power loss at any write (needs strace)'
 section ci partition 'network faults between real nodes (needs root)'
-section ci ordinary 'ordinary applications get the right results, and no protection engages (some need root)'
+section ci ordinary 'ordinary applications get the right results, and no protection engages (some need root or strace)'
 section ci protocols 'one real client each for AMQP 1.0, MQTT, STOMP and streams'
 section ci recipes "pika with the manual's programs, TLS, a lost site and the features for work queues"
 section ci ruff 'ruff and mypy on the Python files'
@@ -164,7 +164,8 @@ section_partition() {
 }
 
 section_ordinary() {
-	optionally installs ip iproute2 && APPS='' SURROUNDINGS='' process_test -timeout 20m -run TestApplications ./test/ordinary
+	optionally installs ip iproute2 && optionally installs strace strace || return
+	APPS='' SURROUNDINGS='' process_test -timeout 20m -parallel 4 -skip TestComparison ./test/ordinary
 }
 
 # The long sections amqp10, mqtt, stomp and python run these clients too, among others.
@@ -479,7 +480,8 @@ section_platform() {
 section_scale() { TIME='' AMPLIFICATION=100000 process_test -p 1 -timeout 1h -skip TestStandbyBounds ./test/bench/scale ./test/bench/amplification ./test/bench/costs; }
 
 section_comparison() {
-	optionally installs ip iproute2 && OLD=${OLD:-$COMPARED_RELEASES} process_test -timeout 2h -run TestComparison ./test/ordinary
+	optionally installs ip iproute2 && optionally installs strace strace || return
+	OLD=${OLD:-$COMPARED_RELEASES} process_test -timeout 4h -run TestComparison ./test/ordinary
 }
 
 section_standby() { TIME='' MEGABYTES=5000 QUEUES=20000 process_test -timeout 1h -run TestStandbyBounds ./test/bench/scale; }

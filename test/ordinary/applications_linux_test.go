@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"warren/management/diagnosis"
@@ -14,6 +16,9 @@ import (
 
 // protectionFamily counts the times that a node delayed, limited or moved something by itself.
 const protectionFamily = "warren_protection_engaged_total"
+
+// doctorsMax limits the concurrent calls of doctor, because a node refuses too many commands at once.
+const doctorsMax = 4
 
 // protections lists the series that the family must have.
 var protections = []string{
@@ -26,20 +31,53 @@ var protections = []string{
 func TestApplications(t *testing.T) {
 	exe := harness.Binary(t)
 	forEachSurrounding(t, func(t *testing.T, n *network, s surrounding, apps []app.Application) {
+		// These mostly wait, and so run side by side after the others.
+		if s.lag > 0 || s.event == app.Crash {
+			t.Parallel()
+		}
+		// The pace can be checked only on quiet nodes. The comparison runs the other applications here.
+		if s.lag > 0 {
+			apps, _ = partition(apps, func(a app.Application) bool { return a.Paced })
+		}
+
 		d := deployWarren(t, n, s, exe)
 		d.beforeStop = d.checkNoProtectionEngaged // a restart resets the counters
-		if !s.restarts {                          // a stopped node is a finding, and so are the replies to its clients
-			d.broker.AfterJobs = func() { d.checkNoFindings(t, apps) }
-		}
-		for i, result := range d.runTogether(t, apps, harness.WaitTimeout) {
-			if result.Problem != "" {
-				t.Errorf("%s: %s", apps[i].Name, result.Problem)
+		if !s.stopsNodes() {                      // a stopped node is a finding, and so are the replies to its clients
+			doctors := make(chan struct{}, doctorsMax)
+			d.broker.AfterJobs = func() {
+				doctors <- struct{}{}
+				defer func() { <-doctors }()
+				d.checkNoFindings(t, apps)
 			}
 		}
-		d.checkStability(t)
-		for _, node := range d.nodes {
-			d.checkNoProtectionEngaged(t, node)
+		checkNodes := sync.OnceFunc(func() {
+			d.checkStability(t)
+			for _, node := range d.nodes {
+				d.checkNoProtectionEngaged(t, node)
+			}
+		})
+
+		all := d.run(t, apps, func(apps []app.Application) results {
+			if s.lag > 0 {
+				return d.runInTurn(t, apps, harness.WaitTimeout)
+			}
+			all := d.runTogether(t, apps, harness.WaitTimeout)
+
+			// The rest of the alarm needs little CPU time, so the other surroundings run meanwhile. These nodes are not
+			// blamed for that load.
+			if s.event == app.Alarm {
+				checkNodes()
+				t.Parallel()
+			}
+			return all
+		})
+
+		for _, a := range apps {
+			if problem := all[a.Name].Problem; problem != "" {
+				t.Errorf("%s: %s", a.Name, problem)
+			}
 		}
+		checkNodes()
 	})
 }
 
@@ -56,6 +94,10 @@ func (d *deployment) checkNoProtectionEngaged(t *testing.T, node *harness.Node) 
 		if d.broker.Restarts && strings.Contains(line, `"login_line"`) {
 			continue
 		}
+		isNamed := func(name string) bool { return strings.Contains(line, strconv.Quote(name)) }
+		if node == d.thirdNode() && slices.ContainsFunc(d.surrounding.expected, isNamed) {
+			continue
+		}
 		if !strings.HasSuffix(line, " 0\n") {
 			t.Errorf("a protection engaged on %s: %s", node.Name(), line)
 		}
@@ -67,7 +109,7 @@ func (d *deployment) checkNoProtectionEngaged(t *testing.T, node *harness.Node) 
 	}
 }
 
-// checkNoFindings allows only the findings about deliberate bugs, and those about the speed of the test's machine.
+// checkNoFindings allows only the findings about deliberate bugs, the surrounding, and the speed of the test's machine.
 func (d *deployment) checkNoFindings(t *testing.T, apps []app.Application) {
 	out, _ := d.nodes[0].Ctl("doctor", "--formatter", "json") // a warning makes it fail
 	var report diagnosis.Report
@@ -80,7 +122,8 @@ func (d *deployment) checkNoFindings(t *testing.T, apps []app.Application) {
 		isCausedBy := func(a app.Application) bool {
 			return a.Finding == string(f.Kind) && strings.HasPrefix(f.Object, a.QueuePrefix())
 		}
-		if slices.ContainsFunc(apps, isCausedBy) || slices.Contains(slowMachine, f.Kind) {
+		isExpected := slices.ContainsFunc(apps, isCausedBy) || slices.Contains(d.surrounding.expected, string(f.Kind))
+		if isExpected || slices.Contains(slowMachine, f.Kind) {
 			t.Logf("doctor: %s", f.Text)
 		} else {
 			t.Errorf("doctor found %s: %s %s", f.Kind, f.Text, f.Advice)

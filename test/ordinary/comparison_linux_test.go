@@ -20,6 +20,8 @@ const (
 	testedLimitFactor = 6
 	// All applications share the nodes in a rolling restart, so they all get more time.
 	restartLimitFactor = 3
+	// Each declaration waits for a node that lags.
+	lagLimitFactor = 6
 )
 
 // comparison holds the settings of TestComparison.
@@ -69,7 +71,13 @@ func (c *comparison) compare(t *testing.T, n *network, s surrounding, apps []app
 	}
 	var cells []*score.Cell
 	for _, a := range apps {
-		cells = append(cells, &score.Cell{Application: a.Name, RoundsMin: c.roundsMin, Brokers: brokers, Runs: map[score.Broker]score.Series{}})
+		cells = append(cells, &score.Cell{
+			Application: a.Name,
+			RoundsMin:   c.roundsMin,
+			Untimed:     !a.IsTimed(),
+			Brokers:     brokers,
+			Runs:        map[score.Broker]score.Series{},
+		})
 	}
 	for round := 0; ; round++ {
 		turns := planRound(round, apps, cells)
@@ -117,27 +125,31 @@ func planRound(round int, apps []app.Application, cells []*score.Cell) (turns []
 // take runs a turn and records its results. Each turn has a new cluster, so that one placement of leaders does not
 // affect all rounds.
 func (c *comparison) take(t *testing.T, n *network, s surrounding, next turn) {
-	var results []score.Result
+	var all results
 	t.Run(filepath.Base(next.broker.Name), func(t *testing.T) {
 		d := c.deploy(t, n, s, next.broker)
 		limit := c.timeLimit
 		if next.broker.Role == score.Tested {
 			limit *= testedLimitFactor
 		}
-		if s.restarts {
-			results = d.runTogether(t, next.apps, restartLimitFactor*limit)
-		} else {
-			results = d.runInTurn(t, next.apps, limit)
+		if s.lag > 0 {
+			limit *= lagLimitFactor
 		}
+		all = d.run(t, next.apps, func(apps []app.Application) results {
+			if s.event == app.Restart {
+				return d.runTogether(t, apps, restartLimitFactor*limit)
+			}
+			return d.runInTurn(t, apps, limit)
+		})
 		if next.broker.Role == score.Tested { // the releases are watched too, so that all bear the same cost
 			d.checkStability(t)
 		}
 	})
-	if results == nil {
+	if all == nil {
 		t.Fatalf("%s did not run", next.broker.Name)
 	}
-	for i, cell := range next.cells {
-		cell.Runs[next.broker] = append(cell.Runs[next.broker], results[i])
+	for _, cell := range next.cells {
+		cell.Runs[next.broker] = append(cell.Runs[next.broker], all[cell.Application])
 	}
 }
 

@@ -1,5 +1,6 @@
 // Package ordinary runs the applications of package app on real Linux nodes, in ordinary surroundings.
 //
 // TestApplications checks their results, and that no protection engaged. TestComparison compares their speed with
-// earlier releases and RabbitMQ. docs/internals/testing.md describes the variables and the verdicts.
+// earlier releases and RabbitMQ. TestSetUpScript checks the exact answers on which a deployment's script relies.
+// docs/internals/testing.md describes the variables and the verdicts.
 package ordinary

@@ -47,10 +47,13 @@ func forEachSurrounding(t *testing.T, test func(*testing.T, *network, surroundin
 	for _, s := range selectBy(t, "SURROUNDINGS", surroundings, func(s surrounding) string { return s.name }) {
 		t.Run(s.name, func(t *testing.T) {
 			apps := slices.DeleteFunc(slices.Clone(selected), func(a app.Application) bool {
-				return (a.Distant && !n.isPrivate()) || (a.AtMostOnce && s.restarts)
+				return (a.Distant && !n.isPrivate()) || !s.suits(a)
 			})
 			if len(apps) == 0 {
 				t.Skip("none of the selected applications can run here")
+			}
+			if s.distant && !n.isPrivate() {
+				t.Skip("a distant node needs root, iproute2 and a TUN device")
 			}
 			if s.prepareHost != nil {
 				s.prepareHost(t)

@@ -33,34 +33,68 @@ func (n *network) isPrivate() bool { return n.namespace != "" }
 
 // newPrivateNetwork creates a network namespace that lasts until the test ends.
 func newPrivateNetwork(t *testing.T) (*network, error) {
+	n, err := newNamespace(t)
+	if err != nil {
+		return nil, err
+	}
+
+	device, err := n.addDevice(t, "far", nearIP)
+	if err != nil {
+		return nil, err
+	}
+	go delayPackets(t.Context(), device, device, swapAddresses)
+	return n, nil
+}
+
+func newNamespace(t *testing.T) (*network, error) {
 	ns, err := netns.New()
 	if err != nil {
 		return nil, err
 	}
 	t.Cleanup(func() { ns.Close() })
+
 	n := &network{fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), ns.Fd())}
 	return n, n.do(func() error {
-		device, err := netns.OpenTUN("far")
+		// Without this setting, TCP would start each run with what it learnt in the previous one.
+		err := os.WriteFile("/proc/sys/net/ipv4/tcp_no_metrics_save", []byte("1"), 0)
+		if err != nil {
+			return err
+		}
+		return runIP("link set lo up\n")
+	})
+}
+
+// addDevice adds a TUN device, which gets the packets for the other addresses of ip's subnet until the test ends.
+func (n *network) addDevice(t *testing.T, name, ip string) (device *os.File, err error) {
+	err = n.do(func() error {
+		device, err = netns.OpenTUN(name)
 		if err != nil {
 			return err
 		}
 		t.Cleanup(func() { device.Close() })
-		go reflectPackets(t.Context(), device)
-		// Without this setting, TCP would start each run with what it learnt in the previous one.
-		err = os.WriteFile("/proc/sys/net/ipv4/tcp_no_metrics_save", []byte("1"), 0)
-		if err != nil {
-			return err
-		}
-		const script = "link set lo up\naddress add %s/24 dev far\nlink set far mtu %d txqueuelen %d up\n"
-		ip := exec.Command("ip", "-batch", "-")
-		ip.Stdin, ip.Stderr = strings.NewReader(fmt.Sprintf(script, nearIP, packetBytes, packetsMax)), os.Stderr
-		return ip.Run()
+
+		const script = "address add %[1]s/24 dev %[2]s\nlink set %[2]s mtu %[3]d txqueuelen %[4]d up\n"
+		return runIP(fmt.Sprintf(script, ip, name, packetBytes, packetsMax))
 	})
+	return device, err
 }
 
-// reflectPackets returns each IPv4 packet after half a round trip, with its addresses swapped. That keeps its checksums.
-func reflectPackets(ctx context.Context, device *os.File) {
-	const source, destination, end = 12, 16, 20 // offsets in the header
+func runIP(script string) error {
+	ip := exec.Command("ip", "-batch", "-")
+	ip.Stdin, ip.Stderr = strings.NewReader(script), os.Stderr
+	return ip.Run()
+}
+
+// The offsets of the addresses in an IPv4 header.
+const sourceOffset, destinationOffset, addressesEnd = 12, 16, 20
+
+// swapAddresses returns a packet that goes back to its sender. Its checksums stay valid.
+func swapAddresses(p []byte) []byte {
+	return slices.Concat(p[:sourceOffset], p[destinationOffset:addressesEnd], p[sourceOffset:destinationOffset], p[addressesEnd:])
+}
+
+// delayPackets passes a copy of each IPv4 packet on after half a round trip.
+func delayPackets(ctx context.Context, from, to *os.File, copyOf func([]byte) []byte) {
 	type packet struct {
 		data []byte
 		due  time.Time
@@ -70,18 +104,17 @@ func reflectPackets(ctx context.Context, device *os.File) {
 	go func() {
 		for p := range inFlight {
 			load.Pause(ctx, time.Until(p.due))
-			_, _ = device.Write(p.data) // TCP repeats a lost packet
+			_, _ = to.Write(p.data) // TCP repeats a lost packet
 		}
 	}()
 	b := make([]byte, packetBytes)
 	for {
-		size, err := device.Read(b)
+		size, err := from.Read(b)
 		if err != nil {
 			return
 		}
-		if size >= end && b[0]>>4 == 4 {
-			swapped := slices.Concat(b[:source], b[destination:end], b[source:destination], b[end:size])
-			inFlight <- packet{swapped, time.Now().Add(roundTrip / 2)}
+		if size >= addressesEnd && b[0]>>4 == 4 {
+			inFlight <- packet{copyOf(b[:size]), time.Now().Add(roundTrip / 2)}
 		}
 	}
 }

@@ -3,7 +3,6 @@ package ordinary
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -30,11 +29,12 @@ type stability struct {
 }
 
 // watchStability begins once the new cluster has spread its leaders.
-func watchStability(t *testing.T, nodes []*harness.Node) *stability {
+func watchStability(t *testing.T, nodes []*harness.Node, fitNodes int) *stability {
 	s := &stability{stopPolls: map[*harness.Node]func(){}, unready: map[string]string{}}
 	harness.Await(t, "evenly spread leaders", func() bool {
-		s.groups = groupsOf(t, nodes[0])
-		return leadersAreSpread(s.groups)
+		status := statusOf(t, nodes[0])
+		s.groups = status.Groups
+		return leadersAreSpread(status, fitNodes)
 	}, func() string { return fmt.Sprint(s.groups) })
 	for _, node := range nodes {
 		s.pollReadiness(t, node)
@@ -42,15 +42,16 @@ func watchStability(t *testing.T, nodes []*harness.Node) *stability {
 	return s
 }
 
-func groupsOf(t *testing.T, node *harness.Node) []api.Group {
+func statusOf(t *testing.T, node *harness.Node) api.Status {
 	status, err := node.Site().Status()
 	must(t, err)
-	return status.Groups
+	return status
 }
 
-func leadersAreSpread(groups []api.Group) bool {
+// leadersAreSpread reports whether each of the first nodes leads its share of the groups.
+func leadersAreSpread(status api.Status, nodes int) bool {
 	led := map[string]int{}
-	for _, g := range groups {
+	for _, g := range status.Groups {
 		if g.Leader == "" {
 			return false
 		}
@@ -58,7 +59,8 @@ func leadersAreSpread(groups []api.Group) bool {
 			led[g.Leader]++
 		}
 	}
-	return len(led) == nodeCount && slices.Min(slices.Collect(maps.Values(led))) >= groupsPerNode
+	leadsTooFew := func(m api.Member) bool { return led[m.ID] < groupsPerNode }
+	return len(status.Members) == nodeCount && !slices.ContainsFunc(status.Members[:nodes], leadsTooFew)
 }
 
 func (s *stability) pollReadiness(t *testing.T, node *harness.Node) {
@@ -81,7 +83,7 @@ func (s *stability) pollReadiness(t *testing.T, node *harness.Node) {
 	}
 }
 
-// checkStability ends the watch. A restart excuses elections, but the other nodes must stay ready during it.
+// checkStability ends the watch. A node that stops or is unfit excuses elections, but the other nodes must stay ready.
 func (d *deployment) checkStability(t *testing.T) {
 	for _, stop := range d.stability.stopPolls {
 		stop()
@@ -89,13 +91,13 @@ func (d *deployment) checkStability(t *testing.T) {
 	for name, failure := range d.stability.unready {
 		t.Errorf("%s was not ready %s", name, failure)
 	}
-	if d.broker.Restarts {
+	if d.broker.Restarts || d.surrounding.unfit {
 		return
 	}
 	// Every election raises the term, even if the leadership has returned since.
 	terms := map[uint64]uint64{}
 	for _, node := range d.nodes {
-		for _, g := range groupsOf(t, node) {
+		for _, g := range statusOf(t, node).Groups {
 			terms[g.ID] = max(terms[g.ID], g.Term)
 		}
 	}

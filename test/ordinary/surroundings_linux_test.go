@@ -9,32 +9,74 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"warren/node/certificate"
 	"warren/test/harness"
+	"warren/test/ordinary/app"
 )
 
 // surrounding is a set of conditions under which the applications run. Each function is optional.
 type surrounding struct {
-	name        string
-	ownNodes    bool                          // it cannot be applied to a broker that is already running
-	restarts    bool                          // the nodes restart in turn while the applications run
-	prepareHost func(*testing.T)              // once for all brokers; it may skip the test
-	nodePrefix  func(*testing.T) []string     // returns the command that runs one node
-	beforeStart func(*testing.T, *deployment) // configures the nodes
-	afterStart  func(*testing.T, *deployment)
+	name          string
+	ownNodes      bool                                       // it cannot be applied to a broker that is already running
+	event         app.Event                                  // 0 if there is none
+	lag           time.Duration                              // see app.Broker
+	distant       bool                                       // it needs a private network
+	unfit         bool                                       // the third node gives up its leaderships
+	expected      []string                                   // the findings of doctor, and the third node's protections, that it causes
+	prepareHost   func(*testing.T)                           // once for all brokers; it may skip the test
+	nodePrefix    func(*testing.T) []string                  // returns the command that runs one node
+	placeNodes    func(*testing.T, *network, []harness.Host) // changes where and how the nodes run
+	beforeStart   func(*testing.T, *deployment)              // configures the nodes
+	afterStart    func(*testing.T, *deployment)
+	completeEvent func(*testing.T, *deployment) // once only the applications that span the event still run
 }
 
 var surroundings = []surrounding{
+	// This one is first, so that the others can run during its minute.
+	{
+		name: "alarm", ownNodes: true, event: app.Alarm, unfit: true, expected: []string{"disk_alarm", "unfit", "node_unfit", "node_not_serving"},
+		afterStart: raiseAlarm, completeEvent: awaitEndOfAlarm,
+	},
 	{name: "plain"},
 	{name: "idle-neighbours", afterStart: connectIdleClients},
 	{name: "busy-host", prepareHost: occupyCPUs, nodePrefix: withOneProcessor},
 	{name: "cpu-quota", ownNodes: true, prepareHost: requireQuotas, nodePrefix: withQuota},
 	{name: "tls", ownNodes: true, beforeStart: useTLS},
 	{name: "balancer", afterStart: useBalancer},
-	{name: "rolling-restart", ownNodes: true, restarts: true},
+	{
+		name: "slow-disk", ownNodes: true, lag: syncDelay, unfit: true, expected: []string{"unfit", "node_unfit", "replica_lagging"},
+		prepareHost: requireTracing, placeNodes: delaySyncs,
+	},
+	{name: "distant-node", ownNodes: true, distant: true, lag: roundTrip, placeNodes: placeThirdNodeFar, beforeStart: useSecret},
+	{name: "rolling-restart", ownNodes: true, event: app.Restart},
+	{name: "crash", ownNodes: true, event: app.Crash, completeEvent: crashFirstNode},
+}
+
+// stopsNodes reports whether clients lose their connections.
+func (s surrounding) stopsNodes() bool { return s.event == app.Restart || s.event == app.Crash }
+
+// fitNodes returns the number of nodes that keep leading groups.
+func (s surrounding) fitNodes() int {
+	if s.unfit {
+		return nodeCount - 1
+	}
+	return nodeCount
+}
+
+// suits reports whether an application's result can be checked in the surrounding.
+func (s surrounding) suits(a app.Application) bool {
+	switch {
+	case a.Spans != 0:
+		return a.Spans&s.event != 0
+	case s.event == app.Crash:
+		return false // it would have ended by then
+	default:
+		return !a.AtMostOnce || !s.stopsNodes()
+	}
 }
 
 // connectIdleClients opens 500 connections to the applications' node.
@@ -100,6 +142,15 @@ func (d *deployment) restartInTurn(t *testing.T) {
 		d.awaitHealth(t)
 		d.stability.pollReadiness(t, node)
 	}
+}
+
+// crashFirstNode kills the node that has the applications' connections and leads their queues, and starts it again.
+func crashFirstNode(t *testing.T, d *deployment) {
+	node := d.nodes[0]
+	d.stability.stopPolls[node]()
+	node.Kill()
+	node.Start()
+	d.awaitHealth(t)
 }
 
 func (d *deployment) awaitHealth(t *testing.T) {

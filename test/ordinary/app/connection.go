@@ -31,6 +31,12 @@ func (b Broker) Connect(ctx context.Context) (*amqp091.Connection, error) {
 	}})
 }
 
+// through returns the broker with another way to reach it.
+func (b Broker) through(dial Dialer) Broker {
+	b.Dial = dial
+	return b
+}
+
 // withChannel calls work with a channel in confirm mode, on a connection of its own.
 func (b Broker) withChannel(ctx context.Context, work func(*amqp091.Channel) error) error {
 	conn, err := b.Connect(ctx)
@@ -53,8 +59,13 @@ func (b Broker) withChannel(ctx context.Context, work func(*amqp091.Channel) err
 func (r *run) session(work func(*amqp091.Channel) error) { r.sessionAt(r.broker, work) }
 
 func (r *run) sessionAt(b Broker, work func(*amqp091.Channel) error) {
+	r.keepTrying(func() error { return b.withChannel(r.limit, work) })
+}
+
+// keepTrying calls attempt until it succeeds or the run ends.
+func (r *run) keepTrying(attempt func() error) {
 	for r.active.Err() == nil {
-		err := b.withChannel(r.limit, work)
+		err := attempt()
 		if err == nil || r.active.Err() != nil {
 			return
 		}

@@ -21,11 +21,7 @@ func (r *run) startWorker(queue string, prefetch int, consume consumer) {
 	announce := sync.OnceFunc(func() { close(subscribed) })
 	r.clients.Go(func() {
 		r.session(func(ch *amqp091.Channel) error {
-			err := ch.Qos(prefetch, 0, false)
-			if err != nil {
-				return err
-			}
-			deliveries, err := ch.Consume(queue, "", prefetch == autoAck, false, false, false, nil)
+			deliveries, err := subscribe(ch, queue, prefetch)
 			if err != nil {
 				return err
 			}
@@ -34,6 +30,14 @@ func (r *run) startWorker(queue string, prefetch int, consume consumer) {
 		})
 	})
 	r.await(subscribed)
+}
+
+func subscribe(ch *amqp091.Channel, queue string, prefetch int) (<-chan amqp091.Delivery, error) {
+	err := ch.Qos(prefetch, 0, false)
+	if err != nil {
+		return nil, err
+	}
+	return ch.Consume(queue, "", prefetch == autoAck, false, false, false, nil)
 }
 
 // forEach returns a consumer that handles one delivery at a time.

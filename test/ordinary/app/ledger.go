@@ -21,7 +21,7 @@ type ledger struct {
 	started     map[int]time.Time
 	latencies   map[int]time.Duration
 	first, last time.Time // the start of the first job, and the end of the last
-	fault       string    // the first event that is always wrong
+	faults      []string  // the events that are always wrong, without repetitions
 	disturbance string    // the first event that only a restart or a consumer timeout explains
 }
 
@@ -45,7 +45,7 @@ func (l *ledger) finish(job int) {
 	_, isDone := l.latencies[job]
 	switch {
 	case !isKnown:
-		l.fault = cmp.Or(l.fault, "a message arrived that was never sent")
+		l.addFault("a message arrived that was never sent")
 	case isDone:
 		l.disturbance = cmp.Or(l.disturbance, fmt.Sprintf("job %d was repeated", job))
 	default:
@@ -57,10 +57,32 @@ func (l *ledger) finish(job int) {
 	}
 }
 
+func (l *ledger) isAllDone() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.latencies) == l.jobs
+}
+
+// doneJobs returns the latency of each job that is done.
+func (l *ledger) doneJobs() map[int]time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return maps.Clone(l.latencies)
+}
+
+func (l *ledger) jobTimes() []time.Duration { return slices.Collect(maps.Values(l.doneJobs())) }
+
 func (l *ledger) recordFault(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.fault = cmp.Or(l.fault, fmt.Sprintf(format, args...))
+	l.addFault(fmt.Sprintf(format, args...))
+}
+
+// addFault needs l.mu.
+func (l *ledger) addFault(what string) {
+	if !slices.Contains(l.faults, what) {
+		l.faults = append(l.faults, what)
+	}
 }
 
 func (l *ledger) recordDisturbance(what string) {
@@ -76,9 +98,7 @@ func (l *ledger) result(allowDisturbance bool) score.Result {
 	if len(l.latencies) < l.jobs {
 		problems = append(problems, fmt.Sprintf("%d of %d jobs done", len(l.latencies), l.jobs))
 	}
-	if l.fault != "" {
-		problems = append(problems, l.fault)
-	}
+	problems = append(problems, l.faults...)
 	if l.disturbance != "" && !allowDisturbance {
 		problems = append(problems, l.disturbance)
 	}

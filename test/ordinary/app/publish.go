@@ -10,9 +10,14 @@ var errNotConfirmed = errors.New("a message was not confirmed")
 
 // send publishes messages and waits for their confirms.
 func send(ch *amqp091.Channel, queue string, messages ...amqp091.Publishing) error {
+	return sendTo(ch, "", queue, messages...)
+}
+
+// sendTo is like send, through an exchange.
+func sendTo(ch *amqp091.Channel, exchange, key string, messages ...amqp091.Publishing) error {
 	var confirms []*amqp091.DeferredConfirmation
 	for _, m := range messages {
-		confirm, err := ch.PublishWithDeferredConfirm("", queue, false, false, m)
+		confirm, err := ch.PublishWithDeferredConfirm(exchange, key, false, false, m)
 		if err != nil {
 			return err
 		}
@@ -33,6 +38,15 @@ func (r *run) startJobs(first, count int) (messages []amqp091.Publishing) {
 		messages = append(messages, r.message(job))
 	}
 	return messages
+}
+
+// fill publishes all jobs without starting them.
+func (r *run) fill(queue string) {
+	var messages []amqp091.Publishing
+	for job := range r.jobs {
+		messages = append(messages, r.message(job))
+	}
+	r.session(func(ch *amqp091.Channel) error { return send(ch, queue, messages...) })
 }
 
 // publishJobs publishes all jobs, and waits for confirms after each batch.

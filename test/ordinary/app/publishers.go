@@ -90,9 +90,7 @@ func distantPublisher(r *run) {
 	warmUp := r.declare("warm-up", nil)
 	queue := r.declare("uploads", nil)
 	r.startWorker(queue, 20, r.forEach(r.complete))
-	distant := r.broker
-	distant.Dial = distant.DialDistant
-	r.sessionAt(distant, func(ch *amqp091.Channel) error {
+	r.sessionAt(r.broker.through(r.broker.DialDistant), func(ch *amqp091.Channel) error {
 		err := send(ch, warmUp, r.unmeasured(r.jobs/3)...)
 		if err != nil {
 			return err

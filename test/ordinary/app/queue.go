@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -25,17 +26,33 @@ func (r *run) declare(purpose string, arguments amqp091.Table) string {
 
 func (r *run) queueName(purpose string) string { return r.name + "." + purpose }
 
-// deleteQueues also works after the run's time limit.
-func (r *run) deleteQueues(ctx context.Context) {
+// deadLetterTo returns the arguments of a queue whose dead letters go to the run's queue for a purpose.
+func (r *run) deadLetterTo(purpose string) amqp091.Table {
+	return amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": r.queueName(purpose)}
+}
+
+// deleteDeclared also works after the run's time limit.
+func (r *run) deleteDeclared(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	for _, name := range r.queues {
-		err := r.broker.withChannel(ctx, func(ch *amqp091.Channel) error {
-			_, err := ch.QueueDelete(name, false, false, false)
-			return err
-		})
-		if err != nil {
-			r.recordDisturbance("delete a queue: " + err.Error())
+
+	err := r.broker.withChannel(ctx, func(ch *amqp091.Channel) error {
+		for _, name := range r.exchanges {
+			err := ch.ExchangeDelete(name, false, false)
+			if err != nil {
+				return err
+			}
 		}
+		// A queue that dead-letters to another was declared after it.
+		for _, name := range slices.Backward(r.queues) {
+			_, err := ch.QueueDelete(name, false, false, false)
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		r.recordDisturbance("clean up: " + err.Error())
 	}
 }

@@ -68,6 +68,39 @@ func lateAcks(r *run) {
 	r.await(r.allDone)
 }
 
+// backgroundJobs has three workers that run each job in the background. Each has room for one job, and says so with its
+// prefetch count. Two jobs take much longer than the consumer timeout.
+func backgroundJobs(r *run) {
+	const longJobs = 2
+	queue := r.declare("videos", amqp091.Table{"x-consumer-timeout": consumerTimeout.Milliseconds()})
+
+	work := func(ch *amqp091.Channel, deliveries <-chan amqp091.Delivery) error {
+		var running atomic.Int64
+		return r.forEach(func(_ *amqp091.Channel, d amqp091.Delivery) error {
+			if running.Add(1) > 1 {
+				r.recordFault("a worker with a prefetch count of 1 got a second job")
+			}
+
+			jobTime := consumerTimeout / 20
+			if r.jobOf(d) < longJobs {
+				jobTime = 5 * consumerTimeout
+			}
+			r.clients.Go(func() {
+				r.pause(jobTime)
+				running.Add(-1)
+				_ = r.complete(ch, d) // the worker's loop notices a closed channel
+			})
+			return nil
+		})(ch, deliveries)
+	}
+	for range 3 {
+		r.startWorker(queue, 1, work)
+	}
+
+	r.publishJobs(queue, r.jobs)
+	r.await(r.allDone)
+}
+
 // risingPrefetch has a worker that holds scheduled tasks, and raises its prefetch count for each, as Celery does.
 // RabbitMQ applies the new count only to later consumers, so the worker gets one task there. The measurement
 // begins after the first increase, for which Warren deliberately waits half a second.
@@ -92,13 +125,10 @@ func risingPrefetch(r *run) {
 
 // retries has a worker that rejects each job twice. A rejected job waits for 50 ms in a second queue.
 func retries(r *run) {
-	deadLetterTo := func(purpose string) amqp091.Table {
-		return amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": r.queueName(purpose)}
-	}
-	waiting := deadLetterTo("jobs")
+	waiting := r.deadLetterTo("jobs")
 	waiting["x-message-ttl"] = 50
 	r.declare("waiting", waiting)
-	queue := r.declare("jobs", deadLetterTo("waiting"))
+	queue := r.declare("jobs", r.deadLetterTo("waiting"))
 	attempts := map[int]int{}
 	r.startWorker(queue, 20, r.forEach(func(ch *amqp091.Channel, d amqp091.Delivery) error {
 		job := r.jobOf(d)

@@ -54,6 +54,7 @@ func (v Verdict) String() string { return [...]string{"ok", "noisy", "open", "WO
 type Cell struct {
 	Application string
 	RoundsMin   int
+	Untimed     bool     // only the result is judged
 	Brokers     []Broker // the first is the tested one
 	Runs        map[Broker]Series
 }
@@ -80,6 +81,9 @@ func (c *Cell) Judge() (verdict Verdict, reason string) {
 	}
 	if len(tested) < c.RoundsMin {
 		return Open, ""
+	}
+	if c.Untimed {
+		return OK, "speed is not judged"
 	}
 	releases := c.comparableReleases()
 	if len(releases) == 0 {

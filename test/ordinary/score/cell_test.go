@@ -68,3 +68,14 @@ func TestFurtherRoundsOmitTheReferenceAndWrongReleases(t *testing.T) {
 		}
 	}
 }
+
+func TestUntimedCellJudgesOnlyTheResult(t *testing.T) {
+	tested, release := Broker{"new", Tested}, Broker{"old", Release}
+	for milliseconds, want := range map[int]Verdict{900: OK, wrong: Wrong} {
+		runs := map[Broker]Series{tested: {resultOf(milliseconds)}, release: {resultOf(100)}}
+		c := &Cell{RoundsMin: 1, Untimed: true, Brokers: []Broker{tested, release}, Runs: runs}
+		if got, _ := c.Judge(); got != want {
+			t.Errorf("want %v, got:\n%s", want, Table("untimed", []*Cell{c}))
+		}
+	}
+}
