@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"warren/internal/simtime"
 	"warren/storage/raftlog"
 	"warren/storage/vfs"
 )
@@ -21,7 +22,7 @@ type causalLog struct {
 }
 
 func withCausalLogs(t *testing.T, test func(a, b *causalLog)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		o := raftlog.Options{Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) }, FileBytes: 64 << 10}
 		wal, err := raftlog.OpenWAL(vfs.NewMem(), "/wal", o)
 		if err != nil {
