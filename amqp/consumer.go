@@ -38,8 +38,9 @@ type consumer struct {
 	cancelledEarly  bool          // Cancelled was called before started was set
 	earlyDeliveries []mq.Delivery // deliveries that arrived before started was set
 
-	recalledTags    []uint64    // sorted tags of deliveries that the broker recalled, kept until the writer skips them
-	hasRecalledTags atomic.Bool // recalledTags is not empty; the writer reads it without the lock
+	recalledTags    []uint64      // sorted tags of deliveries that the broker recalled, kept until the writer skips them
+	hasRecalledTags atomic.Bool   // recalledTags is not empty; the writer reads it without the lock
+	encodedTag      atomic.Uint64 // the latest delivery that the writer has begun to encode
 
 	linkCredit frontend.Credit // owned by the writer
 }
@@ -48,7 +49,10 @@ type consumer struct {
 func (c *consumer) Deliver(d mq.Delivery) { c.out.deliver(c, &d) }
 
 // Recalled implements mq.Recaller.
-func (c *consumer) Recalled(seqs []mq.Seq) { c.out.recall(c, seqs) }
+func (c *consumer) Recalled(seqs []mq.Seq) { c.Recall(seqs) }
+
+// Recall implements mq.CountingRecaller.
+func (c *consumer) Recall(seqs []mq.Seq) (unsent int) { return c.out.recall(c, seqs) }
 
 // Cancelled implements mq.Sink.
 func (c *consumer) Cancelled(error) {

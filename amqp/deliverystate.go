@@ -164,8 +164,9 @@ func (o *writeQueue) unmarkSettled(ch *channel) {
 	ch.deliveries.unacked.Unmark()
 }
 
-// recall removes deliveries that the broker recalled from a consumer, whether or not they were sent.
-func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) {
+// recall removes deliveries that the broker recalled from a consumer, whether or not they were sent. It returns how
+// many the client will not get.
+func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) (unsent int) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	o.Lock()
 	defer o.Unlock()
@@ -173,23 +174,36 @@ func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) {
 		_, found := slices.BinarySearch(seqs, d.Seq)
 		if found {
 			o.dropUnsent(c, d)
+			unsent++
 		}
 		return found
 	}
 	state := &c.ch.deliveries
 	c.earlyDeliveries = slices.DeleteFunc(c.earlyDeliveries, func(d mq.Delivery) bool { return drop(&d) })
 	state.parkedDeliveries = slices.DeleteFunc(state.parkedDeliveries, func(p parkedDelivery) bool { return p.consumer == c && drop(&p.delivery) })
-	state.unacked.Recall(c.id, seqs, func(tag uint64, _ struct{}) { c.recalledTags = append(c.recalledTags, tag) })
+
+	// The writer sets encodedTag and then reads hasRecalledTags. With the opposite order here, it checks each later tag.
+	c.hasRecalledTags.Store(true)
+	encodedTag := c.encodedTag.Load()
+	state.unacked.Recall(c.id, seqs, func(tag uint64, _ struct{}) {
+		if tag > encodedTag {
+			c.recalledTags = append(c.recalledTags, tag)
+			unsent++
+		}
+	})
 	slices.Sort(c.recalledTags)
 	c.hasRecalledTags.Store(len(c.recalledTags) > 0)
+
 	state.hadRecall.Store(true)
 	o.releaseParked(state)
+	return unsent
 }
 
 // isRecalled reports whether the broker recalled the delivery that the writer is about to encode. The writer
 // skips such a delivery: another consumer may have it, and the message's redelivery could time out while it
 // waits behind the obsolete copy.
 func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
+	c.encodedTag.Store(tag)
 	if !c.hasRecalledTags.Load() {
 		return false
 	}

@@ -213,3 +213,10 @@ type Sink interface {
 type Recaller interface {
 	Recalled([]Seq)
 }
+
+// CountingRecaller is a Recaller that can tell how many of the deliveries it has not sent and never will. The others
+// keep their places in the consumer's prefetch count. A broker calls either Recall or Recalled.
+type CountingRecaller interface {
+	Recaller
+	Recall([]Seq) (unsent int)
+}

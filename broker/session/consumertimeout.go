@@ -141,9 +141,8 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool,
 		return found
 	})
 	unwritten := c.unread.Messages - c.written.Messages - c.pending.Len() - len(dropped)
-	sent := max(0, c.unacked.Len()-unwritten)
+	written := max(0, c.unacked.Len()-unwritten)
 	owedBefore := c.timeouts.owesSettlement && c.timeouts.timedOut.Load()
-	c.timeouts.owesSettlement = owedBefore || sent > 0
 	recalled := make([]mq.Seq, 0, len(seqs))
 	for _, seq := range seqs {
 		c.timeouts.arrivals.Delete(seq)
@@ -151,16 +150,50 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool,
 			recalled = append(recalled, seq)
 		}
 	}
+
+	// Until the sink has told otherwise, all of them count as sent, because the client may settle them at once.
+	c.timeouts.owesSettlement = true
 	if beginsProbation {
-		c.timeouts.addOverdue(min(sent, len(recalled))) // the client will never see the others
+		c.timeouts.addOverdue(len(recalled))
 		c.timeouts.lastTimeout = timeoutTime
 	}
 	c.mu.Unlock()
 	t.creditDroppedLocked(c, dropped)
-	if recaller, ok := c.sink.(mq.Recaller); ok && len(recalled) > 0 {
-		recaller.Recalled(recalled)
-	}
-	if len(recalled) == 0 && !owedBefore { // the client has settled them meanwhile, or they have not reached it
+
+	unsent := c.recallFromSink(recalled, written)
+	owes := owedBefore || unsent < len(recalled) || written > 0
+	isWriting := c.recordUnsent(unsent, owes)
+
+	// The client has settled them meanwhile, or they have not reached it.
+	wasMistaken := len(recalled) == 0 && !owedBefore
+	if wasMistaken || !owes && !isWriting {
 		t.reportResponseLocked(c)
 	}
+}
+
+// recallFromSink reports recalled deliveries to the sink, and returns how many of them its client will never see.
+// written is the number of unacknowledged deliveries that the socket has accepted.
+func (c *consumer) recallFromSink(seqs []mq.Seq, written int) (unsent int) {
+	if len(seqs) == 0 {
+		return 0
+	}
+
+	switch sink := c.sink.(type) {
+	case mq.CountingRecaller:
+		return sink.Recall(seqs)
+	case mq.Recaller:
+		sink.Recalled(seqs)
+	}
+	return max(0, len(seqs)-written)
+}
+
+// recordUnsent takes back deliveries that were counted as overdue. It reports whether the sink still has deliveries
+// to write or to skip, after which it calls Drained.
+func (c *consumer) recordUnsent(unsent int, owesSettlement bool) (isWriting bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	c.timeouts.overdue = max(0, c.timeouts.overdue-unsent)
+	c.timeouts.owesSettlement = owesSettlement
+	return c.unread.Messages > c.written.Messages
 }

@@ -70,7 +70,10 @@ func (s *subscription) Deliver(d mq.Delivery) {
 }
 
 // Recalled implements mq.Recaller.
-func (s *subscription) Recalled(seqs []mq.Seq) {
+func (s *subscription) Recalled(seqs []mq.Seq) { s.Recall(seqs) }
+
+// Recall implements mq.CountingRecaller.
+func (s *subscription) Recall(seqs []mq.Seq) (unsent int) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	state := &s.out.deliveries
 	s.out.Lock()
@@ -79,6 +82,7 @@ func (s *subscription) Recalled(seqs []mq.Seq) {
 		wasSent := u.taken.Swap(true)
 		if !wasSent {
 			state.unacked.ForgetRecalled(tag)
+			unsent++
 		}
 	})
 	for s.oldestUnacked != nil { // the list must not grow for a client that never acknowledges
@@ -87,6 +91,7 @@ func (s *subscription) Recalled(seqs []mq.Seq) {
 		}
 		s.popUnacked()
 	}
+	return unsent
 }
 
 // Cancelled implements mq.Sink.

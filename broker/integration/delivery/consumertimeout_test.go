@@ -298,3 +298,21 @@ func TestSingleActiveConsumerKeepsOrderAfterTimeout(t *testing.T) {
 		brokertest.WantBodies(t, in, "00")
 	})
 }
+
+// writingInbox has begun to write each delivery, and its socket has not accepted them yet.
+type writingInbox struct{ *brokertest.Inbox }
+
+func (writingInbox) Recalled([]mq.Seq)            {}
+func (writingInbox) Recall([]mq.Seq) (unsent int) { return 0 }
+
+func TestDeliveryThatTimesOutWhileItIsWrittenKeepsItsPlace(t *testing.T) {
+	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		s, in := h.DeclareWithMessages(t, mq.QueueDeclare{Args: brokertest.Args("x-consumer-timeout", int32(10_000))}), brokertest.NewInbox()
+		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, writingInbox{in})
+		brokertest.AdvanceTime(15 * time.Second)
+
+		s.ReturnCredit(in, 0, 1)
+		brokertest.AdvanceTime(time.Second)
+		brokertest.WantBodies(t, in, "0")
+	})
+}
