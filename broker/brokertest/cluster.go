@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/broker"
+	"warren/broker/peer"
 	"warren/broker/shard"
 	"warren/fsm/meta"
 	"warren/internal/testwait"
@@ -59,6 +60,17 @@ func NewPagingCluster(t *testing.T, n, groups int, bodyMemory int64) *Cluster {
 // BuildCluster is NewPagingCluster with a hook to change each node's options.
 func BuildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int, o *broker.Options)) *Cluster {
 	t.Helper()
+	return buildCluster(t, n, groups, bodyMemory, tune, func(r Replica) peer.GroupLog { return r })
+}
+
+// NewClusterWithLogs is NewCluster with a function that extends the logs of the queue groups.
+func NewClusterWithLogs(t *testing.T, n, groups int, extend func(Replica) peer.GroupLog) *Cluster {
+	t.Helper()
+	return buildCluster(t, n, groups, 0, func(int, *broker.Options) {}, extend)
+}
+
+func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(int, *broker.Options), extend func(Replica) peer.GroupLog) *Cluster {
+	t.Helper()
 	h := &Cluster{T: t, Groups: map[mq.GroupID]*Log{}}
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	for i := range n {
@@ -90,7 +102,7 @@ func BuildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 			if g == mq.MetadataGroup {
 				n.Metadata().Start(Replica{h.Groups[g], n})
 			} else {
-				n.AddShard(g, n.folder(t, g)).Start(Replica{h.Groups[g], n})
+				n.AddShard(g, n.folder(t, g)).Start(extend(Replica{h.Groups[g], n}))
 			}
 		}
 	}

@@ -31,7 +31,7 @@ func (ps *Peers) AwaitStored(ctx context.Context, groups []mq.GroupID) ([]depend
 // AskNeeds is like AwaitStored, but waits for no follower. Its result also has the dependency.LogNeed of each group, with
 // which the replicas order their own writes. The groups' leaders record that they rely on the entries in cause.
 //
-// A leader of an older build waits instead, and returns no LogNeed.
+// Below feature level 26, a leader waits instead, and returns no LogNeed.
 func (ps *Peers) AskNeeds(ctx context.Context, groups []mq.GroupID, cause []dependency.Need) ([]dependency.Need, error) {
 	const atOnce = true
 	return ps.callStored(ctx, groups, fields.AppendBool(needsRequest(cause), atOnce))

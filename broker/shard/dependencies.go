@@ -78,7 +78,8 @@ func (d *dependencies) serveStored(a peer.Request, p *fields.Reader) {
 	}
 	d.receive(p)
 	position := d.state.Position()
-	if atOnce := p.More() && p.Bool(); atOnce {
+	atOnce := p.More() && p.Bool()
+	if atOnce && d.replicasOrderWrites() {
 		a.OK(fields.AppendUint(fields.AppendUint(position.AppendTo(nil), d.l.term), d.diskLog.ExpediteCommitted()))
 		return
 	}
@@ -91,6 +92,10 @@ func (d *dependencies) serveStored(a peer.Request, p *fields.Reader) {
 		}
 	}()
 }
+
+// replicasOrderWrites reports whether all replicas store an effect after its cause. An older one does not, so a
+// handover must wait for it.
+func (d *dependencies) replicasOrderWrites() bool { return d.host.View().Level() >= meta.LevelCauses }
 
 // asCause returns what another group records if it relies on the entries that this one has applied.
 func (d *dependencies) asCause() []dependency.Need {

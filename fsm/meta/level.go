@@ -46,7 +46,7 @@ import (
 //	24: lineages, stamps and forks; dependencies between groups, and Skip; gaps in streams; patched images and
 //	    pruning on a standby; snapshot version 18 of queue groups, and 2 of streams
 //	25: queue.EnqueueInOrder, queue.AppendKeepTurns, snapshot version 19 of queue groups
-//	26: high-water marks by rank, snapshot version 20 of queue groups
+//	26: high-water marks by rank, snapshot version 20 of queue groups; replicas store an entry after its causes
 const LevelNewest = 26
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
@@ -198,6 +198,9 @@ const LevelUnreserve = 20
 
 // LevelRankMarks enables a delivered high-water mark for each rank of priority; see queue.Marks.
 const LevelRankMarks = 26
+
+// LevelCauses guarantees that every replica stores a handover's entries after their causes, so no leader waits for them.
+const LevelCauses = 26
 
 // CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.
 func CheckFeature(v *View, feature string, level int) error {
