@@ -26,6 +26,7 @@ type waiter struct {
 	awaitHandoverCommit  bool   // the commit of the handovers that those decisions begin
 	awaitKeyHolders      bool   // the reports of all nodes whose clients may hold keys
 
+	deliveriesDue  uint64 // see awaitRaise
 	barrierPending bool
 	reachedExits   bool // it has reached the awaitExits stage
 	// confirmationNumber is the value of exits.confirmationsBegun when reachedExits was set.
@@ -114,10 +115,7 @@ func (ws *waiters) mustWait(q *leaderQueue, w *waiter) bool {
 		}
 	}
 	if w.awaitMarks && !w.barrierPending {
-		w.awaitMarks = false
-		if q.marks.isAwaited {
-			ws.awaitBarrier(q, w)
-		}
+		ws.awaitRaise(q, w)
 	}
 	if w.barrierPending || q.pendingReturns.isPendingUpTo(w.awaitReturnsUpTo) {
 		return true
@@ -136,6 +134,19 @@ func (ws *waiters) mustWait(q *leaderQueue, w *waiter) bool {
 		ws.awaitBarrier(q, w)
 	}
 	return w.barrierPending
+}
+
+// awaitRaise makes a waiter wait for the marks that a consumer needs. A keyed queue may need several raises. The wait
+// ends with the deliveries for which the consumers had credit at its start.
+func (ws *waiters) awaitRaise(q *leaderQueue, w *waiter) {
+	if w.deliveriesDue == 0 {
+		w.deliveriesDue = q.dispatcher.Deliveries() + uint64(q.dispatcher.Demand())
+	}
+
+	w.awaitMarks = q.marks.isAwaited && q.dispatcher.Deliveries() < w.deliveriesDue
+	if w.awaitMarks {
+		ws.awaitBarrier(q, w)
+	}
 }
 
 // isBeingRead reports whether a message, if seq is not 0, is delivered as soon as it has been read from disk.

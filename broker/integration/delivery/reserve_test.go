@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -77,6 +78,25 @@ func TestLoweringKeepsTheFlagOfARestoredMessage(t *testing.T) {
 		}
 		if !last.Redelivered {
 			t.Error("the restored message has lost its flag")
+		}
+	})
+}
+
+func TestPurgeLeavesAConsumerItsCreditInAKeyedQueue(t *testing.T) {
+	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		const keys, perKey = 10, 20
+		s, in := h.Nodes[0].Connect(t), brokertest.NewInbox()
+		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-group-header", "key")})
+		for i := range keys * perKey {
+			s.PublishWithHeaders(t, "", "q", "m", brokertest.Args("key", fmt.Sprint(i/perKey)))
+		}
+
+		h.SetCommitDelay(1, 20*time.Millisecond)
+		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: keys}, in)
+		s.MustChange(t, mq.QueuePurge{Name: "q"})
+		brokertest.AdvanceTime(time.Second)
+		if len(in.All()) != keys {
+			t.Errorf("the consumer has %d messages, want %d", len(in.All()), keys)
 		}
 	})
 }
