@@ -99,6 +99,9 @@ type orphanSession interface {
 	Flush()
 }
 
+// queueOwner is a BrokerSession that can tell whether it has an exclusive queue with a name of the client's choice.
+type queueOwner interface{ OwnsNamedQueue() bool }
+
 // BrokerSession extends Session with the methods that a protocol must not call directly. Conn and Channel
 // wrap them to apply limits, to list connections and consumers, and to count messages.
 type BrokerSession interface {

@@ -90,12 +90,18 @@ func (c *Conn) checkUnread() {
 	case checks < checksBeforeProbe || checks%checksBetweenProbes != 0:
 	case socket.UnansweredFor(raw) > timeout:
 		socket.EndInput(raw)
-	case c.blockedByAlarm.Load() && !c.isConsumer():
-		// A probe could destroy messages in the client's socket, and this connection holds none that others wait for.
+	case c.blockedByAlarm.Load() && !c.mayHoldUpOthers():
+		// A probe could destroy messages in the client's socket.
 	case probe != nil && socket.MayHideHangUp(raw):
 		d.probeDue.Store(true)
 		probe()
 	}
+}
+
+// mayHoldUpOthers reports whether other clients may be waiting for the connection's deliveries or exclusive queues.
+func (c *Conn) mayHoldUpOthers() bool {
+	owner, canTell := c.session.(queueOwner)
+	return c.isConsumer() || canTell && owner.OwnsNamedQueue()
 }
 
 // checkDeparted reports whether the client has gone. It may make a system call.

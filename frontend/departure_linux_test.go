@@ -64,3 +64,29 @@ func TestProbeRevealsHangUpBehindFullSocket(t *testing.T) {
 		t.Errorf("the input that had arrived is lost: %v", err)
 	}
 }
+
+type ownerSession struct {
+	BrokerSession
+	ownsQueue bool
+}
+
+func (s ownerSession) OwnsNamedQueue() bool { return s.ownsQueue }
+
+func TestBlockedPublisherIsProbedOnlyIfItOwnsANamedQueue(t *testing.T) {
+	for _, ownsQueue := range []bool{false, true} {
+		c, client := unreadConnection(t)
+		c.session = ownerSession{ownsQueue: ownsQueue}
+		c.blockedByAlarm.Store(true)
+		probed := false
+		c.StartHeartbeats(Heartbeats{Probe: func() { probed = true }})
+		go func() { _, _ = client.Write(make([]byte, 16<<20)) }()
+		testwait.For(t, "unread input", func() bool { return socket.MayHideHangUp(rawSocket(c.nc)) })
+
+		for range checksBeforeProbe {
+			c.checkUnread()
+		}
+		if probed != ownsQueue {
+			t.Errorf("with a named queue: %v; probed: %v", ownsQueue, probed)
+		}
+	}
+}

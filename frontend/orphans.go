@@ -67,7 +67,7 @@ func (ch *Channel) publishOrOrphan(ctx context.Context, p *mq.Publish) (mq.Outco
 // publishWithConnection publishes a blocked message of a client that has gone, if it cannot become an orphan.
 func (ch *Channel) publishWithConnection(ctx context.Context, session orphanSession, p *mq.Publish) (mq.Outcome, error) {
 	c := ch.conn
-	isCommit := ch.stagedCount.Load() > 0 && !p.Unconfirmed
+	isCommit := ch.mayBelongToCommit(p)
 	switch {
 	case c.willRepeat(p):
 	case isCommit:
@@ -101,7 +101,12 @@ func (ch *Channel) mayOrphan(p *mq.Publish) bool {
 	if ch.conn.willRepeat(p) || p.Fault != nil {
 		return false
 	}
-	return ch.stagedCount.Load() == 0 && !ch.conn.info.HasWill
+	return !ch.mayBelongToCommit(p) && !ch.conn.info.HasWill
+}
+
+// mayBelongToCommit is false for a message without a confirm, which STOMP can send beside an open transaction.
+func (ch *Channel) mayBelongToCommit(p *mq.Publish) bool {
+	return ch.stagedCount.Load() > 0 && !p.Unconfirmed
 }
 
 // HasOrphans reports whether the client has gone, and has left messages whose outcomes the protocol will never get.

@@ -196,6 +196,21 @@ func (s *Session) addExclusive(id mq.QueueID) bool {
 	return true
 }
 
+// OwnsNamedQueue reports whether the session has an exclusive queue whose name another connection may want.
+func (s *Session) OwnsNamedQueue() bool {
+	v := s.home.meta.View()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for id := range s.exclusiveQueues {
+		q := v.QueueByID(id)
+		if q != nil && !q.HasGeneratedName() {
+			return true
+		}
+	}
+	return false
+}
+
 func (s *Session) removeExclusive(id mq.QueueID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

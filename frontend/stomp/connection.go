@@ -164,6 +164,7 @@ func (c *connection) handleReadError(err error) {
 // unless the client has gone.
 func (c *connection) handleFrame(f *wire.Frame, r receipt) error {
 	if c.conn.HasOrphans() && !c.awaitOrphansBefore(f.Command) {
+		c.abortSkippedCommit(f)
 		return c.conn.Context().Err()
 	}
 	switch f.Command {

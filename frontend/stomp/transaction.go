@@ -113,6 +113,14 @@ func (c *connection) endTransaction(name string) {
 	t.settlements.Add(-int64(len(tx.settlements)))
 }
 
+// abortSkippedCommit ends the transaction of a frame that is skipped, if it is a COMMIT. A later one may have its name.
+func (c *connection) abortSkippedCommit(f *wire.Frame) {
+	name, _ := f.Lookup("transaction")
+	if f.Command == "COMMIT" && c.transactions.byName[name] != nil {
+		c.endTransaction(name)
+	}
+}
+
 // stagePublish checks a message, and keeps it for the commit.
 func (c *connection) stagePublish(tx *transaction, p *mq.Publish, f *wire.Frame, d destination, r receipt) error {
 	p.Confirm = c.out

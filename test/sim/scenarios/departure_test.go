@@ -173,6 +173,19 @@ var unusualDepartures = map[string]func(departureFixture){
 		fmt.Fprint(socket, "BEGIN\ntransaction:t\n\n\x00SEND\ndestination:/amq/queue/jobs\ntransaction:t\n\n2\x00COMMIT\ntransaction:t\n\n\x00")
 		socket.Close()
 	},
+	"STOMP worker with skipped commits": func(f departureFixture) {
+		f.DeclareQueue("input", nil)
+		socket, publish := jobPublishers["STOMP"](f)
+		fmt.Fprint(socket, "SUBSCRIBE\nid:1\ndestination:/amq/queue/input\nack:client\n\n\x00")
+		publish("1")
+		for range 2 {
+			fmt.Fprint(socket, "BEGIN\ntransaction:t\n\n\x00SEND\ndestination:/amq/queue/input\ntransaction:t\n\nx\x00COMMIT\ntransaction:t\n\n\x00")
+		}
+		publish("2")
+		socket.Close()
+		<-time.After(frontend.OrphanTimeout + noticeTime)
+		f.expectReleased()
+	},
 	"MQTT will": func(f departureFixture) {
 		socket, c := f.connectMQTT(&mqttwire.Will{Topic: "jobs", Payload: []byte("2")})
 		check(f.t, c.Send(message("jobs", "1", 0)))
