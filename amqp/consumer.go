@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"sync/atomic"
+	"time"
 
 	"warren/amqp/wire"
 	"warren/frontend"
@@ -49,10 +50,12 @@ type consumer struct {
 func (c *consumer) Deliver(d mq.Delivery) { c.out.deliver(c, &d) }
 
 // Recalled implements mq.Recaller.
-func (c *consumer) Recalled(seqs []mq.Seq) { c.Recall(seqs) }
+func (c *consumer) Recalled(seqs []mq.Seq) { c.Recall(seqs, 0) }
 
 // Recall implements mq.CountingRecaller.
-func (c *consumer) Recall(seqs []mq.Seq) (unsent int) { return c.out.recall(c, seqs) }
+func (c *consumer) Recall(seqs []mq.Seq, forgottenAfter time.Duration) (unsent int) {
+	return c.out.recall(c, seqs, forgottenAfter)
+}
 
 // Cancelled implements mq.Sink.
 func (c *consumer) Cancelled(error) {

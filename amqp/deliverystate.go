@@ -22,6 +22,7 @@ type deliveryState struct {
 	qosWait   *qosWait             // nil unless a wait is running
 	// globalPrefetch is the channel-wide prefetch count (basic.qos global), or 0. See enforceLimit.
 	globalPrefetch int
+	overdue        overduePlaces // they count against globalPrefetch too
 	limiterWake    chan struct{} // wakes enforceLimit; nil if it is not running
 	throttled      bool          // the credit of at least one consumer is below globalPrefetch
 	// parkedDeliveries holds the deliveries that are delayed because they would exceed globalPrefetch, oldest
@@ -65,7 +66,7 @@ func (o *writeQueue) deliver(c *consumer, d *mq.Delivery) {
 
 // mustPark reports whether the channel-wide limit delays a delivery to c. No-ack consumers are not limited.
 func (state *deliveryState) mustPark(c *consumer) bool {
-	return !c.noAck && (len(state.parkedDeliveries) > 0 || state.globalPrefetch > 0 && state.unacked.PrefetchCount() >= state.globalPrefetch)
+	return !c.noAck && (len(state.parkedDeliveries) > 0 || state.globalPrefetch > 0 && state.placesTaken() >= state.globalPrefetch)
 }
 
 // park holds a delivery until the limit allows it.
@@ -111,7 +112,7 @@ func (o *writeQueue) queueGetOk(ch *channel, d *mq.Delivery, noAck bool) {
 // releaseParked sends the parked deliveries that the channel-wide limit allows. The caller holds the lock.
 func (o *writeQueue) releaseParked(state *deliveryState) {
 	n := 0
-	for n < len(state.parkedDeliveries) && !state.closed && (state.globalPrefetch == 0 || state.unacked.PrefetchCount() < state.globalPrefetch) {
+	for n < len(state.parkedDeliveries) && !state.closed && (state.globalPrefetch == 0 || state.placesTaken() < state.globalPrefetch) {
 		o.queueDelivery(state.parkedDeliveries[n].consumer, &state.parkedDeliveries[n].delivery)
 		o.releaseMemory(&state.parkedDeliveries[n].delivery)
 		n++
@@ -151,10 +152,14 @@ func (o *writeQueue) takeRecalled(ch *channel, tag uint64, multiple bool) []mq.H
 	}
 	o.Lock()
 	defer o.Unlock()
+
+	first, last := tag, tag
 	if multiple {
-		return ch.deliveries.unacked.TakeRecalled(0, cmp.Or(tag, math.MaxUint64), nil)
+		first, last = 0, cmp.Or(tag, math.MaxUint64)
 	}
-	return ch.deliveries.unacked.TakeRecalled(tag, tag, nil)
+	late := ch.deliveries.unacked.TakeRecalled(first, last, nil)
+	o.freeOverduePlaces(&ch.deliveries, len(late))
+	return late
 }
 
 // unmarkSettled undoes markSettled, for tx.rollback.
@@ -166,7 +171,7 @@ func (o *writeQueue) unmarkSettled(ch *channel) {
 
 // recall removes deliveries that the broker recalled from a consumer, whether or not they were sent. It returns how
 // many the client will not get.
-func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) (unsent int) {
+func (o *writeQueue) recall(c *consumer, seqs []mq.Seq, forgottenAfter time.Duration) (unsent int) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	o.Lock()
 	defer o.Unlock()
@@ -184,17 +189,20 @@ func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) (unsent int) {
 
 	// The writer sets encodedTag and then reads hasRecalledTags. With the opposite order here, it checks each later tag.
 	c.hasRecalledTags.Store(true)
-	encodedTag := c.encodedTag.Load()
+	encodedTag, sent := c.encodedTag.Load(), 0
 	state.unacked.Recall(c.id, seqs, func(tag uint64, _ struct{}) {
-		if tag > encodedTag {
-			c.recalledTags = append(c.recalledTags, tag)
-			unsent++
+		if tag <= encodedTag {
+			sent++
+			return
 		}
+		c.recalledTags = append(c.recalledTags, tag)
+		unsent++
 	})
 	slices.Sort(c.recalledTags)
 	c.hasRecalledTags.Store(len(c.recalledTags) > 0)
 
 	state.hadRecall.Store(true)
+	o.keepOverduePlaces(state, sent, forgottenAfter)
 	o.releaseParked(state)
 	return unsent
 }
@@ -251,6 +259,7 @@ func (o *writeQueue) drainDeliveries(ch *channel) (held, unsent []mq.Held) {
 	}
 	unsent = append(unsent, state.orphans...)
 	state.parkedDeliveries, state.orphans = nil, nil
+	state.overdue.stopTimer()
 	return held, unsent
 }
 

@@ -93,7 +93,7 @@ func (o *writeQueue) nextLimiterStep(state *deliveryState, now time.Time) (s lim
 		}
 		s.hasOverdueDelivery = true
 	}
-	freeCapacity := state.globalPrefetch - state.unacked.PrefetchCount()
+	freeCapacity := state.globalPrefetch - state.placesTaken()
 	if !s.hasOverdueDelivery && (freeCapacity <= 0 || !state.throttled) {
 		return s
 	}

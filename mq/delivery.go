@@ -1,6 +1,9 @@
 package mq
 
-import "math"
+import (
+	"math"
+	"time"
+)
 
 // Delivery is a message that a queue sends to a client.
 type Delivery struct {
@@ -215,8 +218,9 @@ type Recaller interface {
 }
 
 // CountingRecaller is a Recaller that can tell how many of the deliveries it has not sent and never will. The others
-// keep their places in the consumer's prefetch count. A broker calls either Recall or Recalled.
+// keep their places in a prefetch count until they are settled. A client that settles none for forgottenAfter may be
+// taken to have forgotten them. A broker calls either Recall or Recalled.
 type CountingRecaller interface {
 	Recaller
-	Recall([]Seq) (unsent int)
+	Recall(seqs []Seq, forgottenAfter time.Duration) (unsent int)
 }

@@ -32,7 +32,7 @@ func (q *Queue) Attach(c Consumer) error {
 	}
 	h.Consumer, h.linkMessages, h.linkBytes = c, q.linkMessages, LinkBytes
 	h.heldMax = q.heldMax
-	h.lastTimeout, h.overdueSince = 0, q.now
+	h.lastTimeout, h.attachedAt = 0, q.now
 	if c.TimedOut && c.Timeout > 0 {
 		h.beginProbation(q.now)
 	} else {

@@ -84,10 +84,10 @@ type holder struct {
 	linkBytes      int
 	withheldBytes  int // part of linkBytes that it may not use; see Queue.Sent
 
-	probation    probation
-	lastTimeout  uint32 // the time of its latest timeout since it was attached, or 0
-	overdueSince uint32 // since when it has had overdue deliveries
-	isForgetful  bool   // see prefetchcount.go
+	probation   probation
+	lastTimeout uint32 // the time of its latest timeout since it was attached, or 0
+	attachedAt  uint32 // the time of its latest Attach
+	forgetful   forgetfulness
 
 	heldSeqs      heldList
 	countedCredit int // its contribution to Queue.credit

@@ -100,3 +100,33 @@ func TestOverdueDeliveryKeepsItsPlaceUnderANewLeader(t *testing.T) {
 		t.Errorf("Credit() = %d, want 1", q.Credit())
 	}
 }
+
+// reviewAt makes a review while messages wait, and returns the consumers' credit.
+func reviewAt(q *Queue, now uint32) int {
+	q.SetTime(now)
+	q.ReviewProbations(true)
+	return q.Credit()
+}
+
+func TestOldForgottenDeliveryDoesNotExcuseANewOne(t *testing.T) {
+	q, k := New(false), key(1, 1)
+	q.SetTime(1)
+	attach(t, q, Consumer{Key: k, Timeout: 10, Prefetch: 2, Overdue: 1})
+	q.SetTime(1000)
+	q.RecordTimeout(k, 1)
+
+	if early, late := reviewAt(q, 1099), reviewAt(q, 1100); early != 0 || late == 0 {
+		t.Errorf("the credit is %d before ten timeouts have passed, and then %d", early, late)
+	}
+}
+
+func TestStandbyDoesNotKeepAFullActiveConsumerWaiting(t *testing.T) {
+	q, active := New(true), key(1, 1)
+	q.SetTime(1)
+	attach(t, q, Consumer{Key: active, Timeout: 10, Prefetch: 2, Overdue: 1}, Consumer{Key: key(1, 2), Timeout: 10})
+	q.SetPrefetch(active, 1)
+
+	if reviewAt(q, 101) == 0 {
+		t.Error("the queue has stopped")
+	}
+}

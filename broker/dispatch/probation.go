@@ -92,9 +92,7 @@ func (q *Queue) changeProbation(k Key, change func(*holder)) {
 // RecordTimeout records that a number of k's deliveries have timed out at the present time.
 func (q *Queue) RecordTimeout(k Key, deliveries int) {
 	q.changeProbation(k, func(h *holder) {
-		if h.Overdue == 0 {
-			h.overdueSince = q.now
-		}
+		h.reconsiderForgetful()
 		h.lastTimeout = q.now
 		h.Overdue = uint32(min(int64(h.Overdue)+int64(deliveries), math.MaxInt32))
 		if !h.TimedOut {
@@ -159,7 +157,7 @@ func (h *holder) recordSettlementInTime() {
 }
 
 func (h *holder) recordLateSettlement(now uint32) {
-	h.isForgetful = false
+	h.forgetful = forgetfulness{}
 	h.probation = probation{settlesLate: true, probes: h.probation.probes}
 	if h.Overdue == 0 || h.Timeout == 0 {
 		h.endProbation()

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
@@ -142,6 +143,7 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool,
 	})
 	unwritten := c.unread.Messages - c.written.Messages - c.pending.Len() - len(dropped)
 	written := max(0, c.unacked.Len()-unwritten)
+	timeout := time.Duration(c.timeoutMs) * time.Millisecond // one that has passed does not overflow
 	owedBefore := c.timeouts.owesSettlement && c.timeouts.timedOut.Load()
 	recalled := make([]mq.Seq, 0, len(seqs))
 	for _, seq := range seqs {
@@ -160,7 +162,7 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool,
 	c.mu.Unlock()
 	t.creditDroppedLocked(c, dropped)
 
-	unsent := c.recallFromSink(recalled, written)
+	unsent := c.recallFromSink(recalled, written, timeout)
 	owes := owedBefore || unsent < len(recalled) || written > 0
 	isWriting := c.recordUnsent(unsent, owes)
 
@@ -173,14 +175,14 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool,
 
 // recallFromSink reports recalled deliveries to the sink, and returns how many of them its client will never see.
 // written is the number of unacknowledged deliveries that the socket has accepted.
-func (c *consumer) recallFromSink(seqs []mq.Seq, written int) (unsent int) {
+func (c *consumer) recallFromSink(seqs []mq.Seq, written int, timeout time.Duration) (unsent int) {
 	if len(seqs) == 0 {
 		return 0
 	}
 
 	switch sink := c.sink.(type) {
 	case mq.CountingRecaller:
-		return sink.Recall(seqs)
+		return sink.Recall(seqs, dispatch.ForgottenAfter*timeout)
 	case mq.Recaller:
 		sink.Recalled(seqs)
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"warren/frontend"
 	"warren/mq"
@@ -70,10 +71,10 @@ func (s *subscription) Deliver(d mq.Delivery) {
 }
 
 // Recalled implements mq.Recaller.
-func (s *subscription) Recalled(seqs []mq.Seq) { s.Recall(seqs) }
+func (s *subscription) Recalled(seqs []mq.Seq) { s.Recall(seqs, 0) }
 
 // Recall implements mq.CountingRecaller.
-func (s *subscription) Recall(seqs []mq.Seq) (unsent int) {
+func (s *subscription) Recall(seqs []mq.Seq, _ time.Duration) (unsent int) {
 	seqs = slices.Sorted(slices.Values(seqs))
 	state := &s.out.deliveries
 	s.out.Lock()

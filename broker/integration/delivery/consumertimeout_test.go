@@ -303,7 +303,7 @@ func TestSingleActiveConsumerKeepsOrderAfterTimeout(t *testing.T) {
 type writingInbox struct{ *brokertest.Inbox }
 
 func (writingInbox) Recalled([]mq.Seq)            {}
-func (writingInbox) Recall([]mq.Seq) (unsent int) { return 0 }
+func (writingInbox) Recall([]mq.Seq, time.Duration) (unsent int) { return 0 }
 
 func TestDeliveryThatTimesOutWhileItIsWrittenKeepsItsPlace(t *testing.T) {
 	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {

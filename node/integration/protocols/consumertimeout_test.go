@@ -169,6 +169,51 @@ func TestPrefetchCountIncludesOverdueJobs(t *testing.T) {
 	}
 }
 
+func TestLongJobsAfterAForgottenOneKeepTheirPlaces(t *testing.T) {
+	forEachJobQueue(t, "prefetch 1", func(t *testing.T, q *jobQueue) {
+		q.startWorker(q.node.Channel(), 1, func(d amqp091.Delivery, run int) {
+			if string(d.Body) == "1" && run > 1 {
+				_ = d.Ack(false)
+			}
+		})
+		q.publish(1)
+		q.wantLeftAfter(14*jobTimeout, 0)
+
+		q.publish(3)
+		<-time.After(8 * jobTimeout)
+		q.wantRunsAtMost(2 + 1)
+	})
+}
+
+func TestGlobalPrefetchCountIncludesOverdueJobs(t *testing.T) {
+	forEachJobQueue(t, "two queues", func(t *testing.T, q *jobQueue) {
+		nodetest.DeclareFilledQueue(t, q.ch, "other", nil, 0, 0)
+		ch := q.node.Channel()
+		nodetest.MustSucceed(t, ch.Qos(1, 0, true))
+		jobs, err := ch.Consume("q", "", false, false, false, false, nil)
+		nodetest.MustSucceed(t, err)
+		others, err := ch.Consume("other", "", false, false, false, false, nil)
+		nodetest.MustSucceed(t, err)
+
+		// The first job is settled late, and the second is forgotten.
+		for _, settlesLate := range []bool{true, false} {
+			q.publish(1)
+			job := <-jobs
+			nodetest.MustSucceed(t, q.ch.Publish("", "other", false, false, amqp091.Publishing{}))
+			select {
+			case <-others:
+				t.Fatal("a second job has arrived while the first may be running")
+			case <-time.After(8 * jobTimeout):
+			}
+
+			if settlesLate {
+				nodetest.MustSucceed(t, job.Ack(false))
+			}
+			nodetest.MustSucceed(t, (<-others).Ack(false))
+		}
+	})
+}
+
 func TestAcknowledgementInOpenTransactionFreesItsPlace(t *testing.T) {
 	forEachJobQueue(t, "prefetch 1", func(t *testing.T, q *jobQueue) {
 		ch, err := q.node.Dial(t.Name()).Channel()
