@@ -91,6 +91,15 @@ func TestNoDeadLetterIsDroppedForAPublisher(t *testing.T) {
 			q.newJob = strings.Repeat("x", 6)
 			oneSource(q)
 		}},
+		"a second destination is never read": {args: brokertest.RejectPublishArgs(4), fill: func(q *sharedQueue) {
+			q.MustChange(q.t,
+				mq.QueueDeclare{Name: "unread", Durable: true, Args: brokertest.RejectPublishArgs(1)},
+				mq.QueueBind{Queue: "unread", Exchange: "amq.fanout"},
+				mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"},
+				mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-dead-letter-exchange", "amq.fanout", "x-message-ttl", int32(1))},
+			)
+			q.PublishNumbers(q.t, "q", backlog)
+		}},
 		"failover of the source":      {args: brokertest.RejectPublishArgs(4), fill: oneSource, failing: "q"},
 		"failover of the destination": {args: brokertest.RejectPublishArgs(4), fill: oneSource, failing: "dead"},
 	} {

@@ -173,7 +173,7 @@ func (c *Sender) giveUpOverdue(l *list) {
 	overdue := c.findOverdueMoves(l)
 	// Without the lease, a refusal may be due to a stale term.
 	if len(overdue) == 0 && l.overdue.stage == dropping && c.shard.Lease() {
-		overdue = c.findDroppable(l, l.overdue.countSpared())
+		overdue = c.findDroppable(l)
 	}
 	c.giveUp(overdue, Refused)
 	if len(overdue) == sliceMax {

@@ -2,6 +2,7 @@ package handover
 
 import (
 	"iter"
+	"math"
 	"time"
 )
 
@@ -36,9 +37,10 @@ const (
 
 // overdueLetters is what a list knows about its overdue dead letters.
 type overdueLetters struct {
-	stage   overdueStage
-	backlog int  // the length of the list when the first became overdue
-	shared  bool // the queue has left places to publishers while the list waited
+	stage         overdueStage
+	backlog       int    // the length of the list when the first became overdue
+	shared        bool   // the queue has left places to publishers while the list waited
+	firstUnspared uint64 // the order of the first entry behind the spared ones at the last check, while dropping
 }
 
 // countSpared returns how many of the list's first entries may be there only because of publishers.
@@ -49,14 +51,24 @@ func (o *overdueLetters) countSpared() int {
 	return o.backlog
 }
 
+// spares reports whether an entry may still be waiting only because of publishers. An entry that is dropped leaves all
+// its lists, so this binds the others too.
+func (o *overdueLetters) spares(e entry) bool {
+	return o.shared && (o.stage != dropping || e.order < o.firstUnspared)
+}
+
 // updateOverdue is called at each check of a blocked list.
 func (c *Sender) updateOverdue(l *list) {
 	o := &l.overdue
 	switch {
-	case o.stage == notOverdue && len(c.findDroppable(l, 0)) > 0:
+	case o.stage == notOverdue && c.hasDroppable(l):
 		o.stage, o.backlog = announced, l.entries.count
 	case o.stage != notOverdue && c.hasOverdueLetters(l):
-		o.stage = dropping
+		o.stage, o.firstUnspared = dropping, math.MaxUint64
+		for e := range l.entries.after(o.countSpared()).onPaths(l.selectPaths((*path).mayBeDropped)) {
+			o.firstUnspared = e.order
+			break
+		}
 	default:
 		o.stage = notOverdue
 	}
@@ -69,25 +81,46 @@ func (c *Sender) hasOverdueLetters(l *list) bool {
 	return false
 }
 
-// findDroppable returns the first overdue dead letters that wait only for queues which are still full. It leaves out
-// the list's first entries, if some are spared.
-func (c *Sender) findDroppable(l *list, spared int) (droppable []entry) {
-	if !c.isStillFull(l) || c.since(l.fullSinceMs) < c.limits.refusedWait {
-		return nil
+// hasDroppable reports whether a list would drop a dead letter if it spared none.
+func (c *Sender) hasDroppable(l *list) bool {
+	for range c.droppableBehind(l, 0) {
+		return true
 	}
+	return false
+}
 
-	paths := l.selectPaths((*path).mayBeDropped)
-	for e := range c.overdueAmong(l.entries.after(spared), paths) {
-		switch {
-		case len(droppable) == sliceMax:
-			return droppable
-		case !e.waitsOnlyFor(c.isStillFull):
-			delete(paths, e.path) // its later entries wait for that destination too
-		case !e.isBeingSent():
+// findDroppable returns the first dead letters of a list that are to be dropped.
+func (c *Sender) findDroppable(l *list) (droppable []entry) {
+	for e := range c.droppableBehind(l, l.overdue.countSpared()) {
+		if e.waitsOnlyFor(func(holder *list) bool { return !holder.overdue.spares(e) }) {
 			droppable = append(droppable, e)
+		}
+		if len(droppable) == sliceMax {
+			break
 		}
 	}
 	return droppable
+}
+
+// droppableBehind iterates over the overdue dead letters that wait only for queues which are still full. It leaves out
+// the given number of the list's first entries.
+func (c *Sender) droppableBehind(l *list, skipped int) iter.Seq[entry] {
+	return func(yield func(entry) bool) {
+		if !c.isStillFull(l) || c.since(l.fullSinceMs) < c.limits.refusedWait {
+			return
+		}
+
+		paths := l.selectPaths((*path).mayBeDropped)
+		for e := range c.overdueAmong(l.entries.after(skipped), paths) {
+			switch {
+			case !e.waitsOnlyFor(c.isStillFull):
+				delete(paths, e.path) // its later entries wait for that destination too
+			case e.isBeingSent():
+			case !yield(e):
+				return
+			}
+		}
+	}
 }
 
 func (p *path) mayBeDropped() bool { return p.IsDeadLetter() && !p.AtLeastOnce }
