@@ -51,10 +51,26 @@ func (o *overdueLetters) countSpared() int {
 	return o.backlog
 }
 
-// spares reports whether an entry may still be waiting only because of publishers. An entry that is dropped leaves all
-// its lists, so this binds the others too.
-func (o *overdueLetters) spares(e entry) bool {
-	return o.shared && (o.stage != dropping || e.order < o.firstUnspared)
+// sparedUntil returns the order below which the list's entries may still be waiting only because of publishers.
+func (o *overdueLetters) sparedUntil() uint64 {
+	switch {
+	case !o.shared:
+		return 0
+	case o.stage != dropping:
+		return math.MaxUint64
+	}
+	return o.firstUnspared
+}
+
+// sparedUntil returns the highest such order of the lists that hold an entry. An entry that is dropped leaves all its
+// lists, so each binds the others.
+func (e entry) sparedUntil() (order uint64) {
+	for l := range e.path.lists {
+		if l.holds(e) {
+			order = max(order, l.overdue.sparedUntil())
+		}
+	}
+	return order
 }
 
 // updateOverdue is called at each check of a blocked list.
@@ -81,46 +97,40 @@ func (c *Sender) hasOverdueLetters(l *list) bool {
 	return false
 }
 
-// hasDroppable reports whether a list would drop a dead letter if it spared none.
+// hasDroppable reports whether a list would drop a dead letter if none were spared.
 func (c *Sender) hasDroppable(l *list) bool {
-	for range c.droppableBehind(l, 0) {
-		return true
-	}
-	return false
+	sparesNone := func(entry) uint64 { return 0 }
+	return len(c.findDroppableAmong(l, &l.entries, sparesNone, 1)) > 0
 }
 
 // findDroppable returns the first dead letters of a list that are to be dropped.
-func (c *Sender) findDroppable(l *list) (droppable []entry) {
-	for e := range c.droppableBehind(l, l.overdue.countSpared()) {
-		if e.waitsOnlyFor(func(holder *list) bool { return !holder.overdue.spares(e) }) {
-			droppable = append(droppable, e)
+func (c *Sender) findDroppable(l *list) []entry {
+	return c.findDroppableAmong(l, l.entries.after(l.overdue.countSpared()), entry.sparedUntil, sliceMax)
+}
+
+// findDroppableAmong returns up to limit overdue dead letters that wait only for queues which are still full.
+func (c *Sender) findDroppableAmong(l *list, entries *entryList, sparedUntil func(entry) uint64, limit int) (droppable []entry) {
+	if !c.isStillFull(l) || c.since(l.fullSinceMs) < c.limits.refusedWait {
+		return nil
+	}
+
+	paths, spared := l.selectPaths((*path).mayBeDropped), map[*path]uint64{}
+	for e := range c.overdueAmong(entries, paths) {
+		if e.order < spared[e.path] {
+			continue
 		}
-		if len(droppable) == sliceMax {
-			break
+		spared[e.path] = sparedUntil(e)
+
+		switch {
+		case len(droppable) == limit:
+			return droppable
+		case spared[e.path] == math.MaxUint64, !e.waitsOnlyFor(c.isStillFull):
+			delete(paths, e.path) // the same holds for its later entries
+		case e.order >= spared[e.path] && !e.isBeingSent():
+			droppable = append(droppable, e)
 		}
 	}
 	return droppable
-}
-
-// droppableBehind iterates over the overdue dead letters that wait only for queues which are still full. It leaves out
-// the given number of the list's first entries.
-func (c *Sender) droppableBehind(l *list, skipped int) iter.Seq[entry] {
-	return func(yield func(entry) bool) {
-		if !c.isStillFull(l) || c.since(l.fullSinceMs) < c.limits.refusedWait {
-			return
-		}
-
-		paths := l.selectPaths((*path).mayBeDropped)
-		for e := range c.overdueAmong(l.entries.after(skipped), paths) {
-			switch {
-			case !e.waitsOnlyFor(c.isStillFull):
-				delete(paths, e.path) // its later entries wait for that destination too
-			case e.isBeingSent():
-			case !yield(e):
-				return
-			}
-		}
-	}
 }
 
 func (p *path) mayBeDropped() bool { return p.IsDeadLetter() && !p.AtLeastOnce }
