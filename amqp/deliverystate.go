@@ -158,7 +158,7 @@ func (o *writeQueue) takeRecalled(ch *channel, tag uint64, multiple bool) []mq.H
 		first, last = 0, cmp.Or(tag, math.MaxUint64)
 	}
 	late := ch.deliveries.unacked.TakeRecalled(first, last, nil)
-	o.freeOverduePlaces(&ch.deliveries, len(late))
+	o.freeOverduePlaces(&ch.deliveries, late)
 	return late
 }
 
@@ -202,7 +202,7 @@ func (o *writeQueue) recall(c *consumer, seqs []mq.Seq, forgottenAfter time.Dura
 	c.hasRecalledTags.Store(len(c.recalledTags) > 0)
 
 	state.hadRecall.Store(true)
-	o.keepOverduePlaces(state, sent, forgottenAfter)
+	o.keepOverduePlaces(c, sent, forgottenAfter)
 	o.releaseParked(state)
 	return unsent
 }

@@ -103,7 +103,7 @@ func (o *writeQueue) nextLimiterStep(state *deliveryState, now time.Time) (s lim
 			continue
 		}
 		oldWindow := k.credit.window
-		switch window := uint32(min(state.globalPrefetch, state.unacked.CountFor(k.id)+freeCapacity)); {
+		switch window := uint32(min(state.globalPrefetch, state.placesTakenBy(k.id)+freeCapacity)); {
 		case s.hasOverdueDelivery:
 			k.credit.window = mq.NoCredit
 		case oldWindow == mq.NoCredit || oldWindow < window:

@@ -1,18 +1,26 @@
 package amqp
 
-import "time"
+import (
+	"time"
+
+	"warren/mq"
+)
 
 // A delivery that has timed out keeps its place in its consumer's prefetch count, which the queue's leader enforces. A
 // channel-wide count spans queues, so the channel does the same for it.
+//
+// Deliveries that stay unsettled for too long lose their places, so that the channel does not stop for good. Once they
+// have stopped it stopsMax times, later ones keep none, until the client settles one late.
+
+const stopsMax = 2
 
 // overduePlaces counts a channel's deliveries that have timed out, and that the client may still be working on.
 type overduePlaces struct {
-	count int
-	// isForgetful is set if the client has left them unsettled for too long. They then keep no places, so that the
-	// channel does not stop for good, until the client settles one late.
-	isForgetful    bool
+	count          int
+	byConsumer     map[mq.ConsumerID]int
+	stops          int // how often forgotten deliveries have filled the count since the last late settlement
 	forgottenAfter time.Duration
-	timer          *time.Timer // sets isForgetful; nil unless count is positive
+	timer          *time.Timer // frees the places; nil unless count is positive
 }
 
 // placesTaken returns how many deliveries count against globalPrefetch.
@@ -20,26 +28,43 @@ func (state *deliveryState) placesTaken() int {
 	return state.unacked.PrefetchCount() + state.overdue.count
 }
 
-// keepOverduePlaces records that deliveries have timed out. The caller holds the lock.
-func (o *writeQueue) keepOverduePlaces(state *deliveryState, deliveries int, forgottenAfter time.Duration) {
+// placesTakenBy returns a consumer's part of placesTaken.
+func (state *deliveryState) placesTakenBy(id mq.ConsumerID) int {
+	return state.unacked.CountFor(id) + state.overdue.byConsumer[id]
+}
+
+// keepOverduePlaces records that deliveries to c have timed out. The caller holds the lock.
+func (o *writeQueue) keepOverduePlaces(c *consumer, deliveries int, forgottenAfter time.Duration) {
+	state := &c.ch.deliveries
 	overdue := &state.overdue
-	if state.globalPrefetch == 0 || overdue.isForgetful || deliveries == 0 || forgottenAfter == 0 {
+	if state.globalPrefetch == 0 || overdue.stops >= stopsMax || deliveries == 0 || forgottenAfter == 0 {
 		return
 	}
 
+	if overdue.count == 0 {
+		overdue.byConsumer, overdue.forgottenAfter = map[mq.ConsumerID]int{}, 0
+	}
 	overdue.count += deliveries
-	overdue.forgottenAfter = forgottenAfter
+	overdue.byConsumer[c.id] += deliveries
+	overdue.forgottenAfter = max(overdue.forgottenAfter, forgottenAfter)
 	o.restartOverdueTimer(state)
 }
 
 // freeOverduePlaces records that deliveries were settled late. The caller holds the lock.
-func (o *writeQueue) freeOverduePlaces(state *deliveryState, deliveries int) {
-	if deliveries == 0 {
+func (o *writeQueue) freeOverduePlaces(state *deliveryState, late []mq.Held) {
+	if len(late) == 0 {
 		return
 	}
 
-	state.overdue.count = max(0, state.overdue.count-deliveries)
-	state.overdue.isForgetful = false
+	overdue := &state.overdue
+	for _, h := range late {
+		if overdue.byConsumer[h.Consumer] > 0 {
+			overdue.byConsumer[h.Consumer]--
+			overdue.count--
+		}
+	}
+	overdue.stops = 0
+
 	o.restartOverdueTimer(state)
 	o.releaseParked(state)
 }
@@ -56,11 +81,19 @@ func (o *writeQueue) restartOverdueTimer(state *deliveryState) {
 		o.Lock()
 		defer o.Unlock()
 		if overdue.timer == timer {
-			*overdue = overduePlaces{isForgetful: true}
-			o.releaseParked(state)
+			o.forgetOverdue(state)
 		}
 	})
 	overdue.timer = timer
+}
+
+func (o *writeQueue) forgetOverdue(state *deliveryState) {
+	stops := state.overdue.stops
+	if state.overdue.count >= state.globalPrefetch {
+		stops++
+	}
+	state.overdue = overduePlaces{stops: stops}
+	o.releaseParked(state)
 }
 
 func (p *overduePlaces) stopTimer() {

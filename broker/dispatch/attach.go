@@ -32,6 +32,7 @@ func (q *Queue) Attach(c Consumer) error {
 	}
 	h.Consumer, h.linkMessages, h.linkBytes = c, q.linkMessages, LinkBytes
 	h.heldMax = q.heldMax
+	h.setPrefetch(c.Prefetch)
 	h.lastTimeout, h.attachedAt = 0, q.now
 	if c.TimedOut && c.Timeout > 0 {
 		h.beginProbation(q.now)
@@ -77,7 +78,7 @@ func (q *Queue) SetPrefetch(k Key, prefetch uint32) {
 	if !ok || !q.holders[i].attached {
 		return
 	}
-	q.holders[i].Prefetch = prefetch
+	q.holders[i].setPrefetch(prefetch)
 	q.updateRing(i)
 }
 

@@ -84,10 +84,11 @@ type holder struct {
 	linkBytes      int
 	withheldBytes  int // part of linkBytes that it may not use; see Queue.Sent
 
-	probation   probation
-	lastTimeout uint32 // the time of its latest timeout since it was attached, or 0
-	attachedAt  uint32 // the time of its latest Attach
-	forgetful   forgetfulness
+	probation        probation
+	lastTimeout      uint32 // the time of its latest timeout since it was attached, or 0
+	unpausedPrefetch uint32 // its latest Prefetch other than mq.NoCredit
+	attachedAt       uint32 // the time of its latest Attach
+	forgetful        forgetfulness
 
 	heldSeqs      heldList
 	countedCredit int // its contribution to Queue.credit

@@ -130,3 +130,16 @@ func TestStandbyDoesNotKeepAFullActiveConsumerWaiting(t *testing.T) {
 		t.Error("the queue has stopped")
 	}
 }
+
+func TestConsumerIsJudgedForgetfulWhileItsChannelPausesIt(t *testing.T) {
+	q, k := New(false), key(1, 1)
+	q.SetTime(1)
+	attach(t, q, Consumer{Key: k, Timeout: 10, Prefetch: 1, TimedOut: true, Overdue: 1})
+	q.SetPrefetch(k, mq.NoCredit)
+	reviewAt(q, 101)
+
+	q.SetPrefetch(k, 1)
+	if q.Credit() != 1 {
+		t.Errorf("Credit() = %d, want 1", q.Credit())
+	}
+}

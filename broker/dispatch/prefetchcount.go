@@ -1,6 +1,10 @@
 package dispatch
 
-import "math"
+import (
+	"math"
+
+	"warren/mq"
+)
 
 // A delivery that has timed out may still be running, so it keeps its place in the consumer's prefetch count until the
 // client settles it. No rule of the probation exceeds that count.
@@ -47,7 +51,17 @@ func (h *holder) freeOverduePlaces() {
 	}
 }
 
-func (h *holder) isFullOfOverdue() bool { return h.keepsPlaces() && h.Overdue >= h.Prefetch }
+// setPrefetch also remembers the count through a pause. A channel pauses its consumers often to keep its global count.
+func (h *holder) setPrefetch(prefetch uint32) {
+	h.Prefetch = prefetch
+	if prefetch != mq.NoCredit {
+		h.unpausedPrefetch = prefetch
+	}
+}
+
+func (h *holder) isFullOfOverdue() bool {
+	return h.keepsPlaces() && h.unpausedPrefetch != 0 && h.Overdue >= h.unpausedPrefetch
+}
 
 // releaseForgotten lets a queue go on whose messages wait only because of deliveries that seem to be forgotten.
 func (q *Queue) releaseForgotten() {

@@ -153,6 +153,10 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq, beginsProbation bool,
 		}
 	}
 
+	if len(recalled) > 0 {
+		c.dropForgottenLocked()
+	}
+
 	// Until the sink has told otherwise, all of them count as sent, because the client may settle them at once.
 	c.timeouts.owesSettlement = true
 	if beginsProbation {

@@ -93,14 +93,21 @@ func (c *consumer) respondInTime() (r peer.Response, hadTimedOut bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	// Overdue deliveries keep their places only in a prefetch count. If they fill it, and the consumer has had another
-	// delivery nevertheless, its leader has judged them forgotten. Later leaders need not wait for that again.
 	s := &c.timeouts
-	count := cmp.Or(c.prefetch, c.credit)
-	if uint32(s.overdue) >= count {
+	c.dropForgottenLocked()
+	if c.prefetch == 0 && c.credit == 0 { // overdue deliveries keep their places only in a count
 		s.overdue = 0
 	}
 
 	s.settlesLate = false
 	return peer.Response{Overdue: uint32(s.overdue), LastTimeout: s.lastTimeout}, s.timedOut.Swap(false)
+}
+
+// dropForgottenLocked is called when a delivery that was not overdue ends. If the overdue ones fill the prefetch count,
+// the consumer has had it only because its leader has judged them forgotten. Reports must not bring them back.
+func (c *consumer) dropForgottenLocked() {
+	count := cmp.Or(c.prefetch, c.credit)
+	if count != 0 && uint32(c.timeouts.overdue) >= count {
+		c.timeouts.overdue = 0
+	}
 }

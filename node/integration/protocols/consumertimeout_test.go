@@ -185,6 +185,19 @@ func TestLongJobsAfterAForgottenOneKeepTheirPlaces(t *testing.T) {
 	})
 }
 
+func TestSlowWorkerWaitsOnlyOnceForAForgottenJob(t *testing.T) {
+	forEachJobQueue(t, "prefetch 1", func(t *testing.T, q *jobQueue) {
+		q.startWorker(q.node.Channel(), 1, func(d amqp091.Delivery, run int) {
+			if string(d.Body) != "1" || run > 1 {
+				<-time.After(3 * jobTimeout / 2)
+				_ = d.Ack(false)
+			}
+		})
+		q.publish(4)
+		q.wantLeftAfter(30*jobTimeout, 0)
+	})
+}
+
 func TestGlobalPrefetchCountIncludesOverdueJobs(t *testing.T) {
 	forEachJobQueue(t, "two queues", func(t *testing.T, q *jobQueue) {
 		nodetest.DeclareFilledQueue(t, q.ch, "other", nil, 0, 0)
