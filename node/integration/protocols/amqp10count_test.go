@@ -88,6 +88,6 @@ func TestRestartKeepsFailuresAndInventsNone(t *testing.T) {
 		f = newReceiverFixture(t, nodetest.Start(t, cfg).AwaitReady(), args, 0)
 		f.Grant(f.AttachReceiver("/queues/q"), 2)
 		f.expectAttempt(false, 1)
-		f.expectAttempt(false, 0)
+		f.expectAttempt(true, 0) // no client has had credit for it
 	})
 }
