@@ -25,7 +25,7 @@ var (
 	AMQP10       = Workload{Test: "TestAMQP10Schedules", Name: "amqp10", faultPrefixes: "amqp10-", ci: 1, all: 60}
 	Promises     = Workload{Test: "TestPromiseSchedules", Name: "promises", faultPrefixes: "promise-", ci: 80, all: 150}
 	Handover     = Workload{Test: "TestHandoverSchedules", Name: "handovers", faultPrefixes: "handover-", ci: 10, all: 60}
-	Interruption = Workload{Test: "TestInterruptionSchedules", Name: "interruptions", faultPrefixes: "ack- delay- move-", ci: 10, all: 40}
+	Interruption = Workload{Test: "TestInterruptionSchedules", Name: "interruptions", faultPrefixes: "ack- delay- move- reserve-", ci: 10, all: 40}
 	Link         = Workload{Test: "TestLinkSchedules", Name: "links", faultPrefixes: "link-", ci: 1, all: 56}
 	MQTT         = Workload{Test: "TestMQTTSchedules", Name: "mqtt", faultPrefixes: "mqtt-", ci: 1, all: 50}
 	Stream       = Workload{Test: "TestStreamSchedules", Name: "streams", faultPrefixes: "stream-", ci: 1, all: 24}

@@ -8,6 +8,8 @@ const (
 	QuietFromMs, QuietUntilMs = 1500, 2500
 	// lastDelayMs ends several seconds after the cluster has recovered from a fault in the quiet period.
 	lastDelayMs = 12_000
+	// balancedMs is when the leaders have been balanced too, so that no new one can explain a redelivered flag.
+	balancedMs = 15_000
 )
 
 // Interruptions returns a workload of scripts that leave unfinished work to a move, or to a fault in their quiet period.
@@ -21,6 +23,7 @@ func Interruptions(rnd *rand.Rand) (w *Workload, scripts []Script) {
 
 	for program, write := range []func(*scripter){
 		acknowledge, acknowledge, (*scripter).settleDuringMove, (*scripter).mixDelays, (*scripter).mixDelays,
+		(*scripter).leaveBacklog, (*scripter).publishAfterConsumer,
 	} {
 		node := rnd.IntN(3)
 		s := w.newScripter(rnd, program, func(r role) int { return node + int(r) })
@@ -106,4 +109,25 @@ func (s *scripter) mixDelays() {
 	}
 
 	s.every(400, QuietUntilMs, lastDelayMs+400, receiver, getFrom("out", len(delaysMs), Ack))
+}
+
+// leaveBacklog fetches a few messages of a backlog, which may have priorities, and takes the rest long after the fault.
+func (s *scripter) leaveBacklog() {
+	s.declare("jobs", Table{"x-max-priority": 3})
+	s.prepare(publishTo("jobs", 40))
+	s.prepare(publishWith("jobs", 3, Message{Priority: pick(s.generator, 0, 3)}))
+
+	s.at(0, receiver, getFrom("jobs", 2, Ack))
+	s.at(balancedMs, receiver, consumeFrom("jobs", Ack))
+}
+
+// publishAfterConsumer has a consumer that waits on an empty queue, and may end with its node. The next messages come
+// long after the fault.
+func (s *scripter) publishAfterConsumer() {
+	s.declare("jobs")
+	s.prepare(publishTo("jobs", 1))
+	s.at(0, receiver, consumeFrom("jobs", Ack))
+
+	s.at(balancedMs, producer, publishTo("jobs", 2))
+	s.at(balancedMs+100, producer, getFrom("jobs", 2, Ack))
 }
