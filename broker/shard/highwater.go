@@ -246,7 +246,7 @@ func (hw *highWaters) lowerSurplus(q *leaderQueue, st *queue.Queue, deliveries i
 		Ops:     queue.AppendUnreserveMarks(nil, q.id, marks),
 		Own:     true,
 		Idle:    true,
-		Applied: func() { hw.finishLowering(q) },
+		Applied: func() { hw.l.reenter(func() { hw.finishLowering(q) }) },
 	})
 	return true
 }
@@ -254,7 +254,7 @@ func (hw *highWaters) lowerSurplus(q *leaderQueue, st *queue.Queue, deliveries i
 func (hw *highWaters) finishLowering(q *leaderQueue) {
 	q.marks.lowering, q.marks.needsCheck = nil, true
 	if hw.l.stillServes(q) {
-		hw.l.reenter(func() { hw.l.markDirty(q) })
+		hw.l.markDirty(q)
 	}
 }
 

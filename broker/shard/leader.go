@@ -54,8 +54,8 @@ type leader struct {
 
 	// Measures and limits of one queue. They remove no message.
 	epochs     *epochs
-	highWaters *highWaters
 	rates      *rates
+	highWaters *highWaters
 	sizes      *sizes
 	heldLimits *heldLimits
 	queueTTL   *queueTTL
@@ -138,8 +138,8 @@ func newLeader(c *core, term uint64) *leader {
 	l.homes = addFeature(l, newHomes())
 	l.lag = addFeature(l, &metadataLag{aheadNodes: map[mq.NodeID]*aheadNode{}})
 	l.epochs = addFeature(l, &epochs{})
-	l.highWaters = addFeature(l, &highWaters{})
 	l.rates = addFeature(l, &rates{})
+	l.highWaters = addFeature(l, &highWaters{})
 	l.sizes = addFeature(l, &sizes{})
 	l.heldLimits = addFeature(l, &heldLimits{})
 	l.queueTTL = addFeature(l, &queueTTL{})

@@ -26,8 +26,8 @@ type leaderQueue struct {
 	reportedNodes    []mq.NodeID       // arrivals: nodes that have reported their consumers since the queue moved here
 	remoteUse        remoteUse         // relocations
 	epoch            queueEpoch        // epochs
-	marks            queueMarks        // highWaters
 	bucket           *tokenBucket      // rates; nil without a rate limit
+	marks            queueMarks        // highWaters
 	sizes            *bodySizes        // sizes; nil without a limit in bytes
 	held             queueHeld         // heldLimits
 	idleTimer        idleTimer         // queueTTL

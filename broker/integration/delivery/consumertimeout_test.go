@@ -302,7 +302,7 @@ func TestSingleActiveConsumerKeepsOrderAfterTimeout(t *testing.T) {
 // writingInbox has begun to write each delivery, and its socket has not accepted them yet.
 type writingInbox struct{ *brokertest.Inbox }
 
-func (writingInbox) Recalled([]mq.Seq)            {}
+func (writingInbox) Recalled([]mq.Seq)                           {}
 func (writingInbox) Recall([]mq.Seq, time.Duration) (unsent int) { return 0 }
 
 func TestDeliveryThatTimesOutWhileItIsWrittenKeepsItsPlace(t *testing.T) {
