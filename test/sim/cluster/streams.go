@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 
 	"warren/cluster/identity"
-	"warren/cluster/raftgroup"
 	"warren/node/groups"
 	"warren/storage/vfs"
 )
@@ -17,8 +16,8 @@ func StreamFiles(c *Cluster) map[string]map[[2]string]string {
 	c.runQuiesced(func() {
 		for _, m := range c.members {
 			filesByNode[m.name] = map[[2]string]string{}
-			for _, id := range c.groups {
-				dir := raftgroup.Folder(filepath.Join(m.dir, identity.GroupsDir)).Dir(uint64(id))
+			// The disk also has the groups that were added after the last check of health.
+			for _, dir := range listDirs(m.disk, filepath.Join(m.dir, identity.GroupsDir)) {
 				for _, path := range listDirs(m.disk, listDirs(m.disk, filepath.Join(dir, groups.StreamsDir))...) {
 					filesByNode[m.name][[2]string{filepath.Base(dir), filepath.Base(path)}] = readFile(m.disk, path)
 				}
