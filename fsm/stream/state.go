@@ -8,6 +8,7 @@ package stream
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"warren/mq"
@@ -79,6 +80,17 @@ func (s *State) removeSegments(segments []Segment, fx *Effects) {
 	s.fileCount -= len(segments)
 	for _, segment := range segments {
 		fx.Removed = append(fx.Removed, segment.SegmentID)
+	}
+}
+
+// Sizes iterates over the streams that have files, with their size.
+func (s *State) Sizes() iter.Seq2[mq.QueueID, int64] {
+	return func(yield func(mq.QueueID, int64) bool) {
+		for _, st := range s.sortedStreams {
+			if st.bytes > 0 && !yield(st.id, st.bytes) {
+				return
+			}
+		}
 	}
 }
 

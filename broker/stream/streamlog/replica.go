@@ -167,6 +167,15 @@ func (r *Replica) Bytes() int64 {
 	return r.state.Bytes()
 }
 
+// EachSize calls visit for each stream that has files. visit must not block.
+func (r *Replica) EachSize(visit func(id mq.QueueID, bytes int64)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, bytes := range r.state.Sizes() {
+		visit(id, bytes)
+	}
+}
+
 // StopRetries permanently ends the retries of Write. Closing a group waits for Write, so it calls StopRetries
 // first.
 func (r *Replica) StopRetries() { r.stopOnce.Do(func() { close(r.stopRetries) }) }
