@@ -165,7 +165,7 @@ func TestServerWaitsBrieflyForCloseOkDuringAnAlarm(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		s, connect := serveInMemory(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Second}})
 		c := connect().Open(1)
-		s.Block("low on memory")
+		s.Block(mq.Alarm{Memory: true, Text: "low on memory"})
 		s.CloseConnection(s.Connections()[0].Name, "leak")
 		amqptest.Expect[wire.ConnectionClose](c)
 		start := time.Now()

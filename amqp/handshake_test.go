@@ -282,7 +282,7 @@ func TestBrokerForcesConnectionClose(t *testing.T) {
 func TestBlockedSentOnlyToPublishers(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c := s.Dial(t).Open(1)
-	s.Block("low on disk")
+	s.Block(mq.Alarm{Disk: true, Text: "low on disk"})
 	c.ExpectNothing(1)
 	c.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, "x")
 	if m := amqptest.Expect[wire.ConnectionBlocked](c); m.Reason != "low on disk" {
@@ -290,7 +290,7 @@ func TestBlockedSentOnlyToPublishers(t *testing.T) {
 	}
 	s.Unblock()
 	amqptest.Expect[wire.ConnectionUnblocked](c)
-	s.Block("again") // the client does not publish during this alarm
+	s.Block(mq.Alarm{Disk: true, Text: "again"}) // the client does not publish during this alarm
 	c.ExpectNothing(1)
 }
 

@@ -1,6 +1,10 @@
 package frontend
 
-import "time"
+import (
+	"time"
+
+	"warren/mq"
+)
 
 // BlockNotifier is a Client whose protocol can notify a publisher that it is blocked.
 type BlockNotifier interface {
@@ -16,8 +20,8 @@ type AlarmListener interface {
 
 // Block starts a resource alarm: each connection is marked as blocked when it next publishes. The broker, not
 // the Server, delays the publishes.
-func (s *Server) Block(reason string) {
-	if s.alarmReason.Swap(&reason) == nil {
+func (s *Server) Block(alarm mq.Alarm) {
+	if s.alarm.Swap(&alarm) == nil {
 		for _, c := range s.connections() {
 			c.notifyAlarm()
 		}
@@ -26,7 +30,7 @@ func (s *Server) Block(reason string) {
 
 // Unblock ends the alarm and unblocks all connections.
 func (s *Server) Unblock() {
-	wasAlarmed := s.alarmReason.Swap(nil) != nil
+	wasAlarmed := s.alarm.Swap(nil) != nil
 	for _, c := range s.connections() {
 		if c.setBlocked(false, ""); wasAlarmed {
 			c.notifyAlarm()
@@ -41,7 +45,7 @@ func (c *Conn) notifyAlarm() {
 }
 
 // Alarmed reports whether Server.Block is in effect.
-func (c *Conn) Alarmed() bool { return c.server.alarmReason.Load() != nil }
+func (c *Conn) Alarmed() bool { return c.server.alarm.Load() != nil }
 
 // MarkBlocked marks the connection as blocked until its publish proceeds. It is the default for the callback
 // mq.Publish.Waits.
@@ -49,15 +53,15 @@ func (c *Conn) MarkBlocked(reason string) { c.setBlocked(true, reason) }
 
 // MarkBlockedIfAlarmed marks the connection as blocked until the end of this node's alarm, if there is one.
 func (c *Conn) MarkBlockedIfAlarmed() {
-	if reason := c.server.alarmReason.Load(); reason != nil {
-		c.MarkBlocked(*reason)
+	if alarm := c.server.alarm.Load(); alarm != nil {
+		c.MarkBlocked(alarm.Text)
 		c.UnblockUnlessAlarm() // the alarm may have cleared meanwhile
 	}
 }
 
 // UnblockUnlessAlarm reverses MarkBlocked, unless this node has an alarm.
 func (c *Conn) UnblockUnlessAlarm() {
-	if c.blockedByAlarm.Load() && c.server.alarmReason.Load() == nil {
+	if c.blockedByAlarm.Load() && c.server.alarm.Load() == nil {
 		c.setBlocked(false, "")
 	}
 }

@@ -26,7 +26,7 @@ func TestOrphansOverflowToSpoolInOrderUnlessDiskIsFull(t *testing.T) {
 			t.Fatalf("no space for message %d", n)
 		}
 	}
-	s.Block("low on disk")
+	s.Block(mq.Alarm{Disk: true, Text: "low on disk"})
 	if q.push(numbered(count)) {
 		t.Error("a message was spooled during a disk alarm")
 	}

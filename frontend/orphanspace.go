@@ -2,7 +2,6 @@ package frontend
 
 import (
 	"context"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -95,7 +94,7 @@ func (s *Server) countOrphanedSession() (done func()) {
 
 func (s *Server) maySpoolOrphan(size int64) bool {
 	limit := int64(orphanSpoolBytesMax)
-	if reason := s.alarmReason.Load(); reason != nil && strings.Contains(*reason, "disk") {
+	if alarm := s.alarm.Load(); alarm != nil && alarm.Disk {
 		limit = min(limit, s.orphanDiskShare())
 	}
 	return s.config.Load().Spool != nil && s.orphanSpace.spoolBytes.Load()+size <= limit

@@ -21,7 +21,7 @@ func TestOrphansTakeShareOfFreeDiskDuringDiskAlarm(t *testing.T) {
 		SpareMemory: func() int64 { return 0 },
 		FreeDisk:    func() uint64 { return (fitting*size + size/2) * orphanDiskDivisor },
 	}, log)
-	s.Block("low on disk")
+	s.Block(mq.Alarm{Disk: true, Text: "low on disk"})
 
 	q := orphanQueue{server: s}
 	defer q.clear()

@@ -81,7 +81,7 @@ func (s *Server) awaitDescriptorPlace(ctx context.Context, nc net.Conn) *place {
 			return p
 		}
 		// During an alarm, a new connection may be about to turn out as a blocked publisher.
-		mayFree := s.makeSpace(&s.descriptorPlaces, true) || s.alarmReason.Load() != nil && s.descriptorPlaces.hasNew()
+		mayFree := s.makeSpace(&s.descriptorPlaces, true) || s.alarm.Load() != nil && s.descriptorPlaces.hasNew()
 		if !mayFree || !pauseEntry(ctx) {
 			return nil
 		}

@@ -10,6 +10,7 @@ import (
 	"warren/frontend/frontendtest"
 	"warren/internal/budget"
 	"warren/internal/simtime"
+	"warren/mq"
 	"warren/test/sim/network"
 )
 
@@ -79,7 +80,7 @@ func TestEngagedBackstopSlowsNewConnectionsAndClosesNone(t *testing.T) {
 func TestConsumerDoesNotWaitLongBehindBlockedPublishers(t *testing.T) {
 	withBackstop(t, func(t *testing.T, s *frontendtest.Server, b *budget.Backstop, connect func() *client) {
 		b.Engage()
-		s.Block("low on memory")
+		s.Block(mq.Alarm{Memory: true, Text: "low on memory"})
 		for range crowd {
 			connect().mustRun("publish m")
 		}

@@ -38,7 +38,7 @@ type Server struct {
 	alternativeCounters counters // see Stats.Alternative
 	partCounters        sync.Map // *counters by label; see Stats.Parts
 	nextID              atomic.Uint64
-	alarmReason         atomic.Pointer[string]   // why publishers are blocked, or nil
+	alarm               atomic.Pointer[mq.Alarm] // why publishers are blocked, or nil
 	drainReason         atomic.Pointer[mq.Error] // why clients are refused, or nil
 	acceptLimiter       acceptLimiter
 	loginLines          admission.Lines

@@ -167,7 +167,7 @@ func TestAlarmSuspendsHeartbeatTimeout(t *testing.T) {
 		server, conn := net.Pipe()
 		go s.ServeConn(t.Context(), server, lineProtocol{})
 		c := newClient(t, conn).loginAndOpen().mustRun("heartbeats")
-		s.Block("low on disk")
+		s.Block(mq.Alarm{Disk: true, Text: "low on disk"})
 		c.mustRun("publish x")
 		time.Sleep(10 * time.Second)
 		s.Unblock()

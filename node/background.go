@@ -213,18 +213,17 @@ func (n *Node) renewIncarnationLoop(ctx context.Context) {
 
 // onAlarm blocks or unblocks the publishers of this node, and through the broker informs the other nodes.
 // As in RabbitMQ, a client that is already blocked is not notified of a new reason.
-func (n *Node) onAlarm(reason string) {
-	n.broker.SetAlarm(reason)
-	memory, disk := n.alarm.Raised()
-	n.events.SetAlarms(memory, disk)
-	n.recorder.SetAlarms(memory, disk, reason)
-	if reason == "" {
+func (n *Node) onAlarm(alarm mq.Alarm) {
+	n.broker.SetAlarm(alarm)
+	n.events.SetAlarms(alarm.Memory, alarm.Disk)
+	n.recorder.SetAlarms(alarm.Memory, alarm.Disk, alarm.Text)
+	if !alarm.Raised() {
 		n.slog.Info("resource alarm cleared; publishers are unblocked")
 		n.clients.Unblock()
 		return
 	}
-	n.slog.Warn("resource alarm raised; publishers are blocked", "reason", reason)
-	n.clients.Block(reason)
+	n.slog.Warn("resource alarm raised; publishers are blocked", "reason", alarm.Text)
+	n.clients.Block(alarm)
 }
 
 // warnFailed logs the error, if any, of a task that will be retried. The logging is rate-limited.

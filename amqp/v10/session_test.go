@@ -10,6 +10,7 @@ import (
 	"warren/amqp/v10/wire"
 	"warren/frontend"
 	"warren/internal/budget"
+	"warren/mq"
 )
 
 // publishBodies publishes to q through a connection of its own, and waits for the outcomes.
@@ -205,7 +206,7 @@ func TestAlarmClosesOnlyThePublishersWindow(t *testing.T) {
 		s.publishBodies([]byte("a"))
 		publisher, consumer := v10test.Begin(t, s.dial()), v10test.Begin(t, s.dial())
 		publisher.AttachSender("/queues/q")
-		s.Block("low on memory")
+		s.Block(mq.Alarm{Memory: true, Text: "low on memory"})
 		if f := v10test.Expect[*wire.Flow](publisher); f.IncomingWindow != 0 {
 			t.Errorf("the publisher's window is %d during the alarm", f.IncomingWindow)
 		}
@@ -228,7 +229,7 @@ func TestAlarmLetsAMessageUnderWayFinish(t *testing.T) {
 	runWithServer(t, frontend.Config{}, Config{}, func(t *testing.T, s *pipeServer) {
 		publisher := v10test.Begin(t, s.dial())
 		link, message := publisher.AttachSender("/queues/q"), v10test.Data([]byte("body"))
-		s.Block("low on memory")
+		s.Block(mq.Alarm{Memory: true, Text: "low on memory"})
 		v10test.Expect[*wire.Flow](publisher)
 		publisher.Send(&wire.Transfer{Handle: link, DeliveryID: wire.Some(0), Settled: true, More: true}, message[:2])
 		if v10test.Expect[*wire.Flow](publisher).IncomingWindow == 0 {

@@ -15,7 +15,7 @@ import (
 // AwaitAlarm waits until n sees the given alarm state of another node.
 func (n *Node) AwaitAlarm(t *testing.T, alarmedNode *Node, want string) {
 	t.Helper()
-	testwait.For(t, "the alarm state", func() bool { return n.Alarm(alarmedNode.ID) == want })
+	testwait.For(t, "the alarm state", func() bool { return n.Alarm(alarmedNode.ID).Text == want })
 }
 
 // TinyMemory is a budget for bodies that a few hundred messages exceed.

@@ -26,7 +26,7 @@ const (
 	FrameReply                    // the response to a FrameCall
 	FrameResend                   // leader to all: asks for unanswered batches again
 	FrameReject                   // home to leader: dead-letters unacknowledged messages
-	FrameAlarm                    // any to all: the reason of the sender's resource alarm; empty when it is cleared
+	FrameAlarm                    // any to all: the sender's mq.Alarm; older nodes send only its text
 	FrameRecall                   // leader to home: revokes deliveries after a consumer timeout
 	FrameDirect                   // publisher's home to requester's home: a direct reply
 	FrameDirectTaken              // requester's home to publisher's home: the bytes of direct replies received

@@ -212,7 +212,7 @@ func TestRetainedMessagesAreCommittedTogetherAndThenRouted(t *testing.T) {
 func TestAlarmDelaysOnlyPublishes(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {
 		f.broker.alarm = make(chan struct{})
-		f.server.Block("low on memory")
+		f.server.Block(mq.Alarm{Memory: true, Text: "low on memory"})
 		c := f.connect(wire.V5, wire.Connect{KeepAlive: 1})
 		c.send(publishTo("a", 1, 1), publishTo("b", 0, 0))
 		if c.ping(); f.server.Connections()[0].State != "blocked" {
@@ -236,7 +236,7 @@ func TestAlarmDelaysOnlyPublishes(t *testing.T) {
 func TestNoLocalDoesNotOvertakeBlockedPublish(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {
 		f.broker.alarm = make(chan struct{})
-		f.server.Block("low on memory")
+		f.server.Block(mq.Alarm{Memory: true, Text: "low on memory"})
 		c := f.connect(wire.V5, wire.Connect{})
 		c.send(publishTo("a", 1, 1), &wire.Subscribe{ID: 2, Subscriptions: []wire.Subscription{{Filter: "a", NoLocal: true}}})
 		if p := expectPacket[*wire.Suback](c); p.Reasons[0] != wire.QuotaExceeded {
@@ -345,7 +345,7 @@ func FuzzConnection(f *testing.F) {
 func TestKeepAliveAppliesDuringAlarm(t *testing.T) {
 	withFixture(t, Config{}, func(f *fixture) {
 		f.broker.alarm = make(chan struct{})
-		f.server.Block("low on memory")
+		f.server.Block(mq.Alarm{Memory: true, Text: "low on memory"})
 		c := f.connect(wire.V5, wire.Connect{KeepAlive: 10})
 		c.send(publishTo("a", 0, 0))
 		c.expectClose(wire.KeepAliveTimeout)

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"math"
 	"strings"
 )
@@ -17,6 +18,12 @@ const (
 	maxConnections         = "max-connections"
 	maxQueues, maxChannels = "max-queues", "max-channels"
 )
+
+// MaxBytesLimit is the name of a vhost's quota among its limits.
+const MaxBytesLimit = "max-bytes"
+
+// quotaBytesMax is the largest quota. JSON numbers are exact up to it, and multiples of it do not overflow.
+const quotaBytesMax = 1 << 53
 
 // VHostLimitsSetting returns the name of the setting for a vhost's limits.
 func VHostLimitsSetting(vhost string) string { return vhostLimitsPrefix + vhost }
@@ -86,6 +93,25 @@ func (v *View) VHostQueueLimit(vhost string) (int64, bool) {
 	return v.lookUpLimit(VHostLimitsSetting(vhost), maxQueues)
 }
 
+// MaxBytes returns a vhost's quota for the bytes of its messages. It decodes the setting, so it is too slow to call
+// for each message.
+func (v *View) MaxBytes(vhost string) (bytes int64, limited bool) {
+	s, _ := v.Setting(VHostLimitsSetting(vhost))
+	return parseLimit(s, MaxBytesLimit, quotaBytesMax)
+}
+
+// Quotas iterates by name over the vhosts that have a quota, with its bytes. It visits only vhosts that have limits.
+func (v *View) Quotas() iter.Seq2[string, int64] {
+	return func(yield func(string, int64) bool) {
+		for s := range valuesOf(&v.settings, []byte(vhostLimitsPrefix)) {
+			bytes, limited := parseLimit(s.Value, MaxBytesLimit, quotaBytesMax)
+			if limited && !yield(strings.TrimPrefix(s.Name, vhostLimitsPrefix), bytes) {
+				return
+			}
+		}
+	}
+}
+
 // UserConnectionLimit returns a user's connection limit, or false if there is none.
 func (v *View) UserConnectionLimit(user string) (int64, bool) {
 	return v.lookUpLimit(UserLimitsSetting(user), maxConnections)
@@ -97,14 +123,20 @@ func (v *View) UserChannelLimit(user string) (int64, bool) {
 }
 
 func (v *View) lookUpLimit(setting, key string) (int64, bool) {
-	s, ok := v.Setting(setting)
-	if !ok {
+	s, _ := v.Setting(setting)
+	return parseLimit(s, key, math.MaxInt32)
+}
+
+// parseLimit returns one limit in the value of a setting, but at most ceiling. A negative limit means none.
+func parseLimit(s, key string, ceiling float64) (int64, bool) {
+	if !strings.Contains(s, key) { // spares most vhosts the decoding
 		return 0, false
 	}
+
 	var limits map[string]float64
 	if err := json.Unmarshal([]byte(s), &limits); err != nil {
 		return 0, false // not expected: the proposer validates the value
 	}
 	n, ok := limits[key]
-	return int64(min(n, math.MaxInt32)), ok && n >= 0
+	return int64(min(n, ceiling)), ok && n >= 0
 }

@@ -8,6 +8,7 @@ import (
 
 	"warren/internal/budget"
 	"warren/internal/simtime"
+	"warren/mq"
 )
 
 // container is a Monitor whose measurements, in MiB, the test sets.
@@ -30,7 +31,7 @@ func startContainer(t *testing.T, watermark float64) *container {
 		DiskSpace:   func(string) (uint64, uint64, bool) { return 0, 0, false },
 	}
 	c.setMemoryLimit(watermark, 0)
-	go c.Run(t.Context(), func(string) {})
+	go c.Run(t.Context(), func(mq.Alarm) {})
 	return c
 }
 

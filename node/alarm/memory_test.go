@@ -10,6 +10,7 @@ import (
 
 	"warren/internal/budget"
 	"warren/internal/simtime"
+	"warren/mq"
 	"warren/node/settings"
 )
 
@@ -33,8 +34,8 @@ func withFakeProcess(t *testing.T, f func(t *testing.T, p *fakeProcess)) {
 		p.DiskSpace = func(string) (uint64, uint64, bool) { return 1 << 40, 1 << 40, true }
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		go p.Run(ctx, func(reason string) {
-			if reason != "" {
+		go p.Run(ctx, func(alarm mq.Alarm) {
+			if alarm.Raised() {
 				p.alarms.Add(1)
 			}
 		})

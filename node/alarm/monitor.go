@@ -16,6 +16,7 @@ import (
 	"warren/internal/budget"
 	"warren/internal/tick"
 	"warren/management/api"
+	"warren/mq"
 	"warren/node/memory"
 	"warren/node/settings"
 	"warren/storage/vfs"
@@ -133,12 +134,12 @@ func (m *Monitor) memoryLimitLocked() (bytes uint64, known bool) {
 	return uint64(m.memoryFraction * float64(m.totalMemory)), m.totalMemory > 0
 }
 
-// poll measures the resources and returns the alarm's reason, or "". changed is true if the alarm state
+// poll measures the resources and returns the alarm. changed is true if the alarm state
 // differs from that of the previous call.
-func (m *Monitor) poll() (reason string, changed bool) {
+func (m *Monitor) poll() (alarm mq.Alarm, changed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	reason = m.checkLocked()
+	text := m.checkLocked()
 	if m.memory && !m.lastReported.memory {
 		m.memoryAlarms.Add(1)
 	}
@@ -146,7 +147,7 @@ func (m *Monitor) poll() (reason string, changed bool) {
 		m.diskAlarms.Add(1)
 	}
 	changed, m.lastReported = m.alarmState != m.lastReported, m.alarmState
-	return reason, changed
+	return mq.Alarm{Memory: m.memory, Disk: m.disk, Text: text}, changed
 }
 
 // checkLocked measures the resources and returns the alarm's reason, or "".
@@ -240,8 +241,8 @@ func (m *Monitor) Limits() (memoryFraction float64, memoryBytes, diskFreeBytes u
 }
 
 // Run checks memory and disk until ctx ends. It calls notify when the alarm is raised, changes its
-// cause, or is cleared; the reason is then empty.
-func (m *Monitor) Run(ctx context.Context, notify func(reason string)) {
+// cause, or is cleared.
+func (m *Monitor) Run(ctx context.Context, notify func(mq.Alarm)) {
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 	watchers.Go(func() { m.runBackstop(ctx) })
@@ -258,9 +259,9 @@ func (m *Monitor) Run(ctx context.Context, notify func(reason string)) {
 			m.refillBallast()
 		}
 		m.collectGarbage()
-		if reason, changed := m.poll(); changed {
+		if alarm, changed := m.poll(); changed {
 			await.Wake(m.alarmChanged)
-			notify(reason)
+			notify(alarm)
 		}
 		if queuesGrowing && !await.For(ctx, growthCheckInterval) {
 			return

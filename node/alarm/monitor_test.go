@@ -7,6 +7,7 @@ import (
 
 	"warren/management/api"
 	"warren/node/memory"
+	"warren/mq"
 	"warren/node/settings"
 )
 
@@ -111,8 +112,12 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 		{"within limits", 100, 5000, true, false, false, true},
 	} {
 		used, free, readable = c.usedMiB<<20, c.freeMiB<<20, c.readable
-		reason, changed := m.poll()
-		if memory, disk := strings.Contains(reason, "low on memory"), strings.Contains(reason, "low on disk"); memory != c.memory || disk != c.disk || changed != c.changed {
+		alarm, changed := m.poll()
+		reason := alarm.Text
+		if alarm != mq.AlarmOfOlderNode(reason) {
+			t.Errorf("%s: older nodes, which read only the text, misunderstand %+v", c.name, alarm)
+		}
+		if alarm.Memory != c.memory || alarm.Disk != c.disk || changed != c.changed {
 			t.Errorf("%s: %q, changed = %v", c.name, reason, changed)
 		}
 		if (reason != "" && !c.readable) != strings.Contains(reason, "cannot be read") {
@@ -123,7 +128,7 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 	m.poll()
 	readable = false
 	m.totalMemory = 0 // removes the limit
-	if reason, _ := m.poll(); reason != "" {
+	if reason := pollReason(m); reason != "" {
 		t.Errorf("reason without a limit = %q, want none", reason)
 	}
 }
@@ -162,8 +167,8 @@ func TestSoftLimitFollowsMemoryLimit(t *testing.T) {
 }
 
 func pollReason(m *Monitor) string {
-	reason, _ := m.poll()
-	return reason
+	alarm, _ := m.poll()
+	return alarm.Text
 }
 
 func TestDiskLimitRelativeToMemory(t *testing.T) {

@@ -48,7 +48,7 @@ func (m *Manager) List(v *meta.View) (out []api.Member) {
 	for _, peer := range v.Nodes() {
 		id := string(peer.ID)
 		out = append(out, api.Member{ID: id, Name: peer.Name, Address: peer.Addr, Zone: v.Zone(peer.ID), Alive: up[id], Resting: v.InMaintenance(peer.ID),
-			Alarm: m.Broker.Alarm(peer.ID), Via: via[id], Silent: m.Cluster.UnreachableFor(id).Milliseconds(),
+			Alarm: m.Broker.Alarm(peer.ID).Text, Via: via[id], Silent: m.Cluster.UnreachableFor(id).Milliseconds(),
 			Version: announced[id].Version, Level: announced[id].Level, HoldsLevel: announced[id].HoldsLevel})
 	}
 	sortby.StableFunc(out, func(a, b api.Member) int { return strings.Compare(a.Name, b.Name) })

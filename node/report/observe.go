@@ -96,7 +96,7 @@ func (r *Reporter) refusalReason() string {
 
 // blockingReason returns what blocks the publishers of this node, whichever queue they use, or "".
 func (r *Reporter) blockingReason() string {
-	if r.Broker.Alarm(mq.NodeID(r.Cluster.ID())) != "" {
+	if r.Broker.Alarm(mq.NodeID(r.Cluster.ID())).Raised() {
 		return "a memory or disk alarm blocks its publishers"
 	}
 	if r.tracker.isStuck(uint64(groups.Metadata)) { // logins fail too, so no publisher may come whose wait would show it

@@ -26,7 +26,7 @@ func TestAlarmBlocksLocalAndRemotePublishers(t *testing.T) {
 	localClient, remoteClient := h.Nodes[0].Connect(t), h.Nodes[1].Connect(t)
 	localClient.MustDeclare(t, mq.QueueDeclare{Name: "led here", Durable: true})
 	remoteClient.MustDeclare(t, mq.QueueDeclare{Name: "led there", Durable: true})
-	h.Nodes[0].SetAlarm("low on disk")
+	h.Nodes[0].SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
 	h.Nodes[1].AwaitAlarm(t, h.Nodes[0], "low on disk")
 
 	localReason, localDone := localClient.PublishAsync(t.Context(), "led there")
@@ -41,7 +41,7 @@ func TestAlarmBlocksLocalAndRemotePublishers(t *testing.T) {
 		t.Errorf("unaffected publish: %v, waited %d times", err, len(unaffectedReason))
 	}
 
-	h.Nodes[0].SetAlarm("")
+	h.Nodes[0].SetAlarm(mq.Alarm{})
 	for _, done := range []chan error{localDone, remoteDone} {
 		if err := <-done; err != nil {
 			t.Error(err)
@@ -57,7 +57,7 @@ func TestAlarmDoesNotBlockConsumers(t *testing.T) {
 	s := h.Nodes[0].Connect(t)
 	s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	s.PublishTo(t, "", "q", "m", -1)
-	h.Nodes[0].SetAlarm("low on memory")
+	h.Nodes[0].SetAlarm(mq.Alarm{Memory: true, Text: "low on memory"})
 	s.MustSettle(t, mq.Ack, s.MustGet(t, "q"))
 	testwait.For(t, "the ack", func() bool {
 		st, err := h.Nodes[0].Stat(t.Context(), h.Nodes[0].View().Queue("/", "q"))
@@ -70,7 +70,7 @@ func TestBlockedPublishResumesAfterLeaderChange(t *testing.T) {
 		h := brokertest.NewCluster(t, 3, 1)
 		s := h.Nodes[1].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-		h.Nodes[0].SetAlarm("low on disk")
+		h.Nodes[0].SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
 		h.Nodes[1].AwaitAlarm(t, h.Nodes[0], "low on disk")
 		blockReason, done := s.PublishAsync(t.Context(), "q")
 		<-blockReason
@@ -84,7 +84,7 @@ func TestBlockedPublishResumesAfterLeaderChange(t *testing.T) {
 func TestAlarmClearedOnDisconnectAndResent(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 2, 1)
-		h.Nodes[0].SetAlarm("low on disk")
+		h.Nodes[0].SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
 		h.Nodes[1].AwaitAlarm(t, h.Nodes[0], "low on disk")
 		h.Disconnect(h.Nodes[0], h.Nodes[1])
 		h.Nodes[1].AwaitAlarm(t, h.Nodes[0], "")
@@ -97,7 +97,7 @@ func TestBlockedPublishCancelled(t *testing.T) {
 	h := brokertest.NewCluster(t, 1, 1)
 	s := h.Nodes[0].Connect(t)
 	s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	h.Nodes[0].SetAlarm("low on memory")
+	h.Nodes[0].SetAlarm(mq.Alarm{Memory: true, Text: "low on memory"})
 	ctx, cancel := context.WithCancel(t.Context())
 	blockReason, done := s.PublishAsync(ctx, "q")
 	<-blockReason
@@ -112,10 +112,10 @@ func TestBlockedPublishCancelled(t *testing.T) {
 
 func TestAlarmSurvivesLossOfOwnLane(t *testing.T) {
 	n := brokertest.NewCluster(t, 1, 1).Nodes[0]
-	n.SetAlarm("low on memory")
+	n.SetAlarm(mq.Alarm{Memory: true, Text: "low on memory"})
 	n.PeerDown(n.ID)
 	n.PeerUp(n.ID)
-	if reason := n.Alarm(n.ID); reason != "low on memory" {
+	if reason := n.Alarm(n.ID).Text; reason != "low on memory" {
 		t.Errorf("alarm = %q, want the memory alarm", reason)
 	}
 }
@@ -149,7 +149,7 @@ func TestNewestAlarmSentLast(t *testing.T) {
 	l.beforeFirstSend = func() {
 		go func() {
 			defer close(raised)
-			b.SetAlarm("low on disk")
+			b.SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
 		}()
 		select {
 		case <-raised:
@@ -158,7 +158,7 @@ func TestNewestAlarmSentLast(t *testing.T) {
 	}
 	b.PeerUp("peer")
 	<-raised
-	want := fields.AppendString([]byte{peer.FrameAlarm}, "low on disk")
+	want := append(fields.AppendString([]byte{peer.FrameAlarm}, "low on disk"), 0, 1)
 	if got := l.frames[len(l.frames)-1]; !bytes.Equal(got, want) {
 		t.Errorf("last frame = %q, want %q", got, want)
 	}
@@ -173,7 +173,7 @@ func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 		s := n.Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		<-time.After(2 * metadata.ViewLeaseIdleTimeout) // the lease expires
-		n.SetAlarm("low on memory")
+		n.SetAlarm(mq.Alarm{Memory: true, Text: "low on memory"})
 		if o := publishWithoutWaiting(t, s, "", "q", 0); o != mq.Throttled {
 			t.Errorf("outcome of TryPublish = %v, want Throttled", o)
 		}
@@ -190,7 +190,7 @@ func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 		case o := <-outcome:
 			t.Fatalf("publish returned %v during the alarm, want it to block", o)
 		}
-		n.SetAlarm("")
+		n.SetAlarm(mq.Alarm{})
 		if o := <-outcome; o != mq.Pending {
 			t.Errorf("outcome after the alarm = %v, want Pending", o)
 		}

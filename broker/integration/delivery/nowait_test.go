@@ -56,7 +56,7 @@ func TestNoWaitPostponesOnlyTheMessagesForAFullOutbox(t *testing.T) {
 func TestNoWaitPostponesWhatWouldBlock(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h, s := openWithTwoGroups(t)
-		h.Nodes[1].SetAlarm("low on disk")
+		h.Nodes[1].SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
 		h.Nodes[0].AwaitAlarm(t, h.Nodes[1], "low on disk")
 		for what, o := range map[string]mq.Outcome{
 			"an alarm of the leader": publishWithoutWaiting(t, s, "", "two", 1),

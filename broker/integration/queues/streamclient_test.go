@@ -155,14 +155,14 @@ func TestAppendChecksCurrentPermission(t *testing.T) {
 func TestAppendBlocksOnAlarmAndFailsPermanently(t *testing.T) {
 	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
 		_, st := h.OpenStream(1)
-		h.Nodes[0].SetAlarm("low on disk")
+		h.Nodes[0].SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if st.Append(ctx, "p", brokertest.NumberedEntries(0, 1, 1), nil, 0) == nil {
 			t.Fatal("the leader's alarm did not block the publish")
 		}
-		h.Nodes[0].SetAlarm("")
+		h.Nodes[0].SetAlarm(mq.Alarm{})
 		brokertest.WantCode(t, st.Append(t.Context(), "p", brokertest.NumberedEntries(1, 1, 1), nil, 0), mq.InternalError, "an earlier publish")
 	})
 }

@@ -177,7 +177,7 @@ func TestEvacuationOmitsNodeThatIsDown(t *testing.T) {
 func TestEvacuationPurgesOnlyWhenStopping(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		e := newEvacuationTest(t)
-		e.user.SetAlarm("low on memory")
+		e.user.SetAlarm(mq.Alarm{Memory: true, Text: "low on memory"})
 		e.owner.AwaitAlarm(t, e.user, "low on memory")
 		e.propose(meta.BeginMaintenance(e.owner.ID))
 		e.owner.EvacuateDrained(t.Context())
@@ -282,12 +282,12 @@ func TestEvacuationKeepsAutoDeleteExchangeOfUnsharedQueue(t *testing.T) {
 func TestWaitingPublishFollowsEvacuatedQueue(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		e := newEvacuationTest(t)
-		e.metadataLeader.SetAlarm("low on disk")
+		e.metadataLeader.SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
 		blocked, done := e.metadataLeader.Connect(t).PublishAsync(t.Context(), "q")
 		<-blocked
 		e.stopOwner()
 		e.kill(e.owner)
-		e.metadataLeader.SetAlarm("")
+		e.metadataLeader.SetAlarm(mq.Alarm{})
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}

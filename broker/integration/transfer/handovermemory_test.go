@@ -167,10 +167,10 @@ func TestDeadLettersToTransientQueueWaitForMemoryAlarm(t *testing.T) {
 		s := h.Nodes[1].Connect(t)
 		s.MustChange(t, mq.QueueDeclare{Name: "dead", Exclusive: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs("x-message-ttl", int32(60_000))})
 		want := s.PublishNumbers(t, "q", 1000)
-		h.Nodes[1].SetAlarm("low on memory")
+		h.Nodes[1].SetAlarm(mq.Alarm{Memory: true, Text: "low on memory"})
 		brokertest.AdvanceTime(2 * time.Minute)
 		s.WantReady(t, "dead", 0)
-		h.Nodes[1].SetAlarm("low on disk")
+		h.Nodes[1].SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
 		if got := s.GetUntilIdle(t, "dead"); !slices.Equal(got, want) {
 			t.Errorf("got %d dead letters, want %d in the original order", len(got), len(want))
 		}
@@ -182,7 +182,7 @@ func TestLocalDeadLettersProceedDuringMemoryAlarm(t *testing.T) {
 		s := h.Nodes[1].Connect(t)
 		s.MustChange(t, mq.QueueDeclare{Name: "dead", Exclusive: true}, mq.QueueDeclare{Name: "q", Exclusive: true, Args: brokertest.DeadLetterArgs("x-message-ttl", int32(60_000))})
 		want := s.PublishNumbers(t, "q", 2000)
-		h.Nodes[1].SetAlarm("low on memory")
+		h.Nodes[1].SetAlarm(mq.Alarm{Memory: true, Text: "low on memory"})
 		brokertest.AdvanceTime(2 * time.Minute)
 		if got := s.GetUntilIdle(t, "dead"); !slices.Equal(got, want) {
 			t.Errorf("got %d dead letters, want %d in the original order", len(got), len(want))

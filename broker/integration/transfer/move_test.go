@@ -222,7 +222,7 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 		if to, from := s.ReadyCount(t, "to"), s.ReadyCount(t, "from"); p.State != move.Cancelled || to+from != 1000 || uint64(to) != p.Moved || from == 0 {
 			t.Errorf("progress = %+v with %d messages moved and %d left, want a partial, cancelled move", p, to, from)
 		}
-		h.Nodes[0].SetAlarm("low on disk")
+		h.Nodes[0].SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
 		_, err = m.Begin(&order)
 		if err != nil {
 			t.Fatal(err)
@@ -231,7 +231,7 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 		if to := s.ReadyCount(t, "to"); uint64(to) != p.Moved {
 			t.Errorf("%d messages moved during the alarm, want 0", uint64(to)-p.Moved)
 		}
-		h.Nodes[0].SetAlarm("")
+		h.Nodes[0].SetAlarm(mq.Alarm{})
 		testwait.For(t, "the move to resume", func() bool { return m.All()[0].Moved > 0 })
 		for range 3 {
 			if _, err := m.Begin(&order); err != nil {

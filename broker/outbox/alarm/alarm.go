@@ -8,7 +8,6 @@ package alarm
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,31 +30,32 @@ type Table struct {
 	peers     *peer.Peers
 	view      func() *meta.View
 	anyRaised atomic.Bool // read for every publish
-	sendMu    sync.Mutex  // held from reading the local reason until it is sent, so the last frame is the newest
+	sendMu    sync.Mutex  // held from reading the local alarm until it is sent, so the last frame is the newest
 
 	mu      sync.Mutex
-	reasons map[mq.NodeID]string
+	alarms  map[mq.NodeID]mq.Alarm
 	changed chan struct{} // closed and replaced whenever an alarm is raised or cleared
 }
 
 // New returns a Table without alarms.
 func New(peers *peer.Peers, view func() *meta.View) *Table {
-	return &Table{peers: peers, view: view, reasons: map[mq.NodeID]string{}, changed: make(chan struct{})}
+	return &Table{peers: peers, view: view, alarms: map[mq.NodeID]mq.Alarm{}, changed: make(chan struct{})}
 }
 
-// set raises or changes a node's alarm. An empty reason clears it.
-func (t *Table) set(node mq.NodeID, reason string) {
-	reason = reason[:min(len(reason), reasonBytesMax)]
+// set raises or changes a node's alarm. The zero value clears it.
+func (t *Table) set(node mq.NodeID, alarm mq.Alarm) {
+	alarm.Text = alarm.Text[:min(len(alarm.Text), reasonBytesMax)]
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.reasons[node] == reason {
+	if t.alarms[node] == alarm {
 		return
 	}
-	t.reasons[node] = reason
-	if reason == "" {
-		delete(t.reasons, node)
+
+	t.alarms[node] = alarm
+	if !alarm.Raised() {
+		delete(t.alarms, node)
 	}
-	t.anyRaised.Store(len(t.reasons) > 0)
+	t.anyRaised.Store(len(t.alarms) > 0)
 	close(t.changed)
 	t.changed = make(chan struct{})
 }
@@ -63,11 +63,11 @@ func (t *Table) set(node mq.NodeID, reason string) {
 // Raised reports whether any node has an alarm. It takes no lock.
 func (t *Table) Raised() bool { return t.anyRaised.Load() }
 
-// Alarm returns the reason of a node's alarm, or "".
-func (t *Table) Alarm(node mq.NodeID) string {
+// Alarm returns a node's alarm.
+func (t *Table) Alarm(node mq.NodeID) mq.Alarm {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.reasons[node]
+	return t.alarms[node]
 }
 
 // LowOnMemory reports whether the leader of a group has a memory alarm.
@@ -76,28 +76,28 @@ func (t *Table) LowOnMemory(g mq.GroupID) bool {
 		return false
 	}
 	leader, known := t.peers.Leader(g)
-	return known && strings.Contains(t.Alarm(leader.Node), "memory")
+	return known && t.Alarm(leader.Node).Memory
 }
 
 // LowOnDisk reports whether a disk alarm blocks this node's messages for a group.
 func (t *Table) LowOnDisk(g mq.GroupID) bool {
-	reason, _ := t.blockingReason([]route.Target{{Group: g}})
-	return strings.Contains(reason, "disk")
+	alarm, _ := t.blockingAlarm([]route.Target{{Group: g}})
+	return alarm.Disk
 }
 
 // AnyAlarm returns the reason of one of the alarms, or "".
 func (t *Table) AnyAlarm() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, reason := range t.reasons {
-		return reason
+	for _, alarm := range t.alarms {
+		return alarm.Text
 	}
 	return ""
 }
 
-// SetAlarm raises this node's alarm with a reason for clients. An empty reason clears it.
-func (t *Table) SetAlarm(reason string) {
-	t.set(t.peers.Self(), reason)
+// SetAlarm raises this node's alarm. The zero value clears it.
+func (t *Table) SetAlarm(alarm mq.Alarm) {
+	t.set(t.peers.Self(), alarm)
 	for _, p := range t.peers.Peers() {
 		t.SendAlarm(p)
 	}
@@ -107,20 +107,20 @@ func (t *Table) SetAlarm(reason string) {
 func (t *Table) SendAlarm(to mq.NodeID) {
 	t.sendMu.Lock()
 	defer t.sendMu.Unlock()
-	t.peers.Send(to, fields.AppendString([]byte{peer.FrameAlarm}, t.Alarm(t.peers.Self())))
+	t.peers.Send(to, encodeFrame(t.Alarm(t.peers.Self())))
 }
 
 // ReceiveAlarm handles a peer.FrameAlarm.
 func (t *Table) ReceiveAlarm(from mq.NodeID, p *fields.Reader) {
-	if reason := p.Text(); p.Err() == nil {
-		t.set(from, reason)
+	if alarm := decodeFrame(p); p.Err() == nil {
+		t.set(from, alarm)
 	}
 }
 
 // ForgetAlarm clears the alarm of a disconnected peer.
 func (t *Table) ForgetAlarm(node mq.NodeID) {
 	if node != t.peers.Self() { // the local alarm must survive the loss of the node's lane to itself
-		t.set(node, "")
+		t.set(node, mq.Alarm{})
 	}
 }
 
@@ -128,12 +128,12 @@ func (t *Table) ForgetAlarm(node mq.NodeID) {
 // calls onBlocked, once.
 func (t *Table) AwaitAlarms(ctx context.Context, targets []route.Target, onBlocked func(reason string)) error {
 	for first := true; ; first = false {
-		reason, changed := t.blockingReason(targets)
-		if reason == "" {
+		alarm, changed := t.blockingAlarm(targets)
+		if !alarm.Raised() {
 			return nil
 		}
 		if first {
-			onBlocked(reason)
+			onBlocked(alarm.Text)
 		}
 		select {
 		case <-changed:
@@ -147,44 +147,49 @@ func (t *Table) AwaitAlarms(ctx context.Context, targets []route.Target, onBlock
 }
 
 // Blocks reports whether AwaitAlarms would wait.
-func (t *Table) Blocks(targets []route.Target) bool { return t.Reason(targets) != "" }
-
-// Reason returns the alarm that blocks a message for targets, or "".
-func (t *Table) Reason(targets []route.Target) string {
-	reason, _ := t.blockingReason(targets)
-	return reason
+func (t *Table) Blocks(targets []route.Target) bool {
+	alarm, _ := t.blockingAlarm(targets)
+	return alarm.Raised()
 }
 
-// blockingReason returns the alarm of this node or of a target's group.
-func (t *Table) blockingReason(targets []route.Target) (reason string, changed <-chan struct{}) {
+// Reason returns the text of the alarm that blocks a message for targets, or "".
+func (t *Table) Reason(targets []route.Target) string {
+	alarm, _ := t.blockingAlarm(targets)
+	return alarm.Text
+}
+
+// blockingAlarm returns the alarm of this node or of a target's group.
+func (t *Table) blockingAlarm(targets []route.Target) (alarm mq.Alarm, changed <-chan struct{}) {
 	t.mu.Lock()
-	reason, changed = t.reasons[t.peers.Self()], t.changed
+	alarm, changed = t.alarms[t.peers.Self()], t.changed
 	t.mu.Unlock()
-	for i := 0; reason == "" && i < len(targets); i++ {
-		reason = t.groupAlarm(targets[i].Group)
+
+	for i := 0; !alarm.Raised() && i < len(targets); i++ {
+		alarm = t.groupAlarm(targets[i].Group)
 	}
-	return reason, changed
+	return alarm, changed
 }
 
 // groupAlarm returns the alarm of a group's leader, or a disk alarm if a majority of its replicas have
 // one. Leadership moves away from full disks, so the leader's alarm alone would let the other disks fill up.
-func (t *Table) groupAlarm(id mq.GroupID) (reason string) {
+func (t *Table) groupAlarm(id mq.GroupID) (alarm mq.Alarm) {
 	if leader, known := t.peers.Leader(id); known {
-		reason = t.Alarm(leader.Node)
+		alarm = t.Alarm(leader.Node)
 	}
 	group := t.view().Group(id)
-	if reason != "" || group == nil {
-		return reason
+	if alarm.Raised() || group == nil {
+		return alarm
 	}
+
 	full := 0
 	for _, node := range group.Replicas {
-		if alarm := t.Alarm(node); strings.Contains(alarm, "disk") {
-			reason = alarm
+		if a := t.Alarm(node); a.Disk {
+			alarm = a
 			full++
 		}
 	}
 	if full <= len(group.Replicas)/2 {
-		return ""
+		return mq.Alarm{}
 	}
-	return reason
+	return alarm
 }

@@ -148,7 +148,7 @@ func TestDrainSendsOutstandingConfirmsAndNoCloseFrame(t *testing.T) {
 
 func TestAlarmBlocksNewPublishers(t *testing.T) {
 	withFakeServer(t, stream.Config{}, func(f *fakeServer) {
-		f.server.Block("low on disk")
+		f.server.Block(mq.Alarm{Disk: true, Text: "low on disk"})
 		c := f.connectPublisher()
 		c.publish(1, "a", "b")
 		checkEqual(t, "state", f.server.Connections()[0].State, "blocked")

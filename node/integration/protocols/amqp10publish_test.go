@@ -228,15 +228,15 @@ func TestAlarmOfALeaderStopsOnlyTheAMQP10LinksToItsQueues(t *testing.T) {
 		m.Call("PUT", "/queues/remote", nil, "201")
 		m.Call("PUT", "/queues/local", mq.Table{{Key: "exclusive", Value: true}}, "201")
 		remote, local := m.AttachSender("/queues/remote"), m.AttachSender("/queues/local")
-		nodes[0].Broker.SetAlarm("low on disk")
-		nodetest.Await(t, "the alarm", func() bool { return nodes[1].Broker.Alarm(mq.NodeID(nodes[0].Cluster.ID())) != "" })
+		nodes[0].Broker.SetAlarm(mq.Alarm{Disk: true, Text: "low on disk"})
+		nodetest.Await(t, "the alarm", func() bool { return nodes[1].Broker.Alarm(mq.NodeID(nodes[0].Cluster.ID())).Raised() })
 		blocked := m.Transfer(wire.Transfer{Handle: remote}, v10test.Data(nil))
 		passing := m.Transfer(wire.Transfer{Handle: local}, v10test.Data(nil))
 		for _, want := range []uint32{passing, blocked} {
 			if d := v10test.Expect[*wire.Disposition](m.Session); d.First != want || d.Last != want || d.State.Kind != wire.Accepted {
 				t.Fatalf("got %+v, want %d to be accepted", d, want)
 			}
-			nodes[0].Broker.SetAlarm("")
+			nodes[0].Broker.SetAlarm(mq.Alarm{})
 		}
 	})
 }
