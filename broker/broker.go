@@ -65,6 +65,7 @@ type Broker struct {
 	limits          tuning.Limits
 	budget          *budget.Budget
 	transit         *handover.Transit
+	transientPager  *segment.Pager  // may be nil
 	staging         *budget.Account // memory for the parts of large messages; see shard.Options
 	peers           *peer.Peers
 	meta            *metadata.Replica
@@ -83,7 +84,7 @@ type Broker struct {
 	watcher         Watcher      // may be nil
 
 	mu               sync.RWMutex
-	transientShard   *shard.Replica // in-memory queues of the current incarnation
+	transientShard   *shard.Replica // transient queues of the current incarnation
 	shards           map[mq.GroupID]*shard.Replica
 	retentionKeepers map[mq.GroupID]*retention.Keeper
 	closed           bool
@@ -96,6 +97,8 @@ type Options struct {
 	Rules  session.Rules // initial rules; see SetRules
 	Limits tuning.Limits
 	Budget *budget.Budget // nil is unlimited
+	// TransientPager, if set, is the scratch pager for transient and exclusive queues. Otherwise they stay in memory.
+	TransientPager *segment.Pager
 	// SpooledBytes, if set, returns how much output for this node's clients waits on disk.
 	SpooledBytes func() int64
 	// VHosts are the defaults for vhosts created through this node.
@@ -135,7 +138,7 @@ type Watcher interface {
 // clients.
 func New(lane peer.Lane, o Options) *Broker {
 	b := &Broker{slog: o.Log, nowMs: o.NowMs, stopping: o.Stopping, cpuScarcity: o.CPUScarcity, zone: o.Zone, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
-	b.losses = o.Losses
+	b.losses, b.transientPager = o.Losses, o.TransientPager
 	b.staging = budget.NewAccount(o.Budget.Account(budget.RaftLog).Limit())
 	b.groupsChanged, b.retentionKeepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.IsGroupGone(g) })
@@ -329,7 +332,12 @@ func (b *Broker) BeginIncarnation(ctx context.Context, name, addr string) error 
 // startIncarnation creates the shard for transient queues, and resumes the consumers
 // that this node already has (after a partition).
 func (b *Broker) startIncarnation(number uint32, id mq.IncarnationID) {
-	local := b.newShard(mq.LocalGroup(id), nil, nil)
+	var folder *segment.Folder
+	if b.transientPager != nil {
+		folder = b.transientPager.ScratchFolder()
+	}
+	local := b.newShard(mq.LocalGroup(id), folder, nil)
+
 	b.mu.Lock()
 	old := b.transientShard
 	b.transientShard = local
@@ -431,6 +439,7 @@ func (b *Broker) Close() {
 	b.Home.Close()
 	if local != nil {
 		local.Follow()
+		local.Close()
 	}
 	b.meta.Stop()
 }

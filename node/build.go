@@ -124,9 +124,11 @@ func (p *preparedNode) build() (*Node, error) {
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})
 	n.recorder = n.openHistory(files)
 	n.audit.Observe = n.recorder.NoteAudit
+	n.transientPager = n.newTransientPager(files) // it deletes files, so the data directory must be locked
 	n.broker = broker.New(lane{c, n.metadataLedFor}, broker.Options{
 		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits, Budget: n.alarm.Budget, SpooledBytes: n.spool.Bytes,
-		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Record, Watcher: n.events,
+		TransientPager: n.transientPager,
+		Rules:          brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Record, Watcher: n.events,
 		AddStreamGroups:  func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
 		Absent:           func(ctx context.Context, id mq.NodeID) bool { return c.IsAbsent(ctx, string(id)) },
 		Stopping:         n.stopping.Load,

@@ -43,5 +43,6 @@ func (n *Node) examine(ctx context.Context) (diagnosis.Report, error) {
 // reclaimDisk implements alarm.Monitor.Reclaim.
 func (n *Node) reclaimDisk(ctx context.Context, alarm bool) (more bool) {
 	n.recorder.Reclaim()
-	return n.cluster.Reclaim(ctx, alarm)
+	more = n.reclaimTransient(ctx, alarm)
+	return n.cluster.Reclaim(ctx, alarm) || more
 }

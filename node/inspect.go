@@ -15,6 +15,7 @@ func (n *Node) parts(ports *listener.Set) *inspect.Parts {
 		Cluster:           n.cluster,
 		Broker:            n.broker,
 		Pager:             n.pager,
+		TransientPager:    n.transientPager,
 		Alarm:             n.alarm,
 		Clients:           n.clients,
 		Groups:            n.groups,

@@ -72,12 +72,14 @@ type Node struct {
 	cluster *cluster.Cluster
 	broker  *broker.Broker
 	pager   *segment.Pager
-	logins  *login.Backends
-	audit   *audit.Trail
-	events  *events.Publisher
-	alarm   *alarm.Monitor
-	clients *frontend.Server
-	spool   *spool.Spool
+	// transientPager pages out transient and exclusive queues.
+	transientPager *segment.Pager
+	logins         *login.Backends
+	audit          *audit.Trail
+	events         *events.Publisher
+	alarm          *alarm.Monitor
+	clients        *frontend.Server
+	spool          *spool.Spool
 
 	groups      *groups.Replicas
 	fitness     *fitness.Monitor
@@ -431,6 +433,7 @@ func shutdownContext(d time.Duration) context.Context {
 }
 
 func (n *Node) closeCluster() {
+	n.transientPager.Close() // it deletes files, so the data directory must still be locked
 	n.pager.CancelWaits()
 	n.logStopError("cluster", n.cluster.Close(shutdownContext(closeTimeout)))
 	n.pager.Close()

@@ -160,7 +160,7 @@ func (b *browser) captureRetry(seq mq.Seq) (chunk *segment.UncachedRead, msgs []
 }
 
 // failUnreadable responds that a message cannot be read. If the term has ended, the files may simply have
-// been closed; otherwise the replica is marked as damaged.
+// been closed; otherwise the message is damaged.
 func (b *browser) failUnreadable(err error) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
@@ -168,7 +168,7 @@ func (b *browser) failUnreadable(err error) {
 		b.request.NotLeader()
 		return
 	}
-	b.l.markDamaged(err)
+	b.l.handleUnreadable(err)
 	b.request.Fail(err)
 }
 

@@ -10,21 +10,25 @@ import (
 // MQTT clients; see package fanout.
 
 // TakeFanout removes the oldest messages of a fan-out queue, and appends them to dst up to its capacity. It returns
-// the seq of the first one; the others follow without gaps.
+// the seq of the first one; the others follow without gaps. If the oldest is on disk, it returns none, and
+// Options.WakeFanout is called once it is loaded.
 func (s *Replica) TakeFanout(id mq.QueueID, dst []mq.Content) (_ []mq.Content, first mq.Seq) {
 	s.withLeader(func(l *leader) {
 		q, st := l.findQueue(id), l.state.Queue(id)
 		if q == nil || st == nil {
 			return
 		}
-		for size := 0; len(dst) < cap(dst) && size < fanoutBytesMax; {
+		for size, next := 0, mq.Seq(0); len(dst) < cap(dst) && size < fanoutBytesMax; {
 			seq, ok := q.dispatcher.First(st)
-			if size == 0 {
-				first = seq
+			if next == 0 {
+				first, next = seq, seq
 			}
-			if !ok {
+			followsGap := seq != next // a damaged file has lost messages
+			if !ok || followsGap || !l.bodies.ResidentOrPrefetch(uint64(id), uint64(seq)) {
 				break
 			}
+			next++
+
 			rec, _ := l.bodies.Peek(uint64(id), uint64(seq))
 			if len(rec.Body) > fanoutBytesMax {
 				rec = l.loadRecord(q, seq) // too large to copy under the lock

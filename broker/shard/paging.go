@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"errors"
+
 	"warren/fsm/queue"
 	"warren/internal/budget"
 	"warren/mq"
@@ -30,7 +32,26 @@ func (p bodyOwner) Arrived(id uint64) {
 }
 
 // Damaged implements segment.Owner.
-func (p bodyOwner) Damaged(err error) { p.s.markDamaged(err) }
+func (p bodyOwner) Damaged(err error) {
+	if l := p.s.leader; l != nil {
+		l.handleUnreadable(err)
+	} else if !isLost(err) {
+		p.s.markDamaged(err)
+	}
+}
+
+// handleUnreadable handles a failed read of a body. A durable queue has the message on other replicas, so this one
+// is damaged. A transient queue has lost it, and goes on.
+func (l *leader) handleUnreadable(err error) {
+	var lost *segment.LostError
+	if errors.As(err, &lost) {
+		l.exits.removeLost(lost)
+	} else {
+		l.markDamaged(err)
+	}
+}
+
+func isLost(err error) bool { return errors.As(err, new(*segment.LostError)) }
 
 // markDamaged records that this replica has lost a message, or that its state does not match its log.
 // The replica continues with the messages that it has.

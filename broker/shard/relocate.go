@@ -66,7 +66,11 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 		}
 		if err := chunk.Load(); err != nil {
 			chunk.Release()
-			return nil, 0, err
+			if !s.dropsUnreadable(id, err) {
+				return nil, 0, err
+			}
+			time.Sleep(leavePoll)
+			continue
 		}
 		_, end := chunk.Span()
 		for ; at <= end && len(messages) < maxBytes; at++ {
@@ -91,6 +95,18 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 		}
 	}
 	return messages, seq, nil
+}
+
+// dropsUnreadable reports whether the messages that a read has failed for are being removed, so that a move can
+// continue without them. That is too late once the queue is paused: its departure may list them.
+func (s *Replica) dropsUnreadable(id mq.QueueID, err error) (dropped bool) {
+	s.withActiveLeader(func(l *leader) {
+		if isLost(err) {
+			l.handleUnreadable(err)
+			dropped = l.relocations.departures[id] == nil
+		}
+	})
+	return dropped
 }
 
 // Pause stops the deliveries of a queue until Unpause. It first waits for the queue's blocked handovers, while its

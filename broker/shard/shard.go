@@ -395,7 +395,7 @@ func isSameMessage(a, b *queue.Enqueued) bool {
 	return a == b || len(a.Content) > 0 && len(a.Content) == len(b.Content) && &a.Content[0] == &b.Content[0]
 }
 
-// localLog is the log of the queues in a node's memory. It commits at once, and ends with the process.
+// localLog is the log of a node's transient queues. It commits at once, and ends with the process.
 type localLog struct {
 	shard *Replica
 	term  uint64

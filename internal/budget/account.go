@@ -16,6 +16,8 @@ type Account struct {
 	share       atomic.Int64
 	waiterCount atomic.Int32
 	pressure    chan struct{}
+	watched     atomic.Int64 // see Watch
+	grown       chan struct{}
 	fullSince   atomic.Pointer[time.Time] // when the account filled, or last released bytes while full; nil below the limit
 
 	mu      sync.Mutex
@@ -36,7 +38,8 @@ func NewAccount(limit int64) *Account {
 }
 
 func (a *Account) init(limit int64) {
-	a.pressure = make(chan struct{}, 1)
+	a.pressure, a.grown = make(chan struct{}, 1), make(chan struct{}, 1)
+	a.watched.Store(math.MaxInt64)
 	a.limit.Store(limit)
 	a.share.Store(limit)
 }
@@ -115,6 +118,17 @@ func (a *Account) signalPressure() {
 	}
 }
 
+// Watch makes Add signal Grown while more than bytes are in use, whatever the limit is.
+func (a *Account) Watch(bytes int64) { a.watched.Store(bytes) }
+
+// Grown returns the channel of Watch. It supports only one receiver.
+func (a *Account) Grown() <-chan struct{} {
+	if a == nil {
+		return nil
+	}
+	return a.grown
+}
+
 // Stalled returns for how long the account has been at its limit without a Release.
 func (a *Account) Stalled() time.Duration {
 	if a.Used() < a.Limit() {
@@ -144,10 +158,16 @@ func (a *Account) recordProgress() {
 // Add reserves bytes even if the account is full. It is for bytes that are in memory already, and whose
 // producer checks Full or calls WaitForSpace.
 func (a *Account) Add(bytes int64) {
-	if a != nil {
-		a.used.Add(bytes)
-		a.signalPressure()
+	if a == nil {
+		return
 	}
+	if a.used.Add(bytes) > a.watched.Load() {
+		select {
+		case a.grown <- struct{}{}:
+		default:
+		}
+	}
+	a.signalPressure()
 }
 
 // Release returns reserved bytes.

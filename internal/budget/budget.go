@@ -18,14 +18,14 @@ import (
 type Holder uint8
 
 // The holders. Those up to Links are in the order of a message's path, and divide the budget among them. The later
-// ones are sized like them, but take the memory that the budget leaves for connections and indexes.
+// ones and MemoryQueues are sized like them, but take the memory that the budget leaves for connections and indexes.
 const (
 	Publishes      Holder = iota // messages that are being read from clients
 	Transactions                 // messages of uncommitted transactions
 	Outboxes                     // batches that wait for their commit
 	RaftLog                      // entries that are cached or wait to be applied, and incomplete large messages
 	Bodies                       // the page cache of durable queues
-	MemoryQueues                 // transient and exclusive queues
+	MemoryQueues                 // the page cache of transient and exclusive queues, and the buffers of MQTT clients
 	Handovers                    // dead letters, delayed and moved messages in transit
 	StreamReads                  // chunks that readers of streams have loaded
 	MessageKeys                  // the look-ahead of queues that are ordered by key
@@ -37,8 +37,7 @@ const (
 	holderCount
 )
 
-// holders has each holder's name, which operators see, and its percentage of the budget. A holder without
-// a share is only counted: the memory alarm limits it.
+// holders has each holder's name, which operators see, and its percentage of the budget.
 var holders = [holderCount]struct {
 	name    string
 	percent int64
@@ -48,7 +47,7 @@ var holders = [holderCount]struct {
 	Outboxes:       {"outboxes", 10},
 	Bodies:         {"bodies", 28},
 	RaftLog:        {"raft_log", 7},
-	MemoryQueues:   {"memory_queues", 0},
+	MemoryQueues:   {"memory_queues", 40},
 	Handovers:      {"handovers", 5},
 	StreamReads:    {"stream_reads", 5},
 	MessageKeys:    {"message_keys", 2},
@@ -115,7 +114,7 @@ func (b *Budget) SetHeadroom(bytes int64) {
 
 func (b *Budget) resizeLocked() {
 	for h := range holderCount {
-		if holders[h].percent > 0 && b.fixedLimits[h] == 0 {
+		if b.fixedLimits[h] == 0 {
 			share := b.total / 100 * holders[h].percent
 			b.accounts[h].resize(share, b.limitLocked(h, share))
 		}
@@ -185,7 +184,7 @@ func (b *Budget) Backstop() *Backstop {
 type Usage struct {
 	Holder  Holder
 	Used    int64         // bytes
-	Limit   int64         // bytes; 0 if only the memory alarm limits the holder
+	Limit   int64         // bytes
 	Waiting int           // callers of Reserve and WaitForSpace
 	Stalled time.Duration // see Account.Stalled
 }
@@ -195,10 +194,7 @@ func (b *Budget) Usage() []Usage {
 	usages := make([]Usage, holderCount)
 	for h := range holderCount {
 		a := b.Account(h)
-		usages[h] = Usage{Holder: h, Used: a.Used(), Waiting: a.Waiting(), Stalled: a.Stalled()}
-		if holders[h].percent > 0 {
-			usages[h].Limit = a.Limit()
-		}
+		usages[h] = Usage{Holder: h, Used: a.Used(), Limit: a.Limit(), Waiting: a.Waiting(), Stalled: a.Stalled()}
 	}
 	return usages
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestSharesSumTo100Percent(t *testing.T) {
-	var sum int64
+	sum := -holders[MemoryQueues].percent // it is in addition to the budget
 	for _, h := range holders[:Links+1] {
 		sum += h.percent
 	}

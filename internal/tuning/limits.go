@@ -44,7 +44,8 @@ type Limits struct {
 	// PieceBytes is how much of such a body one request fetches. Minimum: 128.
 	PieceBytes int
 
-	// BodyMemoryBytes is the memory for the bodies of a node's durable queues. Minimum: 1.
+	// BodyMemoryBytes is the memory for the bodies of a node's durable queues, and also that for its transient queues.
+	// Minimum: 1.
 	BodyMemoryBytes int
 	// ChunkBytes is how many bytes of bodies are paged out and in together. Minimum: 1.
 	ChunkBytes int

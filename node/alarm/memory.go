@@ -23,16 +23,15 @@ const (
 	gcRepeatIntervalMax = 10 * time.Second
 )
 
-// adjustQueueAccountLimit adjusts the limit of the budget account for in-memory queues. The account then signals
-// pressure, which triggers a new measurement, before the queues have used half of the remaining memory.
-// Publishers never block on this account, so only a timely alarm can stop them.
-func (m *Monitor) adjustQueueAccountLimit(used, limit uint64) {
+// watchQueueGrowth makes the account of transient queues trigger a new measurement before they have used half of the
+// remaining memory. They exceed their limit while they cannot be paged out, and only a timely alarm stops them then.
+func (m *Monitor) watchQueueGrowth(used, limit uint64) {
 	queues := m.Budget.Account(budget.MemoryQueues)
 	remaining := int64(min(limit-min(used, limit), 1<<60))
 	if used > limit {
 		remaining = 1 << 60 // the alarm is already raised; the periodic check will clear it
 	}
-	queues.SetLimit((queues.Used() + max(remaining/2, growthMin)) / 3 * 4) // pressure begins at three quarters
+	queues.Watch(queues.Used() + max(remaining/2, growthMin))
 }
 
 // collector forces garbage collections while memory use exceeds the limit. Go's collector alone is not
@@ -60,8 +59,9 @@ func (m *Monitor) collectGarbage() {
 		c.repeatAt = time.Time{}
 		return
 	}
-	if !alarmRaised && uint64(m.Budget.Account(budget.MemoryQueues).Used()) > limit/4 {
-		return // the queues may be growing fast, so raise the alarm first
+	queues := m.Budget.Account(budget.MemoryQueues)
+	if !alarmRaised && queues.Used() > queues.Share()+queues.Share()/2 {
+		return // the queues are not being paged out and may be growing fast, so raise the alarm first
 	}
 	budgetUsed := int64(0)
 	for _, u := range m.Budget.Usage() {

@@ -157,7 +157,7 @@ func (m *Monitor) checkLocked() string {
 	used, measured := m.MemoryUsed()
 	limit, limited := m.memoryLimitLocked()
 	if measured && limited && m.Budget != nil {
-		m.adjustQueueAccountLimit(used, limit)
+		m.watchQueueGrowth(used, limit)
 	}
 	if m.updateAlarmLocked(&m.memory, measured, limited, float64(used), float64(limit)) {
 		reasons = append(reasons, formatReason("memory", measured, "%d MiB used, the limit is %d MiB", used, limit))
@@ -271,7 +271,7 @@ func (m *Monitor) Run(ctx context.Context, notify func(mq.Alarm)) {
 		case <-due:
 			due = tick.After(checkInterval)
 		case <-m.wake:
-		case <-m.Budget.Account(budget.MemoryQueues).Pressure():
+		case <-m.Budget.Account(budget.MemoryQueues).Grown():
 			queuesGrowing = true
 		case <-ctx.Done():
 			return

@@ -35,6 +35,9 @@ func (p *Pager) compactOneFile() {
 	}
 	for _, s := range p.storesBySize() {
 		if sparse := s.sparsestFile(); sparse != nil {
+			if !p.hasRoom() {
+				return
+			}
 			if err := p.compact(s, sparse); err != nil {
 				p.log.Error("failed to compact a segment file", "file", sparse.name, "err", err)
 			}
@@ -140,7 +143,7 @@ func (p *Pager) compact(s *Store, f *file) error {
 func (v *victim) reload(from chunkView) error {
 	l, err := from.load(v.queue.id)
 	if err != nil {
-		return err
+		return from.explain(v.queue.id, err)
 	}
 	v.view.recs, v.view.blocks = l.recs, l.blocks
 	return nil

@@ -8,6 +8,8 @@
 // For a caller that reads out of order, the store loads excerpts of chunks instead; see ResidentOrFetch.
 // A View captures a store for a snapshot, which links the files instead of copying bodies.
 //
+// Queues that end with the process have a Pager of their own; see NewScratchPager.
+//
 // # Locks
 //
 // The Owner's lock guards a Store and its chunks. Callers hold it, and the Pager's writer and reader

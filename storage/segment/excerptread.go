@@ -79,6 +79,7 @@ func (p *Pager) freeMemoryForExcerpt(bytes int64) bool {
 
 func (p *Pager) serveExcerpt(req *readRequest) {
 	records, err := p.readExcerpt(req)
+	err = req.view.explain(req.queue.id, err)
 	s, c, x := req.store, req.chunk, req.part.excerpt
 	s.owner.Lock()
 	defer s.owner.Unlock()
@@ -87,9 +88,8 @@ func (p *Pager) serveExcerpt(req *readRequest) {
 	case s.excerpts[c] != x: // the chunk was loaded or released meanwhile
 		s.owner.Arrived(req.queue.id)
 	case err != nil:
-		c.loadState = loadFailed // prevents further requests
 		s.releaseExcerpt(c)
-		s.owner.Damaged(err)
+		s.failChunkRead(req.queue, c, err)
 	default:
 		s.installExcerpt(req.part, records)
 		s.owner.Arrived(req.queue.id)

@@ -21,7 +21,7 @@ func (s *Store) PagedOutSize(q, seq uint64) (bodyBytes int, pagedOut bool) {
 
 // Fetch reads the single paged-out message seq of queue q, for scattered reads that should not load a whole
 // chunk each. onRead is called with the owner's lock held, even if the message was dropped meanwhile. It is
-// not called if the read fails.
+// not called if the read fails, except by a scratch store, which passes an empty Record once the message is dropped.
 func (s *Store) Fetch(q, seq uint64, onRead func(Record)) {
 	qu := s.queue(q)
 	if qu == nil || s.closed {
@@ -35,6 +35,7 @@ func (s *Store) Fetch(q, seq uint64, onRead func(Record)) {
 
 func (p *Pager) serveFetch(req *readRequest) {
 	r, err := req.view.readMessage(req.queue.id, req.seq, &p.readBuf)
+	err = req.view.explain(req.queue.id, err)
 	p.stats.bytesIn.Add(uint64(req.view.indexBytes() + len(r.Body)))
 	s := req.store
 	s.owner.Lock()
@@ -42,10 +43,20 @@ func (p *Pager) serveFetch(req *readRequest) {
 	switch {
 	case s.closed:
 	case err != nil:
-		s.owner.Damaged(err)
+		s.failRead(err, func() { s.fetchAgain(req.queue.id, req.seq, req.onRead) })
 	default:
 		req.onRead(r)
 	}
+}
+
+// fetchAgain repeats a Fetch whose message may have been loaded or dropped since.
+func (s *Store) fetchAgain(q, seq uint64, onRead func(Record)) {
+	if _, pagedOut := s.PagedOutSize(q, seq); pagedOut {
+		s.Fetch(q, seq, onRead)
+		return
+	}
+	r, _ := s.Get(q, seq)
+	onRead(r)
 }
 
 // readMessage reads the extent's index into scratch, and then only message seq.

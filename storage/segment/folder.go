@@ -106,6 +106,10 @@ func (f *file) flushUnsynced() error {
 // flushRange flushes part of a large body right after it is written. Otherwise the kernel would flush 128 MiB
 // at once, which delays writes to the Raft log by about 80 ms. An error counts as a failed sync.
 func (f *file) flushRange(from, to int64) error {
+	if f.folder.pager.scratch != nil { // the file is never synced, and may be deleted before the kernel writes it
+		return nil
+	}
+
 	f.syncMu.Lock()
 	defer f.syncMu.Unlock()
 	err := f.f.WriteOut(from, to)
@@ -146,9 +150,13 @@ func (p *Pager) Folder(dir string) (*Folder, error) {
 			return nil, fmt.Errorf("remove an old segment: %w", err)
 		}
 	}
+	return p.newFolder(dir), nil
+}
+
+func (p *Pager) newFolder(dir string) *Folder {
 	f := &Folder{pager: p, dir: dir, runID: strings.ToLower(rand.Text()[:8])}
 	f.pageWriter.folder = f
-	return f, nil
+	return f
 }
 
 // CancelWaits makes all current and future calls of WaitForPageOut on this folder return, because its group
@@ -317,6 +325,7 @@ func (w *writer) append(q uint64, c *chunkView) error {
 		w.buf = nil
 	}
 	w.current.size.Store(start + size)
+	w.folder.pager.countDiskBytes(size)
 	w.current.ref()
 	c.file, c.extentAt, c.size, c.storedCount = w.current, uint32(start/extentAlign), uint32(size), c.liveCount
 	return nil
@@ -332,6 +341,12 @@ func (w *writer) ensureFile() error {
 	if w.folder.isClosed() {
 		return errors.New("the folder is closed")
 	}
+	if p.scratch != nil {
+		if err := p.fs.MkdirAll(w.folder.dir); err != nil {
+			return err
+		}
+	}
+
 	name, number := w.folder.newName()
 	x := &file{folder: w.folder, name: name}
 	out, err := p.fs.Create(x.path())
@@ -345,6 +360,7 @@ func (w *writer) ensureFile() error {
 	}
 	x.id, x.f = hex.EncodeToString(id[:]), out
 	x.size.Store(fileHeaderBytes)
+	p.countDiskBytes(fileHeaderBytes)
 	x.isCurrent.Store(true)
 	w.folder.addFile(x)
 	w.current = x

@@ -218,6 +218,7 @@ func (p *Pager) dropReads() {
 
 func (p *Pager) readChunk(req *readRequest) {
 	l, err := req.view.load(req.queue.id)
+	err = req.view.explain(req.queue.id, err)
 	p.stats.chunksIn.Add(1)
 	p.stats.bytesIn.Add(uint64(req.view.size))
 	s, c := req.store, req.chunk
@@ -226,8 +227,7 @@ func (p *Pager) readChunk(req *readRequest) {
 	switch {
 	case s.closed || c.released || c.mem != nil || c.loadState == loadFailed:
 	case err != nil:
-		c.loadState = loadFailed // prevents further requests
-		s.owner.Damaged(err)
+		s.failChunkRead(req.queue, c, err)
 	case c.loadState < loadRequested:
 		// The chunk was only prefetched, so do not call Arrived. A woken reader would request its own chunk
 		// again if that was evicted, and prefetch the following ones. Two stalled readers could then evict

@@ -36,6 +36,7 @@ type Pager struct {
 	epoch              time.Time
 	indexOpts          IndexOptions
 	log                *slog.Logger
+	scratch            *scratch // nil unless it is a scratch Pager
 
 	residentBytes atomic.Int64 // memory of all stores
 	loadedBytes   atomic.Int64 // the part of residentBytes that was read from disk
@@ -113,10 +114,14 @@ func CacheOfLimit(bytes int64) int64 { return bytes / 3 * 2 }
 // NewPagerWithin is like NewPager, but takes Limits, which can name an account.
 func NewPagerWithin(fs vfs.FS, l Limits, indexOpts IndexOptions, log *slog.Logger) *Pager {
 	p := newPager(fs, l.CacheBytes, indexOpts, log)
+	p.start(l)
+	return p
+}
+
+func (p *Pager) start(l Limits) {
 	p.memory, p.maxBytes, p.initialReservation = l.Account, l.MostBytes, initialReservation
 	p.wg.Go(p.writeLoop) // Close stops both goroutines
 	p.wg.Go(p.readLoop)
-	return p
 }
 
 // newPager returns a Pager without starting its goroutines.
@@ -155,6 +160,11 @@ func (p *Pager) Close() {
 	p.mu.Unlock()
 	p.wake()
 	p.wg.Wait()
+
+	if p.scratch != nil {
+		p.removeUnusedFiles() // the reader may have released some after the writer had stopped
+		p.removeScratchDir()
+	}
 }
 
 // CancelWaits makes all current and future calls of WaitForPageOut return. Closing a group waits for its
@@ -218,9 +228,14 @@ func (p *Pager) discardFile(f *file) {
 // While writes fail, as on a full disk, it does not block until memory exceeds Limits.MostBytes, because
 // consumers must make progress and other packages block the publishers. Above that limit it waits until
 // writes succeed. Otherwise a node that starts with a long queue and a full disk would repeatedly run out of
-// memory.
+// memory. With a scratch Pager, it waits only for a limited time, and not at all while writes fail.
 func (f *Folder) WaitForPageOut() {
 	p := f.pager
+	if p.scratch != nil {
+		f.waitForScratchDisk()
+		return
+	}
+
 	for f.OverLimit() {
 		p.mu.Lock()
 		if !p.writeFailed {
@@ -239,6 +254,9 @@ func (f *Folder) WaitForPageOut() {
 
 // OverLimit reports whether memory is so far over a limit that WaitForPageOut may block. It takes no lock.
 func (f *Folder) OverLimit() bool {
+	if f.pager.scratch != nil {
+		return f.pager.exceedsAllowance()
+	}
 	return f.pager.residentBytes.Load() > LimitOfCache(f.pager.budget()) || f.pager.backlogExceeds(1.5)
 }
 
@@ -274,6 +292,7 @@ func (p *Pager) writeLoop() {
 		p.mu.Lock()
 		p.passCount++
 		p.lastPassFellShort, p.writeFailed = fellShort, fellShort && p.lastWriteFailed
+		p.endScratchPassLocked()
 		stopped := p.stopped
 		p.changed.Broadcast()
 		p.mu.Unlock()
@@ -295,9 +314,15 @@ func (p *Pager) pageOutToLimits() bool {
 	if p.residentBytes.Load() > p.budget() {
 		p.shrinkExcerpts(p.excerptBudget())
 	}
-	if p.residentBytes.Load() > p.budget() && !p.pageOutWhile(func() bool { return p.residentBytes.Load() > p.budget()-p.budget()/8 }, (*Store).selectVictims) {
+
+	selectVictims := (*Store).selectVictims
+	if p.scratch != nil {
+		selectVictims = (*Store).selectScratchVictims
+	}
+	if p.residentBytes.Load() > p.budget() && !p.pageOutWhile(func() bool { return p.residentBytes.Load() > p.budget()-p.budget()/8 }, selectVictims) {
 		return false
 	}
+
 	// The budget has priority, so stop paging out backlog as soon as the budget is exceeded again.
 	return !p.backlogExceeds(1) || p.pageOutWhile(func() bool { return p.backlogExceeds(7.0/8) && p.residentBytes.Load() <= p.budget() }, (*Store).selectBacklogVictims)
 }
@@ -348,6 +373,11 @@ func (p *Pager) isStopped() bool {
 
 // pageOut frees some memory of the largest store that can free any, and reports whether it did.
 func (p *Pager) pageOut(selectVictims victimSelector) bool {
+	if !p.hasRoom() {
+		p.logWriteResult(errNoRoom, 0)
+		return false
+	}
+
 	for _, s := range p.storesBySize() {
 		if p.pageOutStore(s, selectVictims) {
 			return true
@@ -375,13 +405,23 @@ func (p *Pager) pageOutStore(s *Store, selectVictims victimSelector) bool {
 	freed := before - s.bytes.Load()
 	s.owner.Unlock()
 	err := p.writeBatch(s, batch)
+
 	s.owner.Lock()
+	before = s.bytes.Load()
 	for i := range batch {
 		s.finishPageOut(&batch[i])
 	}
+	freed += before - s.bytes.Load()
 	s.owner.Unlock()
+
 	p.logWriteResult(err, len(batch))
-	return err == nil && (freed > 0 || len(batch) > 0)
+	if err != nil {
+		return false
+	}
+	p.mu.Lock()
+	p.lowerAllowanceLocked(freed)
+	p.mu.Unlock()
+	return freed > 0 || len(batch) > 0
 }
 
 // logWriteResult logs when writes start to fail, and when they resume.
@@ -432,5 +472,6 @@ func (p *Pager) removeUnusedFiles() {
 		if err := p.fs.Remove(f.path()); err != nil {
 			p.log.Warn("failed to delete a segment file; it will be deleted at the next start", "file", f.name, "err", err)
 		}
+		p.countDiskBytes(-f.size.Load())
 	}
 }

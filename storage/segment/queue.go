@@ -7,6 +7,7 @@ type queue struct {
 	id                 uint64
 	chunks             []*chunk // each has a live message, except possibly the last
 	lastSeq            uint64   // highest sequence number that was put
+	lastReadSeq        uint64   // of the last message that a reader took from a resident chunk
 	hasLastSeq         bool
 	inDrainedRing      bool
 	lastFoundIndex     int   // index of the chunk last found

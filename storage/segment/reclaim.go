@@ -99,6 +99,18 @@ func (f *Folder) Compact(ctx context.Context, limits Compaction) (Compacted, err
 	}
 }
 
+// CompactScratch is Compact for all folders of a scratch Pager.
+func (p *Pager) CompactScratch(ctx context.Context, limits Compaction) (total Compacted, err error) {
+	for _, s := range p.storesBySize() {
+		c, err := s.folder.Compact(ctx, limits)
+		if err != nil {
+			return total, err
+		}
+		total.Files, total.GarbageBytes = total.Files+c.Files, total.GarbageBytes+c.GarbageBytes
+	}
+	return total, nil
+}
+
 // serveCompaction runs on the writer goroutine.
 func (p *Pager) serveCompaction(r *compactRequest) {
 	p.lastCompactRequest = time.Now()

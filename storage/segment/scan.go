@@ -13,7 +13,7 @@ type scan struct {
 // Scan calls visit for each live message of queue q in order, and then done. At a paged-out chunk it returns,
 // and continues asynchronously with the owner's lock held; messages dropped meanwhile may or may not be
 // visited. Records of paged-out messages have a Weight instead of a Body. If the queue is dropped or a read
-// fails, done is never called.
+// fails, done is never called. A scratch store continues after a failed read.
 func (s *Store) Scan(q uint64, visit func(seq uint64, r Record), done func()) {
 	qu := s.queue(q)
 	if qu == nil {
@@ -51,6 +51,7 @@ func (p *Pager) serveScan(req *readRequest) {
 	if err == nil {
 		entries, _, err = req.view.parseIndex(req.queue.id, b)
 	}
+	err = req.view.explain(req.queue.id, err)
 	s, c, sc := req.store, req.chunk, req.scan
 	s.owner.Lock()
 	defer s.owner.Unlock()
@@ -58,7 +59,7 @@ func (p *Pager) serveScan(req *readRequest) {
 	case s.closed:
 		return
 	case err != nil:
-		s.owner.Damaged(err)
+		s.failRead(err, sc.resume)
 		return
 	}
 	for ; len(entries) > 0 && !c.released; entries = entries[indexEntryBytes:] {
@@ -68,7 +69,12 @@ func (p *Pager) serveScan(req *readRequest) {
 		}
 	}
 	sc.next = max(sc.next, req.view.first+uint64(req.view.slots))
-	if s.queues[req.queue.id] == req.queue {
+	sc.resume()
+}
+
+// resume advances the scan, unless its queue was dropped.
+func (sc *scan) resume() {
+	if sc.store.queues[sc.queue.id] == sc.queue {
 		sc.advance()
 	}
 }

@@ -289,7 +289,7 @@ func (s *Store) addSharedPart(mem *resident, bytes int64) {
 
 // addExtraDiskBytes adjusts the amount by which a chunk's extent will exceed its memory.
 func (s *Store) addExtraDiskBytes(mem *resident, bytes int64) {
-	if s.folder != nil && bytes != 0 {
+	if s.isSaved && bytes != 0 {
 		mem.extraDiskBytes += bytes
 		s.folder.pager.extraDiskBytes.Add(bytes)
 	}

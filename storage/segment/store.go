@@ -23,7 +23,8 @@ type Owner interface {
 	// Arrived is called, with the lock held, when requested messages of queue q are in memory. They may be
 	// evicted as soon as the lock is released. A reader that finds its message evicted again can use Fetch.
 	Arrived(q uint64)
-	// Damaged is called, with the lock held, when a message on disk is corrupt or unreadable.
+	// Damaged is called, with the lock held, when a message on disk is corrupt or unreadable. For a scratch
+	// Pager, err is a *LostError.
 	Damaged(err error)
 }
 
@@ -44,6 +45,7 @@ type Store struct {
 	bytes          atomic.Int64 // memory of both rings, the shares and the excerpts; changed under the owner's lock
 	unsavedBytes   atomic.Int64 // see Pager.Unsaved; changed under the owner's lock
 	pagedOutChunks int          // number of chunks that are only on disk
+	isSaved        bool         // snapshots write the bodies that are in memory; false for a scratch Pager
 	closed         bool
 
 	excerpts     map[*chunk]*excerpt // of paged-out chunks
@@ -74,6 +76,7 @@ func (s *Store) SetAccount(a *budget.Account) { s.memory = a }
 func (f *Folder) NewStore(owner Owner) *Store {
 	s := NewStore(f.pager.indexOpts.Weigh)
 	s.folder, s.owner, s.chunkBytes = f, owner, f.pager.chunkBytes
+	s.isSaved = f.pager.scratch == nil
 	s.ring.init()
 	s.backlog.init()
 	f.pager.addStore(s)
@@ -196,6 +199,9 @@ func (s *Store) countChunkMemory(mem *resident, bytes int64) {
 
 // countMemory records memory that the store allocates or frees.
 func (s *Store) countMemory(bytes int64) {
+	if bytes == 0 { // as after most resets of a chunk
+		return
+	}
 	if s.folder == nil {
 		adjustAccount(s.memory, bytes)
 		return
@@ -245,7 +251,7 @@ func (s *Store) get(q, seq uint64, mayRetain bool) (Record, bool) {
 	if c.mem == nil {
 		return s.getFromExcerpt(c, seq)
 	}
-	qu.hasReader = true
+	qu.hasReader, qu.lastReadSeq = true, seq
 	if c.mem.reservedUntil != 0 {
 		c.mem.reservedUntil, qu.missedReservations = 0, 0
 	}

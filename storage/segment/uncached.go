@@ -126,7 +126,7 @@ func (l *UncachedRead) Load() error {
 	if err == nil {
 		l.chunk.recs, l.chunk.blocks = extent.recs, extent.blocks
 	}
-	return err
+	return l.chunk.explain(l.queue, err)
 }
 
 // Record returns message seq. Load must have succeeded, and Has must be true.

@@ -16,7 +16,7 @@ func (p *Pager) Unsaved() (bytes int64) {
 
 // countUnsaved updates Store.unsavedBytes after a change of a chunk's messages or extent.
 func (s *Store) countUnsaved(c *chunk) {
-	if s.folder == nil || c.mem == nil {
+	if !s.isSaved || c.mem == nil {
 		return
 	}
 	bytes := int64(0)

@@ -36,6 +36,7 @@ type Parts struct {
 	Cluster           *cluster.Cluster
 	Broker            *broker.Broker
 	Pager             *segment.Pager
+	TransientPager    *segment.Pager
 	Login             func(context.Context, mq.Credentials) (mq.User, error) // as for a client
 	Alarm             *alarm.Monitor
 	Clients           *frontend.Server

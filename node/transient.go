@@ -1,0 +1,67 @@
+package node
+
+import (
+	"context"
+	"path/filepath"
+	"time"
+
+	"warren/broker/shard"
+	"warren/internal/budget"
+	"warren/internal/tuning"
+	"warren/storage/segment"
+	"warren/storage/vfs"
+)
+
+const (
+	// transientDir is the directory in the data directory to which transient queues are paged out.
+	transientDir = "transient"
+	// transientHeadroomMin is the space above the disk alarm that paging leaves. It exceeds what one page-out writes.
+	transientHeadroomMin = 16 << 20
+	// Near the disk alarm and during it, the files of transient queues are compacted below these utilizations.
+	transientShortagePercent, transientAlarmPercent = 50, 90
+	// transientReclaimWait is how long they may delay the reclaiming of other space.
+	transientReclaimWait = 3 * time.Second
+)
+
+// newTransientPager returns the pager of transient and exclusive queues. It is separate from that of durable queues, so
+// that neither kind waits for the backlog of the other.
+func (n *Node) newTransientPager(files vfs.FS) *segment.Pager {
+	tuned := n.cfg.Tuning.Limits
+	limits := segment.Limits{Account: n.alarm.Budget.Account(budget.MemoryQueues)}
+	if tuned.BodyMemoryBytes > 0 {
+		limits.CacheBytes = tuning.Lower(tuned.BodyMemoryBytes, segment.CacheOfLimit(limits.Account.Limit()))
+	}
+
+	disk := segment.Scratch{Dir: filepath.Join(n.cfg.DataDir, transientDir), HasRoom: n.hasRoomForTransient}
+	p := segment.NewScratchPager(files, disk, limits, shard.BodySense(), n.slog.With("queues", "transient"))
+	p.Tune(tuned)
+	p.FitDisk(n.cluster.DiskBytes())
+	return p
+}
+
+// hasRoomForTransient reports whether transient queues may be paged out. They must not raise the disk alarm, because
+// memory may still have room for them.
+func (n *Node) hasRoomForTransient() bool {
+	_, diskAlarm := n.alarm.Raised()
+	free, limit, _ := n.alarm.Disk()
+	return !diskAlarm && free > limit+transientHeadroomMin
+}
+
+// reclaimTransient deletes and compacts the files of transient queues, and reports whether another call may free more.
+func (n *Node) reclaimTransient(ctx context.Context, alarm bool) (more bool) {
+	if n.transientPager.ScratchBytes() == 0 {
+		return false
+	}
+
+	// The copies take space before the originals are deleted, and must not raise the alarm themselves.
+	free, limit, _ := n.alarm.Disk()
+	limits := segment.Compaction{BelowPercent: transientShortagePercent, Bytes: int64(free - min(free, limit))}
+	if alarm {
+		limits = segment.Compaction{BelowPercent: transientAlarmPercent, Bytes: int64(free / 2)}
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, transientReclaimWait)
+	defer cancel()
+	compacted, _ := n.transientPager.CompactScratch(ctx, limits) // after an error, the next check tries again
+	return compacted.Files > 0
+}
