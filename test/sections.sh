@@ -81,9 +81,9 @@ section nightly mutants 'the model checker against planted faults, of which it m
 GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
 CLIENTS=test/compat/clients
 OTHER_SYSTEMS=(linux/arm darwin/arm64 windows/amd64) # linux/arm64 has no code that linux/amd64 and linux/arm lack
-OLDER_RELEASES=(88c2523 16017af5 d688ae40 047a5a00 7ff4d343)
-COMPARED_RELEASES=d688ae40,047a5a00,7ff4d343 # ordinary applications must be about as fast as on the best of these
-PLATFORM_RELEASE=047a5a00                    # the package and the chart are upgraded from this one
+OLDER_RELEASES=(88c2523 16017af5 d688ae40 047a5a00 7ff4d343 5cda7a3c)
+COMPARED_RELEASES=d688ae40,047a5a00,7ff4d343,5cda7a3c # ordinary applications must be about as fast as on the best of these
+PLATFORM_RELEASE=047a5a00                             # the package and the chart are upgraded from this one
 TEST_TAGS=browser,external,fixtures,nightly
 # These tests are modules of their own, so that Warren does not require their tools. ./... omits them.
 TEST_MODULES=(internal/tidy test/compat/goapi test/compat/topology test/install/alerts test/install/up test/page)
