@@ -116,7 +116,7 @@ func (b *Broker) HoldsNoMessages() bool {
 	return v.Initialized()
 }
 
-// TransientBytes returns the size of the messages in this node's in-memory queues.
+// TransientBytes returns the size of the messages in this node's transient queues, in memory and on disk.
 func (b *Broker) TransientBytes() int64 {
 	if s := b.Shard(mq.LocalGroup(b.peers.IncarnationID())); s != nil {
 		return s.ContentBytes()

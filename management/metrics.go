@@ -97,6 +97,8 @@ var nodeMetrics = append(expandMessageMetrics(), []metric{
 	{"warren_body_memory_limit_bytes", gauge, "bytes", "Message memory above which messages are paged out to disk", nil, func(s *api.Stats) float64 { return float64(s.BodyMemoryLimit) }},
 	{"warren_bodies_paged_out_bytes_total", counter, "bytes", "Message data paged out to disk", nil, func(s *api.Stats) float64 { return float64(s.PagedOutBytes) }},
 	{"warren_bodies_paged_in_bytes_total", counter, "bytes", "Message data paged in from disk", nil, func(s *api.Stats) float64 { return float64(s.PagedInBytes) }},
+	{"warren_transient_disk_bytes", gauge, "bytes", "Disk space used by transient and exclusive queues", nil, func(s *api.Stats) float64 { return float64(s.TransientDiskBytes) }},
+	{"warren_transient_messages_lost_total", counter, "messages", "Messages of transient and exclusive queues that could not be read from disk", nil, func(s *api.Stats) float64 { return float64(s.TransientLost) }},
 	{"warren_snapshot_pulled_bytes_total", counter, "bytes", "Snapshot data downloaded from other nodes", nil, func(s *api.Stats) float64 { return float64(s.SnapshotPulledBytes) }},
 	{"warren_snapshot_skipped_bytes_total", counter, "bytes", "Snapshot data not downloaded because this node already had it", nil, func(s *api.Stats) float64 { return float64(s.SnapshotSkippedBytes) }},
 	{"warren_snapshot_served_bytes_total", counter, "bytes", "Snapshot data sent to other nodes", nil, func(s *api.Stats) float64 { return float64(s.SnapshotServedBytes) }},
@@ -297,10 +299,7 @@ func collectBudget(out chan<- prometheus.Metric, accounts []api.BudgetAccount) {
 	for _, a := range accounts {
 		holder := prometheus.Labels{"holder": a.Holder}
 		out <- newConstMetric("warren_budget_used_bytes", "Memory that a holder has reserved from the node's budget", gauge, float64(a.Used), holder)
-		if a.Limit == 0 {
-			continue
-		}
-		out <- newConstMetric("warren_budget_limit_bytes", "A holder's share of the budget; absent if only the memory alarm limits it", gauge, float64(a.Limit), holder)
+		out <- newConstMetric("warren_budget_limit_bytes", "A holder's share of the budget", gauge, float64(a.Limit), holder)
 		out <- newConstMetric("warren_budget_waiting", "Operations that wait for space in a holder's share", gauge, float64(a.Waiting), holder)
 		out <- newConstMetric("warren_budget_stalled_seconds", "Time for which a holder's share has been full without freeing memory", gauge, float64(a.StalledMs)/1000, holder)
 	}

@@ -210,7 +210,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	n.reporter = &report.Reporter{
 		Broker: b, Frontend: n.clients, Peers: network, Cluster: c, Replicas: n.groups, Pager: n.pager, Alarm: n.alarm, Members: n.members,
 		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: reportedVersion(), Started: n.startedAt,
-		EventsDropped: n.events.Dropped, Fitness: n.fitness, Protections: n.protections, Startup: n.startup,
+		EventsDropped: n.events.Dropped, Fitness: n.fitness, Protections: n.protections, Startup: n.startup, TransientPager: n.transientPager,
 	}
 	n.site = n.newSite(network, migrator.Dialer)
 	n.reporter.Standby = n.site.Summary

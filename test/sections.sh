@@ -53,6 +53,7 @@ section long upgrades 'rolling upgrades from older releases'
 section long migrate 'warren migrate between two Warren clusters, with cut connections and killed nodes'
 section long links 'shovels between real nodes and ActiveMQ Artemis, with killed nodes'
 section long deadletters 'a million dead letters wait for full queues, on nodes of 256 MiB'
+section long transient 'transient queues of gigabytes, and 2000 stalled subscribers, on nodes of 256 MiB'
 section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
 section long haproxy 'pika behind the shipped HAProxy configuration, while one node is ill (needs root)'
 section long chaos 'real nodes that are killed, frozen and restarted'
@@ -429,6 +430,8 @@ section_links() {
 }
 
 section_deadletters() { process_test -timeout 30m -run TestMillionWaitingDeadLetters ./test/faults/envelope; }
+
+section_transient() { process_test -timeout 30m -run TestTransientBacklogs ./test/faults/envelope; }
 
 section_envelope() { SEED=1 TIME=2m LOADS='' LOAD='' OLD='' process_test -timeout 30m -run TestLoads ./test/faults/envelope; }
 

@@ -80,8 +80,10 @@ func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(int, 
 			node.disk = vfs.NewMem()
 			node.Pager = segment.NewPager(node.disk, bodyMemory, math.MaxInt64, shard.BodySense(), log)
 			t.Cleanup(node.Pager.Close)
+			node.TransientPager = segment.NewScratchPager(node.disk, segment.Scratch{Dir: transientDir}, segment.Limits{CacheBytes: bodyMemory}, shard.BodySense(), log)
+			t.Cleanup(node.TransientPager.Close)
 		}
-		o := broker.Options{NowMs: func() int64 { return time.Now().UnixMilli() }, Log: log.With("node", node.ID)}
+		o := broker.Options{NowMs: func() int64 { return time.Now().UnixMilli() }, Log: log.With("node", node.ID), TransientPager: node.TransientPager}
 		tune(i, &o)
 		node.Broker = broker.New(node, o)
 		h.Nodes = append(h.Nodes, node)

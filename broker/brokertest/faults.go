@@ -82,7 +82,16 @@ func (h *Cluster) RemoveLeader(g mq.GroupID) {
 // CorruptSegments damages the files of a group's paged-out bodies.
 func (n *Node) CorruptSegments(t *testing.T, g mq.GroupID) {
 	t.Helper()
+	n.CorruptSegmentsAt(t, g, 100, 1000)
+}
+
+// CorruptSegmentsAt changes a byte at first in each file, and one in each step after it.
+func (n *Node) CorruptSegmentsAt(t *testing.T, g mq.GroupID, first, step int64) {
+	t.Helper()
 	dir := fmt.Sprintf("/groups/%d/segments/", g)
+	if _, transient := g.Local(); transient {
+		dir = transientDir + "/"
+	}
 	names, err := n.disk.List(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +105,7 @@ func (n *Node) CorruptSegments(t *testing.T, g mq.GroupID) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for at := int64(100); at < size; at += 1000 {
+		for at := first; at < size; at += step {
 			if _, err := f.WriteAt([]byte{0xee}, at); err != nil {
 				t.Fatal(err)
 			}

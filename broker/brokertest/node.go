@@ -16,15 +16,19 @@ import (
 	"warren/storage/vfs"
 )
 
+// transientDir is the directory of a node's TransientPager.
+const transientDir = "/transient"
+
 // Node is a broker and its peer.Lane.
 type Node struct {
 	*broker.Broker
-	ID         mq.NodeID
-	Cluster    *Cluster
-	Goroutines sync.WaitGroup
-	buffers    buffer.Pool
-	Pager      *segment.Pager // nil: bodies stay in memory
-	disk       *vfs.Mem       // the pager's file system
+	ID             mq.NodeID
+	Cluster        *Cluster
+	Goroutines     sync.WaitGroup
+	buffers        buffer.Pool
+	Pager          *segment.Pager // nil: bodies stay in memory
+	TransientPager *segment.Pager // nil if Pager is
+	disk           *vfs.Mem       // the pagers' file system
 
 	NoLease atomic.Bool // makes Lease return false for all of this node's groups
 

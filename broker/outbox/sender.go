@@ -20,8 +20,8 @@ const (
 	// outboxBytes is the number of pending bytes at which publishers wait.
 	outboxBytes = 8 << 20
 	// memoryQueueGrowth is the factor by which a batch of small messages for many transient queues may grow
-	// once it is stored in them. It limits the outbox of an in-memory group, because transient queues cannot
-	// page, and the memory alarm does not stop batches that were already accepted.
+	// once it is stored in them. It limits the outbox of an in-memory group, because transient queues may have no
+	// disk space, and the memory alarm does not stop batches that were already accepted.
 	memoryQueueGrowth = 12
 	// guaranteedBytes may be pending even while the node's budget for outboxes is exhausted. Groups without a
 	// leader therefore cannot block the others.

@@ -2,7 +2,6 @@ package shard
 
 import (
 	"slices"
-	"time"
 
 	"warren/broker/route/address"
 	"warren/broker/shard/proposer"
@@ -10,7 +9,6 @@ import (
 	"warren/fsm/queue"
 	"warren/internal/tuning"
 	"warren/mq"
-	"warren/storage/segment"
 )
 
 // A message that is rejected, expires or exceeds a limit leaves its queue in two steps. First the leader
@@ -30,8 +28,8 @@ func (c *core) withdrawnMax() int { return tuning.Lower(c.limits.WithdrawnMax, W
 // exits removes the messages that leave a queue by the leader's decision.
 type exits struct {
 	featureBase
-	confirmationsBegun uint64    // the number of the latest request to confirm the metadata
-	lostLoggedAt       time.Time // see removeLost
+	confirmationsBegun uint64 // the number of the latest request to confirm the metadata
+	lost               lostMessages
 }
 
 type pendingExit struct {
@@ -133,26 +131,6 @@ func (xs *exits) proposeRemovals(id mq.QueueID, all []removal) {
 	}
 	awaited := xs.l.keyOrders.holdsBack(id) || id.IsTransactionQueue() // by the next message of a key, or by a commit
 	xs.l.proposer.Add(proposer.Part{Ops: ops, Own: true, Idle: !awaited})
-}
-
-// removeLost removes the messages of a transient queue that cannot be read from disk. They count as purged, because
-// older nodes could not take over a queue with another counter. No reader gets past them until the commit, so they need
-// not be withdrawn. If the log ignores the removal, as it does while the queue moves, the next read repeats it.
-func (xs *exits) removeLost(lost *segment.LostError) {
-	id := mq.QueueID(lost.Queue)
-	var removals []removal
-	for _, seq := range lost.Seqs {
-		removals = addRemoval(removals, mq.Seq(seq), mq.Purged)
-	}
-	xs.proposeRemovals(id, removals)
-
-	// A broken file fails thousands of reads. The log has their total from recentLosses.
-	rec := xs.host.View().QueueByID(id.Source())
-	if rec != nil && len(removals) > 0 && time.Since(xs.lostLoggedAt) >= lossPeriod {
-		xs.lostLoggedAt = time.Now()
-		xs.slog.Error("messages of a transient queue cannot be read from disk; they are lost, and count as purged",
-			"vhost", rec.VHost, "queue", rec.Name, "err", lost.Err)
-	}
 }
 
 // decideBy drops or dead-letters the messages that were withdrawn before the given confirmation began,

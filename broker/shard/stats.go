@@ -19,6 +19,7 @@ type Stats struct {
 	LettersDropped                                               uint64         // dead letters that no queue took
 	Recalled                                                     uint64         // deliveries requeued after a consumer timeout
 	Deduplicated                                                 uint64         // duplicates dropped; counted per queue
+	Unreadable                                                   uint64         // messages of transient queues that were lost on disk
 	Removed                                                      mq.Removals    // by reason, from feature level 9 on
 	Letters                                                      mq.DeadLetters // messages sent to a dead-letter exchange
 }
@@ -38,6 +39,7 @@ func (a *Stats) Add(b Stats) {
 	a.LettersDropped += b.LettersDropped
 	a.Recalled += b.Recalled
 	a.Deduplicated += b.Deduplicated
+	a.Unreadable += b.Unreadable
 	a.Removed.Add(&b.Removed)
 	a.Letters.Add(&b.Letters)
 }

@@ -59,7 +59,7 @@ type Queue struct {
 	Durable, Exclusive, AutoDelete bool
 	Args                           mq.Table
 	Group                          mq.GroupID
-	// Owner is the incarnation whose memory holds a transient queue, or 0 for a durable one.
+	// Owner is the incarnation that holds a transient queue, or 0 for a durable one.
 	Owner mq.IncarnationID
 	// OwnerConn is the connection on Owner's node that an exclusive queue belongs to.
 	OwnerConn uint64

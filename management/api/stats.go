@@ -80,6 +80,9 @@ type Stats struct {
 	// BodyMemory is the memory used by messages in durable queues. Above BodyMemoryLimit they are paged out.
 	BodyMemory, BodyMemoryLimit uint64
 	PagedOutBytes, PagedInBytes uint64
+	// TransientDiskBytes is the size of the files of transient queues, and TransientLost the number of messages that
+	// could not be read from them.
+	TransientDiskBytes, TransientLost uint64
 
 	// Snapshot data that this node downloaded to catch up, skipped because it already had it, and sent to
 	// other nodes.

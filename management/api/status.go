@@ -149,7 +149,7 @@ type Queue struct {
 	Name      string `json:"name"`
 	Durable   bool   `json:"durable"`
 	Exclusive bool   `json:"exclusive"`
-	Group     uint64 `json:"group"`  // 0 for a transient queue, which exists only in the memory of Leader
+	Group     uint64 `json:"group"`  // 0 for a transient queue, which exists only on Leader
 	Leader    string `json:"leader"` // node id, "" if none is known
 	Ready     int64  `json:"messages_ready"`
 	Unacked   int64  `json:"messages_unacked"`

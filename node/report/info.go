@@ -137,7 +137,7 @@ func (r *Reporter) OwnFigures() api.NodeInfo {
 	info, c := r.Info(), r.Cluster.Stats()
 	info.Protections = r.Protections()
 	info.Held = api.Held{
-		Transient: uint64(r.Broker.TransientBytes()), Outboxes: uint64(r.Broker.OutboxBytes()),
+		Transient: uint64(max(0, r.TransientPager.Stats().HotBytes)), Outboxes: uint64(r.Broker.OutboxBytes()),
 		Connections: uint64(r.Frontend.BufferBytes()), Peers: uint64(c.Lane.WaitingBytes), Program: memory.Mapped(),
 	}
 	for _, g := range c.Groups {
@@ -221,9 +221,10 @@ func (r *Reporter) Stats() api.Stats {
 	s.MQTT = r.mqttStats()
 	log := r.Cluster.LogStats()
 	s.LogWrites, s.LogWriteTime = log.Rounds, log.Time
-	p := r.Pager.Stats()
+	p, transient := r.Pager.Stats(), r.TransientPager.Stats()
 	s.BodyMemory, s.BodyMemoryLimit = uint64(max(0, p.HotBytes)), uint64(p.BudgetBytes)
-	s.PagedOutBytes, s.PagedInBytes = p.BytesOut, p.BytesIn
+	s.PagedOutBytes, s.PagedInBytes = p.BytesOut+transient.BytesOut, p.BytesIn+transient.BytesIn
+	s.TransientDiskBytes, s.TransientLost = uint64(r.TransientPager.ScratchBytes()), brokerStats.Shards.Unreadable
 	fetchStats := r.Cluster.FetchStats()
 	s.SnapshotPulledBytes, s.SnapshotSkippedBytes = fetchStats.FetchedBytes, fetchStats.SkippedBytes
 	s.SnapshotServedBytes, s.SnapshotsRefused = fetchStats.ServedBytes, fetchStats.Refused

@@ -27,26 +27,27 @@ import (
 
 // Reporter reports the state of this node and of its cluster.
 type Reporter struct {
-	Broker        *broker.Broker
-	Frontend      *frontend.Server
-	Peers         peers.Network
-	Cluster       *cluster.Cluster
-	Replicas      *groups.Replicas
-	Startup       *groups.Startup
-	Pager         *segment.Pager
-	Alarm         *alarm.Monitor
-	Fitness       *fitness.Monitor
-	Members       *membership.Manager
-	Maintenance   *membership.Maintenance
-	Queues        admin.Queues
-	Config        func() *settings.Config
-	Listeners     func() []api.Listener
-	Phase         func() error // nil between the node's start and its shutdown
-	Protections   func() api.Protections
-	EventsDropped func() uint64
-	Standby       func() *api.Standby
-	Version       string
-	Started       time.Time
+	Broker         *broker.Broker
+	Frontend       *frontend.Server
+	Peers          peers.Network
+	Cluster        *cluster.Cluster
+	Replicas       *groups.Replicas
+	Startup        *groups.Startup
+	Pager          *segment.Pager
+	TransientPager *segment.Pager
+	Alarm          *alarm.Monitor
+	Fitness        *fitness.Monitor
+	Members        *membership.Manager
+	Maintenance    *membership.Maintenance
+	Queues         admin.Queues
+	Config         func() *settings.Config
+	Listeners      func() []api.Listener
+	Phase          func() error // nil between the node's start and its shutdown
+	Protections    func() api.Protections
+	EventsDropped  func() uint64
+	Standby        func() *api.Standby
+	Version        string
+	Started        time.Time
 
 	tracker     progressTracker
 	hasCaughtUp atomic.Bool // see checkRunning

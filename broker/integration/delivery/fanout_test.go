@@ -312,3 +312,30 @@ func TestMQTTPropertiesAreBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestFanoutReadsItsQueueFromDisk(t *testing.T) {
+	brokertest.RunSimulated(t, func(t *testing.T) {
+		h := brokertest.NewPagingCluster(t, 1, 1, 1).WithNewestLevel(t)
+		n := h.Nodes[0]
+		subscriber := n.Subscribe(t, "t/#", 1)
+
+		// The first message occupies the distributor, so that the others are paged out.
+		release := make(chan struct{})
+		slow := n.Connect(t).OpenSubscriber(mqtt.SubscriberSpec{
+			ClientID: "slow", Exchange: "amq.topic", Queue: "slow", MaxQueuedBytes: brokertest.SubscriberBytes,
+			Ready: func() { <-release }, Ended: func(error) {},
+		})
+		if errs := slow.Subscribe(t.Context(), mqtt.Subscription{Filter: "t/0"}); errs != nil {
+			t.Fatal(errs)
+		}
+		topics := burst(t, n.Connect(t), 200, 10, 1)
+		synctest.Wait()
+		close(release)
+
+		brokertest.AdvanceTime(time.Second)
+		subscriber.Want(t, topics...)
+		if n.TransientPager.Stats().ChunksIn == 0 {
+			t.Error("no message was read from disk")
+		}
+	})
+}

@@ -54,7 +54,7 @@ export function inWords(q) {
 	const n = q.members?.length ?? 0;
 	if (n > 1) out.push(t('{n} replicas, leader: {leader}', { n, leader: q.leader || t('none') }));
 	else if (q.durable) out.push(t('1 replica, on {leader}', { leader: q.leader || t('an unreachable node') }));
-	else out.push(t('transient, in memory on {leader}', { leader: q.leader || t('a node') }));
+	else out.push(t('transient, only on {leader}', { leader: q.leader || t('a node') }));
 	if (q.type === 'stream') return [t('stream'), ...out, retention(all)];
 	const limits = [
 		all['max-length'] !== undefined && exact(all['max-length']),

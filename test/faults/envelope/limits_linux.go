@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"warren/amqp/wire"
@@ -48,7 +50,13 @@ func fillDiskWithFilesOf(size int) func(*run, context.Context) {
 	}
 }
 
+// fillTransientQueue fills the memory. A file takes the place of the directory to which the queue would be paged out.
 func (r *run) fillTransientQueue(ctx context.Context) {
+	err := os.WriteFile(filepath.Join(r.nodes[0].Dir(), "transient"), nil, 0o600)
+	if err != nil {
+		r.Fatal(err)
+	}
+
 	r.call(faultyVHost, &wire.QueueDeclare{Queue: largeQueue})
 	r.startBacklog(ctx, 2*memoryLimit, largeQueue)
 }

@@ -119,7 +119,7 @@ export default {
 	'ready': '就绪',
 	's': '秒',
 	'single active consumer': '单活消费者',
-	'transient, in memory on {leader}': '非持久，位于 {leader} 的内存中',
+	'transient, only on {leader}': '非持久，仅位于 {leader}',
 	'yes': '是',
 	'{name} is declared.': '已声明 {name}。',
 	'{n} replicas, leader: {leader}': '{n} 个副本，领导者：{leader}',
