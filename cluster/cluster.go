@@ -436,8 +436,8 @@ func (c *Cluster) WaitFormed(ctx context.Context) (member.Formation, error) {
 	}
 }
 
-// WaitingReason explains why a new node has no metadata; see member.Bootstrapper.WaitingReason.
-func (c *Cluster) WaitingReason() string { return c.bootstrapper.WaitingReason() }
+// Waiting explains why a new node has no metadata; see member.Bootstrapper.Waiting.
+func (c *Cluster) Waiting() member.Wait { return c.bootstrapper.Waiting() }
 
 // MarkBootstrapped records that the groups requested by Formation.Bootstrap exist, so that no later start
 // creates them again.

@@ -19,21 +19,25 @@ func registerHealth(mux router, ready func() error) {
 	// With standby=ok it ignores the cluster's role, so that rolling restarts work on a standby.
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
 		err := ready()
-		tolerated := api.IsPassiveError(err) && r.URL.Query().Get("standby") == "ok"
+		code := api.ReadinessOf(err)
+		tolerated := code == api.CodePassive && r.URL.Query().Get("standby") == "ok"
 		if err != nil && !tolerated {
-			writeHealth(w, http.StatusServiceUnavailable, "failed", err.Error())
+			writeJSON(w, http.StatusServiceUnavailable, health{"failed", err.Error(), code})
 			return
 		}
 		writeHealth(w, http.StatusOK, "ok", "")
 	})
 }
 
-// writeHealth writes a response in the format of RabbitMQ's health checks.
+// health is a response in the format of RabbitMQ's health checks. Only the readiness probe adds a code.
+type health struct {
+	Status string            `json:"status"`
+	Reason string            `json:"reason,omitempty"`
+	Code   api.ReadinessCode `json:"code,omitempty"`
+}
+
 func writeHealth(w http.ResponseWriter, code int, status, reason string) {
-	writeJSON(w, code, struct {
-		Status string `json:"status"`
-		Reason string `json:"reason,omitempty"`
-	}{status, reason})
+	writeJSON(w, code, health{Status: status, Reason: reason})
 }
 
 // withOutageReport handles a request for the findings while the node cannot reach a majority. No login can be

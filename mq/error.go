@@ -58,12 +58,14 @@ type Error struct {
 type Cause uint8
 
 const (
-	QueueLimit   Cause = iota + 1 // the vhost or the cluster has its maximum number of queues
-	WrongUserID                   // the user-id of a message names another user
-	LoginExpired                  // the token of a connection has expired
-	KeysLost                      // other consumers are about to get the keys of the messages that a connection holds
-	VHostRefused                  // the user has no access to the vhost
-	OtherUser                     // a new secret belongs to another user
+	QueueLimit      Cause = iota + 1 // the vhost or the cluster has its maximum number of queues
+	WrongUserID                      // the user-id of a message names another user
+	LoginExpired                     // the token of a connection has expired
+	KeysLost                         // other consumers are about to get the keys of the messages that a connection holds
+	VHostRefused                     // the user has no access to the vhost
+	OtherUser                        // a new secret belongs to another user
+	ConnectionLimit                  // the node, the vhost or the user has its maximum number of connections
+	InvalidProperty                  // a type of queue cannot be transient, exclusive or auto-delete
 )
 
 // WithCause sets e.Cause and returns e.

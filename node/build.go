@@ -252,7 +252,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},
 		Tunnels:   tunnel.Service{Cluster: c, Config: config},
 		Migration: migrator, ControlSecret: func() string { return n.controlSecret },
-		AwaitsPeers: func() bool { return membership.AwaitsPeers(c.WaitingReason()) },
+		AwaitsPeers: func() bool { return c.Waiting().NeedsPeers },
 		LastBackup:  management.ReadLastBackup(n.cfg.DataDir),
 	}
 	n.doctor = n.source.NewDoctor()

@@ -42,7 +42,7 @@ func (n *Node) reportWaiting(ctx context.Context) {
 func (n *Node) waitingReason() string {
 	metadata := n.groups.Get(groups.Metadata)
 	if metadata == nil {
-		return n.cluster.WaitingReason()
+		return n.cluster.Waiting().Reason
 	}
 	if err := n.site.Pending(); err != nil {
 		return err.Error()

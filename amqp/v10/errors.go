@@ -86,7 +86,7 @@ func wireErrorOf(e *mq.Error) *wire.Error {
 	case mq.ConnectionForced:
 		// RabbitMQ's clients look for these prefixes.
 		condition, text = wire.ConnectionForced, "Connection forced: "+e.Text
-		if strings.HasSuffix(e.Text, "' have expired") {
+		if e.Cause == mq.LoginExpired {
 			condition, text = wire.UnauthorizedAccess, "credential expired: "+e.Text
 		}
 	}

@@ -121,14 +121,14 @@ func (s *Session) forceClose(err *mq.Error) {
 func (s *Session) checkConnectionLimits(ctx context.Context) error {
 	sessions := s.home.sessions
 	if limit := s.home.rules.Load().ConnectionMax; limit > 0 && sessions.count(scope{}) > int64(limit) {
-		return mq.Errorf(mq.NotAllowed, "connection refused: node connection limit (%d) is reached", limit)
+		return mq.Errorf(mq.NotAllowed, "connection refused: node connection limit (%d) is reached", limit).WithCause(mq.ConnectionLimit)
 	}
 	v := s.home.meta.View()
 	if limit, ok := v.VHostConnectionLimit(s.vhost); ok && sessions.countCluster(ctx, scope{vhost: s.vhost}) > limit {
-		return mq.Errorf(mq.NotAllowed, "access to vhost '%s' refused for user '%s': connection limit (%d) is reached", s.vhost, s.user, limit)
+		return mq.Errorf(mq.NotAllowed, "access to vhost '%s' refused for user '%s': connection limit (%d) is reached", s.vhost, s.user, limit).WithCause(mq.ConnectionLimit)
 	}
 	if limit, ok := v.UserConnectionLimit(s.user); ok && sessions.countCluster(ctx, scope{user: s.user}) > limit {
-		return mq.Errorf(mq.NotAllowed, "connection refused for user '%s': user connection limit (%d) is reached", s.user, limit)
+		return mq.Errorf(mq.NotAllowed, "connection refused for user '%s': user connection limit (%d) is reached", s.user, limit).WithCause(mq.ConnectionLimit)
 	}
 	return nil
 }

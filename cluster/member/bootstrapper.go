@@ -44,7 +44,7 @@ type Bootstrapper struct {
 	joinList      []string
 	call          func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error)
 
-	lastWaitingReason atomic.Value // the result of WaitingReason
+	lastWait atomic.Value // the result of Waiting
 
 	// The following fields must be set before Run.
 	Gossip    *Gossip
@@ -92,7 +92,7 @@ func (f *Bootstrapper) Run(ctx context.Context) {
 			return
 		}
 		members, changed := f.Gossip.Members()
-		f.lastWaitingReason.Store(f.describeWait(members))
+		f.lastWait.Store(f.describeWait(members))
 		switch now := time.Now(); {
 		case self.Prepared != nil && self.Prepared.InitialMembers[0] == self.ID:
 			f.coordinateAttempt(ctx, self.Prepared)
@@ -147,13 +147,13 @@ func (f *Bootstrapper) finish(self *identity.File, joined bool) {
 	}
 	switch {
 	case joined:
-		f.lastWaitingReason.Store(notJoined + "it is copying the metadata")
+		f.lastWait.Store(Wait{Reason: notJoined + "it is copying the metadata"})
 		f.log.Info("joined the cluster", "cluster", self.ClusterID)
 	case f.Formation.Bootstrap:
-		f.lastWaitingReason.Store(notFormed + "it is electing its first leader")
+		f.lastWait.Store(Wait{Reason: notFormed + "it is electing its first leader"})
 		f.log.Info("bootstrapped a new cluster", "cluster", self.ClusterID, "initial_nodes", self.InitialMembers)
 	default:
-		f.lastWaitingReason.Store("")
+		f.lastWait.Store(Wait{})
 		f.log.Info("restarting as a member of the cluster", "cluster", self.ClusterID)
 	}
 	close(f.Done)

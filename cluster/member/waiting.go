@@ -1,11 +1,8 @@
 package member
 
-import (
-	"fmt"
-	"strings"
-)
+import "fmt"
 
-// Parts of a WaitingReason. Commands of other versions look for them in a node's readiness error.
+// Parts of a Wait.Reason. Commands of older versions look for them in a node's readiness error.
 const (
 	notFormed    = "the cluster has not formed yet: "
 	notJoined    = "this node has not joined the cluster yet: "
@@ -13,25 +10,21 @@ const (
 	noMemberSeen = "this node has not joined a cluster yet: it has reached no member"
 )
 
-// AwaitsPeers reports whether a text has the WaitingReason of a new node that can do nothing until others start.
-func AwaitsPeers(text string) bool {
-	return strings.Contains(text, tooFewPeers) || strings.Contains(text, noMemberSeen)
+// Wait explains why a new node has no metadata.
+type Wait struct {
+	Reason     string
+	NeedsPeers bool // it can do nothing until other nodes start
 }
 
-// IsNew reports whether a text has any WaitingReason.
-func IsNew(text string) bool {
-	return AwaitsPeers(text) || strings.Contains(text, notFormed) || strings.Contains(text, notJoined)
+// Waiting returns the Wait of a new node, for as long as it has no metadata. It is zero before Run, and on a node that
+// has restarted as a member.
+func (f *Bootstrapper) Waiting() Wait {
+	wait, _ := f.lastWait.Load().(Wait)
+	return wait
 }
 
-// WaitingReason explains why a new node has no metadata, for as long as it has none. It is empty before Run, and
-// on a node that has restarted as a member.
-func (f *Bootstrapper) WaitingReason() string {
-	reason, _ := f.lastWaitingReason.Load().(string)
-	return reason
-}
-
-// describeWait returns the text of WaitingReason for a membership view.
-func (f *Bootstrapper) describeWait(members []Member) string {
+// describeWait returns the Wait for a membership view.
+func (f *Bootstrapper) describeWait(members []Member) Wait {
 	aliveCount := 0
 	for _, m := range members {
 		if m.Alive {
@@ -42,13 +35,14 @@ func (f *Bootstrapper) describeWait(members []Member) string {
 	isComplete := f.expectedNodes > 1 && aliveCount >= f.expectedNodes
 	switch {
 	case f.anyInCluster(members):
-		return notJoined + "it is waiting for the members to admit it"
+		return Wait{Reason: notJoined + "it is waiting for the members to admit it"}
 	case isSingle || isComplete:
-		return notFormed + "all initial nodes are present"
+		return Wait{Reason: notFormed + "all initial nodes are present"}
 	case len(f.joinList) > 0 && !f.Discovery.firstRoundDone():
-		return notJoined + "it is looking for the other nodes"
+		return Wait{Reason: notJoined + "it is looking for the other nodes"}
 	case f.expectedNodes <= 1:
-		return noMemberSeen
+		return Wait{Reason: noMemberSeen, NeedsPeers: true}
 	}
-	return fmt.Sprintf(tooFewPeers+"%d of %d initial nodes, including this one", aliveCount, f.expectedNodes)
+	reason := fmt.Sprintf(tooFewPeers+"%d of %d initial nodes, including this one", aliveCount, f.expectedNodes)
+	return Wait{Reason: reason, NeedsPeers: true}
 }

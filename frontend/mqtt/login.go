@@ -62,7 +62,7 @@ func (c *connection) login(p *wire.Connect) (err error) {
 		return nil
 	}
 	f := c.faultOf(err, "CONNECT")
-	if f.cause.Code == mq.NotAllowed && strings.HasSuffix(f.cause.Text, ") is reached") { // a limit of the vhost or the user
+	if f.cause.Cause == mq.ConnectionLimit {
 		f.reason = wire.QuotaExceeded
 	}
 	return f

@@ -139,7 +139,7 @@ func (c *connection) openSession(vhost string) (err error) {
 		return nil
 	}
 	refusal := c.badConnectFault(err)
-	if refusal.cause.Code == mq.NotAllowed && !strings.HasSuffix(refusal.cause.Text, ") is reached") { // the error for a connection limit keeps its own text
+	if refusal.cause.Code == mq.NotAllowed && refusal.cause.Cause != mq.ConnectionLimit { // the error for a connection limit keeps its own text
 		refusal.detail = fmt.Sprintf("Virtual host '%s' access denied", vhost)
 	}
 	return refusal

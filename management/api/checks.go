@@ -1,6 +1,10 @@
 package api
 
-import "strings"
+import (
+	"strings"
+
+	"warren/mq"
+)
 
 // Protocol maps a protocol name that a health check accepts to the name used in Listener.Protocol.
 func Protocol(name string) string {
@@ -37,9 +41,17 @@ func HoursOf(unit string) (hours int64, ok bool) {
 	return hours, ok
 }
 
+// Alarms returns a member's Alarm with its resources.
+func (m *Member) Alarms() mq.Alarm {
+	if !m.MemoryAlarm && !m.DiskAlarm {
+		return mq.AlarmOfOlderNode(m.Alarm)
+	}
+	return mq.Alarm{Memory: m.MemoryAlarm, Disk: m.DiskAlarm, Text: m.Alarm}
+}
+
 // AlarmResource returns RabbitMQ's name for the resource of a member's Alarm: disk or memory.
 func (m *Member) AlarmResource() string {
-	if strings.Contains(m.Alarm, "disk") {
+	if m.Alarms().Disk {
 		return "disk"
 	}
 	return "memory"

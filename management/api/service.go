@@ -1,11 +1,10 @@
 package api
 
-import "strings"
-
 // Service describes how well a node serves its own clients.
 type Service struct {
-	State  ServiceState `json:"state"`
-	Reason string       `json:"reason,omitempty"` // empty for ServiceFull
+	State  ServiceState  `json:"state"`
+	Reason string        `json:"reason,omitempty"` // empty for ServiceFull
+	Code   ReadinessCode `json:"code,omitempty"`   // of Reason; see Cause
 	// Ready is whether the node should receive clients: it is in service, and no other node has a better State.
 	Ready bool `json:"ready"`
 }
@@ -31,6 +30,4 @@ func ServiceStates() []ServiceState {
 const HealthierNodes = "other nodes serve clients better"
 
 // IsHealthierNodesError reports whether a readiness error, which may have arrived as text, is HealthierNodes.
-func IsHealthierNodesError(err error) bool {
-	return err != nil && strings.Contains(err.Error(), HealthierNodes)
-}
+func IsHealthierNodesError(err error) bool { return hasCode(err, CodeHealthierNodes) }

@@ -90,4 +90,4 @@ type StandbyHandover struct {
 const Passive = "the node runs, but serves no clients"
 
 // IsPassiveError reports whether a readiness error, which may have arrived as text, is Passive.
-func IsPassiveError(err error) bool { return err != nil && strings.Contains(err.Error(), Passive) }
+func IsPassiveError(err error) bool { return hasCode(err, CodePassive) }

@@ -36,6 +36,8 @@ type Status struct {
 	Files    int             `json:"fd_used,omitempty"`
 	FilesMax uint64          `json:"fd_total,omitempty"`
 	Service  Service         `json:"service,omitzero"`
+	// NotReadyCode is the code of NotReady; see Readiness.
+	NotReadyCode ReadinessCode `json:"not_ready_code,omitempty"`
 	// Behind is the reason, if a group on the node has no leader or has not caught up.
 	Behind string `json:"behind,omitempty"`
 	// Refusal is the reason, if a client that connects now is not served. Alarms and limits do not count.
@@ -98,6 +100,10 @@ type Member struct {
 	Silent  int64  `json:"silent_ms,omitempty"`      // milliseconds for which the node has been unreachable
 	Alarm   string `json:"alarm,omitempty"`          // the alarm that blocks publishers
 	Via     string `json:"via,omitempty"`            // ID of the relaying node, if the direct link is down
+
+	// These are the resources of Alarm. An older node omits them; see Alarms.
+	MemoryAlarm bool `json:"memory_alarm,omitempty"`
+	DiskAlarm   bool `json:"disk_alarm,omitempty"`
 
 	// These are as the node last announced them. Older versions announce no Version.
 	Version    string `json:"version,omitempty"`

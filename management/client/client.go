@@ -221,7 +221,7 @@ func (n *Nodes) Alive(ctx context.Context) error {
 	return err
 }
 
-// Ready returns an error with the reason if the node does not serve clients.
+// Ready returns an error with the reason if the node does not serve clients. api.ReadinessOf returns its code.
 func (n *Nodes) Ready(ctx context.Context) error {
 	_, err := n.request(ctx, http.MethodGet, "/readyz", nil)
 	return err
@@ -376,7 +376,8 @@ func describeError(ctx context.Context, node Node, err error) error {
 func responseError(node Node, resp *http.Response, body []byte) error {
 	var reply struct {
 		api.Error
-		Status string `json:"status"` // of a health check
+		Status string            `json:"status"` // of a health check
+		Code   api.ReadinessCode `json:"code"`
 	}
 	hasReason := json.Unmarshal(body, &reply) == nil && reply.Reason != ""
 	switch {
@@ -387,7 +388,8 @@ func responseError(node Node, resp *http.Response, body []byte) error {
 	case hasReason && reply.Exit != 0:
 		return &Error{Exit: reply.Exit, Text: "Error:\n" + reply.Reason, unavailable: true}
 	case hasReason:
-		return Fail(api.ExitUnavailable, "%s: %s", node.displayURL(), reply.Reason)
+		text := fmt.Sprintf("Error:\n%s: %s", node.displayURL(), reply.Reason)
+		return &Error{Exit: api.ExitUnavailable, Text: text, notReady: api.NotReady(reply.Code, reply.Reason)}
 	case resp.StatusCode == http.StatusBadRequest && bytes.Contains(body, []byte("HTTP request to an HTTPS server")): // net/http's message
 		address := strings.TrimPrefix(node.displayURL(), "http://")
 		return Fail(api.ExitUnavailable, "%s is a TLS port. Use --node https://%s", address, address)

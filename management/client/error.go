@@ -24,7 +24,8 @@ type Error struct {
 	Down         bool // no node was reachable
 	refused      bool // a node received the request and rejected it
 	loginRefused bool
-	unavailable  bool // a node received the request, and cannot serve it now
+	unavailable  bool  // a node received the request, and cannot serve it now
+	notReady     error // the api.ReadinessError of a failed health check
 }
 
 // IsRefusal reports whether a node has rejected a request or its login, so that a retry would fail too.
@@ -49,7 +50,15 @@ func RelayedError(exit int, text string, refused bool) error {
 	return &Error{Exit: exit, Text: text, refused: refused}
 }
 
+// RelayedReadiness is like RelayedError, for a node that is not ready. An older node sends no code.
+func RelayedReadiness(exit int, text string, code api.ReadinessCode) error {
+	return &Error{Exit: exit, Text: text, notReady: api.NotReady(code, text)}
+}
+
 func (e *Error) Error() string { return e.Text }
+
+// Unwrap returns the api.ReadinessError of a node that is not ready, or nil.
+func (e *Error) Unwrap() error { return e.notReady }
 
 // Fail returns an Error whose text has the prefix "Error:".
 func Fail(exit int, format string, args ...any) error {

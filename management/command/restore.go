@@ -218,7 +218,7 @@ func (l *Line) checkLaunched(ctx context.Context) error {
 // checkAcceptsRestore fails until the node has started. A node after stop_app passes the check, because it
 // refuses only AMQP clients.
 func (l *Line) checkAcceptsRestore(ctx context.Context) error {
-	if err := l.checkStarted(ctx); err != nil && !strings.Contains(err.Error(), api.AppStopped) {
+	if err := l.checkStarted(ctx); api.ReadinessOf(err) != api.CodeAppStopped {
 		return err
 	}
 	return nil

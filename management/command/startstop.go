@@ -130,7 +130,8 @@ const (
 // because an upgrade waits for the start before it runs revive.
 func (l *Line) checkStarted(ctx context.Context) error {
 	err := l.Nodes.Ready(ctx)
-	if err == nil || strings.Contains(err.Error(), api.InMaintenance) || api.IsPassiveError(err) || api.IsHealthierNodesError(err) {
+	switch api.ReadinessOf(err) {
+	case api.CodeMaintenance, api.CodePassive, api.CodeHealthierNodes:
 		return nil
 	}
 	return err

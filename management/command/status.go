@@ -144,7 +144,7 @@ func (t nodeTask) nodeStatus(ctx context.Context) (api.Reply, error) {
 		return api.Reply{}, err
 	}
 	if t.maintenance.AppStopped() {
-		st.NotReady = api.AppStopped
+		st.NotReady, st.NotReadyCode = api.AppStopped, api.CodeAppStopped
 	}
 	row, err := structToRow(st)
 	if err != nil {

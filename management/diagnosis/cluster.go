@@ -203,7 +203,7 @@ func (s *State) alarmFindings(m *api.Member) (findings []Finding) {
 	}
 	memory, disk := Values{}, Values{}
 	memoryText, diskText := textMemoryAlarm, textDiskAlarm
-	hasMemory, hasDisk := m.Alarm != "" && m.AlarmResource() == "memory", m.Alarm != "" && m.AlarmResource() == "disk"
+	hasMemory, hasDisk := m.Alarms().Memory, m.Alarms().Disk
 	if n := s.nodeInfo(m.ID); n != nil {
 		hasMemory, hasDisk = n.MemoryAlarm, n.DiskAlarm
 		if s.Monitor {

@@ -27,7 +27,10 @@ func fitnessFindings(m *api.Member, unfit *api.Unfit) []Finding {
 	case unfit.Reason == api.UnfitStalls:
 		text, advice, verb = textUnfitStalls, adviceUnfitStalls, "drain"
 	}
-	return []Finding{nodeFinding(m, NodeUnfit, level, text, Values{"reason": string(unfit.Reason)}).withAdvice(advice, nodeCommand(m, verb))}
+
+	f := nodeFinding(m, NodeUnfit, level, text, Values{"reason": string(unfit.Reason)}).withAdvice(advice, nodeCommand(m, verb))
+	f.followsAlarm = unfit.Reason == api.UnfitDiskAlarm || unfit.Reason == api.UnfitMemoryAlarm
+	return []Finding{f}
 }
 
 // slowWriteMs is the time of a log write from which a disk is slow, as for the alert WarrenSlowDisk.
@@ -49,7 +52,9 @@ func serviceFindings(m *api.Member, s api.Service) []Finding {
 	case s.State == api.ServiceRefusing:
 		return []Finding{nodeFinding(m, NodeNotServing, Critical, textRefusing, v).withAdvice(adviceRefusing, ctlCommand("list_connections", "peer_host", "user", "channels"))}
 	case s.State == api.ServiceBlocking && !s.Ready:
-		return []Finding{nodeFinding(m, NodeNotServing, Warning, textNotReady, v).withAdvice(adviceNotReady, "")}
+		f := nodeFinding(m, NodeNotServing, Warning, textNotReady, v).withAdvice(adviceNotReady, "")
+		f.followsAlarm = s.Cause() == api.CodeAlarm
+		return []Finding{f}
 	}
 	return nil // the other states have findings of their own
 }

@@ -133,8 +133,12 @@ type Finding struct {
 	// Command is a suggested command that works in the diagnosed state.
 	Command string `json:"command,omitempty"`
 
-	holder api.HolderID // the client that the leader of the queue has reported, or zero
+	holder       api.HolderID // the client that the leader of the queue has reported, or zero
+	followsAlarm bool
 }
+
+// FollowsAlarm reports whether the finding only describes a consequence of an alarm.
+func (f *Finding) FollowsAlarm() bool { return f.followsAlarm }
 
 // Load is the depth and the rates of a queue.
 type Load struct {

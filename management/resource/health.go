@@ -237,8 +237,8 @@ func checkBelowLimits(q *request) (any, error) {
 
 // checkStarted is like checkReady, but passes on a standby, and also if other nodes are healthier.
 func checkStarted(q *request) (any, error) {
-	err := q.node.Status.Ready()
-	if api.IsPassiveError(err) || api.IsHealthierNodesError(err) {
+	code := api.ReadinessOf(q.node.Status.Ready())
+	if code == api.CodePassive || code == api.CodeHealthierNodes {
 		return healthOK(q)
 	}
 	return checkReady(q)

@@ -20,6 +20,8 @@ type Observation struct {
 	Refusing     string
 	Blocking     string
 	Behind       string
+	// BlockedByAlarm is set if Blocking is due to alarms.
+	BlockedByAlarm bool
 	// SilentLeaders are the nodes for whose responses publishes have waited for seconds.
 	SilentLeaders []string
 	// Commits has the commit index of each group that the node leads. It must not be modified later.
@@ -59,6 +61,17 @@ func (o *Observation) service(reports map[string]report) (_ api.ServiceState, re
 	return api.ServiceFull, ""
 }
 
+// code classifies the reason for a state.
+func (o *Observation) code(state api.ServiceState) api.ReadinessCode {
+	switch {
+	case state == api.ServiceFull:
+		return ""
+	case state == api.ServiceBlocking && o.BlockedByAlarm:
+		return api.CodeAlarm
+	}
+	return api.CodeOther
+}
+
 // serviceVerdict decides whether a node should receive clients.
 type serviceVerdict struct {
 	api.Service
@@ -94,6 +107,7 @@ func (m *Monitor) judgeService(o *Observation) {
 	m.commits = o.Commits
 	before := m.service
 	m.service.observe(state, reason, peers)
+	m.service.Code = o.code(state)
 	after := m.service
 	m.mu.Unlock()
 

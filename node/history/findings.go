@@ -3,7 +3,6 @@ package history
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"warren/cluster/await"
@@ -31,12 +30,6 @@ const (
 var recordedDirectly = []diagnosis.Kind{
 	diagnosis.MajorityLost, diagnosis.NodeDown, diagnosis.MemoryAlarm, diagnosis.DiskAlarm, diagnosis.NoLeader, diagnosis.QueueUnavailable,
 	diagnosis.Unroutable, diagnosis.QueueFull, diagnosis.MessagesLost, diagnosis.Incomplete,
-}
-
-// repeatsAlarm reports whether a finding repeats the event of an alarm, which it outlasts.
-func repeatsAlarm(f *diagnosis.Finding) bool {
-	reason, _ := f.Values["reason"].(string)
-	return (f.Kind == diagnosis.NodeUnfit || f.Kind == diagnosis.NodeNotServing) && strings.Contains(reason, "alarm")
 }
 
 // NoteActivity reports that findings may have changed. It does not block.
@@ -110,7 +103,7 @@ func (r *Recorder) recordFindings(report *diagnosis.Report) {
 		for i := range report.Findings {
 			f := &report.Findings[i]
 			isPartial = isPartial || f.Kind == diagnosis.Incomplete || f.Kind == diagnosis.MajorityLost || f.Kind == diagnosis.NoLeader
-			if slices.Contains(recordedDirectly, f.Kind) || repeatsAlarm(f) {
+			if slices.Contains(recordedDirectly, f.Kind) || f.FollowsAlarm() { // it would outlast the alarm's own event
 				continue
 			}
 			summary := f.Summary()

@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
@@ -182,13 +181,13 @@ func (m *Maintenance) inMaintenance() bool {
 // Reason returns the reason why this node refuses clients, or nil.
 func (m *Maintenance) Reason() error {
 	if m.AppStopped() {
-		return errors.New(api.AppStopped)
+		return api.NotReady(api.CodeAppStopped, api.AppStopped)
 	}
 	if !m.inMaintenance() {
 		return m.portError()
 	}
 	if m.hasLastingDrain(m.view()) || m.view().IsForgotten(m.id) {
-		return errors.New(api.InMaintenance)
+		return api.NotReady(api.CodeMaintenance, api.InMaintenance)
 	}
-	return errors.New(api.InMaintenance + " or its restart")
+	return api.NotReady(api.CodeMaintenance, api.InMaintenance+" or its restart")
 }

@@ -26,10 +26,11 @@ type remoteRequest struct {
 }
 
 type remoteResponse struct {
-	Reply   api.Reply `json:"reply"`
-	Exit    int       `json:"exit,omitempty"`
-	Error   string    `json:"error,omitempty"`
-	Refused bool      `json:"refused,omitempty"` // see client.IsRefusal
+	Reply     api.Reply         `json:"reply"`
+	Exit      int               `json:"exit,omitempty"`
+	Error     string            `json:"error,omitempty"`
+	Refused   bool              `json:"refused,omitempty"`   // see client.IsRefusal
+	Readiness api.ReadinessCode `json:"readiness,omitempty"` // the code of an Error of /readyz
 }
 
 const remoteCall = peers.Call[remoteRequest, remoteResponse](peers.Command)
@@ -56,6 +57,8 @@ func RemoteTransport(addr string, secret []byte) client.Transport {
 			return api.Reply{}, client.Fail(api.ExitUnavailable, "the node at %s is restarting, or too old to take commands from another machine", addr)
 		case err != nil:
 			return api.Reply{}, client.Fail(api.ExitUnavailable, "cannot reach the cluster port %s: %v", addr, err)
+		case response.Error != "" && path == "/readyz":
+			return api.Reply{}, client.RelayedReadiness(response.Exit, response.Error, response.Readiness)
 		case response.Error != "":
 			return api.Reply{}, client.RelayedError(response.Exit, response.Error, response.Refused)
 		}
@@ -78,7 +81,8 @@ func (m *Manager) onRemoteRequest(ctx context.Context, _ string, req remoteReque
 		return response, errors.New("this request is not available on the cluster port")
 	}
 	if e := (*client.Error)(nil); errors.As(err, &e) {
-		return remoteResponse{Exit: e.Exit, Error: e.Text, Refused: client.IsRefusal(e) && !client.IsLoginRefusal(e)}, nil
+		refused := client.IsRefusal(e) && !client.IsLoginRefusal(e)
+		return remoteResponse{Exit: e.Exit, Error: e.Text, Refused: refused, Readiness: api.ReadinessOf(e)}, nil
 	}
 	return response, err
 }

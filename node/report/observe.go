@@ -27,11 +27,11 @@ func (r *Reporter) Observe() fitness.Observation {
 	o := fitness.Observation{
 		OutOfService:  errorText(r.checkInService()),
 		Refusing:      r.refusalReason(),
-		Blocking:      r.blockingReason(),
 		Behind:        errorText(r.checkKeepingUp()),
 		SilentLeaders: r.silentLeaders(),
 		Commits:       commitsOfLedGroups(r.Replicas.All()),
 	}
+	o.Blocking, o.BlockedByAlarm = r.blockingReason()
 	o.MemoryAlarm, o.DiskAlarm = r.Alarm.Raised()
 	o.LeaderStalled = longestStall(r.Replicas.All()) >= leaderStallTime
 	return o
@@ -95,18 +95,18 @@ func (r *Reporter) refusalReason() string {
 }
 
 // blockingReason returns what blocks the publishers of this node, whichever queue they use, or "".
-func (r *Reporter) blockingReason() string {
+func (r *Reporter) blockingReason() (reason string, isAlarm bool) {
 	if r.Broker.Alarm(mq.NodeID(r.Cluster.ID())).Raised() {
-		return "a memory or disk alarm blocks its publishers"
+		return "a memory or disk alarm blocks its publishers", true
 	}
 	if r.tracker.isStuck(uint64(groups.Metadata)) { // logins fail too, so no publisher may come whose wait would show it
-		return "its replica of the metadata applies no entries"
+		return "its replica of the metadata applies no entries", false
 	}
 	acceptsMessages := func(g meta.Group) bool { return !r.Broker.Blocks([]route.Target{{Group: g.ID}}) }
 	if r.Broker.Raised() && !slices.ContainsFunc(r.Broker.View().Groups(), acceptsMessages) {
-		return "the alarms of other nodes block its publishers"
+		return "the alarms of other nodes block its publishers", true
 	}
-	return ""
+	return "", false
 }
 
 // silentLeaders returns the leaders for which this node's publishes wait in vain.

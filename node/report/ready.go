@@ -32,9 +32,9 @@ func (r *Reporter) Ready() error {
 	case s.Ready:
 		return nil
 	case s.State == api.ServiceNone:
-		return errors.New(s.Reason)
+		return api.NotReady(s.Code, s.Reason)
 	}
-	return fmt.Errorf("%s: %s", api.HealthierNodes, s.Reason)
+	return api.NotReady(api.CodeHealthierNodes, api.HealthierNodes+": "+s.Reason)
 }
 
 // Service returns the judgement of package fitness. That is up to a second old, so whether the node is in service at
@@ -42,7 +42,7 @@ func (r *Reporter) Ready() error {
 func (r *Reporter) Service() api.Service {
 	err := r.checkInService()
 	if err != nil {
-		return api.Service{State: api.ServiceNone, Reason: err.Error()}
+		return api.Service{State: api.ServiceNone, Reason: err.Error(), Code: api.ReadinessOf(err)}
 	}
 	judged := r.Fitness.Service()
 	if judged.State == api.ServiceNone {
@@ -61,9 +61,9 @@ func (r *Reporter) checkInService() error {
 	passive := v.PassiveError()
 	switch {
 	case passive != nil:
-		return fmt.Errorf("%s: %s", api.Passive, passive.Text)
+		return api.NotReady(api.CodePassive, api.Passive+": "+passive.Text)
 	case standby.IsTest(v): // a load balancer in front of both clusters must not use it
-		return fmt.Errorf("%s in production: this cluster was promoted for a test", api.Passive)
+		return api.NotReady(api.CodePassive, api.Passive+" in production: this cluster was promoted for a test")
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (r *Reporter) checkMember() error {
 		return fmt.Errorf("metadata group: %w", r.Replicas.AnnotateDamage(groups.Metadata, err))
 	}
 	if !v.Initialized() {
-		return errors.New(cmp.Or(r.Cluster.WaitingReason(), "the cluster has not formed yet, or the metadata group has no leader") + "; see the node's log")
+		return r.noMetadataError()
 	}
 	if err := r.Phase(); err != nil {
 		return err
@@ -135,6 +135,19 @@ func (r *Reporter) checkMember() error {
 		}
 	}
 	return nil
+}
+
+// noMetadataError explains why this node has no metadata.
+func (r *Reporter) noMetadataError() error {
+	const hint = "; see the node's log"
+	wait := r.Cluster.Waiting()
+	switch {
+	case wait.Reason == "":
+		return errors.New("the cluster has not formed yet, or the metadata group has no leader" + hint)
+	case wait.NeedsPeers:
+		return api.NotReady(api.CodeAwaitingPeers, wait.Reason+hint)
+	}
+	return api.NotReady(api.CodeNewNode, wait.Reason+hint)
 }
 
 // unopenedGroups returns the groups of which this node should have a replica, but has none open.

@@ -65,7 +65,9 @@ func (r *Reporter) Status(ctx context.Context, maxQueues int) (api.Status, error
 	s.LevelHeld = v.LevelLimit(slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.HoldsLevel })) == s.Level
 	s.Files, s.FilesMax = openFiles()
 	s.Warnings = append(s.Warnings, api.ReplacementWarnings(s.Members)...)
-	s.NotReady, s.Behind, s.Service = errorText(r.checkRunning()), errorText(r.checkProgress()), r.Service()
+	notReady := r.checkRunning()
+	s.NotReady, s.NotReadyCode = errorText(notReady), api.ReadinessOf(notReady)
+	s.Behind, s.Service = errorText(r.checkProgress()), r.Service()
 	s.Refusal = errorText(r.checkServesClients())
 	s.Queues = r.Queues.QueueStatuses(ctx, firstQueues(v, maxQueues))
 	return s, nil

@@ -120,7 +120,7 @@ func statusOf(e *mq.Error, method string) string {
 		return statusForbidden
 	case e.Code == mq.NotFound && method != "POST":
 		return statusNotFound
-	case strings.HasPrefix(e.Text, "invalid property"):
+	case e.Cause == mq.InvalidProperty:
 		return statusBadRequest
 	case e.Code == mq.PreconditionFailed && method == "PUT": // also for an argument whose value the queue refuses
 		return statusConflict

@@ -50,7 +50,7 @@ func CheckStreamProperties(vhost string, op mq.QueueDeclare) error {
 	default:
 		return nil
 	}
-	return mq.Errorf(mq.PreconditionFailed, "invalid property '%s' for queue '%s' in vhost '%s'", property, op.Name, vhost)
+	return mq.Errorf(mq.PreconditionFailed, "invalid property '%s' for queue '%s' in vhost '%s'", property, op.Name, vhost).WithCause(mq.InvalidProperty)
 }
 
 // HasStreamKeys reports whether a policy has a key that nodes below meta.LevelStreams do not know.

@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
+	"warren/management/api"
 	"warren/management/command"
-	"warren/node/membership"
 )
 
 const (
@@ -71,7 +71,7 @@ func (p *parser) readiness(ctx context.Context) func() error {
 }
 
 func onlyIfNew(notReady error) error {
-	if notReady != nil && membership.IsNew(notReady.Error()) {
+	if code := api.ReadinessOf(notReady); code == api.CodeNewNode || code == api.CodeAwaitingPeers {
 		return notReady
 	}
 	return nil

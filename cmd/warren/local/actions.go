@@ -62,8 +62,8 @@ func (c *Cluster) indexOf(name string) int {
 // it only waits until they respond.
 func (c *Cluster) awaitRecovery(ctx context.Context) error {
 	active := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Process) bool { return (n.hasExited() && n.expectExit) || n.reported || n.frozen.Load() })
-	return await(ctx, active, io.Discard, func(reason string) bool {
-		return hasStarted(reason) || reason != noResponse && len(active) <= len(c.Nodes)/2
+	return await(ctx, active, io.Discard, func(reason error) bool {
+		return hasStarted(reason) || !errors.Is(reason, errNoResponse) && len(active) <= len(c.Nodes)/2
 	})
 }
 

@@ -127,7 +127,7 @@ func (c *Cluster) AwaitReady(ctx context.Context, out io.Writer) error {
 
 // await waits until accept returns true for the result of probeReadiness on each node. It fails if one of
 // the nodes exits or ctx ends first.
-func await(ctx context.Context, nodes []*Process, out io.Writer, accept func(reason string) bool) error {
+func await(ctx context.Context, nodes []*Process, out io.Writer, accept func(reason error) bool) error {
 	tick := time.NewTicker(readyPoll)
 	defer tick.Stop()
 	lastReport := time.Now()
@@ -148,7 +148,7 @@ func await(ctx context.Context, nodes []*Process, out io.Writer, accept func(rea
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s is not ready: %s", waiting[0].Name, reason)
+			return fmt.Errorf("%s is not ready: %w", waiting[0].Name, reason)
 		case <-tick.C:
 		}
 	}
@@ -157,35 +157,39 @@ func await(ctx context.Context, nodes []*Process, out io.Writer, accept func(rea
 
 // hasStarted reports whether a result of probeReadiness is that of a working node, in a cluster of any role.
 // The node may have an alarm, or be at a limit.
-func hasStarted(reason string) bool {
-	return reason == "" || strings.HasPrefix(reason, api.Passive) || strings.HasPrefix(reason, api.HealthierNodes)
+func hasStarted(reason error) bool {
+	code := api.ReadinessOf(reason)
+	return reason == nil || code == api.CodePassive || code == api.CodeHealthierNodes
 }
 
-// noResponse is the reason of probeReadiness for a node that does not serve HTTP.
-const noResponse = "no response yet"
+// errNoResponse is the reason of probeReadiness for a node that does not serve HTTP.
+var errNoResponse = errors.New("no response yet")
 
-// probeReadiness returns the reason why a node is not ready, or "" if it is.
-func probeReadiness(ctx context.Context, n *Process) string {
+// probeReadiness returns the reason why a node is not ready, or nil if it is.
+func probeReadiness(ctx context.Context, n *Process) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.URL()+"/readyz", nil)
 	if err != nil {
-		return err.Error()
+		return err
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return noResponse
+		return errNoResponse
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, probeBodyBytes))
 	if resp.StatusCode == http.StatusOK && err == nil {
-		return ""
+		return nil
 	}
-	var status struct{ Reason string }
+	var status struct {
+		Reason string
+		Code   api.ReadinessCode
+	}
 	if json.Unmarshal(body, &status) == nil && status.Reason != "" {
-		return status.Reason
+		return api.NotReady(status.Code, status.Reason)
 	}
-	return strings.TrimSpace(string(body))
+	return errors.New(strings.TrimSpace(string(body)))
 }
 
 // Watch carries out the requests of `warren local` and reports nodes that exit, until ctx ends. It fails if

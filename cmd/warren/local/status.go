@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"text/tabwriter"
 
@@ -68,11 +67,13 @@ func (n *Process) status(ctx context.Context) nodeStatus {
 		s.State = "frozen"
 		return s
 	}
-	s.State, s.Reason = "ready", probeReadiness(ctx, n)
-	if strings.HasPrefix(s.Reason, api.Passive) {
-		s.State, s.Reason = "passive", ""
-	} else if s.Reason != "" {
-		s.State = "not ready"
+	switch err := probeReadiness(ctx, n); {
+	case err == nil:
+		s.State = "ready"
+	case api.ReadinessOf(err) == api.CodePassive:
+		s.State = "passive"
+	default:
+		s.State, s.Reason = "not ready", err.Error()
 	}
 	return s
 }

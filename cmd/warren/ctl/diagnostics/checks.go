@@ -11,7 +11,6 @@ import (
 	"warren/management/client"
 	"warren/management/command"
 	"warren/management/command/output"
-	"warren/node/membership"
 )
 
 // readinessChecks returns the checks that pass if the node is ready.
@@ -106,7 +105,7 @@ const awaitsPeersFormat = "Warren on node %s is fully booted and running, and wa
 // its peers. format receives the node's name.
 func readinessCheck(format string) func(context.Context, *command.Line) error {
 	return withStatus(func(l *command.Line, s *command.NodeStatus) error {
-		if membership.AwaitsPeers(s.NotReady) {
+		if s.Readiness() == api.CodeAwaitingPeers {
 			l.Print.Summaryf(awaitsPeersFormat, s.Node, s.NotReady)
 			return nil
 		}
@@ -132,7 +131,7 @@ func showBool(l *command.Line, result bool, text string) {
 }
 
 func showIsRunning(l *command.Line, s *command.NodeStatus) error {
-	if membership.AwaitsPeers(s.NotReady) {
+	if s.Readiness() == api.CodeAwaitingPeers {
 		showBool(l, true, fmt.Sprintf(awaitsPeersFormat, s.Node, s.NotReady))
 		return nil
 	}
@@ -146,7 +145,8 @@ func showIsRunning(l *command.Line, s *command.NodeStatus) error {
 
 func showIsBooting(l *command.Line, s *command.NodeStatus) error {
 	text := fmt.Sprintf("Warren on node %s is fully booted (check with is_running), stopped or has not started booting yet", s.Node)
-	booting := s.NotReady != "" && s.NotReady != api.AppStopped && !membership.AwaitsPeers(s.NotReady)
+	code := s.Readiness()
+	booting := code != "" && code != api.CodeAppStopped && code != api.CodeAwaitingPeers
 	if booting {
 		text = fmt.Sprintf("Warren on node %s is booting: %s", s.Node, s.NotReady)
 	}
