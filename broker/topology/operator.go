@@ -397,6 +397,8 @@ func checkLevel(v *meta.View, op meta.Op) error {
 		return arguments.CheckLevel(v, "x-", op.Definition)
 	case meta.ParameterSet, meta.ParameterClear, meta.ParameterSwap:
 		return meta.CheckLinksLevel(v)
+	case meta.SettingPut:
+		return v.CheckQuotaLevel(op)
 	}
 	return nil
 }

@@ -22,8 +22,8 @@ const (
 // MaxBytesLimit is the name of a vhost's quota among its limits.
 const MaxBytesLimit = "max-bytes"
 
-// quotaBytesMax is the largest quota. JSON numbers are exact up to it, and multiples of it do not overflow.
-const quotaBytesMax = 1 << 53
+// QuotaBytesMax is the largest quota. JSON numbers are exact up to it, and multiples of it do not overflow.
+const QuotaBytesMax = 1 << 53
 
 // VHostLimitsSetting returns the name of the setting for a vhost's limits.
 func VHostLimitsSetting(vhost string) string { return vhostLimitsPrefix + vhost }
@@ -97,19 +97,35 @@ func (v *View) VHostQueueLimit(vhost string) (int64, bool) {
 // for each message.
 func (v *View) MaxBytes(vhost string) (bytes int64, limited bool) {
 	s, _ := v.Setting(VHostLimitsSetting(vhost))
-	return parseLimit(s, MaxBytesLimit, quotaBytesMax)
+	return parseLimit(s, MaxBytesLimit, QuotaBytesMax)
 }
 
 // Quotas iterates by name over the vhosts that have a quota, with its bytes. It visits only vhosts that have limits.
 func (v *View) Quotas() iter.Seq2[string, int64] {
 	return func(yield func(string, int64) bool) {
 		for s := range valuesOf(&v.settings, []byte(vhostLimitsPrefix)) {
-			bytes, limited := parseLimit(s.Value, MaxBytesLimit, quotaBytesMax)
+			bytes, limited := parseLimit(s.Value, MaxBytesLimit, QuotaBytesMax)
 			if limited && !yield(strings.TrimPrefix(s.Name, vhostLimitsPrefix), bytes) {
 				return
 			}
 		}
 	}
+}
+
+// CheckQuotaLevel refuses a setting that gives a vhost a quota while some nodes may not enforce it. Older releases
+// stored unknown limits without effect. Such a value passes unchanged, so that the other limits can be edited.
+func (v *View) CheckQuotaLevel(op SettingPut) error {
+	vhost, isVHostLimits := strings.CutPrefix(op.Name, vhostLimitsPrefix)
+	if !isVHostLimits {
+		return nil
+	}
+
+	bytes, limited := parseLimit(op.Value, MaxBytesLimit, QuotaBytesMax)
+	storedBytes, wasLimited := v.MaxBytes(vhost)
+	if !limited || wasLimited && bytes == storedBytes {
+		return nil
+	}
+	return CheckFeature(v, "the vhost limit "+MaxBytesLimit, LevelQuotas)
 }
 
 // UserConnectionLimit returns a user's connection limit, or false if there is none.

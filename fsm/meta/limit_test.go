@@ -47,7 +47,7 @@ func TestQuotas(t *testing.T) {
 		l.mustApply(SettingPut{Name: VHostLimitsSetting(vhost), Value: limits})
 	}
 
-	v, want := l.state.View(), map[string]int64{"large": 5e12, "zero": 0, "huge": quotaBytesMax}
+	v, want := l.state.View(), map[string]int64{"large": 5e12, "zero": 0, "huge": QuotaBytesMax}
 	if got := maps.Collect(v.Quotas()); !maps.Equal(got, want) {
 		t.Errorf("Quotas() = %v, want %v", got, want)
 	}

@@ -19,9 +19,10 @@ func vhostLimitCommands() []Command {
 	return []Command{
 		{
 			Name: "set_vhost_limits", Group: GroupPolicies, Args: "<definition>",
-			Help:      "Replace a vhost's connection and queue limits",
-			Details:   "<definition> is a JSON object with the keys max-connections and max-queues. A negative value means no limit.",
-			Examples:  []string{`set_vhost_limits --vhost shop '{"max-connections": 256, "max-queues": 1024}'`},
+			Help: "Replace a vhost's limits for connections, queues and bytes",
+			Details: "<definition> is a JSON object with the keys max-connections, max-queues and max-bytes. A negative value means no limit. " +
+				"max-bytes is a quota for the stored size of the vhost's messages. At the quota, its publishers wait.",
+			Examples:  []string{`set_vhost_limits --vhost shop '{"max-connections": 256, "max-queues": 1024, "max-bytes": 10000000000}'`},
 			NumArgs:   Count{1, 1},
 			AllowedTo: VHostAdministrators,
 			Do:        newAction((*task).setVHostLimits, requireVHost),
@@ -130,9 +131,14 @@ func parseLimits(text string, validNames []string) (map[string]int64, error) {
 		if !slices.Contains(validNames, name) {
 			return nil, api.Refused(api.ExitUnavailable, "Validation failed\n\nUnrecognised limit %q. Use %s\n", name, strings.Join(validNames, " or "))
 		}
+
+		largest, kind := float64(math.MaxInt32), "a 32-bit integer"
+		if name == meta.MaxBytesLimit {
+			largest, kind = meta.QuotaBytesMax, "a whole number of bytes up to 2^53"
+		}
 		n, ok := v.(float64)
-		if !ok || n != math.Trunc(n) || math.Abs(n) > math.MaxInt32 {
-			return nil, api.Refused(api.ExitUnavailable, "Validation failed\n\n%q must be a 32-bit integer, not %#v\n", name, v)
+		if !ok || n != math.Trunc(n) || math.Abs(n) > largest {
+			return nil, api.Refused(api.ExitUnavailable, "Validation failed\n\n%q must be %s, not %#v\n", name, kind, v)
 		}
 		out[name] = int64(n)
 	}

@@ -100,6 +100,8 @@ type parameterDefinition struct {
 	Value     json.RawMessage `json:"value"`
 	Given     json.RawMessage `json:"as_given,omitempty"` // annotation of an operator policy; not in Value, where RabbitMQ rejects unknown keys
 	User      string          `json:"user,omitempty"`     // the user whose permissions restrict a link
+
+	OwnLimits map[string]int64 `json:"warren_limits,omitempty"` // see ownLimitsField
 }
 
 type globalDefinition struct {
@@ -236,16 +238,16 @@ func ExportVHost(v *meta.View, vhost string) map[string]any {
 
 func (d *File) addVHostObjects(v *meta.View, vhost string) {
 	if text, ok := v.Setting(meta.VHostLimitsSetting(vhost)); ok {
-		d.Parameters = append(d.Parameters, parameterDefinition{vhost, LimitsComponent, LimitsName, json.RawMessage(text), nil, ""})
+		d.Parameters = append(d.Parameters, exportLimits(vhost, text))
 	}
 	for p := range v.OperatorPolicies(vhost) {
 		x := policyDefinition{Pattern: p.Pattern, ApplyTo: p.ApplyTo, Definition: api.Properties(p.Definition), Priority: p.Priority}
 		if b, err := json.Marshal(x); err == nil { // always encodable
-			d.Parameters = append(d.Parameters, parameterDefinition{vhost, PolicyComponent, p.Name, b, annotationJSON(p.Definition, p.Given), ""})
+			d.Parameters = append(d.Parameters, parameterDefinition{vhost, PolicyComponent, p.Name, b, annotationJSON(p.Definition, p.Given), "", nil})
 		}
 	}
 	for _, p := range Links(v, vhost) {
-		d.Parameters = append(d.Parameters, parameterDefinition{vhost, p.Component, p.Name, json.RawMessage(p.Value), nil, p.User})
+		d.Parameters = append(d.Parameters, parameterDefinition{vhost, p.Component, p.Name, json.RawMessage(p.Value), nil, p.User, nil})
 	}
 	for p := range v.Policies(vhost) {
 		d.Policies = append(d.Policies, policyDefinition{vhost, p.Name, p.Pattern, p.ApplyTo, api.Properties(p.Definition), p.Priority, annotationJSON(p.Definition, p.Given)})

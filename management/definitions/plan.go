@@ -321,7 +321,9 @@ func (p *Plan) planParameter(r *record) {
 		p.planLink(r, component, name)
 	case component == LimitsComponent:
 		vhost := p.requireVHost(r)
-		if limits := p.parseLimits(r, "value", VHostLimitNames()); len(limits) > 0 {
+		limits := p.parseLimits(r, ownLimitsField, VHostLimitNames())
+		maps.Copy(limits, p.parseLimits(r, "value", VHostLimitNames()))
+		if len(limits) > 0 {
 			p.planLimits(&p.vhostLimits, r, fmt.Sprintf("limits of vhost '%s'", vhost), meta.VHostLimitsSetting(vhost), limits)
 		}
 	case component == PolicyComponent:

@@ -17,7 +17,7 @@ import (
 type NewVHosts struct {
 	// QueueType is the default queue type of a vhost that is created without one.
 	QueueType string
-	// Limits are max-connections and max-queues. The first element that matches applies.
+	// Limits are max-connections, max-queues and max-bytes. The first element that matches applies.
 	Limits []DefaultLimits
 	// Policies are operator policies. All that match are created.
 	Policies []DefaultPolicy
@@ -69,6 +69,8 @@ func limitRows(l *DefaultLimits) []Row {
 			Text: "The vhost's connection limit."},
 		{Key: "max_queues", Value: intArgumentValue(&l.Limits, "max-queues", parsePositive), Effect: ForNewVHosts, Example: "1000",
 			Text: "The vhost's queue limit."},
+		{Key: "max_bytes", Value: intArgumentValue(&l.Limits, meta.MaxBytesLimit, parseBytes), Effect: ForNewVHosts, Example: "10GB",
+			Text: "The vhost's quota for the size of its messages. Below feature level 27, a vhost that would get it cannot be created."},
 	}
 }
 

@@ -207,7 +207,7 @@ func TestCommandsMatchRabbitmqctl(t *testing.T) {
 		{"list_channels", 0, "Listing channels ..."},
 		{"list_consumers -p v", 0, "Listing consumers in vhost v ..."},
 		{`set_vhost_limits -p v '{"max-connections": 2, "max-queues": 3}'`, 0, `Setting vhost limits to "{"max-connections": 2, "max-queues": 3}" for vhost "v" ...`},
-		{`-q set_vhost_limits -p v '{"max-exchanges": 2}'`, 69, "Error:\nValidation failed\n\nUnrecognised limit \"max-exchanges\". Use max-connections or max-queues"},
+		{`-q set_vhost_limits -p v '{"max-exchanges": 2}'`, 69, "Error:\nValidation failed\n\nUnrecognised limit \"max-exchanges\". Use max-connections or max-queues or max-bytes"},
 		{`-q set_vhost_limits -p v '{"max-queues": "x"}'`, 69, "Error:\nValidation failed\n\n\"max-queues\" must be a 32-bit integer, not \"x\""},
 		{`-q set_vhost_limits -p nope '{}'`, 65, "Error:\nVirtual host 'nope' does not exist"},
 		{"list_vhost_limits -p v", 0, "Listing limits for vhost \"v\" ...\n{\"max-connections\":2,\"max-queues\":3}"},

@@ -67,6 +67,12 @@ export function size(n) {
 	return h('span.number', { title: `${exact(n)} B` }, bytes(n));
 }
 
+/** The bytes in a size such as 2048, 2GB or 1.5 GiB, or NaN. The units are those of the configuration. @param {string} text */
+export function parseBytes(text) {
+	const [, number, prefix, binary] = /^(-?\d+(?:\.\d+)?) *(?:([kmgtp])(i?))?b?$/.exec(text.trim().toLowerCase()) ?? [];
+	return Math.floor(Number(number) * (binary ? 1024 : 1000) ** ' kmgtp'.indexOf(prefix ?? ' '));
+}
+
 /** 3 h 12 min @param {number} ms */
 export function duration(ms) {
 	const s = Math.max(0, Math.round(ms / 1000));

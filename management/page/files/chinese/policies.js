@@ -3,6 +3,14 @@
 /** @type {Record<string, string>} */
 export default {
 	'0 refuses all': '0 表示一个也不允许',
+	'0 refuses all. A size can have a unit, as in 10 GiB': '0 表示一个也不允许。大小可以带单位，例如 10 GiB',
+	'any size of messages': '消息大小不限',
+	'At the limit for the size of messages, publishers wait.': '达到消息总大小的限制时，发布者会等待。',
+	'size of messages': '消息总大小',
+	'The maximum must be a size, such as 500 MB or 10 GiB.': '最大值必须是大小，例如 500 MB 或 10 GiB。',
+	'The maximum must be a whole number.': '最大值必须是整数。',
+	'{size} of messages ({used} in use)': '{size} 的消息（已用 {used}）',
+	'{size} of messages': '{size} 的消息',
 	'A policy applies its definition to the queues and exchanges whose names match its pattern. If several policies match, the one with the highest priority applies.': '策略将其定义应用于名称匹配其模式的队列和交换机。有多个策略匹配时，优先级最高的生效。',
 	'A regular expression. For example, ^orders\\. matches names that start with “orders.”': '正则表达式。例如 ^orders\\. 匹配以 “orders.” 开头的名称',
 	'Add operator policy': '添加运维策略',

@@ -3,7 +3,7 @@
 import { h } from '../dom.js';
 import { ask, at, get } from '../api.js';
 import { action } from '../action.js';
-import { exact } from '../format.js';
+import { bytes, exact, parseBytes } from '../format.js';
 import { form, opener } from '../form.js';
 import { administered, administers } from '../role.js';
 import { small } from '../table.js';
@@ -27,17 +27,17 @@ export async function load(c) {
 }
 
 /** @returns {Record<string, string>} */
-const words = () => ({ 'max-connections': t('connections'), 'max-queues': t('queues'), 'max-channels': t('channels') });
+const words = () => ({ 'max-connections': t('connections'), 'max-queues': t('queues'), 'max-channels': t('channels'), 'max-bytes': t('size of messages') });
 
 /** @param {Context} c @param {{vhosts: Obj[], users: Obj[], names: Obj[]}} data */
 export function show(c, { vhosts, users, names }) {
 	const own = administered(c);
 	const all = c.may('administrator');
-	const ofVHost = limitForm('vhost', t('Add virtual host limit'), own, ['max-connections', 'max-queues']);
+	const ofVHost = limitForm('vhost', t('Add virtual host limit'), own, ['max-connections', 'max-queues', 'max-bytes']);
 	const ofUser = limitForm('user', t('Add user limit'), names, ['max-connections', 'max-channels']);
 	return [
 		h('div.heads', null, h('h1', null, t('Limits')), h('span.buttons', null, own.length > 0 && opener(c, ofVHost), all && opener(c, ofUser))),
-		h('p.words', null, t('At a limit, new connections, channels or queues are refused. Existing ones stay.')),
+		h('p.words', null, t('At a limit, new connections, channels or queues are refused. Existing ones stay.'), ' ', t('At the limit for the size of messages, publishers wait.')),
 		form(c, ofVHost),
 		all && form(c, ofUser),
 		h('h2', null, t('Virtual hosts')),
@@ -48,12 +48,12 @@ export function show(c, { vhosts, users, names }) {
 
 /** @param {Context} c @param {'vhost' | 'user'} kind @param {Obj[]} all */
 function rows(c, kind, all) {
-	const each = all.flatMap((x) => Object.entries(x.value).map(([limit, n]) => ({ name: x[kind], limit, n })));
+	const each = all.flatMap((x) => Object.entries(x.value).map(([limit, n]) => ({ name: x[kind], limit, n, used: x.used_bytes })));
 	return small(
 		[t('Name'), t('Maximum'), ''],
 		each.map((x) => [
 			x.name,
-			`${exact(x.n)} ${words()[x.limit] ?? x.limit}`,
+			x.limit === 'max-bytes' ? quota(x.n, x.used) : `${exact(x.n)} ${words()[x.limit] ?? x.limit}`,
 			(kind === 'user' || administers(c, x.name)) &&
 				action(c, {
 					key: `${kind} ${x.name} ${x.limit}`,
@@ -66,6 +66,24 @@ function rows(c, kind, all) {
 		]),
 		t('There are no limits.'),
 	);
+}
+
+/** @param {number} limit @param {number | undefined} used */
+function quota(limit, used) {
+	if (limit < 0) return t('any size of messages');
+	const size = bytes(limit);
+	return used === undefined ? t('{size} of messages', { size }) : t('{size} of messages ({used} in use)', { size, used: bytes(used) });
+}
+
+/** @param {string} limit @param {string} text */
+function parseValue(limit, text) {
+	if (limit !== 'max-bytes') {
+		if (!/^-?\d+$/.test(text.trim())) throw new Error(t('The maximum must be a whole number.'));
+		return parseNumber(text.trim());
+	}
+	const n = parseBytes(text);
+	if (!Number.isSafeInteger(n)) throw new Error(t('The maximum must be a size, such as 500 MB or 10 GiB.'));
+	return n;
 }
 
 /** @param {'vhost' | 'user'} kind @param {string} open @param {Obj[]} names @param {string[]} limits @returns {import('../form.js').Form} */
@@ -83,10 +101,10 @@ function limitForm(kind, open, names, limits) {
 				options: names.map((x) => [x.name, x.name]),
 			},
 			{ name: 'limit', label: t('Limit'), kind: 'choice', options: limits.map((x) => [x, words()[x]]) },
-			{ name: 'value', label: t('Maximum'), kind: 'number', needed: true, help: t('0 refuses all') },
+			{ name: 'value', label: t('Maximum'), needed: true, help: kind === 'vhost' ? t('0 refuses all. A size can have a unit, as in 10 GiB') : t('0 refuses all') },
 		],
 		run: async (v) => {
-			await ask('PUT', at`${kind}-limits/${v.name}/${v.limit}`, { value: parseNumber(String(v.value)) });
+			await ask('PUT', at`${kind}-limits/${v.name}/${v.limit}`, { value: parseValue(v.limit, String(v.value)) });
 			return t('Saved');
 		},
 	};
