@@ -141,7 +141,8 @@ func (c *chunkView) load(q uint64) (loadedExtent, error) {
 		e := parseIndexEntry(entries)
 		end := off + int64(e.bytes)
 		isInBounds := e.slot < c.slots && end <= bodyBytes
-		if !isInBounds || !c.isDead(e.slot) && crc32.Checksum(bodies[off:end], castagnoli) != e.sum {
+		mayBeLost := isInBounds && c.isDead(e.slot) && c.file.folder.pager.scratch != nil // see LostError
+		if !isInBounds || !mayBeLost && crc32.Checksum(bodies[off:end], castagnoli) != e.sum {
 			return loadedExtent{}, fmt.Errorf("%w: %s at %d: message %d", ErrDamaged, c.file.name, int64(c.extentAt)*extentAlign, c.first+uint64(e.slot))
 		}
 		l.recs[e.slot] = rec{expiryMs: e.expiryMs, off: uint32(off), bytes: e.bytes, flags: e.flags, prio: e.prio, weight: e.weight}

@@ -78,6 +78,27 @@ func TestStartAndStopDeleteTransientFiles(t *testing.T) {
 	})
 }
 
+func TestTransientQueueThatKeepsUpNeedsNoDisk(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		cfg, _ := transientConfig(t)
+		n := nodetest.Start(t, cfg).AwaitReady()
+		ch, body := n.Channel(), strings.Repeat("x", transientBodyBytes)
+		nodetest.Declare(t, ch, "durable")
+		_, err := ch.QueueDeclare("transient", false, false, true, false, nil)
+		nodetest.MustSucceed(t, err)
+		deliveries := nodetest.ConsumeWithPrefetch(t, ch, "transient", 10)
+
+		for range 100 {
+			nodetest.Publish(t, ch, "durable", body)
+			nodetest.Publish(t, ch, "transient", body)
+			nodetest.MustSucceed(t, (<-deliveries).Ack(false))
+		}
+		if durable, transient := n.Pager.Stats().BytesOut, n.TransientPager.Stats().BytesOut; durable == 0 || transient > 0 {
+			t.Errorf("%d durable and %d transient bytes were paged out, want only durable ones", durable, transient)
+		}
+	})
+}
+
 func TestTransientQueuesLeaveTheLastDiskSpace(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		cfg, free := transientConfig(t)

@@ -60,6 +60,9 @@ func startTransientRun(t *testing.T, nodes int) *transientRun {
 	for i := range nodes {
 		n := r.cluster.Node(i + 1)
 		n.Env(fmt.Sprint("WARREN_TOTAL_MEMORY=", memoryLimit))
+		if nodes == 1 {
+			n.Flags("--join", "")
+		}
 		n.Start()
 		pid := n.PID()
 		watchers.Go(func() { r.watch(n, pid) })

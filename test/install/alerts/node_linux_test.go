@@ -37,6 +37,7 @@ func crashLoop(l *lab) {
 func fullMemory(l *lab) {
 	l.start(1)
 	l.ctl("set_vm_memory_high_watermark", "absolute", "128MB")
+	must(l.t, os.WriteFile(filepath.Join(l.Node(1).Dir(), "transient"), nil, 0o600)) // so that nothing is paged out
 	l.watch()
 	inMemory, err := l.channel().QueueDeclare("", false, false, true, false, nil)
 	must(l.t, err)
