@@ -252,6 +252,12 @@ func (c *conn) drainChannels() {
 		return
 	}
 	c.flushPending()
+
+	// The settlements behind a blocked message may have taken effect, so a stop of this node must not drop it.
+	if c.serverClose.Load() != nil && c.hasPublishesWithoutConfirms() {
+		c.OrphanBlockedMessages()
+	}
+
 	done := make(chan struct{})
 	go func() {
 		c.AwaitBacklog()

@@ -183,7 +183,7 @@ func (s *slot) submitPublish() error {
 		if ch.confirms == nil {
 			s.publishingWithoutConfirms.Store(true)
 		}
-		return s.finishPublish(ch.Publish(c.Context(), p))
+		return s.publishInBacklog(c.Context(), ch.Publish)
 	}
 	ch.CountPublishes(1, len(p.Content.Body()), ch.confirms != nil)
 	outcome, err := ch.TryPublish(c.Context(), p)
@@ -212,7 +212,7 @@ func (s *slot) publishAsync() {
 	s.publishingWithoutConfirms.Store(s.ch.confirms == nil)
 	bytes := postponedPublishBytes + min(cap(p.Content), frontend.ReserveAbove) // a larger message has its own reservation
 	wasFull := s.conn.IsBacklogFull(backlogBytesMax)                            // one message alone must not stop the acknowledgements behind it
-	s.deferMethod(func(ctx context.Context) error { return s.finishPublish(s.ch.PublishStaged(ctx, p)) }, int64(bytes))
+	s.deferMethod(func(ctx context.Context) error { return s.publishInBacklog(ctx, s.ch.PublishStaged) }, int64(bytes))
 	if wasFull {
 		s.awaitBacklogSpace()
 	}

@@ -5,6 +5,8 @@ import (
 
 	"warren/amqp/wire"
 	"warren/frontend"
+	"warren/mq"
+	"warren/mq/format"
 )
 
 // The connection's reader reserves the memory for a large body when it reads the content header, even if the
@@ -41,11 +43,13 @@ func (s *slot) reserveForFrame(f *wire.Frame) bool {
 	if bytes == 0 {
 		return true
 	}
-	r, err := c.ReserveInput(bytes, func() {
+
+	beforeWait := func() {
 		c.flushPending()
 		f.Payload = slices.Clone(f.Payload) // copy, so that the payload does not keep the old read buffer alive
 		c.frames.Shrink()
-	})
+	}
+	r, err := c.ReserveRoutedInput(bytes, beforeWait, func() mq.Content { return s.messageHead(f.Payload) })
 	if err != nil {
 		if c.Context().Err() == nil {
 			c.closeWithError(c.ClientError(err, "basic.publish"), classBasic, methodPublish)
@@ -60,6 +64,28 @@ func (s *slot) reserveForFrame(f *wire.Frame) bool {
 	defer s.mu.Unlock()
 	s.reservations = append(s.reservations, r)
 	return true
+}
+
+// messageHead returns the message that a content header begins, without a body. It returns nil if the reader cannot tell
+// which queues that message will reach next.
+func (s *slot) messageHead(header []byte) mq.Content {
+	if s.backlog.Busy() || s.conn.caps.links { // a link can name its queue in another method
+		return nil
+	}
+	if s.ch == nil || s.ch.tx != nil || s.incoming.stage != stageHeader {
+		return nil
+	}
+
+	class, _, properties, err := wire.ParseHeader(header)
+	if err != nil || class != classBasic {
+		return nil
+	}
+	if _, _, _, _, _, err := format.PeekProperties(properties); err != nil {
+		return nil
+	}
+
+	msg := &s.incoming
+	return mq.NewContent(string(msg.names[:msg.exchangeLen]), string(msg.names[msg.exchangeLen:]), properties, 0)
 }
 
 // takeReservation moves the reservation of a content header to the current message.

@@ -72,11 +72,39 @@ func (c *Conn) setBlocked(blocked bool, reason string) {
 	}
 	c.blockMu.Lock()
 	defer c.blockMu.Unlock()
-	if !blocked {
+
+	switch {
+	case blocked:
+		c.blockReason = reason
+	case c.blockedMessages > 0:
+		return
+	default:
 		c.in.unblockedOffset.Store(int64(time.Since(c.in.createdAt)))
 	}
 	c.blockedByAlarm.Store(blocked)
 	c.notifyBlockedLocked(reason)
+}
+
+// keepBlocked follows MarkBlocked, and keeps the connection blocked until done is called. The connection's other channels
+// may publish meanwhile, and an alarm may end while the message's own queue is still blocked.
+func (c *Conn) keepBlocked() (done func()) {
+	c.blockMu.Lock()
+	defer c.blockMu.Unlock()
+	if c.blockedMessages++; c.blockedMessages == 1 {
+		c.beginBlockedInput()
+	}
+	if c.blockReason != "" { // another channel may have unblocked the connection since MarkBlocked
+		c.blockedByAlarm.Store(true)
+		c.notifyBlockedLocked(c.blockReason)
+	}
+
+	return func() {
+		c.blockMu.Lock()
+		defer c.blockMu.Unlock()
+		if c.blockedMessages--; c.blockedMessages == 0 {
+			c.endBlockedInput()
+		}
+	}
 }
 
 // BeginHold implements mq.HoldListener. It is called when the broker starts to delay the connection's

@@ -62,6 +62,7 @@ type BacklogQueue[T any] struct {
 
 	entries []backlogEntry[T] // those that the handler has not received
 	idle    chan struct{}     // see Idle; nil unless it was called while busy
+	added   chan struct{}     // cap 1; nil except during Overtake
 }
 
 type backlogEntry[T any] struct {
@@ -85,6 +86,11 @@ func (q *BacklogQueue[T]) Add(item T, bytes int64) {
 	if !q.Busy() {
 		q.busy.Store(true)
 		b.workers.Go(q.run)
+	}
+
+	select {
+	case q.added <- struct{}{}:
+	default:
 	}
 }
 
@@ -129,21 +135,29 @@ func (q *BacklogQueue[T]) Following(yield func(T) bool) {
 func (q *BacklogQueue[T]) run() {
 	for n := q.beginBatch(); n > 0; n = q.beginBatch() {
 		for range n {
-			q.handle(q.takeNext())
+			e, ok := q.takeNext()
+			if !ok { // Overtake has handled the rest
+				break
+			}
+			q.handle(e)
 		}
 		q.flush()
 	}
 }
 
-func (q *BacklogQueue[T]) takeNext() backlogEntry[T] {
+func (q *BacklogQueue[T]) takeNext() (e backlogEntry[T], ok bool) {
 	b := &q.conn.backlog
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.changed.Broadcast() // the previous item is done
-	e := q.entries[0]
+	if len(q.entries) == 0 {
+		return e, false
+	}
+
+	e = q.entries[0]
 	clear(q.entries[:1])
 	q.entries = q.entries[1:]
-	return e
+	return e, true
 }
 
 func (q *BacklogQueue[T]) handle(e backlogEntry[T]) {

@@ -44,6 +44,8 @@ type Config struct {
 	SpareMemory func() int64
 	// FreeDisk, if set, returns the free bytes on the disk of the Spool.
 	FreeDisk func() uint64
+	// DiskHeadroom, if set, returns how many of those bytes can be written before the disk alarm.
+	DiskHeadroom func() uint64
 
 	Stamps stamp.Options // the timestamp and node name to add to each published message; default none
 	Node   string        // the node name that Stamps adds

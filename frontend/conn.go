@@ -82,6 +82,8 @@ type Conn struct {
 	blockMu         sync.Mutex  // orders the changes of blocked with their notifications
 	blocked         atomic.Bool // blockedByAlarm, or holdCount > 0
 	blockedByAlarm  atomic.Bool
+	blockReason     string                   // the last one given to MarkBlocked; guarded by blockMu
+	blockedMessages int                      // see keepBlocked; guarded by blockMu
 	holdCount       int                      // see BeginHold; guarded by blockMu
 	firstDropReason atomic.Pointer[mq.Error] // see Dropped
 	onBlocked       func(reason string)      // MarkBlocked, allocated once

@@ -29,11 +29,19 @@ func (c *Conn) awaitAlarmWhilePresent(ctx context.Context, awaitEnd func(context
 		return errNoOrphanSpace
 	}
 
+	defer c.keepBlocked()()
 	err := c.waitWhilePresent(ctx, awaitEnd)
 	if err == errDeparted {
 		return &alarmError{awaitEnd}
 	}
 	return err
+}
+
+// OrphanBlockedMessages makes the messages that are blocked now wait without the connection, which the node is closing.
+func (c *Conn) OrphanBlockedMessages() {
+	if c.hasWaitsWhilePresent() {
+		c.markDeparted()
+	}
 }
 
 // publishOrOrphan is BrokerSession.Publish, except that the message may become an orphan.

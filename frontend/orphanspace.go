@@ -16,7 +16,7 @@ import (
 
 const (
 	// Orphans may take 1/orphanMemoryDivisor of the spare memory, and then orphanSpoolBytesMax of the disk. During a
-	// disk alarm, they may take 1/orphanDiskDivisor of the free space.
+	// disk alarm, they may take 1/orphanDiskDivisor of the free space, and without an alarm as much of the headroom.
 	orphanMemoryDivisor, orphanSpoolBytesMax, orphanDiskDivisor = 4, 1 << 30, 4
 	// The sessions and connections of clients that have gone may take 1/orphanOverheadDivisor of the node's memory. With
 	// their messages, that is less than the default watermark, so they cannot sustain the alarm that they wait for.
@@ -94,8 +94,11 @@ func (s *Server) countOrphanedSession() (done func()) {
 
 func (s *Server) maySpoolOrphan(size int64) bool {
 	limit := int64(orphanSpoolBytesMax)
-	if alarm := s.alarm.Load(); alarm != nil && alarm.Disk {
+	switch alarm, headroom := s.alarm.Load(), s.config.Load().DiskHeadroom; {
+	case alarm != nil && alarm.Disk:
 		limit = min(limit, s.orphanDiskShare())
+	case alarm == nil && headroom != nil: // the orphans of one blocked queue must not raise the alarm for all
+		limit = min(limit, int64(headroom()/orphanDiskDivisor))
 	}
 	return s.config.Load().Spool != nil && s.orphanSpace.spoolBytes.Load()+size <= limit
 }

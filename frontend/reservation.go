@@ -59,13 +59,18 @@ type reservations struct {
 	lastBytesWritten   uint64      // Conn.outputProgress at the last check
 	isReaderStalled    func() bool // Heartbeats.Stalled; may be nil
 	slowChecks         int         // consecutive checks without progress
+	blocked            blockedInput
 }
 
 // ReserveInput reserves memory for a message that is about to be read. If it has to wait, it first calls
 // beforeWait. Only the reader calls it, and must call InputArrived after reading the message. Reservations
 // not passed to ReleaseInput are released when the connection ends.
 func (c *Conn) ReserveInput(bytes int64, beforeWait func()) (Reservation, error) {
-	r, err := c.reserveFromAccounts(bytes, beforeWait)
+	var r Reservation
+	err := c.awaitReadAhead(bytes, beforeWait)
+	if err == nil {
+		r, err = c.reserveFromAccounts(bytes, beforeWait)
+	}
 	if err == errDeparted {
 		r, err = c.reserveForDeparted(bytes)
 	}
@@ -75,8 +80,7 @@ func (c *Conn) ReserveInput(bytes int64, beforeWait func()) (Reservation, error)
 	state := &c.reservations
 	state.mu.Lock()
 	defer state.mu.Unlock()
-	state.total.bytes, state.total.overdraft = state.total.bytes+r.bytes, state.total.overdraft+r.overdraft
-	state.total.orphaned += r.orphaned
+	c.adoptLocked(r)
 	if state.incompleteMessages++; !state.timerActive {
 		state.timerActive, state.lastBytesReceived, state.lastBytesWritten = true, c.in.bytesReceived.Load(), c.outputProgress()
 		state.timer = time.AfterFunc(progressInterval, c.checkProgress)
@@ -140,11 +144,8 @@ func (c *Conn) ReleaseInput(r *Reservation) {
 	state.mu.Lock()
 	state.total.bytes, state.total.overdraft = state.total.bytes-r.bytes, state.total.overdraft-r.overdraft
 	state.total.orphaned -= r.orphaned
+	c.releaseFromAccountsLocked(*r)
 	state.mu.Unlock()
-	c.publishAccount.Release(r.bytes)
-	if r.overdraft > 0 {
-		c.server.overdraft.Release(r.overdraft)
-	}
 	c.server.orphanSpace.reading.Release(r.orphaned)
 	*r = Reservation{}
 }

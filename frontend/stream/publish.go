@@ -110,6 +110,9 @@ func (c *connection) appendEntries(p *publisher, entries []mq.StreamEntry) bool 
 		return false // MetadataUpdate notifies the client
 	}
 	c.channel.CountPublishes(len(entries), bytes, true)
+	if reason := blockedReason(p.stream); reason != "" {
+		defer c.conn.BeginBlockedWait(reason)()
+	}
 	err := p.stream.Append(p.ctx, p.reference, entries, p, tag)
 	if err == nil {
 		return true
@@ -119,6 +122,14 @@ func (c *connection) appendEntries(p *publisher, entries []mq.StreamEntry) bool 
 	}
 	c.endPublisher(p)
 	return false
+}
+
+// blockedReason returns why an Append would wait for the stream itself, or "".
+func blockedReason(s mq.Stream) string {
+	if blockable, ok := s.(interface{ BlockedReason() string }); ok {
+		return blockable.BlockedReason()
+	}
+	return ""
 }
 
 // endPublisher waits for the confirms of a publisher's earlier entries. It then ends all of the connection's

@@ -20,20 +20,21 @@ type Holder uint8
 // The holders. Those up to Links are in the order of a message's path, and divide the budget among them. The later
 // ones and MemoryQueues are sized like them, but take the memory that the budget leaves for connections and indexes.
 const (
-	Publishes      Holder = iota // messages that are being read from clients
-	Transactions                 // messages of uncommitted transactions
-	Outboxes                     // batches that wait for their commit
-	RaftLog                      // entries that are cached or wait to be applied, and incomplete large messages
-	Bodies                       // the page cache of durable queues
-	MemoryQueues                 // the page cache of transient and exclusive queues, and the buffers of MQTT clients
-	Handovers                    // dead letters, delayed and moved messages in transit
-	StreamReads                  // chunks that readers of streams have loaded
-	MessageKeys                  // the look-ahead of queues that are ordered by key
-	Deliveries                   // messages that wait for a client's socket
-	Links                        // messages in shovels, federation links and migrations
-	Backlogs                     // input that was read behind a request or a publish that waits
-	Unacknowledged               // the records of messages that consumers hold
-	RetainedTopics               // the indexes of retained MQTT messages
+	Publishes        Holder = iota // messages that are being read from clients
+	Transactions                   // messages of uncommitted transactions
+	Outboxes                       // batches that wait for their commit
+	RaftLog                        // entries that are cached or wait to be applied, and incomplete large messages
+	Bodies                         // the page cache of durable queues
+	MemoryQueues                   // the page cache of transient and exclusive queues, and the buffers of MQTT clients
+	Handovers                      // dead letters, delayed and moved messages in transit
+	StreamReads                    // chunks that readers of streams have loaded
+	MessageKeys                    // the look-ahead of queues that are ordered by key
+	Deliveries                     // messages that wait for a client's socket
+	Links                          // messages in shovels, federation links and migrations
+	Backlogs                       // input that was read behind a request or a publish that waits
+	Unacknowledged                 // the records of messages that consumers hold
+	RetainedTopics                 // the indexes of retained MQTT messages
+	BlockedPublishes               // large messages that wait for a blocked queue
 	holderCount
 )
 
@@ -42,20 +43,21 @@ var holders = [holderCount]struct {
 	name    string
 	percent int64
 }{
-	Publishes:      {"publishes", 10},
-	Transactions:   {"transactions", 10},
-	Outboxes:       {"outboxes", 10},
-	Bodies:         {"bodies", 28},
-	RaftLog:        {"raft_log", 7},
-	MemoryQueues:   {"memory_queues", 40},
-	Handovers:      {"handovers", 5},
-	StreamReads:    {"stream_reads", 5},
-	MessageKeys:    {"message_keys", 2},
-	Deliveries:     {"deliveries", 15},
-	Links:          {"links", 8},
-	Backlogs:       {"backlogs", 8},
-	Unacknowledged: {"unacknowledged", 40},
-	RetainedTopics: {"retained_topics", 60},
+	Publishes:        {"publishes", 10},
+	Transactions:     {"transactions", 10},
+	Outboxes:         {"outboxes", 10},
+	Bodies:           {"bodies", 28},
+	RaftLog:          {"raft_log", 7},
+	MemoryQueues:     {"memory_queues", 40},
+	Handovers:        {"handovers", 5},
+	StreamReads:      {"stream_reads", 5},
+	MessageKeys:      {"message_keys", 2},
+	Deliveries:       {"deliveries", 15},
+	Links:            {"links", 8},
+	Backlogs:         {"backlogs", 8},
+	Unacknowledged:   {"unacknowledged", 40},
+	RetainedTopics:   {"retained_topics", 60},
+	BlockedPublishes: {"blocked_publishes", 30},
 }
 
 func (h Holder) String() string { return holders[h].name }
