@@ -79,6 +79,7 @@ type Broker struct {
 	activeConsumers *streamactive.Coordinator
 	incarnationLost chan struct{}
 	groupsChanged   chan struct{}
+	settingsChanged chan struct{} // cap 1: wakes MeasureQuotas
 	churn           churn
 	losses          *loss.Buffer // may be nil
 	watcher         Watcher      // may be nil
@@ -139,6 +140,7 @@ type Watcher interface {
 func New(lane peer.Lane, o Options) *Broker {
 	b := &Broker{slog: o.Log, nowMs: o.NowMs, stopping: o.Stopping, cpuScarcity: o.CPUScarcity, zone: o.Zone, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
 	b.losses, b.transientPager = o.Losses, o.TransientPager
+	b.settingsChanged = make(chan struct{}, 1)
 	b.staging = budget.NewAccount(o.Budget.Account(budget.RaftLog).Limit())
 	b.groupsChanged, b.retentionKeepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.IsGroupGone(g) })
@@ -155,7 +157,7 @@ func New(lane peer.Lane, o Options) *Broker {
 		NowMs: o.NowMs, Log: o.Log, Rules: o.Rules, Limits: o.Limits, Budget: o.Budget, Streams: b.streamReplica, AddStreamGroups: o.AddStreamGroups,
 		Pacer: streamclient.NewPacer(streamclient.Contention(b.appliedEntries)), LocalShard: b.fanoutShard, Losses: o.Losses, Stopping: o.Stopping,
 	})
-	b.transit = &handover.Transit{Account: o.Budget.Account(budget.Handovers), LowOnMemory: b.Alarms.LowOnMemory, Peers: b.peers}
+	b.transit = &handover.Transit{Account: o.Budget.Account(budget.Handovers), LowOnMemory: b.Alarms.LowOnMemory, Blocked: b.Alarms.Blocked, Peers: b.peers}
 	b.Client, b.Table, b.ExchangeCounters = b.Queues, b.Alarms, b.Exchanges
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Queues, Placement: b.Placer, Incarnation: b.peers.IncarnationID, VHosts: o.VHosts}
 	b.openCompactedQueues(&o)
@@ -204,7 +206,7 @@ func (b *Broker) addShard(s *shard.Replica) *shard.Replica {
 func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streamlog.Replica) *shard.Replica {
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers, b.Restart}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
-		Tails: b.Tails, Losses: b.losses, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
+		Tails: b.Tails, Blocked: b.Blocked, Losses: b.losses, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
 		Stopping: b.stopping, CPUScarcity: b.cpuScarcity, PrefetchLimits: &b.prefetchLimits, Registered: &b.registered, WakeFanout: b.Fanout.Wake, Rewrite: b.Compacted.StartRewrite,
 	})
 }

@@ -97,6 +97,10 @@ func (b *Broker) applyChanges(changes []meta.Change) {
 			b.meta.CheckLevel()
 			b.updateRoles()
 			b.activeConsumers.NoteRemovals(b.meta.View())
+			select {
+			case b.settingsChanged <- struct{}{}:
+			default:
+			}
 		}
 		b.Home.Changed(c)
 		if c, ok := c.(meta.IncarnationEnded); ok && c.Node == b.peers.Self() && c.Incarnation == b.peers.IncarnationID() && !b.isClosed() {

@@ -13,6 +13,7 @@ func (b *Broker) PeerUp(id mq.NodeID) {
 	b.meta.PeerUp(id)
 	if id != b.peers.Self() {
 		b.SendAlarm(id)
+		b.Blocked.PeerUp(id)
 		b.Fanout.PeerUp(id)
 	}
 	for _, s := range b.allShards() {

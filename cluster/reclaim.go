@@ -9,12 +9,24 @@ import (
 	"warren/storage/vfs"
 )
 
+// Reclaiming says how Reclaim may work.
+type Reclaiming struct {
+	// IsUrgent means that publishers are blocked, so that small gains are worth many writes.
+	IsUrgent bool
+	// KeepFreeBytes is the free space that its writes must leave.
+	KeepFreeBytes uint64
+}
+
 // Reclaim takes one step towards freeing the disk space that no message needs, and reports whether another
-// should follow at once. alarm means that publishers are blocked. The groups take turns, because each needs free
-// space to work in.
-func (c *Cluster) Reclaim(ctx context.Context, alarm bool) (more bool) {
-	shortage := raftgroup.Shortage{Alarm: alarm, FreeBytes: c.freeBytesOrZero}
-	if !alarm {
+// should follow at once. The groups take turns, because each needs free space to work in.
+func (c *Cluster) Reclaim(ctx context.Context, how Reclaiming) (more bool) {
+	usableBytes := func() int64 {
+		free := uint64(c.freeBytesOrZero())
+		return int64(free - min(free, how.KeepFreeBytes))
+	}
+
+	shortage := raftgroup.Shortage{Alarm: how.IsUrgent, FreeBytes: usableBytes}
+	if !how.IsUrgent {
 		shortage.GainMin = raftlog.FileBytesFor(c.DiskBytes())
 	}
 	var stalled []raftgroup.Reclaimed

@@ -142,6 +142,8 @@ func (p *preparedNode) build() (*Node, error) {
 	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
 	n.pager = n.newPager(files)
 	n.alarm.Unwritten, n.alarm.Reclaim = n.unwrittenBytes, n.reclaimDisk
+	n.shortage = n.newShortageWatcher()
+	n.alarm.OnHeadroom = n.shortage.SetHeadroom
 	n.groups = groups.NewReplicas(c, n.broker, n.pager, files, n.fatal, n.slog)
 	observe := func() fitness.Observation { return n.reporter.Observe() } // the reporter is built later
 	n.fitness = fitness.New(fitness.Sources{ID: c.ID(), Peers: c, Observe: observe, LogWrites: c.LogWrites, CPUScarcity: cfg.CPUScarcity}, n.slog)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 
+	"warren/cluster"
 	"warren/cluster/identity"
 	"warren/fsm/meta"
 	"warren/management/diagnosis"
@@ -44,5 +45,11 @@ func (n *Node) examine(ctx context.Context) (diagnosis.Report, error) {
 func (n *Node) reclaimDisk(ctx context.Context, alarm bool) (more bool) {
 	n.recorder.Reclaim()
 	more = n.reclaimTransient(ctx, alarm)
-	return n.cluster.Reclaim(ctx, alarm) || more
+	if alarm {
+		return n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: true}) || more
+	}
+
+	// The copies take space before the originals are deleted, and must not raise the alarm themselves.
+	_, limit, _ := n.alarm.Disk()
+	return n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: n.shortage.TakeUrgency(), KeepFreeBytes: limit}) || more
 }

@@ -35,6 +35,7 @@ import (
 	"warren/node/preload"
 	"warren/node/recovery"
 	"warren/node/report"
+	"warren/node/shortage"
 	"warren/node/site"
 	"warren/node/statistics"
 	"warren/node/tunnel"
@@ -78,6 +79,7 @@ type Node struct {
 	audit          *audit.Trail
 	events         *events.Publisher
 	alarm          *alarm.Monitor
+	shortage       *shortage.Watcher
 	clients        *frontend.Server
 	spool          *spool.Spool
 
@@ -276,6 +278,8 @@ func (n *Node) serve(ctx context.Context) error {
 	startTask(n.renewIncarnationLoop)
 	startTask(n.evacuateLoop)
 	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })
+	startTask(n.shortage.Run)
+	startTask(n.broker.MeasureQuotas)
 	startTask(n.fitness.Run)
 	startTask(n.compareReplicasLoop)
 	startTask(n.statistics.Run)

@@ -44,7 +44,7 @@ func (n *Node) newTransientPager(files vfs.FS) *segment.Pager {
 func (n *Node) hasRoomForTransient() bool {
 	_, diskAlarm := n.alarm.Raised()
 	free, limit, _ := n.alarm.Disk()
-	return !diskAlarm && free > limit+transientHeadroomMin
+	return !diskAlarm && free > limit+transientHeadroomMin && n.shortage.MayPageTransient()
 }
 
 // reclaimTransient deletes and compacts the files of transient queues, and reports whether another call may free more.

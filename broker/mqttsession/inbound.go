@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"warren/broker/compacted"
+	"warren/broker/compacted/retained"
 	"warren/broker/route"
 	"warren/mq"
 	"warren/mq/mqtt"
@@ -127,12 +128,17 @@ func (c *Client) Store(ctx context.Context, packetID uint16, p *mq.Publish) erro
 
 // awaitAlarms waits until no alarm blocks messages for a partition. onBlocked may be nil.
 func (m *Manager) awaitAlarms(ctx context.Context, partition compacted.Name, onBlocked func(reason string)) error {
-	if !m.Alarms.Raised() {
+	if !m.Alarms.MayBlock() {
 		return nil
 	}
 	var targets []route.Target
 	if q := m.Meta.View().CompactedQueue(partition.VHost, partition.Queue); q != nil {
 		targets = []route.Target{{Group: q.Group}}
+
+		// A session's messages are bounded, and wait for their own queues when they are released.
+		if partition.Queue == retained.QueueName {
+			targets[0].Queues = []mq.QueueID{q.ID}
+		}
 	}
 	if onBlocked == nil {
 		onBlocked = func(string) {}

@@ -62,6 +62,12 @@ const (
 	FrameInterrupted
 )
 
+// The frames of package blocking, from any node to all. They need meta.LevelQuotas.
+const (
+	FrameDiskReport  = 37 + iota // the queues that fill the sender's disk
+	FrameQuotaReport             // what the vhosts with a quota hold in the groups that the sender leads
+)
+
 // SomeRefused is a flag in a result's code: queue.AppendSpans follows the result. With both of the bits in
 // SomeRefusedTyped, it is queue.AppendTypedSpans.
 const (

@@ -42,6 +42,7 @@ type firehoseTracer struct {
 	Account   *budget.Account // events take at most half of it, so that they do not stop handovers
 	// LowOnMemory reports whether a group's leader has a memory alarm.
 	LowOnMemory func(mq.GroupID) bool
+	IsBlocked   func(mq.QueueID) bool
 
 	mu           sync.Mutex
 	pending      []traceEvent
@@ -100,11 +101,11 @@ func (t *firehoseTracer) releaseEvent(e *traceEvent) {
 	e.Content = nil
 }
 
-// hasMemoryAlarm reports whether g is the in-memory group of a node with a memory alarm. Deliveries continue
-// during an alarm, so their trace copies would grow the group without bound.
-func (t *firehoseTracer) hasMemoryAlarm(g mq.GroupID) bool {
+// lacksSpace reports whether a queue is blocked, or is in the memory of a node with a memory alarm. The traced clients
+// continue, so their trace copies would grow that queue without bound.
+func (t *firehoseTracer) lacksSpace(g mq.GroupID, id mq.QueueID) bool {
 	_, inMemory := g.Local()
-	return inMemory && t.LowOnMemory(g)
+	return inMemory && t.LowOnMemory(g) || t.IsBlocked(id)
 }
 
 func (t *firehoseTracer) publish(e *traceEvent) error {
@@ -142,7 +143,7 @@ func (t *firehoseTracer) publish(e *traceEvent) error {
 		headers = append(headers, mq.Field{Key: "redelivered", Value: redelivered})
 	}
 	key = key[:min(len(key), arguments.ShortStringMax)]
-	return t.Forwarder.OfferExcept(t.hasMemoryAlarm, v, x, format.Encode(traceExchange, key, format.Properties{Present: format.HasHeaders, Headers: headers}, e.Content.Body()), 0)
+	return t.Forwarder.OfferExcept(t.lacksSpace, v, x, format.Encode(traceExchange, key, format.Properties{Present: format.HasHeaders, Headers: headers}, e.Content.Body()), 0)
 }
 
 func queueNames(v *meta.View, targets []route.Target) []any {

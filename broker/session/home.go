@@ -130,7 +130,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.Forwarder = forward.New(h.router, h.Outboxes, h.Tails, o.NowMs)
 	h.tracer = &firehoseTracer{
 		View: m.View, NodeName: h.nodeName, Forwarder: h.Forwarder, Log: o.Log,
-		Account: o.Budget.Account(budget.Handovers), LowOnMemory: h.Alarms.LowOnMemory,
+		Account: o.Budget.Account(budget.Handovers), LowOnMemory: h.Alarms.LowOnMemory, IsBlocked: h.Alarms.Blocked.Blocks,
 	}
 	h.replayAccount = budget.NewAccount(replayBytesMax)
 	return h
@@ -175,6 +175,7 @@ func (h *Home) PeerDown(id mq.NodeID) {
 	}
 	h.peers.FailCalls(id)
 	h.Alarms.ForgetAlarm(id)
+	h.Alarms.Blocked.PeerDown(id)
 	h.Replies.PeerDown(id)
 	h.Fanout.PeerDown(id)
 }
@@ -208,6 +209,10 @@ func (h *Home) Frame(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) 
 		h.Fanout.HandleAck(from, p)
 	case peer.FrameAlarm:
 		h.Alarms.ReceiveAlarm(from, p)
+	case peer.FrameDiskReport:
+		h.Alarms.Blocked.ReceiveDiskReport(from, p)
+	case peer.FrameQuotaReport:
+		h.Alarms.Blocked.ReceiveQuotaReport(from, p)
 	case peer.FrameDirect, peer.FrameDirectBodyRef, peer.FrameDirectTaken:
 		h.Replies.Frame(from, kind, len(frame), p)
 	default:

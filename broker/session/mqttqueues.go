@@ -50,7 +50,7 @@ func (s *Session) SendDirectly(ctx context.Context, name string, messages []mq.P
 		return err
 	case len(routed.Targets) == 0:
 		return meta.NoQueue(s.vhost, name)
-	case h.Alarms.Raised() && h.Alarms.Blocks(routed.Targets):
+	case h.Alarms.Blocks(routed.Targets):
 		return mqtt.ErrAlarm
 	}
 	outcome := make(outcomeChannel, 1)

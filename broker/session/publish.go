@@ -47,7 +47,7 @@ func (s *Session) PublishWith(ctx context.Context, p *mq.Publish, waiter alarmWa
 		return 0, err
 	}
 	// The wait precedes all effects, because a caller may cancel it and publish the message again.
-	if s.home.Alarms.Raised() && len(r.Targets) > 0 {
+	if s.home.Alarms.MayBlock() && len(r.Targets) > 0 {
 		if err := s.awaitAlarms(ctx, r.Targets, p.Waits, waiter); err != nil {
 			return 0, err
 		}
@@ -68,11 +68,29 @@ func (s *Session) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, er
 		return s.outcomeWithoutLeader(), nil
 	case err != nil:
 		return 0, err
+	case s.home.Alarms.HasBlockedQueue(r.Targets) && !s.home.Alarms.Blocks(r.Targets):
+		return mq.Postponed, nil // the connection's other work goes on
 	case s.wouldWait(p.Content, r.Targets):
 		return mq.Throttled, nil
 	}
 	r.hasSpace = true
 	return s.enqueue(ctx, p, &r)
+}
+
+// FindBlock returns why a message would wait for a blocked queue, or "", and a function that waits until it would not.
+// It publishes nothing, and leaves all errors of the message to its publish.
+func (s *Session) FindBlock(head mq.Content) (reason string, awaitEnd func(context.Context) error) {
+	alarms := s.home.Alarms
+	if !alarms.Blocked.BlocksAny() {
+		return "", nil
+	}
+
+	var r routing
+	if s.routeLocally(&mq.Publish{Content: head}, &r) != nil || !alarms.HasBlockedQueue(r.Targets) {
+		return "", nil
+	}
+	targets := r.Targets
+	return alarms.Reason(targets), func(ctx context.Context) error { return alarms.AwaitAlarms(ctx, targets, func(string) {}) }
 }
 
 // outcomeWithoutLeader returns the outcome of a message that TryPublish cannot route. Its queues are unknown, so any
@@ -167,7 +185,7 @@ func (s *Session) enqueue(ctx context.Context, p *mq.Publish, r *routing) (mq.Ou
 // wouldWait reports whether an alarm or an outbox would delay a message.
 func (s *Session) wouldWait(c mq.Content, targets []route.Target) bool {
 	h := s.home
-	if len(targets) > 0 && (h.Outboxes.Large(c) || h.Alarms.Raised() && h.Alarms.Blocks(targets)) {
+	if len(targets) > 0 && (h.Outboxes.Large(c) || h.Alarms.Blocks(targets)) {
 		return true
 	}
 	for i := range targets {
@@ -211,7 +229,7 @@ func outcomeIfDeleted(p *mq.Publish) outbox.IfDeleted {
 	return outbox.ConfirmIfDeleted
 }
 
-// awaitAlarms waits until no alarm blocks a message for targets. onBlocked and waiter may be nil.
+// awaitAlarms waits until no alarm or blocked queue stops a message for targets. onBlocked and waiter may be nil.
 func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, onBlocked func(reason string), waiter alarmWaiter) error {
 	alarms := s.home.Alarms
 	reason := alarms.Reason(targets)

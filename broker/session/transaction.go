@@ -203,7 +203,7 @@ func (c *atomicCommit) stage(ctx context.Context, p *mq.Publish) (mq.Outcome, er
 // are known to all nodes.
 func (c *atomicCommit) awaitTargets(ctx context.Context, targets []route.Target, onBlocked func(reason string)) error {
 	h := c.session.home
-	if len(targets) > 0 && h.Alarms.Raised() {
+	if len(targets) > 0 && (h.Alarms.Raised() || h.Alarms.HasBlockedQueue(targets)) {
 		c.outbox.Flush()
 		if err := c.session.awaitAlarms(ctx, append(slices.Clip(targets), route.Target{Group: c.source.Group}), onBlocked, nil); err != nil {
 			return err

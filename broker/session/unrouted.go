@@ -186,7 +186,7 @@ func (s *Session) holdMessage(ctx context.Context, p *mq.Publish, waiter alarmWa
 	if err != nil || p.Mandatory && len(routed.Targets) == 0 {
 		return false, nil
 	}
-	if s.home.Alarms.Raised() {
+	if s.home.Alarms.MayBlock() {
 		if err := s.awaitAlarms(ctx, routed.Targets, p.Waits, waiter); err != nil {
 			return false, err
 		}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren/broker/outbox/blocking"
 	"warren/broker/peer"
 	"warren/broker/peer/consistency"
 	"warren/broker/route/loss"
@@ -55,6 +56,7 @@ type Replica struct {
 	ready      chan struct{}   // closed once log is set
 	folder     *segment.Folder // where bodies are paged out to; nil if they stay in memory
 	tails      *tail.Hub
+	blocked    *blocking.Table // may be nil
 	registered *atomic.Uint64
 
 	// Guarded by mu.
@@ -127,8 +129,9 @@ type Options struct {
 	Folder *segment.Folder
 	// Streams is set for a stream group. The shard closes it.
 	Streams *streamlog.Replica
-	Tails   *tail.Hub    // shared by the node's shards; may be nil
-	Losses  *loss.Buffer // shared by the node's shards; may be nil
+	Tails   *tail.Hub       // shared by the node's shards; may be nil
+	Blocked *blocking.Table // shared by the node's shards; may be nil
+	Losses  *loss.Buffer    // shared by the node's shards; may be nil
 	// WakeFanout is called, with the shard's lock held, when a fan-out queue has messages; see TakeFanout.
 	WakeFanout func(mq.QueueID)
 	Log        *slog.Logger
@@ -156,7 +159,7 @@ func New(g mq.GroupID, o Options) *Replica {
 		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, rewrite: o.Rewrite, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
 	}}
 	s.prefetchLimits = cmp.Or(o.PrefetchLimits, new(atomic.Uint64))
-	s.losses = o.Losses
+	s.losses, s.blocked = o.Losses, o.Blocked
 	s.reclaimWanted = make(chan struct{}, 1)
 	s.registered = cmp.Or(o.Registered, new(atomic.Uint64))
 	s.bodies, s.effects.Flush = s.newBodies(), s.flushEffectsLocked
@@ -198,6 +201,7 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 	s.lockForTerm(batch[len(batch)-1].Term)
 	defer s.mu.Unlock()
 	s.batchTerm = batch[len(batch)-1].Term
+	bytesBefore := s.bodies.Total()
 	for i := range batch {
 		e := &batch[i]
 		if i > 0 {
@@ -229,6 +233,7 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 	}
 	clear(s.effects.Enqueued) // do not keep the last message reachable
 	s.entry = peer.LogEntry{}
+	s.countGrowthLocked(batch, bytesBefore)
 	s.respondLocked()
 }
 

@@ -1,6 +1,9 @@
 package shard
 
-import "warren/mq"
+import (
+	"warren/broker/peer"
+	"warren/mq"
+)
 
 // QueueSize is the space that one queue or stream takes in a replica.
 type QueueSize struct {
@@ -33,4 +36,38 @@ func (s *Replica) AppendSizes(sizes []QueueSize) []QueueSize {
 		sizes = append(sizes, QueueSize{Queue: id, Group: s.group, Bytes: bytes, OnlyHandovers: onlyHandovers})
 	}
 	return sizes
+}
+
+// ConsumedSizes returns the sizes of the queues that have consumers, also of empty ones. Only a leader knows them.
+// Streams are left out, because consuming does not shorten them.
+func (s *Replica) ConsumedSizes() (sizes []QueueSize) {
+	if s.streams != nil {
+		return nil
+	}
+
+	s.withLeader(func(l *leader) {
+		for id, q := range l.queues {
+			if q.dispatcher.Consumers() > 0 {
+				sizes = append(sizes, QueueSize{Queue: id, Group: s.group, Bytes: s.bodies.Bytes(uint64(id))})
+			}
+		}
+	})
+	return sizes
+}
+
+// countGrowthLocked tells the quotas what the group has gained by a batch. bytesBefore is the earlier size of its bodies.
+func (s *Replica) countGrowthLocked(batch []peer.LogEntry, bytesBefore int64) {
+	if s.leader == nil || !s.blocked.CountsGrowth() {
+		return
+	}
+
+	growth := s.bodies.Total() - bytesBefore
+	if s.streams != nil { // their exact size is a sum over all streams
+		for i := range batch {
+			growth += int64(len(batch[i].Data))
+		}
+	}
+	if growth > 0 {
+		s.blocked.CountGrowth(growth)
+	}
 }

@@ -26,6 +26,8 @@ const (
 	// The smaller of inodesFreeMax and one in inodesFreeDivisor inodes must stay free.
 	inodesFreeMax     = 128
 	inodesFreeDivisor = 10
+	// headroomMax keeps sums of sizes from overflowing.
+	headroomMax = 1 << 60
 )
 
 // diskState is one measurement of the disk.
@@ -116,6 +118,10 @@ func (m *Monitor) watchDisk(ctx context.Context, shrunk chan struct{}) {
 		if isDue {
 			m.Wake()
 		}
+		if d.measured && m.OnHeadroom != nil {
+			m.OnHeadroom(int64(min(d.headroom(), headroomMax)))
+		}
+
 		highest = max(highest, d.free)
 		if isDue || d.isShort() && highest-d.free > d.margin()/reclaimsPerMargin {
 			highest = d.free

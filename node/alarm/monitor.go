@@ -78,6 +78,8 @@ type Monitor struct {
 	// Reclaim, if set before Run, frees some unused disk space, and reports whether another call would free more.
 	// alarm means that publishers are blocked.
 	Reclaim func(ctx context.Context, alarm bool) (more bool)
+	// OnHeadroom, if set before Run, receives the free space above the limit after each measurement. It must not block.
+	OnHeadroom func(bytes int64)
 	// SocketBytes, if set before Run, returns the kernel's memory for the sockets of clients.
 	SocketBytes func() uint64
 	// TotalMemory, if set before Run, returns the memory that this process may use now, or 0 if that is unknown.
@@ -298,6 +300,9 @@ func (m *Monitor) SetDiskFreeLimit(bytes uint64) {
 	m.setMinDiskFree(bytes)
 	m.Wake()
 }
+
+// Watermark returns the memory use above which publishers are blocked, or 0 if that is unknown. It takes no lock.
+func (m *Monitor) Watermark() int64 { return int64(min(m.observed.watermark.Load(), math.MaxInt64)) }
 
 // Raised returns the state of both alarms at the last measurement.
 func (m *Monitor) Raised() (memory, disk bool) {

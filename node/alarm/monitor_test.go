@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"warren/management/api"
-	"warren/node/memory"
 	"warren/mq"
+	"warren/node/memory"
 	"warren/node/settings"
 )
 

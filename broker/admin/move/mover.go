@@ -192,12 +192,21 @@ func (m *Mover) execute(x *job) error {
 	return nil
 }
 
-// awaitAlarms blocks while a resource alarm is raised. It returns false if the order ends first.
+// blockingReason returns why an order must wait, or "". Only copies add to what a vhost holds.
+func (m *Mover) blockingReason(o *Order) string {
+	alarm := m.queues.AnyAlarm()
+	if alarm == "" && o.Copy && m.queues.IsAtQuota(o.Queue.VHost) {
+		return "the vhost has reached its limit max-bytes"
+	}
+	return alarm
+}
+
+// awaitAlarms blocks while an order has a blockingReason. It returns false if the order ends first.
 func (m *Mover) awaitAlarms(x *job) bool {
 	ticker := time.NewTicker(alarmPollInterval)
 	defer ticker.Stop()
 	for {
-		alarm := m.queues.AnyAlarm()
+		alarm := m.blockingReason(x.Order)
 		m.mu.Lock()
 		x.Waits = alarm
 		m.mu.Unlock()

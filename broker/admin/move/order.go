@@ -73,6 +73,8 @@ type Queues interface {
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 	// AnyAlarm returns the reason of an active resource alarm, or "".
 	AnyAlarm() string
+	// IsAtQuota reports whether a vhost has reached its limit max-bytes.
+	IsAtQuota(vhost string) bool
 	View() *meta.View
 }
 

@@ -4,6 +4,8 @@
 // go to queues that its node leads. Disk alarms on a majority of a queue's replicas block its publishers too.
 // Consumers and all other publishers continue, unlike in RabbitMQ, which blocks all publishers of a cluster. The
 // package does not detect the shortages itself.
+//
+// A publisher waits in the same way for a single queue that package blocking has blocked.
 package alarm
 
 import (
@@ -12,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren/broker/outbox/blocking"
 	"warren/broker/peer"
 	"warren/broker/route"
 	"warren/fsm/meta"
@@ -27,6 +30,8 @@ const (
 
 // Table holds the alarms of this node and its connected peers.
 type Table struct {
+	Blocked *blocking.Table
+
 	peers     *peer.Peers
 	view      func() *meta.View
 	anyRaised atomic.Bool // read for every publish
@@ -34,12 +39,14 @@ type Table struct {
 
 	mu      sync.Mutex
 	alarms  map[mq.NodeID]mq.Alarm
-	changed chan struct{} // closed and replaced whenever an alarm is raised or cleared
+	changed chan struct{} // closed and replaced whenever an alarm or the blocked queues change
 }
 
 // New returns a Table without alarms.
 func New(peers *peer.Peers, view func() *meta.View) *Table {
-	return &Table{peers: peers, view: view, alarms: map[mq.NodeID]mq.Alarm{}, changed: make(chan struct{})}
+	t := &Table{peers: peers, view: view, alarms: map[mq.NodeID]mq.Alarm{}, changed: make(chan struct{})}
+	t.Blocked = blocking.New(peers, view, t.wakePublishers)
+	return t
 }
 
 // set raises or changes a node's alarm. The zero value clears it.
@@ -56,12 +63,25 @@ func (t *Table) set(node mq.NodeID, alarm mq.Alarm) {
 		delete(t.alarms, node)
 	}
 	t.anyRaised.Store(len(t.alarms) > 0)
+	t.wakePublishersLocked()
+}
+
+func (t *Table) wakePublishers() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.wakePublishersLocked()
+}
+
+func (t *Table) wakePublishersLocked() {
 	close(t.changed)
 	t.changed = make(chan struct{})
 }
 
 // Raised reports whether any node has an alarm. It takes no lock.
 func (t *Table) Raised() bool { return t.anyRaised.Load() }
+
+// MayBlock reports whether any node has an alarm, or any queue is blocked. It takes no lock.
+func (t *Table) MayBlock() bool { return t.Raised() || t.Blocked.BlocksAny() }
 
 // Alarm returns a node's alarm.
 func (t *Table) Alarm(node mq.NodeID) mq.Alarm {
@@ -124,17 +144,21 @@ func (t *Table) ForgetAlarm(node mq.NodeID) {
 	}
 }
 
-// AwaitAlarms waits until no alarm blocks a message for targets, or ctx ends. If it has to wait, it first
-// calls onBlocked, once.
+// AwaitAlarms waits until neither an alarm nor one of its queues blocks a message for targets, or ctx ends. If it has
+// to wait, it first calls onBlocked, once.
 func (t *Table) AwaitAlarms(ctx context.Context, targets []route.Target, onBlocked func(reason string)) error {
 	for first := true; ; first = false {
 		alarm, changed := t.blockingAlarm(targets)
-		if !alarm.Raised() {
+		id, isQueueBlocked := t.findBlockedQueue(targets)
+		switch {
+		case !alarm.Raised() && !isQueueBlocked:
 			return nil
-		}
-		if first {
+		case first && alarm.Raised():
 			onBlocked(alarm.Text)
+		case first:
+			onBlocked(t.Blocked.Reason(id))
 		}
+
 		select {
 		case <-changed:
 		case <-time.After(recheckInterval):
@@ -146,16 +170,46 @@ func (t *Table) AwaitAlarms(ctx context.Context, targets []route.Target, onBlock
 	}
 }
 
-// Blocks reports whether AwaitAlarms would wait.
+// Blocks reports whether an alarm blocks a message for targets.
 func (t *Table) Blocks(targets []route.Target) bool {
+	if !t.Raised() {
+		return false
+	}
 	alarm, _ := t.blockingAlarm(targets)
 	return alarm.Raised()
 }
 
-// Reason returns the text of the alarm that blocks a message for targets, or "".
+// HasBlockedQueue reports whether one of the queues of targets is blocked. It takes no lock.
+func (t *Table) HasBlockedQueue(targets []route.Target) bool {
+	_, found := t.findBlockedQueue(targets)
+	return found
+}
+
+// Reason returns why AwaitAlarms would wait, or "". It takes no lock unless there is an alarm.
 func (t *Table) Reason(targets []route.Target) string {
-	alarm, _ := t.blockingAlarm(targets)
-	return alarm.Text
+	if t.Raised() {
+		if alarm, _ := t.blockingAlarm(targets); alarm.Raised() {
+			return alarm.Text
+		}
+	}
+	if id, found := t.findBlockedQueue(targets); found {
+		return t.Blocked.Reason(id)
+	}
+	return ""
+}
+
+func (t *Table) findBlockedQueue(targets []route.Target) (id mq.QueueID, found bool) {
+	if !t.Blocked.BlocksAny() {
+		return 0, false
+	}
+	for i := range targets {
+		for _, id := range targets[i].Queues {
+			if t.Blocked.Blocks(id) {
+				return id, true
+			}
+		}
+	}
+	return 0, false
 }
 
 // blockingAlarm returns the alarm of this node or of a target's group.

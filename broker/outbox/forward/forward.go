@@ -50,11 +50,11 @@ var errDropped = errors.New("the outbox of a queue did not take the message")
 // Offer routes a message from x and sends it without a confirm. flags are those of package queue.
 // After an error, some of the queues may still get the message.
 func (f *Forwarder) Offer(v *meta.View, x *meta.Exchange, c mq.Content, flags uint8) error {
-	return f.OfferExcept(func(mq.GroupID) bool { return false }, v, x, c, flags)
+	return f.OfferExcept(func(mq.GroupID, mq.QueueID) bool { return false }, v, x, c, flags)
 }
 
-// OfferExcept is like Offer, but drops the copies for the groups for which skip returns true.
-func (f *Forwarder) OfferExcept(skip func(mq.GroupID) bool, v *meta.View, x *meta.Exchange, c mq.Content, flags uint8) error {
+// OfferExcept is like Offer, but drops the copies for the queues for which skip returns true.
+func (f *Forwarder) OfferExcept(skip func(mq.GroupID, mq.QueueID) bool, v *meta.View, x *meta.Exchange, c mq.Content, flags uint8) error {
 	routed, _, err := f.router.Route(v, x, c, [][]byte{c.RoutingKey()})
 	if err != nil {
 		return err
@@ -63,17 +63,22 @@ func (f *Forwarder) OfferExcept(skip func(mq.GroupID) bool, v *meta.View, x *met
 		f.tails.OfferRouted(&routed, c)
 	}
 	m := route.Message{Flags: flags, TTLMs: -1, Content: c}
-	for i := range routed.Targets {
-		if skip(routed.Targets[i].Group) {
+	for _, to := range routed.Targets {
+		isSkipped := func(id mq.QueueID) bool { return skip(to.Group, id) }
+		if slices.ContainsFunc(to.Queues, isSkipped) {
 			err = errDropped
-			continue
+			to.Queues = slices.DeleteFunc(slices.Clone(to.Queues), isSkipped)
+			if len(to.Queues) == 0 {
+				continue
+			}
 		}
-		o, openErr := f.outboxes.Open(routed.Targets[i].Group)
+
+		o, openErr := f.outboxes.Open(to.Group)
 		if openErr != nil {
 			err = openErr
 			continue
 		}
-		if !o.Offer(new(ToTarget(&m, &routed.Targets[i], f.nowMs))) {
+		if !o.Offer(new(ToTarget(&m, &to, f.nowMs))) {
 			err = errDropped
 		}
 		o.Flush()

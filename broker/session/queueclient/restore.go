@@ -69,8 +69,8 @@ func checkDeadLetters(v *meta.View, q *meta.Queue, messages []mq.Stored) error {
 
 // enqueueAll sends n messages to a queue, waits for their outcomes, and returns how many were confirmed.
 func (c *Client) enqueueAll(ctx context.Context, q *meta.Queue, n int, message func(i int) outbox.Message) (int, error) {
-	targets := []route.Target{{Group: q.Group, Queues: []mq.QueueID{q.ID}}}
-	if err := c.alarms.AwaitAlarms(ctx, targets, func(string) {}); err != nil {
+	// Only an alarm stops a restore. A backup that was taken at a quota, or on a nearly full disk, must fit again.
+	if err := c.alarms.AwaitAlarms(ctx, []route.Target{{Group: q.Group}}, func(string) {}); err != nil {
 		return 0, err
 	}
 	o, err := c.outboxes.Open(q.Group)
@@ -78,11 +78,12 @@ func (c *Client) enqueueAll(ctx context.Context, q *meta.Queue, n int, message f
 		return 0, err
 	}
 	result := &restoreConfirmer{done: make(chan struct{}), remaining: n + 1}
+	queues := []mq.QueueID{q.ID}
 	// The messages have no deadline. If one timed out and a later one was stored, the queue's recorded
 	// position would lie past the missing message, and a retry would skip it.
 	for i := range n {
 		m := message(i)
-		m.Queues = targets[0].Queues
+		m.Queues = queues
 		if err := o.Enqueue(ctx, &m, outbox.Waiter{Confirm: result, NoDeadline: true}); errors.Is(err, outbox.ErrRelocated) {
 			return 0, errMoved
 		} else if err != nil {

@@ -5,16 +5,18 @@ import (
 	"slices"
 	"time"
 
+	"warren/broker/outbox/blocking"
 	"warren/broker/peer"
 	"warren/broker/route"
+	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
 )
 
 // A list either sends or waits. It sends from its head for as long as it has places. Any refusal takes them away,
-// whether the queue is full, is moving, is being deleted or lacks a predecessor, and so does a lack of memory. When the
-// outstanding results have arrived, the list waits for its timer, gets new places, and sends again from its head. A
+// whether the queue is full, is moving, is being deleted or lacks a predecessor, and so does a lack of memory or
+// disk space. When the outstanding results have arrived, the list waits for its timer, gets new places, and sends again from its head. A
 // queue without a leader refuses nothing: its window stays in the outbox.
 
 const (
@@ -134,7 +136,7 @@ func (c *Sender) advance(l *list) {
 		return
 	}
 	q := c.node.View().QueueByID(l.queue)
-	if q != nil && !c.hasMemoryFor(l.entries.at(l.next).entry, q.ID, q.Group) {
+	if q != nil && !c.maySend(l.entries.at(l.next).entry, q.ID, q.Group) {
 		c.stopSending(l)
 		return
 	}
@@ -253,7 +255,7 @@ func (c *Sender) takeSlot(l *list, g mq.GroupID, m *message, p *route.Parcel) bo
 		return false
 	}
 	hasMoved := l.inFlight > 0 && l.group != g
-	if hasMoved || !c.hasMemoryFor(m.entry, l.queue, g) {
+	if hasMoved || !c.maySend(m.entry, l.queue, g) {
 		c.stopSending(l)
 		return false
 	}
@@ -271,6 +273,25 @@ func (c *Sender) takeSlot(l *list, g mq.GroupID, m *message, p *route.Parcel) bo
 	l.inFlight++
 	l.inFlightBytes += m.bytes
 	return true
+}
+
+// maySend reports whether there is memory and disk space for a message in a queue of group g.
+func (c *Sender) maySend(e entry, id mq.QueueID, g mq.GroupID) bool {
+	return c.hasMemoryFor(e, id, g) && !c.waitsForBlockedQueue(e.path, id)
+}
+
+func (c *Sender) waitsForBlockedQueue(p *path, id mq.QueueID) bool {
+	blocked := c.transit.Blocked
+	if blocked == nil || !blocked.BlocksAny() {
+		return false
+	}
+
+	// A transaction has waited before its commit. An operator's request must end soon, and may be the remedy.
+	isOperators := p.Why == address.Moved || p.Why == address.Copied
+	if isOperators || p.source.id.IsTransactionQueue() {
+		return false
+	}
+	return blocked.Delays(blocking.Handover{From: p.source.id, To: id, Multiplies: len(p.queues) > 1})
 }
 
 // previousTicket returns the last ticket before list.next that the destination may lack, or 0.

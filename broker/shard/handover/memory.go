@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"warren/broker/outbox/blocking"
 	"warren/broker/peer"
 	"warren/broker/route"
 	"warren/internal/budget"
@@ -32,6 +33,8 @@ type Transit struct {
 	Account *budget.Account
 	// LowOnMemory reports whether the node that hosts an in-memory group has a memory alarm. It may be nil.
 	LowOnMemory func(mq.GroupID) bool
+	// Blocked has the queues that take no messages for now. It may be nil.
+	Blocked *blocking.Table
 	// Peers carries the requests for places in full queues. With nil, no list waits in line.
 	Peers *peer.Peers
 

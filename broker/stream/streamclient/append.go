@@ -79,14 +79,18 @@ func checkEntries(entries []mq.StreamEntry) error {
 	return nil
 }
 
+// BlockedReason returns why the stream takes no messages for now, or "". The stream protocol looks for it at run time.
+func (s *Stream) BlockedReason() string { return s.client.Alarms.Blocked.Reason(s.queue.ID) }
+
 // admitAppend waits for alarms and for the routing lease, and checks the permission under that lease.
 func (s *Stream) admitAppend(ctx context.Context) error {
 	c := s.client
 	if s.appendFailed.Load() {
 		return errEarlierFailure
 	}
-	if c.Alarms.Raised() {
-		if err := c.Alarms.AwaitAlarms(ctx, []route.Target{{Group: s.queue.Group}}, func(string) { s.flush() }); err != nil {
+	if c.Alarms.Raised() || c.Alarms.Blocked.Blocks(s.queue.ID) {
+		targets := []route.Target{{Group: s.queue.Group, Queues: []mq.QueueID{s.queue.ID}}}
+		if err := c.Alarms.AwaitAlarms(ctx, targets, func(string) { s.flush() }); err != nil {
 			return err
 		}
 	}

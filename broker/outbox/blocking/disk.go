@@ -1,0 +1,123 @@
+package blocking
+
+import (
+	"maps"
+	"slices"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// DiskReport is what a node says about its disk. The zero value means that it has room.
+type DiskReport struct {
+	// NearlyShort is set from a little before the disk is short of space.
+	NearlyShort bool
+	// Largest are the queues that the node wants blocked, by ascending ID. It has none until the disk is short.
+	Largest []LargeQueue
+}
+
+// LargeQueue is a queue that fills a disk.
+type LargeQueue struct {
+	ID mq.QueueID
+	// OnlyHandovers is set if all its messages are on their way to other queues.
+	OnlyHandovers bool
+}
+
+// SetDiskReport replaces this node's report. While that is not empty, the caller repeats it about once a second, so
+// that the Table follows the replicas of the groups.
+func (t *Table) SetDiskReport(r DiskReport) {
+	var earlier DiskReport
+	t.update(func() {
+		earlier = t.diskReports[t.lane.Self()]
+		t.diskReports[t.lane.Self()] = r
+	})
+
+	if r.NearlyShort != earlier.NearlyShort || !slices.Equal(r.Largest, earlier.Largest) {
+		t.send(t.diskFrameLocked, t.lane.Peers()...)
+	}
+}
+
+func (t *Table) diskFrameLocked() []byte {
+	r := t.diskReports[t.lane.Self()]
+	frame := fields.AppendBool([]byte{peer.FrameDiskReport}, r.NearlyShort)
+	frame = fields.AppendUint(frame, uint64(len(r.Largest)))
+	for _, q := range r.Largest {
+		frame = fields.AppendUint(frame, uint64(q.ID))
+		frame = fields.AppendBool(frame, q.OnlyHandovers)
+	}
+	return frame
+}
+
+// ReceiveDiskReport handles a peer.FrameDiskReport.
+func (t *Table) ReceiveDiskReport(from mq.NodeID, p *fields.Reader) {
+	r := DiskReport{NearlyShort: p.Bool()}
+	for range p.Count() {
+		r.Largest = append(r.Largest, LargeQueue{ID: mq.QueueID(p.Uint()), OnlyHandovers: p.Bool()})
+	}
+
+	if p.Err() == nil {
+		t.update(func() { t.diskReports[from] = r })
+	}
+}
+
+// findOnShortDiskLocked returns the queues that some node wants blocked, except those that can go on without it.
+func (t *Table) findOnShortDiskLocked(v *meta.View) map[mq.QueueID]LargeQueue {
+	blocked := map[mq.QueueID]LargeQueue{}
+	hasRoom := map[mq.GroupID]bool{}
+	for _, r := range t.diskReports {
+		for _, large := range r.Largest {
+			q := v.QueueByID(large.ID)
+			if q == nil || !isBlockable(q) {
+				continue
+			}
+
+			if _, isKnown := hasRoom[q.Group]; !isKnown {
+				hasRoom[q.Group] = t.majorityHasRoomLocked(v.Group(q.Group))
+			}
+			if !hasRoom[q.Group] {
+				large.OnlyHandovers = large.OnlyHandovers || blocked[q.ID].OnlyHandovers
+				blocked[q.ID] = large
+			}
+		}
+	}
+	return blocked
+}
+
+// majorityHasRoomLocked reports whether a group would still take many messages after the alarm of one small disk. Its
+// queues must not be limited to that disk. group is nil for the queues that only one node holds.
+func (t *Table) majorityHasRoomLocked(group *meta.Group) bool {
+	if group == nil {
+		return false
+	}
+
+	reachable := append(slices.Clip(t.lane.Peers()), t.lane.Self())
+	withRoom := 0
+	for _, node := range group.Replicas {
+		if slices.Contains(reachable, node) && !t.diskReports[node].NearlyShort {
+			withRoom++
+		}
+	}
+	return withRoom > len(group.Replicas)/2
+}
+
+// isBlockable is false for the hidden queues that have a small bound of their own. Messages for other queues pass
+// through them.
+func isBlockable(q *meta.Queue) bool {
+	return q.Role == meta.ClientQueue || q.Role == meta.RoleDelayed || q.Role == meta.RoleCompacted
+}
+
+func (b *blockedQueues) isOnShortDisk(id mq.QueueID) bool {
+	_, ok := b.onShortDisk[id]
+	return ok
+}
+
+// BlockedQueues returns the queues that are blocked because a disk is short of space, by ascending ID.
+func (t *Table) BlockedQueues() []mq.QueueID {
+	b := t.blocked.Load()
+	if b == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(b.onShortDisk))
+}

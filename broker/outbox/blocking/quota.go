@@ -1,0 +1,201 @@
+package blocking
+
+import (
+	"maps"
+	"slices"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// A vhost that has reached its quota must be able to get below it again. Its workers often publish a result before they
+// acknowledge, so a queue that keeps up goes on: one that has consumers, and holds at most 1/keepingUpDivisor of the
+// quota. That ends at ceilingPercent of the quota, because a client can create any number of such queues.
+const (
+	keepingUpDivisor = 50
+	ceilingPercent   = 125
+)
+
+// Quota is the limit max-bytes of a vhost, and what the vhost holds.
+type Quota struct{ MaxBytes, UsedBytes int64 }
+
+// IsReached reports whether the quota blocks the vhost's queues.
+func (q Quota) IsReached() bool { return q.UsedBytes >= q.MaxBytes }
+
+// KeepingUpBytes returns the most that a queue with consumers may hold, and still go on at the quota.
+func (q Quota) KeepingUpBytes() int64 { return q.MaxBytes / keepingUpDivisor }
+
+func (q Quota) isAtCeiling() bool { return q.UsedBytes*100 >= q.MaxBytes*ceilingPercent }
+
+// QuotaReport has an element for each group that a node leads, by ascending ID. It is empty while no vhost has a quota.
+type QuotaReport []GroupUsage
+
+// GroupUsage is what the vhosts with a quota hold in one group.
+type GroupUsage struct {
+	Group mq.GroupID
+	Term  uint64           // of the leader that has measured it
+	Bytes map[string]int64 // by vhost
+	// KeepingUp are the queues that go on at their vhost's quota, by ascending ID. It leaves out the vhosts that are
+	// far from it.
+	KeepingUp []mq.QueueID
+}
+
+func (u GroupUsage) equal(other GroupUsage) bool {
+	isSameLeader := u.Group == other.Group && u.Term == other.Term
+	return isSameLeader && maps.Equal(u.Bytes, other.Bytes) && slices.Equal(u.KeepingUp, other.KeepingUp)
+}
+
+// SetQuotaReport replaces the quotas, given as max-bytes by vhost, and this node's report. The caller calls it again when
+// GrowthSignal asks for it.
+func (t *Table) SetQuotaReport(maxBytes map[string]int64, r QuotaReport) {
+	var earlier QuotaReport
+	t.update(func() {
+		t.quotas = make(map[string]Quota, len(maxBytes))
+		for vhost, limit := range maxBytes {
+			t.quotas[vhost] = Quota{MaxBytes: limit}
+		}
+
+		earlier = t.quotaReports[t.lane.Self()]
+		t.quotaReports[t.lane.Self()] = r
+	})
+
+	if !slices.EqualFunc(r, earlier, GroupUsage.equal) {
+		t.send(t.quotaFrameLocked, t.lane.Peers()...)
+	}
+}
+
+func (t *Table) quotaFrameLocked() []byte {
+	r := t.quotaReports[t.lane.Self()]
+	frame := fields.AppendUint([]byte{peer.FrameQuotaReport}, uint64(len(r)))
+	for _, u := range r {
+		frame = fields.AppendUint(frame, uint64(u.Group))
+		frame = fields.AppendUint(frame, u.Term)
+
+		frame = fields.AppendUint(frame, uint64(len(u.Bytes)))
+		for vhost, bytes := range u.Bytes {
+			frame = fields.AppendString(frame, vhost)
+			frame = fields.AppendUint(frame, uint64(bytes))
+		}
+
+		frame = fields.AppendUint(frame, uint64(len(u.KeepingUp)))
+		for _, id := range u.KeepingUp {
+			frame = fields.AppendUint(frame, uint64(id))
+		}
+	}
+	return frame
+}
+
+// ReceiveQuotaReport handles a peer.FrameQuotaReport.
+func (t *Table) ReceiveQuotaReport(from mq.NodeID, p *fields.Reader) {
+	const bytesMax = 1 << 50 // so that sums cannot overflow
+
+	var r QuotaReport
+	for range p.Count() {
+		u := GroupUsage{Group: mq.GroupID(p.Uint()), Term: p.Uint(), Bytes: map[string]int64{}}
+		for range p.Count() {
+			vhost := p.Text()
+			u.Bytes[vhost] = int64(p.UpTo(bytesMax))
+		}
+		for range p.Count() {
+			u.KeepingUp = append(u.KeepingUp, mq.QueueID(p.Uint()))
+		}
+		r = append(r, u)
+	}
+
+	if p.Err() == nil {
+		t.update(func() { t.quotaReports[from] = r })
+	}
+}
+
+// sumUsageLocked derives what each vhost with a quota holds.
+func (t *Table) sumUsageLocked(v *meta.View) {
+	t.groupUsage = t.findNewestUsageLocked(v)
+
+	used := map[string]int64{}
+	for _, u := range t.groupUsage {
+		for vhost, bytes := range u.Bytes {
+			used[vhost] += bytes
+		}
+	}
+	for vhost, q := range t.quotas {
+		t.quotas[vhost] = Quota{MaxBytes: q.MaxBytes, UsedBytes: used[vhost]}
+	}
+
+	t.growth.setStep(t.quotas, len(v.Nodes()))
+}
+
+func (t *Table) findNewestUsageLocked(v *meta.View) map[mq.GroupID]GroupUsage {
+	if len(t.quotas) == 0 {
+		return nil
+	}
+
+	newest := map[mq.GroupID]GroupUsage{}
+	for _, r := range t.quotaReports {
+		for _, u := range r {
+			if other, ok := newest[u.Group]; !ok || u.Term > other.Term {
+				newest[u.Group] = u
+			}
+		}
+	}
+
+	// A replicated group keeps its messages while it has no leader. Otherwise each failover would lift the quota.
+	for id, u := range t.groupUsage {
+		if _, ok := newest[id]; !ok && v.Group(id) != nil {
+			newest[id] = u
+		}
+	}
+	return newest
+}
+
+// findAtQuotaLocked returns the vhosts that have reached their quota, and those of their queues that go on.
+func (t *Table) findAtQuotaLocked(v *meta.View) (vhosts map[string]bool, keepingUp map[mq.QueueID]bool) {
+	vhosts, keepingUp = map[string]bool{}, map[mq.QueueID]bool{}
+	for vhost, q := range t.quotas {
+		if q.IsReached() {
+			vhosts[vhost] = true
+		}
+	}
+	if len(vhosts) == 0 {
+		return nil, nil
+	}
+
+	for _, u := range t.groupUsage {
+		for _, id := range u.KeepingUp {
+			q := v.QueueByID(id)
+			if q != nil && vhosts[q.VHost] && !t.quotas[q.VHost].isAtCeiling() {
+				keepingUp[id] = true
+			}
+		}
+	}
+	return vhosts, keepingUp
+}
+
+func (b *blockedQueues) isAtQuota(v *meta.View, id mq.QueueID) bool {
+	if len(b.atQuota) == 0 || b.keepingUp[id] {
+		return false
+	}
+	q := v.QueueByID(id)
+	return q != nil && b.atQuota[q.VHost] && isBlockable(q)
+}
+
+// IsAtQuota reports whether a vhost has reached its quota.
+func (t *Table) IsAtQuota(vhost string) bool {
+	b := t.blocked.Load()
+	return b != nil && b.atQuota[vhost]
+}
+
+// Quotas returns the vhosts that have a quota, with what they hold in the whole cluster.
+func (t *Table) Quotas() map[string]Quota {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.quotas)
+}
+
+// QuotaUsage returns the bytes that a vhost holds in the whole cluster. It returns 0 for a vhost without a quota.
+func (t *Table) QuotaUsage(vhost string) int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.quotas[vhost].UsedBytes
+}

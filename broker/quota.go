@@ -1,0 +1,154 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"warren/broker/outbox/blocking"
+	"warren/broker/shard"
+	"warren/fsm/meta"
+	"warren/internal/tick"
+	"warren/mq"
+)
+
+const (
+	// The groups are measured every quotaInterval, and every quotaIntervalReached while a vhost waits at its quota.
+	quotaInterval, quotaIntervalReached = time.Second, tick.Base
+	// A measurement visits each queue that has messages. It is followed by a pause of quotaPauseFactor times its
+	// duration, but at least quotaPauseMin.
+	quotaPauseFactor = 20
+	quotaPauseMin    = 5 * time.Millisecond
+)
+
+// MeasureQuotas reports what the vhosts with a quota hold in the groups that this node leads, until ctx ends. It sleeps
+// while there is no quota.
+func (b *Broker) MeasureQuotas(ctx context.Context) {
+	m := quotaMeter{broker: b}
+	for ctx.Err() == nil {
+		start := time.Now()
+		due := m.measure()
+
+		select {
+		case <-time.After(max(quotaPauseMin, quotaPauseFactor*time.Since(start))):
+		case <-ctx.Done():
+		}
+
+		select {
+		case <-due:
+		case <-b.Blocked.GrowthSignal():
+		case <-b.settingsChanged:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// quotaMeter is the state of MeasureQuotas.
+type quotaMeter struct {
+	broker   *Broker
+	view     *meta.View       // of the last measurement
+	maxBytes map[string]int64 // by vhost, in view
+	groups   map[mq.GroupID]measuredGroup
+}
+
+type measuredGroup struct {
+	blocking.GroupUsage
+	applied uint64
+}
+
+// measure renews this node's report. The result is nil if no timer is needed for the next one.
+func (m *quotaMeter) measure() (due <-chan time.Time) {
+	b := m.broker
+	if v := b.View(); v != m.view {
+		m.view, m.maxBytes, m.groups = v, maps.Collect(v.Quotas()), nil
+	}
+	if len(m.maxBytes) == 0 {
+		b.Blocked.SetQuotaReport(nil, nil)
+		return nil
+	}
+
+	quotas := b.Blocked.Quotas()
+	if isAnyReached(quotas) {
+		m.groups = nil // consumers come and go without a log entry
+	}
+	b.Blocked.SetQuotaReport(m.maxBytes, m.measureLedGroups(quotas))
+
+	if isAnyReached(b.Blocked.Quotas()) {
+		return tick.After(quotaIntervalReached)
+	}
+	return tick.After(quotaInterval)
+}
+
+func isAnyReached(quotas map[string]blocking.Quota) bool {
+	for _, q := range quotas {
+		if q.IsReached() {
+			return true
+		}
+	}
+	return false
+}
+
+// measureLedGroups reuses the result for a group that has not changed, so that idle queues cost nothing.
+func (m *quotaMeter) measureLedGroups(quotas map[string]blocking.Quota) (report blocking.QuotaReport) {
+	groups := map[mq.GroupID]measuredGroup{}
+	for _, s := range m.broker.allShards() {
+		term, leads := s.Leading()
+		if !leads {
+			continue
+		}
+
+		applied := s.Applied()
+		g, ok := m.groups[s.Group()]
+		if !ok || g.Term != term || g.applied != applied {
+			g = measuredGroup{GroupUsage: m.measureGroup(s, term, quotas), applied: applied}
+		}
+		groups[s.Group()], report = g, append(report, g.GroupUsage)
+	}
+
+	m.groups = groups
+	slices.SortFunc(report, func(a, b blocking.GroupUsage) int { return cmp.Compare(a.Group, b.Group) })
+	return report
+}
+
+func (m *quotaMeter) measureGroup(s *shard.Replica, term uint64, quotas map[string]blocking.Quota) blocking.GroupUsage {
+	u := blocking.GroupUsage{Group: s.Group(), Term: term, Bytes: map[string]int64{}}
+	for _, size := range s.AppendSizes(nil) {
+		q := m.view.QueueByID(size.Queue)
+		if q == nil || q.Group != size.Group { // a moving queue counts once
+			continue
+		}
+		if _, hasQuota := m.maxBytes[q.VHost]; hasQuota {
+			u.Bytes[q.VHost] += size.Bytes
+		}
+	}
+
+	// The other nodes must know these queues before the quota is reached, or they would block them for a moment.
+	keepingUpBytes := map[string]int64{}
+	for vhost, maxBytes := range m.maxBytes {
+		if used := max(quotas[vhost].UsedBytes, u.Bytes[vhost]); used >= maxBytes/2 {
+			keepingUpBytes[vhost] = blocking.Quota{MaxBytes: maxBytes}.KeepingUpBytes()
+		}
+	}
+	if len(keepingUpBytes) > 0 {
+		u.KeepingUp = m.findKeepingUp(s, keepingUpBytes)
+	}
+	return u
+}
+
+// findKeepingUp returns the queues with consumers that hold at most the bytes given for their vhost.
+func (m *quotaMeter) findKeepingUp(s *shard.Replica, bytesMax map[string]int64) (ids []mq.QueueID) {
+	for _, size := range s.ConsumedSizes() {
+		q := m.view.QueueByID(size.Queue)
+		if q == nil {
+			continue
+		}
+		if limit, ok := bytesMax[q.VHost]; ok && size.Bytes <= limit {
+			ids = append(ids, q.ID)
+		}
+	}
+
+	slices.Sort(ids)
+	return ids
+}

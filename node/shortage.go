@@ -1,0 +1,22 @@
+package node
+
+import (
+	"warren/broker/outbox/blocking"
+	"warren/fsm/meta"
+	"warren/node/shortage"
+)
+
+// newShortageWatcher returns the watcher that blocks the largest queues before the disk alarm.
+func (n *Node) newShortageWatcher() *shortage.Watcher {
+	return shortage.New(shortage.Sources{
+		ReplicatedBytes: n.broker.ReplicatedBytes,
+		PagedBytes:      n.transientPager.ScratchBytes,
+		Sizes:           n.broker.QueueSizes,
+		Watermark:       n.alarm.Watermark,
+		Report: func(r blocking.DiskReport) {
+			if n.broker.View().Level() >= meta.LevelQuotas {
+				n.broker.Blocked.SetDiskReport(r)
+			}
+		},
+	}, n.slog)
+}

@@ -1,0 +1,179 @@
+// Package shortage decides which queues must wait when a node's disk is about to raise its alarm.
+//
+// The alarm blocks all publishers. Shortly before it, the Watcher names the queues that fill the disk, so that the rest
+// of the space serves the others. Package broker/outbox/blocking enforces that on all nodes. See ADR 104.
+package shortage
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"warren/broker/outbox/blocking"
+	"warren/broker/shard"
+	"warren/cluster/await"
+	"warren/mq"
+)
+
+// threshold is a headroom: a part of the space that messages can take in all, up to a maximum.
+type threshold struct{ perMille, bytesMax int64 }
+
+func (t threshold) bytes(spaceBytes int64) int64 { return min(t.bytesMax, spaceBytes/1000*t.perMille) }
+
+// All thresholds are below a tenth, so that one queue can always take nine tenths of the space.
+var (
+	shortageBegins = threshold{perMille: 55, bytesMax: 1024 << 20}
+	shortageEnds   = threshold{perMille: 75, bytesMax: 1280 << 20}
+	// nearlyShort lets the first of several similar disks block a queue, before that disk raises its alarm.
+	nearlyShort = threshold{perMille: 90, bytesMax: 4096 << 20}
+)
+
+const (
+	// A transient queue needs no disk, so a small one must not limit it. Transient queues are not blocked until they hold
+	// transientPercent of the memory high watermark, which is about what they could hold in memory alone.
+	transientPercent = 90
+	// A judgement visits each queue that has messages. It is followed by a pause of pauseFactor times its duration.
+	pauseFactor = 20
+)
+
+// Sources are the dependencies of a Watcher.
+type Sources struct {
+	// ReplicatedBytes returns the size of the messages in this node's replicas of durable queues and streams.
+	ReplicatedBytes func() int64
+	// PagedBytes returns the size of the files of transient queues.
+	PagedBytes func() int64
+	// Sizes returns the sizes of all this node's queues.
+	Sizes func() []shard.QueueSize
+	// Watermark returns the memory high watermark in bytes.
+	Watermark func() int64
+	// Report is blocking.Table.SetDiskReport.
+	Report func(blocking.DiskReport)
+}
+
+// Watcher follows the headroom of the disk, which is its free space above the limit of the alarm.
+type Watcher struct {
+	sources Sources
+	slog    *slog.Logger
+	wake    chan struct{} // cap 1
+
+	headroom      atomic.Int64
+	isNearlyShort atomic.Bool
+	isShort       atomic.Bool
+	isUrgent      atomic.Bool // see TakeUrgency
+
+	// Owned by Run.
+	judge   judge
+	largest []blocking.LargeQueue
+}
+
+// New returns a Watcher that assumes a disk with room.
+func New(sources Sources, log *slog.Logger) *Watcher {
+	return &Watcher{sources: sources, slog: log, wake: make(chan struct{}, 1)}
+}
+
+// SetHeadroom is called after each measurement of the disk. It does not block.
+func (w *Watcher) SetHeadroom(bytes int64) {
+	w.headroom.Store(bytes)
+	if bytes < nearlyShort.bytesMax || w.isNearlyShort.Load() {
+		await.Wake(w.wake)
+	}
+}
+
+// IsShort reports whether the disk is short of space.
+func (w *Watcher) IsShort() bool { return w.isShort.Load() }
+
+// TakeUrgency reports whether all unused space must be freed now, whatever that costs. That is so once when a shortage
+// begins, so that no queue waits for space that the node could free, and then while half of the rest is used up.
+func (w *Watcher) TakeUrgency() bool { return w.isUrgent.Swap(false) }
+
+// MayPageTransient reports whether transient queues may take more of the disk. During a shortage, they may only if they
+// would be blocked before they raise the alarm. A growing queue is blocked when it has taken about a third of the headroom.
+func (w *Watcher) MayPageTransient() bool {
+	return !w.IsShort() || w.sources.PagedBytes()+w.headroom.Load()/3 >= w.transientBytesMin()
+}
+
+func (w *Watcher) transientBytesMin() int64 { return w.sources.Watermark() / 100 * transientPercent }
+
+// Run judges each measurement, until ctx ends.
+func (w *Watcher) Run(ctx context.Context) {
+	for {
+		select {
+		case <-w.wake:
+		case <-ctx.Done():
+			return
+		}
+
+		start := time.Now()
+		w.check(w.headroom.Load())
+		await.For(ctx, pauseFactor*time.Since(start))
+	}
+}
+
+func (w *Watcher) check(headroom int64) {
+	space := headroom + w.sources.ReplicatedBytes() + w.sources.PagedBytes()
+	reserve := shortageBegins.bytes(space)
+	isNearlyShort := headroom == 0 || headroom < nearlyShort.bytes(space)
+	wasNearlyShort := w.isNearlyShort.Swap(isNearlyShort)
+
+	switch {
+	case headroom == 0:
+		// The alarm blocks everyone. Operators also raise it on purpose, so it says nothing about any queue.
+	case headroom < reserve, w.IsShort() && headroom < shortageEnds.bytes(space):
+		w.continueShortage(headroom, reserve)
+	default:
+		w.endShortage()
+	}
+
+	if isNearlyShort || wasNearlyShort {
+		w.sources.Report(blocking.DiskReport{NearlyShort: isNearlyShort, Largest: w.largest})
+	}
+}
+
+// continueShortage handles a headroom below, or a little above, the reserve at which a shortage begins.
+func (w *Watcher) continueShortage(headroom, reserve int64) {
+	begins := !w.isShort.Swap(true)
+	if begins {
+		w.slog.Warn("the disk is short of space; publishes to the largest queues wait", "headroom_mib", headroom>>20)
+	}
+	if begins || headroom < reserve/2 {
+		w.isUrgent.Store(true)
+	}
+
+	// The allowed gain falls faster than the headroom. A fast publisher is then stopped while there is still room for the
+	// messages that are on their way, and for their copies in the log.
+	gainMax := int64(float64(headroom) * min(1, float64(headroom)/float64(max(reserve, 1))))
+	w.largest = w.selectLargest(gainMax)
+}
+
+func (w *Watcher) selectLargest(gainMax int64) (largest []blocking.LargeQueue) {
+	bytes, queues := map[mq.QueueID]int64{}, map[mq.QueueID]shard.QueueSize{}
+	transientBytes := int64(0)
+	for _, size := range w.sources.Sizes() {
+		bytes[size.Queue] = max(bytes[size.Queue], size.Bytes) // the copy of a moving queue is no growth
+		queues[size.Queue] = size
+		if isTransient(size) {
+			transientBytes += size.Bytes
+		}
+	}
+
+	sparesTransient := transientBytes < w.transientBytesMin()
+	for _, id := range w.judge.selectQueues(bytes, gainMax) {
+		if size := queues[id]; !sparesTransient || !isTransient(size) {
+			largest = append(largest, blocking.LargeQueue{ID: id, OnlyHandovers: size.OnlyHandovers})
+		}
+	}
+	return largest
+}
+
+func isTransient(size shard.QueueSize) bool {
+	_, isLocal := size.Group.Local()
+	return isLocal
+}
+
+func (w *Watcher) endShortage() {
+	if w.isShort.Swap(false) {
+		w.slog.Info("the disk has room again; no queue waits for it")
+	}
+	w.judge, w.largest = judge{}, nil
+}
