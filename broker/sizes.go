@@ -32,3 +32,11 @@ func (b *Broker) QuotaUsage(vhost string) int64 { return b.Blocked.QuotaUsage(vh
 
 // IsAtQuota calls blocking.Table.IsAtQuota.
 func (b *Broker) IsAtQuota(vhost string) bool { return b.Blocked.IsAtQuota(vhost) }
+
+// StoredBytes returns the size of the messages in all this node's replicas, including its transient queues.
+func (b *Broker) StoredBytes() (bytes int64) {
+	for _, s := range b.allShards() {
+		bytes += s.BodyBytes()
+	}
+	return bytes
+}

@@ -439,6 +439,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	collectProcess(out, &f)
 	collectBudget(out, f.Budget)
 	collectBackstop(out, &f)
+	collectSpace(out, f.Disk, f.Blocking)
 	collectProtections(out, &f.Protections)
 	collectFitness(out, f.Unfit)
 	collectService(out, f.Service)

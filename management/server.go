@@ -44,7 +44,14 @@ type Server struct {
 
 // NewDoctor returns a Doctor for the node.
 func (source *Source) NewDoctor() *diagnosis.Doctor {
-	return &diagnosis.Doctor{Status: source.API.Status, History: source.API.History, Messages: source.API.Messages, Links: source.API.Links, Clients: source.API.Clients}
+	return &diagnosis.Doctor{
+		Status:   source.API.Status,
+		History:  source.API.History,
+		Messages: source.API.Messages,
+		Links:    source.API.Links,
+		Clients:  source.API.Clients,
+		Storage:  source.Storage,
+	}
 }
 
 // NewServer returns a Server for the services in source. version is Warren's.

@@ -5,6 +5,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/command"
+	"warren/management/diagnosis"
 	"warren/management/objects"
 	"warren/management/resource"
 )
@@ -22,6 +23,7 @@ type Source struct {
 	Migration Migration
 	Metrics   objects.Node
 	Tunnels   Tunnels
+	Storage   diagnosis.Storage // may be nil
 	// LastBackup is shared by the management port, which sets it, and the metrics port.
 	LastBackup *LastBackup
 	// ControlSecret returns the credential of the local CLI. If it is empty, no request can authenticate with

@@ -216,14 +216,20 @@ func (n *Node) renewIncarnationLoop(ctx context.Context) {
 func (n *Node) onAlarm(alarm mq.Alarm) {
 	n.broker.SetAlarm(alarm)
 	n.events.SetAlarms(alarm.Memory, alarm.Disk)
-	n.recorder.SetAlarms(alarm.Memory, alarm.Disk, alarm.Text)
 	if !alarm.Raised() {
+		n.recorder.SetAlarms(false, false, "")
 		n.slog.Info("resource alarm cleared; publishers are unblocked")
 		n.clients.Unblock()
 		return
 	}
-	n.slog.Warn("resource alarm raised; publishers are blocked", "reason", alarm.Text)
 	n.clients.Block(alarm)
+
+	detail, attributes := alarm.Text, []any{"reason", alarm.Text}
+	if cause := n.describeAlarmCause(); cause != "" {
+		detail, attributes = detail+"; "+cause, append(attributes, "held", cause)
+	}
+	n.recorder.SetAlarms(alarm.Memory, alarm.Disk, detail)
+	n.slog.Warn("resource alarm raised; publishers are blocked", attributes...)
 }
 
 // warnFailed logs the error, if any, of a task that will be retried. The logging is rate-limited.

@@ -250,7 +250,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 			Explainer: explainer, Environment: n.Environment, Restrictions: n.Restrictions, Note: n.audit.Record, Refusals: refusals, Flows: flows.List,
 			Links: n.links, Streams: streamReports, MQTT: mqtt, Timeline: past, Backstop: n.alarm.Budget.Backstop(),
 		},
-		Metadata: n.metadata, Logins: logins, Backups: n.metadata, Feed: n.site,
+		Metadata: n.metadata, Logins: logins, Backups: n.metadata, Feed: n.site, Storage: n.reporter,
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},
 		Tunnels:   tunnel.Service{Cluster: c, Config: config},
 		Migration: migrator, ControlSecret: func() string { return n.controlSecret },

@@ -124,8 +124,8 @@ groups:
           runbook_url: docs/operate/alerts.md#warrendiskalarm
           summary: "Disk alarm on {{ $labels.instance }}: publishers are blocked"
           description: >-
-            The disk is nearly full. Consumers keep working. Consume or purge the longest queues (warren ctl
-            list_queues name messages), or enlarge the disk.
+            The disk is nearly full. Consumers keep working. Consume or purge the largest queues, which
+            "warren ctl doctor" names, or enlarge the disk.
 
       - alert: WarrenDiskFillsUp
         expr: >-
@@ -139,6 +139,53 @@ groups:
           description: >-
             The disk is filling up, and the alarm will block publishers. Find the growing queues and check their
             consumers, or enlarge the disk.
+
+      - alert: WarrenDiskNearlyFull
+        # Blocking begins below a tenth of the space for messages. There is no "for", because a runaway can be quick.
+        expr: >-
+          0 < warren_disk_headroom_bytes{job="warren"} < 20 * 1024 ^ 3
+          and 4 * warren_disk_headroom_bytes{job="warren"} < warren_stored_bytes{job="warren"}
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrendisknearlyfull
+          summary: "{{ $labels.instance }} has only {{ $value | humanize1024 }}B of disk space left for messages"
+          description: >-
+            Publishes to the largest queues will soon wait. "warren ctl doctor" names these queues, and shows how long
+            the space lasts. Consume or purge them, or enlarge the disk.
+
+      - alert: WarrenQueuesBlocked
+        expr: max by (cluster, namespace, service) (warren_blocked_queues{job="warren"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenqueuesblocked
+          summary: "Publishes to {{ $value }} of the largest queues wait for disk space"
+          description: >-
+            The other queues still work. "warren ctl doctor" names the blocked ones. Consume or purge them, or enlarge
+            the disk.
+
+      - alert: WarrenQuotaNearlyReached
+        expr: >-
+          max by (cluster, namespace, service, vhost)
+          (warren_vhost_quota_used_bytes{job="warren"} / (warren_vhost_quota_bytes{job="warren"} > 0)) >= 0.8
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenquotanearlyreached
+          summary: "Vhost {{ $labels.vhost }} holds {{ $value | humanizePercentage }} of its quota"
+          description: >-
+            At the quota, its publishers wait. "warren ctl doctor" names its largest queues. Consume or purge them, or
+            raise the limit max-bytes.
+
+      - alert: WarrenQuotaReached
+        expr: max by (cluster, namespace, service, vhost) (warren_vhost_quota_reached{job="warren"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/operate/alerts.md#warrenquotareached
+          summary: "Vhost {{ $labels.vhost }} has reached its quota: its publishers wait"
+          description: >-
+            Other vhosts still work. "warren ctl doctor" names its largest queues. Consume or purge them, or raise the
+            limit max-bytes.
 
       - alert: WarrenSlowDisk
         expr: >-

@@ -40,6 +40,8 @@ type NodeInfo struct {
 	SavedCopies int `json:"saved_copies,omitempty"` // the directories in DataDir/overwritten
 
 	Protections Protections `json:"-"` // local node only
+	Disk        DiskOutlook `json:"-"` // local node only
+	Blocking    Blocking    `json:"-"` // local node only
 
 	Standby *Standby `json:"-"` // see Status; local node only
 

@@ -30,6 +30,8 @@ type Status struct {
 	LevelHeld bool `json:"feature_level_held,omitempty"`
 	// Standby is nil if the cluster has only ever been a primary, and knows no other cluster.
 	Standby *Standby `json:"standby,omitempty"`
+	// Space is set while a member has an alarm, if the request asks for queues.
+	Space *Space `json:"space,omitempty"`
 
 	// The remaining fields describe the responding node. A node of an older version omits them.
 	Budget   []BudgetAccount `json:"memory_budget,omitempty"`

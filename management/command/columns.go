@@ -94,6 +94,7 @@ func queueColumns() []Term {
 		{"leader", "Node that leads the queue"},
 		{"state", "running, or down if the leader does not respond"},
 		{"paused", "Whether deliveries are paused"},
+		{"blocked", "Why publishes to the queue wait: disk or quota; otherwise empty"},
 		{"pid", "Same as the 'leader' column"},
 		{"members", "Nodes that hold a replica"},
 		{"online", "Members that are up"},

@@ -28,7 +28,7 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	var down, paused uint64
+	var down, paused, blocked uint64
 	for first := 0; first < len(l.queues); first += batchRows {
 		for _, row := range t.selectQueues(l.buildBatch(ctx, first)) {
 			if row["state"] == "down" {
@@ -37,12 +37,17 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 			if row["paused"] == true {
 				paused++
 			}
+			if row["blocked"] != "" {
+				blocked++
+			}
 			t.addRow(&r, row)
 		}
 	}
 	switch {
 	case down > 0 && !slices.Contains(t.Args, "state") && t.Options["offline"] == "":
 		r.Warning = "the counts of " + formatCount(down, "unavailable queue") + " are unknown. To list only those queues, add --offline."
+	case blocked > 0 && !slices.Contains(t.Args, "blocked"):
+		r.Warning = "publishes to " + formatCount(blocked, "queue") + " wait for space. To see which, add the column 'blocked'."
 	case paused > 0 && !slices.Contains(t.Args, "paused"):
 		r.Warning = "the list has " + formatCount(paused, "paused queue") + ". To see which, add the column 'paused'."
 	}
@@ -79,6 +84,7 @@ func (l *queueList) buildBatch(ctx context.Context, first int) (rows []api.Row) 
 	queues := l.queues[first:min(first+batchRows, len(l.queues))]
 	for i, q := range queues {
 		row := queueRow(q)
+		row["blocked"] = string(l.doctor.BlockCause(q))
 		row["members"], row["online"] = replicaNodes(l.view.Unfiltered(), q, l.nodeNames, l.alive)
 		rows = append(rows, row)
 		if l.statuses != nil {

@@ -7,6 +7,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/diagnosis"
 )
 
 // Queues operates on whole queues.
@@ -38,10 +39,11 @@ type queueTask struct {
 	queues  Queues
 	history History
 	streams api.Streams
+	doctor  *diagnosis.Doctor
 }
 
 func (queueTask) Bind(t *task, n *Node) queueTask {
-	return queueTask{t, n.Queues, n.History, n.Streams}
+	return queueTask{t, n.Queues, n.History, n.Streams, n.Doctor}
 }
 
 func queueListCommands() []Command {

@@ -27,7 +27,7 @@ func diagnosisCommands() []Command {
 	return []Command{{
 		Name: "doctor", Group: GroupDiagnostics,
 		Help: "Find problems in the cluster and its queues, and show what to do",
-		Details: "The web UI's overview shows the same findings. Without --vhost, an administrator's command examines all vhosts. On a node's own " +
+		Details: "The web UI's overview shows the same findings, and the same largest queues and vhosts. Without --vhost, an administrator's command examines all vhosts. On a node's own " +
 			"machine, it also works without a majority.\n" +
 			"The exit status is 0 if all is well, 1 if the worst finding is a warning, and 2 if it is critical.",
 		Examples:  []string{"doctor", "doctor --vhost billing --formatter json"},

@@ -14,6 +14,7 @@ import (
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command/output"
+	"warren/management/diagnosis"
 )
 
 // Status reports the state of the node and its cluster.
@@ -61,6 +62,7 @@ func printStatus(ctx context.Context, l *Line) error {
 	if err := output.Status(&text, st, sections); err != nil {
 		return err
 	}
+	diagnosis.PrintSpace(&text, st.Space, output.Printable)
 	l.Print.Show(output.Result{Text: text.String(), JSON: json.RawMessage(body)})
 	return nil
 }

@@ -217,6 +217,10 @@ func (s *State) alarmFindings(m *api.Member) (findings []Finding) {
 	if hasDisk {
 		findings = append(findings, nodeFinding(m, DiskAlarm, Critical, diskText, disk).withAdvice(adviceDiskAlarm, nodeCommand(m, "status")))
 	}
+
+	for i, f := range findings {
+		findings[i] = s.namingLargest(f, m.ID)
+	}
 	return findings
 }
 
@@ -235,7 +239,7 @@ func (s *State) runningNodeFindings(m *api.Member) (findings []Finding) {
 		v := Values{"used_bytes": n.Memory, "socket_bytes": n.SocketMemory}
 		findings = append(findings, nodeFinding(m, MemoryExhausted, Critical, textMemoryExhausted, v).withAdvice(adviceMemoryExhausted, nodeCommand(m, "status", "--memory")))
 	}
-	findings = slices.Concat(findings, serviceFindings(m, n.Service), fitnessFindings(m, n.Unfit), slowDiskFindings(m, n), s.mtuFindings(m, n.MTUFaults))
+	findings = slices.Concat(findings, serviceFindings(m, n.Service), fitnessFindings(m, n.Unfit), slowDiskFindings(m, n), s.fillingDiskFindings(m, n), s.mtuFindings(m, n.MTUFaults))
 	findings = append(findings, s.replicaFindings(m, n)...)
 	for _, a := range n.Budget {
 		if a.StalledMs >= budgetStallTime.Milliseconds() {

@@ -48,6 +48,10 @@ type State struct {
 
 	Links []api.LinkStatus
 
+	Space   []api.NodeSpace  // reports of the nodes that responded
+	Blocked []api.QueueSpace // because a disk is short of space; without sizes
+	Quotas  []Quota
+
 	groups []groupState // see groupStates
 }
 
@@ -64,13 +68,13 @@ func Diagnose(state *State) Report {
 	if s.Standby.IsPassive() {
 		s.dropTraffic()
 	}
-	findings := slices.Concat(s.clusterFindings(), s.standbyFindings(), s.queueFindings(), s.linkFindings())
+	findings := slices.Concat(s.clusterFindings(), s.standbyFindings(), s.blockingFindings(), s.queueFindings(), s.linkFindings())
 	if s.HasMismatch { // first, because it explains the groups without a leader
 		mismatch := clusterFinding(RestoreMismatch, Critical, textMismatch, Values{})
 		findings = slices.Insert(findings, 0, mismatch.withAdvice(adviceMismatch, ctlCommand("accept_restore")))
 	}
 	sortby.StableFunc(findings, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
-	r := Report{Level: OK, Tolerance: s.tolerance(), Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: state.topQueues(), Standby: s.visibleStandby()}
+	r := Report{Level: OK, Tolerance: s.tolerance(), Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: state.topQueues(), Standby: s.visibleStandby(), Space: s.space()}
 	if s.MoreUnavailable > 0 {
 		r.Omitted[QueueUnavailable] = s.MoreUnavailable
 	}

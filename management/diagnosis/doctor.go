@@ -44,6 +44,7 @@ type Doctor struct {
 	Messages Messages
 	Links    Links   // may be nil
 	Clients  Clients // may be nil
+	Storage  Storage // may be nil
 
 	shortlists shortlistCache
 	samples    sampleCache
@@ -58,9 +59,11 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 	go func() { infos <- d.Status.Figures(ctx) }()
 	links := make(chan []api.LinkStatus, 1)
 	go func() { links <- d.listLinks(ctx) }()
+	addStorage := d.askStorage(ctx, v, vhost)
+
 	var vhosts []string
 	for h := range v.VHosts() {
-		if (vhost == "" || vhost == h.Name) && v.Visibility.CanAccess(h.Name) {
+		if isInScope(v, vhost, h.Name) {
 			vhosts = append(vhosts, h.Name)
 		}
 	}
@@ -71,6 +74,8 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 	s.QueuesOf = visibleQueuesOf(v, vhost)
 	silentGroups := d.addTraffic(ctx, s, v, vhosts)
 	s.Nodes, s.Links = <-infos, visibleLinks(<-links, v, vhost)
+	addStorage(s)
+
 	st, err := d.Status.Status(ctx, 0) // queried last, so that a node that has failed meanwhile counts as down
 	if err != nil {
 		return Report{}, err

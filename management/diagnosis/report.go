@@ -99,6 +99,11 @@ const (
 	MissingDestination Kind = "missing_destination"
 	UnknownArgument    Kind = "unknown_argument"
 	SlowDisk           Kind = "slow_disk"
+
+	DiskFilling  Kind = "disk_filling"
+	QueueBlocked Kind = "queue_blocked"
+	QuotaNear    Kind = "quota_near"
+	QuotaReached Kind = "quota_reached"
 )
 
 // Report is a diagnosis.
@@ -112,6 +117,8 @@ type Report struct {
 	Omitted map[Kind]int `json:"omitted,omitempty"`
 	// Queues are the deepest queues and, if few have messages, the busiest ones.
 	Queues []Load `json:"queues"`
+	// Space is nil in an anonymous Report, and in that of an older node.
+	Space *api.Space `json:"space,omitempty"`
 	// Anonymous marks a Report for a client that was not authenticated. It has aliases instead of node names.
 	Anonymous bool `json:"anonymous,omitempty"`
 	// Aliases maps those aliases to names, so that a client can read a later anonymous Report.
@@ -151,9 +158,16 @@ type Load struct {
 	Out       *float64 `json:"out_rate,omitempty"`
 }
 
-// withAdvice returns the finding with its advice and its suggested command.
+// withAdvice returns the finding with its advice and its suggested command. If it has values for textLargestQueues or
+// textLargestVHosts, those precede the advice, which may end by introducing the command.
 func (f Finding) withAdvice(template, command string) Finding {
 	f.Advice, f.AdviceTemplate, f.Command = renderTemplate(template, f.Values), template, command
+	if f.Values["largest_vhosts"] != nil {
+		f.Advice = renderTemplate(textLargestVHosts, f.Values) + " " + f.Advice
+	}
+	if f.Values["largest_queues"] != nil {
+		f.Advice = renderTemplate(textLargestQueues, f.Values) + " " + f.Advice
+	}
 	return f
 }
 
@@ -162,6 +176,7 @@ const printedPerKindMax = 10
 
 // Print writes the Report for a terminal. printable quotes a text that has control characters.
 func (r *Report) Print(w io.Writer, printable func(string) string) {
+	defer PrintSpace(w, r.Space, printable)
 	separator := "" // a finding that is also the headline is printed only once
 	headlineIsFinding := len(r.Findings) > 0 && r.Findings[0].Text == r.Headline.Text
 	printTolerance := func() {

@@ -271,3 +271,21 @@ const (
 	textSlowDisk           = "The disk of {node} is slow: a write takes {milliseconds} ms."
 	adviceSlowDisk         = "Publisher confirms wait for these writes. Check the disk for other workloads, an IOPS limit and exhausted burst credits."
 )
+
+// Disk space and quotas.
+const (
+	textLargestQueues   = "Largest queues: {largest_queues}."
+	textLargestVHosts   = "Largest vhosts: {largest_vhosts}."
+	textSpaceEnded      = "{node} has no disk space left for messages."
+	textSpaceSteady     = "{node} has {headroom_bytes} of disk space left for messages, and their size is not growing noticeably."
+	textSpaceLasts      = "{node} has {headroom_bytes} of disk space left for messages. At their present growth of {growth_bytes}/s, that lasts {left_ms}."
+	adviceDiskFilling   = "Shortly before the disk is full, publishes to the largest queues wait. Consume or purge them, or enlarge the disk."
+	textQueueBlocked    = "Publishes to {queue} wait, because it fills a disk that is nearly full."
+	adviceQueueBlocked  = "Start consumers for it, or enlarge the disk. If nobody needs its messages, this command deletes them:"
+	adviceStreamBlocked = "Reading a stream frees nothing. Shorten its retention with a policy, or enlarge the disk."
+	textDelaysBlocked   = "Delayed publishes to {exchange} wait, because its messages fill a disk that is nearly full."
+	adviceDelaysBlocked = "Enlarge the disk, or drop waiting messages that nobody needs. Publishing also resumes as messages fall due and are consumed."
+	textQuotaNear       = "Vhost {vhost} holds {used_bytes} of its quota of {limit_bytes}. At the quota, its publishers wait."
+	textQuotaReached    = "Vhost {vhost} has reached its quota of {limit_bytes}. Its publishers wait."
+	adviceQuota         = "Consume or purge its queues, shorten the retention of its streams, or raise its limit max-bytes."
+)

@@ -53,11 +53,18 @@ func limitRoutes() []route {
 }
 
 func (q *request) listVHostLimits(vhosts []*meta.VHost) (any, error) {
-	out := []object{}
+	out, used := []object{}, q.node.Doctor.QuotaUse(q.view)
 	for _, h := range vhosts {
-		if l := q.storedLimits(meta.VHostLimitsSetting(h.Name)); len(l) > 0 {
-			out = append(out, object{"vhost": h.Name, "value": l})
+		limits := q.storedLimits(meta.VHostLimitsSetting(h.Name))
+		if len(limits) == 0 {
+			continue
 		}
+
+		o := object{"vhost": h.Name, "value": limits}
+		if bytes, known := used[h.Name]; known {
+			o["used_bytes"] = bytes
+		}
+		out = append(out, o)
 	}
 	return out, nil
 }

@@ -35,6 +35,7 @@ func showOverview(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	awaitSpace := q.askForSpace(scope.VHost)
 	trends, ranges, err := fetchTrends(q, []api.ObjectRef{scope}, func(t api.ObjectRef) api.ObjectRef { return t })
 	if err != nil {
 		return nil, err
@@ -67,7 +68,18 @@ func showOverview(q *request) (any, error) {
 	if scope.VHost != "" {
 		o["vhost"] = scope.VHost
 	}
+	if space := awaitSpace(); space != nil {
+		o["space"] = space
+	}
 	return objectResponse(q, q.trimOverview(addConfiguredLabels(o, q.node.Environment())))
+}
+
+// askForSpace is like diagnosis.Doctor.AskForSpace, unless the request disables statistics.
+func (q *request) askForSpace(vhost string) (await func() *api.Space) {
+	if q.boolParam("disable_stats") {
+		return func() *api.Space { return nil }
+	}
+	return q.node.Doctor.AskForSpace(q.ctx, q.view, vhost)
 }
 
 // overviewScope returns the object whose totals the overview shows: the cluster, or the vhost that the query

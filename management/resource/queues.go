@@ -153,6 +153,9 @@ func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 	for i, x := range queues {
 		o := queueObject(x)
 		out[i] = o
+		if cause := q.node.Doctor.BlockCause(x); cause != "" {
+			o["blocked"] = cause
+		}
 		leader := names[q.node.Queues.Leader(x)]
 		o["node"], o["leader"], o["state"] = leader, leader, "running"
 		if leader == "" {

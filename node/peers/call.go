@@ -52,6 +52,7 @@ const (
 	Activity                              // the caller has had activity, so findings may have changed
 	DroppedMessages                       // a search of the records of dropped messages
 	Forecast                              // the messages that other limits would remove from the queues that the node leads
+	Space                                 // the largest queues and vhosts on the node, and its free space
 )
 
 // ErrMalformed is the error for a request or a response that cannot be decoded.

@@ -28,9 +28,12 @@ const (
 	infoTimeout = 2 * time.Second
 )
 
-// HandlePeers registers the handler for other nodes' requests for NodeInfo.
+// HandlePeers registers the handlers for other nodes' requests for NodeInfo and NodeSpace.
 func (r *Reporter) HandlePeers() {
 	infoCall.Handle(r.Peers, func(context.Context, string, struct{}) (api.NodeInfo, error) { return r.infoWithProgress(), nil })
+	spaceCall.Handle(r.Peers, func(_ context.Context, _ string, vhosts []string) (api.NodeSpace, error) {
+		return r.OwnSpace(vhosts), nil
+	})
 }
 
 func (r *Reporter) infoWithProgress() api.NodeInfo {
@@ -135,7 +138,7 @@ func readRuntimeStats() api.Runtime {
 // OwnFigures returns this node's Info, with a breakdown of its memory use.
 func (r *Reporter) OwnFigures() api.NodeInfo {
 	info, c := r.Info(), r.Cluster.Stats()
-	info.Protections = r.Protections()
+	info.Protections, info.Disk, info.Blocking = r.Protections(), r.diskOutlook(), r.Blocking()
 	info.Held = api.Held{
 		Transient: uint64(max(0, r.TransientPager.Stats().HotBytes)), Outboxes: uint64(r.Broker.OutboxBytes()),
 		Connections: uint64(r.Frontend.BufferBytes()), Peers: uint64(c.Lane.WaitingBytes), Program: memory.Mapped(),

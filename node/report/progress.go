@@ -60,6 +60,9 @@ func (r *Reporter) WatchProgress(ctx context.Context) {
 		if n%stallObservations == 0 {
 			r.tracker.recordStalls(r.stalls(r.Broker.View()))
 		}
+		if n%growthObservations == 0 {
+			r.observeGrowth()
+		}
 	}
 }
 

@@ -50,6 +50,8 @@ type Reporter struct {
 	Started        time.Time
 
 	tracker     progressTracker
+	growth      growthMeter
+	surveys     surveyCache
 	hasCaughtUp atomic.Bool // see checkRunning
 }
 
@@ -70,6 +72,11 @@ func (r *Reporter) Status(ctx context.Context, maxQueues int) (api.Status, error
 	s.Behind, s.Service = errorText(r.checkProgress()), r.Service()
 	s.Refusal = errorText(r.checkServesClients())
 	s.Queues = r.Queues.QueueStatuses(ctx, firstQueues(v, maxQueues))
+
+	hasAlarm := slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.Alarm != "" })
+	if hasAlarm && maxQueues > 0 {
+		s.Space = new(api.MergeSpace(r.Space(ctx, nil)))
+	}
 	return s, nil
 }
 

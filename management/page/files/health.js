@@ -49,7 +49,11 @@ export function findingText(f) {
 }
 
 /** @param {Finding} f */
-export const adviceText = (f) => fill(f.advice_template, f.values);
+export function adviceText(f) {
+	const { largest_queues: queues, largest_vhosts: vhosts } = f.values;
+	const templates = [queues && 'Largest queues: {largest_queues}.', vhosts && 'Largest vhosts: {largest_vhosts}.', f.advice_template];
+	return templates.flatMap((template) => (template ? [fill(template, f.values)] : [])).join(' ');
+}
 
 /** @param {Diagnosis | null | undefined} diagnosis */
 export const headline = (diagnosis) => (diagnosis ? findingText(diagnosis.headline) : t('The state of the cluster is unknown.'));
@@ -74,6 +78,7 @@ export function badge(f) {
 		queue_paused: t('paused'),
 		handover_stalled: t('waiting'),
 		relocation_stalled: t('waiting'),
+		queue_blocked: t('publishers wait'),
 		queue_full: t('full'),
 		messages_lost: t('drops messages'),
 		old_messages: t('old messages'),
@@ -92,6 +97,7 @@ export function addressOf(f) {
 	const vhost = f.vhost ?? '';
 	if (f.kind === 'dead_letters') return link(['dead-letters'], { vhost, queue: f.object });
 	if (['stuck_consumers', 'uneven_consumers', 'falling_behind'].includes(f.kind)) return link(['queues', vhost, f.object], { tab: 'consumers' });
+	if (f.kind === 'quota_near' || f.kind === 'quota_reached') return link(['limits']);
 	if (f.kind === 'incomplete') return link(['queues']);
 	if (f.object_type === 'link') return link(['links'], { vhost });
 	if (f.object_type === 'queue') return link(['queues', vhost, f.object]);

@@ -16,14 +16,20 @@ export function refreshDiagnosis(c, vhost) {
 	});
 }
 
-/** The queue's worst finding, its pause, and the state of its replicas. @param {Context} c @param {Obj} q */
+/** The queue's worst finding, its blocking, its pause, and the state of its replicas. @param {Context} c @param {Obj} q */
 export function troubles(c, q) {
 	const finding = findingOf(c.state.diagnosis ?? null, q.vhost, q.name);
 	const online = q.online?.length ?? 0;
 	return [
 		q.state === 'down'
 			? h('span.mark.bad.queue-unavailable', { title: finding && findingText(finding) }, t('unavailable'))
-			: finding && finding.kind !== 'queue_paused' && h('span.queue-finding', null, badge(finding)),
+			: finding && !['queue_paused', 'queue_blocked'].includes(finding.kind) && h('span.queue-finding', null, badge(finding)),
+		q.blocked &&
+			h(
+				'span.mark.bad.queue-blocked',
+				{ title: q.blocked === 'quota' ? t('Its vhost has reached its quota.') : t('It fills a disk that is nearly full.') },
+				t('publishers wait'),
+			),
 		q.paused && h('span.mark.warn.queue-paused', { title: t('No messages are delivered until the queue is resumed.') }, t('paused')),
 		q.members?.length > online && h('span.mark.warn', null, t('{n} of {all} replicas', { n: online, all: q.members.length })),
 	];

@@ -9,6 +9,7 @@ import { amount, bytes, duration, exact, rate } from '../format.js';
 import { addressOf, adviceText, colour, diagnose, findingText, headline } from '../health.js';
 import { readAndKeep, recall } from '../lastknown.js';
 import { overviewSource } from '../sources.js';
+import { spaceSection } from '../space.js';
 import { small } from '../table.js';
 import { t } from '../texts.js';
 
@@ -80,6 +81,7 @@ export function show(c, { overview, past, pastAt, nodes, groups }) {
 			lengthChart(past.queue_totals ?? {}, { age, step, marks: marks(c) }),
 		),
 		nodes && h('section', { key: 'nodes' }, h('h2', null, t('Nodes')), nodeRows(nodes, groups ?? [])),
+		spaceSection(overview?.space),
 	];
 }
 

@@ -1,0 +1,77 @@
+package report
+
+import (
+	"sync"
+	"time"
+
+	"warren/management/api"
+)
+
+const (
+	// growthObservations is how many observations of WatchProgress pass between two samples of the stored bytes.
+	growthObservations = 5
+	// The growth is that of the last growthWindow. It is 0 until it has been observed for growthSpanMin.
+	growthWindow, growthSpanMin = time.Minute, 2 * time.Second
+	// outlookSecondsMax is the longest time for which a forecast is given.
+	outlookSecondsMax = 365 * 24 * 3600
+)
+
+// growthMeter measures how fast the messages on a node grow. The free disk space is no measure for that, because it
+// also rises and falls with the log's files.
+type growthMeter struct {
+	mu      sync.Mutex
+	samples []growthSample // the oldest first
+}
+
+type growthSample struct {
+	at    time.Time
+	bytes int64
+}
+
+func (m *growthMeter) observe(now time.Time, bytes int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.samples = append(m.samples, growthSample{now, bytes})
+
+	// An idle time before the growth began would only make it look slower.
+	for len(m.samples) > 1 && (now.Sub(m.samples[0].at) > growthWindow || m.samples[0].bytes == m.samples[1].bytes) {
+		m.samples = m.samples[1:]
+	}
+}
+
+func (m *growthMeter) reset() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.samples = nil
+}
+
+// perSecond returns the growth up to the present bytes.
+func (m *growthMeter) perSecond(now time.Time, bytes int64) int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.samples) == 0 || now.Sub(m.samples[0].at) < growthSpanMin {
+		return 0
+	}
+
+	first := m.samples[0]
+	return int64(float64(bytes-first.bytes) / now.Sub(first.at).Seconds())
+}
+
+func (r *Reporter) observeGrowth() {
+	if r.checkRunning() != nil { // replicas that open or catch up are no growth
+		r.growth.reset()
+		return
+	}
+	r.growth.observe(time.Now(), r.Broker.StoredBytes())
+}
+
+func (r *Reporter) diskOutlook() api.DiskOutlook {
+	free, limit, _ := r.Alarm.Disk()
+	d := api.DiskOutlook{Node: r.Config().Name, StoredBytes: r.Broker.StoredBytes(), HeadroomBytes: int64(free - min(free, limit))}
+	d.Growth = r.growth.perSecond(time.Now(), d.StoredBytes)
+
+	if d.Growth > 0 && d.HeadroomBytes/d.Growth <= outlookSecondsMax {
+		d.SecondsLeft = new(d.HeadroomBytes / d.Growth)
+	}
+	return d
+}
