@@ -17,10 +17,9 @@ import (
 const (
 	// The groups are measured every quotaInterval, and every quotaIntervalReached while a vhost waits at its quota.
 	quotaInterval, quotaIntervalReached = time.Second, tick.Base
-	// A measurement visits each queue that has messages. It is followed by a pause of quotaPauseFactor times its
-	// duration, but at least quotaPauseMin.
-	quotaPauseFactor = 20
-	quotaPauseMin    = 5 * time.Millisecond
+	// A measurement visits each queue that has messages, and pauses for about twenty times as long. Its measured duration
+	// would include waits for locks and for a CPU, and so make the pause longest when messages arrive fastest.
+	quotaPauseMin, quotaPausePerQueue = 5 * time.Millisecond, 5 * time.Microsecond
 )
 
 // MeasureQuotas reports what the vhosts with a quota hold in the groups that this node leads, until ctx ends. It sleeps
@@ -28,11 +27,10 @@ const (
 func (b *Broker) MeasureQuotas(ctx context.Context) {
 	m := quotaMeter{broker: b}
 	for ctx.Err() == nil {
-		start := time.Now()
 		due := m.measure()
 
 		select {
-		case <-time.After(max(quotaPauseMin, quotaPauseFactor*time.Since(start))):
+		case <-time.After(quotaPauseMin + time.Duration(m.visited)*quotaPausePerQueue):
 		case <-ctx.Done():
 		}
 
@@ -51,6 +49,7 @@ type quotaMeter struct {
 	view     *meta.View       // of the last measurement
 	maxBytes map[string]int64 // by vhost, in view
 	groups   map[mq.GroupID]measuredGroup
+	visited  int // the queues that the last measurement has visited
 }
 
 type measuredGroup struct {
@@ -61,6 +60,7 @@ type measuredGroup struct {
 // measure renews this node's report. The result is nil if no timer is needed for the next one.
 func (m *quotaMeter) measure() (due <-chan time.Time) {
 	b := m.broker
+	m.visited = 0
 	if v := b.View(); v != m.view {
 		m.view, m.maxBytes, m.groups = v, maps.Collect(v.Quotas()), nil
 	}
@@ -115,6 +115,7 @@ func (m *quotaMeter) measureLedGroups(quotas map[string]blocking.Quota) (report 
 func (m *quotaMeter) measureGroup(s *shard.Replica, term uint64, quotas map[string]blocking.Quota) blocking.GroupUsage {
 	u := blocking.GroupUsage{Group: s.Group(), Term: term, Bytes: map[string]int64{}}
 	for _, size := range s.AppendSizes(nil) {
+		m.visited++
 		q := m.view.QueueByID(size.Queue)
 		if q == nil || q.Group != size.Group { // a moving queue counts once
 			continue
@@ -140,6 +141,7 @@ func (m *quotaMeter) measureGroup(s *shard.Replica, term uint64, quotas map[stri
 // findKeepingUp returns the queues with consumers that hold at most the bytes given for their vhost.
 func (m *quotaMeter) findKeepingUp(s *shard.Replica, bytesMax map[string]int64) (ids []mq.QueueID) {
 	for _, size := range s.ConsumedSizes() {
+		m.visited++
 		q := m.view.QueueByID(size.Queue)
 		if q == nil {
 			continue

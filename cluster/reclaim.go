@@ -63,6 +63,15 @@ func (c *Cluster) releaseLogReserve(stalled []raftgroup.Reclaimed) (released boo
 	return true
 }
 
+// SurplusLogBytes returns the space that the WAL takes beyond the files that a busy one always has. Snapshots will free it.
+func (c *Cluster) SurplusLogBytes() int64 {
+	const usualFiles = 4
+	if c.wal == nil {
+		return 0
+	}
+	return max(0, c.wal.Stats().FileBytes-usualFiles*raftlog.FileBytesFor(c.DiskBytes()))
+}
+
 // DiskBytes returns the size of the data directory's disk. A disk that cannot be measured counts as large.
 func (c *Cluster) DiskBytes() int64 {
 	_, size, err := c.diskSpace()

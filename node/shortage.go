@@ -11,6 +11,7 @@ func (n *Node) newShortageWatcher() *shortage.Watcher {
 	return shortage.New(shortage.Sources{
 		ReplicatedBytes: n.broker.ReplicatedBytes,
 		PagedBytes:      n.transientPager.ScratchBytes,
+		SurplusLogBytes: n.cluster.SurplusLogBytes,
 		Sizes:           n.broker.QueueSizes,
 		Watermark:       n.alarm.Watermark,
 		Report: func(r blocking.DiskReport) {

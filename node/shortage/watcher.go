@@ -33,8 +33,9 @@ const (
 	// A transient queue needs no disk, so a small one must not limit it. Transient queues are not blocked until they hold
 	// transientPercent of the memory high watermark, which is about what they could hold in memory alone.
 	transientPercent = 90
-	// A judgement visits each queue that has messages. It is followed by a pause of pauseFactor times its duration.
-	pauseFactor = 20
+	// A judgement visits each queue that has messages, and pauses for about twenty times as long. Its measured duration
+	// would include waits for locks and for a CPU, and so make the pause longest when messages arrive fastest.
+	pausePerQueue = 10 * time.Microsecond
 )
 
 // Sources are the dependencies of a Watcher.
@@ -43,6 +44,8 @@ type Sources struct {
 	ReplicatedBytes func() int64
 	// PagedBytes returns the size of the files of transient queues.
 	PagedBytes func() int64
+	// SurplusLogBytes returns the part of the Raft log that will soon be freed.
+	SurplusLogBytes func() int64
 	// Sizes returns the sizes of all this node's queues.
 	Sizes func() []shard.QueueSize
 	// Watermark returns the memory high watermark in bytes.
@@ -104,14 +107,16 @@ func (w *Watcher) Run(ctx context.Context) {
 			return
 		}
 
-		start := time.Now()
 		w.check(w.headroom.Load())
-		await.For(ctx, pauseFactor*time.Since(start))
+		if judged := len(w.judge.queues); judged > 0 {
+			await.For(ctx, time.Duration(judged)*pausePerQueue)
+		}
 	}
 }
 
 func (w *Watcher) check(headroom int64) {
-	space := headroom + w.sources.ReplicatedBytes() + w.sources.PagedBytes()
+	surplus := w.sources.SurplusLogBytes()
+	space := headroom + surplus + w.sources.ReplicatedBytes() + w.sources.PagedBytes()
 	reserve := shortageBegins.bytes(space)
 	isNearlyShort := headroom == 0 || headroom < nearlyShort.bytes(space)
 	wasNearlyShort := w.isNearlyShort.Swap(isNearlyShort)
@@ -126,7 +131,8 @@ func (w *Watcher) check(headroom int64) {
 	}
 
 	if isNearlyShort || wasNearlyShort {
-		w.sources.Report(blocking.DiskReport{NearlyShort: isNearlyShort, Largest: w.largest})
+		isFreeing := surplus > 0 && headroom+surplus >= reserve
+		w.sources.Report(blocking.DiskReport{NearlyShort: isNearlyShort, Largest: w.largest, IsFreeing: isFreeing})
 	}
 }
 

@@ -16,6 +16,12 @@ type DiskReport struct {
 	NearlyShort bool
 	// Largest are the queues that the node wants blocked, by ascending ID. It has none until the disk is short.
 	Largest []LargeQueue
+	// IsFreeing is set if the shortage will end once the node has shortened its Raft log.
+	IsFreeing bool
+}
+
+func (r DiskReport) equal(other DiskReport) bool {
+	return r.NearlyShort == other.NearlyShort && r.IsFreeing == other.IsFreeing && slices.Equal(r.Largest, other.Largest)
 }
 
 // LargeQueue is a queue that fills a disk.
@@ -34,7 +40,7 @@ func (t *Table) SetDiskReport(r DiskReport) {
 		t.diskReports[t.lane.Self()] = r
 	})
 
-	if r.NearlyShort != earlier.NearlyShort || !slices.Equal(r.Largest, earlier.Largest) {
+	if !r.equal(earlier) {
 		t.send(t.diskFrameLocked, t.lane.Peers()...)
 	}
 }
@@ -42,6 +48,7 @@ func (t *Table) SetDiskReport(r DiskReport) {
 func (t *Table) diskFrameLocked() []byte {
 	r := t.diskReports[t.lane.Self()]
 	frame := fields.AppendBool([]byte{peer.FrameDiskReport}, r.NearlyShort)
+	frame = fields.AppendBool(frame, r.IsFreeing)
 	frame = fields.AppendUint(frame, uint64(len(r.Largest)))
 	for _, q := range r.Largest {
 		frame = fields.AppendUint(frame, uint64(q.ID))
@@ -52,7 +59,7 @@ func (t *Table) diskFrameLocked() []byte {
 
 // ReceiveDiskReport handles a peer.FrameDiskReport.
 func (t *Table) ReceiveDiskReport(from mq.NodeID, p *fields.Reader) {
-	r := DiskReport{NearlyShort: p.Bool()}
+	r := DiskReport{NearlyShort: p.Bool(), IsFreeing: p.Bool()}
 	for range p.Count() {
 		r.Largest = append(r.Largest, LargeQueue{ID: mq.QueueID(p.Uint()), OnlyHandovers: p.Bool()})
 	}
@@ -76,7 +83,9 @@ func (t *Table) findOnShortDiskLocked(v *meta.View) map[mq.QueueID]LargeQueue {
 			if _, isKnown := hasRoom[q.Group]; !isKnown {
 				hasRoom[q.Group] = t.majorityHasRoomLocked(v.Group(q.Group))
 			}
-			if !hasRoom[q.Group] {
+
+			// A node that is freeing space has no smaller disk than the others. It only needs a moment.
+			if r.IsFreeing || !hasRoom[q.Group] {
 				large.OnlyHandovers = large.OnlyHandovers || blocked[q.ID].OnlyHandovers
 				blocked[q.ID] = large
 			}
