@@ -421,6 +421,10 @@ func (p *Pager) pageOutStore(s *Store, selectVictims victimSelector) bool {
 	p.mu.Lock()
 	p.lowerAllowanceLocked(freed)
 	p.mu.Unlock()
+
+	if p.scratch != nil {
+		p.mergeSmallChunks(s, batch)
+	}
 	return freed > 0 || len(batch) > 0
 }
 

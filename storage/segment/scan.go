@@ -68,7 +68,9 @@ func (p *Pager) serveScan(req *readRequest) {
 			sc.visit(seq, Record{Flags: e.flags, Priority: e.prio, ExpiryMs: e.expiryMs, Weight: e.weight})
 		}
 	}
-	sc.next = max(sc.next, req.view.first+uint64(req.view.slots))
+	if !c.released { // otherwise a merged chunk may have its messages
+		sc.next = max(sc.next, req.view.first+uint64(req.view.slots))
+	}
 	sc.resume()
 }
 

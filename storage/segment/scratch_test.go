@@ -305,3 +305,38 @@ func TestScratchScanSurvivesOneFailedRead(t *testing.T) {
 		})
 	})
 }
+
+func TestScratchMergesTheSmallChunksOfManyQueues(t *testing.T) {
+	const queues, count, size = 1000, 200, 100
+	withScratch(t, func(t *testing.T, fx *scratchFixture) {
+		fx.chunkBytes = chunkBytes / 8
+		for seq := uint64(1); seq <= count; seq++ {
+			fx.locked(func() {
+				for q := range uint64(queues) {
+					fx.Put(q, seq, 1, uint8(seq%3), int64(seq), testBody(q, seq, size))
+				}
+			})
+			synctest.Wait()
+		}
+		if written := int(fx.pager.Stats().ChunksOut); fx.pagedOutChunks > written/2 {
+			t.Errorf("%d of %d chunks are left", fx.pagedOutChunks, written)
+		}
+
+		for q := uint64(0); q < queues; q += 100 {
+			for seq := uint64(1); seq <= count; seq++ {
+				var priority uint8
+				fx.locked(func() { _, priority, _ = fx.FlagsAndPriority(q, seq) })
+				if body := fx.read(q, seq); !bytes.Equal(body, testBody(q, seq, size)) || priority != uint8(seq%3) {
+					t.Fatalf("message %d of queue %d has %d bytes and priority %d", seq, q, len(body), priority)
+				}
+			}
+		}
+
+		fx.locked(fx.Close)
+		fx.folder.Close()
+		synctest.Wait()
+		if fx.Total() != 0 || fx.pagedOutChunks != 0 || fx.pager.ScratchBytes() != 0 {
+			t.Errorf("%d bytes of bodies, %d chunks and %d bytes of files are left", fx.Total(), fx.pagedOutChunks, fx.pager.ScratchBytes())
+		}
+	})
+}
