@@ -130,8 +130,8 @@ func (b *Budget) limitLocked(h Holder, share int64) int64 {
 	if h == Unacknowledged || h == RetainedTopics { // waiting does not free these, so a lower limit would only stop clients
 		allowed = max(b.headroom/2, share)
 	}
-	if h == MemoryQueues { // the disk takes what does not fit, so it gives way further
-		allowed = max(b.headroom/headroomDivisor, share/4)
+	if h == MemoryQueues { // the disk takes what does not fit, so it gives way before the memory alarm is near
+		allowed = max(b.headroom/headroomDivisor/2, share/4)
 	}
 	if b.switchedOff[h] {
 		return allowed
