@@ -1,0 +1,218 @@
+package protocols
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/internal/budget"
+	"warren/node/internal/inspect"
+	"warren/node/nodetest"
+)
+
+// shortNode is a node whose disk the test can make short of space.
+type shortNode struct {
+	*nodetest.Node
+	t        *testing.T
+	headroom *atomic.Uint64
+}
+
+const largeQueueMessages = 100
+
+// withLargeQueue runs a test while the queue "large" is blocked.
+func withLargeQueue(t *testing.T, test func(t *testing.T, n shortNode, ch *amqp091.Channel)) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := shortNode{t: t, headroom: new(atomic.Uint64)}
+		n.headroom.Store(100 << 30)
+		n.Node = nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "one"), n.measureDisk).AwaitReady()
+
+		ch := n.Channel()
+		nodetest.DeclareFilledQueue(t, ch, "large", nil, largeQueueMessages, 10<<10)
+		nodetest.Declare(t, ch, "small")
+		n.headroom.Store(50 << 10)
+		nodetest.Await(t, "the queue to be blocked", func() bool { return len(n.Broker.BlockedQueues()) == 1 })
+		test(t, n, ch)
+	})
+}
+
+func (n shortNode) measureDisk(p *inspect.Parts) {
+	const limit = 2 << 30
+	p.Alarm.SetDiskFreeLimit(limit)
+	p.Alarm.Unwritten = nil
+	p.Alarm.DiskSpace = func(string) (uint64, uint64, bool) { return limit + n.headroom.Load(), 1 << 40, true }
+}
+
+// openPublisher returns a channel without confirms on a new connection.
+func (n shortNode) openPublisher() (*amqp091.Connection, *amqp091.Channel, <-chan amqp091.Blocking) {
+	conn := n.Dial("publisher")
+	ch, err := conn.Channel()
+	nodetest.MustSucceed(n.t, err)
+	return conn, ch, conn.NotifyBlocked(make(chan amqp091.Blocking, 64))
+}
+
+func (n shortNode) publish(ch *amqp091.Channel, queue string, body []byte) {
+	nodetest.MustSucceed(n.t, ch.Publish("", queue, false, false, amqp091.Publishing{Body: body}))
+}
+
+func (n shortNode) count(queue string) int {
+	q := n.Broker.View().Queue("/", queue)
+	stat := n.Broker.Shard(q.Group).Stat(q.ID)
+	return int(stat.Ready + stat.Unacked)
+}
+
+func (n shortNode) awaitCount(queue string, want int) {
+	n.t.Helper()
+	nodetest.Await(n.t, fmt.Sprintf("%d messages in %s", want, queue), func() bool { return n.count(queue) == want })
+}
+
+func TestABlockedQueueStopsOnlyItsOwnChannel(t *testing.T) {
+	withLargeQueue(t, func(t *testing.T, n shortNode, _ *amqp091.Channel) {
+		conn, ch, blocked := n.openPublisher()
+		n.publish(ch, "large", []byte("waits"))
+		if b := <-blocked; !b.Active || !strings.Contains(b.Reason, "queue 'large'") {
+			t.Fatalf("notification = %+v", b)
+		}
+
+		other, err := conn.Channel()
+		nodetest.MustSucceed(t, err)
+		n.publish(other, "small", []byte("passes"))
+		n.awaitCount("small", 1)
+
+		nodetest.PassTime(t, time.Minute)
+		if len(blocked) > 0 || n.count("large") != largeQueueMessages {
+			t.Fatalf("the block has ended: %d notifications, %d messages", len(blocked), n.count("large"))
+		}
+
+		n.headroom.Store(100 << 30)
+		if b := <-blocked; b.Active {
+			t.Errorf("notification = %+v", b)
+		}
+		n.awaitCount("large", largeQueueMessages+1)
+	})
+}
+
+func TestAcknowledgementsOvertakeBlockedPublishesOfTheirChannel(t *testing.T) {
+	withLargeQueue(t, func(t *testing.T, n shortNode, _ *amqp091.Channel) {
+		_, ch, blocked := n.openPublisher()
+		deliveries := nodetest.ConsumeWithPrefetch(t, ch, "large", 1)
+		n.publish(ch, "large", []byte("first"))
+		n.publish(ch, "large", []byte("second"))
+		<-blocked
+
+		var bodies []string
+		for range largeQueueMessages + 2 {
+			d := <-deliveries
+			bodies = append(bodies, string(d.Body))
+			nodetest.MustSucceed(t, d.Ack(false))
+		}
+		if last := strings.Join(bodies[largeQueueMessages:], " "); last != "first second" {
+			t.Errorf("the last messages are %.40q", last)
+		}
+	})
+}
+
+func TestAWrongAcknowledgementWaitsForBlockedPublishes(t *testing.T) {
+	withLargeQueue(t, func(t *testing.T, n shortNode, _ *amqp091.Channel) {
+		_, ch, _ := n.openPublisher()
+		closed := ch.NotifyClose(make(chan *amqp091.Error, 1))
+		n.publish(ch, "large", []byte("first"))
+		n.publish(ch, "large", []byte("second"))
+		nodetest.MustSucceed(t, ch.Ack(7, false))
+		nodetest.PassTime(t, time.Second)
+
+		n.headroom.Store(100 << 30)
+		if err := <-closed; err.Code != amqp091.PreconditionFailed {
+			t.Errorf("the channel closed with %v", err)
+		}
+		n.awaitCount("large", largeQueueMessages+2)
+	})
+}
+
+// The acknowledgement has taken effect, so the result that preceded it must not be lost.
+func TestAStopKeepsBlockedMessagesThatWereOvertaken(t *testing.T) {
+	withLargeQueue(t, func(t *testing.T, n shortNode, setup *amqp091.Channel) {
+		nodetest.Publish(t, setup, "small", "job")
+		_, ch, _ := n.openPublisher()
+		job := <-nodetest.ConsumeWithPrefetch(t, ch, "small", 1)
+		n.publish(ch, "large", []byte("result"))
+		nodetest.MustSucceed(t, job.Ack(false))
+		n.awaitCount("small", 0)
+
+		n.Stop()
+		n.Node = nodetest.Start(t, n.RestartConfig()).AwaitReady()
+		n.awaitCount("large", largeQueueMessages+1)
+	})
+}
+
+func TestDeadLettersWaitForABlockedQueue(t *testing.T) {
+	withLargeQueue(t, func(t *testing.T, n shortNode, ch *amqp091.Channel) {
+		args := amqp091.Table{"x-message-ttl": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "large"}
+		nodetest.DeclareFilledQueue(t, ch, "source", args, 600, 0)
+		nodetest.PassTime(t, 2*time.Minute) // longer than they would wait for a full queue
+		if got := n.count("large"); got != largeQueueMessages {
+			t.Fatalf("the blocked queue has %d messages", got)
+		}
+
+		n.headroom.Store(100 << 30)
+		n.awaitCount("large", largeQueueMessages+600)
+	})
+}
+
+func TestBlockedLargeMessagesLeaveMemoryForOtherPublishers(t *testing.T) {
+	withLargeQueue(t, func(t *testing.T, n shortNode, ch *amqp091.Channel) {
+		const publishers, bodyBytes = 40, 100 << 10
+		n.Alarm.Budget.Override(budget.Publishes, 2*bodyBytes)
+		n.Alarm.Budget.Override(budget.BlockedPublishes, 10*bodyBytes)
+		for range publishers {
+			_, publisher, blocked := n.openPublisher()
+			go func() {
+				_ = publisher.Publish("", "large", false, false, amqp091.Publishing{Body: make([]byte, bodyBytes)})
+			}()
+			<-blocked
+		}
+
+		if used := n.Alarm.Budget.Account(budget.Publishes).Used(); used != 0 {
+			t.Errorf("blocked messages hold %d bytes of the account for publishes", used)
+		}
+		nodetest.Publish(t, ch, "small", strings.Repeat("x", 20<<10))
+
+		n.headroom.Store(100 << 30)
+		n.awaitCount("large", largeQueueMessages+publishers)
+		nodetest.Await(t, "the memory to be released", func() bool {
+			return n.Alarm.Budget.Account(budget.Publishes).Used() == 0 && n.Alarm.Budget.Account(budget.BlockedPublishes).Used() == 0
+		})
+	})
+}
+
+func TestQuotaBlocksItsVHostOnEveryNode(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		_, nodes := nodetest.StartOnOwnHosts(t, 3)
+		ch := nodes[0].Channel()
+		nodetest.DeclareFilledQueue(t, ch, "backlog", nil, 100, 1<<10)
+		nodetest.Declare(t, ch, "idle")
+		nodetest.Declare(t, ch, "results")
+		results := nodetest.ConsumeWithPrefetch(t, nodes[1].Channel(), "results", 1)
+
+		_, err := nodes[0].RunCtl("set_vhost_limits", nil, `{"max-bytes": 100000}`)
+		nodetest.MustSucceed(t, err)
+		nodetest.Await(t, "the quota", func() bool { return nodes[2].Broker.IsAtQuota("/") })
+		nodetest.PassTime(t, time.Second)
+
+		n := shortNode{Node: nodes[2], t: t}
+		_, publisher, blocked := n.openPublisher()
+		n.publish(publisher, "results", []byte("passes"))
+		<-results
+		n.publish(publisher, "idle", []byte("waits"))
+		if b := <-blocked; !strings.Contains(b.Reason, "max-bytes") || !strings.Contains(b.Reason, "queue 'idle'") {
+			t.Fatalf("notification = %+v", b)
+		}
+
+		_, err = ch.QueuePurge("backlog", false)
+		nodetest.MustSucceed(t, err)
+		n.awaitCount("idle", 1)
+	})
+}

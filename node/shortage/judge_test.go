@@ -1,0 +1,37 @@
+package shortage
+
+import (
+	"slices"
+	"testing"
+
+	"warren/mq"
+)
+
+type sizes = map[mq.QueueID]int64
+
+func TestJudgeSelectsQueues(t *testing.T) {
+	const gainMax = 50
+	for name, c := range map[string]struct {
+		steps []sizes
+		want  []mq.QueueID
+	}{
+		"the largest":                    {[]sizes{{1: 900, 2: 40, 3: 1}}, []mq.QueueID{1}},
+		"two of similar size":            {[]sizes{{1: 500, 2: 400, 3: 1}}, []mq.QueueID{1, 2}},
+		"not a large one that is steady": {[]sizes{{1: 700, 2: 200}, {1: 700, 2: 210}}, []mq.QueueID{1}},
+		"a second one that starts empty": {[]sizes{{1: 900}, {1: 900, 2: 51, 3: 1}}, []mq.QueueID{1, 2}},
+		"enough of many that grow":       {[]sizes{{1: 900}, {1: 900, 2: 30, 3: 29, 4: 28, 5: 1}}, []mq.QueueID{1, 2, 3}},
+		"growth since a purge":           {[]sizes{{1: 700, 2: 200}, {1: 700, 2: 1}, {1: 700, 2: 60}}, []mq.QueueID{1, 2}},
+		"still after a small drain":      {[]sizes{{1: 900}, {1: 900, 2: 52}, {1: 900, 2: 49}}, []mq.QueueID{1, 2}},
+		"no longer after a large drain":  {[]sizes{{1: 900}, {1: 900, 2: 52}, {1: 900, 2: 40}}, []mq.QueueID{1}},
+		"no longer when it is empty":     {[]sizes{{1: 500, 2: 400}, {1: 500}}, []mq.QueueID{1}},
+	} {
+		var j judge
+		var got []mq.QueueID
+		for _, step := range c.steps {
+			got = j.selectQueues(step, gainMax)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: blocked %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package shortage
+
+import (
+	"log/slog"
+	"testing"
+
+	"warren/broker/outbox/blocking"
+	"warren/broker/shard"
+	"warren/mq"
+)
+
+const mib = 1 << 20
+
+// fakeNode has one durable and one transient queue.
+type fakeNode struct {
+	*Watcher
+	durable, transient, paged, surplusLog, watermark int64
+	report                                           blocking.DiskReport
+	scans                                            int
+}
+
+func newFakeNode() *fakeNode {
+	n := &fakeNode{watermark: 150 * mib}
+	n.Watcher = New(Sources{
+		ReplicatedBytes: func() int64 { return n.durable },
+		PagedBytes:      func() int64 { return n.paged },
+		SurplusLogBytes: func() int64 { return n.surplusLog },
+		Watermark:       func() int64 { return n.watermark },
+		Report:          func(r blocking.DiskReport) { n.report = r },
+		Sizes: func() (sizes []shard.QueueSize) {
+			n.scans++
+			if n.durable > 0 {
+				sizes = append(sizes, shard.QueueSize{Queue: 1, Group: 1, Bytes: n.durable})
+			}
+			if n.transient > 0 {
+				sizes = append(sizes, shard.QueueSize{Queue: 2, Group: mq.LocalGroup(1), Bytes: n.transient})
+			}
+			return sizes
+		},
+	}, slog.New(slog.DiscardHandler))
+	return n
+}
+
+func (n *fakeNode) blocksAt(headroom int64) bool {
+	n.headroom.Store(headroom)
+	n.check(headroom)
+	return len(n.report.Largest) > 0
+}
+
+func TestOneQueueTakesNineTenthsOfAnyDisk(t *testing.T) {
+	for _, space := range []int64{100 * mib, 1000 * mib, 50 << 30, 10 << 40} {
+		n := newFakeNode()
+		for !n.blocksAt(space - n.durable) {
+			n.durable += min(space/1000, 256*mib)
+		}
+		if n.durable < space/100*93 || n.durable >= space || n.scans != 1 {
+			t.Errorf("blocked at %d of %d bytes, after %d scans of the queues", n.durable, space, n.scans)
+		}
+	}
+}
+
+func TestShortageEndsAboveWhereItBegan(t *testing.T) {
+	n := newFakeNode()
+	n.durable = 950 * mib
+	for _, c := range []struct {
+		headroomMiB int64
+		blocks      bool
+	}{{60, false}, {50, true}, {60, true}, {80, false}, {60, false}} {
+		if got := n.blocksAt(c.headroomMiB * mib); got != c.blocks {
+			t.Errorf("blocks at %d MiB = %t", c.headroomMiB, got)
+		}
+	}
+}
+
+func TestAnAlarmAloneBlocksNoQueue(t *testing.T) {
+	n := newFakeNode()
+	n.durable = mib
+	if n.blocksAt(0) || !n.report.NearlyShort {
+		t.Errorf("report during the alarm = %+v", n.report)
+	}
+	if n.blocksAt(100<<30) || n.report.NearlyShort {
+		t.Errorf("report after the alarm = %+v", n.report)
+	}
+}
+
+func TestALongLogIsReportedAsFreeing(t *testing.T) {
+	n := newFakeNode()
+	n.durable, n.surplusLog = 300*mib, 200*mib
+	if !n.blocksAt(20*mib) || !n.report.IsFreeing || !n.TakeUrgency() {
+		t.Errorf("report = %+v", n.report)
+	}
+}
+
+func TestASmallDiskDoesNotLimitATransientQueue(t *testing.T) {
+	n := newFakeNode()
+	n.watermark, n.transient, n.paged = 8<<30, 950*mib, 950*mib
+	if n.blocksAt(50*mib) || n.MayPageTransient() {
+		t.Errorf("the queue does not stay in memory: %+v", n.report)
+	}
+
+	n.transient = 8 << 30
+	if !n.blocksAt(50 * mib) {
+		t.Error("the queue is not blocked at the size of the memory")
+	}
+}
