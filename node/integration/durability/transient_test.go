@@ -105,7 +105,7 @@ func TestTransientQueuesLeaveTheLastDiskSpace(t *testing.T) {
 		free.Store(transientDiskLimit + 512<<10)
 		n := nodetest.Start(t, cfg).AwaitReady()
 		fillTransient(t, n.Channel(), "q")
-		time.Sleep(5 * time.Second)
+		nodetest.PassTime(t, 5*time.Second)
 		if _, alarm := n.Alarm.Raised(); alarm || n.TransientPager.ScratchBytes() > 0 {
 			t.Errorf("disk alarm = %v, with %d bytes of files; want neither", alarm, n.TransientPager.ScratchBytes())
 		}

@@ -38,6 +38,17 @@ func TestTransientBacklogs(t *testing.T) {
 	})
 	t.Run("stalled subscribers of a fan-out", func(t *testing.T) { startTransientRun(t, 1).stallSubscribers("amq.fanout") })
 	t.Run("stalled subscribers with their own messages", func(t *testing.T) { startTransientRun(t, 1).stallSubscribers("") })
+	t.Run("large dead letters of consumers that leave", func(t *testing.T) {
+		l, err := Parse("nodes=1 messages=279 size=497307 publishers=2 publishing=unconfirmed queues=3 kind=transient keys=279 " +
+			"dead=transient consumers=428 connections=2 prefetch=22 reading=leaving acks=rejecting")
+		if err != nil {
+			t.Fatal(err)
+		}
+		dir := filepath.Join(reportsDir(), t.Name())
+		if v := Run(t, harness.Binary(t), l, dir).Violation; v != nil {
+			t.Errorf("%s: %s; see %s", v.Kind, v.Detail, dir)
+		}
+	})
 	t.Run("a drained node", func(t *testing.T) {
 		const count = 3 * memoryLimit / transientMessageBytes
 		r := startTransientRun(t, 3)
