@@ -1,7 +1,7 @@
 // Package shortage decides which queues must wait when a node's disk is about to raise its alarm.
 //
 // The alarm blocks all publishers. Shortly before it, the Watcher names the queues that fill the disk, so that the rest
-// of the space serves the others. Package broker/outbox/blocking enforces that on all nodes. See ADR 104.
+// of the space serves the others. Package broker/outbox/blocking enforces that on all nodes. See ADR 102.
 package shortage
 
 import (

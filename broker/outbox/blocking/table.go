@@ -6,7 +6,7 @@
 // dead-letters or delays it.
 //
 // Nothing here is replicated, and no message depends on it. A late or lost report only lets a queue grow further, until
-// the disk alarm stops it. See ADR 104.
+// the disk alarm stops it. See ADR 102.
 package blocking
 
 import (
