@@ -98,6 +98,8 @@ simulate.promises = TestPromiseSchedules
 simulate.handovers = TestHandoverSchedules
 ## acknowledgements and delays that a move or a crash interrupts
 simulate.interruptions = TestInterruptionSchedules
+## paged transient queues, and queues that a short disk or a quota blocks
+simulate.blocks = TestBlockSchedules
 ## shovels, federation and migrations between two clusters
 simulate.links = TestLinkSchedules
 ## MQTT sessions, wills and retained messages

@@ -38,6 +38,16 @@ func TestHandoverSchedules(t *testing.T) { searchSeeds(t, seeds.Handover) }
 
 func TestInterruptionSchedules(t *testing.T) { searchSeeds(t, seeds.Interruption) }
 
+// TestBlockSchedules also fails if a long search rarely gets to its subject.
+func TestBlockSchedules(t *testing.T) {
+	coverage, schedules := searchSeeds(t, seeds.Block)
+	for _, state := range []string{situation.Blocked, situation.Paged} {
+		if schedules >= 10 && coverage.Count(state) < schedules/4 {
+			t.Errorf("%d of %d schedules had %s, want a quarter", coverage.Count(state), schedules, state)
+		}
+	}
+}
+
 func TestMQTTSchedules(t *testing.T) { searchSeeds(t, seeds.MQTT) }
 
 func TestStandbySchedules(t *testing.T) { searchSeeds(t, seeds.Standby) }
@@ -54,6 +64,7 @@ func generators() map[seeds.Workload]func(seed uint64) *schedule.Schedule {
 		seeds.Promises:     schedule.Promises,
 		seeds.Handover:     schedule.Handovers,
 		seeds.Interruption: schedule.Interruptions,
+		seeds.Block:        schedule.Blocks,
 		seeds.MQTT:         schedule.WithMQTT,
 		seeds.Standby:      schedule.WithStandby,
 		seeds.Link:         func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Link) },
@@ -74,7 +85,7 @@ func runOrders(pool *search.Pool, s *schedule.Schedule, orders int) search.Resul
 }
 
 // searchSeeds runs the schedules of the selected seeds, until FAILURES of them have failed.
-func searchSeeds(t *testing.T, w seeds.Workload) {
+func searchSeeds(t *testing.T, w seeds.Workload) (_ *situation.Coverage, schedules int) {
 	pool, generate := newPool(t), generators()[w]
 	failuresMax, orders := envCount(t, "FAILURES", 1), envCount(t, "ORDERS", 1)
 	next, stop := iter.Pull(selectSeeds(t, w))
@@ -123,6 +134,7 @@ func searchSeeds(t *testing.T, w seeds.Workload) {
 		fmt.Printf("the histories have the hash %016x\n", total.hash)
 	}
 	fmt.Printf("%d schedules, %d messages, %d violations\n", total.schedules, total.messages, total.failures)
+	return coverage, total.schedules
 }
 
 func (t *searchStats) add(r search.Result) {

@@ -45,6 +45,8 @@ const (
 	FailSync    Kind = "fail-sync"     // Node's next sync fails, and it exits
 	// FullDisk gives Node a disk alarm for Amount, and then makes its writes fail for Fault.Lasts.
 	FullDisk Kind = "full-disk"
+	// ShortDisk leaves Node with Fault.Headroom above its disk alarm, whatever it writes or deletes.
+	ShortDisk Kind = "short-disk"
 	// Freeze stops the process of Node as SIGSTOP does. Its sockets still accept data.
 	Freeze Kind = "freeze"
 	// LoseVolume kills Node, and starts it under its old name with an empty disk. The cluster must heal by itself.
@@ -89,7 +91,8 @@ const (
 )
 
 // Kinds returns the kinds that can strike a cluster of three nodes at any step. That excludes SetReplicas, and
-// SlowDisk, which matters only under a long load. FullDisk, Freeze, LoseVolume and small MTUs are drawn separately.
+// SlowDisk, which matters only under a long load. FullDisk, ShortDisk, Freeze, LoseVolume and small MTUs are drawn
+// separately.
 func Kinds() []Kind {
 	return []Kind{
 		Isolate, IsolateInbound, IsolateOutbound, CutPair, OneWay, IsolateAll, SlowLinks, LossyLinks, HoldLink, ResetLinks,
@@ -134,7 +137,9 @@ type Fault struct {
 	Amount time.Duration `json:"amount,omitempty"`
 	// Percent is the packet loss of LossyLinks, or the share of writes that ResetLinks fails.
 	Percent int `json:"percent,omitempty"`
-	// All widens the fault. A lag, FullDisk and Freeze then affect all nodes, HoldLink, ResetLinks and small
+	// Headroom is the free space of ShortDisk, in bytes.
+	Headroom int `json:"headroom,omitempty"`
+	// All widens the fault. A lag, FullDisk, ShortDisk and Freeze then affect all nodes, HoldLink, ResetLinks and small
 	// MTUs affect both directions, and Outage affects the largest minority.
 	All bool `json:"all,omitempty"`
 	// Zone widens an Outage to a zone.
@@ -167,6 +172,7 @@ func (f Fault) String() string {
 	addIf(f.Lasts != 0, "lasts=%v", f.Lasts)
 	addIf(f.Amount != 0, "amount=%v", f.Amount)
 	addIf(f.Percent != 0, "percent=%d", f.Percent)
+	addIf(f.Headroom != 0, "headroom=%d", f.Headroom)
 	addIf(f.All, "all")
 	addIf(f.Zone, "zone")
 	addIf(f.Replicas != 0, "replicas=%d", f.Replicas)

@@ -74,6 +74,7 @@ func isInWAL(name string) bool { return filepath.Base(filepath.Dir(name)) == wal
 // It also delays or fails the syncs of the WAL. Other syncs take no time, because nodes hold a mutex during
 // some of them, and the simulated clock stops while a goroutine waits for a mutex.
 func (d *disk) beforeOp(op vfs.Op, name string) (err error) {
+	d.space.transient.observe(op, name)
 	if op != vfs.OpSync || !isInWAL(name) {
 		return d.space.check(op, name)
 	}

@@ -51,6 +51,8 @@ func (c *Cluster) injectNow(f fault.Fault) {
 		c.impairDisk(f, m)
 	case fault.FullDisk:
 		c.fillDisks(f, m)
+	case fault.ShortDisk:
+		c.shortenDisks(f, m)
 	case fault.Freeze:
 		c.freeze(f, m)
 	case fault.SlowDisk:

@@ -88,6 +88,8 @@ func (c *Cluster) inspectLine(m *machine, l *logLine) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.recordProcessEnd(m)
+	case contains("resource alarm raised"):
+		c.noteAlarm(m)
 	case strings.Contains(l.text(), raftgroup.ErrDiverged.Error()) && c.wasRestored():
 	case l.level >= slog.LevelError && (contains("damaged") || contains("corrupted") || contains("have diverged") || contains("malformed") || contains("cannot be applied")):
 		c.report("%s logs: %s", m.name, l.text())

@@ -23,11 +23,16 @@ const (
 // space is the free space on a machine's disk. Other programs use it up, so it outlasts crashes, and a node gains
 // nothing by deleting files.
 type space struct {
+	transient pagedFiles
+
 	mu       sync.Mutex
 	fault    fault.Fault // the latest FullDisk
 	fullFrom time.Time   // until then, the free space falls from diskFreeLimit to 0
 	fullTo   time.Time
 	refusals []time.Time
+
+	shortUntil time.Time // the end of the last ShortDisk
+	headroom   uint64
 }
 
 // fill begins a FullDisk fault, and reports false if another still lasts.
@@ -42,6 +47,24 @@ func (s *space) fill(f fault.Fault) bool {
 	return true
 }
 
+// shorten begins a ShortDisk fault.
+func (s *space) shorten(f fault.Fault) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if until := time.Now().Add(f.Lasts); until.After(s.shortUntil) {
+		s.shortUntil, s.headroom = until, uint64(max(0, f.Headroom))
+	}
+}
+
+// endShortage ends a ShortDisk fault, and reports whether there was one.
+func (s *space) endShortage() (wasShort bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wasShort = time.Now().Before(s.shortUntil)
+	s.shortUntil = time.Time{}
+	return wasShort
+}
+
 // measure is the DiskSpace hook of the machine's processes.
 func (s *space) measure() (free, size uint64) {
 	s.mu.Lock()
@@ -51,6 +74,8 @@ func (s *space) measure() (free, size uint64) {
 		return uint64(diskFreeLimit * float64(s.fullFrom.Sub(now)) / float64(s.fault.Amount)), diskBytes
 	case now.Before(s.fullTo):
 		return 0, diskBytes
+	case now.Before(s.shortUntil):
+		return diskFreeLimit + s.headroom, diskBytes
 	}
 	return diskBytes / 2, diskBytes
 }
@@ -95,6 +120,28 @@ func (c *Cluster) fillDisks(f fault.Fault, target *machine) {
 		}
 	}
 	c.sleep(f.Amount + f.Lasts + alarmDelay)
+}
+
+// shortenDisks injects a ShortDisk fault.
+func (c *Cluster) shortenDisks(f fault.Fault, target *machine) {
+	defer c.endFault(c.beginFault(f))
+	for _, m := range c.affectedMachines(f, target) {
+		m.space.shorten(f)
+		c.journal.addEvent("the disk of %s is short", m.name)
+	}
+	c.sleep(f.Lasts)
+}
+
+// noteAlarm turns a machine's ShortDisk into a brief FullDisk. A move or a replay can hold more unwritten bytes than
+// the headroom. The alarm is then correct, but would never clear, because the free space is constant.
+func (c *Cluster) noteAlarm(m *machine) {
+	if !m.space.endShortage() {
+		return
+	}
+	c.goOutside(func() {
+		defer c.endFault(c.beginFault(fault.Fault{Kind: fault.FullDisk}))
+		c.sleep(alarmDelay)
+	})
 }
 
 // mayEndOnFullDisk reports whether a full disk explains the error with which a process has ended. A node needs

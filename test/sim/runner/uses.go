@@ -32,6 +32,9 @@ func (w *World) situations() []string {
 	var events []situation.Event
 	for _, c := range w.Clusters {
 		events = append(events, c.Events()...)
+		for _, p := range c.PagedPeriods() {
+			w.AddUse(situation.Use{Span: timeline.Span{From: p.From.Sub(w.Epoch), To: p.To.Sub(w.Epoch)}, Features: []string{situation.Paged}})
+		}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

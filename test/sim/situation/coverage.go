@@ -88,6 +88,9 @@ func (c *Coverage) Report() string {
 	seeds, possible := c.seeds(), len(c.Possible())
 	missed := c.Missed(seeds)
 	report := fmt.Sprintf("reached %d of %d situations\n", possible-len(missed), possible)
+	for _, state := range states {
+		report += c.describeState(state)
+	}
 	if len(seeds) < detailedFrom {
 		return report
 	}
@@ -106,6 +109,30 @@ func (c *Coverage) Report() string {
 		}
 	}
 	return report
+}
+
+// Count returns how many schedules have reached a situation.
+func (c *Coverage) Count(situation string) (n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, situations := range c.reached {
+		if slices.Contains(situations, situation) {
+			n++
+		}
+	}
+	return n
+}
+
+// describeState returns a line that counts the schedules with a state, or "" if there are none.
+func (c *Coverage) describeState(state string) string {
+	if c.Count(state) == 0 {
+		return ""
+	}
+	var counts []string
+	for _, k := range kinds {
+		counts = append(counts, fmt.Sprintf("%s %d", k, c.Count(name(state, k))))
+	}
+	return fmt.Sprintf("    %d schedules had %s; during %s\n", c.Count(state), state, strings.Join(counts, ", "))
 }
 
 // Cover returns up to limit seeds that reach what the search has reached and the given seeds have not. Each is the

@@ -27,6 +27,15 @@ const (
 
 var kinds = []Kind{Failover, MetadataFailover, Move, Snapshot, Restart, Freeze, FullDisk}
 
+// The states are features that no step names, because the nodes decide on them. A run that has one also reaches the
+// situation of that name alone.
+const (
+	Blocked = "a blocked publisher"     // a client had connection.blocked
+	Paged   = "a paged transient queue" // from when a node wrote bodies until it read some back
+)
+
+var states = []string{Blocked, Paged}
+
 // margin is how long an event is taken to last before and after its instant.
 const margin = 250 * time.Millisecond
 
@@ -55,6 +64,11 @@ type Use struct {
 // Reached returns the sorted situations of a run. The spans of uses are relative to epoch.
 func Reached(epoch time.Time, uses []Use, events []Event) []string {
 	reached := map[string]bool{}
+	for _, u := range uses {
+		if len(u.Features) == 1 && slices.Contains(states, u.Features[0]) {
+			reached[u.Features[0]] = true
+		}
+	}
 	for _, e := range events {
 		at := e.At.Sub(epoch)
 		during := timeline.Span{From: at - margin, To: at + margin}

@@ -27,6 +27,9 @@ func (c *amqpProtocol) handshake(user, password string) error {
 		switch m := m.(type) {
 		case *wire.ConnectionStart:
 			capabilities := mq.Table{{Key: "consumer_cancel_notify", Value: true}, {Key: "authentication_failure_close", Value: true}}
+			if c.client != nil && c.client.HearsBlocks {
+				capabilities = append(capabilities, mq.Field{Key: "connection.blocked", Value: true})
+			}
 			properties := mq.Table{{Key: "capabilities", Value: capabilities}}
 			if c.client != nil && c.client.connectionName != "" {
 				properties = append(properties, mq.Field{Key: "connection_name", Value: c.client.connectionName})
@@ -74,6 +77,10 @@ func (c *amqpProtocol) handle(f wire.Frame) error {
 		c.end(history.Lost)
 	case *wire.ConnectionCloseOk:
 		c.end(history.Closed)
+	case *wire.ConnectionBlocked:
+		c.recordBlock(m.Reason)
+	case *wire.ConnectionUnblocked:
+		c.endBlock()
 	}
 	return err
 }

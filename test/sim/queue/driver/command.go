@@ -138,6 +138,9 @@ func (d *Driver) commandLine(s ops.Step) api.Request {
 		r.Args = []string{d.name, s.Exchange, s.Pattern, ".*"}
 	case ops.SetVHostLimits:
 		r.Args = []string{fmt.Sprintf(`{"max-queues": %d}`, s.Count)}
+		if s.MaxBytes > 0 {
+			r.Args = []string{fmt.Sprintf(`{"max-bytes": %d}`, s.MaxBytes)}
+		}
 	case ops.CloseAllConnections:
 		r.Args = []string{"test"}
 	case ops.CloseUserConnections:

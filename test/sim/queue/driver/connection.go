@@ -48,8 +48,9 @@ type connection struct {
 
 	channel     *channel
 	lastChannel uint16
-	closing     bool      // connection.close was sent
-	resumeAt    time.Time // the client reads nothing until then
+	closing     bool           // connection.close was sent
+	resumeAt    time.Time      // the client reads nothing until then
+	block       *history.Block // nil unless it is blocked
 }
 
 // connect opens a connection for the client c, in the protocol of spec. If c is nil, it only tests the restricted user's login. All
@@ -177,6 +178,7 @@ func (c *connection) end(ending history.Ending) {
 	if c.client != nil {
 		c.client.connection = nil
 	}
+	c.endBlock()
 	c.socket.Close()
 	close(c.ended)
 }

@@ -16,6 +16,13 @@ func (p *program) addLastingUses(h *history.History) {
 	for _, c := range h.Consumers {
 		p.addUse(c.Start.Queue, c.Start.To, c.End.From, c.Start.Step, p.world.Schedule.Clients[c.Start.Client])
 	}
+	for _, b := range h.Blocks {
+		p.world.AddUse(situation.Use{
+			Span:     timeline.Span{From: b.From, To: b.To},
+			Place:    situation.Place{VHost: p.driver.name},
+			Features: []string{situation.Blocked},
+		})
+	}
 	lastDelivery, lastPublish := map[string]history.Time{}, map[string]history.Time{}
 	for _, m := range h.Messages {
 		lastPublish[m.Exchange] = m.From

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"warren/node"
+	"warren/test/harness/fault"
 	"warren/test/sim/queue/history"
 	"warren/test/sim/queue/lockstep"
 	"warren/test/sim/queue/model"
@@ -105,6 +106,7 @@ func (w *workload) Start(step schedule.Step) (wait func()) {
 
 // Wait implements runner.Workload. Consumers keep running.
 func (w *workload) Wait() {
+	w.clearQuotas()
 	for _, p := range w.programs {
 		p.driver.runningSteps.Wait()
 	}
@@ -112,6 +114,7 @@ func (w *workload) Wait() {
 
 // Verify records the depths of all queues, drains them and checks the histories.
 func (w *workload) Verify() bool {
+	w.awaitEndOfBlocks()
 	calmAt := w.world.Now() + calmAfterSteps
 	for _, f := range w.world.FaultsWithin(0) {
 		calmAt = max(calmAt, f.To+calmAfterFault)
@@ -170,7 +173,7 @@ func (p *program) replay() (violations []model.Violation) {
 	}
 	changes := p.world.Clusters[0].LeaderChanges(p.driver.name)
 	p.driver.History(func(h *history.History) {
-		h.Faults = p.faults()
+		p.recordFaults(h)
 		for _, at := range changes {
 			h.LeaderChanges = append(h.LeaderChanges, at.Sub(p.world.Epoch))
 		}
@@ -242,17 +245,23 @@ func (p *program) drain(queues []string, undrained map[string]bool, quietPeriod 
 
 func (p *program) checkHistory(undrained map[string]bool) (violations []model.Violation) {
 	p.driver.History(func(h *history.History) {
-		h.Undrained, h.Faults = undrained, p.faults()
+		h.Undrained = undrained
+		p.recordFaults(h)
 		violations = model.Check(h, p.traits)
 	})
 	return violations
 }
 
-func (p *program) faults() (all []history.Fault) {
+func (p *program) recordFaults(h *history.History) {
+	h.Faults, h.Shortages = nil, nil
 	for _, f := range p.world.FaultsWithin(0) {
-		all = append(all, history.Fault{Fault: f.Fault, Span: history.Span{From: f.From, To: f.To}, NodeNumber: f.Node, LosesData: f.LosesData, ClockShift: f.ClockShift})
+		record := history.Fault{Fault: f.Fault, Span: history.Span{From: f.From, To: f.To}, NodeNumber: f.Node, LosesData: f.LosesData, ClockShift: f.ClockShift}
+		if f.Fault.Kind == fault.ShortDisk {
+			h.Shortages = append(h.Shortages, record)
+		} else {
+			h.Faults = append(h.Faults, record)
+		}
 	}
-	return all
 }
 
 // resumeQueues resumes the queues that may be paused. Resuming the others too would hide an earlier resume that
@@ -260,7 +269,7 @@ func (p *program) faults() (all []history.Fault) {
 func (p *program) resumeQueues() {
 	var queues []string
 	p.driver.History(func(h *history.History) {
-		h.Faults = p.faults()
+		p.recordFaults(h)
 		queues = model.MayEndPaused(h, p.traits)
 	})
 	for _, q := range queues {

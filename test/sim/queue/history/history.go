@@ -51,7 +51,10 @@ type History struct {
 	Listings     []Listing
 	Depths       []Depth
 	Losses       []Loss
+	Blocks       []*Block
 	Faults       []Fault
+	// Shortages are the faults of the kind ShortDisk. They are not in Faults, because they may only block queues.
+	Shortages []Fault
 	// LeaderChanges are the times of elections and of moves of queues. They are set only in lockstep.
 	LeaderChanges []Time
 	// ProtocolErrors describe frames that no broker may send.
@@ -149,6 +152,13 @@ type Connection struct {
 	// End spans from the earliest time at which the broker may have seen the connection end to the time at
 	// which the client saw it end.
 	End Span
+}
+
+// Block lasts from connection.blocked until connection.unblocked, the next reason, or the end of the connection.
+type Block struct {
+	*Connection
+	Span
+	Reason string
 }
 
 // Detach is an AMQP 1.0 link that the broker has accepted and later ended. Its span is the link's lifetime.

@@ -2,6 +2,7 @@ package history
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"warren/test/sim/queue/ops"
@@ -33,7 +34,10 @@ func (h *History) Timeline() string {
 			t.Add(c.End.To, "%v: %v %s", c, c.Ending, c.Error)
 		}
 	}
-	for _, f := range h.Faults {
+	for _, b := range h.Blocks {
+		t.Add(b.From, "a connection at node%d is blocked until %v: %s", b.Node, b.To, b.Reason)
+	}
+	for _, f := range slices.Concat(h.Faults, h.Shortages) {
 		t.Add(f.From, "fault %v until %v", f.Fault, f.To)
 	}
 	for _, d := range h.Depths {

@@ -30,6 +30,9 @@ type faultSpans struct {
 	latency                               time.Duration // Broker.Latency
 	disturbances, breakdowns, disruptions []span
 	delays                                []span // the disturbances, plus the spans of queue moves and of disturbed backups
+	// blocks are the spans in which a queue may be blocked. They are among the delays.
+	blocks, delaysWithoutBlocks []span
+	quotas                      []quota
 	// onlyAt holds the disruptions that affect only the clients of one node, with that node.
 	onlyAt map[span]int
 }
@@ -68,6 +71,7 @@ func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 			fs.delays = append(fs.delays, span{From: r.From, To: min(never, r.To+backupHoldTime+(r.To-r.From))})
 		}
 	}
+	fs.addBlocks(h)
 	return fs
 }
 

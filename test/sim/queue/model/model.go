@@ -146,6 +146,7 @@ func Check(h *history.History, b Broker) []Violation {
 	m.checkLists()
 	m.checkAccess()
 	m.checkLinks()
+	m.checkBlocks()
 	m.checkProgress()
 	return m.violations
 }

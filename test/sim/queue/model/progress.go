@@ -61,6 +61,7 @@ func (m *model) checkResponse(r *history.Request) {
 	switch {
 	case r.Queue == ops.ReplyQueue && r.Error != history.NoResponse:
 	case r.Error == history.NoResponse && m.mayBlock(r):
+	case r.Error == history.NoResponse && m.faults.mayBlock(span{From: r.To - responseTimeout, To: r.To}) && m.unconfirmedBytes(r.Channel.Connection, r.Span) > 0:
 	case r.Error == history.NoResponse && m.faults.undisturbed(span{From: r.To - responseTimeout, To: r.To}):
 		m.addViolation(Progress, "%s at %v got no response", r.Op, r.From)
 	case r.Op == ops.Get || r.Op == ops.Consume || r.Op == ops.Purge:

@@ -143,6 +143,9 @@ func (m *model) checkBackupsOfCommit(t *atomicTransaction, source location) {
 			if m.transactionOf[m.Messages[p.message]] != t || p.header != "" || !m.hasSingleCopy(p) {
 				continue
 			}
+			if m.queues[p.name].mayMatch(allTime(), isInMemory) { // a backup has only durable queues
+				continue
+			}
 			switch hasResult := countSaved(r, p) > 0; {
 			case hasSource && hasResult:
 				m.addViolation(Atomicity, "the backup at %v has both %v and its result, %v", r.From, source, p)

@@ -19,6 +19,8 @@ type Client struct {
 	Unconfirmed bool `json:",omitempty"`
 	// Restricted clients log in as the user whose credentials the steps change.
 	Restricted bool `json:",omitempty"`
+	// HearsBlocks makes an AMQP 0-9-1 client ask for connection.blocked.
+	HearsBlocks bool `json:",omitempty"`
 	// STOMP is the client's STOMP version, 1.1 or 1.2. It is empty for AMQP.
 	STOMP string `json:",omitempty"`
 	// AMQP10 is Relay or Targets for a client of AMQP 1.0.
@@ -137,6 +139,8 @@ type Step struct {
 	Args Table `json:",omitempty"`
 	// Count is a number of messages or attempts, a prefetch count, a limit, or milliseconds for StopReading.
 	Count int `json:",omitempty"`
+	// MaxBytes makes SetVHostLimits set a quota, in place of a limit of Count queues.
+	MaxBytes int `json:",omitempty"`
 
 	// Type is the exchange type.
 	Type                             string `json:",omitempty"`
