@@ -16,6 +16,7 @@ section ci upgrade 'a rolling upgrade from the last release, and data directorie
 section ci crashes 'real nodes under kills and power loss at any write (needs strace)'
 section ci partition 'network faults between real nodes (needs root)'
 section ci ordinary 'ordinary applications get the right results, and no protection engages (some need root or strace)'
+section ci runaway 'a queue that fills a disk or a quota is blocked, and its neighbour goes on (the disk needs root)'
 section ci protocols 'one real client each for AMQP 1.0, MQTT, STOMP and streams'
 section ci recipes "pika with the manual's programs, TLS, a lost site and the features for work queues"
 section ci ruff 'ruff and mypy on the Python files'
@@ -55,11 +56,12 @@ section long links 'shovels between real nodes and ActiveMQ Artemis, with killed
 section long deadletters 'a million dead letters wait for full queues, on nodes of 256 MiB'
 section long transient 'transient queues of gigabytes, and 2000 stalled subscribers, on nodes of 256 MiB'
 section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
+section long runaways 'each kind of backlog beside a well-behaved application, on one node and on three (most need root)'
 section long haproxy 'pika behind the shipped HAProxy configuration, while one node is ill (needs root)'
 section long chaos 'real nodes that are killed, frozen and restarted'
 section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
 section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
-section long seeds 'the model checker: 850 seeds, and some with the race detector'
+section long seeds 'the model checker: 910 seeds, and some with the race detector'
 
 section nightly slowrace 'unit tests at full size, with the race detector'
 section nightly transfer '100 000 messages through warren consume and warren publish'
@@ -168,6 +170,8 @@ section_ordinary() {
 	optionally installs ip iproute2 && optionally installs strace strace || return
 	APPS='' SURROUNDINGS='' process_test -timeout 20m -parallel 4 -skip TestComparison ./test/ordinary
 }
+
+section_runaway() { process_test -parallel 1 -timeout 10m -run 'TestRunaways/^(durable|quota)-1$' ./test/faults/envelope; }
 
 # The long sections amqp10, mqtt, stomp and python run these clients too, among others.
 section_protocols() {
@@ -435,6 +439,8 @@ section_transient() { process_test -timeout 30m -run TestTransientBacklogs ./tes
 
 section_envelope() { SEED=1 TIME=2m LOADS='' LOAD='' OLD='' process_test -timeout 30m -run TestLoads ./test/faults/envelope; }
 
+section_runaways() { process_test -parallel 1 -timeout 1h -run "TestRunaways/${ONLY:-}" ./test/faults/envelope; }
+
 section_haproxy() {
 	PATH=$PATH:/usr/sbin
 	installs ip iproute2 && installs nft nftables && installs haproxy haproxy && once install_pika || return
@@ -503,7 +509,7 @@ section_loads() {
 
 # The first seed is derived from the date, so that each night covers different schedules.
 section_search() {
-	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v test/sim -test.run 'Test(AMQP10|Handover|Interruption|Link|MQTT|Promise|Standby|Stream)?Schedules'
+	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v test/sim -test.run 'Test(AMQP10|Block|Handover|Interruption|Link|MQTT|Promise|Standby|Stream)?Schedules'
 }
 
 section_differential() { SEED=${SEED:-$(date +%y%m%d)0000} pytest_in test/compat/differential --capture=no; }

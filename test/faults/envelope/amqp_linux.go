@@ -21,12 +21,12 @@ type amqpConn struct {
 	lastDeclared string // the name in the latest queue.declare-ok
 	io.Writer
 	frames    *wire.Reader
-	onBlocked func(bool) // if set, it is called for connection.blocked and connection.unblocked
+	onBlocked func(blocked bool, reason string) // for connection.blocked and connection.unblocked
 }
 
 // openAMQP runs the handshake, and opens channel 1.
 func openAMQP(socket io.ReadWriter, vhost string) (*amqpConn, error) {
-	c := &amqpConn{Writer: socket, frames: wire.NewReader(socket, 0)}
+	c := &amqpConn{Writer: socket, frames: wire.NewReader(socket, 0), onBlocked: func(bool, string) {}}
 	if _, err := io.WriteString(c, wire.ProtocolHeader); err != nil {
 		return nil, err
 	}
@@ -89,10 +89,11 @@ func (c *amqpConn) parseMethodFrame(f wire.Frame) (wire.Method, error) {
 		return nil, fmt.Errorf("the node closed the connection: %s", m.ReplyText)
 	case *wire.ChannelClose:
 		return nil, fmt.Errorf("the node closed the channel: %s", m.ReplyText)
-	case *wire.ConnectionBlocked, *wire.ConnectionUnblocked:
-		if _, blocked := m.(*wire.ConnectionBlocked); c.onBlocked != nil {
-			c.onBlocked(blocked)
-		}
+	case *wire.ConnectionBlocked:
+		c.onBlocked(true, m.Reason)
+		return nil, nil
+	case *wire.ConnectionUnblocked:
+		c.onBlocked(false, "")
 		return nil, nil
 	}
 	return m, err

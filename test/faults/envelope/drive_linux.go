@@ -44,7 +44,7 @@ func (r *run) drivePhases() []phase {
 
 func (r *run) prepareLimits() {
 	if r.drive().smallDisk {
-		r.mountSmallDisk(r.nodes[0])
+		r.mountSmallDisk(r.nodes[0], smallDiskMiB)
 	}
 	for _, n := range r.nodes[1:] {
 		n.setMemory(healthyNodeMemory)

@@ -217,6 +217,7 @@ func (g generator) randomOptions() Load {
 // broker can complete.
 func (l Load) nearestFeasible() Load {
 	l.fitMQTT()
+	l.fitRunaway()
 	l.fitQueues()
 	l.fitPublishers()
 	l.fitConsumers()

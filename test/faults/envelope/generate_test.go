@@ -44,7 +44,7 @@ func TestFewSeedsCoverEveryOptionAndDimension(t *testing.T) {
 				t.Errorf("no load has %s=%s", f.name, value)
 			}
 		}
-		if f.number != nil && maxValues[f.name] == f.minimum {
+		if f.number != nil && maxValues[f.name] == f.minimum && f.name != "disk" && f.name != "quota" { // see runaways
 			t.Errorf("no load sets %s", f.name)
 		}
 	}
@@ -65,5 +65,17 @@ func TestParseRefusesInvalidLoads(t *testing.T) {
 				t.Errorf("Parse() = %q, want an error", l)
 			}
 		})
+	}
+}
+
+func TestRunawaysAreFeasibleAndExceedTheirSpace(t *testing.T) {
+	for name, line := range runaways {
+		l, err := Parse(line)
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		if mib := l.Messages * l.Size * l.Queues >> 20; mib < (l.Disk+l.Quota)*5/4 {
+			t.Errorf("%s has only %d MiB", name, mib)
+		}
 	}
 }

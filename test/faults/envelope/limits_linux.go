@@ -35,10 +35,16 @@ var drives = map[string]drive{
 	"durable-queues":      {press: leak(leakDurableQueue), remedy: (*run).expireLeakedQueues},
 }
 
-// fillDurableQueues interleaves two backlogs, of which the larger has 60 % of the bytes.
+// fillDurableQueues interleaves two backlogs, of which the larger has 60 % of the bytes. The node blocks them shortly
+// before its alarm, so another program takes the rest of the space.
 func (r *run) fillDurableQueues(ctx context.Context) {
 	r.call(faultyVHost, &wire.QueueDeclare{Queue: largeQueue, Durable: true}, &wire.QueueDeclare{Queue: smallQueue, Durable: true})
 	r.startBacklog(ctx, 2*smallDiskMiB<<20, largeQueue, smallQueue, largeQueue, smallQueue, largeQueue)
+
+	r.clients.Go(func() {
+		r.awaitQuiet(&r.sent)
+		r.raiseAlarmWithForeignFiles()
+	})
 }
 
 // fillDiskWithFilesOf also publishes, so that the node needs new files. The messages alone would fit.

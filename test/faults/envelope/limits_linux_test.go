@@ -34,7 +34,7 @@ func TestLimits(t *testing.T) {
 
 func requireMounts(t *testing.T) {
 	dir := t.TempDir()
-	err := mountTmpfs(dir)
+	err := mountTmpfs(dir, 1)
 	if err != nil {
 		t.Skipf("a small disk needs root: %v", err)
 	}

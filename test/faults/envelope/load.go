@@ -36,6 +36,8 @@ type Load struct {
 	Delay       int // in milliseconds; 0 for none
 	Rate        int // deliveries per second of each queue; 0 for no limit
 	QoS         int // of MQTT subscriptions; confirmed publishes have at least QoS 1
+	Disk        int // the size of each node's disk in MiB, for a runaway; 0 for the machine's disk
+	Quota       int // max-bytes of the vhost in MiB, for a runaway; 0 for none
 
 	Kind            string
 	Subscribers     string // the kind of MQTT subscribers; none in loads of other protocols
@@ -136,6 +138,7 @@ func (l *Load) fields() []field {
 		number("deadlimit", &l.DeadLimit, 0), number("timeout", &l.Timeout, 0),
 		option("standby", &l.Standby, none, standbyEarly, standbyLate, standbyFrozen, standbyDown),
 		option("fetch", &l.FetchMode, fetchConsume, fetchGet),
+		number("disk", &l.Disk, 0), number("quota", &l.Quota, 0),
 	}
 }
 
@@ -247,7 +250,8 @@ func (l Load) expectsOrder() bool {
 		return false
 	}
 	if l.Kind == stream {
-		return !l.failsNode() // a message of a lost connection can be stored after those of the next
+		// A message of a lost connection can be stored after those of the next.
+		return !l.failsNode() && len(l.restartedNodes()) == 0
 	}
 	return l.Nodes == 1 && l.Consumers <= l.Queues && !l.disconnects() && l.Event != eventDelete
 }

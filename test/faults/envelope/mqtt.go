@@ -35,6 +35,7 @@ func (l *Load) fitMQTT() {
 	*l = defaultLoad()
 	l.Nodes, l.Messages, l.Size, l.Queues, l.Connections = all.Nodes, all.Messages, min(all.Size, mqttSizeMax), all.Queues, all.Connections
 	l.Publishers, l.Prefetch, l.ReadMode, l.Start, l.Standby = all.Publishers, all.Prefetch, all.ReadMode, all.Start, all.Standby
+	l.Disk, l.Quota = all.Disk, all.Quota
 	l.PublishProtocol, l.ConsumeProtocol, l.Subscribers, l.QoS = mqtt, mqtt, all.Subscribers, min(all.QoS, 2)
 	if all.Event != eventPurge && all.Event != eventDelete {
 		l.Event = all.Event

@@ -232,15 +232,6 @@ func (r *mqttReceiver) appendAck(dst []byte, d delivery) []byte {
 	return packet.Append(dst, r.conn.Version, packet.Packet{Type: packet.Type(d.tag >> 16), ID: uint16(d.tag)})
 }
 
-// awaitFastSink waits until the first sink has all accepted messages, while the other subscribers are slow or stalled.
-func (r *run) awaitFastSink() {
-	r.stallReason.Store(&Violation{Kind: "progress", Detail: "a fast subscriber lacks messages while others are " + r.load.ReadMode})
-	r.await(func() bool {
-		missing, _ := r.tracker.accepted.countMissingFrom(r.tracker.arrivedBySink[0])
-		return missing == 0
-	})
-}
-
 // deleteMQTTState ends the sessions and clears the retained messages, as clients do.
 func (r *run) deleteMQTTState() {
 	var workers sync.WaitGroup

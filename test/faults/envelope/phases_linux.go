@@ -38,6 +38,9 @@ func (r *run) phases() []phase {
 	if r.load.drive != "" {
 		return r.drivePhases()
 	}
+	if r.load.isRunaway() {
+		return r.runawayPhases()
+	}
 	return []phase{
 		{"starting", r.start},
 		{"starting the standby", r.startStandby},
@@ -162,13 +165,22 @@ func (r *run) fillBuffers() {
 	}
 	sleep(r.ctx, time.Duration(2*l.Timeout)*time.Millisecond) // until the consumers have timed out
 	if l.hasFastSink() {
-		r.awaitFastSink()
+		r.awaitFirstSink("a fast subscriber lacks messages while others are " + l.ReadMode)
 	}
 	r.awaitLowCPU()
 	if !l.hasInMemoryQueues() {
 		r.stallReason.Store(&Violation{Kind: "alarm", Detail: "an alarm stays although the backlog can be paged out"})
 		r.await(func() bool { return r.nodeWithAlarm() == "" })
 	}
+}
+
+// awaitFirstSink waits until the first sink has all accepted messages.
+func (r *run) awaitFirstSink(stallDetail string) {
+	r.stallReason.Store(&Violation{Kind: "progress", Detail: stallDetail})
+	r.await(func() bool {
+		missing, _ := r.tracker.accepted.countMissingFrom(r.tracker.arrivedBySink[0])
+		return missing == 0
+	})
 }
 
 func (r *run) awaitLowCPU() {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 const writeBytes = 64 << 10 // buffered bytes that trigger a write
@@ -64,6 +65,9 @@ func (p *publisher) publish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if c, isAMQP := s.(*amqpSender); isAMQP && r.load.isRunaway() {
+		c.onBlocked = r.onPublisherBlocked
+	}
 	r.recordProgress()
 	p.signalConnected()
 	if !r.publishGate.wait(ctx) {
@@ -94,7 +98,8 @@ func (p *publisher) writeMessages(ctx context.Context, socket io.Writer, s sende
 		if err := ctx.Err(); err != nil { // a sender that waited for credit has given up
 			return err
 		}
-		mustWait := p.next == p.end || l.PublishMode == publishTx && sequence%l.Batch == 0
+		endsTransaction := l.PublishMode == publishTx && sequence%l.Batch == 0
+		mustWait := p.next == p.end || endsTransaction || l.publishPause() > 0
 		if mustWait && l.PublishMode != publishConfirms {
 			out = s.appendCommit(out, sequence)
 		}
@@ -104,6 +109,7 @@ func (p *publisher) writeMessages(ctx context.Context, socket io.Writer, s sende
 			}
 			out = out[:0]
 			p.run.recordProgress()
+			time.Sleep(l.publishPause())
 		}
 		for mustWait && int(tracker.receiptCount.Load()) < sequence {
 			select {
@@ -152,6 +158,7 @@ func (rt *receiptTracker) readReceipts(s sender) error {
 			}
 		}
 		rt.receiptCount.Add(added)
+		r.receipts.Add(added)
 		r.recordProgress()
 		select {
 		case rt.changed <- struct{}{}:

@@ -93,6 +93,7 @@ type run struct {
 	publishGate, consumeGate, deleteStarted, deleteDone, drainGate, releaseGate *gate
 
 	sent, publishersLeft, redeliveries atomic.Int64
+	receipts, blockNotices             atomic.Int64 // of all publishers
 	progress, clock, cpu               atomic.Int64
 	peakMemory                         atomic.Int64
 	nodeFailed                         atomic.Bool // if set, clients may get errors
@@ -188,6 +189,17 @@ func (r *run) await(condition func() bool) bool {
 		sleep(r.ctx, pollPeriod)
 	}
 	return r.ctx.Err() == nil
+}
+
+// awaitQuiet waits until a counter of the publishers has stood still for blockedQuiet.
+func (r *run) awaitQuiet(counter *atomic.Int64) {
+	count, changedAt := counter.Load(), r.now()
+	r.await(func() bool {
+		if n := counter.Load(); n != count {
+			count, changedAt = n, r.now()
+		}
+		return r.now()-changedAt > blockedQuiet
+	})
 }
 
 // runWithRetry runs a client until it succeeds or the clients are stopped. An error is a violation unless a node has failed.

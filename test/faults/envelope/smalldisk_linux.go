@@ -12,19 +12,19 @@ import (
 
 const smallDiskMiB, smallDiskInodes = 512, 2000
 
-func mountTmpfs(dir string) error {
-	return syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm,nr_inodes=%d,mode=700", smallDiskMiB, smallDiskInodes))
+func mountTmpfs(dir string, mib int) error {
+	return syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm,nr_inodes=%d,mode=700", mib, smallDiskInodes))
 }
 
 // mountSmallDisk gives a node a file system of its own. The log stays outside, and is linked before and after the mount.
-func (r *run) mountSmallDisk(n *node) {
+func (r *run) mountSmallDisk(n *node, mib int) {
 	linkLog := func() error { return os.Symlink(n.Dir()+".log", filepath.Join(n.Dir(), harness.LogFile)) }
 	r.Cleanup(func() { _ = syscall.Unmount(n.Dir(), syscall.MNT_DETACH) }) // the mount may have failed
-	err := errors.Join(os.Mkdir(n.Dir(), 0o700), linkLog(), mountTmpfs(n.Dir()), linkLog())
+	err := errors.Join(os.Mkdir(n.Dir(), 0o700), linkLog(), mountTmpfs(n.Dir(), mib), linkLog())
 	if err != nil {
 		r.Fatal(err)
 	}
-	n.Flags("--disk-ballast", fmt.Sprintf("%dMiB", smallDiskMiB/50)) // the default
+	n.Flags("--disk-ballast", fmt.Sprintf("%dMiB", max(1, mib/50))) // the default
 }
 
 // foreignDir holds another program's files on the first node's disk.
@@ -39,6 +39,18 @@ func (r *run) writeForeignFiles(size int) {
 	}
 	if !errors.Is(err, syscall.ENOSPC) {
 		r.Fatal(err)
+	}
+}
+
+// raiseAlarmWithForeignFiles writes just enough for the first node's disk alarm.
+func (r *run) raiseAlarmWithForeignFiles() {
+	content := make([]byte, 1<<20)
+	err := os.Mkdir(r.foreignDir(), 0o700)
+	for i := 0; err == nil && r.nodeWithAlarm() == "" && r.pause(clockPeriod); i++ {
+		err = os.WriteFile(filepath.Join(r.foreignDir(), fmt.Sprint(i)), content, 0o600)
+	}
+	if err != nil {
+		r.fail("limit", "the node has no alarm, and another program gets: %v", err)
 	}
 }
 

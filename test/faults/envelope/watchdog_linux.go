@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"warren/amqp/wire"
-	"warren/mq/format"
 	"warren/test/harness"
 )
 
@@ -82,7 +81,7 @@ func (r *run) watchProgress() {
 		idle := time.Duration(idleShare * float64(len(r.allNodes())) * float64(r.now()))
 		total := time.Duration(r.cpu.Add(int64(used)))
 		expected := r.load.estimatedCost() + r.load.hotKeyCost() + r.load.streamReadCost() + r.load.standbyCost()
-		hasEstimate := r.load.drive == ""
+		hasEstimate := r.load.drive == "" && !r.load.isRunaway()
 		if hasEstimate && total > cpuFactor*expected+cpuSlack+idle {
 			r.fail("cost", "the nodes have used %.1f s of CPU time for a load that is estimated at %.1f s", total.Seconds(), r.load.estimatedCost().Seconds())
 		}
@@ -152,10 +151,19 @@ func (r *run) runBystanderSession(ctx context.Context, index int, ready func()) 
 	if err != nil {
 		return err
 	}
-	c.onBlocked = n.blocked.Store
+	c.onBlocked = func(blocked bool, reason string) {
+		n.blocked.Store(blocked)
+		if blocked && r.load.isRunaway() {
+			r.fail("neighbour", "the bystander of %s is blocked: %s", n.Name(), reason)
+		}
+	}
 	err = c.call(1, &wire.QueueDeclare{Queue: queue, Durable: true}, &wire.ConfirmSelect{}, &wire.BasicConsume{Queue: queue})
-	publish := appendPublishHead(nil, "", queue, 0, format.Properties{})
-	for ; err == nil && ctx.Err() == nil; sleep(ctx, bystanderPeriod) {
+
+	publish, period := encodeMessage(queue, 0), bystanderPeriod
+	if r.load.isRunaway() {
+		publish, period = encodeMessage(queue, busyBystanderBytes), busyBystanderPeriod
+	}
+	for ; err == nil && ctx.Err() == nil; sleep(ctx, period) {
 		_, err = c.Write(publish)
 		for confirmed, delivered := false, false; err == nil && !(confirmed && delivered); {
 			var m wire.Method
