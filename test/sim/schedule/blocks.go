@@ -77,7 +77,7 @@ func (g *generator) addQuotas() {
 	}
 }
 
-// addBlockScripts adds scripts with quotas, short disks or both. Half of them have no other fault, because the model
+// addBlockScripts adds scripts with quotas, short disks or both. Many have no other fault, because the model
 // can then tell which queues must not be blocked.
 func (g *generator) addBlockScripts() {
 	c := Cluster{Nodes: pick(g, 1, 3, 3, 3), Groups: pick(g, 2, 3)}
@@ -99,8 +99,14 @@ func (g *generator) addBlockScripts() {
 			faults = append(faults, []Step{g.drawShortage()})
 		}
 	}
-	for range pick(g, 0, 0, 0, 1, 1, 2) {
-		faults = append(faults, []Step{g.drawBlockFault(pick(g, scripts...))})
+	switch g.rnd.IntN(5) {
+	case 0: // the last backlog is transient
+		faults = append(faults, []Step{g.faultAtBacklog(scripts[len(scripts)-1], fault.Drain)})
+	case 1, 2:
+		for range pick(g, 1, 1, 2) {
+			kind := pick(g, fault.Drain, fault.Kill, fault.Restart, fault.Isolate, pick(g, fault.Freeze, fault.FullDisk), pick(g, fault.Kinds()...))
+			faults = append(faults, []Step{g.faultAtBacklog(pick(g, scripts...), kind)})
+		}
 	}
 	g.mergeScripts(w, scripts, faults)
 }
@@ -111,9 +117,8 @@ func (g *generator) drawShortage() *Fault {
 	return &Fault{Op: Inject, PauseMs: 500 + g.rnd.IntN(queueops.BlockMs/3), Async: true, Fault: f}
 }
 
-// drawBlockFault returns a fault at the node of a script's backlog.
-func (g *generator) drawBlockFault(s queueops.Script) *Fault {
-	kind := pick(g, fault.Drain, fault.Drain, fault.Kill, fault.Restart, fault.Isolate, pick(g, fault.Freeze, fault.FullDisk), pick(g, fault.Kinds()...))
+// faultAtBacklog returns a fault at the node of a script's backlog.
+func (g *generator) faultAtBacklog(s queueops.Script, kind fault.Kind) *Fault {
 	f := fault.Draw(g.rnd, kind, g.Clusters[0].Nodes)
-	return &Fault{Op: Inject, PauseMs: 1000 + g.rnd.IntN(queueops.BlockMs-2000), Async: true, Fault: f, AtLeaderOf: s.Queues[0], Program: s.Program}
+	return &Fault{Op: Inject, PauseMs: 1000 + g.rnd.IntN(queueops.BlockMs/2), Async: true, Fault: f, AtLeaderOf: s.Queues[0], Program: s.Program}
 }

@@ -49,6 +49,10 @@ func (s *scripter) addBacklog() {
 		declare.Transient = !declare.Exclusive
 	}
 	s.Queues, s.SetUp = append(s.Queues, "hog"), append(s.SetUp, declare)
+	if declare.Transient { // a drain then has to move it
+		declare.Client = s.first + int(receiver)
+		s.SetUp = append(s.SetUp, declare)
+	}
 	s.prepare(publishWith("hog", backlogMessages, Message{Bytes: backlogMessageBytes}))
 
 	remedies := [][]Step{{{Op: Qos, Count: 2}, consumeFrom("hog", Ack)}, {consumeFrom("hog", Ack)}, {{Op: Purge, Queue: "hog"}}, nil}
