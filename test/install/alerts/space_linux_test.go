@@ -25,6 +25,7 @@ func (l *lab) fillUntil(query string) {
 func (l *lab) startWithForgottenQueue() {
 	l.startOnSmallDisk()
 	l.declare("forgotten", nil)
+	l.publish("forgotten", 100, make([]byte, 1<<20)) // about half of the space
 	l.watch()
 }
 
