@@ -16,8 +16,8 @@ import (
 
 // A list either sends or waits. It sends from its head for as long as it has places. Any refusal takes them away,
 // whether the queue is full, is moving, is being deleted or lacks a predecessor, and so does a lack of memory or
-// disk space. When the outstanding results have arrived, the list waits for its timer, gets new places, and sends again from its head. A
-// queue without a leader refuses nothing: its window stays in the outbox.
+// disk space. When the outstanding results have arrived, the list waits for its timer, gets new places, and sends again
+// from its head. A queue without a leader refuses nothing: its window stays in the outbox.
 
 const (
 	// checkInterval is the longest period of a list's timer. After a refusal it starts at retryMin, and doubles.
