@@ -133,7 +133,7 @@ func (c *Conn) awaitReadAhead(bytes int64, beforeWait func()) error {
 type blockingSession interface {
 	// FindBlock returns why a message would wait for a blocked queue, or "", and a function that waits until it would not.
 	// It publishes nothing, so the message needs no body.
-	FindBlock(head mq.Content) (reason string, awaitEnd func(context.Context) error)
+	FindBlock(p mq.Publish) (reason string, awaitEnd func(context.Context) error)
 }
 
 // ReserveRoutedInput is ReserveInput for a protocol that knows where a message goes before it reads the body. head
@@ -155,9 +155,7 @@ func (c *Conn) ReserveRoutedInput(bytes int64, beforeWait func(), head func() mq
 		c.ReleaseInput(&r)
 		beforeWait()
 
-		done := c.BeginBlockedWait(reason)
-		err = c.waitWhilePresent(c.ctx, awaitEnd)
-		done()
+		err = c.awaitBlockEnd(c.ctx, reason, awaitEnd)
 		if err != nil && err != errDeparted {
 			return Reservation{}, err
 		}
@@ -172,7 +170,28 @@ func (c *Conn) findBlock(head mq.Content) (reason string, awaitEnd func(context.
 	if !canBlock || head == nil || isInterleaved || c.departure.detected.Load() {
 		return "", nil
 	}
-	return session.FindBlock(head)
+	return session.FindBlock(mq.Publish{Content: head})
+}
+
+// AwaitBlockedQueues waits while a queue of a message is blocked. It is for a message that the protocol passes to the
+// broker by another way than a Channel, and that its client sends again after an error.
+func (c *Conn) AwaitBlockedQueues(ctx context.Context, p *mq.Publish) error {
+	session, canBlock := c.session.(blockingSession)
+	if !canBlock {
+		return nil
+	}
+
+	reason, awaitEnd := session.FindBlock(*p)
+	if reason == "" {
+		return nil
+	}
+	c.session.Flush() // earlier messages must not wait for this one
+	return c.awaitBlockEnd(ctx, reason, awaitEnd)
+}
+
+func (c *Conn) awaitBlockEnd(ctx context.Context, reason string, awaitEnd func(context.Context) error) error {
+	defer c.BeginBlockedWait(reason)()
+	return c.waitWhilePresent(ctx, awaitEnd)
 }
 
 // BeginBlockedWait precedes a wait for a blocked queue that is not part of a Channel's publish. The caller calls done

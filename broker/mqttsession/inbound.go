@@ -135,7 +135,7 @@ func (m *Manager) awaitAlarms(ctx context.Context, partition compacted.Name, onB
 	if q := m.Meta.View().CompactedQueue(partition.VHost, partition.Queue); q != nil {
 		targets = []route.Target{{Group: q.Group}}
 
-		// A session's messages are bounded, and wait for their own queues when they are released.
+		// A session's messages are bounded, and have waited for the queues that they go to.
 		if partition.Queue == retained.QueueName {
 			targets[0].Queues = []mq.QueueID{q.ID}
 		}

@@ -79,14 +79,14 @@ func (s *Session) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, er
 
 // FindBlock returns why a message would wait for a blocked queue, or "", and a function that waits until it would not.
 // It publishes nothing, and leaves all errors of the message to its publish.
-func (s *Session) FindBlock(head mq.Content) (reason string, awaitEnd func(context.Context) error) {
+func (s *Session) FindBlock(p mq.Publish) (reason string, awaitEnd func(context.Context) error) {
 	alarms := s.home.Alarms
 	if !alarms.Blocked.BlocksAny() {
 		return "", nil
 	}
 
 	var r routing
-	if s.routeLocally(&mq.Publish{Content: head}, &r) != nil || !alarms.HasBlockedQueue(r.Targets) {
+	if s.routeLocally(&p, &r) != nil || !alarms.HasBlockedQueue(r.Targets) {
 		return "", nil
 	}
 	targets := r.Targets

@@ -120,11 +120,7 @@ func (c *connection) submit(r *request) {
 	case r.step == stepRelease:
 		err = c.mqttSession.Release(ctx, r.packetID, c.out, p.Tag)
 	case r.step == stepStore:
-		if err = c.channel.Check(ctx, p); err == nil {
-			p.Waits = c.conn.MarkBlocked
-			err = c.mqttSession.Store(ctx, r.packetID, p)
-			c.conn.UnblockUnlessAlarm()
-		}
+		err = c.store(ctx, r)
 	case r.step == stepRetain:
 		err = c.routeRetained(ctx, r)
 	default:
@@ -133,6 +129,22 @@ func (c *connection) submit(r *request) {
 	if err != nil {
 		c.failPublish(p.Tag, err)
 	}
+}
+
+// store keeps a QoS 2 message until its release. It waits for blocked queues now, because the release has no publisher
+// to stop.
+func (c *connection) store(ctx context.Context, r *request) error {
+	p := &r.publish
+	if err := c.channel.Check(ctx, p); err != nil {
+		return err
+	}
+	if err := c.conn.AwaitBlockedQueues(ctx, p); err != nil {
+		return err
+	}
+
+	defer c.conn.UnblockUnlessAlarm()
+	p.Waits = c.conn.MarkBlocked
+	return c.mqttSession.Store(ctx, r.packetID, p)
 }
 
 // routeRetained publishes a message once it is retained. A subscriber makes its filter visible before it reads the
