@@ -25,7 +25,7 @@ const (
 // MeasureQuotas reports what the vhosts with a quota hold in the groups that this node leads, until ctx ends. It sleeps
 // while there is no quota.
 func (b *Broker) MeasureQuotas(ctx context.Context) {
-	m := quotaMeter{broker: b}
+	m := quotaMeter{broker: b, admitted: map[mq.QueueID]bool{}}
 	for ctx.Err() == nil {
 		due := m.measure()
 
@@ -49,7 +49,10 @@ type quotaMeter struct {
 	view     *meta.View       // of the last measurement
 	maxBytes map[string]int64 // by vhost, in view
 	groups   map[mq.GroupID]measuredGroup
-	visited  int // the queues that the last measurement has visited
+	// admitted are the queues that have gone on since their vhost reached its quota. A new leader starts without them.
+	admitted map[mq.QueueID]bool
+	report   blocking.QuotaReport // the last one
+	visited  int                  // the queues that the last measurement has visited
 }
 
 type measuredGroup struct {
@@ -65,6 +68,7 @@ func (m *quotaMeter) measure() (due <-chan time.Time) {
 		m.view, m.maxBytes, m.groups = v, maps.Collect(v.Quotas()), nil
 	}
 	if len(m.maxBytes) == 0 {
+		clear(m.admitted)
 		b.Blocked.SetQuotaReport(nil, nil)
 		return nil
 	}
@@ -73,7 +77,9 @@ func (m *quotaMeter) measure() (due <-chan time.Time) {
 	if isAnyReached(quotas) {
 		m.groups = nil // consumers come and go without a log entry
 	}
-	b.Blocked.SetQuotaReport(m.maxBytes, m.measureLedGroups(quotas))
+	m.updateAdmitted(quotas)
+	m.report = m.measureLedGroups(quotas)
+	b.Blocked.SetQuotaReport(m.maxBytes, m.report)
 
 	if isAnyReached(b.Blocked.Quotas()) {
 		return tick.After(quotaIntervalReached)
@@ -88,6 +94,24 @@ func isAnyReached(quotas map[string]blocking.Quota) bool {
 		}
 	}
 	return false
+}
+
+// updateAdmitted adds the queues that the last report has let go on, and forgets those of vhosts below their quota.
+func (m *quotaMeter) updateAdmitted(quotas map[string]blocking.Quota) {
+	for _, u := range m.report {
+		for _, id := range u.KeepingUp {
+			m.admitted[id] = true
+		}
+	}
+
+	maps.DeleteFunc(m.admitted, func(id mq.QueueID, _ bool) bool {
+		q := m.view.QueueByID(id)
+		if q == nil {
+			return true
+		}
+		quota, ok := quotas[q.VHost]
+		return !ok || !quota.IsReached()
+	})
 }
 
 // measureLedGroups reuses the result for a group that has not changed, so that idle queues cost nothing.
@@ -113,22 +137,29 @@ func (m *quotaMeter) measureLedGroups(quotas map[string]blocking.Quota) (report 
 }
 
 func (m *quotaMeter) measureGroup(s *shard.Replica, term uint64, quotas map[string]blocking.Quota) blocking.GroupUsage {
-	u := blocking.GroupUsage{Group: s.Group(), Term: term, Bytes: map[string]int64{}}
+	u := blocking.GroupUsage{Group: s.Group(), Term: term, Bytes: map[string]blocking.VHostBytes{}}
 	for _, size := range s.AppendSizes(nil) {
 		m.visited++
 		q := m.view.QueueByID(size.Queue)
 		if q == nil || q.Group != size.Group { // a moving queue counts once
 			continue
 		}
-		if _, hasQuota := m.maxBytes[q.VHost]; hasQuota {
-			u.Bytes[q.VHost] += size.Bytes
+		if _, hasQuota := m.maxBytes[q.VHost]; !hasQuota {
+			continue
 		}
+
+		bytes := u.Bytes[q.VHost]
+		bytes.Used += size.Bytes
+		if m.admitted[q.ID] {
+			bytes.Admitted += size.Bytes
+		}
+		u.Bytes[q.VHost] = bytes
 	}
 
 	// The other nodes must know these queues before the quota is reached, or they would block them for a moment.
 	keepingUpBytes := map[string]int64{}
 	for vhost, maxBytes := range m.maxBytes {
-		if used := max(quotas[vhost].UsedBytes, u.Bytes[vhost]); used >= maxBytes/2 {
+		if used := max(quotas[vhost].UsedBytes, u.Bytes[vhost].Used); used >= maxBytes/2 {
 			keepingUpBytes[vhost] = blocking.Quota{MaxBytes: maxBytes}.KeepingUpBytes()
 		}
 	}

@@ -12,14 +12,17 @@ import (
 
 // A vhost that has reached its quota must be able to get below it again. Its workers often publish a result before they
 // acknowledge, so a queue that keeps up goes on: one that has consumers, and holds at most 1/keepingUpDivisor of the
-// quota. That ends at ceilingPercent of the quota, because a client can create any number of such queues.
-const (
-	keepingUpDivisor = 50
-	ceilingPercent   = 125
-)
+// quota. A client can create any number of such queues, and stop consuming. None goes on, therefore, while the queues
+// that have done so hold 1/admittedDivisor of the quota together. The rest of the vhost does not count for that, so a
+// vhost can also work off a backlog that is far above a new quota.
+const keepingUpDivisor, admittedDivisor = 50, 4
 
 // Quota is the limit max-bytes of a vhost, and what the vhost holds.
-type Quota struct{ MaxBytes, UsedBytes int64 }
+type Quota struct {
+	MaxBytes, UsedBytes int64
+	// AdmittedBytes is the part of UsedBytes in the queues that have gone on since the quota was reached.
+	AdmittedBytes int64
+}
 
 // IsReached reports whether the quota blocks the vhost's queues.
 func (q Quota) IsReached() bool { return q.UsedBytes >= q.MaxBytes }
@@ -27,7 +30,7 @@ func (q Quota) IsReached() bool { return q.UsedBytes >= q.MaxBytes }
 // KeepingUpBytes returns the most that a queue with consumers may hold, and still go on at the quota.
 func (q Quota) KeepingUpBytes() int64 { return q.MaxBytes / keepingUpDivisor }
 
-func (q Quota) isAtCeiling() bool { return q.UsedBytes*100 >= q.MaxBytes*ceilingPercent }
+func (q Quota) isAtCeiling() bool { return q.AdmittedBytes*admittedDivisor >= q.MaxBytes }
 
 // QuotaReport has an element for each group that a node leads, by ascending ID. It is empty while no vhost has a quota.
 type QuotaReport []GroupUsage
@@ -35,12 +38,15 @@ type QuotaReport []GroupUsage
 // GroupUsage is what the vhosts with a quota hold in one group.
 type GroupUsage struct {
 	Group mq.GroupID
-	Term  uint64           // of the leader that has measured it
-	Bytes map[string]int64 // by vhost
+	Term  uint64 // of the leader that has measured it
+	Bytes map[string]VHostBytes
 	// KeepingUp are the queues that go on at their vhost's quota, by ascending ID. It leaves out the vhosts that are
 	// far from it.
 	KeepingUp []mq.QueueID
 }
+
+// VHostBytes is one group's part of a Quota's UsedBytes and AdmittedBytes.
+type VHostBytes struct{ Used, Admitted int64 }
 
 func (u GroupUsage) equal(other GroupUsage) bool {
 	isSameLeader := u.Group == other.Group && u.Term == other.Term
@@ -76,7 +82,8 @@ func (t *Table) quotaFrameLocked() []byte {
 		frame = fields.AppendUint(frame, uint64(len(u.Bytes)))
 		for vhost, bytes := range u.Bytes {
 			frame = fields.AppendString(frame, vhost)
-			frame = fields.AppendUint(frame, uint64(bytes))
+			frame = fields.AppendUint(frame, uint64(bytes.Used))
+			frame = fields.AppendUint(frame, uint64(bytes.Admitted))
 		}
 
 		frame = fields.AppendUint(frame, uint64(len(u.KeepingUp)))
@@ -93,10 +100,10 @@ func (t *Table) ReceiveQuotaReport(from mq.NodeID, p *fields.Reader) {
 
 	var r QuotaReport
 	for range p.Count() {
-		u := GroupUsage{Group: mq.GroupID(p.Uint()), Term: p.Uint(), Bytes: map[string]int64{}}
+		u := GroupUsage{Group: mq.GroupID(p.Uint()), Term: p.Uint(), Bytes: map[string]VHostBytes{}}
 		for range p.Count() {
 			vhost := p.Text()
-			u.Bytes[vhost] = int64(p.UpTo(bytesMax))
+			u.Bytes[vhost] = VHostBytes{Used: int64(p.UpTo(bytesMax)), Admitted: int64(p.UpTo(bytesMax))}
 		}
 		for range p.Count() {
 			u.KeepingUp = append(u.KeepingUp, mq.QueueID(p.Uint()))
@@ -113,14 +120,13 @@ func (t *Table) ReceiveQuotaReport(from mq.NodeID, p *fields.Reader) {
 func (t *Table) sumUsageLocked(v *meta.View) {
 	t.groupUsage = t.findNewestUsageLocked(v)
 
-	used := map[string]int64{}
-	for _, u := range t.groupUsage {
-		for vhost, bytes := range u.Bytes {
-			used[vhost] += bytes
+	for vhost, earlier := range t.quotas {
+		q := Quota{MaxBytes: earlier.MaxBytes}
+		for _, u := range t.groupUsage {
+			q.UsedBytes += u.Bytes[vhost].Used
+			q.AdmittedBytes += u.Bytes[vhost].Admitted
 		}
-	}
-	for vhost, q := range t.quotas {
-		t.quotas[vhost] = Quota{MaxBytes: q.MaxBytes, UsedBytes: used[vhost]}
+		t.quotas[vhost] = q
 	}
 
 	t.growth.setStep(t.quotas, len(v.Nodes()))

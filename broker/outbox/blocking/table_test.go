@@ -78,12 +78,15 @@ func (c *cluster) kill(node mq.NodeID) {
 }
 
 // setUsage makes a node the leader of the group, whose vhost has a quota of 1000 bytes.
-func (c *cluster) setUsage(leader mq.NodeID, term uint64, bytes int64, keepingUp ...mq.QueueID) {
+func (c *cluster) setUsage(leader mq.NodeID, term uint64, bytes int64) {
+	c.report(leader, GroupUsage{Group: 1, Term: term, Bytes: map[string]VHostBytes{"/": {Used: bytes}}})
+}
+
+func (c *cluster) report(leader mq.NodeID, usage GroupUsage) {
 	quotas := map[string]int64{"/": 1000}
 	for id, table := range c.tables {
 		table.SetQuotaReport(quotas, table.quotaReports[id])
 	}
-	usage := GroupUsage{Group: 1, Term: term, Bytes: map[string]int64{"/": bytes}, KeepingUp: keepingUp}
 	c.tables[leader].SetQuotaReport(quotas, QuotaReport{usage})
 }
 
@@ -157,12 +160,12 @@ func TestQuotaHoldsThroughAFailover(t *testing.T) {
 func TestQueuesThatKeepUpGoOnUntilTheCeiling(t *testing.T) {
 	c := newCluster(t, "27")
 	backlog, busy := c.declare(t, "backlog"), c.declare(t, "busy")
-	c.setUsage("a", 1, 1249, busy)
-	c.expectBlocked(t, backlog, true)
-	c.expectBlocked(t, busy, false)
-
-	c.setUsage("a", 1, 1250, busy)
-	c.expectBlocked(t, busy, true)
+	for _, admitted := range []int64{249, 250} {
+		bytes := map[string]VHostBytes{"/": {Used: 5000, Admitted: admitted}}
+		c.report("a", GroupUsage{Group: 1, Term: 1, Bytes: bytes, KeepingUp: []mq.QueueID{busy}})
+		c.expectBlocked(t, backlog, true)
+		c.expectBlocked(t, busy, admitted == 250)
+	}
 }
 
 func TestQuotaDelaysOnlyHandoversThatMultiply(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/frontend/mqtt/mqtttest"
+	"warren/frontend/mqtt/wire"
 	"warren/internal/budget"
 	"warren/node/internal/inspect"
 	"warren/node/nodetest"
@@ -197,7 +199,7 @@ func TestQuotaBlocksItsVHostOnEveryNode(t *testing.T) {
 		nodetest.Declare(t, ch, "results")
 		results := nodetest.ConsumeWithPrefetch(t, nodes[1].Channel(), "results", 1)
 
-		_, err := nodes[0].RunCtl("set_vhost_limits", nil, `{"max-bytes": 100000}`)
+		_, err := nodes[0].RunCtl("set_vhost_limits", nil, `{"max-bytes": 30000}`)
 		nodetest.MustSucceed(t, err)
 		nodetest.Await(t, "the quota", func() bool { return nodes[2].Broker.IsAtQuota("/") })
 		nodetest.PassTime(t, time.Second)
@@ -214,5 +216,58 @@ func TestQuotaBlocksItsVHostOnEveryNode(t *testing.T) {
 		_, err = ch.QueuePurge("backlog", false)
 		nodetest.MustSucceed(t, err)
 		n.awaitCount("idle", 1)
+	})
+}
+
+func TestStalledConsumersCannotPassAQuota(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		const quota, bodyBytes = 100_000, 10_000
+		n := shortNode{Node: nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady(), t: t}
+		ch := n.Channel()
+		nodetest.DeclareFilledQueue(t, ch, "backlog", nil, quota/bodyBytes, bodyBytes)
+		_, err := n.RunCtl("set_vhost_limits", nil, fmt.Sprintf(`{"max-bytes": %d}`, quota))
+		nodetest.MustSucceed(t, err)
+
+		for i := range 10 {
+			queue := fmt.Sprint("stalled", i)
+			nodetest.Declare(t, ch, queue)
+			nodetest.ConsumeWithPrefetch(t, n.Channel(), queue, 1)
+			_, publisher, _ := n.openPublisher()
+			n.publish(publisher, queue, make([]byte, bodyBytes))
+			nodetest.PassTime(t, time.Second)
+		}
+		if excess := (n.Broker.QuotaUsage("/") - quota) / bodyBytes; excess != 3 {
+			t.Errorf("%d messages have passed the quota, want 3", excess)
+		}
+	})
+}
+
+func TestQoS2OfAPersistentSessionWaitsAtAQuota(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		cfg := nodetest.SingleNodeConfig(t, "one")
+		cfg.MQTT.Listen = "127.0.0.1:0"
+		n := nodetest.Start(t, cfg).AwaitReady()
+		ch := n.Channel()
+		nodetest.DeclareFilledQueue(t, ch, "backlog", nil, 1, 10_000)
+		nodetest.MustSucceed(t, ch.QueueBind("backlog", "topic", "amq.topic", false, nil))
+		client := nodetest.MustConnectMQTT(t, n.DialMQTT(), nodetest.PersistentConnect("sensor", "guest", "guest"))
+		_, err := n.RunCtl("set_vhost_limits", nil, `{"max-bytes": 5000}`)
+		nodetest.MustSucceed(t, err)
+		nodetest.Await(t, "the quota", func() bool { return n.Broker.IsAtQuota("/") })
+
+		nodetest.MustSucceed(t, client.Send(&wire.Publish{Topic: []byte("topic"), QoS: 2, ID: 1}))
+		received := make(chan error, 1)
+		go func() {
+			_, err := mqtttest.Expect[*wire.Ack](client)
+			received <- err
+		}()
+		nodetest.PassTime(t, 2*time.Second)
+		if len(received) > 0 {
+			t.Fatalf("the message has not waited: %v", <-received)
+		}
+
+		_, err = ch.QueuePurge("backlog", false)
+		nodetest.MustSucceed(t, err)
+		nodetest.MustSucceed(t, <-received)
 	})
 }

@@ -143,16 +143,18 @@ func (m *model) mayBeBlocked(queue string, during span) bool {
 		}
 	}
 
-	total := 0
+	total, withConsumers := 0, 0
 	for name := range m.staysByQueue {
-		total += m.bytesAtMost(name, during)
+		bytes := m.bytesAtMost(name, during)
+		total += bytes
+		if len(m.consumers[name]) > 0 {
+			withConsumers += bytes
+		}
 	}
 	return slices.ContainsFunc(m.faults.quotas, func(q quota) bool {
 		keepsUp := own < q.bytes/50 && m.hasConsumerThroughout(queue, during)
-		if keepsUp {
-			return q.possible.Overlaps(during) && total >= q.bytes*5/4
-		}
-		return q.possible.Overlaps(during) && total >= q.bytes
+		goesOn := keepsUp && withConsumers < q.bytes/4
+		return q.possible.Overlaps(during) && total >= q.bytes && !goesOn
 	})
 }
 
@@ -210,27 +212,40 @@ func (m *model) unconfirmedBytes(c *history.Connection, during span) (bytes int)
 	return bytes
 }
 
-// checkQuotaHolds checks that no queue accepts a publish while its vhost has long held 125 % of its quota.
+// checkQuotaHolds checks that only a queue that keeps up accepts a publish while its vhost has long held its quota.
 func (m *model) checkQuotaHolds(x *history.Message) {
 	observed := span{From: x.From - BlockLag, To: x.To}
-	if x.Outcome != history.Done || !m.faults.onlyBlocksDelay(observed) || len(m.initialStays(x).required) == 0 || x.DedupKey != "" {
+	if x.Outcome != history.Done || !m.faults.onlyBlocksDelay(observed) || x.DedupKey != "" {
 		return
 	}
 
 	for _, q := range m.faults.quotas {
-		if q.certain.From < x.From && x.To < q.certain.To && m.bytesAtLeast(observed) > q.bytes*5/4 {
-			m.addViolation(Obligation, "message %d was accepted at %v, although the vhost held over 125 %% of its quota of %d bytes", x.ID, x.To, q.bytes)
+		isEnforced := q.certain.From < x.From && x.To < q.certain.To
+		if !isEnforced || m.vhostBytesAtLeast(observed) < q.bytes {
+			continue
+		}
+
+		lags := func(s *stay) bool {
+			return len(m.consumers[s.name]) == 0 || m.bytesAtLeast(s.name, observed) > q.bytes/50
+		}
+		if slices.ContainsFunc(m.initialStays(x).required, lags) {
+			m.addViolation(Obligation, "message %d was accepted at %v, although the vhost held its quota of %d bytes", x.ID, x.To, q.bytes)
 		}
 	}
 }
 
-// bytesAtLeast returns the size of the bodies that are in the vhost's queues throughout a span.
-func (m *model) bytesAtLeast(during span) (bytes int) {
-	for _, stays := range m.staysByQueue {
-		for _, s := range stays {
-			if m.isPresentDuring(s, during) {
-				bytes += s.message.Bytes
-			}
+func (m *model) vhostBytesAtLeast(during span) (bytes int) {
+	for name := range m.staysByQueue {
+		bytes += m.bytesAtLeast(name, during)
+	}
+	return bytes
+}
+
+// bytesAtLeast returns the size of the bodies that are in a queue throughout a span.
+func (m *model) bytesAtLeast(name string, during span) (bytes int) {
+	for _, s := range m.staysByQueue[name] {
+		if m.isPresentDuring(s, during) {
+			bytes += s.message.Bytes
 		}
 	}
 	return bytes
