@@ -66,6 +66,9 @@ func (r *run) start() {
 	r.watchers.Go(r.watchSockets)
 	r.watchers.Go(r.watchProgress)
 	r.startNodes(r.nodes...)
+	if vhost := r.load.bystanderVHost(); vhost != "/" {
+		r.addVHost(vhost)
+	}
 	var wg sync.WaitGroup
 	for i, n := range r.nodes {
 		n.lastError.Store(new(none))

@@ -65,6 +65,15 @@ func (l Load) restartedNodes() (indexes []int) {
 	return indexes
 }
 
+// bystanderVHost returns the vhost of the bystanders. At a quota, a queue of the same vhost goes on only while it has
+// consumers, which a failover interrupts.
+func (l Load) bystanderVHost() string {
+	if l.Quota > 0 && len(l.restartedNodes()) > 0 {
+		return "neighbour"
+	}
+	return "/"
+}
+
 // mayBeBlocked returns the names of the queues and exchanges that hold the backlog.
 func (l Load) mayBeBlocked() (names []string) {
 	for queue := range l.Queues {

@@ -72,8 +72,7 @@ func (r *run) declareTopology() {
 		return
 	}
 	if l.Link != none {
-		r.mustRequest(http.MethodPut, "vhosts/"+linkVHost, object{}, nil)
-		r.mustRequest(http.MethodPut, "permissions/"+linkVHost+"/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
+		r.addVHost(linkVHost)
 	}
 	input := &wire.ExchangeDeclare{Exchange: inputExchange, Type: "fanout", Durable: true}
 	if l.Delay > 0 {
@@ -94,6 +93,11 @@ func (r *run) declareTopology() {
 			return []wire.Method{&wire.QueueDeclare{Queue: queueName(queue), Durable: true}, &wire.QueueBind{Queue: queueName(queue), Exchange: inputExchange}}
 		})
 	}
+}
+
+func (r *run) addVHost(name string) {
+	r.mustRequest(http.MethodPut, "vhosts/"+name, object{}, nil)
+	r.mustRequest(http.MethodPut, "permissions/"+name+"/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
 }
 
 func (r *run) declareDeadLetterQueue() {

@@ -147,7 +147,7 @@ func (r *run) runBystander(index int, ready func()) {
 
 func (r *run) runBystanderSession(ctx context.Context, index int, ready func()) error {
 	n, queue := r.nodes[index], fmt.Sprint(bystanderQueue, index)
-	c, err := r.dialAMQP(ctx, index, "/")
+	c, err := r.dialAMQP(ctx, index, r.load.bystanderVHost())
 	if err != nil {
 		return err
 	}
