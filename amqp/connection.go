@@ -216,11 +216,13 @@ func (c *conn) disconnect() {
 	c.Interrupt()
 }
 
-// fail closes the connection with an error and discards the channels' backlogs. Any goroutine may call it;
-// only the first error is sent.
+// fail closes the connection with an error and discards the channels' backlogs, unless they have blocked messages to keep.
+// Any goroutine may call it; only the first error is sent.
 func (c *conn) fail(e *mq.Error, class, method uint16) {
 	c.closeWithError(e, class, method)
-	c.Cancel()
+	if !c.mustKeepBlockedMessages() {
+		c.Cancel()
+	}
 }
 
 // closeWithError closes the connection with an error. Unlike fail, it lets the channels drain their backlogs
@@ -253,8 +255,9 @@ func (c *conn) drainChannels() {
 	}
 	c.flushPending()
 
-	// The settlements behind a blocked message may have taken effect, so a stop of this node must not drop it.
-	if c.serverClose.Load() != nil && c.hasPublishesWithoutConfirms() {
+	// A publisher that closes its connection waits, as it does at an alarm. All others are ended without delay.
+	waitsForClose := c.closedByClient && c.hasPublishesWithoutConfirms()
+	if !waitsForClose && c.mustKeepBlockedMessages() {
 		c.OrphanBlockedMessages()
 	}
 
@@ -270,7 +273,12 @@ func (c *conn) drainChannels() {
 			return
 		case <-time.After(c.Config.CloseTimeout):
 		}
-		if !c.hasPublishesWithoutConfirms() || c.Shutdown().Err() != nil {
+
+		switch {
+		case c.hasPublishesWithoutConfirms() && c.Shutdown().Err() == nil:
+		case c.mustKeepBlockedMessages():
+			c.OrphanBlockedMessages()
+		default:
 			c.Cancel()
 		}
 	}

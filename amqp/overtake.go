@@ -49,6 +49,10 @@ func (s *slot) startOvertaking(ctx context.Context) (stop func()) {
 	}
 }
 
+// mustKeepBlockedMessages reports whether messages are blocked that the end of the connection must not drop, even if they
+// have confirms: later settlements, also of other channels, may have taken effect.
+func (c *conn) mustKeepBlockedMessages() bool { return c.HasBlockedMessages() && !c.Alarmed() }
+
 func (s *slot) settleEarly(w deferredWork) frontend.Overtaking {
 	if w.method != nil || s.conn.HasOrphans() {
 		return frontend.HoldsBack

@@ -274,6 +274,7 @@ func (s *slot) fail(err error) {
 	}
 	e := c.ClientError(err, wire.MethodName(s.class, s.method))
 	if e.Hard() || s.ch == nil {
+		s.closing = true // the other channels may still drain their backlogs
 		c.fail(e, s.class, s.method)
 		return
 	}

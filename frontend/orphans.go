@@ -37,12 +37,11 @@ func (c *Conn) awaitAlarmWhilePresent(ctx context.Context, awaitEnd func(context
 	return err
 }
 
-// OrphanBlockedMessages makes the messages that are blocked now wait without the connection, which the node is closing.
-func (c *Conn) OrphanBlockedMessages() {
-	if c.hasWaitsWhilePresent() {
-		c.markDeparted()
-	}
-}
+// HasBlockedMessages reports whether OrphanBlockedMessages would end a wait.
+func (c *Conn) HasBlockedMessages() bool { return c.hasWaitsWhilePresent() }
+
+// OrphanBlockedMessages makes the messages that are blocked wait without the connection, which is closing.
+func (c *Conn) OrphanBlockedMessages() { c.markDeparted() }
 
 // publishOrOrphan is BrokerSession.Publish, except that the message may become an orphan.
 func (ch *Channel) publishOrOrphan(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {

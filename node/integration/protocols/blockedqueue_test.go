@@ -135,19 +135,39 @@ func TestAWrongAcknowledgementWaitsForBlockedPublishes(t *testing.T) {
 }
 
 // The acknowledgement has taken effect, so the result that preceded it must not be lost.
-func TestAStopKeepsBlockedMessagesThatWereOvertaken(t *testing.T) {
-	withLargeQueue(t, func(t *testing.T, n shortNode, setup *amqp091.Channel) {
-		nodetest.Publish(t, setup, "small", "job")
-		_, ch, _ := n.openPublisher()
-		job := <-nodetest.ConsumeWithPrefetch(t, ch, "small", 1)
-		n.publish(ch, "large", []byte("result"))
-		nodetest.MustSucceed(t, job.Ack(false))
-		n.awaitCount("small", 0)
+func TestOvertakenMessagesOutliveTheirConnection(t *testing.T) {
+	ends := map[string]func(shortNode, *amqp091.Connection){
+		"stop":  func(shortNode, *amqp091.Connection) {},
+		"close": func(_ shortNode, conn *amqp091.Connection) { go conn.Close() },
+		"error": func(n shortNode, conn *amqp091.Connection) {
+			other, err := conn.Channel()
+			nodetest.MustSucceed(n.t, err)
+			nodetest.MustSucceed(n.t, other.Publish("", "small", false, true, amqp091.Publishing{})) // immediate
+		},
+	}
+	for name, end := range ends {
+		for _, confirms := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, confirms=%t", name, confirms), func(t *testing.T) {
+				withLargeQueue(t, func(t *testing.T, n shortNode, setup *amqp091.Channel) {
+					nodetest.Publish(t, setup, "small", "job")
+					conn, ch, _ := n.openPublisher()
+					if confirms {
+						nodetest.MustSucceed(t, ch.Confirm(false))
+					}
+					job := <-nodetest.ConsumeWithPrefetch(t, ch, "small", 1)
+					n.publish(ch, "large", []byte("result"))
+					nodetest.MustSucceed(t, job.Ack(false))
+					n.awaitCount("small", 0)
 
-		n.Stop()
-		n.Node = nodetest.Start(t, n.RestartConfig()).AwaitReady()
-		n.awaitCount("large", largeQueueMessages+1)
-	})
+					end(n, conn)
+					nodetest.PassTime(t, 20*time.Second)
+					n.Stop()
+					n.Node = nodetest.Start(t, n.RestartConfig()).AwaitReady()
+					n.awaitCount("large", largeQueueMessages+1)
+				})
+			})
+		}
+	}
 }
 
 func TestDeadLettersWaitForABlockedQueue(t *testing.T) {
