@@ -67,7 +67,9 @@ func (m *quotaMeter) measure() (due <-chan time.Time) {
 	if v := b.View(); v != m.view {
 		m.view, m.maxBytes, m.groups = v, maps.Collect(v.Quotas()), nil
 	}
-	if len(m.maxBytes) == 0 {
+
+	// An older node stores any parameter, and would not enforce it.
+	if len(m.maxBytes) == 0 || m.view.Level() < meta.LevelQuotas {
 		clear(m.admitted)
 		b.Blocked.SetQuotaReport(nil, nil)
 		return nil
@@ -118,7 +120,7 @@ func (m *quotaMeter) updateAdmitted(quotas map[string]blocking.Quota) {
 func (m *quotaMeter) measureLedGroups(quotas map[string]blocking.Quota) (report blocking.QuotaReport) {
 	groups := map[mq.GroupID]measuredGroup{}
 	for _, s := range m.broker.allShards() {
-		term, leads := s.Leading()
+		term, leads := s.DispatchingTerm() // until then, the last leader's report holds
 		if !leads {
 			continue
 		}

@@ -13,19 +13,14 @@ import (
 type Reclaiming struct {
 	// IsUrgent means that publishers are blocked, so that small gains are worth many writes.
 	IsUrgent bool
-	// KeepFreeBytes is the free space that its writes must leave.
-	KeepFreeBytes uint64
+	// CopyBytesMax, if set, limits what a group may copy in order to free more.
+	CopyBytesMax func() int64
 }
 
 // Reclaim takes one step towards freeing the disk space that no message needs, and reports whether another
 // should follow at once. The groups take turns, because each needs free space to work in.
 func (c *Cluster) Reclaim(ctx context.Context, how Reclaiming) (more bool) {
-	usableBytes := func() int64 {
-		free := uint64(c.freeBytesOrZero())
-		return int64(free - min(free, how.KeepFreeBytes))
-	}
-
-	shortage := raftgroup.Shortage{Alarm: how.IsUrgent, FreeBytes: usableBytes}
+	shortage := raftgroup.Shortage{Alarm: how.IsUrgent, FreeBytes: c.freeBytesOrZero, CopyBytesMax: how.CopyBytesMax}
 	if !how.IsUrgent {
 		shortage.GainMin = raftlog.FileBytesFor(c.DiskBytes())
 	}
@@ -63,13 +58,18 @@ func (c *Cluster) releaseLogReserve(stalled []raftgroup.Reclaimed) (released boo
 	return true
 }
 
-// SurplusLogBytes returns the space that the WAL takes beyond the files that a busy one always has. Snapshots will free it.
-func (c *Cluster) SurplusLogBytes() int64 {
+// UsualLogBytes returns the space of the files that a busy WAL always has. It allocates and frees them one by one.
+func (c *Cluster) UsualLogBytes() int64 {
 	const usualFiles = 4
+	return usualFiles * raftlog.FileBytesFor(c.DiskBytes())
+}
+
+// SurplusLogBytes returns the space that the WAL takes beyond UsualLogBytes. Snapshots will free it.
+func (c *Cluster) SurplusLogBytes() int64 {
 	if c.wal == nil {
 		return 0
 	}
-	return max(0, c.wal.Stats().FileBytes-usualFiles*raftlog.FileBytesFor(c.DiskBytes()))
+	return max(0, c.wal.Stats().FileBytes-c.UsualLogBytes())
 }
 
 // DiskBytes returns the size of the data directory's disk. A disk that cannot be measured counts as large.

@@ -49,7 +49,12 @@ func (n *Node) reclaimDisk(ctx context.Context, alarm bool) (more bool) {
 		return n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: true}) || more
 	}
 
-	// The copies take space before the originals are deleted, and must not raise the alarm themselves.
-	_, limit, _ := n.alarm.Disk()
-	return n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: n.shortage.TakeUrgency(), KeepFreeBytes: limit}) || more
+	return n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: n.shortage.TakeUrgency(), CopyBytesMax: n.copyBytesMax}) || more
+}
+
+// copyBytesMax returns what a compaction may write before the disk alarm. The copies take space before the originals are
+// deleted, and must leave enough for the log and for the messages that arrive meanwhile.
+func (n *Node) copyBytesMax() int64 {
+	free, limit, _ := n.alarm.Disk()
+	return int64(free-min(free, limit)) / 3
 }

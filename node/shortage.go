@@ -12,6 +12,7 @@ func (n *Node) newShortageWatcher() *shortage.Watcher {
 		ReplicatedBytes: n.broker.ReplicatedBytes,
 		PagedBytes:      n.transientPager.ScratchBytes,
 		SurplusLogBytes: n.cluster.SurplusLogBytes,
+		UsualLogBytes:   n.cluster.UsualLogBytes,
 		Sizes:           n.broker.QueueSizes,
 		Watermark:       n.alarm.Watermark,
 		Report: func(r blocking.DiskReport) {

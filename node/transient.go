@@ -53,10 +53,9 @@ func (n *Node) reclaimTransient(ctx context.Context, alarm bool) (more bool) {
 		return false
 	}
 
-	// The copies take space before the originals are deleted, and must not raise the alarm themselves.
-	free, limit, _ := n.alarm.Disk()
-	limits := segment.Compaction{BelowPercent: transientShortagePercent, Bytes: int64(free - min(free, limit))}
+	limits := segment.Compaction{BelowPercent: transientShortagePercent, Bytes: n.copyBytesMax()}
 	if alarm {
+		free, _, _ := n.alarm.Disk()
 		limits = segment.Compaction{BelowPercent: transientAlarmPercent, Bytes: int64(free / 2)}
 	}
 

@@ -38,6 +38,12 @@ func (s *Replica) AppendSizes(sizes []QueueSize) []QueueSize {
 	return sizes
 }
 
+// DispatchingTerm is like Leading, but false until the nodes have reported their consumers to a new leader.
+func (s *Replica) DispatchingTerm() (term uint64, ok bool) {
+	s.withLeader(func(l *leader) { term, ok = l.term, l.opened })
+	return term, ok
+}
+
 // ConsumedSizes returns the sizes of the queues that have consumers, also of empty ones. Only a leader knows them.
 // Streams are left out, because consuming does not shorten them.
 func (s *Replica) ConsumedSizes() (sizes []QueueSize) {

@@ -30,6 +30,8 @@ type Shortage struct {
 	GainMin int64
 	// FreeBytes measures the free space.
 	FreeBytes func() int64
+	// CopyBytesMax, if set, is a further limit for what a step compacts.
+	CopyBytesMax func() int64
 }
 
 // Reclaimed is the result of a step.
@@ -183,5 +185,9 @@ func (g *Group) compactSegments(ctx context.Context, s Shortage, use diskUse) (s
 		limits.Bytes = 0 // a backup or a transfer keeps the originals, so further copies would only raise the alarm
 	}
 	limits.SavedBytes = limits.Bytes - use.heldBytes - use.writeBytes - snapshotSlackBytes
+
+	if s.CopyBytesMax != nil {
+		limits.Bytes = min(limits.Bytes, s.CopyBytesMax())
+	}
 	return folder.Compact(ctx, limits)
 }

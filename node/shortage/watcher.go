@@ -7,6 +7,7 @@ package shortage
 import (
 	"context"
 	"log/slog"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -23,10 +24,10 @@ func (t threshold) bytes(spaceBytes int64) int64 { return min(t.bytesMax, spaceB
 
 // All thresholds are below a tenth, so that one queue can always take nine tenths of the space.
 var (
-	shortageBegins = threshold{perMille: 55, bytesMax: 1024 << 20}
-	shortageEnds   = threshold{perMille: 75, bytesMax: 1280 << 20}
+	shortageBegins = threshold{perMille: 70, bytesMax: 1024 << 20}
+	shortageEnds   = threshold{perMille: 85, bytesMax: 1280 << 20}
 	// nearlyShort lets the first of several similar disks block a queue, before that disk raises its alarm.
-	nearlyShort = threshold{perMille: 90, bytesMax: 4096 << 20}
+	nearlyShort = threshold{perMille: 95, bytesMax: 4096 << 20}
 )
 
 const (
@@ -46,6 +47,8 @@ type Sources struct {
 	PagedBytes func() int64
 	// SurplusLogBytes returns the part of the Raft log that will soon be freed.
 	SurplusLogBytes func() int64
+	// UsualLogBytes returns the size of the other part, which comes and goes with all traffic.
+	UsualLogBytes func() int64
 	// Sizes returns the sizes of all this node's queues.
 	Sizes func() []shard.QueueSize
 	// Watermark returns the memory high watermark in bytes.
@@ -72,7 +75,9 @@ type Watcher struct {
 
 // New returns a Watcher that assumes a disk with room.
 func New(sources Sources, log *slog.Logger) *Watcher {
-	return &Watcher{sources: sources, slog: log, wake: make(chan struct{}, 1)}
+	w := &Watcher{sources: sources, slog: log, wake: make(chan struct{}, 1)}
+	w.headroom.Store(math.MaxInt64 / 2)
+	return w
 }
 
 // SetHeadroom is called after each measurement of the disk. It does not block.
@@ -87,13 +92,25 @@ func (w *Watcher) SetHeadroom(bytes int64) {
 func (w *Watcher) IsShort() bool { return w.isShort.Load() }
 
 // TakeUrgency reports whether all unused space must be freed now, whatever that costs. That is so once when a shortage
-// begins, so that no queue waits for space that the node could free, and then while half of the rest is used up.
+// begins, so that no queue waits for space that the node could free. It stays so while half of the reserve is used up, or
+// the log of the other queues could take the rest.
 func (w *Watcher) TakeUrgency() bool { return w.isUrgent.Swap(false) }
 
-// MayPageTransient reports whether transient queues may take more of the disk. During a shortage, they may only if they
-// would be blocked before they raise the alarm. A growing queue is blocked when it has taken about a third of the headroom.
+// MayPageTransient reports whether transient queues may take more of the disk. They may if it has room for as much as
+// makes them subject to blocking. A smaller disk would be filled by queues that nothing stops, at the cost of the durable
+// ones, so they get only a hundredth of it.
 func (w *Watcher) MayPageTransient() bool {
-	return !w.IsShort() || w.sources.PagedBytes()+w.headroom.Load()/3 >= w.transientBytesMin()
+	paged, headroom := w.sources.PagedBytes(), w.headroom.Load()
+
+	// A queue is blocked before it has taken all of the headroom, and much earlier during a shortage.
+	usable := headroom / 10 * 9
+	if w.IsShort() {
+		usable = headroom / 3
+	}
+	if paged+usable >= w.transientBytesMin() {
+		return true
+	}
+	return !w.IsShort() && paged < headroom/100
 }
 
 func (w *Watcher) transientBytesMin() int64 { return w.sources.Watermark() / 100 * transientPercent }
@@ -142,14 +159,16 @@ func (w *Watcher) continueShortage(headroom, reserve int64) {
 	if begins {
 		w.slog.Warn("the disk is short of space; publishes to the largest queues wait", "headroom_mib", headroom>>20)
 	}
-	if begins || headroom < reserve/2 {
+	if begins || headroom < reserve/2 || headroom < 2*w.sources.UsualLogBytes() {
 		w.isUrgent.Store(true)
 	}
 
 	// The allowed gain falls faster than the headroom. A fast publisher is then stopped while there is still room for the
 	// messages that are on their way, and for their copies in the log.
 	gainMax := int64(float64(headroom) * min(1, float64(headroom)/float64(max(reserve, 1))))
-	w.largest = w.selectLargest(gainMax)
+
+	// The log lowers the headroom for moments. The few messages that a busy queue holds then must not count as growth.
+	w.largest = w.selectLargest(max(gainMax, reserve/8))
 }
 
 func (w *Watcher) selectLargest(gainMax int64) (largest []blocking.LargeQueue) {

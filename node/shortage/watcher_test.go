@@ -25,6 +25,7 @@ func newFakeNode() *fakeNode {
 		ReplicatedBytes: func() int64 { return n.durable },
 		PagedBytes:      func() int64 { return n.paged },
 		SurplusLogBytes: func() int64 { return n.surplusLog },
+		UsualLogBytes:   func() int64 { return 0 },
 		Watermark:       func() int64 { return n.watermark },
 		Report:          func(r blocking.DiskReport) { n.report = r },
 		Sizes: func() (sizes []shard.QueueSize) {
@@ -53,7 +54,7 @@ func TestOneQueueTakesNineTenthsOfAnyDisk(t *testing.T) {
 		for !n.blocksAt(space - n.durable) {
 			n.durable += min(space/1000, 256*mib)
 		}
-		if n.durable < space/100*93 || n.durable >= space || n.scans != 1 {
+		if n.durable < space/100*92 || n.durable >= space || n.scans != 1 {
 			t.Errorf("blocked at %d of %d bytes, after %d scans of the queues", n.durable, space, n.scans)
 		}
 	}
@@ -65,7 +66,7 @@ func TestShortageEndsAboveWhereItBegan(t *testing.T) {
 	for _, c := range []struct {
 		headroomMiB int64
 		blocks      bool
-	}{{60, false}, {50, true}, {60, true}, {80, false}, {60, false}} {
+	}{{80, false}, {70, true}, {80, true}, {90, false}, {80, false}} {
 		if got := n.blocksAt(c.headroomMiB * mib); got != c.blocks {
 			t.Errorf("blocks at %d MiB = %t", c.headroomMiB, got)
 		}
@@ -101,5 +102,27 @@ func TestASmallDiskDoesNotLimitATransientQueue(t *testing.T) {
 	n.transient = 8 << 30
 	if !n.blocksAt(50 * mib) {
 		t.Error("the queue is not blocked at the size of the memory")
+	}
+}
+
+func TestADipOfTheHeadroomBlocksNoSmallQueue(t *testing.T) {
+	n := newFakeNode()
+	n.durable, n.watermark = 950*mib, 0
+	n.blocksAt(60 * mib)
+
+	n.transient = mib
+	if n.blocksAt(mib); len(n.report.Largest) != 1 {
+		t.Errorf("report = %+v", n.report)
+	}
+}
+
+func TestTransientQueuesLeaveASmallDiskToDurableOnes(t *testing.T) {
+	n := newFakeNode()
+	n.paged = 10 * mib
+	for watermark, want := range map[int64]bool{150 * mib: true, 300 * mib: false} {
+		n.watermark = watermark
+		if n.blocksAt(180 * mib); n.MayPageTransient() != want {
+			t.Errorf("with a watermark of %d MiB: may page = %t", watermark/mib, !want)
+		}
 	}
 }

@@ -111,10 +111,9 @@ func (t *Table) majorityHasRoomLocked(group *meta.Group) bool {
 	return withRoom > len(group.Replicas)/2
 }
 
-// isBlockable is false for the hidden queues that have a small bound of their own. Messages for other queues pass
-// through them.
+// isBlockable is false for the hidden queues that keep no messages, although publishes go to them.
 func isBlockable(q *meta.Queue) bool {
-	return q.Role == meta.ClientQueue || q.Role == meta.RoleDelayed || q.Role == meta.RoleCompacted
+	return q.Role != meta.RoleFanout && q.Role != meta.RoleDeduplication
 }
 
 func (b *blockedQueues) isOnShortDisk(id mq.QueueID) bool {

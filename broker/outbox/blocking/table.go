@@ -161,6 +161,8 @@ func describe(q *meta.Queue) string {
 	switch {
 	case q.Role == meta.RoleDelayed:
 		return "the backlog of delayed exchange '" + name + "'"
+	case q.Role == meta.RoleRecentHistory:
+		return "the history of exchange '" + name + "'"
 	case q.IsStream():
 		return "stream '" + name + "'"
 	}
