@@ -25,10 +25,7 @@ func parameterRoutes() []route {
 			if p := linkParameterFromPath(q); p != nil {
 				return q.commitRemoval(meta.ParameterClear{VHost: p.VHost, Component: p.Component, Name: p.Name})
 			}
-			if _, err := showLimits(q); err != nil {
-				return nil, err
-			}
-			return q.commitRemoval(meta.SettingDelete{Name: meta.VHostLimitsSetting(q.PathValue("vhost"))})
+			return deleteLimitsParameter(q)
 		}},
 		{"GET /api/global-parameters", policymakers, listGlobalParameters},
 		{"GET /api/global-parameters/{name}", policymakers, func(q *request) (any, error) {
@@ -154,11 +151,58 @@ func putParameter(q *request) (any, error) {
 		limits[name] = int64(n)
 	}
 
+	if err := q.protectQuota(limits); err != nil {
+		return nil, err
+	}
+
 	_, existed := q.view.Setting(meta.VHostLimitsSetting(q.PathValue("vhost")))
 	if _, err := q.putLimits(meta.VHostLimitsSetting(q.PathValue("vhost")), limits); err != nil || existed {
 		return nil, err
 	}
 	return createdResponse{}, nil
+}
+
+// deleteLimitsParameter removes those limits of a vhost that the operator may change.
+func deleteLimitsParameter(q *request) (any, error) {
+	if _, err := showLimits(q); err != nil {
+		return nil, err
+	}
+
+	setting, kept := meta.VHostLimitsSetting(q.PathValue("vhost")), map[string]int64{}
+	if err := q.protectQuota(kept); err != nil {
+		return nil, err
+	}
+	switch len(kept) {
+	case 0:
+		return q.commitRemoval(meta.SettingDelete{Name: setting})
+	case len(q.storedLimits(setting)): // the quota is all that the request could remove
+		return nil, quotaRefusal()
+	}
+	return q.putLimits(setting, kept)
+}
+
+// protectQuota lets only a vhost's administrators change its quota, which protects the other vhosts. For anyone else,
+// it refuses new limits with another quota, and adds the current quota to limits that omit it.
+func (q *request) protectQuota(limits map[string]int64) error {
+	vhost := q.PathValue("vhost")
+	if q.administers(vhost) {
+		return nil
+	}
+
+	// q.view is older than the body, so a slow request could restore an earlier quota with it.
+	quota, limited := q.node.Metadata.View().MaxBytes(vhost)
+	given, isGiven := limits[meta.MaxBytesLimit]
+	switch {
+	case !isGiven && limited:
+		limits[meta.MaxBytesLimit] = quota
+	case limited && given != quota, !limited && isGiven && given >= 0:
+		return quotaRefusal()
+	}
+	return nil
+}
+
+func quotaRefusal() error {
+	return notAuthorised("only an administrator can change or remove the limit " + meta.MaxBytesLimit)
 }
 
 func listGlobalParameters(q *request) (any, error) {
