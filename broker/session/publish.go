@@ -237,6 +237,9 @@ func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, onBlo
 		return nil
 	}
 	s.Flush() // earlier messages must not wait for this one
+	if s.refusesBlocked {
+		return s.refuseIfBlocked(ctx, targets)
+	}
 	if onBlocked != nil {
 		onBlocked(reason)
 	}

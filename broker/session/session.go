@@ -40,6 +40,8 @@ type Session struct {
 	interrupted  atomic.Bool // see MarkInterrupted
 	readsStreams atomic.Bool // it has had a consumer of a stream
 
+	refusesBlocked bool // see RefuseBlockedQueues
+
 	generatedNames sync.Map // see recordGeneratedName
 
 	mu              sync.Mutex

@@ -26,7 +26,7 @@ import (
 // Messages reads and publishes messages with a user's permissions.
 type Messages interface {
 	command.Messages
-	// Session opens an in-process client on this node.
+	// Session opens an in-process client on this node. Its Publish fails instead of waiting for a blocked queue.
 	Session(ctx context.Context, user mq.User, vhost string) (api.Client, error)
 	// MayRead returns an mq.Error if the user may not consume from a queue.
 	MayRead(ctx context.Context, user mq.User, q *meta.Queue) error

@@ -129,5 +129,12 @@ func (s Messages) EndDelay(ctx context.Context, caller api.Caller, x *meta.Excha
 
 // Session opens an in-process client with the permissions of a user.
 func (s Messages) Session(ctx context.Context, user mq.User, vhost string) (api.Client, error) {
-	return s.Broker.Open(ctx, user, vhost, func(*mq.Error) {})
+	session, err := s.Broker.Open(ctx, user, vhost, func(*mq.Error) {})
+	if err != nil {
+		return nil, err
+	}
+
+	// One tenant can keep its queues blocked for good, and a waiting request holds a slot that all users share.
+	session.RefuseBlockedQueues()
+	return session, nil
 }
