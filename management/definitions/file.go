@@ -72,7 +72,7 @@ func vhostMetadataOf(h *meta.VHost) vhostMetadata {
 
 func vhostLimitsJSON(v *meta.View, vhost string) json.RawMessage {
 	if text, ok := v.Setting(meta.VHostLimitsSetting(vhost)); ok {
-		return json.RawMessage(text)
+		return exportLimits(vhost, text).Value // an import ignores this copy, so it must not seem to set the quota
 	}
 	return json.RawMessage("{}")
 }

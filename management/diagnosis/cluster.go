@@ -242,7 +242,8 @@ func (s *State) runningNodeFindings(m *api.Member) (findings []Finding) {
 	findings = slices.Concat(findings, serviceFindings(m, n.Service), fitnessFindings(m, n.Unfit), slowDiskFindings(m, n), s.fillingDiskFindings(m, n), s.mtuFindings(m, n.MTUFaults))
 	findings = append(findings, s.replicaFindings(m, n)...)
 	for _, a := range n.Budget {
-		if a.StalledMs >= budgetStallTime.Milliseconds() {
+		waitsForBlock := a.Holder == budget.BlockedPublishes.String() // the blocked queue has its own finding
+		if a.StalledMs >= budgetStallTime.Milliseconds() && !waitsForBlock {
 			findings = append(findings, fullAccountFinding(m, a))
 		}
 	}

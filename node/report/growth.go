@@ -21,6 +21,7 @@ const (
 type growthMeter struct {
 	mu      sync.Mutex
 	samples []growthSample // the oldest first
+	blocked int            // see observeBlocked
 }
 
 type growthSample struct {
@@ -45,6 +46,17 @@ func (m *growthMeter) reset() {
 	m.samples = nil
 }
 
+// observeBlocked forgets the samples when further queues are blocked. Their growth has ended, and would forecast a full
+// disk for another minute.
+func (m *growthMeter) observeBlocked(queues int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if queues > m.blocked {
+		m.samples = nil
+	}
+	m.blocked = queues
+}
+
 // perSecond returns the growth up to the present bytes.
 func (m *growthMeter) perSecond(now time.Time, bytes int64) int64 {
 	m.mu.Lock()
@@ -62,12 +74,14 @@ func (r *Reporter) observeGrowth() {
 		r.growth.reset()
 		return
 	}
+	r.growth.observeBlocked(len(r.Broker.BlockedQueues()))
 	r.growth.observe(time.Now(), r.Broker.StoredBytes())
 }
 
 func (r *Reporter) diskOutlook() api.DiskOutlook {
 	free, limit, _ := r.Alarm.Disk()
 	d := api.DiskOutlook{Node: r.Config().Name, StoredBytes: r.Broker.StoredBytes(), HeadroomBytes: int64(free - min(free, limit))}
+	r.growth.observeBlocked(len(r.Broker.BlockedQueues()))
 	d.Growth = r.growth.perSecond(time.Now(), d.StoredBytes)
 
 	if d.Growth > 0 && d.HeadroomBytes/d.Growth <= outlookSecondsMax {

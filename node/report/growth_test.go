@@ -23,3 +23,17 @@ func TestGrowthIsThatOfTheLastMinute(t *testing.T) {
 		}
 	}
 }
+
+func TestGrowthEndsWithABlock(t *testing.T) {
+	var m growthMeter
+	start := time.Now()
+	m.observe(start, 0)
+	m.observe(start.Add(5*time.Second), 5000)
+
+	m.observeBlocked(1)
+	m.observe(start.Add(10*time.Second), 6000)
+	m.observeBlocked(1)
+	if got := m.perSecond(start.Add(20*time.Second), 6010); got != 1 {
+		t.Errorf("growth = %d, want 1", got)
+	}
+}
