@@ -3,6 +3,8 @@ package node
 import (
 	"warren/broker/outbox/blocking"
 	"warren/fsm/meta"
+	"warren/mq"
+	"warren/mq/queuearg"
 	"warren/node/shortage"
 )
 
@@ -14,6 +16,7 @@ func (n *Node) newShortageWatcher() *shortage.Watcher {
 		SurplusLogBytes: n.cluster.SurplusLogBytes,
 		UsualLogBytes:   n.cluster.UsualLogBytes,
 		Sizes:           n.broker.QueueSizes,
+		HasLimit:        n.hasLengthLimit,
 		Watermark:       n.alarm.Watermark,
 		Report: func(r blocking.DiskReport) {
 			if n.broker.View().Level() >= meta.LevelQuotas {
@@ -21,4 +24,18 @@ func (n *Node) newShortageWatcher() *shortage.Watcher {
 			}
 		},
 	}, n.slog)
+}
+
+func (n *Node) hasLengthLimit(id mq.QueueID) bool {
+	q := n.broker.View().QueueByID(id)
+	if q == nil {
+		return false
+	}
+
+	for _, name := range []string{"x-max-length", queuearg.MaxBytes, queuearg.MaxAge} {
+		if _, isSet := q.EffectiveArgs().Get(name); isSet {
+			return true
+		}
+	}
+	return false
 }

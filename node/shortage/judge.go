@@ -17,6 +17,10 @@ const releasePercent = 90
 // its retention limit may be large and harmless, and a second forgotten queue starts empty. Those are therefore judged
 // by what they have gained during the shortage.
 type judge struct {
+	// hasLimit reports whether a queue has a length limit. It may well be the largest without growing, and a blocked one
+	// would never shrink, because only a publish trims it. It is therefore judged by its growth alone.
+	hasLimit func(mq.QueueID) bool
+
 	queues map[mq.QueueID]judgedQueue // those that had messages at the last call; nil before the first
 }
 
@@ -64,7 +68,7 @@ func (j *judge) blockLargest(bytes map[mq.QueueID]int64) {
 	}
 
 	for id, size := range bytes {
-		if 2*size >= largest {
+		if 2*size >= largest && !j.hasLimit(id) {
 			j.block(id, size)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 type sizes = map[mq.QueueID]int64
 
 func TestJudgeSelectsQueues(t *testing.T) {
-	const gainMax = 50
+	const gainMax, limited = 50, 9
 	for name, c := range map[string]struct {
 		steps []sizes
 		want  []mq.QueueID
@@ -20,12 +20,14 @@ func TestJudgeSelectsQueues(t *testing.T) {
 		"not a large one that is steady": {[]sizes{{1: 700, 2: 200}, {1: 700, 2: 210}}, []mq.QueueID{1}},
 		"a second one that starts empty": {[]sizes{{1: 900}, {1: 900, 2: 51, 3: 1}}, []mq.QueueID{1, 2}},
 		"enough of many that grow":       {[]sizes{{1: 900}, {1: 900, 2: 30, 3: 29, 4: 28, 5: 1}}, []mq.QueueID{1, 2, 3}},
+		"not one at its length limit":    {[]sizes{{limited: 900, 2: 1}, {limited: 901, 2: 1}}, nil},
+		"one that grows to its limit":    {[]sizes{{limited: 900}, {limited: 951}}, []mq.QueueID{limited}},
 		"growth since a purge":           {[]sizes{{1: 700, 2: 200}, {1: 700, 2: 1}, {1: 700, 2: 60}}, []mq.QueueID{1, 2}},
 		"still after a small drain":      {[]sizes{{1: 900}, {1: 900, 2: 52}, {1: 900, 2: 49}}, []mq.QueueID{1, 2}},
 		"no longer after a large drain":  {[]sizes{{1: 900}, {1: 900, 2: 52}, {1: 900, 2: 40}}, []mq.QueueID{1}},
 		"no longer when it is empty":     {[]sizes{{1: 500, 2: 400}, {1: 500}}, []mq.QueueID{1}},
 	} {
-		var j judge
+		j := judge{hasLimit: func(id mq.QueueID) bool { return id == limited }}
 		var got []mq.QueueID
 		for _, step := range c.steps {
 			got = j.selectQueues(step, gainMax)

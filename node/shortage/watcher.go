@@ -51,6 +51,8 @@ type Sources struct {
 	UsualLogBytes func() int64
 	// Sizes returns the sizes of all this node's queues.
 	Sizes func() []shard.QueueSize
+	// HasLimit reports whether a queue has a length limit, or a stream a retention.
+	HasLimit func(mq.QueueID) bool
 	// Watermark returns the memory high watermark in bytes.
 	Watermark func() int64
 	// Report is blocking.Table.SetDiskReport.
@@ -75,7 +77,7 @@ type Watcher struct {
 
 // New returns a Watcher that assumes a disk with room.
 func New(sources Sources, log *slog.Logger) *Watcher {
-	w := &Watcher{sources: sources, slog: log, wake: make(chan struct{}, 1)}
+	w := &Watcher{sources: sources, slog: log, wake: make(chan struct{}, 1), judge: judge{hasLimit: sources.HasLimit}}
 	w.headroom.Store(math.MaxInt64 / 2)
 	return w
 }
@@ -125,8 +127,8 @@ func (w *Watcher) Run(ctx context.Context) {
 		}
 
 		w.check(w.headroom.Load())
-		if judged := len(w.judge.queues); judged > 0 {
-			await.For(ctx, time.Duration(judged)*pausePerQueue)
+		if w.IsShort() {
+			await.For(ctx, time.Duration(len(w.judge.queues))*pausePerQueue)
 		}
 	}
 }
@@ -145,6 +147,11 @@ func (w *Watcher) check(headroom int64) {
 		w.continueShortage(headroom, reserve)
 	default:
 		w.endShortage()
+	}
+
+	// The log can end a shortage for a moment. If each new one began afresh, a growing queue would get a further part each time.
+	if !isNearlyShort {
+		w.judge.queues = nil
 	}
 
 	if isNearlyShort || wasNearlyShort {
@@ -200,5 +207,5 @@ func (w *Watcher) endShortage() {
 	if w.isShort.Swap(false) {
 		w.slog.Info("the disk has room again; no queue waits for it")
 	}
-	w.judge, w.largest = judge{}, nil
+	w.largest = nil
 }

@@ -26,6 +26,7 @@ func newFakeNode() *fakeNode {
 		PagedBytes:      func() int64 { return n.paged },
 		SurplusLogBytes: func() int64 { return n.surplusLog },
 		UsualLogBytes:   func() int64 { return 0 },
+		HasLimit:        func(mq.QueueID) bool { return false },
 		Watermark:       func() int64 { return n.watermark },
 		Report:          func(r blocking.DiskReport) { n.report = r },
 		Sizes: func() (sizes []shard.QueueSize) {

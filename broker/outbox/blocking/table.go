@@ -151,7 +151,7 @@ func (t *Table) Reason(id mq.QueueID) string {
 	case b.isAtQuota(v, id):
 		return fmt.Sprintf("the vhost has reached its limit max-bytes: %s must wait until messages are consumed or purged", describe(q))
 	case b.isOnShortDisk(id):
-		return fmt.Sprintf("low on disk: %s is among the largest, and must wait until messages are consumed or purged", describe(q))
+		return fmt.Sprintf("low on disk: %s is large or growing, and must wait until messages are consumed or purged", describe(q))
 	}
 	return ""
 }
