@@ -49,7 +49,7 @@ func (s *slot) reserveForFrame(f *wire.Frame) bool {
 		f.Payload = slices.Clone(f.Payload) // copy, so that the payload does not keep the old read buffer alive
 		c.frames.Shrink()
 	}
-	r, err := c.ReserveRoutedInput(bytes, beforeWait, func() mq.Content { return s.messageHead(f.Payload) })
+	r, err := c.ReserveRoutedInput(bytes, beforeWait, func() mq.Publish { return mq.Publish{Content: s.messageHead(f.Payload)} })
 	if err != nil {
 		if c.Context().Err() == nil {
 			c.closeWithError(c.ClientError(err, "basic.publish"), classBasic, methodPublish)

@@ -137,8 +137,8 @@ type blockingSession interface {
 }
 
 // ReserveRoutedInput is ReserveInput for a protocol that knows where a message goes before it reads the body. head
-// returns the message without its body, or nil if it cannot tell.
-func (c *Conn) ReserveRoutedInput(bytes int64, beforeWait func(), head func() mq.Content) (Reservation, error) {
+// returns the message without its body, or one without content if it cannot tell.
+func (c *Conn) ReserveRoutedInput(bytes int64, beforeWait func(), head func() mq.Publish) (Reservation, error) {
 	for {
 		r, err := c.ReserveInput(bytes, beforeWait)
 		if err != nil || c.hasRoomForBlocked(bytes, firstMessageDivisor) {
@@ -164,13 +164,13 @@ func (c *Conn) ReserveRoutedInput(bytes int64, beforeWait func(), head func() mq
 
 // findBlock returns no reason if the message cannot wait in the socket: the reader has yet to complete another, or the
 // client has gone, and its message must become an orphan.
-func (c *Conn) findBlock(head mq.Content) (reason string, awaitEnd func(context.Context) error) {
+func (c *Conn) findBlock(head mq.Publish) (reason string, awaitEnd func(context.Context) error) {
 	session, canBlock := c.session.(blockingSession)
 	isInterleaved := c.reservations.incompleteMessages > 1
-	if !canBlock || head == nil || isInterleaved || c.departure.detected.Load() {
+	if !canBlock || head.Content == nil || isInterleaved || c.departure.detected.Load() {
 		return "", nil
 	}
-	return session.FindBlock(mq.Publish{Content: head})
+	return session.FindBlock(head)
 }
 
 // AwaitBlockedQueues waits while a queue of a message is blocked. It is for a message that the protocol passes to the

@@ -7,6 +7,8 @@ import (
 	"warren/amqp/v10/wire"
 	"warren/frontend"
 	"warren/frontend/spool"
+	"warren/mq"
+	"warren/mq/format"
 )
 
 // headBytesMax is how far a message may exceed the limit on bodies, with its other sections.
@@ -197,10 +199,11 @@ func (l *link) reservationFor(size int) int {
 func (l *link) reserveInput(reserved int) (err error) {
 	c, in := l.conn, &l.input
 	l.releaseInput()
-	in.reservation, err = c.ReserveInput(int64(reserved), func() {
+	beforeWait := func() {
 		c.flushPending()
 		c.frames.Shrink()
-	})
+	}
+	in.reservation, err = c.ReserveRoutedInput(int64(reserved), beforeWait, l.messageHead)
 	if err != nil {
 		return connectionError(err)
 	}
@@ -208,6 +211,22 @@ func (l *link) reserveInput(reserved int) (err error) {
 		l.releaseInput()
 	}
 	return nil
+}
+
+// messageHead returns a message with the route of the current one, if that may wait in the socket for a blocked queue.
+func (l *link) messageHead() mq.Publish {
+	m := &l.input.message
+	isInMemory := len(m.payload) > 0 // no account would count that part during the wait
+	if isInMemory || m.state.Transactional {
+		return mq.Publish{}
+	}
+
+	// An exchange may route by the message's sections, which are not parsed yet.
+	p, isPublisher := l.input.receiver.(*publisher)
+	if !isPublisher || p.node.Queue == "" {
+		return mq.Publish{}
+	}
+	return mq.Publish{Content: format.Encode("", p.node.Queue, format.Properties{}, nil)}
 }
 
 func (l *link) releaseInput() {

@@ -197,6 +197,7 @@ func (c *connection) start(p *wire.Connect) {
 	if c.closeReason.Load() != nil { // Start has cleared the deadline of the close
 		c.conn.InterruptWithTimeout()
 	}
+	c.pingInterval = keepAlive / 2
 	c.conn.StartHeartbeats(frontend.Heartbeats{
 		Timeout: keepAlive * 3 / 2, IgnoresAlarms: true, Stalled: c.out.IsStalled,
 		Probe: func() { c.out.send(&wire.Pingresp{}) }, // the only packet of a server that changes no state

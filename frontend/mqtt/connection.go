@@ -87,6 +87,8 @@ type connection struct {
 	isBridge       bool   // see wire.Connect.IsBridge
 	counted        bool   // the connection counts in Protocol.connections
 
+	pingInterval time.Duration // see answerUnreadPings; 0 without a keep-alive
+
 	packets       *wire.Reader
 	packetType    wire.Type            // of the current packet
 	reservation   frontend.Reservation // for the current packet
@@ -196,19 +198,14 @@ func (c *connection) readUntilIdle() bool {
 	return false
 }
 
-// readPacket returns the next packet. For a large one, it first reserves memory for the packet and for the message
-// that is copied from it.
+// readPacket returns the next packet. For a large one, it first reserves memory.
 func (c *connection) readPacket() (wire.Packet, error) {
 	h, err := c.packets.Peek()
 	if err != nil {
 		return nil, err
 	}
 	if c.packetType = h.Type; h.Size > frontend.ReserveAbove {
-		c.reservation, err = c.conn.ReserveInput(2*int64(h.Size), func() {
-			c.flush()
-			c.packets.Shrink()
-		})
-		if err != nil {
+		if err := c.reservePacket(h.Size); err != nil {
 			return nil, err
 		}
 		defer c.conn.InputArrived()

@@ -137,11 +137,12 @@ func (c *connection) readLoop(f *wire.Frame) {
 }
 
 // reserveFrame blocks until memory is reserved for a large frame and for the message that is copied from it.
-func (c *connection) reserveFrame(frameBytes int) (err error) {
-	c.reservation, err = c.conn.ReserveInput(2*int64(frameBytes), func() {
+func (c *connection) reserveFrame(head *wire.Frame, frameBytes int) (err error) {
+	beforeWait := func() {
 		c.session.Flush()
 		c.frames.Shrink()
-	})
+	}
+	c.reservation, err = c.conn.ReserveRoutedInput(2*int64(frameBytes), beforeWait, func() mq.Publish { return c.messageHead(head) })
 	return err
 }
 

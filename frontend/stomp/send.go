@@ -60,6 +60,24 @@ func (c *connection) handleSend(f *wire.Frame, r receipt) error {
 	return nil
 }
 
+// messageHead returns the message that a frame will publish at once, without its body. It leaves errors to handleSend.
+func (c *connection) messageHead(f *wire.Frame) mq.Publish {
+	_, inTransaction := f.Lookup("transaction")
+	if f.Command != "SEND" || inTransaction {
+		return mq.Publish{}
+	}
+
+	d, err := c.config.destinationOf(f)
+	if err != nil {
+		return mq.Publish{}
+	}
+	properties, err := propertiesOf(f)
+	if err != nil {
+		return mq.Publish{}
+	}
+	return mq.Publish{Content: format.Encode(d.exchange, d.key, properties, nil)}
+}
+
 // republish declares a /queue destination that was deleted after this connection had declared it, and
 // publishes again. Otherwise the client would get receipts for messages that no queue stores.
 func (c *connection) republish(ctx context.Context, p *mq.Publish, f *wire.Frame, d destination, publish func(context.Context, *mq.Publish) (mq.Outcome, error)) (mq.Outcome, error) {

@@ -65,6 +65,29 @@ func (r *Reader) Next() (Packet, error) {
 	return p, err
 }
 
+// PeekPublish returns the next packet without its payload, and does not consume it. It reads as little as it can. The
+// result is valid until the next call of the Reader. It is nil if the packet is no valid PUBLISH, if its payload does
+// not start within headBytesMax bytes, or if the stream fails. Next then reports any error.
+func (r *Reader) PeekPublish(headBytesMax int) *Publish {
+	h, err := r.Peek()
+	if err != nil || h.Type != TypePublish {
+		return nil
+	}
+
+	limit := min(h.Size, headBytesMax)
+	for p := new(Publish); ; {
+		d := decoder{rest: r.buffer.Bytes()[h.bodyOffset:min(r.buffer.Len(), limit)], version: r.Version}
+		d.readPublish(p, h.flags)
+		if d.err == nil {
+			p.Payload = nil
+			return p
+		}
+		if r.buffer.Len() >= limit || r.buffer.Fill(limit) != nil {
+			return nil
+		}
+	}
+}
+
 // Buffered returns the number of bytes that have arrived and are not decoded yet.
 func (r *Reader) Buffered() int { return r.buffer.Len() }
 

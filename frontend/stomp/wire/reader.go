@@ -48,8 +48,8 @@ type Reader struct {
 	Version       Version
 	FrameBytesMax int
 	// Reserve, if set, is called at most once for each frame, before a body of more than ReserveAbove bytes
-	// is read. It gets a bound of the frame's size, and may call Shrink. Next returns its error.
-	Reserve      func(frameBytes int) error
+	// is read. It gets the frame without its body and a bound of its size, and may call Shrink. Next returns its error.
+	Reserve      func(head *Frame, frameBytes int) error
 	ReserveAbove int
 
 	r             io.Reader
@@ -227,7 +227,7 @@ func (r *Reader) findFrameEnd(headBytes int) (int, error) {
 		}
 		nul := headBytes + int(min(n, uint64(r.FrameBytesMax)))
 		if r.Reserve != nil && nul-headBytes > r.ReserveAbove && nul < r.FrameBytesMax {
-			if err := r.Reserve(nul + 1); err != nil {
+			if err := r.Reserve(&r.frame, nul+1); err != nil {
 				return 0, err
 			}
 		}
@@ -242,7 +242,7 @@ func (r *Reader) findFrameEnd(headBytes int) (int, error) {
 	for searched, reserved := headBytes, r.Reserve == nil; ; {
 		if !reserved && searched-headBytes > unsizedReserveFactor*r.ReserveAbove {
 			if reserved = true; searched < r.FrameBytesMax {
-				if err := r.Reserve(r.FrameBytesMax); err != nil {
+				if err := r.Reserve(&r.frame, r.FrameBytesMax); err != nil {
 					return 0, err
 				}
 			}

@@ -30,7 +30,9 @@ func withLargeQueue(t *testing.T, test func(t *testing.T, n shortNode, ch *amqp0
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		n := shortNode{t: t, headroom: new(atomic.Uint64)}
 		n.headroom.Store(100 << 30)
-		n.Node = nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "one"), n.measureDisk).AwaitReady()
+		cfg := nodetest.SingleNodeConfig(t, "one")
+		cfg.MQTT.Listen, cfg.STOMP.Listen = "127.0.0.1:0", "127.0.0.1:0"
+		n.Node = nodetest.StartWith(t, cfg, n.measureDisk).AwaitReady()
 
 		ch := n.Channel()
 		nodetest.DeclareFilledQueue(t, ch, "large", nil, largeQueueMessages, 10<<10)
