@@ -225,10 +225,11 @@ func (m *model) checkQuotaHolds(x *history.Message) {
 			continue
 		}
 
-		lags := func(s *stay) bool {
-			return len(m.consumers[s.name]) == 0 || m.bytesAtLeast(s.name, observed) > q.bytes/50
+		mayKeepUp := func(s *stay) bool {
+			return len(m.consumers[s.name]) > 0 && m.bytesAtLeast(s.name, observed) <= q.bytes/50
 		}
-		if slices.ContainsFunc(m.initialStays(x).required, lags) {
+		allLag := func(alternatives []*stay) bool { return !slices.ContainsFunc(alternatives, mayKeepUp) }
+		if slices.ContainsFunc(m.initialStays(x).required, allLag) {
 			m.addViolation(Obligation, "message %d was accepted at %v, although the vhost held its quota of %d bytes", x.ID, x.To, q.bytes)
 		}
 	}
