@@ -58,8 +58,9 @@ type conn struct {
 	disconnected   bool                // no more frames are expected from the client
 	onPublishWait  func(reason string) // the mq.Publish.Waits callback for the reader goroutine, allocated once
 
-	clientLeft      atomic.Bool  // the reader has ended with closedByClient or disconnected; read by any goroutine
-	readBufferBytes atomic.Int64 // size of the read buffer when the reader last waited; read by any goroutine
+	clientLeft       atomic.Bool  // the reader has ended with closedByClient or disconnected; read by any goroutine
+	readBufferBytes  atomic.Int64 // size of the read buffer when the reader last waited; read by any goroutine
+	blockedPublishes atomic.Int32 // the busy slots whose current message is blocked; see publishInBacklog
 	// serverClose is the server's connection.close, or nil. Any goroutine may access it.
 	serverClose atomic.Pointer[wire.ConnectionClose]
 }
@@ -219,8 +220,9 @@ func (c *conn) disconnect() {
 // fail closes the connection with an error and discards the channels' backlogs, unless they have blocked messages to keep.
 // Any goroutine may call it; only the first error is sent.
 func (c *conn) fail(e *mq.Error, class, method uint16) {
+	keepsMessages := c.mustKeepBlockedMessages()
 	c.closeWithError(e, class, method)
-	if !c.mustKeepBlockedMessages() {
+	if !keepsMessages {
 		c.Cancel()
 	}
 }
@@ -236,6 +238,10 @@ func (c *conn) closeWithError(e *mq.Error, class, method uint16) {
 	c.ReportError(e, wire.MethodName(class, method), "class", class, "method", method)
 	c.out.BeginClosing()
 	c.InterruptWithTimeout()
+
+	if c.mustKeepBlockedMessages() { // already now, because the reader may be waiting behind them
+		c.OrphanBlockedMessages()
+	}
 }
 
 // setCloseDeadline sets a write deadline of CloseTimeout, so that a client cannot keep the connection open by
@@ -257,7 +263,8 @@ func (c *conn) drainChannels() {
 
 	// A publisher that closes its connection waits, as it does at an alarm. All others are ended without delay.
 	waitsForClose := c.closedByClient && c.hasPublishesWithoutConfirms()
-	if !waitsForClose && c.mustKeepBlockedMessages() {
+	hasOrphaned := !waitsForClose && c.mustKeepBlockedMessages()
+	if hasOrphaned {
 		c.OrphanBlockedMessages()
 	}
 
@@ -274,10 +281,12 @@ func (c *conn) drainChannels() {
 		case <-time.After(c.Config.CloseTimeout):
 		}
 
+		isStopping := c.Shutdown().Err() != nil
 		switch {
-		case c.hasPublishesWithoutConfirms() && c.Shutdown().Err() == nil:
-		case c.mustKeepBlockedMessages():
+		case c.hasPublishesWithoutConfirms() && !isStopping:
+		case c.mustKeepBlockedMessages() && !(isStopping && hasOrphaned):
 			c.OrphanBlockedMessages()
+			hasOrphaned = true
 		default:
 			c.Cancel()
 		}

@@ -22,6 +22,7 @@ func (s *slot) publishInBacklog(ctx context.Context, publish publishFunc) error 
 	p.Waits = func(reason string) {
 		s.conn.MarkBlocked(reason)
 		if stop == nil {
+			s.conn.blockedPublishes.Add(1)
 			stop = s.startOvertaking(ctx)
 		}
 	}
@@ -29,6 +30,7 @@ func (s *slot) publishInBacklog(ctx context.Context, publish publishFunc) error 
 	outcome, err := publish(ctx, p)
 	if stop != nil {
 		stop()
+		s.conn.blockedPublishes.Add(-1)
 	}
 	return s.finishPublish(outcome, err)
 }
@@ -50,8 +52,8 @@ func (s *slot) startOvertaking(ctx context.Context) (stop func()) {
 }
 
 // mustKeepBlockedMessages reports whether messages are blocked that the end of the connection must not drop, even if they
-// have confirms: later settlements, also of other channels, may have taken effect.
-func (c *conn) mustKeepBlockedMessages() bool { return c.HasBlockedMessages() && !c.Alarmed() }
+// have confirms: later settlements, also of other channels, may have taken effect. A link sends its messages again.
+func (c *conn) mustKeepBlockedMessages() bool { return c.blockedPublishes.Load() > 0 && !c.caps.links }
 
 func (s *slot) settleEarly(w deferredWork) frontend.Overtaking {
 	if w.method != nil || s.conn.HasOrphans() {

@@ -184,6 +184,15 @@ func (m *quotaMeter) findKeepingUp(s *shard.Replica, bytesMax map[string]int64) 
 		}
 	}
 
+	// The history of an exchange has no consumers. While it is small, it must not stop the queues behind it.
+	for vhost, limit := range bytesMax {
+		for q := range m.view.InternalQueuesOf(vhost) {
+			if q.Role == meta.RoleRecentHistory && q.Group == s.Group() && s.QueueBytes(q.ID) <= limit {
+				ids = append(ids, q.ID)
+			}
+		}
+	}
+
 	slices.Sort(ids)
 	return ids
 }

@@ -186,7 +186,13 @@ func (c *Conn) AwaitBlockedQueues(ctx context.Context, p *mq.Publish) error {
 		return nil
 	}
 	c.session.Flush() // earlier messages must not wait for this one
-	return c.awaitBlockEnd(ctx, reason, awaitEnd)
+
+	// A client that has left sends the message again, so it waits only for as long as the connection lasts.
+	err := c.awaitBlockEnd(ctx, reason, awaitEnd)
+	if err == errDeparted {
+		return awaitEnd(ctx)
+	}
+	return err
 }
 
 func (c *Conn) awaitBlockEnd(ctx context.Context, reason string, awaitEnd func(context.Context) error) error {

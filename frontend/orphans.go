@@ -37,9 +37,6 @@ func (c *Conn) awaitAlarmWhilePresent(ctx context.Context, awaitEnd func(context
 	return err
 }
 
-// HasBlockedMessages reports whether OrphanBlockedMessages would end a wait.
-func (c *Conn) HasBlockedMessages() bool { return c.hasWaitsWhilePresent() }
-
 // OrphanBlockedMessages makes the messages that are blocked wait without the connection, which is closing.
 func (c *Conn) OrphanBlockedMessages() { c.markDeparted() }
 

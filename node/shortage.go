@@ -31,6 +31,9 @@ func (n *Node) hasLengthLimit(id mq.QueueID) bool {
 	if q == nil {
 		return false
 	}
+	if q.Role == meta.RoleRecentHistory {
+		return true
+	}
 
 	for _, name := range []string{"x-max-length", queuearg.MaxBytes, queuearg.MaxAge} {
 		if _, isSet := q.EffectiveArgs().Get(name); isSet {

@@ -38,6 +38,13 @@ func (s *Replica) AppendSizes(sizes []QueueSize) []QueueSize {
 	return sizes
 }
 
+// QueueBytes returns the size of one queue that is not a stream.
+func (s *Replica) QueueBytes(id mq.QueueID) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bodies.Bytes(uint64(id))
+}
+
 // DispatchingTerm is like Leading, but false until the nodes have reported their consumers to a new leader.
 func (s *Replica) DispatchingTerm() (term uint64, ok bool) {
 	s.withLeader(func(l *leader) { term, ok = l.term, l.opened })

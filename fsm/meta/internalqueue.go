@@ -68,5 +68,10 @@ func (v *View) InternalQueueOf(vhost, exchange string) *Queue {
 	return findRecord(v.internalQueues, nameKey(vhost, exchange))
 }
 
+// InternalQueuesOf iterates over the internal queues of a vhost's exchanges.
+func (v *View) InternalQueuesOf(vhost string) iter.Seq[*Queue] {
+	return valuesOf(&v.internalQueues, vhostPrefix(vhost))
+}
+
 // AllQueues iterates over the queues of all vhosts, including internal queues, oldest first.
 func (v *View) AllQueues() iter.Seq[*Queue] { return queuesOf(&v.queueIDs, 0) }

@@ -34,6 +34,8 @@ const (
 	// A transient queue needs no disk, so a small one must not limit it. Transient queues are not blocked until they hold
 	// transientPercent of the memory high watermark, which is about what they could hold in memory alone.
 	transientPercent = 90
+	// interruptionMax is the longest time without a shortage after which the next one counts as its continuation.
+	interruptionMax = time.Minute
 	// A judgement visits each queue that has messages, and pauses for about twenty times as long. Its measured duration
 	// would include waits for locks and for a CPU, and so make the pause longest when messages arrive fastest.
 	pausePerQueue = 10 * time.Microsecond
@@ -71,8 +73,9 @@ type Watcher struct {
 	isUrgent      atomic.Bool // see TakeUrgency
 
 	// Owned by Run.
-	judge   judge
-	largest []blocking.LargeQueue
+	judge       judge
+	largest     []blocking.LargeQueue
+	lastShortAt time.Time
 }
 
 // New returns a Watcher that assumes a disk with room.
@@ -150,7 +153,9 @@ func (w *Watcher) check(headroom int64) {
 	}
 
 	// The log can end a shortage for a moment. If each new one began afresh, a growing queue would get a further part each time.
-	if !isNearlyShort {
+	if w.IsShort() {
+		w.lastShortAt = time.Now()
+	} else if !isNearlyShort || time.Since(w.lastShortAt) > interruptionMax {
 		w.judge.queues = nil
 	}
 

@@ -140,6 +140,7 @@ func TestAWrongAcknowledgementWaitsForBlockedPublishes(t *testing.T) {
 func TestOvertakenMessagesOutliveTheirConnection(t *testing.T) {
 	ends := map[string]func(shortNode, *amqp091.Connection){
 		"stop":  func(shortNode, *amqp091.Connection) {},
+		"alarm": func(n shortNode, _ *amqp091.Connection) { n.Alarm.SetDiskFreeLimit(3 << 30) },
 		"close": func(_ shortNode, conn *amqp091.Connection) { go conn.Close() },
 		"error": func(n shortNode, conn *amqp091.Connection) {
 			other, err := conn.Channel()
@@ -291,5 +292,25 @@ func TestQoS2OfAPersistentSessionWaitsAtAQuota(t *testing.T) {
 		_, err = ch.QueuePurge("backlog", false)
 		nodetest.MustSucceed(t, err)
 		nodetest.MustSucceed(t, <-received)
+	})
+}
+
+func TestOnlyASmallHistoryGoesOnAtAQuota(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := shortNode{Node: nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady(), t: t}
+		_, ch, blocked := n.openPublisher()
+		nodetest.MustSucceed(t, ch.ExchangeDeclare("recent", "x-recent-history", true, false, false, false, nil))
+		nodetest.DeclareFilledQueue(t, n.Channel(), "backlog", nil, 10, 10_000)
+		_, err := n.RunCtl("set_vhost_limits", nil, `{"max-bytes": 100000}`)
+		nodetest.MustSucceed(t, err)
+
+		for notifications := range 2 {
+			nodetest.PassTime(t, time.Second)
+			nodetest.MustSucceed(t, ch.Publish("recent", "", false, false, amqp091.Publishing{Body: make([]byte, 5000)}))
+			nodetest.PassTime(t, time.Second)
+			if len(blocked) != notifications {
+				t.Fatalf("%d notifications after %d messages", len(blocked), notifications+1)
+			}
+		}
 	})
 }
