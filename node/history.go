@@ -49,7 +49,13 @@ func (n *Node) reclaimDisk(ctx context.Context, alarm bool) (more bool) {
 		return n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: true}) || more
 	}
 
-	return n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: n.shortage.TakeUrgency(), CopyBytesMax: n.copyBytesMax}) || more
+	isUrgent := n.shortage.TakeUrgency()
+	more = n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: isUrgent, CopyBytesMax: n.copyBytesMax}) || more
+	if isUrgent {
+		free, limit, _ := n.alarm.Disk()
+		n.shortage.NoteReclaimed(int64(free - min(free, limit)))
+	}
+	return more
 }
 
 // copyBytesMax returns what a compaction may write before the disk alarm. The copies take space before the originals are

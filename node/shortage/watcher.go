@@ -34,6 +34,7 @@ const (
 	// A transient queue needs no disk, so a small one must not limit it. Transient queues are not blocked until they hold
 	// transientPercent of the memory high watermark, which is about what they could hold in memory alone.
 	transientPercent = 90
+	unknownHeadroom  = math.MaxInt64 / 2
 	// interruptionMax is the longest time without a shortage after which the next one counts as its continuation.
 	interruptionMax = time.Minute
 	// A judgement visits each queue that has messages, and pauses for about twenty times as long. Its measured duration
@@ -67,10 +68,11 @@ type Watcher struct {
 	slog    *slog.Logger
 	wake    chan struct{} // cap 1
 
-	headroom      atomic.Int64
-	isNearlyShort atomic.Bool
-	isShort       atomic.Bool
-	isUrgent      atomic.Bool // see TakeUrgency
+	headroom          atomic.Int64
+	isNearlyShort     atomic.Bool
+	isShort           atomic.Bool
+	reclaimedHeadroom atomic.Int64 // after the last urgent reclaim of this shortage, or unknownHeadroom
+	isUrgent          atomic.Bool  // see TakeUrgency
 
 	// Owned by Run.
 	judge       judge
@@ -81,7 +83,8 @@ type Watcher struct {
 // New returns a Watcher that assumes a disk with room.
 func New(sources Sources, log *slog.Logger) *Watcher {
 	w := &Watcher{sources: sources, slog: log, wake: make(chan struct{}, 1), judge: judge{hasLimit: sources.HasLimit}}
-	w.headroom.Store(math.MaxInt64 / 2)
+	w.headroom.Store(unknownHeadroom)
+	w.reclaimedHeadroom.Store(unknownHeadroom)
 	return w
 }
 
@@ -96,10 +99,19 @@ func (w *Watcher) SetHeadroom(bytes int64) {
 // IsShort reports whether the disk is short of space.
 func (w *Watcher) IsShort() bool { return w.isShort.Load() }
 
-// TakeUrgency reports whether all unused space must be freed now, whatever that costs. That is so once when a shortage
-// begins, so that no queue waits for space that the node could free. It stays so while half of the reserve is used up, or
+// TakeUrgency reports whether all unused space must be freed now, whatever that costs. That is so when a shortage
+// begins or worsens, so that no queue waits for space that the node could free. It stays so while half of the reserve is used up, or
 // the log of the other queues could take the rest.
 func (w *Watcher) TakeUrgency() bool { return w.isUrgent.Swap(false) }
+
+// NoteReclaimed is called with the headroom after the unused space has been freed.
+func (w *Watcher) NoteReclaimed(headroom int64) { w.reclaimedHeadroom.Store(headroom) }
+
+// mayHaveUnusedSpace reports whether the headroom has fallen considerably since the node last freed what it could. Until
+// it has done so again, nothing shows that its disk is smaller than those of the other replicas.
+func (w *Watcher) mayHaveUnusedSpace(headroom, reserve int64) bool {
+	return headroom > 0 && headroom < w.reclaimedHeadroom.Load()-reserve/4
+}
 
 // MayPageTransient reports whether transient queues may take more of the disk. They may if it has room for as much as
 // makes them subject to blocking. A smaller disk would be filled by queues that nothing stops, at the cost of the durable
@@ -160,7 +172,8 @@ func (w *Watcher) check(headroom int64) {
 	}
 
 	if isNearlyShort || wasNearlyShort {
-		isFreeing := surplus > 0 && headroom+surplus >= reserve
+		hasLongLog := surplus > 0 && headroom+surplus >= reserve
+		isFreeing := w.IsShort() && (hasLongLog || w.mayHaveUnusedSpace(headroom, reserve))
 		w.sources.Report(blocking.DiskReport{NearlyShort: isNearlyShort, Largest: w.largest, IsFreeing: isFreeing})
 	}
 }
@@ -169,9 +182,10 @@ func (w *Watcher) check(headroom int64) {
 func (w *Watcher) continueShortage(headroom, reserve int64) {
 	begins := !w.isShort.Swap(true)
 	if begins {
+		w.reclaimedHeadroom.Store(unknownHeadroom)
 		w.slog.Warn("the disk is short of space; publishes to the largest queues wait", "headroom_mib", headroom>>20)
 	}
-	if begins || headroom < reserve/2 || headroom < 2*w.sources.UsualLogBytes() {
+	if w.mayHaveUnusedSpace(headroom, reserve) || headroom < reserve/2 || headroom < 2*w.sources.UsualLogBytes() {
 		w.isUrgent.Store(true)
 	}
 

@@ -127,3 +127,18 @@ func TestTransientQueuesLeaveASmallDiskToDurableOnes(t *testing.T) {
 		}
 	}
 }
+
+func TestAShortageIsFreeingUntilTheNodeHasReclaimed(t *testing.T) {
+	n := newFakeNode()
+	n.durable = 950 * mib
+	for _, headroom := range []int64{65 * mib, 45 * mib} {
+		if n.blocksAt(headroom); !n.report.IsFreeing || !n.TakeUrgency() {
+			t.Fatalf("before the reclaim at %d MiB: %+v", headroom/mib, n.report)
+		}
+
+		n.NoteReclaimed(headroom)
+		if n.blocksAt(headroom - mib); n.report.IsFreeing {
+			t.Fatalf("after the reclaim at %d MiB: %+v", headroom/mib, n.report)
+		}
+	}
+}

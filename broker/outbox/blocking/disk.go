@@ -16,7 +16,7 @@ type DiskReport struct {
 	NearlyShort bool
 	// Largest are the queues that the node wants blocked, by ascending ID. It has none until the disk is short.
 	Largest []LargeQueue
-	// IsFreeing is set if the shortage will end once the node has shortened its Raft log.
+	// IsFreeing is set while the node frees unused space, which may end the shortage.
 	IsFreeing bool
 }
 
