@@ -2,6 +2,7 @@ package driver
 
 import (
 	"slices"
+	"sync"
 	"time"
 
 	"warren/test/harness/fault"
@@ -39,6 +40,31 @@ func (w *workload) clearQuotas() (hadQuotas bool) {
 		return true
 	})
 	return len(limited) > 0
+}
+
+// keepClearingQuotas clears the quotas, and again until stop is called: a step that is still running, such as a restore,
+// can bring one back.
+func (w *workload) keepClearingQuotas() (stop func()) {
+	if !w.clearQuotas() {
+		return func() {}
+	}
+
+	stopped := make(chan struct{})
+	var clearer sync.WaitGroup
+	clearer.Go(func() {
+		for {
+			select {
+			case <-time.After(2 * model.BlockLag):
+				w.clearQuotas()
+			case <-stopped:
+				return
+			}
+		}
+	})
+	return func() {
+		close(stopped)
+		clearer.Wait()
+	}
 }
 
 // awaitEndOfBlocks clears the quotas in the healed cluster, and waits until no block can remain.

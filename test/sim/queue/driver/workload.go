@@ -106,7 +106,7 @@ func (w *workload) Start(step schedule.Step) (wait func()) {
 
 // Wait implements runner.Workload. Consumers keep running.
 func (w *workload) Wait() {
-	w.clearQuotas()
+	defer w.keepClearingQuotas()()
 	for _, p := range w.programs {
 		p.driver.runningSteps.Wait()
 	}

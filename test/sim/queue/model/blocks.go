@@ -30,33 +30,48 @@ type quota struct {
 	possible, certain span // when the nodes may and must enforce it
 }
 
-// findQuotas returns the quotas of a history. Each change of a vhost's limits replaces them all.
+// findQuotas returns the quotas of a history. A restore may bring back any earlier one with the backup's definitions.
 func findQuotas(h *history.History, fs *faultSpans) (quotas []quota) {
 	for _, set := range h.Requests {
 		if set.MaxBytes == 0 || set.Outcome == history.Refused {
 			continue
 		}
-		setBy := fs.effectSpan(set.Span, set.Outcome).To
-		q := quota{bytes: set.MaxBytes, possible: since(set.From), certain: since(set.To + BlockLag)}
-		if set.Outcome != history.Done || fs.precedesDataLoss(set.From) {
-			q.certain.To = -never
-		}
+		quotas = append(quotas, quotaSetBy(set, set.MaxBytes, h, fs))
 
 		for _, r := range h.Requests {
-			replaces := r.Op == ops.SetVHostLimits || r.Op == ops.ClearVHostLimits || r.Op == ops.DeleteVHost
-			if !replaces || r == set || r.Outcome == history.Refused {
-				continue
-			}
-			if fs.effectSpan(r.Span, r.Outcome).To >= set.From {
-				q.certain.To = min(q.certain.To, r.From)
-			}
-			if r.Outcome == history.Done && r.From > setBy && !fs.mayBeRolledBack(r.To) {
-				q.possible.To = min(q.possible.To, fs.deadline(r.To)+BlockLag)
+			if r.Op == ops.Restore && r.To > set.From {
+				restored := quotaSetBy(r, set.MaxBytes, h, fs)
+				restored.certain.To = -never
+				quotas = append(quotas, restored)
 			}
 		}
-		quotas = append(quotas, q)
 	}
 	return quotas
+}
+
+// quotaSetBy returns the quota of a request. Each change of a vhost's limits replaces them all.
+func quotaSetBy(set *history.Request, bytes int, h *history.History, fs *faultSpans) quota {
+	setBy := fs.effectSpan(set.Span, set.Outcome).To
+	q := quota{bytes: bytes, possible: since(set.From), certain: since(set.To + BlockLag)}
+	if set.Outcome != history.Done || fs.precedesDataLoss(set.From) {
+		q.certain.To = -never
+	}
+
+	for _, r := range h.Requests {
+		replaces := r.Op == ops.SetVHostLimits || r.Op == ops.ClearVHostLimits || r.Op == ops.DeleteVHost
+		mayReplace := replaces && r.Outcome != history.Refused || r.Op == ops.Restore
+		if !mayReplace || r == set {
+			continue
+		}
+
+		if fs.effectSpan(r.Span, r.Outcome).To >= set.From {
+			q.certain.To = min(q.certain.To, r.From)
+		}
+		if replaces && r.Outcome == history.Done && r.From > setBy && !fs.mayBeRolledBack(r.To) {
+			q.possible.To = min(q.possible.To, fs.deadline(r.To)+BlockLag)
+		}
+	}
+	return q
 }
 
 // addBlocks adds the spans in which any queue may be blocked to the delays.
