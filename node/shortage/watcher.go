@@ -34,7 +34,8 @@ const (
 	// A transient queue needs no disk, so a small one must not limit it. Transient queues are not blocked until they hold
 	// transientPercent of the memory high watermark, which is about what they could hold in memory alone.
 	transientPercent = 90
-	unknownHeadroom  = math.MaxInt64 / 2
+	// unknownHeadroom is more than any disk has.
+	unknownHeadroom = math.MaxInt64 / 2
 	// interruptionMax is the longest time without a shortage after which the next one counts as its continuation.
 	interruptionMax = time.Minute
 	// A judgement visits each queue that has messages, and pauses for about twenty times as long. Its measured duration
@@ -100,8 +101,8 @@ func (w *Watcher) SetHeadroom(bytes int64) {
 func (w *Watcher) IsShort() bool { return w.isShort.Load() }
 
 // TakeUrgency reports whether all unused space must be freed now, whatever that costs. That is so when a shortage
-// begins or worsens, so that no queue waits for space that the node could free. It stays so while half of the reserve is used up, or
-// the log of the other queues could take the rest.
+// begins or worsens, so that no queue waits for space that the node could free. It stays so while half of the reserve is
+// used up, or the log of the other queues could take the rest.
 func (w *Watcher) TakeUrgency() bool { return w.isUrgent.Swap(false) }
 
 // NoteReclaimed is called with the headroom after the unused space has been freed.
@@ -164,7 +165,8 @@ func (w *Watcher) check(headroom int64) {
 		w.endShortage()
 	}
 
-	// The log can end a shortage for a moment. If each new one began afresh, a growing queue would get a further part each time.
+	// The log can end a shortage for a moment. If each new one began afresh, a growing queue would get a further part
+	// each time.
 	if w.IsShort() {
 		w.lastShortAt = time.Now()
 	} else if !isNearlyShort || time.Since(w.lastShortAt) > interruptionMax {
