@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: 533f37e7467fb4a53e2c78a5aa33ba9a601656d013776e6d600a6ea50f32766c
+# Chart: ea9f878dc5448b969d310e3ce74662cc031fbf5993cc8374fff8f18758dd65aa
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
