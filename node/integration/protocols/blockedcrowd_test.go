@@ -33,7 +33,7 @@ var largePublishers = map[string]func(n shortNode, queue string) (send func()){
 		packet := wire.Append(nil, wire.V5, &wire.Publish{Topic: []byte(queue), Payload: make([]byte, crowdBodyBytes)})
 		return func() {
 			_, _ = c.Conn.Write(packet[:7])
-			time.Sleep(time.Millisecond)
+			nodetest.PassTime(n.t, time.Millisecond)
 			_, _ = c.Conn.Write(packet[7:])
 		}
 	},

@@ -227,7 +227,7 @@ func (m *model) unconfirmedBytes(c *history.Connection, during span) (bytes int)
 	return bytes
 }
 
-// checkQuotaHolds checks that only a queue that keeps up accepts a publish while its vhost has long held its quota.
+// checkQuotaHolds checks that only a queue that keeps up accepts a publish while its vhost has long exceeded its quota.
 func (m *model) checkQuotaHolds(x *history.Message) {
 	observed := span{From: x.From - BlockLag, To: x.To}
 	if x.Outcome != history.Done || !m.faults.onlyBlocksDelay(observed) || x.DedupKey != "" {
@@ -236,7 +236,7 @@ func (m *model) checkQuotaHolds(x *history.Message) {
 
 	for _, q := range m.faults.quotas {
 		isEnforced := q.certain.From < x.From && x.To < q.certain.To
-		if !isEnforced || m.vhostBytesAtLeast(observed) < q.bytes {
+		if !isEnforced || m.vhostBytesAtLeast(observed) <= q.bytes {
 			continue
 		}
 

@@ -27,8 +27,8 @@ func TestBlocks(t *testing.T) {
 	}{
 		"waits at the quota":      {backlogBytes, isBlockedFor("queue 'q' must wait"), nil},
 		"waits below the quota":   {2 * backlogBytes, waits, []Property{Progress}},
-		"passes just above it":    {backlogBytes - 1, func(*historyBuilder, *history.Message) {}, nil},
-		"passes far above it":     {backlogBytes / 2, func(*historyBuilder, *history.Message) {}, []Property{Obligation}},
+		"passes below it":         {2 * backlogBytes, func(*historyBuilder, *history.Message) {}, nil},
+		"passes above it":         {backlogBytes - 1, func(*historyBuilder, *history.Message) {}, []Property{Obligation}},
 		"is refused at the quota": {backlogBytes, func(_ *historyBuilder, m *history.Message) { m.Outcome = history.Unknown }, []Property{Progress}},
 		"gets an alarm's reason":  {backlogBytes, isBlockedFor("low on disk"), []Property{Obligation}},
 	} {
