@@ -73,6 +73,9 @@ func (c *Conn) Dropped() *mq.Error {
 	return reason
 }
 
+// ReportedDrop is like Dropped, but ignores orphans. It is for a client that knows by its confirms what is outstanding.
+func (c *Conn) ReportedDrop() *mq.Error { return c.firstDropReason.Load() }
+
 func (c *Conn) reportDrop(reason *mq.Error) {
 	c.firstDropReason.CompareAndSwap(nil, reason)
 	c.countDrop(reason.Text)

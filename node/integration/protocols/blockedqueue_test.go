@@ -314,3 +314,13 @@ func TestOnlyASmallHistoryGoesOnAtAQuota(t *testing.T) {
 		}
 	})
 }
+
+func TestABlockedPublisherWithConfirmsClosesWithoutAnError(t *testing.T) {
+	withLargeQueue(t, func(t *testing.T, n shortNode, _ *amqp091.Channel) {
+		conn, ch, blocked := n.openPublisher()
+		nodetest.MustSucceed(t, ch.Confirm(false))
+		n.publish(ch, "large", []byte("waits"))
+		<-blocked
+		nodetest.MustSucceed(t, conn.Close())
+	})
+}
