@@ -82,11 +82,16 @@ func (h *Cluster) RemoveLeader(g mq.GroupID) {
 // CorruptSegments damages the files of a group's paged-out bodies.
 func (n *Node) CorruptSegments(t *testing.T, g mq.GroupID) {
 	t.Helper()
-	n.CorruptSegmentsAt(t, g, 100, 1000)
+	n.CorruptSegmentsAt(t, g, func(content []byte) (offsets []int) {
+		for at := 100; at < len(content); at += 1000 {
+			offsets = append(offsets, at)
+		}
+		return offsets
+	})
 }
 
-// CorruptSegmentsAt changes a byte at first in each file, and one in each step after it.
-func (n *Node) CorruptSegmentsAt(t *testing.T, g mq.GroupID, first, step int64) {
+// CorruptSegmentsAt changes the bytes that choose selects in each of those files.
+func (n *Node) CorruptSegmentsAt(t *testing.T, g mq.GroupID, choose func(content []byte) (offsets []int)) {
 	t.Helper()
 	dir := fmt.Sprintf("/groups/%d/segments/", g)
 	if _, transient := g.Local(); transient {
@@ -105,8 +110,13 @@ func (n *Node) CorruptSegmentsAt(t *testing.T, g mq.GroupID, first, step int64) 
 		if err != nil {
 			t.Fatal(err)
 		}
-		for at := first; at < size; at += step {
-			if _, err := f.WriteAt([]byte{0xee}, at); err != nil {
+		content := make([]byte, size)
+		if _, err := f.ReadAt(content, 0); err != nil {
+			t.Fatal(err)
+		}
+
+		for _, at := range choose(content) {
+			if _, err := f.WriteAt([]byte{0xee}, int64(at)); err != nil {
 				t.Fatal(err)
 			}
 		}

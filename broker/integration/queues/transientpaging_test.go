@@ -1,6 +1,7 @@
 package queues
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -186,19 +187,32 @@ func TestDamagedTransientQueueLosesOnlyUnreadableMessages(t *testing.T) {
 			return p.drain("q")
 		}},
 	}
-	// The first damage is in the index of the first chunk. The others are mostly in bodies.
-	const first, step = 200, 50_000
+	// The sizes of the chunks vary from run to run, but the first one ends before damagedBody.
+	const offsetInFirstIndex, chunkMessagesMax, damagedBody = 100, 1024, 1500
+	damage := func(content []byte) []int {
+		return []int{offsetInFirstIndex, bytes.Index(content, fmt.Append(nil, damagedBody, " xxx"))}
+	}
 	for _, reader := range readers {
 		t.Run(reader.name, func(t *testing.T) {
 			withTransientQueue(t, reader.args, func(t *testing.T, p pagedTransient) {
 				p.fillWith(keyedByTens)
 				group := p.GroupOf("q")
-				p.owner.CorruptSegmentsAt(t, group, first, step)
+				p.owner.CorruptSegmentsAt(t, group, damage)
 
 				got, shard := reader.read(p), p.owner.Shard(group)
 				lost := int(shard.Stats().Unreadable)
-				if lost == 0 || lost > transientBacklog*3/4 || len(got)+lost != transientBacklog || !slices.IsSorted(got) {
-					t.Errorf("%d messages arrived and %d are lost, of %d; in order = %v", len(got), lost, transientBacklog, slices.IsSorted(got))
+				if lost < 2 || lost > chunkMessagesMax+1 {
+					t.Fatalf("%d messages are lost, want the first chunk and one more", lost)
+				}
+
+				var want []int
+				for n := lost - 1; n < transientBacklog; n++ {
+					if n != damagedBody {
+						want = append(want, n)
+					}
+				}
+				if !slices.Equal(got, want) {
+					t.Errorf("%d messages arrived, want those from %d on in order, without %d", len(got), want[0], damagedBody)
 				}
 				if err := shard.Damaged(); err != nil {
 					t.Errorf("the shard is damaged: %v", err)
