@@ -73,14 +73,3 @@ func (l Load) bystanderVHost() string {
 	}
 	return "/"
 }
-
-// mayBeBlocked returns the names of the queues and exchanges that hold the backlog.
-func (l Load) mayBeBlocked() (names []string) {
-	for queue := range l.Queues {
-		names = append(names, queueName(queue))
-	}
-	if l.Delay > 0 {
-		names = append(names, inputExchange)
-	}
-	return names
-}

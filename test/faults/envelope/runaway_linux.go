@@ -151,3 +151,14 @@ func (r *run) removeBacklog() {
 	}
 	r.consumeGate.open()
 }
+
+// mayBeBlocked returns the names of the queues and exchanges that hold the backlog.
+func (l Load) mayBeBlocked() (names []string) {
+	for queue := range l.Queues {
+		names = append(names, queueName(queue))
+	}
+	if l.Delay > 0 {
+		names = append(names, inputExchange)
+	}
+	return names
+}
