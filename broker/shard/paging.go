@@ -84,6 +84,7 @@ func (s *Replica) newBodies() (bodies *segment.Store) {
 		bodies = s.folder.NewStore(bodyOwner{s})
 	}
 	bodies.ShareBlocks(s.buffers)
+	bodies.ReuseEvictedBlocks()
 	return bodies
 }
 

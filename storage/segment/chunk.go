@@ -66,7 +66,6 @@ type chunk struct {
 	storedCount uint16 // number of messages in the extent
 
 	sealed    bool // accepts no more messages
-	captured  bool // another goroutine may read its blocks, which must not change
 	writing   bool // the Pager or a snapshot is writing its extent
 	hasExpiry bool // at least one message had an expiry
 	released  bool
@@ -115,9 +114,9 @@ func (c *chunk) skipTo(s *Store, seq uint64) {
 // unshare copies the block list of an unsealed chunk that a view has captured, so that the chunk can free its
 // blocks individually again. The captured blocks are never reused.
 func (c *chunk) unshare() {
-	if mem := c.mem; c.captured && !c.sealed {
+	if mem := c.mem; !c.sealed && mem.isCaptured() {
 		mem.blocks, mem.retainedBlocks = slices.Clone(mem.blocks), mem.retainedBlocks|(1<<len(mem.blocks)-1)
-		c.captured = false
+		mem.captures = 0
 	}
 }
 
@@ -191,7 +190,7 @@ func (c *chunk) dropResident(s *Store, from, to int) (freed usage) {
 			c.markDead(slot)
 		}
 		if ref := mem.refOf(int(r.block)); ref != nil {
-			if ref.liveCount--; ref.liveCount == 0 && !c.captured {
+			if ref.liveCount--; ref.liveCount == 0 && !mem.isCaptured() {
 				s.freeBlock(mem, int(r.block))
 			}
 		}
@@ -233,7 +232,7 @@ func (c *chunk) capture() chunkView {
 	v := c.metadataView()
 	if c.mem != nil {
 		v.recs, v.blocks = c.mem.recs[:c.slots:c.slots], c.mem.blocks
-		c.captured = true
+		c.mem.captures++
 		return v
 	}
 	v.retainExtent(c)

@@ -121,8 +121,10 @@ type loadedExtent struct {
 }
 
 // load reads and verifies c's extent.
-func (c *chunkView) load(q uint64) (loadedExtent, error) {
-	b := make([]byte, c.size)
+func (c *chunkView) load(q uint64) (loadedExtent, error) { return c.loadInto(make([]byte, c.size), q) }
+
+// loadInto is load with a buffer of the extent's size. Its whole capacity becomes the only block.
+func (c *chunkView) loadInto(b []byte, q uint64) (loadedExtent, error) {
 	if err := c.read(b); err != nil {
 		return loadedExtent{}, err
 	}
@@ -130,19 +132,18 @@ func (c *chunkView) load(q uint64) (loadedExtent, error) {
 	if err != nil {
 		return loadedExtent{}, err
 	}
-	l := loadedExtent{recs: make([]rec, c.slots), bytes: int64(c.slots)*recBytes + int64(len(b))}
+	l := loadedExtent{recs: make([]rec, c.slots), bytes: int64(c.slots)*recBytes + int64(cap(b))}
 	for i := range l.recs {
 		l.recs[i].hole = true
 	}
-	bodies := b[extentHeaderBytes+len(entries):]
-	bodies = bodies[:bodyBytes:bodyBytes]
-	off := int64(0)
+	off := int64(extentHeaderBytes + len(entries))
+	bodiesEnd := off + bodyBytes
 	for ; len(entries) > 0; entries = entries[indexEntryBytes:] {
 		e := parseIndexEntry(entries)
 		end := off + int64(e.bytes)
-		isInBounds := e.slot < c.slots && end <= bodyBytes
+		isInBounds := e.slot < c.slots && end <= bodiesEnd
 		mayBeLost := isInBounds && c.isDead(e.slot) && c.file.folder.pager.scratch != nil // see LostError
-		if !isInBounds || !mayBeLost && crc32.Checksum(bodies[off:end], castagnoli) != e.sum {
+		if !isInBounds || !mayBeLost && crc32.Checksum(b[off:end], castagnoli) != e.sum {
 			return loadedExtent{}, fmt.Errorf("%w: %s at %d: message %d", ErrDamaged, c.file.name, int64(c.extentAt)*extentAlign, c.first+uint64(e.slot))
 		}
 		l.recs[e.slot] = rec{expiryMs: e.expiryMs, off: uint32(off), bytes: e.bytes, flags: e.flags, prio: e.prio, weight: e.weight}
@@ -153,7 +154,7 @@ func (c *chunkView) load(q uint64) (loadedExtent, error) {
 			return loadedExtent{}, fmt.Errorf("%w: %s at %d: message %d is missing", ErrDamaged, c.file.name, int64(c.extentAt)*extentAlign, c.first+uint64(slot))
 		}
 	}
-	l.blocks = [][]byte{bodies}
+	l.blocks = [][]byte{b[:cap(b)]}
 	return l, nil
 }
 

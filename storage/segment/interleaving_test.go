@@ -56,6 +56,7 @@ func newInterleaver(t *rapid.T) *interleaver {
 	}
 	x.fixture = newFixture(t, x.fs, 256<<10)
 	x.pager.fileBytes = 256 << 10
+	x.reuseAllBlocks()
 	x.pager.backlogBytesMax.Store(rapid.SampledFrom([]int64{0, 1, 64 << 10}).Draw(t, "backlog"))
 	x.owner = x.newOwner()
 	x.fs.Inject(func(op vfs.Op, _ string) error {
@@ -250,6 +251,7 @@ func (x *interleaver) saveAndRestore() {
 	}
 	if x.rand.IntN(2) == 0 {
 		x.Close()
+		s.reuseAllBlocks()
 		x.Store, x.expected = s, captured.expected.clone()
 		return
 	}

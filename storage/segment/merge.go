@@ -73,8 +73,14 @@ func (s *Store) isUntouchedOnDisk(c *chunk) bool {
 // merge replaces a run of chunks by one. After an error they stay as they are, and their reader meets any damage.
 func (s *Store) merge(qu *queue, run []*chunk, views []chunkView) {
 	merged := chunkView{first: views[0].first}
+	defer func() {
+		for _, b := range merged.blocks {
+			s.freeBlocks.sharedPool.Put(b)
+		}
+	}()
+
 	for i := range views {
-		l, err := views[i].load(qu.id)
+		l, err := views[i].loadInto(s.freeBlocks.getForExtent(views[i].size), qu.id)
 		if err != nil {
 			return
 		}

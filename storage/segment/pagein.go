@@ -217,7 +217,7 @@ func (p *Pager) dropReads() {
 }
 
 func (p *Pager) readChunk(req *readRequest) {
-	l, err := req.view.load(req.queue.id)
+	l, err := req.view.loadInto(req.store.freeBlocks.getForExtent(req.view.size), req.queue.id)
 	err = req.view.explain(req.queue.id, err)
 	p.stats.chunksIn.Add(1)
 	p.stats.bytesIn.Add(uint64(req.view.size))
@@ -241,7 +241,7 @@ func (p *Pager) readChunk(req *readRequest) {
 
 // installLoadedChunk makes a loaded chunk resident.
 func (s *Store) installLoadedChunk(qu *queue, c *chunk, l loadedExtent) {
-	mem := &resident{recs: l.recs, blocks: l.blocks, currentBlock: -1, loadedFromDisk: true}
+	mem := &resident{recs: l.recs, blocks: l.blocks, currentBlock: -1, ownedBlocks: 1, loadedFromDisk: true}
 	if p := s.folder.pager; c.loadState == loadAwaited {
 		mem.reservedUntil = p.now() + p.initialReservation<<qu.missedReservations
 	}
@@ -252,8 +252,7 @@ func (s *Store) installLoadedChunk(qu *queue, c *chunk, l loadedExtent) {
 	s.releaseExcerpt(c)
 	s.attachResident(qu, c, mem)
 	s.countChunkMemory(mem, l.bytes)
-	s.folder.pager.loadedBytes.Add(l.bytes)
-	c.captured, c.sealed = true, true
+	c.sealed = true
 	qu.pagedOutChunks--
 	s.pagedOutChunks--
 	live := usage{}

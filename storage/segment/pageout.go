@@ -5,7 +5,8 @@ type victim struct {
 	queue      *queue
 	chunk      *chunk
 	view       chunkView
-	compacting bool // the chunk already has an extent, which compaction is moving out of a sparse file
+	captured   *resident // the memory that only this page-out reads through view; nil when compacting
+	compacting bool      // the chunk already has an extent, which compaction is moving out of a sparse file
 }
 
 // selectVictims selects chunks that use about bytes of memory: backlog first, then the oldest chunks. Chunks
@@ -48,7 +49,7 @@ func (s *Store) evictOrBatch(mem *resident, batch []victim) []victim {
 		s.evictChunk(qu, c)
 	default:
 		c.sealed, c.writing = true, true
-		v := victim{queue: qu, chunk: c, view: c.capture()}
+		v := victim{queue: qu, chunk: c, view: c.capture(), captured: c.mem}
 		v.view.computeAttrs(s.folder.pager.indexOpts.Flags)
 		c.commonAttrs, c.attrs = v.view.commonAttrs, v.view.attrs
 		batch = append(batch, v)
@@ -78,6 +79,9 @@ func (s *Store) evictChunk(qu *queue, c *chunk) {
 	if c.mem.reservedUntil != 0 {
 		qu.missedReservations = min(qu.missedReservations+1, missedReservationsMax)
 	}
+	if s.reusesEvicted {
+		s.freeAllBlocks(c.mem)
+	}
 	s.detachResident(c)
 	qu.pagedOutChunks++
 	s.pagedOutChunks++
@@ -87,6 +91,9 @@ func (s *Store) evictChunk(qu *queue, c *chunk) {
 func (s *Store) finishPageOut(v *victim) {
 	c := v.chunk
 	c.writing = false
+	if v.captured != nil {
+		v.captured.captures-- // the chunk is sealed, so unshare has not reset the count
+	}
 	switch {
 	case v.view.file == nil: // the write failed, so the chunk stays in memory
 	case c.released || c.liveCount == 0 || int(c.slots) != v.view.slots: // the chunk was released, emptied or extended during the write

@@ -47,9 +47,10 @@ type resident struct {
 	prev, next     *resident
 	chunk          *chunk
 	queue          *queue
-	recsAliased    bool // recs is a slice of the records of a shared run; see shared.go
-	loadedFromDisk bool // counted in Pager.loadedBytes
-	inBacklog      bool // in Store.backlog, and counted in Pager.backlogBytes
+	captures       uint32 // views that may read the blocks, which must not change; only a page-out gives its own back
+	recsAliased    bool   // recs is a slice of the records of a shared run; see shared.go
+	loadedFromDisk bool   // counted in Pager.loadedBytes
+	inBacklog      bool   // in Store.backlog, and counted in Pager.backlogBytes
 }
 
 func (mem *resident) addRec(s *Store, r rec) {
@@ -75,13 +76,15 @@ func (mem *resident) addBody(s *Store, r *rec, body []byte) {
 		mem.currentBlock, mem.currentBlockUsed = len(mem.blocks), 0
 		mem.ownedBlocks |= 1 << mem.currentBlock
 		growthTarget := min(mem.putBytes-int64(len(body)), max(shortQueueBlockBytes, mem.queue.usage.bytes))
-		b := s.freeBlocks.get(len(body), max(blockBytesMin, 2*len(body), int(growthTarget)))
+		b := s.freeBlocks.get(len(body), max(blockBytesMin, 2*len(body), int(growthTarget)), s.pagedOutChunks > 0)
 		mem.blocks = append(mem.blocks, b)
 		s.countChunkMemory(mem, int64(len(b)))
 	}
 	r.block, r.off = uint8(mem.currentBlock), uint32(mem.currentBlockUsed)
 	mem.currentBlockUsed += copy(mem.blocks[mem.currentBlock][mem.currentBlockUsed:], body)
 }
+
+func (mem *resident) isCaptured() bool { return mem.captures > 0 }
 
 // usesShare reports whether the chunk has a block that it did not allocate.
 func (mem *resident) usesShare() bool { return mem.ownedBlocks != 1<<len(mem.blocks)-1 }

@@ -61,6 +61,7 @@ type Store struct {
 	memory *budget.Account // counts the memory of a store that does not page; may be nil
 
 	freeBlocks    blockPool
+	reusesEvicted bool // see ReuseEvictedBlocks
 	drainedQueues drainedRing
 }
 
@@ -173,9 +174,6 @@ func (s *Store) attachResident(qu *queue, c *chunk, mem *resident) {
 
 func (s *Store) detachResident(c *chunk) {
 	mem := c.mem
-	if mem.loadedFromDisk {
-		s.folder.pager.loadedBytes.Add(-mem.bytes)
-	}
 	for i := range mem.refs {
 		s.releaseRef(mem, i, true)
 	}
@@ -194,6 +192,9 @@ func (s *Store) countChunkMemory(mem *resident, bytes int64) {
 	s.countMemory(bytes)
 	if mem.inBacklog {
 		s.folder.pager.backlogBytes.Add(bytes)
+	}
+	if mem.loadedFromDisk {
+		s.folder.pager.loadedBytes.Add(bytes)
 	}
 }
 
@@ -292,7 +293,7 @@ func (s *Store) Drop(q, first, last uint64) {
 // chunk that refers to memory shared with other queues is released instead, because it would retain too much.
 func (s *Store) handleEmptyTail(qu *queue, c *chunk) {
 	switch {
-	case !c.captured && c.mem.retainedBlocks == 0:
+	case !c.mem.isCaptured() && c.mem.retainedBlocks == 0:
 		c.reset(s)
 	case c.mem.usesShare():
 		s.releaseChunk(qu, c)
@@ -384,12 +385,8 @@ func (s *Store) queue(q uint64) *queue {
 // releaseChunk frees the memory and the extent of a dead chunk.
 func (s *Store) releaseChunk(qu *queue, c *chunk) {
 	c.released = true
-	if mem := c.mem; mem != nil {
-		for i := range mem.blocks {
-			if !c.captured {
-				s.freeBlock(mem, i)
-			}
-		}
+	if c.mem != nil {
+		s.freeAllBlocks(c.mem)
 		s.detachResident(c)
 	} else {
 		s.releaseExcerpt(c)

@@ -376,7 +376,7 @@ func BenchmarkView(b *testing.B) {
 func TestBlockSizeWastesLittleSpace(t *testing.T) {
 	s := NewStore(weigh)
 	for n := 1; n <= 1000; n++ {
-		b := s.freeBlocks.get(n, max(blockBytesMin, 2*n))
+		b := s.freeBlocks.get(n, max(blockBytesMin, 2*n), false)
 		if len(b) < 2*n || len(b)%n > len(b)/6 { // allow for the allocator's rounding
 			t.Errorf("a block of %d bytes wastes too much space for bodies of %d bytes", len(b), n)
 		}
