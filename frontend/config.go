@@ -45,7 +45,7 @@ type Config struct {
 	// FreeDisk, if set, returns the free bytes on the disk of the Spool.
 	FreeDisk func() uint64
 	// DiskHeadroom, if set, returns how many of those bytes can be written before the disk alarm.
-	DiskHeadroom func() uint64
+	DiskHeadroom func() int64
 
 	Stamps stamp.Options // the timestamp and node name to add to each published message; default none
 	Node   string        // the node name that Stamps adds

@@ -98,7 +98,7 @@ func (s *Server) maySpoolOrphan(size int64) bool {
 	case alarm != nil && alarm.Disk:
 		limit = min(limit, s.orphanDiskShare())
 	case alarm == nil && headroom != nil: // the orphans of one blocked queue must not raise the alarm for all
-		limit = min(limit, int64(headroom()/orphanDiskDivisor))
+		limit = min(limit, headroom()/orphanDiskDivisor)
 	}
 	return s.config.Load().Spool != nil && s.orphanSpace.spoolBytes.Load()+size <= limit
 }

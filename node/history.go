@@ -52,15 +52,11 @@ func (n *Node) reclaimDisk(ctx context.Context, alarm bool) (more bool) {
 	isUrgent := n.shortage.TakeUrgency()
 	more = n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: isUrgent, CopyBytesMax: n.copyBytesMax}) || more
 	if isUrgent {
-		free, limit, _ := n.alarm.Disk()
-		n.shortage.NoteReclaimed(int64(free - min(free, limit)))
+		n.shortage.NoteReclaimed(n.alarm.DiskHeadroom())
 	}
 	return more
 }
 
 // copyBytesMax returns what a compaction may write before the disk alarm. The copies take space before the originals are
 // deleted, and must leave enough for the log and for the messages that arrive meanwhile.
-func (n *Node) copyBytesMax() int64 {
-	free, limit, _ := n.alarm.Disk()
-	return int64(free-min(free, limit)) / 3
-}
+func (n *Node) copyBytesMax() int64 { return n.alarm.DiskHeadroom() / 3 }

@@ -136,12 +136,9 @@ func (n *Node) frontendConfig(c *Config) frontend.Config {
 			free, _, _ := n.alarm.Disk()
 			return free
 		},
-		DiskHeadroom: func() uint64 {
-			free, limit, _ := n.alarm.Disk()
-			return free - min(free, limit)
-		},
-		CPUScarcity: n.cfg.CPUScarcity,
-		ConsumerMax: c.ConsumerMax, TxMessageMax: c.TxMessageMax, Stamps: c.Stamps, Node: c.Name,
+		DiskHeadroom: n.alarm.DiskHeadroom,
+		CPUScarcity:  n.cfg.CPUScarcity,
+		ConsumerMax:  c.ConsumerMax, TxMessageMax: c.TxMessageMax, Stamps: c.Stamps, Node: c.Name,
 		Mechanisms: c.Mechanisms, Anonymous: c.AnonymousLogin(), CertificateUser: c.Certificates.UserName, Audit: n.audit.Record, Observe: n.events.Observe,
 	}
 }

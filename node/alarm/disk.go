@@ -92,6 +92,15 @@ func (m *Monitor) Disk() (free, limit, size uint64) {
 	return d.free, d.limit, d.size
 }
 
+// DiskHeadroom returns the bytes that can be written before the alarm. A disk that cannot be measured has room.
+func (m *Monitor) DiskHeadroom() int64 {
+	d, _ := m.measureDisk()
+	if !d.measured {
+		return headroomMax
+	}
+	return int64(min(d.headroom(), headroomMax))
+}
+
 // checkDiskLocked updates the disk alarm and returns its reason, or "".
 func (m *Monitor) checkDiskLocked() string {
 	d := m.measureDiskLocked()

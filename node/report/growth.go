@@ -79,8 +79,7 @@ func (r *Reporter) observeGrowth() {
 }
 
 func (r *Reporter) diskOutlook() api.DiskOutlook {
-	free, limit, _ := r.Alarm.Disk()
-	d := api.DiskOutlook{Node: r.Config().Name, StoredBytes: r.Broker.StoredBytes(), HeadroomBytes: int64(free - min(free, limit))}
+	d := api.DiskOutlook{Node: r.Config().Name, StoredBytes: r.Broker.StoredBytes(), HeadroomBytes: r.Alarm.DiskHeadroom()}
 	r.growth.observeBlocked(len(r.Broker.BlockedQueues()))
 	d.Growth = r.growth.perSecond(time.Now(), d.StoredBytes)
 
