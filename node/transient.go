@@ -2,10 +2,13 @@ package node
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"path/filepath"
 	"time"
 
 	"warren/broker/shard"
+	"warren/fsm/meta"
 	"warren/internal/budget"
 	"warren/internal/tuning"
 	"warren/storage/segment"
@@ -32,19 +35,26 @@ func (n *Node) newTransientPager(files vfs.FS) *segment.Pager {
 		limits.CacheBytes = tuning.Lower(tuned.BodyMemoryBytes, segment.CacheOfLimit(limits.Account.Limit()))
 	}
 
-	disk := segment.Scratch{Dir: filepath.Join(n.cfg.DataDir, transientDir), HasRoom: n.hasRoomForTransient}
+	disk := segment.Scratch{Dir: filepath.Join(n.cfg.DataDir, transientDir), CheckWrite: n.checkTransientPageOut}
 	p := segment.NewScratchPager(files, disk, limits, shard.BodySense(), n.slog.With("queues", "transient"))
 	p.Tune(tuned)
 	p.FitDisk(n.cluster.DiskBytes())
 	return p
 }
 
-// hasRoomForTransient reports whether transient queues may be paged out. They must not raise the disk alarm, because
-// memory may still have room for them.
-func (n *Node) hasRoomForTransient() bool {
+// checkTransientPageOut returns why transient queues must not be paged out, or nil.
+func (n *Node) checkTransientPageOut() error {
+	// Until then a drain may move a queue to an older node, which must hold all of it in memory.
+	if n.broker.View().Level() < meta.LevelQuotas {
+		return fmt.Errorf("the feature level is below %d", meta.LevelQuotas)
+	}
+
+	// They must not raise the disk alarm, because memory may still have room for them.
 	_, diskAlarm := n.alarm.Raised()
-	free, limit, _ := n.alarm.Disk()
-	return !diskAlarm && free > limit+transientHeadroomMin && n.shortage.MayPageTransient()
+	if diskAlarm || n.alarm.DiskHeadroom() <= transientHeadroomMin || !n.shortage.MayPageTransient() {
+		return errors.New("the disk has too little free space")
+	}
+	return nil
 }
 
 // reclaimTransient deletes and compacts the files of transient queues, and reports whether another call may free more.

@@ -47,7 +47,7 @@ import (
 //	    pruning on a standby; snapshot version 18 of queue groups, and 2 of streams
 //	25: queue.EnqueueInOrder, queue.AppendKeepTurns, snapshot version 19 of queue groups
 //	26: high-water marks by rank, snapshot version 20 of queue groups; replicas store an entry after its causes
-//	27: the vhost limit max-bytes; the frames that block single queues
+//	27: the vhost limit max-bytes; the frames that block single queues; transient queues larger than the memory
 const LevelNewest = 27
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
@@ -204,7 +204,8 @@ const LevelRankMarks = 26
 const LevelCauses = 26
 
 // LevelQuotas enables the vhost limit max-bytes, and blocking the largest queues of a disk. An older node would
-// enforce neither, and cannot read their frames.
+// enforce neither, and cannot read their frames. It also enables paging transient queues, whose backlog an older node
+// could not take over.
 const LevelQuotas = 27
 
 // CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.

@@ -35,7 +35,7 @@ func (p *Pager) compactOneFile() {
 	}
 	for _, s := range p.storesBySize() {
 		if sparse := s.sparsestFile(); sparse != nil {
-			if !p.hasRoom() {
+			if p.checkWrite() != nil {
 				return
 			}
 			if err := p.compact(s, sparse); err != nil {

@@ -29,7 +29,7 @@ func (p *Pager) mergeSmallChunks(s *Store, batch []victim) {
 		}
 		s.owner.Unlock()
 
-		if len(run) > 0 && p.hasRoom() {
+		if len(run) > 0 && p.checkWrite() == nil {
 			s.merge(qu, run, views)
 		}
 		for j := range views {

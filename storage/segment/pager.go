@@ -373,8 +373,8 @@ func (p *Pager) isStopped() bool {
 
 // pageOut frees some memory of the largest store that can free any, and reports whether it did.
 func (p *Pager) pageOut(selectVictims victimSelector) bool {
-	if !p.hasRoom() {
-		p.logWriteResult(errNoRoom, 0)
+	if err := p.checkWrite(); err != nil {
+		p.noteRefusedWrite(err)
 		return false
 	}
 

@@ -2,7 +2,6 @@ package segment
 
 import (
 	"cmp"
-	"errors"
 	"log/slog"
 	"math"
 	"sync/atomic"
@@ -24,14 +23,12 @@ const (
 	sharingMax = 4
 )
 
-var errNoRoom = errors.New("the disk is nearly full")
-
 // Scratch describes the disk of a scratch Pager.
 type Scratch struct {
 	// Dir is the directory of the files. It is created on demand, and deleted when the Pager starts and stops.
 	Dir string
-	// HasRoom, if set, reports whether a few more megabytes may be written. It is called without any lock.
-	HasRoom func() bool
+	// CheckWrite, if set, returns why a few more megabytes must not be written, or nil. It is called without any lock.
+	CheckWrite func() error
 }
 
 // scratch is the state that only a scratch Pager has.
@@ -65,9 +62,20 @@ func (p *Pager) removeScratchDir() {
 	}
 }
 
-// hasRoom reports whether the Pager may write another batch.
-func (p *Pager) hasRoom() bool {
-	return p.scratch == nil || p.scratch.HasRoom == nil || p.scratch.HasRoom()
+// checkWrite returns why the Pager must not write another batch, or nil.
+func (p *Pager) checkWrite() error {
+	if p.scratch == nil || p.scratch.CheckWrite == nil {
+		return nil
+	}
+	return p.scratch.CheckWrite()
+}
+
+// noteRefusedWrite treats a refusal by checkWrite like a failed write, but does not log it as an error.
+func (p *Pager) noteRefusedWrite(reason error) {
+	if !p.lastWriteFailed {
+		p.log.Info("messages are not paged out to disk; they remain in memory", "reason", reason)
+	}
+	p.lastWriteFailed = true
 }
 
 // countDiskBytes records that a file has grown or was deleted.

@@ -34,7 +34,7 @@ type scratchFixture struct {
 func withScratch(t *testing.T, test func(t *testing.T, fx *scratchFixture)) {
 	simtime.Test(t, func(t *testing.T) {
 		fx := &scratchFixture{t: t, fs: vfs.NewMem(), lastSeqs: map[uint64]uint64{}}
-		disk := Scratch{Dir: scratchDir, HasRoom: func() bool { return !fx.noRoom.Load() }}
+		disk := Scratch{Dir: scratchDir, CheckWrite: fx.checkWrite}
 		p := NewScratchPager(fx.fs, disk, Limits{CacheBytes: scratchBudget}, testIndexOpts, slog.New(slog.DiscardHandler))
 		defer p.Close()
 		p.Tune(tuning.Limits{ChunkBytes: 32 << 10})
@@ -42,6 +42,13 @@ func withScratch(t *testing.T, test func(t *testing.T, fx *scratchFixture)) {
 		fx.fixture = &fixture{Store: folder.NewStore(owner), fake: owner, pager: p, folder: folder}
 		test(t, fx)
 	})
+}
+
+func (fx *scratchFixture) checkWrite() error {
+	if fx.noRoom.Load() {
+		return syscall.ENOSPC
+	}
+	return nil
 }
 
 // publish adds a message to the queues as Apply does, and returns how long it has waited for the disk.
