@@ -24,6 +24,7 @@ type Forecast struct {
 	OverLength   int64 // the messages that the length limits would remove
 	Estimated    bool  // OverLength assumes that all messages have the same size
 	Exhausted    int64 // the messages that have failed more often than the delivery limit allows
+	Leaving      int64 // the messages that are withdrawn already, and not yet removed
 }
 
 // Forecast changes nothing. ok is false if this node does not lead the queue, or ctx ends first.
@@ -50,11 +51,16 @@ func (s *Replica) Forecast(ctx context.Context, rec *meta.Queue, limits Proposed
 func (ll *lengthLimits) forecast(rec *meta.Queue, limits ProposedLimits, result chan<- Forecast) {
 	counts := ll.l.queueCounts(rec.ID)
 	f := Forecast{Messages: int64(counts.Ready + counts.Unacked), HasConsumers: counts.Consumers > 0}
+	q := ll.l.queues[rec.ID]
+	if q != nil {
+		f.Leaving = int64(q.dispatcher.Withdrawn())
+	}
 	if f.Messages == 0 {
 		result <- f
 		return
 	}
-	st, q := ll.state.Queue(rec.ID), ll.l.queues[rec.ID]
+
+	st := ll.state.Queue(rec.ID)
 	ready := int64(st.Count())
 	if q != nil {
 		ready -= int64(q.dispatcher.Unacked())

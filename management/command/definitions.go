@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"warren/internal/textfile"
@@ -40,10 +41,10 @@ func definitionCommands() []Command {
 			Examples: []string{"import_definitions definitions.json", "import_definitions --dry-run definitions.json"},
 			NumArgs:  Count{0, 1},
 			Options: []Option{
-				{Name: "dry-run", Default: false, Help: "Show the planned changes without applying them"},
+				{Name: "dry-run", Default: false, Help: "Show the planned changes, and the messages that they would remove, without applying them"},
 				{Name: "no-links", Default: false, Help: "Skip shovels and federation upstreams, which start consuming at once"}, formatOption(),
 			},
-			Do: newAction((*task).importDefinitions), NumSentArgs: &Count{1, 1},
+			Do: newAction(explainTask.importDefinitions), NumSentArgs: &Count{1, 1},
 			LongRunning: true,
 			Banner:      importBanner,
 			Local:       importDefinitionsFile,
@@ -163,7 +164,7 @@ func (t *task) exportDefinitions(ctx context.Context) (api.Reply, error) {
 	return api.Reply{Message: string(b)}, err
 }
 
-func (t *task) importDefinitions(ctx context.Context) (api.Reply, error) {
+func (t explainTask) importDefinitions(ctx context.Context) (api.Reply, error) {
 	read, noLinks := definitions.Read, t.Options["no-links"] != ""
 	if noLinks {
 		read = definitions.ReadWithoutLinks
@@ -179,14 +180,15 @@ func (t *task) importDefinitions(ctx context.Context) (api.Reply, error) {
 }
 
 // applyPlan applies a plan, or with --dry-run lists its changes.
-func (t *task) applyPlan(ctx context.Context, p *definitions.Plan) (api.Reply, error) {
+func (t explainTask) applyPlan(ctx context.Context, p *definitions.Plan) (api.Reply, error) {
 	var out []string
 	for _, skipped := range p.Skipped {
 		out = append(out, "Skipped: "+skipped)
 	}
 	if t.Options["dry-run"] != "" {
-		out = append(out, p.Changes()...)
-		return api.Reply{Message: strings.Join(append(out, "Nothing was changed."), "\n")}, nil
+		changes, err := PreviewImport(ctx, t.explainer, t.view.Unfiltered(), p)
+		out = slices.Concat(out, p.Changes(), describeDamage(changes), []string{"Nothing was changed."})
+		return api.Reply{Message: strings.Join(out, "\n")}, err
 	}
 	if err := p.Apply(ctx, t.operator.Name); err != nil {
 		return api.Reply{}, err
@@ -195,4 +197,21 @@ func (t *task) applyPlan(ctx context.Context, p *definitions.Plan) (api.Reply, e
 		out = append(out, "Activated: "+link)
 	}
 	return api.Reply{Message: strings.Join(out, "\n")}, nil
+}
+
+// describeDamage returns the lines of a plan that warn of the effects of its policies.
+func describeDamage(changes []PolicyChange) (lines []string) {
+	for _, c := range changes {
+		if removals := c.Removals.describe(); removals != "" {
+			lines = append(lines, fmt.Sprintf("Remove: messages of queue '%s' in vhost '%s': %s", c.Name, c.VHost, removals))
+		}
+	}
+
+	for _, sentence := range describeDisplacements(changes) {
+		lines = append(lines, "Warning: "+sentence)
+	}
+	if total := SumRemovals(changes).describe(); total != "" {
+		lines = append(lines, "Warning: messages that these policies would remove: "+total)
+	}
+	return lines
 }

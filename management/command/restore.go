@@ -57,7 +57,7 @@ func restoreCommands() []Command {
 				{Name: "rescue", Default: false, Help: "Add only what never reached this promoted standby, even if the backup is older than the promotion"},
 				{Name: "everything", Default: false, Help: "Restore all of a former primary's backup, including what was consumed or deleted here"},
 			},
-			Do: newAction((*task).restoreTopology), NumSentArgs: &Count{1, argsMax},
+			Do: newAction(explainTask.restoreTopology), NumSentArgs: &Count{1, argsMax},
 			Seconds: backupTimeoutSeconds, LongRunning: true,
 			Local: restoreBackup,
 		},
@@ -257,6 +257,13 @@ type restore struct {
 	mqttSent, mqttAdded      int // sessions, inbound QoS 2 messages and retained messages
 	missingQueues            []string
 	conflicts                []string // queues and streams that cannot accept their messages, with the reasons
+	limited                  []limitedQueue
+}
+
+// limitedQueue counts what the length limit of a queue has removed during the restore.
+type limitedQueue struct {
+	name                  string
+	dropped, deadLettered uint64
 }
 
 // onlyVHost returns the selected vhost, or nil for all.
@@ -464,6 +471,7 @@ func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Pi
 		return true, nil
 	}
 	r.enqueuedCount += result.Entered
+	r.countLimitRemovals(q, &result)
 	switch {
 	case result.Missing:
 		r.missingQueues = append(r.missingQueues, q.String())
@@ -475,10 +483,24 @@ func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Pi
 	return accepted, nil
 }
 
+func (r *restore) countLimitRemovals(q *backup.Queue, result *api.Restored) {
+	if result.Dropped+result.DeadLettered == 0 {
+		return
+	}
+
+	// The pieces of a queue are consecutive.
+	if len(r.limited) == 0 || r.limited[len(r.limited)-1].name != q.Printable() {
+		r.limited = append(r.limited, limitedQueue{name: q.Printable()})
+	}
+	last := &r.limited[len(r.limited)-1]
+	last.dropped += result.Dropped
+	last.deadLettered += result.DeadLettered
+}
+
 // restoreTopology imports the definitions of a backup. Optional further arguments select a vhost, and queues
 // in it. The operator's own user is left unchanged: with the backup's password, the following message uploads
 // would be rejected.
-func (t *task) restoreTopology(ctx context.Context) (r api.Reply, err error) {
+func (t explainTask) restoreTopology(ctx context.Context) (r api.Reply, err error) {
 	b := []byte(t.Args[0])
 	if len(t.Args) > 1 {
 		b, err = definitions.Subset(b, t.view.Unfiltered(), t.Args[1], t.Args[2:])

@@ -103,6 +103,7 @@ func (r *restore) summarize() {
 	} else {
 		l.Print.Summaryf("%d messages restored; %d skipped as already restored.", r.enqueuedCount, r.sentCount-r.enqueuedCount)
 	}
+	r.summarizeLimits()
 	if skipped.Present > 0 {
 		l.Print.Summaryf("%d messages skipped, because they are still in their queues.", skipped.Present)
 	}
@@ -121,5 +122,24 @@ func (r *restore) summarize() {
 	for _, q := range skipped.Deleted {
 		l.warn("skipped %s of %s, which was deleted after the promotion. To rescue what it missed, declare it and repeat the command.",
 			formatCount(q.Messages, "message"), q.Printable())
+	}
+}
+
+// summarizeLimits names the queues that could not keep what they were given.
+func (r *restore) summarizeLimits() {
+	hasDropped := false
+	for _, q := range r.limited {
+		if q.dropped > 0 {
+			r.line.Print.Summaryf("The length limit of %s has dropped %s.", q.name, formatCount(q.dropped, "message"))
+			hasDropped = true
+		}
+		if q.deadLettered > 0 {
+			r.line.Print.Summaryf("%s of %s, which has a length limit, went to its dead-letter exchange.", formatCount(q.deadLettered, "message"), q.name)
+		}
+	}
+
+	if hasDropped {
+		r.line.warn("a length limit has dropped messages, and a queue takes each message of a backup only once. To get them back, raise the limit, " +
+			"save the queue's newer messages, delete it, and repeat the command.")
 	}
 }

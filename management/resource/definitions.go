@@ -74,27 +74,31 @@ func sanitizeFilenameRune(r rune) rune {
 	return r
 }
 
-// importDefinitions imports a definitions file from the body, or from a multipart form.
 func importDefinitions(q *request) (any, error) {
-	text, err := q.readUpload()
-	if err != nil {
-		return nil, err
-	}
-	var plan *definitions.Plan
-	switch vhost, links := q.PathValue("vhost"), q.URL.Query().Get("links"); {
-	case links != "" && links != "true" && (links != "false" || vhost != ""):
-		err = badRequest("links must be true or false, and only POST /api/definitions accepts false")
-	case vhost != "":
-		plan, err = definitions.ReadInto(vhost, text, q.node.Metadata)
-	case links == "false":
-		plan, err = definitions.ReadWithoutLinks(text, q.node.Metadata, "/")
-	default:
-		plan, err = definitions.Read(text, q.node.Metadata, "/")
-	}
+	plan, err := q.readPlan(q.PathValue("vhost"), q.URL.Query().Get("links"))
 	if err != nil {
 		return nil, err
 	}
 	return nil, plan.Apply(q.ctx, q.operator.Name)
+}
+
+// readPlan plans the import of a definitions file from the body, or from a multipart form. If vhost is set, all
+// entries go there.
+func (q *request) readPlan(vhost, links string) (*definitions.Plan, error) {
+	text, err := q.readUpload()
+	if err != nil {
+		return nil, err
+	}
+
+	switch {
+	case links != "" && links != "true" && (links != "false" || vhost != ""):
+		return nil, badRequest("links must be true or false, and only POST /api/definitions accepts false")
+	case vhost != "":
+		return definitions.ReadInto(vhost, text, q.node.Metadata)
+	case links == "false":
+		return definitions.ReadWithoutLinks(text, q.node.Metadata, "/")
+	}
+	return definitions.Read(text, q.node.Metadata, "/")
 }
 
 func (q *request) readUpload() ([]byte, error) {

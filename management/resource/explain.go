@@ -17,6 +17,7 @@ func explainRoutes() []route {
 		{"GET /api/warren/map/{vhost}", operators, showMap},
 		{"GET /api/warren/access", operators, explainAccess},
 		{"POST /api/warren/policies/preview", policymakers | vhostAdmins, withLoaded((*request).parseBody, previewPolicy)},
+		{"POST /api/warren/definitions/preview", administrator, previewImport},
 		{"GET /api/warren/changes", monitors | vhostAdmins, listChanges},
 		{"GET /api/warren/refusals", administrator | vhostAdmins, listRefusals},
 		{"GET /api/warren/administrators", administrator | vhostAdmins, listAdministrators},
@@ -176,11 +177,29 @@ func previewPolicy(q *request, b *definitions.Object) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	return policyPreview(changes), nil
+}
+
+// previewImport returns the effects of the policies in a definitions file. It changes nothing.
+func previewImport(q *request) (any, error) {
+	plan, err := q.readPlan(q.URL.Query().Get("vhost"), "")
+	if err != nil {
+		return nil, err
+	}
+
+	changes, err := command.PreviewImport(q.ctx, q.node.Explainer, q.view.Unfiltered(), plan)
+	if err != nil {
+		return nil, err
+	}
+	return policyPreview(changes), nil
+}
+
+func policyPreview(changes []command.PolicyChange) object {
 	listed := append([]command.PolicyChange{}, changes[:min(previewMax, len(changes))]...)
 	preview := object{"matched": len(changes), "changes": listed}
-	removals := command.SumRemovals(changes)
-	if removals != (command.PolicyRemovals{}) {
+
+	if removals := command.SumRemovals(changes); removals != (command.PolicyRemovals{}) {
 		preview["removals"] = removals
 	}
-	return preview, nil
+	return preview
 }

@@ -18,17 +18,17 @@ func TestPolicyPreview(t *testing.T) {
 	for _, tt := range []struct{ body, want string }{
 		{`{"vhost":"/","name":"new","pattern":"^orders$","priority":1,"apply-to":"queues","definition":{"message-ttl":7}}`,
 			`{"changes":[{"arguments":[{"after":null,"before":5,"key":"x-max-length"},{"after":7,"before":null,"key":"x-message-ttl"}],` +
-				`"name":"orders","policy_after":"new","policy_before":"old","type":"queue"}],"matched":1}`},
+				`"name":"orders","policy_after":"new","policy_before":"old","type":"queue","vhost":"/"}],"matched":1}`},
 		// max-length does not apply to exchanges, and alternate-exchange does not apply to queues.
 		{`{"vhost":"/","name":"new","pattern":"^(other|amq.topic|amq.match)$","priority":1,"definition":{"max-length":5}}`,
-			`{"changes":[{"arguments":[],"name":"other","policy_after":"new","policy_before":"old","type":"queue"}],"matched":1}`},
+			`{"changes":[{"arguments":[],"name":"other","policy_after":"new","policy_before":"old","type":"queue","vhost":"/"}],"matched":1}`},
 		{`{"vhost":"/","name":"new","pattern":"^(other|amq.topic)$","definition":{"max-length":5,"alternate-exchange":"rest"},"priority":1}`,
-			`{"changes":[{"arguments":[],"name":"other","policy_after":"new","policy_before":"old","type":"queue"},` +
-				`{"arguments":[{"after":"rest","before":null,"key":"alternate-exchange"}],"name":"amq.topic","policy_after":"new","policy_before":"","type":"exchange"}],"matched":2}`},
+			`{"changes":[{"arguments":[],"name":"other","policy_after":"new","policy_before":"old","type":"queue","vhost":"/"},` +
+				`{"arguments":[{"after":"rest","before":null,"key":"alternate-exchange"}],"name":"amq.topic","policy_after":"new","policy_before":"","type":"exchange","vhost":"/"}],"matched":2}`},
 		{`{"vhost":"/","name":"new","pattern":"^nothing$","definition":{"message-ttl":7}}`, `{"changes":[],"matched":0}`},
 		{`{"vhost":"/","name":"old","delete":true}`,
-			`{"changes":[{"arguments":[{"after":null,"before":5,"key":"x-max-length"}],"name":"orders","policy_after":"","policy_before":"old","type":"queue"},` +
-				`{"arguments":[{"after":null,"before":5,"key":"x-max-length"}],"name":"other","policy_after":"","policy_before":"old","type":"queue"}],"matched":2}`},
+			`{"changes":[{"arguments":[{"after":null,"before":5,"key":"x-max-length"}],"name":"orders","policy_after":"","policy_before":"old","type":"queue","vhost":"/"},` +
+				`{"arguments":[{"after":null,"before":5,"key":"x-max-length"}],"name":"other","policy_after":"","policy_before":"old","type":"queue","vhost":"/"}],"matched":2}`},
 	} {
 		got, _ := json.Marshal(doRequest(t, h, "POST", "/api/warren/policies/preview", tt.body, 200))
 		if string(got) != tt.want {

@@ -131,7 +131,7 @@ func (e Explainer) forecastQueue(ctx context.Context, p proposal) (_ api.Forecas
 		return api.Forecast{}, false
 	}
 	f, known := replica.Forecast(ctx, q, shard.ProposedLimits{MaxLength: p.MaxLength, MaxBytes: p.MaxBytes, DeliveryLimit: p.DeliveryLimit})
-	result := api.Forecast{Removed: f.OverLength, Estimated: f.Estimated, Exhausted: f.Exhausted}
+	result := api.Forecast{Removed: f.OverLength, Estimated: f.Estimated, Exhausted: f.Exhausted, Leaving: f.Leaving}
 	if p.Expires && !f.HasConsumers {
 		result.Expiring = f.Messages - f.OverLength
 	}

@@ -1,4 +1,4 @@
-// The preview of the changes that a policy would make.
+// The preview of the changes that a policy, or the policies of a definitions file, would make.
 
 import { h } from './dom.js';
 import { ask } from './api.js';
@@ -39,7 +39,7 @@ export function preview(c, v, operator) {
 	}
 	if (!s.preview) return null;
 	const { bad } = s.preview;
-	return h('div.preview', { key: 'preview', role: 'status' }, bad ? h('p.muted', null, bad) : changes(v.vhost, s.preview));
+	return h('div.preview', { key: 'preview', role: 'status' }, bad ? h('p.muted', null, bad) : policyChanges(s.preview));
 }
 
 /** @param {Obj} v @param {boolean} operator */
@@ -58,12 +58,28 @@ const look = async (v, operator) =>
 const settings = (x) =>
 	x.arguments.filter((/** @type {Obj} */ a) => (x.type === 'exchange') === /^(x-)?alternate-exchange$/.test(a.key));
 
-/** @param {string} vhost @param {Obj} found */
-function changes(vhost, found) {
+/** @param {Obj} found */
+const policyChanges = (found) =>
+	changes(found, (what) => t('This policy would change {what}:', { what })) ??
+	h('b', null, t('This policy would change no existing queue or exchange.'));
+
+/** @param {Obj} found */
+export const importChanges = (found) =>
+	changes(found, (what) => t('The policies of this file would change {what}:', { what })) ??
+	t('None of the present messages would be removed.');
+
+/** @param {Obj} found */
+export const isHarmful = (found) => Boolean(found.removals) || found.changes.some(displacesDeadLettering);
+
+/** @param {Obj} x */
+const displacesDeadLettering = (x) => x.displaces_dead_lettering;
+
+/** Returns null if nothing would change. @param {Obj} found @param {(what: string) => string} heading */
+function changes(found, heading) {
 	/** @type {Obj[]} */
 	const all = found.changes.filter((/** @type {Obj} */ x) => settings(x).length);
 	const rest = found.matched - found.changes.length; // are too many to be told
-	if (!all.length && !rest) return h('b', null, t('This policy would change no existing queue or exchange.'));
+	if (!all.length && !rest) return null;
 	const queues = all.filter((x) => x.type === 'queue').length;
 	const exchanges = all.length - queues;
 	const what = [
@@ -71,14 +87,15 @@ function changes(vhost, found) {
 		exchanges > 0 && t('{n} {n|exchange|exchanges}', { n: exchanges }),
 		rest > 0 && t('up to {n} more', { n: exact(rest) }),
 	];
+	const spansVHosts = all.some((x) => x.vhost !== all[0].vhost);
 	return [
-		h('b', null, t('This policy would change {what}:', { what: what.filter(Boolean).join(t(' and ')) })),
+		h('b', null, heading(what.filter(Boolean).join(t(' and ')))),
 		small(
 			[t('Name'), t('Before'), t('After'), ...(found.removals ? [t('Messages removed')] : [])],
 			all.slice(0, shownMax).map((x) => [
 				[
-					h('a', { href: link([`${x.type}s`, vhost, named(x.name)]) }, x.name || t('(default exchange)')),
-					h('small', null, x.type === 'queue' ? t('queue') : t('exchange')),
+					h('a', { href: link([`${x.type}s`, x.vhost, named(x.name)]) }, x.name || t('(default exchange)')),
+					h('small', null, x.type === 'queue' ? t('queue') : t('exchange'), spansVHosts && `, ${x.vhost}`),
 				],
 				side(x, 'before'),
 				side(x, 'after'),
@@ -86,8 +103,26 @@ function changes(vhost, found) {
 			]),
 		),
 		all.length > shownMax && h('p.muted', null, t('{some} of {all}', { some: shownMax, all: exact(all.length) })),
+		displacement(all),
 		h('p', null, total(found)),
 	];
+}
+
+/** @param {Obj[]} all */
+function displacement(all) {
+	const first = all.find(displacesDeadLettering);
+	if (!first) return null;
+
+	const names = { queue: first.name, before: first.policy_before, after: first.policy_after };
+	const others = all.filter(displacesDeadLettering).length - 1;
+	return h(
+		'p',
+		null,
+		h('b.bad', null, t('Queue {queue} would lose the dead-letter exchange of policy {before}, because policy {after} takes precedence.', names)),
+		others > 0 && [' ', t('Other queues that would lose theirs: {n}.', { n: exact(others) })],
+		' ',
+		t('Only one policy applies to a queue, so put all keys into one, or set limits with an operator policy.'),
+	);
 }
 
 /** @param {Obj} x @param {'before' | 'after'} when */

@@ -56,6 +56,7 @@ func apiCalls() []apiCall {
 		{"GET /api/warren/access", "vhost={vhost}&user={user}&name=amq.topic&routing_key=a", 200},
 		{"POST /api/warren/policies/preview", `{"vhost":"{vhost}","name":"p","pattern":".","definition":{"max-length":7}}`, 200},
 		{"POST /api/warren/policies/preview", `{"vhost":"{vhost}","name":"{name}","operator":true,"delete":true}`, 200},
+		{"POST /api/warren/definitions/preview", `{"policies":[{"vhost":"{vhost}","name":"p","pattern":".","definition":{"max-length":7}}]}`, 200},
 		{"GET /api/warren/changes", "", 200}, {"GET /api/warren/changes", "vhost={vhost}&page=1&page_size=2&sort=user&sort_reverse=true", 200},
 		{"GET /api/warren/timeline", "", 200}, {"GET /api/warren/timeline", "since=soon", 400},
 		{"GET /api/warren/timeline", "vhost={vhost}&queue={first}.q&since=1h&until=0s&kind=change&incidents=false&limit=5", 200},

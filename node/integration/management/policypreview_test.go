@@ -1,13 +1,17 @@
 package management
 
 import (
+	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/management/api"
 	"warren/node/nodetest"
 )
 
@@ -88,5 +92,67 @@ func TestPreviewOfClearingCountsRemovalsByTheNextPolicy(t *testing.T) {
 		if err == nil {
 			t.Error("the preview accepted an operator policy that does not exist")
 		}
+	})
+}
+
+func TestPreviewWarnsOfADisplacedDeadLetterExchange(t *testing.T) {
+	const warning = "policy 'limits' would displace the dead-letter exchange of policy 'letters' from queue 'a' and 1 more in vhost '/'"
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		nodetest.Declare(t, ch, "a")
+		nodetest.Declare(t, ch, "b")
+		nodetest.DeclareWithArgs(t, ch, "own", amqp091.Table{"x-dead-letter-exchange": "amq.topic"})
+		n.ExpectCtl("", "set_policy", "letters", ".*", `{"dead-letter-exchange":"amq.fanout"}`)
+
+		for _, c := range []struct {
+			name, definition, want string
+		}{
+			{"limits", `{"max-length":9}`, warning},
+			{"limits", `{"max-length":9,"dead-letter-exchange":"amq.fanout"}`, ""},
+			{"letters", `{"max-length":9}`, ""},
+		} {
+			var reply api.Reply
+			request := api.Request{Verb: "preview_policy", VHost: "/", Args: []string{c.name, ".*", c.definition}, Options: map[string]string{"priority": "1"}}
+			n.API("guest").Decode(t, 200, "POST", api.ControlPath, request, &reply)
+			if got, _, _ := strings.Cut(reply.Warning, ". "); got != c.want {
+				t.Errorf("%s %s: got the warning %q, want %q", c.name, c.definition, got, c.want)
+			}
+		}
+	})
+}
+
+func TestImportPlanCountsWhatItsPoliciesRemove(t *testing.T) {
+	// Alone, "all" would also cut the queue "spared".
+	const file = `{"vhosts":[{"name":"new"}],"policies":[
+		{"vhost":"/","name":"all","pattern":".*","priority":1,"definition":{"max-length":3}},
+		{"vhost":"/","name":"exception","pattern":"^spared$","priority":2,"definition":{"max-length":50}},
+		{"vhost":"new","name":"all","pattern":".*","definition":{"max-length":1}}]}`
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		nodetest.DeclareFilledQueue(t, ch, "cut", nil, 10, 0)
+		nodetest.DeclareFilledQueue(t, ch, "spared", nil, 10, 0)
+		n.ExpectCtl("", "set_policy", "letters", "^cut$", `{"dead-letter-exchange":"amq.fanout"}`)
+		path := filepath.Join(t.TempDir(), "definitions.json")
+		nodetest.MustSucceed(t, os.WriteFile(path, []byte(file), 0o600))
+
+		out, err := n.RunCtl("import_definitions", map[string]string{"dry-run": "true"}, path)
+		for _, want := range []string{
+			"\nRemove: messages of queue 'cut' in vhost '/': 7 deleted at once\n",
+			"\nWarning: policy 'all' would displace the dead-letter exchange of policy 'letters' from queue 'cut' in",
+			"\nWarning: messages that these policies would remove: 7 deleted at once\n",
+		} {
+			if err != nil || !strings.Contains(out, want) {
+				t.Errorf("want %q, got %v\n%s", want, err, out)
+			}
+		}
+
+		var preview struct{ Removals struct{ Deleted int } }
+		n.API("guest").Decode(t, 200, "POST", "/api/warren/definitions/preview", json.RawMessage(file), &preview)
+		if preview.Removals.Deleted != 7 {
+			t.Errorf("the route counts %d deleted messages, want 7", preview.Removals.Deleted)
+		}
+		n.ExpectCtl("\ncut\t10\n", "list_queues", "name", "messages")
+
+		n.ExpectCtl("", "import_definitions", path)
+		nodetest.PassTime(t, 2*time.Second)
+		n.ExpectCtl("\ncut\t3\nspared\t10\n", "list_queues", "name", "messages")
 	})
 }

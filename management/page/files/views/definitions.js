@@ -2,11 +2,15 @@
 
 import { h } from '../dom.js';
 import { ask, at, downloadLink } from '../api.js';
+import { why } from '../action.js';
 import { bytes } from '../format.js';
 import { form } from '../form.js';
+import { importChanges, isHarmful } from '../preview.js';
 import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */
+/** @typedef {import('../api.js').Obj} Obj */
+/** @typedef {{file: File, vhost: string, found?: Obj, bad?: string, done: Promise<void>}} Preview */
 
 export const title = () => t('Definitions');
 
@@ -67,13 +71,44 @@ const importForm = (c) => ({
 	always: true,
 	values: { vhost: '' },
 	fields: [
-		{ name: 'file', label: t('File'), kind: 'file', needed: true, help: t('The import creates and updates objects. It deletes nothing.') },
+		{ name: 'file', label: t('File'), kind: 'file', needed: true, help: t('The import creates and updates objects. Its policies can remove messages.') },
 		{ name: 'vhost', label: t('Virtual host'), kind: 'choice', options: [['', t('As named in the file')], ...vhostOptions(c)] },
 	],
+	beside: (v) => v.file && showPreview(previewOf(c, v)),
 	run: async (v) => {
-		/** @type {File} */
-		const file = v.file;
-		await ask('POST', v.vhost ? at`definitions/${v.vhost}` : 'definitions', new Blob([file], { type: 'application/json' }));
-		return t('Imported {name} ({size}).', { name: file.name, size: bytes(file.size) });
+		const preview = previewOf(c, v);
+		const wasShown = Boolean(preview.found ?? preview.bad);
+		await preview.done;
+		if (!wasShown && preview.found && isHarmful(preview.found)) {
+			throw new Error(t('Nothing was imported yet. Read the warning, and upload again to proceed.'));
+		}
+
+		await ask('POST', v.vhost ? at`definitions/${v.vhost}` : 'definitions', asJSON(v.file));
+		c.state.importPreview = { file: v.file, vhost: v.vhost, done: Promise.resolve() }; // its counts are outdated
+		return t('Imported {name} ({size}).', { name: v.file.name, size: bytes(v.file.size) });
 	},
 });
+
+/** @param {File} file */
+const asJSON = (file) => new Blob([file], { type: 'application/json' });
+
+/** Returns the preview for the form's values, and requests it when they change. @param {Context} c @param {Obj} v @returns {Preview} */
+function previewOf(c, v) {
+	const last = c.state.importPreview;
+	if (last?.file === v.file && last.vhost === v.vhost) return last;
+
+	/** @type {Preview} */
+	const preview = {
+		file: v.file,
+		vhost: v.vhost,
+		done: ask('POST', at`warren/definitions/preview?vhost=${v.vhost}`, asJSON(v.file))
+			.then((found) => (preview.found = found), (e) => (preview.bad = why(e)))
+			.then(() => c.redraw()),
+	};
+	c.state.importPreview = preview;
+	return preview;
+}
+
+/** @param {Preview} preview */
+const showPreview = ({ found, bad }) =>
+	(found ?? bad) && h('div.preview', { key: 'preview', role: 'status' }, found ? importChanges(found) : h('p.bad', null, bad));
