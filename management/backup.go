@@ -266,11 +266,7 @@ func (s *Server) restorePiece(ctx context.Context, p *backup.ParsedPiece, target
 			r.Conflict = "it has messages that are not from this backup, a named publisher has queried its publishing ID, or it was recreated during the restore"
 		}
 	default:
-		limit := s.watchLengthLimit(ctx, target)
-		r.Entered, err = s.source.Backups.RestoreMessages(ctx, target, source, p.Messages)
-		if err == nil && r.Entered > 0 {
-			r.Dropped, r.DeadLettered = limit.countRemovals(ctx)
-		}
+		return s.restoreMessages(ctx, p, target, source)
 	}
 	return r, err
 }

@@ -44,6 +44,7 @@ type queueExits struct {
 	nOverLimit     int           // number of undecided entries with overLimit set
 	rulesConfirmed bool          // the rules were confirmed, which allows one dispatch; see policies.awaitsRules
 	removals       []removal
+	overLength     int64 // the messages that a length limit has withdrawn under this leader
 }
 
 // removal is a range of messages whose removal is decided and not proposed yet.

@@ -24,7 +24,7 @@ type Forecast struct {
 	OverLength   int64 // the messages that the length limits would remove
 	Estimated    bool  // OverLength assumes that all messages have the same size
 	Exhausted    int64 // the messages that have failed more often than the delivery limit allows
-	Leaving      int64 // the messages that are withdrawn already, and not yet removed
+	Cut          int64 // the messages that length limits have removed so far, since this node began to lead the queue
 }
 
 // Forecast changes nothing. ok is false if this node does not lead the queue, or ctx ends first.
@@ -53,7 +53,7 @@ func (ll *lengthLimits) forecast(rec *meta.Queue, limits ProposedLimits, result 
 	f := Forecast{Messages: int64(counts.Ready + counts.Unacked), HasConsumers: counts.Consumers > 0}
 	q := ll.l.queues[rec.ID]
 	if q != nil {
-		f.Leaving = int64(q.dispatcher.Withdrawn())
+		f.Cut = q.exits.overLength
 	}
 	if f.Messages == 0 {
 		result <- f

@@ -344,6 +344,7 @@ func (ll *lengthLimits) dropHead(q *leaderQueue, st *queue.Queue, over *excess) 
 		return false
 	}
 	q.length.arrivals = max(0, q.length.arrivals-1)
+	q.exits.overLength++
 	ll.l.exits.withdrawOverLimit(q, seq, address.MaxLength)
 	over.subtract(q, seq)
 	return true

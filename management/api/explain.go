@@ -38,6 +38,6 @@ type Forecast struct {
 	Exhausted int64 `json:"exhausted,omitempty"`
 	// Expiring counts the remaining messages of a queue that has no consumers, and gets a new x-expires.
 	Expiring int64 `json:"expiring,omitempty"`
-	// Leaving counts the messages whose removal has begun under the present policies.
-	Leaving int64 `json:"leaving,omitempty"`
+	// Cut counts the messages that length limits have removed so far. It starts at 0 under each leader.
+	Cut int64 `json:"cut,omitempty"`
 }

@@ -143,19 +143,14 @@ func compareQueue(old, q *meta.Queue, next *meta.View) (_ PolicyChange, isChange
 // precedence. People expect policies to add up. If they edit or delete the policy that names the exchange, they know.
 func displacesDeadLettering(old, q *meta.Queue, next *meta.View) bool {
 	displaced := old.Policy()
-	if displaced == nil || q.IsStream() || !arguments.RulesOf(old).DeadLetter {
+	losesExchange := !q.IsStream() && arguments.RulesOf(old).DeadLetter && !arguments.RulesOf(q).DeadLetter
+	if displaced == nil || !losesExchange {
 		return false
 	}
 
 	present := next.Policy(q.VHost, displaced.Name)
 	stillMatches := present != nil && present.Matches(meta.KindOf(q.Args), q.Name)
-	if !stillMatches || present == q.Policy() {
-		return false
-	}
-
-	before, _ := old.EffectiveArgs().String(arguments.DeadLetterExchange)
-	after, hasExchange := q.EffectiveArgs().String(arguments.DeadLetterExchange)
-	return !hasExchange || after != before
+	return stillMatches && present != q.Policy()
 }
 
 func compareExchange(old, x *meta.Exchange) (_ PolicyChange, isChanged bool) {

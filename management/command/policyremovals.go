@@ -30,7 +30,7 @@ func removalsOf(proposed *meta.View, q *meta.Queue, forecasts map[mq.QueueID]api
 		return PolicyRemovals{UnknownQueues: 1}
 	}
 	r := PolicyRemovals{Estimated: f.Estimated, Exhausted: f.Exhausted, Expiring: f.Expiring}
-	kept, remark := predictDeadLetters(proposed, q)
+	kept, remark := PredictDeadLetters(proposed, q)
 	if f.Removed > 0 {
 		r.remark = remark
 	}
@@ -42,8 +42,8 @@ func removalsOf(proposed *meta.View, q *meta.Queue, forecasts map[mq.QueueID]api
 	return r
 }
 
-// predictDeadLetters reports whether the dead letters of a queue can reach another queue, with the condition or the obstacle.
-func predictDeadLetters(v *meta.View, q *meta.Queue) (kept bool, remark string) {
+// PredictDeadLetters reports whether the dead letters of a queue can reach another queue, with the condition or the obstacle.
+func PredictDeadLetters(v *meta.View, q *meta.Queue) (kept bool, remark string) {
 	rules := arguments.RulesOf(q)
 	if !rules.DeadLetter || q.IsStream() {
 		return false, ""

@@ -134,12 +134,13 @@ func (r *restore) summarizeLimits() {
 			hasDropped = true
 		}
 		if q.deadLettered > 0 {
-			r.line.Print.Summaryf("%s of %s, which has a length limit, went to its dead-letter exchange.", formatCount(q.deadLettered, "message"), q.name)
+			r.line.Print.Summaryf("The length limit of %s has dead-lettered %s.", q.name, formatCount(q.deadLettered, "message"))
 		}
 	}
 
 	if hasDropped {
-		r.line.warn("a length limit has dropped messages, and a queue takes each message of a backup only once. To get them back, raise the limit, " +
-			"save the queue's newer messages, delete it, and repeat the command.")
+		r.line.warn("a length limit drops the messages that entered its queue first, also those that are not in the backup. " +
+			"A queue takes each message of a backup only once. To get those back, raise the limit, save the queue's other messages, " +
+			"delete it, and repeat the command.")
 	}
 }

@@ -96,7 +96,12 @@ func (e Explainer) Forecast(ctx context.Context, v *meta.View, proposed []*meta.
 func (e Explainer) askLeaders(ctx context.Context, proposals []proposal) forecasts {
 	all := forecasts{}
 	for batch := range slices.Chunk(proposals, forecastBatch) {
-		maps.Copy(all, e.forecastLedQueues(ctx, batch))
+		local := e.forecastLedQueues(ctx, batch)
+		maps.Copy(all, local)
+		if len(local) == len(batch) {
+			continue
+		}
+
 		peers.CallAll(e.Peers, func(peer string) (forecasts, error) {
 			return forecastCall.Send(ctx, e.Peers, peer, batch)
 		}, func(_ string, remote forecasts, _ error) { // the caller reports the queues that have no forecast
@@ -131,7 +136,7 @@ func (e Explainer) forecastQueue(ctx context.Context, p proposal) (_ api.Forecas
 		return api.Forecast{}, false
 	}
 	f, known := replica.Forecast(ctx, q, shard.ProposedLimits{MaxLength: p.MaxLength, MaxBytes: p.MaxBytes, DeliveryLimit: p.DeliveryLimit})
-	result := api.Forecast{Removed: f.OverLength, Estimated: f.Estimated, Exhausted: f.Exhausted, Leaving: f.Leaving}
+	result := api.Forecast{Removed: f.OverLength, Estimated: f.Estimated, Exhausted: f.Exhausted, Cut: f.Cut}
 	if p.Expires && !f.HasConsumers {
 		result.Expiring = f.Messages - f.OverLength
 	}

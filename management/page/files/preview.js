@@ -65,8 +65,7 @@ const policyChanges = (found) =>
 
 /** @param {Obj} found */
 export const importChanges = (found) =>
-	changes(found, (what) => t('The policies of this file would change {what}:', { what })) ??
-	t('None of the present messages would be removed.');
+	changes(found, (what) => t('The policies of this file would change {what}:', { what })) ?? total(found);
 
 /** @param {Obj} found */
 export const isHarmful = (found) => Boolean(found.removals) || found.changes.some(displacesDeadLettering);

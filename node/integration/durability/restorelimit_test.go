@@ -5,9 +5,18 @@ import (
 	"testing"
 	"time"
 
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
 	"warren/broker/shard"
+	"warren/fsm/meta"
 	"warren/node/nodetest"
 )
+
+func startAtNewestLevel(t *testing.T) *nodetest.Node {
+	n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
+	nodetest.Await(t, "the feature level", func() bool { return n.Broker.View().Level() == meta.LevelNewest })
+	return n
+}
 
 func TestRestoreReportsWhatALimitRemoves(t *testing.T) {
 	for _, c := range []struct {
@@ -19,14 +28,14 @@ func TestRestoreReportsWhatALimitRemoves(t *testing.T) {
 		{"bytes", `{"max-length-bytes":300}`, 9, 99, "has dropped 6 messages."},
 		{"more than are withdrawn at once", `{"max-length":100}`, shard.WithdrawnMax + 1000, 0, "has dropped 4996 messages."},
 		{"several pieces", `{"max-length":2}`, 30, 500_000, "has dropped 28 messages."},
-		{"dead letters", `{"max-length":3,"dead-letter-exchange":"","dead-letter-routing-key":"dead"}`, 10, 0, "\n7 messages of "},
+		{"dead letters", `{"max-length":3,"dead-letter-exchange":"","dead-letter-routing-key":"dead"}`, 10, 0, "has dead-lettered 7 messages."},
 		{"lost dead letters", `{"max-length":3,"dead-letter-exchange":"missing"}`, 10, 0, "has dropped 7 messages."},
 		{"enough room", `{"max-length":10}`, 10, 0, ""},
 		{"refusing queue", `{"max-length":3,"overflow":"reject-publish"}`, 10, 0, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			nodetest.RunSimulated(t, func(t *testing.T) {
-				n := startStampingPrimary(t)
+				n := startAtNewestLevel(t)
 				ch := n.Channel()
 				nodetest.Declare(t, ch, "dead")
 				nodetest.DeclareFilledQueue(t, ch, "orders", nil, c.count, c.padding)
@@ -42,4 +51,24 @@ func TestRestoreReportsWhatALimitRemoves(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRestoreDoesNotBlameALimitForRejects(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := startAtNewestLevel(t)
+		ch := n.Channel()
+		nodetest.DeclareFilledQueue(t, ch, "orders", amqp091.Table{"x-max-length": 1000, "x-dead-letter-exchange": "amq.direct"}, 30, 500_000)
+		file := backUp(n)
+		n.ExpectCtl("", "purge_queue", "orders")
+		deliveries := nodetest.ConsumeWithPrefetch(t, ch, "orders", 10)
+		go func() {
+			for d := range deliveries {
+				_ = d.Reject(false) // the channel closes at the end of the test
+			}
+		}()
+
+		if out, err := n.RunCtl("restore", nil, file); err != nil || strings.Contains(out, "length limit") {
+			t.Errorf("got %v\n%s", err, out)
+		}
+	})
 }

@@ -107,7 +107,7 @@ func TestPreviewWarnsOfADisplacedDeadLetterExchange(t *testing.T) {
 			name, definition, want string
 		}{
 			{"limits", `{"max-length":9}`, warning},
-			{"limits", `{"max-length":9,"dead-letter-exchange":"amq.fanout"}`, ""},
+			{"limits", `{"max-length":9,"dead-letter-exchange":"amq.direct"}`, ""},
 			{"letters", `{"max-length":9}`, ""},
 		} {
 			var reply api.Reply
