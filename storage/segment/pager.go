@@ -48,6 +48,7 @@ type Pager struct {
 	stopCh          chan struct{} // closed when stopped is set
 	stats           pagerCounters
 	lastWriteFailed bool   // owned by writeLoop
+	lastRefusal     string // why the last write was not attempted, or ""; owned by writeLoop
 	readBuf         []byte // owned by readLoop
 
 	compactDue         <-chan time.Time // owned by writeLoop
@@ -431,12 +432,12 @@ func (p *Pager) pageOutStore(s *Store, selectVictims victimSelector) bool {
 // logWriteResult logs when writes start to fail, and when they resume.
 func (p *Pager) logWriteResult(err error, count int) {
 	switch {
-	case err != nil && !p.lastWriteFailed:
+	case err != nil && (!p.lastWriteFailed || p.lastRefusal != ""):
 		p.log.Error("failed to page messages out to disk; they remain in memory", "err", err, "retry", retryAfter)
-		p.lastWriteFailed = true
+		p.lastWriteFailed, p.lastRefusal = true, ""
 	case err == nil && count > 0 && p.lastWriteFailed:
 		p.log.Info("paging messages out to disk has resumed")
-		p.lastWriteFailed = false
+		p.lastWriteFailed, p.lastRefusal = false, ""
 	}
 }
 

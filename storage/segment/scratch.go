@@ -72,10 +72,10 @@ func (p *Pager) checkWrite() error {
 
 // noteRefusedWrite treats a refusal by checkWrite like a failed write, but does not log it as an error.
 func (p *Pager) noteRefusedWrite(reason error) {
-	if !p.lastWriteFailed {
+	if p.lastRefusal != reason.Error() {
 		p.log.Info("messages are not paged out to disk; they remain in memory", "reason", reason)
 	}
-	p.lastWriteFailed = true
+	p.lastWriteFailed, p.lastRefusal = true, reason.Error()
 }
 
 // countDiskBytes records that a file has grown or was deleted.

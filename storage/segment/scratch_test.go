@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -123,6 +124,21 @@ func TestScratchFilesAreNeverSynced(t *testing.T) {
 			t.Error("the large message has changed")
 		}
 	})
+}
+
+func TestScratchWriteErrorIsLoggedAfterARefusal(t *testing.T) {
+	var logged strings.Builder
+	p := newPager(vfs.NewMem(), scratchBudget, testIndexOpts, slog.New(slog.NewTextHandler(&logged, nil)))
+	for range 2 {
+		p.noteRefusedWrite(syscall.ENOSPC)
+	}
+	for range 2 {
+		p.logWriteResult(syscall.EIO, 1)
+	}
+
+	if text := logged.String(); strings.Count(text, "level=INFO") != 1 || strings.Count(text, "level=ERROR") != 1 {
+		t.Errorf("want one line for the refusal and one for the error, got:\n%s", text)
+	}
 }
 
 func TestScratchFilesEndWithTheirMessages(t *testing.T) {
