@@ -107,3 +107,34 @@ func TestSendAndDropDelayedMessages(t *testing.T) {
 	b.visit("#/queues/%2F/letters")
 	b.waitUntil("document.querySelectorAll('.messages .row').length === 1 && document.querySelector('.messages .row .key').innerText === 'first'")
 }
+
+func TestImportShowsItsDamageFirst(t *testing.T) {
+	exe := requireChromium(t)
+	n := harness.Start(t, 3).Node(1)
+	apiRequest(t, n, "PUT", "queues/%2F/orders", object{"durable": true})
+	apiRequest(t, n, "PUT", "policies/%2F/letters", object{"pattern": "^o", "definition": object{"dead-letter-exchange": "amq.fanout"}})
+	for range 5 {
+		apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish", object{
+			"routing_key": "orders", "payload": "m", "payload_encoding": "string", "properties": object{},
+		})
+	}
+	b := openBrowser(t, exe)
+	b.login(n, "guest", "guest")
+	b.waitForText("Findings")
+	b.visit("#/definitions")
+
+	// The form is submitted before the preview can arrive.
+	b.withElement(query("[name=file]"), `
+		const policies = [{ vhost: '/', name: 'small', pattern: '.*', priority: 1, definition: { 'max-length': 2 } }];
+		const choice = new DataTransfer();
+		choice.items.add(new File([JSON.stringify({ policies })], 'staging.json'));
+		x.files = choice.files;
+		x.dispatchEvent(new Event('change'));
+		x.form.requestSubmit();`)
+	b.waitForText("Nothing was imported yet.")
+	b.waitForText("Messages that would be removed: 3 deleted at once.")
+	b.waitForText("Queue orders would lose the dead-letter exchange of policy letters, because policy small takes precedence.")
+
+	b.click("Upload definitions")
+	b.waitForText("Imported staging.json")
+}
