@@ -278,7 +278,12 @@ func (m *model) checkBlockNotice(b *history.Block) {
 		return strings.Contains(b.Reason, "'"+name+"'") || strings.Contains(b.Reason, "'amq.gen-")
 	}
 	isNamed := slices.ContainsFunc(sortedKeys(m.queues), namesQueue) || slices.ContainsFunc(sortedKeys(m.exchanges), namesQueue)
-	if !isNamed && m.faults.onlyBlocksDelay(span{From: b.From - BlockLag, To: b.From}) {
+
+	// An atomic transaction also sends the notice while a destination with a length limit refuses its messages.
+	mayRefuse := func(name string) bool { return m.mayHaveSetting(name, allTime(), setting.rejectsPublishes) }
+	waitsForFullQueue := strings.Contains(b.Reason, "committed transaction") && slices.ContainsFunc(sortedKeys(m.queues), mayRefuse)
+
+	if !isNamed && !waitsForFullQueue && m.faults.onlyBlocksDelay(span{From: b.From - BlockLag, To: b.From}) {
 		m.addViolation(Obligation, "connection.blocked at %v names no queue: %s", b.From, b.Reason)
 	}
 }
