@@ -17,10 +17,11 @@ var runaways = map[string]string{
 	"mqtt":         "disk=512 messages=14000 size=50000 start=late via=mqtt protocol=mqtt subscribers=persistent qos=1",
 	"amqp10":       "disk=512 messages=14000 size=50000 start=late prefetch=100 via=amqp10",
 	"stomp":        "disk=512 messages=14000 size=50000 start=late prefetch=100 via=stomp",
-	"queues":       "disk=512 messages=175 size=4000 reading=slow prefetch=1 queues=1000",
 
 	// A crowd has 40 MB on its way when it is blocked, and the log doubles that. Both must fit into 7 % of the disk.
 	"publishers": "disk=1280 messages=108000 size=16000 reading=slow prefetch=100 publishers=1000",
+	// One message makes a snapshot rewrite the last chunk of each queue, which takes up to 16 MB beside a compaction's copies.
+	"queues": "disk=1024 messages=340 size=4000 reading=slow prefetch=1 queues=1000",
 
 	"quota":           "quota=128 messages=5000 size=50000 start=late prefetch=100",
 	"quota-transient": "quota=128 messages=5000 size=50000 start=late prefetch=100 kind=transient event=purge",
