@@ -71,6 +71,6 @@ func (t explainTask) previewPolicyChange(ctx context.Context, op meta.Op) (r api
 	if total := SumRemovals(changes).describe(); total != "" {
 		warnings = append(warnings, "messages that this change would remove: "+total)
 	}
-	r.Warning = cmp.Or(r.Warning, strings.Join(warnings, "\n"))
+	r.Warning = cmp.Or(r.Warning, strings.Join(warnings, "\nWarning: "))
 	return r, err
 }
