@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"warren/cluster/await"
 	"warren/fsm/meta"
 	"warren/internal/tick"
 	"warren/mq"
@@ -138,19 +137,6 @@ func (n *Node) loadContentsOncePrimary(ctx context.Context) {
 		}
 		if !postponed {
 			return
-		}
-	}
-}
-
-// evacuateRetryDelay is how long a drained node waits after it has failed to move a transient queue. An attempt
-// copies the queue and can pause its clients.
-const evacuateRetryDelay = 30 * time.Second
-
-// evacuateLoop moves transient queues to other nodes while this node is drained, until ctx is done.
-func (n *Node) evacuateLoop(ctx context.Context) {
-	for tick.Wait(ctx, reconcileInterval) {
-		if !n.broker.EvacuateDrained(ctx) {
-			await.For(ctx, evacuateRetryDelay)
 		}
 	}
 }

@@ -276,7 +276,7 @@ func (n *Node) serve(ctx context.Context) error {
 	startTask(n.reconcileLoop)
 	startTask(n.moveLeadersLoop)
 	startTask(n.renewIncarnationLoop)
-	startTask(n.evacuateLoop)
+	startTask(func(ctx context.Context) { n.maintenance.Evacuate(ctx, reconcileInterval) })
 	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })
 	startTask(n.shortage.Run)
 	startTask(n.broker.MeasureQuotas)

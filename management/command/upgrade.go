@@ -46,7 +46,7 @@ func upgradeCommands() []Command {
 			Name: "drain", Group: GroupNode,
 			Help: "Put the node into maintenance mode",
 			Details: "The node transfers leadership of its Raft groups to other nodes, closes its client " +
-				"ports and connections. The command returns when the node can " +
+				"ports and connections, and moves the transient queues that clients of other nodes use. The command returns when the node can " +
 				"be stopped. Use 'revive' to leave maintenance mode.\n" +
 				"The mode lasts across restarts. With --until-restart, or as 'rabbitmq-upgrade drain', a restart ends it, unless the node was already drained without that option.",
 			Options:    []Option{{Name: untilRestartOption, Default: false, Help: "Leave maintenance mode at the node's next start"}},

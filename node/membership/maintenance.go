@@ -29,6 +29,7 @@ type Maintenance struct {
 	clients      *frontend.Server
 	linksIdle    func() bool      // reports whether no link is running or stopping on this node
 	suspendPorts func(bool) error // see listener.Set.SetSuspended
+	evacuation   evacuation
 	log          *slog.Logger
 
 	appStopped atomic.Bool            // set by stop_app
@@ -42,13 +43,13 @@ type Maintenance struct {
 func NewMaintenance(m *Manager, l *groups.Leaders, clients *frontend.Server, linksIdle func() bool, suspendPorts func(bool) error) *Maintenance {
 	return &Maintenance{
 		id: mq.NodeID(m.Cluster.ID()), view: m.Broker.View, replicas: m.Replicas, leaders: l, clients: clients, log: m.Log,
-		linksIdle: linksIdle, current: m.Broker.Current, suspendPorts: suspendPorts,
+		linksIdle: linksIdle, current: m.Broker.Current, suspendPorts: suspendPorts, evacuation: newEvacuation(m.Broker.EvacuateDrained),
 		applySem: make(chan struct{}, 1), changeSem: make(chan struct{}, 1),
 	}
 }
 
-// Drain enters maintenance mode. It returns when all transferable leaderships have moved to other nodes and
-// the clients have been disconnected.
+// Drain enters maintenance mode. It returns when all transferable leaderships and transient queues have moved to other
+// nodes, and the clients have been disconnected.
 func (m *Maintenance) Drain(ctx context.Context) error {
 	return m.drain(ctx, func(*meta.View) []meta.Op { return []meta.Op{meta.BeginMaintenance(m.id)} })
 }
@@ -98,7 +99,7 @@ func (m *Maintenance) drain(ctx context.Context, begin func(*meta.View) []meta.O
 			return api.Refused(api.ExitUnavailable, "the node is still the leader of some queues; leadership transfers continue in the background")
 		}
 	}
-	return nil
+	return m.evacuation.await(ctx)
 }
 
 // Revive leaves maintenance mode.

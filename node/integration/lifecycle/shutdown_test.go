@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"net"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -121,6 +122,24 @@ func TestQueueRedeclaredDuringShutdownSurvives(t *testing.T) {
 		}
 		for _, d := range deliveries {
 			wantDelivery(t, d, "m")
+		}
+	})
+}
+
+func TestDrainReturnsAfterTransientQueuesHaveMoved(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		nodes, _ := nodetest.StartThreeVoters(t, 1)
+		q, other := transientQueue{name: "q"}, nodes[1].AwaitReady().Channel()
+		q.declare(t, nodes[0].Channel())
+		q.declare(t, other)
+		for range 20 {
+			nodetest.Publish(t, other, q.name, strings.Repeat("x", 1<<20))
+		}
+		groupBefore := nodes[0].Broker.View().Queue("/", q.name).Group
+
+		nodetest.MustSucceed(t, nodes[0].Maintenance.Drain(t.Context()))
+		if nodes[0].Broker.View().Queue("/", q.name).Group == groupBefore {
+			t.Error("the queue is still on the drained node")
 		}
 	})
 }

@@ -58,7 +58,6 @@ func TestTransientBacklogs(t *testing.T) {
 		r.publish(ch, "", count, "backlog")
 
 		r.cluster.Node(1).MustCtl("drain")
-		r.awaitNoFiles(1)
 		r.cluster.Node(1).Kill()
 		r.read(ch, "backlog", count)
 	})

@@ -1,0 +1,68 @@
+package membership
+
+import (
+	"context"
+	"time"
+
+	"warren/internal/tick"
+	"warren/management/api"
+)
+
+// evacuateRetryDelay is how long a drained node waits after it has failed to move a transient queue. An attempt
+// copies the queue and can pause its clients.
+const evacuateRetryDelay = 30 * time.Second
+
+// evacuation lets a drain wait for the goroutine that moves the transient queues.
+type evacuation struct {
+	moveQueues func(context.Context) (succeeded bool)
+	requests   chan chan struct{} // each is closed after an attempt that has begun later
+	stopped    chan struct{}
+}
+
+func newEvacuation(moveQueues func(context.Context) bool) evacuation {
+	return evacuation{moveQueues: moveQueues, requests: make(chan chan struct{}), stopped: make(chan struct{})}
+}
+
+// Evacuate moves transient queues to other nodes while this node is drained, until ctx ends. It looks for them once in
+// each interval.
+func (m *Maintenance) Evacuate(ctx context.Context, interval time.Duration) {
+	e := &m.evacuation
+	defer close(e.stopped)
+
+	for due := tick.After(interval); ; {
+		var done chan struct{}
+		select {
+		case <-due:
+		case done = <-e.requests:
+		case <-ctx.Done():
+			return
+		}
+
+		if e.moveQueues(ctx) {
+			due = tick.After(interval)
+		} else {
+			due = time.After(evacuateRetryDelay)
+		}
+		if done != nil {
+			close(done)
+		}
+	}
+}
+
+// await returns when each transient queue that can move has had an attempt. A stop has only seconds for them, which is
+// too little for a backlog on disk.
+func (e *evacuation) await(ctx context.Context) error {
+	done := make(chan struct{})
+	for requests := e.requests; ; {
+		select {
+		case requests <- done:
+			requests = nil
+		case <-done:
+			return nil
+		case <-e.stopped:
+			return nil
+		case <-ctx.Done():
+			return api.Refused(api.ExitUnavailable, "the node is still moving its transient queues, and continues in the background; repeat the command to wait for that")
+		}
+	}
+}
