@@ -17,29 +17,39 @@ const limitCountTimeout = 2 * time.Second
 
 // restoreMessages restores a piece into a queue, and counts what the queue's length limit removes meanwhile.
 func (s *Server) restoreMessages(ctx context.Context, p *backup.ParsedPiece, target *meta.Queue, source uint64) (r api.Restored, err error) {
-	before, isCounted := s.countOverLength(ctx, target.ID)
-	r.Entered, err = s.source.Backups.RestoreMessages(ctx, target, source, p.Messages)
-	if err != nil || r.Entered == 0 || !isCounted {
+	if !arguments.RulesOf(target).DropsHead() {
+		r.Entered, err = s.source.Backups.RestoreMessages(ctx, target, source, p.Messages)
 		return r, err
 	}
 
-	after, _ := s.countOverLength(ctx, target.ID)
-	removed := uint64(max(0, after-before)) // a new leader counts from 0
-	if isKept, _ := command.PredictDeadLetters(s.source.Metadata.View(), target); isKept {
-		r.DeadLettered = removed
-	} else {
-		r.Dropped = removed
+	before, isCounted := s.countOverLength(ctx, target.ID)
+	r.Entered, err = s.source.Backups.RestoreMessages(ctx, target, source, p.Messages)
+	if err != nil || r.Entered == 0 {
+		return r, err
+	}
+
+	var after int64
+	if isCounted {
+		after, isCounted = s.countOverLength(ctx, target.ID)
+	}
+	isKept, _ := command.PredictDeadLetters(s.source.Metadata.View(), target)
+	switch {
+	case !isCounted, after < before: // a new leader counts from 0
+		r.Uncounted = true
+	case isKept:
+		r.DeadLettered = uint64(after - before)
+	default:
+		r.Dropped = uint64(after - before)
 	}
 	return r, nil
 }
 
-// countOverLength returns how many messages a queue's length limit has removed, or is about to. isCounted is false if
-// the queue has no limit that removes messages, or its leader does not respond.
+// countOverLength returns how many messages a queue's length limit has removed, or is about to.
 func (s *Server) countOverLength(ctx context.Context, id mq.QueueID) (n int64, isCounted bool) {
 	v := s.source.Metadata.View()
 	q := v.QueueByID(id)
 	mayHaveOlderLeader := v.Level() < meta.LevelQuotas // it would not count
-	if q == nil || mayHaveOlderLeader || !arguments.RulesOf(q).DropsHead() {
+	if q == nil || mayHaveOlderLeader {
 		return 0, false
 	}
 

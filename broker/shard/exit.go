@@ -199,6 +199,7 @@ func (xs *exits) restoreOverLimit(q *leaderQueue, shouldRestore func(x pendingEx
 		if x.reason == address.DeliveryLimit {
 			xs.l.retries.restore(q, x.seq)
 		} else {
+			e.overLength--
 			q.dispatcher.CancelWithdrawal(x.seq)
 		}
 		xs.l.markDirty(q)

@@ -42,4 +42,6 @@ type Restored struct {
 	// Dropped and DeadLettered count the messages that the length limit of the queue has removed while it took the piece.
 	Dropped      uint64 `json:"dropped,omitempty"`
 	DeadLettered uint64 `json:"dead_lettered,omitempty"`
+	// Uncounted means that the queue has such a limit, but its removals are unknown.
+	Uncounted bool `json:"uncounted,omitempty"`
 }

@@ -264,6 +264,7 @@ type restore struct {
 type limitedQueue struct {
 	name                  string
 	dropped, deadLettered uint64
+	isUncounted           bool // in at least one piece
 }
 
 // onlyVHost returns the selected vhost, or nil for all.
@@ -484,7 +485,7 @@ func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Pi
 }
 
 func (r *restore) countLimitRemovals(q *backup.Queue, result *api.Restored) {
-	if result.Dropped+result.DeadLettered == 0 {
+	if result.Dropped+result.DeadLettered == 0 && !result.Uncounted {
 		return
 	}
 
@@ -495,6 +496,7 @@ func (r *restore) countLimitRemovals(q *backup.Queue, result *api.Restored) {
 	last := &r.limited[len(r.limited)-1]
 	last.dropped += result.Dropped
 	last.deadLettered += result.DeadLettered
+	last.isUncounted = last.isUncounted || result.Uncounted
 }
 
 // restoreTopology imports the definitions of a backup. Optional further arguments select a vhost, and queues

@@ -136,6 +136,9 @@ func (r *restore) summarizeLimits() {
 		if q.deadLettered > 0 {
 			r.line.Print.Summaryf("The length limit of %s has dead-lettered %s.", q.name, formatCount(q.deadLettered, "message"))
 		}
+		if q.isUncounted {
+			r.line.warn("%s has a length limit, whose removals could not be counted. Check them with list_removals.", q.name)
+		}
 	}
 
 	if hasDropped {

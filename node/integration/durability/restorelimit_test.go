@@ -1,6 +1,7 @@
 package durability
 
 import (
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,8 @@ import (
 
 	"warren/broker/shard"
 	"warren/fsm/meta"
+	"warren/management/client"
+	"warren/management/command"
 	"warren/node/nodetest"
 )
 
@@ -69,6 +72,32 @@ func TestRestoreDoesNotBlameALimitForRejects(t *testing.T) {
 
 		if out, err := n.RunCtl("restore", nil, file); err != nil || strings.Contains(out, "length limit") {
 			t.Errorf("got %v\n%s", err, out)
+		}
+	})
+}
+
+func TestRestoreWarnsIfAnOlderLeaderMayNotCount(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		cfg := nodetest.SingleNodeConfig(t, "one")
+		cfg.HoldFeatureLevel = true
+		n := nodetest.Start(t, cfg).AwaitReady()
+		n.Propose(meta.SetLevel(meta.LevelQuotas - 1))
+		nodetest.DeclareFilledQueue(t, n.Channel(), "orders", amqp091.Table{"x-max-length": 10}, 3, 0)
+		file := backUp(n)
+		n.ExpectCtl("", "purge_queue", "orders")
+
+		var warnings []string
+		l := command.Line{
+			Command: command.Find("restore"),
+			Args:    []string{file},
+			Options: map[string]string{"vhost": "/"},
+			Nodes:   client.Nodes{DataDir: cfg.DataDir, Dialer: n},
+			Out:     io.Discard,
+			Warn:    func(text string) { warnings = append(warnings, text) },
+		}
+		nodetest.MustSucceed(t, l.Run(t.Context()))
+		if !strings.Contains(strings.Join(warnings, "\n"), "could not be counted") {
+			t.Errorf("got the warnings %q", warnings)
 		}
 	})
 }
