@@ -45,6 +45,15 @@ func (b *Broker) EvacuateDrained(ctx context.Context) bool {
 	return !ok || e.Drain(ctx)
 }
 
+// CountUnevacuated returns how many queues EvacuateDrained has yet to move.
+func (b *Broker) CountUnevacuated() int {
+	e, ok := b.evacuator()
+	if !ok {
+		return 0
+	}
+	return e.CountUnmoved()
+}
+
 // EvacuateStopping moves the transient queues that other nodes use to those nodes, while this node closes its
 // clients and afterwards. Options.Stopping must already report true. See relocate.Evacuator.Stop.
 func (b *Broker) EvacuateStopping(clientsClosed <-chan struct{}) {

@@ -17,6 +17,8 @@ type Maintenance interface {
 	Revive(ctx context.Context) error
 	// DrainUntilRestart is like Drain, but a restart also ends the mode, unless the node was drained before.
 	DrainUntilRestart(ctx context.Context) (lasts bool, err error)
+	// UnmovedQueues returns how many transient queues a drained node has not been able to move yet.
+	UnmovedQueues() int
 	// SetAppStopped closes and refuses client connections, or accepts them again. The node
 	// continues to replicate and to lead.
 	SetAppStopped(ctx context.Context, stopped bool) error
@@ -86,12 +88,21 @@ func upgradeCommands() []Command {
 
 const untilRestartOption = "until-restart"
 
-func (t nodeTask) drain(ctx context.Context) (api.Reply, error) {
-	if t.Options[untilRestartOption] != "true" {
-		return api.Reply{}, t.maintenance.Drain(ctx)
+func (t nodeTask) drain(ctx context.Context) (r api.Reply, err error) {
+	if t.Options[untilRestartOption] == "true" {
+		var lasts bool
+		lasts, err = t.maintenance.DrainUntilRestart(ctx)
+		r.Rows = []api.Row{{"lasts": lasts}}
+	} else {
+		err = t.maintenance.Drain(ctx)
 	}
-	lasts, err := t.maintenance.DrainUntilRestart(ctx)
-	return api.Reply{Rows: []api.Row{{"lasts": lasts}}}, err
+
+	// This is no error, because a failing hook would stop a rollout for queues that promise no durability.
+	if unmoved := t.maintenance.UnmovedQueues(); err == nil && unmoved > 0 {
+		r.Warning = formatCount(uint64(unmoved), "transient queue") + " could not be moved yet, and a stop may lose the messages. " +
+			"Check the other nodes for alarms, and repeat the command."
+	}
+	return r, err
 }
 
 func drainNode(ctx context.Context, l *Line) error {

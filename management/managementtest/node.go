@@ -213,6 +213,9 @@ func (n *Node) Drain(context.Context) error { return n.Err }
 
 func (n *Node) DrainUntilRestart(context.Context) (bool, error) { return false, n.Err }
 
+// UnmovedQueues implements command.Maintenance.
+func (n *Node) UnmovedQueues() int { return 0 }
+
 func (n *Node) Revive(context.Context) error { return n.Err }
 
 func (n *Node) ReloadCertificates() error { return n.Err }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"warren/broker"
 	"warren/internal/tick"
 	"warren/management/api"
 )
@@ -14,13 +15,13 @@ const evacuateRetryDelay = 30 * time.Second
 
 // evacuation lets a drain wait for the goroutine that moves the transient queues.
 type evacuation struct {
-	moveQueues func(context.Context) (succeeded bool)
-	requests   chan chan struct{} // each is closed after an attempt that has begun later
-	stopped    chan struct{}
+	broker   *broker.Broker
+	requests chan chan struct{} // each is closed after an attempt that has begun later
+	stopped  chan struct{}
 }
 
-func newEvacuation(moveQueues func(context.Context) bool) evacuation {
-	return evacuation{moveQueues: moveQueues, requests: make(chan chan struct{}), stopped: make(chan struct{})}
+func newEvacuation(b *broker.Broker) evacuation {
+	return evacuation{broker: b, requests: make(chan chan struct{}), stopped: make(chan struct{})}
 }
 
 // Evacuate moves transient queues to other nodes while this node is drained, until ctx ends. It looks for them once in
@@ -38,7 +39,7 @@ func (m *Maintenance) Evacuate(ctx context.Context, interval time.Duration) {
 			return
 		}
 
-		if e.moveQueues(ctx) {
+		if e.broker.EvacuateDrained(ctx) {
 			due = tick.After(interval)
 		} else {
 			due = time.After(evacuateRetryDelay)
@@ -48,6 +49,9 @@ func (m *Maintenance) Evacuate(ctx context.Context, interval time.Duration) {
 		}
 	}
 }
+
+// UnmovedQueues returns how many transient queues a drained node has not been able to move yet.
+func (m *Maintenance) UnmovedQueues() int { return m.evacuation.broker.CountUnevacuated() }
 
 // await returns when each transient queue that can move has had an attempt. A stop has only seconds for them, which is
 // too little for a backlog on disk.
@@ -60,7 +64,7 @@ func (e *evacuation) await(ctx context.Context) error {
 		case <-done:
 			return nil
 		case <-e.stopped:
-			return nil
+			return api.Refused(api.ExitUnavailable, "the node began to stop while it was draining")
 		case <-ctx.Done():
 			return api.Refused(api.ExitUnavailable, "the node is still moving its transient queues, and continues in the background; repeat the command to wait for that")
 		}

@@ -43,13 +43,13 @@ type Maintenance struct {
 func NewMaintenance(m *Manager, l *groups.Leaders, clients *frontend.Server, linksIdle func() bool, suspendPorts func(bool) error) *Maintenance {
 	return &Maintenance{
 		id: mq.NodeID(m.Cluster.ID()), view: m.Broker.View, replicas: m.Replicas, leaders: l, clients: clients, log: m.Log,
-		linksIdle: linksIdle, current: m.Broker.Current, suspendPorts: suspendPorts, evacuation: newEvacuation(m.Broker.EvacuateDrained),
+		linksIdle: linksIdle, current: m.Broker.Current, suspendPorts: suspendPorts, evacuation: newEvacuation(m.Broker),
 		applySem: make(chan struct{}, 1), changeSem: make(chan struct{}, 1),
 	}
 }
 
-// Drain enters maintenance mode. It returns when all transferable leaderships and transient queues have moved to other
-// nodes, and the clients have been disconnected.
+// Drain enters maintenance mode. It returns when all transferable leaderships have moved to other nodes, the clients have
+// been disconnected, and the transient queues have moved or failed to; see UnmovedQueues.
 func (m *Maintenance) Drain(ctx context.Context) error {
 	return m.drain(ctx, func(*meta.View) []meta.Op { return []meta.Op{meta.BeginMaintenance(m.id)} })
 }
@@ -88,9 +88,10 @@ func (m *Maintenance) drain(ctx context.Context, begin func(*meta.View) []meta.O
 	m.log.Info("entering maintenance mode")
 	tick := time.NewTicker(drainPollInterval)
 	defer tick.Stop()
+	errRevived := api.Refused(api.ExitSoftware, "the node was revived while it was draining")
 	for !m.clients.Draining() {
 		if !m.inMaintenance() {
-			return api.Refused(api.ExitSoftware, "the node was revived while it was draining")
+			return errRevived
 		}
 		m.Apply(ctx)
 		select {
@@ -99,7 +100,12 @@ func (m *Maintenance) drain(ctx context.Context, begin func(*meta.View) []meta.O
 			return api.Refused(api.ExitUnavailable, "the node is still the leader of some queues; leadership transfers continue in the background")
 		}
 	}
-	return m.evacuation.await(ctx)
+
+	err := m.evacuation.await(ctx)
+	if err == nil && !m.inMaintenance() {
+		return errRevived
+	}
+	return err
 }
 
 // Revive leaves maintenance mode.

@@ -73,6 +73,9 @@ func (e Evacuator) Drain(ctx context.Context) bool {
 	})
 }
 
+// CountUnmoved returns how many queues are still here, although another node could take them.
+func (e Evacuator) CountUnmoved() int { return len(e.plan()) }
+
 // plan returns the queues that have a destination, the shortest first. It needs no Current, because a move
 // loses nothing, and the metadata refuse a destination that has ended.
 func (e Evacuator) plan() (moves []evacuation) {
