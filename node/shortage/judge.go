@@ -33,7 +33,7 @@ type judgedQueue struct {
 // is what those that are not blocked may have gained together.
 func (j *judge) selectQueues(bytes map[mq.QueueID]int64, gainMax int64) (blocked []mq.QueueID) {
 	j.updateSizes(bytes)
-	j.blockLargest(bytes)
+	j.blockLargest(bytes, gainMax)
 	j.blockFastestGrowing(bytes, gainMax)
 
 	for id, q := range j.queues {
@@ -61,10 +61,15 @@ func (j *judge) updateSizes(bytes map[mq.QueueID]int64) {
 	j.queues = queues
 }
 
-func (j *judge) blockLargest(bytes map[mq.QueueID]int64) {
-	largest := int64(0)
+func (j *judge) blockLargest(bytes map[mq.QueueID]int64, gainMax int64) {
+	largest, total := int64(0), int64(0)
 	for _, size := range bytes {
-		largest = max(largest, size)
+		largest, total = max(largest, size), total+size
+	}
+
+	// The files of a backlog outlast its messages for a moment. The small queues that remain are not the cause.
+	if total <= gainMax {
+		return
 	}
 
 	for id, size := range bytes {

@@ -26,6 +26,7 @@ func TestJudgeSelectsQueues(t *testing.T) {
 		"still after a small drain":      {[]sizes{{1: 900}, {1: 900, 2: 52}, {1: 900, 2: 49}}, []mq.QueueID{1, 2}},
 		"no longer after a large drain":  {[]sizes{{1: 900}, {1: 900, 2: 52}, {1: 900, 2: 40}}, []mq.QueueID{1}},
 		"no longer when it is empty":     {[]sizes{{1: 500, 2: 400}, {1: 500}}, []mq.QueueID{1}},
+		"not what a purge leaves":        {[]sizes{{1: 900, 2: 9, 3: 8}, {2: 9, 3: 8}}, nil},
 	} {
 		j := judge{hasLimit: func(id mq.QueueID) bool { return id == limited }}
 		var got []mq.QueueID
