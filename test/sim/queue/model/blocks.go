@@ -152,8 +152,9 @@ func (m *model) readsLate(c *history.Connection) bool {
 func (m *model) mayBeBlocked(queue string, during span) bool {
 	own := m.bytesAtMost(queue, during)
 	for _, s := range m.Shortages {
-		// A short node holds over 10 times its headroom. The scripts have at most 20 queues, so the largest has twice this.
-		if s.Overlaps(during) && own > s.Headroom/4 {
+		// A short node holds over 10 times its headroom. The scripts have at most 20 queues, so the largest has four times
+		// this. It is also the least that the others may gain together, before the node blocks one for its growth.
+		if s.Overlaps(during) && own > s.Headroom/8 {
 			return true
 		}
 	}
