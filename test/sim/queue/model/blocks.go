@@ -133,10 +133,14 @@ func (m *model) checkWaitsOnlyIfBlocked(x *history.Message) {
 		}
 	}
 
+	// A returned message has no stay, but may have waited for a queue until that was deleted.
+	c := contentOf(x)
+	targets := m.route(x.Exchange, c.keys(), c, x.Span, nil).possible
+
 	for ; from+promptTime < x.To; from += promptTime / 2 {
 		observed := span{From: from - BlockLag, To: from + promptTime}
-		mayBeBlocked := func(s *stay) bool { return m.mayBeBlocked(s.name, observed) }
-		if m.faults.onlyBlocksDelay(observed) && !slices.ContainsFunc(m.initialStays(x).possible, mayBeBlocked) {
+		mayBeBlocked := func(t target) bool { return m.mayBeBlocked(t.name, observed) }
+		if m.faults.onlyBlocksDelay(observed) && !slices.ContainsFunc(targets, mayBeBlocked) {
 			m.addViolation(Progress, "message %d waited from %v to %v, although none of its queues could be blocked", x.ID, from, x.To)
 			return
 		}

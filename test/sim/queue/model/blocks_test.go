@@ -60,3 +60,30 @@ func TestBlockExcusesNoLoss(t *testing.T) {
 		t.Errorf("violations = %v, want the loss of the dead letter", got)
 	}
 }
+
+func TestPublishMayWaitForQueueThatIsDeleted(t *testing.T) {
+	const backlogBytes = 10_000
+
+	for name, c := range map[string]struct {
+		quota int
+		want  []Property
+	}{
+		"at the quota":    {backlogBytes, nil},
+		"below the quota": {2 * backlogBytes, []Property{Progress}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newHistoryBuilder()
+			b.declare("q", nil)
+			b.publish("q").Bytes = backlogBytes
+			b.addRequest(ops.Step{Op: ops.SetVHostLimits, MaxBytes: c.quota})
+
+			returned := b.publish("q")
+			deletion := b.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
+			returned.Mandatory, returned.Returned, returned.To = true, true, deletion.To
+
+			if got := b.violations(); !slices.Equal(got, c.want) {
+				t.Errorf("violations = %v, want %v", got, c.want)
+			}
+		})
+	}
+}
