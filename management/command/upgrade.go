@@ -100,7 +100,7 @@ func (t nodeTask) drain(ctx context.Context) (r api.Reply, err error) {
 	// This is no error, because a failing hook would stop a rollout for queues that promise no durability.
 	if unmoved := t.maintenance.UnmovedQueues(); err == nil && unmoved > 0 {
 		r.Warning = formatCount(uint64(unmoved), "transient queue") + " could not be moved yet, and a stop may lose the messages. " +
-			"Check the other nodes for alarms, and repeat the command."
+			"Repeat the command to wait for the moves. If they fail again, check the other nodes for alarms."
 	}
 	return r, err
 }

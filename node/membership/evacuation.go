@@ -44,7 +44,7 @@ func (m *Maintenance) Evacuate(ctx context.Context, interval time.Duration) {
 		} else {
 			due = time.After(evacuateRetryDelay)
 		}
-		if done != nil {
+		if done != nil && ctx.Err() == nil { // a stop has interrupted the attempt otherwise
 			close(done)
 		}
 	}
@@ -54,7 +54,7 @@ func (m *Maintenance) Evacuate(ctx context.Context, interval time.Duration) {
 func (m *Maintenance) UnmovedQueues() int { return m.evacuation.broker.CountUnevacuated() }
 
 // await returns when each transient queue that can move has had an attempt. A stop has only seconds for them, which is
-// too little for a backlog on disk.
+// too little for a backlog on disk. The end of ctx is no error: the moves go on, and UnmovedQueues counts them.
 func (e *evacuation) await(ctx context.Context) error {
 	done := make(chan struct{})
 	for requests := e.requests; ; {
@@ -66,7 +66,7 @@ func (e *evacuation) await(ctx context.Context) error {
 		case <-e.stopped:
 			return api.Refused(api.ExitUnavailable, "the node began to stop while it was draining")
 		case <-ctx.Done():
-			return api.Refused(api.ExitUnavailable, "the node is still moving its transient queues, and continues in the background; repeat the command to wait for that")
+			return nil
 		}
 	}
 }

@@ -97,7 +97,9 @@ func (m *Maintenance) drain(ctx context.Context, begin func(*meta.View) []meta.O
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return api.Refused(api.ExitUnavailable, "the node is still the leader of some queues; leadership transfers continue in the background")
+			if !m.clients.Draining() {
+				return api.Refused(api.ExitUnavailable, "the node is still the leader of some queues; leadership transfers continue in the background")
+			}
 		}
 	}
 

@@ -52,8 +52,9 @@ type evacuation struct {
 	to mq.GroupID
 }
 
-// Drain makes one attempt to move each queue, if this node is in maintenance mode. It discards no message,
-// because the node may be revived. It reports whether all attempts succeeded.
+// Drain makes one attempt to move each queue, if this node is in maintenance mode. That includes the queues whose
+// clients reconnect to other nodes meanwhile. It discards no message, because the node may be revived. It reports
+// whether all attempts succeeded.
 func (e Evacuator) Drain(ctx context.Context) bool {
 	checkDrained := func() error {
 		if !e.Relocator.host.View().InMaintenance(e.Relocator.peers.Self()) {
@@ -61,16 +62,26 @@ func (e Evacuator) Drain(ctx context.Context) bool {
 		}
 		return ctx.Err()
 	}
-	if checkDrained() != nil {
-		return true
-	}
-	moves := slices.DeleteFunc(e.plan(), func(m evacuation) bool { return e.LowOnMemory(m.to) })
-	return e.moveAll(ctx, moves, func(m evacuation) Shard {
+	source := func(m evacuation) Shard {
 		if checkDrained() != nil {
 			return nil
 		}
 		return &limitedSource{Shard: e.Shard, check: func(int) error { return cmp.Or(checkDrained(), e.checkMemory(m.to)) }}
-	})
+	}
+
+	allMoved, attempted := true, map[mq.QueueID]bool{}
+	for checkDrained() == nil {
+		moves := slices.DeleteFunc(e.plan(), func(m evacuation) bool { return attempted[m.Record.ID] || e.LowOnMemory(m.to) })
+		if len(moves) == 0 {
+			break
+		}
+
+		for _, m := range moves {
+			attempted[m.Record.ID] = true
+		}
+		allMoved = e.moveAll(ctx, moves, source) && allMoved
+	}
+	return allMoved
 }
 
 // CountUnmoved returns how many queues are still here, although another node could take them.

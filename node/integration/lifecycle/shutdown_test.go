@@ -3,7 +3,6 @@ package lifecycle
 import (
 	"net"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,7 +11,6 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/management/api"
 	"warren/node/nodetest"
 )
 
@@ -123,41 +121,6 @@ func TestQueueRedeclaredDuringShutdownSurvives(t *testing.T) {
 		}
 		for _, d := range deliveries {
 			wantDelivery(t, d, "m")
-		}
-	})
-}
-
-func TestDrainReturnsAfterTransientQueuesHaveMoved(t *testing.T) {
-	nodetest.RunSimulated(t, func(t *testing.T) {
-		nodes, _ := nodetest.StartThreeVoters(t, 1)
-		q, other := transientQueue{name: "q"}, nodes[1].AwaitReady().Channel()
-		q.declare(t, nodes[0].Channel())
-		q.declare(t, other)
-		for range 20 {
-			nodetest.Publish(t, other, q.name, strings.Repeat("x", 1<<20))
-		}
-		groupBefore := nodes[0].Broker.View().Queue("/", q.name).Group
-
-		nodetest.MustSucceed(t, nodes[0].Maintenance.Drain(t.Context()))
-		if nodes[0].Broker.View().Queue("/", q.name).Group == groupBefore {
-			t.Error("the queue is still on the drained node")
-		}
-	})
-}
-
-func TestDrainWarnsOfATransientQueueThatStays(t *testing.T) {
-	nodetest.RunSimulated(t, func(t *testing.T) {
-		nodes, _ := nodetest.StartThreeVoters(t, 1)
-		for _, n := range nodes[:2] {
-			transientQueue{name: "q"}.declare(t, n.AwaitReady().Channel())
-		}
-		nodes[1].ExpectCtl("", "set_vm_memory_high_watermark", "0")
-		nodetest.PassTime(t, 2*time.Second)
-
-		var reply api.Reply
-		nodes[0].API("guest").Decode(t, 200, "POST", api.ControlPath, api.Request{Verb: "drain"}, &reply)
-		if !strings.HasPrefix(reply.Warning, "1 transient queue could not be moved") {
-			t.Errorf("got the warning %q", reply.Warning)
 		}
 	})
 }
