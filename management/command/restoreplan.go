@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"warren/fsm/meta"
 	"warren/management/api"
@@ -128,6 +129,7 @@ func (r *restore) summarize() {
 // summarizeLimits names the queues that could not keep what they were given.
 func (r *restore) summarizeLimits() {
 	hasDropped := false
+	var uncounted []string
 	for _, q := range r.limited {
 		if q.dropped > 0 {
 			r.line.Print.Summaryf("The length limit of %s has dropped %s.", q.name, formatCount(q.dropped, "message"))
@@ -137,10 +139,17 @@ func (r *restore) summarizeLimits() {
 			r.line.Print.Summaryf("The length limit of %s has dead-lettered %s.", q.name, formatCount(q.deadLettered, "message"))
 		}
 		if q.isUncounted {
-			r.line.warn("%s has a length limit, whose removals could not be counted. Check them with list_removals.", q.name)
+			uncounted = append(uncounted, q.name)
 		}
 	}
 
+	if len(uncounted) > 0 {
+		queues := uncounted[0]
+		if others := len(uncounted) - 1; others > 0 {
+			queues += fmt.Sprintf(" and %d more", others)
+		}
+		r.line.warn("the removals by the length limit of %s could not be counted. Check them with list_removals.", queues)
+	}
 	if hasDropped {
 		r.line.warn("a length limit drops the messages that entered its queue first, also those that are not in the backup. " +
 			"A queue takes each message of a backup only once. To get those back, raise the limit, save the queue's other messages, " +

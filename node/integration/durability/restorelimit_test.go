@@ -82,8 +82,11 @@ func TestRestoreWarnsIfAnOlderLeaderMayNotCount(t *testing.T) {
 		cfg.HoldFeatureLevel = true
 		n := nodetest.Start(t, cfg).AwaitReady()
 		n.Propose(meta.SetLevel(meta.LevelQuotas - 1))
-		nodetest.DeclareFilledQueue(t, n.Channel(), "orders", amqp091.Table{"x-max-length": 10}, 3, 0)
+		for _, name := range []string{"invoices", "orders"} {
+			nodetest.DeclareFilledQueue(t, n.Channel(), name, amqp091.Table{"x-max-length": 10}, 3, 0)
+		}
 		file := backUp(n)
+		n.ExpectCtl("", "purge_queue", "invoices")
 		n.ExpectCtl("", "purge_queue", "orders")
 
 		var warnings []string
@@ -96,7 +99,7 @@ func TestRestoreWarnsIfAnOlderLeaderMayNotCount(t *testing.T) {
 			Warn:    func(text string) { warnings = append(warnings, text) },
 		}
 		nodetest.MustSucceed(t, l.Run(t.Context()))
-		if !strings.Contains(strings.Join(warnings, "\n"), "could not be counted") {
+		if !strings.Contains(strings.Join(warnings, "\n"), "and 1 more could not be counted") {
 			t.Errorf("got the warnings %q", warnings)
 		}
 	})
