@@ -13,9 +13,9 @@ const releasePercent = 90
 
 // judge selects the queues to block during one shortage. It is deterministic.
 //
-// It blocks the queues that hold at least half as much as the largest. Size says little about the others: a stream at
-// its retention limit may be large and harmless, and a second forgotten queue starts empty. Those are therefore judged
-// by what they have gained during the shortage.
+// It blocks the queues that hold at least half as much as the largest, unless all are small. Size says little about the
+// others: a stream at its retention limit may be large and harmless, and a second forgotten queue starts empty. Those
+// are therefore judged by what they have gained during the shortage.
 type judge struct {
 	// hasLimit reports whether a queue has a length limit. It may well be the largest without growing, and a blocked one
 	// would never shrink, because only a publish trims it. It is therefore judged by its growth alone.
