@@ -20,7 +20,7 @@
 // the same place if each repeats the old text in its new text. Identical edits are applied once.
 //
 // A name that begins with amqp10-, handover-, link-, mqtt-, promise-, standby- or stream- selects that workload.
-// One that begins with ack-, delay-, move- or reserve- selects the interruptions.
+// One that begins with ack-, delay-, move- or reserve- selects the interruptions, and block- or paging- the blocks.
 // Each fault needs an entry in test/sim/seeds, from which CI takes its seeds.
 package main
 

@@ -47,7 +47,7 @@ var Detecting = map[string][]int{
 	"mqtt-no-will-after-crash":                    {4},
 	"mqtt-older-epoch-stays":                      {5, 24, 37},
 	"mqtt-refusal-takes-over":                     {3},
-	"paging-move-skips-disk":                      nil,
+	"paging-move-repeats-body":                    nil,
 	"pause-resume-idle":                           {24, 219},
 	"pause-stale-view":                            {118, 219, 352, 498},
 	"prefetch-after-failover":                     {23},
