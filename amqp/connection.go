@@ -53,11 +53,10 @@ type conn struct {
 	// needsQuickAck is set if the last method was a publish to which the server sends no response.
 	needsQuickAck bool
 
-	openReceived      bool                // the client sent connection.open
-	closedByClient    bool                // the client sent connection.close
-	disconnected      bool                // no more frames are expected from the client
-	lacksOnlyConfirms bool                // at the client's close, all its waiting publishes had confirms
-	onPublishWait     func(reason string) // the mq.Publish.Waits callback for the reader goroutine, allocated once
+	openReceived   bool                // the client sent connection.open
+	closedByClient bool                // the client sent connection.close
+	disconnected   bool                // no more frames are expected from the client
+	onPublishWait  func(reason string) // the mq.Publish.Waits callback for the reader goroutine, allocated once
 
 	clientLeft       atomic.Bool  // the reader has ended with closedByClient or disconnected; read by any goroutine
 	readBufferBytes  atomic.Int64 // size of the read buffer when the reader last waited; read by any goroutine
@@ -266,7 +265,6 @@ func (c *conn) drainChannels() {
 	waitsForClose := c.closedByClient && c.hasPublishesWithoutConfirms()
 	hasOrphaned := !waitsForClose && c.mustKeepBlockedMessages()
 	if hasOrphaned {
-		c.lacksOnlyConfirms = c.closedByClient
 		c.OrphanBlockedMessages()
 	}
 
@@ -335,11 +333,7 @@ func (c *conn) releaseSession() {
 // queueFinalMethod queues connection.close or close-ok. The connection's exclusive queues are already
 // deleted, so the client can declare them again on a new connection.
 func (c *conn) queueFinalMethod() {
-	e := c.Dropped()
-	if c.lacksOnlyConfirms {
-		e = c.ReportedDrop()
-	}
-	if e != nil && c.closedByClient { // close-ok would hide from the client that publishes were dropped
+	if e := c.DroppedWithoutConfirm(); e != nil && c.closedByClient { // close-ok would hide from the client that publishes were dropped
 		c.closedByClient = false
 		c.serverClose.CompareAndSwap(nil, &wire.ConnectionClose{ReplyCode: e.Code, ReplyText: e.Error()})
 	}

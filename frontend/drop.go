@@ -73,8 +73,13 @@ func (c *Conn) Dropped() *mq.Error {
 	return reason
 }
 
-// ReportedDrop is like Dropped, but ignores orphans. It is for a client that knows by its confirms what is outstanding.
-func (c *Conn) ReportedDrop() *mq.Error { return c.firstDropReason.Load() }
+// DroppedWithoutConfirm is like Dropped, but ignores waiting orphans whose missing confirms tell the client of them.
+func (c *Conn) DroppedWithoutConfirm() *mq.Error {
+	if o := c.orphans.Load(); o != nil && o.lacksOnlyConfirms() {
+		return c.firstDropReason.Load()
+	}
+	return c.Dropped()
+}
 
 func (c *Conn) reportDrop(reason *mq.Error) {
 	c.firstDropReason.CompareAndSwap(nil, reason)

@@ -218,6 +218,13 @@ func (o *orphans) allPublished() bool {
 	return o.queue.count == 0 && !o.dropped
 }
 
+// lacksOnlyConfirms reports whether no orphan was dropped, and the client has asked for a confirm of each that waits.
+func (o *orphans) lacksOnlyConfirms() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.queue.unconfirmed == 0 && !o.dropped
+}
+
 // nextStep returns a channel that is closed when the first orphan has left the queue, or at once if there is none.
 func (o *orphans) nextStep() (stepped <-chan struct{}, dropped bool) {
 	o.mu.Lock()

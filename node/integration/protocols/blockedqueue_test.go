@@ -324,3 +324,14 @@ func TestABlockedPublisherWithConfirmsClosesWithoutAnError(t *testing.T) {
 		nodetest.MustSucceed(t, conn.Close())
 	})
 }
+
+func TestACloseThatPrecedesTheBlockOfAPublishWithAConfirmIsNoError(t *testing.T) {
+	withLargeQueue(t, func(t *testing.T, n shortNode, _ *amqp091.Channel) {
+		for range 50 { // the close races with the goroutine that finds the block
+			conn, ch, _ := n.openPublisher()
+			nodetest.MustSucceed(t, ch.Confirm(false))
+			n.publish(ch, "large", []byte("waits"))
+			nodetest.MustSucceed(t, conn.Close())
+		}
+	})
+}
