@@ -18,6 +18,7 @@ func (n *Node) newShortageWatcher() *shortage.Watcher {
 		Sizes:           n.broker.QueueSizes,
 		HasLimit:        n.hasLengthLimit,
 		Watermark:       n.alarm.Watermark,
+		RequestReclaim:  n.alarm.RequestReclaim,
 		Report: func(r blocking.DiskReport) {
 			if n.broker.View().Level() >= meta.LevelQuotas {
 				n.broker.Blocked.SetDiskReport(r)

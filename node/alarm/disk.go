@@ -118,9 +118,9 @@ func (m *Monitor) checkDiskLocked() string {
 	return ""
 }
 
-// watchDisk wakes Run as soon as the alarm is due, and signals shrunk as the margin is used up.
-func (m *Monitor) watchDisk(ctx context.Context, shrunk chan struct{}) {
-	var highest uint64 // the most free space since the last signal
+// watchDisk wakes Run as soon as the alarm is due, and requests a reclaim as the margin is used up.
+func (m *Monitor) watchDisk(ctx context.Context) {
+	var highest uint64 // the most free space since the last request
 	for {
 		d, raised := m.measureDisk()
 		isDue := d.isLow() && !raised
@@ -134,7 +134,7 @@ func (m *Monitor) watchDisk(ctx context.Context, shrunk chan struct{}) {
 		highest = max(highest, d.free)
 		if isDue || d.isShort() && highest-d.free > d.margin()/reclaimsPerMargin {
 			highest = d.free
-			await.Wake(shrunk)
+			m.RequestReclaim()
 		}
 		interval := checkInterval
 		if d.measured && !raised && d.headroom() < fillRateMax {
@@ -149,11 +149,14 @@ func (m *Monitor) watchDisk(ctx context.Context, shrunk chan struct{}) {
 	}
 }
 
+// RequestReclaim makes the Monitor free unused space before its next tick, if the disk is short of it. It does not block.
+func (m *Monitor) RequestReclaim() { await.Wake(m.reclaimDue) }
+
 // runReclaim frees unused space while the disk is short of it.
-func (m *Monitor) runReclaim(ctx context.Context, shrunk <-chan struct{}) {
+func (m *Monitor) runReclaim(ctx context.Context) {
 	for {
 		select {
-		case <-shrunk:
+		case <-m.reclaimDue:
 		case <-tick.After(checkInterval):
 		case <-ctx.Done():
 			return

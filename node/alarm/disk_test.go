@@ -24,7 +24,7 @@ func TestFastWriterIsNoticedAtTheLimit(t *testing.T) {
 		start := time.Now()
 		freeMiB := func() uint64 { return uint64(max(0, 900-time.Since(start).Milliseconds())) }
 		m := smallDiskMonitor(freeMiB)
-		go m.watchDisk(t.Context(), nil)
+		go m.watchDisk(t.Context())
 		<-m.wake
 		if got := freeMiB(); got < 40 || got >= 50 {
 			t.Errorf("the alarm was checked with %d MiB free", got)

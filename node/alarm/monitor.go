@@ -46,6 +46,7 @@ type Monitor struct {
 	wake chan struct{} // cap 1
 
 	alarmChanged chan struct{} // cap 1: wakes watchDisk
+	reclaimDue   chan struct{} // cap 1: wakes runReclaim
 
 	gc           collector     // owned by Run
 	socketBytes  atomic.Uint64 // the last result of SocketBytes
@@ -96,7 +97,7 @@ func New(c *settings.Config, log *slog.Logger) *Monitor {
 		dir: c.DataDir, slog: log, ballast: newBallast(c.DataDir, c.BodyMemory(), c.BallastBytes), totalMemory: c.TotalMemory(),
 		MemoryUsed: memory.Used, DiskSpace: diskFree, setSoftLimit: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(c.BudgetWatermark()),
 		gc: collector{freeMemory: c.FreeMemory}, TotalMemory: c.TotalMemory,
-		inodes: inodeCounter(c.DataDir), alarmChanged: make(chan struct{}, 1),
+		inodes: inodeCounter(c.DataDir), alarmChanged: make(chan struct{}, 1), reclaimDue: make(chan struct{}, 1),
 	}
 	if measure := c.Tuning.DiskSpace; measure != nil {
 		m.inodes = nil
@@ -249,10 +250,9 @@ func (m *Monitor) Run(ctx context.Context, notify func(mq.Alarm)) {
 	defer watchers.Wait()
 	watchers.Go(func() { m.runBackstop(ctx) })
 	watchers.Go(func() { m.followTotalMemory(ctx) })
-	shrunk := make(chan struct{}, 1)
-	watchers.Go(func() { m.watchDisk(ctx, shrunk) })
+	watchers.Go(func() { m.watchDisk(ctx) })
 	if m.Reclaim != nil {
-		watchers.Go(func() { m.runReclaim(ctx, shrunk) })
+		watchers.Go(func() { m.runReclaim(ctx) })
 	}
 	due := tick.After(checkInterval)
 	for queuesGrowing := false; ; {

@@ -20,6 +20,9 @@ type judge struct {
 	// hasLimit reports whether a queue has a length limit. It may well be the largest without growing, and a blocked one
 	// would never shrink, because only a publish trims it. It is therefore judged by its growth alone.
 	hasLimit func(mq.QueueID) bool
+	// unfreedBytes is the space that removed messages still take. It counts as a queue, so that a purge does not make a
+	// much smaller neighbour the largest.
+	unfreedBytes int64
 
 	queues map[mq.QueueID]judgedQueue // those that had messages at the last call; nil before the first
 }
@@ -62,7 +65,7 @@ func (j *judge) updateSizes(bytes map[mq.QueueID]int64) {
 }
 
 func (j *judge) blockLargest(bytes map[mq.QueueID]int64, gainMax int64) {
-	largest, total := int64(0), int64(0)
+	largest, total := j.unfreedBytes, int64(0)
 	for _, size := range bytes {
 		largest, total = max(largest, size), total+size
 	}

@@ -59,6 +59,8 @@ type Sources struct {
 	HasLimit func(mq.QueueID) bool
 	// Watermark returns the memory high watermark in bytes.
 	Watermark func() int64
+	// RequestReclaim makes the node free its unused space soon. It does not block.
+	RequestReclaim func()
 	// Report is blocking.Table.SetDiskReport.
 	Report func(blocking.DiskReport)
 }
@@ -74,6 +76,7 @@ type Watcher struct {
 	isShort           atomic.Bool
 	reclaimedHeadroom atomic.Int64 // after the last urgent reclaim of this shortage, or unknownHeadroom
 	isUrgent          atomic.Bool  // see TakeUrgency
+	unfreed           unfreedSpace // while the disk is nearly short
 
 	// Owned by Run.
 	judge       judge
@@ -101,12 +104,21 @@ func (w *Watcher) SetHeadroom(bytes int64) {
 func (w *Watcher) IsShort() bool { return w.isShort.Load() }
 
 // TakeUrgency reports whether all unused space must be freed now, whatever that costs. That is so when a shortage
-// begins or worsens, so that no queue waits for space that the node could free. It stays so while half of the reserve is
-// used up, or the log of the other queues could take the rest.
-func (w *Watcher) TakeUrgency() bool { return w.isUrgent.Swap(false) }
+// begins or worsens, or a backlog shrinks, so that no queue waits for space that the node could free. It stays so while half
+// of the reserve is used up, or the log of the other queues could take the rest.
+func (w *Watcher) TakeUrgency() bool {
+	if !w.isUrgent.Swap(false) {
+		return false
+	}
+	w.unfreed.beginReclaim(w.sources.ReplicatedBytes())
+	return true
+}
 
 // NoteReclaimed is called with the headroom after the unused space has been freed.
-func (w *Watcher) NoteReclaimed(headroom int64) { w.reclaimedHeadroom.Store(headroom) }
+func (w *Watcher) NoteReclaimed(headroom int64) {
+	w.reclaimedHeadroom.Store(headroom)
+	w.unfreed.endReclaim()
+}
 
 // mayHaveUnusedSpace reports whether the headroom has fallen considerably since the node last freed what it could. Until
 // it has done so again, nothing shows that its disk is smaller than those of the other replicas.
@@ -150,8 +162,14 @@ func (w *Watcher) Run(ctx context.Context) {
 }
 
 func (w *Watcher) check(headroom int64) {
-	surplus := w.sources.SurplusLogBytes()
-	space := headroom + surplus + w.sources.ReplicatedBytes() + w.sources.PagedBytes()
+	if !w.isNearlyShort.Load() {
+		w.unfreed.reset()
+	}
+
+	// Without the unfreed space, the thresholds would fall with each consumed message, and end a shortage that has gained no room.
+	surplus, replicated := w.sources.SurplusLogBytes(), w.sources.ReplicatedBytes()
+	w.judge.unfreedBytes = w.unfreed.measure(replicated)
+	space := headroom + surplus + replicated + w.judge.unfreedBytes + w.sources.PagedBytes()
 	reserve := shortageBegins.bytes(space)
 	isNearlyShort := headroom == 0 || headroom < nearlyShort.bytes(space)
 	wasNearlyShort := w.isNearlyShort.Swap(isNearlyShort)
@@ -189,6 +207,10 @@ func (w *Watcher) continueShortage(headroom, reserve int64) {
 	}
 	if w.mayHaveUnusedSpace(headroom, reserve) || headroom < reserve/2 || headroom < 2*w.sources.UsualLogBytes() {
 		w.isUrgent.Store(true)
+	}
+	if w.judge.unfreedBytes > reserve/4 {
+		w.isUrgent.Store(true)
+		w.sources.RequestReclaim()
 	}
 
 	// The allowed gain falls faster than the headroom. A fast publisher is then stopped while there is still room for the

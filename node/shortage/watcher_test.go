@@ -16,7 +16,7 @@ type fakeNode struct {
 	*Watcher
 	durable, transient, paged, surplusLog, watermark int64
 	report                                           blocking.DiskReport
-	scans                                            int
+	scans, reclaimRequests                           int
 }
 
 func newFakeNode() *fakeNode {
@@ -28,6 +28,7 @@ func newFakeNode() *fakeNode {
 		UsualLogBytes:   func() int64 { return 0 },
 		HasLimit:        func(mq.QueueID) bool { return false },
 		Watermark:       func() int64 { return n.watermark },
+		RequestReclaim:  func() { n.reclaimRequests++ },
 		Report:          func(r blocking.DiskReport) { n.report = r },
 		Sizes: func() (sizes []shard.QueueSize) {
 			n.scans++
@@ -140,5 +141,67 @@ func TestAShortageIsFreeingUntilTheNodeHasReclaimed(t *testing.T) {
 		if n.blocksAt(headroom - mib); n.report.IsFreeing {
 			t.Fatalf("after the reclaim at %d MiB: %+v", headroom/mib, n.report)
 		}
+	}
+}
+
+// newReclaimedShortNode returns a node whose durable queue is blocked, and which has no unused space.
+func newReclaimedShortNode() *fakeNode {
+	n := newFakeNode()
+	n.durable, n.watermark = 950*mib, 0
+	n.blocksAt(60 * mib)
+	n.TakeUrgency()
+	n.NoteReclaimed(60 * mib)
+	return n
+}
+
+func TestConsumedMessagesEndAShortageOnlyWhenTheirSpaceIsFree(t *testing.T) {
+	n := newReclaimedShortNode()
+	n.durable = 600 * mib
+	if !n.blocksAt(60*mib) || n.reclaimRequests == 0 || !n.TakeUrgency() {
+		t.Fatalf("before the reclaim: %d requests, report = %+v", n.reclaimRequests, n.report)
+	}
+
+	n.NoteReclaimed(410 * mib)
+	if n.blocksAt(410 * mib) {
+		t.Errorf("after the reclaim: %+v", n.report)
+	}
+}
+
+func TestMessagesThatAreConsumedDuringAReclaimNeedAnother(t *testing.T) {
+	n := newReclaimedShortNode()
+	n.durable = 920 * mib
+	n.blocksAt(60 * mib)
+	n.TakeUrgency()
+	n.durable = 600 * mib
+	n.NoteReclaimed(70 * mib)
+
+	n.reclaimRequests = 0
+	if !n.blocksAt(70*mib) || n.reclaimRequests == 0 {
+		t.Errorf("%d requests, report = %+v", n.reclaimRequests, n.report)
+	}
+}
+
+func TestAReclaimThatFreesNothingIsNotRepeated(t *testing.T) {
+	n := newReclaimedShortNode()
+	n.durable = 900 * mib
+	n.blocksAt(60 * mib)
+	n.TakeUrgency()
+	n.NoteReclaimed(60 * mib)
+
+	n.reclaimRequests = 0
+	if n.blocksAt(60 * mib); n.reclaimRequests != 0 {
+		t.Errorf("%d requests", n.reclaimRequests)
+	}
+}
+
+func TestTheSpaceOfAPurgedQueueBlocksNoNeighbour(t *testing.T) {
+	n := newFakeNode()
+	n.durable, n.watermark = 850*mib, 0
+	n.transient, n.paged = 100*mib, 100*mib
+	n.blocksAt(60 * mib)
+
+	n.durable = 0
+	if n.blocksAt(60 * mib) {
+		t.Errorf("report = %+v", n.report)
 	}
 }
