@@ -7,19 +7,20 @@ import "time"
 
 // runaways are the loads of TestRunaways. Each runs on one node and on three.
 var runaways = map[string]string{
-	"durable":      "disk=512 messages=14000 size=50000 start=late prefetch=100",
-	"purged":       "disk=512 messages=14000 size=50000 start=late prefetch=100 event=purge",
-	"transient":    "disk=512 messages=14000 size=50000 start=late prefetch=100 kind=transient",
-	"exclusive":    "disk=512 messages=14000 size=50000 start=late prefetch=100 kind=exclusive",
-	"stream":       "disk=512 messages=14000 size=50000 start=late prefetch=100 kind=stream event=delete",
-	"delayed":      "disk=512 messages=14000 size=50000 start=late prefetch=100 delay=15000",
-	"dead-letters": "disk=512 messages=14000 size=50000 start=late prefetch=100 ttl=1 dead=durable",
-	"mqtt":         "disk=512 messages=14000 size=50000 start=late via=mqtt protocol=mqtt subscribers=persistent qos=1",
-	"amqp10":       "disk=512 messages=14000 size=50000 start=late prefetch=100 via=amqp10",
-	"stomp":        "disk=512 messages=14000 size=50000 start=late prefetch=100 via=stomp",
+	"durable":   "disk=512 messages=14000 size=50000 start=late prefetch=100",
+	"purged":    "disk=512 messages=14000 size=50000 start=late prefetch=100 event=purge",
+	"transient": "disk=512 messages=14000 size=50000 start=late prefetch=100 kind=transient",
+	"exclusive": "disk=512 messages=14000 size=50000 start=late prefetch=100 kind=exclusive",
+	"stream":    "disk=512 messages=14000 size=50000 start=late prefetch=100 kind=stream event=delete",
+	"delayed":   "disk=512 messages=14000 size=50000 start=late prefetch=100 delay=15000",
+	"mqtt":      "disk=512 messages=14000 size=50000 start=late via=mqtt protocol=mqtt subscribers=persistent qos=1",
+	"amqp10":    "disk=512 messages=14000 size=50000 start=late prefetch=100 via=amqp10",
+	"stomp":     "disk=512 messages=14000 size=50000 start=late prefetch=100 via=stomp",
 
 	// A crowd has 40 MB on its way when it is blocked, and the log doubles that. Both must fit into 7 % of the disk.
 	"publishers": "disk=1280 messages=108000 size=16000 reading=slow prefetch=100 publishers=1000",
+	// Each message is logged and stored twice, so those on their way take four times their size.
+	"dead-letters": "disk=1024 messages=28000 size=50000 start=late prefetch=100 ttl=1 dead=durable",
 	// One message makes a snapshot rewrite the last chunk of each queue, which takes up to 16 MB beside a compaction's copies.
 	"queues": "disk=1024 messages=340 size=4000 reading=slow prefetch=1 queues=1000",
 
