@@ -130,7 +130,9 @@ func (r *run) restartInTurn() {
 }
 
 func (r *run) holdBlock() {
-	r.awaitBlocked()
+	if r.load.Start == startLate { // otherwise the readers may have made room for all messages by now
+		r.awaitBlocked()
+	}
 	r.recordProgress()
 	r.pause(blockedHold)
 }
