@@ -316,8 +316,10 @@ func (g *Group) beforeRestore(m raft.SnapshotMeta) (after func(), err error) {
 	var entry raft.Log
 	if err := g.stores.log.GetLog(m.Index, &entry); err == nil && entry.Term != m.Term {
 		return func() {
-			g.wipePending.Store(true)
-			g.leadership.requestRestart(restartReason{description: "an uncommitted tail outlived an installed snapshot", wipeLog: true})
+			// The snapshot can arrive again until Raft has stopped. The restart that is under way covers that, and clears the flag.
+			if !g.wipePending.Swap(true) {
+				g.leadership.requestRestart(restartReason{description: "an uncommitted tail outlived an installed snapshot", wipeLog: true})
+			}
 		}, nil
 	}
 	return func() {}, nil
