@@ -32,6 +32,8 @@ type Request struct {
 	Options map[string]string `json:"options,omitempty"`
 	// Seconds is the timeout of an import. 0 selects the default command timeout.
 	Seconds int `json:"seconds,omitempty"`
+	// Milliseconds is the time that the client has left, if that is less than a second.
+	Milliseconds int `json:"milliseconds,omitempty"`
 }
 
 // Row is one row of a command's tabular output. It maps column names to values.

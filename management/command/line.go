@@ -122,7 +122,11 @@ func (l *Line) ShowRows(rows []api.Row) {
 func (l *Line) send(ctx context.Context) (api.Reply, error) {
 	req := l.buildRequest()
 	if deadline, ok := ctx.Deadline(); ok && l.Command.LongRunning {
-		req.Seconds = int(time.Until(deadline).Seconds())
+		left := time.Until(deadline)
+		req.Seconds = int(left.Seconds())
+		if left < time.Second {
+			req.Milliseconds = int(left.Milliseconds())
+		}
 	}
 	reply, err := l.Call(ctx, req)
 	if reply.Warning != "" {

@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"strings"
+	"time"
 
 	"warren/management/api"
 	"warren/management/client"
@@ -89,6 +90,12 @@ func upgradeCommands() []Command {
 const untilRestartOption = "until-restart"
 
 func (t nodeTask) drain(ctx context.Context) (r api.Reply, err error) {
+	if t.Milliseconds > 0 { // the wait for transient queues must end while the client still takes a reply
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(t.Milliseconds)*time.Millisecond*9/10)
+		defer cancel()
+	}
+
 	if t.Options[untilRestartOption] == "true" {
 		var lasts bool
 		lasts, err = t.maintenance.DrainUntilRestart(ctx)

@@ -72,6 +72,19 @@ func TestDrainSucceedsIfItsTimeEndsDuringAMove(t *testing.T) {
 	})
 }
 
+func TestDrainRepliesInTimeToAClientWithLessThanASecond(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := startWithSharedBacklog(t)[0]
+
+		var reply api.Reply
+		start := time.Now()
+		n.API("guest").Decode(t, 200, "POST", api.ControlPath, api.Request{Verb: "drain", Milliseconds: 250}, &reply)
+		if took := time.Since(start); took >= 250*time.Millisecond || reply.Warning == "" {
+			t.Errorf("got the warning %q after %v", reply.Warning, took)
+		}
+	})
+}
+
 func TestDrainFailsIfTheNodeStopsDuringAMove(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		n := startWithSharedBacklog(t)[0]
