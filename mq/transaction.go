@@ -19,8 +19,8 @@ func (q QueueID) TransactionQueue() QueueID { return q | transactionQueueBit }
 // IsTransactionQueue reports whether q is a result of TransactionQueue.
 func (q QueueID) IsTransactionQueue() bool { return q&transactionQueueBit != 0 }
 
-// Source returns the queue that a transaction queue belongs to, or else q.
-func (q QueueID) Source() QueueID { return q &^ transactionQueueBit }
+// Source returns the queue that a transaction queue or a recall queue belongs to, or else q.
+func (q QueueID) Source() QueueID { return q &^ (transactionQueueBit | recallQueueBit) }
 
 // StageFunc adds a message to an atomic transaction. It returns Confirmed or Unroutable, and does not use
 // p.Confirm. If the callback p.Waits cancels ctx, it may be called again for the same message.

@@ -23,6 +23,7 @@ type bitmap [chunkSlots / 64]uint64
 
 func (b *bitmap) has(slot int) bool { return b[slot>>6]&(1<<(slot&63)) != 0 }
 func (b *bitmap) set(slot int)      { b[slot>>6] |= 1 << (slot & 63) }
+func (b *bitmap) clear(slot int)    { b[slot>>6] &^= 1 << (slot & 63) }
 
 // usage is the total size of a set of messages.
 type usage struct {
@@ -46,6 +47,7 @@ type chunk struct {
 	usage     usage      // of the live messages; an estimate if some were dropped while paged out
 	mem       *resident  // nil while paged out
 	deadSlots *bitmap    // those at or above deadPrefix; nil if there are none
+	kept      *keptSlots // nil if no message is kept, or allKept is set
 	attrs     *slotAttrs // while paged out; nil if all messages have commonAttrs
 
 	// headExpiryMs is the expiry of the first live message while the chunk is paged out, or expiryUnknown if
@@ -69,6 +71,7 @@ type chunk struct {
 	writing   bool // the Pager or a snapshot is writing its extent
 	hasExpiry bool // at least one message had an expiry
 	released  bool
+	allKept   bool // the chunk is sealed, and all its live messages are kept
 
 	loadState   loadState
 	commonAttrs msgAttrs

@@ -8,6 +8,8 @@
 // For a caller that reads out of order, the store loads excerpts of chunks instead; see ResidentOrFetch.
 // A View captures a store for a snapshot, which links the files instead of copying bodies.
 //
+// A message that has left its queue can stay in its chunk for a while; see Store.Keep.
+//
 // Queues that end with the process have a Pager of their own; see NewScratchPager.
 //
 // # Locks

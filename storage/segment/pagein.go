@@ -255,7 +255,7 @@ func (s *Store) installLoadedChunk(qu *queue, c *chunk, l loadedExtent) {
 	c.sealed = true
 	qu.pagedOutChunks--
 	s.pagedOutChunks--
-	live := usage{}
+	keptBefore, live := c.keptTotal(), usage{}
 	for slot := int(c.deadPrefix); slot < int(c.slots); slot++ {
 		if !c.isDead(slot) {
 			live.add(usage{int64(mem.recs[slot].bytes), int64(mem.recs[slot].weight)})
@@ -266,4 +266,6 @@ func (s *Store) installLoadedChunk(qu *queue, c *chunk, l loadedExtent) {
 	qu.usage.sub(c.usage)
 	qu.usage.add(live)
 	c.usage = live
+	c.remeasureKept()
+	s.recountKept(qu, c, keptBefore)
 }

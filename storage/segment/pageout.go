@@ -73,6 +73,7 @@ func (q *queue) needsSoon(c *chunk) bool {
 // evictChunk frees the memory of a chunk that has an extent.
 func (s *Store) evictChunk(qu *queue, c *chunk) {
 	c.sealed = true
+	s.recountKept(qu, c, c.keptTotal()) // a sealed chunk may no longer need its mask
 	if c.headExpiryMs = expiryUnknown; c.deadPrefix < c.slots {
 		c.headExpiryMs = c.mem.recs[c.deadPrefix].expiryMs
 	}

@@ -10,11 +10,12 @@ type queue struct {
 	lastReadSeq        uint64   // of the last message that a reader took from a resident chunk
 	hasLastSeq         bool
 	inDrainedRing      bool
-	lastFoundIndex     int   // index of the chunk last found
-	usage              usage // of the live messages
-	pagedOutChunks     int   // number of chunks that are only on disk
-	hasReader          bool  // a reader is in the chunk at lastFoundIndex
-	missedReservations uint8 // consecutive chunks that were evicted before their waiting reader used them
+	lastFoundIndex     int       // index of the chunk last found
+	usage              usage     // of the live messages
+	kept               keptTotal // the part of usage that is kept
+	pagedOutChunks     int       // number of chunks that are only on disk
+	hasReader          bool      // a reader is in the chunk at lastFoundIndex
+	missedReservations uint8     // consecutive chunks that were evicted before their waiting reader used them
 
 	scattered *scatteredReader // nil unless the queue is read out of order
 }

@@ -10,7 +10,7 @@ type scan struct {
 	done  func()
 }
 
-// Scan calls visit for each live message of queue q in order, and then done. At a paged-out chunk it returns,
+// Scan calls visit for each live message of queue q that is not kept, in order, and then done. At a paged-out chunk it returns,
 // and continues asynchronously with the owner's lock held; messages dropped meanwhile may or may not be
 // visited. Records of paged-out messages have a Weight instead of a Body. If the queue is dropped or a read
 // fails, done is never called. A scratch store continues after a failed read.
@@ -29,12 +29,15 @@ func (sc *scan) advance() {
 	qu := sc.queue
 	for i := qu.search(sc.next); i < len(qu.chunks) && qu.chunks[i].first <= sc.last; i++ {
 		c := qu.chunks[i]
+		if c.allKept {
+			continue
+		}
 		if c.mem == nil {
 			sc.store.folder.pager.enqueueRead(readRequest{store: sc.store, queue: qu, chunk: c, view: c.capture(), scan: sc})
 			return
 		}
 		for slot := int(c.deadPrefix); slot < int(c.slots); slot++ {
-			if seq := c.first + uint64(slot); !c.isDead(slot) && seq >= sc.next && seq <= sc.last {
+			if seq := c.first + uint64(slot); c.has(QueuedMessages, slot) && seq >= sc.next && seq <= sc.last {
 				sc.visit(seq, c.mem.recs[slot].record(c.mem.blocks))
 			}
 		}
@@ -64,7 +67,7 @@ func (p *Pager) serveScan(req *readRequest) {
 	}
 	for ; len(entries) > 0 && !c.released; entries = entries[indexEntryBytes:] {
 		e := parseIndexEntry(entries)
-		if seq := c.first + uint64(e.slot); e.slot < int(c.slots) && !c.isDead(e.slot) && seq >= sc.next && seq <= sc.last {
+		if seq := c.first + uint64(e.slot); e.slot < int(c.slots) && c.has(QueuedMessages, e.slot) && seq >= sc.next && seq <= sc.last {
 			sc.visit(seq, Record{Flags: e.flags, Priority: e.prio, ExpiryMs: e.expiryMs, Weight: e.weight})
 		}
 	}

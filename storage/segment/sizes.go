@@ -6,7 +6,8 @@ import "iter"
 func (s *Store) Sizes() iter.Seq2[uint64, int64] {
 	return func(yield func(q uint64, bytes int64) bool) {
 		for id, qu := range s.queues {
-			if qu.usage.bytes > 0 && !yield(id, qu.usage.bytes) {
+			bytes := qu.usage.bytes - qu.kept.bytes
+			if bytes > 0 && !yield(id, bytes) {
 				return
 			}
 		}

@@ -32,7 +32,8 @@ type Owner interface {
 // concurrently with it.
 type Store struct {
 	queues map[uint64]*queue
-	total  usage // of the live messages
+	total  usage     // of the live messages
+	kept   keptTotal // the part of total that is kept
 	weigh  func(body []byte) uint32
 
 	chunkBytes int64 // size at which a chunk is full
@@ -259,16 +260,33 @@ func (s *Store) get(q, seq uint64, mayRetain bool) (Record, bool) {
 	return c.mem.record(int(seq-c.first), mayRetain), true
 }
 
-// Drop removes the messages first..last of queue q. Unknown ones are ignored.
+// Drop removes the messages first..last of queue q. Unknown and kept ones are ignored.
 func (s *Store) Drop(q, first, last uint64) {
 	qu := s.queue(q)
 	if qu == nil || last < first {
 		return
 	}
+	if qu.kept.count == 0 {
+		s.dropRange(qu, first, last)
+		return
+	}
+
+	var scratch [4]seqRun
+	for _, r := range qu.appendRuns(scratch[:0], QueuedMessages, first, last) {
+		s.dropRange(qu, r.first, r.last)
+	}
+}
+
+// dropRange removes the live messages first..last. None of them may be in a chunk's mask of kept slots.
+func (s *Store) dropRange(qu *queue, first, last uint64) {
 	i := qu.search(first)
 	for i < len(qu.chunks) && qu.chunks[i].first <= last {
 		c := qu.chunks[i]
+		keptBefore := c.keptTotal()
 		freed := c.drop(s, first, last)
+		if keptBefore.count > 0 {
+			s.recountKept(qu, c, keptBefore)
+		}
 		if c.mem == nil {
 			s.removeFromExcerpt(s.excerpts[c], first, last)
 		}
@@ -319,21 +337,23 @@ func (s *Store) DropQueue(q uint64) {
 		s.releaseChunk(qu, c)
 	}
 	s.total.sub(qu.usage)
-	qu.chunks, qu.usage = nil, usage{}
+	s.kept.sub(qu.kept.usage)
+	s.kept.count -= qu.kept.count
+	qu.chunks, qu.usage, qu.kept = nil, usage{}, keptTotal{}
 	delete(s.queues, q)
 	s.lastUsedQueue = nil
 }
 
-// Bytes returns the size of the live bodies of queue q.
+// Bytes returns the size of the live bodies of queue q, without the kept ones.
 func (s *Store) Bytes(q uint64) int64 {
 	if qu := s.queue(q); qu != nil {
-		return qu.usage.bytes
+		return qu.usage.bytes - qu.kept.bytes
 	}
 	return 0
 }
 
 // Weight returns the weight of the live messages of queue q, and the weight and number of the resident ones.
-// The total may be an estimate if some are paged out.
+// It leaves out kept messages. The total may be an estimate if some are paged out.
 func (s *Store) Weight(q uint64) (all, inMemory int64, messages int) {
 	qu := s.queue(q)
 	if qu == nil {
@@ -341,11 +361,11 @@ func (s *Store) Weight(q uint64) (all, inMemory int64, messages int) {
 	}
 	for _, c := range qu.chunks {
 		if c.mem != nil {
-			inMemory += c.usage.weight
-			messages += int(c.liveCount)
+			inMemory += c.queuedUsage().weight
+			messages += int(c.countOf(QueuedMessages))
 		}
 	}
-	return qu.usage.weight, inMemory, messages
+	return qu.usage.weight - qu.kept.weight, inMemory, messages
 }
 
 // WeightOf returns the weight of message seq of queue q, or an estimate if it is paged out.
@@ -365,11 +385,11 @@ func (s *Store) WeightOf(q, seq uint64) int64 {
 	return int64(c.mem.recs[seq-c.first].weight)
 }
 
-// Total returns the size of all live bodies.
+// Total returns the size of all live bodies, including the kept ones.
 func (s *Store) Total() int64 { return s.total.bytes }
 
 // TotalWeight returns the sum of Weight over all queues.
-func (s *Store) TotalWeight() int64 { return s.total.weight }
+func (s *Store) TotalWeight() int64 { return s.total.weight - s.kept.weight }
 
 func (s *Store) queue(q uint64) *queue {
 	if s.lastUsedQueue != nil && s.lastUsedQueue.id == q {

@@ -13,6 +13,11 @@ type UncachedRead struct {
 // set, the last at or before it. found is that message's sequence number, and ok is false if there is none.
 // The caller must release the result.
 func (s *Store) UncachedRead(q, seq uint64, backward bool) (l *UncachedRead, found uint64, ok bool) {
+	return s.UncachedReadOf(AllMessages, q, seq, backward)
+}
+
+// UncachedReadOf is like UncachedRead, for the messages of one class.
+func (s *Store) UncachedReadOf(class Class, q, seq uint64, backward bool) (l *UncachedRead, found uint64, ok bool) {
 	qu := s.queue(q)
 	if qu == nil || s.closed {
 		return nil, 0, false
@@ -26,8 +31,10 @@ func (s *Store) UncachedRead(q, seq uint64, backward bool) (l *UncachedRead, fou
 	}
 	for ; i >= 0 && i < len(qu.chunks); i += step {
 		c := qu.chunks[i]
-		if found, ok = c.nearestLive(seq, backward); ok {
-			return &UncachedRead{queue: q, chunk: c.capture()}, found, true
+		if found, ok = c.nearestLive(class, seq, backward); ok {
+			l = &UncachedRead{queue: q, chunk: c.capture()}
+			l.chunk.hideOthers(c, class)
+			return l, found, true
 		}
 	}
 	return nil, 0, false
@@ -77,7 +84,7 @@ func (c *chunkView) nextLive(seq uint64) (uint64, bool) {
 		slot = int(min(seq-c.first, uint64(c.slots)))
 	}
 	for ; slot < c.slots; slot++ {
-		if !c.isDead(slot) {
+		if c.isReadable(slot) {
 			return c.first + uint64(slot), true
 		}
 	}
@@ -86,14 +93,18 @@ func (c *chunkView) nextLive(seq uint64) (uint64, bool) {
 
 // nearestLive returns the first live message at or after seq or, if backward is set, the last at or before
 // it.
-func (c *chunk) nearestLive(seq uint64, backward bool) (uint64, bool) {
+func (c *chunk) nearestLive(class Class, seq uint64, backward bool) (uint64, bool) {
+	if c.countOf(class) == 0 {
+		return 0, false
+	}
+
 	first, last, step := int(c.deadPrefix), int(c.slots)-1, 1
 	if backward {
 		first, last, step = last, first, -1
 	}
-	for slot := first; slot != last+step && c.liveCount > 0; slot += step {
+	for slot := first; slot != last+step; slot += step {
 		slotSeq := c.first + uint64(slot)
-		if (backward && slotSeq <= seq || !backward && slotSeq >= seq) && !c.isDead(slot) {
+		if (backward && slotSeq <= seq || !backward && slotSeq >= seq) && c.has(class, slot) {
 			return slotSeq, true
 		}
 	}
@@ -111,8 +122,11 @@ func (l *UncachedRead) Span() (first, last uint64) {
 // Has reports whether l holds message seq.
 func (l *UncachedRead) Has(seq uint64) bool {
 	first, last := l.Span()
-	return seq >= first && seq <= last && !l.chunk.isDead(int(seq-l.chunk.first))
+	return seq >= first && seq <= last && l.chunk.isReadable(int(seq-l.chunk.first))
 }
+
+// MayExpire reports whether any of the messages may have an expiry. It needs no Load.
+func (l *UncachedRead) MayExpire() bool { return l.chunk.hasExpiry }
 
 // DiskBytes returns how much Load reads if the messages are on disk.
 func (l *UncachedRead) DiskBytes() int { return int(l.chunk.size) }

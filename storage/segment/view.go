@@ -27,7 +27,8 @@ type chunkView struct {
 	first             uint64
 	slots, deadPrefix int
 	deadSlots         *bitmap
-	liveCount         uint16 // number of live messages at the capture
+	hiddenSlots       *bitmap // see hideOthers
+	liveCount         uint16  // number of live messages at the capture
 	usage             usage
 	hasExpiry         bool
 	commonAttrs       msgAttrs
@@ -46,7 +47,14 @@ type chunkView struct {
 func (s *Store) View() *View { return s.ViewOf(slices.Sorted(maps.Keys(s.queues))) }
 
 // ViewOf captures some queues, whose IDs must be ascending.
-func (s *Store) ViewOf(ids []uint64) *View {
+func (s *Store) ViewOf(ids []uint64) *View { return s.viewOf(ids, AllMessages) }
+
+// QueuedView is like View, without the kept messages. It is for readers, and cannot become a snapshot.
+func (s *Store) QueuedView() *View {
+	return s.viewOf(slices.Sorted(maps.Keys(s.queues)), QueuedMessages)
+}
+
+func (s *Store) viewOf(ids []uint64, class Class) *View {
 	v := &View{store: s, queues: make([]queueView, 0, len(ids))}
 	for _, id := range ids {
 		q := s.queues[id]
@@ -55,12 +63,16 @@ func (s *Store) ViewOf(ids []uint64) *View {
 		}
 		vq := queueView{id: id, chunks: make([]chunkView, 0, len(q.chunks))}
 		for _, c := range q.chunks {
-			if c.liveCount > 0 {
+			if c.countOf(class) > 0 {
 				vq.chunks = append(vq.chunks, c.captureForSnapshot())
+				vq.chunks[len(vq.chunks)-1].hideOthers(c, class)
 			}
 		}
 		v.queues = append(v.queues, vq)
 		v.bytes += q.usage.bytes
+		if class == QueuedMessages {
+			v.bytes -= q.kept.bytes
+		}
 	}
 	return v
 }
@@ -146,7 +158,7 @@ func (c *chunkView) each(q uint64, f func(q, seq uint64, r Record) error) error 
 		recs, blocks = l.recs, l.blocks
 	}
 	for slot := c.deadPrefix; slot < c.slots; slot++ {
-		if c.isDead(slot) {
+		if !c.isReadable(slot) {
 			continue
 		}
 		if err := f(q, c.first+uint64(slot), recs[slot].record(blocks)); err != nil {
