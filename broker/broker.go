@@ -16,6 +16,7 @@ import (
 	"warren/broker/admin/deadletter"
 	"warren/broker/admin/move"
 	"warren/broker/admin/relocate"
+	"warren/broker/admin/trash"
 	"warren/broker/compacted"
 	"warren/broker/compacted/retained"
 	"warren/broker/metadata"
@@ -73,6 +74,7 @@ type Broker struct {
 	operator        topology.Operator
 	mover           *move.Mover
 	inbox           *deadletter.Inbox
+	trash           *trash.Service
 	captures        *backup.Server
 	standbyCaptures *standby.Server
 	relocator       *relocate.Relocator
@@ -165,6 +167,7 @@ func New(lane peer.Lane, o Options) *Broker {
 		Peers: b.peers, Meta: b.meta, Store: b.Compacted, Retained: b.Retained, Queues: b.Queues, Alarms: b.Alarms, NowMs: o.NowMs, Log: o.Log,
 	})
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
+	b.trash = trash.New(trash.Options{Peers: b.peers, Meta: b.meta, Operator: &b.operator, NowMs: o.NowMs, Log: o.Log, Groups: b.trashGroups})
 	b.captures = backup.NewServer(b.backupGroup, b.peers.Lent, o.Limits)
 	b.standbyCaptures = standby.NewServer(b.standbyGroup, b.Home.Drain, o.Limits)
 	b.relocator = relocate.New(relocateHost{b}, b.peers, o.Log)

@@ -82,6 +82,12 @@ func (b *Broker) applyChanges(changes []meta.Change) {
 			if s := b.Shard(c.To); s != nil && c.To != c.Queue.Group {
 				s.MoveCancelled(c.Queue.ID)
 			}
+		case meta.TrashChanged:
+			for _, q := range c.Entry.Queues {
+				if s := b.Shard(q.Group); s != nil && c.Entry.IsDeletion() {
+					s.TrashChanged(q.ID)
+				}
+			}
 		case meta.IncarnationEnded:
 			b.reportLostQueues(changes, c.Incarnation)
 			for _, s := range b.allShards() {

@@ -280,6 +280,7 @@ func (n *Node) serve(ctx context.Context) error {
 	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })
 	startTask(n.shortage.Run)
 	startTask(n.broker.MeasureQuotas)
+	startTask(n.broker.Trash().EraseExpired)
 	startTask(n.fitness.Run)
 	startTask(n.compareReplicasLoop)
 	startTask(n.statistics.Run)

@@ -27,6 +27,9 @@ type Query struct {
 	// Stored requests the data needed to authorize a move: the BCC header, which must not be shown to users,
 	// and Message.DeadLetter. Older nodes omit both.
 	Stored bool
+	// Acknowledged requests the acknowledged messages that the queue keeps, instead of its present ones. It needs
+	// meta.LevelTrash.
+	Acknowledged bool
 }
 
 // Append encodes the query.
@@ -34,7 +37,7 @@ func (q *Query) Append(b []byte) []byte {
 	b = fields.AppendBool(fields.AppendUint(b, uint64(q.From)), q.Newest)
 	b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, q.Skip), q.Count), q.BodyBytes)
 	b = fields.AppendBool(fields.AppendBool(fields.AppendString(b, q.Search), q.Bare), q.ByDue)
-	return fields.AppendBool(b, q.Stored)
+	return fields.AppendBool(fields.AppendBool(b, q.Stored), q.Acknowledged)
 }
 
 // ReadQuery decodes the output of Query.Append.
@@ -44,6 +47,7 @@ func ReadQuery(p *fields.Reader) Query {
 	q.SupportsDue = p.More()
 	q.ByDue = q.SupportsDue && p.Bool()
 	q.Stored = p.More() && p.Bool()
+	q.Acknowledged = p.More() && p.Bool()
 	return q
 }
 
@@ -51,15 +55,16 @@ func ReadQuery(p *fields.Reader) Query {
 type State uint8
 
 const (
-	Ready   State = iota
-	Unacked       // delivered to a consumer
-	Leaving       // acknowledged, expired or dead-lettered, but the removal is not committed yet
-	Waiting       // waiting for a retry
+	Ready        State = iota
+	Unacked            // delivered to a consumer
+	Leaving            // acknowledged, expired or dead-lettered, but the removal is not committed yet
+	Waiting            // waiting for a retry
+	Acknowledged       // kept for a replay
 )
 
 // String returns the name shown to operators.
 func (s State) String() string {
-	return [...]string{"ready", "unacknowledged", "leaving", "waiting"}[min(s, Waiting)]
+	return [...]string{"ready", "unacknowledged", "leaving", "waiting", "acknowledged"}[min(s, Acknowledged)]
 }
 
 // Message is one message of a queue.
@@ -69,6 +74,7 @@ type Message struct {
 	Redelivered bool   // the redelivered flag of its current or next delivery
 	Deliveries  uint32 // a lower bound: only some queues count every delivery
 	DueMs       int64  // time of its next attempt; 0 if none or unknown
+	AckedMs     int64  // the latest time at which it may have been acknowledged; set only in that state
 	BodyBytes   int    // size of the whole body
 	DeadLetter  bool   // the broker, not a publisher, wrote its x-death header; set only with Query.Stored
 	Content     mq.Content
@@ -92,6 +98,9 @@ func (m *Message) Append(b []byte, bodyBytes uint64) []byte {
 	} else {
 		b = append(b, state)
 	}
+	if m.State == Acknowledged {
+		b = fields.AppendInt(b, m.AckedMs)
+	}
 	b = fields.AppendBool(b, m.Redelivered)
 	b = fields.AppendUint(fields.AppendUint(b, uint64(m.Deliveries)), uint64(m.BodyBytes))
 	end := len(m.Content) - m.BodyBytes + int(min(bodyBytes, uint64(m.BodyBytes)))
@@ -114,6 +123,9 @@ func ReadPage(b []byte) (page Page, err error) {
 		m.State, m.DeadLetter = m.State&^stateDeadLetter, m.State&stateDeadLetter != 0
 		if m.State&stateDue != 0 {
 			m.State, m.DueMs = m.State&^stateDue, int64(p.Uint())
+		}
+		if m.State == Acknowledged {
+			m.AckedMs = p.Int()
 		}
 		m.Redelivered, m.Deliveries, m.BodyBytes = p.Bool(), uint32(p.Uint()), int(p.Uint())
 		c, valid := mq.ParseContent(p.Bytes())

@@ -56,16 +56,28 @@ func (m *Replica) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Resul
 	err := m.admission.run(ctx, func() (err error) {
 		ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 		defer cancel()
-		results, err = m.Unlogged.Propose(ctx, ops, func() ([]meta.Result, error) { return m.proposeOnce(ctx, m.withAttribution(ctx, ops)) })
+		results, err = m.Unlogged.Propose(ctx, ops, func() ([]meta.Result, error) {
+			return m.proposeOnce(ctx, m.withAttribution(ctx, m.withDisposal(ctx, ops)))
+		})
 		return m.peers.ClientError(ctx, mq.MetadataGroup, err)
 	})
 	return results[:min(len(results), len(ops))], m.peers.ClientError(ctx, mq.MetadataGroup, err)
 }
 
-// withAttribution adds the author of a request to its operations, if events need it.
+// withDisposal keeps what the operations remove out of the trash, if the request is for a permanent removal. It does so
+// even if the trash is off, because it may be turned on before they commit.
+func (m *Replica) withDisposal(ctx context.Context, ops []meta.Op) []meta.Op {
+	if !mq.DisposalOf(ctx).Permanent || m.View().Level() < meta.LevelTrash || !slices.ContainsFunc(ops, meta.MayTrash) {
+		return ops
+	}
+	return append(slices.Clip(ops), meta.Unrecoverable{Count: uint64(len(ops))})
+}
+
+// withAttribution adds the author of a request to its operations, if events or the trash need it.
 func (m *Replica) withAttribution(ctx context.Context, ops []meta.Op) []meta.Op {
 	author, known := mq.AuthorOf(ctx)
-	if !known || !m.editsWanted() || len(ops) >= meta.OpsMax || m.View().Level() < meta.LevelLinks {
+	isWanted := m.editsWanted() || slices.ContainsFunc(ops, meta.MayTrash) && m.View().TrashRetentionMs() > 0
+	if !known || !isWanted || len(ops) >= meta.OpsMax || m.View().Level() < meta.LevelLinks {
 		return ops
 	}
 	return append(slices.Clip(ops), meta.Attribution{User: author.User, Count: uint64(len(ops))})

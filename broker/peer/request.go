@@ -61,6 +61,8 @@ const (
 	CallStored                   // respond with the group's position, at once or when its responsive replicas have stored it
 	CallNeed                     // name an entry of another group on which the next batches rely; there is no response
 	CallChecked                  // any node: report on the check of the groups after a stop of all nodes
+	CallTrash                    // list, inspect, recall or erase kept messages
+	CallDiscard                  // like a CallMove that deletes, but a queue.Trashing precedes the arguments
 )
 
 // The first byte of a response.

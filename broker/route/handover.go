@@ -27,6 +27,9 @@ type Handover struct {
 	Content         mq.Content
 	Failed          uint32 // its failed deliveries in the source queue
 	Annotations     string // of its returns and its reject in the source queue
+	// Delivered and ExpiryMs are used for a recall: a consumer may have received the message, and its stored expiry.
+	Delivered bool
+	ExpiryMs  int64
 	// Owed lists the destination queues. It is nil before routing.
 	Owed []mq.QueueID
 }
@@ -100,6 +103,9 @@ func (x *Handover) identity() (k queue.Key) {
 // recreated.
 func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	v := c.View()
+	if x.IsRecall() {
+		return r.packRecalled(v, x), nil
+	}
 	if v.VHostIsNewer(x.VHost, x.Source.Source()) {
 		return p, nil
 	}

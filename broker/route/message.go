@@ -68,6 +68,7 @@ type Message struct {
 	Content         mq.Content
 	Windows         []queue.Window // in addition to the windows of its targets
 	NowMs           int64          // set if there are any windows
+	Delivered       bool           // it must be flagged as redelivered
 	Receipt         *queue.Receipt // set for a handover that has a ticket
 	Claim           *mq.Claim      // set for a message that a link publishes exactly once
 }

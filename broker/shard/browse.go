@@ -64,6 +64,10 @@ func (b *browser) serve() {
 		b.serveByDue()
 		return
 	}
+	if b.query.Acknowledged {
+		b.serveAcknowledged()
+		return
+	}
 	for {
 		chunk, msgs, leading := b.captureNext()
 		if !leading {
@@ -82,7 +86,7 @@ func (b *browser) serve() {
 		}
 		chunk.Release()
 		if err != nil {
-			b.failUnreadable(err)
+			b.l.failUnreadable(b.request, err)
 			return
 		}
 		if b.isResponseFull() {
@@ -105,7 +109,7 @@ func (b *browser) serveByDue() {
 		if chunk != nil {
 			if err := chunk.Load(); err != nil {
 				chunk.Release()
-				b.failUnreadable(err)
+				b.l.failUnreadable(b.request, err)
 				return
 			}
 			b.appendMatches(chunk, msgs)
@@ -160,16 +164,16 @@ func (b *browser) captureRetry(seq mq.Seq) (chunk *segment.UncachedRead, msgs []
 }
 
 // failUnreadable responds that a message cannot be read. If the term has ended, the files may simply have
-// been closed; otherwise the message is damaged.
-func (b *browser) failUnreadable(err error) {
-	b.l.mu.Lock()
-	defer b.l.mu.Unlock()
-	if b.l.termEnded {
-		b.request.NotLeader()
+// been closed; otherwise the message is damaged. It takes mu.
+func (l *leader) failUnreadable(a peer.Request, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.termEnded {
+		a.NotLeader()
 		return
 	}
-	b.l.handleUnreadable(err)
-	b.request.Fail(err)
+	l.handleUnreadable(err)
+	a.Fail(err)
 }
 
 // captureNext captures the next messages and their states. chunk is nil if there are none. leading is false
@@ -184,7 +188,7 @@ func (b *browser) captureNext() (chunk *segment.UncachedRead, msgs []browse.Mess
 	if st == nil || !b.skipReady(st, q) {
 		return nil, nil, true
 	}
-	chunk, at, ok := b.l.bodies.UncachedRead(uint64(b.id), uint64(b.query.From), b.query.Newest)
+	chunk, at, ok := b.l.bodies.UncachedReadOf(segment.QueuedMessages, uint64(b.id), uint64(b.query.From), b.query.Newest)
 	if !ok {
 		return nil, nil, true
 	}

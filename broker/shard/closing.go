@@ -30,6 +30,7 @@ type closings struct {
 	// metadataWaiters has a key for each closed queue that this leader is deleting from the metadata.
 	metadataWaiters map[mq.QueueID][]deletionCallback
 	finalLetters    map[mq.QueueID]*finalLetters // kept until the queue leaves the replicated state
+	trashed         trashedQueues
 }
 
 func (cs *closings) stop() {
@@ -40,7 +41,10 @@ func (cs *closings) stop() {
 }
 
 // forget fails a proposed closing. Its requester retries, and then learns the outcome.
-func (cs *closings) forget(q *leaderQueue) { q.failClosing(nil) }
+func (cs *closings) forget(q *leaderQueue) {
+	q.failClosing(nil)
+	cs.rememberDelivered(q)
+}
 
 func (q *leaderQueue) failClosing(err error) {
 	if d := q.closing; d != nil {
@@ -76,7 +80,7 @@ func (cs *closings) proposeIfValid(c meta.Current, q *leaderQueue, d *deletion) 
 	op := cs.describeEnd(q, rec)
 	op.IfUnchanged, op.Last = d.ifEmpty, cs.lastSeq(q.id)
 	q.closing = d
-	cs.l.proposer.Add(proposer.Part{Ops: queue.AppendClose(nil, op), Own: true, Applied: func() {
+	cs.l.proposer.Add(proposer.Part{Ops: queue.AppendClose(cs.appendTrashHeld(nil, rec, op), op), Own: true, Applied: func() {
 		switch {
 		case q.closing != d: // the queue is closed
 		case d.ifEmpty && cs.lastSeq(q.id) != op.Last:
@@ -238,10 +242,19 @@ func (cs *closings) confirmDeletion(c meta.Current, q *leaderQueue, d *deletion)
 
 // removeQueue removes the messages of a deleted queue, except those in a handover; it is called again when
 // the handovers end, and when those of its final dead letters have begun. If the handovers are in the log, the state keeps just their messages. If they exist only
-// in this leader's memory, the removal of the whole queue waits for them.
+// in this leader's memory, the removal of the whole queue waits for them. The trash may keep the messages; see
+// trashedqueue.go.
 func (cs *closings) removeQueue(id mq.QueueID) {
 	cs.l.ensureRecording() // so that the messages are counted
-	remove := func() { cs.l.proposer.Add(proposer.Part{Ops: queue.AppendDelete(nil, id), Own: true, Last: true}) }
+	remove := func() {
+		if entry := cs.deletionOf(cs.host.View(), id); entry != nil {
+			cs.keepDeleted(id, entry)
+			return
+		}
+		delete(cs.trashed.delivered, id)
+		cs.l.proposer.Add(proposer.Part{Ops: queue.AppendDelete(nil, id), Own: true, Last: true})
+	}
+
 	switch {
 	case cs.hasFinalLetters(id), cs.l.sender.HasUnloggedHandovers(id):
 	case cs.l.sender.HasUncommittedBegin(id): // wait for the Begin to commit, because the log may reject its entry and accept a later one

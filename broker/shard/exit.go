@@ -51,6 +51,7 @@ type queueExits struct {
 type removal struct {
 	first, last mq.Seq
 	reason      mq.Removal
+	trashing    *queue.Trashing // nil unless the messages go to the trash
 }
 
 // withdraw withdraws a message that leaves its queue whatever the policy. The caller must call policies.commitExits
@@ -104,15 +105,20 @@ func (xs *exits) pausesDeliveries(q *leaderQueue) bool {
 // remove records a removal that no policy affects, such as that of a message delivered without ack or deleted
 // by an operator. The caller must call policies.commitExits afterwards.
 func (q *leaderQueue) remove(seq mq.Seq, why mq.Removal) {
-	q.exits.removals = addRemoval(q.exits.removals, seq, why)
+	q.removeToTrash(seq, why, nil)
 }
 
-func addRemoval(all []removal, seq mq.Seq, why mq.Removal) []removal {
-	if n := len(all); n > 0 && all[n-1].last+1 == seq && all[n-1].reason == why {
+// removeToTrash is like remove, but keeps the message unless trashing is nil.
+func (q *leaderQueue) removeToTrash(seq mq.Seq, why mq.Removal, trashing *queue.Trashing) {
+	q.exits.removals = addRemoval(q.exits.removals, seq, why, trashing)
+}
+
+func addRemoval(all []removal, seq mq.Seq, why mq.Removal, trashing *queue.Trashing) []removal {
+	if n := len(all); n > 0 && all[n-1].last+1 == seq && all[n-1].reason == why && all[n-1].trashing == trashing {
 		all[n-1].last = seq
 		return all
 	}
-	return append(all, removal{seq, seq, why})
+	return append(all, removal{seq, seq, why, trashing})
 }
 
 // proposeRemovals is the only way in which a leader removes single messages. Applying a removal
@@ -124,6 +130,7 @@ func (xs *exits) proposeRemovals(id mq.QueueID, all []removal) {
 	var ops []byte
 	withReasons := xs.l.ensureRecording()
 	for _, r := range all {
+		ops = xs.l.keeping.appendTrash(ops, id, r.trashing)
 		if withReasons {
 			ops = queue.AppendRemove(ops, id, r.first, r.last, r.reason)
 		} else {
@@ -155,8 +162,11 @@ func (xs *exits) decideBy(rec *meta.Queue, q *leaderQueue, confirmation uint64) 
 			continue
 		}
 		xs.stats.countExit(x.reason)
+		if x.reason == address.MaxLength {
+			q.keeping.noteDrop(x.seq)
+		}
 		if !q.rules.DeadLetter {
-			q.remove(x.seq, removalReason(x.reason))
+			q.removeToTrash(x.seq, removalReason(x.reason), q.keeping.trashingOf(x.seq, x.reason))
 			continue
 		}
 		if len(deadLetterSeqs) == 0 || to.Why != x.reason || x.seq < deadLetterSeqs[len(deadLetterSeqs)-1] {

@@ -110,7 +110,7 @@ func (s *Replica) CaptureChanges(since standby.Cursor, pause time.Duration) *sta
 	var withBodies []uint64
 	for _, q := range changes.Queues {
 		switch {
-		case isLeftover(view, q):
+		case isLeftover(view, q) && s.deletionOf(view, q.ID()) == nil:
 			c.Images.AddDeleted(q.ID())
 		case s.streams != nil:
 			c.Images.Add(q, s.mirrorCommand(q.ID()))

@@ -47,7 +47,12 @@ func (hs *handovers) Lease() bool { return hs.log.Lease() }
 // Ended implements handover.Shard.
 func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 	why := mq.Moved
+	var trashing *queue.Trashing
 	switch {
+	case x.IsRecall() && outcome != handover.Arrived:
+		hs.l.recalls.noteUndelivered(x)
+		return
+	case x.IsRecall():
 	case outcome == handover.Dropped:
 		why = mq.Purged
 		if x.Source.IsTransactionQueue() { // the state reports no removals from such a queue
@@ -68,6 +73,9 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 			why = mq.DestinationFull
 		}
 		hs.l.recentLosses.recordHandover(x, why)
+		if q := hs.l.queues[x.Source]; q != nil {
+			trashing = q.keeping.trashingOf(x.Seq, x.Why)
+		}
 		if hs.host.View().IsDeleted(x.Source) { // reportUnconsumed will not find its name
 			hs.losses.AddStored(loss.Subject{VHost: x.VHost, Name: x.Queue, Reason: why.String()}, hs.bodies, x.Source, x.Seq, x.Seq)
 		}
@@ -77,7 +85,7 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 		hs.stats.DeadLettered++
 		why = mq.DeadLettered
 	}
-	hs.removals[x.Source] = addRemoval(hs.removals[x.Source], x.Seq, why)
+	hs.removals[x.Source] = addRemoval(hs.removals[x.Source], x.Seq, why, trashing)
 }
 
 // MoveWaits implements handover.Shard.
@@ -102,6 +110,7 @@ func (hs *handovers) Flush() {
 		hs.l.exits.proposeRemovals(id, all)
 	}
 	clear(hs.removals)
+	hs.l.recalls.cancelFailed()
 	hs.l.dispatch()
 }
 

@@ -62,6 +62,7 @@ type leader struct {
 	keyOrders  *keyOrders
 	keyHolders *keyHolders
 	retries    *retries
+	keeping    *keeping
 
 	// The ways in which a message leaves its queue, or returns to it.
 	exits       *exits
@@ -71,6 +72,7 @@ type leader struct {
 	settlements *settlements
 	expiries    *expiries
 	moves       *moves
+	recalls     *recalls
 
 	// Admission. From here on, a feature may create a leaderQueue (ensureQueue).
 	lengths      *lengthLimits
@@ -88,10 +90,11 @@ type leader struct {
 	waiters        *waiters
 
 	// Events that end consumers or queues. From here on, a feature may drop a leaderQueue (forgetQueue).
-	closings  *closings
-	deletions *deletions
-	relocator *relocator
-	resumes   *resumes
+	closings      *closings
+	deletions     *deletions
+	trashRequests *trashRequests
+	relocator     *relocator
+	resumes       *resumes
 
 	// The calls of the Sender.
 	handovers *handovers
@@ -146,6 +149,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.keyOrders = addFeature(l, &keyOrders{queues: map[mq.QueueID]*leaderQueue{}})
 	l.keyHolders = addFeature(l, &keyHolders{})
 	l.retries = addFeature(l, &retries{})
+	l.keeping = addFeature(l, &keeping{})
 	l.exits = addFeature(l, &exits{})
 	l.policies = addFeature(l, &policies{waitingQueues: map[*leaderQueue]bool{}})
 	l.returns = addFeature(l, &returns{})
@@ -153,6 +157,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.settlements = addFeature(l, &settlements{earlySettlements: map[mq.QueueID][]earlySettlement{}})
 	l.expiries = addFeature(l, &expiries{})
 	l.moves = addFeature(l, &moves{activeJobs: map[uint64]*moveJob{}, jobByMessage: map[messageKey]*moveJob{}, cancelOutcomes: map[messageKey]byte{}})
+	l.recalls = addFeature(l, &recalls{byQueue: map[mq.QueueID]*recallProgress{}})
 	l.lengths = addFeature(l, &lengthLimits{admissions: map[queue.Origin]admission{}})
 	l.lengths.lines = addFeature(l, &lines{byQueue: map[mq.QueueID]*line{}})
 	l.batches = addFeature(l, newBatchReceiver())
@@ -165,8 +170,9 @@ func newLeader(c *core, term uint64) *leader {
 	l.compacted = addFeature(l, &compactedQueues{})
 	l.internalQueues = addFeature(l, &internalQueues{})
 	l.waiters = addFeature(l, &waiters{})
-	l.closings = addFeature(l, &closings{metadataWaiters: map[mq.QueueID][]deletionCallback{}, finalLetters: map[mq.QueueID]*finalLetters{}})
+	l.closings = addFeature(l, &closings{metadataWaiters: map[mq.QueueID][]deletionCallback{}, finalLetters: map[mq.QueueID]*finalLetters{}, trashed: newTrashedQueues()})
 	l.deletions = addFeature(l, &deletions{})
+	l.trashRequests = addFeature(l, &trashRequests{})
 	l.relocator = addFeature(l, &relocator{})
 	l.resumes = addFeature(l, &resumes{awaitedNodes: map[mq.NodeID]bool{}})
 	l.handovers = addFeature(l, &handovers{Locker: &c.mu, removals: map[mq.QueueID][]removal{}})
@@ -203,6 +209,7 @@ func (s *Replica) leadLocked(term uint64) {
 	go l.proposer.Run() // returns at Stop; the log limits how long a Propose in progress can take
 	l.handovers.start()
 	if !l.passive {
+		l.recalls.continueAll()
 		l.closings.continueAll()
 	}
 	l.resumes.start()

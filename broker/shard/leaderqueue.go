@@ -33,6 +33,7 @@ type leaderQueue struct {
 	idleTimer        idleTimer         // queueTTL
 	keys             *queueKeys        // keyOrders; nil unless the queue is ordered by key
 	retries          *delayedRetries   // retries; nil until a message is delayed
+	keeping          queueKeeping      // keeping
 	exits            queueExits        // exits
 	pendingReturns   pendingReturns    // returns
 	deliveryCounts   deliveryCounts    // returns
@@ -97,6 +98,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 		l.returns.inherit(q, st)
 	}
 	l.moves.inherit(q)
+	l.keeping.applyRules(q, arguments.Rules{MaxLength: -1, MaxBytes: -1})
 	l.queueTTL.startTimer(q)
 	return q
 }

@@ -35,7 +35,7 @@ func (xs *exits) removeLost(failure *segment.LostError) {
 		m := lostMessage{id, mq.Seq(seq)}
 		if st != nil && st.Live(m.seq) && !xs.lost.uncommitted[m] {
 			xs.lost.uncommitted[m] = true
-			messages, removals = append(messages, m), addRemoval(removals, m.seq, mq.Purged)
+			messages, removals = append(messages, m), addRemoval(removals, m.seq, mq.Purged, nil)
 		}
 	}
 	if len(messages) == 0 {

@@ -58,6 +58,13 @@ func (ll *lengthLimits) excessOf(q *leaderQueue, st *queue.Queue) (e excess) {
 	return e
 }
 
+// complies reports whether it is certain that a queue has dropped all that exceeds its limits.
+func (ll *lengthLimits) complies(q *leaderQueue, st *queue.Queue) bool {
+	knowsSizes := q.sizes == nil || q.sizes.complete
+	isPostponed := ll.l.policies.timedOut || q.dispatcher.AwaitsSuccessor() || q.exits.nOverLimit > 0
+	return knowsSizes && !isPostponed && !ll.excessOf(q, st).isPositive()
+}
+
 // A queue with x-overflow=reject-publish refuses a message that would exceed its limit. The leader decides
 // when a batch arrives, and the entry records the decision. Admitted messages count until their entry is
 // applied, so the limit holds for batches in close succession. Messages that consumers can take at once

@@ -208,6 +208,10 @@ func (l *leader) applyEffects(fx *queue.Effects, commit commitTimes) {
 	for _, id := range fx.Closed {
 		l.closings.applyClosed(id)
 	}
+	for _, id := range fx.KeptChanged {
+		l.recalls.advance(id)
+		l.closings.continueTrashed(id)
+	}
 	for _, id := range fx.Deleted {
 		l.forgetQueue(id)
 		delete(l.closings.finalLetters, id)
@@ -330,6 +334,9 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 	}
 
 	// Determine which messages are ready, and how many may be delivered.
+	if q.rules.KeepAcksMs > 0 {
+		l.keeping.startKeepingAcks(q)
+	}
 	if q.timeout.shortest > 0 {
 		q.dispatcher.SetTime(l.timeouts.clock())
 	}
@@ -379,6 +386,9 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 	q.dispatcher.UpdateUtilisation(now, st.Count())
 	l.highWaters.adjust(q, st, limit, now)
 	l.policies.commitExits(q)
+	if q.keeping.watchesPolicy() && l.lengths.complies(q, st) {
+		q.keeping.endPolicyWatch()
+	}
 	if q.timeout.shortest > 0 {
 		l.timeouts.armIfUnacked(q)
 	}
@@ -435,7 +445,7 @@ func (in *batchReceiver) beginSettlement(from mq.NodeID, op queue.Op, incarnatio
 // applySettled handles the committed removal of messages, whatever its reason.
 func (l *leader) applySettled(id mq.QueueID, first, last mq.Seq) {
 	l.sender.ApplySettled(id, first, last)
-	if id.IsTransactionQueue() {
+	if id != id.Source() { // a hidden queue
 		return
 	}
 	q := l.queues[id]

@@ -47,8 +47,9 @@ type moveJob struct {
 	nPending int    // seqs without an outcome
 }
 
-// serveMove responds when the outcome for each message is known. The request may arrive twice.
-func (mv *moves) serveMove(a peer.Request, q *leaderQueue, p *fields.Reader) {
+// serveMove responds when the outcome for each message is known. The request may arrive twice. Deleted messages go
+// to the trash, unless trashing is nil.
+func (mv *moves) serveMove(a peer.Request, q *leaderQueue, trashing *queue.Trashing, p *fields.Reader) {
 	job := moveJob{id: p.Uint(), queue: q.id}
 	deletes, to := p.Bool(), browse.ReadDestination(p)
 	last := mq.Seq(0)
@@ -82,7 +83,7 @@ func (mv *moves) serveMove(a peer.Request, q *leaderQueue, p *fields.Reader) {
 	mv.l.requests.add(q.id, moveRequest, request{Request: a, key: job.id})
 	switch {
 	case deletes:
-		mv.deleteMessages(q, &job)
+		mv.deleteMessages(q, &job, trashing)
 	case to.Copy != 0:
 		mv.copyMessages(q, &job, &to)
 	default:
@@ -119,9 +120,9 @@ func (mv *moves) withdraw(q *leaderQueue, job *moveJob, deletes bool) (withdrawn
 	return withdrawnSeqs
 }
 
-func (mv *moves) deleteMessages(q *leaderQueue, job *moveJob) {
+func (mv *moves) deleteMessages(q *leaderQueue, job *moveJob, trashing *queue.Trashing) {
 	for _, seq := range mv.withdraw(q, job, true) {
-		q.remove(seq, mq.Purged)
+		q.removeToTrash(seq, mq.Purged, trashing)
 	}
 	mv.l.policies.commitExits(q)
 }

@@ -42,6 +42,7 @@ func (ps *policies) applyRecord(q *leaderQueue, rec *meta.Queue) {
 	}
 	ps.l.sizes.trackSizes(q)
 	ps.l.rates.applyRules(q)
+	ps.l.keeping.applyRules(q, old)
 	ps.l.markDirty(q)
 }
 

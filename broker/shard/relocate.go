@@ -34,7 +34,7 @@ const (
 var (
 	// ErrNotLeader is returned if another node leads the group, or may lead it.
 	ErrNotLeader        = errors.New("another node is the leader of the queue's group")
-	errHandoversPending = errors.New("the queue has dead-lettered, committed or moved messages that have not reached their target queues; see warren ctl list_waiting_messages")
+	errHandoversPending = errors.New("the queue has dead-lettered, committed, moved or recalled messages that have not reached their target queues; see warren ctl list_waiting_messages")
 	errMoveSuperseded   = errors.New("the queue was deleted, or a later move has begun")
 	errMessageTooLarge  = errors.New("the queue has a message that is too large to move to another group")
 )
@@ -138,6 +138,9 @@ func (rl *relocator) pause(id mq.QueueID) error {
 
 // isHeldByHandovers reports whether a queue has messages that wait for their destination, and keep it from leaving.
 func (rl *relocator) isHeldByHandovers(id mq.QueueID) bool {
+	if st := rl.state.Queue(id); st != nil && st.IsRecalling() {
+		return true
+	}
 	return rl.l.sender.Blocked(id) > 0 || rl.l.sender.Blocked(id.TransactionQueue()) > 0
 }
 
@@ -220,6 +223,9 @@ func (rl *relocator) canLeave(id mq.QueueID) bool {
 	}
 	q := rl.l.queues[id]
 	st := rl.state.Queue(id)
+	if st != nil && st.IsRecalling() {
+		return false
+	}
 	return !rl.state.HasMoves(id) && (st == nil || !st.HasHandovers()) && (q == nil || q.dispatcher.Withdrawn() == 0 && q.pendingReturns.bySeq.Len() == 0 && !q.deleting)
 }
 

@@ -54,6 +54,8 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		l.dependencies.receive(p)
 	case kind == peer.CallMirror:
 		l.serveMirror(a, p)
+	case kind == peer.CallTrash:
+		l.trashRequests.serve(a, id, p)
 	case l.passive:
 		l.servePassive(a, kind, rec, p)
 	case kind == peer.CallBarrier && (!l.opened || l.arrivedAfterView(view, id)):
@@ -104,11 +106,13 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 	case kind == peer.CallGet:
 		l.deliveries.serveGet(a, rec, p)
 	case kind == peer.CallPurge:
-		l.servePurge(a, rec)
+		l.servePurge(a, rec, p)
 	case kind == peer.CallBrowse:
 		l.serveBrowse(a, rec, p)
 	case kind == peer.CallMove:
-		l.moves.serveMove(a, l.ensureQueue(rec), p)
+		l.moves.serveMove(a, l.ensureQueue(rec), nil, p)
+	case kind == peer.CallDiscard:
+		l.moves.serveMove(a, l.ensureQueue(rec), new(queue.ReadTrashing(p)), p)
 	case kind == peer.CallRequireView:
 		l.pauses.serve(a, rec, p)
 	case kind == peer.CallCapacity:
@@ -174,8 +178,18 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	}
 }
 
-// servePurge proposes the removal of all present messages that are not checked out.
-func (l *leader) servePurge(a peer.Request, rec *meta.Queue) {
+// servePurge proposes the removal of all present messages that are not checked out. If they go to the trash, the request
+// has a queue.Trashing.
+func (l *leader) servePurge(a peer.Request, rec *meta.Queue, p *fields.Reader) {
+	var trashing *queue.Trashing
+	if p.More() {
+		trashing = new(queue.ReadTrashing(p))
+	}
+	if p.Err() != nil {
+		a.Fail(peer.ErrFrame)
+		return
+	}
+
 	st := l.state.Queue(rec.ID)
 	if st == nil {
 		a.OK(fields.AppendUint(nil, 0))
@@ -194,7 +208,7 @@ func (l *leader) servePurge(a peer.Request, rec *meta.Queue) {
 		h, _ := st.Handover(seq)
 		return h.Address == nil
 	})
-	l.proposer.Propose(queue.AppendPurgeReady(nil, q.id, st.Last(), held, l.lastToken))
+	l.proposer.Propose(queue.AppendPurgeReady(l.keeping.appendTrash(nil, q.id, trashing), q.id, st.Last(), held, l.lastToken))
 }
 
 // isPurging reports whether a purge of a queue is proposed and not committed. During that time no message may
@@ -220,6 +234,7 @@ const (
 	arrivalRequest                    // the end of a compacted queue's handover; key is its sequence number
 	dropRequest                       // the commit of a drop of waiting messages; its queue is 0, and key is its token
 	mirrorRequest                     // the commit of a queue.MirrorStep; its queue is 0, and key is its token
+	trashRequest                      // the commit of a recall or an erasure; its queue is 0, and key is its token
 )
 
 // request is a request that has no response yet.

@@ -346,6 +346,10 @@ func (s *Replica) storeBodiesLocked() {
 	if s.leader != nil {
 		s.leader.sizes.applySizes(&s.effects)
 	}
+
+	for _, r := range s.effects.Kept { // first, so that Drop leaves them alone
+		s.bodies.Keep(uint64(r.Queue), uint64(r.First), uint64(r.Last))
+	}
 	for i := range s.effects.Settled {
 		r := &s.effects.Settled[i]
 		s.bodies.Drop(uint64(r.Queue), uint64(r.First), uint64(r.Last))
@@ -353,10 +357,14 @@ func (s *Replica) storeBodiesLocked() {
 			s.releaseTransactionQueue(r.Queue.Source())
 		}
 	}
+	for _, r := range s.effects.Erased {
+		s.bodies.Erase(uint64(r.Queue), uint64(r.First), uint64(r.Last))
+	}
+
 	for _, r := range s.effects.Relocations {
 		// The store keeps an empty queue's last chunk for the next message. A queue that has left this group
 		// gets no more messages here, so drop the chunk.
-		if q := s.state.Queue(r.Queue); q != nil && q.IsFrozen() && q.Count() == 0 {
+		if q := s.state.Queue(r.Queue); q != nil && q.IsFrozen() && q.Count() == 0 && !q.HasKept() {
 			s.bodies.DropQueue(uint64(r.Queue))
 			s.releaseTransactionQueue(r.Queue)
 		}

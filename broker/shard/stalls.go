@@ -107,7 +107,7 @@ func (st *stalls) handovers() (all []Stall) {
 		switch w.Address.Why {
 		case address.DelayOver:
 			x.Kind = Delayed
-		case address.Moved:
+		case address.Moved, address.Undone, address.Replayed:
 			x.Kind = Moved
 		case address.Committed:
 			x.Kind = Committed

@@ -45,10 +45,10 @@ func (ws *waiters) postpone(id mq.QueueID, a peer.Request, kind byte, body []byt
 	}
 	var w waiter
 	switch kind {
-	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallRemove:
+	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallDiscard, peer.CallRemove:
 		w.awaitReturnsUpTo, w.awaitExits = q.pendingReturns.lastProposal, true
 		w.awaitMarks = true // a message for which a consumer has credit is not ready
-		w.awaitKeyHolders = kind == peer.CallPurge || kind == peer.CallMove
+		w.awaitKeyHolders = kind == peer.CallPurge || kind == peer.CallMove || kind == peer.CallDiscard
 		w.awaitDispatch = kind == peer.CallPurge && ws.l.isUpToDate() // consumers first get what they have credit for
 		if kind == peer.CallStat {
 			// Once a queue is deleted, a later leader cannot determine where its dead letters go, so their

@@ -134,12 +134,42 @@ func (s auditStamp) putOp(audits []meta.Audit) meta.SettingPut {
 	return a.Put(s.number, audits[1:]...)
 }
 
-// auditQueueAction audits an action that was not a metadata operation.
-func auditQueueAction(ctx context.Context, m Catalog, action string, q *meta.Queue) {
-	if author, ok := mq.AuthorOf(ctx); ok && q.Owner == 0 {
-		audit := meta.Audit{Action: action, VHost: q.VHost, Name: q.Name}
-		m.Note(eventOf(audit, author))
-		// The action has already succeeded, so an error is ignored.
-		_, _ = m.ProposeOnce(ctx, append(m.View().PruneAudits(rand.Uint64()), newAuditStamp(author).putOp([]meta.Audit{audit}))...)
+// auditQueueAction audits an action that was not a metadata operation, unless the queue is transient.
+func auditQueueAction(ctx context.Context, m Catalog, action string, q *meta.Queue, with ...meta.Op) {
+	if q.Owner == 0 {
+		auditAction(ctx, m, meta.Audit{Action: action, VHost: q.VHost, Name: q.Name}, with...)
 	}
+}
+
+// auditAction commits the audit of an action that has an author, in one entry with other operations.
+func auditAction(ctx context.Context, m Catalog, audit meta.Audit, with ...meta.Op) {
+	author, ok := mq.AuthorOf(ctx)
+	if !ok {
+		return
+	}
+
+	m.Note(eventOf(audit, author))
+	ops := append(m.View().PruneAudits(rand.Uint64()), newAuditStamp(author).putOp([]meta.Audit{audit}))
+	_, _ = m.ProposeOnce(ctx, append(ops, with...)...) // the action has already succeeded
+}
+
+// Audit records an operator's action that was not a metadata operation.
+func (o *Operator) Audit(ctx context.Context, audit meta.Audit) { auditAction(ctx, o.Catalog, audit) }
+
+// CommitGuarded commits operations that need no validation, with their audits. They may take several log entries, and
+// each begins with the condition that guard returns for its number of operations. The result is the first error.
+func (o *Operator) CommitGuarded(ctx context.Context, guard func(count int) meta.Op, ops []meta.Op) error {
+	for batch := range splitBatches(ops) {
+		results, err := proposeAll(ctx, o.Catalog, append([]meta.Op{guard(len(batch))}, batch...)...)
+		if err != nil {
+			return err
+		}
+
+		for _, r := range results {
+			if r.Err != nil {
+				return r.Err
+			}
+		}
+	}
+	return nil
 }

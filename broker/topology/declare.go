@@ -65,7 +65,8 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	}
 	checked := arguments.ToCheck(op)
 	if err := firstError(arguments.CheckQueue(d.VHost, name, checked), arguments.CheckStreamProperties(d.VHost, op),
-		arguments.CheckAtomic(&d), arguments.CheckLevel(t.meta.View(), "", checked), checkDeclaredPaused(t.meta.View(), d.VHost, op)); err != nil {
+		arguments.CheckAtomic(&d), arguments.CheckKeepAcks(&d),
+		arguments.CheckLevel(t.meta.View(), "", checked), checkDeclaredPaused(t.meta.View(), d.VHost, op)); err != nil {
 		return mq.Reply{}, err
 	}
 	if err := t.chooseGroup(ctx, &d); err != nil {

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"context"
+	"fmt"
 
 	"warren/fsm/meta"
 	"warren/mq"
@@ -35,7 +36,7 @@ func (t *Editor) deleteQueue(ctx context.Context, q *meta.Queue, op mq.QueueDele
 	if op.IfUnused || op.IfEmpty {
 		n, err := t.queues.DeleteIf(ctx, q, op.IfUnused, op.IfEmpty)
 		if err == nil {
-			auditQueueAction(ctx, t.meta, "queue.delete", q)
+			err = t.recordDeletionByLeader(ctx, q)
 		}
 		return mq.Reply{Queue: q.Name, Messages: clampUint32(n)}, err
 	}
@@ -49,6 +50,26 @@ func (t *Editor) deleteQueue(ctx context.Context, q *meta.Queue, op mq.QueueDele
 		return mq.Reply{}, err
 	}
 	return mq.Reply{Queue: q.Name, Messages: clampUint32(s.Ready)}, nil
+}
+
+// recordDeletionByLeader audits a deletion that the queue's leader has made, and completes its entry of the trash.
+func (t *Editor) recordDeletionByLeader(ctx context.Context, q *meta.Queue) error {
+	var amend []meta.Op
+	if t.meta.View().DeletionOf(q.ID) != nil {
+		author, _ := mq.AuthorOf(ctx)
+		amend = []meta.Op{meta.TrashAmend{Queue: q.ID, Author: author.User, Erases: mq.DisposalOf(ctx).Permanent}}
+	}
+
+	// Only an erasure is worth an error, because the queue is deleted.
+	if len(amend) > 0 && mq.DisposalOf(ctx).Permanent {
+		if _, err := propose(ctx, t.meta, amend...); err != nil {
+			return fmt.Errorf("the queue is deleted, but may be in the trash: %w", err)
+		}
+		amend = nil
+	}
+
+	auditQueueAction(ctx, t.meta, "queue.delete", q, amend...)
+	return nil
 }
 
 // handleQueuePurge implements queue.purge (AMQP 0-9-1 §1.7.2.7).

@@ -362,11 +362,12 @@ func (o *Operator) PurgeQueue(ctx context.Context, q *meta.Queue) (uint32, error
 }
 
 // checkSetting restricts operators to limits, global parameters, the session key (created at the first login),
-// restore marks, the acceptance of restored disks and the hold on the feature level.
+// restore marks, the acceptance of restored disks, the hold on the feature level and the retention of the trash.
 func checkSetting(name string) error {
 	_, global := meta.GlobalParameterName(name)
 	isMark := meta.IsRestoringSetting(name) || meta.IsRecoverySetting(name)
-	if !global && !meta.IsLimitsSetting(name) && !isMark && name != meta.SessionKey && name != meta.LevelHoldSetting {
+	isNamed := name == meta.SessionKey || name == meta.LevelHoldSetting || name == meta.TrashRetentionSetting
+	if !global && !meta.IsLimitsSetting(name) && !isMark && !isNamed {
 		return fmt.Errorf("setting '%s' is internal and cannot be changed", name)
 	}
 	if len(name) > maxSettingNameBytes {
@@ -398,6 +399,9 @@ func checkLevel(v *meta.View, op meta.Op) error {
 	case meta.ParameterSet, meta.ParameterClear, meta.ParameterSwap:
 		return meta.CheckLinksLevel(v)
 	case meta.SettingPut:
+		if op.Name == meta.TrashRetentionSetting {
+			return meta.CheckFeature(v, "the trash", meta.LevelTrash)
+		}
 		return v.CheckQuotaLevel(op)
 	}
 	return nil

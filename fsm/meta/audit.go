@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"warren/internal/safetext"
@@ -154,6 +155,10 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	case NodeRemove:
 		a = Audit{Action: "node.remove", Name: string(op.ID)}
 	case SettingPut:
+		if op.Name == TrashRetentionSetting {
+			ms, _ := strconv.ParseInt(op.Value, 10, 64)
+			return Audit{Action: "trash.retention", Detail: mq.Duration(ms).String()}, true
+		}
 		if op.Name == replicaCountSetting {
 			return Audit{Action: "cluster.replicas", Name: op.Value}, true
 		}

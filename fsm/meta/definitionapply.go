@@ -95,8 +95,20 @@ func (s *State) changeDefinition(kind definitionKind, d *decoder, deleted bool) 
 		} else {
 			s.bind(d.binding())
 		}
+	case kindTrash:
+		s.changeTrashDefinition(d.trashEntry(), deleted)
 	default:
 		d.Fail()
+	}
+}
+
+// changeTrashDefinition first removes the entry with the ID, which has other queues if it is from another history.
+func (s *State) changeTrashDefinition(e *TrashEntry, deleted bool) {
+	if old := s.trashEntry(e.ID); old != nil {
+		s.removeTrash(old)
+	}
+	if !deleted {
+		s.putTrash(e)
 	}
 }
 

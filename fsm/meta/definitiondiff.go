@@ -30,6 +30,7 @@ const (
 	kindExchange
 	kindQueue
 	kindBinding
+	kindTrash
 )
 
 // LinkFilePrefix is the prefix of the settings that allow links to use a file.
@@ -39,7 +40,7 @@ const LinkFilePrefix = "link_file:"
 const DefinitionsDigestSetting = "definitions_digest"
 
 func isCopiedSetting(name string) bool {
-	if isForkSetting(name) {
+	if isForkSetting(name) || name == TrashRetentionSetting {
 		return true
 	}
 	if parameter, ok := GlobalParameterName(name); ok {
@@ -71,6 +72,7 @@ func (v *View) definitionTables() []definitionTable {
 		{kindQueue, &v.internalQueues.items},
 		{kindQueue, &v.compactedQueues.items},
 		{kindBinding, &v.bindings.items},
+		{kindTrash, &v.trash.items},
 	}
 }
 

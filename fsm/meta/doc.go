@@ -1,6 +1,6 @@
 // Package meta is the replicated state machine of the cluster's metadata: vhosts, users, permissions,
-// policies, exchanges, queues, bindings, nodes and their incarnations, groups, settings, parameters and
-// links.
+// policies, exchanges, queues, bindings, nodes and their incarnations, groups, settings, parameters,
+// links and the trash.
 //
 // It has no clock and does no I/O, and knows nothing of Raft or messages. Authorization is checked against a
 // View before an operation is proposed.

@@ -51,6 +51,13 @@ func (v *View) PolicyArgs(vhost, name string, args mq.Table) mq.Table {
 	return ps.match(KindOf(args), name).mergeInto(args, "x-")
 }
 
+// WithPolicies returns the record that a queue would have if it were declared.
+func (v *View) WithPolicies(q Queue) *Queue {
+	ps, _ := lookUp(&v.rankedPolicies, []byte(q.VHost))
+	q.setPolicies(ps.match(KindOf(q.Args), q.Name))
+	return &q
+}
+
 // ArgsWithPolicies returns the effective arguments of a queue or an exchange of the given kind. Either policy may be
 // nil.
 func ArgsWithPolicies(policy, operator *Policy, kind string, args mq.Table) mq.Table {

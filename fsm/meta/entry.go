@@ -82,7 +82,12 @@ const (
 	opLinkSave         opcode = 68
 	opLinkFinish       opcode = 69
 	opLinkDrop         opcode = 70
+	opTrashClaim       opcode = 80
+	opTrashUndo        opcode = 81
+	opTrashErase       opcode = 82
+	opTrashAmend       opcode = 83
 	opAttribution      opcode = 96
+	opUnrecoverable    opcode = 97
 )
 
 func (ClusterInit) code() opcode          { return opClusterInit }
@@ -131,11 +136,13 @@ func AppendOps(dst []byte, ops ...Op) []byte {
 
 // ParseOps reads what AppendOps wrote. The leader uses it to validate a peer's operations before proposing
 // them, so that the log stays readable.
-func ParseOps(b []byte) ([]Op, error) {
+func ParseOps(b []byte) ([]Op, error) { return parseOps(b, OpsMax) }
+
+func parseOps(b []byte, limit int) ([]Op, error) {
 	var ops []Op
 	for len(b) > 0 {
-		if len(ops) == OpsMax {
-			return nil, fmt.Errorf("more than %d operations in an entry", OpsMax)
+		if len(ops) == limit {
+			return nil, fmt.Errorf("more than %d operations in an entry", limit)
 		}
 		code := opcode(b[0])
 		n, size := binary.Uvarint(b[1:])
@@ -309,6 +316,16 @@ func (d *decoder) op(code opcode) Op {
 		return d.release()
 	case opAttribution:
 		return Attribution{User: d.Text(), Count: d.Uint()}
+	case opUnrecoverable:
+		return Unrecoverable{Count: d.Uint()}
+	case opTrashClaim:
+		return TrashClaim{ID: d.trashID(), Joins: d.Bool(), Count: d.Uint()}
+	case opTrashUndo:
+		return TrashUndo{ID: d.trashID(), To: d.Text()}
+	case opTrashErase:
+		return TrashErase{ID: d.trashID(), KeepsOlderSets: d.Bool(), SparesUndo: d.Bool()}
+	case opTrashAmend:
+		return TrashAmend{Queue: d.queueID(), Author: d.Text(), Erases: d.Bool()}
 	}
 	return d.linkOp(code)
 }

@@ -48,7 +48,8 @@ import (
 //	25: queue.EnqueueInOrder, queue.AppendKeepTurns, snapshot version 19 of queue groups
 //	26: high-water marks by rank, snapshot version 20 of queue groups; replicas store an entry after its causes
 //	27: the vhost limit max-bytes; the frames that block single queues; transient queues larger than the memory
-const LevelNewest = 27
+//	28: the trash and keep-acknowledged; snapshot version 21 of queue groups, and 7 of the metadata
+const LevelNewest = 28
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -207,6 +208,9 @@ const LevelCauses = 26
 // enforce neither, and cannot read their frames. It also enables paging transient queues, whose backlog an older node
 // could not take over.
 const LevelQuotas = 27
+
+// LevelTrash enables keeping removed messages and objects, whose operations and snapshots an older node cannot read.
+const LevelTrash = 28
 
 // CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.
 func CheckFeature(v *View, feature string, level int) error {

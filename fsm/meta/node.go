@@ -97,6 +97,7 @@ func (s *State) settingPut(op SettingPut) Result {
 	}
 	s.settings.put([]byte(op.Name), (*Setting)(&op))
 	s.dropOriginNameIfRenamed(op.Name)
+	s.startTrashIfWanted(op.Name)
 	s.emit(SettingsChanged{})
 	return Result{Value: true}
 }

@@ -240,6 +240,7 @@ func (s *State) reassignPolicies(vhost string, choose func(before appliedPolicie
 		next := *q
 		next.setPolicies(a)
 		s.indexQueue(&next)
+		s.recorder.noteChangedQueue(q, &next)
 		s.emit(QueueChanged{&next})
 	}
 	for _, x := range s.exchanges.list(vhostPrefix(vhost)) {

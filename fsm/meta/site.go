@@ -202,7 +202,7 @@ func (s *State) isLocalOp(op Op) bool {
 	switch op := op.(type) {
 	case ClusterInit, IfUninitialized, NodePut, NodeRemove, IncarnationBegin, IncarnationEnd, GroupSet, StreamGroupAdd:
 		return true
-	case SiteChange, SiteStage, NameBranch, Skip, Release, Attribution:
+	case SiteChange, SiteStage, NameBranch, Skip, Release, Attribution, Unrecoverable:
 		return true
 	case SettingPut:
 		return s.isLocalSetting(op.Name)

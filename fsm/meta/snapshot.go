@@ -20,6 +20,7 @@ import (
 //	since version 4: redeclarations
 //	since version 5: parameters, links
 //	since version 6: paused queues
+//	since version 7: the trash
 //
 // Each table is a uvarint count followed by its records in key order. Tables that a version lacks are
 // restored as empty. Versions from 3 on are written only if their tables have records. Such records need a
@@ -31,7 +32,8 @@ const (
 	snapshotVersionRedeclared   = 4
 	snapshotVersionLinks        = 5
 	snapshotVersionPaused       = 6
-	snapshotVersionMax          = snapshotVersionPaused
+	snapshotVersionTrash        = 7
+	snapshotVersionMax          = snapshotVersionTrash
 	snapshotVersionMin          = 1
 )
 
@@ -57,6 +59,8 @@ func (v *View) WriteTo(w io.Writer) (written int64, _ error) {
 func (v *View) encode(dst []byte, emit func([]byte) []byte) []byte {
 	version, redeclared, paused := byte(snapshotVersion), v.redeclaredQueues(), v.pausedQueues()
 	switch {
+	case v.TrashLen() > 0:
+		version = snapshotVersionTrash
 	case len(paused) > 0:
 		version = snapshotVersionPaused
 	case v.HasLinks():
@@ -99,6 +103,9 @@ func (v *View) encode(dst []byte, emit func([]byte) []byte) []byte {
 	}
 	if version >= snapshotVersionPaused {
 		dst = appendPaused(dst, paused)
+	}
+	if version >= snapshotVersionTrash {
+		dst = appendRecords(dst, emit, v.trash)
 	}
 	return dst
 }
@@ -188,6 +195,9 @@ func (s *State) Restore(b []byte) error {
 	}
 	if version >= snapshotVersionPaused {
 		restored.restorePaused(&d)
+	}
+	if version >= snapshotVersionTrash {
+		restoreRecords(&d, (*decoder).trashEntry, restored.putTrash)
 	}
 	if d.Done() != nil {
 		return fmt.Errorf("metadata snapshot of %d bytes is malformed", len(b))

@@ -47,6 +47,9 @@ type State struct {
 	parameters table[*Parameter]
 	links      table[*Link]
 
+	trash      table[*TrashEntry]
+	trashIndex table[*TrashEntry]
+
 	reportsEdits bool
 
 	// State of the operation being applied.
@@ -59,6 +62,7 @@ type State struct {
 	hasOneOp             bool   // the entry has no other operation
 	author               string
 	autoDeleteCandidates []*Exchange
+	recorder             *trashRecorder // nil unless the operation may leave an entry of the trash
 	changes              []Change
 }
 
@@ -92,6 +96,9 @@ func New() *State {
 
 		parameters: newTable[*Parameter](),
 		links:      newTable[*Link](),
+
+		trash:      newTable[*TrashEntry](),
+		trashIndex: newTable[*TrashEntry](),
 	}
 }
 
@@ -110,6 +117,7 @@ func (s *State) View() *View {
 			groups: s.groups.freeze(), settings: s.settings.freeze(), level: s.level(),
 			topicPermissions: s.topicPermissions.freeze(), policies: s.policies.freeze(), rankedPolicies: s.rankedPolicies.freeze(), tracing: s.tracing.freeze(),
 			parameters: s.parameters.freeze(), links: s.links.freeze(),
+			trash: s.trash.freeze(), trashIndex: s.trashIndex.freeze(),
 		}
 	}
 	return s.view
@@ -146,11 +154,10 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 	s.term, s.incarnationBegun, s.unusedStamp = term, false, index<<12+uint64(len(ops))
 	s.changes = nil
 	s.advanceLineage(ops)
-	users := authorsOfOps(ops)
+	users, unrecoverable := authorsOfOps(ops), findUnrecoverable(ops)
 	for i := 0; i < len(ops); i++ {
 		s.opStamp, s.author = index<<12|uint64(i), users[i]
-		results[i] = s.apply(ops[i])
-		s.autoDeleteExchanges()
+		results[i] = s.applyAndRecord(ops[i], unrecoverable != nil && unrecoverable[i])
 		if c, ok := ops[i].(condition); ok && results[i].Err != nil {
 			for range min(c.guardedCount(), uint64(len(ops)-1-i)) {
 				i++
@@ -271,7 +278,15 @@ func (s *State) apply(op Op) Result {
 		return s.reserve(op)
 	case Release:
 		return s.release(op)
-	case Attribution:
+	case TrashClaim:
+		return s.trashClaim(op)
+	case TrashUndo:
+		return s.trashUndo(op)
+	case TrashErase:
+		return s.trashErase(op)
+	case TrashAmend:
+		return s.trashAmend(op)
+	case Attribution, Unrecoverable:
 		return Result{}
 	}
 	return s.applyLinkOp(op)

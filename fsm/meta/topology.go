@@ -103,6 +103,7 @@ func (s *State) exchangeDelete(op ExchangeDelete) Result {
 func (s *State) removeExchange(x *Exchange) {
 	s.exchanges.delete(nameKey(x.VHost, x.Name))
 	s.recordDeletedExchange(x)
+	s.recorder.noteDeletedExchange(x)
 	s.removeInternalQueue(x)
 	for _, q := range x.fanoutQueues {
 		s.removeQueue(q)
@@ -202,13 +203,17 @@ func (s *State) queueRedeclare(op QueueRedeclare) Result {
 	return Result{Value: q != nil}
 }
 
-func (s *State) queueDelete(op QueueDelete) Result {
-	var q *Queue
+func (s *State) queueToDelete(op QueueDelete) *Queue {
 	if op.IfID != 0 {
-		q = s.queueByID(op.IfID)
-	} else {
-		q, _ = s.queues.get(nameKey(op.VHost, op.Name))
+		return s.queueByID(op.IfID)
 	}
+
+	q, _ := s.queues.get(nameKey(op.VHost, op.Name))
+	return q
+}
+
+func (s *State) queueDelete(op QueueDelete) Result {
+	q := s.queueToDelete(op)
 	if q == nil {
 		return Result{Value: false}
 	}
@@ -228,6 +233,7 @@ func (s *State) unindexQueue(q *Queue) {
 
 func (s *State) removeQueue(q *Queue) {
 	s.unindexQueue(q)
+	s.recorder.noteDeletedQueue(q)
 	if q.Role == ClientQueue { // an internal queue may share its name with a client queue
 		for _, b := range s.bindingsByDest.list(destinationPrefix(q.VHost, q.Name, false)) {
 			s.removeBinding(b)
@@ -273,6 +279,7 @@ func (s *State) unbind(b *Binding) Result {
 func (s *State) removeBinding(b *Binding) {
 	s.bindings.delete(sourceKey(b))
 	s.bindingsByDest.delete(destinationKey(b))
+	s.recorder.noteDeletedBinding(b)
 	x := s.mutableExchange(b.VHost, b.Source)
 	if x == nil {
 		return

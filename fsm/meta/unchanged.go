@@ -88,6 +88,8 @@ func keepsRules(op Op) bool {
 	switch op := op.(type) {
 	case QueueDeclare, QueueRedeclare, QueueDelete, QueueDeleteIf, Bind, Unbind, Reserve, Release, Attribution, SettingDelete, SiteStage:
 		return true
+	case Unrecoverable, TrashUndo, TrashErase, TrashAmend:
+		return true
 	case SettingPut:
 		return op.Name != LevelSetting
 	}

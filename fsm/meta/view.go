@@ -45,6 +45,9 @@ type View struct {
 
 	parameters tree[*Parameter]
 	links      tree[*Link]
+
+	trash      tree[*TrashEntry]
+	trashIndex tree[*TrashEntry]
 }
 
 // Index returns the index of the last entry that the view includes. In a cluster that has been a standby, it
@@ -286,5 +289,7 @@ func stateFromView(v *View) *State {
 		tracing:          tableFromTree(v.tracing),
 		parameters:       tableFromTree(v.parameters),
 		links:            tableFromTree(v.links),
+		trash:            tableFromTree(v.trash),
+		trashIndex:       tableFromTree(v.trashIndex),
 	}
 }

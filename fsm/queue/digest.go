@@ -98,7 +98,12 @@ func (s *State) mutableQueue(id mq.QueueID) *Queue {
 	if q == nil || q.phase != phaseResident {
 		return nil
 	}
-	s.markDirty(q)
+
+	if id.IsRecallQueue() { // it is part of another queue's state
+		s.markDirty(s.byID[id.Source()])
+	} else {
+		s.markDirty(q)
+	}
 	return q
 }
 
@@ -172,6 +177,9 @@ func (r *extraState) digest(h uint64) uint64 {
 	}
 	if r.index != nil {
 		h = mix(mix(h, r.index.sum), r.index.garbage)
+	}
+	if r.kept != nil {
+		h = r.kept.digest(h)
 	}
 	if r.closure != nil {
 		h = mix(h, r.closure.digest())
@@ -370,6 +378,9 @@ func (s *State) findInconsistentPart(q *Queue) string {
 	}
 	if q.HasHandovers() && sum != q.extra.handovers.sum {
 		return "handovers"
+	}
+	if q.HasKept() && !q.extra.kept.isConsistent() {
+		return "kept messages"
 	}
 	if !q.hasConsistentIndex() && s.FirstUncommitted(q.id) == 0 {
 		return "entries"

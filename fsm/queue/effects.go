@@ -87,7 +87,10 @@ type Effects struct {
 	Enqueued    []Enqueued
 	Streamed    []Enqueued   // replaces Enqueued after State.SetStreamMode; without Seq
 	Placed      []Enqueued   // copied from another group by a relocation, and not yet deliverable
+	Kept        []Range      // messages whose bodies stay although they are in Settled
 	Settled     []Range      // maximal runs of removed messages
+	Erased      []Range      // messages that are no longer kept
+	KeptChanged []mq.QueueID // queues whose trash has shrunk or was closed, or whose recall has advanced
 	Removed     []Removed    // reasons for the removals, once the group counts them
 	Unconsumed  []Unconsumed // the part of Settled that no consumer has taken
 	Reserved    []Reserved
@@ -158,6 +161,7 @@ func (fx *Effects) Reset() {
 	fx.Results, fx.Enqueued, fx.Settled = fx.Results[:0], fx.Enqueued[:0], fx.Settled[:0]
 	fx.Reserved, fx.Returned = fx.Reserved[:0], fx.Returned[:0]
 	fx.Unconsumed = fx.Unconsumed[:0]
+	fx.Kept, fx.Erased, fx.KeptChanged = fx.Kept[:0], fx.Erased[:0], fx.KeptChanged[:0]
 	fx.RestoredLetters = fx.RestoredLetters[:0]
 	fx.Mirror = MirrorEffects{}
 	fx.Restored, fx.Purged, fx.Deleted = fx.Restored[:0], fx.Purged[:0], fx.Deleted[:0]
@@ -172,4 +176,19 @@ func (fx *Effects) addSettled(q mq.QueueID, first, last mq.Seq) {
 		}
 	}
 	fx.Settled = append(fx.Settled, Range{q, first, last})
+}
+
+// addErased records that a message of q is no longer kept, merging adjacent runs.
+func (fx *Effects) addErased(q mq.QueueID, seq mq.Seq) {
+	if n := len(fx.Erased); n > 0 && fx.Erased[n-1].Queue == q && fx.Erased[n-1].Last+1 == seq {
+		fx.Erased[n-1].Last = seq
+		return
+	}
+	fx.Erased = append(fx.Erased, Range{q, seq, seq})
+}
+
+func (fx *Effects) addKeptChanged(q mq.QueueID) {
+	if n := len(fx.KeptChanged); n == 0 || fx.KeptChanged[n-1] != q {
+		fx.KeptChanged = append(fx.KeptChanged, q)
+	}
 }

@@ -52,11 +52,18 @@ const (
 	partKeepTurns          = 0x54 // no payload. Since level 25
 	partReserveRanks       = 0x55 // uvarint queue | uvarint n | n x uvarint upTo. Since level 26
 	partUnreserveRanks     = 0x56 // as partReserveRanks. Since level 26
+	partTrash              = 0x57 // uvarint queue | Trashing. Since level 28, as the next six
+	partTrashQueue         = 0x58 // uvarint queue | uvarint delivered
+	partErase              = 0x59 // uvarint queue | uvarint entry | bool stops an undo
+	partKeepAcks           = 0x5A // uvarint queue | bool keeps
+	partEraseAcks          = 0x5B // uvarint queue | uvarint time
+	partRecall             = 0x5C // uvarint queue | Recall
+	partCancelRecall       = 0x5D // uvarint queue | uvarint ID
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
-// parts. Some parts, such as a purge, have no effect if they are logged in another term. nowMs does not
-// affect the state; see EntryTime.
+// parts. Some parts, such as a purge, have no effect if they are logged in another term. nowMs dates
+// kept messages; see also EntryTime.
 func AppendEntry(dst []byte, decidedTerm uint64, nowMs int64) []byte {
 	dst = append(dst, entryMagic, entryVersion)
 	dst = binary.AppendUvarint(dst, decidedTerm)
@@ -214,8 +221,17 @@ func checkPart(opcode byte, payload []byte) error {
 	case partReserve, partUnreserve, partReserveRanks, partUnreserveRanks:
 		_, _, err := parseMarks(opcode, payload)
 		return err
-	case partEpoch:
+	case partEpoch, partTrashQueue, partKeepAcks, partEraseAcks, partCancelRecall:
 		_, _, err := parseQueueNumber(payload)
+		return err
+	case partTrash:
+		_, err := parseTrash(payload)
+		return err
+	case partErase:
+		_, err := parseErase(payload)
+		return err
+	case partRecall:
+		_, _, err := parseRecall(payload)
 		return err
 	case partRequireView:
 		_, _, err := parseRequireView(payload)

@@ -124,7 +124,7 @@ func parseSeqs(b []byte) (seqs []mq.Seq, ok bool) {
 // applyHandover applies op, which was logged in term.
 func (s *State) applyHandover(op *HandoverOp, term uint64, fx *Effects) {
 	q := s.mutableQueue(op.Queue)
-	if q == nil {
+	if q == nil || s.isOfEarlierRecall(op) {
 		return
 	}
 	address := bytes.Clone(op.Address) // the entry's buffer is reused

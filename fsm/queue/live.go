@@ -62,6 +62,7 @@ type extraState struct {
 	epoch         uint64           // see Epoch
 	promotedAt    mq.Seq           // see PredatesPromotion
 	rankMarks     []mq.Seq         // see Marks
+	kept          *kept            // nil unless the queue keeps removed messages
 	index         *Index           // only a compacted queue has one
 }
 

@@ -102,6 +102,7 @@ type mirror struct {
 	images      []byte // the round's records, without the messages
 	uncommitted map[mq.QueueID]uncommitted
 	received    lineage.Position      // of the last round that was accepted, whether committed or not
+	keptSeqs    map[mq.QueueID]SeqSet // of the uncommitted images; see noteKept
 	bases       map[mq.QueueID][]byte // the large images of the committed state; see recordPatch
 }
 
@@ -181,13 +182,13 @@ func (s *State) beginRound(x *MirrorStep, fx *Effects) {
 		s.commitRound(fx)
 		s.dependencies.Needs = nil // the state is now that of the primary
 	}
-	*m = mirror{passive: true, fence: m.fence, round: x.Round, uncommitted: m.uncommitted, received: m.received, bases: m.bases}
+	*m = mirror{passive: true, fence: m.fence, round: x.Round, uncommitted: m.uncommitted, received: m.received, keptSeqs: m.keptSeqs, bases: m.bases}
 	switch x.Action {
 	case MirrorClear:
 		for _, id := range s.Queues() {
 			s.deleteMirrored(id, fx)
 		}
-		s.sourceID, s.lastTicket, s.tombstones = 0, 0, nil
+		s.sourceID, s.lastTicket, s.tombstones, m.keptSeqs = 0, 0, nil, nil
 		s.lineage, m.received = lineage.Lineage{}, lineage.Position{}
 	case MirrorResume, MirrorPromote, MirrorSalvage:
 		s.activate(x, fx)
@@ -198,6 +199,7 @@ func (s *State) activate(x *MirrorStep, fx *Effects) {
 	for _, id := range slices.Sorted(maps.Keys(s.mirror.uncommitted)) {
 		if x.Action == MirrorSalvage && !id.IsTransactionQueue() && !slices.Contains(x.Unusable, id) {
 			fx.Mirror.Salvaged = append(fx.Mirror.Salvaged, id)
+			s.dropSalvagedKept(id, fx)
 		} else {
 			s.dropUncommitted(id, fx)
 		}
@@ -219,7 +221,7 @@ func (s *State) activate(x *MirrorStep, fx *Effects) {
 	}
 	s.forkStreams(x, fx)
 	clear(s.mirror.uncommitted)
-	s.mirror.bases = nil
+	s.mirror.bases, s.mirror.keptSeqs = nil, nil
 	s.mirror.passive, s.mirror.fence = false, x.Fence
 }
 

@@ -66,7 +66,7 @@ func (s *State) addPatch(p *fields.Reader) bool {
 	images := appendRecord(m.images, recordPatched, fields.AppendUint(nil, uint64(len(payload))), restBytes)
 	images = append(append(slices.Grow(images, restBytes), payload...), p.Rest()...)
 	x, ok := parseImage(images[len(m.images):])
-	if !ok || s.decodeImage(&x) == nil {
+	if !ok || !s.acceptImage(&x) {
 		return false
 	}
 	m.images = images

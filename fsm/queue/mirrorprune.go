@@ -74,14 +74,12 @@ func (s *State) pruneQueue(x *image, committed bool, fx *Effects) {
 
 // dropRemoved drops the messages from a seq on that an image does not have.
 func (s *State) dropRemoved(q *Queue, from mq.Seq, x *image, fx *Effects) {
-	var final Queue
-	if _, err := final.restore(x.state); err != nil {
+	final := x.decodeMessages()
+	if final == nil {
 		return // impossible, because the image was decoded when it arrived
 	}
 	s.markDirty(q)
-	var removed Effects
-	q.listRemoved(&final, &removed)
-	for _, r := range removed.Settled {
+	for _, r := range subtractRuns(q.liveRuns(), final.StoredRuns()) {
 		q.settle(max(r.First, from), r.Last, &s.bitmaps, fx)
 	}
 	fx.Mirror.Changed = append(fx.Mirror.Changed, q.id)

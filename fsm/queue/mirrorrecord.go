@@ -159,10 +159,24 @@ func parseImage(record []byte) (x image, ok bool) {
 	return x, p.Err() == nil && (len(x.command) == 0 || validContent(x.command))
 }
 
+// decodeMessages returns a queue with at least the stored messages of a recordQueue, or nil if it is malformed.
+func (x *image) decodeMessages() *Queue {
+	if x.version >= snapshotVersionKept {
+		return x.decodeQueue()
+	}
+
+	var q Queue
+	if _, err := q.restore(x.state); err != nil {
+		return nil
+	}
+	return &q
+}
+
 // decodeQueue returns the queue of a recordQueue, or nil if it is malformed.
 func (x *image) decodeQueue() *Queue {
 	isFrozen := x.phase == phaseFrozen && x.attempt != 0 && len(x.closure) == 0
-	if x.version < snapshotVersionMirror || x.version > snapshotVersionRecovery || !(x.phase == phaseResident || isFrozen) {
+	isKnown := x.version == snapshotVersionMirror || x.version == snapshotVersionRecovery || x.version == snapshotVersionKept
+	if !isKnown || !(x.phase == phaseResident || isFrozen) {
 		return nil
 	}
 	indexing := indexNow

@@ -45,7 +45,7 @@ func (s *State) addRecord(record []byte, fx *Effects) bool {
 		return ok && s.addUncommitted(m, fx)
 	}
 	x, ok := parseImage(record)
-	if !ok || (x.kind == recordQueue && s.decodeImage(&x) == nil) {
+	if !ok || (x.kind == recordQueue && !s.acceptImage(&x)) {
 		return false
 	}
 	if x.kind == recordGroup && !s.acceptLineage(x.lineage) {
@@ -53,6 +53,15 @@ func (s *State) addRecord(record []byte, fx *Effects) bool {
 	}
 	s.mirror.images = append(s.mirror.images, record...)
 	return true
+}
+
+// acceptImage reports whether a queue's image that has just arrived is valid.
+func (s *State) acceptImage(x *image) bool {
+	final := s.decodeImage(x)
+	if final != nil {
+		s.noteKept(final)
+	}
+	return final != nil
 }
 
 // addUncommitted appends a message at its seq, and reports whether that seq is possible.
@@ -63,7 +72,8 @@ func (s *State) addUncommitted(m Enqueued, fx *Effects) bool {
 		return true
 	}
 	position := s.mirrorPosition(m.Queue)
-	if m.Seq <= position || (position != 0 && uint64(m.Seq)>>chunkBits-s.Queue(m.Queue).base >= chunksMax) {
+	hasLive := position != 0 && s.Queue(m.Queue).count > 0
+	if m.Seq <= position || (hasLive && uint64(m.Seq)>>chunkBits-s.Queue(m.Queue).base >= chunksMax) {
 		return false
 	}
 	q := s.markUncommitted(m)
@@ -90,7 +100,7 @@ func (s *State) markUncommitted(m Enqueued) *Queue {
 // mirrorPosition returns the seq after which a queue needs the primary's messages. An empty queue takes all of
 // them, because it may have left this group and returned.
 func (s *State) mirrorPosition(id mq.QueueID) mq.Seq {
-	if q := s.Queue(id); q != nil && q.count > 0 {
+	if q := s.Queue(id); q != nil && !q.storesNothing() {
 		return q.lastSeq
 	}
 	return 0
@@ -113,9 +123,8 @@ func (s *State) Wants(ofStream func(mq.QueueID, mq.Content) (from uint64, lackin
 		if s.streamMode {
 			from, lacking = ofStream(x.id, x.command)
 		} else {
-			var final Queue
-			_, err := final.restore(x.state)
-			lacking = err != nil || !cmp.Or(s.Queue(x.id), &Queue{}).hasMessagesOf(&final)
+			final := x.decodeMessages()
+			lacking = final == nil || !cmp.Or(s.Queue(x.id), &Queue{}).hasMessagesOf(final)
 		}
 		if lacking {
 			wants = append(wants, Want{x.id, from})
@@ -145,6 +154,7 @@ func (s *State) commitRound(fx *Effects) {
 			}
 		}
 	}
+	s.mirror.keptSeqs = nil
 	s.tombstones = nil // they refuse late batches, as the fence does
 }
 
@@ -157,7 +167,7 @@ func (s *State) installImage(x *image, fx *Effects) {
 	delete(s.mirror.uncommitted, x.id)
 	s.mirror.setBase(x.id, x.base)
 	fx.Mirror.Changed = append(fx.Mirror.Changed, x.id)
-	if q.count == 0 {
+	if q.storesNothing() {
 		fx.Mirror.Emptied = append(fx.Mirror.Emptied, x.id)
 	}
 	if s.streamMode && len(x.command) > 0 {

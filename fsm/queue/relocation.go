@@ -81,6 +81,9 @@ func (s *State) AppendPartial(dst []byte, id mq.QueueID) []byte {
 func (s *State) appendActivation(dst []byte, q *Queue) []byte {
 	version := byte(snapshotVersionTerms)
 	switch {
+	case q.HasKept():
+		version = snapshotVersionKept
+		q = q.withoutLocalState()
 	case q.hasRankMarks():
 		version = snapshotVersionRankMarks
 		q = q.withoutLocalState()
@@ -202,11 +205,11 @@ func (m *copiedMessage) next(b []byte) []byte {
 
 // restoreQueue reads what AppendQueue wrote.
 func restoreQueue(b []byte) (*Queue, error) {
-	if len(b) == 0 || !slices.Contains([]byte{snapshotVersionTerms, snapshotVersionCounting, snapshotVersionClaims, snapshotVersionAnnotations, snapshotVersionEpochs, snapshotVersionMirror, snapshotVersionRecovery, snapshotVersionRankMarks}, b[0]) {
+	if len(b) == 0 || !slices.Contains([]byte{snapshotVersionTerms, snapshotVersionCounting, snapshotVersionClaims, snapshotVersionAnnotations, snapshotVersionEpochs, snapshotVersionMirror, snapshotVersionRecovery, snapshotVersionRankMarks, snapshotVersionKept}, b[0]) {
 		return nil, errSnapshot
 	}
 	q, rest, err := restoreQueueInVersion(b[1:], b[0], indexNow)
-	if err != nil || len(rest) > 0 || q.HasHandovers() {
+	if err != nil || len(rest) > 0 || q.HasHandovers() || q.IsRecalling() {
 		return nil, errSnapshot
 	}
 	return q, nil
@@ -233,7 +236,8 @@ func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 		q.ensureExtra().attempt, q.phase, done = x.attempt, phaseArriving, true
 	case q == nil || q.Attempt() > x.attempt:
 	case kind == StepFreeze:
-		if done = q.phase == phaseResident && q.Attempt() < x.attempt && !q.HasHandovers() && !q.isClosed() || q.phase == phaseFrozen; done {
+		canLeave := !q.HasHandovers() && !q.IsRecalling() && !q.isClosed()
+		if done = q.phase == phaseResident && q.Attempt() < x.attempt && canLeave || q.phase == phaseFrozen; done {
 			s.markDirty(q)
 			q.ensureExtra().attempt, q.phase = x.attempt, phaseFrozen
 		}
@@ -252,6 +256,7 @@ func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 	case kind == StepDiscard:
 		s.markDirty(q)
 		q.phase = phaseFrozen
+		s.eraseKept(q, fx)
 		q.settle(1, q.lastSeq, &s.bitmaps, fx)
 		*q.extra, done = extraState{attempt: q.extra.attempt}, true
 	}
@@ -314,8 +319,12 @@ func (s *State) completeArrival(q, final *Queue, fx *Effects) bool {
 	return true
 }
 
-// hasMessagesOf reports whether every live seq of a decoded queue is live in q.
+// hasMessagesOf reports whether q stores every message that a decoded queue stores.
 func (q *Queue) hasMessagesOf(final *Queue) bool {
+	if final.HasKept() && len(subtractRuns(final.KeptRuns(), q.StoredRuns())) > 0 {
+		return false
+	}
+
 	for i := range final.chunks {
 		number := final.base + uint64(i)
 		got, want := q.liveBitmap(number), final.liveBitmap(number)
@@ -332,6 +341,10 @@ func (q *Queue) hasMessagesOf(final *Queue) bool {
 func (s *State) replaceQueue(q, final *Queue, fx *Effects) {
 	s.markDirty(q)
 	q.listRemoved(final, fx)
+	if q.HasKept() || final.HasKept() {
+		s.listKeptChanges(q, final, fx)
+	}
+
 	final.dirty, final.summedDigest, final.changedIn = q.dirty, q.summedDigest, q.changedIn
 	*q = *final
 }
@@ -389,7 +402,7 @@ func (s *State) EachRelocated(f func(q *Queue)) {
 
 // HasNoContent reports whether the queue has no messages, windows, receipts or claims.
 func (q *Queue) HasNoContent() bool {
-	return q.count == 0 && len(q.windows()) == 0 && len(q.allReceipts()) == 0 && !q.hasClaims()
+	return q.count == 0 && !q.HasKept() && len(q.windows()) == 0 && len(q.allReceipts()) == 0 && !q.hasClaims()
 }
 
 func (q *Queue) wasRelocated() bool { return q.Attempt() != 0 }

@@ -85,13 +85,18 @@ func (q *Queue) storedCounters() mq.Removals {
 // remove removes first..last and counts the reason. It is the only way that a message leaves a resident
 // queue.
 func (s *State) remove(q *Queue, first, last mq.Seq, reason mq.Removal, fx *Effects) {
-	countBefore := q.count
-	switch reason {
-	case mq.Acknowledged, mq.AutoAcked, mq.Moved, mq.QueueDeleted:
-		q.settle(first, last, &s.bitmaps, fx)
-	default:
-		s.settleUnconsumed(q, first, last, reason, fx)
+	if q.id.IsRecallQueue() { // its messages were counted when they left their queue
+		s.finishRecalled(q, first, last, fx)
+		return
 	}
+
+	countBefore := q.count
+	if isUnconsumed(reason) || s.keepsRemoved(q, reason) {
+		s.settleAndList(q, first, last, reason, fx)
+	} else {
+		q.settle(first, last, &s.bitmaps, fx)
+	}
+
 	if q.id.IsTransactionQueue() { // its messages are counted in their destinations
 		q.trimTransactions(first, last, fx)
 		return
@@ -111,16 +116,29 @@ type Unconsumed struct {
 	Why mq.Removal
 }
 
-// settleUnconsumed removes the live messages of first..last, and also lists them in fx.Unconsumed.
-func (s *State) settleUnconsumed(q *Queue, first, last mq.Seq, reason mq.Removal, fx *Effects) {
+// isUnconsumed reports whether a removal belongs in Effects.Unconsumed.
+func isUnconsumed(reason mq.Removal) bool {
+	switch reason {
+	case mq.Acknowledged, mq.AutoAcked, mq.Moved, mq.QueueDeleted:
+		return false
+	}
+	return true
+}
+
+// settleAndList removes the live messages of first..last, and also lists them as kept or unconsumed.
+func (s *State) settleAndList(q *Queue, first, last mq.Seq, reason mq.Removal, fx *Effects) {
 	earlier := fx.Settled
 	fx.Settled = earlier[len(earlier):] // so that no run is merged with one of another reason
 	q.settle(first, last, &s.bitmaps, fx)
 	runs := fx.Settled
 	fx.Settled = earlier
+
+	if s.keepsRemoved(q, reason) {
+		s.keepRuns(q, runs, fx)
+	}
 	for _, r := range runs {
 		fx.addSettled(r.Queue, r.First, r.Last)
-		if q.phase == phaseResident {
+		if q.phase == phaseResident && isUnconsumed(reason) {
 			fx.Unconsumed = append(fx.Unconsumed, Unconsumed{r, reason})
 		}
 	}

@@ -76,6 +76,9 @@ const (
 	// Version 20 adds each queue's marks by rank after its Stamps. It is written only while a queue has some (feature
 	// level 26).
 	snapshotVersionRankMarks = 20
+	// Version 21 adds each queue's kept messages after its marks, and a mirror's after the bases of patches. It is written
+	// only while there are some (feature level 28).
+	snapshotVersionKept = 21
 )
 
 const (
@@ -176,6 +179,9 @@ func (s *State) appendHead(dst []byte, version byte, appendIndex func([]byte, *I
 		dst = s.terms.AppendTo(s.dependencies.AppendTo(dst))
 		dst = s.mirror.appendBases(dst)
 	}
+	if version >= snapshotVersionKept {
+		dst = s.mirror.appendKeptSeqs(dst)
+	}
 	if version >= snapshotVersionMoves {
 		dst = s.appendMoves(dst)
 	}
@@ -216,6 +222,9 @@ func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 	}
 	if version >= snapshotVersionRankMarks {
 		dst = q.Marks().appendRanks(dst)
+	}
+	if version >= snapshotVersionKept {
+		dst = q.appendKept(dst)
 	}
 	if version >= snapshotVersionCompacted {
 		dst = fields.AppendBool(dst, q.isCompacted()) // appendHead adds the index
@@ -267,6 +276,9 @@ func restoreQueueInVersion(b []byte, version byte, indexing keyIndexing) (q *Que
 	if err == nil && version >= snapshotVersionRankMarks {
 		b = q.restoreRankMarks(b)
 	}
+	if err == nil && version >= snapshotVersionKept {
+		b = q.restoreKept(b)
+	}
 	if err == nil && version >= snapshotVersionCompacted {
 		if b = q.restoreIndex(b); b == nil {
 			err = errSnapshot
@@ -281,6 +293,9 @@ func restoreQueueInVersion(b []byte, version byte, indexing keyIndexing) (q *Que
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
+	if slices.ContainsFunc(s.sortedQueues, (*Queue).HasKept) || s.mirror.hasKeptSeqs() { // see ensureKept
+		return snapshotVersionKept
+	}
 	if slices.ContainsFunc(s.sortedQueues, (*Queue).hasRankMarks) { // see admitMarks
 		return snapshotVersionRankMarks
 	}
@@ -425,8 +440,8 @@ func restore(b []byte) (*State, error) {
 		return nil, errSnapshot
 	}
 	version := b[0]
-	if version < snapshotVersion || version > snapshotVersionRankMarks {
-		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionRankMarks)
+	if version < snapshotVersion || version > snapshotVersionKept {
+		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionKept)
 	}
 	s, b := New(), b[1:]
 	if s.countsRemovals = version >= snapshotVersionCounting; s.countsRemovals {
@@ -485,6 +500,9 @@ func restore(b []byte) (*State, error) {
 		b = s.restoreLineage(b)
 		b = s.restoreDependencies(b)
 		b = s.mirror.restoreBases(b)
+	}
+	if version >= snapshotVersionKept {
+		b = s.mirror.restoreKeptSeqs(b)
 	}
 	if b != nil && version >= snapshotVersionMoves {
 		var err error

@@ -128,7 +128,10 @@ func (q *Queue) restoreStamps(b []byte) []byte {
 
 // imageVersion returns the snapshot version of the queue's image.
 func (q *Queue) imageVersion() byte {
-	if q.hasStamps() {
+	switch {
+	case q.HasKept():
+		return snapshotVersionKept
+	case q.hasStamps():
 		return snapshotVersionRecovery
 	}
 	return snapshotVersionMirror

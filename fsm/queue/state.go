@@ -26,8 +26,14 @@ type State struct {
 	sourceID       uint64 // see Source
 	lastTicket     Ticket
 	entryStamp     uint32 // of the entry that is being applied, and otherwise 0
+	entryMs        int64  // likewise
 	lastTurn       uint64 // the last Handover.Turn
 	keepsTurns     bool   // see KeepsTurns
+
+	// What the part that is being applied keeps; see keepRuns.
+	nextRemoval trashOp
+	trashedRuns []Range
+	ackedRuns   []Range
 
 	dependencies dependency.Set
 	terms        dependency.History // empty until the first partDependencies
@@ -64,6 +70,7 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 	if err != nil {
 		return fmt.Errorf("apply entry: %w", err)
 	}
+	s.entryMs = EntryTime(entry)
 	s.advanceLineage(term)
 	if len(s.terms) > 0 {
 		s.terms.Advance(term, EntryTime(entry))
@@ -162,9 +169,20 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			if Step(opcode) != StepFreeze || decidedTerm == term {
 				s.applyRelocationStep(Step(opcode), payload, fx)
 			}
+		case partTrash:
+			op, _ := parseTrash(payload)
+			s.beginTrashing(op, decidedTerm == term)
+			continue // it applies to the next part
+		case partTrashQueue, partErase, partKeepAcks, partEraseAcks, partRecall, partCancelRecall:
+			s.applyKeptPart(opcode, payload, decidedTerm == term, fx)
 		}
+
+		if s.nextRemoval.Queue != 0 {
+			s.finishTrashing(fx)
+		}
+		s.finishAcks()
 	}
-	s.entryStamp = 0
+	s.entryStamp, s.entryMs, s.nextRemoval = 0, 0, trashOp{}
 	return nil
 }
 
@@ -221,6 +239,7 @@ func (s *State) applyOps(n *homeNode, ops []byte, refusals *refusalReader, fx *E
 			enqueuedStart = len(fx.Enqueued)
 			continue
 		}
+		s.finishAcks() // a flush may show the state, in which each stored message must be live or in a set
 		fx.flushIfFull()
 		e, guard, complete := n.decodeEnqueue(kind, payload)
 		fx.flushIfPriorityChanges(&e)
@@ -407,11 +426,12 @@ func (s *State) purge(p purge, keepHandovers bool, fx *Effects) {
 	fx.Purged = append(fx.Purged, result)
 }
 
-// delete removes a queue, except for messages whose handover has begun. If none remain, or the queue does not
-// exist, its id is added to fx.Deleted.
+// delete removes a queue with all that it keeps, except for messages whose handover has begun. If none remain, or the
+// queue does not exist, its id is added to fx.Deleted.
 func (s *State) delete(id mq.QueueID, fx *Effects) {
 	if q := s.byID[id]; q != nil {
 		s.markDirty(q)
+		s.eraseKept(q, fx)
 		for _, r := range q.rangesBetweenHandovers() {
 			s.remove(q, r.First, r.Last, mq.QueueDeleted, fx)
 		}
@@ -441,6 +461,10 @@ func (s *State) Queue(id mq.QueueID) *Queue {
 	if s.lastQueue != nil && s.lastQueue.id == id {
 		return s.lastQueue
 	}
+	if id.IsRecallQueue() {
+		return s.recallQueue(id)
+	}
+
 	q := s.byID[id]
 	if q != nil {
 		s.lastQueue = q

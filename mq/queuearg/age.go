@@ -27,3 +27,8 @@ func ParseAge(s string) (ms int64, ok bool) {
 	}
 	return n * unit, n > 0
 }
+
+// isZeroAge reports whether s is 0, with or without a unit.
+func isZeroAge(s string) bool {
+	return s == "0" || len(s) == 2 && s[0] == '0' && unitMs[s[1]] != 0
+}

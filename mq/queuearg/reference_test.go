@@ -79,6 +79,9 @@ func renderReferencePage() string {
 func describeValues(r Row) string {
 	allowedValues := "`" + strings.Join(r.Values, "`, `") + "`"
 	text := [...]string{Any: "any", Integer: describeRange(r.Range), Text: "string", Boolean: "`true`, `false`", Age: "a positive number and a unit"}[r.Type]
+	if r.AllowsZero {
+		text = "a number and a unit"
+	}
 	switch {
 	case r.Values != nil && r.Type == Any:
 		text += "; in a policy " + allowedValues

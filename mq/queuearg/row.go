@@ -29,6 +29,8 @@ type Row struct {
 	Invalid  string   // RabbitMQ's error text if Range, Values or Requires is violated; %v is the value
 	Exact    bool     // the HTTP API and imported definitions must give this Integer as a number, not as a string
 
+	AllowsZero bool // an Age may be 0, which turns the feature off
+
 	Policy      Policy
 	PolicyRange Range  // replaces Range in a policy if it is not zero
 	Noun        string // the description in the policy error "VALUE is not a valid ..."
@@ -152,7 +154,7 @@ func (r Row) Fault(v any, args mq.Table) string {
 	case (r.Type == Text || r.Type == Age) && !isText, r.Type == Boolean && !isBoolean:
 		return fmt.Sprintf("{unacceptable_type,%s}", mq.TypeName(v))
 	case r.Type == Age:
-		if _, ok := ParseAge(s); !ok {
+		if _, ok := ParseAge(s); !ok && !(r.AllowsZero && isZeroAge(s)) {
 			return r.Invalid
 		}
 	case r.Values != nil && !slices.Contains(r.Values, s), r.Requires != "" && !hasRequired:

@@ -30,6 +30,9 @@ const (
 // DeliveryRate is the argument that limits the deliveries per second of a queue.
 const DeliveryRate = "x-max-delivery-rate"
 
+// KeepAcknowledged is the argument that keeps a queue's consumed messages for a replay.
+const KeepAcknowledged = "x-keep-acknowledged"
+
 // AtomicTransactions is the argument that makes the transactions of a queue's consumers atomic.
 const AtomicTransactions = "x-atomic-transactions"
 
@@ -117,6 +120,9 @@ var table = []Row{
 	{Name: AtomicTransactions, Type: Boolean, Compared: true,
 		Description: "Make a transaction that acknowledges or rejects the queue's messages take effect entirely or not at all"},
 
+	{Name: KeepAcknowledged, Type: Age, AllowsZero: true, Invalid: "invalid_keep_acknowledged", Compared: true,
+		Policy: OperatorPolicy, Merge: PolicyWins, Noun: "time to keep acknowledged messages. Must be a number and one of the units Y, M, D, h, m, s, such as 2h",
+		Description: "How long a durable queue keeps its acknowledged messages for a replay, such as 2h (units: Y, M, D, h, m, s)"},
 	{Name: Upstream, Type: Text, Policy: RegularPolicy, Noun: "federation upstream name", Streams: StreamIgnores,
 		Description: "Upstream that an exchange or queue is federated with"},
 	{Name: UpstreamSet, Type: Text, Policy: RegularPolicy, Noun: "federation upstream set name", Streams: StreamIgnores,

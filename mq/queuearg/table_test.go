@@ -27,12 +27,13 @@ func TestReplicatedColumnsArePinned(t *testing.T) {
 		"max-in-memory-length max-in-memory-bytes max-priority overflow queue-mode single-active-consumer queue-type " +
 		"delivery-limit quorum-initial-group-size queue-leader-locator consumer-timeout " +
 		"max-delivery-rate group-header atomic-transactions " + // since feature level 18
+		"keep-acknowledged " + // since feature level 28
 		"max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size" // stream-only arguments, since feature level 13
 	if got := strings.Join(comparedKeys, " "); got != want {
 		t.Errorf("Compared has changed. %s\ngot  %s\nwant %s", advice, got, want)
 	}
 	want = fmt.Sprint(map[Merge][]string{
-		PolicyWins:      strings.Fields("delayed-retry-type initial-cluster-size max-age stream-filter-size-bytes stream-max-segment-size-bytes"),
+		PolicyWins:      strings.Fields("delayed-retry-type initial-cluster-size keep-acknowledged max-age stream-filter-size-bytes stream-max-segment-size-bytes"),
 		LowestLimitWins: {"delivery-limit"}, HigherPolicyWins: {"delayed-retry-min"},
 		LowestWins: strings.Fields("consumer-timeout delayed-retry-max expires max-delivery-rate max-in-memory-bytes max-in-memory-length max-length max-length-bytes message-ttl"),
 	})

@@ -59,6 +59,7 @@ func (l *Loader) initialOps(current meta.Current) ([]meta.Op, error) {
 	for _, op := range ops {
 		err = cmp.Or(err, l.Broker.Operator().CheckChange(op))
 	}
+	ops = append(ops, meta.WantTrash())
 	if c.Standby.Follow != "" {
 		ops = append(ops, site.MarkCreatedAsStandby())
 	}

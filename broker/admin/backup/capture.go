@@ -64,7 +64,7 @@ type deliveryHistory struct {
 // proportional to the number of chunks and notes. onDamage is called later, without that lock, if a message
 // cannot be read.
 func NewCapture(index uint64, state *queue.State, inGroup func(mq.QueueID) bool, bodies *segment.Store, onDamage func(error)) *Capture {
-	c := &Capture{Index: index, bodies: bodies.View(), queues: map[mq.QueueID]queueState{}, indexes: map[mq.QueueID]*capturedIndex{}, onDamage: onDamage}
+	c := &Capture{Index: index, bodies: bodies.QueuedView(), queues: map[mq.QueueID]queueState{}, indexes: map[mq.QueueID]*capturedIndex{}, onDamage: onDamage}
 	for _, id := range state.Queues() {
 		q := state.Queue(id)
 		index := q.Index()

@@ -78,6 +78,7 @@ func (m *Mover) Begin(o *Order) (number uint64, err error) {
 		return 0, ErrTooMany
 	}
 	m.lastNumber++
+	o.Disposal.Entry = cmp.Or(o.Disposal.Entry, mq.NewTrashID())
 	x := &job{Progress: Progress{Number: m.lastNumber, Order: o, State: Running, Total: o.Expected, Began: time.Now()}, cancelled: make(chan struct{})}
 	m.jobs = append(m.jobs, x)
 	m.pruneLocked()
@@ -233,6 +234,8 @@ func (m *Mover) moveBatch(x *job, b batch) error {
 	if err != nil || len(seqs) == 0 {
 		return err
 	}
+
+	ctx = mq.WithDisposal(mq.By(ctx, mq.Author{User: o.By}), o.Disposal)
 	outcome, err := m.queues.Relocate(ctx, o.Queue, o.Delete, o.Copy, b.to, seqs)
 	if err != nil {
 		return err

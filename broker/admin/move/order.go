@@ -27,7 +27,9 @@ type Order struct {
 	To     browse.Destination
 	Copy   bool
 	Delete bool
-	Rate   int // maximum messages per second; 0 is unlimited
+	// Disposal says what becomes of deleted messages. Begin sets its Entry.
+	Disposal mq.Disposal
+	Rate     int // maximum messages per second; 0 is unlimited
 
 	// Permit holds the operator's rights. An order without one is internal, and is not checked.
 	Permit *permit.Permit

@@ -95,7 +95,7 @@ func ToTarget(m *route.Message, t *route.Target, nowMs func() int64) outbox.Mess
 		windows = append(windows[:len(windows):len(windows)], m.Windows...)
 	}
 	var history *queue.DeliveryHistory
-	if m.Flags&queue.FromFormerPrimary != 0 {
+	if m.Delivered || m.Flags&queue.FromFormerPrimary != 0 {
 		history = &queue.DeliveryHistory{Delivered: true}
 	}
 	return outbox.Message{

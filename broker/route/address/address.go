@@ -30,6 +30,8 @@ const (
 	Copied    Reason = "copied"    // the original stays in its queue
 	Committed Reason = "committed" // a client published it in an atomic transaction
 	Published Reason = "published" // a compacted queue kept it for its publisher; needs feature level 20
+	Undone    Reason = "undone"    // it returns from the trash; needs feature level 28
+	Replayed  Reason = "replayed"  // it is a copy of an acknowledged message; likewise
 )
 
 // Address is the reason and destination of a handover. It is fixed when the handover begins, and does not
@@ -44,6 +46,10 @@ type Address struct {
 	AtLeastOnce   bool                // a dead letter waits instead of being dropped (x-dead-letter-strategy)
 	To            *browse.Destination // set for a message that is moved or copied; nil otherwise
 	Narrowed      bool                // the message is never routed anew, and counts as arrived if its queues are deleted
+
+	// Into is the destination of an undo or a replay, and Recall its queue.Recall.ID.
+	Into   mq.QueueID
+	Recall uint64
 }
 
 // DeadLetter returns the address of a dead letter of q, or nil if q has no dead-letter exchange.
@@ -82,12 +88,16 @@ func Move(q *meta.Queue, to browse.Destination) *Address {
 	return a
 }
 
+// IsRecall reports whether the message is a kept one that an undo or a replay sends.
+func (a *Address) IsRecall() bool { return a.Why == Undone || a.Why == Replayed }
+
 // OutlivesDestinations reports whether a message is routed again if all its destinations are deleted before one has it.
 func (a *Address) OutlivesDestinations() bool { return a.AtLeastOnce || a.To != nil }
 
 // Append encodes the address for a group's log, with the queues that it was routed to, if any:
 //
-//	why | vhost | queue | exchange | key | bool rekey | bool at least once | bool moved | destination, if moved | n | n x queue | 1, if narrowed
+//	why | vhost | queue | exchange | key | bool rekey | bool at least once | bool moved | destination, if moved | n | n x queue
+//	| into and recall, if it is a recall | 1, if narrowed
 func (a *Address) Append(b []byte, queues []mq.QueueID) []byte {
 	for _, s := range [...]string{string(a.Why), a.VHost, a.Queue, a.Exchange, a.Key} {
 		b = fields.AppendString(b, s)
@@ -99,6 +109,9 @@ func (a *Address) Append(b []byte, queues []mq.QueueID) []byte {
 	b = fields.AppendUint(b, uint64(len(queues)))
 	for _, id := range queues {
 		b = fields.AppendUint(b, uint64(id))
+	}
+	if a.IsRecall() {
+		b = fields.AppendUint(fields.AppendUint(b, uint64(a.Into)), a.Recall)
 	}
 	if a.Narrowed {
 		b = fields.AppendBool(b, true)
@@ -115,6 +128,9 @@ func Parse(b []byte) (a *Address, queues []mq.QueueID, err error) {
 	}
 	for range p.Count() {
 		queues = append(queues, mq.QueueID(p.Uint()))
+	}
+	if a.IsRecall() {
+		a.Into, a.Recall = mq.QueueID(p.Uint()), p.Uint()
 	}
 	a.Narrowed = p.More() && p.Bool()
 	return a, queues, p.Err()

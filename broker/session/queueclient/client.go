@@ -12,6 +12,7 @@ import (
 	"warren/broker/outbox/alarm"
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -135,11 +136,23 @@ func (c *Client) Purge(ctx context.Context, q *meta.Queue) (uint32, error) {
 	if q.IsStream() {
 		return 0, q.StreamUnsupportedError(mq.NotImplemented, "queue.purge")
 	}
-	p, err := c.callAfterResults(ctx, peer.CallPurge, q, nil)
+	p, err := c.callAfterResults(ctx, peer.CallPurge, q, c.describeTrashing(ctx, q, queue.ByPurge))
 	if err != nil {
 		return 0, err
 	}
 	return uint32(p.Uint()), p.Err()
+}
+
+// describeTrashing returns the encoded queue.Trashing for a removal from q, or nil if its messages are not to be kept.
+func (c *Client) describeTrashing(ctx context.Context, q *meta.Queue, cause queue.Cause) []byte {
+	disposal := mq.DisposalOf(ctx)
+	if disposal.Permanent || !q.IsKeptOnDeletion() || c.meta.View().TrashRetentionMs() == 0 {
+		return nil
+	}
+
+	author, _ := mq.AuthorOf(ctx)
+	t := queue.Trashing{Entry: cmp.Or(disposal.Entry, mq.NewTrashID()), Cause: cause, Author: author.User}
+	return t.AppendTo(nil)
 }
 
 // RequireView returns once no leader of a queue can deliver by a View that is older than index. It needs

@@ -8,6 +8,7 @@ import (
 	"warren/broker/browse"
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -26,8 +27,14 @@ func (c *Client) Relocate(ctx context.Context, q *meta.Queue, remove, asCopy boo
 		b = fields.AppendUint(b, uint64(seq-prevSeq))
 		prevSeq = seq
 	}
+
+	kind := byte(peer.CallMove)
+	if trashing := c.describeTrashing(ctx, q, queue.BySelection); remove && trashing != nil {
+		kind, b = peer.CallDiscard, append(trashing, b...)
+	}
+
 	leaderBefore, _ := c.peers.Leader(c.GroupOf(q))
-	r, err := c.CallQueue(ctx, peer.CallMove, q, b)
+	r, err := c.CallQueue(ctx, kind, q, b)
 	if err != nil {
 		return result, err
 	}

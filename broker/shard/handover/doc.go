@@ -1,5 +1,6 @@
 // Package handover transfers messages from the queues of one group to other queues: dead letters, delayed
-// messages that are due, messages that an operator moves or copies, and those of atomic transactions.
+// messages that are due, messages that an operator moves or copies, those of atomic transactions, and kept messages
+// that an undo or a replay brings back.
 //
 // Messages from one source queue reach each destination once and in order, and one destination never delays another.
 //

@@ -97,7 +97,7 @@ func (c *Sender) askForPlaces(l *list) {
 	}
 	first := l.entries.at(0)
 	l.line.Messages = int64(l.countWanted())
-	l.line.FirstBytes = cmp.Or(first.bodyBytes, c.loader.bodies.WeightOf(uint64(first.path.source.id), uint64(first.seq)))
+	l.line.FirstBytes = cmp.Or(first.bodyBytes, c.loader.bodies.WeightOf(bodiesOf(first.path.source.id), uint64(first.seq)))
 	l.line.Since = c.startTime.Add(time.Duration(first.sinceMs-1) * time.Millisecond)
 	c.sendWait(l)
 }

@@ -162,13 +162,21 @@ func (c *Sender) findBody(e entry) (record segment.Record, size int, onDisk bool
 	if !c.isLive(e) {
 		return record, 0, false
 	}
-	id, seq := uint64(e.path.source.id), uint64(e.seq)
+	id, seq := bodiesOf(e.path.source.id), uint64(e.seq)
 	record, inMemory := c.loader.bodies.Get(id, seq)
 	if inMemory {
 		return record, len(record.Body), false
 	}
 	size, onDisk = c.loader.bodies.PagedOutSize(id, seq)
 	return record, size, onDisk
+}
+
+// bodiesOf returns the queue of the store that has the bodies of a source.
+func bodiesOf(id mq.QueueID) uint64 {
+	if id.IsRecallQueue() {
+		return uint64(id.Source())
+	}
+	return uint64(id)
 }
 
 func isNear(a, b entry) bool {
@@ -178,15 +186,26 @@ func isNear(a, b entry) bool {
 func (c *Sender) requestChunk(r *reader, e entry) {
 	id := e.path.source.id
 	r.chunk, c.loader.onChunks[id] = e, append(c.loader.onChunks[id], r)
-	c.loader.bodies.ResidentOrPrefetch(uint64(id), uint64(e.seq))
+	c.loader.bodies.ResidentOrPrefetch(bodiesOf(id), uint64(e.seq))
 }
 
 // Loaded is called when messages of a queue have been read from disk, or removed.
 func (c *Sender) Loaded(id mq.QueueID) {
+	if len(c.loader.onChunks) == 0 {
+		return
+	}
+
+	c.resumeReaders(id)
+	if !id.IsRecallQueue() {
+		c.resumeReaders(id.RecallQueue())
+	}
+}
+
+func (c *Sender) resumeReaders(id mq.QueueID) {
 	waiting := slices.DeleteFunc(c.loader.onChunks[id], func(r *reader) bool {
-		_, onDisk := c.loader.bodies.PagedOutSize(uint64(id), uint64(r.chunk.seq))
+		_, onDisk := c.loader.bodies.PagedOutSize(bodiesOf(id), uint64(r.chunk.seq))
 		if !c.isLive(r.chunk) {
-			c.loader.bodies.CancelReservation(uint64(id), uint64(r.chunk.seq))
+			c.loader.bodies.CancelReservation(bodiesOf(id), uint64(r.chunk.seq))
 		} else if onDisk {
 			return false
 		}
@@ -202,7 +221,7 @@ func (c *Sender) Loaded(id mq.QueueID) {
 
 func (c *Sender) readSingle(b *batch, m *message) {
 	b.unread++
-	c.loader.bodies.Fetch(uint64(m.path.source.id), uint64(m.seq), func(r segment.Record) { // called with the Shard's lock held
+	c.loader.bodies.Fetch(bodiesOf(m.path.source.id), uint64(m.seq), func(r segment.Record) { // called with the Shard's lock held
 		if c.stopped {
 			return
 		}
@@ -231,6 +250,8 @@ func (c *Sender) setBody(m *message, r segment.Record) {
 		Failed:      q.Note(m.seq).Failed,
 		Annotations: q.Annotations(m.seq),
 		Owed:        m.path.queues,
+		Delivered:   m.seq <= q.HighWater(),
+		ExpiryMs:    r.ExpiryMs,
 	}
 	if q.PredatesPromotion(m.seq) {
 		m.handover.Flags |= queue.FromFormerPrimary

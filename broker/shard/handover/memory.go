@@ -93,7 +93,7 @@ func (c *Sender) hasMemoryFor(e entry, id mq.QueueID, g mq.GroupID) bool {
 	}
 	// Source and destination are in the same node's memory, so the waiting messages may themselves be the cause of
 	// the alarm. They proceed if they free about as much as they take, or once consumers have emptied the destination.
-	if len(e.path.queues) == 1 && c.loader.bodies.WeightOf(uint64(e.path.source.id), uint64(e.seq)) >= largeBodyBytes {
+	if len(e.path.queues) == 1 && c.loader.bodies.WeightOf(bodiesOf(e.path.source.id), uint64(e.seq)) >= largeBodyBytes {
 		return true
 	}
 	q := c.state.Queue(id)

@@ -124,7 +124,7 @@ func (c *Sender) LastOrder() uint64 {
 	return last
 }
 
-// DropWaiting ends some of the messages up to lastOrder that wait only for the given full queues, except moves. more is
+// DropWaiting ends some of the messages up to lastOrder that wait only for the given full queues, except moves and recalls. more is
 // set if others may remain: some were dropped, are being routed or sent, or the Sender is suspended.
 func (c *Sender) DropWaiting(queues map[mq.QueueID]bool, lastOrder uint64) (dropped int, more bool) {
 	isNamed := func(l *list) bool { return queues[l.queue] && l.isFull() || c.node.View().IsDeleted(l.queue) }
@@ -138,7 +138,7 @@ func (c *Sender) DropWaiting(queues map[mq.QueueID]bool, lastOrder uint64) (drop
 			continue
 		}
 		var selected []entry
-		paths := l.selectPaths(func(p *path) bool { return p.To == nil })
+		paths := l.selectPaths(func(p *path) bool { return p.To == nil && !p.IsRecall() })
 		for e := range l.entries.onPaths(paths) {
 			switch {
 			case e.order > lastOrder || len(selected) == sliceMax:

@@ -126,7 +126,7 @@ func (c *Sender) Inherit() {
 	}
 	const unrouted = 1 << 63
 	var runs []run
-	for _, id := range c.state.Queues() {
+	for _, id := range c.state.HandoverSources() {
 		var nextSeq mq.Seq
 		var nextRank uint64
 		for h := range c.state.Queue(id).Handovers() {

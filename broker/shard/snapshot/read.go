@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"warren/broker/peer"
 	"warren/fsm/queue"
@@ -57,15 +58,64 @@ func (r *Reader) ReadBodies() (err error) {
 	default:
 		err = errors.New("the snapshot is of a stream group, and this is a queue group")
 	}
-	if err == nil {
-		_, err = io.Copy(io.Discard, r.in) // read to the end to detect corruption
+	if err != nil {
+		return err
 	}
+
+	r.markKept()
+	_, err = io.Copy(io.Discard, r.in) // read to the end to detect corruption
 	return err
+}
+
+// markKept tells the store which of its messages are kept, because only the state records that.
+func (r *Reader) markKept() {
+	for q := range r.State.KeepingQueues() {
+		runs := q.KeptRuns()
+
+		r.Owner.Lock()
+		for _, run := range runs {
+			r.Bodies.Keep(uint64(run.Queue), uint64(run.First), uint64(run.Last))
+		}
+		r.Owner.Unlock()
+	}
+}
+
+// storedMessages tells which messages of a state need a body.
+type storedMessages struct {
+	state    *queue.State
+	keptRuns map[mq.QueueID][]queue.Range
+}
+
+func newStoredMessages(state *queue.State) storedMessages {
+	m := storedMessages{state, map[mq.QueueID][]queue.Range{}}
+	for q := range state.KeepingQueues() {
+		m.keptRuns[q.ID()] = q.KeptRuns()
+	}
+	return m
+}
+
+func (m storedMessages) has(id mq.QueueID, seq mq.Seq) bool {
+	if q := m.state.Queue(id); q == nil || q.Live(seq) {
+		return q != nil
+	}
+
+	runs := m.keptRuns[id]
+	i, _ := slices.BinarySearchFunc(runs, seq, func(r queue.Range, seq mq.Seq) int { return cmp.Compare(r.Last, seq) })
+	return i < len(runs) && runs[i].First <= seq
+}
+
+func (m storedMessages) count(id mq.QueueID) uint64 {
+	n := m.state.Queue(id).Count()
+	for _, r := range m.keptRuns[id] {
+		n += uint64(r.Last-r.First) + 1
+	}
+	return n
 }
 
 // readInline reads bodies no faster than they can be paged out, if they exceed the memory limit.
 func (r *Reader) readInline() error {
 	r.Bodies = r.NewBodies()
+	stored := newStoredMessages(r.State)
 	for {
 		q, err := binary.ReadUvarint(r.in)
 		if err != nil {
@@ -74,7 +124,7 @@ func (r *Reader) readInline() error {
 		if q == 0 {
 			return nil
 		}
-		if err := r.readBody(q); err != nil {
+		if err := r.readBody(q, stored); err != nil {
 			return fmt.Errorf("body in snapshot: %w", err)
 		}
 		if r.Folder != nil {
@@ -133,17 +183,16 @@ func (r *Reader) openLinked() error {
 	return CheckBodies(r.State, bodies)
 }
 
-// CheckBodies checks that every live message has a body and every body has a live message. This must hold
+// CheckBodies checks that every live or kept message has a body, and that there are no others. This must hold
 // because the state and the bodies were captured together.
 func CheckBodies(state *queue.State, bodies *segment.Store) (err error) {
-	missingBodies := map[mq.QueueID]uint64{}
+	stored, missingBodies := newStoredMessages(state), map[mq.QueueID]uint64{}
 	for _, id := range state.Queues() {
-		missingBodies[id] = state.Queue(id).Count()
+		missingBodies[id] = stored.count(id)
 	}
 	bodies.Live(func(q, first, last uint64) bool {
-		st := state.Queue(mq.QueueID(q))
 		for seq := first; seq <= last; seq++ {
-			if st == nil || !st.Live(mq.Seq(seq)) {
+			if !stored.has(mq.QueueID(q), mq.Seq(seq)) {
 				err = fmt.Errorf("snapshot has a body of message %d of queue %d, which its state does not have", seq, q)
 				return false
 			}
@@ -159,9 +208,9 @@ func CheckBodies(state *queue.State, bodies *segment.Store) (err error) {
 	return err
 }
 
-// readBody reads one body, and stores it only if its message is live, because a snapshot may contain the
+// readBody reads one body, and stores it only if its message is live or kept, because a snapshot may contain the
 // bodies of messages that were just settled.
-func (r *Reader) readBody(q uint64) error {
+func (r *Reader) readBody(q uint64, stored storedMessages) error {
 	seq, seqErr := binary.ReadUvarint(r.in)
 	flags, flagsErr := r.in.ReadByte()
 	priority, priorityErr := r.in.ReadByte()
@@ -177,7 +226,7 @@ func (r *Reader) readBody(q uint64) error {
 	if _, err := io.ReadFull(r.in, body); err != nil {
 		return err
 	}
-	if st := r.State.Queue(mq.QueueID(q)); st != nil && st.Live(mq.Seq(seq)) {
+	if stored.has(mq.QueueID(q), mq.Seq(seq)) {
 		r.Owner.Lock() // the Pager relies on this lock; the state is still private
 		r.Bodies.Put(q, seq, flags, priority, expiry, body)
 		r.Owner.Unlock()

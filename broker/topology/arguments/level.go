@@ -11,6 +11,7 @@ var argumentLevels = map[string]int{
 	queuearg.DeliveryRate:       meta.LevelDeliveryRate,
 	queuearg.GroupHeader:        meta.LevelKeyOrder,
 	queuearg.AtomicTransactions: meta.LevelAtomicTransactions,
+	queuearg.KeepAcknowledged:   meta.LevelTrash,
 }
 
 // CheckLevel refuses the queue arguments or policy keys that need a higher feature level than the cluster's.

@@ -66,6 +66,14 @@ func CheckAtomic(d *meta.QueueDeclare) error {
 	return invalidf("invalid arg '%s' for queue '%s' in vhost '%s': the queue must be durable and not exclusive", queuearg.AtomicTransactions, d.Name, d.VHost)
 }
 
+// CheckKeepAcks refuses x-keep-acknowledged for a queue that is not durable, which keeps nothing.
+func CheckKeepAcks(d *meta.QueueDeclare) error {
+	if _, isSet := d.Args.Get(queuearg.KeepAcknowledged); d.Durable || !isSet {
+		return nil
+	}
+	return invalidf("invalid arg '%s' for queue '%s' in vhost '%s': the queue must be durable and not exclusive", queuearg.KeepAcknowledged, d.Name, d.VHost)
+}
+
 // checkStreamSize checks the range of a stream's segment size and filter size, for which RabbitMQ has
 // specific error texts.
 func checkStreamSize(row queuearg.Row, v any) error {

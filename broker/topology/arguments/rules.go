@@ -21,6 +21,7 @@ type Rules struct {
 	Priorities   priorities
 	DeliveryRate int64  // deliveries per second; 0 means unlimited
 	GroupHeader  string // the header by whose value messages are ordered; "" if there is none
+	KeepAcksMs   int64  // how long acknowledged messages are kept; 0 if they are not
 }
 
 // RulesOf reads the arguments and policies of a queue.
@@ -36,9 +37,20 @@ func RulesOf(q *meta.Queue) Rules {
 		r.Priorities = prioritiesOf(q)
 	}
 	r.DeliveryRate = DeliveryRate(q)
+	r.KeepAcksMs = KeepAcksMs(q)
 	r.Refuse, r.DeadLetterRefused = overflowMode(q)
 	r.DeadLetterRefused = r.DeadLetterRefused && r.DeadLetter
 	return r
+}
+
+// KeepAcksMs returns how long a queue keeps its acknowledged messages, or 0. A policy has no effect on a transient queue.
+func KeepAcksMs(q *meta.Queue) int64 {
+	age, _ := q.EffectiveArgs().String(queuearg.KeepAcknowledged)
+	ms, ok := queuearg.ParseAge(age)
+	if !ok || q.Owner != 0 {
+		return 0
+	}
+	return min(ms, queuearg.DurationMsMax)
 }
 
 // overflowMode reports whether a full queue rejects new messages, and whether it dead-letters them.

@@ -24,6 +24,7 @@ export const rows = [
 	["x-max-delivery-rate", "number", true, "Maximum deliveries per second, over all consumers"],
 	["x-group-header", "string", false, "Header with the key by which messages are delivered in order, one at a time"],
 	["x-atomic-transactions", "boolean", false, "Make a transaction that acknowledges or rejects the queue's messages take effect entirely or not at all"],
+	["x-keep-acknowledged", "string", true, "How long a durable queue keeps its acknowledged messages for a replay, such as 2h (units: Y, M, D, h, m, s)"],
 	["federation-upstream", "string", true, "Upstream that an exchange or queue is federated with"],
 	["federation-upstream-set", "string", true, "Set of upstreams to federate with; the set all has every upstream of the vhost"],
 	["federation-upstream-pattern", "string", true, "Regular expression that selects upstreams by name"],

@@ -1,0 +1,171 @@
+package trash
+
+import (
+	"cmp"
+	"maps"
+
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/internal/sortby"
+	"warren/mq"
+)
+
+// Kind says what has removed the contents of an entry. The values appear in the HTTP API and in ctl.
+type Kind string
+
+// The values of Kind.
+const (
+	Purge            Kind = "purge"
+	DeletedMessages  Kind = "deleted_messages"
+	PolicyDrop       Kind = "policy"
+	DeletedQueue     Kind = "deleted_queue"
+	ExpiredQueue     Kind = "expired_queue"
+	AutoDeletedQueue Kind = "auto_deleted_queue"
+	DeletedExchange  Kind = "deleted_exchange"
+	DeletedVHost     Kind = "deleted_vhost"
+)
+
+var (
+	kindOfCause = map[queue.Cause]Kind{queue.ByPurge: Purge, queue.BySelection: DeletedMessages, queue.ByPolicy: PolicyDrop}
+
+	kindOfDeletion = map[meta.TrashKind]Kind{
+		meta.TrashedQueue:            DeletedQueue,
+		meta.TrashedExpiredQueue:     ExpiredQueue,
+		meta.TrashedAutoDeletedQueue: AutoDeletedQueue,
+		meta.TrashedExchange:         DeletedExchange,
+		meta.TrashedVHost:            DeletedVHost,
+	}
+)
+
+// Entry is what one command or one event has removed.
+type Entry struct {
+	ID     mq.TrashID
+	Kind   Kind
+	VHost  string
+	Name   string // of the queue, exchange, vhost or policy
+	Author string // empty if the broker has removed it
+
+	AtMs, UntilMs int64
+	Size
+	IsUndoing bool
+
+	// OfEarlierVHost is set if the entry's vhost is deleted. Permissions in a vhost with its name do not apply to it.
+	OfEarlierVHost bool
+	// Parts has one element for each queue, by ID. Those of a deletion may have no messages.
+	Parts []Part
+
+	deletion     *meta.TrashEntry // nil unless the entry is that of a deletion
+	hasOlderSets bool             // a deleted queue also has messages in other entries
+}
+
+// Part holds the messages that one queue has in an entry.
+type Part struct {
+	Queue mq.QueueID
+	Group mq.GroupID
+	Name  string
+	Role  meta.Role // RoleDelayed if Name is that of a delayed exchange
+	Size
+	IsUndoing bool
+}
+
+// IsDeletion reports whether an undo of the entry recreates objects.
+func (e *Entry) IsDeletion() bool { return e.deletion != nil }
+
+// selection names the entry's set in each of its queues.
+func (e *Entry) selection() Selection {
+	if e.IsDeletion() {
+		return Selection{Entry: queue.DeletionEntry}
+	}
+	return Selection{Entry: e.ID}
+}
+
+// catalog joins the sets of the groups with the metadata.
+type catalog struct {
+	view    *meta.View
+	entries map[mq.TrashID]*Entry
+}
+
+func (c *catalog) addDeletion(d *meta.TrashEntry) {
+	e := &Entry{
+		ID:             d.ID,
+		Kind:           kindOfDeletion[d.Kind],
+		VHost:          d.VHost,
+		Name:           d.Name,
+		Author:         d.Author,
+		AtMs:           d.AtMs,
+		IsUndoing:      c.view.IsUndoing(d),
+		OfEarlierVHost: d.VHostVersion != c.view.VHostVersion(d.VHost),
+		deletion:       d,
+	}
+	for _, q := range d.Queues {
+		e.Parts = append(e.Parts, Part{Queue: q.ID, Group: q.Group, Name: q.Name, Role: q.Role, IsUndoing: c.view.QueueByID(q.Into) != nil})
+	}
+	c.entries[d.ID] = e
+}
+
+// addSet adds a set to its entry. The deletions must have been added.
+func (c *catalog) addSet(set *Set) {
+	deletion := c.view.DeletionOf(set.Queue)
+	if deletion != nil && c.entries[deletion.ID] != nil {
+		e := c.entries[deletion.ID]
+		if set.Entry == queue.DeletionEntry {
+			e.part(set.Queue).Size = set.Size
+			e.add(set.Size)
+		} else {
+			e.hasOlderSets = true
+		}
+	}
+	if set.Entry == queue.DeletionEntry {
+		return
+	}
+
+	part := Part{Queue: set.Queue, Group: set.Group, Size: set.Size, IsUndoing: set.IsUndoing}
+	e := &Entry{ID: set.Entry, Kind: kindOfCause[set.Cause], Author: set.Author}
+	switch q := c.view.QueueByID(set.Queue); {
+	case q != nil:
+		e.VHost, part.Name = q.VHost, q.Name
+	case deletion != nil:
+		e.VHost, part.Name = deletion.VHost, deletion.Queue(set.Queue).Name
+		e.OfEarlierVHost = deletion.VHostVersion != c.view.VHostVersion(e.VHost)
+	default:
+		return // its queue was deleted permanently
+	}
+	e.Name = cmp.Or(set.Policy, part.Name)
+
+	if c.entries[e.ID] == nil {
+		c.entries[e.ID] = e
+	}
+	e = c.entries[e.ID]
+	e.Parts = append(e.Parts, part)
+	e.add(set.Size)
+	e.AtMs, e.IsUndoing = max(e.AtMs, set.AtMs), e.IsUndoing || set.IsUndoing
+}
+
+// part returns the part of a queue that a deletion lists.
+func (e *Entry) part(id mq.QueueID) *Part { return &e.Parts[e.deletion.QueueIndex(id)] }
+
+// sorted returns all entries, newest first. It includes those that have ended.
+func (c *catalog) sorted() []*Entry {
+	for _, e := range c.entries {
+		e.UntilMs = e.AtMs + c.view.TrashRetentionMs()
+		sortby.Func(e.Parts, func(a, b Part) int { return cmp.Compare(a.Queue, b.Queue) })
+	}
+	return sortby.Collect(maps.Values(c.entries), func(a, b *Entry) int {
+		return cmp.Or(cmp.Compare(b.AtMs, a.AtMs), cmp.Compare(b.stamp(), a.stamp()), cmp.Compare(a.ID, b.ID))
+	})
+}
+
+func (e *Entry) stamp() uint64 {
+	if !e.IsDeletion() {
+		return 0
+	}
+	return e.deletion.Stamp
+}
+
+// isFinished reports whether a deletion has been undone or erased, and only its record may remain.
+func (e *Entry) isFinished() bool {
+	if !e.IsDeletion() {
+		return false
+	}
+	return e.deletion.Ended || e.IsUndoing && e.Messages == 0
+}

@@ -1,0 +1,129 @@
+package trash
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// erasuresPerEntry limits the operations of one entry of the metadata log.
+const erasuresPerEntry = 1000
+
+// Erase makes entries unrecoverable, and stops their undos. It is audited.
+func (s *Service) Erase(ctx context.Context, entries []*Entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	if err := s.erase(ctx, entries, stopUndos); err != nil {
+		return err
+	}
+
+	if len(entries) == 1 {
+		s.audit(ctx, "trash.erase", entries[0], "")
+		return nil
+	}
+
+	byVHost := map[string][]*Entry{} // a role may see one vhost and not another
+	for _, e := range entries {
+		byVHost[e.VHost] = append(byVHost[e.VHost], e)
+	}
+	for vhost, erased := range byVHost {
+		var size Size
+		for _, e := range erased {
+			size.add(e.Size)
+		}
+		detail := fmt.Sprintf("%d entries, %d messages", len(erased), size.Messages)
+		s.o.Operator.Audit(ctx, meta.Audit{Action: "trash.erase", VHost: vhost, Detail: detail})
+	}
+	return nil
+}
+
+// SetRetention sets how long the trash keeps its entries, including the present ones. 0 turns it off, and empties it.
+func (s *Service) SetRetention(ctx context.Context, d time.Duration) error {
+	if d < 0 || d > retentionMax || d > 0 && d < time.Second {
+		return mq.Errorf(mq.PreconditionFailed, "the retention of the trash must be 0, or from a second to a year")
+	}
+	if _, err := s.o.Operator.Administer(ctx, meta.SetTrashRetention(d.Milliseconds())); err != nil || d > 0 {
+		return err
+	}
+
+	// The leaders would do this within seconds. But if the trash were turned on before that, the entries would be back.
+	listing, err := s.list(ctx, 0)
+	if err != nil {
+		return err
+	}
+	if err := s.erase(ctx, listing.Entries, spareUndos); err != nil {
+		return err
+	}
+	return listing.Err()
+}
+
+const retentionMax = 366 * 24 * time.Hour
+
+// undoRule says what an erasure does with an entry that is being undone.
+type undoRule bool
+
+const (
+	stopUndos  undoRule = false
+	spareUndos undoRule = true
+)
+
+func (s *Service) erase(ctx context.Context, entries []*Entry, rule undoRule) error {
+	type set struct {
+		entry mq.TrashID
+		*Part
+	}
+	var sets []set
+	var ops []meta.Op
+	for _, e := range entries {
+		if e.IsDeletion() {
+			// Its queues may have older sets. The metadata leader removes the record once it has seen that they have none.
+			ops = append(ops, meta.TrashErase{ID: e.ID, KeepsOlderSets: len(e.Parts) > 0, SparesUndo: bool(rule)})
+			continue
+		}
+		for i := range e.Parts {
+			sets = append(sets, set{e.ID, &e.Parts[i]})
+		}
+	}
+
+	if err := s.propose(ctx, ops); err != nil {
+		return err
+	}
+	return forEach(len(sets), func(i int) error {
+		r := Request{Action: Erase, Selection: Selection{Entry: sets[i].entry}, SparesUndo: bool(rule)}
+		_, err := s.ask(ctx, sets[i].Queue, sets[i].Group, r)
+		return err
+	})
+}
+
+// removeFinished removes the records of deletions that are undone or erased. One whose queues have older sets only ends.
+// The entries must be from a listing that had all their groups.
+func (s *Service) removeFinished(ctx context.Context, entries []*Entry) error {
+	var ops []meta.Op
+	for _, e := range entries {
+		if !e.hasOlderSets || !e.deletion.Ended {
+			ops = append(ops, meta.TrashErase{ID: e.ID, KeepsOlderSets: e.hasOlderSets})
+		}
+	}
+	return s.propose(ctx, ops)
+}
+
+func (s *Service) propose(ctx context.Context, ops []meta.Op) error {
+	for batch := range slices.Chunk(ops, erasuresPerEntry) {
+		results, err := s.o.Meta.Propose(ctx, batch...)
+		if err != nil {
+			return err
+		}
+
+		for _, r := range results {
+			if err := r.Error(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

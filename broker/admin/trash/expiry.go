@@ -1,0 +1,164 @@
+package trash
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/internal/sortby"
+	"warren/internal/tick"
+	"warren/mq"
+)
+
+const (
+	expiryInterval = time.Second
+	// expiryTimeout limits one round, so that an unavailable group does not delay the others for long.
+	expiryTimeout = 30 * time.Second
+	// endedInterval is how often a record is checked that has ended, and stays for the older sets of its queues.
+	endedInterval = time.Minute
+
+	// The records of deletions are in the memory of every node. Above DeletionsMax of them, or definitionBytesMax, the
+	// smallest are erased until a tenth is free.
+	DeletionsMax       = 10_000
+	definitionBytesMax = 32 << 20
+)
+
+// EraseExpired erases what has been kept for long enough, until ctx ends. Each node does so for the groups that it
+// leads, and the metadata leader for the records of deletions.
+func (s *Service) EraseExpired(ctx context.Context) {
+	k := recordKeeper{Service: s, checked: map[mq.TrashID]time.Time{}}
+	for tick.Wait(ctx, expiryInterval) {
+		if s.o.Meta.View().IsPassive() {
+			continue
+		}
+
+		roundCtx, cancel := context.WithTimeout(ctx, expiryTimeout)
+		s.eraseExpiredSets(roundCtx)
+		if s.o.Meta.Leads() {
+			if err := k.eraseRecords(roundCtx); err != nil && ctx.Err() == nil {
+				s.o.Log.Debug("could not erase old entries of the trash", "err", err)
+			}
+		}
+		cancel()
+	}
+}
+
+func (s *Service) eraseExpiredSets(ctx context.Context) {
+	groups := slices.DeleteFunc(s.o.Groups(), func(g Group) bool { return !g.HasExpired() })
+	if len(groups) == 0 {
+		return
+	}
+
+	c, err := s.o.Meta.Current(ctx)
+	if err != nil {
+		return // the next round tries again
+	}
+	for _, g := range groups {
+		g.EraseExpired(c)
+	}
+}
+
+// recordKeeper removes records of the trash from the metadata.
+type recordKeeper struct {
+	*Service
+	checked map[mq.TrashID]time.Time // when the records that have ended were last found to be needed
+}
+
+// chores is the work that the records of a View need.
+type chores struct {
+	expired      []meta.Op
+	needsListing bool // some may be finished, or there are too many
+}
+
+func (k *recordKeeper) findChores(v *meta.View) (found chores) {
+	nowMs, retentionMs := k.o.NowMs(), v.TrashRetentionMs()
+	deletions, definitionBytes := 0, 0
+	for d := range v.Trash() {
+		isExpired := retentionMs == 0 || d.AtMs+retentionMs <= nowMs
+		switch {
+		case !d.IsDeletion() && isExpired:
+			found.expired = append(found.expired, meta.TrashErase{ID: d.ID})
+		case !d.IsDeletion():
+		case d.Ended:
+			found.needsListing = found.needsListing || time.Since(k.checked[d.ID]) >= endedInterval
+		case v.IsUndoing(d):
+			found.needsListing = true
+		case isExpired: // an older set may be being undone
+			found.expired = append(found.expired, meta.TrashErase{ID: d.ID, KeepsOlderSets: len(d.Queues) > 0, SparesUndo: true})
+		default:
+			deletions, definitionBytes = deletions+1, definitionBytes+d.DefinitionBytes()
+		}
+	}
+
+	isOverLimit := deletions > DeletionsMax || deletions > 1 && definitionBytes > definitionBytesMax
+	found.needsListing = found.needsListing || isOverLimit
+	return found
+}
+
+func (k *recordKeeper) eraseRecords(ctx context.Context) error {
+	if found := k.findChores(k.o.Meta.View()); len(found.expired) == 0 && !found.needsListing {
+		return nil
+	}
+
+	c, err := k.o.Meta.Current(ctx)
+	if err != nil {
+		return err
+	}
+	found := k.findChores(c.View())
+	if err := k.propose(ctx, found.expired); err != nil || !found.needsListing {
+		return err
+	}
+
+	listing, err := k.list(ctx, 0)
+	if err != nil {
+		return err
+	}
+	finished, others := k.sortDeletions(&listing)
+	if err := k.removeFinished(ctx, finished); err != nil {
+		return err
+	}
+	return k.eraseSmallest(ctx, others)
+}
+
+// sortDeletions returns the deletions that are finished, and those that can be undone. It leaves out those that are
+// being undone, or have a queue in an unavailable group.
+func (k *recordKeeper) sortDeletions(listing *Listing) (finished, others []*Entry) {
+	clear(k.checked)
+	for _, e := range listing.Entries {
+		isUnknown := slices.ContainsFunc(e.Parts, func(p Part) bool { return slices.Contains(listing.Unavailable, p.Group) })
+		switch {
+		case !e.IsDeletion() || isUnknown:
+		case e.isFinished():
+			finished = append(finished, e)
+			k.checked[e.ID] = time.Now()
+		case !e.IsUndoing:
+			others = append(others, e)
+		}
+	}
+	return finished, others
+}
+
+// eraseSmallest enforces the limits on the records. It spares the largest deletions, however many small ones follow.
+func (k *recordKeeper) eraseSmallest(ctx context.Context, deletions []*Entry) error {
+	definitionBytes := 0
+	for _, e := range deletions {
+		definitionBytes += e.deletion.DefinitionBytes()
+	}
+	if len(deletions) <= DeletionsMax && definitionBytes <= definitionBytesMax {
+		return nil
+	}
+
+	weigh := func(e *Entry) int64 { return e.StoredBytes + int64(e.deletion.DefinitionBytes()) }
+	sortby.Func(deletions, func(a, b *Entry) int {
+		return cmp.Or(cmp.Compare(weigh(a), weigh(b)), cmp.Compare(a.stamp(), b.stamp()))
+	})
+
+	n := 0
+	for ; n < len(deletions)-1 && (len(deletions)-n > DeletionsMax*9/10 || definitionBytes > definitionBytesMax*9/10); n++ {
+		definitionBytes -= deletions[n].deletion.DefinitionBytes()
+	}
+	k.o.Log.Info("the trash has too many deletions, so the smallest are erased", "entries", n)
+	return k.erase(ctx, deletions[:n], spareUndos)
+}

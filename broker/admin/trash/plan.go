@@ -1,0 +1,173 @@
+package trash
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"warren/broker/topology/arguments"
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// UndoOptions change what an undo does.
+type UndoOptions struct {
+	// To, if set, is an existing queue of the entry's vhost that takes the messages. Nothing is recreated.
+	To string
+	// Force returns the messages although a limit or a TTL may drop some.
+	Force bool
+	// JoinsVHost lets a vhost that was created again take back the contents of the deleted one, without its permissions.
+	JoinsVHost bool
+}
+
+// Plan is what an undo will do.
+type Plan struct {
+	Entry *Entry
+	// Ops recreate the objects that do not exist now.
+	Ops []meta.Op
+	// Transfers has an element for each queue with messages.
+	Transfers []Transfer
+	// Notes say what does not come back, or comes back differently.
+	Notes []string
+
+	options UndoOptions
+}
+
+// Transfer is the return of one queue's messages.
+type Transfer struct {
+	Part
+	To string // the name of the destination, in the entry's vhost
+
+	into *meta.Queue // has the effective arguments; its ID is 0 if the undo creates it
+}
+
+// PlanUndo checks that an entry can be undone, and changes nothing.
+func (s *Service) PlanUndo(ctx context.Context, e *Entry, options UndoOptions) (*Plan, error) {
+	v, err := s.current(ctx, "the trash")
+	if err != nil {
+		return nil, err
+	}
+	if err := checkVHost(v, e, options); err != nil {
+		return nil, err
+	}
+
+	plan := &Plan{Entry: e, options: options}
+	recreation := newRecreation(v, s.o.Operator, e)
+	if e.IsDeletion() && options.To == "" {
+		if err := recreation.selectOps(); err != nil {
+			return nil, err
+		}
+		plan.Ops, plan.Notes = recreation.ops, recreation.notes
+	}
+
+	for _, part := range e.Parts {
+		if part.IsUndoing {
+			continue
+		}
+
+		into, err := recreation.findDestination(&part, options.To)
+		if err != nil {
+			return nil, err
+		}
+		if part.Messages > 0 {
+			plan.Transfers = append(plan.Transfers, Transfer{Part: part, To: into.Name, into: into})
+		}
+	}
+
+	if options.Force {
+		return plan, nil
+	}
+	return plan, s.checkTransfers(ctx, plan)
+}
+
+func checkVHost(v *meta.View, e *Entry, options UndoOptions) error {
+	if options.To != "" && (e.Kind == DeletedVHost || e.Kind == DeletedExchange) {
+		return mq.Errorf(mq.PreconditionFailed, "entry %s is not about queues, so --to does not apply", e.ID)
+	}
+	if options.JoinsVHost && e.Kind != DeletedVHost {
+		return mq.Errorf(mq.PreconditionFailed, "entry %s is not a deleted virtual host, so --join-vhost does not apply", e.ID)
+	}
+
+	if e.IsDeletion() {
+		if err := v.CheckVHostOf(e.deletion); err != nil && !options.JoinsVHost {
+			return err
+		}
+	} else if e.OfEarlierVHost {
+		return mq.Errorf(mq.PreconditionFailed, "virtual host '%s' was deleted since: undo that first", e.VHost)
+	}
+	return nil
+}
+
+// checkTransfers refuses an undo whose messages a limit or a TTL would drop again.
+func (s *Service) checkTransfers(ctx context.Context, plan *Plan) error {
+	arriving := map[string]*Size{} // with --to, several parts have one destination
+	for _, t := range plan.Transfers {
+		arriving[t.To] = cmp.Or(arriving[t.To], &Size{})
+		arriving[t.To].add(t.Size)
+	}
+
+	return forEach(len(plan.Transfers), func(i int) error {
+		t := &plan.Transfers[i]
+		if t.Role != meta.ClientQueue {
+			return nil
+		}
+
+		problem, err := s.findLengthProblem(ctx, t.into, *arriving[t.To])
+		if err == nil && problem == "" {
+			problem, err = s.findTTLProblem(ctx, plan.Entry, t)
+		}
+		if err != nil || problem == "" {
+			return err
+		}
+		return mq.Errorf(mq.PreconditionFailed, "nothing was changed, because %s. Change that first, or undo with --to QUEUE or --force", problem)
+	})
+}
+
+// findLengthProblem says which length limit of a queue the arriving messages would exceed, or returns "".
+func (s *Service) findLengthProblem(ctx context.Context, into *meta.Queue, arriving Size) (string, error) {
+	rules := arguments.RulesOf(into)
+	if !rules.Limited() {
+		return "", nil
+	}
+
+	var present Report
+	if into.ID != 0 {
+		var err error
+		if present, err = s.ask(ctx, into.ID, into.Group, Request{Action: Observe}); err != nil {
+			return "", err
+		}
+	}
+
+	outcome := "drop"
+	if rules.Refuse {
+		outcome = "refuse"
+	}
+	messages, bytes := int64(present.Ready+arriving.Messages), int64(present.ReadyBytes)+arriving.BodyBytes
+	switch {
+	case rules.MaxLength >= 0 && messages > rules.MaxLength:
+		return fmt.Sprintf("the limit max-length %d of queue '%s' would %s %d of %d messages", rules.MaxLength, into.Name, outcome, messages-rules.MaxLength, messages), nil
+	case rules.MaxBytes >= 0 && bytes > rules.MaxBytes:
+		return fmt.Sprintf("the limit max-length-bytes %d of queue '%s' would %s messages, which have %d bytes", rules.MaxBytes, into.Name, outcome, bytes), nil
+	}
+	return "", nil
+}
+
+// findTTLProblem says how a TTL would drop the messages of a transfer, or returns "".
+func (s *Service) findTTLProblem(ctx context.Context, e *Entry, t *Transfer) (string, error) {
+	_, declaresExpiry := t.into.Args.Get("x-expires")
+	if ms := arguments.Expires(t.into); e.Kind == ExpiredQueue && t.into.ID == 0 && ms >= 0 && !declaresExpiry {
+		return fmt.Sprintf("a policy would let queue '%s' expire again after %v without use", t.To, mq.Duration(ms)), nil
+	}
+
+	ttlMs := arguments.MessageTTL(t.into)
+	report, err := s.ask(ctx, t.Queue, t.Group, Request{Action: Inspect, Selection: e.selection(), ChecksTTL: true, QueueTTLMs: ttlMs})
+	switch {
+	case err != nil:
+		return "", err
+	case report.TTL == TTLPassed:
+		return fmt.Sprintf("messages of queue '%s' have outlived their TTL", t.Name), nil
+	case report.TTL == TTLShortened:
+		return fmt.Sprintf("the message TTL of %v of queue '%s' would drop the messages, which had a longer one or none", mq.Duration(ttlMs), t.To), nil
+	}
+	return "", nil
+}

@@ -1,0 +1,2 @@
+// Package undo tests how whole brokers keep removed messages and objects, and bring them back.
+package undo

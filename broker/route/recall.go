@@ -1,0 +1,48 @@
+package route
+
+import (
+	"warren/broker/route/address"
+	"warren/broker/topology/arguments"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/mq"
+	"warren/mq/format"
+)
+
+// ReplayedHeader marks the copy of an acknowledged message. Its value is the name of the queue that kept the original.
+const ReplayedHeader = "x-replayed-from"
+
+// packRecalled returns the parcel of a kept message that an undo or a replay sends. It has no target if the destination
+// is deleted.
+//
+// The message is not routed, and keeps its exchange and routing key. It passes no deduplication, which would take it for
+// a duplicate of itself. Its TTL starts again.
+func (r *Router) packRecalled(v *meta.View, x *Handover) Parcel {
+	q := v.QueueByID(x.Into)
+	if q == nil {
+		return Parcel{}
+	}
+
+	m := Message{
+		Flags:     x.Flags & (queue.Persistent | queue.TrustedDeathHeaders | queue.ExplicitPriority),
+		Priority:  x.Priority,
+		TTLMs:     format.TTL(x.Content),
+		Content:   x.Content,
+		NowMs:     r.nowMs(),
+		Delivered: x.Delivered,
+	}
+	if x.Why == address.Replayed {
+		m.Content = format.WithHeader(m.Content, ReplayedHeader, x.Queue)
+	}
+
+	target := Target{Group: q.Group, ttlMs: -1, Queues: []mq.QueueID{q.ID}}
+	if q.Role == meta.RoleDelayed { // the stored expiry is the due time
+		target.KeepMs = max(1, x.ExpiryMs-m.NowMs)
+	} else {
+		var refuses bool
+		if target.ttlMs, refuses, _ = arguments.OnArrival(q); refuses {
+			target.Flags = queue.Refusable
+		}
+	}
+	return Parcel{Message: m, Targets: []Target{target}, Source: x.Source}
+}

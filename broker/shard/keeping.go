@@ -1,0 +1,120 @@
+package shard
+
+import (
+	"warren/broker/route/address"
+	"warren/broker/shard/proposer"
+	"warren/broker/topology/arguments"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/mq"
+)
+
+// keeping decides which removals keep their messages. Replicas read no setting, so the log records each decision.
+type keeping struct{ featureBase }
+
+type queueKeeping struct {
+	proposesAcks bool         // the operation that keeps acknowledged messages is not applied yet
+	policy       *policyDrops // nil unless a policy has tightened the queue's limits
+}
+
+// policyDrops keeps what a tightened limit drops at once: messages that were present when the leader first saw the
+// limit, until the queue first complies with it. Later drops are the limit's ordinary work.
+//
+// A new leader cannot tell whether its predecessor had finished. If it finds the queue over the limit, it keeps that
+// excess too.
+type policyDrops struct {
+	trashing    queue.Trashing
+	upTo        mq.Seq
+	lastDropped mq.Seq
+	complied    bool
+}
+
+// applyRules is called when a queue gets its rules. old are the earlier ones.
+func (kp *keeping) applyRules(q *leaderQueue, old arguments.Rules) {
+	if q.rules.KeepAcksMs > 0 {
+		kp.startKeepingAcks(q)
+	}
+
+	limitsChanged := old.MaxLength != q.rules.MaxLength || old.MaxBytes != q.rules.MaxBytes || old.Refuse != q.rules.Refuse
+	if limitsChanged {
+		q.keeping.policy = kp.findPolicyDrops(q)
+	}
+}
+
+func (kp *keeping) findPolicyDrops(q *leaderQueue) *policyDrops {
+	st := kp.state.Queue(q.id)
+	if st == nil || st.Count() == 0 || !q.rules.DropsHead() {
+		return nil
+	}
+
+	entry := kp.host.View().PolicyTrashOf(q.rec)
+	if entry == nil {
+		return nil
+	}
+	return &policyDrops{
+		trashing: queue.Trashing{Entry: entry.ID, Cause: queue.ByPolicy, Author: entry.Author, Policy: entry.Name},
+		upTo:     st.Last(),
+	}
+}
+
+func (k *queueKeeping) watchesPolicy() bool { return k.policy != nil && !k.policy.complied }
+
+// noteDrop records that a message leaves because of the length limit.
+func (k *queueKeeping) noteDrop(seq mq.Seq) {
+	if k.watchesPolicy() {
+		k.policy.lastDropped = max(k.policy.lastDropped, seq)
+	}
+}
+
+// endPolicyWatch is called when the queue complies. The dead letters that it has sent may still turn out to be
+// unroutable, so these remain covered.
+func (k *queueKeeping) endPolicyWatch() {
+	k.policy.upTo, k.policy.complied = min(k.policy.upTo, k.policy.lastDropped), true
+}
+
+// trashingOf returns how a message is kept that is dropped for a reason, or nil if it is not.
+func (k *queueKeeping) trashingOf(seq mq.Seq, why address.Reason) *queue.Trashing {
+	if k.policy == nil || why != address.MaxLength || seq > k.policy.upTo {
+		return nil
+	}
+	return &k.policy.trashing
+}
+
+// startKeepingAcks precedes every acknowledgement that this leader proposes for a queue with keep-acknowledged, because
+// a queue gets its rules before its settlements are admitted. Only current metadata stop the keeping; see trashexpiry.go.
+func (kp *keeping) startKeepingAcks(q *leaderQueue) {
+	if st := kp.state.Queue(q.id); st != nil && st.KeepsAcks() || q.keeping.proposesAcks {
+		return
+	}
+	if kp.host.View().Level() < meta.LevelTrash || kp.l.relocations.isAway(q.id) {
+		return
+	}
+
+	q.keeping.proposesAcks = true
+	kp.l.proposer.Add(proposer.Part{Ops: queue.AppendKeepAcks(nil, q.id, true), Own: true, Idle: true, Applied: func() {
+		q.keeping.proposesAcks = false
+	}})
+}
+
+// appendTrash appends the operation that keeps what the next one removes from a queue, unless t is nil.
+func (kp *keeping) appendTrash(ops []byte, id mq.QueueID, t *queue.Trashing) []byte {
+	if t == nil {
+		return ops
+	}
+
+	described := *t
+	described.Delivered = kp.lastDelivered(id, kp.l.queues[id])
+	return queue.AppendTrash(ops, id, &described)
+}
+
+// lastDelivered returns the highest seq that a consumer may have received. q may be nil.
+func (kp *keeping) lastDelivered(id mq.QueueID, q *leaderQueue) mq.Seq {
+	st := kp.state.Queue(id)
+	switch {
+	case st == nil:
+		return 0
+	case q == nil:
+		return st.HighWater()
+	}
+	return q.dispatcher.HandedOut(st.HighWater())
+}

@@ -1,0 +1,113 @@
+package shard
+
+import (
+	"warren/broker/admin/trash"
+	"warren/broker/peer"
+	"warren/broker/shard/proposer"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// trashRequests serves peer.CallTrash. The requester checks permissions and limits.
+type trashRequests struct{ featureBase }
+
+func (tr *trashRequests) serve(a peer.Request, id mq.QueueID, p *fields.Reader) {
+	r, view := trash.ReadRequest(p), tr.host.View()
+	switch {
+	case p.Done() != nil:
+		a.Fail(peer.ErrFrame)
+	case !tr.log.Lease() || view.Index() < r.Index:
+		a.TryAgain() // the requester may erase an entry on the strength of the answer, so that must be current
+	case r.Action == trash.List:
+		tr.serveList(a, view, id, &r)
+	case tr.l.passive && view.PassiveError() != nil:
+		a.Fail(mq.Errorf(mq.PreconditionFailed, "%s", view.PassiveError().Text))
+	case tr.l.passive || !tr.l.opened || !tr.holds(view, id):
+		a.TryAgain()
+	case r.Action == trash.Inspect:
+		tr.serveInspect(a, id, &r)
+	case r.Action == trash.Recall:
+		tr.serveRecall(a, view, id, &r)
+	case r.Action == trash.Erase:
+		tr.serveErase(a, id, &r)
+	default:
+		a.OK(tr.reportOn(id).AppendTo(nil))
+	}
+}
+
+// holds reports whether the log accepts operations on a queue. Of a deleted queue, the requester knows the group.
+func (tr *trashRequests) holds(v *meta.View, id mq.QueueID) bool {
+	rec := v.QueueByID(id)
+	if rec == nil {
+		return true
+	}
+
+	st := tr.state.Queue(id)
+	return rec.Group == tr.group && !tr.l.relocations.isInTransit(id) && (st == nil || !st.IsArriving())
+}
+
+func (tr *trashRequests) serveRecall(a peer.Request, v *meta.View, id mq.QueueID, r *trash.Request) {
+	if v.Level() < meta.LevelTrash {
+		a.Fail(peer.ErrFrame)
+		return
+	}
+
+	recall := queue.Recall{ID: r.Recall, IsReplay: r.Selection.IsAcked, Entry: r.Selection.Entry, Period: r.Selection.Period}
+	tr.commit(a, appendRecall(nil, id, r.VHost, r.Name, recall, r.Into), func() {
+		if st := tr.state.Queue(id); st != nil && st.IsFrozen() {
+			a.TryAgain()
+			return
+		}
+		a.OK(tr.reportOn(id).AppendTo(nil))
+	})
+}
+
+func (tr *trashRequests) serveErase(a peer.Request, id mq.QueueID, r *trash.Request) {
+	if st := tr.state.Queue(id); st == nil || !st.HasKept() {
+		a.OK(tr.reportOn(id).AppendTo(nil))
+		return
+	}
+
+	ops := queue.AppendErase(nil, id, r.Selection.Entry, !r.SparesUndo)
+	if r.Selection.IsAcked {
+		ops = queue.AppendEraseAcks(nil, id, r.Selection.Period.ToMs+1)
+	}
+	tr.commit(a, ops, func() {
+		if st := tr.state.Queue(id); st != nil && st.IsFrozen() {
+			a.TryAgain() // the log has ignored it
+			return
+		}
+		a.OK(tr.reportOn(id).AppendTo(nil))
+	})
+}
+
+// commit proposes operations, and calls respond once they are applied. If the term ends first, the request goes to the
+// next leader.
+func (tr *trashRequests) commit(a peer.Request, ops []byte, respond func()) {
+	tr.l.lastToken++
+	token := tr.l.lastToken
+
+	tr.l.requests.add(0, trashRequest, request{Request: a, key: token})
+	tr.l.proposer.Add(proposer.Part{Ops: ops, Own: true, Applied: func() {
+		tr.l.requests.take(0, trashRequest, token)
+		respond()
+	}})
+}
+
+// reportOn returns the counts and the latest recall of a queue.
+func (tr *trashRequests) reportOn(id mq.QueueID) *trash.Report {
+	counts := tr.l.queueCounts(id)
+	bytes := tr.l.statistics.bytesOf(id, counts, readyBytesSample)
+	report := &trash.Report{Ready: counts.Ready, ReadyBytes: bytes.Ready}
+
+	if st := tr.state.Queue(id); st != nil && st.LatestRecall() != nil {
+		r := st.LatestRecall()
+		report.Recall = trash.Progress{ID: r.ID, Total: r.Total, Sent: r.Sent, IsRunning: st.IsRecalling()}
+	}
+	return report
+}
+
+// readyBytesSample is how many unacknowledged messages are measured to estimate the size of the ready ones.
+const readyBytesSample = 1024

@@ -1,0 +1,246 @@
+package meta
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strconv"
+
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// The operation that deletes a durable queue, an exchange or a vhost also stores an entry of the trash, with the
+// definitions that it has removed. The entry decides whether a deleted queue keeps its messages: its group erases them
+// once the queue is deleted and no entry lists it. That is safe by any View, because the entry is created together with
+// the deletion, and is never created again.
+//
+// A policy that tightens the limits of queues also leaves an entry, by which their leaders keep what they drop for it.
+// A purge leaves none: its messages describe themselves; see queue.TrashedSet. Entries need LevelTrash.
+
+// DefaultTrashRetentionMs is how long a new cluster keeps what is removed: a day.
+const DefaultTrashRetentionMs = 24 * 60 * 60 * 1000
+
+const (
+	// TrashRetentionSetting holds the retention in milliseconds. A cluster without it has no trash.
+	TrashRetentionSetting = "trash_retention"
+	// newClusterSetting makes a cluster turn the trash on when it reaches LevelTrash. It is not the retention itself,
+	// because a standby of an older build would refuse to copy that.
+	newClusterSetting = "trash_wanted"
+)
+
+// SetTrashRetention returns the operation that sets the retention. With 0, nothing is kept.
+func SetTrashRetention(ms int64) SettingPut {
+	return SettingPut{Name: TrashRetentionSetting, Value: strconv.FormatInt(ms, 10)}
+}
+
+// WantTrash returns the operation with which a new cluster gets the default retention. Builds of all levels can apply it.
+func WantTrash() Op { return SettingPut{Name: newClusterSetting, Value: "1"} }
+
+// TrashRetentionMs returns how long removed messages and objects are kept. It is 0 if the trash is off.
+func (v *View) TrashRetentionMs() int64 { return trashRetentionMs(v.settings) }
+
+func trashRetentionMs(settings tree[*Setting]) int64 {
+	setting := findRecord(settings, []byte(TrashRetentionSetting))
+	if setting == nil {
+		return 0
+	}
+
+	ms, _ := strconv.ParseInt(setting.Value, 10, 64)
+	return max(0, ms)
+}
+
+// startTrashIfWanted follows each change of a setting.
+func (s *State) startTrashIfWanted(changed string) {
+	if changed != LevelSetting && changed != newClusterSetting {
+		return
+	}
+	if _, wanted := s.settings.get([]byte(newClusterSetting)); !wanted || s.level() < LevelTrash {
+		return
+	}
+
+	s.settings.delete([]byte(newClusterSetting))
+	_, isSet := s.settings.get([]byte(TrashRetentionSetting))
+	if !isSet && s.site().Role == SitePrimary { // a standby has the retention of its primary
+		s.settingPut(SetTrashRetention(DefaultTrashRetentionMs))
+	}
+}
+
+// TrashKind says what an entry of the trash is about. The values are stored in snapshots.
+type TrashKind uint8
+
+// The values of TrashKind.
+const (
+	TrashedQueue TrashKind = iota
+	TrashedExpiredQueue
+	TrashedAutoDeletedQueue
+	TrashedExchange
+	TrashedVHost
+	TrashedByPolicy // Name is that of the policy, and its queues still exist
+)
+
+// TrashEntry is the record of a deletion, or of a policy that has tightened limits.
+type TrashEntry struct {
+	ID     mq.TrashID
+	Kind   TrashKind
+	Stamp  uint64 // of the operation; see DeclaredAt
+	AtMs   int64
+	Author string
+
+	VHost, Name string
+	// VHostVersion identifies the vhost; see View.VHostVersion. An undo that recreates the vhost updates it.
+	VHostVersion uint64
+
+	Queues []KeptQueue // by ID
+	// Ended is set once the entry is undone or erased. It stays only to name the queues that have older sets in the
+	// trash or, for a policy, to hide an earlier entry.
+	Ended bool
+
+	definitions string // the operations that recreate what was deleted
+}
+
+// KeptQueue is a queue that an entry of the trash lists.
+type KeptQueue struct {
+	ID    mq.QueueID
+	Group mq.GroupID // at its deletion
+	Name  string
+	Role  Role
+	Into  mq.QueueID // the queue to which an undo sends its messages, or 0
+}
+
+// IsDeletion reports whether the entry is about deleted objects.
+func (e *TrashEntry) IsDeletion() bool { return e.Kind != TrashedByPolicy }
+
+// Index returns the metadata index at which the entry was created.
+func (e *TrashEntry) Index() uint64 { return e.Stamp >> 12 }
+
+// Queue returns one of the entry's queues, or nil.
+func (e *TrashEntry) Queue(id mq.QueueID) *KeptQueue {
+	i := e.QueueIndex(id)
+	if i < 0 {
+		return nil
+	}
+	return &e.Queues[i]
+}
+
+// QueueIndex returns the position of a queue in Queues, or -1.
+func (e *TrashEntry) QueueIndex(id mq.QueueID) int {
+	i, found := slices.BinarySearchFunc(e.Queues, id, func(q KeptQueue, id mq.QueueID) int { return cmp.Compare(q.ID, id) })
+	if !found {
+		return -1
+	}
+	return i
+}
+
+// Definitions returns the operations that recreate the deleted objects, each after those that it depends on.
+func (e *TrashEntry) Definitions() []Op {
+	ops, _ := parseOps([]byte(e.definitions), len(e.definitions)) // the state machine has encoded them
+	return ops
+}
+
+// DefinitionBytes returns the size of the Definitions.
+func (e *TrashEntry) DefinitionBytes() int { return len(e.definitions) }
+
+// Trash iterates over the entries of the trash, in no particular order.
+func (v *View) Trash() iter.Seq[*TrashEntry] { return valuesOf(&v.trash, nil) }
+
+// TrashLen returns the number of entries of the trash.
+func (v *View) TrashLen() int { return sizeOf(&v.trash) }
+
+// TrashEntry returns an entry of the trash, or nil.
+func (v *View) TrashEntry(id mq.TrashID) *TrashEntry {
+	return findRecord(v.trash, numberKey(uint64(id)))
+}
+
+// DeletionOf returns the entry that keeps a deleted queue, or nil.
+func (v *View) DeletionOf(id mq.QueueID) *TrashEntry {
+	return findRecord(v.trashIndex, keptQueueKey(id))
+}
+
+// PolicyTrashOf returns the entry of the latest policy that has tightened a queue's limits. It returns nil if there is
+// none, or if that policy's drops are not to be kept.
+func (v *View) PolicyTrashOf(q *Queue) (latest *TrashEntry) {
+	for e := range valuesOf(&v.trashIndex, policyTrashPrefix(q.VHost)) {
+		if e.Queue(q.ID) != nil {
+			latest = e
+		}
+	}
+
+	if latest == nil || latest.Ended {
+		return nil
+	}
+	return latest
+}
+
+// IsUndoing reports whether an undo has given a queue of the entry a destination that still exists.
+func (v *View) IsUndoing(e *TrashEntry) bool {
+	return slices.ContainsFunc(e.Queues, func(q KeptQueue) bool { return v.QueueByID(q.Into) != nil })
+}
+
+// The index has the entries of deletions by queue, and those of policies by vhost and age.
+
+func keptQueueKey(id mq.QueueID) []byte { return append([]byte{'q'}, numberKey(uint64(id))...) }
+
+func policyTrashPrefix(vhost string) []byte { return fields.AppendString([]byte{'p'}, vhost) }
+
+func (e *TrashEntry) indexKeys() (keys [][]byte) {
+	if !e.IsDeletion() {
+		return [][]byte{append(policyTrashPrefix(e.VHost), numberKey(e.Stamp)...)}
+	}
+
+	for _, q := range e.Queues {
+		keys = append(keys, keptQueueKey(q.ID))
+	}
+	return keys
+}
+
+// putTrash adds an entry, or replaces it by one with the same queues.
+func (s *State) putTrash(e *TrashEntry) {
+	s.trash.put(numberKey(uint64(e.ID)), e)
+	for _, key := range e.indexKeys() {
+		s.trashIndex.put(key, e)
+	}
+}
+
+func (s *State) removeTrash(e *TrashEntry) {
+	s.trash.delete(numberKey(uint64(e.ID)))
+	for _, key := range e.indexKeys() {
+		s.trashIndex.delete(key)
+	}
+	s.emit(TrashChanged{e})
+}
+
+func (e *TrashEntry) appendTo(dst []byte) []byte {
+	dst = append(fields.AppendUint(dst, uint64(e.ID)), byte(e.Kind))
+	dst = fields.AppendString(fields.AppendInt(fields.AppendUint(dst, e.Stamp), e.AtMs), e.Author)
+	dst = fields.AppendUint(fields.AppendString(fields.AppendString(dst, e.VHost), e.Name), e.VHostVersion)
+	dst = fields.AppendString(fields.AppendBool(dst, e.Ended), e.definitions)
+
+	dst = fields.AppendUint(dst, uint64(len(e.Queues)))
+	for _, q := range e.Queues {
+		dst = fields.AppendUint(fields.AppendUint(dst, uint64(q.ID)), uint64(q.Group))
+		dst = fields.AppendUint(append(fields.AppendString(dst, q.Name), byte(q.Role)), uint64(q.Into))
+	}
+	return dst
+}
+
+func (d *decoder) trashEntry() *TrashEntry {
+	e := &TrashEntry{
+		ID:           mq.TrashID(d.Uint()),
+		Kind:         TrashKind(d.UpTo(uint64(TrashedByPolicy))),
+		Stamp:        d.Uint(),
+		AtMs:         d.Int(),
+		Author:       d.Text(),
+		VHost:        d.Text(),
+		Name:         d.Text(),
+		VHostVersion: d.Uint(),
+		Ended:        d.Bool(),
+		definitions:  d.Text(),
+	}
+
+	for range d.Count() {
+		q := KeptQueue{ID: d.queueID(), Group: mq.GroupID(d.Uint()), Name: d.Text(), Role: Role(d.Byte()), Into: d.queueID()}
+		e.Queues = append(e.Queues, q)
+	}
+	return e
+}
