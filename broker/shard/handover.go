@@ -20,6 +20,8 @@ type handovers struct {
 	featureBase
 	sync.Locker
 	removals map[mq.QueueID][]removal // removals to propose at the next Flush
+	// dropTrashing is set while an operator drops waiting messages that go to the trash.
+	dropTrashing *queue.Trashing
 }
 
 func (hs *handovers) stop() { hs.l.sender.Stop() }
@@ -55,6 +57,9 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 	case x.IsRecall():
 	case outcome == handover.Dropped:
 		why = mq.Purged
+		if rec := hs.host.View().QueueByID(x.Source); rec != nil && rec.IsKeptOnDeletion() {
+			trashing = hs.dropTrashing
+		}
 		if x.Source.IsTransactionQueue() { // the state reports no removals from such a queue
 			hs.stats.Removed[why]++
 			hs.l.recentLosses.recordHandover(x, why)

@@ -260,7 +260,7 @@ func (iq *internalQueues) sendDelayed(a peer.Request, rec *meta.Queue, p *fields
 // cancelDelayed serves CallCancelDelayed, and responds after the removal is committed. A repeated request
 // gets the response that the message is not waiting.
 func (iq *internalQueues) cancelDelayed(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	seq := mq.Seq(p.Uint())
+	seq, trashing := mq.Seq(p.Uint()), readOptionalTrashing(p)
 	st := iq.state.Queue(rec.ID)
 	switch {
 	case p.Err() != nil:
@@ -275,7 +275,7 @@ func (iq *internalQueues) cancelDelayed(a peer.Request, rec *meta.Queue, p *fiel
 	}
 	q := iq.l.ensureQueue(rec)
 	q.dispatcher.Withdraw(seq)
-	q.remove(seq, mq.Purged)
+	q.removeToTrash(seq, mq.Purged, trashing)
 	iq.l.requests.add(q.id, cancelRequest, request{Request: a, key: uint64(seq)})
 	iq.l.policies.commitExits(q)
 }

@@ -6,6 +6,7 @@ import (
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -36,8 +37,14 @@ func (kp *keeping) applyRules(q *leaderQueue, old arguments.Rules) {
 	}
 
 	limitsChanged := old.MaxLength != q.rules.MaxLength || old.MaxBytes != q.rules.MaxBytes || old.Refuse != q.rules.Refuse
-	if limitsChanged {
-		q.keeping.policy = kp.findPolicyDrops(q)
+	if !limitsChanged {
+		return
+	}
+
+	if drops := kp.findPolicyDrops(q); drops != nil {
+		q.keeping.policy = drops
+	} else if q.keeping.watchesPolicy() {
+		q.keeping.endPolicyWatch()
 	}
 }
 
@@ -66,8 +73,8 @@ func (k *queueKeeping) noteDrop(seq mq.Seq) {
 	}
 }
 
-// endPolicyWatch is called when the queue complies. The dead letters that it has sent may still turn out to be
-// unroutable, so these remain covered.
+// endPolicyWatch is called when the queue complies, or the limit ends. The dead letters that it has sent may still turn
+// out to be unroutable, so these remain covered.
 func (k *queueKeeping) endPolicyWatch() {
 	k.policy.upTo, k.policy.complied = min(k.policy.upTo, k.policy.lastDropped), true
 }
@@ -94,6 +101,14 @@ func (kp *keeping) startKeepingAcks(q *leaderQueue) {
 	kp.l.proposer.Add(proposer.Part{Ops: queue.AppendKeepAcks(nil, q.id, true), Own: true, Idle: true, Applied: func() {
 		q.keeping.proposesAcks = false
 	}})
+}
+
+// readOptionalTrashing reads the end of a request for a removal. The result is nil if the messages are not to be kept.
+func readOptionalTrashing(p *fields.Reader) *queue.Trashing {
+	if !p.More() {
+		return nil
+	}
+	return new(queue.ReadTrashing(p))
 }
 
 // appendTrash appends the operation that keeps what the next one removes from a queue, unless t is nil.

@@ -181,10 +181,7 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 // servePurge proposes the removal of all present messages that are not checked out. If they go to the trash, the request
 // has a queue.Trashing.
 func (l *leader) servePurge(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	var trashing *queue.Trashing
-	if p.More() {
-		trashing = new(queue.ReadTrashing(p))
-	}
+	trashing := readOptionalTrashing(p)
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return

@@ -201,7 +201,7 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 	s.lockForTerm(batch[len(batch)-1].Term)
 	defer s.mu.Unlock()
 	s.batchTerm = batch[len(batch)-1].Term
-	bytesBefore := s.bodies.Total()
+	bytesBefore := s.queuedBytes()
 	for i := range batch {
 		e := &batch[i]
 		if i > 0 {

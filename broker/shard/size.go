@@ -68,13 +68,16 @@ func (s *Replica) ConsumedSizes() (sizes []QueueSize) {
 	return sizes
 }
 
-// countGrowthLocked tells the quotas what the group has gained by a batch. bytesBefore is the earlier size of its bodies.
+// queuedBytes returns the size of the bodies that count against quotas.
+func (c *core) queuedBytes() int64 { return c.bodies.Total() - c.bodies.KeptTotal() }
+
+// countGrowthLocked tells the quotas what the group has gained by a batch. bytesBefore is the earlier queuedBytes.
 func (s *Replica) countGrowthLocked(batch []peer.LogEntry, bytesBefore int64) {
 	if s.leader == nil || !s.blocked.CountsGrowth() {
 		return
 	}
 
-	growth := s.bodies.Total() - bytesBefore
+	growth := s.queuedBytes() - bytesBefore
 	if s.streams != nil { // their exact size is a sum over all streams
 		for i := range batch {
 			growth += int64(len(batch[i].Data))

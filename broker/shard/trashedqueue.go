@@ -63,6 +63,9 @@ func (cs *closings) continueTrashed(id mq.QueueID) {
 
 // keepDeleted proposes the next step that a deleted queue's entry requires, if any.
 func (cs *closings) keepDeleted(id mq.QueueID, entry *meta.TrashEntry) {
+	delivered, knowsDelivered := cs.trashed.delivered[id]
+	delete(cs.trashed.delivered, id)
+
 	st := cs.state.Queue(id)
 	if st == nil || cs.trashed.proposing[id] {
 		return
@@ -72,11 +75,9 @@ func (cs *closings) keepDeleted(id mq.QueueID, entry *meta.TrashEntry) {
 	var ops []byte
 	switch {
 	case !st.IsTrashed():
-		delivered, known := cs.trashed.delivered[id]
-		if !known {
+		if !knowsDelivered {
 			delivered = st.HighWater()
 		}
-		delete(cs.trashed.delivered, id)
 		cs.l.statistics.replaceSample(id, queueSample{})
 		ops = queue.AppendTrashQueue(nil, id, delivered)
 	case st.TrashedSet(queue.DeletionEntry) == nil:

@@ -40,13 +40,18 @@ func (l *leader) serveDropWaiting(a peer.Request, p *fields.Reader) {
 	for range p.Count() {
 		queues[mq.QueueID(p.Uint())] = true
 	}
+	trashing := readOptionalTrashing(p)
 	if !l.admitWaitingRequest(a, p) {
 		return
 	}
 	if term != l.term || lastOrder == 0 {
 		lastOrder = l.sender.LastOrder()
 	}
+
+	l.handovers.dropTrashing = trashing
 	dropped, more := l.sender.DropWaiting(queues, lastOrder)
+	l.handovers.dropTrashing = nil
+
 	response := fields.AppendUint(fields.AppendUint(nil, l.term), lastOrder)
 	response = fields.AppendBool(fields.AppendUint(response, uint64(dropped)), more)
 	if dropped == 0 {

@@ -86,6 +86,7 @@ const (
 	opTrashUndo        opcode = 81
 	opTrashErase       opcode = 82
 	opTrashAmend       opcode = 83
+	opTrashStop        opcode = 87
 	opAttribution      opcode = 96
 	opUnrecoverable    opcode = 97
 )
@@ -322,6 +323,8 @@ func (d *decoder) op(code opcode) Op {
 		return TrashClaim{ID: d.trashID(), Joins: d.Bool(), Count: d.Uint()}
 	case opTrashUndo:
 		return TrashUndo{ID: d.trashID(), To: d.Text()}
+	case opTrashStop:
+		return TrashStop{ID: d.trashID()}
 	case opTrashErase:
 		return TrashErase{ID: d.trashID(), KeepsOlderSets: d.Bool(), SparesUndo: d.Bool()}
 	case opTrashAmend:

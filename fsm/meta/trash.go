@@ -172,6 +172,11 @@ func (v *View) PolicyTrashOf(q *Queue) (latest *TrashEntry) {
 	return latest
 }
 
+// HasDestinations reports whether an undo has given the entry's queues destinations, which may be deleted since.
+func (e *TrashEntry) HasDestinations() bool {
+	return slices.ContainsFunc(e.Queues, func(q KeptQueue) bool { return q.Into != 0 })
+}
+
 // IsUndoing reports whether an undo has given a queue of the entry a destination that still exists.
 func (v *View) IsUndoing(e *TrashEntry) bool {
 	return slices.ContainsFunc(e.Queues, func(q KeptQueue) bool { return v.QueueByID(q.Into) != nil })

@@ -28,6 +28,10 @@ type (
 		To string
 	}
 
+	// TrashStop takes all destinations from an entry if one of them is deleted. The entry can then expire, or be
+	// undone again. The other queues must have sent their messages.
+	TrashStop struct{ ID mq.TrashID }
+
 	// TrashErase removes an entry, and so erases all that its queues keep.
 	TrashErase struct {
 		ID mq.TrashID
@@ -52,6 +56,7 @@ func (TrashChanged) change() {}
 
 func (TrashClaim) code() opcode { return opTrashClaim }
 func (TrashUndo) code() opcode  { return opTrashUndo }
+func (TrashStop) code() opcode  { return opTrashStop }
 func (TrashErase) code() opcode { return opTrashErase }
 func (TrashAmend) code() opcode { return opTrashAmend }
 
@@ -64,6 +69,8 @@ func (o TrashClaim) appendTo(dst []byte) []byte {
 func (o TrashUndo) appendTo(dst []byte) []byte {
 	return fields.AppendString(fields.AppendUint(dst, uint64(o.ID)), o.To)
 }
+
+func (o TrashStop) appendTo(dst []byte) []byte { return fields.AppendUint(dst, uint64(o.ID)) }
 
 func (o TrashErase) appendTo(dst []byte) []byte {
 	return fields.AppendBool(fields.AppendBool(fields.AppendUint(dst, uint64(o.ID)), o.KeepsOlderSets), o.SparesUndo)
@@ -165,6 +172,26 @@ func (s *State) trashUndo(op TrashUndo) Result {
 	return Result{Value: true}
 }
 
+func (s *State) trashStop(op TrashStop) Result {
+	old := s.trashEntry(op.ID)
+	hasLostDestination := func(q KeptQueue) bool { return q.Into != 0 && s.queueByID(q.Into) == nil }
+	if old == nil || !slices.ContainsFunc(old.Queues, hasLostDestination) {
+		return Result{Value: false}
+	}
+
+	s.putTrash(old.withoutDestinations())
+	return Result{Value: true}
+}
+
+func (e *TrashEntry) withoutDestinations() *TrashEntry {
+	next := *e
+	next.Queues = slices.Clone(e.Queues)
+	for i := range next.Queues {
+		next.Queues[i].Into = 0
+	}
+	return &next
+}
+
 func (s *State) trashErase(op TrashErase) Result {
 	old := s.trashEntry(op.ID)
 	if old == nil {
@@ -176,14 +203,10 @@ func (s *State) trashErase(op TrashErase) Result {
 	case op.SparesUndo && isUndoing:
 		return Result{Value: false}
 	case op.KeepsOlderSets:
-		next := *old
-		next.Ended, next.definitions, next.Queues = true, "", slices.Clone(old.Queues)
-		for i := range next.Queues {
-			next.Queues[i].Into = 0
-		}
-
-		s.putTrash(&next)
-		s.emit(TrashChanged{&next})
+		next := old.withoutDestinations()
+		next.Ended, next.definitions = true, ""
+		s.putTrash(next)
+		s.emit(TrashChanged{next})
 	default:
 		s.removeTrash(old)
 	}

@@ -157,6 +157,17 @@ func (q *Queue) push(pool *bitmapPool) mq.Seq {
 	return seq
 }
 
+// pushUpTo calls push until last is assigned, in time proportional to the number of chunks.
+func (q *Queue) pushUpTo(last mq.Seq, pool *bitmapPool) {
+	for q.lastSeq < last {
+		seq := q.push(pool)
+		if c := q.chunk(seq); c.bitmap == nil {
+			n := min(last, seq|(chunkSeqs-1)) - seq
+			c.liveCount, q.count, q.lastSeq = c.liveCount+uint16(n), q.count+uint64(n), q.lastSeq+n
+		}
+	}
+}
+
 // settle removes the live messages of first..last and records them in fx.
 func (q *Queue) settle(first, last mq.Seq, pool *bitmapPool, fx *Effects) {
 	first, last = max(first, q.front), min(last, q.lastSeq)

@@ -24,6 +24,8 @@ type mirrorPair struct {
 	base             *Baseline // nil for a primary that sends whole images
 	prunes           bool
 	imageBytes       int // of the last round
+	nowMs            int64
+	onApply          func(*State, *Effects) // may be nil
 }
 
 func newMirrorPair(t *testing.T) *mirrorPair {
@@ -34,8 +36,11 @@ func newMirrorPair(t *testing.T) *mirrorPair {
 
 func (p *mirrorPair) apply(s *State, parts []byte) (fx Effects) {
 	p.t.Helper()
-	if err := s.Apply(1, append(AppendEntry(nil, 1, 0), parts...), &fx); err != nil {
+	if err := s.Apply(1, append(AppendEntry(nil, 1, p.nowMs), parts...), &fx); err != nil {
 		p.t.Fatal(err)
+	}
+	if p.onApply != nil {
+		p.onApply(s, &fx)
 	}
 	return fx
 }
@@ -103,8 +108,10 @@ func (p *mirrorPair) stage() (commit func()) {
 	}
 	var records []byte
 	for _, w := range p.standby.Wants(nil) {
-		q := p.primary.Queue(w.Queue)
-		for seq, ok := q.Next(mq.Seq(w.From)); ok; seq, ok = q.Next(seq + 1) {
+		for _, seq := range listSeqs(p.primary.Queue(w.Queue).StoredRuns()) {
+			if uint64(seq) < w.From {
+				continue
+			}
 			if p.copied[Want{w.Queue, uint64(seq)}] {
 				p.t.Fatalf("message %d of queue %d is sent again", seq, w.Queue)
 			}

@@ -132,9 +132,7 @@ func (s *State) beginRecall(id mq.QueueID, r *Recall, fx *Effects) {
 
 	for first, last := range seqs.Runs() {
 		hidden.skipTo(first-1, &s.bitmaps)
-		for hidden.lastSeq < last {
-			hidden.push(&s.bitmaps)
-		}
+		hidden.pushUpTo(last, &s.bitmaps)
 	}
 	r.Total, r.Sent = seqs.count, 0
 	k.recall, k.recallQueue = r, hidden

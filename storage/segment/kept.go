@@ -94,6 +94,11 @@ func (q *queue) appendRuns(runs []seqRun, class Class, first, last uint64) []seq
 		}
 
 		from, to := c.slotRange(first, last)
+		if isUniform := c.allKept && c.deadSlots == nil; isUniform && from <= to {
+			runs = append(runs, seqRun{c.first + uint64(from), c.first + uint64(to)})
+			continue
+		}
+
 		for slot := from; slot <= to; slot++ {
 			start := slot
 			for slot <= to && c.has(class, slot) {

@@ -3,6 +3,7 @@ package trash
 import (
 	"cmp"
 	"maps"
+	"slices"
 
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -123,9 +124,9 @@ func (c *catalog) addSet(set *Set) {
 	e := &Entry{ID: set.Entry, Kind: kindOfCause[set.Cause], Author: set.Author}
 	switch q := c.view.QueueByID(set.Queue); {
 	case q != nil:
-		e.VHost, part.Name = q.VHost, q.Name
+		e.VHost, part.Name, part.Role = q.VHost, q.Name, q.Role
 	case deletion != nil:
-		e.VHost, part.Name = deletion.VHost, deletion.Queue(set.Queue).Name
+		e.VHost, part.Name, part.Role = deletion.VHost, deletion.Queue(set.Queue).Name, deletion.Queue(set.Queue).Role
 		e.OfEarlierVHost = deletion.VHostVersion != c.view.VHostVersion(e.VHost)
 	default:
 		return // its queue was deleted permanently
@@ -167,5 +168,10 @@ func (e *Entry) isFinished() bool {
 	if !e.IsDeletion() {
 		return false
 	}
-	return e.deletion.Ended || e.IsUndoing && e.Messages == 0
+	return e.deletion.Ended || e.deletion.HasDestinations() && e.Messages == 0
+}
+
+// isSending reports whether some messages of the entry are on their way to a destination that exists.
+func (e *Entry) isSending() bool {
+	return slices.ContainsFunc(e.Parts, func(p Part) bool { return p.IsUndoing && p.Messages > 0 })
 }

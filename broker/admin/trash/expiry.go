@@ -83,7 +83,7 @@ func (k *recordKeeper) findChores(v *meta.View) (found chores) {
 		case !d.IsDeletion():
 		case d.Ended:
 			found.needsListing = found.needsListing || time.Since(k.checked[d.ID]) >= endedInterval
-		case v.IsUndoing(d):
+		case d.HasDestinations():
 			found.needsListing = true
 		case isExpired: // an older set may be being undone
 			found.expired = append(found.expired, meta.TrashErase{ID: d.ID, KeepsOlderSets: len(d.Queues) > 0, SparesUndo: true})
@@ -115,16 +115,19 @@ func (k *recordKeeper) eraseRecords(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	finished, others := k.sortDeletions(&listing)
+	finished, stopped, others := k.sortDeletions(&listing)
+	if err := k.propose(ctx, stopped); err != nil {
+		return err
+	}
 	if err := k.removeFinished(ctx, finished); err != nil {
 		return err
 	}
 	return k.eraseSmallest(ctx, others)
 }
 
-// sortDeletions returns the deletions that are finished, and those that can be undone. It leaves out those that are
-// being undone, or have a queue in an unavailable group.
-func (k *recordKeeper) sortDeletions(listing *Listing) (finished, others []*Entry) {
+// sortDeletions returns the deletions that are finished, the operations for those whose undo has stopped, and those
+// that can be undone. It leaves out those that are being undone, or have a queue in an unavailable group.
+func (k *recordKeeper) sortDeletions(listing *Listing) (finished []*Entry, stopped []meta.Op, others []*Entry) {
 	clear(k.checked)
 	for _, e := range listing.Entries {
 		isUnknown := slices.ContainsFunc(e.Parts, func(p Part) bool { return slices.Contains(listing.Unavailable, p.Group) })
@@ -133,11 +136,13 @@ func (k *recordKeeper) sortDeletions(listing *Listing) (finished, others []*Entr
 		case e.isFinished():
 			finished = append(finished, e)
 			k.checked[e.ID] = time.Now()
-		case !e.IsUndoing:
+		case !e.deletion.HasDestinations():
 			others = append(others, e)
+		case !e.isSending():
+			stopped = append(stopped, meta.TrashStop{ID: e.ID})
 		}
 	}
-	return finished, others
+	return finished, stopped, others
 }
 
 // eraseSmallest enforces the limits on the records. It spares the largest deletions, however many small ones follow.

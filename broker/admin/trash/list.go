@@ -67,7 +67,7 @@ func (s *Service) find(ctx context.Context, id mq.TrashID) (*Entry, error) {
 
 	// A purge has only one queue, so no other group can add to it.
 	e := listing.Entries[i]
-	if e.Kind == Purge || e.Kind == DeletedMessages {
+	if e.Kind == Purge {
 		return e, nil
 	}
 	return e, listing.Err()

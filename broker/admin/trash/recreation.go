@@ -182,7 +182,7 @@ func (r *recreation) findDestination(part *Part, to string) (*meta.Queue, error)
 	if part.Role == meta.RoleDelayed {
 		q := r.view.InternalQueueOf(vhost, part.Name)
 		if r.exchanges[part.Name] == nil && (q == nil || q.Role != part.Role) {
-			return nil, mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' was declared again with another type: delete it first", part.Name, vhost)
+			return nil, mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' is deleted, or has another type now: the delayed messages need it as it was", part.Name, vhost)
 		}
 		return cmp.Or(q, &meta.Queue{VHost: vhost, Name: part.Name, Role: part.Role}), nil
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 
 	"warren/fsm/meta"
 	"warren/mq"
@@ -81,7 +80,7 @@ func (s *Service) AwaitUndo(ctx context.Context, e *Entry) (remaining uint64, er
 		}
 
 		remaining = latest.Messages
-		if !slices.ContainsFunc(latest.Parts, func(p Part) bool { return p.IsUndoing && p.Messages > 0 }) {
+		if !latest.isSending() {
 			return false, mq.Errorf(mq.PreconditionFailed, "the undo has stopped, probably because a destination was deleted: %d messages are still in entry %s", remaining, e.ID)
 		}
 		return false, nil

@@ -132,11 +132,12 @@ func TestPurgeOfADeletedQueueStaysASeparateEntry(t *testing.T) {
 	})
 }
 
+var delayedExchange = mq.ExchangeDeclare{Name: "x", Type: "x-delayed-message", Durable: true, Args: brokertest.Args("x-delayed-type", "fanout")}
+
 func TestDelayedExchangeReturnsWithItsDueTimes(t *testing.T) {
 	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
 		s, _ := fill(t, h, 0)
-		s.MustChange(t, mq.ExchangeDeclare{Name: "x", Type: "x-delayed-message", Durable: true, Args: brokertest.Args("x-delayed-type", "fanout")},
-			mq.QueueBind{Queue: "q", Exchange: "x"})
+		s.MustChange(t, delayedExchange, mq.QueueBind{Queue: "q", Exchange: "x"})
 		s.PublishWithHeaders(t, "x", "", "due", brokertest.Args("x-delay", int32(60_000)))
 		s.MustChange(t, mq.ExchangeDelete{Name: "x"})
 
@@ -257,5 +258,25 @@ func TestSmallDeletionsDoNotPushOutALargeOne(t *testing.T) {
 		entries := h.Nodes[0].ListTrash(t)
 		h.Nodes[0].MustUndo(t, entries[len(entries)-1], trash.UndoOptions{})
 		wantQueue(t, s, "q", want)
+	})
+}
+
+func TestUndoOfAVHostCanExpireAfterOneDestinationIsDeleted(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		fillVHost(t, h)
+		h.MustPropose(t, meta.QueueDeclare{VHost: "v", Name: "empty", Durable: true, Group: 1})
+		h.Administer(meta.SetTrashRetention(time.Minute.Milliseconds()))
+		h.Administer(meta.VHostDelete{Name: "v"})
+
+		e := h.Nodes[0].OnlyEntry(t, trash.DeletedVHost, 10)
+		ops := slices.Concat([]meta.Op{meta.TrashClaim{ID: e.ID}}, h.Nodes[0].View().TrashEntry(e.ID).Definitions())
+		h.MustPropose(t, append(ops, meta.TrashUndo{ID: e.ID}, meta.QueueDelete{VHost: "v", Name: "q"}, meta.Unrecoverable{Count: 1})...)
+
+		brokertest.AdvanceTime(5 * time.Second)
+		if h.Nodes[0].OnlyEntry(t, trash.DeletedVHost, 10).IsUndoing {
+			t.Error("the entry is still being undone")
+		}
+		brokertest.AdvanceTime(time.Minute)
+		wantNothingKept(t, h)
 	})
 }

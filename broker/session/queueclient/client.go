@@ -144,9 +144,10 @@ func (c *Client) Purge(ctx context.Context, q *meta.Queue) (uint32, error) {
 }
 
 // describeTrashing returns the encoded queue.Trashing for a removal from q, or nil if its messages are not to be kept.
+// q is nil if the leaders choose the queues.
 func (c *Client) describeTrashing(ctx context.Context, q *meta.Queue, cause queue.Cause) []byte {
 	disposal := mq.DisposalOf(ctx)
-	if disposal.Permanent || !q.IsKeptOnDeletion() || c.meta.View().TrashRetentionMs() == 0 {
+	if disposal.Permanent || q != nil && !q.IsKeptOnDeletion() || c.meta.View().TrashRetentionMs() == 0 {
 		return nil
 	}
 

@@ -6,6 +6,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -48,7 +49,12 @@ func (c *Client) CancelDelayed(ctx context.Context, vhost, exchange string, seq 
 }
 
 func (c *Client) takeDelayed(ctx context.Context, kind byte, vhost, exchange string, seq mq.Seq) (taken bool, err error) {
-	r, err := c.callDelayed(ctx, kind, vhost, exchange, fields.AppendUint(nil, uint64(seq)))
+	args := fields.AppendUint(nil, uint64(seq))
+	if kind == peer.CallCancelDelayed {
+		args = append(args, c.describeTrashing(ctx, nil, queue.BySelection)...)
+	}
+
+	r, err := c.callDelayed(ctx, kind, vhost, exchange, args)
 	p := fields.Read(r)
 	return p.Bool(), cmp.Or(err, p.Err())
 }

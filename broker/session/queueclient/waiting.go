@@ -12,6 +12,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/route/address"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -77,6 +78,7 @@ func (c *Client) DropWaiting(ctx context.Context, queues []*meta.Queue, authoriz
 	for _, q := range queues {
 		ids = fields.AppendUint(ids, uint64(q.ID))
 	}
+	ids = append(ids, c.describeTrashing(ctx, nil, queue.BySelection)...)
 	var mu sync.Mutex
 	afterSlice := func(n uint64, more bool) (proceed bool) {
 		mu.Lock()
