@@ -238,17 +238,18 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	for _, service := range []interface{ HandlePeers() }{n.recovery, n.startup, n.members, n.reporter, history, clients, flows, moves, tails, mqtt, n.links, streamReports, n.streamDirectory, n.site, n.recorder} {
 		service.HandlePeers()
 	}
+	trash := admin.Trash{Broker: b, MayUse: explainer.MayUse, Audit: n.audit.Record}
 	past := &timeline.Service{Source: n.recorder, Messages: messages, Status: n.reporter, Rank: history.Rank}
 	n.source = management.Source{
 		Commands: command.Node{
 			Status: n.reporter, Logins: logins, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
 			Explainer: explainer, Members: n.members, Maintenance: n.maintenance, Alarms: n.alarm, Process: n, Refusals: refusals, Links: n.links,
-			Streams: streamReports, ConsumerGroups: queues.ConsumerGroups, Resetter: n.resetter, MQTT: mqtt, Timeline: past, Standby: n.site,
+			Streams: streamReports, ConsumerGroups: queues.ConsumerGroups, Resetter: n.resetter, MQTT: mqtt, Timeline: past, Standby: n.site, Trash: trash,
 		},
 		API: resource.Node{
 			Status: n.reporter, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
 			Explainer: explainer, Environment: n.Environment, Restrictions: n.Restrictions, Note: n.audit.Record, Refusals: refusals, Flows: flows.List,
-			Links: n.links, Streams: streamReports, MQTT: mqtt, Timeline: past, Backstop: n.alarm.Budget.Backstop(),
+			Links: n.links, Streams: streamReports, MQTT: mqtt, Timeline: past, Backstop: n.alarm.Budget.Backstop(), Trash: trash,
 		},
 		Metadata: n.metadata, Logins: logins, Backups: n.metadata, Feed: n.site, Storage: n.reporter,
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},

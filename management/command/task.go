@@ -25,6 +25,7 @@ type Node struct {
 	Messages    Messages
 	Tails       Tails
 	Moves       Mover
+	Trash       Trash
 	Links       api.Links
 	Streams     api.Streams
 	MQTT        api.MQTT

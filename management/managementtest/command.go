@@ -34,7 +34,7 @@ func (n *Node) Commands() *command.Node {
 	return &command.Node{
 		Metadata: n, Status: n, Logins: n, Queues: n, History: n, Messages: n, Moves: n, Clients: n,
 		Explainer: n, Members: n, Maintenance: n, Alarms: n, Process: n, Doctor: n.Doctor(), Timeline: n.Timeline(), Refusals: n.Refusals, Links: &n.Links,
-		Streams: &n.Streams, MQTT: emptyMQTT{}, Standby: lonePrimary{}, ConsumerGroups: func(context.Context, string) ([]api.ConsumerGroup, []string) { return nil, nil },
+		Streams: &n.Streams, MQTT: emptyMQTT{}, Trash: emptyTrash{}, Standby: lonePrimary{}, ConsumerGroups: func(context.Context, string) ([]api.ConsumerGroup, []string) { return nil, nil },
 	}
 }
 

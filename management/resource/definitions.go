@@ -79,7 +79,10 @@ func importDefinitions(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, plan.Apply(q.ctx, q.operator.Name)
+
+	err = plan.Apply(q.ctx, q.operator.Name)
+	q.nameTrash(q.removal.OfPolicies(q.node.Metadata.View(), plan.Policies())) // an import can fail after its policies
+	return nil, err
 }
 
 // readPlan plans the import of a definitions file from the body, or from a multipart form. If vhost is set, all

@@ -36,6 +36,7 @@ func exchangeRoutes() []route {
 				return nil, err
 			}
 			err = q.changeAsUser(x.VHost, mq.ExchangeDelete{Name: x.Name, IfUnused: q.boolParam("if-unused")})
+			q.nameTrashOf(meta.TrashedExchange, x.VHost, x.Name)
 			return nil, err
 		}},
 	}

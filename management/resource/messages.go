@@ -69,13 +69,18 @@ func messageRoutes() []route {
 
 // changeAsUser makes a topology change with the operator's permissions.
 func (q *request) changeAsUser(vhost string, op mq.Op) error {
+	_, err := q.requestAsUser(vhost, op)
+	return err
+}
+
+// requestAsUser is like changeAsUser, and also returns the reply.
+func (q *request) requestAsUser(vhost string, op mq.Op) (mq.Reply, error) {
 	c, err := q.node.Messages.Session(q.ctx, q.operator.User, vhost)
 	if err != nil {
-		return err
+		return mq.Reply{}, err
 	}
 	defer c.Close()
-	_, err = c.Change(q.ctx, op)
-	return err
+	return c.Change(q.ctx, op)
 }
 
 // channelError maps an error that would close an AMQP channel to 400, even if it is an access refusal.
@@ -235,6 +240,7 @@ func resendMessage(q *request, x *meta.Queue) (any, error) {
 	case !removed:
 		return object{"removed": false, "reason": "the original was delivered to a consumer or left the queue before it could be removed"}, nil
 	}
+	q.nameTrash(q.removal.OfMessages(q.node.Metadata.View(), x))
 	return object{"removed": true}, nil
 }
 

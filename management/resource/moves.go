@@ -92,6 +92,9 @@ func beginMove(q *request, x *meta.Queue) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if order.Delete {
+		q.nameTrash(q.removal.OfMessages(q.node.Metadata.View(), x))
+	}
 	return object{"id": id}, nil
 }
 

@@ -12,7 +12,9 @@ import (
 	"warren/management/openapi/openapitest"
 )
 
-func isWarrenRoute(pattern string) bool { return strings.Contains(pattern, " /api/warren/") }
+func isWarrenRoute(pattern string) bool {
+	return strings.Contains(pattern, " /api/warren/") || slices.ContainsFunc(trashRoutes(), func(rt route) bool { return rt.pattern == pattern })
+}
 
 // Package management checks the reverse: that every documented operation is served.
 func TestOpenAPIDocumentsWarrenRoutes(t *testing.T) {
@@ -43,6 +45,8 @@ func TestSchemasMatchGoTypes(t *testing.T) {
 		"MigrationStatus": api.MigrationStatus{}, "MigrationQueue": api.MigrationQueue{}, "MigrationResult": api.MigrationResult{},
 		"MQTTSessionPage": api.MQTTSessionPage{}, "MQTTSession": api.MQTTSession{}, "RetainedPage": api.RetainedPage{}, "RetainedMessage": api.RetainedMessage{},
 		"StreamPage": api.StreamPage{}, "StreamMessage": api.StreamMessage{},
+		"TrashList": api.TrashList{}, "TrashEntry": api.TrashEntry{}, "TrashedQueue": api.TrashedQueue{}, "TrashRetention": retentionBody{},
+		"UndoRequest": api.UndoOptions{}, "Undo": api.Undo{}, "Recreated": api.Recreated{}, "ReplayRequest": replayBody{}, "Replay": api.Replay{},
 		"PolicyChange": command.PolicyChange{}, "ArgumentChange": command.ArgumentChange{},
 	} {
 		schema, typ := d.Components.Schemas.Get(name), reflect.TypeOf(value)

@@ -31,6 +31,7 @@ func policyRoutes() []route {
 	}
 	remove := func(isOperator bool) func(*request) (any, error) {
 		return func(q *request) (any, error) {
+			defer q.nameTrashOf(meta.TrashedByPolicy, q.PathValue("vhost"), q.PathValue("name"))
 			return q.commitRemoval(meta.PolicyClear{VHost: q.PathValue("vhost"), Name: q.PathValue("name"), Operator: isOperator})
 		}
 	}
@@ -86,6 +87,7 @@ func (q *request) putPolicy(isOperator bool) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer q.nameTrashOf(meta.TrashedByPolicy, p.VHost, p.Name)
 	return q.commitChange(meta.PolicySet{Policy: p}, q.policyFromPath(isOperator) != nil)
 }
 

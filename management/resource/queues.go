@@ -37,14 +37,7 @@ func queueRoutes() []route {
 		})},
 		{"PUT /api/queues/{vhost}/{queue}", operators, withLoaded((*request).parseBody, putQueue)},
 		{"DELETE /api/queues/{vhost}/{queue}", operators, deleteQueue},
-		{"DELETE /api/queues/{vhost}/{queue}/contents", operators, func(q *request) (any, error) {
-			x, err := q.queueFromPath()
-			if err != nil {
-				return nil, err
-			}
-			err = q.changeAsUser(x.VHost, mq.QueuePurge{Name: x.Name})
-			return nil, err
-		}},
+		{"DELETE /api/queues/{vhost}/{queue}/contents", operators, withLoaded((*request).queueFromPath, purgeQueue)},
 		{"POST /api/queues/{vhost}/{queue}/actions", operators, queueAction},
 		{"PUT /api/warren/queues/{vhost}/{queue}/pause", operators, setPaused(true)},
 		{"DELETE /api/warren/queues/{vhost}/{queue}/pause", operators, setPaused(false)},
@@ -337,6 +330,18 @@ func deleteQueue(q *request) (any, error) {
 		return nil, err
 	}
 	op := mq.QueueDelete{Name: x.Name, IfUnused: q.boolParam("if-unused"), IfEmpty: q.boolParam("if-empty")}
-	err = q.changeAsUser(x.VHost, op)
+	if err := q.changeAsUser(x.VHost, op); err != nil {
+		return nil, err
+	}
+
+	q.nameTrash(q.removal.OfQueue(q.node.Metadata.View(), x))
+	return nil, nil
+}
+
+func purgeQueue(q *request, x *meta.Queue) (any, error) {
+	reply, err := q.requestAsUser(x.VHost, mq.QueuePurge{Name: x.Name})
+	if err == nil && reply.Messages > 0 {
+		q.nameTrash(q.removal.OfMessages(q.node.Metadata.View(), x))
+	}
 	return nil, err
 }

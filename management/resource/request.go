@@ -45,6 +45,7 @@ type request struct {
 	author     mq.Author
 	operator   *Operator
 	respHeader http.Header
+	removal    command.Removal
 
 	// view and node are filtered for the operator; see applyVisibility.
 	view role.View
@@ -157,7 +158,7 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, opera
 
 // startTimeout replaces q.ctx with a context that ends after requestTimeout.
 func (q *request) startTimeout() {
-	ctx, cancel := context.WithTimeout(mq.By(q.Context(), q.author), requestTimeout)
+	ctx, cancel := context.WithTimeout(mq.WithDisposal(mq.By(q.Context(), q.author), q.removal.Disposal), requestTimeout)
 	q.ctx, q.cancels = ctx, append(q.cancels, cancel)
 }
 
@@ -207,7 +208,7 @@ func (rt *route) execute(q *request) (any, error) {
 	if user := q.PathValue("user"); rt.access&vhostAdmins != 0 && !isRead(q.Request) && !q.mayChange(user) {
 		return nil, notAuthorised("the user '" + user + "' is an administrator; only a user with the tag administrator can change that user's permissions")
 	}
-	if err := cmp.Or(q.checkRole(rt), q.checkVHost(rt)); err != nil {
+	if err := cmp.Or(q.checkRole(rt), q.checkVHost(rt), q.beginRemoval()); err != nil {
 		return nil, err
 	}
 	v, err := rt.handle(q)

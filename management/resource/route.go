@@ -22,6 +22,7 @@ type Node struct {
 	Metadata  command.Metadata
 	Clients   command.Clients
 	Moves     command.Mover
+	Trash     command.Trash
 	Links     api.Links
 	Streams   api.Streams
 	MQTT      api.MQTT
@@ -100,7 +101,7 @@ func routes() []route {
 	return slices.Concat(
 		overviewRoutes(), nodeRoutes(), healthRoutes(), vhostRoutes(), userRoutes(), permissionRoutes(), exchangeRoutes(), queueRoutes(), bindingRoutes(), messageRoutes(), browseRoutes(), tailRoutes(), moveRoutes(),
 		policyRoutes(), explainRoutes(), delayedMessageRoutes(), parameterRoutes(), limitRoutes(), clientRoutes(), definitionRoutes(), featureRoutes(), replicaRoutes(), internalRoutes(),
-		groupRoutes(), linkRoutes(), streamRoutes(), superStreamRoutes(), mqttRoutes(), waitingMessageRoutes(), timelineRoutes(),
+		groupRoutes(), linkRoutes(), streamRoutes(), superStreamRoutes(), mqttRoutes(), waitingMessageRoutes(), timelineRoutes(), trashRoutes(),
 	)
 }
 

@@ -132,6 +132,7 @@ func deleteVHost(q *request, h *meta.VHost) (any, error) {
 	if h.Protected() {
 		return nil, &httpError{http.StatusPreconditionFailed, "precondition_failed", "Refusing to delete virtual host '" + h.Name + "' because it is protected from deletion"}
 	}
+	defer q.nameTrashOf(meta.TrashedVHost, h.Name, h.Name)
 	return q.commitRemoval(meta.VHostDelete{Name: h.Name})
 }
 

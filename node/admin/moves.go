@@ -45,7 +45,7 @@ func (mv *Mover) HandlePeers() {
 func (mv *Mover) BeginMove(ctx context.Context, caller api.Caller, q *meta.Queue, req api.MoveOrder) (id string, err error) {
 	o := move.Order{
 		Queue: q, Search: req.Search, Origin: req.Origin, Copy: req.Copy, Delete: req.Delete, Rate: req.Rate,
-		Permit: newPermit(mv.Broker, caller, q.VHost), By: caller.User.Name,
+		Permit: newPermit(mv.Broker, caller, q.VHost), By: caller.User.Name, Disposal: mq.DisposalOf(ctx),
 	}
 	for _, position := range req.Positions {
 		o.Seqs = append(o.Seqs, mq.Seq(position))

@@ -81,7 +81,7 @@ func (o operation) scopes() []scope {
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(text, name) })
 	}
-	first, second := has("{first}", "{exchange}", "{source}", "{id}"), has("{queue}", "{stream}", "{destination}")
+	first, second := has("{first}", "{exchange}", "{source}", "{id}", "{entry}"), has("{queue}", "{stream}", "{destination}")
 	switch {
 	case second && strings.Contains(o.path+o.input, "{first}") || has("{source}"):
 		return []scope{primaryScope(), secondaryScope(), forbiddenScope(), hiddenScope(), {"homevh", "own1", "hidden"}, {"homevh", "hidden", "own1"}}
@@ -270,6 +270,10 @@ func (b *rolesFixture) restoreObjects(a attempt) {
 	switch {
 	case strings.Contains(a.path, "global-parameters"):
 		b.mustSend("PUT", "/api/global-parameters/shared", `{"value":1}`)
+	case a.path == "/api/trash":
+		for _, p := range []scope{primaryScope(), secondaryScope(), hiddenScope(), forbiddenScope()} {
+			b.populate(p)
+		}
 	case strings.Contains(a.path, "/super-streams/"):
 		b.mustSend("DELETE", b.expand("/api/exchanges/{vhost}/{first}.super", a.scope), "")
 		b.mustSend("DELETE", b.expand("/api/queues/{vhost}/{first}.super-0", a.scope), "")

@@ -36,6 +36,7 @@ func allExpectations() expectations {
 	all.addVHostRoutes()
 	all.addObjectRoutes()
 	all.addMessageRoutes()
+	all.addTrashRoutes()
 	all.addClientRoutes()
 	all.addStreamRoutes()
 	all.addMQTTRoutes()
@@ -142,6 +143,17 @@ func (all expectations) addMessageRoutes() {
 	all.add(expectation{needs: persona.always, shows: "{first}.q", shownTo: persona.canSeeObjects}, "GET warren/moves")
 	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}.q"}, "GET warren/moves/{id}")
 	all.add(expectation{needs: persona.canUseObjects}, "DELETE warren/moves/{id}")
+}
+
+func (all expectations) addTrashRoutes() {
+	all.add(expectation{needs: persona.always, shows: "{first}.gone", shownTo: persona.canSeeObjects}, "GET trash")
+	all.add(expectation{needs: persona.always, shows: "{first}.gone", shownTo: persona.canSeeObjects, input: "vhost={vhost}"}, "GET trash")
+	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}.gone"}, "GET trash/{entry}")
+	all.add(expectation{needs: persona.canSeeObjects}, "DELETE trash/{entry}")
+	all.add(expectation{needs: persona.always}, "DELETE trash")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"dry_run":true}`, status: 200}, "POST trash/{entry}/undo")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"since":0,"until":1}`, status: 200}, "POST queues/{vhost}/{queue}/replay")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"since":0,"until":1,"to":"{first}.idle"}`, status: 200}, "POST queues/{vhost}/{queue}/replay")
 }
 
 func (all expectations) addClientRoutes() {

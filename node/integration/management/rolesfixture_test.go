@@ -161,6 +161,7 @@ const scopeDefinitions = `{
 	{"user": "{user}", "vhost": "{vhost}", "configure": ".*", "write": ".*", "read": ".*"}],
 "topic_permissions": [{"user": "{user}", "vhost": "{vhost}", "exchange": "amq.topic", "write": "a", "read": "a"}],
 "policies": [{"vhost": "{vhost}", "name": "{vhost}-policy", "pattern": "none", "apply-to": "all", "priority": 0, "definition": {"max-length": 5}},
+	{"vhost": "{vhost}", "name": "replayable", "pattern": "[.]q$", "apply-to": "queues", "definition": {"keep-acknowledged": "1h"}},
 	{"vhost": "{vhost}", "name": "federated", "pattern": "^amq.match$", "apply-to": "exchanges", "definition": {"federation-upstream": "up"}}],
 "parameters": [
 	{"vhost": "{vhost}", "component": "federation-upstream", "name": "up", "value": {"uri": "amqp:///absent", "reconnect-delay": 3600}},
@@ -181,8 +182,8 @@ const scopeDefinitions = `{
 	{"vhost": "{vhost}", "source": "{first}.y", "destination": "{first}.q", "destination_type": "queue", "routing_key": "k", "arguments": {}},
 	{"vhost": "{vhost}", "source": "{first}.x", "destination": "{first}.y", "destination_type": "exchange", "routing_key": "k", "arguments": {}}]}`
 
-// populate creates whatever a scope lacks: its definitions, a message, a delayed message, a move, and a
-// client with a consumer.
+// populate creates whatever a scope lacks: its definitions, a message, a delayed message, a move, an
+// entry of the trash, and a client with a consumer.
 func (b *rolesFixture) populate(p scope) {
 	b.T.Helper()
 	must := func(method, path, body string) string {
@@ -203,6 +204,11 @@ func (b *rolesFixture) populate(p scope) {
 	}
 	if b.moves[p.firstPrefix] == "" {
 		b.moves[p.firstPrefix] = b.runMove(p, `{"delete":true,"search":"no such text"}`)
+	}
+	if b.trashID(p) == missingTrashID {
+		must("PUT", "/api/queues/{vhost}/{first}.gone", `{"durable":true}`)
+		must("POST", "/api/exchanges/{vhost}/amq.default/publish", `{"routing_key":"{first}.gone","properties":{},"payload":"","payload_encoding":"string"}`)
+		must("DELETE", "/api/queues/{vhost}/{first}.gone", "")
 	}
 	if c := b.clients[p.firstPrefix]; c == nil || c.IsClosed() {
 		b.clients[p.firstPrefix] = b.connect(p.vhost+"-client", p.vhost, p.firstPrefix+".idle")
@@ -278,6 +284,18 @@ func (b *rolesFixture) firstPosition(p scope, delayed bool) string {
 	return ""
 }
 
+const missingTrashID = "000000000001"
+
+// trashID returns the ID of the entry for a scope's deleted queue.
+func (b *rolesFixture) trashID(p scope) string {
+	for e := range b.Broker.View().Trash() {
+		if e.VHost == p.vhost && e.Name == p.firstPrefix+".gone" && !e.Ended {
+			return e.ID.String()
+		}
+	}
+	return missingTrashID
+}
+
 func connectionName(c *amqp091.Connection) string {
 	if c == nil {
 		return "none"
@@ -300,7 +318,7 @@ func (b *rolesFixture) expand(text string, p scope) string {
 		"{queue}", p.secondPrefix+".q", "{exchange}", p.firstPrefix+".x", "{source}", p.firstPrefix+".x", "{destination}", p.secondPrefix+".y", "{key}", "k",
 		"connections/{name}", "connections/"+connection, "channels/{name}", "channels/"+connection+"%20(1)",
 		"{stream}", p.secondPrefix+".s", "{connection}", url.PathEscape(streamConnectionName(b.streams[p.firstPrefix])),
-		"{client_id}", "device", "{topic}", "a", "{component}", "vhost-limits", "{limit}", "max-queues",
+		"{entry}", b.trashID(p), "{client_id}", "device", "{topic}", "a", "{component}", "vhost-limits", "{limit}", "max-queues",
 		"{link}", link.Handle(api.LinkID{Kind: link.ExchangeFederation, VHost: p.vhost, Name: "amq.match", Upstream: "up"}),
 		"global-parameters/{name}", "global-parameters/shared", "{name}", p.vhost+"-policy",
 		"{node}", "one", "{port}", port, "{protocol}", "amqp", "{within}", "1", "{unit}", "days", "{size}", "1", "{pattern}", "q", "{password}", "x",
@@ -313,7 +331,7 @@ func (b *rolesFixture) expand(text string, p scope) string {
 // snapshotState returns everything that a refused request could have changed.
 func (b *rolesFixture) snapshotState() string {
 	parts := []string{fmt.Sprint(len(b.Broker.View().Audits()))}
-	for _, path := range []string{"definitions", "queues?columns=name,messages", "warren/moves"} {
+	for _, path := range []string{"definitions", "queues?columns=name,messages", "warren/moves", "trash"} {
 		parts = append(parts, b.mustSend("GET", "/api/"+path, ""))
 	}
 	clientName := regexp.MustCompile(`[\d.:]+ -> [\d.:]+`) // the connection of a link that retries comes and goes
@@ -327,6 +345,8 @@ func (b *rolesFixture) snapshotState() string {
 // withoutVolatileFields removes the response fields that change over time, and the cluster's churn counters,
 // which RabbitMQ shows to every role.
 func withoutVolatileFields(r response, a attempt) response {
+	r.body = regexp.MustCompile(`no entry \w+`).ReplaceAllString(r.body, "no entry") // the ID is that of the request
+
 	var v any
 	if json.Unmarshal([]byte(r.body), &v) != nil {
 		return r
