@@ -112,6 +112,8 @@ type Options struct {
 	Note       func(mq.Event) // if set, called with each requested change and its requester
 	// Losses, if set, receives what queues and exchanges lose.
 	Losses *loss.Buffer
+	// Erased, if set, is trash.Options.Erased.
+	Erased func(trash.Erasure)
 	// Watcher, if set, receives metadata changes.
 	Watcher Watcher
 	// AddStreamGroups is called before the cluster's first stream is created; see session.Options.
@@ -167,7 +169,7 @@ func New(lane peer.Lane, o Options) *Broker {
 		Peers: b.peers, Meta: b.meta, Store: b.Compacted, Retained: b.Retained, Queues: b.Queues, Alarms: b.Alarms, NowMs: o.NowMs, Log: o.Log,
 	})
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
-	b.trash = trash.New(trash.Options{Peers: b.peers, Meta: b.meta, Operator: &b.operator, NowMs: o.NowMs, Log: o.Log, Groups: b.trashGroups})
+	b.trash = trash.New(trash.Options{Peers: b.peers, Meta: b.meta, Operator: &b.operator, NowMs: o.NowMs, Log: o.Log, Groups: b.trashGroups, Erased: o.Erased})
 	b.captures = backup.NewServer(b.backupGroup, b.peers.Lent, o.Limits)
 	b.standbyCaptures = standby.NewServer(b.standbyGroup, b.Home.Drain, o.Limits)
 	b.relocator = relocate.New(relocateHost{b}, b.peers, o.Log)

@@ -33,10 +33,19 @@ func (b *Broker) QuotaUsage(vhost string) int64 { return b.Blocked.QuotaUsage(vh
 // IsAtQuota calls blocking.Table.IsAtQuota.
 func (b *Broker) IsAtQuota(vhost string) bool { return b.Blocked.IsAtQuota(vhost) }
 
-// StoredBytes returns the size of the messages in all this node's replicas, including its transient queues.
+// StoredBytes returns the size of the messages in all this node's replicas, including its transient queues and kept messages.
 func (b *Broker) StoredBytes() (bytes int64) {
 	for _, s := range b.allShards() {
 		bytes += s.BodyBytes()
 	}
 	return bytes
+}
+
+// ErasableBytes returns the size of the kept messages that can give way on this node. A standby cannot erase, so its kept
+// messages count as a backlog.
+func (b *Broker) ErasableBytes() int64 {
+	if b.View().IsPassive() {
+		return 0
+	}
+	return b.trash.KeptBytes()
 }

@@ -40,6 +40,14 @@ func (c *Cluster) Reclaim(ctx context.Context, how Reclaiming) (more bool) {
 	return more
 }
 
+// RetainedBytes returns the unused space in the groups' files that the last Reclaim has left.
+func (c *Cluster) RetainedBytes() (bytes int64) {
+	for _, g := range c.groups.all() {
+		bytes += g.RetainedBytes()
+	}
+	return bytes
+}
+
 // releaseLogReserve gives up the WAL's unused files if the groups can free more than that with their space.
 // Another program may have taken all other space, including that of the ballast.
 func (c *Cluster) releaseLogReserve(stalled []raftgroup.Reclaimed) (released bool) {

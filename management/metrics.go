@@ -439,7 +439,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	collectProcess(out, &f)
 	collectBudget(out, f.Budget)
 	collectBackstop(out, &f)
-	collectSpace(out, f.Disk, f.Blocking)
+	collectSpace(out, f.Disk, f.Blocking, f.Stats.GaveWay)
 	collectProtections(out, &f.Protections)
 	collectFitness(out, f.Unfit)
 	collectService(out, f.Service)

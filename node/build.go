@@ -133,6 +133,7 @@ func (p *preparedNode) build() (*Node, error) {
 		Absent:           func(ctx context.Context, id mq.NodeID) bool { return c.IsAbsent(ctx, string(id)) },
 		Stopping:         n.stopping.Load,
 		Losses:           n.recorder.Losses,
+		Erased:           n.recorder.NoteErasure,
 		Zone:             cfg.Zone,
 		RetainedMaxBytes: cfg.MQTT.RetainedBytesMax,
 		CPUScarcity:      cfg.CPUScarcity,
@@ -142,8 +143,9 @@ func (p *preparedNode) build() (*Node, error) {
 	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
 	n.pager = n.newPager(files)
 	n.alarm.Unwritten, n.alarm.Reclaim = n.unwrittenBytes, n.reclaimDisk
+	n.roomMaker = n.newRoomMaker()
 	n.shortage = n.newShortageWatcher()
-	n.alarm.OnHeadroom = n.shortage.SetHeadroom
+	n.alarm.OnHeadroom, n.alarm.NeedsReclaim = n.setHeadroom, n.roomMaker.NeedsReclaim
 	n.groups = groups.NewReplicas(c, n.broker, n.pager, files, n.fatal, n.slog)
 	observe := func() fitness.Observation { return n.reporter.Observe() } // the reporter is built later
 	n.fitness = fitness.New(fitness.Sources{ID: c.ID(), Peers: c, Observe: observe, LogWrites: c.LogWrites, CPUScarcity: cfg.CPUScarcity}, n.slog)

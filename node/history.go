@@ -45,12 +45,17 @@ func (n *Node) examine(ctx context.Context) (diagnosis.Report, error) {
 func (n *Node) reclaimDisk(ctx context.Context, alarm bool) (more bool) {
 	n.recorder.Reclaim()
 	more = n.reclaimTransient(ctx, alarm)
+
+	followsErasure := n.roomMaker.BeginReclaim()
+	if followsErasure {
+		defer func() { n.roomMaker.EndReclaim(n.cluster.RetainedBytes()) }()
+	}
 	if alarm {
 		return n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: true}) || more
 	}
 
 	isUrgent := n.shortage.TakeUrgency()
-	more = n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: isUrgent, CopyBytesMax: n.copyBytesMax}) || more
+	more = n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: isUrgent || followsErasure, CopyBytesMax: n.copyBytesMax}) || more
 	if isUrgent {
 		n.shortage.NoteReclaimed(n.alarm.DiskHeadroom())
 	}

@@ -80,6 +80,7 @@ type Node struct {
 	events         *events.Publisher
 	alarm          *alarm.Monitor
 	shortage       *shortage.Watcher
+	roomMaker      *shortage.RoomMaker
 	clients        *frontend.Server
 	spool          *spool.Spool
 
@@ -279,6 +280,7 @@ func (n *Node) serve(ctx context.Context) error {
 	startTask(func(ctx context.Context) { n.maintenance.Evacuate(ctx, reconcileInterval) })
 	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })
 	startTask(n.shortage.Run)
+	startTask(n.roomMaker.Run)
 	startTask(n.broker.MeasureQuotas)
 	startTask(n.broker.Trash().EraseExpired)
 	startTask(n.fitness.Run)

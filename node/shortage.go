@@ -15,6 +15,7 @@ func (n *Node) newShortageWatcher() *shortage.Watcher {
 		PagedBytes:      n.transientPager.ScratchBytes,
 		SurplusLogBytes: n.cluster.SurplusLogBytes,
 		UsualLogBytes:   n.cluster.UsualLogBytes,
+		YieldingBytes:   n.roomMaker.YieldingBytes,
 		Sizes:           n.broker.QueueSizes,
 		HasLimit:        n.hasLengthLimit,
 		Watermark:       n.alarm.Watermark,
@@ -25,6 +26,27 @@ func (n *Node) newShortageWatcher() *shortage.Watcher {
 			}
 		},
 	}, n.slog)
+}
+
+// newRoomMaker returns what erases kept messages before that watcher blocks a queue.
+func (n *Node) newRoomMaker() *shortage.RoomMaker {
+	return shortage.NewRoomMaker(shortage.RoomSources{
+		Disk: func() (free, limit int64) {
+			const bytesMax = 1 << 60 // so that sums cannot overflow
+			f, l, _ := n.alarm.Disk()
+			return int64(min(f, bytesMax)), int64(min(l, bytesMax))
+		},
+		MessageBytes:    func() int64 { return n.broker.ReplicatedBytes() + n.transientPager.ScratchBytes() },
+		KeptBytes:       n.broker.ErasableBytes,
+		GiveWay:         n.broker.Trash().GiveWay,
+		SurplusLogBytes: n.cluster.SurplusLogBytes,
+		RequestReclaim:  n.alarm.RequestReclaim,
+	}, n.slog)
+}
+
+func (n *Node) setHeadroom(bytes int64) {
+	n.roomMaker.SetHeadroom(bytes)
+	n.shortage.SetHeadroom(bytes)
 }
 
 func (n *Node) hasLengthLimit(id mq.QueueID) bool {

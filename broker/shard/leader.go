@@ -172,7 +172,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.waiters = addFeature(l, &waiters{})
 	l.closings = addFeature(l, &closings{metadataWaiters: map[mq.QueueID][]deletionCallback{}, finalLetters: map[mq.QueueID]*finalLetters{}, trashed: newTrashedQueues()})
 	l.deletions = addFeature(l, &deletions{})
-	l.trashRequests = addFeature(l, &trashRequests{})
+	l.trashRequests = addFeature(l, &trashRequests{erasing: map[erasure]bool{}})
 	l.relocator = addFeature(l, &relocator{})
 	l.resumes = addFeature(l, &resumes{awaitedNodes: map[mq.NodeID]bool{}})
 	l.handovers = addFeature(l, &handovers{Locker: &c.mu, removals: map[mq.QueueID][]removal{}})

@@ -11,7 +11,17 @@ import (
 )
 
 // trashRequests serves peer.CallTrash. The requester checks permissions and limits.
-type trashRequests struct{ featureBase }
+type trashRequests struct {
+	featureBase
+	erasing map[erasure]bool // proposed, and not applied yet
+}
+
+// erasure names a set of the trash or, with isAcked, the acknowledged messages of a queue.
+type erasure struct {
+	queue   mq.QueueID
+	entry   mq.TrashID
+	isAcked bool
+}
 
 func (tr *trashRequests) serve(a peer.Request, id mq.QueueID, p *fields.Reader) {
 	r, view := trash.ReadRequest(p), tr.host.View()
@@ -70,17 +80,46 @@ func (tr *trashRequests) serveErase(a peer.Request, id mq.QueueID, r *trash.Requ
 		return
 	}
 
+	// Nodes with equal disks ask for the same erasure at the same time. Only one may count its messages.
+	key := erasure{id, r.Selection.Entry, r.Selection.IsAcked}
+	if tr.erasing[key] {
+		a.TryAgain()
+		return
+	}
+	tr.erasing[key] = true
+	erased := tr.measureErasure(tr.state.Queue(id), r)
+
 	ops := queue.AppendErase(nil, id, r.Selection.Entry, !r.SparesUndo)
 	if r.Selection.IsAcked {
 		ops = queue.AppendEraseAcks(nil, id, r.Selection.Period.ToMs+1)
 	}
 	tr.commit(a, ops, func() {
-		if st := tr.state.Queue(id); st != nil && st.IsFrozen() {
+		delete(tr.erasing, key)
+		st := tr.state.Queue(id)
+		if st != nil && st.IsFrozen() {
 			a.TryAgain() // the log has ignored it
 			return
 		}
-		a.OK(tr.reportOn(id).AppendTo(nil))
+
+		report := tr.reportOn(id)
+		if isSpared := st != nil && !key.isAcked && st.TrashedSet(key.entry) != nil; !isSpared {
+			report.Selected = erased
+		}
+		a.OK(report.AppendTo(nil))
 	})
+}
+
+func (tr *trashRequests) measureErasure(q *queue.Queue, r *trash.Request) trash.Size {
+	if !r.Selection.IsAcked {
+		return tr.measureKept(q.ID(), q.TrashedSeqs(r.Selection.Entry))
+	}
+
+	// A set that ends after the period stays as a whole.
+	period := queue.Period{ToMs: r.Selection.Period.ToMs}
+	if sets := q.AckedSets(period); len(sets) > 0 && sets[len(sets)-1].ToMs > period.ToMs {
+		period.ToMs = sets[len(sets)-1].FromMs - 1
+	}
+	return tr.measureKept(q.ID(), q.AckedSeqs(period))
 }
 
 // commit proposes operations, and calls respond once they are applied. If the term ends first, the request goes to the

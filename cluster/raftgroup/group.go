@@ -71,6 +71,7 @@ type Group struct {
 	snapshots snapshotCounters
 
 	reclaiming      atomic.Bool         // a request is in reclaimRequests, or is being served
+	retainedBytes   atomic.Int64        // see RetainedBytes
 	reclaimRequests chan reclaimRequest // cap 1
 	shortage        shortageState
 }

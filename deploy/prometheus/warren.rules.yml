@@ -128,8 +128,11 @@ groups:
             "warren ctl doctor" names, or enlarge the disk.
 
       - alert: WarrenDiskFillsUp
+        # Kept messages give way, so their space counts as free. Older nodes do not report it.
         expr: >-
-          predict_linear(rabbitmq_disk_space_available_bytes{job="warren"}[1h], 6 * 3600)
+          (predict_linear(rabbitmq_disk_space_available_bytes{job="warren"}[1h], 6 * 3600)
+            + predict_linear(warren_kept_bytes{job="warren"}[1h], 6 * 3600)
+            or predict_linear(rabbitmq_disk_space_available_bytes{job="warren"}[1h], 6 * 3600))
           < rabbitmq_disk_space_available_limit_bytes{job="warren"}
         for: 15m
         labels: {severity: warning}
@@ -145,6 +148,8 @@ groups:
         expr: >-
           0 < warren_disk_headroom_bytes{job="warren"} < 20 * 1024 ^ 3
           and 4 * warren_disk_headroom_bytes{job="warren"} < warren_stored_bytes{job="warren"}
+          unless warren_disk_headroom_bytes{job="warren"} + warren_kept_bytes{job="warren"}
+            >= clamp_max(warren_stored_bytes{job="warren"} / 4, 20 * 1024 ^ 3)
         labels: {severity: warning}
         annotations:
           runbook_url: docs/operate/alerts.md#warrendisknearlyfull

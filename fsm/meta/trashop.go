@@ -200,7 +200,7 @@ func (s *State) trashErase(op TrashErase) Result {
 
 	isUndoing := slices.ContainsFunc(old.Queues, func(q KeptQueue) bool { return s.queueByID(q.Into) != nil })
 	switch {
-	case op.SparesUndo && isUndoing:
+	case op.SparesUndo && isUndoing, op.KeepsOlderSets && old.Ended:
 		return Result{Value: false}
 	case op.KeepsOlderSets:
 		next := old.withoutDestinations()

@@ -51,12 +51,23 @@ type VHostSpace struct {
 // DiskOutlook relates the messages of a node to its free disk space.
 type DiskOutlook struct {
 	Node          string `json:"node"`
-	StoredBytes   int64  `json:"stored_bytes"`   // in all replicas on the node
+	StoredBytes   int64  `json:"stored_bytes"`   // in all replicas on the node, without KeptBytes
 	HeadroomBytes int64  `json:"headroom_bytes"` // the free space above the limit of the disk alarm
+	// KeptBytes is the size of the trash and of kept acknowledged messages, which give way to others. A standby cannot
+	// erase them, and counts them in StoredBytes.
+	KeptBytes int64 `json:"kept_bytes,omitempty"`
 	// Growth is the change of StoredBytes per second, during the last minute.
 	Growth int64 `json:"growth_bytes_per_second"`
-	// SecondsLeft is how long HeadroomBytes lasts at that Growth. It is nil if that is longer than a year.
+	// SecondsLeft is how long RoomBytes lasts at that Growth. It is nil if that is longer than a year.
 	SecondsLeft *int64 `json:"seconds_left,omitempty"`
+}
+
+// RoomBytes returns the space that is left for messages once the kept ones have given way. It is 0 during an alarm.
+func (d DiskOutlook) RoomBytes() int64 {
+	if d.HeadroomBytes == 0 {
+		return 0
+	}
+	return d.HeadroomBytes + d.KeptBytes
 }
 
 // NodeSpace is a node's report about the queues of some vhosts.
@@ -117,7 +128,7 @@ func MergeSpace(nodes []NodeSpace) Space {
 func compareOutlooks(a, b DiskOutlook) int {
 	never := new(int64(1 << 62))
 	byTime := cmp.Compare(*cmp.Or(a.SecondsLeft, never), *cmp.Or(b.SecondsLeft, never))
-	return cmp.Or(byTime, cmp.Compare(a.HeadroomBytes, b.HeadroomBytes), cmp.Compare(a.Node, b.Node))
+	return cmp.Or(byTime, cmp.Compare(a.RoomBytes(), b.RoomBytes()), cmp.Compare(a.Node, b.Node))
 }
 
 // LargestQueues returns each queue of the reports once, with its largest replica, and the largest first.

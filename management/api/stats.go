@@ -28,6 +28,9 @@ type Stats struct {
 	// QueuesWithoutLeader are the replicated queues of the cluster for which this node can reach no leader.
 	QueuesWithoutLeader uint64
 
+	// GaveWay counts the kept messages that were erased because this node's disk was getting short.
+	GaveWay uint64
+
 	Publishers         uint64 // open channels that have published
 	Received           uint64 // messages published by clients of this node
 	ReceivedConfirm    uint64 // the part of Received that was published in confirm mode

@@ -33,7 +33,7 @@ func timelineCommands() []Command {
 				{"time", "Beginning of the event, in UTC"},
 				{"duration", "How long it lasted; ongoing if it still does, and with a + if its end is unknown"},
 				{"level", "notice, warning or critical"},
-				{"kind", "node, outage, alarm, finding, consumers, dropped, queue_deleted or change"},
+				{"kind", "node, outage, alarm, finding, consumers, dropped, queue_deleted, erased or change"},
 				{"reason", "Cause within the kind, such as expired"},
 				{"vhost", "Vhost name"},
 				{"object", "Name of the node, queue or other object"},

@@ -124,7 +124,7 @@ func (s *State) fillingDiskFindings(m *api.Member, info *api.NodeInfo) []Finding
 	}
 
 	d := n.Disk
-	if d.HeadroomBytes >= min(nearlyFullBytes, (d.HeadroomBytes+d.StoredBytes)/nearlyFullDivisor) {
+	if d.RoomBytes() >= min(nearlyFullBytes, (d.RoomBytes()+d.StoredBytes)/nearlyFullDivisor) {
 		return nil
 	}
 	outlook := outlookPhrase(d)

@@ -197,7 +197,7 @@ func PrintSpace(out io.Writer, space *api.Space, printable func(string) string) 
 
 // outlookPhrase says how long the space of a node lasts. The web UI has the same choice.
 func outlookPhrase(d api.DiskOutlook) Phrase {
-	v := Values{"node": d.Node, "headroom_bytes": uint64(d.HeadroomBytes)}
+	v := Values{"node": d.Node, "headroom_bytes": uint64(d.RoomBytes())}
 	switch {
 	case d.HeadroomBytes == 0:
 		return newPhrase(textSpaceEnded, v)

@@ -27,6 +27,7 @@ const (
 	Consumers    Kind = "consumers"
 	Dropped      Kind = "dropped"
 	QueueDeleted Kind = "queue_deleted"
+	Erased       Kind = "erased"
 	Change       Kind = "change"
 	// Omitted marks a period from which events are missing. Its Reason is their Kind, or Records.
 	Omitted Kind = "omitted"
@@ -34,7 +35,7 @@ const (
 
 // Kinds returns the kinds that a Query can select.
 func Kinds() []Kind {
-	return []Kind{Node, Outage, Alarm, Finding, Consumers, Dropped, QueueDeleted, Change}
+	return []Kind{Node, Outage, Alarm, Finding, Consumers, Dropped, QueueDeleted, Erased, Change}
 }
 
 // Reasons of events, besides the kinds of findings, the actions of changes and the reasons of package loss.
@@ -49,6 +50,10 @@ const (
 	Command     = "command"
 	Request     = "request"
 	Records     = "records"
+
+	TrashGaveWay        = "trash_gave_way"
+	AcknowledgedGaveWay = "acknowledged_gave_way"
+	TooManyDeletions    = "too_many_deletions"
 )
 
 // State tells whether an Event is over.

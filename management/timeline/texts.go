@@ -38,6 +38,15 @@ var templates = map[string]string{
 	"queue_deleted exclusive":   "The exclusive queue {name} has ended.",
 	"queue_deleted node_lost":   "The transient queue {name} was lost with its node.",
 
+	"erased trash_gave_way":        "{n} {n|message|messages} of {name} gave way: {n|it was|they were} erased from the trash, because a disk was getting short of space.",
+	"erased acknowledged_gave_way": "{n} acknowledged {n|message|messages} of queue {name} gave way: {n|it was|they were} erased early, because a disk was getting short of space.",
+	"erased too_many_deletions":    "The trash had too many deletions, so {n} of the smallest in vhost {name} {n|was|were} erased.",
+
+	"change trash.undo":      "{user} undid the entry of {name} in the trash.",
+	"change trash.erase":     "{user} erased what the trash kept of {name}.",
+	"change trash.retention": "{user} set the retention of the trash.",
+	"change queue.replay":    "{user} replayed acknowledged messages of queue {name}.",
+
 	"change command": "{user} ran the command {name}.",
 	"change request": "{user} sent the request {name}.",
 	"change":         "Change by {user}: {reason} {name}",

@@ -171,7 +171,8 @@ func (m *Monitor) reclaimMargin(ctx context.Context) {
 	alarm := false
 	for more := true; more && ctx.Err() == nil; {
 		d, raised := m.measureDisk()
-		if !raised && !d.isShort() {
+		isNeeded := m.NeedsReclaim != nil && m.NeedsReclaim()
+		if !raised && !d.isShort() && !isNeeded {
 			return
 		}
 		alarm = alarm || raised || d.isLow()

@@ -79,6 +79,8 @@ type Monitor struct {
 	// Reclaim, if set before Run, frees some unused disk space, and reports whether another call would free more.
 	// alarm means that publishers are blocked.
 	Reclaim func(ctx context.Context, alarm bool) (more bool)
+	// NeedsReclaim, if set before Run, reports whether Reclaim is needed although the margin is free.
+	NeedsReclaim func() bool
 	// OnHeadroom, if set before Run, receives the free space above the limit after each measurement. It must not block.
 	OnHeadroom func(bytes int64)
 	// SocketBytes, if set before Run, returns the kernel's memory for the sockets of clients.

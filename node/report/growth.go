@@ -75,16 +75,24 @@ func (r *Reporter) observeGrowth() {
 		return
 	}
 	r.growth.observeBlocked(len(r.Broker.BlockedQueues()))
-	r.growth.observe(time.Now(), r.Broker.StoredBytes())
+	queued, _ := r.measureMessages()
+	r.growth.observe(time.Now(), queued)
+}
+
+// measureMessages separates the kept messages, whose growth cannot fill the disk.
+func (r *Reporter) measureMessages() (queued, kept int64) {
+	stored, kept := r.Broker.StoredBytes(), r.Broker.ErasableBytes()
+	return max(0, stored-kept), kept
 }
 
 func (r *Reporter) diskOutlook() api.DiskOutlook {
-	d := api.DiskOutlook{Node: r.Config().Name, StoredBytes: r.Broker.StoredBytes(), HeadroomBytes: r.Alarm.DiskHeadroom()}
+	d := api.DiskOutlook{Node: r.Config().Name, HeadroomBytes: r.Alarm.DiskHeadroom()}
+	d.StoredBytes, d.KeptBytes = r.measureMessages()
 	r.growth.observeBlocked(len(r.Broker.BlockedQueues()))
 	d.Growth = r.growth.perSecond(time.Now(), d.StoredBytes)
 
-	if d.Growth > 0 && d.HeadroomBytes/d.Growth <= outlookSecondsMax {
-		d.SecondsLeft = new(d.HeadroomBytes / d.Growth)
+	if room := d.RoomBytes(); d.Growth > 0 && room/d.Growth <= outlookSecondsMax {
+		d.SecondsLeft = new(room / d.Growth)
 	}
 	return d
 }

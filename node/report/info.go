@@ -221,7 +221,7 @@ func (r *Reporter) Stats() api.Stats {
 		s.Parts[label] = new(api.Stats)
 		setClientStats(s.Parts[label], part)
 	}
-	s.MQTT = r.mqttStats()
+	s.MQTT, s.GaveWay = r.mqttStats(), r.Broker.Trash().GaveWay()
 	log := r.Cluster.LogStats()
 	s.LogWrites, s.LogWriteTime = log.Rounds, log.Time
 	p, transient := r.Pager.Stats(), r.TransientPager.Stats()

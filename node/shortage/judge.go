@@ -23,6 +23,9 @@ type judge struct {
 	// unfreedBytes is the space that removed messages still take. It counts as a queue, so that a purge does not make a
 	// much smaller neighbour the largest.
 	unfreedBytes int64
+	// sparesLargest is set while kept messages are the cause. A queue then waits only if it would reach the alarm before
+	// their space is free.
+	sparesLargest bool
 
 	queues map[mq.QueueID]judgedQueue // those that had messages at the last call; nil before the first
 }
@@ -36,7 +39,9 @@ type judgedQueue struct {
 // is what those that are not blocked may have gained together.
 func (j *judge) selectQueues(bytes map[mq.QueueID]int64, gainMax int64) (blocked []mq.QueueID) {
 	j.updateSizes(bytes)
-	j.blockLargest(bytes, gainMax)
+	if !j.sparesLargest {
+		j.blockLargest(bytes, gainMax)
+	}
 	j.blockFastestGrowing(bytes, gainMax)
 
 	for id, q := range j.queues {

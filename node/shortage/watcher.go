@@ -2,6 +2,8 @@
 //
 // The alarm blocks all publishers. Shortly before it, the Watcher names the queues that fill the disk, so that the rest
 // of the space serves the others. Package broker/outbox/blocking enforces that on all nodes. See ADR 102.
+//
+// Earlier still, the RoomMaker has kept messages erased.
 package shortage
 
 import (
@@ -53,6 +55,8 @@ type Sources struct {
 	SurplusLogBytes func() int64
 	// UsualLogBytes returns the size of the other part, which comes and goes with all traffic.
 	UsualLogBytes func() int64
+	// YieldingBytes, if set, is RoomMaker.YieldingBytes.
+	YieldingBytes func() int64
 	// Sizes returns the sizes of all this node's queues.
 	Sizes func() []shard.QueueSize
 	// HasLimit reports whether a queue has a length limit, or a stream a retention.
@@ -178,6 +182,7 @@ func (w *Watcher) check(headroom int64) {
 	case headroom == 0:
 		// The alarm blocks everyone. Operators also raise it on purpose, so it says nothing about any queue.
 	case headroom < reserve, w.IsShort() && headroom < shortageEnds.bytes(space):
+		w.judge.sparesLargest = w.isExplainedByKept(shortageEnds.bytes(space) - headroom)
 		w.continueShortage(headroom, reserve)
 	default:
 		w.endShortage()
@@ -196,6 +201,11 @@ func (w *Watcher) check(headroom int64) {
 		isFreeing := w.IsShort() && (hasLongLog || w.mayHaveUnusedSpace(headroom, reserve))
 		w.sources.Report(blocking.DiskReport{NearlyShort: isNearlyShort, Largest: w.largest, IsFreeing: isFreeing})
 	}
+}
+
+// isExplainedByKept reports whether the shortage ends once the kept messages have given way.
+func (w *Watcher) isExplainedByKept(missingBytes int64) bool {
+	return w.sources.YieldingBytes != nil && w.sources.YieldingBytes() >= missingBytes
 }
 
 // continueShortage handles a headroom below, or a little above, the reserve at which a shortage begins.

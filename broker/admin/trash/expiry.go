@@ -165,5 +165,10 @@ func (k *recordKeeper) eraseSmallest(ctx context.Context, deletions []*Entry) er
 		definitionBytes -= deletions[n].deletion.DefinitionBytes()
 	}
 	k.o.Log.Info("the trash has too many deletions, so the smallest are erased", "entries", n)
-	return k.erase(ctx, deletions[:n], spareUndos)
+	if err := k.erase(ctx, deletions[:n], spareUndos); err != nil {
+		return err
+	}
+
+	k.noteSmallest(deletions[:n])
+	return nil
 }

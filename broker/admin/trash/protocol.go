@@ -148,10 +148,12 @@ type Report struct {
 	Ready, ReadyBytes uint64
 	Recall            Progress
 
-	// Only Inspect sets these.
+	// Selected is what Inspect has measured, or what Erase has erased.
 	Selected Size
-	Period   queue.Period // in which the selected messages were acknowledged
-	TTL      TTLEffect
+
+	// Only Inspect sets these.
+	Period queue.Period // in which the selected messages were acknowledged
+	TTL    TTLEffect
 }
 
 // AppendTo encodes the report.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"warren/broker/metadata"
@@ -28,6 +29,10 @@ type Group interface {
 	HasExpired() bool
 	// EraseExpired proposes to erase those messages, if this node leads the group.
 	EraseExpired(meta.Current)
+	// KeptBytes returns the size of the kept messages.
+	KeptBytes() int64
+	// OldestKept returns the kept messages that give way first, in that order, until they have the given size. It needs no leader.
+	OldestKept(v *meta.View, bytes int64) []Portion
 }
 
 // Options are the dependencies of a Service.
@@ -38,13 +43,18 @@ type Options struct {
 	NowMs    func() int64
 	Log      *slog.Logger
 	Groups   func() []Group // this node's replicas
+	// Erased, if set, is told what this node has had erased before its time. It must not block.
+	Erased func(Erasure)
 }
 
 // Service serves one node's commands about kept messages. It is safe for concurrent use.
-type Service struct{ o Options }
+type Service struct {
+	o       Options
+	gaveWay atomic.Uint64
+}
 
 // New returns a Service. The node must run its EraseExpired.
-func New(o Options) *Service { return &Service{o} }
+func New(o Options) *Service { return &Service{o: o} }
 
 // current returns current metadata, unless some node could not take part.
 func (s *Service) current(ctx context.Context, feature string) (*meta.View, error) {

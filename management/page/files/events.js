@@ -68,6 +68,7 @@ export const kindNames = () => ({
 	consumers: t('Consumers'),
 	dropped: t('Dropped messages'),
 	queue_deleted: t('Deleted queues'),
+	erased: t('Erased early'),
 	change: t('Changes'),
 });
 

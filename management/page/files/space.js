@@ -39,7 +39,7 @@ function queueName(q) {
 
 /** @param {Obj} disk */
 function outlook(disk) {
-	const values = { node: disk.node, headroom_bytes: bytes(disk.headroom_bytes) };
+	const values = { node: disk.node, headroom_bytes: bytes(disk.headroom_bytes + (disk.kept_bytes ?? 0)) };
 	if (disk.headroom_bytes === 0) return t('{node} has no disk space left for messages.', values);
 	if (disk.seconds_left === undefined) return t('{node} has {headroom_bytes} of disk space left for messages, and their size is not growing noticeably.', values);
 	return t('{node} has {headroom_bytes} of disk space left for messages. At their present growth of {growth_bytes}/s, that lasts {left_ms}.', {
