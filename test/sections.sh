@@ -57,6 +57,7 @@ section long deadletters 'a million dead letters wait for full queues, on nodes 
 section long transient 'transient queues of gigabytes, and 2000 stalled subscribers, on nodes of 256 MiB'
 section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
 section long runaways 'each kind of backlog beside a well-behaved application, on one node and on three (most need root)'
+section long keeping 'a million messages are purged and brought back on nodes of 256 MiB, and kept messages give way on small disks (needs root)'
 section long haproxy 'pika behind the shipped HAProxy configuration, while one node is ill (needs root)'
 section long chaos 'real nodes that are killed, frozen and restarted'
 section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
@@ -438,6 +439,8 @@ section_deadletters() { process_test -timeout 30m -run TestMillionWaitingDeadLet
 section_transient() { process_test -timeout 30m -run TestTransientBacklogs ./test/faults/envelope; }
 
 section_envelope() { SEED=1 TIME=2m LOADS='' LOAD='' OLD='' process_test -timeout 30m -run TestLoads ./test/faults/envelope; }
+
+section_keeping() { process_test -parallel 1 -timeout 1h -run "TestKeeping/${ONLY:-}" ./test/faults/envelope; }
 
 section_runaways() { process_test -parallel 1 -timeout 1h -run "TestRunaways/${ONLY:-}" ./test/faults/envelope; }
 

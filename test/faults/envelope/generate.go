@@ -118,10 +118,13 @@ func Generate(seed uint64) Load {
 	if g.oneIn(5) { // drawn late, so that it changes nothing else in a load
 		l.Standby = g.pick(standbyEarly, standbyDown, standbyLate, standbyFrozen)
 	}
-	if seed%millionKeysEvery != millionKeysFirst && g.oneIn(3) {
-		return withPolling(l)
+	if seed%millionKeysEvery == millionKeysFirst {
+		return l
 	}
-	return l
+	if g.oneIn(3) {
+		l = withPolling(l)
+	}
+	return addKeeping(l, seed)
 }
 
 // withPolling lets the consumers use basic.get, for as many messages as the cost limit allows. It returns l if they
@@ -234,6 +237,7 @@ func (l Load) nearestFeasible() Load {
 	if l.Nodes == 1 && (l.Event == eventRestartAll || l.Event == eventPause) || l.Nodes < 5 && l.Event == eventResize {
 		l.Event = eventRestart
 	}
+	l.fitKeeping()
 	return l
 }
 

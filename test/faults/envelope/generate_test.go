@@ -44,7 +44,7 @@ func TestFewSeedsCoverEveryOptionAndDimension(t *testing.T) {
 				t.Errorf("no load has %s=%s", f.name, value)
 			}
 		}
-		if f.number != nil && maxValues[f.name] == f.minimum && f.name != "disk" && f.name != "quota" { // see runaways
+		if f.number != nil && maxValues[f.name] == f.minimum && f.name != "disk" && f.name != "quota" && f.name != "rounds" { // see runaways and keepingLoads
 			t.Errorf("no load sets %s", f.name)
 		}
 	}
@@ -75,6 +75,18 @@ func TestRunawaysAreFeasibleAndExceedTheirSpace(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if mib := l.Messages * l.Size * l.Queues >> 20; mib < (l.Disk+l.Quota)*5/4 {
+			t.Errorf("%s has only %d MiB", name, mib)
+		}
+	}
+}
+
+func TestKeepingLoadsAreFeasible(t *testing.T) {
+	for name, line := range keepingLoads {
+		l, err := Parse(line)
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		if mib := l.Messages * l.Size * l.Queues >> 20; mib < 2*l.Disk {
 			t.Errorf("%s has only %d MiB", name, mib)
 		}
 	}

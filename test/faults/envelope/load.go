@@ -38,6 +38,8 @@ type Load struct {
 	QoS         int // of MQTT subscriptions; confirmed publishes have at least QoS 1
 	Disk        int // the size of each node's disk in MiB, for a runaway; 0 for the machine's disk
 	Quota       int // max-bytes of the vhost in MiB, for a runaway; 0 for none
+	Keep        int // keep-acknowledged in seconds; 0 for none
+	Rounds      int // how often the event purges or deletes, on a small disk; 0 for a runaway
 
 	Kind            string
 	Subscribers     string // the kind of MQTT subscribers; none in loads of other protocols
@@ -54,6 +56,7 @@ type Load struct {
 	Paused          string // when the queues are paused; they are resumed after the event
 	Event           string // the fault or operation at the peak
 	Standby         string // when a warm standby copies the cluster
+	Recall          string // how kept messages are brought back
 
 	// Only TestBackstop sets these, so they have no text form.
 	accountOff string // the memory account that the nodes switch off
@@ -77,6 +80,8 @@ const (
 	pausedEarly, pausedAtPeak = "early", "peak" // before publishing, or just before the event
 
 	fetchConsume, fetchGet = "consume", "get"
+
+	recallUndo, recallReplay = "undo", "replay" // after the event, or after the queues are drained
 
 	standbyEarly, standbyLate = "early", "late" // it follows from the start, or from the peak
 	standbyFrozen             = "frozen"        // it follows from the start, but stands still until the peak
@@ -139,6 +144,7 @@ func (l *Load) fields() []field {
 		option("standby", &l.Standby, none, standbyEarly, standbyLate, standbyFrozen, standbyDown),
 		option("fetch", &l.FetchMode, fetchConsume, fetchGet),
 		number("disk", &l.Disk, 0), number("quota", &l.Quota, 0),
+		number("keep", &l.Keep, 0), number("rounds", &l.Rounds, 0), option("recall", &l.Recall, none, recallUndo, recallReplay),
 	}
 }
 
@@ -249,6 +255,9 @@ func (l Load) expectsOrder() bool {
 	if l.Delay > 0 || l.Link != none || l.Relay > 0 || l.UrgentEvery > 0 || l.Subscribers == retained || l.Channels > 1 || l.Timeout > 0 {
 		return false
 	}
+	if l.Recall != none { // the messages follow later ones
+		return false
+	}
 	if l.Kind == stream {
 		// A message of a lost connection can be stored after those of the next.
 		return !l.failsNode() && len(l.restartedNodes()) == 0
@@ -281,7 +290,7 @@ func (l Load) allowedRemovalReasons() (reasons []string) {
 	}
 	add("expired", l.TTL > 0 && l.DeadLetterKind == none)
 	add("max_length", l.Limit > 0 && l.Overflow == dropHead && l.DeadLetterKind == none)
-	add("purged", l.Event == eventPurge || l.Event == eventDropWaiting)
+	add("purged", l.Event == eventPurge && l.Recall == none || l.Event == eventDropWaiting)
 	mayLoseDeliveries := l.AckMode == ackAuto && (l.failsNode() || l.disconnects())
 	add("delivered_without_ack", mayLoseDeliveries && l.ConsumeProtocol != amqpV10)
 	add("acknowledged", mayLoseDeliveries && l.ConsumeProtocol == amqpV10) // the node acknowledges what it writes to a settled link

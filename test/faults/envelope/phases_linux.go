@@ -41,6 +41,9 @@ func (r *run) phases() []phase {
 	if r.load.isRunaway() {
 		return r.runawayPhases()
 	}
+	if r.load.givesWay() {
+		return r.givingWayPhases()
+	}
 	return []phase{
 		{"starting", r.start},
 		{"starting the standby", r.startStandby},
@@ -53,8 +56,10 @@ func (r *run) phases() []phase {
 		{"filling buffers", r.fillBuffers},
 		{"releasing the standby", r.releaseStandby},
 		{"running the event", r.runEvent},
+		{"undoing the event", r.undoEvent},
 		{"copying the backlog", r.compareStandby},
 		{"draining", r.drain},
+		{"replaying", r.replayAll},
 		{"copying the removals", r.compareStandby},
 		{"reporting the lag", r.awaitStandbyReport},
 		{"cleaning up", r.cleanUp},
@@ -328,6 +333,7 @@ func (r *run) cleanUp() {
 	r.stopClients()
 	r.clients.Wait()
 	r.deleteAll()
+	r.emptyTrash()
 	walIdleAt := r.now() + walIdleAfter
 	for _, n := range r.allNodes() {
 		minUsageMiB := int64(1 << 62)

@@ -65,7 +65,7 @@ func (p *publisher) publish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c, isAMQP := s.(*amqpSender); isAMQP && r.load.isRunaway() {
+	if c, isAMQP := s.(*amqpSender); isAMQP && (r.load.isRunaway() || r.load.givesWay()) {
 		c.onBlocked = r.onPublisherBlocked
 	}
 	r.recordProgress()

@@ -28,7 +28,7 @@ var runaways = map[string]string{
 	"quota-transient": "quota=128 messages=5000 size=50000 start=late prefetch=100 kind=transient event=purge",
 }
 
-func (l Load) isRunaway() bool { return l.Disk > 0 || l.Quota > 0 }
+func (l Load) isRunaway() bool { return (l.Disk > 0 || l.Quota > 0) && !l.givesWay() }
 
 // fitRunaway keeps only what a blocked publisher can report, and a remedy that frees space.
 func (l *Load) fitRunaway() {

@@ -81,6 +81,9 @@ func (r *run) onPublisherBlocked(blocked bool, reason string) {
 	if !blocked {
 		return
 	}
+	if r.load.givesWay() {
+		r.fail("block", "a publisher is blocked because of kept messages: %s", reason)
+	}
 	r.blockNotices.Add(1)
 
 	names := r.load.mayBeBlocked()

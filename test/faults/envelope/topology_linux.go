@@ -56,6 +56,7 @@ func (l Load) declarations(queue int) []wire.Method {
 	addArgumentIf(l.DeadLetterKind != none, "x-dead-letter-routing-key", strconv.Itoa(queue))
 	addArgumentIf(l.DeadLimit > 0, "x-dead-letter-strategy", "at-least-once")
 	addArgumentIf(l.Timeout > 0, "x-consumer-timeout", int64(l.Timeout))
+	addArgumentIf(l.Keep > 0, "x-keep-acknowledged", fmt.Sprint(l.Keep, "s"))
 	switch l.Link {
 	case shovel:
 		return []wire.Method{declare}

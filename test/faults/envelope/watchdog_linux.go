@@ -80,8 +80,8 @@ func (r *run) watchProgress() {
 		}
 		idle := time.Duration(idleShare * float64(len(r.allNodes())) * float64(r.now()))
 		total := time.Duration(r.cpu.Add(int64(used)))
-		expected := r.load.estimatedCost() + r.load.hotKeyCost() + r.load.streamReadCost() + r.load.standbyCost()
-		hasEstimate := r.load.drive == "" && !r.load.isRunaway()
+		expected := r.load.estimatedCost() + r.load.hotKeyCost() + r.load.streamReadCost() + r.load.standbyCost() + r.load.recallCost()
+		hasEstimate := r.load.drive == "" && !r.load.isRunaway() && !r.load.givesWay()
 		if hasEstimate && total > cpuFactor*expected+cpuSlack+idle {
 			r.fail("cost", "the nodes have used %.1f s of CPU time for a load that is estimated at %.1f s", total.Seconds(), r.load.estimatedCost().Seconds())
 		}
@@ -153,7 +153,7 @@ func (r *run) runBystanderSession(ctx context.Context, index int, ready func()) 
 	}
 	c.onBlocked = func(blocked bool, reason string) {
 		n.blocked.Store(blocked)
-		if blocked && r.load.isRunaway() {
+		if blocked && (r.load.isRunaway() || r.load.givesWay()) {
 			r.fail("neighbour", "the bystander of %s is blocked: %s", n.Name(), reason)
 		}
 	}
