@@ -169,7 +169,10 @@ func New(lane peer.Lane, o Options) *Broker {
 		Peers: b.peers, Meta: b.meta, Store: b.Compacted, Retained: b.Retained, Queues: b.Queues, Alarms: b.Alarms, NowMs: o.NowMs, Log: o.Log,
 	})
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
-	b.trash = trash.New(trash.Options{Peers: b.peers, Meta: b.meta, Operator: &b.operator, NowMs: o.NowMs, Log: o.Log, Groups: b.trashGroups, Erased: o.Erased})
+	b.trash = trash.New(trash.Options{
+		Peers: b.peers, Meta: b.meta, Operator: &b.operator, NowMs: o.NowMs, Log: o.Log, Groups: b.trashGroups, Erased: o.Erased,
+		Streams: b.Queues, StreamGroups: b.trashStreamGroups,
+	})
 	b.captures = backup.NewServer(b.backupGroup, b.peers.Lent, o.Limits)
 	b.standbyCaptures = standby.NewServer(b.standbyGroup, b.Home.Drain, o.Limits)
 	b.relocator = relocate.New(relocateHost{b}, b.peers, o.Log)

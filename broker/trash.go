@@ -14,3 +14,13 @@ func (b *Broker) trashGroups() (groups []trash.Group) {
 	}
 	return groups
 }
+
+// trashStreamGroups implements trash.Options.StreamGroups.
+func (b *Broker) trashStreamGroups() (groups []trash.StreamGroup) {
+	for _, s := range b.allShards() {
+		if s.Streams() != nil {
+			groups = append(groups, trash.StreamGroup{ID: s.Group(), Replica: s.Streams(), Leads: retentionGroup{shard: s}.Leads})
+		}
+	}
+	return groups
+}

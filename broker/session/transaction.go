@@ -231,6 +231,9 @@ func (c *atomicCommit) awaitDeclarations(ctx context.Context, targets []route.Ta
 	for i := range targets {
 		for _, id := range targets[i].Queues {
 			index = max(index, meta.DeclaredAt(id))
+			if targets[i].Group.Streams() {
+				index = max(index, c.session.home.meta.View().ExistsSince(id))
+			}
 		}
 	}
 	if index <= c.visibleIndex {

@@ -247,7 +247,13 @@ func (cs *closings) confirmDeletion(c meta.Current, q *leaderQueue, d *deletion)
 func (cs *closings) removeQueue(id mq.QueueID) {
 	cs.l.ensureRecording() // so that the messages are counted
 	remove := func() {
-		if entry := cs.deletionOf(cs.host.View(), id); entry != nil {
+		// The caller has seen the deletion, but a stream may have been restored since.
+		v := cs.host.View()
+		if cs.streams != nil && (v.QueueByID(id) != nil || v.KeepsStream(id)) {
+			return
+		}
+
+		if entry := cs.deletionOf(v, id); entry != nil {
 			cs.keepDeleted(id, entry)
 			return
 		}

@@ -108,7 +108,7 @@ func (d *dependencies) asCause() []dependency.Need {
 // placementIndex returns an index of this cluster's metadata from which on a queue is in its present group. The
 // indexes in a record that a standby has copied are those of its primary.
 func placementIndex(v *meta.View, rec *meta.Queue) uint64 {
-	return max(meta.DeclaredAt(rec.ID), rec.Arrived, v.Site().Fence)
+	return max(rec.ExistsSince(), rec.Arrived, v.Site().Fence)
 }
 
 // awaitMetadata waits until the responsive nodes have a metadata entry. It runs without the lock.

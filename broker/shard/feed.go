@@ -110,7 +110,7 @@ func (s *Replica) CaptureChanges(since standby.Cursor, pause time.Duration) *sta
 	var withBodies []uint64
 	for _, q := range changes.Queues {
 		switch {
-		case isLeftover(view, q) && s.deletionOf(view, q.ID()) == nil:
+		case isLeftover(view, q) && s.deletionOf(view, q.ID()) == nil && !view.KeepsStream(q.ID()):
 			c.Images.AddDeleted(q.ID())
 		case s.streams != nil:
 			c.Images.Add(q, s.mirrorCommand(q.ID()))

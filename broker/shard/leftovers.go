@@ -11,7 +11,8 @@ import (
 // This file removes queues from the replicated state after they have left the metadata.
 
 // QueueDeleted handles the deletion of a queue from the metadata. It needs no Current: queue ids are not
-// reused, so a deletion is final, and rec, the queue's last record, has its final policy.
+// reused, so a deletion is final, and rec, the queue's last record, has its final policy. A stream can return from the
+// trash, which removeQueue takes into account.
 func (s *Replica) QueueDeleted(rec *meta.Queue) {
 	s.withActiveLeader(func(l *leader) { l.queueDeleted(rec) })
 }
@@ -19,7 +20,7 @@ func (s *Replica) QueueDeleted(rec *meta.Queue) {
 func (l *leader) queueDeleted(rec *meta.Queue) {
 	id := rec.ID
 	if l.host.View().QueueByID(id) != nil {
-		return // a replay of the metadata: a standby has discarded this ID, and copied it again
+		return // a restored stream, or a replay of the metadata: a standby has discarded this ID, and copied it again
 	}
 	q := l.queues[id]
 	if !l.state.IsClosed(id) {

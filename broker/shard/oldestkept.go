@@ -19,7 +19,7 @@ const (
 // KeptBytes implements trash.Group.
 func (s *Replica) KeptBytes() int64 {
 	if s.streams != nil {
-		return 0
+		return s.keptStreamBytes(s.host.View())
 	}
 
 	s.mu.Lock()
@@ -30,7 +30,7 @@ func (s *Replica) KeptBytes() int64 {
 // OldestKept implements trash.Group. It measures only what it returns, because that takes time for each message.
 func (s *Replica) OldestKept(v *meta.View, bytes int64) (portions []trash.Portion) {
 	if s.streams != nil {
-		return nil
+		return s.oldestKeptOfStreams(v, bytes)
 	}
 
 	s.mu.Lock()

@@ -17,8 +17,11 @@ type QueueSize struct {
 // AppendSizes appends the sizes of the queues that have messages. Its time is proportional to their number.
 func (s *Replica) AppendSizes(sizes []QueueSize) []QueueSize {
 	if s.streams != nil {
+		v := s.host.View()
 		s.streams.EachSize(func(id mq.QueueID, bytes int64) {
-			sizes = append(sizes, QueueSize{Queue: id, Group: s.group, Bytes: bytes})
+			if !v.KeepsStream(id) {
+				sizes = append(sizes, QueueSize{Queue: id, Group: s.group, Bytes: bytes})
+			}
 		})
 		return sizes
 	}

@@ -44,15 +44,15 @@ func (l *leader) countStreamed(id mq.QueueID, messages uint64) {
 	}
 }
 
-// appendStreamDeletions appends a delete operation for each deleted stream to which the validated batch ops
+// appendStreamDeletions appends a delete operation for each erased stream to which the validated batch ops
 // adds messages. Such a batch would recreate the stream at offset 0, and a node with old metadata would
 // deliver the new messages under offsets that earlier messages had. A deletion in the same entry removes them
-// before they can be read.
+// before they can be read. A stream in the trash takes the messages, and has them if it is restored.
 func appendStreamDeletions(dst []byte, view *meta.View, ops []byte) []byte {
 	var seen []mq.QueueID
 	_ = queue.CheckOps(ops, func(op queue.Op) {
 		for _, id := range op.Queues {
-			if view.IsDeleted(id) && !slices.Contains(seen, id) {
+			if isStreamErased(view, id) && !slices.Contains(seen, id) {
 				dst, seen = queue.AppendDelete(dst, id), append(seen, id)
 			}
 		}

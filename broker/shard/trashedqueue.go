@@ -29,10 +29,10 @@ func (s *Replica) TrashChanged(id mq.QueueID) {
 }
 
 // deletionOf returns the entry of the trash for which this group keeps a deleted queue, or nil. Another group may have
-// a copy from a move, which is not kept.
+// a copy from a move, which is not kept. It is nil for a stream; see trashedstream.go.
 func (c *core) deletionOf(v *meta.View, id mq.QueueID) *meta.TrashEntry {
 	entry := v.DeletionOf(id)
-	if entry == nil || entry.Queue(id).Group != c.group {
+	if entry == nil || entry.Queue(id).Group != c.group || c.streams != nil {
 		return nil
 	}
 	return entry
@@ -49,7 +49,7 @@ func (cs *closings) appendTrashHeld(ops []byte, rec *meta.Queue, op *queue.Close
 
 func (cs *closings) rememberDelivered(q *leaderQueue) {
 	isEnding := cs.state.IsClosed(q.id) || cs.host.View().IsDeleted(q.id)
-	if isEnding && q.rec.IsKeptOnDeletion() && cs.state.Queue(q.id) != nil {
+	if isEnding && q.rec.IsKeptOnDeletion() && !q.rec.IsStream() && cs.state.Queue(q.id) != nil {
 		cs.trashed.delivered[q.id] = cs.l.keeping.lastDelivered(q.id, q)
 	}
 }

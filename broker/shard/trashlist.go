@@ -32,6 +32,10 @@ func (tr *trashRequests) serveList(a peer.Request, v *meta.View, from mq.QueueID
 // appendSets appends the sets of a queue that an entry needs, or all if that is 0. The entry of a deletion needs all
 // sets of its queues.
 func (c *core) appendSets(sets []trash.Set, v *meta.View, q *queue.Queue, entry mq.TrashID) []trash.Set {
+	if c.streams != nil {
+		return c.appendStreamSets(sets, v, q.ID(), entry)
+	}
+
 	deletion := c.deletionOf(v, q.ID())
 	if deletion == nil && (!q.HasKept() || c.livesElsewhere(v, q.ID())) {
 		return sets

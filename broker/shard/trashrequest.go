@@ -36,6 +36,8 @@ func (tr *trashRequests) serve(a peer.Request, id mq.QueueID, p *fields.Reader) 
 		a.Fail(mq.Errorf(mq.PreconditionFailed, "%s", view.PassiveError().Text))
 	case tr.l.passive || !tr.l.opened || !tr.holds(view, id):
 		a.TryAgain()
+	case tr.streams != nil:
+		tr.serveStream(a, id, &r)
 	case r.Action == trash.Inspect:
 		tr.serveInspect(a, id, &r)
 	case r.Action == trash.Recall:

@@ -12,6 +12,11 @@ func withForkedStreams(step queue.MirrorStep, v *meta.View, g mq.GroupID) *queue
 		for q := range v.QueuesOf(g) {
 			step.Piece = queue.AppendForkedStream(step.Piece, q.ID)
 		}
+
+		// The lost primary may have restored these, and assigned further offsets.
+		for _, id := range v.KeptStreamsOf(g) {
+			step.Piece = queue.AppendForkedStream(step.Piece, id)
+		}
 	}
 	return &step
 }

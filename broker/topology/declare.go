@@ -167,7 +167,7 @@ func (t *Editor) confirmDeleted(ctx context.Context, q *meta.Queue, err error) b
 }
 
 func (t *Editor) existingQueueReply(ctx context.Context, q *meta.Queue, passive bool) (mq.Reply, error) {
-	if err := t.meta.AwaitVisible(ctx, meta.DeclaredAt(q.ID)); err != nil { // another client may still be declaring it
+	if err := t.meta.AwaitVisible(ctx, q.ExistsSince()); err != nil { // another client may still be declaring it
 		return mq.Reply{}, err
 	}
 	if !passive {

@@ -424,7 +424,7 @@ func (o *Operator) DeclareAs(ctx context.Context, operator, vhost string, op mq.
 	switch op := op.(type) {
 	case mq.QueueDeclare:
 		if q := v.Queue(vhost, op.Name); q != nil {
-			return o.Catalog.AwaitVisible(ctx, meta.DeclaredAt(q.ID))
+			return o.Catalog.AwaitVisible(ctx, q.ExistsSince())
 		}
 		t.restoring = op.Restored
 	case mq.ExchangeDeclare:

@@ -41,10 +41,11 @@ func (s *State) vhostPut(op VHostPut) Result {
 
 // VHostIsNewer reports whether a vhost was created after the queue with queueID. If so, the queue belonged to
 // a deleted vhost of the same name. The default exchange is created with its vhost and has no bindings, so
-// its Version is the log position at which the vhost was created, and is comparable to a queue ID.
+// its Version is the log position at which the vhost was created, and is comparable to a queue ID. A stream that
+// was restored with its vhost is older than that, and belongs to it nevertheless.
 func (v *View) VHostIsNewer(vhost string, queueID mq.QueueID) bool {
 	x := v.Exchange(vhost, "")
-	return x != nil && x.Version > uint64(queueID)
+	return x != nil && x.Version > uint64(queueID) && !v.hasStream(queueID)
 }
 
 // VHostVersion returns a number that differs for each vhost that has had a name, or 0 if there is none now.

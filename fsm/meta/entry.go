@@ -87,6 +87,7 @@ const (
 	opTrashErase       opcode = 82
 	opTrashAmend       opcode = 83
 	opTrashStop        opcode = 87
+	opTrashStreams     opcode = 88
 	opAttribution      opcode = 96
 	opUnrecoverable    opcode = 97
 )
@@ -327,6 +328,8 @@ func (d *decoder) op(code opcode) Op {
 		return TrashStop{ID: d.trashID()}
 	case opTrashErase:
 		return TrashErase{ID: d.trashID(), KeepsOlderSets: d.Bool(), SparesUndo: d.Bool()}
+	case opTrashStreams:
+		return TrashRestoreStreams{ID: d.trashID()}
 	case opTrashAmend:
 		return TrashAmend{Queue: d.queueID(), Author: d.Text(), Erases: d.Bool()}
 	}

@@ -68,7 +68,7 @@ type Queue struct {
 	// Arrived is the metadata index at which the queue was relocated to its current group, or 0 if it has
 	// never been relocated.
 	Arrived uint64
-	// Redeclared is the metadata index of the latest QueueRedeclare, or 0 if there was none.
+	// Redeclared is the metadata index of the latest QueueRedeclare or of a stream's restoration, or 0 if there was none.
 	Redeclared uint64
 	// PausedMs is the time at which the deliveries were paused, in Unix milliseconds, or 0. See QueuePause.
 	PausedMs int64
@@ -278,7 +278,8 @@ func (d *decoder) nodeIncarnation() *nodeIncarnation {
 func DeclaredAt(id mq.QueueID) uint64 { return uint64(id) >> 12 }
 
 // IsDeleted reports whether the queue was declared and then deleted. A true result is reliable even if the
-// View is outdated, unless the queue is an unlogged one of another node that no earlier View had.
+// View is outdated, unless the queue is an unlogged one of another node that no earlier View had, or a stream that the
+// trash keeps; see KeepsStream.
 func (v *View) IsDeleted(id mq.QueueID) bool {
 	return v.QueueByID(id) == nil && DeclaredAt(id) <= v.index
 }

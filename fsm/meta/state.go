@@ -286,6 +286,8 @@ func (s *State) apply(op Op) Result {
 		return s.trashStop(op)
 	case TrashErase:
 		return s.trashErase(op)
+	case TrashRestoreStreams:
+		return s.trashRestoreStreams(op)
 	case TrashAmend:
 		return s.trashAmend(op)
 	case Attribution, Unrecoverable:

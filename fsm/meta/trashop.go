@@ -10,7 +10,7 @@ import (
 // Operations on the entries of the trash. They need LevelTrash, and may be repeated.
 //
 // An undo is a TrashClaim, the entry's Definitions, and a TrashUndo. Those of a large vhost take several log entries,
-// each with its own claim. Until the TrashUndo, the entry is as it was, so an interrupted undo can be repeated.
+// each with its own claim. Until the TrashUndo, the entry has all that is not back, so an interrupted undo can be repeated.
 type (
 	// TrashClaim is a condition that guards the next Count operations. It fails unless the entry exists, and its vhost
 	// is the one that has its name now. If the entry is that of a vhost, it first recreates that vhost or, with Joins,
@@ -148,6 +148,11 @@ func (s *State) trashUndo(op TrashUndo) Result {
 		return errResult(NoTrashEntry(op.ID))
 	}
 
+	if len(old.Queues) == 0 { // it had only streams, and they are restored
+		s.removeTrash(old)
+		return Result{Value: true}
+	}
+
 	next := *old
 	next.Queues = slices.Clone(old.Queues)
 	for i := range next.Queues {
@@ -161,7 +166,7 @@ func (s *State) trashUndo(op TrashUndo) Result {
 			name = op.To
 		}
 		into, ok := s.nameTable(&Queue{Role: q.Role}).get(nameKey(old.VHost, name))
-		if !ok || into.Role != q.Role || !into.IsKeptOnDeletion() {
+		if !ok || into.Role != q.Role || !into.IsKeptOnDeletion() || into.IsStream() != q.Group.Streams() {
 			return errResult(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' changed during the undo: try again", name, old.VHost))
 		}
 		q.Into = into.ID

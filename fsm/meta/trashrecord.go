@@ -147,7 +147,7 @@ func (s *State) newRecorderOf(kind TrashKind, vhost, name string) *trashRecorder
 
 // IsKeptOnDeletion reports whether the trash keeps the messages of the queue when it is deleted.
 func (q *Queue) IsKeptOnDeletion() bool {
-	return q.Owner == 0 && !q.IsStream() && (q.Role == ClientQueue || q.Role == RoleDelayed)
+	return q.Owner == 0 && (q.Role == ClientQueue || q.Role == RoleDelayed)
 }
 
 // listVHostDefinitions returns the operations that recreate a vhost, apart from its topology. Links come last, because
@@ -226,10 +226,20 @@ func hasTighterLimits(old, next mq.Table) bool {
 			return true
 		}
 	}
-	return false
+
+	oldAgeMs, nextAgeMs := maxAgeMs(old), maxAgeMs(next)
+	return nextAgeMs > 0 && (oldAgeMs == 0 || nextAgeMs < oldAgeMs)
+}
+
+// maxAgeMs returns the age at which a stream drops messages, or 0.
+func maxAgeMs(args mq.Table) int64 {
+	age, _ := args.String(queuearg.MaxAge)
+	ms, _ := queuearg.ParseAge(age)
+	return ms
 }
 
 func (s *State) recordDeletion(r *trashRecorder) {
+	s.absorbPartitions(r)
 	for _, q := range r.queues {
 		if q.IsKeptOnDeletion() {
 			r.entry.Queues = append(r.entry.Queues, KeptQueue{ID: q.ID, Group: q.Group, Name: q.Name, Role: q.Role})

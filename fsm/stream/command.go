@@ -20,6 +20,15 @@ const (
 	commandStage       = 7  // chunk. Since feature level 23
 	commandMirror      = 8  // see Stream.MirrorCommand. Since feature level 23
 	commandRescue      = 12 // chunk. Since feature level 24
+
+	// These need feature level 28; see trash.go.
+	commandTrimObserved   = 13 // uvarint from | uvarint first offset
+	commandTrimToTrash    = 14 // uvarint first offset | uvarint stamp | queue.Trashing
+	commandUndo           = 15 // uvarint entry | uvarint into
+	commandStopJoin       = 16 // uvarint entry | uvarint into
+	commandSetJoined      = 17 // uvarint entry | uvarint into | uvarint next
+	commandDeletionJoined = 18 // uvarint entry | uvarint into | uvarint next
+	commandErase          = 19 // uvarint entry | bool spares an undo
 )
 
 // SegmentBytesMax is the largest configured size of a segment, as in RabbitMQ.
@@ -110,6 +119,10 @@ func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effe
 		source := p.Uint()
 		if part, err := ParsePart(p.Rest()); err == nil {
 			s.ensureStream(id).importPart(at, source, part, fx)
+			return nil
+		}
+	default:
+		if s.applyTrashCommand(at, id, kind, &p, fx) {
 			return nil
 		}
 	}

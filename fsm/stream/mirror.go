@@ -9,6 +9,9 @@ import (
 // A standby must be able to drop the chunks of a round that is never committed, but a segment cannot be
 // truncated, because snapshots link to it. The chunks therefore wait in a staging stream, whose segments are
 // named like those of the stream itself. A commit copies them if they are few, and otherwise adopts their files.
+//
+// A standby has no kept sets. If an undo returns one to the primary's stream, the standby stages that whole stream again,
+// and the commit replaces its own.
 
 // copyBytesMax is the size up to which staged chunks are copied. It determines the file layout.
 const copyBytesMax = 32 << 20
@@ -38,15 +41,31 @@ func (s *State) Lacks(id mq.QueueID, command mq.Content) (from uint64, lacking b
 	if len(command) == 0 {
 		return 0, false
 	}
-	from = max(s.Stream(id).Stats().Next, s.Stream(stagingID(id)).Stats().Next)
+
 	p := fields.Read(command.Body())
-	return from, p.Byte() != commandMirror || p.Uint() != from
+	kind, next, first := p.Byte(), p.Uint(), p.Uint()
+	committed, staged := s.Stream(id).Stats(), s.Stream(stagingID(id)).Stats()
+
+	switch {
+	case staged.Segments > 0 && staged.First <= first: // the staged chunks alone become the stream
+		from = staged.Next
+	case committed.Segments > 0 && committed.First > first: // an undo has returned earlier chunks
+		from = first
+	case staged.Segments > 0 && (committed.Segments == 0 || !CanFollow(committed.Next, staged.First)):
+		from = first // likewise, since they were staged
+	default:
+		from = max(committed.Next, staged.Next)
+	}
+	return from, kind != commandMirror || next != from
 }
 
 func (s *State) stageChunk(at LogEntry, id mq.QueueID, c chunk.Chunk, fx *Effects) {
 	next, first := s.Stream(stagingID(id)).Stats().Next, c.Header().First
 	if first > next && !CanFollow(next, first) {
 		s.DropStaged(id, fx) // the primary's retention has removed them, and the chunks in between
+	}
+	if first < s.Stream(stagingID(id)).Stats().First {
+		s.DropStaged(id, fx) // an undo has returned earlier chunks
 	}
 	config := s.ensureStream(id).config
 	staged := s.ensureStream(stagingID(id))
@@ -64,6 +83,7 @@ func (s *State) applyMirrorCommand(id mq.QueueID, p *fields.Reader, fx *Effects)
 		return false
 	}
 	st := s.ensureStream(id)
+	st.clearTrash(fx) // of a former primary, which would not learn of its erasure
 	st.config, st.importProgress = config, progress
 	st.publishers, st.offsets = nameTable{}, nameTable{}
 	st.publishers.restore(p)
@@ -85,10 +105,15 @@ func (s *State) CommitStaged(id mq.QueueID, fx *Effects) {
 		return
 	}
 	st := s.ensureStream(id)
+	if staged.nextOffset < st.nextOffset { // a promotion has interrupted the second copy of the stream
+		s.DropStaged(id, fx)
+		return
+	}
+
 	first := staged.Stats().First
 	if CanFollow(st.nextOffset, first) {
 		st.skipTo(first)
-	} else { // the primary's retention has removed all that st has
+	} else { // the primary's retention has removed all that st has, or the staged chunks include it
 		s.removeSegments(st.segments, fx)
 		st.segments, st.marks, st.bytes = nil, nil, 0
 	}

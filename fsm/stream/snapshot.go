@@ -22,6 +22,8 @@ const (
 	snapshotVersion = 1
 	// Version 2 adds the gaps at the end of each stream. It is written only if a stream has one (feature level 24).
 	snapshotVersionGaps = 2
+	// Version 3 then adds what Stream.appendTrash writes, likewise only if a stream has any (feature level 28).
+	snapshotVersionTrash = 3
 )
 
 // AppendTo appends the state.
@@ -30,11 +32,17 @@ func (s *State) AppendTo(dst []byte) []byte {
 	if slices.ContainsFunc(s.sortedStreams, (*Stream).hasGaps) {
 		version = snapshotVersionGaps
 	}
+	if slices.ContainsFunc(s.sortedStreams, (*Stream).hasTrash) {
+		version = snapshotVersionTrash
+	}
 	dst = appendUints(append(dst, version), uint64(len(s.byID)))
 	for _, st := range s.sortedStreams {
 		dst = st.appendTo(dst)
 		if version >= snapshotVersionGaps {
 			dst = st.appendGaps(dst)
+		}
+		if version >= snapshotVersionTrash {
+			dst = st.appendTrash(dst)
 		}
 	}
 	return dst
@@ -42,17 +50,22 @@ func (s *State) AppendTo(dst []byte) []byte {
 
 func (st *Stream) appendTo(dst []byte) []byte {
 	dst = append(appendUints(dst, uint64(st.id), uint64(st.config.SegmentBytes)), st.config.FilterBytes)
-	dst = appendUints(dst, st.nextOffset, st.lastChunk, uint64(len(st.segments)))
-	for _, s := range st.segments {
-		dst = fields.AppendInt(fields.AppendInt(appendUints(dst, s.First, s.Term, s.Index), s.FirstMs), s.LastMs)
-		dst = appendUints(dst, uint64(s.End), uint64(s.Bytes))
-	}
+	dst = appendSegments(appendUints(dst, st.nextOffset, st.lastChunk), st.segments)
 	dst = appendUints(dst, uint64(len(st.marks)))
 	for _, m := range st.marks {
 		dst = appendUints(fields.AppendInt(appendUints(dst, m.Offset), m.TimeMs), uint64(m.Position))
 	}
 	dst = appendUints(dst, st.importProgress.Source, st.importProgress.Steps, st.importProgress.Next)
 	return st.offsets.appendTo(st.publishers.appendTo(dst))
+}
+
+func appendSegments(dst []byte, segments []Segment) []byte {
+	dst = appendUints(dst, uint64(len(segments)))
+	for _, s := range segments {
+		dst = fields.AppendInt(fields.AppendInt(appendUints(dst, s.First, s.Term, s.Index), s.FirstMs), s.LastMs)
+		dst = appendUints(dst, uint64(s.End), uint64(s.Bytes))
+	}
+	return dst
 }
 
 func appendUints(dst []byte, values ...uint64) []byte {
@@ -66,8 +79,8 @@ func appendUints(dst []byte, values ...uint64) []byte {
 func Restore(b []byte) (*State, error) {
 	s, p := New(), fields.Read(b)
 	version := p.Byte()
-	if version < snapshotVersion || version > snapshotVersionGaps {
-		return nil, fmt.Errorf("restore streams: the state has version %d, but this version of Warren reads only up to %d", version, snapshotVersionGaps)
+	if version < snapshotVersion || version > snapshotVersionTrash {
+		return nil, fmt.Errorf("restore streams: the state has version %d, but this version of Warren reads only up to %d", version, snapshotVersionTrash)
 	}
 	for n := p.Count(); n > 0 && p.Err() == nil; n-- {
 		st := &Stream{id: mq.QueueID(p.Uint()), config: readConfig(&p), nextOffset: p.Uint(), lastChunk: p.Uint()}
@@ -77,6 +90,9 @@ func Restore(b []byte) (*State, error) {
 		st.offsets.restore(&p)
 		if version >= snapshotVersionGaps {
 			st.restoreGaps(&p)
+		}
+		if version >= snapshotVersionTrash {
+			st.restoreTrash(&p)
 		}
 		if s.byID[st.id] != nil {
 			p.Fail()
@@ -89,19 +105,27 @@ func Restore(b []byte) (*State, error) {
 	return s, nil
 }
 
-func (st *Stream) restoreSegments(p *fields.Reader) {
-	size := func() int64 { return int64(p.UpTo(math.MaxInt64)) }
+func readSize(p *fields.Reader) int64 { return int64(p.UpTo(math.MaxInt64)) }
+
+// readSegments reads the output of appendSegments. All must begin before the offset end.
+func (st *Stream) readSegments(p *fields.Reader, end uint64) (segments []Segment) {
 	for range p.Count() {
 		id := chunk.SegmentID{Stream: uint64(st.id.Source()), First: p.Uint(), Term: p.Uint(), Index: p.Uint()}
-		s := Segment{SegmentID: id, FirstMs: p.Int(), LastMs: p.Int(), End: size(), Bytes: size()}
-		if last := st.lastSegment(); last != nil && last.First >= s.First || s.First >= st.nextOffset || s.End > s.Bytes {
+		s := Segment{SegmentID: id, FirstMs: p.Int(), LastMs: p.Int(), End: readSize(p), Bytes: readSize(p)}
+		if n := len(segments); n > 0 && segments[n-1].First >= s.First || s.First >= end || s.End > s.Bytes {
 			p.Fail()
-			return
+			return nil
 		}
-		st.segments, st.bytes = append(st.segments, s), st.bytes+s.Bytes
+		segments = append(segments, s)
 	}
+	return segments
+}
+
+func (st *Stream) restoreSegments(p *fields.Reader) {
+	st.segments = st.readSegments(p, st.nextOffset)
+	st.bytes = bytesOf(st.segments)
 	for range p.Count() {
-		st.marks = append(st.marks, chunk.Mark{Offset: p.Uint(), TimeMs: p.Int(), Position: size()})
+		st.marks = append(st.marks, chunk.Mark{Offset: p.Uint(), TimeMs: p.Int(), Position: readSize(p)})
 	}
 	if (len(st.marks) == 0) != (len(st.segments) == 0) {
 		p.Fail()

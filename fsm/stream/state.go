@@ -43,6 +43,17 @@ func (s *State) Streams() []mq.QueueID {
 	return ids
 }
 
+// All iterates over the streams in the order of their IDs.
+func (s *State) All() iter.Seq2[mq.QueueID, *Stream] {
+	return func(yield func(mq.QueueID, *Stream) bool) {
+		for _, st := range s.sortedStreams {
+			if !yield(st.id, st) {
+				return
+			}
+		}
+	}
+}
+
 func (s *State) ensureStream(id mq.QueueID) *Stream {
 	st := s.byID[id]
 	if st == nil {
@@ -53,7 +64,7 @@ func (s *State) ensureStream(id mq.QueueID) *Stream {
 }
 
 func (s *State) insert(st *Stream) {
-	st.group, s.fileCount = s, s.fileCount+len(st.segments)
+	st.group, s.fileCount = s, s.fileCount+len(st.segments)+len(st.KeptSegments())
 	s.byID[st.id], s.sortedStreams = st, slices.Insert(s.sortedStreams, s.indexOf(st.id), st)
 }
 
@@ -71,6 +82,7 @@ func (s *State) Add(at LogEntry, id mq.QueueID, content mq.Content, fx *Effects)
 func (s *State) Delete(id mq.QueueID, fx *Effects) {
 	if st := s.byID[id]; st != nil {
 		s.removeSegments(st.segments, fx)
+		st.clearTrash(fx)
 		delete(s.byID, id)
 		s.sortedStreams = slices.Delete(s.sortedStreams, s.indexOf(id), s.indexOf(id)+1)
 	}
@@ -94,10 +106,10 @@ func (s *State) Sizes() iter.Seq2[mq.QueueID, int64] {
 	}
 }
 
-// Bytes returns the size of all files.
+// Bytes returns the size of all files, including those of kept sets.
 func (s *State) Bytes() (n int64) {
 	for _, st := range s.sortedStreams {
-		n += st.bytes
+		n += st.bytes + bytesOf(st.KeptSegments())
 	}
 	return n
 }
@@ -109,7 +121,7 @@ func (s *State) Digest() (sum uint64) {
 		sum += mix(uint64(st.id), stats.First, stats.Next, stats.LastChunk, uint64(stats.LastMs), uint64(stats.Bytes), uint64(stats.Segments),
 			uint64(len(st.marks)), uint64(st.config.SegmentBytes), uint64(st.config.FilterBytes), st.publishers.sum, st.offsets.sum,
 			st.importProgress.Source, st.importProgress.Steps, st.importProgress.Next)
-		sum += st.resumeOffset // 0 in the states that older builds can read
+		sum += st.resumeOffset + st.digestTrash() // 0 in the states that older builds can read
 	}
 	return sum
 }

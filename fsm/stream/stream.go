@@ -61,6 +61,7 @@ type Stream struct {
 	publishers     nameTable    // the highest publishing ID of each reference
 	offsets        nameTable
 	importProgress ImportProgress
+	trash          trash
 
 	// The open chunk, to which messages of the same log entry are appended. It is not part of the state.
 	openIndex uint64 // index of that log entry
@@ -184,10 +185,17 @@ func (st *Stream) growLastSegment(bytes int) {
 
 // trim removes the segments that have only offsets below first, but never the last one.
 func (st *Stream) trim(first uint64, fx *Effects) {
+	st.group.removeSegments(st.detachBelow(first), fx)
+}
+
+// detachBelow is like trim, but returns the segments and leaves their files.
+func (st *Stream) detachBelow(first uint64) (detached []Segment) {
 	n := 0
 	for ; n+1 < len(st.segments) && st.segments[n+1].First <= first; n++ {
 		st.bytes -= st.segments[n].Bytes
 	}
-	st.group.removeSegments(st.segments[:n], fx)
+
+	detached = slices.Clone(st.segments[:n])
 	st.segments = slices.Delete(st.segments, 0, n)
+	return detached
 }

@@ -78,7 +78,7 @@ func (r *trashRights) visibleParts(ctx context.Context, e *trash.Entry) ([]trash
 		return nil, err
 	}
 	if e.Kind == trash.DeletedExchange {
-		return e.Parts, g.TakeKept(e.Name)
+		return e.Parts, cmp.Or(g.TakeKept(e.Name), checkPartitions(e, g.ReadQueue))
 	}
 
 	var parts []trash.Part
@@ -99,6 +99,19 @@ func (r *trashRights) visibleParts(ctx context.Context, e *trash.Entry) ([]trash
 		return nil, refusal
 	}
 	return parts, nil
+}
+
+// checkPartitions checks the streams that were deleted with the exchange of a super stream.
+func checkPartitions(e *trash.Entry, check func(queue string) error) error {
+	for _, p := range e.Parts {
+		if !p.IsStream() {
+			continue
+		}
+		if err := check(p.Name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func checkReadPart(g *permit.Grant, p *trash.Part) error {
@@ -129,7 +142,7 @@ func (r *trashRights) checkErase(ctx context.Context, e *trash.Entry) error {
 	case err != nil:
 		return err
 	case e.Kind == trash.DeletedExchange:
-		return g.ConfigureExchange(e.Name)
+		return cmp.Or(g.ConfigureExchange(e.Name), checkPartitions(e, g.ConfigureQueue))
 	}
 	return g.ConfigureQueue(e.Name)
 }
@@ -201,7 +214,7 @@ func (r *trashRights) mayBeHidden(vhost, name string) bool {
 // visibleNotes replaces the notes of a plan for a restricted user, because they name the other ends of bindings.
 func (r *trashRights) visibleNotes(plan *trash.Plan) []string {
 	if len(plan.Notes) > 0 && r.visibility.Restricted(plan.Entry.VHost) {
-		return []string{"some bindings are not restored"}
+		return []string{"some bindings are not restored, or messages of a stream get new offsets"}
 	}
 	return append([]string{}, plan.Notes...)
 }

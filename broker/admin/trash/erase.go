@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/fsm/stream"
 	"warren/mq"
 )
 
@@ -94,6 +95,10 @@ func (s *Service) erase(ctx context.Context, entries []*Entry, rule undoRule) er
 		return err
 	}
 	return forEach(len(sets), func(i int) error {
+		if sets[i].IsStream() {
+			return s.commandStream(ctx, sets[i].Group, sets[i].Queue, stream.Erase(sets[i].entry, bool(rule)))
+		}
+
 		r := Request{Action: Erase, Selection: Selection{Entry: sets[i].entry}, SparesUndo: bool(rule)}
 		_, err := s.ask(ctx, sets[i].Queue, sets[i].Group, r)
 		return err

@@ -26,13 +26,18 @@ const (
 )
 
 // EraseExpired erases what has been kept for long enough, until ctx ends. Each node does so for the groups that it
-// leads, and the metadata leader for the records of deletions.
+// leads, and the metadata leader for the records of deletions. It also continues the undos that append to streams.
 func (s *Service) EraseExpired(ctx context.Context) {
 	k := recordKeeper{Service: s, checked: map[mq.TrashID]time.Time{}}
+	streams := newStreamKeeper(s)
+	defer streams.joins.Wait()
+
 	for tick.Wait(ctx, expiryInterval) {
 		if s.o.Meta.View().IsPassive() {
 			continue
 		}
+
+		streams.tend(ctx)
 
 		roundCtx, cancel := context.WithTimeout(ctx, expiryTimeout)
 		s.eraseExpiredSets(roundCtx)

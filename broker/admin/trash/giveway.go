@@ -9,6 +9,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/fsm/stream"
 	"warren/internal/sortby"
 	"warren/mq"
 )
@@ -101,6 +102,10 @@ func (s *Service) erasePortions(ctx context.Context, c meta.Current, portions []
 	return forEach(len(portions), func(i int) error {
 		p := &portions[i]
 		report, err := s.ask(ctx, p.Queue, p.Group, Request{Action: Erase, Selection: p.Selection, SparesUndo: true})
+		if err == nil && p.Group.Streams() { // its leader has only measured the set
+			err = s.commandStream(ctx, p.Group, p.Queue, stream.Erase(p.Selection.Entry, bool(spareUndos)))
+		}
+
 		if err == nil && report.Selected.Messages > 0 { // otherwise another node was first
 			s.noteErasure(describePortion(c.View(), p, report.Selected))
 		}

@@ -158,7 +158,7 @@ func groupsOf(v *meta.View, id mq.TrashID) (groups []mq.GroupID) {
 	}
 
 	for _, g := range v.Groups() {
-		if g.ID != mq.MetadataGroup && !g.ID.Streams() {
+		if g.ID != mq.MetadataGroup {
 			groups = append(groups, g.ID)
 		}
 	}

@@ -74,6 +74,9 @@ func (s *Service) PlanUndo(ctx context.Context, e *Entry, options UndoOptions) (
 		}
 	}
 
+	if err := s.planStreams(ctx, plan); err != nil {
+		return nil, err
+	}
 	if options.Force {
 		return plan, nil
 	}
@@ -108,7 +111,7 @@ func (s *Service) checkTransfers(ctx context.Context, plan *Plan) error {
 
 	return forEach(len(plan.Transfers), func(i int) error {
 		t := &plan.Transfers[i]
-		if t.Role != meta.ClientQueue {
+		if t.Role != meta.ClientQueue || t.IsStream() {
 			return nil
 		}
 

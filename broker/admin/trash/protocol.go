@@ -36,6 +36,8 @@ type Request struct {
 	// For Inspect.
 	ChecksTTL  bool
 	QueueTTLMs int64 // of the destination; negative if it has none
+	// The limits of a stream, as in arguments.StreamSettings.
+	StreamMaxBytes, StreamMaxAgeMs int64
 
 	// For Recall.
 	Recall      uint64 // its ID
@@ -51,6 +53,7 @@ func (r *Request) appendTo(b []byte) []byte {
 	b = fields.AppendBool(fields.AppendUint(b, uint64(r.Selection.Entry)), r.Selection.IsAcked)
 	b = appendPeriod(b, r.Selection.Period)
 	b = fields.AppendInt(fields.AppendBool(b, r.ChecksTTL), r.QueueTTLMs)
+	b = fields.AppendInt(fields.AppendInt(b, r.StreamMaxBytes), r.StreamMaxAgeMs)
 	b = fields.AppendString(fields.AppendString(fields.AppendUint(b, r.Recall), r.VHost), r.Name)
 	return fields.AppendBool(fields.AppendUint(b, uint64(r.Into)), r.SparesUndo)
 }
@@ -63,6 +66,10 @@ func ReadRequest(p *fields.Reader) Request {
 		Selection:  Selection{Entry: mq.TrashID(p.Uint()), IsAcked: p.Bool(), Period: readPeriod(p)},
 		ChecksTTL:  p.Bool(),
 		QueueTTLMs: p.Int(),
+
+		StreamMaxBytes: p.Int(),
+		StreamMaxAgeMs: p.Int(),
+
 		Recall:     p.Uint(),
 		VHost:      p.Text(),
 		Name:       p.Text(),
@@ -154,6 +161,26 @@ type Report struct {
 	// Only Inspect sets these.
 	Period queue.Period // in which the selected messages were acknowledged
 	TTL    TTLEffect
+
+	Stream StreamReport // what a stream group reports, apart from the size of an erasure
+}
+
+// StreamReport describes one stream. Only Inspect sets more than Bytes.
+type StreamReport struct {
+	Bytes int64
+
+	KeepsOffsets bool       // the selected messages can return to their offsets
+	Excess       uint64     // how many messages the limits would drop after that
+	LaterEntry   mq.TrashID // they could return to their offsets after the undo of later entries, beginning with this
+}
+
+func (r *StreamReport) appendTo(b []byte) []byte {
+	b = fields.AppendBool(fields.AppendInt(b, r.Bytes), r.KeepsOffsets)
+	return fields.AppendUint(fields.AppendUint(b, r.Excess), uint64(r.LaterEntry))
+}
+
+func readStreamReport(p *fields.Reader) StreamReport {
+	return StreamReport{Bytes: p.Int(), KeepsOffsets: p.Bool(), Excess: p.Uint(), LaterEntry: mq.TrashID(p.Uint())}
 }
 
 // AppendTo encodes the report.
@@ -162,7 +189,7 @@ func (r *Report) AppendTo(b []byte) []byte {
 		b = fields.AppendUint(b, n)
 	}
 	b = appendSize(fields.AppendBool(b, r.Recall.IsRunning), r.Selected)
-	return append(appendPeriod(b, r.Period), byte(r.TTL))
+	return r.Stream.appendTo(append(appendPeriod(b, r.Period), byte(r.TTL)))
 }
 
 func readReport(p *fields.Reader) Report {
@@ -173,6 +200,7 @@ func readReport(p *fields.Reader) Report {
 		Selected:   readSize(p),
 		Period:     readPeriod(p),
 		TTL:        TTLEffect(p.Byte()),
+		Stream:     readStreamReport(p),
 	}
 }
 

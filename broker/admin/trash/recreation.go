@@ -193,6 +193,8 @@ func (r *recreation) findDestination(part *Part, to string) (*meta.Queue, error)
 		return nil, mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' was deleted since: undo that first, or undo with --to QUEUE", part.Name, vhost)
 	case q == nil:
 		return nil, meta.NoQueue(vhost, to)
+	case part.IsStream():
+		return q, checkStreamDestination(q)
 	}
 	return q, checkDestination(q)
 }

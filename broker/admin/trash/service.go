@@ -45,6 +45,9 @@ type Options struct {
 	Groups   func() []Group // this node's replicas
 	// Erased, if set, is told what this node has had erased before its time. It must not block.
 	Erased func(Erasure)
+
+	Streams      Streams
+	StreamGroups func() []StreamGroup
 }
 
 // Service serves one node's commands about kept messages. It is safe for concurrent use.

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 
 	"warren/fsm/meta"
+	"warren/fsm/stream"
 	"warren/mq"
 )
 
@@ -32,7 +33,7 @@ func (s *Service) undoDeletion(ctx context.Context, plan *Plan) error {
 	}
 
 	// The last operation must not take effect if another has failed, so that nothing is lost with the entry.
-	if err := s.o.Operator.CommitGuarded(ctx, claim, plan.Ops); err != nil {
+	if err := s.o.Operator.CommitGuarded(ctx, claim, withStreamsRestored(plan)); err != nil {
 		return err
 	}
 
@@ -47,6 +48,10 @@ func (s *Service) undoSets(ctx context.Context, plan *Plan) error {
 	e := plan.Entry
 	return forEach(len(plan.Transfers), func(i int) error {
 		t := &plan.Transfers[i]
+		if t.IsStream() {
+			return s.commandStream(ctx, t.Group, t.Queue, stream.Undo(e.ID, t.into.ID))
+		}
+
 		r := Request{Action: Recall, Selection: e.selection(), Recall: rand.Uint64(), VHost: e.VHost, Name: t.Name, Into: t.into.ID}
 
 		report, err := s.ask(ctx, t.Queue, t.Group, r)

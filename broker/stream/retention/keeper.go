@@ -132,12 +132,12 @@ func (k *Keeper) checkStreams(ctx context.Context) error {
 
 // findCandidates returns the streams that need a command according to this node's View, which may be old.
 func (k *Keeper) findCandidates() (candidates []observation) {
-	nowMs := k.nowMs()
-	for q := range k.meta.View().QueuesOf(k.id) {
+	v, nowMs := k.meta.View(), k.nowMs()
+	for q := range v.QueuesOf(k.id) {
 		settings := arguments.OfStream(q)
 		k.group.Inspect(q.ID, func(st *stream.Stream) {
 			o := observe(q.ID, st, nowMs)
-			if o.config != settings.Config || o.excessSegments(settings) > 0 {
+			if o.config != settings.Config || o.excessSegments(settings) > 0 || o.newPolicy(v, q) != nil {
 				o.segments = slices.Clone(o.segments)
 				candidates = append(candidates, o)
 			}
@@ -157,8 +157,8 @@ func (k *Keeper) sendCommands(c meta.Current, o observation) error {
 			return err
 		}
 	}
-	if n := o.excessSegments(settings); n > 0 {
-		return k.group.Send(o.id, stream.Trim(o.segments[n].First))
+	if trim := o.trimCommand(o.excessSegments(settings), o.newPolicy(c.View(), q)); trim != nil {
+		return k.group.Send(o.id, trim)
 	}
 	return nil
 }
@@ -170,6 +170,8 @@ type observation struct {
 	segments []stream.Segment
 	bytes    int64
 	lastGap  *mq.StreamGap
+
+	policyStamp uint64
 }
 
 // observe shares the segments with st, which may be nil.
@@ -177,27 +179,14 @@ func observe(id mq.QueueID, st *stream.Stream, nowMs int64) observation {
 	o := observation{id: id, nowMs: nowMs, config: stream.DefaultConfig}
 	if st != nil {
 		o.config, o.segments, o.bytes = st.Config(), st.Segments(), st.Stats().Bytes
-		o.lastGap = st.Stats().LastGap
+		o.lastGap, o.policyStamp = st.Stats().LastGap, st.PolicyStamp()
 	}
 	return o
 }
 
 // CountExcess returns how many messages of a stream the given settings would remove.
 func CountExcess(g Group, id mq.QueueID, s arguments.StreamSettings, nowMs int64) (messages uint64) {
-	g.Inspect(id, func(st *stream.Stream) {
-		o := observe(id, st, nowMs)
-		n := o.excessSegments(s)
-		if n == 0 {
-			return
-		}
-		first, end := o.segments[0].First, o.segments[n].First
-		messages = end - first
-		for _, gap := range st.Gaps() {
-			if first < gap.To && gap.To <= end {
-				messages -= gap.To - max(first, gap.From)
-			}
-		}
-	})
+	g.Inspect(id, func(st *stream.Stream) { messages = CountExcessAfterUndo(st, nil, s, nowMs) })
 	return messages
 }
 

@@ -88,7 +88,7 @@ func (c *Client) acquireStream(q *meta.Queue) *sharedStream {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.openStreams[q.ID]
-	if s == nil {
+	if s == nil || s.lifetime.Err() != nil { // a deleted stream can be restored while its old handles are still open
 		if c.reads[q.ID] == nil {
 			c.reads[q.ID] = &readCounters{}
 		}
@@ -97,7 +97,7 @@ func (c *Client) acquireStream(q *meta.Queue) *sharedStream {
 		c.openStreams[q.ID] = s
 	}
 	s.refCount++
-	if v := c.Meta.View(); v.QueueByID(q.ID) == nil && meta.DeclaredAt(q.ID) <= v.Index() { // Deleted may have run already
+	if v := c.Meta.View(); v.QueueByID(q.ID) == nil && q.ExistsSince() <= v.Index() { // Deleted may have run already
 		s.endLifetime()
 	}
 	return s
@@ -107,8 +107,12 @@ func (c *Client) releaseStream(s *sharedStream) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.refCount--
-	if s.refCount == 0 {
-		s.endLifetime()
+	if s.refCount > 0 {
+		return
+	}
+
+	s.endLifetime()
+	if c.openStreams[s.queue.ID] == s {
 		delete(c.openStreams, s.queue.ID)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/stream/streamlog"
 	"warren/broker/topology"
+	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/fsm/stream"
 	"warren/internal/fields"
@@ -61,10 +62,16 @@ func (s *Stream) checkOpen() error {
 	switch {
 	case s.ctx.Err() == nil:
 		return nil
-	case s.client.Meta.View().QueueByID(s.queue.ID) == nil:
+	case s.wasDeleted(s.client.Meta.View()):
 		return s.notFound()
 	}
 	return errClosed
+}
+
+// wasDeleted reports whether the stream was deleted since it was opened. It may have been restored too.
+func (s *sharedStream) wasDeleted(v *meta.View) bool {
+	q := v.QueueByID(s.queue.ID)
+	return q == nil || q.ExistsSince() != s.queue.ExistsSince()
 }
 
 func (s *Stream) checkAccess(ctx context.Context, access mq.StreamAccess) error {

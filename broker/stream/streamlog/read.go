@@ -200,6 +200,7 @@ func (r *Replica) segmentLocked(id chunk.SegmentID) (stream.Segment, bool) {
 func (r *Replica) classifyReadError(s span, err error) error {
 	r.mu.Lock()
 	_, present := r.segmentLocked(s.SegmentID)
+	present = present || r.state.Stream(mq.QueueID(s.Stream)).Keeps(s.SegmentID)
 	present = present && s.folder == r.folder && !r.closed
 	r.mu.Unlock()
 	if !present {

@@ -39,8 +39,8 @@ func (r *Replica) pinLocked(segments []stream.Segment) (unpin func() error) {
 }
 
 func segmentsOf(s *stream.State) (segments []stream.Segment) {
-	for _, id := range s.Streams() {
-		segments = append(segments, s.Stream(id).Segments()...)
+	for _, st := range s.All() {
+		segments = append(append(segments, st.KeptSegments()...), st.Segments()...)
 	}
 	return segments
 }
