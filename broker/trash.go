@@ -1,9 +1,23 @@
 package broker
 
-import "warren/broker/admin/trash"
+import (
+	"context"
+
+	"warren/broker/admin/trash"
+	"warren/mq"
+)
 
 // Trash returns the service that lists, brings back and erases removed messages.
 func (b *Broker) Trash() *trash.Service { return b.trash }
+
+// GiveWayToFollower calls trash.Service.GiveWayToFollower for this node's replica of a group.
+func (b *Broker) GiveWayToFollower(ctx context.Context, g mq.GroupID, follower mq.NodeID, bytesMax int64) error {
+	s, node := b.Shard(g), b.View().NodeByID(follower)
+	if s == nil || node == nil {
+		return nil
+	}
+	return b.trash.GiveWayToFollower(ctx, s, node.Name, bytesMax)
+}
 
 // trashGroups implements trash.Options.Groups.
 func (b *Broker) trashGroups() (groups []trash.Group) {

@@ -74,6 +74,8 @@ type Cluster struct {
 	cancel    context.CancelFunc
 	work      sync.WaitGroup
 	closeOnce sync.Once
+
+	onFullFollower func(ctx context.Context, group uint64, follower string, bytesMax int64) // may be nil
 }
 
 // New locks the data directory, and reads the node's identity and the WAL. It opens no socket. Call Handle,

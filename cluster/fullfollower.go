@@ -60,5 +60,14 @@ func (c *Cluster) onReplicaCall(ctx context.Context, from string, req []byte) ([
 		return nil, err
 	}
 	g := c.groups.get(binary.BigEndian.Uint64(req))
+	if g != nil && c.onFullFollower != nil && g.IsTooLargeFor(f) {
+		c.onFullFollower(ctx, g.ID(), from, f.Bytes)
+	}
 	return fields.AppendBool(nil, g != nil && g.PrepareReplacement(ctx, f, c.freeBytesOrZero)), nil
+}
+
+// OnFullFollower sets what a leader calls if its messages exceed bytesMax, and so cannot replace those of a full
+// follower. It must be called before Start.
+func (c *Cluster) OnFullFollower(shrink func(ctx context.Context, group uint64, follower string, bytesMax int64)) {
+	c.onFullFollower = shrink
 }

@@ -17,7 +17,7 @@ func collectSpace(out chan<- prometheus.Metric, d api.DiskOutlook, b api.Blockin
 
 	add("warren_stored_bytes", "Size of the messages in all queues and streams of which this node has a replica", d.StoredBytes, nil)
 	add("warren_kept_bytes", "Size of the trash and of kept acknowledged messages on this node; only a standby counts them in warren_stored_bytes instead", d.KeptBytes, nil)
-	out <- newConstMetric("warren_kept_messages_gave_way_total", "Kept messages that were erased early, because this node's disk was getting short of space", counter, float64(gaveWay), nil)
+	out <- newConstMetric("warren_kept_messages_gave_way_total", "Kept messages that this node has had erased early, because a disk was getting short of space", counter, float64(gaveWay), nil)
 	add("warren_disk_headroom_bytes", "Free disk space above the limit of the disk alarm", d.HeadroomBytes, nil)
 	if d.SecondsLeft != nil {
 		add("warren_disk_time_left_seconds", "Time for which the headroom and the space of kept messages last at the last minute's growth of the messages; absent if that exceeds a year", *d.SecondsLeft, nil)

@@ -156,6 +156,7 @@ func (p *preparedNode) build() (*Node, error) {
 	n.alarm.SocketBytes = n.clients.CheckSockets
 	c.Handle(frameHandler{n.broker, n.recorder})
 	c.OnJoin(n.admitNode)
+	c.OnFullFollower(n.giveWayToFollower)
 	c.OnCall(peers.Applied, n.groups.OnApplied)
 	c.OnCall(peers.Outside, n.groups.OnNonMemberQuery)
 	n.buildServices(p.plan)

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+
 	"warren/broker/outbox/blocking"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -31,17 +33,23 @@ func (n *Node) newShortageWatcher() *shortage.Watcher {
 // newRoomMaker returns what erases kept messages before that watcher blocks a queue.
 func (n *Node) newRoomMaker() *shortage.RoomMaker {
 	return shortage.NewRoomMaker(shortage.RoomSources{
-		Disk: func() (free, limit int64) {
+		Disk: func() (free, limit, size int64) {
 			const bytesMax = 1 << 60 // so that sums cannot overflow
-			f, l, _ := n.alarm.Disk()
-			return int64(min(f, bytesMax)), int64(min(l, bytesMax))
+			f, l, s := n.alarm.Disk()
+			return int64(min(f, bytesMax)), int64(min(l, bytesMax)), int64(min(s, bytesMax))
 		},
+		NowMs:           n.cfg.Tuning.NowMs,
 		MessageBytes:    func() int64 { return n.broker.ReplicatedBytes() + n.transientPager.ScratchBytes() },
 		KeptBytes:       n.broker.ErasableBytes,
 		GiveWay:         n.broker.Trash().GiveWay,
 		SurplusLogBytes: n.cluster.SurplusLogBytes,
 		RequestReclaim:  n.alarm.RequestReclaim,
 	}, n.slog)
+}
+
+func (n *Node) giveWayToFollower(ctx context.Context, group uint64, follower string, bytesMax int64) {
+	err := n.broker.GiveWayToFollower(ctx, mq.GroupID(group), mq.NodeID(follower), bytesMax)
+	n.warnFailed("erasing kept messages for a replica with a full disk", err)
 }
 
 func (n *Node) setHeadroom(bytes int64) {

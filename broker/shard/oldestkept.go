@@ -3,6 +3,7 @@ package shard
 import (
 	"container/heap"
 	"math"
+	"slices"
 
 	"warren/broker/admin/trash"
 	"warren/fsm/meta"
@@ -28,9 +29,9 @@ func (s *Replica) KeptBytes() int64 {
 }
 
 // OldestKept implements trash.Group. It measures only what it returns, because that takes time for each message.
-func (s *Replica) OldestKept(v *meta.View, bytes int64) (portions []trash.Portion) {
+func (s *Replica) OldestKept(v *meta.View, sinceMs, bytes int64) (portions []trash.Portion) {
 	if s.streams != nil {
-		return s.oldestKeptOfStreams(v, bytes)
+		return s.oldestKeptOfStreams(v, sinceMs, bytes)
 	}
 
 	s.mu.Lock()
@@ -40,6 +41,7 @@ func (s *Replica) OldestKept(v *meta.View, bytes int64) (portions []trash.Portio
 	for q := range s.state.KeepingQueues() {
 		oldest = s.appendKeptCursors(oldest, v, q)
 	}
+	oldest = slices.DeleteFunc(oldest, func(c *keptCursor) bool { return c.age < sinceMs || sinceMs > 0 && c.age == ageOfReplayed })
 	heap.Init(&oldest)
 
 	for remaining := bytes; remaining > 0 && len(oldest) > 0; {

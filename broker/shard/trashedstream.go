@@ -2,6 +2,7 @@ package shard
 
 import (
 	"cmp"
+	"slices"
 	"maps"
 
 	"warren/broker/admin/trash"
@@ -130,7 +131,7 @@ func (c *core) keptStreamBytes(v *meta.View) (bytes int64) {
 }
 
 // oldestKeptOfStreams is OldestKept for a stream group.
-func (c *core) oldestKeptOfStreams(v *meta.View, bytes int64) (portions []trash.Portion) {
+func (c *core) oldestKeptOfStreams(v *meta.View, sinceMs, bytes int64) (portions []trash.Portion) {
 	c.streams.InspectAll(func(id mq.QueueID, st *stream.Stream) {
 		for _, set := range st.KeptSets() {
 			if !set.IsJoining {
@@ -145,6 +146,7 @@ func (c *core) oldestKeptOfStreams(v *meta.View, bytes int64) (portions []trash.
 			portions = append(portions, trash.Portion{Queue: id, Group: c.group, Age: deletion.AtMs, Size: size})
 		}
 	})
+	portions = slices.DeleteFunc(portions, func(p trash.Portion) bool { return p.Age < sinceMs || p.StoredBytes == 0 })
 	sortby.StableFunc(portions, func(a, b trash.Portion) int { return cmp.Compare(a.Age, b.Age) })
 
 	n := 0

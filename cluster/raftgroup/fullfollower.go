@@ -49,6 +49,13 @@ func (g *Group) MarkOutOfSpace() {
 	g.markDamaged(errOutOfSpace, state)
 }
 
+// IsTooLargeFor reports whether this replica leads, and has more messages than can replace a follower's data.
+func (g *Group) IsTooLargeFor(f FullFollower) bool {
+	m, isLinker := g.machine.(Linker)
+	_, leads := g.LeadingTerm()
+	return isLinker && leads && g.AppliedIndex() > f.LastIndex && m.BodyBytes() > f.Bytes
+}
+
 // PrepareReplacement reports whether this replica leads, and has a snapshot that can replace a follower's data.
 // If only its unused space prevents that, it takes a step towards freeing it.
 func (g *Group) PrepareReplacement(ctx context.Context, f FullFollower, freeBytes func() int64) bool {

@@ -28,7 +28,7 @@ type Stats struct {
 	// QueuesWithoutLeader are the replicated queues of the cluster for which this node can reach no leader.
 	QueuesWithoutLeader uint64
 
-	// GaveWay counts the kept messages that were erased because this node's disk was getting short.
+	// GaveWay counts the kept messages that this node has had erased, because a disk was getting short.
 	GaveWay uint64
 
 	Publishers         uint64 // open channels that have published

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 
 	"warren/broker/admin/trash"
@@ -14,6 +15,7 @@ func (r *Recorder) NoteErasure(x trash.Erasure) {
 	e.Subject = timeline.Subject{Kind: timeline.Erased, VHost: x.VHost, ObjectType: x.ObjectType, Object: x.Name}
 	e.BeginMs, e.EndMs, e.Count, e.Level = nowMs(), nowMs(), x.Messages, diagnosis.Warning
 
+	node := cmp.Or(x.Node, r.cfg.Node)
 	add := (*eventSet).addToSeries
 	switch {
 	case x.Pressure == trash.TooManyDeletions:
@@ -21,9 +23,9 @@ func (r *Recorder) NoteErasure(x trash.Erasure) {
 		e.Detail = fmt.Sprintf("they had %d messages", x.Messages)
 		add = (*eventSet).add
 	case x.Entry == 0:
-		e.Reason, e.Detail = timeline.AcknowledgedGaveWay, "for the disk of "+r.cfg.Node
+		e.Reason, e.Detail = timeline.AcknowledgedGaveWay, "for the disk of "+node
 	default:
-		e.Reason, e.Detail = timeline.TrashGaveWay, fmt.Sprintf("entry %s, %s, for the disk of %s", x.Entry, x.Kind, r.cfg.Node)
+		e.Reason, e.Detail = timeline.TrashGaveWay, fmt.Sprintf("entry %s, %s, for the disk of %s", x.Entry, x.Kind, node)
 		add = (*eventSet).add
 	}
 

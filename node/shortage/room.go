@@ -4,8 +4,10 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"warren/broker/admin/trash"
 	"warren/cluster/await"
 )
 
@@ -23,10 +25,14 @@ var (
 const (
 	// The lead is the growth of leadSeconds.
 	leadSeconds = 4
+	// A disk with an alarm is full if less than 1/fullDivisor of it is free. It then keeps nothing.
+	fullDivisor = 1000
 	// deletionDelay is how long files may take to disappear after a reclaim has released them.
 	deletionDelay = 100 * time.Millisecond
 	// erasureTimeout keeps an unavailable group from delaying the next erasures in the others for long.
 	erasureTimeout = 2 * time.Second
+	// applyPause lets this node's replicas follow an erasure.
+	applyPause = 10 * time.Millisecond
 	// After an attempt that has found nothing to erase, or has failed, the next follows after fruitlessPause.
 	fruitlessPause = 250 * time.Millisecond
 	logInterval    = time.Minute
@@ -34,14 +40,16 @@ const (
 
 // RoomSources are the dependencies of a RoomMaker.
 type RoomSources struct {
-	// Disk returns the free bytes, and the limit of the alarm.
-	Disk func() (free, limit int64)
+	// Disk returns the free bytes, the limit of the alarm, and the size of the disk.
+	Disk func() (free, limit, size int64)
 	// MessageBytes returns the size of all messages on the disk, including the kept ones.
 	MessageBytes func() int64
 	// KeptBytes returns the size of the kept messages that this node can have erased.
 	KeptBytes func() int64
 	// GiveWay is trash.Service.GiveWay.
-	GiveWay func(ctx context.Context, bytesMax int64) (found bool, _ error)
+	GiveWay func(context.Context, trash.Goal) (found bool, _ error)
+	// NowMs is the clock that dates removals.
+	NowMs func() int64
 	// SurplusLogBytes and RequestReclaim are as in Sources.
 	SurplusLogBytes func() int64
 	RequestReclaim  func()
@@ -53,6 +61,8 @@ type RoomMaker struct {
 	sources RoomSources
 	slog    *slog.Logger
 	wake    chan struct{} // cap 1
+
+	alarmSinceMs atomic.Int64 // 0 while the disk has headroom
 
 	mu           sync.Mutex
 	erased       erasedSpace
@@ -70,6 +80,12 @@ func NewRoomMaker(sources RoomSources, log *slog.Logger) *RoomMaker {
 
 // SetHeadroom is called after each measurement of the disk. It does not block.
 func (m *RoomMaker) SetHeadroom(bytes int64) {
+	if bytes > 0 {
+		m.alarmSinceMs.Store(0)
+	} else {
+		m.alarmSinceMs.CompareAndSwap(0, m.sources.NowMs())
+	}
+
 	if bytes < 2*(nearlyShort.bytesMax+leadMax.bytesMax) || m.NeedsReclaim() {
 		await.Wake(m.wake)
 	}
@@ -126,23 +142,29 @@ func (m *RoomMaker) Run(ctx context.Context) {
 			return
 		}
 
-		if bytesMax, mustErase := m.check(); mustErase && !m.giveWay(ctx, bytesMax) {
+		goal, mustErase := m.check()
+		switch {
+		case !mustErase:
+		case m.giveWay(ctx, goal):
+			await.For(ctx, applyPause)
+			await.Wake(m.wake) // during an alarm, the next measurement takes a second
+		default:
 			await.For(ctx, fruitlessPause)
 		}
 	}
 }
 
-// check measures the disk, and returns how many kept bytes may stay if some must go.
-func (m *RoomMaker) check() (bytesMax int64, mustErase bool) {
+// check measures the disk, and returns which kept messages must go, if any.
+func (m *RoomMaker) check() (goal trash.Goal, mustErase bool) {
 	// The disk is measured last. Space that is freed meanwhile then counts twice, and does not make more messages go.
 	kept, unfreed := m.measureKept()
 	if kept == 0 && unfreed == 0 {
 		m.growth = growth{}
 		m.setShort(false)
-		return 0, false
+		return goal, false
 	}
 	surplus, messages := m.sources.SurplusLogBytes(), m.sources.MessageBytes()
-	free, limit := m.sources.Disk()
+	free, limit, size := m.sources.Disk()
 
 	headroom := free - limit // negative during an alarm
 	space := max(0, headroom+surplus+unfreed+messages)
@@ -151,10 +173,16 @@ func (m *RoomMaker) check() (bytesMax int64, mustErase bool) {
 	m.setShort(headroom < wanted)
 
 	expected := headroom + surplus + unfreed
-	if expected >= wanted || !canHelp(kept, expected, free, space) {
-		return 0, false
+	if expected >= wanted || kept == 0 {
+		return goal, false
 	}
-	return max(0, kept-(wanted-expected)-erasureStep.bytes(space)), true
+	if canHelp(kept, expected, free, space) || headroom < 0 && free < size/fullDivisor {
+		return trash.Goal{BytesMax: max(0, kept-(wanted-expected)-erasureStep.bytes(space))}, true
+	}
+
+	// A removal during an alarm is its remedy, or a part of that, so it must free its space.
+	goal.SinceMs = m.alarmSinceMs.Load()
+	return goal, goal.SinceMs != 0
 }
 
 // canHelp reports whether erasing all kept messages would make a difference. expected is the headroom without that.
@@ -179,10 +207,10 @@ func (m *RoomMaker) setShort(isShort bool) {
 	}
 }
 
-func (m *RoomMaker) giveWay(ctx context.Context, bytesMax int64) (ok bool) {
+func (m *RoomMaker) giveWay(ctx context.Context, goal trash.Goal) (ok bool) {
 	erasureCtx, cancel := context.WithTimeout(ctx, erasureTimeout)
 	defer cancel()
-	found, err := m.sources.GiveWay(erasureCtx, bytesMax)
+	found, err := m.sources.GiveWay(erasureCtx, goal)
 
 	if (found || err != nil) && ctx.Err() == nil && time.Since(m.loggedAt) >= logInterval {
 		m.loggedAt = time.Now()

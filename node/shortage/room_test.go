@@ -12,16 +12,18 @@ type fakeDisk struct {
 	*RoomMaker
 	size, limit, foreign  int64
 	queued, kept, garbage int64
+	removedAtMs           int64
 }
 
 func withDisk(t *testing.T, sizeMiB int64, test func(t *testing.T, d *fakeDisk)) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &fakeDisk{size: (sizeMiB + 50) * mib, limit: 50 * mib}
 		d.RoomMaker = NewRoomMaker(RoomSources{
-			Disk:            func() (int64, int64) { return d.free(), d.limit },
+			Disk:            func() (int64, int64, int64) { return d.free(), d.limit, d.size },
 			MessageBytes:    func() int64 { return d.queued + d.kept },
 			KeptBytes:       func() int64 { return d.kept },
 			SurplusLogBytes: func() int64 { return 0 },
+			NowMs:           func() int64 { return time.Now().UnixMilli() },
 			RequestReclaim:  func() {},
 		}, slog.New(slog.DiscardHandler))
 		test(t, d)
@@ -33,8 +35,9 @@ func (d *fakeDisk) free() int64 { return d.size - d.foreign - d.queued - d.kept 
 // pass lets some time pass, and returns what the RoomMaker has erased after it.
 func (d *fakeDisk) pass(duration time.Duration) (erased int64) {
 	time.Sleep(duration)
-	if bytesMax, mustErase := d.check(); mustErase {
-		erased = d.kept - bytesMax
+	d.SetHeadroom(max(0, d.free()-d.limit))
+	if goal, mustErase := d.check(); mustErase && goal.SinceMs <= d.removedAtMs {
+		erased = d.kept - goal.BytesMax
 	}
 	d.kept, d.garbage = d.kept-erased, d.garbage+erased
 	return erased
@@ -117,7 +120,8 @@ func TestKeptMessagesGiveWayOnlyIfThatHelps(t *testing.T) {
 		erases                       bool
 	}{
 		"it ends the alarm":          {kept: 40 * mib, foreign: 980 * mib, limit: 50 * mib, erases: true},
-		"the disk is all but full":   {kept: 20 * mib, foreign: 1029 * mib, limit: 50 * mib, erases: true},
+		"the disk is all but full":   {kept: 20 * mib, foreign: 1020 * mib, limit: 50 * mib, erases: true},
+		"the disk is full":           {kept: 10_000, foreign: 1049 * mib, limit: 50 * mib, erases: true},
 		"the alarm would stay":       {kept: 5 * mib, foreign: 1020 * mib, limit: 50 * mib},
 		"an alarm raised on purpose": {kept: 300 * mib, limit: 1 << 40},
 		"it delays a shortage":       {kept: 5 * mib, queued: 900 * mib, limit: 50 * mib, erases: true},
@@ -130,6 +134,18 @@ func TestKeptMessagesGiveWayOnlyIfThatHelps(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestARemovalDuringAnyAlarmFreesItsSpace(t *testing.T) {
+	withDisk(t, 1000, func(t *testing.T, d *fakeDisk) {
+		d.queued, d.limit = 100*mib, 1<<40
+		d.pass(time.Second)
+
+		d.queued, d.kept, d.removedAtMs = 0, 100*mib, time.Now().UnixMilli()
+		if erased := d.pass(time.Second); erased != 100*mib {
+			t.Errorf("erased %d MiB", erased/mib)
+		}
+	})
 }
 
 func TestNoQueueIsBlockedForTheSizeOfKeptMessages(t *testing.T) {

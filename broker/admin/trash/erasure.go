@@ -26,18 +26,22 @@ type Erasure struct {
 	// For ShortDisk. Entry is 0 for acknowledged messages.
 	Entry mq.TrashID
 	Kind  Kind
+	Node  string // whose disk it is; empty for this node
 
 	// For TooManyDeletions.
 	Entries int
 }
 
-// GaveWay returns how many kept messages were erased for this node's disk since it started.
+// GaveWay returns how many kept messages this node has had erased for lack of disk space since it started.
 func (s *Service) GaveWay() uint64 { return s.gaveWay.Load() }
 
+func (s *Service) noteGaveWay(e Erasure, goal Goal) {
+	s.gaveWay.Add(e.Messages)
+	e.Node = goal.node
+	s.noteErasure(e)
+}
+
 func (s *Service) noteErasure(e Erasure) {
-	if e.Pressure == ShortDisk {
-		s.gaveWay.Add(e.Messages)
-	}
 	if s.o.Erased != nil {
 		s.o.Erased(e)
 	}

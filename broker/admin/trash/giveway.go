@@ -14,8 +14,13 @@ import (
 	"warren/mq"
 )
 
-// measureTimeout limits the question how large a deletion with several queues is. Only the timeline needs the answer.
-const measureTimeout = 250 * time.Millisecond
+const (
+	// measureTimeout limits the question how large a deletion with several queues is. Only the timeline needs the answer.
+	measureTimeout = 250 * time.Millisecond
+	// followerPercent is the part of a full follower's space that messages may take. The rest is for unused parts of
+	// their files, and for the log.
+	followerPercent = 80
+)
 
 // Portion is kept messages of one queue that can be erased on their own, as a replica has them.
 type Portion struct {
@@ -29,39 +34,81 @@ type Portion struct {
 	Size
 }
 
+// Goal says which kept messages of this node's replicas give way.
+type Goal struct {
+	// BytesMax is how much may stay. It is a size and not an amount, so that nodes with equal disks erase the same
+	// messages, and not each its own.
+	BytesMax int64
+	// SinceMs, if set, spares what was removed earlier.
+	SinceMs int64
+
+	only Group  // if set, the other groups do not count
+	node string // whose disk needs the space, if not that of this node
+}
+
 // KeptBytes returns the size of the kept messages in this node's replicas.
-func (s *Service) KeptBytes() (bytes int64) {
-	for _, g := range s.o.Groups() {
+func (s *Service) KeptBytes() int64 { return keptBytesOf(s.o.Groups()) }
+
+func keptBytesOf(groups []Group) (bytes int64) {
+	for _, g := range groups {
 		bytes += g.KeptBytes()
 	}
 	return bytes
 }
 
-// GiveWay has the oldest kept messages of this node's replicas erased in the whole cluster, until at most bytesMax remain
-// on this node. It spares those that are being undone. The result is false if it has found nothing to erase.
-//
-// The goal is a size and not an amount, so that nodes with equal disks erase the same messages, and not each its own.
-func (s *Service) GiveWay(ctx context.Context, bytesMax int64) (found bool, _ error) {
+// GiveWay has the oldest kept messages of this node's replicas erased in the whole cluster. It spares those that are
+// being undone. The result is false if it has found nothing to erase.
+func (s *Service) GiveWay(ctx context.Context, goal Goal) (found bool, _ error) {
+	if !s.hasPortions(goal) {
+		return false, nil
+	}
 	c, err := s.o.Meta.Current(ctx)
 	if err != nil || c.View().IsPassive() {
 		return false, err
 	}
 
-	portions := s.selectOldest(c.View(), bytesMax)
+	portions := s.selectOldest(c.View(), goal)
 	sets, deletions := splitDeletions(c.View(), portions)
-	return len(portions) > 0, errors.Join(s.eraseDeletions(ctx, c, deletions), s.erasePortions(ctx, c, sets))
+	return len(portions) > 0, errors.Join(s.eraseDeletions(ctx, c, deletions, goal), s.erasePortions(ctx, c, sets, goal))
 }
 
-func (s *Service) selectOldest(v *meta.View, bytesMax int64) []Portion {
+// GiveWayToFollower lets a group's kept messages give way until all its messages fit into bytesMax, if that is
+// possible. A follower with a full disk cannot learn of a purge, and so cannot ask for this itself.
+func (s *Service) GiveWayToFollower(ctx context.Context, g Group, follower string, bytesMax int64) error {
+	queued := g.BodyBytes() - g.KeptBytes()
+	if queued > bytesMax {
+		return nil
+	}
+
+	_, err := s.GiveWay(ctx, Goal{BytesMax: bytesMax/100*followerPercent - queued, only: g, node: follower})
+	return err
+}
+
+func (s *Service) groupsFor(goal Goal) []Group {
+	if goal.only != nil {
+		return []Group{goal.only}
+	}
+	return s.o.Groups()
+}
+
+// hasPortions saves the metadata leader a request while nothing can be erased.
+func (s *Service) hasPortions(goal Goal) bool {
+	v := s.o.Meta.View()
+	return slices.ContainsFunc(s.groupsFor(goal), func(g Group) bool { return len(g.OldestKept(v, goal.SinceMs, 1)) > 0 })
+}
+
+func (s *Service) selectOldest(v *meta.View, goal Goal) []Portion {
+	groups := s.groupsFor(goal)
+	excess := keptBytesOf(groups) - goal.BytesMax
+
 	var portions []Portion
-	excess := s.KeptBytes() - bytesMax
-	for _, g := range s.o.Groups() {
-		portions = append(portions, g.OldestKept(v, excess)...)
+	for _, g := range groups {
+		portions = append(portions, g.OldestKept(v, goal.SinceMs, excess)...)
 	}
 	sortby.StableFunc(portions, func(a, b Portion) int { return cmp.Compare(a.Age, b.Age) })
 
 	// What another node has erased meanwhile is missing from the portions, and must not be made up for.
-	excess = min(excess, s.KeptBytes()-bytesMax)
+	excess = min(excess, keptBytesOf(groups)-goal.BytesMax)
 
 	n := 0
 	for ; n < len(portions) && excess > 0; n++ {
@@ -98,7 +145,7 @@ func splitDeletions(v *meta.View, portions []Portion) (sets []Portion, deletions
 	return sets, deletions
 }
 
-func (s *Service) erasePortions(ctx context.Context, c meta.Current, portions []Portion) error {
+func (s *Service) erasePortions(ctx context.Context, c meta.Current, portions []Portion, goal Goal) error {
 	return forEach(len(portions), func(i int) error {
 		p := &portions[i]
 		report, err := s.ask(ctx, p.Queue, p.Group, Request{Action: Erase, Selection: p.Selection, SparesUndo: true})
@@ -107,13 +154,13 @@ func (s *Service) erasePortions(ctx context.Context, c meta.Current, portions []
 		}
 
 		if err == nil && report.Selected.Messages > 0 { // otherwise another node was first
-			s.noteErasure(describePortion(c.View(), p, report.Selected))
+			s.noteGaveWay(describePortion(c.View(), p, report.Selected), goal)
 		}
 		return err
 	})
 }
 
-func (s *Service) eraseDeletions(ctx context.Context, _ meta.Current, deletions []*Entry) error {
+func (s *Service) eraseDeletions(ctx context.Context, _ meta.Current, deletions []*Entry, goal Goal) error {
 	s.measureDeletions(ctx, deletions)
 
 	for batch := range slices.Chunk(deletions, erasuresPerEntry) {
@@ -128,7 +175,7 @@ func (s *Service) eraseDeletions(ctx context.Context, _ meta.Current, deletions 
 		}
 		for i, r := range results {
 			if isErased, _ := r.Value.(bool); isErased {
-				s.noteErasure(describeDeletion(batch[i]))
+				s.noteGaveWay(describeDeletion(batch[i]), goal)
 			}
 		}
 	}

@@ -29,10 +29,12 @@ type Group interface {
 	HasExpired() bool
 	// EraseExpired proposes to erase those messages, if this node leads the group.
 	EraseExpired(meta.Current)
-	// KeptBytes returns the size of the kept messages.
+	// BodyBytes returns the size of all messages, and KeptBytes that of the kept ones.
+	BodyBytes() int64
 	KeptBytes() int64
-	// OldestKept returns the kept messages that give way first, in that order, until they have the given size. It needs no leader.
-	OldestKept(v *meta.View, bytes int64) []Portion
+	// OldestKept returns the kept messages that give way first, in that order, until they have the given size. It
+	// leaves out those that were removed before sinceMs, and needs no leader.
+	OldestKept(v *meta.View, sinceMs, bytes int64) []Portion
 }
 
 // Options are the dependencies of a Service.

@@ -13,7 +13,7 @@ import (
 
 func giveWay(t *testing.T, n *brokertest.Node, bytesMax int64) {
 	t.Helper()
-	if _, err := n.Trash().GiveWay(t.Context(), bytesMax); err != nil {
+	if _, err := n.Trash().GiveWay(t.Context(), trash.Goal{BytesMax: bytesMax}); err != nil {
 		t.Error(err)
 	}
 }
@@ -52,6 +52,17 @@ func TestTheOldestEntriesGiveWayToAnyNode(t *testing.T) {
 			wantTrashOf(t, h, queues[i+1:]...)
 		}
 		wantNothingKept(t, h)
+	})
+}
+
+func TestEarlierEntriesCanBeSpared(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		removeInTurn(t, h, "a", "b", "c", "d")
+		goal := trash.Goal{SinceMs: h.Nodes[0].ListTrash(t)[1].AtMs}
+		if _, err := h.Nodes[1].Trash().GiveWay(t.Context(), goal); err != nil {
+			t.Fatal(err)
+		}
+		wantTrashOf(t, h, "a", "b")
 	})
 }
 

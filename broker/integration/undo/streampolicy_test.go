@@ -140,7 +140,7 @@ func TestKeptSegmentsGiveWayOldestFirst(t *testing.T) {
 			t.Helper()
 			var nodes sync.WaitGroup
 			for _, n := range h.Nodes {
-				nodes.Go(func() { _, _ = n.Trash().GiveWay(t.Context(), bytesMax) }) // the counts show a failure
+				nodes.Go(func() { _, _ = n.Trash().GiveWay(t.Context(), trash.Goal{BytesMax: bytesMax}) }) // the counts show a failure
 			}
 			nodes.Wait()
 

@@ -16,7 +16,7 @@ var keepingLoads = map[string]string{
 	"million-1":      "messages=1000000 size=100 prefetch=1000 acks=multiple paused=early event=purge recall=undo start=late",
 	"million-3":      "nodes=3 messages=1000000 size=100 prefetch=1000 acks=multiple paused=early event=purge recall=undo start=late",
 	"replay-1":       "messages=1000000 size=100 prefetch=1000 acks=multiple keep=3600 recall=replay",
-	"small-queues-1": "queues=10000 messages=4 size=2000 prefetch=1 reading=withholding event=purge",
+	"small-queues-1": "queues=10000 connections=8 messages=4 size=2000 prefetch=1 reading=withholding event=purge",
 
 	"purges-1":       "disk=512 messages=30000 size=50000 start=late prefetch=100 event=purge rounds=25",
 	"purges-3":       "nodes=3 disk=512 messages=30000 size=50000 start=late prefetch=100 event=purge rounds=25",
