@@ -138,10 +138,15 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 		if errors.As(err, new(command.PartialError)) {
 			s.source.API.Note(mq.Event{Action: "command", By: author, VHost: req.VHost, Object: req.Verb, Result: mq.EventDone, Reason: err.Error()})
 		}
+		if e, ok := errors.AsType[*mq.Error](err); ok {
+			if event, isRefusal := e.Refusal("command", author, req.VHost); isRefusal {
+				s.source.API.Note(event)
+			}
+		}
 		stream.fail(err)
 		return
 	}
-	if c.Changes() {
+	if c.ChangesBy(req) {
 		s.log.Info("command completed", "verb", req.Verb, "vhost", req.VHost, "operator", o.Name) // arguments are not logged: they can contain passwords
 		event := mq.Event{Action: "command", By: author, VHost: req.VHost, Object: req.Verb, Result: mq.EventDone}
 		if c.AuditArgs {

@@ -141,12 +141,17 @@ func sessionQueues(c meta.Current, e *entry) (queues []*meta.Queue) {
 
 // deleteQueues deletes queues with their bindings, which include the memberships of shared subscriptions.
 func (m *Manager) deleteQueues(ctx context.Context, queues []*meta.Queue) error {
+	propose := m.Meta.Propose
+	if mq.DisposalOf(ctx) != (mq.Disposal{}) { // only ProposeOnce tells the trash of an operator's name and choice
+		propose = m.Meta.ProposeOnce
+	}
+
 	for _, q := range queues {
 		// Its pending dead letters are saved first. As for a client, a queue without a leader is deleted anyway.
 		if _, err := m.Queues.Deleting(ctx, q); err != nil && ctx.Err() != nil {
 			return err
 		}
-		results, err := m.Meta.Propose(ctx, meta.QueueDelete{VHost: q.VHost, Name: q.Name, IfID: q.ID})
+		results, err := propose(ctx, meta.QueueDelete{VHost: q.VHost, Name: q.Name, IfID: q.ID})
 		if err == nil {
 			err = results[0].Error() // a cluster that is handing over refuses, and its successor ends the session
 		}

@@ -47,6 +47,11 @@ type Reply struct {
 	Rows    []Row    `json:"rows,omitempty"`
 	// Tail is the result of one poll of the command tail.
 	Tail *Tailed `json:"tail,omitempty"`
+	// Undo and Replay are the results of those commands.
+	Undo   *Undo   `json:"undo,omitempty"`
+	Replay *Replay `json:"replay,omitempty"`
+	// Trash has the IDs of the entries of the trash that the command may have made.
+	Trash []string `json:"trash,omitempty"`
 	// Stale is true if the node could not confirm its metadata with the metadata leader.
 	Stale bool `json:"stale,omitempty"`
 	// Warning explains what the rows lack.

@@ -20,6 +20,8 @@ type Browse struct {
 	Count     int    // maximum number of messages
 	BodyBytes int    // maximum bytes of each payload
 	Search    string // text to find in the routing key, properties or payload
+	// Acknowledged selects the messages that the queue keeps for a replay, oldest first, instead of its present ones.
+	Acknowledged bool
 }
 
 // Browsed is the response to a Browse: one page of messages.
@@ -50,6 +52,7 @@ type Message struct {
 	Truncated       bool           `json:"truncated"`
 	Deaths          []any          `json:"deaths"` // x-death, the latest first
 
+	AckedMs int64      `json:"-"` // set in the state acknowledged
 	Body    []byte     `json:"-"` // the bytes that Payload encodes
 	Content mq.Content `json:"-"` // the message, with Body
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"warren/internal/safetext"
+	"warren/management/api"
 )
 
 // Command defines one command: its syntax, its action on the node, and its output. The names, arguments and
@@ -38,6 +39,8 @@ type Command struct {
 	NumSentArgs *Count
 	// LongRunning marks a command for which the node also applies the operator's timeout.
 	LongRunning bool
+	// Awaited marks a command that starts work in the cluster, and that the CLI then repeats with awaitOption.
+	Awaited bool
 	// WithoutMetadata commands also work on a node that has no metadata yet.
 	WithoutMetadata bool
 	// WhileAwaitingPeers commands also work on a new node that waits for its peers. Ordered start-ups use them as checks.
@@ -85,6 +88,7 @@ const (
 	VHostAdministrators          // the administrators of the vhost
 	VHostUsers                   // users with access to the vhost; results are filtered for them
 	Monitors                     // users with the tag monitoring, in any vhost
+	AllOperators                 // users with any management tag; the action checks their permissions
 )
 
 // Count is a range of argument counts. Max is -1 for no limit.
@@ -118,6 +122,7 @@ const (
 	GroupQueues      Group = "Queues and exchanges"
 	GroupStreams     Group = "Streams"
 	GroupMessages    Group = "Messages"
+	GroupTrash       Group = "Trash and replay"
 	GroupConnections Group = "Connections"
 	GroupLinks       Group = "Shovels and federation"
 	GroupBackup      Group = "Backup and definitions"
@@ -130,7 +135,7 @@ const (
 // Groups returns the groups in the order of the help.
 func Groups() []Group {
 	return []Group{
-		GroupCluster, GroupNode, GroupUsers, GroupVHosts, GroupPolicies, GroupQueues, GroupStreams, GroupMessages,
+		GroupCluster, GroupNode, GroupUsers, GroupVHosts, GroupPolicies, GroupQueues, GroupStreams, GroupMessages, GroupTrash,
 		GroupConnections, GroupLinks, GroupBackup, GroupStandby, GroupDiagnostics, GroupChecks, GroupCompat,
 	}
 }
@@ -142,7 +147,7 @@ func All() []Command {
 		userCommands(), passwordCommands(), userTagCommands(), permissionCommands(), topicPermissionCommands(),
 		policyCommands(), vhostLimitCommands(), userLimitCommands(), parameterCommands(), vhostEditCommands(), vhostLifecycleCommands(), tracingCommands(),
 		queueListCommands(), queueChangeCommands(), exchangeCommands(), messageCommands(), tailCommands(), moveCommands(), delayedMessageCommands(),
-		waitingMessageCommands(), connectionCommands(), closeCommands(),
+		waitingMessageCommands(), undoCommands(), trashCommands(), replayCommands(), connectionCommands(), closeCommands(),
 		linkCommands(), backupCommands(), restoreCommands(), definitionCommands(), upgradeCommands(), diagnosisCommands(), timelineCommands(), explainCommands(), historyCommands(),
 		streamCommands(), streamClientCommands(), superStreamCommands(), consumerGroupCommands(), stompCommands(), mqttCommands(), standbyCommands(),
 	)
@@ -164,6 +169,12 @@ func (c *Command) Has(option string) bool {
 
 // Changes reports whether the command may change something.
 func (c *Command) Changes() bool { return !c.ReadOnly && c.Columns == nil }
+
+// ChangesBy is like Changes, for one request. Waiting for an undo or a replay changes nothing, nor do their dry runs.
+func (c *Command) ChangesBy(req *api.Request) bool {
+	onlyReads := c.Awaited && (req.Options[awaitOption] != "" || req.Options["dry-run"] != "")
+	return c.Changes() && !onlyReads
+}
 
 // NeedsMajority reports whether the command requires current metadata.
 func (c *Command) NeedsMajority() bool {

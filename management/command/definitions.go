@@ -43,6 +43,7 @@ func definitionCommands() []Command {
 			Options: []Option{
 				{Name: "dry-run", Default: false, Help: "Show the planned changes, and the messages that they would remove, without applying them"},
 				{Name: "no-links", Default: false, Help: "Skip shovels and federation upstreams, which start consuming at once"}, formatOption(),
+				permanentOption(),
 			},
 			Do: newAction(explainTask.importDefinitions), NumSentArgs: &Count{1, 1},
 			LongRunning: true,
@@ -196,7 +197,7 @@ func (t explainTask) applyPlan(ctx context.Context, p *definitions.Plan) (api.Re
 	for _, link := range p.NewLinks() {
 		out = append(out, "Activated: "+link)
 	}
-	return api.Reply{Message: strings.Join(out, "\n")}, nil
+	return api.Reply{Message: strings.Join(out, "\n"), Trash: t.removal.OfPolicies(t.metadata.View(), p.Policies())}, nil
 }
 
 // describeDamage returns the lines of a plan that warn of the effects of its policies.

@@ -103,6 +103,7 @@ func delayedMessageCommands() []Command {
 			Details:  "list_delayed_messages shows the positions.",
 			Examples: []string{"cancel_delayed_message reminders 42"},
 			NumArgs:  Count{2, 2},
+			Options:  []Option{permanentOption()},
 			Do:       newAction(messageTask.sendOrCancelDelayed),
 			Banner:   bannerf(`Dropping delayed message %s of exchange "%s" in vhost "%s" ...`, bannerArg(1), bannerArg(0), vhostName),
 		},
@@ -154,7 +155,11 @@ func (t messageTask) sendOrCancelDelayed(ctx context.Context) (r api.Reply, err 
 	if err != nil {
 		return r, api.Refused(api.ExitUsage, "the position must be a number, not '%s'", t.arg(1))
 	}
-	found, err := t.messages.EndDelay(ctx, t.caller(), x, position, t.Verb == "send_delayed_message")
+	sends := t.Verb == "send_delayed_message"
+	found, err := t.messages.EndDelay(ctx, t.caller(), x, position, sends)
+	if found && !sends {
+		r.Trash = t.removal.OfMessages(t.metadata.View(), nil)
+	}
 	if err == nil && !found {
 		err = api.Refused(api.ExitUnavailable, "there is no delayed message %d in exchange '%s': it may have been routed already", position, x.Name)
 	}

@@ -120,7 +120,11 @@ func (l *Line) ShowRows(rows []api.Row) {
 
 // send executes the command's action on the node.
 func (l *Line) send(ctx context.Context) (api.Reply, error) {
-	req := l.buildRequest()
+	return l.sendRequest(ctx, l.buildRequest())
+}
+
+// sendRequest is like Call, but also passes on the timeout, and shows the notices of the reply.
+func (l *Line) sendRequest(ctx context.Context, req *api.Request) (api.Reply, error) {
 	if deadline, ok := ctx.Deadline(); ok && l.Command.LongRunning {
 		left := time.Until(deadline)
 		req.Seconds = int(left.Seconds())
@@ -132,6 +136,7 @@ func (l *Line) send(ctx context.Context) (api.Reply, error) {
 	if reply.Warning != "" {
 		l.warn("%s", reply.Warning)
 	}
+	l.showUndoHint(reply.Trash)
 	return reply, err
 }
 
@@ -144,6 +149,15 @@ func (l *Line) buildRequest() *api.Request {
 		if off := isSwitch && value == "false"; l.Explicit[o.Name] && !off {
 			req.Options[o.Name] = value
 		}
+	}
+	return req
+}
+
+// requestAnyVHost builds the request of a command that covers all vhosts unless --vhost is given.
+func (l *Line) requestAnyVHost() *api.Request {
+	req := l.buildRequest()
+	if !l.Explicit["vhost"] {
+		req.VHost = ""
 	}
 	return req
 }

@@ -43,6 +43,7 @@ func moveCommands() []Command {
 				{Name: "search", Value: "<text>", Help: "Select messages with this text in the routing key, properties or body"},
 				{Name: "rate", Integer: true, Value: "<n>", Help: "Move at most n messages per second"},
 				{Name: "no-wait", Default: false, Help: "Return as soon as the move has started"},
+				permanentOption(),
 			},
 			Do:     newAction(messageTask.moveMessages),
 			Banner: bannerf("Moving messages of queue %s in vhost %s ...", bannerArg(0), vhostName),
@@ -103,6 +104,8 @@ func (t messageTask) parseMoveOrder() (o api.MoveOrder, err error) {
 		return o, api.Refused(api.ExitUsage, "--routing-key requires --to-exchange, and must have at most 255 bytes")
 	case o.Copy && o.Delete:
 		return o, api.Refused(api.ExitUsage, "--copy and --delete cannot be combined")
+	case hasOption("permanent") && !o.Delete:
+		return o, api.Refused(api.ExitUsage, "--permanent requires --delete")
 	case hasOption("search") && o.Search == "": // it would match every message
 		return o, api.Refused(api.ExitUsage, "--search must not be empty")
 	case hasOption("positions") && hasOption("search"):
@@ -139,6 +142,9 @@ func (t messageTask) moveMessages(ctx context.Context) (r api.Reply, err error) 
 	if err != nil {
 		return r, err
 	}
+	if o.Delete {
+		r.Trash = t.removal.OfMessages(t.metadata.View(), q)
+	}
 	if t.Options["no-wait"] != "" {
 		r.Message = fmt.Sprintf("Move %s has started: list_moves shows its progress", id)
 		return r, nil
@@ -154,6 +160,9 @@ func (t messageTask) moveMessages(ctx context.Context) (r api.Reply, err error) 
 			return r, api.Refused(api.ExitUnavailable, "%s", describeMove(m))
 		case found && m.Ended():
 			r.Message = describeMove(m)
+			if m.Moved == 0 {
+				r.Trash = nil
+			}
 			return r, nil
 		}
 		select {

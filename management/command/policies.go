@@ -30,14 +30,14 @@ func policyCommands() []Command {
 			Help: "Create or replace a policy",
 			Details: "A policy configures the queues and exchanges whose names match the regular expression <pattern>. If several policies match, " +
 				"only the one with the highest priority applies. <definition> is a JSON object with the keys below. To see the effect first, " +
-				"use preview_policy.\n" +
+				"use preview_policy. The trash keeps what a new length limit drops at once.\n" +
 				"RabbitMQ's mirroring keys (ha-*) are accepted and have no effect.",
 			Examples: []string{
 				`set_policy --apply-to queues lengths '^logs\.' '{"max-length": 100000}'`,
 				`set_policy --priority 1 retries '^orders$' '{"delivery-limit": 5, "dead-letter-exchange": "dead"}'`,
 			},
 			NumArgs:   Count{3, 3},
-			Options:   policyOptions(),
+			Options:   append(policyOptions(), permanentOption()),
 			Keys:      policyKeys(queuearg.RegularPolicy),
 			AllowedTo: VHostAdministrators,
 			Do:        newAction((*task).setPolicy),
@@ -48,6 +48,7 @@ func policyCommands() []Command {
 			Help:      "Delete a policy",
 			Examples:  []string{"clear_policy lengths"},
 			NumArgs:   Count{1, 1},
+			Options:   []Option{permanentOption()},
 			AllowedTo: VHostAdministrators,
 			Do:        newAction((*task).clearPolicy, requireVHost),
 			Banner:    bannerf(`Clearing policy "%s" on vhost "%s" ...`, bannerArg(0), vhostName),
@@ -68,7 +69,7 @@ func policyCommands() []Command {
 				"but allows only the keys below.",
 			Examples: []string{`set_operator_policy --apply-to queues cap '.*' '{"max-length": 1000000}'`},
 			NumArgs:  Count{3, 3},
-			Options:  policyOptions(),
+			Options:  append(policyOptions(), permanentOption()),
 			Keys:     policyKeys(queuearg.OperatorPolicy),
 			Do:       newAction((*task).setPolicy),
 			Banner:   bannerf(`Setting operator policy override "%s" `+policyBannerSuffix, bannerArg(0), bannerArg(1), bannerArg(2), priorityOption, vhostName),
@@ -78,6 +79,7 @@ func policyCommands() []Command {
 			Help:     "Delete an operator policy",
 			Examples: []string{"clear_operator_policy cap"},
 			NumArgs:  Count{1, 1},
+			Options:  []Option{permanentOption()},
 			Do:       newAction((*task).clearPolicy, requireVHost),
 			Banner:   bannerf(`Clearing operator policy "%s" on vhost "%s" ...`, bannerArg(0), vhostName),
 		},
@@ -136,7 +138,10 @@ func (t *task) setPolicy(ctx context.Context) (api.Reply, error) {
 	if err != nil {
 		return api.Reply{}, err
 	}
-	return t.commitChange(ctx, meta.PolicySet{Policy: p})
+
+	r, err := t.commitChange(ctx, meta.PolicySet{Policy: p})
+	r.Trash = t.removal.OfObject(t.metadata.View(), meta.TrashedByPolicy, p.VHost, p.Name)
+	return r, err
 }
 
 func (t *task) parsePolicy() (p meta.Policy, err error) {
@@ -167,8 +172,11 @@ func (t *task) clearPolicy(ctx context.Context) (api.Reply, error) {
 	if t.isOperatorPolicy() {
 		kind = "operator policy"
 	}
-	return t.commitRemoval(ctx, meta.PolicyClear{VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy()},
+
+	r, err := t.commitRemoval(ctx, meta.PolicyClear{VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy()},
 		fmt.Sprintf("%s '%s' in vhost '%s'", kind, t.arg(0), t.VHost))
+	r.Trash = t.removal.OfObject(t.metadata.View(), meta.TrashedByPolicy, t.VHost, t.arg(0)) // a stricter policy may apply now
+	return r, err
 }
 
 func (t *task) listPolicies(context.Context) (r api.Reply, err error) {

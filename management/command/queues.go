@@ -184,11 +184,13 @@ func queueChangeCommands() []Command {
 		{
 			Name: "delete_queue", Group: GroupQueues, Args: "<queue>",
 			Help:     "Delete a queue and its messages",
+			Details:  "The trash keeps a durable queue or a stream, with its bindings and messages: see undo.",
 			Examples: []string{"delete_queue --if-empty orders"},
 			NumArgs:  Count{1, 1},
 			Options: []Option{
 				{Name: "if-empty", Letter: "e", Default: false, Help: "Delete the queue only if it has no messages"},
 				{Name: "if-unused", Letter: "u", Default: false, Help: "Delete the queue only if it has no consumers"},
+				permanentOption(),
 			},
 			Do:     newAction(queueTask.deleteQueue),
 			Banner: bannerf("Deleting queue '%s' on vhost '%s' ...", bannerArg(0), vhostName),
@@ -196,9 +198,10 @@ func queueChangeCommands() []Command {
 		{
 			Name: "purge_queue", Group: GroupQueues, Args: "<queue>",
 			Help:     "Delete all ready messages in a queue",
-			Details:  "Unacknowledged messages are not affected.",
+			Details:  "Unacknowledged messages are not affected. The trash keeps the messages of a durable queue: see undo.",
 			Examples: []string{"purge_queue --vhost shop orders"},
 			NumArgs:  Count{1, 1},
+			Options:  []Option{permanentOption()},
 			Do:       newAction(queueTask.purgeQueue),
 			Banner:   bannerf("Purging queue '%s' in vhost '%s' ...", bannerArg(0), vhostName),
 		},
@@ -263,7 +266,7 @@ func (t queueTask) deleteQueue(ctx context.Context) (api.Reply, error) {
 		return api.Reply{}, t.errNoSuchQueue()
 	}
 	_, err := t.queues.DeleteQueue(ctx, t.operator.Name, q, t.Options["if-unused"] != "", t.Options["if-empty"] != "")
-	return api.Reply{}, err
+	return api.Reply{Trash: t.removal.OfQueue(t.metadata.View(), q)}, err
 }
 
 func (t queueTask) purgeQueue(ctx context.Context) (api.Reply, error) {
@@ -271,8 +274,12 @@ func (t queueTask) purgeQueue(ctx context.Context) (api.Reply, error) {
 	if q == nil { // rabbitmqctl's message
 		return api.Reply{}, api.Refused(api.ExitData, "Object (queue, stream, exchange, etc) was not found: queue '%s' in vhost '%s'", t.arg(0), t.VHost)
 	}
-	_, err := t.queues.PurgeQueue(ctx, q)
-	return api.Reply{}, err
+
+	purged, err := t.queues.PurgeQueue(ctx, q)
+	if purged == 0 {
+		return api.Reply{}, err
+	}
+	return api.Reply{Trash: t.removal.OfMessages(t.metadata.View(), q)}, err
 }
 
 func (t queueTask) pauseQueue(ctx context.Context) (api.Reply, error) { return t.setPaused(ctx, true) }

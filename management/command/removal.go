@@ -1,7 +1,9 @@
 package command
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"warren/fsm/meta"
 	"warren/mq"
@@ -23,9 +25,9 @@ func NewRemoval(v *meta.View, user string, permanent bool) Removal {
 	return Removal{Disposal: mq.Disposal{Permanent: permanent, Entry: mq.NewTrashID()}, user: user, index: v.Index()}
 }
 
-// OfMessages is for a purge of a queue, or a deletion of some of its messages.
+// OfMessages is for a purge of a queue, or a deletion of some of its messages. q is nil for delayed and waiting messages.
 func (r Removal) OfMessages(v *meta.View, q *meta.Queue) []string {
-	if r.Permanent || !q.IsKeptOnDeletion() || v.TrashRetentionMs() == 0 {
+	if r.Permanent || q != nil && !q.IsKeptOnDeletion() || v.TrashRetentionMs() == 0 {
 		return nil
 	}
 	return []string{r.Entry.String()}
@@ -67,4 +69,26 @@ func (r Removal) Matching(v *meta.View, matches func(*meta.TrashEntry) bool) (id
 
 	slices.Sort(ids)
 	return ids[:min(len(ids), trashIDsMax)]
+}
+
+// permanentOption marks a command as one that removes something. Its action finds the Removal in its task.
+func permanentOption() Option {
+	return Option{Name: "permanent", Default: false, Help: "Bypass the trash, so that nothing can bring back what this command removes"}
+}
+
+// showUndoHint names the entries that a command may have made. It is for people, so it is not on the standard output,
+// and is omitted wherever banners are.
+func (l *Line) showUndoHint(ids []string) {
+	if len(ids) == 0 || l.Warn == nil || !l.Print.IsForPeople() {
+		return
+	}
+
+	hint := fmt.Sprintf("undo with: %s undo %s", l.Program, ids[0])
+	if len(ids) > 1 {
+		hint = fmt.Sprintf("undo with: %s undo ID, for each of %s", l.Program, strings.Join(ids, " "))
+	}
+	if l.Command.Group == GroupPolicies || l.Command.Group == GroupBackup {
+		hint = "if the new limits drop messages, lift them and " + hint
+	}
+	l.Warn(strings.ToUpper(hint[:1]) + hint[1:])
 }

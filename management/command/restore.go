@@ -56,6 +56,7 @@ func restoreCommands() []Command {
 				{Name: "links", Default: false, Help: "Also restore shovels and federation upstreams, after the messages"},
 				{Name: "rescue", Default: false, Help: "Add only what never reached this promoted standby, even if the backup is older than the promotion"},
 				{Name: "everything", Default: false, Help: "Restore all of a former primary's backup, including what was consumed or deleted here"},
+				permanentOption(),
 			},
 			Do: newAction(explainTask.restoreTopology), NumSentArgs: &Count{1, argsMax},
 			Seconds: backupTimeoutSeconds, LongRunning: true,

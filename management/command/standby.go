@@ -173,7 +173,7 @@ func (l *Line) completeURLs(ctx context.Context) error {
 // changesQueues reports whether a command may change queues or their messages. On a passive cluster, the metadata
 // itself refuses all other changes of definitions.
 func (c *Command) changesQueues() bool {
-	return c.Changes() && slices.Contains([]Group{GroupQueues, GroupStreams, GroupMessages, GroupLinks}, c.Group)
+	return c.Changes() && slices.Contains([]Group{GroupQueues, GroupStreams, GroupMessages, GroupTrash, GroupLinks}, c.Group)
 }
 
 // requirePrimary is a precondition that fails on a passive cluster.

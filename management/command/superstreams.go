@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -54,6 +55,7 @@ func superStreamCommands() []Command {
 			Help:     "Delete a super stream with its partitions and their messages",
 			Examples: []string{"delete_super_stream invoices"},
 			NumArgs:  Count{1, 1},
+			Options:  []Option{permanentOption()},
 			Do:       newAction((*task).deleteSuperStream, requireVHost),
 			Banner:   bannerf("Deleting a super stream..."),
 		},
@@ -184,13 +186,20 @@ func parseISODuration(text string) (seconds int64) {
 }
 
 func (t *task) deleteSuperStream(ctx context.Context) (r api.Reply, err error) {
+	names := map[string]bool{t.arg(0): true}
+	for b := range t.view.BindingsFrom(t.VHost, t.arg(0)) {
+		names[b.Destination] = true
+	}
+
 	err = t.metadata.Declare(ctx, t.operator.Name, t.VHost, mq.SuperStreamDelete{Name: t.arg(0)})
 	if e := (*mq.Error)(nil); errors.As(err, &e) && e.Code == mq.NotFound {
 		return r, api.Refused(api.ExitUnavailable, "no super stream '%s' in vhost '%s'", t.arg(0), t.VHost)
 	} else if err != nil {
 		return r, err
 	}
-	return api.Reply{Message: fmt.Sprintf("Super stream %s has been deleted", t.arg(0))}, nil
+
+	ids := t.removal.Matching(t.metadata.View(), func(e *meta.TrashEntry) bool { return e.IsDeletion() && e.VHost == t.VHost && names[e.Name] })
+	return api.Reply{Message: fmt.Sprintf("Super stream %s has been deleted", t.arg(0)), Trash: ids}, nil
 }
 
 func (t groupTask) listGroups(ctx context.Context) (r api.Reply, err error) {

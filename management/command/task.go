@@ -64,6 +64,7 @@ type task struct {
 	metadata Metadata
 	status   Status
 	sendRows func([]api.Row) // may be nil
+	removal  Removal         // set for a command with permanentOption
 }
 
 // batchRows is the number of rows of a list that are in memory at a time.
@@ -109,6 +110,11 @@ func (c *Command) Stream(ctx context.Context, node *Node, operator *mq.User, req
 	if err := t.requirePrimary(); err != nil && c.changesQueues() {
 		return api.Reply{}, err
 	}
+	if c.Has("permanent") {
+		t.removal = NewRemoval(visibility.View, operator.Name, req.Options["permanent"] != "")
+		ctx = mq.WithDisposal(ctx, t.removal.Disposal)
+	}
+
 	r, err := c.Do(ctx, t, node)
 	return r, cmp.Or(err, visibility.Err())
 }
@@ -125,6 +131,8 @@ func (c *Command) Authorized(v *meta.View, operator *mq.User, req *api.Request) 
 		return role.CanAccessVHost(v, operator, req.VHost)
 	case Monitors:
 		return operator.Has("monitoring")
+	case AllOperators:
+		return role.HasManagementAccess(operator)
 	}
 	return false
 }

@@ -46,17 +46,17 @@ func timelineCommands() []Command {
 		{
 			Name: "find_message", Group: GroupMessages, Args: "[<id>]",
 			Help: "Find a message by its message_id or correlation_id, in queues and among dropped messages",
-			Details: "Warren keeps a record of messages that were not consumed, for up to a week. A consumed message leaves none. Without --vhost, " +
-				"an administrator's command searches all vhosts. A warning says if the search was incomplete.",
+			Details: "Warren keeps a record of messages that were not consumed, for up to a week. A consumed message is found only while " +
+				"keep-acknowledged keeps it. Without --vhost, an administrator's command searches all vhosts. A warning says if the search was incomplete.",
 			Examples:  []string{"find_message ORDER-4711", "find_message --queue orders"},
 			NumArgs:   Count{0, 1},
 			Options:   []Option{{Name: "queue", Value: "<queue>", Help: "Search only this queue and the exchanges. Without an ID, list the latest messages that it has dropped"}},
 			AllowedTo: VHostUsers,
 			Do:        newAction(timelineTask.findMessage, requireVHostIfNamed),
 			Columns: []Term{
-				{"time", "When the message was dropped, in UTC"},
+				{"time", "When the message was dropped or acknowledged, in UTC"},
 				{"kind", "dropped or queued"},
-				{"reason", "Why it was dropped, or its state in the queue"},
+				{"reason", "Why it was dropped, or its state in the queue, such as ready or acknowledged"},
 				{"vhost", "Vhost name"},
 				{"object", "Name of the queue or exchange"},
 				{"position", "Position in the queue, as in list_messages"},
@@ -66,7 +66,7 @@ func timelineCommands() []Command {
 				{"correlation_id", "The correlation_id property"},
 				{"text", "Description"},
 			},
-			Local: printHistory("No message matches. A message that was consumed leaves no record.", formatMatch),
+			Local: printHistory("No message matches. A message that was consumed leaves no record, unless its queue has keep-acknowledged.", formatMatch),
 		},
 	}
 }
@@ -157,7 +157,8 @@ func (t timelineTask) findMessage(ctx context.Context) (r api.Reply, err error) 
 		}
 		if m.Kind == timeline.Queued {
 			row["position"] = m.Position
-		} else {
+		}
+		if m.TimeMs != 0 {
 			row["time"] = time.UnixMilli(m.TimeMs).UTC().Format(time.RFC3339)
 		}
 		r.Rows = append(r.Rows, row)
@@ -171,11 +172,7 @@ func (t timelineTask) findMessage(ctx context.Context) (r api.Reply, err error) 
 // printHistory returns the Local function of a command that covers all vhosts by default, and prints sentences.
 func printHistory(ifEmpty string, format func(cell func(column string) string, previousText string) string) func(context.Context, *Line) error {
 	return func(ctx context.Context, l *Line) error {
-		req := l.buildRequest()
-		if !l.Explicit["vhost"] {
-			req.VHost = ""
-		}
-		reply, err := l.Call(ctx, req)
+		reply, err := l.Call(ctx, l.requestAnyVHost())
 		if err != nil {
 			return err
 		}

@@ -2,11 +2,16 @@ package command
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
 	"time"
 
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
+	"warren/mq/queuearg"
 )
 
 // Trash brings back and erases what has been removed. Each method with a caller checks its permissions, and treats an
@@ -27,4 +32,226 @@ type Trash interface {
 	Empty(ctx context.Context, caller api.Caller, vhost string) (api.Erased, error)
 	// SetRetention is for administrators.
 	SetRetention(ctx context.Context, d time.Duration) error
+}
+
+// trashTask runs the commands for the trash and for replays.
+type trashTask struct {
+	messageTask
+	trash Trash
+}
+
+func (trashTask) Bind(t *task, n *Node) trashTask {
+	return trashTask{messageTask{}.Bind(t, n), n.Trash}
+}
+
+// caller lets the tag administrator replace the permissions. Other users need theirs.
+func (t trashTask) caller() api.Caller {
+	return api.Caller{User: *t.operator, Command: t.operator.Has("administrator")}
+}
+
+func trashCommands() []Command {
+	return []Command{
+		{
+			Name: "list_trash", Group: GroupTrash,
+			Help: "List what was purged, deleted or dropped by a policy, and can be brought back",
+			Details: "The newest entry comes first, and the banner shows the retention. Without --vhost, the list covers all vhosts. " +
+				"A user who is not an administrator sees only the queues and exchanges that the user may read.",
+			Examples:  []string{"list_trash", "list_trash --vhost shop --formatter json"},
+			AllowedTo: AllOperators,
+			Do:        newAction(trashTask.listTrash),
+			Columns: []Term{
+				{"id", "ID of the entry, for undo and empty_trash"},
+				{"what", "purge, deleted_messages, policy, deleted_queue, expired_queue, auto_deleted_queue, deleted_exchange or deleted_vhost"},
+				{"vhost", "Vhost name"},
+				{"name", "Name of the queue, exchange, vhost or policy"},
+				{"when", "Time of the removal, in UTC"},
+				{"who", "User who removed it; empty if the broker did"},
+				{"messages", "Number of messages"},
+				{"bytes", "Size of their bodies"},
+				{"kept_until", "Time at which the entry is erased, in UTC"},
+				{"undoing", "Whether an undo is in progress"},
+			},
+			Local: printTrash,
+		},
+		{
+			Name: "empty_trash", Group: GroupTrash, Args: "[<id>]",
+			Help: "Erase one entry of the trash, or all",
+			Details: "Nothing can bring an erased entry back, and an undo of it stops. Without <id>, the command erases all entries that the user " +
+				"may erase: those of the vhost given by --vhost, or else those of all vhosts.",
+			Examples:  []string{`empty_trash "$ID"`, "empty_trash --vhost shop"},
+			NumArgs:   Count{0, 1},
+			AllowedTo: AllOperators, AuditArgs: true, LongRunning: true,
+			Do:     newAction(trashTask.emptyTrash),
+			Banner: bannerf("Erasing from the trash ..."),
+			Local:  printErased,
+		},
+		{
+			Name: "set_trash_retention", Group: GroupTrash, Args: "<duration>",
+			Help: "Set how long the trash keeps its entries, or turn it off",
+			Details: "<duration> is from a second to a year, such as 90m, 24h or 7D, and also applies to the present entries. 0 erases all " +
+				"entries and turns the trash off. A new cluster has 24h, and an upgraded one has 0. list_trash shows the present value.",
+			Examples:  []string{"set_trash_retention 24h", "set_trash_retention 0"},
+			NumArgs:   Count{1, 1},
+			AuditArgs: true, LongRunning: true,
+			Do:     newAction(trashTask.setRetention),
+			Banner: bannerf("Setting the retention of the trash to %s ...", bannerArg(0)),
+		},
+	}
+}
+
+func (t trashTask) listTrash(ctx context.Context) (api.Reply, error) {
+	list, err := t.trash.List(ctx, t.caller(), t.VHost, math.MaxInt)
+	if err != nil {
+		return api.Reply{}, err
+	}
+
+	var r api.Reply
+	for _, e := range list.Entries {
+		t.addRow(&r, api.Row{
+			"id":         e.ID,
+			"what":       e.Kind,
+			"vhost":      e.VHost,
+			"name":       e.Name,
+			"when":       formatTimeMs(e.RemovedAtMs),
+			"who":        e.User,
+			"messages":   e.Messages,
+			"bytes":      e.Bytes,
+			"kept_until": formatTimeMs(e.KeptUntilMs),
+			"undoing":    e.Undoing,
+		})
+	}
+
+	if list.RetentionMs > 0 {
+		r.Message = formatRetention(mq.Duration(list.RetentionMs))
+	}
+	r.Warning = t.describeTrashGaps(&list)
+	return r, nil
+}
+
+// describeTrashGaps says why a list may lack what the operator is looking for.
+func (t trashTask) describeTrashGaps(list *api.TrashList) string {
+	switch {
+	case t.view.Level() < meta.LevelTrash:
+		return fmt.Sprintf("the trash needs feature level %d. Once all nodes are upgraded, 'set_trash_retention 24h' turns it on.", meta.LevelTrash)
+	case list.RetentionMs == 0:
+		return "the trash is off, so removals are permanent. To turn it on, use 'set_trash_retention 24h'."
+	case len(list.UnavailableGroups) > 0:
+		return fmt.Sprintf("the Raft groups %v have not responded, so entries may be missing or have more messages.", list.UnavailableGroups)
+	}
+	return ""
+}
+
+func formatTimeMs(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339) }
+
+// formatRetention returns a text that parseRetention accepts.
+func formatRetention(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d > day && d%day == 0:
+		return fmt.Sprintf("%dD", d/day)
+	case d%time.Hour == 0:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	case d%time.Minute == 0:
+		return fmt.Sprintf("%dm", d/time.Minute)
+	}
+	return d.String()
+}
+
+// parseRetention accepts the ages of queue arguments, the days of the timeline, and Go's durations.
+func parseRetention(text string) (d time.Duration, ok bool) {
+	if ms, ok := queuearg.ParseAge(strings.Replace(text, "d", "D", 1)); ok {
+		return mq.Duration(ms), true
+	}
+
+	d, err := time.ParseDuration(text)
+	return d, err == nil && d >= 0
+}
+
+func printTrash(ctx context.Context, l *Line) error {
+	reply, err := l.sendRequest(ctx, l.requestAnyVHost())
+	if err != nil {
+		return err
+	}
+
+	if reply.Message == "" {
+		l.Print.Infof("Listing the trash, which is off ...")
+	} else {
+		l.Print.Infof("Listing the trash, which keeps its entries for %s ...", reply.Message)
+	}
+	l.ShowRows(reply.Rows)
+	return nil
+}
+
+func (t trashTask) emptyTrash(ctx context.Context) (r api.Reply, err error) {
+	var erased api.Erased
+	if len(t.Args) == 0 {
+		erased, err = t.trash.Empty(ctx, t.caller(), t.VHost)
+	} else {
+		erased, err = t.eraseEntry(ctx)
+	}
+	if err != nil {
+		return r, markFinal(err)
+	}
+
+	r.Message = fmt.Sprintf("Erased %s with %s.", formatEntries(erased.Entries), formatCount(erased.Messages, "message"))
+	if erased.Refused > 0 {
+		r.Warning = fmt.Sprintf("the trash still has %s that you may see, but not erase.", formatEntries(erased.Refused))
+	}
+	return r, nil
+}
+
+func (t trashTask) eraseEntry(ctx context.Context) (api.Erased, error) {
+	id, err := t.trashIDFromArg(ctx)
+	if err != nil {
+		return api.Erased{}, err
+	}
+	return t.trash.Erase(ctx, t.caller(), id)
+}
+
+// trashIDFromArg also refuses an entry that is not in the vhost of the request, if that names one.
+func (t trashTask) trashIDFromArg(ctx context.Context) (mq.TrashID, error) {
+	id, err := mq.ParseTrashID(t.arg(0))
+	if err != nil {
+		return 0, api.Refused(api.ExitUsage, "%q is not the ID of an entry. list_trash shows the IDs", t.arg(0))
+	}
+	if t.VHost == "" {
+		return id, nil
+	}
+
+	e, err := t.trash.Find(ctx, t.caller(), id)
+	if err == nil && e.VHost != t.VHost {
+		return 0, api.Refused(api.ExitData, "entry %s is in vhost '%s', not in '%s'", id, e.VHost, t.VHost)
+	}
+	return id, err
+}
+
+func formatEntries(n int) string {
+	if n == 1 {
+		return "1 entry"
+	}
+	return fmt.Sprintf("%d entries", n)
+}
+
+func printErased(ctx context.Context, l *Line) error {
+	reply, err := l.sendRequest(ctx, l.requestAnyVHost())
+	if err == nil {
+		l.Print.Summaryf("%s", reply.Message)
+	}
+	return err
+}
+
+func (t trashTask) setRetention(ctx context.Context) (api.Reply, error) {
+	d, ok := parseRetention(t.arg(0))
+	if !ok {
+		return api.Reply{}, api.Refused(api.ExitUsage, "the retention must be a duration such as 90m, 24h or 7D, or 0, not '%s'", t.arg(0))
+	}
+	return api.Reply{}, markFinal(t.trash.SetRetention(ctx, d))
+}
+
+// markFinal gives api.ExitData to a refusal that a repetition would not change; see isFinal.
+func markFinal(err error) error {
+	if e, ok := errors.AsType[*mq.Error](err); ok && (e.Code == mq.NotFound || e.Code == mq.PreconditionFailed) {
+		return api.Refused(api.ExitData, "%s", e.Text)
+	}
+	return err
 }

@@ -66,8 +66,10 @@ func vhostLifecycleCommands() []Command {
 		{
 			Name: "delete_vhost", Group: GroupVHosts, Args: "<vhost>",
 			Help:     "Delete a vhost and everything in it, and close its connections",
+			Details:  "The trash keeps the vhost with its definitions and the messages of its durable queues: see undo. --permanent also erases its older entries.",
 			Examples: []string{"delete_vhost shop"},
 			NumArgs:  Count{1, 1},
+			Options:  []Option{permanentOption()},
 			Do:       newAction((*task).deleteVHost),
 			Banner:   bannerf(`Deleting vhost "%s" ...`, bannerArg(0)),
 		},
@@ -184,7 +186,10 @@ func (t *task) deleteVHost(ctx context.Context) (api.Reply, error) {
 	if t.view.VHost(t.VHost).Protected() {
 		return api.Reply{}, api.Refused(api.ExitData, "Cannot delete this virtual host: it is protected from deletion. Run disable_vhost_deletion_protection first")
 	}
-	return t.commitChange(ctx, meta.VHostDelete{Name: t.VHost})
+
+	r, err := t.commitChange(ctx, meta.VHostDelete{Name: t.VHost})
+	r.Trash = t.removal.OfObject(t.metadata.View(), meta.TrashedVHost, t.VHost, t.VHost)
+	return r, err
 }
 
 func (t *task) listVHosts(ctx context.Context) (r api.Reply, err error) {

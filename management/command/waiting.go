@@ -32,6 +32,7 @@ func waitingMessageCommands() []Command {
 				"The messages in those queues, and those of move_messages, are not affected.",
 			Examples:    []string{"drop_waiting_messages --vhost shop orders.dead"},
 			NumArgs:     Count{1, -1},
+			Options:     []Option{permanentOption()},
 			LongRunning: true,
 			Do:          newAction(messageTask.dropWaiting),
 			Banner:      bannerf("Dropping waiting messages in vhost %s ...", vhostName),
@@ -65,5 +66,10 @@ func (t messageTask) dropWaiting(ctx context.Context) (api.Reply, error) {
 	if err != nil && dropped > 0 {
 		err = PartialError{err}
 	}
-	return api.Reply{Message: fmt.Sprintf("Waiting messages dropped: %d", dropped)}, err
+
+	r := api.Reply{Message: fmt.Sprintf("Waiting messages dropped: %d", dropped)}
+	if dropped > 0 {
+		r.Trash = t.removal.OfMessages(t.metadata.View(), nil)
+	}
+	return r, err
 }

@@ -34,6 +34,9 @@ func (q *request) sendOrCancelDelayed(send bool) (any, error) {
 		return nil, badRequest("position must be an integer, not '%s'", q.PathValue("position"))
 	}
 	found, err := q.node.Messages.EndDelay(q.ctx, q.caller(), x, position, send)
+	if found && !send {
+		q.nameTrash(q.removal.OfMessages(q.node.Metadata.View(), nil))
+	}
 	if err == nil && !found {
 		err = notFound() // already sent or cancelled
 	}

@@ -50,5 +50,8 @@ func dropWaiting(q *request, first *meta.Queue) (any, error) {
 	if dropped > 0 && (err != nil || len(names) > 1) { // the usual record has only the path, and only after a success
 		q.node.Note(mq.Event{Action: "request", By: q.author, VHost: first.VHost, Object: fmt.Sprintf("%s %s %q", q.Method, q.URL.Path, names), Result: mq.EventDone})
 	}
+	if dropped > 0 {
+		q.nameTrash(q.removal.OfMessages(q.node.Metadata.View(), nil))
+	}
 	return object{"dropped": dropped}, err
 }

@@ -24,13 +24,13 @@ const (
 	namedMax = 5
 )
 
-// Queued is the Kind of a Match that is still in its queue. Its Reason is its state there.
+// Queued is the Kind of a Match that is still in its queue, or kept there for a replay. Its Reason is its state there.
 const Queued Kind = "queued"
 
 // Message is the place or the fate of a message.
 type Message struct {
 	Subject
-	TimeMs        int64  `json:"time,omitempty"`     // when it was dropped
+	TimeMs        int64  `json:"time,omitempty"`     // when it was dropped or acknowledged
 	Position      uint64 `json:"position,omitempty"` // where it is in its queue
 	Exchange      string `json:"exchange"`
 	RoutingKey    string `json:"routing_key"`

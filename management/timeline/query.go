@@ -27,21 +27,11 @@ type Query struct {
 
 // ParseQuery reads the options of a command, or the parameters of a request.
 func ParseQuery(vhost string, option func(name string) string, now time.Time) (Query, error) {
-	q := Query{UntilMs: math.MaxInt64, VHost: vhost, Queue: option("queue"), Kind: Kind(option("kind"))}
+	q := Query{VHost: vhost, Queue: option("queue"), Kind: Kind(option("kind"))}
 	var err error
-	since := cmp.Or(option("since"), "24h")
-	q.SinceMs, err = parseTime("since", since, now, math.MinInt64)
+	q.SinceMs, q.UntilMs, err = ParsePeriod(cmp.Or(option("since"), "24h"), option("until"), now)
 	if err != nil {
 		return q, err
-	}
-	if option("until") != "" {
-		q.UntilMs, err = parseTime("until", option("until"), now, q.SinceMs)
-		if err != nil {
-			return q, err
-		}
-	}
-	if q.UntilMs < q.SinceMs {
-		return q, fmt.Errorf("until (%s) must be later than since (%s); an age counts back from now", option("until"), since)
 	}
 	if q.Kind != "" && !slices.Contains(Kinds(), q.Kind) {
 		return q, fmt.Errorf("kind must be one of %v, not '%s'", Kinds(), q.Kind)
@@ -55,6 +45,20 @@ func ParseQuery(vhost string, option func(name string) string, now time.Time) (Q
 		return q, fmt.Errorf("limit must be a number from 1 to %d, not '%s'", limitMax, option("limit"))
 	}
 	return q, nil
+}
+
+// ParsePeriod reads the options since and until. If until is empty, the period ends at math.MaxInt64.
+func ParsePeriod(since, until string, now time.Time) (sinceMs, untilMs int64, err error) {
+	sinceMs, err = parseTime("since", since, now, math.MinInt64)
+	if err != nil || until == "" {
+		return sinceMs, math.MaxInt64, err
+	}
+
+	untilMs, err = parseTime("until", until, now, sinceMs)
+	if err == nil && untilMs < sinceMs {
+		err = fmt.Errorf("until (%s) must be later than since (%s); an age counts back from now", until, since)
+	}
+	return sinceMs, untilMs, err
 }
 
 // parseTime reads an age, or a time that is in UTC unless it has an offset. A time of day is its latest occurrence, or

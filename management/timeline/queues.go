@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/internal/sortby"
 	"warren/management/api"
@@ -37,7 +38,17 @@ func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Call
 	hasLeader, depths := diagnosis.GroupsWithLeader(&status), s.Rank(ctx, "messages")
 	queues := queuesOf(v, query)
 	sortby.StableFunc(queues, func(a, b *meta.Queue) int { return cmp.Compare(depths[a.ID], depths[b.ID]) })
+
 	var unsearched, unsearchable []string
+	search := func(q *meta.Queue, request api.Browse) {
+		request.Search, request.Count = query.ID, MatchesMax
+		found, err = s.appendMatches(ctx, found, caller, q, request)
+		if err != nil && !isRefusedOrGone(err) && !slices.Contains(unsearched, q.Name) {
+			unsearched = append(unsearched, q.Name)
+		}
+	}
+
+	var keeping []*meta.Queue
 	for _, q := range queues {
 		_, transient := q.Group.Local()
 		switch {
@@ -45,20 +56,32 @@ func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Call
 			unsearchable = append(unsearchable, q.Name)
 		case !transient && !hasLeader[uint64(q.Group)]:
 			unsearched = append(unsearched, q.Name)
-		case depths[q.ID] == 0 && (q.Exclusive || len(queues) > exhaustiveMax):
 		default:
-			found, err = s.appendMatches(ctx, found, caller, q, query.ID)
-			if err != nil && !isRefusedOrGone(err) {
-				unsearched = append(unsearched, q.Name)
+			if depths[q.ID] > 0 || !q.Exclusive && len(queues) <= exhaustiveMax {
+				search(q, api.Browse{})
+			}
+			if keepsAcknowledged(v, q) {
+				keeping = append(keeping, q)
 			}
 		}
 	}
+
+	// These come last, because they can be far more, and so that a message that is acknowledged meanwhile is found.
+	for _, q := range keeping {
+		search(q, api.Browse{Acknowledged: true})
+	}
+
 	if query.Queue == "" {
 		unsearchable = append(unsearchable, delayingExchanges(v, query.VHost, depths)...)
 	}
 	f.addCaveatAbout(textUnsearched, unsearched)
 	f.addCaveatAbout(textUnsearchable, unsearchable)
 	return found, nil
+}
+
+// keepsAcknowledged is false below meta.LevelTrash, where a leader would answer with the queue's present messages.
+func keepsAcknowledged(v role.View, q *meta.Queue) bool {
+	return v.Level() >= meta.LevelTrash && arguments.KeepAcksMs(q) > 0
 }
 
 // delayingExchanges returns the visible exchanges in which messages wait.
@@ -92,8 +115,8 @@ func queuesOf(v role.View, query Search) (queues []*meta.Queue) {
 }
 
 // appendMatches searches one queue. Its leader finds the ID anywhere in a message, which every version can do.
-func (s *Service) appendMatches(ctx context.Context, found []Message, caller api.Caller, q *meta.Queue, id string) ([]Message, error) {
-	request := api.Browse{Search: id, Count: MatchesMax}
+func (s *Service) appendMatches(ctx context.Context, found []Message, caller api.Caller, q *meta.Queue, request api.Browse) ([]Message, error) {
+	id := request.Search
 	for len(found) <= MatchesMax && ctx.Err() == nil {
 		page, err := s.Messages.Browse(ctx, caller, q, request)
 		if err != nil {
@@ -102,6 +125,7 @@ func (s *Service) appendMatches(ctx context.Context, found []Message, caller api
 		for _, item := range page.Items {
 			m := Message{
 				Subject:       Subject{Kind: Queued, Reason: item.State, VHost: q.VHost, ObjectType: "queue", Object: q.Name},
+				TimeMs:        item.AckedMs,
 				Position:      item.Position,
 				Exchange:      item.Exchange,
 				RoutingKey:    item.RoutingKey,

@@ -55,6 +55,7 @@ var templates = map[string]string{
 	"queued unacknowledged": "A consumer of {name} holds the message, and has not acknowledged it.",
 	"queued waiting":        "The message waits for a retry in queue {name}.",
 	"queued leaving":        "The message is leaving queue {name}.",
+	"queued acknowledged":   "The message was acknowledged, and queue {name} keeps it for a replay.",
 }
 
 // The caveats of a search. Each is a key in management/page/files/chinese/timeline.js.

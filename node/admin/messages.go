@@ -47,7 +47,7 @@ func (s Messages) Browse(ctx context.Context, caller api.Caller, q *meta.Queue, 
 	}
 	result, err := s.Broker.Browse(ctx, q, browse.Query{
 		From: mq.Seq(req.From), Newest: req.Newest, Skip: req.Skip, Count: uint64(req.Count), BodyBytes: uint64(req.BodyBytes), Search: req.Search,
-		ByDue: req.ByDue,
+		ByDue: req.ByDue, Acknowledged: req.Acknowledged,
 	})
 	out := api.Browsed{Items: make([]api.Message, len(result.Messages)), Scanned: result.Scanned, QueueID: api.QueueID(q)}
 	if err != nil {
@@ -57,7 +57,7 @@ func (s Messages) Browse(ctx context.Context, caller api.Caller, q *meta.Queue, 
 		m := &result.Messages[i]
 		out.Items[i] = api.Message{
 			Position: uint64(m.Seq), Redelivered: m.Redelivered, State: m.State.String(), Deliveries: m.Deliveries, PayloadBytes: m.BodyBytes,
-			DueMs: m.DueMs,
+			DueMs: m.DueMs, AckedMs: m.AckedMs,
 		}
 		out.Items[i].Show(m.Content)
 	}

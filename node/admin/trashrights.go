@@ -130,10 +130,10 @@ func (r *trashRights) checkSeesAll(ctx context.Context, e *trash.Entry) error {
 	return err
 }
 
-// checkErase requires what the removal itself needs: read permission for messages, and configure permission for a
-// deleted object. An administrator could also erase everything by a retention of 0.
+// checkErase requires what the removal itself needs: read permission for messages, also write permission for delayed
+// ones, and configure permission for a deleted object. An administrator could erase everything by a retention of 0.
 func (r *trashRights) checkErase(ctx context.Context, e *trash.Entry) error {
-	if err := r.checkSeesAll(ctx, e); err != nil || r.isAdministrator() || !e.IsDeletion() {
+	if err := r.checkSeesAll(ctx, e); err != nil || r.isAdministrator() {
 		return err
 	}
 
@@ -143,8 +143,16 @@ func (r *trashRights) checkErase(ctx context.Context, e *trash.Entry) error {
 		return err
 	case e.Kind == trash.DeletedExchange:
 		return cmp.Or(g.ConfigureExchange(e.Name), checkPartitions(e, g.ConfigureQueue))
+	case e.IsDeletion():
+		return g.ConfigureQueue(e.Name)
 	}
-	return g.ConfigureQueue(e.Name)
+
+	for _, p := range e.Parts {
+		if p.Role == meta.RoleDelayed {
+			err = cmp.Or(err, g.Write(p.Name))
+		}
+	}
+	return err
 }
 
 // checkTransfers checks the messages of an undo to the queue to, or to their own queues if that is empty. It precedes

@@ -27,7 +27,7 @@ func sampleArguments(dir string) map[string]string {
 		"allow_join": "127.0.0.1", "set_log_level": "info", "set_vm_memory_high_watermark": "0.9", "set_disk_free_limit": "1MB",
 		"wait": "--pid " + strconv.Itoa(os.Getpid()), "await_online_nodes": "1", "add_user": "w secret", "authenticate_user": "guest guest",
 		"change_password": "guest guest --keep-old 1d", "delete_user": "w", "add_vhost delete_vhost": "w",
-		"clear_old_password": "guest", "delete_retained_messages": "a/b", "drop_waiting_messages": "q", "find_message": "id",
+		"clear_old_password": "guest", "delete_retained_messages": "a/b", "drop_waiting_messages": "q", "find_message": "id", "set_trash_retention": "1h",
 		"clear_password set_user_tags clear_permissions clear_topic_permissions list_user_permissions list_user_topic_permissions": "u",
 		"set_permissions set_permissions_globally set_topic_permissions":                                                           "u a b c",
 		"set_policy set_operator_policy preview_policy":                                                                            `p ^q '{"max-length":9}' --apply-to queues`, "clear_policy clear_operator_policy": "p",
@@ -51,7 +51,7 @@ func sampleArguments(dir string) map[string]string {
 // commandsNeedingMock lists the commands that need state that the test node lacks, or that would stop it.
 const commandsNeedingMock = `stop shutdown shrink forget_cluster_node peek cancel_move cancel_delayed_message send_delayed_message close_connection
 	delete_queue move_queue check_port_listener join_cluster reset force_reset restart_shovel delete_shovel restart_federation_link list_stream_group_consumers reset_offset
-	activate_stream_consumer reload_plugins delete_mqtt_session standby preview_clear_policy accept_restore`
+	activate_stream_consumer reload_plugins delete_mqtt_session standby preview_clear_policy accept_restore undo replay`
 
 func TestStdoutContainsOnlyData(t *testing.T) {
 	longtest.Require(t, "runs every command in four formats")
@@ -64,7 +64,10 @@ func TestStdoutContainsOnlyData(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "expression"), []byte("node().\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	mock := newCtlRunner(t, api.Reply{Rows: []api.Row{{"listeners": []api.Row{{"port": 1}}, "members": []api.Member{{ID: "1", Name: "1"}}}}})
+	mock := newCtlRunner(t, api.Reply{
+		Rows: []api.Row{{"listeners": []api.Row{{"port": 1}}, "members": []api.Member{{ID: "1", Name: "1"}}}},
+		Undo: &api.Undo{}, Replay: &api.Replay{},
+	})
 	samples := sampleArguments(dir)
 	for _, outputFlag := range []string{"--formatter=json", "--formatter=csv", "-q", "--silent"} {
 		for _, c := range Commands() {

@@ -62,10 +62,13 @@ func (p *Printer) write(text string) {
 // IsQuiet reports whether banners are omitted.
 func (p *Printer) IsQuiet() bool { return p.style.Quiet }
 
+// IsForPeople reports whether the output has banners and other lines besides its data.
+func (p *Printer) IsForPeople() bool { return !p.style.Quiet && !p.isStructured() }
+
 // Infof prints a human-readable line, such as a banner. In the plain format it goes to the standard output,
 // as in rabbitmqctl: scripts that skip it by counting lines would lose a row otherwise.
 func (p *Printer) Infof(format string, args ...any) {
-	if !p.style.Quiet && !p.isStructured() {
+	if p.IsForPeople() {
 		p.write(fmt.Sprintf(format+"\n", args...))
 	}
 }

@@ -90,13 +90,34 @@ func TestStandbyRefusesChangesWithTheReason(t *testing.T) {
 		for _, route := range []string{
 			"POST exchanges/%2F/amq.default/publish", "POST queues/%2F/q/get", "DELETE queues/%2F/q/contents", "PUT queues/%2F/new",
 			"POST warren/queues/%2F/q/moves", "POST warren/restore", "POST warren/migration/start", "POST definitions",
+			"POST trash/1/undo", "DELETE trash", "PUT trash/retention", "POST queues/%2F/q/replay",
 		} {
 			method, path, _ := strings.Cut(route, " ")
 			check(route, string(west.API("guest").Do(t, method, "/api/"+path, "{}").Body))
 		}
-		for _, verb := range []string{"purge_queue", "delete_queue", "move_messages", "move_queue", "pause_queue", "delete_mqtt_session", "add_vhost"} {
+		for _, verb := range []string{
+			"purge_queue", "delete_queue", "move_messages", "move_queue", "pause_queue", "delete_mqtt_session", "add_vhost",
+			"undo", "replay", "empty_trash", "set_trash_retention",
+		} {
 			_, body := ctl(west, verb, "q")
 			check(verb, body)
+		}
+	})
+}
+
+func TestStandbyListsTheTrashOfItsPrimary(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		east := startPrimary(t, nodetest.SingleNodeConfig(t, "east"))
+		west := follow(nodetest.Start(t, otherSiteConfig(east)), feedURL(east))
+
+		mustCtl(east, "purge_queue", "q")
+		if rows := nodetest.ListRows(t, awaitCopy(west), "list_trash"); len(rows) != 1 || rows[0]["what"] != "purge" {
+			t.Errorf("the standby's trash is %v", rows)
+		}
+
+		mustCtl(east, "empty_trash")
+		if rows := nodetest.ListRows(t, awaitCopy(west), "list_trash"); len(rows) != 0 {
+			t.Errorf("after the erasure, the standby's trash is %v", rows)
 		}
 	})
 }

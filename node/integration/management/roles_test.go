@@ -142,6 +142,9 @@ func (b *rolesFixture) sendAttempt(a attempt) response {
 		if body == "--global" {
 			r.Args, r.Options = nil, map[string]string{"global": "true"}
 		}
+		if queue, since, ok := strings.Cut(body, " --since="); ok {
+			r.Args, r.Options = []string{queue}, map[string]string{"since": since}
+		}
 		text, _ := json.Marshal(r) // encoding strings cannot fail
 		method, path, body = "POST", api.ControlPath, string(text)
 	}
@@ -283,7 +286,7 @@ func (b *rolesFixture) restoreObjects(a attempt) {
 		})
 		delete(b.moves, a.firstPrefix) // a node discards its oldest moves
 		fallthrough
-	case a.method == "DELETE" || strings.HasPrefix(a.path, "clear_") || strings.HasSuffix(a.path, "/send") || strings.HasSuffix(a.path, "/restart"):
+	case a.method == "DELETE" || strings.HasPrefix(a.path, "clear_") || a.input == "{entry}" || strings.HasSuffix(a.path, "/send") || strings.HasSuffix(a.path, "/restart"):
 		b.populate(a.scope)
 	}
 }

@@ -222,6 +222,9 @@ func (all expectations) addCommands() {
 	all.add(expectation{needs: persona.canAdminister, input: "{name}"}, "clear_policy")
 	all.add(expectation{needs: persona.canAdminister, input: `{"max-queues":98}`}, "set_vhost_limits")
 	all.add(expectation{needs: persona.canAdminister}, "clear_vhost_limits")
+	all.add(expectation{needs: persona.always, shows: "{first}.gone", shownTo: persona.canSeeObjects}, "list_trash")
+	all.add(expectation{needs: persona.canSeeObjects, input: "{entry}"}, "undo", "empty_trash")
+	all.add(expectation{needs: persona.canSeeObjects, input: "{first}.q --since=0s"}, "replay")
 	all["standby status"] = []expectation{{needs: persona.always, shows: `"role":"primary"`}}
 }
 
@@ -237,7 +240,7 @@ list_user_topic_permissions list_users list_vhosts move_messages move_queue paus
 report restore revive send_delayed_message set_cluster_name set_disk_free_limit set_global_parameter set_log_level set_operator_policy set_parameter
 set_permissions_globally set_replicas set_user_limits set_user_tags set_vhost_tags set_vm_memory_high_watermark shrink shutdown start_app status stop
 accept_restore join_cluster reset force_reset hold_feature_level release_feature_level standby_follow standby_promote standby_handover standby_unpair
-drop_waiting_messages list_waiting_messages preview_clear_policy
+drop_waiting_messages list_waiting_messages preview_clear_policy set_trash_retention
 stop_app tail trace_off trace_on trace_route update_vhost_metadata version wait why
 activate_stream_consumer list_plugins list_stomp_connections reload_plugins
 delete_mqtt_session delete_retained_messages list_mqtt_connections list_mqtt_sessions list_retained_messages
