@@ -56,6 +56,27 @@ func traceExpiredMessage(l *lab) {
 	l.section("operate/history.md#where-did-my-message-go").run("node1").wantOutput(expiry, "message_id=ORDER-4711")
 }
 
+func undoMistakes(l *lab) {
+	const page = "operate/undo.md#"
+	l.install("node1")
+	l.awaitScript("node1", "warren ctl list_trash | grep 'for 24h'")
+	l.publish("node1", guestURL, "orders")
+	l.section(page+"undo-a-purge-or-a-deletion").run("node1").wantOutput(`purge\s+/\s+orders\s.*\s20\s`).
+		run("node1").wantOutput("Would bring back 20", "Brought back 20")
+	l.wantMessages("node1", guestURL, "orders")
+
+	replay := l.section(page + "replay-acknowledged-messages").run("node1")
+	l.sh("node1", "warren consume orders --count 20")
+	l.awaitScript("node1", "warren ctl replay orders --since 1h --dry-run | grep '20 messages'")
+	replay.run("node1").wantOutput("Would replay 20", "Replayed 20")
+	l.wantMessages("node1", guestURL, "orders")
+
+	l.section(page + "erase-for-good").run("node1").wantOutput("Erased 0 entries")
+	l.sh("node1", "warren ctl list_trash | grep 'is off'; ! warren ctl replay orders --since 1h")
+	l.section(page + "turn-the-trash-on-after-an-upgrade").run("node1")
+	l.sh("node1", "warren ctl list_trash | grep 'for 24h'")
+}
+
 func operateStreams(l *lab) {
 	l.install("node1")
 	l.must(l.withChannel("node1", guestURL, amqp.Config{}, func(ch *amqp.Channel) error {

@@ -38,6 +38,7 @@ var recipes = []struct {
 	{"Ctl", useCtl},
 	{"StuckConsumer", releaseStuckConsumer},
 	{"History", traceExpiredMessage},
+	{"Undo", undoMistakes},
 	{"Streams", operateStreams},
 	{"Configuration", configure},
 	{"Migration", migrate},
