@@ -116,6 +116,17 @@ func TestDeletedVHostReturnsWithItsDefinitions(t *testing.T) {
 	})
 }
 
+func TestSuperStreamReturnsAsOneEntry(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		s.ctl("add_super_stream --partitions=2 s")
+		nodetest.Publish(t, s.ch, "s-1", "1")
+
+		s.wantOutput("undo "+s.remove("delete_super_stream s"), "Recreated 1 exchange, 2 queues, 2 bindings.", "1 message")
+		s.ctl("delete_super_stream --permanent s")
+		s.wantEntries("")
+	})
+}
+
 func TestUndoToAnotherQueueRecreatesNothing(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site) {
 		s.fill("q", 3, nil)
