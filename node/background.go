@@ -111,6 +111,7 @@ func (n *Node) maintainContents(ctx context.Context) {
 	n.warnFailed("cleaning up abandoned queue moves", n.broker.EndAbandoned(ctx))
 	n.warnFailed("expiring old passwords", n.metadata.ExpireOldPasswords(ctx))
 	n.warnFailed("declaring the event exchange", n.events.Declare(ctx))
+	n.warnFailed("erasing kept messages for a standby with a full disk", n.giveWayToStandby(ctx))
 	n.warnFailed("spreading queues", n.spreader.SpreadQueues(ctx))
 }
 

@@ -3,7 +3,9 @@ package node
 import (
 	"context"
 
+	"warren/broker/admin/trash"
 	"warren/broker/outbox/blocking"
+	"warren/broker/standby"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/queuearg"
@@ -50,6 +52,20 @@ func (n *Node) newRoomMaker() *shortage.RoomMaker {
 func (n *Node) giveWayToFollower(ctx context.Context, group uint64, follower string, bytesMax int64) {
 	err := n.broker.GiveWayToFollower(ctx, mq.GroupID(group), mq.NodeID(follower), bytesMax)
 	n.warnFailed("erasing kept messages for a replica with a full disk", err)
+}
+
+// giveWayToStandby lets a purge or a deletion free the space of a standby with a disk alarm, which cannot erase. What
+// was removed before the standby stopped stays.
+func (n *Node) giveWayToStandby(ctx context.Context) error {
+	sinceMs := standby.FullSinceMs(n.broker.View(), n.cfg.Tuning.NowMs())
+	if sinceMs == 0 {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, reconcileInterval)
+	defer cancel()
+	_, err := n.broker.Trash().GiveWay(ctx, trash.Goal{SinceMs: sinceMs, Node: "a standby"})
+	return err
 }
 
 func (n *Node) setHeadroom(bytes int64) {

@@ -1,9 +1,11 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -32,9 +34,27 @@ const (
 
 var (
 	errAlarm     = errors.New("this standby has a memory or disk alarm: run doctor on it")
-	errDiskAlarm = errors.New("this standby has a disk alarm: run doctor on it")
-	errFreeing   = errors.New("this standby has a disk alarm, and deletes what the primary has removed before it copies the rest")
+	errDiskAlarm = errors.New(diskAlarmText + ": run doctor on it")
+	// errSmallRound is like errDiskAlarm, but the round lacks too little to give up the last instant for it.
+	errSmallRound = errors.New(errDiskAlarm.Error())
+	errFreeing    = errors.New(diskAlarmText + ", and deletes what the primary has removed before it copies the rest")
 )
+
+// diskAlarmText lets a primary recognise a disk alarm in a standby's report.
+const diskAlarmText = "this standby has a disk alarm"
+
+// FullSinceMs returns the oldest replication point of the standbys that a disk alarm has stopped, or 0 if there is none.
+func FullSinceMs(v *meta.View, nowMs int64) (sinceMs int64) {
+	for _, r := range recordsOf(v, stateOf(v), standbyPrefix) {
+		if r.age(nowMs) > recordLifetime || !strings.Contains(r.Problem, diskAlarmText) {
+			continue
+		}
+
+		pointMs := nowMs - r.age(nowMs).Milliseconds() - r.LagMs
+		sinceMs = min(cmp.Or(sinceMs, pointMs), pointMs)
+	}
+	return sinceMs
+}
 
 func (r *round) canPrune() bool { return r.Meta.View().Level() >= meta.LevelRecovery }
 
@@ -93,6 +113,8 @@ func (t *transfer) awaitSpace(ctx context.Context, wantedBytes, lackingBytes int
 		return nil
 	case t.LowOnDisk(t.group.ID) && lackingBytes > small:
 		return errDiskAlarm
+	case t.LowOnDisk(t.group.ID):
+		return errSmallRound
 	}
 	return errAlarm
 }

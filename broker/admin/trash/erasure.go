@@ -37,7 +37,7 @@ func (s *Service) GaveWay() uint64 { return s.gaveWay.Load() }
 
 func (s *Service) noteGaveWay(e Erasure, goal Goal) {
 	s.gaveWay.Add(e.Messages)
-	e.Node = goal.node
+	e.Node = goal.Node
 	s.noteErasure(e)
 }
 

@@ -41,9 +41,10 @@ type Goal struct {
 	BytesMax int64
 	// SinceMs, if set, spares what was removed earlier.
 	SinceMs int64
+	// Node says whose disk needs the space, if not that of this node.
+	Node string
 
-	only Group  // if set, the other groups do not count
-	node string // whose disk needs the space, if not that of this node
+	only Group // if set, the other groups do not count
 }
 
 // KeptBytes returns the size of the kept messages in this node's replicas.
@@ -80,7 +81,7 @@ func (s *Service) GiveWayToFollower(ctx context.Context, g Group, follower strin
 		return nil
 	}
 
-	_, err := s.GiveWay(ctx, Goal{BytesMax: bytesMax/100*followerPercent - queued, only: g, node: follower})
+	_, err := s.GiveWay(ctx, Goal{BytesMax: bytesMax/100*followerPercent - queued, Node: follower, only: g})
 	return err
 }
 
