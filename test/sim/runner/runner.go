@@ -63,6 +63,11 @@ func Run(w *World, workloads map[schedule.Workload]Workload) (result search.Resu
 		workloads[name].Report(&result)
 	}
 	result.Situations = w.situations()
+	if len(result.Violations) == 0 {
+		for _, c := range w.Clusters {
+			c.EmptyTrash()
+		}
+	}
 	for side, c := range w.Clusters {
 		if len(result.Violations) > 0 {
 			break
