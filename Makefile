@@ -100,6 +100,8 @@ simulate.handovers = TestHandoverSchedules
 simulate.interruptions = TestInterruptionSchedules
 ## paged transient queues, and queues that a short disk or a quota blocks
 simulate.blocks = TestBlockSchedules
+## mistakes that are undone or erased, and replays
+simulate.undo = TestUndoSchedules
 ## shovels, federation and migrations between two clusters
 simulate.links = TestLinkSchedules
 ## MQTT sessions, wills and retained messages

@@ -13,6 +13,7 @@ import (
 	"warren/test/sim/search"
 	standbydriver "warren/test/sim/standby/driver"
 	streamdriver "warren/test/sim/stream/driver"
+	undodriver "warren/test/sim/undo/driver"
 )
 
 // The default limits, as documented in docs/develop/guarantees.md.
@@ -46,6 +47,8 @@ func Run(s *schedule.Schedule) search.Result {
 			workloads[name] = mqttdriver.New(w)
 		case schedule.Standby:
 			workloads[name] = standbydriver.New(w)
+		case schedule.Undo:
+			workloads[name] = undodriver.New(w)
 		}
 	}
 	return runner.Run(w, workloads)

@@ -48,6 +48,16 @@ func TestBlockSchedules(t *testing.T) {
 	}
 }
 
+// TestUndoSchedules also fails if a long search rarely gets to its subject.
+func TestUndoSchedules(t *testing.T) {
+	coverage, schedules := searchSeeds(t, seeds.Undo)
+	for _, state := range []string{situation.Undone, situation.Replayed, situation.Kept} {
+		if schedules >= 100 && coverage.Count(state) < schedules/5 {
+			t.Errorf("%d of %d schedules had %s, want a fifth", coverage.Count(state), schedules, state)
+		}
+	}
+}
+
 func TestMQTTSchedules(t *testing.T) { searchSeeds(t, seeds.MQTT) }
 
 func TestStandbySchedules(t *testing.T) { searchSeeds(t, seeds.Standby) }
@@ -65,6 +75,7 @@ func generators() map[seeds.Workload]func(seed uint64) *schedule.Schedule {
 		seeds.Handover:     schedule.Handovers,
 		seeds.Interruption: schedule.Interruptions,
 		seeds.Block:        schedule.Blocks,
+		seeds.Undo:         schedule.WithUndo,
 		seeds.MQTT:         schedule.WithMQTT,
 		seeds.Standby:      schedule.WithStandby,
 		seeds.Link:         func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Link) },

@@ -23,23 +23,31 @@ const (
 // Inspect returns the violations that are visible on the nodes. It is called after Heal,
 // when all queues are empty or deleted. c may have copied the leftovers of a fault in one of the others.
 func (c *Cluster) Inspect(others ...*Cluster) []string {
+	c.awaitZeros(zeroMetrics(), others...)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.violations)
+}
+
+// InspectDisks requires that no node stores a message, even one that is paged out. Inspect returns its violations.
+func (c *Cluster) InspectDisks() { c.awaitZeros([]string{"warren_stored_bytes"}) }
+
+// awaitZeros reports the series that do not become 0 on all members.
+func (c *Cluster) awaitZeros(names []string, others ...*Cluster) {
 	deadline := time.Now().Add(memoryReleaseTimeout)
 	wasDisturbed := func(x *Cluster) bool { return len(x.Disturbances()) > 0 }
 	if wasDisturbed(c) || slices.ContainsFunc(others, wasDisturbed) {
 		deadline = deadline.Add(sweepInterval)
 	}
 	for _, m := range c.currentMembers() {
-		problems := c.inspectMetrics(m)
+		problems := c.inspectMetrics(m, names)
 		for pause := pollInterval; len(problems) > 0 && time.Now().Before(deadline) && c.sleep(pause); pause = min(2*pause, memoryReleaseTimeout) {
-			problems = c.inspectMetrics(m)
+			problems = c.inspectMetrics(m, names)
 		}
 		for _, text := range problems {
 			c.report("%s: %s", m.name, text)
 		}
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Clone(c.violations)
 }
 
 const rebuildsMetric = "warren_raft_rebuilds_total"
@@ -53,7 +61,7 @@ func zeroMetrics() []string {
 }
 
 // inspectMetrics returns the lines of a node's metrics that should be 0 and are not.
-func (c *Cluster) inspectMetrics(m *machine) (problems []string) {
+func (c *Cluster) inspectMetrics(m *machine, names []string) (problems []string) {
 	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
 	defer cancel()
 	body, err := request(ctx, c.httpClient, m, "/metrics", nil)
@@ -61,7 +69,7 @@ func (c *Cluster) inspectMetrics(m *machine) (problems []string) {
 		return []string{"metrics: " + err.Error()}
 	}
 	text := string(body)
-	for _, name := range zeroMetrics() {
+	for _, name := range names {
 		if name == rebuildsMetric && c.wasRestored() {
 			continue
 		}

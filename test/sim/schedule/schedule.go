@@ -12,6 +12,7 @@ import (
 	queueops "warren/test/sim/queue/ops"
 	standbyops "warren/test/sim/standby/ops"
 	streamops "warren/test/sim/stream/ops"
+	undoops "warren/test/sim/undo/ops"
 )
 
 // Workload names a kind of program. Each has its own generator, driver and model.
@@ -24,6 +25,7 @@ const (
 	Link    Workload = "link"
 	MQTT    Workload = "mqtt"
 	Standby Workload = "standby"
+	Undo    Workload = "undo"
 )
 
 // Schedule is the input of one run. Each program has its own vhost. All programs share the clusters and the faults.
@@ -49,6 +51,7 @@ type Schedule struct {
 	Links   []linkops.Program   `json:"Programs,omitempty"`
 	MQTT    []mqttops.Program   `json:",omitempty"`
 	Standby *standbyops.Program `json:",omitempty"`
+	Undo    []undoops.Program   `json:",omitempty"`
 
 	Steps []Step `json:"-"`
 }
@@ -114,6 +117,8 @@ func (s *Schedule) ProgramOf(step Step) Program {
 		return Program{MQTT, step.Program}
 	case *standbyops.Step:
 		return Program{Workload: Standby}
+	case *undoops.Step:
+		return Program{Undo, step.Program}
 	}
 	return Program{}
 }
@@ -134,6 +139,9 @@ func (s *Schedule) Workloads() (workloads []Workload) {
 	}
 	if s.Standby != nil {
 		workloads = append(workloads, Standby)
+	}
+	if len(s.Undo) > 0 {
+		workloads = append(workloads, Undo)
 	}
 	return workloads
 }

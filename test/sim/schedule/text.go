@@ -12,6 +12,7 @@ import (
 	queueops "warren/test/sim/queue/ops"
 	standbyops "warren/test/sim/standby/ops"
 	streamops "warren/test/sim/stream/ops"
+	undoops "warren/test/sim/undo/ops"
 )
 
 // header is the first line of the text format. A single cluster is written inline.
@@ -82,7 +83,7 @@ func parseHeader(line []byte) (*Schedule, error) {
 	}
 	switch {
 	case len(s.Workloads()) == 0:
-		return nil, errors.New("there are no Clients, Streams, Programs, MQTT or Standby")
+		return nil, errors.New("there are no Clients, Streams, Programs, MQTT, Standby or Undo")
 	case s.Standby != nil && (len(s.Clusters) != 2 || len(s.Workloads()) > 1):
 		return nil, errors.New("a standby needs two Clusters, and no other workload")
 	case len(s.Clusters) == 0 || len(s.Links) > 0 && len(s.Clusters) != 2:
@@ -114,6 +115,8 @@ func (s *Schedule) parseStep(line []byte) (Step, error) {
 		step = new(mqttops.Step)
 	case workload == Standby && s.Standby != nil:
 		step = new(standbyops.Step)
+	case workload == Undo:
+		step = new(undoops.Step)
 	default:
 		return nil, fmt.Errorf("there is no workload %q", workload)
 	}
@@ -149,6 +152,8 @@ func (s *Schedule) validate(step Step) error {
 		return checkIndex("device", step.Device, len(s.MQTT[step.Program].Devices))
 	case *standbyops.Step:
 		return checkIndex("side", step.Side, len(s.Clusters))
+	case *undoops.Step:
+		return checkIndex("program", step.Program, len(s.Undo))
 	case *Fault:
 		if step.Op == Impair && len(s.Clusters) != 2 {
 			return errors.New("impair needs two clusters")

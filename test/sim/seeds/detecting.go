@@ -115,5 +115,11 @@ var Detecting = map[string][]int{
 	"ttl-idle-after-failover":                     {11},
 	"ttl-never":                                   {3},
 	"two-active-consumers":                        {207},
+	"undo-deletion-ignores-trash":                 nil,
+	"undo-drop-ignores-kept":                      nil,
+	"undo-erasure-ignored":                        nil,
+	"undo-forgets-deliveries":                     nil,
+	"undo-leaves-bodies":                          nil,
+	"undo-replays-rejected":                       nil,
 	"wal-no-fsync":                                {13},
 }

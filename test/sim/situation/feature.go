@@ -11,6 +11,7 @@ import (
 	"warren/test/sim/schedule"
 	standbyops "warren/test/sim/standby/ops"
 	streamops "warren/test/sim/stream/ops"
+	undoops "warren/test/sim/undo/ops"
 )
 
 // plainFields say who performs a step, when, where and how often. All other fields are features.
@@ -33,6 +34,8 @@ func FeaturesOfStep(s *schedule.Schedule, step schedule.Step) []string {
 		return Features(step, s.Links[step.Program])
 	case *mqttops.Step:
 		return Features(step, s.MQTT[step.Program].Devices[step.Device])
+	case *undoops.Step:
+		return Features(step)
 	case *standbyops.Step:
 		if step.Queue == "" {
 			return Features(step)

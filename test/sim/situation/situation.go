@@ -32,9 +32,13 @@ var kinds = []Kind{Failover, MetadataFailover, Move, Snapshot, Restart, Freeze, 
 const (
 	Blocked = "a blocked publisher"     // a client had connection.blocked
 	Paged   = "a paged transient queue" // from when a node wrote bodies until it read some back
+
+	Undone   = "an undo"       // that had messages, and preceded the healing
+	Replayed = "a replay"      // likewise
+	Kept     = "kept messages" // of a queue that still existed, in the trash
 )
 
-var states = []string{Blocked, Paged}
+var states = []string{Blocked, Paged, Undone, Replayed, Kept}
 
 // margin is how long an event is taken to last before and after its instant.
 const margin = 250 * time.Millisecond
