@@ -152,6 +152,7 @@ func (p *program) checkRetention() error {
 	})
 }
 
+// deleteVHost also erases what the trash has of the vhost, so that no file of a stream remains.
 func (p *program) deleteVHost() error {
-	return pollUntilSuccess(func() error { return remote.Remove(p.cluster, 0, "/api/vhosts/"+p.vhost) })
+	return pollUntilSuccess(func() error { return remote.Remove(p.cluster, 0, "/api/vhosts/"+p.vhost+"?permanent=true") })
 }

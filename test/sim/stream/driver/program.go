@@ -119,6 +119,8 @@ func (p *program) perform(s ops.Step) error {
 		return p.setPolicy(s.Node, s.Retention)
 	case ops.Redeclare:
 		return p.redeclare(s)
+	case ops.Undelete:
+		return p.undelete(s)
 	case ops.Backup:
 		return p.takeBackup(s.Node)
 	}

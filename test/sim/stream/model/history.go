@@ -27,6 +27,8 @@ type History struct {
 	Policies []*Policy
 	Breaks   []*Break
 	Failures []Failure
+	// Absences are the periods in which the stream may have been in the trash.
+	Absences []*Span
 	// Faults last until the cluster is healthy again.
 	Faults []Span
 	// ClocksJumped is set if chunk timestamps and segment ages are unreliable.
@@ -170,6 +172,9 @@ func (h *History) Timeline() string {
 	}
 	for _, b := range h.Breaks {
 		lines.Add(b.From, "break %+v", *b)
+	}
+	for _, a := range h.Absences {
+		lines.Add(a.From, "in the trash until %v", a.To)
 	}
 	for _, f := range h.Failures {
 		lines.Add(f.To, "failure since %v: %s", f.From, f.Text)

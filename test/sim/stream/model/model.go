@@ -102,11 +102,15 @@ func (c *checker) splitGenerations() []*generation {
 	return generations
 }
 
-// isDisturbed reports whether a fault or a break may have affected a span.
+// isDisturbed reports whether a fault, a break or an absence may have affected a span.
 func (c *checker) isDisturbed(s Span) bool {
 	s.From -= recoveryTime
-	return c.firstDataLoss <= s.To || slices.ContainsFunc(c.Faults, s.Overlaps) ||
+	return c.firstDataLoss <= s.To || slices.ContainsFunc(c.Faults, s.Overlaps) || c.mayBeAbsent(s) ||
 		slices.ContainsFunc(c.Breaks, func(b *Break) bool { return b.Overlaps(s) })
+}
+
+func (c *checker) mayBeAbsent(s Span) bool {
+	return slices.ContainsFunc(c.Absences, func(a *Span) bool { return a.Overlaps(s) })
 }
 
 // checkDeliveries checks the properties that hold for a reader in any generation.
@@ -177,6 +181,9 @@ func (g *generation) checkConservation() {
 	for _, m := range g.Messages {
 		_, seen := g.offsets[m]
 		mustBeRouted := m.Route == ops.Native || m.Route == ops.Direct || g.firstDataLoss > m.To
+		if m.Route != ops.Native && g.mayBeAbsent(Span{From: m.From, To: m.storedBy()}) {
+			mustBeRouted = false // an unroutable message is confirmed too
+		}
 		if !seen && g.contains(m.Span) && mustBeRouted && !g.fitsUnseenOffset(m) {
 			g.addViolation(Conservation, "message %d was confirmed at %v, and is not in the stream", m.ID, m.To)
 		}

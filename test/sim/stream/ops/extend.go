@@ -10,7 +10,7 @@ type extension struct {
 	program int
 }
 
-// extend may add STOMP readers, offset resets, a super stream, and clients that run during a restore.
+// extend may add STOMP readers, offset resets, a super stream, clients that run during a restore, and undone deletions.
 func (g generator) extend(w *Workload, program int) {
 	e := extension{g, w, program}
 	for range pick(g, 0, 1, 2) {
@@ -24,6 +24,9 @@ func (g generator) extend(w *Workload, program int) {
 	}
 	if e.hasStep(Backup) || g.chance(0.3) {
 		e.addRestoreClients()
+	}
+	for range pick(g, 0, 0, 0, 1, 2) {
+		e.insert(e.randomIndex(), Step{Op: Undelete, Route: pick(g, Native, Direct)})
 	}
 }
 

@@ -33,6 +33,7 @@ const (
 	SetPolicy   Op = "set_policy"
 	ClearPolicy Op = "clear_policy"
 	Redeclare   Op = "redeclare" // deletes the stream, and declares it again
+	Undelete    Op = "undelete"  // deletes the stream, and undoes that
 	Backup      Op = "backup"    // the latest backup is restored at the end of the run
 )
 
