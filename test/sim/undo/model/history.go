@@ -93,10 +93,12 @@ const (
 // DeletedVHost is the kind of entry that DeleteVHost causes.
 const DeletedVHost = "deleted_vhost"
 
+// String describes the entry for a report.
 func (e *Entry) String() string {
 	return fmt.Sprintf("%s (%s of %s at %v, %d messages)", e.ID, e.Kind, e.Name, e.At, e.Messages)
 }
 
+// String describes the delivery for a report.
 func (d *Delivery) String() string {
 	return fmt.Sprintf("%s from %s at %v", nameOf(d.Message, d.IsCopy), d.Consumer.Queue, d.At)
 }
@@ -108,6 +110,7 @@ func nameOf(m *Message, isCopy bool) string {
 	return fmt.Sprint("m", m.ID)
 }
 
+// String lists the events in chronological order.
 func (h *History) String() string {
 	var lines timeline.Lines
 	for _, m := range h.Messages {
