@@ -23,6 +23,9 @@ type TrashEntry struct {
 	Undoing     bool           `json:"undoing"`
 	Queues      []TrashedQueue `json:"queues"` // the largest, if there are many
 	QueueCount  int            `json:"queue_count"`
+	// The caller's permissions. Those on the bindings of a deleted object are checked only by the undo itself.
+	MayUndo  bool `json:"may_undo"`
+	MayErase bool `json:"may_erase"`
 }
 
 // TrashedQueue is the share of one queue in a TrashEntry.

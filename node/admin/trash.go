@@ -53,7 +53,7 @@ func (s Trash) List(ctx context.Context, caller api.Caller, vhost string, limit 
 
 		list.Total++
 		if len(list.Entries) < limit {
-			list.Entries = append(list.Entries, describeEntry(e, parts, rights.visibleAuthor(e)))
+			list.Entries = append(list.Entries, rights.describe(ctx, e, parts))
 		}
 	}
 	return list, nil
@@ -69,6 +69,17 @@ func (s Trash) list(ctx context.Context, caller api.Caller, vhost string) (*tras
 	listing, err := s.Broker.Trash().List(ctx)
 	listing.Entries = slices.DeleteFunc(listing.Entries, func(e *trash.Entry) bool { return vhost != "" && e.VHost != vhost })
 	return rights, listing, err
+}
+
+// describe describes the visible parts of an entry, and what the caller may do with it.
+func (r *trashRights) describe(ctx context.Context, e *trash.Entry, parts []trash.Part) api.TrashEntry {
+	out := describeEntry(e, parts, r.visibleAuthor(e))
+	out.MayErase = r.checkErase(ctx, e) == nil
+
+	// Declaring an object again needs the same permission as erasing it.
+	mayDeclare := out.MayErase || r.visibility.View.Queue(e.VHost, e.Name) != nil
+	out.MayUndo = mayDeclare && r.checkTransfers(ctx, e, "") == nil
+	return out
 }
 
 // describeEntry describes an entry as if it had only the given parts.
@@ -110,7 +121,7 @@ func (s Trash) Find(ctx context.Context, caller api.Caller, id mq.TrashID) (api.
 	if err != nil {
 		return api.TrashEntry{}, err
 	}
-	return describeEntry(e, parts, rights.visibleAuthor(e)), nil
+	return rights.describe(ctx, e, parts), nil
 }
 
 // find returns the same error for a hidden entry as for a missing one. Only the audit trail shows the refusal.
