@@ -84,7 +84,7 @@ func TestAllViewsEscapeNames(t *testing.T) {
 		{"#/vhosts", xssName}, {"#/vhosts/" + escapedName, xssName}, {"#/definitions", "Upload"}, {"#/changes", xssName}, {"#/refusals", "the password is wrong"}, {"#/exchanges/%2F/" + escapedName, xssName}, {"#/connections/" + escapedConn, xssName},
 		{"#/channels/" + escapedConn + "%20(1)", xssName}, {"#/queues/%2F/" + escapedName, xssName}, {"#/queues/%2F/" + escapedName + "?at=1", "onerror"},
 		{"#/queues/%2F/" + escapedName + "?tab=consumers", xssName}, {"#/queues/%2F/" + escapedName + "?tab=bindings", xssName}, {"#/queues/%2F/" + escapedName + "?tab=settings", xssName},
-		{"#/queues/%2F/" + escapedName + "?tab=replicas", "follower"}, {"#/mqtt", "Retained messages"},
+		{"#/queues/%2F/" + escapedName + "?tab=replicas", "follower"}, {"#/mqtt", "Retained messages"}, {"#/trash", "The trash is empty."},
 		{"#/timeline", xssName}, {"#/find-message?id=" + url.QueryEscape(xssName), "is ready in queue " + xssName},
 		{"#/queues/%2F/" + escapedName + "?tab=charts&range=86400", "queue.declare " + xssName},
 	} {
@@ -120,7 +120,7 @@ func TestCreateBrowseAndDeleteQueue(t *testing.T) {
 	b.click("Delete queue")
 	b.waitForText("1 message will be deleted.")
 	b.click("Delete queue")
-	b.waitUntil("location.hash.startsWith('#/queues') && document.querySelector('.view') && !document.body.innerText.includes('greetings')")
+	b.waitUntil("location.hash.startsWith('#/queues') && document.querySelector('.view')?.innerText.includes('greetings') === false")
 }
 
 func TestSendBackDeadLetters(t *testing.T) {

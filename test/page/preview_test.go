@@ -104,6 +104,9 @@ func TestSendAndDropDelayedMessages(t *testing.T) {
 	b.click("Drop")
 	b.waitForText("Dropped the message")
 	b.waitUntil(delayedKeysEqual + "'third'")
+	b.click("Undo")
+	b.waitForText("Undone. 1 message was returned.")
+	b.waitUntil(delayedKeysEqual + "'second,third'")
 	b.visit("#/queues/%2F/letters")
 	b.waitUntil("document.querySelectorAll('.messages .row').length === 1 && document.querySelector('.messages .row .key').innerText === 'first'")
 }

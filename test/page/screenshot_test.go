@@ -45,6 +45,7 @@ var demoViews = []struct{ name, address, link string }{
 	{"queue-replicas", "#/queues/demo/sms?tab=replicas&", ""},
 	{"message", "#/queues/demo/dead-letters?at=1&", ""},
 	{"dead-letters", "#/dead-letters?", ""},
+	{"trash", "#/trash?", ""},
 	{"exchanges", "#/exchanges?", ""},
 	{"exchange", "#/exchanges/demo/orders?", ""},
 	{"exchange-publish", "#/exchanges/demo/orders?tab=publish&", ""},

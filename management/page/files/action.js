@@ -11,8 +11,9 @@ import { t } from './texts.js';
  * @typedef {object} Deed
  * @property {string} key names it in its view
  * @property {string} label a verb and its object
- * @property {Child} [loses] what is lost, if it cannot be undone: it is asked first
+ * @property {Child} [loses] what it removes: it is asked first
  * @property {Child} [confirm] asked first, for an action that deletes nothing
+ * @property {Child} [aside] follows the question
  * @property {string} [typed] what has to be typed first
  * @property {boolean} [quiet] looks like a link
  * @property {() => Promise<string | void>} run says what came of it
@@ -61,6 +62,7 @@ export function action(c, d) {
 				},
 			},
 			h('span', null, d.loses || d.confirm),
+			d.aside,
 			d.typed &&
 				h(
 					'label',

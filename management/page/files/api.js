@@ -56,11 +56,14 @@ const pending = new Map();
  * @param {Record<string, string>} [headers]
  * @returns {Promise<any>}
  */
-export async function ask(method, path, body, headers) {
+export const ask = async (method, path, body, headers) => (await askWithHeaders(method, path, body, headers)).value;
+
+/** Like ask, with the headers of the response. @param {string} method @param {string} path @param {any} [body] @param {Record<string, string>} [headers] */
+export async function askWithHeaders(method, path, body, headers) {
 	const shared = method === 'GET' && !headers;
 	const request = (shared && pending.get(path)) || send(method, path, body, headers);
 	if (shared) pending.set(path, request);
-	const { status, text } = await request.finally(() => {
+	const { status, text, received } = await request.finally(() => {
 		if (method !== 'GET') pending.clear(); // a read that began before a change may miss it
 		else if (pending.get(path) === request) pending.delete(path);
 	});
@@ -68,7 +71,7 @@ export async function ask(method, path, body, headers) {
 	// The node's own errors are JSON. These come from a proxy that cannot reach it.
 	if ([502, 503, 504].includes(status) && value === null) throw unreachable();
 	respondedAt = Date.now();
-	if (status < 300) return value;
+	if (status < 300) return { value, headers: received };
 	const reason = typeof value?.reason === 'string' ? value.reason : JSON.stringify(value?.reason ?? value?.error ?? text);
 	throw new Refusal(status, reason.trim() || String(status), value);
 }
@@ -90,7 +93,7 @@ async function send(method, path, body, headers) {
 			body: body === undefined || raw ? body : stringify(body),
 			signal: AbortSignal.timeout(patienceMs),
 		});
-		return { status: response.status, text: await response.text() };
+		return { status: response.status, text: await response.text(), received: response.headers };
 	} catch {
 		throw unreachable();
 	}

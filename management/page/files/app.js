@@ -4,6 +4,7 @@
 import { draw } from './dom.js';
 import { ask, lastResponse, maybe, Refusal } from './api.js';
 import { go, here, link } from './address.js';
+import { announce } from './announcement.js';
 import { forget, known, recover, refresh, watch } from './cluster.js';
 import { frame, tick } from './frame.js';
 import { diagnose } from './health.js';
@@ -240,6 +241,7 @@ async function begin() {
 	latest.navigation++;
 	Object.assign(updates, { paused: false, startedAt: 0, silentSince: 0 });
 	forget();
+	announce(null);
 	try {
 		user = await maybe('whoami');
 	} catch (error) {

@@ -3,6 +3,7 @@
 import { h } from './dom.js';
 import { ask, at, get, Refusal } from './api.js';
 import { action, why } from './action.js';
+import { removal } from './disposal.js';
 import { bytes, duration, exact, moment } from './format.js';
 import { small } from './table.js';
 import { t } from './texts.js';
@@ -76,13 +77,13 @@ function rows(c, x, items) {
 						say(t('Sent the message that was due at {time}.', { time: moment(m.due) }));
 					},
 				}),
-				action(c, {
+				removal(c, {}, {
 					key: `drop ${m.position}`,
 					label: t('Drop'),
 					quiet: true,
 					loses: t('The message will be deleted without being routed.'),
-					run: async () => {
-						await ask('DELETE', path(m));
+					run: async (send) => {
+						await send('DELETE', path(m));
 						say(t('Dropped the message that was due at {time}.', { time: moment(m.due) }));
 					},
 				}),

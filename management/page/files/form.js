@@ -14,7 +14,7 @@ import { t } from './texts.js';
  * @typedef {object} Field
  * @property {string} name
  * @property {string} label
- * @property {'text' | 'password' | 'number' | 'long' | 'choice' | 'check' | 'arguments' | 'file'} [kind]
+ * @property {'text' | 'password' | 'number' | 'datetime-local' | 'long' | 'choice' | 'check' | 'arguments' | 'file'} [kind]
  * @property {string} [help]
  * @property {[string, string][]} [options] of a choice: value and label
  * @property {[string, string, string][]} [known] of arguments: key, type, what it does
@@ -141,6 +141,7 @@ function field(c, values, x, first) {
 	if (x.kind === 'arguments') return h('fieldset.wide', { key: x.name }, h('legend', null, x.label), args(c, values, x), help);
 	/** @type {Child} */
 	let input = h('input', { ...typed, type: x.kind ?? 'text' });
+	if (x.kind === 'datetime-local') input = h('input', { ...typed, type: x.kind, step: 1 });
 	if (x.kind === 'long') input = h('textarea', { ...typed, rows: 6, spellcheck: 'false' });
 	if (x.kind === 'file')
 		input = h('input', { ...common, type: 'file', onchange: (/** @type {any} */ e) => put(e.target.files[0]) });

@@ -4,6 +4,7 @@ import { h } from './dom.js';
 import { Refusal } from './api.js';
 import { link } from './address.js';
 import { why } from './action.js';
+import { announcement } from './announcement.js';
 import { known } from './cluster.js';
 import { duration } from './format.js';
 import { colour, headline } from './health.js';
@@ -35,6 +36,7 @@ export function frame(open, page) {
 		h(
 			'main',
 			{ id: 'main', tabindex: -1, class: c.silent || error ? 'stale' : null, 'aria-label': view.title(c) },
+			announcement(c),
 			silence(open, page.silentSince),
 			standbyNotice(known.diagnosis?.standby),
 			c.paused && h('p.paused.warn', null, t('Updates are paused.')),

@@ -4,6 +4,7 @@ import { h } from './dom.js';
 import { ask, at, maybe } from './api.js';
 import { action } from './action.js';
 import { originOf } from './deaths.js';
+import { keepingOfQueues, removal } from './disposal.js';
 import { exact, moment } from './format.js';
 import { form, opener } from './form.js';
 import { parseNumber } from './json.js';
@@ -11,6 +12,7 @@ import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */
 /** @typedef {import('./api.js').Obj} Obj */
+/** @typedef {import('./disposal.js').Send} Send */
 
 /**
  * The messages that some buttons act on.
@@ -24,9 +26,12 @@ import { t } from './texts.js';
  * @property {() => void} [then] runs when the move has begun
  */
 
-/** Starts a move, and waits up to about a second for its end. @param {string} vhost @param {string} queue @param {Obj} request */
-export async function beginMove(vhost, queue, request) {
-	const { id } = await ask('POST', at`warren/queues/${vhost}/${queue}/moves`, request);
+/**
+ * Starts a move, and waits up to about a second for its end.
+ * @param {string} vhost @param {string} queue @param {Obj} request @param {Send} [send]
+ */
+export async function beginMove(vhost, queue, request, send = ask) {
+	const { id } = await send('POST', at`warren/queues/${vhost}/${queue}/moves`, request);
 	for (const ms of [50, 150, 300, 500]) {
 		await new Promise((done) => setTimeout(done, ms));
 		if ((await maybe(at`warren/moves/${id}`).catch(() => null))?.state !== 'running') break;
@@ -80,9 +85,9 @@ function scopeOf(c, q, list) {
 export function actionsOn(c, q, s) {
 	const { which } = s;
 	const short = s.key.startsWith('message-');
-	/** @param {Obj} how */
-	const begin = async (how) => {
-		const text = await beginMove(q.vhost, q.name, { ...s.request, ...how });
+	/** @param {Obj} how @param {Send} [send] */
+	const begin = async (how, send) => {
+		const text = await beginMove(q.vhost, q.name, { ...s.request, ...how }, send);
 		if (!how.copy) s.then?.();
 		return text;
 	};
@@ -122,12 +127,12 @@ export function actionsOn(c, q, s) {
 			action(c, { key: `back ${s.key}`, label: t('Send back {which}', { which }), confirm: s.back, run: () => begin({ to: { origin: true } }) }),
 		opener(c, move),
 		s.deletable &&
-			action(c, {
+			removal(c, { ...keepingOfQueues([q]), gradual: true }, {
 				key: `delete ${s.key}`,
 				label: short ? t('Delete message') : t('Delete {which}', { which }),
-				loses: t('This deletes {which} permanently.', { which }),
+				loses: t('This deletes {which}.', { which }),
 				typed: s.many ? q.name : undefined,
-				run: () => begin({ delete: true }),
+				run: (send) => begin({ delete: true }, send),
 			}),
 	];
 	return { buttons, forms: form(c, move) };

@@ -6,6 +6,7 @@ import { why } from './action.js';
 import { link } from './address.js';
 import { valueOf } from './arguments.js';
 import { named } from './bindings.js';
+import { disposalChoice } from './disposal.js';
 import { argumentsOf } from './form.js';
 import { exact } from './format.js';
 import { small } from './table.js';
@@ -39,7 +40,16 @@ export function preview(c, v, operator) {
 	}
 	if (!s.preview) return null;
 	const { bad } = s.preview;
-	return h('div.preview', { key: 'preview', role: 'status' }, bad ? h('p.muted', null, bad) : policyChanges(s.preview));
+	return h('div.preview', { key: 'preview', role: 'status' }, bad ? h('p.muted', null, bad) : [policyChanges(s.preview), dropChoice(c, s.preview)]);
+}
+
+/** What the trash keeps of the messages that a previewed change would delete, or null. @param {Obj | undefined} found */
+export const keepingOfDrops = (found) => (found?.removals?.deleted || found?.removals?.unknown_queues ? { ofPolicy: true } : null);
+
+/** The choice is stored in the preview, so that it never applies to another change. @param {Context} c @param {Obj} found */
+export function dropChoice(c, found) {
+	const keeping = keepingOfDrops(found);
+	return keeping && disposalChoice(c, keeping, found);
 }
 
 /** @param {Obj} v @param {boolean} operator */

@@ -21,6 +21,7 @@ const subjects = [
 	'streams',
 	'tail',
 	'timeline',
+	'trash',
 ];
 
 /** Empty until the language is Chinese. @type {Map<string, string>} */

@@ -23,6 +23,7 @@ export const views = [
 	{ at: 'exchanges', files: { 0: 'exchanges', 2: 'exchange' }, name: () => t('Exchanges'), group: 'messaging', icon: 'M3 10h5l4-5h5M8 10l4 5h5' },
 	{ at: 'dead-letters', files: { 0: 'deadletters' }, name: () => t('Dead letters'), group: 'messaging', icon: 'M3 11l2-7h10l2 7v5H3zM3 11h4l1 2h4l1-2h4' },
 	{ at: 'find-message', files: { 0: 'findmessage' }, name: () => t('Find a message'), group: 'messaging', icon: 'M9 4a5 5 0 1 0 0 10A5 5 0 0 0 9 4M13 13l4 4' },
+	{ at: 'trash', files: { 0: 'trash' }, name: () => t('Trash'), group: 'messaging', icon: 'M4 6h12M8 6V3.5h4V6M5.5 6l.7 11h7.6l.7-11M8.5 9v5M11.5 9v5' },
 	{ at: 'links', files: { 0: 'links' }, name: () => t('Links'), group: 'messaging', tag: 'monitoring policymaker', ofVHost: true, icon: 'M3 7h14l-3-3M17 13H3l3 3' },
 
 	{ at: 'connections', files: { 0: 'connections', 1: 'connection' }, name: () => t('Connections'), group: 'clients', icon: 'M7 13l6-6M8 5l2-2a4 4 0 0 1 6 6l-2 2M12 15l-2 2a4 4 0 0 1-6-6l2-2' },

@@ -62,7 +62,7 @@ export default {
 	'Copy, and keep the originals': '复制并保留原消息',
 	'Send back {which}': '送回{which}',
 	'Delete message': '删除消息',
-	'This deletes {which} permanently.': '将永久删除{which}。',
+	'This deletes {which}.': '将删除{which}。',
 	'Moved {n} {n|message|messages} from {queue} to {to}.': '已将 {n} 条消息从 {queue} 移动到 {to}。',
 	'Deleted {n} {n|message|messages} from {queue}.': '已从 {queue} 删除 {n} 条消息。',
 	'Copied {n} {n|message|messages} from {queue} to {to}.': '已将 {n} 条消息从 {queue} 复制到 {to}。',

@@ -74,9 +74,9 @@ export default {
 	'1 week': '1 周',
 	'Full name of a queue': '完整的队列名称',
 	'Find a message': '查找消息',
-	'Searches the queues, and the messages that were dropped in the last week. With only a queue, it lists what that queue has dropped.': '搜索队列以及最近一周被丢弃的消息。只填写队列时，列出该队列丢弃的消息。',
+	'Searches the queues, the acknowledged messages that they keep, and the messages that were dropped in the last week. With only a queue, it lists what that queue has dropped.': '搜索队列、队列保留的已确认消息以及最近一周被丢弃的消息。只填写队列时，列出该队列丢弃的消息。',
 	'message_id or correlation_id': 'message_id 或 correlation_id',
 	'Queue (optional)': '队列（可选）',
 	'Searching…': '正在搜索…',
-	'No message matches. A message that was consumed leaves no record.': '没有匹配的消息。已被消费的消息不会留下记录。',
+	'No message matches. A message that was consumed leaves no record, unless its queue has keep-acknowledged.': '没有匹配的消息。除非队列设置了 keep-acknowledged，已被消费的消息不会留下记录。',
 };

@@ -109,6 +109,9 @@ const words = () => ({
 	'queue.pause': t('Queue paused'),
 	'queue.resume': t('Queue resumed'),
 	'queue.purge': t('Queue purged'),
+	'queue.replay': t('Messages replayed'),
+	'trash.undo': t('Removal undone'),
+	'trash.erase': t('Erased from the trash'),
 	'queue.bind': t('Queue bound'),
 	'queue.unbind': t('Queue unbound'),
 });

@@ -3,9 +3,10 @@
 import { h } from '../dom.js';
 import { ask, at, downloadLink } from '../api.js';
 import { why } from '../action.js';
+import { dispose } from '../disposal.js';
 import { bytes } from '../format.js';
 import { form } from '../form.js';
-import { importChanges, isHarmful } from '../preview.js';
+import { dropChoice, importChanges, isHarmful } from '../preview.js';
 import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */
@@ -74,7 +75,7 @@ const importForm = (c) => ({
 		{ name: 'file', label: t('File'), kind: 'file', needed: true, help: t('The import creates and updates objects. Its policies can remove messages.') },
 		{ name: 'vhost', label: t('Virtual host'), kind: 'choice', options: [['', t('As named in the file')], ...vhostOptions(c)] },
 	],
-	beside: (v) => v.file && showPreview(previewOf(c, v)),
+	beside: (v) => v.file && showPreview(c, previewOf(c, v)),
 	run: async (v) => {
 		const preview = previewOf(c, v);
 		const wasShown = Boolean(preview.found ?? preview.bad);
@@ -83,7 +84,7 @@ const importForm = (c) => ({
 			throw new Error(t('Nothing was imported yet. Read the warning, and upload again to proceed.'));
 		}
 
-		await ask('POST', v.vhost ? at`definitions/${v.vhost}` : 'definitions', asJSON(v.file));
+		await dispose(c, null, preview.found, (send) => send('POST', v.vhost ? at`definitions/${v.vhost}` : 'definitions', asJSON(v.file)));
 		c.state.importPreview = { file: v.file, vhost: v.vhost, done: Promise.resolve() }; // its counts are outdated
 		return t('Imported {name} ({size}).', { name: v.file.name, size: bytes(v.file.size) });
 	},
@@ -109,6 +110,6 @@ function previewOf(c, v) {
 	return preview;
 }
 
-/** @param {Preview} preview */
-const showPreview = ({ found, bad }) =>
-	(found ?? bad) && h('div.preview', { key: 'preview', role: 'status' }, found ? importChanges(found) : h('p.bad', null, bad));
+/** @param {Context} c @param {Preview} preview */
+const showPreview = (c, { found, bad }) =>
+	(found ?? bad) && h('div.preview', { key: 'preview', role: 'status' }, found ? [importChanges(found), dropChoice(c, found)] : h('p.bad', null, bad));

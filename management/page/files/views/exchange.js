@@ -1,13 +1,13 @@
 // One exchange: its rates, and tabs for bindings, publishing, the live tail and the routing test.
 
 import { h } from '../dom.js';
-import { ask, at, get } from '../api.js';
-import { action } from '../action.js';
+import { at, get } from '../api.js';
 import { here, link } from '../address.js';
 import { valueOf } from '../arguments.js';
 import { bindingForm, bindingRows, named } from '../bindings.js';
 import { chart, range, rangePicker, rates, samples } from '../chart.js';
 import { delayed, waiting } from '../delayed.js';
+import { keepingOfExchanges, removal } from '../disposal.js';
 import { form, opener } from '../form.js';
 import { heading, inside } from '../heading.js';
 import { publishForm } from '../publish.js';
@@ -99,14 +99,14 @@ function bindings(c, { exchange: x, from, to }) {
 
 /** @param {Context} c @param {Data} data */
 const deletion = (c, { exchange: x, from, to }) =>
-	action(c, {
+	removal(c, keepingOfExchanges([x]), {
 		key: 'delete',
 		label: t('Delete exchange'),
 		loses: t('{n} {n|binding|bindings} will also be deleted. Publishers to this exchange will get an error.', {
 			n: from.total_count + to.length,
 		}),
-		run: async () => {
-			await ask('DELETE', at`exchanges/${x.vhost}/${x.name}`);
+		run: async (send) => {
+			await send('DELETE', at`exchanges/${x.vhost}/${x.name}`);
 			location.hash = link(['exchanges']);
 		},
 	});

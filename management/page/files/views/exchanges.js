@@ -2,10 +2,10 @@
 
 import { h } from '../dom.js';
 import { ask, at } from '../api.js';
-import { action } from '../action.js';
 import { link } from '../address.js';
 import { exchangeArguments } from '../arguments.js';
 import { named } from '../bindings.js';
+import { keepingOfExchanges, removal } from '../disposal.js';
 import { rate } from '../format.js';
 import { argumentsOf, form, opener, usualVHost, vhostField } from '../form.js';
 import { list, table } from '../table.js';
@@ -80,12 +80,12 @@ export function show(c, data) {
 			],
 			actions: (some) =>
 				(some.length > 0 || c.acts['selected delete']) &&
-				action(c, {
+				removal(c, keepingOfExchanges(some), {
 					key: 'selected delete',
 					label: t('Delete {n|exchange|{n} exchanges}', { n: some.length }),
 					loses: t('Their bindings will also be deleted. Publishers to these exchanges will get an error.'),
-					run: async () => {
-						for (const x of some) await ask('DELETE', at`exchanges/${x.vhost}/${x.name}`);
+					run: async (send) => {
+						for (const x of some) await send('DELETE', at`exchanges/${x.vhost}/${x.name}`);
 						c.picked.clear();
 						return t('Deleted');
 					},

@@ -55,13 +55,20 @@ export function show(c) {
 	};
 	return [
 		h('h1', null, t('Find a message')),
-		h('p.words', null, t('Searches the queues, and the messages that were dropped in the last week. With only a queue, it lists what that queue has dropped.')),
+		h('p.words', null, t('Searches the queues, the acknowledged messages that they keep, and the messages that were dropped in the last week. With only a queue, it lists what that queue has dropped.')),
 		h('form.tools', { onsubmit }, field('id', t('message_id or correlation_id')), field('queue', t('Queue (optional)')), h('button', { type: 'submit' }, t('Search'))),
 		search.pending && h('p.muted', { role: 'status' }, t('Searching…')),
 		search.error && h('p.bad', { role: 'alert' }, search.error.message),
 		search.caveats?.map((/** @type {Entry} */ caveat) => h('p.muted', null, findingText(caveat))),
 		search.matches && matchTable(search.matches),
 	];
+}
+
+/** An acknowledged message is no longer in its queue's list, so it leads to the replay. @param {Entry} m */
+function eventOf(m) {
+	const queue = ['queues', m.vhost, m.object];
+	if (m.reason === 'acknowledged') return [findingText(m), ' ', h('a', { href: link(queue, { tab: 'replay', time: m.time }) }, t('Replay'))];
+	return m.position ? h('a', { href: link(queue, { at: m.position }) }, findingText(m)) : findingText(m);
 }
 
 /** @param {Entry[]} matches */
@@ -71,7 +78,7 @@ function matchTable(matches) {
 		h(
 			'span.long',
 			null,
-			m.position ? h('a', { href: link(['queues', m.vhost, m.object], { at: m.position }) }, findingText(m)) : findingText(m),
+			eventOf(m),
 			m.vhost !== '/' && h('small', null, t('vhost {name}', { name: m.vhost })),
 		),
 		m.exchange || 'amq.default',
@@ -80,5 +87,5 @@ function matchTable(matches) {
 		m.correlation_id,
 	]);
 	const heads = [t('Time'), t('Event'), t('Exchange'), t('Routing key'), 'message_id', 'correlation_id'];
-	return h('div.events', null, small(heads, rows.reverse(), t('No message matches. A message that was consumed leaves no record.')));
+	return h('div.events', null, small(heads, rows.reverse(), t('No message matches. A message that was consumed leaves no record, unless its queue has keep-acknowledged.')));
 }

@@ -1,11 +1,11 @@
 // Policies: settings for all queues and exchanges whose names match.
 
 import { h } from '../dom.js';
-import { ask, at, get } from '../api.js';
-import { action } from '../action.js';
+import { at, get } from '../api.js';
 import { policyKeys, valueOf } from '../arguments.js';
+import { dispose, removal } from '../disposal.js';
 import { argumentsOf, form, opener, rowsOf, usualVHost, vhostField } from '../form.js';
-import { preview, previewDeletion } from '../preview.js';
+import { keepingOfDrops, preview, previewDeletion } from '../preview.js';
 import { administered, administers } from '../role.js';
 import { small } from '../table.js';
 import { t } from '../texts.js';
@@ -87,7 +87,7 @@ function rows(c, all, operator) {
 						},
 						t('Edit'),
 					),
-					action(c, {
+					removal(c, keepingOfDrops(c.acts[deletionKey(p)]?.preview?.found), {
 						key: deletionKey(p),
 						label: t('Delete'),
 						quiet: true,
@@ -96,8 +96,8 @@ function rows(c, all, operator) {
 							' ',
 							previewDeletion(c, deletionKey(p), p, operator),
 						],
-						run: async () => {
-							await ask('DELETE', at`${kind}/${p.vhost}/${p.name}`);
+						run: async (send) => {
+							await send('DELETE', at`${kind}/${p.vhost}/${p.name}`);
 						},
 					}),
 				),
@@ -150,12 +150,15 @@ function policyForm(c, operator) {
 		],
 		beside: (v) => preview(c, v, operator),
 		run: async (v) => {
-			await ask('PUT', at`${operator ? 'operator-policies' : 'policies'}/${v.vhost}/${v.name}`, {
+			const path = at`${operator ? 'operator-policies' : 'policies'}/${v.vhost}/${v.name}`;
+			const policy = {
 				pattern: v.pattern,
 				'apply-to': v['apply-to'],
 				priority: Number(v.priority || 0),
 				definition: argumentsOf(v.definition),
-			});
+			};
+			await dispose(c, null, c.state.preview, (send) => send('PUT', path, policy));
+			c.state.preview = c.state.previewOf = null; // its counts are outdated
 			return t('Saved {name}. It is in effect.', { name: v.name });
 		},
 	};

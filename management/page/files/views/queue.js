@@ -1,4 +1,4 @@
-// One queue: its figures, and tabs for its messages, consumers, bindings, removals, charts, settings and replicas.
+// One queue: its figures, and tabs for its messages, consumers, bindings, removals, replay, charts, settings and replicas.
 
 import { h } from '../dom.js';
 import { ask, at, get, maybe } from '../api.js';
@@ -9,6 +9,7 @@ import { age, trend } from '../backlog.js';
 import { bindingForm, bindingRows } from '../bindings.js';
 import { lengthChart, range, rangePicker, rateChart, samples } from '../chart.js';
 import { consumerRows } from './consumers.js';
+import { keepingOfQueues, removal } from '../disposal.js';
 import { eventTable, marks, refreshEvents } from '../events.js';
 import { amount, size } from '../format.js';
 import { form, opener } from '../form.js';
@@ -16,6 +17,7 @@ import { heading, inside } from '../heading.js';
 import { loadMessages, showMessages } from '../messages.js';
 import { deleteWarning, lifetime, perSecond, purgeWarning, refreshDiagnosis, troubles } from '../queuestate.js';
 import { removals } from '../removals.js';
+import { keptFor, showReplay } from '../replay.js';
 import { administers, toThe } from '../role.js';
 import { isStream, loadReaders, loadStream, showReaders, showStream, streamFigures } from '../stream.js';
 import { small } from '../table.js';
@@ -24,6 +26,7 @@ import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */
 /** @typedef {import('../api.js').Obj} Obj */
+/** @typedef {import('../disposal.js').Send} Send */
 
 /** @param {Context} c */
 export const title = (c) => c.path[1];
@@ -47,6 +50,7 @@ const queueTabs = () => [
 	},
 	{ id: 'bindings', label: t('Bindings'), load: (_, q) => get(at`queues/${q.vhost}/${q.name}/bindings`), show: bindings },
 	{ id: 'removals', label: t('Removals'), show: (_, q) => removals(q) },
+	{ id: 'replay', label: t('Replay'), show: showReplay },
 	{ id: 'charts', label: t('Charts'), show: chartsAndEvents },
 	{ id: 'settings', label: t('Settings'), show: settings },
 	{ id: 'replicas', label: t('Replicas'), load: (c) => (c.may('monitoring') ? maybe('warren/groups') : null), show: replicas },
@@ -60,7 +64,7 @@ const streamTabs = () => [
 ];
 
 /** @param {Obj} q */
-const tabs = (q) => (isStream(q) ? streamTabs() : queueTabs());
+const tabs = (q) => (isStream(q) ? streamTabs() : queueTabs().filter((tab) => tab.id !== 'replay' || keptFor(q)));
 
 /** @param {Context} c @param {Obj} q */
 const openTab = (c, q) => tabs(q).find((tab) => tab.id === c.query.tab) ?? tabs(q)[0];
@@ -153,12 +157,12 @@ function bindings(c, q, all) {
 /** @param {Context} c @param {Obj} q */
 function actions(c, q) {
 	const path = at`queues/${q.vhost}/${q.name}`;
-	const purge = async () => {
-		await ask('DELETE', `${path}/contents`);
+	const purge = async (/** @type {Send} */ send) => {
+		await send('DELETE', `${path}/contents`);
 		return t('Purged');
 	};
-	const remove = async () => {
-		await ask('DELETE', path);
+	const remove = async (/** @type {Send} */ send) => {
+		await send('DELETE', path);
 		location.hash = link(['queues']);
 	};
 	/** @param {string} method @param {string} done */
@@ -180,6 +184,7 @@ function actions(c, q) {
 		{ key: 'purge', label: t('Purge queue'), quiet: true, ...purgeWarning([q]), run: purge },
 		{ key: 'delete', label: isStream(q) ? t('Delete stream') : t('Delete queue'), quiet: true, ...deleteWarning([q]), run: remove },
 	].filter((d) => d.key !== 'purge' || !isStream(q));
+	const button = (/** @type {typeof all[0]} */ d) => ('loses' in d ? removal(c, keepingOfQueues([q]), d) : action(c, d));
 	// A confirmation replaces its button. Disabled copies keep the buttons in their places meanwhile.
 	const asking = all.find((d) => c.acts[d.key]?.stage === 'ask');
 	return h(
@@ -187,8 +192,8 @@ function actions(c, q) {
 		null,
 		h('a', { href: link(['map', q.vhost], { queue: q.name }) }, t('Show on map')),
 		asking
-			? [all.map((d) => h('button.quiet', { type: 'button', disabled: true }, d.label)), action(c, asking)]
-			: all.map((d) => action(c, d)),
+			? [all.map((d) => h('button.quiet', { type: 'button', disabled: true }, d.label)), button(asking)]
+			: all.map(button),
 	);
 }
 

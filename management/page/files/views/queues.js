@@ -2,11 +2,11 @@
 
 import { h } from '../dom.js';
 import { ask, at, maybe } from '../api.js';
-import { action } from '../action.js';
 import { link } from '../address.js';
 import { declaredOf, queueArguments, valueOf } from '../arguments.js';
 import { age, trend } from '../backlog.js';
 import { depths, spark } from '../chart.js';
+import { keepingOfQueues, removal } from '../disposal.js';
 import { examples } from '../examples.js';
 import { amount, size } from '../format.js';
 import { argumentsOf, form, opener, usualVHost, vhostField } from '../form.js';
@@ -139,15 +139,15 @@ export function show(c, data) {
 function actions(c, some) {
 	const n = some.length;
 	/** @param {string} suffix @param {string} done */
-	const deleteEach = (suffix, done) => async () => {
-		for (const q of some) await ask('DELETE', at`queues/${q.vhost}/${q.name}` + suffix);
+	const deleteEach = (suffix, done) => async (/** @type {import('../disposal.js').Send} */ send) => {
+		for (const q of some) await send('DELETE', at`queues/${q.vhost}/${q.name}` + suffix);
 		c.picked.clear();
 		return done;
 	};
 	return [
 		{ key: 'selected purge', label: t('Purge {n|queue|{n} queues}', { n }), ...purgeWarning(some), run: deleteEach('/contents', t('Purged')) },
 		{ key: 'selected delete', label: t('Delete {n|queue|{n} queues}', { n }), ...deleteWarning(some), run: deleteEach('', t('Deleted')) },
-	].map((d) => (n > 0 || c.acts[d.key]) && action(c, d));
+	].map((d) => (n > 0 || c.acts[d.key]) && removal(c, keepingOfQueues(some), d));
 }
 
 /** @param {Context} c @returns {import('../form.js').Form} */

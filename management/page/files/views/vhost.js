@@ -5,6 +5,7 @@ import { ask, at, get, maybe } from '../api.js';
 import { action } from '../action.js';
 import { link } from '../address.js';
 import { lengthChart, range, rangePicker, rateChart, samples } from '../chart.js';
+import { removal } from '../disposal.js';
 import { exact } from '../format.js';
 import { form } from '../form.js';
 import { heading } from '../heading.js';
@@ -62,7 +63,7 @@ export function show(c, { vhost: v, all, topics, queues }) {
 										await ask('POST', guard);
 									},
 								}),
-								action(c, {
+								removal(c, { except: t('The trash does not keep transient or exclusive queues, or their messages.') }, {
 									key: 'delete',
 									label: t('Delete virtual host'),
 									typed: v.name,
@@ -70,8 +71,8 @@ export function show(c, { vhost: v, all, topics, queues }) {
 										'Its {n} {n|queue|queues} and all its messages, exchanges, policies and permissions will be deleted.',
 										{ n: queues },
 									),
-									run: async () => {
-										await ask('DELETE', path);
+									run: async (send) => {
+										await send('DELETE', path);
 										location.hash = link(['vhosts'], { vhost: null });
 									},
 								}),

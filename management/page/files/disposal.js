@@ -1,0 +1,130 @@
+// Destructive requests: says beforehand whether the trash will keep what they remove, lets the user
+// bypass it, and offers the undo afterwards.
+
+import { h } from './dom.js';
+import { askWithHeaders, get } from './api.js';
+import { action } from './action.js';
+import { announce } from './announcement.js';
+import { duration } from './format.js';
+import { t } from './texts.js';
+import { offerUndo } from './undo.js';
+
+/** @typedef {import('./dom.js').Child} Child */
+/** @typedef {import('./app.js').Context} Context */
+/** @typedef {import('./api.js').Obj} Obj */
+/** @typedef {(method: string, path: string, body?: any) => Promise<any>} Send like ask */
+
+/**
+ * What the trash keeps of a removal, while it is on.
+ * @typedef {object} Keeping
+ * @property {string} [never] why it keeps nothing
+ * @property {string} [except] what it does not keep
+ * @property {boolean} [ofPolicy] it keeps only the messages that a limit drops
+ * @property {boolean} [gradual] the removal continues after the response
+ */
+
+/**
+ * The state of one confirmation.
+ * @typedef {object} Choice
+ * @property {boolean} [permanent]
+ * @property {{ms?: number, failed?: boolean}} [retention]
+ */
+
+/**
+ * @param {Obj[]} objects queues or exchanges
+ * @param {string} transient says that the trash does not keep the others
+ * @returns {Keeping}
+ */
+function keepingOf(objects, transient) {
+	const kept = objects.filter((x) => x.durable && !x.exclusive).length;
+	if (kept === objects.length) return {};
+	return kept ? { except: transient } : { never: transient };
+}
+
+/** @param {Obj[]} queues */
+export const keepingOfQueues = (queues) => keepingOf(queues, t('The trash does not keep transient or exclusive queues, or their messages.'));
+
+/** @param {Obj[]} exchanges */
+export const keepingOfExchanges = (exchanges) => keepingOf(exchanges, t('The trash does not keep transient exchanges.'));
+
+/**
+ * An action that removes something. Its run must make its destructive requests with the function that it gets.
+ * @param {Context} c
+ * @param {Keeping | null} keeping null for a change of policies that is not expected to drop messages
+ * @param {Omit<import('./action.js').Deed, 'run'> & {run: (send: Send) => Promise<string | void>}} d
+ */
+export function removal(c, keeping, d) {
+	const question = c.acts[d.key]?.stage === 'ask' ? c.acts[d.key] : {};
+	return action(c, {
+		...d,
+		aside: question.stage && keeping && disposalChoice(c, keeping, question),
+		run: () => dispose(c, keeping, question, d.run),
+	});
+}
+
+/**
+ * Runs destructive requests, and offers to undo those that have succeeded.
+ * @template T
+ * @param {Context} c @param {Keeping | null} keeping @param {Choice | null | undefined} choice @param {(send: Send) => Promise<T>} run
+ */
+export async function dispose(c, keeping, choice, run) {
+	// An earlier offer would read as one for this removal. It outlasts the change of a policy, which its undo may need.
+	const ofPolicy = !keeping || keeping.ofPolicy;
+	if (!ofPolicy || choice?.permanent) announce(null);
+
+	/** @type {Set<string>} */
+	const ids = new Set();
+	const query = choice?.permanent ? '?permanent=true' : '';
+	try {
+		return await run(async (method, path, body) => {
+			const { value, headers } = await askWithHeaders(method, path + query, body);
+			for (const id of headers.get('Warren-Trash')?.match(/\w+/g) ?? []) ids.add(id);
+			return value;
+		});
+	} finally {
+		offerUndo(c, [...ids], Boolean(ofPolicy || keeping.gradual));
+	}
+}
+
+/** Says whether a removal can be undone, and offers to make it permanent. @param {Context} c @param {Keeping} keeping @param {Choice} choice @returns {Child} */
+export function disposalChoice(c, keeping, choice) {
+	const never = h('b', null, t('This cannot be undone.'));
+	if (keeping.never) return h('span.disposal', null, h('span', null, never, ' ', keeping.never));
+
+	const retention = retentionFor(c, choice);
+	if (retention.ms === 0) return h('span.disposal', null, h('span', { role: 'status' }, never, ' ', t('The trash is off.')));
+
+	const choose = (/** @type {any} */ e) => {
+		choice.permanent = e.target.checked;
+		c.redraw();
+	};
+	return h(
+		'span.disposal',
+		null,
+		h('span', { role: 'status' }, choice.permanent ? never : promise(keeping, retention)),
+		h('label', null, h('input', { type: 'checkbox', name: 'permanent', checked: Boolean(choice.permanent), onchange: choose }), t('Erase permanently')),
+	);
+}
+
+/** Each confirmation reads the retention anew, because anyone may have changed it. @param {Context} c @param {Choice} choice */
+function retentionFor(c, choice) {
+	if (choice.retention) return choice.retention;
+
+	/** @type {NonNullable<Choice['retention']>} */
+	const retention = {};
+	get('trash', { limit: 1 })
+		.then((trash) => (retention.ms = trash.retention_ms), () => (retention.failed = true))
+		.then(() => c.redraw());
+	choice.retention = retention;
+	return retention;
+}
+
+/** @param {Keeping} keeping @param {NonNullable<Choice['retention']>} retention */
+function promise(keeping, { ms, failed }) {
+	if (failed) return t('The state of the trash is unknown, so this may be permanent.');
+	if (!ms) return t('Checking whether this can be undone…');
+
+	const time = duration(ms);
+	if (keeping.ofPolicy) return t('The trash keeps for up to {time} what a limit drops at once from durable queues and streams. An undo does not change policies.', { time });
+	return [t('This can be undone for up to {time}.', { time }), keeping.except && [' ', h('b', null, keeping.except)]];
+}
