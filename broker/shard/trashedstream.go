@@ -2,8 +2,8 @@ package shard
 
 import (
 	"cmp"
-	"slices"
 	"maps"
+	"slices"
 
 	"warren/broker/admin/trash"
 	"warren/broker/peer"

@@ -3,8 +3,9 @@ package shortage
 import (
 	"log/slog"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 // fakeDisk frees the space of erased messages only in reclaim.
@@ -16,7 +17,7 @@ type fakeDisk struct {
 }
 
 func withDisk(t *testing.T, sizeMiB int64, test func(t *testing.T, d *fakeDisk)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		d := &fakeDisk{size: (sizeMiB + 50) * mib, limit: 50 * mib}
 		d.RoomMaker = NewRoomMaker(RoomSources{
 			Disk:            func() (int64, int64, int64) { return d.free(), d.limit, d.size },
