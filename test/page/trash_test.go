@@ -281,7 +281,9 @@ func TestTrashView(t *testing.T) {
 		apiRequest(t, n, "DELETE", fillQueue(t, n, "/", fmt.Sprint("small-", i), 0), nil)
 	}
 	apiRequest(t, n, "DELETE", fillQueue(t, n, "/", "orders", 3)+"/contents", nil)
-	rowsAre := func(count int) { b.waitUntil("document.querySelectorAll('tbody tr').length === " + strconv.Itoa(count)) }
+	rowsAre := func(count int) {
+		b.waitUntil("document.querySelectorAll('tbody tr').length === " + strconv.Itoa(count))
+	}
 
 	b.visit("#/trash")
 	rowsAre(100)
