@@ -88,7 +88,7 @@ func trashCommands() []Command {
 		{
 			Name: "set_trash_retention", Group: GroupTrash, Args: "<duration>",
 			Help: "Set how long the trash keeps its entries, or turn it off",
-			Details: "<duration> is from a second to a year, such as 90m, 24h or 7D, and also applies to the present entries. 0 erases all " +
+			Details: "<duration> is from a second to ten years, such as 90m, 24h or 7D, and also applies to the present entries. 0 erases all " +
 				"entries and turns the trash off. A new cluster has 24h, and an upgraded one has 0. list_trash shows the present value.",
 			Examples:  []string{"set_trash_retention 24h", "set_trash_retention 0"},
 			NumArgs:   Count{1, 1},

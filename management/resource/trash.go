@@ -82,7 +82,7 @@ func setTrashRetention(q *request) (any, error) {
 
 	const msMax = math.MaxInt64 / jsonnumber.Int(time.Millisecond)
 	if b.RetentionMs == nil || *b.RetentionMs < 0 || *b.RetentionMs > msMax {
-		return nil, badRequest("'retention_ms' must be 0, which erases the trash and turns it off, or from a second to a year")
+		return nil, badRequest("'retention_ms' must be 0, which erases the trash and turns it off, or from a second to ten years")
 	}
 	return nil, q.node.Trash.SetRetention(q.ctx, time.Duration(*b.RetentionMs)*time.Millisecond)
 }

@@ -9,6 +9,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/stream"
 	"warren/mq"
+	"warren/mq/queuearg"
 )
 
 // erasuresPerEntry limits the operations of one entry of the metadata log.
@@ -46,7 +47,7 @@ func (s *Service) Erase(ctx context.Context, entries []*Entry) error {
 // SetRetention sets how long the trash keeps its entries, including the present ones. 0 turns it off, and empties it.
 func (s *Service) SetRetention(ctx context.Context, d time.Duration) error {
 	if d < 0 || d > retentionMax || d > 0 && d < time.Second {
-		return mq.Errorf(mq.PreconditionFailed, "the retention of the trash must be 0, or from a second to a year")
+		return mq.Errorf(mq.PreconditionFailed, "the retention of the trash must be 0, or from a second to ten years")
 	}
 	if _, err := s.o.Operator.Administer(ctx, meta.SetTrashRetention(d.Milliseconds())); err != nil || d > 0 {
 		return err
@@ -63,7 +64,7 @@ func (s *Service) SetRetention(ctx context.Context, d time.Duration) error {
 	return listing.Err()
 }
 
-const retentionMax = 366 * 24 * time.Hour
+const retentionMax = queuearg.DurationMsMax * time.Millisecond
 
 // undoRule says what an erasure does with an entry that is being undone.
 type undoRule bool
