@@ -68,6 +68,8 @@ func openFixture(t *testing.T, archive string, settings ...string) openedFixture
 func (f openedFixture) check(t *testing.T) {
 	f.WaitReady()
 	checkContents(t, f.Node(1), f.mqttAddress, f.expected)
+	checkEach(t, f.Node(1), f.expected.Trashed, checkTrashedQueue)
+	checkEach(t, f.Node(1), f.expected.Acknowledged, checkAcknowledged)
 	checkDeduplication(t, f.Node(1), f.expected.Seen)
 }
 

@@ -26,6 +26,7 @@ const (
 	levelKeyOrder    = 18
 	levelAMQP10      = 19
 	levelMQTT        = 20
+	levelTrash       = 28
 )
 
 // TestMakeFixtures archives two data directories of a revision: one after a graceful stop and one after a
@@ -100,13 +101,15 @@ func newFixtureBuilder(t testing.TB, rev string) *fixtureBuilder {
 		cluster: c,
 		n:       c.Node(1),
 		manifest: &manifest{
-			Queues:      map[string][]expectedMessage{},
-			Passwords:   map[string]string{},
-			Streams:     map[string][]expectedMessage{},
-			DeadLetters: map[string][]expectedMessage{},
-			Paused:      map[string][]expectedMessage{},
-			Keyed:       map[string]keyedMessages{},
-			AMQP10:      map[string][]byte{},
+			Queues:       map[string][]expectedMessage{},
+			Passwords:    map[string]string{},
+			Streams:      map[string][]expectedMessage{},
+			DeadLetters:  map[string][]expectedMessage{},
+			Paused:       map[string][]expectedMessage{},
+			Keyed:        map[string]keyedMessages{},
+			AMQP10:       map[string][]byte{},
+			Trashed:      map[string][]expectedMessage{},
+			Acknowledged: map[string][]expectedMessage{},
 		},
 	}
 	f.n.SetExe(f.exe)
@@ -138,6 +141,7 @@ func (f *fixtureBuilder) addLevelFeatures(round string) {
 		{levelKeyOrder, f.addKeyedQueue},
 		{levelAMQP10, f.addAMQP10Message},
 		{levelMQTT, f.addMQTTState},
+		{levelTrash, f.addKeptMessages},
 	} {
 		if f.level >= feature.level {
 			feature.add(round)

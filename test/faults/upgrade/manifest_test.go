@@ -37,6 +37,10 @@ type manifest struct {
 	Sessions    []mqttSession
 	Retained    []mqttMessage
 
+	// A backup has neither of these.
+	Trashed      map[string][]expectedMessage
+	Acknowledged map[string][]expectedMessage
+
 	promoted bool // the test has promoted the fixture, which was a standby
 }
 
@@ -47,7 +51,7 @@ type expectedMessage struct {
 }
 
 // brokerHeaders are added or changed by the broker.
-var brokerHeaders = []string{"x-delivery-count", "x-acquired-count", "x-delay", "x-death", streamOffsetHeader}
+var brokerHeaders = []string{"x-delivery-count", "x-acquired-count", "x-delay", "x-death", "x-replayed-from", streamOffsetHeader}
 
 // describeMessage formats the parts of a message that must not change.
 func describeMessage(id, messageType string, priority uint8, timestamp time.Time, headers amqp091.Table, body []byte) string {
