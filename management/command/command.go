@@ -32,6 +32,8 @@ type Command struct {
 
 	// AllowedTo selects the users who may run the command besides administrators.
 	AllowedTo Audience
+	// AnyVHost opens a request without a vhost to all users with a management tag. The action checks their permissions.
+	AnyVHost bool
 	// Do is the action on the node, or nil if there is none.
 	Do action
 	// NumSentArgs is the number of arguments that the node receives, if that differs from NumArgs because the

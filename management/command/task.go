@@ -124,6 +124,10 @@ func (c *Command) Authorized(v *meta.View, operator *mq.User, req *api.Request) 
 	if operator.Has("administrator") || req.Options["global"] != "" {
 		return operator.Has("administrator")
 	}
+	if c.AnyVHost && req.VHost == "" {
+		return role.HasManagementAccess(operator)
+	}
+
 	switch c.AllowedTo {
 	case VHostAdministrators:
 		return role.Administers(v, operator, req.VHost)
@@ -131,8 +135,6 @@ func (c *Command) Authorized(v *meta.View, operator *mq.User, req *api.Request) 
 		return role.CanAccessVHost(v, operator, req.VHost)
 	case Monitors:
 		return operator.Has("monitoring")
-	case AllOperators:
-		return role.HasManagementAccess(operator)
 	}
 	return false
 }

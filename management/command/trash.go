@@ -57,8 +57,8 @@ func trashCommands() []Command {
 			Details: "The newest entry comes first, and the banner shows the retention. Without --vhost, the list covers all vhosts. " +
 				"A user who is not an administrator sees only the queues and exchanges that the user may read.",
 			Examples:  []string{"list_trash", "list_trash --vhost shop --formatter json"},
-			AllowedTo: AllOperators,
-			Do:        newAction(trashTask.listTrash),
+			AllowedTo: VHostUsers, AnyVHost: true,
+			Do: newAction(trashTask.listTrash),
 			Columns: []Term{
 				{"id", "ID of the entry, for undo and empty_trash"},
 				{"what", "purge, deleted_messages, policy, deleted_queue, expired_queue, auto_deleted_queue, deleted_exchange or deleted_vhost"},
@@ -80,7 +80,7 @@ func trashCommands() []Command {
 				"may erase: those of the vhost given by --vhost, or else those of all vhosts.",
 			Examples:  []string{`empty_trash "$ID"`, "empty_trash --vhost shop"},
 			NumArgs:   Count{0, 1},
-			AllowedTo: AllOperators, AuditArgs: true, LongRunning: true,
+			AllowedTo: VHostUsers, AnyVHost: true, AuditArgs: true, LongRunning: true,
 			Do:     newAction(trashTask.emptyTrash),
 			Banner: bannerf("Erasing from the trash ..."),
 			Local:  printErased,

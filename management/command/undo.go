@@ -26,7 +26,7 @@ func undoCommands() []Command {
 			{Name: "join-vhost", Default: false, Help: "Let a vhost that was created again take the old one's contents, without its permissions and policies"},
 			{Name: "dry-run", Default: false, Help: "Show what would be brought back, and change nothing"},
 		},
-		AllowedTo: AllOperators, AuditArgs: true, Awaited: true, LongRunning: true, Seconds: awaitTimeoutSeconds,
+		AllowedTo: VHostUsers, AnyVHost: true, AuditArgs: true, Awaited: true, LongRunning: true, Seconds: awaitTimeoutSeconds,
 		Do:     newAction(trashTask.undo),
 		Banner: bannerf("Undoing entry %s of the trash ...", bannerArg(0)),
 		Local:  runUndo,

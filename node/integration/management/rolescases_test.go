@@ -222,7 +222,7 @@ func (all expectations) addCommands() {
 	all.add(expectation{needs: persona.canAdminister, input: "{name}"}, "clear_policy")
 	all.add(expectation{needs: persona.canAdminister, input: `{"max-queues":98}`}, "set_vhost_limits")
 	all.add(expectation{needs: persona.canAdminister}, "clear_vhost_limits")
-	all.add(expectation{needs: persona.always, shows: "{first}.gone", shownTo: persona.canSeeObjects}, "list_trash")
+	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.gone", shownTo: persona.canSeeObjects}, "list_trash")
 	all.add(expectation{needs: persona.canSeeObjects, input: "{entry}"}, "undo", "empty_trash")
 	all.add(expectation{needs: persona.canSeeObjects, input: "{first}.q --since=0s"}, "replay")
 	all["standby status"] = []expectation{{needs: persona.always, shows: `"role":"primary"`}}
