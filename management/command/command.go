@@ -90,7 +90,6 @@ const (
 	VHostAdministrators          // the administrators of the vhost
 	VHostUsers                   // users with access to the vhost; results are filtered for them
 	Monitors                     // users with the tag monitoring, in any vhost
-	AllOperators                 // users with any management tag; the action checks their permissions
 )
 
 // Count is a range of argument counts. Max is -1 for no limit.

@@ -207,7 +207,6 @@ func (b *rolesFixture) populate(p scope) {
 	}
 	if b.trashID(p) == missingTrashID {
 		must("PUT", "/api/queues/{vhost}/{first}.gone", `{"durable":true}`)
-		must("POST", "/api/exchanges/{vhost}/amq.default/publish", `{"routing_key":"{first}.gone","properties":{},"payload":"","payload_encoding":"string"}`)
 		must("DELETE", "/api/queues/{vhost}/{first}.gone", "")
 	}
 	if c := b.clients[p.firstPrefix]; c == nil || c.IsClosed() {
