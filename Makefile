@@ -183,6 +183,8 @@ bench.drain = $(WITH_WARREN) MESSAGES=$(or $(MESSAGES),2000000) ROUNDS=$(or $(RO
 bench.failover = $(WITH_WARREN) TRIALS=$(or $(TRIALS),50) QUEUES=$(or $(QUEUES),100) $(GO_TEST) -timeout 5h -p 1 -run TestFailover ./test/faults/failover ./test/faults/partition
 ## measure import time, restart time and memory with QUEUES=100000 durable queues and as many bindings
 bench.import = $(WITH_WARREN) QUEUES=$(or $(QUEUES),100000) $(SCALE) TestImportOfManyQueues
+## compare purging MESSAGES=1000000 and deleting QUEUES=10000 with the revisions OLD=a,b, and measure the memory of kept messages
+bench.kept = $(WITH_WARREN) MESSAGES=$(or $(MESSAGES),1000000) QUEUES=$(or $(QUEUES),10000) ROUNDS=$(or $(ROUNDS),3) $(SCALE) TestKept
 ## measure how MESSAGES=8 messages of BYTES=134217728 delay other queues in their Raft group
 bench.large = $(WITH_WARREN) BYTES=$(or $(BYTES),134217728) MESSAGES=$(or $(MESSAGES),8) $(SCALE) TestLargeMessage
 ## measure the CPU time of the HTTP API's lists with LISTED=15000 clients, and with a tenth of them

@@ -57,7 +57,7 @@ func connectClients(t *testing.T, c *cluster, l load) *clientSet {
 			window: make(chan struct{}, l.window),
 			sentAt: make(chan time.Time, l.window),
 		}
-		_, err := p.ch.Change(t.Context(), mq.QueueDeclare{Name: p.queue, Durable: true})
+		_, err := p.ch.Change(t.Context(), mq.QueueDeclare{Name: p.queue, Durable: true, Args: l.args})
 		must(t, err)
 		t.Cleanup(func() { // otherwise it would affect the placement of the next load's queues
 			_, err := p.ch.Change(context.Background(), mq.QueueDelete{Name: p.queue})

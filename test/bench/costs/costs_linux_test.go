@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"warren/cluster/await"
+	"warren/mq"
 	"warren/test/harness"
 )
 
@@ -26,6 +27,7 @@ type load struct {
 	window     int
 	interval   time.Duration // between the messages of a publisher; 0 for full load
 	scattered  bool          // intervals are random, and consumers use another node than their publishers
+	args       mq.Table      // of the queues
 	idleQueues int           // they remain, so this load comes last
 }
 
@@ -37,6 +39,7 @@ var loads = []load{
 	{name: "random1000", queues: 10, size: 1024, window: 256, interval: 10 * time.Millisecond, scattered: true},
 	{name: "single", queues: 1, size: 1024, window: 1},
 	{name: "one", queues: 1, size: 1024, window: 256},
+	{name: "kept", queues: 1, size: 1024, window: 256, args: mq.Table{{Key: "x-keep-acknowledged", Value: "1h"}}},
 	{name: "small", queues: 2, size: 64, window: 1024},
 	{name: "fifty", queues: 50, size: 1024, window: 16},
 	{name: "large", queues: 2, size: 64 << 10, window: 64},
