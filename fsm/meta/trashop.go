@@ -98,7 +98,7 @@ func (e *TrashEntry) checkVHost(version uint64) *mq.Error {
 		return mq.Errorf(mq.PreconditionFailed, "virtual host '%s' was created again, and its users must not get the messages of the old one by accident: "+
 			"delete it first, or undo with --join-vhost", e.VHost)
 	}
-	return mq.Errorf(mq.PreconditionFailed, "virtual host '%s' was deleted since: undo that first", e.VHost)
+	return mq.Errorf(mq.PreconditionFailed, "virtual host '%s' was deleted since: this entry can only be undone after that deletion", e.VHost)
 }
 
 func (s *State) trashEntry(id mq.TrashID) *TrashEntry {

@@ -12,9 +12,7 @@ import (
 	"warren/management/openapi/openapitest"
 )
 
-func isWarrenRoute(pattern string) bool {
-	return strings.Contains(pattern, " /api/warren/") || slices.ContainsFunc(trashRoutes(), func(rt route) bool { return rt.pattern == pattern })
-}
+func isWarrenRoute(pattern string) bool { return strings.Contains(pattern, " /api/warren/") }
 
 // Package management checks the reverse: that every documented operation is served.
 func TestOpenAPIDocumentsWarrenRoutes(t *testing.T) {

@@ -19,13 +19,13 @@ const trashLimitDefault, trashLimitMax = 1000, 100_000
 
 func trashRoutes() []route {
 	return []route{
-		{"GET /api/trash", operators, listTrash},
-		{"DELETE /api/trash", operators, emptyTrash},
-		{"PUT /api/trash/retention", administrator, setTrashRetention},
-		{"GET /api/trash/{entry}", operators, withLoaded((*request).trashIDFromPath, showTrashEntry)},
-		{"DELETE /api/trash/{entry}", operators, withLoaded((*request).trashIDFromPath, eraseTrashEntry)},
-		{"POST /api/trash/{entry}/undo", operators, withLoaded((*request).trashIDFromPath, undoTrashEntry)},
-		{"POST /api/queues/{vhost}/{queue}/replay", operators, withLoaded((*request).queueFromPath, replayQueue)},
+		{"GET /api/warren/trash", operators, listTrash},
+		{"DELETE /api/warren/trash", operators, emptyTrash},
+		{"PUT /api/warren/trash/retention", administrator, setTrashRetention},
+		{"GET /api/warren/trash/{entry}", operators, withLoaded((*request).trashIDFromPath, showTrashEntry)},
+		{"DELETE /api/warren/trash/{entry}", operators, withLoaded((*request).trashIDFromPath, eraseTrashEntry)},
+		{"POST /api/warren/trash/{entry}/undo", operators, withLoaded((*request).trashIDFromPath, undoTrashEntry)},
+		{"POST /api/warren/queues/{vhost}/{queue}/replay", operators, withLoaded((*request).queueFromPath, replayQueue)},
 	}
 }
 

@@ -37,7 +37,7 @@ type trashListing struct {
 
 func readTrash(t *testing.T, n *harness.Node) (listing trashListing) {
 	t.Helper()
-	client.Guest(n.HTTP()).Decode(t, http.StatusOK, "GET", "/api/trash", nil, &listing)
+	client.Guest(n.HTTP()).Decode(t, http.StatusOK, "GET", "/api/warren/trash", nil, &listing)
 	return listing
 }
 
@@ -344,7 +344,7 @@ func TestTrashWarnsOfUnavailableGroups(t *testing.T) {
 		const send = fetch;
 		window.fetch = async (path, options) => {
 			const response = await send(path, options);
-			return path.startsWith('api/trash') ? Response.json({ ...(await response.json()), unavailable_groups: [2, 5] }) : response;
+			return path.startsWith('api/warren/trash') ? Response.json({ ...(await response.json()), unavailable_groups: [2, 5] }) : response;
 		};
 	}`)
 	b.visit("#/trash")

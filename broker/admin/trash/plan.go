@@ -96,7 +96,7 @@ func checkVHost(v *meta.View, e *Entry, options UndoOptions) error {
 			return err
 		}
 	} else if e.OfEarlierVHost {
-		return mq.Errorf(mq.PreconditionFailed, "virtual host '%s' was deleted since: undo that first", e.VHost)
+		return mq.Errorf(mq.PreconditionFailed, "virtual host '%s' was deleted since: this entry can only be undone after that deletion", e.VHost)
 	}
 	return nil
 }

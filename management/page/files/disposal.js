@@ -112,7 +112,7 @@ function retentionFor(c, choice) {
 
 	/** @type {NonNullable<Choice['retention']>} */
 	const retention = {};
-	get('trash', { limit: 1 })
+	get('warren/trash', { limit: 1 })
 		.then((trash) => (retention.ms = trash.retention_ms), () => (retention.failed = true))
 		.then(() => c.redraw());
 	choice.retention = retention;

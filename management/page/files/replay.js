@@ -97,7 +97,7 @@ function periodOf(v) {
 }
 
 /** @param {Obj} q @param {Obj} request */
-const send = (q, request) => ask('POST', at`queues/${q.vhost}/${q.name}/replay`, request);
+const send = (q, request) => ask('POST', at`warren/queues/${q.vhost}/${q.name}/replay`, request);
 
 /** @param {Context} c @param {Obj} q @param {Plan} plan */
 function showPlan(c, q, plan) {

@@ -38,7 +38,7 @@ let offers = 0;
 const pause = (/** @type {number} */ ms) => new Promise((done) => setTimeout(done, ms));
 
 /** Returns null if the trash does not have the entry, and undefined if that is unknown. @param {string} id @returns {Promise<Obj | null | undefined>} */
-const find = (id) => get(at`trash/${id}`).catch((e) => (e instanceof Refusal && e.status === 404 ? null : undefined));
+const find = (id) => get(at`warren/trash/${id}`).catch((e) => (e instanceof Refusal && e.status === 404 ? null : undefined));
 
 /** @param {Item[]} items @returns {Offer} */
 function newOffer(items) {
@@ -123,7 +123,7 @@ async function undo(c, offer, items, options) {
 async function undoItem(item, options) {
 	item.options = options;
 	try {
-		item.result = await ask('POST', at`trash/${item.entry.id}/undo`, options);
+		item.result = await ask('POST', at`warren/trash/${item.entry.id}/undo`, options);
 		delete item.refusal;
 	} catch (error) {
 		const refusal = explain(error);

@@ -90,7 +90,7 @@ func TestStandbyRefusesChangesWithTheReason(t *testing.T) {
 		for _, route := range []string{
 			"POST exchanges/%2F/amq.default/publish", "POST queues/%2F/q/get", "DELETE queues/%2F/q/contents", "PUT queues/%2F/new",
 			"POST warren/queues/%2F/q/moves", "POST warren/restore", "POST warren/migration/start", "POST definitions",
-			"POST trash/1/undo", "DELETE trash", "PUT trash/retention", "POST queues/%2F/q/replay",
+			"POST warren/trash/1/undo", "DELETE warren/trash", "PUT warren/trash/retention", "POST warren/queues/%2F/q/replay",
 		} {
 			method, path, _ := strings.Cut(route, " ")
 			check(route, string(west.API("guest").Do(t, method, "/api/"+path, "{}").Body))

@@ -12,7 +12,7 @@ import (
 func listTrash(n *nodetest.Node) map[string]string {
 	n.T.Helper()
 	var trash struct{ Entries []struct{ ID, Name string } }
-	response := n.API("guest").Do(n.T, http.MethodGet, "/api/trash", nil)
+	response := n.API("guest").Do(n.T, http.MethodGet, "/api/warren/trash", nil)
 	if err := json.Unmarshal(response.Body, &trash); err != nil {
 		n.T.Fatal(err)
 	}

@@ -273,7 +273,7 @@ func (b *rolesFixture) restoreObjects(a attempt) {
 	switch {
 	case strings.Contains(a.path, "global-parameters"):
 		b.mustSend("PUT", "/api/global-parameters/shared", `{"value":1}`)
-	case a.path == "/api/trash":
+	case a.path == "/api/warren/trash":
 		for _, p := range []scope{primaryScope(), secondaryScope(), hiddenScope(), forbiddenScope()} {
 			b.populate(p)
 		}

@@ -146,14 +146,14 @@ func (all expectations) addMessageRoutes() {
 }
 
 func (all expectations) addTrashRoutes() {
-	all.add(expectation{needs: persona.always, shows: "{first}.gone", shownTo: persona.canSeeObjects}, "GET trash")
-	all.add(expectation{needs: persona.always, shows: "{first}.gone", shownTo: persona.canSeeObjects, input: "vhost={vhost}"}, "GET trash")
-	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}.gone"}, "GET trash/{entry}")
-	all.add(expectation{needs: persona.canSeeObjects}, "DELETE trash/{entry}")
-	all.add(expectation{needs: persona.always}, "DELETE trash")
-	all.add(expectation{needs: persona.canUseObjects, input: `{"dry_run":true}`, status: 200}, "POST trash/{entry}/undo")
-	all.add(expectation{needs: persona.canUseObjects, input: `{"since":0,"until":1}`, status: 200}, "POST queues/{vhost}/{queue}/replay")
-	all.add(expectation{needs: persona.canUseObjects, input: `{"since":0,"until":1,"to":"{first}.idle"}`, status: 200}, "POST queues/{vhost}/{queue}/replay")
+	all.add(expectation{needs: persona.always, shows: "{first}.gone", shownTo: persona.canSeeObjects}, "GET warren/trash")
+	all.add(expectation{needs: persona.always, shows: "{first}.gone", shownTo: persona.canSeeObjects, input: "vhost={vhost}"}, "GET warren/trash")
+	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}.gone"}, "GET warren/trash/{entry}")
+	all.add(expectation{needs: persona.canSeeObjects}, "DELETE warren/trash/{entry}")
+	all.add(expectation{needs: persona.always}, "DELETE warren/trash")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"dry_run":true}`, status: 200}, "POST warren/trash/{entry}/undo")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"since":0,"until":1}`, status: 200}, "POST warren/queues/{vhost}/{queue}/replay")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"since":0,"until":1,"to":"{first}.idle"}`, status: 200}, "POST warren/queues/{vhost}/{queue}/replay")
 }
 
 func (all expectations) addClientRoutes() {

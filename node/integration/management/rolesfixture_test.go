@@ -330,7 +330,7 @@ func (b *rolesFixture) expand(text string, p scope) string {
 // snapshotState returns everything that a refused request could have changed.
 func (b *rolesFixture) snapshotState() string {
 	parts := []string{fmt.Sprint(len(b.Broker.View().Audits()))}
-	for _, path := range []string{"definitions", "queues?columns=name,messages", "warren/moves", "trash"} {
+	for _, path := range []string{"definitions", "queues?columns=name,messages", "warren/moves", "warren/trash"} {
 		parts = append(parts, b.mustSend("GET", "/api/"+path, ""))
 	}
 	clientName := regexp.MustCompile(`[\d.:]+ -> [\d.:]+`) // the connection of a link that retries comes and goes

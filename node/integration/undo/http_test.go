@@ -47,8 +47,8 @@ func TestResponseNamesTheEntry(t *testing.T) {
 			t.Errorf("the entry is %+v, and the response has named %q", e, id)
 		}
 
-		s.request("guest", 200, "POST", "/api/trash/"+id+"/undo", `{"force":true}`)
-		s.request("guest", 404, "GET", "/api/trash/"+id, "")
+		s.request("guest", 200, "POST", "/api/warren/trash/"+id+"/undo", `{"force":true}`)
+		s.request("guest", 404, "GET", "/api/warren/trash/"+id, "")
 	})
 }
 
@@ -71,17 +71,17 @@ func TestDoubtfulRequestsEraseNothing(t *testing.T) {
 		s.fill("q", 1, nil)
 		id := s.remove("purge_queue q")
 
-		s.request("guest", 404, "DELETE", "/api/trash/", "")
+		s.request("guest", 404, "DELETE", "/api/warren/trash/", "")
 		for _, query := range []string{"vhost=", "vhots=a", "vhost=%zz", "vhost=%2F&vhost=a"} {
-			s.request("guest", 400, "DELETE", "/api/trash?"+query, "")
+			s.request("guest", 400, "DELETE", "/api/warren/trash?"+query, "")
 		}
 		for _, body := range []string{`{}`, `{"retention_ms":null}`, `{"retention":0}`, `{"retention_ms":-1}`, `{"retention_ms":288230376151711744}`} {
-			s.request("guest", 400, "PUT", "/api/trash/retention", body)
+			s.request("guest", 400, "PUT", "/api/warren/trash/retention", body)
 		}
-		s.request("guest", 204, "DELETE", "/api/trash?vhost=other", "")
+		s.request("guest", 204, "DELETE", "/api/warren/trash?vhost=other", "")
 		s.wantEntries("", id)
 
-		s.request("guest", 200, "POST", "/api/trash/"+id+"/undo", "")
+		s.request("guest", 200, "POST", "/api/warren/trash/"+id+"/undo", "")
 		s.wantBodies("q", numbers(1, 1))
 	})
 }

@@ -20,8 +20,8 @@ func TestHiddenEntryLooksMissing(t *testing.T) {
 		s.wantEntries("outsider")
 		s.wantRefusal("outsider", "undo "+id, "no entry")
 		s.wantRefusal("outsider", "empty_trash "+id, "no entry")
-		s.request("outsider", 404, "POST", "/api/trash/"+id+"/undo", "")
-		s.request("outsider", 204, "DELETE", "/api/trash", "")
+		s.request("outsider", 404, "POST", "/api/warren/trash/"+id+"/undo", "")
+		s.request("outsider", 204, "DELETE", "/api/warren/trash", "")
 
 		s.wantEntries("", id)
 		if refusals, _ := s.request("guest", 200, "GET", "/api/warren/refusals", ""); !strings.Contains(refusals, id) {
@@ -40,7 +40,7 @@ func TestEntryShowsOnlyReadableQueues(t *testing.T) {
 		s.ctl("clear_policy small")
 
 		var e api.TrashEntry
-		s.API("tenant").Decode(t, 200, "GET", "/api/trash/"+id, nil, &e)
+		s.API("tenant").Decode(t, 200, "GET", "/api/warren/trash/"+id, nil, &e)
 		if e.Messages != 2 || e.Bytes != 2 || e.QueueCount != 1 || e.Queues[0].Name != "own" || e.User != "another user" {
 			t.Errorf("the tenant sees %+v", e)
 		}
@@ -81,7 +81,7 @@ func TestUndoNeedsEachPermission(t *testing.T) {
 		s.ctl("set_permissions app ^q$ ^(q|dead|amq.default)$ ^(q|amq.topic)$")
 		s.ctl("set_topic_permissions app amq.topic .* ^c")
 		s.wantRefusal("app", "undo "+id, "topic 'a.b'")
-		s.request("app", 401, "POST", "/api/trash/"+id+"/undo", "")
+		s.request("app", 401, "POST", "/api/warren/trash/"+id+"/undo", "")
 		if s.Broker.View().Queue("/", "q") != nil {
 			t.Fatal("a refused undo has recreated the queue")
 		}
@@ -122,7 +122,7 @@ func TestErasingNeedsWhatTheRemovalNeeds(t *testing.T) {
 		_, exchange := s.request("guest", 204, "DELETE", "/api/exchanges/%2F/x", "")
 
 		s.wantRefusal("reader", "empty_trash "+queue, "configure access to queue 'b'")
-		s.request("reader", 401, "DELETE", "/api/trash/"+exchange, "")
+		s.request("reader", 401, "DELETE", "/api/warren/trash/"+exchange, "")
 		s.wantRefusal("reader", "undo "+exchange, "configure access to exchange 'x'")
 		s.wantRefusal("reader", "set_trash_retention 0", "Not administrator")
 
@@ -141,7 +141,7 @@ func TestReplayNeedsReadAndWrite(t *testing.T) {
 
 		s.ctl("set_permissions app .* ^$ .*")
 		s.wantRefusal("app", "replay q --since=1h", "write access")
-		s.request("app", 401, "POST", "/api/queues/%2F/q/replay", `{"since":0}`)
+		s.request("app", 401, "POST", "/api/warren/queues/%2F/q/replay", `{"since":0}`)
 
 		s.ctl("set_permissions app ^$ ^amq.default$ ^q$")
 		s.wantRefusal("app", "replay q --since=1h --to=own", "write access to queue 'own'")
@@ -213,8 +213,8 @@ func TestChangesAndRefusalsAreAudited(t *testing.T) {
 		s.ctlAs("ann", "undo "+id)
 		s.take("q")
 		s.consume(nil)
-		s.request("ann", 200, "POST", "/api/queues/%2F/q/replay", `{"since":0}`)
-		s.request("ann", 204, "DELETE", "/api/trash/"+s.remove("purge_queue q"), "")
+		s.request("ann", 200, "POST", "/api/warren/queues/%2F/q/replay", `{"since":0}`)
+		s.request("ann", 204, "DELETE", "/api/warren/trash/"+s.remove("purge_queue q"), "")
 		s.ctlAs("guest", "set_trash_retention 1h")
 
 		var got []string

@@ -121,9 +121,9 @@ func TestReplayOverHTTP(t *testing.T) {
 		s.consume(numbers(3, 5))
 
 		for _, invalid := range []string{`{}`, `{"since":-1}`, `{"since":0,"untill":1}`} {
-			s.request("guest", 400, "POST", "/api/queues/%2F/q/replay", invalid)
+			s.request("guest", 400, "POST", "/api/warren/queues/%2F/q/replay", invalid)
 		}
-		got, _ := s.request("guest", 200, "POST", "/api/queues/%2F/q/replay", fmt.Sprintf(`{"since":%d}`, since))
+		got, _ := s.request("guest", 200, "POST", "/api/warren/queues/%2F/q/replay", fmt.Sprintf(`{"since":%d}`, since))
 		if !strings.Contains(got, `"messages":3,"bytes":3`) || !strings.Contains(got, `"remaining":0`) {
 			t.Errorf("the response is %s", got)
 		}

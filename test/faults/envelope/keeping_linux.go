@@ -70,7 +70,7 @@ type trashEntry struct {
 
 func (r *run) listTrash() []trashEntry {
 	var listing struct{ Entries []trashEntry }
-	r.mustRequest(http.MethodGet, "trash?vhost=%2F", nil, &listing)
+	r.mustRequest(http.MethodGet, "warren/trash?vhost=%2F", nil, &listing)
 	return listing.Entries
 }
 
@@ -81,7 +81,7 @@ func (r *run) undoEvent() {
 	}
 
 	for _, e := range r.listTrash() {
-		r.mustRequest(http.MethodPost, "trash/"+e.ID+"/undo", object{}, nil)
+		r.mustRequest(http.MethodPost, "warren/trash/"+e.ID+"/undo", object{}, nil)
 	}
 	r.awaitEmptyTrash()
 
@@ -121,14 +121,14 @@ func (r *run) replayAll() {
 		}
 	}
 	for queue := range r.load.Queues {
-		r.mustRequest(http.MethodPost, "queues/%2F/"+queueName(queue)+"/replay", object{"since": 1}, nil)
+		r.mustRequest(http.MethodPost, "warren/queues/%2F/"+queueName(queue)+"/replay", object{"since": 1}, nil)
 	}
 	r.drain()
 }
 
 // emptyTrash first requires that what is kept raises no alarm. Older releases have no trash.
 func (r *run) emptyTrash() {
-	err := r.tryRequest(http.MethodGet, "trash?limit=1", nil, nil)
+	err := r.tryRequest(http.MethodGet, "warren/trash?limit=1", nil, nil)
 	if err != nil && strings.HasPrefix(err.Error(), "404") {
 		return
 	}
@@ -136,5 +136,5 @@ func (r *run) emptyTrash() {
 	r.stallReason.Store(&Violation{Kind: "alarm", Detail: "an alarm stays with only kept messages"})
 	r.await(func() bool { return r.nodeWithAlarm() == "" })
 
-	r.mustRequest(http.MethodDelete, "trash", nil, nil)
+	r.mustRequest(http.MethodDelete, "warren/trash", nil, nil)
 }

@@ -11,7 +11,7 @@ func (c *Cluster) EmptyTrash() {
 	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
 	defer cancel()
 
-	req, _ := http.NewRequestWithContext(ctx, http.MethodDelete, "http://"+httpAddress(c.Node(0))+"/api/trash", nil) // cannot fail for these values
+	req, _ := http.NewRequestWithContext(ctx, http.MethodDelete, "http://"+httpAddress(c.Node(0))+"/api/warren/trash", nil) // cannot fail for these values
 	req.SetBasicAuth("guest", "guest")
 
 	resp, err := c.httpClient.Do(req)

@@ -42,7 +42,7 @@ func (f *fixture) trimStream() {
 
 func (f *fixture) trashIDs() (ids []string) {
 	var listing struct{ Entries []struct{ ID string } }
-	f.Do("GET", "/api/trash", nil, &listing)
+	f.Do("GET", "/api/warren/trash", nil, &listing)
 	for _, e := range listing.Entries {
 		ids = append(ids, e.ID)
 	}
@@ -50,7 +50,7 @@ func (f *fixture) trashIDs() (ids []string) {
 }
 
 func (f *fixture) undoNewest() {
-	f.Do("POST", "/api/trash/"+f.trashIDs()[0]+"/undo", linktest.Object{}, nil)
+	f.Do("POST", "/api/warren/trash/"+f.trashIDs()[0]+"/undo", linktest.Object{}, nil)
 }
 
 func (f *fixture) cutPower() {
@@ -108,7 +108,7 @@ func TestStreamJoinsItsSuccessorOnceThroughPowerCuts(t *testing.T) {
 			for i := range f.Size() {
 				f.SetDistance(f.Node(i), 15*time.Millisecond) // so that the undo takes seconds
 			}
-			path, answered := "/api/trash/"+f.trashIDs()[0]+"/undo", make(chan error)
+			path, answered := "/api/warren/trash/"+f.trashIDs()[0]+"/undo", make(chan error)
 			go func() { answered <- remote.Request(f.Cluster.Cluster, 0, "POST", path, linktest.Object{}, nil) }()
 
 			f.Await("the first messages", func() bool { return f.Ready("s") > 10*int(seed) })
@@ -158,7 +158,7 @@ func TestDeletedSuperStreamNeedsRightsOnItsPartitions(t *testing.T) {
 		f.Do("PUT", "/api/stream/super-streams/%2F/x", linktest.Object{"partitions": 2}, nil)
 		f.Do("POST", api.ControlPath, api.Request{Verb: "delete_super_stream", VHost: "/", Args: []string{"x"}}, nil)
 		f.Do("PUT", "/api/users/ann", linktest.Object{"password": "ann", "tags": "management"}, nil)
-		path := "/api/trash/" + f.trashIDs()[0]
+		path := "/api/warren/trash/" + f.trashIDs()[0]
 
 		asAnn := func(configure, read string, do func()) {
 			f.Do("PUT", "/api/permissions/%2F/ann", linktest.Object{"configure": configure, "write": ".*", "read": read}, nil)

@@ -27,7 +27,7 @@ export const title = () => t('Trash');
 export async function load(c) {
 	const { vhost, name, sort } = c.query;
 	const wanted = Math.max(1, parseInt(c.query.page) || 1);
-	const trash = await get('trash', { vhost, limit: name || sort ? searchedMax : wanted * pageSize });
+	const trash = await get('warren/trash', { vhost, limit: name || sort ? searchedMax : wanted * pageSize });
 
 	const found = sorted(c, matching(c, trash.entries));
 	const count = name ? found.length : sort ? trash.entries.length : trash.total;
@@ -159,7 +159,7 @@ const erasing = (c, e) =>
 			t('This entry and its {n} {n|message|messages} will be erased permanently.', { n: exact(e.messages) }),
 			e.undoing && [' ', t('Its undo will stop.')],
 		],
-		run: () => erase(at`trash/${e.id}`),
+		run: () => erase(at`warren/trash/${e.id}`),
 	});
 
 /** An offer to undo may be for an entry that is gone now. @param {string} path */
@@ -186,12 +186,12 @@ function emptying(c, trash) {
 			!c.may('administrator') && [' ', t('Those that you may not erase will stay.')],
 			name && [' ', t('The filter does not apply.')],
 		],
-		run: () => erase(vhost ? at`trash?vhost=${vhost}` : 'trash'),
+		run: () => erase(vhost ? at`warren/trash?vhost=${vhost}` : 'warren/trash'),
 	});
 }
 
 /** @param {number} ms */
-const setRetention = (ms) => ask('PUT', 'trash/retention', { retention_ms: ms });
+const setRetention = (ms) => ask('PUT', 'warren/trash/retention', { retention_ms: ms });
 
 /** @param {Context} c */
 const turningOff = (c) =>

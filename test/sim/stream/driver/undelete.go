@@ -50,7 +50,7 @@ func (p *program) deleteAndUndo(s ops.Step, earlier []string) error {
 		ids, err := p.listDeletions(s.Node)
 		for _, id := range ids {
 			if !slices.Contains(earlier, id) {
-				return remote.Request(p.cluster, s.Node, http.MethodPost, "/api/trash/"+id+"/undo", object{"force": true}, nil)
+				return remote.Request(p.cluster, s.Node, http.MethodPost, "/api/warren/trash/"+id+"/undo", object{"force": true}, nil)
 			}
 		}
 		return err
@@ -65,7 +65,7 @@ func (p *program) listDeletions(node int) (ids []string, err error) {
 	var listing struct {
 		Entries []struct{ ID, Kind, Name string }
 	}
-	err = remote.Request(p.cluster, node, http.MethodGet, "/api/trash?vhost="+url.QueryEscape(p.vhost), nil, &listing)
+	err = remote.Request(p.cluster, node, http.MethodGet, "/api/warren/trash?vhost="+url.QueryEscape(p.vhost), nil, &listing)
 
 	for _, e := range listing.Entries {
 		if e.Kind == "deleted_queue" && e.Name == streamName {

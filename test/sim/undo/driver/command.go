@@ -98,9 +98,9 @@ func (p *program) send(c *model.Command) error {
 	case ops.Replay:
 		return p.replay(c)
 	case ops.Erase:
-		return p.request(s.Node, http.MethodDelete, "/api/trash/"+c.Entry.ID, nil, nil)
+		return p.request(s.Node, http.MethodDelete, "/api/warren/trash/"+c.Entry.ID, nil, nil)
 	case ops.EmptyTrash:
-		return p.request(s.Node, http.MethodDelete, "/api/trash?vhost="+p.vhost, nil, nil)
+		return p.request(s.Node, http.MethodDelete, "/api/warren/trash?vhost="+p.vhost, nil, nil)
 	default:
 		return fmt.Errorf("%w: there is no step %q", errNotSent, s.Op)
 	}
@@ -176,7 +176,7 @@ func (p *program) retain(c *model.Command) error {
 }
 
 func (p *program) setRetention(node, ms int) error {
-	return p.request(node, http.MethodPut, "/api/trash/retention", map[string]any{"retention_ms": ms}, nil)
+	return p.request(node, http.MethodPut, "/api/warren/trash/retention", map[string]any{"retention_ms": ms}, nil)
 }
 
 // revert ends a setting after the time of its step. It returns setErr, the result of the request that has made it.

@@ -13,7 +13,7 @@ import (
 	"warren/test/sim/undo/ops"
 )
 
-// listing is the response to GET /api/trash.
+// listing is the response to GET /api/warren/trash.
 type listing struct {
 	RetentionMs int64 `json:"retention_ms"`
 	Unavailable []any `json:"unavailable_groups"`
@@ -32,7 +32,7 @@ type listedEntry struct {
 // listTrash returns the entries of the program's vhost, and records them.
 func (p *program) listTrash(node int) (l listing, _ error) {
 	startedAt := p.Now()
-	if err := p.request(node, http.MethodGet, "/api/trash", nil, &l); err != nil {
+	if err := p.request(node, http.MethodGet, "/api/warren/trash", nil, &l); err != nil {
 		return l, err
 	}
 
@@ -96,7 +96,7 @@ func (p *program) undo(c *model.Command) error {
 	}
 
 	body := map[string]any{"to": c.Step.ToQueue, "force": c.Step.Force, "join_vhost": isOfVHost}
-	return p.recall(c, "/api/trash/"+c.Entry.ID+"/undo", body)
+	return p.recall(c, "/api/warren/trash/"+c.Entry.ID+"/undo", body)
 }
 
 func (p *program) replay(c *model.Command) error {
@@ -108,7 +108,7 @@ func (p *program) replay(c *model.Command) error {
 		c.Period.To = c.From - runner.Milliseconds(s.UntilMs)
 		body["until"] = p.Epoch.Add(c.Period.To).UnixMilli()
 	}
-	return p.recall(c, p.queuePath(s.Queue)+"/replay", body)
+	return p.recall(c, "/api/warren/queues/"+p.vhost+"/"+s.Queue+"/replay", body)
 }
 
 // recall starts an undo or a replay.
