@@ -38,7 +38,10 @@ func (c *core) appendStreamSets(sets []trash.Set, v *meta.View, id mq.QueueID, e
 		for _, set := range st.KeptSets() {
 			if wantsAll || set.Entry == entry {
 				size := measureKeptSegments(st, &set)
-				sets = append(sets, trash.Set{Queue: id, Group: c.group, Trashing: set.Trashing, AtMs: set.AtMs, Size: size, IsUndoing: set.IsJoining})
+				sets = append(sets, trash.Set{
+					Queue: id, Group: c.group, Trashing: set.Trashing, AtMs: set.AtMs, Size: size,
+					IsUndoing: set.IsJoining, JoinedInto: set.Join.Into,
+				})
 			}
 		}
 		if deletion == nil || !wantsAll {
@@ -46,7 +49,7 @@ func (c *core) appendStreamSets(sets []trash.Set, v *meta.View, id mq.QueueID, e
 		}
 
 		if size := measureDeletedStream(st, v, deletion, id); size.Messages > 0 {
-			sets = append(sets, trash.Set{Queue: id, Group: c.group, Size: size})
+			sets = append(sets, trash.Set{Queue: id, Group: c.group, Size: size, JoinedInto: st.JoinedInto(deletion.ID)})
 		}
 	})
 	return sets
@@ -163,7 +166,7 @@ func inspectReturn(report *trash.StreamReport, st *stream.Stream, r *trash.Reque
 		return
 	}
 
-	report.KeepsOffsets = set == nil || st.Adjoins(set)
+	report.KeepsOffsets = set == nil || st.CanPutBack(set)
 	if report.KeepsOffsets {
 		settings := arguments.StreamSettings{MaxBytes: r.StreamMaxBytes, MaxAgeMs: r.StreamMaxAgeMs}
 		report.Excess = retention.CountExcessAfterUndo(st, set, settings, nowMs)

@@ -28,8 +28,9 @@ type KeptSet struct {
 	IsJoining bool
 }
 
-// Join is how far kept messages have been appended to a stream. The destination removes duplicates itself, so a Join
-// only saves a new leader from sending them again.
+// Join is how far kept messages have been appended to a stream. The destination removes duplicates itself, so Next
+// only saves a new leader from sending them again. Into is recorded before the first message is sent, and stays when
+// the undo stops, so it names the stream that may have some of the messages.
 type Join struct {
 	Into mq.QueueID
 	Next uint64 // the destination has the messages before this offset
@@ -136,7 +137,7 @@ func (st *Stream) trimToTrash(at LogEntry, first, stamp uint64, t queue.Trashing
 func (st *Stream) undo(entry mq.TrashID, into mq.QueueID) {
 	switch set := st.KeptSet(entry); {
 	case set == nil || set.IsJoining:
-	case into == st.id && st.Adjoins(set):
+	case into == st.id && st.CanPutBack(set):
 		st.segments, st.bytes = slices.Concat(set.Segments, st.segments), st.bytes+set.Bytes()
 		st.removeSet(entry)
 	case into == set.Join.Into:
@@ -218,6 +219,17 @@ func (st *Stream) PolicyStamp() uint64 { return st.trash.policyStamp }
 // Adjoins reports whether the stream begins where a set ends.
 func (st *Stream) Adjoins(set *KeptSet) bool {
 	return len(st.segments) > 0 && st.segments[0].First == set.End
+}
+
+// CanPutBack reports whether a set can return to its offsets. One that the stream has begun to append would be in it twice.
+func (st *Stream) CanPutBack(set *KeptSet) bool { return st.Adjoins(set) && set.Join.Into != st.id }
+
+// JoinedInto returns the stream to which the undo of a deletion has begun to append this one, or 0.
+func (st *Stream) JoinedInto(deletion mq.TrashID) mq.QueueID {
+	if st.trash.deletion != deletion {
+		return 0
+	}
+	return st.trash.deletionJoin.Into
 }
 
 // JoinedOffset returns the offset before which the undo of a deletion has appended the stream to another.

@@ -61,6 +61,16 @@ func TestKeptSetCommands(t *testing.T) {
 	}
 }
 
+func TestSetThatWasPartlyAppendedToItsStreamIsNotPutInFront(t *testing.T) {
+	g := groupWithSet(t)
+	g.apply(TrimToTrash(4, 11, &queue.Trashing{Entry: 78}), Undo(keptEntry, 1), SetJoined(keptEntry, Join{1, 1}), StopJoin(keptEntry, 1))
+
+	st := g.apply(Undo(78, 1), Undo(keptEntry, 1))
+	if set := st.KeptSet(keptEntry); set == nil || !set.IsJoining || set.Join.Next != 1 {
+		t.Errorf("the stream begins at %d, and its set is %+v", st.Stats().First, set)
+	}
+}
+
 func TestDigestCoversTheTrash(t *testing.T) {
 	g := groupWithSet(t)
 	for i, command := range []mq.Content{

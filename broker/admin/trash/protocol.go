@@ -99,6 +99,8 @@ type Set struct {
 	AtMs int64
 	Size
 	IsUndoing bool
+	// JoinedInto is the stream to which an undo has begun to append the messages, or 0. The undo may have stopped.
+	JoinedInto mq.QueueID
 }
 
 // Page is a part of a group's sets.
@@ -114,6 +116,7 @@ func (page *Page) AppendTo(b []byte) []byte {
 		s := &page.Sets[i]
 		b = s.Trashing.AppendTo(fields.AppendUint(fields.AppendUint(b, uint64(s.Queue)), uint64(s.Group)))
 		b = fields.AppendBool(appendSize(fields.AppendInt(b, s.AtMs), s.Size), s.IsUndoing)
+		b = fields.AppendUint(b, uint64(s.JoinedInto))
 	}
 	return b
 }
@@ -128,6 +131,8 @@ func readPage(p *fields.Reader) Page {
 			AtMs:      p.Int(),
 			Size:      readSize(p),
 			IsUndoing: p.Bool(),
+
+			JoinedInto: mq.QueueID(p.Uint()),
 		})
 	}
 	return page

@@ -127,6 +127,14 @@ func (k *streamKeeper) appendChunks(ctx context.Context, g StreamGroup, key join
 
 	ctx, cancel := context.WithTimeout(ctx, joinStepTimeout)
 	defer cancel()
+
+	// The destination may be deleted before any progress is recorded; see checkStoppedJoins. A set names it from the start.
+	if key.set == queue.DeletionEntry && step.offset == 0 {
+		if err := k.commandStream(ctx, g.ID, key.stream, stream.DeletionJoined(step.entry, stream.Join{Into: step.into.ID})); err != nil {
+			return err
+		}
+	}
+
 	source := chunk.Hash(fmt.Sprintf("trash %d %d", uint64(key.stream), uint64(step.entry)))
 	if _, err := k.o.Streams.RescueStream(ctx, step.into, source, parts); err != nil {
 		return err

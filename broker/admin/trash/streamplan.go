@@ -49,6 +49,10 @@ func (s *Service) planStreams(ctx context.Context, plan *Plan) error {
 		}
 	}
 
+	if err := s.checkStoppedJoins(ctx, plan.Entry, transfers); err != nil {
+		return err
+	}
+
 	isAppended := make([]bool, len(transfers))
 	err := forEach(len(transfers), func(i int) (err error) {
 		isAppended[i], err = s.checkStreamTransfer(ctx, plan, transfers[i], arrivingBytes[transfers[i].To])
