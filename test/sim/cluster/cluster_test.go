@@ -212,7 +212,7 @@ func TestInspectReportsRetainedMemory(t *testing.T) {
 		if err := withChannel(c, 0, publish); err != nil {
 			t.Fatal(err)
 		}
-		if found := c.inspectMetrics(c.member(0)); len(found) != 1 {
+		if found := c.inspectMetrics(c.member(0), zeroMetrics()); len(found) != 1 {
 			t.Errorf("inspectMetrics = %q, want one problem for the body memory", found)
 		}
 		deleteQueue(t, c)
