@@ -119,6 +119,9 @@ func (kp *keeping) appendTrash(ops []byte, id mq.QueueID, t *queue.Trashing) []b
 
 	described := *t
 	described.Delivered = kp.lastDelivered(id, kp.l.queues[id])
+	if st := kp.state.Queue(id); st != nil && st.Count() > 0 {
+		described.MeanBytes = uint32(uint64(kp.bodies.Bytes(uint64(id))) / uint64(st.Count()))
+	}
 	return queue.AppendTrash(ops, id, &described)
 }
 

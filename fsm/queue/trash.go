@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"iter"
+	"math"
 	"slices"
 
 	"warren/internal/fields"
@@ -37,6 +38,8 @@ type Trashing struct {
 	Policy string // the policy whose limit has dropped the messages, if any
 	// Delivered is the highest seq that a consumer may have received.
 	Delivered mq.Seq
+	// MeanBytes estimates the size of each message. It decides only which set is the smallest.
+	MeanBytes uint32
 }
 
 // TrashedSet holds the messages that one queue has in one entry of the trash.
@@ -76,7 +79,7 @@ func AppendErase(dst []byte, q mq.QueueID, entry mq.TrashID, stopsUndo bool) []b
 // AppendTo appends the input of ReadTrashing.
 func (t *Trashing) AppendTo(dst []byte) []byte {
 	dst = append(fields.AppendUint(fields.AppendUint(dst, uint64(t.Entry)), uint64(t.Delivered)), byte(t.Cause))
-	return fields.AppendString(fields.AppendString(dst, t.Author), t.Policy)
+	return fields.AppendUint(fields.AppendString(fields.AppendString(dst, t.Author), t.Policy), uint64(t.MeanBytes))
 }
 
 // ReadTrashing decodes a Trashing that does not alias p.
@@ -87,6 +90,7 @@ func ReadTrashing(p *fields.Reader) Trashing {
 		Cause:     Cause(p.UpTo(uint64(ByPolicy))),
 		Author:    p.Text(),
 		Policy:    p.Text(),
+		MeanBytes: uint32(p.UpTo(math.MaxUint32)),
 	}
 }
 
@@ -141,6 +145,7 @@ func (s *State) finishTrashing(fx *Effects) {
 		set = &k.trash[len(k.trash)-1]
 	}
 	set.AtMs, set.Delivered = s.entryMs, max(set.Delivered, op.Delivered)
+	set.MeanBytes = max(set.MeanBytes, op.MeanBytes)
 	set.setSeqs(set.seqs.union(seqs))
 
 	if len(k.trash) > trashedSetsMax {
@@ -148,12 +153,18 @@ func (s *State) finishTrashing(fx *Effects) {
 	}
 }
 
-// smallestSet returns the oldest of the sets with the fewest messages, apart from the newest set and one that is being
+// smallestSet returns the oldest of the sets with the least weight, apart from the newest set and one that is being
 // undone. The latest mistake is the one that is most likely to be undone.
 func (q *Queue) smallestSet() mq.TrashID {
 	trash := q.extra.kept.trash
 	candidates := slices.DeleteFunc(slices.Clone(trash[:len(trash)-1]), func(set TrashedSet) bool { return q.IsUndoing(set.Entry) })
-	return slices.MinFunc(candidates, func(a, b TrashedSet) int { return cmp.Compare(a.seqs.count, b.seqs.count) }).Entry
+	return slices.MinFunc(candidates, func(a, b TrashedSet) int { return cmp.Compare(a.weight(), b.weight()) }).Entry
+}
+
+// weight estimates the bytes of a set. An empty message has a value too.
+func (set *TrashedSet) weight() uint64 {
+	const overheadBytes = 100
+	return set.seqs.count * (uint64(set.MeanBytes) + overheadBytes)
 }
 
 // trashQueue applies a partTrashQueue.
