@@ -173,6 +173,7 @@ func New(lane peer.Lane, o Options) *Broker {
 		Peers: b.peers, Meta: b.meta, Operator: &b.operator, NowMs: o.NowMs, Log: o.Log, Groups: b.trashGroups, Erased: o.Erased,
 		Streams: b.Queues, StreamGroups: b.trashStreamGroups,
 	})
+	b.operator.AfterPolicyChange = b.trash.EraseUnwantedAcks
 	b.captures = backup.NewServer(b.backupGroup, b.peers.Lent, o.Limits)
 	b.standbyCaptures = standby.NewServer(b.standbyGroup, b.Home.Drain, o.Limits)
 	b.relocator = relocate.New(relocateHost{b}, b.peers, o.Log)

@@ -33,6 +33,8 @@ type Operator struct {
 	Placement   Placement
 	Incarnation func() mq.IncarnationID // returns this node's current incarnation
 	VHosts      VHostDefaults
+	// AfterPolicyChange, if set, completes a request that has changed the policies of some vhosts.
+	AfterPolicyChange func(ctx context.Context, before *meta.View, vhosts []string) error
 
 	declarations proposalBatcher // batches the proposals of DeclareAs
 }
@@ -76,7 +78,25 @@ func (o *Operator) Administer(ctx context.Context, op meta.Op) (changed bool, er
 		return false, err
 	}
 	changed, _ = r.Value.(bool)
-	return changed, nil
+	return changed, o.completePolicyChange(ctx, c.View(), op)
+}
+
+func (o *Operator) completePolicyChange(ctx context.Context, before *meta.View, ops ...meta.Op) error {
+	var vhosts []string
+	for _, op := range ops {
+		switch op := op.(type) {
+		case meta.PolicySet:
+			vhosts = append(vhosts, op.VHost)
+		case meta.PolicyClear:
+			vhosts = append(vhosts, op.VHost)
+		}
+	}
+	if o.AfterPolicyChange == nil || len(vhosts) == 0 {
+		return nil
+	}
+
+	slices.Sort(vhosts)
+	return o.AfterPolicyChange(ctx, before, slices.Compact(vhosts))
 }
 
 // checkDeletable rejects the deletion of a vhost that is protected, or that holds the state of a migration.
@@ -136,7 +156,7 @@ func (o *Operator) AdministerAll(ctx context.Context, changes []meta.Op) (applie
 		}
 		isRequested = isRequested[len(batch):]
 	}
-	return applied, nil
+	return applied, o.completePolicyChange(ctx, c.View(), changes...)
 }
 
 // splitBatches splits changes into batches that are committed together. Consecutive policies of a vhost stay

@@ -88,6 +88,7 @@ const (
 	opTrashAmend       opcode = 83
 	opTrashStop        opcode = 87
 	opTrashStreams     opcode = 88
+	opTrashBindings    opcode = 89
 	opAttribution      opcode = 96
 	opUnrecoverable    opcode = 97
 )
@@ -324,6 +325,8 @@ func (d *decoder) op(code opcode) Op {
 		return TrashClaim{ID: d.trashID(), Joins: d.Bool(), Count: d.Uint()}
 	case opTrashUndo:
 		return TrashUndo{ID: d.trashID(), To: d.Text()}
+	case opTrashBindings:
+		return d.trashAddBindings()
 	case opTrashStop:
 		return TrashStop{ID: d.trashID()}
 	case opTrashErase:

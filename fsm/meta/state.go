@@ -282,6 +282,8 @@ func (s *State) apply(op Op) Result {
 		return s.trashClaim(op)
 	case TrashUndo:
 		return s.trashUndo(op)
+	case TrashAddBindings:
+		return s.trashAddBindings(op)
 	case TrashStop:
 		return s.trashStop(op)
 	case TrashErase:

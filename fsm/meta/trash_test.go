@@ -22,7 +22,7 @@ func (l *testLog) trashQueue(name string) *TrashEntry {
 }
 
 func TestTrashOpsRoundTrip(t *testing.T) {
-	ops := []Op{Unrecoverable{1}, TrashClaim{2, true, 3}, TrashUndo{4, "to"}, TrashStop{7}, TrashErase{5, true, false}, TrashAmend{6, "ann", true}}
+	ops := []Op{Unrecoverable{1}, TrashClaim{2, true, 3}, TrashUndo{4, "to"}, TrashStop{7}, TrashAddBindings{8, []Binding{{VHost: "v", Source: "x", Destination: "q"}}}, TrashErase{5, true, false}, TrashAmend{6, "ann", true}}
 	if got, err := ParseOps(AppendOps(nil, ops...)); err != nil || !reflect.DeepEqual(got, ops) {
 		t.Errorf("got %v, %v, want %v", got, err, ops)
 	}

@@ -11,6 +11,8 @@ import (
 //
 // An undo is a TrashClaim, the entry's Definitions, and a TrashUndo. Those of a large vhost take several log entries,
 // each with its own claim. Until the TrashUndo, the entry has all that is not back, so an interrupted undo can be repeated.
+// From then on, and from the moment that it joins a newer vhost, it has only its topology. A later undo therefore neither
+// gives old users access to another vhost, nor restores a permission that was revoked meanwhile.
 type (
 	// TrashClaim is a condition that guards the next Count operations. It fails unless the entry exists, and its vhost
 	// is the one that has its name now. If the entry is that of a vhost, it first recreates that vhost or, with Joins,
@@ -26,6 +28,12 @@ type (
 	TrashUndo struct {
 		ID mq.TrashID
 		To string
+	}
+
+	// TrashAddBindings gives an entry the bindings that an undo cannot restore, because that entry has their other end.
+	TrashAddBindings struct {
+		ID       mq.TrashID
+		Bindings []Binding
 	}
 
 	// TrashStop takes all destinations from an entry if one of them is deleted. The entry can then expire, or be
@@ -54,11 +62,12 @@ type TrashChanged struct{ Entry *TrashEntry }
 
 func (TrashChanged) change() {}
 
-func (TrashClaim) code() opcode { return opTrashClaim }
-func (TrashUndo) code() opcode  { return opTrashUndo }
-func (TrashStop) code() opcode  { return opTrashStop }
-func (TrashErase) code() opcode { return opTrashErase }
-func (TrashAmend) code() opcode { return opTrashAmend }
+func (TrashClaim) code() opcode       { return opTrashClaim }
+func (TrashUndo) code() opcode        { return opTrashUndo }
+func (TrashAddBindings) code() opcode { return opTrashBindings }
+func (TrashStop) code() opcode        { return opTrashStop }
+func (TrashErase) code() opcode       { return opTrashErase }
+func (TrashAmend) code() opcode       { return opTrashAmend }
 
 func (o TrashClaim) guardedCount() uint64 { return o.Count }
 
@@ -68,6 +77,14 @@ func (o TrashClaim) appendTo(dst []byte) []byte {
 
 func (o TrashUndo) appendTo(dst []byte) []byte {
 	return fields.AppendString(fields.AppendUint(dst, uint64(o.ID)), o.To)
+}
+
+func (o TrashAddBindings) appendTo(dst []byte) []byte {
+	dst = fields.AppendUint(fields.AppendUint(dst, uint64(o.ID)), uint64(len(o.Bindings)))
+	for _, b := range o.Bindings {
+		dst = Bind{b}.appendTo(dst)
+	}
+	return dst
 }
 
 func (o TrashStop) appendTo(dst []byte) []byte { return fields.AppendUint(dst, uint64(o.ID)) }
@@ -81,6 +98,14 @@ func (o TrashAmend) appendTo(dst []byte) []byte {
 }
 
 func (d *decoder) trashID() mq.TrashID { return mq.TrashID(d.Uint()) }
+
+func (d *decoder) trashAddBindings() Op {
+	op := TrashAddBindings{ID: d.trashID()}
+	for n := d.Uint(); n > 0 && d.More(); n-- {
+		op.Bindings = append(op.Bindings, *d.binding())
+	}
+	return op
+}
 
 // NoTrashEntry returns the error for an ID that is not in the trash.
 func NoTrashEntry(id mq.TrashID) *mq.Error {
@@ -129,8 +154,12 @@ func (s *State) trashClaim(op TrashClaim) Result {
 		return errResult(err)
 	}
 
-	if s.vhostVersion(e.VHost) == 0 {
+	switch s.vhostVersion(e.VHost) {
+	case 0:
 		s.vhostPut(e.Definitions()[0].(VHostPut))
+	case e.VHostVersion:
+	default:
+		s.putTrash(e.withTopologyOnly())
 	}
 	if version := s.vhostVersion(e.VHost); version != e.VHostVersion {
 		for _, old := range s.trashOfVHost(e.VHost, e.VHostVersion) {
@@ -153,7 +182,7 @@ func (s *State) trashUndo(op TrashUndo) Result {
 		return Result{Value: true}
 	}
 
-	next := *old
+	next := old.withTopologyOnly()
 	next.Queues = slices.Clone(old.Queues)
 	for i := range next.Queues {
 		q := &next.Queues[i]
@@ -172,8 +201,48 @@ func (s *State) trashUndo(op TrashUndo) Result {
 		q.Into = into.ID
 	}
 
+	s.putTrash(next)
+	s.emit(TrashChanged{next})
+	return Result{Value: true}
+}
+
+// withTopologyOnly returns a copy of an entry without the permissions, policies, limits and parameters of its vhost.
+func (e *TrashEntry) withTopologyOnly() *TrashEntry {
+	next := *e
+	next.definitions = string(AppendOps(nil, slices.DeleteFunc(e.Definitions(), func(op Op) bool { return !isTopology(op) })...))
+	return &next
+}
+
+func isTopology(op Op) bool {
+	switch op.(type) {
+	case VHostPut, ExchangeDeclare, ExchangeDeclareWithQueue, QueueDeclare, QueuePause, Bind:
+		return true
+	}
+	return false
+}
+
+func (s *State) trashAddBindings(op TrashAddBindings) Result {
+	old := s.trashEntry(op.ID)
+	if old == nil || old.Ended || !old.IsDeletion() {
+		return Result{Value: false}
+	}
+
+	// A repeated undo adds the same bindings again.
+	present := map[string]bool{}
+	for _, definition := range old.Definitions() {
+		present[string(AppendOps(nil, definition))] = true
+	}
+
+	definitions := []byte(old.definitions)
+	for _, b := range op.Bindings {
+		if encoded := AppendOps(nil, Bind{b}); b.VHost == old.VHost && !present[string(encoded)] {
+			definitions = append(definitions, encoded...)
+		}
+	}
+
+	next := *old
+	next.definitions = string(definitions)
 	s.putTrash(&next)
-	s.emit(TrashChanged{&next})
 	return Result{Value: true}
 }
 

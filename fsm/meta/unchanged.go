@@ -88,7 +88,7 @@ func keepsRules(op Op) bool {
 	switch op := op.(type) {
 	case QueueDeclare, QueueRedeclare, QueueDelete, QueueDeleteIf, Bind, Unbind, Reserve, Release, Attribution, SettingDelete, SiteStage:
 		return true
-	case Unrecoverable, TrashUndo, TrashStop, TrashErase, TrashAmend, TrashRestoreStreams:
+	case Unrecoverable, TrashUndo, TrashAddBindings, TrashStop, TrashErase, TrashAmend, TrashRestoreStreams:
 		return true
 	case SettingPut:
 		return op.Name != LevelSetting

@@ -3,10 +3,13 @@ package trash
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/fsm/stream"
 	"warren/mq"
 	"warren/mq/queuearg"
@@ -24,14 +27,18 @@ func (s *Service) Erase(ctx context.Context, entries []*Entry) error {
 		return err
 	}
 
-	if len(entries) == 1 {
+	if len(entries) == 1 && !entries[0].OfEarlierVHost {
 		s.audit(ctx, "trash.erase", entries[0], "")
 		return nil
 	}
 
 	byVHost := map[string][]*Entry{} // a role may see one vhost and not another
 	for _, e := range entries {
-		byVHost[e.VHost] = append(byVHost[e.VHost], e)
+		vhost := e.VHost
+		if e.OfEarlierVHost { // the administrator of a later vhost with that name would see the event
+			vhost = ""
+		}
+		byVHost[vhost] = append(byVHost[vhost], e)
 	}
 	for vhost, erased := range byVHost {
 		var size Size
@@ -58,10 +65,37 @@ func (s *Service) SetRetention(ctx context.Context, d time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if err := s.erase(ctx, listing.Entries, spareUndos); err != nil {
+	if err := s.erase(ctx, listing.Entries, stopUndos); err != nil {
 		return err
 	}
 	return listing.Err()
+}
+
+// EraseUnwantedAcks erases the acknowledged messages of the queues that kept them in an earlier View, and no longer do.
+// Their leaders would do this within seconds. But if a policy were set again before that, the messages would stay.
+func (s *Service) EraseUnwantedAcks(ctx context.Context, before *meta.View, vhosts []string) error {
+	v := s.o.Meta.View()
+	if v.Level() < meta.LevelTrash {
+		return nil
+	}
+
+	var queues []*meta.Queue
+	for _, vhost := range vhosts {
+		for old := range before.EachQueue(vhost) {
+			if arguments.KeepAcksMs(old) == 0 || old.IsStream() {
+				continue
+			}
+			if q := v.QueueByID(old.ID); q != nil && arguments.KeepAcksMs(q) == 0 {
+				queues = append(queues, q)
+			}
+		}
+	}
+
+	r := Request{Action: Erase, Selection: Selection{IsAcked: true, Period: queue.Period{ToMs: math.MaxInt64 - 1}}}
+	return forEach(len(queues), func(i int) error {
+		_, err := s.ask(ctx, queues[i].ID, queues[i].Group, r)
+		return err
+	})
 }
 
 const retentionMax = queuearg.DurationMsMax * time.Millisecond

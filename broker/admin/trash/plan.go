@@ -30,7 +30,9 @@ type Plan struct {
 	// Notes say what does not come back, or comes back differently.
 	Notes []string
 
-	options UndoOptions
+	options   UndoOptions
+	deferrals []meta.Op // see bindingDeferral
+	joins     bool      // Ops leave out what a newer vhost must not get
 }
 
 // Transfer is the return of one queue's messages.
@@ -51,13 +53,13 @@ func (s *Service) PlanUndo(ctx context.Context, e *Entry, options UndoOptions) (
 		return nil, err
 	}
 
-	plan := &Plan{Entry: e, options: options}
 	recreation := newRecreation(v, s.o.Operator, e)
+	plan := &Plan{Entry: e, options: options, joins: recreation.joins}
 	if e.IsDeletion() && options.To == "" {
 		if err := recreation.selectOps(); err != nil {
 			return nil, err
 		}
-		plan.Ops, plan.Notes = recreation.ops, recreation.notes
+		plan.Ops, plan.Notes, plan.deferrals = recreation.ops, recreation.notes, recreation.deferral.listOps()
 	}
 
 	for _, part := range e.Parts {
@@ -78,7 +80,10 @@ func (s *Service) PlanUndo(ctx context.Context, e *Entry, options UndoOptions) (
 		return nil, err
 	}
 	if options.Force {
-		return plan, nil
+		return plan, s.noteExceededLimits(ctx, plan)
+	}
+	if recreation.conflict != "" {
+		return plan, mq.Errorf(mq.PreconditionFailed, "nothing was changed, because %s. Delete the new one first, or undo with --force", recreation.conflict)
 	}
 	return plan, s.checkTransfers(ctx, plan)
 }
@@ -103,12 +108,7 @@ func checkVHost(v *meta.View, e *Entry, options UndoOptions) error {
 
 // checkTransfers refuses an undo whose messages a limit or a TTL would drop again.
 func (s *Service) checkTransfers(ctx context.Context, plan *Plan) error {
-	arriving := map[string]*Size{} // with --to, several parts have one destination
-	for _, t := range plan.Transfers {
-		arriving[t.To] = cmp.Or(arriving[t.To], &Size{})
-		arriving[t.To].add(t.Size)
-	}
-
+	arriving := plan.sumByDestination()
 	return forEach(len(plan.Transfers), func(i int) error {
 		t := &plan.Transfers[i]
 		if t.Role != meta.ClientQueue || t.IsStream() {
@@ -124,6 +124,40 @@ func (s *Service) checkTransfers(ctx context.Context, plan *Plan) error {
 		}
 		return mq.Errorf(mq.PreconditionFailed, "nothing was changed, because %s. Change that first, or undo with --to QUEUE or --force", problem)
 	})
+}
+
+// noteExceededLimits says what a forced undo costs.
+func (s *Service) noteExceededLimits(ctx context.Context, plan *Plan) error {
+	arriving := plan.sumByDestination()
+	for _, t := range plan.Transfers {
+		size := arriving[t.To]
+		delete(arriving, t.To)
+		if size == nil || t.Role != meta.ClientQueue || t.IsStream() {
+			continue
+		}
+
+		problem, err := s.findLengthProblem(ctx, t.into, *size)
+		switch {
+		case err != nil:
+			return err
+		case problem == "":
+		case arguments.RulesOf(t.into).Refuse:
+			plan.Notes = append(plan.Notes, problem+", so these wait in the trash until it has room")
+		default:
+			plan.Notes = append(plan.Notes, problem+", beginning with those that it has now, and the trash does not keep them")
+		}
+	}
+	return nil
+}
+
+// sumByDestination returns the size that arrives in each queue. With --to, several parts have one destination.
+func (plan *Plan) sumByDestination() map[string]*Size {
+	arriving := map[string]*Size{}
+	for _, t := range plan.Transfers {
+		arriving[t.To] = cmp.Or(arriving[t.To], &Size{})
+		arriving[t.To].add(t.Size)
+	}
+	return arriving
 }
 
 // findLengthProblem says which length limit of a queue the arriving messages would exceed, or returns "".

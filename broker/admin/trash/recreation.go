@@ -21,6 +21,8 @@ type recreation struct {
 	notes     []string
 	queues    map[string]*meta.Queue // the new ones, by name
 	exchanges map[string]*meta.Exchange
+	deferral  bindingDeferral
+	conflict  string // describes the entry's exchange, if that exists again with another type
 }
 
 func newRecreation(v *meta.View, o *topology.Operator, e *Entry) *recreation {
@@ -31,6 +33,7 @@ func newRecreation(v *meta.View, o *topology.Operator, e *Entry) *recreation {
 		joins:     e.OfEarlierVHost && v.VHost(e.VHost) != nil,
 		queues:    map[string]*meta.Queue{},
 		exchanges: map[string]*meta.Exchange{},
+		deferral:  bindingDeferral{view: v, entry: e.deletion},
 	}
 }
 
@@ -39,6 +42,9 @@ func (r *recreation) selectOps() error {
 		if r.admit(op) {
 			r.ops = append(r.ops, op)
 		}
+	}
+	if n := r.deferral.count; n > 0 {
+		r.note("bindings whose other end is in the trash return with the undo of that entry: %d", n)
 	}
 	if r.joins {
 		r.note("the permissions, shovels and federation upstreams of the deleted virtual host are not restored")
@@ -105,12 +111,20 @@ func (r *recreation) admitPolicy(p *meta.Policy) bool {
 }
 
 func (r *recreation) admitExchange(op meta.ExchangeDeclare) bool {
-	if r.view.Exchange(op.VHost, op.Name) != nil {
-		return false
+	existing := r.view.Exchange(op.VHost, op.Name)
+	if existing == nil {
+		r.exchanges[op.Name] = &meta.Exchange{VHost: op.VHost, Name: op.Name, Type: op.Type, Args: op.Args}
+		return true
 	}
 
-	r.exchanges[op.Name] = &meta.Exchange{VHost: op.VHost, Name: op.Name, Type: op.Type, Args: op.Args}
-	return true
+	if existing.Type != op.Type {
+		difference := fmt.Sprintf("exchange '%s' had the type %s, and was declared again as %s", op.Name, op.Type, existing.Type)
+		r.note("%s, so its bindings may match other messages", difference)
+		if r.entry.Kind == DeletedExchange && op.Name == r.entry.Name {
+			r.conflict = difference
+		}
+	}
+	return false
 }
 
 func (r *recreation) admitQueue(op meta.QueueDeclare) bool {
@@ -129,26 +143,37 @@ func (r *recreation) admitBinding(b *meta.Binding) bool {
 	}
 
 	var q *meta.Queue
-	hasDestination := r.findExchange(b.Destination) != nil
 	if !b.ToExchange {
-		// A transient queue that was declared later may be another client's.
 		q = r.findQueue(b.Destination)
-		if q == nil || q.Owner != 0 && uint64(q.ID) > r.entry.deletion.Stamp {
+		if q == nil {
+			r.deferral.add(b, object{name: b.Destination})
 			return false
 		}
-		hasDestination = true
+		if q.Owner != 0 && uint64(q.ID) > r.entry.deletion.Stamp { // it may be another client's
+			return false
+		}
+	}
+
+	if name, isMissing := r.findMissingExchange(b); isMissing {
+		if !r.deferral.add(b, object{name: name, isExchange: true}) {
+			r.note("the binding from exchange '%s' to '%s' is not restored, because an exchange is deleted", b.Source, b.Destination)
+		}
+		return false
 	}
 
 	source := r.findExchange(b.Source)
-	if source == nil || !hasDestination {
-		r.note("the binding from exchange '%s' to '%s' is not restored, because an exchange is deleted", b.Source, b.Destination)
-		return false
-	}
 	if err := r.operator.CheckBinding(source, b, q); err != nil {
 		r.note("the binding from exchange '%s' to '%s' is not restored: %v", b.Source, b.Destination, err)
 		return false
 	}
 	return true
+}
+
+func (r *recreation) findMissingExchange(b *meta.Binding) (name string, isMissing bool) {
+	if b.ToExchange && r.findExchange(b.Destination) == nil {
+		return b.Destination, true
+	}
+	return b.Source, r.findExchange(b.Source) == nil
 }
 
 // admitUser reports whether a user is still the one that the deleted vhost knew. what names the user's definition.

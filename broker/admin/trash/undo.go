@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"warren/fsm/meta"
 	"warren/fsm/stream"
@@ -29,11 +30,11 @@ func (s *Service) Undo(ctx context.Context, plan *Plan) error {
 func (s *Service) undoDeletion(ctx context.Context, plan *Plan) error {
 	e := plan.Entry
 	claim := func(count int) meta.Op {
-		return meta.TrashClaim{ID: e.ID, Joins: plan.options.JoinsVHost, Count: uint64(count)}
+		return meta.TrashClaim{ID: e.ID, Joins: plan.joins, Count: uint64(count)}
 	}
 
 	// The last operation must not take effect if another has failed, so that nothing is lost with the entry.
-	if err := s.o.Operator.CommitGuarded(ctx, claim, withStreamsRestored(plan)); err != nil {
+	if err := s.o.Operator.CommitGuarded(ctx, claim, slices.Concat(plan.deferrals, withStreamsRestored(plan))); err != nil {
 		return err
 	}
 

@@ -1,6 +1,8 @@
 package undo
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -118,5 +120,60 @@ func TestPermanentDeletionOfAVHostErasesItsOlderEntries(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantNothingKept(t, h)
+	})
+}
+
+func TestClearedPolicyHasErasedAcknowledgedMessages(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		keep := brokertest.PolicyOf("q", "keep-acknowledged", "1h")
+		h.Administer(keep)
+		s, _ := fill(t, h, 2)
+		s.MustSettle(t, mq.Ack, s.MustGet(t, "q"))
+		brokertest.AdvanceTime(100 * time.Millisecond)
+
+		h.Administer(meta.PolicyClear{VHost: "/", Name: "p"})
+		h.Administer(keep)
+		s.MustSettle(t, mq.Ack, s.MustGet(t, "q"))
+		brokertest.AdvanceTime(100 * time.Millisecond)
+
+		h.Nodes[0].MustReplay(t, "q", trash.ReplayOptions{})
+		wantQueue(t, s, "q", []string{"1"})
+	})
+}
+
+func TestRetentionOfZeroStopsAWaitingUndo(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		s, _ := fill(t, h, 5)
+		s.MustChange(t, purge)
+		h.Administer(brokertest.PolicyOf("q", "max-length", int64(0), "overflow", "reject-publish"))
+
+		n := h.Nodes[0]
+		if err := n.StartUndo(t, n.OnlyEntry(t, trash.Purge, 5), trash.UndoOptions{Force: true}); err != nil {
+			t.Fatal(err)
+		}
+		if err := n.Trash().SetRetention(t.Context(), 0); err != nil {
+			t.Fatal(err)
+		}
+
+		h.Administer(meta.PolicyClear{VHost: "/", Name: "p"})
+		wantNothingKept(t, h)
+		wantQueue(t, s, "q", nil)
+	})
+}
+
+func TestPurgesOfTinyMessagesSpareOneOfALargeMessage(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		s, _ := fill(t, h, 0)
+		s.PublishAll(t, "", "q", strings.Repeat("x", 10_000))
+		s.MustChange(t, purge)
+
+		for range 70 {
+			s.PublishNumbers(t, "q", 3)
+			s.MustChange(t, purge)
+		}
+
+		if !slices.ContainsFunc(h.Nodes[0].ListTrash(t), func(e *trash.Entry) bool { return e.Messages == 1 }) {
+			t.Error("the large message is erased")
+		}
 	})
 }

@@ -2,6 +2,7 @@ package undo
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -79,5 +80,19 @@ func TestPermanentPolicyIsNotCoveredByAnEarlierOne(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantNothingKept(t, h)
+	})
+}
+
+func TestForcedUndoSaysWhatALimitDrops(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		fill(t, h, 10)
+		h.Administer(brokertest.PolicyOf("q", "max-length", int64(4)))
+		brokertest.AdvanceTime(time.Second)
+
+		n := h.Nodes[0]
+		plan, err := n.Trash().PlanUndo(t.Context(), n.ListTrash(t)[0], trash.UndoOptions{Force: true})
+		if err != nil || len(plan.Notes) != 1 || !strings.Contains(plan.Notes[0], "drop 6 of 10") {
+			t.Errorf("plan %+v, error %v", plan, err)
+		}
 	})
 }
