@@ -208,7 +208,7 @@ func describeDamage(changes []PolicyChange) (lines []string) {
 		}
 	}
 
-	for _, sentence := range describeDisplacements(changes) {
+	for _, sentence := range describeSideEffects(changes) {
 		lines = append(lines, "Warning: "+sentence)
 	}
 	if total := SumRemovals(changes).describe(); total != "" {

@@ -14,6 +14,7 @@ import (
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/mq"
+	"warren/mq/queuearg"
 )
 
 // PolicyChange is the effect of a policy change on one queue or exchange.
@@ -195,6 +196,27 @@ func describeDisplacements(changes []PolicyChange) (sentences []string) {
 			"Only one policy applies to a queue, so put all keys into one, or set limits with an operator policy.", p.after, p.before, affected, p.vhost))
 	}
 	return sentences
+}
+
+// describeSideEffects returns the warnings about changes, apart from the messages that they remove from queues.
+func describeSideEffects(changes []PolicyChange) []string {
+	sentences := describeDisplacements(changes)
+
+	ending := slices.DeleteFunc(slices.Clone(changes), func(c PolicyChange) bool { return !c.endsKeepingAcks() })
+	if len(ending) == 0 {
+		return sentences
+	}
+
+	affected := fmt.Sprintf("queue '%s' in vhost '%s'", ending[0].Name, ending[0].VHost)
+	if others := len(ending) - 1; others > 0 {
+		affected += fmt.Sprintf(" and %d more", others)
+	}
+	return append(sentences, fmt.Sprintf("%s would lose keep-acknowledged, which erases the kept acknowledged messages for good. "+
+		"To keep them, add that key to the policy that would apply.", affected))
+}
+
+func (c *PolicyChange) endsKeepingAcks() bool {
+	return slices.ContainsFunc(c.Arguments, func(a ArgumentChange) bool { return a.Key == queuearg.KeepAcknowledged && a.After == nil })
 }
 
 // argumentChanges returns the arguments that differ, sorted by key.

@@ -67,7 +67,7 @@ func (t explainTask) previewPolicyChange(ctx context.Context, op meta.Op) (r api
 		r.Warning = "no queue or exchange would change. Check the pattern, the vhost, and whether a policy with a higher priority applies."
 	}
 
-	warnings := describeDisplacements(changes)
+	warnings := describeSideEffects(changes)
 	if total := SumRemovals(changes).describe(); total != "" {
 		warnings = append(warnings, "messages that this change would remove: "+total)
 	}

@@ -112,7 +112,8 @@ func describeReplay(r *api.Replay, isDryRun bool) string {
 		return "0 messages: the queue keeps none that were acknowledged in that period.\n"
 	}
 
-	messages := fmt.Sprintf("%s, acknowledged from %s to %s", formatCount(r.Messages, "message"), formatTimeMs(r.FromMs), formatTimeMs(r.UntilMs))
+	until := formatTimeMs(r.UntilMs + 999) // rounded up, so that the same period as --until omits nothing
+	messages := fmt.Sprintf("%s, acknowledged from %s to %s", formatCount(r.Messages, "message"), formatTimeMs(r.FromMs), until)
 	if isDryRun {
 		return fmt.Sprintf("Would replay %s.\nNothing was changed.\n", messages)
 	}

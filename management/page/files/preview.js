@@ -78,10 +78,13 @@ export const importChanges = (found) =>
 	changes(found, (what) => t('The policies of this file would change {what}:', { what })) ?? total(found);
 
 /** @param {Obj} found */
-export const isHarmful = (found) => Boolean(found.removals) || found.changes.some(displacesDeadLettering);
+export const isHarmful = (found) => Boolean(found.removals) || found.changes.some(displacesDeadLettering) || found.changes.some(endsKeepingAcks);
 
 /** @param {Obj} x */
 const displacesDeadLettering = (x) => x.displaces_dead_lettering;
+
+/** @param {Obj} x */
+const endsKeepingAcks = (x) => x.arguments.some((/** @type {Obj} */ a) => a.key === 'x-keep-acknowledged' && a.after === null);
 
 /** Returns null if nothing would change. @param {Obj} found @param {(what: string) => string} heading */
 function changes(found, heading) {
@@ -113,6 +116,7 @@ function changes(found, heading) {
 		),
 		all.length > shownMax && h('p.muted', null, t('{some} of {all}', { some: shownMax, all: exact(all.length) })),
 		displacement(all),
+		all.some(endsKeepingAcks) && h('p', null, h('b.bad', null, t('A queue that loses keep-acknowledged erases its kept acknowledged messages for good.'))),
 		h('p', null, total(found)),
 	];
 }

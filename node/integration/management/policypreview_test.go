@@ -95,6 +95,18 @@ func TestPreviewOfClearingCountsRemovalsByTheNextPolicy(t *testing.T) {
 	})
 }
 
+func TestPreviewWarnsOfErasingAcknowledgedMessages(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		nodetest.Declare(t, ch, "a")
+		n.ExpectCtl("", "set_policy", "keep", ".*", `{"keep-acknowledged":"2h"}`)
+
+		out, err := n.RunCtl("preview_policy", map[string]string{"priority": "5"}, "limit", ".*", `{"max-length":5}`)
+		if err != nil || !strings.Contains(out, "queue 'a' in vhost '/' would lose keep-acknowledged") {
+			t.Errorf("got %v\n%s", err, out)
+		}
+	})
+}
+
 func TestPreviewWarnsOfADisplacedDeadLetterExchange(t *testing.T) {
 	const warning = "policy 'limits' would displace the dead-letter exchange of policy 'letters' from queue 'a' and 1 more in vhost '/'"
 	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {

@@ -37,6 +37,7 @@ export default {
 	'There are no policies.': '没有策略。',
 	'This policy would change no existing queue or exchange.': '此策略不会改变任何现有的队列或交换机。',
 	'The policies of this file would change {what}:': '此文件中的策略将改变 {what}：',
+	'A queue that loses keep-acknowledged erases its kept acknowledged messages for good.': '失去 keep-acknowledged 的队列会永久清除其保留的已确认消息。',
 	'Queue {queue} would lose the dead-letter exchange of policy {before}, because policy {after} takes precedence.': '由于策略 {after} 优先，队列 {queue} 将失去策略 {before} 的死信交换机。',
 	'Other queues that would lose theirs: {n}.': '另有 {n} 个队列也将失去死信交换机。',
 	'Only one policy applies to a queue, so put all keys into one, or set limits with an operator policy.': '一个队列只应用一个策略，因此请将所有键放入同一个策略，或使用运维策略设置限制。',
