@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/fsm/meta"
 	"warren/internal/progress"
 	"warren/management/api"
 	"warren/management/budget"
@@ -147,15 +148,26 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 		return
 	}
 	if c.ChangesBy(req) {
-		s.log.Info("command completed", "verb", req.Verb, "vhost", req.VHost, "operator", o.Name) // arguments are not logged: they can contain passwords
-		event := mq.Event{Action: "command", By: author, VHost: req.VHost, Object: req.Verb, Result: mq.EventDone}
-		if c.AuditArgs {
-			event.Detail = strings.Join(req.Args, " ")
-		}
-		s.source.API.Note(event)
+		s.auditCommand(c, req, author)
 	}
 	reply.Stale = stale
 	stream.finish(reply)
+}
+
+// auditCommand records a command that has changed something.
+func (s *Server) auditCommand(c *command.Command, req *api.Request, author mq.Author) {
+	attrs := []any{"verb", req.Verb, "vhost", req.VHost, "operator", author.User} // arguments are not logged: they can contain passwords
+	event := mq.Event{Action: "command", By: author, VHost: req.VHost, Object: req.Verb, Result: mq.EventDone}
+	if c.AuditArgs {
+		event.Detail = strings.Join(req.Args, " ")
+	}
+	if c.IsPermanent(req) {
+		attrs = append(attrs, "permanent", true)
+		event.Detail = meta.MarkPermanent(event.Detail)
+	}
+
+	s.log.Info("command completed", attrs...)
+	s.source.API.Note(event)
 }
 
 // readCommand parses a request within the node's memory budget. The caller must call release after it has

@@ -242,7 +242,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		service.HandlePeers()
 	}
 	trash := admin.Trash{Broker: b, MayUse: explainer.MayUse, Audit: n.audit.Record}
-	past := &timeline.Service{Source: n.recorder, Messages: messages, Status: n.reporter, Rank: history.Rank}
+	past := &timeline.Service{Source: n.recorder, Messages: messages, Trash: trash, Status: n.reporter, Rank: history.Rank}
 	n.source = management.Source{
 		Commands: command.Node{
 			Status: n.reporter, Logins: logins, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,

@@ -18,13 +18,13 @@ func proposeAudited(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Resu
 		return make([]meta.Result, len(ops)), err
 	}
 	v := m.View()
-	audits, auditedCount := summarizeAudits(v, ops, make([]meta.Result, len(ops)))
+	audits, auditedCount := summarizeAudits(ctx, v, ops, make([]meta.Result, len(ops)))
 	author, hasAuthor := mq.AuthorOf(ctx)
 	if !hasAuthor || auditedCount == 0 {
 		return m.ProposeOnce(ctx, ops...)
 	}
 	results, err := proposeWithAudits(ctx, m, v, ops, newAuditStamp(author), audits, auditedCount)
-	emitEvents(m, v, author, ops, results, err)
+	emitEvents(ctx, m, v, author, ops, results, err)
 	return results, err
 }
 
@@ -43,7 +43,7 @@ func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.
 		return results, nil
 	}
 	// Remove rejected operations from the audit. If this fails, the audit overstates the changes.
-	switch audits, appliedCount := summarizeAudits(v, ops, results); appliedCount {
+	switch audits, appliedCount := summarizeAudits(ctx, v, ops, results); appliedCount {
 	case auditedCount:
 	case 0:
 		_, _ = m.ProposeOnce(ctx, meta.SettingDelete{Name: putAudit.Name})
@@ -55,11 +55,14 @@ func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.
 
 // emitEvents emits an event for each audited change. It skips rejected operations, and stale ones, which are
 // retried.
-func emitEvents(m Catalog, v *meta.View, author mq.Author, ops []meta.Op, results []meta.Result, err error) {
+func emitEvents(ctx context.Context, m Catalog, v *meta.View, author mq.Author, ops []meta.Op, results []meta.Result, err error) {
 	for i, op := range ops {
 		a, audited := v.AuditOf(op)
 		if !audited || v.IsNoOp(op) || err == nil && (results[i].Err != nil || results[i].Stale) {
 			continue
+		}
+		if isPermanentRemoval(ctx, op) {
+			a.Detail = meta.MarkPermanent(a.Detail)
 		}
 		e := eventOf(a, author)
 		if err != nil {
@@ -67,6 +70,10 @@ func emitEvents(m Catalog, v *meta.View, author mq.Author, ops []meta.Op, result
 		}
 		m.Note(e)
 	}
+}
+
+func isPermanentRemoval(ctx context.Context, op meta.Op) bool {
+	return mq.DisposalOf(ctx).Permanent && meta.MayTrash(op)
 }
 
 func eventOf(a meta.Audit, author mq.Author) mq.Event {
@@ -98,7 +105,7 @@ func isNoOp(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
 
 // summarizeAudits counts the operations that are audited, change v and were not rejected. It returns one
 // audit per vhost, based on its first operation, because a role may see one vhost and not another.
-func summarizeAudits(v *meta.View, ops []meta.Op, results []meta.Result) (audits []meta.Audit, n int) {
+func summarizeAudits(ctx context.Context, v *meta.View, ops []meta.Op, results []meta.Result) (audits []meta.Audit, n int) {
 	indexByVHost := map[string]int{} // into audits
 	for i, op := range ops {
 		a, audited := v.AuditOf(op)
@@ -106,11 +113,19 @@ func summarizeAudits(v *meta.View, ops []meta.Op, results []meta.Result) (audits
 			continue
 		}
 		n++
-		if index, known := indexByVHost[a.VHost]; known {
+
+		index, known := indexByVHost[a.VHost]
+		if known {
 			audits[index].Others++
-			continue
+		} else {
+			index = len(audits)
+			indexByVHost[a.VHost], audits = index, append(audits, a)
 		}
-		indexByVHost[a.VHost], audits = len(audits), append(audits, a)
+
+		// The summary is marked once, even if the removal is among its other changes.
+		if isPermanentRemoval(ctx, op) {
+			audits[index].Detail = meta.MarkPermanent(meta.UnmarkPermanent(audits[index].Detail))
+		}
 	}
 	return audits, n
 }
@@ -134,11 +149,17 @@ func (s auditStamp) putOp(audits []meta.Audit) meta.SettingPut {
 	return a.Put(s.number, audits[1:]...)
 }
 
-// auditQueueAction audits an action that was not a metadata operation, unless the queue is transient.
+// auditQueueAction audits a removal that was not a metadata operation, unless the queue is transient.
 func auditQueueAction(ctx context.Context, m Catalog, action string, q *meta.Queue, with ...meta.Op) {
-	if q.Owner == 0 {
-		auditAction(ctx, m, meta.Audit{Action: action, VHost: q.VHost, Name: q.Name}, with...)
+	if q.Owner != 0 {
+		return
 	}
+
+	audit := meta.Audit{Action: action, VHost: q.VHost, Name: q.Name}
+	if mq.DisposalOf(ctx).Permanent {
+		audit.Detail = meta.MarkPermanent("")
+	}
+	auditAction(ctx, m, audit, with...)
 }
 
 // auditAction commits the audit of an action that has an author, in one entry with other operations.

@@ -65,6 +65,26 @@ func (a Audit) sanitized() Audit {
 	return a
 }
 
+// permanentMark begins the detail of a removal that has bypassed the trash. It comes first, because details are truncated.
+const permanentMark = "permanent"
+
+// MarkPermanent returns the detail of an audit or an event, for a removal that has bypassed the trash. Only the node
+// that receives the request calls it: replicas store the text as it is.
+func MarkPermanent(detail string) string {
+	if detail == "" {
+		return permanentMark
+	}
+	return permanentMark + "; " + detail
+}
+
+// UnmarkPermanent returns a detail without the addition of MarkPermanent.
+func UnmarkPermanent(detail string) string {
+	if detail == permanentMark {
+		return ""
+	}
+	return strings.TrimPrefix(detail, permanentMark+"; ")
+}
+
 // IsVHostLimits reports whether the audit is about the limits of a vhost.
 func (a Audit) IsVHostLimits() bool {
 	return strings.HasPrefix(a.Action, "parameter.") && a.Detail == "" && strings.HasPrefix(a.Name, vhostLimitsPrefix) // a component's parameter has a Detail

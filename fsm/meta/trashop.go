@@ -109,7 +109,7 @@ func (d *decoder) trashAddBindings() Op {
 
 // NoTrashEntry returns the error for an ID that is not in the trash.
 func NoTrashEntry(id mq.TrashID) *mq.Error {
-	return mq.Errorf(mq.NotFound, "the trash has no entry %s: it was undone or erased, or its time has ended", id)
+	return mq.Errorf(mq.NotFound, "the trash has no entry %s: it was undone or erased, its time has ended, or its command has removed nothing", id)
 }
 
 // CheckVHostOf returns why the vhost with an entry's name cannot take back what the entry keeps, or nil.

@@ -25,6 +25,8 @@ type Line struct {
 	Out      io.Writer         // used only by Run: commands use Print
 	Print    *output.Printer   // set by Run
 	Warn     func(text string) // writes a warning outside of the output; may be nil
+	// WarnsOnTerminal is set if Warn writes to a terminal. Only then does it also get hints.
+	WarnsOnTerminal bool
 	// ReadPassword reads a password from In, without an echo on a terminal.
 	ReadPassword func(context.Context, io.Reader) (string, error)
 }

@@ -66,7 +66,7 @@ func mqttCommands() []Command {
 			Help:     "Delete an MQTT session with its subscriptions and messages, and disconnect its client",
 			Examples: []string{"delete_mqtt_session sensor-7"},
 			NumArgs:  Count{1, 1},
-			Options:  []Option{permanentOption()},
+			Options:  []Option{permanentDeletionOption()},
 			Do:       newAction(mqttTask.deleteSession, requireVHost, (*task).requirePrimary),
 			Banner:   bannerf(`Deleting MQTT session "%s" in vhost "%s" ...`, bannerArg(0), vhostName),
 		},

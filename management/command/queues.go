@@ -190,7 +190,7 @@ func queueChangeCommands() []Command {
 			Options: []Option{
 				{Name: "if-empty", Letter: "e", Default: false, Help: "Delete the queue only if it has no messages"},
 				{Name: "if-unused", Letter: "u", Default: false, Help: "Delete the queue only if it has no consumers"},
-				permanentOption(),
+				permanentDeletionOption(),
 			},
 			Do:     newAction(queueTask.deleteQueue),
 			Banner: bannerf("Deleting queue '%s' on vhost '%s' ...", bannerArg(0), vhostName),

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/management/api"
 	"warren/mq"
 )
 
@@ -71,15 +72,27 @@ func (r Removal) Matching(v *meta.View, matches func(*meta.TrashEntry) bool) (id
 	return ids[:min(len(ids), trashIDsMax)]
 }
 
+// permanentDeletionOption is the permanentOption of a command that deletes queues.
+func permanentDeletionOption() Option {
+	o := permanentOption()
+	o.Help += ". A permanent deletion also erases the object's earlier entries"
+	return o
+}
+
 // permanentOption marks a command as one that removes something. Its action finds the Removal in its task.
 func permanentOption() Option {
 	return Option{Name: "permanent", Default: false, Help: "Bypass the trash, so that nothing can bring back what this command removes"}
 }
 
+// IsPermanent reports whether a request for the command bypasses the trash.
+func (c *Command) IsPermanent(req *api.Request) bool {
+	return c.Has("permanent") && req.Options["permanent"] != ""
+}
+
 // showUndoHint names the entries that a command may have made. It is for people, so it is not on the standard output,
-// and is omitted wherever banners are.
+// and is omitted wherever banners are. It needs a terminal, because scripts and cron take any standard error for a failure.
 func (l *Line) showUndoHint(ids []string) {
-	if len(ids) == 0 || l.Warn == nil || !l.Print.IsForPeople() {
+	if len(ids) == 0 || l.Warn == nil || !l.WarnsOnTerminal || !l.Print.IsForPeople() {
 		return
 	}
 

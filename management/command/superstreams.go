@@ -55,7 +55,7 @@ func superStreamCommands() []Command {
 			Help:     "Delete a super stream with its partitions and their messages",
 			Examples: []string{"delete_super_stream invoices"},
 			NumArgs:  Count{1, 1},
-			Options:  []Option{permanentOption()},
+			Options:  []Option{permanentDeletionOption()},
 			Do:       newAction((*task).deleteSuperStream, requireVHost),
 			Banner:   bannerf("Deleting a super stream..."),
 		},

@@ -111,7 +111,7 @@ func (c *Command) Stream(ctx context.Context, node *Node, operator *mq.User, req
 		return api.Reply{}, err
 	}
 	if c.Has("permanent") {
-		t.removal = NewRemoval(visibility.View, operator.Name, req.Options["permanent"] != "")
+		t.removal = NewRemoval(visibility.View, operator.Name, c.IsPermanent(req))
 		ctx = mq.WithDisposal(ctx, t.removal.Disposal)
 	}
 

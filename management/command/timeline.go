@@ -47,7 +47,8 @@ func timelineCommands() []Command {
 			Name: "find_message", Group: GroupMessages, Args: "[<id>]",
 			Help: "Find a message by its message_id or correlation_id, in queues and among dropped messages",
 			Details: "Warren keeps a record of messages that were not consumed, for up to a week. A consumed message is found only while " +
-				"keep-acknowledged keeps it. Without --vhost, an administrator's command searches all vhosts. A warning says if the search was incomplete.",
+				"keep-acknowledged keeps it. Without --vhost, an administrator's command searches all vhosts. " +
+				"A warning says if the search was incomplete, and names the entries of the trash that may have the message.",
 			Examples:  []string{"find_message ORDER-4711", "find_message --queue orders"},
 			NumArgs:   Count{0, 1},
 			Options:   []Option{{Name: "queue", Value: "<queue>", Help: "Search only this queue and the exchanges. Without an ID, list the latest messages that it has dropped"}},

@@ -66,10 +66,10 @@ func vhostLifecycleCommands() []Command {
 		{
 			Name: "delete_vhost", Group: GroupVHosts, Args: "<vhost>",
 			Help:     "Delete a vhost and everything in it, and close its connections",
-			Details:  "The trash keeps the vhost with its definitions and the messages of its durable queues: see undo. --permanent also erases its older entries.",
+			Details:  "The trash keeps the vhost with its definitions and the messages of its durable queues: see undo.",
 			Examples: []string{"delete_vhost shop"},
 			NumArgs:  Count{1, 1},
-			Options:  []Option{permanentOption()},
+			Options:  []Option{permanentDeletionOption()},
 			Do:       newAction((*task).deleteVHost),
 			Banner:   bannerf(`Deleting vhost "%s" ...`, bannerArg(0)),
 		},

@@ -150,9 +150,13 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, opera
 	v, err := rt.execute(q)
 	q.reader.close() // before writing to a possibly slow client
 	if err == nil && !isRead(r) {
-		h.log.Info("HTTP API request completed", "method", r.Method, "path", r.URL.Path, "operator", operator.Name)
+		attrs := []any{"method", r.Method, "path", r.URL.Path, "operator", operator.Name}
+		if q.removal.Permanent {
+			attrs = append(attrs, "permanent", true)
+		}
+		h.log.Info("HTTP API request completed", attrs...)
 	}
-	h.audit(r, rt, author, err)
+	h.audit(r, rt, author, q.removal.Permanent, err)
 	writeResponse(w, v, err)
 }
 
@@ -171,7 +175,7 @@ func (q *request) endTimeouts() {
 func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
 // audit records a successful change, or a refused request.
-func (h *handler) audit(r *http.Request, rt *route, author mq.Author, err error) {
+func (h *handler) audit(r *http.Request, rt *route, author mq.Author, isPermanent bool, err error) {
 	e := mq.Event{Action: "request", By: author, VHost: r.PathValue("vhost"), Object: r.Method + " " + r.URL.Path, Result: mq.EventDone}
 	if r.PathValue("password") != "" {
 		e.Object = rt.pattern
@@ -191,6 +195,8 @@ func (h *handler) audit(r *http.Request, rt *route, author mq.Author, err error)
 		e.Result, e.Reason = mq.EventRefused, httpErr.reason
 	case isRead(r):
 		return
+	case isPermanent:
+		e.Detail = meta.MarkPermanent("")
 	}
 	h.node.Note(e)
 }

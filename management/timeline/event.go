@@ -146,6 +146,7 @@ type Messages interface {
 type Service struct {
 	Source   Source
 	Messages Messages
+	Trash    Trash // may be nil
 	Status   diagnosis.Status
 	// Rank is diagnosis.History.Rank.
 	Rank func(ctx context.Context, column string) map[mq.QueueID]float64

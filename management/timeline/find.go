@@ -91,7 +91,7 @@ type Match struct {
 // Found is the result of a Search.
 type Found struct {
 	Matches []Match `json:"matches"` // the records, oldest first, and then the messages in queues
-	// Caveats are the reasons why matches may be missing.
+	// Caveats are the reasons why matches may be missing, and the entries of the trash that may have them.
 	Caveats []diagnosis.Phrase `json:"caveats"`
 }
 
@@ -144,6 +144,7 @@ func (s *Service) Find(ctx context.Context, v role.View, caller api.Caller, sear
 	}
 	f.addCaveatAbout(textSilentNodes, result.SilentNodes)
 	f.addGaps(v, result.Gaps)
+	f.Caveats = append(f.Caveats, s.pointToTrash(ctx, v, caller, f.Matches, result.Gaps)...)
 	return f, nil
 }
 

@@ -47,10 +47,10 @@ func ParseQuery(vhost string, option func(name string) string, now time.Time) (Q
 	return q, nil
 }
 
-// ParsePeriod reads the options since and until. If until is empty, the period ends at math.MaxInt64.
+// ParsePeriod reads the options since and until. If until is empty or "now", the period ends at math.MaxInt64.
 func ParsePeriod(since, until string, now time.Time) (sinceMs, untilMs int64, err error) {
 	sinceMs, err = parseTime("since", since, now, math.MinInt64)
-	if err != nil || until == "" {
+	if err != nil || until == "" || until == "now" && sinceMs <= now.UnixMilli() {
 		return sinceMs, math.MaxInt64, err
 	}
 
@@ -61,9 +61,13 @@ func ParsePeriod(since, until string, now time.Time) (sinceMs, untilMs int64, er
 	return sinceMs, untilMs, err
 }
 
-// parseTime reads an age, or a time that is in UTC unless it has an offset. A time of day is its latest occurrence, or
+// parseTime reads "now", an age, or a time that is in UTC unless it has an offset. A time of day is its latest occurrence, or
 // its next one if that was before earliestMs.
 func parseTime(name, text string, now time.Time, earliestMs int64) (ms int64, err error) {
+	if text == "now" {
+		return now.UnixMilli(), nil
+	}
+
 	age, err := time.ParseDuration(text)
 	if err == nil && age >= 0 {
 		return now.Add(-age).UnixMilli(), nil

@@ -32,7 +32,7 @@ func indexEvents(events []*Event, queue string) relatedEvents {
 		case e.Kind == QueueDeleted && e.Reason == "unused":
 			r.expiries[name] = append(r.expiries[name], e)
 		case e.Reason == "policy.set" && queue != "":
-			r.policyMatches[name] = r.policyMatches[name] || mayMatchPattern(e.Detail, queue)
+			r.policyMatches[name] = r.policyMatches[name] || mayMatchPattern(meta.UnmarkPermanent(e.Detail), queue)
 		}
 	}
 	return r

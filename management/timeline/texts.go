@@ -68,6 +68,8 @@ const (
 	textOverwritten  = "Some records of the last week were omitted for lack of space."
 	textCrashed      = "A node has crashed in the last week. The records of its last seconds may be missing."
 	textUnsearchable = "Streams and delayed exchanges are not searched: {names}."
+	textInTrash      = "The trash has {n} {n|message|messages} from {names}. To bring {n|it|them} back: warren ctl undo {id}."
+	textMoreInTrash  = "Older entries of the trash also have such messages: see warren ctl list_trash."
 	textUnsearched   = "{n} {n|queue|queues} could not be searched to the end: {names}."
 )
 

@@ -59,6 +59,29 @@ func (s Trash) List(ctx context.Context, caller api.Caller, vhost string, limit 
 	return list, nil
 }
 
+// Select implements timeline.Trash.
+func (s Trash) Select(ctx context.Context, caller api.Caller, selects func(kind, vhost, queue string) bool) (entries []api.TrashEntry, err error) {
+	rights, listing, err := s.list(ctx, caller, "")
+	if err != nil {
+		return nil, err
+	}
+
+	for _, e := range listing.Entries {
+		parts, err := rights.visibleParts(ctx, e)
+		if asRefusal(err) != nil {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+
+		parts = slices.DeleteFunc(slices.Clone(parts), func(p trash.Part) bool { return p.Messages == 0 || !selects(string(e.Kind), e.VHost, p.Name) })
+		if len(parts) > 0 {
+			entries = append(entries, describeEntry(e, parts, rights.visibleAuthor(e)))
+		}
+	}
+	return entries, nil
+}
+
 // list returns the entries of a vhost, or of all if that is empty. It includes those that the caller may not see.
 func (s Trash) list(ctx context.Context, caller api.Caller, vhost string) (*trashRights, trash.Listing, error) {
 	rights, err := s.newRights(ctx, caller)

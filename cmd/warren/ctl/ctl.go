@@ -18,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"golang.org/x/term"
 
 	"warren/cmd/warren/container"
 	"warren/cmd/warren/ctl/compat"
@@ -129,7 +130,13 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 			fmt.Fprintln(warnings, safetext.Message(text))
 		}
 	}
+	l.WarnsOnTerminal = isTerminal(warnings)
 	return l.Run(ctx)
+}
+
+func isTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 // parser validates the arguments and builds a command.Line.

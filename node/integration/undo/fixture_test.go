@@ -56,7 +56,7 @@ func (s *site) run(ctx context.Context, user, line string) (o outcome) {
 	l := command.Line{
 		Program: "warren ctl", Command: command.Find(words[0]), Options: map[string]string{"vhost": "/"}, Explicit: map[string]bool{},
 		Nodes: ctl.Nodes{DataDir: s.Config.DataDir, Dialer: s.Node, User: user, Password: user}, Out: &out,
-		Warn: func(text string) { o.notices += text + "\n" },
+		Warn: func(text string) { o.notices += text + "\n" }, WarnsOnTerminal: true,
 	}
 
 	for _, word := range words[1:] {

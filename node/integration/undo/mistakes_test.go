@@ -246,7 +246,7 @@ func TestRetention(t *testing.T) {
 			s.ctl("set_trash_retention " + given)
 			s.wantOutput("list_trash", "for "+shown)
 		}
-		for _, invalid := range []string{"24", "-1h", "soon", "1ms", "2Y", "99999999999999999999D"} {
+		for _, invalid := range []string{"24", "-1h", "soon", "1ms", "11Y", "99999999999999999999D"} {
 			s.wantRefusal("", "set_trash_retention "+invalid, "the retention")
 		}
 

@@ -35,6 +35,8 @@ func TestReplayCopiesAPeriod(t *testing.T) {
 		s.consume(numbers(6, 9))
 
 		s.wantOutput("replay q --since=25m --dry-run", "Would replay 7 messages")
+		s.wantOutput("replay q --since=25m --until=now --dry-run", "Would replay 7 messages")
+		s.wantOutput("replay q --since=now", "0 messages")
 		s.wantOutput("replay q --since=1m", "0 messages")
 		s.wantBodies("q")
 

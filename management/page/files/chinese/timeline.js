@@ -42,6 +42,8 @@ export default {
 	'The message waits for a retry in queue {name}.': '该消息在队列 {name} 中等待重试。',
 	'The message is leaving queue {name}.': '该消息正在离开队列 {name}。',
 	'The message was acknowledged, and queue {name} keeps it for a replay.': '该消息已被确认，队列 {name} 保留它以供重放。',
+	'The trash has {n} {n|message|messages} from {names}. To bring {n|it|them} back: warren ctl undo {id}.': '回收站中有来自 {names} 的 {n} 条消息。恢复方法：warren ctl undo {id}。',
+	'Older entries of the trash also have such messages: see warren ctl list_trash.': '回收站中较早的条目也有此类消息：请查看 warren ctl list_trash。',
 	'More messages match than are shown.': '还有更多匹配的消息未显示。',
 	'The records of {names} are missing: no response, or an older version.': '缺少 {names} 的记录：节点未响应或版本较旧。',
 	'No record was kept of {n} {n|message|messages} from {names}. The latest of them left at {time} ({reason}).': '来自 {names} 的 {n} 条消息没有留下记录。最近一条于 {time} 离开（{reason}）。',
