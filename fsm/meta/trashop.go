@@ -154,19 +154,23 @@ func (s *State) trashClaim(op TrashClaim) Result {
 		return errResult(err)
 	}
 
-	switch s.vhostVersion(e.VHost) {
-	case 0:
+	isRecreated := s.vhostVersion(e.VHost) == 0
+	if isRecreated {
 		s.vhostPut(e.Definitions()[0].(VHostPut))
-	case e.VHostVersion:
-	default:
-		s.putTrash(e.withTopologyOnly())
 	}
-	if version := s.vhostVersion(e.VHost); version != e.VHostVersion {
-		for _, old := range s.trashOfVHost(e.VHost, e.VHostVersion) {
-			next := *old
-			next.VHostVersion = version
-			s.putTrash(&next)
+	version := s.vhostVersion(e.VHost)
+	if version == e.VHostVersion {
+		return Result{}
+	}
+
+	// An undo that waits can leave a vhost with several entries of its deletion.
+	for _, old := range s.trashOfVHost(e.VHost, e.VHostVersion) {
+		next := new(*old)
+		if !isRecreated {
+			next = old.withTopologyOnly()
 		}
+		next.VHostVersion = version
+		s.putTrash(next)
 	}
 	return Result{}
 }

@@ -202,21 +202,28 @@ func describeDisplacements(changes []PolicyChange) (sentences []string) {
 func describeSideEffects(changes []PolicyChange) []string {
 	sentences := describeDisplacements(changes)
 
-	ending := slices.DeleteFunc(slices.Clone(changes), func(c PolicyChange) bool { return !c.endsKeepingAcks() })
-	if len(ending) == 0 {
+	shortened := slices.DeleteFunc(slices.Clone(changes), func(c PolicyChange) bool { return !c.shortensKeepingAcks() })
+	if len(shortened) == 0 {
 		return sentences
 	}
 
-	affected := fmt.Sprintf("queue '%s' in vhost '%s'", ending[0].Name, ending[0].VHost)
-	if others := len(ending) - 1; others > 0 {
+	affected := fmt.Sprintf("queue '%s' in vhost '%s'", shortened[0].Name, shortened[0].VHost)
+	if others := len(shortened) - 1; others > 0 {
 		affected += fmt.Sprintf(" and %d more", others)
 	}
-	return append(sentences, fmt.Sprintf("%s would lose keep-acknowledged, which erases the kept acknowledged messages for good. "+
-		"To keep them, add that key to the policy that would apply.", affected))
+	return append(sentences, fmt.Sprintf("%s would lose keep-acknowledged or get a shorter one, which erases kept messages for good. "+
+		"To keep them, add the present value to the policy that would apply.", affected))
 }
 
-func (c *PolicyChange) endsKeepingAcks() bool {
-	return slices.ContainsFunc(c.Arguments, func(a ArgumentChange) bool { return a.Key == queuearg.KeepAcknowledged && a.After == nil })
+func (c *PolicyChange) shortensKeepingAcks() bool {
+	toMs := func(value any) int64 {
+		age, _ := value.(string)
+		ms, _ := queuearg.ParseAge(age)
+		return ms
+	}
+	return slices.ContainsFunc(c.Arguments, func(a ArgumentChange) bool {
+		return a.Key == queuearg.KeepAcknowledged && toMs(a.After) < toMs(a.Before)
+	})
 }
 
 // argumentChanges returns the arguments that differ, sorted by key.

@@ -32,23 +32,33 @@ func (s *Service) Erase(ctx context.Context, entries []*Entry) error {
 		return nil
 	}
 
-	byVHost := map[string][]*Entry{} // a role may see one vhost and not another
+	// A role may see one vhost and not another. The administrator of a vhost sees nothing of an earlier one with its name.
+	byScope := map[meta.Audit][]*Entry{}
 	for _, e := range entries {
-		vhost := e.VHost
-		if e.OfEarlierVHost { // the administrator of a later vhost with that name would see the event
-			vhost = ""
+		scope := meta.Audit{Action: "trash.erase", VHost: e.VHost, Name: e.VHost}
+		if e.OfEarlierVHost {
+			scope.VHost = ""
 		}
-		byVHost[vhost] = append(byVHost[vhost], e)
+		byScope[scope] = append(byScope[scope], e)
 	}
-	for vhost, erased := range byVHost {
-		var size Size
-		for _, e := range erased {
-			size.add(e.Size)
-		}
-		detail := fmt.Sprintf("%d entries, %d messages", len(erased), size.Messages)
-		s.o.Operator.Audit(ctx, meta.Audit{Action: "trash.erase", VHost: vhost, Detail: detail})
+
+	for audit, erased := range byScope {
+		audit.Detail = describeErased(erased)
+		s.o.Operator.Audit(ctx, audit)
 	}
 	return nil
+}
+
+func describeErased(entries []*Entry) string {
+	if len(entries) == 1 {
+		return describeEntry(entries[0])
+	}
+
+	var size Size
+	for _, e := range entries {
+		size.add(e.Size)
+	}
+	return fmt.Sprintf("%d entries, %d messages", len(entries), size.Messages)
 }
 
 // SetRetention sets how long the trash keeps its entries, including the present ones. 0 turns it off, and empties it.
@@ -92,11 +102,18 @@ func (s *Service) EraseUnwantedAcks(ctx context.Context, before *meta.View, vhos
 	}
 
 	r := Request{Action: Erase, Selection: Selection{IsAcked: true, Period: queue.Period{ToMs: math.MaxInt64 - 1}}}
+	ctx, cancel := context.WithTimeout(ctx, acksErasureTimeout)
+	defer cancel()
 	return forEach(len(queues), func(i int) error {
-		_, err := s.ask(ctx, queues[i].ID, queues[i].Group, r)
-		return err
+		if _, err := s.ask(ctx, queues[i].ID, queues[i].Group, r); err != nil {
+			return mq.Errorf(mq.InternalError, "the policy has changed, but queue '%s' is unavailable: it erases its acknowledged messages when it is back", queues[i].Name)
+		}
+		return nil
 	})
 }
+
+// acksErasureTimeout exceeds a failover.
+const acksErasureTimeout = 10 * time.Second
 
 const retentionMax = queuearg.DurationMsMax * time.Millisecond
 

@@ -123,6 +123,8 @@ func (r *recreation) admitExchange(op meta.ExchangeDeclare) bool {
 		if r.entry.Kind == DeletedExchange && op.Name == r.entry.Name {
 			r.conflict = difference
 		}
+	} else if existing.CheckEquivalent(&op) != nil {
+		r.note("exchange '%s' was declared again with other properties or arguments, and keeps those", op.Name)
 	}
 	return false
 }

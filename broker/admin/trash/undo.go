@@ -96,9 +96,13 @@ func (s *Service) AwaitUndo(ctx context.Context, e *Entry) (remaining uint64, er
 
 // audit records a command about an entry. to is the destination that the command has named, if any.
 func (s *Service) audit(ctx context.Context, action string, e *Entry, to string) {
-	detail := fmt.Sprintf("entry %s, %s, %d messages", e.ID, e.Kind, e.Messages)
+	detail := describeEntry(e)
 	if to != "" {
 		detail += fmt.Sprintf(", to queue %q", to)
 	}
 	s.o.Operator.Audit(ctx, meta.Audit{Action: action, VHost: e.VHost, Name: e.Name, Detail: detail})
+}
+
+func describeEntry(e *Entry) string {
+	return fmt.Sprintf("entry %s, %s, %d messages", e.ID, e.Kind, e.Messages)
 }

@@ -100,9 +100,13 @@ func TestPreviewWarnsOfErasingAcknowledgedMessages(t *testing.T) {
 		nodetest.Declare(t, ch, "a")
 		n.ExpectCtl("", "set_policy", "keep", ".*", `{"keep-acknowledged":"2h"}`)
 
-		out, err := n.RunCtl("preview_policy", map[string]string{"priority": "5"}, "limit", ".*", `{"max-length":5}`)
-		if err != nil || !strings.Contains(out, "queue 'a' in vhost '/' would lose keep-acknowledged") {
-			t.Errorf("got %v\n%s", err, out)
+		for definition, warns := range map[string]bool{`{"max-length":5}`: true, `{"keep-acknowledged":"1s"}`: true, `{"keep-acknowledged":"3h"}`: false} {
+			var reply api.Reply
+			request := api.Request{Verb: "preview_policy", VHost: "/", Args: []string{"other", ".*", definition}, Options: map[string]string{"priority": "1"}}
+			n.API("guest").Decode(t, 200, "POST", api.ControlPath, request, &reply)
+			if strings.HasPrefix(reply.Warning, "queue 'a' in vhost '/' would lose keep-acknowledged") != warns {
+				t.Errorf("%s: got the warning %q", definition, reply.Warning)
+			}
 		}
 	})
 }
