@@ -42,6 +42,7 @@ func simulate(t *testing.T, cfg Config, do func(*testing.T, *Cluster)) {
 		if err := c.Heal(); err != nil {
 			t.Fatal(err)
 		}
+		c.EmptyTrash()
 		for _, v := range c.Inspect() {
 			t.Error(v)
 		}
