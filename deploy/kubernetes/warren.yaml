@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: ea9f878dc5448b969d310e3ce74662cc031fbf5993cc8374fff8f18758dd65aa
+# Chart: 2351ff22d77f2296ed6b4364007519b2aec89002c73f40ac96fef723bbba6f46
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
