@@ -27,6 +27,6 @@ func checkTrashedQueue(t *testing.T, n *harness.Node, queue string, want []expec
 }
 
 func checkAcknowledged(t *testing.T, n *harness.Node, queue string, want []expectedMessage) {
-	ctl(t, n, "replay", queue, "--since", "3650D")
+	ctl(t, n, "replay", queue, "--since", "2020-01-01T00:00")
 	checkQueue(t, n, queue, want)
 }
