@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-// queuesChanged notifies this node's shards and sessions of queues whose policies have changed.
+// queuesChanged notifies this node's shards and sessions of queues whose arguments or policies have changed.
 func (b *Broker) queuesChanged(changes []meta.Change) {
 	changed := map[mq.QueueID]bool{}
 	b.notifyShards(changes, (*shard.Replica).QueuesChanged, func(c meta.Change) *meta.Queue {

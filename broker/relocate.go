@@ -4,9 +4,7 @@ import (
 	"context"
 
 	"warren/broker/admin/relocate"
-	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/mq"
 )
 
@@ -31,8 +29,7 @@ func (b *Broker) RelocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID
 	if b.View().Group(to) != nil && len(b.Unavailable(ctx, to)) > 0 { // even a failed move blocks the queue's clients
 		return mq.Errorf(mq.InternalError, "the queue was not moved, because group %d has no leader: check that a majority of its nodes is running", uint64(to))
 	}
-	_, err := b.CallQueue(ctx, peer.CallRelocate, q, fields.AppendUint(nil, uint64(to)))
-	return err
+	return b.Queues.RelocateQueue(ctx, q, to)
 }
 
 // EndAbandoned cancels the relocations whose coordinating node is gone. Call it about once a second.

@@ -33,6 +33,8 @@ type (
 		Restored bool
 		// Paused makes a new queue begin paused, for an import of definitions. Clients cannot set this field.
 		Paused bool
+		// Former gives a new queue former declarations, for an import of definitions. Clients cannot set this field.
+		Former []FormerDeclaration
 		// KeepsInvalidArgs accepts invalid values of the arguments that an older build has stored without checking
 		// them. They have no effect. Clients cannot set this field.
 		KeepsInvalidArgs bool

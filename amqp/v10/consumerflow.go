@@ -122,8 +122,9 @@ func (k *consumerLink) applyReportLocked(r mq.GrantReport) {
 		k.scheduleFlushLocked()
 	}
 	drained, echoed := isCurrent && r.Drained, isCurrent && r.Echoed
-	changed := r.SingleActive && (!f.singleActive || r.Active != f.active)
-	f.singleActive, f.active, f.available = r.SingleActive, r.Active, uint32(min(r.Available, math.MaxUint32))
+	active := r.Active || !r.SingleActive // a waiting consumer becomes active if its queue gives up the argument
+	changed := r.SingleActive && !f.singleActive || f.singleActive && active != f.active
+	f.singleActive, f.active, f.available = r.SingleActive, active, uint32(min(r.Available, math.MaxUint32))
 	if drained {
 		f.deliveryCount, f.credit, f.drain = f.deliveryCount+f.credit, 0, false
 	}

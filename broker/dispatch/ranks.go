@@ -27,8 +27,12 @@ type Ranks struct {
 // NewRanked is like New, for a priority queue. The caller must report messages with Enqueued.
 func NewRanked(singleActive bool, r Ranks) *Queue {
 	q := New(singleActive)
-	q.ranks = &ranks{defaultRank: r.Default, defaultReturns: &q.returns, count: r.N, rankOf: r.Of}
+	q.setRanks(r)
 	return q
+}
+
+func (q *Queue) setRanks(r Ranks) {
+	q.ranks = &ranks{defaultRank: r.Default, defaultReturns: &q.returns, count: r.N, rankOf: r.Of}
 }
 
 // ranks sorts the ready messages of a priority queue by rank.

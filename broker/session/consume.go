@@ -38,7 +38,7 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink
 			return 0, &mq.Error{Code: mq.NotImplemented, ChannelOnly: true,
 				Text: fmt.Sprintf("queue '%s' in vhost '%s' is not a stream, so it cannot apply filters or selectors; consume without them, or use a stream", q.Name, q.VHost)}
 		}
-		if kind, _ := q.Args.String("x-queue-type"); spec.Exclusive && arguments.SingleActive(q) && kind != "quorum" { // as in RabbitMQ
+		if kind, _ := q.Args.String("x-queue-type"); spec.Exclusive && arguments.IsAlwaysSingleActive(q) && kind != "quorum" { // as in RabbitMQ
 			return 0, q.ExclusiveUseError()
 		}
 		timeoutMs, err := arguments.ConsumerTimeout(&spec, q, s.home.rules.Load().ConsumerTimeoutMs)

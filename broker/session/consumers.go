@@ -60,9 +60,6 @@ func (r *consumers) add(c *consumer, q *meta.Queue) {
 	defer r.mu.Unlock()
 	r.byID[c.id] = c
 	r.byQueue.add(c.queue.ID, c)
-	if q.Durable && q.AutoDelete {
-		r.byAutoDeleteQueue.add(c.queue.ID, c)
-	}
 	r.joinGroupLocked(c, q)
 }
 
@@ -80,6 +77,9 @@ func (r *consumers) joinGroupLocked(c *consumer, q *meta.Queue) {
 	c.groupID.Store(uint64(q.Group))
 	c.queueArrivalIndex.Store(q.Arrived)
 	r.byGroup.add(q.Group, c)
+	if q.Durable && q.AutoDelete { // a move may have made it durable
+		r.byAutoDeleteQueue.add(q.ID, c)
+	}
 }
 
 // relocateQueue moves a queue's consumers to its new group, and returns them, the oldest first.
@@ -161,7 +161,7 @@ func (h *Home) Consumers(ctx context.Context, vhost, queue string) (list []Consu
 	matching := h.consumers.listMatching(func(c *consumer) bool { return c.queue.VHost == vhost && (queue == "" || c.queue.Name == queue) })
 	list = slices.Grow(list, len(matching))
 	for _, c := range matching {
-		singleActive := arguments.SingleActive(c.queue)
+		singleActive := h.hasSingleActive(c)
 		c.mu.Lock()
 		if c.isActiveLocked() && !c.paused {
 			list = append(list, Consumer{
@@ -184,4 +184,9 @@ func (h *Home) Consumers(ctx context.Context, vhost, queue string) (list []Consu
 		}
 	}
 	return list
+}
+
+// hasSingleActive reports whether a consumer's queue has a single active consumer now. c.queue may predate a change.
+func (h *Home) hasSingleActive(c *consumer) bool {
+	return arguments.SingleActive(cmp.Or(h.meta.View().QueueByID(c.queue.ID), c.queue))
 }

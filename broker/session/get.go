@@ -40,7 +40,7 @@ func checkGetSupported(q *meta.Queue) error {
 	if q.IsStream() {
 		return q.StreamUnsupportedError(mq.NotImplemented, "basic.get")
 	}
-	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" && arguments.SingleActive(q) {
+	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" && arguments.IsAlwaysSingleActive(q) {
 		return mq.Errorf(mq.ResourceLocked, "cannot obtain access to locked queue '%s' in vhost '%s'. basic.get operations are not supported by queues with single active consumer", q.Name, q.VHost)
 	}
 	return nil

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"warren/broker/dispatch"
-	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 )
 
@@ -26,7 +25,7 @@ func (h *Home) Holders() (list []Holder) {
 		c.mu.Lock()
 		origin, unacked, isActive := c.spec.Origin, c.unsettledCountLocked(), c.isActiveLocked()
 		c.mu.Unlock()
-		expectsMessages := isActive && !arguments.SingleActive(c.queue)
+		expectsMessages := isActive && !h.hasSingleActive(c)
 		if origin != nil && (unacked > 0 || expectsMessages) {
 			key := dispatch.Key{Incarnation: incarnation, Consumer: c.id}
 			list = append(list, Holder{Key: key, Queue: c.queue, Connection: origin.Connection, Unacked: unacked})

@@ -31,9 +31,9 @@ func (s *Session) recordGeneratedName(d mq.QueueDeclare, name string) {
 }
 
 // allowsReprieve reports whether the application of a new consumer could return to its queue. One that had the server
-// name the queue asks for a new name when it reconnects.
+// name the queue asks for a new name when it reconnects. A transient queue may yet become durable, so its leader decides.
 func (s *Session) allowsReprieve(q *meta.Queue) bool {
-	if !q.Durable || !q.AutoDelete {
+	if q.Exclusive || !q.AutoDelete {
 		return false
 	}
 	_, namedForSession := s.generatedNames.LoadAndDelete(q.Name)

@@ -8,7 +8,7 @@ import "warren/mq"
 // limitedQueues describes the queues that may refuse the messages of a batch.
 type limitedQueues struct {
 	byPolicy     map[*leaderQueue]bool // whether their limits may depend on a policy
-	missingIndex uint64                // if the View lacks one of them, an index that the View must reach; otherwise 0
+	missingIndex uint64                // if the View lacks one of them, or its change, an index that the View must reach; otherwise 0
 	awaitsSizes  bool                  // the sizes of the messages in one of them are being read from disk
 }
 
@@ -20,6 +20,8 @@ func (lq *limitedQueues) add(l *leader, ids []mq.QueueID) {
 		switch {
 		case q == nil:
 			lq.missingIndex = max(lq.missingIndex, l.missingIndex(view, id))
+		case !l.pauses.hasRequiredRecord(q, l.state.Queue(id)): // even its declared limits may be outdated
+			lq.missingIndex = max(lq.missingIndex, l.state.Queue(id).RequiredView())
 		case q.rules.Refuse:
 			anyRefuses, lq.awaitsSizes = true, lq.awaitsSizes || q.awaitsSizes()
 			lq.note(q, false)

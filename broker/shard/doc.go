@@ -18,7 +18,7 @@
 //   - The replicated state changes only in Apply and Restore, identically on every replica.
 //   - A leader's decisions carry its term and are void in any other term.
 //   - A new leader delivers nothing until the nodes have resumed, are lost, or have timed out.
-//   - No leader delivers by a record that predates an acknowledged pause or resume.
+//   - No leader delivers by a record that predates an acknowledged pause, resume or change.
 //   - A queue is deleted, and a message dropped by policy, only on metadata confirmed as current.
 //   - A closed queue has no leaderQueue. Every leader continues its deletion.
 package shard

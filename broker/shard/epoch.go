@@ -124,5 +124,5 @@ func (q *leaderQueue) rankOf(flags, priority uint8) uint8 {
 	if q.epoch.number != 0 {
 		flags, priority = 0, 0
 	}
-	return q.rules.Priorities.Rank(flags, priority)
+	return q.ranking.Rank(flags, priority)
 }

@@ -51,6 +51,7 @@ type queueMarks struct {
 	lowering *queue.Marks // the marks of an uncommitted lowering, or nil
 	lastsTo  uint64       // the value of dispatch.Queue.Deliveries at which the proposed reserve is used up
 	turnover turnover
+	leveling leveling
 
 	isIdle       bool // the latest raise may still be waiting to share a log entry
 	isAwaited    bool // a client waits for the commit of a raise
@@ -80,7 +81,11 @@ func (hw *highWaters) inherit(q *leaderQueue, st *queue.Queue) {
 	}
 	hw.forgetStart(q.id)
 
-	q.dispatcher.InheritMarks(st.Marks().Min(queue.SameMark(last)))
+	inherited := st.Marks()
+	if q.areForeign(inherited) {
+		inherited, q.marks.leveling = queue.SameMark(inherited.Highest()), levelingWanted
+	}
+	q.dispatcher.InheritMarks(inherited.Min(queue.SameMark(last)))
 	q.marks.proposed, q.marks.wasInUse = st.Marks(), true
 }
 
@@ -184,7 +189,7 @@ func (hw *highWaters) wantedMarks(q *leaderQueue, st *queue.Queue, deliveries in
 	}
 
 	storesRanks := !hw.isLocal() && q.epoch.number == 0 && hw.host.View().Level() >= meta.LevelRankMarks
-	if storesRanks {
+	if storesRanks && !q.areForeign(marks) {
 		return marks
 	}
 	return queue.SameMark(marks.Highest())
@@ -232,7 +237,7 @@ func (hw *highWaters) lowerSurplus(q *leaderQueue, st *queue.Queue, deliveries i
 		return true
 	}
 	m := &q.marks
-	if m.lowering != nil || hw.restores > 0 {
+	if m.lowering != nil || m.leveling != levelingDone || hw.restores > 0 {
 		return false
 	}
 	if !m.proposed.Exceeds(hw.wantedMarks(q, st, 2*deliveries)) {

@@ -14,8 +14,15 @@ import (
 type keeping struct{ featureBase }
 
 type queueKeeping struct {
-	proposesAcks bool         // the operation that keeps acknowledged messages is not applied yet
-	policy       *policyDrops // nil unless a policy has tightened the queue's limits
+	proposesAcks bool            // the operation that keeps acknowledged messages is not applied yet
+	policy       *policyDrops    // nil unless a policy or a change has tightened the queue's limits
+	exhausted    *exhaustedDrops // nil unless a change has lowered the delivery limit below the failures of some messages
+}
+
+// exhaustedDrops keeps the messages that a lowered delivery limit removes without a further attempt.
+type exhaustedDrops struct {
+	trashing queue.Trashing
+	seqs     map[mq.Seq]bool
 }
 
 // policyDrops keeps what a tightened limit drops at once: messages that were present when the leader first saw the
@@ -59,9 +66,23 @@ func (kp *keeping) findPolicyDrops(q *leaderQueue) *policyDrops {
 		return nil
 	}
 	return &policyDrops{
-		trashing: queue.Trashing{Entry: entry.ID, Cause: queue.ByPolicy, Author: entry.Author, Policy: entry.Name},
+		trashing: arguments.TrashingOf(entry),
 		upTo:     st.Last(),
 	}
+}
+
+// noteExhausted records that a message leaves for failures that it had before this leader knew the delivery limit.
+func (kp *keeping) noteExhausted(q *leaderQueue, seq mq.Seq) {
+	entry := kp.host.View().ChangeTrashOf(q.rec)
+	if entry == nil {
+		return
+	}
+
+	if q.keeping.exhausted == nil {
+		q.keeping.exhausted = &exhaustedDrops{seqs: map[mq.Seq]bool{}}
+	}
+	q.keeping.exhausted.trashing = arguments.TrashingOf(entry)
+	q.keeping.exhausted.seqs[seq] = true
 }
 
 func (k *queueKeeping) watchesPolicy() bool { return k.policy != nil && !k.policy.complied }
@@ -81,6 +102,10 @@ func (k *queueKeeping) endPolicyWatch() {
 
 // trashingOf returns how a message is kept that is dropped for a reason, or nil if it is not.
 func (k *queueKeeping) trashingOf(seq mq.Seq, why address.Reason) *queue.Trashing {
+	if why == address.DeliveryLimit && k.exhausted != nil && k.exhausted.seqs[seq] {
+		delete(k.exhausted.seqs, seq)
+		return &k.exhausted.trashing
+	}
 	if k.policy == nil || why != address.MaxLength || seq > k.policy.upTo {
 		return nil
 	}

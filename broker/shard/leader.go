@@ -75,12 +75,12 @@ type leader struct {
 	recalls     *recalls
 
 	// Admission. From here on, a feature may create a leaderQueue (ensureQueue).
+	pauses       *pauses
 	lengths      *lengthLimits
 	batches      *batchReceiver
 	transactions *transactions
 
 	// Deliveries and requests.
-	pauses         *pauses
 	consumers      *consumers
 	deliveries     *deliveries
 	grants         *grants
@@ -158,11 +158,11 @@ func newLeader(c *core, term uint64) *leader {
 	l.expiries = addFeature(l, &expiries{})
 	l.moves = addFeature(l, &moves{activeJobs: map[uint64]*moveJob{}, jobByMessage: map[messageKey]*moveJob{}, cancelOutcomes: map[messageKey]byte{}})
 	l.recalls = addFeature(l, &recalls{byQueue: map[mq.QueueID]*recallProgress{}})
+	l.pauses = addFeature(l, &pauses{})
 	l.lengths = addFeature(l, &lengthLimits{admissions: map[queue.Origin]admission{}})
 	l.lengths.lines = addFeature(l, &lines{byQueue: map[mq.QueueID]*line{}})
 	l.batches = addFeature(l, newBatchReceiver())
 	l.transactions = addFeature(l, &transactions{arrivalRequests: map[queue.Completed][]peer.Request{}})
-	l.pauses = addFeature(l, &pauses{})
 	l.consumers = addFeature(l, &consumers{})
 	l.deliveries = addFeature(l, &deliveries{outputs: map[mq.NodeID]*output{}})
 	l.grants = addFeature(l, &grants{})

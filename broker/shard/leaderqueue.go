@@ -4,22 +4,23 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
-	"warren/fsm/queue"
 	"warren/mq"
 )
 
 // leaderQueue is a leader's state of one queue.
 type leaderQueue struct {
 	// All features may use these fields.
-	id             mq.QueueID
-	rec            *meta.Queue
-	rules          arguments.Rules
-	dispatcher     *dispatch.Queue
-	stats          mq.MessageStats // counted while this node has led the queue
-	lastPurgeToken uint64
-	dirty          bool
-	deleting       bool // a deletion is in progress, so the queue accepts no consumer, get or declare
-	awaitsView     bool // rec may predate a pause; see pauses.catchUp
+	id                  mq.QueueID
+	rec                 *meta.Queue
+	rules               arguments.Rules
+	ranking             arguments.Priorities // by which the dispatcher sorts; see rerank
+	dispatcher          *dispatch.Queue
+	stats               mq.MessageStats // counted while this node has led the queue
+	lastPurgeToken      uint64
+	dirty               bool
+	checksDeliveryLimit bool // the next dispatch compares earlier failures with the delivery limit
+	deleting            bool // a deletion is in progress, so the queue accepts no consumer, get or declare
+	awaitsView          bool // rec may predate a pause or a change; see pauses.catchUp
 
 	// Each remaining field belongs to the feature that its comment names, and is hidden from those below it.
 	sampling         queueSampling     // statistics
@@ -68,6 +69,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 		return q
 	}
 	q := &leaderQueue{id: rec.ID, rec: rec, rules: arguments.RulesOf(rec)}
+	q.ranking = q.rules.Priorities
 	q.dispatcher = l.newDispatcher(q)
 	q.dispatcher.Tune(&l.limits)
 	l.sizes.trackSizes(q)
@@ -101,41 +103,6 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 	l.keeping.applyRules(q, arguments.Rules{MaxLength: -1, MaxBytes: -1})
 	l.queueTTL.startTimer(q)
 	return q
-}
-
-func (l *leader) newDispatcher(q *leaderQueue) *dispatch.Queue {
-	if q.rules.GroupHeader != "" {
-		l.keyOrders.add(q)
-		return dispatch.NewKeyed()
-	}
-	if q.rules.Priorities.Max == 0 {
-		return dispatch.New(arguments.SingleActive(q.rec))
-	}
-	defaultRank := q.rules.Priorities.Rank(0, 0)
-	return dispatch.NewRanked(arguments.SingleActive(q.rec), dispatch.Ranks{
-		N: int(q.rules.Priorities.Max) + 1, Default: defaultRank,
-		Of: func(seq mq.Seq) uint8 {
-			if flags, priority, ok := l.bodies.FlagsAndPriority(uint64(q.id), uint64(seq)); ok {
-				return q.rankOf(flags, priority)
-			}
-			return defaultRank // the message was removed, so its rank is unused
-		},
-	})
-}
-
-// rankAll reports the rank of every message to a new dispatcher. It skips the scan if no message has had a
-// priority.
-func (l *leader) rankAll(q *leaderQueue, st *queue.Queue) {
-	if q.rules.Priorities.Max == 0 {
-		return
-	}
-	if l.prioritizedQueues[q.id] {
-		for seq, ok := st.Next(1); ok; seq, ok = st.Next(seq + 1) {
-			flags, priority, _ := l.bodies.FlagsAndPriority(uint64(q.id), uint64(seq))
-			q.dispatcher.Enqueued(seq, q.rankOf(flags, priority))
-		}
-	}
-	q.dispatcher.Enqueued(st.Last(), q.rules.Priorities.Rank(0, 0)) // without a scan, this gives all messages the default rank
 }
 
 // forgetQueue drops the leader's state of a queue that is deleted or has left the group.
@@ -213,7 +180,7 @@ func (s *Replica) QueuesCreated(recs []*meta.Queue) {
 	})
 }
 
-// QueuesChanged applies changed policies to queues and their messages at once. A message keeps the TTL that
+// QueuesChanged applies changed arguments and policies to queues and their messages at once. A message keeps the TTL that
 // it got during routing, as in RabbitMQ. A changed consumer timeout is not applied here: the consumer's node
 // sends it.
 func (s *Replica) QueuesChanged(recs []*meta.Queue) {

@@ -241,7 +241,7 @@ func (l *leader) applyEnqueued(m *queue.Enqueued, commit commitTimes) {
 		q.expiry.mayExpire = true
 		l.expiries.startTTL(q, m, commit)
 	}
-	if q.rules.Priorities.Max > 0 {
+	if q.ranking.Max > 0 {
 		q.dispatcher.Enqueued(m.Seq, q.rankOf(m.Flags, m.Priority))
 		l.deliveries.noteRankedArrival(q)
 	}
@@ -328,9 +328,16 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 		}
 		return // dispatched again when the relocation, the purge or the wait for a commit ends, or the closing fails
 	}
-	if required := st.RequiredView(); required > q.recordIndex && !l.pauses.catchUp(q, required) {
+	if !l.pauses.hasRequiredRecord(q, st) {
 		l.policies.commitExits(q)
 		return // dispatched again when the View has caught up
+	}
+	if q.ranking != q.rules.Priorities {
+		l.rerank(q, st)
+	}
+	if !l.highWaters.ensureOwnRanks(q, st) {
+		l.policies.commitExits(q)
+		return
 	}
 
 	// Determine which messages are ready, and how many may be delivered.
@@ -340,7 +347,7 @@ func (l *leader) dispatchQueue(q *leaderQueue) {
 	if q.timeout.shortest > 0 {
 		q.dispatcher.SetTime(l.timeouts.clock())
 	}
-	if q.pendingReturns.needsLimitCheck {
+	if q.checksDeliveryLimit {
 		l.returns.checkDeliveryLimit(q, st)
 	}
 	if q.retries != nil {

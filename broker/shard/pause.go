@@ -10,10 +10,10 @@ import (
 // Whether a queue is paused is part of its record in the metadata. A paused queue has an allowance of 0, so its
 // consumers are like consumers without credit, and a basic.get finds it empty. Everything else continues.
 //
-// A pause or resume is acknowledged only after its metadata index is in this group's log (see
-// queue.AppendRequireView). From then on, no leader dispatches the queue by an older record.
+// A pause, a resume or a change of the arguments is acknowledged only after its metadata index is in this group's log (see
+// queue.AppendRequireView). From then on, no leader dispatches the queue, or refuses a message, by an older record.
 
-// pauses keeps a leader from dispatching a queue by a record that predates its latest pause or resume.
+// pauses keeps a leader from serving a queue by a record that predates its latest pause, resume or change.
 type pauses struct{ featureBase }
 
 // serve responds to a CallRequireView once the index is committed.
@@ -39,6 +39,11 @@ func (ps *pauses) serve(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		}
 		ps.l.markDirtyByID(q.id)
 	})
+}
+
+// hasRequiredRecord reports whether q has, or can be given, a record that its log allows. st may be nil.
+func (ps *pauses) hasRequiredRecord(q *leaderQueue, st *queue.Queue) bool {
+	return st == nil || st.RequiredView() <= q.recordIndex || ps.catchUp(q, st.RequiredView())
 }
 
 // catchUp gives q a record that is at least as new as the required metadata index, and reports whether it could.

@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// policies applies changed policies to queues. When the node has no lease on the metadata, it asks the
+// policies applies changed arguments and policies to queues. When the node has no lease on the metadata, it asks the
 // metadata leader to confirm that the policies are current. At most one such confirmation is in progress.
 type policies struct {
 	featureBase
@@ -26,8 +26,13 @@ type policies struct {
 
 // applyRecord applies a newer record of a queue, also to the messages that are withdrawn for a limit.
 func (ps *policies) applyRecord(q *leaderQueue, rec *meta.Queue) {
-	old := q.rules
+	old, oldRecord := q.rules, q.rec
 	q.rec, q.rules = rec, arguments.RulesOf(rec)
+	q.dispatcher.SetSingleActive(arguments.SingleActive(rec))
+	if declaresLowerDeliveryLimit(oldRecord, rec) {
+		q.checksDeliveryLimit = true
+	}
+
 	ps.l.exits.restoreOverLimit(q, func(x pendingExit) bool {
 		if st := ps.state.Queue(q.id); x.reason == address.DeliveryLimit {
 			return st == nil || !q.rules.Exhausted(st.Note(x.seq).Failed)
@@ -44,6 +49,15 @@ func (ps *policies) applyRecord(q *leaderQueue, rec *meta.Queue) {
 	ps.l.rates.applyRules(q)
 	ps.l.keeping.applyRules(q, old)
 	ps.l.markDirty(q)
+}
+
+// declaresLowerDeliveryLimit reports whether a change has lowered a queue's delivery limit. That applies to earlier
+// failures at once, so that the removal is the one that the change has announced, and goes to the trash.
+func declaresLowerDeliveryLimit(old, next *meta.Queue) bool {
+	oldLimit, wasDeclared := old.Args.Int("x-delivery-limit")
+	nextLimit, isDeclared := next.Args.Int("x-delivery-limit")
+	isChanged := wasDeclared != isDeclared || oldLimit != nextLimit
+	return isChanged && meta.HasLowerDeliveryLimit(old.EffectiveArgs(), next.EffectiveArgs())
 }
 
 // commitExits decides on the withdrawn messages of a queue if the metadata are known to be current, or else

@@ -35,13 +35,10 @@ type returns struct{ featureBase }
 
 // pendingReturns holds the returned messages of a queue whose counts are proposed and not committed.
 type pendingReturns struct {
-	bySeq               ordered.Map[mq.Seq, pendingReturn]
-	undelayedSeqs       ordered.Map[mq.Seq, struct{}] // the messages that are requeued without a delay
-	remainingByProposal ordered.Map[uint64, int]      // number of uncommitted messages in each proposal
-	lastProposal        uint64
-	// needsLimitCheck is set until the messages that an earlier leader counted are compared with the delivery
-	// limit.
-	needsLimitCheck       bool
+	bySeq                 ordered.Map[mq.Seq, pendingReturn]
+	undelayedSeqs         ordered.Map[mq.Seq, struct{}] // the messages that are requeued without a delay
+	remainingByProposal   ordered.Map[uint64, int]      // number of uncommitted messages in each proposal
+	lastProposal          uint64
 	hasDroppedAnnotations bool // the warning has been logged
 }
 
@@ -220,15 +217,16 @@ func (rt *returns) inherit(q *leaderQueue, st *queue.Queue) {
 		}
 	})
 	rt.l.markDirty(q)
-	q.pendingReturns.needsLimitCheck = true
+	q.checksDeliveryLimit = true
 	q.inheritRetries(st)
 }
 
 // checkDeliveryLimit withdraws the messages that have failed too often and are not checked out.
 func (rt *returns) checkDeliveryLimit(q *leaderQueue, st *queue.Queue) {
-	q.pendingReturns.needsLimitCheck = false
+	q.checksDeliveryLimit = false
 	st.EachNote(func(seq mq.Seq, n queue.Note) {
 		if !n.Buried && q.rules.Exhausted(n.Failed) && !q.dispatcher.IsHeld(seq) {
+			rt.l.keeping.noteExhausted(q, seq)
 			rt.l.exits.withdrawOverLimit(q, seq, address.DeliveryLimit)
 		}
 	})

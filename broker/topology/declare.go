@@ -52,6 +52,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 			if err := q.CheckEquivalent(&d); err != nil {
 				return mq.Reply{}, err
 			}
+			t.recordFormerUse(ctx, q, &d)
 			if r, err := t.existingQueueReply(ctx, q, false); !t.confirmDeleted(ctx, q, err) {
 				return r, err
 			}
@@ -66,7 +67,8 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	checked := arguments.ToCheck(op)
 	if err := firstError(arguments.CheckQueue(d.VHost, name, checked), arguments.CheckStreamProperties(d.VHost, op),
 		arguments.CheckAtomic(&d), arguments.CheckKeepAcks(&d),
-		arguments.CheckLevel(t.meta.View(), "", checked), checkDeclaredPaused(t.meta.View(), d.VHost, op)); err != nil {
+		arguments.CheckLevel(t.meta.View(), "", checked), checkDeclaredPaused(t.meta.View(), d.VHost, op),
+		checkDeclaredFormer(t.meta.View(), &d, op.Former)); err != nil {
 		return mq.Reply{}, err
 	}
 	if err := t.chooseGroup(ctx, &d); err != nil {
@@ -75,6 +77,9 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	var following []meta.Op
 	if op.Paused { // in the same entry, so that no View has the queue without its pause
 		following = []meta.Op{meta.QueuePause{VHost: d.VHost, Name: name, Paused: true}}
+	}
+	if len(op.Former) > 0 {
+		following = append(following, meta.QueueAccept{VHost: d.VHost, Name: name, Former: op.Former})
 	}
 	r, err := t.propose(ctx, d, following...)
 	if err != nil {

@@ -47,6 +47,8 @@ type Queues interface {
 	Purge(ctx context.Context, q *meta.Queue) (uint32, error)
 	// RequireView returns once no leader of q can deliver by a View that is older than index.
 	RequireView(ctx context.Context, q *meta.Queue, index uint64) error
+	// RelocateQueue moves q to another group, and returns when the move has ended.
+	RelocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID) error
 }
 
 // Placement picks the Raft group in which a new durable queue or stream will live.
@@ -80,6 +82,8 @@ type Editor struct {
 	access    *Access
 	quota     func() (queues, exchanges int)                                     // returns the cluster's limits; may be nil
 	replay    func(ctx context.Context, x *meta.Exchange, to meta.Binding) error // may be nil
+
+	afterRulesChange func(ctx context.Context, before *meta.View, vhosts []string) error // Operator.AfterPolicyChange; may be nil
 
 	ignoreExclusive bool // allows access to the exclusive queues of all connections
 	// restoring is set when declaring a queue from a backup.

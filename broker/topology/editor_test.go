@@ -99,7 +99,8 @@ func (f *fakeQueues) Purge(_ context.Context, q *meta.Queue) (uint32, error) {
 	return uint32(f.stat[q.Name].Ready), f.err
 }
 
-func (f *fakeQueues) RequireView(context.Context, *meta.Queue, uint64) error { return f.err }
+func (f *fakeQueues) RelocateQueue(context.Context, *meta.Queue, mq.GroupID) error { return f.err }
+func (f *fakeQueues) RequireView(context.Context, *meta.Queue, uint64) error  { return f.err }
 
 type firstGroupPlacement struct{}
 

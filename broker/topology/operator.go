@@ -33,7 +33,7 @@ type Operator struct {
 	Placement   Placement
 	Incarnation func() mq.IncarnationID // returns this node's current incarnation
 	VHosts      VHostDefaults
-	// AfterPolicyChange, if set, completes a request that has changed the policies of some vhosts.
+	// AfterPolicyChange, if set, completes a request that has changed the policies of some vhosts, or a queue's arguments.
 	AfterPolicyChange func(ctx context.Context, before *meta.View, vhosts []string) error
 
 	declarations proposalBatcher // batches the proposals of DeclareAs

@@ -7,5 +7,6 @@ import "warren/mq"
 func (o *Operator) Editor(user mq.User, vhost string, unrestricted bool) *Editor {
 	t := New(o.Catalog, o.Queues, o.Placement, Identity{User: user, VHost: vhost, Incarnation: o.Incarnation}, nil) // Conn is 0, which matches no connection
 	t.access.unrestricted, t.ignoreExclusive = unrestricted, unrestricted
+	t.afterRulesChange = o.AfterPolicyChange
 	return t
 }

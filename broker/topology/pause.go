@@ -27,10 +27,21 @@ func (t *Editor) handleQueuePause(ctx context.Context, c meta.Current, op mq.Que
 	if _, err := t.propose(ctx, meta.QueuePause{VHost: q.VHost, Name: q.Name, Paused: op.Paused}); err != nil {
 		return err
 	}
+	return t.requireCurrentRecord(ctx, q)
+}
+
+// requireCurrentRecord returns once no leader of a queue can act on an older record than this node has. The leader of a
+// stream needs no such step: it removes messages only by current metadata.
+func (t *Editor) requireCurrentRecord(ctx context.Context, old *meta.Queue) error {
 	v := t.meta.View()
-	if q = v.Queue(q.VHost, q.Name); q == nil {
-		return meta.NoQueue(t.identity.VHost, op.Name)
+	q := v.Queue(old.VHost, old.Name)
+	if q == nil {
+		return meta.NoQueue(old.VHost, old.Name)
 	}
+	if q.IsStream() {
+		return nil
+	}
+
 	if err := t.queues.RequireView(ctx, q, v.Index()); err != nil {
 		return fmt.Errorf("the change is stored, but the queue's leader has not confirmed it: %w", err)
 	}

@@ -25,6 +25,8 @@ func (t *Editor) CheckRecreation(c meta.Current, ops []meta.Op) error {
 			err = firstError(t.access.Configure(c, QueueResource, op.Name), t.checkDeadLetter(c, op.Name, op.Args))
 		case meta.QueuePause:
 			err = t.access.Configure(c, QueueResource, op.Name)
+		case meta.QueueAccept:
+			err = t.access.Configure(c, QueueResource, op.Name)
 		case meta.Bind:
 			err = t.checkRecreatedBinding(c, op.Binding, newExchanges[op.Source])
 		default:

@@ -199,6 +199,10 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 		return Audit{Action: "queue.delete", VHost: op.VHost, Name: op.Name}, q != nil && q.Owner == 0
 	case QueuePause: // also of a transient queue, because only operators request it
 		a = op.audit()
+	case QueueChange:
+		return v.auditOfChange(op)
+	case QueueAccept:
+		return Audit{Action: "queue.finish_change", VHost: op.VHost, Name: op.Name}, len(op.Former) == 0
 	case Bind:
 		return v.auditOfBinding("bind", &op.Binding)
 	case Unbind:

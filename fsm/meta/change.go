@@ -12,7 +12,7 @@ type Change interface{ change() }
 type (
 	// QueueCreated reports a new queue.
 	QueueCreated struct{ Queue *Queue }
-	// QueueChanged reports that different policies apply to a queue, or that it was paused or resumed.
+	// QueueChanged reports that a queue has other arguments or policies, or that it was paused or resumed.
 	QueueChanged struct{ Queue *Queue }
 	// QueueDeleted reports that a queue was deleted, with its bindings.
 	QueueDeleted struct{ Queue *Queue }

@@ -88,6 +88,9 @@ func (s *State) changeDefinition(kind definitionKind, d *decoder, deleted bool) 
 	case kindQueue:
 		r := d.queue()
 		r.Redeclared, r.PausedMs = d.Uint(), d.Int()
+		if d.More() {
+			r.Former = d.former()
+		}
 		s.changeQueueDefinition(r, deleted)
 	case kindBinding:
 		if deleted {

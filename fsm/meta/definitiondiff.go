@@ -2,6 +2,7 @@ package meta
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 
 	"warren/internal/cow"
@@ -82,7 +83,7 @@ func DefinitionChanges(from, to *View) []byte {
 	if from == nil {
 		from = New().View()
 	}
-	var deletions, puts []byte
+	var deletions, puts, newlyDurable []byte
 	oldTables := from.definitionTables()
 	for i, table := range to.definitionTables() {
 		eachDifference(oldTables[i].items, table.items, func(old, next any) {
@@ -94,9 +95,21 @@ func DefinitionChanges(from, to *View) []byte {
 			default:
 				puts = appendDefinition(puts, table.kind, false, after)
 			}
+
+			if q, isQueue := old.(*Queue); isQueue && before == nil && after != nil {
+				newlyDurable = to.appendBindingsTo(newlyDurable, q)
+			}
 		})
 	}
-	return append(deletions, puts...)
+	return slices.Concat(deletions, puts, newlyDurable)
+}
+
+// appendBindingsTo appends the bindings of a queue that was transient. Their records may not have changed, but were not copied.
+func (v *View) appendBindingsTo(dst []byte, q *Queue) []byte {
+	for b := range v.BindingsToQueue(q.VHost, q.Name) {
+		dst = appendDefinition(dst, kindBinding, false, b.appendTo(nil))
+	}
+	return dst
 }
 
 func appendDefinition(dst []byte, kind definitionKind, deleted bool, record []byte) []byte {
@@ -146,7 +159,11 @@ func (v *View) encodeDefinition(value any) []byte {
 		if r.Owner != 0 {
 			return nil
 		}
-		return fields.AppendInt(fields.AppendUint(r.appendTo(nil), r.Redeclared), r.PausedMs)
+		encoded := fields.AppendInt(fields.AppendUint(r.appendTo(nil), r.Redeclared), r.PausedMs)
+		if len(r.Former) == 0 { // the form that a standby below LevelQueueChanges reads
+			return encoded
+		}
+		return appendFormer(encoded, r.Former)
 	case *Binding:
 		if !r.ToExchange && v.isTransientQueue(r.VHost, r.Destination) {
 			return nil

@@ -75,6 +75,9 @@ const (
 	opQueuePause       opcode = 56
 	opReserve          opcode = 57
 	opRelease          opcode = 58
+	opQueueChange      opcode = 59
+	opQueueAccept      opcode = 60
+	opQueueUseFormer   opcode = 61
 	opParameterSet     opcode = 64
 	opParameterClear   opcode = 65
 	opParameterSwap    opcode = 66
@@ -303,6 +306,12 @@ func (d *decoder) op(code opcode) Op {
 		return QueueRedeclare{ID: d.queueID()}
 	case opQueuePause:
 		return d.queuePause()
+	case opQueueChange:
+		return d.queueChange()
+	case opQueueAccept:
+		return QueueAccept{VHost: d.Text(), Name: d.Text(), Former: d.former()}
+	case opQueueUseFormer:
+		return QueueUseFormer{ID: d.queueID(), Durable: d.Bool(), Args: d.table(), AtMs: d.Int()}
 	case opIfNamesFree:
 		return IfNamesFree{VHost: d.Text(), Exchange: d.Text(), Queues: d.stringList(), Count: d.Uint()}
 	case opIfSameExchange:

@@ -12,28 +12,39 @@ import (
 
 // CheckEquivalent checks a redeclaration of the queue (AMQP 0-9-1 §1.7.2.1) and returns RabbitMQ's error if it
 // differs: 405 if the queue is exclusive to another connection or the exclusive flags differ, and otherwise
-// 406.
+// 406. A former declaration counts as equivalent.
 func (q *Queue) CheckEquivalent(op *QueueDeclare) *mq.Error {
 	if q.Exclusive != op.Exclusive || q.Exclusive && (q.Owner != op.Owner || q.OwnerConn != op.OwnerConn) {
 		return q.LockedError()
 	}
-	name := fmt.Sprintf("queue '%s' in vhost '%s'", q.Name, q.VHost)
+	if q.AutoDelete == op.AutoDelete && q.FindFormer(op.Durable, op.Args) >= 0 {
+		return nil
+	}
+
 	if q.Durable != op.Durable {
-		return inequivalentArgError("durable", name, formatQuoted(op.Durable), formatQuoted(q.Durable))
+		return inequivalentArgError("durable", q.describe(), formatQuoted(op.Durable), formatQuoted(q.Durable))
 	}
 	if q.AutoDelete != op.AutoDelete {
-		return inequivalentArgError("auto_delete", name, formatQuoted(op.AutoDelete), formatQuoted(q.AutoDelete))
+		return inequivalentArgError("auto_delete", q.describe(), formatQuoted(op.AutoDelete), formatQuoted(q.AutoDelete))
 	}
+	return q.checkArgsEquivalent(q.Args, op.Args)
+}
+
+// checkArgsEquivalent compares the arguments of two declarations of q.
+func (q *Queue) checkArgsEquivalent(current, received mq.Table) *mq.Error {
+	name := q.describe()
 	for row := range queuearg.All() {
 		if !row.Compared || q.IsStream() && !row.ValidForStream() || !q.IsStream() && row.Support == queuearg.StreamsOnly {
 			continue
 		}
-		if err := checkArgEquivalent(row.Name, name, q.Args, op.Args); err != nil {
+		if err := checkArgEquivalent(row.Name, name, current, received); err != nil {
 			return err
 		}
 	}
 	return nil
 }
+
+func (q *Queue) describe() string { return fmt.Sprintf("queue '%s' in vhost '%s'", q.Name, q.VHost) }
 
 // LockedError returns the error for a client that may not use an exclusive queue.
 func (q *Queue) LockedError() *mq.Error {

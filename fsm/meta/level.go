@@ -49,7 +49,8 @@ import (
 //	26: high-water marks by rank, snapshot version 20 of queue groups; replicas store an entry after its causes
 //	27: the vhost limit max-bytes; the frames that block single queues; transient queues larger than the memory
 //	28: the trash and keep-acknowledged; snapshot version 21 of queue groups, and 7 of the metadata
-const LevelNewest = 28
+//	29: QueueChange and former declarations, snapshot version 8 of the metadata; a relocation makes a transient queue durable
+const LevelNewest = 29
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -211,6 +212,10 @@ const LevelQuotas = 27
 
 // LevelTrash enables keeping removed messages and objects, whose operations and snapshots an older node cannot read.
 const LevelTrash = 28
+
+// LevelQueueChanges enables changing the declaration of a queue. An older node cannot read the operations, and its leaders
+// take the arguments for fixed.
+const LevelQueueChanges = 29
 
 // CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.
 func CheckFeature(v *View, feature string, level int) error {

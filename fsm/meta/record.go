@@ -72,6 +72,8 @@ type Queue struct {
 	Redeclared uint64
 	// PausedMs is the time at which the deliveries were paused, in Unix milliseconds, or 0. See QueuePause.
 	PausedMs int64
+	// Former has the earlier declarations that are still accepted, the oldest first. See QueueChange.
+	Former []mq.FormerDeclaration
 
 	policies      appliedPolicies
 	effectiveArgs mq.Table // set only if a policy applies

@@ -17,6 +17,9 @@ import (
 // another incarnation, which becomes its Owner. Group and Owner change in one step, and only while that
 // incarnation is live. The queue is therefore always in the group of a live incarnation, and is deleted when
 // that one ends. Older builds refuse the QueueLeave, and so does this one below the level.
+//
+// From LevelQueueChanges on, such a queue can also be relocated to a Raft group. The same step makes it durable, so no View
+// has a durable queue whose messages are only in memory, and it keeps the transient declaration as a former one.
 
 // Leaving describes a queue's pending relocation: the target group and the number of the attempt.
 type Leaving struct {
@@ -129,11 +132,14 @@ func (s *State) queueLeave(op QueueLeave) Result {
 	return Result{}
 }
 
-// checkDestination verifies that a group exists, and is in memory if and only if q is transient.
+// checkDestination verifies that a group exists, and is in memory only if q is transient.
 func (s *State) checkDestination(q *Queue, to mq.GroupID) *mq.Error {
 	owner := q.Owner
-	if incarnation, local := to.Local(); local && owner != 0 {
+	switch incarnation, local := to.Local(); {
+	case local && owner != 0:
 		owner = incarnation
+	case !local && s.level() >= LevelQueueChanges:
+		owner = 0
 	}
 	return s.checkPlacement(to, owner, false)
 }
@@ -152,6 +158,9 @@ func (s *State) queueRelocate(op QueueRelocate) Result {
 		next.Group, next.Arrived = q.Leaving.To, s.index
 		if transient {
 			next.Owner = owner
+		} else if q.Owner != 0 {
+			next.Owner, next.Durable = 0, true
+			next.Former = q.FormerAfterChange(&next, s.nowMs)
 		}
 	}
 	s.indexQueue(&next)

@@ -21,6 +21,7 @@ import (
 //	since version 5: parameters, links
 //	since version 6: paused queues
 //	since version 7: the trash
+//	since version 8: former declarations
 //
 // Each table is a uvarint count followed by its records in key order. Tables that a version lacks are
 // restored as empty. Versions from 3 on are written only if their tables have records. Such records need a
@@ -33,7 +34,8 @@ const (
 	snapshotVersionLinks        = 5
 	snapshotVersionPaused       = 6
 	snapshotVersionTrash        = 7
-	snapshotVersionMax          = snapshotVersionTrash
+	snapshotVersionFormer       = 8
+	snapshotVersionMax          = snapshotVersionFormer
 	snapshotVersionMin          = 1
 )
 
@@ -58,7 +60,10 @@ func (v *View) WriteTo(w io.Writer) (written int64, _ error) {
 // encode appends a snapshot. After each record it calls emit, which returns the bytes that it has not consumed.
 func (v *View) encode(dst []byte, emit func([]byte) []byte) []byte {
 	version, redeclared, paused := byte(snapshotVersion), v.redeclaredQueues(), v.pausedQueues()
+	changing := v.changingQueues()
 	switch {
+	case len(changing) > 0:
+		version = snapshotVersionFormer
 	case v.TrashLen() > 0:
 		version = snapshotVersionTrash
 	case len(paused) > 0:
@@ -106,6 +111,9 @@ func (v *View) encode(dst []byte, emit func([]byte) []byte) []byte {
 	}
 	if version >= snapshotVersionTrash {
 		dst = appendRecords(dst, emit, v.trash)
+	}
+	if version >= snapshotVersionFormer {
+		dst = appendChanging(dst, emit, changing)
 	}
 	return dst
 }
@@ -198,6 +206,9 @@ func (s *State) Restore(b []byte) error {
 	}
 	if version >= snapshotVersionTrash {
 		restoreRecords(&d, (*decoder).trashEntry, restored.putTrash)
+	}
+	if version >= snapshotVersionFormer {
+		restored.restoreChanging(&d)
 	}
 	if d.Done() != nil {
 		return fmt.Errorf("metadata snapshot of %d bytes is malformed", len(b))

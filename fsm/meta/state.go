@@ -262,6 +262,12 @@ func (s *State) apply(op Op) Result {
 		return s.queueRedeclare(op)
 	case QueuePause:
 		return s.queuePause(op)
+	case QueueChange:
+		return s.queueChange(op)
+	case QueueAccept:
+		return s.queueAccept(op)
+	case QueueUseFormer:
+		return s.queueUseFormer(op)
 	case IfNamesFree:
 		return s.ifNamesFree(op)
 	case IfSameExchange:

@@ -15,7 +15,7 @@ import (
 // once the queue is deleted and no entry lists it. That is safe by any View, because the entry is created together with
 // the deletion, and is never created again.
 //
-// A policy that tightens the limits of queues also leaves an entry, by which their leaders keep what they drop for it.
+// A policy or a QueueChange that tightens the limits of queues also leaves an entry, by which their leaders keep what they drop for it.
 // A purge leaves none: its messages describe themselves; see queue.TrashedSet. Entries need LevelTrash.
 
 // DefaultTrashRetentionMs is how long a new cluster keeps what is removed: a day.
@@ -77,9 +77,10 @@ const (
 	TrashedExchange
 	TrashedVHost
 	TrashedByPolicy // Name is that of the policy, and its queues still exist
+	TrashedByChange // Name is that of the queue, which still exists
 )
 
-// TrashEntry is the record of a deletion, or of a policy that has tightened limits.
+// TrashEntry is the record of a deletion, or of a policy or a change that has tightened limits.
 type TrashEntry struct {
 	ID     mq.TrashID
 	Kind   TrashKind
@@ -109,7 +110,7 @@ type KeptQueue struct {
 }
 
 // IsDeletion reports whether the entry is about deleted objects.
-func (e *TrashEntry) IsDeletion() bool { return e.Kind != TrashedByPolicy }
+func (e *TrashEntry) IsDeletion() bool { return e.Kind < TrashedByPolicy }
 
 // Index returns the metadata index at which the entry was created.
 func (e *TrashEntry) Index() uint64 { return e.Stamp >> 12 }
@@ -157,8 +158,8 @@ func (v *View) DeletionOf(id mq.QueueID) *TrashEntry {
 	return findRecord(v.trashIndex, keptQueueKey(id))
 }
 
-// PolicyTrashOf returns the entry of the latest policy that has tightened a queue's limits. It returns nil if there is
-// none, or if that policy's drops are not to be kept.
+// PolicyTrashOf returns the entry of the latest policy or change that has tightened a queue's limits. It returns nil if
+// there is none, or if its drops are not to be kept.
 func (v *View) PolicyTrashOf(q *Queue) (latest *TrashEntry) {
 	for e := range valuesOf(&v.trashIndex, policyTrashPrefix(q.VHost)) {
 		if e.Queue(q.ID) != nil {
@@ -166,10 +167,24 @@ func (v *View) PolicyTrashOf(q *Queue) (latest *TrashEntry) {
 		}
 	}
 
+	change := findRecord(v.trashIndex, changeTrashKey(q.ID))
+	if change != nil && (latest == nil || latest.Stamp < change.Stamp) {
+		latest = change
+	}
+
 	if latest == nil || latest.Ended {
 		return nil
 	}
 	return latest
+}
+
+// ChangeTrashOf is PolicyTrashOf for the changes of the queue alone.
+func (v *View) ChangeTrashOf(q *Queue) *TrashEntry {
+	e := findRecord(v.trashIndex, changeTrashKey(q.ID))
+	if e == nil || e.Ended {
+		return nil
+	}
+	return e
 }
 
 // HasDestinations reports whether an undo has given the entry's queues destinations, which may be deleted since.
@@ -182,19 +197,25 @@ func (v *View) IsUndoing(e *TrashEntry) bool {
 	return slices.ContainsFunc(e.Queues, func(q KeptQueue) bool { return v.QueueByID(q.Into) != nil })
 }
 
-// The index has the entries of deletions by queue, and those of policies by vhost and age.
+// The index has the entries of deletions and changes by queue, and those of policies by vhost and age.
 
 func keptQueueKey(id mq.QueueID) []byte { return append([]byte{'q'}, numberKey(uint64(id))...) }
+
+func changeTrashKey(id mq.QueueID) []byte { return append([]byte{'c'}, numberKey(uint64(id))...) }
 
 func policyTrashPrefix(vhost string) []byte { return fields.AppendString([]byte{'p'}, vhost) }
 
 func (e *TrashEntry) indexKeys() (keys [][]byte) {
-	if !e.IsDeletion() {
+	keyOf := keptQueueKey
+	switch e.Kind {
+	case TrashedByPolicy:
 		return [][]byte{append(policyTrashPrefix(e.VHost), numberKey(e.Stamp)...)}
+	case TrashedByChange:
+		keyOf = changeTrashKey
 	}
 
 	for _, q := range e.Queues {
-		keys = append(keys, keptQueueKey(q.ID))
+		keys = append(keys, keyOf(q.ID))
 	}
 	return keys
 }
@@ -232,7 +253,7 @@ func (e *TrashEntry) appendTo(dst []byte) []byte {
 func (d *decoder) trashEntry() *TrashEntry {
 	e := &TrashEntry{
 		ID:           mq.TrashID(d.Uint()),
-		Kind:         TrashKind(d.UpTo(uint64(TrashedByPolicy))),
+		Kind:         TrashKind(d.UpTo(uint64(TrashedByChange))),
 		Stamp:        d.Uint(),
 		AtMs:         d.Int(),
 		Author:       d.Text(),

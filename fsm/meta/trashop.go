@@ -219,7 +219,7 @@ func (e *TrashEntry) withTopologyOnly() *TrashEntry {
 
 func isTopology(op Op) bool {
 	switch op.(type) {
-	case VHostPut, ExchangeDeclare, ExchangeDeclareWithQueue, QueueDeclare, QueuePause, Bind:
+	case VHostPut, ExchangeDeclare, ExchangeDeclareWithQueue, QueueDeclare, QueuePause, QueueAccept, Bind:
 		return true
 	}
 	return false

@@ -44,7 +44,7 @@ func findUnrecoverable(ops []Op) (covered []bool) {
 // MayTrash reports whether an operation can create an entry of the trash.
 func MayTrash(op Op) bool {
 	switch op.(type) {
-	case QueueDelete, QueueDeleteIf, ExchangeDelete, VHostDelete, PolicySet, PolicyClear:
+	case QueueDelete, QueueDeleteIf, ExchangeDelete, VHostDelete, PolicySet, PolicyClear, QueueChange:
 		return true
 	}
 	return false
@@ -107,6 +107,8 @@ func (s *State) newRecorder(op Op) *trashRecorder {
 		r := s.newRecorderOf(TrashedVHost, op.Name, op.Name)
 		r.before, r.after = s.listVHostDefinitions(op.Name)
 		return r
+	case QueueChange:
+		return s.newQueueRecorder(s.queueByID(op.ID), TrashedByChange)
 	case PolicySet:
 		return s.newRecorderOf(TrashedByPolicy, op.VHost, op.Name)
 	case PolicyClear:
@@ -209,7 +211,13 @@ func (r *trashRecorder) noteDeletedBinding(b *Binding) {
 }
 
 func (r *trashRecorder) noteChangedQueue(old, next *Queue) {
-	if r != nil && next.IsKeptOnDeletion() && hasTighterLimits(old.EffectiveArgs(), next.EffectiveArgs()) {
+	if r == nil || !next.IsKeptOnDeletion() {
+		return
+	}
+
+	oldArgs, nextArgs := old.EffectiveArgs(), next.EffectiveArgs()
+	exhaustsMessages := r.entry.Kind == TrashedByChange && HasLowerDeliveryLimit(oldArgs, nextArgs)
+	if exhaustsMessages || hasTighterLimits(oldArgs, nextArgs) {
 		r.queues = append(r.queues, next)
 	}
 }
@@ -281,6 +289,7 @@ func (r *trashRecorder) listTopology() (ops []Op) {
 		if q.IsPaused() {
 			ops = append(ops, QueuePause{VHost: q.VHost, Name: q.Name, Paused: true})
 		}
+		ops = append(ops, q.AcceptFormerOps()...)
 	}
 
 	for _, b := range r.bindings {
@@ -298,6 +307,11 @@ func (s *State) recordPolicy(r *trashRecorder, isUnrecoverable bool) {
 		r.entry.Queues = append(r.entry.Queues, KeptQueue{ID: q.ID})
 	}
 	r.entry.Ended = isUnrecoverable
+
+	// A queue needs only the entry of its latest change.
+	if earlier, ok := s.trashIndex.get(changeTrashKey(r.queues[0].ID)); ok && r.entry.Kind == TrashedByChange {
+		s.removeTrash(earlier)
+	}
 	s.addTrash(new(r.entry))
 
 	if all := s.trashIndex.list(policyTrashPrefix(r.entry.VHost)); len(all) > policyEntriesMax {

@@ -79,8 +79,8 @@ func (v *View) isUserChangeNoOp(name string, change func(*User)) bool {
 }
 
 // RulesIndex is equal for two Views of one node only if they differ at most in which queues and bindings exist, in the
-// exchanges that were deleted with them, and in settings other than the feature level. Permissions, policies and
-// the locations of queues are then the same.
+// exchanges that were deleted with them, and in settings other than the feature level. Permissions, policies, and
+// the arguments and locations of queues are then the same.
 func (v *View) RulesIndex() uint64 { return v.rulesIndex }
 
 // keepsRules reports whether RulesIndex may stay the same across op.
@@ -88,7 +88,7 @@ func keepsRules(op Op) bool {
 	switch op := op.(type) {
 	case QueueDeclare, QueueRedeclare, QueueDelete, QueueDeleteIf, Bind, Unbind, Reserve, Release, Attribution, SettingDelete, SiteStage:
 		return true
-	case Unrecoverable, TrashUndo, TrashAddBindings, TrashStop, TrashErase, TrashAmend, TrashRestoreStreams:
+	case Unrecoverable, TrashUndo, TrashAddBindings, TrashStop, TrashErase, TrashAmend, TrashRestoreStreams, QueueAccept, QueueUseFormer:
 		return true
 	case SettingPut:
 		return op.Name != LevelSetting

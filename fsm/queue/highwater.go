@@ -42,6 +42,9 @@ func (m Marks) Highest() mq.Seq { return m.highest }
 // DiffersByRank reports whether some rank has a lower mark than Highest.
 func (m Marks) DiffersByRank() bool { return m.byRank != nil }
 
+// Ranks returns the number of ranks for which the marks were made, or 0 if they are the same for all.
+func (m Marks) Ranks() int { return len(m.byRank) }
+
 // Of returns the mark of a rank.
 func (m Marks) Of(rank int) mq.Seq {
 	if rank >= len(m.byRank) {

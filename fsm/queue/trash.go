@@ -28,6 +28,7 @@ const (
 	ByPurge
 	BySelection // an operator has deleted these messages
 	ByPolicy
+	ByChange // of the queue's arguments; from feature level 29 on
 )
 
 // Trashing describes a removal whose messages go to the trash.
@@ -87,7 +88,7 @@ func ReadTrashing(p *fields.Reader) Trashing {
 	return Trashing{
 		Entry:     mq.TrashID(p.Uint()),
 		Delivered: mq.Seq(p.Uint()),
-		Cause:     Cause(p.UpTo(uint64(ByPolicy))),
+		Cause:     Cause(p.UpTo(uint64(ByChange))),
 		Author:    p.Text(),
 		Policy:    p.Text(),
 		MeanBytes: uint32(p.UpTo(math.MaxUint32)),

@@ -41,6 +41,10 @@ type Row struct {
 	Merge    Merge
 	Streams  StreamSupport
 
+	// Fixed is the reason why the argument of an existing queue cannot change. Without one, a queue's leader must apply a
+	// new value as it does that of a policy.
+	Fixed string
+
 	Support     Support
 	Description string
 	Samples     []any // values that the model checker chooses from; a repeated value is more likely

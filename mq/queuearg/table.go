@@ -83,6 +83,7 @@ var table = []Row{
 	{Name: "x-single-active-consumer", Type: Boolean, Compared: true,
 		Description: "Deliver to one consumer at a time", Samples: []any{true}},
 	{Name: "x-queue-type", Type: Text, Values: []string{"classic", "quorum", "stream"}, Invalid: `"unsupported queue type '%v'"`, Compared: true,
+		Fixed:   "it selects how messages are stored, and which policies and defaults apply",
 		Streams: StreamSupports, Description: "classic, quorum or stream; all are replicated", Samples: []any{"quorum", "quorum", "classic"}},
 	{Name: "x-delivery-limit", Type: Integer, Range: Range{math.MinInt64, unbounded}, Compared: true,
 		Policy: OperatorPolicy, Merge: LowestLimitWins, Noun: "delivery limit",
@@ -109,6 +110,7 @@ var table = []Row{
 		Policy: OperatorPolicy, PolicyRange: Range{1, unbounded}, Merge: LowestWins, Noun: "delayed retry maximum delay. Must be a positive integer",
 		Description: "Longest delay before a redelivery, in milliseconds", Samples: []any{300, 1000}},
 	{Name: "x-message-deduplication", Type: Boolean,
+		Fixed:       "a message is checked and recorded only when it arrives",
 		Description: "Drop a message whose x-deduplication-header is already in the queue", Samples: []any{true}},
 	{Name: DeliveryRate, Type: Integer, Range: Range{1, 1_000_000_000}, Compared: true,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "delivery rate. Must be an integer from 1 to 1000000000, in messages per second",
@@ -116,8 +118,10 @@ var table = []Row{
 	// A queue can be declared with it from feature level 18. A replica of an older build does not compare it,
 	// which changes only the reply to a redeclaration, and no state.
 	{Name: GroupHeader, Type: Text, Range: Range{0, fieldtable.ShortStringMax}, Compared: true,
+		Fixed:       "consumers hold the keys of their messages",
 		Description: "Header with the key by which messages are delivered in order, one at a time"},
 	{Name: AtomicTransactions, Type: Boolean, Compared: true,
+		Fixed:       "a consumer's open transaction relies on it",
 		Description: "Make a transaction that acknowledges or rejects the queue's messages take effect entirely or not at all"},
 
 	{Name: KeepAcknowledged, Type: Age, AllowsZero: true, Invalid: "invalid_keep_acknowledged", Compared: true,

@@ -26,6 +26,7 @@ func redeclareQueueOps(v *meta.View, q *meta.Queue) []meta.Op {
 	if q.IsPaused() {
 		ops = append(ops, meta.QueuePause{VHost: q.VHost, Name: q.Name, Paused: true})
 	}
+	ops = append(ops, q.AcceptFormerOps()...)
 	return append(ops, rebindOps(v, bindings)...)
 }
 

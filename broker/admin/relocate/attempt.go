@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -61,12 +62,17 @@ func (t *relocationAttempt) transferQueue() error {
 // awaitStored lets the steps reach all responsive replicas, so that no disk has the end of the move without them.
 func (t *relocationAttempt) awaitStored() error {
 	v := t.relocator.host.View()
-	if _, transient := t.from.Local(); transient || v.Level() < meta.LevelRecovery {
+	onDisks := slices.DeleteFunc([]mq.GroupID{t.from, t.to}, func(g mq.GroupID) bool {
+		_, inMemory := g.Local()
+		return inMemory
+	})
+	if len(onDisks) == 0 || v.Level() < meta.LevelRecovery {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(t.relocator.ctx, pausedStepTimeout)
 	defer cancel()
-	needs, err := t.relocator.peers.AwaitStored(ctx, []mq.GroupID{t.from, t.to})
+	needs, err := t.relocator.peers.AwaitStored(ctx, onDisks)
 	t.needs = v.RecordNeeds(needs)
 	return err
 }

@@ -19,6 +19,7 @@ const (
 	Purge            Kind = "purge"
 	DeletedMessages  Kind = "deleted_messages"
 	PolicyDrop       Kind = "policy"
+	ChangeDrop       Kind = "queue_change"
 	DeletedQueue     Kind = "deleted_queue"
 	ExpiredQueue     Kind = "expired_queue"
 	AutoDeletedQueue Kind = "auto_deleted_queue"
@@ -27,7 +28,12 @@ const (
 )
 
 var (
-	kindOfCause = map[queue.Cause]Kind{queue.ByPurge: Purge, queue.BySelection: DeletedMessages, queue.ByPolicy: PolicyDrop}
+	kindOfCause = map[queue.Cause]Kind{
+		queue.ByPurge:     Purge,
+		queue.BySelection: DeletedMessages,
+		queue.ByPolicy:    PolicyDrop,
+		queue.ByChange:    ChangeDrop,
+	}
 
 	kindOfDeletion = map[meta.TrashKind]Kind{
 		meta.TrashedQueue:            DeletedQueue,

@@ -106,7 +106,7 @@ func (s *Service) EraseUnwantedAcks(ctx context.Context, before *meta.View, vhos
 	defer cancel()
 	return forEach(len(queues), func(i int) error {
 		if _, err := s.ask(ctx, queues[i].ID, queues[i].Group, r); err != nil {
-			return mq.Errorf(mq.InternalError, "the policy has changed, but queue '%s' is unavailable: it erases its acknowledged messages when it is back", queues[i].Name)
+			return mq.Errorf(mq.InternalError, "the change is stored, but queue '%s' is unavailable: it erases its acknowledged messages when it is back", queues[i].Name)
 		}
 		return nil
 	})

@@ -76,6 +76,8 @@ func (r *recreation) admit(op meta.Op) bool {
 		return r.admitQueue(op)
 	case meta.QueuePause:
 		return r.queues[op.Name] != nil
+	case meta.QueueAccept:
+		return r.queues[op.Name] != nil
 	case meta.Bind:
 		return r.admitBinding(&op.Binding)
 	case meta.PermissionSet:

@@ -163,6 +163,12 @@ func (c *Client) RequireView(ctx context.Context, q *meta.Queue, index uint64) e
 	return err
 }
 
+// RelocateQueue moves a queue to another group, and returns when the move has ended.
+func (c *Client) RelocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID) error {
+	_, err := c.CallQueue(ctx, peer.CallRelocate, q, fields.AppendUint(nil, uint64(to)))
+	return err
+}
+
 // DeleteIf deletes a queue if it has no consumers (unused), no ready messages (empty), or both.
 // It returns the number of deleted messages.
 func (c *Client) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool) (uint64, error) {

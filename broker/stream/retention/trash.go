@@ -5,7 +5,6 @@ import (
 
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
-	"warren/fsm/queue"
 	"warren/fsm/stream"
 	"warren/mq"
 )
@@ -35,7 +34,7 @@ func (o observation) trimCommand(n int, policy *meta.TrashEntry) mq.Content {
 
 	switch {
 	case policy != nil:
-		trashing := queue.Trashing{Entry: policy.ID, Cause: queue.ByPolicy, Author: policy.Author, Policy: policy.Name}
+		trashing := arguments.TrashingOf(policy)
 		return stream.TrimToTrash(first, policy.Stamp, &trashing)
 	case n == 0:
 		return nil

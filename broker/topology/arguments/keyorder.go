@@ -6,7 +6,7 @@ import (
 )
 
 // GroupHeader returns the header by whose value a queue with these arguments orders its messages, or "". No
-// policy sets it or an argument that conflicts with it, so it is fixed for the life of a queue. Older versions
+// policy or change sets it or an argument that conflicts with it, so it is fixed for the life of a queue. Older versions
 // stored the argument without checking it; it has no effect where CheckQueue would refuse it.
 func GroupHeader(args mq.Table) string {
 	header, _ := args.String(queuearg.GroupHeader)

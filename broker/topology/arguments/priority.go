@@ -14,24 +14,35 @@ const (
 	quorumPriorityDefault = 4
 )
 
-// priorities is a queue's priority configuration.
-type priorities struct {
+// Priorities is a queue's priority configuration.
+type Priorities struct {
 	Max             uint8 // the highest priority; 0 disables priorities
 	defaultPriority uint8 // for messages without a priority
+	isAmbiguous     bool  // without its argument, the queue would have as many ranks, but another default
 }
 
-func prioritiesOf(q *meta.Queue) priorities {
+func prioritiesOf(q *meta.Queue) Priorities {
+	isQuorum := q.Type() == "quorum"
 	if n, ok := q.Args.Int("x-max-priority"); ok {
-		return priorities{Max: uint8(min(max(n, 0), math.MaxUint8))}
+		return Priorities{Max: uint8(min(max(n, 0), math.MaxUint8)), isAmbiguous: isQuorum && n == quorumPriorityMax}
 	}
-	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" {
-		return priorities{quorumPriorityMax, quorumPriorityDefault}
+	if isQuorum {
+		return Priorities{Max: quorumPriorityMax, defaultPriority: quorumPriorityDefault}
 	}
-	return priorities{}
+	return Priorities{}
+}
+
+// MarkCount returns the number of high-water marks that a queue stores if they differ by rank, or 0 if they must not. It
+// differs for any two Priorities that one queue can have, unless it is 0.
+func (r Priorities) MarkCount() int {
+	if r.Max == 0 || r.isAmbiguous {
+		return 0
+	}
+	return int(r.Max) + 1
 }
 
 // Rank returns a message's dispatch rank: the distance of its priority from the highest.
-func (r priorities) Rank(flags, priority uint8) uint8 {
+func (r Priorities) Rank(flags, priority uint8) uint8 {
 	if !queue.HasPriority(flags, priority) {
 		priority = r.defaultPriority
 	}

@@ -18,7 +18,7 @@ type Rules struct {
 	Retry               retryPolicy // delays for requeued messages
 	// NeverDropped is set for the at-least-once dead-letter strategy: dead letters wait without limit.
 	NeverDropped bool
-	Priorities   priorities
+	Priorities   Priorities
 	DeliveryRate int64  // deliveries per second; 0 means unlimited
 	GroupHeader  string // the header by whose value messages are ordered; "" if there is none
 	KeepAcksMs   int64  // how long acknowledged messages are kept; 0 if they are not
@@ -29,7 +29,7 @@ func RulesOf(q *meta.Queue) Rules {
 	r := Rules{MaxLength: intSetting(q, "x-max-length"), MaxBytes: intSetting(q, "x-max-length-bytes")}
 	_, r.DeadLetter = q.EffectiveArgs().String(DeadLetterExchange)
 	r.ExpiresMs = Expires(q)
-	r.DeliveryLimit = deliveryLimit(q)
+	r.DeliveryLimit = queuearg.DeliveryLimitOf(q.EffectiveArgs())
 	r.Retry = retryOf(q)
 	strategy, _ := q.EffectiveArgs().String("x-dead-letter-strategy")
 	r.NeverDropped = strategy == "at-least-once"
@@ -73,20 +73,6 @@ func (r Rules) DropsHead() bool { return r.Limited() && !r.Refuse }
 func intSetting(q *meta.Queue, key string) int64 {
 	if n, ok := q.EffectiveArgs().Int(key); ok {
 		return n
-	}
-	return -1
-}
-
-// deliveryLimitDefault is the default delivery limit of quorum queues (RabbitMQ 4).
-const deliveryLimitDefault = 20
-
-// deliveryLimit returns the number of allowed failed attempts; negative means unlimited.
-func deliveryLimit(q *meta.Queue) int64 {
-	if n, ok := q.EffectiveArgs().Int("x-delivery-limit"); ok {
-		return n
-	}
-	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" {
-		return deliveryLimitDefault
 	}
 	return -1
 }
@@ -161,9 +147,11 @@ func DeliveryRate(q *meta.Queue) int64 {
 	return 0
 }
 
-// SingleActive reports whether a queue was declared with a single active consumer.
-func SingleActive(q *meta.Queue) bool {
-	v, _ := q.Args.Get("x-single-active-consumer")
+// SingleActive reports whether a queue has a single active consumer.
+func SingleActive(q *meta.Queue) bool { return declaresSingleActive(q.Args) }
+
+func declaresSingleActive(args mq.Table) bool {
+	v, _ := args.Get("x-single-active-consumer")
 	enabled, _ := v.(bool)
 	return enabled
 }

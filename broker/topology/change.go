@@ -1,0 +1,189 @@
+package topology
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"warren/broker/topology/arguments"
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// changeAttemptsMax limits how often a change begins again because another one has come first.
+const changeAttemptsMax = 8
+
+// ChangePlan has the records of a queue before and after a change.
+type ChangePlan struct{ Before, After *meta.Queue }
+
+// Differences lists what the change does to the declaration.
+func (p ChangePlan) Differences() []meta.Difference {
+	return meta.CompareDeclarations(p.Before.Durable, p.Before.Args, p.After.Durable, p.After.Args)
+}
+
+// PlanChange checks a change as ChangeQueue does, and changes nothing. The user needs the permissions to declare the
+// queue as it would be afterwards.
+func (t *Editor) PlanChange(ctx context.Context, change mq.QueueChange) (ChangePlan, error) {
+	c, q, err := t.configurableQueue(ctx, change.Name)
+	if err != nil {
+		return ChangePlan{}, err
+	}
+
+	next, err := arguments.ApplyChange(t.meta.View(), q, change)
+	if err != nil {
+		return ChangePlan{}, err
+	}
+	if err := t.checkDeadLetter(c, q.Name, next.Args); err != nil {
+		return ChangePlan{}, err
+	}
+	if size := len(meta.AppendOps(nil, meta.QueueChange{Args: next.Args})); size > maxSettingBytes {
+		return ChangePlan{}, mq.Errorf(mq.PreconditionFailed, "the arguments of queue '%s' in vhost '%s' would take %d bytes, and the limit is %d", q.Name, q.VHost, size, maxSettingBytes)
+	}
+	return ChangePlan{Before: q, After: next}, nil
+}
+
+// ChangeQueue changes the declaration of a queue. When it returns, every live node and every leader of the queue acts on
+// the new one. After an error, the same request completes what is missing.
+func (t *Editor) ChangeQueue(ctx context.Context, change mq.QueueChange) (ChangePlan, error) {
+	plan, err := t.PlanChange(ctx, change)
+	if err != nil {
+		return ChangePlan{}, err
+	}
+	before := t.meta.View()
+
+	// Durability comes first: it is the step that can fail for long, and only a durable queue has a trash.
+	makesDurable := !plan.Before.Durable && plan.After.Durable
+	if makesDurable {
+		if err := t.makeDurable(ctx, plan.After); err != nil {
+			return ChangePlan{}, err
+		}
+	}
+
+	if err := t.commitChange(ctx, plan.Before.ID, change, makesDurable); err != nil {
+		if makesDurable {
+			return ChangePlan{}, fmt.Errorf("the queue is durable now, but the rest of the change has failed: %w", err)
+		}
+		return ChangePlan{}, err
+	}
+
+	if err := t.requireCurrentRecord(ctx, plan.Before); err != nil {
+		return ChangePlan{}, err
+	}
+	if t.afterRulesChange == nil || arguments.KeepAcksMs(plan.Before) == 0 {
+		return plan, nil
+	}
+	return plan, t.afterRulesChange(ctx, before, []string{t.identity.VHost})
+}
+
+// makeDurable relocates a transient queue to a Raft group. The step that ends the relocation also changes the record.
+func (t *Editor) makeDurable(ctx context.Context, q *meta.Queue) error {
+	group, err := t.placement.GroupFor(ctx, q.EffectiveArgs())
+	if err != nil {
+		return err
+	}
+
+	// A repeated request joins the relocation that the earlier one has begun.
+	if q.Leaving != nil && t.meta.View().Group(q.Leaving.To) != nil {
+		group = q.Leaving.To
+	}
+	if err := t.queues.RelocateQueue(ctx, q, group); err != nil {
+		return fmt.Errorf("cannot make the queue durable: %w", err)
+	}
+	return t.meta.ReadIndex(ctx)
+}
+
+// commitChange applies a change to the latest arguments of a queue.
+func (t *Editor) commitChange(ctx context.Context, id mq.QueueID, change mq.QueueChange, madeDurable bool) error {
+	for range changeAttemptsMax {
+		plan, err := t.PlanChange(ctx, change)
+		switch {
+		case err != nil:
+			return err
+		case plan.Before.ID != id:
+			return mq.Errorf(mq.NotFound, "queue '%s' in vhost '%s' was deleted during the change", change.Name, t.identity.VHost)
+		case len(plan.Differences()) == 0 && !madeDurable:
+			return t.meta.AwaitVisible(ctx, t.meta.View().Index()) // another request may still be making this change
+		}
+
+		r, err := t.propose(ctx, meta.QueueChange{ID: id, Was: plan.Before.Args, Args: plan.After.Args, MadeDurable: madeDurable})
+		if err != nil || r.Value == true {
+			return err
+		}
+	}
+	return mq.Errorf(mq.PreconditionFailed, "other requests keep changing queue '%s' in vhost '%s': try again", change.Name, t.identity.VHost)
+}
+
+// FinishChange ends the acceptance of a queue's former declarations, and returns them.
+func (t *Editor) FinishChange(ctx context.Context, name string) (ended []mq.FormerDeclaration, err error) {
+	_, q, err := t.configurableQueue(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if len(q.Former) == 0 {
+		return nil, t.meta.AwaitVisible(ctx, t.meta.View().Index())
+	}
+
+	if _, err := t.propose(ctx, meta.QueueAccept{VHost: q.VHost, Name: q.Name}); err != nil {
+		return nil, err
+	}
+	return q.Former, nil
+}
+
+// configurableQueue returns the current record of a queue that the user may configure.
+func (t *Editor) configurableQueue(ctx context.Context, name string) (meta.Current, *meta.Queue, error) {
+	c, err := t.meta.Current(ctx)
+	if err != nil {
+		return c, nil, err
+	}
+	if err := t.access.Configure(c, QueueResource, name); err != nil {
+		return c, nil, err
+	}
+
+	q, err := t.usableQueue(ctx, name)
+	return c, q, err
+}
+
+// formerUseIntervalMs is the precision of mq.FormerDeclaration.LastUsedMs. It limits the log entries of a program that
+// declares its queue before each publish.
+const formerUseIntervalMs = 1000
+
+// recordFormerUse records the time of a declaration that is a former one. The declaration succeeds even if that fails.
+func (t *Editor) recordFormerUse(ctx context.Context, q *meta.Queue, d *meta.QueueDeclare) {
+	i := q.FindFormer(d.Durable, d.Args)
+	if i < 0 {
+		return
+	}
+
+	former, nowMs := q.Former[i], time.Now().UnixMilli()
+	if max(nowMs-former.LastUsedMs, former.LastUsedMs-nowMs) >= formerUseIntervalMs { // the nodes' clocks may differ
+		_, _ = t.meta.ProposeOnce(ctx, meta.QueueUseFormer{ID: q.ID, Durable: former.Durable, Args: former.Args, AtMs: nowMs})
+	}
+}
+
+// checkDeclaredFormer validates the declaration of a queue that begins with former declarations.
+func checkDeclaredFormer(v *meta.View, d *meta.QueueDeclare, former []mq.FormerDeclaration) error {
+	if len(former) == 0 {
+		return nil
+	}
+
+	q := meta.Queue{VHost: d.VHost, Name: d.Name, Former: former}
+	if err := q.CheckFormerCount(); err != nil {
+		return err
+	}
+	return meta.CheckFeature(v, "a queue with former declarations", meta.LevelQueueChanges)
+}
+
+// PlanChange is Editor.PlanChange for any queue.
+func (o *Operator) PlanChange(ctx context.Context, vhost string, change mq.QueueChange) (ChangePlan, error) {
+	return o.Editor(mq.User{}, vhost, true).PlanChange(ctx, change)
+}
+
+// ChangeQueue is Editor.ChangeQueue for any queue.
+func (o *Operator) ChangeQueue(ctx context.Context, vhost string, change mq.QueueChange) (ChangePlan, error) {
+	return o.Editor(mq.User{}, vhost, true).ChangeQueue(ctx, change)
+}
+
+// FinishChange is Editor.FinishChange for any queue.
+func (o *Operator) FinishChange(ctx context.Context, vhost, name string) ([]mq.FormerDeclaration, error) {
+	return o.Editor(mq.User{}, vhost, true).FinishChange(ctx, name)
+}

@@ -1,0 +1,166 @@
+package meta
+
+import (
+	"slices"
+
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// After a change, a queue also accepts its former declarations, so that old and new programs can run side by side. They
+// affect only the reply to a redeclaration. No two of them are equivalent, and none is equivalent to the present one.
+
+// FormerMax is the number of former declarations that a queue can have.
+const FormerMax = 16
+
+// Operations on former declarations. They need LevelQueueChanges, and may be repeated.
+type (
+	// QueueAccept replaces the former declarations of a queue. Without any, it finishes the queue's changes.
+	QueueAccept struct {
+		VHost, Name string
+		Former      []mq.FormerDeclaration
+	}
+
+	// QueueUseFormer records that a client has declared a queue with a former declaration.
+	QueueUseFormer struct {
+		ID      mq.QueueID
+		Durable bool
+		Args    mq.Table
+		AtMs    int64
+	}
+)
+
+func (QueueAccept) code() opcode    { return opQueueAccept }
+func (QueueUseFormer) code() opcode { return opQueueUseFormer }
+
+func (o QueueAccept) appendTo(dst []byte) []byte {
+	return appendFormer(fields.AppendString(fields.AppendString(dst, o.VHost), o.Name), o.Former)
+}
+
+func (o QueueUseFormer) appendTo(dst []byte) []byte {
+	dst = fields.AppendBool(fields.AppendUint(dst, uint64(o.ID)), o.Durable)
+	return fields.AppendInt(appendTable(dst, o.Args), o.AtMs)
+}
+
+func appendFormer(dst []byte, all []mq.FormerDeclaration) []byte {
+	dst = fields.AppendUint(dst, uint64(len(all)))
+	for _, f := range all {
+		dst = appendTable(fields.AppendBool(dst, f.Durable), f.Args)
+		dst = fields.AppendInt(fields.AppendInt(dst, f.ReplacedMs), f.LastUsedMs)
+	}
+	return dst
+}
+
+func (d *decoder) former() (all []mq.FormerDeclaration) {
+	for range d.Count() {
+		all = append(all, mq.FormerDeclaration{Durable: d.Bool(), Args: d.table(), ReplacedMs: d.Int(), LastUsedMs: d.Int()})
+	}
+	return all
+}
+
+// FindFormer returns the position in Former of the declaration that is equivalent to the given one, or -1.
+func (q *Queue) FindFormer(durable bool, args mq.Table) int {
+	return slices.IndexFunc(q.Former, func(f mq.FormerDeclaration) bool {
+		return f.Durable == durable && q.checkArgsEquivalent(f.Args, args) == nil
+	})
+}
+
+// FormerAfterChange returns the former declarations that q has once it is declared like next.
+func (q *Queue) FormerAfterChange(next *Queue, nowMs int64) []mq.FormerDeclaration {
+	replaced := mq.FormerDeclaration{Durable: q.Durable, Args: q.Args, ReplacedMs: nowMs}
+	return next.withoutPresentDeclaration(append(slices.Clip(q.Former), replaced))
+}
+
+// withoutPresentDeclaration returns a new list of the declarations that are not equivalent to the present one of q.
+func (q *Queue) withoutPresentDeclaration(all []mq.FormerDeclaration) (others []mq.FormerDeclaration) {
+	for _, f := range all {
+		if f.Durable != q.Durable || q.checkArgsEquivalent(q.Args, f.Args) != nil {
+			others = append(others, f)
+		}
+	}
+	return others
+}
+
+// CheckFormerCount refuses a record that has too many former declarations.
+func (q *Queue) CheckFormerCount() *mq.Error {
+	if len(q.Former) <= FormerMax {
+		return nil
+	}
+	return mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' can accept at most %d former declarations: finish its changes first, with change_queue --finish",
+		q.Name, q.VHost, FormerMax)
+}
+
+// AcceptFormerOps returns the operations that give a recreated queue the former declarations of q.
+func (q *Queue) AcceptFormerOps() []Op {
+	if len(q.Former) == 0 {
+		return nil
+	}
+	return []Op{QueueAccept{VHost: q.VHost, Name: q.Name, Former: q.Former}}
+}
+
+func (s *State) queueAccept(op QueueAccept) Result {
+	q, ok := s.queues.get(nameKey(op.VHost, op.Name))
+	if !ok {
+		return errResult(NoQueue(op.VHost, op.Name))
+	}
+
+	next := *q
+	next.Former = nil
+	for _, f := range q.withoutPresentDeclaration(op.Former) {
+		if next.FindFormer(f.Durable, f.Args) < 0 {
+			next.Former = append(next.Former, f)
+		}
+	}
+	if err := next.CheckFormerCount(); err != nil {
+		return errResult(err)
+	}
+
+	s.indexQueue(&next)
+	return Result{}
+}
+
+func (s *State) queueUseFormer(op QueueUseFormer) Result {
+	q := s.queueByID(op.ID)
+	if q == nil {
+		return Result{}
+	}
+	i := q.FindFormer(op.Durable, op.Args)
+	if i < 0 {
+		return Result{}
+	}
+
+	next := *q
+	next.Former = slices.Clone(q.Former)
+	next.Former[i].LastUsedMs = op.AtMs
+	s.indexQueue(&next)
+	return Result{}
+}
+
+// changingQueues returns the queues that have former declarations. Snapshots store those in a separate table.
+func (v *View) changingQueues() (queues []*Queue) {
+	for q := range valuesOf(&v.queues, nil) {
+		if len(q.Former) > 0 {
+			queues = append(queues, q)
+		}
+	}
+	return queues
+}
+
+func appendChanging(dst []byte, emit func([]byte) []byte, queues []*Queue) []byte {
+	dst = fields.AppendUint(dst, uint64(len(queues)))
+	for _, q := range queues {
+		dst = emit(appendFormer(fields.AppendUint(dst, uint64(q.ID)), q.Former))
+	}
+	return dst
+}
+
+func (s *State) restoreChanging(d *decoder) {
+	for range d.Count() {
+		q, former := s.queueByID(d.queueID()), d.former()
+		if q == nil || len(former) == 0 {
+			d.Fail()
+			return
+		}
+		q.Former = former // safe: no View shares this record yet
+	}
+}
