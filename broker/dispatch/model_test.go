@@ -16,6 +16,7 @@ type model struct {
 	singleActive       bool
 	live               *liveSet
 	ranks              int // 1 for a queue without priorities
+	hadRanks           bool
 	rank               map[mq.Seq]uint8
 	inheritedHighWater mq.Seq
 	held               map[mq.Seq]*modelHeld
@@ -50,7 +51,7 @@ const modelDefaultRank = 2
 
 func newModel(singleActive bool, ranks int) *model {
 	m := &model{
-		singleActive: singleActive, live: newLiveSet(0), ranks: ranks, rank: map[mq.Seq]uint8{},
+		singleActive: singleActive, live: newLiveSet(0), ranks: ranks, hadRanks: ranks > 1, rank: map[mq.Seq]uint8{},
 		held: map[mq.Seq]*modelHeld{}, deferred: map[mq.Seq]bool{}, handedOut: map[mq.Seq]bool{}, unsent: map[mq.Seq]bool{}, fresh: map[mq.Seq]bool{},
 		consumers: map[Key]*modelConsumer{}, suspended: map[mq.IncarnationID]bool{}, timeouts: map[Key]uint32{},
 	}
@@ -84,6 +85,34 @@ func (m *model) newQueue() *Queue {
 		}
 	}
 	return q
+}
+
+// rerank gives the messages other ranks.
+func (m *model) rerank(t *rapid.T) {
+	m.ranks = rapid.SampledFrom([]int{1, 3, 70}).Draw(t, "ranks")
+	m.hadRanks = m.hadRanks || m.ranks > 1
+	clear(m.rank)
+	if m.ranks == 1 {
+		m.q.Rerank(Ranks{}, func() {})
+		return
+	}
+
+	rank := rapid.SampledFrom([]int{modelDefaultRank, modelDefaultRank, 0, m.ranks - 1})
+	m.q.Rerank(Ranks{N: m.ranks, Default: modelDefaultRank, Of: func(seq mq.Seq) uint8 { return m.rank[seq] }}, func() {
+		for seq := mq.Seq(1); seq <= m.live.last; seq++ {
+			m.rank[seq] = uint8(rank.Draw(t, "rank"))
+			if !m.live.removed[seq] {
+				m.q.Enqueued(seq, m.rank[seq])
+			}
+		}
+	})
+
+	marks := m.q.WantedMarks(m.live, m.live.last, 0)
+	for seq := range m.fresh {
+		if !m.live.removed[seq] && m.handedOut[seq] && !m.q.Covers(marks, seq) {
+			t.Fatalf("the marks %v lack the delivered seq %d", marks, seq)
+		}
+	}
 }
 
 // newLeader simulates a leader change. Only the messages and the delivered high-water mark survive.
@@ -184,7 +213,7 @@ func (m *model) checkNext(t *rapid.T, limit mq.Seq) {
 		return !ok || k != a
 	})
 	want, wantOK := m.firstReady()
-	wantOK = wantOK && len(candidates) > 0 && (m.handedOut[want] || want <= limit)
+	wantOK = wantOK && len(candidates) > 0 && want <= limit
 	seq, k, noAck, redelivered, ok := m.q.Next(m.live, limit)
 	if ok != wantOK {
 		t.Fatalf("Next = %v (%d to %v), want %v (%d)", ok, seq, k, wantOK, want)
@@ -211,7 +240,7 @@ func (m *model) checkOut(t *rapid.T, seq mq.Seq, k Key, noAck, redelivered bool)
 		t.Fatalf("seq %d: redelivered = %v, but the model disagrees", seq, redelivered)
 	}
 	if !redelivered && !m.unsent[seq] {
-		if m.fresh[seq] || seq < m.highestFresh && m.ranks == 1 {
+		if m.fresh[seq] || seq < m.highestFresh && !m.hadRanks {
 			t.Fatalf("seq %d was delivered as a first delivery after seq %d", seq, m.highestFresh)
 		}
 		m.fresh[seq], m.highestFresh = true, seq

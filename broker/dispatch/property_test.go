@@ -29,8 +29,18 @@ func checkAgainstModel(t *testing.T, ranks int) {
 		})
 		seq := rapid.Custom(func(t *rapid.T) mq.Seq { return mq.Seq(rapid.IntRange(1, int(m.live.last)+1).Draw(t, "seq")) })
 		seqList := rapid.SliceOfN(seq, 0, 8)
+		changes := rapid.Bool().Draw(t, "arguments change")
 		t.Repeat(map[string]func(*rapid.T){
 			"": m.check,
+			"rerank": func(t *rapid.T) {
+				if changes {
+					m.rerank(t)
+				}
+			},
+			"switch single active": func(*rapid.T) {
+				m.singleActive = m.singleActive != changes
+				m.q.SetSingleActive(m.singleActive)
+			},
 			"publish": func(t *rapid.T) {
 				rank := rapid.SampledFrom([]int{modelDefaultRank, modelDefaultRank, 0, 1, m.ranks - 1})
 				for range rapid.IntRange(1, 30).Draw(t, "n") {
@@ -47,7 +57,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 			"take": func(t *rapid.T) {
 				k, noAck := k.Draw(t, "key"), rapid.Bool().Draw(t, "no ack")
 				want, wantOK := m.firstReady()
-				wantOK = wantOK && (m.handedOut[want] || want <= limit)
+				wantOK = wantOK && want <= limit
 				seq, redelivered, ok := m.q.Take(m.live, limit, k, noAck)
 				if ok != wantOK || ok && seq != want {
 					t.Fatalf("Take = %d %v, want %d %v", seq, ok, want, wantOK)

@@ -100,7 +100,7 @@ func (f *fakeQueues) Purge(_ context.Context, q *meta.Queue) (uint32, error) {
 }
 
 func (f *fakeQueues) RelocateQueue(context.Context, *meta.Queue, mq.GroupID) error { return f.err }
-func (f *fakeQueues) RequireView(context.Context, *meta.Queue, uint64) error  { return f.err }
+func (f *fakeQueues) RequireView(context.Context, *meta.Queue, uint64) error       { return f.err }
 
 type firstGroupPlacement struct{}
 

@@ -8,12 +8,12 @@ import (
 )
 
 func TestRank(t *testing.T) {
-	plain := priorities{}
+	plain := Priorities{}
 	upTo3 := prioritiesOf(&meta.Queue{Args: args("x-max-priority", int32(3))})
 	quorum := prioritiesOf(&meta.Queue{Args: args("x-queue-type", "quorum")})
 	for _, c := range []struct {
 		name            string
-		r               priorities
+		r               Priorities
 		flags, priority uint8
 		want            uint8
 	}{
