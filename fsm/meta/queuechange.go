@@ -78,6 +78,7 @@ type Difference struct {
 	Old, New any    // nil if the argument is not set
 }
 
+// String returns the name with both values.
 func (d Difference) String() string {
 	return fmt.Sprintf("%s: %s -> %s", d.Name, formatSetting(d.Old), formatSetting(d.New))
 }

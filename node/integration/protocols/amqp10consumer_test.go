@@ -15,6 +15,7 @@ import (
 	"warren/amqp/v10/wire"
 	"warren/broker/dispatch"
 	"warren/fsm/meta"
+	"warren/mq"
 	"warren/mq/amqp10"
 	"warren/mq/amqp10/codec"
 	"warren/node/nodetest"
@@ -347,6 +348,28 @@ func TestAMQP10ActiveConsumerIsAnnounced(t *testing.T) {
 		expectActive(first, false)
 		f.detach(h)
 		expectActive(first, true)
+	})
+}
+
+func TestAMQP10ConsumerLearnsOfAChangedSingleActiveConsumer(t *testing.T) {
+	withReceiver(t, nil, 0, func(t *testing.T, f *receiverFixture) {
+		const argument = "x-single-active-consumer"
+		isActiveAfter := func(change mq.QueueChange) bool {
+			_, err := f.node.Broker.Operator().ChangeQueue(t.Context(), "/", change)
+			nodetest.MustSucceed(t, err)
+			return v10test.Expect[*wire.Flow](f.Session).Properties.Lookup("rabbitmq:active").IsTrue()
+		}
+
+		f.AttachReceiver("/queues/q")
+		f.connect(100)
+		f.AttachReceiver("/queues/q")
+
+		if isActiveAfter(mq.QueueChange{Name: "q", Set: mq.Table{{Key: argument, Value: true}}}) {
+			t.Error("the second consumer is active")
+		}
+		if !isActiveAfter(mq.QueueChange{Name: "q", Unset: []string{argument}}) {
+			t.Error("the second consumer still waits")
+		}
 	})
 }
 
