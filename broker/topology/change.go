@@ -36,9 +36,6 @@ func (t *Editor) PlanChange(ctx context.Context, change mq.QueueChange) (ChangeP
 	if err := t.checkDeadLetter(c, q.Name, next.Args); err != nil {
 		return ChangePlan{}, err
 	}
-	if size := len(meta.AppendOps(nil, meta.QueueChange{Args: next.Args})); size > maxSettingBytes {
-		return ChangePlan{}, mq.Errorf(mq.PreconditionFailed, "the arguments of queue '%s' in vhost '%s' would take %d bytes, and the limit is %d", q.Name, q.VHost, size, maxSettingBytes)
-	}
 	return ChangePlan{Before: q, After: next}, nil
 }
 

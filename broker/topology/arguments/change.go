@@ -11,6 +11,9 @@ import (
 	"warren/mq/queuearg"
 )
 
+// changedArgsBytesMax limits the arguments of a changed queue, whose record also holds its former declarations.
+const changedArgsBytesMax = 64 << 10
+
 // ApplyChange validates a change, and returns the record that the queue would have afterwards, apart from its place.
 // The argument table decides what can change, so this file names no argument that a policy can set.
 func ApplyChange(v *meta.View, q *meta.Queue, change mq.QueueChange) (*meta.Queue, error) {
@@ -31,6 +34,10 @@ func ApplyChange(v *meta.View, q *meta.Queue, change mq.QueueChange) (*meta.Queu
 	}
 	if err := checkChangedArgs(v, q, &next); err != nil {
 		return nil, err
+	}
+
+	if size := len(meta.AppendOps(nil, meta.QueueChange{Args: next.Args})); size > changedArgsBytesMax {
+		return nil, invalidf("the arguments of queue '%s' in vhost '%s' would take %d bytes, and the limit is %d", q.Name, q.VHost, size, changedArgsBytesMax)
 	}
 
 	next.Former = q.FormerAfterChange(&next, v.NowMs())
