@@ -50,6 +50,9 @@ type Reply struct {
 	// Undo and Replay are the results of those commands.
 	Undo   *Undo   `json:"undo,omitempty"`
 	Replay *Replay `json:"replay,omitempty"`
+	// QueueChange is the result of change_queue. With --finish, Ended has the declarations that it refuses from now on.
+	QueueChange *QueueChange        `json:"queue_change,omitempty"`
+	Ended       []FormerDeclaration `json:"ended,omitempty"`
 	// Trash has the IDs of the entries of the trash that the command may have made.
 	Trash []string `json:"trash,omitempty"`
 	// Stale is true if the node could not confirm its metadata with the metadata leader.

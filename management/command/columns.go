@@ -94,6 +94,8 @@ func queueColumns() []Term {
 		{"leader", "Node that leads the queue"},
 		{"state", "running, or down if the leader does not respond"},
 		{"paused", "Whether deliveries are paused"},
+		{"changing", "Whether the queue still accepts an old declaration; see change_queue"},
+		{"old_declaration_used", "When a client last used an old declaration since the change, in UTC, or never"},
 		{"blocked", "Why publishes to the queue wait: disk or quota; otherwise empty"},
 		{"pid", "Same as the 'leader' column"},
 		{"members", "Nodes that hold a replica"},

@@ -43,6 +43,8 @@ type Command struct {
 	LongRunning bool
 	// Awaited marks a command that starts work in the cluster, and that the CLI then repeats with awaitOption.
 	Awaited bool
+	// UnauditedDryRun marks a command whose --dry-run is not recorded as a change. It is implied by Awaited.
+	UnauditedDryRun bool
 	// WithoutMetadata commands also work on a node that has no metadata yet.
 	WithoutMetadata bool
 	// WhileAwaitingPeers commands also work on a new node that waits for its peers. Ordered start-ups use them as checks.
@@ -108,6 +110,12 @@ type Option struct {
 	// Value stands for the option's value in the help: a placeholder such as <n>, or choices such as
 	// oldest|newest, which the shell completes.
 	Value, Help string
+	// Repeats marks a text option that may be given several times. Its value is then a JSON array; see repeatedOption.
+	Repeats bool
+	// Complete returns the shell's candidates for a partial value, if Value does not name them.
+	Complete func(partial string) []Term
+	// Seconds replaces the command's default timeout if the option is given.
+	Seconds int
 }
 
 // Group is the heading under which the help lists a command.
@@ -147,7 +155,7 @@ func All() []Command {
 		clusterCommands(), levelCommands(), acceptRestoreCommands(), membershipCommands(), stopCommands(), joinCommands(), nodeCommands(), thresholdCommands(), startupCommands(),
 		userCommands(), passwordCommands(), userTagCommands(), permissionCommands(), topicPermissionCommands(),
 		policyCommands(), vhostLimitCommands(), userLimitCommands(), parameterCommands(), vhostEditCommands(), vhostLifecycleCommands(), tracingCommands(),
-		queueListCommands(), queueChangeCommands(), exchangeCommands(), messageCommands(), tailCommands(), moveCommands(), delayedMessageCommands(),
+		queueListCommands(), queueChangeCommands(), changeQueueCommands(), exchangeCommands(), messageCommands(), tailCommands(), moveCommands(), delayedMessageCommands(),
 		waitingMessageCommands(), undoCommands(), trashCommands(), replayCommands(), connectionCommands(), closeCommands(),
 		linkCommands(), backupCommands(), restoreCommands(), definitionCommands(), upgradeCommands(), diagnosisCommands(), timelineCommands(), explainCommands(), historyCommands(),
 		streamCommands(), streamClientCommands(), superStreamCommands(), consumerGroupCommands(), stompCommands(), mqttCommands(), standbyCommands(),
@@ -173,8 +181,9 @@ func (c *Command) Changes() bool { return !c.ReadOnly && c.Columns == nil }
 
 // ChangesBy is like Changes, for one request. Waiting for an undo or a replay changes nothing, nor do their dry runs.
 func (c *Command) ChangesBy(req *api.Request) bool {
-	onlyReads := c.Awaited && (req.Options[awaitOption] != "" || req.Options["dry-run"] != "")
-	return c.Changes() && !onlyReads
+	onlyWaits := c.Awaited && req.Options[awaitOption] != ""
+	isDryRun := (c.Awaited || c.UnauditedDryRun) && req.Options["dry-run"] != ""
+	return c.Changes() && !onlyWaits && !isDryRun
 }
 
 // NeedsMajority reports whether the command requires current metadata.

@@ -37,15 +37,17 @@ func definitionCommands() []Command {
 			Name: "import_definitions", Group: GroupBackup, Args: "[<path>]",
 			Help: "Import definitions exported by Warren or RabbitMQ",
 			Details: "Without <path>, or with -, the definitions are read from standard input. Entries that do not name a vhost are imported into " +
-				"the vhost given by --vhost.",
-			Examples: []string{"import_definitions definitions.json", "import_definitions --dry-run definitions.json"},
+				"the vhost given by --vhost.\n" +
+				"An existing queue stays as it is, unless you add --update. If any queue cannot change as the file says, nothing is imported.",
+			Examples: []string{"import_definitions definitions.json", "import_definitions --update --dry-run definitions.json"},
 			NumArgs:  Count{0, 1},
 			Options: []Option{
 				{Name: "dry-run", Default: false, Help: "Show the planned changes, and the messages that they would remove, without applying them"},
+				{Name: "update", Default: false, Seconds: moveQueueTimeoutSeconds, Help: "Also change the existing queues that differ from the file, as change_queue does"},
 				{Name: "no-links", Default: false, Help: "Skip shovels and federation upstreams, which start consuming at once"}, formatOption(),
 				permanentOption(),
 			},
-			Do: newAction(explainTask.importDefinitions), NumSentArgs: &Count{1, 1},
+			Do: newAction(changeTask.importDefinitions), NumSentArgs: &Count{1, 1},
 			LongRunning: true,
 			Banner:      importBanner,
 			Local:       importDefinitionsFile,
@@ -165,39 +167,68 @@ func (t *task) exportDefinitions(ctx context.Context) (api.Reply, error) {
 	return api.Reply{Message: string(b)}, err
 }
 
-func (t explainTask) importDefinitions(ctx context.Context) (api.Reply, error) {
-	read, noLinks := definitions.Read, t.Options["no-links"] != ""
-	if noLinks {
-		read = definitions.ReadWithoutLinks
+func (t changeTask) importDefinitions(ctx context.Context) (api.Reply, error) {
+	options := definitions.Options{VHost: t.VHost, SkipLinks: t.Options["no-links"] != ""}
+	if t.Options["update"] != "" {
+		options.UpdateQueue = t.changes().ForImport()
 	}
-	p, err := read([]byte(t.arg(0)), t.metadata, t.VHost)
+
+	p, err := definitions.ReadWith([]byte(t.arg(0)), t.metadata, options)
 	if err != nil {
 		return api.Reply{}, err
 	}
-	if noLinks {
+	if options.SkipLinks {
 		p.Skipped = append(p.Skipped, p.SkippedLinks...)
 	}
 	return t.applyPlan(ctx, p)
 }
 
 // applyPlan applies a plan, or with --dry-run lists its changes.
-func (t explainTask) applyPlan(ctx context.Context, p *definitions.Plan) (api.Reply, error) {
+func (t changeTask) applyPlan(ctx context.Context, p *definitions.Plan) (_ api.Reply, err error) {
 	var out []string
 	for _, skipped := range p.Skipped {
 		out = append(out, "Skipped: "+skipped)
 	}
-	if t.Options["dry-run"] != "" {
-		changes, err := PreviewImport(ctx, t.explainer, t.view.Unfiltered(), p)
-		out = slices.Concat(out, p.Changes(), describeDamage(changes), []string{"Nothing was changed."})
-		return api.Reply{Message: strings.Join(out, "\n")}, err
+
+	// An import that changes queues reports what that removes, which can only be counted beforehand.
+	isDryRun := t.Options["dry-run"] != ""
+	var byPolicies []PolicyChange
+	var updates []api.QueueChange
+	if isDryRun || len(p.Updates()) > 0 {
+		byPolicies, updates, err = t.changes().PreviewImport(ctx, p)
+		if err != nil {
+			return api.Reply{}, err
+		}
 	}
+	if isDryRun {
+		out = slices.Concat(out, p.Changes(), describeDamage(byPolicies), describeUpdates(updates), []string{"Nothing was changed."})
+		return api.Reply{Message: strings.Join(out, "\n")}, nil
+	}
+
 	if err := p.Apply(ctx, t.operator.Name); err != nil {
 		return api.Reply{}, err
 	}
 	for _, link := range p.NewLinks() {
 		out = append(out, "Activated: "+link)
 	}
-	return api.Reply{Message: strings.Join(out, "\n"), Trash: t.removal.OfPolicies(t.metadata.View(), p.Policies())}, nil
+	out = append(out, t.describeAppliedUpdates(p, updates)...)
+	return api.Reply{Message: strings.Join(out, "\n"), Trash: t.removal.OfImport(t.metadata.View(), p)}, nil
+}
+
+func (t changeTask) describeAppliedUpdates(p *definitions.Plan, updates []api.QueueChange) (lines []string) {
+	for _, update := range p.Updates() {
+		lines = append(lines, "Updated: "+update)
+	}
+
+	for i := range updates {
+		t.changes().addOutcome(&updates[i])
+	}
+	lines = append(lines, describeUpdates(updates)...)
+
+	if slices.ContainsFunc(updates, func(u api.QueueChange) bool { return len(u.Former) > 0 }) {
+		lines = append(lines, "The queues also accept their old declarations. Once all clients use the new ones, run change_queue --finish for each queue.")
+	}
+	return lines
 }
 
 // describeDamage returns the lines of a plan that warn of the effects of its policies.

@@ -28,7 +28,7 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	var down, paused, blocked uint64
+	var down, paused, blocked, changing uint64
 	for first := 0; first < len(l.queues); first += batchRows {
 		for _, row := range t.selectQueues(l.buildBatch(ctx, first)) {
 			if row["state"] == "down" {
@@ -40,6 +40,9 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 			if row["blocked"] != "" {
 				blocked++
 			}
+			if row["changing"] == true {
+				changing++
+			}
 			t.addRow(&r, row)
 		}
 	}
@@ -50,6 +53,8 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 		r.Warning = "publishes to " + formatCount(blocked, "queue") + " wait for space. To see which, add the column 'blocked'."
 	case paused > 0 && !slices.Contains(t.Args, "paused"):
 		r.Warning = "the list has " + formatCount(paused, "paused queue") + ". To see which, add the column 'paused'."
+	case changing > 0 && !slices.Contains(t.Args, "changing") && !slices.Contains(t.Args, "old_declaration_used"):
+		r.Warning = "the list has " + formatCount(changing, "queue") + " with an unfinished change. To see which, add the columns 'changing' and 'old_declaration_used'."
 	}
 	return r, ctx.Err()
 }

@@ -138,10 +138,27 @@ func queueRow(q *meta.Queue) api.Row {
 		"type": kind, "arguments": api.ArgumentList(q.Args), "policy": policyName(q.Policy()), "operator_policy": policyName(q.OperatorPolicy()),
 		"effective_policy_definition": string(api.Properties(q.PolicyValues())), "paused": q.IsPaused(),
 	}
+	row["changing"], row["old_declaration_used"] = len(q.Former) > 0, formatFormerUse(q)
 	if _, local := q.Group.Local(); !local {
 		row["group"] = uint64(q.Group)
 	}
 	return row
+}
+
+// formatFormerUse returns when a client last used any former declaration of a queue, or "" if the queue has none.
+func formatFormerUse(q *meta.Queue) string {
+	var lastMs int64
+	for _, f := range q.Former {
+		lastMs = max(lastMs, f.LastUsedMs)
+	}
+
+	switch {
+	case len(q.Former) == 0:
+		return ""
+	case lastMs == 0:
+		return "never"
+	}
+	return formatTimeMs(lastMs)
 }
 
 // replicaNodes returns the nodes that have a replica of a queue, and those of them that are up.
@@ -240,7 +257,7 @@ func queueChangeCommands() []Command {
 const moveQueueTimeoutSeconds = 60 * 60
 
 // errNoSuchQueue returns the message and exit code of rabbitmqctl's delete_queue.
-func (t queueTask) errNoSuchQueue() error {
+func (t *task) errNoSuchQueue() error {
 	return api.Refused(api.ExitUsage, "No such queue was found: '%s' in vhost '%s'", t.arg(0), t.VHost)
 }
 

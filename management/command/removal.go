@@ -7,6 +7,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/definitions"
 	"warren/mq"
 )
 
@@ -43,19 +44,22 @@ func (r Removal) OfQueue(v *meta.View, q *meta.Queue) []string {
 	return []string{e.ID.String()}
 }
 
-// OfObject is for the deletion of an exchange or a vhost, or for a change of a policy.
+// OfObject is for the deletion of an exchange or a vhost, or for a change of a policy or a queue.
 func (r Removal) OfObject(v *meta.View, kind meta.TrashKind, vhost, name string) []string {
 	return r.Matching(v, func(e *meta.TrashEntry) bool { return e.Kind == kind && e.VHost == vhost && e.Name == name })
 }
 
-// OfPolicies is for an import.
-func (r Removal) OfPolicies(v *meta.View, policies []meta.Policy) []string {
+// OfImport is for the policies of an import, and for the queues that it changes.
+func (r Removal) OfImport(v *meta.View, plan *definitions.Plan) []string {
 	type key struct{ vhost, name string }
 	isImported := map[key]bool{}
-	for _, p := range policies {
+	for _, p := range plan.Policies() {
 		isImported[key{p.VHost, p.Name}] = true
 	}
 	return r.Matching(v, func(e *meta.TrashEntry) bool {
+		if e.Kind == meta.TrashedByChange {
+			return plan.UpdatesQueue(e.VHost, e.Name)
+		}
 		return e.Kind == meta.TrashedByPolicy && isImported[key{e.VHost, e.Name}]
 	})
 }

@@ -58,7 +58,7 @@ func restoreCommands() []Command {
 				{Name: "everything", Default: false, Help: "Restore all of a former primary's backup, including what was consumed or deleted here"},
 				permanentOption(),
 			},
-			Do: newAction(explainTask.restoreTopology), NumSentArgs: &Count{1, argsMax},
+			Do: newAction(changeTask.restoreTopology), NumSentArgs: &Count{1, argsMax},
 			Seconds: backupTimeoutSeconds, LongRunning: true,
 			Local: restoreBackup,
 		},
@@ -503,7 +503,7 @@ func (r *restore) countLimitRemovals(q *backup.Queue, result *api.Restored) {
 // restoreTopology imports the definitions of a backup. Optional further arguments select a vhost, and queues
 // in it. The operator's own user is left unchanged: with the backup's password, the following message uploads
 // would be rejected.
-func (t explainTask) restoreTopology(ctx context.Context) (r api.Reply, err error) {
+func (t changeTask) restoreTopology(ctx context.Context) (r api.Reply, err error) {
 	b := []byte(t.Args[0])
 	if len(t.Args) > 1 {
 		b, err = definitions.Subset(b, t.view.Unfiltered(), t.Args[1], t.Args[2:])

@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"strconv"
 
 	"warren/fsm/meta"
@@ -17,28 +18,29 @@ import (
 // Node holds the services of a node that commands use. Each interface is declared beside its commands,
 // and is safe for concurrent use.
 type Node struct {
-	Metadata    Metadata
-	Status      Status
-	Logins      Logins
-	Queues      Queues
-	History     History
-	Messages    Messages
-	Tails       Tails
-	Moves       Mover
-	Trash       Trash
-	Links       api.Links
-	Streams     api.Streams
-	MQTT        api.MQTT
-	Clients     Clients
-	Explainer   Explainer
-	Members     Members
-	Maintenance Maintenance
-	Resetter    Resetter
-	Standby     Standby
-	Alarms      Alarms
-	Process     Process
-	Doctor      *diagnosis.Doctor
-	Timeline    *timeline.Service
+	Metadata     Metadata
+	Status       Status
+	Logins       Logins
+	Queues       Queues
+	History      History
+	Messages     Messages
+	Tails        Tails
+	Moves        Mover
+	Trash        Trash
+	Links        api.Links
+	Streams      api.Streams
+	MQTT         api.MQTT
+	Clients      Clients
+	Explainer    Explainer
+	Members      Members
+	Maintenance  Maintenance
+	Resetter     Resetter
+	Standby      Standby
+	Alarms       Alarms
+	Process      Process
+	Doctor       *diagnosis.Doctor
+	Timeline     *timeline.Service
+	QueueChanger QueueChanger
 	// ConsumerGroups queries the leaders of the streams.
 	ConsumerGroups ConsumerGroups
 	// Refusals returns the refusals of all nodes that respond, the latest first.
@@ -186,4 +188,12 @@ func (t *task) intOption(option string) (int, error) {
 		return 0, api.Refused(api.ExitUsage, "--%s must be a non-negative integer", option)
 	}
 	return n, nil
+}
+
+// repeatedOption returns the values of an option that Repeats.
+func (t *task) repeatedOption(option string) (values []string, err error) {
+	if text := t.Options[option]; text != "" && json.Unmarshal([]byte(text), &values) != nil {
+		return nil, api.Refused(api.ExitUsage, "--%s must be sent as a JSON array of texts", option)
+	}
+	return values, nil
 }

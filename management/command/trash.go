@@ -53,7 +53,7 @@ func trashCommands() []Command {
 	return []Command{
 		{
 			Name: "list_trash", Group: GroupTrash,
-			Help: "List what was purged, deleted or dropped by a policy, and can be brought back",
+			Help: "List what was purged, deleted, or dropped by a policy or a change, and can be brought back",
 			Details: "The newest entry comes first, and the banner shows the retention. Without --vhost, the list covers all vhosts. " +
 				"A user who is not an administrator sees only the queues and exchanges that the user may read.",
 			Examples:  []string{"list_trash", "list_trash --vhost shop --formatter json"},
@@ -61,7 +61,7 @@ func trashCommands() []Command {
 			Do: newAction(trashTask.listTrash),
 			Columns: []Term{
 				{"id", "ID of the entry, for undo and empty_trash"},
-				{"what", "purge, deleted_messages, policy, deleted_queue, expired_queue, auto_deleted_queue, deleted_exchange or deleted_vhost"},
+				{"what", "purge, deleted_messages, policy, queue_change, deleted_queue, expired_queue, auto_deleted_queue, deleted_exchange or deleted_vhost"},
 				{"vhost", "Vhost name"},
 				{"name", "Name of the queue, exchange, vhost or policy"},
 				{"when", "Time of the removal, in UTC"},

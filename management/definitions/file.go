@@ -126,8 +126,9 @@ type queueDefinition struct {
 	AutoDelete bool   `json:"auto_delete"`
 	Type       string `json:"type"`
 	arguments
-	Given  json.RawMessage `json:"as_given,omitempty"`
-	Paused bool            `json:"paused,omitempty"`
+	Given  json.RawMessage    `json:"as_given,omitempty"`
+	Paused bool               `json:"paused,omitempty"`
+	Former []formerDefinition `json:"former_declarations,omitempty"` // see FormerField
 }
 
 type exchangeDefinition struct {
@@ -206,7 +207,17 @@ func (d *File) exportQueue(h *meta.VHost, q *meta.Queue) queueDefinition {
 		args = append(slices.Clip(args), mq.Field{Key: queueTypeKey, Value: "classic"})
 		annotation = append(slices.Clip(annotation), mq.Field{Key: queueTypeKey})
 	}
-	return queueDefinition{q.Name, q.VHost, true, q.AutoDelete, queueTypeOf(q), d.exportArguments(args), annotationJSON(args, annotation), q.IsPaused()}
+	return queueDefinition{
+		Name:       q.Name,
+		VHost:      q.VHost,
+		Durable:    true,
+		AutoDelete: q.AutoDelete,
+		Type:       queueTypeOf(q),
+		arguments:  d.exportArguments(args),
+		Given:      annotationJSON(args, annotation),
+		Paused:     q.IsPaused(),
+		Former:     d.exportFormer(q),
+	}
 }
 
 // ExportVHost returns the definitions of one vhost without the vhost fields, so that they can be imported

@@ -65,9 +65,24 @@ func Read(file []byte, cluster Cluster, vhost string) (*Plan, error) {
 	return readPlan(file, &Plan{cluster: cluster, vhost: vhost})
 }
 
-// ReadWithoutLinks is like Read, but neither checks nor plans the parameters of shovels and upstreams.
-func ReadWithoutLinks(file []byte, cluster Cluster, vhost string) (*Plan, error) {
-	return readPlan(file, &Plan{cluster: cluster, vhost: vhost, linkPolicy: skipAllLinks})
+// Options select how an operator's import treats a file.
+type Options struct {
+	VHost string // for the entries that name no vhost
+	// IntoVHost imports all vhost-scoped entries into VHost, as RabbitMQ does, and ignores all other entries.
+	IntoVHost bool
+	// SkipLinks neither checks nor plans the parameters of shovels and upstreams.
+	SkipLinks bool
+	// UpdateQueue, if set, gives existing queues their declarations in the file. A queue that cannot change is an error of the file.
+	UpdateQueue QueueUpdater
+}
+
+// ReadWith is Read with options.
+func ReadWith(file []byte, cluster Cluster, o Options) (*Plan, error) {
+	p := &Plan{cluster: cluster, vhost: o.VHost, forceVHost: o.IntoVHost, updateQueue: o.UpdateQueue}
+	if o.SkipLinks {
+		p.linkPolicy = skipAllLinks
+	}
+	return readPlan(file, p)
 }
 
 // ReadKeepingEmptyPolicies is like Read, but keeps a policy even if Warren supports none of its keys. As in
@@ -80,12 +95,6 @@ func ReadKeepingEmptyPolicies(file []byte, cluster Cluster) (*Plan, error) {
 // queues, because their messages need them.
 func ReadBackup(file []byte, cluster Cluster, vhost string) (*Plan, error) {
 	return readPlan(file, &Plan{cluster: cluster, vhost: vhost, isBackup: true, linkPolicy: skipAllLinks})
-}
-
-// ReadInto plans the import of all vhost-scoped entries of a file into one vhost, as RabbitMQ does. It
-// ignores all other entries.
-func ReadInto(vhost string, file []byte, cluster Cluster) (*Plan, error) {
-	return readPlan(file, &Plan{cluster: cluster, vhost: vhost, forceVHost: true})
 }
 
 func readPlan(file []byte, p *Plan) (*Plan, error) {
@@ -110,8 +119,16 @@ func joinErrors(errs []string) string {
 }
 
 // Changes describes what Apply would create or update, one line each, in the order of the import.
-func (p *Plan) Changes() (lines []string) {
-	for _, x := range slices.Concat(p.adminChanges, p.exchanges, p.queues, p.bindings, p.vhostLimits, p.links) {
+func (p *Plan) Changes() []string {
+	lines := p.describeOps(slices.Concat(p.adminChanges, p.exchanges, p.queues, p.bindings))
+	for _, update := range p.Updates() {
+		lines = append(lines, "Update: "+update)
+	}
+	return append(lines, p.describeOps(slices.Concat(p.vhostLimits, p.links))...)
+}
+
+func (p *Plan) describeOps(ops []plannedOp) (lines []string) {
+	for _, x := range ops {
 		switch {
 		case x.exists:
 		case updatesExisting(p.view, x.change):
@@ -165,7 +182,7 @@ func updatesExisting(v *meta.View, op meta.Op) bool {
 // Apply creates and updates the planned objects in dependency order. Changes made before an error are kept,
 // and importing the file again completes the rest.
 func (p *Plan) Apply(ctx context.Context, operator string) error {
-	total := len(p.adminChanges) + len(p.exchanges) + len(p.queues) + len(p.bindings) + len(p.vhostLimits) + len(p.links)
+	total := len(p.adminChanges) + len(p.exchanges) + len(p.queues) + len(p.bindings) + len(p.updates) + len(p.vhostLimits) + len(p.links)
 	applied, err := p.commitChanges(ctx, p.adminChanges)
 	if err != nil {
 		return importError(ctx, err, applied, total)
@@ -177,6 +194,13 @@ func (p *Plan) Apply(ctx context.Context, operator string) error {
 			return importError(ctx, err, applied, total)
 		}
 	}
+
+	updated, err := p.applyUpdates(ctx)
+	applied += updated
+	if err != nil {
+		return importError(ctx, err, applied, total)
+	}
+
 	if n, err := p.commitChanges(ctx, slices.Concat(p.vhostLimits, p.links)); err != nil {
 		return importError(ctx, err, applied+n, total)
 	}

@@ -35,8 +35,8 @@ func TestInvalidLinkFailsImportButNotStartup(t *testing.T) {
 	if _, err := definitions.Read(file, n, "/"); err == nil || !strings.Contains(err.Error(), "shovel 's' in vhost '/': invalid: unknown key (line 3)") {
 		t.Errorf("Read error = %v, want an unknown key in shovel 's' on line 3", err)
 	}
-	if p, err := definitions.ReadWithoutLinks(file, n, "/"); err != nil || len(p.SkippedLinks) != 2 || p.NewLinks() != nil {
-		t.Errorf("ReadWithoutLinks = %+v, %v; want 2 skipped links and no new ones", p, err)
+	if p, err := definitions.ReadWith(file, n, definitions.Options{VHost: "/", SkipLinks: true}); err != nil || len(p.SkippedLinks) != 2 || p.NewLinks() != nil {
+		t.Errorf("without links = %+v, %v; want 2 skipped links and no new ones", p, err)
 	}
 	if p, err := definitions.ReadBackup([]byte(linksFile), n, "/"); err != nil || p.NewLinks() != nil {
 		t.Errorf("ReadBackup = %+v, %v; want no new links", p, err)

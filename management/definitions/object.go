@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -34,6 +35,21 @@ func ParseObject(text []byte) (*Object, error) {
 	}
 	o.fields = fields
 	return o, nil
+}
+
+// ParseArguments reads a JSON object of queue arguments, and records the form in which they were given. An empty text
+// stands for none.
+func ParseArguments(v *meta.View, text json.RawMessage) (mq.Table, error) {
+	if len(text) == 0 {
+		return nil, nil
+	}
+	o, err := ParseObject([]byte(`{"arguments":` + string(text) + `}`))
+	if err != nil {
+		return nil, err
+	}
+
+	args := queueArguments(v, o.Table("arguments"), nil, false)
+	return args, o.Err()
 }
 
 // Has reports whether a key has a non-null value.

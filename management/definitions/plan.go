@@ -28,7 +28,8 @@ type Plan struct {
 	keepEmptyPolicies bool   // see ReadKeepingEmptyPolicies
 	fromWarren        bool
 
-	linkPolicy linkPolicy
+	linkPolicy  linkPolicy
+	updateQueue QueueUpdater // nil if existing queues stay as they are
 
 	// Skipped describes the entries that the cluster does not support, with the reasons.
 	Skipped []string
@@ -40,8 +41,10 @@ type Plan struct {
 
 	adminChanges                    []plannedOp // users, vhosts, permissions, policies and global parameters
 	exchanges, queues, bindings     []plannedOp
-	vhostLimits                     []plannedOp // applied after the queues, because a vhost may have more queues than its limit allows
-	links                           []plannedOp // applied after the queues, because a link would declare a missing queue without its arguments
+	vhostLimits                     []plannedOp     // applied after the queues, because a vhost may have more queues than its limit allows
+	links                           []plannedOp     // applied after the queues, because a link would declare a missing queue without its arguments
+	updates                         []plannedUpdate // applied after the bindings, so that the dead letters of a new limit find their queue
+	comparedQueues                  map[objectKey]bool
 	plannedVHosts, plannedUsers     map[string]bool
 	vhosts                          map[string]*meta.VHost // including planned changes
 	plannedQueues, plannedExchanges map[objectKey]mq.Op
@@ -66,7 +69,7 @@ type plannedOp struct {
 func (p *Plan) parseFile(text string) error {
 	p.view, p.plannedVHosts, p.plannedUsers = p.cluster.View(), map[string]bool{}, map[string]bool{}
 	p.plannedQueues, p.plannedExchanges = map[objectKey]mq.Op{}, map[objectKey]mq.Op{}
-	p.vhosts = map[string]*meta.VHost{}
+	p.vhosts, p.comparedQueues = map[string]*meta.VHost{}, map[objectKey]bool{}
 	names := []string{"product_name", "parameters", "policies", "exchanges", "queues", "bindings"}
 	if !p.forceVHost {
 		names = append(names, "users", "vhosts", "permissions", "topic_permissions", "global_parameters")
@@ -458,9 +461,13 @@ func (p *Plan) planExchange(r *record) {
 
 func (p *Plan) planQueue(r *record) {
 	key, isNew := p.newObjectKey(r, "queue", p.plannedQueues, func(at objectKey) bool { return p.view.Queue(at.vhost, at.name) != nil })
+	if q := p.view.Queue(key.vhost, key.name); q != nil && p.updateQueue != nil {
+		p.planUpdate(r, q)
+	}
 	if !isNew {
 		return
 	}
+
 	h := cmp.Or(p.vhosts[key.vhost], p.view.VHost(key.vhost))
 	args := queueArguments(p.view, p.readArguments(r), r.table(annotationField), defaultsToQuorum(h))
 	durable, autoDelete := r.flag("durable", true), r.flag("auto_delete", false)
@@ -476,7 +483,13 @@ func (p *Plan) planQueue(r *record) {
 		p.recordSkipped(r, "%s: streams are unavailable until all nodes are upgraded", r.description)
 	default:
 		p.planDeclaration(r, &p.queues, p.plannedQueues, key, mq.QueueDeclare{
-			Name: key.name, Durable: durable, AutoDelete: autoDelete, Args: args, Restored: serverNamed, Paused: r.flag("paused", false),
+			Name:       key.name,
+			Durable:    durable,
+			AutoDelete: autoDelete,
+			Args:       args,
+			Restored:   serverNamed,
+			Paused:     r.flag("paused", false),
+			Former:     p.readFormer(r),
 		})
 	}
 }

@@ -156,6 +156,24 @@ func (r *record) object(key string) map[string]jsonValue {
 	return nil
 }
 
+// records returns a list of objects.
+func (r *record) records(key string) (all []*record) {
+	items, isList := r.fields[key].v.([]jsonValue)
+	if !isList && r.has(key) {
+		r.addTypeError(key, "a list of objects")
+	}
+
+	for _, item := range items {
+		fields, isObject := item.v.(map[string]jsonValue)
+		if !isObject {
+			r.addTypeError(key, "a list of objects")
+			return nil
+		}
+		all = append(all, &record{line: item.line, fields: fields, errs: r.errs, description: r.description + ", " + key, fromBackup: r.fromBackup})
+	}
+	return all
+}
+
 // table returns the arguments of a queue, an exchange or a binding, or the definition of a policy, sorted by
 // key. Strings are not converted.
 func (r *record) table(key string) mq.Table {

@@ -155,7 +155,7 @@ func checkQueueDeclaration(v role.View, name Name, s spelling) (findings []Findi
 	}
 	argument, intended := s.findMistake(q.Args, q.EffectiveArgs())
 	if argument != "" {
-		add(UnknownArgument, warningIf(isTypoOf(argument, intended)), textQueueArgument, adviceArgument, Values{"argument": argument, "intended": intended})
+		add(UnknownArgument, warningIf(isTypoOf(argument, intended)), textQueueArgument, adviceQueueArgument, Values{"argument": argument, "intended": intended})
 	}
 	return findings
 }

@@ -257,6 +257,7 @@ const (
 	adviceMissingDestination = "Messages that are sent there reach no queue. Declare {destination}, or correct the name in the arguments or the policy."
 	textQueueArgument        = "The argument {argument} of queue {queue} has no effect. Did you mean {intended}?"
 	textExchangeArgument     = "The argument {argument} of exchange {exchange} has no effect. Did you mean {intended}?"
+	adviceQueueArgument      = "Correct the argument with warren ctl change_queue, and then in the program that declares the queue."
 	adviceArgument           = "Arguments cannot be changed after the declaration. Use a policy for this setting if it has a policy key, or declare a replacement with the right argument."
 )
 

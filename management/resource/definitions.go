@@ -1,6 +1,7 @@
 package resource
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"warren/management/budget"
+	"warren/management/command"
 	"warren/management/definitions"
 	"warren/mq"
 )
@@ -80,8 +82,11 @@ func importDefinitions(q *request) (any, error) {
 		return nil, err
 	}
 
+	if len(plan.Updates()) > 0 {
+		q.extendTimeout(command.MoveTimeout)
+	}
 	err = plan.Apply(q.ctx, q.operator.Name)
-	q.nameTrash(q.removal.OfPolicies(q.node.Metadata.View(), plan.Policies())) // an import can fail after its policies
+	q.nameTrash(q.removal.OfImport(q.node.Metadata.View(), plan)) // an import can fail after its policies
 	return nil, err
 }
 
@@ -93,15 +98,19 @@ func (q *request) readPlan(vhost, links string) (*definitions.Plan, error) {
 		return nil, err
 	}
 
-	switch {
-	case links != "" && links != "true" && (links != "false" || vhost != ""):
+	if links != "" && links != "true" && (links != "false" || vhost != "") {
 		return nil, badRequest("links must be true or false, and only POST /api/definitions accepts false")
-	case vhost != "":
-		return definitions.ReadInto(vhost, text, q.node.Metadata)
-	case links == "false":
-		return definitions.ReadWithoutLinks(text, q.node.Metadata, "/")
 	}
-	return definitions.Read(text, q.node.Metadata, "/")
+	options := definitions.Options{VHost: cmp.Or(vhost, "/"), IntoVHost: vhost != "", SkipLinks: links == "false"}
+
+	switch update := q.URL.Query().Get("update"); update {
+	case "true":
+		options.UpdateQueue = q.queueChanges().ForImport()
+	case "", "false":
+	default:
+		return nil, badRequest("update must be true or false, not '%s'", update)
+	}
+	return definitions.ReadWith(text, q.node.Metadata, options)
 }
 
 func (q *request) readUpload() ([]byte, error) {

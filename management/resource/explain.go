@@ -180,18 +180,23 @@ func previewPolicy(q *request, b *definitions.Object) (any, error) {
 	return policyPreview(changes), nil
 }
 
-// previewImport returns the effects of the policies in a definitions file. It changes nothing.
+// previewImport returns the effects of the policies in a definitions file, and of its changes of queues. It changes nothing.
 func previewImport(q *request) (any, error) {
 	plan, err := q.readPlan(q.URL.Query().Get("vhost"), "")
 	if err != nil {
 		return nil, err
 	}
 
-	changes, err := command.PreviewImport(q.ctx, q.node.Explainer, q.view.Unfiltered(), plan)
+	changes, updates, err := q.queueChanges().PreviewImport(q.ctx, plan)
 	if err != nil {
 		return nil, err
 	}
-	return policyPreview(changes), nil
+
+	preview := policyPreview(changes)
+	if len(updates) > 0 {
+		preview["queue_changes"] = updates
+	}
+	return preview, nil
 }
 
 func policyPreview(changes []command.PolicyChange) object {

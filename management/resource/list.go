@@ -195,7 +195,7 @@ func fieldsOf(columns [][]string, sort string) series.Fields {
 // definitionFields are those of queues, exchanges and connections that never come from statistics.
 var definitionFields = []string{
 	"name", "vhost", "type", "durable", "auto_delete", "exclusive", "internal", "arguments", "policy", "operator_policy",
-	"effective_policy_definition", "node", "leader", "members", "online", "user", "protocol", "client_properties",
+	"effective_policy_definition", "node", "leader", "members", "online", "user", "protocol", "client_properties", "former_declarations",
 }
 
 // needsStats reports whether a requested field may come from statistics, which are fetched from all nodes.

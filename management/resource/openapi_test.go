@@ -45,6 +45,7 @@ func TestSchemasMatchGoTypes(t *testing.T) {
 		"StreamPage": api.StreamPage{}, "StreamMessage": api.StreamMessage{},
 		"TrashList": api.TrashList{}, "TrashEntry": api.TrashEntry{}, "TrashedQueue": api.TrashedQueue{}, "TrashRetention": retentionBody{},
 		"UndoRequest": api.UndoOptions{}, "Undo": api.Undo{}, "Recreated": api.Recreated{}, "ReplayRequest": replayBody{}, "Replay": api.Replay{},
+		"QueueChangeRequest": changeBody{}, "QueueChange": api.QueueChange{}, "Difference": api.Difference{}, "FormerDeclaration": api.FormerDeclaration{},
 		"PolicyChange": command.PolicyChange{}, "ArgumentChange": command.ArgumentChange{},
 	} {
 		schema, typ := d.Components.Schemas.Get(name), reflect.TypeOf(value)

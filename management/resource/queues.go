@@ -111,11 +111,13 @@ func filterQueues(q *request, queues []*meta.Queue) ([]*meta.Queue, error) {
 		return filterByCount("consumers", false), nil
 	case "paused":
 		return slices.DeleteFunc(queues, func(x *meta.Queue) bool { return !x.IsPaused() }), nil
+	case "changing":
+		return slices.DeleteFunc(queues, func(x *meta.Queue) bool { return len(x.Former) == 0 }), nil
 	case "dead_letters":
 		targets := address.DeadLetterTargets(q.view.Unfiltered(), slices.Values(queues))
 		return slices.DeleteFunc(queues, func(x *meta.Queue) bool { return !targets[x.ID] }), nil
 	default:
-		return nil, badRequest("only must be messages, no_consumers, paused or dead_letters, not %q", only)
+		return nil, badRequest("only must be messages, no_consumers, paused, changing or dead_letters, not %q", only)
 	}
 }
 
@@ -298,6 +300,9 @@ func queueObject(x *meta.Queue) object {
 	if x.IsPaused() {
 		o["paused"], o["paused_at"] = true, x.PausedMs
 	}
+	if len(x.Former) > 0 {
+		o["former_declarations"] = formerObjects(x)
+	}
 	if n, ok := x.EffectiveArgs().Int("x-delivery-limit"); ok {
 		o["delivery_limit"] = n
 	}
@@ -308,6 +313,13 @@ func queueObject(x *meta.Queue) object {
 		o["operator_policy"] = p.Name
 	}
 	return o
+}
+
+func formerObjects(x *meta.Queue) (objects []object) {
+	for _, f := range api.FormerDeclarations(x.Former) {
+		objects = append(objects, object{"durable": f.Durable, "arguments": f.Arguments, "replaced_at": f.ReplacedMs, "last_used_at": f.LastUsedMs})
+	}
+	return objects
 }
 
 func putQueue(q *request, b *definitions.Object) (any, error) {

@@ -46,6 +46,8 @@ type request struct {
 	operator   *Operator
 	respHeader http.Header
 	removal    command.Removal
+	isDryRun   bool // set by a route; its success is not audited
+	response   *http.ResponseController
 
 	// view and node are filtered for the operator; see applyVisibility.
 	view role.View
@@ -143,12 +145,17 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, opera
 	}
 	author := mq.Author{User: operator.Name, Address: r.RemoteAddr, Via: "http"}
 	q := &request{Request: r, author: author, operator: operator, respHeader: w.Header(), reader: bodyReader{budget: h.bodies}, activeResends: &h.activeResends, batchSlots: h.batchSlots}
+	q.response = http.NewResponseController(w)
 	q.startTimeout()
 	defer q.endTimeouts()
 	q.applyVisibility(h.node)
 	defer q.reader.close() // if the route panics
 	v, err := rt.execute(q)
 	q.reader.close() // before writing to a possibly slow client
+	if err == nil && q.isDryRun {
+		writeResponse(w, v, nil)
+		return
+	}
 	if err == nil && !isRead(r) {
 		attrs := []any{"method", r.Method, "path", r.URL.Path, "operator", operator.Name}
 		if q.removal.Permanent {
@@ -161,8 +168,16 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, opera
 }
 
 // startTimeout replaces q.ctx with a context that ends after requestTimeout.
-func (q *request) startTimeout() {
-	ctx, cancel := context.WithTimeout(mq.WithDisposal(mq.By(q.Context(), q.author), q.removal.Disposal), requestTimeout)
+func (q *request) startTimeout() { q.setTimeout(requestTimeout) }
+
+// extendTimeout gives a request that has read its body more time than requestTimeout.
+func (q *request) extendTimeout(timeout time.Duration) {
+	q.setTimeout(timeout)
+	_ = q.response.SetWriteDeadline(time.Now().Add(timeout + requestTimeout)) // on failure, only the response is lost
+}
+
+func (q *request) setTimeout(timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(mq.WithDisposal(mq.By(q.Context(), q.author), q.removal.Disposal), timeout)
 	q.ctx, q.cancels = ctx, append(q.cancels, cancel)
 }
 

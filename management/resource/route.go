@@ -19,23 +19,24 @@ import (
 
 // Node holds the services of a node that the routes use. All are safe for concurrent use.
 type Node struct {
-	Metadata  command.Metadata
-	Clients   command.Clients
-	Moves     command.Mover
-	Trash     command.Trash
-	Links     api.Links
-	Streams   api.Streams
-	MQTT      api.MQTT
-	Tails     command.Tails
-	Explainer command.Explainer
-	Status    Status
-	History   History
-	Queues    Queues
-	Messages  Messages
-	Doctor    *diagnosis.Doctor
-	Timeline  *timeline.Service
-	Flows     flowmap.Clients
-	Backstop  *budget.Backstop // may be nil
+	Metadata     command.Metadata
+	Clients      command.Clients
+	Moves        command.Mover
+	Trash        command.Trash
+	Links        api.Links
+	Streams      api.Streams
+	MQTT         api.MQTT
+	Tails        command.Tails
+	Explainer    command.Explainer
+	Status       Status
+	History      History
+	Queues       Queues
+	Messages     Messages
+	Doctor       *diagnosis.Doctor
+	Timeline     *timeline.Service
+	Flows        flowmap.Clients
+	QueueChanger command.QueueChanger
+	Backstop     *budget.Backstop // may be nil
 	// Environment returns the effective configuration, and Restrictions the part that limits access over HTTP.
 	Environment  func() []api.Setting
 	Restrictions func() api.Restrictions
@@ -102,6 +103,7 @@ func routes() []route {
 		overviewRoutes(), nodeRoutes(), healthRoutes(), vhostRoutes(), userRoutes(), permissionRoutes(), exchangeRoutes(), queueRoutes(), bindingRoutes(), messageRoutes(), browseRoutes(), tailRoutes(), moveRoutes(),
 		policyRoutes(), explainRoutes(), delayedMessageRoutes(), parameterRoutes(), limitRoutes(), clientRoutes(), definitionRoutes(), featureRoutes(), replicaRoutes(), internalRoutes(),
 		groupRoutes(), linkRoutes(), streamRoutes(), superStreamRoutes(), mqttRoutes(), waitingMessageRoutes(), timelineRoutes(), trashRoutes(),
+		queueChangeRoutes(),
 	)
 }
 

@@ -47,6 +47,9 @@ var templates = map[string]string{
 	"change trash.retention": "{user} set the retention of the trash.",
 	"change queue.replay":    "{user} replayed acknowledged messages of queue {name}.",
 
+	"change queue.change":        "{user} changed queue {name}.",
+	"change queue.finish_change": "{user} finished the change of queue {name}.",
+
 	"change command": "{user} ran the command {name}.",
 	"change request": "{user} sent the request {name}.",
 	"change":         "Change by {user}: {reason} {name}",

@@ -24,6 +24,7 @@ var reasonsOfEntry = map[string][]string{
 	"purge":              {"purged"},
 	"deleted_messages":   {"purged"},
 	"policy":             {"max_length", "expired"},
+	"queue_change":       {"max_length", "expired", "delivery_limit"},
 	"deleted_queue":      {"queue_deleted"},
 	"expired_queue":      {"queue_deleted"},
 	"auto_deleted_queue": {"queue_deleted"},

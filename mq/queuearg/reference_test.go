@@ -23,7 +23,8 @@ unknown argument, which has no effect. A policy with an unknown key is refused.
 
 - **Policy** is *yes* if a policy can set the key, and *also operator* if an operator policy can set it too.
 - **Precedence** selects the value that applies if the argument and a policy both set it.
-- **Must match** is *yes* if a redeclaration with another value fails with ` + "`406 PRECONDITION_FAILED`" + `.
+- **Must match** is *yes* if a redeclaration with another value fails with ` + "`406 PRECONDITION_FAILED`" + `. To use another value,
+  first [change the queue](../operate/change-queue.md).
 `
 
 func renderReferencePage() string {

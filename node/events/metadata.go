@@ -139,6 +139,9 @@ func (emit emitter) queueChanged(old, next *meta.Queue) {
 	case old == nil:
 		h["durable"], h["auto_delete"], h["exclusive"], h["arguments"] = q.Durable, q.AutoDelete, q.Exclusive, erlangTerms(definitions.GivenArguments(q))
 		emit("queue.created", h)
+	case len(meta.CompareDeclarations(old.Durable, old.Args, q.Durable, q.Args)) > 0:
+		h["durable"], h["arguments"] = q.Durable, erlangTerms(definitions.GivenArguments(q))
+		emit("queue.updated", h)
 	case old.Policy() == q.Policy() && old.OperatorPolicy() == q.OperatorPolicy():
 	case policy == nil:
 		emit("queue.policy.cleared", h)

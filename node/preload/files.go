@@ -79,6 +79,8 @@ func (all Files) requiredLevel() int {
 		return slices.ContainsFunc(all, func(f File) bool { return bytes.Contains(f.Content, []byte(text)) })
 	}
 	switch {
+	case contains(definitions.FormerField):
+		return meta.LevelQueueChanges
 	case contains(`max-delivery-rate"`):
 		return meta.LevelDeliveryRate
 	case contains(`"paused"`):

@@ -60,9 +60,13 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 	switch {
 	case option != "":
 		for _, o := range optionsOf(p.command) {
-			if option == "--"+o.Name || option == "-"+o.Letter {
-				placeholder = o.Value
+			if option != "--"+o.Name && option != "-"+o.Letter {
+				continue
 			}
+			if o.Complete != nil {
+				return completeValue(o, partial)
+			}
+			placeholder = o.Value
 		}
 	case strings.HasPrefix(partial, "-"):
 		for _, o := range optionsOf(p.command) {
@@ -93,6 +97,23 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 	}
 	candidates = append(candidates, p.placeholderValues(ctx, placeholder)...)
 	return slices.DeleteFunc(candidates, func(s string) bool { return !strings.HasPrefix(s, partial) }), cobra.ShellCompDirectiveNoFileComp
+}
+
+// completeValue returns the candidates of an option that computes them.
+func completeValue(o command.Option, partial string) (candidates []string, directive cobra.ShellCompDirective) {
+	directive = cobra.ShellCompDirectiveNoFileComp
+	for _, t := range o.Complete(partial) {
+		if !strings.HasPrefix(t.Name, partial) {
+			continue
+		}
+		candidates = append(candidates, cobra.CompletionWithDesc(t.Name, t.Help))
+
+		// The value follows in the same word.
+		if strings.HasSuffix(t.Name, "=") {
+			directive |= cobra.ShellCompDirectiveNoSpace
+		}
+	}
+	return candidates, directive
 }
 
 // firstWords returns the candidates for the first word of a command.

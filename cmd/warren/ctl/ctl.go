@@ -278,7 +278,7 @@ func (p *parser) checkColumns() error {
 func (p *parser) timeout() (time.Duration, error) {
 	switch value := p.option("timeout"); value {
 	case "":
-		return time.Duration(cmp.Or(p.command.Seconds, timeoutSeconds)) * time.Second, nil
+		return time.Duration(p.defaultTimeoutSeconds()) * time.Second, nil
 	case "infinity", "-1":
 		return 24 * time.Hour, nil
 	default:
@@ -288,4 +288,14 @@ func (p *parser) timeout() (time.Duration, error) {
 		}
 		return time.Duration(n) * time.Second, nil
 	}
+}
+
+func (p *parser) defaultTimeoutSeconds() int {
+	seconds := cmp.Or(p.command.Seconds, timeoutSeconds)
+	for _, o := range p.command.Options {
+		if p.flags.Changed(o.Name) {
+			seconds = max(seconds, o.Seconds)
+		}
+	}
+	return seconds
 }

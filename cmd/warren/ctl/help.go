@@ -47,6 +47,9 @@ func Describe(path string, c *command.Command) Page {
 	}
 	var options []command.Term
 	for _, o := range c.Options {
+		if o.Seconds != 0 {
+			p.Details = append(p.Details, fmt.Sprintf("With --%s, the default --timeout is %d seconds.", o.Name, o.Seconds))
+		}
 		options = append(options, command.Term{Name: optionSyntax(o.Name, o.Letter, o.Value), Help: o.Help})
 	}
 	for _, s := range []Section{{"Options", options}, {"Keys", c.Keys}, columnSection(c)} {

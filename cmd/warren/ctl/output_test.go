@@ -28,6 +28,7 @@ func sampleArguments(dir string) map[string]string {
 		"wait": "--pid " + strconv.Itoa(os.Getpid()), "await_online_nodes": "1", "add_user": "w secret", "authenticate_user": "guest guest",
 		"change_password": "guest guest --keep-old 1d", "delete_user": "w", "add_vhost delete_vhost": "w",
 		"clear_old_password": "guest", "delete_retained_messages": "a/b", "drop_waiting_messages": "q", "find_message": "id", "set_trash_retention": "1h",
+		"change_queue": "q --set x-message-ttl=600000",
 		"clear_password set_user_tags clear_permissions clear_topic_permissions list_user_permissions list_user_topic_permissions": "u",
 		"set_permissions set_permissions_globally set_topic_permissions":                                                           "u a b c",
 		"set_policy set_operator_policy preview_policy":                                                                            `p ^q '{"max-length":9}' --apply-to queues`, "clear_policy clear_operator_policy": "p",

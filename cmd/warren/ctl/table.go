@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -107,6 +108,10 @@ func allFlags() *pflag.FlagSet {
 			if f.Lookup(o.Name) != nil {
 				continue // another command has already defined it
 			}
+			if o.Repeats {
+				f.VarP(new(repeatedValue), o.Name, o.Letter, "")
+				continue
+			}
 			switch defaultValue := o.Default.(type) {
 			case bool:
 				f.BoolP(o.Name, o.Letter, defaultValue, "")
@@ -118,6 +123,24 @@ func allFlags() *pflag.FlagSet {
 		}
 	}
 	return f
+}
+
+// repeatedValue collects the values of an option that repeats. Its text is the JSON array that a node expects.
+type repeatedValue []string
+
+func (v *repeatedValue) Type() string { return "strings" }
+
+func (v *repeatedValue) Set(value string) error {
+	*v = append(*v, value)
+	return nil
+}
+
+func (v *repeatedValue) String() string {
+	if len(*v) == 0 {
+		return ""
+	}
+	b, _ := json.Marshal(*v) // cannot fail for strings
+	return string(b)
 }
 
 // optionsOf returns the documented options of a command, then the general ones. c may be nil.

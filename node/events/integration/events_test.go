@@ -152,6 +152,29 @@ func must[T any](v T, err error) T {
 	return v
 }
 
+func TestChangeOfAQueueIsNeitherDeletionNorCreation(t *testing.T) {
+	withEventWatcher(t, 1, "queue.# binding.#", func(w *eventWatcher) {
+		const path = "/api/warren/queues/%2F/q/"
+		must(w.ch.QueueDeclare("q", false, false, false, false, nil))
+		check(w.ch.QueueBind("q", "k", "amq.direct", false, nil))
+		w.takeEvents()
+
+		w.Do(http.MethodPost, path+"change", linktest.Object{"set": linktest.Object{"x-max-length": 5}}, nil)
+		w.wantEvents("queue.updated q guest")
+		if got := w.lastHeaders["queue.updated"]["arguments"].([]any); !slices.Contains(got, `{<<"x-max-length">>,long,5}`) {
+			w.t.Errorf("arguments = %q, want the new ones", got)
+		}
+
+		// A relocation ends without its requester.
+		w.Do(http.MethodPost, path+"change", linktest.Object{"durable": true}, nil)
+		w.wantEvents("queue.updated q rmq-internal")
+
+		must(w.ch.QueueDeclare("q", false, false, false, false, nil))
+		w.Do(http.MethodPost, path+"finish-change", linktest.Object{}, nil)
+		w.wantEvents()
+	})
+}
+
 func TestTopologyEventsIncludeImplicitDeletions(t *testing.T) {
 	withEventWatcher(t, 1, "queue.# exchange.# binding.#", func(w *eventWatcher) {
 		conn := w.Connect()

@@ -91,13 +91,14 @@ func TestStandbyRefusesChangesWithTheReason(t *testing.T) {
 			"POST exchanges/%2F/amq.default/publish", "POST queues/%2F/q/get", "DELETE queues/%2F/q/contents", "PUT queues/%2F/new",
 			"POST warren/queues/%2F/q/moves", "POST warren/restore", "POST warren/migration/start", "POST definitions",
 			"POST warren/trash/1/undo", "DELETE warren/trash", "PUT warren/trash/retention", "POST warren/queues/%2F/q/replay",
+			"POST warren/queues/%2F/q/change", "POST warren/queues/%2F/q/finish-change",
 		} {
 			method, path, _ := strings.Cut(route, " ")
 			check(route, string(west.API("guest").Do(t, method, "/api/"+path, "{}").Body))
 		}
 		for _, verb := range []string{
 			"purge_queue", "delete_queue", "move_messages", "move_queue", "pause_queue", "delete_mqtt_session", "add_vhost",
-			"undo", "replay", "empty_trash", "set_trash_retention",
+			"undo", "replay", "empty_trash", "set_trash_retention", "change_queue",
 		} {
 			_, body := ctl(west, verb, "q")
 			check(verb, body)

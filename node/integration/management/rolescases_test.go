@@ -133,6 +133,8 @@ func (all expectations) addMessageRoutes() {
 	all.add(expectation{needs: persona.canAccessVHost}, "GET warren/waiting/{vhost}")
 	all.add(expectation{needs: persona.canUseObjects, status: 200}, "DELETE warren/waiting/{vhost}/{queue}")
 	all.add(expectation{needs: persona.canUseObjects}, "PUT warren/queues/{vhost}/{queue}/pause", "DELETE warren/queues/{vhost}/{queue}/pause")
+	all.add(expectation{needs: persona.canUseObjects, input: `{"set":{"x-queue-version":2}}`, status: 200}, "POST "+queue+"change")
+	all.add(expectation{needs: persona.canUseObjects}, "POST "+queue+"finish-change")
 	all.add(expectation{needs: persona.canUseObjects}, "DELETE queues/{vhost}/{queue}/contents", "DELETE "+delayed+"/{position}", "POST "+delayed+"/{position}/send")
 	for _, to := range []string{`{"queue":"{first}.idle"}`, `{"exchange":"{first}.y"}`} {
 		all.add(expectation{needs: persona.canUseObjects, input: `{"search":"no such text","to":` + to + `}`, status: 200}, "POST "+queue+"moves")
@@ -225,6 +227,7 @@ func (all expectations) addCommands() {
 	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.gone", shownTo: persona.canSeeObjects}, "list_trash")
 	all.add(expectation{needs: persona.canSeeObjects, input: "{entry}"}, "undo", "empty_trash")
 	all.add(expectation{needs: persona.canSeeObjects, input: "{first}.q --since=0s"}, "replay")
+	all.add(expectation{needs: persona.canSeeObjects, input: "{first}.q --durable=true"}, "change_queue")
 	all["standby status"] = []expectation{{needs: persona.always, shows: `"role":"primary"`}}
 }
 

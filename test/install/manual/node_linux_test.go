@@ -77,6 +77,38 @@ func undoMistakes(l *lab) {
 	l.sh("node1", "warren ctl list_trash | grep 'for 24h'")
 }
 
+// changeQueue checks after each step which versions of a program can declare its queue.
+func changeQueue(l *lab) {
+	const page = "operate/change-queue.md#"
+	declareAs := func(args amqp.Table) error {
+		return l.withChannel("node1", guestURL, amqp.Config{}, func(ch *amqp.Channel) error {
+			_, err := ch.QueueDeclare("orders", true, false, false, false, args)
+			return err
+		})
+	}
+	newArgs := amqp.Table{"x-message-ttl": 3600000, "x-max-length": 100000}
+
+	l.install("node1")
+	l.awaitScript("node1", "warren ctl list_trash | grep 'for 24h'")
+	l.publish("node1", guestURL, "orders")
+	l.wantError("the new declaration", declareAs(newArgs))
+
+	steps := l.section(page+"change-the-arguments").run("node1").wantOutput(`x-message-ttl: \(not set\) -> 3600000`, "Would remove 0 messages")
+	l.wantError("the new declaration after the dry run", declareAs(newArgs))
+
+	steps.run("node1").wantOutput("change_queue --finish orders")
+	l.must(declareAs(newArgs))
+	l.must(declareAs(nil))
+
+	steps.run("node1").wantOutput(`^orders\s+true\s+\d{4}-`).run("node1").wantOutput("Last used at")
+	l.must(declareAs(newArgs))
+	l.wantError("the old declaration", declareAs(nil))
+	l.wantMessages("node1", guestURL, "orders")
+
+	l.sh("node1", "warren ctl export_definitions - | sed s/100000/200000/ >definitions.json")
+	l.section(page+"change-many-queues").run("node1").wantOutput(`^Update: queue 'orders'.*100000 -> 200000`, `^Updated: queue 'orders'`)
+}
+
 func operateStreams(l *lab) {
 	l.install("node1")
 	l.must(l.withChannel("node1", guestURL, amqp.Config{}, func(ch *amqp.Channel) error {

@@ -39,6 +39,7 @@ var recipes = []struct {
 	{"StuckConsumer", releaseStuckConsumer},
 	{"History", traceExpiredMessage},
 	{"Undo", undoMistakes},
+	{"ChangeQueue", changeQueue},
 	{"Streams", operateStreams},
 	{"Configuration", configure},
 	{"Migration", migrate},

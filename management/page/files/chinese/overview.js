@@ -138,6 +138,7 @@ export default {
 	'Messages that are sent there reach no queue. Declare {destination}, or correct the name in the arguments or the policy.': '发往那里的消息不会到达任何队列。请声明 {destination}，或更正参数或策略中的名称。',
 	'The argument {argument} of queue {queue} has no effect. Did you mean {intended}?': '队列 {queue} 的参数 {argument} 不起作用。是否应为 {intended}？',
 	'The argument {argument} of exchange {exchange} has no effect. Did you mean {intended}?': '交换机 {exchange} 的参数 {argument} 不起作用。是否应为 {intended}？',
+	'Correct the argument with warren ctl change_queue, and then in the program that declares the queue.': '请先用 warren ctl change_queue 更正此参数，然后在声明该队列的程序中更正。',
 	'Arguments cannot be changed after the declaration. Use a policy for this setting if it has a policy key, or declare a replacement with the right argument.': '参数在声明后无法更改。如果此设置有对应的策略键，请使用策略；否则请用正确的参数声明一个替代对象。',
 	'The oldest message of {queue} has waited {age_ms}. Ready: {ready}.': '{queue} 中最早的消息已等待 {age_ms}。就绪：{ready}。',
 	'Queue {queue} has no consumer, and its oldest message has waited {age_ms}. Ready: {ready}.': '队列 {queue} 没有消费者，其最早的消息已等待 {age_ms}。就绪：{ready}。',

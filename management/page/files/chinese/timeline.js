@@ -34,6 +34,8 @@ export default {
 	'{user} erased what the trash kept of {name}.': '{user} 清除了回收站中 {name} 的内容。',
 	'{user} set the retention of the trash.': '{user} 设置了回收站的保留时间。',
 	'{user} replayed acknowledged messages of queue {name}.': '{user} 重放了队列 {name} 的已确认消息。',
+	'{user} changed queue {name}.': '{user} 更改了队列 {name}。',
+	'{user} finished the change of queue {name}.': '{user} 完成了队列 {name} 的更改。',
 	'{user} ran the command {name}.': '{user} 执行了命令 {name}。',
 	'{user} sent the request {name}.': '{user} 发送了请求 {name}。',
 	'Change by {user}: {reason} {name}': '{user} 的变更：{reason} {name}',

@@ -1,0 +1,124 @@
+package command
+
+import (
+	"encoding/json"
+	"strings"
+
+	"warren/internal/jsonnumber"
+	"warren/internal/sortby"
+	"warren/management/api"
+	"warren/mq"
+	"warren/mq/fieldtable"
+	"warren/mq/queuearg"
+)
+
+// parseChange reads the options of change_queue.
+func (t *task) parseChange() (change mq.QueueChange, err error) {
+	change = mq.QueueChange{Name: t.arg(0), Durable: t.Options["durable"] != ""}
+	if change.Unset, err = t.repeatedOption("unset"); err != nil {
+		return change, err
+	}
+
+	assignments, err := t.repeatedOption("set")
+	if err != nil {
+		return change, err
+	}
+	for _, assignment := range assignments {
+		f, err := parseAssignment(assignment)
+		if err != nil {
+			return change, err
+		}
+		change.Set = append(change.Set, f)
+	}
+
+	if len(change.Set) == 0 && len(change.Unset) == 0 && !change.Durable {
+		return change, api.Refused(api.ExitUsage, "give at least one of --set, --unset, --durable and --finish")
+	}
+	return change, CheckQueueChange(change)
+}
+
+// changedArgumentsMax bounds the work of checking a change, which compares its names with each other.
+const changedArgumentsMax = 1000
+
+// CheckQueueChange refuses a change that exceeds the limits on input. The broker checks its meaning.
+func CheckQueueChange(change mq.QueueChange) error {
+	if len(change.Set)+len(change.Unset) > changedArgumentsMax {
+		return api.Refused(api.ExitUsage, "a change can name at most %d arguments", changedArgumentsMax)
+	}
+	if err := fieldtable.CheckLimits(change.Set); err != nil {
+		return api.Refused(api.ExitUsage, "the arguments are invalid: %v", err)
+	}
+	return nil
+}
+
+// parseAssignment reads key=value. The table of arguments gives the type, so that a routing key such as 123 stays a text.
+func parseAssignment(assignment string) (mq.Field, error) {
+	key, text, hasValue := strings.Cut(assignment, "=")
+	if !hasValue {
+		return mq.Field{}, api.Refused(api.ExitUsage, "--set needs a key and a value, as in x-message-ttl=60000, not '%s'", assignment)
+	}
+
+	switch row := queuearg.Argument(key); {
+	case row.Name == "":
+		return parseUnknownArgument(key, text), nil
+	case row.Type == queuearg.Integer:
+		n, err := jsonnumber.ParseInt(text)
+		if err != nil {
+			return mq.Field{}, api.Refused(api.ExitUsage, "%s must be an integer, not '%s'. Its meaning: %s", key, text, row.Description)
+		}
+		return mq.Field{Key: key, Value: n}, nil
+	case row.Type == queuearg.Boolean:
+		if text != "true" && text != "false" {
+			return mq.Field{}, api.Refused(api.ExitUsage, "%s must be true or false, not '%s'", key, text)
+		}
+		return mq.Field{Key: key, Value: text == "true"}, nil
+	}
+	return mq.Field{Key: key, Value: text}, nil
+}
+
+// parseUnknownArgument reads a value as JSON, or else as text. null is a text, because a change cannot tell it from no value.
+func parseUnknownArgument(key, text string) mq.Field {
+	d := json.NewDecoder(strings.NewReader(text))
+	d.UseNumber()
+
+	var value any
+	if !json.Valid([]byte(text)) || d.Decode(&value) != nil || value == nil {
+		return mq.Field{Key: key, Value: text}
+	}
+	return api.TableField(key, value)
+}
+
+// changeableArguments lists the arguments that have an effect and can change.
+func changeableArguments() (terms []Term) {
+	byName := func(a, b queuearg.Row) int { return strings.Compare(a.Name, b.Name) }
+	for _, row := range sortby.Collect(queuearg.All(), byName) {
+		hasEffect := row.Support == queuearg.Supported || row.Support == queuearg.StreamsOnly && row.Streams == queuearg.StreamSupports
+		if row.IsArgument() && hasEffect && row.Fixed == "" {
+			terms = append(terms, Term{row.Name, row.Description})
+		}
+	}
+	return terms
+}
+
+func completeArgument(string) []Term { return changeableArguments() }
+
+// completeAssignment offers the arguments and, after the equals sign, the values of one that has few.
+func completeAssignment(partial string) (terms []Term) {
+	key, _, hasKey := strings.Cut(partial, "=")
+	if !hasKey {
+		for _, t := range changeableArguments() {
+			terms = append(terms, Term{t.Name + "=", t.Help})
+		}
+		return terms
+	}
+
+	row := queuearg.Argument(key)
+	values := row.Values
+	if row.Type == queuearg.Boolean {
+		values = []string{"true", "false"}
+	}
+	for _, value := range values {
+		terms = append(terms, Term{key + "=" + value, row.Description})
+	}
+	return terms
+}

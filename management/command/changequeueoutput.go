@@ -1,0 +1,161 @@
+package command
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"warren/internal/safetext"
+	"warren/management/api"
+	"warren/management/client"
+	"warren/management/command/output"
+)
+
+func changeQueueBanner(l *Line) string {
+	action := "Changing"
+	switch {
+	case l.Switch("finish") && l.Switch("dry-run"):
+		action = "Checking the old declarations of"
+	case l.Switch("finish"):
+		action = "Finishing the change of"
+	case l.Switch("dry-run"):
+		action = "Previewing a change of"
+	}
+	return fmt.Sprintf("%s queue '%s' in vhost '%s' ...", action, l.Args[0], l.vhost())
+}
+
+func runChangeQueue(ctx context.Context, l *Line) error {
+	reply, err := l.send(ctx)
+	if err != nil {
+		return explainUnknownOutcome(l, err, "If the command was interrupted, the queue may have changed. Repeating the command is safe.")
+	}
+
+	if l.Switch("finish") {
+		ended := append([]api.FormerDeclaration{}, reply.Ended...)
+		l.showLines(describeFinish(ended, l.Switch("dry-run"), time.Now()), map[string]any{"former_declarations": ended})
+		return nil
+	}
+	if reply.QueueChange == nil {
+		return client.Fail(api.ExitSoftware, "the node's response has no change")
+	}
+	l.showLines(l.describeChange(reply.QueueChange), reply.QueueChange)
+	return nil
+}
+
+// showLines prints a result that is a text for people, and an object for programs.
+func (l *Line) showLines(lines []string, object any) {
+	var text strings.Builder
+	for _, line := range lines {
+		text.WriteString(output.Printable(line) + "\n")
+	}
+	l.Print.Show(output.Result{Text: text.String(), JSON: object})
+}
+
+func (l *Line) describeChange(c *api.QueueChange) (lines []string) {
+	isDryRun := l.Switch("dry-run")
+	for _, d := range c.Changes {
+		lines = append(lines, "  "+describeDifference(d))
+	}
+
+	switch {
+	case len(c.Changes) == 0:
+		lines = append(lines, "The queue already has this declaration.")
+	case isDryRun:
+		lines = append(lines, "Would remove "+describeRemoved(c)+".")
+	default:
+		lines = append(lines, "Removed "+describeRemoved(c)+".")
+	}
+	if c.Trash != "" {
+		lines = append(lines, fmt.Sprintf("To bring them back, lift the limit and run: %s undo %s", l.Program, c.Trash))
+	}
+	for _, note := range c.Notes {
+		lines = append(lines, "Note: "+note)
+	}
+
+	switch {
+	case isDryRun:
+		return append(lines, "Nothing was changed.")
+	case len(c.Former) == 0:
+		return lines
+	}
+	return append(lines, "The queue accepts both the old and the new declaration. Once all clients use the new one, run:", "  "+l.finishCommand(c))
+}
+
+func (l *Line) finishCommand(c *api.QueueChange) string {
+	words := []string{l.Program, "change_queue", "--finish"}
+	if c.VHost != "/" {
+		words = append(words, "--vhost", safetext.ShellWord(c.VHost))
+	}
+	if strings.HasPrefix(c.Name, "-") {
+		words = append(words, "--")
+	}
+	return strings.Join(append(words, safetext.ShellWord(c.Name)), " ")
+}
+
+func describeDifference(d api.Difference) string {
+	format := func(value json.RawMessage) string {
+		if string(value) == "null" {
+			return "(not set)"
+		}
+		return string(value)
+	}
+	return fmt.Sprintf("%s: %s -> %s", d.Name, format(d.Old), format(d.New))
+}
+
+// describeRemoved returns the number of removed messages, and where they go.
+func describeRemoved(c *api.QueueChange) string {
+	messages := formatCount(uint64(c.Removed), "message")
+	switch c.RemovedTo {
+	case api.RemovedToTrash:
+		return messages + ", to the trash"
+	case api.RemovedToDeadLetterExchange:
+		return messages + ", to the dead-letter exchange"
+	case api.RemovedToNowhere:
+		return messages + ", permanently"
+	}
+	return messages
+}
+
+func describeFinish(former []api.FormerDeclaration, isDryRun bool, now time.Time) (lines []string) {
+	if len(former) == 0 {
+		return []string{"The queue accepts only its present declaration, so there is nothing to finish."}
+	}
+
+	for _, f := range former {
+		use := "Not used since the change at " + formatTimeAndAge(f.ReplacedMs, now)
+		if f.LastUsedMs != nil {
+			use = "Last used at " + formatTimeAndAge(*f.LastUsedMs, now)
+		}
+		lines = append(lines, fmt.Sprintf("Old declaration: durable %t, arguments %s", f.Durable, f.Arguments), "  "+use+".")
+	}
+
+	if isDryRun {
+		return append(lines, "A client that is still connected may use an old declaration when it reconnects.", "Nothing was changed.")
+	}
+	return append(lines, "The queue now refuses every declaration but its present one.")
+}
+
+func formatTimeAndAge(ms int64, now time.Time) string {
+	age := max(0, now.Sub(time.UnixMilli(ms))).Round(time.Second)
+	return fmt.Sprintf("%s, %v ago", formatTimeMs(ms), age)
+}
+
+// describeUpdates returns the lines of an import about the existing queues that it changes.
+func describeUpdates(updates []api.QueueChange) (lines []string) {
+	for i := range updates {
+		u := &updates[i]
+		queue := fmt.Sprintf("queue '%s' in vhost '%s'", u.Name, u.VHost)
+		if u.Removed > 0 {
+			lines = append(lines, fmt.Sprintf("Remove: messages of %s: %s", queue, describeRemoved(u)))
+		}
+		if u.Trash != "" {
+			lines = append(lines, fmt.Sprintf("Trash: entry %s has the messages of %s. To bring them back, lift the limit and use undo.", u.Trash, queue))
+		}
+		for _, note := range u.Notes {
+			lines = append(lines, fmt.Sprintf("Note: %s: %s", queue, note))
+		}
+	}
+	return lines
+}

@@ -1,0 +1,159 @@
+package command
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"warren/broker/route/address"
+	"warren/broker/topology/arguments"
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/management/role"
+	"warren/mq"
+	"warren/mq/queuearg"
+)
+
+// changeEffects interprets the change of one queue for its operator.
+type changeEffects struct {
+	view          *meta.View
+	visibility    *role.Visibility
+	before, after *meta.Queue
+	differences   []meta.Difference
+	removals      PolicyRemovals
+	isPermanent   bool
+}
+
+func (e *changeEffects) removed() int64 {
+	return e.removals.Deleted + e.removals.DeadLettered + e.removals.Exhausted
+}
+
+func (e *changeEffects) removedTo() string {
+	isDeadLettered, _ := PredictDeadLetters(e.view, e.after)
+	isKept := e.after.IsKeptOnDeletion() && e.view.TrashRetentionMs() > 0 && !e.isPermanent
+	switch {
+	case e.removed() == 0:
+		return ""
+	case isDeadLettered:
+		return api.RemovedToDeadLetterExchange
+	case isKept:
+		return api.RemovedToTrash
+	}
+	return api.RemovedToNowhere
+}
+
+// notes returns a sentence for each effect that the old and new values do not show.
+func (e *changeEffects) notes() []string {
+	notes := []string{e.noteOnCount()}
+	for _, d := range e.differences {
+		notes = append(notes, e.noteOnPolicy(d))
+	}
+	notes = append(notes, e.noteOnDeadLetters(), e.noteOnAcknowledged(), e.noteOnExpiry(), e.noteOnTTL())
+	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
+}
+
+func (e *changeEffects) noteOnCount() string {
+	r := e.removals
+	overLength := r.Deleted + r.DeadLettered
+	switch {
+	case r.UnknownQueues > 0:
+		return "The queue's leader did not respond, so the number of removed messages is unknown."
+	case r.Estimated:
+		return "The number of removed messages is an estimate."
+	case overLength > 0 && r.Exhausted > 0:
+		return "A message that is over both the length limit and the delivery limit is counted twice."
+	}
+	return ""
+}
+
+// noteOnPolicy tells if a policy keeps a new value, or the lack of one, from taking effect.
+func (e *changeEffects) noteOnPolicy(d meta.Difference) string {
+	effective, isSet := e.after.EffectiveArgs().Get(d.Name)
+	value := api.FieldJSON(effective)
+	if !isSet || bytes.Equal(value, api.FieldJSON(d.New)) {
+		return ""
+	}
+
+	key := strings.TrimPrefix(d.Name, "x-")
+	setsValue := func(p *meta.Policy) bool {
+		if p == nil {
+			return false
+		}
+		own, hasKey := p.Definition.Get(key)
+		return hasKey && bytes.Equal(api.FieldJSON(own), value)
+	}
+
+	switch {
+	case setsValue(e.after.OperatorPolicy()):
+		return fmt.Sprintf("The operator policy '%s' sets %s to %s, and that value applies.", e.after.OperatorPolicy().Name, key, value)
+	case setsValue(e.after.Policy()):
+		return fmt.Sprintf("The policy '%s' sets %s to %s, and that value applies.", e.after.Policy().Name, key, value)
+	}
+	return ""
+}
+
+// noteOnDeadLetters tells if dead letters would reach no queue, provided that the change makes or redirects any.
+func (e *changeEffects) noteOnDeadLetters() string {
+	isRedirected := slices.ContainsFunc(e.differences, func(d meta.Difference) bool {
+		return d.Name == arguments.DeadLetterExchange || d.Name == arguments.DeadLetterRoutingKey
+	})
+	exchange, hasExchange := e.after.EffectiveArgs().String(arguments.DeadLetterExchange)
+	if !hasExchange || !isRedirected && e.removed() == 0 {
+		return ""
+	}
+
+	fate := "Dead letters are dropped"
+	if arguments.RulesOf(e.after).NeverDropped {
+		fate = "Dead letters wait"
+	}
+	_, hasKey := e.after.EffectiveArgs().String(arguments.DeadLetterRoutingKey)
+	missingExchange, missingQueue := address.MissingDeadLetterTarget(e.view, e.after)
+
+	// A restricted user must not learn which other objects exist.
+	vhost := e.after.VHost
+	switch {
+	case exchange == "" && !hasKey:
+		return "Without " + arguments.DeadLetterRoutingKey + ", the default exchange sends each dead letter to the queue that its own routing key names."
+	case missingQueue != "" && e.visibility.Queue(vhost, missingQueue):
+		return fmt.Sprintf("The dead-letter queue '%s' does not exist. %s until it does.", missingQueue, fate)
+	case exchange == "" || !e.visibility.Exchange(vhost, exchange):
+		return ""
+	case missingExchange != "":
+		return fmt.Sprintf("The dead-letter exchange '%s' does not exist. %s until it does.", exchange, fate)
+	case !hasDestinations(e.view, vhost, exchange):
+		return fmt.Sprintf("The dead-letter exchange '%s' has no bindings. %s until it has one.", exchange, fate)
+	}
+	return ""
+}
+
+func (e *changeEffects) noteOnAcknowledged() string {
+	oldMs, newMs := arguments.KeepAcksMs(e.before), arguments.KeepAcksMs(e.after)
+	switch {
+	case newMs >= oldMs:
+		return ""
+	case newMs == 0:
+		return "Without " + queuearg.KeepAcknowledged + ", the queue erases the acknowledged messages that it keeps. The trash does not get them."
+	}
+	return fmt.Sprintf("The queue erases the acknowledged messages that it has kept for more than %v. The trash does not get them.", mq.Duration(newMs))
+}
+
+func (e *changeEffects) noteOnExpiry() string {
+	oldMs, newMs := arguments.Expires(e.before), arguments.Expires(e.after)
+	if newMs < 0 || newMs == oldMs {
+		return ""
+	}
+
+	note := fmt.Sprintf("The queue is deleted once it has been unused for %v.", mq.Duration(newMs))
+	if e.removals.Expiring > 0 {
+		note += fmt.Sprintf(" It has no consumers, and %s.", formatCount(uint64(e.removals.Expiring), "message"))
+	}
+	return note
+}
+
+func (e *changeEffects) noteOnTTL() string {
+	if arguments.MessageTTL(e.before) == arguments.MessageTTL(e.after) {
+		return ""
+	}
+	return "The messages in the queue keep the TTL with which they arrived. The change applies to later ones."
+}

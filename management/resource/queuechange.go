@@ -1,0 +1,87 @@
+package resource
+
+import (
+	"encoding/json"
+
+	"warren/fsm/meta"
+	"warren/management/command"
+	"warren/management/definitions"
+	"warren/mq"
+)
+
+func queueChangeRoutes() []route {
+	return []route{
+		{"POST /api/warren/queues/{vhost}/{queue}/change", operators, withLoaded((*request).queueFromPath, changeQueue)},
+		{"POST /api/warren/queues/{vhost}/{queue}/finish-change", operators, withLoaded((*request).queueFromPath, finishChange)},
+	}
+}
+
+type changeBody struct {
+	Set     json.RawMessage `json:"set"`
+	Unset   []string        `json:"unset"`
+	Durable bool            `json:"durable"`
+	DryRun  bool            `json:"dry_run"`
+}
+
+func (q *request) queueChanges() command.QueueChanges {
+	return command.QueueChanges{
+		Changer:    q.node.QueueChanger,
+		Explainer:  q.node.Explainer,
+		Metadata:   q.node.Metadata,
+		Caller:     q.caller(),
+		Visibility: q.visibility(),
+		Removal:    q.removal,
+	}
+}
+
+func changeQueue(q *request, x *meta.Queue) (any, error) {
+	var b changeBody
+	if err := q.decodeBody(&b); err != nil {
+		return nil, err
+	}
+	change, err := b.toChange(q.view.Unfiltered(), x.Name)
+	if err != nil {
+		return nil, err
+	}
+
+	if b.DryRun {
+		q.isDryRun = true
+		return q.queueChanges().Preview(q.ctx, x.VHost, change)
+	}
+	if change.Durable && !x.Durable {
+		q.extendTimeout(command.MoveTimeout)
+	}
+
+	defer q.nameTrashOf(meta.TrashedByChange, x.VHost, x.Name)
+	return q.queueChanges().Apply(q.ctx, x.VHost, change)
+}
+
+func (b *changeBody) toChange(v *meta.View, queue string) (mq.QueueChange, error) {
+	set, err := definitions.ParseArguments(v, b.Set)
+	if err != nil {
+		return mq.QueueChange{}, badRequest("'set' must be an object of arguments: %v", err)
+	}
+	for _, f := range set {
+		if f.Value == nil {
+			return mq.QueueChange{}, badRequest("'%s' is null: to remove an argument, name it in 'unset'", f.Key)
+		}
+	}
+
+	change := mq.QueueChange{Name: queue, Set: set, Unset: b.Unset, Durable: b.Durable}
+	if len(set) == 0 && len(b.Unset) == 0 && !b.Durable {
+		return change, badRequest("the change is empty: give 'set', 'unset' or \"durable\": true")
+	}
+	return change, command.CheckQueueChange(change)
+}
+
+func finishChange(q *request, x *meta.Queue) (any, error) {
+	// The route has no options. One such as dry_run must not be overlooked.
+	if q.ContentLength != 0 {
+		if err := q.decodeBody(&struct{}{}); err != nil {
+			return nil, err
+		}
+	}
+
+	_, err := q.node.QueueChanger.FinishChange(q.ctx, q.caller(), x.VHost, x.Name)
+	return nil, err
+}
