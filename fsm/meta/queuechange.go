@@ -44,7 +44,7 @@ func (s *State) queueChange(op QueueChange) Result {
 	next := *q
 	next.Args = op.Args
 	next.setPolicies(q.policies)
-	if op.MadeDurable {
+	if op.MadeDurable && q.hasOnlyBecomeDurable() { // otherwise another change has come between, whose clients are running
 		next.Former = next.withoutPresentDeclaration(q.Former)
 	} else {
 		next.Former = q.FormerAfterChange(&next, s.nowMs)
@@ -57,6 +57,11 @@ func (s *State) queueChange(op QueueChange) Result {
 	s.recorder.noteChangedQueue(q, &next)
 	s.emit(QueueChanged{&next})
 	return Result{Value: true}
+}
+
+// hasOnlyBecomeDurable reports whether the latest change of q has made it durable, and nothing else.
+func (q *Queue) hasOnlyBecomeDurable() bool {
+	return len(q.Former) > 0 && q.FindFormer(false, q.Args) == len(q.Former)-1
 }
 
 func (v *View) auditOfChange(op QueueChange) (a Audit, ok bool) {

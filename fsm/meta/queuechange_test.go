@@ -107,3 +107,16 @@ func TestStandbyGetsQueueThatBecameDurableWithItsBindings(t *testing.T) {
 		t.Errorf("the standby has %+v, and %d bindings", standby.QueueByID(q.ID), standby.BindingCount())
 	}
 }
+
+func TestChangeBetweenTheStepsOfAnotherKeepsItsDeclaration(t *testing.T) {
+	l, _ := newLogWithChanges(t)
+	id := l.declareTransient("t").ID
+	l.makeDurable(id)
+
+	l.mustApply(QueueChange{ID: id, Args: ttlArgs(1)})
+	l.mustApply(QueueChange{ID: id, Was: ttlArgs(1), Args: ttlArgs(2), MadeDurable: true})
+
+	if q := l.state.View().QueueByID(id); q.FindFormer(true, ttlArgs(1)) < 0 {
+		t.Errorf("the former declarations are %v", q.Former)
+	}
+}
