@@ -100,6 +100,8 @@ simulate.handovers = TestHandoverSchedules
 simulate.interruptions = TestInterruptionSchedules
 ## paged transient queues, and queues that a short disk or a quota blocks
 simulate.blocks = TestBlockSchedules
+## queues whose arguments change at any step
+simulate.changes = TestChangeSchedules
 ## mistakes that are undone or erased, and replays
 simulate.undo = TestUndoSchedules
 ## shovels, federation and migrations between two clusters

@@ -62,7 +62,7 @@ section long haproxy 'pika behind the shipped HAProxy configuration, while one n
 section long chaos 'real nodes that are killed, frozen and restarted'
 section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
 section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
-section long seeds 'the model checker: 1010 seeds, and some with the race detector'
+section long seeds 'the model checker: 1070 seeds, and some with the race detector'
 
 section nightly slowrace 'unit tests at full size, with the race detector'
 section nightly transfer '100 000 messages through warren consume and warren publish'
@@ -512,7 +512,7 @@ section_loads() {
 
 # The first seed is derived from the date, so that each night covers different schedules.
 section_search() {
-	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v test/sim -test.run 'Test(AMQP10|Block|Handover|Interruption|Link|MQTT|Promise|Standby|Stream|Undo)?Schedules'
+	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v test/sim -test.run 'Test(AMQP10|Block|Change|Handover|Interruption|Link|MQTT|Promise|Standby|Stream|Undo)?Schedules'
 }
 
 section_differential() { SEED=${SEED:-$(date +%y%m%d)0000} pytest_in test/compat/differential --capture=no; }

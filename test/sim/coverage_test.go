@@ -61,6 +61,7 @@ func exemptions() map[string][]string {
 			"command restart_shovel", "command delete_shovel", "command restart_federation_link", "command set_parameter", "command clear_parameter",
 		},
 		"the undo schedules generate it":                           {"x-keep-acknowledged", "policy keep-acknowledged", "x-replayed-from"},
+		"the schedules with changes generate it":                   {"command change_queue"},
 		"the schedules in lockstep generate it":                    {"command drop_waiting_messages"},
 		"it selects upstreams as the key federation-upstream does": {"policy federation-upstream-set", "policy federation-upstream-pattern"},
 		"the broker writes this header": {
@@ -115,6 +116,28 @@ func TestGeneratorCoversAllFeatures(t *testing.T) {
 	for _, name := range existing {
 		if !produced[name] && !exempt[name] {
 			t.Errorf("%s is never generated: give its row in mq/queuearg Samples, add it to test/sim/queue/ops and test/sim/queue/model, or exempt it by name", name)
+		}
+	}
+}
+
+// TestChangesCoverAllArguments fails if an argument of classic and quorum queues can change, but is never set or unset.
+func TestChangesCoverAllArguments(t *testing.T) {
+	set, unset := map[string]bool{}, map[string]bool{}
+	for seed := range uint64(coverageSeeds / 4) {
+		for _, s := range schedule.StepsOf[*ops.Step](schedule.WithChanges(seed)) {
+			for name := range s.Args {
+				set[name] = set[name] || s.Op == ops.ChangeQueue
+			}
+			for _, name := range s.Unset {
+				unset[name] = true
+			}
+		}
+	}
+
+	for row := range queuearg.All() {
+		isAccepted := row.IsArgument() && (row.Support == queuearg.Supported || row.Support == queuearg.Ignored)
+		if isAccepted && row.Fixed == "" && !(set[row.Name] && unset[row.Name]) {
+			t.Errorf("%s is not both set and unset by a change: give its row in mq/queuearg Samples", row.Name)
 		}
 	}
 }

@@ -48,6 +48,16 @@ func TestBlockSchedules(t *testing.T) {
 	}
 }
 
+// TestChangeSchedules also fails if a long search rarely gets to some kind of change.
+func TestChangeSchedules(t *testing.T) {
+	coverage, schedules := searchSeeds(t, seeds.Change)
+	for _, state := range situation.ChangeStates() {
+		if schedules >= 100 && coverage.Count(state) < schedules/20 {
+			t.Errorf("%d of %d schedules had %s, want a twentieth", coverage.Count(state), schedules, state)
+		}
+	}
+}
+
 // TestUndoSchedules also fails if a long search rarely gets to its subject.
 func TestUndoSchedules(t *testing.T) {
 	coverage, schedules := searchSeeds(t, seeds.Undo)
@@ -75,6 +85,7 @@ func generators() map[seeds.Workload]func(seed uint64) *schedule.Schedule {
 		seeds.Handover:     schedule.Handovers,
 		seeds.Interruption: schedule.Interruptions,
 		seeds.Block:        schedule.Blocks,
+		seeds.Change:       schedule.WithChanges,
 		seeds.Undo:         schedule.WithUndo,
 		seeds.MQTT:         schedule.WithMQTT,
 		seeds.Standby:      schedule.WithStandby,

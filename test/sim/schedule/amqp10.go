@@ -15,6 +15,11 @@ const amqp10Stream = 100
 // consumers. It sometimes ends with a fault at the leader of a queue whose consumers have credit.
 func WithAMQP10(seed uint64) *Schedule {
 	g := (&generator{Schedule: Generate(seed, Queue)}).withStream(amqp10Stream)
+	g.convertToAMQP10()
+	return g.Schedule
+}
+
+func (g *generator) convertToAMQP10() {
 	converter := queueops.NewAMQP10Converter(g.rnd, g.Clients)
 	var steps []Step
 	for _, step := range g.Steps {
@@ -32,5 +37,4 @@ func WithAMQP10(seed uint64) *Schedule {
 		steps = slices.Concat(steps, toSteps(scenario.Before), []Step{step}, toSteps(scenario.After))
 	}
 	g.Clients, g.Steps = converter.Clients, steps
-	return g.Schedule
 }

@@ -76,6 +76,8 @@ type generator struct {
 	*Schedule
 	rnd    *rand.Rand
 	queues *queueops.Workload // nil without the queue workload
+	// setUpSteps is the number of steps of the set-up, once Steps includes them.
+	setUpSteps int
 	// kinds holds the three fault kinds that are used after the steps of each workload.
 	kinds map[Workload][]fault.Kind
 }
@@ -101,6 +103,10 @@ func Default(seed uint64) *Schedule {
 // Generate returns the schedule of a seed for the given workloads. The first workload determines the size of
 // the first cluster (side 0).
 func Generate(seed uint64, workloads ...Workload) *Schedule {
+	return generate(seed, workloads...).Schedule
+}
+
+func generate(seed uint64, workloads ...Workload) *generator {
 	g := &generator{Schedule: &Schedule{Seed: seed}, rnd: rand.New(rand.NewPCG(seed, 0)), kinds: map[Workload][]fault.Kind{}}
 	g.addCluster(workloads[0])
 	placement := g.withStream(placementStream)
@@ -147,7 +153,7 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 		setUp = append(setUp, g.withStream(pipelineStream).addPipeline(g.queues)...)
 		g.withStream(fitnessStream).targetFitness(g.queues)
 	}
-	g.Steps = slices.Concat(setUp, g.Steps, deferred)
+	g.Steps, g.setUpSteps = slices.Concat(setUp, g.Steps, deferred), len(setUp)
 	g.withStream(responsesStream).addStreamResponses()
 	if g.queues != nil {
 		g.withStream(keysStream).addKeyOrder(g.queues, len(setUp))
@@ -156,7 +162,7 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 	g.withStream(partialStream).addPartialFailure(len(setUp), len(g.Steps)-len(deferred))
 	g.withStream(volumeStream).addVolumeLoss(len(setUp), len(g.Steps)-len(deferred))
 	g.withStream(requeuesStream).addUnfinishedRequeues()
-	return g.Schedule
+	return g
 }
 
 // Portable returns a queue schedule without faults that RabbitMQ can also run.

@@ -10,6 +10,7 @@ import (
 
 	"warren/internal/longtest"
 	"warren/test/harness/fault"
+	queueops "warren/test/sim/queue/ops"
 )
 
 func forEachMix(t *testing.T, test func(t *testing.T, workloads []Workload)) {
@@ -43,6 +44,24 @@ func TestMarshalParseRoundTrip(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestWithChangesGeneratesValidSchedules(t *testing.T) {
+	longtest.Require(t, "generates hundreds of schedules")
+	isChange := func(s *queueops.Step) bool { return s.Op == queueops.ChangeQueue }
+	for seed := range uint64(300) {
+		text := WithChanges(seed).Marshal()
+		s, err := Parse(text)
+		if err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+		if !slices.ContainsFunc(StepsOf[*queueops.Step](s), isChange) {
+			t.Errorf("seed %d changes no queue", seed)
+		}
+		if !bytes.Equal(text, WithChanges(seed).Marshal()) {
+			t.Errorf("seed %d generates different schedules", seed)
+		}
+	}
 }
 
 func TestWithAMQP10GeneratesValidSchedules(t *testing.T) {

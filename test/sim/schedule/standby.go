@@ -34,7 +34,29 @@ func WithStandby(seed uint64) *Schedule {
 	g.withStream(machineStream).addMachineFaults(0, len(g.Steps))
 	g.withStream(spreadStream).spreadRestoredGroups()
 	g.withStream(alarmStream).addStandbyAlarm()
+	g.withStream(changesStream).addStandbyChanges()
 	return g.Schedule
+}
+
+// The standby schedules that change queues have regular seeds, so that a search can select them.
+const standbyChangesFirst, standbyChangesEvery = 9, 10
+
+// addStandbyChanges sometimes changes the priorities of queues after the steps of their clients.
+func (g *generator) addStandbyChanges() {
+	if g.Seed%standbyChangesEvery != standbyChangesFirst {
+		return
+	}
+
+	canHavePriorities := func(s *standbyops.Step) bool {
+		return s.Queue != "" && !slices.Contains([]string{standbyops.Keyed, standbyops.Stream, standbyops.Session}, s.Queue)
+	}
+	for _, at := range slices.Backward(indexesOf(g, canHavePriorities)) {
+		if g.chance(0.25) {
+			s := g.Steps[at].(*standbyops.Step)
+			change := &standbyops.Step{Op: standbyops.ChangeQueue, Queue: s.Queue, Count: pick(g, 2, 3, 255), Side: s.Side, Node: g.rnd.IntN(3), Async: true}
+			g.insert(at+1, change)
+		}
+	}
 }
 
 // alarmStream selects the random numbers of addStandbyAlarm.

@@ -17,7 +17,7 @@ import (
 // plainFields say who performs a step, when, where and how often. All other fields are features.
 var plainFields = []string{
 	"Program", "Client", "Device", "Side", "Node", "Host", "From", "To", "VHost", "Queue", "Exchange", "Key", "Topic",
-	"Pattern", "Password", "PauseMs", "Async", "GapMs", "LastsMs", "Count", "Bytes",
+	"Pattern", "Password", "PauseMs", "Async", "AfterChange", "GapMs", "LastsMs", "Count", "Bytes",
 }
 
 // choiceFields have a few values with different behaviour, although their types are not enumerations.

@@ -38,7 +38,29 @@ const (
 	Kept     = "kept messages" // of a queue that still existed, in the trash
 )
 
-var states = []string{Blocked, Paged, Undone, Replayed, Kept}
+// The states of queues that operators change. They depend on the responses, and on the declaration before the change.
+const (
+	Changed            = "a change"
+	InterruptedChange  = "a change with an unknown outcome"
+	ChangedPriorities  = "a change of x-max-priority"
+	ChangedRanks       = "a change between two ranges of priorities"
+	SingleActiveOn     = "a single active consumer switched on"
+	SingleActiveOff    = "a single active consumer switched off"
+	MadeDurable        = "a queue made durable"
+	FormerDeclaration  = "an accepted former declaration"
+	RefusedDeclaration = "a refused declaration of a changed queue"
+	FinishedChange     = "a finished change"
+)
+
+// ChangeStates returns the states of queues that operators change.
+func ChangeStates() []string {
+	return []string{
+		Changed, InterruptedChange, ChangedPriorities, ChangedRanks, SingleActiveOn, SingleActiveOff, MadeDurable,
+		FormerDeclaration, RefusedDeclaration, FinishedChange,
+	}
+}
+
+var states = append([]string{Blocked, Paged, Undone, Replayed, Kept}, ChangeStates()...)
 
 // margin is how long an event is taken to last before and after its instant.
 const margin = 250 * time.Millisecond

@@ -84,6 +84,8 @@ func (d *Driver) sendCommand(node int, r *history.Request) error {
 		return d.restore(node, r)
 	case ops.Import:
 		return d.importDefinitions(node, r.Step)
+	case ops.ChangeQueue, ops.FinishChange:
+		return d.changeQueue(node, r.Step)
 	case ops.CancelMove:
 		return d.runOnFirstRow(node, api.Request{Verb: "list_moves"}, "id", r.Op)
 	case ops.CancelDelayed, ops.SendDelayed:

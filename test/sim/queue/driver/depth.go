@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
 )
 
 // recordDepths records the depths and removal counters of the vhost's queues, if the broker reports them.
@@ -15,10 +16,12 @@ func (d *Driver) recordDepths() {
 	d.mu.Unlock()
 	body, err := d.doHTTP(d.broker.Node(0), http.MethodGet, "/api/queues/"+d.name, nil, adminUser, adminPassword)
 	var queues []struct {
-		Name     string
-		Ready    *int `json:"messages_ready"`
-		Unacked  int  `json:"messages_unacknowledged"`
-		Removals *history.Removals
+		Name      string
+		Ready     *int `json:"messages_ready"`
+		Unacked   int  `json:"messages_unacknowledged"`
+		Removals  *history.Removals
+		Durable   bool
+		Arguments ops.Table
 	}
 	if err != nil || json.Unmarshal(body, &queues) != nil { // the schedule may have deleted the vhost
 		return
@@ -28,7 +31,10 @@ func (d *Driver) recordDepths() {
 	during := history.Span{From: from, To: d.now()}
 	for _, q := range queues {
 		if alias, known := d.aliasOf(q.Name); known && q.Ready != nil {
-			d.history.Depths = append(d.history.Depths, history.Depth{Span: during, Queue: alias, Ready: *q.Ready, Unacked: q.Unacked, Removals: q.Removals})
+			d.history.Depths = append(d.history.Depths, history.Depth{
+				Span: during, Queue: alias, Ready: *q.Ready, Unacked: q.Unacked, Removals: q.Removals,
+				Durable: q.Durable, Arguments: q.Arguments,
+			})
 		}
 	}
 }

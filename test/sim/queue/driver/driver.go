@@ -54,7 +54,8 @@ type Driver struct {
 	sentAddresses   map[int]string // by message, for those of AMQP 1.0 clients
 	requester       requester
 	backup          *savedBackup
-	password        string // the restricted user's latest password
+	latestChange    <-chan struct{} // closed when the latest ChangeQueue or FinishChange has returned
+	password        string          // the restricted user's latest password
 }
 
 // newDriver returns a Driver for a vhost with the given name.
@@ -94,7 +95,15 @@ func (d *Driver) launchStep(s ops.Step) <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := d.clients[s.Client]
-	using := func(work func()) func() { return d.world.Using(&s, d.name, s.Queue, work) }
+	change := d.latestChange
+	using := func(work func()) func() {
+		return func() {
+			if s.AfterChange && change != nil {
+				<-change
+			}
+			d.world.Using(&s, d.name, s.Queue, work)()
+		}
+	}
 	switch {
 	case s.UnlessCommitting && c.awaitsCommit():
 		return d.runAfter(nil, func() {})
@@ -106,6 +115,9 @@ func (d *Driver) launchStep(s ops.Step) <-chan struct{} {
 		return d.runAfter(nil, using(func() { d.tryLogins(s) }))
 	case s.Op == ops.MoveQueue || s.Op == ops.MoveMessages || s.Op == ops.Backup && s.Async:
 		return d.runAfter(c.stepsDone, using(func() { d.runCommand(s) })) // these are slow, and overlap the client's next steps
+	case s.Op == ops.ChangeQueue || s.Op == ops.FinishChange:
+		d.latestChange = d.runAfter(c.stepsDone, using(func() { d.runCommand(s) }))
+		return d.latestChange
 	case s.Op.IsCommand():
 		return c.enqueue(using(func() { d.runCommand(s) }))
 	}

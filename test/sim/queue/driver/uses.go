@@ -44,7 +44,7 @@ func (p *program) addLastingUses(h *history.History) {
 		settings, end := r.Step, undoneAt(r, h.Requests[i+1:])
 		settings.Op = "" // the operation itself is over
 		switch r.Op {
-		case ops.DeclareQueue:
+		case ops.DeclareQueue, ops.ChangeQueue:
 			p.addUse(r.Queue, r.To, min(end, lastDelivery[r.Queue]), settings)
 		case ops.PauseQueue:
 			p.addUse(r.Queue, r.To, min(end, lastDelivery[r.Queue]), r.Step)

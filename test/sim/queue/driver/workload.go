@@ -152,6 +152,7 @@ func (w *workload) Report(result *search.Result) {
 		p.driver.History(func(h *history.History) {
 			result.Messages += len(h.Messages)
 			p.addLastingUses(h)
+			p.addChangeUses(h)
 			if len(p.violations) > 0 {
 				result.Log += fmt.Sprintf("history of %s:\n%s\n", p.driver.name, h.Timeline())
 			}

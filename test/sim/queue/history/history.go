@@ -4,6 +4,7 @@ package history
 
 import (
 	"math"
+	"strings"
 	"time"
 
 	"warren/test/harness/fault"
@@ -90,6 +91,11 @@ type Request struct {
 	// when the client received the group's message count.
 	RetriedGroup Death
 	CountedAt    Time
+}
+
+// IsInequivalent reports whether the broker has refused a declaration because the existing object differs.
+func (r *Request) IsInequivalent() bool {
+	return r.Outcome == Refused && strings.Contains(r.Error, "inequivalent arg")
 }
 
 // NoResponse is the Error of a request that timed out.
@@ -253,6 +259,8 @@ type Depth struct {
 	Queue          string
 	Ready, Unacked int
 	Removals       *Removals // nil if the API reported none
+	Durable        bool
+	Arguments      ops.Table
 }
 
 // Removals holds the counters of a queue.

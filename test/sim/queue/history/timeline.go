@@ -55,6 +55,10 @@ func describeTarget(r *Request) string {
 		return fmt.Sprintf("%s, the group %s %s as counted at %v", s, r.RetriedGroup.Queue, r.RetriedGroup.Reason, r.CountedAt)
 	case r.AsUser:
 		return fmt.Sprintf("%s as the user, accepted at %v, steps in %v", s, r.AcceptedAt, r.Progress)
+	case r.Op == ops.ChangeQueue:
+		return fmt.Sprintf("%s, set %v, unset %v, durable=%v", s, r.Args, r.Unset, r.Durable)
+	case r.Op == ops.DeclareQueue:
+		return fmt.Sprintf("%s %v, transient=%v", s, r.Args, r.Transient)
 	case r.Op == ops.Backup:
 		return fmt.Sprint(r.SavedMessages)
 	}

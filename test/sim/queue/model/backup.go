@@ -95,7 +95,7 @@ func (m *model) restoredDeadLetterExits(s *stay) (exits []exit) {
 			next := s.successor(reason, s.arrival.From, nil)
 			next.content, next.droppable = s.content.deadLetter(s.name, reason, x), !x.keepsDeadLetters()
 			r := m.route(exchange, next.content.keys(), next.content, next.arrival, next.content.wouldCycle)
-			if m.registerOf(s).mayMatch(s.arrival, isInMemory) && !m.faults.undisturbed(next.arrival) {
+			if m.mayBeDeclared(s.name, s.arrival, isInMemory) && !m.faults.undisturbed(next.arrival) {
 				r.required = nil // the dead letter may be lost if its node fails
 			}
 			mayBeFull := func(t target) bool { return m.mayHaveSetting(t.name, allTime(), setting.rejectsPublishes) }
@@ -178,7 +178,8 @@ func (m *model) mustSave(s *stay, during span) bool {
 // isPresentThroughout reports whether a message was in a durable queue before and after a span.
 func (m *model) isPresentThroughout(p location, during span) bool {
 	s := m.stays[p][0]
-	return m.isPresentBefore(s, during) && m.isPresentAfter(p, during) && !m.queues[p.name].mayMatch(s.arrival, isInMemory)
+	mayBeInMemory := m.mayBeDeclared(p.name, s.arrival, isInMemory) && m.mayBeDeclared(p.name, during, isInMemory)
+	return m.isPresentBefore(s, during) && m.isPresentAfter(p, during) && !mayBeInMemory
 }
 
 func (m *model) isPresentBefore(s *stay, during span) bool {

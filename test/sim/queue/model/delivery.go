@@ -111,6 +111,11 @@ func (m *model) boundSettlement(d *delivery, mayTimeOut bool) {
 	}
 }
 
+// dispatchSpan returns the span in which the broker has dispatched a delivery.
+func (m *model) dispatchSpan(d *delivery) span {
+	return span{From: max(d.earliestDispatch, m.Messages[d.Message].From), To: d.At}
+}
+
 // removesMessage reports whether the delivery has certainly taken the message out of its queue.
 func (d *delivery) removesMessage() bool {
 	return d.settlementCertain && (d.Settlement == ops.Ack || d.Settlement == ops.Reject)

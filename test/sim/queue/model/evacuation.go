@@ -36,7 +36,7 @@ func (m *model) applyEvacuations(queue string, writes register) register {
 			} else if r := m.findRedeclaration(queue, f.NodeNumber, span{From: from, To: affected.To}, others); r != nil {
 				writes = append(others, write{span: span{From: r.To, To: r.To}, value: m.internStep(r.Step), certain: true})
 				if r.To > f.From {
-					writes = append(writes, write{span: span{From: affected.From, To: r.To - 1}})
+					writes = append(writes, write{span: span{From: affected.From, To: r.To - 1}, withNode: true})
 				}
 			}
 		}
@@ -90,7 +90,7 @@ func (m *model) mayPurgeToEvacuate(queue string, s span) bool {
 			return false
 		}
 		_, planned := m.faults.maintenanceStart(f)
-		return !planned && m.queues[queue].mayMatch(affected, canEvacuate)
+		return !planned && m.mayBeDeclared(queue, affected, canEvacuate)
 	})
 }
 

@@ -64,7 +64,7 @@ func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 	}
 	fs.delays = slices.Clone(fs.disturbances)
 	for _, r := range h.Requests {
-		if r.Op == ops.MoveQueue {
+		if r.MovesQueue() {
 			fs.delays = append(fs.delays, span{From: r.From, To: r.To + fs.latency})
 		}
 		if r.Op == ops.Backup && !fs.undisturbed(r.Span) { // each attempt may leave a hold that is twice as long as the last
@@ -145,7 +145,7 @@ const reportWait = 2 * time.Second
 
 // movesQueue reports whether an operator moves a queue in the span.
 func movesQueue(h *history.History, s span) bool {
-	return slices.ContainsFunc(h.Requests, func(r *history.Request) bool { return r.Op == ops.MoveQueue && r.Overlaps(s) })
+	return slices.ContainsFunc(h.Requests, func(r *history.Request) bool { return r.MovesQueue() && r.Overlaps(s) })
 }
 
 func (fs *faultSpans) undisturbed(s span) bool {

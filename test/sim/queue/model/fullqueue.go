@@ -99,7 +99,7 @@ func (m *model) gaveWayToPublisher(s *stay) bool {
 	// The line is not replicated, so it can forget the publish together with its leader or group.
 	afterwards := since(waits.From)
 	movesDestination := func(r *history.Request) bool { return r.Queue == s.name }
-	if !m.faults.keepsLeaders(afterwards) || slices.ContainsFunc(m.requestsDuring(afterwards, ops.MoveQueue), movesDestination) {
+	if !m.faults.keepsLeaders(afterwards) || slices.ContainsFunc(m.movesDuring(afterwards), movesDestination) {
 		return false
 	}
 

@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,11 +13,22 @@ import (
 // addImplicitDeletions adds the deletions that can happen without a request, such as auto-deletion and
 // expiry. They are recorded as possible, never as certain.
 func (m *model) addImplicitDeletions() {
-	for name, reg := range m.queues {
-		writes := slices.Concat(reg, m.transientDeletions(name), m.autoDeletions(name), m.reprieveEnds(name), m.expiryDeletions(name))
-		writes = m.applyEvacuations(name, writes)
-		m.queues[name] = slices.DeleteFunc(writes, func(w write) bool { return m.isDisprovedDeletion(name, w) })
+	// After such a deletion, a client may create a changed queue anew with its old declaration. That can permit further
+	// deletions.
+	writes := m.queues
+	m.indexDeclarations(writes)
+	for range deletionRoundsMax {
+		m.indexSettings()
+		writes = m.withImplicitDeletions()
+
+		previous := m.declarations
+		m.indexDeclarations(writes)
+		if maps.EqualFunc(previous, m.declarations, slices.Equal) {
+			break
+		}
 	}
+	m.queues = writes
+
 	var unbinds register
 	for _, reg := range m.bindings {
 		unbinds = append(unbinds, reg.deletions()...)
@@ -35,12 +47,44 @@ func (m *model) addImplicitDeletions() {
 	}
 }
 
+// deletionRoundsMax is far more than the number of times that a schedule declares one queue.
+const deletionRoundsMax = 100
+
+func (m *model) withImplicitDeletions() map[string]register {
+	queues := map[string]register{}
+	for name, reg := range m.queues {
+		writes := slices.Concat(reg, m.transientDeletions(name), m.autoDeletions(name), m.reprieveEnds(name), m.expiryDeletions(name))
+		writes = m.applyEvacuations(name, writes)
+		m.endLossesOnceDurable(name, writes)
+		queues[name] = slices.DeleteFunc(writes, func(w write) bool { return m.isDisprovedDeletion(name, w) })
+	}
+	return queues
+}
+
+// endLossesOnceDurable shortens the writes in which a queue may be lost with its node, if a change makes it durable.
+func (m *model) endLossesOnceDurable(queue string, writes register) {
+	for i, w := range writes {
+		if !w.withNode || m.searches[queue] == nil {
+			continue
+		}
+
+		inMemoryUntil := w.From
+		for _, d := range m.declarations[queue] {
+			if d.Overlaps(w.span) && isInMemory(d.value) {
+				inMemoryUntil = max(inMemoryUntil, d.To)
+			}
+		}
+		writes[i].To = min(w.To, inMemoryUntil)
+	}
+}
+
 // isDisprovedDeletion reports whether a possible deletion certainly did not happen: a client used the queue afterwards,
 // with no declaration or rollback of the deletion in between.
 func (m *model) isDisprovedDeletion(queue string, w write) bool {
 	return w.value == nil && !w.certain && slices.ContainsFunc(m.Requests, func(r *history.Request) bool {
 		usesQueue := r.Queue == queue && r.Outcome == history.Done && (r.Op == ops.Get && !w.retried || r.Op == ops.Consume)
-		return usesQueue && r.From > w.To && !m.faults.mayBeRolledBackBefore(w.span, r.To) && !slices.ContainsFunc(m.queues[queue], func(declaration write) bool {
+		madeDurable := r.Queue == queue && r.Outcome == history.Done && r.Durable && w.withNode && r.To >= w.To
+		return (usesQueue && r.From > w.To || madeDurable) && !m.faults.mayBeRolledBackBefore(w.span, r.To) && !slices.ContainsFunc(m.queues[queue], func(declaration write) bool {
 			return declaration.value != nil && declaration.Overlaps(span{From: w.From, To: r.To})
 		})
 	})
@@ -58,8 +102,8 @@ func (m *model) transientDeletions(queue string) (deletions register) {
 	}
 	seenAt := m.lastSighting(queue)
 	for _, d := range m.faults.disturbances {
-		if d.From = max(d.From, seenAt); !d.Empty() && m.queues[queue].mayMatch(d, isInMemory) {
-			deletions = append(deletions, write{span: d})
+		if d.From = max(d.From, seenAt); !d.Empty() && m.mayBeDeclared(queue, d, isInMemory) {
+			deletions = append(deletions, write{span: d, withNode: true})
 		}
 	}
 	return deletions
@@ -114,7 +158,7 @@ const reprieveTime, reprieveCheckTime = 5 * time.Minute, 7 * time.Second
 func (m *model) reprieveEnds(queue string) (deletions register) {
 	for _, c := range m.consumers[queue] {
 		subscribed := m.possibleSubscriptionSpan(c)
-		mayBeReprieved := m.queues[queue].mayMatch(c.Start.Span, func(q *ops.Step) bool { return q.AutoDelete && !isInMemory(q) })
+		mayBeReprieved := m.queues[queue].mayMatch(c.Start.Span, func(q *ops.Step) bool { return q.AutoDelete && (!isInMemory(q) || m.mayBeMadeDurable(queue)) })
 		if !mayBeReprieved || !slices.ContainsFunc(m.faults.delays, subscribed.Overlaps) {
 			continue
 		}

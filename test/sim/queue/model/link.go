@@ -42,7 +42,7 @@ func (m *model) mayDetach(d history.Detach) bool {
 // mayWithholdFromConsumer reports whether a queue may deny a ready message to a consumer that has credit.
 func (m *model) mayWithholdFromConsumer(queue string, during span) bool {
 	return m.mayBeKeyed(queue) || m.mayBePaused(queue, during) || m.mayHaveSetting(queue, allTime(), hasArgument(rateArgument)) ||
-		m.mayHaveSetting(queue, allTime(), hasArgument("x-single-active-consumer"))
+		m.mayHaveSetting(queue, span{From: during.From - m.broker.Latency, To: during.To}, hasArgument(ops.SingleActive))
 }
 
 // drainsEmptyQueue reports whether a drain has given up credit, which shows that no message was ready.

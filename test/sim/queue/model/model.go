@@ -138,6 +138,7 @@ func Check(h *history.History, b Broker) []Violation {
 	m.checkHandovers()
 	m.checkLines()
 	m.checkDeliveryControls()
+	m.checkChanges()
 	m.checkDepths()
 	m.checkReplies()
 	m.checkBackups()

@@ -100,7 +100,7 @@ func (m *model) checkDeliveryCounts(s *stay) {
 // increases that are not replicated, and the next leader forgets them (docs/develop/amqp10.md).
 func (m *model) sharesLeaderCount(previous, d *delivery) bool {
 	between := span{From: previous.earliestDispatch, To: d.At}
-	sameLeader := m.faults.undisturbed(span{From: between.From - rebalanceWait, To: between.To}) && len(m.requestsDuring(between, ops.MoveQueue)) == 0
+	sameLeader := m.faults.undisturbed(span{From: between.From - rebalanceWait, To: between.To}) && len(m.movesDuring(between)) == 0
 	return previous.HeaderCount != nil && d.HeaderCount != nil && sameLeader
 }
 
@@ -185,14 +185,11 @@ func (m *model) removesPromptly(during span) bool {
 func (m *model) checkPriorities(queue string, periods []readyPeriod) {
 	for _, high := range periods {
 		for _, low := range periods {
-			if high.message.Priority <= low.message.Priority || high.arrival.To >= low.next.earliestDispatch || !low.next.precedes(high.next) {
+			if high.message.Priority == low.message.Priority || high.arrival.To >= low.next.earliestDispatch || !low.next.precedes(high.next) {
 				continue
 			}
-			ranksAlike := func(x setting) bool {
-				highest, _ := x.Int("x-max-priority")
-				return min(high.message.Priority, highest) <= low.message.Priority || x.Table["x-queue-type"] == "quorum"
-			}
-			if high.isFirstDispatch() && !m.mayHaveSetting(queue, allTime(), ranksAlike) && !m.mayBeHeldByPrefetch(high) && !m.mayBeRequeuedUnsent(high, low.next.At) {
+			permits := func(x setting) bool { return x.level(high.message) <= x.level(low.message) }
+			if high.isFirstDispatch() && !m.mayHaveSetting(queue, m.dispatchSpan(low.next), permits) && !m.mayBeHeldByPrefetch(high) && !m.mayBeRequeuedUnsent(high, low.next.At) {
 				m.addViolation(Obligation, "%v has a higher priority than %v, which overtook it at %v", high.location, low.location, low.next.At)
 				return
 			}
@@ -203,20 +200,24 @@ func (m *model) checkPriorities(queue string, periods []readyPeriod) {
 // checkSingleActiveConsumer checks that a consumer that was served remains the only one, until it ends, times out, or its
 // node may have been declared down. Consumer priorities can change the active consumer.
 func (m *model) checkSingleActiveConsumer(queue string) {
-	if !m.hasSingleActiveConsumer(queue) || slices.ContainsFunc(m.consumers[queue], func(c *history.Consumer) bool { return c.Start.Args != nil }) {
+	if slices.ContainsFunc(m.consumers[queue], func(c *history.Consumer) bool { return c.Start.Args != nil }) {
 		return
 	}
 	var active *history.Consumer
+	var activeFrom timestamp // the earliest dispatch of its latest delivery
 	for _, d := range m.Deliveries {
 		c := d.Consumer
-		if c == nil || c.Start.Queue != queue {
+		if c == nil || c.Start.Queue != queue || d.Message < 0 {
 			continue
 		}
-		if active != nil && active != c && !m.mayHaveTimedOut(active, d.At) && min(m.certainSubscriptionSpan(active).To, m.certainSubscriptionSpan(c).To) > d.At &&
+
+		dispatchedFrom := max(c.Start.From, m.Messages[d.Message].From)
+		isSecond := active != nil && active != c && !m.mayHaveSetting(queue, span{From: min(activeFrom, dispatchedFrom), To: d.At}, servesAllConsumers)
+		if isSecond && !m.mayHaveTimedOut(active, d.At) && min(m.certainSubscriptionSpan(active).To, m.certainSubscriptionSpan(c).To) > d.At &&
 			m.queues[queue].mustExist(span{From: min(active.Start.From, c.Start.From), To: d.At}) {
 			m.addViolation(Obligation, "%s has a single active consumer, and served a second one at %v", queue, d.At)
 			return
 		}
-		active = c
+		active, activeFrom = c, dispatchedFrom
 	}
 }

@@ -72,21 +72,23 @@ func (m *model) mayBeMoving(w readyPeriod, during span) bool {
 }
 
 func (m *model) hasSingleActiveConsumer(queue string) bool {
-	return !m.mayHaveSetting(queue, allTime(), func(x setting) bool { return x.Table["x-single-active-consumer"] == nil })
+	return !m.mayHaveSetting(queue, allTime(), servesAllConsumers)
 }
+
+func servesAllConsumers(x setting) bool { return x.Table[ops.SingleActive] == nil }
 
 // findOvertaker returns a delivery of a later message during the period, or nil.
 func (m *model) findOvertaker(w readyPeriod, orderedStays []*stay) *delivery {
 	if m.mayBeKeyed(w.name) && (w.message.Groups != "" || !w.isFirstDispatch()) {
 		return nil // see checkKeys
 	}
-	priorities := m.mayHaveSetting(w.name, allTime(), setting.hasPriorities)
 	for _, later := range orderedStays {
-		if priorities && w.message.Priority != later.message.Priority {
-			continue
-		}
+		ranksDiffer := func(x setting) bool { return x.level(w.message) != x.level(later.message) }
 		for _, d := range m.deliveries[later.location] {
 			if !d.precedes(w.next) || !m.entersBefore(w.stay, later) || m.mayBeRequeuedUnsent(w, d.At) || m.mayBeMoving(w, span{From: d.earliestDispatch, To: d.At}) {
+				continue
+			}
+			if m.mayHaveSetting(w.name, m.dispatchSpan(d), ranksDiffer) {
 				continue
 			}
 			if w.isFirstDispatch() || m.isReadyFor(w, d.channel, d.earliestDispatch) || m.hadSoleConsumer(w, d) {
@@ -178,7 +180,8 @@ func (m *model) checkRequestsDuring(w readyPeriod) {
 // endsIdleConsumer reports whether a request cancels an active consumer with unlimited credit that
 // has received nothing.
 func (m *model) endsIdleConsumer(r *history.Request) bool {
-	if r.Op != ops.Cancel || !m.faults.undisturbed(r.Span) || m.mayHaveSetting(r.Queue, allTime(), hasArgument("x-single-active-consumer")) {
+	lately := span{From: r.From - m.broker.Latency, To: r.To}
+	if r.Op != ops.Cancel || !m.faults.undisturbed(r.Span) || m.mayHaveSetting(r.Queue, lately, hasArgument(ops.SingleActive)) {
 		return false
 	}
 	return !m.broker.ReordersRequests && slices.ContainsFunc(m.consumers[r.Queue], func(c *history.Consumer) bool {

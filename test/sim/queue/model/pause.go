@@ -20,7 +20,7 @@ func (m *model) checkDeliveryControls() {
 	byQueue := map[string][]span{} // the span in which each delivery was dispatched
 	for p, deliveries := range m.deliveries {
 		for _, d := range deliveries {
-			byQueue[p.name] = append(byQueue[p.name], span{From: max(d.earliestDispatch, m.Messages[d.Message].From), To: d.At})
+			byQueue[p.name] = append(byQueue[p.name], m.dispatchSpan(d))
 		}
 	}
 	for _, queue := range sortedKeys(byQueue) {

@@ -23,6 +23,10 @@ type write struct {
 	ifEmpty bool
 	// retried marks an auto-deletion, which a leader repeats until it succeeds or the queue has a consumer.
 	retried bool
+	// withNode marks the loss of a queue in memory with its node.
+	withNode bool
+	// request is the request that causes the write, or nil.
+	request *history.Request
 }
 
 // version is a value, and the span in which it may be the current one.

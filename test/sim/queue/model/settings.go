@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/test/sim/queue/history"
 	"warren/test/sim/queue/ops"
 )
 
@@ -15,29 +16,32 @@ const (
 	timerError = 2 * time.Millisecond
 	// quorumDeliveryLimit is the default of queues that are declared with the type quorum.
 	quorumDeliveryLimit = 20
+	// Such queues also have priorities without x-max-priority.
+	quorumPriorityDefault, quorumPriorityMax = 4, 31
 )
 
 // setting holds the arguments that may be in effect for a queue or an exchange during a span: those of its
 // declaration, merged with a policy and an operator policy.
 type setting struct {
 	span
-	declaration *ops.Step
+	// creator is the declaration with which the object was created. A change makes the two differ.
+	declaration, creator *ops.Step
 	ops.Table
 }
 
 func (m *model) indexSettings() {
 	m.settings = map[string][]setting{}
-	for name, reg := range m.queues {
-		m.settings[name] = m.combineSettings(name, reg, "x-")
+	for name, declarations := range m.declarations {
+		m.settings[name] = m.combineSettings(name, declarations, "x-")
 	}
 	for name, reg := range m.exchanges {
-		m.settings[name] = m.combineSettings(name, reg, "")
+		m.settings[name] = m.combineSettings(name, declarationsOf(reg), "")
 	}
 }
 
 // combineSettings returns a setting for each combination of a declaration and policies that may coexist. An
 // argument's key is prefix followed by the policy key.
-func (m *model) combineSettings(name string, declarations register, prefix string) (settings []setting) {
+func (m *model) combineSettings(name string, declarations []declaration, prefix string) (settings []setting) {
 	type combination struct {
 		span
 		policy, operator *ops.Step
@@ -61,10 +65,10 @@ func (m *model) combineSettings(name string, declarations register, prefix strin
 		}
 		combinations = next
 	}
-	for _, v := range declarations.versions() {
+	for _, v := range declarations {
 		for _, c := range combinations {
-			if s := c.Intersect(v.span); v.value != nil && !s.Empty() {
-				settings = append(settings, setting{s, v.value, mergeArguments(v.value.Args, c.policy, c.operator, prefix)})
+			if s := c.Intersect(v.span); !s.Empty() {
+				settings = append(settings, setting{s, v.value, v.creator, mergeArguments(v.value.Args, c.policy, c.operator, prefix)})
 			}
 		}
 	}
@@ -135,6 +139,15 @@ func (s setting) deliveryLimit() (int, bool) {
 
 func (s setting) hasPriorities() bool {
 	return s.Table["x-max-priority"] != nil || s.Table["x-queue-type"] == "quorum"
+}
+
+// level returns the priority that a queue gives to a message.
+func (s setting) level(message *history.Message) int {
+	highest, ok := s.Int(ops.MaxPriority)
+	if ok || s.Table["x-queue-type"] != "quorum" || s.Table["x-group-header"] != nil {
+		return min(message.Priority, highest)
+	}
+	return min(cmp.Or(message.Priority, quorumPriorityDefault), quorumPriorityMax)
 }
 
 func (s setting) keepsDeadLetters() bool { return s.Table["x-dead-letter-strategy"] == "at-least-once" }

@@ -233,10 +233,10 @@ func (m *model) registerOf(s *stay) register {
 
 // settingsOf returns the settings that may apply to a stay during a span, clipped to that span.
 func (m *model) settingsOf(s *stay, during span) (settings []setting) {
-	declarations := m.registerOf(s).possibleValues(s.arrival)
+	creators := m.creatorsOf(s)
 	for _, x := range m.settings[s.name] {
 		x.span = x.Intersect(during)
-		if !x.Empty() && slices.Contains(declarations, x.declaration) {
+		if !x.Empty() && slices.Contains(creators, x.creator) {
 			settings = append(settings, x)
 		}
 	}

@@ -15,6 +15,11 @@ type topology struct {
 	bindings                                      map[binding]register
 	password, tag, permissions                    register
 	internedSteps                                 map[string]*ops.Step // equal steps share a pointer
+
+	// A queue's register tells whether it exists. Its declarations also follow its changes; see declaration.go.
+	changes      map[string]register // the value of each write is the command
+	declarations map[string][]declaration
+	searches     map[string]*declarationSearch // of the queues that have changes
 }
 
 type binding struct{ source, queue, exchange, key, args string }
@@ -27,6 +32,7 @@ func (m *model) buildTopology() {
 	m.topology = topology{
 		queues: map[string]register{}, exchanges: map[string]register{}, policies: map[string]register{},
 		topicPermissions: map[string]register{}, bindings: map[binding]register{}, internedSteps: map[string]*ops.Step{},
+		changes: map[string]register{},
 	}
 	var vhostDeletions, userDeletions register
 	for _, r := range m.Requests {
@@ -57,7 +63,6 @@ func (m *model) buildTopology() {
 		m.topicPermissions[name] = append(m.topicPermissions[name], userDeletions...)
 	}
 	m.addSelectorReplacements()
-	m.indexSettings()
 	m.addImplicitDeletions()
 	for b := range m.bindings {
 		m.bindings[b] = slices.Concat(m.bindings[b], m.exchanges[b.source].deletions(), m.exchanges[b.exchange].deletions(), m.queues[b.queue].deletions())
@@ -88,7 +93,8 @@ func (m *model) addSelectorReplacements() {
 // writeOf returns the register write for a request. Its value is nil, which means a deletion, unless the
 // caller sets it.
 func (m *model) writeOf(r *history.Request) write {
-	w := write{span: m.faults.effectSpan(r.Span, r.Outcome), certain: r.Outcome == history.Done && !m.faults.mayBeRolledBack(r.To), ifEmpty: r.IfEmpty}
+	w := write{span: m.faults.effectSpan(r.Span, r.Outcome), ifEmpty: r.IfEmpty, request: r}
+	w.certain = r.Outcome == history.Done && !m.faults.mayBeRolledBack(r.To)
 	if r.Channel != nil {
 		w.connection = r.Channel.Connection
 	}
@@ -97,13 +103,15 @@ func (m *model) writeOf(r *history.Request) write {
 
 func (m *model) applyRequest(r *history.Request, w write) {
 	switch r.Op {
-	case ops.DeclareQueue, ops.DeclareExchange, ops.Bind, ops.SetPolicy, ops.SetOperatorPolicy,
+	case ops.DeclareQueue, ops.ChangeQueue, ops.FinishChange, ops.DeclareExchange, ops.Bind, ops.SetPolicy, ops.SetOperatorPolicy,
 		ops.AddUser, ops.ChangePassword, ops.SetUserTags, ops.SetPermissions, ops.SetTopicPermissions:
 		w.value = m.internStep(r.Step)
 	}
 	switch r.Op {
 	case ops.DeclareQueue, ops.DeleteQueue, ops.ForceDeleteQueue:
 		m.queues[r.Queue] = append(m.queues[r.Queue], w)
+	case ops.ChangeQueue, ops.FinishChange:
+		m.changes[r.Queue] = append(m.changes[r.Queue], w)
 	case ops.DeclareExchange, ops.DeleteExchange:
 		m.exchanges[r.Exchange] = append(m.exchanges[r.Exchange], w)
 	case ops.Bind, ops.Unbind:
@@ -129,7 +137,7 @@ func (m *model) applyRequest(r *history.Request, w write) {
 }
 
 func (m *model) internStep(s ops.Step) *ops.Step {
-	s.PauseMs, s.Async, s.Client = 0, false, 0
+	s.PauseMs, s.Async, s.AfterChange, s.Client = 0, false, false, 0
 	key := fmt.Sprint(s)
 	if m.internedSteps[key] == nil {
 		m.internedSteps[key] = &s
@@ -142,7 +150,7 @@ func (m *model) applyRestore(r *history.Request, w write) {
 	w.certain = false
 	withRestored := func(reg register) register {
 		for _, w.value = range reg.possibleValues(r.Source.Span) {
-			if w.value != nil && !isInMemory(w.value) {
+			if w.value != nil && (!isInMemory(w.value) || m.mayBeMadeDurable(w.value.Queue)) {
 				reg = append(reg, w)
 			}
 		}
@@ -169,6 +177,10 @@ func (m *model) applyRestore(r *history.Request, w write) {
 		}
 		m.permissions = withRestored(m.permissions)
 	}
+}
+
+func (m *model) mayBeMadeDurable(queue string) bool {
+	return slices.ContainsFunc(m.changes[queue], func(w write) bool { return w.value.Durable })
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

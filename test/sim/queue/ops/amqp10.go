@@ -65,7 +65,7 @@ func (c *AMQP10Converter) Convert(s Step) []Step {
 		return []Step{s}
 	}
 	for i := range steps {
-		steps[i].Client = client
+		steps[i].Client, steps[i].AfterChange = client, s.AfterChange
 	}
 	if s.Op == Publish || s.Op == Consume || s.Op == Get || s.Op == Login {
 		return steps

@@ -94,6 +94,8 @@ const (
 	DropWaiting          Op = "drop_waiting_messages"
 	PauseQueue           Op = "pause_queue"
 	ResumeQueue          Op = "resume_queue"
+	ChangeQueue          Op = "change_queue"  // sets Args, removes Unset, and may make the queue Durable
+	FinishChange         Op = "finish_change" // change_queue --finish
 	MoveQueue            Op = "move_queue"
 	MoveMessages         Op = "move_messages"
 	CancelMove           Op = "cancel_move"
@@ -128,6 +130,8 @@ type Step struct {
 	Async bool `json:",omitempty"`
 	// UnlessCommitting skips the step if its client has been waiting for a commit.
 	UnlessCommitting bool `json:",omitempty"`
+	// AfterChange delays the step until the program's latest ChangeQueue or FinishChange has returned.
+	AfterChange bool `json:",omitempty"`
 	// Client performs the step. Commands and logins go to its preferred node.
 	Client int `json:",omitempty"`
 
@@ -137,6 +141,9 @@ type Step struct {
 	Key string `json:",omitempty"`
 	// Args are those of a queue, an exchange, a binding or a consumer, or the definition of a policy.
 	Args Table `json:",omitempty"`
+	// Unset and Durable belong to ChangeQueue.
+	Unset   []string `json:",omitempty"`
+	Durable bool     `json:",omitempty"`
 	// Count is a number of messages or attempts, a prefetch count, a limit, or milliseconds for StopReading.
 	Count int `json:",omitempty"`
 	// MaxBytes makes SetVHostLimits set a quota, in place of a limit of Count queues.

@@ -96,6 +96,7 @@ func (w *workload) Start(step schedule.Step) (wait func()) {
 		ops.Subscribe:   w.changeSubscription,
 		ops.Unsubscribe: w.changeSubscription,
 		ops.MoveQueue:   w.moveQueue,
+		ops.ChangeQueue: w.changeQueue,
 	}[s.Op]
 	if isConcurrent {
 		return start("", func() { execute(s) })
@@ -110,6 +111,14 @@ func (w *workload) moveQueue(step ops.Step) {
 	request := api.Request{Verb: "move_queue", Args: []string{step.Queue}, VHost: vhost}
 	for _, side := range []int{step.Side, 1 - step.Side} {
 		_ = remote.Request(w.Clusters[side], step.Node, http.MethodPost, api.ControlPath, request, nil)
+	}
+}
+
+// changeQueue asks both sides for the change. Whether they make it or not, it must have no effect on the messages.
+func (w *workload) changeQueue(step ops.Step) {
+	body := map[string]any{"set": map[string]int{"x-max-priority": step.Count}}
+	for _, side := range []int{step.Side, 1 - step.Side} {
+		_ = remote.Request(w.Clusters[side], step.Node, http.MethodPost, "/api/warren/queues/"+vhost+"/"+step.Queue+"/change", body, nil)
 	}
 }
 

@@ -56,9 +56,11 @@ const (
 // Actions of the operator. Promote and Handover begin with Follow if there is no standby.
 const (
 	MoveQueue Op = "move_queue" // moves Queue to another Raft group after DueMs
-	Follow    Op = "follow"     // makes the other side the primary's standby, discarding its data
-	Promote   Op = "promote"    // uses force if needed. With GapMs, it interrupts a handover of that age
-	Handover  Op = "handover"
+	// ChangeQueue gives Queue the x-max-priority Count, which keeps the order of the generated messages.
+	ChangeQueue Op = "change_queue"
+	Follow      Op = "follow"  // makes the other side the primary's standby, discarding its data
+	Promote     Op = "promote" // uses force if needed. With GapMs, it interrupts a handover of that age
+	Handover    Op = "handover"
 	// Salvage follows, and promotes after GapMs, without waiting for the first copy. The clusters are separated for
 	// LastsMs before that.
 	Salvage Op = "salvage"
