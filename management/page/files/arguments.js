@@ -9,6 +9,9 @@ import { t } from './texts.js';
 /** Arguments that a queue can be declared with: key, type, description. @returns {[string, string, string][]} */
 export const queueArguments = () => rows.filter(([name]) => name.startsWith('x-')).map(([name, kind, , does]) => [name, kind, t(does)]);
 
+/** Why an existing queue cannot change an argument, or '' if it can. @param {string} name */
+export const fixedReason = (name) => t(rows.find(([known]) => known === name)?.[4] ?? '');
+
 /** Keys of a policy. @returns {[string, string, string][]} */
 export const policyKeys = () =>
 	rows.filter(([, , inPolicy]) => inPolicy).map(([name, kind, , does]) => [name.replace(/^x-/, ''), kind, t(does)]);

@@ -20,6 +20,7 @@ import { offerUndo } from './undo.js';
  * @property {string} [never] why it keeps nothing
  * @property {string} [except] what it does not keep
  * @property {boolean} [ofPolicy] it keeps only the messages that a limit drops
+ * @property {boolean} [ofChange] it keeps the messages that the change of a queue drops
  * @property {boolean} [gradual] the removal continues after the response
  */
 
@@ -126,5 +127,6 @@ function promise(keeping, { ms, failed }) {
 
 	const time = duration(ms);
 	if (keeping.ofPolicy) return t('The trash keeps for up to {time} what a limit drops at once from durable queues and streams. An undo does not change policies.', { time });
+	if (keeping.ofChange) return t('The trash keeps them for up to {time}. An undo does not change the queue back.', { time });
 	return [t('This can be undone for up to {time}.', { time }), keeping.except && [' ', h('b', null, keeping.except)]];
 }

@@ -18,6 +18,7 @@ import { t } from './texts.js';
  * @property {string} [help]
  * @property {[string, string][]} [options] of a choice: value and label
  * @property {[string, string, string][]} [known] of arguments: key, type, what it does
+ * @property {boolean} [removable] of arguments: each row has a button that removes it
  * @property {boolean} [needed]
  * @property {boolean} [wide]
  * @property {(values: Obj) => boolean} [when] it is shown
@@ -36,6 +37,7 @@ import { t } from './texts.js';
  * @property {boolean} [silent] what came of it stands elsewhere
  * @property {boolean} [always] open from the start, and stays so
  * @property {(values: Obj) => Child} [beside] what the values would do
+ * @property {() => boolean} [ready] whether it can be submitted; asked after beside
  */
 
 /** Where something new is made, unless somebody says. @param {Context} c @returns {string} */
@@ -102,7 +104,7 @@ export function form(c, f) {
 		h(
 			'div.buttons',
 			null,
-			h(f.danger ? 'button.danger' : 'button.main', { disabled: now.busy }, f.submit ?? f.open),
+			h(f.danger ? 'button.danger' : 'button.main', { disabled: now.busy || f.ready?.() === false }, f.submit ?? f.open),
 			!f.always && h('button', { type: 'button', onclick: () => c.set({ open: null }) }, t('Cancel')),
 			now.bad && h('span.bad', { role: 'alert' }, now.bad),
 			now.good && h('span.good', { role: 'status' }, now.good),
@@ -169,11 +171,18 @@ function args(c, values, x) {
 		values[x.name] = rows.filter((r, i) => r.key || r.value || i === rows.length - 1);
 		c.redraw();
 	};
+	/** @param {Argument} row */
+	const remover = (row) =>
+		h(
+			'button.quiet',
+			{ type: 'button', 'aria-label': t('Remove {key}', { key: row.key }), onclick: () => put(row, { key: '', value: '' }) },
+			t('Remove'),
+		);
 	return [
 		rows.map((row, i) =>
 			h(
 				'div.argument',
-				{ key: `row ${i}` },
+				{ key: `row ${i}`, class: x.removable && 'removable' },
 				h('input', {
 					'aria-label': t('Key'),
 					placeholder: t('Key'),
@@ -207,6 +216,7 @@ function args(c, values, x) {
 						['list', t('List')],
 					].map(([v, label]) => h('option', { value: v, selected: v === row.kind }, label)),
 				),
+				x.removable && h('span', null, row.key && remover(row)),
 				h('small', null, known.find(([key]) => key === row.key)?.[2]),
 			),
 		),

@@ -1,6 +1,7 @@
 // The parts that the list of queues and the view of one queue share.
 
 import { h } from './dom.js';
+import { link } from './address.js';
 import { exact, rate } from './format.js';
 import { badge, diagnose, findingOf, findingText } from './health.js';
 import { t } from './texts.js';
@@ -16,7 +17,7 @@ export function refreshDiagnosis(c, vhost) {
 	});
 }
 
-/** The queue's worst finding, its blocking, its pause, and the state of its replicas. @param {Context} c @param {Obj} q */
+/** The queue's worst finding, its blocking, its pause, its unfinished change, and the state of its replicas. @param {Context} c @param {Obj} q */
 export function troubles(c, q) {
 	const finding = findingOf(c.state.diagnosis ?? null, q.vhost, q.name);
 	const online = q.online?.length ?? 0;
@@ -31,6 +32,12 @@ export function troubles(c, q) {
 				t('publishers wait'),
 			),
 		q.paused && h('span.mark.warn.queue-paused', { title: t('No messages are delivered until the queue is resumed.') }, t('paused')),
+		q.former_declarations &&
+			h(
+				'a.mark.queue-changed',
+				{ href: link(['queues', q.vhost, q.name], { tab: 'settings' }), title: t('A former declaration is still accepted.') },
+				t('change unfinished'),
+			),
 		q.members?.length > online && h('span.mark.warn', null, t('{n} of {all} replicas', { n: online, all: q.members.length })),
 	];
 }

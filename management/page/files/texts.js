@@ -17,6 +17,7 @@ const subjects = [
 	'mqtt',
 	'overview',
 	'policies',
+	'queuechange',
 	'queues',
 	'streams',
 	'tail',

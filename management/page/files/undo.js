@@ -221,6 +221,7 @@ function subject(entries) {
 		purge: t('{n} {n|message was|messages were} purged from {name}.', v),
 		deleted_messages: t('{n} {n|message was|messages were} deleted from {name}.', v),
 		policy: t('The change of policy {name} dropped {n} {n|message|messages}.', v),
+		queue_change: t('The change of queue {name} dropped {n} {n|message|messages}.', v),
 		deleted_queue: queue,
 		expired_queue: queue,
 		auto_deleted_queue: queue,
@@ -297,6 +298,7 @@ function refusalOf(c, offer, item) {
 		{ key: entry.id },
 		h('p.bad', { role: 'alert' }, offer.items.length > 1 && h('b', null, `${entry.name}: `), refusal.text),
 		refusal.force && entry.kind === 'policy' && h('p', null, t('An undo does not change policies. Change or delete the policy, and then try again.')),
+		refusal.force && entry.kind === 'queue_change' && h('p', null, t('An undo does not change the queue back. Raise or remove its limit, and then try again.')),
 		refusal.to &&
 			h(
 				'form.buttons',

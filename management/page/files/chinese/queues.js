@@ -17,7 +17,6 @@ export default {
 	'Bindings': '绑定',
 	'Charts': '图表',
 	'Copy': '复制',
-	'Declared arguments cannot be changed. To change a setting of an existing queue, use a policy:': '声明的参数无法更改。要更改现有队列的设置，请使用策略：',
 	'Delete queue': '删除队列',
 	'Delete {n|queue|{n} queues}': '删除 {n} 个队列',
 	'Header with the key by which messages are delivered in order, one at a time': '存放键的消息头；同一个键的消息按顺序逐条投递',

@@ -106,6 +106,8 @@ const words = () => ({
 	'exchange.unbind': t('Exchange unbound'),
 	'queue.declare': t('Queue declared'),
 	'queue.delete': t('Queue deleted'),
+	'queue.change': t('Queue changed'),
+	'queue.finish_change': t('Change of a queue finished'),
 	'queue.pause': t('Queue paused'),
 	'queue.resume': t('Queue resumed'),
 	'queue.purge': t('Queue purged'),

@@ -15,6 +15,7 @@ import { amount, size } from '../format.js';
 import { form, opener } from '../form.js';
 import { heading, inside } from '../heading.js';
 import { loadMessages, showMessages } from '../messages.js';
+import { changeForm, formerDeclarations, mayConfigure } from '../queuechange.js';
 import { deleteWarning, lifetime, perSecond, purgeWarning, refreshDiagnosis, troubles } from '../queuestate.js';
 import { removals } from '../removals.js';
 import { keptFor, showReplay } from '../replay.js';
@@ -52,7 +53,7 @@ const queueTabs = () => [
 	{ id: 'removals', label: t('Removals'), show: (_, q) => removals(q) },
 	{ id: 'replay', label: t('Replay'), show: showReplay },
 	{ id: 'charts', label: t('Charts'), show: chartsAndEvents },
-	{ id: 'settings', label: t('Settings'), show: settings },
+	{ id: 'settings', label: t('Settings'), load: (_, q) => mayConfigure(q), show: settings },
 	{ id: 'replicas', label: t('Replicas'), load: (c) => (c.may('monitoring') ? maybe('warren/groups') : null), show: replicas },
 ];
 
@@ -197,8 +198,8 @@ function actions(c, q) {
 	);
 }
 
-/** Each setting with its effective value and its source. @param {Context} c @param {Obj} q */
-function settings(c, q) {
+/** Each setting with its effective value and its source. @param {Context} c @param {Obj} q @param {boolean} mayChange */
+function settings(c, q, mayChange) {
 	const declared = declaredOf(q);
 	const policies = q.effective_policy_definition ?? {};
 	const from = [
@@ -223,6 +224,8 @@ function settings(c, q) {
 	});
 	const yes = (/** @type {boolean} */ v) => (v ? t('yes') : t('no'));
 	return [
+		formerDeclarations(c, q, mayChange),
+		changeForm(c, q, mayChange),
 		small(
 			[t('Setting'), t('Value'), t('Source')],
 			[
@@ -236,7 +239,7 @@ function settings(c, q) {
 			h(
 				'p.muted',
 				null,
-				t('Declared arguments cannot be changed. To change a setting of an existing queue, use a policy:'),
+				t('To change a setting of many queues, or without a new declaration, use a policy:'),
 				' ',
 				h('a', { href: link(['policies'], { open: 'policy' }) }, t('Add policy')),
 			),

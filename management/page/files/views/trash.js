@@ -119,6 +119,7 @@ const kindNames = () => ({
 	purge: t('Queue purged'),
 	deleted_messages: t('Messages deleted'),
 	policy: t('Dropped by policy'),
+	queue_change: t('Dropped by a change'),
 	deleted_queue: t('Queue deleted'),
 	expired_queue: t('Queue expired'),
 	auto_deleted_queue: t('Queue auto-deleted'),
