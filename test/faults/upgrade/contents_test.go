@@ -25,6 +25,7 @@ func checkContents(t *testing.T, n *harness.Node, mqttAddress string, expected *
 	checkEach(t, n, expected.Paused, checkPausedQueue)
 	checkEach(t, n, expected.Keyed, checkKeyedQueue)
 	checkEach(t, n, expected.AMQP10, checkAMQP10Message)
+	checkEach(t, n, expected.Changed, checkChangedQueue)
 	for _, session := range expected.Sessions {
 		t.Run(session.ClientID, func(t *testing.T) { checkMQTTSession(t, mqttAddress, session) })
 	}

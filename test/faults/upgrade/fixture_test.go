@@ -108,6 +108,7 @@ func newFixtureBuilder(t testing.TB, rev string) *fixtureBuilder {
 			Paused:       map[string][]expectedMessage{},
 			Keyed:        map[string]keyedMessages{},
 			AMQP10:       map[string][]byte{},
+			Changed:      map[string]changedQueue{},
 			Trashed:      map[string][]expectedMessage{},
 			Acknowledged: map[string][]expectedMessage{},
 		},
@@ -142,6 +143,7 @@ func (f *fixtureBuilder) addLevelFeatures(round string) {
 		{levelAMQP10, f.addAMQP10Message},
 		{levelMQTT, f.addMQTTState},
 		{levelTrash, f.addKeptMessages},
+		{levelQueueChanges, f.addChangedQueue},
 	} {
 		if f.level >= feature.level {
 			feature.add(round)

@@ -34,6 +34,7 @@ type manifest struct {
 	Paused      map[string][]expectedMessage
 	Keyed       map[string]keyedMessages
 	AMQP10      map[string][]byte // the bare message of the queue's only message
+	Changed     map[string]changedQueue
 	Sessions    []mqttSession
 	Retained    []mqttMessage
 

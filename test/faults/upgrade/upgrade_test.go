@@ -24,6 +24,9 @@ func TestUpgradeFromOlderRevision(t *testing.T) {
 		t.Run("stored handovers", func(t *testing.T) { testStoredHandovers(t, oldBinary, oldLevel) })
 		t.Run("handovers under way", func(t *testing.T) { testRollingHandovers(t, oldBinary, oldLevel) })
 	}
+	if oldLevel < levelQueueChanges {
+		t.Run("change of a queue", func(t *testing.T) { testChangeInMixedCluster(t, oldBinary) })
+	}
 	if ignoresCookie(t, base) {
 		t.Run("previously ignored cookie is adopted", func(t *testing.T) { testCookieAdopted(t, oldBinary) })
 	}
