@@ -58,6 +58,7 @@ section long transient 'transient queues of gigabytes, and 2000 stalled subscrib
 section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
 section long runaways 'each kind of backlog beside a well-behaved application, on one node and on three (most need root)'
 section long keeping 'a million messages are purged and brought back on nodes of 256 MiB, and kept messages give way on small disks (needs root)'
+section long changes 'each argument of a queue changes under pika workers and killed nodes, and a million messages on nodes of 256 MiB'
 section long haproxy 'pika behind the shipped HAProxy configuration, while one node is ill (needs root)'
 section long chaos 'real nodes that are killed, frozen and restarted'
 section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
@@ -224,7 +225,7 @@ section_promises() {
 	in_module test/compat/goapi go_test -short -count=1 . || failed=1
 	in_module test/install/alerts go_test -short -count=1 . || failed=1
 	in_module test/install/up go_test -short -count=1 . || failed=1
-	go_test -short ./test/install/manual ./test/faults/envelope ./test/faults/balancer || failed=1
+	go_test -short ./test/install/manual ./test/faults/envelope ./test/faults/balancer ./test/faults/changes || failed=1
 	go_test ./cmd/warren/config || failed=1
 	go_test -run TestRoleAccessMatchesDocs ./node/integration/management || failed=1
 	return $failed
@@ -441,6 +442,14 @@ section_transient() { process_test -timeout 30m -run TestTransientBacklogs ./tes
 section_envelope() { SEED=1 TIME=2m LOADS='' LOAD='' OLD='' process_test -timeout 30m -run TestLoads ./test/faults/envelope; }
 
 section_keeping() { process_test -parallel 1 -timeout 1h -run "TestKeeping/${ONLY:-}" ./test/faults/envelope; }
+
+section_changes() {
+	local failed=0
+	once install_pika || return
+	PYTHON=$PYTHON process_test -timeout 30m ./test/faults/changes || failed=1
+	process_test -timeout 30m -run TestMillionMessagesChange ./test/faults/envelope || failed=1
+	return $failed
+}
 
 section_runaways() { process_test -parallel 1 -timeout 1h -run "TestRunaways/${ONLY:-}" ./test/faults/envelope; }
 

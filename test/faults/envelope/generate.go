@@ -124,7 +124,7 @@ func Generate(seed uint64) Load {
 	if g.oneIn(3) {
 		l = withPolling(l)
 	}
-	return addKeeping(l, seed)
+	return addChange(addKeeping(l, seed), seed)
 }
 
 // withPolling lets the consumers use basic.get, for as many messages as the cost limit allows. It returns l if they
@@ -238,6 +238,7 @@ func (l Load) nearestFeasible() Load {
 		l.Event = eventRestart
 	}
 	l.fitKeeping()
+	l.fitChange()
 	return l
 }
 

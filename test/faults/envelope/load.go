@@ -24,6 +24,7 @@ type Load struct {
 	Channels    int // over which each publisher spreads its messages
 	IdleQueues  int // further queues, which get no messages
 	Observers   int // agents that poll the lists of the HTTP API
+	Redeclarers int // clients that declare the queues as before, while they change
 	Prefetch    int // 0 is unlimited
 	Batch       int // messages in a transaction
 	Relay       int // workers pass the messages on to the exchange in atomic transactions of this size; 0 for none
@@ -56,6 +57,7 @@ type Load struct {
 	Paused          string // when the queues are paused; they are resumed after the event
 	Event           string // the fault or operation at the peak
 	Standby         string // when a warm standby copies the cluster
+	Change          string // how the queues change at the peak
 	Recall          string // how kept messages are brought back
 
 	// Only TestBackstop sets these, so they have no text form.
@@ -145,6 +147,7 @@ func (l *Load) fields() []field {
 		option("fetch", &l.FetchMode, fetchConsume, fetchGet),
 		number("disk", &l.Disk, 0), number("quota", &l.Quota, 0),
 		number("keep", &l.Keep, 0), number("rounds", &l.Rounds, 0), option("recall", &l.Recall, none, recallUndo, recallReplay),
+		option("change", &l.Change, none, changeLimit, changePriority, changeSingle, changeDurable), number("redeclarers", &l.Redeclarers, 0),
 	}
 }
 

@@ -56,7 +56,7 @@ func (l Load) fileLimit() int {
 	if l.flood == floodConnections || drives[l.drive].manyFiles {
 		return floodFilesMax
 	}
-	return max(filesMin, filesMin/2+2*(l.consumerConnections()+l.Publishers)/l.Nodes)
+	return max(filesMin, filesMin/2+2*(l.consumerConnections()+l.Publishers+l.Redeclarers)/l.Nodes)
 }
 
 // createNodes prepares the nodes in the run's directory.

@@ -17,7 +17,7 @@ const overloadCostMax = 2 * time.Minute
 func (g generator) overload(n uint64) Load {
 	l := defaultLoad()
 	l.Messages, l.Size = g.logUniform(1000, 30_000), g.logUniform(1, 2000)
-	switch n % 17 {
+	switch n % 19 {
 	case 0: // many channels publish while their node may not route
 		l.Nodes, l.Event, l.PublishMode = 3, eventFreeze, publishUnconfirmed
 		l.Publishers, l.Channels, l.Size, l.Messages = g.logUniform(1, 10), g.logUniform(300, channelsMax), 8000, 40_000
@@ -60,6 +60,15 @@ func (g generator) overload(n uint64) Load {
 		l = g.waitingDeadLetters(g.pick(none, eventRestart, eventBackup))
 	case 16:
 		l = g.waitingDeadLetters(eventDropWaiting)
+	case 17: // many queues change at once
+		l.Nodes, l.Queues, l.Connections, l.Redeclarers = 3, g.logUniform(500, 2000), 8, 8
+		l.Messages, l.Start, l.UrgentEvery = 100_000/l.Queues, startLate, 3
+		l.ReadMode, l.Prefetch, l.Change = readStalled, 1, g.pick(changePriority, changeDurable)
+		if l.Change == changeDurable {
+			l.Kind = transient
+		}
+	case 18: // a crowd of old clients declares a queue that has changed
+		l.Nodes, l.Redeclarers, l.Change = 3, g.logUniform(1000, 3000), g.pick(changeLimit, changePriority, changeSingle)
 	}
 	return l
 }

@@ -55,11 +55,13 @@ func (r *run) phases() []phase {
 		{"publishing", r.publish},
 		{"filling buffers", r.fillBuffers},
 		{"releasing the standby", r.releaseStandby},
+		{"changing the queues", r.changeQueues},
 		{"running the event", r.runEvent},
 		{"undoing the event", r.undoEvent},
 		{"copying the backlog", r.compareStandby},
 		{"draining", r.drain},
 		{"replaying", r.replayAll},
+		{"finishing the changes", r.finishChanges},
 		{"copying the removals", r.compareStandby},
 		{"reporting the lag", r.awaitStandbyReport},
 		{"cleaning up", r.cleanUp},
@@ -104,7 +106,7 @@ func (r *run) connectClients() {
 	r.startPublishers()
 }
 
-// publish starts the publishers. If the consumers keep up and the load has an event, it returns after half of
+// publish starts the publishers. If the consumers keep up and the load has an event or a change, it returns after half of
 // the messages, so that the event occurs under traffic. Otherwise it waits until all messages are published,
 // which must be possible without consumers. The exception is in-memory queues: they may block the publishers,
 // and publish then returns.
@@ -126,7 +128,7 @@ func (r *run) publish() {
 }
 
 func (l Load) injectsEventWhilePublishing() bool {
-	return l.Start == startEarly && l.ReadMode == readFast && l.Event != none
+	return l.Start == startEarly && l.ReadMode == readFast && (l.Event != none || l.Change != none)
 }
 
 // openIdleConnections connects until the load has all its connections, or a node refuses one.

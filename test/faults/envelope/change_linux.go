@@ -1,0 +1,132 @@
+package envelope
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"warren/fsm/meta"
+)
+
+const (
+	changesAtOnce = 200
+	// redeclarationPeriod is the time between two redeclarations of all redeclarers together.
+	redeclarationPeriod = 500 * time.Microsecond
+	redeclarerPauseMin  = 20 * time.Millisecond
+)
+
+// changesQueues is false for an older release, which lacks the command.
+func (r *run) changesQueues() bool {
+	if r.load.Change == none {
+		return false
+	}
+
+	help, err := r.nodes[0].Ctl("--help")
+	return err != nil || strings.Contains(help, "change_queue")
+}
+
+func (r *run) changeQueues() {
+	if !r.changesQueues() {
+		return
+	}
+	r.await(func() bool {
+		st, err := r.nodes[0].Site().Status()
+		return err == nil && st.Level >= meta.LevelQueueChanges
+	})
+
+	changed := newGate()
+	redeclarers := r.startRedeclarers(changed)
+	r.forEachQueue(func(queue int) {
+		r.mustRequest(http.MethodPost, "warren/"+queuePath(queue)+"/change", r.load.changeRequest(), nil)
+	})
+	changed.open()
+	redeclarers.Wait()
+
+	r.awaitFormerDeclaration()
+}
+
+func queuePath(queue int) string { return "queues/%2F/" + queueName(queue) }
+
+func (r *run) forEachQueue(request func(queue int)) {
+	var workers sync.WaitGroup
+	for worker := range min(changesAtOnce, r.load.Queues) {
+		workers.Go(func() {
+			for queue := worker; queue < r.load.Queues; queue += changesAtOnce {
+				request(queue)
+			}
+		})
+	}
+	workers.Wait()
+}
+
+// startRedeclarers returns when all of them have connected.
+func (r *run) startRedeclarers(changed *gate) *sync.WaitGroup {
+	var connected, running sync.WaitGroup
+	for i := range r.load.Redeclarers {
+		connected.Add(1)
+		onConnected := sync.OnceFunc(connected.Done)
+		running.Go(func() {
+			defer onConnected()
+			r.runWithRetry(fmt.Sprint("redeclarer ", i), func(ctx context.Context) error { return r.redeclare(ctx, i, onConnected, changed) })
+		})
+	}
+	connected.Wait()
+	return &running
+}
+
+// redeclare declares the queues in turn as they were before the change. Its last declaration follows the change.
+func (r *run) redeclare(ctx context.Context, index int, onConnected func(), changed *gate) error {
+	l := r.load
+	c, err := r.dialAMQP(ctx, index%l.Nodes, "/")
+	if err != nil {
+		return err
+	}
+	r.recordProgress()
+	onConnected()
+
+	pause := max(redeclarerPauseMin, time.Duration(l.Redeclarers)*redeclarationPeriod)
+	for queue := index; !changed.isOpen(); queue++ {
+		if err := c.call(1, l.declarations(queue % l.Queues)[0]); err != nil {
+			return err
+		}
+		r.redeclarations.Add(1)
+		if !sleep(ctx, pause) {
+			return nil
+		}
+	}
+
+	defer r.recordProgress()
+	return c.call(1, l.declarations(index % l.Queues)[0])
+}
+
+type formerDeclarations struct {
+	List []struct {
+		LastUsedAt int64 `json:"last_used_at"`
+	} `json:"former_declarations"`
+}
+
+// awaitFormerDeclaration requires that the first queue shows its former declaration, and whether it was used.
+func (r *run) awaitFormerDeclaration() {
+	r.await(func() bool {
+		var former formerDeclarations
+		r.mustRequest(http.MethodGet, queuePath(0), nil, &former)
+		r.stallReason.Store(&Violation{Kind: "change", Detail: fmt.Sprintf("%s has the former declarations %+v", queueName(0), former.List)})
+		return len(former.List) == 1 && (r.load.Redeclarers == 0 || former.List[0].LastUsedAt > 0)
+	})
+}
+
+// finishChanges comes after the drain, because a single active consumer would then refuse basic.get.
+func (r *run) finishChanges() {
+	if !r.changesQueues() {
+		return
+	}
+
+	r.forEachQueue(func(queue int) {
+		if !r.load.deletesQueue(queue) {
+			r.mustRequest(http.MethodPost, "warren/"+queuePath(queue)+"/finish-change", nil, nil)
+		}
+	})
+}
