@@ -12,6 +12,12 @@ import (
 	"warren/mq/queuearg"
 )
 
+// The placeholders of options that name queue arguments. The shell completes them from the table of arguments.
+const (
+	ArgumentPlaceholder   = "<argument>"
+	AssignmentPlaceholder = "<argument>=<value>"
+)
+
 // parseChange reads the options of change_queue.
 func (t *task) parseChange() (change mq.QueueChange, err error) {
 	change = mq.QueueChange{Name: t.arg(0), Durable: t.Options["durable"] != ""}
@@ -55,7 +61,7 @@ func CheckQueueChange(change mq.QueueChange) error {
 func parseAssignment(assignment string) (mq.Field, error) {
 	key, text, hasValue := strings.Cut(assignment, "=")
 	if !hasValue {
-		return mq.Field{}, api.Refused(api.ExitUsage, "--set needs a key and a value, as in x-message-ttl=60000, not '%s'", assignment)
+		return mq.Field{}, api.Refused(api.ExitUsage, "--set needs an argument and a value, as in x-message-ttl=60000, not '%s'", assignment)
 	}
 
 	switch row := queuearg.Argument(key); {
@@ -88,8 +94,8 @@ func parseUnknownArgument(key, text string) mq.Field {
 	return api.TableField(key, value)
 }
 
-// changeableArguments lists the arguments that have an effect and can change.
-func changeableArguments() (terms []Term) {
+// ChangeableArguments lists the arguments that have an effect and can change.
+func ChangeableArguments() (terms []Term) {
 	byName := func(a, b queuearg.Row) int { return strings.Compare(a.Name, b.Name) }
 	for _, row := range sortby.Collect(queuearg.All(), byName) {
 		hasEffect := row.Support == queuearg.Supported || row.Support == queuearg.StreamsOnly && row.Streams == queuearg.StreamSupports
@@ -100,13 +106,11 @@ func changeableArguments() (terms []Term) {
 	return terms
 }
 
-func completeArgument(string) []Term { return changeableArguments() }
-
-// completeAssignment offers the arguments and, after the equals sign, the values of one that has few.
-func completeAssignment(partial string) (terms []Term) {
+// CompleteAssignment offers the arguments and, after the equals sign, the values of one that has few.
+func CompleteAssignment(partial string) (terms []Term) {
 	key, _, hasKey := strings.Cut(partial, "=")
 	if !hasKey {
-		for _, t := range changeableArguments() {
+		for _, t := range ChangeableArguments() {
 			terms = append(terms, Term{t.Name + "=", t.Help})
 		}
 		return terms

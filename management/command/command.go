@@ -112,8 +112,6 @@ type Option struct {
 	Value, Help string
 	// Repeats marks a text option that may be given several times. Its value is then a JSON array; see repeatedOption.
 	Repeats bool
-	// Complete returns the shell's candidates for a partial value, if Value does not name them.
-	Complete func(partial string) []Term
 	// Seconds replaces the command's default timeout if the option is given.
 	Seconds int
 }

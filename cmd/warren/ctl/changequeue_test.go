@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"warren/management/api"
@@ -12,11 +13,11 @@ import (
 // requestOf returns what a command line sends to its node, and prints for a reply.
 func requestOf(t *testing.T, reply api.Reply, args ...string) (req api.Request, out string) {
 	t.Helper()
-	requests := make(chan api.Request, 1)
+	var last atomic.Pointer[api.Request] // a check of the node precedes the command
 	dir, _ := startMockNode(t, func(w http.ResponseWriter, r *http.Request) {
 		var req api.Request
 		_ = json.NewDecoder(r.Body).Decode(&req)
-		requests <- req
+		last.Store(&req)
 		_ = json.NewEncoder(w).Encode(reply)
 	})
 
@@ -24,7 +25,7 @@ func requestOf(t *testing.T, reply api.Reply, args ...string) (req api.Request, 
 	if exit != 0 {
 		t.Fatalf("%v: exit %d, %s", args, exit, errText)
 	}
-	return <-requests, out
+	return *last.Load(), out
 }
 
 func TestRepeatedOptionsReachTheNodeUnchanged(t *testing.T) {

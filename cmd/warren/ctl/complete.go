@@ -60,13 +60,9 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 	switch {
 	case option != "":
 		for _, o := range optionsOf(p.command) {
-			if option != "--"+o.Name && option != "-"+o.Letter {
-				continue
+			if option == "--"+o.Name || option == "-"+o.Letter {
+				placeholder = o.Value
 			}
-			if o.Complete != nil {
-				return completeValue(o, partial)
-			}
-			placeholder = o.Value
 		}
 	case strings.HasPrefix(partial, "-"):
 		for _, o := range optionsOf(p.command) {
@@ -94,15 +90,19 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 		return nil, cobra.ShellCompDirectiveDefault
 	case "<directory>":
 		return nil, cobra.ShellCompDirectiveFilterDirs
+	case command.ArgumentPlaceholder:
+		return completeTerms(command.ChangeableArguments(), partial)
+	case command.AssignmentPlaceholder:
+		return completeTerms(command.CompleteAssignment(partial), partial)
 	}
 	candidates = append(candidates, p.placeholderValues(ctx, placeholder)...)
 	return slices.DeleteFunc(candidates, func(s string) bool { return !strings.HasPrefix(s, partial) }), cobra.ShellCompDirectiveNoFileComp
 }
 
-// completeValue returns the candidates of an option that computes them.
-func completeValue(o command.Option, partial string) (candidates []string, directive cobra.ShellCompDirective) {
+// completeTerms returns the terms that begin with a partial word.
+func completeTerms(terms []command.Term, partial string) (candidates []string, directive cobra.ShellCompDirective) {
 	directive = cobra.ShellCompDirectiveNoFileComp
-	for _, t := range o.Complete(partial) {
+	for _, t := range terms {
 		if !strings.HasPrefix(t.Name, partial) {
 			continue
 		}

@@ -137,7 +137,7 @@ func TestChangeQueueRefusesWithTheReason(t *testing.T) {
 		nodetest.Declare(t, ch, "q")
 		for words, want := range map[string]string{
 			"--dry-run":                                 "give at least one of",
-			"--set x-max-length":                        "needs a key and a value",
+			"--set x-max-length":                        "needs an argument and a value",
 			"--set x-message-ttl=60s":                   "must be an integer, not '60s'",
 			"--set x-single-active-consumer=yes":        "must be true or false",
 			"--set x-max-length=-1":                     "value_negative",
