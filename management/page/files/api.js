@@ -18,6 +18,15 @@ export class Refusal extends Error {
 /** How long an answer may take. The node gives up before. */
 const patienceMs = 30_000;
 
+/** A queue that becomes durable moves its messages, and a request that ends would stop that. */
+const movePatienceMs = 3600_000;
+
+/** @param {string} path @param {any} body */
+function patienceFor(path, body) {
+	const movesQueue = /^warren\/queues\/.*\/change(\?|$)/.test(path) && body?.durable && !body.dry_run;
+	return movesQueue ? movePatienceMs : patienceMs;
+}
+
 /**
  * Makes a path of the API: what is put in is escaped, also the slash of vhost "/".
  * @param {TemplateStringsArray} parts
@@ -91,7 +100,7 @@ async function send(method, path, body, headers) {
 				...headers,
 			},
 			body: body === undefined || raw ? body : stringify(body),
-			signal: AbortSignal.timeout(patienceMs),
+			signal: AbortSignal.timeout(patienceFor(path, body)),
 		});
 		return { status: response.status, text: await response.text(), received: response.headers };
 	} catch {
