@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	changesAtOnce = 200
+	// changesPerNode is below the number of requests that a node's HTTP API serves at once.
+	changesPerNode = 24
 	// redeclarationPeriod is the time between two redeclarations of all redeclarers together.
 	redeclarationPeriod = 500 * time.Microsecond
 	redeclarerPauseMin  = 20 * time.Millisecond
@@ -39,9 +40,7 @@ func (r *run) changeQueues() {
 
 	changed := newGate()
 	redeclarers := r.startRedeclarers(changed)
-	r.forEachQueue(func(queue int) {
-		r.mustRequest(http.MethodPost, "warren/"+queuePath(queue)+"/change", r.load.changeRequest(), nil)
-	})
+	r.postToQueues("change", r.load.changeRequest(), func(int) bool { return false })
 	changed.open()
 	redeclarers.Wait()
 
@@ -50,12 +49,24 @@ func (r *run) changeQueues() {
 
 func queuePath(queue int) string { return "queues/%2F/" + queueName(queue) }
 
-func (r *run) forEachQueue(request func(queue int)) {
+// postToQueues sends a request for each queue that is not deleted, through all nodes at once.
+func (r *run) postToQueues(route string, body any, isDeleted func(queue int) bool) {
+	post := func(queue int) {
+		path := "warren/" + queuePath(queue) + "/" + route
+		if err := r.tryRequestAt(r.nodes[queue%len(r.nodes)], http.MethodPost, path, body, nil); err != nil {
+			r.fail("service", "POST /api/%s: %v", path, err)
+		}
+		r.recordProgress()
+	}
+
 	var workers sync.WaitGroup
-	for worker := range min(changesAtOnce, r.load.Queues) {
+	atOnce := changesPerNode * len(r.nodes)
+	for worker := range atOnce {
 		workers.Go(func() {
-			for queue := worker; queue < r.load.Queues; queue += changesAtOnce {
-				request(queue)
+			for queue := worker; queue < r.load.Queues; queue += atOnce {
+				if !isDeleted(queue) {
+					post(queue)
+				}
 			}
 		})
 	}
@@ -120,13 +131,7 @@ func (r *run) awaitFormerDeclaration() {
 
 // finishChanges comes after the drain, because a single active consumer would then refuse basic.get.
 func (r *run) finishChanges() {
-	if !r.changesQueues() {
-		return
+	if r.changesQueues() {
+		r.postToQueues("finish-change", nil, r.load.deletesQueue)
 	}
-
-	r.forEachQueue(func(queue int) {
-		if !r.load.deletesQueue(queue) {
-			r.mustRequest(http.MethodPost, "warren/"+queuePath(queue)+"/finish-change", nil, nil)
-		}
-	})
 }

@@ -242,7 +242,11 @@ func (r *run) mustRequest(method, path string, body, response any) {
 }
 
 func (r *run) tryRequest(method, path string, body, response any) error {
-	site := r.nodes[0].Site()
+	return r.tryRequestAt(r.nodes[0], method, path, body, response)
+}
+
+func (r *run) tryRequestAt(n *node, method, path string, body, response any) error {
+	site := n.Site()
 	resp, err := client.Guest(site.URL).WithClient(site.Web).Try(r.ctx, method, "/api/"+path, body)
 	if err == nil && resp.StatusCode >= 300 {
 		err = fmt.Errorf("%s: %s", resp.Status, resp.Body)
