@@ -14,6 +14,7 @@ import (
 const (
 	// changesPerNode is below the number of requests that a node's HTTP API serves at once.
 	changesPerNode = 24
+	loginsAtOnce   = 100
 	// redeclarationPeriod is the time between two redeclarations of all redeclarers together.
 	redeclarationPeriod = 500 * time.Microsecond
 	redeclarerPauseMin  = 20 * time.Millisecond
@@ -73,7 +74,7 @@ func (r *run) postToQueues(route string, body any, isDeleted func(queue int) boo
 	workers.Wait()
 }
 
-// startRedeclarers returns when all of them have connected.
+// startRedeclarers returns when all of them have connected. They do so a few at a time, because a storm of logins is another load.
 func (r *run) startRedeclarers(changed *gate) *sync.WaitGroup {
 	var connected, running sync.WaitGroup
 	for i := range r.load.Redeclarers {
@@ -83,6 +84,9 @@ func (r *run) startRedeclarers(changed *gate) *sync.WaitGroup {
 			defer onConnected()
 			r.runWithRetry(fmt.Sprint("redeclarer ", i), func(ctx context.Context) error { return r.redeclare(ctx, i, onConnected, changed) })
 		})
+		if (i+1)%loginsAtOnce == 0 {
+			connected.Wait()
+		}
 	}
 	connected.Wait()
 	return &running
