@@ -14,7 +14,7 @@ import (
 // forecastScanMax is the length up to which a forecast reads the size of each message. Beyond it, it uses their mean.
 const forecastScanMax = 200_000
 
-// ProposedLimits are the limits that a queue would have under another policy. A negative number means no limit.
+// ProposedLimits are the limits that a queue would have under another policy, or with other arguments. A negative number means no limit.
 type ProposedLimits struct{ MaxLength, MaxBytes, DeliveryLimit int64 }
 
 // Forecast is what ProposedLimits would do to the present messages of a queue.
@@ -27,7 +27,8 @@ type Forecast struct {
 	Cut          int64 // the messages that length limits have removed so far, since this node began to lead the queue
 }
 
-// Forecast changes nothing. ok is false if this node does not lead the queue, or ctx ends first.
+// Forecast changes nothing. rec must have the proposed priorities, which decide the order of removals. ok is false if
+// this node does not lead the queue, or ctx ends first.
 func (s *Replica) Forecast(ctx context.Context, rec *meta.Queue, limits ProposedLimits) (f Forecast, ok bool) {
 	result := make(chan Forecast, 1)
 	s.withLeader(func(l *leader) {

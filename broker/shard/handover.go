@@ -79,7 +79,7 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 		}
 		hs.l.recentLosses.recordHandover(x, why)
 		if q := hs.l.queues[x.Source]; q != nil {
-			trashing = q.keeping.trashingOf(x.Seq, x.Why)
+			trashing = hs.l.keeping.trashingOfLetter(q, x.Seq, x.Why)
 		}
 		if hs.host.View().IsDeleted(x.Source) { // reportUnconsumed will not find its name
 			hs.losses.AddStored(loss.Subject{VHost: x.VHost, Name: x.Queue, Reason: why.String()}, hs.bodies, x.Source, x.Seq, x.Seq)
@@ -144,6 +144,7 @@ func (hs *handovers) applyStaged(h *queue.Staged) {
 // queue's state.
 func (l *leader) withdrawInherited(q *leaderQueue, st *queue.Queue) {
 	for seq, why := range l.sender.MessagesInHandover(q.id) {
+		l.keeping.noteInheritedLetter(q, seq, why)
 		if why == address.TimedOut {
 			q.dispatcher.Expire(seq)
 		} else {

@@ -17,9 +17,13 @@ type queueKeeping struct {
 	proposesAcks bool            // the operation that keeps acknowledged messages is not applied yet
 	policy       *policyDrops    // nil unless a policy or a change has tightened the queue's limits
 	exhausted    *exhaustedDrops // nil unless a change has lowered the delivery limit below the failures of some messages
+
+	lastInheritedLetter mq.Seq // see noteInheritedLetter
+	ofInheritedLetters  *queue.Trashing
 }
 
-// exhaustedDrops keeps the messages that a lowered delivery limit removes without a further attempt.
+// exhaustedDrops keeps the messages that were over a delivery limit when it was lowered. One that a client holds leaves
+// only if it is returned.
 type exhaustedDrops struct {
 	trashing queue.Trashing
 	seqs     map[mq.Seq]bool
@@ -71,7 +75,7 @@ func (kp *keeping) findPolicyDrops(q *leaderQueue) *policyDrops {
 	}
 }
 
-// noteExhausted records that a message leaves for failures that it had before this leader knew the delivery limit.
+// noteExhausted records that a message had failed too often before this leader knew the delivery limit.
 func (kp *keeping) noteExhausted(q *leaderQueue, seq mq.Seq) {
 	entry := kp.host.View().ChangeTrashOf(q.rec)
 	if entry == nil {
@@ -83,6 +87,37 @@ func (kp *keeping) noteExhausted(q *leaderQueue, seq mq.Seq) {
 	}
 	q.keeping.exhausted.trashing = arguments.TrashingOf(entry)
 	q.keeping.exhausted.seqs[seq] = true
+}
+
+// noteInheritedLetter is called for a dead letter that an earlier leader has made. That leader alone knew whether a
+// tightened limit was the cause, so the letter is kept if it is dropped while the limit has an entry in the trash.
+func (kp *keeping) noteInheritedLetter(q *leaderQueue, seq mq.Seq, why address.Reason) {
+	if why == address.MaxLength || why == address.DeliveryLimit {
+		q.keeping.lastInheritedLetter = max(q.keeping.lastInheritedLetter, seq)
+	}
+}
+
+// trashingOfLetter is trashingOf for a dead letter that has reached no queue.
+func (kp *keeping) trashingOfLetter(q *leaderQueue, seq mq.Seq, why address.Reason) *queue.Trashing {
+	if t := q.keeping.trashingOf(seq, why); t != nil || seq > q.keeping.lastInheritedLetter {
+		return t
+	}
+
+	var entry *meta.TrashEntry
+	switch why {
+	case address.MaxLength:
+		entry = kp.host.View().PolicyTrashOf(q.rec)
+	case address.DeliveryLimit:
+		entry = kp.host.View().ChangeTrashOf(q.rec)
+	}
+	if entry == nil {
+		return nil
+	}
+
+	if t := q.keeping.ofInheritedLetters; t == nil || t.Entry != entry.ID { // one value lets the removals be merged
+		q.keeping.ofInheritedLetters = new(arguments.TrashingOf(entry))
+	}
+	return q.keeping.ofInheritedLetters
 }
 
 func (k *queueKeeping) watchesPolicy() bool { return k.policy != nil && !k.policy.complied }

@@ -225,8 +225,12 @@ func (rt *returns) inherit(q *leaderQueue, st *queue.Queue) {
 func (rt *returns) checkDeliveryLimit(q *leaderQueue, st *queue.Queue) {
 	q.checksDeliveryLimit = false
 	st.EachNote(func(seq mq.Seq, n queue.Note) {
-		if !n.Buried && q.rules.Exhausted(n.Failed) && !q.dispatcher.IsHeld(seq) {
-			rt.l.keeping.noteExhausted(q, seq)
+		if n.Buried || !q.rules.Exhausted(n.Failed) {
+			return
+		}
+
+		rt.l.keeping.noteExhausted(q, seq)
+		if !q.dispatcher.IsHeld(seq) {
 			rt.l.exits.withdrawOverLimit(q, seq, address.DeliveryLimit)
 		}
 	})

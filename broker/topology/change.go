@@ -13,6 +13,10 @@ import (
 // changeAttemptsMax limits how often a change begins again because another one has come first.
 const changeAttemptsMax = 8
 
+// relocationAttemptsMax bridges the failure of a node, which stops a relocation until the cluster has noticed it. Each
+// attempt can pause the queue's clients.
+const relocationAttemptsMax = 3
+
 // ChangePlan has the records of a queue before and after a change.
 type ChangePlan struct{ Before, After *meta.Queue }
 
@@ -36,7 +40,21 @@ func (t *Editor) PlanChange(ctx context.Context, change mq.QueueChange) (ChangeP
 	if err := t.checkDeadLetter(c, q.Name, next.Args); err != nil {
 		return ChangePlan{}, err
 	}
+
+	// A policy may have given the queue its dead-letter exchange, which a declaration does not check.
+	if deadLettersBacklog(q, next) {
+		if err := t.access.Read(c, QueueResource, q.Name); err != nil {
+			return ChangePlan{}, err
+		}
+	}
 	return ChangePlan{Before: q, After: next}, nil
+}
+
+// deadLettersBacklog reports whether a change may send present messages to other queues.
+func deadLettersBacklog(q, next *meta.Queue) bool {
+	oldArgs, nextArgs := q.EffectiveArgs(), next.EffectiveArgs()
+	removes := meta.HasTighterLimits(oldArgs, nextArgs) || meta.HasLowerDeliveryLimit(oldArgs, nextArgs)
+	return removes && arguments.RulesOf(next).DeadLetter
 }
 
 // ChangeQueue changes the declaration of a queue. When it returns, every live node and every leader of the queue acts on
@@ -73,20 +91,38 @@ func (t *Editor) ChangeQueue(ctx context.Context, change mq.QueueChange) (Change
 }
 
 // makeDurable relocates a transient queue to a Raft group. The step that ends the relocation also changes the record.
-func (t *Editor) makeDurable(ctx context.Context, q *meta.Queue) error {
-	group, err := t.placement.GroupFor(ctx, q.EffectiveArgs())
+func (t *Editor) makeDurable(ctx context.Context, q *meta.Queue) (err error) {
+	// The relocation outlives an interrupted request, and does not know its author.
+	auditAction(ctx, t.meta, meta.Audit{Action: "queue.change", VHost: q.VHost, Name: q.Name, Detail: "copying its messages, to make it durable"})
+
+	for range relocationAttemptsMax {
+		if err = t.relocateToRaftGroup(ctx, q); err == nil {
+			return t.meta.ReadIndex(ctx)
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	return fmt.Errorf("cannot make the queue durable: %w", err)
+}
+
+func (t *Editor) relocateToRaftGroup(ctx context.Context, planned *meta.Queue) error {
+	v := t.meta.View()
+	q := v.QueueByID(planned.ID)
+	switch {
+	case q == nil:
+		return meta.NoQueue(planned.VHost, planned.Name)
+	case q.Durable: // by another request, or by an attempt whose response was lost
+		return nil
+	case q.Leaving != nil && v.Group(q.Leaving.To) != nil: // a repeated request joins the earlier one's relocation
+		return t.queues.RelocateQueue(ctx, q, q.Leaving.To)
+	}
+
+	group, err := t.placement.GroupFor(ctx, planned.EffectiveArgs())
 	if err != nil {
 		return err
 	}
-
-	// A repeated request joins the relocation that the earlier one has begun.
-	if q.Leaving != nil && t.meta.View().Group(q.Leaving.To) != nil {
-		group = q.Leaving.To
-	}
-	if err := t.queues.RelocateQueue(ctx, q, group); err != nil {
-		return fmt.Errorf("cannot make the queue durable: %w", err)
-	}
-	return t.meta.ReadIndex(ctx)
+	return t.queues.RelocateQueue(ctx, q, group)
 }
 
 // commitChange applies a change to the latest arguments of a queue.

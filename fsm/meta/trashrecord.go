@@ -217,13 +217,13 @@ func (r *trashRecorder) noteChangedQueue(old, next *Queue) {
 
 	oldArgs, nextArgs := old.EffectiveArgs(), next.EffectiveArgs()
 	exhaustsMessages := r.entry.Kind == TrashedByChange && HasLowerDeliveryLimit(oldArgs, nextArgs)
-	if exhaustsMessages || hasTighterLimits(oldArgs, nextArgs) {
+	if exhaustsMessages || HasTighterLimits(oldArgs, nextArgs) {
 		r.queues = append(r.queues, next)
 	}
 }
 
-// hasTighterLimits reports whether a queue with the arguments next may drop messages that it could hold with old.
-func hasTighterLimits(old, next mq.Table) bool {
+// HasTighterLimits reports whether a queue with the arguments next may drop messages that it could hold with old.
+func HasTighterLimits(old, next mq.Table) bool {
 	oldOverflow, _ := old.String("x-overflow")
 	nextOverflow, _ := next.String("x-overflow")
 

@@ -35,6 +35,9 @@ type proposal struct {
 	DeliveryLimit int64      `json:"deliveries"`
 	MaxAgeMs      int64      `json:"age,omitempty"`
 	Expires       bool       `json:"expires,omitempty"`
+	// Reranks is set if the queue gets other priorities. MaxPriority is then its new argument.
+	Reranks     bool  `json:"reranks,omitempty"`
+	MaxPriority int64 `json:"max_priority,omitempty"`
 }
 
 // newProposal compares two records of a queue. mayRemove is false if no leader needs to be asked.
@@ -54,7 +57,31 @@ func newProposal(present, proposed *meta.Queue) (p proposal, mayRemove bool) {
 		p.DeliveryLimit = after.DeliveryLimit
 	}
 	p.Expires = after.ExpiresMs >= 0 && after.ExpiresMs != before.ExpiresMs
-	return p, p != harmless
+	mayRemove = p != harmless
+
+	if after.Priorities != before.Priorities {
+		p.Reranks, p.MaxPriority = true, -1
+		if n, isSet := proposed.Args.Int(maxPriorityArg); isSet {
+			p.MaxPriority = n
+		}
+	}
+	return p, mayRemove
+}
+
+const maxPriorityArg = "x-max-priority"
+
+// withPriorities returns a queue's record with the proposed priorities.
+func (p proposal) withPriorities(q *meta.Queue) *meta.Queue {
+	if !p.Reranks {
+		return q
+	}
+
+	next := *q
+	next.Args = slices.DeleteFunc(slices.Clone(q.Args), func(f mq.Field) bool { return f.Key == maxPriorityArg })
+	if p.MaxPriority >= 0 {
+		next.Args = append(next.Args, mq.Field{Key: maxPriorityArg, Value: p.MaxPriority})
+	}
+	return &next
 }
 
 // HandlePeers registers the handler for other nodes' requests.
@@ -135,7 +162,7 @@ func (e Explainer) forecastQueue(ctx context.Context, p proposal) (_ api.Forecas
 	if replica == nil {
 		return api.Forecast{}, false
 	}
-	f, known := replica.Forecast(ctx, q, shard.ProposedLimits{MaxLength: p.MaxLength, MaxBytes: p.MaxBytes, DeliveryLimit: p.DeliveryLimit})
+	f, known := replica.Forecast(ctx, p.withPriorities(q), shard.ProposedLimits{MaxLength: p.MaxLength, MaxBytes: p.MaxBytes, DeliveryLimit: p.DeliveryLimit})
 	result := api.Forecast{Removed: f.OverLength, Estimated: f.Estimated, Exhausted: f.Exhausted, Cut: f.Cut}
 	if p.Expires && !f.HasConsumers {
 		result.Expiring = f.Messages - f.OverLength

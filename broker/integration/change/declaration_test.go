@@ -102,6 +102,18 @@ func TestChangeNeedsThePermissionsOfItsDeclaration(t *testing.T) {
 	}
 }
 
+func TestDeadLetteringABacklogByAPolicyNeedsReadPermission(t *testing.T) {
+	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		declare(t, h)
+		h.Administer(brokertest.PolicyOf("q", "dead-letter-exchange", "dlx"))
+		h.MustPropose(t, meta.UserPut{Name: "u"}, meta.PermissionSet{User: "u", VHost: "/", Configure: ".*", Write: ".*", Read: "^dead$"})
+
+		change := mq.QueueChange{Name: "q", Set: brokertest.Args("x-max-length", int64(0))}
+		_, err := h.Nodes[0].Operator().Editor(mq.User{Name: "u"}, "/", false).ChangeQueue(t.Context(), change)
+		brokertest.WantCode(t, err, mq.AccessRefused, "read access to queue 'q'")
+	})
+}
+
 func TestRaisedLimitBindsLeaderWithStaleView(t *testing.T) {
 	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, stale := declare(t, h, "x-max-length", int32(1), "x-overflow", "reject-publish"), h.Nodes[2]

@@ -1,9 +1,11 @@
 package change
 
 import (
+	"context"
 	"testing"
 
 	"warren/broker/brokertest"
+	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/mq"
 )
@@ -37,15 +39,47 @@ func TestQueueThatBecameDurableOutlivesItsNode(t *testing.T) {
 	})
 }
 
+func TestInterruptedRequestLeavesAnAudit(t *testing.T) {
+	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		h.Nodes[1].Connect(t).MustDeclare(t, transient)
+		lastStep := h.DelayStep(queue.StepActivate)
+		ctx, interrupt := context.WithCancel(mq.By(t.Context(), mq.Author{User: "ann"}))
+		go func() { _, _ = h.Nodes[0].Operator().ChangeQueue(ctx, "/", mq.QueueChange{Name: "q", Durable: true}) }()
+
+		deliver := <-lastStep
+		interrupt()
+		deliver()
+		settle()
+
+		v := h.Nodes[0].View()
+		if audits := v.Audits(); !v.Queue("/", "q").Durable || len(audits) != 1 || audits[0].User != "ann" {
+			t.Errorf("the queue is %+v, and the audits are %+v", v.Queue("/", "q"), audits)
+		}
+	})
+}
+
+func TestChangeRepeatsAMoveThatFails(t *testing.T) {
+	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		h.Nodes[1].Connect(t).MustDeclare(t, transient)
+		h.DelayStep(queue.StepActivate)
+
+		if err := h.Nodes[0].ChangeQueue(t, mq.QueueChange{Durable: true}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestFailedMoveLeavesQueueUnchanged(t *testing.T) {
 	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[1].Connect(t)
 		s.MustDeclare(t, transient)
 		s.PublishAll(t, "", "q", "a")
 
-		h.DelayStep(queue.StepActivate)
+		h.Mu.Lock()
+		h.DropFrame = func(_, _ mq.NodeID, frame []byte) bool { return brokertest.IsCall(frame, peer.CallHold) }
+		h.Mu.Unlock()
 		if err := h.Nodes[0].ChangeQueue(t, mq.QueueChange{Durable: true, Set: brokertest.Args(ttl, int32(1))}); err == nil {
-			t.Fatal("the change has succeeded without the last step of its move")
+			t.Fatal("the change has succeeded although no node has paused the queue")
 		}
 
 		if q := h.Nodes[0].View().Queue("/", "q"); q.Durable || q.Args != nil || q.Former != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"warren/broker/admin/trash"
 	"warren/broker/brokertest"
@@ -41,6 +42,39 @@ func TestLowerDeliveryLimitDropsToTheTrash(t *testing.T) {
 		settle()
 		h.Nodes[0].OnlyEntry(t, trash.ChangeDrop, 1)
 		wantQueue(t, s, "fresh")
+	})
+}
+
+func TestHeldMessageOverALowerDeliveryLimitIsKeptWhenItReturns(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		s := declare(t, h, "x-delivery-limit", int32(10))
+		s.PublishAll(t, "", "q", "failed")
+		for range 3 {
+			s.MustSettle(t, mq.Fail, s.AwaitGet(t))
+			settle()
+		}
+
+		held := s.AwaitGet(t)
+		h.Nodes[1].SetArgs(t, "x-delivery-limit", int64(1))
+		s.MustSettle(t, mq.Fail, held)
+		settle()
+		h.Nodes[0].OnlyEntry(t, trash.ChangeDrop, 1)
+	})
+}
+
+func TestNewLeaderKeepsTheDeadLettersThatAFullQueueNeverTakes(t *testing.T) {
+	brokertest.WithTrash(t, func(t *testing.T, h *brokertest.Cluster) {
+		s := declare(t, h, "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")
+		s.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(2)})
+		const n = 2000 // more than may wait without a limit of time
+		s.PublishNumbers(t, "q", n)
+		h.Nodes[1].SetArgs(t, "x-max-length", int64(1))
+		settle()
+
+		h.SetLeader(h.GroupOf("q"), h.Nodes[2])
+		brokertest.AdvanceTime(3 * time.Minute)
+		left := h.Nodes[2].State(t, h.GroupOf("q")).Queue(h.Nodes[0].View().Queue("/", "q").ID).Count()
+		h.Nodes[0].OnlyEntry(t, trash.ChangeDrop, n-2-uint64(left))
 	})
 }
 
