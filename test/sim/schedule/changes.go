@@ -98,8 +98,11 @@ func (g *generator) addChangeScenario(w *queueops.Workload, setUpSteps int) {
 func (g *generator) changeWithFault(s queueops.ChangeScenario) []Step {
 	steps, nodes := append([]Step{&s.Change}, toSteps(s.After)...), g.Clusters[0].Nodes
 	kind := pick(g, fault.Kill, fault.Kill, fault.PowerOff, fault.Restart, fault.Drain, fault.KillAll, fault.PowerOffAll)
-	if s.Change.Durable {
-		kind = pick(g, kind, fault.KillAll, fault.PowerOffAll)
+	timings := 10
+
+	// These changes affect what is stored. Only a crash of all nodes, soon afterwards, shows a mistake in that.
+	if s.Change.Durable || s.Change.Args[queueops.MaxPriority] != nil {
+		kind, timings = pick(g, kind, fault.KillAll, fault.PowerOffAll), 14
 	}
 	crash := &Fault{Op: Inject, Async: true, Fault: fault.Draw(g.rnd, kind, nodes), AtLeaderOf: s.Queue, Program: s.Program}
 	crash.Fault.Lasts = min(crash.Fault.Lasts, 2*time.Second)
@@ -112,7 +115,10 @@ func (g *generator) changeWithFault(s queueops.ChangeScenario) []Step {
 		stale.Fault.Amount = pick(g, lasts, 700*time.Millisecond)
 	}
 
-	switch n := g.rnd.IntN(10); {
+	switch n := g.rnd.IntN(timings); {
+	case n >= 10: // no later request makes up for what the change has left unfinished
+		crash.PauseMs = pick(g, 0, 20)
+		return slices.Insert(steps, 1, Step(crash))
 	case n < 1:
 		return steps
 	case n < 2: // a new leader meets the change

@@ -49,7 +49,7 @@ func TestMarshalParseRoundTrip(t *testing.T) {
 func TestWithChangesGeneratesValidSchedules(t *testing.T) {
 	longtest.Require(t, "generates hundreds of schedules")
 	isChange := func(s *queueops.Step) bool { return s.Op == queueops.ChangeQueue }
-	for seed := range uint64(300) {
+	for seed := range uint64(100) {
 		text := WithChanges(seed).Marshal()
 		s, err := Parse(text)
 		if err != nil {

@@ -76,7 +76,7 @@ func (s *changeScripter) publishPriorities(steps int) (all []Step) {
 func (w *Workload) ChangedPriorities(rnd *rand.Rand) ChangeScenario {
 	g := &generator{rnd: rnd}
 	args := pick(g, Table{}, Table{}, Table{"x-queue-type": "quorum"})
-	if g.chance(0.7) {
+	if g.chance(0.8) {
 		args[MaxPriority] = g.sampleArgument(MaxPriority)
 	}
 	change := Step{Unset: []string{MaxPriority}}
@@ -93,6 +93,9 @@ func (w *Workload) ChangedPriorities(rnd *rand.Rand) ChangeScenario {
 		)...)
 	}
 	s.Before = slices.Concat(s.Before, s.publishPriorities(10), receive(), receive())
+
+	// A leader lowers its marks only after a while. Until then they cover all messages, whatever their ranks.
+	s.Before = append(s.Before, s.onAnyNode(Step{Op: InspectQueue, Queue: changedQueue, PauseMs: pick(g, 0, 2000, 2000, 2000)})...)
 
 	s.afterChange(getFrom(changedQueue, pick(g, 1, 2), pick(g, Hold, Ack)))
 	s.After = slices.Concat(s.After, s.publishPriorities(3), receive())
