@@ -53,6 +53,8 @@ type Reply struct {
 	// QueueChange is the result of change_queue. With --finish, Ended has the declarations that it refuses from now on.
 	QueueChange *QueueChange        `json:"queue_change,omitempty"`
 	Ended       []FormerDeclaration `json:"ended,omitempty"`
+	// Finished is the result of change_queue --finish --all.
+	Finished []FinishedQueue `json:"finished,omitempty"`
 	// Trash has the IDs of the entries of the trash that the command may have made.
 	Trash []string `json:"trash,omitempty"`
 	// Stale is true if the node could not confirm its metadata with the metadata leader.

@@ -15,7 +15,7 @@ type QueueChange struct {
 	// Removed counts the present messages that the change drops or dead-letters. They are counted just before it.
 	Removed   int64    `json:"removed"`
 	RemovedTo string   `json:"removed_to"`      // "" if Removed is 0
-	Trash     string   `json:"trash,omitempty"` // the entry that keeps the removed messages
+	Trash     string   `json:"trash,omitempty"` // the entry that keeps those that reach no queue
 	Notes     []string `json:"notes"`
 	// Former has the earlier declarations that the queue accepts after the change.
 	Former []FormerDeclaration `json:"former_declarations"`
@@ -41,6 +41,12 @@ type FormerDeclaration struct {
 	Arguments  json.RawMessage `json:"arguments"`
 	ReplacedMs int64           `json:"replaced_at"`
 	LastUsedMs *int64          `json:"last_used_at"` // nil if no client has used it since the change
+}
+
+// FinishedQueue has the declarations that a queue no longer accepts.
+type FinishedQueue struct {
+	Name  string              `json:"name"`
+	Ended []FormerDeclaration `json:"former_declarations"`
 }
 
 // FormerDeclarations converts the former declarations of a queue. The result is never nil.

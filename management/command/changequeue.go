@@ -2,19 +2,17 @@ package command
 
 import (
 	"context"
-	"slices"
 
 	"warren/management/api"
-	"warren/mq"
 )
 
 func changeQueueCommands() []Command {
 	return []Command{{
-		Name: "change_queue", Group: GroupQueues, Args: "<queue>",
+		Name: "change_queue", Group: GroupQueues, Args: "[<queue>]",
 		Help: "Change the arguments of a queue, or make it durable, while clients use it",
 		Details: "The queue keeps its messages, bindings and consumers. It accepts both the old and the new declaration until --finish, " +
 			"so you can deploy the new version of your program at any time after the change.\n" +
-			"A lower limit removes messages at once. They are dead-lettered, or else the trash keeps those of a durable queue. " +
+			"A lower limit begins to remove messages at once. They are dead-lettered, or else the trash, if it is on, keeps those of a durable queue. " +
 			"A new x-message-ttl applies only to later messages. Repeating the command is safe.\n" +
 			"The keys below are the known arguments that can change. The value of any other is read as JSON, or else as text.",
 		Examples: []string{
@@ -22,13 +20,15 @@ func changeQueueCommands() []Command {
 			"change_queue orders --set x-dead-letter-exchange= --set x-dead-letter-routing-key=orders.dead",
 			"change_queue hello --durable",
 			"change_queue orders --finish",
+			"change_queue --finish --all --dry-run",
 		},
-		NumArgs: Count{1, 1},
+		NumArgs: Count{0, 1},
 		Options: []Option{
 			{Name: "set", Value: AssignmentPlaceholder, Repeats: true, Help: "Set an argument. The option can be repeated"},
 			{Name: "unset", Value: ArgumentPlaceholder, Repeats: true, Help: "Remove an argument. The option can be repeated"},
 			{Name: "durable", Default: false, Seconds: moveQueueTimeoutSeconds, Help: "Make a transient queue durable, which copies its messages to the replicas"},
 			{Name: "finish", Default: false, Help: "Stop accepting the old declarations, and show when they were last used"},
+			{Name: "all", Default: false, Help: "With --finish and without <queue>: finish all changing queues of the vhost"},
 			{Name: "dry-run", Default: false, Help: "Show what the command would do, and change nothing"},
 			permanentOption(),
 		},
@@ -63,12 +63,19 @@ func (t changeTask) changes() QueueChanges {
 }
 
 func (t changeTask) changeQueue(ctx context.Context) (api.Reply, error) {
+	if err := t.checkChangeOptions(); err != nil {
+		return api.Reply{}, err
+	}
+	if t.Options["all"] != "" {
+		return t.finishAllChanges(ctx)
+	}
+
 	q := t.view.Queue(t.VHost, t.arg(0))
 	if q == nil {
 		return api.Reply{}, t.errNoSuchQueue()
 	}
 	if t.Options["finish"] != "" {
-		return t.finishChange(ctx, q.Former)
+		return t.finishChange(ctx, q)
 	}
 
 	change, err := t.parseChange()
@@ -82,16 +89,4 @@ func (t changeTask) changeQueue(ctx context.Context) (api.Reply, error) {
 	}
 	result, err := run(ctx, t.VHost, change)
 	return api.Reply{QueueChange: &result}, markFinal(err)
-}
-
-func (t changeTask) finishChange(ctx context.Context, former []mq.FormerDeclaration) (_ api.Reply, err error) {
-	isGiven := func(option string) bool { return t.Options[option] != "" }
-	if slices.ContainsFunc([]string{"set", "unset", "durable", "permanent"}, isGiven) {
-		return api.Reply{}, api.Refused(api.ExitUsage, "--finish is a step of its own. Run it after the change, once all clients use the new declaration")
-	}
-
-	if !isGiven("dry-run") {
-		former, err = t.changer.FinishChange(ctx, t.changes().Caller, t.VHost, t.arg(0))
-	}
-	return api.Reply{Ended: api.FormerDeclarations(former)}, markFinal(err)
 }

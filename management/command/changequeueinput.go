@@ -2,6 +2,7 @@ package command
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"warren/internal/jsonnumber"
@@ -17,6 +18,20 @@ const (
 	ArgumentPlaceholder   = "<argument>"
 	AssignmentPlaceholder = "<argument>=<value>"
 )
+
+// checkChangeOptions refuses the options of change_queue that do not go together.
+func (t *task) checkChangeOptions() error {
+	isGiven := func(option string) bool { return t.Options[option] != "" }
+	switch {
+	case isGiven("all") && (!isGiven("finish") || len(t.Args) > 0):
+		return api.Refused(api.ExitUsage, "--all needs --finish, and takes no queue. To change many queues, use import_definitions --update")
+	case !isGiven("all") && len(t.Args) == 0:
+		return api.Refused(api.ExitUsage, "name a queue, or use --finish --all")
+	case isGiven("finish") && slices.ContainsFunc([]string{"set", "unset", "durable", "permanent"}, isGiven):
+		return api.Refused(api.ExitUsage, "--finish is a step of its own. Run it after the change, once all clients use the new declaration")
+	}
+	return nil
+}
 
 // parseChange reads the options of change_queue.
 func (t *task) parseChange() (change mq.QueueChange, err error) {

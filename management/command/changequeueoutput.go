@@ -23,6 +23,10 @@ func changeQueueBanner(l *Line) string {
 	case l.Switch("dry-run"):
 		action = "Previewing a change of"
 	}
+
+	if len(l.Args) == 0 {
+		return fmt.Sprintf("%s the queues in vhost '%s' ...", action, l.vhost())
+	}
 	return fmt.Sprintf("%s queue '%s' in vhost '%s' ...", action, l.Args[0], l.vhost())
 }
 
@@ -32,6 +36,11 @@ func runChangeQueue(ctx context.Context, l *Line) error {
 		return explainUnknownOutcome(l, err, "If the command was interrupted, the queue may have changed. Repeating the command is safe.")
 	}
 
+	if l.Switch("all") {
+		finished := append([]api.FinishedQueue{}, reply.Finished...)
+		l.showLines(describeFinishOfAll(finished, l.Switch("dry-run"), time.Now()), map[string]any{"queues": finished})
+		return nil
+	}
 	if l.Switch("finish") {
 		ended := append([]api.FormerDeclaration{}, reply.Ended...)
 		l.showLines(describeFinish(ended, l.Switch("dry-run"), time.Now()), map[string]any{"former_declarations": ended})
@@ -64,11 +73,11 @@ func (l *Line) describeChange(c *api.QueueChange) (lines []string) {
 		lines = append(lines, "The queue already has this declaration.")
 	case isDryRun:
 		lines = append(lines, "Would remove "+describeRemoved(c)+".")
-	default:
-		lines = append(lines, "Removed "+describeRemoved(c)+".")
+	default: // the queue's leader removes a large excess in steps, which may outlast the command
+		lines = append(lines, "Removing "+describeRemoved(c)+".")
 	}
 	if c.Trash != "" {
-		lines = append(lines, fmt.Sprintf("To bring them back, lift the limit and run: %s undo %s", l.Program, c.Trash))
+		lines = append(lines, fmt.Sprintf("The trash keeps %s. To bring them back, lift the limit and run: %s undo %s", describeTrashed(c), l.Program, c.Trash))
 	}
 	for _, note := range c.Notes {
 		lines = append(lines, "Note: "+note)
@@ -106,8 +115,12 @@ func describeDifference(d api.Difference) string {
 
 // describeRemoved returns the number of removed messages, and where they go.
 func describeRemoved(c *api.QueueChange) string {
-	messages := formatCount(uint64(c.Removed), "message")
-	switch c.RemovedTo {
+	return describeCount(c.Removed, c.RemovedTo)
+}
+
+func describeCount(removed int64, removedTo string) string {
+	messages := formatCount(uint64(removed), "message")
+	switch removedTo {
 	case api.RemovedToTrash:
 		return messages + ", to the trash"
 	case api.RemovedToDeadLetterExchange:
@@ -118,44 +131,60 @@ func describeRemoved(c *api.QueueChange) string {
 	return messages
 }
 
+// describeTrashed returns which messages the entry of a change gets.
+func describeTrashed(c *api.QueueChange) string {
+	switch c.RemovedTo {
+	case api.RemovedToTrash:
+		return "the removed messages"
+	case api.RemovedToDeadLetterExchange:
+		return "any dead letters that reach no queue"
+	}
+	return "any messages that were over the new limit when it took effect"
+}
+
 func describeFinish(former []api.FormerDeclaration, isDryRun bool, now time.Time) (lines []string) {
 	if len(former) == 0 {
 		return []string{"The queue accepts only its present declaration, so there is nothing to finish."}
 	}
 
 	for _, f := range former {
-		use := "Not used since the change at " + formatTimeAndAge(f.ReplacedMs, now)
-		if f.LastUsedMs != nil {
-			use = "Last used at " + formatTimeAndAge(*f.LastUsedMs, now)
-		}
-		lines = append(lines, fmt.Sprintf("Old declaration: durable %t, arguments %s", f.Durable, f.Arguments), "  "+use+".")
+		lines = append(lines, fmt.Sprintf("Old declaration: durable %t, arguments %s", f.Durable, f.Arguments), "  "+describeUse(f, now))
 	}
 
 	if isDryRun {
-		return append(lines, "A client that is still connected may use an old declaration when it reconnects.", "Nothing was changed.")
+		return append(lines, reconnectWarning, "Nothing was changed.")
 	}
 	return append(lines, "The queue now refuses every declaration but its present one.")
+}
+
+const reconnectWarning = "A client that is still connected may use an old declaration when it reconnects."
+
+func describeFinishOfAll(queues []api.FinishedQueue, isDryRun bool, now time.Time) (lines []string) {
+	if len(queues) == 0 {
+		return []string{"No queue accepts an old declaration, so there is nothing to finish."}
+	}
+
+	for _, q := range queues {
+		for _, f := range q.Ended {
+			lines = append(lines, fmt.Sprintf("Old declaration of '%s': %s", q.Name, describeUse(f, now)))
+		}
+	}
+
+	count := formatCount(uint64(len(queues)), "queue")
+	if isDryRun {
+		return append(lines, "Would finish "+count+".", reconnectWarning, "Nothing was changed.")
+	}
+	return append(lines, "Finished "+count+". Each now refuses every declaration but its present one.")
+}
+
+func describeUse(f api.FormerDeclaration, now time.Time) string {
+	if f.LastUsedMs == nil {
+		return "Not used since the change at " + formatTimeAndAge(f.ReplacedMs, now) + "."
+	}
+	return "Last used at " + formatTimeAndAge(*f.LastUsedMs, now) + "."
 }
 
 func formatTimeAndAge(ms int64, now time.Time) string {
 	age := max(0, now.Sub(time.UnixMilli(ms))).Round(time.Second)
 	return fmt.Sprintf("%s, %v ago", formatTimeMs(ms), age)
-}
-
-// describeUpdates returns the lines of an import about the existing queues that it changes.
-func describeUpdates(updates []api.QueueChange) (lines []string) {
-	for i := range updates {
-		u := &updates[i]
-		queue := fmt.Sprintf("queue '%s' in vhost '%s'", u.Name, u.VHost)
-		if u.Removed > 0 {
-			lines = append(lines, fmt.Sprintf("Remove: messages of %s: %s", queue, describeRemoved(u)))
-		}
-		if u.Trash != "" {
-			lines = append(lines, fmt.Sprintf("Trash: entry %s has the messages of %s. To bring them back, lift the limit and use undo.", u.Trash, queue))
-		}
-		for _, note := range u.Notes {
-			lines = append(lines, fmt.Sprintf("Note: %s: %s", queue, note))
-		}
-	}
-	return lines
 }

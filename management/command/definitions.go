@@ -39,7 +39,8 @@ func definitionCommands() []Command {
 			Help: "Import definitions exported by Warren or RabbitMQ",
 			Details: "Without <path>, or with -, the definitions are read from standard input. Entries that do not name a vhost are imported into " +
 				"the vhost given by --vhost.\n" +
-				"An existing queue stays as it is, unless you add --update. If any queue cannot change as the file says, nothing is imported.",
+				"An existing queue stays as it is, unless you add --update. If the file asks for a change that a queue does not allow, nothing is imported. " +
+				"If a node fails meanwhile, the import can stop halfway. It then lists the queues that it has changed, and repeating it does the rest.",
 			Examples: []string{"import_definitions definitions.json", "import_definitions --update --dry-run definitions.json"},
 			NumArgs:  Count{0, 1},
 			Options: []Option{
@@ -229,29 +230,13 @@ func (t changeTask) applyPlan(ctx context.Context, p *definitions.Plan) (_ api.R
 	}
 
 	if err := p.Apply(ctx, t.operator.Name); err != nil {
-		return api.Reply{}, err
+		return api.Reply{}, t.explainStoppedImport(err, p, updates)
 	}
 	for _, link := range p.NewLinks() {
 		out = append(out, "Activated: "+link)
 	}
 	out = append(out, t.describeAppliedUpdates(p, updates)...)
 	return api.Reply{Message: strings.Join(out, "\n"), Trash: t.removal.OfImport(t.metadata.View(), p)}, nil
-}
-
-func (t changeTask) describeAppliedUpdates(p *definitions.Plan, updates []api.QueueChange) (lines []string) {
-	for _, update := range p.Updates() {
-		lines = append(lines, "Updated: "+update)
-	}
-
-	for i := range updates {
-		t.changes().addOutcome(&updates[i])
-	}
-	lines = append(lines, describeUpdates(updates)...)
-
-	if slices.ContainsFunc(updates, func(u api.QueueChange) bool { return len(u.Former) > 0 }) {
-		lines = append(lines, "The queues also accept their old declarations. Once all clients use the new ones, run change_queue --finish for each queue.")
-	}
-	return lines
 }
 
 // describeDamage returns the lines of a plan that warn of the effects of its policies.

@@ -22,7 +22,20 @@ type QueueChanger interface {
 	ChangeQueue(ctx context.Context, caller api.Caller, vhost string, change mq.QueueChange) error
 	// FinishChange stops accepting the queue's former declarations, and returns them.
 	FinishChange(ctx context.Context, caller api.Caller, vhost, queue string) ([]mq.FormerDeclaration, error)
+	// DeadLetterRouter returns a function that routes the dead letters of a queue through the bindings of v.
+	DeadLetterRouter(v *meta.View) func(*meta.Queue) DeadLetterRoute
 }
+
+// DeadLetterRoute is where the dead-letter routing key of a queue leads.
+type DeadLetterRoute uint8
+
+// The routes of dead letters.
+const (
+	RouteUnknown DeadLetterRoute = iota // the route depends on each message, or there is no exchange
+	RouteToOtherQueue
+	RouteToSameQueue // a cycle, which drops a message unless a consumer has rejected it
+	RouteToNoQueue
+)
 
 // QueueChanges changes queues for one request, which may be a command, an HTTP request or an import.
 type QueueChanges struct {
@@ -46,7 +59,7 @@ func (s QueueChanges) Preview(ctx context.Context, vhost string, change mq.Queue
 		return api.QueueChange{}, meta.NoQueue(vhost, change.Name)
 	}
 	forecasts := s.Explainer.Forecast(ctx, v, []*meta.Queue{after})
-	return s.describe(v, before, after, forecasts), nil
+	return s.describe(v, before, after, forecasts, s.Changer.DeadLetterRouter(v)(after)), nil
 }
 
 // Apply makes a change, and returns what it did.
@@ -72,8 +85,8 @@ func (s QueueChanges) addOutcome(result *api.QueueChange) {
 		result.Former = api.FormerDeclarations(q.Former)
 	}
 
-	ids := s.Removal.OfObject(v, meta.TrashedByChange, result.VHost, result.Name)
-	if result.RemovedTo == api.RemovedToTrash && len(ids) > 0 {
+	// The entry can get messages whatever the preview says: dead letters that reach no queue, and those that have arrived since.
+	if ids := s.Removal.OfObject(v, meta.TrashedByChange, result.VHost, result.Name); len(ids) > 0 {
 		result.Trash = ids[0]
 	}
 }
@@ -123,14 +136,15 @@ func (s QueueChanges) previewUpdates(ctx context.Context, plan *definitions.Plan
 	}
 
 	results := make([]api.QueueChange, len(updates))
+	routeOf := s.Changer.DeadLetterRouter(next)
 	for i, u := range updates {
-		results[i] = s.describe(next, u.Before, u.After, forecasts)
+		results[i] = s.describe(next, u.Before, u.After, forecasts, routeOf(u.After))
 	}
 	return results, nil
 }
 
 // describe compares two records of a queue. v has the destinations of its dead letters.
-func (s QueueChanges) describe(v *meta.View, before, after *meta.Queue, forecasts map[mq.QueueID]api.Forecast) api.QueueChange {
+func (s QueueChanges) describe(v *meta.View, before, after *meta.Queue, forecasts map[mq.QueueID]api.Forecast, route DeadLetterRoute) api.QueueChange {
 	effects := changeEffects{
 		view:        v,
 		visibility:  s.Visibility,
@@ -138,6 +152,7 @@ func (s QueueChanges) describe(v *meta.View, before, after *meta.Queue, forecast
 		after:       after,
 		differences: meta.CompareDeclarations(before.Durable, before.Args, after.Durable, after.Args),
 		removals:    removalsOf(v, after, forecasts),
+		route:       route,
 		isPermanent: s.Removal.Permanent,
 	}
 	result := api.QueueChange{

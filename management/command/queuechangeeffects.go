@@ -22,6 +22,7 @@ type changeEffects struct {
 	before, after *meta.Queue
 	differences   []meta.Difference
 	removals      PolicyRemovals
+	route         DeadLetterRoute
 	isPermanent   bool
 }
 
@@ -30,12 +31,11 @@ func (e *changeEffects) removed() int64 {
 }
 
 func (e *changeEffects) removedTo() string {
-	isDeadLettered, _ := PredictDeadLetters(e.view, e.after)
 	isKept := e.after.IsKeptOnDeletion() && e.view.TrashRetentionMs() > 0 && !e.isPermanent
 	switch {
 	case e.removed() == 0:
 		return ""
-	case isDeadLettered:
+	case e.isDeadLettered():
 		return api.RemovedToDeadLetterExchange
 	case isKept:
 		return api.RemovedToTrash
@@ -43,13 +43,20 @@ func (e *changeEffects) removedTo() string {
 	return api.RemovedToNowhere
 }
 
+// isDeadLettered reports whether the removed messages can reach another queue, or wait until they can.
+func (e *changeEffects) isDeadLettered() bool {
+	hasDestination, _ := PredictDeadLetters(e.view, e.after)
+	isDropped := e.route == RouteToNoQueue || e.route == RouteToSameQueue
+	return hasDestination && (!isDropped || arguments.RulesOf(e.after).NeverDropped)
+}
+
 // notes returns a sentence for each effect that the old and new values do not show.
 func (e *changeEffects) notes() []string {
-	notes := []string{e.noteOnCount()}
+	notes := []string{e.noteOnCount(), e.noteOnTrash()}
 	for _, d := range e.differences {
-		notes = append(notes, e.noteOnPolicy(d))
+		notes = append(notes, e.noteOnPolicy(d), noteOnSupport(d))
 	}
-	notes = append(notes, e.noteOnDeadLetters(), e.noteOnAcknowledged(), e.noteOnExpiry(), e.noteOnTTL())
+	notes = append(notes, e.noteOnDeadLetters(), e.noteOnAcknowledged(), e.noteOnExpiry(), e.noteOnTTL(), e.noteOnSingleActive())
 	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
 }
 
@@ -63,6 +70,26 @@ func (e *changeEffects) noteOnCount() string {
 		return "The number of removed messages is an estimate."
 	case overLength > 0 && r.Exhausted > 0:
 		return "A message that is over both the length limit and the delivery limit is counted twice."
+	}
+	return ""
+}
+
+func (e *changeEffects) noteOnTrash() string {
+	wouldBeKept := e.removedTo() == api.RemovedToNowhere && e.after.IsKeptOnDeletion() && !e.isPermanent
+	if !wouldBeKept {
+		return ""
+	}
+	return "The trash is off, so nothing can bring back the removed messages. set_trash_retention turns it on for later changes."
+}
+
+// noteOnSupport tells if an argument is only stored. It may be a program's own, so the change does not refuse it.
+func noteOnSupport(d meta.Difference) string {
+	switch row := queuearg.Argument(d.Name); {
+	case d.New == nil || d.Name == "durable":
+	case row.Name == "":
+		return fmt.Sprintf("Warren does not know the argument '%s', so it has no effect.", d.Name)
+	case row.Support == queuearg.Ignored:
+		return fmt.Sprintf("Warren accepts %s for compatibility, and it has no effect.", d.Name)
 	}
 	return ""
 }
@@ -107,22 +134,27 @@ func (e *changeEffects) noteOnDeadLetters() string {
 	if arguments.RulesOf(e.after).NeverDropped {
 		fate = "Dead letters wait"
 	}
-	_, hasKey := e.after.EffectiveArgs().String(arguments.DeadLetterRoutingKey)
+	key, hasKey := e.after.EffectiveArgs().String(arguments.DeadLetterRoutingKey)
 	missingExchange, missingQueue := address.MissingDeadLetterTarget(e.view, e.after)
 
 	// A restricted user must not learn which other objects exist.
 	vhost := e.after.VHost
 	switch {
 	case exchange == "" && !hasKey:
-		return "Without " + arguments.DeadLetterRoutingKey + ", the default exchange sends each dead letter to the queue that its own routing key names."
+		return "Without " + arguments.DeadLetterRoutingKey + ", the default exchange sends each dead letter to the queue that its own routing key names. " +
+			"If that is this queue, the message is dropped, unless a consumer has rejected it."
 	case missingQueue != "" && e.visibility.Queue(vhost, missingQueue):
 		return fmt.Sprintf("The dead-letter queue '%s' does not exist. %s until it does.", missingQueue, fate)
+	case e.route == RouteToSameQueue && (exchange == "" || e.visibility.Exchange(vhost, exchange)):
+		return fmt.Sprintf("The dead-letter routing key '%s' leads only back to this queue. %s, unless a consumer has rejected them.", key, fate)
 	case exchange == "" || !e.visibility.Exchange(vhost, exchange):
 		return ""
 	case missingExchange != "":
 		return fmt.Sprintf("The dead-letter exchange '%s' does not exist. %s until it does.", exchange, fate)
 	case !hasDestinations(e.view, vhost, exchange):
 		return fmt.Sprintf("The dead-letter exchange '%s' has no bindings. %s until it has one.", exchange, fate)
+	case e.route == RouteToNoQueue:
+		return fmt.Sprintf("The dead-letter exchange '%s' routes the key '%s' to no queue. %s until a binding matches it.", exchange, key, fate)
 	}
 	return ""
 }
@@ -156,4 +188,11 @@ func (e *changeEffects) noteOnTTL() string {
 		return ""
 	}
 	return "The messages in the queue keep the TTL with which they arrived. The change applies to later ones."
+}
+
+func (e *changeEffects) noteOnSingleActive() string {
+	if arguments.SingleActive(e.before) || !arguments.SingleActive(e.after) {
+		return ""
+	}
+	return "Deliveries to the active consumer wait until the other consumers have settled the messages that they hold."
 }

@@ -28,8 +28,9 @@ type Plan struct {
 	keepEmptyPolicies bool   // see ReadKeepingEmptyPolicies
 	fromWarren        bool
 
-	linkPolicy  linkPolicy
-	updateQueue QueueUpdater // nil if existing queues stay as they are
+	linkPolicy     linkPolicy
+	updateQueue    QueueUpdater // nil if existing queues stay as they are
+	appliedUpdates int
 
 	// Skipped describes the entries that the cluster does not support, with the reasons.
 	Skipped []string

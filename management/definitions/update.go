@@ -93,9 +93,13 @@ func (p *Plan) applyUpdates(ctx context.Context) (applied int, err error) {
 		if err := p.updateQueue(ctx, u.vhost, u.change); err != nil {
 			return i, fmt.Errorf("%s: %w", u.description, err)
 		}
+		p.appliedUpdates = i + 1
 	}
 	return len(p.updates), nil
 }
+
+// AppliedUpdates returns how many of the Updates, from the first, Apply has completed.
+func (p *Plan) AppliedUpdates() int { return p.appliedUpdates }
 
 // Updates describes the changes of existing queues, one line each.
 func (p *Plan) Updates() (lines []string) {

@@ -77,7 +77,13 @@ func sanitizeFilenameRune(r rune) rune {
 }
 
 func importDefinitions(q *request) (any, error) {
-	plan, err := q.readPlan(q.PathValue("vhost"), q.URL.Query().Get("links"))
+	// Other imports ignore unknown parameters, as in RabbitMQ. This one would remove messages from the queues.
+	query := q.URL.Query()
+	if query.Get("update") == "true" && query.Has("dry_run") && query.Get("dry_run") != "false" {
+		return nil, badRequest("an import has no dry_run: use POST /api/warren/definitions/preview?update=true")
+	}
+
+	plan, err := q.readPlan(q.PathValue("vhost"), query.Get("links"))
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package resource
 
 import (
 	"encoding/json"
+	"slices"
 
 	"warren/fsm/meta"
 	"warren/management/command"
@@ -35,6 +36,15 @@ func (q *request) queueChanges() command.QueueChanges {
 }
 
 func changeQueue(q *request, x *meta.Queue) (any, error) {
+	if err := q.checkParameters("dry_run", "permanent"); err != nil {
+		return nil, err
+	}
+	query := q.URL.Query()
+	dryRun := query.Get("dry_run")
+	if query.Has("dry_run") && dryRun != "true" && dryRun != "false" {
+		return nil, badRequest("dry_run must be true or false, not '%s'", dryRun)
+	}
+
 	var b changeBody
 	if err := q.decodeBody(&b); err != nil {
 		return nil, err
@@ -44,7 +54,7 @@ func changeQueue(q *request, x *meta.Queue) (any, error) {
 		return nil, err
 	}
 
-	if b.DryRun {
+	if b.DryRun || dryRun == "true" {
 		q.isDryRun = true
 		return q.queueChanges().Preview(q.ctx, x.VHost, change)
 	}
@@ -76,6 +86,9 @@ func (b *changeBody) toChange(v *meta.View, queue string) (mq.QueueChange, error
 
 func finishChange(q *request, x *meta.Queue) (any, error) {
 	// The route has no options. One such as dry_run must not be overlooked.
+	if err := q.checkParameters(); err != nil {
+		return nil, err
+	}
 	if q.ContentLength != 0 {
 		if err := q.decodeBody(&struct{}{}); err != nil {
 			return nil, err
@@ -84,4 +97,14 @@ func finishChange(q *request, x *meta.Queue) (any, error) {
 
 	_, err := q.node.QueueChanger.FinishChange(q.ctx, q.caller(), x.VHost, x.Name)
 	return nil, err
+}
+
+// checkParameters refuses any other query parameter, because a mistyped dry run would make the change.
+func (q *request) checkParameters(known ...string) error {
+	for name := range q.URL.Query() {
+		if !slices.Contains(known, name) {
+			return badRequest("this route has no query parameter '%s'", name)
+		}
+	}
+	return nil
 }

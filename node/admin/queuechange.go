@@ -2,11 +2,17 @@ package admin
 
 import (
 	"context"
+	"slices"
 
+	"warren/broker/route"
 	"warren/broker/topology"
+	"warren/broker/topology/arguments"
+	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/command"
 	"warren/mq"
+	"warren/mq/format"
 )
 
 // PlanChange implements command.QueueChanger.
@@ -38,6 +44,34 @@ func (s Queues) FinishChange(ctx context.Context, caller api.Caller, vhost, queu
 		return nil, err
 	}
 	return editor.FinishChange(ctx, queue)
+}
+
+// DeadLetterRouter implements command.QueueChanger. v may be a proposed View, so it must not reach the broker's router,
+// which caches the bindings.
+func (Queues) DeadLetterRouter(v *meta.View) func(*meta.Queue) command.DeadLetterRoute {
+	router := route.New(v.NowMs, func(*meta.Queue) exchange.Locality { return exchange.Here })
+	return func(q *meta.Queue) command.DeadLetterRoute { return routeDeadLetter(router, v, q) }
+}
+
+func routeDeadLetter(router *route.Router, v *meta.View, q *meta.Queue) command.DeadLetterRoute {
+	name, hasExchange := q.EffectiveArgs().String(arguments.DeadLetterExchange)
+	key, hasKey := q.EffectiveArgs().String(arguments.DeadLetterRoutingKey)
+	x := v.Exchange(q.VHost, name)
+	if !hasExchange || !hasKey || x == nil {
+		return command.RouteUnknown
+	}
+
+	result, byKey, err := router.Route(v, x, format.Encode(name, key, format.Properties{}, nil), [][]byte{[]byte(key)})
+	hasOtherQueue := func(t route.Target) bool { return !slices.Equal(t.Queues, []mq.QueueID{q.ID}) }
+	switch {
+	case err != nil || !byKey:
+		return command.RouteUnknown
+	case len(result.Targets) == 0:
+		return command.RouteToNoQueue
+	case slices.ContainsFunc(result.Targets, hasOtherQueue):
+		return command.RouteToOtherQueue
+	}
+	return command.RouteToSameQueue
 }
 
 // editorFor checks that the caller may use a vhost. The Editor checks the permissions on its objects.

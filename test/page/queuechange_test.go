@@ -79,7 +79,7 @@ func TestChangeQueueAndFinish(t *testing.T) {
 	b.waitForText("x-queue-type: classic\nFixed, because " + queuearg.Argument("x-queue-type").Fixed)
 
 	b.setArgument("x-message-ttl", "-1")
-	b.waitForText("value_negative")
+	b.waitForText("x-message-ttl must be an integer from 0")
 	b.waitUntil(applyIsDisabled)
 	b.captureTab("change-refused")
 

@@ -91,7 +91,7 @@ func whyQueueIsFixed(q *meta.Queue) string {
 	return ""
 }
 
-// checkNames refuses a name that occurs twice, or that is probably mistyped. An unknown argument has no effect, so the
+// checkNames refuses a name that occurs twice, or that is probably a mistake. An unknown argument has no effect, so the
 // change would seem to succeed.
 func checkNames(q *meta.Queue, change mq.QueueChange) error {
 	set, _ := meta.CutGiven(change.Set)
@@ -108,11 +108,30 @@ func checkNames(q *meta.Queue, change mq.QueueChange) error {
 		case slices.Contains(names[:i], name):
 			return cannotChange(q, "the change names the argument '"+name+"' more than once")
 		case isPresent || queuearg.Argument(name).Name != "":
+		case whyNoArgument(name) != "":
+			return cannotChange(q, "'"+name+"' is not an argument of a queue. "+whyNoArgument(name))
 		case intendedName(name) != "":
 			return cannotChange(q, "there is no argument '"+name+"'. Did you mean '"+intendedName(name)+"'?")
 		}
 	}
 	return nil
+}
+
+// whyNoArgument returns the advice for a name that Warren knows as a flag of a queue or only as a policy key, or "".
+func whyNoArgument(name string) string {
+	normalized := normalizeKey(name)
+	row := queuearg.PolicyKey(normalized)
+	switch {
+	case normalized == "durable":
+		return `To make a transient queue durable, use --durable, or "durable": true beside the arguments. A durable queue stays durable`
+	case normalized == "auto-delete", normalized == "exclusive":
+		return "It is a flag that cannot change. Declare a new queue, and use move_messages"
+	case row.Name == "" || row.IsArgument():
+		return ""
+	case row.Support == queuearg.Ignored:
+		return "It is a policy key of RabbitMQ that Warren does not need, because it replicates every durable queue"
+	}
+	return "It is a policy key, so use set_policy"
 }
 
 // mistypedEditsMax is small, because programs have arguments of their own.
@@ -151,13 +170,13 @@ func checkChangedArgs(v *meta.View, q, next *meta.Queue) error {
 	for _, d := range meta.CompareDeclarations(true, q.Args, true, next.Args) {
 		changed = append(changed, d.Name)
 	}
-	if q.Type() != next.Type() { // classic and quorum compare as equal
-		changed = append(changed, "x-queue-type")
-	}
 	for _, name := range changed {
 		if reason := queuearg.Argument(name).Fixed; reason != "" {
 			return cannotChange(q, name+" is fixed, because "+reason+". Declare a new queue, and use move_messages")
 		}
+	}
+	if q.Type() != next.Type() { // other than classic and quorum, types compare as different
+		return cannotChange(q, "x-queue-type needs no change, because the types classic and quorum accept each other's declarations. Leave it out")
 	}
 
 	// An older build has stored some arguments without checking them. They stay, and must stay without effect.
@@ -168,6 +187,11 @@ func checkChangedArgs(v *meta.View, q, next *meta.Queue) error {
 	})
 	if awakened := findAwakened(q, next); awakened != "" {
 		return cannotChange(q, awakened+" has had no effect so far, and this change would give it one. Declare a new queue, and use move_messages")
+	}
+	for _, f := range checked {
+		if fault := explainFault(f, checked); fault != "" {
+			return cannotChange(q, fault)
+		}
 	}
 
 	d := meta.QueueDeclare{VHost: q.VHost, Name: q.Name, Durable: next.Durable, Args: checked}

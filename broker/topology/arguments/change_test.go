@@ -27,18 +27,34 @@ func TestChangeIsRefusedWithItsReason(t *testing.T) {
 		queue  meta.Queue
 		change mq.QueueChange
 	}{
-		"it is exclusive":               {queue: meta.Queue{Exclusive: true}},
-		"for MQTT clients":              {queue: meta.Queue{Name: "mqtt-subscription-aqos1"}},
-		"x-queue-type is fixed":         {change: mq.QueueChange{Set: tableOf("x-queue-type", "quorum")}},
-		"x-group-header is fixed":       {meta.Queue{Args: tableOf("x-group-header", "k")}, mq.QueueChange{Unset: []string{"x-group-header"}}},
-		"cannot be combined":            {meta.Queue{Args: tableOf("x-group-header", "k")}, mq.QueueChange{Set: tableOf("x-max-priority", int32(3))}},
-		"has had no effect so far":      {meta.Queue{Args: tableOf("x-group-header", "k", "x-max-priority", int32(3))}, mq.QueueChange{Unset: []string{"x-max-priority"}}},
-		"value_negative":                {change: mq.QueueChange{Set: tableOf("x-message-ttl", int32(-1))}},
+		"it is exclusive":              {queue: meta.Queue{Exclusive: true}},
+		"for MQTT clients":             {queue: meta.Queue{Name: "mqtt-subscription-aqos1"}},
+		"x-queue-type is fixed":        {change: mq.QueueChange{Set: tableOf("x-queue-type", "stream")}},
+		"x-queue-type needs no change": {change: mq.QueueChange{Set: tableOf("x-queue-type", "quorum")}},
+		"x-group-header is fixed":      {meta.Queue{Args: tableOf("x-group-header", "k")}, mq.QueueChange{Unset: []string{"x-group-header"}}},
+		"cannot be combined":           {meta.Queue{Args: tableOf("x-group-header", "k")}, mq.QueueChange{Set: tableOf("x-max-priority", int32(3))}},
+		"has had no effect so far":     {meta.Queue{Args: tableOf("x-group-header", "k", "x-max-priority", int32(3))}, mq.QueueChange{Unset: []string{"x-max-priority"}}},
+		"x-message-ttl must be an integer from 0 to 315360000000": {change: mq.QueueChange{Set: tableOf("x-message-ttl", int32(-1))}},
 		"must be durable":               {change: mq.QueueChange{Set: tableOf("x-keep-acknowledged", "1h")}},
 		"Did you mean 'x-message-ttl'?": {change: mq.QueueChange{Set: tableOf("message_ttl", 1)}},
 		"Did you mean 'x-max-length'?":  {change: mq.QueueChange{Unset: []string{"x-max-lenght"}}},
 		"more than once":                {change: mq.QueueChange{Set: tableOf("x-expires", 1), Unset: []string{"x-expires"}}},
-		"routing_key_but_no_dlx_defined": {
+
+		"use --durable": {change: mq.QueueChange{Set: tableOf("durable", true)}},
+		"'auto_delete' is not an argument of a queue. It is a flag": {change: mq.QueueChange{Set: tableOf("auto_delete", false)}},
+		"'exclusive' is not an argument of a queue. It is a flag":   {change: mq.QueueChange{Unset: []string{"exclusive"}}},
+		"so use set_policy":         {change: mq.QueueChange{Set: tableOf("federation-upstream", "u")}},
+		"that Warren does not need": {change: mq.QueueChange{Set: tableOf("ha-mode", "all")}},
+
+		"x-overflow must be one of drop-head, reject-publish, reject-publish-dlx":   {change: mq.QueueChange{Set: tableOf("x-overflow", "reject")}},
+		"x-keep-acknowledged must be 0, or a positive number with one of the units": {change: mq.QueueChange{Set: tableOf("x-keep-acknowledged", "2d")}},
+		"x-max-priority must be an integer from 0 to 255":                           {change: mq.QueueChange{Set: tableOf("x-max-priority", int32(256))}},
+		"x-max-length must be an integer of at least 0":                             {change: mq.QueueChange{Set: tableOf("x-max-length", "many")}},
+		"x-single-active-consumer must be true or false":                            {change: mq.QueueChange{Set: tableOf("x-single-active-consumer", "yes")}},
+		"must be a text of at most 255 bytes":                                       {change: mq.QueueChange{Set: tableOf("x-dead-letter-exchange", "", "x-dead-letter-routing-key", int32(1))}},
+		"x-max-age applies only to streams":                                         {change: mq.QueueChange{Set: tableOf("x-max-age", "7D")}},
+		"x-max-length does not apply to streams":                                    {meta.Queue{Args: tableOf("x-queue-type", "stream")}, mq.QueueChange{Set: tableOf("x-max-length", int32(1))}},
+		"x-dead-letter-routing-key needs x-dead-letter-exchange": {
 			meta.Queue{Args: tableOf("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "k")},
 			mq.QueueChange{Unset: []string{"x-dead-letter-exchange"}},
 		},
@@ -46,6 +62,14 @@ func TestChangeIsRefusedWithItsReason(t *testing.T) {
 		if _, err := ApplyChange(viewAtLevel(meta.LevelNewest), &c.queue, c.change); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
 		}
+	}
+}
+
+func TestChangeRemovesAnArgumentThatItWouldNotSet(t *testing.T) {
+	q := meta.Queue{Args: tableOf("durable", true, "ha-mode", "all")}
+	next, err := ApplyChange(viewAtLevel(meta.LevelNewest), &q, mq.QueueChange{Unset: []string{"durable", "ha-mode"}})
+	if err != nil || len(next.Args) != 0 {
+		t.Errorf("got %+v, %v", next, err)
 	}
 }
 

@@ -85,7 +85,7 @@ func TestChangeQueueShowsEachStepOfARollOut(t *testing.T) {
 		expectChange(t, n, "q", change+" --dry-run", "x-max-length: 50 -> (not set)", "x-message-ttl: (not set) -> 60000", "keep the TTL", "Nothing was changed.")
 		n.ExpectCtl("q\tfalse\t\n", "list_queues", columns...)
 
-		expectChange(t, n, "q", change, "Removed 0 messages.", "change_queue --finish q\n")
+		expectChange(t, n, "q", change, "Removing 0 messages.", "change_queue --finish q\n")
 		expectChange(t, n, "q", change, "already has this declaration", "change_queue --finish q\n")
 		nodetest.MustSucceed(t, tryDeclare(n, "q", true, newArgs))
 		n.ExpectCtl("q\ttrue\tnever\n", "list_queues", columns...)
@@ -140,10 +140,13 @@ func TestChangeQueueRefusesWithTheReason(t *testing.T) {
 			"--set x-max-length":                        "needs an argument and a value",
 			"--set x-message-ttl=60s":                   "must be an integer, not '60s'",
 			"--set x-single-active-consumer=yes":        "must be true or false",
-			"--set x-max-length=-1":                     "value_negative",
+			"--set x-max-length=-1":                     "x-max-length must be an integer of at least 0",
 			"--set message-ttl=5":                       "Did you mean 'x-message-ttl'?",
 			"--set x-max-length=1 --unset x-max-length": "more than once",
 			"--set x-queue-type=stream":                 "x-queue-type is fixed",
+			"--set x-queue-type=quorum":                 "needs no change",
+			"--set durable=true":                        "use --durable",
+			"--finish --all":                            "takes no queue",
 			"--set x-max-length=1 --finish":             "a step of its own",
 		} {
 			if out, err := n.RunCtl("change_queue", changeOptions(words), "q"); !strings.Contains(fmt.Sprint(err), want) {
@@ -159,9 +162,11 @@ func TestChangeQueueRefusesWithTheReason(t *testing.T) {
 
 // The dry run must predict how many messages leave, and the trash must have exactly those that it is said to get.
 func TestChangeQueueSaysWhereMessagesGo(t *testing.T) {
+	const toTopic = " --set x-dead-letter-exchange=amq.topic --set x-dead-letter-routing-key="
 	const toDead = " --set x-dead-letter-exchange= --set x-dead-letter-routing-key=dead"
 	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
 		nodetest.Declare(t, ch, "dead")
+		nodetest.MustSucceed(t, ch.QueueBind("dead", "bound.*", "amq.topic", false, nil))
 		for _, c := range []struct {
 			queue, words, want string
 			isTransient        bool
@@ -171,6 +176,10 @@ func TestChangeQueueSaysWhereMessagesGo(t *testing.T) {
 			{queue: "permanent", words: " --permanent", want: "7 messages, permanently.", left: 3},
 			{queue: "letters", words: toDead, want: "7 messages, to the dead-letter exchange.", left: 3},
 			{queue: "misspelt", words: " --set x-dead-letter-exchange=missing", want: "7 messages, to the trash.", left: 3, trashed: 7},
+			{queue: "matched", words: toTopic + "bound.a", want: "7 messages, to the dead-letter exchange.", left: 3},
+			{queue: "unmatched", words: toTopic + "typo", want: "7 messages, to the trash.", left: 3, trashed: 7},
+			{queue: "cycle", words: " --set x-dead-letter-exchange= --set x-dead-letter-routing-key=cycle", want: "7 messages, to the trash.", left: 3, trashed: 7},
+			{queue: "keyless", words: " --set x-dead-letter-exchange=", want: "7 messages, to the dead-letter exchange.", left: 3, trashed: 7},
 			{queue: "refusing", words: " --set x-overflow=reject-publish", want: "0 messages.", left: 10},
 			{queue: "transient", isTransient: true, want: "7 messages, permanently.", left: 3},
 			{queue: "promoted", isTransient: true, words: " --durable", want: "7 messages, to the trash.", left: 3, trashed: 7},
@@ -184,7 +193,7 @@ func TestChangeQueueSaysWhereMessagesGo(t *testing.T) {
 			words := "--set x-max-length=3" + c.words
 			expectChange(t, n, c.queue, words+" --dry-run", "Would remove "+c.want)
 			expectReady(t, n, c.queue, 10)
-			out := expectChange(t, n, c.queue, words, "Removed "+c.want)
+			out := expectChange(t, n, c.queue, words, "Removing "+c.want)
 			expectReady(t, n, c.queue, c.left)
 
 			trashed := 0
@@ -197,7 +206,7 @@ func TestChangeQueueSaysWhereMessagesGo(t *testing.T) {
 				t.Errorf("%s: the trash has %d messages, want %d:\n%s", c.queue, trashed, c.trashed, out)
 			}
 		}
-		expectReady(t, n, "dead", 7)
+		expectReady(t, n, "dead", 14)
 	})
 }
 
@@ -211,7 +220,7 @@ func TestPrintedUndoBringsBackWhatAChangeDropped(t *testing.T) {
 		nodetest.PassTime(t, time.Second)
 
 		for queue, limit := range map[string]string{"long": "x-max-length=9", "failing": "x-delivery-limit=0"} {
-			out := expectChange(t, n, queue, "--set "+limit, "Removed 1 message, to the trash.")
+			out := expectChange(t, n, queue, "--set "+limit, "Removing 1 message, to the trash.")
 			expectReady(t, n, queue, 9)
 
 			key, _, _ := strings.Cut(limit, "=")
@@ -227,6 +236,8 @@ func TestChangeQueueNotesHiddenEffects(t *testing.T) {
 		nodetest.DeclareFilledQueue(t, ch, "q", amqp091.Table{"x-keep-acknowledged": "2h", "x-max-length": 20}, 2, 0)
 		n.ExpectCtl("", "set_policy", "short", "^q$", `{"max-length":50}`)
 		n.ExpectCtl("", "set_operator_policy", "cap", "^q$", `{"max-length-bytes":5000}`)
+		nodetest.MustSucceed(t, ch.QueueBind("q", "own", "amq.topic", false, nil))
+		nodetest.MustSucceed(t, ch.QueueBind("q", "", "amq.headers", false, amqp091.Table{"a": "b"}))
 
 		for words, want := range map[string]string{
 			"--set x-max-length=40":                   "",
@@ -240,13 +251,61 @@ func TestChangeQueueNotesHiddenEffects(t *testing.T) {
 			"--unset x-keep-acknowledged":             "Without x-keep-acknowledged, the queue erases",
 			"--set x-keep-acknowledged=1h":            "The queue erases the acknowledged messages that it has kept for more than 1h",
 			"--set x-expires=60000":                   "The queue is deleted once it has been unused for 1m0s. It has no consumers, and 2 messages.",
+			"--set x-ttl=5":                           "Warren does not know the argument 'x-ttl', so it has no effect.",
+			"--set x-queue-mode=lazy":                 "Warren accepts x-queue-mode for compatibility",
+			"--set x-single-active-consumer=true":     "Deliveries to the active consumer wait until",
+			"--set x-single-active-consumer=false":    "",
 
-			"--set x-dead-letter-exchange= --set x-dead-letter-routing-key=none": "The dead-letter queue 'none' does not exist",
+			"--set x-dead-letter-exchange=amq.topic --set x-dead-letter-routing-key=typo":  "The dead-letter exchange 'amq.topic' routes the key 'typo' to no queue",
+			"--set x-dead-letter-exchange=amq.topic --set x-dead-letter-routing-key=own":   "The dead-letter routing key 'own' leads only back to this queue",
+			"--set x-dead-letter-exchange=amq.headers --set x-dead-letter-routing-key=any": "",
+			"--set x-dead-letter-exchange= --set x-dead-letter-routing-key=none":           "The dead-letter queue 'none' does not exist",
 		} {
 			out := expectChange(t, n, "q", words+" --dry-run")
 			if _, note, hasNote := strings.Cut(out, "Note: "); hasNote != (want != "") || !strings.HasPrefix(note, want) {
 				t.Errorf("%s: want the note %q:\n%s", words, want, out)
 			}
+		}
+	})
+}
+
+func TestChangeQueueSaysThatTheTrashIsOff(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		nodetest.DeclareFilledQueue(t, ch, "q", nil, 2, 0)
+		n.ExpectCtl("", "set_trash_retention", "0")
+		expectChange(t, n, "q", "--set x-max-length=1 --dry-run", "1 message, permanently.", "Note: The trash is off")
+	})
+}
+
+func TestFinishAllEndsTheChangesThatTheUserMayEnd(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		expectFinish := func(words string, wanted ...string) {
+			t.Helper()
+			out, err := n.RunCtl("change_queue", changeOptions(words))
+			expectTexts(t, fmt.Sprint(out, err), wanted...)
+		}
+		nodetest.Declare(t, ch, "unchanged")
+		for _, queue := range []string{"a", "b", "own"} {
+			nodetest.Declare(t, ch, queue)
+			expectChange(t, n, queue, "--set x-max-length=5")
+		}
+		nodetest.MustSucceed(t, tryDeclare(n, "b", true, nil))
+
+		expectFinish("--finish", "name a queue")
+		expectFinish("--all", "--all needs --finish")
+		expectFinish("--finish --all --dry-run", "'a': Not used since", "'b': Last used at", "Would finish 3 queues.")
+
+		n.ExpectCtl("", "add_user", "app", "app")
+		n.ExpectCtl("", "set_user_tags", "app", "management")
+		n.ExpectCtl("", "set_permissions", "app", "^own$", ".*", ".*")
+		r := n.API("app").Do(t, http.MethodPost, api.ControlPath, api.Request{Verb: "change_queue", VHost: "/", Options: changeOptions("--finish --all")})
+		expectTexts(t, string(r.Body), "refused", "1 of 3 queues")
+		n.ExpectCtl("own\tfalse", "list_queues", "name", "changing")
+
+		expectFinish("--finish --all", "Finished 2 queues.")
+		expectFinish("--finish --all", "nothing to finish")
+		if tryDeclare(n, "b", true, nil) == nil {
+			t.Error("the old declaration is still accepted")
 		}
 	})
 }
@@ -293,11 +352,13 @@ func TestChangeQueueOverHTTP(t *testing.T) {
 		for _, c := range [][2]string{
 			{"change", `{}`}, {"change", `{"set":[1]}`}, {"change", `{"set":{"x-max-length":null}}`}, {"change", `{"set":{"x-max-length":1},"dryrun":true}`},
 			{"change?permanent=yes", `{"set":{"x-max-length":1}}`}, {"finish-change", `{"dry_run":true}`},
+			{"change?dry_run", `{"set":{"x-max-length":1}}`}, {"change?dry-run=true", `{"set":{"x-max-length":1}}`}, {"finish-change?dry_run=true", `{}`},
 		} {
 			if r := server.Do(t, http.MethodPost, path+c[0], c[1]); r.StatusCode != http.StatusBadRequest {
 				t.Errorf("%s with %s = %d %s, want 400", c[0], c[1], r.StatusCode, r.Body)
 			}
 		}
+		expectTexts(t, string(server.Must(t, http.MethodPost, path+"change?dry_run=true", `{"set":{"x-max-length":1}}`)), `"removed":2`)
 		expectReady(t, n, "q", 3)
 
 		server.Must(t, http.MethodPost, path+"finish-change", nil)

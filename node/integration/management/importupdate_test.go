@@ -1,6 +1,8 @@
 package management
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -14,6 +16,9 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/command"
+	"warren/mq"
+	"warren/node/internal/inspect"
 	"warren/node/nodetest"
 )
 
@@ -67,6 +72,62 @@ func TestImportChangesQueuesOnlyWithUpdate(t *testing.T) {
 	})
 }
 
+func TestImportGroupsItsNotesAndGivesTotals(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		var queues []string
+		for i := range 3 {
+			nodetest.DeclareFilledQueue(t, ch, fmt.Sprint("q", i), nil, 2*i+1, 0)
+			queues = append(queues, fmt.Sprintf(`{"name":"q%d","arguments":{"x-max-length":1,"x-message-ttl":900000}}`, i))
+		}
+
+		for _, words := range []string{"--update --dry-run", "--update"} {
+			out := expectImport(t, n, words, `{"queues":[`+strings.Join(queues, ",")+`]}`,
+				"Note: queue 'q0' in vhost '/' and 2 more: The messages in the queue keep the TTL", "Total: 3 queues; 6 messages, to the trash\n")
+			if strings.Count(out, "Note: ") != 1 {
+				t.Errorf("%s repeats a note:\n%s", words, out)
+			}
+		}
+	})
+}
+
+// failingChanger fails for one queue, as it does when a node stops. If isLate is set, the queue has changed by then.
+type failingChanger struct {
+	command.QueueChanger
+	queue  string
+	isLate bool
+}
+
+func (c failingChanger) ChangeQueue(ctx context.Context, caller api.Caller, vhost string, change mq.QueueChange) (err error) {
+	if change.Name != c.queue || c.isLate {
+		err = c.QueueChanger.ChangeQueue(ctx, caller, vhost, change)
+	}
+	if change.Name == c.queue {
+		return errors.New("a node has stopped")
+	}
+	return err
+}
+
+func TestStoppedImportListsWhatItHasChanged(t *testing.T) {
+	const file = `{"queues":[{"name":"a","arguments":{"x-max-length":1}},{"name":"b","arguments":{"x-max-length":1}},{"name":"c","arguments":{"x-max-length":1}}]}`
+	for isLate, changed := range map[bool]int{false: 1, true: 2} {
+		nodetest.RunSimulated(t, func(t *testing.T) {
+			n := nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "one"), func(p *inspect.Parts) {
+				p.Source.Commands.QueueChanger = failingChanger{p.Source.Commands.QueueChanger, "b", isLate}
+			}).AwaitReady()
+			for _, queue := range []string{"a", "b", "c"} {
+				nodetest.DeclareFilledQueue(t, n.Channel(), queue, nil, 3, 0)
+			}
+
+			_, err := importFile(t, n, "--update", file)
+			out := fmt.Sprint(err)
+			expectTexts(t, out, "a node has stopped", "Updated: queue 'a'", "Remove: messages of queue 'a' in vhost '/': 2 messages, to the trash")
+			if strings.Count(out, "Updated: ") != changed || strings.Count(out, "Trash: entry ") != changed {
+				t.Errorf("want %d changed queues:\n%s", changed, out)
+			}
+		})
+	}
+}
+
 func TestImportPlanCountsAMessageOnceForPoliciesAndChanges(t *testing.T) {
 	const file = `{"policies":[{"name":"p","pattern":"^q$","definition":{"max-length":6,"max-length-bytes":900}}],
 		"queues":[{"name":"q","arguments":{"x-max-length":2,"x-max-length-bytes":1000}}]}`
@@ -82,11 +143,11 @@ func TestImportChangesNothingIfAQueueCannotChange(t *testing.T) {
 		nodetest.Declare(t, ch, "second")
 
 		for want, fields := range map[string]string{
-			"cannot become transient": `"durable":false`,
-			"auto_delete is fixed":    `"auto_delete":true`,
-			"x-queue-type is fixed":   `"arguments":{"x-queue-type":"stream"}`,
-			"value_negative":          `"arguments":{"x-max-length":-1}`,
-			"the limit is 65536":      `"arguments":{"remark":"` + strings.Repeat("a", 70_000) + `"}`,
+			"cannot become transient":  `"durable":false`,
+			"auto_delete is fixed":     `"auto_delete":true`,
+			"x-queue-type is fixed":    `"arguments":{"x-queue-type":"stream"}`,
+			"an integer of at least 0": `"arguments":{"x-max-length":-1}`,
+			"the limit is 65536":       `"arguments":{"remark":"` + strings.Repeat("a", 70_000) + `"}`,
 		} {
 			file := `{"vhosts":[{"name":"new"}],"queues":[{"name":"first","arguments":{"x-max-length":1}},{"name":"second",` + fields + `}]}`
 			_, err := importFile(t, n, "--update", file)
@@ -128,6 +189,10 @@ func TestImportWithUpdateOverHTTP(t *testing.T) {
 		if r := server.Do(t, http.MethodPost, "/api/definitions?update=yes", file); r.StatusCode != http.StatusBadRequest {
 			t.Errorf("update=yes: %d %s", r.StatusCode, r.Body)
 		}
+		for _, path := range []string{"/api/definitions", "/api/definitions/%2F"} {
+			expectTexts(t, string(server.Do(t, http.MethodPost, path+"?update=true&dry_run=true", file).Body), "bad_request", "definitions/preview")
+		}
+		server.Must(t, http.MethodPost, "/api/definitions?dry_run=true", file)
 		expectReady(t, n, "q", 10)
 
 		r := server.Do(t, http.MethodPost, "/api/definitions/%2F?update=true", file)

@@ -106,7 +106,8 @@ func changeQueue(l *lab) {
 	l.wantMessages("node1", guestURL, "orders")
 
 	l.sh("node1", "warren ctl export_definitions - | sed s/100000/200000/ >definitions.json")
-	l.section(page+"change-many-queues").run("node1").wantOutput(`^Update: queue 'orders'.*100000 -> 200000`, `^Updated: queue 'orders'`)
+	l.section(page+"change-many-queues").run("node1").wantOutput(`^Update: queue 'orders'.*100000 -> 200000`, `^Updated: queue 'orders'`).
+		run("node1").wantOutput("Would finish 1 queue", "Finished 1 queue")
 }
 
 func operateStreams(l *lab) {
