@@ -2,6 +2,7 @@ package topology
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -76,7 +77,7 @@ func (t *Editor) ChangeQueue(ctx context.Context, change mq.QueueChange) (Change
 
 	if err := t.commitChange(ctx, plan.Before.ID, change, makesDurable); err != nil {
 		if makesDurable {
-			return ChangePlan{}, fmt.Errorf("the queue is durable now, but the rest of the change has failed: %w", err)
+			return ChangePlan{}, withContext("the queue is durable now, but the rest of the change has failed", err)
 		}
 		return ChangePlan{}, err
 	}
@@ -103,7 +104,7 @@ func (t *Editor) makeDurable(ctx context.Context, q *meta.Queue) (err error) {
 			break
 		}
 	}
-	return fmt.Errorf("cannot make the queue durable: %w", err)
+	return withContext("cannot make the queue durable", err)
 }
 
 func (t *Editor) relocateToRaftGroup(ctx context.Context, planned *meta.Queue) error {
@@ -144,6 +145,18 @@ func (t *Editor) commitChange(ctx context.Context, id mq.QueueID, change mq.Queu
 		}
 	}
 	return mq.Errorf(mq.PreconditionFailed, "other requests keep changing queue '%s' in vhost '%s': try again", change.Name, t.identity.VHost)
+}
+
+// withContext says how far a request has come. Users see only the text of an mq.Error, and not what wraps it.
+func withContext(progress string, err error) error {
+	cause, ok := errors.AsType[*mq.Error](err)
+	if !ok {
+		return fmt.Errorf("%s: %w", progress, err)
+	}
+
+	extended := *cause
+	extended.Text = progress + ": " + cause.Text
+	return &extended
 }
 
 // FinishChange ends the acceptance of a queue's former declarations, and returns them.

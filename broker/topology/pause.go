@@ -2,7 +2,6 @@ package topology
 
 import (
 	"context"
-	"fmt"
 
 	"warren/fsm/meta"
 	"warren/mq"
@@ -43,7 +42,7 @@ func (t *Editor) requireCurrentRecord(ctx context.Context, old *meta.Queue) erro
 	}
 
 	if err := t.queues.RequireView(ctx, q, v.Index()); err != nil {
-		return fmt.Errorf("the change is stored, but the queue's leader has not confirmed it: %w", err)
+		return withContext("the change is stored, but the queue's leader has not confirmed it", err)
 	}
 	return nil
 }

@@ -78,9 +78,8 @@ func TestFailedMoveLeavesQueueUnchanged(t *testing.T) {
 		h.Mu.Lock()
 		h.DropFrame = func(_, _ mq.NodeID, frame []byte) bool { return brokertest.IsCall(frame, peer.CallHold) }
 		h.Mu.Unlock()
-		if err := h.Nodes[0].ChangeQueue(t, mq.QueueChange{Durable: true, Set: brokertest.Args(ttl, int32(1))}); err == nil {
-			t.Fatal("the change has succeeded although no node has paused the queue")
-		}
+		err := h.Nodes[0].ChangeQueue(t, mq.QueueChange{Durable: true, Set: brokertest.Args(ttl, int32(1))})
+		brokertest.WantCode(t, err, mq.InternalError, "cannot make the queue durable")
 
 		if q := h.Nodes[0].View().Queue("/", "q"); q.Durable || q.Args != nil || q.Former != nil {
 			t.Errorf("the queue is %+v", q)
