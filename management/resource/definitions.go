@@ -79,8 +79,11 @@ func sanitizeFilenameRune(r rune) rune {
 func importDefinitions(q *request) (any, error) {
 	// Other imports ignore unknown parameters, as in RabbitMQ. This one would remove messages from the queues.
 	query := q.URL.Query()
-	if query.Get("update") == "true" && query.Has("dry_run") && query.Get("dry_run") != "false" {
-		return nil, badRequest("an import has no dry_run: use POST /api/warren/definitions/preview?update=true")
+	for name := range query {
+		asksForDryRun := strings.HasPrefix(strings.ToLower(name), "dry") && query.Get(name) != "false"
+		if asksForDryRun && query.Get("update") == "true" {
+			return nil, badRequest("an import has no dry_run: use POST /api/warren/definitions/preview?update=true")
+		}
 	}
 
 	plan, err := q.readPlan(q.PathValue("vhost"), query.Get("links"))

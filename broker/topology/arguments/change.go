@@ -128,8 +128,8 @@ func whyNoArgument(name string) string {
 		return "It is a flag that cannot change. Declare a new queue, and use move_messages"
 	case row.Name == "" || row.IsArgument():
 		return ""
-	case row.Support == queuearg.Ignored:
-		return "It is a policy key of RabbitMQ that Warren does not need, because it replicates every durable queue"
+	case row.Support == queuearg.Ignored: // old programs declare x-ha-mode, and a policy would have no effect either
+		return ""
 	}
 	return "It is a policy key, so use set_policy"
 }

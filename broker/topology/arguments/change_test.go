@@ -43,8 +43,7 @@ func TestChangeIsRefusedWithItsReason(t *testing.T) {
 		"use --durable": {change: mq.QueueChange{Set: tableOf("durable", true)}},
 		"'auto_delete' is not an argument of a queue. It is a flag": {change: mq.QueueChange{Set: tableOf("auto_delete", false)}},
 		"'exclusive' is not an argument of a queue. It is a flag":   {change: mq.QueueChange{Unset: []string{"exclusive"}}},
-		"so use set_policy":         {change: mq.QueueChange{Set: tableOf("federation-upstream", "u")}},
-		"that Warren does not need": {change: mq.QueueChange{Set: tableOf("ha-mode", "all")}},
+		"so use set_policy": {change: mq.QueueChange{Set: tableOf("federation-upstream", "u")}},
 
 		"x-overflow must be one of drop-head, reject-publish, reject-publish-dlx":   {change: mq.QueueChange{Set: tableOf("x-overflow", "reject")}},
 		"x-keep-acknowledged must be 0, or a positive number with one of the units": {change: mq.QueueChange{Set: tableOf("x-keep-acknowledged", "2d")}},
@@ -95,5 +94,12 @@ func TestArgumentsWithoutPolicyAreFixedOrAppliedByLeaders(t *testing.T) {
 		if isFixed := needsDecision && !slices.Contains(applied, row.Name); isFixed != (row.Fixed != "") {
 			t.Errorf("%s has the reason %q for being fixed", row.Name, row.Fixed)
 		}
+	}
+}
+
+func TestChangeAcceptsTheMirroringArgumentsOfOldPrograms(t *testing.T) {
+	change := mq.QueueChange{Set: tableOf("x-ha-mode", "all"), Unset: []string{"ha-mode"}}
+	if _, err := ApplyChange(viewAtLevel(meta.LevelNewest), &meta.Queue{}, change); err != nil {
+		t.Error(err)
 	}
 }

@@ -191,6 +191,7 @@ func TestImportWithUpdateOverHTTP(t *testing.T) {
 		}
 		for _, path := range []string{"/api/definitions", "/api/definitions/%2F"} {
 			expectTexts(t, string(server.Do(t, http.MethodPost, path+"?update=true&dry_run=true", file).Body), "bad_request", "definitions/preview")
+			expectTexts(t, string(server.Do(t, http.MethodPost, path+"?update=true&dry-run", file).Body), "bad_request", "definitions/preview")
 		}
 		server.Must(t, http.MethodPost, "/api/definitions?dry_run=true", file)
 		expectReady(t, n, "q", 10)
