@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"time"
 
+	"warren/internal/timetext"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command/output"
-	"warren/management/timeline"
 )
 
 // remainingOption tells the node what the CLI knows of a replay, in case the queue's leader does not answer.
@@ -22,11 +22,11 @@ func replayCommands() []Command {
 		Details: "The queue needs the policy key keep-acknowledged, or the argument x-keep-acknowledged. The copies keep their order, and get " +
 			"the header x-replayed-from. A few messages from just outside the period may be included.\n" +
 			"The command waits for the last copy. The replay continues if the command is interrupted or a node fails. " +
-			"Repeating the command makes further copies.",
+			"Repeating the command makes further copies.\n" + periodHelp,
 		Examples: []string{"replay orders --since 30m", "replay orders --since 14:00 --until 14:20 --to orders.check --dry-run"},
 		NumArgs:  Count{1, 1},
 		Options: []Option{
-			{Name: "since", Value: "<time>", Help: "Begin at this age, such as 30m, or time in UTC, such as 22:00 or 2026-03-01T22:00; required"},
+			{Name: "since", Value: "<time>", Help: "Begin at this age or time; required"},
 			{Name: "until", Value: "<time>", Help: "End at this age or time (default now)"},
 			{Name: "to", Value: "<queue>", Help: "Put the copies into this existing queue"},
 			{Name: "force", Default: false, Help: "Proceed although a limit may drop messages"},
@@ -57,7 +57,7 @@ func (t trashTask) replay(ctx context.Context) (api.Reply, error) {
 		return api.Reply{}, err
 	}
 	replay, err = t.trash.Replay(ctx, t.caller(), q, options)
-	return api.Reply{Replay: &replay}, markFinal(err)
+	return api.Reply{Replay: &replay, Message: describeSearch(options.SinceMs, options.UntilMs)}, markFinal(err)
 }
 
 // parseReplayOptions counts ages back from the node's time, because the times of acknowledgements are the cluster's.
@@ -70,7 +70,7 @@ func (t trashTask) parseReplayOptions() (o api.ReplayOptions, err error) {
 		return o, api.Refused(api.ExitUsage, "--until must not be empty")
 	}
 
-	o.SinceMs, o.UntilMs, err = timeline.ParsePeriod(since, until, time.Now())
+	o.SinceMs, o.UntilMs, err = timetext.Period(since, until, time.Now())
 	if err != nil {
 		return o, api.Refused(api.ExitUsage, "--%v", err)
 	}
@@ -104,6 +104,7 @@ func runReplay(ctx context.Context, l *Line) error {
 
 	replay.Remaining = 0
 	l.Print.Show(output.Result{Text: describeReplay(replay, l.Switch("dry-run")), JSON: replay})
+	l.showSearch(&reply)
 	return nil
 }
 

@@ -17,10 +17,10 @@ func timelineCommands() []Command {
 			Name: "timeline", Group: GroupDiagnostics,
 			Help: "Show what has happened: outages, alarms, findings, dropped messages and changes",
 			Details: "The timeline covers a week, and lists the oldest event first. Without --vhost, an administrator's command shows all vhosts. " +
-				"On a node's own machine, it also works without a majority.",
-			Examples: []string{"timeline --since 12h", "timeline --since 7d --queue orders", "timeline --incidents --formatter json"},
+				"On a node's own machine, it also works without a majority.\n" + periodHelp,
+			Examples: []string{"timeline --since 12h", "timeline --since yesterday --until yesterday", "timeline --since 7d --queue orders", "timeline --incidents --formatter json"},
 			Options: []Option{
-				{Name: "since", Value: "<time>", Help: "Begin at this age, such as 12h or 7d, or time in UTC, such as 22:00 or 2026-03-01T22:00 (default 24h)"},
+				{Name: "since", Value: "<time>", Help: "Begin at this age or time (default 24h)"},
 				{Name: "until", Value: "<time>", Help: "End at this age or time (default now)"},
 				{Name: "queue", Value: "<queue>", Help: "Show only this queue, and the outages, alarms and policies that may have affected it"},
 				{Name: "kind", Value: "<kind>", Help: "Show only events with this value of the kind column"},
@@ -92,6 +92,7 @@ func (t timelineTask) listEvents(context.Context) (r api.Reply, err error) {
 	if err != nil {
 		return r, api.Refused(api.ExitUsage, "--%v", err)
 	}
+	r.Message = describeSearch(query.SinceMs, query.UntilMs)
 	listing := t.service.List(t.view, query)
 	for _, x := range listing.Entries {
 		r.Rows = append(r.Rows, api.Row{
@@ -189,6 +190,7 @@ func printHistory(ifEmpty string, format func(cell func(column string) string, p
 		if len(reply.Rows) == 0 {
 			l.Print.Infof("%s", ifEmpty)
 		}
+		l.showSearch(&reply)
 		if reply.Warning != "" {
 			l.warn("%s", output.Printable(reply.Warning))
 		}

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/timetext"
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/queuearg"
@@ -157,14 +157,14 @@ func formatRetention(d time.Duration) string {
 	return d.String()
 }
 
-// parseRetention accepts the ages of queue arguments, the days of the timeline, and Go's durations.
+// parseRetention accepts durations, and also the ages of queue arguments, which include months and years.
 func parseRetention(text string) (d time.Duration, ok bool) {
-	if ms, ok := queuearg.ParseAge(strings.Replace(text, "d", "D", 1)); ok {
+	if ms, ok := queuearg.ParseAge(text); ok {
 		return mq.Duration(ms), true
 	}
 
-	d, err := time.ParseDuration(text)
-	return d, err == nil && d >= 0
+	d, err := timetext.Duration(text)
+	return d, err == nil
 }
 
 func printTrash(ctx context.Context, l *Line) error {

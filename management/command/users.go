@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/timetext"
 	"warren/management/api"
 	"warren/management/definitions"
 	"warren/management/role"
@@ -65,7 +66,7 @@ func passwordCommands() []Command {
 			Examples: []string{"change_password app < password.txt", "change_password --keep-old 7d app < password.txt"},
 			NumArgs:  Count{2, 2}, Password: 2,
 			Options: []Option{
-				{Name: "keep-old", Value: "<until>", Help: "Keep the old password valid for a duration (12h, 7d), until a time (2027-01-31T12:00:00Z), or forever"},
+				{Name: "keep-old", Value: "<until>", Help: "Keep the old password valid for a duration (12h, 1w), until a time (2027-01-31T12:00:00Z), or forever"},
 			},
 			Do:     newAction(userTask.changePassword, requireUserArg),
 			Banner: bannerf(`Changing password for user "%s" ...`, bannerArg(0)),
@@ -165,7 +166,7 @@ func (t userTask) changePassword(ctx context.Context) (api.Reply, error) {
 	if keepOld == "" {
 		return t.commitChange(ctx, meta.UserPassword{Name: t.arg(0), PasswordHash: p.Hash, Algorithm: p.Algorithm})
 	}
-	untilMs, err := definitions.ParseUntil(keepOld, time.Now())
+	untilMs, err := timetext.Expiry(keepOld, time.Now())
 	if err != nil {
 		return api.Reply{}, api.Refused(api.ExitUsage, "--keep-old: %v", err)
 	}

@@ -1,9 +1,6 @@
 package definitions
 
 import (
-	"fmt"
-	"regexp"
-	"strconv"
 	"time"
 
 	"warren/fsm/meta"
@@ -32,36 +29,6 @@ func FormatUntil(ms int64) string {
 		return ""
 	}
 	return time.UnixMilli(ms).UTC().Format(time.RFC3339)
-}
-
-var daysPattern = regexp.MustCompile(`^([0-9]{1,5})d(.*)$`)
-
-// ParseUntil parses the expiry of an old password: a duration such as 7d or 1h30m, a time in RFC 3339, or
-// "forever", which returns 0. The result is truncated to seconds, the precision of definitions files.
-func ParseUntil(text string, now time.Time) (ms int64, err error) {
-	if text == "forever" {
-		return 0, nil
-	}
-	expiry, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		rest, duration := text, time.Duration(0)
-		if m := daysPattern.FindStringSubmatch(text); m != nil {
-			n, _ := strconv.Atoi(m[1]) // at most five digits
-			rest, duration = m[2], time.Duration(n)*24*time.Hour
-		}
-		if rest != "" || duration == 0 {
-			restDuration, err := time.ParseDuration(rest)
-			if err != nil {
-				return 0, fmt.Errorf("'%s' is neither a duration (12h, 7d), nor a time (2027-01-31T12:00:00Z), nor 'forever'", text)
-			}
-			duration += restDuration
-		}
-		expiry = now.Add(duration)
-	}
-	if !expiry.After(now) {
-		return 0, fmt.Errorf("'%s' is not in the future", text)
-	}
-	return expiry.Unix() * 1000, nil
 }
 
 // planOldPassword plans the old password of a user. If passwordChanged is set, the import's password change

@@ -92,18 +92,6 @@ func TestOldPasswordsRoundTrip(t *testing.T) {
 	}
 }
 
-func TestParseUntil(t *testing.T) {
-	now := time.UnixMilli(1_800_000_000_500)
-	for text, want := range map[string]int64{
-		"forever": 0, "1h30m": 1_800_005_400_000, "7d": 1_800_604_800_000, "1d1s": 1_800_086_401_000, "2027-01-31T12:00:00+01:00": 1_801_393_200_000,
-		"": -1, "d": -1, "0d": -1, "0s": -1, "-1h": -1, "7": -1, "7days": -1, "999999d": -1, "2026-01-01T00:00:00Z": -1, "2027-01-31": -1,
-	} {
-		if got, err := definitions.ParseUntil(text, now); err == nil && got != want || err != nil && want >= 0 {
-			t.Errorf("%q: %d, %v, want %d", text, got, err, want)
-		}
-	}
-}
-
 // A hash cannot be validated, because its password is unknown.
 func TestImportValidatesPasswordsButNotHashes(t *testing.T) {
 	config := definitions.Passwords{Algorithm: meta.HashPBKDF2, Validator: definitions.MinLength, BytesMin: 5}

@@ -146,7 +146,7 @@ func listStreamReaders(q *request, x *meta.Queue) (any, error) {
 
 func browseStream(q *request, x *meta.Queue) (any, error) {
 	offset, offsetErr := q.uintParam("offset", 0, math.MaxUint64)
-	timeMs, timeErr := q.uintParam("time", 0, math.MaxInt64)
+	timeMs, timeErr := q.timeParam("time")
 	count, countErr := q.uintParam("count", browseCountDefault, browseCountMax)
 	truncate, truncateErr := q.uintParam("truncate", browsePayloadBytes, browsePayloadMax)
 	if err := cmp.Or(offsetErr, timeErr, countErr, truncateErr); err != nil {
@@ -161,7 +161,7 @@ func browseStream(q *request, x *meta.Queue) (any, error) {
 	case byOffset:
 		req.Start = mq.StreamStart{Kind: mq.StartOffset, Offset: offset}
 	case byTime:
-		req.Start = mq.StreamStart{Kind: mq.StartTime, TimeMs: int64(timeMs)}
+		req.Start = mq.StreamStart{Kind: mq.StartTime, TimeMs: timeMs}
 	}
 	return q.node.Streams.Browse(q.ctx, x, req)
 }

@@ -1,6 +1,7 @@
 package resource
 
 import (
+	"math"
 	"time"
 
 	"warren/management/timeline"
@@ -23,12 +24,24 @@ func (q *request) optionalVHost() (string, error) {
 	return name, err
 }
 
+// timelineResponse has the period that was searched, so that a misread time is not taken for a quiet night.
+type timelineResponse struct {
+	timeline.Listing
+	SinceMs int64  `json:"since"`
+	UntilMs *int64 `json:"until,omitempty"`
+}
+
 func listTimeline(q *request, vhost string) (any, error) {
 	query, err := timeline.ParseQuery(vhost, q.URL.Query().Get, time.Now())
 	if err != nil {
 		return nil, badRequest("%v", err)
 	}
-	return q.node.Timeline.List(q.view, query), nil
+
+	response := timelineResponse{Listing: q.node.Timeline.List(q.view, query), SinceMs: query.SinceMs}
+	if query.UntilMs != math.MaxInt64 {
+		response.UntilMs = &query.UntilMs
+	}
+	return response, nil
 }
 
 func findMessage(q *request, vhost string) (any, error) {

@@ -10,6 +10,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/internal/jsonnumber"
+	"warren/internal/timetext"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -98,11 +99,11 @@ func undoTrashEntry(q *request, id mq.TrashID) (any, error) {
 }
 
 type replayBody struct {
-	Since  *jsonnumber.Int `json:"since"`
-	Until  *jsonnumber.Int `json:"until"`
-	To     string          `json:"to"`
-	Force  bool            `json:"force"`
-	DryRun bool            `json:"dry_run"`
+	Since  timeField `json:"since"`
+	Until  timeField `json:"until"`
+	To     string    `json:"to"`
+	Force  bool      `json:"force"`
+	DryRun bool      `json:"dry_run"`
 }
 
 func replayQueue(q *request, x *meta.Queue) (any, error) {
@@ -110,16 +111,12 @@ func replayQueue(q *request, x *meta.Queue) (any, error) {
 	if err := q.decodeBody(&b); err != nil {
 		return nil, err
 	}
-	if b.Since == nil || *b.Since < 0 {
-		return nil, badRequest("'since' must be a time in milliseconds since the Unix epoch")
+
+	sinceMs, untilMs, err := timetext.Period(string(b.Since), string(b.Until), time.Now())
+	if err != nil {
+		return nil, badRequest("%v", err)
 	}
 
-	options := api.ReplayOptions{SinceMs: int64(*b.Since), UntilMs: math.MaxInt64, To: b.To, Force: b.Force, DryRun: b.DryRun}
-	if b.Until != nil {
-		options.UntilMs = int64(*b.Until)
-	}
-	if options.UntilMs < options.SinceMs {
-		return nil, badRequest("'until' must not be before 'since'")
-	}
+	options := api.ReplayOptions{SinceMs: sinceMs, UntilMs: untilMs, To: b.To, Force: b.Force, DryRun: b.DryRun}
 	return q.node.Trash.Replay(q.ctx, q.caller(), x, options)
 }

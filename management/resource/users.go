@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/timetext"
 	"warren/management/definitions"
 )
 
@@ -121,7 +122,7 @@ func putPassword(q *request, u *meta.User) (any, error) {
 	if keepOld == "" {
 		return q.commitChange(meta.UserPassword{Name: u.Name, PasswordHash: p.Hash, Algorithm: p.Algorithm}, true)
 	}
-	untilMs, err := definitions.ParseUntil(keepOld, time.Now())
+	untilMs, err := timetext.Expiry(keepOld, time.Now())
 	if err != nil {
 		return nil, badRequest("keep_old: %v", err)
 	}

@@ -64,9 +64,9 @@ func TestParseQuery(t *testing.T) {
 func TestTimeOfDayIsItsLatestOccurrence(t *testing.T) {
 	now := time.Date(2026, 3, 8, 9, 0, 0, 0, time.UTC)
 	for text, hours := range map[string]time.Duration{"08:00": 1, "22:00:00": 11, "08:00+02:00": 3} {
-		ms, err := parseTime("since", text, now, 0)
-		if err != nil || ms != now.Add(-hours*time.Hour).UnixMilli() {
-			t.Errorf("%s = %v, %v", text, time.UnixMilli(ms), err)
+		q, err := ParseQuery("", url.Values{"since": {text}}.Get, now)
+		if err != nil || q.SinceMs != now.Add(-hours*time.Hour).UnixMilli() {
+			t.Errorf("%s = %v, %v", text, time.UnixMilli(q.SinceMs), err)
 		}
 	}
 }

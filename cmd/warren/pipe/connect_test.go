@@ -23,6 +23,7 @@ func TestInvalidUsageFailsBeforeConnecting(t *testing.T) {
 		"consume q --exchange=":             "needs a name",
 		"consume -e x --declare":            "temporary queue",
 		"consume -e x --offset first":       "temporary queue",
+		"consume q --offset soon":           "2 hours ago",
 		"consume q --count 0":               "at least 1",
 		"consume q --timeout 0":             "positive",
 		"consume q --prefetch 0":            "between 1 and",

@@ -15,8 +15,10 @@ import (
 	"warren/amqp/client"
 	"warren/cmd/warren/pipe/jsonline"
 	"warren/internal/safetext"
+	"warren/internal/timetext"
 	management "warren/management/client"
 	"warren/mq"
+	"warren/mq/queuearg"
 )
 
 const consumeHelp = `Take messages from a queue or read a stream, and write them to standard output.
@@ -106,7 +108,7 @@ func Consume() *cobra.Command {
 	f.DurationVar(&o.timeout, "timeout", 0, "stop when no message arrives for this `duration` (default unlimited)")
 	f.BoolVar(&o.json, "json", false, "write each message with its properties, as a line of JSON")
 	f.BoolVar(&o.raw, "raw", false, "write the bodies without line feeds")
-	f.StringVar(&o.offset, "offset", "", "`position` in a stream: first, last, next, an offset, an age such as 1h, or an RFC 3339 time (default next)")
+	f.StringVar(&o.offset, "offset", "", "`position` in a stream: first, last, next, an offset, an age such as 90min, or a time such as yesterday or 2026-03-01T22:00Z (default next)")
 	f.IntVar(&o.prefetch, "prefetch", 256, "maximum `number` of unacknowledged messages")
 	f.BoolVar(&o.declare, "declare", false, "create a durable queue if QUEUE is missing")
 	_ = c.RegisterFlagCompletionFunc("offset", cobra.FixedCompletions([]string{"first", "last", "next"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
@@ -141,6 +143,11 @@ func (o *consumeOptions) run(c *cobra.Command, args []string) error {
 	if err := o.check(c, args); err != nil {
 		return err
 	}
+	arguments, err := readOffset(o.offset, time.Now())
+	if err != nil {
+		return err
+	}
+
 	// With a handler, a write to a closed pipe fails instead of ending the process.
 	brokenPipe := make(chan os.Signal, 1)
 	signal.Notify(brokenPipe, syscall.SIGPIPE)
@@ -164,7 +171,7 @@ func (o *consumeOptions) run(c *cobra.Command, args []string) error {
 	if o.timeout > 0 {
 		k.timeout = o.timeout
 	}
-	if err := k.run(ctx, mq.ConsumeSpec{Queue: queue, Args: o.consumerArguments()}); err != nil {
+	if err := k.run(ctx, mq.ConsumeSpec{Queue: queue, Args: arguments}); err != nil {
 		return fmt.Errorf("%w; wrote %s", err, countMessages(k.written))
 	}
 	if k.written < o.count {
@@ -188,17 +195,28 @@ func (o *consumeOptions) prepareQueue(c *cobra.Command, conn *client.Conn, args 
 	return args[0], nil
 }
 
-func (o *consumeOptions) consumerArguments() mq.Table {
-	if o.offset == "" {
-		return nil
+// readOffset returns the consumer's arguments for the option offset.
+func readOffset(text string, now time.Time) (mq.Table, error) {
+	if text == "" {
+		return nil, nil
 	}
-	var position any = o.offset
-	if n, err := strconv.ParseInt(o.offset, 10, 64); err == nil {
-		position = n
-	} else if t, err := time.Parse(time.RFC3339, o.offset); err == nil {
-		position = t
+
+	const key = "x-stream-offset"
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return mq.Table{{Key: key, Value: n}}, nil
 	}
-	return mq.Table{{Key: "x-stream-offset", Value: position}}
+
+	// The broker reads these itself, and counts an age back from its own clock.
+	_, isAge := queuearg.ParseAge(text)
+	if isAge || text == "first" || text == "last" || text == "next" {
+		return mq.Table{{Key: key, Value: text}}, nil
+	}
+
+	t, err := timetext.Past("--offset", text, now)
+	if err != nil {
+		return nil, fmt.Errorf("%w. It can also be first, last, next or a number", err)
+	}
+	return mq.Table{{Key: key, Value: t}}, nil
 }
 
 // encoder returns the function that appends the output for a delivery.

@@ -73,6 +73,7 @@ func apiCalls() []apiCall {
 		{"GET /api/warren/links", "", 200}, {"GET /api/warren/links/{vhost}", "page=1", 200}, {"POST /api/warren/links/{vhost}/{link}/restart", "", 204},
 		{"GET " + stream + "/readers", "", 200}, {"GET " + stream + "/readers", "page=1&sort=lag", 200}, {"GET " + stream + "/messages", "", 200},
 		{"GET " + stream + "/messages", "offset=0&count=1&truncate=2", 200}, {"GET " + stream + "/messages", "offset=0&time=0", 400},
+		{"GET " + stream + "/messages", "time=2+hours+ago", 200}, {"GET " + stream + "/messages", "time=soon", 400},
 		{"GET /api/warren/mqtt/sessions/{vhost}", "filter=d&from=a&count=1", 200}, {"GET /api/warren/mqtt/sessions/{vhost}", "count=0", 400},
 		{"DELETE /api/warren/mqtt/sessions/{vhost}/{client_id}", "", 204}, {"DELETE /api/warren/mqtt/sessions/{vhost}/{client_id}", "", 404},
 		{"GET /api/warren/mqtt/retained/{vhost}", "filter=%23&from=a&count=1&truncate=2", 200}, {"GET /api/warren/mqtt/retained/{vhost}", "filter=a%23", 400},

@@ -38,6 +38,8 @@ func TestReplayCopiesAPeriod(t *testing.T) {
 		s.wantOutput("replay q --since=25m --until=now --dry-run", "Would replay 7 messages")
 		s.wantOutput("replay q --since=now", "0 messages")
 		s.wantOutput("replay q --since=1m", "0 messages")
+		s.wantOutput("replay q --since=25min --dry-run", "Would replay 7 messages", " UTC until now.")
+		s.wantOutput("replay q --since=1999-03-01 --until=1999-03-01", "0 messages", "Searched from 1999-03-01 00:00:00 UTC to 1999-03-01 23:59:59 UTC.")
 		s.wantBodies("q")
 
 		s.wantOutput("replay q --since=25m --until=15m --to=check", "Replayed 3 messages")
@@ -122,8 +124,13 @@ func TestReplayOverHTTP(t *testing.T) {
 		since := time.Now().UnixMilli()
 		s.consume(numbers(3, 5))
 
-		for _, invalid := range []string{`{}`, `{"since":-1}`, `{"since":0,"untill":1}`} {
+		for _, invalid := range []string{`{}`, `{"since":-1}`, `{"since":0,"untill":1}`, `{"since":"12"}`, `{"since":0,"until":""}`} {
 			s.request("guest", 400, "POST", "/api/warren/queues/%2F/q/replay", invalid)
+		}
+		for _, period := range []string{`"since":"15 minutes ago"`, fmt.Sprintf(`"since":%d,"until":9223372036854775807`, since), `"since":"15min","until":null`} {
+			if got, _ := s.request("guest", 200, "POST", "/api/warren/queues/%2F/q/replay", `{"dry_run":true,`+period+`}`); !strings.Contains(got, `"messages":3,`) {
+				t.Errorf("the response to %s is %s", period, got)
+			}
 		}
 		got, _ := s.request("guest", 200, "POST", "/api/warren/queues/%2F/q/replay", fmt.Sprintf(`{"since":%d}`, since))
 		if !strings.Contains(got, `"messages":3,"bytes":3`) || !strings.Contains(got, `"remaining":0`) {
