@@ -38,7 +38,13 @@ func (n *Node) examine(ctx context.Context) (diagnosis.Report, error) {
 		return diagnosis.Report{}, errors.New("this node's metadata may be old")
 	}
 	all := &role.Visibility{View: n.broker.View(), User: &mq.User{Tags: []string{"administrator"}}, ContextErr: ctx.Err}
-	return n.doctor.Examine(ctx, all.FilteredView(), "")
+	report, err := n.doctor.Examine(ctx, all.FilteredView(), "")
+
+	// The history records what has happened. Its readers apply the acceptances that are in force then.
+	for _, f := range report.Accepted {
+		report.Findings = append(report.Findings, f.Finding)
+	}
+	return report, err
 }
 
 // reclaimDisk implements alarm.Monitor.Reclaim.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"warren/broker/topology/arguments"
+	"warren/fsm/acceptance"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -385,7 +386,7 @@ func (o *Operator) PurgeQueue(ctx context.Context, q *meta.Queue) (uint32, error
 // restore marks, the acceptance of restored disks, the hold on the feature level and the retention of the trash.
 func checkSetting(name string) error {
 	_, global := meta.GlobalParameterName(name)
-	isMark := meta.IsRestoringSetting(name) || meta.IsRecoverySetting(name)
+	isMark := meta.IsRestoringSetting(name) || meta.IsRecoverySetting(name) || acceptance.IsSetting(name)
 	isNamed := name == meta.SessionKey || name == meta.LevelHoldSetting || name == meta.TrashRetentionSetting
 	if !global && !meta.IsLimitsSetting(name) && !isMark && !isNamed {
 		return fmt.Errorf("setting '%s' is internal and cannot be changed", name)

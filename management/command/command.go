@@ -155,7 +155,7 @@ func All() []Command {
 		policyCommands(), vhostLimitCommands(), userLimitCommands(), parameterCommands(), vhostEditCommands(), vhostLifecycleCommands(), tracingCommands(),
 		queueListCommands(), queueChangeCommands(), changeQueueCommands(), exchangeCommands(), messageCommands(), tailCommands(), moveCommands(), delayedMessageCommands(),
 		waitingMessageCommands(), undoCommands(), trashCommands(), replayCommands(), connectionCommands(), closeCommands(),
-		linkCommands(), backupCommands(), restoreCommands(), definitionCommands(), upgradeCommands(), diagnosisCommands(), timelineCommands(), explainCommands(), historyCommands(),
+		linkCommands(), backupCommands(), restoreCommands(), definitionCommands(), upgradeCommands(), diagnosisCommands(), acceptanceCommands(), timelineCommands(), explainCommands(), historyCommands(),
 		streamCommands(), streamClientCommands(), superStreamCommands(), consumerGroupCommands(), stompCommands(), mqttCommands(), standbyCommands(),
 	)
 }

@@ -29,7 +29,7 @@ func diagnosisCommands() []Command {
 		Help: "Find problems in the cluster and its queues, and show what to do",
 		Details: "The web UI's overview shows the same findings, and the same largest queues and vhosts. Without --vhost, an administrator's command examines all vhosts. On a node's own " +
 			"machine, it also works without a majority.\n" +
-			"The exit status is 0 if all is well, 1 if the worst finding is a warning, and 2 if it is critical.",
+			"The exit status is 0 if all is well, 1 if the worst finding is a warning, and 2 if it is critical. Findings that were accepted with accept_finding do not count.",
 		Examples:  []string{"doctor", "doctor --vhost billing --formatter json"},
 		AllowedTo: VHostUsers,
 		Do:        newAction(doctorTask.diagnose), ReadOnly: true,
@@ -99,6 +99,13 @@ func printDiagnosis(ctx context.Context, l *Line) error {
 		result.Rows = append(result.Rows, api.Row{
 			"level": string(f.Level), "kind": string(f.Kind), "vhost": f.VHost, "object": f.Object, "text": f.Text, "advice": f.Advice, "command": f.Command,
 		})
+	}
+	for _, f := range reports[0].Accepted {
+		row := api.Row{"level": "accepted", "kind": string(f.Kind), "vhost": f.VHost, "object": f.Object, "text": f.Text, "advice": "", "command": ""}
+		if f.Acceptance != nil {
+			row["advice"] = f.Acceptance.Describe(output.Printable)
+		}
+		result.Rows = append(result.Rows, row)
 	}
 	l.Print.Show(result)
 	switch reports[0].Level {

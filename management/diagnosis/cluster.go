@@ -49,7 +49,7 @@ func (s *State) clusterFindings() []Finding {
 	case s.Monitor:
 		findings = slices.Concat(findings, details, s.versionFindings())
 	case !isStopped:
-		findings = append(findings, summarise(details)...)
+		findings = append(findings, summarise(s.Acceptances.without(details))...)
 	}
 	return append(findings, s.sizeRequestFindings()...)
 }

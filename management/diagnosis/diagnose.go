@@ -52,6 +52,8 @@ type State struct {
 	Blocked []api.QueueSpace // because a disk is short of space; without sizes
 	Quotas  []Quota
 
+	Acceptances *Acceptances // may be nil
+
 	groups []groupState // see groupStates
 }
 
@@ -74,7 +76,9 @@ func Diagnose(state *State) Report {
 		findings = slices.Insert(findings, 0, mismatch.withAdvice(adviceMismatch, ctlCommand("accept_restore")))
 	}
 	sortby.StableFunc(findings, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
+	findings, accepted := s.Acceptances.split(findings)
 	r := Report{Level: OK, Tolerance: s.tolerance(), Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: state.topQueues(), Standby: s.visibleStandby(), Space: s.space()}
+	r.Accepted = accepted
 	if s.MoreUnavailable > 0 {
 		r.Omitted[QueueUnavailable] = s.MoreUnavailable
 	}

@@ -72,6 +72,7 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 		s.QueueCount = countQueues(v, vhosts)
 	}
 	s.QueuesOf = visibleQueuesOf(v, vhost)
+	s.Acceptances = AcceptancesOf(v, s.Now)
 	silentGroups := d.addTraffic(ctx, s, v, vhosts)
 	s.Nodes, s.Links = <-infos, visibleLinks(<-links, v, vhost)
 	addStorage(s)

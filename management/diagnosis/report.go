@@ -115,6 +115,8 @@ type Report struct {
 	Findings  []Finding  `json:"findings"` // the worst first
 	// Omitted counts, for each kind, the findings that were dropped because of findingsPerKindMax.
 	Omitted map[Kind]int `json:"omitted,omitempty"`
+	// Accepted has at most findingsPerKindMax of each kind.
+	Accepted []AcceptedFinding `json:"accepted,omitempty"`
 	// Queues are the deepest queues and, if few have messages, the busiest ones.
 	Queues []Load `json:"queues"`
 	// Space is nil in an anonymous Report, and in that of an older node.
@@ -139,6 +141,8 @@ type Finding struct {
 	AdviceTemplate string `json:"advice_template"` // filled from the Values of the finding's Phrase
 	// Command is a suggested command that works in the diagnosed state.
 	Command string `json:"command,omitempty"`
+	// AcceptCommand is set if the operator can accept the finding.
+	AcceptCommand string `json:"accept_command,omitempty"`
 
 	holder       api.HolderID // the client that the leader of the queue has reported, or zero
 	followsAlarm bool
@@ -177,6 +181,7 @@ const printedPerKindMax = 10
 // Print writes the Report for a terminal. printable quotes a text that has control characters.
 func (r *Report) Print(w io.Writer, printable func(string) string) {
 	defer PrintSpace(w, r.Space, printable)
+	defer r.printAccepted(w, printable)
 	separator := "" // a finding that is also the headline is printed only once
 	headlineIsFinding := len(r.Findings) > 0 && r.Findings[0].Text == r.Headline.Text
 	printTolerance := func() {

@@ -9,7 +9,7 @@ import (
 // passivePaths are the prefixes of the routes that change neither definitions nor messages, whatever their method.
 var passivePaths = []string{
 	"/api/auth/attempts/", "/api/connections/", "/api/login", "/api/reset", "/api/warren/moves/", "/api/warren/nodes/", "/api/warren/policies/preview",
-	"/api/warren/definitions/preview",
+	"/api/warren/definitions/preview", "/api/warren/acceptances",
 }
 
 // checkRole refuses a change on a passive cluster, before the route can begin any part of it.

@@ -50,6 +50,9 @@ var templates = map[string]string{
 	"change queue.change":        "{user} changed queue {name}.",
 	"change queue.finish_change": "{user} finished the change of queue {name}.",
 
+	"change finding.accept":   "{user} accepted findings of the kind {name}.",
+	"change finding.withdraw": "{user} withdrew an acceptance of findings of the kind {name}.",
+
 	"change command": "{user} ran the command {name}.",
 	"change request": "{user} sent the request {name}.",
 	"change":         "Change by {user}: {reason} {name}",

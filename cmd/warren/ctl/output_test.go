@@ -41,6 +41,7 @@ func sampleArguments(dir string) map[string]string {
 		"export_definitions import_definitions": dir + "/definitions", "backup restore": dir + "/backup", "check_protocol_listener": "amqp",
 		"add_super_stream delete_super_stream": "s", "stream_status list_stream_tracking": "log",
 		"enable_feature_flag": "all", "eval": "node().", "eval_file": dir + "/expression", "grow": "node1 all", "set_replicas": "3",
+		"accept_finding": "no_consumer q",
 	} {
 		for _, name := range strings.Fields(names) {
 			all[name] = args
@@ -52,7 +53,8 @@ func sampleArguments(dir string) map[string]string {
 // commandsNeedingMock lists the commands that need state that the test node lacks, or that would stop it.
 const commandsNeedingMock = `stop shutdown shrink forget_cluster_node peek cancel_move cancel_delayed_message send_delayed_message close_connection
 	delete_queue move_queue check_port_listener join_cluster reset force_reset restart_shovel delete_shovel restart_federation_link list_stream_group_consumers reset_offset
-	activate_stream_consumer reload_plugins delete_mqtt_session standby preview_clear_policy accept_restore undo replay`
+	activate_stream_consumer reload_plugins delete_mqtt_session standby preview_clear_policy accept_restore undo replay
+	withdraw_acceptance`
 
 func TestStdoutContainsOnlyData(t *testing.T) {
 	longtest.Require(t, "runs every command in four formats")

@@ -81,7 +81,7 @@ func (o operation) scopes() []scope {
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(text, name) })
 	}
-	first, second := has("{first}", "{exchange}", "{source}", "{id}", "{entry}"), has("{queue}", "{stream}", "{destination}")
+	first, second := has("{first}", "{exchange}", "{source}", "{id}", "{entry}", "{acceptance}"), has("{queue}", "{stream}", "{destination}")
 	switch {
 	case second && strings.Contains(o.path+o.input, "{first}") || has("{source}"):
 		return []scope{primaryScope(), secondaryScope(), forbiddenScope(), hiddenScope(), {"homevh", "own1", "hidden"}, {"homevh", "hidden", "own1"}}

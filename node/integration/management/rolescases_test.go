@@ -88,6 +88,9 @@ func (all expectations) addVHostRoutes() {
 		"DELETE permissions/{vhost}/{user}", "DELETE topic-permissions/{vhost}/{user}", "DELETE topic-permissions/{vhost}/{user}/{exchange}")
 
 	all.add(expectation{needs: persona.always, shows: "{first}.q", shownTo: persona.canAudit}, "GET warren/changes")
+	all.add(expectation{needs: persona.always, shows: "{first}.idle", shownTo: persona.canAudit}, "GET warren/acceptances")
+	all.add(expectation{needs: persona.canAdminister, input: `{"kind":"no_consumer","vhost":"{vhost}","object":"{first}.idle"}`, status: 200}, "POST warren/acceptances")
+	all.add(expectation{needs: persona.canAdminister}, "DELETE warren/acceptances/{acceptance}")
 	all.add(expectation{needs: persona.always, input: "limit=5000"}, "GET warren/timeline")
 	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.q", shownTo: persona.canAudit, input: "vhost={vhost}&kind=change&limit=5000"}, "GET warren/timeline")
 	all.add(expectation{needs: persona.canAccessVHost, input: "vhost={vhost}&id=none"}, "GET warren/find-message")
@@ -207,6 +210,9 @@ func (all expectations) addLinkRoutes() {
 
 func (all expectations) addCommands() {
 	all.add(expectation{needs: persona.canAccessVHost}, "doctor")
+	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.idle", shownTo: persona.canAudit}, "list_acceptances")
+	all.add(expectation{needs: persona.canAdminister, input: "no_consumer {first}.idle"}, "accept_finding")
+	all.add(expectation{needs: persona.canAdminister, input: "{acceptance}"}, "withdraw_acceptance")
 	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.q", shownTo: persona.canSeeObjects}, "list_queues", "list_removals", "list_bindings")
 	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.q", shownTo: persona.canSeeObjects, input: "name message_bytes"}, "list_queues")
 	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}.q", input: "{first}.q"}, "list_removals")

@@ -15,6 +15,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/fsm/acceptance"
 	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/management/link"
@@ -183,7 +184,7 @@ const scopeDefinitions = `{
 	{"vhost": "{vhost}", "source": "{first}.x", "destination": "{first}.y", "destination_type": "exchange", "routing_key": "k", "arguments": {}}]}`
 
 // populate creates whatever a scope lacks: its definitions, a message, a delayed message, a move, an
-// entry of the trash, and a client with a consumer.
+// entry of the trash, an acceptance, and a client with a consumer.
 func (b *rolesFixture) populate(p scope) {
 	b.T.Helper()
 	must := func(method, path, body string) string {
@@ -209,6 +210,7 @@ func (b *rolesFixture) populate(p scope) {
 		must("PUT", "/api/queues/{vhost}/{first}.gone", `{"durable":true}`)
 		must("DELETE", "/api/queues/{vhost}/{first}.gone", "")
 	}
+	must("POST", "/api/warren/acceptances", `{"kind":"no_consumer","vhost":"{vhost}","object":"{first}.idle"}`)
 	if c := b.clients[p.firstPrefix]; c == nil || c.IsClosed() {
 		b.clients[p.firstPrefix] = b.connect(p.vhost+"-client", p.vhost, p.firstPrefix+".idle")
 	}
@@ -317,6 +319,7 @@ func (b *rolesFixture) expand(text string, p scope) string {
 		"{queue}", p.secondPrefix+".q", "{exchange}", p.firstPrefix+".x", "{source}", p.firstPrefix+".x", "{destination}", p.secondPrefix+".y", "{key}", "k",
 		"connections/{name}", "connections/"+connection, "channels/{name}", "channels/"+connection+"%20(1)",
 		"{stream}", p.secondPrefix+".s", "{connection}", url.PathEscape(streamConnectionName(b.streams[p.firstPrefix])),
+		"{acceptance}", acceptance.Target{Kind: "no_consumer", VHost: p.vhost, Object: p.firstPrefix + ".idle"}.ID(),
 		"{entry}", b.trashID(p), "{client_id}", "device", "{topic}", "a", "{component}", "vhost-limits", "{limit}", "max-queues",
 		"{link}", link.Handle(api.LinkID{Kind: link.ExchangeFederation, VHost: p.vhost, Name: "amq.match", Upstream: "up"}),
 		"global-parameters/{name}", "global-parameters/shared", "{name}", p.vhost+"-policy",
@@ -330,7 +333,7 @@ func (b *rolesFixture) expand(text string, p scope) string {
 // snapshotState returns everything that a refused request could have changed.
 func (b *rolesFixture) snapshotState() string {
 	parts := []string{fmt.Sprint(len(b.Broker.View().Audits()))}
-	for _, path := range []string{"definitions", "queues?columns=name,messages", "warren/moves", "warren/trash"} {
+	for _, path := range []string{"definitions", "queues?columns=name,messages", "warren/moves", "warren/trash", "warren/acceptances"} {
 		parts = append(parts, b.mustSend("GET", "/api/"+path, ""))
 	}
 	clientName := regexp.MustCompile(`[\d.:]+ -> [\d.:]+`) // the connection of a link that retries comes and goes
