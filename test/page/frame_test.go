@@ -203,8 +203,8 @@ func testSlowView(_ *testing.T, b *browser, proxy *testProxy) {
 
 // A browser changes the address at once, and dispatches hashchange later. A script can finish loading in between.
 func testAddressChangesDuringImport(t *testing.T, b *browser, proxy *testProxy) {
-	release := proxy.blockRequests("/views/changes.js")
-	b.runScript("location.hash = '#/changes'")
+	release := proxy.blockRequests("/views/definitions.js")
+	b.runScript("location.hash = '#/definitions'")
 	b.waitUntil(query("#page[data-loading=view]"))
 	b.runScript("history.pushState(null, '', '#/help')") // dispatches no event
 	release()
@@ -263,10 +263,10 @@ func testStaleData(_ *testing.T, b *browser, proxy *testProxy) {
 
 	proxy.setFailRequests(true)
 	b.waitUntil("(pass(5000), " + isStale + ")")
-	b.runScript("location.hash = '#/refusals'") // the script of this view has not been loaded yet
+	b.runScript("location.hash = '#/find-message'") // the script of this view has not been loaded yet
 	b.waitUntil("!document.querySelector('.view') && document.querySelector('.notice')")
 	proxy.setFailRequests(false)
-	b.waitUntil("(window.pass?.(5000), document.querySelector('main h1')?.innerText === 'Refusals')")
+	b.waitUntil("(window.pass?.(5000), document.querySelector('main h1')?.innerText === 'Find a message')")
 }
 
 func testPhoneMenu(_ *testing.T, b *browser, _ *testProxy) {

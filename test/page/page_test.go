@@ -81,7 +81,7 @@ func TestAllViewsEscapeNames(t *testing.T) {
 	for _, view := range []struct{ address, wantText string }{
 		{"#/", "Findings"}, {"#/queues", xssName}, {"#/exchanges", xssName}, {"#/connections", xssName}, {"#/channels", xssName}, {"#/consumers", xssName},
 		{"#/nodes", "node1"}, {"#/nodes/node1", "Data directory"}, {"#/policies", xssName}, {"#/limits", xssName}, {"#/users", xssName}, {"#/users/" + escapedName, xssName},
-		{"#/vhosts", xssName}, {"#/vhosts/" + escapedName, xssName}, {"#/definitions", "Upload"}, {"#/changes", xssName}, {"#/refusals", "the password is wrong"}, {"#/exchanges/%2F/" + escapedName, xssName}, {"#/connections/" + escapedConn, xssName},
+		{"#/vhosts", xssName}, {"#/vhosts/" + escapedName, xssName}, {"#/definitions", "Upload"}, {"#/timeline?show=change", xssName}, {"#/timeline?show=client_error", "the password is wrong"}, {"#/exchanges/%2F/" + escapedName, xssName}, {"#/connections/" + escapedConn, xssName},
 		{"#/channels/" + escapedConn + "%20(1)", xssName}, {"#/queues/%2F/" + escapedName, xssName}, {"#/queues/%2F/" + escapedName + "?at=1", "onerror"},
 		{"#/queues/%2F/" + escapedName + "?tab=consumers", xssName}, {"#/queues/%2F/" + escapedName + "?tab=bindings", xssName}, {"#/queues/%2F/" + escapedName + "?tab=settings", xssName},
 		{"#/queues/%2F/" + escapedName + "?tab=replicas", "follower"}, {"#/mqtt", "Retained messages"}, {"#/trash", "The trash is empty."},

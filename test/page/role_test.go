@@ -70,8 +70,8 @@ func TestVisibleLinksAreAuthorized(t *testing.T) {
 		apiRequest(t, n, "PUT", "permissions/%2F/"+user, object{"configure": "", "write": "", "read": ""})
 	}
 	for user, wantViews := range map[string][]string{
-		"max": {"#/queues"}, "pat": {"#/policies"}, "mona": {"#/consumers", "#/changes", "#/nodes"},
-		"ann": {"#/policies", "#/limits", "#/changes", "#/refusals", "#/vhosts/shop", "#/queues/shop/ann.in"},
+		"max": {"#/queues"}, "pat": {"#/policies"}, "mona": {"#/consumers", "#/timeline", "#/nodes"},
+		"ann": {"#/policies", "#/limits", "#/timeline", "#/vhosts/shop", "#/queues/shop/ann.in"},
 		"bob": {"#/vhosts/shop", "#/queues/shop/bob.in", "#/exchanges/shop/bob.in"},
 	} {
 		b := openBrowser(t, exe)

@@ -66,8 +66,8 @@ var demoViews = []struct{ name, address, link string }{
 	{"user", "#/users/guest?", ""},
 	{"vhosts", "#/vhosts?", ""},
 	{"vhost", "#/vhosts/demo?", ""},
-	{"changes", "#/changes?", ""},
-	{"refusals", "#/refusals?", ""},
+	{"changes", "#/timeline?show=change&", ""},
+	{"refusals", "#/timeline?show=client_error&", ""},
 }
 
 // TestScreenshot takes screenshots of `warren up --demo`. Environment variables control the output:

@@ -1,6 +1,6 @@
 // Buttons for actions. A destructive one asks for confirmation. The outcome replaces the button.
 
-import { h } from './dom.js';
+import { h, visible } from './dom.js';
 import { Refusal } from './api.js';
 import { t } from './texts.js';
 
@@ -47,7 +47,7 @@ export function action(c, d) {
 	};
 	const kind = `${d.loses ? 'danger' : ''} ${d.quiet ? 'quiet' : ''}`;
 	if (now.stage === 'ask') {
-		const ready = !d.typed || now.typed === d.typed;
+		const ready = !d.typed || visible(now.typed ?? '') === visible(d.typed);
 		return h(
 			'form.ask',
 			{

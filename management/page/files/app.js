@@ -1,7 +1,7 @@
 // The page: opens the view of the address, loads its data every few seconds while the tab is
 // visible, and draws it.
 
-import { draw } from './dom.js';
+import { draw, visible } from './dom.js';
 import { ask, lastResponse, maybe, Refusal } from './api.js';
 import { go, here, link } from './address.js';
 import { announce } from './announcement.js';
@@ -212,7 +212,7 @@ function togglePause() {
 function show() {
 	const open = shown ?? wanted;
 	if (!open || !user) return;
-	document.title = [open.view.title(open.c), known.cluster.cluster_name, 'Warren'].filter(Boolean).join(' · ');
+	document.title = visible([open.view.title(open.c), known.cluster.cluster_name, 'Warren'].filter(Boolean).join(' · '));
 	draw(page, frame(open, { silentSince: updates.silentSince, togglePause, logOut }));
 }
 

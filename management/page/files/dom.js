@@ -74,8 +74,14 @@ export function draw(into, content) {
 	drawn.set(into, now);
 }
 
+/**
+ * Writes the characters that reorder text as escapes, like ctl. In a name, they would reverse the sentence around it.
+ * @param {string} text
+ */
+export const visible = (text) => text.replace(/[\u202a-\u202e\u2066-\u2069]/g, (x) => `\\u${x.charCodeAt(0).toString(16)}`);
+
 /** @param {unknown} value */
-const asText = (value) => (typeof value === 'object' && !(value instanceof Number) ? JSON.stringify(value) : String(value));
+const asText = (value) => visible(typeof value === 'object' && !(value instanceof Number) ? JSON.stringify(value) : String(value));
 
 /** @param {Tag | string} a @param {Tag | string} b */
 function same(a, b) {
@@ -112,6 +118,8 @@ function set(dom, name, value, old) {
 		// as it was
 	} else if (value === undefined || value === null || value === false) {
 		dom.removeAttribute(name);
+	} else if (name === 'title') {
+		dom.setAttribute(name, asText(value));
 	} else {
 		dom.setAttribute(name, value === true ? '' : String(value));
 	}

@@ -11,7 +11,7 @@ import { t } from './texts.js';
 /** @typedef {import('./app.js').Context} Context */
 /** @typedef {import('./api.js').Obj} Obj */
 /** @typedef {Obj & import('./health.js').Phrase} Entry */
-/** @typedef {{events: Entry[], more: number, omitted: string[]}} Listing */
+/** @typedef {{events: Entry[], more: number, omitted: string[], since?: number, until?: number}} Listing */
 
 const refreshMs = 14_000;
 
@@ -82,7 +82,8 @@ function lasted(e) {
 /** @param {Entry} e */
 function description(e) {
 	const hasRecords = e.kind === 'dropped' && e.object_type === 'queue' && e.count !== e.unrecorded;
-	const notes = [e.vhost && e.vhost !== '/' && t('vhost {name}', { name: e.vhost }), e.detail, e.via && `${e.via} ${e.address ?? ''}`];
+	const others = e.kind === 'change' && e.count > 1 && t('and {n} more', { n: e.count - 1 });
+	const notes = [others, e.vhost && e.vhost !== '/' && t('vhost {name}', { name: e.vhost }), e.detail, e.via && `${e.via} ${e.address ?? ''}`];
 	return h(
 		'span.long',
 		null,

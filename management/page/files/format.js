@@ -94,6 +94,14 @@ export function moment(ms) {
 	);
 }
 
+/** The zone of all times on the page, which is the browser's: Europe/Berlin (UTC+01:00) */
+export function zone() {
+	const format = new Intl.DateTimeFormat('en-GB', { timeZoneName: 'longOffset' });
+	const { timeZone } = format.resolvedOptions();
+	const offset = format.formatToParts().find((part) => part.type === 'timeZoneName')?.value ?? '';
+	return timeZone === 'UTC' ? timeZone : `${timeZone} (${offset.replace('GMT', 'UTC')})`;
+}
+
 /** A value of a setting or a header, as text. @param {unknown} v */
 export function plain(v) {
 	return typeof v === 'string' ? v : stringify(v);

@@ -9,8 +9,8 @@ import { t } from './texts.js';
 
 /** @typedef {import('./api.js').Obj} Obj */
 /** @typedef {{template: string, values: Obj}} Phrase */
-/** @typedef {Phrase & {kind: string, level: string, vhost?: string, object_type: string, object: string, advice_template: string, command?: string}} Finding */
-/** @typedef {{level: string, headline: Phrase, tolerance?: Phrase, findings: Finding[], omitted?: Record<string, number>, queues: Obj[], anonymous?: boolean, standby?: import('./standby.js').Standby}} Diagnosis */
+/** @typedef {Phrase & {kind: string, level: string, vhost?: string, object_type: string, object: string, advice_template: string, command?: string, accept_command?: string, acceptance?: Obj}} Finding */
+/** @typedef {{level: string, headline: Phrase, tolerance?: Phrase, findings: Finding[], accepted?: Finding[], omitted?: Record<string, number>, queues: Obj[], anonymous?: boolean, standby?: import('./standby.js').Standby}} Diagnosis */
 
 /**
  * Reads the diagnosis. Without a majority the node refuses the request, and the refusal has an anonymous one.

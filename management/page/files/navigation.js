@@ -2,6 +2,7 @@
 
 import { h } from './dom.js';
 import { here, link } from './address.js';
+import { zone } from './format.js';
 import { administered } from './role.js';
 import { t } from './texts.js';
 import { views } from './views.js';
@@ -48,7 +49,13 @@ export function navigation(c) {
 					)
 				);
 			}),
-			h('div.foot', null, visible.filter((v) => v.group === 'foot').map(entry), h('small', null, `Warren ${c.cluster.warren_version ?? ''}`)),
+			h(
+				'div.foot',
+				null,
+				visible.filter((v) => v.group === 'foot').map(entry),
+				h('small', null, t('Times are in {zone}.', { zone: zone() })),
+				h('small', null, `Warren ${c.cluster.warren_version ?? ''}`),
+			),
 		),
 		h(
 			'nav.bottom',

@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { ask, at, Refusal } from './api.js';
 import { declaredOf } from './arguments.js';
-import { bytes, duration, exact, moment } from './format.js';
+import { bytes, duration, exact, moment, zone } from './format.js';
 import { form } from './form.js';
 import { explain } from './undorefusal.js';
 import { t } from './texts.js';
@@ -69,7 +69,7 @@ function replayForm(c, q) {
 					['between', t('between two times')],
 				],
 			},
-			{ name: 'since', label: t('Since'), kind: 'datetime-local', needed: true, when: isBetween, help: t('In your time zone.') },
+			{ name: 'since', label: t('Since'), kind: 'datetime-local', needed: true, when: isBetween, help: t('Times are in {zone}.', { zone: zone() }) },
 			{ name: 'until', label: t('Until'), kind: 'datetime-local', when: isBetween, help: t('Leave empty for the present.') },
 			{ name: 'to', label: t('Destination queue'), help: t('An existing durable queue. Leave empty for this one.') },
 			{ name: 'force', label: t('Replay although a limit or a TTL may drop messages'), kind: 'check', when: (v) => v.force || c.state.replayNeedsForce },

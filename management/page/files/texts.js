@@ -3,6 +3,7 @@
 
 /** The files in chinese/. */
 const subjects = [
+	'acceptances',
 	'access',
 	'charts',
 	'clients',

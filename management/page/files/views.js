@@ -38,8 +38,6 @@ export const views = [
 
 	{ at: 'users', files: { 0: 'users', 1: 'user' }, name: () => t('Users'), group: 'access', tag: 'administrator', icon: 'M10 10a3 3 0 1 0 0-6 3 3 0 0 0 0 6M4 17c0-6 12-6 12 0' },
 	{ at: 'vhosts', files: { 0: 'vhosts', 1: 'vhost' }, name: () => t('Virtual hosts'), group: 'access', icon: 'M3 6h5l2 2h7v9H3z' },
-	{ at: 'changes', files: { 0: 'changes' }, name: () => t('Changes'), group: 'access', tag: 'monitoring', ofVHost: true, icon: 'M10 5v5l3 2M4 5v4h4M4.5 9a6.5 6.5 0 1 1-.5 3' },
-	{ at: 'refusals', files: { 0: 'refusals' }, name: () => t('Refusals'), group: 'access', tag: 'administrator', ofVHost: true, icon: 'M10 3a7 7 0 1 0 0 14 7 7 0 0 0 0-14M5 5l10 10' },
 
 	{ at: 'help', files: { 0: 'help' }, name: () => t('Help'), group: 'foot', icon: 'M10 3a7 7 0 1 0 0 14 7 7 0 0 0 0-14M8 8.2a2 2 0 1 1 2.8 1.8c-.5.3-.8.6-.8 1.2M10 13.7h.01' },
 ];
@@ -61,6 +59,12 @@ const aliases = new Map([
 	['federation', 'links'],
 ]);
 
+/** Addresses that stand for one kind of event in the timeline. */
+const selections = new Map([
+	['changes', 'change'],
+	['refusals', 'client_error'],
+]);
+
 /**
  * Returns the place to show instead of a path that has no view of its own, if there is one.
  * @param {string[]} path
@@ -68,6 +72,8 @@ const aliases = new Map([
  */
 export function redirect(path) {
 	const [at, vhost] = path;
+	const show = selections.get(at);
+	if (show) return { path: ['timeline'], query: { show, since: 'all' } };
 	const alias = aliases.get(at);
 	if (alias !== undefined) return { path: alias ? [alias] : [], query: {} };
 	const inVHost = at === 'policies' ? path.length > 1 : ['queues', 'exchanges'].includes(at) && path.length === 2;

@@ -86,4 +86,5 @@ export default {
 	'Wrong user name or password. The user guest can only log in from localhost.': '用户名或密码错误。用户 guest 只能从本机登录。',
 	'{key} must be a number.': '{key} 必须是数字。',
 	'{node} has not responded for {time}.': '{node} 已有 {time}没有响应。',
+	'Times are in {zone}.': '时区为 {zone}。',
 };

@@ -59,8 +59,6 @@ export default {
 	'Resume queue': '恢复队列',
 	'Resumed': '已恢复',
 	'paused': '已暂停',
-	'Queue paused': '队列已暂停',
-	'Queue resumed': '队列已恢复',
 	'rate limit': '限速',
 	'at most {n} deliveries per second': '每秒最多投递 {n} 条',
 	'No messages are delivered until the queue is resumed.': '恢复队列之前不会投递任何消息。',

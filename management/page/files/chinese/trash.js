@@ -84,9 +84,6 @@ export default {
 	'seconds': '秒',
 	'Entries older than {time} will be erased permanently.': '将永久清除超过 {time}的条目。',
 	'The retention must be greater than 0.': '保留时长必须大于 0。',
-	'Messages replayed': '重放消息',
-	'Removal undone': '撤销移除',
-	'Erased from the trash': '从回收站清除',
 
 	'Replay': '重放',
 	'This queue keeps acknowledged messages for {time}. A replay enqueues copies in order, with the header x-replayed-from.': '此队列将已确认的消息保留 {time}。重放会按原顺序将其副本入队，并带上消息头 x-replayed-from。',
@@ -94,7 +91,6 @@ export default {
 	'in the last {time}': '最近 {time}内',
 	'at any time': '任何时间',
 	'between two times': '指定时间段',
-	'In your time zone.': '使用您的时区。',
 	'Until': '结束时间',
 	'Leave empty for the present.': '留空表示到现在为止。',
 	'An existing durable queue. Leave empty for this one.': '现有的持久队列。留空表示此队列。',

@@ -2,12 +2,14 @@
 
 import { h } from '../dom.js';
 import { maybe, Refusal } from '../api.js';
+import { acceptanceSection, acceptButton, acceptedBy, acceptForm } from '../acceptances.js';
 import { link } from '../address.js';
 import { lengthChart, range, rangePicker, rateChart } from '../chart.js';
 import { marks, recentIncidents, refreshEvents } from '../events.js';
 import { amount, bytes, duration, exact, rate } from '../format.js';
 import { addressOf, adviceText, colour, diagnose, findingText, headline } from '../health.js';
 import { readAndKeep, recall } from '../lastknown.js';
+import { ofVHost } from '../role.js';
 import { overviewSource } from '../sources.js';
 import { spaceSection } from '../space.js';
 import { small } from '../table.js';
@@ -38,22 +40,27 @@ export async function load(c) {
 		s.found = { vhost, diagnosis };
 		c.redraw();
 	});
-	const figures = Promise.all([readAndKeep(c, overviewSource), monitors ? maybe('nodes') : null, monitors ? maybe('warren/groups') : null]).catch((e) => {
+	const figures = Promise.all([
+		readAndKeep(c, overviewSource),
+		monitors ? maybe('nodes') : null,
+		monitors ? maybe('warren/groups') : null,
+		monitors || c.user.tags.some((tag) => tag.startsWith(ofVHost)) ? maybe('warren/acceptances', { vhost }) : null,
+	]).catch((e) => {
 		if (e instanceof Refusal && e.status === 503) return [];
 		throw e;
 	});
 	// Without a majority, the diagnosis arrives seconds before the other requests are refused.
-	const [overview, nodes, groups] = await Promise.race([figures, found.then((d) => (d?.anonymous ? [] : figures))]);
+	const [overview, nodes, groups, acceptances] = await Promise.race([figures, found.then((d) => (d?.anonymous ? [] : figures))]);
 	await Promise.race([found, new Promise((done) => setTimeout(done, patienceMs))]);
 	const kept = overview ? undefined : recall(c, overviewSource);
-	return { overview, past: overview ?? kept?.data ?? {}, pastAt: kept?.at, nodes, groups };
+	return { overview, past: overview ?? kept?.data ?? {}, pastAt: kept?.at, nodes, groups, acceptances };
 }
 
 /**
  * @param {Context} c
- * @param {{overview?: Obj, past: Obj, pastAt?: number, nodes?: Obj[] | null, groups?: Obj[] | null}} data past is the latest overview that was read; pastAt is set if it is old
+ * @param {{overview?: Obj, past: Obj, pastAt?: number, nodes?: Obj[] | null, groups?: Obj[] | null, acceptances?: Obj[] | null}} data past is the latest overview that was read; pastAt is set if it is old
  */
-export function show(c, { overview, past, pastAt, nodes, groups }) {
+export function show(c, { overview, past, pastAt, nodes, groups, acceptances }) {
 	const waiting = !c.silent && (!c.state.found || c.state.found.vhost !== c.query.vhost);
 	/** @type {Diagnosis | null} */
 	const diagnosis = waiting || c.silent ? null : c.state.found.diagnosis;
@@ -67,11 +74,12 @@ export function show(c, { overview, past, pastAt, nodes, groups }) {
 			h('span', { class: `dot ${colour(diagnosis?.level)}`, 'aria-hidden': 'true' }),
 			h('span', null, waiting ? t('Checking the cluster…') : headline(diagnosis)),
 		),
-		lead && h('p.todo', { key: 'todo' }, advice(lead)),
+		lead && h('p.todo', { key: 'todo' }, advice(lead), acceptButton(c, lead)),
 		diagnosis?.tolerance && h('p.todo.tolerance', { key: 'tolerance' }, findingText(diagnosis.tolerance)),
 		recentIncidents(c),
 		totals(diagnosis?.anonymous ? {} : (overview ?? {})),
 		h('div.panels', { key: 'panels' }, findings(c, diagnosis, lead), topQueues(c, diagnosis)),
+		acceptForm(c),
 		h('div.heads', { key: 'heads' }, h('h2', null, t('Messages')), rangePicker(c)),
 		pastAt && h('p.bad', { key: 'outdated' }, t('Below is the last known data, which is {time} old.', { time: duration(Date.now() - pastAt) })),
 		h(
@@ -82,6 +90,7 @@ export function show(c, { overview, past, pastAt, nodes, groups }) {
 		),
 		nodes && h('section', { key: 'nodes' }, h('h2', null, t('Nodes')), nodeRows(nodes, groups ?? [])),
 		spaceSection(overview?.space),
+		acceptanceSection(c, acceptances),
 	];
 }
 
@@ -112,6 +121,7 @@ function findings(c, diagnosis, lead) {
 		const to = f.kind === 'unroutable' ? link(['exchanges']) : link(['queues'], { sort: 'messages', reverse: 1 });
 		return [h('li.more', { key: f.kind }, h('a', { href: to }, t('{n} more of this kind', { n })))];
 	});
+	rows.push(...(diagnosis?.accepted ?? []).map((f) => acceptedRow(c, f)));
 	const none = !diagnosis ? '–' : lead ? t('No other findings.') : t('No findings.');
 	return h(
 		'section',
@@ -130,7 +140,17 @@ function findingRow(c, f) {
 		{ key: JSON.stringify([f.kind, f.template, f.vhost, f.object]) },
 		h('span', { class: `dot ${colour(f.level)}`, role: 'img', 'aria-label': level }),
 		h('span', null, linked ? h('a', { href: addressOf(f) }, findingText(f)) : findingText(f), ' ', vhostTag(c, f.vhost)),
-		h('details', null, h('summary', null, t('Advice')), h('p', null, advice(f))),
+		h('details', null, h('summary', null, t('Advice')), h('p', null, advice(f), acceptButton(c, f))),
+	);
+}
+
+/** @param {Context} c @param {Finding} f */
+function acceptedRow(c, f) {
+	return h(
+		'li.muted',
+		{ key: JSON.stringify(['accepted', f.kind, f.template, f.vhost, f.object]) },
+		h('span.dot', { 'aria-hidden': 'true' }),
+		h('span', null, findingText(f), ' ', vhostTag(c, f.vhost), h('small.accepted', null, acceptedBy(f))),
 	);
 }
 

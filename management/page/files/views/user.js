@@ -67,7 +67,7 @@ export function show(c, { user: u, all, topics }) {
 			h(
 				'span.buttons',
 				null,
-				h('a', { href: link(['refusals'], { name: u.name, vhost: '' }) }, t('Refusals')),
+				h('a', { href: link(['timeline'], { show: 'client_error', since: 'all', name: u.name, vhost: '' }) }, t('Refusals')),
 				opener(c, change),
 				action(c, {
 					key: 'delete',
