@@ -53,6 +53,7 @@ func traceExpiredMessage(l *lab) {
 	}))
 	l.awaitScript("node1", "warren ctl timeline | grep expired")
 	l.section("operate/history.md#what-happened-last-night").run("node1").wantOutput(expiry)
+	l.section("operate/doctor.md#accept-a-finding").run("node1").wantOutput(`no_consumer\s+/\s+archive`, "forever")
 	l.section("operate/history.md#where-did-my-message-go").run("node1").wantOutput(expiry, "message_id=ORDER-4711")
 }
 
