@@ -52,8 +52,12 @@ func TestAcceptFinding(t *testing.T) {
 	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	name := xssName + reversingName
-	apiRequest(t, n, "PUT", "queues/%2F/"+url.PathEscape(name), object{"durable": true})
-	apiRequest(t, n, "PUT", "warren/nodes/node1/maintenance", nil)
+	queue := "queues/%2F/" + url.PathEscape(name)
+
+	// The dead-letter exchange has no binding, so the rejected message is lost.
+	apiRequest(t, n, "PUT", queue, object{"durable": true, "arguments": object{"x-dead-letter-exchange": "amq.direct"}})
+	apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish", object{"routing_key": name, "payload": "m", "payload_encoding": "string", "properties": object{}})
+	apiRequest(t, n, "POST", queue+"/get", object{"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"})
 	apiRequest(t, n, "POST", "warren/acceptances", object{"kind": "no_consumer", "vhost": "/", "object": name, "note": name})
 
 	b := openBrowser(t, exe)
@@ -61,17 +65,18 @@ func TestAcceptFinding(t *testing.T) {
 	b.waitUntil(query("h1.sentence.amber"))
 	b.waitForText(xssName + shownReversingName)
 
+	b.clickSelector(".looks li:has(.dot.amber) summary")
 	b.click("Accept…")
 	b.fillField("until", "soon")
 	b.click("Accept finding")
 	b.waitForText("'soon' is neither a duration")
-	b.checkAccessibility("the form that accepts a finding")
+	b.checkAccessibility("#/")
 
 	b.fillField("until", "forever")
 	b.click("Accept finding")
 	b.waitUntil(query("h1.sentence.green"))
 	b.waitForText("Accepted by guest for good")
-	b.checkAccessibility("an accepted finding")
+	b.checkAccessibility("#/")
 
 	b.clickSelector(".acceptances tbody tr:last-child button")
 	b.waitUntil(query("h1.sentence.amber"))

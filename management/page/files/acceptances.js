@@ -39,7 +39,7 @@ export function acceptForm(c) {
 			{ name: 'pattern', label: t('Pattern'), when: () => Boolean(f.object), help: t('A regular expression for names. Leave empty for this object only.') },
 			{ name: 'note', label: t('Note') },
 		],
-		beside: () => h('p.words', null, findingText(f)),
+		beside: () => h('p', null, findingText(f)),
 		run: async ({ until, pattern, note }) => {
 			await ask('POST', 'warren/acceptances', { kind: f.kind, vhost: f.vhost, ...(pattern ? { pattern } : { object: f.object }), until, note });
 		},

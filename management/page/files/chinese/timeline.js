@@ -84,7 +84,7 @@ export default {
 	'Searching…': '正在搜索…',
 	'No message matches. A message that was consumed leaves no record, unless its queue has keep-acknowledged.': '没有匹配的消息。除非队列设置了 keep-acknowledged，已被消费的消息不会留下记录。',
 	'Filter by user or text': '按用户或文本筛选',
-	'From {since} to {until}. Times are in {zone}.': '从 {since} 到 {until}。时区为 {zone}。',
+	'From {since} to {until}.': '从 {since} 到 {until}。',
 	'{user} accepted findings of the kind {name}.': '{user} 接受了 {name} 类型的诊断结果。',
 	'{user} withdrew an acceptance of findings of the kind {name}.': '{user} 撤回了对 {name} 类型诊断结果的接受。',
 };

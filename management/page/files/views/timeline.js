@@ -38,7 +38,7 @@ export function show(c, listing) {
 	};
 	const matches = (/** @type {import('../events.js').Entry} */ e) =>
 		[e.user, e.action ?? e.reason, e.object, findingText(e), e.detail].join(' ').toLowerCase().includes(wanted.toLowerCase());
-	const period = { since: listing.since ? moment(listing.since) : '…', until: listing.until ? moment(listing.until) : t('now'), zone: zone() };
+	const period = { since: moment(listing.since ?? 0), until: listing.until ? moment(listing.until) : t('now') };
 	return [
 		h('h1', null, t('Timeline')),
 		h(
@@ -58,7 +58,7 @@ export function show(c, listing) {
 				periods.map(([age, name]) => h('button', { type: 'button', 'aria-pressed': String(age === since), onclick: () => c.set({ since: age, until: null }) }, name)),
 			),
 		),
-		h('p.muted', null, t('From {since} to {until}. Times are in {zone}.', period)),
+		h('p.muted', null, Boolean(listing.since) && [t('From {since} to {until}.', period), ' '], t('Times are in {zone}.', { zone: zone() })),
 		eventTable({ ...listing, events: listing.events.filter(matches) }),
 	];
 }
