@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"warren/fsm/acceptance"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -58,7 +57,7 @@ func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.
 // retried.
 func emitEvents(ctx context.Context, m Catalog, v *meta.View, author mq.Author, ops []meta.Op, results []meta.Result, err error) {
 	for i, op := range ops {
-		a, audited := acceptance.AuditOf(v, op, time.Now())
+		a, audited := auditOf(v, op)
 		if !audited || v.IsNoOp(op) || err == nil && (results[i].Err != nil || results[i].Stale) {
 			continue
 		}
@@ -109,7 +108,7 @@ func isNoOp(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
 func summarizeAudits(ctx context.Context, v *meta.View, ops []meta.Op, results []meta.Result) (audits []meta.Audit, n int) {
 	indexByVHost := map[string]int{} // into audits
 	for i, op := range ops {
-		a, audited := acceptance.AuditOf(v, op, time.Now())
+		a, audited := auditOf(v, op)
 		if !audited || results[i].Err != nil || v.IsNoOp(op) {
 			continue
 		}

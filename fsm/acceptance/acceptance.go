@@ -9,7 +9,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
-	"time"
 
 	"warren/fsm/meta"
 )
@@ -42,8 +41,8 @@ type Record struct {
 }
 
 // IsInForce reports whether the Record has neither expired nor lost its vhost.
-func (r *Record) IsInForce(v *meta.View, now time.Time) bool {
-	hasExpired := r.UntilMs != 0 && r.UntilMs <= now.UnixMilli()
+func (r *Record) IsInForce(v *meta.View, nowMs int64) bool {
+	hasExpired := r.UntilMs != 0 && r.UntilMs <= nowMs
 	hasVHost := r.VHost == "" || v.VHost(r.VHost) != nil && v.VHostVersion(r.VHost) == r.VHostVersion
 	return hasVHost && !hasExpired
 }
@@ -66,58 +65,18 @@ func Stored(v *meta.View) (records []*Record) {
 		if !IsSetting(s.Name) && s.Name > settingPrefix { // settings are sorted by name
 			break
 		}
-		if r := decode(s.Name, s.Value); r != nil {
+		if r := Decode(s.Name, s.Value); r != nil {
 			records = append(records, r)
 		}
 	}
 	return records
 }
 
-// decode returns nil for any other setting.
-func decode(name, value string) *Record {
+// Decode returns the Record in a setting, or nil for any other setting.
+func Decode(name, value string) *Record {
 	var r Record
 	if !IsSetting(name) || json.Unmarshal([]byte(value), &r) != nil {
 		return nil
 	}
 	return &r
-}
-
-// AuditOf is like meta.View.AuditOf, but also describes the operations of this package.
-func AuditOf(v *meta.View, op meta.Op, now time.Time) (a meta.Audit, isAudited bool) {
-	switch op := op.(type) {
-	case meta.SettingPut:
-		if r := decode(op.Name, op.Value); r != nil {
-			return r.audit("finding.accept"), true
-		}
-	case meta.SettingDelete:
-		value, _ := v.Setting(op.Name)
-		if r := decode(op.Name, value); r != nil {
-			return r.audit("finding.withdraw"), r.IsInForce(v, now) // otherwise it is only cleared away
-		}
-	}
-	return v.AuditOf(op)
-}
-
-func (r *Record) audit(action string) meta.Audit {
-	var parts []string
-	if r.Object != "" {
-		parts = append(parts, fmt.Sprintf("object %q", r.Object))
-	}
-	if r.Pattern != "" {
-		parts = append(parts, fmt.Sprintf("pattern %q", r.Pattern))
-	}
-
-	parts = append(parts, Term(r.UntilMs))
-	if r.Note != "" {
-		parts = append(parts, fmt.Sprintf("note %q", r.Note))
-	}
-	return meta.Audit{Action: action, VHost: r.VHost, Name: r.Kind, Detail: strings.Join(parts, ", ")}
-}
-
-// Term describes a Record.UntilMs.
-func Term(untilMs int64) string {
-	if untilMs == 0 {
-		return "for good"
-	}
-	return "until " + time.UnixMilli(untilMs).UTC().Format(time.RFC3339)
 }

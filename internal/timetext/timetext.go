@@ -171,6 +171,14 @@ func Expiry(text string, now time.Time) (ms int64, err error) {
 	return end.Unix() * 1000, nil
 }
 
+// FormatExpiry describes a result of Expiry, in UTC.
+func FormatExpiry(ms int64) string {
+	if ms == 0 {
+		return "for good"
+	}
+	return "until " + time.UnixMilli(ms).UTC().Format(time.RFC3339)
+}
+
 func readFuture(text string, now time.Time) (time.Time, error) {
 	if d, ok := readDuration(strings.TrimPrefix(text, "in ")); ok {
 		return now.Add(d), nil

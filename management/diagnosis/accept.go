@@ -74,7 +74,7 @@ func ListAcceptances(v role.View, vhost string, now time.Time) []*Acceptance {
 	list := []*Acceptance{}
 	for _, r := range acceptance.Stored(v.Unfiltered()) {
 		isSelected := vhost == "" || r.VHost == "" || r.VHost == vhost
-		if a := showAcceptance(v, r); a != nil && isSelected && r.IsInForce(v.Unfiltered(), now) {
+		if a := showAcceptance(v, r); a != nil && isSelected && r.IsInForce(v.Unfiltered(), now.UnixMilli()) {
 			list = append(list, a)
 		}
 	}
@@ -156,7 +156,7 @@ func makeRoom(v *meta.View, added *acceptance.Record, now time.Time) (deletions 
 	for _, r := range acceptance.Stored(v) {
 		switch {
 		case r.Target == added.Target: // it is replaced
-		case !r.IsInForce(v, now):
+		case !r.IsInForce(v, now.UnixMilli()):
 			deletions = append(deletions, r.Delete())
 		case r.VHost == added.VHost:
 			inVHost++

@@ -8,6 +8,7 @@ import (
 
 	"warren/fsm/acceptance"
 	"warren/fsm/meta"
+	"warren/internal/timetext"
 	"warren/management/role"
 )
 
@@ -29,7 +30,7 @@ type Acceptances struct {
 func AcceptancesOf(v role.View, now time.Time) *Acceptances {
 	a := &Acceptances{view: v, byKind: map[Kind][]*acceptance.Record{}, patterns: map[string]*meta.Pattern{}}
 	for _, r := range acceptance.Stored(v.Unfiltered()) {
-		if r.IsInForce(v.Unfiltered(), now) {
+		if r.IsInForce(v.Unfiltered(), now.UnixMilli()) {
 			a.byKind[Kind(r.Kind)] = append(a.byKind[Kind(r.Kind)], r)
 		}
 	}
@@ -101,15 +102,17 @@ func (a *Acceptances) acceptCommand(f *Finding) string {
 	}
 
 	words := []string{"accept_finding", "--for", "1w", string(f.Kind)}
-	switch f.Kind.scope() {
-	case ofCluster:
+	switch s := f.Kind.scope(); {
+	case s == ofCluster:
 		return ctlCommand(words...)
-	case ofNode:
+	case s == ofOutage, f.Object == "":
+		return ""
+	case s == ofNode:
 		return ctlCommandOn(f.Object, words...)
-	case ofVHost:
-		return Name{f.VHost, f.Object}.command(words...)
+	case f.VHost == "": // a client that fails before it has a vhost
+		return ctlCommandOn(f.Object, append(words, "--global")...)
 	}
-	return ""
+	return Name{f.VHost, f.Object}.command(words...)
 }
 
 // printAccepted writes the accepted findings, and how to accept the first warning of each kind.
@@ -145,7 +148,7 @@ func (r *Report) printAccepted(w io.Writer, printable func(string) string) {
 
 // Describe returns the author, the term, the ID and the note, for a terminal.
 func (a *Acceptance) Describe(printable func(string) string) string {
-	text := fmt.Sprintf("Accepted by %s %s (ID %s).", printable(a.User), acceptance.Term(a.UntilMs), printable(a.ID))
+	text := fmt.Sprintf("Accepted by %s %s (ID %s).", printable(a.User), timetext.FormatExpiry(a.UntilMs), printable(a.ID))
 	if a.Note != "" {
 		text += " Note: " + printable(a.Note)
 	}

@@ -76,6 +76,7 @@ func TestAcceptFinding(t *testing.T) {
 	b.click("Accept finding")
 	b.waitUntil(query("h1.sentence.green"))
 	b.waitForText("Accepted by guest for good")
+	b.waitForText("No incidents in the last 24 hours.")
 	b.checkAccessibility("#/")
 
 	b.clickSelector(".acceptances tbody tr:last-child button")

@@ -13,6 +13,12 @@ import { t } from './texts.js';
 /** @typedef {import('./api.js').Obj} Obj */
 /** @typedef {import('./health.js').Finding} Finding */
 
+/** @param {Context} c @param {string} method @param {string} path @param {Obj} [body] */
+async function change(c, method, path, body) {
+	await ask(method, path, body);
+	c.state.eventsAt = 0; // acceptances decide which events are incidents, so refreshEvents must not wait
+}
+
 /** The button that opens the form, if the user can accept the finding. @param {Context} c @param {Finding} f */
 export function acceptButton(c, f) {
 	const onclick = () => {
@@ -20,7 +26,7 @@ export function acceptButton(c, f) {
 		delete c.forms.accept;
 		c.set({ open: 'accept' });
 	};
-	return f.accept_command && [' ', h('button.quiet', { type: 'button', onclick }, t('Accept…'))];
+	return f.accept_command && [' ', h('button', { type: 'button', onclick }, t('Accept…'))];
 }
 
 /** @param {Context} c */
@@ -41,7 +47,7 @@ export function acceptForm(c) {
 		],
 		beside: () => h('p', null, findingText(f)),
 		run: async ({ until, pattern, note }) => {
-			await ask('POST', 'warren/acceptances', { kind: f.kind, vhost: f.vhost, ...(pattern ? { pattern } : { object: f.object }), until, note });
+			await change(c, 'POST', 'warren/acceptances', { kind: f.kind, vhost: f.vhost, ...(pattern ? { pattern } : { object: f.object }), until, note });
 		},
 	});
 }
@@ -63,7 +69,7 @@ export function acceptanceSection(c, all) {
 		a.user,
 		term(a),
 		a.note,
-		a.may_withdraw && action(c, { key: `withdraw ${a.id}`, label: t('Withdraw'), quiet: true, run: () => ask('DELETE', at`warren/acceptances/${a.id}`) }),
+		a.may_withdraw && action(c, { key: `withdraw ${a.id}`, label: t('Withdraw'), quiet: true, run: () => change(c, 'DELETE', at`warren/acceptances/${a.id}`) }),
 	]);
 	const heads = [t('Finding'), t('Virtual host'), t('Name or pattern'), t('User'), t('Duration'), t('Note'), t('Withdraw')];
 	return h('section.acceptances', { key: 'acceptances' }, h('h2', null, t('Acceptances')), small(heads, rows));

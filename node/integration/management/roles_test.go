@@ -286,7 +286,7 @@ func (b *rolesFixture) restoreObjects(a attempt) {
 		})
 		delete(b.moves, a.firstPrefix) // a node discards its oldest moves
 		fallthrough
-	case a.method == "DELETE" || strings.HasPrefix(a.path, "clear_") || a.input == "{entry}" || strings.HasSuffix(a.path, "/send") || strings.HasSuffix(a.path, "/restart"):
+	case a.method == "DELETE" || strings.HasPrefix(a.path, "clear_") || a.input == "{entry}" || a.input == "{acceptance}" || strings.HasSuffix(a.path, "/send") || strings.HasSuffix(a.path, "/restart"):
 		b.populate(a.scope)
 	}
 }

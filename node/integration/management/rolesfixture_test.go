@@ -347,7 +347,8 @@ func (b *rolesFixture) snapshotState() string {
 // withoutVolatileFields removes the response fields that change over time, and the cluster's churn counters,
 // which RabbitMQ shows to every role.
 func withoutVolatileFields(r response, a attempt) response {
-	r.body = regexp.MustCompile(`no entry \w+`).ReplaceAllString(r.body, "no entry") // the ID is that of the request
+	r.body = regexp.MustCompile(`Searched from [^"]*`).ReplaceAllString(r.body, "Searched") // an age counts back from now
+	r.body = regexp.MustCompile(`no entry \w+`).ReplaceAllString(r.body, "no entry")        // the ID is that of the request
 
 	var v any
 	if json.Unmarshal([]byte(r.body), &v) != nil {
