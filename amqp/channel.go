@@ -128,7 +128,7 @@ func (s *slot) openChannel() error {
 		return mq.Errorf(mq.ChannelError, "second 'channel.open' seen")
 	}
 	if n := s.conn.ChannelCount(); n >= int(s.conn.channelMax) {
-		s.conn.fail(mq.Errorf(mq.NotAllowed, "number of channels opened (%d) has reached the negotiated channel_max (%d)", n, s.conn.channelMax), 0, 0) // as in RabbitMQ, the close names no method
+		s.conn.fail(mq.Errorf(mq.NotAllowed, "number of channels opened (%d) has reached the negotiated channel_max (%d)", n, s.conn.channelMax).WithCause(mq.ClientLimit), 0, 0) // as in RabbitMQ, the close names no method
 		return nil
 	}
 	ch := &channel{number: s.number}
@@ -149,6 +149,7 @@ func (s *slot) openChannel() error {
 
 // refuseChannel opens a channel and closes it at once, because an error of channel.open would end the connection.
 func (s *slot) refuseChannel(e *mq.Error) {
+	s.conn.RecordFailure(e, wire.MethodName(s.class, s.method))
 	s.closing = true
 	s.conn.out.queueMethod(s.number, &wire.ChannelOpenOk{})
 	s.conn.out.queueMethod(s.number, &wire.ChannelClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: s.class, MethodID: s.method})

@@ -33,6 +33,7 @@ type partialPublish struct {
 	stage          publishStage
 	mandatory      bool
 	isAMQP10       bool   // the body is a complete AMQP 1.0 message
+	isDiscarded    bool   // names belongs to a basic.publish on a closing channel, whose header is yet to come
 	names          []byte // exchange, then routing key
 	exchangeLen    int    // length of the exchange in names
 	remainingBytes uint64 // body bytes not yet received
@@ -118,9 +119,12 @@ func (s *slot) handleHeader(payload []byte) error {
 	if class != classBasic {
 		return mq.Errorf(mq.UnexpectedFrame, "expected content header for class 60, got one for class %d instead", class)
 	}
-	if properties, err = s.conn.Intercept(properties, bodyBytes); err != nil {
+	stamped, err := s.conn.Intercept(properties, bodyBytes)
+	if err != nil {
+		s.recordRefusedHeader(err, properties)
 		return err
 	}
+	properties = stamped
 	msg := &s.incoming
 	deliveryMode, priority, expiration, _, _, err := format.PeekProperties(properties)
 	if err != nil {

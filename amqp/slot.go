@@ -178,6 +178,7 @@ func (s *slot) discardFrame(f wire.Frame) {
 func (s *slot) processFrame(f wire.Frame) error {
 	s.takeReservation(f)
 	if s.closing {
+		s.recordDiscardedFrame(f)
 		s.releaseReservation()
 		return s.handleFrameWhileClosing(f)
 	}

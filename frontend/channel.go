@@ -127,7 +127,7 @@ func (ch *Channel) ConsumeReplies(tag string, sink mq.Sink) (id mq.ConsumerID, n
 
 func (ch *Channel) addConsumer(tag string, spec mq.ConsumeSpec, start func() (mq.ConsumerID, error)) (mq.ConsumerID, error) {
 	if limit := ch.conn.Config.ConsumerMax; limit > 0 && ch.consumerCount() >= limit {
-		return 0, mq.Errorf(mq.NotAllowed, "reached maximum (%d) of consumers per channel", limit)
+		return 0, mq.Errorf(mq.NotAllowed, "reached maximum (%d) of consumers per channel", limit).WithCause(mq.ClientLimit)
 	}
 	id, err := start()
 	if err != nil {

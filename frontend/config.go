@@ -56,8 +56,10 @@ type Config struct {
 	Anonymous *AnonymousLogin
 	// CertificateUser returns the user name in a client certificate. By default it refuses all.
 	CertificateUser func(*x509.Certificate) (string, error)
-	// Audit receives logins and refusals.
+	// Audit receives logins and clients' errors.
 	Audit func(mq.Event)
+	// RefusedMessage receives the messages that an error has kept from being published. It must not block, or retain them.
+	RefusedMessage func(vhost, user string, code mq.Code, message mq.Content)
 	// Observe is called for logins, and when connections, channels and consumers start and end. It must not
 	// block or call the Server.
 	Observe func(Activity)
@@ -87,6 +89,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Audit == nil {
 		c.Audit = func(mq.Event) {}
+	}
+	if c.RefusedMessage == nil {
+		c.RefusedMessage = func(string, string, mq.Code, mq.Content) {}
 	}
 	if c.Observe == nil {
 		c.Observe = func(Activity) {}

@@ -295,18 +295,6 @@ func (c *Conn) ReportError(e *mq.Error, action string, attrs ...any) {
 	c.Log.Log(c.ctx, level, "closing connection", append(attrs, c.Audit(e, action))...)
 }
 
-// Audit records an error in the audit trail if it is a refusal. It returns the cause for the log,
-// which the client must not see, or an empty attribute.
-func (c *Conn) Audit(e *mq.Error, action string) slog.Attr {
-	if event, ok := e.Refusal(action, c.auditAuthor(), c.VHost()); ok {
-		c.Config.Audit(event)
-	}
-	if e.Why == "" {
-		return slog.Attr{}
-	}
-	return slog.String("why", e.Why)
-}
-
 // VerdictAtClose returns the verdict for the unacknowledged deliveries of a closing channel. code is the
 // error code that the broker sent, or 0 if it sent none. Only the client's own failure counts as a failed
 // delivery; a shutdown, a drain, an operator's command or an error of the broker does not.

@@ -85,7 +85,16 @@ func (ch *Channel) Stage(ctx context.Context, p *mq.Publish) error {
 		return err
 	}
 	ch.stagedCount.Add(1)
-	return ch.conn.session.Check(ctx, p)
+	return ch.Admit(ctx, p)
+}
+
+// Admit is like Check, for a message that is dropped if it fails.
+func (ch *Channel) Admit(ctx context.Context, p *mq.Publish) error {
+	err := ch.Check(ctx, p)
+	if err != nil {
+		ch.conn.RecordRefusedMessage(err, p.Content)
+	}
+	return err
 }
 
 // Check returns the error that Publish would return. It neither publishes nor counts the message.
@@ -114,8 +123,8 @@ func (ch *Channel) publish(ctx context.Context, p *mq.Publish, submit mq.StageFu
 		p.Waits = c.onBlocked
 	}
 	outcome, err := submit(ctx, p)
-	if err != nil && p.Unconfirmed && ctx.Err() != nil {
-		c.ReportAbandoned()
+	if err != nil {
+		c.reportFailedPublish(ctx, p, err)
 	}
 	if !outcome.MustWait() {
 		c.UnblockUnlessAlarm()
@@ -128,9 +137,17 @@ func (ch *Channel) publish(ctx context.Context, p *mq.Publish, submit mq.StageFu
 	return outcome, err
 }
 
+func (c *Conn) reportFailedPublish(ctx context.Context, p *mq.Publish, err error) {
+	c.RecordRefusedMessage(err, p.Content)
+	if p.Unconfirmed && ctx.Err() != nil {
+		c.ReportAbandoned()
+	}
+}
+
 func (ch *Channel) checkAndCountPublish(p *mq.Publish) error {
 	c, bodyBytes := ch.conn, len(p.Content.Body())
 	if err := c.checkSize(uint64(bodyBytes)); err != nil {
+		c.RecordRefusedMessage(err, p.Content)
 		return err
 	}
 	ch.CountPublishes(1, bodyBytes, p.Confirm != nil)

@@ -107,7 +107,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, p Protocol) error {
 			delay = 0
 			place, admitted := s.awaitEntry(ctx, nc) // before starting a goroutine, so that a burst cannot use up the reserves
 			if !admitted {
-				s.recordRefusal(rawSocket(nc).RemoteAddr(), descriptors.ErrReserved.Error())
+				s.recordRefusal(rawSocket(nc).RemoteAddr(), p, descriptors.ErrReserved.Error())
 				nc.Close()
 				continue
 			}
@@ -189,7 +189,7 @@ func (s *Server) admit(ctx context.Context, nc net.Conn, p Protocol) (*Conn, net
 		limits = AcceptLimits{}
 	}
 	if reason := s.acceptLimiter.Acquire(address, limits, time.Now()); reason != "" {
-		s.recordRefusal(peer, reason)
+		s.recordRefusal(peer, p, reason)
 		return nil, address
 	}
 	s.counters.connectionsOpened.Add(1)
@@ -198,10 +198,13 @@ func (s *Server) admit(ctx context.Context, nc net.Conn, p Protocol) (*Conn, net
 	return c, address
 }
 
-// recordRefusal counts and logs a connection that is closed before its handshake.
-func (s *Server) recordRefusal(peer net.Addr, reason string) {
+// recordRefusal counts, logs and records a connection that a limit closes before its handshake.
+func (s *Server) recordRefusal(peer net.Addr, p Protocol, reason string) {
 	s.counters.connectionErrors.Add(1)
 	s.acceptLimiter.LogRefusal(s.log, peer, reason, time.Now())
+
+	limit := mq.Error{Code: mq.ResourceError, Text: reason}
+	s.config.Load().Audit(limit.Failure("connect", mq.Author{Address: peer.String(), Via: p.Name()}, ""))
 }
 
 // Drain closes all connections with the given reason, and closes new connections immediately, so that clients

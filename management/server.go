@@ -51,6 +51,8 @@ func (source *Source) NewDoctor() *diagnosis.Doctor {
 		Links:    source.API.Links,
 		Clients:  source.API.Clients,
 		Storage:  source.Storage,
+
+		ClientErrors: source.API.Timeline,
 	}
 }
 

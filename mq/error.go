@@ -66,6 +66,7 @@ const (
 	OtherUser                        // a new secret belongs to another user
 	ConnectionLimit                  // the node, the vhost or the user has its maximum number of connections
 	InvalidProperty                  // a type of queue cannot be transient, exclusive or auto-delete
+	ClientLimit                      // the maximum number of channels, consumers or stream connections is reached
 )
 
 // WithCause sets e.Cause and returns e.

@@ -236,7 +236,6 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	tails := admin.Tails{ID: mq.NodeID(c.ID()), Broker: b, Peers: network}
 	logins := &login.Operators{Backends: n.logins, Config: config, Starting: n.isStarting, HasMetadataLeader: n.hasMetadataLeader}
 	mqtt := admin.MQTT{Name: n.cfg.Name, Broker: b, Frontend: n.clients, Peers: network}
-	refusals := n.audit.ShareRefusals(network)
 	n.streamDirectory = &advertise.Directory{Transport: c, Own: n.streamAddresses}
 	for _, service := range []interface{ HandlePeers() }{n.recovery, n.startup, n.members, n.reporter, history, clients, flows, moves, tails, mqtt, n.links, streamReports, n.streamDirectory, n.site, n.recorder} {
 		service.HandlePeers()
@@ -246,15 +245,16 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	n.source = management.Source{
 		Commands: command.Node{
 			Status: n.reporter, Logins: logins, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
-			Explainer: explainer, Members: n.members, Maintenance: n.maintenance, Alarms: n.alarm, Process: n, Refusals: refusals, Links: n.links,
+			Explainer: explainer, Members: n.members, Maintenance: n.maintenance, Alarms: n.alarm, Process: n, Refusals: n.recorder.Refusals, Links: n.links,
 			Streams: streamReports, ConsumerGroups: queues.ConsumerGroups, Resetter: n.resetter, MQTT: mqtt, Timeline: past, Standby: n.site, Trash: trash,
 			QueueChanger: queues,
 		},
 		API: resource.Node{
 			Status: n.reporter, Queues: queues, History: history, Messages: messages, Tails: tails, Moves: moves, Clients: clients,
-			Explainer: explainer, Environment: n.Environment, Restrictions: n.Restrictions, Note: n.audit.Record, Refusals: refusals, Flows: flows.List,
+			Explainer: explainer, Environment: n.Environment, Restrictions: n.Restrictions, Note: n.audit.Record, Refusals: n.recorder.Refusals, Flows: flows.List,
 			Links: n.links, Streams: streamReports, MQTT: mqtt, Timeline: past, Backstop: n.alarm.Budget.Backstop(), Trash: trash,
-			QueueChanger: queues,
+			QueueChanger:   queues,
+			RefusedMessage: n.recorder.NoteRefusedMessage,
 		},
 		Metadata: n.metadata, Logins: logins, Backups: n.metadata, Feed: n.site, Storage: n.reporter,
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},

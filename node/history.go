@@ -27,6 +27,7 @@ func (n *Node) openHistory(files vfs.FS) *history.Recorder {
 		UnreachableFor: n.cluster.UnreachableFor,
 		Disk:           n.alarm.Disk,
 		LateReplies:    func(vhost, exchange string) uint64 { return n.broker.ExchangeLateReplies(vhost, exchange) },
+		Serving:        n.serving.Load,
 		Examine:        n.examine,
 		Log:            n.slog,
 	})

@@ -140,6 +140,7 @@ func (n *Node) frontendConfig(c *Config) frontend.Config {
 		CPUScarcity:  n.cfg.CPUScarcity,
 		ConsumerMax:  c.ConsumerMax, TxMessageMax: c.TxMessageMax, Stamps: c.Stamps, Node: c.Name,
 		Mechanisms: c.Mechanisms, Anonymous: c.AnonymousLogin(), CertificateUser: c.Certificates.UserName, Audit: n.audit.Record, Observe: n.events.Observe,
+		RefusedMessage: n.recorder.NoteRefusedMessage,
 	}
 }
 

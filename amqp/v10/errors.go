@@ -34,15 +34,29 @@ func scopeOf(err error) scope {
 	return e.scope
 }
 
-// toWireError converts any error of an action to one that the client may see. It records a refusal in the audit
-// trail.
+// toWireError converts any error of an action to one that the client may see. It audits the error.
 func (c *connection) toWireError(err error, action string) *wire.Error {
 	if e, ok := errors.AsType[*wire.Error](err); ok {
+		c.recordProtocolError(e, action)
 		return e
 	}
 	e := c.ClientError(err, action)
 	c.Audit(e, action)
 	return wireErrorOf(e)
+}
+
+// recordProtocolError records an error that the broker has not seen, if the client has caused it.
+func (c *connection) recordProtocolError(e *wire.Error, action string) {
+	switch e.Condition {
+	case wire.ResourceDeleted, wire.InternalError, wire.ConnectionForced:
+	case wire.UnauthorizedAccess, wire.TransactionRollback: // they repeat an error that is recorded already
+	case wire.ResourceLimitExceeded:
+		c.RecordFailure(mq.Errorf(mq.ResourceError, "%s", e.Description), action)
+	case wire.MessageSizeExceeded, wire.PreconditionFailed:
+		c.RecordFailure(mq.Errorf(mq.PreconditionFailed, "%s", e.Description), action)
+	default:
+		c.RecordFailure(mq.Errorf(mq.CommandInvalid, "%s", e.Description), action)
+	}
 }
 
 // closeReason is the error that ends a connection, as the client sees it and as the node records it.

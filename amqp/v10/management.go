@@ -218,7 +218,7 @@ func (c *connection) serveManagement(payload []byte) ([]byte, error) {
 	}
 	ctx, cancel := c.WithRequestTimeout(c.Context())
 	defer cancel()
-	node := manage.Node{Session: c.broker, Renew: c.renewToken, ClientError: c.ClientError}
+	node := manage.Node{Session: c.broker, Renew: c.renewToken, ClientError: c.ClientError, RecordFailure: c.RecordFailure}
 	response, err := node.Serve(ctx, request)
 	return response, escalateRefusal(err)
 }

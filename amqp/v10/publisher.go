@@ -186,10 +186,12 @@ func (p *publisher) buildPublish(m *incomingMessage, pooled bool) error {
 		return err
 	}
 	if err := c.InterceptAMQP10(message); err != nil {
+		p.recordRefused(message)
 		return wire.Errorf(wire.MessageSizeExceeded, "%s", c.ClientError(err, actionPublish).Text)
 	}
 	route, err := p.routeOf(message)
 	if err != nil {
+		p.recordRefused(message)
 		return err
 	}
 	var buf []byte
@@ -201,6 +203,13 @@ func (p *publisher) buildPublish(m *incomingMessage, pooled bool) error {
 		Persistent: message.Durable, Priority: message.Priority, ExpirationMs: message.TTLMs,
 	}
 	return nil
+}
+
+var errInvalidMessage = mq.Errorf(mq.PreconditionFailed, "the size or the address of the message is invalid")
+
+// recordRefused records a message that is refused before it has a route, under the target of its link.
+func (p *publisher) recordRefused(m *amqp10.Message) {
+	p.link.conn.RecordRefusedMessage(errInvalidMessage, m.ContentIn(nil, p.node.Route.Exchange, p.node.Route.Key))
 }
 
 // routeOf returns the exchange and the routing key of a message. It allocates only if they differ from those of the

@@ -152,14 +152,14 @@ func (s *Session) OpenChannel(ctx context.Context) error {
 	s.home.sessions.addChannels(s, 1)
 	if limit := s.home.rules.Load().ChannelMax; limit > 0 && s.home.sessions.count(scope{channels: true}) > int64(limit) {
 		s.CloseChannel()
-		return mq.Errorf(mq.NotAllowed, "number of channels opened on node '%s' has reached the maximum allowed limit of (%d)", s.home.nodeName(), limit)
+		return mq.Errorf(mq.NotAllowed, "number of channels opened on node '%s' has reached the maximum allowed limit of (%d)", s.home.nodeName(), limit).WithCause(mq.ClientLimit)
 	}
 	limit, ok := s.home.meta.View().UserChannelLimit(s.user)
 	if !ok || s.home.sessions.countCluster(ctx, scope{user: s.user, channels: true}) <= limit {
 		return nil
 	}
 	s.CloseChannel()
-	return mq.Errorf(mq.NotAllowed, "number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)", s.user, limit)
+	return mq.Errorf(mq.NotAllowed, "number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)", s.user, limit).WithCause(mq.ClientLimit)
 }
 
 // CloseChannel undoes OpenChannel.

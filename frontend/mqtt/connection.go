@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -329,11 +330,17 @@ func (c *connection) finish() {
 	c.awaitPublishes(c.conn.Config.CloseTimeout)
 	c.conn.CloseSession()
 	c.conn.SetWriteDeadline(time.Now().Add(c.conn.Config.CloseTimeout))
-	if f := c.closeReason.Load(); f != nil && !c.disconnected {
-		c.conn.ReportError(f.cause, c.packetType.String(), "client_id", c.clientID)
+
+	f := c.closeReason.Load()
+	switch {
+	case f == nil:
+	case !c.disconnected:
+		c.conn.ReportError(f.cause, cmp.Or(f.action, c.packetType.String()), "client_id", c.clientID)
 		if c.version == wire.V5 {
 			last = &wire.Disconnect{Reason: f.reasonIn(wire.TypeDisconnect), Properties: f.properties()}
 		}
+	case f.action != "": // a tool that publishes and disconnects at once never learns of this error
+		c.conn.Audit(f.cause, f.action)
 	}
 }
 

@@ -25,6 +25,8 @@ const (
 type fault struct {
 	reason wire.Reason // for the client
 	cause  *mq.Error   // for the log, the counters and the audit trail; the client may see its Text
+	// action names the packet that failed, if the reader may have gone on to others.
+	action string
 }
 
 func (f *fault) Error() string { return f.cause.Text }
@@ -35,13 +37,13 @@ func (c *connection) faultOf(err error, action string) *fault {
 		return f
 	}
 	if e, ok := errors.AsType[*wire.Error](err); ok {
-		return &fault{e.Reason, &mq.Error{Code: codeOf(e.Reason), Text: e.Text}}
+		return &fault{reason: e.Reason, cause: &mq.Error{Code: codeOf(e.Reason), Text: e.Text}}
 	}
 	if errors.Is(err, context.Canceled) {
 		err = mq.Errorf(mq.InternalError, "the connection ended while it waited for the broker")
 	}
 	e := c.conn.ClientError(err, action)
-	f := &fault{wire.ImplementationSpecificError, e}
+	f := &fault{reason: wire.ImplementationSpecificError, cause: e}
 	switch {
 	case e == frontend.ErrBusy:
 		f.reason = wire.ServerBusy

@@ -38,9 +38,9 @@ func (c *connection) chooseClientID(p *wire.Connect) error {
 	id, err := c.config.CertificateClientID(certificate)
 	switch {
 	case err != nil || id == "" || !wire.ValidString([]byte(id)):
-		return &fault{wire.ClientIdentifierNotValid, mq.Errorf(mq.AccessRefused, "the certificate names no client identifier").Because("%v", err)}
+		return &fault{reason: wire.ClientIdentifierNotValid, cause: mq.Errorf(mq.AccessRefused, "the certificate names no client identifier").Because("%v", err)}
 	case c.clientID != "" && c.clientID != id:
-		return &fault{wire.ClientIdentifierNotValid, mq.Errorf(mq.AccessRefused, "the certificate allows only the client identifier %q", id)}
+		return &fault{reason: wire.ClientIdentifierNotValid, cause: mq.Errorf(mq.AccessRefused, "the certificate allows only the client identifier %q", id)}
 	}
 	c.clientID = id
 	return nil

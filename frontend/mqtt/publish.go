@@ -115,7 +115,7 @@ func (c *connection) failPublish(tag uint64, err error) {
 	if f.reason == wire.NotAuthorized && c.config.KeepUnauthorized {
 		c.reportRefusal(f, "PUBLISH")
 	} else {
-		c.close(f)
+		c.close(&fault{reason: f.reason, cause: f.cause, action: "PUBLISH"})
 		c.backlog.discarded.Store(true)
 	}
 	c.out.resolve(tag, f.reason, f)
@@ -199,12 +199,14 @@ func (c *connection) encodeMessage(m *core.Message, pooled bool) (mq.Content, er
 	if cap(properties) <= scratchBytesMax {
 		s.properties = properties
 	}
-	properties, err := c.conn.Intercept(properties, uint64(len(m.Payload)))
+	stamped, err := c.conn.Intercept(properties, uint64(len(m.Payload)))
 	if int64(len(m.Payload)) > c.conn.Config.MaxMessageBytes {
-		return nil, &fault{wire.PacketTooLarge, c.conn.ClientError(err, "PUBLISH")}
+		c.conn.RecordRefusedMessage(err, mq.NewContent(c.config.Exchange, key, properties, 0))
+		return nil, &fault{reason: wire.PacketTooLarge, cause: c.conn.ClientError(err, "PUBLISH")}
 	} else if err != nil {
 		return nil, err
 	}
+	properties = stamped
 	size := mq.HeadBytes(c.config.Exchange, key, properties) + len(m.Payload)
 	if pooled && size <= pooledBytesMax {
 		return append(mq.ContentIn(c.protocol.buffers.Get(size), c.config.Exchange, key, properties), m.Payload...), nil

@@ -93,7 +93,7 @@ func (c *connection) submitRetained(r *request) bool {
 	r.retained = make(chan error, 1)
 	err := c.backlogError()
 	if err == nil {
-		err = c.channel.Check(c.conn.Context(), &r.publish)
+		err = c.channel.Admit(c.conn.Context(), &r.publish)
 	}
 	if err == nil {
 		waits, done := c.conn.KeepWhileBlocked(&r.publish)
@@ -135,7 +135,7 @@ func (c *connection) submit(r *request) {
 // to stop.
 func (c *connection) store(ctx context.Context, r *request) error {
 	p := &r.publish
-	if err := c.channel.Check(ctx, p); err != nil {
+	if err := c.channel.Admit(ctx, p); err != nil {
 		return err
 	}
 	if err := c.conn.AwaitBlockedQueues(ctx, p); err != nil {

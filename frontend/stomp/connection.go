@@ -186,6 +186,8 @@ func (c *connection) handleFrame(f *wire.Frame, r receipt) error {
 	case "CONNECT", "STOMP":
 		return fatal(mq.CommandInvalid, "Illegal command", "The connection is already logged in\n")
 	}
+
+	c.command = "unknown" // the history groups errors by their command
 	return rejection("Bad command", "Could not interpret command %q\n", f.Command)
 }
 
@@ -214,6 +216,8 @@ func (c *connection) sendError(err error, r receipt) {
 		c.close(f)
 		return
 	}
+
+	c.conn.RecordFailure(&mq.Error{Code: mq.CommandInvalid, Text: f.Error()}, c.command)
 	if !c.rejectionLogged { // a client must not be able to flood the log
 		c.rejectionLogged = true
 		c.conn.Log.Warn("rejected a STOMP frame; further rejections on this connection are not logged", "command", c.command, "err", f.Error())

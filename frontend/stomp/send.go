@@ -28,6 +28,7 @@ func (c *connection) handleSend(f *wire.Frame, r receipt) error {
 	}
 	declaredEarlier := d.kind == kindQueue && c.declaredQueues[d.key]
 	if err := c.declareOnce(f, d); err != nil {
+		c.conn.RecordRefusedMessage(err, format.Encode(d.exchange, d.key, properties, nil))
 		return err
 	}
 	p := &c.publishScratch
@@ -99,6 +100,7 @@ func (c *connection) buildPublish(p *mq.Publish, d destination, properties forma
 	c.propertyScratch = format.AppendProperties(c.propertyScratch[:0], properties)
 	encoded, err := c.conn.Intercept(c.propertyScratch, uint64(len(body)))
 	if err != nil {
+		c.conn.RecordRefusedMessage(err, mq.NewContent(d.exchange, d.key, c.propertyScratch, 0))
 		return err
 	}
 	*p = mq.Publish{Persistent: properties.DeliveryMode == 2, Priority: properties.Priority, ExpirationMs: -1, Waits: c.onAlarm}

@@ -159,7 +159,7 @@ func parsePlain(data []byte) (user, password string, ok bool) {
 // including this one.
 func (h *handshake) openSession(m *wire.Open, connectionCount int) (err error) {
 	if limit := h.config.ConnectionMax; limit > 0 && connectionCount > limit {
-		err = mq.Errorf(mq.NotAllowed, "the limit of stream.max_connections (%d) is reached", limit)
+		err = mq.Errorf(mq.NotAllowed, "the limit of stream.max_connections (%d) is reached", limit).WithCause(mq.ClientLimit)
 	} else if h.session, err = h.conn.Open(m.VHost, m.Key().String()); err == nil {
 		h.channel, err = h.conn.OpenChannel(1, h.fillChannelState)
 	}

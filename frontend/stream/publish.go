@@ -58,7 +58,8 @@ func (c *connection) appendBatch() {
 	defer func(all []mq.StreamEntry) { c.batch.entries = resetScratch(all) }(entries)
 	p := c.findPublisher(c.batch.publisher)
 	if p == nil {
-		c.sendPublishError(entries, wire.PublisherDoesNotExist)
+		c.recordError(wire.Errorf(wire.PublisherDoesNotExist, "no publisher %d", c.batch.publisher))
+		c.sendPublishError("", entries, wire.PublisherDoesNotExist)
 		return
 	}
 	for len(entries) > 0 {
@@ -73,7 +74,7 @@ func (c *connection) appendBatch() {
 			refusedEntries = entries[validCount:]
 		}
 		p.countRefused(len(refusedEntries))
-		c.sendPublishError(refusedEntries, c.reportError(invalidErr))
+		c.sendPublishError(p.streamName, refusedEntries, c.reportError(invalidErr))
 		if entries = entries[validCount+len(refusedEntries):]; p.reference != "" {
 			c.endPublisher(p)
 		}
@@ -118,7 +119,7 @@ func (c *connection) appendEntries(p *publisher, entries []mq.StreamEntry) bool 
 		return true
 	}
 	if p.finishAppend(tag, false); p.ctx.Err() == nil && c.reportError(err) == wire.AccessRefused {
-		c.sendPublishError(entries, wire.AccessRefused)
+		c.sendPublishError(p.streamName, entries, wire.AccessRefused)
 	}
 	c.endPublisher(p)
 	return false
@@ -140,7 +141,9 @@ func (c *connection) endPublisher(p *publisher) {
 }
 
 // sendPublishError notifies the client that some entries of the batch are not stored.
-func (c *connection) sendPublishError(entries []mq.StreamEntry, code wire.Code) {
+func (c *connection) sendPublishError(stream string, entries []mq.StreamEntry, code wire.Code) {
+	c.recordRefusedEntries(stream, entries, code)
+
 	m := &wire.PublishError{Publisher: c.batch.publisher, Failures: make([]wire.Failure, len(entries))}
 	for i := range entries {
 		m.Failures[i] = wire.Failure{ID: entries[i].ID, Code: code}

@@ -81,11 +81,17 @@ func (c *connection) reportError(err error) wire.Code {
 	code := responseCode(err)
 	switch code {
 	case wire.StreamDoesNotExist, wire.StreamExists, wire.NoOffset: // normal results of queries
+		if c.command == wire.KeyDeclarePublisher || c.command == wire.KeySubscribe {
+			c.recordError(err)
+		}
 		return code
 	}
+
 	attrs := []any{"command", c.command.String(), "err", err.Error()}
 	if e, ok := errors.AsType[*mq.Error](err); ok {
 		attrs = append(attrs, c.conn.Audit(e, c.command.String()))
+	} else {
+		c.recordError(err)
 	}
 	if !c.failureLogged && c.conn.Context().Err() == nil { // a client must not be able to flood the log
 		c.failureLogged = true

@@ -61,6 +61,8 @@ type Reply struct {
 	Stale bool `json:"stale,omitempty"`
 	// Warning explains what the rows lack.
 	Warning string `json:"warning,omitempty"`
+	// Next is the option "before" with which find_message returns older rows, if there are any.
+	Next string `json:"next,omitempty"`
 }
 
 // Restart is the result of a step of reset or join_cluster.

@@ -1,12 +1,17 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"warren/management/api"
+	"warren/management/client"
 	"warren/management/command/output"
 	"warren/management/timeline"
 )
@@ -15,7 +20,7 @@ func timelineCommands() []Command {
 	return []Command{
 		{
 			Name: "timeline", Group: GroupDiagnostics,
-			Help: "Show what has happened: outages, alarms, findings, dropped messages and changes",
+			Help: "Show what has happened: outages, alarms, findings, dropped messages, changes and clients' errors",
 			Details: "The timeline covers a week, and lists the oldest event first. Without --vhost, an administrator's command shows all vhosts. " +
 				"On a node's own machine, it also works without a majority.\n" + periodHelp,
 			Examples: []string{"timeline --since 12h", "timeline --since yesterday --until yesterday", "timeline --since 7d --queue orders", "timeline --incidents --formatter json"},
@@ -23,7 +28,9 @@ func timelineCommands() []Command {
 				{Name: "since", Value: "<time>", Help: "Begin at this age or time (default 24h)"},
 				{Name: "until", Value: "<time>", Help: "End at this age or time (default now)"},
 				{Name: "queue", Value: "<queue>", Help: "Show only this queue, and the outages, alarms and policies that may have affected it"},
-				{Name: "kind", Value: "<kind>", Help: "Show only events with this value of the kind column"},
+				{Name: "kind", Value: "<kind>", Help: "Show only events with these values of the kind column, separated by commas"},
+				{Name: "of-user", Value: "<user>", Help: "Show only the changes and errors of this user"},
+				{Name: "temporary", Default: false, Help: "Also show the notices about exclusive and auto-delete queues, as --queue and --kind do"},
 				{Name: "incidents", Default: false, Help: "Show only warnings and critical events"},
 				{Name: "limit", Value: "<n>", Help: "Show at most n events, up to 5000 (default 200)"},
 			},
@@ -33,7 +40,7 @@ func timelineCommands() []Command {
 				{"time", "Beginning of the event, in UTC"},
 				{"duration", "How long it lasted; ongoing if it still does, and with a + if its end is unknown"},
 				{"level", "notice, warning or critical"},
-				{"kind", "node, outage, alarm, finding, consumers, dropped, queue_deleted, erased or change"},
+				{"kind", "node, outage, alarm, finding, consumers, dropped, queue_deleted, erased, change or client_error"},
 				{"reason", "Cause within the kind, such as expired"},
 				{"vhost", "Vhost name"},
 				{"object", "Name of the node, queue or other object"},
@@ -41,17 +48,21 @@ func timelineCommands() []Command {
 				{"text", "Description"},
 				{"detail", "Details, such as a policy's definition"},
 			},
-			Local: printHistory("No events match.", formatEvent),
+			Local: printHistory(fetchOnce, "No events match.", formatEvent),
 		},
 		{
 			Name: "find_message", Group: GroupMessages, Args: "[<id>]",
-			Help: "Find a message by its message_id or correlation_id, in queues and among dropped messages",
+			Help: "Find a message by its message_id or correlation_id, in queues and among dropped and refused messages",
 			Details: "Warren keeps a record of messages that were not consumed, for up to a week. A consumed message is found only while " +
 				"keep-acknowledged keeps it. Without --vhost, an administrator's command searches all vhosts. " +
 				"A warning says if the search was incomplete, and names the entries of the trash that may have the message.",
-			Examples:  []string{"find_message ORDER-4711", "find_message --queue orders"},
-			NumArgs:   Count{0, 1},
-			Options:   []Option{{Name: "queue", Value: "<queue>", Help: "Search only this queue and the exchanges. Without an ID, list the latest messages that it has dropped"}},
+			Examples: []string{"find_message ORDER-4711", "find_message --queue orders --limit all", "find_message --exchange shop"},
+			NumArgs:  Count{0, 1},
+			Options: []Option{
+				{Name: "queue", Value: "<queue>", Help: "Search only this queue and the exchanges. Without an ID, list the latest messages that it has dropped"},
+				{Name: "exchange", Value: "<exchange>", Help: "Search only the messages that this exchange could not route, or that were refused on their way to it"},
+				{Name: "limit", Value: "<n>", Help: "Show the latest n records, or all (default 200)"},
+			},
 			AllowedTo: VHostUsers,
 			Do:        newAction(timelineTask.findMessage, requireVHostIfNamed),
 			Columns: []Term{
@@ -67,7 +78,7 @@ func timelineCommands() []Command {
 				{"correlation_id", "The correlation_id property"},
 				{"text", "Description"},
 			},
-			Local: printHistory("No message matches. A message that was consumed leaves no record, unless its queue has keep-acknowledged.", formatMatch),
+			Local: printHistory(fetchMatches, "No message matches. A message that was consumed leaves no record, unless its queue has keep-acknowledged.", formatMatch),
 		},
 	}
 }
@@ -93,6 +104,7 @@ func (t timelineTask) listEvents(context.Context) (r api.Reply, err error) {
 		return r, api.Refused(api.ExitUsage, "--%v", err)
 	}
 	r.Message = describeSearch(query.SinceMs, query.UntilMs)
+	query.User = t.Options["of-user"] // --user is the operator
 	listing := t.service.List(t.view, query)
 	for _, x := range listing.Entries {
 		r.Rows = append(r.Rows, api.Row{
@@ -105,7 +117,7 @@ func (t timelineTask) listEvents(context.Context) (r api.Reply, err error) {
 			"object":   x.Object,
 			"count":    x.Count,
 			"text":     x.Text,
-			"detail":   x.Detail,
+			"detail":   describeDetails(x),
 		})
 	}
 	var warnings []string
@@ -115,11 +127,22 @@ func (t timelineTask) listEvents(context.Context) (r api.Reply, err error) {
 	if listing.More > 0 {
 		warnings = append(warnings, fmt.Sprintf("%d older events of the most frequent kinds are not shown. Raise --limit, or narrow the query.", listing.More))
 	}
+	if listing.Temporary > 0 {
+		warnings = append(warnings, fmt.Sprintf("%d notices about temporary queues are not shown. Add --temporary to see them.", listing.Temporary))
+	}
 	if len(listing.Omitted) > 0 {
 		warnings = append(warnings, "There were too many events of these kinds to keep them all: "+strings.Join(listing.Omitted, ", ")+".")
 	}
 	r.Warning = strings.Join(warnings, " ")
 	return r, nil
+}
+
+// describeDetails adds the latest address to a client's error, by which the application can be found.
+func describeDetails(x *timeline.Entry) string {
+	if x.Kind != timeline.ClientError || x.Address == "" {
+		return x.Detail
+	}
+	return x.Detail + "; " + x.Via + " from " + x.Address
 }
 
 func formatEventDuration(x *timeline.Entry) string {
@@ -136,13 +159,13 @@ func formatEventDuration(x *timeline.Entry) string {
 }
 
 func (t timelineTask) findMessage(ctx context.Context) (r api.Reply, err error) {
-	search := timeline.Search{ID: t.arg(0), VHost: t.VHost, Queue: t.Options["queue"]}
-	err = search.Check()
+	search, err := timeline.ParseSearch(t.arg(0), t.VHost, func(name string) string { return t.Options[name] })
 	if err != nil {
 		return r, api.Refused(api.ExitUsage, "%v", err)
 	}
 	caller := api.Caller{User: *t.operator, Command: t.operator.Has("administrator")} // others need their permissions
 	found, err := t.service.Find(ctx, t.view, caller, search)
+	r.Next = found.Next
 	for _, m := range found.Matches {
 		row := api.Row{
 			"time":           "",
@@ -171,10 +194,56 @@ func (t timelineTask) findMessage(ctx context.Context) (r api.Reply, err error) 
 	return r, err
 }
 
+func fetchOnce(ctx context.Context, l *Line) (api.Reply, error) {
+	return l.Call(ctx, l.requestAnyVHost())
+}
+
+// fetchMatches reads the records in pages, the latest first, so that the node never holds more than one.
+func fetchMatches(ctx context.Context, l *Line) (api.Reply, error) {
+	limit, err := strconv.Atoi(cmp.Or(l.option("limit"), strconv.Itoa(timeline.MatchesMax)))
+	if l.option("limit") == "all" {
+		limit, err = math.MaxInt, nil
+	}
+	if err != nil || limit < 1 {
+		return api.Reply{}, client.Fail(api.ExitUsage, "--limit must be a positive number or all, not '%s'", l.option("limit"))
+	}
+
+	var pages [][]api.Row
+	var warnings []string
+	req := l.requestAnyVHost()
+	for {
+		req.Options["limit"] = strconv.Itoa(min(limit, timeline.PageMax))
+		reply, err := l.Call(ctx, req)
+		if err != nil {
+			return reply, err
+		}
+
+		pages, limit = append(pages, reply.Rows), limit-len(reply.Rows)
+		warning := reply.Warning
+		if reply.Next != "" {
+			warning = strings.TrimSpace(strings.Replace(warning, timeline.TextMoreMatches, "", 1))
+		}
+		if !slices.Contains(warnings, warning) {
+			warnings = append(warnings, warning)
+		}
+
+		if reply.Next != "" && limit > 0 {
+			req.Options["before"] = reply.Next
+			continue
+		}
+
+		if reply.Next != "" {
+			warnings = append(warnings, timeline.TextMoreMatches+" To list them, add --limit all.")
+		}
+		slices.Reverse(pages)
+		return api.Reply{Rows: slices.Concat(pages...), Warning: strings.TrimSpace(strings.Join(warnings, " "))}, nil
+	}
+}
+
 // printHistory returns the Local function of a command that covers all vhosts by default, and prints sentences.
-func printHistory(ifEmpty string, format func(cell func(column string) string, previousText string) string) func(context.Context, *Line) error {
+func printHistory(fetch func(context.Context, *Line) (api.Reply, error), ifEmpty string, format func(cell func(column string) string, previousText string) string) func(context.Context, *Line) error {
 	return func(ctx context.Context, l *Line) error {
-		reply, err := l.Call(ctx, l.requestAnyVHost())
+		reply, err := fetch(ctx, l)
 		if err != nil {
 			return err
 		}

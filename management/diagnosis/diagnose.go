@@ -48,6 +48,8 @@ type State struct {
 
 	Links []api.LinkStatus
 
+	ClientErrors []ClientError
+
 	Space   []api.NodeSpace  // reports of the nodes that responded
 	Blocked []api.QueueSpace // because a disk is short of space; without sizes
 	Quotas  []Quota
@@ -70,7 +72,7 @@ func Diagnose(state *State) Report {
 	if s.Standby.IsPassive() {
 		s.dropTraffic()
 	}
-	findings := slices.Concat(s.clusterFindings(), s.standbyFindings(), s.blockingFindings(), s.queueFindings(), s.linkFindings())
+	findings := slices.Concat(s.clusterFindings(), s.standbyFindings(), s.blockingFindings(), s.queueFindings(), s.linkFindings(), s.clientErrorFindings())
 	if s.HasMismatch { // first, because it explains the groups without a leader
 		mismatch := clusterFinding(RestoreMismatch, Critical, textMismatch, Values{})
 		findings = slices.Insert(findings, 0, mismatch.withAdvice(adviceMismatch, ctlCommand("accept_restore")))

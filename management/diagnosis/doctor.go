@@ -46,6 +46,8 @@ type Doctor struct {
 	Clients  Clients // may be nil
 	Storage  Storage // may be nil
 
+	ClientErrors ClientErrors // may be nil
+
 	shortlists shortlistCache
 	samples    sampleCache
 }
@@ -76,6 +78,9 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 	silentGroups := d.addTraffic(ctx, s, v, vhosts)
 	s.Nodes, s.Links = <-infos, visibleLinks(<-links, v, vhost)
 	addStorage(s)
+	if d.ClientErrors != nil {
+		s.ClientErrors = d.ClientErrors.RecentClientErrors(v, vhost)
+	}
 
 	st, err := d.Status.Status(ctx, 0) // queried last, so that a node that has failed meanwhile counts as down
 	if err != nil {

@@ -104,6 +104,8 @@ const (
 	QueueBlocked Kind = "queue_blocked"
 	QuotaNear    Kind = "quota_near"
 	QuotaReached Kind = "quota_reached"
+
+	FailingClient Kind = "client_errors"
 )
 
 // Report is a diagnosis.
@@ -134,7 +136,7 @@ type Finding struct {
 	Kind       Kind   `json:"kind"`
 	Level      Level  `json:"level"`
 	VHost      string `json:"vhost,omitempty"`
-	ObjectType string `json:"object_type"` // cluster, node, vhost, exchange, queue or link
+	ObjectType string `json:"object_type"` // cluster, node, vhost, exchange, queue, link or user
 	Object     string `json:"object"`
 	Phrase
 	Advice         string `json:"advice"`

@@ -290,3 +290,15 @@ const (
 	textQuotaReached    = "Vhost {vhost} has reached its quota of {limit_bytes}. Its publishers wait."
 	adviceQuota         = "Consume or purge its queues, shorten the retention of its streams, or raise its limit max-bytes."
 )
+
+// Texts about the errors of clients.
+const (
+	textClientFails      = "{action} by {user} has failed {n} {n|time|times}: {cause}."
+	textPublishesRefused = "{n} {n|publish|publishes} of {user} {n|was|were} refused, and may be lost: {cause}."
+
+	adviceLoginRefused  = "Correct the application's credentials, or stop it. To see its address, run:"
+	adviceAccessRefused = "Grant the permission, or correct the application. To see its address, run:"
+	adviceLimitReached  = "Raise the limit, or find what uses it up. To see the application's address, run:"
+	adviceNotFound      = "Correct the name in the application, or declare what is missing. To see its address, run:"
+	adviceClientFails   = "Correct the application. To see its address, run:"
+)

@@ -80,7 +80,10 @@ func (q *request) requestAsUser(vhost string, op mq.Op) (mq.Reply, error) {
 		return mq.Reply{}, err
 	}
 	defer c.Close()
-	return c.Change(q.ctx, op)
+
+	reply, err := c.Change(q.ctx, op)
+	q.recordFailedChange(vhost, err)
+	return reply, err
 }
 
 // channelError maps an error that would close an AMQP channel to 400, even if it is an access refusal.
@@ -101,8 +104,33 @@ func (c confirmChan) Confirm(_ uint64, o mq.Outcome) { c <- o }
 func publishMessage(q *request) (any, error) {
 	x, err := q.exchangeFromPath("exchange")
 	if err != nil {
+		q.recordPublishToUnknownExchange()
 		return nil, notFoundReason("exchange_not_found")
 	}
+	m, err := q.parsePublish(x.Name)
+	if err != nil {
+		return nil, err
+	}
+
+	c, err := q.node.Messages.Session(q.ctx, q.operator.User, x.VHost)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+
+	outcome, err := q.publishAndWait(c, m)
+	if err != nil {
+		q.recordFailedPublish(x.VHost, m, err)
+		return nil, channelError(err)
+	}
+	if outcome.Nacked() {
+		return nil, badRequest("a queue rejected the message")
+	}
+	return object{"routed": outcome != mq.Unroutable}, nil
+}
+
+// parsePublish reads the message in the body of the request.
+func (q *request) parsePublish(exchange string) (*mq.Publish, error) {
 	b, err := q.parseBody()
 	if err != nil {
 		return nil, err
@@ -112,28 +140,13 @@ func publishMessage(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	key := b.Text("routing_key")
 	p, propsErr := editProperties(format.Properties{}, b.Object("properties"), nil)
 	if err := cmp.Or(b.Err(), propsErr); err != nil {
 		return nil, err
 	}
-	m, err := newPublish(x.Name, key, p, payload)
-	if err != nil {
-		return nil, err
-	}
-	c, err := q.node.Messages.Session(q.ctx, q.operator.User, x.VHost)
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	outcome, err := q.publishAndWait(c, m)
-	if err != nil {
-		return nil, channelError(err)
-	}
-	if outcome.Nacked() {
-		return nil, badRequest("a queue rejected the message")
-	}
-	return object{"routed": outcome != mq.Unroutable}, nil
+	return newPublish(exchange, key, p, payload)
 }
 
 func decodePayload(text, encoding string) ([]byte, error) {
@@ -453,6 +466,7 @@ func getMessages(q *request) (any, error) {
 		}
 		d, ok, err := c.Get(q.ctx, x.Name, false)
 		if err != nil {
+			q.recordFailure(x.VHost, err)
 			return nil, channelError(err)
 		}
 		if !ok {

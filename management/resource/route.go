@@ -44,6 +44,8 @@ type Node struct {
 	// that respond, the latest first.
 	Note     func(mq.Event)
 	Refusals func(context.Context) []api.Refusal
+	// RefusedMessage is frontend.Config.RefusedMessage. It may be nil.
+	RefusedMessage func(vhost, user string, code mq.Code, message mq.Content)
 }
 
 // Operator is the authenticated sender of a request.

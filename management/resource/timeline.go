@@ -45,8 +45,7 @@ func listTimeline(q *request, vhost string) (any, error) {
 }
 
 func findMessage(q *request, vhost string) (any, error) {
-	search := timeline.Search{ID: q.URL.Query().Get("id"), VHost: vhost, Queue: q.URL.Query().Get("queue")}
-	err := search.Check()
+	search, err := timeline.ParseSearch(q.URL.Query().Get("id"), vhost, q.URL.Query().Get)
 	if err != nil {
 		return nil, badRequest("%v", err)
 	}

@@ -29,13 +29,14 @@ const (
 	QueueDeleted Kind = "queue_deleted"
 	Erased       Kind = "erased"
 	Change       Kind = "change"
-	// Omitted marks a period from which events are missing. Its Reason is their Kind, or Records.
+	ClientError  Kind = "client_error" // its reasons are those of diagnosis.ClientError
+	// Omitted marks a period from which events are missing. Its Reason is their Kind, Records or RefusedRecords.
 	Omitted Kind = "omitted"
 )
 
 // Kinds returns the kinds that a Query can select.
 func Kinds() []Kind {
-	return []Kind{Node, Outage, Alarm, Finding, Consumers, Dropped, QueueDeleted, Erased, Change}
+	return []Kind{Node, Outage, Alarm, Finding, Consumers, Dropped, QueueDeleted, Erased, Change, ClientError}
 }
 
 // Reasons of events, besides the kinds of findings, the actions of changes and the reasons of package loss.
@@ -47,13 +48,25 @@ const (
 	Unreachable = "unreachable"
 	NoMajority  = "no_majority"
 	NoLeader    = "no_leader"
+	AllDown     = "all_down"
 	Command     = "command"
 	Request     = "request"
 	Records     = "records"
 
+	RefusedRecords = "refused_records"
+
 	TrashGaveWay        = "trash_gave_way"
 	AcknowledgedGaveWay = "acknowledged_gave_way"
 	TooManyDeletions    = "too_many_deletions"
+)
+
+// Reasons why a Message was not published.
+const (
+	NoExchange     = "no_exchange"
+	Forbidden      = "forbidden"
+	InvalidMessage = "invalid"
+	NoSpace        = "no_space"
+	ChannelClosed  = "channel_closed"
 )
 
 // State tells whether an Event is over.
@@ -90,6 +103,7 @@ type Facts struct {
 	User       string `json:"user,omitempty"`
 	Address    string `json:"address,omitempty"`
 	Via        string `json:"via,omitempty"`
+	Action     string `json:"action,omitempty"` // what a client tried
 }
 
 // Event is an occurrence, or a series of them, as one node has observed it. Its JSON is stored on disk and sent to
@@ -105,6 +119,17 @@ type Event struct {
 	Temporary    bool              `json:"temporary,omitempty"` // it concerns an exclusive or auto-delete queue
 	Private      bool              `json:"private,omitempty"`   // see diagnosis.Summary
 	Phrase       *diagnosis.Phrase `json:"phrase,omitempty"`    // of a finding
+
+	// An older version drops the following fields, and Action, when it passes on the events of other nodes.
+	IsRefusal   bool     `json:"refusal,omitempty"`      // the list of refusals has this error
+	UnknownUser bool     `json:"unknown_user,omitempty"` // the client has not logged in, and User is no internal user
+	Downtime    Downtime `json:"downtime,omitzero"`      // before the start of a node
+}
+
+// Downtime is a period in which a node had no process.
+type Downtime struct {
+	SinceMs int64 `json:"since"`
+	UntilMs int64 `json:"until"`
 }
 
 // ClusterClass is the class of the events about nodes, outages and alarms.
@@ -115,6 +140,8 @@ func (e *Event) Class() string {
 	switch {
 	case e.Kind == Node, e.Kind == Outage, e.Kind == Alarm:
 		return ClusterClass
+	case e.UnknownUser: // anybody who reaches a port can cause these
+		return "unknown_user"
 	case e.Temporary:
 		return "temporary"
 	case e.Kind == Change && !IsOperatorInterface(e.Via):

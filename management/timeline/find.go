@@ -1,15 +1,12 @@
 package timeline
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/diagnosis"
 	"warren/management/role"
@@ -17,9 +14,8 @@ import (
 )
 
 const (
-	// MatchesMax bounds the records in a result, and also the messages in queues.
+	// MatchesMax bounds the messages in queues, and is the default of Search.Limit.
 	MatchesMax = 200
-	idBytesMax = 255
 	// namedMax is how many objects a caveat names.
 	namedMax = 5
 )
@@ -36,47 +32,20 @@ type Message struct {
 	RoutingKey    string `json:"routing_key"`
 	MessageID     string `json:"message_id"`
 	CorrelationID string `json:"correlation_id"`
+	User          string `json:"user,omitempty"` // whose publish was refused
+	// Place orders the records of one millisecond. It is only sent between nodes.
+	Place uint64 `json:"place,omitempty"`
 }
 
-// Search selects messages. Without an ID, it selects the latest records of Queue.
-type Search struct {
-	ID    string `json:"id"`
-	VHost string `json:"vhost"`
-	Queue string `json:"queue"`
-}
-
-// Check returns an error that says what is wrong with a Search.
-func (s Search) Check() error {
-	if s.ID == "" && s.Queue == "" {
-		return errors.New("give a message_id or correlation_id, or a queue whose dropped messages to list")
-	}
-	if len(s.ID) > idBytesMax {
-		return fmt.Errorf("an ID has at most %d bytes", idBytesMax)
-	}
-	return nil
-}
-
-// RecordQuery is a Search among the vhosts that an operator can access.
-type RecordQuery struct {
-	Search
-	Accessible map[string]uint64 `json:"accessible"` // the version of each vhost; nil for all
-}
-
-// Covers reports whether the query includes the records of a subject. A search for an ID includes the exchanges, because
-// the message may have been lost on its way to the queue.
-func (q *RecordQuery) Covers(s Subject, vhostVersion uint64) bool {
-	version, isListed := q.Accessible[s.VHost]
-	inVHost := (q.VHost == "" || q.VHost == s.VHost) && (q.Accessible == nil || isListed && version == vhostVersion)
-	if s.ObjectType == "exchange" && q.ID != "" {
-		return inVHost
-	}
-	return inVHost && (q.Queue == "" || s.ObjectType == "queue" && s.Object == q.Queue)
-}
+// IsRefused reports whether the message was never published.
+func (m *Message) IsRefused() bool { return m.User != "" }
 
 // RecordResult is the response to a RecordQuery.
 type RecordResult struct {
 	Records []Message `json:"records"`
 	More    bool      `json:"more"`
+	// IsPaged is false if the node's version knows only the ID, the vhost and the queue of a Search.
+	IsPaged bool `json:"paged,omitempty"`
 	// Gaps are the events of messages without a record, of crashes, and those of the kind Omitted.
 	Gaps        []*Event `json:"gaps"`
 	SilentNodes []string `json:"-"`
@@ -93,10 +62,18 @@ type Found struct {
 	Matches []Match `json:"matches"` // the records, oldest first, and then the messages in queues
 	// Caveats are the reasons why matches may be missing, and the entries of the trash that may have them.
 	Caveats []diagnosis.Phrase `json:"caveats"`
+	// Next is the parameter "before" of the search for older records, if there are any.
+	Next string `json:"next,omitempty"`
 }
 
 func (f *Found) addMatch(m Message) {
-	f.Matches = append(f.Matches, Match{m, m.describe(diagnosis.Values{"n": 1})})
+	v := diagnosis.Values{"n": 1}
+	if m.IsRefused() {
+		v["user"] = m.User
+	}
+
+	m.Place = 0
+	f.Matches = append(f.Matches, Match{m, m.describe(v)})
 }
 
 func joinNames(names []string) string {
@@ -130,17 +107,22 @@ func (s *Service) Find(ctx context.Context, v role.View, caller api.Caller, sear
 	if err != nil {
 		return f, err
 	}
-	result := s.Source.SearchRecords(ctx, RecordQuery{Search: search, Accessible: s.accessibleVHosts(ctx, v, caller, search.Queue)})
+
+	result := s.Source.SearchRecords(ctx, s.scopeSearch(ctx, v, caller, search))
 	records, err := s.readableRecords(ctx, caller, result.Records)
 	if err != nil {
 		return f, err
 	}
-	sortby.StableFunc(records, func(a, b Message) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
-	for _, m := range slices.Concat(records[max(0, len(records)-MatchesMax):], queued[:min(len(queued), MatchesMax)]) {
+
+	for _, m := range slices.Concat(records, queued[:min(len(queued), MatchesMax)]) {
 		f.addMatch(m)
 	}
-	if result.More || len(f.Matches) < len(records)+len(queued) {
-		f.addCaveat(textMoreMatches, 0, nil)
+	if result.More && len(records) > 0 {
+		f.Next = records[0].Cursor().String()
+	}
+
+	if result.More || len(queued) > MatchesMax {
+		f.addCaveat(TextMoreMatches, 0, nil)
 	}
 	f.addCaveatAbout(textSilentNodes, result.SilentNodes)
 	f.addGaps(v, result.Gaps)
@@ -148,27 +130,46 @@ func (s *Service) Find(ctx context.Context, v role.View, caller api.Caller, sear
 	return f, nil
 }
 
-// accessibleVHosts returns nil for an administrator, who also sees the records of deleted vhosts. If a queue is named,
-// it omits the vhosts in which the caller may not read it, so that those records do not count towards MatchesMax.
-func (s *Service) accessibleVHosts(ctx context.Context, v role.View, caller api.Caller, queue string) map[string]uint64 {
+// scopeSearch limits a search to the caller's vhosts, unless that is an administrator, who also sees the records of deleted
+// ones. It omits the vhosts in which the named queue or exchange is closed to the caller, so that the result does not tell
+// how many records it has.
+func (s *Service) scopeSearch(ctx context.Context, v role.View, caller api.Caller, search Search) RecordQuery {
+	q := RecordQuery{Search: search}
 	if v.Visibility.User.Has("administrator") {
-		return nil
+		return q
 	}
-	versions := map[string]uint64{}
+
+	q.Accessible = map[string]uint64{}
 	for h := range v.VHosts() {
-		if !v.Visibility.CanAccess(h.Name) {
-			continue
-		}
-		if queue == "" || !isRefusedOrGone(s.Messages.MayReadRecord(ctx, caller, h.Name, "queue", queue, "")) {
-			versions[h.Name] = v.Unfiltered().VHostVersion(h.Name)
+		switch {
+		case !v.Visibility.CanAccess(h.Name):
+		case q.Exchange != "" && !v.Visibility.Exchange(h.Name, q.Exchange):
+		case q.Queue != "" && isRefusedOrGone(s.Messages.MayReadRecord(ctx, caller, h.Name, "queue", q.Queue, "")):
+		default:
+			q.Accessible[h.Name] = v.Unfiltered().VHostVersion(h.Name)
+			if v.Visibility.Administers(h.Name) {
+				q.Administered = append(q.Administered, h.Name)
+			}
 		}
 	}
-	return versions
+	return q
 }
 
+// readableRecords applies the permissions of queues and exchanges. RecordQuery.Administered has decided on refused messages.
 func (s *Service) readableRecords(ctx context.Context, caller api.Caller, all []Message) (readable []Message, err error) {
+	type source struct {
+		Subject
+		routingKey string
+	}
+	decisions := map[source]error{} // each may ask an external backend
+
 	for _, r := range all {
-		err := s.Messages.MayReadRecord(ctx, caller, r.VHost, r.ObjectType, r.Object, r.RoutingKey)
+		err, isDecided := decisions[source{r.Subject, r.RoutingKey}]
+		if !isDecided && !r.IsRefused() {
+			err = s.Messages.MayReadRecord(ctx, caller, r.VHost, r.ObjectType, r.Object, r.RoutingKey)
+			decisions[source{r.Subject, r.RoutingKey}] = err
+		}
+
 		if err == nil {
 			readable = append(readable, r)
 		} else if !isRefusedOrGone(err) {

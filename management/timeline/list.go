@@ -31,6 +31,8 @@ type Listing struct {
 	More int `json:"more"`
 	// Omitted lists the kinds of which the period had more events than nodes keep.
 	Omitted []string `json:"omitted"`
+	// Temporary is the number of events that only Query.Temporary lists.
+	Temporary int `json:"temporary"`
 }
 
 // List returns the events that an operator may see. It asks no other node.
@@ -43,8 +45,13 @@ func (s *Service) List(v role.View, q Query) Listing {
 		switch {
 		case !q.selects(e), related.isOtherPolicy(e), related.repeatsNodeEvent(e):
 		case e.Kind == Omitted:
-			l.Omitted = append(l.Omitted, e.Reason)
-		case isVisible(v, e):
+			if e.Reason != string(ClientError) || role.AdministersAny(v.Unfiltered(), v.Visibility.User) {
+				l.Omitted = append(l.Omitted, e.Reason)
+			}
+		case !isVisible(v, e):
+		case q.hidesAsTemporary(e):
+			l.Temporary++
+		default:
 			events = append(events, e)
 		}
 	}
@@ -115,14 +122,14 @@ func (f *Facts) Escalate(next *Facts) {
 // mergeObservations orders events by time, and joins the overlapping observations of one occurrence.
 func mergeObservations(events []*Event) (entries []*Entry) {
 	sortby.StableFunc(events, func(a, b *Event) int { return cmp.Compare(a.BeginMs, b.BeginMs) })
-	latest := map[Subject]*Entry{}
+	latest := map[Series]*Entry{}
 	for _, e := range events {
-		x := latest[e.Subject]
+		x := latest[e.summary()]
 		if x != nil && x.isContinuedBy(e) {
 			x.extend(e)
 		} else {
 			x = &Entry{Facts: e.Facts, first: e}
-			latest[e.Subject] = x
+			latest[e.summary()] = x
 			entries = append(entries, x)
 		}
 		if e.Node != "" && !slices.Contains(x.SeenBy, e.Node) {
@@ -136,6 +143,9 @@ func mergeObservations(events []*Event) (entries []*Entry) {
 func (x *Entry) isContinuedBy(e *Event) bool {
 	if x.Kind == Finding && x.State == EndUnknown {
 		return e.BeginMs <= x.EndMs+takeoverTime.Milliseconds()
+	}
+	if x.Kind == ClientError { // a client that retries may reach another node each time
+		return e.BeginMs <= x.EndMs+diagnosis.ClientErrorGap.Milliseconds()
 	}
 	return x.Kind != Change && (x.State == Ongoing || e.BeginMs <= x.EndMs)
 }
@@ -156,10 +166,13 @@ func (x *Entry) extend(e *Event) {
 
 // limitFairly keeps the latest entries of each reason, so that a flood does not hide the rest.
 func limitFairly(entries []*Entry, limit int) []*Entry {
-	newer, ranks := map[[2]string]int{}, map[*Entry]int{}
+	newer, ranks := map[[3]string]int{}, map[*Entry]int{}
 	var byRank []*Entry
 	for _, x := range slices.Backward(entries) {
-		group := [2]string{x.first.Class(), x.Reason}
+		group := [3]string{x.first.Class(), x.Reason}
+		if x.Kind == ClientError && !x.first.UnknownUser {
+			group[2] = x.User
+		}
 		ranks[x] = newer[group]
 		newer[group]++
 		byRank = append(byRank, x)

@@ -26,7 +26,7 @@ const (
 // searchQueues returns the matching messages in queues, and adds caveats to f for the places that may have more. It
 // reads one queue at a time, the shortest first.
 func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Caller, query Search, f *Found) (found []Message, err error) {
-	if query.ID == "" {
+	if query.ID == "" || query.Exchange != "" || query.Before != (Cursor{}) {
 		return nil, nil
 	}
 	status, err := s.Status.Status(ctx, 0)

@@ -16,6 +16,7 @@ var templates = map[string]string{
 	"node unreachable":         "{name} was unreachable from {nodes}.",
 	"outage no_majority":       "{name} could not reach a majority of the cluster, and could not serve its clients.",
 	"outage no_leader":         "{n} {n|queue was|queues were} unavailable for lack of a leader.",
+	"outage all_down":          "All nodes were down.",
 	"alarm memory":             "{name} had a memory alarm. Publishers were blocked.",
 	"alarm disk":               "{name} had a disk alarm. Publishers were blocked.",
 	"consumers last_left":      "Queue {name} lost its last consumer ({n} {n|time|times}).",
@@ -32,6 +33,17 @@ var templates = map[string]string{
 	"dropped dead_letter_destination_full": "Queue {name} lost {n} dead {n|letter|letters}: the destination was full.",
 	"dropped unroutable":                   "Exchange {name} dropped {n} {n|message|messages} that matched no queue.",
 	"dropped returned":                     "Exchange {name} returned {n} {n|message|messages} that matched no queue.",
+
+	"dropped no_exchange":    "The publish by {user} was refused: exchange {name} did not exist.",
+	"dropped forbidden":      "The publish by {user} to exchange {name} was refused for lack of a permission.",
+	"dropped invalid":        "The publish by {user} to exchange {name} was refused: the message was too large or invalid.",
+	"dropped no_space":       "The publish by {user} to exchange {name} was refused for lack of space.",
+	"dropped channel_closed": "The publish by {user} to exchange {name} was discarded: an earlier error had closed its channel.",
+
+	"client_error login_refused":  "A login of {user} was refused ({n} {n|time|times}).",
+	"client_error access_refused": "{user} was denied {operation} ({n} {n|time|times}).",
+	"client_error limit_reached":  "{operation} by {user} reached a limit ({n} {n|time|times}).",
+	"client_error":                "{operation} by {user} failed ({n} {n|time|times}).",
 
 	"queue_deleted auto_delete": "The auto-delete queue {name} deleted itself after its last consumer had left.",
 	"queue_deleted unused":      "Queue {name} deleted itself, because it was unused for its x-expires period.",
@@ -66,7 +78,7 @@ var templates = map[string]string{
 
 // The caveats of a search. Each is a key in management/page/files/chinese/timeline.js.
 const (
-	textMoreMatches  = "More messages match than are shown."
+	TextMoreMatches  = "More messages match than are shown."
 	textSilentNodes  = "The records of {names} are missing: no response, or an older version."
 	textUnrecorded   = "No record was kept of {n} {n|message|messages} from {names}. The latest of them left at {time} ({reason})."
 	textNoQueue      = "Queue {name} was not found. Unless it has been deleted, check its name."
@@ -86,9 +98,17 @@ func (s *Subject) describe(v diagnosis.Values) diagnosis.Phrase {
 	return diagnosis.NewPhrase(template, v)
 }
 
+// Describe words a subject whose text has no values.
+func (s *Subject) Describe() diagnosis.Phrase { return s.describe(diagnosis.Values{}) }
+
 func (x *Entry) describe() diagnosis.Phrase {
 	if x.first.Phrase != nil {
 		return *x.first.Phrase
 	}
-	return x.Subject.describe(diagnosis.Values{"n": x.Count, "user": x.User, "nodes": strings.Join(x.SeenBy, ", ")})
+
+	v := diagnosis.Values{"n": x.Count, "user": x.User, "nodes": strings.Join(x.SeenBy, ", ")}
+	if x.Kind == ClientError {
+		v["user"], v["operation"] = cmp.Or(x.User, x.first.Client()), strings.TrimSpace(x.Action+" "+x.Object)
+	}
+	return x.Subject.describe(v)
 }

@@ -8,7 +8,7 @@ func isVisible(v role.View, e *Event) bool {
 	switch {
 	case s.User.Has("administrator"):
 		return true
-	case e.Kind == Alarm, e.Reason == NoMajority: // they affect every client
+	case e.Kind == Alarm, e.Reason == NoMajority, e.Reason == AllDown: // they affect every client
 		return true
 	case e.VHost == "":
 		return s.Monitors() && !e.Private

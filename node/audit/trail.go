@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"warren/internal/safetext"
-	"warren/management/api"
 	"warren/mq"
 )
 
@@ -25,17 +24,16 @@ const (
 	textBytesMax = 1000
 )
 
-// Trail writes audit events and keeps recent refusals. It is safe for concurrent use.
+// Trail writes audit events. It is safe for concurrent use.
 type Trail struct {
-	// Observe, if set before the first event, receives each event without its secrets.
+	// Observe, if set before the first event, receives each event without its secrets, also those that are not written.
 	Observe func(mq.Event)
 
 	node string
 	w    io.Writer
 
-	mu       sync.Mutex             // guards the fields below
-	logins   map[loginKey]time.Time // when each HTTP login was last written
-	refusals []api.Refusal          // oldest first
+	mu     sync.Mutex
+	logins map[loginKey]time.Time // when each HTTP login was last written
 }
 
 type loginKey struct{ user, host string }
@@ -68,10 +66,7 @@ func (t *Trail) Record(e mq.Event) {
 	if t.Observe != nil {
 		t.Observe(e)
 	}
-	if e.Result == mq.EventRefused {
-		t.recordRefusal(&e, now)
-	}
-	if t.w == nil || t.isRepeatedLogin(&e, now) {
+	if t.w == nil || e.Result == mq.EventFailed || t.isRepeatedLogin(&e, now) {
 		return
 	}
 	var b bytes.Buffer

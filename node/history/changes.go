@@ -26,8 +26,11 @@ type changeBuffer struct {
 	overflown bool
 }
 
-// NoteAudit records an event of the audit trail, if it is a change. It does not block.
+// NoteAudit records an event of the audit trail, if it is a change or a client's error. It does not block.
 func (r *Recorder) NoteAudit(a mq.Event) {
+	if a.Result == mq.EventRefused || a.Result == mq.EventFailed {
+		r.noteClientError(a)
+	}
 	if a.Result != mq.EventDone || a.Action == mq.ActionLogin {
 		return
 	}

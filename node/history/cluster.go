@@ -1,7 +1,6 @@
 package history
 
 import (
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -26,26 +25,13 @@ func nodeEvent(kind timeline.Kind, reason, node string, level diagnosis.Level) t
 // noteStart records the node's start, and whether its last run ended with a shutdown.
 func (r *Recorder) noteStart() {
 	e := nodeEvent(timeline.Node, timeline.Started, r.cfg.Node, diagnosis.Notice)
-	if r.markRunning() {
+	e.Downtime = r.downtime
+	if r.crashed {
 		e.Reason, e.Level = timeline.Recovered, diagnosis.Warning
 	}
+
+	r.markAlive(false)
 	r.update(func(s *eventSet) { s.add(e) })
-}
-
-func (r *Recorder) runningPath() string { return filepath.Join(r.cfg.Dir, "running") }
-
-// markRunning creates the empty file that Close deletes, and reports whether it existed.
-func (r *Recorder) markRunning() (existed bool) {
-	_, err := fileSize(r.cfg.Files, r.runningPath())
-	if err == nil {
-		return true
-	}
-	f, err := openAt(r.cfg.Files, r.runningPath(), 0)
-	if err == nil {
-		err = f.Close()
-	}
-	r.warn("saving the timeline", err)
-	return false
 }
 
 func (r *Recorder) noteStop() {

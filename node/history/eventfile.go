@@ -34,6 +34,8 @@ func (r *Recorder) loadEvents() error {
 			r.events.merge(e)
 		}
 	})
+	r.downtime, r.crashed = r.readDowntime()
+
 	size, sizeErr := fileSize(f.files, f.path)
 	if sizeErr == nil && valid < size {
 		r.events.add(nodeEvent(timeline.Node, timeline.Damaged, r.cfg.Node, diagnosis.Warning))

@@ -26,9 +26,9 @@ const (
 type eventSet struct {
 	nodeID, node string
 	byID         map[uint64]storedEvent
-	own          map[timeline.Subject]uint64 // the ID of the latest event that this process has begun
-	bytes        map[string]int              // by class
-	sequence     uint64                      // counts the changes of the set
+	own          map[timeline.Series]uint64 // the ID of the latest event that this process has begun
+	bytes        map[string]int             // by class
+	sequence     uint64                     // counts the changes of the set
 }
 
 type storedEvent struct {
@@ -41,13 +41,16 @@ func newEventSet(nodeID, node string) eventSet {
 		nodeID: nodeID,
 		node:   node,
 		byID:   map[uint64]storedEvent{},
-		own:    map[timeline.Subject]uint64{},
+		own:    map[timeline.Series]uint64{},
 		bytes:  map[string]int{},
 	}
 }
 
 func sizeOf(e *timeline.Event) int {
-	n := eventBytes + len(e.VHost) + len(e.Object) + len(e.Detail) + len(e.User) + len(e.Address) + len(e.Node)
+	n := eventBytes + len(e.VHost) + len(e.Object) + len(e.Detail) + len(e.User) + len(e.Address) + len(e.Node) + len(e.Action)
+	if e.Kind == timeline.ClientError { // its key in eventSet.own
+		n += len(e.Detail)
+	}
 	if e.Phrase != nil {
 		n += phraseBytes + 3*len(e.Phrase.Text)
 	}
@@ -81,8 +84,8 @@ func (s *eventSet) merge(e *timeline.Event) {
 func (s *eventSet) remove(e *timeline.Event) {
 	s.bytes[e.Class()] -= sizeOf(e)
 	delete(s.byID, e.ID)
-	if s.own[e.Subject] == e.ID {
-		delete(s.own, e.Subject)
+	if s.own[e.Series()] == e.ID {
+		delete(s.own, e.Series())
 	}
 }
 
@@ -92,13 +95,13 @@ func (s *eventSet) add(e timeline.Event) {
 	e.EndMs = max(e.EndMs, e.BeginMs)
 	e.State = cmp.Or(e.State, timeline.Ended)
 	e.Level = cmp.Or(e.Level, diagnosis.Notice)
-	s.own[e.Subject] = e.ID
+	s.own[e.Series()] = e.ID
 	s.merge(&e)
 }
 
 // latest returns this process's latest event about a subject, or nil.
 func (s *eventSet) latest(subject timeline.Subject) *timeline.Event {
-	return s.byID[s.own[subject]].Event
+	return s.byID[s.own[timeline.Series{Subject: subject}]].Event
 }
 
 // revise replaces an event of this node with a changed copy.
@@ -180,12 +183,17 @@ func (s *eventSet) abandon(old *timeline.Event, atMs int64) {
 }
 
 // changedSince returns the events that have changed after a sequence number, in that order.
-func (s *eventSet) changedSince(sequence uint64) (events []storedEvent) {
+func (s *eventSet) changedSince(sequence uint64) []storedEvent {
 	if sequence == s.sequence {
 		return nil
 	}
+	return s.selectInOrder(func(x storedEvent) bool { return x.sequence > sequence })
+}
+
+// selectInOrder returns events in the order of their last change.
+func (s *eventSet) selectInOrder(selects func(storedEvent) bool) (events []storedEvent) {
 	for _, x := range s.byID {
-		if x.sequence > sequence {
+		if selects(x) {
 			events = append(events, x)
 		}
 	}
@@ -217,21 +225,27 @@ func (s *eventSet) shrink(class string) {
 	}
 	sortby.Func(events, func(a, b *timeline.Event) int { return cmp.Or(cmp.Compare(b.EndMs, a.EndMs), cmp.Compare(a.ID, b.ID)) })
 	type burst struct {
-		vhost, reason string
-		minute        int64
+		errorOrigin
+		vhost  string
+		minute int64
 	}
-	bySubject, byBurst, successors := map[timeline.Subject]int{}, map[burst]int{}, map[uint64]int{}
+	bySubject, byBurst, successors := map[timeline.Series]int{}, map[burst]int{}, map[uint64]int{}
 	busyMinutes := map[burst]int{} // by hour, for a steady trickle of new names
 	for _, e := range events {
-		b := burst{e.VHost, e.Reason, e.BeginMs / time.Minute.Milliseconds()}
-		hour := burst{e.VHost, e.Reason, b.minute - b.minute%60}
+		b := burst{errorOrigin{reason: e.Reason}, e.VHost, e.BeginMs / time.Minute.Milliseconds()}
+		if e.Kind == timeline.ClientError { // a client can invent vhosts too
+			b.errorOrigin, b.vhost = originOf(e), ""
+		}
+		hour, series := b, e.Series()
+		hour.minute -= b.minute % 60
+
 		if byBurst[b] == 0 {
 			busyMinutes[hour]++
 		}
 		if e.State != timeline.Ongoing { // those go last, or peers would never learn of their end
-			successors[e.ID] = bySubject[e.Subject] + byBurst[b] + busyMinutes[hour]
+			successors[e.ID] = bySubject[series] + byBurst[b] + busyMinutes[hour]
 		}
-		bySubject[e.Subject]++
+		bySubject[series]++
 		byBurst[b]++
 	}
 	sortby.StableFunc(events, func(a, b *timeline.Event) int { return successors[a.ID] - successors[b.ID] })

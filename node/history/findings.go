@@ -29,7 +29,7 @@ const (
 // recordedDirectly lists the findings whose causes have events of their own, with exact times and counts.
 var recordedDirectly = []diagnosis.Kind{
 	diagnosis.MajorityLost, diagnosis.NodeDown, diagnosis.MemoryAlarm, diagnosis.DiskAlarm, diagnosis.NoLeader, diagnosis.QueueUnavailable,
-	diagnosis.Unroutable, diagnosis.QueueFull, diagnosis.MessagesLost, diagnosis.Incomplete,
+	diagnosis.Unroutable, diagnosis.QueueFull, diagnosis.MessagesLost, diagnosis.Incomplete, diagnosis.FailingClient,
 }
 
 // NoteActivity reports that findings may have changed. It does not block.

@@ -1,5 +1,5 @@
-// Package history keeps a week of a cluster's events, and the records of messages that were not consumed. It is
-// outside Raft, so it works without a majority, and no queue waits for it. Package management/timeline shows it.
+// Package history keeps a week of a cluster's events, among them the errors of clients, and the records of messages that
+// were refused or not consumed. It is outside Raft, so it works without a majority, and no queue waits for it. Package management/timeline shows it.
 //
 // Each node has the events of all nodes in memory (eventSet) and on disk (eventFile). Only the node that observed an
 // event changes it, and sends each revision to its peers (share.go). Records stay on the node that dropped the message
@@ -8,7 +8,7 @@
 // Observers only append to bounded buffers. One goroutine moves their contents to the set, the disk and the peers, and
 // sleeps while they are empty.
 //
-// Lock order: Recorder.diskSlot, then mu, which is never held during I/O.
+// Lock order: Recorder.diskSlot, then mu, which is never held during I/O, then the lock of a buffer.
 package history
 
 import (
@@ -50,6 +50,8 @@ type Config struct {
 	UnreachableFor func(id string) time.Duration
 	// Disk returns the free bytes, the limit of the disk alarm, and the size of the disk.
 	Disk func() (free, limit, size uint64)
+	// Serving reports whether the node has current metadata, and accepts clients.
+	Serving func() bool
 	// Examine diagnoses the whole cluster.
 	Examine func(context.Context) (diagnosis.Report, error)
 	// LateReplies is session.ExchangeCounters.ExchangeLateReplies.
@@ -62,21 +64,30 @@ type Recorder struct {
 	// Losses receives the reports of the broker.
 	Losses *loss.Buffer
 
-	cfg         Config
-	processID   uint64
-	startedAt   time.Time
-	changes     changeBuffer
-	flushWanted chan struct{}
-	shareWanted chan struct{}
-	activity    chan struct{}
-	searchSlots chan struct{}
-	running     atomic.Bool
-	flusher     sync.WaitGroup
-	throttle    logging.Throttle
+	cfg       Config
+	processID uint64
+	startedAt time.Time
+	downtime  timeline.Downtime // before this process
+	crashed   bool              // the previous process did not reach Close
+
+	changes         changeBuffer
+	clientErrors    errorBuffer
+	refusedMessages *loss.Buffer
+
+	peersChanged chan struct{}
+	flushWanted  chan struct{}
+	shareWanted  chan struct{}
+	activity     chan struct{}
+	searchSlots  chan struct{}
+	running      atomic.Bool
+	flusher      sync.WaitGroup
+	throttle     logging.Throttle
 
 	diskSlot    chan struct{} // a lock for the files
 	eventFile   eventFile
 	rare, flood recordRing
+	// Refused messages have their own rings, because any client can cause any number of them.
+	rareRefused, floodRefused recordRing
 
 	mu        sync.Mutex
 	events    eventSet
@@ -87,23 +98,29 @@ type Recorder struct {
 // Open reads the history in cfg.Dir. Damage costs the events concerned, and never keeps a node from starting.
 func Open(cfg Config) *Recorder {
 	r := &Recorder{
-		cfg:         cfg,
-		processID:   rand.Uint64(),
-		flushWanted: make(chan struct{}, 1),
-		shareWanted: make(chan struct{}, 1),
-		activity:    make(chan struct{}, 1),
-		searchSlots: make(chan struct{}, searchesMax),
-		diskSlot:    make(chan struct{}, 1),
-		eventFile:   eventFile{files: cfg.Files, path: filepath.Join(cfg.Dir, "events"+fileSuffix)},
-		rare:        recordRing{files: cfg.Files, dir: cfg.Dir, prefix: "rare-"},
-		flood:       recordRing{files: cfg.Files, dir: cfg.Dir, prefix: "flood-"},
-		events:      newEventSet(cfg.NodeID, cfg.Node),
-		cursors:     map[string]*shareCursor{},
+		cfg:          cfg,
+		processID:    rand.Uint64(),
+		flushWanted:  make(chan struct{}, 1),
+		shareWanted:  make(chan struct{}, 1),
+		peersChanged: make(chan struct{}, 1),
+		activity:     make(chan struct{}, 1),
+		searchSlots:  make(chan struct{}, searchesMax),
+		diskSlot:     make(chan struct{}, 1),
+		eventFile:    eventFile{files: cfg.Files, path: filepath.Join(cfg.Dir, "events"+fileSuffix)},
+		rare:         recordRing{files: cfg.Files, dir: cfg.Dir, prefix: "rare-"},
+		flood:        recordRing{files: cfg.Files, dir: cfg.Dir, prefix: "flood-"},
+		rareRefused:  recordRing{files: cfg.Files, dir: cfg.Dir, prefix: "refused-rare-"},
+		floodRefused: recordRing{files: cfg.Files, dir: cfg.Dir, prefix: "refused-flood-"},
+		events:       newEventSet(cfg.NodeID, cfg.Node),
+		cursors:      map[string]*shareCursor{},
 	}
 	r.Losses = loss.NewBuffer(cfg.View, nowMs, func() { await.Wake(r.flushWanted) })
+	r.refusedMessages = loss.NewBuffer(cfg.View, nowMs, func() { await.Wake(r.flushWanted) })
+
 	r.warn("reading the timeline", r.loadEvents())
-	r.warn("reading the records of dropped messages", r.rare.open())
-	r.warn("reading the records of dropped messages", r.flood.open())
+	for _, ring := range r.rings() {
+		r.warn("reading the records of dropped messages", ring.open())
+	}
 	r.events.abandonOngoing(0)
 	return r
 }
@@ -115,6 +132,7 @@ func (r *Recorder) warn(task string, err error) { r.throttle.WarnFailed(r.cfg.Lo
 // HandlePeers serves the requests of other nodes.
 func (r *Recorder) HandlePeers() {
 	shareCall.Handle(r.cfg.Peers, r.receiveEvents)
+	refusalsList.Handle(r.cfg.Peers, r.ownRefusals)
 	examineCall.Handle(r.cfg.Peers, r.receiveActivity)
 	searchCall.Handle(r.cfg.Peers, func(ctx context.Context, _ string, q timeline.RecordQuery) (timeline.RecordResult, error) {
 		return r.searchOwnRecords(ctx, q)
@@ -130,6 +148,8 @@ func (r *Recorder) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { r.shareLoop(ctx) })
 	wg.Go(func() { r.watchFindings(ctx) })
+	wg.Go(func() { r.watchForOutage(ctx) })
+	r.flusher.Go(func() { r.keepAlive(ctx) })
 	r.flusher.Go(func() { r.flushLoop(ctx) })
 	<-ctx.Done()
 	r.running.Store(false)
@@ -166,7 +186,9 @@ func (r *Recorder) flushLoop(ctx context.Context) {
 // flush empties the buffers and writes to disk. It returns the number of events that this has changed.
 func (r *Recorder) flush(ctx context.Context) (changed int) {
 	r.withDisk(ctx, func() {
-		changed = r.collectLosses() + r.collectChanges()
+		changed = r.collectLosses() + r.collectChanges() + r.collectClientErrors()
+		r.clientErrors.renew()
+		r.collectRefusedMessages()
 		await.Wake(r.shareWanted)
 		r.trimRecords()
 		r.warn("saving the timeline", r.saveEvents())
@@ -198,10 +220,11 @@ func (r *Recorder) update(f func(*eventSet)) {
 // Events implements timeline.Source.
 func (r *Recorder) Events(sinceMs int64) (events []*timeline.Event) {
 	r.collectChanges()
+	r.collectClientErrors()
 	sinceMs = max(sinceMs, nowMs()-timeline.Retention.Milliseconds())
 	connected := r.cfg.Peers.Peers()
 	r.mu.Lock()
-	all := r.events.changedSince(0)
+	all := r.events.selectInOrder(func(x storedEvent) bool { return x.State == timeline.Ongoing || x.EndMs >= sinceMs })
 	r.mu.Unlock()
 	for _, x := range all {
 		e := x.Event

@@ -28,13 +28,14 @@ const alarmLimit = 50 << 20
 
 func openRecorder(dir string, headroom uint64) *Recorder {
 	return Open(Config{
-		NodeID: "id",
-		Dir:    dir,
-		Files:  vfs.OS{},
-		Peers:  noPeers{},
-		View:   meta.New().View,
-		Disk:   func() (free, limit, size uint64) { return alarmLimit + headroom, alarmLimit, 200 << 20 },
-		Log:    slog.New(slog.DiscardHandler),
+		NodeID:  "id",
+		Dir:     dir,
+		Files:   vfs.OS{},
+		Peers:   noPeers{},
+		View:    meta.New().View,
+		Serving: func() bool { return true },
+		Disk:    func() (free, limit, size uint64) { return alarmLimit + headroom, alarmLimit, 200 << 20 },
+		Log:     slog.New(slog.DiscardHandler),
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"hash/fnv"
 	"slices"
 	"sync"
 	"time"
@@ -33,34 +34,78 @@ func appendRecordFrame(b []byte, e *timeline.Event, records []byte) []byte {
 	return appendFrame(b, head, records)
 }
 
-// matchRecords returns the latest records of a frame that match a query, and at most one more than a result has.
-func matchRecords(payload []byte, q *timeline.RecordQuery) (records []timeline.Message) {
+// matchRecords returns the latest records of a frame that match a query, and at most one more than a page has. place is the
+// timeline.Message.Place of its first record.
+func matchRecords(payload []byte, place uint64, q *timeline.RecordQuery) (records []timeline.Message) {
 	if !bytes.Contains(payload, []byte(q.ID)) {
 		return nil
 	}
+
 	p := fields.Read(payload)
 	beginMs, vhostVersion := p.Int(), p.Uint()
 	subject := timeline.Subject{Kind: timeline.Dropped, Reason: p.Text(), VHost: p.Text(), ObjectType: p.Text(), Object: p.Text()}
-	if !q.Covers(subject, vhostVersion) || beginMs < nowMs()-timeline.Retention.Milliseconds() {
+	areRefused, isCovered := subject.ObjectType == publisherType, q.Covers(subject, vhostVersion)
+	if areRefused {
+		isCovered = q.CoversRefused(subject.VHost, vhostVersion)
+	}
+	isExpired := beginMs < nowMs()-timeline.Retention.Milliseconds()
+	if !isCovered || isExpired || !q.Reaches(timeline.Cursor{TimeMs: beginMs}) {
 		return nil
 	}
-	var matches []loss.Record
+
+	type match struct {
+		loss.Record
+		timeline.Cursor
+	}
+	var matches []match
 	for x := range loss.ReadRecords(p.Rest()) {
-		if q.ID == "" || string(x.MessageID) == q.ID || string(x.CorrelationID) == q.ID {
-			matches = append(matches[max(0, len(matches)-timeline.MatchesMax):], x)
+		place++
+		at := timeline.Cursor{TimeMs: beginMs + x.AfterMs, Place: place}
+		hasID := q.ID == "" || string(x.MessageID) == q.ID || string(x.CorrelationID) == q.ID
+		if hasID && q.Reaches(at) && (!areRefused || q.SelectsRefused(string(x.Exchange), string(x.RoutingKey))) {
+			matches = append(matches, match{x, at})
 		}
 	}
-	for _, x := range matches {
-		records = append(records, timeline.Message{
+
+	// The records of messages that were read from disk come last, whatever their time.
+	sortby.Func(matches, func(a, b match) int { return a.Compare(b.Cursor) })
+	for _, x := range matches[max(0, len(matches)-q.PageSize()-1):] {
+		m := timeline.Message{
 			Subject:       subject,
-			TimeMs:        beginMs + x.AfterMs,
+			TimeMs:        x.TimeMs,
+			Place:         x.Place,
 			Exchange:      string(x.Exchange),
 			RoutingKey:    string(x.RoutingKey),
 			MessageID:     string(x.MessageID),
 			CorrelationID: string(x.CorrelationID),
-		})
+		}
+		if areRefused {
+			m.User, m.ObjectType, m.Object = subject.Object, "exchange", cmp.Or(m.Exchange, timeline.DefaultExchange)
+		}
+		records = append(records, m)
 	}
 	return records
+}
+
+// firstPlace returns the place of a file or an older node. It is arbitrary, so that it tells nothing about either.
+func firstPlace(nodeID, path string) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(nodeID + path))
+	return h.Sum64() >> 1
+}
+
+// adaptOldResult applies the parts of a query that an older version has ignored. It reports whether the result is complete.
+func adaptOldResult(nodeID string, q *timeline.RecordQuery, result *timeline.RecordResult) (isComplete bool) {
+	for i := range result.Records {
+		result.Records[i].Place = firstPlace(nodeID, "") + uint64(i)
+	}
+	result.Records = slices.DeleteFunc(result.Records, func(m timeline.Message) bool {
+		return !q.Reaches(m.Cursor()) || !q.SelectsObject(m.Subject)
+	})
+	result.Gaps = slices.DeleteFunc(result.Gaps, func(e *timeline.Event) bool { return e.Kind == timeline.Dropped && !q.SelectsObject(e.Subject) })
+
+	isComplete, result.More = !result.More, false
+	return isComplete
 }
 
 // SearchRecords implements timeline.Source.
@@ -68,12 +113,17 @@ func (r *Recorder) SearchRecords(ctx context.Context, q timeline.RecordQuery) (a
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	responded := map[string]bool{}
+	var horizon timeline.Cursor // older records may follow some that a node has not sent yet
 	merge := func(node string, result timeline.RecordResult, err error) {
-		responded[node] = err == nil
+		responded[node] = err == nil && (result.IsPaged || adaptOldResult(node, &q, &result))
+		if result.More && len(result.Records) > 0 && result.Records[0].Cursor().Compare(horizon) > 0 {
+			horizon = result.Records[0].Cursor()
+		}
 		all.Records = append(all.Records, result.Records...)
 		all.Gaps = append(all.Gaps, result.Gaps...)
 		all.More = all.More || result.More
 	}
+
 	var own timeline.RecordResult
 	var ownErr error
 	var wg sync.WaitGroup
@@ -81,6 +131,10 @@ func (r *Recorder) SearchRecords(ctx context.Context, q timeline.RecordQuery) (a
 	peers.CallAll(r.cfg.Peers, func(peer string) (timeline.RecordResult, error) { return searchCall.Send(ctx, r.cfg.Peers, peer, q) }, merge)
 	wg.Wait()
 	merge(r.cfg.NodeID, own, ownErr)
+
+	all.Records = slices.DeleteFunc(all.Records, func(m timeline.Message) bool { return m.Cursor().Compare(horizon) < 0 })
+	keepLatest(&all, q.PageSize())
+
 	all.Gaps = append(all.Gaps, r.gapsOfRemovedNodes(&q)...)
 	for _, n := range r.cfg.View().Nodes() {
 		if !responded[string(n.ID)] {
@@ -97,12 +151,15 @@ func (r *Recorder) searchOwnRecords(ctx context.Context, q timeline.RecordQuery)
 	case <-ctx.Done():
 		return result, ctx.Err()
 	}
+
+	result.IsPaged = true
 	var paths []string
 	sizes := map[string]int64{}
 	r.withDisk(ctx, func() {
 		r.collectLosses()
+		r.collectRefusedMessages()
 		r.trimRecords()
-		for _, ring := range []*recordRing{&r.flood, &r.rare} {
+		for _, ring := range r.rings() {
 			for _, part := range ring.parts {
 				paths = append(paths, ring.path(part))
 				sizes[ring.path(part)] = part.size
@@ -113,10 +170,12 @@ func (r *Recorder) searchOwnRecords(ctx context.Context, q timeline.RecordQuery)
 		if ctx.Err() != nil {
 			break
 		}
+		place := firstPlace(r.cfg.NodeID, path)
 		valid, readErr := readFrames(r.cfg.Files, path, func(payload []byte) {
-			result.Records = append(result.Records, matchRecords(payload, &q)...)
-			if len(result.Records) > 2*timeline.MatchesMax {
-				keepLatest(&result)
+			result.Records = append(result.Records, matchRecords(payload, place, &q)...)
+			place += frameBytesMax // more than it has records
+			if len(result.Records) > 2*q.PageSize() {
+				keepLatest(&result, q.PageSize())
 			}
 		})
 		err = cmp.Or(err, readErr)
@@ -126,17 +185,24 @@ func (r *Recorder) searchOwnRecords(ctx context.Context, q timeline.RecordQuery)
 			result.Gaps = append(result.Gaps, &timeline.Event{Facts: timeline.Facts{Subject: subject}})
 		}
 	}
-	keepLatest(&result)
+	keepLatest(&result, q.PageSize())
+	fitResponse(&result)
 	result.Gaps = append(result.Gaps, r.ownGaps(&q)...)
 	return result, cmp.Or(err, ctx.Err())
 }
 
-func keepLatest(result *timeline.RecordResult) {
-	excess := len(result.Records) - timeline.MatchesMax
-	if excess > 0 {
-		sortby.StableFunc(result.Records, func(a, b timeline.Message) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
+// keepLatest sorts the records, and drops all but the last n.
+func keepLatest(result *timeline.RecordResult, n int) {
+	sortby.Func(result.Records, func(a, b timeline.Message) int { return a.Cursor().Compare(b.Cursor()) })
+	if excess := len(result.Records) - n; excess > 0 {
 		result.Records, result.More = slices.Delete(result.Records, 0, excess), true
 	}
+}
+
+// fitResponse drops the oldest records until the rest fits into a response to another node.
+func fitResponse(result *timeline.RecordResult) {
+	page, _ := peers.FillPage(len(result.Records), func(i int) any { return &result.Records[len(result.Records)-1-i] }) // it cannot fail
+	keepLatest(result, len(page))
 }
 
 // gapsOfRemovedNodes returns the events whose records have left the cluster with their node.
@@ -156,7 +222,8 @@ func (r *Recorder) gapsOfRemovedNodes(q *timeline.RecordQuery) (gaps []*timeline
 // ownGaps returns the events that tell which records this node lacks.
 func (r *Recorder) ownGaps(q *timeline.RecordQuery) (gaps []*timeline.Event) {
 	for _, e := range r.Events(0) {
-		isOmission := e.Kind == timeline.Omitted && (e.Reason == timeline.Records || e.Reason == string(timeline.Dropped))
+		lacksRefused := e.Reason == timeline.RefusedRecords && q.SeesRefused()
+		isOmission := e.Kind == timeline.Omitted && (e.Reason == timeline.Records || e.Reason == string(timeline.Dropped) || lacksRefused)
 		if e.NodeID == r.cfg.NodeID && (isOmission || e.Reason == timeline.Recovered || e.Unrecorded > 0 && q.Covers(e.Subject, e.VHostVersion)) {
 			gaps = append(gaps, e)
 		}

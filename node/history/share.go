@@ -39,6 +39,7 @@ func (r *Recorder) PeerChanged(id string) {
 		r.cursors[id] = &shareCursor{processID: c.processID, own: c.own, foreign: c.foreign}
 	}
 	await.Wake(r.flushWanted)
+	await.Wake(r.peersChanged)
 	r.NoteActivity()
 }
 
@@ -129,7 +130,7 @@ func (r *Recorder) receiveEvents(_ context.Context, _ string, events []*timeline
 	}
 	r.update(func(s *eventSet) {
 		for _, e := range events {
-			isFromBeforeCrash := e.NodeID == s.nodeID && e.State == timeline.Ongoing && s.own[e.Subject] != e.ID
+			isFromBeforeCrash := e.NodeID == s.nodeID && e.State == timeline.Ongoing && s.own[e.Series()] != e.ID
 			if isFromBeforeCrash {
 				s.abandon(e, 0)
 			} else {

@@ -7,6 +7,8 @@ const (
 	// may always keep ringBytesMin, so that an alarm does not erase what preceded it.
 	ringBytesMax = 64 << 20
 	ringBytesMin = 1 << 20
+	// A ring of refused messages takes this fraction of that.
+	refusedRingDivisor = 4
 	// spareBytes must remain above the alarm's limit after a write, and alarmSpareBytes on the disk during an alarm.
 	spareBytes      = 4 << 20
 	alarmSpareBytes = 256 << 20
@@ -27,12 +29,32 @@ func (r *Recorder) ringLimit() int64 {
 	return int64(max(ringBytesMin, min(ringBytesMax, size/100, available/8)))
 }
 
+func (r *Recorder) rings() []*recordRing {
+	return []*recordRing{&r.floodRefused, &r.flood, &r.rareRefused, &r.rare}
+}
+
+func (r *Recorder) holdsRefused(ring *recordRing) bool {
+	return ring == &r.rareRefused || ring == &r.floodRefused
+}
+
+func (r *Recorder) limitOf(ring *recordRing) int64 {
+	if r.holdsRefused(ring) {
+		return r.ringLimit() / refusedRingDivisor
+	}
+	return r.ringLimit()
+}
+
 func (r *Recorder) trimRecords() {
-	for _, ring := range []*recordRing{&r.flood, &r.rare} {
-		goneMs, err := ring.trim(r.ringLimit())
+	for _, ring := range r.rings() {
+		omitted := timeline.Records
+		if r.holdsRefused(ring) {
+			omitted = timeline.RefusedRecords
+		}
+
+		goneMs, err := ring.trim(r.limitOf(ring))
 		r.warn("deleting old records of dropped messages", err)
 		if goneMs != 0 {
-			r.update(func(s *eventSet) { s.noteOmitted(timeline.Records, goneMs, goneMs) })
+			r.update(func(s *eventSet) { s.noteOmitted(omitted, goneMs, goneMs) })
 		}
 	}
 }

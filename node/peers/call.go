@@ -27,7 +27,7 @@ const (
 	Ranking                               // one statistic of all queues that the node leads
 	Moves                                 // a page of message moves
 	CancelMove                            // cancel one message move
-	Refusals                              // a page of refusals from the audit trail
+	Refusals                              // a page of the node's latest refusals
 	Expelled                              // whether the caller was removed from the cluster
 	Outside                               // whether the caller was removed from a group
 	Recovering                            // whether the node has a recovery plan

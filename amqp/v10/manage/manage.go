@@ -47,6 +47,8 @@ type Node struct {
 	Renew func(token string) error
 	// ClientError is frontend.Conn.ClientError.
 	ClientError func(err error, action string) *mq.Error
+	// RecordFailure is frontend.Conn.RecordFailure. It may be nil.
+	RecordFailure func(e *mq.Error, action string)
 }
 
 // Request is a parsed request. It aliases the message.
@@ -107,10 +109,20 @@ func (n *Node) Serve(ctx context.Context, r Request) ([]byte, error) {
 				return nil, e
 			}
 			failure = &statusError{statusOf(e, r.method), e.Text}
+			n.recordFailure(r, e)
+		} else {
+			n.recordFailure(r, mq.Errorf(mq.CommandInvalid, "%s", failure.text))
 		}
 		result = response{failure.status, codec.AppendString(nil, strings.ToValidUTF8(failure.text, "\uFFFD"))}
 	}
 	return encodeResponse(r.id, result), nil
+}
+
+// recordFailure records the error of a change. A query that finds nothing has its answer.
+func (n *Node) recordFailure(r Request, e *mq.Error) {
+	if n.RecordFailure != nil && r.method != "GET" {
+		n.RecordFailure(e, "management")
+	}
 }
 
 // statusOf returns RabbitMQ's status for an error of the broker.

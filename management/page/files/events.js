@@ -70,6 +70,7 @@ export const kindNames = () => ({
 	queue_deleted: t('Deleted queues'),
 	erased: t('Erased early'),
 	change: t('Changes'),
+	client_error: t('Client errors'),
 });
 
 /** @param {Entry} e */

@@ -99,6 +99,7 @@ export function addressOf(f) {
 	if (['stuck_consumers', 'uneven_consumers', 'falling_behind'].includes(f.kind)) return link(['queues', vhost, f.object], { tab: 'consumers' });
 	if (f.kind === 'quota_near' || f.kind === 'quota_reached') return link(['limits']);
 	if (f.kind === 'incomplete') return link(['queues']);
+	if (f.kind === 'client_errors') return link(['timeline'], { show: 'client_error' }); // its object need not exist
 	if (f.object_type === 'link') return link(['links'], { vhost });
 	if (f.object_type === 'queue') return link(['queues', vhost, f.object]);
 	if (f.object_type === 'exchange') return link(['exchanges', vhost, f.object]);

@@ -1,0 +1,79 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"warren/internal/sortby"
+	"warren/management/api"
+	"warren/management/timeline"
+	"warren/node/peers"
+)
+
+const (
+	// Each node is asked for its own refusals, because older versions do not send theirs as events.
+	refusalsList = peers.List[api.Refusal](peers.Refusals)
+	// refusalsMax is how many refusals of a node are listed. The repeats of one count as one.
+	refusalsMax = 200
+)
+
+// Refusals returns the latest refused logins and operations of all nodes, newest first.
+func (r *Recorder) Refusals(ctx context.Context) (all []api.Refusal) {
+	responded := map[string]bool{}
+	fetch := func(peer string) ([]api.Refusal, error) {
+		return refusalsList.Fetch(ctx, r.cfg.Peers, peer, peers.Filter{})
+	}
+	peers.CallAll(r.cfg.Peers, fetch, func(peer string, refusals []api.Refusal, err error) {
+		responded[peer] = err == nil
+		all = append(all, refusals...)
+	})
+
+	all = append(r.storedRefusals(func(node string) bool { return !responded[node] }), all...)
+	sortby.StableFunc(all, func(a, b api.Refusal) int { return cmp.Compare(b.TimeMs, a.TimeMs) })
+	return all
+}
+
+func (r *Recorder) ownRefusals(context.Context, peers.Filter) []api.Refusal {
+	return r.storedRefusals(func(node string) bool { return node == r.cfg.NodeID })
+}
+
+// storedRefusals sums up the events of the selected nodes.
+func (r *Recorder) storedRefusals(selects func(nodeID string) bool) (all []api.Refusal) {
+	events := slices.DeleteFunc(r.Events(0), func(e *timeline.Event) bool { return !e.IsRefusal || !selects(e.NodeID) })
+	slices.Reverse(events) // within a millisecond, the latest change comes first
+	sortby.StableFunc(events, func(a, b *timeline.Event) int { return cmp.Compare(b.EndMs, a.EndMs) })
+
+	type key struct {
+		timeline.Series
+		nodeID       string
+		vhostVersion uint64
+	}
+	indexes, listed := map[key]int{}, map[string]int{}
+	for _, e := range events {
+		k := key{e.Series(), e.NodeID, e.VHostVersion}
+		if i, isListed := indexes[k]; isListed {
+			all[i].Times += int(e.Count)
+		} else if listed[e.NodeID] < refusalsMax {
+			listed[e.NodeID]++
+			indexes[k] = len(all)
+			all = append(all, refusalOf(e))
+		}
+	}
+	return all
+}
+
+func refusalOf(e *timeline.Event) api.Refusal {
+	return api.Refusal{
+		TimeMs:  e.EndMs,
+		Times:   int(e.Count),
+		Node:    e.Node,
+		User:    e.User,
+		Address: e.Address,
+		Via:     e.Via,
+		Action:  e.Action,
+		VHost:   e.VHost,
+		Name:    e.Object,
+		Reason:  e.Detail,
+	}
+}
