@@ -30,7 +30,7 @@ var kindsByScope = map[scope][]Kind{
 	ofVHost: {
 		StuckConsumers, FallingBehind, NoConsumer, QueuePaused, Unroutable, DeadLetters, HandoverStalled, RelocationStalled, QueueFull,
 		KeyBlocked, MessagesLost, OldMessages, UnevenConsumers, MissingDestination, UnknownArgument, QueueBlocked, QuotaNear, QuotaReached,
-		LinkDown, LinkBlocked, LinkStalled, LinkFailed,
+		LinkDown, LinkBlocked, LinkStalled, LinkFailed, FailingClient,
 	},
 }
 

@@ -35,6 +35,8 @@ func (s *Subject) findingKind() diagnosis.Kind {
 		return diagnosis.MemoryAlarm
 	case s.Kind == Alarm:
 		return diagnosis.DiskAlarm
+	case s.Kind == ClientError:
+		return diagnosis.FailingClient
 	case s.Kind != Dropped:
 		return ""
 	case s.Reason == "unroutable", s.Reason == "returned":
@@ -45,9 +47,12 @@ func (s *Subject) findingKind() diagnosis.Kind {
 	return diagnosis.MessagesLost
 }
 
-func (s *Subject) findingObject() string {
-	if s.ObjectType == "exchange" {
-		return cmp.Or(s.Object, "amq.default")
+func (e *Event) findingObject() string {
+	switch {
+	case e.ObjectType == "exchange":
+		return cmp.Or(e.Object, DefaultExchange)
+	case e.Kind == ClientError && e.ObjectType == "":
+		return e.Client()
 	}
-	return s.Object
+	return e.Object
 }

@@ -87,6 +87,9 @@ func (s *Service) RecentClientErrors(v role.View, vhost string) (all []diagnosis
 	for _, x := range mergeObservations(events) {
 		merged := *x.first
 		merged.Facts = x.Facts
+		if merged.VHostVersion == 0 { // a finding cannot be about a vhost that does not exist
+			merged.VHost = ""
+		}
 		all = append(all, merged.AsClientError())
 	}
 	return all

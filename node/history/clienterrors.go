@@ -18,7 +18,8 @@ import (
 const (
 	// seriesPerOriginMax keeps a client that invents names from using up seriesMax.
 	seriesPerOriginMax = 50
-	seriesMax          = 500
+	// seriesMax applies to each timeline.Event.Class, so that strangers leave room for the errors of users.
+	seriesMax = 300
 )
 
 const causeOfExcess = "too many different errors to record each"
@@ -33,9 +34,10 @@ type errorBuffer struct {
 	mu      sync.Mutex
 	pending map[timeline.Series]storedEvent
 	count   uint64 // orders the pending events by their latest error
-	// admitted and byOrigin have the series since the last flush. Reading the timeline does not renew them.
+	// The rest has the series since the last flush. Reading the timeline does not renew them.
 	admitted map[timeline.Series]bool
 	byOrigin map[errorOrigin]int
+	byClass  map[string]int
 }
 
 // noteClientError records a refusal or a failure. It does not block.
@@ -65,10 +67,10 @@ func (b *errorBuffer) admit(e *timeline.Event) timeline.Series {
 		return series
 	}
 	if b.admitted == nil {
-		b.admitted, b.byOrigin = map[timeline.Series]bool{}, map[errorOrigin]int{}
+		b.admitted, b.byOrigin, b.byClass = map[timeline.Series]bool{}, map[errorOrigin]int{}, map[string]int{}
 	}
 
-	origin, isFull := originOf(e), len(b.admitted) >= seriesMax
+	origin, isFull := originOf(e), b.byClass[e.Class()] >= seriesMax
 	if isFull || b.byOrigin[origin] >= seriesPerOriginMax {
 		e.ObjectType, e.Object, e.Detail = "", "", causeOfExcess
 		if e.VHostVersion == 0 { // the name is the client's invention
@@ -81,12 +83,17 @@ func (b *errorBuffer) admit(e *timeline.Event) timeline.Series {
 		b.byOrigin[origin]++
 	}
 
-	if isFull && !b.admitted[e.Series()] {
+	series = e.Series()
+	switch {
+	case b.admitted[series]:
+	case isFull:
 		e.VHost, e.VHostVersion, e.User, e.Address, e.Via, e.Action = "", 0, "", "", "", "*"
-		return e.Series()
+		series = e.Series()
+	default:
+		b.admitted[series] = true
+		b.byClass[e.Class()]++
 	}
-	b.admitted[e.Series()] = true
-	return e.Series()
+	return series
 }
 
 func (r *Recorder) eventOfError(a mq.Event) *timeline.Event {
@@ -181,7 +188,7 @@ func (r *Recorder) collectClientErrors() int {
 func (b *errorBuffer) renew() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.admitted, b.byOrigin = nil, nil
+	b.admitted, b.byOrigin, b.byClass = nil, nil, nil
 }
 
 // addClientError adds errors to the event that they continue, or else stores them, and judges the result.

@@ -70,7 +70,7 @@ const clusterLevel = ({ cluster_feature_level: n, cluster_feature_level_held: he
  */
 export function clusterFindings(diagnosis, node) {
 	const all = (diagnosis?.findings ?? []).filter(
-		(f) => !f.vhost && (!node || f.object_type !== 'node' || f.object === node),
+		(f) => !f.vhost && f.object_type !== 'user' && (!node || f.object_type !== 'node' || f.object === node),
 	);
 	return all.map((f) =>
 		h(

@@ -1,0 +1,62 @@
+package history
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"warren/internal/simtime"
+	"warren/management/timeline"
+)
+
+func TestPagesOfLargeRecordsOmitAndRepeatNothing(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		r := openRecorder(t.TempDir(), 1<<30)
+		for range 3 { // all in one millisecond
+			r.expire("q", strings.Repeat("\x00", 255), 700)
+		}
+
+		q := timeline.RecordQuery{Search: timeline.Search{Queue: "q", Limit: timeline.PageMax}}
+		seen, pages := map[timeline.Cursor]int{}, 0
+		for more := true; more; pages++ {
+			page := r.SearchRecords(t.Context(), q)
+			for _, m := range page.Records {
+				seen[m.Cursor()]++
+			}
+			more, q.Before = page.More, page.Records[0].Cursor()
+		}
+
+		for at, n := range seen {
+			if n > 1 {
+				t.Fatalf("record %s was returned %d times", at, n)
+			}
+		}
+		if len(seen) != 2100 || pages < 3 {
+			t.Errorf("%d records in %d pages, want 2100 in pages that fit into a response", len(seen), pages)
+		}
+	})
+}
+
+// olderPeer ignores the exchange, the limit and the cursor of a search.
+type olderPeer struct{ respondingPeer }
+
+func (olderPeer) Call(context.Context, string, uint8, []byte) ([]byte, error) {
+	return []byte(`{"records":[
+		{"object_type":"exchange","object":"x","time":1},
+		{"object_type":"queue","object":"q","time":2},
+		{"object_type":"exchange","object":"x","time":2}]}`), nil
+}
+
+func TestSearchIsAppliedToResultOfOlderVersion(t *testing.T) {
+	r := openRecorder(t.TempDir(), 1<<30)
+	r.cfg.Peers = olderPeer{}
+
+	q := timeline.RecordQuery{Search: timeline.Search{Exchange: "x", Limit: 1}}
+	for _, wantMs := range []int64{2, 1} {
+		page := r.SearchRecords(t.Context(), q)
+		if len(page.Records) != 1 || page.Records[0].TimeMs != wantMs || page.Records[0].Object != "x" || page.More != (wantMs == 2) {
+			t.Fatalf("got %+v, want the record of time %d", page, wantMs)
+		}
+		q.Before = page.Records[0].Cursor()
+	}
+}
