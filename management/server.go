@@ -52,7 +52,7 @@ func (source *Source) NewDoctor() *diagnosis.Doctor {
 		Clients:  source.API.Clients,
 		Storage:  source.Storage,
 
-		ClientErrors: source.API.Timeline,
+		ClientErrors: source.Commands.Timeline,
 	}
 }
 

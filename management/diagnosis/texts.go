@@ -296,9 +296,9 @@ const (
 	textClientFails      = "{action} by {user} has failed {n} {n|time|times}: {cause}."
 	textPublishesRefused = "{n} {n|publish|publishes} of {user} {n|was|were} refused, and may be lost: {cause}."
 
-	adviceLoginRefused  = "Correct the application's credentials, or stop it. To see its address, run:"
+	adviceLoginRefused  = "Correct the credentials of the application, or stop it. To see its address, run:"
 	adviceAccessRefused = "Grant the permission, or correct the application. To see its address, run:"
-	adviceLimitReached  = "Raise the limit, or find what uses it up. To see the application's address, run:"
+	adviceLimitReached  = "Raise the limit, or find what uses it up. To see the address of the application, run:"
 	adviceNotFound      = "Correct the name in the application, or declare what is missing. To see its address, run:"
 	adviceClientFails   = "Correct the application. To see its address, run:"
 )

@@ -3,6 +3,7 @@ package envelope
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -77,6 +78,8 @@ func (c *amqpConn) nextMethod() (wire.Method, error) {
 	}
 }
 
+var errChannelClosed = errors.New("the node closed the channel")
+
 // parseMethodFrame decodes a method frame. It returns nil for a frame that needs no further handling, and an error if
 // the node closes the channel or the connection.
 func (c *amqpConn) parseMethodFrame(f wire.Frame) (wire.Method, error) {
@@ -88,7 +91,7 @@ func (c *amqpConn) parseMethodFrame(f wire.Frame) (wire.Method, error) {
 	case *wire.ConnectionClose:
 		return nil, fmt.Errorf("the node closed the connection: %s", m.ReplyText)
 	case *wire.ChannelClose:
-		return nil, fmt.Errorf("the node closed the channel: %s", m.ReplyText)
+		return nil, fmt.Errorf("%w: %s", errChannelClosed, m.ReplyText)
 	case *wire.ConnectionBlocked:
 		c.onBlocked(true, m.Reason)
 		return nil, nil

@@ -25,6 +25,7 @@ type Load struct {
 	IdleQueues  int // further queues, which get no messages
 	Observers   int // agents that poll the lists of the HTTP API
 	Redeclarers int // clients that declare the queues as before, while they change
+	Mistakes    int // errors of other clients, each with a new name
 	Prefetch    int // 0 is unlimited
 	Batch       int // messages in a transaction
 	Relay       int // workers pass the messages on to the exchange in atomic transactions of this size; 0 for none
@@ -141,7 +142,7 @@ func (l *Load) fields() []field {
 		option("acks", &l.AckMode, ackSingle, ackMultiple, ackAuto, ackReversed, ackReject, ackHolding),
 		number("rate", &l.Rate, 0), option("paused", &l.Paused, none, pausedEarly, pausedAtPeak),
 		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause, eventResize, eventFreeze, eventLimp, eventDiskAlarm, eventSlowDisk, eventNoMajority, eventDropWaiting),
-		number("channels", &l.Channels, 1), number("idle", &l.IdleQueues, 0), number("observers", &l.Observers, 0),
+		number("channels", &l.Channels, 1), number("idle", &l.IdleQueues, 0), number("observers", &l.Observers, 0), number("mistakes", &l.Mistakes, 0),
 		number("deadlimit", &l.DeadLimit, 0), number("timeout", &l.Timeout, 0),
 		option("standby", &l.Standby, none, standbyEarly, standbyLate, standbyFrozen, standbyDown),
 		option("fetch", &l.FetchMode, fetchConsume, fetchGet),
@@ -350,6 +351,7 @@ func (l Load) estimatedCost() time.Duration {
 	}
 	total += float64(l.Queues)*queue*nodes + float64(l.Connections+l.Publishers)*connection + float64(l.consumerCount())*consumer*hops
 	total += float64(l.IdleQueues)*idleQueue*nodes + float64(l.Observers*(l.IdleQueues+l.Queues))*listed*hops
+	total += float64(l.Mistakes) * 2 * roundTrip * hops
 	return time.Duration(total)
 }
 

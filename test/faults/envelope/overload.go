@@ -17,7 +17,7 @@ const overloadCostMax = 2 * time.Minute
 func (g generator) overload(n uint64) Load {
 	l := defaultLoad()
 	l.Messages, l.Size = g.logUniform(1000, 30_000), g.logUniform(1, 2000)
-	switch n % 19 {
+	switch n % 20 {
 	case 0: // many channels publish while their node may not route
 		l.Nodes, l.Event, l.PublishMode = 3, eventFreeze, publishUnconfirmed
 		l.Publishers, l.Channels, l.Size, l.Messages = g.logUniform(1, 10), g.logUniform(300, channelsMax), 8000, 40_000
@@ -69,6 +69,8 @@ func (g generator) overload(n uint64) Load {
 		}
 	case 18: // a crowd of old clients declares a queue that has changed
 		l.Nodes, l.Redeclarers, l.Change = 3, g.logUniform(1000, 3000), g.pick(changeLimit, changePriority, changeSingle)
+	case 19: // a flood of errors
+		l.Nodes, l.Mistakes = 3, g.logUniform(50_000, 200_000)
 	}
 	return l
 }

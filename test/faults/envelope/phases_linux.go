@@ -52,6 +52,7 @@ func (r *run) phases() []phase {
 		{"declaring idle queues", r.declareIdleQueues},
 		{"connecting", r.connectClients},
 		{"listing", r.startObservers},
+		{"making mistakes", r.startMistakes},
 		{"publishing", r.publish},
 		{"filling buffers", r.fillBuffers},
 		{"releasing the standby", r.releaseStandby},
@@ -64,6 +65,7 @@ func (r *run) phases() []phase {
 		{"finishing the changes", r.finishChanges},
 		{"copying the removals", r.compareStandby},
 		{"reporting the lag", r.awaitStandbyReport},
+		{"checking the history", r.checkHistory},
 		{"cleaning up", r.cleanUp},
 	}
 }

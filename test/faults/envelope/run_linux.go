@@ -95,6 +95,7 @@ type run struct {
 	sent, publishersLeft, redeliveries atomic.Int64
 	receipts, blockNotices             atomic.Int64 // of all publishers
 	redeclarations                     atomic.Int64
+	mistakes                           atomic.Int64
 	progress, clock, cpu               atomic.Int64
 	peakMemory                         atomic.Int64
 	nodeFailed                         atomic.Bool // if set, clients may get errors
