@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/management/api"
 	"warren/management/limit"
 	"warren/management/role"
 	"warren/mq"
@@ -29,6 +30,11 @@ const (
 
 // serveFeed streams a response to a standby. On failure it aborts the connection.
 func (s *Server) serveFeed(w http.ResponseWriter, r *http.Request) {
+	// The readiness check tells this to anybody too.
+	if s.source.Metadata.View().IsPassive() {
+		w.Header().Set(api.PassiveHeader, "true")
+	}
+
 	o := s.authenticateStandby(w, r)
 	if o == nil {
 		return

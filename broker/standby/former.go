@@ -122,8 +122,15 @@ func (w *formerWatcher) noteAnswer(ctx context.Context, v *meta.View, site *peer
 	return w.dropPartners(ctx, func(p partner) bool { return p.id() == w.former.id() })
 }
 
+// noteRefusal reports a former primary that cannot be asked, unless it says that it serves no clients. A site that
+// was rebuilt as a standby has copied the present password, and so refuses an earlier one.
 func (w *formerWatcher) noteRefusal(ctx context.Context, v *meta.View, refusal error) error {
-	return w.noteServing(ctx, v, fmt.Sprintf("the former primary may be serving clients, and refuses this cluster's calls (%v)", refusal))
+	if !errors.Is(refusal, ErrPassive) {
+		return w.noteServing(ctx, v, fmt.Sprintf("the former primary may be serving clients, and refuses this cluster's calls (%v)", refusal))
+	}
+
+	// It is still called, because a refusal does not prove that it has learned of the promotion.
+	return w.deleteSetting(ctx, v, servingPrefix+w.former.id())
 }
 
 func (w *formerWatcher) noteServing(ctx context.Context, v *meta.View, problem string) error {

@@ -86,6 +86,9 @@ func (c *client) post(ctx context.Context, url string, request []byte) (io.ReadC
 	}
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
+		if resp.Header.Get(api.PassiveHeader) != "" {
+			return nil, fmt.Errorf("%w; %w", responseError(resp), standby.ErrPassive)
+		}
 		return nil, responseError(resp)
 	}
 	return resp.Body, nil

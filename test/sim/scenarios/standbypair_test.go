@@ -168,6 +168,20 @@ func TestNewPasswordAfterAHandoverIsNoSecondPrimary(t *testing.T) {
 	})
 }
 
+func TestFormerPrimaryThatFollowsWithANewPasswordIsNoSecondPrimary(t *testing.T) {
+	simulateStandby(t, func(t *testing.T, east, west *fixture) {
+		repair := west.failOver(east, 0)
+		east.Do("DELETE", "/api/users/copier", nil, nil)
+		west.Do("PUT", "/api/users/copier", linktest.Object{"password": "new", "tags": "standby"}, nil)
+		repair()
+		awaitOtherPrimaries(1, west)
+
+		east.standby("follow", []string{strings.Replace(west.feedURLs()[0], "secret", "new", 1)}, "allow-http", "discard")
+		<-time.After(time.Minute)
+		checkEqual(t, "other primaries", len(west.standbyStatus().OtherPrimaries), 0)
+	})
+}
+
 func TestPromotionForATestLeavesProductionAlone(t *testing.T) {
 	simulateStandby(t, func(t *testing.T, east, west *fixture) {
 		east.DeclareQueue("in", nil)
