@@ -93,14 +93,6 @@ func (b *Broker) Stalls() (all []shard.Stall) {
 	return all
 }
 
-// Losses returns the recent losses for one reason in the queues that this node leads.
-func (b *Broker) Losses(why mq.Removal) (all []shard.Loss) {
-	for _, s := range b.allShards() {
-		all = append(all, s.Losses(why)...)
-	}
-	return all
-}
-
 // HoldsNoMessages reports whether the durable queues of a single node are certainly empty. A stream counts as
 // holding messages. It may be called after Close.
 func (b *Broker) HoldsNoMessages() bool {

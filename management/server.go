@@ -53,6 +53,7 @@ func (source *Source) NewDoctor() *diagnosis.Doctor {
 		Storage:  source.Storage,
 
 		ClientErrors: source.Commands.Timeline,
+		Past:         source.Past,
 	}
 }
 

@@ -23,7 +23,8 @@ type Source struct {
 	Migration Migration
 	Metrics   objects.Node
 	Tunnels   Tunnels
-	Storage   diagnosis.Storage // may be nil
+	Storage   diagnosis.Storage     // may be nil
+	Past      func() diagnosis.Past // may be nil
 	// LastBackup is shared by the management port, which sets it, and the metrics port.
 	LastBackup *LastBackup
 	// ControlSecret returns the credential of the local CLI. If it is empty, no request can authenticate with

@@ -256,7 +256,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 			QueueChanger:   queues,
 			RefusedMessage: n.recorder.NoteRefusedMessage,
 		},
-		Metadata: n.metadata, Logins: logins, Backups: n.metadata, Feed: n.site, Storage: n.reporter,
+		Metadata: n.metadata, Logins: logins, Backups: n.metadata, Feed: n.site, Storage: n.reporter, Past: n.recorder.Recall,
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},
 		Tunnels:   tunnel.Service{Cluster: c, Config: config},
 		Migration: migrator, ControlSecret: func() string { return n.controlSecret },

@@ -26,11 +26,29 @@ func (n *Node) openHistory(files vfs.FS) *history.Recorder {
 		View:           func() *meta.View { return n.broker.View() },
 		UnreachableFor: n.cluster.UnreachableFor,
 		Disk:           n.alarm.Disk,
-		LateReplies:    func(vhost, exchange string) uint64 { return n.broker.ExchangeLateReplies(vhost, exchange) },
 		Serving:        n.serving.Load,
+		Usage:          n.usageOf,
 		Examine:        n.examine,
 		Log:            n.slog,
 	})
+}
+
+// usageOf implements history.Config.Usage.
+func (n *Node) usageOf(vhost, name string, isExchange bool) history.Usage {
+	if isExchange {
+		_, routed := n.broker.ExchangeStats(vhost, name)
+		return history.Usage{Accepted: routed}
+	}
+
+	q := n.broker.View().Queue(vhost, name)
+	if q == nil {
+		return history.Usage{}
+	}
+	stats := n.broker.QueueStats([]mq.QueueID{q.ID})[q.ID]
+	return history.Usage{
+		Accepted:    stats.Removed[mq.Acknowledged] + stats.Removed[mq.AutoAcked] + stats.Unacked,
+		IsAbandoned: stats.IsLeader && stats.Consumers == 0,
+	}
 }
 
 // examine diagnoses the cluster as an administrator would.

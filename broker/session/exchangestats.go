@@ -25,9 +25,8 @@ type exchangeKey struct{ vhost, exchange string }
 type exchangeCounter struct {
 	in, out           atomic.Uint64
 	dropped, returned atomic.Uint64
-	lateReplies       atomic.Uint64 // see ExchangeLateReplies
-	removed           atomic.Bool   // the counter was deleted from ExchangeCounters
-	listed            bool          // EachExchange has returned it; guarded by ExchangeCounters.mu
+	removed           atomic.Bool // the counter was deleted from ExchangeCounters
+	listed            bool        // EachExchange has returned it; guarded by ExchangeCounters.mu
 }
 
 // ExchangeCounters counts the messages that this node's clients publish to each exchange. It does not include
@@ -68,17 +67,6 @@ func (cs *ExchangeCounters) ExchangeUnroutable(vhost, exchange string) (dropped,
 		dropped, returned = c.dropped.Load(), c.returned.Load()
 	}
 	return dropped, returned
-}
-
-// ExchangeLateReplies returns how many of an exchange's latest unroutable messages were replies to departed requesters.
-func (cs *ExchangeCounters) ExchangeLateReplies(vhost, exchange string) uint64 {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	c := cs.byName[exchangeKey{vhost, exchange}]
-	if c == nil {
-		return 0
-	}
-	return c.lateReplies.Load()
 }
 
 // EachExchange returns the counts of the exchanges that exist in v, and removes all others.
@@ -147,11 +135,6 @@ func (k *exchangeCounterCache) CountUnroutable(p *mq.Publish) {
 	c := (*k.counters.Load())[string(exchangeOf(p))]
 	if c == nil {
 		return
-	}
-	if isLateReply(p) { // also if it is mandatory, which is the default of some libraries
-		c.lateReplies.Add(1)
-	} else {
-		c.lateReplies.Store(0)
 	}
 	if p.Mandatory {
 		c.returned.Add(1)

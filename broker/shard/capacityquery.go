@@ -2,6 +2,7 @@ package shard
 
 import (
 	"warren/broker/peer"
+	"warren/broker/route/loss"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 )
@@ -23,7 +24,7 @@ func (ll *lengthLimits) serveCapacity(a peer.Request, rec *meta.Queue, p *fields
 	fits := r.askForPlace(bodyBytes)
 	if !fits {
 		ll.stats.Refused++
-		ll.l.stalls.noteRefusal(q.id)
+		ll.countLoss(loss.Messages, rec, loss.Refused, 1)
 	}
 	a.OK(fields.AppendBool(nil, fits))
 }

@@ -137,7 +137,7 @@ func (cs *closings) describeEnd(q *leaderQueue, rec *meta.Queue) *queue.CloseOp 
 // leader did not respond, or any queue below feature level 15. Only this leader knows its final dead letters.
 func (cs *closings) closeInMemory(rec *meta.Queue) {
 	op := cs.describeEnd(cs.l.queues[rec.ID], rec)
-	cs.logDeletedMessages(rec)
+	cs.countDeletedMessages(rec)
 	if rec.Exclusive {
 		cs.countLoss(loss.Queue, rec, loss.Exclusive, 1)
 	}
@@ -146,12 +146,11 @@ func (cs *closings) closeInMemory(rec *meta.Queue) {
 	}
 }
 
-func (cs *closings) logDeletedMessages(rec *meta.Queue) {
+func (cs *closings) countDeletedMessages(rec *meta.Queue) {
 	n := cs.l.queueCounts(rec.ID).Ready
 	if q := cs.l.queues[rec.ID]; q != nil {
 		n -= min(n, uint64(q.dispatcher.Expired()))
 	}
-	cs.l.recentLosses.record(rec, mq.QueueDeleted, n)
 	cs.countLoss(loss.Messages, rec, mq.QueueDeleted.String(), n)
 }
 
@@ -163,7 +162,7 @@ func (cs *closings) applyClosed(id mq.QueueID) {
 	}
 	d := q.closing
 	q.closing = nil
-	cs.logDeletedMessages(q.rec)
+	cs.countDeletedMessages(q.rec)
 	cs.l.requests.retryGets(id, nil)
 	cs.l.forgetQueue(id)
 	if d.byRequester {

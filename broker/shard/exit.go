@@ -248,8 +248,7 @@ func (xs *exits) withdrawRefused(q *leaderQueue, seq mq.Seq) {
 	}
 }
 
-// applyRemoved counts and logs committed removals. QueueDeleted and handovers.Ended log their own removals,
-// because the queue's name may no longer be known at the commit.
+// applyRemoved counts committed removals.
 func (xs *exits) applyRemoved(r queue.Removed) {
 	xs.stats.Removed[r.Why] += r.Count
 	if r.Why == mq.Acknowledged || r.Why == mq.QueueDeleted || r.Why == mq.Undelivered || r.Why == mq.DestinationFull {
@@ -257,8 +256,5 @@ func (xs *exits) applyRemoved(r queue.Removed) {
 	}
 	if q := xs.l.queues[r.Queue]; q != nil {
 		xs.l.statistics.markChanged(q)
-		xs.l.recentLosses.record(q.rec, r.Why, r.Count)
-	} else {
-		xs.l.recentLosses.record(xs.host.View().QueueByID(r.Queue), r.Why, r.Count)
 	}
 }

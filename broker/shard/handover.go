@@ -62,7 +62,7 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 		}
 		if x.Source.IsTransactionQueue() { // the state reports no removals from such a queue
 			hs.stats.Removed[why]++
-			hs.l.recentLosses.recordHandover(x, why)
+			hs.losses.AddStored(loss.Subject{VHost: x.VHost, Name: x.Queue, Reason: why.String()}, hs.bodies, x.Source, x.Seq, x.Seq)
 		}
 	case x.Why == address.Copied:
 		hs.l.moves.finishCopy(x, outcome)
@@ -77,7 +77,6 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 		if outcome == handover.Refused && hs.host.View().Level() >= meta.LevelClosing {
 			why = mq.DestinationFull
 		}
-		hs.l.recentLosses.recordHandover(x, why)
 		if q := hs.l.queues[x.Source]; q != nil {
 			trashing = hs.l.keeping.trashingOfLetter(q, x.Seq, x.Why)
 		}

@@ -41,7 +41,6 @@ type leader struct {
 
 	// Records of the group, its nodes and the places of its queues.
 	stalls       *stalls
-	recentLosses *recentLosses
 	statistics   *statistics
 	dependencies *dependencies
 	applyPauses  *applyPauses
@@ -129,8 +128,7 @@ func addFeature[F feature](l *leader, f F) F {
 func newLeader(c *core, term uint64) *leader {
 	l := &leader{core: c, term: term, termStart: time.Now(), queues: map[mq.QueueID]*leaderQueue{}, requests: requestTable{}}
 	l.deferredBatches = map[mq.NodeID][]blockedBatch{}
-	l.stalls = addFeature(l, &stalls{holding: map[mq.QueueID]bool{}, refusals: map[mq.QueueID]refusalRun{}, imbalances: map[mq.QueueID]imbalanceRun{}})
-	l.recentLosses = addFeature(l, &recentLosses{})
+	l.stalls = addFeature(l, &stalls{holding: map[mq.QueueID]bool{}, imbalances: map[mq.QueueID]imbalanceRun{}})
 	l.statistics = addFeature(l, &statistics{lastSamples: map[mq.QueueID]queueSample{}, vhostDepths: map[string]Depth{}})
 	l.dependencies = addFeature(l, newDependencies())
 	l.applyPauses = addFeature(l, &applyPauses{})

@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"slices"
+
 	"warren/broker/route/loss"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -14,19 +16,23 @@ func (s *Replica) isReporterLocked() bool {
 }
 
 // reportUnconsumed reports the messages that a committed entry removes unconsumed, before their bodies are dropped.
-func (c *core) reportUnconsumed(all []queue.Unconsumed) {
-	for _, r := range all {
+func (c *core) reportUnconsumed(fx *queue.Effects) {
+	for _, r := range fx.Unconsumed {
 		q := c.host.View().QueueByID(r.Queue)
 		if q == nil {
 			continue
 		}
-		reason := r.Why.String()
-		if q.Role == meta.RoleDelayed && r.Why == mq.Undelivered {
-			reason = loss.Unroutable
-		} else if q.Role != meta.ClientQueue {
+		if q.Role != meta.ClientQueue && q.Role != meta.RoleDelayed {
 			continue
 		}
-		c.losses.AddStored(loss.OfQueue(loss.Messages, q, reason), c.bodies, r.Queue, r.First, r.Last)
+
+		subject := loss.OfQueue(loss.Messages, q, r.Why.String())
+		if q.Role == meta.RoleDelayed && r.Why == mq.Undelivered {
+			subject.Reason = loss.Unroutable
+		}
+		// Of the messages beyond a length limit, the trash keeps only those that a new policy drops at once.
+		subject.ByNewPolicy = r.Why == mq.OverLength && slices.Contains(fx.Kept, r.Range)
+		c.losses.AddStored(subject, c.bodies, r.Queue, r.First, r.Last)
 	}
 }
 

@@ -57,10 +57,10 @@ func (xs *exits) countLost(messages []lostMessage) {
 	}
 }
 
-// logLost logs one failure in each period, because a broken disk fails thousands of reads. recentLosses logs the totals.
+// logLost logs one failure a minute, because a broken disk fails thousands of reads. The history logs the totals.
 func (xs *exits) logLost(id mq.QueueID, cause error) {
 	rec := xs.host.View().QueueByID(id.Source())
-	if rec == nil || time.Since(xs.lost.loggedAt) < lossPeriod {
+	if rec == nil || time.Since(xs.lost.loggedAt) < time.Minute {
 		return
 	}
 	xs.lost.loggedAt = time.Now()

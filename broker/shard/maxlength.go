@@ -168,11 +168,10 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 				result = queue.Buried
 			}
 			isRetried := op.HasClaim() || op.Identity() != nil // by a link or a handover
-			if result == queue.Full && !isRetried && q.rec.Role == meta.ClientQueue {
+			if !isRetried && q.rec.Role == meta.ClientQueue {
 				ll.losses.AddMessage(loss.OfQueue(loss.Messages, q.rec, loss.Refused), op.Content)
 			}
 			ll.stats.Refused++
-			ll.l.stalls.noteRefusal(id)
 			refusals = append(refusals, queue.Refusal{Message: message, Queue: uint32(position), Result: result})
 		}
 		message++

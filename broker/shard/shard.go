@@ -245,7 +245,7 @@ func (s *Replica) applyEffectsLocked() {
 		s.tails.OfferEnqueued(s.effects.Enqueued)
 	}
 	if len(s.effects.Unconsumed) > 0 && s.isReporterLocked() {
-		s.reportUnconsumed(s.effects.Unconsumed)
+		s.reportUnconsumed(&s.effects)
 	}
 	s.storeBodiesLocked()
 	proposedMs := queue.EntryTime(s.entry.Data)

@@ -16,8 +16,6 @@ const (
 	heldStallTime = time.Minute
 	// handoverStallTime is how long a handover may wait for its destination. It exceeds any failover.
 	handoverStallTime = 20 * time.Second
-	// refusalMemory is how long a full queue is reported after it last refused a message.
-	refusalMemory = 30 * time.Second
 	// An imbalance needs a consumer with imbalanceMessagesMin. It ends when no other has waited for imbalanceMemory.
 	imbalanceMessagesMin = 10
 	imbalanceMemory      = 15 * time.Second
@@ -32,7 +30,6 @@ const (
 	DeadLetters                    // dead letters wait for their destination
 	Delayed                        // due messages of a delayed exchange wait for their destination
 	Moved                          // messages that an operator moves wait for their destination
-	Refusing                       // the queue is full, and has recently refused messages
 	KeyHeld                        // messages wait for an earlier one with their key, which does not leave
 	LookAheadFull                  // waiting messages fill the look-ahead, so later messages wait whatever their key
 	Committed                      // the messages of atomic transactions wait for their destination
@@ -57,8 +54,7 @@ type Stall struct {
 // queues.
 type stalls struct {
 	featureBase
-	holding    map[mq.QueueID]bool // the queues whose last sample had unacknowledged messages
-	refusals   map[mq.QueueID]refusalRun
+	holding    map[mq.QueueID]bool         // the queues whose last sample had unacknowledged messages
 	imbalances map[mq.QueueID]imbalanceRun // of queues in holding
 }
 
@@ -67,12 +63,6 @@ type imbalanceRun struct {
 	firstMs, lastMs int64
 	firstOldest     mq.Seq // the queue's oldest message at firstMs
 	waiting         int    // the waiting consumers at lastMs
-}
-
-// refusalRun counts a queue's refusals since the last pause of refusalMemory.
-type refusalRun struct {
-	count           int
-	firstMs, lastMs int64
 }
 
 func (st *stalls) noteUnacked(id mq.QueueID, unacked uint64) {
@@ -84,19 +74,11 @@ func (st *stalls) noteUnacked(id mq.QueueID, unacked uint64) {
 	}
 }
 
-func (st *stalls) noteRefusal(id mq.QueueID) {
-	run, nowMs := st.refusals[id], st.nowMs()
-	if nowMs-run.lastMs > refusalMemory.Milliseconds() {
-		run = refusalRun{firstMs: nowMs}
-	}
-	st.refusals[id] = refusalRun{run.count + 1, run.firstMs, nowMs}
-}
-
 // Stalls returns the stalled work of the queues that this node leads. It must be called every few seconds,
 // because a client's idle time counts from the first call that observes it.
 func (s *Replica) Stalls() (all []Stall) {
 	s.withLeader(func(l *leader) {
-		all = l.keyOrders.appendStalls(l.stalls.appendRefusing(l.stalls.appendHeld(l.stalls.handovers())))
+		all = l.keyOrders.appendStalls(l.stalls.appendHeld(l.stalls.handovers()))
 	})
 	return all
 }
@@ -203,16 +185,4 @@ func (q *leaderQueue) newStall(kind StallKind, messages int, forMs int64) Stall 
 func (q *leaderQueue) heldStallMs() int64 {
 	timeoutMs, _ := q.rec.EffectiveArgs().Int("x-consumer-timeout")
 	return max(heldStallTime.Milliseconds(), timeoutMs/2)
-}
-
-func (st *stalls) appendRefusing(all []Stall) []Stall {
-	nowMs := st.nowMs()
-	for id, run := range st.refusals {
-		if q := st.l.queues[id]; q == nil || nowMs-run.lastMs > refusalMemory.Milliseconds() {
-			delete(st.refusals, id)
-		} else {
-			all = append(all, q.newStall(Refusing, run.count, nowMs-run.firstMs))
-		}
-	}
-	return all
 }

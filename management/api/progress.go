@@ -8,7 +8,7 @@ type Progress struct {
 	Stalls        []Stall           `json:"stalls,omitempty"` // the longest first
 	StallsOmitted int               `json:"stalls_omitted,omitempty"`
 	// An older node omits the remaining fields.
-	Losses     []Loss `json:"losses,omitempty"`       // the largest of each reason
+	Losses     []Loss `json:"losses,omitempty"`       // only from older nodes; the timeline has the losses
 	LogWriteMs int64  `json:"log_write_ms,omitempty"` // the typical time of a recent write to the Raft log
 }
 
@@ -53,7 +53,7 @@ const (
 	StallCommitted   StallKind = "committed"    // the messages of atomic transactions wait for their destination
 	StallMQTT        StallKind = "mqtt"         // wills or QoS 2 messages of MQTT wait for their destination
 	StallMoved       StallKind = "moved"        // messages that an operator moves wait for their destination
-	StallRefusing    StallKind = "refusing"     // the queue is full, and has recently refused messages
+	StallRefusing    StallKind = "refusing"     // only from older nodes: the queue is full, and has refused messages
 	StallRelocation  StallKind = "relocation"   // the queue's move to another group has not ended
 	StallKeyHeld     StallKind = "key_held"     // messages wait for an earlier one with their key, which does not leave
 	StallLookAhead   StallKind = "look_ahead"   // messages that wait for their key fill the queue's look-ahead

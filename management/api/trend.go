@@ -99,7 +99,7 @@ func (d Doubt) add(other Doubt) Doubt {
 const RemovalsName = "removals"
 
 // LateRepliesName is a key in an exchange's Trends. Its Now is how many of the latest unroutable messages were replies to
-// requesters that had left. It has no other values, and an older node omits it.
+// requesters that had left. It has no other values. Only older nodes report it.
 const LateRepliesName = "late_replies"
 
 // Increase returns the growth of a counter, in its samples and since the latest one.

@@ -45,6 +45,7 @@ func (s *State) clusterFindings() []Finding {
 		}
 	}
 	details = slices.Concat(details, s.groupFindings(), s.layoutFindings())
+	s.excuseRestarts(details)
 	switch {
 	case s.Monitor:
 		findings = slices.Concat(findings, details, s.versionFindings())
@@ -57,7 +58,7 @@ func (s *State) clusterFindings() []Finding {
 // summarise replaces findings about nodes and groups with at most two that name neither.
 func summarise(details []Finding) (findings []Finding) {
 	add := func(template string, kinds ...Kind) {
-		if slices.ContainsFunc(details, func(f Finding) bool { return slices.Contains(kinds, f.Kind) }) {
+		if slices.ContainsFunc(details, func(f Finding) bool { return f.Level != Notice && slices.Contains(kinds, f.Kind) }) {
 			findings = append(findings, clusterFinding(Degraded, Warning, template, Values{}).withAdvice(adviceDegraded, ""))
 		}
 	}
@@ -180,8 +181,13 @@ func (s *State) nodeDownFinding(m *api.Member) Finding {
 	if hasSameName(true) {
 		return nodeFinding(m, NodeDown, Warning, template, v).withAdvice(adviceNodeReplaced, forgetCommand)
 	}
+
+	level, advice := Warning, adviceNodeDown
+	if slices.Contains(s.Stopped, m.Name) {
+		level, advice = Notice, adviceNodeStopped
+	}
 	v["forget"] = forgetCommand
-	return nodeFinding(m, NodeDown, Warning, template, v).withAdvice(adviceNodeDown, ctlCommand("await_online_nodes", strconv.Itoa(s.aliveCount()+1)))
+	return nodeFinding(m, NodeDown, level, template, v).withAdvice(advice, ctlCommand("await_online_nodes", strconv.Itoa(s.aliveCount()+1)))
 }
 
 // leaderlessFindings reports the groups that have a majority and no leader, in one finding.
@@ -192,7 +198,7 @@ func (s *State) leaderlessFindings() []Finding {
 	case n == 0:
 		return nil
 	case s.electionsExpected():
-		return []Finding{clusterFinding(NoLeader, Warning, textElecting, Values{"n": n}).withAdvice(adviceElecting, "")}
+		return []Finding{clusterFinding(NoLeader, Notice, textElecting, Values{"n": n}).withAdvice(adviceElecting, "")}
 	}
 	return []Finding{clusterFinding(NoLeader, Critical, textNoLeader, s.withQueuesOf(ids, Values{"n": n, "group_nodes": s.nodesOf(ids)})).withAdvice(adviceNoLeader, ctlCommand("status"))}
 }
@@ -226,7 +232,7 @@ func (s *State) alarmFindings(m *api.Member) (findings []Finding) {
 
 func (s *State) runningNodeFindings(m *api.Member) (findings []Finding) {
 	if m.Resting {
-		findings = append(findings, nodeFinding(m, Maintenance, Warning, textMaintenance, Values{}).withAdvice(adviceMaintenance, nodeCommand(m, "revive")))
+		findings = append(findings, nodeFinding(m, Maintenance, s.levelOfMaintenance(m.Name), textMaintenance, Values{}).withAdvice(adviceMaintenance, nodeCommand(m, "revive")))
 	}
 	n := s.nodeInfo(m.ID)
 	if n == nil {

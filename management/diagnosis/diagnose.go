@@ -35,10 +35,8 @@ type State struct {
 	// from the list.
 	Unavailable     []Name
 	MoreUnavailable int
-	Unrouted        []Unrouted
 	Incomplete      bool // the state of some queues or links is unknown
 	Stalls          []api.Stall
-	Losses          []api.Loss
 	Declarations    []Finding          // about the arguments of queues and exchanges
 	Holders         []api.Holder       // the clients that findings may name
 	Paused          map[Name]time.Time // when each paused queue was paused
@@ -55,6 +53,8 @@ type State struct {
 	Quotas  []Quota
 
 	Acceptances *Acceptances // may be nil
+
+	Past // with the losses that the operator may see
 
 	groups []groupState // see groupStates
 }
@@ -77,6 +77,7 @@ func Diagnose(state *State) Report {
 		mismatch := clusterFinding(RestoreMismatch, Critical, textMismatch, Values{})
 		findings = slices.Insert(findings, 0, mismatch.withAdvice(adviceMismatch, ctlCommand("accept_restore")))
 	}
+	s.excuseRestarts(findings)
 	sortby.StableFunc(findings, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
 	findings, accepted := s.Acceptances.split(findings)
 	r := Report{Level: OK, Tolerance: s.tolerance(), Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: state.topQueues(), Standby: s.visibleStandby(), Space: s.space()}

@@ -110,12 +110,25 @@ func TestClusterFindings(t *testing.T) {
 		{"no leader", 3, func(s *State) { s.Groups[1].Leader = "" }, []string{
 			"critical: 1 Raft group has a majority but no leader.", "critical no_leader: = $ warren ctl status"}},
 		{"elections after a start", 3, func(s *State) { s.Groups[1].Leader, s.Groups[2].Leader, s.Nodes[2].UptimeMs = "", "", 2000 }, []string{
-			"warning: 2 Raft groups are electing a leader.", "warning no_leader: ="}},
+			allOK, "notice no_leader: 2 Raft groups are electing a leader."}},
+		{"a planned restart", 3, func(s *State) { s.stopNode(3, 36); s.Stopped = []string{"node3"} }, []string{
+			allOK, "notice node_down: node3 has been unreachable for 36 s." + noToleranceSuffix + " $ warren ctl await_online_nodes 3"}},
+		{"a planned restart, for a user who sees no nodes", 3, func(s *State) { s.stopNode(3, 36); s.Stopped, s.Monitor = []string{"node3"}, false }, []string{
+			"ok: All is well: 7 queues."}},
+		{"a planned restart beside a crash", 3, func(s *State) { s.stopNode(3, 36); s.stopNode(2, 3); s.Stopped = []string{"node3"} }, []string{
+			"critical: No majority: only 1 of 3 nodes is reachable. All durable queues are unavailable. Their messages are safe on disk.",
+			"critical majority_lost: = $ warren ctl await_online_nodes 2",
+			"critical node_down: node2 has been unreachable for 3 s.", "critical node_down: node3 has been unreachable for 36 s."}},
+		{"a crash after a start", 3, func(s *State) { s.stopNode(3, 36); s.Started = []string{"node3"} }, []string{
+			"warning: node3 has been unreachable for 36 s." + noToleranceSuffix, "warning node_down: = $ warren ctl await_online_nodes 3"}},
+		{"maintenance", 3, func(s *State) { s.Members[0].Resting = true }, []string{
+			allOK, "notice maintenance: node1 is in maintenance mode and accepts no clients. $ warren ctl revive -n node1"}},
 		{"a leader that is not announced yet", 3, func(s *State) {
 			s.Groups[1].Leader, s.Nodes[1].Stats.Groups[1].Leader = "", true
 		}, []string{allOK}},
 		{"alarms come before warnings", 3, func(s *State) {
 			s.Members[0].Resting = true
+			s.Episodes = map[Topic][]Episode{{Maintenance, Name{Name: "node1"}}: {{Duration: patience}}}
 			s.Nodes[1].MemoryAlarm, s.Nodes[1].Memory, s.Nodes[1].MemoryLimit = true, 3<<29, 1<<30
 			s.Nodes[2].DiskAlarm, s.Nodes[2].DiskFree, s.Nodes[2].DiskLimit = true, 1<<20, 50<<20
 		}, []string{
@@ -181,45 +194,46 @@ func minuteOfSteps(s Step) []Step {
 func TestQueueFindings(t *testing.T) {
 	const allOK, oneWarning = "ok: All is well: 3 nodes, 7 queues.", "warning: The cluster is healthy. 1 thing needs attention."
 	const listConsumersSuffix = " $ warren ctl list_consumers -p shop"
-	unackedSteps := minuteOfSteps(Step{Ready: 50, Unacked: 10})
+	const oldMs = 20 * 60_000
+	noConsumer := func(age string, ready int) string {
+		return fmt.Sprintf(" no_consumer: Queue q has no consumer, and its oldest message has waited %s. Ready: %d. $ warren ctl list_messages -p shop q", age, ready)
+	}
 	for _, c := range []struct {
 		name string
 		q    Queue
 		want []string
 	}{
 		{"consumers keep up", Queue{Consumers: 1, Ready: 3, Unacked: 10, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 30, Acked: 30})}, []string{allOK}},
-		{"consumers fall behind", Queue{Consumers: 1, Ready: 1100, Unacked: 10, Trend: 4.02, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 10, Acked: 10})}, []string{
-			oneWarning, "warning falling_behind: Consumers of q are falling behind by 4/s. Ready: 1100." + listConsumersSuffix}},
-		{"consumers fall behind with uneven traffic", Queue{Consumers: 1, Ready: 135, Steps: minuteOfSteps(Step{Ready: 81, Acked: 8})}, []string{
-			oneWarning, "warning falling_behind: Consumers of q are falling behind by 0.9/s. Ready: 135." + listConsumersSuffix}},
+		{"consumers fall behind", Queue{Consumers: 1, Ready: 1100, Unacked: 10, Trend: 4.02, OldestMs: oldMs, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 10, Acked: 10})}, []string{
+			oneWarning, "warning falling_behind: Consumers of q are falling behind by 4/s. Ready: 1100. Unacknowledged: 10." + listConsumersSuffix}},
+		{"consumers begin to fall behind with uneven traffic", Queue{Consumers: 1, Ready: 135, Steps: minuteOfSteps(Step{Ready: 81, Acked: 8})}, []string{
+			allOK, "notice falling_behind: Consumers of q are falling behind by 0.9/s. Ready: 135. Unacknowledged: 0." + listConsumersSuffix}},
+		{"consumers fall behind without a prefetch limit", Queue{Consumers: 1, Unacked: 500, Trend: 4, Steps: minuteOfSteps(Step{Delivered: 30, Acked: 10})}, []string{
+			allOK, "notice falling_behind: Consumers of q are falling behind by 4/s. Ready: 0. Unacknowledged: 500." + listConsumersSuffix}},
+		{"a batch is collected", Queue{Consumers: 1, Unacked: 70, Trend: 1, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
 		{"consumers catch up", Queue{Consumers: 1, Ready: 135, Trend: -5, Steps: minuteOfSteps(Step{Ready: 81, Acked: 8})}, []string{allOK}},
 		{"one burst", Queue{Consumers: 1, Ready: 900, Steps: minuteOfSteps(Step{Acked: 8})}, []string{allOK}},
 		{"nearly constant backlog", Queue{Consumers: 1, Ready: 1015, Steps: minuteOfSteps(Step{Ready: 1000, Acked: 8})}, []string{allOK}},
-		{"stuck", Queue{Consumers: 1, Ready: 50, Unacked: 10, Trend: 1, Steps: unackedSteps}, []string{
-			oneWarning, "warning stuck_consumers: Consumers of q are stuck: they hold 10 messages and acknowledge none. Ready: 50." + listConsumersSuffix}},
-		{"stuck without a prefetch limit", Queue{Consumers: 1, Unacked: 70, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 5})}, []string{
-			oneWarning, "warning stuck_consumers: Consumers of q are stuck: they hold 70 messages and acknowledge none. Ready: 0." + listConsumersSuffix}},
-		{"not stuck after one acknowledgement", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append([]Step{{Unacked: 10, Acked: 1}}, unackedSteps...)}, []string{allOK}},
-		{"not stuck with one acknowledgement a minute", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append(unackedSteps[:11:11], Step{Ready: 50, Unacked: 10, Acked: 1})}, []string{allOK}},
 		{"not stuck while consumers reject", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
 		{"a job without a backlog is left to the leader", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1})}, []string{allOK}},
-		{"not stuck just after a leader change", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: unackedSteps[:3]}, []string{allOK}},
 		{"grows without a consumer", Queue{Ready: 20, Trend: 0.333, Steps: minuteOfSteps(Step{})}, []string{
-			oneWarning, "warning no_consumer: Queue q has no consumer and grows by 0.33/s. Ready: 20. $ warren ctl list_messages -p shop q"}},
-		{"deep without a consumer", Queue{Ready: 1000}, []string{oneWarning, "warning no_consumer: Queue q has no consumer. Ready: 1000. $ warren ctl list_messages -p shop q"}},
+			allOK, "notice no_consumer: Queue q has no consumer and grows by 0.33/s. Ready: 20. $ warren ctl list_messages -p shop q"}},
+		{"deep, and never consumed", Queue{Ready: 1000, OldestMs: oldMs}, []string{allOK, "notice" + noConsumer("20 min", 1000)}},
+		{"the workers have just left", Queue{Ready: 1, Consumed: 1, OldestMs: 20_000}, []string{allOK, "notice" + noConsumer("20 s", 1)}},
+		{"the workers stay away", Queue{Ready: 1, Consumed: 1, OldestMs: oldMs}, []string{oneWarning, "warning" + noConsumer("20 min", 1)}},
 		{"shallow without a consumer", Queue{Ready: 999}, []string{allOK}},
 		{"reconnecting consumer", Queue{Ready: 5000, Steps: []Step{{}, {Delivered: 9, Acked: 9}}}, []string{allOK}},
 		{"polled", Queue{Ready: 5000, Steps: append(minuteOfSteps(Step{})[:11], Step{Gets: 1})}, []string{allOK}},
 		{"a delay queue", Queue{Delays: true, Ready: 5000, Trend: 1}, []string{allOK}},
 		{"dead letters", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 20}, Ready: 5000}, []string{allOK, "notice dead_letters: Queue q holds 5000 dead letters. $ warren ctl move_messages --to-origin -p shop q"}},
 		{"a backlog in a destination of dead letters", Queue{Sample: api.MessageSample{Messages: 20}, Ready: 325, Trend: 1}, []string{
-			oneWarning, "warning no_consumer: Queue q has no consumer and grows by 1/s. Ready: 325. $ warren ctl list_messages -p shop q"}},
+			allOK, "notice no_consumer: Queue q has no consumer and grows by 1/s. Ready: 325. $ warren ctl list_messages -p shop q"}},
 		{"a backlog with some dead letters", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 4}, Ready: 5000}, []string{
-			oneWarning, "warning no_consumer: Queue q has no consumer. Ready: 5000. $ warren ctl list_messages -p shop q"}},
+			allOK, "notice" + noConsumer("0 s", 5000)}},
 		{"a few messages with some dead letters", Queue{Sample: api.MessageSample{Messages: 5, DeadLetters: 4}, Ready: 5}, []string{
 			allOK, "notice dead_letters: Queue q holds dead letters among other messages. Ready: 5. $ warren ctl list_messages -p shop q"}},
-		{"work from a delay queue whose consumers have left", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 20, Expired: 20}, WasConsumed: true, Ready: 5000}, []string{
-			oneWarning, "warning no_consumer: Queue q has no consumer. Ready: 5000. $ warren ctl list_messages -p shop q"}},
+		{"work from a delay queue whose consumers have left", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 20, Expired: 20}, WasConsumed: true, Ready: 5000, OldestMs: oldMs}, []string{
+			oneWarning, "warning" + noConsumer("20 min", 5000)}},
 		{"not stuck while messages wait for a retry", Queue{Consumers: 1, Unacked: 70, Unheld: 70, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
 		{"consumers requeue everything", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1, Delivered: 5, Redelivered: 5})}, []string{
 			oneWarning, "warning stuck_consumers: Consumers of q return its messages and acknowledge none: 35 redeliveries in half a minute." + listConsumersSuffix}},
@@ -241,7 +255,7 @@ func TestHeadlineCountsOmittedFindings(t *testing.T) {
 	s := healthyState(3)
 	s.Monitor, s.Unavailable, s.MoreUnavailable = false, []Name{{"/", "lost"}}, 20
 	for i := range findingsPerKindMax + 3 {
-		s.Queues = append(s.Queues, Queue{Name: Name{"/", fmt.Sprint(i)}, Ready: unconsumedMessagesMin})
+		s.Queues = append(s.Queues, Queue{Name: Name{"/", fmt.Sprint(i)}, Ready: 1, Consumed: 1, OldestMs: patience.Milliseconds()})
 	}
 	r := Diagnose(s)
 	if got, want := fmt.Sprint(r.Level, r.Headline.Text, len(r.Findings), r.Omitted), "critical124 things need attention.101 map[no_consumer:3 queue_unavailable:20]"; got != want {
@@ -273,9 +287,9 @@ func TestTopQueuesSortedByDepthThenRate(t *testing.T) {
 
 func TestNamesAreEscaped(t *testing.T) {
 	s := healthyState(3)
-	s.Unrouted = []Unrouted{{Name{"it's $(x)", "{n}"}, 2, false}}
+	s.Losses = []Loss{{Name: Name{"it's $(x)", "{n}"}, IsExchange: true, Reason: "unroutable", Level: Warning, Messages: 2}}
 	f := Diagnose(s).Findings[0]
-	if f.Text != "Exchange {n} could not route 2 messages in the last minute." || f.Command != `warren ctl list_bindings -p 'it'\''s $(x)'` {
+	if f.Text != "Exchange {n} could not route 2 recent messages." || f.Command != `warren ctl timeline -p 'it'\''s $(x)'` {
 		t.Errorf("got %q and %q", f.Text, f.Command)
 	}
 }
@@ -298,7 +312,7 @@ func TestOfflineMQTTSessionIsNoWarning(t *testing.T) {
 		mqtt.SharedQueue("$share/workers/jobs"):     Warning,
 	} {
 		s := healthyState(3)
-		s.Queues = []Queue{{Name: Name{"/", queue}, Ready: 5000}}
+		s.Queues = []Queue{{Name: Name{"/", queue}, Ready: 5000, Consumed: 1, OldestMs: patience.Milliseconds()}}
 		if got := Diagnose(s).Level; got != want {
 			t.Errorf("%s: got %s, want %s", queue, got, want)
 		}

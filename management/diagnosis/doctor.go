@@ -20,7 +20,7 @@ const (
 	// for selecting the queues.
 	examineTimeout = 1800 * time.Millisecond
 	shortlistWait  = 900 * time.Millisecond
-	// searchedObjectsMax is how many vhosts, and how many exchanges, are searched for unroutable messages.
+	// searchedObjectsMax is how many objects one rule examines.
 	searchedObjectsMax = 1000
 )
 
@@ -42,9 +42,10 @@ type Doctor struct {
 	Status   Status
 	History  History
 	Messages Messages
-	Links    Links   // may be nil
-	Clients  Clients // may be nil
-	Storage  Storage // may be nil
+	Links    Links       // may be nil
+	Clients  Clients     // may be nil
+	Storage  Storage     // may be nil
+	Past     func() Past // may be nil
 
 	ClientErrors ClientErrors // may be nil
 
@@ -88,12 +89,12 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 	}
 	s.Members, s.Groups, s.Replicas = st.Members, st.Groups, st.Replicas
 	s.FeatureLevel, s.LevelHeld, s.Standby = st.Level, st.LevelHeld, st.Standby
+	s.Past = d.recall(v, vhost)
 	s.HasMismatch = v.Mismatch() != ""
 	if s.metadataMajorityLost() { // the queue statistics predate the outage
 		s.dropTraffic()
 		s.Incomplete = false
 	} else {
-		s.Losses = visibleLosses(s.Nodes, v, vhost)
 		var allStalls bool
 		s.Stalls, allStalls = visibleStalls(s.Nodes, v, vhost)
 		d.hideKeys(ctx, s.Stalls, v)
@@ -185,7 +186,7 @@ func (s *State) addUnavailableQueues() {
 	}
 }
 
-// addTraffic adds the queues of the shortlist, and the unroutable messages. It returns the groups whose
+// addTraffic adds the queues of the shortlist. It returns the groups whose
 // leader reported none of these queues.
 func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts []string) (silentGroups []mq.GroupID) {
 	list := d.shortlists.get(ctx, func() *shortlist { return d.newShortlist(v.Unfiltered()) })
@@ -196,13 +197,9 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 	s.Declarations = list.misdeclared.findings(v, vhosts)
 	queues := list.selectQueues(v, vhosts)
 	s.notePausedAmong(v, vhosts, slices.Concat(list.paused, queues)) // the shortlist may predate a pause
-	vhosts = vhosts[:min(len(vhosts), searchedObjectsMax)]
 	var refs []api.ObjectRef
 	for _, q := range queues {
 		refs = append(refs, api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(q.ID)})
-	}
-	for _, vhost := range vhosts {
-		refs = append(refs, api.ObjectRef{Kind: api.ObjectVHost, VHost: vhost})
 	}
 	now, window := time.Now(), api.Range{Age: windowSeconds - api.TickSeconds, Step: api.TickSeconds}
 	// Request samples up to one second ago, which all nodes have taken by now.
@@ -229,77 +226,7 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 		}
 	}
 	d.addSamples(ctx, toSample)
-	var unrouted []Unrouted
-	for i, t := range trends[len(queues):] {
-		if n := countUnroutable(t); n > 0 {
-			unrouted = append(unrouted, Unrouted{Name: Name{VHost: vhosts[i]}, Count: n})
-		}
-	}
-	if unrouted != nil {
-		s.Unrouted = d.unroutedByExchange(ctx, v, unrouted, r)
-	}
 	return silentGroups
-}
-
-// unroutedByExchange attributes the unroutable messages of each vhost to its exchanges. If no exchange
-// reports any, as on a node of an older version, the result has the vhost's total instead. That total is
-// omitted if it includes exchanges that the operator may not see.
-func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []Unrouted, r api.Ranges) (unrouted []Unrouted) {
-	var refs []api.ObjectRef
-	for _, u := range vhosts {
-		for x := range v.EachExchange(u.VHost) {
-			if len(refs) == searchedObjectsMax {
-				break
-			}
-			refs = append(refs, api.ObjectRef{Kind: api.ObjectExchange, VHost: x.VHost, Name: x.Name})
-		}
-	}
-	r.Idle = false
-	unsampledOptional := map[string]int64{} // by vhost; an exchange gets its first sample a tick after its first message
-	for i, t := range d.History.Trends(ctx, refs, r) {
-		name, dropped, returned := Name{refs[i].VHost, refs[i].Name}, t["drop_unroutable"], t["return_unroutable"]
-		areOptional := func(drops, returns int64) bool {
-			return drops+returns <= t[api.LateRepliesName].Now || returns == 0 && isBroadcast(v.Unfiltered(), name)
-		}
-		if len(dropped.Past)+len(returned.Past) == 0 && areOptional(dropped.Now, returned.Now) {
-			unsampledOptional[name.VHost] += dropped.Now + returned.Now
-		}
-		if n := countUnroutable(t); n > 0 {
-			isOptional := areOptional(dropped.Increase(), returned.Increase())
-			unrouted = append(unrouted, Unrouted{Name{name.VHost, cmp.Or(name.Name, "amq.default")}, n, isOptional})
-		}
-	}
-	for _, u := range vhosts {
-		if !v.Visibility.Restricted(u.VHost) && !slices.ContainsFunc(unrouted, func(x Unrouted) bool { return x.VHost == u.VHost }) {
-			u.IsOptional = unsampledOptional[u.VHost] >= u.Count
-			unrouted = append(unrouted, u)
-		}
-	}
-	return unrouted
-}
-
-// countUnroutable returns the number of unroutable messages of a vhost or an exchange, in its samples and since
-// the latest one.
-func countUnroutable(t api.Trends) int64 {
-	return t["drop_unroutable"].Increase() + t["return_unroutable"].Increase()
-}
-
-// isBroadcast reports whether an exchange serves only subscribers that come and go, as that of Celery's events does.
-func isBroadcast(v *meta.View, name Name) bool {
-	x := v.Exchange(name.VHost, name.Name)
-	if x == nil || !slices.Contains([]string{"fanout", "topic", "headers"}, x.Type) {
-		return false
-	}
-	remaining := searchedObjectsMax
-	for b := range v.BindingsFrom(x.VHost, x.Name) {
-		q := v.Queue(x.VHost, b.Destination)
-		isTemporary := !b.ToExchange && q != nil && (q.AutoDelete || q.Exclusive)
-		remaining--
-		if !isTemporary || remaining == 0 {
-			return isTemporary
-		}
-	}
-	return true
 }
 
 // limitsItself reports whether a queue's arguments or its policy make it drop old messages. An operator policy does not
@@ -337,7 +264,8 @@ func newQueueState(x *meta.Queue, t api.Trends, r *api.Ranges) Queue {
 	if counters := t[api.RemovalsName].Removals; counters != nil {
 		removed = counters.Removed
 	}
-	if removed[mq.Acknowledged]+removed[mq.AutoAcked] == 0 && !q.WasConsumed {
+	q.Consumed = int64(removed[mq.Acknowledged] + removed[mq.AutoAcked])
+	if q.Consumed == 0 && !q.WasConsumed {
 		q.IsCache = limitsItself(x) || removed[mq.Expired] > 0
 		q.Delays = q.Delays || removed[mq.DeadLettered] > 0
 	}

@@ -68,7 +68,7 @@ func (s *State) withHolders(findings []Finding) (named []Finding) {
 		switch f.Template {
 		case textHeld, textKeyHeld, textImbalance: // the queue's other consumers may be healthy
 			h = byID[f.holder]
-		case textStuck, textLooping, textStarved:
+		case textLooping, textStarved:
 			h = byQueue[Name{f.VHost, f.Object}]
 		}
 		switch {

@@ -28,6 +28,6 @@ func TestPausedQueueIsOnlyANotice(t *testing.T) {
 func TestQueueAtItsRateLimitDoesNotBlameConsumers(t *testing.T) {
 	s := healthyState(3)
 	s.Queues = []Queue{{Name: Name{"shop", "q"}, RateLimit: 2, Consumers: 1, Ready: 1100, Trend: 4, Steps: minuteOfSteps(Step{Delivered: 10, Acked: 10})}}
-	wantDiagnosis(t, s, "warning: The cluster is healthy. 1 thing needs attention.",
-		"warning falling_behind: Queue q delivers at its limit of 2/s and grows by 4/s. Ready: 1100. $ warren ctl list_policies -p shop")
+	wantDiagnosis(t, s, "ok: All is well: 3 nodes, 7 queues.",
+		"notice falling_behind: Queue q delivers at its limit of 2/s and grows by 4/s. Ready: 1100. $ warren ctl list_policies -p shop")
 }

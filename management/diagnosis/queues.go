@@ -14,13 +14,13 @@ import (
 // flicker between polls. They keep no state, so that all nodes agree.
 const (
 	windowSeconds = 60
-	// stuckSteps is how many steps consumers must have held messages to count as stuck.
+	// stuckSteps is how many steps consumers must have made no progress to count as looping or starved.
 	stuckSteps = 30 / api.TickSeconds
 	// noConsumerSteps is how many steps a queue must be without deliveries to count as without consumers. A
 	// consumer that reconnects is absent for a shorter time.
 	noConsumerSteps = 15 / api.TickSeconds
-	// unconsumedMessagesMin is the number of messages at which a queue without consumers is reported even if it does not
-	// grow.
+	// unconsumedMessagesMin is the number of messages at which a queue that has never had a consumer is reported even
+	// if it does not grow.
 	unconsumedMessagesMin = 1000
 	// A backlog has at least backlogMin messages, and takes at least backlogSeconds to consume.
 	backlogMin, backlogSeconds = 20, 15
@@ -34,6 +34,7 @@ type Queue struct {
 	// Sample is taken only of a queue without consumers that is the final destination of other queues' dead letters.
 	Sample      api.MessageSample
 	WasConsumed bool  // it has delivered messages to consumers
+	Consumed    int64 // its messages since its declaration
 	Delays      bool  // the queue has a TTL and a dead-letter exchange, so it may be a delay queue that needs no consumers
 	IsCache     bool  // it drops its old messages, and none has ever been consumed
 	OldestMs    int64 // the age of its oldest message
@@ -60,13 +61,6 @@ type Step struct {
 	Taken          int64 // deliveries that require no acknowledgement
 	Gets           int64 // basic.get requests
 	Redelivered    int64 // the redeliveries among Delivered and Taken
-}
-
-// Unrouted counts the unroutable messages of the last minute. Its Name is empty if the exchange is unknown.
-type Unrouted struct {
-	Name
-	Count      int64
-	IsOptional bool // they were late replies, or broadcasts for whoever listens that were not mandatory
 }
 
 // sumSteps sums the latest n steps. The result has the depths at the beginning of the earliest one.
@@ -112,17 +106,6 @@ func (q *Queue) growthRate() float64 {
 		return 0
 	}
 	return increase / w.Seconds
-}
-
-// isStuck reports whether consumers hold messages and settle none, while more messages wait or arrive. Only the
-// leader can judge jobs that may take longer than the samples reach back.
-func (q *Queue) isStuck() bool {
-	hasLongJobs := q.TimeoutMs/2 > windowSeconds*1000
-	if hasLongJobs || q.Consumers == 0 || q.Unacked <= q.Unheld || len(q.Steps) <= stuckSteps {
-		return false
-	}
-	stuckWindow, fullWindow := q.sumSteps(stuckSteps+1), q.sumSteps(len(q.Steps))
-	return stuckWindow.Unacked > 0 && q.settledSince(fullWindow) <= 0 && (q.Ready > 0 || q.Unacked > stuckWindow.Unacked)
 }
 
 // wasOccupied reports whether the queue has had consumers' work throughout the last stuckSteps, as told by count.
@@ -173,19 +156,15 @@ func (q *Queue) hasOldMessage() bool {
 	return q.OldestMs >= max(oldMessageAge.Milliseconds(), q.TimeoutMs/2) && q.Ready+q.Unacked > q.Unheld && !isMeantToWait
 }
 
-// oldMessageFinding warns if the consumers are gone or far behind. Otherwise the wait may be intended: workers keep
-// scheduled tasks, and some queues are read only by people.
-func (q *Queue) oldMessageFinding() Finding {
-	v := Values{"ready": q.Ready, "age_ms": q.OldestMs}
-	if q.isUnconsumed() {
-		return queueFinding(q.Name, NoConsumer, warningIf(q.WasConsumed), textOldWithoutConsumer, v).withAdvice(adviceNoConsumer, q.command("list_messages"))
-	}
-	isBehind := q.Consumers > 0 && q.Ready > q.settledSince(q.sumSteps(len(q.Steps))) && !q.isAtRateLimit()
-	return queueFinding(q.Name, OldMessages, warningIf(isBehind), textOldMessage, v).withAdvice(adviceOldMessage, q.command("list_messages"))
+// isFallingBehind reports whether a queue grows although its consumers work. Messages that are all delivered, and then
+// acknowledged together, are no backlog.
+func (q *Queue) isFallingBehind() bool {
+	isSettling := q.settledSince(q.sumSteps(2)) > 0
+	return q.Consumers > 0 && q.growthRate() > 0 && (q.Ready > 0 || isSettling)
 }
 
-// diagnose returns the one finding about a queue, if there is any.
-func (q *Queue) diagnose() (f Finding, found bool) {
+// diagnoseQueue returns the one finding about a queue, if there is any.
+func (s *State) diagnoseQueue(q *Queue) (f Finding, found bool) {
 	growth := q.growthRate()
 	v, listConsumersCommand := Values{"ready": q.Ready}, ctlCommand("list_consumers", "-p", q.VHost)
 	if growth > 0 {
@@ -197,12 +176,21 @@ func (q *Queue) diagnose() (f Finding, found bool) {
 		}
 		return ifSteady
 	}
+
+	// A wait can only do harm if the messages are meant for consumers that are not getting to them.
+	waitFinding := func(kind Kind, mayHarm bool, text string) Finding {
+		level := Notice
+		if mayHarm {
+			level = s.levelOfWait(q.Name, kind, q.OldestMs)
+		}
+		return queueFinding(q.Name, kind, level, text, v)
+	}
+
 	clientID, isSession := mqtt.SessionOfQueue(q.Name.Name)
-	lacksConsumer := q.isUnconsumed() && !q.Delays && (growth > 0 || q.Ready >= unconsumedMessagesMin)
+	hadWorkers := (q.WasConsumed || q.Consumed > 0) && !isSession
+	isNoticeable := growth > 0 || q.Ready >= unconsumedMessagesMin
+	lacksConsumer := q.isUnconsumed() && (hadWorkers || isNoticeable && !q.Delays)
 	switch {
-	case q.isStuck():
-		v["unacked"] = q.Unacked - q.Unheld
-		return queueFinding(q.Name, StuckConsumers, Warning, textStuck, v).withAdvice(adviceStuck, listConsumersCommand), true
 	case q.isLooping():
 		v["n"] = q.sumSteps(stuckSteps + 1).Redelivered
 		return queueFinding(q.Name, StuckConsumers, Warning, textLooping, v).withAdvice(adviceLooping, listConsumersCommand), true
@@ -210,23 +198,30 @@ func (q *Queue) diagnose() (f Finding, found bool) {
 		return queueFinding(q.Name, StuckConsumers, Warning, textStarved, v).withAdvice(adviceStarved, listConsumersCommand), true
 	case growth > 0 && q.isAtRateLimit():
 		v["rate"] = q.RateLimit
-		return queueFinding(q.Name, FallingBehind, Warning, textAtRateLimit, v).withAdvice(adviceAtRateLimit, ctlCommand("list_policies", "-p", q.VHost)), true
-	case q.Consumers > 0 && growth > 0 && q.IsKeyed:
-		return queueFinding(q.Name, FallingBehind, Warning, textFallingBehind, v).withAdvice(adviceKeysBehind, q.command("list_messages")), true
-	case q.Consumers > 0 && growth > 0:
-		return queueFinding(q.Name, FallingBehind, Warning, textFallingBehind, v).withAdvice(adviceFallingBehind, listConsumersCommand), true
+		return queueFinding(q.Name, FallingBehind, Notice, textAtRateLimit, v).withAdvice(adviceAtRateLimit, ctlCommand("list_policies", "-p", q.VHost)), true
+	case q.isFallingBehind():
+		v["unacked"] = q.Unacked
+		f = waitFinding(FallingBehind, true, textFallingBehind)
+		if q.IsKeyed {
+			return f.withAdvice(adviceKeysBehind, q.command("list_messages")), true
+		}
+		return f.withAdvice(adviceFallingBehind, listConsumersCommand), true
 	case q.deadLetterCount() > 0 && q.deadLetterCount() == q.Sample.Messages:
 		v["n"] = q.Ready
 		return queueFinding(q.Name, DeadLetters, Notice, chooseText(textDeadLettersGrow, textDeadLetters), v).withAdvice(adviceRetryDeadLetters, q.command("move_messages", "--to-origin")), true
 	case lacksConsumer && isSession:
 		v["client"] = clientID
 		return queueFinding(q.Name, NoConsumer, Notice, textSessionOffline, v).withAdvice(adviceSessionOffline, Name{q.VHost, clientID}.command("list_mqtt_sessions")), true
-	case lacksConsumer:
-		return queueFinding(q.Name, NoConsumer, warningIf(!q.IsCache), chooseText(textNoConsumerGrowing, textNoConsumer), v).withAdvice(adviceNoConsumer, q.command("list_messages")), true
-	case q.deadLetterCount() > 0:
+	case q.deadLetterCount() > 0 && !lacksConsumer:
 		return queueFinding(q.Name, DeadLetters, Notice, textSomeDeadLetters, v).withAdvice(adviceDeadLetters, q.command("list_messages")), true
+	case lacksConsumer, q.isUnconsumed() && q.hasOldMessage() && !isSession:
+		v["age_ms"] = q.OldestMs
+		return waitFinding(NoConsumer, hadWorkers, chooseText(textNoConsumerGrowing, textNoConsumer)).withAdvice(adviceNoConsumer, q.command("list_messages")), true
 	case q.hasOldMessage() && !isSession:
-		return q.oldMessageFinding(), true
+		// Workers keep scheduled tasks, and a burst takes its time to drain.
+		isBehind := q.Consumers > 0 && q.Ready > q.settledSince(q.sumSteps(len(q.Steps))) && q.Trend >= 0 && !q.isAtRateLimit()
+		v["age_ms"] = q.OldestMs
+		return waitFinding(OldMessages, isBehind, textOldMessage).withAdvice(adviceOldMessage, q.command("list_messages")), true
 	}
 	return Finding{}, false
 }
@@ -237,10 +232,10 @@ func (s *State) queueFindings() (findings []Finding) {
 	for _, q := range s.Unavailable {
 		findings = append(findings, queueFinding(q, QueueUnavailable, Critical, textUnavailable, Values{}).withAdvice(adviceUnavailable, q.command("quorum_status")))
 	}
-	stalls, stalled := s.stallFindings(), map[Name][]Kind{}
+	stalls, stalled := s.stallFindings(), map[Name][]Finding{}
 	for _, f := range stalls {
 		if q := (Name{f.VHost, f.Object}); f.ObjectType == "queue" {
-			stalled[q] = append(stalled[q], f.Kind)
+			stalled[q] = append(stalled[q], f)
 		}
 	}
 	findings = append(findings, stalls...)
@@ -251,25 +246,12 @@ func (s *State) queueFindings() (findings []Finding) {
 		if s.awaitsScheduledTasks(&s.Queues[i]) {
 			continue
 		}
-		f, found := s.Queues[i].diagnose()
-		if found && !isExplainedBy(f.Kind, stalled[s.Queues[i].Name]) {
+		f, found := s.diagnoseQueue(&s.Queues[i])
+		if found && !isExplainedBy(&f, stalled[s.Queues[i].Name]) {
 			findings = append(findings, f)
 		}
 	}
 	findings = slices.Concat(s.withPauses(s.withHolders(findings)), s.lossFindings(), s.Declarations)
-	for _, u := range s.Unrouted {
-		f := Finding{Kind: Unroutable, Level: Warning, VHost: u.VHost, ObjectType: "vhost", Object: u.VHost, Phrase: newPhrase(textUnroutableInVHost, Values{"n": u.Count})}
-		if u.Name.Name != "" {
-			f = exchangeFinding(u.Name, Unroutable, Warning, textUnroutable, f.Values)
-		}
-		advice, command := adviceUnroutable, ctlCommand("list_bindings", "-p", u.VHost)
-		if u.IsOptional {
-			f.Level, advice = Notice, adviceNoSubscriber
-		} else if u.Name.Name == "amq.default" {
-			advice, command = adviceNoSuchQueue, ctlCommand("timeline", "-p", u.VHost)
-		}
-		findings = append(findings, f.withAdvice(advice, command))
-	}
 	if s.Incomplete {
 		findings = append(findings, clusterFinding(Incomplete, Warning, textIncomplete, Values{}).withAdvice(adviceIncomplete, ctlCommand("status")))
 	}
@@ -283,14 +265,17 @@ func (s *State) queueFindings() (findings []Finding) {
 	return findings
 }
 
-// isExplainedBy reports whether the stalls of a queue give a more exact cause than a finding from its samples. In
-// those, waiting dead letters look like stuck consumers, and a blocked key like too few consumers.
-func isExplainedBy(sampled Kind, stalls []Kind) bool {
-	switch sampled {
-	case StuckConsumers, OldMessages:
-		return slices.ContainsFunc(stalls, func(k Kind) bool { return k != QueueFull })
-	case FallingBehind:
-		return slices.Contains(stalls, KeyBlocked) || slices.Contains(stalls, UnevenConsumers)
-	}
-	return false
+// isExplainedBy reports whether a stall of a queue gives a more exact cause than a finding from its samples. In those,
+// waiting dead letters look like stuck consumers, and a blocked key like too few consumers.
+func isExplainedBy(sampled *Finding, stalls []Finding) bool {
+	return slices.ContainsFunc(stalls, func(stall Finding) bool {
+		coversLevel := stall.Level.severity() >= sampled.Level.severity()
+		switch sampled.Kind {
+		case StuckConsumers:
+			return coversLevel || stall.Kind == KeyBlocked // consumers of a blocked key starve without a fault
+		case FallingBehind:
+			return coversLevel && stall.Kind != HandoverStalled && stall.Kind != RelocationStalled
+		}
+		return coversLevel && sampled.Kind == OldMessages
+	})
 }

@@ -129,7 +129,6 @@ func TestStallFindings(t *testing.T) {
 		api.StallCommitted:   "handover_stalled: 3 messages from transactions of q have waited up to 65 s for a destination." + listWaiting,
 		api.StallMQTT:        "handover_stalled: MQTT wills or QoS 2 messages have waited up to 65 s for a destination." + listWaiting,
 		api.StallMoved:       "handover_stalled: A move of 3 messages from q has waited 65 s for its destination." + listWaiting,
-		api.StallRefusing:    "queue_full: Queue q has reached its length limit, and has recently refused 3 messages. $ warren ctl list_queues -p shop name messages consumers arguments policy",
 		api.StallRelocation:  "relocation_stalled: Queue q has been moving to another group for 65 s. $ warren ctl status",
 	} {
 		s := healthyState(3)

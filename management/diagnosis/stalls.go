@@ -66,6 +66,9 @@ func (s *State) stallFindings() (findings []Finding) {
 		add := func(kind Kind, template, advice, command string) {
 			f := queueFinding(k.Name, kind, Warning, template, v)
 			f.holder = x.Holder
+			if kind == StuckConsumers || kind == UnevenConsumers || kind == KeyBlocked {
+				f.Level = s.levelOfWait(k.Name, kind, x.ForMs)
+			}
 			findings = append(findings, f.withAdvice(advice, command))
 		}
 		listWaiting := ctlCommand("list_waiting_messages", "-p", x.VHost)
@@ -85,8 +88,6 @@ func (s *State) stallFindings() (findings []Finding) {
 		case api.StallMQTT:
 			f := Finding{Kind: HandoverStalled, Level: Warning, VHost: x.VHost, ObjectType: "vhost", Object: x.VHost, Phrase: newPhrase(textMQTTWait, v)}
 			findings = append(findings, f.withAdvice(adviceHandoverStalled, listWaiting))
-		case api.StallRefusing:
-			add(QueueFull, textQueueFull, adviceQueueFull, ctlCommand("list_queues", "-p", x.VHost, "name", "messages", "consumers", "arguments", "policy"))
 		case api.StallKeyHeld:
 			v["key"] = x.Key
 			add(KeyBlocked, textKeyHeld, adviceKeyBlocked, showHeadCommand(&x))

@@ -25,7 +25,7 @@ func (s *State) visibleStandby() *api.Standby {
 
 // dropTraffic removes the facts about traffic, which a passive cluster does not have.
 func (s *State) dropTraffic() {
-	s.Queues, s.Unrouted, s.Stalls, s.Links, s.Paused, s.SizeRequests = nil, nil, nil, nil, nil, nil
+	s.Queues, s.Stalls, s.Links, s.Paused, s.SizeRequests = nil, nil, nil, nil, nil
 	s.Losses, s.Declarations = nil, nil
 }
 

@@ -21,7 +21,7 @@ func TestPassiveClusterHasOnlyFindingsAboutItsRole(t *testing.T) {
 		{api.Standby{Role: "stopped"}, "warning role_changing;"},
 		{api.Standby{Role: api.RoleSuperseded}, "critical superseded;"},
 	} {
-		s := &State{Standby: &tt.standby, Unrouted: []Unrouted{{Count: 1}}, Links: []api.LinkStatus{{Reason: "not assigned"}}}
+		s := &State{Standby: &tt.standby, Past: Past{Losses: []Loss{{Reason: "expired", Level: Warning}}}, Links: []api.LinkStatus{{Reason: "not assigned"}}}
 		got := ""
 		for _, f := range Diagnose(s).Findings {
 			got += fmt.Sprintf("%s %s;", f.Level, f.Kind)

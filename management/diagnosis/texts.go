@@ -21,6 +21,7 @@ const (
 	textNodeDownTolerated   = "{node} has been unreachable for {silent_ms}. The cluster works, and tolerates the loss of {spare} more {spare|node|nodes}."
 	adviceNodeNeeded        = "Start this node with its data. It cannot be removed without a majority."
 	adviceNodeDown          = "Start the node: it catches up automatically. Only if it is permanently lost, remove it with “{forget}” and add a new node. This command waits for the node:"
+	adviceNodeStopped       = "It was shut down, so this becomes a warning only after five minutes. Stop no other node meanwhile. This command waits for the node:"
 	adviceNodeReplaced      = "A running node has the same name. If the old node is permanently lost, remove it:"
 	textUnresponsive        = "{node} is connected but did not respond in time. Findings about its queues may be missing."
 	adviceUnresponsive      = "Check the CPU load, the disk and the log of the node."
@@ -76,9 +77,7 @@ const (
 const (
 	textUnavailable        = "Queue {queue} is unavailable: its group has no leader."
 	adviceUnavailable      = "Its messages are safe on disk. The queue resumes when a majority of its nodes has elected a leader."
-	textStuck              = "Consumers of {queue} are stuck: they hold {unacked} {unacked|message|messages} and acknowledge none. Ready: {ready}."
-	adviceStuck            = "Check or restart the consumers. Their messages return to the queue when they disconnect."
-	textFallingBehind      = "Consumers of {queue} are falling behind by {growth}/s. Ready: {ready}."
+	textFallingBehind      = "Consumers of {queue} are falling behind by {growth}/s. Ready: {ready}. Unacknowledged: {unacked}."
 	adviceFallingBehind    = "Add consumers if they are busy. Raise their prefetch count if they are idle between deliveries."
 	adviceKeysBehind       = "The queue is ordered by key, so only one consumer at a time works on a key. If a few keys have most of the messages, handle them faster or use finer keys. This command shows the messages:"
 	textAtRateLimit        = "Queue {queue} delivers at its limit of {rate}/s and grows by {growth}/s. Ready: {ready}."
@@ -86,7 +85,7 @@ const (
 	textPaused             = "Queue {queue} has been paused for {paused_ms}."
 	advicePaused           = "It delivers no messages until it is resumed."
 	textNoConsumerGrowing  = "Queue {queue} has no consumer and grows by {growth}/s. Ready: {ready}."
-	textNoConsumer         = "Queue {queue} has no consumer. Ready: {ready}."
+	textNoConsumer         = "Queue {queue} has no consumer, and its oldest message has waited {age_ms}. Ready: {ready}."
 	adviceNoConsumer       = "Start its consumers. If the queue is obsolete, unbind it or limit its length. This command shows its messages:"
 	textSessionOffline     = "The MQTT client {client} is offline, and its session keeps {ready} {ready|message|messages}."
 	adviceSessionOffline   = "The client receives them when it reconnects. If it is gone for good, use “warren ctl delete_mqtt_session”. This command shows the session:"
@@ -94,10 +93,9 @@ const (
 	textDeadLettersGrow    = "Queue {queue} holds {n} dead {n|letter|letters}, and receives {growth}/s more."
 	adviceDeadLetters      = "Inspect the dead letters, fix the cause, and retry them."
 	adviceRetryDeadLetters = "Inspect the dead letters and fix the cause. This command then returns them to their queues:"
-	textUnroutable         = "Exchange {exchange} could not route {n} {n|message|messages} in the last minute."
-	textUnroutableInVHost  = "{n} published {n|message was|messages were} unroutable in the last minute."
+	textUnroutable         = "Exchange {exchange} could not route {n} recent {n|message|messages}."
 	adviceNoSuchQueue      = "The default exchange routes by the name of the queue, and no such queue existed. Declare it, or correct the routing key. This command shows the key:"
-	adviceUnroutable       = "No binding matched. Compare the routing keys with the bindings, or set an alternate exchange."
+	adviceUnroutable       = "No binding matched. Compare the routing keys with the bindings, or set an alternate exchange. This command shows the key, and the changes of bindings:"
 	textIncomplete         = "Some queues or links could not be examined, so findings may be missing."
 	adviceIncomplete       = "Try again. If this persists, check the load of the nodes."
 )
@@ -246,7 +244,7 @@ const (
 	adviceExpired           = "If that is not intended, add consumers, or give the queue a dead-letter exchange. Messages expire by the expiration that their publisher sets, or by the message-ttl of the queue if it has one. This command counts its removed messages:"
 	adviceLimitLosses       = "If that is not intended, add consumers, raise the limit, or give the queue a dead-letter exchange. This command counts its removed messages:"
 	textDelayedLost         = "The delayed exchange {exchange} has recently lost {n} due {n|message|messages} that reached no queue."
-	adviceNoSubscriber      = "That is normal for events to which nobody is listening, and for replies to clients that have left. If the messages must be kept, bind a durable queue."
+	adviceNoSubscriber      = "That is normal for events to which nobody is listening, and for replies to clients that have left. If the messages must be kept, bind a durable queue or correct the routing key. This command shows the key:"
 )
 
 // Mistakes in declarations.
@@ -263,14 +261,13 @@ const (
 
 // Slow work.
 const (
-	textOldMessage         = "The oldest message of {queue} has waited {age_ms}. Ready: {ready}."
-	textOldWithoutConsumer = "Queue {queue} has no consumer, and its oldest message has waited {age_ms}. Ready: {ready}."
-	adviceOldMessage       = "If many messages are ready, add consumers. Otherwise, look for a missing acknowledgement or a low priority. This command shows the messages:"
-	textImbalance          = "One consumer of {queue} holds {n} messages, while {consumers} {consumers|other has|others have} lacked work for {stalled_ms}."
-	adviceImbalance        = "Give the consumers a low prefetch count (basic.qos), so that messages stay in the queue until a consumer is free."
-	adviceImbalanceHolder  = "Set a low prefetch count (basic.qos) in the client on {connection} ({client}). This command closes the connection, which returns its messages:"
-	textSlowDisk           = "The disk of {node} is slow: a write takes {milliseconds} ms."
-	adviceSlowDisk         = "Publisher confirms wait for these writes. Check the disk for other workloads, an IOPS limit and exhausted burst credits."
+	textOldMessage        = "The oldest message of {queue} has waited {age_ms}. Ready: {ready}."
+	adviceOldMessage      = "If many messages are ready, add consumers. Otherwise, look for a missing acknowledgement or a low priority. This command shows the messages:"
+	textImbalance         = "One consumer of {queue} holds {n} messages, while {consumers} {consumers|other has|others have} lacked work for {stalled_ms}."
+	adviceImbalance       = "Give the consumers a low prefetch count (basic.qos), so that messages stay in the queue until a consumer is free."
+	adviceImbalanceHolder = "Set a low prefetch count (basic.qos) in the client on {connection} ({client}). This command closes the connection, which returns its messages:"
+	textSlowDisk          = "The disk of {node} is slow: a write takes {milliseconds} ms."
+	adviceSlowDisk        = "Publisher confirms wait for these writes. Check the disk for other workloads, an IOPS limit and exhausted burst credits."
 )
 
 // Disk space and quotas.

@@ -34,6 +34,8 @@ func (r *Recorder) NoteAudit(a mq.Event) {
 	if a.Result != mq.EventDone || a.Action == mq.ActionLogin {
 		return
 	}
+	r.lostRoutes.noteChange(a.Action, r.cfg.View())
+
 	b := &r.changes
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -54,10 +54,18 @@ func (r *Recorder) observeMembers() {
 			lost[n.Name] = r.cfg.UnreachableFor(id)
 		}
 	}
+	var stopped []string
+	if len(lost) > 0 {
+		stopped, _ = r.restartingNodes()
+	}
 	r.update(func(s *eventSet) {
 		for name, silence := range lost {
 			e := nodeEvent(timeline.Node, timeline.Unreachable, name, diagnosis.Warning)
 			e.BeginMs -= silence.Milliseconds()
+			if slices.Contains(stopped, name) { // until its restart is overdue
+				e.Level = diagnosis.Notice
+				await.Wake(r.flushWanted)
+			}
 			if silence >= unreachableAfter {
 				s.begin(e)
 			} else {

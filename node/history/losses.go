@@ -9,7 +9,6 @@ import (
 	"warren/broker/route/loss"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
-	"warren/management/diagnosis"
 	"warren/management/timeline"
 	"warren/mq"
 )
@@ -17,15 +16,21 @@ import (
 // rareCountMax is the number of messages up to which a series has its records in the ring that floods do not overwrite.
 const rareCountMax = 1000
 
+// keyDetail begins the Detail of an exchange's loss.
+const keyDetail = "first routing key: "
+
 var kindOfLoss = [...]timeline.Kind{loss.Messages: timeline.Dropped, loss.LastConsumer: timeline.Consumers, loss.Queue: timeline.QueueDeleted}
 
 // collectLosses writes the buffered records, and turns their counts into events. It returns the number of those.
 func (r *Recorder) collectLosses() int {
-	batches, omitted := r.Losses.Take()
+	batches, judge := r.Losses.Take(), r.newLossJudge()
+	defer r.lossRuns.log(r.cfg.Log, r.flushWanted)
+
 	events, rings := make([]timeline.Event, len(batches)), make([]*recordRing, len(batches))
 	frames := map[*recordRing][]byte{}
 	for i, b := range batches {
-		events[i] = r.eventOfLoss(b)
+		events[i] = eventOfLoss(judge.view, b)
+		judge.setLevel(&events[i], b)
 		if b.Recorded > 0 {
 			rings[i] = r.ringFor(&events[i])
 			frames[rings[i]] = appendRecordFrame(frames[rings[i]], &events[i], b.Records)
@@ -44,13 +49,23 @@ func (r *Recorder) collectLosses() int {
 			if written[rings[i]] {
 				e.Unrecorded -= batches[i].Recorded
 			}
-			s.addToSeries(e)
-		}
-		for _, class := range omitted {
-			s.noteOmitted(string(kindOfLoss[class.Kind]), batches[0].FirstMs, nowMs())
+			s.addLoss(e, batches[i], r.lossRuns.bySubject[e.Subject])
 		}
 	})
 	return len(events)
+}
+
+// addLoss stores the event of a batch. run is nil unless messages were lost.
+func (s *eventSet) addLoss(e timeline.Event, b *loss.Batch, run *lossRun) {
+	series := s.seriesOf(&e)
+	switch {
+	case b.IsOthers():
+		s.noteOmitted(string(e.Kind), e.BeginMs, e.EndMs)
+	case series != nil && series.Level != e.Level && run != nil && e.BeginMs > run.harmMs+harmGap.Milliseconds():
+		s.add(e) // the incident ends with its cause, although harmless losses continue
+	default:
+		s.addToSeries(e)
+	}
 }
 
 func (r *Recorder) ringFor(e *timeline.Event) *recordRing {
@@ -67,8 +82,7 @@ func (r *Recorder) ringFor(e *timeline.Event) *recordRing {
 	return &r.rare
 }
 
-func (r *Recorder) eventOfLoss(b *loss.Batch) timeline.Event {
-	v := r.cfg.View()
+func eventOfLoss(v *meta.View, b *loss.Batch) timeline.Event {
 	e := timeline.Event{VHostVersion: b.VHostVersion, Temporary: b.Temporary}
 	e.Subject = timeline.Subject{Kind: kindOfLoss[b.Kind], Reason: b.Reason, VHost: b.VHost, ObjectType: "queue", Object: b.Name}
 	e.BeginMs, e.EndMs, e.Count = b.FirstMs, b.LastMs, b.Count
@@ -78,35 +92,14 @@ func (r *Recorder) eventOfLoss(b *loss.Batch) timeline.Event {
 	if b.Kind == loss.Messages {
 		e.Unrecorded, e.Detail = b.Count, describeCause(v, b)
 	}
-	isUnroutable := b.Reason == loss.Unroutable || b.Reason == loss.Returned
-	areLateReplies := isUnroutable && b.Count <= r.cfg.LateReplies(b.VHost, b.Name)
-	e.Level = diagnosis.Notice
-	if !isRoutine(v, b) && !areLateReplies {
-		e.Level = diagnosis.Warning
-	}
 	return e
-}
-
-// isRoutine reports whether healthy applications have such losses.
-func isRoutine(v *meta.View, b *loss.Batch) bool {
-	switch b.Reason {
-	case loss.LastLeft, loss.Unused, mq.DeadLettered.String():
-		return true
-	case loss.Unroutable: // a broadcast need not have subscribers
-		x := v.Exchange(b.VHost, b.Name)
-		return x != nil && (x.Type == "topic" || x.Type == "fanout")
-	case mq.OverLength.String():
-		q := v.Queue(b.VHost, b.Name)
-		return b.Temporary || q != nil && diagnosis.KeepsLatestValue(q)
-	}
-	return b.Temporary
 }
 
 // describeCause returns the routing key or the settings behind a loss of messages. They may be gone when somebody asks.
 func describeCause(v *meta.View, b *loss.Batch) string {
 	if b.IsExchange {
 		for first := range loss.ReadRecords(b.Records) {
-			return "first routing key: " + string(first.RoutingKey)
+			return keyDetail + string(first.RoutingKey)
 		}
 		return ""
 	}
@@ -114,19 +107,8 @@ func describeCause(v *meta.View, b *loss.Batch) string {
 	if q == nil {
 		return ""
 	}
-	var keys []string
-	switch b.Reason {
-	case mq.Expired.String():
-		keys = []string{"x-message-ttl"}
-	case mq.OverLength.String(), loss.Refused:
-		keys = []string{"x-max-length", "x-max-length-bytes"}
-	case mq.OverDelivered.String():
-		keys = []string{"x-delivery-limit"}
-	case mq.DeadLettered.String(), mq.Undelivered.String(), mq.DestinationFull.String():
-		keys = []string{arguments.DeadLetterExchange, arguments.DeadLetterRoutingKey}
-	}
 	var settings []string
-	for _, key := range keys {
+	for _, key := range settingsBehind(b.Reason) {
 		value, isSet := q.EffectiveArgs().Get(key)
 		if isSet {
 			settings = append(settings, fmt.Sprintf("%s: %v%s", key, value, describeOrigin(q, key, value)))
@@ -135,16 +117,36 @@ func describeCause(v *meta.View, b *loss.Batch) string {
 	return strings.Join(settings, ", ")
 }
 
+// settingsBehind returns the arguments of a queue that can cause a loss.
+func settingsBehind(reason string) []string {
+	switch reason {
+	case mq.Expired.String():
+		return []string{"x-message-ttl"}
+	case mq.OverLength.String(), loss.Refused:
+		return []string{"x-max-length", "x-max-length-bytes"}
+	case mq.OverDelivered.String():
+		return []string{"x-delivery-limit"}
+	case mq.DeadLettered.String(), mq.Undelivered.String(), mq.DestinationFull.String():
+		return []string{arguments.DeadLetterExchange, arguments.DeadLetterRoutingKey}
+	}
+	return nil
+}
+
 // describeOrigin names the policy that gives an argument its value, or returns "".
 func describeOrigin(q *meta.Queue, key string, value any) string {
 	for _, p := range []*meta.Policy{q.OperatorPolicy(), q.Policy()} {
-		if p == nil {
-			continue
-		}
-		defined, _ := p.Definition.Get(strings.TrimPrefix(key, "x-"))
-		if reflect.DeepEqual(defined, value) {
+		if defines(p, key, value) {
 			return " from policy " + p.Name
 		}
 	}
 	return ""
+}
+
+// defines reports whether a policy, which may be nil, gives an argument a value.
+func defines(p *meta.Policy, key string, value any) bool {
+	if p == nil {
+		return false
+	}
+	defined, _ := p.Definition.Get(strings.TrimPrefix(key, "x-"))
+	return reflect.DeepEqual(defined, value)
 }

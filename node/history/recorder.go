@@ -54,9 +54,9 @@ type Config struct {
 	Serving func() bool
 	// Examine diagnoses the whole cluster.
 	Examine func(context.Context) (diagnosis.Report, error)
-	// LateReplies is session.ExchangeCounters.ExchangeLateReplies.
-	LateReplies func(vhost, exchange string) uint64
-	Log         *slog.Logger
+	// Usage tells what the clients of a queue or an exchange have done.
+	Usage func(vhost, name string, isExchange bool) Usage
+	Log   *slog.Logger
 }
 
 // Recorder is the history of one node. It is safe for concurrent use.
@@ -88,6 +88,8 @@ type Recorder struct {
 	rare, flood recordRing
 	// Refused messages have their own rings, because any client can cause any number of them.
 	rareRefused, floodRefused recordRing
+	lossRuns                  lossRuns // guarded by diskSlot
+	lostRoutes                lostRoutes
 
 	mu        sync.Mutex
 	events    eventSet
@@ -164,6 +166,7 @@ func (r *Recorder) Run(ctx context.Context) {
 func (r *Recorder) Close() {
 	r.flusher.Wait()
 	r.flush(context.Background())
+	r.withDisk(context.Background(), func() { r.lossRuns.close(r.cfg.Log) })
 	r.warn("saving the timeline", r.cfg.Files.Remove(r.runningPath()))
 	r.warn("saving the timeline", r.cfg.Files.SyncDir(r.cfg.Dir))
 }

@@ -38,8 +38,7 @@ func (r *Recorder) NoteRefusedMessage(vhost, user string, code mq.Code, message 
 
 // collectRefusedMessages writes the buffered records of refused messages.
 func (r *Recorder) collectRefusedMessages() {
-	batches, omitted := r.refusedMessages.Take()
-	isComplete := len(omitted) == 0
+	batches, isComplete := r.refusedMessages.Take(), true
 
 	frames := map[*recordRing][]byte{}
 	for _, b := range batches {

@@ -70,7 +70,7 @@ func (r *Reporter) progress() *api.Progress {
 	v := r.Broker.View()
 	p := &api.Progress{Replicas: r.tracker.describe(time.Now(), r.sampleReplicas(v))}
 	p.Stalls, p.StallsOmitted = r.tracker.lastStalls()
-	p.Losses, p.LogWriteMs = r.losses(v), r.Fitness.LogWriteTime().Milliseconds()
+	p.LogWriteMs = r.Fitness.LogWriteTime().Milliseconds()
 	return p
 }
 

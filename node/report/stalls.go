@@ -20,7 +20,7 @@ const (
 
 var stallKinds = map[shard.StallKind]api.StallKind{
 	shard.Held: api.StallHeld, shard.DeadLetters: api.StallDeadLetters, shard.Delayed: api.StallDelayed, shard.Moved: api.StallMoved,
-	shard.Refusing: api.StallRefusing, shard.KeyHeld: api.StallKeyHeld, shard.LookAheadFull: api.StallLookAhead,
+	shard.KeyHeld: api.StallKeyHeld, shard.LookAheadFull: api.StallLookAhead,
 	shard.Committed: api.StallCommitted, shard.Published: api.StallMQTT, shard.Imbalanced: api.StallImbalance,
 	shard.Scheduled: api.StallScheduled,
 }

@@ -50,7 +50,6 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 			in, out := s.src.Broker.ExchangeStats(t.VHost, t.Name)
 			dropped, returned := s.src.Broker.ExchangeUnroutable(t.VHost, t.Name)
 			all[i] = trendsOf(exchangeNames, []int64{int64(in), int64(out), int64(dropped), int64(returned)})
-			addLateReplies(all[i], int64(s.src.Broker.ExchangeLateReplies(t.VHost, t.Name)))
 		case api.ObjectVHost:
 			row := vhosts[t.VHost]
 			if row == nil {
@@ -70,17 +69,6 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 		}
 	}
 	return all
-}
-
-// addLateReplies counts only the replies within the samples, so that older ones cannot explain another node's drops.
-func addLateReplies(exchange api.Trends, replies int64) {
-	dropped, returned := exchange["drop_unroutable"], exchange["return_unroutable"]
-	if len(dropped.Past)+len(returned.Past) > 0 {
-		replies = min(replies, dropped.Increase()+returned.Increase())
-	}
-	if replies > 0 {
-		exchange[api.LateRepliesName] = api.Trend{Now: replies}
-	}
 }
 
 func keyOf(ref api.ObjectRef) key {

@@ -72,7 +72,11 @@ type Subject struct {
 	VHost, Name string
 	IsExchange  bool
 	Reason      string
+	ByNewPolicy bool // the messages were in the queue before the limit that has dropped them
 }
+
+// IsOthers reports whether s stands for all objects of its class beyond batchesMax.
+func (s Subject) IsOthers() bool { return s.VHost == "" }
 
 // OfQueue returns the Subject for a queue. An internal queue has the name of its exchange.
 func OfQueue(kind Kind, q *meta.Queue, reason string) Subject {
@@ -112,7 +116,6 @@ type contents struct {
 	batches      []*Batch
 	bySubject    map[Subject]*Batch
 	sizes        map[Class]int
-	omitted      []Class
 	bytes, reads int
 }
 
@@ -147,7 +150,7 @@ func (b *Buffer) AddStored(s Subject, store *segment.Store, id mq.QueueID, first
 	})
 }
 
-// add counts n losses and calls record under the lock, unless their class has too many batches.
+// add counts n losses and calls record under the lock. If their class has too many batches, they count as others.
 func (b *Buffer) add(s Subject, n uint64, record func(*Batch)) {
 	if b == nil || n == 0 {
 		return
@@ -160,14 +163,12 @@ func (b *Buffer) add(s Subject, n uint64, record func(*Batch)) {
 		b.wake()
 	}
 	x := b.bySubject[s]
+	if x == nil && b.sizes[s.Class] >= batchesMax {
+		s, record = Subject{Class: s.Class, Reason: s.Reason}, func(*Batch) {}
+		x = b.bySubject[s]
+	}
 	if x == nil {
 		b.sizes[s.Class]++
-		if b.sizes[s.Class] == batchesMax+1 {
-			b.omitted = append(b.omitted, s.Class)
-		}
-		if b.sizes[s.Class] > batchesMax {
-			return
-		}
 		x = &Batch{Subject: s, VHostVersion: b.view().VHostVersion(s.VHost), FirstMs: now}
 		b.bySubject[s] = x
 		b.batches = append(b.batches, x)
@@ -196,8 +197,8 @@ func (c *contents) record(x *Batch, timeMs int64, message mq.Content) {
 	}
 }
 
-// Take empties the Buffer. omitted lists the classes that had more subjects than fit. Take may read from disk.
-func (b *Buffer) Take() (batches []*Batch, omitted []Class) {
+// Take empties the Buffer. It may read from disk.
+func (b *Buffer) Take() []*Batch {
 	b.mu.Lock()
 	taken := b.contents
 	b.contents = contents{}
@@ -205,5 +206,5 @@ func (b *Buffer) Take() (batches []*Batch, omitted []Class) {
 	for _, x := range taken.batches {
 		taken.finishReads(x)
 	}
-	return taken.batches, taken.omitted
+	return taken.batches
 }

@@ -18,11 +18,10 @@ import (
 	"warren/mq"
 )
 
-// fakeCluster reports queueTrends for every queue, and otherTrends for every vhost and exchange.
+// fakeCluster reports queueTrends for every queue.
 type fakeCluster struct {
 	managementtest.Node
-	queueTrends, otherTrends  api.Trends
-	isOldVersion              bool // old versions do not count unroutable messages per exchange
+	queueTrends               api.Trends
 	rankDelay                 time.Duration
 	progress                  api.Progress
 	rankCalls, examinedQueues atomic.Int64
@@ -39,16 +38,9 @@ func (c *fakeCluster) Rank(context.Context, string) map[mq.QueueID]float64 {
 }
 
 func (c *fakeCluster) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) (trends []api.Trends) {
-	for _, ref := range refs {
-		switch {
-		case ref.Kind == api.ObjectQueue:
-			c.examinedQueues.Add(1)
-			trends = append(trends, c.queueTrends)
-		case ref.Kind == api.ObjectVHost || ref.Name == "amq.topic" && !c.isOldVersion:
-			trends = append(trends, c.otherTrends)
-		default:
-			trends = append(trends, nil)
-		}
+	for range refs {
+		c.examinedQueues.Add(1)
+		trends = append(trends, c.queueTrends)
 	}
 	return trends
 }
@@ -96,7 +88,13 @@ func TestFindingsFilteredByRoleAndVHost(t *testing.T) {
 	c.Apply(meta.QueueDeclare{VHost: "/", Name: "secret", Durable: true, Group: 1, Args: mq.Table{
 		{Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: "dead"},
 	}})
-	c.otherTrends = api.Trends{"drop_unroutable": {Past: []int64{0, 2}}}
+	d.Past = func() diagnosis.Past {
+		lost := diagnosis.Loss{Name: diagnosis.Name{VHost: "/", Name: "amq.topic"}, IsExchange: true, Reason: "unroutable", Level: diagnosis.Notice}
+		lost.VHostVersion = c.View().VHostVersion("/")
+		inFormerVHost := lost
+		inFormerVHost.VHostVersion++
+		return diagnosis.Past{Losses: []diagnosis.Loss{lost, inFormerVHost}}
+	}
 	c.Sample = api.MessageSample{Messages: 20, DeadLetters: 20}
 	c.Apply(meta.UserPut{Name: "ann"})
 	c.Apply(meta.PermissionSet{User: "ann", VHost: "/", Read: "own"})
@@ -105,15 +103,15 @@ func TestFindingsFilteredByRoleAndVHost(t *testing.T) {
 	wantFindings(t, collectFindings(t, c, d, "ann", "restricted-management", ""), "no_consumer own")
 	wantFindings(t, collectFindings(t, c, d, "stranger", "monitoring", ""))
 
-	c.queueTrends, c.isOldVersion, c.Cluster.Groups[0].Replicas = nil, true, []string{"a1", "b", "c"}
+	c.queueTrends, c.Cluster.Groups[0].Replicas = nil, []string{"a1", "b", "c"}
 	wantFindings(t, collectFindings(t, c, d, "ann", "restricted-management", ""), "queue_unavailable own")
-	wantFindings(t, collectFindings(t, c, d, "ann", "management", ""), "queue_unavailable dead", "queue_unavailable own", "queue_unavailable secret", "unroutable /")
+	wantFindings(t, collectFindings(t, c, d, "ann", "management", ""), "queue_unavailable dead", "queue_unavailable own", "queue_unavailable secret", "unroutable amq.topic")
 }
 
 func TestFindingsFromSamples(t *testing.T) {
 	c, d := newCluster("q")
 	constantTrend := api.Trend{Now: 10, Past: slices.Repeat([]int64{10}, 12)}
-	c.queueTrends = api.Trends{"consumers": {Now: 1}, "messages_ready": constantTrend, "messages_unacknowledged": constantTrend}
+	c.queueTrends = api.Trends{"consumers": {Now: 1}, "messages_ready": constantTrend, "messages_unacknowledged": {Past: make([]int64, 12)}}
 	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "stuck_consumers q")
 	c.queueTrends["ack"] = api.Trend{Late: 1} // since the latest sample
 	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""))

@@ -9,7 +9,7 @@ import (
 	"warren/node/nodetest"
 )
 
-func TestLatestValueQueueIsHealthyUnlessAPolicyLimitsIt(t *testing.T) {
+func TestLatestValueQueueIsHealthyUnlessAnOperatorPolicyLimitsIt(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
 		ch := n.Channel()
@@ -28,7 +28,7 @@ func TestLatestValueQueueIsHealthyUnlessAPolicyLimitsIt(t *testing.T) {
 		n.ExpectCtl("All is well", "doctor")
 		n.ExpectCtl("notice    Queue price dropped", "timeline")
 
-		n.ExpectCtl("", "set_policy", "limit", "^jobs$", `{"max-length":1}`)
+		n.ExpectCtl("", "set_operator_policy", "limit", "^jobs$", `{"max-length":1}`)
 		overflow("jobs", nil)
 		n.ExpectCtl("warning   Queue jobs dropped", "timeline")
 	})

@@ -23,11 +23,11 @@ func TestScheduledTasksAreStuckOnlyOnceTheyAreDue(t *testing.T) {
 			nodetest.MustSucceed(t, ch.Publish("", "celery", false, false, task))
 			nodetest.PassTime(t, time.Second)
 		}
-		wantWarnings(n, "stuck_consumers hung")
+		wantFindings(n, "stuck_consumers hung")
 		nodetest.PassTime(t, 10*time.Minute)
-		wantWarnings(n, "stuck_consumers hung")
+		wantFindings(n, "stuck_consumers hung")
 		nodetest.PassTime(t, 3*time.Minute)
-		wantWarnings(n, "stuck_consumers celery", "stuck_consumers hung")
+		wantFindings(n, "stuck_consumers celery", "stuck_consumers hung")
 	})
 }
 
@@ -36,9 +36,10 @@ func TestLongJobWithABacklogGetsHalfOfItsTimeout(t *testing.T) {
 		nodetest.DeclareFilledQueue(t, ch, "videos", amqp091.Table{"x-consumer-timeout": 240_000}, 3, 0)
 		nodetest.ConsumeWithPrefetch(t, ch, "videos", 1)
 		nodetest.PassTime(t, 90*time.Second)
-		wantWarnings(n)
+		wantFindings(n)
 		nodetest.PassTime(t, time.Minute)
-		wantWarnings(n, "stuck_consumers videos")
+		wantFindings(n, "stuck_consumers videos")
+		wantWarnings(n)
 	})
 }
 

@@ -51,7 +51,7 @@ func TestLogNamesTheLargestLossAmongMany(t *testing.T) {
 		}
 		nodetest.PassTime(t, 2*time.Second)
 		nodetest.DeclareFilledQueue(t, ch, "payments", ttl, 20, 0)
-		nodetest.PassTime(t, time.Minute)
+		nodetest.PassTime(t, 80*time.Second)
 		text := log.Take()
 		lines, total := countLoggedExpiries(text)
 		if total != 120 || lines >= 100 || !strings.Contains(text, "messages=20 vhost=/ queue=payments last_queue=payments") {
@@ -118,7 +118,7 @@ func TestLogOfLossesDoesNotGrowWithTheQueues(t *testing.T) {
 			nodetest.MustSucceed(t, ch.Publish("amq.fanout", "", false, false, amqp091.Publishing{}))
 			nodetest.PassTime(t, 2*time.Second)
 		}
-		nodetest.PassTime(t, time.Minute)
+		nodetest.PassTime(t, 80*time.Second)
 		lines, total := countLoggedExpiries(log.Take())
 		if total != 3*queues || lines > 21 {
 			t.Errorf("%d lines count %d of %d messages", lines, total, 3*queues)

@@ -98,7 +98,7 @@ func TestConsumerThatTakesAllWorkIsReported(t *testing.T) {
 			}
 		}
 		work(45)
-		wantWarnings(n, "uneven_consumers large", "uneven_consumers unlimited")
+		wantFindings(n, "uneven_consumers large", "uneven_consumers unlimited")
 		work(25)
 		wantFindings(n)
 	})
@@ -135,8 +135,7 @@ func TestHealthyPatternsCauseNoWarning(t *testing.T) {
 				wantWarnings(n)
 			}
 		}
-		nodetest.MustSucceed(t, ch.QueueBind("work", "tsak.#", "amq.topic", false, nil))
-		wantWarnings(n, "unroutable amq.topic")
+		wantLevel(n, "unroutable", "amq.topic", diagnosis.Notice)
 	})
 }
 
@@ -148,7 +147,8 @@ func TestOldMessageInAnAbandonedQueueIsReported(t *testing.T) {
 		nodetest.MustSucceed(t, (<-nodetest.ConsumeWithPrefetch(t, worker, "abandoned", 1)).Ack(false))
 		nodetest.MustSucceed(t, worker.Close())
 		nodetest.PassTime(t, 14*time.Minute)
-		wantFindings(n)
+		wantFindings(n, "no_consumer abandoned")
+		wantWarnings(n)
 		nodetest.PassTime(t, 2*time.Minute)
 		wantWarnings(n, "no_consumer abandoned")
 	})
@@ -162,10 +162,15 @@ func TestLimitsThatDropJobsAreReportedWithoutTheirWorkers(t *testing.T) {
 			worker := n.Channel()
 			nodetest.MustSucceed(t, (<-nodetest.ConsumeWithPrefetch(t, worker, queue, 1)).Ack(false))
 			nodetest.MustSucceed(t, worker.Close())
-			nodetest.Publish(t, ch, queue, "first")
-			nodetest.Publish(t, ch, queue, "second")
 		}
-		nodetest.PassTime(t, 5*time.Second)
+		for second := range 40 {
+			nodetest.Publish(t, ch, "capped", "m")
+			nodetest.Publish(t, ch, "expiring", "m")
+			nodetest.PassTime(t, time.Second)
+			if second == 20 { // the workers may only be restarting
+				wantWarnings(n)
+			}
+		}
 		wantWarnings(n, "messages_lost capped", "messages_lost expiring")
 	})
 }
