@@ -59,6 +59,7 @@ section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 
 section long runaways 'each kind of backlog beside a well-behaved application, on one node and on three (most need root)'
 section long keeping 'a million messages are purged and brought back on nodes of 256 MiB, and kept messages give way on small disks (needs root)'
 section long changes 'each argument of a queue changes under pika workers and killed nodes, and a million messages on nodes of 256 MiB'
+section long healthy 'twenty healthy applications and a rolling restart cause no warning and no incident (TIME=10m)'
 section long haproxy 'pika behind the shipped HAProxy configuration, while one node is ill (needs root)'
 section long chaos 'real nodes that are killed, frozen and restarted'
 section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
@@ -170,7 +171,7 @@ section_partition() {
 
 section_ordinary() {
 	optionally installs ip iproute2 && optionally installs strace strace || return
-	APPS='' SURROUNDINGS='' process_test -timeout 20m -parallel 4 -skip TestComparison ./test/ordinary
+	APPS='' SURROUNDINGS='' process_test -timeout 20m -parallel 4 -skip 'TestComparison|TestHealthyServices' ./test/ordinary
 }
 
 section_runaway() { process_test -parallel 1 -timeout 10m -run 'TestRunaways/^(durable|quota)-1$' ./test/faults/envelope; }
@@ -452,6 +453,8 @@ section_changes() {
 }
 
 section_runaways() { process_test -parallel 1 -timeout 1h -run "TestRunaways/${ONLY:-}" ./test/faults/envelope; }
+
+section_healthy() { process_test -timeout 0 -run TestHealthyServices ./test/ordinary; }
 
 section_haproxy() {
 	PATH=$PATH:/usr/sbin
