@@ -98,6 +98,7 @@ var nodeMetrics = append(expandMessageMetrics(), []metric{
 	{"warren_bodies_paged_out_bytes_total", counter, "bytes", "Message data paged out to disk", nil, func(s *api.Stats) float64 { return float64(s.PagedOutBytes) }},
 	{"warren_bodies_paged_in_bytes_total", counter, "bytes", "Message data paged in from disk", nil, func(s *api.Stats) float64 { return float64(s.PagedInBytes) }},
 	{"warren_transient_disk_bytes", gauge, "bytes", "Disk space used by transient and exclusive queues", nil, func(s *api.Stats) float64 { return float64(s.TransientDiskBytes) }},
+	{"warren_messages_misrouted_total", counter, "messages", "Unroutable messages that the timeline counts as an incident", nil, func(s *api.Stats) float64 { return float64(s.Misrouted) }},
 	{"warren_transient_messages_lost_total", counter, "messages", "Messages of transient and exclusive queues that could not be read from disk", nil, func(s *api.Stats) float64 { return float64(s.TransientLost) }},
 	{"warren_snapshot_pulled_bytes_total", counter, "bytes", "Snapshot data downloaded from other nodes", nil, func(s *api.Stats) float64 { return float64(s.SnapshotPulledBytes) }},
 	{"warren_snapshot_skipped_bytes_total", counter, "bytes", "Snapshot data not downloaded because this node already had it", nil, func(s *api.Stats) float64 { return float64(s.SnapshotSkippedBytes) }},

@@ -216,6 +216,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		Broker: b, Frontend: n.clients, Peers: network, Cluster: c, Replicas: n.groups, Pager: n.pager, Alarm: n.alarm, Members: n.members,
 		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: reportedVersion(), Started: n.startedAt,
 		EventsDropped: n.events.Dropped, Fitness: n.fitness, Protections: n.protections, Startup: n.startup, TransientPager: n.transientPager,
+		Misrouted: n.recorder.Misrouted.Load,
 	}
 	n.site = n.newSite(network, migrator.Dialer)
 	n.reporter.Standby = n.site.Summary

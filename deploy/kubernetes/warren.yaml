@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: 2351ff22d77f2296ed6b4364007519b2aec89002c73f40ac96fef723bbba6f46
+# Chart: 6c76a1e0a467c2550e0d6273b2140def3f14147b74cd8be48beb2c0e52a91deb
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -87,6 +87,9 @@ type Stats struct {
 	// could not be read from them.
 	TransientDiskBytes, TransientLost uint64
 
+	// Misrouted counts the unroutable messages that the timeline counts as an incident.
+	Misrouted uint64
+
 	// Snapshot data that this node downloaded to catch up, skipped because it already had it, and sent to
 	// other nodes.
 	SnapshotPulledBytes, SnapshotSkippedBytes, SnapshotServedBytes uint64

@@ -237,6 +237,9 @@ func TestQueueFindings(t *testing.T) {
 		{"not stuck while messages wait for a retry", Queue{Consumers: 1, Unacked: 70, Unheld: 70, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
 		{"consumers requeue everything", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1, Delivered: 5, Redelivered: 5})}, []string{
 			oneWarning, "warning stuck_consumers: Consumers of q return its messages and acknowledge none: 35 redeliveries in half a minute." + listConsumersSuffix}},
+		{"a batch is redelivered once", Queue{Consumers: 1, Unacked: 70, Steps: append([]Step{{Unacked: 1, Delivered: 70, Redelivered: 66}}, minuteOfSteps(Step{Unacked: 60})...)}, []string{
+			allOK, "notice stuck_consumers: Consumers of q return its messages and acknowledge none: 66 redeliveries in half a minute." + listConsumersSuffix}},
+		{"a batch was just acknowledged", Queue{Consumers: 1, Unacked: 3, Trend: 2, Steps: minuteOfSteps(Step{Unacked: 80, Acked: 90})}, []string{allOK}},
 		{"consumers receive nothing", Queue{Consumers: 1, Ready: 5, Steps: minuteOfSteps(Step{Ready: 5})}, []string{
 			oneWarning, "warning stuck_consumers: Consumers of q receive no messages. Ready: 5." + listConsumersSuffix}},
 		{"growing dead-letter queue", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 20}, Ready: 325, Trend: 1}, []string{

@@ -94,16 +94,17 @@ func (s *State) levelOfMaintenance(node string) Level {
 	return warningIf(slices.ContainsFunc(s.Episodes[Topic{Maintenance, Name{Name: node}}], isOverdue))
 }
 
+func (p *Past) isRestarting() bool { return len(p.Stopped)+len(p.Started) > 0 }
+
 // excuseRestarts turns the warnings that a planned restart causes into notices.
 func (s *State) excuseRestarts(findings []Finding) {
-	restarting := slices.Concat(s.Stopped, s.Started)
 	for i, f := range findings {
 		isExcused := false
 		switch f.Kind {
 		case NodeUnresponsive, ReplicaLagging:
-			isExcused = slices.Contains(restarting, f.Object)
+			isExcused = slices.Contains(s.Stopped, f.Object) || slices.Contains(s.Started, f.Object)
 		case Incomplete, ZoneCritical:
-			isExcused = len(restarting) > 0
+			isExcused = s.isRestarting()
 		}
 		if isExcused {
 			findings[i].Level = Notice

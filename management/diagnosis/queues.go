@@ -121,6 +121,15 @@ func (q *Queue) isLooping() bool {
 		q.Ready+q.Unacked >= w.Ready+w.Unacked
 }
 
+// hasOnlyReconnected reports whether the redeliveries may be a batch that its consumers have received once more.
+func (q *Queue) hasOnlyReconnected() bool {
+	held := q.Unacked
+	for _, step := range q.Steps[:stuckSteps+1] {
+		held = max(held, step.Unacked)
+	}
+	return q.sumSteps(stuckSteps+1).Redelivered <= 2*held
+}
+
 // isStarved reports whether messages are ready for consumers that hold none and receive none.
 func (q *Queue) isStarved() bool {
 	w := q.sumSteps(stuckSteps + 1)
@@ -159,8 +168,9 @@ func (q *Queue) hasOldMessage() bool {
 // isFallingBehind reports whether a queue grows although its consumers work. Messages that are all delivered, and then
 // acknowledged together, are no backlog.
 func (q *Queue) isFallingBehind() bool {
-	isSettling := q.settledSince(q.sumSteps(2)) > 0
-	return q.Consumers > 0 && q.growthRate() > 0 && (q.Ready > 0 || isSettling)
+	recent := q.sumSteps(2)
+	settlesTooFew := q.settledSince(recent) > 0 && q.Unacked > recent.Unacked
+	return q.Consumers > 0 && q.growthRate() > 0 && (q.Ready > 0 || settlesTooFew)
 }
 
 // diagnoseQueue returns the one finding about a queue, if there is any.
@@ -189,11 +199,13 @@ func (s *State) diagnoseQueue(q *Queue) (f Finding, found bool) {
 	clientID, isSession := mqtt.SessionOfQueue(q.Name.Name)
 	hadWorkers := (q.WasConsumed || q.Consumed > 0) && !isSession
 	isNoticeable := growth > 0 || q.Ready >= unconsumedMessagesMin
-	lacksConsumer := q.isUnconsumed() && (hadWorkers || isNoticeable && !q.Delays)
+	isAbandoned := hadWorkers && q.OldestMs >= noConsumerSteps*api.TickSeconds*1000
+	lacksConsumer := q.isUnconsumed() && (isAbandoned || isNoticeable && !q.Delays)
 	switch {
 	case q.isLooping():
 		v["n"] = q.sumSteps(stuckSteps + 1).Redelivered
-		return queueFinding(q.Name, StuckConsumers, Warning, textLooping, v).withAdvice(adviceLooping, listConsumersCommand), true
+		level := warningIf(!q.hasOnlyReconnected() && !s.isRestarting())
+		return queueFinding(q.Name, StuckConsumers, level, textLooping, v).withAdvice(adviceLooping, listConsumersCommand), true
 	case q.isStarved():
 		return queueFinding(q.Name, StuckConsumers, Warning, textStarved, v).withAdvice(adviceStarved, listConsumersCommand), true
 	case growth > 0 && q.isAtRateLimit():

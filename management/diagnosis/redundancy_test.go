@@ -123,16 +123,16 @@ func TestSizeRequests(t *testing.T) {
 func TestStallFindings(t *testing.T) {
 	const listWaiting = " $ warren ctl list_waiting_messages -p shop"
 	for kind, want := range map[api.StallKind]string{
-		api.StallHeld:        "stuck_consumers: 1 consumer of q holds 3 messages and has acknowledged none for 65 s. $ warren ctl list_consumers -p shop",
-		api.StallDeadLetters: "handover_stalled: 3 dead letters of q have waited up to 65 s for a destination." + listWaiting,
-		api.StallDelayed:     "handover_stalled: 3 due messages of the delayed exchange q have waited up to 65 s for a destination." + listWaiting,
-		api.StallCommitted:   "handover_stalled: 3 messages from transactions of q have waited up to 65 s for a destination." + listWaiting,
-		api.StallMQTT:        "handover_stalled: MQTT wills or QoS 2 messages have waited up to 65 s for a destination." + listWaiting,
-		api.StallMoved:       "handover_stalled: A move of 3 messages from q has waited 65 s for its destination." + listWaiting,
-		api.StallRelocation:  "relocation_stalled: Queue q has been moving to another group for 65 s. $ warren ctl status",
+		api.StallHeld:        "stuck_consumers: 1 consumer of q holds 3 messages and has acknowledged none for 16 min. $ warren ctl list_consumers -p shop",
+		api.StallDeadLetters: "handover_stalled: 3 dead letters of q have waited up to 16 min for a destination." + listWaiting,
+		api.StallDelayed:     "handover_stalled: 3 due messages of the delayed exchange q have waited up to 16 min for a destination." + listWaiting,
+		api.StallCommitted:   "handover_stalled: 3 messages from transactions of q have waited up to 16 min for a destination." + listWaiting,
+		api.StallMQTT:        "handover_stalled: MQTT wills or QoS 2 messages have waited up to 16 min for a destination." + listWaiting,
+		api.StallMoved:       "handover_stalled: A move of 3 messages from q has waited 16 min for its destination." + listWaiting,
+		api.StallRelocation:  "relocation_stalled: Queue q has been moving to another group for 16 min. $ warren ctl status",
 	} {
 		s := healthyState(3)
-		for _, ms := range []int64{64_000, 65_000, 63_000} { // from several nodes
+		for _, ms := range []int64{900_000, 960_000, 901_000} { // from several nodes
 			s.Stalls = append(s.Stalls, api.Stall{Kind: kind, VHost: "shop", Name: "q", Messages: 3, Consumers: 1, ForMs: ms})
 		}
 		wantDiagnosis(t, s, "warning: The cluster is healthy. 1 thing needs attention.", "warning "+want)

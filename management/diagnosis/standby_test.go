@@ -14,7 +14,7 @@ func TestPassiveClusterHasOnlyFindingsAboutItsRole(t *testing.T) {
 		standby api.Standby
 		want    string
 	}{
-		{api.Standby{Role: api.RolePrimary}, "warning unroutable;warning link_down;"},
+		{api.Standby{Role: api.RolePrimary}, "warning messages_lost;warning link_down;"},
 		{api.Standby{Role: api.RoleStandby, PointMs: 1, LagSeconds: 5, Problem: "no leader"}, ""},
 		{api.Standby{Role: api.RoleStandby, PointMs: 1, LagSeconds: 31}, "warning standby_behind;"},
 		{api.Standby{Role: api.RoleStandby}, "warning standby_behind;"},

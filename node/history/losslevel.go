@@ -67,6 +67,9 @@ func (j *lossJudge) setLevel(e *timeline.Event, b *loss.Batch) {
 	run := j.lossRuns.add(e)
 	if !b.IsOthers() && j.isHarmful(e, b, run) {
 		e.Level, run.harmMs, run.level = diagnosis.Warning, e.EndMs, diagnosis.Warning
+		if b.Reason == loss.Unroutable || b.Reason == loss.Returned {
+			j.Misrouted.Add(b.Count)
+		}
 	}
 }
 

@@ -63,6 +63,8 @@ type Config struct {
 type Recorder struct {
 	// Losses receives the reports of the broker.
 	Losses *loss.Buffer
+	// Misrouted counts the unroutable messages that were part of an incident.
+	Misrouted atomic.Uint64
 
 	cfg       Config
 	processID uint64

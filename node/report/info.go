@@ -227,6 +227,7 @@ func (r *Reporter) Stats() api.Stats {
 	p, transient := r.Pager.Stats(), r.TransientPager.Stats()
 	s.BodyMemory, s.BodyMemoryLimit = uint64(max(0, p.HotBytes)), uint64(p.BudgetBytes)
 	s.PagedOutBytes, s.PagedInBytes = p.BytesOut+transient.BytesOut, p.BytesIn+transient.BytesIn
+	s.Misrouted = r.Misrouted()
 	s.TransientDiskBytes, s.TransientLost = uint64(r.TransientPager.ScratchBytes()), brokerStats.Shards.Unreadable
 	fetchStats := r.Cluster.FetchStats()
 	s.SnapshotPulledBytes, s.SnapshotSkippedBytes = fetchStats.FetchedBytes, fetchStats.SkippedBytes

@@ -45,6 +45,7 @@ type Reporter struct {
 	Phase          func() error // nil between the node's start and its shutdown
 	Protections    func() api.Protections
 	EventsDropped  func() uint64
+	Misrouted      func() uint64
 	Standby        func() *api.Standby
 	Version        string
 	Started        time.Time

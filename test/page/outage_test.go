@@ -51,7 +51,7 @@ func (o *outageChecker) waitForDiagnosis(headline, color string, wantExitCode in
 		switch f.Kind {
 		case diagnosis.MajorityLost, diagnosis.NodeDown:
 			o.waitForElementText("main", f.Text, f.Advice, f.Command)
-		case diagnosis.NoConsumer: // the finding's text includes a changing rate, so it is not compared
+		case diagnosis.MissingDestination:
 			o.waitForElementText("main", f.Object, f.Advice)
 		}
 	}
@@ -196,7 +196,7 @@ func TestOverviewMatchesDoctorDuringOutage(t *testing.T) {
 	o.waitForReadyTotal("700")
 	o.checkChartHistory(700)
 
-	publishMessages(t, n, xssName, 900)
+	apiRequest(t, n, "PUT", "policies/%2F/p", object{"pattern": "^<", "definition": object{"dead-letter-exchange": "missing"}})
 	o.waitForDiagnosis("The cluster is healthy. 1 thing needs attention.", "amber", 1)
 	apiRequest(t, n, "PUT", "vhosts/other", object{})
 	o.visit("#/?vhost=other")

@@ -109,6 +109,9 @@ func TestEachLossHasOneLevelAndLeadsToItsCause(t *testing.T) {
 				t.Errorf("the log does not give %s the level %s:\n%s", x.queue, x.level, logged)
 			}
 		}
+		if got := nodetest.SumMetric(t, []*nodetest.Node{n}, "/metrics", "warren_messages_misrouted_total"); got != 1 {
+			t.Errorf("%d messages count as misrouted, want 1", got)
+		}
 		wantLevel(n, diagnosis.Unroutable, "amq.default", diagnosis.Warning)
 		wantLevel(n, diagnosis.Unroutable, "amq.direct", diagnosis.Notice)
 		n.ExpectCtl("routing_key=odrers", "find_message", "misspelt")

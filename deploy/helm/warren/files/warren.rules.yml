@@ -238,10 +238,12 @@ groups:
             Read the last log lines before each restart. Common causes are a failing disk, running out of memory, and
             an invalid configuration.
 
+      # Events without subscribers and late replies do not count, except on older nodes, which lack the last metric.
       - alert: WarrenMessagesReachNoQueue
         expr: >-
           sum without (protocol) (rate(rabbitmq_global_messages_unroutable_dropped_total{job="warren"}[10m])
           + rate(rabbitmq_global_messages_unroutable_returned_total{job="warren"}[10m])) > 0
+          unless rate(warren_messages_misrouted_total{job="warren"}[10m]) == 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -294,6 +296,7 @@ groups:
             The queue is paused, its consumers are too slow, or one of them holds a message without acknowledging it.
             Run `warren ctl doctor`.
 
+      # A consumer that collects a batch leaves no message ready.
       - alert: WarrenConsumersFallBehind
         expr: >-
           max by (cluster, namespace, service, vhost, queue)
@@ -302,6 +305,8 @@ groups:
           (max_over_time(warren_detailed_queue_oldest_message_age_seconds{job="warren-queues"}[3m])) > 1 * 60
           and max by (cluster, namespace, service, vhost, queue)
           (max_over_time(rabbitmq_detailed_queue_consumers{job="warren-queues"}[3m])) > 0
+          and max by (cluster, namespace, service, vhost, queue)
+          (max_over_time(rabbitmq_detailed_queue_messages_ready{job="warren-queues"}[3m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
