@@ -17,7 +17,7 @@ func acceptanceCommands() []Command {
 			Name: "accept_finding", Group: GroupDiagnostics, Args: "<kind> [<object>]",
 			Help: "Accept a finding of doctor as expected",
 			Details: "An accepted finding changes neither doctor's exit status nor the overview, and stays listed with who accepted it. " +
-				"doctor prints the command for its warnings. <object> is the name of the queue, exchange, link or node; a finding about the " +
+				"doctor prints the command for its warnings. <object> is the name of the queue, exchange, link, node or user; a finding about the " +
 				"whole cluster has none. The finding need not exist yet. Repeating the command replaces the term and the note.",
 			Examples: []string{
 				`accept_finding no_consumer archive --for 1w --note 'read on Sundays'`,
@@ -95,7 +95,8 @@ func (t *task) acceptFinding(ctx context.Context) (api.Reply, error) {
 
 // checkAcceptedName warns of a likely typing error. It is no error, because the object may be declared later.
 func (t *task) checkAcceptedName(a *diagnosis.Acceptance) string {
-	namesQueueOrExchange := a.VHost != "" && a.Object != "" && a.Object != a.VHost && !strings.HasPrefix(a.Kind, "link_")
+	isOfOtherObjects := strings.HasPrefix(a.Kind, "link_") || a.Kind == string(diagnosis.FailingClient)
+	namesQueueOrExchange := a.VHost != "" && a.Object != "" && a.Object != a.VHost && !isOfOtherObjects
 	exists := t.view.Queue(a.VHost, a.Object) != nil || t.view.Exchange(a.VHost, a.Object) != nil || a.Object == "amq.default"
 	if !namesQueueOrExchange || exists {
 		return ""

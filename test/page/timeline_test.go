@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 // reversingName would show the rest of its sentence from right to left. The page shows it as shownReversingName.
@@ -22,6 +23,12 @@ func TestTimelineHasChangesAndRefusals(t *testing.T) {
 		apiRequest(t, n, "PUT", "queues/%2F/"+url.PathEscape(name), object{"durable": true})
 	}
 
+	ch := client.Open(t, client.Connect(t, n.URL()))
+	if _, err := ch.QueueDeclare("replies", false, true, false, false, nil); err != nil {
+		t.Fatal(err)
+	}
+	apiRequest(t, n, "POST", "exchanges/%2F/amq.default/publish", object{"routing_key": "replies", "payload": "m", "payload_encoding": "string", "properties": object{"expiration": "0"}})
+
 	b := openBrowser(t, exe)
 	if _, err := chromedp.Call(b.tab, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Asia/Kolkata"}); err != nil {
 		t.Fatal(err)
@@ -30,7 +37,7 @@ func TestTimelineHasChangesAndRefusals(t *testing.T) {
 	b.waitForText("Wrong user name or password.")
 	b.fillField("password", "guest")
 	b.click("Log in")
-	b.waitForText("+05:30")
+	b.waitForText("Times are in UTC+05:30.")
 
 	b.runScript("location.hash = '#/changes'")
 	b.waitForView("#/timeline")
@@ -43,6 +50,10 @@ func TestTimelineHasChangesAndRefusals(t *testing.T) {
 
 	b.runScript("location.hash = '#/refusals?name=guest'")
 	b.waitForText("the password is wrong")
+
+	b.visit("#/timeline")
+	b.click("Show them")
+	b.waitForText("expired in queue replies")
 
 	b.visit("#/timeline?since=2020-03-01&until=2020-03-01")
 	b.waitForText("From 1 Mar 2020, 05:30:00 to 2 Mar 2020, 05:29:59. Times are in Asia/")

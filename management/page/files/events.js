@@ -11,7 +11,7 @@ import { t } from './texts.js';
 /** @typedef {import('./app.js').Context} Context */
 /** @typedef {import('./api.js').Obj} Obj */
 /** @typedef {Obj & import('./health.js').Phrase} Entry */
-/** @typedef {{events: Entry[], more: number, omitted: string[], since?: number, until?: number}} Listing */
+/** @typedef {{events: Entry[], more: number, omitted: string[], temporary?: number, since?: number, until?: number}} Listing */
 
 const refreshMs = 14_000;
 

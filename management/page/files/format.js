@@ -94,12 +94,16 @@ export function moment(ms) {
 	);
 }
 
+/** The browser's present offset: UTC+01:00 */
+export function offset() {
+	const parts = new Intl.DateTimeFormat('en-GB', { timeZoneName: 'longOffset' }).formatToParts();
+	return `UTC${parts.find((part) => part.type === 'timeZoneName')?.value.replace(/^GMT(\+00:00)?/, '')}`;
+}
+
 /** The zone of all times on the page, which is the browser's: Europe/Berlin (UTC+01:00) */
 export function zone() {
-	const format = new Intl.DateTimeFormat('en-GB', { timeZoneName: 'longOffset' });
-	const { timeZone } = format.resolvedOptions();
-	const offset = format.formatToParts().find((part) => part.type === 'timeZoneName')?.value ?? '';
-	return timeZone === 'UTC' ? timeZone : `${timeZone} (${offset.replace('GMT', 'UTC')})`;
+	const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
+	return timeZone === 'UTC' ? timeZone : `${timeZone} (${offset()})`;
 }
 
 /** A value of a setting or a header, as text. @param {unknown} v */

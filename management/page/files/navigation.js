@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { here, link } from './address.js';
-import { zone } from './format.js';
+import { offset, zone } from './format.js';
 import { administered } from './role.js';
 import { t } from './texts.js';
 import { views } from './views.js';
@@ -53,7 +53,7 @@ export function navigation(c) {
 				'div.foot',
 				null,
 				visible.filter((v) => v.group === 'foot').map(entry),
-				h('small', null, t('Times are in {zone}.', { zone: zone() })),
+				h('small', { title: zone() }, t('Times are in {zone}.', { zone: offset() })),
 				h('small', null, `Warren ${c.cluster.warren_version ?? ''}`),
 			),
 		),

@@ -101,6 +101,8 @@ export default {
 	'Queue (optional)': '队列（可选）',
 	'Searching…': '正在搜索…',
 	'No message matches. A message that was consumed leaves no record, unless its queue has keep-acknowledged.': '没有匹配的消息。除非队列设置了 keep-acknowledged，已被消费的消息不会留下记录。',
+	'Routine events of temporary queues are not shown: {n}.': '有 {n} 个临时队列的常规事件未显示。',
+	'Show them': '显示这些事件',
 	'Filter by user or text': '按用户或文本筛选',
 	'From {since} to {until}.': '从 {since} 到 {until}。',
 	'{user} accepted findings of the kind {name}.': '{user} 接受了 {name} 类型的诊断结果。',

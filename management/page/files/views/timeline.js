@@ -3,7 +3,7 @@
 import { h } from '../dom.js';
 import { get } from '../api.js';
 import { eventTable, kindNames } from '../events.js';
-import { moment, zone } from '../format.js';
+import { exact, moment, zone } from '../format.js';
 import { findingText } from '../health.js';
 import { readAndKeep } from '../lastknown.js';
 import { t } from '../texts.js';
@@ -14,12 +14,12 @@ export const title = () => t('Timeline');
 
 /** @type {import('../lastknown.js').Source} */
 const source = {
-	subject: ({ query: q }) => ['timeline', q.vhost, q.queue, q.since, q.until, q.show, Boolean(q.name)],
+	subject: ({ query: q }) => ['timeline', q.vhost, q.queue, q.since, q.until, q.show, q.temporary, Boolean(q.name)],
 	read: ({ query: q }) => {
 		const selection = q.show === 'incidents' ? { incidents: true } : { kind: q.show };
 		const since = q.since === 'all' ? '1970-01-01' : q.since; // the latest changes can be older than a week
 		const limit = q.name ? 5000 : 500; // the page applies the filter itself
-		return get('warren/timeline', { vhost: q.vhost, queue: q.queue, since, until: q.until, limit, ...selection });
+		return get('warren/timeline', { vhost: q.vhost, queue: q.queue, since, until: q.until, temporary: q.temporary, limit, ...selection });
 	},
 };
 
@@ -59,6 +59,14 @@ export function show(c, listing) {
 			),
 		),
 		h('p.muted', null, Boolean(listing.since) && [t('From {since} to {until}.', period), ' '], t('Times are in {zone}.', { zone: zone() })),
+		Boolean(listing.temporary) &&
+			h(
+				'p.muted',
+				null,
+				t('Routine events of temporary queues are not shown: {n}.', { n: exact(listing.temporary ?? 0) }),
+				' ',
+				h('button', { type: 'button', onclick: () => c.set({ temporary: 'true' }) }, t('Show them')),
+			),
 		eventTable({ ...listing, events: listing.events.filter(matches) }),
 	];
 }
