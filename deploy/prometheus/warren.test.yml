@@ -12,6 +12,12 @@ tests:
       - {series: 'warren_detailed_queue_backlog_growth_per_second{job="warren-queues",instance="b",vhost="/",queue="slow"}', values: "_x22 4x20"}
       - {series: 'rabbitmq_detailed_queue_consumers{job="warren-queues",instance="a",vhost="/",queue="slow"}', values: "1x20 stale"}
       - {series: 'rabbitmq_detailed_queue_consumers{job="warren-queues",instance="b",vhost="/",queue="slow"}', values: "_x22 1x20"}
+      - {series: 'rabbitmq_detailed_queue_messages_ready{job="warren-queues",instance="a",vhost="/",queue="slow"}', values: "500x20 stale"}
+      - {series: 'rabbitmq_detailed_queue_messages_ready{job="warren-queues",instance="b",vhost="/",queue="slow"}', values: "_x22 500x20"}
+      - {series: 'warren_detailed_queue_oldest_message_age_seconds{job="warren-queues",instance="a",vhost="/",queue="batch"}', values: "90x40"}
+      - {series: 'warren_detailed_queue_backlog_growth_per_second{job="warren-queues",instance="a",vhost="/",queue="batch"}', values: "2x40"}
+      - {series: 'rabbitmq_detailed_queue_consumers{job="warren-queues",instance="a",vhost="/",queue="batch"}', values: "1x40"}
+      - {series: 'rabbitmq_detailed_queue_messages_ready{job="warren-queues",instance="a",vhost="/",queue="batch"}', values: "0x40"}
       - {series: 'warren_detailed_queue_oldest_message_age_seconds{job="warren-queues",instance="a",vhost="/",queue="dead"}', values: "0+60x40"}
       - {series: 'warren_detailed_queue_backlog_growth_per_second{job="warren-queues",instance="a",vhost="/",queue="dead"}', values: "1x40"}
       - {series: 'rabbitmq_detailed_queue_consumers{job="warren-queues",instance="a",vhost="/",queue="dead"}', values: "0x40"}
@@ -26,6 +32,22 @@ tests:
         exp_samples:
           - {labels: '{alertname="WarrenOldMessages",queue="slow"}', value: 1}
           - {labels: '{alertname="WarrenConsumersFallBehind",queue="slow"}', value: 1}
+
+  - name: unroutable messages raise their alert if they are an incident, or if the node is too old to tell
+    interval: 1m
+    input_series:
+      - {series: 'rabbitmq_global_messages_unroutable_dropped_total{job="warren",instance="events",protocol="amqp091"}', values: "0+60x30"}
+      - {series: 'rabbitmq_global_messages_unroutable_returned_total{job="warren",instance="events",protocol="amqp091"}', values: "0x30"}
+      - {series: 'warren_messages_misrouted_total{job="warren",instance="events"}', values: "0x30"}
+      - {series: 'rabbitmq_global_messages_unroutable_dropped_total{job="warren",instance="lost",protocol="amqp091"}', values: "0+60x30"}
+      - {series: 'rabbitmq_global_messages_unroutable_returned_total{job="warren",instance="lost",protocol="amqp091"}', values: "0x30"}
+      - {series: 'warren_messages_misrouted_total{job="warren",instance="lost"}', values: "0+60x30"}
+      - {series: 'rabbitmq_global_messages_unroutable_dropped_total{job="warren",instance="old",protocol="amqp091"}', values: "0+60x30"}
+      - {series: 'rabbitmq_global_messages_unroutable_returned_total{job="warren",instance="old",protocol="amqp091"}', values: "0x30"}
+    promql_expr_test:
+      - expr: 'count by (instance) (ALERTS{alertname="WarrenMessagesReachNoQueue",alertstate="firing"})'
+        eval_time: 25m
+        exp_samples: [{labels: '{instance="lost"}', value: 1}, {labels: '{instance="old"}', value: 1}]
 
   - name: three nodes that work raise nothing
     interval: 1m
