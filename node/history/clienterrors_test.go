@@ -76,6 +76,8 @@ func TestFloodOfErrorsIsBoundedAndDisplacesOnlyItself(t *testing.T) {
 			dir := t.TempDir()
 			r := openRecorder(dir, 1<<30)
 			r.expire("payments", "expired", 1)
+			r.miss("flood", "basic.publish", "earlier")
+			time.Sleep(time.Millisecond)
 
 			for round := range rounds {
 				for i := round * errorsPerRound; i < (round+1)*errorsPerRound; i++ {
@@ -90,7 +92,7 @@ func TestFloodOfErrorsIsBoundedAndDisplacesOnlyItself(t *testing.T) {
 				}
 
 				r.flush(context.Background())
-				time.Sleep(20 * time.Second)
+				time.Sleep(2 * time.Second)
 			}
 
 			var diskBytes int64
@@ -102,7 +104,8 @@ func TestFloodOfErrorsIsBoundedAndDisplacesOnlyItself(t *testing.T) {
 			}
 
 			r = openRecorder(dir, 1<<30)
-			if !r.hasEvent("payments") || !r.hasEvent("odrers") || len(r.find("expired").Records) != 1 || len(r.find("refused").Records) != 1 {
+			hasEvents := r.hasEvent("payments") && r.hasEvent("earlier") && r.hasEvent("odrers")
+			if !hasEvents || len(r.find("expired").Records) != 1 || len(r.find("refused").Records) != 1 {
 				t.Errorf("%s: the flood has displaced an event or a record", name)
 			}
 			if !slices.ContainsFunc(r.Events(0), func(e *timeline.Event) bool { return e.Detail == causeOfExcess && e.Count > rounds*errorsPerRound/3 }) {

@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"warren/internal/sortby"
@@ -224,17 +225,43 @@ func (s *eventSet) shrink(class string) {
 		}
 	}
 	sortby.Func(events, func(a, b *timeline.Event) int { return cmp.Or(cmp.Compare(b.EndMs, a.EndMs), cmp.Compare(a.ID, b.ID)) })
+
+	successors := countSuccessors(events)
+
+	// The errors that precede a flood by the same client are as rare as any, so they are also counted from the other end.
+	if len(events) > 0 && events[0].Kind == timeline.ClientError {
+		oldestFirst := slices.Clone(events)
+		slices.Reverse(oldestFirst)
+		for id, predecessors := range countSuccessors(oldestFirst) {
+			successors[id] = min(successors[id], predecessors)
+		}
+	}
+
+	sortby.StableFunc(events, func(a, b *timeline.Event) int { return successors[a.ID] - successors[b.ID] })
+	for i := len(events) - 1; s.bytes[class] > classBytes/4*3; i-- {
+		e := events[i]
+		s.remove(e)
+		if e.Kind != timeline.Omitted {
+			s.noteOmitted(string(e.Kind), e.BeginMs, e.EndMs)
+		}
+	}
+}
+
+// countSuccessors returns, by ID, how many similar events come before each in a list.
+func countSuccessors(events []*timeline.Event) map[uint64]int {
 	type burst struct {
 		errorOrigin
-		vhost  string
-		minute int64
+		vhost      string
+		isRepeated bool
+		minute     int64
 	}
 	bySubject, byBurst, successors := map[timeline.Series]int{}, map[burst]int{}, map[uint64]int{}
 	busyMinutes := map[burst]int{} // by hour, for a steady trickle of new names
+
 	for _, e := range events {
-		b := burst{errorOrigin{reason: e.Reason}, e.VHost, e.BeginMs / time.Minute.Milliseconds()}
+		b := burst{errorOrigin: errorOrigin{reason: e.Reason}, vhost: e.VHost, minute: e.BeginMs / time.Minute.Milliseconds()}
 		if e.Kind == timeline.ClientError { // a client can invent vhosts too
-			b.errorOrigin, b.vhost = originOf(e), ""
+			b.errorOrigin, b.vhost, b.isRepeated = originOf(e), "", e.Count > 1
 		}
 		hour, series := b, e.Series()
 		hour.minute -= b.minute % 60
@@ -248,12 +275,5 @@ func (s *eventSet) shrink(class string) {
 		bySubject[series]++
 		byBurst[b]++
 	}
-	sortby.StableFunc(events, func(a, b *timeline.Event) int { return successors[a.ID] - successors[b.ID] })
-	for i := len(events) - 1; s.bytes[class] > classBytes/4*3; i-- {
-		e := events[i]
-		s.remove(e)
-		if e.Kind != timeline.Omitted {
-			s.noteOmitted(string(e.Kind), e.BeginMs, e.EndMs)
-		}
-	}
+	return successors
 }
