@@ -41,6 +41,8 @@ type Parcel struct {
 	Trail   Trail
 	Source  mq.QueueID
 	Tag     uint64 // identifies its results
+	// Cycle names the queues of a dead letter that has no Targets because it would return to the first of them.
+	Cycle string
 }
 
 // Queues lists the queues of all targets.
@@ -141,6 +143,9 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 		m.content = format.WithCounts(m.content, failed, failed)
 	}
 	p = Parcel{Message: m.toMessage(x.Priority), Targets: w.targets, Trail: w.trail, Source: x.Source}
+	if len(p.Targets) == 0 && w.skipped != "" {
+		p.Cycle = describeCycle(m.deaths, w.skipped)
+	}
 	if v.Level() < meta.LevelClosing { // a group's result does not name the queues that refused a message
 		p.Targets = separateLimitedQueues(p.Targets)
 	}

@@ -76,6 +76,7 @@ type walk struct {
 	keys      [][]byte // the routing key, then CC and BCC keys
 	content   mq.Content
 	skipQueue func(queue string) bool // excludes bound queues; may be nil
+	skipped   string                  // the last queue that it has excluded
 	byKey     bool                    // the result depends only on exchange and keys, and may be cached
 	isEvent   bool                    // the broker published the message to the event exchange
 
@@ -218,9 +219,14 @@ func (w *walk) leaveExchange(x *meta.Exchange, why Why, to string) {
 }
 
 func (w *walk) addQueue(q *meta.Queue) {
-	if w.seenQueue[q.ID] || w.skipQueue != nil && w.skipQueue(q.Name) {
+	if w.seenQueue[q.ID] {
 		return
 	}
+	if w.skipQueue != nil && w.skipQueue(q.Name) {
+		w.skipped = q.Name
+		return
+	}
+
 	w.seenQueue[q.ID] = true
 	ttlMs, refuses, dedups := arguments.OnArrival(q)
 	flags, windows := uint8(0), w.windowsOf(q, dedups)

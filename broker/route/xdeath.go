@@ -2,6 +2,8 @@ package route
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"warren/broker/route/address"
 	"warren/broker/topology/arguments"
@@ -57,6 +59,22 @@ func isCycle(deaths format.Deaths, queue string) bool {
 		}
 	}
 	return false
+}
+
+// describeCycle returns the way of a message from a queue for which isCycle is true, back to that queue.
+func describeCycle(deaths format.Deaths, queue string) string {
+	const namesMax = 8
+
+	names := []string{queue}
+	for i := 0; deaths.Queue(i) != queue; i++ { // the latest death comes first
+		if i == namesMax {
+			names = append(names, "…")
+			break
+		}
+		names = append(names, deaths.Queue(i))
+	}
+	slices.Reverse(names)
+	return queue + " → " + strings.Join(names, " → ")
 }
 
 // EarlierFailures returns the failed deliveries of a dead letter in the queues that it came from. As in

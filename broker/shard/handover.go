@@ -24,7 +24,10 @@ type handovers struct {
 	dropTrashing *queue.Trashing
 }
 
-func (hs *handovers) stop() { hs.l.sender.Stop() }
+func (hs *handovers) stop() {
+	hs.l.sender.Stop()
+	hs.cycles = nil
+}
 
 // start continues the handovers recorded in the log.
 func (hs *handovers) start() {
@@ -81,7 +84,10 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 			trashing = hs.l.keeping.trashingOfLetter(q, x.Seq, x.Why)
 		}
 		if hs.host.View().IsDeleted(x.Source) { // reportUnconsumed will not find its name
-			hs.losses.AddStored(loss.Subject{VHost: x.VHost, Name: x.Queue, Reason: why.String()}, hs.bodies, x.Source, x.Seq, x.Seq)
+			subject := loss.Subject{VHost: x.VHost, Name: x.Queue, Reason: why.String()}
+			hs.losses.AddStored(subject.InCycle(x.Cycle), hs.bodies, x.Source, x.Seq, x.Seq)
+		} else if x.Cycle != "" {
+			hs.noteCycle(messageKey{x.Source, x.Seq}, x.Cycle)
 		}
 	case x.Why == address.DelayOver:
 		hs.stats.DeadLettered++

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"maps"
 	"slices"
 
 	"warren/broker/route/loss"
@@ -20,6 +21,7 @@ func (c *core) reportUnconsumed(fx *queue.Effects) {
 	for _, r := range fx.Unconsumed {
 		q := c.host.View().QueueByID(r.Queue)
 		if q == nil {
+			maps.DeleteFunc(c.cycles, func(m messageKey, _ string) bool { return m.queue == r.Queue })
 			continue
 		}
 		if q.Role != meta.ClientQueue && q.Role != meta.RoleDelayed {
@@ -32,7 +34,28 @@ func (c *core) reportUnconsumed(fx *queue.Effects) {
 		}
 		// Of the messages beyond a length limit, the trash keeps only those that a new policy drops at once.
 		subject.ByNewPolicy = r.Why == mq.OverLength && slices.Contains(fx.Kept, r.Range)
-		c.losses.AddStored(subject, c.bodies, r.Queue, r.First, r.Last)
+
+		if r.Why == mq.Undelivered && len(c.cycles) > 0 {
+			c.reportWithCycles(subject, r)
+		} else {
+			c.losses.AddStored(subject, c.bodies, r.Queue, r.First, r.Last)
+		}
+	}
+}
+
+// noteCycle keeps the cause of a removal until its commit. The log has only mq.Undelivered, which every version can apply.
+func (c *core) noteCycle(m messageKey, cycle string) {
+	if c.cycles == nil {
+		c.cycles = map[messageKey]string{}
+	}
+	c.cycles[m] = cycle
+}
+
+func (c *core) reportWithCycles(subject loss.Subject, r queue.Unconsumed) {
+	for seq := r.First; seq <= r.Last; seq++ {
+		m := messageKey{r.Queue, seq}
+		c.losses.AddStored(subject.InCycle(c.cycles[m]), c.bodies, r.Queue, seq, seq)
+		delete(c.cycles, m)
 	}
 }
 

@@ -115,6 +115,8 @@ type core struct {
 	enqueueTimes      timeline.Timeline
 	savedCounters     savedCounters
 	viewLag           viewLag // see metadataLag.resignIfBehind
+
+	cycles map[messageKey]string // see noteCycle
 }
 
 // Options are the dependencies of a shard.

@@ -19,6 +19,7 @@ type Loss struct {
 // lossTexts has the reasons for which queues go on losing messages. A purge or a deletion is over at once.
 var lossTexts = map[string]struct{ text, advice string }{
 	mq.Undelivered.String():     {textLettersUnroutable, adviceLettersUnroutable},
+	loss.Cycle:                  {textLettersCycle, adviceLettersCycle},
 	mq.DestinationFull.String(): {textLettersRefused, adviceLettersRefused},
 	mq.OverDelivered.String():   {textOverDelivered, adviceFailedMessages},
 	mq.Discarded.String():       {textRejected, adviceFailedMessages},

@@ -183,7 +183,7 @@ const (
 	textCommittedWait     = "{n} {n|message|messages} from transactions of {queue} {n|has|have} waited up to {stalled_ms} for a destination."
 	textMQTTWait          = "MQTT wills or QoS 2 messages have waited up to {stalled_ms} for a destination."
 	textMovedWait         = "A move of {n} {n|message|messages} from {queue} has waited {stalled_ms} for its destination."
-	adviceHandoverStalled = "A destination queue is full, unavailable or missing. The messages continue when it accepts them. To delete those that wait for a full queue, except moved ones, use “warren ctl drop_waiting_messages”. This command lists the messages for full and missing queues:"
+	adviceHandoverStalled = "A destination queue is full, unavailable or missing, or the dead letters would return to their own queue in a cycle. The messages continue when it accepts them. To delete those that wait for a full queue, except moved ones, use “warren ctl drop_waiting_messages”. This command lists the messages for full and missing queues:"
 	textQueueFull         = "Queue {queue} has reached its length limit, and has recently refused {n} {n|message|messages}."
 	adviceQueueFull       = "Consume its messages, or raise its limit."
 	textKeyHeld           = "In queue {queue}, {n} {n|message|messages} with the key {key} {n|has|have} waited {stalled_ms} for an earlier one."
@@ -234,6 +234,8 @@ const (
 const (
 	textLettersUnroutable   = "Queue {queue} has recently lost {n} dead {n|letter|letters} that reached no queue."
 	adviceLettersUnroutable = "Check that its dead-letter exchange exists, and has a binding to another queue that matches them. This command counts its removed messages:"
+	textLettersCycle        = "Queue {queue} has recently dropped {n} dead {n|letter|letters} to end a cycle: {n|it|they} would have returned to a queue that had dead-lettered {n|it|them}."
+	adviceLettersCycle      = "A message may go round only if a consumer rejects it on the way. Add consumers, raise the TTL or the length limit, or dead-letter to a queue outside the cycle. The timeline names its queues. This command counts the removed messages:"
 	textLettersRefused      = "Queue {queue} has recently lost {n} dead {n|letter|letters}, because a destination was full."
 	adviceLettersRefused    = "Make room in the destination, or set dead-letter-strategy to at-least-once for this queue. This command counts its removed messages:"
 	textOverDelivered       = "Queue {queue} has recently dropped {n} {n|message|messages} at its delivery limit."

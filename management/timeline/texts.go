@@ -30,6 +30,7 @@ var templates = map[string]string{
 	"dropped queue_deleted":                "Queue {name} was deleted with {n} {n|message|messages}.",
 	"dropped dead_lettered":                "Queue {name} passed {n} {n|message|messages} to its dead-letter exchange.",
 	"dropped dead_letter_unroutable":       "Queue {name} lost {n} dead {n|letter|letters}: its dead-letter exchange was missing or had no matching binding.",
+	"dropped dead_letter_cycle":            "Queue {name} dropped {n} dead {n|letter|letters} to end a cycle: no consumer had rejected {n|it|them} on the way round.",
 	"dropped dead_letter_destination_full": "Queue {name} lost {n} dead {n|letter|letters}: the destination was full.",
 	"dropped unroutable":                   "Exchange {name} dropped {n} {n|message|messages} that matched no queue.",
 	"dropped returned":                     "Exchange {name} returned {n} {n|message|messages} that matched no queue.",

@@ -97,6 +97,9 @@ func eventOfLoss(v *meta.View, b *loss.Batch) timeline.Event {
 
 // describeCause returns the routing key or the settings behind a loss of messages. They may be gone when somebody asks.
 func describeCause(v *meta.View, b *loss.Batch) string {
+	if b.Reason == loss.Cycle {
+		return b.Queues
+	}
 	if b.IsExchange {
 		for first := range loss.ReadRecords(b.Records) {
 			return keyDetail + string(first.RoutingKey)

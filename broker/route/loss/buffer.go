@@ -47,6 +47,7 @@ const (
 	Unroutable = "unroutable"
 	Returned   = "returned"
 	Refused    = "refused"
+	Cycle      = "dead_letter_cycle" // the counters of its queue have it as mq.Undelivered
 )
 
 // LastLeft is the reason for the loss of the last consumer.
@@ -72,7 +73,16 @@ type Subject struct {
 	VHost, Name string
 	IsExchange  bool
 	Reason      string
-	ByNewPolicy bool // the messages were in the queue before the limit that has dropped them
+	ByNewPolicy bool   // the messages were in the queue before the limit that has dropped them
+	Queues      string // those of a Cycle
+}
+
+// InCycle returns the subject of dead letters that would have gone through some queues for ever, or s if queues is empty.
+func (s Subject) InCycle(queues string) Subject {
+	if queues != "" {
+		s.Reason, s.Queues = Cycle, queues
+	}
+	return s
 }
 
 // IsOthers reports whether s stands for all objects of its class beyond batchesMax.

@@ -136,7 +136,7 @@ func (c *Sender) handleUnroutable(m *message) {
 	case m.path.Narrowed:
 		c.end(m.entry, Arrived)
 	case !m.path.AtLeastOnce || !c.isLive(m.entry) || c.node.View().IsDeleted(s.id):
-		c.end(m.entry, Unroutable)
+		c.endWithCycle(m.entry, Unroutable, m.parcel.Cycle)
 	default:
 		m.sinceMs = cmp.Or(m.sinceMs, c.nowMs())
 		s.unroutable.entries.push(m.entry)

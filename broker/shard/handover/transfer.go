@@ -15,6 +15,7 @@ type Transfer struct {
 	// it. A copy, and any handover below feature level 9, exists only in this leader's memory.
 	Recorded bool
 	Ticket   queue.Ticket // set when it ends, if it was routed
+	Cycle    string       // set when it ends; see route.Parcel
 
 	mayBeStored bool // a destination has the message, or may get it without this leader knowing
 	waits       bool
@@ -82,7 +83,9 @@ func (c *Sender) finish(e entry) {
 }
 
 // end reports the outcome of a message that is in no list.
-func (c *Sender) end(e entry, outcome Outcome) {
+func (c *Sender) end(e entry, outcome Outcome) { c.endWithCycle(e, outcome, "") }
+
+func (c *Sender) endWithCycle(e entry, outcome Outcome, cycle string) {
 	s, isLive := e.path.source, c.isLive(e)
 	x := s.tracked[e.seq]
 	switch {
@@ -97,7 +100,7 @@ func (c *Sender) end(e entry, outcome Outcome) {
 	case !x.Recorded:
 		c.upgrade.ended++
 	}
-	x.Ticket, x.ended = e.ticket, true
+	x.Ticket, x.Cycle, x.ended = e.ticket, cycle, true
 	s.progressMs = c.nowMs()
 	c.shard.Ended(x, outcome)
 }

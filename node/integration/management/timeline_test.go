@@ -256,3 +256,31 @@ func TestRankingOfBacklogsSkipsEmptyQueues(t *testing.T) {
 		}
 	})
 }
+
+func TestDeadLetterCycleIsCalledCycle(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := nodetest.StartAtPauseLevel(t, "one")
+		ch := n.Channel()
+		for queue, next := range map[string]string{"retry": "wait", "wait": "jobs", "jobs": "retry"} {
+			nodetest.DeclareWithArgs(t, ch, queue, amqp091.Table{"x-message-ttl": 200, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": next})
+		}
+		publishWithID(t, ch, "", "retry", "circling")
+
+		// This queue loses two dead letters at once, of which only one has a binding.
+		nodetest.DeclareWithArgs(t, ch, "both", amqp091.Table{"x-message-ttl": 200, "x-dead-letter-exchange": "amq.direct"})
+		nodetest.MustSucceed(t, ch.QueueBind("both", "back", "amq.direct", false, nil))
+		publishWithID(t, ch, "amq.direct", "back", "returning")
+		publishWithID(t, ch, "", "both", "unbound")
+		nodetest.PassTime(t, 5*time.Second)
+
+		if line := expectEvent(t, n, "jobs dropped 1 dead letter to end a cycle"); !strings.Contains(line, "[retry → wait → jobs → retry]") {
+			t.Errorf("the timeline says: %s", line)
+		}
+		n.ExpectCtl("to end a cycle", "find_message", "circling")
+		n.ExpectCtl("to end a cycle", "find_message", "returning")
+		n.ExpectCtl("had no matching binding", "find_message", "unbound")
+		if out, err := n.RunCtl("doctor", nil); err == nil || !strings.Contains(out, "jobs has recently dropped 1 dead letter to end a cycle") {
+			t.Errorf("doctor = %v, %s", err, out)
+		}
+	})
+}
