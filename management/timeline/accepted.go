@@ -13,7 +13,7 @@ func withAcceptances(events []*Event, a *diagnosis.Acceptances) []*Event {
 	result := make([]*Event, len(events))
 	for i, e := range events {
 		result[i] = e
-		if !e.isIncident() || !a.Covers(e.findingKind(), e.VHost, e.findingObject()) {
+		if !e.isIncident() || !e.isCoveredBy(a) {
 			continue
 		}
 
@@ -22,6 +22,16 @@ func withAcceptances(events []*Event, a *diagnosis.Acceptances) []*Event {
 		result[i] = &notice
 	}
 	return result
+}
+
+func (e *Event) isCoveredBy(a *diagnosis.Acceptances) bool {
+	kind, object := e.findingKind(), e.findingObject()
+
+	// The event does not say whether its exchange is a delayed one, whose finding is about lost messages.
+	if kind == diagnosis.Unroutable && a.Covers(diagnosis.MessagesLost, e.VHost, object) {
+		return true
+	}
+	return a.Covers(kind, e.VHost, object)
 }
 
 // findingKind returns the kind of finding that reports the same fact, or "".

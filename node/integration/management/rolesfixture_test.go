@@ -344,6 +344,13 @@ func (b *rolesFixture) snapshotState() string {
 	return strings.Join(parts, "\n")
 }
 
+// isVolatileEvent reports whether an entry of the timeline appears as the test runs, whatever objects exist: the periodic
+// examination finds the failing links, and administrators see the test's own refused requests.
+func isVolatileEvent(entry any, a attempt) bool {
+	e, _ := entry.(map[string]any)
+	return e["reason"] == "link_failed" || e["kind"] == "client_error" && a.who.canAdminister(primaryScope())
+}
+
 // withoutVolatileFields removes the response fields that change over time, and the cluster's churn counters,
 // which RabbitMQ shows to every role.
 func withoutVolatileFields(r response, a attempt) response {
@@ -369,6 +376,14 @@ func withoutVolatileFields(r response, a attempt) response {
 		case map[string]any:
 			if v["headline"] != nil { // a whole diagnosis depends on the last minute's samples
 				clear(v)
+			}
+			for _, key := range []string{"events", "rows"} {
+				if events, ok := v[key].([]any); ok {
+					v[key] = slices.DeleteFunc(events, func(e any) bool { return isVolatileEvent(e, a) })
+				}
+			}
+			if a.path == "doctor" && a.who.canAdminister(a.scope) { // the test's refused requests become incidents
+				delete(v, "warning")
 			}
 			if v["in_doubt"] != nil { // a failed link changes its state with each attempt to reconnect
 				for _, key := range []string{"state", "status", "last_error_at"} {
