@@ -1,8 +1,12 @@
 package diagnosis
 
-import (
-	"warren/broker/route/loss"
-	"warren/mq"
+import "warren/mq"
+
+// These repeat reasons of package loss, which would make every reader of a Report depend on the storage.
+const (
+	reasonUnroutable = "unroutable"
+	reasonRefused    = "refused"
+	reasonCycle      = "dead_letter_cycle"
 )
 
 // Loss counts the messages that a queue or an exchange has recently lost for one reason, according to the history.
@@ -19,7 +23,7 @@ type Loss struct {
 // lossTexts has the reasons for which queues go on losing messages. A purge or a deletion is over at once.
 var lossTexts = map[string]struct{ text, advice string }{
 	mq.Undelivered.String():     {textLettersUnroutable, adviceLettersUnroutable},
-	loss.Cycle:                  {textLettersCycle, adviceLettersCycle},
+	reasonCycle:                 {textLettersCycle, adviceLettersCycle},
 	mq.DestinationFull.String(): {textLettersRefused, adviceLettersRefused},
 	mq.OverDelivered.String():   {textOverDelivered, adviceFailedMessages},
 	mq.Discarded.String():       {textRejected, adviceFailedMessages},
@@ -33,10 +37,10 @@ func (s *State) lossFindings() (findings []Finding) {
 		v := Values{"n": x.Messages}
 		texts, isLasting := lossTexts[x.Reason]
 		switch {
-		case x.IsExchange && x.Reason == loss.Unroutable:
+		case x.IsExchange && x.Reason == reasonUnroutable:
 			findings = append(findings, unroutableFinding(x, v))
 		case x.IsExchange:
-		case x.Reason == loss.Refused:
+		case x.Reason == reasonRefused:
 			command := ctlCommand("list_queues", "-p", x.VHost, "name", "messages", "consumers", "arguments", "policy")
 			findings = append(findings, queueFinding(x.Name, QueueFull, x.Level, textQueueFull, v).withAdvice(adviceQueueFull, command))
 		case isLasting:
