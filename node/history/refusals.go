@@ -19,17 +19,11 @@ const (
 )
 
 // Refusals returns the latest refused logins and operations of all nodes, newest first.
-func (r *Recorder) Refusals(ctx context.Context) (all []api.Refusal) {
-	responded := map[string]bool{}
-	fetch := func(peer string) ([]api.Refusal, error) {
-		return refusalsList.Fetch(ctx, r.cfg.Peers, peer, peers.Filter{})
-	}
-	peers.CallAll(r.cfg.Peers, fetch, func(peer string, refusals []api.Refusal, err error) {
-		responded[peer] = err == nil
-		all = append(all, refusals...)
-	})
+func (r *Recorder) Refusals(ctx context.Context) []api.Refusal {
+	connected := r.cfg.Peers.Peers()
+	all := r.storedRefusals(func(node string) bool { return !slices.Contains(connected, node) })
+	all = refusalsList.AppendAll(ctx, peers.Network{Transport: r.cfg.Peers, Log: r.cfg.Log}, all, peers.Filter{})
 
-	all = append(r.storedRefusals(func(node string) bool { return !responded[node] }), all...)
 	sortby.StableFunc(all, func(a, b api.Refusal) int { return cmp.Compare(b.TimeMs, a.TimeMs) })
 	return all
 }
