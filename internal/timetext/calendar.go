@@ -10,6 +10,7 @@ import (
 type calendarTime struct {
 	// date returns the day as a wall time. It is nil if the text names none.
 	date     func(today time.Time, d direction) time.Time
+	named    namedDate
 	clock    time.Duration
 	hasClock bool
 	zone     *zone // nil if the text names none
@@ -34,7 +35,7 @@ var (
 
 // readCalendarTime reads the parts in any order. It fails if one is unknown or is given twice.
 func readCalendarTime(text string) (c calendarTime, ok bool) {
-	text = dateAndClockPattern.ReplaceAllString(text, "$1 $2")
+	text = dateAndClockPattern.ReplaceAllString(spellUnixTime(text), "$1 $2")
 	text = meridiemPattern.ReplaceAllString(text, "$1$2")
 	text = lastPattern.ReplaceAllString(text, "last-")
 
@@ -43,7 +44,28 @@ func readCalendarTime(text string) (c calendarTime, ok bool) {
 			return c, false
 		}
 	}
+	if c.named != (namedDate{}) {
+		ok = c.useNamedDate()
+		return c, ok
+	}
 	return c, c.date != nil || c.hasClock
+}
+
+// useNamedDate fails unless the date exists. Only a date with a year may have a weekday, which must be the right one.
+func (c *calendarTime) useNamedDate() bool {
+	if !c.named.isValid() {
+		return false
+	}
+
+	other := c.date
+	c.date = c.named.nearest
+	if other == nil {
+		return true
+	}
+
+	// A weekday is the only word that gives the date both from that day and from the day before.
+	date, _ := c.named.in(c.named.year)
+	return c.named.year != 0 && other(date, backwards).Equal(date) && other(date.Add(-day), forwards).Equal(date)
 }
 
 func (c *calendarTime) addWord(word string) bool {
@@ -68,6 +90,10 @@ func (c *calendarTime) addWord(word string) bool {
 		return isFirst
 	}
 
+	if c.named.addWord(lower) {
+		return true
+	}
+
 	c.sharesZone = true
 	return c.setZone(word)
 }
@@ -80,10 +106,12 @@ func (c *calendarTime) setZone(text string) bool {
 
 var daysFromToday = map[string]int{"yesterday": -1, "today": 0, "tomorrow": 1}
 
-// readDate returns nil unless word is a day. Only ISO dates are read, because 03/04 is in March or in April.
+// readDate returns nil unless word is a day. Numbers must begin with the year, because 03/04 is in March or in April.
 func readDate(word string) func(today time.Time, d direction) time.Time {
-	if date, err := time.Parse(time.DateOnly, word); err == nil {
-		return func(time.Time, direction) time.Time { return date }
+	for _, layout := range []string{"2006-1-2", "2006/1/2"} {
+		if date, err := time.Parse(layout, word); err == nil {
+			return func(time.Time, direction) time.Time { return date }
+		}
 	}
 	if days, ok := daysFromToday[word]; ok {
 		return func(today time.Time, _ direction) time.Time { return today.AddDate(0, 0, days) }
@@ -111,8 +139,11 @@ func readDate(word string) func(today time.Time, d direction) time.Time {
 
 // readClock returns the time since 00:00. A bare number could be an hour or an age, and is not read.
 func readClock(word string) (time.Duration, bool) {
-	if word == "noon" {
+	switch word {
+	case "noon":
 		word = "12:00"
+	case "midnight":
+		word = "00:00"
 	}
 
 	for _, layout := range []string{time.TimeOnly, "15:04", "3:04:05pm", "3:04pm", "3pm"} {

@@ -38,7 +38,7 @@ func readPast(name, text string) (p past, err error) {
 	if strings.EqualFold(text, "now") {
 		text = "0"
 	}
-	if p.age, p.isAge = readDuration(cutWord(text, "ago")); p.isAge {
+	if p.age, p.isAge = readAge(text); p.isAge {
 		return p, nil
 	}
 
@@ -47,6 +47,22 @@ func readPast(name, text string) (p past, err error) {
 		return p, fmt.Errorf("%s must be a time, not '%s'. Give %s", name, p.text, Examples)
 	}
 	return p, nil
+}
+
+// readAge reads a duration that counts back from now, as in 2h, "2 hours ago", -2h, "last 2 hours" and "last week".
+func readAge(text string) (time.Duration, bool) {
+	if rest, isNegative := strings.CutPrefix(text, "-"); isNegative {
+		return readDuration(rest)
+	}
+
+	first, rest, _ := strings.Cut(text, " ")
+	if !strings.EqualFold(first, "last") {
+		return readDuration(cutWord(text, "ago"))
+	}
+	if unit := units[strings.ToLower(rest)]; unit != 0 && len(rest) > 1 {
+		return unit, true
+	}
+	return readDuration(rest)
 }
 
 // cutWord removes a last word, in any case.
@@ -103,6 +119,9 @@ func Period(since, until string, now time.Time) (sinceMs, untilMs int64, err err
 	if err != nil {
 		return 0, 0, err
 	}
+	if first.date != nil {
+		last.follow(begin)
+	}
 	end, err := last.resolveEnd(now, begin)
 	if err != nil {
 		return 0, 0, err
@@ -123,6 +142,23 @@ func (p *past) adoptZone(other *past) {
 	if p.zone == nil && other.sharesZone {
 		p.zone = other.zone
 	}
+}
+
+// follow gives an end the day or the year that it lacks, so that it is the first such time after a dated beginning.
+func (p *past) follow(begin time.Time) {
+	z := p.zoneOrUTC()
+	date := z.wallDate(begin)
+	switch {
+	case p.isAge:
+		return
+	case p.named.month != 0:
+		date = p.named.nearest(date, forwards)
+	case p.date != nil:
+		return
+	case !z.earliest(date.Add(p.clock)).After(begin):
+		date = date.AddDate(0, 0, 1)
+	}
+	p.date = func(time.Time, direction) time.Time { return date }
 }
 
 // resolveEnd is like resolve, but avoids a period that is empty only because the text leaves something out.

@@ -41,6 +41,17 @@ func TestLimitKeepsRareEvents(t *testing.T) {
 	}
 }
 
+func TestVHostHasNoErrorsOfOtherApplications(t *testing.T) {
+	q := Query{VHost: "shop"}
+	for vhost, want := range map[string]bool{"shop": true, "other": false, "": false} {
+		e := observation(ClientError, "a", 0, 0, Ended)
+		e.VHost = vhost
+		if got := q.selects(e); got != want {
+			t.Errorf("an error in the vhost %q is selected: %v, want %v", vhost, got, want)
+		}
+	}
+}
+
 func TestParseQuery(t *testing.T) {
 	now := time.Date(2026, 3, 8, 0, 0, 0, 0, time.UTC)
 	parse := func(text string) (Query, error) {
@@ -53,7 +64,7 @@ func TestParseQuery(t *testing.T) {
 			t.Errorf("since %s = %v, %v", since, time.UnixMilli(q.SinceMs), err)
 		}
 	}
-	for _, text := range []string{"since=12", "since=-1h", "until=2d", "kind=x", "limit=0", "limit=5001", "incidents=x"} {
+	for _, text := range []string{"since=12", "since=-1x", "until=2d", "kind=x", "limit=0", "limit=5001", "incidents=x"} {
 		_, err := parse(text)
 		if err == nil {
 			t.Errorf("%s was accepted", text)

@@ -68,6 +68,8 @@ func (q *Query) selects(e *Event) bool {
 		return false
 	case q.VHost != "" && e.VHost != "" && e.VHost != q.VHost:
 		return false
+	case q.VHost != "" && e.VHost == "" && e.Kind == ClientError: // a login can fail before its client has named a vhost
+		return false
 	case q.Queue == "":
 		return true
 	case e.ObjectType == "queue":
