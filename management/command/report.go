@@ -58,11 +58,11 @@ func (t doctorTask) diagnose(ctx context.Context) (api.Reply, error) {
 		return api.Reply{}, err
 	}
 	row, err := structToRow(report)
-	return api.Reply{Rows: []api.Row{row}, Warning: t.describePastIncidents()}, err
+	return api.Reply{Rows: []api.Row{row}, Warning: t.describePastIncidents(report.Level)}, err
 }
 
 // describePastIncidents returns "" unless an incident has ended recently.
-func (t doctorTask) describePastIncidents() string {
+func (t doctorTask) describePastIncidents(level diagnosis.Level) string {
 	listing := t.history.List(t.view, timeline.Query{
 		SinceMs:   time.Now().Add(-time.Hour).UnixMilli(),
 		UntilMs:   math.MaxInt64,
@@ -73,7 +73,12 @@ func (t doctorTask) describePastIncidents() string {
 	if !slices.ContainsFunc(listing.Entries, func(x *timeline.Entry) bool { return x.State != timeline.Ongoing }) {
 		return ""
 	}
-	return "There were incidents in the last hour. To list them, run: warren ctl timeline --incidents --since 1h"
+
+	const hint = " To list them, run: warren ctl timeline --incidents --since 1h"
+	if level == diagnosis.OK {
+		return "The incidents of the last hour are over." + hint
+	}
+	return "There were incidents in the last hour." + hint
 }
 
 func printDiagnosis(ctx context.Context, l *Line) error {

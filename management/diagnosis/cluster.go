@@ -50,17 +50,20 @@ func (s *State) clusterFindings() []Finding {
 	case s.Monitor:
 		findings = slices.Concat(findings, details, s.versionFindings())
 	case !isStopped:
-		findings = append(findings, summarise(s.Acceptances.without(details))...)
+		findings = append(findings, s.summarise(s.Acceptances.without(details))...)
 	}
 	return append(findings, s.sizeRequestFindings()...)
 }
 
-// summarise replaces findings about nodes and groups with at most two that name neither.
-func summarise(details []Finding) (findings []Finding) {
+// summarise replaces findings about nodes and groups with a few that name neither.
+func (s *State) summarise(details []Finding) (findings []Finding) {
 	add := func(template string, kinds ...Kind) {
 		if slices.ContainsFunc(details, func(f Finding) bool { return f.Level != Notice && slices.Contains(kinds, f.Kind) }) {
 			findings = append(findings, clusterFinding(Degraded, Warning, template, Values{}).withAdvice(adviceDegraded, ""))
 		}
+	}
+	if !s.canServe() {
+		add(textNoService, Maintenance)
 	}
 	add(textRedundancyReduced, NodeDown, ReplicaDamaged, ReplicaRebuilding, ReplicaLagging, TooFewVoters, TooFewNodes)
 	add(textWorkStalled, NodeUnresponsive, NoLeader, GroupStalled, ChangeStalled, OutboxStalled, BudgetStalled, MemoryExhausted)
@@ -183,7 +186,7 @@ func (s *State) nodeDownFinding(m *api.Member) Finding {
 	}
 
 	level, advice := Warning, adviceNodeDown
-	if slices.Contains(s.Stopped, m.Name) {
+	if slices.Contains(s.Stopped, m.Name) && s.canServe() {
 		level, advice = Notice, adviceNodeStopped
 	}
 	v["forget"] = forgetCommand

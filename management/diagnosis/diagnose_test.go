@@ -123,6 +123,17 @@ func TestClusterFindings(t *testing.T) {
 			"warning: node3 has been unreachable for 36 s." + noToleranceSuffix, "warning node_down: = $ warren ctl await_online_nodes 3"}},
 		{"maintenance", 3, func(s *State) { s.Members[0].Resting = true }, []string{
 			allOK, "notice maintenance: node1 is in maintenance mode and accepts no clients. $ warren ctl revive -n node1"}},
+		{"maintenance of the only node", 1, func(s *State) { s.Members[0].Resting = true }, []string{
+			"warning: node1 is in maintenance mode and accepts no clients.", "warning maintenance: = $ warren ctl revive -n node1"}},
+		{"maintenance of the only node, for a user who sees no nodes", 1, func(s *State) { s.Members[0].Resting, s.Monitor = true, false }, []string{
+			"warning: No node accepts clients.", "warning degraded: ="}},
+		{"a planned restart of the last node that served", 3, func(s *State) {
+			s.stopNode(3, 36)
+			s.Stopped, s.Members[0].Resting, s.Members[1].Resting = []string{"node3"}, true, true
+		}, []string{
+			"warning: node3 has been unreachable for 36 s." + noToleranceSuffix, "warning node_down: = $ warren ctl await_online_nodes 3",
+			"warning maintenance: node1 is in maintenance mode and accepts no clients. $ warren ctl revive -n node1",
+			"warning maintenance: node2 is in maintenance mode and accepts no clients. $ warren ctl revive -n node2"}},
 		{"a leader that is not announced yet", 3, func(s *State) {
 			s.Groups[1].Leader, s.Nodes[1].Stats.Groups[1].Leader = "", true
 		}, []string{allOK}},
@@ -237,6 +248,10 @@ func TestQueueFindings(t *testing.T) {
 		{"not stuck while messages wait for a retry", Queue{Consumers: 1, Unacked: 70, Unheld: 70, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
 		{"consumers requeue everything", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1, Delivered: 5, Redelivered: 5})}, []string{
 			oneWarning, "warning stuck_consumers: Consumers of q return its messages and acknowledge none: 35 redeliveries in half a minute." + listConsumersSuffix}},
+		{"a job is retried", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1, Delivered: 1, Redelivered: 1})}, []string{
+			allOK, "notice stuck_consumers: Consumers of q return its messages and acknowledge none: 7 redeliveries in half a minute." + listConsumersSuffix}},
+		{"a job is retried for ever", Queue{Consumers: 1, Unacked: 1, OldestMs: oldMs, Steps: minuteOfSteps(Step{Unacked: 1, Delivered: 1, Redelivered: 1})}, []string{
+			oneWarning, "warning stuck_consumers: Consumers of q return its messages and acknowledge none: 7 redeliveries in half a minute." + listConsumersSuffix}},
 		{"a batch is redelivered once", Queue{Consumers: 1, Unacked: 70, Steps: append([]Step{{Unacked: 1, Delivered: 70, Redelivered: 66}}, minuteOfSteps(Step{Unacked: 60})...)}, []string{
 			allOK, "notice stuck_consumers: Consumers of q return its messages and acknowledge none: 66 redeliveries in half a minute." + listConsumersSuffix}},
 		{"a batch was just acknowledged", Queue{Consumers: 1, Unacked: 3, Trend: 2, Steps: minuteOfSteps(Step{Unacked: 80, Acked: 90})}, []string{allOK}},

@@ -101,6 +101,7 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 		for _, x := range s.Stalls {
 			s.notePaused(v, Name{x.VHost, x.Name})
 		}
+		d.addFruitless(ctx, s, v.Unfiltered())
 		s.addUnavailableQueues()
 		// A group without a leader has a finding of its own.
 		isSilent := func(id mq.GroupID) bool {

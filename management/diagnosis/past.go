@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/management/api"
 	"warren/management/role"
 )
 
@@ -11,9 +12,6 @@ const (
 	// patience is how long messages may wait before a person must act. Until then, nothing tells a hung worker from a
 	// long job, or a dead one from a cron job.
 	patience = oldMessageAge
-	// standstillTime replaces it if workers stop that have consumed standstillMessagesMin without ever pausing.
-	standstillTime        = 90 * time.Second
-	standstillMessagesMin = 20
 	// findingDelay is about how long a wait lasts before it becomes a finding.
 	findingDelay = time.Minute
 )
@@ -25,6 +23,10 @@ type Past struct {
 	Episodes map[Topic][]Episode
 	// Stopped names the nodes that were recently shut down, and Started those that have just started.
 	Stopped, Started []string
+	// LastRestart is when a node has last stopped or started.
+	LastRestart time.Time
+	// Workers has the queues that have lost their last consumer in the last week.
+	Workers map[Name]Workers
 }
 
 // Topic is a kind of finding about an object.
@@ -37,6 +39,7 @@ type Topic struct {
 type Episode struct {
 	Level    Level
 	Duration time.Duration
+	End      time.Time
 	IsOver   bool // its end was seen
 }
 
@@ -59,45 +62,61 @@ func (d *Doctor) recall(v role.View, vhost string) Past {
 	return p
 }
 
-// levelOfWait judges every finding about messages that wait for consumers. It warns only of a wait that is long, and
-// longer than the queue is used to.
+// levelOfWait judges a finding about messages that wait for consumers.
 func (s *State) levelOfWait(name Name, kind Kind, waitedMs int64) Level {
+	limitMs := s.allowedWait(Topic{kind, name}, patience).Milliseconds()
+	if i := slices.IndexFunc(s.Queues, func(q Queue) bool { return q.Name == name }); i >= 0 {
+		limitMs = max(limitMs, s.Queues[i].TimeoutMs/2)
+	}
+	return warningIf(waitedMs >= limitMs)
+}
+
+// allowedWait extends a limit to what a queue is used to.
+func (p *Past) allowedWait(t Topic, limit time.Duration) time.Duration {
 	var durations []time.Duration
-	hadHarmlessWait := false
-	for _, e := range s.Episodes[Topic{kind, name}] {
+	for _, e := range p.Episodes[t] {
 		if e.IsOver {
 			durations = append(durations, e.Duration+findingDelay)
-			hadHarmlessWait = hadHarmlessWait || e.Level == Notice
 		}
 	}
 
-	var q Queue
-	if i := slices.IndexFunc(s.Queues, func(q Queue) bool { return q.Name == name }); i >= 0 {
-		q = s.Queues[i]
+	// One outage makes no habit, so the longest does not count.
+	if len(durations) < 2 {
+		return limit
 	}
-
-	limit := patience
-	standsStill := kind == StuckConsumers && q.Ready > 0 && q.settledSince(q.sumSteps(len(q.Steps))) <= 0
-	switch {
-	case len(durations) > 1: // one outage makes no habit, so the longest does not count
-		slices.Sort(durations)
-		limit = max(limit, durations[len(durations)-2]*3/2)
-	case standsStill && q.Consumed >= standstillMessagesMin && !hadHarmlessWait:
-		limit = standstillTime
-	}
-	return warningIf(waitedMs >= max(limit.Milliseconds(), q.TimeoutMs/2))
+	slices.Sort(durations)
+	return max(limit, durations[len(durations)-2]*3/2)
 }
 
-// levelOfMaintenance warns of a maintenance mode that may have been forgotten.
+// ongoing returns the longest Episode that is not over, or the zero value.
+func (p *Past) ongoing(t Topic) (longest Episode) {
+	for _, e := range p.Episodes[t] {
+		if !e.IsOver && e.Duration >= longest.Duration {
+			longest = e
+		}
+	}
+	return longest
+}
+
+// levelOfMaintenance warns of a maintenance mode that stops the service, or that may have been forgotten.
 func (s *State) levelOfMaintenance(node string) Level {
-	isOverdue := func(e Episode) bool { return !e.IsOver && e.Duration >= patience }
-	return warningIf(slices.ContainsFunc(s.Episodes[Topic{Maintenance, Name{Name: node}}], isOverdue))
+	return warningIf(!s.canServe() || s.ongoing(Topic{Maintenance, Name{Name: node}}).Duration >= patience)
+}
+
+// canServe reports whether clients can use the cluster. Otherwise, it does not matter that an absence was planned.
+func (s *State) canServe() bool {
+	acceptsClients := func(m api.Member) bool { return m.Alive && !m.Resting }
+	return slices.ContainsFunc(s.Members, acceptsClients) && !s.metadataMajorityLost()
 }
 
 func (p *Past) isRestarting() bool { return len(p.Stopped)+len(p.Started) > 0 }
 
 // excuseRestarts turns the warnings that a planned restart causes into notices.
 func (s *State) excuseRestarts(findings []Finding) {
+	if !s.canServe() {
+		return
+	}
+
 	for i, f := range findings {
 		isExcused := false
 		switch f.Kind {

@@ -19,6 +19,8 @@ const (
 	// noConsumerSteps is how many steps a queue must be without deliveries to count as without consumers. A
 	// consumer that reconnects is absent for a shorter time.
 	noConsumerSteps = 15 / api.TickSeconds
+	// fastLoopMin is the number of redeliveries in stuckSteps from which consumers do not just retry a job.
+	fastLoopMin = 15
 	// unconsumedMessagesMin is the number of messages at which a queue that has never had a consumer is reported even
 	// if it does not grow.
 	unconsumedMessagesMin = 1000
@@ -50,6 +52,8 @@ type Queue struct {
 	Trend       float64 // the Rate of its api.Backlog
 	// Steps cover up to windowSeconds, the latest first. The first one ends now.
 	Steps []Step
+	// Fruitless is set only for a queue whose workers keep leaving.
+	Fruitless Fruitless
 }
 
 // Step is the activity of a queue during about one tick.
@@ -108,9 +112,9 @@ func (q *Queue) growthRate() float64 {
 	return increase / w.Seconds
 }
 
-// wasOccupied reports whether the queue has had consumers' work throughout the last stuckSteps, as told by count.
+// wasOccupied reports whether the queue has had messages throughout the last stuckSteps, as told by count.
 func (q *Queue) wasOccupied(count func(Step) int64) bool {
-	return q.Consumers > 0 && len(q.Steps) > stuckSteps && count(q.sumSteps(0)) > 0 &&
+	return len(q.Steps) > stuckSteps && count(q.sumSteps(0)) > 0 &&
 		!slices.ContainsFunc(q.Steps[:stuckSteps+1], func(s Step) bool { return count(s) == 0 })
 }
 
@@ -130,10 +134,23 @@ func (q *Queue) hasOnlyReconnected() bool {
 	return q.sumSteps(stuckSteps+1).Redelivered <= 2*held
 }
 
+// levelOfLoop warns at once of a fast loop. A slow one may be a job that is retried until it succeeds.
+func (s *State) levelOfLoop(q *Queue) Level {
+	switch {
+	case s.ongoing(Topic{StuckConsumers, q.Name}).Level == Warning: // a rate near the limits must not make it flap
+		return Warning
+	case q.hasOnlyReconnected(), s.isRestarting():
+		return Notice
+	case q.sumSteps(stuckSteps+1).Redelivered >= fastLoopMin:
+		return Warning
+	}
+	return s.levelOfWait(q.Name, StuckConsumers, max(q.OldestMs, s.ongoing(Topic{StuckConsumers, q.Name}).Duration.Milliseconds()))
+}
+
 // isStarved reports whether messages are ready for consumers that hold none and receive none.
 func (q *Queue) isStarved() bool {
 	w := q.sumSteps(stuckSteps + 1)
-	return q.wasOccupied(func(s Step) int64 { return s.Ready }) && q.Unacked <= q.Unheld && w.Delivered+w.Taken+w.Acked == 0
+	return q.Consumers > 0 && q.wasOccupied(func(s Step) int64 { return s.Ready }) && q.Unacked <= q.Unheld && w.Delivered+w.Taken+w.Acked == 0
 }
 
 // isAtRateLimit reports whether the queue delivers about as fast as max-delivery-rate allows.
@@ -142,10 +159,13 @@ func (q *Queue) isAtRateLimit() bool {
 	return q.RateLimit > 0 && float64(w.Delivered+w.Taken) >= 0.8*float64(q.RateLimit)*w.Seconds
 }
 
-// isUnconsumed reports whether no client consumes from the queue or polls it.
-func (q *Queue) isUnconsumed() bool {
+// isUnconsumed reports whether messages are ready in an unattended queue.
+func (q *Queue) isUnconsumed() bool { return q.Ready > 0 && q.isUnattended() }
+
+// isUnattended reports whether no client consumes from the queue or polls it.
+func (q *Queue) isUnattended() bool {
 	recentSum := q.sumSteps(noConsumerSteps + 1)
-	return q.Consumers == 0 && q.Ready > 0 && recentSum.Delivered+recentSum.Taken == 0 && q.sumSteps(len(q.Steps)).Gets == 0
+	return q.Consumers == 0 && recentSum.Delivered+recentSum.Taken == 0 && q.sumSteps(len(q.Steps)).Gets == 0
 }
 
 func queueFinding(q Name, kind Kind, level Level, template string, v Values) Finding {
@@ -197,15 +217,21 @@ func (s *State) diagnoseQueue(q *Queue) (f Finding, found bool) {
 	}
 
 	clientID, isSession := mqtt.SessionOfQueue(q.Name.Name)
+	crashing, isCrashing := s.crashFinding(q)
+	abandoned, isAbandoned := s.abandonedFinding(q)
+	isAbandoned = isAbandoned && !isSession
+
+	// The history knows nothing of workers that poll, that were lost with the queue's leader, or that left a week ago.
 	hadWorkers := (q.WasConsumed || q.Consumed > 0) && !isSession
 	isNoticeable := growth > 0 || q.Ready >= unconsumedMessagesMin
-	isAbandoned := hadWorkers && q.OldestMs >= noConsumerSteps*api.TickSeconds*1000
-	lacksConsumer := q.isUnconsumed() && (isAbandoned || isNoticeable && !q.Delays)
+	hasWaited := hadWorkers && q.OldestMs >= absenceMin.Milliseconds()
+	lacksConsumer := isAbandoned || q.isUnconsumed() && (hasWaited || isNoticeable && !q.Delays)
 	switch {
+	case isCrashing && !isSession:
+		return crashing, true
 	case q.isLooping():
 		v["n"] = q.sumSteps(stuckSteps + 1).Redelivered
-		level := warningIf(!q.hasOnlyReconnected() && !s.isRestarting())
-		return queueFinding(q.Name, StuckConsumers, level, textLooping, v).withAdvice(adviceLooping, listConsumersCommand), true
+		return queueFinding(q.Name, StuckConsumers, s.levelOfLoop(q), textLooping, v).withAdvice(adviceLooping, listConsumersCommand), true
 	case q.isStarved():
 		return queueFinding(q.Name, StuckConsumers, Warning, textStarved, v).withAdvice(adviceStarved, listConsumersCommand), true
 	case growth > 0 && q.isAtRateLimit():
@@ -226,6 +252,8 @@ func (s *State) diagnoseQueue(q *Queue) (f Finding, found bool) {
 		return queueFinding(q.Name, NoConsumer, Notice, textSessionOffline, v).withAdvice(adviceSessionOffline, Name{q.VHost, clientID}.command("list_mqtt_sessions")), true
 	case q.deadLetterCount() > 0 && !lacksConsumer:
 		return queueFinding(q.Name, DeadLetters, Notice, textSomeDeadLetters, v).withAdvice(adviceDeadLetters, q.command("list_messages")), true
+	case isAbandoned:
+		return abandoned, true
 	case lacksConsumer, q.isUnconsumed() && q.hasOldMessage() && !isSession:
 		v["age_ms"] = q.OldestMs
 		return waitFinding(NoConsumer, hadWorkers, chooseText(textNoConsumerGrowing, textNoConsumer)).withAdvice(adviceNoConsumer, q.command("list_messages")), true
@@ -271,8 +299,16 @@ func (s *State) queueFindings() (findings []Finding) {
 		Incomplete, QueueUnavailable, RelocationStalled, HandoverStalled, MissingDestination, MessagesLost, StuckConsumers, UnevenConsumers, KeyBlocked,
 		QueueFull, FallingBehind, NoConsumer, OldMessages, Unroutable, UnknownArgument, QueuePaused, DeadLetters,
 	}
+
+	// Of one kind, only the first findings are shown. Queues that nobody has ever consumed must not hide the others.
+	rank := func(f *Finding) int {
+		if f.Template == textAbandoned || f.Template == textAbandonedLosing {
+			return 0
+		}
+		return 1
+	}
 	sortby.Func(findings, func(a, b Finding) int {
-		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Template, b.Template))
+		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), rank(&a)-rank(&b), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Template, b.Template))
 	})
 	return findings
 }
@@ -284,7 +320,7 @@ func isExplainedBy(sampled *Finding, stalls []Finding) bool {
 		coversLevel := stall.Level.severity() >= sampled.Level.severity()
 		switch sampled.Kind {
 		case StuckConsumers:
-			return coversLevel || stall.Kind == KeyBlocked // consumers of a blocked key starve without a fault
+			return coversLevel || stall.Kind == KeyBlocked && sampled.Template != textCrashing // consumers of a blocked key starve without a fault
 		case FallingBehind:
 			return coversLevel && stall.Kind != HandoverStalled && stall.Kind != RelocationStalled
 		}

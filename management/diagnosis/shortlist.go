@@ -30,6 +30,7 @@ const (
 // resolved finding visible. A shortlist is immutable.
 type shortlist struct {
 	rankings          [5][]*meta.Queue // sorted by depth, growth, rate, rate of redeliveries and age, the highest first
+	deserted          []*meta.Queue    // see findDeserted
 	deadLetterTargets map[mq.QueueID]bool
 	sizeRequests      []*meta.Queue // the durable queues that ask for several replicas
 	paused            []*meta.Queue
@@ -53,6 +54,7 @@ func (d *Doctor) newShortlist(v *meta.View) *shortlist {
 	}
 	l.misdeclared = findMisdeclared(v)
 	wg.Wait()
+	l.deserted = d.findDeserted(v, l.rankings[0])
 	l.expiresAt = time.Now().Add(min(shortlistTTL+time.Duration(v.QueueCount())*ttlPerQueue, ttlMax))
 	return l
 }
@@ -112,12 +114,11 @@ func rankQueues(v *meta.View, values map[mq.QueueID]float64) []*meta.Queue {
 	return queues
 }
 
-// selectQueues returns the first queues of each ranking that are in vhosts and visible to the operator.
+// selectQueues returns the deserted queues and the first of each ranking, as far as they are in vhosts and visible to the operator.
 func (l *shortlist) selectQueues(v role.View, vhosts []string) (selected []*meta.Queue) {
 	inScope, seen := setOf(vhosts), map[mq.QueueID]bool{}
-	for _, ranking := range l.rankings {
-		remaining := queuesPerRankingMax
-		for _, candidate := range ranking {
+	add := func(candidates []*meta.Queue, remaining int) {
+		for _, candidate := range candidates {
 			if remaining == 0 {
 				break
 			}
@@ -129,6 +130,11 @@ func (l *shortlist) selectQueues(v role.View, vhosts []string) (selected []*meta
 				remaining--
 			}
 		}
+	}
+
+	add(l.deserted, len(l.deserted))
+	for _, ranking := range l.rankings {
+		add(ranking, queuesPerRankingMax)
 	}
 	return selected
 }

@@ -48,7 +48,6 @@ func TestLevelOfWait(t *testing.T) {
 		}
 		return all
 	}
-	stopped := Queue{Consumers: 1, Ready: 5, Consumed: 100}
 	for name, c := range map[string]struct {
 		queue    Queue
 		episodes []Episode
@@ -58,9 +57,7 @@ func TestLevelOfWait(t *testing.T) {
 		"a first long job":              {Queue{Ready: 5}, nil, 14 * time.Minute, Notice},
 		"a first job that does not end": {Queue{Ready: 5}, nil, 15 * time.Minute, Warning},
 		"half of the timeout":           {Queue{TimeoutMs: 3600_000}, nil, 29 * time.Minute, Notice},
-		"fast workers stop":             {stopped, nil, 90 * time.Second, Warning},
-		"workers have paused before":    {stopped, []Episode{{Level: Notice, IsOver: true}}, 5 * time.Minute, Notice},
-		"a batch holds up nothing":      {Queue{Consumed: 100}, nil, 5 * time.Minute, Notice},
+		"one long job among short ones": {Queue{Consumers: 1, Ready: 5, Consumed: 100}, nil, 14 * time.Minute, Notice},
 		"one earlier outage":            {Queue{}, hours(1), time.Hour, Warning},
 		"as in every hour":              {Queue{}, hours(1, 1), time.Hour, Notice},
 		"longer than usual":             {Queue{}, hours(1, 9, 1), 2 * time.Hour, Warning},

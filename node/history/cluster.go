@@ -56,7 +56,7 @@ func (r *Recorder) observeMembers() {
 	}
 	var stopped []string
 	if len(lost) > 0 {
-		stopped, _ = r.restartingNodes()
+		stopped, _, _ = r.restartingNodes()
 	}
 	r.update(func(s *eventSet) {
 		for name, silence := range lost {

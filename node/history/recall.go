@@ -31,7 +31,8 @@ func (r *Recorder) eventsOf(kinds ...timeline.Kind) (events []*timeline.Event) {
 // Recall implements diagnosis.Doctor.Past. It asks no other node.
 func (r *Recorder) Recall() diagnosis.Past {
 	p := diagnosis.Past{Losses: r.recentLosses(), Episodes: map[diagnosis.Topic][]diagnosis.Episode{}}
-	p.Stopped, p.Started = r.restartingNodes()
+	p.Stopped, p.Started, p.LastRestart = r.restartingNodes()
+	p.Workers = r.recallWorkers()
 
 	for _, e := range r.eventsOf(timeline.Finding) {
 		endMs := e.EndMs
@@ -43,7 +44,12 @@ func (r *Recorder) Recall() diagnosis.Past {
 		}
 
 		topic := diagnosis.Topic{Kind: diagnosis.Kind(e.Reason), Name: diagnosis.Name{VHost: e.VHost, Name: e.Object}}
-		episode := diagnosis.Episode{Level: e.Level, Duration: time.Duration(endMs-e.BeginMs) * time.Millisecond, IsOver: e.State == timeline.Ended}
+		episode := diagnosis.Episode{
+			Level:    e.Level,
+			Duration: time.Duration(endMs-e.BeginMs) * time.Millisecond,
+			End:      time.UnixMilli(endMs),
+			IsOver:   e.State == timeline.Ended,
+		}
 		p.Episodes[topic] = append(p.Episodes[topic], episode)
 	}
 	return p
@@ -87,7 +93,7 @@ func (r *Recorder) recentLosses() (losses []diagnosis.Loss) {
 }
 
 // restartingNodes returns the names for diagnosis.Past. A node that has crashed is in neither list.
-func (r *Recorder) restartingNodes() (stopped, started []string) {
+func (r *Recorder) restartingNodes() (stopped, started []string, last time.Time) {
 	latest := map[string]*timeline.Event{}
 	for _, e := range r.eventsOf(timeline.Node) {
 		isOwnReport := e.Reason == timeline.Stopped || e.Reason == timeline.Started || e.Reason == timeline.Recovered
@@ -97,6 +103,10 @@ func (r *Recorder) restartingNodes() (stopped, started []string) {
 	}
 
 	for name, e := range latest {
+		if at := time.UnixMilli(e.BeginMs); at.After(last) {
+			last = at
+		}
+
 		age := time.Duration(nowMs()-e.BeginMs) * time.Millisecond
 		switch {
 		case e.Reason == timeline.Stopped && age < restartTime:
@@ -105,5 +115,5 @@ func (r *Recorder) restartingNodes() (stopped, started []string) {
 			started = append(started, name)
 		}
 	}
-	return stopped, started
+	return stopped, started, last
 }

@@ -66,7 +66,7 @@ func TestIncidentsIncludePurgeAndQueueExpiry(t *testing.T) {
 		nodetest.PassTime(t, 10*time.Second)
 		expectCounts(t, n, map[string]int{"purged": 1, "x-expires": 1}, "timeline", map[string]string{"incidents": "true"})
 		expectSearchToSay(t, n, "Z (queue_deleted).")
-		n.ExpectCtl("timeline --incidents", "doctor")
+		n.ExpectCtl("The incidents of the last hour are over. To list them, run: warren ctl timeline --incidents", "doctor")
 	})
 }
 

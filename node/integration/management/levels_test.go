@@ -249,8 +249,8 @@ func TestBugsOfConsumersAreNamedAndBecomeWarnings(t *testing.T) {
 		}
 
 		run(2 * time.Minute)
-		wantFindings(n, "stuck_consumers hung", "stuck_consumers forgetful", "falling_behind slow", "no_consumer dead", "no_consumer unstarted")
-		wantWarnings(n, "stuck_consumers hung")
+		wantFindings(n, "stuck_consumers forgetful", "stuck_consumers hung", "falling_behind slow", "no_consumer dead", "no_consumer unstarted")
+		wantWarnings(n)
 		run(21 * time.Minute)
 		wantWarnings(n, "stuck_consumers forgetful", "stuck_consumers hung", "falling_behind slow", "no_consumer dead")
 		wantLevel(n, diagnosis.NoConsumer, "dead", diagnosis.Warning)
