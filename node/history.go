@@ -8,6 +8,7 @@ import (
 	"warren/cluster"
 	"warren/cluster/identity"
 	"warren/fsm/meta"
+	"warren/management/api"
 	"warren/management/diagnosis"
 	"warren/management/role"
 	"warren/mq"
@@ -28,27 +29,28 @@ func (n *Node) openHistory(files vfs.FS) *history.Recorder {
 		Disk:           n.alarm.Disk,
 		Serving:        n.serving.Load,
 		Usage:          n.usageOf,
+		Trends:         n.trends,
 		Examine:        n.examine,
 		Log:            n.slog,
 	})
 }
 
 // usageOf implements history.Config.Usage.
-func (n *Node) usageOf(vhost, name string, isExchange bool) history.Usage {
-	if isExchange {
-		_, routed := n.broker.ExchangeStats(vhost, name)
-		return history.Usage{Accepted: routed}
-	}
-
+func (n *Node) usageOf(vhost, name string) history.Usage {
 	q := n.broker.View().Queue(vhost, name)
 	if q == nil {
 		return history.Usage{}
 	}
 	stats := n.broker.QueueStats([]mq.QueueID{q.ID})[q.ID]
 	return history.Usage{
-		Accepted:    stats.Removed[mq.Acknowledged] + stats.Removed[mq.AutoAcked] + stats.Unacked,
-		IsAbandoned: stats.IsLeader && stats.Consumers == 0,
+		Accepted:     stats.Removed[mq.Acknowledged] + stats.Removed[mq.AutoAcked] + stats.Unacked,
+		HasConsumers: stats.Consumers > 0,
 	}
+}
+
+// trends implements history.Config.Trends. The statistics are built after the history.
+func (n *Node) trends(ctx context.Context, objects []api.ObjectRef, r api.Ranges) []api.Trends {
+	return n.history.Trends(ctx, objects, r)
 }
 
 // examine diagnoses the cluster as an administrator would.

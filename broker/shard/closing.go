@@ -137,7 +137,7 @@ func (cs *closings) describeEnd(q *leaderQueue, rec *meta.Queue) *queue.CloseOp 
 // leader did not respond, or any queue below feature level 15. Only this leader knows its final dead letters.
 func (cs *closings) closeInMemory(rec *meta.Queue) {
 	op := cs.describeEnd(cs.l.queues[rec.ID], rec)
-	cs.countDeletedMessages(rec)
+	cs.countDeletedMessages(rec, "")
 	if rec.Exclusive {
 		cs.countLoss(loss.Queue, rec, loss.Exclusive, 1)
 	}
@@ -146,12 +146,20 @@ func (cs *closings) closeInMemory(rec *meta.Queue) {
 	}
 }
 
-func (cs *closings) countDeletedMessages(rec *meta.Queue) {
+// countDeletedMessages reports the ready messages of a queue that ends. reason is deletion.lossReason.
+func (cs *closings) countDeletedMessages(rec *meta.Queue, reason string) {
+	if rec.Role != meta.ClientQueue {
+		return
+	}
+
 	n := cs.l.queueCounts(rec.ID).Ready
 	if q := cs.l.queues[rec.ID]; q != nil {
 		n -= min(n, uint64(q.dispatcher.Expired()))
 	}
-	cs.countLoss(loss.Messages, rec, mq.QueueDeleted.String(), n)
+
+	subject := loss.OfQueue(loss.Messages, rec, mq.QueueDeleted.String())
+	subject.ByExpiry = reason == loss.Unused
+	cs.losses.Count(subject, n)
 }
 
 func (cs *closings) applyClosed(id mq.QueueID) {
@@ -162,7 +170,7 @@ func (cs *closings) applyClosed(id mq.QueueID) {
 	}
 	d := q.closing
 	q.closing = nil
-	cs.countDeletedMessages(q.rec)
+	cs.countDeletedMessages(q.rec, d.lossReason)
 	cs.l.requests.retryGets(id, nil)
 	cs.l.forgetQueue(id)
 	if d.byRequester {

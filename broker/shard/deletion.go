@@ -29,6 +29,8 @@ type deletions struct{ featureBase }
 
 // deletion is one attempt to delete a queue.
 type deletion struct {
+	lossReason string // set if the queue deletes itself; see package loss
+
 	ifEmpty bool
 	// byRequester is set if the requesting node deletes the queue from the metadata, with its audit record.
 	// done is then called as soon as the queue is closed.
@@ -225,6 +227,7 @@ func (ds *deletions) deleteUnused(q *leaderQueue, reason string, stillUnused fun
 	ds.l.requests.retryGets(q.id, nil)
 	ds.deleteQueue(q, &deletion{
 		timeout:    peer.ChangeWait,
+		lossReason: reason,
 		stillValid: func(v *meta.View, rec *meta.Queue) bool { return stillUnused(rec) && ds.hasNoConsumers(v, q) },
 		done: func(deleted bool, _ error) {
 			if deleted {

@@ -1,6 +1,12 @@
 package diagnosis
 
-import "warren/mq"
+import (
+	"cmp"
+	"slices"
+
+	"warren/internal/sortby"
+	"warren/mq"
+)
 
 // These repeat reasons of package loss, which would make every reader of a Report depend on the storage.
 const (
@@ -18,9 +24,14 @@ type Loss struct {
 	Reason       string
 	Level        Level
 	Messages     uint64
+	BeginMs      int64
+	IsRecurring  bool // the object had been losing messages before
+	ByExpiry     bool // the queue was unused for its x-expires period
+	// Key is that of a lost route, and may be a misspelling of ProbableKey. Both are empty unless the operator may see them.
+	Key, ProbableKey string
 }
 
-// lossTexts has the reasons for which queues go on losing messages. A purge or a deletion is over at once.
+// lossTexts has the reasons for which queues go on losing messages. A purge or a deletion by a client is over at once.
 var lossTexts = map[string]struct{ text, advice string }{
 	mq.Undelivered.String():     {textLettersUnroutable, adviceLettersUnroutable},
 	reasonCycle:                 {textLettersCycle, adviceLettersCycle},
@@ -33,21 +44,47 @@ var lossTexts = map[string]struct{ text, advice string }{
 
 // lossFindings words the losses. The history has judged them.
 func (s *State) lossFindings() (findings []Finding) {
-	for _, x := range s.Losses {
-		v := Values{"n": x.Messages}
-		texts, isLasting := lossTexts[x.Reason]
-		switch {
-		case x.IsExchange && x.Reason == reasonUnroutable:
-			findings = append(findings, unroutableFinding(x, v))
-		case x.IsExchange:
-		case x.Reason == reasonRefused:
-			command := ctlCommand("list_queues", "-p", x.VHost, "name", "messages", "consumers", "arguments", "policy")
-			findings = append(findings, queueFinding(x.Name, QueueFull, x.Level, textQueueFull, v).withAdvice(adviceQueueFull, command))
-		case isLasting:
-			findings = append(findings, queueFinding(x.Name, MessagesLost, x.Level, texts.text, v).withAdvice(texts.advice, x.command("list_removals")))
+	losses := slices.Clone(s.Losses)
+	sortby.Func(losses, func(a, b Loss) int { return cmp.Compare(b.novelty(), a.novelty()) })
+
+	for i, x := range losses {
+		f, isReported := lossFinding(x)
+		if !isReported {
+			continue
 		}
+
+		// A report cannot list them all, so the newest come first.
+		if len(losses) > findingsPerKindMax {
+			f.rank = i
+		}
+		findings = append(findings, f)
 	}
 	return findings
+}
+
+func (x *Loss) novelty() int64 {
+	if x.IsRecurring {
+		return 0
+	}
+	return x.BeginMs
+}
+
+func lossFinding(x Loss) (f Finding, isReported bool) {
+	v := Values{"n": x.Messages}
+	texts, isLasting := lossTexts[x.Reason]
+	switch {
+	case x.IsExchange:
+		return unroutableFinding(x, v), x.Reason == reasonUnroutable
+	case x.Reason == reasonRefused:
+		command := ctlCommand("list_queues", "-p", x.VHost, "name", "messages", "consumers", "arguments", "policy")
+		return queueFinding(x.Name, QueueFull, x.Level, textQueueFull, v).withAdvice(adviceQueueFull, command), true
+	case x.ByExpiry:
+		command := ctlCommand("timeline", "-p", x.VHost, "--queue", x.Name.Name)
+		return queueFinding(x.Name, MessagesLost, x.Level, textQueueExpired, v).withAdvice(adviceQueueExpired, command), true
+	case isLasting:
+		return queueFinding(x.Name, MessagesLost, x.Level, texts.text, v).withAdvice(texts.advice, x.command("list_removals")), true
+	}
+	return Finding{}, false
 }
 
 func unroutableFinding(x Loss, v Values) Finding {
@@ -59,6 +96,13 @@ func unroutableFinding(x Loss, v Values) Finding {
 		advice = adviceNoSubscriber
 	case x.Name.Name == "amq.default":
 		advice = adviceNoSuchQueue
+	}
+
+	switch {
+	case x.ProbableKey != "":
+		text, v["key"], v["probable_key"] = textMisspeltKey, x.Key, x.ProbableKey
+	case x.Key != "":
+		text, v["key"] = textUnroutableKey, x.Key
 	}
 	return exchangeFinding(x.Name, kind, x.Level, text, v).withAdvice(advice, ctlCommand("timeline", "-p", x.VHost))
 }

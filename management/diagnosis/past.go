@@ -59,6 +59,13 @@ func (d *Doctor) recall(v role.View, vhost string) Past {
 		isInScope := (vhost == "" || vhost == x.VHost) && v.Visibility.CanAccess(x.VHost)
 		return !isOfThisVHost || !isInScope || !isVisible(x.VHost, x.Name.Name)
 	})
+
+	// As in the timeline, only a vhost's administrators see the keys of messages.
+	for i, x := range p.Losses {
+		if !v.Visibility.Administers(x.VHost) {
+			p.Losses[i].Key, p.Losses[i].ProbableKey = "", ""
+		}
+	}
 	return p
 }
 

@@ -305,7 +305,7 @@ func (s *State) queueFindings() (findings []Finding) {
 		if f.Template == textAbandoned || f.Template == textAbandonedLosing {
 			return 0
 		}
-		return 1
+		return 1 + f.rank
 	}
 	sortby.Func(findings, func(a, b Finding) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), rank(&a)-rank(&b), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Template, b.Template))

@@ -148,6 +148,8 @@ type Finding struct {
 
 	holder       api.HolderID // the client that the leader of the queue has reported, or zero
 	followsAlarm bool
+
+	rank int // orders the findings of one kind before their names do
 }
 
 // FollowsAlarm reports whether the finding only describes a consequence of an alarm.

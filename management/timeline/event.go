@@ -124,6 +124,21 @@ type Event struct {
 	IsRefusal   bool     `json:"refusal,omitempty"`      // the list of refusals has this error
 	UnknownUser bool     `json:"unknown_user,omitempty"` // the client has not logged in, and User is no internal user
 	Downtime    Downtime `json:"downtime,omitzero"`      // before the start of a node
+
+	// These concern lost messages.
+	Verdict     Verdict `json:"verdict,omitzero"`
+	IsRecurring bool    `json:"recurring,omitempty"` // the object had been losing messages before this event
+	IsNamed     bool    `json:"named,omitempty"`     // the temporary queue is neither exclusive nor server-named
+	ByExpiry    bool    `json:"by_expiry,omitempty"` // they have ended with a queue that was unused for its x-expires period
+}
+
+// Verdict is why a loss of messages is an incident. An older version gives its losses a level by other rules, and no Verdict.
+type Verdict struct {
+	IsHarmful  bool `json:"harmful,omitempty"`
+	HasStopped bool `json:"stopped,omitempty"` // the exchange used to route everything, and now routes nothing
+	// Key is that of an unroutable message which was meant for a queue. It may be a misspelling of ProbableKey.
+	Key         string `json:"key,omitempty"`
+	ProbableKey string `json:"probable_key,omitempty"`
 }
 
 // Downtime is a period in which a node had no process.
@@ -142,8 +157,12 @@ func (e *Event) Class() string {
 		return ClusterClass
 	case e.UnknownUser: // anybody who reaches a port can cause these
 		return "unknown_user"
+	case e.Verdict.IsHarmful:
+		return "harmful_loss"
 	case e.Temporary:
 		return "temporary"
+	case e.IsRecurring:
+		return "recurring_loss"
 	case e.Kind == Change && !IsOperatorInterface(e.Via):
 		return "application"
 	}

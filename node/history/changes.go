@@ -34,7 +34,7 @@ func (r *Recorder) NoteAudit(a mq.Event) {
 	if a.Result != mq.EventDone || a.Action == mq.ActionLogin {
 		return
 	}
-	r.lostRoutes.noteChange(a.Action, r.cfg.View())
+	r.bindings.noteChange(a.Action, r.cfg.View())
 
 	b := &r.changes
 	b.mu.Lock()

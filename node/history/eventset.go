@@ -52,6 +52,7 @@ func sizeOf(e *timeline.Event) int {
 	if e.Kind == timeline.ClientError { // its key in eventSet.own
 		n += len(e.Detail)
 	}
+	n += len(e.Verdict.Key) + len(e.Verdict.ProbableKey)
 	if e.Phrase != nil {
 		n += phraseBytes + 3*len(e.Phrase.Text)
 	}
@@ -135,6 +136,9 @@ func (s *eventSet) addToSeries(e timeline.Event) {
 	s.revise(old, func(x *timeline.Event) {
 		x.EndMs = max(x.EndMs, e.EndMs)
 		x.Escalate(&e.Facts)
+		if !x.Verdict.IsHarmful {
+			x.Verdict = e.Verdict
+		}
 		x.Count += e.Count
 		x.Unrecorded += e.Unrecorded
 	})
@@ -241,7 +245,7 @@ func (s *eventSet) shrink(class string) {
 	for i := len(events) - 1; s.bytes[class] > classBytes/4*3; i-- {
 		e := events[i]
 		s.remove(e)
-		if e.Kind != timeline.Omitted {
+		if e.Kind != timeline.Omitted && e.Kind != lostBinding {
 			s.noteOmitted(string(e.Kind), e.BeginMs, e.EndMs)
 		}
 	}

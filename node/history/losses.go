@@ -3,7 +3,6 @@ package history
 import (
 	"cmp"
 	"fmt"
-	"reflect"
 	"strings"
 
 	"warren/broker/route/loss"
@@ -13,8 +12,12 @@ import (
 	"warren/mq"
 )
 
-// rareCountMax is the number of messages up to which a series has its records in the ring that floods do not overwrite.
-const rareCountMax = 1000
+// A series has its records in the ring that floods do not overwrite, up to rareCountMax messages. A recurring and harmless
+// one does not if more than rareBatchesMax objects lose messages at once.
+const (
+	rareCountMax   = 1000
+	rareBatchesMax = 100
+)
 
 // keyDetail begins the Detail of an exchange's loss.
 const keyDetail = "first routing key: "
@@ -23,7 +26,8 @@ var kindOfLoss = [...]timeline.Kind{loss.Messages: timeline.Dropped, loss.LastCo
 
 // collectLosses writes the buffered records, and turns their counts into events. It returns the number of those.
 func (r *Recorder) collectLosses() int {
-	batches, judge := r.Losses.Take(), r.newLossJudge()
+	batches := r.Losses.Take()
+	judge := r.newLossJudge(batches)
 	defer r.lossRuns.log(r.cfg.Log, r.flushWanted)
 
 	events, rings := make([]timeline.Event, len(batches)), make([]*recordRing, len(batches))
@@ -32,7 +36,7 @@ func (r *Recorder) collectLosses() int {
 		events[i] = eventOfLoss(judge.view, b)
 		judge.setLevel(&events[i], b)
 		if b.Recorded > 0 {
-			rings[i] = r.ringFor(&events[i])
+			rings[i] = r.ringFor(&events[i], len(batches))
 			frames[rings[i]] = appendRecordFrame(frames[rings[i]], &events[i], b.Records)
 		}
 	}
@@ -68,7 +72,7 @@ func (s *eventSet) addLoss(e timeline.Event, b *loss.Batch, run *lossRun) {
 	}
 }
 
-func (r *Recorder) ringFor(e *timeline.Event) *recordRing {
+func (r *Recorder) ringFor(e *timeline.Event, batches int) *recordRing {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	count := e.Count
@@ -76,7 +80,9 @@ func (r *Recorder) ringFor(e *timeline.Event) *recordRing {
 	if series != nil {
 		count += series.Count
 	}
-	if e.Temporary || count > rareCountMax {
+
+	isOneOfMany := e.IsRecurring && !e.Verdict.IsHarmful && batches > rareBatchesMax
+	if e.Temporary || isOneOfMany || count > rareCountMax {
 		return &r.flood
 	}
 	return &r.rare
@@ -91,6 +97,7 @@ func eventOfLoss(v *meta.View, b *loss.Batch) timeline.Event {
 	}
 	if b.Kind == loss.Messages {
 		e.Unrecorded, e.Detail = b.Count, describeCause(v, b)
+		e.IsRecurring, e.IsNamed, e.ByExpiry = b.IsRecurring, b.Temporary && !b.IsClientsOwn, b.ByExpiry
 	}
 	return e
 }
@@ -118,6 +125,13 @@ func describeCause(v *meta.View, b *loss.Batch) string {
 		}
 	}
 	return strings.Join(settings, ", ")
+}
+
+func describeKey(v timeline.Verdict) string {
+	if v.ProbableKey == "" {
+		return keyDetail + v.Key
+	}
+	return keyDetail + v.Key + ", probably meant: " + v.ProbableKey
 }
 
 // settingsBehind returns the arguments of a queue that can cause a loss.
@@ -151,5 +165,8 @@ func defines(p *meta.Policy, key string, value any) bool {
 		return false
 	}
 	defined, _ := p.Definition.Get(strings.TrimPrefix(key, "x-"))
-	return reflect.DeepEqual(defined, value)
+	return isSameValue(defined, value)
 }
+
+// isSameValue compares two values of an argument, whose numbers may have different types.
+func isSameValue(a, b any) bool { return fmt.Sprint(a) == fmt.Sprint(b) }

@@ -1,120 +1,161 @@
 package history
 
 import (
+	"bytes"
 	"slices"
-	"strings"
-	"sync/atomic"
 
-	"warren/broker/topology/exchange"
+	"warren/broker/route/loss"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
-	"warren/mq/mqtt"
+	"warren/management/timeline"
 )
 
-// The bounds of lostRoutes, and of the bindings that one look at an exchange covers.
+// The bounds of one look at an exchange's losses. Where many exchanges lose messages, they share examinedPerFlushMax.
 const (
-	lostExchangesMax = 1000
-	lostBindingsMax  = 16
-	examinedMax      = 1000
+	examinedMax         = 1000 // bindings
+	examinedPerFlushMax = 50_000
+	keysMax             = 200
+	exchangesMax        = 8 // that are bound to each other
 )
 
-// lostRoutes remembers the bindings to lasting queues that have been removed since this node's start, in whichever way.
-// Every change of the metadata causes a flush on every node, which compares the View with the previous one.
-type lostRoutes struct {
-	afterBind atomic.Pointer[meta.View] // shows a binding that may be gone before the next flush
-
-	// These are guarded by Recorder.diskSlot.
-	previous   *meta.View
-	byExchange map[exchangeID][]*meta.Binding // the latest last
-}
-
-type exchangeID struct {
-	vhostVersion uint64
-	vhost, name  string
-}
-
-func idOf(v *meta.View, x *meta.Exchange) exchangeID {
-	return exchangeID{v.VHostVersion(x.VHost), x.VHost, x.Name}
-}
-
-// noteChange is called with the View after an action of the audit trail. It does not block.
-func (l *lostRoutes) noteChange(action string, v *meta.View) {
-	if strings.HasSuffix(action, ".bind") {
-		l.afterBind.Store(v)
+// findLostRoute returns why an exchange's unroutable messages were meant for a queue, if they were. Its evidence is the
+// same on every node.
+func (j *lossJudge) findLostRoute(e *timeline.Event, b *loss.Batch, run *lossRun) timeline.Verdict {
+	x := j.view.Exchange(b.VHost, b.Name)
+	if isDelayed(x) { // it has confirmed the messages, so no publisher can know
+		return timeline.Verdict{IsHarmful: true}
 	}
+
+	keys := j.keysOf(b)
+	if x == nil || len(keys) == 0 {
+		return timeline.Verdict{}
+	}
+
+	// The key of the default exchange names a queue, so it is no event for whoever listens.
+	if b.Name == "" {
+		return timeline.Verdict{IsHarmful: true, Key: keys[0]}
+	}
+
+	start := j.routesOf(x, map[string]*routes{})
+	for _, key := range keys {
+		verdict := start.judge(key, map[*routes]bool{start: true})
+		if verdict.IsHarmful {
+			return verdict
+		}
+	}
+
+	if j.hasStopped(e, run, start.queues) {
+		return timeline.Verdict{IsHarmful: true, HasStopped: true, Key: keys[0]}
+	}
+	return timeline.Verdict{}
 }
 
-func (l *lostRoutes) update(v *meta.View) {
-	for _, old := range []*meta.View{l.previous, l.afterBind.Swap(nil)} {
-		if old == nil || old.Index() >= v.Index() {
+// keysOf returns the different routing keys of a batch, without those of late replies.
+func (j *lossJudge) keysOf(b *loss.Batch) (keys []string) {
+	isListed := map[string]bool{}
+	for m := range loss.ReadRecords(b.Records) {
+		if isListed[string(m.RoutingKey)] || j.isLateReply(b, m) {
 			continue
 		}
-		for h := range old.VHosts() {
-			for x := range old.EachExchange(h.Name) {
-				l.compare(old, x, v.Exchange(x.VHost, x.Name))
-			}
+
+		key := string(m.RoutingKey)
+		isListed[key], keys = true, append(keys, key)
+		if len(keys) == keysMax {
+			break
 		}
 	}
-	l.previous = v
+	return keys
 }
 
-// compare notes the bindings of x that current lacks. current is nil if the exchange was deleted.
-func (l *lostRoutes) compare(old *meta.View, x, current *meta.Exchange) {
-	if current != nil && x.SameBindings(current) {
+// isLateReply reports whether an unroutable message was meant for a requester that has left. Its address is then a
+// generated name, which nobody can have misspelt, or a temporary queue that has ended.
+func (j *lossJudge) isLateReply(b *loss.Batch, m loss.Record) bool {
+	if b.Name != "" {
+		return bytes.HasSuffix(m.Exchange, []byte(".pidbox")) && looksGenerated(string(m.RoutingKey)) // Celery's remote control
+	}
+	if len(m.CorrelationID) == 0 {
+		return ownQueuePattern.Match(m.RoutingKey)
+	}
+	return looksGenerated(string(m.RoutingKey)) || j.wasTemporary(b.VHost, string(m.RoutingKey))
+}
+
+func (j *lossJudge) wasTemporary(vhost, queue string) bool {
+	// The event of its end may be on its way.
+	if q := j.previous.Queue(vhost, queue); q != nil {
+		_, expires := q.EffectiveArgs().Get("x-expires")
+		return q.Exclusive || q.AutoDelete || expires
+	}
+
+	return slices.ContainsFunc([]string{loss.Exclusive, loss.AutoDeleted, loss.Unused}, func(reason string) bool {
+		return j.eventsAbout(timeline.QueueDeleted, reason, vhost, queue) != nil
+	})
+}
+
+// routes has the present and the removed bindings of an exchange.
+type routes struct {
+	bound, lost *bindingKeys
+	onward      map[*routes]*bindingKeys // the bindings to other exchanges
+	queues      []*meta.Queue            // some of the lasting ones that are bound
+}
+
+// routesOf reads the bindings of an exchange, and of those behind it. known has the exchanges that were read.
+func (j *lossJudge) routesOf(x *meta.Exchange, known map[string]*routes) *routes {
+	if x == nil {
+		return nil
+	}
+	if r := known[x.Name]; r != nil || len(known) == exchangesMax {
+		return r
+	}
+	r := &routes{bound: newBindingKeys(x), lost: j.lostKeysOf(x), onward: map[*routes]*bindingKeys{}}
+	known[x.Name] = r
+
+	remaining := j.bindingsMax
+	for b := range j.view.BindingsFrom(x.VHost, x.Name) {
+		r.bound.add(b.Key)
+		if b.ToExchange {
+			r.addOnward(j.routesOf(j.view.Exchange(x.VHost, b.Destination), known), x, b.Key)
+		} else if len(r.queues) < watchedQueuesMax && isLasting(j.view, b) {
+			r.queues = append(r.queues, j.view.Queue(x.VHost, b.Destination))
+		}
+
+		if remaining--; remaining == 0 {
+			break
+		}
+	}
+	return r
+}
+
+// addOnward adds a binding of x to another exchange. next is nil if that was not read.
+func (r *routes) addOnward(next *routes, x *meta.Exchange, key string) {
+	if next == nil {
 		return
 	}
+	if r.onward[next] == nil {
+		r.onward[next] = newBindingKeys(x)
+	}
+	r.onward[next].add(key)
+}
 
-	for b, isOnlyInOld := range x.BindingsSince(current) {
-		if !isOnlyInOld || !isLasting(old, b) {
+// judge looks for a removed binding that matches a key, and for a present one that nearly does.
+func (r *routes) judge(key string, visited map[*routes]bool) timeline.Verdict {
+	if r.lost.mayMatch(key) {
+		return timeline.Verdict{IsHarmful: true, Key: key}
+	}
+	if probable := r.bound.correct(key); probable != "" {
+		return timeline.Verdict{IsHarmful: true, Key: key, ProbableKey: probable}
+	}
+
+	for next, keys := range r.onward {
+		if visited[next] || !keys.mayMatch(key) {
 			continue
 		}
-		if l.byExchange == nil || len(l.byExchange) > lostExchangesMax {
-			l.byExchange = map[exchangeID][]*meta.Binding{}
-		}
-		lost := l.byExchange[idOf(old, x)]
-		l.byExchange[idOf(old, x)] = append(lost[max(0, len(lost)+1-lostBindingsMax):], b)
-	}
-}
 
-// matcherOf returns a function that reports whether a binding that is still missing may have matched a routing key.
-func (l *lostRoutes) matcherOf(v *meta.View, x *meta.Exchange) func(key []byte) bool {
-	var matchers []func([]byte) bool
-	for _, b := range l.byExchange[idOf(v, x)] {
-		switch {
-		case v.HasBinding(*b):
-		case x.Type == "topic":
-			matchers = append(matchers, exchange.NewPattern(b.Key).Matches)
-		default:
-			matchers = append(matchers, func(key []byte) bool { return x.Type != "direct" || string(key) == b.Key })
+		visited[next] = true
+		if verdict := next.judge(key, visited); verdict.IsHarmful {
+			return verdict
 		}
 	}
-	return func(key []byte) bool {
-		return slices.ContainsFunc(matchers, func(matches func([]byte) bool) bool { return matches(key) })
-	}
+	return timeline.Verdict{}
 }
 
-// isLasting reports whether a binding leads to something else than a subscriber that comes and goes.
-func isLasting(v *meta.View, b *meta.Binding) bool {
-	if b.ToExchange {
-		x := v.Exchange(b.VHost, b.Destination)
-		return x != nil && !x.AutoDelete
-	}
-
-	q := v.Queue(b.VHost, b.Destination)
-	if q == nil || q.Role != meta.ClientQueue {
-		return false
-	}
-	_, expires := q.EffectiveArgs().Get("x-expires")
-	_, isSession := mqtt.SessionOfQueue(q.Name)
-	return !q.Exclusive && !q.AutoDelete && !expires && !isSession
-}
-
-func hasLastingBinding(v *meta.View, x *meta.Exchange) bool {
-	remaining := examinedMax
-	for b := range v.BindingsFrom(x.VHost, x.Name) {
-		remaining--
-		if isLasting(v, b) || remaining == 0 {
-			return remaining > 0
-		}
-	}
-	return false
-}
+func isDelayed(x *meta.Exchange) bool { return x != nil && x.Type == arguments.DelayedExchange }

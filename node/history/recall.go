@@ -60,7 +60,9 @@ func (r *Recorder) recentLosses() (losses []diagnosis.Loss) {
 	v, sums := r.cfg.View(), map[diagnosis.Loss]diagnosis.Loss{}
 	for _, e := range r.eventsOf(timeline.Dropped) {
 		isOver := nowMs()-e.EndMs > seriesGap.Milliseconds()
-		if isOver || e.Temporary && e.Level == diagnosis.Notice {
+		isHarmful := e.Verdict.IsHarmful || isAlwaysHarmful(e.Reason) // the level may be that of an older version
+		isClientsOwn := e.Temporary && !e.IsNamed
+		if isOver || isClientsOwn && !isHarmful {
 			continue
 		}
 
@@ -69,6 +71,7 @@ func (r *Recorder) recentLosses() (losses []diagnosis.Loss) {
 			VHostVersion: e.VHostVersion,
 			IsExchange:   e.ObjectType == "exchange",
 			Reason:       e.Reason,
+			ByExpiry:     e.ByExpiry,
 		}
 		if e.Reason == loss.Returned {
 			key.Reason = loss.Unroutable
@@ -77,10 +80,14 @@ func (r *Recorder) recentLosses() (losses []diagnosis.Loss) {
 		sum, exists := sums[key]
 		if !exists {
 			sum = key
+			sum.Level, sum.BeginMs = diagnosis.Notice, e.BeginMs
 			sum.IsDelayed = key.IsExchange && isDelayed(v.Exchange(e.VHost, e.Object))
 		}
-		if !exists || e.Level != diagnosis.Notice {
-			sum.Level = e.Level
+		sum.BeginMs, sum.IsRecurring = min(sum.BeginMs, e.BeginMs), sum.IsRecurring || e.IsRecurring
+
+		// Of several keys, the finding always shows the same.
+		if isHarmful && (sum.Level == diagnosis.Notice || e.Verdict.Key < sum.Key) {
+			sum.Level, sum.Key, sum.ProbableKey = diagnosis.Warning, e.Verdict.Key, e.Verdict.ProbableKey
 		}
 		sum.Messages += e.Count
 		sums[key] = sum

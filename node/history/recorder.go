@@ -24,6 +24,7 @@ import (
 	"warren/broker/route/loss"
 	"warren/cluster/await"
 	"warren/fsm/meta"
+	"warren/management/api"
 	"warren/management/diagnosis"
 	"warren/management/timeline"
 	"warren/node/logging"
@@ -54,9 +55,11 @@ type Config struct {
 	Serving func() bool
 	// Examine diagnoses the whole cluster.
 	Examine func(context.Context) (diagnosis.Report, error)
-	// Usage tells what the clients of a queue or an exchange have done.
-	Usage func(vhost, name string, isExchange bool) Usage
-	Log   *slog.Logger
+	// Usage tells what the consumers of a queue have done.
+	Usage func(vhost, queue string) Usage
+	// Trends returns the statistics of the whole cluster, with one entry for each object.
+	Trends func(context.Context, []api.ObjectRef, api.Ranges) []api.Trends
+	Log    *slog.Logger
 }
 
 // Recorder is the history of one node. It is safe for concurrent use.
@@ -91,7 +94,7 @@ type Recorder struct {
 	// Refused messages have their own rings, because any client can cause any number of them.
 	rareRefused, floodRefused recordRing
 	lossRuns                  lossRuns // guarded by diskSlot
-	lostRoutes                lostRoutes
+	bindings                  bindingWatch
 
 	mu        sync.Mutex
 	events    eventSet
@@ -229,7 +232,9 @@ func (r *Recorder) Events(sinceMs int64) (events []*timeline.Event) {
 	sinceMs = max(sinceMs, nowMs()-timeline.Retention.Milliseconds())
 	connected := r.cfg.Peers.Peers()
 	r.mu.Lock()
-	all := r.events.selectInOrder(func(x storedEvent) bool { return x.State == timeline.Ongoing || x.EndMs >= sinceMs })
+	all := r.events.selectInOrder(func(x storedEvent) bool {
+		return x.Kind != lostBinding && (x.State == timeline.Ongoing || x.EndMs >= sinceMs)
+	})
 	r.mu.Unlock()
 	for _, x := range all {
 		e := x.Event

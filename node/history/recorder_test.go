@@ -34,7 +34,7 @@ func openRecorder(dir string, headroom uint64) *Recorder {
 		Peers:   noPeers{},
 		View:    meta.New().View,
 		Serving: func() bool { return true },
-		Usage:   func(string, string, bool) Usage { return Usage{} },
+		Usage:   func(string, string) Usage { return Usage{} },
 		Disk:    func() (free, limit, size uint64) { return alarmLimit + headroom, alarmLimit, 200 << 20 },
 		Log:     slog.New(slog.DiscardHandler),
 	})

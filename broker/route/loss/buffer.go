@@ -16,7 +16,7 @@ import (
 
 // Bounds between two calls of Take.
 const (
-	// batchesMax applies to each Class.
+	// batchesMax applies to each Class and rank.
 	batchesMax = 1000
 	// costMax is the number of records in a batch. A message in the format of AMQP 1.0 counts as conversionCost records.
 	costMax        = 20_000
@@ -25,6 +25,7 @@ const (
 	sharedBytes  = 2 << 20
 	reservedCost = 100
 	bytesMax     = 3 << 20
+	bytesPerRank = 256 << 10 // beyond bytesMax
 	// readsMax is the number of chunks that are read from disk for their records.
 	readsMax         = 32
 	readsPerBatchMax = 8
@@ -73,8 +74,11 @@ type Subject struct {
 	VHost, Name string
 	IsExchange  bool
 	Reason      string
-	ByNewPolicy bool   // the messages were in the queue before the limit that has dropped them
-	Queues      string // those of a Cycle
+	// IsClientsOwn is set for an exclusive or server-named queue.
+	IsClientsOwn bool
+	ByExpiry     bool   // the messages have ended with a queue that was unused for its x-expires period
+	ByNewPolicy  bool   // the messages were in the queue before the limit that has dropped them
+	Queues       string // those of a Cycle
 }
 
 // InCycle returns the subject of dead letters that would have gone through some queues for ever, or s if queues is empty.
@@ -96,6 +100,8 @@ func OfQueue(kind Kind, q *meta.Queue, reason string) Subject {
 		Name:       q.Name,
 		IsExchange: q.Role != meta.ClientQueue,
 		Reason:     reason,
+
+		IsClientsOwn: q.Exclusive || q.HasGeneratedName(),
 	}
 }
 
@@ -107,7 +113,9 @@ type Batch struct {
 	Count           uint64
 	Recorded        uint64 // the number of Records
 	Records         []byte // see ReadRecords
+	IsRecurring     bool   // the subject has had a batch before, and has kept losing messages
 
+	rank  rank
 	cost  int
 	reads []*diskRead
 }
@@ -118,20 +126,27 @@ type Buffer struct {
 	nowMs func() int64
 	wake  func()
 
-	mu sync.Mutex
+	mu     sync.Mutex
+	recent recentSubjects
 	contents
+}
+
+// place is what batchesMax applies to.
+type place struct {
+	Class
+	rank rank
 }
 
 type contents struct {
 	batches      []*Batch
 	bySubject    map[Subject]*Batch
-	sizes        map[Class]int
+	sizes        map[place]int
 	bytes, reads int
 }
 
 // NewBuffer returns a Buffer that calls wake when it stops being empty. None of the functions may block.
 func NewBuffer(view func() *meta.View, nowMs func() int64, wake func()) *Buffer {
-	return &Buffer{view: view, nowMs: nowMs, wake: wake}
+	return &Buffer{view: view, nowMs: nowMs, wake: wake, recent: recentSubjects{}}
 }
 
 // Count reports n losses without records.
@@ -169,28 +184,46 @@ func (b *Buffer) add(s Subject, n uint64, record func(*Batch)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.bySubject == nil {
-		b.bySubject, b.sizes = map[Subject]*Batch{}, map[Class]int{}
+		b.bySubject, b.sizes = map[Subject]*Batch{}, map[place]int{}
 		b.wake()
 	}
 	x := b.bySubject[s]
-	if x == nil && b.sizes[s.Class] >= batchesMax {
-		s, record = Subject{Class: s.Class, Reason: s.Reason}, func(*Batch) {}
-		x = b.bySubject[s]
-	}
 	if x == nil {
-		b.sizes[s.Class]++
-		x = &Batch{Subject: s, VHostVersion: b.view().VHostVersion(s.VHost), FirstMs: now}
+		x = b.admit(s, now)
+	}
+
+	x.Count += n
+	x.LastMs = max(x.LastMs, now)
+	if x.Subject == s {
+		record(x)
+	}
+}
+
+// admit returns a new batch for a subject, or that of the others.
+func (b *Buffer) admit(s Subject, nowMs int64) *Batch {
+	isRecurring := b.recent.renew(s, nowMs)
+	at := place{s.Class, rankOf(s, isRecurring)}
+	if b.sizes[at] < batchesMax {
+		b.sizes[at]++
+		b.recent.add(s, nowMs)
+	} else {
+		s = Subject{Class: s.Class, Reason: s.Reason}
+	}
+
+	x := b.bySubject[s]
+	if x == nil {
+		x = &Batch{Subject: s, VHostVersion: b.view().VHostVersion(s.VHost), FirstMs: nowMs, IsRecurring: isRecurring, rank: at.rank}
 		b.bySubject[s] = x
 		b.batches = append(b.batches, x)
 	}
-	x.Count += n
-	x.LastMs = max(x.LastMs, now)
-	record(x)
+	return x
 }
+
+func (c *contents) hasBytes(x *Batch) bool { return c.bytes < bytesMax+int(x.rank)*bytesPerRank }
 
 func (c *contents) hasRoom(x *Batch) bool {
 	if x.cost < reservedCost {
-		return c.bytes < bytesMax
+		return c.hasBytes(x)
 	}
 	return x.cost < costMax && c.bytes < sharedBytes
 }
@@ -212,6 +245,7 @@ func (b *Buffer) Take() []*Batch {
 	b.mu.Lock()
 	taken := b.contents
 	b.contents = contents{}
+	b.recent.prune(b.nowMs())
 	b.mu.Unlock()
 	for _, x := range taken.batches {
 		taken.finishReads(x)

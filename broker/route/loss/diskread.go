@@ -21,7 +21,7 @@ func (c *contents) readLater(x *Batch, store *segment.Store, queue, seq uint64) 
 		r = x.reads[len(x.reads)-1]
 	}
 	if r == nil || r.chunk.Queue() != queue || !r.chunk.Has(seq) {
-		if c.reads >= readsMax || len(x.reads) >= readsPerBatchMax {
+		if c.reads >= readsMax+int(x.rank)*readsPerBatchMax || len(x.reads) >= readsPerBatchMax {
 			return false
 		}
 		chunk, _, found := store.UncachedRead(queue, seq, false)
@@ -46,7 +46,7 @@ func (c *contents) finishReads(x *Batch) {
 	for _, r := range x.reads {
 		err := r.chunk.Load()
 		for _, m := range r.messages {
-			if err == nil && r.chunk.Has(m.seq) && c.bytes < bytesMax {
+			if err == nil && r.chunk.Has(m.seq) && c.hasBytes(x) {
 				c.record(x, m.timeMs, r.chunk.Record(m.seq).Body)
 			}
 		}

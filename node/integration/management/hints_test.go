@@ -57,14 +57,15 @@ func TestHistoryOfOneQueue(t *testing.T) {
 	})
 }
 
-func TestIncidentsIncludePurgeAndQueueExpiry(t *testing.T) {
+func TestPurgeIsAnIncidentAndQueueExpiryANotice(t *testing.T) {
 	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
 		expectCounts(t, n, map[string]int{"timeline": 0}, "doctor", nil)
 		nodetest.DeclareFilledQueue(t, ch, "brief", amqp091.Table{"x-expires": 3000}, 7, 0)
 		nodetest.DeclareFilledQueue(t, ch, "q", nil, 2, 0)
 		n.ExpectCtl("", "purge_queue", "q")
 		nodetest.PassTime(t, 10*time.Second)
-		expectCounts(t, n, map[string]int{"purged": 1, "x-expires": 1}, "timeline", map[string]string{"incidents": "true"})
+		expectCounts(t, n, map[string]int{"purged": 1, "x-expires": 0}, "timeline", map[string]string{"incidents": "true"})
+		expectEvent(t, n, "deleted with 7 messages")
 		expectSearchToSay(t, n, "Z (queue_deleted).")
 		n.ExpectCtl("The incidents of the last hour are over. To list them, run: warren ctl timeline --incidents", "doctor")
 	})

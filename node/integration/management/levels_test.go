@@ -175,16 +175,6 @@ func TestLostRouteOutlastsARestart(t *testing.T) {
 	})
 }
 
-func TestPublisherThatChangesItsKeyIsAnIncident(t *testing.T) {
-	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
-		nodetest.Declare(t, ch, "orders")
-		nodetest.MustSucceed(t, ch.QueueBind("orders", "paid", "amq.direct", false, nil))
-		publishFor(t, ch, 1, "amq.direct", slices.Repeat([]string{"paid"}, 50)...)
-		publishFor(t, ch, 30, "amq.direct", "payed")
-		wantLevel(n, diagnosis.Unroutable, "amq.direct", diagnosis.Warning)
-	})
-}
-
 func TestSubscriberThatLeavesIsNoIncident(t *testing.T) {
 	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
 		subscriber := n.Dial("subscriber")
@@ -212,6 +202,65 @@ func TestDeliberateLimitIsNoIncidentWithOrWithoutConsumers(t *testing.T) {
 		publishFor(t, ch, 50, "", "quotes")
 		wantLevel(n, diagnosis.MessagesLost, "quotes", diagnosis.Notice)
 		wantNoIncident(n)
+	})
+}
+
+func TestLimitOfACronConsumerOrAnAutoDeleteQueueIsANotice(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		nodetest.DeclareFilledQueue(t, ch, "last10", amqp091.Table{"x-max-length": 10}, 2, 0)
+		nodetest.MustSucceed(t, work(n, "last10", 2, ack).Close())
+		_, err := ch.QueueDeclare("full", true, true, false, false, amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish"})
+		nodetest.MustSucceed(t, err)
+
+		publishFor(t, ch, 60, "", "last10", "full")
+		wantLevel(n, diagnosis.MessagesLost, "last10", diagnosis.Notice)
+		n.ExpectCtl("Queue full has reached its length limit", "doctor")
+		wantNoIncident(n)
+	})
+}
+
+func TestOperatorPolicyWarnsOnlyOfItsOwnLengthLimit(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		n.ExpectCtl("", "set_operator_policy", "cap", ".*", `{"max-length":5,"message-ttl":86400000}`)
+		for queue, args := range map[string]amqp091.Table{"capped": nil, "same": {"x-max-length": 5}, "fresh": nil} {
+			nodetest.DeclareFilledQueue(t, ch, queue, args, 2, 0)
+			work(n, queue, 1, ack)
+		}
+
+		nodetest.MustSucceed(t, ch.Publish("", "fresh", false, false, amqp091.Publishing{Expiration: "500"}))
+		publishFor(t, ch, 10, "", "capped", "same")
+		wantLevel(n, diagnosis.MessagesLost, "fresh", diagnosis.Notice)
+		wantWarnings(n, "messages_lost capped")
+	})
+}
+
+func TestQueueThatSuddenlyLosesMostMessagesForMinutesIsAnIncident(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		workers := map[string]<-chan amqp091.Delivery{}
+		start := func(queue string, messages int) {
+			nodetest.DeclareFilledQueue(t, ch, queue, amqp091.Table{"x-max-length": 5}, messages, 0)
+			workers[queue] = nodetest.ConsumeWithPrefetch(t, n.Channel(), queue, 1)
+			for range min(messages, 5) {
+				nodetest.MustSucceed(t, ack(<-workers[queue]))
+			}
+		}
+		start("orders", 1)
+		start("lossy", 10)
+		nodetest.PassTime(t, 16*time.Minute)
+		start("new", 1)
+
+		overload := func(d time.Duration) {
+			for range d / (4 * time.Second) {
+				publishFor(t, ch, 4, "", "orders", "lossy", "new")
+				for _, deliveries := range workers {
+					nodetest.MustSucceed(t, ack(<-deliveries))
+				}
+			}
+		}
+		overload(2 * time.Minute)
+		wantWarnings(n)
+		overload(100 * time.Second)
+		wantWarnings(n, "messages_lost orders")
 	})
 }
 
