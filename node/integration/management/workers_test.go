@@ -73,7 +73,7 @@ func TestAbsenceCountsOnlyWhileWorkWaits(t *testing.T) {
 }
 
 func TestMessageThatCrashesItsWorkerWarnsSteadily(t *testing.T) {
-	for _, c := range []struct{ alive, away int }{{0, 2}, {12, 3}, {5, 200}} {
+	for _, c := range []struct{ alive, away int }{{0, 2}, {12, 3}, {45, 0}, {5, 200}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
 				nodetest.DeclareFilledQueue(t, ch, "jobs", nil, 5, 0)
