@@ -143,6 +143,7 @@ func (s *slot) openChannel() error {
 	}
 	ch.Returner = channelReturner{s.conn.out, ch}
 	s.ch, s.closedAt = ch, time.Time{}
+	s.incoming.isDiscarded = false
 	s.reply(&wire.ChannelOpenOk{})
 	return nil
 }
@@ -150,7 +151,7 @@ func (s *slot) openChannel() error {
 // refuseChannel opens a channel and closes it at once, because an error of channel.open would end the connection.
 func (s *slot) refuseChannel(e *mq.Error) {
 	s.conn.RecordFailure(e, wire.MethodName(s.class, s.method))
-	s.closing = true
+	s.closing, s.failure = true, &frontend.Failure{Err: e, Action: wire.MethodName(s.class, s.method)}
 	s.conn.out.queueMethod(s.number, &wire.ChannelOpenOk{})
 	s.conn.out.queueMethod(s.number, &wire.ChannelClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: s.class, MethodID: s.method})
 }

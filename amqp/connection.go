@@ -230,6 +230,8 @@ func (c *conn) fail(e *mq.Error, class, method uint16) {
 // closeWithError closes the connection with an error. Unlike fail, it lets the channels drain their backlogs
 // (see drainChannels). It is for errors that no channel caused.
 func (c *conn) closeWithError(e *mq.Error, class, method uint16) {
+	c.NoteFailure(e, wire.MethodName(class, method)) // also if the client is closing, because its backlogs are discarded
+
 	m := wire.ConnectionClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: class, MethodID: method}
 	if c.Closing() || !c.serverClose.CompareAndSwap(nil, &m) {
 		c.Interrupt() // the first caller may still be logging
@@ -312,6 +314,7 @@ func (c *conn) releaseSession() {
 	c.Cancel()
 	c.AwaitBacklog()
 	c.limiters.Wait()
+	c.recordIncompleteMessages()
 	var channels []*channel
 	for _, s := range c.slots {
 		if s.ch != nil {
@@ -378,6 +381,8 @@ func (c *conn) discardUntilCloseOk() {
 		if err != nil {
 			return
 		}
+
+		c.recordFrameAfterClose(f)
 		switch class, method, ok := wire.MethodID(f.Payload); {
 		case !ok || f.Type != wire.FrameMethod || f.Channel != 0 || class != classConnection:
 		case method == methodCloseOk:

@@ -34,6 +34,7 @@ type partialPublish struct {
 	mandatory      bool
 	isAMQP10       bool   // the body is a complete AMQP 1.0 message
 	isDiscarded    bool   // names belongs to a basic.publish on a closing channel, whose header is yet to come
+	isImmediate    bool   // likewise, for one that is refused for its flag immediate
 	names          []byte // exchange, then routing key
 	exchangeLen    int    // length of the exchange in names
 	remainingBytes uint64 // body bytes not yet received
@@ -54,12 +55,14 @@ func (s *slot) handlePublish(payload []byte) error {
 	if err := wire.ParsePublish(payload, &m); err != nil {
 		return err
 	}
-	if m.Immediate {
-		return mq.Errorf(mq.NotImplemented, "immediate=true")
-	}
 	msg := &s.incoming
 	msg.names = append(append(msg.names[:0], m.Exchange...), m.RoutingKey...)
 	msg.exchangeLen = len(m.Exchange)
+	if m.Immediate {
+		msg.isImmediate = true
+		return errImmediate
+	}
+
 	msg.mandatory = m.Mandatory
 	msg.isAMQP10 = false
 	msg.stage = stageHeader
@@ -121,7 +124,7 @@ func (s *slot) handleHeader(payload []byte) error {
 	}
 	stamped, err := s.conn.Intercept(properties, bodyBytes)
 	if err != nil {
-		s.recordRefusedHeader(err, properties)
+		s.conn.RecordRefusedMessage(err, s.headOf(properties))
 		return err
 	}
 	properties = stamped
@@ -174,11 +177,12 @@ func (s *slot) submitPublish() error {
 		if err := ch.Stage(c.Context(), p); err != nil {
 			return err
 		}
-		if limit := c.Config.TxMessageMax; limit > 0 && ch.tx.publishes.Len() >= limit {
-			return mq.Errorf(mq.PreconditionFailed, "transaction has reached the maximum of %d uncommitted publishes", limit)
-		}
 		defer s.releaseReservation()
-		return ch.tx.addPublish(c.Context(), p, s.flushIfReader)
+		err := ch.tx.addPublish(c.Context(), p, c.Config.TxMessageMax, s.flushIfReader)
+		if err != nil {
+			c.RecordRefusedMessage(err, p.Content)
+		}
+		return err
 	}
 	if ch.confirms != nil {
 		p.Confirm, p.Tag = ch.confirms, ch.confirms.nextTag()

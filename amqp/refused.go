@@ -2,27 +2,31 @@ package amqp
 
 import (
 	"warren/amqp/wire"
+	"warren/frontend"
 	"warren/mq"
 	"warren/mq/format"
 )
 
-// errChannelClosing is the fate of the messages that a client has sent before it learned of its channel's error.
-var errChannelClosing = mq.Errorf(mq.ChannelError, "an earlier error has closed the channel")
+var (
+	errImmediate = mq.Errorf(mq.NotImplemented, "immediate=true")
+	// closedByClient is the fate of the messages that a client sends during closeGrace.
+	closedByClient = &frontend.Failure{Err: mq.Errorf(mq.ChannelError, "the client had closed its channel"), Action: "basic.publish"}
+)
 
-// recordRefusedHeader records the current message, whose body will not be read.
-func (s *slot) recordRefusedHeader(err error, properties []byte) {
+// headOf returns the current message without its body. It is valid until the next frame.
+func (s *slot) headOf(properties []byte) mq.Content {
 	_, _, _, _, _, malformed := format.PeekProperties(properties)
 	if malformed != nil {
 		properties = nil
 	}
 
 	names, split := s.incoming.names, s.incoming.exchangeLen
-	s.conn.RecordRefusedMessage(err, mq.NewContent(unsafeString(names[:split]), unsafeString(names[split:]), properties, 0))
+	return mq.NewContent(unsafeString(names[:split]), unsafeString(names[split:]), properties, 0)
 }
 
-// recordDiscardedFrame records the messages that arrive while the server closes their channel. A publisher that does not
-// wait for confirms can have thousands on their way.
-func (s *slot) recordDiscardedFrame(f wire.Frame) {
+// recordDiscardedFrame records the messages that arrive while a failure closes their channel or connection. A publisher
+// that does not wait for confirms can have thousands on their way.
+func (s *slot) recordDiscardedFrame(f wire.Frame, cause *frontend.Failure) {
 	msg := &s.incoming
 	class, method, _ := wire.MethodID(f.Payload)
 
@@ -33,11 +37,32 @@ func (s *slot) recordDiscardedFrame(f wire.Frame) {
 			msg.names, msg.exchangeLen = append(append(msg.names[:0], m.Exchange...), m.RoutingKey...), len(m.Exchange)
 			msg.isDiscarded = true
 		}
-	case f.Type == wire.FrameHeader && msg.isDiscarded:
-		msg.isDiscarded = false
+
+	case f.Type == wire.FrameHeader && (msg.isDiscarded || msg.isImmediate || msg.stage == stageHeader):
 		class, _, properties, err := wire.ParseHeader(f.Payload)
-		if err == nil && class == classBasic {
-			s.recordRefusedHeader(errChannelClosing, properties)
+		switch {
+		case err != nil, class != classBasic:
+		case msg.isImmediate: // its own error has counted it
+			s.conn.RecordRefusedMessage(errImmediate, s.headOf(properties))
+		default:
+			s.conn.RecordDiscarded(cause, s.headOf(properties))
 		}
+		msg.isDiscarded, msg.isImmediate, msg.stage = false, false, stageNone
+	}
+}
+
+// recordIncompleteMessages records those whose bodies were arriving when the connection failed.
+func (c *conn) recordIncompleteMessages() {
+	for _, s := range c.slots {
+		if s.incoming.stage == stageBody {
+			c.RecordDiscarded(c.Failure(), s.incoming.publish.Content)
+		}
+	}
+}
+
+// recordFrameAfterClose records a message that follows the server's connection.close. The reader owns all slots by then.
+func (c *conn) recordFrameAfterClose(f wire.Frame) {
+	if s := c.slots[f.Channel]; s != nil {
+		s.recordDiscardedFrame(f, c.Failure())
 	}
 }

@@ -21,9 +21,10 @@ type slot struct {
 	conn   *conn
 	number uint16
 
-	ch                 *channel  // nil if the channel is not open
-	closing            bool      // the server sent channel.close and awaits close-ok
-	closedAt           time.Time // when the client closed the channel
+	ch                 *channel          // nil if the channel is not open
+	closing            bool              // the server sent channel.close and awaits close-ok
+	failure            *frontend.Failure // the cause of closing
+	closedAt           time.Time         // when the client closed the channel
 	incoming           partialPublish
 	contentReservation frontend.Reservation // the memory reserved for the message in incoming
 
@@ -113,6 +114,7 @@ const closeGrace = 200 * time.Millisecond
 // exits.
 func (s *slot) rejectUnlessJustClosed(f wire.Frame) error {
 	if !s.closedAt.IsZero() && time.Since(s.closedAt) < closeGrace {
+		s.recordDiscardedFrame(f, closedByClient)
 		return nil
 	}
 	return notOpenError(f)
@@ -170,6 +172,7 @@ func (s *slot) handleFrame(f wire.Frame) {
 // discardFrame discards a frame of a connection that has ended. If the frame belongs to a publish without a
 // confirm, it reports the message as dropped.
 func (s *slot) discardFrame(f wire.Frame) {
+	s.recordDiscardedFrame(f, s.conn.Failure())
 	if f.Type == wire.FrameHeader && s.ch != nil && s.ch.confirms == nil && s.ch.tx == nil {
 		s.conn.ReportAbandoned()
 	}
@@ -178,7 +181,7 @@ func (s *slot) discardFrame(f wire.Frame) {
 func (s *slot) processFrame(f wire.Frame) error {
 	s.takeReservation(f)
 	if s.closing {
-		s.recordDiscardedFrame(f)
+		s.recordDiscardedFrame(f, s.failure)
 		s.releaseReservation()
 		return s.handleFrameWhileClosing(f)
 	}
@@ -273,19 +276,25 @@ func (s *slot) fail(err error) {
 	if c.Context().Err() != nil {
 		return // the error is only a consequence of the connection closing
 	}
-	e := c.ClientError(err, wire.MethodName(s.class, s.method))
+	action := wire.MethodName(s.class, s.method)
+	e := c.ClientError(err, action)
+	s.failure = &frontend.Failure{Err: e, Action: action}
+	if s.incoming.stage == stageBody { // its frames are at fault
+		c.RecordRefusedMessage(e, s.incoming.publish.Content)
+	}
+	if s.incoming.stage != stageNone {
+		s.incoming = partialPublish{}
+	}
+
 	if e.Hard() || s.ch == nil {
 		s.closing = true // the other channels may still drain their backlogs
 		c.fail(e, s.class, s.method)
 		return
 	}
 	s.ch.CountError()
-	action := wire.MethodName(s.class, s.method)
 	c.Log.Warn("closing channel", "chan", s.number, "err", e.Error(), "method", action, c.Audit(e, action))
 	ch := s.ch
-	if s.incoming.stage != stageNone {
-		s.incoming = partialPublish{}
-	}
+	ch.RecordTransactionsDiscarded(s.failure)
 	s.releaseReservation()
 	s.flushBeforeClose()
 	s.closing = true

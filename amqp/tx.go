@@ -49,7 +49,11 @@ func (s *slot) txSelect() error {
 }
 
 // addPublish defers a publish until the commit.
-func (t *tx) addPublish(ctx context.Context, p *mq.Publish, beforeWait func()) error {
+func (t *tx) addPublish(ctx context.Context, p *mq.Publish, limit int, beforeWait func()) error {
+	if limit > 0 && t.publishes.Len() >= limit {
+		return mq.Errorf(mq.PreconditionFailed, "transaction has reached the maximum of %d uncommitted publishes", limit)
+	}
+
 	bytes := len(p.Content) + frontend.ItemBytes
 	if t.bytes+bytes > frontend.TxBytesMax {
 		return mq.Errorf(mq.PreconditionFailed, "transaction is larger than %d bytes", frontend.TxBytesMax)
@@ -111,6 +115,7 @@ func (s *slot) txCommit() error {
 // commit applies a transaction, and returns its mandatory messages that are unroutable.
 func (s *slot) commit(ctx context.Context, t *tx) error {
 	if t.lostDelivery {
+		t.publishes.RecordDiscarded(&frontend.Failure{Err: frontend.ErrDeliveryLost, Action: "tx.commit"})
 		return frontend.ErrDeliveryLost
 	}
 	return t.publishes.CommitAndWait(ctx, frontend.CommitSpec{

@@ -104,12 +104,14 @@ func (t *Transaction) Commit(ctx context.Context, publish PublishFunc) error {
 	defer t.Discard()
 	for i := range t.memoryMessages {
 		if err := publish(ctx, &t.memoryMessages[i]); err != nil {
+			t.recordFailedCommit(err, i)
 			return err
 		}
 	}
 	t.releaseMemoryMessages()
 	for i := range t.spooledCount {
 		if err := t.publishSpooled(ctx, t.marks[i], publish); err != nil {
+			t.recordFailedCommit(err, i)
 			return err
 		}
 	}

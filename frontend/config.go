@@ -59,6 +59,7 @@ type Config struct {
 	// Audit receives logins and clients' errors.
 	Audit func(mq.Event)
 	// RefusedMessage receives the messages that an error has kept from being published. It must not block, or retain them.
+	// A message is nil if it is unknown.
 	RefusedMessage func(vhost, user string, code mq.Code, message mq.Content)
 	// Observe is called for logins, and when connections, channels and consumers start and end. It must not
 	// block or call the Server.

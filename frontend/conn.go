@@ -85,6 +85,7 @@ type Conn struct {
 	blockReason     string                   // the last one given to MarkBlocked; guarded by blockMu
 	blockedMessages int                      // see keepBlocked; guarded by blockMu
 	holdCount       int                      // see BeginHold; guarded by blockMu
+	failure         atomic.Pointer[Failure]  // see NoteFailure
 	firstDropReason atomic.Pointer[mq.Error] // see Dropped
 	onBlocked       func(reason string)      // MarkBlocked, allocated once
 
@@ -223,6 +224,7 @@ func (c *Conn) CloseSession() {
 	c.closeSessionOnce.Do(func() {
 		channels, _ := c.listChannels()
 		for _, ch := range channels {
+			ch.RecordTransactionsDiscarded(c.Failure())
 			ch.markClosed()
 		}
 		c.mu.Lock()
@@ -286,6 +288,7 @@ func (c *Conn) ClientError(err error, action string) *mq.Error {
 
 // ReportError logs, counts and audits the error that ends a connection after Start.
 func (c *Conn) ReportError(e *mq.Error, action string, attrs ...any) {
+	c.NoteFailure(e, action)
 	c.server.counters.connectionErrors.Add(1)
 	level := slog.LevelWarn
 	if e.Code == mq.ConnectionForced {

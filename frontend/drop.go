@@ -14,6 +14,7 @@ const dropLogInterval = 10 * time.Second
 var (
 	errDropRejected = mq.Errorf(mq.ConnectionForced, "a message that was published without a confirm may be lost: "+
 		"its queue's leader did not accept it, or its exchange, bindings or permissions changed while it was held")
+	errClientLeft    = mq.Errorf(mq.ResourceError, "the client left while the message waited for an alarm or a queue")
 	errDropAbandoned = mq.Errorf(mq.ConnectionForced, "a message that was published without a confirm may be lost: the connection ended while it waited")
 )
 
@@ -61,7 +62,14 @@ func (c *Conn) ReportUnconfirmed(o mq.Outcome) (reason *mq.Error) {
 }
 
 // ReportAbandoned counts and logs a publish without a confirm that was dropped because the connection ended.
-func (c *Conn) ReportAbandoned() { c.reportDrop(errDropAbandoned) }
+func (c *Conn) ReportAbandoned() {
+	c.reportDrop(errDropAbandoned)
+
+	// With a Failure, the protocol has recorded the message.
+	if c.Failure() == nil && !c.ServerStopping() {
+		c.RecordDiscarded(&Failure{errClientLeft, c.publishAction()}, nil)
+	}
+}
 
 // Dropped returns the reason for the first publish that was reported as dropped, or nil. Orphans that still wait count
 // too: a client that was replaced, or has closed only its sending side, must not take its close for a success.

@@ -143,12 +143,20 @@ func (c *Conn) ReadFor(d time.Duration) {
 // Linger closes the sending side and discards input for up to CloseTimeout. It lets the client read
 // the last frame, which closing a socket with unread input would discard.
 func (c *Conn) Linger() {
+	c.BeginLinger()
+	_, _ = io.CopyN(io.Discard, c, LingerBytesMax) // any error ends the wait
+}
+
+// LingerBytesMax is how much input a closing connection discards.
+const LingerBytesMax = 1 << 20
+
+// BeginLinger is Linger for a protocol that reads the remaining input itself.
+func (c *Conn) BeginLinger() {
 	closeWrite(c.nc)
 	if t, ok := c.nc.(*tls.Conn); ok { // some clients notice only the end of TCP
 		closeWrite(t.NetConn())
 	}
 	c.ReadFor(c.Config.CloseTimeout)
-	_, _ = io.CopyN(io.Discard, c, 1<<20) // any error ends the wait
 }
 
 func closeWrite(nc net.Conn) {

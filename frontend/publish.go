@@ -3,6 +3,7 @@ package frontend
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -138,7 +139,12 @@ func (ch *Channel) publish(ctx context.Context, p *mq.Publish, submit mq.StageFu
 }
 
 func (c *Conn) reportFailedPublish(ctx context.Context, p *mq.Publish, err error) {
-	c.RecordRefusedMessage(err, p.Content)
+	if errors.Is(err, context.Canceled) && c.ctx.Err() != nil {
+		c.RecordDiscarded(c.Failure(), p.Content)
+	} else {
+		c.RecordRefusedMessage(err, p.Content)
+	}
+
 	if p.Unconfirmed && ctx.Err() != nil {
 		c.ReportAbandoned()
 	}

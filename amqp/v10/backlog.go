@@ -69,8 +69,13 @@ func (c *connection) finishBacklogs() {
 
 // HandleBacklogItem implements frontend.BacklogHandler.
 func (p *publisher) HandleBacklogItem(publish *mq.Publish) {
+	failure := p.failure.Load()
+	if failure != nil {
+		p.link.conn.RecordDiscarded(failureOf(*failure, actionPublish), publish.Content)
+	}
+
 	switch {
-	case p.failure.Load() == nil:
+	case failure == nil:
 		p.publishPostponed(publish)
 	case publish.Mandatory:
 		p.Confirm(publish.Tag, mq.Unroutable)

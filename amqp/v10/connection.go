@@ -333,7 +333,10 @@ func (c *connection) discardUntilClose() {
 		if err != nil {
 			return
 		}
-		p, _, _ := c.parser.Parse(f.Body)
+		p, payload, _ := c.parser.Parse(f.Body)
+		if t, ok := p.(*wire.Transfer); ok && c.sessions[f.Channel] != nil {
+			c.sessions[f.Channel].recordDiscardedTransfer(t, payload)
+		}
 		if _, ok := p.(*wire.Close); ok {
 			return
 		}

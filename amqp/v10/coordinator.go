@@ -1,6 +1,7 @@
 package v10
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -169,6 +170,9 @@ func (k *coordinator) release() {
 	}
 	k.clientLeft.Store(verdict == mq.Fail && k.conn.closeReason.Load() == nil)
 	for _, t := range sortedValues(k.open) {
+		if t.failure == nil { // otherwise that is the cause
+			t.publishes.RecordDiscarded(cmp.Or(k.link.failure, k.session.failure, k.conn.Failure()))
+		}
 		t.end()
 		t.rollBack(verdict)
 	}

@@ -91,6 +91,7 @@ func (s *session) handleTransfer(t *wire.Transfer, payload []byte) error {
 		s.conn.countTransfer(&t.State, 1)
 	}
 	if l.detached { // the client sent the frame before it received the server's detach
+		s.recordDiscardedTransfer(t, payload)
 		return nil
 	}
 	if err := l.handleTransfer(t, payload); err != nil {

@@ -3,8 +3,10 @@ package v10
 import (
 	"sync/atomic"
 
+	"warren/amqp/v10/address"
 	"warren/amqp/v10/manage"
 	"warren/amqp/v10/wire"
+	"warren/frontend"
 )
 
 // nameBytesMax limits the name of a link or a container, which the server keeps.
@@ -12,6 +14,9 @@ const nameBytesMax = 2048
 
 // link is the state that all kinds of links share.
 type link struct {
+	target  *address.Address  // nil unless the client publishes on the link
+	failure *frontend.Failure // why the server has detached it
+
 	conn    *connection
 	session *session
 	name    string
@@ -160,6 +165,7 @@ func (l *link) failNow(err error, action string) {
 	case c.Closing(): // which may have caused the error
 		l.release()
 	default:
+		l.failure = failureOf(err, action)
 		e := c.fitError(c.toWireError(err, action))
 		c.Log.Info("detaching link", "channel", l.session.number, "handle", l.handle, "err", e)
 		l.detach(true, e)

@@ -69,6 +69,7 @@ func attachPublisher(l *link, a *wire.Attach) (linkHandler, error) {
 		}
 		a.Target.Address, a.Target.HasAddress = p.node.Address, true
 	}
+	l.target = &p.node.Route
 	l.accept(&wire.Attach{SenderSettleMode: a.SenderSettleMode, ReceiverSettleMode: a.ReceiverSettleMode, Source: a.Source, Target: a.Target})
 	p.averageBytes.Store(initialMessageBytes)
 	p.renewCredit()
@@ -138,6 +139,7 @@ func (p *publisher) releaseTarget() {
 
 func (p *publisher) receive(m *incomingMessage) error {
 	if failure := p.failure.Load(); failure != nil {
+		p.link.conn.RecordDiscarded(failureOf(*failure, actionPublish), p.link.identify(m.payload))
 		return *failure
 	}
 	average := p.averageBytes.Load()

@@ -18,6 +18,8 @@ const outgoingWindow = math.MaxInt32
 
 // session is an AMQP session. The server uses the client's numbers for its own channels and handles.
 type session struct {
+	failure *frontend.Failure // why the server has ended it
+
 	conn      *connection
 	number    uint16
 	channel   *frontend.Channel // nil if the session was refused
@@ -94,6 +96,9 @@ func (s *session) handleFrame(p wire.Performative, payload []byte) {
 		return
 	}
 	if s.ended { // the client sent the frame before it received the server's end
+		if t, ok := p.(*wire.Transfer); ok {
+			s.recordDiscardedTransfer(t, payload)
+		}
 		return
 	}
 	var err error
@@ -223,6 +228,7 @@ func (s *session) fail(err error, action string) {
 	if s.releasing || c.Closing() { // closing may have caused the error
 		return
 	}
+	s.failure = failureOf(err, action)
 	e := c.fitError(c.toWireError(err, action))
 	c.Log.Warn("ending session", "channel", s.number, "err", e)
 	if s.channel != nil {

@@ -123,8 +123,12 @@ func (t *transaction) grow(contentBytes, metadataBytes int) error {
 	return nil
 }
 
-// discard frees the transaction's memory.
+// discard frees the transaction's memory, and records the messages that an error has kept from being committed.
 func (t *transaction) discard() {
+	if t.failure != nil {
+		t.publishes.RecordDiscarded(failureOf(t.failure, actionPublish))
+	}
+
 	t.publishes.Discard()
 	totals := t.totals()
 	totals.bytes.Add(-t.bytes)
@@ -163,7 +167,8 @@ func (p *publisher) stage(m *incomingMessage) error {
 
 func (t *transaction) addMessage(p *publisher, m *incomingMessage) error {
 	c, publish := p.link.conn, &p.publish
-	if t.failure != nil {
+	if t.failure != nil { // the rejection counts it
+		c.RecordRefusedMessage(&mq.Error{Code: mq.ChannelError}, p.link.identify(m.payload))
 		return t.failure
 	}
 	if err := p.buildPublish(m, false); err != nil {

@@ -100,6 +100,7 @@ type connection struct {
 	disconnected  bool            // the client sent DISCONNECT
 	disconnect    core.Disconnect // what that packet asks for
 	sessionClosed bool
+	isFramingLost bool  // a packet could not be decoded
 	unflushed     bool  // a packet was handled since prepareToWait
 	waits         int32 // see isIdle
 	waitSecond    int64
@@ -144,7 +145,17 @@ func (c *connection) serve(readErr error) {
 	}
 	defer c.release()
 	c.finish()
-	if c.writer.Wait(); c.allWritten && !c.disconnected {
+	c.writer.Wait()
+
+	switch {
+	case c.disconnected:
+	case c.conn.Failure() != nil:
+		if c.allWritten {
+			c.conn.BeginLinger()
+		}
+		c.unflushed = false // the session is closed
+		c.recordRemainingPublishes()
+	case c.allWritten:
 		c.conn.Linger()
 	}
 }
@@ -218,6 +229,7 @@ func (c *connection) handleReadError(err error) {
 	_, isProtocolError := errors.AsType[*wire.Error](err)
 	switch {
 	case isProtocolError:
+		c.isFramingLost = true
 		c.close(err)
 	case errors.Is(err, frontend.ErrInterrupted), errors.Is(err, context.Canceled):
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -290,6 +302,8 @@ func (c *connection) callBroker(call func(ctx context.Context) error) error {
 // and it does not block.
 func (c *connection) close(err error) {
 	if c.closeReason.Load() == nil && c.closeReason.CompareAndSwap(nil, c.faultOf(err, "MQTT")) {
+		f := c.closeReason.Load()
+		c.conn.NoteFailure(f.cause, f.action)
 		c.conn.InterruptWithTimeout()
 		c.out.BeginClosing()
 	}

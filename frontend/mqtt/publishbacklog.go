@@ -113,6 +113,10 @@ func (c *connection) submitRetained(r *request) bool {
 func (c *connection) submit(r *request) {
 	ctx, p := c.conn.Context(), &r.publish
 	err := c.backlogError()
+	if err != nil && r.step != stepRelease {
+		c.conn.RecordDiscarded(c.conn.Failure(), p.Content)
+	}
+
 	switch {
 	case err != nil && p.Unconfirmed && ctx.Err() != nil:
 		c.conn.ReportAbandoned()

@@ -55,7 +55,14 @@ func (p *Protocol) Serve(conn *frontend.Conn) {
 	c.finish()
 	defer context.AfterFunc(conn.Shutdown(), conn.InterruptWithTimeout)()
 	writer.Wait()
-	if allWritten {
+
+	switch {
+	case conn.Failure() != nil && !c.disconnected:
+		if allWritten {
+			conn.BeginLinger()
+		}
+		c.recordRemainingSends()
+	case allWritten:
 		c.linger()
 	}
 }
@@ -85,6 +92,7 @@ type connection struct {
 	directReply       *subscription
 	command           string  // the command of the current frame
 	needsQuickAck     bool    // the last frame requested no receipt
+	isFramingLost     bool    // a frame could not be decoded
 	rejectionLogged   bool    // a rejected frame has been logged
 	disconnected      bool    // the client sent DISCONNECT
 	disconnectReceipt receipt // the receipt header of that DISCONNECT
@@ -150,6 +158,7 @@ func (c *connection) handleReadError(err error) {
 	wireErr, isWireErr := errors.AsType[*wire.Error](err)
 	switch {
 	case isWireErr:
+		c.isFramingLost = true
 		c.close(frameFault(wireErr))
 	case errors.Is(err, frontend.ErrInterrupted), errors.Is(err, context.Canceled):
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -170,7 +179,11 @@ func (c *connection) handleFrame(f *wire.Frame, r receipt) error {
 	}
 	switch f.Command {
 	case "SEND":
-		return c.handleSend(f, r)
+		err := c.handleSend(f, r)
+		if err != nil {
+			c.recordRejectedSend(f, err)
+		}
+		return err
 	case "ACK", "NACK":
 		return c.handleAck(f, r)
 	case "SUBSCRIBE":
@@ -213,6 +226,7 @@ func (c *connection) sendError(err error, r receipt) {
 		f = brokerFault(c.conn.ClientError(err, c.command))
 	}
 	if f.withReceiptID(r); f.cause != nil {
+		c.conn.NoteFailure(f.cause, c.command)
 		c.close(f)
 		return
 	}
@@ -250,6 +264,7 @@ func (c *connection) close(reason *fault) {
 	if !c.closeReason.CompareAndSwap(nil, reason) {
 		return
 	}
+	c.conn.NoteFailure(reason.cause, "")
 	c.conn.InterruptWithTimeout()
 	c.out.BeginClosing()
 }

@@ -127,6 +127,15 @@ func (c *connection) stagePublish(tx *transaction, p *mq.Publish, f *wire.Frame,
 	if err := c.channel.Stage(c.conn.Context(), p); err != nil {
 		return err
 	}
+
+	err := c.keepPublish(tx, p, f, d, r)
+	if err != nil {
+		c.conn.RecordRefusedMessage(err, p.Content)
+	}
+	return err
+}
+
+func (c *connection) keepPublish(tx *transaction, p *mq.Publish, f *wire.Frame, d destination, r receipt) error {
 	if limit := c.conn.Config.TxMessageMax; limit > 0 && tx.publishes.Len() >= limit {
 		return mq.Errorf(mq.PreconditionFailed, "transaction has reached the maximum of %d uncommitted publishes", limit)
 	}
@@ -243,6 +252,7 @@ func (c *connection) publishStaged(ctx context.Context, tx *transaction, p *mq.P
 func (c *connection) commitAtomically(tx *transaction, r receipt) error {
 	settlements, ok := c.out.takeSettled(tx.settlements)
 	if !ok {
+		tx.publishes.RecordDiscarded(&frontend.Failure{Err: frontend.ErrDeliveryLost, Action: "COMMIT"})
 		return frontend.ErrDeliveryLost
 	}
 	peek, stopReadAhead := c.conn.ReadAhead(frontend.OrphanTimeout)

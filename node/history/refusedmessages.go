@@ -15,10 +15,10 @@ const (
 )
 
 // NoteRefusedMessage records a message that was not published. Its error is an event of its own. It does no I/O, and
-// does not retain the message.
+// does not retain the message, which is nil if it is unknown.
 func (r *Recorder) NoteRefusedMessage(vhost, user string, code mq.Code, message mq.Content) {
 	_, isWellFormed := mq.ParseContent(message)
-	if !isWellFormed {
+	if message != nil && !isWellFormed {
 		return
 	}
 

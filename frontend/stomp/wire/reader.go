@@ -64,6 +64,9 @@ func NewReader(r io.Reader, frameBytesMax int) *Reader {
 	return &Reader{Version: V12, FrameBytesMax: frameBytesMax, r: r, buf: make([]byte, bufferBytesMin)}
 }
 
+// Redirect replaces the stream, and keeps the bytes that are buffered.
+func (r *Reader) Redirect(stream io.Reader) { r.r = stream }
+
 // BufferBytes returns the size of the buffer.
 func (r *Reader) BufferBytes() int { return len(r.buf) }
 
@@ -71,7 +74,7 @@ func (r *Reader) BufferBytes() int { return len(r.buf) }
 // call. Its strings stay valid, and share one allocation.
 //
 // The error is io.EOF if the stream ends between frames, an *Error for a bad frame, and otherwise
-// that of the stream. Next must not be called after an error.
+// that of the stream. Next must not be called after an *Error.
 func (r *Reader) Next() (*Frame, error) {
 	clear(r.frame.Headers)
 	r.frame = Frame{Headers: r.frame.Headers[:0]}
