@@ -17,8 +17,8 @@ func acceptanceCommands() []Command {
 			Name: "accept_finding", Group: GroupDiagnostics, Args: "<kind> [<object>]",
 			Help: "Accept a finding of doctor as expected",
 			Details: "An accepted finding changes neither doctor's exit status nor the overview, and stays listed with who accepted it. " +
-				"doctor prints the command for its warnings. <object> is the name of the queue, exchange, link, node or user; a finding about the " +
-				"whole cluster has none. The finding need not exist yet. Repeating the command replaces the term and the note.",
+				"doctor prints the command for its warnings. <object> is the name of the queue, exchange, link, node or user, or the ID " +
+				"that doctor prints for one error of a client. A finding about the whole cluster has none. The finding need not exist yet. Repeating the command replaces the term and the note.",
 			Examples: []string{
 				`accept_finding no_consumer archive --for 1w --note 'read on Sundays'`,
 				`accept_finding messages_lost --pattern '^metrics\.'`,

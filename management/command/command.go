@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"warren/internal/safetext"
 	"warren/management/api"
@@ -215,7 +216,7 @@ func nodeName(l *Line) string {
 func bannerArg(i int) func(*Line) string {
 	return func(l *Line) string {
 		if i < len(l.Args) {
-			return l.Args[i]
+			return strings.ReplaceAll(l.Args[i], "\n", `\n`) // a banner is one line
 		}
 		return ""
 	}

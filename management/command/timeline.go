@@ -101,7 +101,7 @@ func requireVHostIfNamed(t *task) error {
 func (t timelineTask) listEvents(context.Context) (r api.Reply, err error) {
 	query, err := timeline.ParseQuery(t.VHost, func(name string) string { return t.Options[name] }, time.Now())
 	if err != nil {
-		return r, api.Refused(api.ExitUsage, "--%v", err)
+		return r, api.Refused(api.ExitUsage, "%s", output.Printable("--"+err.Error()))
 	}
 	r.Message = describeSearch(query.SinceMs, query.UntilMs)
 	query.User = t.Options["of-user"] // --user is the operator
@@ -161,7 +161,7 @@ func formatEventDuration(x *timeline.Entry) string {
 func (t timelineTask) findMessage(ctx context.Context) (r api.Reply, err error) {
 	search, err := timeline.ParseSearch(t.arg(0), t.VHost, func(name string) string { return t.Options[name] })
 	if err != nil {
-		return r, api.Refused(api.ExitUsage, "%v", err)
+		return r, api.Refused(api.ExitUsage, "%s", output.Printable(err.Error()))
 	}
 	caller := api.Caller{User: *t.operator, Command: t.operator.Has("administrator")} // others need their permissions
 	found, err := t.service.Find(ctx, t.view, caller, search)
@@ -205,7 +205,7 @@ func fetchMatches(ctx context.Context, l *Line) (api.Reply, error) {
 		limit, err = math.MaxInt, nil
 	}
 	if err != nil || limit < 1 {
-		return api.Reply{}, client.Fail(api.ExitUsage, "--limit must be a positive number or all, not '%s'", l.option("limit"))
+		return api.Reply{}, client.Fail(api.ExitUsage, "--limit must be a positive number or all, not '%s'", output.Printable(l.option("limit")))
 	}
 
 	var pages [][]api.Row

@@ -3,7 +3,9 @@ package diagnosis
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"warren/fsm/acceptance"
@@ -90,7 +92,7 @@ func Accept(ctx context.Context, m Metadata, v role.View, req AcceptRequest, now
 	}
 	untilMs, err := timetext.Expiry(cmp.Or(req.Until, "forever"), now)
 	if err != nil {
-		return nil, mq.Errorf(mq.PreconditionFailed, "%v", err)
+		return nil, refuse("%v", err)
 	}
 
 	if Kind(req.Kind).scope() != ofVHost {
@@ -122,8 +124,12 @@ func Accept(ctx context.Context, m Metadata, v role.View, req AcceptRequest, now
 	return showAcceptance(v, r), err
 }
 
+// refuse returns an error of one line, whatever input it repeats.
+func refuse(format string, args ...any) error {
+	return mq.Errorf(mq.PreconditionFailed, "%s", strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", `\n`))
+}
+
 func (req *AcceptRequest) check() error {
-	refuse := func(format string, args ...any) error { return mq.Errorf(mq.PreconditionFailed, format, args...) }
 	s, namesObjects := Kind(req.Kind).scope(), req.Object != "" || req.Pattern != ""
 	switch {
 	case max(len(req.Kind), len(req.Object), len(req.Pattern), len(req.Note)) > acceptanceTextBytesMax:
@@ -140,11 +146,7 @@ func (req *AcceptRequest) check() error {
 		return refuse("give an object or a pattern, not both")
 	}
 
-	err := meta.CheckPatternSize(req.Pattern)
-	if err == nil {
-		_, err = meta.CompilePattern(req.Pattern)
-	}
-	if err != nil {
+	if _, err := compileAcceptPattern(req.Pattern); err != nil {
 		return refuse("the pattern must be a regular expression, such as '^reports\\.': %v", err)
 	}
 	return nil

@@ -1,13 +1,13 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
 	"time"
 
 	"warren/fsm/acceptance"
-	"warren/fsm/meta"
 	"warren/internal/timetext"
 	"warren/management/role"
 )
@@ -21,56 +21,104 @@ type AcceptedFinding struct {
 
 // Acceptances are those that are in force during one request. They belong to one goroutine. A nil pointer has none.
 type Acceptances struct {
-	view     role.View
-	byKind   map[Kind][]*acceptance.Record
-	patterns map[string]*meta.Pattern // compiled at their first use; nil if invalid
+	view      role.View
+	byObject  map[acceptance.Target]*acceptance.Record
+	patterns  map[acceptance.Target][]*acceptance.Record // by kind and vhost
+	matched   map[acceptance.Target]*acceptance.Record   // the results of the patterns so far
+	stepsLeft map[string]int                             // by the vhost of the patterns; see matchStepsMax
 }
 
 // AcceptancesOf returns all acceptances, because a finding is accepted for every operator who sees it.
 func AcceptancesOf(v role.View, now time.Time) *Acceptances {
-	a := &Acceptances{view: v, byKind: map[Kind][]*acceptance.Record{}, patterns: map[string]*meta.Pattern{}}
-	for _, r := range acceptance.Stored(v.Unfiltered()) {
-		if r.IsInForce(v.Unfiltered(), now.UnixMilli()) {
-			a.byKind[Kind(r.Kind)] = append(a.byKind[Kind(r.Kind)], r)
+	records := slices.DeleteFunc(acceptance.Stored(v.Unfiltered()), func(r *acceptance.Record) bool {
+		return !r.IsInForce(v.Unfiltered(), now.UnixMilli())
+	})
+	return indexAcceptances(v, records)
+}
+
+func indexAcceptances(v role.View, records []*acceptance.Record) *Acceptances {
+	a := &Acceptances{
+		view:      v,
+		byObject:  map[acceptance.Target]*acceptance.Record{},
+		patterns:  map[acceptance.Target][]*acceptance.Record{},
+		matched:   map[acceptance.Target]*acceptance.Record{},
+		stepsLeft: map[string]int{},
+	}
+	for _, r := range records {
+		if r.Pattern == "" {
+			a.byObject[r.Target] = r
+			continue
 		}
+
+		key := acceptance.Target{Kind: r.Kind, VHost: r.VHost}
+		a.patterns[key], a.stepsLeft[r.VHost] = append(a.patterns[key], r), 0
+	}
+
+	// Equal shares keep the patterns of one vhost from disabling those of another.
+	for vhost := range a.stepsLeft {
+		a.stepsLeft[vhost] = matchStepsMax / len(a.stepsLeft)
 	}
 	return a
 }
 
 // Covers reports whether the findings of a kind about an object are accepted.
 func (a *Acceptances) Covers(kind Kind, vhost, object string) bool {
-	return a.find(kind, vhost, object) != nil
+	return a.find(&Finding{Kind: kind, VHost: vhost, Object: object}) != nil
 }
 
-func (a *Acceptances) find(kind Kind, vhost, object string) *acceptance.Record {
-	if a == nil {
+// CoversError reports whether the finding of a client's error is accepted.
+func (a *Acceptances) CoversError(e *ClientError) bool {
+	if a == nil || len(a.byObject)+len(a.patterns) == 0 {
+		return false
+	}
+
+	_, object := e.subject()
+	return a.find(&Finding{Kind: FailingClient, VHost: e.VHost, Object: object, ErrorID: e.id()}) != nil
+}
+
+func (a *Acceptances) find(f *Finding) *acceptance.Record {
+	// The errors that share a finding are those that are not accepted.
+	if a == nil || f.Kind == FailingClient && f.ErrorID == "" {
 		return nil
 	}
 
-	for _, r := range a.byKind[kind] {
-		if (r.VHost == "" || r.VHost == vhost) && a.matches(r, object) {
+	for _, vhost := range []string{f.VHost, ""} {
+		target := acceptance.Target{Kind: string(f.Kind), VHost: vhost, Object: f.Object}
+		oneError := acceptance.Target{Kind: string(f.Kind), VHost: vhost, Object: cmp.Or(f.ErrorID, f.Object)}
+		if r := cmp.Or(a.byObject[oneError], a.byObject[target], a.findPattern(target)); r != nil {
 			return r
 		}
 	}
 	return nil
 }
 
-func (a *Acceptances) matches(r *acceptance.Record, object string) bool {
-	if r.Pattern == "" {
-		return r.Object == object
+// findPattern skips the patterns that the request cannot afford any more, so that their findings count again.
+func (a *Acceptances) findPattern(t acceptance.Target) *acceptance.Record {
+	records := a.patterns[acceptance.Target{Kind: t.Kind, VHost: t.VHost}]
+	if r, isKnown := a.matched[t]; isKnown || len(records) == 0 {
+		return r
 	}
 
-	p, isCompiled := a.patterns[r.Pattern]
-	if !isCompiled {
-		p, _ = meta.CompilePattern(r.Pattern) // Accept has checked it
-		a.patterns[r.Pattern] = p
+	a.matched[t] = nil
+	for _, r := range records {
+		p := compiledPatterns.get(r.Pattern)
+		steps := p.stepsFor(t.Object)
+		if steps == 0 || steps > a.stepsLeft[t.VHost] {
+			continue
+		}
+
+		a.stepsLeft[t.VHost] -= steps
+		if p.MatchString(t.Object) {
+			a.matched[t] = r
+			break
+		}
 	}
-	return p != nil && p.MatchString(object)
+	return a.matched[t]
 }
 
 // without returns the findings that are not accepted.
 func (a *Acceptances) without(findings []Finding) []Finding {
-	return slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return a.Covers(f.Kind, f.VHost, f.Object) })
+	return slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return a.find(&f) != nil })
 }
 
 // split separates the accepted findings, and gives the others their AcceptCommand.
@@ -81,7 +129,7 @@ func (a *Acceptances) split(findings []Finding) (open []Finding, accepted []Acce
 
 	count := map[Kind]int{}
 	for _, f := range findings {
-		r := a.find(f.Kind, f.VHost, f.Object)
+		r := a.find(&f)
 		if r == nil {
 			f.AcceptCommand = a.acceptCommand(&f)
 			open = append(open, f)
@@ -102,17 +150,18 @@ func (a *Acceptances) acceptCommand(f *Finding) string {
 	}
 
 	words := []string{"accept_finding", "--for", "1w", string(f.Kind)}
+	object := cmp.Or(f.ErrorID, f.Object)
 	switch s := f.Kind.scope(); {
 	case s == ofCluster:
 		return ctlCommand(words...)
-	case s == ofOutage, f.Object == "":
+	case s == ofOutage, object == "", f.Kind == FailingClient && f.ErrorID == "":
 		return ""
 	case s == ofNode:
-		return ctlCommandOn(f.Object, words...)
+		return ctlCommandOn(object, words...)
 	case f.VHost == "": // a client that fails before it has a vhost
-		return ctlCommandOn(f.Object, append(words, "--global")...)
+		return ctlCommandOn(object, append(words, "--global")...)
 	}
-	return Name{f.VHost, f.Object}.command(words...)
+	return Name{f.VHost, object}.command(words...)
 }
 
 // printAccepted writes the accepted findings, and how to accept the first warning of each kind.

@@ -145,6 +145,8 @@ type Finding struct {
 	Command string `json:"command,omitempty"`
 	// AcceptCommand is set if the operator can accept the finding.
 	AcceptCommand string `json:"accept_command,omitempty"`
+	// ErrorID takes the place of Object in an acceptance of this one error of a client.
+	ErrorID string `json:"error_id,omitempty"`
 
 	holder       api.HolderID // the client that the leader of the queue has reported, or zero
 	followsAlarm bool

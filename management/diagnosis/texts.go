@@ -302,6 +302,7 @@ const (
 // Texts about the errors of clients.
 const (
 	textClientFails      = "{action} by {user} has failed {n} {n|time|times}: {cause}."
+	textMoreErrors       = "{user} has {n} more kinds of errors, such as: {cause}."
 	textPublishesRefused = "{n} {n|publish|publishes} of {user} {n|was|were} refused, and may be lost: {cause}."
 
 	adviceLoginRefused  = "Correct the credentials of the application, or stop it. To see its address, run:"

@@ -25,6 +25,10 @@ func withAcceptances(events []*Event, a *diagnosis.Acceptances) []*Event {
 }
 
 func (e *Event) isCoveredBy(a *diagnosis.Acceptances) bool {
+	if e.Kind == ClientError {
+		return a.CoversError(new(e.AsClientError()))
+	}
+
 	kind, object := e.findingKind(), e.findingObject()
 
 	// The event does not say whether its exchange is a delayed one, whose finding is about lost messages.
@@ -45,8 +49,6 @@ func (s *Subject) findingKind() diagnosis.Kind {
 		return diagnosis.MemoryAlarm
 	case s.Kind == Alarm:
 		return diagnosis.DiskAlarm
-	case s.Kind == ClientError:
-		return diagnosis.FailingClient
 	case s.Kind != Dropped:
 		return ""
 	case s.Reason == "unroutable", s.Reason == "returned":
@@ -58,11 +60,8 @@ func (s *Subject) findingKind() diagnosis.Kind {
 }
 
 func (e *Event) findingObject() string {
-	switch {
-	case e.ObjectType == "exchange":
+	if e.ObjectType == "exchange" {
 		return cmp.Or(e.Object, DefaultExchange)
-	case e.Kind == ClientError && e.ObjectType == "":
-		return e.Client()
 	}
 	return e.Object
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"math"
 	"net"
-	"strings"
 	"time"
 
 	"warren/management/diagnosis"
@@ -18,27 +17,32 @@ type Series struct {
 	Host, Via           string
 }
 
-// summary returns the series of an Entry. Causes that differ only in their numbers, such as sizes or tags, are one.
+// summary returns the series of an Entry.
 func (e *Event) summary() Series {
 	if e.Kind != ClientError {
 		return Series{Subject: e.Subject}
 	}
 
-	cause := strings.Map(func(r rune) rune {
-		if r >= '0' && r <= '9' {
-			return -1
-		}
-		return r
-	}, e.Detail)
-	return Series{Subject: e.Subject, User: e.User, Action: e.Action, Cause: cause}
+	s, series := Series{Subject: e.Subject, User: e.User, Action: e.Action}, e.AsClientError()
+	s.Object, s.Cause = series.Summary()
+	if e.IsOfStranger() {
+		s.Host = e.host()
+	}
+	return s
 }
 
 // Series returns the series of an Event. The list of refusals tells more of them apart than the timeline does.
 func (e *Event) Series() Series {
-	if e.IsRefusal {
-		return Series{Subject: e.Subject, User: e.User, Action: e.Action, Cause: e.Detail, Host: e.host(), Via: e.Via}
+	s := e.summary()
+	if !e.IsRefusal {
+		return s
 	}
-	return e.summary()
+
+	s.Host, s.Via = e.host(), e.Via
+	if s.Object == e.Object { // otherwise the cause has a name that varies
+		s.Cause = e.Detail
+	}
+	return s
 }
 
 func (f *Facts) host() string {
@@ -46,23 +50,32 @@ func (f *Facts) host() string {
 	return host
 }
 
-// Client returns who is responsible for a client's error. Anybody can invent the names of users, so for those it is the host.
+// IsOfStranger reports whether e is the error of a client that has not logged in, and has named no internal user.
+func (e *Event) IsOfStranger() bool { return e.Kind == ClientError && e.User == "" }
+
+// Client returns who is responsible for a client's error: its user, or the host of a stranger.
 func (e *Event) Client() string {
-	if e.UnknownUser {
-		return cmp.Or(e.host(), anyClient)
+	if e.IsOfStranger() {
+		return cmp.Or(e.host(), AnyClient)
 	}
-	return cmp.Or(e.User, anyClient)
+	return e.User
 }
 
-// anyClient stands for the clients whose errors were counted together.
-const anyClient = "*"
+// AnyClient stands for the clients whose errors were counted together.
+const AnyClient = "*"
 
 // AsClientError returns an Event of the kind ClientError in the form that package diagnosis judges.
 func (e *Event) AsClientError() diagnosis.ClientError {
+	vhost := e.VHost
+	if e.VHostVersion == 0 { // a finding cannot be about a vhost that does not exist
+		vhost = ""
+	}
+
 	return diagnosis.ClientError{
 		Reason:     e.Reason,
-		Action:     e.Action,
-		VHost:      e.VHost,
+		Action:     cmp.Or(e.Action, Request), // an older version may have dropped it
+		VHost:      vhost,
+		IsStranger: e.IsOfStranger(),
 		ObjectType: e.ObjectType,
 		Object:     e.Object,
 		Client:     e.Client(),
@@ -79,7 +92,12 @@ func (s *Service) RecentClientErrors(v role.View, vhost string) (all []diagnosis
 	q := Query{SinceMs: time.Now().Add(-diagnosis.ClientErrorGap).UnixMilli(), UntilMs: math.MaxInt64, VHost: vhost, Kinds: []Kind{ClientError}}
 	var events []*Event
 	for _, e := range s.Source.Events(q.SinceMs) {
-		if e.Kind == ClientError && q.selects(e) && isVisible(v, e) {
+		if e.Kind != ClientError || !q.selects(e) || !isVisible(v, e) {
+			continue
+		}
+
+		// A login can fail before it names a vhost. It then concerns those of its user.
+		if vhost == "" || e.VHost == vhost || v.Unfiltered().Permission(e.User, vhost) != nil {
 			events = append(events, e)
 		}
 	}
@@ -87,9 +105,6 @@ func (s *Service) RecentClientErrors(v role.View, vhost string) (all []diagnosis
 	for _, x := range mergeObservations(events) {
 		merged := *x.first
 		merged.Facts = x.Facts
-		if merged.VHostVersion == 0 { // a finding cannot be about a vhost that does not exist
-			merged.VHost = ""
-		}
 		all = append(all, merged.AsClientError())
 	}
 	return all

@@ -121,9 +121,8 @@ type Event struct {
 	Phrase       *diagnosis.Phrase `json:"phrase,omitempty"`    // of a finding
 
 	// An older version drops the following fields, and Action, when it passes on the events of other nodes.
-	IsRefusal   bool     `json:"refusal,omitempty"`      // the list of refusals has this error
-	UnknownUser bool     `json:"unknown_user,omitempty"` // the client has not logged in, and User is no internal user
-	Downtime    Downtime `json:"downtime,omitzero"`      // before the start of a node
+	IsRefusal bool     `json:"refusal,omitempty"` // the list of refusals has this error
+	Downtime  Downtime `json:"downtime,omitzero"` // before the start of a node
 
 	// These concern lost messages.
 	Verdict     Verdict `json:"verdict,omitzero"`
@@ -155,7 +154,7 @@ func (e *Event) Class() string {
 	switch {
 	case e.Kind == Node, e.Kind == Outage, e.Kind == Alarm:
 		return ClusterClass
-	case e.UnknownUser: // anybody who reaches a port can cause these
+	case e.IsOfStranger(): // anybody who reaches a port can cause these
 		return "unknown_user"
 	case e.Verdict.IsHarmful:
 		return "harmful_loss"
@@ -179,6 +178,9 @@ type Source interface {
 	// SearchRecords searches the records of all nodes.
 	SearchRecords(context.Context, RecordQuery) RecordResult
 }
+
+// RefusedPublish is the objectType with which Messages.MayReadRecord is asked about the refused messages of an exchange.
+const RefusedPublish = "publish"
 
 // Messages reads queues with a caller's permissions.
 type Messages interface {

@@ -155,7 +155,7 @@ func (s *Service) scopeSearch(ctx context.Context, v role.View, caller api.Calle
 	return q
 }
 
-// readableRecords applies the permissions of queues and exchanges. RecordQuery.Administered has decided on refused messages.
+// readableRecords applies the permissions of queues and exchanges.
 func (s *Service) readableRecords(ctx context.Context, caller api.Caller, all []Message) (readable []Message, err error) {
 	type source struct {
 		Subject
@@ -165,8 +165,8 @@ func (s *Service) readableRecords(ctx context.Context, caller api.Caller, all []
 
 	for _, r := range all {
 		err, isDecided := decisions[source{r.Subject, r.RoutingKey}]
-		if !isDecided && !r.IsRefused() {
-			err = s.Messages.MayReadRecord(ctx, caller, r.VHost, r.ObjectType, r.Object, r.RoutingKey)
+		if !isDecided {
+			err = s.mayRead(ctx, caller, &r)
 			decisions[source{r.Subject, r.RoutingKey}] = err
 		}
 
@@ -177,6 +177,14 @@ func (s *Service) readableRecords(ctx context.Context, caller api.Caller, all []
 		}
 	}
 	return readable, nil
+}
+
+func (s *Service) mayRead(ctx context.Context, caller api.Caller, m *Message) error {
+	objectType := m.ObjectType
+	if m.IsRefused() {
+		objectType = RefusedPublish
+	}
+	return s.Messages.MayReadRecord(ctx, caller, m.VHost, objectType, m.Object, m.RoutingKey)
 }
 
 func isRefusedOrGone(err error) bool {

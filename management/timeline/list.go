@@ -170,7 +170,7 @@ func limitFairly(entries []*Entry, limit int) []*Entry {
 	var byRank []*Entry
 	for _, x := range slices.Backward(entries) {
 		group := [3]string{x.first.Class(), x.Reason}
-		if x.Kind == ClientError && !x.first.UnknownUser {
+		if x.Kind == ClientError {
 			group[2] = x.User
 		}
 		ranks[x] = newer[group]

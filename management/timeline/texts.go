@@ -39,9 +39,10 @@ var templates = map[string]string{
 	"dropped forbidden":      "The publish by {user} to exchange {name} was refused for lack of a permission.",
 	"dropped invalid":        "The publish by {user} to exchange {name} was refused: the message was too large or invalid.",
 	"dropped no_space":       "The publish by {user} to exchange {name} was refused for lack of space.",
-	"dropped channel_closed": "The publish by {user} to exchange {name} was discarded: an earlier error had closed its channel.",
+	"dropped channel_closed": "The publish by {user} to exchange {name} was discarded: an earlier error had closed its channel or connection, or failed its transaction. The timeline has the errors of clients.",
 
 	"client_error login_refused":  "A login of {user} was refused ({n} {n|time|times}).",
+	"client_error stranger":       "A login of an unknown user from {user} was refused ({n} {n|time|times}).",
 	"client_error access_refused": "{user} was denied {operation} ({n} {n|time|times}).",
 	"client_error limit_reached":  "{operation} by {user} reached a limit ({n} {n|time|times}).",
 	"client_error":                "{operation} by {user} failed ({n} {n|time|times}).",
@@ -109,7 +110,10 @@ func (x *Entry) describe() diagnosis.Phrase {
 
 	v := diagnosis.Values{"n": x.Count, "user": x.User, "nodes": strings.Join(x.SeenBy, ", ")}
 	if x.Kind == ClientError {
-		v["user"], v["operation"] = cmp.Or(x.User, x.first.Client()), strings.TrimSpace(x.Action+" "+x.Object)
+		v["user"], v["operation"] = x.first.Client(), strings.TrimSpace(cmp.Or(x.Action, Request)+" "+x.Object)
+	}
+	if x.first.IsOfStranger() && x.Reason == diagnosis.LoginRefused {
+		return diagnosis.NewPhrase(templates["client_error stranger"], v)
 	}
 	return x.Subject.describe(v)
 }

@@ -10,6 +10,7 @@ import (
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/role"
+	"warren/management/timeline"
 	"warren/mq"
 )
 
@@ -90,10 +91,17 @@ func (s Messages) MayReadRecord(ctx context.Context, caller api.Caller, vhost, o
 		if objectType == "queue" {
 			return g.ReadQueue(name)
 		}
+
+		// Those who may publish to an exchange may also know what it has refused, unless they have only some of its topics.
+		x := g.View().Exchange(vhost, name)
+		hasAllTopics := x == nil || !g.LimitsTopics(x)
+		if objectType == timeline.RefusedPublish && hasAllTopics && g.Write(name) == nil {
+			return nil
+		}
+
 		if name == "amq.default" {
 			return g.ReadQueue(routingKey)
 		}
-		x := g.View().Exchange(vhost, name)
 		if x == nil || g.LimitsTopics(x) {
 			return cmp.Or(g.TakeKept(name), g.ReadTopic(name, routingKey))
 		}

@@ -16,10 +16,15 @@ import (
 
 // Bounds between two flushes. The errors beyond them are counted without their names.
 const (
-	// seriesPerOriginMax keeps a client that invents names from using up seriesMax.
+	// seriesPerOriginMax leaves room for the other applications that share a user.
 	seriesPerOriginMax = 50
+	// seriesPerClientMax keeps one client from using up seriesMax.
+	seriesPerClientMax = 100
 	// seriesMax applies to each timeline.Event.Class, so that strangers leave room for the errors of users.
 	seriesMax = 300
+	// Beyond seriesMax, each user still gets reservedSeries, until the class has reservedSeriesMax.
+	reservedSeries    = 10
+	reservedSeriesMax = 2000
 )
 
 const causeOfExcess = "too many different errors to record each"
@@ -37,12 +42,16 @@ type errorBuffer struct {
 	// The rest has the series since the last flush. Reading the timeline does not renew them.
 	admitted map[timeline.Series]bool
 	byOrigin map[errorOrigin]int
+	byClient map[string]int
 	byClass  map[string]int
 }
 
 // noteClientError records a refusal or a failure. It does not block.
 func (r *Recorder) noteClientError(a mq.Event) {
 	e := r.eventOfError(a)
+	if e.IsRefusal && e.IsOfStranger() {
+		r.strangers.note(&a, r.cfg.Node)
+	}
 
 	b := &r.clientErrors
 	b.mu.Lock()
@@ -67,33 +76,61 @@ func (b *errorBuffer) admit(e *timeline.Event) timeline.Series {
 		return series
 	}
 	if b.admitted == nil {
-		b.admitted, b.byOrigin, b.byClass = map[timeline.Series]bool{}, map[errorOrigin]int{}, map[string]int{}
+		b.admitted, b.byOrigin, b.byClient, b.byClass = map[timeline.Series]bool{}, map[errorOrigin]int{}, map[string]int{}, map[string]int{}
 	}
 
-	origin, isFull := originOf(e), b.byClass[e.Class()] >= seriesMax
-	if isFull || b.byOrigin[origin] >= seriesPerOriginMax {
-		e.ObjectType, e.Object, e.Detail = "", "", causeOfExcess
-		if e.VHostVersion == 0 { // the name is the client's invention
-			e.VHost = ""
-		}
-		if e.UnknownUser {
-			e.User = ""
-		}
-	} else {
-		b.byOrigin[origin]++
+	origin, class := originOf(e), e.Class()
+	hasReserve := !e.IsOfStranger() && b.byClient[origin.client] < reservedSeries && b.byClass[class] < reservedSeriesMax
+	isClassFull := b.byClass[class] >= seriesMax && !hasReserve
+	isClientFull := b.byClient[origin.client] >= seriesPerClientMax
+
+	if isClassFull || isClientFull || b.byOrigin[origin] >= seriesPerOriginMax {
+		omitObject(e)
+	}
+	if (isClassFull || isClientFull) && !b.admitted[e.Series()] {
+		omitAction(e)
+	}
+
+	// A user's excess keeps its name and vhost for as long as possible, so that the vhost's administrator sees it.
+	hasNoPlace := isClassFull && (e.IsOfStranger() || b.byClass[class] >= reservedSeriesMax)
+	if hasNoPlace && !b.admitted[e.Series()] {
+		omitClient(e)
 	}
 
 	series = e.Series()
-	switch {
-	case b.admitted[series]:
-	case isFull:
-		e.VHost, e.VHostVersion, e.User, e.Address, e.Via, e.Action = "", 0, "", "", "", "*"
-		series = e.Series()
-	default:
+	if !b.admitted[series] {
 		b.admitted[series] = true
-		b.byClass[e.Class()]++
+		b.byOrigin[origin]++
+		b.byClient[origin.client]++
+		b.byClass[class]++
 	}
 	return series
+}
+
+func omitObject(e *timeline.Event) {
+	e.ObjectType, e.Object, e.Detail = "", "", causeOfExcess
+	if e.VHostVersion == 0 { // the name may be the client's invention
+		e.VHost = ""
+	}
+}
+
+// omitAction leaves a client a few series. Its lost messages remain apart, because they are a warning at once.
+func omitAction(e *timeline.Event) {
+	if series := e.AsClientError(); !series.LosesMessages() {
+		e.Action = "*"
+	}
+
+	e.Via = ""
+	if !e.IsOfStranger() {
+		e.Address = ""
+	}
+}
+
+func omitClient(e *timeline.Event) {
+	e.VHost, e.VHostVersion, e.Address = "", 0, ""
+	if !e.IsOfStranger() {
+		e.User = timeline.AnyClient
+	}
 }
 
 func (r *Recorder) eventOfError(a mq.Event) *timeline.Event {
@@ -103,13 +140,12 @@ func (r *Recorder) eventOfError(a mq.Event) *timeline.Event {
 	e.BeginMs, e.EndMs, e.Count = now, now, 1
 	e.User, e.Address, e.Via, e.Action, e.Detail = a.By.User, a.By.Address, a.By.Via, a.Action, a.Reason
 
-	// Only a global administrator may see such a name, so the event belongs to no version of its vhost.
-	mayBeInvented := e.Reason == diagnosis.LoginRefused || e.User == ""
-	if mayBeInvented && v.User(e.User) == nil {
-		e.UnknownUser, e.VHostVersion = true, 0
-	}
-
 	e.ObjectType, e.Object = objectOfError(&a)
+
+	hasNotLoggedIn := e.Reason == diagnosis.LoginRefused || e.User == ""
+	if hasNotLoggedIn {
+		omitInventedNames(e, v)
+	}
 	return e
 }
 
@@ -188,7 +224,7 @@ func (r *Recorder) collectClientErrors() int {
 func (b *errorBuffer) renew() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.admitted, b.byOrigin, b.byClass = nil, nil, nil
+	b.admitted, b.byOrigin, b.byClient, b.byClass = nil, nil, nil, nil
 }
 
 // addClientError adds errors to the event that they continue, or else stores them, and judges the result.
@@ -204,7 +240,7 @@ func (s *eventSet) addClientError(e timeline.Event) {
 	if continues && e.BeginMs-old.BeginMs <= seriesLength.Milliseconds() {
 		s.revise(old, func(x *timeline.Event) {
 			x.EndMs, x.Count = max(x.EndMs, e.EndMs), x.Count+e.Count
-			x.Address, x.Via, x.Detail = e.Address, e.Via, e.Detail
+			x.Address, x.Via, x.Object, x.Detail = e.Address, e.Via, e.Object, e.Detail
 			judge(x)
 		})
 		return

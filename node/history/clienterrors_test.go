@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -108,7 +109,11 @@ func TestFloodOfErrorsIsBoundedAndDisplacesOnlyItself(t *testing.T) {
 			if !hasEvents || len(r.find("expired").Records) != 1 || len(r.find("refused").Records) != 1 {
 				t.Errorf("%s: the flood has displaced an event or a record", name)
 			}
-			if !slices.ContainsFunc(r.Events(0), func(e *timeline.Event) bool { return e.Detail == causeOfExcess && e.Count > rounds*errorsPerRound/3 }) {
+			countsExcess := func(e *timeline.Event) bool {
+				hasNoNames := e.Detail == causeOfExcess || e.IsOfStranger()
+				return hasNoNames && e.Count > rounds*errorsPerRound/3
+			}
+			if !slices.ContainsFunc(r.Events(0), countsExcess) {
 				t.Errorf("%s: no event counts the excess", name)
 			}
 		})
@@ -129,6 +134,95 @@ func TestPersistentErrorStaysWarningAcrossEvents(t *testing.T) {
 
 		if n := len(r.Events(0)); n != 2 {
 			t.Errorf("%d events, want one for each hour", n)
+		}
+	})
+}
+
+func TestVariedFloodLeavesRoomForOtherUsers(t *testing.T) {
+	for _, flooders := range []int{1, 5} {
+		simtime.Test(t, func(t *testing.T) {
+			r := openRecorder(t.TempDir(), 1<<30)
+			for round := range 20 {
+				for i := range 2000 {
+					r.miss(fmt.Sprint("flood", i%flooders), fmt.Sprint("action", i%7), fmt.Sprint("x", round, "-", i))
+				}
+				r.miss("app", "basic.publish", fmt.Sprint("odrers", round))
+				r.flush(t.Context())
+				time.Sleep(2 * time.Second)
+			}
+
+			for round := range 20 {
+				if !r.hasEvent(fmt.Sprint("odrers", round)) {
+					t.Errorf("%d flooders have displaced error %d of another user", flooders, round)
+				}
+			}
+			if slices.ContainsFunc(r.Events(0), func(e *timeline.Event) bool { return e.Kind == timeline.ClientError && e.User == timeline.AnyClient }) {
+				t.Errorf("the excess of %d flooders has lost its user", flooders)
+			}
+		})
+	}
+}
+
+func TestNamesOfStrangersAreOnlyInMemory(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		r := openRecorder(dir, 1<<30)
+		for _, reason := range []string{"the user does not exist", `no entry cn=Secret\,1`, `the frame starts with "secret"`} {
+			by := mq.Author{User: "secret,1", Address: "10.0.0.1:1"}
+			r.NoteAudit(mq.Event{Action: mq.ActionLogin, By: by, VHost: "secret-vhost", Result: mq.EventRefused, Reason: reason})
+		}
+		r.flush(t.Context())
+
+		if all := r.Refusals(t.Context()); len(all) != 3 || all[0].User != "secret,1" || all[0].VHost != "secret-vhost" {
+			t.Errorf("the refusals are %+v, want three with their names", all)
+		}
+		stored, err := os.ReadFile(r.eventFile.path)
+		if err != nil || strings.Contains(strings.ToLower(string(stored)), "secret") {
+			t.Errorf("the file has %q, %v", stored, err)
+		}
+
+		time.Sleep(time.Second)
+		if all := openRecorder(dir, 1<<30).Refusals(t.Context()); len(all) != 3 || all[0].User != "" {
+			t.Errorf("after a restart, the refusals are %+v, want three without names", all)
+		}
+	})
+}
+
+func TestOriginalReplacesCopyOfOlderVersion(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		r := openRecorder(dir, 1<<30)
+		stripped := timeline.Event{ID: 1, NodeID: "origin"}
+		stripped.Kind, stripped.EndMs = timeline.ClientError, nowMs()
+		full := stripped
+		full.Action = "basic.publish"
+
+		for _, sender := range []string{"old", "origin", "old"} {
+			e := map[string]*timeline.Event{"old": &stripped, "origin": &full}[sender]
+			_, _ = r.receiveEvents(t.Context(), sender, []*timeline.Event{e})
+			r.flush(t.Context())
+		}
+
+		for _, r := range []*Recorder{r, openRecorder(dir, 1<<30)} {
+			if got := r.events.byID[1].Action; got != full.Action {
+				t.Errorf("the action is %q", got)
+			}
+		}
+	})
+}
+
+func TestLimitThatStopsEverNewQueuesIsOneWarning(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		r := openRecorder(t.TempDir(), 1<<30)
+		for _, name := range strings.Fields("a b c d e f") {
+			e := mq.Errorf(mq.PreconditionFailed, "cannot declare queue '%s': the limit is reached", name).WithCause(mq.QueueLimit)
+			r.NoteAudit(e.Failure("queue.declare", mq.Author{User: "app"}, "/"))
+			r.flush(t.Context())
+			time.Sleep(3 * time.Second)
+		}
+
+		if events := r.Events(0); len(events) != 1 || events[0].Level != diagnosis.Warning {
+			t.Errorf("%d events, the first %+v", len(events), events[0])
 		}
 	})
 }

@@ -31,7 +31,7 @@ func (r *Recorder) loadEvents() error {
 	valid, err := readFrames(f.files, f.path, func(payload []byte) {
 		e := new(timeline.Event)
 		if json.Unmarshal(payload, e) == nil {
-			r.events.merge(e)
+			r.events.mergeOriginal(e) // a later frame may have restored its fields
 		}
 	})
 	r.downtime, r.crashed = r.readDowntime()

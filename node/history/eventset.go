@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"time"
 
@@ -66,10 +67,24 @@ func isExpired(e *timeline.Event) bool {
 // merge stores an event, unless the set has that revision or a later one.
 func (s *eventSet) merge(e *timeline.Event) {
 	old, exists := s.byID[e.ID]
-	if exists && old.Revision >= e.Revision {
-		return
+	if !exists || old.Revision < e.Revision {
+		s.store(e)
 	}
-	if exists {
+}
+
+// mergeOriginal is like merge, but e also replaces a different copy of its revision. An older version drops the fields
+// that it does not know from the events that it stores and passes on.
+func (s *eventSet) mergeOriginal(e *timeline.Event) {
+	old, exists := s.byID[e.ID]
+	if exists && old.Revision == e.Revision && !reflect.DeepEqual(old.Event, e) {
+		s.store(e)
+	} else {
+		s.merge(e)
+	}
+}
+
+func (s *eventSet) store(e *timeline.Event) {
+	if old, exists := s.byID[e.ID]; exists {
 		s.bytes[old.Class()] -= sizeOf(old.Event)
 	}
 	s.sequence++
@@ -238,6 +253,15 @@ func (s *eventSet) shrink(class string) {
 		slices.Reverse(oldestFirst)
 		for id, predecessors := range countSuccessors(oldestFirst) {
 			successors[id] = min(successors[id], predecessors)
+		}
+
+		// The client with the most events gives way first, however varied its errors are.
+		byClient := map[string]int{}
+		for _, e := range events {
+			byClient[e.Client()]++
+		}
+		for _, e := range events {
+			successors[e.ID] += byClient[e.Client()]
 		}
 	}
 

@@ -71,12 +71,14 @@ type Recorder struct {
 
 	cfg       Config
 	processID uint64
+	openedMs  int64
 	startedAt time.Time
 	downtime  timeline.Downtime // before this process
 	crashed   bool              // the previous process did not reach Close
 
 	changes         changeBuffer
 	clientErrors    errorBuffer
+	strangers       strangerList
 	refusedMessages *loss.Buffer
 
 	peersChanged chan struct{}
@@ -107,6 +109,7 @@ func Open(cfg Config) *Recorder {
 	r := &Recorder{
 		cfg:          cfg,
 		processID:    rand.Uint64(),
+		openedMs:     nowMs(),
 		flushWanted:  make(chan struct{}, 1),
 		shareWanted:  make(chan struct{}, 1),
 		peersChanged: make(chan struct{}, 1),

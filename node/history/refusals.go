@@ -32,9 +32,13 @@ func (r *Recorder) ownRefusals(context.Context, peers.Filter) []api.Refusal {
 	return r.storedRefusals(func(node string) bool { return node == r.cfg.NodeID })
 }
 
-// storedRefusals sums up the events of the selected nodes.
-func (r *Recorder) storedRefusals(selects func(nodeID string) bool) (all []api.Refusal) {
-	events := slices.DeleteFunc(r.Events(0), func(e *timeline.Event) bool { return !e.IsRefusal || !selects(e.NodeID) })
+// storedRefusals sums up the events of the selected nodes, which include this one.
+func (r *Recorder) storedRefusals(selects func(nodeID string) bool) []api.Refusal {
+	all := r.strangers.newestFirst()
+	events := slices.DeleteFunc(r.Events(0), func(e *timeline.Event) bool {
+		isInMemory := e.IsOfStranger() && e.NodeID == r.cfg.NodeID && e.BeginMs >= r.openedMs
+		return !e.IsRefusal || !selects(e.NodeID) || isInMemory
+	})
 	slices.Reverse(events) // within a millisecond, the latest change comes first
 	sortby.StableFunc(events, func(a, b *timeline.Event) int { return cmp.Compare(b.EndMs, a.EndMs) })
 

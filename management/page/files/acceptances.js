@@ -47,7 +47,7 @@ export function acceptForm(c) {
 		],
 		beside: () => h('p', null, findingText(f)),
 		run: async ({ until, pattern, note }) => {
-			await change(c, 'POST', 'warren/acceptances', { kind: f.kind, vhost: f.vhost, ...(pattern ? { pattern } : { object: f.object }), until, note });
+			await change(c, 'POST', 'warren/acceptances', { kind: f.kind, vhost: f.vhost, ...(pattern ? { pattern } : { object: f.error_id ?? f.object }), until, note });
 		},
 	});
 }

@@ -9,7 +9,7 @@ import { t } from './texts.js';
 
 /** @typedef {import('./api.js').Obj} Obj */
 /** @typedef {{template: string, values: Obj}} Phrase */
-/** @typedef {Phrase & {kind: string, level: string, vhost?: string, object_type: string, object: string, advice_template: string, command?: string, accept_command?: string, acceptance?: Obj}} Finding */
+/** @typedef {Phrase & {kind: string, level: string, vhost?: string, object_type: string, object: string, advice_template: string, command?: string, accept_command?: string, error_id?: string, acceptance?: Obj}} Finding */
 /** @typedef {{level: string, headline: Phrase, tolerance?: Phrase, findings: Finding[], accepted?: Finding[], omitted?: Record<string, number>, queues: Obj[], anonymous?: boolean, standby?: import('./standby.js').Standby}} Diagnosis */
 
 /**

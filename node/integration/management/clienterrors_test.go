@@ -90,7 +90,7 @@ func TestErrorsOfClientsAreOnlyForAdministrators(t *testing.T) {
 		nodetest.MustSucceed(t, err)
 
 		sees := map[string]string{
-			"administrator": "hunter2 in-default in-other", "administrator:/": "in-default", "monitoring": "", "management": "", "restricted-management": "",
+			"administrator": "in-default in-other", "administrator:/": "in-default", "monitoring": "", "management": "", "restricted-management": "",
 		}
 		for range 6 {
 			_, _ = n.TryDial("hunter2:ann")
@@ -111,7 +111,7 @@ func TestErrorsOfClientsAreOnlyForAdministrators(t *testing.T) {
 			for _, path := range []string{"timeline", "findings", "find-message?id=id"} {
 				code, response := n.RequestAs("ann", "GET", "/api/warren/"+path, "")
 				for _, name := range []string{"hunter2", "in-default", "in-other"} {
-					isShown := strings.Contains(want, name) && (name != "hunter2" || path == "timeline")
+					isShown := strings.Contains(want, name)
 					if code != http.StatusOK || strings.Contains(response, name) != isShown {
 						t.Errorf("%s as %s = %d; %s must be shown: %v", path, tag, code, name, isShown)
 					}
@@ -252,15 +252,38 @@ func TestFailingLoginCanBeAccepted(t *testing.T) {
 		n := nodetest.StartAtPauseLevel(t, "one")
 		repeatOnNewChannels(t, n, func(*amqp091.Channel) { _, _ = n.TryDial("guest:wrong") })
 		out, err := n.RunCtl("doctor", nil)
-		if err == nil || !strings.Contains(out, "accept_finding --for 1w client_errors --global guest") {
+		command := regexp.MustCompile(`accept_finding --for 1w client_errors --global (guest/login/\w+)`).FindStringSubmatch(out)
+		if err == nil || command == nil {
 			t.Fatalf("doctor = %v, %s", err, out)
 		}
 
-		_, err = n.RunCtl("accept_finding", map[string]string{"global": "true"}, "client_errors", "guest")
+		_, err = n.RunCtl("accept_finding", map[string]string{"global": "true"}, "client_errors", command[1])
 		nodetest.MustSucceed(t, err)
 		n.ExpectCtl("All is well", "doctor")
 		if line := expectEvent(t, n, "A login of guest was refused"); !strings.Contains(line, "notice") {
 			t.Errorf("the timeline says: %s", line)
+		}
+
+		_ = n.Channel().Publish("", "q", false, false, amqp091.Publishing{Expiration: "soon"})
+		nodetest.PassTime(t, time.Second)
+		wantCtl(t, n, false, "doctor", nil, "WARNING (vhost /): 1 publish of guest was refused")
+	})
+}
+
+func TestRefusedMessageNeedsPermissionForItsExchange(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		n := nodetest.StartAtPauseLevel(t, "one")
+		n.ExpectCtl("", "add_user", "ann", "ann-secret")
+		n.ExpectCtl("", "set_user_tags", "ann", "administrator:/")
+		n.ExpectCtl("", "set_permissions", "ann", "^$", "^writable", "^readable")
+		for _, exchange := range []string{"writable", "readable", "hidden"} {
+			_ = n.Channel().Publish(exchange, "", false, false, amqp091.Publishing{MessageId: "id"})
+		}
+		nodetest.PassTime(t, time.Second)
+
+		_, found := n.RequestAs("ann", "GET", "/api/warren/find-message?id=id", "")
+		if !strings.Contains(found, "writable") || !strings.Contains(found, "readable") || strings.Contains(found, "hidden") {
+			t.Errorf("ann finds %s", found)
 		}
 	})
 }
