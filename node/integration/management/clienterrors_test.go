@@ -105,6 +105,9 @@ func TestErrorsOfClientsAreOnlyForAdministrators(t *testing.T) {
 
 		n.ExpectCtl("", "add_user", "ann", "ann-secret")
 		n.ExpectCtl("", "set_permissions", "ann", ".*", ".*", ".*")
+		_, err = n.RunCtl("set_permissions", map[string]string{"vhost": "other"}, "ann", ".*", ".*", ".*")
+		nodetest.MustSucceed(t, err)
+
 		expectNames := func(tag, want string) {
 			t.Helper()
 			n.ExpectCtl("", "set_user_tags", "ann", tag)

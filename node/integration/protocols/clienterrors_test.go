@@ -344,7 +344,7 @@ func (c *heldConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (c *heldConn) release(t testing.TB) {
+func (c *heldConn) release(t *testing.T) {
 	b := c.held
 	c.held = nil
 	_, err := c.Conn.Write(b)

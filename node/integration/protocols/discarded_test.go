@@ -35,7 +35,8 @@ func (n erringNode) publishThree(ch *amqp091.Channel, exchange string) {
 }
 
 func (n erringNode) transaction() *amqp091.Channel {
-	ch := n.Channel()
+	ch, err := n.Dial("transactional").Channel()
+	nodetest.MustSucceed(n.T, err)
 	nodetest.MustSucceed(n.T, ch.Tx())
 	return ch
 }
