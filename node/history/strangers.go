@@ -34,14 +34,14 @@ func omitInventedNames(e *timeline.Event, v *meta.View) {
 
 	// A backend's reason can repeat a name without quotes, and escape its punctuation.
 	for _, name := range invented {
-		if word := lettersOf(name); word != "" && strings.Contains(lettersOf(e.Detail), word) {
+		if word := alphanumericsOf(name); word != "" && strings.Contains(alphanumericsOf(e.Detail), word) {
 			e.Detail = causeWithheld
 		}
 	}
 }
 
-// lettersOf returns the letters and digits of a text, in lower case.
-func lettersOf(text string) string {
+// alphanumericsOf returns the letters and digits of a text, in lower case.
+func alphanumericsOf(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsLetter(r) || unicode.IsDigit(r) {
 			return unicode.ToLower(r)
