@@ -163,14 +163,14 @@ func TestLimitsThatDropJobsAreReportedWithoutTheirWorkers(t *testing.T) {
 			nodetest.MustSucceed(t, (<-nodetest.ConsumeWithPrefetch(t, worker, queue, 1)).Ack(false))
 			nodetest.MustSucceed(t, worker.Close())
 		}
-		for second := range 40 {
+		for second := range 360 {
 			nodetest.Publish(t, ch, "capped", "m")
 			nodetest.Publish(t, ch, "expiring", "m")
 			nodetest.PassTime(t, time.Second)
-			if second == 20 { // the workers may only be restarting
+			if second == 120 { // the workers may be cron jobs
 				wantWarnings(n)
 			}
 		}
-		wantWarnings(n, "messages_lost capped", "messages_lost expiring")
+		wantWarnings(n, "no_consumer capped", "no_consumer expiring")
 	})
 }
