@@ -83,6 +83,7 @@ func exemptions() map[string][]string {
 		"it changes nothing that a message or a login depends on": {
 			"command set_cluster_name", "command set_log_level", "command set_global_parameter", "command clear_global_parameter",
 			"command set_vhost_tags", "command enable_vhost_deletion_protection", "command disable_vhost_deletion_protection",
+			"command accept_finding", "command withdraw_acceptance",
 		},
 		"the restart faults stop nodes in the same way":            {"command stop", "command shutdown"},
 		"close_all_connections closes connections in the same way": {"command close_connection"},
