@@ -43,8 +43,8 @@ func (n *Node) usageOf(vhost, name string) history.Usage {
 	}
 	stats := n.broker.QueueStats([]mq.QueueID{q.ID})[q.ID]
 	return history.Usage{
-		Accepted:     stats.Removed[mq.Acknowledged] + stats.Removed[mq.AutoAcked] + stats.Unacked,
-		HasConsumers: stats.Consumers > 0,
+		Accepted: stats.Removed[mq.Acknowledged] + stats.Removed[mq.AutoAcked] + stats.Unacked,
+		IsKnown:  stats.IsLeader,
 	}
 }
 

@@ -121,6 +121,10 @@ func (q *Queue) wasOccupied(count func(Step) int64) bool {
 // isLooping reports whether consumers receive the same messages again and again, and acknowledge none.
 func (q *Queue) isLooping() bool {
 	w := q.sumSteps(stuckSteps + 1)
+	if q.Consumers == 0 && w.Gets > 0 { // somebody looks at the messages, and puts them back
+		return false
+	}
+
 	return q.wasOccupied(func(s Step) int64 { return s.Ready + s.Unacked }) && w.Acked+w.Taken == 0 && w.Redelivered > max(1, w.Delivered/2) &&
 		q.Ready+q.Unacked >= w.Ready+w.Unacked
 }

@@ -133,19 +133,26 @@ func isMisspelling(a, b string) bool {
 		return true
 	}
 
+	if length >= misspeltBytesMin && (a+"s" == b || a == b+"s") {
+		return true
+	}
+
+	isAtStart := a[0] != b[0]
 	for a != "" && b != "" && a[0] == b[0] {
 		a, b = a[1:], b[1:]
 	}
-	isOfOneSeries := len(a) == 1 && len(b) == 1 // as tenantA and tenantB
+	isAtEnd := a == "" || b == ""
 	for a != "" && b != "" && a[len(a)-1] == b[len(b)-1] {
 		a, b = a[:len(a)-1], b[:len(b)-1]
 	}
 
 	switch {
-	case isOfOneSeries, strings.ContainsAny(a, digits), strings.ContainsAny(b, digits):
+	case strings.ContainsAny(a, digits), strings.ContainsAny(b, digits):
 		return false
 	case len(a) == 2 && len(b) == 2:
 		return a[0] == b[1] && a[1] == b[0]
 	}
-	return len(a) <= 1 && len(b) <= 1 && length >= misspeltBytesMin
+
+	// A replaced letter, or one more at either end, often makes another word: "starred", "blocked".
+	return len(a)+len(b) == 1 && !isAtStart && !isAtEnd && length >= misspeltBytesMin
 }

@@ -57,3 +57,19 @@ func TestLevelOfAnOlderVersionIsNoWarningOfDoctor(t *testing.T) {
 		}
 	}
 }
+
+// A node that has handed a queue over no longer knows what its consumers have acknowledged.
+func TestRejectionsAreNotJudgedWithoutTheQueuesCounts(t *testing.T) {
+	for isKnown, want := range map[bool]diagnosis.Level{true: diagnosis.Warning, false: diagnosis.Notice} {
+		r := openRecorder(t.TempDir(), 1<<30)
+		r.cfg.Usage = func(string, string) Usage { return Usage{IsKnown: isKnown} }
+		for range failuresMin {
+			r.Losses.AddMessage(loss.Subject{VHost: "/", Name: "jobs", Reason: mq.Discarded.String()}, format.Encode("", "jobs", format.Properties{}, nil))
+		}
+		r.flush(context.Background())
+
+		if events := r.eventsOf(timeline.Dropped); len(events) != 1 || events[0].Level != want {
+			t.Errorf("with known counts %v, the events are %+v", isKnown, events)
+		}
+	}
+}

@@ -17,17 +17,12 @@ const (
 	failuresMin = 10
 	// harmGap is the time without harm after which harmless losses no longer belong to an incident.
 	harmGap = 15 * time.Second
-
-	// A queue that is older than settlingTime, and has lost nothing for quietTime, may lose most messages for overloadTime.
-	settlingTime = 15 * time.Minute
-	quietTime    = 25 * time.Hour // covers a daily peak
-	overloadTime = 3 * time.Minute
 )
 
 // Usage is what the consumers of a queue have done.
 type Usage struct {
-	Accepted     uint64 // the messages that they have taken or still hold
-	HasConsumers bool
+	Accepted uint64 // the messages that they have taken or still hold
+	IsKnown  bool   // false if this node no longer leads the queue
 }
 
 // lossJudge gives the losses of one flush their level. The timeline, doctor, the web UI and the log all show that level.
@@ -79,7 +74,7 @@ func (j *lossJudge) setLevel(e *timeline.Event, b *loss.Batch) {
 	case isUnroutable:
 		e.Verdict = j.findLostRoute(e, b, run)
 	default:
-		e.Verdict.IsHarmful = j.isHarmful(e, b, run)
+		e.Verdict.IsHarmful = j.isHarmful(b, run)
 	}
 	if !e.Verdict.IsHarmful {
 		return
@@ -96,17 +91,19 @@ func (j *lossJudge) setLevel(e *timeline.Event, b *loss.Batch) {
 }
 
 // isHarmful reports whether a person must act on a queue's loss of messages.
-func (j *lossJudge) isHarmful(e *timeline.Event, b *loss.Batch, run *lossRun) bool {
+func (j *lossJudge) isHarmful(b *loss.Batch, run *lossRun) bool {
 	switch b.Reason {
 	case mq.DeadLettered.String(), mq.Duplicate.String():
 		return false
 	case mq.Purged.String(), mq.QueueDeleted.String():
 		return !b.Temporary && !b.ByExpiry
 	case mq.Discarded.String(): // consumers may reject some messages, but not most
-		run.compare(b.Count, j.cfg.Usage(b.VHost, b.Name).Accepted)
+		if usage := j.cfg.Usage(b.VHost, b.Name); usage.IsKnown {
+			run.compare(b.Count, usage.Accepted)
+		}
 		return run.failures > run.successes
 	case mq.Expired.String(), mq.OverLength.String(), loss.Refused:
-		return j.isLimitHarmful(e, b, run)
+		return j.isLimitHarmful(b)
 	}
 	return true
 }
@@ -118,7 +115,7 @@ func isAlwaysHarmful(reason string) bool {
 }
 
 // isLimitHarmful reports whether a TTL or a length limit does more than it was meant to.
-func (j *lossJudge) isLimitHarmful(e *timeline.Event, b *loss.Batch, run *lossRun) bool {
+func (j *lossJudge) isLimitHarmful(b *loss.Batch) bool {
 	_, isSession := mqtt.SessionOfQueue(b.Name)
 	if b.IsClientsOwn || b.IsExchange || isSession {
 		return false
@@ -127,36 +124,13 @@ func (j *lossJudge) isLimitHarmful(e *timeline.Event, b *loss.Batch, run *lossRu
 		return !b.Temporary
 	}
 
-	usage := j.cfg.Usage(b.VHost, b.Name)
-	isFirstBatch := run.lost == b.Count
-	if isFirstBatch {
-		run.isSudden, run.acceptedAtBegin = usage.Accepted > 0 && j.isSudden(e, b), usage.Accepted
-	}
-
 	q := j.view.Queue(b.VHost, b.Name)
-	if q == nil || usage.Accepted == 0 { // a cache
+	if q == nil || j.cfg.Usage(b.VHost, b.Name).Accepted == 0 { // a cache
 		return false
 	}
 
 	// That is a safety net, which the application knows nothing of. A TTL does not count, since the message's own may have ended.
-	if b.Reason != mq.Expired.String() && !b.Temporary && isLimitedByOperator(q) {
-		return true
-	}
-
-	losesMost := run.lost+run.acceptedAtBegin > usage.Accepted
-	return run.isSudden && usage.HasConsumers && losesMost && e.EndMs-run.beginMs >= overloadTime.Milliseconds()
-}
-
-// isSudden reports whether a queue has long done without a loss that it now has. Earlier incidents do not count.
-func (j *lossJudge) isSudden(e *timeline.Event, b *loss.Batch) bool {
-	isWithin := func(d time.Duration) func(*timeline.Event) bool {
-		return func(old *timeline.Event) bool {
-			return !old.Verdict.IsHarmful && e.BeginMs-old.EndMs < d.Milliseconds()
-		}
-	}
-	isNew := slices.ContainsFunc(j.eventsAbout(timeline.Change, "queue.declare", e.VHost, e.Object), isWithin(settlingTime))
-	hasLost := b.IsRecurring || slices.ContainsFunc(j.eventsAbout(e.Kind, e.Reason, e.VHost, e.Object), isWithin(quietTime))
-	return !isNew && !hasLost
+	return b.Reason != mq.Expired.String() && !b.Temporary && isLimitedByOperator(q)
 }
 
 // isLimitedByOperator reports whether a queue has length limits, and has them only from an operator policy.
@@ -180,7 +154,7 @@ func isLimitedByOperator(q *meta.Queue) (isLimited bool) {
 func (j *lossJudge) eventsAbout(kind timeline.Kind, reason, vhost, name string) []*timeline.Event {
 	if j.earlier == nil {
 		j.earlier = map[timeline.Subject][]*timeline.Event{}
-		for _, e := range append(j.eventsOf(timeline.Dropped, timeline.QueueDeleted, timeline.Change, lostBinding), j.ended...) {
+		for _, e := range append(j.eventsOf(timeline.Dropped, timeline.QueueDeleted, lostBinding), j.ended...) {
 			if e.VHostVersion == j.view.VHostVersion(e.VHost) {
 				key := e.Subject
 				key.ObjectType = "" // the reason implies it

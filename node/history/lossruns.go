@@ -26,11 +26,6 @@ const (
 type lossRun struct {
 	timeline.Subject
 	beginMs, lastMs, harmMs int64 // of the first loss, the latest, and the latest harmful one
-	lost                    uint64
-
-	// Of a queue's limit: see lossJudge.isLimitHarmful.
-	isSudden        bool
-	acceptedAtBegin uint64
 
 	// Of an exchange: the latest result of lossJudge.hasStopped, and its time.
 	hasStopped bool
@@ -73,7 +68,6 @@ func (runs *lossRuns) add(e *timeline.Event) *lossRun {
 		runs.bySubject[e.Subject] = run
 	}
 	run.lastMs = e.EndMs
-	run.lost += e.Count
 	run.unlogged += e.Count
 	return run
 }

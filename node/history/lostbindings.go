@@ -66,7 +66,7 @@ func appendLostBindings(events []timeline.Event, old *meta.View, x, current *met
 			break
 		}
 		if isOnlyInOld && isLasting(old, b) {
-			e := timeline.Event{VHostVersion: old.VHostVersion(x.VHost)}
+			e := timeline.Event{VHostVersion: old.VHostVersion(x.VHost), Private: true} // an older version lists it
 			e.Subject = timeline.Subject{Kind: lostBinding, VHost: x.VHost, ObjectType: "exchange", Object: x.Name}
 			e.BeginMs, e.Detail = nowMs(), fmt.Sprintf(lostBindingDetail, b.Key, b.Destination)
 			events = append(events, e)
@@ -147,14 +147,14 @@ func isLasting(v *meta.View, b *meta.Binding) bool {
 	if q == nil || q.Role != meta.ClientQueue || q.Exclusive {
 		return false
 	}
-	if _, isSession := mqtt.SessionOfQueue(q.Name); isSession || q.HasGeneratedName() {
+	if _, isSession := mqtt.SessionOfQueue(q.Name); isSession || q.HasGeneratedName() || looksGenerated(q.Name) {
 		return false
 	}
 
 	// A work queue can delete itself too, when its workers have died.
 	_, expires := q.EffectiveArgs().Get("x-expires")
 	if expires || q.AutoDelete {
-		return q.Durable && !looksGenerated(q.Name)
+		return q.Durable
 	}
 	return true
 }

@@ -15,7 +15,8 @@ const (
 	examinedMax         = 1000 // bindings
 	examinedPerFlushMax = 50_000
 	keysMax             = 200
-	exchangesMax        = 8 // that are bound to each other
+	comparisonsMax      = 20_000 // of a key with a word or a pattern
+	exchangesMax        = 8      // that are bound to each other
 )
 
 // findLostRoute returns why an exchange's unroutable messages were meant for a queue, if they were. Its evidence is the
@@ -37,7 +38,8 @@ func (j *lossJudge) findLostRoute(e *timeline.Event, b *loss.Batch, run *lossRun
 	}
 
 	start := j.routesOf(x, map[string]*routes{})
-	for _, key := range keys {
+	affordable := comparisonsMax / max(1, len(start.bound.words)+len(start.bound.patterns))
+	for _, key := range keys[:min(len(keys), max(1, affordable))] {
 		verdict := start.judge(key, map[*routes]bool{start: true})
 		if verdict.IsHarmful {
 			return verdict
@@ -138,7 +140,9 @@ func (r *routes) addOnward(next *routes, x *meta.Exchange, key string) {
 
 // judge looks for a removed binding that matches a key, and for a present one that nearly does.
 func (r *routes) judge(key string, visited map[*routes]bool) timeline.Verdict {
-	if r.lost.mayMatch(key) {
+	// A key does not tell which binding of a headers exchange, for example, would have matched.
+	isDecidable := r.lost.routesByKey() || r.lost.exchangeType == "fanout" || len(r.bound.keys) == 0
+	if isDecidable && r.lost.mayMatch(key) {
 		return timeline.Verdict{IsHarmful: true, Key: key}
 	}
 	if probable := r.bound.correct(key); probable != "" {

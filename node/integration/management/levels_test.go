@@ -234,36 +234,6 @@ func TestOperatorPolicyWarnsOnlyOfItsOwnLengthLimit(t *testing.T) {
 	})
 }
 
-func TestQueueThatSuddenlyLosesMostMessagesForMinutesIsAnIncident(t *testing.T) {
-	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
-		workers := map[string]<-chan amqp091.Delivery{}
-		start := func(queue string, messages int) {
-			nodetest.DeclareFilledQueue(t, ch, queue, amqp091.Table{"x-max-length": 5}, messages, 0)
-			workers[queue] = nodetest.ConsumeWithPrefetch(t, n.Channel(), queue, 1)
-			for range min(messages, 5) {
-				nodetest.MustSucceed(t, ack(<-workers[queue]))
-			}
-		}
-		start("orders", 1)
-		start("lossy", 10)
-		nodetest.PassTime(t, 16*time.Minute)
-		start("new", 1)
-
-		overload := func(d time.Duration) {
-			for range d / (4 * time.Second) {
-				publishFor(t, ch, 4, "", "orders", "lossy", "new")
-				for _, deliveries := range workers {
-					nodetest.MustSucceed(t, ack(<-deliveries))
-				}
-			}
-		}
-		overload(2 * time.Minute)
-		wantWarnings(n)
-		overload(100 * time.Second)
-		wantWarnings(n, "messages_lost orders")
-	})
-}
-
 func TestConsumerThatBeginsToRejectEverythingIsAnIncident(t *testing.T) {
 	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
 		nodetest.DeclareFilledQueue(t, ch, "jobs", nil, 130, 0)

@@ -105,6 +105,28 @@ func TestRemovedBindingIsRememberedOverARestart(t *testing.T) {
 	})
 }
 
+func TestRemovedBindingThatProvesNothingIsNoIncident(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
+		const session = "session-0b9e2c44-51aa-4f0e-9c3d-7d1e5a6b8f90"
+		invoices := amqp091.Table{"kind": "invoice"}
+		for _, queue := range []string{session, "first", "second"} {
+			nodetest.Declare(t, ch, queue)
+		}
+		nodetest.MustSucceed(t, ch.QueueBind(session, "k", "amq.direct", false, nil))
+		nodetest.MustSucceed(t, ch.QueueBind("first", "", "amq.headers", false, invoices))
+		nodetest.MustSucceed(t, ch.QueueBind("second", "", "amq.headers", false, invoices))
+		nodetest.PassTime(t, 3*time.Second)
+
+		for _, queue := range []string{session, "second"} {
+			_, err := ch.QueueDelete(queue, false, false, false)
+			nodetest.MustSucceed(t, err)
+		}
+		publishFor(t, ch, 3, "amq.direct", "k")
+		publishFor(t, ch, 3, "amq.headers", "")
+		wantWarnings(n)
+	})
+}
+
 func TestQueueThatExpiresIsANoticeAndItsRouteIsLostIfItsNameIsChosen(t *testing.T) {
 	withSingleNode(t, func(t *testing.T, n *nodetest.Node, ch *amqp091.Channel) {
 		for _, name := range []string{"invoices", "job-e0fe9b"} {
