@@ -142,8 +142,9 @@ func (b *rolesFixture) sendAttempt(a attempt) response {
 		if body == "--global" {
 			r.Args, r.Options = nil, map[string]string{"global": "true"}
 		}
-		if queue, since, ok := strings.Cut(body, " --since="); ok {
-			r.Args, r.Options = []string{queue}, map[string]string{"since": since}
+		if queue, option, ok := strings.Cut(body, " --"); ok {
+			name, value, _ := strings.Cut(option, "=")
+			r.Args, r.Options = []string{queue}, map[string]string{name: value}
 		}
 		text, _ := json.Marshal(r) // encoding strings cannot fail
 		method, path, body = "POST", api.ControlPath, string(text)
