@@ -208,7 +208,7 @@ func TestOverviewMatchesDoctorDuringOutage(t *testing.T) {
 	o.checkAccessibility("#/")
 	publishMessages(t, n, "no such queue", 1)
 	o.waitForDiagnosis("2 things need attention.", "amber", 1)
-	o.click("Exchange amq.default could not route 1 recent message.")
+	o.click("Exchange amq.default could not route 1 recent message, among them one with the routing key no such queue.")
 	o.waitUntil("location.hash === '#/exchanges/%2F/amq.default'")
 	o.visit("#/")
 
