@@ -27,12 +27,13 @@ func (noPeers) Peers() []string { return nil }
 const alarmLimit = 50 << 20
 
 func openRecorder(dir string, headroom uint64) *Recorder {
+	view := meta.New().View() // a State belongs to one goroutine
 	return Open(Config{
 		NodeID:  "id",
 		Dir:     dir,
 		Files:   vfs.OS{},
 		Peers:   noPeers{},
-		View:    meta.New().View,
+		View:    func() *meta.View { return view },
 		Serving: func() bool { return true },
 		Usage:   func(string, string) Usage { return Usage{} },
 		Disk:    func() (free, limit, size uint64) { return alarmLimit + headroom, alarmLimit, 200 << 20 },
