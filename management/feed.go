@@ -30,7 +30,7 @@ const (
 
 // serveFeed streams a response to a standby. On failure it aborts the connection.
 func (s *Server) serveFeed(w http.ResponseWriter, r *http.Request) {
-	// The readiness check tells this to anybody too.
+	// The readiness check tells this to any client too.
 	if s.source.Metadata.View().IsPassive() {
 		w.Header().Set(api.PassiveHeader, "true")
 	}

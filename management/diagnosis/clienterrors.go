@@ -157,7 +157,7 @@ func (s *State) clientErrorFindings() (findings []Finding) {
 		}
 	}
 
-	// Each client's first finding precedes anybody's second, because a report shows only the first of a kind.
+	// Each client's first finding precedes any client's second, because a report shows only the first of a kind.
 	var byRank [findingsPerClientMax + 1][]Finding
 	for _, client := range clients {
 		for rank, f := range findingsOfClient(byClient[client]) {

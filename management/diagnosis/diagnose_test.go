@@ -248,7 +248,7 @@ func TestQueueFindings(t *testing.T) {
 		{"not stuck while messages wait for a retry", Queue{Consumers: 1, Unacked: 70, Unheld: 70, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
 		{"consumers requeue everything", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1, Delivered: 5, Redelivered: 5})}, []string{
 			oneWarning, "warning stuck_consumers: Consumers of q return its messages and acknowledge none: 35 redeliveries in half a minute." + listConsumersSuffix}},
-		{"somebody looks at messages", Queue{Ready: 20, Steps: minuteOfSteps(Step{Ready: 20, Gets: 20, Delivered: 20, Redelivered: 20})}, []string{allOK}},
+		{"an operator looks at messages", Queue{Ready: 20, Steps: minuteOfSteps(Step{Ready: 20, Gets: 20, Delivered: 20, Redelivered: 20})}, []string{allOK}},
 		{"a job is retried", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1, Delivered: 1, Redelivered: 1})}, []string{
 			allOK, "notice stuck_consumers: Consumers of q return its messages and acknowledge none: 7 redeliveries in half a minute." + listConsumersSuffix}},
 		{"a job is retried for ever", Queue{Consumers: 1, Unacked: 1, OldestMs: oldMs, Steps: minuteOfSteps(Step{Unacked: 1, Delivered: 1, Redelivered: 1})}, []string{

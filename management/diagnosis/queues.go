@@ -121,7 +121,7 @@ func (q *Queue) wasOccupied(count func(Step) int64) bool {
 // isLooping reports whether consumers receive the same messages again and again, and acknowledge none.
 func (q *Queue) isLooping() bool {
 	w := q.sumSteps(stuckSteps + 1)
-	if q.Consumers == 0 && w.Gets > 0 { // somebody looks at the messages, and puts them back
+	if q.Consumers == 0 && w.Gets > 0 { // an operator looks at the messages, and puts them back
 		return false
 	}
 
@@ -304,7 +304,7 @@ func (s *State) queueFindings() (findings []Finding) {
 		QueueFull, FallingBehind, NoConsumer, OldMessages, Unroutable, UnknownArgument, QueuePaused, DeadLetters,
 	}
 
-	// Of one kind, only the first findings are shown. Queues that nobody has ever consumed must not hide the others.
+	// Of one kind, only the first findings are shown. Queues that have never had a consumer must not hide the others.
 	rank := func(f *Finding) int {
 		if f.Template == textAbandoned || f.Template == textAbandonedLosing {
 			return 0

@@ -255,7 +255,7 @@ const (
 	textQueueExpired        = "Queue {queue} was unused for its x-expires period, and was deleted with {n} {n|message|messages}."
 	adviceQueueExpired      = "If that is not intended, keep a consumer connected, or raise x-expires. This command shows when its consumers left:"
 	textDelayedLost         = "The delayed exchange {exchange} has recently lost {n} due {n|message|messages} that reached no queue."
-	adviceNoSubscriber      = "That is normal for events to which nobody is listening, and for replies to clients that have left. If the messages must be kept, bind a durable queue or correct the routing key. This command shows the key:"
+	adviceNoSubscriber      = "That is normal for events that have no subscriber, and for replies to clients that have left. If the messages must be kept, bind a durable queue or correct the routing key. This command shows the key:"
 )
 
 // Mistakes in declarations.

@@ -81,7 +81,7 @@ func (s *State) abandonedFinding(q *Queue) (f Finding, found bool) {
 		return Finding{}, false
 	}
 
-	// An earlier finding has ended because somebody polled the queue, or because nothing waited any more.
+	// An earlier finding has ended because a client polled the queue, or because nothing waited any more.
 	topic, waited := Topic{NoConsumer, q.Name}, absence
 	for _, e := range s.Episodes[topic] {
 		if e.IsOver {
@@ -90,7 +90,7 @@ func (s *State) abandonedFinding(q *Queue) (f Finding, found bool) {
 	}
 
 	// Workers that start on demand leave long before the next message arrives, so their absence counts only while
-	// work waits. It also does just after a failover, when workers may be reconnecting whose departure nobody saw.
+	// work waits. It also does just after a failover, when workers may be reconnecting whose departure no leader saw.
 	limit, text := lossPatience, textAbandonedLosing
 	if !isLosing {
 		limit, text = patience, textAbandoned

@@ -154,7 +154,7 @@ func (e *Event) Class() string {
 	switch {
 	case e.Kind == Node, e.Kind == Outage, e.Kind == Alarm:
 		return ClusterClass
-	case e.IsOfStranger(): // anybody who reaches a port can cause these
+	case e.IsOfStranger(): // any client that reaches a port can cause these
 		return "unknown_user"
 	case e.Verdict.IsHarmful:
 		return "harmful_loss"

@@ -104,7 +104,7 @@ func (r *Recorder) noteLostBindings(v *meta.View) {
 	})
 }
 
-// lostKeysOf returns the keys of an exchange's removed bindings that nobody has restored.
+// lostKeysOf returns the keys of an exchange's removed bindings that no client has restored.
 func (j *lossJudge) lostKeysOf(x *meta.Exchange) *bindingKeys {
 	keys := newBindingKeys(x)
 	for _, e := range j.eventsAbout(lostBinding, "", x.VHost, x.Name) {

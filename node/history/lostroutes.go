@@ -32,7 +32,7 @@ func (j *lossJudge) findLostRoute(e *timeline.Event, b *loss.Batch, run *lossRun
 		return timeline.Verdict{}
 	}
 
-	// The key of the default exchange names a queue, so it is no event for whoever listens.
+	// The key of the default exchange names a queue, so it is no event for optional subscribers.
 	if b.Name == "" {
 		return timeline.Verdict{IsHarmful: true, Key: keys[0]}
 	}
@@ -70,7 +70,7 @@ func (j *lossJudge) keysOf(b *loss.Batch) (keys []string) {
 }
 
 // isLateReply reports whether an unroutable message was meant for a requester that has left. Its address is then a
-// generated name, which nobody can have misspelt, or a temporary queue that has ended.
+// generated name, which no developer can have misspelt, or a temporary queue that has ended.
 func (j *lossJudge) isLateReply(b *loss.Batch, m loss.Record) bool {
 	if b.Name != "" {
 		return bytes.HasSuffix(m.Exchange, []byte(".pidbox")) && looksGenerated(string(m.RoutingKey)) // Celery's remote control

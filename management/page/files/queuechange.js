@@ -93,7 +93,7 @@ const editableRows = (q) =>
 
 /**
  * The request has only the rows that the user has edited. The others keep their AMQP types, and
- * any value that someone else has given them meanwhile.
+ * any value that another operator has given them meanwhile.
  * @param {Obj} v the values of the form
  */
 function changeOf(v) {

@@ -135,7 +135,7 @@ export default {
 	'Queue {queue} has recently dropped {n} {n|message|messages} at its length limit.': '队列 {queue} 最近因达到长度上限丢弃了 {n} 条消息。',
 	'If that is not intended, add consumers, raise the limit, or give the queue a dead-letter exchange. This command counts its removed messages:': '如果这不是预期行为，请增加消费者、提高上限，或为队列设置死信交换机。此命令统计其已移除的消息：',
 	'The delayed exchange {exchange} has recently lost {n} due {n|message|messages} that reached no queue.': '延迟交换机 {exchange} 最近丢失了 {n} 条未到达任何队列的到期消息。',
-	'That is normal for events to which nobody is listening, and for replies to clients that have left. If the messages must be kept, bind a durable queue or correct the routing key. This command shows the key:': '对于无人监听的事件，以及发给已离开客户端的回复，这是正常的。如果必须保留这些消息，请绑定持久队列或更正路由键。此命令显示路由键：',
+	'That is normal for events that have no subscriber, and for replies to clients that have left. If the messages must be kept, bind a durable queue or correct the routing key. This command shows the key:': '对于无人监听的事件，以及发给已离开客户端的回复，这是正常的。如果必须保留这些消息，请绑定持久队列或更正路由键。此命令显示路由键：',
 	'The dead-letter exchange {destination} of queue {queue} does not exist.': '队列 {queue} 的死信交换机 {destination} 不存在。',
 	'Queue {queue} sends its dead letters to the queue {destination}, which does not exist.': '队列 {queue} 将死信发往不存在的队列 {destination}。',
 	'The alternate exchange {destination} of exchange {exchange} does not exist.': '交换机 {exchange} 的备用交换机 {destination} 不存在。',
