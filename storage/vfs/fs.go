@@ -51,3 +51,19 @@ type Shrinker interface {
 	// Shrink truncates the file to size bytes. A shorter file is unchanged.
 	Shrink(size int64) error
 }
+
+// Unlinker is an FS that can remove a file before it frees the file's space.
+type Unlinker interface {
+	// Unlink is like Remove, but keeps up to countMax of the removed files open, if they are larger than bytesMin and had
+	// no other name. It may keep none. The caller must close them, also after an error.
+	Unlink(name string, bytesMin int64, countMax int) ([]Unlinked, error)
+}
+
+// Unlinked is a removed file that still has its space. It is not safe for concurrent use.
+type Unlinked interface {
+	Size() int64
+	// Truncate frees the space beyond size. It fails if anything else could observe that.
+	Truncate(size int64) error
+	// Close frees the remaining space, unless the file is open elsewhere.
+	Close()
+}

@@ -26,7 +26,10 @@ func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
 			return n, err
 		}
 	}
-	return f.File.WriteAt(b, off)
+
+	written := f.writeLong(b, off)
+	n, err := f.File.WriteAt(b[written:], off+int64(written))
+	return written + n, err
 }
 
 // Close implements File.

@@ -16,3 +16,23 @@ func WriteOut(f File, from, to int64) error {
 	}
 	return nil
 }
+
+// FlushingWriter writes a new file, and flushes each step as soon as it is complete.
+type FlushingWriter struct {
+	File File
+
+	written, flushed int64
+}
+
+// Write implements io.Writer. Treat an error as a sync failure.
+func (w *FlushingWriter) Write(b []byte) (int, error) {
+	n, err := w.File.Write(b)
+	w.written += int64(n)
+	if err != nil || w.written-w.flushed < StepBytes {
+		return n, err
+	}
+
+	from := w.flushed
+	w.flushed = w.written
+	return n, WriteOut(w.File, from, w.written)
+}

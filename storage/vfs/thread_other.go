@@ -8,3 +8,6 @@ type thread struct{}
 func (*thread) write(File, []byte, int64) (written bool, err error) { return false, nil }
 
 func (*thread) close() {}
+
+// writeLong leaves the whole write to its caller, likewise.
+func (*osFile) writeLong([]byte, int64) (written int) { return 0 }
