@@ -1,6 +1,6 @@
 // Package descriptors divides the process's limit of file descriptors among their users.
 //
-// Client connections may use all descriptors except a reserve. Open stream files, HTTP connections, links and
+// Client connections may use all descriptors except a reserve. Open stream files, removed files, HTTP connections, links and
 // provisional connections of clients each get a bounded part of that reserve. The rest of it is for components that cannot wait or be refused:
 // the Raft log, segments, snapshots and connections between nodes.
 //
@@ -19,6 +19,9 @@ var ErrReserved = errors.New("the node's remaining file descriptors are reserved
 
 // streamFilesMax caps the number of open stream files when the descriptor limit is high.
 const streamFilesMax = 4096
+
+// removedFilesMax caps the removed files likewise.
+const removedFilesMax = 1024
 
 // provisionalMax caps the provisional connections likewise.
 const provisionalMax = 64
@@ -40,6 +43,9 @@ func (l Limit) reserve() uint64 { return uint64(max(l/16, min(l/4, 256), 32)) }
 
 // StreamFiles returns how many stream files the node may keep open.
 func (l Limit) StreamFiles() int { return int(min(l.reserve()/8, streamFilesMax)) }
+
+// RemovedFiles returns how many removed files the node may keep open while it frees their space.
+func (l Limit) RemovedFiles() int { return int(min(l.reserve()/16, removedFilesMax)) }
 
 // HTTPConnections returns how many connections each HTTP port may have once the reserve is in use.
 func (l Limit) HTTPConnections() int { return int(l.reserve() / 16) }

@@ -1,0 +1,151 @@
+package background
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"warren/storage/vfs"
+)
+
+var errInjected = errors.New("injected")
+
+func TestShortBacklogIsNotFlushed(t *testing.T) {
+	runFixture(t, func(t *testing.T, fx *fixture) {
+		// The consumers lag by a file and a half, for minutes.
+		for i := range 30 {
+			f := fx.create(fmt.Sprint("/", i), 0)
+			for second := range 8 {
+				fx.appendSteps(f, 16)
+				fx.sleep(time.Second)
+				if second == 3 {
+					fx.must(fx.files.Remove(fmt.Sprint("/", i-1)))
+				}
+			}
+		}
+
+		if n := fx.countFlushes(); n > 0 {
+			t.Errorf("%d steps were flushed", n)
+		}
+	})
+}
+
+func TestOldDataIsFlushedBeforeTheKernelWould(t *testing.T) {
+	runFixture(t, func(t *testing.T, fx *fixture) {
+		fx.must(fx.create("/a", 100).Close())
+		fx.sleep(29 * time.Second)
+
+		if fx.countFlushes() != 100 || fx.unflushedSteps() != 0 {
+			t.Errorf("%d steps were flushed and %d are left, want 100 and 0", fx.countFlushes(), fx.unflushedSteps())
+		}
+	})
+}
+
+func TestGrowingBacklogIsFlushedAsItArrives(t *testing.T) {
+	runFixture(t, func(t *testing.T, fx *fixture) {
+		for i := range 30 {
+			fx.create(fmt.Sprint("/", i), 20)
+			fx.create("/small", 0).Write([]byte("another queue's tail"))
+			fx.must(fx.files.Remove("/small"))
+			fx.sleep(time.Second)
+		}
+
+		if steps := fx.unflushedSteps(); steps > 40 {
+			t.Errorf("%d steps are unflushed, want at most those of two seconds", steps)
+		}
+	})
+}
+
+func TestDataBeyondTheMemoryShareIsFlushed(t *testing.T) {
+	fitMemory := func(s *Scheduler) { s.FitMemory(unflushedDivisor * 50 * testStepBytes) }
+	runFixtureOn(t, func(mem *vfs.Mem) vfs.FS { return mem }, fitMemory, func(t *testing.T, fx *fixture) {
+		fx.create("/a", 100)
+		fx.sleep(5 * time.Second)
+
+		if steps := fx.unflushedSteps(); steps != 50 {
+			t.Errorf("%d steps are unflushed, want 50", steps)
+		}
+	})
+}
+
+func TestIdleSchedulerKeepsNoState(t *testing.T) {
+	runFixture(t, func(t *testing.T, fx *fixture) {
+		fx.must(fx.files.MkdirAll("/dir"))
+		fx.create("/dir/a", 10)
+		fx.create("/b", 10)
+		fx.must(fx.files.Remove("/dir"))
+		fx.sleep(time.Minute)
+
+		fx.stop()
+		if u := &fx.unflushed; len(u.byName)+len(u.growth)+len(u.failed) > 0 || fx.unflushedSteps() != 0 {
+			t.Errorf("left are the files %v, the directories %v and the failures %v", u.byName, u.growth, u.failed)
+		}
+	})
+}
+
+// The file system reports a lost write once. A snapshot would rely on the data if only the Scheduler learnt of that.
+func TestSyncReportsAFailedFlush(t *testing.T) {
+	reopen := func(fx *fixture, name string) vfs.File {
+		f, err := fx.files.Edit(name)
+		fx.must(err)
+		return f
+	}
+	for name, toSync := range map[string]func(*fixture, vfs.File) vfs.File{
+		"same descriptor": func(_ *fixture, f vfs.File) vfs.File { return f },
+		"reopened":        func(fx *fixture, _ vfs.File) vfs.File { return reopen(fx, "/a") },
+		"renamed": func(fx *fixture, _ vfs.File) vfs.File {
+			fx.must(fx.files.Rename("/a", "/b"))
+			return reopen(fx, "/b")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runFixture(t, func(t *testing.T, fx *fixture) {
+				fx.onFlush(func() error { return errInjected })
+				f := fx.create("/a", 2)
+				fx.sleep(time.Minute)
+
+				if err := toSync(fx, f).SyncData(); !errors.Is(err, errInjected) {
+					t.Errorf("SyncData = %v, want the error of the flush", err)
+				}
+			})
+		})
+	}
+}
+
+func TestSyncReportsAFlushThatFailsMeanwhile(t *testing.T) {
+	runFixture(t, func(t *testing.T, fx *fixture) {
+		flushing := make(chan struct{})
+		fx.onFlush(func() error {
+			close(flushing)
+			fx.sleep(time.Second)
+			return errInjected
+		})
+		f := fx.create("/a", 2)
+		<-flushing
+
+		if err := f.Sync(); !errors.Is(err, errInjected) {
+			t.Errorf("Sync = %v, want the error of the flush", err)
+		}
+	})
+}
+
+func TestFailureEndsWithItsFile(t *testing.T) {
+	runFixture(t, func(t *testing.T, fx *fixture) {
+		fx.onFlush(func() error { return errInjected })
+		fx.must(fx.files.MkdirAll("/dir"))
+		fx.create("/dir/created", 2)
+		fx.create("/dir/linked", 2)
+		fx.sleep(time.Minute)
+
+		fx.must(errors.Join(fx.files.Remove("/dir"), fx.files.MkdirAll("/dir")))
+		created := fx.create("/dir/created", 2)
+		fx.must(fx.files.Link("/dir/created", "/dir/linked"))
+		linked, err := fx.files.Edit("/dir/linked")
+		fx.must(err)
+
+		if err := errors.Join(created.Sync(), linked.Sync()); err != nil {
+			t.Errorf("Sync of the new files = %v", err)
+		}
+	})
+}
