@@ -18,7 +18,8 @@ import (
 func (b *Sender) Lead(node mq.NodeID, term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.leader, b.term, b.path = node, term, pipeline.Path{}
+	b.leader, b.term = node, term
+	b.path, b.fullPath = pipeline.Path{}, pipeline.Path{}
 	b.localLeader.Store(node == b.lane.Self())
 	b.resendAfter(0)
 	b.sealAll()
@@ -125,7 +126,10 @@ func (b *Sender) releaseBatch(s *sentBatch) {
 		b.messageBatches--
 		b.latency = time.Since(s.sentAt)
 		b.path.Observe(b.latency)
-		b.usefulBytes = b.path.UsefulBytes(b.messageBytes, b.latency)
+		if len(s.messages) >= b.limits.batchBytes/2 {
+			b.fullPath.Observe(b.latency)
+		}
+		b.usefulBytes = max(b.path.UsefulBytes(b.messageBytes, b.latency), b.fullPath.UsefulBytes(b.messageBytes, b.latency))
 		b.messageBytes -= len(s.messages)
 	}
 }

@@ -116,7 +116,7 @@ func (b *Sender) sendParts() {
 	for len(l.messages) > 0 && l.partsInFlight < maxPartsInFlight {
 		x, sizeBefore := l.messages[0], b.size()
 		if n := min(l.partBytes, len(x.content)-x.offset); n > 0 {
-			b.growBuffer(n)
+			b.growBuffer(&b.batch, n)
 			b.messages = queue.AppendPart(b.messages, x.offset, len(x.content), x.content[x.offset:x.offset+n])
 			x.offset += n
 			l.unsentBytes -= n
@@ -124,8 +124,9 @@ func (b *Sender) sendParts() {
 			b.partCount++
 		}
 		if x.offset == len(x.content) {
+			b.placeBarrier()
 			b.messages = append(b.messages, x.finalOp...)
-			b.countMessage(x.waiter)
+			b.countMessage(&b.batch, x.waiter)
 			l.remove(x)
 			b.stateChanged.Broadcast()
 		}

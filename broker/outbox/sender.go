@@ -27,7 +27,7 @@ const (
 	// leader therefore cannot block the others.
 	guaranteedBytes = 64 << 10
 	// batchBytes is the size at which a batch is full, and is sent even if others are in flight. Its messages
-	// and its settlements each exceed it by at most one operation, so every batch fits a frame.
+	// and its settlements each exceed it by at most one operation and a few that join it, so every batch fits a frame.
 	batchBytes = 256 << 10
 	// operationBytes is the typical overhead of a message in a batch.
 	operationBytes = 128
@@ -43,9 +43,9 @@ const (
 	fastBatchesInFlight = 4
 	fastResultLatency   = 4 * time.Millisecond
 	// fullBatchesInFlight times batchBytes limits the bytes in flight, unless the path has shown that it carries more.
-	// Further messages would only wait at the leader, and delay the settlements behind them. The replicas would then
-	// hold so many delivered messages that they page them out.
-	fullBatchesInFlight = 8
+	// Further messages would only wait at the leader, on the link and in the log, where nothing can overtake them. They
+	// would delay other publishers, and the settlements behind them.
+	fullBatchesInFlight = 3
 	// maxBatchesInFlight is the hard limit, which only urgent settlements may exceed. The state machine
 	// remembers the refusals of that many message batches.
 	maxBatchesInFlight = queue.RefusalsKept
@@ -85,15 +85,17 @@ type Sender struct {
 	ended            bool
 	leader           mq.NodeID // "" while there is none
 	term             uint64
-	nextSeq          uint64        // number of the next batch
-	lastRejectSeq    uint64        // number of the latest batch with a reject
-	batch                          // the batch being filled
-	queuedBatches    []batch       // complete batches of messages that wait for a number, in order
-	takeCount        uint64        // number of calls to takeMessages
+	nextSeq          uint64  // number of the next batch
+	lastRejectSeq    uint64  // number of the latest batch with a reject
+	batch                    // the batch being filled
+	queuedBatches    []batch // complete batches of messages that wait for a number, in order
+	takeCount        uint64  // number of calls to takeMessages
+	order            messageOrder
 	window           []sentBatch   // sent batches, from the oldest without a result
 	messageBatches   int           // batches in window that hold messages, not only parts
 	messageBytes     int           // the size of their messages
 	usefulBytes      int           // pipeline.Path.UsefulBytes at the latest result
+	fullPath         pipeline.Path // observed latency of large batches, which includes the time to copy them
 	latency          time.Duration // time from sending the latest message batch until its result
 	path             pipeline.Path // observed latency to the leader
 	pendingBytes     int           // in the current batch, queuedBatches and window; changed by addPendingBytes
@@ -131,6 +133,7 @@ type batch struct {
 	messageWaiters    []Waiter
 	messageCount      uint32
 	partCount         int       // parts of large messages
+	joinedBytes       int       // added after it was complete; see fairness.go
 	startedAt         time.Time // when its first operation was added
 }
 
@@ -279,18 +282,25 @@ func (b *Sender) addMessage(m *Message, w Waiter) error {
 		b.sendParts()
 		return nil
 	}
-	sizeBefore := b.size()
-	b.growBuffer(len(m.Content))
-	b.messages = appendTrailer(appendMessage(b.messages, m, m.Content), m)
-	b.countMessage(w)
-	b.afterAppend(sizeBefore)
+
+	x := b.placeMessage(m)
+	sizeBefore := x.size()
+	b.growBuffer(x, len(m.Content))
+	x.messages = appendTrailer(appendMessage(x.messages, m, m.Content), m)
+	b.countMessage(x, w)
+
+	if x == &b.batch {
+		b.afterAppend(sizeBefore)
+	} else {
+		b.addPendingBytes(x.size() - sizeBefore)
+	}
 	return nil
 }
 
-// growBuffer reserves space for one more message in the current batch. Runs with mu held.
-func (b *Sender) growBuffer(contentBytes int) {
-	if n := contentBytes + operationBytes; n > cap(b.messages)-len(b.messages) {
-		b.messages = b.lane.Buffers().Grow(b.messages, max(n, b.lastBatchBytes-len(b.messages)))
+// growBuffer reserves space for one more message in a batch. Runs with mu held.
+func (b *Sender) growBuffer(x *batch, contentBytes int) {
+	if n := contentBytes + operationBytes; n > cap(x.messages)-len(x.messages) {
+		x.messages = b.lane.Buffers().Grow(x.messages, max(n, b.lastBatchBytes-len(x.messages)))
 	}
 }
 
@@ -317,12 +327,12 @@ func appendTrailer(dst []byte, m *Message) []byte {
 }
 
 // countMessage counts an appended message and registers its waiter. Runs with mu held.
-func (b *Sender) countMessage(w Waiter) {
+func (b *Sender) countMessage(x *batch, w Waiter) {
 	if w.Confirm != nil {
-		w.messageIndex = b.messageCount
-		b.messageWaiters = append(b.messageWaiters, b.registerWaiter(w))
+		w.messageIndex = x.messageCount
+		x.messageWaiters = append(x.messageWaiters, b.registerWaiter(w))
 	}
-	b.messageCount++
+	x.messageCount++
 }
 
 // Settle adds a range of acknowledged messages.

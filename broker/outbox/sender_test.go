@@ -147,7 +147,7 @@ func TestBytesInFlightFollowPath(t *testing.T) {
 		roundTrip, perBatch time.Duration
 		minBytes, maxBytes  int
 	}{
-		{"a busy leader", 0, 20 * time.Millisecond, 1 << 20, 3 << 20},
+		{"a busy leader", 0, 20 * time.Millisecond, 512 << 10, 1536 << 10},
 		{"a distant leader", 20 * time.Millisecond, 0, 6 << 20, 9 << 20},
 	} {
 		simtime.Test(t, func(t *testing.T) {

@@ -40,9 +40,10 @@ func (b *Sender) EndTransaction(op *queue.CommitOp, w Waiter) error {
 		return peer.ErrGroupGone
 	}
 	encoded, sizeBefore := queue.AppendCommit(nil, op), b.size()
-	b.growBuffer(len(encoded))
+	b.placeBarrier()
+	b.growBuffer(&b.batch, len(encoded))
 	b.messages = append(b.messages, encoded...)
-	b.countMessage(w)
+	b.countMessage(&b.batch, w)
 	b.afterAppend(sizeBefore)
 	b.sendBatches(false)
 	return nil

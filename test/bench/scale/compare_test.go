@@ -40,6 +40,7 @@ var scenarios = []scenario{
 	{"fifty", "50 queues with 1 publisher and 1 consumer each, window 16", "--queues 50 --publishers 50 --consumers 50 --confirm-window 16"},
 	{"small", "2 queues, 64 bytes, window 1024", "--queues 2 --publishers 2 --consumers 2 --confirm-window 1024 --prefetch 1024 --size 64"},
 	{"large", "2 queues, 64 KiB, window 64", "--queues 2 --publishers 2 --consumers 2 --confirm-window 64 --size 65536"},
+	{"bulk", "1 queue, window 4096", "--confirm-window 4096 --prefetch 4096"},
 	{"rate3000", "3 000 messages per second", "--rate 3000"},
 	{"rate500", "500 messages per second", "--rate 500"},
 	{"single", "1 message at a time", "--confirm-window 1"},
