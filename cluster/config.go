@@ -12,6 +12,7 @@ import (
 	"warren/cluster/transport"
 	"warren/internal/budget"
 	"warren/internal/tuning"
+	"warren/storage/background"
 	"warren/storage/raftlog"
 	"warren/storage/vfs"
 )
@@ -79,6 +80,8 @@ type Config struct {
 	// Files is the file system for logs, snapshots and messages. Bolt files, which are memory-mapped, the
 	// identity and other small files always use the operating system's. Default: vfs.OS.
 	Files vfs.FS
+	// Background paces the I/O on Files that no client waits for. Default: one that paces nothing.
+	Background *background.Scheduler
 	// LogThread makes a dedicated thread write the WAL; see vfs.Syncer.
 	LogThread bool
 	// Fatal exits the process after an error such as a failed fsync, when continuing would violate
@@ -125,6 +128,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Files == nil {
 		c.Files = vfs.OS{}
+	}
+	if c.Background == nil {
+		c.Background = background.New(c.Files)
 	}
 	if c.Recognize == nil {
 		c.Recognize = func(context.Context, string) string { return "" }

@@ -187,7 +187,17 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 
 // environment returns a group's Environment with only the storage fields set.
 func (c *Cluster) environment() raftgroup.Environment {
-	return raftgroup.Environment{Node: c.id, Folder: c.folder(), Files: c.cfg.Files, Log: c.log, Fatal: c.cfg.Fatal, Stalls: c.cfg.Stalls, CacheMax: c.cfg.LogCacheBytes, WAL: c.wal}
+	return raftgroup.Environment{
+		Node:       c.id,
+		Folder:     c.folder(),
+		Files:      c.cfg.Files,
+		Background: c.cfg.Background,
+		Log:        c.log,
+		Fatal:      c.cfg.Fatal,
+		Stalls:     c.cfg.Stalls,
+		CacheMax:   c.cfg.LogCacheBytes,
+		WAL:        c.wal,
+	}
 }
 
 // folder returns the directory of all groups.

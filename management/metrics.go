@@ -446,6 +446,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	collectProtections(out, &f.Protections)
 	collectFitness(out, f.Unfit)
 	out <- newConstMetric("warren_disk_stall_seconds", "Time for which the oldest write has been waiting for the disk; 0 below a second", gauge, float64(f.DiskStallMs)/1000, nil)
+	collectDiskIO(out, f.DiskIO)
 	collectService(out, f.Service)
 	collectLeaders(out, s.LeaderReachable)
 	collectStandby(out, f.Standby)

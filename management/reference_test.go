@@ -52,6 +52,7 @@ func (fullNode) OwnFigures() api.NodeInfo {
 		Stats:     api.Stats{Groups: []api.GroupStats{{}}, LeaderReachable: map[uint64]bool{0: true}, Removed: &mq.Removals{}},
 		Listeners: []api.Listener{{Certificates: []api.Certificate{{}}}}, Scheduler: &api.Scheduler{}, Logins: &api.Logins{},
 		Protections: api.Protections{Engaged: map[string]uint64{"backstop": 0}, FlowWaits: map[string]uint64{"rejects": 0}},
+		DiskIO:      &api.DiskIO{Kinds: map[string]api.BackgroundWrites{"bodies": {}}},
 		Disk:        api.DiskOutlook{SecondsLeft: new(int64(1))}, Blocking: api.Blocking{Quotas: []api.Quota{{VHost: "/"}}},
 		Budget: []api.BudgetAccount{{Limit: 1}}, Standby: &api.Standby{Role: api.RoleStandby, Standbys: []api.OtherCluster{{ID: "west"}}},
 	}

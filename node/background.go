@@ -60,6 +60,7 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			n.warnFailed("requiring the cluster secret", n.members.EnforceSecret(ctx))
 			n.warnFailed("raising the feature level", n.raftMembers.RaiseLevel(ctx))
 			n.recordLevel()
+			n.pager.SetTurn(n.compactionTurn())
 			n.warnFailed("placing groups", n.placer.Place(ctx, n.placementConfig()))
 			n.warnFailed("changing a group's members", n.raftMembers.Reconcile(ctx, n.placementConfig()))
 			n.warnFailed("removing a replica", n.groups.Retire(ctx))

@@ -47,6 +47,7 @@ import (
 	"warren/node/statistics"
 	"warren/node/streams"
 	"warren/node/tunnel"
+	"warren/storage/background"
 	"warren/storage/raftlog"
 	"warren/storage/segment"
 	"warren/storage/vfs"
@@ -119,6 +120,9 @@ func (p *preparedNode) build() (*Node, error) {
 	n.alarm.ReleaseBallast() // the log needs free space to open
 	p.cluster.LogMemory = n.alarm.Budget.Account(budget.RaftLog)
 	p.cluster.Stalls = raftlog.NewStalls()
+	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})
+	n.backgroundIO = n.newBackgroundIO(files)
+	p.cluster.Background = n.backgroundIO.Scheduler
 	c, err := cluster.New(p.cluster, n.slog)
 	if err != nil {
 		return nil, err
@@ -128,10 +132,9 @@ func (p *preparedNode) build() (*Node, error) {
 	n.spool = spool.New(filepath.Join(cfg.DataDir, spoolFile), n.alarm.Budget.Account(budget.Deliveries), n.slog)
 	n.clock = clock.New(clock.Sources{ID: c.ID(), Peers: c, Voters: n.metadataVoters, Offset: cfg.Tuning.ClockOffset}, n.slog)
 	n.events = &events.Publisher{Clock: n.clock.LatestMs, Config: n.liveCfg.Load, Started: n.startedAt, Log: n.slog}
-	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})
 	n.recorder = n.openHistory(files)
 	n.audit.Observe = n.recorder.NoteAudit
-	n.transientPager = n.newTransientPager(files) // it deletes files, so the data directory must be locked
+	n.transientPager = n.newTransientPager(n.backgroundIO.Files(background.Transient)) // it deletes files, so the data directory must be locked
 	n.broker = broker.New(lane{c, n.metadataLedFor}, broker.Options{
 		Clock: n.clock, Limits: cfg.Tuning.Limits, Budget: n.alarm.Budget, SpooledBytes: n.spool.Bytes,
 		TransientPager: n.transientPager,
@@ -149,12 +152,12 @@ func (p *preparedNode) build() (*Node, error) {
 	})
 	p.logNames.SetDirectory(logDirectory{n.broker, c})
 	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
-	n.pager = n.newPager(files)
+	n.pager = n.newPager(n.backgroundIO.Files(background.Bodies))
 	n.alarm.Unwritten, n.alarm.Reclaim = n.unwrittenBytes, n.reclaimDisk
 	n.roomMaker = n.newRoomMaker()
 	n.shortage = n.newShortageWatcher()
 	n.alarm.OnHeadroom, n.alarm.NeedsReclaim = n.setHeadroom, n.roomMaker.NeedsReclaim
-	n.groups = groups.NewReplicas(c, n.broker, n.pager, files, n.fatal, n.slog)
+	n.groups = groups.NewReplicas(c, n.broker, n.pager, n.backgroundIO.Files(background.Streams), n.fatal, n.slog)
 	n.diskGuard = n.newDiskGuard(p.cluster.Stalls, files)
 	observe := func() fitness.Observation { return n.reporter.Observe() } // the reporter is built later
 	n.fitness = fitness.New(fitness.Sources{
@@ -227,7 +230,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	n.reporter = &report.Reporter{
 		Broker: b, Frontend: n.clients, Peers: network, Cluster: c, Replicas: n.groups, Pager: n.pager, Alarm: n.alarm, Members: n.members,
 		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: reportedVersion(), Started: n.startedAt,
-		EventsDropped: n.events.Dropped, Fitness: n.fitness, Protections: n.protections, Startup: n.startup, TransientPager: n.transientPager,
+		EventsDropped: n.events.Dropped, Fitness: n.fitness, Protections: n.protections, Startup: n.startup, TransientPager: n.transientPager, BackgroundIO: n.backgroundIO.Scheduler,
 		Misrouted: n.recorder.Misrouted.Load, AwaitsOwnName: n.awaitsOwnName.Load, Clock: n.clock,
 		DiskStalledFor: n.diskGuard.StalledFor, DisksPaused: n.disksPaused,
 	}

@@ -78,6 +78,7 @@ type Node struct {
 	pager   *segment.Pager
 	// transientPager pages out transient and exclusive queues.
 	transientPager *segment.Pager
+	backgroundIO   backgroundIO
 	logins         *login.Backends
 	audit          *audit.Trail
 	events         *events.Publisher
@@ -195,6 +196,9 @@ func (n *Node) run(ctx context.Context, ports *listener.Set) error {
 	defer work.Wait()
 	defer stopWeb()
 	defer n.closeCluster()
+	ioCtx, stopIO := context.WithCancel(ctx) // the shutdown is not paced
+	defer stopIO()
+	work.Go(func() { n.backgroundIO.Run(ioCtx) })
 	s := management.NewServer(n.source, reportedVersion(), n.slog)
 	n.controlSecret = newControlSecret()
 	web := newWebServers(n, s, &work)

@@ -69,6 +69,7 @@ func (n *Node) giveWayToStandby(ctx context.Context) error {
 }
 
 func (n *Node) setHeadroom(bytes int64) {
+	n.backgroundIO.setHeadroom(bytes)
 	n.roomMaker.SetHeadroom(bytes)
 	n.shortage.SetHeadroom(bytes)
 }

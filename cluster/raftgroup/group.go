@@ -63,12 +63,13 @@ type Group struct {
 	leaderCheck chan struct{}  // cap 1: the group may need a leader
 	turnCheck   chan struct{}  // cap 1: a voter has lost its turn in an election
 
-	first     firstElection
-	transfers transferLog
-	stall     stallClock
-	committed committedMark
-	history   history
-	snapshots snapshotCounters
+	first      firstElection
+	transfers  transferLog
+	stall      stallClock
+	committed  committedMark
+	history    history
+	snapshots  snapshotCounters
+	growthTurn growthTurn
 
 	reclaiming      atomic.Bool         // a request is in reclaimRequests, or is being served
 	retainedBytes   atomic.Int64        // see RetainedBytes

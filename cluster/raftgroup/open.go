@@ -15,6 +15,7 @@ import (
 	"warren/internal/budget"
 	"warren/internal/buffer"
 	"warren/internal/tuning"
+	"warren/storage/background"
 	"warren/storage/raftlog"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
@@ -92,6 +93,8 @@ type Environment struct {
 	Fatal  func(error)     // exits the process; see raftlog.Options
 	Stalls *raftlog.Stalls // may be nil; see raftlog.Options
 	Tuning tuning.Tuning
+	// Background paces the I/O of snapshots on Files. It may be nil.
+	Background *background.Scheduler
 
 	Heartbeat time.Duration   // Raft's heartbeat, election and leader lease timeout
 	CacheMax  int64           // bytes of the newest entries that each group keeps in memory
@@ -169,3 +172,11 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 func (e *Environment) commitAheadLimit() int64 { return cmp.Or(e.aheadMax, commitAheadBytes) }
 func (e *Environment) readAheadLimit() int64   { return cmp.Or(e.aheadMax, readAheadBytes) }
 func (e *Environment) files() vfs.FS           { return cmp.Or[vfs.FS](e.Files, vfs.OS{}) }
+
+// pacedFiles is like files, for the writes and removals that no client waits for.
+func (e *Environment) pacedFiles(kind background.Kind) vfs.FS {
+	if e.Background == nil {
+		return e.files()
+	}
+	return e.Background.Files(kind)
+}

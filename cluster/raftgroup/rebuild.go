@@ -12,6 +12,7 @@ import (
 
 	"warren/cluster/await"
 	"warren/cluster/transport"
+	"warren/storage/background"
 	"warren/storage/raftlog"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
@@ -119,7 +120,7 @@ func dropStores(env Environment, gid uint64, meta bool, log *slog.Logger) error 
 			return err
 		}
 	}
-	return snapshot.Clear(env.files(), filepath.Join(dir, snapshotsDir))
+	return snapshot.Clear(env.pacedFiles(background.Snapshots), filepath.Join(dir, snapshotsDir))
 }
 
 // recoverTerm replaces a lost term and vote. Any node that this replica voted for, or learned a term from,

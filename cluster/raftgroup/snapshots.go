@@ -12,8 +12,8 @@ import (
 	"warren/cluster/transport"
 )
 
-// SnapshotBytes is the log growth that triggers a snapshot. Files that the Machine linked into the last
-// snapshot are not written again.
+// SnapshotBytes is the log growth that triggers a snapshot, once the replicas have taken their turns. Files that the
+// Machine linked into the last snapshot are not written again.
 const SnapshotBytes = 256 << 20
 
 const (
@@ -31,14 +31,9 @@ type snapshotCounters struct {
 }
 
 // runSnapshots takes a snapshot when the log has grown enough, periodically, and when old entries occupy
-// space that is needed. A failed snapshot is always retried. The timers of a node's groups are staggered by
-// group number.
+// space that is needed. A failed snapshot is always retried. The replicas take turns; see turns.go.
 func (g *Group) runSnapshots(ctx context.Context) {
-	interval := snapshotEvery + time.Duration(g.gid*37%120)*time.Second
-	periodic := time.NewTicker(interval)
-	defer periodic.Stop()
-	reclaimTicker := time.NewTicker(reclaimEvery + time.Duration(g.gid%8)*time.Second)
-	defer reclaimTicker.Stop()
+	periodic, reclaimDue := g.afterPeriodicInterval(), g.afterReclaimInterval()
 	var reclaimWanted <-chan struct{}
 	if m, ok := g.machine.(Reclaimer); ok {
 		reclaimWanted = m.ReclaimWanted()
@@ -55,14 +50,16 @@ func (g *Group) runSnapshots(ctx context.Context) {
 		case <-retry:
 			retry = nil
 		case <-logGrown:
-			if !g.snapshotDue() {
+			if !g.claimGrowthTurn() {
 				continue
 			}
-		case <-periodic.C:
+		case <-periodic:
+			periodic = g.afterPeriodicInterval()
 			if g.fsm.logGrowth.entriesSinceSnapshot() < snapshotEntriesMin {
 				continue
 			}
-		case <-reclaimTicker.C:
+		case <-reclaimDue:
+			reclaimDue = g.afterReclaimInterval()
 			if check = g.checkReclaimable(check); !check.shouldReclaim {
 				continue
 			}
@@ -119,7 +116,8 @@ func (g *Group) snapshotDue() bool {
 	if g.opts.Meta {
 		entries = g.env.Tuning.Limits.MetaSnapshotEntries
 	}
-	return g.fsm.logGrowth.bytesSinceSnapshot() >= SnapshotBytes || entries > 0 && g.fsm.logGrowth.entriesSinceSnapshot() >= int64(entries)
+	hasEntries := entries > 0 && g.fsm.logGrowth.entriesSinceSnapshot() >= int64(entries)
+	return hasEntries || g.fsm.logGrowth.bytesSinceSnapshot() >= SnapshotBytes+g.growthTurn.extraBytes.Load()
 }
 
 func (g *Group) trimSnapshots() {
@@ -143,6 +141,7 @@ func (g *Group) snapshotNow(ctx context.Context, r *raftRun) error {
 		<-r.pacer.Snapshotting
 		if err == nil {
 			g.snapshots.taken.Add(1)
+			g.growthTurn.extraBytes.Store(0)
 			g.recordNewestSnapshot()
 		}
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"warren/storage/background"
 	"warren/storage/raftlog"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
@@ -44,10 +45,12 @@ func openStores(env Environment, gid uint64, meta bool, log *slog.Logger) (*grou
 			return nil, err
 		}
 	}
-	snaps, err := snapshot.Open(env.files(), filepath.Join(dir, snapshotsDir), snapshotsKept, log)
+	snaps, err := snapshot.Open(env.pacedFiles(background.Snapshots), filepath.Join(dir, snapshotsDir), snapshotsKept, log)
 	if err != nil {
 		return nil, err
 	}
+	snaps.ReceiveThrough(env.pacedFiles(background.Transfers))
+
 	s := &groupStores{snapshots: snaps}
 	if err := s.openLog(env, dir, gid, meta, log); err != nil {
 		return nil, err
@@ -79,6 +82,10 @@ func createGroupDir(fs vfs.FS, parent Folder, dir string) error {
 // because its entries would be missing.
 func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool, log *slog.Logger) error {
 	o := raftlog.Options{Log: log, Fatal: env.Fatal, Stalls: env.Stalls, CacheBytes: env.CacheMax}
+	if !meta && env.WAL == nil && env.Background != nil {
+		o.OnWrite = env.Background.NoteLogWrite
+	}
+
 	if meta || env.WAL == nil {
 		if exists(filepath.Join(dir, stableFile)) {
 			return fmt.Errorf("%s: this group's log is in the shared log: start the node with raft.log_store = wal", dir)

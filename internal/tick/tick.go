@@ -21,6 +21,14 @@ func Next(t time.Time, interval time.Duration) time.Time {
 // Until returns the time until the next tick of an interval.
 func Until(interval time.Duration) time.Duration { return time.Until(Next(time.Now(), interval)) }
 
+// UntilTurn is like Until, for ticks that are later by a part of the interval, from 0 to 1. Nodes with different parts
+// take turns, as far as their clocks agree.
+func UntilTurn(interval time.Duration, part float64) time.Duration {
+	now := time.Now()
+	shift := time.Duration(part * float64(interval)).Truncate(Base)
+	return Next(now.Add(-shift), interval).Add(shift).Sub(now)
+}
+
 // After is like time.After for the next tick of an interval. A loop that also handles other events must keep the
 // channel until it fires, or it misses a tick at which it is busy.
 func After(interval time.Duration) <-chan time.Time { return time.After(Until(interval)) }

@@ -31,3 +31,14 @@ func TestRoundDown(t *testing.T) {
 		}
 	})
 }
+
+func TestTurnsShiftTheTicks(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		time.Sleep(Until(6 * time.Second))
+		for part, want := range map[float64]time.Duration{0: 6 * time.Second, 1.0 / 4: 1500 * time.Millisecond, 0.5: 3 * time.Second} {
+			if got := UntilTurn(6*time.Second, part); got != want {
+				t.Errorf("UntilTurn with the part %v = %v, want %v", part, got, want)
+			}
+		}
+	})
+}

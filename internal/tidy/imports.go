@@ -26,7 +26,7 @@ var prohibitions = []struct {
 	},
 	{
 		from: []string{"bridge", "management"}, to: []string{"broker", "cluster", "storage"},
-		except: []string{"broker/route", "broker/topology/arguments", "broker/topology/exchange"},
+		except: []string{"broker/route", "broker/topology/arguments", "broker/topology/exchange", "storage/vfs"},
 		reason: "only node connects them to the engine",
 	},
 	{from: []string{"cmd"}, to: []string{"broker", "cluster", "storage", "fsm"}, reason: "commands reach the engine through node"},

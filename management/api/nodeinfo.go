@@ -36,6 +36,8 @@ type NodeInfo struct {
 
 	// DiskStallMs is for how long the oldest write has waited for the disk, or 0 if none has waited for a second.
 	DiskStallMs int64 `json:"disk_stall_ms,omitempty"`
+	// DiskIO is only for the node's own metrics.
+	DiskIO *DiskIO `json:"-"`
 
 	// MTUFaults has the IDs of the nodes to which the direct network path drops large packets.
 	MTUFaults []string `json:"mtu_faults,omitempty"`

@@ -15,6 +15,7 @@ import (
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/client"
+	"warren/storage/vfs"
 )
 
 const (
@@ -206,7 +207,7 @@ func saveBackup(dir, name string, src io.Reader, target func(*backup.Contents) s
 	}
 	defer os.Remove(f.Name()) // no effect after the rename
 	defer f.Close()
-	if contents, err = backup.Check(io.TeeReader(src, f)); err != nil {
+	if contents, err = backup.Check(io.TeeReader(src, &vfs.FlushingWriter{File: vfs.Wrap(f)})); err != nil {
 		return nil, 0, err
 	}
 	if err := f.Sync(); err != nil {

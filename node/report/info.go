@@ -94,7 +94,7 @@ func (r *Reporter) Info() api.NodeInfo {
 	}
 	r.Alarm.Describe(&info)
 	info.Unfit, info.Service = r.Fitness.Describe(), r.Service()
-	info.DiskStallMs = r.DiskStalledFor().Milliseconds()
+	info.DiskStallMs, info.DiskIO = r.DiskStalledFor().Milliseconds(), r.diskIO()
 	info.MTUFaults = r.Cluster.PathsDroppingLargePackets()
 	info.Standby = r.Standby()
 	return info

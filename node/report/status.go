@@ -23,6 +23,7 @@ import (
 	"warren/node/membership"
 	"warren/node/peers"
 	"warren/node/settings"
+	"warren/storage/background"
 	"warren/storage/segment"
 )
 
@@ -36,6 +37,7 @@ type Reporter struct {
 	Startup        *groups.Startup
 	Pager          *segment.Pager
 	TransientPager *segment.Pager
+	BackgroundIO   *background.Scheduler
 	Alarm          *alarm.Monitor
 	Fitness        *fitness.Monitor
 	Clock          *clock.Clock

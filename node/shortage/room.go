@@ -38,6 +38,11 @@ const (
 	logInterval    = time.Minute
 )
 
+// IsAmple reports whether a headroom is above all thresholds at which a node with a disk of that size acts.
+func IsAmple(headroom, diskBytes int64) bool {
+	return headroom > nearlyShort.bytes(diskBytes)+leadMax.bytes(diskBytes)+erasureStep.bytes(diskBytes)
+}
+
 // RoomSources are the dependencies of a RoomMaker.
 type RoomSources struct {
 	// Disk returns the free bytes, the limit of the alarm, and the size of the disk.

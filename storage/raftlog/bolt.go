@@ -54,6 +54,14 @@ type Options struct {
 	SlowAfter, HungAfter time.Duration
 	// Stalls, if set, tracks the slow writes. No write is then fatal because of its duration: the caller decides.
 	Stalls *Stalls
+	// OnWrite, if set, is called with the duration of each write of entries, including its sync. It must not block.
+	OnWrite func(took time.Duration)
+}
+
+func (o *Options) reportWrite(took time.Duration) {
+	if o.OnWrite != nil {
+		o.OnWrite(took)
+	}
 }
 
 // Stats holds the counters of a log.
@@ -210,8 +218,10 @@ func (b *Bolt) StoreLogs(logs []*raft.Log) error {
 		}
 		return b.BoltStore.StoreLogs(withChecksums(logs))
 	})
+	took := time.Since(start)
 	b.stores.Add(1)
-	b.storeNanos.Add(uint64(time.Since(start)))
+	b.storeNanos.Add(uint64(took))
+	b.opts.reportWrite(took)
 	if err != nil {
 		b.tail.reset() // the file's state is unknown, so reads must go to the file
 		return err

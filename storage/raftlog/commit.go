@@ -274,9 +274,12 @@ func (w *WAL) write(buf []byte) error {
 		w.file.hasRecords.Store(true)
 		w.recycler.wake()
 	}
+
+	took := time.Since(start)
 	w.writeCount.Add(1)
-	w.writeNanos.Add(int64(time.Since(start)))
+	w.writeNanos.Add(int64(took))
 	w.bytesWritten.Add(uint64(len(buf)))
+	w.opts.reportWrite(took)
 	return nil
 }
 

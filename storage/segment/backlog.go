@@ -22,7 +22,7 @@ func (s *Store) addToBacklog(c *chunk) {
 		c.sealed, c.mem.inBacklog = true, true // seal it, because resetting the chunk would corrupt Pager.backlogBytes
 		c.mem.unlink()
 		s.backlog.push(c.mem)
-		p.backlogBytes.Add(c.mem.memory())
+		s.folder.countBacklog(c.mem.memory())
 		if p.backlogExceeds(1) {
 			p.wake()
 		}
@@ -34,7 +34,12 @@ func (s *Store) removeFromBacklog(mem *resident) {
 	mem.inBacklog = false
 	mem.unlink()
 	s.ring.push(mem)
-	s.folder.pager.backlogBytes.Add(-mem.memory())
+	s.folder.countBacklog(-mem.memory())
+}
+
+func (f *Folder) countBacklog(bytes int64) {
+	f.backlogBytes.Add(bytes)
+	f.pager.backlogBytes.Add(bytes)
 }
 
 // backlogExceeds reports whether the backlog in memory exceeds a multiple of its limit.

@@ -127,3 +127,16 @@ func runWithSlowDisk(t *testing.T, budget int64, sparse bool) {
 		}
 	})
 }
+
+func TestGroupWithoutABacklogDoesNotWait(t *testing.T) {
+	fx := newBacklogFixture(t, true)
+	other, err := fx.pager.Folder("/groups/2/segments")
+	if err != nil {
+		t.Fatal(err)
+	}
+	other.NewStore(newFakeOwner()).Put(2, 1, 0, 0, 0, testBody(2, 1, 16))
+
+	if !fx.folder.OverLimit() || other.OverLimit() {
+		t.Errorf("OverLimit = %v for the group with the backlog, and %v for the other", fx.folder.OverLimit(), other.OverLimit())
+	}
+}

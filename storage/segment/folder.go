@@ -103,22 +103,6 @@ func (f *file) flushUnsynced() error {
 	}
 }
 
-// flushRange flushes part of a large body right after it is written. Otherwise the kernel would flush 128 MiB
-// at once, which delays writes to the Raft log by about 80 ms. An error counts as a failed sync.
-func (f *file) flushRange(from, to int64) error {
-	if f.folder.pager.scratch != nil { // the file is never synced, and may be deleted before the kernel writes it
-		return nil
-	}
-
-	f.syncMu.Lock()
-	defer f.syncMu.Unlock()
-	err := f.f.WriteOut(from, to)
-	if err != nil {
-		f.syncFailed.Store(true)
-	}
-	return err
-}
-
 // Folder is the directory to which a group's messages are paged out. Its contents need not survive the
 // process: a snapshot links the files that it needs into its own directory, Restore links them back, and the
 // log has the rest.
@@ -127,7 +111,8 @@ type Folder struct {
 	dir            string
 	runID          string // random part of file names, unique among Folders of the same directory
 	lastFileNumber atomic.Uint64
-	pageWriter     writer // owned by the Pager's writer goroutine
+	pageWriter     writer       // owned by the Pager's writer goroutine
+	backlogBytes   atomic.Int64 // its part of Pager.backlogBytes
 
 	// Guarded by pager.mu.
 	files          []*file
@@ -308,9 +293,6 @@ func (w *writer) append(q uint64, c *chunkView) error {
 		}
 		for len(body) > ioBytesMax { // write directly, without a copy
 			if err := flush(body[:ioBytesMax]); err != nil {
-				return err
-			}
-			if err := w.current.flushRange(off-ioBytesMax, off); err != nil {
 				return err
 			}
 			body = body[ioBytesMax:]

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren/internal/budget"
+	"warren/internal/tick"
 	"warren/internal/tuning"
 	"warren/storage/vfs"
 )
@@ -52,6 +53,7 @@ type Pager struct {
 	readBuf         []byte // owned by readLoop
 
 	compactDue         <-chan time.Time // owned by writeLoop
+	turn               atomic.Uint64    // a float64; see SetTurn
 	compactRequests    chan *compactRequest
 	lastCompactRequest time.Time // owned by writeLoop
 
@@ -258,7 +260,10 @@ func (f *Folder) OverLimit() bool {
 	if f.pager.scratch != nil {
 		return f.pager.exceedsAllowance()
 	}
-	return f.pager.residentBytes.Load() > LimitOfCache(f.pager.budget()) || f.pager.backlogExceeds(1.5)
+
+	// A group without a backlog does not wait for those of the others. It does from its first backlog chunk on.
+	waitsForBacklog := f.backlogBytes.Load() > 0 && f.pager.backlogExceeds(1.5)
+	return waitsForBacklog || f.pager.residentBytes.Load() > LimitOfCache(f.pager.budget())
 }
 
 // mayExceedBudget reports whether writes are failing and memory is still within the hard limit. The caller
@@ -271,9 +276,7 @@ func (p *Pager) mayExceedBudget() bool {
 func (p *Pager) writeLoop() {
 	retry := time.NewTimer(0)
 	defer retry.Stop()
-	compact := time.NewTicker(compactInterval)
-	defer compact.Stop()
-	p.compactDue = compact.C
+	p.scheduleCompaction()
 	var pausedUntil time.Time // set after a write error
 	for {
 		select {
@@ -359,7 +362,16 @@ func (p *Pager) reclaimDiskSpace() {
 	p.removeUnusedFiles()
 }
 
+// SetTurn sets the part of the interval, from 0 to 1, at which files are compacted. Replicas have the same sparse files,
+// and should not all be busy with them at once.
+func (p *Pager) SetTurn(turn float64) { p.turn.Store(math.Float64bits(turn)) }
+
+func (p *Pager) scheduleCompaction() {
+	p.compactDue = time.After(tick.UntilTurn(compactInterval, math.Float64frombits(p.turn.Load())))
+}
+
 func (p *Pager) compactFiles() {
+	defer p.scheduleCompaction()
 	p.retireEmptyFiles()
 	if time.Since(p.lastCompactRequest) >= compactInterval {
 		p.compactOneFile()

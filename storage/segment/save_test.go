@@ -292,33 +292,6 @@ func testNotLinkedAfterError(t *testing.T, failingOp vfs.Op) {
 	v.Release()
 }
 
-func TestLargeBodyFlushedIncrementally(t *testing.T) {
-	fs := vfs.NewMem()
-	fx := newFixture(t, fs, 1<<20)
-	fx.Put(1, 1, 0, 0, 0, testBody(1, 1, 5*ioBytesMax))
-	fx.fill(2, 3000, 100)
-	unflushed, maxUnflushed, flushes := 0, 0, 0
-	fs.Inject(func(op vfs.Op, name string) error {
-		switch op {
-		case vfs.OpWrite:
-			unflushed++
-			maxUnflushed = max(maxUnflushed, unflushed)
-		case vfs.OpWriteOut:
-			unflushed, flushes = 0, flushes+1
-		case vfs.OpCreate:
-			unflushed = -1 // exclude the write of the header
-		}
-		return nil
-	})
-	fx.pageAllOut()
-	if flushes < 4 || maxUnflushed > 4 { // allow for the end of the body, and the other queue's chunks
-		t.Errorf("%d flushes, with up to %d writes in between", flushes, maxUnflushed)
-	}
-	if r, ok := fx.fetch(1, 1); !ok || !bytes.Equal(r.Body, testBody(1, 1, 5*ioBytesMax)) {
-		t.Error("the body is missing or differs")
-	}
-}
-
 // After a failed WriteOut, a later sync of the file might not report the error, so no snapshot may link the
 // file.
 func TestSegmentNotLinkedAfterFlushError(t *testing.T) {
@@ -330,8 +303,6 @@ func TestSegmentNotLinkedAfterFlushError(t *testing.T) {
 	}
 	fx.pageAllOut()
 	failedFile := fx.folder.pageWriter.current.name
-	fx.Put(2, 1, 3, 1, 1, testBody(2, 1, 3*ioBytesMax))
-	want.put(2, 1, Record{Flags: 3, Priority: 1, ExpiryMs: 1, Body: testBody(2, 1, 3*ioBytesMax)})
 	failed := false
 	fs.Inject(func(op vfs.Op, name string) error {
 		if op != vfs.OpWriteOut || failed {
@@ -340,9 +311,11 @@ func TestSegmentNotLinkedAfterFlushError(t *testing.T) {
 		failed = true
 		return errors.New("no")
 	})
-	fx.pageAllOut()
-	if fs.Inject(nil); !failed {
-		t.Fatal("WriteOut was not called")
+	first := fx.View()
+	err := first.Save()
+	first.Release()
+	if fs.Inject(nil); err == nil {
+		t.Fatal("Save has ignored the error")
 	}
 	v := fx.View()
 	defer v.Release()
@@ -354,7 +327,7 @@ func TestSegmentNotLinkedAfterFlushError(t *testing.T) {
 	}
 }
 
-// The kernel reports a writeback error only once. Save must fail even if the Pager's concurrent flush
+// The kernel reports a writeback error only once. Save must fail even if a concurrent sync
 // received the error.
 func TestSaveFailsOnConcurrentFlushError(t *testing.T) {
 	fs := vfs.NewMem()

@@ -283,7 +283,7 @@ func (s *Store) releaseRef(mem *resident, block int, retained bool) {
 // addSharedPart adjusts the shared memory attributed to a chunk.
 func (s *Store) addSharedPart(mem *resident, bytes int64) {
 	if mem.sharedPart += bytes; mem.inBacklog {
-		s.folder.pager.backlogBytes.Add(bytes)
+		s.folder.countBacklog(bytes)
 	}
 }
 

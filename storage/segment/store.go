@@ -192,7 +192,7 @@ func (s *Store) countChunkMemory(mem *resident, bytes int64) {
 	mem.bytes += bytes
 	s.countMemory(bytes)
 	if mem.inBacklog {
-		s.folder.pager.backlogBytes.Add(bytes)
+		s.folder.countBacklog(bytes)
 	}
 	if mem.loadedFromDisk {
 		s.folder.pager.loadedBytes.Add(bytes)

@@ -46,6 +46,10 @@ type FileCheck func(f io.ReaderAt, bytes int64, id string) error
 // called before any transfer.
 func (s *Store) CheckFiles(check FileCheck) { s.check = check }
 
+// ReceiveThrough sets the view of the store's file system through which a peer's files are written. It must be called
+// before any transfer.
+func (s *Store) ReceiveThrough(fs vfs.FS) { s.incomingFS = fs }
+
 // validateFiles validates a list of files from a peer.
 func validateFiles(files []File) error {
 	names, ids := map[string]bool{}, map[string]bool{}
@@ -303,11 +307,16 @@ func (rcv *Receiver) copyPrefix(from localFile, to string) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	out, err := rcv.store.fs.Create(to)
+	out, err := rcv.store.incomingFS.Create(to)
 	if err != nil {
 		return 0, errors.Join(err, in.Close())
 	}
 	n, err := copyTo(out, io.LimitReader(in, from.bytes))
+
+	// The next attempt would resume the file, and its sync would not report a failure of this flush.
+	if flushErr := vfs.WriteOut(out, 0, n); flushErr != nil {
+		return 0, errors.Join(err, flushErr, in.Close(), out.Close(), rcv.store.fs.Remove(to))
+	}
 	return n, errors.Join(err, in.Close(), out.Close())
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"sync"
 
@@ -35,6 +36,7 @@ type Receiver struct {
 	partFile      vfs.File // the file being written, or nil
 	partIndex     int      // its position in files
 	unsyncedBytes int
+	flushedTo     int64 // in partFile; the maximum before its first write
 
 	reader  *stateReader // set by Offer
 	corrupt bool         // the received files must not be reused
@@ -80,7 +82,7 @@ func (rcv *Receiver) Missing() []MissingFile { return rcv.missing }
 // Reused returns the number of files that were already complete, and the bytes present in all files.
 func (rcv *Receiver) Reused() (files int, bytes int64) { return rcv.reusedFiles, rcv.reusedBytes }
 
-// partSyncBytes is how much is written between syncs. It bounds how long they delay the Raft log's syncs.
+// partSyncBytes is how much is written between syncs, for the systems that cannot flush a file without one.
 const partSyncBytes = 16 << 20
 
 // WriteAt writes to a missing file. Writes must be sequential from MissingFile.From to the end, and be
@@ -90,9 +92,8 @@ func (rcv *Receiver) WriteAt(index int, b []byte, off int64) error {
 	if err == nil {
 		_, err = rcv.partFile.WriteAt(b, off)
 	}
-	if rcv.unsyncedBytes += len(b); err == nil && rcv.unsyncedBytes >= partSyncBytes {
-		rcv.unsyncedBytes = 0
-		if err = rcv.partFile.SyncData(); err != nil {
+	if err == nil {
+		if err = rcv.flushPart(off, len(b)); err != nil {
 			err = errors.Join(err, rcv.dropPart())
 		}
 	}
@@ -100,6 +101,24 @@ func (rcv *Receiver) WriteAt(index int, b []byte, off int64) error {
 		return fmt.Errorf("receive %s: %w", rcv.files[index].Name, err)
 	}
 	return nil
+}
+
+// flushPart follows a write. It flushes the data as it arrives, so that no sync has much to write.
+func (rcv *Receiver) flushPart(off int64, bytes int) error {
+	end := off + int64(bytes)
+	if rcv.unsyncedBytes += bytes; rcv.unsyncedBytes >= partSyncBytes {
+		rcv.unsyncedBytes, rcv.flushedTo = 0, end
+		return rcv.partFile.SyncData()
+	}
+
+	rcv.flushedTo = min(rcv.flushedTo, off)
+	if end-rcv.flushedTo < vfs.StepBytes {
+		return nil
+	}
+
+	from := rcv.flushedTo
+	rcv.flushedTo = end
+	return vfs.WriteOut(rcv.partFile, from, end)
 }
 
 // dropPart removes the file being written. After a failed sync its content is unknown, and a later sync would
@@ -116,14 +135,14 @@ func (rcv *Receiver) openPart(index int) error {
 		return err
 	}
 	name := rcv.stagedPath(&rcv.files[index]) + partSuffix
-	f, err := rcv.store.fs.Edit(name)
+	f, err := rcv.store.incomingFS.Edit(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		f, err = rcv.store.fs.Create(name)
+		f, err = rcv.store.incomingFS.Create(name)
 	}
 	if err != nil {
 		return err
 	}
-	rcv.partFile, rcv.partIndex = f, index
+	rcv.partFile, rcv.partIndex, rcv.flushedTo = f, index, math.MaxInt64
 	return nil
 }
 

@@ -29,11 +29,10 @@ type Sink struct {
 	meta   raft.SnapshotMeta
 	files  []File
 	file   vfs.File
+	out    vfs.FlushingWriter // to file; the state may be large
 
 	block         []byte // space for the header, then the payload
 	blocksWritten uint64
-	bytes         int64 // size of the file
-	flushedBytes  int64 // bytes passed to WriteOut; the state may be large
 	writeErr      error // set by a failed Write or Link; the snapshot cannot be finished
 
 	fromPeer bool
@@ -89,19 +88,11 @@ func (s *Sink) writeBlock() error {
 	}
 	binary.LittleEndian.PutUint32(s.block, uint32(len(payload)))
 	binary.LittleEndian.PutUint32(s.block[4:], blockSum(s.blocksWritten, payload))
-	if _, err := s.file.Write(s.block); err != nil {
+	if _, err := s.out.Write(s.block); err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
 	s.blocksWritten++
-	s.bytes += int64(len(s.block))
 	s.block = s.block[:blockHeader]
-	if s.bytes-s.flushedBytes < vfs.StepBytes {
-		return nil
-	}
-	if err := vfs.WriteOut(s.file, s.flushedBytes, s.bytes); err != nil {
-		return fmt.Errorf("write snapshot: %w", err)
-	}
-	s.flushedBytes = s.bytes
 	return nil
 }
 

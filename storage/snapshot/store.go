@@ -41,6 +41,8 @@ type Store struct {
 	retain int
 	log    *slog.Logger
 
+	incomingFS vfs.FS // see ReceiveThrough
+
 	mu              sync.Mutex // also serializes renaming and removing snapshots
 	pins            map[string]pin
 	check           FileCheck // for incoming files; may be nil
@@ -73,7 +75,7 @@ func Open(fs vfs.FS, dir string, retain int, log *slog.Logger) (*Store, error) {
 	if err := fs.SyncDir(filepath.Dir(dir)); err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
-	s := &Store{fs: fs, dir: dir, retain: retain, log: log, pins: map[string]pin{}, quarantinedCh: make(chan struct{}, 1)}
+	s := &Store{fs: fs, incomingFS: fs, dir: dir, retain: retain, log: log, pins: map[string]pin{}, quarantinedCh: make(chan struct{}, 1)}
 	if err := s.cleanIncoming(); err != nil {
 		return nil, fmt.Errorf("remove a partially received snapshot: %w", err)
 	}
@@ -135,7 +137,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, c raft.
 		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), s.fs.Remove(tmp))
 	}
 	return &Sink{
-		store: s, tmpDir: tmp, file: f, block: make([]byte, blockHeader),
+		store: s, tmpDir: tmp, file: f, out: vfs.FlushingWriter{File: f}, block: make([]byte, blockHeader),
 		meta: raft.SnapshotMeta{
 			Version: version, ID: id, Index: index, Term: term,
 			Configuration: c, ConfigurationIndex: configurationIndex,
