@@ -64,6 +64,9 @@ func Generate(seed uint64) Load {
 	if seed%pausedDisksEvery == pausedDisksFirst {
 		return g.pausedDisks().nearestFeasible()
 	}
+	if seed%bulkImportEvery == bulkImportFirst {
+		return g.bulkImport().nearestFeasible()
+	}
 	l := g.randomOptions()
 	// The relay has its own random numbers, so that it does not change the loads without it.
 	if g := (generator{rand.New(rand.NewPCG(seed, 0x72656c6179))}); g.oneIn(6) {

@@ -13,7 +13,7 @@ func TestGeneratedLoadsAreFeasibleAndCheap(t *testing.T) {
 			t.Fatalf("seed %d: Parse(%q) = %q, %v; want the same load", seed, l, parsed, err)
 		}
 		limit := costMax
-		if seed%overloadEvery == overloadFirst {
+		if seed%overloadEvery == overloadFirst || seed%bulkImportEvery == bulkImportFirst {
 			limit = overloadCostMax
 		}
 		if l.estimatedCost() > limit {

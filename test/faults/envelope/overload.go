@@ -23,6 +23,17 @@ func (g generator) pausedDisks() Load {
 	return l
 }
 
+// One seed in bulkImportEvery imports a backlog that is large enough for snapshots, paced flushes and paced deletions.
+const bulkImportFirst, bulkImportEvery = 68, 100
+
+func (g generator) bulkImport() Load {
+	l := defaultLoad()
+	l.Nodes, l.Start, l.Size = 3, startLate, g.logUniform(1000, 100_000)
+	l.Messages = g.logUniform(300<<20, 700<<20) / l.Size
+	l.Event = g.pick(none, eventPurge, eventDelete, eventBackup, eventRestart)
+	return l
+}
+
 // overload returns a load of the nth kind. The kinds repeat.
 func (g generator) overload(n uint64) Load {
 	l := defaultLoad()
