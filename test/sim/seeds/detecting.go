@@ -56,6 +56,7 @@ var Detecting = map[string][]int{
 	"mqtt-no-will-after-crash":                    {4},
 	"mqtt-older-epoch-stays":                      {5, 24, 37},
 	"mqtt-refusal-takes-over":                     {3},
+	"outbox-overtakes-own-queue":                  {1},
 	"paging-move-repeats-body":                    nil,
 	"pause-resume-idle":                           {24, 219},
 	"pause-stale-view":                            {118, 219, 352, 498},
