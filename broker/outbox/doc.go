@@ -10,7 +10,7 @@
 //   - Batches are numbered consecutively per Origin and sent in order, so the group detects duplicates and
 //     gaps.
 //   - A settlement may be sent ahead of earlier messages, but a message never overtakes a settlement.
-//   - A message overtakes only messages for other queues.
+//   - A message overtakes only messages of other publishers for other queues.
 //   - At most queue.RefusalsKept batches with messages are in flight.
 //   - Each Waiter is notified at most once. After a timeout, its message may still be committed.
 //   - Publishers block while the outbox is full. Settlements and forwarded messages never block.

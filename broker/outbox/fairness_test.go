@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -38,9 +39,12 @@ func (s *taggedSender) send(m Message, bytes int) (tag uint64) {
 	return s.count - 1
 }
 
+// messageFor returns a message from the only publisher of a queue.
+func messageFor(q mq.QueueID) Message { return Message{Queues: []mq.QueueID{q}, Publisher: uint64(q)} }
+
 func (s *taggedSender) sendBulk(q mq.QueueID) {
 	for range 4096 {
-		s.send(Message{Queues: []mq.QueueID{q}}, 1024)
+		s.send(messageFor(q), 1024)
 	}
 }
 
@@ -70,7 +74,7 @@ func (s *taggedSender) commitAll() (positions []int) {
 func TestSmallPublisherOvertakesABulkPublisher(t *testing.T) {
 	s := newTaggedSender(t, 1)
 	s.sendBulk(bulkQueue)
-	tag := s.send(Message{Queues: []mq.QueueID{smallQueue}}, 100)
+	tag := s.send(messageFor(smallQueue), 100)
 
 	if position, want := s.commitAll()[tag], (fullBatchesInFlight+1)*batchBytes/1024; position > want {
 		t.Errorf("%d messages precede it, want at most %d", position, want)
@@ -81,10 +85,33 @@ func TestSecondBulkPublisherLeavesRoomForASmallOne(t *testing.T) {
 	s := newTaggedSender(t, 1)
 	s.sendBulk(bulkQueue)
 	s.sendBulk(3)
-	tag := s.send(Message{Queues: []mq.QueueID{smallQueue}}, 100)
+	tag := s.send(messageFor(smallQueue), 100)
 
 	if position, want := s.commitAll()[tag], (fullBatchesInFlight+2)*batchBytes/1024; position > want {
 		t.Errorf("%d messages precede it, want at most %d", position, want)
+	}
+}
+
+func TestPublisherDoesNotOvertakeItself(t *testing.T) {
+	s := newTaggedSender(t, 1)
+	s.sendBulk(bulkQueue)
+	s.send(Message{Queues: []mq.QueueID{smallQueue}, Publisher: bulkQueue}, 100)
+
+	if !slices.IsSorted(s.commitAll()) {
+		t.Error("the message has overtaken those of its own publisher")
+	}
+}
+
+func TestPublishersAreForgottenWithTheirBatches(t *testing.T) {
+	s := newTaggedSender(t, 1)
+	s.sendBulk(bulkQueue)
+	for publisher := range uint64(1000) {
+		s.send(Message{Queues: []mq.QueueID{bulkQueue}, Publisher: publisher}, 1024)
+		s.commitOne()
+	}
+
+	if remembered := len(s.order.publishers); remembered > 0 {
+		t.Errorf("%d publishers are remembered, although no batch waits", remembered)
 	}
 }
 
@@ -100,7 +127,7 @@ func TestDependentMessagesKeepTheirPlace(t *testing.T) {
 			s.sendBulk(bulkQueue)
 			m.Queues = []mq.QueueID{3}
 			s.send(m, 100)
-			s.send(Message{Queues: []mq.QueueID{smallQueue}}, 100)
+			s.send(messageFor(smallQueue), 100)
 
 			if !slices.IsSorted(s.commitAll()) {
 				t.Error("a message has overtaken another")
@@ -119,29 +146,35 @@ func TestNoMessageOvertakesACommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.count++
-	s.send(Message{Queues: []mq.QueueID{smallQueue}}, 100)
+	s.send(messageFor(smallQueue), 100)
 
 	if !slices.IsSorted(s.commitAll()) {
 		t.Error("the message has overtaken the commit")
 	}
 }
 
-func TestEachQueueKeepsItsOrder(t *testing.T) {
+func TestEachQueueAndPublisherKeepsItsOrder(t *testing.T) {
 	overtaken := false
 	for seed := range uint64(100) {
 		r := rand.New(rand.NewPCG(seed, 5))
 		s := newTaggedSender(t, 1)
 		s.Tune(tuning.Limits{BatchBytes: 1 + r.IntN(2000)})
-		tagsByQueue := map[mq.QueueID][]uint64{}
+		tagsBySequence := map[string][]uint64{}
 		for range 500 {
 			queues := []mq.QueueID{mq.QueueID(1 + r.IntN(1+r.IntN(12)))}
 			if r.IntN(10) == 0 {
 				queues = append(queues, mq.QueueID(13+r.IntN(2)*orderSlots))
 			}
 
-			tag := s.send(Message{Queues: queues}, r.IntN(300))
+			publisher := r.Uint64N(20)
+			sequences := []string{fmt.Sprint("publisher ", publisher)}
 			for _, q := range queues {
-				tagsByQueue[q] = append(tagsByQueue[q], tag)
+				sequences = append(sequences, fmt.Sprint("queue ", q))
+			}
+
+			tag := s.send(Message{Queues: queues, Publisher: publisher}, r.IntN(300))
+			for _, name := range sequences {
+				tagsBySequence[name] = append(tagsBySequence[name], tag)
 			}
 			if r.IntN(20) == 0 {
 				s.commitOne()
@@ -150,9 +183,9 @@ func TestEachQueueKeepsItsOrder(t *testing.T) {
 
 		positions := s.commitAll()
 		overtaken = overtaken || !slices.IsSorted(positions)
-		for q, tags := range tagsByQueue {
+		for name, tags := range tagsBySequence {
 			if !slices.IsSortedFunc(tags, func(a, b uint64) int { return positions[a] - positions[b] }) {
-				t.Fatalf("seed %d: the messages of queue %d are out of order", seed, q)
+				t.Fatalf("seed %d: the messages of %s are out of order", seed, name)
 			}
 		}
 	}

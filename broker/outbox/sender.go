@@ -189,6 +189,7 @@ type Message struct {
 	History         *queue.DeliveryHistory // set for a message restored from a backup
 	Stage           []byte                 // from queue.AppendStage for a message of an atomic transaction, or from queue.AppendWrite
 	Chain           *Chain                 // set if a stream message must not be committed after an earlier one is dropped; Enqueue only
+	Publisher       uint64                 // its connection, whose messages keep their order; 0 for the node itself
 	Admitted        bool                   // Set.HasSpace has admitted the message, so Enqueue does not wait for space
 }
 

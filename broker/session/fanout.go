@@ -51,7 +51,7 @@ func (s *Session) sendLossy(ctx context.Context, t *route.Target, m *route.Messa
 	o, err := s.home.Outboxes.Open(t.Group)
 	if err == nil { // otherwise the queue has ended with its node
 		msg := forward.ToTarget(m, t, s.home.nowMs)
-		msg.Admitted = admitted
+		msg.Publisher, msg.Admitted = s.conn, admitted
 		added, err := o.EnqueueLossy(ctx, &msg)
 		switch {
 		case added:

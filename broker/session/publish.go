@@ -263,7 +263,7 @@ func (s *Session) sendToTarget(ctx context.Context, t *route.Target, m *route.Me
 	}
 	if err == nil {
 		msg := forward.ToTarget(m, t, s.home.nowMs)
-		msg.Admitted = admitted
+		msg.Publisher, msg.Admitted = s.conn, admitted
 		err = o.Enqueue(ctx, &msg, w)
 	}
 	if errors.Is(err, outbox.ErrRelocated) || errors.Is(err, peer.ErrGroupGone) && anyQueueMoved(s.home.meta.View(), t) {
