@@ -3,6 +3,7 @@
 package vfs
 
 import (
+	"os"
 	"runtime"
 	"syscall"
 	"unsafe"
@@ -17,27 +18,34 @@ import (
 // longWriteBytes is the size from which that is cheap, compared to the write.
 const longWriteBytes = 256 << 10
 
-// writeLong writes a large buffer, or a part of it. The caller writes the rest, and so learns of any error.
-func (f *osFile) writeLong(b []byte, off int64) (written int) {
+// writeLong writes a large buffer, or a part of it. Unless it returns an error, the caller writes the rest. A failed
+// write is not repeated, because the kernel may report an error only once.
+func (f *osFile) writeLong(b []byte, off int64) (written int, _ error) {
 	if len(b) < longWriteBytes {
-		return 0
+		return 0, nil
 	}
 
 	conn, err := f.SyscallConn()
 	if err != nil {
-		return 0
+		return 0, err
 	}
-	_ = conn.Control(func(fd uintptr) { // it fails only for a closed file
+
+	var n uintptr
+	var errno syscall.Errno
+	_ = conn.Control(func(fd uintptr) { // it fails only for a closed file, which the caller's write reports
 		var pinner runtime.Pinner
 		defer pinner.Unpin()
 		pinner.Pin(unsafe.SliceData(b))
-
-		n, errno := callWithoutP(unix.SYS_PWRITE64, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), uintptr(off))
-		if errno == 0 {
-			written = int(n)
-		}
+		n, errno = callWithoutP(unix.SYS_PWRITE64, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), uintptr(off))
 	})
-	return written
+
+	switch errno {
+	case 0:
+		return int(n), nil
+	case syscall.EINTR:
+		return 0, nil
+	}
+	return 0, &os.PathError{Op: "write", Path: f.Name(), Err: errno}
 }
 
 func syncFileRange(fd uintptr, off, bytes int64, flags int) error {

@@ -27,7 +27,11 @@ func (f *osFile) WriteAt(b []byte, off int64) (int, error) {
 		}
 	}
 
-	written := f.writeLong(b, off)
+	written, err := f.writeLong(b, off)
+	if err != nil {
+		return 0, err
+	}
+
 	n, err := f.File.WriteAt(b[written:], off+int64(written))
 	return written + n, err
 }

@@ -10,4 +10,4 @@ func (*thread) write(File, []byte, int64) (written bool, err error) { return fal
 func (*thread) close() {}
 
 // writeLong leaves the whole write to its caller, likewise.
-func (*osFile) writeLong([]byte, int64) (written int) { return 0 }
+func (*osFile) writeLong([]byte, int64) (written int, _ error) { return 0, nil }
