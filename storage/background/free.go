@@ -11,7 +11,8 @@ import (
 
 // Freeing space is slow where the file system discards the blocks, and the log's syncs wait for that too.
 const (
-	// freeStepBytes is how much is freed at once.
+	// freeStepBytes is how much is freed at once. Files are cut at its multiples, which are never inside a page or
+	// folio. Linux would zero the rest of that, although a socket may still have to send it after sendfile.
 	freeStepBytes = 2 << 20
 	// freeWithin is the longest that a removed file keeps its space, if the disk can free it in that time.
 	freeWithin = 25 * time.Second
@@ -43,8 +44,8 @@ func (r *removedFiles) init(countMax int) {
 
 // remove is vfs.FS.Remove, but leaves the space of large files to freeRemovedFiles.
 func (s *Scheduler) remove(name string) error {
-	unlinker, canUnlink := s.fs.(vfs.Unlinker)
-	if !canUnlink || !s.isPacing() {
+	unlinker := vfs.UnlinkerOf(s.fs)
+	if unlinker == nil || !s.isPacing() {
 		return s.fs.Remove(name)
 	}
 
@@ -133,7 +134,7 @@ func (s *Scheduler) freeInSteps(f removedFile) {
 		backlogSteps := float64(s.UnfreedBytes()) / freeStepBytes
 		s.awaitStep(&s.freePace, 1, backlogSteps/timeLeft.Seconds())
 
-		bytes := min(f.Size(), freeStepBytes)
+		bytes := (f.Size()-1)%freeStepBytes + 1
 		if f.Truncate(f.Size()-bytes) != nil {
 			return
 		}

@@ -16,6 +16,7 @@ type fakeDisk struct {
 
 	mu                    sync.Mutex
 	keptBytes, largestCut int64
+	hasUnalignedCut       bool
 }
 
 type fakeUnlinked struct {
@@ -56,6 +57,7 @@ func (f *fakeUnlinked) cut(size int64) {
 	defer f.disk.mu.Unlock()
 	f.disk.keptBytes -= f.size - size
 	f.disk.largestCut = max(f.disk.largestCut, f.size-size)
+	f.disk.hasUnalignedCut = f.disk.hasUnalignedCut || size%freeStepBytes != 0
 	f.size = size
 }
 
@@ -92,6 +94,18 @@ func TestSpaceIsFreedInStepsAndInTime(t *testing.T) {
 		keepLogSlow(freeWithin/2 + time.Second)
 		if kept, cut := disk.measure(); kept != 0 || cut != freeStepBytes || fx.Stats().FreedBytes != 40*disk.fileBytes {
 			t.Errorf("%d bytes are left, %d count as freed, and the largest step had %d", kept, fx.Stats().FreedBytes, cut)
+		}
+	})
+}
+
+func TestFilesAreCutBetweenFolios(t *testing.T) {
+	runWithDisk(t, func(t *testing.T, fx *fixture, disk *fakeDisk) {
+		disk.fileBytes = 3*freeStepBytes + 64
+		fx.removeFiles(1)
+		fx.sleep(freeWithin)
+
+		if kept, _ := disk.measure(); kept != 0 || disk.hasUnalignedCut {
+			t.Errorf("%d bytes are left, and hasUnalignedCut = %v", kept, disk.hasUnalignedCut)
 		}
 	})
 }

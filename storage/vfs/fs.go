@@ -52,11 +52,22 @@ type Shrinker interface {
 	Shrink(size int64) error
 }
 
-// Unlinker is an FS that can remove a file before it frees the file's space.
+// Unlinker can remove a file before it frees the file's space.
 type Unlinker interface {
 	// Unlink is like Remove, but keeps up to countMax of the removed files open, if they are larger than bytesMin and had
 	// no other name. It may keep none. The caller must close them, also after an error.
 	Unlink(name string, bytesMin int64, countMax int) ([]Unlinked, error)
+}
+
+// UnlinkerOf returns the Unlinker of a file system, or nil if it has none.
+func UnlinkerOf(fs FS) Unlinker {
+	switch fs := fs.(type) {
+	case OS:
+		return osUnlinker{}
+	case Unlinker:
+		return fs
+	}
+	return nil
 }
 
 // Unlinked is a removed file that still has its space. It is not safe for concurrent use.

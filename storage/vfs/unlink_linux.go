@@ -12,8 +12,11 @@ import (
 
 var errStillLinked = errors.New("the file has another name")
 
+// osUnlinker is not OS itself, because a type that embeds OS would then lose the calls of its own Remove.
+type osUnlinker struct{}
+
 // Unlink implements Unlinker.
-func (OS) Unlink(name string, bytesMin int64, countMax int) (files []Unlinked, _ error) {
+func (osUnlinker) Unlink(name string, bytesMin int64, countMax int) (files []Unlinked, _ error) {
 	if !unlinksOpenFiles(name) {
 		return nil, os.RemoveAll(name)
 	}

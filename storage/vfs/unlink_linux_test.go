@@ -30,7 +30,7 @@ func newUnlinkDir(t *testing.T, names ...string) string {
 }
 
 func mustUnlink(t *testing.T, name string, countMax int) []Unlinked {
-	files, err := OS{}.Unlink(name, 100, countMax)
+	files, err := UnlinkerOf(OS{}).Unlink(name, 100, countMax)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,5 +117,12 @@ func TestLongWriteIsWhole(t *testing.T) {
 	f.Close()
 	if _, err := f.WriteAt(want, 0); !errors.Is(err, fs.ErrClosed) {
 		t.Errorf("WriteAt after Close = %v", err)
+	}
+}
+
+func TestWrapperOfOSKeepsItsRemove(t *testing.T) {
+	type wrapper struct{ OS }
+	if UnlinkerOf(wrapper{}) != nil {
+		t.Error("the wrapper has inherited an Unlinker, which would bypass its Remove")
 	}
 }
