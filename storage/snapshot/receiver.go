@@ -273,7 +273,27 @@ func (s *Sink) ReadFrom(r io.Reader) (int64, error) {
 	if err := s.linkOffered(); err != nil {
 		return 0, err
 	}
+	if err := s.reopenAsIncoming(); err != nil {
+		return 0, err
+	}
 	return copyTo(s, r)
+}
+
+// reopenAsIncoming makes an empty sink write the state like the other files of a transfer.
+func (s *Sink) reopenAsIncoming() error {
+	if s.closed || s.meta.Size > 0 {
+		return nil
+	}
+
+	f, err := s.store.incomingFS.Create(filepath.Join(s.tmpDir, stateFile))
+	if err != nil {
+		s.writeErr = errors.Join(s.writeErr, fmt.Errorf("write snapshot: %w", err))
+		return s.writeErr
+	}
+
+	_ = s.file.Close() // nothing was written through it
+	s.file, s.out = f, vfs.FlushingWriter{File: f}
+	return nil
 }
 
 func (s *Sink) linkOffered() error {

@@ -1,7 +1,11 @@
 package snapshot
 
 import (
+	"bytes"
+	"errors"
 	"testing"
+
+	"github.com/hashicorp/raft"
 
 	"warren/storage/vfs"
 )
@@ -63,5 +67,23 @@ func TestPartialFileRestartsAfterFlushError(t *testing.T) {
 	rcv, err = s.StartReceive(files, unlimitedSpace)
 	if err != nil || writeErr == nil || rcv.Missing()[0].From != 0 {
 		t.Errorf("WriteAt = %v, and then StartReceive = %v; want an error and a restart", writeErr, err)
+	}
+}
+
+func TestStateOfAPeerIsWrittenAsATransfer(t *testing.T) {
+	fs := newFS(t)
+	s, incoming := openTestStore(t, fs), &vfs.WritebackRecorder{Mem: fs}
+	s.ReceiveThrough(incoming)
+	sink, err := s.Create(raft.SnapshotVersionMax, 9, 1, raft.Configuration{}, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	_, err = sink.(*Sink).ReadFrom(bytes.NewReader(make([]byte, 3*vfs.StepBytes)))
+	if err := errors.Join(err, sink.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if incoming.MostSent == 0 {
+		t.Error("the state was flushed like that of a local snapshot")
 	}
 }
