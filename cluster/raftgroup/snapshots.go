@@ -117,7 +117,7 @@ func (g *Group) snapshotDue() bool {
 		entries = g.env.Tuning.Limits.MetaSnapshotEntries
 	}
 	hasEntries := entries > 0 && g.fsm.logGrowth.entriesSinceSnapshot() >= int64(entries)
-	return hasEntries || g.fsm.logGrowth.bytesSinceSnapshot() >= SnapshotBytes+g.growthTurn.extraBytes.Load()
+	return hasEntries || g.hasReachedTurn() || g.hasTooMuchUnsaved()
 }
 
 func (g *Group) trimSnapshots() {

@@ -46,12 +46,25 @@ func (g *Group) claimGrowthTurn() bool {
 	if !isShifted {
 		t.extraBytes.Store(int64(g.turn() * SnapshotBytes))
 	}
-	if !g.snapshotDue() {
+	if g.hasReachedTurn() {
+		t.lastNumber = taken + 1
+	}
+	return g.snapshotDue()
+}
+
+func (g *Group) hasReachedTurn() bool {
+	return g.fsm.logGrowth.bytesSinceSnapshot() >= SnapshotBytes+g.growthTurn.extraBytes.Load()
+}
+
+// hasTooMuchUnsaved reports whether the replica cannot wait for its turn. The disk's ballast covers a snapshot that
+// writes SnapshotBytes of bodies, and no more.
+func (g *Group) hasTooMuchUnsaved() bool {
+	if g.fsm.logGrowth.bytesSinceSnapshot() < SnapshotBytes {
 		return false
 	}
 
-	t.lastNumber = taken + 1
-	return true
+	folder := g.segments()
+	return folder != nil && folder.Unsaved() >= SnapshotBytes
 }
 
 // afterPeriodicInterval and afterReclaimInterval also stagger the groups of a node, by their numbers.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/cluster/clustertest"
+	"warren/storage/segment"
 )
 
 func TestReplicasTakeTurnsWithSnapshots(t *testing.T) {
@@ -33,6 +34,29 @@ func TestReplicasTakeTurnsWithSnapshots(t *testing.T) {
 
 		if slices.Max(takenByStep) != 1 || before != 11 {
 			t.Errorf("snapshots in each step = %v, want one in every other step from the sixth on", takenByStep)
+		}
+	})
+}
+
+func TestReplicaWithManyUnsavedBodiesSkipsItsTurn(t *testing.T) {
+	runWithSparseSegments(t, func(t *testing.T, g *Group, m *segmentMachine) {
+		g.growthTurn.extraBytes.Store(SnapshotBytes / 2)
+		g.fsm.logGrowth.add(SnapshotBytes, 0)
+		if g.snapshotDue() {
+			t.Fatal("a snapshot is due before the replica's turn")
+		}
+
+		const bodyBytes = 1 << 20
+		var targets []segment.Target
+		for q := range uint64(SnapshotBytes / bodyBytes) {
+			targets = append(targets, segment.Target{Queue: 2 + q})
+		}
+		m.Lock()
+		m.store.PutAll(segment.Source{}, targets, segment.Record{Body: make([]byte, bodyBytes)})
+		m.Unlock()
+
+		if !g.snapshotDue() {
+			t.Error("the replica waits for its turn")
 		}
 	})
 }

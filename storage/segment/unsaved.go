@@ -14,6 +14,14 @@ func (p *Pager) Unsaved() (bytes int64) {
 	return bytes
 }
 
+// Unsaved returns the folder's part of Pager.Unsaved.
+func (f *Folder) Unsaved() (bytes int64) {
+	for _, s := range f.stores() {
+		bytes += s.unsavedBytes.Load()
+	}
+	return bytes
+}
+
 // countUnsaved updates Store.unsavedBytes after a change of a chunk's messages or extent.
 func (s *Store) countUnsaved(c *chunk) {
 	if !s.isSaved || c.mem == nil {
