@@ -169,6 +169,8 @@ bench.load = $(BUILD) && bin/warren bench --local 3 $(BENCH)
 bench.amplification = $(WITH_WARREN) AMPLIFICATION=$(COUNT) $(GO_TEST) -timeout 2h ./test/bench/amplification
 ## measure a quorum queue over AMQP 1.0 on the running Warren or RabbitMQ nodes BROKER='host:5672 host2:5672'; options in BENCH='-publishers 4'
 bench.amqp10 = go run ./test/bench/amqp10 $(BENCH) $(BROKER)
+## measure the confirms of small queues beside work on a backlog of MESSAGES=600000 of BYTES=1024; OLD=a,b adds revisions
+bench.background = $(WITH_WARREN) MESSAGES=$(or $(MESSAGES),600000) BYTES=$(or $(BYTES),1024) ROUNDS=$(or $(ROUNDS),1) $(SCALE) TestBackgroundWork
 ## measure memory, rates, restart time and disk use with MESSAGES=20000000 of BYTES=100 in one queue
 bench.backlog = $(WITH_WARREN) MESSAGES=$(or $(MESSAGES),20000000) $(SCALE) TestDeepQueue
 ## measure short-lived subscribers, and how SUBSCRIBERS=10000 that reconnect slow a publisher
