@@ -20,7 +20,7 @@ func collectDiskIO(out chan<- prometheus.Metric, io *api.DiskIO) {
 
 	for kind, k := range io.Kinds {
 		labels := prometheus.Labels{"kind": kind}
-		out <- newConstMetric("warren_background_written_bytes_total", "Data written outside the log, for bodies, transient queues, streams, snapshots or transfers. What is deleted within seconds does not reach the disk", counter, float64(k.WrittenBytes), labels)
+		out <- newConstMetric("warren_background_written_bytes_total", "Data written outside the log, even if it is deleted before it reaches the disk. The kinds are bodies, transient, streams, snapshots and transfers", counter, float64(k.WrittenBytes), labels)
 		out <- newConstMetric("warren_background_unflushed_bytes", "Data written outside the log that may only be in the page cache", gauge, float64(k.UnflushedBytes), labels)
 	}
 

@@ -15,6 +15,8 @@ const (
 	// Data beyond 1/unflushedDivisor of the memory is flushed sooner. Linux would begin at a tenth of the memory that
 	// programs leave, and at full speed.
 	unflushedDivisor = 16
+	// Less than 1/restDivisor of a step is left to the kernel, which flushes many small files with fewer requests.
+	restDivisor = 16
 	// flushInterval is how often the new data of older files is flushed.
 	flushInterval = time.Second
 	// flushHorizon sets the least rate, at which all unflushed data of a kind would be flushed in that time.
@@ -41,7 +43,7 @@ func (s *Scheduler) flushOldData(ctx context.Context) {
 
 		for remain := true; remain && tick.Wait(ctx, flushInterval); {
 			var files []*unflushedFile
-			files, remain = s.unflushed.listByAge(s.stepBytes, flushAge)
+			files, remain = s.unflushed.listByAge(s.stepBytes)
 			for _, f := range files {
 				s.flushIfDue(ctx, f)
 			}
@@ -49,16 +51,17 @@ func (s *Scheduler) flushOldData(ctx context.Context) {
 	}
 }
 
-// flushIfDue flushes at most the whole steps that a file has now. Later data waits for the next pass, and so for the
-// other files.
+// flushIfDue flushes at most the data that a file has now. Later data waits for the next pass, and so for the other files.
 func (s *Scheduler) flushIfDue(ctx context.Context, f *unflushedFile) {
-	for range s.unflushed.spanOf(f.name).bytes() / s.stepBytes {
+	for left := s.unflushed.bytesToFlush(f, s.stepBytes); left > 0; left -= s.stepBytes {
 		if ctx.Err() != nil || !s.unflushed.isDue(f, s.stepBytes, s.unflushedBytesMax) {
 			return
 		}
-		s.awaitFlushStep(f.kind, span{0, s.stepBytes})
 
-		step, ok := s.unflushed.beginStep(f, s.stepBytes)
+		bytes := min(left, s.stepBytes)
+		s.awaitFlushStep(f.kind, span{0, bytes})
+
+		step, ok := s.unflushed.beginStep(f, bytes)
 		if !ok {
 			return
 		}

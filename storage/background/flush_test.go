@@ -42,6 +42,21 @@ func TestOldDataIsFlushedBeforeTheKernelWould(t *testing.T) {
 	})
 }
 
+func TestManyFilesBelowAStepAreFlushed(t *testing.T) {
+	const files = 250
+	runFixture(t, func(t *testing.T, fx *fixture) {
+		for i := range files {
+			_, err := fx.create(fmt.Sprint("/", i), 0).Write(make([]byte, testStepBytes*9/10))
+			fx.must(err)
+		}
+		fx.sleep(29 * time.Second)
+
+		if n := fx.countFlushes(); n != files {
+			t.Errorf("%d of %d files were flushed", n, files)
+		}
+	})
+}
+
 func TestGrowingBacklogIsFlushedAsItArrives(t *testing.T) {
 	runFixture(t, func(t *testing.T, fx *fixture) {
 		for i := range 30 {

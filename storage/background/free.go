@@ -15,7 +15,7 @@ const (
 	// folio. Linux would zero the rest of that, although a socket may still have to send it after sendfile.
 	freeStepBytes = 2 << 20
 	// freeWithin is the longest that a removed file keeps its space, if the disk can free it in that time.
-	freeWithin = 25 * time.Second
+	freeWithin = 15 * time.Second
 	// closeWait is the time for a file's other users to close it. If one has not, the last of them frees it at once.
 	closeWait = 250 * time.Millisecond
 )

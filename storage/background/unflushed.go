@@ -19,8 +19,18 @@ type unflushedFile struct {
 	span           span // covers all data that may only be in the page cache
 	firstWrittenAt time.Time
 	lastWrittenAt  time.Time
+	unflushedSince time.Time     // when span was last empty
 	growth         *growth       // of its directory
 	flushing       chan struct{} // set during a step of flushOldData, and closed at its end
+}
+
+// bytesToFlush returns the size of the file's whole steps. The rest is included when it is old, unless it is tiny.
+func (f *unflushedFile) bytesToFlush(stepBytes int64) int64 {
+	bytes := f.span.bytes()
+	if bytes >= stepBytes/restDivisor && time.Since(f.unflushedSince) >= flushAge {
+		return bytes
+	}
+	return bytes - bytes%stepBytes
 }
 
 // unflushedFiles tracks the data that waits in the page cache. It goes by names, because a file may be closed and
@@ -95,6 +105,8 @@ func (u *unflushedFiles) noteWritten(name string, kind Kind, written span) {
 
 	if f.span.bytes() > 0 {
 		written = span{min(f.span.from, written.from), max(f.span.to, written.to)}
+	} else {
+		f.unflushedSince = now
 	}
 	u.setSpanLocked(f, written)
 	f.lastWrittenAt = now
@@ -200,16 +212,16 @@ func (u *unflushedFiles) flushErr(name string) error {
 	return u.failed[name]
 }
 
-// listByAge returns the files that have bytesMin to flush, the oldest first. It forgets those with less that have not been
-// written for quietFor. remain reports whether any file is left.
-func (u *unflushedFiles) listByAge(bytesMin int64, quietFor time.Duration) (files []*unflushedFile, remain bool) {
+// listByAge returns the files that have data to flush, the oldest first. It forgets the others if they have not been
+// written for flushAge. remain reports whether any file is left.
+func (u *unflushedFiles) listByAge(stepBytes int64) (files []*unflushedFile, remain bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, f := range u.byName {
 		switch {
-		case f.span.bytes() >= bytesMin:
+		case f.bytesToFlush(stepBytes) > 0:
 			files = append(files, f)
-		case time.Since(f.lastWrittenAt) >= quietFor:
+		case time.Since(f.lastWrittenAt) >= flushAge:
 			u.dropLocked(f.name)
 		}
 	}
@@ -222,17 +234,23 @@ func (u *unflushedFiles) listByAge(bytesMin int64, quietFor time.Duration) (file
 	return files, len(u.byName) > 0
 }
 
-// beginStep returns the next step of flushOldData, unless the file is gone or has less than that to flush. The caller
-// must call endStep after it.
-func (u *unflushedFiles) beginStep(f *unflushedFile, stepBytes int64) (step span, ok bool) {
+func (u *unflushedFiles) bytesToFlush(f *unflushedFile, stepBytes int64) int64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.byName[f.name] != f || f.span.bytes() < stepBytes {
+	return f.bytesToFlush(stepBytes)
+}
+
+// beginStep returns the next step of flushOldData, unless the file is gone or has less than that to flush. The caller
+// must call endStep after it.
+func (u *unflushedFiles) beginStep(f *unflushedFile, bytes int64) (step span, ok bool) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.byName[f.name] != f || f.span.bytes() < bytes {
 		return span{}, false
 	}
 
 	f.flushing = make(chan struct{})
-	return span{f.span.from, f.span.from + stepBytes}, true
+	return span{f.span.from, f.span.from + bytes}, true
 }
 
 // stepResult is the result of a step of flushOldData.
