@@ -61,7 +61,7 @@ func (s *Scheduler) flushIfDue(ctx context.Context, f *unflushedFile) {
 		bytes := min(left, s.stepBytes)
 		s.awaitFlushStep(f.kind, span{0, bytes})
 
-		step, ok := s.unflushed.beginStep(f, bytes)
+		step, ok := s.unflushed.beginStep(f, bytes, bytes == left)
 		if !ok {
 			return
 		}

@@ -3,6 +3,7 @@ package background
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -53,6 +54,30 @@ func TestManyFilesBelowAStepAreFlushed(t *testing.T) {
 
 		if n := fx.countFlushes(); n != files {
 			t.Errorf("%d of %d files were flushed", n, files)
+		}
+	})
+}
+
+func TestSteadyWriterIsFlushedInWholeSteps(t *testing.T) {
+	runFixture(t, func(t *testing.T, fx *fixture) {
+		f := fx.create("/a", 0)
+		var size atomic.Int64
+		appendEighth := func() error {
+			const bytes = testStepBytes / 8
+			_, err := f.WriteAt(make([]byte, bytes), size.Add(bytes)-bytes)
+			return err
+		}
+		fx.onFlush(func() error {
+			return appendEighth() // so the file is never wholly flushed
+		})
+
+		for range 200 {
+			fx.must(appendEighth())
+			fx.sleep(time.Second)
+		}
+
+		if n := fx.countFlushes(); n > 40 {
+			t.Errorf("%d flushes for about 30 steps", n)
 		}
 	})
 }

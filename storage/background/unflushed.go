@@ -19,7 +19,7 @@ type unflushedFile struct {
 	span           span // covers all data that may only be in the page cache
 	firstWrittenAt time.Time
 	lastWrittenAt  time.Time
-	unflushedSince time.Time     // when span was last empty
+	unflushedSince time.Time     // when span was last empty, or a pass of flushOldData ended
 	growth         *growth       // of its directory
 	flushing       chan struct{} // set during a step of flushOldData, and closed at its end
 }
@@ -242,13 +242,16 @@ func (u *unflushedFiles) bytesToFlush(f *unflushedFile, stepBytes int64) int64 {
 
 // beginStep returns the next step of flushOldData, unless the file is gone or has less than that to flush. The caller
 // must call endStep after it.
-func (u *unflushedFiles) beginStep(f *unflushedFile, bytes int64) (step span, ok bool) {
+func (u *unflushedFiles) beginStep(f *unflushedFile, bytes int64, isLast bool) (step span, ok bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.byName[f.name] != f || f.span.bytes() < bytes {
 		return span{}, false
 	}
 
+	if isLast { // what remains is recent
+		f.unflushedSince = time.Now()
+	}
 	f.flushing = make(chan struct{})
 	return span{f.span.from, f.span.from + bytes}, true
 }
