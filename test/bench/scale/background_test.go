@@ -20,8 +20,8 @@ import (
 const (
 	probeQueues   = 6
 	probeInterval = 10 * time.Millisecond
-	// probeLinger covers the flushes and deletions that follow an operation.
-	probeLinger = 5 * time.Second
+	// diskSettleTime covers the flushes and deletions that follow an operation.
+	diskSettleTime = 35 * time.Second
 )
 
 // TestBackgroundWork measures the confirms of small queues during each operation on another queue's backlog.
@@ -46,7 +46,7 @@ func TestBackgroundWork(t *testing.T) {
 }
 
 func probeBacklogOperations(t *testing.T, c *harness.Cluster, count int) {
-	small, bulk := newProbe(t, c.URLs()[1]), newPublisher(t, c.URLs()[0])
+	small, bulk := newProbe(t, c.URLs()[0]), newPublisher(t, c.URLs()[0])
 	declareDeepQueue(t, bulk.ch, nil)
 	fill := func() { publishNumbered(bulk, count) }
 
@@ -55,15 +55,21 @@ func probeBacklogOperations(t *testing.T, c *harness.Cluster, count int) {
 	small.report("backup", func() { c.Node(1).MustCtl("backup", filepath.Join(t.TempDir(), "backup")) })
 	small.report("drain", func() { consumeAll(t, c.URLs()[0], count) })
 
-	fill()
-	small.report("purge", func() { c.Node(1).MustCtl("purge_queue", "deep") })
+	small.report("second fill", fill)
+	small.report("purge", func() { purgePermanently(c.Node(1)) })
 
 	c.Node(3).Kill()
-	fill()
+	small.report("fill on two nodes", fill)
 	small.report("a node returns", func() {
 		c.Node(3).Start()
 		c.WaitReady()
 	})
+}
+
+func purgePermanently(n *harness.Node) {
+	if _, err := n.Ctl("purge_queue", "--permanent", "deep"); err != nil { // a release without a trash
+		n.MustCtl("purge_queue", "deep")
+	}
 }
 
 func consumeAll(t *testing.T, url string, count int) {
@@ -92,7 +98,7 @@ func newProbe(t *testing.T, url string) probe {
 	return p
 }
 
-// report prints the latency of the confirms during an operation, and for probeLinger after it.
+// report prints the latency of the confirms during an operation, and while the disk settles after it.
 func (p probe) report(name string, operation func()) {
 	stop, result := make(chan struct{}), make(chan []time.Duration, 1)
 	go func() { result <- p.measure(stop) }()
@@ -100,7 +106,7 @@ func (p probe) report(name string, operation func()) {
 	begin := time.Now()
 	operation()
 	took := time.Since(begin)
-	<-time.After(probeLinger)
+	<-time.After(diskSettleTime)
 	close(stop)
 
 	waits := <-result
@@ -109,7 +115,7 @@ func (p probe) report(name string, operation func()) {
 	}
 	slices.Sort(waits)
 	ms := func(percent int) float64 { return waits[(len(waits)-1)*percent/100].Seconds() * 1000 }
-	fmt.Printf("  %-16s %5.1f s; confirm p50 %4.1f ms, p99 %5.1f ms, longest %5.1f ms\n", name, took.Seconds(), ms(50), ms(99), ms(100))
+	fmt.Printf("  %-17s %5.1f s; confirm p50 %4.1f ms, p99 %5.1f ms, longest %5.1f ms\n", name, took.Seconds(), ms(50), ms(99), ms(100))
 }
 
 // measure counts a slow confirm also for the messages that would have been sent meanwhile.
