@@ -388,6 +388,7 @@ func (n *stressNode) installSnapshot(from *stressNode) {
 		n.restart(n.disk.Crash(vfs.LoseNothing))
 		return
 	}
+	n.snapshots.MarkRestored() // otherwise the next transfer would discard it
 	n.appliedIndex = at
 }
 
