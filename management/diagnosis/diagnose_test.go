@@ -115,6 +115,12 @@ func TestClusterFindings(t *testing.T) {
 			"critical no_leader: 1 Raft group has a majority but no leader. $ warren ctl status"}},
 		{"elections after a start", 3, func(s *State) { s.Groups[1].Leader, s.Groups[2].Leader, s.Nodes[2].UptimeMs = "", "", 2000 }, []string{
 			allOK, "notice no_leader: 2 Raft groups are electing a leader."}},
+		{"a new cluster that opens its replicas", 3, func(s *State) {
+			s.Nodes[2].Stats.Groups = s.Nodes[2].Stats.Groups[:2]
+			for i := range s.Nodes {
+				s.Nodes[i].UptimeMs = 2000
+			}
+		}, []string{allOK, "notice replica_lagging: node3 has 1 replica that has not caught up. $ warren ctl status -n node3"}},
 		{"a planned restart", 3, func(s *State) { s.stopNode(3, 36); s.Stopped = []string{"node3"} }, []string{
 			allOK, "notice node_down: node3 has been unreachable for 36 s." + noToleranceSuffix + " $ warren ctl await_online_nodes 3"}},
 		{"a planned restart, for a user who sees no nodes", 3, func(s *State) { s.stopNode(3, 36); s.Stopped, s.Monitor = []string{"node3"}, false }, []string{

@@ -118,6 +118,15 @@ func (s *State) canServe() bool {
 
 func (p *Past) isRestarting() bool { return len(p.Stopped)+len(p.Started) > 0 }
 
+func (p *Past) isRestartingNode(name string) bool {
+	return slices.Contains(p.Stopped, name) || slices.Contains(p.Started, name)
+}
+
+// haveAllJustStarted covers a new cluster, whose nodes have not exchanged their histories yet.
+func (s *State) haveAllJustStarted() bool {
+	return !slices.ContainsFunc(s.Nodes, func(n api.NodeInfo) bool { return n.UptimeMs >= electionTime.Milliseconds() })
+}
+
 // excuseRestarts turns the warnings that a planned restart causes into notices.
 func (s *State) excuseRestarts(findings []Finding) {
 	if !s.canServe() {
@@ -127,8 +136,10 @@ func (s *State) excuseRestarts(findings []Finding) {
 	for i, f := range findings {
 		isExcused := false
 		switch f.Kind {
-		case NodeUnresponsive, ReplicaLagging:
-			isExcused = slices.Contains(s.Stopped, f.Object) || slices.Contains(s.Started, f.Object)
+		case NodeUnresponsive:
+			isExcused = s.isRestartingNode(f.Object)
+		case ReplicaLagging:
+			isExcused = s.isRestartingNode(f.Object) || s.haveAllJustStarted()
 		case Incomplete, ZoneCritical:
 			isExcused = s.isRestarting()
 		}
