@@ -71,6 +71,7 @@ var differences = []difference{
 	// Only in Warren, or improved in Warren.
 	{matchAll, `(.*\.)?message_stats\..*`, "zero counters are reported too"},
 	{`GET /api/overview.*`, `sample_retention_policies.*`, "Warren has its own sample retention"},
+	{`GET /api/overview.*`, `space\..*`, "RabbitMQ does not report what fills the disks"},
 	{`GET /api/queues/contract\?disable_stats=true.*`, `\[\]\.(leader|node|state|consumers)`, "the leader is known without querying other nodes"},
 	{matchAll, `(.*[.\]])?(warren_version|release_series_support_status|global_prefetch_count)`, "additional fields"},
 	{`GET /api/(queues|users/admin/queues).*`, `(\[\]\.)?(leader|members|online|group|policy|operator_policy|exclusive|internal|internal_owner|effective_policy_definition)(\[\])?`, "queues of all types are replicated, and show the same fields"},
