@@ -116,6 +116,9 @@ rabbitmq_process_resident_memory_bytes rabbitmq_process_open_fds rabbitmq_proces
 rabbitmq_disk_space_available_bytes rabbitmq_disk_space_available_limit_bytes erlang_uptime_seconds
 rabbitmq_raft_term rabbitmq_raft_commit_index rabbitmq_raft_last_written_index rabbitmq_raft_snapshot_index rabbitmq_raft_commit_latency_seconds`
 
+// featureMetricPattern matches the metrics that the cluster lacks, because it has no links or quotas, and is no standby.
+var featureMetricPattern = regexp.MustCompile(`^warren_(link|standby|vhost_quota)_`)
+
 func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
 	httpURLs := startComposeNodes(t)
 	if len(httpURLs) != 3 {
@@ -147,8 +150,7 @@ func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
 		if name == "warren_certificate_ends_timestamp_seconds" { // exported only with TLS
 			continue
 		}
-		needsFeature := strings.HasPrefix(name, "warren_link_") || strings.HasPrefix(name, "warren_standby_") // this cluster has no links, and is no standby
-		if needsFeature && bytes.Contains(reference, []byte("`"+name+"`")) {
+		if featureMetricPattern.MatchString(name) && bytes.Contains(reference, []byte("`"+name+"`")) {
 			continue
 		}
 		if strings.Contains(queueMetrics, "# TYPE "+name+" ") { // queue metrics have no series without queues
