@@ -15,13 +15,19 @@ func useCtl(l *lab) {
 	l.wantError("a login as guest", l.login("node1", guestURL))
 	l.section("operate/troubleshooting.md#a-disk-is-full").run("node1").wantOutput(`^orders\s+\w+\s+20\s+[1-9]\d*\s+0\t$`)
 	l.sh("node1", "warren ctl purge_queue orders")
-	l.section("operate/troubleshooting.md#troubleshooting").run("node1").wantOutput("warren@node1")
+	l.section("operate/troubleshooting.md#troubleshooting").run("node1").wantOutput("Searched from").run("node1").wantOutput("warren@node1")
 	l.section("operate/troubleshooting.md#clients-are-refused").run("node1").wantOutput("guest")
 	l.section("operate/troubleshooting.md#messages-are-missing-or-duplicated").run("node1").wantOutput(`purge.*20`)
 	l.must(l.withChannel("node1", "amqp://app:change-me@127.0.0.1/", amqp.Config{}, func(*amqp.Channel) error {
 		l.section("operate/troubleshooting.md#throughput-is-low").run("node1").wantOutput(`warren@node1\s+running`, `^orders\s`)
 		return nil
 	}))
+
+	l.wantError("a binding to a missing exchange", l.withChannel("node1", "amqp://app:change-me@127.0.0.1/", amqp.Config{}, func(ch *amqp.Channel) error {
+		return ch.QueueBind("orders", "", "orders-typo", false, nil)
+	}))
+	l.awaitScript("node1", "warren ctl timeline --kind client_error | grep orders-typo")
+	l.section("operate/history.md#why-does-my-application-fail").run("node1").wantOutput("no exchange 'orders-typo'")
 }
 
 // releaseStuckConsumer finds a consumer that acknowledges nothing, and returns its messages to the queue.
