@@ -14,8 +14,6 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-const largeDropped nemesis.Verdict = "meta length > 1400 drop"
-
 // An illness strikes the site's ill node, and returns the function that ends it.
 type illness func(*site) (cure func())
 
@@ -24,9 +22,9 @@ var illnesses = map[string]illness{
 	"freeze":                      freeze,
 	"partition-from-nodes":        filter(nemesis.Dropped, linksWithNodes),
 	"partition-from-all":          filter(nemesis.Dropped, allLinks),
-	"large-packets-from-nodes":    filter(largeDropped, linksWithNodes),
-	"large-packets-from-balancer": filter(largeDropped, linkFromBalancer),
-	"large-packets-from-all":      filter(largeDropped, allLinks),
+	"large-packets-from-nodes":    filter(nemesis.DropsLarge, linksWithNodes),
+	"large-packets-from-balancer": filter(nemesis.DropsLarge, linkFromBalancer),
+	"large-packets-from-all":      filter(nemesis.DropsLarge, allLinks),
 	"disk-alarm":                  setLimit("set_disk_free_limit", "900000GB", "1"),
 	"memory-alarm":                setLimit("set_vm_memory_high_watermark", "0", "0.6"),
 	"descriptors":                 leakConnections,

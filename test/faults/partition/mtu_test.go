@@ -33,11 +33,6 @@ func TestClusterWithWrongMTUConfirmsLargeMessages(t *testing.T) {
 			}
 			b := newTestbed(t, 3, "--secret-file", secret)
 			b.Kill(1, 2, 3)
-			for host := 1; host <= 3; host++ { // the filter must see single packets
-				if out, err := b.Command(host, "ip", "link", "set", "eth0", "gso_max_segs", "1").CombinedOutput(); err != nil {
-					t.Fatalf("%v: %s", err, out)
-				}
-			}
 			b.SetLinks(name, nemesis.DropsLarge, c.links...)
 			b.Start(1, 2, 3)
 

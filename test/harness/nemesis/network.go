@@ -165,6 +165,13 @@ func (n *network) set(links map[Link]Verdict) {
 	defer n.mu.Unlock()
 	n.links = maps.Clone(links)
 	maps.DeleteFunc(n.links, func(_ Link, v Verdict) bool { return v == "" })
+
+	for link, v := range n.links {
+		if v == DropsLarge {
+			n.disableSegmentationOffload(link.From)
+		}
+	}
+
 	var wg sync.WaitGroup
 	for to := 0; to <= n.nodes; to++ {
 		rules := n.inboundRules(to)
@@ -182,6 +189,17 @@ func (n *network) set(links map[Link]Verdict) {
 		})
 	}
 	wg.Wait()
+}
+
+// disableSegmentationOffload makes a host send single packets. The filters would otherwise see several small segments
+// as one large packet, and drop what a real network carries.
+func (n *network) disableSegmentationOffload(host int) {
+	n.t.Helper()
+	if host == Clients {
+		n.ip("link set " + n.bridgeName() + " gso_max_segs 1")
+		return
+	}
+	n.ip("-n " + n.hostName(host) + " link set eth0 gso_max_segs 1")
 }
 
 func (n *network) heal() { n.t.Helper(); n.set(nil) }
