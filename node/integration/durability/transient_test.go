@@ -168,3 +168,27 @@ func TestPagedTransientQueueIsReportedAsOnDisk(t *testing.T) {
 		}
 	})
 }
+
+func TestPageOutIsReportedAsBackgroundIO(t *testing.T) {
+	nodetest.RunSimulated(t, func(t *testing.T) {
+		cfg, _ := transientConfig(t)
+		n := nodetest.Start(t, cfg).AwaitReady()
+		metric := func(name string) uint64 {
+			return nodetest.SumMetric(t, []*nodetest.Node{n}, "/metrics", name+`{kind="transient"}`)
+		}
+
+		fillTransient(t, n.Channel(), "q")
+		awaitTransientPageOut(t, n)
+
+		const onDiskMin = 100*transientBodyBytes - transientMemory
+		written, unflushed := metric("warren_background_written_bytes_total"), metric("warren_background_unflushed_bytes")
+		if written < onDiskMin || unflushed < onDiskMin {
+			t.Errorf("%d bytes were written and %d are unflushed, want at least %d", written, unflushed, onDiskMin)
+		}
+
+		nodetest.PassTime(t, time.Minute)
+		if left := metric("warren_background_unflushed_bytes"); left >= unflushed {
+			t.Errorf("%d of %d bytes are still unflushed after a minute", left, unflushed)
+		}
+	})
+}

@@ -37,6 +37,10 @@ var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	`nodes memory_budget.*`, `metrics warren_(budget_.*|memory_backstop_engaged|node_unfit|node_ready|node_service)`,
 	// Protections, which an ordinary workload does not engage.
 	`metrics warren_(cpu_scarcity|(protection_engaged|flow_waits|leaders_balanced|queues_rebalanced)_total)`,
+	// Short, slow and damaged disks, and lost routes, which have tests of their own.
+	`metrics warren_(blocked_queues|disk_stall_seconds|(kept_messages_gave_way|transient_messages_lost|messages_misrouted)_total)`,
+	// The workload pages nothing out. See TestPageOutIsReportedAsBackgroundIO and the tests of storage/background.
+	`metrics warren_(background_.*|transient_disk_bytes)`,
 	// Links and events, which have tests of their own.
 	`metrics rabbitmq_(federation_links|shovel_dynamic)`, `metrics warren_events_dropped_total`,
 	// The role of a standby, on which the tests of the alerts depend.
