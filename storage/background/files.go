@@ -36,7 +36,7 @@ func (fs pacedFS) Create(name string) (vfs.File, error) {
 	}
 
 	fs.s.unflushed.forget(name)
-	return &pacedFile{File: f, s: fs.s, kind: fs.kind, name: name}, nil
+	return fs.wrap(f, name), nil
 }
 
 func (fs pacedFS) Edit(name string) (vfs.File, error) {
@@ -44,7 +44,16 @@ func (fs pacedFS) Edit(name string) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &pacedFile{File: f, s: fs.s, kind: fs.kind, name: name}, nil
+	return fs.wrap(f, name), nil
+}
+
+// wrap also keeps urgent writes from yielding the processor. A compaction would otherwise free space more slowly than
+// publishers fill it.
+func (fs pacedFS) wrap(f vfs.File, name string) vfs.File {
+	if yielder, ok := f.(vfs.Yielder); ok {
+		yielder.YieldOnlyWhile(fs.s.isPacing)
+	}
+	return &pacedFile{File: f, s: fs.s, kind: fs.kind, name: name}
 }
 
 func (fs pacedFS) Link(old, to string) error {

@@ -52,6 +52,12 @@ type Shrinker interface {
 	Shrink(size int64) error
 }
 
+// Yielder is a File whose large writes and flushes let other goroutines run first.
+type Yielder interface {
+	// YieldOnlyWhile limits that to the times at which mayYield returns true. Call it right after opening the file.
+	YieldOnlyWhile(mayYield func() bool)
+}
+
 // Unlinker can remove a file before it frees the file's space.
 type Unlinker interface {
 	// Unlink is like Remove, but keeps up to countMax of the removed files open, if they are larger than bytesMin and had

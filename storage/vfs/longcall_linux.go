@@ -14,14 +14,19 @@ import (
 // A goroutine keeps its P during a system call, until Go's sysmon thread has seen the same call twice. That thread may
 // look only every 10 ms. A few goroutines with calls of some milliseconds then hold all Ps, the network is polled as
 // rarely, and each message between nodes waits that long. Calls that are known to be long therefore give up the P first.
+//
+// The caller then waits behind all runnable goroutines after each call. On a busy machine, that slows it severalfold, so
+// urgent work keeps its P.
 
 // longWriteBytes is the size from which that is cheap, compared to the write.
 const longWriteBytes = 256 << 10
 
+func (f *osFile) yields() bool { return f.mayYield == nil || f.mayYield() }
+
 // writeLong writes a large buffer, or a part of it. Unless it returns an error, the caller writes the rest. A failed
 // write is not repeated, because the kernel may report an error only once.
 func (f *osFile) writeLong(b []byte, off int64) (written int, _ error) {
-	if len(b) < longWriteBytes {
+	if len(b) < longWriteBytes || !f.yields() {
 		return 0, nil
 	}
 
@@ -48,8 +53,12 @@ func (f *osFile) writeLong(b []byte, off int64) (written int, _ error) {
 	return 0, &os.PathError{Op: "write", Path: f.Name(), Err: errno}
 }
 
-func syncFileRange(fd uintptr, off, bytes int64, flags int) error {
-	if _, errno := callWithoutP(unix.SYS_SYNC_FILE_RANGE, fd, uintptr(off), uintptr(bytes), uintptr(flags)); errno != 0 {
+func (f *osFile) syncRange(off, bytes int64, flags int) error {
+	if !f.yields() {
+		return unix.SyncFileRange(int(f.Fd()), off, bytes, flags)
+	}
+
+	if _, errno := callWithoutP(unix.SYS_SYNC_FILE_RANGE, f.Fd(), uintptr(off), uintptr(bytes), uintptr(flags)); errno != 0 {
 		return errno
 	}
 	return nil

@@ -4,8 +4,8 @@ package vfs
 
 import "golang.org/x/sys/unix"
 
-func syncFileRange(fd uintptr, off, bytes int64, flags int) error {
-	return unix.SyncFileRange(int(fd), off, bytes, flags)
+func (f *osFile) syncRange(off, bytes int64, flags int) error {
+	return unix.SyncFileRange(int(f.Fd()), off, bytes, flags)
 }
 
 func truncate(fd uintptr, size int64) error { return unix.Ftruncate(int(fd), size) }

@@ -5,6 +5,7 @@ package vfs
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 )
@@ -19,5 +20,20 @@ func TestLongWriteReportsItsOwnError(t *testing.T) {
 
 	if _, err := (&osFile{File: full}).writeLong(make([]byte, longWriteBytes), 0); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("writeLong = %v, want ENOSPC", err)
+	}
+}
+
+func TestLongWriteIsLeftToTheCallerWhileTheFileMustNotYield(t *testing.T) {
+	f, err := OS{}.Create(filepath.Join(t.TempDir(), "file"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+
+	for mayYield, want := range map[bool]int{true: longWriteBytes, false: 0} {
+		f.(Yielder).YieldOnlyWhile(func() bool { return mayYield })
+		if got, err := f.(*osFile).writeLong(make([]byte, longWriteBytes), 0); got != want || err != nil {
+			t.Errorf("with mayYield %t, writeLong = %d, %v; want %d", mayYield, got, err, want)
+		}
 	}
 }

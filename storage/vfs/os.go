@@ -12,8 +12,12 @@ type OS struct{}
 
 type osFile struct {
 	*os.File
-	direct *os.File // the same file opened for direct I/O; nil unless BypassCache opened it
+	direct   *os.File    // the same file opened for direct I/O; nil unless BypassCache opened it
+	mayYield func() bool // nil means always
 }
+
+// YieldOnlyWhile implements Yielder.
+func (f *osFile) YieldOnlyWhile(mayYield func() bool) { f.mayYield = mayYield }
 
 // BypassCache implements File.
 func (f *osFile) BypassCache() { f.direct = openDirect(f.Name()) }

@@ -18,7 +18,7 @@ func (f *osFile) WriteOut(from, to int64) error {
 	if to <= from {
 		return nil // a length of 0 would mean up to the end of the file
 	}
-	err := retryOnEINTR("sync_file_range", func() error { return syncFileRange(f.Fd(), from, to-from, all) })
+	err := retryOnEINTR("sync_file_range", func() error { return f.syncRange(from, to-from, all) })
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.ESPIPE) {
 		return nil
 	}
