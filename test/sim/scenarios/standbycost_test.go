@@ -209,11 +209,11 @@ func turnovers() []turnover {
 			p.refill()
 		}},
 		{"purge", nil, func(p *meteredPair) {
-			p.purge()
+			p.east.Do("DELETE", "/api/queues/%2F/q/contents?permanent=true", nil, nil)
 			p.refill()
 		}},
 		{"deletion", nil, func(p *meteredPair) {
-			p.east.Do("DELETE", "/api/queues/%2F/q", nil, nil)
+			p.east.Do("DELETE", "/api/queues/%2F/q?permanent=true", nil, nil)
 			p.east.DeclareQueue("q", nil)
 			p.refill()
 		}},
