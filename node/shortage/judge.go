@@ -20,8 +20,9 @@ type judge struct {
 	// hasLimit reports whether a queue has a length limit. It may well be the largest without growing, and a blocked one
 	// would never shrink, because only a publish trims it. It is therefore judged by its growth alone.
 	hasLimit func(mq.QueueID) bool
-	// unfreedBytes is the space that removed messages still take. It counts as a queue, so that a purge does not make a
-	// much smaller neighbour the largest.
+	// unfreedBytes is the most space that the removed messages of one queue may still take. It counts as a queue, so that a
+	// purge does not make a much smaller neighbour the largest. The space of all removed messages would instead release
+	// many queues that shrink together, before their files are freed.
 	unfreedBytes int64
 	// sparesLargest is set while kept messages are the cause. A queue then waits only if it would reach the alarm before
 	// their space is free.

@@ -172,18 +172,21 @@ func (w *Watcher) check(headroom int64) {
 
 	// Without the unfreed space, the thresholds would fall with each consumed message, and end a shortage that has gained no room.
 	surplus, replicated := w.sources.SurplusLogBytes(), w.sources.ReplicatedBytes()
-	w.judge.unfreedBytes = w.unfreed.measure(replicated)
-	space := headroom + surplus + replicated + w.judge.unfreedBytes + w.sources.PagedBytes()
+	unfreed := w.unfreed.measure(replicated)
+	space := headroom + surplus + replicated + unfreed + w.sources.PagedBytes()
 	reserve := shortageBegins.bytes(space)
 	isNearlyShort := headroom == 0 || headroom < nearlyShort.bytes(space)
 	wasNearlyShort := w.isNearlyShort.Swap(isNearlyShort)
+	if isNearlyShort && !wasNearlyShort {
+		w.unfreed.recordQueues(w.sources.Sizes()) // the largest may be purged before the first judgement
+	}
 
 	switch {
 	case headroom == 0:
 		// The alarm blocks everyone. Operators also raise it on purpose, so it says nothing about any queue.
 	case headroom < reserve, w.IsShort() && headroom < shortageEnds.bytes(space):
 		w.judge.sparesLargest = w.isExplainedByKept(shortageEnds.bytes(space) - headroom)
-		w.continueShortage(headroom, reserve)
+		w.continueShortage(headroom, reserve, unfreed)
 	default:
 		w.endShortage()
 	}
@@ -209,7 +212,7 @@ func (w *Watcher) isExplainedByKept(missingBytes int64) bool {
 }
 
 // continueShortage handles a headroom below, or a little above, the reserve at which a shortage begins.
-func (w *Watcher) continueShortage(headroom, reserve int64) {
+func (w *Watcher) continueShortage(headroom, reserve, unfreed int64) {
 	begins := !w.isShort.Swap(true)
 	if begins {
 		w.reclaimedHeadroom.Store(unknownHeadroom)
@@ -218,7 +221,7 @@ func (w *Watcher) continueShortage(headroom, reserve int64) {
 	if w.mayHaveUnusedSpace(headroom, reserve) || headroom < reserve/2 || headroom < 2*w.sources.UsualLogBytes() {
 		w.isUrgent.Store(true)
 	}
-	if w.judge.unfreedBytes > reserve/4 {
+	if unfreed > reserve/4 {
 		w.isUrgent.Store(true)
 		w.sources.RequestReclaim()
 	}
@@ -232,9 +235,13 @@ func (w *Watcher) continueShortage(headroom, reserve int64) {
 }
 
 func (w *Watcher) selectLargest(gainMax int64) (largest []blocking.LargeQueue) {
+	sizes := w.sources.Sizes()
+	w.unfreed.recordQueues(sizes)
+	w.judge.unfreedBytes = w.unfreed.oneQueueBytesMax()
+
 	bytes, queues := map[mq.QueueID]int64{}, map[mq.QueueID]shard.QueueSize{}
 	transientBytes := int64(0)
-	for _, size := range w.sources.Sizes() {
+	for _, size := range sizes {
 		bytes[size.Queue] = max(bytes[size.Queue], size.Bytes) // the copy of a moving queue is no growth
 		queues[size.Queue] = size
 		if isTransient(size) {

@@ -11,16 +11,17 @@ import (
 
 const mib = 1 << 20
 
-// fakeNode has one durable and one transient queue.
+// fakeNode has one transient queue, and durable ones of equal size.
 type fakeNode struct {
 	*Watcher
+	durableQueues                                    int64
 	durable, transient, paged, surplusLog, watermark int64
 	report                                           blocking.DiskReport
 	scans, reclaimRequests                           int
 }
 
 func newFakeNode() *fakeNode {
-	n := &fakeNode{watermark: 150 * mib}
+	n := &fakeNode{durableQueues: 1, watermark: 150 * mib}
 	n.Watcher = New(Sources{
 		ReplicatedBytes: func() int64 { return n.durable },
 		PagedBytes:      func() int64 { return n.paged },
@@ -32,11 +33,11 @@ func newFakeNode() *fakeNode {
 		Report:          func(r blocking.DiskReport) { n.report = r },
 		Sizes: func() (sizes []shard.QueueSize) {
 			n.scans++
-			if n.durable > 0 {
-				sizes = append(sizes, shard.QueueSize{Queue: 1, Group: 1, Bytes: n.durable})
+			for i := int64(0); i < n.durableQueues && n.durable > 0; i++ {
+				sizes = append(sizes, shard.QueueSize{Queue: mq.QueueID(2 + i), Group: 1, Bytes: n.durable / n.durableQueues})
 			}
 			if n.transient > 0 {
-				sizes = append(sizes, shard.QueueSize{Queue: 2, Group: mq.LocalGroup(1), Bytes: n.transient})
+				sizes = append(sizes, shard.QueueSize{Queue: 1, Group: mq.LocalGroup(1), Bytes: n.transient})
 			}
 			return sizes
 		},
@@ -56,7 +57,7 @@ func TestOneQueueTakesNineTenthsOfAnyDisk(t *testing.T) {
 		for !n.blocksAt(space - n.durable) {
 			n.durable += min(space/1000, 256*mib)
 		}
-		if n.durable < space/100*92 || n.durable >= space || n.scans != 1 {
+		if n.durable < space/100*92 || n.durable >= space || n.scans != 2 {
 			t.Errorf("blocked at %d of %d bytes, after %d scans of the queues", n.durable, space, n.scans)
 		}
 	}
@@ -203,5 +204,48 @@ func TestTheSpaceOfAPurgedQueueBlocksNoNeighbour(t *testing.T) {
 	n.durable = 0
 	if n.blocksAt(60 * mib) {
 		t.Errorf("report = %+v", n.report)
+	}
+}
+
+func TestAPurgeJustBeforeAShortageBlocksNoNeighbour(t *testing.T) {
+	n := newFakeNode()
+	n.durable, n.watermark = 850*mib, 0
+	n.transient, n.paged = 100*mib, 100*mib
+	n.blocksAt(90 * mib)
+
+	n.durable = 0
+	if n.blocksAt(60 * mib) {
+		t.Errorf("report = %+v", n.report)
+	}
+}
+
+// Their files are dense, so a publisher would fill the disk faster than compaction frees it.
+func TestManyQueuesThatShrinkTogetherRemainTheLargest(t *testing.T) {
+	for name, firstHeadroom := range map[string]int64{"during a shortage": 60 * mib, "just before a shortage": 90 * mib} {
+		n := newFakeNode()
+		n.durable, n.durableQueues = 950*mib, 1000
+		n.blocksAt(firstHeadroom)
+
+		n.durable = 800 * mib
+		if n.blocksAt(60 * mib); len(n.report.Largest) != 1000 {
+			t.Errorf("%s: %d queues are blocked", name, len(n.report.Largest))
+		}
+	}
+}
+
+func TestAQueueWhoseSpaceIsFreedDoesNotCountAsTheLargest(t *testing.T) {
+	n := newFakeNode()
+	n.durable, n.durableQueues = 950*mib, 1000
+	n.transient, n.paged = 10*mib, 10*mib
+	n.blocksAt(60 * mib)
+
+	n.transient, n.paged = 0, 0
+	n.blocksAt(60 * mib)
+	n.TakeUrgency()
+	n.NoteReclaimed(60 * mib)
+
+	n.durable = 800 * mib
+	if n.blocksAt(60 * mib); len(n.report.Largest) != 1000 {
+		t.Errorf("%d queues are blocked", len(n.report.Largest))
 	}
 }

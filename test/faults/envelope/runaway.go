@@ -22,6 +22,7 @@ var runaways = map[string]string{
 	// Each message is logged and stored twice, so those on their way take four times their size.
 	"dead-letters": "disk=1024 messages=28000 size=50000 start=late prefetch=100 ttl=1 dead=durable",
 	// One message makes a snapshot rewrite the last chunk of each queue, which takes up to 16 MB beside a compaction's copies.
+	// The queues shrink together, so their files stay dense, and compaction frees less than a released publisher writes.
 	"queues": "disk=1024 messages=340 size=4000 reading=slow prefetch=1 queues=1000",
 
 	"quota":           "quota=128 messages=5000 size=50000 start=late prefetch=100",
