@@ -200,7 +200,10 @@ type turnover struct {
 	run       func(*meteredPair)
 }
 
-func turnovers() []turnover {
+// The queries of a purge or a deletion.
+const toTrash, pastTrash = "", "?permanent=true"
+
+func turnovers(query string) []turnover {
 	stream := amqp091.Table{"x-queue-type": "stream", "x-max-length-bytes": costBacklog, "x-stream-max-segment-size-bytes": costBacklog / 20}
 	all := []turnover{
 		{"retention", stream, func(p *meteredPair) { p.fill("q", "n", costMessages+10) }},
@@ -209,11 +212,11 @@ func turnovers() []turnover {
 			p.refill()
 		}},
 		{"purge", nil, func(p *meteredPair) {
-			p.east.Do("DELETE", "/api/queues/%2F/q/contents?permanent=true", nil, nil)
+			p.east.Do("DELETE", "/api/queues/%2F/q/contents"+query, nil, nil)
 			p.refill()
 		}},
 		{"deletion", nil, func(p *meteredPair) {
-			p.east.Do("DELETE", "/api/queues/%2F/q?permanent=true", nil, nil)
+			p.east.Do("DELETE", "/api/queues/%2F/q"+query, nil, nil)
 			p.east.DeclareQueue("q", nil)
 			p.refill()
 		}},
@@ -257,7 +260,7 @@ func (p *meteredPair) awaitIncomplete() {
 }
 
 func TestStandbyCatchesUpWithoutSpaceForTwoCopies(t *testing.T) {
-	for _, c := range turnovers() {
+	for _, c := range turnovers(toTrash) {
 		t.Run(c.name, func(t *testing.T) {
 			simulateMeteredPair(t, func(t *testing.T, p *meteredPair) {
 				p.runOutOfSpace(c)
@@ -270,7 +273,7 @@ func TestStandbyCatchesUpWithoutSpaceForTwoCopies(t *testing.T) {
 }
 
 func TestPromotionOfAPrunedStandbyNamesTheLoss(t *testing.T) {
-	for _, c := range turnovers() {
+	for _, c := range turnovers(toTrash) {
 		t.Run(c.name, func(t *testing.T) {
 			simulateMeteredPair(t, func(t *testing.T, p *meteredPair) {
 				p.east.DeclareQueue("idle", amqp091.Table{"x-queue-type": "stream"})
@@ -299,7 +302,7 @@ func TestPromotionOfAPrunedStandbyNamesTheLoss(t *testing.T) {
 
 func TestPromotionNoticesThatItsStandbyHasJustBecomeIncomplete(t *testing.T) {
 	simulateMeteredPair(t, func(t *testing.T, p *meteredPair) {
-		p.runOutOfSpace(turnovers()[0])
+		p.runOutOfSpace(turnovers(toTrash)[0])
 		<-time.After(11 * time.Second) // the round gives up while the promotion waits for the primary
 		checkEqual(t, "incomplete since", p.west.standbyStatus().IncompleteSinceMs, 0)
 		p.west.Cut(p.east.Cluster)
@@ -325,7 +328,7 @@ func TestStandbyKeepsItsInstantIfThePrimaryWouldNotFit(t *testing.T) {
 }
 
 func TestSlowStandbyPinsNoFilesOfItsPrimary(t *testing.T) {
-	for _, c := range turnovers() {
+	for _, c := range turnovers(pastTrash) { // the trash would keep the files too
 		t.Run(c.name, func(t *testing.T) {
 			simulateMeteredPair(t, func(t *testing.T, p *meteredPair) {
 				p.east.DeclareQueue("q", c.arguments)
@@ -348,8 +351,8 @@ func TestSlowStandbyPinsNoFilesOfItsPrimary(t *testing.T) {
 func TestSlowStandbyThatOutpacesThePublishersCommitsRounds(t *testing.T) {
 	simulateMeteredPair(t, func(t *testing.T, p *meteredPair) {
 		queues := []string{"s1", "s2", "q"}
-		p.east.DeclareQueue("s1", turnovers()[0].arguments)
-		p.east.DeclareQueue("s2", turnovers()[0].arguments)
+		p.east.DeclareQueue("s1", turnovers(toTrash)[0].arguments)
+		p.east.DeclareQueue("s2", turnovers(toTrash)[0].arguments)
 		p.east.DeclareQueue("q", amqp091.Table{"x-max-length": costMessages})
 		p.duringOutage(4*costBodyBytes, func() {
 			for _, queue := range queues {

@@ -14,7 +14,7 @@ import (
 // No definition changes after the snapshot, so only the groups can notice the restore.
 func TestIncompleteStandbyKeepsAQueueThatARestoredPrimaryDeletes(t *testing.T) {
 	simulateMeteredPair(t, func(t *testing.T, p *meteredPair) {
-		retention := turnovers()[0]
+		retention := turnovers(toTrash)[0]
 		p.east.DeclareQueue("q", retention.arguments)
 		p.east.DeclareQueue("orders", nil)
 		p.west.awaitRound()
@@ -36,7 +36,7 @@ func TestIncompleteStandbyKeepsAQueueThatARestoredPrimaryDeletes(t *testing.T) {
 func TestPrimaryKnowsTheLagOfAnIncompleteStandby(t *testing.T) {
 	simulateMeteredPair(t, func(t *testing.T, p *meteredPair) {
 		<-time.After(time.Minute)
-		p.runOutOfSpace(turnovers()[0])
+		p.runOutOfSpace(turnovers(toTrash)[0])
 		p.awaitIncomplete()
 		p.linkRate.Store(costBacklog / 100)
 		p.east.Await("the standby's report", func() bool {
@@ -62,7 +62,7 @@ func (f *fixture) restartEach(between func()) {
 
 func TestReplicasOfAStandbyAgreeOnPruningAndPatchesAfterFailovers(t *testing.T) {
 	longtest.Require(t, "restarts six nodes several times")
-	for _, c := range turnovers()[:2] {
+	for _, c := range turnovers(toTrash)[:2] {
 		t.Run(c.name, func(t *testing.T) {
 			simulateMeteredClusters(t, 3, func(t *testing.T, p *meteredPair) {
 				topics := 0
