@@ -99,6 +99,26 @@ func get(t *testing.T, url string) (status int, body string) {
 	return r.StatusCode, string(b)
 }
 
+// setQuota gives the default vhost a quota, without which a node exports no metrics of quotas.
+func setQuota(t *testing.T, url string) {
+	t.Helper()
+	request, err := http.NewRequest(http.MethodPut, url+"/api/vhost-limits/%2F/max-bytes", strings.NewReader(`{"value": 1000000000}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.SetBasicAuth("guest", "guest")
+	request.Header.Set("Content-Type", "application/json")
+
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusNoContent {
+		t.Fatalf("setting a quota: %s", response.Status)
+	}
+}
+
 // dashboardMetrics lists the metrics used by RabbitMQ's Overview and Raft dashboards for Grafana.
 const dashboardMetrics = `
 rabbitmq_identity_info rabbitmq_build_info rabbitmq_queues rabbitmq_connections rabbitmq_channels rabbitmq_consumers rabbitmq_channel_consumers
@@ -116,8 +136,8 @@ rabbitmq_process_resident_memory_bytes rabbitmq_process_open_fds rabbitmq_proces
 rabbitmq_disk_space_available_bytes rabbitmq_disk_space_available_limit_bytes erlang_uptime_seconds
 rabbitmq_raft_term rabbitmq_raft_commit_index rabbitmq_raft_last_written_index rabbitmq_raft_snapshot_index rabbitmq_raft_commit_latency_seconds`
 
-// featureMetricPattern matches the metrics that the cluster lacks, because it has no links or quotas, and is no standby.
-var featureMetricPattern = regexp.MustCompile(`^warren_(link|standby|vhost_quota)_`)
+// featureMetricPattern matches the metrics that the cluster lacks, because it has no links, and is no standby.
+var featureMetricPattern = regexp.MustCompile(`^warren_(link|standby)_`)
 
 func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
 	httpURLs := startComposeNodes(t)
@@ -127,6 +147,7 @@ func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
 	for _, url := range httpURLs {
 		harness.Await(t, url+" to be ready", func() bool { code, _ := get(t, url+"/readyz"); return code == http.StatusOK }, nil)
 	}
+	setQuota(t, httpURLs[0])
 	_, metrics := get(t, httpURLs[0]+"/metrics")
 	if groups := strings.Count(metrics, "\nwarren_raft_leader{"); groups != 7 { // the metadata group, plus two queue groups per node
 		t.Errorf("node has replicas of %d groups, want 7", groups)
