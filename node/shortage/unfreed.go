@@ -10,12 +10,17 @@ import (
 // a later snapshot. It is safe for concurrent use.
 type unfreedSpace struct {
 	mu           sync.Mutex
-	messages     peak // the size of all messages
+	messages     peak // of the size of all messages
 	largestQueue peak
+	lowestBytes  int64 // of all messages, since recordQueues
 }
 
-// peak follows a size, and has its maxima since two reclaims began: the last complete one, and the latest.
-type peak struct{ lastBytes, maxBytes, recentMaxBytes int64 }
+// peak has the largest values of a size.
+type peak struct {
+	lastBytes      int64
+	maxBytes       int64 // since the last complete reclaim began
+	recentMaxBytes int64 // since the latest reclaim began
+}
 
 func (p *peak) record(bytes int64) {
 	p.lastBytes = bytes
@@ -23,16 +28,19 @@ func (p *peak) record(bytes int64) {
 	p.recentMaxBytes = max(p.recentMaxBytes, bytes)
 }
 
-// measure returns the estimate, given the present size of all messages.
-func (u *unfreedSpace) measure(messageBytes int64) int64 {
+// measure returns the estimate, given the present size of all messages. No single queue has left more than oneQueueBytes.
+func (u *unfreedSpace) measure(messageBytes int64) (bytes, oneQueueBytes int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 
 	u.messages.record(messageBytes)
-	return u.messages.maxBytes - messageBytes
+	u.lowestBytes = min(u.lowestBytes, messageBytes)
+
+	bytes = u.messages.maxBytes - messageBytes
+	return bytes, min(bytes, u.largestQueue.maxBytes)
 }
 
-// recordQueues records the present sizes of the queues.
+// recordQueues records the size of the largest queue.
 func (u *unfreedSpace) recordQueues(sizes []shard.QueueSize) {
 	largest := int64(0)
 	for _, size := range sizes {
@@ -42,13 +50,14 @@ func (u *unfreedSpace) recordQueues(sizes []shard.QueueSize) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.largestQueue.record(largest)
+	u.lowestBytes = u.messages.lastBytes
 }
 
-// oneQueueBytesMax returns the most of the last estimate that can be from one queue.
-func (u *unfreedSpace) oneQueueBytesMax() int64 {
+// unrecordedBytes returns how much the messages have grown since recordQueues.
+func (u *unfreedSpace) unrecordedBytes() int64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return min(u.messages.maxBytes-u.messages.lastBytes, u.largestQueue.maxBytes)
+	return u.messages.lastBytes - u.lowestBytes
 }
 
 func (u *unfreedSpace) beginReclaim(messageBytes int64) {
@@ -72,5 +81,5 @@ func (u *unfreedSpace) endReclaim() {
 func (u *unfreedSpace) reset() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.messages, u.largestQueue = peak{}, peak{}
+	u.messages, u.largestQueue, u.lowestBytes = peak{}, peak{}, 0
 }

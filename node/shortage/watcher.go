@@ -172,23 +172,26 @@ func (w *Watcher) check(headroom int64) {
 
 	// Without the unfreed space, the thresholds would fall with each consumed message, and end a shortage that has gained no room.
 	surplus, replicated := w.sources.SurplusLogBytes(), w.sources.ReplicatedBytes()
-	unfreed := w.unfreed.measure(replicated)
+	unfreed, unfreedOfOneQueue := w.unfreed.measure(replicated)
 	space := headroom + surplus + replicated + unfreed + w.sources.PagedBytes()
 	reserve := shortageBegins.bytes(space)
 	isNearlyShort := headroom == 0 || headroom < nearlyShort.bytes(space)
 	wasNearlyShort := w.isNearlyShort.Swap(isNearlyShort)
-	if isNearlyShort && !wasNearlyShort {
-		w.unfreed.recordQueues(w.sources.Sizes()) // the largest may be purged before the first judgement
-	}
 
 	switch {
 	case headroom == 0:
 		// The alarm blocks everyone. Operators also raise it on purpose, so it says nothing about any queue.
 	case headroom < reserve, w.IsShort() && headroom < shortageEnds.bytes(space):
+		w.judge.unfreedBytes = unfreedOfOneQueue
 		w.judge.sparesLargest = w.isExplainedByKept(shortageEnds.bytes(space) - headroom)
 		w.continueShortage(headroom, reserve, unfreed)
 	default:
 		w.endShortage()
+	}
+
+	// The largest queue may be purged before the first judgement has seen it.
+	if isNearlyShort && w.unfreed.unrecordedBytes() > reserve/8 {
+		w.unfreed.recordQueues(w.sources.Sizes())
 	}
 
 	// The log can end a shortage for a moment. If each new one began afresh, a growing queue would get a further part
@@ -237,7 +240,6 @@ func (w *Watcher) continueShortage(headroom, reserve, unfreed int64) {
 func (w *Watcher) selectLargest(gainMax int64) (largest []blocking.LargeQueue) {
 	sizes := w.sources.Sizes()
 	w.unfreed.recordQueues(sizes)
-	w.judge.unfreedBytes = w.unfreed.oneQueueBytesMax()
 
 	bytes, queues := map[mq.QueueID]int64{}, map[mq.QueueID]shard.QueueSize{}
 	transientBytes := int64(0)

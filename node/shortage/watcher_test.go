@@ -52,12 +52,13 @@ func (n *fakeNode) blocksAt(headroom int64) bool {
 }
 
 func TestOneQueueTakesNineTenthsOfAnyDisk(t *testing.T) {
+	const scansMax = 25 // one for each 128 MiB of the 3 GiB in which a large disk is nearly short, and the judgement
 	for _, space := range []int64{100 * mib, 1000 * mib, 50 << 30, 10 << 40} {
 		n := newFakeNode()
 		for !n.blocksAt(space - n.durable) {
 			n.durable += min(space/1000, 256*mib)
 		}
-		if n.durable < space/100*92 || n.durable >= space || n.scans != 2 {
+		if n.durable < space/100*92 || n.durable >= space || n.scans > scansMax {
 			t.Errorf("blocked at %d of %d bytes, after %d scans of the queues", n.durable, space, n.scans)
 		}
 	}
@@ -214,6 +215,38 @@ func TestAPurgeJustBeforeAShortageBlocksNoNeighbour(t *testing.T) {
 	n.blocksAt(90 * mib)
 
 	n.durable = 0
+	if n.blocksAt(60 * mib) {
+		t.Errorf("report = %+v", n.report)
+	}
+}
+
+func TestAPurgeOfAQueueThatGrewOnANearlyShortDiskBlocksNoNeighbour(t *testing.T) {
+	n := newFakeNode()
+	n.watermark = 0
+	n.blocksAt(0) // the node has not opened its replicas yet
+
+	n.durable, n.transient, n.paged = 850*mib, 100*mib, 100*mib
+	n.blocksAt(0)
+
+	n.durable = 0
+	if n.blocksAt(30 * mib) {
+		t.Errorf("report = %+v", n.report)
+	}
+}
+
+func TestAReclaimThatEndsDuringAJudgementBlocksNoNeighbour(t *testing.T) {
+	n := newFakeNode()
+	n.durable, n.watermark = 850*mib, 0
+	n.transient, n.paged = 100*mib, 100*mib
+	n.blocksAt(60 * mib)
+
+	n.durable = 0
+	n.TakeUrgency()
+	sizes := n.sources.Sizes
+	n.sources.Sizes = func() []shard.QueueSize {
+		n.NoteReclaimed(910 * mib)
+		return sizes()
+	}
 	if n.blocksAt(60 * mib) {
 		t.Errorf("report = %+v", n.report)
 	}
