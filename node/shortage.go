@@ -20,6 +20,7 @@ func (n *Node) newShortageWatcher() *shortage.Watcher {
 		SurplusLogBytes: n.cluster.SurplusLogBytes,
 		UsualLogBytes:   n.cluster.UsualLogBytes,
 		YieldingBytes:   n.roomMaker.YieldingBytes,
+		DueBytes:        n.roomMaker.DueBytes,
 		Sizes:           n.broker.QueueSizes,
 		HasLimit:        n.hasLengthLimit,
 		Watermark:       n.alarm.Watermark,

@@ -67,7 +67,8 @@ type RoomMaker struct {
 	slog    *slog.Logger
 	wake    chan struct{} // cap 1
 
-	alarmSinceMs atomic.Int64 // 0 while the disk has headroom
+	alarmSinceMs  atomic.Int64 // 0 while the disk has headroom
+	erasureFailed atomic.Bool  // at the last attempt
 
 	mu           sync.Mutex
 	erased       erasedSpace
@@ -107,6 +108,21 @@ func (m *RoomMaker) NeedsReclaim() bool {
 func (m *RoomMaker) YieldingBytes() int64 {
 	kept, unfreed := m.measureKept()
 	return kept + unfreed
+}
+
+// DueBytes returns the size of the kept messages if some of them are about to be erased, and otherwise 0.
+func (m *RoomMaker) DueBytes() int64 {
+	kept, unfreed := m.measureKept()
+	if kept == 0 || m.erasureFailed.Load() {
+		return 0
+	}
+
+	free, limit, _ := m.sources.Disk()
+	expected := free - limit + m.sources.SurplusLogBytes() + unfreed
+	if expected >= nearlyShort.bytes(expected+m.sources.MessageBytes()) { // check wants this much, and a lead
+		return 0
+	}
+	return kept
 }
 
 // BeginReclaim reports whether the reclaim that follows must be urgent. If so, the caller must call EndReclaim after it.
@@ -216,6 +232,7 @@ func (m *RoomMaker) giveWay(ctx context.Context, goal trash.Goal) (ok bool) {
 	erasureCtx, cancel := context.WithTimeout(ctx, erasureTimeout)
 	defer cancel()
 	found, err := m.sources.GiveWay(erasureCtx, goal)
+	m.erasureFailed.Store(err != nil)
 
 	if (found || err != nil) && ctx.Err() == nil && time.Since(m.loggedAt) >= logInterval {
 		m.loggedAt = time.Now()

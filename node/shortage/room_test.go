@@ -1,10 +1,12 @@
 package shortage
 
 import (
+	"context"
 	"log/slog"
 	"testing"
 	"time"
 
+	"warren/broker/admin/trash"
 	"warren/internal/simtime"
 )
 
@@ -157,4 +159,29 @@ func TestNoQueueIsBlockedForTheSizeOfKeptMessages(t *testing.T) {
 			t.Errorf("with %d MiB that give way: %+v", yielding/mib, n.report)
 		}
 	}
+}
+
+func TestKeptMessagesAreDueOnlyUntilEnoughAreErased(t *testing.T) {
+	withDisk(t, 1000, func(t *testing.T, d *fakeDisk) {
+		d.kept = 950 * mib
+		if due := d.DueBytes(); due != d.kept {
+			t.Fatalf("before the erasure, %d MiB are due", due/mib)
+		}
+
+		d.pass(time.Second)
+		if due := d.DueBytes(); due != 0 || d.kept == 0 {
+			t.Errorf("after the erasure, %d of %d MiB are due", due/mib, d.kept/mib)
+		}
+	})
+}
+
+func TestKeptMessagesThatCannotBeErasedAreNotDue(t *testing.T) {
+	withDisk(t, 1000, func(t *testing.T, d *fakeDisk) {
+		d.kept = 950 * mib
+		d.sources.GiveWay = func(context.Context, trash.Goal) (bool, error) { return false, context.DeadlineExceeded }
+		d.giveWay(t.Context(), trash.Goal{})
+		if due := d.DueBytes(); due != 0 {
+			t.Errorf("%d MiB are due", due/mib)
+		}
+	})
 }

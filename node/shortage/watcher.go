@@ -7,9 +7,11 @@
 package shortage
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -55,8 +57,8 @@ type Sources struct {
 	SurplusLogBytes func() int64
 	// UsualLogBytes returns the size of the other part, which comes and goes with all traffic.
 	UsualLogBytes func() int64
-	// YieldingBytes, if set, is RoomMaker.YieldingBytes.
-	YieldingBytes func() int64
+	// YieldingBytes and DueBytes are the methods of the RoomMaker.
+	YieldingBytes, DueBytes func() int64
 	// Sizes returns the sizes of all this node's queues.
 	Sizes func() []shard.QueueSize
 	// HasLimit reports whether a queue has a length limit, or a stream a retention.
@@ -85,6 +87,7 @@ type Watcher struct {
 	// Owned by Run.
 	judge       judge
 	largest     []blocking.LargeQueue
+	awaitsSpace bool // at the last judgement; see isAboutToFree
 	lastShortAt time.Time
 }
 
@@ -204,14 +207,14 @@ func (w *Watcher) check(headroom int64) {
 
 	if isNearlyShort || wasNearlyShort {
 		hasLongLog := surplus > 0 && headroom+surplus >= reserve
-		isFreeing := w.IsShort() && (hasLongLog || w.mayHaveUnusedSpace(headroom, reserve))
+		isFreeing := w.IsShort() && (hasLongLog || w.awaitsSpace || w.mayHaveUnusedSpace(headroom, reserve))
 		w.sources.Report(blocking.DiskReport{NearlyShort: isNearlyShort, Largest: w.largest, IsFreeing: isFreeing})
 	}
 }
 
 // isExplainedByKept reports whether the shortage ends once the kept messages have given way.
 func (w *Watcher) isExplainedByKept(missingBytes int64) bool {
-	return w.sources.YieldingBytes != nil && w.sources.YieldingBytes() >= missingBytes
+	return w.sources.YieldingBytes() >= missingBytes
 }
 
 // continueShortage handles a headroom below, or a little above, the reserve at which a shortage begins.
@@ -234,7 +237,31 @@ func (w *Watcher) continueShortage(headroom, reserve, unfreed int64) {
 	gainMax := int64(float64(headroom) * min(1, float64(headroom)/float64(max(reserve, 1))))
 
 	// The log lowers the headroom for moments. The few messages that a busy queue holds then must not count as growth.
-	w.largest = w.selectLargest(max(gainMax, reserve/8))
+	largest := w.selectLargest(max(gainMax, reserve/8))
+
+	// The publishes that have waited for a queue arrive at once, and must not precede the space of its removed messages.
+	w.awaitsSpace = w.isAboutToFree(reserve / 4)
+	if w.awaitsSpace {
+		largest = mergeQueues(largest, w.largest)
+	}
+	w.largest = largest
+}
+
+// isAboutToFree reports whether removed messages take more than bytesMin, which the node has not yet tried to free.
+//
+// It measures anew, in the order in which messages leave: their queue, the trash, the replica. It therefore misses none
+// that the caller has found missing from their queue.
+func (w *Watcher) isAboutToFree(bytesMin int64) bool {
+	due := w.sources.DueBytes()
+	unfreed, _ := w.unfreed.measure(w.sources.ReplicatedBytes())
+	return max(due, unfreed) > bytesMin
+}
+
+// mergeQueues returns the queues of both lists by ascending ID. If both have a queue, it takes the newer entry.
+func mergeQueues(newer, older []blocking.LargeQueue) []blocking.LargeQueue {
+	all := slices.Concat(newer, older)
+	slices.SortStableFunc(all, func(a, b blocking.LargeQueue) int { return cmp.Compare(a.ID, b.ID) })
+	return slices.CompactFunc(all, func(a, b blocking.LargeQueue) bool { return a.ID == b.ID })
 }
 
 func (w *Watcher) selectLargest(gainMax int64) (largest []blocking.LargeQueue) {

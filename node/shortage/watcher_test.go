@@ -2,6 +2,7 @@ package shortage
 
 import (
 	"log/slog"
+	"slices"
 	"testing"
 
 	"warren/broker/outbox/blocking"
@@ -11,10 +12,12 @@ import (
 
 const mib = 1 << 20
 
+const transientQueue, firstDurableQueue = 1, 2
+
 // fakeNode has one transient queue, and durable ones of equal size.
 type fakeNode struct {
 	*Watcher
-	durableQueues                                    int64
+	durableQueues, trash                             int64
 	durable, transient, paged, surplusLog, watermark int64
 	report                                           blocking.DiskReport
 	scans, reclaimRequests                           int
@@ -23,7 +26,9 @@ type fakeNode struct {
 func newFakeNode() *fakeNode {
 	n := &fakeNode{durableQueues: 1, watermark: 150 * mib}
 	n.Watcher = New(Sources{
-		ReplicatedBytes: func() int64 { return n.durable },
+		ReplicatedBytes: func() int64 { return n.durable + n.trash },
+		DueBytes:        func() int64 { return n.trash },
+		YieldingBytes:   func() int64 { return n.trash },
 		PagedBytes:      func() int64 { return n.paged },
 		SurplusLogBytes: func() int64 { return n.surplusLog },
 		UsualLogBytes:   func() int64 { return 0 },
@@ -34,10 +39,10 @@ func newFakeNode() *fakeNode {
 		Sizes: func() (sizes []shard.QueueSize) {
 			n.scans++
 			for i := int64(0); i < n.durableQueues && n.durable > 0; i++ {
-				sizes = append(sizes, shard.QueueSize{Queue: mq.QueueID(2 + i), Group: 1, Bytes: n.durable / n.durableQueues})
+				sizes = append(sizes, shard.QueueSize{Queue: mq.QueueID(firstDurableQueue + i), Group: 1, Bytes: n.durable / n.durableQueues})
 			}
 			if n.transient > 0 {
-				sizes = append(sizes, shard.QueueSize{Queue: 1, Group: mq.LocalGroup(1), Bytes: n.transient})
+				sizes = append(sizes, shard.QueueSize{Queue: transientQueue, Group: mq.LocalGroup(1), Bytes: n.transient})
 			}
 			return sizes
 		},
@@ -49,6 +54,10 @@ func (n *fakeNode) blocksAt(headroom int64) bool {
 	n.headroom.Store(headroom)
 	n.check(headroom)
 	return len(n.report.Largest) > 0
+}
+
+func (n *fakeNode) blocks(id mq.QueueID) bool {
+	return slices.Contains(n.report.Largest, blocking.LargeQueue{ID: id})
 }
 
 func TestOneQueueTakesNineTenthsOfAnyDisk(t *testing.T) {
@@ -203,7 +212,7 @@ func TestTheSpaceOfAPurgedQueueBlocksNoNeighbour(t *testing.T) {
 	n.blocksAt(60 * mib)
 
 	n.durable = 0
-	if n.blocksAt(60 * mib) {
+	if n.blocksAt(60 * mib); n.blocks(transientQueue) {
 		t.Errorf("report = %+v", n.report)
 	}
 }
@@ -280,5 +289,37 @@ func TestAQueueWhoseSpaceIsFreedDoesNotCountAsTheLargest(t *testing.T) {
 	n.durable = 800 * mib
 	if n.blocksAt(60 * mib); len(n.report.Largest) != 1000 {
 		t.Errorf("%d queues are blocked", len(n.report.Largest))
+	}
+}
+
+// The publishes that have waited arrive at once, and a short disk may have no room for them.
+func TestAPurgedQueueStaysBlockedUntilTheNodeHasReclaimed(t *testing.T) {
+	n := newReclaimedShortNode()
+	n.durable, n.trash = 0, n.durable
+	if n.blocksAt(60 * mib); !n.blocks(firstDurableQueue) || !n.report.IsFreeing {
+		t.Fatalf("before the erasure: %+v", n.report)
+	}
+
+	n.trash = 0
+	if n.blocksAt(60 * mib); !n.blocks(firstDurableQueue) || !n.report.IsFreeing {
+		t.Fatalf("before the reclaim: %+v", n.report)
+	}
+
+	n.TakeUrgency()
+	n.NoteReclaimed(60 * mib) // a backup keeps the files
+	if n.blocksAt(60*mib) || n.report.IsFreeing {
+		t.Errorf("after the reclaim: %+v", n.report)
+	}
+}
+
+func TestAQueueThatIsPurgedDuringAJudgementStaysBlocked(t *testing.T) {
+	n := newReclaimedShortNode()
+	sizes := n.sources.Sizes
+	n.sources.Sizes = func() []shard.QueueSize {
+		n.durable = 0
+		return sizes()
+	}
+	if n.blocksAt(60 * mib); !n.blocks(firstDurableQueue) {
+		t.Errorf("report = %+v", n.report)
 	}
 }
