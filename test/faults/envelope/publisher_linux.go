@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -54,11 +55,24 @@ func (r *run) startPublishers() {
 	wg.Wait()
 }
 
+// limitSendBuffer keeps a crowd of publishers from exhausting the machine's memory for TCP. The kernel would then drop
+// the packets between the nodes too.
+func limitSendBuffer(socket net.Conn, publishers int) error {
+	const crowdBytes, usualBytesMax, bytesMin = 128 << 20, 2 << 20, 64 << 10
+	if publishers*usualBytesMax <= crowdBytes {
+		return nil
+	}
+	return socket.(*net.TCPConn).SetWriteBuffer(max(crowdBytes/publishers, bytesMin))
+}
+
 // publish uses one connection, and returns when all its messages have receipts.
 func (p *publisher) publish(ctx context.Context) error {
 	r := p.run
 	socket, err := r.dial(ctx, p.node, r.load.PublishProtocol)
 	if err != nil {
+		return err
+	}
+	if err := limitSendBuffer(socket, r.load.Publishers); err != nil {
 		return err
 	}
 	s, err := senderFactories[r.load.PublishProtocol](socket, r.messages)
