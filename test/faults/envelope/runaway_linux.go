@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"warren/management/api"
 )
 
 const (
@@ -122,6 +124,8 @@ func (r *run) awaitBlocked() {
 // watchNeighbour sees an alarm.
 func (r *run) restartInTurn() {
 	for _, index := range r.load.restartedNodes() {
+		r.awaitReplicas()
+
 		n := r.nodes[index]
 		r.markDown([]*node{n})
 		n.pid.Store(0)
@@ -129,6 +133,27 @@ func (r *run) restartInTurn() {
 
 		r.pause(outageTime)
 		r.startNodes(n)
+	}
+}
+
+// awaitReplicas waits until all nodes have applied what is committed now. A block cannot slow a replica that catches up,
+// and the log of an absent node then leaves a small disk too little room for it.
+func (r *run) awaitReplicas() {
+	committed := map[uint64]uint64{}
+	for _, n := range r.nodes {
+		status, _ := n.Site().Status()
+		for _, g := range status.Groups {
+			committed[g.ID] = max(committed[g.ID], g.CommitIndex)
+		}
+	}
+
+	r.stallReason.Store(&Violation{Kind: "service", Detail: "a replica does not catch up"})
+	defer r.stallReason.Store(nil)
+	for _, n := range r.nodes {
+		r.await(func() bool {
+			status, err := n.Site().Status()
+			return err == nil && !slices.ContainsFunc(status.Groups, func(g api.Group) bool { return g.AppliedIndex < committed[g.ID] })
+		})
 	}
 }
 
