@@ -78,12 +78,15 @@ func (n *Node) reclaimDisk(ctx context.Context, alarm bool) (more bool) {
 	if followsErasure {
 		defer func() { n.roomMaker.EndReclaim(n.cluster.RetainedBytes()) }()
 	}
+
+	// The watcher must also learn of a reclaim during an alarm, which can last although the disk has a little headroom.
+	isUrgent := n.shortage.TakeUrgency()
+	how := cluster.Reclaiming{IsUrgent: isUrgent || followsErasure, CopyBytesMax: n.copyBytesMax}
 	if alarm {
-		return n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: true}) || more
+		how = cluster.Reclaiming{IsUrgent: true}
 	}
 
-	isUrgent := n.shortage.TakeUrgency()
-	more = n.cluster.Reclaim(ctx, cluster.Reclaiming{IsUrgent: isUrgent || followsErasure, CopyBytesMax: n.copyBytesMax}) || more
+	more = n.cluster.Reclaim(ctx, how) || more
 	if isUrgent {
 		n.shortage.NoteReclaimed(n.alarm.DiskHeadroom())
 	}

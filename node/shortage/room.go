@@ -67,8 +67,8 @@ type RoomMaker struct {
 	slog    *slog.Logger
 	wake    chan struct{} // cap 1
 
-	alarmSinceMs  atomic.Int64 // 0 while the disk has headroom
-	erasureFailed atomic.Bool  // at the last attempt
+	alarmSinceMs atomic.Int64 // 0 while the disk has headroom
+	cannotErase  atomic.Bool  // the last step has failed, or found nothing to erase
 
 	mu           sync.Mutex
 	erased       erasedSpace
@@ -113,7 +113,7 @@ func (m *RoomMaker) YieldingBytes() int64 {
 // DueBytes returns the size of the kept messages if some of them are about to be erased, and otherwise 0.
 func (m *RoomMaker) DueBytes() int64 {
 	kept, unfreed := m.measureKept()
-	if kept == 0 || m.erasureFailed.Load() {
+	if kept == 0 || m.cannotErase.Load() {
 		return 0
 	}
 
@@ -159,19 +159,24 @@ func (m *RoomMaker) Run(ctx context.Context) {
 	for {
 		select {
 		case <-m.wake:
+			m.step(ctx)
 		case <-ctx.Done():
 			return
 		}
+	}
+}
 
-		goal, mustErase := m.check()
-		switch {
-		case !mustErase:
-		case m.giveWay(ctx, goal):
-			await.For(ctx, applyPause)
-			await.Wake(m.wake) // during an alarm, the next measurement takes a second
-		default:
-			await.For(ctx, fruitlessPause)
-		}
+func (m *RoomMaker) step(ctx context.Context) {
+	goal, mustErase := m.check()
+	hasErased := mustErase && m.giveWay(ctx, goal)
+	m.cannotErase.Store(mustErase && !hasErased)
+
+	switch {
+	case hasErased:
+		await.For(ctx, applyPause)
+		await.Wake(m.wake) // during an alarm, the next measurement takes a second
+	case mustErase:
+		await.For(ctx, fruitlessPause)
 	}
 }
 
@@ -232,7 +237,6 @@ func (m *RoomMaker) giveWay(ctx context.Context, goal trash.Goal) (ok bool) {
 	erasureCtx, cancel := context.WithTimeout(ctx, erasureTimeout)
 	defer cancel()
 	found, err := m.sources.GiveWay(erasureCtx, goal)
-	m.erasureFailed.Store(err != nil)
 
 	if (found || err != nil) && ctx.Err() == nil && time.Since(m.loggedAt) >= logInterval {
 		m.loggedAt = time.Now()

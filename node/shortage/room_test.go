@@ -176,12 +176,22 @@ func TestKeptMessagesAreDueOnlyUntilEnoughAreErased(t *testing.T) {
 }
 
 func TestKeptMessagesThatCannotBeErasedAreNotDue(t *testing.T) {
-	withDisk(t, 1000, func(t *testing.T, d *fakeDisk) {
-		d.kept = 950 * mib
-		d.sources.GiveWay = func(context.Context, trash.Goal) (bool, error) { return false, context.DeadlineExceeded }
-		d.giveWay(t.Context(), trash.Goal{})
-		if due := d.DueBytes(); due != 0 {
-			t.Errorf("%d MiB are due", due/mib)
-		}
-	})
+	for name, err := range map[string]error{"a failure": context.DeadlineExceeded, "an undo that waits": nil} {
+		withDisk(t, 1000, func(t *testing.T, d *fakeDisk) {
+			d.kept = 950 * mib
+			d.sources.GiveWay = func(context.Context, trash.Goal) (bool, error) { return false, err }
+			d.step(t.Context())
+			if due := d.DueBytes(); due != 0 {
+				t.Errorf("after %s, %d MiB are due", name, due/mib)
+			}
+
+			d.queued, d.kept = d.kept, 0
+			d.step(t.Context())
+			d.erased = erasedSpace{}
+			d.queued, d.kept = 0, d.queued
+			if due := d.DueBytes(); due != d.kept {
+				t.Errorf("after %s and a new purge, %d MiB are due", name, due/mib)
+			}
+		})
+	}
 }

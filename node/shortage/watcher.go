@@ -184,6 +184,7 @@ func (w *Watcher) check(headroom int64) {
 	switch {
 	case headroom == 0:
 		// The alarm blocks everyone. Operators also raise it on purpose, so it says nothing about any queue.
+		w.awaitsSpace = false
 	case headroom < reserve, w.IsShort() && headroom < shortageEnds.bytes(space):
 		w.judge.unfreedBytes = unfreedOfOneQueue
 		w.judge.sparesLargest = w.isExplainedByKept(shortageEnds.bytes(space) - headroom)

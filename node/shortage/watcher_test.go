@@ -323,3 +323,14 @@ func TestAQueueThatIsPurgedDuringAJudgementStaysBlocked(t *testing.T) {
 		t.Errorf("report = %+v", n.report)
 	}
 }
+
+// A group goes on without a node that has an alarm.
+func TestANodeWithAnAlarmIsNotFreeing(t *testing.T) {
+	n := newReclaimedShortNode()
+	n.durable -= 30 * mib
+	n.blocksAt(60 * mib)
+
+	if n.blocksAt(0); n.report.IsFreeing {
+		t.Errorf("report = %+v", n.report)
+	}
+}
