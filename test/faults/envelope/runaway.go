@@ -17,8 +17,9 @@ var runaways = map[string]string{
 	"amqp10":    "disk=512 messages=14000 size=50000 start=late prefetch=100 via=amqp10",
 	"stomp":     "disk=512 messages=14000 size=50000 start=late prefetch=100 via=stomp",
 
-	// A crowd has 40 MB on its way when it is blocked, and the log doubles that. Both must fit into 7 % of the disk.
-	"publishers": "disk=1280 messages=108000 size=16000 reading=slow prefetch=100 publishers=1000",
+	// A crowd has 40 MB on its way when it is blocked, and the log doubles that. Both, and two files of the log, must
+	// fit into 7 % of the disk.
+	"publishers": "disk=2048 messages=170000 size=16000 reading=slow prefetch=100 publishers=1000",
 	// Each message is logged and stored twice, so those on their way take four times their size.
 	"dead-letters": "disk=1024 messages=28000 size=50000 start=late prefetch=100 ttl=1 dead=durable",
 	// One message makes a snapshot rewrite the last chunk of each queue, which takes up to 16 MB beside a compaction's copies.
