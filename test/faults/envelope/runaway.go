@@ -71,6 +71,16 @@ func (l Load) restartedNodes() (indexes []int) {
 	return indexes
 }
 
+// fitDiskToRestarts enlarges a small disk, and the load with it, if nodes are killed. A node that returns allocates a file of
+// the log, and another for a burst of 8 MB that it has missed, which it then stores twice. On 512 MiB that is more than
+// the reserve of 7 %; see the cost in ADR 102.
+func (l *Load) fitDiskToRestarts() {
+	const diskMin = 1024
+	if l.Disk > 0 && l.Disk < diskMin && len(l.restartedNodes()) > 0 {
+		l.Disk, l.Messages = diskMin, l.Messages*diskMin/l.Disk
+	}
+}
+
 // bystanderVHost returns the vhost of the bystanders. At a quota, a queue of the same vhost goes on only while it has
 // consumers, which a failover interrupts.
 func (l Load) bystanderVHost() string {

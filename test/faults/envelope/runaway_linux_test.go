@@ -17,6 +17,7 @@ func TestRunaways(t *testing.T) {
 				t.Parallel()
 				l, _ := Parse(line) // see TestRunawaysAreFeasibleAndExceedTheirSpace
 				l.Nodes = nodes
+				l.fitDiskToRestarts()
 				if l.Disk > 0 {
 					requireMounts(t)
 				}
