@@ -39,9 +39,10 @@ func backlogNearDiskLimit(l *lab) {
 	l.resolves()
 }
 
+// The first blocks can end when the node frees its log, so the queue grows until one lasts.
 func backlogAtDiskLimit(l *lab) {
 	l.startWithForgottenQueue()
-	l.fillUntil(`warren_blocked_queues > 0`)
+	l.fillUntil(`ALERTS{alertname="WarrenQueuesBlocked",alertstate="firing"}`)
 	l.fires("")
 	l.ctl("delete_queue", "forgotten")
 	l.resolves()
