@@ -39,6 +39,9 @@ const (
 	FlagWorking  = 1 << 2 // keep-alive: the request is still being processed
 )
 
+// PooledBytesMax is the size of the largest request body that Serve reads into a pooled buffer.
+const PooledBytesMax = growStepBytes
+
 // Body size limits per role. At most growStepBytes are allocated before the data arrives.
 const (
 	ControlBytesMax = 64 << 10

@@ -45,7 +45,7 @@ func (t *Transport) sendHeartbeat(to string, a *raft.AppendEntriesRequest, r *ra
 		age := elapsed.Since(sentAt)
 		t.sleepUntil(tick.Next(time.Now().Add(-age), t.HeartbeatInterval), expedited)
 	}
-	err := t.sendAppend(to, a, r)
+	err := t.sendEmpty(to, a, r)
 	if err != nil || !r.Success {
 		t.progress.doubt(to)
 		t.idle.probes.Notify()

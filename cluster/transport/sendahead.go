@@ -31,7 +31,7 @@ const (
 	aheadRequestsMax = pipeline.DepthMax
 	// aheadQueueBytesMax is the size of a follower's send queue above which no entries are sent ahead to it.
 	// Such a slow follower gets larger batches through Raft's own requests.
-	aheadQueueBytesMax = requestBytesMax
+	aheadQueueBytesMax = windowBytesMax
 )
 
 // sendAheadTracker tracks the entries that were sent to followers before Raft replicated them.
@@ -63,7 +63,7 @@ type aheadRequest struct {
 func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 	t.spares.recordAppend(entries)
 	t.idle.probes.Notify()
-	if countFitting(entries) < len(entries) || t.Votes.hasResigned(entries[0].Term) || t.Votes.withholds.Load() {
+	if countFitting(entries, windowBytesMax) < len(entries) || t.Votes.hasResigned(entries[0].Term) || t.Votes.withholds.Load() {
 		return
 	}
 	prev, last := entries[0].Index-1, entries[len(entries)-1]

@@ -26,8 +26,6 @@ const (
 	// dataTimeoutMin is the minimum timeout of an AppendEntries with entries. It includes the follower's
 	// fsync.
 	dataTimeoutMin = 10 * time.Second
-	// requestBytesMax limits the size of a request with several entries. It equals the log's largest write.
-	requestBytesMax = 8 << 20
 	// repeatEvery is how often a follower that applies slowly is checked for Pacer.Repeat.
 	repeatEvery = 2 * time.Millisecond
 	// inboxMax limits the requests that wait for one group's Raft.
@@ -145,7 +143,7 @@ func (t *Transport) serve() {
 		}
 		select {
 		case in := <-t.inbox:
-			in.done(t.handle(in.rpc))
+			t.handleQueued(in)
 		case <-repeat:
 			t.pacer.Load().Repeat(t.callRaft)
 		case <-t.closed:
@@ -295,10 +293,7 @@ func (t *Transport) context(timeout time.Duration) (context.Context, context.Can
 // AppendEntries sends entries, or a heartbeat if there are none. Heartbeats use their own connection, so that
 // entries never delay them.
 //
-// Raft limits a request only by its number of entries, so the entries are split into sequential requests of
-// at most requestBytesMax, unless a single entry is larger. Raft gets a single response: that to the last
-// request, or the first failure. After a failure Raft resends all the entries, and the peer does not rewrite
-// those that it already has.
+// A large request is sent in parts; see parts.go.
 func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	if isHeartbeat(a) {
 		return t.sendHeartbeat(string(to), a, r)
@@ -327,64 +322,24 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 	return err
 }
 
-// appendInParts sends a request from Raft as one or more smaller requests.
-func (t *Transport) appendInParts(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
-	part := *a
-	t.addStamp(to, &part)
-	for rest := a.Entries; ; {
-		n := countFitting(rest)
-		part.Entries, rest = rest[:n], rest[n:]
-		part.LeaderCommitIndex = a.LeaderCommitIndex
-		part.LeaderCommitIndex = safeCommit(&part) // older builds do not check this themselves
-		err := t.retryWhileAbsent(to, a.Term, func() error { return t.sendAppend(to, &part, r) })
-		if err != nil || !r.Success || len(rest) == 0 {
-			return err
-		}
-		part.PrevLogEntry, part.PrevLogTerm = part.Entries[n-1].Index, part.Entries[n-1].Term
-		*stampOf(&part) = nil
-	}
-}
-
-// countFitting returns how many of the entries fit in one request: at least one.
-func countFitting(entries []*raft.Log) int {
-	bytes := 0
-	for i, e := range entries {
-		if bytes += len(e.Data) + len(e.Extensions); bytes > requestBytesMax && i > 0 {
-			return i
-		}
-	}
-	return len(entries)
-}
-
-func (t *Transport) sendAppend(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
+// sendEmpty sends a request without entries on the control connection, and waits for its response.
+func (t *Transport) sendEmpty(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	if err := t.awaitRelease(); err != nil {
 		return err
 	}
-	if t.Votes.hasResigned(a.Term) || len(a.Entries) == 0 && t.hasSteppedDown(a.Term) {
+	if t.Votes.hasResigned(a.Term) || t.hasSteppedDown(a.Term) {
 		return errStaleTerm
 	}
-	body, data := encodeAppend(a)
+
+	body, _ := encodeAppend(a)
 	sentAt := elapsed.Now()
-	if len(a.Entries) == 0 {
-		ctx, cancel := t.context(t.CallTimeout)
-		defer cancel()
-		s, err := t.Client.Send(ctx, to, port.RoleControl, t.head(), body, nil)
-		if err != nil {
-			return err
-		}
-		return t.awaitResponse(ctx, to, s, a, sentAt, r)
-	}
-	ctx, cancel := t.context(dataTimeout(body, data))
+	ctx, cancel := t.context(t.CallTimeout)
 	defer cancel()
-	s, err := t.Client.Send(ctx, to, port.RoleData, t.head(), body, data)
+	s, err := t.Client.Send(ctx, to, port.RoleControl, t.head(), body, nil)
 	if err != nil {
 		return err
 	}
-	t.sendAhead.recordSent(to, a)
-	if err = t.awaitResponse(ctx, to, s, a, sentAt, r); err != nil || !r.Success {
-		t.sendAhead.reset(to)
-	}
-	return err
+	return t.awaitResponse(ctx, to, s, a, sentAt, r)
 }
 
 // head returns the frame header of an AppendEntries.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -186,50 +185,6 @@ func entriesOf(bytes ...int) (entries []*raft.Log) {
 		entries = append(entries, &raft.Log{Index: uint64(8 + i), Term: 3, Data: zeros[:n]})
 	}
 	return entries
-}
-
-func TestLargeAppendIsSplit(t *testing.T) {
-	clustertest.RunWithFakeClock(t, func(t *testing.T) {
-		const limit = requestBytesMax
-		for _, c := range []struct {
-			name            string
-			bytes           []int
-			rejectedRequest int    // the request that the peer refuses
-			want            string // per request: its entries, the previous entry, and the commit index
-		}{
-			{"few", []int{10, 10, 10}, 0, "8-10 after 7/2, 10"},
-			{"exactly the limit", []int{limit / 2, limit / 2}, 0, "8-9 after 7/2, 9"},
-			{"one too many", []int{limit / 2, limit / 2, 1}, 0, "8-9 after 7/2, 9; 10-10 after 9/3, 10"},
-			{"oversized entries", []int{5, limit + 1, 5, limit, 5}, 0,
-				"8-8 after 7/2, 8; 9-9 after 8/3, 9; 10-10 after 9/3, 10; 11-11 after 10/3, 11; 12-12 after 11/3, 11"},
-			{"the second is refused", []int{limit, limit, limit}, 2, "8-8 after 7/2, 8; 9-9 after 8/3, 9"},
-		} {
-			var got []string
-			tr := newTransportWithPeer(t, func(q rpc.Request) {
-				a, err := decodeAppend(q.Body)
-				if err != nil {
-					t.Error(err)
-					return
-				}
-				got = append(got, fmt.Sprintf("%d-%d after %d/%d, %d", a.Entries[0].Index, a.Entries[len(a.Entries)-1].Index, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex))
-				q.Respond(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: len(got) != c.rejectedRequest, LastLog: uint64(len(got))}), nil)
-			})
-			a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 11, Entries: entriesOf(c.bytes...)}
-			var r raft.AppendEntriesResponse
-			if err := tr.AppendEntries("", "peer", a, &r); err != nil {
-				t.Fatalf("%s: %v", c.name, err)
-			}
-			if text := strings.Join(got, "; "); text != c.want {
-				t.Errorf("%s: sent %s, want %s", c.name, text, c.want)
-			}
-			if r.Success != (c.rejectedRequest == 0) || r.LastLog != uint64(len(got)) {
-				t.Errorf("%s: got %+v, want the last of %d responses", c.name, r, len(got))
-			}
-			if len(a.Entries) != len(c.bytes) || a.PrevLogEntry != 7 || a.LeaderCommitIndex != 11 {
-				t.Errorf("%s: Raft's request was modified", c.name)
-			}
-		}
-	})
 }
 
 // The sender must limit the commit index, because a peer on an older build adopts it up to the end of its own

@@ -1,0 +1,74 @@
+package transport
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// A follower's Raft syncs the log once for each request. Requests that queue up meanwhile, such as the parts of a large
+// one, are therefore merged, so that a follower with slow syncs is not limited to one part for each sync.
+//
+// This is safe because the leader could have sent the merged request itself: the entries are from one leader and
+// one term, and each request names the last entry of the one before it. Each of them gets the response to the merged
+// request. A success means that all their entries are synced, and any other response makes the leader send them again.
+
+// handleQueued handles a request, and those that are queued behind it.
+func (t *Transport) handleQueued(in inbound) {
+	for {
+		var next inbound
+		select {
+		case next = <-t.inbox:
+		default:
+			in.done(t.handle(in.rpc))
+			return
+		}
+
+		if canMerge(in.rpc.Command, next.rpc.Command) {
+			in = mergeRequests(in, next)
+			continue
+		}
+
+		in.done(t.handle(in.rpc))
+		in = next
+	}
+}
+
+// canMerge reports whether the second request continues the first, and both fit into one write of the log.
+func canMerge(first, second any) bool {
+	a, firstHasEntries := asAppendWithEntries(first)
+	b, secondHasEntries := asAppendWithEntries(second)
+	if !firstHasEntries || !secondHasEntries {
+		return false
+	}
+
+	last := a.Entries[len(a.Entries)-1]
+	switch {
+	case b.Term != a.Term || !bytes.Equal(b.ID, a.ID):
+		return false
+	case b.PrevLogEntry != last.Index || b.PrevLogTerm != last.Term:
+		return false
+	case isStamp(*stampOf(b)): // it must be compared with the log
+		return false
+	}
+	return sumBytes(a.Entries)+sumBytes(b.Entries) <= windowBytesMax
+}
+
+func asAppendWithEntries(cmd any) (*raft.AppendEntriesRequest, bool) {
+	a, isAppend := cmd.(*raft.AppendEntriesRequest)
+	return a, isAppend && len(a.Entries) > 0
+}
+
+// mergeRequests returns one request in place of two that canMerge has accepted.
+func mergeRequests(first, second inbound) inbound {
+	merged := *first.rpc.Command.(*raft.AppendEntriesRequest)
+	b := second.rpc.Command.(*raft.AppendEntriesRequest)
+	merged.Entries = slices.Concat(merged.Entries, b.Entries)
+	merged.LeaderCommitIndex = max(merged.LeaderCommitIndex, b.LeaderCommitIndex)
+
+	return inbound{rpc: raft.RPC{Command: &merged}, done: func(r raft.RPCResponse) {
+		first.done(r)
+		second.done(r)
+	}}
+}
