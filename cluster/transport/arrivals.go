@@ -14,7 +14,8 @@ import (
 //
 // This is safe because Recycle releases a buffer only when each possible reader has finished:
 //
-//   - Raft and the log have finished with the request, because its response has been sent.
+//   - Raft and the log have finished with the request, because its response has been sent. The Pacer keeps only a
+//     copy of its header.
 //   - The Machine has applied the entries, and holds a reference if it keeps any data.
 //   - No later reader finds the entries in the log's cache, because they have been evicted.
 //   - This node has not become the leader and taken the entries from the cache to send them, because it is

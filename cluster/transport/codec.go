@@ -14,7 +14,7 @@ import (
 // entryBytesMin is the minimum size of an encoded entry. It limits the entry count that a message can claim.
 const entryBytesMin = 6
 
-// entriesMax limits the entries of one message. Raft sends at most 64.
+// entriesMax limits the entries of one message. A leader sends at most 256.
 const entriesMax = 4096
 
 func appendRPCHeader(dst []byte, h raft.RPCHeader) []byte {

@@ -35,7 +35,7 @@ func (t *Transport) handleQueued(in inbound) {
 	}
 }
 
-// canMerge reports whether the second request continues the first, and both fit into one write of the log.
+// canMerge reports whether the second request continues the first, and both fit into one window.
 func canMerge(first, second any) bool {
 	a, firstHasEntries := asAppendWithEntries(first)
 	b, secondHasEntries := asAppendWithEntries(second)

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"errors"
 	"sync/atomic"
 	"time"
@@ -55,7 +56,7 @@ func (p *Pacer) Forward(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft
 		r := p.forwardAppend(c, send)
 		if isAppendAccepted(r) && c.LeaderCommitIndex < p.Committed.Load() {
 			p.lastCommit, p.repeatUntil = c.LeaderCommitIndex, time.Now().Add(p.RepeatFor)
-			p.heartbeat = raft.AppendEntriesRequest{RPCHeader: c.RPCHeader, Term: c.Term}
+			p.heartbeat = raft.AppendEntriesRequest{RPCHeader: cloneHeader(c.RPCHeader), Term: c.Term}
 		}
 		return r
 	case *raft.InstallSnapshotRequest:
@@ -65,6 +66,12 @@ func (p *Pacer) Forward(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft
 		return p.forwardSnapshot(rpc, send)
 	}
 	return send(rpc)
+}
+
+// cloneHeader returns a header that stays valid after its request's buffer is recycled.
+func cloneHeader(h raft.RPCHeader) raft.RPCHeader {
+	h.ID, h.Addr = bytes.Clone(h.ID), bytes.Clone(h.Addr)
+	return h
 }
 
 // IsRepeating reports whether Repeat may have work to do.

@@ -70,6 +70,28 @@ func TestTransportPacesOnlyAppends(t *testing.T) {
 	}
 }
 
+// A request's header is in the buffer of its entries, which is reused once they are applied.
+func TestRepeatedHeartbeatOutlivesRequestBuffer(t *testing.T) {
+	limit, leader := uint64(3), ""
+	p := &Pacer{CommitLimit: func(commit uint64) uint64 { return min(commit, limit) }, RepeatFor: time.Hour}
+	accept := func(rpc raft.RPC) raft.RPCResponse {
+		a := rpc.Command.(*raft.AppendEntriesRequest)
+		leader = string(a.ID) + " at " + string(a.Addr)
+		return raft.RPCResponse{Response: &raft.AppendEntriesResponse{Success: true}}
+	}
+
+	body := []byte("node1")
+	a := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: body, Addr: body}, Term: 5, PrevLogEntry: 9, LeaderCommitIndex: 9}
+	p.Forward(raft.RPC{Command: a}, accept)
+	copy(body, "other")
+
+	limit, leader = 9, ""
+	p.Repeat(accept)
+	if want := "node1 at node1"; leader != want {
+		t.Errorf("the repeated heartbeat is from %q, want %q", leader, want)
+	}
+}
+
 func TestPacerRepeatsBetweenHeartbeats(t *testing.T) {
 	for name, c := range map[string]struct {
 		interleave func(tr *Transport)

@@ -1,8 +1,6 @@
 package transport
 
 import (
-	"time"
-
 	"github.com/hashicorp/raft"
 
 	"warren/cluster/port"
@@ -30,15 +28,14 @@ const (
 	partBytesMax = rpc.PooledBytesMax - partFieldBytes
 	// partFieldBytes is the room for the fields of a part and of its entries.
 	partFieldBytes = 16 << 10
-	// windowBytesMax limits the entries that are sent to a follower at once. It equals the log's largest write.
+	// windowBytesMax limits the entries that are in flight to a follower, or that it merges, unless a single one is larger.
 	windowBytesMax = 8 << 20
 )
 
 // sentPart is a part whose response has not been read.
 type sentPart struct {
 	*rpc.PendingCall
-	sentAt  elapsed.Instant
-	timeout time.Duration
+	sentAt elapsed.Instant
 }
 
 // appendInParts sends a request from Raft as one or more smaller requests.
@@ -101,20 +98,21 @@ func sumBytes(entries []*raft.Log) int {
 	return bytes
 }
 
-// countInWindow returns how many of the parts may be in flight together: at least one.
-func countInWindow(parts []raft.AppendEntriesRequest) int {
+// measureWindow returns how many of the parts may be in flight together, at least one, and the size of their entries.
+func measureWindow(parts []raft.AppendEntriesRequest) (count, bytes int) {
+	count, bytes = 1, sumBytes(parts[0].Entries)
 	if isStamp(*stampOf(&parts[0])) {
-		return 1
+		return count, bytes
 	}
 
-	bytes := 0
-	for i := range parts {
-		bytes += sumBytes(parts[i].Entries)
-		if bytes > windowBytesMax && i > 0 {
-			return i
+	for _, part := range parts[1:] {
+		partBytes := sumBytes(part.Entries)
+		if bytes+partBytes > windowBytesMax {
+			break
 		}
+		count, bytes = count+1, bytes+partBytes
 	}
-	return len(parts)
+	return count, bytes
 }
 
 // sendParts sends the parts until one fails or is rejected, and returns how many were accepted before that. It sets r to
@@ -128,7 +126,8 @@ func (t *Transport) sendParts(to string, parts []raft.AppendEntriesRequest, r *r
 	}()
 
 	for ; accepted < len(parts); accepted++ {
-		for window := countInWindow(parts[accepted:]); len(inFlight) < window; {
+		count, bytes := measureWindow(parts[accepted:])
+		for len(inFlight) < count {
 			s, err := t.sendPart(to, &parts[accepted+len(inFlight)])
 			if err != nil {
 				return accepted, err
@@ -136,9 +135,12 @@ func (t *Transport) sendParts(to string, parts []raft.AppendEntriesRequest, r *r
 			inFlight = append(inFlight, s)
 		}
 
+		// The timeout is that of the whole window, because the follower may store it before it responds.
 		oldest := inFlight[0]
 		inFlight = inFlight[1:]
-		err := t.awaitPart(to, oldest, &parts[accepted], r)
+		ctx, cancel := t.context(dataTimeout(bytes))
+		err := t.awaitResponse(ctx, to, oldest.PendingCall, &parts[accepted], oldest.sentAt, r)
+		cancel()
 		if err != nil || !r.Success {
 			return accepted, err
 		}
@@ -156,8 +158,8 @@ func (t *Transport) sendPart(to string, a *raft.AppendEntriesRequest) (sentPart,
 	}
 
 	body, data := encodeAppend(a)
-	sentAt, timeout := elapsed.Now(), dataTimeout(body, data)
-	ctx, cancel := t.context(timeout)
+	sentAt := elapsed.Now()
+	ctx, cancel := t.context(dataTimeoutMin)
 	defer cancel()
 	call, err := t.Client.Send(ctx, to, port.RoleData, t.head(), body, data)
 	if err != nil {
@@ -165,13 +167,5 @@ func (t *Transport) sendPart(to string, a *raft.AppendEntriesRequest) (sentPart,
 	}
 
 	t.sendAhead.recordSent(to, a)
-	return sentPart{PendingCall: call, sentAt: sentAt, timeout: timeout}, nil
-}
-
-// awaitPart waits for the response to the oldest part in flight. Its timeout starts here, because the parts before it
-// had the link until this call.
-func (t *Transport) awaitPart(to string, s sentPart, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
-	ctx, cancel := t.context(s.timeout)
-	defer cancel()
-	return t.awaitResponse(ctx, to, s.PendingCall, a, s.sentAt, r)
+	return sentPart{PendingCall: call, sentAt: sentAt}, nil
 }

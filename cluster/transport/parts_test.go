@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -144,8 +145,8 @@ func TestWindowOfPartsTakesOneRoundTrip(t *testing.T) {
 	})
 }
 
-// A follower that rejects a stamp has a different entry with the same index and term, so it would accept the next part.
-func TestNoPartFollowsUnacceptedStamp(t *testing.T) {
+// A follower that rejects the stamp could accept the next part, so that part waits for the response.
+func TestStampedPartIsSentAlone(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		p := newDistantPeer(t)
 		p.Stamps = func() bool { return true }
@@ -177,6 +178,23 @@ func TestSuccessOfLaterPartHidesNoFailure(t *testing.T) {
 	}
 }
 
+// The windows of other groups may be ahead on the connection, so the first part needs the time of a whole window.
+func TestFirstPartHasTimeoutOfWindow(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		var requests atomic.Int32
+		tr := newTransportWithPeer(t, func(q rpc.Request) {
+			requests.Add(1)
+			time.AfterFunc(dataTimeout(4*partBytesMax)-time.Second, func() { q.Respond(appendResponse(true), nil) })
+		})
+
+		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, Entries: entriesOf(slices.Repeat([]int{partBytesMax}, 4)...)}
+		err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse))
+		if err != nil || requests.Load() != 4 {
+			t.Errorf("got %v after %d requests, want a success after 4", err, requests.Load())
+		}
+	})
+}
+
 func TestRetryResumesAtUnansweredPart(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		p := newDistantPeer(t)
@@ -190,7 +208,7 @@ func TestRetryResumesAtUnansweredPart(t *testing.T) {
 			t.Fatalf("not accepted: %v", err)
 		}
 
-		retry := 1 + dataTimeout(make([]byte, partBytesMax), nil)/roundTrip
+		retry := 1 + dataTimeout(2*partBytesMax)/roundTrip
 		p.checkArrivals(t, fmt.Sprintf("8@0 9@0 10@0 9@%d 10@%[1]d", int(retry)))
 	})
 }

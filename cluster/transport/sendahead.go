@@ -83,7 +83,7 @@ func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 		if body == nil {
 			body, data = encodeAppend(&a)
 		}
-		q := aheadRequest{sentAt: elapsed.Now(), timeout: dataTimeout(body, data), prev: prev, onSuccess: a}
+		q := aheadRequest{sentAt: elapsed.Now(), timeout: dataTimeout(sumBytes(entries)), prev: prev, onSuccess: a}
 		q.onSuccess.PrevLogEntry, q.onSuccess.Entries = last.Index, nil
 		if q.PendingCall = t.Client.TrySend(id, port.RoleData, t.head(), body, data, aheadQueueBytesMax); q.PendingCall != nil {
 			f.lastSent = last.Index

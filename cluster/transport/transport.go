@@ -345,13 +345,9 @@ func (t *Transport) sendEmpty(to string, a *raft.AppendEntriesRequest, r *raft.A
 // head returns the frame header of an AppendEntries.
 func (t *Transport) head() rpc.Head { return rpc.Head{Type: rpc.TypeAppend, Group: t.Group} }
 
-// dataTimeout returns the timeout of an AppendEntries with entries.
-func dataTimeout(body []byte, data [][]byte) time.Duration {
-	n := len(body)
-	for _, d := range data {
-		n += len(d)
-	}
-	return dataTimeoutMin + time.Duration(n/wire.BytesPerSecondMin)*time.Second
+// dataTimeout returns the timeout of an AppendEntries whose entries have that many bytes.
+func dataTimeout(bytes int) time.Duration {
+	return dataTimeoutMin + time.Duration(bytes/wire.BytesPerSecondMin)*time.Second
 }
 
 // awaitResponse waits for the response to an AppendEntries, and records a success.
