@@ -34,9 +34,10 @@ const (
 
 // Flags of a frame.
 const (
-	FlagResponse = 1 << 0
-	FlagError    = 1 << 1 // the body is an error's text
-	FlagWorking  = 1 << 2 // keep-alive: the request is still being processed
+	FlagResponse  = 1 << 0
+	FlagError     = 1 << 1 // the body is an error's text
+	FlagWorking   = 1 << 2 // keep-alive: the request is still being processed
+	FlagContinued = 1 << 3 // the group's next request follows at once; a hint, which older builds ignore
 )
 
 // PooledBytesMax is the size of the largest request body that Serve reads into a pooled buffer.

@@ -3,6 +3,7 @@ package transport
 import (
 	"bytes"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -17,22 +18,51 @@ import (
 // handleQueued handles a request, and those that are queued behind it.
 func (t *Transport) handleQueued(in inbound) {
 	for {
-		var next inbound
-		select {
-		case next = <-t.inbox:
-		default:
-			in.done(t.handle(in.rpc))
-			return
-		}
-
-		if canMerge(in.rpc.Command, next.rpc.Command) {
+		next, found := t.takeNext(in)
+		if found && canMerge(in.rpc.Command, next.rpc.Command) {
 			in = mergeRequests(in, next)
 			continue
 		}
 
-		in.done(t.handle(in.rpc))
+		t.handleTimed(in)
+		if !found {
+			return
+		}
 		in = next
 	}
+}
+
+// takeNext returns the request behind in. If the leader has announced one, it waits for as long as a separate sync would
+// take. If the link is slower than that, the follower stores what it has while it receives the rest.
+func (t *Transport) takeNext(in inbound) (next inbound, found bool) {
+	select {
+	case next = <-t.inbox:
+		return next, true
+	default:
+	}
+	if !in.isContinued {
+		return next, false
+	}
+
+	select {
+	case next = <-t.inbox:
+		return next, true
+	case <-time.After(t.storeDuration):
+		return next, false
+	case <-t.closed:
+		return next, false
+	}
+}
+
+// handleTimed responds to a request, and records how long its entries took.
+func (t *Transport) handleTimed(in inbound) {
+	_, hasEntries := asAppendWithEntries(in.rpc.Command)
+	begin := time.Now()
+	r := t.handle(in.rpc)
+	if hasEntries {
+		t.storeDuration = time.Since(begin)
+	}
+	in.done(r)
 }
 
 // canMerge reports whether the second request continues the first, and both fit into one window.
@@ -67,7 +97,7 @@ func mergeRequests(first, second inbound) inbound {
 	merged.Entries = slices.Concat(merged.Entries, b.Entries)
 	merged.LeaderCommitIndex = max(merged.LeaderCommitIndex, b.LeaderCommitIndex)
 
-	return inbound{rpc: raft.RPC{Command: &merged}, done: func(r raft.RPCResponse) {
+	return inbound{rpc: raft.RPC{Command: &merged}, isContinued: second.isContinued, done: func(r raft.RPCResponse) {
 		first.done(r)
 		second.done(r)
 	}}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"warren/cluster/clustertest"
+	"warren/cluster/rpc"
 )
 
 // requestAfter returns a request of term 3 with one entry, in which everything before that entry is committed.
@@ -77,4 +78,52 @@ func TestOnlyContinuingRequestIsMerged(t *testing.T) {
 			}
 		})
 	}
+}
+
+// syncsOfWindow sends two windows of parts to a follower whose syncs take syncTime, over a link that needs partTime for
+// each part. It returns the number of entries in each sync of the second window.
+func syncsOfWindow(t *testing.T, syncTime, partTime time.Duration) (syncs []int) {
+	follower := newTransportWithPeer(t, nil)
+	go func() {
+		for {
+			select {
+			case q := <-follower.Consumer():
+				syncs = append(syncs, len(q.Command.(*raft.AppendEntriesRequest).Entries))
+				clustertest.Pause(syncTime)
+				q.Respond(&raft.AppendEntriesResponse{Term: 3, Success: true}, nil)
+			case <-follower.closed:
+				return
+			}
+		}
+	}()
+
+	follower.Health = new(Health)
+	leader := newTransportWithPeer(t, func(q rpc.Request) {
+		clustertest.Pause(partTime)
+		follower.Receive(q)
+	})
+	for range 2 {
+		syncs = nil
+		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, Entries: entriesOf(slices.Repeat([]int{partBytesMax}, 4)...)}
+		if err := leader.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return syncs
+}
+
+func TestSlowDiskSyncsWindowOnce(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		if got, want := syncsOfWindow(t, 20*time.Millisecond, 2*time.Millisecond), []int{4}; !slices.Equal(got, want) {
+			t.Errorf("the syncs had %v entries, want %v", got, want)
+		}
+	})
+}
+
+func TestFastDiskSyncsWhileWindowArrives(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		if got, want := syncsOfWindow(t, 2*time.Millisecond, 20*time.Millisecond), []int{1, 1, 1, 1}; !slices.Equal(got, want) {
+			t.Errorf("the syncs had %v entries, want %v", got, want)
+		}
+	})
 }

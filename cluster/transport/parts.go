@@ -128,7 +128,8 @@ func (t *Transport) sendParts(to string, parts []raft.AppendEntriesRequest, r *r
 	for ; accepted < len(parts); accepted++ {
 		count, bytes := measureWindow(parts[accepted:])
 		for len(inFlight) < count {
-			s, err := t.sendPart(to, &parts[accepted+len(inFlight)])
+			isContinued := len(inFlight)+1 < count
+			s, err := t.sendPart(to, &parts[accepted+len(inFlight)], isContinued)
 			if err != nil {
 				return accepted, err
 			}
@@ -149,7 +150,7 @@ func (t *Transport) sendParts(to string, parts []raft.AppendEntriesRequest, r *r
 }
 
 // sendPart sends a part, and does not wait for its response.
-func (t *Transport) sendPart(to string, a *raft.AppendEntriesRequest) (sentPart, error) {
+func (t *Transport) sendPart(to string, a *raft.AppendEntriesRequest, isContinued bool) (sentPart, error) {
 	if err := t.awaitRelease(); err != nil {
 		return sentPart{}, err
 	}
@@ -157,11 +158,16 @@ func (t *Transport) sendPart(to string, a *raft.AppendEntriesRequest) (sentPart,
 		return sentPart{}, errStaleTerm
 	}
 
+	head := t.head()
+	if isContinued {
+		head.Flags = rpc.FlagContinued
+	}
+
 	body, data := encodeAppend(a)
 	sentAt := elapsed.Now()
 	ctx, cancel := t.context(dataTimeoutMin)
 	defer cancel()
-	call, err := t.Client.Send(ctx, to, port.RoleData, t.head(), body, data)
+	call, err := t.Client.Send(ctx, to, port.RoleData, head, body, data)
 	if err != nil {
 		return sentPart{}, err
 	}

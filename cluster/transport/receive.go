@@ -28,7 +28,8 @@ func (t *Transport) Receive(q rpc.Request) {
 	if a, ok := cmd.(*raft.AppendEntriesRequest); ok && len(a.Entries) > 0 && t.Buffers != nil {
 		x = t.recycler.add(t.Buffers, q.Body, a, t.pacer.Load().recycleBytesLimit())
 	}
-	t.deliver(inbound{rpc: raft.RPC{Command: cmd}, done: func(r raft.RPCResponse) {
+	isContinued := q.Head.Flags&rpc.FlagContinued != 0
+	t.deliver(inbound{rpc: raft.RPC{Command: cmd}, isContinued: isContinued, done: func(r raft.RPCResponse) {
 		if x != nil {
 			t.recycler.recordResponse(x, r)
 		}
@@ -78,6 +79,7 @@ func encodeResponse(r raft.RPCResponse) ([]byte, error) {
 
 // inbound is a request for this group's Raft.
 type inbound struct {
-	rpc  raft.RPC // without RespChan
-	done func(raft.RPCResponse)
+	rpc         raft.RPC // without RespChan
+	done        func(raft.RPCResponse)
+	isContinued bool // see rpc.FlagContinued
 }
