@@ -15,51 +15,62 @@ import (
 // one term, and each request names the last entry of the one before it. Each of them gets the response to the merged
 // request. A success means that all their entries are synced, and any other response makes the leader send them again.
 
+// partWaitMax limits the wait for announced parts. After a stalled sync, a follower must not hold entries until an election.
+const partWaitMax = 100 * time.Millisecond
+
 // handleQueued handles a request, and those that are queued behind it.
 func (t *Transport) handleQueued(in inbound) {
+	for found := true; found; {
+		var merged inbound
+		merged, in, found = t.mergeQueued(in)
+		t.handleTimed(merged)
+	}
+}
+
+// mergeQueued merges into a request those that continue it. It also returns the first one that does not, if there is any.
+//
+// If the leader has announced more parts, it waits for as long as a separate sync would take. On a link that is slower
+// than that, the follower stores what it has while it receives the rest.
+func (t *Transport) mergeQueued(first inbound) (merged, next inbound, found bool) {
+	merged = first
+	deadline := time.Now().Add(min(t.storeDuration, partWaitMax))
 	for {
-		next, found := t.takeNext(in)
-		if found && canMerge(in.rpc.Command, next.rpc.Command) {
-			in = mergeRequests(in, next)
-			continue
+		next, found = t.takeQueued()
+		if !found && merged.isContinued {
+			next, found = t.awaitQueued(deadline)
 		}
-
-		t.handleTimed(in)
-		if !found {
-			return
+		if !found || !canMerge(merged.rpc.Command, next.rpc.Command) {
+			return merged, next, found
 		}
-		in = next
+		merged = mergeRequests(merged, next)
 	}
 }
 
-// takeNext returns the request behind in. If the leader has announced one, it waits for as long as a separate sync would
-// take. If the link is slower than that, the follower stores what it has while it receives the rest.
-func (t *Transport) takeNext(in inbound) (next inbound, found bool) {
+func (t *Transport) takeQueued() (in inbound, found bool) {
 	select {
-	case next = <-t.inbox:
-		return next, true
+	case in = <-t.inbox:
+		return in, true
 	default:
-	}
-	if !in.isContinued {
-		return next, false
-	}
-
-	select {
-	case next = <-t.inbox:
-		return next, true
-	case <-time.After(t.storeDuration):
-		return next, false
-	case <-t.closed:
-		return next, false
+		return in, false
 	}
 }
 
-// handleTimed responds to a request, and records how long its entries took.
+func (t *Transport) awaitQueued(deadline time.Time) (in inbound, found bool) {
+	select {
+	case in = <-t.inbox:
+		return in, true
+	case <-time.After(time.Until(deadline)):
+	case <-t.closed:
+	}
+	return in, false
+}
+
+// handleTimed responds to a request, and records how long it took if it stored entries.
 func (t *Transport) handleTimed(in inbound) {
 	_, hasEntries := asAppendWithEntries(in.rpc.Command)
 	begin := time.Now()
 	r := t.handle(in.rpc)
-	if hasEntries {
+	if hasEntries && isAppendAccepted(r) {
 		t.storeDuration = time.Since(begin)
 	}
 	in.done(r)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -80,49 +81,81 @@ func TestOnlyContinuingRequestIsMerged(t *testing.T) {
 	}
 }
 
-// syncsOfWindow sends two windows of parts to a follower whose syncs take syncTime, over a link that needs partTime for
-// each part. It returns the number of entries in each sync of the second window.
-func syncsOfWindow(t *testing.T, syncTime, partTime time.Duration) (syncs []int) {
-	follower := newTransportWithPeer(t, nil)
-	go func() {
-		for {
-			select {
-			case q := <-follower.Consumer():
-				syncs = append(syncs, len(q.Command.(*raft.AppendEntriesRequest).Entries))
-				clustertest.Pause(syncTime)
-				q.Respond(&raft.AppendEntriesResponse{Term: 3, Success: true}, nil)
-			case <-follower.closed:
-				return
-			}
-		}
-	}()
+// slowFollower is a follower whose disk and link take simulated time.
+type slowFollower struct {
+	leader             *Transport
+	syncTime, partTime atomic.Int64 // the durations of a sync, and of a part's transfer
+	syncs              []int        // the number of entries in each sync
+}
 
+// newSlowFollower returns a follower that has synced once.
+func newSlowFollower(t *testing.T, syncTime, partTime time.Duration) *slowFollower {
+	f := new(slowFollower)
+	f.syncTime.Store(int64(syncTime))
+	f.partTime.Store(int64(partTime))
+
+	follower := newTransportWithPeer(t, nil)
 	follower.Health = new(Health)
-	leader := newTransportWithPeer(t, func(q rpc.Request) {
-		clustertest.Pause(partTime)
+	go f.runRaft(follower)
+	f.leader = newTransportWithPeer(t, func(q rpc.Request) {
+		clustertest.Pause(time.Duration(f.partTime.Load()))
 		follower.Receive(q)
 	})
-	for range 2 {
-		syncs = nil
-		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, Entries: entriesOf(slices.Repeat([]int{partBytesMax}, 4)...)}
-		if err := leader.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); err != nil {
-			t.Fatal(err)
+
+	f.store(t, 1)
+	return f
+}
+
+func (f *slowFollower) runRaft(tr *Transport) {
+	for {
+		select {
+		case q := <-tr.Consumer():
+			f.syncs = append(f.syncs, len(q.Command.(*raft.AppendEntriesRequest).Entries))
+			clustertest.Pause(time.Duration(f.syncTime.Load()))
+			q.Respond(&raft.AppendEntriesResponse{Term: 3, Success: true}, nil)
+		case <-tr.closed:
+			return
 		}
 	}
-	return syncs
 }
 
-func TestSlowDiskSyncsWindowOnce(t *testing.T) {
-	clustertest.RunWithFakeClock(t, func(t *testing.T) {
-		if got, want := syncsOfWindow(t, 20*time.Millisecond, 2*time.Millisecond), []int{4}; !slices.Equal(got, want) {
-			t.Errorf("the syncs had %v entries, want %v", got, want)
-		}
-	})
+// store sends one request with a number of parts, and returns the syncs that it took.
+func (f *slowFollower) store(t *testing.T, parts int) []int {
+	f.syncs = nil
+	a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, Entries: entriesOf(slices.Repeat([]int{partBytesMax}, parts)...)}
+	if err := f.leader.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); err != nil {
+		t.Fatal(err)
+	}
+	return f.syncs
 }
 
-func TestFastDiskSyncsWhileWindowArrives(t *testing.T) {
+func TestFollowerWaitsForPartsAsLongAsSyncTakes(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		name               string
+		syncTime, partTime time.Duration
+		parts              int
+		want               []int
+	}{
+		{"a slow disk", 20 * ms, 2 * ms, 10, []int{4, 4, 2}},
+		{"a slow link", 2 * ms, 20 * ms, 4, []int{1, 1, 1, 1}},
+		{"a window takes longer than a sync", 20 * ms, 12 * ms, 4, []int{2, 2}},
+	} {
+		clustertest.RunWithFakeClock(t, func(t *testing.T) {
+			f := newSlowFollower(t, c.syncTime, c.partTime)
+			if got := f.store(t, c.parts); !slices.Equal(got, c.want) {
+				t.Errorf("%s: the syncs had %v entries, want %v", c.name, got, c.want)
+			}
+		})
+	}
+}
+
+func TestStalledSyncCausesNoLongWait(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
-		if got, want := syncsOfWindow(t, 2*time.Millisecond, 20*time.Millisecond), []int{1, 1, 1, 1}; !slices.Equal(got, want) {
+		f := newSlowFollower(t, 5*time.Second, 0)
+		f.syncTime.Store(int64(time.Millisecond))
+		f.partTime.Store(int64(2 * partWaitMax))
+		if got, want := f.store(t, 2), []int{1, 1}; !slices.Equal(got, want) {
 			t.Errorf("the syncs had %v entries, want %v", got, want)
 		}
 	})

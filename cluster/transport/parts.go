@@ -1,6 +1,9 @@
 package transport
 
 import (
+	"context"
+	"time"
+
 	"github.com/hashicorp/raft"
 
 	"warren/cluster/port"
@@ -9,8 +12,8 @@ import (
 )
 
 // Raft limits a request only by its number of entries, so the transport splits a large one into parts. Each part is
-// an ordinary request, which continues the part before it. Several parts are in flight at once, so the follower stores
-// one while it receives the next, and a distant follower does not cost a round trip for each.
+// an ordinary request, which continues the part before it. A window of parts is sent at once, so that they share a
+// round trip, and the follower can store one while it receives the next.
 //
 // Raft gets a single response: that to the last part, or the first failure. After a failure it resends all the
 // entries, and the follower does not rewrite those that it already has.
@@ -32,12 +35,6 @@ const (
 	windowBytesMax = 8 << 20
 )
 
-// sentPart is a part whose response has not been read.
-type sentPart struct {
-	*rpc.PendingCall
-	sentAt elapsed.Instant
-}
-
 // appendInParts sends a request from Raft as one or more smaller requests.
 func (t *Transport) appendInParts(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	parts := splitRequest(a)
@@ -48,8 +45,8 @@ func (t *Transport) appendInParts(to string, a *raft.AppendEntriesRequest, r *ra
 			return t.sendEmpty(to, &parts[0], r)
 		}
 
-		accepted, err := t.sendParts(to, parts, r)
-		parts = parts[accepted:]
+		var err error
+		parts, err = t.sendParts(to, parts, r)
 		if len(parts) > 0 {
 			t.sendAhead.reset(to)
 		}
@@ -115,63 +112,70 @@ func measureWindow(parts []raft.AppendEntriesRequest) (count, bytes int) {
 	return count, bytes
 }
 
-// sendParts sends the parts until one fails or is rejected, and returns how many were accepted before that. It sets r to
-// the last response.
-func (t *Transport) sendParts(to string, parts []raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (accepted int, err error) {
-	var inFlight []sentPart
+// sendParts sends the parts, one window at a time, until one fails or is rejected. It returns those that the follower has
+// not accepted, and sets r to the last response.
+func (t *Transport) sendParts(to string, parts []raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (rest []raft.AppendEntriesRequest, err error) {
+	for len(parts) > 0 {
+		count, bytes := measureWindow(parts)
+		accepted, err := t.sendWindow(to, parts[:count], dataTimeout(bytes), r)
+		parts = parts[accepted:]
+		if accepted < count {
+			return parts, err
+		}
+	}
+	return nil, nil
+}
+
+// sendWindow sends all parts before it reads a response, and returns how many were accepted before the first that was not.
+func (t *Transport) sendWindow(to string, parts []raft.AppendEntriesRequest, timeout time.Duration, r *raft.AppendEntriesResponse) (accepted int, err error) {
+	if err := t.awaitRelease(); err != nil {
+		return 0, err
+	}
+	if t.Votes.hasResigned(parts[0].Term) {
+		return 0, errStaleTerm
+	}
+
+	ctx, cancel := t.context(timeout)
+	defer cancel()
+	sentAt := elapsed.Now()
+	calls := make([]*rpc.PendingCall, 0, len(parts))
 	defer func() {
-		for _, s := range inFlight {
-			s.Discard()
+		for _, call := range calls {
+			call.Discard()
 		}
 	}()
 
-	for ; accepted < len(parts); accepted++ {
-		count, bytes := measureWindow(parts[accepted:])
-		for len(inFlight) < count {
-			isContinued := len(inFlight)+1 < count
-			s, err := t.sendPart(to, &parts[accepted+len(inFlight)], isContinued)
-			if err != nil {
-				return accepted, err
-			}
-			inFlight = append(inFlight, s)
+	for i := range parts {
+		isContinued := i+1 < len(parts)
+		call, err := t.sendPart(ctx, to, &parts[i], isContinued)
+		if err != nil {
+			return 0, err
 		}
+		calls = append(calls, call)
+	}
 
-		// The timeout is that of the whole window, because the follower may store it before it responds.
-		oldest := inFlight[0]
-		inFlight = inFlight[1:]
-		ctx, cancel := t.context(dataTimeout(bytes))
-		err := t.awaitResponse(ctx, to, oldest.PendingCall, &parts[accepted], oldest.sentAt, r)
-		cancel()
+	for i := range parts {
+		call := calls[0]
+		calls = calls[1:]
+		err := t.awaitResponse(ctx, to, call, &parts[i], sentAt, r)
 		if err != nil || !r.Success {
-			return accepted, err
+			return i, err
 		}
 	}
-	return accepted, nil
+	return len(parts), nil
 }
 
 // sendPart sends a part, and does not wait for its response.
-func (t *Transport) sendPart(to string, a *raft.AppendEntriesRequest, isContinued bool) (sentPart, error) {
-	if err := t.awaitRelease(); err != nil {
-		return sentPart{}, err
-	}
-	if t.Votes.hasResigned(a.Term) {
-		return sentPart{}, errStaleTerm
-	}
-
+func (t *Transport) sendPart(ctx context.Context, to string, a *raft.AppendEntriesRequest, isContinued bool) (*rpc.PendingCall, error) {
 	head := t.head()
 	if isContinued {
 		head.Flags = rpc.FlagContinued
 	}
 
 	body, data := encodeAppend(a)
-	sentAt := elapsed.Now()
-	ctx, cancel := t.context(dataTimeoutMin)
-	defer cancel()
 	call, err := t.Client.Send(ctx, to, port.RoleData, head, body, data)
-	if err != nil {
-		return sentPart{}, err
+	if err == nil {
+		t.sendAhead.recordSent(to, a)
 	}
-
-	t.sendAhead.recordSent(to, a)
-	return sentPart{PendingCall: call, sentAt: sentAt}, nil
+	return call, err
 }

@@ -208,7 +208,7 @@ func TestRetryResumesAtUnansweredPart(t *testing.T) {
 			t.Fatalf("not accepted: %v", err)
 		}
 
-		retry := 1 + dataTimeout(2*partBytesMax)/roundTrip
+		retry := dataTimeout(3*partBytesMax) / roundTrip
 		p.checkArrivals(t, fmt.Sprintf("8@0 9@0 10@0 9@%d 10@%[1]d", int(retry)))
 	})
 }

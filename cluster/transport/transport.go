@@ -72,7 +72,7 @@ type Transport struct {
 	installSlot      *installSlot // for incoming snapshots
 	pacer            atomic.Pointer[Pacer]
 	notifier         CommitNotifier
-	storeDuration    time.Duration // of the last request with entries; owned by serve
+	storeDuration    time.Duration // of the last request that stored entries; owned by serve
 }
 
 // Options are the dependencies of a Transport.
