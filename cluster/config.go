@@ -70,10 +70,10 @@ type Config struct {
 	// LogFileBytes is the size of the WAL's files. Default: raftlog.FileBytesFor the disk.
 	LogFileBytes int64
 	// FetchBytesPerSecond limits the rate at which this node fetches or serves snapshot files. Default: 64
-	// MiB.
+	// MiB. A follower that the group's writes outpace may exceed it by as much as it needs to catch up.
 	FetchBytesPerSecond int64
-	// Retains, if set, reports whether a group's state keeps all data that is written to it. The snapshot
-	// transfers of such a group may exceed FetchBytesPerSecond by as much as a follower needs to catch up.
+	// Retains, if set, reports whether a group's state keeps all data that is written to it. A follower of
+	// such a group may exceed FetchBytesPerSecond from its first snapshot on.
 	Retains func(gid uint64) bool
 	// Network connects the nodes. Default: the operating system's.
 	Network port.Network

@@ -65,13 +65,14 @@ func (t *Transport) awaitQueued(deadline time.Time) (in inbound, found bool) {
 	return in, false
 }
 
-// handleTimed responds to a request, and records how long it took if it stored entries.
+// handleTimed responds to a request, and records whether it stored entries, and how long that took.
 func (t *Transport) handleTimed(in inbound) {
 	_, hasEntries := asAppendWithEntries(in.rpc.Command)
 	begin := time.Now()
 	r := t.handle(in.rpc)
 	if hasEntries && isAppendAccepted(r) {
 		t.storeDuration = time.Since(begin)
+		t.storedSnapshotLast.Store(false)
 	}
 	in.done(r)
 }

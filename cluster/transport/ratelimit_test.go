@@ -3,10 +3,16 @@ package transport
 import (
 	"context"
 	"errors"
+	"net"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
+	"warren/cluster/await"
+	"warren/cluster/clustertest"
+	"warren/cluster/rpc"
 	"warren/internal/simtime"
 )
 
@@ -40,4 +46,66 @@ func TestRateExemptionIsTwiceReplicatedBytes(t *testing.T) {
 			t.Errorf("step %d: charged %d bytes, want %d", i, got, step.charged)
 		}
 	}
+}
+
+// busyLeader sends snapshots of 16 MiB at a limit of 1 MiB/s, while its group writes 4 MiB/s. It needs a fake clock.
+type busyLeader struct {
+	*Transport
+	store     *leaderStore
+	snapshots int
+}
+
+func newBusyLeader(t *testing.T, f *fakeFollower) *busyLeader {
+	l := &busyLeader{store: newLeaderStore(t)}
+	l.Transport = newTransportWithPeer(t, func(q rpc.Request) { q.Respond(appendResponse(true), nil) })
+	l.Group, l.Fetches = groupID, new(FetchCounters)
+	l.Rate, f.tr.Rate = &Limiter{BytesPerSecond: 1 << 20}, &Limiter{BytesPerSecond: 1 << 20}
+	l.DialBulk = func(context.Context, string) (net.Conn, error) {
+		near, far := bufferedPipe()
+		f.serve(far)
+		return near, nil
+	}
+
+	l.work.Go(func() {
+		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, Entries: entriesOf(256 << 10)}
+		for await.For(l.ctx, time.Second/16) {
+			l.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse))
+		}
+	})
+	return l
+}
+
+func (l *busyLeader) timeSnapshot(t *testing.T) time.Duration {
+	l.snapshots++
+	l.store.takeSnapshot(uint64(10*l.snapshots), clustertest.Segment(l.snapshots, 16<<20))
+	q, data := l.store.request()
+	defer data.Close()
+
+	begin := time.Now()
+	if err := l.InstallSnapshot("", "b", q, new(raft.InstallSnapshotResponse), data); err != nil {
+		t.Fatal(err)
+	}
+	return time.Since(begin)
+}
+
+func TestSecondSnapshotOutpacesWrites(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		l := newBusyLeader(t, newFakeFollower(t))
+		l.timeSnapshot(t)
+		if took := l.timeSnapshot(t); took >= 4*time.Second {
+			t.Errorf("the second snapshot took %s, in which the group wrote more than its size", took)
+		}
+	})
+}
+
+func TestSnapshotAfterEntriesIsLimited(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		f := newFakeFollower(t)
+		l := newBusyLeader(t, f)
+		l.timeSnapshot(t)
+		f.tr.Inject(requestAfter(10))
+		if took := l.timeSnapshot(t); took < 15*time.Second {
+			t.Errorf("16 MiB at 1 MiB/s took %s", took)
+		}
+	})
 }

@@ -134,18 +134,25 @@ func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, recei
 	t.Fetches.skippedBytes.Add(uint64(bytes))
 	if reused+len(missing) > 0 {
 		t.Log.Info("downloading a snapshot", "index", cmd.LastLogIndex, "files", len(missing), "bytes", neededBytes, "reused_files", reused, "reused_bytes", bytes)
-		p := fetcher{conn: c, gid: t.Group, receiver: receiver, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches, missingFiles: missing}
-		if t.Retains {
-			p.rate = nil
-		}
+		p := fetcher{conn: c, gid: t.Group, receiver: receiver, timeout: t.BulkTimeout, rate: t.downloadRate(), counters: t.Fetches, missingFiles: missing}
 		if err := p.run(t.ctx); err != nil {
 			return err
 		}
 		if err := rpc.Write(c, rpc.Head{Type: rpc.TypeState, Group: t.Group}, nil); err != nil {
 			return err
 		}
+		t.storedSnapshotLast.Store(true)
 	}
 	return receiver.WriteState(&chunkReader{conn: c, timeout: t.BulkTimeout}, cmd.Size)
+}
+
+// downloadRate returns the follower's own limit for a snapshot, or nil. A follower that needs one snapshot after another
+// is slower than its group's writes. It leaves the limit to the sender, which knows their rate; see rateExemption.
+func (t *Transport) downloadRate() *Limiter {
+	if t.Retains || t.storedSnapshotLast.Load() {
+		return nil
+	}
+	return t.Rate
 }
 
 // checkFreeSpace rejects a snapshot that would fill the disk. Each attempt is reported to the sender and

@@ -50,7 +50,8 @@ var (
 // rejected append. Pre-vote is implemented, because Raft silently disables it otherwise.
 type Transport struct {
 	Options
-	replicatedBytes atomic.Uint64 // entry bytes that followers have accepted; counted only with Retains
+	replicatedBytes    atomic.Uint64 // entry bytes that followers have accepted
+	storedSnapshotLast atomic.Bool   // this follower has stored no entry since it downloaded a snapshot
 
 	rpcs             chan raft.RPC
 	inbox            chan inbound
@@ -104,7 +105,7 @@ type Options struct {
 	Snapshots    *snapshot.Store        // stores incoming snapshots
 	BulkTimeout  time.Duration          // idle timeout of bulk connections; 0: bulkIdleTimeout
 	Rate         *Limiter               // shared by the node
-	Retains      bool                   // the group keeps all its data, so a snapshot transfer must outpace the group's writes; see rateExemption
+	Retains      bool                   // the group keeps all its data, so only the sender limits its snapshots; see downloadRate
 	Fetches      *FetchCounters         // shared by the node
 	FreeBytes    func() (uint64, error) // free disk space
 	FreeBytesMin uint64                 // what a snapshot must leave of it; 0 selects freeSpaceMin
@@ -315,9 +316,7 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 		t.Votes.rejectedByTerm.Store(r.Term)
 	}
 	if err == nil && r.Success && len(a.Entries) > 0 {
-		for i := 0; t.Retains && i < len(a.Entries); i++ {
-			t.replicatedBytes.Add(uint64(len(a.Entries[i].Data)))
-		}
+		t.replicatedBytes.Add(uint64(sumBytes(a.Entries)))
 		t.delayIfSpare(string(to), a, startBytes)
 	}
 	return err
@@ -442,9 +441,7 @@ func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, q *r
 	}
 	defer context.AfterFunc(t.ctx, func() { c.Close() })()
 	s := sender{conn: c, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches}
-	if t.Retains {
-		s.exemption = &rateExemption{replicatedBytes: &t.replicatedBytes, initialBytes: t.replicatedBytes.Load()}
-	}
+	s.exemption = &rateExemption{replicatedBytes: &t.replicatedBytes, initialBytes: t.replicatedBytes.Load()}
 	b, err := s.send(t.ctx, t.Group, q, data)
 	c.Close()
 	if err != nil {
