@@ -23,7 +23,7 @@ func (t *Transport) handleQueued(in inbound) {
 	for found := true; found; {
 		var merged inbound
 		merged, in, found = t.mergeQueued(in)
-		t.handleTimed(merged)
+		merged.done(t.handleAndRecord(merged.rpc))
 	}
 }
 
@@ -63,18 +63,6 @@ func (t *Transport) awaitQueued(deadline time.Time) (in inbound, found bool) {
 	case <-t.closed:
 	}
 	return in, false
-}
-
-// handleTimed responds to a request, and records whether it stored entries, and how long that took.
-func (t *Transport) handleTimed(in inbound) {
-	_, hasEntries := asAppendWithEntries(in.rpc.Command)
-	begin := time.Now()
-	r := t.handle(in.rpc)
-	if hasEntries && isAppendAccepted(r) {
-		t.storeDuration = time.Since(begin)
-		t.storedSnapshotLast.Store(false)
-	}
-	in.done(r)
 }
 
 // canMerge reports whether the second request continues the first, and both fit into one window.

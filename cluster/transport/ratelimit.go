@@ -81,3 +81,18 @@ func (l *rateExemption) chargeableBytes(n int) int {
 	l.exemptedBytes += exempt
 	return n - int(exempt)
 }
+
+// nextSnapshotDelayMax is how soon after an installation the leader sends another snapshot if its log has moved on meanwhile.
+// It covers Raft's longest backoff.
+const nextSnapshotDelayMax = 15 * time.Second
+
+// downloadRate returns the follower's own limit for a snapshot, or nil. A follower that needs a snapshot right after another
+// is slower than its group's writes. It leaves the limit to the sender, which knows their rate; see rateExemption.
+func (t *Transport) downloadRate() *Limiter {
+	installedAt := t.installedAt.Load()
+	isOutpaced := installedAt != nil && time.Since(*installedAt) < nextSnapshotDelayMax
+	if t.Retains || isOutpaced {
+		return nil
+	}
+	return t.Rate
+}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -48,7 +49,7 @@ func TestRateExemptionIsTwiceReplicatedBytes(t *testing.T) {
 	}
 }
 
-// busyLeader sends snapshots of 16 MiB at a limit of 1 MiB/s, while its group writes 4 MiB/s. It needs a fake clock.
+// busyLeader sends snapshots of 4 MiB at a limit of 1 MiB/s, while its group writes 2 MiB/s. It needs a fake clock.
 type busyLeader struct {
 	*Transport
 	store     *leaderStore
@@ -67,7 +68,7 @@ func newBusyLeader(t *testing.T, f *fakeFollower) *busyLeader {
 	}
 
 	l.work.Go(func() {
-		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, Entries: entriesOf(256 << 10)}
+		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, Entries: entriesOf(128 << 10)}
 		for await.For(l.ctx, time.Second/16) {
 			l.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse))
 		}
@@ -77,7 +78,7 @@ func newBusyLeader(t *testing.T, f *fakeFollower) *busyLeader {
 
 func (l *busyLeader) timeSnapshot(t *testing.T) time.Duration {
 	l.snapshots++
-	l.store.takeSnapshot(uint64(10*l.snapshots), clustertest.Segment(l.snapshots, 16<<20))
+	l.store.takeSnapshot(uint64(10*l.snapshots), clustertest.Segment(l.snapshots, 4<<20))
 	q, data := l.store.request()
 	defer data.Close()
 
@@ -92,20 +93,26 @@ func TestSecondSnapshotOutpacesWrites(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		l := newBusyLeader(t, newFakeFollower(t))
 		l.timeSnapshot(t)
-		if took := l.timeSnapshot(t); took >= 4*time.Second {
+		if took := l.timeSnapshot(t); took >= 2*time.Second {
 			t.Errorf("the second snapshot took %s, in which the group wrote more than its size", took)
 		}
 	})
 }
 
-func TestSnapshotAfterEntriesIsLimited(t *testing.T) {
-	clustertest.RunWithFakeClock(t, func(t *testing.T) {
-		f := newFakeFollower(t)
-		l := newBusyLeader(t, f)
-		l.timeSnapshot(t)
-		f.tr.Inject(requestAfter(10))
-		if took := l.timeSnapshot(t); took < 15*time.Second {
-			t.Errorf("16 MiB at 1 MiB/s took %s", took)
-		}
-	})
+func TestSnapshotIsLimitedOnceFollowerHasCaughtUp(t *testing.T) {
+	for name, catchUp := range map[string]func(*fakeFollower){
+		"it stores an entry":  func(f *fakeFollower) { f.tr.Inject(requestAfter(10)) },
+		"it needs no entries": func(*fakeFollower) { clustertest.Pause(nextSnapshotDelayMax) },
+	} {
+		clustertest.RunWithFakeClock(t, func(t *testing.T) {
+			f := newFakeFollower(t)
+			l := newBusyLeader(t, f)
+			l.timeSnapshot(t)
+			catchUp(f)
+			synctest.Wait()
+			if took := l.timeSnapshot(t); took < 3*time.Second {
+				t.Errorf("%s: 4 MiB at 1 MiB/s took %s", name, took)
+			}
+		})
+	}
 }

@@ -141,18 +141,8 @@ func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, recei
 		if err := rpc.Write(c, rpc.Head{Type: rpc.TypeState, Group: t.Group}, nil); err != nil {
 			return err
 		}
-		t.storedSnapshotLast.Store(true)
 	}
 	return receiver.WriteState(&chunkReader{conn: c, timeout: t.BulkTimeout}, cmd.Size)
-}
-
-// downloadRate returns the follower's own limit for a snapshot, or nil. A follower that needs one snapshot after another
-// is slower than its group's writes. It leaves the limit to the sender, which knows their rate; see rateExemption.
-func (t *Transport) downloadRate() *Limiter {
-	if t.Retains || t.storedSnapshotLast.Load() {
-		return nil
-	}
-	return t.Rate
 }
 
 // checkFreeSpace rejects a snapshot that would fill the disk. Each attempt is reported to the sender and

@@ -50,8 +50,8 @@ var (
 // rejected append. Pre-vote is implemented, because Raft silently disables it otherwise.
 type Transport struct {
 	Options
-	replicatedBytes    atomic.Uint64 // entry bytes that followers have accepted
-	storedSnapshotLast atomic.Bool   // this follower has stored no entry since it downloaded a snapshot
+	replicatedBytes atomic.Uint64             // entry bytes that followers have accepted
+	installedAt     atomic.Pointer[time.Time] // of this follower's last snapshot; nil once it has stored an entry
 
 	rpcs             chan raft.RPC
 	inbox            chan inbound
@@ -174,6 +174,23 @@ func (t *Transport) SetPacer(p *Pacer) { t.pacer.Store(p) }
 
 // Promise implements raftgroup.Transport.
 func (t *Transport) Promise() *VotePromise { return t.Votes }
+
+// handleAndRecord calls handle, and records what the follower has stored.
+func (t *Transport) handleAndRecord(rpc raft.RPC) raft.RPCResponse {
+	_, hasEntries := asAppendWithEntries(rpc.Command)
+	begin := time.Now()
+	r := t.handle(rpc)
+	end := time.Now()
+
+	if hasEntries && isAppendAccepted(r) {
+		t.storeDuration = end.Sub(begin)
+		t.installedAt.Store(nil)
+	}
+	if isSnapshotAccepted(r) {
+		t.installedAt.Store(new(end))
+	}
+	return r
+}
 
 // handle passes a request to Raft, subject to the VotePromise and the Pacer.
 func (t *Transport) handle(rpc raft.RPC) raft.RPCResponse {
