@@ -30,10 +30,11 @@ const (
 	absentPollInterval = 100 * time.Millisecond
 )
 
-// isReplicaAbsent reports whether err means that the peer's replica accepts nothing until it is reopened.
+// isReplicaAbsent reports whether err means that the peer's replica accepts nothing until it is reopened, or, if its
+// inbox is full, until it has recovered from a hang. An accepted heartbeat shows either.
 func isReplicaAbsent(err error) bool {
 	var remote *rpc.RemoteError
-	return errors.As(err, &remote) && slices.ContainsFunc([]error{ErrNoGroup, errGroupClosed, errLogDamaged}, func(e error) bool {
+	return errors.As(err, &remote) && slices.ContainsFunc([]error{ErrNoGroup, errGroupClosed, errLogDamaged, errGroupBusy}, func(e error) bool {
 		return strings.HasPrefix(remote.Text, e.Error())
 	})
 }

@@ -117,6 +117,22 @@ func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 	}
 }
 
+// The inbox of a replica whose disk hangs fills up with retries. If Raft saw each refusal, it would back off for up to ten
+// seconds beyond the replica's recovery.
+func TestAppendWaitsForHungReplica(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		tr := newTransportWithPeer(t, func(q rpc.Request) { q.Respond(nil, errGroupBusy) })
+		const hangTime = 25 * time.Second
+		time.AfterFunc(hangTime, func() { tr.peerOpenNotifier.notify("peer") }) // as an accepted heartbeat does
+
+		begin := time.Now()
+		err := tr.AppendEntries("", "peer", &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7}, new(raft.AppendEntriesResponse))
+		if took := time.Since(begin); took != hangTime {
+			t.Errorf("got %v after %s, and the replica recovered after %s", err, took, hangTime)
+		}
+	})
+}
+
 func TestAbsentPeerWaitEndsOnNewTerm(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		tr, _ := newTransportWithDownPeer(t)
