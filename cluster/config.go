@@ -70,12 +70,8 @@ type Config struct {
 	// LogFileBytes is the size of the WAL's files. Default: raftlog.FileBytesFor the disk.
 	LogFileBytes int64
 	// FetchBytesPerSecond limits the rate at which this node fetches or serves snapshot files. Default: 64
-	// MiB. A leader adds twice the rate at which the group replicates, and a follower that its group outpaces has no limit
-	// of its own.
+	// MiB. A leader adds twice the rate at which the group replicates.
 	FetchBytesPerSecond int64
-	// Retains, if set, reports whether a group's state keeps all data that is written to it. A follower of
-	// such a group counts as outpaced from its first snapshot on.
-	Retains func(gid uint64) bool
 	// Network connects the nodes. Default: the operating system's.
 	Network port.Network
 	// Files is the file system for logs, snapshots and messages. Bolt files, which are memory-mapped, the

@@ -147,7 +147,7 @@ func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt ti
 		FollowerReads:     o.FollowerReads,
 		HeartbeatInterval: c.cfg.HeartbeatTimeout / transport.HeartbeatsPerTimeout,
 		Stamps:            func() bool { return c.cfg.Stamps > 0 && c.identity.Level() >= c.cfg.Stamps },
-		Snapshots:         snapshots, Rate: c.bulkRate, Fetches: &c.fetches, Retains: c.cfg.Retains != nil && c.cfg.Retains(gid),
+		Snapshots:         snapshots, Rate: c.bulkRate, Fetches: &c.fetches,
 		FreeBytes: c.freeBytes, FreeBytesMin: uint64(c.freeBytesMin()),
 		DialBulk: func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },
 	})

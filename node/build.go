@@ -78,7 +78,6 @@ func prepare(ctx context.Context, cfg Config, log *slog.Logger) (*preparedNode, 
 	n := &Node{cfg: cfg, slog: logNames.Wrap(log).With("node", cfg.Name), startedAt: time.Now(), ports: &listener.Set{}}
 	n.liveCfg.Store(&n.cfg) // reload stores a copy
 	p := &preparedNode{node: n, logNames: logNames, cluster: cluster.Config{
-		Retains: func(gid uint64) bool { return mq.GroupID(gid).Streams() },
 		DataDir: cfg.DataDir, Name: cfg.Name, Zone: cfg.Zone, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
 		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Access: cfg.Access, LogStore: cfg.LogStore, LogThread: cfg.LogThread, LogFileBytes: int64(cfg.LogFileBytes),
 		Recognize: wrongPortProbe(&cfg), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Stamps: meta.LevelStamps, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,

@@ -117,7 +117,7 @@ type fetcher struct {
 	gid      uint64
 	receiver *snapshot.Receiver
 	timeout  time.Duration
-	rate     *Limiter // nil if only the sender limits the rate
+	rate     *Limiter // for the blocks with rpc.FlagLimited
 	counters *FetchCounters
 
 	missingFiles     []snapshot.MissingFile
@@ -149,29 +149,21 @@ func (f *fetcher) run(ctx context.Context) error {
 	f.requestPos = f.storedPos
 	f.buf = make([]byte, checksumBytes+FetchBytesMax)
 	for f.storedPos.index < len(f.missingFiles) {
-		if err := f.sendRequests(ctx); err != nil {
+		if err := f.sendRequests(); err != nil {
 			return err
 		}
-		if err := f.readResponse(); err != nil {
+		if err := f.readResponse(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// sendRequests fills the request window as far as the rate allows. It waits for the limiter only if no
-// response is pending that could be processed meanwhile.
-func (f *fetcher) sendRequests(ctx context.Context) error {
+// sendRequests fills the request window.
+func (f *fetcher) sendRequests() error {
 	for len(f.pending) < fetchesInFlight && f.requestPos.index < len(f.missingFiles) {
 		l := &f.missingFiles[f.requestPos.index]
 		q := fetchRequest{l.Index, f.requestPos.off, int(min(FetchBytesMax, l.Bytes-f.requestPos.off))}
-		if len(f.pending) == 0 {
-			if err := f.rate.wait(ctx, q.bytes); err != nil {
-				return err
-			}
-		} else if !f.rate.allow(q.bytes) {
-			return nil
-		}
 		f.correlation++
 		if err := rpc.Write(f.conn, rpc.Head{Type: rpc.TypeFetch, Group: f.gid, Correlation: f.correlation}, q.append(nil)); err != nil {
 			return err
@@ -196,7 +188,7 @@ func (f *fetcher) advance(at fetchPosition, n int) fetchPosition {
 }
 
 // readResponse reads and processes the next response.
-func (f *fetcher) readResponse() error {
+func (f *fetcher) readResponse(ctx context.Context) error {
 	f.conn.SetReadDeadline(time.Now().Add(f.timeout))
 	h, body, err := rpc.ReadInto(f.conn, f.buf)
 	if err != nil {
@@ -219,6 +211,12 @@ func (f *fetcher) readResponse() error {
 		return f.refetch(a)
 	}
 	f.checksumFailures = 0
+
+	if h.Flags&rpc.FlagLimited != 0 {
+		if err := f.rate.wait(ctx, len(data)); err != nil {
+			return err
+		}
+	}
 	return f.store(a, data)
 }
 

@@ -34,22 +34,6 @@ func (l *Limiter) wait(ctx context.Context, n int) error {
 	return nil
 }
 
-// allow reserves n bytes if that needs no wait, and reports whether it did.
-func (l *Limiter) allow(n int) bool {
-	if l == nil {
-		return true
-	}
-	now := time.Now()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	at := l.availableAfter(now, n)
-	if at.After(now) {
-		return false
-	}
-	l.availableAt = at
-	return true
-}
-
 // availableAfter returns the time at which the rate permits n more bytes. Idle time is credited up to burst.
 // l.mu must be held.
 func (l *Limiter) availableAfter(now time.Time, n int) time.Time {
@@ -66,33 +50,24 @@ const burst = 50 * time.Millisecond
 // rateExemption lets a snapshot transfer exceed the Limiter's rate by twice the bytes that its group
 // replicates during the transfer. The follower can then catch up regardless of the group's write rate,
 // because each further snapshot that it needs is less than half as large as the previous one.
+//
+// Only the leader knows that rate. It marks the other blocks with rpc.FlagLimited, and the follower's Limiter counts only those.
 type rateExemption struct {
 	replicatedBytes *atomic.Uint64
 	initialBytes    uint64 // the initial value of replicatedBytes
 	exemptedBytes   uint64
 }
 
-// chargeableBytes returns how many of n bytes the Limiter has to count.
-func (l *rateExemption) chargeableBytes(n int) int {
+// claim reports whether a block of n bytes is exempt, and records it if so.
+func (l *rateExemption) claim(n int) bool {
 	if l == nil {
-		return n
+		return false
 	}
-	exempt := min(uint64(n), 2*(l.replicatedBytes.Load()-l.initialBytes)-l.exemptedBytes)
-	l.exemptedBytes += exempt
-	return n - int(exempt)
-}
 
-// nextSnapshotDelayMax is how soon after an installation the leader sends another snapshot if its log has moved on meanwhile.
-// It covers Raft's longest backoff.
-const nextSnapshotDelayMax = 15 * time.Second
-
-// downloadRate returns the follower's own limit for a snapshot, or nil. A follower that needs a snapshot right after another
-// is slower than its group's writes. It leaves the limit to the sender, which knows their rate; see rateExemption.
-func (t *Transport) downloadRate() *Limiter {
-	installedAt := t.installedAt.Load()
-	isOutpaced := installedAt != nil && time.Since(*installedAt) < nextSnapshotDelayMax
-	if t.Retains || isOutpaced {
-		return nil
+	earned := 2 * (l.replicatedBytes.Load() - l.initialBytes)
+	if l.exemptedBytes+uint64(n) > earned {
+		return false
 	}
-	return t.Rate
+	l.exemptedBytes += uint64(n)
+	return true
 }

@@ -6,7 +6,6 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -41,26 +40,24 @@ func TestRateExemptionIsTwiceReplicatedBytes(t *testing.T) {
 	var replicated atomic.Uint64
 	replicated.Store(5000) // before the transfer
 	l := &rateExemption{replicatedBytes: &replicated, initialBytes: replicated.Load()}
-	for i, step := range []struct{ replicated, sent, charged int }{{0, 100, 100}, {80, 100, 0}, {0, 100, 40}, {0, 100, 100}} {
-		replicated.Add(uint64(step.replicated))
-		if got := l.chargeableBytes(step.sent); got != step.charged {
-			t.Errorf("step %d: charged %d bytes, want %d", i, got, step.charged)
+	for i, step := range []struct {
+		replicated uint64
+		isExempt   bool
+	}{{0, false}, {80, true}, {0, false}, {20, true}, {0, false}} {
+		replicated.Add(step.replicated)
+		if got := l.claim(100); got != step.isExempt {
+			t.Errorf("step %d: exempt is %t", i, got)
 		}
 	}
 }
 
-// busyLeader sends snapshots of 4 MiB at a limit of 1 MiB/s, while its group writes 2 MiB/s. It needs a fake clock.
-type busyLeader struct {
-	*Transport
-	store     *leaderStore
-	snapshots int
-}
-
-func newBusyLeader(t *testing.T, f *fakeFollower) *busyLeader {
-	l := &busyLeader{store: newLeaderStore(t)}
-	l.Transport = newTransportWithPeer(t, func(q rpc.Request) { q.Respond(appendResponse(true), nil) })
+// timeSnapshot returns how long a snapshot of 16 MiB takes, while the leader replicates writtenBytes a second. It needs a
+// fake clock.
+func timeSnapshot(t *testing.T, leaderRate, followerRate int64, writtenBytes int) time.Duration {
+	f := newFakeFollower(t)
+	l := newTransportWithPeer(t, func(q rpc.Request) { q.Respond(appendResponse(true), nil) })
 	l.Group, l.Fetches = groupID, new(FetchCounters)
-	l.Rate, f.tr.Rate = &Limiter{BytesPerSecond: 1 << 20}, &Limiter{BytesPerSecond: 1 << 20}
+	l.Rate, f.tr.Rate = &Limiter{BytesPerSecond: leaderRate}, &Limiter{BytesPerSecond: followerRate}
 	l.DialBulk = func(context.Context, string) (net.Conn, error) {
 		near, far := bufferedPipe()
 		f.serve(far)
@@ -68,50 +65,35 @@ func newBusyLeader(t *testing.T, f *fakeFollower) *busyLeader {
 	}
 
 	l.work.Go(func() {
-		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, Entries: entriesOf(128 << 10)}
+		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, Entries: entriesOf(writtenBytes / 16)}
 		for await.For(l.ctx, time.Second/16) {
 			l.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse))
 		}
 	})
-	return l
-}
 
-func (l *busyLeader) timeSnapshot(t *testing.T) time.Duration {
-	l.snapshots++
-	l.store.takeSnapshot(uint64(10*l.snapshots), clustertest.Segment(l.snapshots, 4<<20))
-	q, data := l.store.request()
+	store := newLeaderStore(t)
+	store.takeSnapshot(10, clustertest.Segment(1, 16<<20))
+	q, data := store.request()
 	defer data.Close()
 
 	begin := time.Now()
-	if err := l.InstallSnapshot("", "b", q, new(raft.InstallSnapshotResponse), data); err != nil {
-		t.Fatal(err)
-	}
+	clustertest.Must(t, l.InstallSnapshot("", "b", q, new(raft.InstallSnapshotResponse), data))
 	return time.Since(begin)
 }
 
-func TestSecondSnapshotOutpacesWrites(t *testing.T) {
+func TestSnapshotOutpacesWrites(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
-		l := newBusyLeader(t, newFakeFollower(t))
-		l.timeSnapshot(t)
-		if took := l.timeSnapshot(t); took >= 2*time.Second {
-			t.Errorf("the second snapshot took %s, in which the group wrote more than its size", took)
+		if took := timeSnapshot(t, 1<<20, 1<<20, 2<<20); took > 4500*time.Millisecond {
+			t.Errorf("the snapshot took %s, in which the group wrote more than half of its size", took)
 		}
 	})
 }
 
-func TestSnapshotIsLimitedOnceFollowerHasCaughtUp(t *testing.T) {
-	for name, catchUp := range map[string]func(*fakeFollower){
-		"it stores an entry":  func(f *fakeFollower) { f.tr.Inject(requestAfter(10)) },
-		"it needs no entries": func(*fakeFollower) { clustertest.Pause(nextSnapshotDelayMax) },
-	} {
+func TestEachNodeLimitsSnapshotOfQuietGroup(t *testing.T) {
+	for name, rates := range map[string][2]int64{"leader": {1 << 20, 1 << 30}, "follower": {1 << 30, 1 << 20}} {
 		clustertest.RunWithFakeClock(t, func(t *testing.T) {
-			f := newFakeFollower(t)
-			l := newBusyLeader(t, f)
-			l.timeSnapshot(t)
-			catchUp(f)
-			synctest.Wait()
-			if took := l.timeSnapshot(t); took < 3*time.Second {
-				t.Errorf("%s: 4 MiB at 1 MiB/s took %s", name, took)
+			if took := timeSnapshot(t, rates[0], rates[1], 1<<10); took < 15*time.Second {
+				t.Errorf("16 MiB took %s, although the %s allows 1 MiB/s", took, name)
 			}
 		})
 	}

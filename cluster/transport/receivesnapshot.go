@@ -134,7 +134,7 @@ func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, recei
 	t.Fetches.skippedBytes.Add(uint64(bytes))
 	if reused+len(missing) > 0 {
 		t.Log.Info("downloading a snapshot", "index", cmd.LastLogIndex, "files", len(missing), "bytes", neededBytes, "reused_files", reused, "reused_bytes", bytes)
-		p := fetcher{conn: c, gid: t.Group, receiver: receiver, timeout: t.BulkTimeout, rate: t.downloadRate(), counters: t.Fetches, missingFiles: missing}
+		p := fetcher{conn: c, gid: t.Group, receiver: receiver, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches, missingFiles: missing}
 		if err := p.run(t.ctx); err != nil {
 			return err
 		}

@@ -124,15 +124,21 @@ func (s *sender) serveFetch(ctx context.Context, cache *fileCache, h rpc.Head, b
 	if err != nil {
 		return out, err
 	}
-	if err := s.rate.wait(ctx, s.exemption.chargeableBytes(q.bytes)); err != nil {
-		return out, err
+
+	response := rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagResponse, Group: h.Group, Correlation: h.Correlation}
+	if !s.exemption.claim(q.bytes) {
+		response.Flags |= rpc.FlagLimited
+		if err := s.rate.wait(ctx, q.bytes); err != nil {
+			return out, err
+		}
 	}
+
 	out = out[:rpc.HeadBytes+checksumBytes+q.bytes]
 	data := out[rpc.HeadBytes+checksumBytes:]
 	if err := cache.read(q, data); err != nil {
 		return out, errors.Join(err, s.write(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagResponse | rpc.FlagError, Correlation: h.Correlation}, []byte(err.Error())))
 	}
-	f := rpc.NewFrame(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagResponse, Group: h.Group, Correlation: h.Correlation}, out[rpc.HeadBytes:], nil)
+	f := rpc.NewFrame(response, out[rpc.HeadBytes:], nil)
 	copy(out, f.Head[:rpc.HeadBytes])
 	binary.BigEndian.PutUint32(out[rpc.HeadBytes:], crc32.Checksum(data, castagnoli))
 	s.conn.SetWriteDeadline(time.Now().Add(s.timeout))

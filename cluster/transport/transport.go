@@ -50,8 +50,7 @@ var (
 // rejected append. Pre-vote is implemented, because Raft silently disables it otherwise.
 type Transport struct {
 	Options
-	replicatedBytes atomic.Uint64             // entry bytes that followers have accepted
-	installedAt     atomic.Pointer[time.Time] // of this follower's last snapshot; nil once it has stored an entry
+	replicatedBytes atomic.Uint64 // entry bytes that followers have accepted
 
 	rpcs             chan raft.RPC
 	inbox            chan inbound
@@ -105,7 +104,6 @@ type Options struct {
 	Snapshots    *snapshot.Store        // stores incoming snapshots
 	BulkTimeout  time.Duration          // idle timeout of bulk connections; 0: bulkIdleTimeout
 	Rate         *Limiter               // shared by the node
-	Retains      bool                   // the group keeps all its data, so only the sender limits its snapshots; see downloadRate
 	Fetches      *FetchCounters         // shared by the node
 	FreeBytes    func() (uint64, error) // free disk space
 	FreeBytesMin uint64                 // what a snapshot must leave of it; 0 selects freeSpaceMin
@@ -175,19 +173,13 @@ func (t *Transport) SetPacer(p *Pacer) { t.pacer.Store(p) }
 // Promise implements raftgroup.Transport.
 func (t *Transport) Promise() *VotePromise { return t.Votes }
 
-// handleAndRecord calls handle, and records what the follower has stored.
+// handleAndRecord calls handle, and records how long the follower took to store entries.
 func (t *Transport) handleAndRecord(rpc raft.RPC) raft.RPCResponse {
 	_, hasEntries := asAppendWithEntries(rpc.Command)
 	begin := time.Now()
 	r := t.handle(rpc)
-	end := time.Now()
-
 	if hasEntries && isAppendAccepted(r) {
-		t.storeDuration = end.Sub(begin)
-		t.installedAt.Store(nil)
-	}
-	if isSnapshotAccepted(r) {
-		t.installedAt.Store(new(end))
+		t.storeDuration = time.Since(begin)
 	}
 	return r
 }
