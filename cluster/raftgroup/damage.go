@@ -171,7 +171,10 @@ func changesMembers(logs []*raft.Log) bool {
 
 func (w guardedLog) DeleteRange(first, last uint64) error {
 	end, err := w.LastIndex()
-	if err == nil {
+	if last < end {
+		last = w.group.limitCompaction(w.run, first, last)
+	}
+	if err == nil && first <= last {
 		err = w.groupLog.DeleteRange(first, last)
 	}
 	if errors.Is(err, raftlog.ErrDamaged) {

@@ -19,6 +19,8 @@ import (
 	"warren/cluster/transport"
 	"warren/internal/budget"
 	"warren/internal/testwait"
+	"warren/internal/tuning"
+	"warren/storage/background"
 	"warren/storage/raftlog"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
@@ -73,6 +75,8 @@ type memCluster struct {
 	memory     *budget.Account // of all nodes; may be nil
 	aheadLimit int64           // apply-ahead limit in bytes; 0: the default
 	applyGate  chan struct{}   // if set, each Apply call first receives from it
+	limits     tuning.Limits
+	background *background.Scheduler
 	// wrapMachine, if set, returns the Machine to use instead of the node's journal.
 	wrapMachine func(n *memNode) Machine
 }
@@ -123,11 +127,13 @@ func (c *memCluster) open(n *memNode) error {
 		Node: n.id, Folder: Folder(n.dir), Log: log,
 		Fatal:     func(err error) { n.fatal <- err },
 		Heartbeat: c.heartbeat, CacheMax: c.cache, aheadMax: c.aheadLimit, Memory: c.memory,
-		WAL:       n.wal,
-		Report:    c.report,
-		SaveCopy:  n.saveCopy,
-		Terms:     func(ctx context.Context, _ uint64) (uint64, error) { return c.newestTerm(ctx, n.id) },
-		Transport: func(_ uint64, s *transport.Health, _ *snapshot.Store) Transport { return c.net.join(n.id, s) },
+		WAL:        n.wal,
+		Background: c.background,
+		Tuning:     tuning.Tuning{Limits: c.limits},
+		Report:     c.report,
+		SaveCopy:   n.saveCopy,
+		Terms:      func(ctx context.Context, _ uint64) (uint64, error) { return c.newestTerm(ctx, n.id) },
+		Transport:  func(_ uint64, s *transport.Health, _ *snapshot.Store) Transport { return c.net.join(n.id, s) },
 	}), testGroup, m, o)
 	n.group = g
 	c.net.setGroup(n.id, g)

@@ -32,6 +32,8 @@ type memNet struct {
 	hungID atomic.Value
 	// distantID is the id of a node that responds to pre-votes later than pollNextWait.
 	distantID atomic.Value
+	// neededIndexes overrides OldestNeeded, by follower.
+	neededIndexes sync.Map
 }
 
 func (n *memNet) setGroup(id string, g *Group) {
@@ -140,6 +142,13 @@ func (t *memTransport) Progress(follower string, term uint64) (match uint64, acc
 	stored, _ := t.lastAccepted.Load(follower)
 	last, _ := stored.([2]uint64)
 	return last[1], last[0] == term
+}
+
+func (t *memTransport) OldestNeeded(follower string, term uint64) (index uint64, isKnown bool) {
+	if needed, isSet := t.net.neededIndexes.Load(follower); isSet {
+		return needed.(uint64), true
+	}
+	return t.Progress(follower, term)
 }
 
 func (t *memTransport) AnnounceCommit(n transport.CommitNotice) { t.notifier.Announce(n) }

@@ -23,6 +23,7 @@ type raftRun struct {
 	pacer            transport.Pacer
 	lastRead         atomic.Uint64 // the newest entry that was read to be applied; see throttleRead
 	lastSentAhead    atomic.Uint64 // the newest entry sent to followers before it was stored in this log; see Report
+	compactableTo    atomic.Uint64 // the end of a compaction that waits for a follower, or 0; see retainedlogs.go
 	notify           chan bool
 	startDone        chan struct{} // closed when Raft has started, or has failed to
 	ended            chan struct{} // closed when this run is being shut down

@@ -100,6 +100,7 @@ func (g *Group) reclaimStep(ctx context.Context, s Shortage) (Reclaimed, error) 
 	if !isLinker || g.Damaged() != nil { // a damaged replica may need its older snapshots
 		return Reclaimed{}, nil
 	}
+	g.resumeCompaction()
 	use, snapshotErr := g.replaceSnapshots(ctx, m, s)
 	compacted, compactErr := g.compactSegments(ctx, s, use)
 	if compacted.Files > 0 {

@@ -60,6 +60,7 @@ func (g *Group) runSnapshots(ctx context.Context) {
 			}
 		case <-reclaimDue:
 			reclaimDue = g.afterReclaimInterval()
+			g.resumeCompaction()
 			if check = g.checkReclaimable(check); !check.shouldReclaim {
 				continue
 			}

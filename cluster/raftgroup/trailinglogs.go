@@ -77,9 +77,6 @@ func (g *Group) updateTrailingLogs(r *raftRun) error {
 // dropTrailingLogs deletes the trailing entries that no replica lacks, if the log has more than gainMin bytes to
 // spare. The others stay even on a full disk: their replica would need a snapshot instead, and its disk is
 // probably too full for one.
-//
-// This is as safe as Raft's own compaction. It deletes only entries before the end of a durable snapshot that
-// the Machine has taken or restored, keeps trailingEntriesMin, and does not run during another snapshot.
 func (g *Group) dropTrailingLogs(ctx context.Context, gainMin int64) error {
 	log, hasSizes := g.stores.log.(tailSizer)
 	r := g.raft.Load()
@@ -87,6 +84,20 @@ func (g *Group) dropTrailingLogs(ctx context.Context, gainMin int64) error {
 		return nil
 	}
 	peerIndex := g.lowestPeerIndex(ctx)
+	last, err := g.stores.log.LastIndex()
+	if err != nil {
+		return err
+	}
+
+	end := min(last, peerIndex) + 1
+	return g.compactLog(r, end-min(end, trailingEntriesMin))
+}
+
+// compactLog deletes the entries before keepFrom, as far as a snapshot covers them.
+//
+// This is as safe as Raft's own compaction. It deletes only entries before the end of a durable snapshot that
+// the Machine has taken or restored, keeps trailingEntriesMin, and does not run during another snapshot.
+func (g *Group) compactLog(r *raftRun, keepFrom uint64) error {
 	select {
 	case r.pacer.Snapshotting <- struct{}{}:
 		defer func() { <-r.pacer.Snapshotting }()
@@ -103,8 +114,7 @@ func (g *Group) dropTrailingLogs(ctx context.Context, gainMin int64) error {
 	if base == nil || len(list) == 0 || g.Damaged() != nil {
 		return nil
 	}
-	end := min(last, peerIndex) + 1
-	keepFrom := min(base.index, list[0].Index, end-min(end, trailingEntriesMin))
+	keepFrom = min(keepFrom, base.index, list[0].Index, last+1-min(last+1, trailingEntriesMin))
 	if keepFrom <= first {
 		return nil
 	}

@@ -21,6 +21,7 @@ type replicationResult struct {
 	term        uint64
 	match       uint64    // the follower's log matches the leader's up to here
 	commit      uint64    // the commit index of the request, if that was an accepted probe; see doubt
+	installing  uint64    // the index of the snapshot that is being sent, or has just been installed; otherwise 0
 	unreachable bool      // the request failed
 	acceptedAt  time.Time // zero if the request failed or was refused
 }
@@ -28,9 +29,6 @@ type replicationResult struct {
 func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse, err error) {
 	p := &t.progress
 	p.mu.Lock()
-	if p.followers == nil {
-		p.followers = map[string]replicationResult{}
-	}
 	old, result := p.followers[to], replicationResult{term: a.Term, unreachable: err != nil}
 	switch {
 	case err == nil && r.Success:
@@ -43,15 +41,54 @@ func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *r
 	case old.term == a.Term:
 		result.match = old.match
 	}
-	if a.Term >= old.term { // a request of an earlier term can end late
-		p.followers[to] = result
-	}
+	p.setLocked(to, result)
 	p.mu.Unlock()
 	t.recordStored(to, result.match)
 	if err == nil && !r.Success && r.Term == a.Term && old.term == a.Term && r.LastLog < old.match {
 		t.Log.Warn("a follower lacks entries that it had acknowledged: its replica is being rebuilt, or its data directory was restored from an old copy",
 			"peer", to, "acknowledged", old.match, "last_index", r.LastLog)
 	}
+}
+
+func (p *progress) setLocked(follower string, r replicationResult) {
+	if p.followers == nil {
+		p.followers = map[string]replicationResult{}
+	}
+	if r.term >= p.followers[follower].term { // a request of an earlier term can end late
+		p.followers[follower] = r
+	}
+}
+
+// recordSnapshot records that a follower is being sent a snapshot, or that the attempt has failed.
+func (p *progress) recordSnapshot(follower string, q *raft.InstallSnapshotRequest, hasFailed bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	o := p.followers[follower]
+	if q.Term != o.term {
+		o = replicationResult{term: q.Term}
+	}
+
+	o.installing = q.LastLogIndex
+	if hasFailed {
+		o.installing, o.unreachable = 0, true
+	}
+	p.setLocked(follower, o)
+}
+
+// OldestNeeded implements raftgroup.Transport.
+func (t *Transport) OldestNeeded(follower string, term uint64) (index uint64, isKnown bool) {
+	t.progress.mu.Lock()
+	defer t.progress.mu.Unlock()
+
+	o := t.progress.followers[follower]
+	switch {
+	case o.term != term:
+		return 0, false
+	case o.installing > 0:
+		return o.installing, true
+	}
+	return o.match, o.match > 0 && !o.unreachable
 }
 
 // findAccepted returns when a follower accepted the same probe, if that was its last request.

@@ -451,9 +451,11 @@ func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, q *r
 	defer context.AfterFunc(t.ctx, func() { c.Close() })()
 	s := sender{conn: c, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches}
 	s.exemption = &rateExemption{replicatedBytes: &t.replicatedBytes, initialBytes: t.replicatedBytes.Load()}
+	t.progress.recordSnapshot(string(to), q, false)
 	b, err := s.send(t.ctx, t.Group, q, data)
 	c.Close()
 	if err != nil {
+		t.progress.recordSnapshot(string(to), q, true)
 		t.awaitPeer(string(to), err, absentPeerSnapshotTimeout)
 		return fmt.Errorf("snapshot to node %s: %w", to, err)
 	}

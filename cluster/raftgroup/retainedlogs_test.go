@@ -1,0 +1,85 @@
+package raftgroup
+
+import (
+	"strings"
+	"testing"
+
+	"warren/cluster/clustertest"
+	"warren/storage/background"
+	"warren/storage/vfs"
+)
+
+// laggingFollowerTest has a leader whose state is large, and whose follower needs entries before the trailing ones.
+type laggingFollowerTest struct {
+	*memCluster
+	leader   *Group
+	machine  *bodyMachine
+	follower string
+}
+
+const neededIndex, trailingEntriesOfTest = 50, 20
+
+func runWithLaggingFollower(t *testing.T, test func(*testing.T, laggingFollowerTest)) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		c, machines := newMemCluster(t, 3, 3, false), map[*memNode]*bodyMachine{}
+		c.background = background.New(vfs.OS{})
+		c.background.SetUrgent(false)
+		c.limits.QueueTrailingEntries = trailingEntriesOfTest
+		c.wrapMachine = func(n *memNode) Machine {
+			machines[n] = &bodyMachine{journal: n.machine, dir: t.TempDir()}
+			return machines[n]
+		}
+		c.start()
+		defer c.stop()
+
+		l := c.leader()
+		c.mustProposeMany(l, strings.Repeat("x", 1000), 200)
+		c.waitConverged(l)
+		machines[l].bodyBytes.Store(1 << 20)
+		follower := c.others(l)[0].id
+		c.net.neededIndexes.Store(follower, uint64(neededIndex))
+		test(t, laggingFollowerTest{c, l.group, machines[l], follower})
+	})
+}
+
+func (l laggingFollowerTest) hasOnlyTrailingEntries() bool {
+	s := l.leader.Stats()
+	return s.LastIndex-s.FirstIndex+1 == trailingEntriesOfTest
+}
+
+func TestLeaderKeepsEntriesUntilFollowerHasThem(t *testing.T) {
+	runWithLaggingFollower(t, func(t *testing.T, l laggingFollowerTest) {
+		clustertest.Must(t, l.leader.Snapshot(t.Context()))
+		clustertest.Pause(3 * reclaimEvery)
+		if first := l.leader.Stats().FirstIndex; first != neededIndex {
+			t.Fatalf("the log begins at %d, and the follower needs %d", first, neededIndex)
+		}
+
+		l.net.neededIndexes.Delete(l.follower)
+		clustertest.Pause(3 * reclaimEvery)
+		if !l.hasOnlyTrailingEntries() {
+			t.Errorf("after the follower has caught up: %+v", l.leader.Stats())
+		}
+	})
+}
+
+func TestLeaderKeepsNoEntriesIfSnapshotIsCheaper(t *testing.T) {
+	runWithLaggingFollower(t, func(t *testing.T, l laggingFollowerTest) {
+		l.machine.bodyBytes.Store(200 << 10)
+		clustertest.Must(t, l.leader.Snapshot(t.Context()))
+		if !l.hasOnlyTrailingEntries() {
+			t.Errorf("%+v", l.leader.Stats())
+		}
+	})
+}
+
+func TestKeptEntriesAreDeletedWhenDiskIsShort(t *testing.T) {
+	runWithLaggingFollower(t, func(t *testing.T, l laggingFollowerTest) {
+		clustertest.Must(t, l.leader.Snapshot(t.Context()))
+		l.background.SetUrgent(true)
+		l.leader.Reclaim(t.Context(), Shortage{GainMin: 1 << 30, FreeBytes: func() int64 { return 0 }})
+		if !l.hasOnlyTrailingEntries() {
+			t.Errorf("%+v", l.leader.Stats())
+		}
+	})
+}
