@@ -143,7 +143,7 @@ func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt ti
 	t := transport.New(transport.Options{
 		Group: gid, Node: c.id, Health: health, Votes: p, Client: c.client, OnClose: c.groups.deregister,
 		CallTimeout: max(c.cfg.HeartbeatTimeout, time.Second), Log: c.log.With("group", gid),
-		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers,
+		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers, Limits: c.cfg.Tuning.Limits,
 		FollowerReads:     o.FollowerReads,
 		HeartbeatInterval: c.cfg.HeartbeatTimeout / transport.HeartbeatsPerTimeout,
 		Stamps:            func() bool { return c.cfg.Stamps > 0 && c.identity.Level() >= c.cfg.Stamps },

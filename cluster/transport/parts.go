@@ -9,6 +9,7 @@ import (
 	"warren/cluster/port"
 	"warren/cluster/rpc"
 	"warren/internal/elapsed"
+	"warren/internal/tuning"
 )
 
 // Raft limits a request only by its number of entries, so the transport splits a large one into parts. Each part is
@@ -33,11 +34,13 @@ const (
 	partFieldBytes = 16 << 10
 	// windowBytesMax limits the entries that are in flight to a follower, or that it merges, unless a single one is larger.
 	windowBytesMax = 8 << 20
+	// windowParts is how many full parts fit into a window.
+	windowParts = windowBytesMax / partBytesMax
 )
 
 // appendInParts sends a request from Raft as one or more smaller requests.
 func (t *Transport) appendInParts(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
-	parts := splitRequest(a)
+	parts := splitRequest(a, tuning.Lower(t.Limits.AppendPartBytes, partBytesMax))
 	t.addStamp(to, &parts[0])
 
 	return t.retryWhileAbsent(to, a.Term, func() error {
@@ -55,13 +58,13 @@ func (t *Transport) appendInParts(to string, a *raft.AppendEntriesRequest, r *ra
 }
 
 // splitRequest returns the parts of a request: at least one. They have no stamps.
-func splitRequest(a *raft.AppendEntriesRequest) []raft.AppendEntriesRequest {
+func splitRequest(a *raft.AppendEntriesRequest, partBytes int) []raft.AppendEntriesRequest {
 	var parts []raft.AppendEntriesRequest
 	part := *a
 	*stampOf(&part) = nil
 
 	for rest := a.Entries; ; {
-		n := countFitting(rest, partBytesMax)
+		n := countFitting(rest, partBytes)
 		part.Entries, rest = rest[:n], rest[n:]
 		part.LeaderCommitIndex = a.LeaderCommitIndex
 		part.LeaderCommitIndex = safeCommit(&part) // older builds do not check this themselves
@@ -96,7 +99,7 @@ func sumBytes(entries []*raft.Log) int {
 }
 
 // measureWindow returns how many of the parts may be in flight together, at least one, and the size of their entries.
-func measureWindow(parts []raft.AppendEntriesRequest) (count, bytes int) {
+func measureWindow(parts []raft.AppendEntriesRequest, windowBytes int) (count, bytes int) {
 	count, bytes = 1, sumBytes(parts[0].Entries)
 	if isStamp(*stampOf(&parts[0])) {
 		return count, bytes
@@ -104,7 +107,7 @@ func measureWindow(parts []raft.AppendEntriesRequest) (count, bytes int) {
 
 	for _, part := range parts[1:] {
 		partBytes := sumBytes(part.Entries)
-		if bytes+partBytes > windowBytesMax {
+		if bytes+partBytes > windowBytes {
 			break
 		}
 		count, bytes = count+1, bytes+partBytes
@@ -115,8 +118,9 @@ func measureWindow(parts []raft.AppendEntriesRequest) (count, bytes int) {
 // sendParts sends the parts, one window at a time, until one fails or is rejected. It returns those that the follower has
 // not accepted, and sets r to the last response.
 func (t *Transport) sendParts(to string, parts []raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) (rest []raft.AppendEntriesRequest, err error) {
+	windowBytes := tuning.Lower(windowParts*t.Limits.AppendPartBytes, windowBytesMax)
 	for len(parts) > 0 {
-		count, bytes := measureWindow(parts)
+		count, bytes := measureWindow(parts, windowBytes)
 		accepted, err := t.sendWindow(to, parts[:count], dataTimeout(bytes), r)
 		parts = parts[accepted:]
 		if accepted < count {

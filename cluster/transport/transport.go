@@ -19,6 +19,7 @@ import (
 	"warren/cluster/wire"
 	"warren/internal/buffer"
 	"warren/internal/elapsed"
+	"warren/internal/tuning"
 	"warren/storage/snapshot"
 )
 
@@ -100,6 +101,8 @@ type Options struct {
 	Stamps func() bool
 	// Buffers receives the buffers of requests whose entries are applied. If it is nil, none is reused.
 	Buffers *buffer.Pool
+	// Limits are lowered by tests.
+	Limits tuning.Limits
 
 	Snapshots    *snapshot.Store        // stores incoming snapshots
 	BulkTimeout  time.Duration          // idle timeout of bulk connections; 0: bulkIdleTimeout
@@ -125,7 +128,7 @@ func New(o Options) *Transport {
 
 func (t *Transport) start() {
 	t.rpcs = make(chan raft.RPC)
-	t.inbox = make(chan inbound, inboxMax)
+	t.inbox = make(chan inbound, tuning.Lower(t.Limits.InboxRequests, inboxMax))
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.closed = t.ctx.Done()
 	t.consumerStarted = make(chan struct{})

@@ -35,6 +35,11 @@ type Limits struct {
 	EntryBytes int
 	// EntriesInFlight is how many entries of a queue group may be uncommitted. Minimum: 1.
 	EntriesInFlight int
+	// AppendPartBytes is the size of the parts in which a leader sends entries to a follower. Four parts are in flight.
+	// Minimum: 1.
+	AppendPartBytes int
+	// InboxRequests is how many requests from other nodes may wait for a group's Raft. Minimum: 8.
+	InboxRequests int
 
 	// PartBytes is the size of the parts in which a larger message is sent to its group. Minimum: 128.
 	PartBytes int
@@ -140,6 +145,8 @@ func (l *Limits) fields() []field {
 		{"RefusedWaitMs", &l.RefusedWaitMs, 1, 2000},
 		{"LookAheadMessages", &l.LookAheadMessages, 1, 0},
 		{"StandbySlackBytes", &l.StandbySlackBytes, 1, 0},
+		{"AppendPartBytes", &l.AppendPartBytes, 1, 0},
+		{"InboxRequests", &l.InboxRequests, 8, 0},
 	}
 }
 

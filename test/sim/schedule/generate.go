@@ -166,6 +166,7 @@ func generate(seed uint64, workloads ...Workload) *generator {
 		g.withStream(suspensionStream).suspendLeader(g.queues, len(g.Steps)-len(deferred))
 	}
 	g.withStream(requeuesStream).addUnfinishedRequeues()
+	g.withStream(replicationStream).lowerReplicationLimits()
 	return g
 }
 
