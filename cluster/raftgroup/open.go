@@ -76,7 +76,7 @@ type Transport interface {
 	// accepted the latest replication request of term.
 	Progress(follower string, term uint64) (match uint64, accepts bool)
 	// OldestNeeded returns the last entry that a follower has, or will have with the snapshot that it is being sent. It is
-	// unknown if the latest request of term has failed.
+	// unknown if the latest request of term has failed or was refused.
 	OldestNeeded(follower string, term uint64) (index uint64, isKnown bool)
 	// MemoryOf returns the buffer that holds an entry's data if Recycle may release it, and otherwise nil.
 	MemoryOf(l *raft.Log) *buffer.Shared

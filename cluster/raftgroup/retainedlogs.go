@@ -17,42 +17,72 @@ const retainedBytesMax = 4 * SnapshotBytes
 
 // limitCompaction returns up to where the log is deleted now, if Raft compacts the entries first..last.
 func (g *Group) limitCompaction(r *raftRun, first, last uint64) uint64 {
-	keepFrom := g.findOldestNeeded(r, first)
-	if keepFrom > last {
-		r.compactableTo.Store(0)
+	r.compactableTo.Store(0)
+	if !r.isLeading() {
 		return last
 	}
 
+	// A follower continues from the last entry of a snapshot. Once there is a newer one, Raft reads that entry's term in the log.
+	if list, err := g.stores.snapshots.List(); err == nil && len(list) > 0 {
+		last = min(last, list[0].Index-1)
+	}
+
+	keepFrom := g.findOldestNeeded(r, first)
+	if keepFrom > last {
+		return last
+	}
 	r.compactableTo.Store(last)
 	return keepFrom - 1
 }
 
-// resumeCompaction deletes the entries that limitCompaction has kept, as far as they are not needed any more.
-func (g *Group) resumeCompaction() {
-	r := g.raft.Load()
+// findRetained returns the entries whose compaction is postponed, if there are any.
+func (g *Group) findRetained(r *raftRun) (first, last uint64, found bool) {
 	if r == nil {
-		return
+		return 0, 0, false
 	}
 
-	last := r.compactableTo.Load()
+	last = r.compactableTo.Load()
 	first, err := g.stores.log.FirstIndex()
-	if err == nil && 0 < first && first <= last {
-		err = g.compactLog(r, min(last+1, g.findOldestNeeded(r, first)))
+	return first, last, err == nil && 0 < first && first <= last
+}
+
+// resumeCompaction deletes the retained entries that no follower needs any more.
+func (g *Group) resumeCompaction() {
+	r := g.raft.Load()
+	if first, last, found := g.findRetained(r); found {
+		g.compactOrWarn(r, min(last+1, g.findOldestNeeded(r, first)))
 	}
-	if err != nil {
+}
+
+// dropRetained deletes all retained entries. A follower that needs them gets a snapshot instead.
+func (g *Group) dropRetained() {
+	r := g.raft.Load()
+	if _, last, found := g.findRetained(r); found {
+		g.compactOrWarn(r, last+1)
+	}
+}
+
+func (g *Group) compactOrWarn(r *raftRun, keepFrom uint64) {
+	if err := g.compactLog(r, keepFrom); err != nil {
 		g.log.Warn("failed to compact the log", "err", err)
 	}
+}
+
+// isLeading may be called from Raft's own goroutines.
+func (r *raftRun) isLeading() bool {
+	current := r.startedRaft.Load()
+	return current != nil && current.State() == raft.Leader
 }
 
 // findOldestNeeded returns the oldest entry that is worth keeping for a follower, or math.MaxUint64 if there is none. The
 // log begins at first.
 func (g *Group) findOldestNeeded(r *raftRun, first uint64) uint64 {
 	oldest := uint64(math.MaxUint64)
-	current := r.startedRaft.Load()
-	if current == nil || current.State() != raft.Leader {
+	if !r.isLeading() {
 		return oldest
 	}
 
+	current := r.startedRaft.Load()
 	end := current.LastIndex() + 1
 	retainableFrom := max(first, end-min(end, g.countRetainable()))
 	for _, s := range current.GetConfiguration().Configuration().Servers {

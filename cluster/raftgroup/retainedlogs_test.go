@@ -3,9 +3,13 @@ package raftgroup
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
+
+	"github.com/hashicorp/raft"
 
 	"warren/cluster/clustertest"
 	"warren/storage/background"
+	"warren/storage/raftlog"
 	"warren/storage/vfs"
 )
 
@@ -14,6 +18,7 @@ type laggingFollowerTest struct {
 	*memCluster
 	leader   *Group
 	machine  *bodyMachine
+	wal      *raftlog.WAL // the leader's
 	follower string
 }
 
@@ -38,7 +43,7 @@ func runWithLaggingFollower(t *testing.T, test func(*testing.T, laggingFollowerT
 		machines[l].bodyBytes.Store(1 << 20)
 		follower := c.others(l)[0].id
 		c.net.neededIndexes.Store(follower, uint64(neededIndex))
-		test(t, laggingFollowerTest{c, l.group, machines[l], follower})
+		test(t, laggingFollowerTest{c, l.group, machines[l], l.wal, follower})
 	})
 }
 
@@ -80,6 +85,36 @@ func TestKeptEntriesAreDeletedWhenDiskIsShort(t *testing.T) {
 		l.leader.Reclaim(t.Context(), Shortage{GainMin: 1 << 30, FreeBytes: func() int64 { return 0 }})
 		if !l.hasOnlyTrailingEntries() {
 			t.Errorf("%+v", l.leader.Stats())
+		}
+	})
+}
+
+func TestKeptEntriesAreDeletedWhenWALHasTooManyFiles(t *testing.T) {
+	runWithLaggingFollower(t, func(t *testing.T, l laggingFollowerTest) {
+		clustertest.Must(t, l.leader.Snapshot(t.Context()))
+
+		// Another group fills files, which the WAL releases only in order.
+		other, err := l.wal.Group(testGroup + 1)
+		clustertest.Must(t, err)
+		for index := uint64(1); l.leader.Stats().FirstIndex == neededIndex; index++ {
+			if index > 40 {
+				t.Fatalf("the entries still pin the WAL: %+v", l.wal.Stats())
+			}
+			clustertest.Must(t, other.StoreLog(&raft.Log{Index: index, Term: 1, Data: make([]byte, 1<<20)}))
+			synctest.Wait()
+		}
+	})
+}
+
+func TestLeaderKeepsLastEntryOfSnapshot(t *testing.T) {
+	runWithLaggingFollower(t, func(t *testing.T, l laggingFollowerTest) {
+		l.net.neededIndexes.Delete(l.follower)
+		clustertest.Must(t, l.leader.Snapshot(t.Context()))
+		s := l.leader.Stats()
+
+		// Raft asks for this if the group has written more than its trailing entries during the snapshot.
+		if last := l.leader.limitCompaction(l.leader.raft.Load(), s.FirstIndex, s.LastIndex); last != s.LastIndex-1 {
+			t.Errorf("the log is compacted through %d, and the snapshot ends at %d", last, s.LastIndex)
 		}
 	})
 }

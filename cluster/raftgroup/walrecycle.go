@@ -16,6 +16,9 @@ func (g *Group) isRecycleWorthwhile() bool {
 	if !hasSizes || !isLinker {
 		return false
 	}
+	if _, _, isRetaining := g.findRetained(g.raft.Load()); isRetaining { // a snapshot would not free the oldest entries
+		return false
+	}
 	bodyBytes := m.BodyBytes()
 	writeBytes := min(bodyBytes, g.fsm.logGrowth.bytesSinceSnapshot()) + g.snapshots.lastBytes.Load()
 	return log.BytesBefore(trailingCount(log, bodyBytes)) >= recycleGainMin*(writeBytes+snapshotOverhead)

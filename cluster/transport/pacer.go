@@ -116,11 +116,6 @@ func isAppendAccepted(resp raft.RPCResponse) bool {
 	return ok && resp.Error == nil && r.Success
 }
 
-func isSnapshotAccepted(resp raft.RPCResponse) bool {
-	r, ok := resp.Response.(*raft.InstallSnapshotResponse)
-	return ok && resp.Error == nil && r.Success
-}
-
 var errSnapshotting = errors.New("this replica is taking a snapshot of its own")
 
 // forwardSnapshot forwards a leader's snapshot, unless Raft is taking one. Waiting would block votes and

@@ -71,7 +71,7 @@ func (p *progress) recordSnapshot(follower string, q *raft.InstallSnapshotReques
 
 	o.installing = q.LastLogIndex
 	if hasFailed {
-		o.installing, o.unreachable = 0, true
+		o.installing, o.acceptedAt = 0, time.Time{}
 	}
 	p.setLocked(follower, o)
 }
@@ -88,7 +88,7 @@ func (t *Transport) OldestNeeded(follower string, term uint64) (index uint64, is
 	case o.installing > 0:
 		return o.installing, true
 	}
-	return o.match, o.match > 0 && !o.unreachable
+	return o.match, !o.acceptedAt.IsZero()
 }
 
 // findAccepted returns when a follower accepted the same probe, if that was its last request.

@@ -66,7 +66,7 @@ func TestOldestNeededFollowsSnapshotAndEntries(t *testing.T) {
 		l.recordProgress("peer", a, &raft.AppendEntriesResponse{Success: true}, nil)
 		expect("after two entries", q.Term, 12)
 
-		l.recordProgress("peer", a, nil, clustertest.Err)
-		expect("after a failed request", q.Term, 0)
+		l.recordProgress("peer", a, &raft.AppendEntriesResponse{LastLog: 12}, nil)
+		expect("after a refused request", q.Term, 0)
 	})
 }
