@@ -20,7 +20,7 @@ type Reclaiming struct {
 // Reclaim takes one step towards freeing the disk space that no message needs, and reports whether another
 // should follow at once. The groups take turns, because each needs free space to work in.
 func (c *Cluster) Reclaim(ctx context.Context, how Reclaiming) (more bool) {
-	shortage := raftgroup.Shortage{Alarm: how.IsUrgent, FreeBytes: c.freeBytesOrZero, CopyBytesMax: how.CopyBytesMax}
+	shortage := raftgroup.Shortage{Alarm: how.IsUrgent, FreeBytes: c.freeBytesOrZero, CopyBytesMax: c.shareCopyBytes(how.CopyBytesMax)}
 	if !how.IsUrgent {
 		shortage.GainMin = raftlog.FileBytesFor(c.DiskBytes())
 	}
@@ -38,6 +38,24 @@ func (c *Cluster) Reclaim(ctx context.Context, how Reclaiming) (more bool) {
 		more = more || c.releaseLogReserve(stalled)
 	}
 	return more
+}
+
+// shareCopyBytes halves the limit of a step for each other step that is unfinished. Reclaim does not wait for a slow step,
+// whose copies may not have been written yet. Several steps would otherwise each count on the same free space.
+func (c *Cluster) shareCopyBytes(bytesMax func() int64) func() int64 {
+	if bytesMax == nil {
+		return nil
+	}
+
+	return func() int64 {
+		steps := 0 // including the caller's
+		for _, g := range c.groups.all() {
+			if g.IsReclaiming() {
+				steps++
+			}
+		}
+		return bytesMax() >> max(0, steps-1)
+	}
 }
 
 // RetainedBytes returns the unused space in the groups' files that the last Reclaim has left.

@@ -74,6 +74,9 @@ func (g *Group) Reclaim(ctx context.Context, s Shortage) Reclaimed {
 	return Reclaimed{}
 }
 
+// IsReclaiming reports whether a step is unfinished.
+func (g *Group) IsReclaiming() bool { return g.reclaiming.Load() }
+
 // RetainedBytes returns the unused space in the group's files that the last step has left, for lack of room or because
 // a reader still needs it. While a step is unfinished, that may be any of it.
 func (g *Group) RetainedBytes() int64 {
