@@ -4,6 +4,8 @@ import (
 	"math"
 
 	"github.com/hashicorp/raft"
+
+	"warren/storage/raftlog"
 )
 
 // A busy group writes more than its trailing entries between two snapshots. A follower that has installed one would then
@@ -54,10 +56,15 @@ func (g *Group) resumeCompaction() {
 	}
 }
 
-// dropRetained deletes all retained entries. A follower that needs them gets a snapshot instead.
-func (g *Group) dropRetained() {
+// unpinWAL deletes all retained entries if those that are needed keep too many files in use. Their follower gets a
+// snapshot instead.
+func (g *Group) unpinWAL() {
+	g.resumeCompaction()
+
 	r := g.raft.Load()
-	if _, last, found := g.findRetained(r); found {
+	_, last, found := g.findRetained(r)
+	log, isInWAL := g.stores.log.(*raftlog.GroupLog)
+	if found && isInWAL && log.IsPinning() {
 		g.compactOrWarn(r, last+1)
 	}
 }

@@ -93,6 +93,11 @@ func TestKeptEntriesAreDeletedWhenWALHasTooManyFiles(t *testing.T) {
 	runWithLaggingFollower(t, func(t *testing.T, l laggingFollowerTest) {
 		clustertest.Must(t, l.leader.Snapshot(t.Context()))
 
+		l.leader.unpinWAL() // as for a signal from before the snapshot
+		if first := l.leader.Stats().FirstIndex; first != neededIndex {
+			t.Fatalf("with few files, the log begins at %d", first)
+		}
+
 		// Another group fills files, which the WAL releases only in order.
 		other, err := l.wal.Group(testGroup + 1)
 		clustertest.Must(t, err)

@@ -81,7 +81,7 @@ func (g *Group) runSnapshots(ctx context.Context) {
 				g.markDamaged(err, transport.LogLost)
 				continue
 			}
-			g.dropRetained()
+			g.unpinWAL()
 		case <-g.stores.recycleWanted:
 			if !g.isRecycleWorthwhile() {
 				continue

@@ -211,6 +211,17 @@ func (g *GroupLog) DeleteRange(first, last uint64) error {
 // Pinned returns a channel that requests a snapshot when the group's entries keep the oldest file in use.
 func (g *GroupLog) Pinned() <-chan struct{} { return g.pinnedCh }
 
+// IsPinning reports whether the WAL has too many files, and the group has entries in the oldest. A signal of Pinned
+// can be older than that.
+func (g *GroupLog) IsPinning() bool {
+	w := g.wal
+	w.mu.Lock()
+	hasTooMany, oldest := len(w.files) > snapshotThreshold(len(w.groups)), w.files[0]
+	w.mu.Unlock()
+
+	return hasTooMany && g.hasEntriesIn(oldest)
+}
+
 // CorruptionErr returns an error if a corrupt entry of this group keeps an old file from being released.
 // Check it when Pinned is signaled.
 func (g *GroupLog) CorruptionErr() error {

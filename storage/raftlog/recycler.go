@@ -262,7 +262,7 @@ func (rc *recycler) cleanOldest() (more bool, err error) {
 	if !hasSuccessor {
 		return false, nil
 	}
-	threshold := snapshotThresholdFiles + snapshotThresholdFilesPerGroup*groups
+	threshold := snapshotThreshold(groups)
 	switch live := oldest.liveBytes.Load(); {
 	case live == 0:
 		return true, rc.retire(oldest)
@@ -279,6 +279,11 @@ func (rc *recycler) cleanOldest() (more bool, err error) {
 		rc.signalAged(oldest)
 	}
 	return false, nil
+}
+
+// snapshotThreshold returns the number of files above which the groups in the oldest one are asked for a snapshot.
+func snapshotThreshold(groups int) int {
+	return snapshotThresholdFiles + snapshotThresholdFilesPerGroup*groups
 }
 
 // shouldRequestSnapshots reports whether a full disk calls for snapshots, at most once per diskFullInterval.
