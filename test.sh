@@ -24,7 +24,7 @@ Usage: ./test.sh [NAME...]
   ./test.sh vet pika   only the named sections, with all their output
   ./test.sh --list     list all sections
 
-The quick sections need Go and Python 3, and network access on the first run.
+The quick sections need Go 1.27 and Python 3.15, and network access on the first run.
 With RELEASE=1, as in CI and in "all", the tests run the binary that a release would ship.
 END
 }

@@ -38,7 +38,7 @@ Listener = Callable[[Incoming], None]
 
 
 class Channel:
-    def __init__(self, connection: "Connection", listener: Listener | None = None) -> None:
+    def __init__(self, connection: Connection, listener: Listener | None = None) -> None:
         self.connection = connection
         self.is_open = True
         self._number = len(connection.channels)

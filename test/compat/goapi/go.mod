@@ -1,16 +1,16 @@
 module warren/test/compat/goapi
 
-go 1.26.0
+go 1.27.0
 
 require (
-	golang.org/x/tools v0.49.0
+	golang.org/x/tools v0.54.0
 	warren v0.0.0
 )
 
 require (
 	github.com/google/go-cmp v0.7.0 // indirect
-	golang.org/x/mod v0.41.0 // indirect
-	golang.org/x/sync v0.23.0 // indirect
+	golang.org/x/mod v0.44.0 // indirect
+	golang.org/x/sync v0.25.0 // indirect
 )
 
 replace warren => ../../..

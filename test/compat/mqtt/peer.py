@@ -46,7 +46,7 @@ class Peer:
         if not reason.is_failure:
             self.sessions_present.append(flags.session_present)
 
-    def subscribe(self, topic_filter: str, qos: int = 2) -> "Peer":
+    def subscribe(self, topic_filter: str, qos: int = 2) -> Peer:
         self.client.subscribe(topic_filter, qos)
         assert self._granted.get(timeout=programs.PATIENCE) == [qos]
         return self

@@ -1,10 +1,10 @@
 module warren/test/compat/topology
 
-go 1.26.0
+go 1.27.0
 
 require (
-	github.com/michaelklishin/rabbit-hole/v3 v3.5.0
-	github.com/rabbitmq/amqp091-go v1.16.0
+	github.com/michaelklishin/rabbit-hole/v3 v3.6.0
+	github.com/rabbitmq/amqp091-go v1.17.0
 	warren v0.0.0
 )
 

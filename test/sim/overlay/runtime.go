@@ -12,7 +12,7 @@ import (
 
 // goVersion is the release whose runtime was read for these edits. They may also apply to another one, but that
 // could have new sources of chance.
-const goVersion = "go1.26"
+const goVersion = "go1.27"
 
 var (
 	//go:embed testdata/scheduler.go.txt
@@ -99,8 +99,18 @@ func memoryEdits() []edit {
 		atStart("runtime/mgc.go", "GC", "if Simulated() { return }"),
 		replace("internal/sync/hashtriemap.go", "mapType.Hasher", "func(key unsafe.Pointer, seed uintptr) uintptr { return simHashKey(mapType, key, seed) }"),
 	}
-	for _, name := range []string{"map", "table", "runtime", "runtime_fast32", "runtime_fast64"} {
+	for _, name := range []string{"map", "table", "runtime"} {
 		edits = append(edits, replaceAll("internal/runtime/maps/"+name+".go", "typ.Hasher(", "simHashKey(typ, "))
+	}
+
+	// Keys of 32 and 64 bits, which include pointers, are hashed in place, without the type's Hasher.
+	for _, name := range []string{"runtime_fast32", "runtime_fast64"} {
+		edits = append(edits, edit{
+			file:     "internal/runtime/maps/" + name + ".go",
+			pattern:  `hash = memHash\d+(AES|Fallback)\(.*`,
+			template: "k := key; hash = simHashKey(typ, abi.NoEscape(unsafe.Pointer(&k)), m.seed)",
+			repeated: true,
+		})
 	}
 	return edits
 }

@@ -15,7 +15,7 @@ OUTPUT = threading.Lock()
 class Attempt(stomp.ConnectionListener):
     """One TCP connection of a client. It shares no state with the next, which may begin before this one's thread ends."""
 
-    def __init__(self, client: "Client") -> None:
+    def __init__(self, client: Client) -> None:
         self.client = client
         self.lost = threading.Event()
 
