@@ -15,12 +15,12 @@
     <dependency>
       <groupId>com.rabbitmq</groupId>
       <artifactId>amqp-client</artifactId>
-      <version>5.23.0</version>
+      <version>5.39.0</version>
     </dependency>
     <dependency>
       <groupId>com.rabbitmq.jms</groupId>
       <artifactId>rabbitmq-jms</artifactId>
-      <version>3.4.0</version>
+      <version>3.7.0</version>
     </dependency>
   </dependencies>
   <build>
@@ -28,7 +28,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <configuration>
           <includeScope>runtime</includeScope>
           <outputDirectory>${project.basedir}/lib</outputDirectory>
