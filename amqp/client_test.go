@@ -132,7 +132,10 @@ func TestGoClientErrorsAndReturns(t *testing.T) {
 	}
 	closed := c.NotifyClose(make(chan *amqp091.Error, 1))
 	ch = openChannel(t, c)
-	_ = ch.Qos(1, 1, false) // prefetch_size
+	const immediate = true
+	if err := ch.PublishWithContext(t.Context(), "", "nowhere", false, immediate, amqp091.Publishing{}); err != nil {
+		t.Fatal(err)
+	}
 	if e := <-closed; e == nil || e.Code != 540 {
 		t.Errorf("close error = %v, want code 540", e)
 	}
