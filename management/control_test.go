@@ -164,7 +164,7 @@ func TestCommandErrorsMatchRabbitMQ(t *testing.T) {
 		{"set_policy", []string{"-p v", "p", "q", "{}"}, api.ExitData, "Virtual host 'v' does not exist"},
 		{"set_policy", []string{"p", "q", "nojson"}, api.ExitUnavailable, "Could not parse JSON document: not a JSON object: nojson"},
 		{"set_policy", []string{"p", "q", "{}{}"}, api.ExitUnavailable, "Could not parse JSON document: more than one JSON object: {}{}"},
-		{"set_policy", []string{"p", "q", `{"a":`}, api.ExitUnavailable, "Could not parse JSON document: EOF"},
+		{"set_policy", []string{"p", "q", `{"a":`}, api.ExitUnavailable, "Could not parse JSON document: unexpected EOF"},
 		{"set_policy", []string{"p", "q", "{}", "--priority=x"}, api.ExitUsage, "--priority must be an integer, not 'x'"},
 		{"clear_policy", []string{"p"}, api.ExitUnavailable, "Parameter does not exist: policy 'p' in vhost '/'"},
 		{"delete_queue", []string{"z"}, api.ExitUsage, "No such queue was found: 'z' in vhost '/'"},

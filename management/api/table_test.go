@@ -15,7 +15,7 @@ func TestPropertiesEncodesAllFieldTypes(t *testing.T) {
 		{Key: "time", Value: time.Unix(17, 0)}, {Key: "price", Value: mq.Decimal{Scale: 2, Value: 1999}},
 		{Key: "list", Value: []any{int8(1), mq.Table{{Key: "a", Value: "b"}}}}, {Key: "yes", Value: "again"}, {Key: "bad\xffkey", Value: "bad\xfftext"},
 	}))
-	want := `{"bad\ufffdkey":"bad\ufffdtext","big":18446744073709551615,"bytes":"a\ufffd","inf":"-Inf","list":[1,{"a":"b"}],"nan":"NaN","nil":null,"price":19.99,"time":17,"yes":true}`
+	want := `{"bad�key":"bad�text","big":18446744073709551615,"bytes":"a�","inf":"-Inf","list":[1,{"a":"b"}],"nan":"NaN","nil":null,"price":19.99,"time":17,"yes":true}`
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

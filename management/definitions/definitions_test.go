@@ -238,6 +238,8 @@ func TestInvalidDefinitionsChangeNothing(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{`{`, "Failed to parse the definitions: line 1: unexpected end of file"},
 		{"{\n\n\"users\" 5}", "Failed to parse the definitions: line 3: invalid character '5' after object key"},
+		{"{\n\"users\": []\n\n", "Failed to parse the definitions: line 2: unexpected end of file"},
+		{"{\n\"users\": \"open\n}", "Failed to parse the definitions: line 2: invalid character '\\n' in string"},
 		{`[]`, "Failed to parse the definitions: line 1: a definitions file must be a JSON object"},
 		{strings.Repeat("[", 1000), "Failed to parse the definitions: line 1: lists and objects are nested more than 100 levels deep"},
 		{"{} {}", "Failed to parse the definitions: line 1: unexpected text after the end of the JSON document"},

@@ -193,12 +193,17 @@ func (r *jsonParser) advanceTo(offset int) {
 
 // syntaxError adds the line number to a parse error.
 func (r *jsonParser) syntaxError(err error) error {
-	var syntax *json.SyntaxError
-	if errors.As(err, &syntax) {
-		r.advanceTo(int(syntax.Offset))
-	}
-	if err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
+	if isEndOfInput(err) {
 		return fmt.Errorf("line %d: unexpected end of file", 1+strings.Count(strings.TrimRight(r.text, jsonWhitespace), "\n"))
 	}
+
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		r.advanceTo(int(syntax.Offset) - 1) // the offset includes the invalid byte, which can be a newline
+	}
 	return fmt.Errorf("line %d: %w", r.line, err)
+}
+
+// isEndOfInput reports whether the text ended early. After Decoder.More, only the error's message shows that.
+func isEndOfInput(err error) bool {
+	return err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) || err.Error() == "unexpected end of JSON input"
 }
