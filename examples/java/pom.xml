@@ -11,6 +11,12 @@
       <artifactId>amqp-client</artifactId>
       <version>5.39.0</version>
     </dependency>
+    <!-- amqp-client asks for version 1.7 of the API, which does not find slf4j-simple 2. -->
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-api</artifactId>
+      <version>2.0.20</version>
+    </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
