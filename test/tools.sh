@@ -3,6 +3,7 @@
 
 STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
 PYTHON=$PWD/.venv/bin/python
+PYTHON_MIN=$(<.python-version)
 
 export WARREN_BINARY="$PWD/bin/warren"
 export LONG_TESTS=1 # see internal/longtest; a section that omits the long tests passes -short
@@ -107,12 +108,15 @@ check_go() {
 
 check_python() {
 	has_venv && return
-	command -v python3 >/dev/null || { echo 'Python 3 is not installed; on Debian: apt-get install python3 python3-venv' && return 1; }
+	is_recent_python python3 ||
+		{ echo "python3 must be Python $PYTHON_MIN or later; see https://www.python.org/downloads/" && return 1; }
 	python3 -c 'import ensurepip, venv' 2>/dev/null ||
 		{ echo 'Python cannot create a virtual environment; on Debian: apt-get install python3-venv' && return 1; }
 }
 
-has_venv() { "$PYTHON" -c 'import pip' 2>/dev/null; }
+is_recent_python() { "$1" -c "import sys; sys.exit(sys.version_info < (${PYTHON_MIN/./, }))" 2>/dev/null; }
+
+has_venv() { is_recent_python "$PYTHON" && "$PYTHON" -c 'import pip' 2>/dev/null; }
 
 create_venv() { has_venv || { check_python && python3 -m venv --clear .venv; }; }
 
