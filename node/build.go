@@ -44,6 +44,7 @@ import (
 	"warren/node/preload"
 	"warren/node/recovery"
 	"warren/node/report"
+	"warren/node/settings"
 	"warren/node/statistics"
 	"warren/node/streams"
 	"warren/node/tunnel"
@@ -70,7 +71,7 @@ type preparedNode struct {
 
 // prepare implements Check and the first step of Run. It validates all values and files of the configuration,
 // so that Check and Run reject the same configurations, except for an awaitedName.
-func prepare(ctx context.Context, cfg Config, log *slog.Logger) (*preparedNode, error) {
+func prepare(ctx context.Context, cfg settings.Config, log *slog.Logger) (*preparedNode, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}

@@ -8,26 +8,12 @@ import (
 	"strings"
 
 	"warren/broker/session"
-	"warren/cluster"
-	"warren/cluster/identity"
 	"warren/management/api"
 	"warren/node/groups"
 	"warren/node/listener"
 	"warren/node/settings"
 	"warren/storage/vfs"
 )
-
-// Config is the complete configuration of a node.
-type Config = settings.Config
-
-// Access selects the nodes that may use the cluster port.
-type Access = cluster.Access
-
-// Default returns the default configuration, for a single node.
-func Default() Config { return settings.Default() }
-
-// InUse reports whether another process has locked a data directory.
-func InUse(dir string) bool { return identity.InUse(dir) }
 
 // placementConfig returns the settings for groups and their replicas.
 func (n *Node) placementConfig() groups.PlacementConfig {
@@ -51,14 +37,14 @@ func (n *Node) Environment() []api.Setting {
 // Restrictions returns the restrictions on this node's HTTP API.
 func (n *Node) Restrictions() api.Restrictions { return n.liveCfg.Load().Restrictions }
 
-func brokerRules(c *Config) session.Rules {
+func brokerRules(c *settings.Config) session.Rules {
 	return session.Rules{
 		LoopbackUsers: c.LoopbackUsers, ConsumerTimeoutMs: c.ConsumerTimeoutMs,
 		ConnectionMax: c.ConnectionMax, ChannelMax: c.NodeChannelMax, Quota: c.Quota, NoStreams: c.NoStreams,
 	}
 }
 
-func (n *Node) logConfigWarnings(c *Config) {
+func (n *Node) logConfigWarnings(c *settings.Config) {
 	if len(c.Unused) > 0 {
 		n.slog.Warn("ignoring unsupported configuration keys", "keys", strings.Join(c.Unused, ", "))
 	}
@@ -71,7 +57,7 @@ func (n *Node) logConfigWarnings(c *Config) {
 }
 
 // checkPortsAndLogFiles returns an error if a port or a log file of c could not be opened.
-func checkPortsAndLogFiles(ctx context.Context, c *Config) error {
+func checkPortsAndLogFiles(ctx context.Context, c *settings.Config) error {
 	for _, f := range [][2]string{{"log.file", c.LogFile}, {"log.audit.file", c.AuditFile}} {
 		if f[1] == "" {
 			continue
@@ -87,7 +73,7 @@ func checkPortsAndLogFiles(ctx context.Context, c *Config) error {
 }
 
 // wrongPortProbe returns the probe that identifies the service at a wrong address, or nil on a simulated network.
-func wrongPortProbe(c *Config) func(ctx context.Context, addr string) string {
+func wrongPortProbe(c *settings.Config) func(ctx context.Context, addr string) string {
 	if c.Network != nil {
 		return nil
 	}

@@ -22,6 +22,7 @@ import (
 	"warren/node/advertise"
 	"warren/node/listener"
 	"warren/node/plugins"
+	"warren/node/settings"
 )
 
 // clientListener describes one kind of client port.
@@ -29,28 +30,28 @@ type clientListener struct {
 	use           listener.Use
 	name, tlsName string // RabbitMQ's protocol names in listener lists
 	protocol      func(*Node) frontend.Protocol
-	sharesWith    listener.Use                             // if set, one Protocol serves the ports of both uses
-	wrap          func(*Config, net.Listener) net.Listener // adds a transport above TLS; may be nil
+	sharesWith    listener.Use                                      // if set, one Protocol serves the ports of both uses
+	wrap          func(*settings.Config, net.Listener) net.Listener // adds a transport above TLS; may be nil
 	// plugin opens and closes the ports while the node runs, and adopt copies their settings. Both are
 	// unset for a protocol that is no plugin.
 	plugin string
-	adopt  func(c, from *Config)
+	adopt  func(c, from *settings.Config)
 }
 
 // clientListeners lists the client protocols. No other code in this package enumerates them.
 var clientListeners = []clientListener{
 	{use: listener.AMQP, name: "amqp", tlsName: "amqp/ssl", protocol: amqpProtocol},
 	{use: listener.STOMP, name: "stomp", tlsName: "stomp/ssl", protocol: stompProtocol,
-		plugin: plugins.STOMP, adopt: func(c, from *Config) { c.STOMP = from.STOMP }},
+		plugin: plugins.STOMP, adopt: func(c, from *settings.Config) { c.STOMP = from.STOMP }},
 	{use: listener.WebSTOMP, name: "http/web-stomp", tlsName: "https/web-stomp", protocol: stompProtocol, wrap: wrapWebSTOMP,
-		plugin: plugins.WebSTOMP, adopt: func(c, from *Config) { c.WebSTOMP, c.STOMP.Config = from.WebSTOMP, from.STOMP.Config }},
+		plugin: plugins.WebSTOMP, adopt: func(c, from *settings.Config) { c.WebSTOMP, c.STOMP.Config = from.WebSTOMP, from.STOMP.Config }},
 	{use: listener.WebAMQP, name: "http/web-amqp", tlsName: "https/web-amqp", protocol: amqpProtocol, wrap: wrapWebAMQP},
 	{use: listener.Stream, name: "stream", tlsName: "stream/ssl", protocol: streamProtocol,
-		plugin: plugins.Stream, adopt: func(c, from *Config) { c.Stream = from.Stream }},
+		plugin: plugins.Stream, adopt: func(c, from *settings.Config) { c.Stream = from.Stream }},
 	{use: listener.MQTT, name: "mqtt", tlsName: "mqtt/ssl", protocol: mqttProtocol,
-		plugin: plugins.MQTT, adopt: func(c, from *Config) { c.MQTT = from.MQTT }},
+		plugin: plugins.MQTT, adopt: func(c, from *settings.Config) { c.MQTT = from.MQTT }},
 	{use: listener.WebMQTT, name: "http/web-mqtt", tlsName: "https/web-mqtt", protocol: mqttProtocol, sharesWith: listener.MQTT, wrap: wrapWebMQTT,
-		plugin: plugins.WebMQTT, adopt: func(c, from *Config) { c.WebMQTT, c.MQTT = from.WebMQTT, from.MQTT }},
+		plugin: plugins.WebMQTT, adopt: func(c, from *settings.Config) { c.WebMQTT, c.MQTT = from.WebMQTT, from.MQTT }},
 }
 
 func amqpProtocol(n *Node) frontend.Protocol {
@@ -114,20 +115,20 @@ func (n *Node) streamAddresses() advertise.Node {
 	return addresses
 }
 
-func wrapWebSTOMP(c *Config, ln net.Listener) net.Listener {
+func wrapWebSTOMP(c *settings.Config, ln net.Listener) net.Listener {
 	o := c.WebSTOMP.Options
 	o.Subprotocols = []string{"v12.stomp", "v11.stomp", "v10.stomp"}
 	return websocket.NewListener(ln, o)
 }
 
-func wrapWebAMQP(c *Config, ln net.Listener) net.Listener {
+func wrapWebAMQP(c *settings.Config, ln net.Listener) net.Listener {
 	o := c.WebAMQP.Options
 	o.Subprotocols, o.Binary = []string{"amqp"}, true
 	return websocket.NewListener(ln, o)
 }
 
 // frontendConfig returns the settings that all protocols share.
-func (n *Node) frontendConfig(c *Config) frontend.Config {
+func (n *Node) frontendConfig(c *settings.Config) frontend.Config {
 	return frontend.Config{
 		Version: reportedVersion(), MaxMessageBytes: int64(c.MaxMessageBytes), HandshakeTimeout: c.HandshakeTimeout, Socket: c.Socket, Spool: n.spool, Budget: n.alarm.Budget,
 		Entrance:    frontend.AcceptLimits{PerAddress: c.AddressConnectionMax, PerSecond: c.ConnectionRate},

@@ -14,6 +14,7 @@ import (
 	"warren/fsm/meta"
 	core "warren/mq/mqtt"
 	"warren/node/listener"
+	"warren/node/settings"
 )
 
 func mqttProtocol(n *Node) frontend.Protocol {
@@ -38,7 +39,7 @@ func mqttProtocol(n *Node) frontend.Protocol {
 
 // keepMQTTOptions restores the options in cfg to those of the running Protocol, if there is one. It fails if a
 // port is to be added and they differ, because that port would lack a restriction that its operator has set.
-func (n *Node) keepMQTTOptions(cfg *Config, added []listener.Endpoint) error {
+func (n *Node) keepMQTTOptions(cfg *settings.Config, added []listener.Endpoint) error {
 	if len(n.ports.For(listener.MQTT))+len(n.ports.For(listener.WebMQTT)) == 0 {
 		return nil
 	}
@@ -59,7 +60,7 @@ func (n *Node) globalParameter(name string) []byte {
 	return nil
 }
 
-func wrapWebMQTT(c *Config, ln net.Listener) net.Listener {
+func wrapWebMQTT(c *settings.Config, ln net.Listener) net.Listener {
 	o := c.WebMQTT.Options
 	o.Subprotocols, o.Binary, o.BinaryOnly = []string{"mqtt", "mqttv3.1"}, true, true
 	if o.Path == websocket.DefaultPath {

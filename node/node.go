@@ -37,6 +37,7 @@ import (
 	"warren/node/preload"
 	"warren/node/recovery"
 	"warren/node/report"
+	"warren/node/settings"
 	"warren/node/shortage"
 	"warren/node/site"
 	"warren/node/statistics"
@@ -66,9 +67,9 @@ const (
 
 // Node assembles, starts and stops the parts of one Warren node.
 type Node struct {
-	cfg       Config                 // the configuration at startup
-	liveCfg   atomic.Pointer[Config] // cfg with the changes from reloads
-	configMu  sync.Mutex             // orders the changes of liveCfg and of the client ports, and guards servers
+	cfg       settings.Config                 // the configuration at startup
+	liveCfg   atomic.Pointer[settings.Config] // cfg with the changes from reloads
+	configMu  sync.Mutex                      // orders the changes of liveCfg and of the client ports, and guards servers
 	slog      *slog.Logger
 	startedAt time.Time
 
@@ -128,7 +129,7 @@ type Node struct {
 
 // Check returns the error with which Run would reject cfg or wait for a name, and additional advice about cfg. It
 // writes nothing and opens no listener.
-func Check(cfg Config) (advice []string, err error) {
+func Check(cfg settings.Config) (advice []string, err error) {
 	p, err := prepare(context.Background(), cfg, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, err

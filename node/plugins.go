@@ -9,6 +9,7 @@ import (
 	"warren/management/api"
 	"warren/node/listener"
 	"warren/node/plugins"
+	"warren/node/settings"
 )
 
 // Plugins returns the list of plugins that the node last applied, and the plugins whose features are on.
@@ -98,7 +99,7 @@ func (n *Node) ApplyPlugins() error {
 
 // adoptSharedTLS records the options of added ports that share AMQP's TLS options. Otherwise the restart after
 // join_cluster would open those ports with older options. It fails if AMQP's own port still has older ones.
-func adoptSharedTLS(live, next *Config, added []listener.Endpoint) error {
+func adoptSharedTLS(live, next *settings.Config, added []listener.Endpoint) error {
 	if !slices.ContainsFunc(added, func(e listener.Endpoint) bool { return e.TLS == &next.AMQPTLS.Options }) {
 		return nil
 	}

@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	"warren/management/api"
+	"warren/node/settings"
 )
 
 // reload applies the settings that can change without a restart. It logs the keys that changed and those that
 // need a restart.
-func (n *Node) reload(next Config) {
+func (n *Node) reload(next settings.Config) {
 	n.configMu.Lock()
 	defer n.configMu.Unlock()
 	before := n.Environment()

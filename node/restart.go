@@ -11,12 +11,13 @@ import (
 	"warren/cluster/identity"
 	"warren/node/internal/inspect"
 	"warren/node/membership"
+	"warren/node/settings"
 )
 
 // Run starts a node. It returns after ctx is done and the node has stopped completely, or with the error that
 // prevented the node from running. The commands reset and join_cluster restart the node without returning, so
 // they need no supervisor.
-func Run(ctx context.Context, cfg Config, log *slog.Logger) error {
+func Run(ctx context.Context, cfg settings.Config, log *slog.Logger) error {
 	r := &runner{log: log}
 	r.wrapHooks(&cfg)
 	for {
@@ -52,27 +53,27 @@ func (n *Node) restart() {
 // runner runs the successive nodes of one call to Run.
 type runner struct {
 	log         *slog.Logger
-	reset       *membership.Reset            // the latest, or nil
-	maintenance *membership.Maintenance      // of the latest node, or nil
-	reload      atomic.Pointer[func(Config)] // of the latest node
+	reset       *membership.Reset                     // the latest, or nil
+	maintenance *membership.Maintenance               // of the latest node, or nil
+	reload      atomic.Pointer[func(settings.Config)] // of the latest node
 }
 
 // wrapHooks makes the successive nodes appear as one to the hooks of cfg.
-func (r *runner) wrapHooks(cfg *Config) {
+func (r *runner) wrapHooks(cfg *settings.Config) {
 	if cfg.Served != nil {
 		cfg.Served = sync.OnceFunc(cfg.Served)
 	}
 	if begun := cfg.Begun; begun != nil {
-		cfg.Begun = func(reload func(Config)) {
+		cfg.Begun = func(reload func(settings.Config)) {
 			if r.reload.Swap(&reload) == nil {
-				begun(func(next Config) { (*r.reload.Load())(next) })
+				begun(func(next settings.Config) { (*r.reload.Load())(next) })
 			}
 		}
 	}
 }
 
 // runOnce runs a node until it has stopped.
-func (r *runner) runOnce(ctx context.Context, cfg Config) (*preparedNode, error) {
+func (r *runner) runOnce(ctx context.Context, cfg settings.Config) (*preparedNode, error) {
 	p, err := prepare(ctx, cfg, r.log)
 	if err != nil {
 		return nil, err

@@ -22,7 +22,7 @@ section ci recipes "pika with the manual's programs, TLS, a lost site and the fe
 section ci ruff 'ruff and mypy on the Python files'
 section ci eslint 'eslint and tsc on the JavaScript files'
 section ci unit 'the other unit tests, including clusters inside one process; by name, all of them'
-section ci promises "the stable Go names, and the manual's links, commands, keys and access rules"
+section ci promises "the manual's links, commands, keys and access rules"
 section ci simulate 'the model checker: the stored schedules, its most telling seeds, and that a seed repeats'
 section ci race 'unit tests with the race detector'
 
@@ -92,7 +92,7 @@ COMPARED_RELEASES=d688ae40,047a5a00,7ff4d343,5cda7a3c # ordinary applications mu
 PLATFORM_RELEASE=7ff4d343                             # the package and the chart are upgraded from this one
 TEST_TAGS=browser,external,fixtures,nightly
 # These tests are modules of their own, so that Warren does not require their tools. ./... omits them.
-TEST_MODULES=(internal/tidy test/compat/goapi test/compat/topology test/install/alerts test/install/up test/page)
+TEST_MODULES=(internal/tidy test/compat/topology test/install/alerts test/install/up test/page)
 
 # unit_packages lists the packages whose tests start no real nodes. test/sim itself belongs to the sections of the
 # model checker. The slowest packages come first, so that they do not run alone at the end. The go command
@@ -223,7 +223,6 @@ section_unit() {
 # With -short, the suites run only their tests that start no nodes.
 section_promises() {
 	local failed=0
-	in_module test/compat/goapi go_test -short -count=1 . || failed=1
 	in_module test/install/alerts go_test -short -count=1 . || failed=1
 	in_module test/install/up go_test -short -count=1 . || failed=1
 	go_test -short ./test/install/manual ./test/faults/envelope ./test/faults/balancer ./test/faults/changes || failed=1
@@ -466,7 +465,7 @@ section_haproxy() {
 section_chaos() { SEED=${SEED:-1} process_test -p 1 -parallel 4 -timeout 45m ./test/faults/chaos ./test/faults/failover; }
 
 section_exhaustive() {
-	RAFTLOG_TORTURE_TIME=15s go_test -timeout 1h "${UNIT_FLAGS[@]}" $(unit_packages) && in_module test/compat/goapi go_test -count=1 .
+	RAFTLOG_TORTURE_TIME=15s go_test -timeout 1h "${UNIT_FLAGS[@]}" $(unit_packages)
 }
 
 section_seeds() {

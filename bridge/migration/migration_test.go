@@ -12,7 +12,7 @@ import (
 
 	"warren/bridge/dial"
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 )
 
@@ -133,7 +133,7 @@ func TestInvalidSourceRejected(t *testing.T) {
 }
 
 func TestManagementAPIRespectsAllowedHosts(t *testing.T) {
-	linktest.RunWith(t, []int{1, 1}, func(_ int, cfg *node.Config) { cfg.Links.AllowedHosts = dial.Hosts{} }, func(t *testing.T, c []*linktest.Cluster) {
+	linktest.RunWith(t, []int{1, 1}, func(_ int, cfg *settings.Config) { cfg.Links.AllowedHosts = dial.Hosts{} }, func(t *testing.T, c []*linktest.Cluster) {
 		p := newBrokerPair(t, c)
 		p.expectRefusal("plan", p.source, "links.allowed_hosts")
 	})

@@ -15,7 +15,7 @@ import (
 
 	"warren/internal/longtest"
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 )
 
@@ -328,7 +328,7 @@ func (c version3Conn) Read(b []byte) (int, error) {
 }
 
 func withRabbitMQ3(t *testing.T, test func(brokerPair)) {
-	linktest.RunWith(t, []int{1, 1}, func(cluster int, cfg *node.Config) {
+	linktest.RunWith(t, []int{1, 1}, func(cluster int, cfg *settings.Config) {
 		if cluster == 1 {
 			cfg.Network = version3Network{cfg.Network}
 		}

@@ -17,7 +17,7 @@ import (
 	"warren/bridge/migration/streamcopy"
 	"warren/internal/longtest"
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 	simnet "warren/test/sim/network"
 )
@@ -156,7 +156,7 @@ func (c streamPluginConn) Read(b []byte) (int, error) {
 func TestCompressedBatchesAreNamedRisk(t *testing.T) {
 	var enabled atomic.Bool
 	enabled.Store(true)
-	linktest.RunWith(t, []int{1, 1}, func(cluster int, cfg *node.Config) {
+	linktest.RunWith(t, []int{1, 1}, func(cluster int, cfg *settings.Config) {
 		if cluster == 1 {
 			cfg.Network = streamPluginNetwork{version3Network{cfg.Network}, &enabled}
 		}

@@ -15,7 +15,7 @@ import (
 	"warren/amqp/v10/v10test"
 	"warren/amqp/v10/wire"
 	"warren/mq/amqp10/codec"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness/amqp10"
 	"warren/test/sim/linktest"
 )
@@ -93,7 +93,7 @@ func TestAMQP10MessageStaysWhole(t *testing.T) {
 }
 
 func TestAMQP10MessageLargerThanBudgetStaysWhole(t *testing.T) {
-	smallHost := func(cluster int, cfg *node.Config) {
+	smallHost := func(cluster int, cfg *settings.Config) {
 		if cluster == 0 {
 			cfg.MemoryHighWatermarkBytes = 1
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 )
 
@@ -20,7 +20,7 @@ func linksAccount(c *linktest.Cluster) api.BudgetAccount {
 }
 
 func TestStalledShovelsDoNotBlockOthers(t *testing.T) {
-	smallHost := func(cluster int, cfg *node.Config) {
+	smallHost := func(cluster int, cfg *settings.Config) {
 		if cluster == 0 { // gives cluster 0 the smallest budget; it has no queues that the resulting alarm could block
 			cfg.MemoryHighWatermarkBytes = 1
 		}

@@ -10,7 +10,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 )
 
@@ -70,7 +70,7 @@ func TestMessageTransform(t *testing.T) {
 }
 
 func TestRejectedMessageStaysInSource(t *testing.T) {
-	smallMessages := func(cluster int, cfg *node.Config) {
+	smallMessages := func(cluster int, cfg *settings.Config) {
 		if cluster == 1 {
 			cfg.MaxMessageBytes = 100
 		}

@@ -22,7 +22,7 @@ import (
 	"warren/mq/chunk"
 	"warren/mq/chunk/convert"
 	"warren/mq/format"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 )
 
@@ -205,7 +205,7 @@ func publishCompressed(t *testing.T, c *linktest.Cluster, body string) {
 
 func TestUnreadableStreamMessageBlocksShovel(t *testing.T) {
 	var limit uint64 = 2000
-	configure := func(_ int, cfg *node.Config) {
+	configure := func(_ int, cfg *settings.Config) {
 		cfg.Stream.Listen, cfg.MaxMessageBytes = strings.Replace(cfg.AMQPListen, ":5672", ":5552", 1), limit
 	}
 	linktest.RunWith(t, []int{1}, configure, func(t *testing.T, clusters []*linktest.Cluster) {

@@ -11,7 +11,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/frontend/stomp/wire"
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestClientAckIsCumulativeWithinItsSubscription(t *testing.T) {
@@ -70,7 +70,7 @@ func TestOlderVersionsAcknowledgeByMessageID(t *testing.T) {
 
 func TestNackRequeuesOrDeadLetters(t *testing.T) {
 	for _, nackDiscards := range []bool{false, true} {
-		withNode(t, func(c *node.Config) { c.STOMP.NackDiscards = nackDiscards }, func(t *testing.T, tc testCluster) {
+		withNode(t, func(c *settings.Config) { c.STOMP.NackDiscards = nackDiscards }, func(t *testing.T, tc testCluster) {
 			requeue, discard := "ignored:", "requeue:false"
 			if nackDiscards {
 				requeue, discard = "requeue:true", "ignored:"
@@ -88,7 +88,7 @@ func TestNackRequeuesOrDeadLetters(t *testing.T) {
 
 func TestLateAckRemovesItsMessages(t *testing.T) {
 	for mode, want := range map[string]string{"client": "q 0 0", "client-individual": "q 1 0"} {
-		withNode(t, func(c *node.Config) { c.ConsumerTimeoutMs = 60_000 }, func(t *testing.T, tc testCluster) {
+		withNode(t, func(c *settings.Config) { c.ConsumerTimeoutMs = 60_000 }, func(t *testing.T, tc testCluster) {
 			c := tc.connect()
 			c.sendConfirmed("q", "1", "2")
 			c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:"+mode)
@@ -140,7 +140,7 @@ func TestTransactionsTakeEffectAtCommit(t *testing.T) {
 }
 
 func TestTransactionsAreBounded(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.TxMessageMax = 20 }, func(t *testing.T, tc testCluster) {
+	withNode(t, func(c *settings.Config) { c.TxMessageMax = 20 }, func(t *testing.T, tc testCluster) {
 		for _, limit := range []struct {
 			messages, bytes int
 			detail          string

@@ -20,7 +20,7 @@ import (
 	"warren/internal/simtime"
 	"warren/internal/testwait"
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	testclient "warren/test/harness/client"
 	"warren/test/sim/cluster"
 	"warren/test/sim/network"
@@ -38,13 +38,13 @@ type testCluster struct {
 }
 
 // withNode runs a test against one node. configure may be nil.
-func withNode(t *testing.T, configure func(*node.Config), test func(*testing.T, testCluster)) {
+func withNode(t *testing.T, configure func(*settings.Config), test func(*testing.T, testCluster)) {
 	withCluster(t, 1, configure, test)
 }
 
-func withCluster(t *testing.T, nodes int, configure func(*node.Config), test func(*testing.T, testCluster)) {
+func withCluster(t *testing.T, nodes int, configure func(*settings.Config), test func(*testing.T, testCluster)) {
 	simtime.Test(t, func(t *testing.T) {
-		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
+		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *settings.Config) {
 			cfg.STOMP.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", stompPort), 1)
 			cfg.Network.(*network.Host).SetWindow(stompPort, 64<<10)
 			if configure != nil {

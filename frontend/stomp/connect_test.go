@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"warren/node"
 	"warren/node/certificate"
+	"warren/node/settings"
 )
 
 func TestConnectNegotiatesVersionAndHeartbeats(t *testing.T) {
@@ -69,7 +69,7 @@ func TestFramesBeforeLoginRejected(t *testing.T) {
 }
 
 func TestDefaultGuestIsLimitedToLoopback(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.LoopbackUsers = []string{"guest"} }, func(t *testing.T, tc testCluster) {
+	withNode(t, func(c *settings.Config) { c.LoopbackUsers = []string{"guest"} }, func(t *testing.T, tc testCluster) {
 		c := tc.dial(1)
 		c.send("CONNECT", "")
 		c.expectFatal("Bad CONNECT", "Access refused for user 'guest'")
@@ -77,7 +77,7 @@ func TestDefaultGuestIsLimitedToLoopback(t *testing.T) {
 }
 
 func TestImplicitConnectUsesDefaults(t *testing.T) {
-	withNode(t, func(c *node.Config) {
+	withNode(t, func(c *settings.Config) {
 		s := &c.STOMP
 		s.ImplicitConnect, s.HideServerInfo, s.DefaultUser, s.DefaultPass, s.DefaultVHost = true, true, "ann", "secret", "v"
 	}, func(t *testing.T, tc testCluster) {
@@ -101,7 +101,7 @@ func TestCertificateLogin(t *testing.T) {
 	certFiles := func(name string) certificate.Pair {
 		return certificate.Pair{CertFile: filepath.Join(dir, name+".pem"), KeyFile: filepath.Join(dir, name+".key")}
 	}
-	withNode(t, func(c *node.Config) { // issue the certificates here, so that they are valid in simulated time
+	withNode(t, func(c *settings.Config) { // issue the certificates here, so that they are valid in simulated time
 		ca, file := must(certificate.NewAuthority("authority")), filepath.Join(dir, "ca.pem")
 		must(0, errors.Join(ca.Write(file), ca.Issue("server", nil, certFiles("server")), ca.Issue("ann", nil, certFiles("ann"))))
 		c.AMQPTLS.Options = certificate.Options{Pairs: []certificate.Pair{certFiles("server")}, CAFile: file, Verify: true, Depth: 1}
@@ -142,7 +142,7 @@ func TestHeartbeatsInBothDirections(t *testing.T) {
 }
 
 func TestBadFrameErrors(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.STOMP.FrameBytesMax, c.MaxMessageBytes = 200_000, 100_000 }, func(t *testing.T, tc testCluster) {
+	withNode(t, func(c *settings.Config) { c.STOMP.FrameBytesMax, c.MaxMessageBytes = 200_000, 100_000 }, func(t *testing.T, tc testCluster) {
 		// Each case is the input, and the message and detail of the expected ERROR.
 		for _, bad := range [][3]string{
 			{"SEND\nno colon\n\n\x00", "Malformed frame", "name:value"},

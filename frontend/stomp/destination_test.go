@@ -9,7 +9,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/frontend/stamp"
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestDestinationRouting(t *testing.T) {
@@ -35,14 +35,14 @@ func TestDestinationRouting(t *testing.T) {
 }
 
 func TestTopicSettings(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.STOMP.TopicSlashes = true }, func(t *testing.T, tc testCluster) {
+	withNode(t, func(c *settings.Config) { c.STOMP.TopicSlashes = true }, func(t *testing.T, tc testCluster) {
 		c := tc.connect()
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:/topic/a/b")
 		c.send("SEND", "m", "destination:/topic/a%2Fb")
 		c.expectMessage("m", "destination:/topic/a/b", "subscription:(none)")
 		c.sendWithReceipt("UNSUBSCRIBE", "", "destination:/topic/a/b")
 	})
-	withNode(t, func(c *node.Config) { c.STOMP.TopicExchange = "amq.direct" }, func(t *testing.T, tc testCluster) {
+	withNode(t, func(c *settings.Config) { c.STOMP.TopicExchange = "amq.direct" }, func(t *testing.T, tc testCluster) {
 		c := tc.connect()
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:/topic/k")
 		c.send("SEND", "m", "destination:/exchange/amq.direct/k")
@@ -138,7 +138,7 @@ func TestReplyToRouting(t *testing.T) {
 }
 
 func TestHeadersMapToAMQPProperties(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.Stamps.Node = stamp.Overwrite }, func(t *testing.T, tc testCluster) {
+	withNode(t, func(c *settings.Config) { c.Stamps.Node = stamp.Overwrite }, func(t *testing.T, tc testCluster) {
 		tc.connect().sendWithReceipt("SEND", "a\x00b", "destination:/queue/q", "content-length:3", "content-type:text/plain", "content-encoding:gzip",
 			"persistent:true", "priority:7", "correlation-id:c", "reply-to:r", "expiration:60000", "amqp-message-id:m", "timestamp:1700000000",
 			"type:t", "user-id:guest", "app-id:app", `a\cb:c\nd`)

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness/fault"
 )
 
@@ -39,7 +39,7 @@ func TestConnectionsAppearInListsAndMetrics(t *testing.T) {
 }
 
 func TestConnectionAndConsumerLimits(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.ConsumerMax, c.AddressConnectionMax = 1, 2 }, func(t *testing.T, tc testCluster) {
+	withNode(t, func(c *settings.Config) { c.ConsumerMax, c.AddressConnectionMax = 1, 2 }, func(t *testing.T, tc testCluster) {
 		first := tc.connect()
 		tc.request("PUT", "/api/vhost-limits/%2F/max-connections", `{"value":1}`)
 		second := tc.dial(1)
@@ -92,7 +92,7 @@ func (l *lockedBuffer) count(parts ...string) (n int) {
 
 func TestPermissionsApplyAndRefusalsAreAudited(t *testing.T) {
 	var audit lockedBuffer
-	withNode(t, func(c *node.Config) { c.Audit = &audit }, func(t *testing.T, tc testCluster) {
+	withNode(t, func(c *settings.Config) { c.Audit = &audit }, func(t *testing.T, tc testCluster) {
 		tc.ctl("add_user", "ann", "secret")
 		tc.ctl("set_permissions", "ann", "^stomp-", "^(stomp-.*|amq.topic)$", "^(stomp-.*|amq.topic)$")
 		tc.ctl("set_topic_permissions", "ann", "amq.topic", "^public", "^public")

@@ -14,7 +14,7 @@ import (
 	"warren/frontend/stomp"
 	"warren/internal/simtime"
 	"warren/mq"
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestFailedCommitAcknowledgesNothing(t *testing.T) {
@@ -63,16 +63,16 @@ func TestPaddedHeaderCannotSpoofBrokerHeader(t *testing.T) {
 }
 
 func TestAuthMechanismsCanForbidPasswords(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.Mechanisms = []string{"EXTERNAL"} }, func(t *testing.T, tc testCluster) {
+	withNode(t, func(c *settings.Config) { c.Mechanisms = []string{"EXTERNAL"} }, func(t *testing.T, tc testCluster) {
 		c := tc.dial(1)
 		c.send("CONNECT", "", "login:guest", "passcode:guest")
 		c.expectFatal("Bad CONNECT", "Access refused")
 	})
-	withNode(t, func(c *node.Config) { c.Mechanisms = []string{"AMQPLAIN"} }, func(t *testing.T, tc testCluster) { tc.connect() })
+	withNode(t, func(c *settings.Config) { c.Mechanisms = []string{"AMQPLAIN"} }, func(t *testing.T, tc testCluster) { tc.connect() })
 }
 
 func TestDefaultPasswordOnlyForDefaultUser(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.STOMP.DefaultUser, c.STOMP.DefaultPass = "visitor", "guest" }, func(t *testing.T, tc testCluster) {
+	withNode(t, func(c *settings.Config) { c.STOMP.DefaultUser, c.STOMP.DefaultPass = "visitor", "guest" }, func(t *testing.T, tc testCluster) {
 		c := tc.dial(1)
 		c.send("CONNECT", "", "login:guest")
 		c.expectFatal("Bad CONNECT", "Access refused for user 'guest'")
@@ -82,7 +82,7 @@ func TestDefaultPasswordOnlyForDefaultUser(t *testing.T) {
 // Each new consumer gets its own link credit, even while the previous consumer's messages still wait
 // for the socket, so credit alone does not bound the memory.
 func TestResubscribingWithoutReadingHoldsBoundedMemory(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.ConsumerMax = 1 }, func(t *testing.T, tc testCluster) {
+	withNode(t, func(c *settings.Config) { c.ConsumerMax = 1 }, func(t *testing.T, tc testCluster) {
 		const messages, rounds = 300, 100
 		c := tc.connect()
 		for range messages {

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestStalledSubscribersDoNotStarveOthers(t *testing.T) {
-	limitDeliveryMemory := func(c *node.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
+	limitDeliveryMemory := func(c *settings.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
 	withNode(t, limitDeliveryMemory, func(t *testing.T, tc testCluster) {
 		const messages = 40
 		body := func(i int) string { return strconv.Itoa(i) + strings.Repeat(" ", 50_000) }

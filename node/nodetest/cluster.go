@@ -9,14 +9,14 @@ import (
 	"warren/cluster/raftgroup"
 	"warren/fsm/meta"
 	"warren/mq"
-	"warren/node"
 	"warren/node/groups"
+	"warren/node/settings"
 	"warren/test/harness"
 	"warren/test/sim/network"
 )
 
 // JoinConfig returns the configuration of a node that joins the given nodes.
-func JoinConfig(t *testing.T, name string, members ...*Node) node.Config {
+func JoinConfig(t *testing.T, name string, members ...*Node) settings.Config {
 	cfg := SingleNodeConfig(t, name)
 	cfg.BootstrapExpect = 0
 	for _, n := range members {
@@ -77,7 +77,7 @@ func (r *Node) Kill() {
 }
 
 // BootstrapConfigs returns the configurations of new nodes that bootstrap a cluster together.
-func BootstrapConfigs(t *testing.T, names ...string) (configs []node.Config) {
+func BootstrapConfigs(t *testing.T, names ...string) (configs []settings.Config) {
 	t.Helper()
 	var addresses []string
 	for _, name := range names {
@@ -147,9 +147,9 @@ func StartFourWithFourGroups(t *testing.T) []*Node {
 
 // StartThreeVoters starts three nodes that vote in every group. They are configured to move a lost node's
 // replicas immediately. The returned function applies the same settings to further nodes.
-func StartThreeVoters(t *testing.T, groupCount int) (nodes []*Node, configure func(node.Config) node.Config) {
+func StartThreeVoters(t *testing.T, groupCount int) (nodes []*Node, configure func(settings.Config) settings.Config) {
 	t.Helper()
-	configure = func(c node.Config) node.Config { c.Groups, c.MoveReplicasAfter = groupCount, 0; return c }
+	configure = func(c settings.Config) settings.Config { c.Groups, c.MoveReplicasAfter = groupCount, 0; return c }
 	one := Start(t, configure(SingleNodeConfig(t, "one"))).AwaitReady()
 	nodes = []*Node{one, Start(t, configure(JoinConfig(t, "two", one))), Start(t, configure(JoinConfig(t, "three", one)))}
 	Await(t, "three nodes to become voters", func() bool {
@@ -164,7 +164,7 @@ func StartThreeVoters(t *testing.T, groupCount int) (nodes []*Node, configure fu
 }
 
 // StartTwoVoters starts a cluster that needs both nodes for a majority.
-func StartTwoVoters(t *testing.T, firstConfig node.Config) (one, two *Node) {
+func StartTwoVoters(t *testing.T, firstConfig settings.Config) (one, two *Node) {
 	t.Helper()
 	one = Start(t, firstConfig).AwaitReady()
 	two = Start(t, JoinConfig(t, "two", one)).AwaitReady()
@@ -203,7 +203,7 @@ func transferLeadership(r *Node, g *raftgroup.Group) {
 }
 
 // RestartConfig returns a configuration that restarts a node at the address that its peers know.
-func (r *Node) RestartConfig() node.Config {
+func (r *Node) RestartConfig() settings.Config {
 	cfg := *r.Config
 	cfg.ClusterListen = r.Address()
 	return cfg

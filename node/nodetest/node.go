@@ -16,13 +16,14 @@ import (
 	"warren/node"
 	"warren/node/internal/inspect"
 	"warren/node/listener"
+	"warren/node/settings"
 	"warren/test/sim/network"
 )
 
 // SingleNodeConfig returns the configuration of a node with ephemeral ports and an empty data directory.
 // In simulated time, the node gets an in-memory network of its own.
-func SingleNodeConfig(t *testing.T, name string) node.Config {
-	c := node.Default()
+func SingleNodeConfig(t *testing.T, name string) settings.Config {
+	c := settings.Default()
 	c.DataDir, c.Name = t.TempDir(), name
 	c.AMQPListen, c.HTTPListen, c.ClusterListen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	c.MetricsListen = ""
@@ -47,19 +48,19 @@ type Node struct {
 }
 
 // Start runs a node until Stop is called or the test ends.
-func Start(t *testing.T, cfg node.Config) *Node {
+func Start(t *testing.T, cfg settings.Config) *Node {
 	t.Helper()
 	return StartWith(t, cfg, func(*inspect.Parts) {})
 }
 
 // StartWith is like Start, but calls change on the node before running it.
-func StartWith(t *testing.T, cfg node.Config, change func(*inspect.Parts)) *Node {
+func StartWith(t *testing.T, cfg settings.Config, change func(*inspect.Parts)) *Node {
 	t.Helper()
 	return StartLogging(t, cfg, NewLog(t), change)
 }
 
 // StartLogging is like StartWith, for a node that writes to log.
-func StartLogging(t *testing.T, cfg node.Config, log *slog.Logger, change func(*inspect.Parts)) *Node {
+func StartLogging(t *testing.T, cfg settings.Config, log *slog.Logger, change func(*inspect.Parts)) *Node {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &Node{T: t, Cancel: cancel, RunErr: make(chan error, 1)}
@@ -102,7 +103,7 @@ func (r *Node) readAddresses() {
 }
 
 // WithUnstarted builds a node, passes it to use, and closes it without having started it.
-func WithUnstarted(t *testing.T, cfg node.Config, log *slog.Logger, use func(*inspect.Parts)) {
+func WithUnstarted(t *testing.T, cfg settings.Config, log *slog.Logger, use func(*inspect.Parts)) {
 	t.Helper()
 	errUsed := errors.New("the test has used the node")
 	ctx := inspect.WithHook(t.Context(), func(parts *inspect.Parts) error {

@@ -11,7 +11,6 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/fsm/meta"
-	"warren/node"
 	"warren/node/certificate"
 	"warren/node/listener"
 	"warren/node/settings"
@@ -30,11 +29,11 @@ type TLSNode struct {
 // StartTLSNode starts a node for which client certificates are optional.
 func StartTLSNode(t *testing.T) *TLSNode {
 	t.Helper()
-	return StartTLSNodeWith(t, func(*node.Config) {})
+	return StartTLSNodeWith(t, func(*settings.Config) {})
 }
 
 // StartTLSNodeWith is like StartTLSNode, but calls change on the configuration.
-func StartTLSNodeWith(t *testing.T, change func(*node.Config)) *TLSNode {
+func StartTLSNodeWith(t *testing.T, change func(*settings.Config)) *TLSNode {
 	t.Helper()
 	dir := t.TempDir()
 	pair := func(name string) certificate.Pair {

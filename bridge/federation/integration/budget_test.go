@@ -12,7 +12,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 	"warren/test/sim/network"
 )
@@ -46,7 +46,7 @@ func linksAccount(c *linktest.Cluster) api.BudgetAccount {
 // receives its messages.
 func testLinksUnderAlarm(t *testing.T, address func(name string) (exchange, key string), prepare func(t *testing.T, down *linktest.Cluster, name string) func() []amqp091.Delivery) {
 	meter := meteredNetwork{bytes: new(atomic.Int64), dials: new(atomic.Int64)}
-	configure := func(_ int, cfg *node.Config) {
+	configure := func(_ int, cfg *settings.Config) {
 		cfg.Network = meteredNetwork{cfg.Network.(*network.Host), meter.bytes, meter.dials}
 	}
 	linktest.RunWith(t, []int{1, 1}, configure, func(t *testing.T, c []*linktest.Cluster) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/cluster"
 	"warren/test/sim/linktest"
 	"warren/test/sim/network"
@@ -125,7 +125,9 @@ func (n slowNetwork) Dial(ctx context.Context, address string) (net.Conn, error)
 // A new link is defined, and starts to run, while the removal of the former link is still connecting.
 func TestSlowRemovalKeepsSuccessorQueue(t *testing.T) {
 	var slowAddress atomic.Value
-	configure := func(_ int, cfg *node.Config) { cfg.Network = slowNetwork{cfg.Network.(*network.Host), &slowAddress} }
+	configure := func(_ int, cfg *settings.Config) {
+		cfg.Network = slowNetwork{cfg.Network.(*network.Host), &slowAddress}
+	}
 	linktest.RunWith(t, []int{2, 1}, configure, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		bindOutQueue(down, "k")

@@ -12,7 +12,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 	"warren/test/sim/network"
 )
@@ -49,7 +49,7 @@ const congestingMiB = 22
 // withBlockedLink runs a test with an exchange link whose destination is full. congest fills the link's connection.
 func withBlockedLink(t *testing.T, test func(t *testing.T, up, down *linktest.Cluster, meter meteredNetwork, congest func())) {
 	meter := meteredNetwork{bytes: new(atomic.Int64), dials: new(atomic.Int64)}
-	configure := func(_ int, cfg *node.Config) {
+	configure := func(_ int, cfg *settings.Config) {
 		cfg.Network = meteredNetwork{cfg.Network.(*network.Host), meter.bytes, meter.dials}
 	}
 	linktest.RunWith(t, []int{1, 1}, configure, func(t *testing.T, c []*linktest.Cluster) {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"warren/management/definitions"
-	"warren/node"
 	"warren/node/settings"
 )
 
@@ -17,14 +16,14 @@ func (r *configReader) warnIgnoredNodeName() {
 }
 
 // warnIgnoredOAuth warns if the web UI offers an OAuth login, but no backend accepts OAuth tokens.
-func warnIgnoredOAuth(c *node.Config) {
+func warnIgnoredOAuth(c *settings.Config) {
 	if c.OAuth.SignIn.Enabled && !c.UsesBackend(settings.AuthOAuth) {
 		c.Advice = append(c.Advice, "management.oauth_enabled has no effect until auth_backends includes oauth2")
 	}
 }
 
 // warnIgnoredValidatorOptions warns if options are set for a password validator that is not selected.
-func warnIgnoredValidatorOptions(c, defaults *node.Config) {
+func warnIgnoredValidatorOptions(c, defaults *settings.Config) {
 	warn := func(key, validator string) {
 		c.Advice = append(c.Advice, "credential_validator."+key+" has no effect without credential_validator.validation_backend = "+validator)
 	}

@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestClientConnectionKeys(t *testing.T) {
-	c := node.Default()
+	c := settings.Default()
 	err := readText(&c, "f", `
 frame_max = 128KB
 channel_max = 0
@@ -56,7 +56,7 @@ disk_free_limit.relative = 1.5
 		"connection_max = none": "integer", "handshake_timeout = 0": "must be a positive integer", "frame_max = 8XB": "must be a size",
 		"disk_free_limit.relative = -1": "must be a multiple of the memory", "tcp_listen_options = some": "the only value is none", "tcp_listen_options.nodelay = 2": "must be true or false",
 	} {
-		c := node.Default()
+		c := settings.Default()
 		if err := readText(&c, "f", text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got error %v, want %q in it", text, err, want)
 		}

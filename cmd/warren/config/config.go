@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"warren/node"
 	"warren/node/settings"
 )
 
@@ -20,7 +19,7 @@ func AddFlags(flags *pflag.FlagSet) {
 	flags.SortFlags = false
 	flags.String("config", "", "configuration `file`, or a directory of .conf files")
 	flags.Bool("check", false, "validate the configuration, print the effective settings and exit")
-	for _, row := range settings.NewReader(&node.Config{}).Rows {
+	for _, row := range settings.NewReader(&settings.Config{}).Rows {
 		if strings.Contains(row.Help, "(default ") {
 			row.Default = ""
 		}
@@ -31,7 +30,7 @@ func AddFlags(flags *pflag.FlagSet) {
 }
 
 // Print writes the effective settings in the format of a configuration file.
-func Print(out io.Writer, cfg *node.Config) error {
+func Print(out io.Writer, cfg *settings.Config) error {
 	for _, s := range cfg.Environment() {
 		if _, err := fmt.Fprintln(out, s); err != nil {
 			return err
@@ -60,8 +59,8 @@ func Print(out io.Writer, cfg *node.Config) error {
 const expectUnset = -1
 
 // load implements Load. withoutMQTT ignores what the files and the list of plugins say about MQTT.
-func load(flags *pflag.FlagSet, getenv func(string) string, withoutMQTT bool) (node.Config, error) {
-	defaults := node.Default()
+func load(flags *pflag.FlagSet, getenv func(string) string, withoutMQTT bool) (settings.Config, error) {
+	defaults := settings.Default()
 	cfg := defaults
 	cfg.Name = defaultName()
 	cfg.BootstrapExpect, cfg.LogThread = expectUnset, true

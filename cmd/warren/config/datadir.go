@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"warren/node"
 	"warren/node/membership"
+	"warren/node/settings"
 )
 
 // dataDirLink is the link in the service's directory that leads to a data directory elsewhere.
@@ -83,7 +83,7 @@ func isSameDir(a, b string) bool {
 
 // LinkDataDir lets commands find the service's node wherever its data is. They search the service's directory and
 // the directories in it.
-func LinkDataDir(cfg *node.Config, flags *pflag.FlagSet, getenv func(string) string) error {
+func LinkDataDir(cfg *settings.Config, flags *pflag.FlagSet, getenv func(string) string) error {
 	serviceDir := serviceDataDir(flags, getenv)
 	if serviceDir == "" {
 		return nil

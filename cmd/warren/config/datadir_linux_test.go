@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestDataDirOfService(t *testing.T) {
@@ -65,7 +65,7 @@ func TestLinkFollowsDataDir(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, step := range []struct{ dataDir, want string }{{"/a", "/a"}, {"/b", "/b"}, {dir, ""}, {dir + "/below", ""}} {
-		err := LinkDataDir(&node.Config{DataDir: step.dataDir}, flags, func(string) string { return dir })
+		err := LinkDataDir(&settings.Config{DataDir: step.dataDir}, flags, func(string) string { return dir })
 		if got, _ := os.Readlink(filepath.Join(dir, dataDirLink)); err != nil || got != step.want {
 			t.Errorf("with %s the link leads to %q, %v", step.dataDir, got, err)
 		}

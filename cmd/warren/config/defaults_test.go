@@ -6,12 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"warren/node"
 	"warren/node/settings"
 )
 
 func TestClusterAndVHostDefaultKeys(t *testing.T) {
-	c := node.Default()
+	c := settings.Default()
 	err := readText(&c, "f", `
 default_user_tags.monitoring = true
 default_user_tags.administrator = false
@@ -67,7 +66,7 @@ func TestInvalidDefaultValues(t *testing.T) {
 		{"default_users.bob = x", "unknown key"},
 		{"vhost_max = lots", `"lots" must be a positive integer`},
 	} {
-		c := node.Default()
+		c := settings.Default()
 		if err := readText(&c, "f", tt.text); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: got error %v, want %q in it", tt.text, err, tt.want)
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"warren/internal/typo"
-	"warren/node"
 	"warren/node/settings"
 )
 
@@ -21,7 +20,7 @@ const configFileBytesMax = 1 << 20
 
 // configReader reads configuration files, one after the other, into a Config.
 type configReader struct {
-	cfg       *node.Config
+	cfg       *settings.Config
 	table     *settings.Reader // writes to cfg
 	getenv    func(string) string
 	flags     *pflag.FlagSet
@@ -34,7 +33,7 @@ type configReader struct {
 	protocolErrors map[string][]error // errors in Erlang parameters, by the key prefix of their protocol
 }
 
-func newConfigReader(cfg *node.Config, getenv func(string) string) *configReader {
+func newConfigReader(cfg *settings.Config, getenv func(string) string) *configReader {
 	return &configReader{
 		cfg: cfg, table: settings.NewReader(cfg), getenv: getenv, flags: &pflag.FlagSet{},
 		values: map[string]string{}, rawValues: map[string]string{}, protocolErrors: map[string][]error{},

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestRabbitMQConfigFileAccepted(t *testing.T) {
-	c := node.Default()
+	c := settings.Default()
 	err := readText(&c, "rabbitmq.conf", `
 listeners.tcp.1 = 127.0.0.1:5672
 listeners.tcp.2 = ::1:5672
@@ -74,12 +74,12 @@ func TestMultilineValue(t *testing.T) {
 		"cluster_name = '''a''' # b\nheartbeat = 7":          "a",
 		"# cluster_name = '''\nheartbeat = 7":                "warren",
 	} {
-		c := node.Default()
+		c := settings.Default()
 		if err := readText(&c, "f", text); err != nil || c.ClusterName != want || c.HeartbeatSeconds != 7 {
 			t.Errorf("%q: got %q, heartbeat %d, %v", text, c.ClusterName, c.HeartbeatSeconds, err)
 		}
 	}
-	c := node.Default()
+	c := settings.Default()
 	if err := readText(&c, "f", "heartbeat = 7\ncluster_name = '''a\nb"); err == nil || !strings.Contains(err.Error(), "f:2: the value of cluster_name has no closing") {
 		t.Errorf("got %v", err)
 	}
@@ -107,7 +107,7 @@ func TestFileEncodingsAndLineEndings(t *testing.T) {
 
 func TestDefinitionsKeyAliases(t *testing.T) {
 	for _, key := range []string{"load_definitions", "definitions.local.path", "management.load_definitions"} {
-		dir, c := t.TempDir(), node.Default()
+		dir, c := t.TempDir(), settings.Default()
 		if err := readText(&c, "rabbitmq.conf", key+" = "+dir); err != nil || c.LoadDefinitions != dir || len(c.Unused) > 0 {
 			t.Errorf("%s: LoadDefinitions = %q, unused keys = %q, err = %v", key, c.LoadDefinitions, c.Unused, err)
 		}

@@ -10,7 +10,6 @@ import (
 
 	"warren/internal/textfile"
 	"warren/management/api"
-	"warren/node"
 	"warren/node/settings"
 )
 
@@ -66,7 +65,7 @@ func unsupportedDiscovery(what string) string {
 
 // setJoinAddresses sets the join addresses from the discovery settings, unless c already has some. RabbitMQ's keys name
 // only hosts, so the port is that of this node's cluster address.
-func (f *formation) setJoinAddresses(c *node.Config, host hostNames) {
+func (f *formation) setJoinAddresses(c *settings.Config, host hostNames) {
 	if len(c.Join) > 0 {
 		return
 	}

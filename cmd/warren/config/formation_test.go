@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestClusterFormationKeys(t *testing.T) {
@@ -35,7 +35,7 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 		{"Consul", "cluster_formation.peer_discovery_backend = consul", "", expectUnset, "backend consul is not supported"},
 		{"no formation keys", "heartbeat = 1", "", expectUnset, ""},
 	} {
-		c := node.Default()
+		c := settings.Default()
 		c.ClusterListen, c.BootstrapExpect = "10.0.0.1:25700", expectUnset
 		r := newConfigReader(&c, os.Getenv)
 		if err := r.parseAndApply("f", tt.text); err != nil {
@@ -56,7 +56,7 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 
 func TestFirstPodBootstrapsSingleNodeCluster(t *testing.T) {
 	f := formation{backend: "k8s", targetSize: 1}
-	c := node.Default()
+	c := settings.Default()
 	f.setJoinAddresses(&c, hostNames{"web-0", "web-0.nodes.prod"})
 	if len(c.Join) > 0 || c.BootstrapExpect != 1 {
 		t.Errorf("Join = %q, BootstrapExpect = %d, want none and 1", c.Join, c.BootstrapExpect)

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"warren/internal/typo"
-	"warren/node"
+	"warren/node/settings"
 )
 
 // ignoredKeys are the keys of RabbitMQ's configuration files (4.3) that have no effect, because the feature
@@ -124,7 +124,7 @@ func ignoredKeyWarnings() []struct{ keys, values, text string } {
 }
 
 // warnIgnoredKey adds advice for an ignored key if its value would have had a visible effect.
-func warnIgnoredKey(c *node.Config, key, value string) {
+func warnIgnoredKey(c *settings.Config, key, value string) {
 	for _, row := range ignoredKeyWarnings() {
 		isNoticeable := slices.Contains(strings.Fields(row.values), value) || row.values == "" && !slices.Contains([]string{"false", "none", "infinity"}, value)
 		if advice := key + " has no effect: " + row.text; isNoticeable && matchesAnyPattern(strings.Fields(row.keys), key) && !slices.Contains(c.Advice, advice) {

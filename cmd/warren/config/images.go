@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"warren/management/api"
-	"warren/node"
 	"warren/node/preload"
 	"warren/node/settings"
 )
@@ -211,7 +210,7 @@ func (r *configReader) imageLDAPEntries() ([]entry, error) {
 // applyImageUser reads the default user and vhost from Bitnami's variables. Applications often have variables
 // of the same names, so the variables apply only in a set-up for that image. They replace only guest and its
 // password, never another user that the configuration names.
-func (r *configReader) applyImageUser(defaults *node.Config) error {
+func (r *configReader) applyImageUser(defaults *settings.Config) error {
 	const remoteAccessVariable = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS"
 	c := r.cfg
 	user, password := r.getenv("RABBITMQ_USERNAME"), r.getenv("RABBITMQ_PASSWORD")
@@ -269,7 +268,7 @@ func (r *configReader) applyImageUser(defaults *node.Config) error {
 
 // warnDefaultPassword warns of a default user other than guest that has RabbitMQ's well-known password. By
 // default, loopback_users restricts only guest.
-func warnDefaultPassword(c, defaults *node.Config) {
+func warnDefaultPassword(c, defaults *settings.Config) {
 	if c.DefaultUser != defaults.DefaultUser && c.DefaultPass == defaults.DefaultPass && (c.LoadDefinitions == "" || c.KeepDefaultUser) {
 		c.Advice = append(c.Advice, fmt.Sprintf("the default user %s gets the password \"guest\": set default_pass or RABBITMQ_DEFAULT_PASS", c.DefaultUser))
 	}

@@ -11,8 +11,9 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"warren/cluster"
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestFileSetsConfigFields(t *testing.T) {
@@ -20,7 +21,7 @@ func TestFileSetsConfigFields(t *testing.T) {
 	if err := os.WriteFile(secret, []byte("0123456789abcdef\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	got := node.Default()
+	got := settings.Default()
 	err := readText(&got, "warren.conf", "\ufeff# a comment\r\n"+`
 listeners.tcp.default = 5772
 management.tcp.port = 15772
@@ -53,16 +54,16 @@ log.console.level = warning
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := node.Config{
+	want := settings.Config{
 		DataDir: "/var/lib/war # ren", Name: "rabbit@here", AMQPListen: ":5772", HTTPListen: "127.0.0.1:15772", MetricsListen: ":15692",
 		ClusterListen: "10.0.0.1:25772", ClusterAdvertise: "10.0.0.9:25772", ClusterName: "prod",
-		AMQPTLS: node.Default().AMQPTLS, HTTPTLS: node.Default().HTTPTLS, MetricsTLS: node.Default().MetricsTLS,
-		Passwords: node.Default().Passwords, HTTPLogins: node.Default().HTTPLogins, LDAPLogins: node.Default().LDAPLogins, CachedLogins: node.Default().CachedLogins,
-		LinkTLS: node.Default().LinkTLS, AMQP10LinkTLS: node.Default().AMQP10LinkTLS, Stream: node.Default().Stream, STOMP: node.Default().STOMP, WebSTOMP: node.Default().WebSTOMP, WebAMQP: node.Default().WebAMQP,
-		MQTT: node.Default().MQTT, WebMQTT: node.Default().WebMQTT, AMQP10: node.Default().AMQP10, Anonymous: node.Default().Anonymous,
-		Join: []string{"a:1", "b:2"}, BootstrapExpect: 2, MoveReplicasAfter: 10 * time.Minute, Groups: 8, LogStore: "boltdb", Access: node.Access{Secret: []byte("0123456789abcdef")},
+		AMQPTLS: settings.Default().AMQPTLS, HTTPTLS: settings.Default().HTTPTLS, MetricsTLS: settings.Default().MetricsTLS,
+		Passwords: settings.Default().Passwords, HTTPLogins: settings.Default().HTTPLogins, LDAPLogins: settings.Default().LDAPLogins, CachedLogins: settings.Default().CachedLogins,
+		LinkTLS: settings.Default().LinkTLS, AMQP10LinkTLS: settings.Default().AMQP10LinkTLS, Stream: settings.Default().Stream, STOMP: settings.Default().STOMP, WebSTOMP: settings.Default().WebSTOMP, WebAMQP: settings.Default().WebAMQP,
+		MQTT: settings.Default().MQTT, WebMQTT: settings.Default().WebMQTT, AMQP10: settings.Default().AMQP10, Anonymous: settings.Default().Anonymous,
+		Join: []string{"a:1", "b:2"}, BootstrapExpect: 2, MoveReplicasAfter: 10 * time.Minute, Groups: 8, LogStore: "boltdb", Access: cluster.Access{Secret: []byte("0123456789abcdef")},
 		FrameMax: 8192, FirstFrameMax: 8192, ChannelMax: 64, HeartbeatSeconds: 0, HandshakeTimeout: 10 * time.Second, MaxMessageBytes: 1024, MemoryHighWatermark: 0.5, DiskFreeLimitBytes: 1 << 30, BodyMemoryBytes: 64 << 20,
-		DefaultUser: "bob", DefaultPass: "pa#ss", DefaultVHost: "main", DefaultUserTags: []string{"administrator"}, DefaultPermissions: node.Default().DefaultPermissions, LoopbackUsers: []string{"bob"},
+		DefaultUser: "bob", DefaultPass: "pa#ss", DefaultVHost: "main", DefaultUserTags: []string{"administrator"}, DefaultPermissions: settings.Default().DefaultPermissions, LoopbackUsers: []string{"bob"},
 		LogLevel: slog.LevelWarn,
 	}
 	if !reflect.DeepEqual(got, want) {
@@ -87,7 +88,7 @@ func TestFileErrorsIncludeLocation(t *testing.T) {
 		{"default_pass = 'open", "default_pass has no closing quote"},
 		{"cluster.secret_file = /no/such/file", "no such file"},
 	} {
-		c := node.Default()
+		c := settings.Default()
 		err := readText(&c, "f", tt.text)
 		if err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%.40q: got error %v, want %q in it", tt.text, err, tt.want)
@@ -96,7 +97,7 @@ func TestFileErrorsIncludeLocation(t *testing.T) {
 }
 
 // loadConfig reads a configuration as `warren server` would.
-func loadConfig(t *testing.T, env map[string]string, args ...string) (node.Config, error) {
+func loadConfig(t *testing.T, env map[string]string, args ...string) (settings.Config, error) {
 	t.Helper()
 	flags := pflag.NewFlagSet("server", pflag.ContinueOnError)
 	AddFlags(flags)
@@ -167,7 +168,7 @@ func TestErrorsNameTheirSource(t *testing.T) {
 	}
 }
 
-func readText(c *node.Config, path, text string) error {
+func readText(c *settings.Config, path, text string) error {
 	r := newConfigReader(c, func(name string) string { return map[string]string{"SEED_USER": "bob"}[name] })
 	return r.parseAndApply(path, text)
 }

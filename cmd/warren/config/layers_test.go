@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren/node"
+	"warren/node/settings"
 )
 
 // stringMap maps the names of environment variables or files to their contents. In the contents, DIR stands for
@@ -198,7 +198,7 @@ func TestErlangTLSSettingsMatchDottedKeys(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r := newConfigReader(new(node.Default()), func(string) string { return "" })
+		r := newConfigReader(new(settings.Default()), func(string) string { return "" })
 		if err := r.readConfig(path); err != nil {
 			t.Fatal(err)
 		}

@@ -10,11 +10,11 @@ import (
 	"testing"
 
 	"warren/bridge/dial"
-	"warren/node"
+	"warren/node/settings"
 )
 
 // loadAdvanced reads an advanced.config.
-func loadAdvanced(t *testing.T, text string) node.Config {
+func loadAdvanced(t *testing.T, text string) settings.Config {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "advanced.config")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

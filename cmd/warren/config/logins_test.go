@@ -8,12 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"warren/node"
 	"warren/node/settings"
 )
 
 func TestHTTPAuthBackendKeys(t *testing.T) {
-	c := node.Default()
+	c := settings.Default()
 	err := readText(&c, "rabbitmq.conf", `
 auth_backends.1 = rabbit_auth_backend_cache
 auth_backends.2.authn = http
@@ -42,7 +41,7 @@ auth_http.ssl_options.hostname_verification = wildcard
 	if want := (settings.CachedLogins{Backend: settings.AuthStep{Authn: "http", Authz: "http"}, TTL: 5 * time.Second}); c.CachedLogins != want {
 		t.Errorf("CachedLogins = %+v, want %+v", c.CachedLogins, want)
 	}
-	want := node.Default().HTTPLogins
+	want := settings.Default().HTTPLogins
 	want.User, want.VHost, want.Resource, want.Topic = "https://h/user", "https://h/vhost", "https://h/resource", "https://h/topic"
 	want.Post, want.Timeout, want.TLS.CAFile, want.TLS.ServerName = true, 2*time.Second, "/ca.pem", "h.example.com"
 	if !reflect.DeepEqual(c.HTTPLogins, want) {
@@ -54,7 +53,7 @@ auth_http.ssl_options.hostname_verification = wildcard
 }
 
 func TestLDAPAuthBackendKeys(t *testing.T) {
-	c := node.Default()
+	c := settings.Default()
 	err := readText(&c, "rabbitmq.conf", `
 auth_backends.1 = ldap
 auth_ldap.servers.1 = a.example.com
@@ -94,7 +93,7 @@ heartbeat = 7
 	if err := Print(&printed, &c); err != nil {
 		t.Fatal(err)
 	}
-	reparsed := node.Default()
+	reparsed := settings.Default()
 	if err := readText(&reparsed, "shown", printed.String()); err != nil {
 		t.Fatalf("%v, in\n%s", err, &printed)
 	}
@@ -125,7 +124,7 @@ func TestInvalidAuthBackendSettings(t *testing.T) {
 		"auth_cache.cached_backend = cache": `"cache" is not a backend that can be cached`,
 		"auth_backends.1 = cache\nauth_cache.cached_backend = http\nauth_http.user_path = http://h": "auth_http.vhost_path",
 	} {
-		c := node.Default()
+		c := settings.Default()
 		err := readText(&c, "f", text)
 		if err == nil {
 			err = c.Validate()
@@ -147,7 +146,7 @@ func TestUnknownAuthBackendRejected(t *testing.T) {
 		"auth_backends.1 = ip_range\nauth_backends.2 = ldap":                                 `unknown backend "ip_range"`,
 		"auth_backends.1 = ip_range\nauth_backends.1 = ldap":                                 "",
 	} {
-		c := node.Default()
+		c := settings.Default()
 		if err := readText(&c, "f", text+ldapServer); err != nil {
 			t.Errorf("%s: %v", text, err)
 		}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"warren/node"
+	"warren/node/settings"
 )
 
 // Load builds a node's Config from the defaults, the files, the environment and the flags, in increasing
@@ -15,7 +15,7 @@ import (
 // Releases without MQTT accept any MQTT keys, and a file that starts such a release must start this one. So an
 // error in those keys turns MQTT off instead of stopping the node, and no restriction among them is skipped. If a
 // flag or a variable asks for MQTT, the error is returned.
-func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error) {
+func Load(flags *pflag.FlagSet, getenv func(string) string) (settings.Config, error) {
 	cfg, err := load(flags, getenv, false)
 	if err == nil {
 		return cfg, nil

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"warren/node"
+	"warren/node/settings"
 )
 
-func mqttPorts(c *node.Config) string {
+func mqttPorts(c *settings.Config) string {
 	var ports []string
 	for _, p := range c.Places() {
 		if strings.HasSuffix(string(p.Use), "MQTT") {

@@ -9,12 +9,11 @@ import (
 	"testing"
 
 	"warren/auth/oauth"
-	"warren/node"
 	"warren/node/settings"
 )
 
 func TestOAuthKeys(t *testing.T) {
-	c := node.Default()
+	c := settings.Default()
 	err := readText(&c, "rabbitmq.conf", `
 auth_backends.1 = rabbit_auth_backend_oauth2
 auth_backends.2 = internal
@@ -81,7 +80,7 @@ management.oauth_initiated_logon_type = sp_initiated
 		t.Error(err)
 	}
 	var text strings.Builder
-	reparsed := node.Default()
+	reparsed := settings.Default()
 	for _, s := range c.Environment() {
 		if strings.HasPrefix(s.Key, "auth_oauth2.") || strings.HasPrefix(s.Key, "management.oauth") {
 			text.WriteString(s.String() + "\n")
@@ -113,7 +112,7 @@ func TestInvalidOAuthSettings(t *testing.T) {
 		"auth_oauth2.verify_aud = perhaps":         "perhaps",
 		"auth_oauth2.https.peer_verification = on": "must be verify_peer or verify_none",
 	} {
-		c := node.Default()
+		c := settings.Default()
 		if err := errors.Join(readText(&c, "rabbitmq.conf", text), c.Validate()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}
@@ -121,7 +120,7 @@ func TestInvalidOAuthSettings(t *testing.T) {
 }
 
 func TestVerifyIssuerGlobalAndPerProvider(t *testing.T) {
-	c := node.Default()
+	c := settings.Default()
 	if err := readText(&c, "rabbitmq.conf", "auth_oauth2.verify_issuer = true\nauth_oauth2.oauth_providers.a.verify_issuer = false"); err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +130,7 @@ func TestVerifyIssuerGlobalAndPerProvider(t *testing.T) {
 }
 
 func TestNamedProvidersWithoutDefaultProvider(t *testing.T) {
-	c := node.Default()
+	c := settings.Default()
 	if err := readText(&c, "rabbitmq.conf", `
 auth_backends.1 = oauth2
 auth_oauth2.resource_servers.1.id = blue

@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"warren/management/definitions"
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestPasswordKeys(t *testing.T) {
-	c := node.Default()
+	c := settings.Default()
 	err := readText(&c, "rabbitmq.conf", `
 password_hashing_module = rabbit_password_hashing_pbkdf2_sha256
 credential_validator.validation_backend = rabbit_credential_validator_min_password_length
@@ -25,7 +25,7 @@ credential_validator.regexp = ^[a-z]+$
 	if err := c.Validate(); err != nil {
 		t.Error(err)
 	}
-	warnIgnoredValidatorOptions(&c, new(node.Default()))
+	warnIgnoredValidatorOptions(&c, new(settings.Default()))
 	if len(c.Advice) != 1 || !strings.Contains(c.Advice[0], "regexp has no effect") {
 		t.Errorf("warnings = %q, want one about regexp", c.Advice)
 	}

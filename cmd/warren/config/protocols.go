@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"warren/management/api"
-	"warren/node"
 	"warren/node/plugins"
+	"warren/node/settings"
 )
 
 // protocol describes the configuration keys of a plugin that opens its own ports.
@@ -92,7 +92,7 @@ func (r *configReader) describeProtocol(p *protocol, all []entry, unlisted bool)
 // PluginList returns what a node with this environment would find out about its plugins. If the configuration
 // is invalid, the result has as much as could be read.
 func PluginList(getenv func(string) string) api.PluginList {
-	cfg, path := node.Default(), getenv("WARREN_CONFIG")
+	cfg, path := settings.Default(), getenv("WARREN_CONFIG")
 	if extended, _, err := extendEnv(path, getenv); err == nil {
 		getenv = extended
 	}

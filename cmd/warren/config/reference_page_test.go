@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"warren/internal/doctest"
-	"warren/node"
 	"warren/node/plugins"
 	"warren/node/settings"
 )
@@ -19,7 +18,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 	doctest.Generated(t, "docs/reference/configuration.md", referencePage())
 }
 
-func allRows() []settings.Row { return settings.NewReader(&node.Config{}).Rows }
+func allRows() []settings.Row { return settings.NewReader(&settings.Config{}).Rows }
 
 func documentedRows() []settings.Row {
 	return slices.DeleteFunc(allRows(), func(row settings.Row) bool { return row.Text == "" })

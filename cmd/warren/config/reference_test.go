@@ -14,7 +14,6 @@ import (
 
 	"warren/internal/longtest"
 	"warren/management/api"
-	"warren/node"
 	"warren/node/settings"
 )
 
@@ -105,7 +104,7 @@ func newKeyLoader(t *testing.T) keyLoader {
 }
 
 // load loads a configuration with the key and its prerequisites. It omits the key if value is empty.
-func (loader keyLoader) load(key, value string) (node.Config, error) {
+func (loader keyLoader) load(key, value string) (settings.Config, error) {
 	lines := prerequisites(key)
 	if value != "" {
 		lines = append(lines, key+" = "+value)
@@ -119,12 +118,12 @@ func (loader keyLoader) load(key, value string) (node.Config, error) {
 }
 
 // loadWithout loads only the prerequisites. They may be incomplete without the key, so errors are ignored.
-func (loader keyLoader) loadWithout(key string) node.Config {
+func (loader keyLoader) loadWithout(key string) settings.Config {
 	c, _ := loader.load(key, "")
 	return c
 }
 
-func sameSettings(a, b node.Config) bool {
+func sameSettings(a, b settings.Config) bool {
 	a.Advice, b.Advice = nil, nil
 	a.ConfigFiles, b.ConfigFiles = nil, nil
 	return reflect.DeepEqual(a, b)

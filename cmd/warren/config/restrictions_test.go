@@ -14,12 +14,11 @@ import (
 
 	"warren/internal/longtest"
 	"warren/management/api"
-	"warren/node"
 	"warren/node/settings"
 )
 
 // loadText loads text as the configuration file of `warren server`.
-func loadText(t *testing.T, text string, env map[string]string) (node.Config, error) {
+func loadText(t *testing.T, text string, env map[string]string) (settings.Config, error) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "node.conf")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -48,7 +47,7 @@ func schemaKeys(t *testing.T) map[string]string {
 // even if the value is rejected), "checked" (an unsupported restriction), "meaningless" (ignored) or
 // "unknown".
 func classifyKey(key string) string {
-	c := node.Default()
+	c := settings.Default()
 	r := newConfigReader(&c, func(string) string { return "" })
 	if strings.HasPrefix(key, legacyPrefix+"ssl_opts.") {
 		r.values[legacyPrefix+"ssl"] = "true"

@@ -5,13 +5,12 @@ import (
 	"slices"
 	"strings"
 
-	"warren/node"
 	"warren/node/settings"
 )
 
 // applyCookie uses the Erlang cookie as the cluster secret if no other is set. It reads the variables of
 // RabbitMQ's and Bitnami's images; as in those images, -setcookie overrides them.
-func applyCookie(c *node.Config, getenv func(string) string) error {
+func applyCookie(c *settings.Config, getenv func(string) string) error {
 	if len(c.Secret) > 0 {
 		return nil
 	}
@@ -37,7 +36,7 @@ func applyCookie(c *node.Config, getenv func(string) string) error {
 
 // SecretFromEnvironment returns the cluster secret that a node would take from the variables, or nil.
 func SecretFromEnvironment(getenv func(string) string) ([]byte, error) {
-	c := node.Config{}
+	c := settings.Config{}
 	c.Secret = []byte(getenv("WARREN_SECRET"))
 	path := getenv("WARREN_SECRET_FILE")
 	if len(c.Secret) == 0 && path != "" {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren/node"
+	"warren/cluster"
 )
 
 func TestClusterSecretSources(t *testing.T) {
@@ -16,21 +16,21 @@ func TestClusterSecretSources(t *testing.T) {
 	if err := os.WriteFile(file, []byte("in a file\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cookie := func(v string) node.Access { return node.Access{Secret: []byte(v), SecretIsCookie: true} }
+	cookie := func(v string) cluster.Access { return cluster.Access{Secret: []byte(v), SecretIsCookie: true} }
 	for _, c := range []struct {
 		text string
 		env  map[string]string
-		want node.Access
+		want cluster.Access
 	}{
-		{"", nil, node.Access{}},
-		{"cluster.admit_any_host = true", nil, node.Access{AdmitAnyHost: true}},
+		{"", nil, cluster.Access{}},
+		{"cluster.admit_any_host = true", nil, cluster.Access{AdmitAnyHost: true}},
 		{"", map[string]string{"RABBITMQ_ERLANG_COOKIE": "short"}, cookie("short")},
 		{"", map[string]string{"RABBITMQ_ERL_COOKIE": "bitnami"}, cookie("bitnami")},
 		{"", map[string]string{"RABBITMQ_ERLANG_COOKIE_FILE": file}, cookie("in a file")},
 		{"", map[string]string{"RABBITMQ_ERLANG_COOKIE": "a", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "+S 2 -setcookie 'b'"}, cookie("b")},
-		{"cluster.secret = " + validSecret, map[string]string{"RABBITMQ_ERLANG_COOKIE": "short"}, node.Access{Secret: []byte(validSecret)}},
-		{"cluster.previous_secret = none", map[string]string{"WARREN_SECRET": validSecret}, node.Access{Secret: []byte(validSecret), PreviouslyNone: true}},
-		{"cluster.previous_secret_file = " + file, map[string]string{"WARREN_SECRET": validSecret}, node.Access{Secret: []byte(validSecret), PreviousSecret: []byte("in a file")}},
+		{"cluster.secret = " + validSecret, map[string]string{"RABBITMQ_ERLANG_COOKIE": "short"}, cluster.Access{Secret: []byte(validSecret)}},
+		{"cluster.previous_secret = none", map[string]string{"WARREN_SECRET": validSecret}, cluster.Access{Secret: []byte(validSecret), PreviouslyNone: true}},
+		{"cluster.previous_secret_file = " + file, map[string]string{"WARREN_SECRET": validSecret}, cluster.Access{Secret: []byte(validSecret), PreviousSecret: []byte("in a file")}},
 	} {
 		cfg, err := loadText(t, c.text, c.env)
 		if err != nil || !reflect.DeepEqual(cfg.Access, c.want) {

@@ -9,13 +9,12 @@ import (
 	"testing"
 
 	"warren/internal/longtest"
-	"warren/node"
 	"warren/node/settings"
 )
 
 // fieldValues returns the values in a Config by their paths, such as OAuth.Servers.Names. A struct without
 // exported fields counts as one value.
-func fieldValues(c node.Config) map[string]string {
+func fieldValues(c settings.Config) map[string]string {
 	all := map[string]string{}
 	var walk func(path string, v reflect.Value)
 	walk = func(path string, v reflect.Value) {
@@ -40,7 +39,7 @@ func fieldValues(c node.Config) map[string]string {
 }
 
 // changedFields returns the paths at which two configurations differ.
-func changedFields(a, b node.Config) (paths []string) {
+func changedFields(a, b settings.Config) (paths []string) {
 	other := fieldValues(b)
 	for path, value := range fieldValues(a) {
 		if value != other[path] {
@@ -61,7 +60,7 @@ var unprintedFields = regexp.MustCompile(`\.(Versions|Ciphers|Pairs?\.Password)$
 func TestEveryConfigFieldRoundTrips(t *testing.T) {
 	longtest.Require(t, "loads a configuration for each key")
 	loader := newKeyLoader(t)
-	uncovered, defaults := fieldValues(node.Config{}), loader.loadWithout("")
+	uncovered, defaults := fieldValues(settings.Config{}), loader.loadWithout("")
 	forEachKey(func(key string, row *settings.Row) {
 		withKey, _ := loader.load(key, row.Example) // another test reports the errors
 		changed, lostInPrint := changedFields(withKey, defaults), changedFields(withKey, reparsePrinted(t, &withKey))
@@ -80,7 +79,7 @@ func TestEveryConfigFieldRoundTrips(t *testing.T) {
 }
 
 // reparsePrinted parses the printed settings of c, and checks that the result prints identically.
-func reparsePrinted(t *testing.T, c *node.Config) node.Config {
+func reparsePrinted(t *testing.T, c *settings.Config) settings.Config {
 	printed := c.Unmasked()
 	var text strings.Builder
 	for _, s := range printed {
@@ -88,7 +87,7 @@ func reparsePrinted(t *testing.T, c *node.Config) node.Config {
 			fmt.Fprintln(&text, s)
 		}
 	}
-	reparsed := node.Default()
+	reparsed := settings.Default()
 	reparsed.LogThread = true // as in Load
 	if err := readText(&reparsed, "printed", text.String()); err != nil || !slices.Equal(reparsed.Unmasked(), printed) {
 		t.Fatalf("\n%v is read back as\n%v (error: %v)", printed, reparsed.Unmasked(), err)

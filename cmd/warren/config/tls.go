@@ -3,7 +3,6 @@ package config
 import (
 	"strings"
 
-	"warren/node"
 	"warren/node/settings"
 )
 
@@ -13,7 +12,7 @@ const listenUnset = "unsaid"
 // applyTLSDefaults fills in the listener settings that were not configured. If only HTTPS is configured, the
 // plaintext port listens on loopback, so that ctl still finds the node. HTTP, metrics and WebSocket listeners
 // without a certificate use the AMQP certificate and its issuers.
-func applyTLSDefaults(c, defaults *node.Config) {
+func applyTLSDefaults(c, defaults *settings.Config) {
 	if c.HTTPListen == listenUnset {
 		c.HTTPListen = defaults.HTTPListen
 		if c.HTTPTLS.Listen != "" {

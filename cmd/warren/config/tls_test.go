@@ -11,13 +11,12 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"warren/node"
 	"warren/node/certificate"
 	"warren/node/settings"
 )
 
 func TestTLSKeys(t *testing.T) {
-	c := node.Default()
+	c := settings.Default()
 	err := readText(&c, "rabbitmq.conf", `
 listeners.tcp = none
 listeners.ssl.default = 5671
@@ -121,7 +120,7 @@ func TestInvalidTLSSettings(t *testing.T) {
 		"listeners.tcp = none":                               "no plain or TLS listener is configured",
 		"management.ssl.port = 15671\nssl_options.depth = 1": "no certificate is configured",
 	} {
-		c := node.Default()
+		c := settings.Default()
 		err := readText(&c, "f", text)
 		if err == nil {
 			err = c.Validate()
@@ -136,7 +135,7 @@ func TestIgnoredTLSKeysReported(t *testing.T) {
 	for _, key := range []string{
 		"management.ssl.backlog", "management.ssl.shutdown_timeout", "prometheus.ssl.backlog", "prometheus.ssl.shutdown_timeout",
 	} {
-		c := node.Default()
+		c := settings.Default()
 		if err := readText(&c, "rabbitmq.conf", key+" = 1"); err != nil || !slices.Equal(c.Unused, []string{key}) {
 			t.Errorf("%s: got %v, unused keys = %q", key, err, c.Unused)
 		}
@@ -144,7 +143,7 @@ func TestIgnoredTLSKeysReported(t *testing.T) {
 }
 
 func TestRevocationKeys(t *testing.T) {
-	c := node.Default()
+	c := settings.Default()
 	err := readText(&c, "rabbitmq.conf", "ssl_options.crl_check = peer\nssl_options.crl_sources.0 = dir\nssl_options.crl_sources.0.path = /lists")
 	if err != nil || c.AMQPTLS.CRLCheck != certificate.CRLPeer || !slices.Equal(c.AMQPTLS.CRLPaths, []string{"/lists"}) {
 		t.Errorf("got %+v, %v", c.AMQPTLS, err)
@@ -152,13 +151,13 @@ func TestRevocationKeys(t *testing.T) {
 }
 
 func TestMalformedRevocationSourceMattersOnlyWithTheCheck(t *testing.T) {
-	check := func(c *node.Config, text string) error {
+	check := func(c *settings.Config, text string) error {
 		r := newConfigReader(c, func(string) string { return "" })
 		return errors.Join(r.parseAndApply("rabbitmq.conf", text), r.table.Check())
 	}
 	for _, key := range []string{"ssl_options.crl_sources", "ssl_options.crl_sources.2.file"} {
 		text := "ssl_options.crl_sources.1.path = /lists\n" + key + " = /more\n"
-		off, on := node.Default(), node.Default()
+		off, on := settings.Default(), settings.Default()
 		if err := check(&off, text); err != nil || !strings.Contains(fmt.Sprint(off.Advice), key+" is not") {
 			t.Errorf("%s without the check: got %v and %q", key, err, off.Advice)
 		}

@@ -26,6 +26,7 @@ import (
 	"warren/management/client"
 	"warren/management/command"
 	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness"
 )
 
@@ -49,9 +50,9 @@ func runCtl(t *testing.T, in string, args ...string) (out string, exit int, errT
 }
 
 // startNode runs a node in dir until the test ends, and returns its AMQP address.
-func startNode(t *testing.T, dir string, changes ...func(*node.Config)) (amqp string) {
+func startNode(t *testing.T, dir string, changes ...func(*settings.Config)) (amqp string) {
 	t.Helper()
-	cfg := node.Default()
+	cfg := settings.Default()
 	cfg.DataDir, cfg.Name = filepath.Join(dir, "node1"), "node1"
 	cfg.AMQPListen, cfg.HTTPListen, cfg.ClusterListen = harness.FreeAddress(t), harness.FreeAddress(t), harness.FreeAddress(t)
 	cfg.MetricsListen = ""

@@ -12,8 +12,8 @@ import (
 
 	"warren/internal/simtime"
 	"warren/management/api"
-	"warren/node"
 	"warren/node/membership"
+	"warren/node/settings"
 	"warren/test/harness"
 	"warren/test/harness/client"
 )
@@ -22,13 +22,13 @@ import (
 type singleNode struct {
 	t   *testing.T
 	dir string // for --data-dir
-	cfg node.Config
+	cfg settings.Config
 }
 
 func startSingleNode(t *testing.T, name, secret string) *singleNode {
 	t.Helper()
 	n := &singleNode{t: t, dir: t.TempDir()}
-	startNode(t, n.dir, func(c *node.Config) {
+	startNode(t, n.dir, func(c *settings.Config) {
 		c.Name, c.Secret, c.SecretIsCookie = name, []byte(secret), true
 		n.cfg = *c
 	})
@@ -79,7 +79,7 @@ func TestJoinClusterSetsMessagesAside(t *testing.T) {
 		t.Errorf("the cluster has queues: %s", queues)
 	}
 	previous := &singleNode{t: t, dir: b.previousDirs()[0]}
-	startNode(t, t.TempDir(), func(c *node.Config) { c.DataDir = previous.dir })
+	startNode(t, t.TempDir(), func(c *settings.Config) { c.DataDir = previous.dir })
 	previous.ctl("await_startup", 0, "")
 	previous.ctl("-s list_queues name messages", 0, "q\t1")
 }

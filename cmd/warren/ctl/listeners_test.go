@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"warren/node"
 	"warren/node/certificate"
+	"warren/node/settings"
 	"warren/test/harness"
 )
 
@@ -27,7 +27,7 @@ func TestListenersReportsAllProtocols(t *testing.T) {
 		_, ports[protocol], _ = net.SplitHostPort(address)
 		return address
 	}
-	startNode(t, dir, func(c *node.Config) {
+	startNode(t, dir, func(c *settings.Config) {
 		c.MetricsListen = allocateAddress("http/prometheus")
 		c.AMQPTLS.Listen, c.AMQPTLS.Pairs = allocateAddress("amqp/ssl"), []certificate.Pair{pair}
 		c.HTTPTLS.Listen, c.HTTPTLS.Pairs = allocateAddress("https"), []certificate.Pair{pair}

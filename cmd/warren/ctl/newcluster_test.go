@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"warren/management/command"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness"
 )
 
@@ -25,7 +25,9 @@ func (h writeHook) Write(b []byte) (int, error) {
 func startFirstOfTwo(t *testing.T) (first *singleNode, startSecond func()) {
 	addresses := []string{harness.FreeAddress(t), harness.FreeAddress(t)}
 	start := func(dir, name, address string) {
-		startNode(t, dir, func(c *node.Config) { c.Name, c.ClusterListen, c.Join, c.BootstrapExpect = name, address, addresses, 2 })
+		startNode(t, dir, func(c *settings.Config) {
+			c.Name, c.ClusterListen, c.Join, c.BootstrapExpect = name, address, addresses, 2
+		})
 	}
 	first = &singleNode{t: t, dir: t.TempDir()}
 	start(first.dir, "a", addresses[0])

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"warren/cmd/warren/config"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness"
 )
 
@@ -40,7 +40,7 @@ func startPluginNode(t *testing.T, list, conf string) *pluginNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	load := func() (node.Config, error) {
+	load := func() (settings.Config, error) {
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		config.AddFlags(flags)
 		return config.Load(flags, func(name string) string { return map[string]string{"WARREN_CONFIG": path}[name] })
@@ -49,7 +49,7 @@ func startPluginNode(t *testing.T, list, conf string) *pluginNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	startNode(t, n.dir, func(c *node.Config) {
+	startNode(t, n.dir, func(c *settings.Config) {
 		c.Secret, c.SecretIsCookie, n.cluster = []byte("cookie"), true, c.ClusterListen
 		n.http = c.HTTPListen
 		c.Reread, c.Plugins, c.STOMP, c.WebSTOMP, c.Stream = load, loaded.Plugins, loaded.STOMP, loaded.WebSTOMP, loaded.Stream

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness"
 )
 
@@ -52,7 +52,7 @@ func TestCommandsReachAnotherBrokerOnlyWithItsSecret(t *testing.T) {
 
 func TestOnlyNamesOfTheLocalNodeReachIt(t *testing.T) {
 	n := &singleNode{t: t, dir: t.TempDir()}
-	startNode(t, n.dir, func(c *node.Config) { c.Alias = "bunny@service" })
+	startNode(t, n.dir, func(c *settings.Config) { c.Alias = "bunny@service" })
 	n.ctl("await_startup", 0, "")
 	host, _ := os.Hostname()
 	for name, exit := range map[string]int{

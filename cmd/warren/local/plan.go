@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"warren/node"
+	"warren/cluster/identity"
 	"warren/node/listener"
 )
 
@@ -173,7 +173,7 @@ func planNodes(o Options, assigned []ports, tls *TLS) []Node {
 // checkDataDirs returns an error if another process uses one of the data directories.
 func checkDataDirs(plan []Node) error {
 	for _, p := range plan {
-		if node.InUse(p.DataDir) {
+		if identity.InUse(p.DataDir) {
 			return fmt.Errorf("data directory %s is in use, probably by another \"warren up\": stop that process or choose a different --data-dir", p.DataDir)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"warren/cmd/warren/config"
 	"warren/cmd/warren/rollout"
 	"warren/node"
+	"warren/node/settings"
 )
 
 const rolloutFlag = "rollout"
@@ -18,7 +19,7 @@ const rolloutFlag = "rollout"
 var errRolloutWithoutCheck = errors.New("--rollout is a part of the check: add --check")
 
 // check implements --check.
-func check(c *cobra.Command, cfg node.Config) error {
+func check(c *cobra.Command, cfg settings.Config) error {
 	advice, err := node.Check(cfg)
 	if err != nil {
 		return err
@@ -39,7 +40,7 @@ func check(c *cobra.Command, cfg node.Config) error {
 	return config.Print(c.OutOrStdout(), &cfg)
 }
 
-func checkRollout(c *cobra.Command, cfg *node.Config) (reason string, err error) {
+func checkRollout(c *cobra.Command, cfg *settings.Config) (reason string, err error) {
 	probes, err := c.Flags().GetStringSlice(rolloutFlag)
 	if err != nil {
 		return "", err

@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"warren/internal/safetext"
-	"warren/node"
 	"warren/node/logging"
+	"warren/node/settings"
 )
 
 // logOutputSet holds the destinations of a node's log and audit trail.
@@ -33,7 +33,7 @@ func newLogOutputSet(stdout, stderr io.Writer) *logOutputSet {
 
 // open applies a configuration. It reopens files even if their paths are unchanged, because log rotation may
 // have moved them. If a file cannot be opened, nothing changes.
-func (o *logOutputSet) open(cfg *node.Config) error {
+func (o *logOutputSet) open(cfg *settings.Config) error {
 	audit, err := o.openFile("log.audit.file", cfg.AuditFile, logging.Rotation{})
 	if err != nil {
 		return err

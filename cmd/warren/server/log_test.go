@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren/node"
+	"warren/node/settings"
 )
 
 // logMessages returns the concatenated msg fields of a log.
@@ -18,7 +18,7 @@ func logMessages(log string) string {
 
 func TestConsoleLogToStdout(t *testing.T) {
 	var stdout, stderr strings.Builder
-	out, cfg := newLogOutputSet(&stdout, &stderr), node.Config{}
+	out, cfg := newLogOutputSet(&stdout, &stderr), settings.Config{}
 	cfg.Log.Stdout = true
 	if err := out.open(&cfg); err != nil {
 		t.Fatal(err)
@@ -35,13 +35,13 @@ func TestLogDestinations(t *testing.T) {
 	out := newLogOutputSet(nil, &console)
 	for _, c := range []struct {
 		line          string
-		cfg           node.Config
+		cfg           settings.Config
 		console, file string // cumulative contents
 	}{
-		{"a", node.Config{}, "a", ""},
-		{"b", node.Config{LogFile: path}, "ab", "b"},
-		{"c", node.Config{LogFile: path, NoConsoleLog: true}, "ab", "bc"},
-		{"d", node.Config{}, "abd", "bc"},
+		{"a", settings.Config{}, "a", ""},
+		{"b", settings.Config{LogFile: path}, "ab", "b"},
+		{"c", settings.Config{LogFile: path, NoConsoleLog: true}, "ab", "bc"},
+		{"d", settings.Config{}, "abd", "bc"},
 	} {
 		if err := out.open(&c.cfg); err != nil {
 			t.Fatal(err)
@@ -52,7 +52,7 @@ func TestLogDestinations(t *testing.T) {
 			t.Errorf("%+v: console %q, file %q", c.cfg, console.String(), b)
 		}
 	}
-	for _, invalid := range []node.Config{{LogFile: filepath.Join(path, "not")}, {NoConsoleLog: true, AuditFile: filepath.Join(path, "not")}} {
+	for _, invalid := range []settings.Config{{LogFile: filepath.Join(path, "not")}, {NoConsoleLog: true, AuditFile: filepath.Join(path, "not")}} {
 		if err := out.open(&invalid); err == nil {
 			t.Error("open succeeded with an invalid path")
 		}
@@ -69,12 +69,12 @@ func TestAuditDestinations(t *testing.T) {
 	out := newLogOutputSet(nil, &console)
 	for _, c := range []struct {
 		line          string
-		cfg           node.Config
+		cfg           settings.Config
 		console, file string // cumulative contents
 	}{
-		{"a", node.Config{}, "", ""},
-		{"b", node.Config{AuditFile: path}, "", "b"},
-		{"c", node.Config{AuditFile: path, AuditConsole: true, NoConsoleLog: true}, "c", "bc"},
+		{"a", settings.Config{}, "", ""},
+		{"b", settings.Config{AuditFile: path}, "", "b"},
+		{"c", settings.Config{AuditFile: path, AuditConsole: true, NoConsoleLog: true}, "c", "bc"},
 	} {
 		if err := out.open(&c.cfg); err != nil {
 			t.Fatal(err)
@@ -92,7 +92,7 @@ func TestAuditDestinations(t *testing.T) {
 func TestFileErrorDoesNotAffectConsole(t *testing.T) {
 	var console strings.Builder
 	out := newLogOutputSet(nil, &console)
-	if err := out.open(&node.Config{LogFile: filepath.Join(t.TempDir(), "warren.log")}); err != nil {
+	if err := out.open(&settings.Config{LogFile: filepath.Join(t.TempDir(), "warren.log")}); err != nil {
 		t.Fatal(err)
 	}
 	closeFile(out.logFile.file) // each write fails from now on, as on a full disk
@@ -105,7 +105,7 @@ func TestFileErrorDoesNotAffectConsole(t *testing.T) {
 func TestLogLinesSanitized(t *testing.T) {
 	var console strings.Builder
 	out := newLogOutputSet(nil, &console)
-	if err := out.open(&node.Config{AuditConsole: true}); err != nil {
+	if err := out.open(&settings.Config{AuditConsole: true}); err != nil {
 		t.Fatal(err)
 	}
 	for _, dest := range []*output{&out.logConsole, &out.audit} {
@@ -120,7 +120,7 @@ func TestLogLinesSanitized(t *testing.T) {
 
 func TestAuditFileNotRotated(t *testing.T) {
 	dir := t.TempDir()
-	cfg := node.Config{LogFile: dir + "/warren.log", AuditFile: dir + "/./warren.log"}
+	cfg := settings.Config{LogFile: dir + "/warren.log", AuditFile: dir + "/./warren.log"}
 	cfg.Log.Rotation.Bytes = 1
 	var console strings.Builder
 	out := newLogOutputSet(nil, &console)
@@ -143,7 +143,7 @@ func TestStalledConsoleLeavesTheAuditFileComplete(t *testing.T) {
 	}
 	defer w.Close()
 	defer r.Close()
-	cfg := node.Config{AuditFile: filepath.Join(t.TempDir(), "audit.json"), AuditConsole: true}
+	cfg := settings.Config{AuditFile: filepath.Join(t.TempDir(), "audit.json"), AuditConsole: true}
 	out := newLogOutputSet(nil, w)
 	if err := out.open(&cfg); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/term"
 
-	"warren/node"
+	"warren/node/settings"
 )
 
 // handleSIGHUP calls reload on each SIGHUP until ctx ends. If the signal comes from a closed terminal, it
@@ -36,7 +36,7 @@ func handleSIGHUP(ctx context.Context, stop, reload func()) {
 
 // newReloadFunc returns a function that loads the configuration and applies it to the logs and the node. An
 // invalid configuration changes nothing.
-func newReloadFunc(load func() (node.Config, error), logOutputs *logOutputSet, apply func(node.Config), log *slog.Logger) func() {
+func newReloadFunc(load func() (settings.Config, error), logOutputs *logOutputSet, apply func(settings.Config), log *slog.Logger) func() {
 	return func() {
 		cfg, err := load()
 		if err == nil {

@@ -16,6 +16,7 @@ import (
 	"warren/cmd/warren/local"
 	"warren/cmd/warren/service"
 	"warren/node"
+	"warren/node/settings"
 )
 
 const serverHelp = `Run one node in the foreground. Ctrl-C or SIGTERM stops it: the node transfers
@@ -80,7 +81,7 @@ const packageConfig = "/etc/warren/warren.conf"
 
 // warnIgnoredConfig warns if the file at path exists and the node was given no configuration. The image
 // sets WARREN_CONFIG to a file that need not exist.
-func warnIgnoredConfig(cfg *node.Config, path string, getenv func(string) string) {
+func warnIgnoredConfig(cfg *settings.Config, path string, getenv func(string) string) {
 	if _, err := os.Stat(path); err == nil && len(cfg.ConfigFiles) == 0 && getenv("WARREN_CONFIG") == "" {
 		cfg.Advice = append(cfg.Advice, fmt.Sprintf("%s exists but is not read: to use it, start the node with --config %[1]s", path))
 	}
@@ -91,7 +92,7 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	ctx, stop := context.WithCancel(local.WithParent(ctx))
 	defer stop()
 	flags := configFlags(c.Flags(), "/proc", os.Getenv("MAINPID"))
-	load := func() (node.Config, error) { return config.Load(flags, os.Getenv) }
+	load := func() (settings.Config, error) { return config.Load(flags, os.Getenv) }
 	cfg, err := load()
 	if err != nil {
 		return err
@@ -142,7 +143,7 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	// A SIGHUP must not end a node that is still waiting for its name. The reload follows when the node has begun.
 	var reload func()
 	begun := make(chan struct{})
-	cfg.Begun = func(apply func(node.Config)) {
+	cfg.Begun = func(apply func(settings.Config)) {
 		reload = newReloadFunc(load, out, apply, log)
 		close(begun)
 	}

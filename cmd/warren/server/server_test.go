@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"warren/cmd/warren/config"
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestCheckPrintsEffectiveSettings(t *testing.T) {
@@ -47,7 +47,7 @@ func TestIgnoredConfigFileWarning(t *testing.T) {
 		"another file":     {path: path, filesRead: []string{"other.conf"}},
 		"the image":        {path: path, variable: "/etc/rabbitmq/rabbitmq.conf"},
 	} {
-		cfg := node.Config{ConfigFiles: c.filesRead}
+		cfg := settings.Config{ConfigFiles: c.filesRead}
 		warnIgnoredConfig(&cfg, c.path, func(string) string { return c.variable })
 		if strings.Contains(strings.Join(cfg.Advice, ""), "--config "+c.path) != c.want {
 			t.Errorf("%s: the warnings are %q", name, cfg.Advice)

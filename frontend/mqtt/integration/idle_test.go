@@ -11,7 +11,7 @@ import (
 	"warren/frontend/mqtt/mqtttest"
 	"warren/frontend/mqtt/wire"
 	"warren/internal/costtest"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/cluster"
 )
 
@@ -20,7 +20,7 @@ import (
 func TestIdleConnectionTakesAtMost20KiB(t *testing.T) {
 	const clients = 600
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection during the handshakes would enlarge new stacks
-	withNode(t, func(*node.Config) {}, func(t *testing.T, c *cluster.Cluster) {
+	withNode(t, func(*settings.Config) {}, func(t *testing.T, c *cluster.Cluster) {
 		done := make(chan error)
 		connect := func(first, n int) {
 			for i := range n {

@@ -9,7 +9,7 @@ import (
 	"warren/frontend/mqtt/mqtttest"
 	"warren/frontend/mqtt/wire"
 	"warren/internal/simtime"
-	"warren/node"
+	"warren/node/settings"
 	testclient "warren/test/harness/client"
 	"warren/test/sim/cluster"
 )
@@ -17,9 +17,9 @@ import (
 const port = 1883
 
 // withNode runs a test against a real node on a simulated network, in simulated time.
-func withNode(t *testing.T, configure func(*node.Config), test func(*testing.T, *cluster.Cluster)) {
+func withNode(t *testing.T, configure func(*settings.Config), test func(*testing.T, *cluster.Cluster)) {
 	simtime.Test(t, func(t *testing.T) {
-		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: 1, Groups: 1, Configure: func(cfg *node.Config) {
+		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: 1, Groups: 1, Configure: func(cfg *settings.Config) {
 			cfg.MQTT.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", port), 1)
 			configure(cfg)
 		}})
@@ -61,7 +61,7 @@ func exchange(t *testing.T, c *cluster.Cluster, n int, packets ...wire.Packet) (
 }
 
 func TestTopicPermissionsSeeClientIDAndSparkplugKey(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.MQTT.Sparkplug, c.MQTT.KeepUnauthorized = true, true }, func(t *testing.T, c *cluster.Cluster) {
+	withNode(t, func(c *settings.Config) { c.MQTT.Sparkplug, c.MQTT.KeepUnauthorized = true, true }, func(t *testing.T, c *cluster.Cluster) {
 		const pattern = `^spBv1___0\\.{client_id}\\.`
 		web, base := c.HTTP(1)
 		testclient.Guest(base).WithClient(web).Must(t, "PUT", "/api/topic-permissions/%2f/guest", `{"exchange":"amq.topic","write":"`+pattern+`","read":"`+pattern+`"}`)

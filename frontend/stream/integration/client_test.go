@@ -15,7 +15,7 @@ import (
 	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/chunk"
-	"warren/node"
+	"warren/node/settings"
 	testclient "warren/test/harness/client"
 	"warren/test/sim/cluster"
 	"warren/test/sim/network"
@@ -33,9 +33,9 @@ type testCluster struct {
 }
 
 // withCluster runs a test against a cluster with the given number of nodes. configure may be nil.
-func withCluster(t *testing.T, nodes int, configure func(*node.Config), test func(testCluster)) {
+func withCluster(t *testing.T, nodes int, configure func(*settings.Config), test func(testCluster)) {
 	simtime.Test(t, func(t *testing.T) {
-		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
+		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *settings.Config) {
 			cfg.Stream.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", streamPort), 1)
 			cfg.Network.(*network.Host).SetWindow(streamPort, 64<<10)
 			if configure != nil {

@@ -10,7 +10,7 @@ import (
 	"warren/frontend/stream/wire"
 	"warren/mq"
 	"warren/mq/chunk"
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestStreamServedByEveryNode(t *testing.T) {
@@ -112,7 +112,7 @@ func TestOffsetsFiltersAndConversion(t *testing.T) {
 }
 
 func TestInvalidEntryEndsOnlyNamedPublisher(t *testing.T) {
-	withCluster(t, 1, func(c *node.Config) { c.MaxMessageBytes = 1000 }, func(tc testCluster) {
+	withCluster(t, 1, func(c *settings.Config) { c.MaxMessageBytes = 1000 }, func(tc testCluster) {
 		c := tc.connect(1).createStreamAndPublisher("p")
 		c.send(publishFrame(1, "a", strings.Repeat("x", 1001), "b"))
 		c.expect(publishErrorFrame(wire.PreconditionFailed, 2, 3))

@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"warren/frontend/stream/wire"
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestStalledSubscribersDoNotStarveOthers(t *testing.T) {
-	limitDeliveryMemory := func(c *node.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
+	limitDeliveryMemory := func(c *settings.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
 	withCluster(t, 1, limitDeliveryMemory, func(tc testCluster) {
 		const chunks = 20
 		body := strings.Repeat("x", 100<<10)

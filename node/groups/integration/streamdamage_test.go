@@ -13,8 +13,8 @@ import (
 	"warren/cluster/raftgroup"
 	"warren/internal/longtest"
 	"warren/mq/chunk"
-	"warren/node"
 	"warren/node/groups"
+	"warren/node/settings"
 	"warren/storage/vfs"
 	"warren/test/harness/fault"
 	"warren/test/sim/cluster"
@@ -25,7 +25,7 @@ import (
 type damageCluster struct {
 	*linktest.Cluster
 	t              *testing.T
-	configs        *sync.Map // *node.Config by name
+	configs        *sync.Map // *settings.Config by name
 	group          uint64
 	leader         string
 	firstSegment   [2]string // the key of the first segment in cluster.StreamFiles
@@ -34,7 +34,7 @@ type damageCluster struct {
 
 func withStream(t *testing.T, test func(c *damageCluster)) {
 	configs := new(sync.Map)
-	linktest.RunWith(t, []int{3}, func(_ int, cfg *node.Config) {
+	linktest.RunWith(t, []int{3}, func(_ int, cfg *settings.Config) {
 		cfg.Tuning.Limits.QueueSnapshotEntries, cfg.Tuning.Limits.QueueTrailingEntries = 4, 2
 		configs.Store(cfg.Name, cfg)
 	}, func(t *testing.T, all []*linktest.Cluster) {
@@ -67,7 +67,7 @@ func (c *damageCluster) publish(entries int) {
 
 func (c *damageCluster) damageFirstSegment(change func(files vfs.FS, path string) error) {
 	stored, _ := c.configs.Load(c.leader)
-	cfg := stored.(*node.Config)
+	cfg := stored.(*settings.Config)
 	dir := filepath.Join(raftgroup.Folder(filepath.Join(cfg.DataDir, identity.GroupsDir)).Dir(c.group), groups.StreamsDir)
 	names, err := cfg.Files.List(dir)
 	for _, name := range names {

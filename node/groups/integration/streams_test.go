@@ -17,7 +17,7 @@ import (
 	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/mq"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness/fault"
 	"warren/test/sim/linktest"
 )
@@ -255,7 +255,7 @@ func TestDefaultQueueTypeSurvivesExport(t *testing.T) {
 }
 
 func TestStreamsCanBeDisabled(t *testing.T) {
-	linktest.RunWith(t, []int{1}, func(_ int, cfg *node.Config) { cfg.NoStreams = true }, func(t *testing.T, c []*linktest.Cluster) {
+	linktest.RunWith(t, []int{1}, func(_ int, cfg *settings.Config) { cfg.NoStreams = true }, func(t *testing.T, c []*linktest.Cluster) {
 		_, err := c[0].Channel().QueueDeclare("s", true, false, false, false, streamArgs())
 		wantRefusal(t, err, 406, "queue_types.stream.enabled")
 		awaitStreamGroups(c[0], 0)
@@ -263,7 +263,7 @@ func TestStreamsCanBeDisabled(t *testing.T) {
 }
 
 func TestQueuePlacementUnaffectedByStreams(t *testing.T) {
-	linktest.RunWith(t, []int{1}, func(_ int, cfg *node.Config) { cfg.Groups = 2 }, func(t *testing.T, all []*linktest.Cluster) {
+	linktest.RunWith(t, []int{1}, func(_ int, cfg *settings.Config) { cfg.Groups = 2 }, func(t *testing.T, all []*linktest.Cluster) {
 		c := all[0]
 		for i := range 8 {
 			c.DeclareQueue(fmt.Sprint("s", i), streamArgs())

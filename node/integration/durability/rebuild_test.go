@@ -13,9 +13,9 @@ import (
 
 	"warren/cluster/raftgroup"
 	"warren/mq"
-	"warren/node"
 	"warren/node/groups"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 // A damaged replica that has no peer is left unchanged. The node reports what the operator can do, and its
@@ -73,7 +73,7 @@ func TestDamagedSoleReplicaIsKept(t *testing.T) {
 
 func TestCriticalWhileOtherReplicaDamaged(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		configure := func(c node.Config) node.Config { c.Groups = 1; return c }
+		configure := func(c settings.Config) settings.Config { c.Groups = 1; return c }
 		one := nodetest.Start(t, configure(nodetest.SingleNodeConfig(t, "one"))).AwaitReady()
 		nodes := []*nodetest.Node{one, nodetest.Start(t, configure(nodetest.JoinConfig(t, "two", one))).AwaitReady(), nodetest.Start(t, configure(nodetest.JoinConfig(t, "three", one))).AwaitReady()}
 		criticalGroups := func() []uint64 {
@@ -100,7 +100,7 @@ func TestCriticalWhileOtherReplicaDamaged(t *testing.T) {
 // The node was down for so long that its replica moved to another node.
 func TestDamagedUnassignedReplicaIsDeleted(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		configure := func(c node.Config) node.Config { c.Groups, c.MoveReplicasAfter = 1, 0; return c }
+		configure := func(c settings.Config) settings.Config { c.Groups, c.MoveReplicasAfter = 1, 0; return c }
 		one := nodetest.Start(t, configure(nodetest.SingleNodeConfig(t, "one"))).AwaitReady()
 		nodes := []*nodetest.Node{one, nodetest.Start(t, configure(nodetest.JoinConfig(t, "two", one))).AwaitReady(), nodetest.Start(t, configure(nodetest.JoinConfig(t, "three", one))).AwaitReady()}
 		nodetest.Await(t, "three nodes to become voters", func() bool {
@@ -129,7 +129,7 @@ func TestDamagedUnassignedReplicaIsDeleted(t *testing.T) {
 // records that. It must not wait for them.
 func TestMetadataRebuildDoesNotWaitForRemovedNodes(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		configure := func(c node.Config) node.Config { c.Groups = 1; return c }
+		configure := func(c settings.Config) settings.Config { c.Groups = 1; return c }
 		one := nodetest.Start(t, configure(nodetest.SingleNodeConfig(t, "one"))).AwaitReady()
 		nodes := []*nodetest.Node{one}
 		for _, name := range []string{"two", "three", "four", "five"} {

@@ -15,9 +15,9 @@ import (
 	"warren/cluster/port"
 	"warren/management/api"
 	"warren/management/managementtest"
-	"warren/node"
 	"warren/node/internal/inspect"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 // feedPassword is the password of the user copier; see RequestAs.
@@ -43,7 +43,7 @@ func mustCtl(r *nodetest.Node, verb string, args ...string) string {
 }
 
 // startPrimary starts a node with the user copier, and the message "first" in the queue q.
-func startPrimary(t *testing.T, cfg node.Config) *nodetest.Node {
+func startPrimary(t *testing.T, cfg settings.Config) *nodetest.Node {
 	n := nodetest.Start(t, cfg).AwaitReady()
 	mustCtl(n, "add_user", "copier", feedPassword)
 	mustCtl(n, "set_user_tags", "copier", "standby")
@@ -58,7 +58,7 @@ func feedURL(r *nodetest.Node) string {
 }
 
 // otherSiteConfig returns the configuration of another cluster in the node's network.
-func otherSiteConfig(r *nodetest.Node) node.Config {
+func otherSiteConfig(r *nodetest.Node) settings.Config {
 	cfg := nodetest.SingleNodeConfig(r.T, "west")
 	cfg.Network = r.Config.Network
 	return cfg

@@ -14,8 +14,8 @@ import (
 
 	"warren/fsm/meta"
 	"warren/internal/tuning"
-	"warren/node"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 )
 
 // transientConfig returns a node whose transient queues have little memory, and the free space of its disk.
-func transientConfig(t *testing.T) (node.Config, *atomic.Uint64) {
+func transientConfig(t *testing.T) (settings.Config, *atomic.Uint64) {
 	cfg, free := nodetest.SingleNodeConfig(t, "one"), new(atomic.Uint64)
 	free.Store(transientDiskBytes)
 	cfg.DiskFreeLimitBytes = transientDiskLimit

@@ -13,8 +13,8 @@ import (
 
 	"warren/internal/longtest"
 	"warren/mq"
-	"warren/node"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 // volumes is a cluster whose first two nodes have snapshots with the message "early". The message "late" and the
@@ -22,7 +22,7 @@ import (
 type volumes struct {
 	t         *testing.T
 	nodes     []*nodetest.Node
-	snapshots []node.Config
+	snapshots []settings.Config
 }
 
 func newVolumes(t *testing.T) *volumes {

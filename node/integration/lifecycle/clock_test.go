@@ -16,8 +16,8 @@ import (
 	"warren/management/diagnosis"
 	"warren/management/timeline"
 	"warren/mq"
-	"warren/node"
 	"warren/node/nodetest"
+	"warren/node/settings"
 	"warren/test/harness/fault"
 	"warren/test/sim/network"
 )
@@ -50,7 +50,7 @@ func startShiftedCluster(t *testing.T) *shiftedCluster {
 	return c
 }
 
-func (c *shiftedCluster) start(i int, cfg node.Config) *nodetest.Node {
+func (c *shiftedCluster) start(i int, cfg settings.Config) *nodetest.Node {
 	cfg.Groups, cfg.MQTT.Listen = 1, "127.0.0.1:0"
 	cfg.Tuning.ClockOffset = func() time.Duration { return time.Duration(c.offsets[i].Load()) }
 	return nodetest.Start(c.t, cfg)

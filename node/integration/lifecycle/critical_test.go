@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
-	"warren/node"
 	"warren/node/groups"
 	"warren/node/nodetest"
+	"warren/node/settings"
 	"warren/storage/vfs"
 )
 
@@ -43,7 +43,7 @@ func (f failingLogFile) WriteAt(b []byte, off int64) (int, error) {
 // startThreeWithFailingLogFS starts three nodes that all vote in the metadata group and in the one queue
 // group.
 func startThreeWithFailingLogFS(t *testing.T) []*nodetest.Node {
-	configure := func(c node.Config) node.Config { c.Groups, c.Files = 1, new(failingLogFS); return c }
+	configure := func(c settings.Config) settings.Config { c.Groups, c.Files = 1, new(failingLogFS); return c }
 	one := nodetest.Start(t, configure(nodetest.SingleNodeConfig(t, "one"))).AwaitReady()
 	nodes := []*nodetest.Node{one, nodetest.Start(t, configure(nodetest.JoinConfig(t, "two", one))).AwaitReady(), nodetest.Start(t, configure(nodetest.JoinConfig(t, "three", one))).AwaitReady()}
 	nodetest.Await(t, "three voters", func() bool {
@@ -89,7 +89,7 @@ func TestCriticalWhileOtherVoterCannotAppend(t *testing.T) {
 
 func TestFirstNodeCriticalOnceSecondJoins(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		configure := func(c node.Config) node.Config { c.Groups = 1; return c }
+		configure := func(c settings.Config) settings.Config { c.Groups = 1; return c }
 		one := nodetest.Start(t, configure(nodetest.SingleNodeConfig(t, "one"))).AwaitReady()
 		if got := criticalGroups(one); len(got) > 0 {
 			t.Errorf("a single node is critical for the groups %v", got)

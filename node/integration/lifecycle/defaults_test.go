@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"warren/fsm/meta"
-	"warren/node"
 	"warren/node/nodetest"
 	"warren/node/settings"
 )
@@ -21,9 +20,9 @@ func TestNewClusterAppliesConfiguredDefaults(t *testing.T) {
 			Limits:   []settings.DefaultLimits{{Name: "all", VHostPattern: ".*", Limits: map[string]int64{"max-connections": 50}}},
 			Policies: []settings.DefaultPolicy{{Name: "short", VHostPattern: "^main$", QueuePattern: ".*", Definition: map[string]int64{"max-length": 3, "expires": 1000}}},
 			Users: []settings.DefaultUser{
-				{Name: "boss", VHostPattern: ".*", Password: "another", Permissions: node.Default().DefaultPermissions},
+				{Name: "boss", VHostPattern: ".*", Password: "another", Permissions: settings.Default().DefaultPermissions},
 				{Name: "app", VHostPattern: ".*", Password: "pass", Tags: []string{"management"}, Permissions: settings.Permissions{Write: ".*", Read: ".*"}},
-				{Name: "other", VHostPattern: "^qa", Password: "pass", Permissions: node.Default().DefaultPermissions},
+				{Name: "other", VHostPattern: "^qa", Password: "pass", Permissions: settings.Default().DefaultPermissions},
 			},
 		}
 		n := nodetest.Start(t, cfg).AwaitReady()
@@ -57,7 +56,7 @@ func TestNewClusterAppliesConfiguredDefaults(t *testing.T) {
 }
 
 func TestInvalidDefaultsReported(t *testing.T) {
-	c := node.Default()
+	c := settings.Default()
 	c.DefaultPermissions.Read = "("
 	c.NewVHosts = settings.NewVHosts{
 		QueueType: "fast", Limits: []settings.DefaultLimits{{Name: "l", VHostPattern: "["}}, Policies: []settings.DefaultPolicy{{Name: "p", VHostPattern: ".*", QueuePattern: ".*"}},

@@ -13,6 +13,7 @@ import (
 	"warren/node"
 	"warren/node/internal/inspect"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 // shopDefinitions requires a raised feature level, because one permission pattern has a look-around.
@@ -22,7 +23,7 @@ const shopDefinitions = `{"users":[{"name":"app","password":"app","tags":"admini
 "bindings":[{"source":"amq.fanout","vhost":"shop","destination":"orders"}]}`
 
 // withDefinitions writes files to a directory and returns cfg with LoadDefinitions set to it.
-func withDefinitions(t *testing.T, cfg node.Config, files ...string) node.Config {
+func withDefinitions(t *testing.T, cfg settings.Config, files ...string) settings.Config {
 	t.Helper()
 	cfg.LoadDefinitions = t.TempDir()
 	for i, text := range files {

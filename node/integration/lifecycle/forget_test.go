@@ -14,11 +14,12 @@ import (
 	"warren/node/internal/inspect"
 	"warren/node/membership"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 func TestForgetAndReplaceLostNode(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		configure := func(c node.Config) node.Config { c.Groups = 2; return c } // otherwise new groups could be starting when they are checked
+		configure := func(c settings.Config) settings.Config { c.Groups = 2; return c } // otherwise new groups could be starting when they are checked
 		one := nodetest.Start(t, configure(nodetest.SingleNodeConfig(t, "one"))).AwaitReady()
 		two := nodetest.Start(t, configure(nodetest.JoinConfig(t, "two", one))).AwaitReady()
 		threeConfig := configure(nodetest.JoinConfig(t, "three", one))
@@ -80,7 +81,7 @@ func TestForgetAndReplaceLostNode(t *testing.T) {
 }
 
 // wantExpelledOnRestart restarts a lost node with its old data, and expects it to exit with ErrExpelled.
-func wantExpelledOnRestart(t *testing.T, cfg node.Config) {
+func wantExpelledOnRestart(t *testing.T, cfg settings.Config) {
 	t.Helper()
 	log := nodetest.NewLog(t)
 	ctx, cancel := context.WithTimeout(t.Context(), nodetest.WaitTimeout)
@@ -162,7 +163,7 @@ func TestForgottenNodeDroppedFromMemberList(t *testing.T) {
 // The metadata has reassigned the node's replica, but the group lost its majority before applying the change.
 func TestForgetNodeRejectedWhileGroupNeedsItsVote(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		configure := func(c node.Config) node.Config { c.Groups = 1; return c }
+		configure := func(c settings.Config) settings.Config { c.Groups = 1; return c }
 		nodes := []*nodetest.Node{nodetest.Start(t, configure(nodetest.SingleNodeConfig(t, "n0"))).AwaitReady()}
 		for _, name := range []string{"n1", "n2", "n3", "n4"} {
 			nodes = append(nodes, nodetest.Start(t, configure(nodetest.JoinConfig(t, name, nodes[0]))).AwaitReady())

@@ -8,10 +8,10 @@ import (
 
 	"warren/cluster/clustertest"
 	"warren/fsm/meta"
-	"warren/node"
 	"warren/node/groups"
 	"warren/node/internal/inspect"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 // awaitNameRefusal waits until one of the nodes exits because its name is in use, and returns the others.
@@ -38,7 +38,7 @@ func TestJoinRejectedWithNameOfRunningMember(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		one := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
 		two := nodetest.Start(t, nodetest.JoinConfig(t, "two", one)).AwaitReady()
-		var cfg node.Config
+		var cfg settings.Config
 		for _, name := range []string{"one", "two"} { // the metadata leader, and a follower
 			cfg = nodetest.JoinConfig(t, name, two)
 			awaitNameRefusal(t, nodetest.Start(t, cfg))
@@ -75,7 +75,7 @@ func TestInitialNodesWithSameName(t *testing.T) {
 
 func TestJoinWithNameOfDownMember(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		configure := func(c node.Config) node.Config { c.Groups = 1; return c }
+		configure := func(c settings.Config) settings.Config { c.Groups = 1; return c }
 		one := nodetest.Start(t, configure(nodetest.SingleNodeConfig(t, "one"))).AwaitReady()
 		two := nodetest.Start(t, configure(nodetest.JoinConfig(t, "two", one))).AwaitReady()
 		oldNode := nodetest.Start(t, configure(nodetest.JoinConfig(t, "three", one))).AwaitReady()

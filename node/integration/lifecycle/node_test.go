@@ -20,6 +20,7 @@ import (
 	"warren/node/internal/inspect"
 	"warren/node/listener"
 	"warren/node/nodetest"
+	"warren/node/settings"
 	"warren/test/harness"
 )
 
@@ -82,7 +83,7 @@ func TestStartupCanBeCanceledAtAnyTime(t *testing.T) {
 	waitingForPeers := nodetest.SingleNodeConfig(t, "two")
 	waitingForPeers.BootstrapExpect, waitingForPeers.Join = 3, []string{harness.FreeAddress(t)}
 	for _, delay := range []time.Duration{0, time.Millisecond, 10 * time.Millisecond, 50 * time.Millisecond, 150 * time.Millisecond, 400 * time.Millisecond} {
-		for _, cfg := range []node.Config{newCluster, waitingForPeers} {
+		for _, cfg := range []settings.Config{newCluster, waitingForPeers} {
 			log := nodetest.NewLog(t)
 			ctx, cancel := context.WithTimeout(t.Context(), delay)
 			startedAt := time.Now()
@@ -104,12 +105,12 @@ func TestStartFailsOnPortInUse(t *testing.T) {
 	before := runtime.NumGoroutine()
 	for _, tt := range []struct {
 		name       string
-		setAddress func(*node.Config, string)
+		setAddress func(*settings.Config, string)
 	}{
-		{"AMQP", func(c *node.Config, addr string) { c.AMQPListen = addr }},
-		{"HTTP", func(c *node.Config, addr string) { c.HTTPListen = addr }},
-		{"profiles", func(c *node.Config, addr string) { c.PprofListen = addr }},
-		{"cluster", func(c *node.Config, addr string) { c.ClusterListen = addr }},
+		{"AMQP", func(c *settings.Config, addr string) { c.AMQPListen = addr }},
+		{"HTTP", func(c *settings.Config, addr string) { c.HTTPListen = addr }},
+		{"profiles", func(c *settings.Config, addr string) { c.PprofListen = addr }},
+		{"cluster", func(c *settings.Config, addr string) { c.ClusterListen = addr }},
 	} {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

@@ -16,6 +16,7 @@ import (
 	"warren/node/internal/inspect"
 	"warren/node/listener"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 const ownName = "rabbit.warren.invalid."
@@ -63,11 +64,11 @@ func (d *fakeDNS) answer(conn net.Conn) {
 	conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(response))), response...))
 }
 
-var ownNameUses = map[string]func(*node.Config){
-	"advertised":       func(cfg *node.Config) { cfg.ClusterAdvertise = ownName + ":25672" },
-	"cluster listener": func(cfg *node.Config) { cfg.ClusterListen = ownName + ":0" },
-	"AMQP listener":    func(cfg *node.Config) { cfg.AMQPListen = ownName + ":0" },
-	"HTTP listener":    func(cfg *node.Config) { cfg.HTTPListen = ownName + ":0" },
+var ownNameUses = map[string]func(*settings.Config){
+	"advertised":       func(cfg *settings.Config) { cfg.ClusterAdvertise = ownName + ":25672" },
+	"cluster listener": func(cfg *settings.Config) { cfg.ClusterListen = ownName + ":0" },
+	"AMQP listener":    func(cfg *settings.Config) { cfg.AMQPListen = ownName + ":0" },
+	"HTTP listener":    func(cfg *settings.Config) { cfg.HTTPListen = ownName + ":0" },
 }
 
 func TestMemberWaitsForItsOwnName(t *testing.T) {
@@ -117,7 +118,7 @@ func TestCtlStopsAMemberThatWaitsForAListenersName(t *testing.T) {
 }
 
 // startWaiting is nodetest.Start for a node that cannot open all of its ports yet.
-func startWaiting(t *testing.T, cfg node.Config) *nodetest.Node {
+func startWaiting(t *testing.T, cfg settings.Config) *nodetest.Node {
 	t.Helper()
 	built := make(chan *inspect.Parts, 1)
 	ctx, cancel := context.WithCancel(inspect.WithHook(context.Background(), func(parts *inspect.Parts) error {

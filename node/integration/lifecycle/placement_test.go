@@ -13,10 +13,10 @@ import (
 
 	"warren/fsm/meta"
 	"warren/mq"
-	"warren/node"
 	"warren/node/groups"
 	"warren/node/membership"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 func TestGroupsAddedAsClusterGrows(t *testing.T) {
@@ -75,7 +75,7 @@ func TestShrinkMovesAllReplicas(t *testing.T) {
 
 func TestShrinkRejectedWhileOnlyTargetInMaintenance(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		configure := func(c node.Config) node.Config { c.Groups = 1; return c }
+		configure := func(c settings.Config) settings.Config { c.Groups = 1; return c }
 		one := nodetest.Start(t, configure(nodetest.SingleNodeConfig(t, "one"))).AwaitReady()
 		nodes := []*nodetest.Node{one, nodetest.Start(t, configure(nodetest.JoinConfig(t, "two", one))), nodetest.Start(t, configure(nodetest.JoinConfig(t, "three", one)))}
 		nodetest.Await(t, "three nodes to become voters", func() bool { return len(nodetest.Voters(t, nodes, 1)) == 3 })
@@ -97,7 +97,7 @@ func TestShrinkRejectedWhileOnlyTargetInMaintenance(t *testing.T) {
 // must transfer its leadership to one of the others.
 func TestUnassignedLeaderTransfersToAvailableReplica(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		configure := func(c node.Config) node.Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
+		configure := func(c settings.Config) settings.Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
 		one := nodetest.Start(t, configure(nodetest.SingleNodeConfig(t, "one"))).AwaitReady()
 		nodes := []*nodetest.Node{one, nodetest.Start(t, configure(nodetest.JoinConfig(t, "two", one))), nodetest.Start(t, configure(nodetest.JoinConfig(t, "three", one)))}
 		nodetest.Await(t, "three nodes to become voters", func() bool {
@@ -208,7 +208,7 @@ func TestSecondLostNodeIsReplaced(t *testing.T) {
 
 func TestFailedReplicaDeletionIsRetried(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		configure := func(c node.Config) node.Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
+		configure := func(c settings.Config) settings.Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
 		one := nodetest.Start(t, configure(nodetest.SingleNodeConfig(t, "one"))).AwaitReady()
 		nodes := []*nodetest.Node{one, nodetest.Start(t, configure(nodetest.JoinConfig(t, "two", one))), nodetest.Start(t, configure(nodetest.JoinConfig(t, "three", one)))}
 		nodetest.Await(t, "three nodes to become voters", func() bool { return len(nodetest.Voters(t, nodes, 1)) == 3 })

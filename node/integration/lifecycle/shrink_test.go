@@ -12,12 +12,12 @@ import (
 
 	"warren/fsm/meta"
 	"warren/mq"
-	"warren/node"
 	"warren/node/groups"
 	"warren/node/internal/inspect"
 	"warren/node/membership"
 	"warren/node/nodetest"
 	"warren/node/peers"
+	"warren/node/settings"
 )
 
 // allNodes selects every node in startThreeWithLaggingNode.
@@ -29,7 +29,7 @@ const allNodes = "*"
 func startThreeWithLaggingNode(t *testing.T) (nodes []*nodetest.Node, laggingID *atomic.Value) {
 	t.Helper()
 	laggingID = new(atomic.Value)
-	startNode := func(cfg node.Config) *nodetest.Node {
+	startNode := func(cfg settings.Config) *nodetest.Node {
 		cfg.Groups, cfg.MoveReplicasAfter = 1, time.Hour
 		return nodetest.StartWith(t, cfg, func(n *inspect.Parts) {
 			n.Cluster.OnCall(peers.Applied, func(ctx context.Context, from string, req []byte) ([]byte, error) {

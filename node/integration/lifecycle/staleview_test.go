@@ -6,16 +6,16 @@ import (
 	"time"
 
 	"warren/mq"
-	"warren/node"
 	"warren/node/groups"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 // startClusterWithStaleSnapshot starts a cluster of four nodes and four groups. In the first node's metadata
 // snapshot, that node is the only member of every group.
-func startClusterWithStaleSnapshot(t *testing.T) (nodes []*nodetest.Node, configs []node.Config) {
+func startClusterWithStaleSnapshot(t *testing.T) (nodes []*nodetest.Node, configs []settings.Config) {
 	t.Helper()
-	configure := func(c node.Config) node.Config { c.Groups = 4; return c }
+	configure := func(c settings.Config) settings.Config { c.Groups = 4; return c }
 	one := nodetest.Start(t, configure(nodetest.SingleNodeConfig(t, "one"))).AwaitReady()
 	one.TakeSnapshot(groups.Metadata)
 	nodes = []*nodetest.Node{one}

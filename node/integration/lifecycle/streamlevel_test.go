@@ -8,13 +8,13 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/fsm/meta"
-	"warren/node"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 // configStuckAtLevel returns the configuration of a stopped node whose definitions have the stream "s". Its
 // cluster stays at the given feature level until the member "silent" is removed.
-func configStuckAtLevel(t *testing.T, level int) node.Config {
+func configStuckAtLevel(t *testing.T, level int) settings.Config {
 	cfg := nodetest.SingleNodeConfig(t, "one")
 	cfg.NewVHosts.QueueType, cfg.SkipUnchangedDefinitions = "stream", true
 	n := nodetest.Start(t, cfg).AwaitReady()

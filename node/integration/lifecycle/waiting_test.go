@@ -5,12 +5,12 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"warren/node"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 // wantWaitForPeer starts a node, and starts its peer once the node has reported the wanted reason.
-func wantWaitForPeer(t *testing.T, cfg, peer node.Config, want string) {
+func wantWaitForPeer(t *testing.T, cfg, peer settings.Config, want string) {
 	var latest atomic.Value
 	latest.Store("")
 	cfg.Waiting = func(reason string) { latest.Store(reason) }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rabbitmq/amqp091-go"
 
-	"warren/node"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 // queueAge is the age of a queue's oldest message, as the HTTP API and ctl report it.
@@ -37,7 +37,7 @@ func awaitAge(r *nodetest.Node, what string, hours int64, lowerBound bool) {
 func TestOldestMessageAgeIsExactOrLowerBound(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		var offset atomic.Int64
-		configure := func(c node.Config) node.Config {
+		configure := func(c settings.Config) settings.Config {
 			c.Groups, c.MoveReplicasAfter = 2, 0
 			c.Tuning.ClockOffset = func() time.Duration { return time.Duration(offset.Load()) }
 			return c

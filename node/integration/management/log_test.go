@@ -16,13 +16,13 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/internal/longtest"
-	"warren/node"
 	"warren/node/internal/inspect"
 	"warren/node/listener"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
-func startWithLog(t *testing.T, cfg node.Config) (*nodetest.Node, *nodetest.LogBuffer) {
+func startWithLog(t *testing.T, cfg settings.Config) (*nodetest.Node, *nodetest.LogBuffer) {
 	log := &nodetest.LogBuffer{}
 	return nodetest.StartLogging(t, cfg, slog.New(slog.NewTextHandler(log, nil)), func(*inspect.Parts) {}).AwaitReady(), log
 }

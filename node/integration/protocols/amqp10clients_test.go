@@ -17,9 +17,9 @@ import (
 	"warren/amqp/v10/wire"
 	"warren/fsm/meta"
 	"warren/management/api"
-	"warren/node"
 	"warren/node/listener"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 func beginAMQP10(r *nodetest.Node, login v10test.Login) *v10test.Session {
@@ -39,7 +39,7 @@ func wantAMQP10Error(t *testing.T, err error, condition, text string) {
 }
 
 func TestAMQP10OverTLSAndWebSocket(t *testing.T) {
-	n := nodetest.StartTLSNodeWith(t, func(c *node.Config) { c.WebAMQP.Listen = "127.0.0.1:0" })
+	n := nodetest.StartTLSNodeWith(t, func(c *settings.Config) { c.WebAMQP.Listen = "127.0.0.1:0" })
 	n.AddUser("ann")
 	nodetest.Declare(t, n.Channel(), "q")
 	secured, err := tls.Dial("tcp", n.AMQPS, n.ClientConfig(n.Ann))

@@ -9,7 +9,6 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/node"
 	"warren/node/nodetest"
 	"warren/node/settings"
 	"warren/test/harness/client"
@@ -98,7 +97,7 @@ func TestUsesOwnUsers(t *testing.T) {
 		{[]settings.AuthStep{cache}, mixed, false},
 		{[]settings.AuthStep{external}, internal, false},
 	} {
-		c := node.Config{AuthBackends: tt.steps, CachedLogins: settings.CachedLogins{Backend: tt.cached}}
+		c := settings.Config{AuthBackends: tt.steps, CachedLogins: settings.CachedLogins{Backend: tt.cached}}
 		if got := c.UsesOwnUsers(); got != tt.want {
 			t.Errorf("backends %v, cached %v: UsesOwnUsers = %v, want the opposite", tt.steps, tt.cached, got)
 		}

@@ -19,14 +19,14 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/testwait"
 	"warren/management/api"
-	"warren/node"
 	"warren/node/listener"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 func TestMQTTOverTLSAndWebSocket(t *testing.T) {
 	t.Parallel()
-	n := nodetest.StartTLSNodeWith(t, func(c *node.Config) {
+	n := nodetest.StartTLSNodeWith(t, func(c *settings.Config) {
 		c.MQTT.TLSListen, c.MQTT.CertificateLogin, c.WebMQTT.Listen, c.WebMQTT.TLS = "127.0.0.1:0", true, "127.0.0.1:0", c.AMQPTLS
 	})
 	n.AddUser("ann")
@@ -91,7 +91,7 @@ func TestNodeStartsWithoutOptionalMQTTPort(t *testing.T) {
 	defer other.Close()
 	cfg := nodetest.SingleNodeConfig(t, "one")
 	cfg.MQTT.Listen, cfg.MQTT.Optional = other.Addr().String(), true
-	cfg.Reread = func() (node.Config, error) { return cfg, nil }
+	cfg.Reread = func() (settings.Config, error) { return cfg, nil }
 	n := nodetest.Start(t, cfg).AwaitReady()
 	if ports := n.Ports.For(listener.MQTT); len(ports) > 0 {
 		t.Errorf("the node has %d MQTT ports, want none", len(ports))
@@ -106,7 +106,7 @@ func TestAddedMQTTPortSkipsNoRestriction(t *testing.T) {
 		cfg := nodetest.SingleNodeConfig(t, "one")
 		cfg.MQTT.Listen = "127.0.0.1:0"
 		next := cfg
-		cfg.Reread = func() (node.Config, error) { return next, nil }
+		cfg.Reread = func() (settings.Config, error) { return next, nil }
 		n := nodetest.Start(t, cfg).AwaitReady()
 		next.WebMQTT.Listen = "127.0.0.1:0"
 		for _, unchanged := range []bool{false, true} {

@@ -10,9 +10,9 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/fsm/meta"
-	"warren/node"
 	"warren/node/listener"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
 // remoteProxyHeader is the header that a proxy sends for a client on another machine.
@@ -40,7 +40,7 @@ func dialProxied(address, header, user string, tlsConfig *tls.Config) (*amqp091.
 
 func TestProxyProtocolReportsClientAddress(t *testing.T) {
 	t.Parallel() // mostly waiting
-	s := nodetest.StartTLSNodeWith(t, func(c *node.Config) { c.ProxyProtocol = true })
+	s := nodetest.StartTLSNodeWith(t, func(c *settings.Config) { c.ProxyProtocol = true })
 	s.AddUserWithAllPermissions(meta.UserPut{Name: "bob", PasswordHash: meta.HashPassword([4]byte{1}, "bob")})
 	for _, port := range s.Ports.For(listener.AMQP) {
 		var tlsConfig *tls.Config

@@ -12,9 +12,9 @@ import (
 	"github.com/gobwas/ws/wsutil"
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/node"
 	"warren/node/listener"
 	"warren/node/nodetest"
+	"warren/node/settings"
 	"warren/test/harness/client"
 )
 
@@ -52,7 +52,7 @@ func dialWebSocket(t *testing.T, n *nodetest.TLSNode, url, subprotocol string) i
 
 func TestWebSocketCarriesAMQPAndSTOMP(t *testing.T) {
 	t.Parallel()
-	n := nodetest.StartTLSNodeWith(t, func(c *node.Config) {
+	n := nodetest.StartTLSNodeWith(t, func(c *settings.Config) {
 		c.WebAMQP.Listen, c.WebAMQP.TLS, c.WebAMQP.Path = "127.0.0.1:0", c.AMQPTLS, "/amqp"
 		c.WebSTOMP.Listen, c.WebSTOMP.TLS, c.WebSTOMP.Binary = "127.0.0.1:0", c.AMQPTLS, true
 	})

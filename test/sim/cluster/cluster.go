@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"warren/internal/tuning"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness/fault"
 	"warren/test/sim/network"
 	"warren/test/sim/search"
@@ -35,7 +35,7 @@ type Config struct {
 	// ClockOffsets has the offsets of the wall clocks with which the first nodes start.
 	ClockOffsets []time.Duration
 	// Configure, if set, changes the configuration of each process before it starts.
-	Configure func(*node.Config)
+	Configure func(*settings.Config)
 }
 
 // Cluster is a set of machines and their network. It is safe for concurrent use. Nodes are numbered from 1,

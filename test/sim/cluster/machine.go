@@ -15,6 +15,7 @@ import (
 
 	"warren/internal/tuning"
 	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/network"
 	"warren/test/sim/scheduler"
 )
@@ -99,8 +100,8 @@ func (c *Cluster) addMachine(bootstrapExpect int) *machine {
 }
 
 // nodeConfig returns the configuration of a process. The caller holds c.mu.
-func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
-	cfg := node.Default()
+func (c *Cluster) nodeConfig(m *machine, p *process) settings.Config {
+	cfg := settings.Default()
 	cfg.DataDir, cfg.Name, cfg.Groups, cfg.LogStore = p.dir, m.name, c.cfg.Groups, c.logStore
 	cfg.AMQPListen, cfg.HTTPListen, cfg.MetricsListen = address(m.number, amqpPort), httpAddress(m.number), ""
 	cfg.STOMP.Listen = address(m.number, stompPort)

@@ -9,14 +9,16 @@ import (
 	"warren/frontend/mqtt/mqtttest"
 	"warren/frontend/mqtt/wire"
 	"warren/internal/tuning"
-	"warren/node"
+	"warren/node/settings"
 )
 
 // The new nodes get the compacted queue from snapshots, and the last one reads it from its own disk.
 func TestRetainedMessagesOutliveAllTheirNodes(t *testing.T) {
 	const topics, port = 40, 1883
 	cfg := Config{Seed: 1, Nodes: 1, Groups: 1, Limits: tuning.Limits{QueueSnapshotEntries: 16, QueueTrailingEntries: 1, ChunkBytes: 256}}
-	cfg.Configure = func(c *node.Config) { c.MQTT.Listen = strings.Replace(c.AMQPListen, ":5672", fmt.Sprint(":", port), 1) }
+	cfg.Configure = func(c *settings.Config) {
+		c.MQTT.Listen = strings.Replace(c.AMQPListen, ":5672", fmt.Sprint(":", port), 1)
+	}
 	simulate(t, cfg, func(t *testing.T, c *Cluster) {
 		check := func(_ any, err error) {
 			if t.Helper(); err != nil {

@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"warren/node"
+	"warren/cluster"
 	"warren/test/sim/network"
 )
 
@@ -32,22 +32,22 @@ func drawSecretMode(seed uint64) secretMode {
 
 // nextAccess returns the access settings of a machine's next process, following
 // docs/security/cluster-secret.md. The caller holds c.mu.
-func (c *Cluster) nextAccess(m *machine) node.Access {
+func (c *Cluster) nextAccess(m *machine) cluster.Access {
 	first, second := []byte("the first secret of the cluster"), []byte("the second secret of the cluster")
 	bootstrapping, joining := !c.bootstrapped, m.bootstrapExpect == 0
 	m.changedSecret = !bootstrapping
 	hasOldSecret := func(other *machine) bool { return !other.changedSecret && !other.retired }
 	switch {
 	case c.secretMode == adoptsSecret && !bootstrapping:
-		return node.Access{Secret: second, PreviouslyNone: joining}
+		return cluster.Access{Secret: second, PreviouslyNone: joining}
 	case c.secretMode != rotatesSecret:
-		return node.Access{}
+		return cluster.Access{}
 	case bootstrapping:
-		return node.Access{Secret: first}
+		return cluster.Access{Secret: first}
 	case slices.ContainsFunc(c.machines, hasOldSecret):
-		return node.Access{Secret: second, PreviousSecret: first}
+		return cluster.Access{Secret: second, PreviousSecret: first}
 	}
-	return node.Access{Secret: second}
+	return cluster.Access{Secret: second}
 }
 
 // allowJoin asks a member to admit a new node. A member with a secret rejects the command, and does not need

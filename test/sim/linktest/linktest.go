@@ -11,6 +11,7 @@ import (
 	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/cluster"
 	"warren/test/sim/network"
 )
@@ -35,14 +36,14 @@ type Cluster struct {
 // Run starts one cluster for each of sizes in a bubble, and calls test. If the test fails, it prints the
 // nodes' logs.
 func Run(t *testing.T, sizes []int, test func(t *testing.T, c []*Cluster)) {
-	RunWith(t, sizes, func(int, *node.Config) {}, test)
+	RunWith(t, sizes, func(int, *settings.Config) {}, test)
 }
 
 // RunWith is like Run. It calls configure before each start of a node, with the index of its cluster.
-func RunWith(t *testing.T, sizes []int, configure func(cluster int, cfg *node.Config), test func(t *testing.T, c []*Cluster)) {
+func RunWith(t *testing.T, sizes []int, configure func(cluster int, cfg *settings.Config), test func(t *testing.T, c []*Cluster)) {
 	var configs []cluster.Config
 	for i, size := range sizes {
-		configs = append(configs, cluster.Config{Seed: 1, Nodes: size, Groups: 1, Configure: func(cfg *node.Config) { configure(i, cfg) }})
+		configs = append(configs, cluster.Config{Seed: 1, Nodes: size, Groups: 1, Configure: func(cfg *settings.Config) { configure(i, cfg) }})
 	}
 	RunConfigs(t, configs, test)
 }

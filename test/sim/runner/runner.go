@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/cluster"
 	"warren/test/sim/schedule"
 	"warren/test/sim/search"
@@ -17,7 +17,7 @@ import (
 // are listed. SetUp, Verify and TearDown run concurrently with those of the other workloads.
 type Workload interface {
 	// Configure adjusts the configuration of each process of a side before it starts.
-	Configure(side int, cfg *node.Config)
+	Configure(side int, cfg *settings.Config)
 	// SetUp creates the programs' vhosts, and reports whether it succeeded.
 	SetUp() bool
 	// Start starts a step in the background. Run calls wait if the step is synchronous.

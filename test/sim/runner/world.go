@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness/fault"
 	"warren/test/sim/cluster"
 	"warren/test/sim/network"
@@ -90,7 +90,7 @@ func (w *World) startClusters(workloads map[schedule.Workload]Workload) (err err
 		configs = append(configs, cluster.Config{
 			Seed: uint64(len(s.Clusters))*s.Seed + uint64(side), Nodes: c.Nodes, Groups: c.Groups,
 			Replicas: c.Replicas, Zones: c.Zones, Limits: c.Limits, ClockOffsets: c.ClockOffsets,
-			Configure: func(cfg *node.Config) {
+			Configure: func(cfg *settings.Config) {
 				for _, workload := range workloads {
 					workload.Configure(side, cfg)
 				}

@@ -20,7 +20,7 @@ import (
 	"warren/mq"
 	"warren/mq/chunk"
 	"warren/mq/format"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness/fault"
 	"warren/test/sim/linktest"
 )
@@ -39,7 +39,7 @@ func simulateDepartures(t *testing.T, test func(departureFixture)) {
 		f.DeclareQueue("jobs", nil)
 		f.Bind("jobs", "jobs", "amq.topic")
 		test(departureFixture{f})
-	}, func(cfg *node.Config) {
+	}, func(cfg *settings.Config) {
 		cfg.MQTT.Listen, cfg.STOMP.Listen, cfg.Stream.Listen = openPort(cfg, mqttPort), openPort(cfg, 61613), openPort(cfg, streamPort)
 	})
 }

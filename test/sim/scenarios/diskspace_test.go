@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/storage/vfs"
 	"warren/test/sim/linktest"
 )
@@ -26,7 +26,7 @@ func paddedBodies(count, bytes int) []string {
 	return bodies
 }
 
-func withBodiesOnDisk(cfg *node.Config) {
+func withBodiesOnDisk(cfg *settings.Config) {
 	cfg.Tuning.Limits.BodyMemoryBytes, cfg.Tuning.Limits.ChunkBytes = 1, sharedBodyBytes
 }
 
@@ -67,7 +67,7 @@ func TestRemediesForDiskAlarmFreeSpaceOnAllReplicas(t *testing.T) {
 	) {
 		t.Run(r.name, func(t *testing.T) {
 			var disks sync.Map // by node name: a function that returns the size of the groups' files
-			watchDisk := func(cfg *node.Config) {
+			watchDisk := func(cfg *settings.Config) {
 				files, dir := cfg.Files, filepath.Join(cfg.DataDir, "groups")
 				disks.Store(cfg.Name, func() int64 { return bytesBelow(files, dir) })
 			}
@@ -91,7 +91,7 @@ func TestRemediesForDiskAlarmFreeSpaceOnAllReplicas(t *testing.T) {
 func TestPowerLossAtEachStepOfFreeingSpace(t *testing.T) {
 	skipIfShort(t, "restarts a node a hundred times")
 	var changesLeft atomic.Pointer[atomic.Int64] // of the latest process
-	countChanges := func(cfg *node.Config) {
+	countChanges := func(cfg *settings.Config) {
 		left := &atomic.Int64{}
 		left.Store(math.MaxInt64)
 		changesLeft.Store(left)

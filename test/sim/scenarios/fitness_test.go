@@ -11,7 +11,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness/fault"
 )
 
@@ -77,7 +77,7 @@ func TestNodeWithSlowDiskHandsOverUntilItIsWell(t *testing.T) {
 	}, withThreeGroups)
 }
 
-func withThreeGroups(cfg *node.Config) { cfg.Groups = 3 }
+func withThreeGroups(cfg *settings.Config) { cfg.Groups = 3 }
 
 func TestEquallySlowNodesKeepTheirGroups(t *testing.T) {
 	simulate(t, 3, func(f *fixture) {

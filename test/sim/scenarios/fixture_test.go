@@ -11,7 +11,7 @@ import (
 
 	"warren/internal/longtest"
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 	"warren/test/sim/network"
 )
@@ -23,8 +23,8 @@ type fixture struct {
 }
 
 // simulate runs a test on one cluster. Tests with several clusters call linktest.Run.
-func simulate(t *testing.T, nodes int, test func(*fixture), configure ...func(*node.Config)) {
-	configureAll := func(_ int, cfg *node.Config) {
+func simulate(t *testing.T, nodes int, test func(*fixture), configure ...func(*settings.Config)) {
+	configureAll := func(_ int, cfg *settings.Config) {
 		for _, change := range configure {
 			change(cfg)
 		}
@@ -35,7 +35,7 @@ func simulate(t *testing.T, nodes int, test func(*fixture), configure ...func(*n
 }
 
 // openPort gives a port of the node a window of 64 KiB, and returns its address.
-func openPort(cfg *node.Config, port uint16) string {
+func openPort(cfg *settings.Config, port uint16) string {
 	cfg.Network.(*network.Host).SetWindow(port, 64<<10)
 	return strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", port), 1)
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/storage/vfs"
 )
 
@@ -34,7 +34,7 @@ type fullFollowers struct {
 	kept    []string
 }
 
-func (f *fullFollowers) limitDisk(cfg *node.Config) {
+func (f *fullFollowers) limitDisk(cfg *settings.Config) {
 	files, dir := cfg.Files, cfg.DataDir
 	free := func() int64 {
 		return max(f.freeMin.Load(), f.room.Load()-bytesBelow(files, filepath.Join(dir, "groups")))
@@ -53,10 +53,10 @@ func (f *fullFollowers) limitDisk(cfg *node.Config) {
 	})
 }
 
-func simulateFullFollowers(t *testing.T, nodes int, test func(*fullFollowers), more ...func(*node.Config)) {
+func simulateFullFollowers(t *testing.T, nodes int, test func(*fullFollowers), more ...func(*settings.Config)) {
 	f := &fullFollowers{}
 	f.room.Store(smallRoomBytes)
-	configure := func(cfg *node.Config) {
+	configure := func(cfg *settings.Config) {
 		cfg.Replicas = nodes
 		withBodiesOnDisk(cfg)
 		if int(cfg.Name[len("node")]-'0') > nodes/2+1 {
@@ -149,7 +149,7 @@ func TestRebuildOfFullFollowerWaitsForSpace(t *testing.T) {
 
 func TestFullFollowerIsRebuiltWithoutAnAlarm(t *testing.T) {
 	skipIfShort(t, "fills a disk")
-	withShortLog := func(cfg *node.Config) {
+	withShortLog := func(cfg *settings.Config) {
 		cfg.Tuning.Limits.QueueSnapshotEntries, cfg.Tuning.Limits.QueueTrailingEntries = 20, 16
 	}
 	simulateFullFollowers(t, 3, func(f *fullFollowers) {

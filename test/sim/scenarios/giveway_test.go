@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness/fault"
 )
 
 const stuckTime = 30 * time.Second
 
-func withSingleGroup(cfg *node.Config) { cfg.Groups = 1 }
+func withSingleGroup(cfg *settings.Config) { cfg.Groups = 1 }
 
 // stopApplying keeps a node from applying the entries of one log for stuckTime.
 func (f *fixture) stopApplying(kind fault.Kind, node int) {

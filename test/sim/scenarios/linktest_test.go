@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 )
 
 func TestCutAndRepairBetweenClusters(t *testing.T) {
 	var dial func(ctx context.Context, addr string) (net.Conn, error)
-	captureDialer := func(cluster int, cfg *node.Config) {
+	captureDialer := func(cluster int, cfg *settings.Config) {
 		if cluster == 0 {
 			dial = cfg.Network.Dial
 		}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness/fault"
 	"warren/test/sim/cluster"
 	"warren/test/sim/linktest"
@@ -26,7 +26,7 @@ const (
 type volumeFixture struct{ *fixture }
 
 func simulateVolumes(t *testing.T, nodes int, replaceLost string, test func(volumeFixture)) {
-	configure := func(cfg *node.Config) { cfg.ReplaceLost = replaceLost == "auto" }
+	configure := func(cfg *settings.Config) { cfg.ReplaceLost = replaceLost == "auto" }
 	simulateVolumesOf(t, cluster.Config{Nodes: nodes, Replicas: 3, Configure: configure}, test)
 }
 
@@ -134,7 +134,7 @@ func TestVolumeLostInZones(t *testing.T) {
 	}{{"abc", "c", 5}, {"abc", "a", 3}, {"aab", "b", 3}, {"abcab", "a", 5}, {"abcaa", "c", 5}, {"abcabc", "a", 3}} {
 		t.Run(fmt.Sprint(tt), func(t *testing.T) {
 			var isLost atomic.Bool
-			configure := func(cfg *node.Config) {
+			configure := func(cfg *settings.Config) {
 				cfg.ReplaceLost = false
 				if isLost.Load() {
 					cfg.Zone = tt.returnsIn

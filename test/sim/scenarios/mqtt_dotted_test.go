@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"warren/frontend/mqtt/wire"
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestRoutingKeyReachesDottedFiltersOnAllNodes(t *testing.T) {
@@ -66,7 +66,7 @@ func TestDottedFilterGetsOnlyTheKeyThatWasAuthorized(t *testing.T) {
 		f.publishAMQP("amq.topic", "spBv1.0.g.1", "secret", 2)
 		f.publishAMQP("amq.topic", "spBv1___0.g.1", "m", 2)
 		c.expectOnly("spBv1.0/g.1=m q1", "spBv1.0/g.1=m q1")
-	}, func(c *node.Config) { c.MQTT.Sparkplug = true })
+	}, func(c *settings.Config) { c.MQTT.Sparkplug = true })
 }
 
 func TestForbiddenDottedFilterGetsNothing(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"warren/frontend/mqtt/mqtttest"
 	"warren/frontend/mqtt/wire"
-	"warren/node"
+	"warren/node/settings"
 )
 
 // Both durations are in simulated time.
@@ -30,13 +30,13 @@ type mqttFixture struct {
 	clients int // transient clients so far
 }
 
-func simulateMQTT(t *testing.T, nodes int, test func(*mqttFixture), configure ...func(*node.Config)) {
-	listen := func(cfg *node.Config) { cfg.MQTT.Listen = openPort(cfg, mqttPort) }
+func simulateMQTT(t *testing.T, nodes int, test func(*mqttFixture), configure ...func(*settings.Config)) {
+	listen := func(cfg *settings.Config) { cfg.MQTT.Listen = openPort(cfg, mqttPort) }
 	simulate(t, nodes, func(f *fixture) { test(&mqttFixture{fixture: f}) }, slices.Insert(configure, 0, listen)...)
 }
 
 // forEachKind runs a test on one node, with a transient and with a persistent subscriber.
-func forEachKind(t *testing.T, test func(f *mqttFixture, open func(...option) *mqttClient), configure ...func(*node.Config)) {
+func forEachKind(t *testing.T, test func(f *mqttFixture, open func(...option) *mqttClient), configure ...func(*settings.Config)) {
 	t.Run("transient", func(t *testing.T) {
 		simulateMQTT(t, 1, func(f *mqttFixture) { test(f, func(o ...option) *mqttClient { return f.connect(1, o...) }) }, configure...)
 	})

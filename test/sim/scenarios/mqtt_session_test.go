@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"warren/frontend/mqtt/wire"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness/fault"
 )
 
@@ -110,7 +110,7 @@ func TestWillWithExpiryKeepsItsRoutingKey(t *testing.T) {
 		if !strings.Contains(got, `"spBv1___0.g.NDEATH.n"`) {
 			t.Errorf("the queue has %s", got)
 		}
-	}, func(c *node.Config) { c.MQTT.Sparkplug = true })
+	}, func(c *settings.Config) { c.MQTT.Sparkplug = true })
 }
 
 func TestKeysOfUnreleasedMessagesAreBounded(t *testing.T) {

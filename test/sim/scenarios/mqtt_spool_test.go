@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"warren/frontend/mqtt/wire"
-	"warren/node"
+	"warren/node/settings"
 )
 
 // The messages that wait for the stalled clients exceed the node's memory for deliveries many times.
@@ -36,7 +36,7 @@ func TestStalledPersistentSessionsDelayNoOtherAndLoseNothing(t *testing.T) {
 		for _, c := range stalled {
 			c.expectOnly(want...)
 		}
-	}, func(cfg *node.Config) { cfg.Tuning.Limits.DeliveryMemoryBytes = 64 << 10 })
+	}, func(cfg *settings.Config) { cfg.Tuning.Limits.DeliveryMemoryBytes = 64 << 10 })
 }
 
 // withSpooledBurst runs a test on a transient subscriber that has been sent ten times the node's memory for deliveries.
@@ -50,7 +50,7 @@ func withSpooledBurst(t *testing.T, test func(reader *mqttClient, sent []string)
 			sent = append(sent, describe(p))
 		}
 		test(reader, sent)
-	}, func(cfg *node.Config) {
+	}, func(cfg *settings.Config) {
 		cfg.Tuning.Limits.DeliveryMemoryBytes = 64 << 10
 		cfg.MQTT.QueuedBytesMax = 16 << 10
 	})

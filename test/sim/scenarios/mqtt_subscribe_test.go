@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"warren/frontend/mqtt/wire"
-	"warren/node"
+	"warren/node/settings"
 )
 
 func TestQoSIsTheLowerOfMessageAndSubscription(t *testing.T) {
@@ -88,7 +88,7 @@ func TestSizeOfFiltersIsLimited(t *testing.T) {
 }
 
 func TestWindow(t *testing.T) {
-	prefetch3 := func(c *node.Config) { c.MQTT.Prefetch = 3 }
+	prefetch3 := func(c *settings.Config) { c.MQTT.Prefetch = 3 }
 	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {
 		p := f.connect(1)
 		for receiveMaximum, window := range map[uint32]int{2: 2, 100: 3} {
@@ -165,7 +165,7 @@ func (f *mqttFixture) addUser(name, queues, topics string) {
 	f.mustRequest("PUT", "topic-permissions/%2f/"+name, fmt.Sprintf(`{"exchange":"amq.topic","write":".*","read":%q}`, topics))
 }
 
-func keepUnauthorized(c *node.Config) { c.MQTT.KeepUnauthorized = true }
+func keepUnauthorized(c *settings.Config) { c.MQTT.KeepUnauthorized = true }
 
 func TestPermissionsApplyToEachFilter(t *testing.T) {
 	forEachKind(t, func(f *mqttFixture, open func(...option) *mqttClient) {

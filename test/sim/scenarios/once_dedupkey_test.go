@@ -13,7 +13,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/cluster/port"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 )
 
@@ -39,7 +39,7 @@ func (c noExtensionConn) Read(p []byte) (int, error) {
 }
 
 func TestDedupKeysScopedToDefinition(t *testing.T) {
-	hideExtension := func(_ int, cfg *node.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
+	hideExtension := func(_ int, cfg *settings.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
 	linktest.RunWith(t, []int{1, 1, 1}, hideExtension, func(t *testing.T, c []*linktest.Cluster) {
 		host, east, west := c[0], c[1], c[2]
 		for _, step := range []struct {
@@ -71,7 +71,7 @@ func TestDedupKeysScopedToDefinition(t *testing.T) {
 
 // The shovel is edited after the destination has accepted a message whose acknowledgement is lost.
 func TestDedupKeyAppliesToRetiredBuffer(t *testing.T) {
-	hideExtension := func(_ int, cfg *node.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
+	hideExtension := func(_ int, cfg *settings.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
 	linktest.RunWith(t, []int{1, 1}, hideExtension, func(t *testing.T, c []*linktest.Cluster) {
 		host, source := c[0], c[1]
 		setShovel := func(key, value string) {
@@ -111,7 +111,7 @@ func TestEditedExchangeSourceDropsNothing(t *testing.T) {
 		"a backlog without keys":            {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, withDedupKey("src-queue", "in"), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			hideExtension := func(_ int, cfg *node.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
+			hideExtension := func(_ int, cfg *settings.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
 			linktest.RunWith(t, []int{1, 1}, hideExtension, func(t *testing.T, clusters []*linktest.Cluster) {
 				host, source := clusters[0], clusters[1]
 				setShovel := func(keys object) {
@@ -144,7 +144,7 @@ func TestEditedExchangeSourceDropsNothing(t *testing.T) {
 }
 
 func TestAddedDedupKeyAppliesAfterBacklog(t *testing.T) {
-	hideExtension := func(_ int, cfg *node.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
+	hideExtension := func(_ int, cfg *settings.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
 	linktest.RunWith(t, []int{1, 1}, hideExtension, func(t *testing.T, c []*linktest.Cluster) {
 		host, source := c[0], c[1]
 		definition := linktest.Object{"src-uri": source.URIs(), "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing", "dest-queue": "out"}

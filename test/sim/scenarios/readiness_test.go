@@ -10,7 +10,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness/fault"
 )
 
@@ -109,7 +109,7 @@ func TestFullNodeIsUnreadyWhileAnotherHasRoom(t *testing.T) {
 		check(t, first.Close())
 		<-time.After(reactionTime)
 		f.requireOnlyReady(1)
-	}, func(cfg *node.Config) { cfg.ConnectionMax = 1 })
+	}, func(cfg *settings.Config) { cfg.ConnectionMax = 1 })
 }
 
 func TestNodeThatCannotRouteIsUnready(t *testing.T) {
@@ -138,7 +138,7 @@ func TestLeaderThatAppliesNothingGivesWay(t *testing.T) {
 		f.requireInResponse(stuck, "/metrics", `warren_node_unfit{reason="no_commits"} 1`)
 		f.requireReadyThroughout(20*time.Second, nodesExcept(stuck)...)
 		checkEqual(t, "messages", f.Ready("q"), 1)
-	}, func(cfg *node.Config) { cfg.Groups = 1 })
+	}, func(cfg *settings.Config) { cfg.Groups = 1 })
 }
 
 func TestNodeBehindSmallMTUIsLeftOutUntilItIsRepaired(t *testing.T) {
@@ -164,7 +164,7 @@ func TestNodeBehindSmallMTUIsLeftOutUntilItIsRepaired(t *testing.T) {
 				<-time.After(2 * reactionTime)
 				f.requireOnlyReady(1, 2, 3)
 				f.requireConfirmWithin(time.Second, sick)
-			}, func(cfg *node.Config) { cfg.Secret = c.secret })
+			}, func(cfg *settings.Config) { cfg.Secret = c.secret })
 		})
 	}
 }
@@ -183,7 +183,7 @@ func TestPathWithSmallMTUIsRelayed(t *testing.T) {
 }
 
 // withoutTLS turns TLS off. The simulated network has no small segments, so its handshake would never pass.
-func withoutTLS(cfg *node.Config) { cfg.Secret = nil }
+func withoutTLS(cfg *settings.Config) { cfg.Secret = nil }
 
 func TestPathsWithSmallMTUAreKeptIfNothingIsBetter(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
@@ -225,6 +225,6 @@ func TestSmallMTUIsNamedWhenItStallsTheHandshakeOfARestartedNode(t *testing.T) {
 			<-time.After(2 * reactionTime)
 			f.requireInResponse(3, "/readyz", "check the MTU")
 			f.requireInResponse(1, "/api/warren/findings", "and "+f.Name(3)+" drops large packets")
-		}, func(cfg *node.Config) { cfg.Secret = []byte("0123456789abcdef") })
+		}, func(cfg *settings.Config) { cfg.Secret = []byte("0123456789abcdef") })
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"warren/fsm/stream"
 	"warren/management/api"
 	"warren/management/backup"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 )
 
@@ -62,7 +62,7 @@ func (f *fixture) rescueFrom(former *fixture) {
 }
 
 func TestInterruptedRescueResumesOnOtherNodesAndGroups(t *testing.T) {
-	linktest.RunWith(t, []int{3, 3}, func(_ int, cfg *node.Config) { cfg.Groups = 2 }, func(t *testing.T, c []*linktest.Cluster) {
+	linktest.RunWith(t, []int{3, 3}, func(_ int, cfg *settings.Config) { cfg.Groups = 2 }, func(t *testing.T, c []*linktest.Cluster) {
 		east, west := &fixture{c[0], t}, &fixture{c[1], t}
 		east.Do("PUT", "/api/users/copier", linktest.Object{"password": "secret", "tags": "standby"}, nil)
 		east.DeclareQueue("q", nil)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/cluster"
 )
 
@@ -16,7 +16,7 @@ import (
 func simulateSharedName(t *testing.T, nodes int, replaceLost string, test func(volumeFixture)) {
 	skipIfShort(t, "restarts each node of a cluster")
 	var isRenamed atomic.Bool
-	configure := func(cfg *node.Config) {
+	configure := func(cfg *settings.Config) {
 		cfg.ReplaceLost = replaceLost == "auto"
 		if isRenamed.Load() {
 			cfg.Name = "shared"

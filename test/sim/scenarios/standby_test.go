@@ -14,7 +14,7 @@ import (
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/chunk"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/cluster"
 	"warren/test/sim/linktest"
 )
@@ -26,7 +26,7 @@ func simulateStandby(t *testing.T, test func(t *testing.T, east, west *fixture))
 
 // simulateSites runs a test on clusters of one node, of which the second follows the first.
 func simulateSites(t *testing.T, count int, test func(*testing.T, []*fixture)) {
-	listen := func(_ int, cfg *node.Config) {
+	listen := func(_ int, cfg *settings.Config) {
 		cfg.MQTT.Listen, cfg.Stream.Listen = openPort(cfg, mqttPort), openPort(cfg, streamPort)
 	}
 	linktest.RunWith(t, slices.Repeat([]int{1}, count), listen, func(t *testing.T, c []*linktest.Cluster) {

@@ -18,7 +18,7 @@ import (
 	"warren/frontend/stream/wire"
 	"warren/internal/longtest"
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/storage/vfs"
 	"warren/test/sim/linktest"
 )
@@ -54,7 +54,7 @@ func simulateMeteredClusters(t *testing.T, nodes int, test func(*testing.T, *met
 	})
 }
 
-func (p *meteredPair) configure(site int, cfg *node.Config) {
+func (p *meteredPair) configure(site int, cfg *settings.Config) {
 	cfg.MQTT.Listen, cfg.Stream.Listen = openPort(cfg, mqttPort), openPort(cfg, streamPort)
 	cfg.Groups = 2
 	limits := &cfg.Tuning.Limits

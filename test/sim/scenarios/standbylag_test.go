@@ -7,14 +7,14 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/linktest"
 	"warren/test/sim/network"
 )
 
 // A primary with distant nodes is paused less often. The wait for the next pause must not count as lag twice.
 func TestStandbyOfASlowPrimaryReportsAFreshPoint(t *testing.T) {
-	linktest.RunWith(t, []int{3, 1}, func(int, *node.Config) {}, func(t *testing.T, c []*linktest.Cluster) {
+	linktest.RunWith(t, []int{3, 1}, func(int, *settings.Config) {}, func(t *testing.T, c []*linktest.Cluster) {
 		east, west := &fixture{c[0], t}, &fixture{c[1], t}
 		east.Do("PUT", "/api/users/copier", linktest.Object{"password": "secret", "tags": "standby"}, nil)
 		east.DeclareQueue("q", nil)

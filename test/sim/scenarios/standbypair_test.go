@@ -11,7 +11,7 @@ import (
 
 	"warren/bridge/dial"
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/cluster"
 	"warren/test/sim/linktest"
 	"warren/test/sim/network"
@@ -19,7 +19,7 @@ import (
 
 // simulatePairOf runs a test on a primary with some nodes, and on a standby that was given the URL of the first.
 // The nodes listen for HTTP on loopback, so that URL must be on loopback too for the others to be learned.
-func simulatePairOf(t *testing.T, nodes int, configure func(int, *node.Config), test func(t *testing.T, east, west *fixture)) {
+func simulatePairOf(t *testing.T, nodes int, configure func(int, *settings.Config), test func(t *testing.T, east, west *fixture)) {
 	linktest.RunWith(t, []int{nodes, 1}, configure, func(t *testing.T, c []*linktest.Cluster) {
 		east, west := &fixture{c[0], t}, &fixture{c[1], t}
 		east.Do("PUT", "/api/users/copier", linktest.Object{"password": "secret", "tags": "standby"}, nil)
@@ -70,7 +70,7 @@ func awaitOtherPrimaries(count int, sites ...*fixture) {
 }
 
 func TestStandbyContinuesAtLearnedAddresses(t *testing.T) {
-	simulatePairOf(t, 3, func(int, *node.Config) {}, func(t *testing.T, east, west *fixture) {
+	simulatePairOf(t, 3, func(int, *settings.Config) {}, func(t *testing.T, east, west *fixture) {
 		checkEqual(t, "learned URLs", len(west.standbyStatus().Learned), 2)
 		east.Kill(1)
 		east.Via = 1
@@ -82,7 +82,7 @@ func TestStandbyContinuesAtLearnedAddresses(t *testing.T) {
 }
 
 func TestStandbyReportsAddressesThatItMayNotUse(t *testing.T) {
-	restrict := func(_ int, cfg *node.Config) { cfg.Links.AllowedHosts = must(dial.ParseHosts("127.0.0.1")) }
+	restrict := func(_ int, cfg *settings.Config) { cfg.Links.AllowedHosts = must(dial.ParseHosts("127.0.0.1")) }
 	simulatePairOf(t, 3, restrict, func(t *testing.T, _, west *fixture) {
 		st := west.standbyStatus()
 		if len(st.Learned) > 0 || strings.Count(fmt.Sprint(st.Unreachable), "links.allowed_hosts") != 2 {
@@ -266,7 +266,7 @@ func TestHandoverNeedsConsentForTransientMessages(t *testing.T) {
 }
 
 func TestHandoverKeepsTransientMessagesThatArriveAfterItsCheck(t *testing.T) {
-	simulatePairOf(t, 3, func(int, *node.Config) {}, func(t *testing.T, east, west *fixture) {
+	simulatePairOf(t, 3, func(int, *settings.Config) {}, func(t *testing.T, east, west *fixture) {
 		east.DeclareQueue("in", nil)
 		east.DeclareQueue("durable", nil)
 		east.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "durable"})
@@ -290,7 +290,7 @@ func TestHandoverKeepsTransientMessagesThatArriveAfterItsCheck(t *testing.T) {
 }
 
 func TestHandoverChecksThatTheStandbyCanServe(t *testing.T) {
-	mqttOnPrimary := func(site int, cfg *node.Config) {
+	mqttOnPrimary := func(site int, cfg *settings.Config) {
 		if site == 0 {
 			cfg.MQTT.Listen = openPort(cfg, mqttPort)
 		}

@@ -13,7 +13,7 @@ import (
 	"warren/frontend/stream/wire"
 	"warren/mq"
 	"warren/mq/chunk"
-	"warren/node"
+	"warren/node/settings"
 )
 
 const streamPort = 5552
@@ -27,7 +27,7 @@ type streamFixture struct {
 }
 
 func simulateStreams(t *testing.T, nodes int, test func(*streamFixture)) {
-	listen := func(cfg *node.Config) { cfg.Stream.Listen = openPort(cfg, streamPort) }
+	listen := func(cfg *settings.Config) { cfg.Stream.Listen = openPort(cfg, streamPort) }
 	simulate(t, nodes, func(f *fixture) { test(&streamFixture{fixture: f}) }, listen)
 }
 

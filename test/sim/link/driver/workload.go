@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/link/model"
 	"warren/test/sim/link/ops"
 	"warren/test/sim/runner"
@@ -49,7 +49,7 @@ func New(world *runner.World) runner.Workload {
 func (w *workload) beginSpan() model.Span { return model.Span{From: w.Now(), To: model.Never} }
 
 // Configure wraps a node's network, to record the connections that its links open.
-func (w *workload) Configure(side int, cfg *node.Config) {
+func (w *workload) Configure(side int, cfg *settings.Config) {
 	cfg.Network = recordingNetwork{cfg.Network, w, side, cfg.Name}
 }
 

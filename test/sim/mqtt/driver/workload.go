@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/mqtt/ops"
 	"warren/test/sim/runner"
 	"warren/test/sim/schedule"
@@ -38,7 +38,7 @@ func New(world *runner.World) runner.Workload {
 }
 
 // Configure enables MQTT on side 0.
-func (w *workload) Configure(side int, cfg *node.Config) {
+func (w *workload) Configure(side int, cfg *settings.Config) {
 	if side == 0 {
 		host, _, _ := strings.Cut(cfg.AMQPListen, ":")
 		cfg.MQTT.Listen = host + ":" + strconv.Itoa(mqttPort)

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/harness/fault"
 	"warren/test/sim/queue/history"
 	"warren/test/sim/queue/lockstep"
@@ -65,7 +65,7 @@ func New(world *runner.World, broker Broker, prefix string, traits model.Broker)
 	return &workload{world: world, broker: broker, prefix: prefix, traits: traits, programs: map[int]*program{}}
 }
 
-func (w *workload) Configure(int, *node.Config) {}
+func (w *workload) Configure(int, *settings.Config) {}
 
 // SetUp creates the vhosts that have steps. Without its vhost a program would check nothing.
 func (w *workload) SetUp() bool {

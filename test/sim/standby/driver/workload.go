@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"warren/management/api"
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/network"
 	"warren/test/sim/remote"
 	"warren/test/sim/runner"
@@ -63,7 +63,7 @@ func (w *workload) succeeded(err error) bool {
 	return err == nil
 }
 
-func (w *workload) Configure(_ int, cfg *node.Config) {
+func (w *workload) Configure(_ int, cfg *settings.Config) {
 	host, _, _ := strings.Cut(cfg.AMQPListen, ":")
 	cfg.MQTT.Listen = fmt.Sprint(host, ":", mqttPort)
 }

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/cluster"
 	"warren/test/sim/runner"
 	"warren/test/sim/schedule"
@@ -47,7 +47,7 @@ func New(world *runner.World) runner.Workload {
 func (w *workload) beginSpan() model.Span { return model.Span{From: w.Now(), To: model.Never} }
 
 // Configure enables the stream protocol on side 0.
-func (w *workload) Configure(side int, cfg *node.Config) {
+func (w *workload) Configure(side int, cfg *settings.Config) {
 	if side == 0 {
 		host, _, _ := strings.Cut(cfg.AMQPListen, ":")
 		cfg.Stream.Listen = fmt.Sprint(host, ":", nativePort)

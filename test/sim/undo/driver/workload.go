@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"warren/node"
+	"warren/node/settings"
 	"warren/test/sim/runner"
 	"warren/test/sim/schedule"
 	"warren/test/sim/search"
@@ -52,7 +52,7 @@ func New(world *runner.World) runner.Workload {
 	return w
 }
 
-func (w *workload) Configure(int, *node.Config) {}
+func (w *workload) Configure(int, *settings.Config) {}
 
 func (w *workload) SetUp() bool {
 	return w.runPhase(func(p *program) error {

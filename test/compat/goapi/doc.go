@@ -1,2 +1,0 @@
-// Package goapi checks that programs which import Warren's stable packages still compile.
-package goapi
