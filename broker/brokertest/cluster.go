@@ -123,7 +123,7 @@ func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(int, 
 	for range groups {
 		clusterInit.Groups = append(clusterInit.Groups, replicas)
 	}
-	if _, err := h.Nodes[0].Propose(t.Context(), clusterInit); err != nil {
+	if _, err := h.Nodes[0].Propose(t.Context(), meta.SetLevel(meta.LevelNewest), clusterInit); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range h.Nodes {

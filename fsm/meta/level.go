@@ -50,7 +50,10 @@ import (
 //	27: the vhost limit max-bytes; the frames that block single queues; transient queues larger than the memory
 //	28: the trash and keep-acknowledged; snapshot version 21 of queue groups, and 7 of the metadata
 //	29: QueueChange and former declarations, snapshot version 8 of the metadata; a relocation makes a transient queue durable
-const LevelNewest = 29
+const LevelNewest = 30
+
+// LevelOldest is the level of the last release, and the lowest at which this build serves.
+const LevelOldest = 29
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
