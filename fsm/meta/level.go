@@ -55,6 +55,12 @@ const LevelNewest = 30
 // LevelOldest is the level of the last release, and the lowest at which this build serves.
 const LevelOldest = 29
 
+// LastRelease is the only other version that can share a running cluster with this build.
+const LastRelease = "994c2204"
+
+// UpgradeAdvice ends each refusal of an older peer.
+const UpgradeAdvice = "upgrade to " + LastRelease + " first and let the feature level rise, or stop all nodes and then start this version on each"
+
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
 
