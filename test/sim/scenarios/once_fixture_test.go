@@ -104,13 +104,12 @@ type onceFixture struct {
 	published    []string
 	runCount     uint64
 	highestEpoch atomic.Uint64
-	level        int // the feature level of the cluster that hosts the next run
 }
 
 func newOnceFixture(t *testing.T, c []*linktest.Cluster) *onceFixture {
 	c[0].DeclareQueue("in", nil)
 	c[1].DeclareQueue("out", nil)
-	return &onceFixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
+	return &onceFixture{t: t, src: c[0], dst: c[1]}
 }
 
 func simulateOnce(t *testing.T, size int, test func(f *onceFixture)) {
@@ -187,7 +186,7 @@ func (f *onceFixture) startPumpWith(epoch uint64, cfg pump.Config) *pumpRun {
 	f.runCount++
 	f.highestEpoch.Store(max(f.highestEpoch.Load(), epoch))
 	state := meta.New()
-	_, _, err := state.Apply(1, 1, meta.AppendEntry(nil, 1, 0, meta.ClusterInit{ClusterID: "c1", Groups: [][]mq.NodeID{{"a1"}}}, meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(f.level)}))
+	_, _, err := state.Apply(1, 1, meta.AppendEntry(nil, 1, 0, meta.ClusterInit{ClusterID: "c1", Groups: [][]mq.NodeID{{"a1"}}}, meta.SetLevel(meta.LevelNewest)))
 	check(f.t, err)
 	run, ends := &pumpRun{fixture: f, view: state.View(), epoch: epoch}, &pump.Ends{}
 	ends.Source, run.source = connect(f.t, f.src, "guest", f.runCount)

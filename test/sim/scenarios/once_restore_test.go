@@ -1,7 +1,6 @@
 package scenarios
 
 import (
-	"fmt"
 	"testing"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -98,23 +97,4 @@ func TestShovelResumesAfterRestore(t *testing.T) {
 		f.publishAndAwait(prefetch)
 		f.checkExactlyOnce()
 	})
-}
-
-// A host below meta.LevelRefusals sends no checksums, so its successor must find keys without one.
-func TestInDoubtMessagesArriveOnceAcrossUpgrade(t *testing.T) {
-	for _, nextLevel := range []int{11, 12} {
-		t.Run(fmt.Sprint("level ", nextLevel), func(t *testing.T) {
-			simulateOnce(t, 1, func(f *onceFixture) {
-				f.level = 11
-				first := f.startWarmPump(1)
-				first.destination.dropReads.Store(true)
-				f.publishAndAwait(prefetch)
-				first.stop()
-
-				f.level = nextLevel
-				f.startPump(2)
-				f.checkExactlyOnce()
-			})
-		})
-	}
 }

@@ -7,7 +7,6 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/fsm/meta"
 	"warren/test/sim/linktest"
 )
 
@@ -18,7 +17,7 @@ func withStream(t *testing.T, test func(f *onceFixture, first *pumpRun)) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", streamType)
 		c[1].DeclareQueue("out", nil)
-		f := &onceFixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
+		f := &onceFixture{t: t, src: c[0], dst: c[1]}
 		first := f.startPump(1)
 		waitUntilIdle()
 		f.publishAndAwait(2 * prefetch)
@@ -84,7 +83,7 @@ func TestInDoubtMessagesEnterStreamOnce(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", nil)
 		c[1].DeclareQueue("out", streamType)
-		f := &onceFixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
+		f := &onceFixture{t: t, src: c[0], dst: c[1]}
 		first := f.startWarmPump(1)
 		first.destination.dropReads.Store(true)
 		f.publishAndAwait(prefetch)
@@ -102,7 +101,7 @@ func TestStreamExactlyOnceWhenOffsetNotStored(t *testing.T) {
 	linktest.Run(t, []int{3, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", streamType)
 		c[1].DeclareQueue("out", nil)
-		f := &onceFixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
+		f := &onceFixture{t: t, src: c[0], dst: c[1]}
 		first := f.startPump(1)
 		waitUntilIdle()
 		first.destination.holdWrites()
