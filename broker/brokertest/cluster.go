@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"warren/broker"
-	"warren/broker/peer"
 	"warren/broker/shard"
 	"warren/fsm/meta"
 	"warren/internal/testwait"
@@ -45,10 +44,20 @@ func (h *Cluster) Node(id mq.NodeID) *Node {
 }
 
 // NewCluster starts n nodes with the metadata group and queue groups 1..groups,
-// group g led by node (g-1) mod n.
+// group g led by node (g-1) mod n. Like a real new cluster, it has the newest feature level and the trash.
 func NewCluster(t *testing.T, n, groups int) *Cluster {
 	t.Helper()
 	return NewPagingCluster(t, n, groups, 0)
+}
+
+// WithCluster runs a test in simulated time on three nodes that know their leaders.
+func WithCluster(t *testing.T, groups int, test func(t *testing.T, h *Cluster)) {
+	t.Helper()
+	RunSimulated(t, func(t *testing.T) {
+		h := NewCluster(t, 3, groups)
+		h.AwaitLeaders(t)
+		test(t, h)
+	})
 }
 
 // NewPagingCluster is NewCluster with nodes that keep no more than bodyMemory bytes
@@ -60,17 +69,6 @@ func NewPagingCluster(t *testing.T, n, groups int, bodyMemory int64) *Cluster {
 
 // BuildCluster is NewPagingCluster with a hook to change each node's options.
 func BuildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int, o *broker.Options)) *Cluster {
-	t.Helper()
-	return buildCluster(t, n, groups, bodyMemory, tune, func(r Replica) peer.GroupLog { return r })
-}
-
-// NewClusterWithLogs is NewCluster with a function that extends the logs of the queue groups.
-func NewClusterWithLogs(t *testing.T, n, groups int, extend func(Replica) peer.GroupLog) *Cluster {
-	t.Helper()
-	return buildCluster(t, n, groups, 0, func(int, *broker.Options) {}, extend)
-}
-
-func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(int, *broker.Options), extend func(Replica) peer.GroupLog) *Cluster {
 	t.Helper()
 	h := &Cluster{T: t, Groups: map[mq.GroupID]*Log{}}
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -105,12 +103,12 @@ func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(int, 
 			if g == mq.MetadataGroup {
 				n.Metadata().Start(Replica{h.Groups[g], n})
 			} else {
-				n.AddShard(g, n.folder(t, g)).Start(extend(Replica{h.Groups[g], n}))
+				n.AddShard(g, n.folder(t, g)).Start(Replica{h.Groups[g], n})
 			}
 		}
 	}
 	for _, n := range h.Nodes {
-		n.Goroutines.Go(n.Run)
+		n.start()
 	}
 	t.Cleanup(h.close)
 	t.Cleanup(func() {
@@ -123,7 +121,7 @@ func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(int, 
 	for range groups {
 		clusterInit.Groups = append(clusterInit.Groups, replicas)
 	}
-	if _, err := h.Nodes[0].Propose(t.Context(), meta.SetLevel(meta.LevelNewest), clusterInit); err != nil {
+	if _, err := h.Nodes[0].Propose(t.Context(), meta.SetLevel(meta.LevelNewest), clusterInit, meta.WantTrash()); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range h.Nodes {
@@ -161,6 +159,7 @@ func (h *Cluster) Crash(n *Node) {
 			h.Disconnect(other, n)
 		}
 	}
+	n.stopTasks()
 	n.Broker.Close()
 	for g, l := range h.Groups {
 		l.Mu.Lock()
@@ -226,13 +225,10 @@ func (h *Cluster) AwaitLeaders(t *testing.T) {
 	})
 }
 
-// NewLeasedCluster returns a cluster whose nodes route messages under View leases. The first node leads the
-// metadata group, and the second leads group 1.
-func NewLeasedCluster(t *testing.T, n int) *Cluster {
+// NewSplitCluster returns a cluster whose first node leads the metadata group, and whose second leads group 1.
+func NewSplitCluster(t *testing.T, n int) *Cluster {
 	t.Helper()
 	h := NewCluster(t, n, 1)
 	h.SetLeader(1, h.Nodes[1])
-	h.AwaitLevels(t)
-	h.RaiseLevel(t)
 	return h
 }

@@ -166,7 +166,7 @@ func (h *Cluster) DropResults(node *Node, g mq.GroupID) {
 // given time.
 func WithSlowDisks(t *testing.T, readDelay time.Duration, test func(t *testing.T, h *Cluster)) {
 	RunSimulated(t, func(t *testing.T) {
-		h := NewPagingCluster(t, 3, 1, TinyMemory).WithNewestLevel(t)
+		h := NewPagingCluster(t, 3, 1, TinyMemory)
 		h.AwaitLeaders(t)
 		for _, n := range h.Nodes {
 			n.disk.Inject(func(op vfs.Op, _ string) error {

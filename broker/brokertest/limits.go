@@ -48,7 +48,7 @@ func Iterations(n int) int {
 func WithLimits(t *testing.T, l tuning.Limits, test func(t *testing.T, h *Cluster)) {
 	t.Helper()
 	RunSimulated(t, func(t *testing.T) {
-		h := BuildCluster(t, 3, 2, int64(tuning.Lower(l.BodyMemoryBytes, 1<<20)), func(_ int, o *broker.Options) { o.Limits = l }).WithNewestLevel(t)
+		h := BuildCluster(t, 3, 2, int64(tuning.Lower(l.BodyMemoryBytes, 1<<20)), func(_ int, o *broker.Options) { o.Limits = l })
 		h.AwaitLeaders(t)
 		test(t, h)
 	})

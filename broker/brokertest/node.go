@@ -2,6 +2,7 @@ package brokertest
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -25,6 +26,7 @@ type Node struct {
 	ID             mq.NodeID
 	Cluster        *Cluster
 	Goroutines     sync.WaitGroup
+	stopTasks      context.CancelFunc
 	buffers        buffer.Pool
 	Pager          *segment.Pager // nil: bodies stay in memory
 	TransientPager *segment.Pager // nil if Pager is
@@ -155,6 +157,15 @@ func (n *Node) EnqueueFrame(f Frame) {
 	n.Incoming = append(n.Incoming, f)
 	n.Cond.Signal()
 	n.Mu.Unlock()
+}
+
+// start runs the node's lane, and erases what expires in the trash, as a real node does.
+func (n *Node) start() {
+	ctx, cancel := context.WithCancel(context.Background())
+	n.stopTasks = cancel
+
+	n.Goroutines.Go(n.Run)
+	n.Goroutines.Go(func() { n.Trash().EraseExpired(ctx) })
 }
 
 // Run handles incoming frames until the node crashes.

@@ -110,7 +110,7 @@ const SlowCommit = 300 * time.Millisecond
 
 // NewSlowQueue declares "q" in a group whose commits take SlowCommit.
 func NewSlowQueue(t *testing.T, arguments ...any) (*Cluster, *Client) {
-	h := NewCluster(t, 3, 1).WithNewestLevel(t)
+	h := NewCluster(t, 3, 1)
 	s := h.Nodes[1].Connect(t)
 	s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: Args(arguments...)})
 	h.SetCommitDelay(1, SlowCommit)

@@ -7,20 +7,15 @@ import (
 	"time"
 
 	"warren/broker/peer"
-	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
 )
 
-// NewRelocationCluster returns a cluster at a feature level that supports relocating queues.
+// NewRelocationCluster returns a cluster whose nodes keep 1 MiB of bodies in memory, and the rest in files.
 func NewRelocationCluster(t *testing.T, n, groups int) *Cluster {
 	t.Helper()
-	h := NewPagingCluster(t, n, groups, 1<<20)
-	if _, err := h.Nodes[0].Propose(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(meta.LevelNewest)}); err != nil {
-		t.Fatal(err)
-	}
-	return h
+	return NewPagingCluster(t, n, groups, 1<<20)
 }
 
 // RelocateQueue asks node to move a queue to a group.

@@ -38,8 +38,6 @@ func WithStreamCluster(t *testing.T, test func(*testing.T, *StreamCluster)) {
 func WithTunedStreamCluster(t *testing.T, tune func(int, *broker.Options), test func(*testing.T, *StreamCluster)) {
 	RunSimulated(t, func(t *testing.T) {
 		h, g := &StreamCluster{Cluster: BuildCluster(t, 3, 1, 0, tune)}, mq.FirstStreamGroup
-		h.AwaitLevels(t)
-		h.RaiseLevel(t)
 		h.Groups[g] = &Log{Cluster: h.Cluster, Group: g, Applied: map[mq.NodeID]int{}, LaggingNodes: map[mq.NodeID]bool{}}
 		add := meta.StreamGroupAdd{ID: g}
 		for _, n := range h.Nodes {

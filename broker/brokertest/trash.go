@@ -2,34 +2,15 @@ package brokertest
 
 import (
 	"context"
-	"sync"
 	"testing"
 	"time"
 
 	"warren/broker/admin/trash"
-	"warren/fsm/meta"
 )
 
-// WithTrash runs a test in simulated time, on three nodes with two groups and the default retention.
+// WithTrash runs a test in simulated time, on a NewRelocationCluster of three nodes with two groups.
 func WithTrash(t *testing.T, test func(t *testing.T, h *Cluster)) {
-	RunSimulated(t, func(t *testing.T) { test(t, NewRelocationCluster(t, 3, 2).StartTrash(t)) })
-}
-
-// StartTrash turns on the trash of a cluster at the newest level, and lets its nodes erase what expires.
-func (h *Cluster) StartTrash(t *testing.T) *Cluster {
-	t.Helper()
-	h.Administer(meta.SetTrashRetention(meta.DefaultTrashRetentionMs))
-
-	ctx, cancel := context.WithCancel(context.Background())
-	var keepers sync.WaitGroup
-	for _, n := range h.Nodes {
-		keepers.Go(func() { n.Trash().EraseExpired(ctx) })
-	}
-	t.Cleanup(func() {
-		cancel()
-		keepers.Wait()
-	})
-	return h
+	RunSimulated(t, func(t *testing.T) { test(t, NewRelocationCluster(t, 3, 2)) })
 }
 
 // ListTrash returns the entries of the trash, newest first.

@@ -15,7 +15,7 @@ import (
 const ttl = "x-message-ttl"
 
 func TestOldAndNewDeclarationsAreAcceptedUntilFinish(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		declare(t, h, ttl, int32(1000))
 		h.Nodes[1].SetArgs(t, ttl, int64(2000))
 		h.Nodes[1].SetArgs(t, ttl, int64(3000))
@@ -35,7 +35,7 @@ func TestOldAndNewDeclarationsAreAcceptedUntilFinish(t *testing.T) {
 }
 
 func TestUseOfFormerDeclarationIsRecordedOnceASecond(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := declare(t, h)
 		h.Nodes[1].SetArgs(t, ttl, int64(1000))
 		lastUsedMs := func() int64 { return h.Nodes[2].View().Queue("/", "q").Former[0].LastUsedMs }
@@ -60,7 +60,7 @@ func TestUseOfFormerDeclarationIsRecordedOnceASecond(t *testing.T) {
 }
 
 func TestConcurrentChangesAllTakeEffect(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		declare(t, h)
 		h.SetCommitDelay(mq.MetadataGroup, 10*time.Millisecond)
 
@@ -88,7 +88,7 @@ func TestChangeNeedsThePermissionsOfItsDeclaration(t *testing.T) {
 		{".*", "^q$", ".*", "write access to exchange 'dlx'"},
 		{".*", ".*", "^$", "read access to queue 'q'"},
 	} {
-		brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 			declare(t, h)
 			h.MustPropose(t, meta.UserPut{Name: "u"}, meta.PermissionSet{User: "u", VHost: "/", Configure: c.configure, Write: c.write, Read: c.read})
 
@@ -103,7 +103,7 @@ func TestChangeNeedsThePermissionsOfItsDeclaration(t *testing.T) {
 }
 
 func TestDeadLetteringABacklogByAPolicyNeedsReadPermission(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		declare(t, h)
 		h.Administer(brokertest.PolicyOf("q", "dead-letter-exchange", "dlx"))
 		h.MustPropose(t, meta.UserPut{Name: "u"}, meta.PermissionSet{User: "u", VHost: "/", Configure: ".*", Write: ".*", Read: "^dead$"})
@@ -115,7 +115,7 @@ func TestDeadLetteringABacklogByAPolicyNeedsReadPermission(t *testing.T) {
 }
 
 func TestRaisedLimitBindsLeaderWithStaleView(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, stale := declare(t, h, "x-max-length", int32(1), "x-overflow", "reject-publish"), h.Nodes[2]
 		h.SetLeader(1, stale)
 		s.PublishAll(t, "", "q", "a")
@@ -132,7 +132,7 @@ func TestRaisedLimitBindsLeaderWithStaleView(t *testing.T) {
 // A node that restores the metadata from a snapshot does not see the entry of the change.
 func TestChangeFromSnapshotApplies(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 1, 1).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 1, 1)
 		s, n, state := declare(t, h), h.Nodes[0], meta.New()
 		s.PublishAll(t, "", "q", "a", "b")
 

@@ -13,7 +13,7 @@ import (
 var transient = mq.QueueDeclare{Name: "q"}
 
 func TestQueueThatBecameDurableOutlivesItsNode(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		owner, s, in := h.Nodes[2], h.Nodes[1].Connect(t), brokertest.NewInbox()
 		owner.Connect(t).MustChange(t, transient, mq.QueueBind{Queue: "q", Exchange: "amq.fanout"})
 		s.PublishAll(t, "amq.fanout", "", "a", "b")
@@ -40,7 +40,7 @@ func TestQueueThatBecameDurableOutlivesItsNode(t *testing.T) {
 }
 
 func TestInterruptedRequestLeavesAnAudit(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		h.Nodes[1].Connect(t).MustDeclare(t, transient)
 		lastStep := h.DelayStep(queue.StepActivate)
 		ctx, interrupt := context.WithCancel(mq.By(t.Context(), mq.Author{User: "ann"}))
@@ -59,7 +59,7 @@ func TestInterruptedRequestLeavesAnAudit(t *testing.T) {
 }
 
 func TestChangeRepeatsAMoveThatFails(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		h.Nodes[1].Connect(t).MustDeclare(t, transient)
 		h.DelayStep(queue.StepActivate)
 
@@ -70,7 +70,7 @@ func TestChangeRepeatsAMoveThatFails(t *testing.T) {
 }
 
 func TestFailedMoveLeavesQueueUnchanged(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[1].Connect(t)
 		s.MustDeclare(t, transient)
 		s.PublishAll(t, "", "q", "a")

@@ -18,7 +18,7 @@ func publishPriorities(t *testing.T, s *brokertest.Client, priorities ...int) {
 }
 
 func TestPrioritiesSortPresentAndReturnedMessages(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := declare(t, h)
 		publishPriorities(t, s, 1, 5, 1, 9, 5)
 		returned, held := s.MustGet(t, "q"), s.MustGet(t, "q")
@@ -31,7 +31,7 @@ func TestPrioritiesSortPresentAndReturnedMessages(t *testing.T) {
 }
 
 func TestQueueWithoutPrioritiesReturnsToOrderOfArrival(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := declare(t, h, maxPriority, int32(9))
 		publishPriorities(t, s, 1, 5, 9, 5)
 		s.MustSettle(t, mq.Requeue, s.MustGet(t, "q"))
@@ -49,7 +49,7 @@ func TestDeliveredMessageStaysFlaggedUnderOtherPriorities(t *testing.T) {
 	} {
 		for _, leaderSeesChange := range []bool{true, false} {
 			t.Run(fmt.Sprint(name, leaderSeesChange), func(t *testing.T) {
-				brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+				brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 					s := h.Nodes[1].Connect(t)
 					s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: c.before})
 					h.SetLeader(1, h.Nodes[2])

@@ -10,7 +10,7 @@ import (
 const singleActive = "x-single-active-consumer"
 
 func TestSingleActiveConsumerBeginsWhenOthersHaveSettled(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, oldest, other := declare(t, h), brokertest.NewInbox(), brokertest.NewInbox()
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, oldest)
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, other)
@@ -32,7 +32,7 @@ func TestSingleActiveConsumerBeginsWhenOthersHaveSettled(t *testing.T) {
 }
 
 func TestWaitingConsumerIsServedOnceSingleActiveEnds(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, active, waiting := declare(t, h, singleActive, true), brokertest.NewInbox(), brokertest.NewInbox()
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, active)
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, waiting)
@@ -45,7 +45,7 @@ func TestWaitingConsumerIsServedOnceSingleActiveEnds(t *testing.T) {
 }
 
 func TestOldProgramMayGetUntilSingleActiveIsFinished(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := declare(t, h, "x-queue-type", "quorum")
 		s.PublishAll(t, "", "q", "a")
 		h.Nodes[1].SetArgs(t, singleActive, true)

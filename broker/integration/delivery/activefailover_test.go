@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"warren/broker/brokertest"
-	"warren/broker/peer"
 	"warren/mq"
 )
 
@@ -39,38 +38,25 @@ func TestSingleActiveWithoutUnackedStaysActive(t *testing.T) {
 }
 
 func TestFormerActiveConsumerStaysInactiveAfterFailover(t *testing.T) {
-	// An older build's resume omits the consumer's fields from Arrived on, one byte each.
-	for name, omittedBytes := range map[string]int{"same build": 0, "active on an older build": 6 + len(new(peer.Attachment).AppendGrantState(nil))} {
-		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
-				p, formerInbox, activeInbox := h.Nodes[0].Connect(t), brokertest.NewInbox(), brokertest.NewInbox()
-				p.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-single-active-consumer", true)})
-				h.Nodes[2].Connect(t).MustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, formerInbox)
-				p.MustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, activeInbox)
-				p.PublishTo(t, "", "q", "1", -1)
-				brokertest.AdvanceTime(time.Second)
-				h.Disconnect(h.Nodes[1], h.Nodes[2])
-				h.SetLeader(1, h.Nodes[1])
-				p.PublishTo(t, "", "q", "2", -1)
-				brokertest.AdvanceTime(time.Second)
-				h.Reconnect(h.Nodes[1], h.Nodes[2])
-				brokertest.AdvanceTime(time.Second)
-				h.Mu.Lock()
-				h.AlterFrame = func(from, _ mq.NodeID, f []byte) []byte {
-					if from == h.Nodes[0].ID && f[0] == peer.FrameResume && f[1] == 1 {
-						return f[:len(f)-omittedBytes]
-					}
-					return f
-				}
-				h.Mu.Unlock()
-				time.AfterFunc(100*time.Millisecond, h.Nodes[2].Pause())
-				h.SetLeader(1, h.Nodes[0])
-				p.PublishTo(t, "", "q", "3", -1)
-				brokertest.AdvanceTime(time.Second)
-				brokertest.WantDelivered(t, activeInbox, "2", "3")
-			})
-		})
-	}
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		p, formerInbox, activeInbox := h.Nodes[0].Connect(t), brokertest.NewInbox(), brokertest.NewInbox()
+		p.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-single-active-consumer", true)})
+		h.Nodes[2].Connect(t).MustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, formerInbox)
+		p.MustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, activeInbox)
+		p.PublishTo(t, "", "q", "1", -1)
+		brokertest.AdvanceTime(time.Second)
+		h.Disconnect(h.Nodes[1], h.Nodes[2])
+		h.SetLeader(1, h.Nodes[1])
+		p.PublishTo(t, "", "q", "2", -1)
+		brokertest.AdvanceTime(time.Second)
+		h.Reconnect(h.Nodes[1], h.Nodes[2])
+		brokertest.AdvanceTime(time.Second)
+		time.AfterFunc(100*time.Millisecond, h.Nodes[2].Pause())
+		h.SetLeader(1, h.Nodes[0])
+		p.PublishTo(t, "", "q", "3", -1)
+		brokertest.AdvanceTime(time.Second)
+		brokertest.WantDelivered(t, activeInbox, "2", "3")
+	})
 }
 
 // The active consumer stays active even if its only delivery has a seq no higher than the last delivery to
@@ -84,7 +70,7 @@ func TestSingleActiveStaysActiveRegardlessOfSeqs(t *testing.T) {
 		"move": func(t *testing.T, h *brokertest.Cluster) { h.RelocateWithLag(t, h.Nodes[2], 2)() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 				p, formerInbox, activeInbox := h.Nodes[0].Connect(t), brokertest.NewInbox(), brokertest.NewInbox()
 				p.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-single-active-consumer", true)})
 				h.Nodes[2].Connect(t).MustConsume(t, mq.ConsumeSpec{Queue: "q"}, formerInbox)
@@ -109,7 +95,7 @@ func TestSingleActiveStaysActiveRegardlessOfSeqs(t *testing.T) {
 // The same leader has served both consumers. The active consumer's only delivery is a redelivery of a message
 // that the formerly active consumer held.
 func TestConsumerOfEndedIncarnationStaysInactiveAfterFailover(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		p, lostNode, activeInbox := h.Nodes[0].Connect(t), h.Nodes[2], brokertest.NewInbox()
 		p.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-single-active-consumer", true)})
 		lostNode.Connect(t).MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())
@@ -132,7 +118,7 @@ func TestConsumerOfEndedIncarnationStaysInactiveAfterFailover(t *testing.T) {
 
 // The formerly active consumer never settled a message that its successor also received.
 func TestFormerActiveConsumerWithStaleUnackedStaysInactive(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		p, activeInbox := h.Nodes[1].Connect(t), brokertest.NewInbox()
 		h.Nodes[0].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-single-active-consumer", true)})
 		h.Nodes[2].Connect(t).MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())

@@ -169,7 +169,7 @@ func TestNewestAlarmSentLast(t *testing.T) {
 // the alarm would see a clean close.
 func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		n := h.Nodes[2]
 		s := n.Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})

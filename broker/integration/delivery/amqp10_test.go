@@ -7,11 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker"
 	"warren/broker/admin/move"
 	"warren/broker/brokertest"
 	"warren/broker/route/address"
-	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/mq/amqp10"
@@ -99,7 +97,7 @@ func TestBareMessageSurvivesEveryPath(t *testing.T) {
 	for name, body := range map[string]string{"small": "body", "lent": strings.Repeat("b", 700<<10)} {
 		t.Run(name, func(t *testing.T) {
 			brokertest.RunSimulated(t, func(t *testing.T) {
-				h := brokertest.NewCluster(t, 3, 2).WithNewestLevel(t)
+				h := brokertest.NewCluster(t, 3, 2)
 				brokertest.SetUpDeadLettering(t, h, "x-delivery-limit", int32(5))
 				s, bare := h.Nodes[2].Connect(t), bareMessage("g", body)
 				s.MustChange(t, mq.ExchangeDeclare{Name: "later", Type: "x-delayed-message", Durable: true, Args: brokertest.Args("x-delayed-type", "headers")},
@@ -149,7 +147,7 @@ func TestStreamKeepsBareMessage(t *testing.T) {
 
 func TestAMQP10DeadLetterCycleEnds(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		s := brokertest.NewCluster(t, 1, 1).WithNewestLevel(t).Nodes[0].Connect(t)
+		s := brokertest.NewCluster(t, 1, 1).Nodes[0].Connect(t)
 		for from, to := range map[string]string{"a": "b", "b": "a"} {
 			s.MustDeclare(t, mq.QueueDeclare{Name: from, Durable: true, Args: brokertest.Args("x-message-ttl", int32(10), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", to)})
 		}
@@ -163,7 +161,7 @@ func TestAMQP10DeadLetterCycleEnds(t *testing.T) {
 
 func TestAnnotationCCRoutes(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		s := brokertest.NewCluster(t, 1, 1).WithNewestLevel(t).Nodes[0].Connect(t)
+		s := brokertest.NewCluster(t, 1, 1).Nodes[0].Connect(t)
 		for _, name := range []string{"a", "b"} {
 			s.MustDeclare(t, mq.QueueDeclare{Name: name, Durable: true})
 		}
@@ -187,19 +185,6 @@ func TestGroupIDIsKeyOfOrderedQueue(t *testing.T) {
 	})
 }
 
-func TestAMQP10NeedsItsLevel(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Level = meta.LevelAMQP10 - 1 }).WithNewestLevel(t)
-		s := h.Nodes[0].Connect(t)
-		fillQueue(t, s, 1, nil)
-		_, err := s.Publish(t.Context(), amqp10Publish(t, "", "q", bareMessage("g", "body")))
-		brokertest.WantCode(t, err, mq.NotImplemented, "feature level 19")
-		d := s.MustGet(t, "q")
-		err = s.Settle(t.Context(), mq.Settlement{Verdict: mq.Discard, Held: []mq.Held{d.Held()}, Annotations: amqp10.AppendAnnotation(nil, "x-a", "b")})
-		brokertest.WantCode(t, err, mq.NotImplemented, "feature level 19")
-	})
-}
-
 func TestReturnAnnotationsStayWithMessage(t *testing.T) {
 	bare := bareMessage("g", "body")
 	for name, c := range map[string]struct {
@@ -213,7 +198,7 @@ func TestReturnAnnotationsStayWithMessage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			brokertest.RunSimulated(t, func(t *testing.T) {
-				h := brokertest.NewCluster(t, 3, 2).WithNewestLevel(t)
+				h := brokertest.NewCluster(t, 3, 2)
 				brokertest.SetUpDeadLettering(t, h, c.queueArgs...)
 				s := h.Nodes[2].Connect(t)
 				if c.isAMQP10 {
@@ -248,7 +233,7 @@ func TestReturnAnnotationsStayWithMessage(t *testing.T) {
 
 func TestAnnotatedReturnDuringRelocation(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewRelocationCluster(t, 3, 2).WithNewestLevel(t)
+		h := brokertest.NewRelocationCluster(t, 3, 2)
 		s := h.Nodes[2].Connect(t)
 		fillQueue(t, h.Nodes[0].Connect(t), 1, nil) // this node leads group 1
 		d := s.MustGet(t, "q")
@@ -272,7 +257,7 @@ func TestDeliveryTimeDelaysReturnedMessage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			brokertest.RunSimulated(t, func(t *testing.T) {
-				h := brokertest.NewCluster(t, 3, 1).WithNewestLevel(t)
+				h := brokertest.NewCluster(t, 3, 1)
 				s, in := h.Nodes[0].Connect(t), brokertest.NewInbox()
 				fillQueue(t, s, 1, queueArgs)
 				s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)

@@ -15,7 +15,7 @@ func TestConsumerTimeoutAppliesAfterCancel(t *testing.T) {
 		"after a relocation":    func(t *testing.T, h *brokertest.Cluster) { <-h.StartRelocation(t, h.Nodes[0], 2) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 				p, s := h.DeclareWithMessages(t, mq.QueueDeclare{Args: brokertest.Args("x-consumer-timeout", int32(10_000))}), h.Nodes[2].Connect(t)
 				id, _ := s.ConsumeUnacked(t, "q", brokertest.InitialMessageCount)
 				s.CancelAsync(t, id)()

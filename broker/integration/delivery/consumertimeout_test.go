@@ -234,7 +234,7 @@ func TestPolicyTimeoutAppliesToLiveConsumers(t *testing.T) {
 // The old group's recall arrives after the relocation. The new group's leader knows that the consumer holds
 // the message and decides on its timeout, so the recall must be ignored.
 func TestRecallFromFormerGroupIgnored(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		h.DeclareWithMessages(t, mq.QueueDeclare{Args: brokertest.Args("x-consumer-timeout", int32(500))})
 		home, in := h.Nodes[2], newRecallInbox()
 		home.Connect(t).MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
@@ -265,7 +265,7 @@ func TestRecallFromFormerGroupIgnored(t *testing.T) {
 }
 
 func TestTimedOutConsumerRanksLastUntilItResponds(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, in := h.Nodes[2].Connect(t), newRecallInbox()
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-consumer-timeout", int32(10_000))})
 		id := s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 5}, in)
@@ -291,7 +291,7 @@ func TestTimedOutConsumerRanksLastUntilItResponds(t *testing.T) {
 }
 
 func TestSingleActiveConsumerKeepsOrderAfterTimeout(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, in := h.DeclareWithMessages(t, mq.QueueDeclare{Args: brokertest.Args("x-consumer-timeout", int32(10_000), "x-single-active-consumer", true)}), brokertest.NewInbox()
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		brokertest.AdvanceTime(2 * time.Minute) // until the delivery counts as forgotten
@@ -306,7 +306,7 @@ func (writingInbox) Recalled([]mq.Seq)                           {}
 func (writingInbox) Recall([]mq.Seq, time.Duration) (unsent int) { return 0 }
 
 func TestDeliveryThatTimesOutWhileItIsWrittenKeepsItsPlace(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, in := h.DeclareWithMessages(t, mq.QueueDeclare{Args: brokertest.Args("x-consumer-timeout", int32(10_000))}), brokertest.NewInbox()
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, writingInbox{in})
 		brokertest.AdvanceTime(15 * time.Second)

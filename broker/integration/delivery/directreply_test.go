@@ -281,7 +281,7 @@ func (discardingSink) Cancelled(error)     {}
 // bodies from the node lender.
 func withStalledLender(t *testing.T, test func(t *testing.T, home, lender *brokertest.Node, unblock func())) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.BuildCluster(t, 2, 1, 0, func(_ int, o *broker.Options) { o.Budget = budget.New(0) }).WithNewestLevel(t)
+		h := brokertest.BuildCluster(t, 2, 1, 0, func(_ int, o *broker.Options) { o.Budget = budget.New(0) })
 		h.AwaitLeaders(t)
 		test(t, h.Nodes[0], h.Nodes[1], holdFetches(t, h.Nodes[0], h.Nodes[1]))
 	})

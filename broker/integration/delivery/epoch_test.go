@@ -54,7 +54,7 @@ func expectResourceLocked(t *testing.T, err error) {
 }
 
 func TestHigherEpochTakesOver(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[1].Connect(t)
 		fillQueue(t, s, 4, nil)
 		old := consumeInEpoch(t, s, 5, 3)
@@ -70,7 +70,7 @@ func TestHigherEpochTakesOver(t *testing.T) {
 }
 
 func TestNewLeaderRefusesResumeOfOlderEpoch(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[2].Connect(t)
 		fillQueue(t, s, 2, nil)
 		old := consumeInEpoch(t, h.Nodes[1].Connect(t), 1, 0)
@@ -86,7 +86,7 @@ func TestNewLeaderRefusesResumeOfOlderEpoch(t *testing.T) {
 }
 
 func TestConsumeWaitsForCommitOfEpoch(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[2].Connect(t)
 		fillQueue(t, s, 1, nil)
 		h.SetCommitDelay(1, 200*time.Millisecond)
@@ -98,7 +98,7 @@ func TestConsumeWaitsForCommitOfEpoch(t *testing.T) {
 }
 
 func TestNoteFollowsMessage(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[2].Connect(t)
 		fillQueue(t, s, 2, nil)
 		publishRepeated(t, s, "q", 1, lentBody("large"))
@@ -135,7 +135,7 @@ func TestEpochKeepsDeliveredMessages(t *testing.T) {
 		"timeout":        {brokertest.Args("x-consumer-timeout", int32(1000)), "1r 2 3 4"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s := h.Nodes[2].Connect(t)
 				fillQueue(t, s, 1, c.args)
 				expectSeqs(t, consumeInEpoch(t, s, 1, 0), "1")

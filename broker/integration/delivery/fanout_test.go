@@ -56,7 +56,7 @@ func burst(t *testing.T, s *brokertest.Client, n, payloadBytes int, qos uint8) (
 
 func TestFanoutRoutesFollowTheFilters(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 3, 1).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 3, 1)
 		s, m := h.Nodes[0].Connect(t), mqtt.Message{Topic: "a.b/c", QoS: 1}
 		wantMQTT(t, s, m, mq.Unroutable)
 		h.Nodes[1].Subscribe(t, "other", 0)
@@ -84,7 +84,7 @@ func TestFanoutRoutesFollowTheFilters(t *testing.T) {
 
 func TestFanoutMergesOverlappingSubscriptions(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		n := brokertest.NewCluster(t, 1, 1).WithNewestLevel(t).Nodes[0]
+		n := brokertest.NewCluster(t, 1, 1).Nodes[0]
 		c := n.SubscribeTo(t, "amq.topic", mqtt.Subscription{Filter: "a", ID: 1}, mqtt.Subscription{Filter: "#", QoS: 2, ID: 2, NoLocal: true, RetainAsPublished: true})
 		s := n.Connect(t)
 		wantMQTT(t, s, mqtt.Message{Topic: "a", QoS: 1, Retain: true}, mq.Confirmed)
@@ -105,7 +105,7 @@ func TestFanoutMergesOverlappingSubscriptions(t *testing.T) {
 
 func TestSubscriptionGetsNoEarlierMessage(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		n, resume := brokertest.NewCluster(t, 1, 1).WithNewestLevel(t).Nodes[0], make(chan struct{})
+		n, resume := brokertest.NewCluster(t, 1, 1).Nodes[0], make(chan struct{})
 		blocker := n.Connect(t).OpenSubscriber(mqtt.SubscriberSpec{Exchange: "amq.topic", Queue: "q", Ready: func() { <-resume }})
 		blocker.Subscribe(t.Context(), mqtt.Subscription{Filter: "#"})
 		s := n.Connect(t)
@@ -122,7 +122,7 @@ func TestSubscriptionGetsNoEarlierMessage(t *testing.T) {
 
 func TestSubscribeWaitsForConnectedPeers(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 3, 1).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 3, 1)
 		c := h.Nodes[1].Subscribe(t, "first", 1)
 		h.Mu.Lock()
 		h.DropFrame = func(_, to mq.NodeID, f []byte) bool { return f[0] == peer.FrameFilters && to == h.Nodes[2].ID }
@@ -142,7 +142,7 @@ func TestSubscribeWaitsForConnectedPeers(t *testing.T) {
 
 func TestStalePeerSendsEverything(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 3, 1).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 3, 1)
 		home, s := h.Nodes[1], h.Nodes[2].Connect(t)
 		c := home.Subscribe(t, "known", 1)
 		h.Disconnect(home, s.Node)
@@ -172,7 +172,7 @@ func TestStalePeerSendsEverything(t *testing.T) {
 
 func TestPublishersOutliveASubscribersNode(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.BuildCluster(t, 3, 1, 0, func(_ int, o *broker.Options) { o.Limits.OutboxBytes, o.Limits.PartBytes = 8<<10, 4<<10 }).WithNewestLevel(t)
+		h := brokertest.BuildCluster(t, 3, 1, 0, func(_ int, o *broker.Options) { o.Limits.OutboxBytes, o.Limits.PartBytes = 8<<10, 4<<10 })
 		home, s := h.Nodes[1], h.Nodes[0].Connect(t)
 		c, healthy := home.Subscribe(t, "#", 1), h.Nodes[2].Subscribe(t, "#", 0)
 		h.Mu.Lock()
@@ -201,7 +201,7 @@ func TestPublishersOutliveASubscribersNode(t *testing.T) {
 
 func TestPublishIsConfirmedIfItsOnlySubscribersNodeEnds(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 3, 1).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 3, 1)
 		home, s := h.Nodes[1], h.Nodes[0].Connect(t)
 		home.Subscribe(t, "#", 1)
 		h.Crash(home)
@@ -217,7 +217,7 @@ func TestPublishIsConfirmedIfItsOnlySubscribersNodeEnds(t *testing.T) {
 
 func TestFanoutEndsWithItsExchange(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		n := brokertest.NewCluster(t, 2, 1).WithNewestLevel(t).Nodes[1]
+		n := brokertest.NewCluster(t, 2, 1).Nodes[1]
 		s := n.Connect(t)
 		for range 2 {
 			s.MustChange(t, mq.ExchangeDeclare{Name: "x", Type: "topic"})
@@ -234,7 +234,7 @@ func TestFanoutEndsWithItsExchange(t *testing.T) {
 
 func TestFullBufferAffectsOnlyStalledClients(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 2, 1).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 2, 1)
 		n, s := h.Nodes[1], h.Nodes[0].Connect(t)
 		slow, lossy, strict := n.Subscribe(t, "#", 1), n.Subscribe(t, "#", 0), n.Subscribe(t, "#", 1)
 		topics := burst(t, s, 500, 1<<10, 1)
@@ -262,7 +262,7 @@ func TestBuffersStayWithinTheBudget(t *testing.T) {
 		n := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) {
 			o.Budget = budget.New(1 << 30)
 			o.Budget.Override(budget.Deliveries, limit)
-		}).WithNewestLevel(t).Nodes[0]
+		}).Nodes[0]
 		for range 200 {
 			n.Subscribe(t, "#", 0)
 		}
@@ -285,28 +285,10 @@ func TestBuffersStayWithinTheBudget(t *testing.T) {
 	})
 }
 
-func TestNoFilterFramesWithoutSubscribers(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.BuildCluster(t, 2, 1, 0, func(_ int, o *broker.Options) { o.Level = meta.LevelMQTT - 1 })
-		frame := h.CaptureFrame(peer.FrameFilters, func() {
-			c := h.Nodes[0].Connect(t).OpenSubscriber(mqtt.SubscriberSpec{Exchange: "amq.topic", Queue: "q"})
-			if c.Subscribe(t.Context(), mqtt.Subscription{Filter: "#"}) == nil {
-				t.Error("a subscription is accepted below its feature level")
-			}
-			h.Disconnect(h.Nodes[0], h.Nodes[1])
-			h.Reconnect(h.Nodes[0], h.Nodes[1])
-			synctest.Wait()
-		})
-		if frame != nil {
-			t.Errorf("an older node is sent %x", frame)
-		}
-	})
-}
-
 func TestMQTTPropertiesAreBounded(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		m := mqtt.Message{Topic: "a", UserProperties: slices.Repeat([]mqtt.UserProperty{{Value: strings.Repeat("a", 60000)}}, 20)}
-		_, err := brokertest.NewCluster(t, 1, 1).WithNewestLevel(t).Nodes[0].Connect(t).Publish(t.Context(), new(m.Publish(m.Encode("amq.topic"))))
+		_, err := brokertest.NewCluster(t, 1, 1).Nodes[0].Connect(t).Publish(t.Context(), new(m.Publish(m.Encode("amq.topic"))))
 		if e, ok := errors.AsType[*mq.Error](err); !ok || e.Code != mq.PreconditionFailed {
 			t.Errorf("got %v, want 406", err)
 		}
@@ -315,7 +297,7 @@ func TestMQTTPropertiesAreBounded(t *testing.T) {
 
 func TestFanoutReadsItsQueueFromDisk(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewPagingCluster(t, 1, 1, 1).WithNewestLevel(t)
+		h := brokertest.NewPagingCluster(t, 1, 1, 1)
 		n := h.Nodes[0]
 		subscriber := n.Subscribe(t, "t/#", 1)
 

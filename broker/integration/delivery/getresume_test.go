@@ -119,8 +119,6 @@ func TestGetAnsweredByFormerLeaderIsRetried(t *testing.T) {
 func TestWaitingGetRetriedOnSuspend(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) { // in real time, the view lease can end during the pause
 		h := brokertest.NewCluster(t, 2, 1)
-		h.AwaitLevels(t)
-		h.RaiseLevel(t) // to LevelFenced
 		leader, home := h.Nodes[0], h.Nodes[1]
 		s, other := home.Connect(t), leader.Connect(t)
 		s.MustDeclare(t, brokertest.DurableQueue)
@@ -175,7 +173,7 @@ func TestSettlementInBlockedBatchSurvivesResume(t *testing.T) {
 }
 
 func TestLateGetResponseDoesNotRequeueAtNewLeader(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		oldLeader, home := h.Nodes[1], h.Nodes[2]
 		s := home.Connect(t)
 		s.MustDeclare(t, brokertest.DurableQueue)

@@ -70,7 +70,7 @@ func TestGrantsLimitEveryKindOfQueue(t *testing.T) {
 		"quorum":    {Durable: true, Args: brokertest.Args("x-queue-type", "quorum")},
 	} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				declare.Name = "q"
 				h.Nodes[0].Connect(t).MustDeclare(t, declare)
 				s := h.Nodes[2].Connect(t)
@@ -99,7 +99,7 @@ func TestGrantsLimitEveryKindOfQueue(t *testing.T) {
 }
 
 func TestDrainWaitsForRequeuedMessage(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[2].Connect(t)
 		fillQueue(t, s, 1, brokertest.Args("x-queue-type", "quorum"))
 		in := consumeGranted(t, s, mq.ConsumeSpec{Queue: "q"}, 1)
@@ -112,7 +112,7 @@ func TestDrainWaitsForRequeuedMessage(t *testing.T) {
 }
 
 func TestDrainDoesNotWaitForPauseOrRate(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[2].Connect(t)
 		fillQueue(t, s, 5, brokertest.Args("x-max-delivery-rate", int32(1)))
 		in := consumeGranted(t, s, mq.ConsumeSpec{Queue: "q"}, 0)
@@ -128,7 +128,7 @@ func TestDrainDoesNotWaitForPauseOrRate(t *testing.T) {
 func TestGrantSurvivesLossOfFrames(t *testing.T) {
 	for name, lost := range map[string]byte{"deliveries": peer.FrameDeliver, "grant": peer.FrameGrant, "report": peer.FrameGrantReport} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s := h.Nodes[2].Connect(t)
 				fillQueue(t, s, 10, nil)
 				in := consumeGranted(t, s, mq.ConsumeSpec{Queue: "q"}, 2)
@@ -160,7 +160,7 @@ func loseFrames(h *brokertest.Cluster, kinds ...byte) {
 }
 
 func TestDrainedGrantStaysUsedUpAfterLeaderChange(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[2].Connect(t)
 		fillQueue(t, s, 1, nil)
 		in := consumeGranted(t, s, mq.ConsumeSpec{Queue: "q"}, 0)
@@ -193,7 +193,7 @@ func TestGrantFollowsRelocatedQueue(t *testing.T) {
 func TestDrainFollowsFetchedBody(t *testing.T) {
 	for name, changesLeader := range map[string]bool{"same leader": false, "new leader": true} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s := h.Nodes[2].Connect(t)
 				s.MustDeclare(t, brokertest.DurableQueue)
 				publishRepeated(t, s, "q", 3, lentBody("large"))
@@ -216,7 +216,7 @@ func TestDrainFollowsFetchedBody(t *testing.T) {
 }
 
 func TestRecalledPendingDeliveryUsesNoGrant(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[2].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-queue-type", "quorum")})
 		publishRepeated(t, s, "q", 1, lentBody("large"))
@@ -229,7 +229,7 @@ func TestRecalledPendingDeliveryUsesNoGrant(t *testing.T) {
 }
 
 func TestConsumersLearnWhichIsActive(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		expectActive := func(in *grantInbox, active bool) {
 			t.Helper()
 			got := in.takeReports()
@@ -269,15 +269,5 @@ func TestGrantsLimitStreamConsumer(t *testing.T) {
 		filtered := consumeGranted(t, s, mq.ConsumeSpec{Queue: "s", Args: mq.Table{brokertest.OffsetFirst, {Key: "x-stream-filter", Value: "absent"}}}, 0)
 		filtered.grant(mq.Grant{Limit: 5, Drain: true})
 		filtered.expectDrained(t, 0, 0)
-	})
-}
-
-func TestGrantIsRefusedBelowItsLevel(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		s := brokertest.NewCluster(t, 1, 1).Nodes[0].Connect(t)
-		s.MustDeclare(t, brokertest.DurableQueue)
-		if _, err := s.Consume(t.Context(), mq.ConsumeSpec{Queue: "q", Grant: &mq.Grant{}}, brokertest.NewInbox()); err == nil {
-			t.Error("an older leader would ignore the grant")
-		}
 	})
 }

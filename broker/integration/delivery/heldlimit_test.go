@@ -16,7 +16,7 @@ import (
 func withUnlimitedConsumer(t *testing.T, prepare func(*budget.Budget), test func(q *keyedQueue, memory *budget.Budget)) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		memory := budget.New(1 << 30)
-		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Budget = memory }).WithNewestLevel(t)
+		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Budget = memory })
 		h.AwaitLeaders(t)
 		q := newKeyedQueue(t, h)
 		q.send(strings.Repeat("- ", heldBacklog)) // without keys
@@ -93,7 +93,7 @@ func TestHeldMessagesAreChargedUntilTheyAreGone(t *testing.T) {
 func TestWaitingDeadLettersAreNotChargedAsHeld(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		memory := budget.New(1 << 30)
-		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Budget = memory }).WithNewestLevel(t)
+		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Budget = memory })
 		h.AwaitLeaders(t)
 		s := h.Nodes[0].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "source", Durable: true, Args: brokertest.DeadLetterArgs()})

@@ -11,7 +11,7 @@ import (
 // The leader takes the first message out of the queue to enforce a length limit. It cannot confirm that the
 // limit is still in force, so it puts the message back.
 func TestRestoredMessageWaitsForHighWaterMark(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, catchUp := h.ClearPolicyWithLag(t, "max-length", int64(5))
 		s.PublishNumbers(t, "q", 10)
 		h.SetLeader(1, h.Nodes[1])

@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +12,6 @@ import (
 	"warren/broker/browse"
 	"warren/broker/shard"
 	"warren/broker/topology/arguments"
-	"warren/fsm/meta"
 	"warren/internal/budget"
 	"warren/mq"
 	"warren/mq/format"
@@ -68,7 +66,7 @@ func (q *keyedQueue) answer(v mq.Verdict, body string) {
 }
 
 func withKeyedQueue(t *testing.T, queueArgs []any, test func(q *keyedQueue)) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) { test(newKeyedQueue(t, h, queueArgs...)) })
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) { test(newKeyedQueue(t, h, queueArgs...)) })
 }
 
 func TestKeyHasOneUnacknowledgedMessage(t *testing.T) {
@@ -266,7 +264,7 @@ func TestLookAheadIsBoundedAndNamesTheKey(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		const lookAhead, backlog = 1000, 5000
 		memory := budget.New(1 << 30)
-		h := brokertest.BuildCluster(t, 1, 1, brokertest.TinyMemory, func(_ int, o *broker.Options) { o.Limits.LookAheadMessages, o.Budget = lookAhead, memory }).WithNewestLevel(t)
+		h := brokertest.BuildCluster(t, 1, 1, brokertest.TinyMemory, func(_ int, o *broker.Options) { o.Limits.LookAheadMessages, o.Budget = lookAhead, memory })
 		h.AwaitLeaders(t)
 		q, n := newKeyedQueue(t, h), h.Nodes[0]
 		q.send("b1 b2" + strings.Repeat(" a"+strings.Repeat("x", 500), backlog) + " c1")
@@ -298,7 +296,7 @@ func TestLookAheadGrowsWithTheBudget(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		memory := budget.New(1 << 30)
 		account := memory.Account(budget.MessageKeys)
-		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Budget = memory }).WithNewestLevel(t)
+		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Budget = memory })
 		h.AwaitLeaders(t)
 		q := newKeyedQueue(t, h)
 		account.Add(account.Limit())
@@ -317,11 +315,6 @@ func TestKeyedDeclarationsAreChecked(t *testing.T) {
 		_, err := h.Nodes[0].Connect(t).Change(t.Context(), mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args(a...)})
 		return err
 	}
-	if _, err := h.Nodes[0].Propose(t.Context(), meta.SetLevel(meta.LevelKeyOrder-1)); err != nil {
-		t.Fatal(err)
-	}
-	brokertest.WantCode(t, declare(queuearg.GroupHeader, "k"), mq.NotImplemented, fmt.Sprint("x-group-header needs feature level ", meta.LevelKeyOrder))
-	h.WithNewestLevel(t)
 	for text, a := range map[string][]any{
 		"name of a header":              {queuearg.GroupHeader, ""},
 		"unacceptable_type":             {queuearg.GroupHeader, int32(1)},

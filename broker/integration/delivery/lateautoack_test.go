@@ -16,7 +16,7 @@ func TestNoAckGetTimeoutLosesNothing(t *testing.T) {
 		"late response": func(_ *testing.T, h *brokertest.Cluster) { time.AfterFunc(1100*time.Millisecond, h.Nodes[1].Pause()) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				p := h.DeclareWithMessages(t, mq.QueueDeclare{})
 				h.SetLeader(1, h.Nodes[1])
 				brokertest.AdvanceTime(time.Second)
@@ -33,7 +33,7 @@ func TestNoAckGetTimeoutLosesNothing(t *testing.T) {
 }
 
 func TestNoAckConsumeTimeoutLosesNothing(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		p := h.DeclareWithMessages(t, mq.QueueDeclare{})
 		h.SetLeader(1, h.Nodes[1])
 		p.MustSettle(t, mq.Requeue, p.MustGet(t, "q")) // commits the delivered high-water mark

@@ -13,7 +13,7 @@ import (
 // The reject is in transit when the consumer timeout requeues the message. The leader then withdraws the
 // requeued message to enforce the length limit, but cannot confirm that the limit is still in force.
 func TestRejectOverridesWithdrawalForLimit(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, consumer, in := h.Nodes[0].Connect(t), h.Nodes[2].Connect(t), brokertest.NewInbox()
 		s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs("x-consumer-timeout", int32(5000))}, mq.QueueDeclare{Name: "dead", Durable: true})
 		h.Administer(brokertest.PolicyOf("^q$", "max-length", int64(1)))
@@ -38,7 +38,7 @@ func TestRejectOverridesWithdrawalForLimit(t *testing.T) {
 // The ack is in transit when the consumer timeout requeues the message, and the consumer's node crashes
 // before the ack is committed.
 func TestLostLateAckDoesNotBlockRequeue(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, lateClient, in := h.Nodes[0].Connect(t), h.Nodes[2].Connect(t), brokertest.NewInbox()
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-consumer-timeout", int32(5000), "x-delivery-limit", int32(5))})
 		id := lateClient.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)

@@ -9,22 +9,16 @@ import (
 
 	"warren/broker/brokertest"
 	"warren/broker/peer"
-	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/internal/testwait"
 	"warren/mq"
 )
 
-// newLendingCluster returns a cluster at a feature level that lends large bodies: the leader sends a
-// reference, and the consumer's node fetches the body. The first node leads the queue "q".
+// newLendingCluster returns a cluster whose first node leads the queue "q". For a large body, the leader sends a
+// reference, and the consumer's node fetches the body.
 func newLendingCluster(t *testing.T, n int) *brokertest.Cluster {
 	t.Helper()
 	h := brokertest.NewCluster(t, n, 1)
-	h.AwaitLevels(t)
-	h.RaiseLevel(t)
-	for _, n := range h.Nodes {
-		testwait.For(t, "the feature level to rise", func() bool { return n.View().Level() >= meta.LevelParts })
-	}
 	h.Nodes[0].Connect(t).MustDeclare(t, brokertest.DurableQueue)
 	return h
 }
@@ -160,29 +154,6 @@ func TestLargeMessageSentInSmallFrames(t *testing.T) {
 	if longest > peer.PieceBytes+100 {
 		t.Errorf("longest frame has %d bytes, want about peer.PieceBytes at most", longest)
 	}
-}
-
-func TestNoLendingBelowFeatureLevel(t *testing.T) {
-	h := brokertest.NewCluster(t, 2, 1)
-	leader, home := h.Nodes[0], h.Nodes[1]
-	s, in := home.Connect(t), brokertest.NewInbox()
-	s.MustDeclare(t, brokertest.DurableQueue)
-	s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	_, name := mustConsumeReplies(t, s, in)
-	h.Mu.Lock()
-	h.OnFrame = func(_, to mq.NodeID, frame []byte) {
-		if to == home.ID && (frame[0] == peer.FrameBodyRef || frame[0] == peer.FrameDirectBodyRef) {
-			t.Error("sent a frame type that an older build does not know")
-		}
-	}
-	h.Mu.Unlock()
-	p := leader.Connect(t)
-	p.PublishTo(t, "", "q", lentBody("1"), -1)
-	brokertest.WantBodyNames(t, in, "1")
-	p.PublishTo(t, "", "q", lentBody("2"), -1)
-	brokertest.WantBodyNames(t, in, "1", "2")
-	p.Reply(t, name, lentBody("3"), false)
-	brokertest.WantBodyNames(t, in, "1", "2", "3")
 }
 
 // A body lent to the local node is not copied, unless its headers change.

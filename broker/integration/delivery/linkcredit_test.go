@@ -7,8 +7,6 @@ import (
 
 	"warren/broker/brokertest"
 	"warren/broker/dispatch"
-	"warren/broker/peer"
-	"warren/internal/fields"
 	"warren/internal/testwait"
 	"warren/mq"
 )
@@ -60,44 +58,6 @@ func TestLeaderChangeRespectsUnreadDeliveries(t *testing.T) {
 			})
 		}
 	}
-}
-
-// An older node does not report unread deliveries, so the leader grants the full link credit.
-func TestOlderNodeGetsFullCreditAfterLeaderChange(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 2, 1)
-		h.Mu.Lock()
-		h.AlterFrame = func(_, _ mq.NodeID, frame []byte) []byte {
-			if frame[0] != peer.FrameResume {
-				return frame
-			}
-			p := fields.Read(frame[1:])
-			p.Uint() // group
-			p.Uint() // term
-			p.Uint() // incarnation
-			for range p.Count() {
-				p.Uint() // queue
-				peer.ReadAttachment(&p)
-			}
-			peer.ReadUnacked(&p)
-			p.Uint() // metadata index
-			return frame[:len(frame)-len(p.Rest())]
-		}
-		h.Mu.Unlock()
-		s, in := h.Nodes[1].Connect(t), brokertest.NewInbox()
-		s.MustDeclare(t, brokertest.DurableQueue)
-		const total = 2*dispatch.LinkMessages + 100
-		publishRepeated(t, s, "q", total, "m")
-		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-		<-time.After(time.Second)
-		h.SetLeader(1, h.Nodes[1])
-		<-time.After(time.Second)
-		if n := len(in.All()); n != 2*dispatch.LinkMessages {
-			t.Errorf("got %d messages, want twice the link credit", n)
-		}
-		s.ReturnCredit(in, 0, 100)
-		testwait.For(t, "the remaining messages", func() bool { return len(in.All()) == total })
-	})
 }
 
 // The new group's leader receives the credit before it learns of the relocation.

@@ -25,7 +25,7 @@ type deviceCluster struct {
 func runWithDevices(t *testing.T, test func(*testing.T, *deviceCluster)) {
 	t.Helper()
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := &deviceCluster{Cluster: brokertest.NewCluster(t, 3, 1).WithNewestLevel(t), observed: brokertest.NewInbox()}
+		h := &deviceCluster{Cluster: brokertest.NewCluster(t, 3, 1), observed: brokertest.NewInbox()}
 		h.AwaitLeaders(t)
 		h.observer = h.Nodes[1].Connect(t)
 		h.observer.MustChange(t, mq.QueueDeclare{Name: "observed", Durable: true}, mq.QueueBind{Queue: "observed", Exchange: "amq.topic", RoutingKey: "#"})

@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/broker"
 	"warren/broker/brokertest"
 	"warren/broker/shard"
 	"warren/fsm/meta"
@@ -123,14 +122,6 @@ func checkMQTTError(t *testing.T, err error, want mq.Code) {
 	if e, ok := errors.AsType[*mq.Error](err); !ok || e.Code != want {
 		t.Fatalf("error %v, want code %d", err, want)
 	}
-}
-
-func TestMQTTRefusedBelowItsLevel(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Level = meta.LevelMQTT - 1 })
-		_, err := tryConnect(t, h.Nodes[0], "guest", mqtt.Connect{})
-		checkMQTTError(t, err, mq.NotImplemented)
-	})
 }
 
 func TestMQTTWill(t *testing.T) {

@@ -26,7 +26,7 @@ func publishWithoutWaiting(t *testing.T, s *brokertest.Client, exchange, key str
 
 // openWithTwoGroups returns a client of the first node. Queue "one" is in group 1, and "two" in group 2.
 func openWithTwoGroups(t *testing.T) (*brokertest.Cluster, *brokertest.Client) {
-	h := brokertest.NewCluster(t, 2, 2).WithNewestLevel(t)
+	h := brokertest.NewCluster(t, 2, 2)
 	h.AwaitLeaders(t)
 	s := h.Nodes[0].Connect(t)
 	s.MustDeclare(t, mq.QueueDeclare{Name: "one", Durable: true})

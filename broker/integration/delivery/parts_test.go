@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"testing"
 
@@ -13,18 +12,6 @@ import (
 	"warren/internal/testwait"
 	"warren/mq"
 )
-
-// newPartsCluster returns a cluster at a feature level that sends large messages in parts.
-func newPartsCluster(t *testing.T, n, groups int) *brokertest.Cluster {
-	t.Helper()
-	h := brokertest.NewCluster(t, n, groups)
-	h.AwaitLevels(t)
-	h.RaiseLevel(t)
-	for _, n := range h.Nodes {
-		testwait.For(t, "the feature level to rise", func() bool { return n.View().Level() == meta.LevelNewest })
-	}
-	return h
-}
 
 // failProposalsAfter lets a group commit the given number of entries, and fails all later proposals until
 // unblock is called. stopped is closed at the first failure.
@@ -50,7 +37,7 @@ const largeBodyBytes = 5*outbox.PartBytes + 1000
 
 func TestLargeMessageSurvivesLeaderChange(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := newPartsCluster(t, 3, 1)
+		h := brokertest.NewCluster(t, 3, 1)
 		s := h.Nodes[2].Connect(t)
 		s.MustDeclare(t, brokertest.DurableQueue)
 		const bodyBytes = 15*outbox.PartBytes + 1000 // too large for five entries, however the parts are packed
@@ -83,7 +70,7 @@ func TestLargeMessageSurvivesLeaderChange(t *testing.T) {
 
 func TestLargeMessageKeepsChannelOrder(t *testing.T) {
 	for _, durable := range []bool{true, false} {
-		h := newPartsCluster(t, 3, 1)
+		h := brokertest.NewCluster(t, 3, 1)
 		s, other := h.Nodes[1].Connect(t), h.Nodes[2].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: durable})
 		bodies := []string{"a", strings.Repeat("b", largeBodyBytes), "c", strings.Repeat("d", outbox.PartBytes+1), strings.Repeat("e", outbox.PartBytes), "f"}
@@ -104,7 +91,7 @@ func TestLargeMessageKeepsChannelOrder(t *testing.T) {
 
 func TestFullQueueRefusesLargeMessage(t *testing.T) {
 	for _, overflow := range []string{"reject-publish", "reject-publish-dlx"} {
-		h := newPartsCluster(t, 3, 1)
+		h := brokertest.NewCluster(t, 3, 1)
 		s := h.Nodes[1].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-overflow", overflow, "x-max-length-bytes", int32(4*outbox.PartBytes),
@@ -124,7 +111,7 @@ func TestFullQueueRefusesLargeMessage(t *testing.T) {
 }
 
 func TestLargeMessageDeadLetteredInParts(t *testing.T) {
-	h := newPartsCluster(t, 2, 2)
+	h := brokertest.NewCluster(t, 2, 2)
 	brokertest.SetUpDeadLettering(t, h)
 	s := h.Nodes[1].Connect(t)
 	body := strings.Repeat("b", largeBodyBytes)
@@ -139,33 +126,9 @@ func TestLargeMessageDeadLetteredInParts(t *testing.T) {
 	brokertest.WantDeath(t, d, "q", address.Rejected, 1)
 }
 
-func TestOversizedMessageRefusedBelowFeatureLevel(t *testing.T) {
-	h := brokertest.NewCluster(t, 2, 1)
-	s := h.Nodes[1].Connect(t)
-	s.MustDeclare(t, brokertest.DurableQueue)
-	s.PublishTo(t, "", "q", strings.Repeat("b", largeBodyBytes), -1) // in one batch
-	if got := len(s.MustGet(t, "q").Content.Body()); got != largeBodyBytes {
-		t.Errorf("got %d bytes, want %v", got, largeBodyBytes)
-	}
-	if version := h.Nodes[1].RawState(t, 1)[0]; version > 1 {
-		t.Errorf("state format version = %d, want at most 1", version)
-	}
-	p := &mq.Publish{Content: append(mq.NewContent("", "q", []byte{0, 0}, 0), make([]byte, outbox.WholeBytesMax)...), ExpirationMs: -1}
-	const want = "message size 32505856 is larger than configured max size 32505856"
-	for name, publish := range map[string]func() error{
-		"publish": func() error { _, err := s.Publish(t.Context(), p); return err },
-		"in tx":   func() error { return s.Check(t.Context(), p) },
-	} {
-		var e *mq.Error
-		if err := publish(); !errors.As(err, &e) || e.Code != mq.PreconditionFailed || !strings.Contains(e.Error(), want) {
-			t.Errorf("%s: err = %v, want the message size error", name, err)
-		}
-	}
-}
-
 func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := newPartsCluster(t, 3, 1)
+		h := brokertest.NewCluster(t, 3, 1)
 		home := h.Nodes[2]
 		s := home.Connect(t)
 		s.MustDeclare(t, brokertest.DurableQueue)
@@ -205,7 +168,7 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 // A node that was unreachable for long gets a new incarnation, and its clients keep publishing.
 func TestLargeMessageSurvivesNewIncarnation(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) { // in real time, the view lease can end during the pause
-		h := newPartsCluster(t, 3, 1)
+		h := brokertest.NewCluster(t, 3, 1)
 		home := h.Nodes[2]
 		s, acks := home.Connect(t), brokertest.NewConfirms()
 		s.MustDeclare(t, brokertest.DurableQueue)

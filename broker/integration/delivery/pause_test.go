@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"bytes"
-	"strings"
 	"testing"
 
 	"warren/broker/brokertest"
@@ -15,7 +14,6 @@ func TestPauseStopsOnlyDeliveries(t *testing.T) {
 	for _, durable := range []bool{true, false} {
 		brokertest.RunSimulated(t, func(t *testing.T) {
 			h := brokertest.NewCluster(t, 3, 1)
-			h.RaiseLevel(t)
 			h.Nodes[0].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: durable})
 			s, in := h.Nodes[1].Connect(t), brokertest.NewInbox()
 			publishConfirmed(t, s, 3)
@@ -46,7 +44,6 @@ func TestPauseBindsLeadersWithStaleViews(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			brokertest.RunSimulated(t, func(t *testing.T) {
 				h := brokertest.NewCluster(t, 3, 1)
-				h.RaiseLevel(t)
 				s, in, stale := h.Nodes[0].Connect(t), brokertest.NewInbox(), h.Nodes[2]
 				fillQueue(t, s, 0, nil)
 				s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
@@ -94,7 +91,6 @@ func TestPauseFromSnapshotApplies(t *testing.T) {
 func TestPauseSurvivesMoveToAnotherGroup(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 3, 2)
-		h.RaiseLevel(t)
 		s, in := h.Nodes[1].Connect(t), brokertest.NewInbox()
 		fillQueue(t, s, 3, nil)
 		s.SetPaused(t, true)
@@ -123,7 +119,6 @@ func TestLimitsApplyToPausedQueueWithConsumer(t *testing.T) {
 	} {
 		brokertest.RunSimulated(t, func(t *testing.T) {
 			h := brokertest.NewCluster(t, 2, 2)
-			h.RaiseLevel(t)
 			s, in := h.Nodes[1].Connect(t), brokertest.NewInbox()
 			s.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 			fillQueue(t, s, 0, append(brokertest.Args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead"), c.arguments...))
@@ -141,20 +136,7 @@ func TestLimitsApplyToPausedQueueWithConsumer(t *testing.T) {
 func TestUnusedPausedQueueExpires(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 2, 1)
-		h.RaiseLevel(t)
 		h.Nodes[1].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Paused: true, Args: brokertest.Args("x-expires", int32(300))})
 		testwait.For(t, "the expiry", func() bool { return h.IsQueueDeleted("q") })
-	})
-}
-
-func TestPauseIsRefusedBelowItsLevel(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		s := brokertest.NewCluster(t, 1, 1).Nodes[0].Connect(t)
-		fillQueue(t, s, 0, nil)
-		for _, op := range []mq.Op{mq.QueuePause{Name: "q", Paused: true}, mq.QueuePause{Name: "q"}, mq.QueueDeclare{Name: "r", Durable: true, Paused: true}} {
-			if _, err := s.Change(t.Context(), op); err == nil || !strings.Contains(err.Error(), "pausing a queue needs feature level 18") {
-				t.Errorf("%+v: %v", op, err)
-			}
-		}
 	})
 }

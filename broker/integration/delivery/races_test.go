@@ -387,7 +387,7 @@ func TestAutoDeleteRetriedAfterMetadataElection(t *testing.T) {
 func TestOnlyActiveDeclareCancelsAutoDeleteRetry(t *testing.T) {
 	for name, passive := range map[string]bool{"active": false, "passive": true} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s, d := h.Nodes[1].Connect(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 				s.MustDeclare(t, d)
 				id := s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())
@@ -410,7 +410,7 @@ func TestOnlyActiveDeclareCancelsAutoDeleteRetry(t *testing.T) {
 }
 
 func TestDeclareCancelsAutoDeleteAwaitingResume(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, d := h.Nodes[0].Connect(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.MustDeclare(t, d)
 		id := s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())
@@ -433,7 +433,7 @@ func TestDeclareCancelsAutoDeleteAwaitingResume(t *testing.T) {
 // One client ends its consumer. Another client redeclares the queue before the detach request reaches the
 // leader.
 func TestDeclareCancelsAutoDeleteFromLateDetach(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, oldConsumer, d := h.Nodes[0].Connect(t), h.Nodes[2].Connect(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.MustDeclare(t, d)
 		oldConsumer.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())
@@ -462,7 +462,7 @@ func TestDeclareCancelsAutoDeleteFromLateDetach(t *testing.T) {
 // The leader that receives the detach cannot know that its predecessor served a declare.
 func TestLateDetachAutoDeletesOnlyUnderSameLeader(t *testing.T) {
 	for _, failover := range []bool{false, true} {
-		brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 			s, oldConsumer, d := h.Nodes[0].Connect(t), h.Nodes[2].Connect(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 			s.MustDeclare(t, d)
 			oldConsumer.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())

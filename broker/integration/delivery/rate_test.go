@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -40,7 +39,6 @@ func publishConfirmed(t *testing.T, s *brokertest.Client, n int) (accepted int) 
 func TestDeliveryRateIsSharedAndSavesNoBurst(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 3, 1)
-		h.RaiseLevel(t)
 		fillQueue(t, h.Nodes[0].Connect(t), 500, brokertest.Args("x-max-delivery-rate", int32(50)))
 		brokertest.AdvanceTime(time.Minute)
 		in := brokertest.NewInbox()
@@ -57,7 +55,6 @@ func TestDeliveryRateIsSharedAndSavesNoBurst(t *testing.T) {
 func TestDeliveryRateHoldsAcrossFailovers(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 3, 1)
-		h.RaiseLevel(t)
 		s, in := h.Nodes[0].Connect(t), brokertest.NewInbox()
 		fillQueue(t, s, 500, brokertest.Args("x-max-delivery-rate", int32(50)))
 		start := time.Now()
@@ -75,7 +72,6 @@ func TestDeliveryRateHoldsAcrossFailovers(t *testing.T) {
 func TestGetsAndConsumersTakeTurnsAtTheRate(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 2, 1)
-		h.RaiseLevel(t)
 		s, in := h.Nodes[1].Connect(t), brokertest.NewInbox()
 		fillQueue(t, s, 100, brokertest.Args("x-max-delivery-rate", int32(1)))
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
@@ -95,7 +91,6 @@ func TestGetsAndConsumersTakeTurnsAtTheRate(t *testing.T) {
 func TestManyGetsDoNotTimeOutAtTheRate(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 2, 1)
-		h.RaiseLevel(t)
 		s := h.Nodes[1].Connect(t)
 		fillQueue(t, s, 200, brokertest.Args("x-max-delivery-rate", int32(1)))
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())
@@ -122,7 +117,6 @@ func TestManyGetsDoNotTimeOutAtTheRate(t *testing.T) {
 func TestDeliveryRateFollowsPolicies(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 2, 1)
-		h.RaiseLevel(t)
 		s, in := h.Nodes[1].Connect(t), brokertest.NewInbox()
 		fillQueue(t, s, 300, nil)
 		h.Administer(brokertest.PolicyOf("^q$", "max-delivery-rate", int64(1)))
@@ -153,7 +147,6 @@ func TestLengthLimitHoldsBehindDeliveryRate(t *testing.T) {
 	for _, overflow := range []string{"drop-head", "reject-publish"} {
 		brokertest.RunSimulated(t, func(t *testing.T) {
 			h := brokertest.NewCluster(t, 2, 1)
-			h.RaiseLevel(t)
 			s := h.Nodes[1].Connect(t)
 			fillQueue(t, s, 0, brokertest.Args("x-max-delivery-rate", int32(1), "x-max-length", int32(5), "x-overflow", overflow))
 			s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())
@@ -174,24 +167,10 @@ func TestInvalidStoredDeliveryRateIsNoLimit(t *testing.T) {
 			if _, err := h.Nodes[0].Propose(t.Context(), declare, brokertest.PolicyOf("^q$", "max-delivery-rate", value)); err != nil {
 				t.Fatal(err)
 			}
-			h.RaiseLevel(t)
 			s, in := h.Nodes[0].Connect(t), brokertest.NewInbox()
 			publishConfirmed(t, s, 20)
 			s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 			in.ExpectDeliveries(t, 20)
 		})
 	}
-}
-
-func TestDeliveryRateIsRefusedBelowItsLevel(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		n := brokertest.NewCluster(t, 1, 1).Nodes[0]
-		_, declareErr := n.Connect(t).Change(t.Context(), mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-max-delivery-rate", int32(1))})
-		_, policyErr := n.Operator().Administer(t.Context(), brokertest.PolicyOf("^q$", "max-delivery-rate", int64(1)))
-		for _, err := range []error{declareErr, policyErr} {
-			if err == nil || !strings.Contains(err.Error(), "max-delivery-rate needs feature level 18") {
-				t.Errorf("got %v", err)
-			}
-		}
-	})
 }

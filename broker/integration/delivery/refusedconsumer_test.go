@@ -52,7 +52,7 @@ func TestRefusedConsumerKeepsCredit(t *testing.T) {
 }
 
 func TestDisconnectedRefusedConsumerPreventsAutoDelete(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		p, s, in := h.Nodes[0].Connect(t), h.Nodes[2].Connect(t), brokertest.NewInbox()
 		p.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true})
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)

@@ -12,7 +12,7 @@ import (
 // withReserve runs a test just after a client has fetched messages quickly, so that the leader has reserved more.
 func withReserve(t *testing.T, test func(t *testing.T, h *brokertest.Cluster, s *brokertest.Client)) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 3, 1).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 3, 1)
 		s := h.Nodes[0].Connect(t)
 		s.MustDeclare(t, brokertest.DurableQueue)
 		s.PublishNumbers(t, "q", 100)
@@ -83,7 +83,7 @@ func TestLoweringKeepsTheFlagOfARestoredMessage(t *testing.T) {
 }
 
 func TestPurgeLeavesAConsumerItsCreditInAKeyedQueue(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		const keys, perKey = 10, 20
 		s, in := h.Nodes[0].Connect(t), brokertest.NewInbox()
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-group-header", "key")})

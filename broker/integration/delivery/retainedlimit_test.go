@@ -16,7 +16,7 @@ func TestNewRetainedTopicsAreRefusedWithoutMemory(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		memory := budget.New(1 << 30)
 		memory.Override(budget.RetainedTopics, 1)
-		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Budget = memory }).WithNewestLevel(t)
+		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Budget = memory })
 		h.AwaitLeaders(t)
 		for _, step := range []struct {
 			topic, payload string

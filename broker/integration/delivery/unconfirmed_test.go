@@ -47,7 +47,7 @@ func publishInMinority(t *testing.T, h *brokertest.Cluster, exchange string, n i
 
 func TestUnconfirmedPublishesSurviveOutageAndClose(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		s, p, want := publishInMinority(t, h, "", 40)
 		_ = s.Close() // Close fails, because the node cannot reach the metadata leader
 		<-time.After(3 * peer.ResponseTimeout)
@@ -65,7 +65,7 @@ func TestUnconfirmedPublishesSurviveOutageAndClose(t *testing.T) {
 
 func TestGetDoesNotOvertakeHeldPublishes(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		s, _, want := publishInMinority(t, h, "", 3)
 		h.Reconnect(h.Nodes[0], h.Nodes[2])
 		h.Reconnect(h.Nodes[1], h.Nodes[2])
@@ -77,7 +77,7 @@ func TestGetDoesNotOvertakeHeldPublishes(t *testing.T) {
 
 func TestHeldMandatoryPublishRejectedAfterUnbind(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		_, p, _ := publishInMinority(t, h, "amq.fanout", 1)
 		h.Nodes[0].Connect(t).MustChange(t, mq.QueueUnbind{Queue: "q", Exchange: "amq.fanout"})
 		h.Reconnect(h.Nodes[0], h.Nodes[2])
@@ -88,7 +88,7 @@ func TestHeldMandatoryPublishRejectedAfterUnbind(t *testing.T) {
 
 func TestStopRejectsHeldPublishes(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		_, p, _ := publishInMinority(t, h, "", 2)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

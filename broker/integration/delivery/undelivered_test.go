@@ -22,7 +22,7 @@ func takeFlags(t *testing.T, s *brokertest.Client) (flags []bool) {
 }
 
 func TestNewLeaderFlagsOnlyDeliveredMessages(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s, worker := h.DeclareWithMessages(t, mq.QueueDeclare{}), h.Nodes[2].Connect(t)
 		worker.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, brokertest.NewInbox())
 		brokertest.AdvanceTime(time.Second)
@@ -42,7 +42,7 @@ func TestNewLeaderFlagsOnlyDeliveredMessages(t *testing.T) {
 
 // The second leader delivers what the first has listed as undelivered, and its own list is lost.
 func TestUndeliveredListOfAnEarlierTermIsIgnored(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, worker := h.DeclareWithMessages(t, mq.QueueDeclare{}), h.Nodes[1].Connect(t)
 		worker.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, brokertest.NewInbox())
 		brokertest.AdvanceTime(time.Second)

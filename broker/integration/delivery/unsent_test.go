@@ -3,28 +3,13 @@ package delivery
 import (
 	"testing"
 
-	"warren/broker"
 	"warren/broker/brokertest"
-	"warren/fsm/meta"
 	"warren/internal/testwait"
 	"warren/mq"
 )
 
-// newUnsentCluster returns three nodes at the newest feature level or, if belowLevelUnsent is set, at the
-// level before meta.LevelUnsent.
-func newUnsentCluster(t *testing.T, belowLevelUnsent bool) *brokertest.Cluster {
-	h := brokertest.BuildCluster(t, 3, 1, 0, func(_ int, o *broker.Options) {
-		if belowLevelUnsent {
-			o.Level = meta.LevelUnsent - 1
-		}
-	})
-	h.AwaitLevels(t)
-	h.RaiseLevel(t)
-	return h
-}
-
 func TestUnsentDoesNotCountAsDelivery(t *testing.T) {
-	h := newUnsentCluster(t, false)
+	h := brokertest.NewCluster(t, 3, 1)
 	s := h.Nodes[2].Connect(t)
 	s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-delivery-limit", int32(2))})
 	s.PublishTo(t, "", "q", "m", -1)
@@ -43,32 +28,20 @@ func TestUnsentDoesNotCountAsDelivery(t *testing.T) {
 	h.AwaitQEmpty(t)
 }
 
-func TestUnsentRequeuedByOlderLeader(t *testing.T) {
-	h := newUnsentCluster(t, true)
-	s := h.Nodes[2].Connect(t)
-	s.MustDeclare(t, brokertest.DurableQueue)
-	s.PublishTo(t, "", "q", "m", -1)
-	s.MustSettle(t, mq.Unsent, s.AwaitGet(t))
-	s.MustSettle(t, mq.Ack, s.AwaitGet(t))
-	h.AwaitQEmpty(t)
-}
-
 func TestChannelCreditLimitsDeliveries(t *testing.T) {
 	for _, c := range []struct {
 		name             string
-		olderLeader      bool
 		prefetch, credit uint32
 		want             int
 	}{
-		{"unlimited", false, 0, 0, 9},
-		{"credit below the prefetch", false, 4, 3, 3},
-		{"credit above the prefetch", false, 4, 5, 4},
-		{"without a prefetch", false, 0, 3, 3},
-		{"none", false, 4, mq.NoCredit, 0},
-		{"no credit, with an older leader", true, 0, mq.NoCredit, 1},
+		{"unlimited", 0, 0, 9},
+		{"credit below the prefetch", 4, 3, 3},
+		{"credit above the prefetch", 4, 5, 4},
+		{"without a prefetch", 0, 3, 3},
+		{"none", 4, mq.NoCredit, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := newUnsentCluster(t, c.olderLeader)
+			h := brokertest.NewCluster(t, 3, 1)
 			s := h.Nodes[1].Connect(t)
 			s.MustDeclare(t, brokertest.DurableQueue)
 			in := brokertest.NewInbox()

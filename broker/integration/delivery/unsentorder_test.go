@@ -10,7 +10,7 @@ import (
 // A channel that closes or lacks credit returns, as mq.Unsent, the deliveries that its client never received.
 func TestOvertakenUnsentFlaggedRedelivered(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := newUnsentCluster(t, false)
+		h := brokertest.NewCluster(t, 3, 1)
 		s, closingInbox, otherInbox := h.Nodes[1].Connect(t), brokertest.NewInbox(), brokertest.NewInbox()
 		s.MustDeclare(t, brokertest.DurableQueue)
 		s.PublishNumbers(t, "q", 2)
@@ -30,7 +30,7 @@ func TestOvertakenUnsentFlaggedRedelivered(t *testing.T) {
 
 func TestUnsentInOrderNotFlaggedRedelivered(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		s, in := newUnsentCluster(t, false).Nodes[1].Connect(t), brokertest.NewInbox()
+		s, in := brokertest.NewCluster(t, 3, 1).Nodes[1].Connect(t), brokertest.NewInbox()
 		s.MustDeclare(t, brokertest.DurableQueue)
 		s.PublishNumbers(t, "q", 3)
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)

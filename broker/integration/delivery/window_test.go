@@ -152,7 +152,7 @@ func TestLinkCreditShrinksWhileOutputIsSpooled(t *testing.T) {
 }
 
 func TestConsumersOnProbationUseTheirTurns(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		const messages = 60
 		h.LimitDeliveries()
 		s, in, queues := h.Nodes[1].Connect(t), brokertest.NewInbox(), []string{"a", "b", "c"}
@@ -173,7 +173,7 @@ func TestConsumersOnProbationUseTheirTurns(t *testing.T) {
 
 // After a get, a queue with a rate limit serves its consumers first, even if it has none.
 func TestGetsUseTheirTurns(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		h.LimitDeliveries()
 		s, queues := h.Nodes[1].Connect(t), []string{"a", "b", "c"}
 		get := func(q string) {

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker"
 	"warren/broker/brokertest"
 	"warren/broker/compacted"
 	"warren/broker/compacted/retained"
@@ -60,7 +59,7 @@ func wantRetained(t *testing.T, n *brokertest.Node, filter, want string) {
 }
 
 func TestCompactedWritesApplyOnceInOrderDespiteFailures(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		home, outcomes := h.Nodes[2], make([]compacted.Outcome, 600)
 		mustWrite(t, home, compacted.Write{Key: "k", Header: "-1"})
 		brokertest.FailRandomProposals(h, 1)
@@ -95,7 +94,7 @@ func TestCompactedWritesApplyOnceInOrderDespiteFailures(t *testing.T) {
 }
 
 func TestCompactedQueueHandsOverOnceAcrossFailover(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		home, s := h.Nodes[2], h.Nodes[2].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.RejectPublishArgs(1)})
 		s.PublishTo(t, "", "q", "own", -1)
@@ -121,7 +120,7 @@ func TestCompactedQueueHandsOverOnceAcrossFailover(t *testing.T) {
 }
 
 func TestCompactedQueueHoldsLongKeysAndLargeValues(t *testing.T) {
-	h := brokertest.NewCluster(t, 2, 1).WithNewestLevel(t)
+	h := brokertest.NewCluster(t, 2, 1)
 	key, content := strings.Repeat("k", 65535), contentFor(strings.Repeat("v", 16<<20))
 	mustWrite(t, h.Nodes[1], compacted.Write{Key: key, Content: content})
 	if e, err := h.Nodes[1].Compacted.Get(t.Context(), mapName(), key); err != nil || !bytes.Equal(e.Content, content) {
@@ -134,7 +133,7 @@ func TestCompactedQueueHoldsLongKeysAndLargeValues(t *testing.T) {
 }
 
 func TestCompactedQueueIsScannedFromDisk(t *testing.T) {
-	h := brokertest.NewPagingCluster(t, 2, 1, brokertest.TinyMemory).WithNewestLevel(t)
+	h := brokertest.NewPagingCluster(t, 2, 1, brokertest.TinyMemory)
 	writes := make([]compacted.Write, 5000)
 	for i := range writes {
 		key := fmt.Sprintf("%04d", i*7919%len(writes))
@@ -155,7 +154,7 @@ func TestCompactedQueueIsScannedFromDisk(t *testing.T) {
 }
 
 func TestOldEntriesDoNotPinReplacedMessages(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		home := h.Nodes[1]
 		old := mustWrite(t, home, compacted.Write{Key: "old", Header: "h", Content: contentFor("old")})[0]
 		busy := slices.Repeat([]compacted.Write{{Key: "busy", Content: contentFor(strings.Repeat("x", 16<<10))}}, 100)
@@ -174,7 +173,7 @@ func TestOldEntriesDoNotPinReplacedMessages(t *testing.T) {
 }
 
 func TestReadOfCompactedQueueNeedsLease(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		mustWrite(t, h.Nodes[1], compacted.Write{Key: "k"})
 		h.Nodes[0].NoLease.Store(true)
 		defer h.Nodes[0].NoLease.Store(false)
@@ -185,7 +184,7 @@ func TestReadOfCompactedQueueNeedsLease(t *testing.T) {
 }
 
 func TestLaggingNodeDoesNotMissFirstWrite(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		lagging := h.Nodes[2]
 		wantRetained(t, lagging, "#", "") // requests a View lease
 		brokertest.AdvanceTime(time.Millisecond)
@@ -199,14 +198,8 @@ func TestLaggingNodeDoesNotMissFirstWrite(t *testing.T) {
 	})
 }
 
-func TestCompactedQueueNeedsFeatureLevel(t *testing.T) {
-	h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Level = meta.LevelMQTT - 1 })
-	_, err := h.Nodes[0].Compacted.Write(t.Context(), mapName(), &compacted.Write{Key: "k"})
-	brokertest.WantCode(t, err, mq.NotImplemented, "feature level 20")
-}
-
 func TestCompactedQueueIsNotCountedAndEndsWithItsVHost(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		n := h.Nodes[0]
 		mustRetain(t, n, "a", "1", 0)
 		mustRetain(t, n, "a", "2", 0)
@@ -224,7 +217,7 @@ func TestCompactedQueueIsNotCountedAndEndsWithItsVHost(t *testing.T) {
 }
 
 func TestRetainedMessagesAreReplacedClearedAndDeleted(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		a, b := h.Nodes[1], h.Nodes[2]
 		wantRetained(t, b, "#", "")
 		if found, err := b.Retained.Delete(t.Context(), "/", "a"); found || err != nil || b.View().CompactedQueue("/", retained.QueueName) != nil {
@@ -249,7 +242,7 @@ func TestRetainedMessagesAreReplacedClearedAndDeleted(t *testing.T) {
 }
 
 func TestRetainedMessagesExpireAndFreeTheirQuota(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		n, body := h.Nodes[1], strings.Repeat("x", 600)
 		n.Retained.SetMaxBytes(1000)
 		mustRetain(t, n, "a", body, time.Now().Add(time.Second).UnixMilli())
@@ -268,7 +261,7 @@ func TestRetainedMessagesExpireAndFreeTheirQuota(t *testing.T) {
 }
 
 func TestRepeatedWillKeepsNewerRetainedState(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		retainWill := func(n *brokertest.Node) {
 			if err := n.Retained.SetOnce(t.Context(), "/", "state", contentFor("offline"), 0, "will"); err != nil {
 				t.Fatal(err)

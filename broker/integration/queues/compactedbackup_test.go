@@ -43,7 +43,7 @@ func (saved savedEntries) restore(t *testing.T, n *brokertest.Node) (added int) 
 
 func TestRetainedMessagesAreRestoredOnceAsCaptured(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		source := brokertest.BuildCluster(t, 2, 2, brokertest.TinyMemory, func(_ int, o *broker.Options) { o.Limits.BackupPageBytes = 100 }).WithNewestLevel(t).Nodes[1]
+		source := brokertest.BuildCluster(t, 2, 2, brokertest.TinyMemory, func(_ int, o *broker.Options) { o.Limits.BackupPageBytes = 100 }).Nodes[1]
 		large := strings.Repeat("x", 700<<10)
 		for _, pair := range strings.Fields("d=old c=3 large=" + large + " b=2 a=1 d=4") {
 			topic, body, _ := strings.Cut(pair, "=")
@@ -53,7 +53,7 @@ func TestRetainedMessagesAreRestoredOnceAsCaptured(t *testing.T) {
 		mustRetain(t, source, "a", "after the capture", 0)
 		saved := readEntries(t, r)
 
-		target := brokertest.NewCluster(t, 1, 1).WithNewestLevel(t).Nodes[0]
+		target := brokertest.NewCluster(t, 1, 1).Nodes[0]
 		mustRetain(t, target, "b", "newer", 0)
 		if added := saved.restore(t, target); added != 4 {
 			t.Errorf("%d entries were added, want 4", added)
@@ -67,7 +67,7 @@ func TestRetainedMessagesAreRestoredOnceAsCaptured(t *testing.T) {
 }
 
 func TestBackupHasHandedOverEntryInItsDestination(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		n, s := h.Nodes[2], h.Nodes[2].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.RejectPublishArgs(1)})
 		s.PublishTo(t, "", "q", "own", -1)
@@ -102,7 +102,7 @@ func TestRestoredSessionIsOfflineWithItsMessagesAndWithoutItsWill(t *testing.T) 
 				t.Errorf("the release has the outcome %v, want %v", c.Outcome(1), want)
 			}
 		}
-		source := brokertest.NewCluster(t, 2, 3).WithNewestLevel(t).Nodes[0]
+		source := brokertest.NewCluster(t, 2, 3).Nodes[0]
 		connect(source, "transient", 0)
 		for _, id := range []string{"restored", "active"} {
 			if err := connect(source, id, time.Hour).Store(t.Context(), 1, &mq.Publish{Content: contentFor(id), Confirm: brokertest.NewConfirms()}); err != nil {
@@ -112,7 +112,7 @@ func TestRestoredSessionIsOfflineWithItsMessagesAndWithoutItsWill(t *testing.T) 
 		brokertest.AdvanceTime(time.Second)
 		saved := readEntries(t, source.MustCapture(t))
 
-		target := brokertest.NewCluster(t, 1, 1).WithNewestLevel(t).Nodes[0]
+		target := brokertest.NewCluster(t, 1, 1).Nodes[0]
 		s := target.Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		active := connect(target, "active", time.Hour)

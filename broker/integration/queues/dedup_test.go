@@ -119,7 +119,7 @@ func TestDedupArgumentValidation(t *testing.T) {
 
 func TestDedupExchangeBypassedByOtherRoute(t *testing.T) {
 	for _, bypass := range []string{"aaaa", "zzzz"} { // the bypass sorts before and after the deduplicating exchange in the bindings
-		brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 			s := h.Nodes[0].Connect(t)
 			s.MustChange(t, mq.ExchangeDeclare{Name: "in", Type: "fanout"}, mq.ExchangeDeclare{Name: bypass, Type: "fanout"},
 				mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: brokertest.Args(arguments.CacheSize, int32(10))},

@@ -1,17 +1,14 @@
 package queues
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
-	"warren/broker"
 	"warren/broker/brokertest"
 	"warren/broker/outbox"
 	"warren/broker/peer"
 	"warren/broker/topology/arguments"
-	"warren/fsm/meta"
 	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
@@ -63,7 +60,7 @@ func TestRefusedDedupMessageRetryEnqueuedOnce(t *testing.T) {
 			"message in parts": {bytes: 2 * outbox.PartBytes},
 		} {
 			t.Run(overflow+", "+name, func(t *testing.T) {
-				brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+				brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 					s := declareFullQueueBehindDedup(t, h, !c.transient, "x-overflow", overflow, arguments.DedupExchange, c.queueDeduplicates)
 					body := "m" + strings.Repeat(".", c.bytes)
 					publishWithDedupKey(t, s, body, mq.Refused)
@@ -90,25 +87,18 @@ func TestRefusedDedupMessageRetryEnqueuedOnce(t *testing.T) {
 	}
 }
 
-// Older replicas remember a refused key, and cannot read an entry that releases it.
-func TestRefusedKeyReleasedOnlyAtFeatureLevel(t *testing.T) {
-	for level, want := range map[int]uint32{meta.LevelRefusals - 1: 0, meta.LevelRefusals: 1} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			brokertest.RunSimulated(t, func(t *testing.T) {
-				h := brokertest.BuildCluster(t, 3, 2, 0, func(_ int, o *broker.Options) { o.Level = level }).WithNewestLevel(t)
-				h.AwaitLeaders(t)
-				s := declareFullQueueBehindDedup(t, h, true, "x-overflow", "reject-publish-dlx")
-				publishWithDedupKey(t, s, "m", mq.Refused)
-				s.MustGet(t, "q")
-				publishWithDedupKey(t, s, "m", mq.Confirmed)
-				s.WantReady(t, "q", want)
-			})
-		})
-	}
+func TestRefusedKeyIsReleased(t *testing.T) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+		s := declareFullQueueBehindDedup(t, h, true, "x-overflow", "reject-publish-dlx")
+		publishWithDedupKey(t, s, "m", mq.Refused)
+		s.MustGet(t, "q")
+		publishWithDedupKey(t, s, "m", mq.Confirmed)
+		s.WantReady(t, "q", 1)
+	})
 }
 
 func TestRefusedDeadLetterReleasesDedupKey(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s := declareFullQueueBehindDedup(t, h, true, "x-overflow", "reject-publish-dlx")
 		s.MustDeclare(t, mq.QueueDeclare{Name: "source", Durable: true, Args: brokertest.Args("x-dead-letter-exchange", "once")})
 		s.PublishWithHeaders(t, "", "source", "letter", brokertest.Args(format.DedupHeader, "k"))

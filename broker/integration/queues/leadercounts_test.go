@@ -30,7 +30,7 @@ func deposeLeader(h *brokertest.Cluster, oldLeader *brokertest.Node) {
 }
 
 func TestNewLeaderCountsOnlyAfterResumes(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.DeclareWithMessages(t, mq.QueueDeclare{})
 		h.Nodes[2].Connect(t).ConsumeUnacked(t, "q", brokertest.InitialMessageCount)
 		time.AfterFunc(100*time.Millisecond, h.Nodes[2].Pause())
@@ -45,7 +45,7 @@ func TestNewLeaderCountsOnlyAfterResumes(t *testing.T) {
 func TestDeposedLeaderServesNoCounts(t *testing.T) {
 	for name, op := range map[string]mq.Op{"declare": mq.QueueDeclare{Name: "q", Passive: true}, "purge": mq.QueuePurge{Name: "q"}} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				old := h.Nodes[1]
 				s := old.Connect(t)
 				s.MustDeclare(t, brokertest.DurableQueue)
@@ -71,7 +71,7 @@ func TestCommittedRejectsSurviveDeletionAndFailover(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s := h.DeclareWithMessages(t, mq.QueueDeclare{Args: brokertest.DeadLetterArgs()})
 				s.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 				h.SetLeader(1, h.Nodes[1])
@@ -93,7 +93,7 @@ func TestCommittedRejectsSurviveDeletionAndFailover(t *testing.T) {
 
 // The leader gets current metadata while it waits to delete the queue, and fails before its next commit.
 func TestCommittedRejectsSurviveAutoDeleteByStaleLeader(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, in := h.DeclareWithMessages(t, mq.QueueDeclare{AutoDelete: true, Args: brokertest.DeadLetterArgs()}), brokertest.NewInbox()
 		s.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 		h.SetLeader(1, h.Nodes[1])
@@ -116,7 +116,7 @@ func TestCommittedRejectsSurviveAutoDeleteByStaleLeader(t *testing.T) {
 }
 
 func TestDeclareAwaitingResumesCountsAsUse(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.DeclareWithMessages(t, mq.QueueDeclare{Args: brokertest.Args("x-expires", int32(100))})
 		time.AfterFunc(595*time.Millisecond, h.Nodes[2].Pause()) // ends between two attempts of the declare
 		h.SetLeader(1, h.Nodes[1])
@@ -127,7 +127,7 @@ func TestDeclareAwaitingResumesCountsAsUse(t *testing.T) {
 }
 
 func TestDeposedLeaderServesNoExchangeHistory(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[1].Connect(t)
 		s.MustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true}, brokertest.DurableQueue)
 		deposeLeader(h, h.Nodes[1])

@@ -17,7 +17,7 @@ func TestNodeWithoutMemoryRefusesOnlyNewQueues(t *testing.T) {
 	} {
 		brokertest.RunSimulated(t, func(t *testing.T) {
 			memory := budget.New(1 << 30)
-			h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Budget = memory }).WithNewestLevel(t)
+			h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Budget = memory })
 			h.AwaitLeaders(t)
 			s := h.Nodes[0].Connect(t)
 			s.MustDeclare(t, brokertest.DurableQueue)

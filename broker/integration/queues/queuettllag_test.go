@@ -7,15 +7,13 @@ import (
 
 	"warren/broker"
 	"warren/broker/brokertest"
-	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/internal/wallclock"
 	"warren/mq"
 )
 
 func TestClearedExpiresPolicyOnStaleLeader(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		// The queue never had a consumer, so auto-delete must not delete it either.
 		s, laggingNode := h.DeclareWithMessages(t, mq.QueueDeclare{AutoDelete: true}), h.Nodes[1]
 		h.Administer(brokertest.PolicyOf("^q$", "expires", int64(2000)))
@@ -27,22 +25,6 @@ func TestClearedExpiresPolicyOnStaleLeader(t *testing.T) {
 		<-time.After(5 * time.Second)
 		if h.IsQueueDeleted("q") || s.ReadyCount(t, "q") != brokertest.InitialMessageCount {
 			t.Error("the queue was deleted by a policy that had been cleared")
-		}
-	})
-}
-
-// Without closing, the metadata log decides the deletion, so it checks the policy again.
-func TestPolicyClearOvertakesQueueExpiry(t *testing.T) {
-	brokertest.BelowClosing(t, 1, func(t *testing.T, h *brokertest.Cluster) {
-		h.DeclareWithMessages(t, mq.QueueDeclare{})
-		h.SetLeader(1, h.Nodes[1])
-		h.Administer(brokertest.PolicyOf("^q$", "expires", int64(2000)))
-		deliver := <-h.DelayCall(peer.CallPropose, func(*fields.Reader) bool { return true })
-		h.Administer(meta.PolicyClear{VHost: "/", Name: "p"})
-		deliver()
-		<-time.After(5 * time.Second)
-		if h.IsQueueDeleted("q") {
-			t.Error("the queue was deleted after its policy had been cleared")
 		}
 	})
 }

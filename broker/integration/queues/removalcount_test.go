@@ -9,9 +9,7 @@ import (
 	"warren/mq"
 )
 
-// A group starts to count removals at its first publish after the upgrade. Here a purge or a deletion comes
-// first, and must be counted too.
-func TestFirstRemovalAfterUpgradeCounted(t *testing.T) {
+func TestPurgeAndDeletionAreCounted(t *testing.T) {
 	for reason, op := range map[mq.Removal]mq.Op{mq.Purged: mq.QueuePurge{Name: "q"}, mq.QueueDeleted: mq.QueueDelete{Name: "q"}} {
 		t.Run(reason.String(), func(t *testing.T) {
 			h := brokertest.NewCluster(t, 1, 1)
@@ -22,12 +20,8 @@ func TestFirstRemovalAfterUpgradeCounted(t *testing.T) {
 			s.PublishTo(t, "", "q", "b", -1)
 			id := n.View().Queue("/", "q").ID
 			stats := func() shard.QueueStats { return n.QueueStats([]mq.QueueID{id})[id] }
-			if st := stats(); !st.IsLeader || st.RemovalsKnown {
-				t.Fatalf("before the level is raised: %+v, want unknown removals", st)
-			}
-			h.WithNewestLevel(t)
 			if st := stats(); !st.RemovalsKnown || st.StoredCount != 2 || st.Removed.Total() != 0 {
-				t.Fatalf("after the level is raised: %+v, want 2 stored messages and no removals", st)
+				t.Fatalf("before the removal: %+v, want 2 stored messages and no removals", st)
 			}
 			s.MustChange(t, op)
 			testwait.For(t, "two removals", func() bool { return n.Stats().Shards.Removed[reason] == 2 })

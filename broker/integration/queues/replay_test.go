@@ -105,7 +105,7 @@ func TestHistoryArgumentValidation(t *testing.T) {
 }
 
 func TestBindAwaitsHistoryDuringRelocation(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true})
 		s.PublishWithHeaders(t, "news", "k", "old", nil)

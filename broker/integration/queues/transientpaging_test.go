@@ -27,7 +27,7 @@ type pagedTransient struct {
 
 func withTransientQueue(t *testing.T, args mq.Table, test func(t *testing.T, p pagedTransient)) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewPagingCluster(t, 3, 1, brokertest.TinyMemory).WithNewestLevel(t)
+		h := brokertest.NewPagingCluster(t, 3, 1, brokertest.TinyMemory)
 		h.AwaitLeaders(t)
 		p := pagedTransient{Cluster: h, owner: h.Nodes[1], client: h.Nodes[2].Connect(t)}
 		p.owner.Connect(t).MustChange(t, mq.QueueDeclare{Name: "dead"}, mq.QueueDeclare{Name: "q", Args: args})

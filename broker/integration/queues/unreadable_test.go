@@ -12,8 +12,6 @@ import (
 func TestUnreadableBatchDoesNotBlockLaterOnes(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) { // in real time, the view lease can end during the pause
 		h := brokertest.NewCluster(t, 2, 1)
-		h.AwaitLevels(t)
-		h.RaiseLevel(t)
 		h.AwaitLeaders(t)
 		s, acks := h.Nodes[1].Connect(t), brokertest.NewConfirms()
 		s.MustDeclare(t, brokertest.DurableQueue)

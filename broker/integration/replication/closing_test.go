@@ -46,7 +46,7 @@ func (r returns) publishAndWait(t *testing.T, s *brokertest.Client, exchange str
 func TestNextLeaderCompletesDeletion(t *testing.T) {
 	for name, d := range map[string]mq.QueueDeclare{"x-expires": {Args: brokertest.Args("x-expires", int32(120_000))}, "auto-delete": {AutoDelete: true}, "if-empty": {}} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s := h.Nodes[1].Connect(t)
 				d.Name, d.Durable = "q", true
 				h.SetLeader(1, h.Nodes[2])
@@ -75,7 +75,7 @@ func TestNextLeaderCompletesDeletion(t *testing.T) {
 }
 
 func TestIfEmptyFailsForMessageAheadInLog(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, acks := h.Nodes[1].Connect(t), brokertest.NewConfirms()
 		s.MustDeclare(t, brokertest.DurableQueue)
 		h.SetCommitDelay(1, time.Second)
@@ -87,7 +87,7 @@ func TestIfEmptyFailsForMessageAheadInLog(t *testing.T) {
 }
 
 func TestIfEmptyIgnoresDeadLetters(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		brokertest.SetUpDeadLettering(t, h, "x-message-ttl", int32(1))
 		s := h.Nodes[0].Connect(t)
 		h.RemoveLeader(2)
@@ -100,7 +100,7 @@ func TestIfEmptyIgnoresDeadLetters(t *testing.T) {
 }
 
 func TestOutcomeOfPublishToClosedQueue(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s, r := h.Nodes[1].Connect(t), newReturns()
 		s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "sameGroup", Durable: true})
 		h.Nodes[0].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "otherGroup", Durable: true})
@@ -136,7 +136,7 @@ func TestOutcomeOfPublishToClosedQueue(t *testing.T) {
 
 // The home's View is old, and the group's state has forgotten the queue.
 func TestMandatoryMessageForDeletedQueueIsReturned(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, r := h.Nodes[2].Connect(t), newReturns()
 		s.MustDeclare(t, brokertest.DurableQueue)
 		s.PublishTo(t, "", "q", "first", -1)
@@ -195,24 +195,9 @@ func TestLargeMandatoryMessageForClosedQueueIsReturned(t *testing.T) {
 	})
 }
 
-// The link's message has no claim, and waits behind the deletion.
-func TestLinkKeepsMessageForDeletedQueueBelowClosing(t *testing.T) {
-	brokertest.BelowClosing(t, 1, func(t *testing.T, h *brokertest.Cluster) {
-		s := h.Nodes[1].Connect(t)
-		s.MustDeclare(t, brokertest.DurableQueue)
-		h.SetLeader(1, h.Nodes[2])
-		delayedCall := h.DelayCall(peer.CallPropose, isQueueDeleteRequest)
-		brokertest.DeleteAsync(t, h.Nodes[0].Connect(t), mq.QueueDelete{Name: "q", IfEmpty: true})
-		time.AfterFunc(time.Second, <-delayedCall)
-		if got := newReturns().publishAndWait(t, s, "", mq.Publish{Mark: &mq.Mark{}}); got != mq.Refused {
-			t.Errorf("outcome = %v, want it refused", got)
-		}
-	})
-}
-
 // A paused queue's leader cannot tell which messages are ready, so it must not close the queue.
 func TestDeletionWaitsForPausedQueue(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs("x-expires", int32(60_000))})
 		s.PublishTo(t, "", "q", "head", -1)

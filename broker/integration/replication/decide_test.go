@@ -14,7 +14,7 @@ import (
 
 func TestDeposedMetadataLeaderCannotDecide(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		oldLeader, newLeader := h.Nodes[0], h.Nodes[2]
 		err := oldLeader.Metadata().Decide(t.Context(), func(meta.Current) ([]meta.Op, error) {
 			h.SetLeader(mq.MetadataGroup, newLeader)

@@ -50,7 +50,7 @@ func rejectUnroutable(t *testing.T, s *brokertest.Client, name string) {
 // The former leader has proposed a route for a dead letter, but the log contains the route that the new
 // leader chose.
 func TestDeposedLeaderDoesNotUseOwnRoute(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[1].Connect(t)
 		s.MustChange(t, mq.QueueDeclare{Name: "before", Durable: true}, mq.QueueDeclare{Name: "after", Durable: true})
 		rejectUnroutable(t, s, "q")
@@ -69,7 +69,7 @@ func TestDeposedLeaderDoesNotUseOwnRoute(t *testing.T) {
 // The former leader has no route for the first dead letter, so it does not know that the destination still
 // lacks it. Tickets are the sequence numbers by which a destination deduplicates handovers.
 func TestDeposedLeaderDoesNotSkipTickets(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s, oldLeader, newLeader := h.Nodes[0].Connect(t), h.Nodes[0], h.Nodes[2]
 		h.SetLeader(mq.MetadataGroup, newLeader)
 		h.Nodes[1].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
@@ -94,7 +94,7 @@ func TestDeposedLeaderDoesNotSkipTickets(t *testing.T) {
 
 // A snapshot replaces the state and the bodies that the leader still refers to, so the leadership must end.
 func TestRestoreEndsStaleLeadership(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		defer setLeaderLateFollow(h, 1, h.Nodes[1])()
 		h.RestoreFromPeer(1, h.Nodes[0], h.Nodes[1])
 		if term, leads := h.Nodes[0].Shard(1).Leading(); leads {

@@ -116,7 +116,7 @@ func TestInternalQueueNotCountedByStaleLeader(t *testing.T) {
 // late.
 func TestMoveContinuesUnderLeaderWithStaleMetadata(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 3, 2).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 3, 2)
 		h.AwaitLeaders(t)
 		nextLeader := h.Nodes[2]
 		catchUp := h.Lag(mq.MetadataGroup, nextLeader)

@@ -41,7 +41,7 @@ func checkQueueSurvives(t *testing.T, h *brokertest.Cluster, s *brokertest.Clien
 
 // The leader that handled the second declare is replaced before it learns that the last consumer has closed.
 func TestRedeclaredAutoDeleteQueueSurvivesFailover(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, oldConsumer, d := h.Nodes[1].Connect(t), h.Nodes[2].Connect(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.MustDeclare(t, d)
 		oldConsumer.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())
@@ -62,51 +62,9 @@ func TestRedeclaredAutoDeleteQueueSurvivesFailover(t *testing.T) {
 	})
 }
 
-func TestDeclareCancelsFormerLeadersAutoDelete(t *testing.T) {
-	brokertest.BelowClosing(t, 1, func(t *testing.T, h *brokertest.Cluster) {
-		s, d := h.Nodes[1].Connect(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
-		s.MustDeclare(t, d)
-		h.SetLeader(1, h.Nodes[2])
-		id := s.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())
-		delayedCall := h.DelayCall(peer.CallPropose, isQueueDeleteRequest)
-		go func() { _ = s.Cancel(t.Context(), id) }()
-		deliverDeleteRequest := <-delayedCall
-		h.SetLeader(1, h.Nodes[1])
-		s.MustDeclare(t, d)
-		s.PublishTo(t, "", "q", "confirmed", -1)
-		deliverDeleteRequest()
-		checkQueueSurvives(t, h, s)
-	})
-}
-
-// The former leader has decided on the deletion, but its request reaches the metadata leader only after the
-// failover.
-func TestFormerLeaderCannotExpireQueue(t *testing.T) {
-	for name, lost := range map[string]bool{"request delayed": false, "request lost and repeated": true} {
-		t.Run(name, func(t *testing.T) {
-			brokertest.BelowClosing(t, 1, func(t *testing.T, h *brokertest.Cluster) {
-				s, d := h.Nodes[1].Connect(t), mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-expires", int32(120_000))}
-				h.SetLeader(1, h.Nodes[2])
-				delayedCall := h.DelayCall(peer.CallPropose, isQueueDeleteRequest)
-				s.MustDeclare(t, d)
-				deliverDeleteRequest := <-delayedCall
-				if lost {
-					h.Disconnect(h.Nodes[0], h.Nodes[2])
-					deliverDeleteRequest = func() { h.Reconnect(h.Nodes[0], h.Nodes[2]) }
-				}
-				h.SetLeader(1, h.Nodes[1])
-				s.MustDeclare(t, d)
-				s.PublishTo(t, "", "q", "confirmed", -1)
-				deliverDeleteRequest()
-				checkQueueSurvives(t, h, s)
-			})
-		})
-	}
-}
-
 // The consumer's node learns of the queue's deletion before the queue's leader does, and refuses a delivery.
 func TestDeletedQueueDoesNotDeadLetterUnackedMessages(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		brokertest.SetUpDeadLettering(t, h, "x-message-ttl", int32(60_000))
 		s, leader := h.Nodes[2].Connect(t), h.Nodes[1]
 		h.SetLeader(h.GroupOf("q"), leader)
@@ -145,7 +103,7 @@ func TestDeletedQueueDoesNotDeadLetterUnackedMessages(t *testing.T) {
 func TestDeclareCancelsAutoDeleteAfterNodeCrash(t *testing.T) {
 	for name, declaredAgain := range map[string]bool{"declared again": true, "not declared again": false} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s, crashed, d := h.Nodes[1].Connect(t), h.Nodes[2], mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 				s.MustDeclare(t, d)
 				oldConsumer := crashed.Connect(t)
@@ -170,7 +128,7 @@ func TestDeclareCancelsAutoDeleteAfterNodeCrash(t *testing.T) {
 // A node refuses a delivery that arrives after its consumer has ended. Only the detach request carries the
 // metadata index at which the consumer ended, so the leader must not treat the refusal as the detach.
 func TestAutoDeleteAfterRefusedDelivery(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, oldConsumer, d := h.Nodes[0].Connect(t), h.Nodes[2].Connect(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.MustDeclare(t, d)
 		oldConsumer.MustDeclare(t, d)

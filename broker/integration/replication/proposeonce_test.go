@@ -90,7 +90,7 @@ func TestRetriedChangeDoesNotUndoLaterChange(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				h.MustPropose(t, meta.VHostPut{Name: "v"}, exchange)
 				failOver := changeWithLostResponse(t, h, func(n *brokertest.Node) error { return c.change(t, n) }, c.isApplied)
 				h.MustPropose(t, c.laterChange)
@@ -106,7 +106,7 @@ func TestRetriedChangeDoesNotUndoLaterChange(t *testing.T) {
 }
 
 func TestRetriedChangeReturnsOriginalResult(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		failOver := changeWithLostResponse(t, h, administerFunc(t, meta.UserAdd{Name: "ann"}), func(v *meta.View) bool { return v.User("ann") != nil })
 		if err := failOver(); err != nil {
 			t.Error(err)
@@ -115,7 +115,7 @@ func TestRetriedChangeReturnsOriginalResult(t *testing.T) {
 }
 
 func TestLostChangeRequestResent(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		delayedCall, result := h.DelayCall(peer.CallPropose, anyCall), make(chan error, 1)
 		go func() { result <- administerFunc(t, meta.VHostPut{Name: "v"})(h.Nodes[2]) }()
 		<-delayedCall
@@ -128,7 +128,7 @@ func TestLostChangeRequestResent(t *testing.T) {
 }
 
 func TestChangeNotResentAfterSnapshot(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		h.MustPropose(t, meta.VHostPut{Name: "v"})
 		delayedCall, result := h.DelayCall(peer.CallPropose, anyCall), make(chan error, 1)
 		go func() { result <- administerFunc(t, meta.VHostDelete{Name: "v"})(h.Nodes[2]) }()

@@ -40,7 +40,7 @@ func TestStaleNodeRejectsRevokedAccess(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			brokertest.RunSimulated(t, func(t *testing.T) {
-				h := brokertest.NewLeasedCluster(t, 3)
+				h := brokertest.NewSplitCluster(t, 3)
 				laggingNode := h.Nodes[2]
 				change := func(ops ...meta.Op) {
 					if _, err := h.Nodes[0].Propose(t.Context(), ops...); err != nil {

@@ -13,7 +13,7 @@ import (
 func TestStaleLeaderIgnoresClearedLengthLimit(t *testing.T) {
 	for _, limit := range []string{"max-length", "max-length-bytes"} {
 		for _, lag := range []time.Duration{100 * time.Millisecond, time.Minute} {
-			brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s, catchUp := h.ClearPolicyWithLag(t, limit, int64(5))
 				want := s.PublishNumbers(t, "q", 100)
 				h.SetLeader(1, h.Nodes[1])
@@ -33,7 +33,7 @@ func TestStaleLeaderIgnoresClearedLengthLimit(t *testing.T) {
 }
 
 func TestLengthLimitAppliedAfterConfirmation(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		h.Administer(brokertest.PolicyOf("^q$", "max-length", int64(5)))
@@ -51,7 +51,7 @@ func TestLengthLimitAppliedAfterConfirmation(t *testing.T) {
 }
 
 func TestStaleLeaderIgnoresClearedDeliveryLimit(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, catchUp := h.ClearPolicyWithLag(t, "delivery-limit", int64(0))
 		h.SetLeader(1, h.Nodes[1])
 		s.PublishNumbers(t, "q", 2)
@@ -64,7 +64,7 @@ func TestStaleLeaderIgnoresClearedDeliveryLimit(t *testing.T) {
 }
 
 func TestStaleLeaderIgnoresClearedDeadLetterPolicy(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, catchUp := h.ClearPolicyWithLag(t, "dead-letter-exchange", "", "dead-letter-routing-key", "dead")
 		h.SetLeader(1, h.Nodes[1])
 		s.PublishAndReject(t, 1)
@@ -78,7 +78,7 @@ func TestStaleLeaderIgnoresClearedDeadLetterPolicy(t *testing.T) {
 // The node with stale metadata is the consumer's home, the leader, or both.
 func TestStaleNodeHonoursNewDeadLetterPolicy(t *testing.T) {
 	for _, c := range []struct{ home, leader int }{{1, 0}, {0, 1}, {1, 1}} {
-		brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 			s, consumer, in := h.Nodes[2].Connect(t), h.Nodes[c.home].Connect(t), brokertest.NewInbox()
 			s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true})
 			h.SetLeader(1, h.Nodes[c.leader])
@@ -114,7 +114,7 @@ func TestStaleLeaderHonoursRaisedLimit(t *testing.T) {
 	for overflow, n := range map[string]int{"reject-publish": 600, "reject-publish-dlx": 3} {
 		for _, lag := range []time.Duration{100 * time.Millisecond, time.Minute} {
 			t.Run(overflow+"/"+lag.String(), func(t *testing.T) {
-				brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+				brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 					s, catchUp := changePolicyWithLag(t, h,
 						[]any{"max-length", int64(1), "overflow", overflow, "dead-letter-exchange", "amq.fanout"},
 						[]any{"max-length", int64(1000), "overflow", "reject-publish"})
@@ -134,7 +134,7 @@ func TestStaleLeaderHonoursRaisedLimit(t *testing.T) {
 // and its policy, once confirmed, refuses the second.
 func TestOnlyConfirmedPolicyRefuses(t *testing.T) {
 	for lag, nAccepted := range map[time.Duration]int{100 * time.Millisecond: 1, time.Minute: 2} {
-		brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 			s := h.Nodes[0].Connect(t)
 			s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.RejectPublishArgs(2)})
 			h.Administer(brokertest.PolicyOf("^q$", "max-length", int64(1)))

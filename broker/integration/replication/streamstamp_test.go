@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -9,13 +10,12 @@ import (
 	"warren/mq"
 )
 
-// A link reads its unconfirmed messages again after the restart that raises the level, and must find the same identities.
-func TestOnlyChunksAfterTheRiseOfTheLevelHaveStamps(t *testing.T) {
+// Old data has chunks from before stamps existed. A link that reads them again must find the same identities.
+func TestChunksOfOldDataHaveNoStamps(t *testing.T) {
 	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
-		h.MustPropose(t, meta.SetLevel(meta.LevelRecovery-1))
 		<-time.After(time.Second)
 		h.AppendMessages(0, 1, 10)
-		h.RaiseLevel(t)
+		h.MustPropose(t, meta.SettingPut{Name: "stamps_since_ms", Value: fmt.Sprint(time.Now().UnixMilli())})
 		<-time.After(time.Second)
 		h.AppendMessages(1, 1, 10)
 		_, _, in := h.Consume(1, 10, mq.Field{Key: mq.StreamOffsetHeader, Value: "first"})

@@ -32,7 +32,7 @@ type subscriber struct {
 func testSubscriber(t *testing.T, test func(*testing.T, subscriber)) {
 	t.Helper()
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		s := subscriber{Client: h.Nodes[1].Connect(t), h: h}
 		s.MustChange(t, mq.ExchangeDeclare{Name: "x", Type: "fanout"}, mq.ExchangeDeclare{Name: "y", Type: "fanout"})
 		s.queue = subscribe(t, s.Client, "x")
@@ -124,22 +124,6 @@ func TestLastingQueueIsLoggedWithItsMessagesAndBindings(t *testing.T) {
 		if created := s.h.Nodes[0].Stats().Created; created != 1 {
 			t.Errorf("counted %d creations", created)
 		}
-	})
-}
-
-func TestQueuesAreLoggedBelowLevelUnlogged(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 3, 1)
-		h.MustPropose(t, meta.SetLevel(meta.LevelUnlogged-1))
-		s, entries := h.Nodes[1].Connect(t), h.LogLength(mq.MetadataGroup)
-		old := subscriber{s, h, subscribe(t, s, "amq.fanout")}
-		if n := h.LogLength(mq.MetadataGroup) - entries; n != 2 {
-			t.Errorf("a declaration and a binding took %d entries", n)
-		}
-		h.MustPropose(t, meta.SetLevel(meta.LevelUnlogged))
-		subscribe(t, s, "amq.fanout")
-		s.MustChange(t, mq.QueueDelete{Name: old.queue})
-		old.wantDeleted(t)
 	})
 }
 
@@ -327,7 +311,6 @@ func TestEditsOfUnloggedQueueAreReportedOnce(t *testing.T) {
 		brokertest.RunSimulated(t, func(t *testing.T) {
 			r := new(editRecorder)
 			h := brokertest.BuildCluster(t, 3, 1, 0, func(_ int, o *broker.Options) { o.Watcher = r })
-			h.MustPropose(t, meta.SetLevel(meta.LevelUnlogged))
 			s := h.Nodes[1].Connect(t)
 			end(t, subscriber{s, h, subscribe(t, s, "amq.fanout")})
 			awaitRelease()

@@ -10,7 +10,6 @@ import (
 	"warren/broker"
 	"warren/broker/brokertest"
 	"warren/broker/peer"
-	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -18,7 +17,7 @@ import (
 // starting.
 func TestReservationThatFollowsItsReleaseEnds(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		s, delayed := h.Nodes[1].Connect(t), h.DelayCall(peer.CallPropose, anyCall)
 		_, _ = s.Change(t.Context(), mq.QueueDeclare{Exclusive: true}) // times out with its Reserve
 		awaitRelease()
@@ -39,7 +38,7 @@ func TestReservationThatFollowsItsReleaseEnds(t *testing.T) {
 func TestDistantMemberCausesFewReservations(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		const count = 20
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		delayLink(h, h.Nodes[2], h.Nodes[0], 150*time.Millisecond)
 		s, entries := h.Nodes[0].Connect(t), h.LogLength(mq.MetadataGroup)
 		for range count {
@@ -65,7 +64,6 @@ func TestEditThatLeaderMissesIsReportedOnce(t *testing.T) {
 		brokertest.RunSimulated(t, func(t *testing.T) {
 			r := new(editRecorder)
 			h := brokertest.BuildCluster(t, 3, 1, 0, func(_ int, o *broker.Options) { o.Watcher = r })
-			h.MustPropose(t, meta.SetLevel(meta.LevelUnlogged))
 			s := h.Nodes[1].Connect(t)
 			s.MustChange(t, mq.ExchangeDeclare{Name: "x", Type: "fanout"})
 			queue := subscribe(t, s, "x")

@@ -26,7 +26,7 @@ func createUserOps(name, password string) []meta.Op {
 }
 
 func TestSnapshotClosesConnectionsOfRecreatedUser(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		laggingNode, closed := h.Nodes[2], map[string]bool{}
 		for _, name := range []string{"replaced", "imported", "changed"} {
 			administerEach(t, h, createUserOps(name, "old")...)
@@ -49,7 +49,7 @@ func TestSnapshotClosesConnectionsOfRecreatedUser(t *testing.T) {
 }
 
 func TestDeletedUsersLoginRejectedForRecreatedUser(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		login := func(password string) mq.User {
 			administerEach(t, h, createUserOps("ann", password)...)
 			user, err := h.Nodes[1].Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: password})

@@ -9,7 +9,7 @@ import (
 )
 
 func TestSnapshotClosesConnectionsOfRecreatedVHost(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		createVHostOps := []meta.Op{meta.VHostPut{Name: "v"}, meta.PermissionSet{User: "guest", VHost: "v", Configure: ".*", Write: ".*", Read: ".*"}}
 		h.MustPropose(t, createVHostOps...)
 		laggingNode, closed := h.Nodes[2], map[string]bool{}

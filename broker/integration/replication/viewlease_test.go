@@ -67,7 +67,7 @@ func (x *asyncPublish) hasReturned() bool {
 func TestPausedNodeRoutesByCurrentMetadata(t *testing.T) {
 	for _, mandatory := range []bool{false, true} {
 		brokertest.RunSimulated(t, func(t *testing.T) {
-			h := brokertest.NewLeasedCluster(t, 3)
+			h := brokertest.NewSplitCluster(t, 3)
 			publisher, declarer := h.Nodes[2].Connect(t), h.Nodes[1].Connect(t)
 			publisher.MustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 			publisher.PublishTo(t, "", "old", "m", -1)
@@ -96,7 +96,7 @@ func TestPausedNodeRoutesByCurrentMetadata(t *testing.T) {
 func TestLeaseEndsWithAnyJumpOfClock(t *testing.T) {
 	for name, jump := range map[string]func(time.Duration){"suspension": elapsed.SimulateSuspension, "step": elapsed.SimulateStep} {
 		brokertest.RunSimulated(t, func(t *testing.T) {
-			lease := brokertest.NewLeasedCluster(t, 3).Nodes[2].Metadata().Lease
+			lease := brokertest.NewSplitCluster(t, 3).Nodes[2].Metadata().Lease
 			if err := lease.Await(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -115,7 +115,7 @@ func TestLeaseEndsWithAnyJumpOfClock(t *testing.T) {
 // A disconnected node may still route under its lease.
 func TestChangeWaitsForLeaseOfDisconnectedNode(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		publisher, declarer := h.Nodes[2].Connect(t), h.Nodes[1].Connect(t)
 		publisher.MustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 		publisher.PublishTo(t, "", "old", "m", -1)
@@ -142,7 +142,7 @@ func TestChangeWaitsForLeaseOfDisconnectedNode(t *testing.T) {
 
 func TestNewMetadataLeaderWaitsForOldLeases(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		publisher, declarer := h.Nodes[2].Connect(t), h.Nodes[1].Connect(t)
 		publisher.MustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 		publisher.PublishTo(t, "", "old", "m", -1)
@@ -159,7 +159,7 @@ func TestNewMetadataLeaderWaitsForOldLeases(t *testing.T) {
 
 func TestNoWaitForLeaseOfCrashedNode(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		first, s := h.Nodes[0].Connect(t), h.Nodes[1].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 		first.PublishTo(t, "", "old", "m", -1)
@@ -182,7 +182,7 @@ func TestNoWaitForLeaseOfCrashedNode(t *testing.T) {
 // one timeout.
 func TestMinorityPublishesNacked(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		s := h.Nodes[2].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		s.PublishTo(t, "", "q", "m", -1)
@@ -206,7 +206,7 @@ func TestMinorityPublishesNacked(t *testing.T) {
 
 func TestDeadLetterOrderWithoutLease(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		s := h.Nodes[1].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
@@ -248,7 +248,7 @@ func countCalls(h *brokertest.Cluster, kind byte) (count func() int) {
 
 func TestLeaseRenewedWhileUsed(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		s := h.Nodes[2].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		s.PublishTo(t, "", "q", "m", -1)
@@ -311,7 +311,7 @@ func delayLink(h *brokertest.Cluster, from, to *brokertest.Node, delay time.Dura
 
 func TestLeaseKeptWithSlowResponses(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		s := h.Nodes[2].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		s.PublishTo(t, "", "q", "m", -1)
@@ -329,7 +329,7 @@ func TestLeaseKeptWithSlowResponses(t *testing.T) {
 func TestPublishConfirmedWhenResponsesExceedLease(t *testing.T) {
 	for _, delay := range []time.Duration{metadata.ViewLeaseTerm, 2 * time.Second} {
 		brokertest.RunSimulated(t, func(t *testing.T) {
-			h := brokertest.NewLeasedCluster(t, 3)
+			h := brokertest.NewSplitCluster(t, 3)
 			s := h.Nodes[2].Connect(t)
 			s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 			s.PublishTo(t, "", "q", "m", -1)
@@ -351,7 +351,7 @@ func TestPublishConfirmedWhenResponsesExceedLease(t *testing.T) {
 // A lease response is valid even if it arrives after more than one lease term.
 func TestPublishWithDistantMetadataLeader(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		s := h.Nodes[2].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		v := h.Nodes[2].Metadata().Lease
@@ -371,7 +371,7 @@ func TestPublishWithDistantMetadataLeader(t *testing.T) {
 
 func TestDeadLetterWaitsForLease(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		leader, s := h.Nodes[1], h.Nodes[2].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-message-ttl", int32(2000), "x-dead-letter-exchange", "amq.fanout")})
 		declareAndBind := func(queue string) {
@@ -396,7 +396,7 @@ func TestDeadLetterWaitsForLease(t *testing.T) {
 // A node that still routes by an older View would treat the queue as missing.
 func TestDeclaredQueueRoutableOnEveryNode(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		first, second, third := h.Nodes[0].Connect(t), h.Nodes[1].Connect(t), h.Nodes[2].Connect(t)
 		first.MustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 		third.PublishTo(t, "", "old", "m", -1) // gives this node a lease
@@ -421,7 +421,7 @@ func TestDeclaredQueueRoutableOnEveryNode(t *testing.T) {
 // A declare that all nodes have applied does not wait for later changes.
 func TestRedeclareDoesNotWaitForLaterChanges(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		first, second := h.Nodes[0].Connect(t), h.Nodes[1].Connect(t)
 		first.MustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 		defer h.Lag(mq.MetadataGroup, h.Nodes[2])()
@@ -449,7 +449,7 @@ func TestIdempotentChangeWaitsForAllNodes(t *testing.T) {
 		mq.QueueBind{Queue: "q", Exchange: "x"}, mq.QueueDelete{Name: "gone"},
 	} {
 		brokertest.RunSimulated(t, func(t *testing.T) {
-			h := brokertest.NewLeasedCluster(t, 3)
+			h := brokertest.NewSplitCluster(t, 3)
 			first, second := h.Nodes[0].Connect(t), h.Nodes[1].Connect(t)
 			first.MustDeclare(t, mq.QueueDeclare{Name: "gone", Durable: true})
 			defer h.Lag(mq.MetadataGroup, h.Nodes[2])()
@@ -479,7 +479,7 @@ func TestIdempotentChangeWaitsForAllNodes(t *testing.T) {
 // acknowledged.
 func TestDeclareUnderLeaseDuringDeletion(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewLeasedCluster(t, 3)
+		h := brokertest.NewSplitCluster(t, 3)
 		declarer, deleter := h.Nodes[2].Connect(t), h.Nodes[1].Connect(t)
 		declarer.MustDeclare(t, brokertest.DurableQueue)
 		synctest.Wait()

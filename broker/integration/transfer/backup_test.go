@@ -5,10 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"warren/broker"
 	"warren/broker/brokertest"
 	"warren/broker/topology/arguments"
-	"warren/fsm/meta"
 	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
@@ -16,7 +14,7 @@ import (
 
 func TestBackupIsPointInTime(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewPagingCluster(t, 3, 2, brokertest.TinyMemory).WithNewestLevel(t)
+		h := brokertest.NewPagingCluster(t, 3, 2, brokertest.TinyMemory)
 		h.AwaitLeaders(t)
 		s := h.Nodes[0].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -59,7 +57,7 @@ func awaitCount(t *testing.T, n *brokertest.Node, queue string, want uint64) {
 
 func TestBackupSurvivesReconnectButNotRestart(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewPagingCluster(t, 3, 1, brokertest.TinyMemory).WithNewestLevel(t)
+		h := brokertest.NewPagingCluster(t, 3, 1, brokertest.TinyMemory)
 		h.AwaitLeaders(t)
 		s := h.Nodes[0].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -90,7 +88,7 @@ func TestBackupSurvivesReconnectButNotRestart(t *testing.T) {
 
 func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 3, 2).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 3, 2)
 		h.AwaitLeaders(t)
 		s, other := h.Nodes[0].Connect(t), h.Nodes[1].Connect(t)
 		s.DeclareDelayedRetry(t, true, "failed", brokertest.HourMs, brokertest.HourMs, "x-delivery-limit", int32(5))
@@ -135,19 +133,16 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 	})
 }
 
-// A leader of an older build delivers a message unchanged, so a stored BCC header would reach the consumer.
-func TestRestoreKeepsBCCOnlyAtFeatureLevel(t *testing.T) {
-	for level, wantBCC := range map[int]bool{meta.LevelBCC - 1: false, meta.LevelBCC: true} {
-		h := brokertest.BuildCluster(t, 1, 1, 0, func(_ int, o *broker.Options) { o.Level = level }).WithNewestLevel(t)
-		n := h.Nodes[0]
-		n.Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-		content := mq.NewContent("", "q", format.AppendProperties(nil, brokertest.WithHeaders("BCC", brokertest.KeyList("secret"))), 0)
-		if nRestored, err := n.Restore(t.Context(), n.View().Queue("/", "q"), 7, []mq.Stored{{Seq: 1, Content: content}}); nRestored != 1 || err != nil {
-			t.Fatalf("level %d: Restore = %d, %v, want 1, nil", level, nRestored, err)
-		}
-		stored := n.ReadBackup(t, n.MustCapture(t), "q")
-		if len(stored) != 1 || strings.Contains(string(stored[0].Content), "secret") != wantBCC {
-			t.Errorf("level %d: stored %+v, want BCC: %v", level, stored, wantBCC)
-		}
+func TestRestoreKeepsBCC(t *testing.T) {
+	n := brokertest.NewCluster(t, 1, 1).Nodes[0]
+	n.Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+	content := mq.NewContent("", "q", format.AppendProperties(nil, brokertest.WithHeaders("BCC", brokertest.KeyList("secret"))), 0)
+	if nRestored, err := n.Restore(t.Context(), n.View().Queue("/", "q"), 7, []mq.Stored{{Seq: 1, Content: content}}); nRestored != 1 || err != nil {
+		t.Fatalf("Restore = %d, %v, want 1, nil", nRestored, err)
+	}
+
+	stored := n.ReadBackup(t, n.MustCapture(t), "q")
+	if len(stored) != 1 || !strings.Contains(string(stored[0].Content), "secret") {
+		t.Errorf("stored %+v, want the message with its BCC header", stored)
 	}
 }

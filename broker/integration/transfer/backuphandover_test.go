@@ -39,7 +39,7 @@ func withHandoverCluster(t *testing.T, test func(*testing.T, *handoverCluster)) 
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := &handoverCluster{Cluster: brokertest.BuildCluster(t, 3, 2, 0, func(_ int, o *broker.Options) {
 			o.Limits.WithdrawnMax, o.Limits.BackupPageBytes = 4, 200
-		}).WithNewestLevel(t)}
+		})}
 		h.AwaitLeaders(t)
 		h.s = h.Nodes[0].Connect(t)
 		h.declareIn(1, "q", "x-dead-letter-exchange", "amq.fanout", "x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish")

@@ -24,7 +24,7 @@ func wantCompleteBackup(t *testing.T, node *brokertest.Node) {
 
 func TestBackupOfRelocatedQueueWithStaleLeader(t *testing.T) {
 	for _, g := range []mq.GroupID{1, 2} {
-		brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 			h.DeclareWithMessages(t, mq.QueueDeclare{})
 			delayedStep := h.DelayStep(queue.StepActivate)
 			relocationDone := h.StartRelocation(t, h.Nodes[0], 2)
@@ -42,7 +42,7 @@ func TestBackupOfRelocatedQueueWithStaleLeader(t *testing.T) {
 }
 
 func TestBackupOfQueueRelocatedToNewGroup(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		h.DeclareWithMessages(t, mq.QueueDeclare{})
 		delayedCall := h.DelayCall(peer.CallBackup, func(p *fields.Reader) bool { return p.Uint() == 2 })
 		backupDone := make(chan struct{})
@@ -68,7 +68,7 @@ func TestBackupOfQueueRelocatedToNewGroup(t *testing.T) {
 // The groups act on the end of a relocation as soon as it is committed. A lease guarantees only that a node's
 // View has the acknowledged changes, so the View may still show the old group.
 func TestBackupDuringUnacknowledgedRelocation(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		h.DeclareWithMessages(t, mq.QueueDeclare{})
 		laggingNode := h.Nodes[2]
 		delayedStep := h.DelayStep(queue.StepActivate)
@@ -90,7 +90,7 @@ func TestBackupDuringUnacknowledgedRelocation(t *testing.T) {
 
 // A node accepts messages for a queue as soon as it has applied the declaration, which is before that is acknowledged.
 func TestBackupDuringUnacknowledgedDeclaration(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		laggingNode, declarer, publisher := h.Nodes[2], h.Nodes[0].Connect(t), h.Nodes[0].Connect(t)
 		h.SetLeader(1, h.Nodes[0])
 		h.AwaitLeaders(t)
@@ -119,7 +119,7 @@ func TestBackupDuringUnacknowledgedDeclaration(t *testing.T) {
 }
 
 func TestRestoreIntoFormerGroupFailsAndCanBeRetried(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s, laggingNode := h.DeclareWithMessages(t, mq.QueueDeclare{}), h.Nodes[2]
 		all := h.Nodes[0].ReadBackup(t, h.Nodes[0].MustCapture(t), "q")
 		s.MustChange(t, mq.QueuePurge{Name: "q"})

@@ -18,7 +18,7 @@ func TestLengthLimitHoldsAndKeepsDeadLettersInBurst(t *testing.T) {
 	longtest.Require(t, "dead-letters twice WithdrawnMax messages")
 	for _, overflow := range []string{"drop-head", "reject-publish-dlx"} {
 		t.Run(overflow, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 				const n, limit = 2 * shard.WithdrawnMax, 10
 				brokertest.SetUpDeadLettering(t, h, "x-max-length", int32(limit), "x-overflow", overflow)
 				s := h.Nodes[0].Connect(t)
@@ -133,7 +133,7 @@ func TestUnavailableDestinationDelaysOnlyItsMessages(t *testing.T) {
 // One dead letter goes to two groups. The group that has stored it must not count as unavailable with the other.
 func TestSharedDeadLetterDoesNotDelayAvailableGroup(t *testing.T) {
 	for _, nearWasUnavailable := range []bool{false, true} {
-		brokertest.AtNewestLevel(t, 3, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 3, func(t *testing.T, h *brokertest.Cluster) {
 			s := h.Nodes[0].Connect(t)
 			h.Nodes[1].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "far", Durable: true})
 			h.Nodes[2].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "near", Durable: true})
@@ -161,7 +161,7 @@ func TestSharedDeadLetterDoesNotDelayAvailableGroup(t *testing.T) {
 }
 
 func TestPurgeKeepsWaitingDeadLetters(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		brokertest.SetUpDeadLettering(t, h, "x-max-length", int32(10))
 		s := h.Nodes[0].Connect(t)
 		h.RemoveLeader(2)

@@ -179,7 +179,7 @@ func TestLoweredDeliveryLimitSparesUnacked(t *testing.T) {
 // sends a refused dead letter again.
 func TestDeadLetterRefusedByDLXQueueArrivesOnce(t *testing.T) {
 	for _, durable := range []bool{true, false} {
-		brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 			s := h.Nodes[0].Connect(t)
 			s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: durable, Exclusive: !durable, Args: brokertest.DeadLetterArgs()}, mq.QueueDeclare{Name: "last", Durable: true},
 				mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.Args("x-max-length", int32(0), "x-overflow", "reject-publish-dlx",
@@ -194,7 +194,7 @@ func TestDeadLetterRefusedByDLXQueueArrivesOnce(t *testing.T) {
 
 func TestRefusedDeadLetterNotAcceptedAfterLimitCleared(t *testing.T) {
 	for _, durable := range []bool{true, false} {
-		brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 			s := h.Nodes[0].Connect(t)
 			s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: durable, Exclusive: !durable, Args: brokertest.DeadLetterArgs()}, mq.QueueDeclare{Name: "last", Durable: true},
 				mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.Args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "last")})
@@ -210,7 +210,7 @@ func TestRefusedDeadLetterNotAcceptedAfterLimitCleared(t *testing.T) {
 }
 
 func TestRefusedMoveNotAcceptedAfterLimitCleared(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		n := h.Nodes[0]
 		owner, s := h.Nodes[2].Connect(t), n.Connect(t)
 		owner.MustChange(t, mq.QueueDeclare{Name: "q", Exclusive: true}, mq.QueueDeclare{Name: "last", Durable: true},

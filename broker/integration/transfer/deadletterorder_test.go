@@ -61,7 +61,7 @@ func TestScatteredDelayedMessagesReadFromDisk(t *testing.T) {
 func TestDeadLetterOrderAcrossFailover(t *testing.T) {
 	for commits := 1; commits <= 4; commits++ { // fail over after the commit of the rejects, and after each stage of the handovers
 		t.Run(fmt.Sprint(commits, " entries"), func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 				brokertest.SetUpDeadLettering(t, h)
 				s := h.Nodes[2].Connect(t)
 				s.PublishNumbers(t, "q", 5)

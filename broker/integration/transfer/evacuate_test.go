@@ -36,7 +36,6 @@ func newEvacuationTest(t *testing.T) *evacuationTest {
 		}
 	})
 	e.metadataLeader, e.owner, e.user, e.client = e.Nodes[0], e.Nodes[1], e.Nodes[2], e.Nodes[2].Connect(t)
-	e.propose(meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(meta.LevelEvacuation)})
 	e.addQueue("q")
 	return e
 }
@@ -150,15 +149,6 @@ func TestEvacuationKeepsRedeclaredAutoDeleteQueue(t *testing.T) {
 		close(clientsClosed)
 		wg.Wait()
 		e.wantQueue("auto", e.user, 1)
-	})
-}
-
-func TestEvacuationNeedsFeatureLevel(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		e := newEvacuationTest(t)
-		e.propose(meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(meta.LevelEvacuation - 1)})
-		e.stopOwner()
-		e.wantQueue("q", e.owner, 1)
 	})
 }
 
@@ -326,7 +316,6 @@ func TestSlowEvacuationDoesNotDelayOrPurgeSmallQueue(t *testing.T) {
 func TestPauseSurvivesEvacuation(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		e, in := newEvacuationTest(t), brokertest.NewInbox()
-		e.propose(meta.SetLevel(meta.LevelPause))
 		e.client.SetPaused(t, true)
 		e.client.MustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		e.stopOwner()

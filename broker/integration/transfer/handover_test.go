@@ -33,7 +33,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 		"delete":      {mq.QueueDeclare{Durable: true}, mq.QueueDelete{Name: "q"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 				other, s := h.Nodes[1].Connect(t), h.Nodes[0].Connect(t)
 				other.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 				d := c.declare
@@ -53,7 +53,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 				s.Close()
 				testwait.For(t, "the deletion", func() bool { return h.Nodes[0].View().Queue("/", "q") == nil })
 				h.Nodes[0].Sweep()
-				if d.Durable && h.Nodes[0].View().Level() == meta.LevelNewest {
+				if d.Durable {
 					h.SetLeader(1, h.Nodes[2])
 					h.Nodes[2].Sweep()
 				}
@@ -70,7 +70,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 }
 
 func TestExpiredDeadLetteredBeforeQueueExpires(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		const n = shard.WithdrawnMax + 500
 		brokertest.SetUpDeadLettering(t, h, "x-message-ttl", int32(500), "x-expires", int32(1000))
 		s := h.Nodes[0].Connect(t)
@@ -90,7 +90,7 @@ func TestPendingDeadLettersKeepAddressOnPolicyChange(t *testing.T) {
 		"replaced": brokertest.PolicyOf("^q$", "dead-letter-exchange", "", "dead-letter-routing-key", "unrelated"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s := h.Nodes[0].Connect(t)
 				s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "unrelated", Durable: true},
 					mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(1)},
@@ -102,9 +102,7 @@ func TestPendingDeadLettersKeepAddressOnPolicyChange(t *testing.T) {
 				}
 				brokertest.AdvanceTime(time.Second)
 				h.Administer(change)
-				if h.Nodes[0].View().Level() == meta.LevelNewest {
-					h.SetLeader(1, h.Nodes[1])
-				}
+				h.SetLeader(1, h.Nodes[1])
 				brokertest.AdvanceTime(time.Minute)
 				s.WantReady(t, "unrelated", 0)
 				brokertest.WantSameElements(t, s.GetUntilIdle(t, "dead"), want)
@@ -115,7 +113,7 @@ func TestPendingDeadLettersKeepAddressOnPolicyChange(t *testing.T) {
 
 func TestFullQueueBlocksOnlyItsDelayedMessages(t *testing.T) {
 	longtest.Require(t, "publishes over WithdrawnMax messages one by one")
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		const n = shard.WithdrawnMax + 100
 		brokertest.SetUpDelayedExchange(t, h)
 		s := h.Nodes[1].Connect(t)
@@ -134,7 +132,7 @@ func TestFullQueueBlocksOnlyItsDelayedMessages(t *testing.T) {
 }
 
 func TestLeaderlessGroupBlocksOnlyItsDeadLetters(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		const n = 2000
 		brokertest.SetUpDeadLettering(t, h, "x-message-ttl", int32(1))
 		s := h.Nodes[0].Connect(t)
@@ -156,7 +154,7 @@ func TestLeaderlessGroupBlocksOnlyItsDeadLetters(t *testing.T) {
 }
 
 func TestDeadLetterDeduplicatedBeyondKeyWindow(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		const others = route.DeadLettersRemembered + 100
 		s := h.Nodes[0].Connect(t)
 		expiringArgs := brokertest.Args("x-message-ttl", int32(10), "x-dead-letter-exchange", "amq.topic")
@@ -175,7 +173,7 @@ func TestDeadLetterDeduplicatedBeyondKeyWindow(t *testing.T) {
 
 // The first leader never receives the dead letter's confirm.
 func TestRejectSurvivesFailoverAndRelocation(t *testing.T) {
-	brokertest.AtNewestLevel(t, 3, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 3, func(t *testing.T, h *brokertest.Cluster) {
 		brokertest.SetUpDeadLettering(t, h)
 		s := h.Nodes[2].Connect(t)
 		h.DropResults(h.Nodes[0], 2)
@@ -196,7 +194,7 @@ func TestRejectSurvivesFailoverAndRelocation(t *testing.T) {
 // "warren recover" resets a group to the state of a surviving replica that was behind, and continues in a
 // much later term.
 func TestDeadLettersAfterRecoveryNotDeduplicated(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		brokertest.SetUpDeadLettering(t, h, "x-message-ttl", int32(1))
 		s, survivor := h.Nodes[0].Connect(t), h.Nodes[2]
 		s.PublishNumbers(t, "q", 1)
@@ -218,7 +216,7 @@ func TestDeadLettersAfterRecoveryNotDeduplicated(t *testing.T) {
 }
 
 func TestDeposedLeadersLateHandoverDeduplicated(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		const n = 1 + route.DeadLettersRemembered
 		brokertest.SetUpDeadLettering(t, h, "x-message-ttl", int32(1))
 		s := h.Nodes[2].Connect(t)
@@ -259,14 +257,14 @@ func moveToExchangeAcrossFailover(t *testing.T, h *brokertest.Cluster, kind, key
 }
 
 func TestMoveToRandomExchangeAcrossFailover(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) { moveToExchangeAcrossFailover(t, h, "x-random", "") })
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) { moveToExchangeAcrossFailover(t, h, "x-random", "") })
 }
 
 func TestMoveWithBindingChangeAcrossFailover(t *testing.T) {
 	for kind, key := range map[string]string{"x-random": "", "x-local-random": "", "x-consistent-hash": "1"} {
 		unbind := func(q string) mq.Op { return mq.QueueUnbind{Queue: q, Exchange: "x", RoutingKey: key} }
 		for _, opsBeforeFailover := range [][]mq.Op{{unbind("a")}, {unbind("b")}, {unbind("a"), unbind("b")}} {
-			brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 				moveToExchangeAcrossFailover(t, h, kind, key, opsBeforeFailover...)
 			})
 		}
@@ -275,7 +273,7 @@ func TestMoveWithBindingChangeAcrossFailover(t *testing.T) {
 
 func TestRejectReleasesDedupKey(t *testing.T) {
 	for _, extraArgs := range [][]any{nil, {"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead"}} {
-		brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 			s, key := h.Nodes[0].Connect(t), brokertest.Args(format.DedupHeader, "k")
 			s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args(append(extraArgs, arguments.DedupExchange, true)...)})
 			h.Nodes[1].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
@@ -291,7 +289,7 @@ func TestRejectReleasesDedupKey(t *testing.T) {
 func TestMovedMessageNotDeduplicatedAgainstItself(t *testing.T) {
 	for name, to := range map[string]browse.Destination{"queue": {Queue: "q"}, "exchange": {Exchange: "once", OwnKey: true}} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s, want := h.Nodes[0].Connect(t), []string{"a", "b", "c"}
 				s.MustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: brokertest.Args(arguments.CacheSize, int32(10))},
 					mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args(arguments.DedupExchange, true)}, mq.QueueBind{Queue: "q", Exchange: "once"})
@@ -306,7 +304,7 @@ func TestMovedMessageNotDeduplicatedAgainstItself(t *testing.T) {
 }
 
 func TestDeadLetterPassesOwnDedupExchange(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: brokertest.Args(arguments.CacheSize, int32(10))},
 			mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-dead-letter-exchange", "once")}, mq.QueueBind{Queue: "q", Exchange: "once"})
@@ -318,7 +316,7 @@ func TestDeadLetterPassesOwnDedupExchange(t *testing.T) {
 }
 
 func TestDelayedDeadLetterPassesOwnDedupExchange(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: brokertest.Args(arguments.CacheSize, int32(10))},
 			mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Durable: true, Args: brokertest.Args(arguments.DelayedType, "fanout")},
@@ -332,7 +330,7 @@ func TestDelayedDeadLetterPassesOwnDedupExchange(t *testing.T) {
 }
 
 func TestFailedMoveKeepsDedupKey(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, key := h.Nodes[0].Connect(t), brokertest.Args(format.DedupHeader, "k")
 		s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args(arguments.DedupExchange, true)}, mq.QueueDeclare{Name: "full", Durable: true, Args: brokertest.RejectPublishArgs(0)})
 		s.PublishWithHeaders(t, "", "q", "first", key)
@@ -343,7 +341,7 @@ func TestFailedMoveKeepsDedupKey(t *testing.T) {
 }
 
 func TestDedupExchangeBeforeDelayedExchange(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		brokertest.SetUpDelayedExchange(t, h)
 		s := h.Nodes[0].Connect(t)
 		s.MustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: brokertest.Args(arguments.CacheSize, int32(10))},
@@ -358,7 +356,7 @@ func TestDedupExchangeBeforeDelayedExchange(t *testing.T) {
 
 func TestDeadLetterRoutedByHiddenBCC(t *testing.T) {
 	for _, size := range []int{1, peer.LendAbove + 1} {
-		brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 			s := h.Nodes[1].Connect(t)
 			s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-dead-letter-exchange", "amq.direct")},
 				mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "amq.direct", RoutingKey: "secret"})
@@ -381,7 +379,7 @@ func TestExchangeHistoryIsNotDestination(t *testing.T) {
 	const n = 5
 	history := mq.ExchangeDeclare{Name: "recent", Type: arguments.HistoryExchange, Durable: true, Args: brokertest.Args(arguments.HistoryLength, int32(1))}
 	t.Run("moved messages stay", func(t *testing.T) {
-		brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 			s := h.Nodes[0].Connect(t)
 			s.MustChange(t, history, mq.QueueDeclare{Name: "q", Durable: true})
 			s.PublishNumbers(t, "q", n)
@@ -391,7 +389,7 @@ func TestExchangeHistoryIsNotDestination(t *testing.T) {
 	})
 	for strategy, want := range map[string]uint32{"at-least-once": n, "at-most-once": 1} {
 		t.Run(strategy, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s := h.Nodes[0].Connect(t)
 				s.MustChange(t, history, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-queue-type", "quorum", "x-overflow", "reject-publish",
 					"x-dead-letter-exchange", "recent", "x-dead-letter-strategy", strategy)})
@@ -408,7 +406,7 @@ func TestExchangeHistoryIsNotDestination(t *testing.T) {
 }
 
 func TestDeadLetterDoesNotEnterRecreatedVHost(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs()}, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(0)})
 		s.PublishTo(t, "", "q", "m", -1)
@@ -432,7 +430,7 @@ func TestDeadLetterDoesNotEnterRecreatedVHost(t *testing.T) {
 func TestInDoubtDeadLetterReroutedOnlyIfAtLeastOnce(t *testing.T) {
 	for strategy, copies := range map[string]int{"at-most-once": 0, "at-least-once": 1} {
 		t.Run(strategy, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s := h.Nodes[0].Connect(t)
 				s.MustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-dead-letter-exchange", "amq.fanout", "x-dead-letter-strategy", strategy)},
 					mq.QueueDeclare{Name: "full", Durable: true, Args: brokertest.RejectPublishArgs(0)}, mq.QueueBind{Queue: "full", Exchange: "amq.fanout"},
@@ -454,7 +452,7 @@ func TestInDoubtDeadLetterReroutedOnlyIfAtLeastOnce(t *testing.T) {
 func TestOnlyAtLeastOnceDeadLettersEnterSuccessorOfDeletedQueue(t *testing.T) {
 	for strategy, want := range map[string]int{"at-most-once": 0, "at-least-once": 20} {
 		t.Run(strategy, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s := h.Nodes[0].Connect(t)
 				s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(0)},
 					mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs("x-message-ttl", int32(1), "x-dead-letter-strategy", strategy)})

@@ -17,7 +17,7 @@ import (
 func TestUncommittedRejectsOutliveQueue(t *testing.T) {
 	for name, deleteOp := range map[string]mq.Op{"delete": mq.QueueDelete{Name: "q"}, "if-empty": mq.QueueDelete{Name: "q", IfEmpty: true}} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				s, other := h.Nodes[1].Connect(t), h.Nodes[2].Connect(t)
 				s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs()})
 				want := s.PublishNumbers(t, "q", 10)
@@ -38,7 +38,7 @@ func TestDeadLetterBacklogOutlivesQueue(t *testing.T) {
 	for _, reason := range []string{"x-message-ttl", "x-max-length"} {
 		for _, exclusive := range []bool{false, true} {
 			t.Run(fmt.Sprint(reason, " exclusive ", exclusive), func(t *testing.T) {
-				brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+				brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 					other, s := h.Nodes[1].Connect(t), h.Nodes[0].Connect(t)
 					other.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 					s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: !exclusive, Exclusive: exclusive, Args: brokertest.DeadLetterArgs(reason, int32(0))})
@@ -122,7 +122,7 @@ func TestHandoverContinuesAfterFailedProposal(t *testing.T) {
 
 func TestRejectPublishBoundsQueueWithBlockedDeadLetters(t *testing.T) {
 	for _, limit := range []string{"x-max-length", "x-max-length-bytes"} {
-		brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 			s := h.Nodes[0].Connect(t)
 			s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(0)}, mq.QueueDeclare{Name: "q", Durable: true,
 				Args: brokertest.DeadLetterArgs(limit, int32(2000), "x-overflow", "reject-publish", "x-dead-letter-strategy", "at-least-once", "x-message-ttl", int32(1))})
@@ -139,7 +139,7 @@ func TestRejectPublishBoundsQueueWithBlockedDeadLetters(t *testing.T) {
 }
 
 func TestDeadLettersOfDeletedQueuesAreBounded(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(0)})
 		for range handover.RefusedSourcesMax + 2 {
@@ -163,7 +163,7 @@ func TestPartlyDeliveredTransfersDoNotThrottleGroup(t *testing.T) {
 	longtest.Require(t, "publishes twice WithdrawnMax messages one by one")
 	for _, failover := range []bool{false, true} {
 		t.Run(fmt.Sprint("failover ", failover), func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 				const delayed, unrelated = 2*shard.WithdrawnMax + 100, 2000
 				s := h.Nodes[0].Connect(t)
 				s.MustChange(t, mq.ExchangeDeclare{Name: "later", Type: "x-delayed-message", Durable: true, Args: brokertest.Args("x-delayed-type", "fanout")},

@@ -71,7 +71,7 @@ func (f *handoverFaultTest) runRandomAction() {
 func TestEveryDeadLetterArrivesOnceUnderRandomFaults(t *testing.T) {
 	for seed := range uint64(seedCount(100)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 3, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 3, func(t *testing.T, h *brokertest.Cluster) {
 				f := &handoverFaultTest{T: t, Rand: rand.New(rand.NewPCG(seed, 1)), h: h, s: h.Nodes[seed%3].Connect(t)}
 				f.s.MustChange(t, mq.ExchangeDeclare{Name: "any", Type: "x-random", Durable: true}, mq.ExchangeBind{Source: "amq.fanout", Destination: "any"},
 					mq.QueueDeclare{Name: "all", Durable: true}, mq.QueueBind{Queue: "all", Exchange: "amq.fanout"})

@@ -38,7 +38,7 @@ func TestNewLeaderDoesNotResendBacklogOfAnotherDestination(t *testing.T) {
 
 // The leader fails before the end of the move is committed, and a later ticket waits behind that of the move.
 func TestMoveThatIsBeingAbandonedSurvivesFailover(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs()})
 		h.Nodes[1].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(1)})
@@ -89,7 +89,7 @@ func TestMoveIntoFullQueueLeavesNoGaps(t *testing.T) {
 
 // The second dead letter is sent before its source learns that the first was refused, and meets no limit.
 func TestDestinationRefusesDeadLetterThatOvertakes(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		brokertest.SetUpDeadLettering(t, h, "x-message-ttl", int32(1))
 		s := h.Nodes[0].Connect(t)
 		h.Administer(brokertest.PolicyOf("^dead$", "max-length", int64(0), "overflow", "reject-publish"))

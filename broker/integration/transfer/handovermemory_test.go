@@ -20,7 +20,7 @@ import (
 func withSmallBudget(t *testing.T, groups int, l tuning.Limits, test func(t *testing.T, h *brokertest.Cluster)) {
 	t.Helper()
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.BuildCluster(t, 3, groups, 0, func(_ int, o *broker.Options) { o.Budget, o.Limits = budget.New(0), l }).WithNewestLevel(t)
+		h := brokertest.BuildCluster(t, 3, groups, 0, func(_ int, o *broker.Options) { o.Budget, o.Limits = budget.New(0), l })
 		h.AwaitLeaders(t)
 		test(t, h)
 		brokertest.AdvanceTime(10 * time.Second)

@@ -161,7 +161,7 @@ func TestHandoversArriveOnceWithMixedFaults(t *testing.T) {
 	for seed := range uint64(seedCount(40)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			brokertest.RunSimulated(t, func(t *testing.T) {
-				h := brokertest.NewPagingCluster(t, 3, 3, int64(seed%2)*brokertest.TinyMemory).WithNewestLevel(t)
+				h := brokertest.NewPagingCluster(t, 3, 3, int64(seed%2)*brokertest.TinyMemory)
 				h.AwaitLeaders(t)
 				f := &mixedHandoverTest{T: t, Rand: rand.New(rand.NewPCG(seed, 2)), h: h, s: h.Nodes[seed%3].Connect(t)}
 				f.setUp()

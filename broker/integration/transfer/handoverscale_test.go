@@ -7,27 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"warren/broker"
 	"warren/broker/brokertest"
-	"warren/fsm/meta"
 	"warren/internal/tuning"
 	"warren/mq"
 )
-
-func TestSourceContinuesAfterDropDuringUpgrade(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := &handoverCluster{Cluster: brokertest.BuildCluster(t, 3, 1, 0, func(_ int, o *broker.Options) { o.Limits.HandoversInFlight = 1 })}
-		h.MustPropose(t, meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(meta.LevelOrderedHandovers - 1)})
-		h.AwaitLeaders(t)
-		s := h.Nodes[0].Connect(t)
-		declareFullDestination(t, s, true)
-		s.PublishNumbers(t, "q", 200)
-		brokertest.AdvanceTime(5200 * time.Millisecond)
-		h.wantDropOf(100, "dead")
-		brokertest.AdvanceTime(5 * time.Second)
-		s.WantReady(t, "copy", 200)
-	})
-}
 
 // The messages of two sources alternate, so those on disk are read one by one.
 func TestInheritedBacklogOnDiskReachesEachDestinationInOrder(t *testing.T) {

@@ -59,7 +59,7 @@ func TestDeadLettersGetFreePlacesInOrder(t *testing.T) {
 		"move": func(t *testing.T, h *brokertest.Cluster) { h.RelocateWithLag(t, h.Nodes[2], 2)() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 				q := newFullQueue(t, h)
 				q.deadLetter("1", "2", "3", "4")
 				event(t, h)
@@ -70,7 +70,7 @@ func TestDeadLettersGetFreePlacesInOrder(t *testing.T) {
 }
 
 func TestLineUsesPlacesOfPublisherThatHasGone(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		q := newFullQueue(t, h)
 		q.deadLetter("1", "2", "3", "4")
 		q.want("01")
@@ -82,7 +82,7 @@ func TestLineUsesPlacesOfPublisherThatHasGone(t *testing.T) {
 
 func TestBacklogAndPublisherShareFullQueue(t *testing.T) {
 	for _, publishesPerGet := range []float64{0.1, 3} {
-		brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+		brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 			const gets = 300
 			s := h.Nodes[0].Connect(t)
 			s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.RejectPublishArgs(10)},
@@ -106,7 +106,7 @@ func TestBacklogAndPublisherShareFullQueue(t *testing.T) {
 }
 
 func TestLargePublishGetsPlaceBesideSmallDeadLetters(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, large := h.Nodes[0].Connect(t), strings.Repeat("x", 30)
 		s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.Args("x-max-length-bytes", int32(40), "x-overflow", "reject-publish")},
 			mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs("x-message-ttl", int32(1))})
@@ -123,7 +123,7 @@ func TestLargePublishGetsPlaceBesideSmallDeadLetters(t *testing.T) {
 }
 
 func TestLineUsesPartOfPlaceWhosePublisherHasGone(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustChange(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: brokertest.Args("x-max-length-bytes", int32(5), "x-overflow", "reject-publish")},
 			mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.DeadLetterArgs("x-message-ttl", int32(1))})
@@ -164,7 +164,7 @@ func TestBacklogIsNotDroppedWhileConsumerKeepsUp(t *testing.T) {
 }
 
 func TestGroupKeepsItsPlaceInLineThroughAFailover(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		q, view := newFullQueue(t, h), h.Nodes[0].View
 		h.RelocateWithLag(t, h.Nodes[2], 2)()
 		h.SetLeader(2, h.Nodes[1])
@@ -187,7 +187,7 @@ func TestGroupKeepsItsPlaceInLineThroughAFailover(t *testing.T) {
 }
 
 func TestOversizedDeadLetterEntersAloneAndInOrder(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		q := newFullQueue(t, h)
 		q.deadLetter("too large", "1", "2")
 		q.want("0too large1x2x")
@@ -195,7 +195,7 @@ func TestOversizedDeadLetterEntersAloneAndInOrder(t *testing.T) {
 }
 
 func TestLeaderWaitsForRulesOfNewQueue(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		h.SetLeader(1, h.Nodes[1])
 		s := h.Nodes[0].Connect(t)
 		catchUp := h.Lag(mq.MetadataGroup, h.Nodes[1])
@@ -215,7 +215,7 @@ func TestLeaderWaitsForRulesOfNewQueue(t *testing.T) {
 }
 
 func TestUnavailableQueueDoesNotStallTheLineOfAnother(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		q := newFullQueue(t, h)
 		h.Nodes[2].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "remote"})
 		q.MustChange(t, mq.QueueDeclare{Name: "fanning", Durable: true, Args: brokertest.Args("x-dead-letter-exchange", "amq.fanout")},

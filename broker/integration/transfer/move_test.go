@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/broker"
 	"warren/broker/admin/move"
 	"warren/broker/brokertest"
 	"warren/broker/browse"
@@ -22,7 +21,7 @@ import (
 )
 
 func TestMoveDeadLettersToOrigin(t *testing.T) {
-	h := brokertest.NewCluster(t, 3, 2).WithNewestLevel(t)
+	h := brokertest.NewCluster(t, 3, 2)
 	brokertest.SetUpDeadLettering(t, h)
 	s := h.Nodes[2].Connect(t)
 	s.MustChange(t, mq.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "orders.#"})
@@ -46,7 +45,7 @@ func TestMoveDeadLettersToOrigin(t *testing.T) {
 }
 
 func TestMoveAcrossLeaderChanges(t *testing.T) {
-	h := brokertest.NewPagingCluster(t, 3, 2, brokertest.TinyMemory).WithNewestLevel(t)
+	h := brokertest.NewPagingCluster(t, 3, 2, brokertest.TinyMemory)
 	h.AwaitLeaders(t)
 	s := h.Nodes[0].Connect(t)
 	s.MustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
@@ -79,7 +78,7 @@ func TestMoveAcrossLeaderChanges(t *testing.T) {
 
 func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 3, 2).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 3, 2)
 		h.AwaitLeaders(t)
 		s := h.Nodes[2].Connect(t)
 		h.Nodes[0].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
@@ -129,7 +128,7 @@ func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
 
 func TestRefusedMoveKeepsMessages(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 2, 2).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 2, 2)
 		h.AwaitLeaders(t)
 		s := h.Nodes[0].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
@@ -161,7 +160,7 @@ func TestRefusedMoveKeepsMessages(t *testing.T) {
 func TestCopyDeleteAndMoveToExchange(t *testing.T) {
 	for _, durable := range []bool{true, false} {
 		t.Run(fmt.Sprintf("durable=%v", durable), func(t *testing.T) {
-			h := brokertest.NewCluster(t, 2, 2).WithNewestLevel(t)
+			h := brokertest.NewCluster(t, 2, 2)
 			h.AwaitLeaders(t)
 			s := h.Nodes[0].Connect(t)
 			for _, name := range []string{"from", "a", "b"} {
@@ -186,7 +185,7 @@ func TestCopyDeleteAndMoveToExchange(t *testing.T) {
 }
 
 func TestMoveSkipsUnacked(t *testing.T) {
-	h := brokertest.NewCluster(t, 2, 1).WithNewestLevel(t)
+	h := brokertest.NewCluster(t, 2, 1)
 	s := h.Nodes[0].Connect(t)
 	s.MustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 	s.MustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
@@ -200,7 +199,7 @@ func TestMoveSkipsUnacked(t *testing.T) {
 
 func TestMoveRateLimitAndCancel(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 1, 1).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 1, 1)
 		s := h.Nodes[0].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 		s.MustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
@@ -244,23 +243,6 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 	})
 }
 
-func TestMoveRequiresFeatureLevel(t *testing.T) {
-	h := brokertest.BuildCluster(t, 2, 1, 0, func(i int, o *broker.Options) {
-		if i == 1 {
-			o.Level = meta.LevelMoves - 1
-		}
-	})
-	h.WithNewestLevel(t)
-	s := h.Nodes[0].Connect(t)
-	s.MustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
-	s.MustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
-	s.PublishBacklog(t, "from", 2)
-	if p := h.Nodes[0].RunMove(t, "from", move.Order{To: browse.Destination{Queue: "to"}}); p.State != move.Failed || !strings.Contains(p.Reason, "all nodes") {
-		t.Errorf("move with an older node = %+v, want a failure", p)
-	}
-	brokertest.WantMoved(t, h.Nodes[0].RunMove(t, "from", move.Order{Copy: true, To: browse.Destination{Queue: "to"}}), move.Done, 2, 0)
-}
-
 // A message may be removed while it is copied. That must not block the queue's other handovers.
 func TestCopyOfPurgedMessagesFinishes(t *testing.T) {
 	h := brokertest.NewPagingCluster(t, 2, 1, brokertest.TinyMemory)
@@ -285,7 +267,7 @@ func TestCopyOfPurgedMessagesFinishes(t *testing.T) {
 
 // Overlong names are rejected before they reach the log, which all replicas would have to read.
 func TestMoveRejectsOverlongDestination(t *testing.T) {
-	h := brokertest.NewCluster(t, 2, 1).WithNewestLevel(t)
+	h := brokertest.NewCluster(t, 2, 1)
 	s := h.Nodes[0].Connect(t)
 	s.MustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 	s.PublishBacklog(t, "from", 1)
@@ -335,7 +317,7 @@ func TestRefusedCopyFinishes(t *testing.T) {
 // One of the message's two destinations has already received it, so the message waits for capacity in the
 // other.
 func TestMoveOfBlockedMessageFinishes(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustChange(t,
 			mq.ExchangeDeclare{Name: "both", Type: "fanout"},
@@ -355,7 +337,7 @@ func TestMoveOfBlockedMessageFinishes(t *testing.T) {
 }
 
 func TestFailedMoveKeepsRetryDelay(t *testing.T) {
-	brokertest.AtNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s, in := h.Nodes[0].Connect(t), brokertest.NewInbox()
 		s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-delayed-retry-type", "all", "x-delayed-retry-min", int32(10_000))})
 		s.PublishTo(t, "", "q", "m", -1)
@@ -370,7 +352,7 @@ func TestFailedMoveKeepsRetryDelay(t *testing.T) {
 }
 
 func TestIfEmptyFailsDuringMove(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 1, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 		s.MustDeclare(t, mq.QueueDeclare{Name: "full", Durable: true, Args: brokertest.Args("x-max-length", int32(0), "x-overflow", "reject-publish")})
@@ -392,7 +374,7 @@ func TestIfEmptyFailsDuringMove(t *testing.T) {
 
 func TestRetryMovesOnlyScannedDeadLetters(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 3, 2).WithNewestLevel(t)
+		h := brokertest.NewCluster(t, 3, 2)
 		brokertest.SetUpDeadLettering(t, h)
 		s := h.Nodes[2].Connect(t)
 		arrived := uint32(0)

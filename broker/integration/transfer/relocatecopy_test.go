@@ -11,7 +11,7 @@ import (
 )
 
 func TestCopyContinuesDuringRelocation(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 3, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 3, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.DeclareWithMessages(t, mq.QueueDeclare{})
 		s.MustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
 		if h.GroupOf("to") != 3 {

@@ -31,7 +31,7 @@ func runMaintenance(t *testing.T, h *brokertest.Cluster) {
 }
 
 func TestSecondRelocationViaFormerGroup(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 3, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 3, func(t *testing.T, h *brokertest.Cluster) {
 		s, laggingNode := h.DeclareWithMessages(t, mq.QueueDeclare{}), h.Nodes[2]
 		catchUp := h.RelocateWithLag(t, laggingNode, 2)
 		h.SetLeader(1, laggingNode)
@@ -52,7 +52,7 @@ func TestSecondRelocationViaFormerGroup(t *testing.T) {
 // The leader starts a relocation on current metadata, but another relocation moves the queue before the first
 // proposal arrives.
 func TestRelocationOvertakenByAnother(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 3, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 3, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.DeclareWithMessages(t, mq.QueueDeclare{})
 		h.SetLeader(1, h.Nodes[2])
 		<-time.After(100 * time.Millisecond)
@@ -78,7 +78,7 @@ func TestRelocationOvertakenByAnother(t *testing.T) {
 }
 
 func TestRelocateBackWithStaleLeader(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		h.DeclareWithMessages(t, mq.QueueDeclare{})
 		catchUp := h.RelocateWithLag(t, h.Nodes[1], 2) // this node leads group 2
 		relocationBack := h.StartRelocation(t, h.Nodes[0], 1)
@@ -106,7 +106,7 @@ func TestRelocatedQueueInUseUntilAllReports(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 				s, remoteClient := h.DeclareWithMessages(t, c.declare), h.Nodes[2].Connect(t)
 				id := remoteClient.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, brokertest.NewInbox())
 				catchUp := h.RelocateWithLag(t, h.Nodes[2], 2)
@@ -130,7 +130,7 @@ func TestRelocatedQueueInUseUntilAllReports(t *testing.T) {
 }
 
 func TestFormerGroupDoesNotExpireQueue(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.DeclareWithMessages(t, mq.QueueDeclare{Args: brokertest.Args("x-expires", int32(1000))})
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, brokertest.NewInbox())
 		catchUp := h.RelocateWithLag(t, h.Nodes[2], 2)
@@ -191,7 +191,7 @@ func TestDeleteWhileLastStepIsQueued(t *testing.T) {
 }
 
 func deleteDuringRelocation(t *testing.T, deleteVHost bool, block func(*brokertest.Cluster, *brokertest.Client) (reached func() (unblock func()))) {
-	h := brokertest.NewCluster(t, 3, 2).WithNewestLevel(t)
+	h := brokertest.NewCluster(t, 3, 2)
 	h.AwaitLeaders(t)
 	s := h.DeclareWithMessages(t, mq.QueueDeclare{})
 	id := h.Nodes[0].View().Queue("/", "q").ID
@@ -217,7 +217,7 @@ func deleteDuringRelocation(t *testing.T, deleteVHost bool, block func(*brokerte
 
 // The queue is relocated back before the leader of its first group has learned that it left.
 func TestQueueReturnsToStaleLeader(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		h.DeclareWithMessages(t, mq.QueueDeclare{})
 		laggingNode, in := h.Nodes[2], brokertest.NewInbox()
 		s := laggingNode.Connect(t)
@@ -244,7 +244,7 @@ func TestQueueReturnsToStaleLeader(t *testing.T) {
 // The queue has been relocated to another group and back. The new leader has restarted with metadata from
 // before the first relocation. The consumer's node has metadata from between the two.
 func TestStaleLeaderAwaitsConsumersOfReturnedQueue(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s, leader, home := h.DeclareWithMessages(t, mq.QueueDeclare{}), h.Nodes[1], h.Nodes[2]
 		oldMetadata, applied := leader.View().AppendTo(nil), int(leader.View().Index())
 		if err := <-h.StartRelocation(t, h.Nodes[0], 2); err != nil {

@@ -127,7 +127,7 @@ func TestSuccessorGetsReturnsFromRelocation(t *testing.T) {
 // A node's View shows the end of a relocation shortly before the node sends the settlements that it deferred
 // during the relocation.
 func TestPublishDoesNotOvertakeHeldAck(t *testing.T) {
-	brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		h.Nodes[0].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args(arguments.DedupExchange, true)})
 		home, key := h.Nodes[2], brokertest.Args(format.DedupHeader, "k")
 		s := home.Connect(t)
@@ -177,7 +177,7 @@ func takeUnappliedEntries(h *brokertest.Cluster, g mq.GroupID, n *brokertest.Nod
 
 // The entry that cancels the relocation fails, and the next one commits.
 func TestAckDoesNotOvertakeCancelledRelocation(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		h.DeclareWithMessages(t, mq.QueueDeclare{})
 		s := h.Nodes[2].Connect(t)
 		first := s.MustGet(t, "q")

@@ -28,7 +28,7 @@ func simulateLostArrival(t *testing.T, h *brokertest.Cluster) {
 }
 
 func TestLostArrivalServesCopiedMessages(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.DeclareWithMessages(t, mq.QueueDeclare{})
 		simulateLostArrival(t, h)
 		s.PublishTo(t, "", "q", fmt.Sprint(brokertest.InitialMessageCount), -1)
@@ -42,7 +42,7 @@ func TestLostArrivalServesCopiedMessages(t *testing.T) {
 
 // No client uses the queue, so only the end of the relocation can start its expiry timer.
 func TestLostArrivalExpiresMessages(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s := h.DeclareWithMessages(t, mq.QueueDeclare{})
 		s.Drain(t, "q")
 		s.PublishTo(t, "", "q", "expires", 500)
@@ -65,7 +65,7 @@ func simulateLostRelocation(t *testing.T, h *brokertest.Cluster, to mq.GroupID) 
 func TestLostDepartureRemovesOldCopy(t *testing.T) {
 	for name, earlierMoves := range map[string][]mq.GroupID{"first move": nil, "later move": {2, 1}} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 				move := func(to mq.GroupID) {
 					if err := h.RelocateQueue(t, h.Nodes[0], "q", to); err != nil {
 						t.Fatal(err)
@@ -96,7 +96,7 @@ func TestLostDepartureRemovesOldCopy(t *testing.T) {
 
 // To a leader with stale metadata, the queue's only copy looks like one left behind by a relocation.
 func TestStaleLeaderKeepsQueueAfterLostArrival(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s, laggingNode := h.DeclareWithMessages(t, mq.QueueDeclare{}), h.Nodes[2]
 		h.SetLeader(2, h.Nodes[1])
 		catchUp := h.Lag(mq.MetadataGroup, laggingNode)

@@ -16,7 +16,7 @@ import (
 // In these tests, requests reach the leader before one of the reports.
 
 func TestPurgeAwaitsReportsAfterFailover(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s, home := h.DeclareWithMessages(t, mq.QueueDeclare{}), h.Nodes[2].Connect(t)
 		held := home.MustGet(t, "q")
 		catchUp := h.RelocateWithLag(t, h.Nodes[2], 2)
@@ -35,7 +35,7 @@ func TestPurgeAwaitsReportsAfterFailover(t *testing.T) {
 // The leader defers the report from the consumer's node until it has newer metadata, which arrive as a
 // snapshot.
 func TestResizeDoesNotOvertakeReport(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		leader, home, in := h.Nodes[1], h.Nodes[2].Connect(t), brokertest.NewInbox()
 		restore := func(snapshot []byte) {
 			if err := leader.Metadata().Restore(bytes.NewReader(snapshot)); err != nil {
@@ -64,7 +64,7 @@ func TestResizeDoesNotOvertakeReport(t *testing.T) {
 // Unacknowledged messages do not count against the length limit, so the leader needs the nodes' reports
 // before it admits a publish.
 func TestRelocatedQueueAdmissionAwaitsReports(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s, catchUp := relocateWithHeldMessage(t, h)
 		acks := brokertest.NewConfirms()
 		s.MustPublish(t, "q", "fits", acks, 1)
@@ -93,7 +93,7 @@ func relocateWithHeldMessage(t *testing.T, h *brokertest.Cluster) (s *brokertest
 func TestNewLeaderAdmissionAwaitsReports(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"before the resumes": 0, "after the resumes": 100 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 				s, catchUp := relocateWithHeldMessage(t, h)
 				acks := brokertest.NewConfirms()
 				time.AfterFunc(50*time.Millisecond, h.Nodes[2].Pause())
@@ -114,7 +114,7 @@ func TestNewLeaderAdmissionAwaitsReports(t *testing.T) {
 // The leader ignores a resume from an ended incarnation, so that resume does not end the wait for the node's
 // report.
 func TestRelocatedQueueAwaitsNextIncarnation(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s, catchUp := relocateWithHeldMessage(t, h)
 		defer catchUp()
 		acks, holder := brokertest.NewConfirms(), h.Nodes[2]
@@ -136,7 +136,7 @@ func TestRelocatedQueueAwaitsNextIncarnation(t *testing.T) {
 }
 
 func TestStartingNodeDoesNotPauseMovedQueue(t *testing.T) {
-	brokertest.AtOldestAndNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 		s, leader, in := h.DeclareWithMessages(t, mq.QueueDeclare{}), h.Nodes[0], brokertest.NewInbox()
 		err := <-h.StartRelocation(t, leader, 2)
 		if err != nil {

@@ -385,8 +385,6 @@ func TestAtomicArgumentIsChecked(t *testing.T) {
 			_, err := s.Change(t.Context(), d)
 			return err
 		}
-		brokertest.WantCode(t, declare(mq.QueueDeclare{Name: "in", Durable: true, Args: enabled}), mq.NotImplemented, "feature level 18")
-		h.RaiseLevel(t)
 		s.MustDeclare(t, brokertest.DurableQueue)
 		for _, d := range []mq.QueueDeclare{
 			{Name: "in", Durable: true, Args: brokertest.Args(queuearg.AtomicTransactions, "yes")},
@@ -397,23 +395,6 @@ func TestAtomicArgumentIsChecked(t *testing.T) {
 		} {
 			brokertest.WantCode(t, declare(d), mq.PreconditionFailed, queuearg.AtomicTransactions)
 		}
-	})
-}
-
-// A node of an older build accepts the argument at any level.
-func TestAtomicCommitIsRefusedBelowItsLevel(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := &atomicCluster{handoverCluster: &handoverCluster{Cluster: brokertest.NewCluster(t, 3, 1)}}
-		h.worker = h.Nodes[0].Connect(t)
-		if _, err := h.Nodes[0].Propose(t.Context(), meta.QueueDeclare{VHost: "/", Name: "in", Durable: true, Group: 1, Args: brokertest.Args(queuearg.AtomicTransactions, true)}); err != nil {
-			t.Fatal(err)
-		}
-		h.worker.PublishTo(t, "", "in", "m", -1)
-		d := h.worker.MustGet(t, "in")
-		if !mq.NeedsAtomicCommit(settling(mq.Ack, d)) {
-			t.Error("the transaction would be committed in two steps")
-		}
-		brokertest.WantCode(t, h.commit(d), mq.NotImplemented, "feature level 18")
 	})
 }
 

@@ -100,7 +100,7 @@ func TestRetentionOfZeroErasesAtOnce(t *testing.T) {
 func TestUpgradedClusterKeepsNothing(t *testing.T) {
 	for name, op := range removals {
 		t.Run(name, func(t *testing.T) {
-			brokertest.AtNewestLevel(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
 				s, _ := fill(t, h, 10)
 				s.MustChange(t, op)
 				wantNothingKept(t, h)

@@ -133,7 +133,7 @@ func TestDeletedVHostReturnsWithItsStreamAndItsQueue(t *testing.T) {
 }
 
 func TestSuperStreamIsOneEntry(t *testing.T) {
-	withStream(t, func(t *testing.T, h *brokertest.StreamCluster) {
+	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
 		s := h.Nodes[0].Connect(t)
 		s.MustChange(t, mq.SuperStreamDeclare{Name: "x", Partitions: []string{"x-0", "x-1"}, BindingKeys: []string{"0", "1"}, Args: declareStream("").Args})
 		s.PublishAll(t, "x", "0", "a", "b")
@@ -195,7 +195,7 @@ func startSlowJoin(t *testing.T, h *brokertest.StreamCluster, e *trash.Entry) {
 }
 
 func TestMessagesJoinAStreamOnceThroughFailovers(t *testing.T) {
-	withStream(t, func(t *testing.T, h *brokertest.StreamCluster) {
+	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
 		e := redeclare(t, h)
 		startSlowJoin(t, h, e)
 		failOver(h)
@@ -209,7 +209,7 @@ func TestMessagesJoinAStreamOnceThroughFailovers(t *testing.T) {
 }
 
 func TestStreamStaysWholeIfItsDestinationIsDeleted(t *testing.T) {
-	withStream(t, func(t *testing.T, h *brokertest.StreamCluster) {
+	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
 		e := redeclare(t, h)
 		startSlowJoin(t, h, e)
 		h.MustPropose(t, meta.QueueDelete{VHost: "/", Name: "s"}, meta.Unrecoverable{Count: 1})
@@ -223,7 +223,7 @@ func TestStreamStaysWholeIfItsDestinationIsDeleted(t *testing.T) {
 }
 
 func TestLimitOfARedeclaredStreamRefusesTheUndo(t *testing.T) {
-	withStream(t, func(t *testing.T, h *brokertest.StreamCluster) {
+	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
 		e := redeclare(t, h, "x-max-length-bytes", int64(1_000_000))
 		wantStreamRefusal(t, h.Nodes[0].StartUndo(t, e, trash.UndoOptions{}), "max-length-bytes 1000000")
 		wantStream(t, h, 0, []uint64{1000})

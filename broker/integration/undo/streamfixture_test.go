@@ -16,14 +16,6 @@ const streamGroup = mq.FirstStreamGroup
 
 var deleteS = mq.QueueDelete{Name: "s"}
 
-// withStream runs a test on a cluster with the trash and the empty stream s.
-func withStream(t *testing.T, test func(*testing.T, *brokertest.StreamCluster)) {
-	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
-		h.StartTrash(t)
-		test(t, h)
-	})
-}
-
 func declareStream(name string, args ...any) mq.QueueDeclare {
 	return mq.QueueDeclare{Name: name, Durable: true, Args: brokertest.Args(append(args, "x-queue-type", "stream")...)}
 }
@@ -37,7 +29,7 @@ func appendSegments(h *brokertest.StreamCluster, first uint64, n int) {
 
 // withSegments is withStream for a stream of ten segments, with the messages 0 to 99.
 func withSegments(t *testing.T, test func(*testing.T, *brokertest.StreamCluster)) {
-	withStream(t, func(t *testing.T, h *brokertest.StreamCluster) {
+	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
 		s := h.Nodes[0].Connect(t)
 		if _, err := s.Change(mq.WithDisposal(t.Context(), mq.Disposal{Permanent: true}), deleteS); err != nil {
 			t.Fatal(err)

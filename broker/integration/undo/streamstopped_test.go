@@ -49,7 +49,7 @@ func mustUndoStopped(t *testing.T, h *brokertest.StreamCluster, ids ...mq.TrashI
 }
 
 func TestStoppedJoinWaitsForItsDeletedDestination(t *testing.T) {
-	withStream(t, func(t *testing.T, h *brokertest.StreamCluster) {
+	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
 		old := redeclare(t, h)
 		startSlowJoin(t, h, old)
 		later := deleteDestination(t, h)
@@ -66,7 +66,7 @@ func TestStoppedJoinWaitsForItsDeletedDestination(t *testing.T) {
 }
 
 func TestJoinThatStopsAtItsFirstMessagesRepeatsNothing(t *testing.T) {
-	withStream(t, func(t *testing.T, h *brokertest.StreamCluster) {
+	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
 		old := redeclare(t, h)
 		id := h.Nodes[0].View().Queue("/", "s").ID
 		h.SetCommitDelay(streamGroup, 100*time.Millisecond)
@@ -89,7 +89,7 @@ func TestJoinThatStopsAtItsFirstMessagesRepeatsNothing(t *testing.T) {
 }
 
 func TestDestinationOfAStoppedJoinIsNotAppendedToAThirdStream(t *testing.T) {
-	withStream(t, func(t *testing.T, h *brokertest.StreamCluster) {
+	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
 		old := redeclare(t, h)
 		startSlowJoin(t, h, old)
 		later := deleteDestination(t, h)
@@ -106,7 +106,7 @@ func TestDestinationOfAStoppedJoinIsNotAppendedToAThirdStream(t *testing.T) {
 }
 
 func TestErasingTheDestinationFreesAStoppedJoin(t *testing.T) {
-	withStream(t, func(t *testing.T, h *brokertest.StreamCluster) {
+	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
 		old := redeclare(t, h)
 		startSlowJoin(t, h, old)
 		if err := h.Nodes[0].Trash().Erase(t.Context(), []*trash.Entry{deleteDestination(t, h)}); err != nil {
