@@ -68,8 +68,7 @@ func (m *quotaMeter) measure() (due <-chan time.Time) {
 		m.view, m.maxBytes, m.groups = v, maps.Collect(v.Quotas()), nil
 	}
 
-	// An older node stores any parameter, and would not enforce it.
-	if len(m.maxBytes) == 0 || m.view.Level() < meta.LevelQuotas {
+	if len(m.maxBytes) == 0 {
 		clear(m.admitted)
 		b.Blocked.SetQuotaReport(nil, nil)
 		return nil

@@ -23,9 +23,6 @@ func (h relocateHost) Leads(g mq.GroupID) relocate.Shard {
 // complete. After an error the queue has not moved, unless only the response was lost; the View shows the
 // queue's group.
 func (b *Broker) RelocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID) error {
-	if b.View().Level() < meta.LevelRelocation { // older nodes could not read the logs
-		return mq.Errorf(mq.PreconditionFailed, "queues cannot move between groups until all nodes are upgraded")
-	}
 	if b.View().Group(to) != nil && len(b.Unavailable(ctx, to)) > 0 { // even a failed move blocks the queue's clients
 		return mq.Errorf(mq.InternalError, "the queue was not moved, because group %d has no leader: check that a majority of its nodes is running", uint64(to))
 	}

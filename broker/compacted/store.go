@@ -146,9 +146,6 @@ func (s *Store) declareQueue(ctx context.Context, name Name) (*meta.Queue, error
 	if q := v.CompactedQueue(name.VHost, name.Queue); q != nil {
 		return q, nil
 	}
-	if err := meta.CheckFeature(v, "MQTT", meta.LevelMQTT); err != nil {
-		return nil, err
-	}
 	g, err := s.options.Place(ctx, mq.Table{{Key: "x-queue-leader-locator", Value: "balanced"}})
 	if err != nil {
 		return nil, err

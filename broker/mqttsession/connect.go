@@ -8,7 +8,6 @@ import (
 
 	"warren/broker/compacted"
 	"warren/broker/topology"
-	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/mqtt"
 )
@@ -22,7 +21,6 @@ const (
 )
 
 var (
-	errLevel       = mq.Errorf(mq.NotImplemented, "MQTT is not available until all nodes are upgraded")
 	errUnavailable = mq.Errorf(mq.InternalError, "the MQTT session is unavailable: check that a majority of the cluster's nodes is running")
 )
 
@@ -63,9 +61,6 @@ func (m *Manager) authorize(ctx context.Context, access *topology.Access, e *ent
 	current, err := m.Meta.Leased(ctx)
 	if err != nil {
 		return err
-	}
-	if current.View().Level() < meta.LevelMQTT {
-		return errLevel
 	}
 	check := access.Read
 	if deletes {

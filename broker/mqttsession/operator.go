@@ -16,7 +16,7 @@ import (
 // List returns up to limit sessions of a vhost, ordered by client id and beginning after the given one.
 func (m *Manager) List(ctx context.Context, vhost, afterClientID string, limit int) ([]mqtt.SessionInfo, error) {
 	v, sessions := m.Meta.View(), map[string]mqtt.SessionInfo{}
-	if v.Level() < meta.LevelMQTT || limit <= 0 {
+	if limit <= 0 {
 		return nil, nil
 	}
 	for q := range v.EachQueue(vhost) {
@@ -52,9 +52,6 @@ func (m *Manager) Get(ctx context.Context, vhost, clientID string) (mqtt.Session
 	current, err := m.Meta.Leased(ctx)
 	if err != nil {
 		return mqtt.SessionInfo{}, err
-	}
-	if current.View().Level() < meta.LevelMQTT {
-		return mqtt.SessionInfo{}, errLevel
 	}
 	e := newEntry(vhost, clientID)
 	switch err := m.load(ctx, &e); {

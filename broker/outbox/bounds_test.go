@@ -62,7 +62,7 @@ func fillOutbox(t *testing.T, b *Sender, w Waiter) {
 func TestLocalGroupOutboxLimitAllowsForGrowth(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		const limit = 9 << 20
-		b := New(mq.LocalGroup(1), Origin{1, 1}, &peertest.Counting{}, noParts)
+		b := New(mq.LocalGroup(1), Origin{1, 1}, &peertest.Counting{})
 		b.setAccount(budget.NewAccount(limit))
 		defer b.End(mq.Gone)
 		fillOutbox(t, b, Waiter{})
@@ -78,7 +78,7 @@ func TestOutboxesShareOneAccount(t *testing.T) {
 		account := budget.NewAccount(limit)
 		var senders []*Sender
 		for g := range mq.GroupID(groups) {
-			b := New(g+1, Origin{1, 1}, &peertest.Counting{}, noParts)
+			b := New(g+1, Origin{1, 1}, &peertest.Counting{})
 			b.memory.Account, senders = account, append(senders, b)
 			fillOutbox(t, b, Waiter{})
 			if b.PendingBytes() < guaranteedBytes {
@@ -108,7 +108,7 @@ func (h *holdCounter) EndHold()         { h.holdsEnded++ }
 
 func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		b, h := New(1, Origin{1, 1}, &peertest.Counting{}, noParts), &holdCounter{confirmRecorder: newConfirmRecorder()}
+		b, h := New(1, Origin{1, 1}, &peertest.Counting{}), &holdCounter{confirmRecorder: newConfirmRecorder()}
 		defer b.End(mq.Gone)
 		for tag := range uint64(3) {
 			w := Join(1, Waiter{Confirm: h, Tag: tag, Unconfirmed: true})
@@ -131,7 +131,7 @@ func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
 
 func TestFinishUnconfirmedRejectsOnlyUnconfirmed(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		b, acks := New(1, Origin{1, 1}, &peertest.Counting{}, noParts), newConfirmRecorder()
+		b, acks := New(1, Origin{1, 1}, &peertest.Counting{}), newConfirmRecorder()
 		defer b.End(mq.Gone)
 		for _, w := range []Waiter{{Confirm: acks, Tag: 1, Unconfirmed: true}, {Confirm: acks, Tag: 2, NoDeadline: true}} {
 			if err := b.Forward(&Message{Queues: []mq.QueueID{1}, Content: newContent("m")}, w); err != nil {
@@ -150,7 +150,7 @@ func TestAwaitIgnoresLaterMessages(t *testing.T) {
 	for name, wait := range map[string]func(*Sender, context.Context) error{"AwaitResults": (*Sender).AwaitResults, "AwaitPublishes": (*Sender).AwaitPublishes} {
 		t.Run(name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
-				b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+				b := New(1, Origin{1, 1}, &peertest.Counting{})
 				defer b.End(mq.Gone)
 				b.limits.batchBytes = 1
 				b.Lead("node", 1)

@@ -89,7 +89,7 @@ func TestUnsentMessagesTimeOut(t *testing.T) {
 
 func TestEnqueueOnFullOutboxTimesOut(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		b, acks := New(1, Origin{1, 1}, &peertest.Counting{}, noParts), newConfirmRecorder()
+		b, acks := New(1, Origin{1, 1}, &peertest.Counting{}), newConfirmRecorder()
 		m := &Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, outboxBytes)}
 		m.Content = append(m.Content, make([]byte, outboxBytes)...)
 		if err := b.Enqueue(t.Context(), m, Waiter{Confirm: acks}); err != nil {

@@ -23,7 +23,7 @@ type taggedSender struct {
 }
 
 func newTaggedSender(t *testing.T, group mq.GroupID) *taggedSender {
-	s := &taggedSender{Sender: New(group, Origin{1, 1}, &peertest.Counting{}, noParts), t: t}
+	s := &taggedSender{Sender: New(group, Origin{1, 1}, &peertest.Counting{}), t: t}
 	s.Lead("node", 1)
 	return s
 }

@@ -26,7 +26,7 @@ func TestBatchesInFlightDependOnLoadAndLatency(t *testing.T) {
 	} {
 		simtime.Test(t, func(t *testing.T) {
 			lane := &peertest.Counting{}
-			b := New(c.group, Origin{1, 1}, lane, noParts)
+			b := New(c.group, Origin{1, 1}, lane)
 			b.Lead("node", 1)
 			sendMessage := func() {
 				m := &Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}

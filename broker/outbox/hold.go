@@ -26,9 +26,9 @@ type hold struct {
 // Settled is a range of settled messages.
 type Settled struct {
 	First, Last mq.Seq
-	Rejected    bool   // rejected without requeue rather than acknowledged; from feature level 9 on
-	Note        uint8  // if not 0, the messages are kept with this mq.Settlement.Note; from feature level 20 on
-	Annotations []byte // of a reject; from feature level 19 on
+	Rejected    bool   // rejected without requeue rather than acknowledged
+	Note        uint8  // if not 0, the messages are kept with this mq.Settlement.Note
+	Annotations []byte // of a reject
 	Waiter      Waiter
 }
 

@@ -12,7 +12,7 @@ import (
 
 func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+		b := New(1, Origin{1, 1}, &peertest.Counting{})
 		send := func(q mq.QueueID) <-chan error {
 			done := make(chan error, 1)
 			go func() { done <- b.Enqueue(t.Context(), &Message{Queues: []mq.QueueID{q}}, Waiter{}) }()
@@ -58,7 +58,7 @@ func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
 
 func TestReleaseSendsHeldSettlements(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
-		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+		b := New(1, Origin{1, 1}, &peertest.Counting{})
 		if err := b.Hold(t.Context(), 7, 1); err != nil {
 			t.Fatal(err)
 		}
@@ -79,7 +79,7 @@ func TestHeldSettlementOutcomeOnForgetOrEnd(t *testing.T) {
 		}{
 			{func(b *Sender) { b.Forget(7) }, mq.Confirmed}, {func(b *Sender) { b.End(mq.Gone) }, mq.Confirmed}, {func(b *Sender) { b.End(mq.Rejected) }, mq.Rejected},
 		} {
-			b, acks := New(1, Origin{1, 1}, &peertest.Counting{}, noParts), newConfirmRecorder()
+			b, acks := New(1, Origin{1, 1}, &peertest.Counting{}), newConfirmRecorder()
 			if err := b.Hold(t.Context(), 7, 1); err != nil {
 				t.Fatal(err)
 			}

@@ -22,9 +22,6 @@ const (
 	// maxPartsInFlight limits the parts without a result. It thereby limits the data that is queued ahead of
 	// any other message, both on this node and at the leader.
 	maxPartsInFlight = 2
-	// WholeBytesMax is the largest content that can be sent whole while some node does not support parts. It
-	// must fit in a frame.
-	WholeBytesMax = 31 << 20
 )
 
 // partsQueue is the FIFO of messages that are sent in parts. It needs no limit of its own: each publisher
@@ -36,8 +33,7 @@ type partsQueue struct {
 	partsInFlight int    // parts without a result
 	// forwardedCount is the number of queued messages that came from Sender.Forward.
 	forwardedCount int
-	supported      func() bool // reports whether all nodes support parts
-	partBytes      int         // PartBytes, or a lower limit
+	partBytes      int // PartBytes, or a lower limit
 }
 
 // largeMessage is a message that is sent in parts, or one that must stay behind such a message.
@@ -52,7 +48,7 @@ type largeMessage struct {
 }
 
 func (l *partsQueue) needsParts(m *Message) bool {
-	return len(m.Content) > l.partBytes && l.supported()
+	return len(m.Content) > l.partBytes
 }
 
 // remove dequeues a message. The state machine discards its incomplete parts when the next message starts or

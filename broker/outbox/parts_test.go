@@ -31,7 +31,7 @@ type fakeGroup struct {
 
 func newFakeGroup(t *testing.T) *fakeGroup {
 	g := &fakeGroup{t: t, state: queue.New(), acks: newConfirmRecorder()}
-	g.sender = New(1, Origin{1, 1}, g, func() bool { return true })
+	g.sender = New(1, Origin{1, 1}, g)
 	g.sender.Lead("node", 1)
 	return g
 }

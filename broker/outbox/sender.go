@@ -149,9 +149,9 @@ type sentBatch struct {
 	outcomes  []byte       // see recordOutcomes
 }
 
-// New returns a Sender for a group. supportsParts reports whether all nodes support messages in parts.
-func New(g mq.GroupID, o Origin, lane peer.Lane, supportsParts func() bool) *Sender {
-	b := &Sender{group: g, Origin: o, lane: lane, nextSeq: 1, largeQueue: partsQueue{supported: supportsParts}}
+// New returns a Sender for a group.
+func New(g mq.GroupID, o Origin, lane peer.Lane) *Sender {
+	b := &Sender{group: g, Origin: o, lane: lane, nextSeq: 1}
 	b.disksPaused = func() bool { return false }
 	b.stateChanged = sync.NewCond(&b.mu)
 	b.Tune(tuning.Limits{})

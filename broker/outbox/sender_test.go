@@ -15,7 +15,7 @@ import (
 // A later batch's result does not say which messages of an earlier batch were refused.
 func TestEachBatchNeedsItsOwnResult(t *testing.T) {
 	lane := &peertest.Counting{}
-	b := New(1, Origin{1, 1}, lane, noParts)
+	b := New(1, Origin{1, 1}, lane)
 	acks := newConfirmRecorder()
 	msg := Message{Queues: []mq.QueueID{1}, Flags: queue.Refusable, Content: mq.NewContent("", "q", nil, 0)}
 	for i := range 3 {
@@ -47,7 +47,7 @@ func TestEachBatchNeedsItsOwnResult(t *testing.T) {
 
 func TestMessageBatchesInFlightAreLimited(t *testing.T) {
 	lane := &peertest.Counting{}
-	b := New(1, Origin{1, 1}, lane, noParts)
+	b := New(1, Origin{1, 1}, lane)
 	acks := newConfirmRecorder()
 	msg := Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
 	put := func(tag uint64) {
@@ -92,7 +92,7 @@ func TestMessageBatchesInFlightAreLimited(t *testing.T) {
 func TestEachMessageConfirmedOnce(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 3))
-		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+		b := New(1, Origin{1, 1}, &peertest.Counting{})
 		acks, msg := newConfirmRecorder(), Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
 		var expected []mq.Outcome // by tag
 		sendResult := func(seq uint64) {
@@ -139,8 +139,6 @@ func TestEachMessageConfirmedOnce(t *testing.T) {
 	}
 }
 
-func noParts() bool { return false }
-
 func TestBytesInFlightFollowPath(t *testing.T) {
 	for _, c := range []struct {
 		name                string
@@ -151,7 +149,7 @@ func TestBytesInFlightFollowPath(t *testing.T) {
 		{"a distant leader", 20 * time.Millisecond, 0, 6 << 20, 9 << 20},
 	} {
 		simtime.Test(t, func(t *testing.T) {
-			b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+			b := New(1, Origin{1, 1}, &peertest.Counting{})
 			msg := Message{Queues: []mq.QueueID{1}, Content: make([]byte, 120_000)}
 			for range 50 {
 				for b.Offer(&msg) {
@@ -167,7 +165,7 @@ func TestBytesInFlightFollowPath(t *testing.T) {
 }
 
 func TestSettlementPassesMessagesAtByteLimit(t *testing.T) {
-	b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+	b := New(1, Origin{1, 1}, &peertest.Counting{})
 	msg := Message{Queues: []mq.QueueID{1}, Content: make([]byte, 120_000)}
 	for b.Offer(&msg) {
 	}
@@ -187,7 +185,7 @@ func TestHasSpaceNoticesEachObstacle(t *testing.T) {
 		"the queue is held":  func(b *Sender) error { return b.Hold(t.Context(), 1, 1) },
 		"the queue has left": func(b *Sender) error { b.QueueLeft(1); return nil },
 	} {
-		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+		b := New(1, Origin{1, 1}, &peertest.Counting{})
 		before := b.hasSpace(queues)
 		if err := obstruct(b); err != nil {
 			t.Fatal(err)

@@ -9,7 +9,6 @@ import (
 
 	"warren/broker/metadata"
 	"warren/broker/peer"
-	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/budget"
 	"warren/internal/fields"
@@ -85,7 +84,7 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	if id == 0 { // all unregistered nodes would share one origin, and their batches would count as duplicates
 		return nil, errUnregistered
 	}
-	o := New(g, Origin{Node: number, Incarnation: id}, s.peers, func() bool { return s.meta.View().Level() >= meta.LevelParts })
+	o := New(g, Origin{Node: number, Incarnation: id}, s.peers)
 	o.Tune(s.limits)
 	o.setAccount(s.account)
 	o.queueName, o.disksPaused = s.queueName, func() bool { return s.peers.DisksPaused(g) }

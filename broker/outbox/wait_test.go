@@ -10,7 +10,7 @@ import (
 )
 
 func TestAwaitPublishesAndRejects(t *testing.T) {
-	b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
+	b := New(1, Origin{1, 1}, &peertest.Counting{})
 	b.Lead("node", 1)
 	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel() // a call that would block fails immediately
@@ -26,7 +26,7 @@ func TestAwaitPublishesAndRejects(t *testing.T) {
 
 func TestAwaitPublishes(t *testing.T) {
 	lane := &peertest.Counting{}
-	b := New(1, Origin{1, 1}, lane, noParts)
+	b := New(1, Origin{1, 1}, lane)
 	b.Lead("node", 1)
 	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel() // a call that would block fails immediately

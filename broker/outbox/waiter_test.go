@@ -31,7 +31,7 @@ func TestMessageForQueueThatLeftIsRejectedWhenGroupEnds(t *testing.T) {
 		"the queue has left":            {true, false, mq.Rejected},
 		"sent after a queue's messages": {true, true, mq.Gone},
 	} {
-		b, acks := New(1, Origin{1, 1}, &peertest.Counting{}, noParts), newConfirmRecorder()
+		b, acks := New(1, Origin{1, 1}, &peertest.Counting{}), newConfirmRecorder()
 		send := func(q mq.QueueID, w Waiter) {
 			if err := b.Forward(&Message{Queues: []mq.QueueID{q}, Content: mq.NewContent("", "q", nil, 0)}, w); err != nil {
 				t.Fatal(err)

@@ -57,10 +57,8 @@ func (w *walk) windowsOf(q *meta.Queue, queueDedups bool) []queue.Window {
 		windows = nil
 	}
 	// The queue's own window never applies to a dead letter, whose original may still be in the queue that it
-	// returns to. A queue releases a message's key once the message's handover is in the log. Below feature
-	// level 9 the log has no handovers, so the window is also skipped for a message that is moved to its own
-	// queue.
-	if !queueDedups || len(w.deaths) > 0 || x != nil && x.Why == address.Moved && x.Source == q.ID && w.view.Level() < meta.LevelHandovers {
+	// returns to. A queue releases a message's key once the message's handover is in the log.
+	if !queueDedups || len(w.deaths) > 0 {
 		return windows
 	}
 	w.byKey = false
@@ -68,10 +66,7 @@ func (w *walk) windowsOf(q *meta.Queue, queueDedups bool) []queue.Window {
 	if !ok {
 		return windows
 	}
-	queueWindow := queue.Window{ID: queue.OwnWindow, Key: k}
-	if w.view.Level() >= meta.LevelFenced {
-		queueWindow.Keys = queue.KeysMax // 80 MiB
-	}
+	queueWindow := queue.Window{ID: queue.OwnWindow, Key: k, Keys: queue.KeysMax} // 80 MiB
 	return append(slices.Clip(windows), queueWindow)
 }
 

@@ -73,18 +73,14 @@ type ParcelConfirmer interface {
 
 // Window returns the deduplication window that makes a handover enter each queue once, even if several
 // leaders send it. The window remembers the given number of keys. It is used for handovers that have no
-// queue.Receipt: copies, and all handovers below feature level 9. An in-memory group has only one leader and
-// needs no window. The term lets the queue refuse a deposed leader's parcel that arrives after its key was
-// evicted.
-func (x *Handover) Window(level int, term uint64, keys int) []queue.Window {
-	w := queue.Window{ID: uint64(x.Group), Keys: uint32(keys), Key: x.identity()}
+// queue.Receipt: copies, and those of old data. An in-memory group has only one leader and needs no window.
+// The term lets the queue refuse a deposed leader's parcel that arrives after its key was evicted.
+func (x *Handover) Window(term uint64, keys int) []queue.Window {
+	w := queue.Window{ID: uint64(x.Group), Keys: uint32(keys), Key: x.identity(), Term: term}
 	if _, local := x.Group.Local(); x.Why == address.Copied {
 		w.ID |= copyWindowBit
 	} else if local {
 		return nil
-	}
-	if level >= meta.LevelFenced {
-		w.Term = term
 	}
 	return []queue.Window{w}
 }
@@ -126,9 +122,6 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	if err != nil {
 		return p, err
 	}
-	if v.Level() < meta.LevelBCC {
-		m.content = format.HideBlindKeys(m.content)
-	}
 	w := r.handoverWalk(v, x, &m)
 	if from := v.Exchange(x.VHost, m.exchange); from != nil {
 		if err := w.run(from); err != nil {
@@ -145,9 +138,6 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	p = Parcel{Message: m.toMessage(x.Priority), Targets: w.targets, Trail: w.trail, Source: x.Source}
 	if len(p.Targets) == 0 && w.skipped != "" {
 		p.Cycle = describeCycle(m.deaths, w.skipped)
-	}
-	if v.Level() < meta.LevelClosing { // a group's result does not name the queues that refused a message
-		p.Targets = separateLimitedQueues(p.Targets)
 	}
 	if (x.Why == address.Moved || x.AtLeastOnce) && HistoryOnly(p.Targets) {
 		p.Targets = nil // a history keeps only its latest messages, and this one must not be dropped
@@ -192,21 +182,6 @@ func (w *walk) restrictTargets(queues []mq.QueueID) {
 		}
 	}
 	w.targets = slices.DeleteFunc(w.targets, func(t Target) bool { return len(t.Queues) == 0 })
-}
-
-// separateLimitedQueues gives each queue that may be full its own target.
-func separateLimitedQueues(targets []Target) (out []Target) {
-	for _, t := range targets {
-		if !t.MayBeFull() {
-			out = append(out, t)
-			continue
-		}
-		for queues := range slices.Chunk(t.Queues, 1) {
-			t.Queues = queues
-			out = append(out, t)
-		}
-	}
-	return out
 }
 
 // MayBeFull reports whether one of the target's queues refuses messages at a length limit.

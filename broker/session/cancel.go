@@ -232,7 +232,7 @@ func (d *detacher) detach(ctx context.Context, x endedConsumer, mode detachMode)
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(x.queue.ID)), uint64(incarnation))
 		body = fields.AppendBool(fields.AppendUint(body, uint64(x.consumer)), mode != keepHeld)
 		body = fields.AppendBool(body, x.wasAttached)
-		body = fields.AppendBool(fields.AppendBool(body, mode == failHeld), x.background) // an older leader ignores these
+		body = fields.AppendBool(fields.AppendBool(body, mode == failHeld), x.background)
 		return fields.AppendBool(fields.AppendUint(body, x.endIndex), x.interrupted)
 	}, nil)
 	return err

@@ -89,7 +89,7 @@ func (c *CapacityCheck) Refuses(ctx context.Context, p *mq.Publish) bool {
 	}
 	v, bodyBytes := c.session.home.meta.View(), len(p.Content.Body())
 	for q, rules := range refusingQueues(v, routed.Targets) {
-		if isOversized(&rules, bodyBytes) || rules.Limited() && v.Level() >= meta.LevelLines && c.isFull(ctx, q, bodyBytes) {
+		if isOversized(&rules, bodyBytes) || rules.Limited() && c.isFull(ctx, q, bodyBytes) {
 			return true
 		}
 	}

@@ -16,10 +16,10 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink
 	if err := s.refuseReplyName(ctx, spec.Queue, mq.PreconditionFailed, "only creator channel may consume from queue '%s' in vhost '%s'"); err != nil {
 		return 0, err
 	}
-	if err := s.checkGrant(&spec); err != nil {
+	if err := checkGrant(&spec); err != nil {
 		return 0, err
 	}
-	if err := s.checkEpoch(&spec); err != nil {
+	if err := checkEpoch(&spec); err != nil {
 		return 0, err
 	}
 	for {

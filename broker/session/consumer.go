@@ -279,12 +279,10 @@ func (c *consumer) attachment() peer.Attachment {
 // dispatch.Consumer.Prefetch.
 func (c *consumer) prefetchLimitLocked() uint32 {
 	switch {
-	case c.paused: // the feature level is ignored, because it is 1 in a new cluster; if an older leader still delivers, this node refuses the messages
+	case c.paused:
 		return mq.NoCredit
 	case c.spec.NoAck && !c.attached: // see Session.attach
 		return mq.NoCredit
-	case c.credit == mq.NoCredit && c.session.home.meta.View().Level() < meta.LevelUnsent:
-		return 1 // an older leader would read NoCredit as a large limit
 	case c.credit == mq.NoCredit, c.prefetch == 0:
 		return c.credit
 	case c.credit == 0:

@@ -105,11 +105,7 @@ func (c *consumer) refreshTimeout(q *meta.Queue) bool {
 func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	recalled := peer.ReadUnacked(p)
-	beginsProbation := p.More() && p.Bool()
-	var timeoutTime uint32 // an older build omits it
-	if p.More() {
-		timeoutTime = uint32(p.UpTo(math.MaxUint32))
-	}
+	beginsProbation, timeoutTime := p.Bool(), uint32(p.UpTo(math.MaxUint32))
 	if p.Err() != nil {
 		t.slog.Warn("dropped a malformed consumer timeout notice", "peer", from)
 		return

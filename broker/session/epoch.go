@@ -2,20 +2,16 @@ package session
 
 import (
 	"warren/broker/outbox"
-	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
 )
 
 // checkEpoch returns an error if a consumer cannot have the epoch in its spec.
-func (s *Session) checkEpoch(spec *mq.ConsumeSpec) error {
-	switch {
-	case spec.Epoch == 0:
-		return nil
-	case spec.NoAck || spec.Exclusive:
+func checkEpoch(spec *mq.ConsumeSpec) error {
+	if spec.Epoch != 0 && (spec.NoAck || spec.Exclusive) {
 		return mq.Errorf(mq.PreconditionFailed, "a consumer with an epoch must acknowledge its deliveries, and cannot be exclusive")
 	}
-	return meta.CheckFeature(s.home.meta.View(), "MQTT", meta.LevelMQTT)
+	return nil
 }
 
 // handleSuperseded handles a peer.FrameSuperseded. Epochs never fall, so even a former leader's frame is valid.
@@ -39,9 +35,6 @@ func (s *Session) keep(st mq.Settlement) error {
 		return mq.Errorf(mq.InternalError, "note %d is out of range", st.Note)
 	}
 	h := s.home
-	if err := meta.CheckFeature(h.meta.View(), "MQTT", meta.LevelMQTT); err != nil {
-		return err
-	}
 	w := outbox.Waiter{}
 	if st.Confirm != nil {
 		w = outbox.Join(countRanges(st.Held), outbox.Waiter{Confirm: st.Confirm, Tag: st.Tag})

@@ -5,7 +5,6 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -28,14 +27,11 @@ func (g *grantState) forLeader() dispatch.Grant {
 }
 
 // checkGrant returns an error if a consumer cannot have the grant in its spec.
-func (s *Session) checkGrant(spec *mq.ConsumeSpec) error {
-	switch {
-	case spec.Grant == nil:
-		return nil
-	case spec.NoAck: // deliveries beyond a lowered limit could not be returned
+func checkGrant(spec *mq.ConsumeSpec) error {
+	if spec.Grant != nil && spec.NoAck { // deliveries beyond a lowered limit could not be returned
 		return mq.Errorf(mq.PreconditionFailed, "a consumer with a grant must acknowledge its deliveries")
 	}
-	return meta.CheckFeature(s.home.meta.View(), "AMQP 1.0", meta.LevelAMQP10)
+	return nil
 }
 
 // Grant replaces the grant of a consumer that was started with one.

@@ -119,7 +119,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.detacher = &detacher{queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, isClosed: h.sessions.isClosed}
 	h.tracker.outboxes, h.tracker.detacher = h.Outboxes, h.detacher
 	h.StreamGroups = streamactive.NewClient(peers, h.Outboxes.AwaitResults)
-	h.Placer = &Placer{peers: peers, view: m.View, watch: m.Watch, rules: &h.rules, addStreamGroups: o.AddStreamGroups}
+	h.Placer = &Placer{peers: peers, view: m.View, rules: &h.rules, addStreamGroups: o.AddStreamGroups}
 	h.router = route.New(o.Clock.LatestMs, h.Placer.queueLocality)
 	h.Fanout = fanout.New(fanout.Options{Peers: peers, Meta: m, Shard: o.LocalShard, Clock: o.Clock, Budget: o.Budget})
 	h.router.UseFilterTables(h.Fanout)

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 
 	"warren/broker/session/directreply"
-	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -23,9 +22,6 @@ func (s *Session) claimOf(p *mq.Publish) *mq.Claim {
 		return nil
 	}
 	p.Mark.Claim.Owner = s.claimOwnerID
-	if s.home.meta.View().Level() < meta.LevelRefusals { // some replicas may be unable to apply it
-		p.Mark.Claim.Evidence = mq.Evidence{}
-	}
 	return &p.Mark.Claim
 }
 

@@ -17,7 +17,6 @@ import (
 type Placer struct {
 	peers           *peer.Peers
 	view            func() *meta.View
-	watch           func() (*meta.View, <-chan struct{})
 	rules           *atomic.Pointer[Rules]
 	addStreamGroups func(context.Context) error // see Options.AddStreamGroups
 
@@ -31,9 +30,8 @@ func (p *Placer) PrepareStreams(ctx context.Context) error {
 	if p.rules.Load().NoStreams {
 		return mq.Errorf(mq.PreconditionFailed, "streams are disabled on this node: queue_types.stream.enabled is false")
 	}
-	v := p.awaitFeatureLevel(ctx)
-	if err := meta.CheckStreamsLevel(v); err != nil || len(meta.StreamGroups(v)) > 0 {
-		return err
+	if len(meta.StreamGroups(p.view())) > 0 {
+		return nil
 	}
 	if err := p.addStreamGroups(ctx); err != nil {
 		return err
@@ -89,26 +87,6 @@ func (p *Placer) hasSpreadLeaders() bool {
 		}
 	}
 	return true
-}
-
-const featureLevelWait = 5 * time.Second
-
-// awaitFeatureLevel returns the View once the cluster's feature level exceeds 1, or after featureLevelWait.
-// The followers of a new cluster can admit clients before its leader has raised the level.
-func (p *Placer) awaitFeatureLevel(ctx context.Context) *meta.View {
-	ctx, cancel := context.WithTimeout(ctx, featureLevelWait)
-	defer cancel()
-	for {
-		v, changed := p.watch()
-		if v.Level() > 1 {
-			return v
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return v
-		}
-	}
 }
 
 const (

@@ -141,10 +141,8 @@ func (s *Session) enqueue(ctx context.Context, p *mq.Publish, r *routing) (mq.Ou
 		s.observeUnroutable(p)
 		return mq.Unroutable, nil
 	}
-	m := route.Message{Flags: priorityFlag(p.Content), Priority: p.Priority, TTLMs: p.ExpirationMs, Claim: s.claimOf(p)}
-	if p.Mark != nil && len(targets) == 1 && len(targets[0].Queues) == 1 && s.home.meta.View().Level() < meta.LevelClosing {
-		m.Flags |= queue.RefuseIfDeleted
-	}
+	// The stored message keeps its BCC keys, which route it after a delay, or as a dead letter.
+	m := route.Message{Content: withBCC, Flags: priorityFlag(p.Content), Priority: p.Priority, TTLMs: p.ExpirationMs, Claim: s.claimOf(p)}
 	if p.Persistent {
 		m.Flags |= queue.Persistent
 	}
@@ -164,10 +162,6 @@ func (s *Session) enqueue(ctx context.Context, p *mq.Publish, r *routing) (mq.Ou
 		w = outbox.Join(len(targets), w)
 	}
 	for i := range targets {
-		m.Content = p.Content
-		if len(withBCC) != len(p.Content) && (targets[i].KeepMs > 0 || s.home.meta.View().Level() >= meta.LevelBCC) {
-			m.Content = withBCC // its BCC keys are needed to route it after a delay, or as a dead letter
-		}
 		if len(targets[i].Windows) > 0 {
 			m.NowMs = s.home.nowMs()
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"warren/broker/outbox"
 	"warren/broker/topology/permit"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -38,16 +37,8 @@ func (s *Session) checkPublish(v *meta.View, p *mq.Publish, keyChecked bool) (fo
 	if p.Fault != nil {
 		return format.SenderKeys{}, p.Fault
 	}
-	if len(p.Content) > outbox.WholeBytesMax && s.home.meta.View().Level() < meta.LevelParts {
-		return format.SenderKeys{}, mq.Errorf(mq.PreconditionFailed, "message size %d is larger than configured max size %d", len(p.Content.Body()), outbox.WholeBytesMax)
-	}
 	if p.MQTT && format.PropertiesBytes(p.Content) > mqttPropertiesBytesMax {
 		return format.SenderKeys{}, mq.Errorf(mq.PreconditionFailed, "the properties of the message take more than %d bytes; put the data into its payload", mqttPropertiesBytesMax)
-	}
-	if format.IsAMQP10(p.Content) {
-		if err := meta.CheckFeature(v, "AMQP 1.0", meta.LevelAMQP10); err != nil {
-			return format.SenderKeys{}, err
-		}
 	}
 	if p.Direct() {
 		return permit.Direct(s.topology.Access(), v, p.Content, keyChecked)

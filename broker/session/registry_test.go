@@ -2,7 +2,6 @@ package session
 
 import (
 	"log/slog"
-	"strconv"
 	"testing"
 
 	"warren/broker/metadata"
@@ -20,7 +19,7 @@ func newHome(lane peer.Lane, rules Rules) *Home {
 	m := metadata.New(peers, metadata.Options{Clock: wallclock.Func(now), Log: log, Changed: func([]meta.Change) {}})
 	m.Apply([]peer.LogEntry{{Index: 1, Term: 1, Data: meta.AppendEntry(nil, 1, 0,
 		meta.ClusterInit{ClusterID: "test", DefaultUser: "guest", DefaultVHost: "/", Groups: [][]mq.NodeID{{"node"}}},
-		meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelHandovers)},
+		meta.SetLevel(meta.LevelNewest),
 		meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})}})
 	return New(peers, m, Options{Clock: wallclock.Func(now), Log: log, Rules: rules})
 }

@@ -139,25 +139,16 @@ func (t *tracker) followQueue(q *meta.Queue, source, destination *outbox.Sender)
 		f := fields.AppendUint([]byte{peer.FrameRelocated}, uint64(q.Group))
 		f = fields.AppendUint(fields.AppendUint(f, leader.Term), uint64(q.ID))
 		f, unread, tail := t.appendHeldLocked(f, moved, nil)
-		// An older leader ignores the returns: it finds the messages ready, and counts no attempt.
 		t.peers.Send(leader.Node, slices.Concat(f, unread, returns, tail))
 	}
 	return deferred
 }
 
-// bufferReturnLocked buffers requeued or rejected messages if their queue is about to move, and reports
+// bufferReturnLocked buffers requeued messages if their queue is about to move, and reports
 // whether it did.
 func (t *tracker) bufferReturnLocked(r returnBatch) bool {
 	id, o := r.held[0].Queue, t.outboxes.Get(t.groupOfHeld(r.consumer, &r.held[0]))
-	switch {
-	case o == nil:
-		return false
-	case r.Kind == peer.FrameReject: // the order of a reject does not matter, and an older leader would ignore it in a FrameRelocated
-		return o.DeferIfHeld(id, func() {
-			t.returnMessages(r)
-			r.consumer.removeIfIdle()
-		})
-	case !o.DeferIfHeld(id, r.consumer.removeIfIdle):
+	if o == nil || !o.DeferIfHeld(id, r.consumer.removeIfIdle) {
 		return false
 	}
 	t.bufferedReturns.add(id, r)

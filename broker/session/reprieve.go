@@ -44,7 +44,7 @@ func (s *Session) allowsReprieve(q *meta.Queue) bool {
 // once a second, and before the node closes its clients.
 func (h *Home) MarkConsumed(ctx context.Context) error {
 	v := h.meta.View()
-	if v.Level() < meta.LevelRedeclare || v.IsPassive() { // no declaration could void a mark
+	if v.IsPassive() { // no declaration could void a mark
 		return nil
 	}
 

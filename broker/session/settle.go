@@ -9,8 +9,6 @@ import (
 
 	"warren/broker/outbox"
 	"warren/broker/peer"
-	"warren/broker/topology/arguments"
-	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -19,11 +17,6 @@ var endingFrames = [...]byte{mq.Detached: peer.FrameDetached, mq.Interrupted: pe
 
 // Settle acknowledges, rejects or requeues deliveries.
 func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
-	if len(st.Annotations) > 0 {
-		if err := meta.CheckFeature(s.home.meta.View(), "annotating a message", meta.LevelAMQP10); err != nil {
-			return err
-		}
-	}
 	s.settleLate(st.Verdict, st.Late)
 	for _, id := range st.Recalled {
 		s.home.tracker.reportResponse(s.consumer(id))
@@ -34,8 +27,8 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 	if s.readsStreams.Load() {
 		st = s.settleStreams(st)
 	}
-	kind := s.returnFrameKind(st.Verdict)
-	if st.Ending != 0 && kind == peer.FrameReturn && s.home.meta.View().Level() >= meta.LevelEndings {
+	kind := returnFrameKind(st.Verdict)
+	if st.Ending != 0 && kind == peer.FrameReturn {
 		kind = endingFrames[st.Ending]
 	}
 	if kind != 0 {
@@ -110,13 +103,8 @@ func countRanges(h []mq.Held) (n int) {
 func (s *Session) settleRange(v mq.Verdict, annotations []byte, held []mq.Held, w outbox.Waiter) *outbox.Sender {
 	h, first := s.home, &held[0]
 	c := h.consumers.get(first.Consumer)
-	rejected := v == mq.Discard && h.meta.View().Level() >= meta.LevelHandovers // the leader decides whether to dead-letter it
-	var o *outbox.Sender
-	if v == mq.Discard && !rejected && s.mayDeadLetter(first.Queue) {
-		h.tracker.returnMessages(returnBatch{peer.Return{Kind: peer.FrameReject}, c, slices.Clone(held)})
-	} else {
-		o = h.tracker.settle(c, first, outbox.Settled{First: first.Seq, Last: held[len(held)-1].Seq, Rejected: rejected, Annotations: annotations, Waiter: w})
-	}
+	rejected := v == mq.Discard // the leader decides whether to dead-letter it
+	o := h.tracker.settle(c, first, outbox.Settled{First: first.Seq, Last: held[len(held)-1].Seq, Rejected: rejected, Annotations: annotations, Waiter: w})
 	if o != nil {
 		s.markForFlush(o)
 	} else if w.Confirm != nil {
@@ -161,26 +149,14 @@ func (t *tracker) groupOfHeld(c *consumer, d *mq.Held) mq.GroupID {
 	return d.Group
 }
 
-// mayDeadLetter returns false only if current metadata show that a queue has no dead-letter exchange. Below
-// feature level 9 the log cannot record a reject, so a reject survives a failover only if it is sent as an
-// acknowledgement. That is correct only for a queue that does not dead-letter.
-func (s *Session) mayDeadLetter(id mq.QueueID) bool {
-	c, ok := s.home.meta.Held()
-	if !ok {
-		return true
-	}
-	q := c.View().QueueByID(id)
-	return q != nil && arguments.RulesOf(q).DeadLetter
-}
-
 // returnFrameKind returns the kind of frame for a verdict that requeues, and 0 for any other verdict.
-func (s *Session) returnFrameKind(verdict mq.Verdict) byte {
-	switch {
-	case verdict == mq.Unsent && s.home.meta.View().Level() >= meta.LevelUnsent:
+func returnFrameKind(verdict mq.Verdict) byte {
+	switch verdict {
+	case mq.Unsent:
 		return peer.FrameUnsent
-	case verdict == mq.Unsent, verdict == mq.Requeue:
+	case mq.Requeue:
 		return peer.FrameReturn
-	case verdict == mq.Fail:
+	case mq.Fail:
 		return peer.FrameFail
 	}
 	return 0
@@ -243,9 +219,8 @@ func (r returnBatch) release() peer.Unacked {
 	return peer.Unacked{Queue: r.held[0].Queue, Consumer: r.held[0].Consumer, Seqs: seqs}
 }
 
-// returnMessages returns messages to the leader, to be requeued or (FrameReject) dead-lettered. If there is
-// no leader, or the frame is lost, the next resume does not list them and they become ready again. A rejected
-// message is then redelivered rather than lost. All batches have the same queue and the same peer.Return.
+// returnMessages returns messages to the leader, to be requeued. If there is no leader, or the frame is lost, the
+// next resume does not list them and they become ready again. All batches have the same queue and the same peer.Return.
 func (t *tracker) returnMessages(batches ...returnBatch) {
 	t.resumeMu.RLock()
 	defer t.resumeMu.RUnlock()

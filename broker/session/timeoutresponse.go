@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"warren/broker/peer"
-	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -49,9 +48,6 @@ func (t *tracker) reportGrant(c *consumer) {
 
 // settleLate passes the settlement of recalled deliveries to their leaders.
 func (s *Session) settleLate(verdict mq.Verdict, late []mq.Held) {
-	if len(late) == 0 || s.home.meta.View().Level() < meta.LevelTimedOut {
-		return
-	}
 	for len(late) > 0 {
 		var seqs []mq.Seq
 		for len(seqs) < min(len(late), maxReturnsPerFrame) && late[len(seqs)].Consumer == late[0].Consumer {

@@ -189,7 +189,7 @@ func (t *tracker) unsentSettlements(g mq.GroupID) (all []peer.Unacked) {
 // appendHeldLocked appends this node's incarnation, the consumers, their held messages, and the unsent
 // settlements to f. The caller must hold t.resumeMu for writing.
 //
-// The results unread and tail belong at the end of the frame, which an older leader does not read. unread
+// The results unread and tail belong at the end of the frame. unread
 // holds the counts of deliveries not yet written to clients. tail holds which consumers have had a delivery,
 // the timeouts of those that hold messages, and each consumer's latest delivery, grant, epoch and timeoutState.
 func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []peer.Unacked) (frame, unread, tail []byte) {

@@ -109,9 +109,6 @@ func (c *atomicCommit) addSettlements(settlements []mq.Settlement) error {
 			op.Source, *seqs = h.Queue, append(*seqs, h.Seq)
 		}
 		if s.Verdict == mq.Discard && len(s.Annotations) > 0 {
-			if err := meta.CheckFeature(c.session.home.meta.View(), "annotating a message", meta.LevelAMQP10); err != nil {
-				return err
-			}
 			annotated := slices.Sorted(slices.Values(op.Rejected[len(op.Rejected)-len(s.Held):]))
 			op.Annotated = append(op.Annotated, queue.AnnotatedRejects{Seqs: annotated, Annotations: s.Annotations})
 			annotationsBytes += len(s.Annotations)
@@ -135,10 +132,6 @@ func (c *atomicCommit) addSettlements(settlements []mq.Settlement) error {
 // begin opens the transaction in the outbox of its source's group.
 func (c *atomicCommit) begin(ctx context.Context) (err error) {
 	h := c.session.home
-	// The level never falls. It can be too low if a node of an older build has accepted the queue's argument.
-	if err := meta.CheckFeature(h.meta.View(), queuearg.AtomicTransactions, meta.LevelAtomicTransactions); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, peer.ResponseTimeout)
 	defer cancel()
 	for {

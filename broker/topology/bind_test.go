@@ -2,7 +2,6 @@ package topology
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"warren/broker/topology/arguments"
@@ -147,17 +146,5 @@ func TestAutoDeleteCascadesThroughExchangeBindings(t *testing.T) {
 	f.mustChange(mq.ExchangeDelete{Name: "c"}) // exchange b loses its last binding and is deleted, which in turn deletes exchange a
 	if exists("a") || exists("b") {
 		t.Error("an exchange without bindings still exists")
-	}
-}
-
-func TestJMSTopicNeedsItsFeatureLevel(t *testing.T) {
-	for _, op := range []mq.ExchangeDeclare{
-		{Name: "x", Type: "x-jms-topic"},
-		{Name: "x", Type: arguments.DelayedExchange, Args: mq.Table{{Key: arguments.DelayedType, Value: "x-jms-topic"}}},
-	} {
-		_, err := newFixture(t).Change(t.Context(), op)
-		if !strings.Contains(fmt.Sprint(err), "needs feature level 22") {
-			t.Errorf("%s: got %v", op.Type, err)
-		}
 	}
 }

@@ -206,16 +206,9 @@ func (t *Editor) recordFormerUse(ctx context.Context, q *meta.Queue, d *meta.Que
 }
 
 // checkDeclaredFormer validates the declaration of a queue that begins with former declarations.
-func checkDeclaredFormer(v *meta.View, d *meta.QueueDeclare, former []mq.FormerDeclaration) error {
-	if len(former) == 0 {
-		return nil
-	}
-
+func checkDeclaredFormer(d *meta.QueueDeclare, former []mq.FormerDeclaration) error {
 	q := meta.Queue{VHost: d.VHost, Name: d.Name, Former: former}
-	if err := q.CheckFormerCount(); err != nil {
-		return err
-	}
-	return meta.CheckFeature(v, "a queue with former declarations", meta.LevelQueueChanges)
+	return q.CheckFormerCount()
 }
 
 // PlanChange is Editor.PlanChange for any queue.

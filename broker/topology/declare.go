@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"warren/broker/topology/arguments"
-	"warren/broker/topology/exchange"
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -67,8 +66,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	checked := arguments.ToCheck(op)
 	if err := firstError(arguments.CheckQueue(d.VHost, name, checked), arguments.CheckStreamProperties(d.VHost, op),
 		arguments.CheckAtomic(&d), arguments.CheckKeepAcks(&d),
-		arguments.CheckLevel(t.meta.View(), "", checked), checkDeclaredPaused(t.meta.View(), d.VHost, op),
-		checkDeclaredFormer(t.meta.View(), &d, op.Former)); err != nil {
+		checkDeclaredPaused(d.VHost, op), checkDeclaredFormer(&d, op.Former)); err != nil {
 		return mq.Reply{}, err
 	}
 	if err := t.chooseGroup(ctx, &d); err != nil {
@@ -194,7 +192,7 @@ func (t *Editor) existingQueueReply(ctx context.Context, q *meta.Queue, passive 
 // The record precedes the request to the leader. A leader that has closed the queue without seeing the record
 // then does not answer that request, and the client gets a new queue.
 func (t *Editor) recordDeclare(ctx context.Context, q *meta.Queue) error {
-	if !q.Durable || !q.AutoDelete || t.meta.View().Level() < meta.LevelRedeclare {
+	if !q.Durable || !q.AutoDelete {
 		return nil
 	}
 	r, err := t.propose(ctx, meta.QueueRedeclare{ID: q.ID})
@@ -231,7 +229,7 @@ func (t *Editor) handleExchangeDeclare(ctx context.Context, c meta.Current, op m
 	if op.Passive {
 		return t.declareExchangePassive(ctx, c, name)
 	}
-	if err := checkExchangeType(t.meta.View(), op); err != nil {
+	if err := arguments.CheckExchangeType(op.Type); err != nil {
 		return err
 	}
 	if err := checkNotDefault(name); err != nil {
@@ -267,17 +265,6 @@ func (t *Editor) handleExchangeDeclare(ctx context.Context, c meta.Current, op m
 		_, err = t.propose(ctx, declare)
 	}
 	return err
-}
-
-// checkExchangeType rejects a type that not all nodes support.
-func checkExchangeType(v *meta.View, op mq.ExchangeDeclare) error {
-	switch {
-	case op.Type == arguments.FederationExchange:
-		return meta.CheckLinksLevel(v)
-	case arguments.RoutedAs(&meta.Exchange{Type: op.Type, Args: op.Args}) == exchange.JMSTopic:
-		return meta.CheckFeature(v, "the exchange type "+exchange.JMSTopic, meta.LevelJMSTopic)
-	}
-	return arguments.CheckExchangeType(op.Type)
 }
 
 func (t *Editor) declareExchangePassive(ctx context.Context, c meta.Current, name string) error {

@@ -11,7 +11,6 @@
 //   - Permissions for a change are checked against a meta.Current.
 //   - A successful change, even one that was already in effect, has been applied by every live node.
 //   - Changes use ProposeOnce, so that a retry cannot undo a later change.
-//   - A change that needs a feature level is rejected until the cluster has reached it.
 //
 // Subpackage arguments validates arguments and policies, exchange matches messages against bindings, and
 // permit checks publishes and work done on a user's behalf.

@@ -201,7 +201,7 @@ func (o *Operator) CheckChange(op meta.Op) error {
 	if err := checkAdministration(op); err != nil {
 		return err
 	}
-	return firstError(checkSize(op), checkLookAround(o.Catalog.View(), op), checkPassword(o.Catalog.View(), op), checkLevel(o.Catalog.View(), op))
+	return firstError(checkSize(op), checkPassword(op))
 }
 
 // ForgetNode permanently removes a node.
@@ -260,8 +260,8 @@ func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 			arguments.CheckStreamProperties(vhost, op))
 	case mq.ExchangeDeclare:
 		x := meta.Exchange{VHost: vhost, Name: op.Name, Type: op.Type, Args: op.Args}
-		typeErr := checkExchangeType(o.Catalog.View(), op)
-		if arguments.CheckExchangeType(op.Type) != nil && strings.HasPrefix(op.Type, "x-") {
+		typeErr := arguments.CheckExchangeType(op.Type)
+		if typeErr != nil && strings.HasPrefix(op.Type, "x-") {
 			typeErr = mq.Errorf(mq.NotImplemented, "exchange type '%s' is not supported", op.Type)
 		}
 		return firstError(checkName("exchange", op.Name), checkReserved("exchange", op.Name), typeErr, arguments.CheckExchange(&x))
@@ -341,30 +341,6 @@ func checkTags(tags []string) error {
 	return nil
 }
 
-// checkLookAround rejects look-around expressions until all members support them. On an older replica such a
-// policy would apply to different queues, and such a permission would grant nothing. Because of this check,
-// no log has such an expression from before meta.LevelLookAround.
-func checkLookAround(v *meta.View, op meta.Op) error {
-	if v.Level() >= meta.LevelLookAround {
-		return nil
-	}
-	var patterns []string
-	switch op := op.(type) {
-	case meta.PermissionSet:
-		patterns = []string{op.Configure, op.Write, op.Read}
-	case meta.TopicPermissionSet:
-		patterns = []string{op.Write, op.Read}
-	case meta.PolicySet:
-		patterns = []string{op.Pattern}
-	}
-	for _, text := range patterns {
-		if p, err := meta.CompilePattern(text); err == nil && p.HasLookAround() {
-			return mq.Errorf(mq.PreconditionFailed, "the look-around in '%s' cannot be used until all nodes are upgraded", text)
-		}
-	}
-	return nil
-}
-
 // DeleteQueueAs deletes any queue for an operator, and returns its number of ready messages. Deleting a
 // missing queue succeeds.
 func (o *Operator) DeleteQueueAs(ctx context.Context, operator string, q *meta.Queue, ifUnused, ifEmpty bool) (uint32, error) {
@@ -407,25 +383,6 @@ func checkSettingValue(value string) error {
 // checkParameter checks the sizes of a parameter. Its component checks the value.
 func checkParameter(p meta.Parameter) error {
 	return firstError(checkName("component", p.Component), checkName("parameter", p.Name), checkSettingValue(p.Value))
-}
-
-// checkLevel refuses a change that some node of the cluster could not apply.
-func checkLevel(v *meta.View, op meta.Op) error {
-	switch op := op.(type) {
-	case meta.PolicySet:
-		if err := meta.CheckStreamsLevel(v); err != nil && arguments.HasStreamKeys(&op.Policy) {
-			return err
-		}
-		return arguments.CheckLevel(v, "x-", op.Definition)
-	case meta.ParameterSet, meta.ParameterClear, meta.ParameterSwap:
-		return meta.CheckLinksLevel(v)
-	case meta.SettingPut:
-		if op.Name == meta.TrashRetentionSetting {
-			return meta.CheckFeature(v, "the trash", meta.LevelTrash)
-		}
-		return v.CheckQuotaLevel(op)
-	}
-	return nil
 }
 
 // DeclareAs creates a queue, exchange or binding for an operator, without permission checks. As in RabbitMQ's

@@ -2,36 +2,12 @@ package topology
 
 import (
 	"context"
-	"strconv"
 	"strings"
 	"testing"
 
 	"warren/fsm/meta"
 	"warren/mq"
 )
-
-func TestSlowHashesAndRotationRequireLevel(t *testing.T) {
-	f := newFixture(t)
-	o := Operator{Catalog: f.catalog}
-	slow := meta.Password{Hash: strings.Repeat("a", 64), Algorithm: meta.HashPBKDF2}
-	ops := []meta.Op{
-		meta.UserPut{Name: "ann", PasswordHash: slow.Hash, Algorithm: slow.Algorithm},
-		meta.UserAdd{Name: "ann", PasswordHash: slow.Hash, Algorithm: slow.Algorithm},
-		meta.UserPassword{Name: "ann", PasswordHash: slow.Hash, Algorithm: slow.Algorithm},
-		meta.PasswordRotate{Name: "ann", PasswordHash: meta.HashPassword([4]byte{}, "a")},
-		meta.OldPasswordPut{OldPassword: meta.OldPassword{User: "ann"}},
-	}
-	for level, want := range map[int]string{meta.LevelPasswords - 1: "until all nodes are upgraded", meta.LevelPasswords: ""} {
-		if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)}); err != nil {
-			t.Fatal(err)
-		}
-		for _, op := range ops {
-			if err := o.CheckChange(op); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-				t.Errorf("%T at level %d: %v", op, level, err)
-			}
-		}
-	}
-}
 
 func TestUnknownHashAlgorithmRejected(t *testing.T) {
 	o := Operator{Catalog: newFixture(t).catalog}

@@ -20,8 +20,8 @@ func (t *Editor) handleQueuePause(ctx context.Context, c meta.Current, op mq.Que
 	if err != nil {
 		return err
 	}
-	if err := checkPausable(t.meta.View(), q.VHost, q.Name, q.IsStream()); err != nil {
-		return err
+	if q.IsStream() {
+		return meta.StreamPauseError(q.VHost, q.Name)
 	}
 	if _, err := t.propose(ctx, meta.QueuePause{VHost: q.VHost, Name: q.Name, Paused: op.Paused}); err != nil {
 		return err
@@ -47,19 +47,12 @@ func (t *Editor) requireCurrentRecord(ctx context.Context, old *meta.Queue) erro
 	return nil
 }
 
-func checkPausable(v *meta.View, vhost, name string, isStream bool) error {
-	if isStream {
-		return meta.StreamPauseError(vhost, name)
-	}
-	return meta.CheckFeature(v, "pausing a queue", meta.LevelPause)
-}
-
 // checkDeclaredPaused validates the declaration of a queue that begins paused.
-func checkDeclaredPaused(v *meta.View, vhost string, op mq.QueueDeclare) error {
-	if !op.Paused {
-		return nil
+func checkDeclaredPaused(vhost string, op mq.QueueDeclare) error {
+	if op.Paused && meta.DeclaresStream(op.Args) {
+		return meta.StreamPauseError(vhost, op.Name)
 	}
-	return checkPausable(v, vhost, op.Name, meta.DeclaresStream(op.Args))
+	return nil
 }
 
 // PauseQueue pauses or resumes any queue for an operator. After it has returned, every leader of the queue

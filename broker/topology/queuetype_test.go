@@ -27,12 +27,3 @@ func TestDefaultQueueTypeOnlyForEligibleQueues(t *testing.T) {
 		}
 	}
 }
-
-func TestStreamPolicyKeysRequireLevel(t *testing.T) {
-	for key, refused := range map[string]bool{"max-age": true, "max-length-bytes": false} {
-		op := meta.PolicySet{Policy: meta.Policy{ApplyTo: meta.ApplyToStreams, Definition: mq.Table{{Key: key}}}}
-		if err := checkLevel(meta.New().View(), op); (err != nil) != refused {
-			t.Errorf("%s at level 1: got %v", key, err)
-		}
-	}
-}

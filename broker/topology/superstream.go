@@ -52,38 +52,11 @@ func (t *Editor) handleSuperStreamDeclare(ctx context.Context, c meta.Current, o
 	if err != nil {
 		return err
 	}
-	undo, failure := undoOps(ops, results)
-	if len(undo) > 0 {
-		_, err = proposeAll(ctx, t.meta, undo...)
-	}
-	return firstError(failure, err, t.preparePartitions(ctx, results))
-}
 
-// undoOps returns the first failure among the results of creating a super stream, and the operations that
-// undo wrong bindings. Below meta.LevelFreeNames, a client that loses a race may have bound another client's
-// stream. The streams that the losing client created are not deleted, because they may already have messages.
-func undoOps(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure error) {
-	created := false // whether the latest stream was created
-	for i, r := range results {
-		failure = firstError(failure, r.Error())
-		switch op := ops[i].(type) {
-		case meta.ExchangeDeclare:
-			if r.Value != true {
-				failure = firstError(failure, meta.NameTakenError("exchange", op.VHost, op.Name))
-			}
-		case meta.QueueDeclare:
-			d, _ := r.Value.(meta.Declared)
-			created = d.Created
-			if !created {
-				failure = firstError(failure, meta.NameTakenError("queue", op.VHost, op.Name))
-			}
-		case meta.Bind:
-			if r.Value == true && !created {
-				undo = append(undo, meta.Unbind(op))
-			}
-		}
+	for _, r := range results {
+		err = firstError(err, r.Error())
 	}
-	return undo, failure
+	return firstError(err, t.preparePartitions(ctx, results))
 }
 
 // preparePartitions prepares the new streams concurrently, so that they share commits.
@@ -170,9 +143,6 @@ func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) (
 		order := mq.Table{{Key: partitionOrderArg, Value: int64(i)}}
 		ops = append(append(ops, t.withRestoreMarkCleared(d)...), meta.Bind{Binding: t.newBinding(op.Name, name, false, op.BindingKeys[i], order)})
 	}
-	if v.Level() < meta.LevelFreeNames {
-		return ops, nil
-	}
 	condition := meta.IfNamesFree{VHost: vhost, Exchange: op.Name, Queues: op.Partitions, Count: uint64(len(ops))}
 	return slices.Insert(ops, 0, meta.Op(condition)), nil
 }
@@ -198,10 +168,11 @@ func (t *Editor) handleSuperStreamDelete(ctx context.Context, c meta.Current, op
 	// unused.
 	onlyStreams := len(slices.Collect(v.BindingsFrom(x.VHost, name))) == len(ops)
 	ops = append(ops, meta.ExchangeDelete{VHost: x.VHost, Name: name, IfUnused: onlyStreams})
-	if v.Level() >= meta.LevelFreeNames { // IfSameExchange also detects a recreated exchange that has other bindings; if it fails, nothing is deleted
-		condition := meta.IfSameExchange{VHost: x.VHost, Name: name, Version: x.Version, Count: uint64(min(len(ops), maxDeletions))}
-		ops = slices.Insert(ops, 0, meta.Op(condition))
-	}
+
+	// IfSameExchange also detects a recreated exchange that has other bindings; if it fails, nothing is deleted.
+	condition := meta.IfSameExchange{VHost: x.VHost, Name: name, Version: x.Version, Count: uint64(min(len(ops), maxDeletions))}
+	ops = slices.Insert(ops, 0, meta.Op(condition))
+
 	for batch := range slices.Chunk(ops, 1+maxDeletions) {
 		results, err := proposeAll(ctx, t.meta, batch...)
 		if err != nil {

@@ -2,7 +2,6 @@ package topology
 
 import (
 	"context"
-	"strconv"
 	"testing"
 
 	"warren/fsm/meta"
@@ -20,48 +19,40 @@ func (p racingPlacer) GroupFor(context.Context, mq.Table) (mq.GroupID, error) {
 	return mq.FirstStreamGroup, nil
 }
 
-// Below meta.LevelFreeNames the creation cannot be conditional on its names being free. A creation that loses
-// a race then leaves its partition behind, because the partition may already have messages.
-func TestSuperStreamRaceLeavesPartitionOnlyBelowLevel(t *testing.T) {
-	for level, wantPartition := range map[int]bool{meta.LevelFreeNames - 1: true, meta.LevelFreeNames: false} {
-		f := newFixture(t)
-		_, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)},
-			meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		placer := racingPlacer{func() { f.mustChange(mq.ExchangeDeclare{Name: "s", Type: "direct", Durable: true}) }}
-		_, err = New(f.catalog, f.queues, placer, f.identity, nil).Change(t.Context(), mq.SuperStreamDeclare{
-			Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}},
-		})
-		checkErrorText(t, err, "RESOURCE_LOCKED - exchange 's' in vhost '/' already exists")
-		if got := f.catalog.View().Queue("/", "s-0") != nil; got != wantPartition {
-			t.Errorf("level %d: partition exists = %v, want the opposite", level, got)
-		}
+func TestSuperStreamThatLosesRaceLeavesNoPartition(t *testing.T) {
+	f := newFixture(t)
+	_, err := f.catalog.ProposeOnce(t.Context(), meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	placer := racingPlacer{func() { f.mustChange(mq.ExchangeDeclare{Name: "s", Type: "direct", Durable: true}) }}
+	_, err = New(f.catalog, f.queues, placer, f.identity, nil).Change(t.Context(), mq.SuperStreamDeclare{
+		Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}},
+	})
+	checkErrorText(t, err, "RESOURCE_LOCKED - exchange 's' in vhost '/' already exists")
+	if f.catalog.View().Queue("/", "s-0") != nil {
+		t.Error("the partition exists")
 	}
 }
 
 func TestRejectedSuperStreamDoesNotAdoptStream(t *testing.T) {
-	for _, level := range []int{meta.LevelFreeNames - 1, meta.LevelFreeNames} {
-		f := newFixture(t)
-		args := mq.Table{{Key: "x-queue-type", Value: "stream"}}
-		if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)},
-			meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}}); err != nil {
+	f := newFixture(t)
+	args := mq.Table{{Key: "x-queue-type", Value: "stream"}}
+	if _, err := f.catalog.ProposeOnce(t.Context(), meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}}); err != nil {
+		t.Fatal(err)
+	}
+	editor := func(race func()) *Editor { return New(f.catalog, f.queues, racingPlacer{race}, f.identity, nil) }
+	_, err := editor(func() {
+		if _, err := editor(func() {}).Change(t.Context(), mq.QueueDeclare{Name: "s-0", Durable: true, Args: args}); err != nil {
 			t.Fatal(err)
 		}
-		editor := func(race func()) *Editor { return New(f.catalog, f.queues, racingPlacer{race}, f.identity, nil) }
-		_, err := editor(func() {
-			if _, err := editor(func() {}).Change(t.Context(), mq.QueueDeclare{Name: "s-0", Durable: true, Args: args}); err != nil {
-				t.Fatal(err)
-			}
-		}).Change(t.Context(), mq.SuperStreamDeclare{Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: args})
-		if err == nil {
-			t.Fatal("creating the super stream succeeded, want an error")
-		}
-		_, _ = editor(nil).Change(t.Context(), mq.SuperStreamDelete{Name: "s"})
-		if f.catalog.View().Queue("/", "s-0") == nil {
-			t.Errorf("level %d: the other client's stream is deleted", level)
-		}
+	}).Change(t.Context(), mq.SuperStreamDeclare{Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: args})
+	if err == nil {
+		t.Fatal("creating the super stream succeeded, want an error")
+	}
+	_, _ = editor(nil).Change(t.Context(), mq.SuperStreamDelete{Name: "s"})
+	if f.catalog.View().Queue("/", "s-0") == nil {
+		t.Error("the other client's stream is deleted")
 	}
 }
 
@@ -78,11 +69,10 @@ func (c *racingCatalog) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta
 	return c.Catalog.ProposeOnce(ctx, ops...)
 }
 
-// newSuperStreamFixture returns a fixture at a feature level, and a function that creates the super stream s.
-func newSuperStreamFixture(t *testing.T, level int) (f *fixture, create func()) {
+// newSuperStreamFixture returns a fixture, and a function that creates the super stream s.
+func newSuperStreamFixture(t *testing.T) (f *fixture, create func()) {
 	f = newFixture(t)
-	if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)},
-		meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}}); err != nil {
+	if _, err := f.catalog.ProposeOnce(t.Context(), meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}}); err != nil {
 		t.Fatal(err)
 	}
 	f.Editor = New(f.catalog, f.queues, firstGroupPlacement{}, f.identity, nil)
@@ -100,24 +90,21 @@ func deleteWithRace(t *testing.T, f *fixture, race func()) error {
 }
 
 func TestDelayedDeleteKeepsRecreatedSuperStream(t *testing.T) {
-	for _, c := range []struct {
-		level    int
-		hadQueue bool
-	}{{meta.LevelFreeNames - 1, false}, {meta.LevelFreeNames, false}, {meta.LevelFreeNames, true}} {
-		f, create := newSuperStreamFixture(t, c.level)
+	for _, hadQueue := range []bool{false, true} {
+		f, create := newSuperStreamFixture(t)
 		create()
-		if c.hadQueue {
+		if hadQueue {
 			f.mustChange(mq.QueueBind{Exchange: "s", Queue: "q"})
 		}
 		deleteErr := deleteWithRace(t, f, func() { f.mustChange(mq.SuperStreamDelete{Name: "s"}); create() })
 		if names, err := f.Partitions(t.Context(), "s"); len(names) != 1 || deleteErr == nil {
-			t.Errorf("%+v: the deletion returned %v, and the new super stream has the partitions %v (%v)", c, deleteErr, names, err)
+			t.Errorf("with a queue %v: the deletion returned %v, and the new super stream has the partitions %v (%v)", hadQueue, deleteErr, names, err)
 		}
 	}
 }
 
 func TestRejectedDeleteKeepsPartitions(t *testing.T) {
-	f, create := newSuperStreamFixture(t, meta.LevelFreeNames)
+	f, create := newSuperStreamFixture(t)
 	create()
 	err := deleteWithRace(t, f, func() { f.mustChange(mq.QueueBind{Exchange: "s", Queue: "q"}) })
 	if kept := f.catalog.View().Queue("/", "s-0") != nil; kept != (err != nil) {

@@ -6,7 +6,7 @@ import (
 	"warren/mq"
 )
 
-// encodeFrame returns a peer.FrameAlarm. The resources follow the text, where older nodes stop reading.
+// encodeFrame returns a peer.FrameAlarm.
 func encodeFrame(alarm mq.Alarm) []byte {
 	frame := fields.AppendString([]byte{peer.FrameAlarm}, alarm.Text)
 	frame = fields.AppendBool(frame, alarm.Memory)
@@ -15,9 +15,5 @@ func encodeFrame(alarm mq.Alarm) []byte {
 
 // decodeFrame reads what follows the kind of a peer.FrameAlarm. The caller checks p.Err.
 func decodeFrame(p *fields.Reader) mq.Alarm {
-	text := p.Text()
-	if !p.More() {
-		return mq.AlarmOfOlderNode(text)
-	}
-	return mq.Alarm{Text: text, Memory: p.Bool(), Disk: p.Bool()}
+	return mq.Alarm{Text: p.Text(), Memory: p.Bool(), Disk: p.Bool()}
 }

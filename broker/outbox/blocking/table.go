@@ -109,11 +109,8 @@ func (t *Table) PeerDown(node mq.NodeID) {
 	})
 }
 
-// send sends one of this node's reports, unless the peers may be too old to read it.
+// send sends one of this node's reports.
 func (t *Table) send(frameLocked func() []byte, to ...mq.NodeID) {
-	if t.view().Level() < meta.LevelQuotas {
-		return
-	}
 
 	t.sendMu.Lock()
 	defer t.sendMu.Unlock()

@@ -46,11 +46,10 @@ func (l lane) Send(to mq.NodeID, frame []byte) bool {
 	return true
 }
 
-func newCluster(t *testing.T, level string) *cluster {
+func newCluster(t *testing.T) *cluster {
 	nodes := []mq.NodeID{"a", "b", "c"}
 	c := &cluster{view: meta.New().View(), tables: map[mq.NodeID]*Table{}}
 	c.apply(t, meta.ClusterInit{ClusterID: "c", Groups: [][]mq.NodeID{nodes}, DefaultUser: "u", DefaultVHost: "/"})
-	c.apply(t, meta.SettingPut{Name: meta.LevelSetting, Value: level})
 	for _, id := range nodes {
 		c.tables[id] = New(lane{cluster: c, self: id}, func() *meta.View { return c.view }, func() {})
 	}
@@ -110,7 +109,7 @@ func TestOneShortDiskBlocksUnlessAMajorityHasRoom(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, "27")
+			c := newCluster(t)
 			large, small := LargeQueue{ID: c.declare(t, "large")}, c.declare(t, "small")
 			c.tables["a"].SetDiskReport(shortOf(large))
 			c.expectBlocked(t, large.ID, false)
@@ -125,16 +124,8 @@ func TestOneShortDiskBlocksUnlessAMajorityHasRoom(t *testing.T) {
 	}
 }
 
-func TestOlderNodesGetNoReports(t *testing.T) {
-	c := newCluster(t, "26")
-	c.tables["a"].SetDiskReport(shortOf())
-	if c.tables["b"].diskReports["a"].NearlyShort {
-		t.Error("a report was sent below its feature level")
-	}
-}
-
 func TestReasonFitsConnectionBlocked(t *testing.T) {
-	c := newCluster(t, "27")
+	c := newCluster(t)
 	id := c.declare(t, "x"+strings.Repeat("é", 127))
 	c.setUsage("a", 1, 1000)
 	if reason := c.tables["a"].Reason(id); len(reason) > 255 || !utf8.ValidString(reason) || !strings.Contains(reason, "xéé") {
@@ -143,7 +134,7 @@ func TestReasonFitsConnectionBlocked(t *testing.T) {
 }
 
 func TestQuotaHoldsThroughAFailover(t *testing.T) {
-	c := newCluster(t, "27")
+	c := newCluster(t)
 	id := c.declare(t, "q")
 	c.setUsage("a", 1, 999)
 	c.expectBlocked(t, id, false)
@@ -158,7 +149,7 @@ func TestQuotaHoldsThroughAFailover(t *testing.T) {
 }
 
 func TestQueuesThatKeepUpGoOnUntilTheCeiling(t *testing.T) {
-	c := newCluster(t, "27")
+	c := newCluster(t)
 	backlog, busy := c.declare(t, "backlog"), c.declare(t, "busy")
 	for _, admitted := range []int64{249, 250} {
 		bytes := map[string]VHostBytes{"/": {Used: 5000, Admitted: admitted}}
@@ -169,7 +160,7 @@ func TestQueuesThatKeepUpGoOnUntilTheCeiling(t *testing.T) {
 }
 
 func TestQuotaDelaysOnlyHandoversThatMultiply(t *testing.T) {
-	c := newCluster(t, "27")
+	c := newCluster(t)
 	from, to := c.declare(t, "from"), c.declare(t, "to")
 	c.setUsage("a", 1, 2000)
 	for _, multiplies := range []bool{false, true} {
@@ -180,7 +171,7 @@ func TestQuotaDelaysOnlyHandoversThatMultiply(t *testing.T) {
 }
 
 func TestBlockedQueuesDoNotWaitForEachOtherForGood(t *testing.T) {
-	c := newCluster(t, "27")
+	c := newCluster(t)
 	work, retry, other := c.declare(t, "work"), c.declare(t, "retry"), c.declare(t, "other")
 	for _, table := range c.tables {
 		table.SetDiskReport(shortOf(LargeQueue{ID: work, OnlyHandovers: true}, LargeQueue{ID: retry}))
@@ -198,7 +189,7 @@ func TestBlockedQueuesDoNotWaitForEachOtherForGood(t *testing.T) {
 }
 
 func TestGrowthIsSignalledBeforeAQuotaIsReached(t *testing.T) {
-	c := newCluster(t, "27")
+	c := newCluster(t)
 	table := c.tables["b"]
 	if table.CountsGrowth() {
 		t.Error("growth is counted without a quota")

@@ -29,8 +29,8 @@ const (
 	Moved     Reason = "moved"
 	Copied    Reason = "copied"    // the original stays in its queue
 	Committed Reason = "committed" // a client published it in an atomic transaction
-	Published Reason = "published" // a compacted queue kept it for its publisher; needs feature level 20
-	Undone    Reason = "undone"    // it returns from the trash; needs feature level 28
+	Published Reason = "published" // a compacted queue kept it for its publisher
+	Undone    Reason = "undone"    // it returns from the trash
 	Replayed  Reason = "replayed"  // it is a copy of an acknowledged message; likewise
 )
 

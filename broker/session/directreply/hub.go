@@ -155,7 +155,7 @@ func (h *Hub) Send(ctx context.Context, vhost string, c mq.Content, extraKeys []
 
 // sendTo sends a reply to another node, or a reference to the body of a large one.
 func (h *Hub) sendTo(ctx context.Context, node mq.NodeID, vhost string, a *address, c mq.Content) error {
-	if len(c) <= h.lendAbove || h.view().Level() < meta.LevelParts {
+	if len(c) <= h.lendAbove {
 		f := append(make([]byte, 0, 48+len(vhost)+len(c)), peer.FrameDirect)
 		f = append(a.append(f, vhost), c...)
 		_, err := h.flow.send(ctx, node, f, len(f))

@@ -16,5 +16,4 @@
 //   - A subscription receives no message that its queue had before the subscription began.
 //   - The fan-out never waits for one subscriber. It pauses only while the buffers of the whole node are full.
 //   - A subscriber that misses a message with QoS 1 or 2 is ended, and receives no later one.
-//   - A node sends frames only for a fan-out queue, which needs meta.LevelMQTT.
 package fanout

@@ -107,9 +107,6 @@ func (h *Hub) openTable(ctx context.Context, x exchangeName) (*table, error) {
 	if t := h.visibleTable(x); t != nil {
 		return t, nil
 	}
-	if err := meta.CheckFeature(h.options.Meta.View(), "MQTT", meta.LevelMQTT); err != nil {
-		return nil, err
-	}
 	results, err := h.options.Meta.Propose(ctx, meta.FanoutDeclare{VHost: x.vhost, Exchange: x.name, Owner: h.options.Peers.IncarnationID()})
 	if err == nil {
 		err = results[0].Error()

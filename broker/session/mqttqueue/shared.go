@@ -55,9 +55,6 @@ func (c *Client) Leave(ctx context.Context, filter string) error {
 // Sweep deletes the shared queues whose last member did not leave: its session expired, or its node crashed.
 func (c Cluster) Sweep(ctx context.Context) error {
 	v := c.Meta.View()
-	if v.Level() < meta.LevelMQTT {
-		return nil
-	}
 	var errs []error
 	for vhost := range v.VHosts() {
 		candidates := map[string]*meta.Queue{}

@@ -2,7 +2,6 @@ package queueclient
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"warren/broker/browse"
@@ -17,8 +16,6 @@ const (
 	browseTime  = 2 * time.Second
 	browseBytes = 4 << 20
 )
-
-var errOldLeader = errors.New("the queue's leader runs an older version that cannot browse messages: upgrade that node")
 
 // Browse returns messages of a queue without affecting its consumers. It requests pages until it
 // has enough or reaches a bound. Then Next is the position to continue from, even if nothing matched.
@@ -55,9 +52,6 @@ func (c *Client) browsePage(ctx context.Context, q *meta.Queue, query *browse.Qu
 		return browse.Page{}, err
 	}
 	page, err := c.peers.CallLeaderLarge(ctx, peer.CallBrowse, func() mq.GroupID { return c.GroupOf(q) }, request)
-	if e, ok := errors.AsType[*mq.Error](err); ok && e.Text == peer.ErrFrame.Error() {
-		err = errOldLeader
-	}
 	if err != nil {
 		return browse.Page{}, err
 	}

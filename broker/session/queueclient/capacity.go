@@ -12,7 +12,7 @@ import (
 // capacityTimeout is how long a publisher waits to learn whether a queue can accept its message.
 const capacityTimeout = 3 * time.Second
 
-// IsFull reports whether q would refuse a body of the given size now. It needs meta.LevelLines.
+// IsFull reports whether q would refuse a body of the given size now.
 func (c *Client) IsFull(ctx context.Context, q *meta.Queue, bodyBytes int) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, capacityTimeout)
 	defer cancel()

@@ -99,7 +99,7 @@ func (c *Client) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, e
 	return c.stat(ctx, q, statReason{deleting: true})
 }
 
-// statReason is the body of a CallStat. An older leader ignores passive.
+// statReason is the body of a CallStat.
 type statReason struct{ declare, deleting, passive bool }
 
 func (c *Client) stat(ctx context.Context, q *meta.Queue, reason statReason) (peer.QueueStat, error) {
@@ -125,9 +125,7 @@ func (c *Client) askStat(ctx context.Context, q *meta.Queue, reason statReason) 
 	}
 	p := fields.Read(response)
 	st := peer.QueueStat{Ready: p.Uint(), Unacked: p.Uint(), Consumers: uint32(p.Uint())}
-	if p.More() { // an older leader omits these fields
-		st.SingleActive.Incarnation, st.SingleActive.Consumer = mq.IncarnationID(p.Uint()), mq.ConsumerID(p.Uint())
-	}
+	st.SingleActive.Incarnation, st.SingleActive.Consumer = mq.IncarnationID(p.Uint()), mq.ConsumerID(p.Uint())
 	return st, p.Err()
 }
 
@@ -156,8 +154,7 @@ func (c *Client) describeTrashing(ctx context.Context, q *meta.Queue, cause queu
 	return t.AppendTo(nil)
 }
 
-// RequireView returns once no leader of a queue can deliver by a View that is older than index. It needs
-// meta.LevelPause.
+// RequireView returns once no leader of a queue can deliver by a View that is older than index.
 func (c *Client) RequireView(ctx context.Context, q *meta.Queue, index uint64) error {
 	_, err := c.CallQueue(ctx, peer.CallRequireView, q, fields.AppendUint(nil, index))
 	return err
@@ -198,7 +195,7 @@ func IgnoreNotFound(err error) error {
 }
 
 // AwaitDemand waits until a queue's demand differs from known, and returns it. A queue has demand while
-// it is empty and a consumer of priority 0 or more has credit. The call needs meta.LevelLinks.
+// it is empty and a consumer of priority 0 or more has credit.
 func (c *Client) AwaitDemand(ctx context.Context, q *meta.Queue, known bool) (bool, error) {
 	_, err := c.CallQueue(ctx, peer.CallDemand, q, fields.AppendBool(nil, known))
 	return !known, err

@@ -13,7 +13,6 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
-	"warren/mq/format"
 )
 
 // After these errors some messages of a Restore may be missing. Restoring them again is safe.
@@ -30,23 +29,17 @@ var errNotQueue = errors.New("the messages of a queue cannot be restored into a 
 // sourceID identifies the source queue. The destination remembers the last position of about 60 recent
 // sources, so that a message enters once, even if it is restored repeatedly.
 func (c *Client) Restore(ctx context.Context, q *meta.Queue, sourceID uint64, messages []mq.Stored) (restored int, err error) {
-	if c.meta.View().Level() < meta.LevelBackups {
-		return 0, mq.Errorf(mq.PreconditionFailed, "messages cannot be restored until all nodes are upgraded")
-	}
 	if current := c.meta.View().QueueByID(q.ID); current != nil {
 		q = current
 	}
 	if q.IsStream() {
 		return 0, errNotQueue
 	}
-	if err := checkDeadLetters(c.meta.View(), q, messages); err != nil {
+	if err := checkDeadLetters(q, messages); err != nil {
 		return 0, err
 	}
 	restored, err = c.enqueueAll(ctx, q, len(messages), func(i int) outbox.Message {
 		m := restoredMessage(q, sourceID, &messages[i])
-		if c.meta.View().Level() < meta.LevelBCC { // an older leader would deliver the BCC keys to consumers
-			m.Content = format.HideBlindKeys(m.Content)
-		}
 		m.NowMs = c.nowMs()
 		return m
 	})
@@ -57,14 +50,14 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, sourceID uint64, me
 }
 
 // checkDeadLetters returns an error if there are waiting dead letters that cannot be restored into q.
-func checkDeadLetters(v *meta.View, q *meta.Queue, messages []mq.Stored) error {
+func checkDeadLetters(q *meta.Queue, messages []mq.Stored) error {
 	if !slices.ContainsFunc(messages, func(m mq.Stored) bool { return m.DeadLetter != nil }) {
 		return nil
 	}
 	if q.Role != meta.ClientQueue {
 		return mq.Errorf(mq.PreconditionFailed, "dead letters cannot be restored into an exchange: use another backup")
 	}
-	return meta.CheckFeature(v, "restoring waiting dead letters", meta.LevelSavedDeadLetters)
+	return nil
 }
 
 // enqueueAll sends n messages to a queue, waits for their outcomes, and returns how many were confirmed.

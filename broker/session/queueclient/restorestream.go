@@ -27,9 +27,6 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 	if !q.IsStream() {
 		return 0, false, errNotStream
 	}
-	if err := checkGaps(c.meta.View(), parts); err != nil {
-		return 0, false, err
-	}
 	before, next, err := c.importProgress(ctx, q)
 	if err != nil {
 		return 0, false, err
@@ -64,24 +61,11 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 	return restored, true, nil
 }
 
-// checkGaps refuses chunks that the replicas of older versions could ignore, while newer ones import them.
-func checkGaps(v *meta.View, parts []stream.Part) error {
-	for _, p := range parts {
-		if p.Chunk != nil && p.Chunk.Header().First >= stream.GapEndMin {
-			return meta.CheckFeature(v, "restoring a stream of a promoted standby", meta.LevelRecovery)
-		}
-	}
-	return nil
-}
-
 // RescueStream appends the chunks among some parts to a stream, each at most once, and returns the number of messages
 // appended. See Restore for source.
 func (c *Client) RescueStream(ctx context.Context, q *meta.Queue, source uint64, parts []stream.Part) (rescued int, err error) {
 	if !q.IsStream() {
 		return 0, errNotStream
-	}
-	if err := meta.CheckFeature(c.meta.View(), "a rescue", meta.LevelRecovery); err != nil {
-		return 0, err
 	}
 	parts = slices.DeleteFunc(slices.Clone(parts), func(p stream.Part) bool { return p.Chunk == nil })
 	var command mq.Content

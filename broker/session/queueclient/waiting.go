@@ -39,10 +39,6 @@ type Waiting struct {
 // ListWaiting lists the messages of a vhost that wait for their destinations. problems has a phrase for each group
 // whose part is incomplete.
 func (c *Client) ListWaiting(ctx context.Context, vhost string) (all []Waiting, problems []string, _ error) {
-	err := meta.CheckFeature(c.meta.View(), "listing waiting messages", meta.LevelLines)
-	if err != nil {
-		return nil, nil, err
-	}
 	var mu sync.Mutex
 	problems = c.askAllGroups(func(g mq.GroupID) error {
 		p, err := c.callGroup(ctx, peer.CallListWaiting, g, fields.AppendString(nil, vhost))
@@ -70,8 +66,7 @@ func (c *Client) ListWaiting(ctx context.Context, vhost string) (all []Waiting, 
 // DropWaiting drops the messages that wait only for the given queues, and returns how many removals are known to be
 // committed. It calls authorize at the start, and before each further slice of a group. For problems, see ListWaiting.
 func (c *Client) DropWaiting(ctx context.Context, queues []*meta.Queue, authorize func() error) (dropped uint64, problems []string, err error) {
-	err = cmp.Or(authorize(), meta.CheckFeature(c.meta.View(), "dropping waiting messages", meta.LevelLines))
-	if err != nil {
+	if err := authorize(); err != nil {
 		return 0, nil, err
 	}
 	ids := fields.AppendUint(nil, uint64(len(queues)))

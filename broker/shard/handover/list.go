@@ -230,7 +230,7 @@ func (c *Sender) send(m *message) {
 		return
 	}
 	if !m.path.recorded {
-		p.Windows = m.handover.Window(c.node.View().Level(), c.term, c.limits.dedupWindow)
+		p.Windows = m.handover.Window(c.term, c.limits.dedupWindow)
 	} else if c.hasLines() && slices.ContainsFunc(p.Targets, route.Target.MayBeFull) {
 		p.Flags |= queue.WaitsInLine
 	}

@@ -17,9 +17,6 @@ const changedArgsBytesMax = 64 << 10
 // ApplyChange validates a change, and returns the record that the queue would have afterwards, apart from its place.
 // The argument table decides what can change, so this file names no argument that a policy can set.
 func ApplyChange(v *meta.View, q *meta.Queue, change mq.QueueChange) (*meta.Queue, error) {
-	if err := meta.CheckFeature(v, "changing a queue", meta.LevelQueueChanges); err != nil {
-		return nil, err
-	}
 	if reason := whyQueueIsFixed(q); reason != "" {
 		return nil, cannotChange(q, reason)
 	}
@@ -32,7 +29,7 @@ func ApplyChange(v *meta.View, q *meta.Queue, change mq.QueueChange) (*meta.Queu
 	if change.Durable {
 		next.Durable, next.Owner = true, 0
 	}
-	if err := checkChangedArgs(v, q, &next); err != nil {
+	if err := checkChangedArgs(q, &next); err != nil {
 		return nil, err
 	}
 
@@ -165,7 +162,7 @@ func changeArgs(args mq.Table, change mq.QueueChange) mq.Table {
 }
 
 // checkChangedArgs checks that the arguments may change, and that a queue could be declared like next.
-func checkChangedArgs(v *meta.View, q, next *meta.Queue) error {
+func checkChangedArgs(q, next *meta.Queue) error {
 	var changed []string
 	for _, d := range meta.CompareDeclarations(true, q.Args, true, next.Args) {
 		changed = append(changed, d.Name)
@@ -195,7 +192,7 @@ func checkChangedArgs(v *meta.View, q, next *meta.Queue) error {
 	}
 
 	d := meta.QueueDeclare{VHost: q.VHost, Name: q.Name, Durable: next.Durable, Args: checked}
-	return cmp.Or(CheckQueue(q.VHost, q.Name, checked), CheckAtomic(&d), CheckKeepAcks(&d), CheckLevel(v, "", checked))
+	return cmp.Or(CheckQueue(q.VHost, q.Name, checked), CheckAtomic(&d), CheckKeepAcks(&d))
 }
 
 // findAwakened returns a fixed argument that has an effect on next, but none on q.

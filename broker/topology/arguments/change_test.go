@@ -10,11 +10,6 @@ import (
 	"warren/mq/queuearg"
 )
 
-func viewAtLevel(level int) *meta.View {
-	v, _ := meta.New().View().With(meta.SetLevel(level))
-	return v
-}
-
 func tableOf(kv ...any) (t mq.Table) {
 	for pair := range slices.Chunk(kv, 2) {
 		t = append(t, mq.Field{Key: pair[0].(string), Value: pair[1]})
@@ -58,7 +53,7 @@ func TestChangeIsRefusedWithItsReason(t *testing.T) {
 			mq.QueueChange{Unset: []string{"x-dead-letter-exchange"}},
 		},
 	} {
-		if _, err := ApplyChange(viewAtLevel(meta.LevelNewest), &c.queue, c.change); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := ApplyChange(meta.New().View(), &c.queue, c.change); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)
 		}
 	}
@@ -66,21 +61,15 @@ func TestChangeIsRefusedWithItsReason(t *testing.T) {
 
 func TestChangeRemovesAnArgumentThatItWouldNotSet(t *testing.T) {
 	q := meta.Queue{Args: tableOf("durable", true, "ha-mode", "all")}
-	next, err := ApplyChange(viewAtLevel(meta.LevelNewest), &q, mq.QueueChange{Unset: []string{"durable", "ha-mode"}})
+	next, err := ApplyChange(meta.New().View(), &q, mq.QueueChange{Unset: []string{"durable", "ha-mode"}})
 	if err != nil || len(next.Args) != 0 {
 		t.Errorf("got %+v, %v", next, err)
 	}
 }
 
-func TestChangeNeedsItsFeatureLevel(t *testing.T) {
-	if _, err := ApplyChange(viewAtLevel(meta.LevelQueueChanges-1), &meta.Queue{}, mq.QueueChange{Durable: true}); err == nil {
-		t.Error("the change is accepted")
-	}
-}
-
 func TestChangeKeepsInvalidArgumentOfOlderBuild(t *testing.T) {
 	q := meta.Queue{Args: tableOf("x-max-delivery-rate", "fast")}
-	next, err := ApplyChange(viewAtLevel(meta.LevelNewest), &q, mq.QueueChange{Set: tableOf("x-expires", int32(1000))})
+	next, err := ApplyChange(meta.New().View(), &q, mq.QueueChange{Set: tableOf("x-expires", int32(1000))})
 	if err != nil || len(next.Args) != 2 {
 		t.Errorf("got %+v, %v", next, err)
 	}
@@ -99,7 +88,7 @@ func TestArgumentsWithoutPolicyAreFixedOrAppliedByLeaders(t *testing.T) {
 
 func TestChangeAcceptsTheMirroringArgumentsOfOldPrograms(t *testing.T) {
 	change := mq.QueueChange{Set: tableOf("x-ha-mode", "all"), Unset: []string{"ha-mode"}}
-	if _, err := ApplyChange(viewAtLevel(meta.LevelNewest), &meta.Queue{}, change); err != nil {
+	if _, err := ApplyChange(meta.New().View(), &meta.Queue{}, change); err != nil {
 		t.Error(err)
 	}
 }

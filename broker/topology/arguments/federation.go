@@ -6,7 +6,7 @@ import (
 	"warren/mq/queuearg"
 )
 
-// FederationExchange is the exchange type for federation. Nodes support it from meta.LevelLinks on.
+// FederationExchange is the exchange type for federation.
 const FederationExchange = exchange.FederationUpstream
 
 // checkMaxHops checks the arguments of an exchange.FederationUpstream.

@@ -3,7 +3,6 @@ package arguments
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"warren/fsm/meta"
 	"warren/mq"
@@ -45,16 +44,6 @@ func valueFault(f mq.Field, args mq.Table) string {
 		return groupHeaderFault(args)
 	}
 	return fault
-}
-
-// ToCheck returns the arguments of a declaration that must be valid; see mq.QueueDeclare.KeepsInvalidArgs.
-func ToCheck(op mq.QueueDeclare) mq.Table {
-	if !op.KeepsInvalidArgs {
-		return op.Args
-	}
-	return slices.DeleteFunc(slices.Clone(op.Args), func(f mq.Field) bool {
-		return argumentLevels[f.Key] > 0 && (meta.DeclaresStream(op.Args) || valueFault(f, op.Args) != "")
-	})
 }
 
 // CheckAtomic refuses atomic transactions for a queue that is not durable. Its node's failure would lose the

@@ -1,8 +1,6 @@
 package arguments
 
 import (
-	"slices"
-
 	"warren/fsm/meta"
 	"warren/fsm/stream"
 	"warren/mq"
@@ -51,9 +49,4 @@ func CheckStreamProperties(vhost string, op mq.QueueDeclare) error {
 		return nil
 	}
 	return mq.Errorf(mq.PreconditionFailed, "invalid property '%s' for queue '%s' in vhost '%s'", property, op.Name, vhost).WithCause(mq.InvalidProperty)
-}
-
-// HasStreamKeys reports whether a policy has a key that nodes below meta.LevelStreams do not know.
-func HasStreamKeys(p *meta.Policy) bool {
-	return slices.ContainsFunc(p.Definition, func(f mq.Field) bool { return queuearg.PolicyKey(f.Key).Support == queuearg.StreamsOnly })
 }
