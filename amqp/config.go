@@ -18,8 +18,6 @@ type Config struct {
 	// extension for links. It must differ between any two clusters, and must change whenever the cluster may
 	// reuse queue ids or message sequence numbers.
 	Lineage string
-	// KeepsEncoding enables wire.EncodingCapability.
-	KeepsEncoding bool
 	// CheckAvailable, if set, returns why the node can serve no client at present. It must not block for long.
 	CheckAvailable func(context.Context) error
 

@@ -181,7 +181,7 @@ func (c *conn) exchangeStart() error {
 			consumerCancelNotify:       boolField(t, "consumer_cancel_notify"),
 			connectionBlocked:          boolField(t, "connection.blocked"),
 			links:                      boolField(t, wire.LinkCapability),
-			keepsEncoding:              boolField(t, wire.EncodingCapability) && c.config.KeepsEncoding,
+			keepsEncoding:              boolField(t, wire.EncodingCapability),
 		}
 	}
 	return c.LoginWithSASL(c.config.Mechanisms, startOk.Mechanism, startOk.Response)
@@ -255,14 +255,12 @@ func (c *conn) serverProperties() mq.Table {
 	for _, name := range []string{
 		"publisher_confirms", "exchange_exchange_bindings", "basic.nack", "consumer_cancel_notify",
 		"connection.blocked", "consumer_priorities", "authentication_failure_close", "per_consumer_qos", "direct_reply_to",
+		wire.EncodingCapability,
 	} {
 		caps = append(caps, mq.Field{Key: name, Value: true})
 	}
 	if c.config.Lineage != "" {
 		caps = append(caps, mq.Field{Key: wire.LinkCapability, Value: true}, mq.Field{Key: wire.EvidenceCapability, Value: true})
-	}
-	if c.config.KeepsEncoding {
-		caps = append(caps, mq.Field{Key: wire.EncodingCapability, Value: true})
 	}
 	return mq.Table{
 		{Key: "capabilities", Value: caps},

@@ -27,8 +27,7 @@ func openAsLink(t *testing.T, lineage string, clientAnnounces bool) (*amqptest.C
 	return c, serverAnnounced
 }
 
-// The server announces the extension only if Config.Lineage is set. Without it, the cluster may have nodes
-// that cannot deduplicate a link's publishes.
+// The server announces the extension only if Config.Lineage is set, because identities are made from it.
 func TestLinkExtensionRequiresBothPeers(t *testing.T) {
 	for lineage, clientAnnounces := range map[string]bool{"": true, "c1": false} {
 		c, serverAnnounced := openAsLink(t, lineage, clientAnnounces)

@@ -27,7 +27,7 @@ type Claim struct {
 
 // Evidence is additional data with which a queue deduplicates correctly after a cluster was restored from an
 // older backup. Such a cluster reuses keys for different messages, and its Sender epochs go backward.
-// Evidence is zero if the link or the cluster does not support it.
+// Evidence is zero if the link sends none.
 type Evidence struct {
 	// Round is a per-channel generation number that starts at 1. After a nack, the link waits until it
 	// has no publish in flight, confirms that it is still assigned to its node, and then increments Round.

@@ -17,7 +17,6 @@ import (
 	"warren/frontend/stomp"
 	"warren/frontend/stream"
 	"warren/frontend/websocket"
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/node/advertise"
 	"warren/node/listener"
@@ -75,19 +74,10 @@ func amqp091Protocol(n *Node) frontend.Protocol {
 		c := n.liveCfg.Load()
 		return amqp.Config{
 			ClusterName: n.reporter.UniqueClusterName, FrameMax: c.FrameMax, FirstFrameMax: c.FirstFrameMax, ChannelMax: c.ChannelMax, Mechanisms: c.Mechanisms,
-			Heartbeat: heartbeat(c.HeartbeatSeconds), Lineage: n.lineage(), KeepsEncoding: n.broker.View().Level() >= meta.LevelAMQP10Shovels,
+			Heartbeat: heartbeat(c.HeartbeatSeconds), Lineage: n.cluster.Lineage(),
 			CheckAvailable: n.broker.CheckAvailable,
 		}
 	})
-}
-
-// lineage returns the cluster identity that the node reports to links (amqp.Config.Lineage). It is empty
-// until all nodes have the feature level that is needed to apply claims.
-func (n *Node) lineage() string {
-	if n.broker.View().Level() < meta.LevelLinks {
-		return ""
-	}
-	return n.cluster.Lineage()
 }
 
 // heartbeat converts HeartbeatSeconds to amqp.Config.Heartbeat, which is negative for none.

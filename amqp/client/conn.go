@@ -20,7 +20,6 @@ type Conn struct {
 	*transport
 	serverProperties mq.Table
 	hasLinkExtension bool
-	acceptsEvidence  bool // the server announced wire.EvidenceCapability
 	keepsEncoding    bool // both peers announced wire.EncodingCapability
 	frameMax         uint32
 	channelMax       uint16
@@ -41,9 +40,7 @@ func Open(ctx context.Context, nc net.Conn, config Config) (*Conn, error) {
 		return nil, err
 	}
 	c.keepsEncoding = config.KeepsEncoding && hasCapability(c.serverProperties, wire.EncodingCapability)
-	if !config.Ordinary {
-		c.hasLinkExtension, c.acceptsEvidence = hasCapability(c.serverProperties, wire.LinkCapability), hasCapability(c.serverProperties, wire.EvidenceCapability)
-	}
+	c.hasLinkExtension = !config.Ordinary && hasCapability(c.serverProperties, wire.LinkCapability)
 	c.lastRunNumber.Store(initialRunNumber(config.Serial))
 	go func() { c.lifetime.end(c.readLoop()) }()
 	go func() { c.lifetime.end(c.out.run(c.lifetime.ctx, nc, c.heartbeat/2, wire.AppendHeartbeat, c.frameMax)) }()

@@ -43,6 +43,10 @@ func (c *Conn) handshake(config Config) error {
 		return err
 	}
 	c.serverProperties = start.ServerProperties
+	if !config.Ordinary && isOldWarren(c.serverProperties) { // the link would have weaker guarantees than the manual gives
+		return ErrOldWarren
+	}
+
 	login, err := config.buildStartOk(strings.Fields(start.Mechanisms))
 	if err != nil {
 		return err

@@ -13,7 +13,10 @@ import (
 	"warren/mq"
 )
 
-var errNoLinkExtension = errors.New("the peer is not a Warren cluster at feature level 11 or higher")
+var errNoLinkExtension = errors.New("the peer is not a Warren cluster")
+
+// ErrOldWarren is the error of a link's connection to a Warren cluster that lacks part of the extension.
+var ErrOldWarren = errors.New("the peer is a Warren cluster whose version or feature level is too old for a link")
 
 // A run number identifies one call of Deduplicate. Its high bits, from serialShift, hold Config.Serial. Its
 // low bits count the connection's calls.
@@ -22,10 +25,6 @@ const serialShift = 32
 // Extended reports whether the server has Warren's extension for links (ADR 0049).
 func (c *Conn) Extended() bool { return c.hasLinkExtension }
 
-// AcceptsEvidence reports whether the server accepts Publishing.Evidence. A queue uses that data to detect
-// that a source cluster, restored from a backup, has reused a deduplication key.
-func (c *Conn) AcceptsEvidence() bool { return c.acceptsEvidence }
-
 // initialRunNumber returns a connection's first run number. A cluster that was restored from a backup repeats
 // its epoch and Config.Serial values, so the low bits are random to avoid reusing a run number.
 func initialRunNumber(serial uint64) uint64 {
@@ -33,6 +32,13 @@ func initialRunNumber(serial uint64) uint64 {
 		return 0
 	}
 	return serial<<serialShift + rand.Uint64N(1<<(serialShift-1))
+}
+
+// isOldWarren recognises a Warren cluster by its version, and its age by the lack of the newest capability. A cluster
+// that has that one has all the others.
+func isOldWarren(server mq.Table) bool {
+	_, isWarren := server.Get("warren_version")
+	return isWarren && !hasCapability(server, wire.EncodingCapability)
 }
 
 func hasCapability(server mq.Table, name string) bool {
@@ -79,8 +85,6 @@ func (c *Conn) checkLinkMark(p *Publishing) error {
 		return nil
 	case !c.hasLinkExtension:
 		return errNoLinkExtension
-	case !c.acceptsEvidence && p.Evidence.Round != 0:
-		return errors.New("the peer does not accept evidence")
 	}
 	return checkNames(nil, p.Queue)
 }
@@ -92,3 +96,6 @@ func (p *Publishing) appendLinkMark(dst []byte, channel uint16, seq uint64) []by
 	}
 	return wire.AppendMark(dst, channel, wire.LinkMark{Key: p.Key, Number: cmp.Or(p.Number, seq), Queue: p.Queue, Evidence: p.Evidence})
 }
+
+// AcceptsEvidence is the same as Extended.
+func (c *Conn) AcceptsEvidence() bool { return c.hasLinkExtension }

@@ -22,7 +22,7 @@ type Publishing struct {
 	Key    [16]byte // see Deduplicate; zero for none
 	Number uint64   // see Deduplicate; 0 for the sequence number of the publish
 	Queue  string   // if set, this queue receives the message without routing, and CC and BCC are ignored
-	// Evidence lets the queue detect a reused Key (see mq.Evidence). It requires Conn.AcceptsEvidence.
+	// Evidence lets the queue detect a reused Key (see mq.Evidence).
 	Evidence mq.Evidence
 }
 

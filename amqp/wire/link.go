@@ -8,7 +8,8 @@ import "warren/mq"
 // LinkCapability is the extension's name in the capabilities of client and server.
 const LinkCapability = "warren.links"
 
-// EvidenceCapability is the capability of a server that accepts LinkMark.Evidence.
+// EvidenceCapability is the capability of a server that accepts LinkMark.Evidence. It always accompanies
+// LinkCapability, and the links of the last release send no evidence without it.
 const EvidenceCapability = "warren.links.evidence"
 
 // EncodingCapability is the capability of a peer that exchanges AMQP 1.0 messages without converting them (ADR 0082).

@@ -17,6 +17,7 @@ import (
 
 	"warren/amqp/client"
 	"warren/bridge/uri"
+	"warren/fsm/meta"
 	"warren/internal/descriptors"
 	"warren/mq"
 )
@@ -79,7 +80,11 @@ func (d *Dialer) tlsFor(u uri.URI) TLS {
 // Dial tries the URIs in random order, and returns the first connection with its URI.
 // The connection closes when ctx ends.
 func (d *Dialer) Dial(ctx context.Context, uris []uri.URI, id Identity) (*client.Conn, uri.URI, error) {
-	return dialAny(ctx, d, uris, id, client.Open)
+	c, u, err := dialAny(ctx, d, uris, id, client.Open)
+	if errors.Is(err, client.ErrOldWarren) {
+		err = fmt.Errorf("%w; on that cluster, %s", err, meta.UpgradeAdvice)
+	}
+	return c, u, err
 }
 
 // DialAMQP10 is Dial for the results of URI.ForAMQP10.
