@@ -32,10 +32,6 @@ type Config struct {
 	Socket   Socket
 	// CPUScarcity, if set, is settings.Config.CPUScarcity.
 	CPUScarcity func() float64
-	// Pacer has no effect. It is a released name of the stable package amqptest.
-	//
-	// Deprecated: Use CPUScarcity.
-	Pacer any
 	// Spool, if not nil, stores on disk the output of clients that do not read. A listener that adds layers
 	// such as TLS must have Spool.Listener below them.
 	Spool *spool.Spool

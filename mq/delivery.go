@@ -102,8 +102,6 @@ type Publish struct {
 	// Waits, if set, is a callback that receives the reason before Publish blocks for a memory or disk alarm.
 	// It is called at most once per Publish, and may call the session.
 	Waits func(reason string)
-	// Deprecated: Front ends no longer set Prompt and NoWait, but call a session's TryPublish.
-	Prompt, NoWait bool
 	// Mark holds the target queue and the deduplication key of a link's message. It is nil for other
 	// publishers.
 	Mark *Mark

@@ -19,7 +19,6 @@ const (
 	DeadLettered                 // the queues bound to the dead-letter exchange accepted it
 	Undelivered                  // it was handed over to other queues, but was routed to none
 	// DestinationFull means that it was an at-most-once dead letter, and one of its destinations stayed full.
-	// Below feature level 15, such a message is counted as Undelivered.
 	DestinationFull
 
 	removalReasonCount

@@ -27,11 +27,6 @@ func Serve(t testing.TB, b frontend.Broker, c Config, wrap ...func(net.Listener)
 	return &Server{frontendtest.Serve(t, b, c.Frontend, c.protocol(), wrap...)}
 }
 
-// SocketBytes returns the kernel's memory for the connections.
-//
-// Deprecated: Use CheckSockets.
-func (s *Server) SocketBytes() uint64 { return s.CheckSockets() }
-
 // Dial connects a Client.
 func (s *Server) Dial(t testing.TB) *Client {
 	t.Helper()

@@ -130,8 +130,7 @@ func (t *transaction) apply(ctx context.Context) (inDoubt bool, err error) {
 	return settled || routed && !atomic || !ok || e.Code == mq.InternalError, err
 }
 
-// rollbackAnnotation marks a message that a rollback has requeued. It also makes leaders of older
-// versions count the attempt in every queue.
+// rollbackAnnotation marks a message that a rollback has requeued.
 const rollbackAnnotation = "x-opt-rolled-back"
 
 // rollBack drops the transaction's messages, and requeues the deliveries that it has taken. They are back in

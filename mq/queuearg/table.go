@@ -115,8 +115,6 @@ var table = []Row{
 	{Name: DeliveryRate, Type: Integer, Range: Range{1, 1_000_000_000}, Compared: true,
 		Policy: OperatorPolicy, Merge: LowestWins, Noun: "delivery rate. Must be an integer from 1 to 1000000000, in messages per second",
 		Description: "Maximum deliveries per second, over all consumers", Samples: []any{3, 10, 25}},
-	// A queue can be declared with it from feature level 18. A replica of an older build does not compare it,
-	// which changes only the reply to a redeclaration, and no state.
 	{Name: GroupHeader, Type: Text, Range: Range{0, fieldtable.ShortStringMax}, Compared: true,
 		Fixed:       "consumers hold the keys of their messages",
 		Description: "Header with the key by which messages are delivered in order, one at a time"},

@@ -26,9 +26,9 @@ func TestReplicatedColumnsArePinned(t *testing.T) {
 	want := "expires message-ttl dead-letter-exchange dead-letter-routing-key dead-letter-strategy max-length max-length-bytes " +
 		"max-in-memory-length max-in-memory-bytes max-priority overflow queue-mode single-active-consumer queue-type " +
 		"delivery-limit quorum-initial-group-size queue-leader-locator consumer-timeout " +
-		"max-delivery-rate group-header atomic-transactions " + // since feature level 18
-		"keep-acknowledged " + // since feature level 28
-		"max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size" // stream-only arguments, since feature level 13
+		"max-delivery-rate group-header atomic-transactions " +
+		"keep-acknowledged " +
+		"max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size" // stream-only arguments
 	if got := strings.Join(comparedKeys, " "); got != want {
 		t.Errorf("Compared has changed. %s\ngot  %s\nwant %s", advice, got, want)
 	}
