@@ -66,7 +66,7 @@ func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 func isForShard(kind byte) bool {
 	switch kind {
 	case peer.FrameBatch, peer.FrameCredit, peer.FrameGrant, peer.FrameResponded, peer.FrameWait, peer.FramePlaces,
-		peer.FrameReturn, peer.FrameFail, peer.FrameReject, peer.FrameUnsent, peer.FrameDetached, peer.FrameInterrupted,
+		peer.FrameReturn, peer.FrameFail, peer.FrameUnsent, peer.FrameDetached, peer.FrameInterrupted,
 		peer.FrameResume, peer.FrameRelocated:
 		return true
 	}

@@ -17,18 +17,15 @@ type Query struct {
 	Count     uint64 // maximum number of messages
 	BodyBytes uint64 // maximum bytes of each body
 	Search    string // text to find in the key, properties or body; "" matches all
-	// Bare requests only positions and states, so no message is read. Older nodes ignore it.
+	// Bare requests only positions and states, so no message is read.
 	Bare bool
 	// ByDue requests the messages that wait for a retry, ordered by due time. From is then the number to
-	// skip. Older nodes respond by position, without times.
+	// skip.
 	ByDue bool
-	// SupportsDue reports that the requester can decode due times. ReadQuery sets it.
-	SupportsDue bool
 	// Stored requests the data needed to authorize a move: the BCC header, which must not be shown to users,
-	// and Message.DeadLetter. Older nodes omit both.
+	// and Message.DeadLetter.
 	Stored bool
-	// Acknowledged requests the acknowledged messages that the queue keeps, instead of its present ones. It needs
-	// meta.LevelTrash.
+	// Acknowledged requests the acknowledged messages that the queue keeps, instead of its present ones.
 	Acknowledged bool
 }
 
@@ -43,11 +40,7 @@ func (q *Query) Append(b []byte) []byte {
 // ReadQuery decodes the output of Query.Append.
 func ReadQuery(p *fields.Reader) Query {
 	q := Query{From: mq.Seq(p.Uint()), Newest: p.Bool(), Skip: p.Uint(), Count: p.Uint(), BodyBytes: p.Uint(), Search: p.Text()}
-	q.Bare = p.More() && p.Bool()
-	q.SupportsDue = p.More()
-	q.ByDue = q.SupportsDue && p.Bool()
-	q.Stored = p.More() && p.Bool()
-	q.Acknowledged = p.More() && p.Bool()
+	q.Bare, q.ByDue, q.Stored, q.Acknowledged = p.Bool(), p.Bool(), p.Bool(), p.Bool()
 	return q
 }
 

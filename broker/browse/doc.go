@@ -2,6 +2,5 @@
 // the destinations of moves, together with their encoding between nodes. It also reads a dead letter's origin
 // from its headers.
 //
-// The package has no state. It does not locate messages or check permissions. New query fields are appended
-// to the encoding, and older nodes ignore them.
+// The package has no state. It does not locate messages or check permissions.
 package browse

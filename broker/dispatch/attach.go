@@ -227,8 +227,7 @@ func (q *Queue) AddLinkCredit(k Key, messages, bytes int) {
 }
 
 // DeductUnread reduces a consumer's link credit by the deliveries that its node still buffers for the client.
-// AddLinkCredit restores that credit later. The credit may become negative, because leaders of older builds
-// grant more credit.
+// AddLinkCredit restores that credit later. The credit may become negative, as after Sent.
 func (q *Queue) DeductUnread(k Key, messages, bytes int) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].linkMessages -= messages

@@ -53,10 +53,10 @@ func (l Latest) Before(other Latest) bool {
 	return other.supersedes(l) || !l.supersedes(other) && l.Seq < other.Seq
 }
 
-// supersedes reports whether l is later than other regardless of their seqs. It returns false for consumers
-// on nodes of older builds, which report only the seq.
+// supersedes reports whether l is later than other regardless of their seqs. It returns false if either
+// consumer has had no delivery.
 func (l Latest) supersedes(other Latest) bool {
-	if l == (Latest{Seq: l.Seq}) || other == (Latest{Seq: other.Seq}) {
+	if l == (Latest{}) || other == (Latest{}) {
 		return false
 	}
 	c := cmp.Or(cmp.Compare(l.Arrived, other.Arrived), cmp.Compare(l.Term, other.Term))

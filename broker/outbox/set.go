@@ -152,8 +152,8 @@ func (s *Set) Results(p *fields.Reader, onUnreadable func(mq.GroupID)) {
 		id, seq := mq.IncarnationID(p.Uint()), p.Uint()
 		code, last := p.Byte(), p.Uint()
 		var refused []queue.Span
-		if code&peer.SomeRefused != 0 {
-			refused = readRefused(p, code)
+		if code&peer.SomeRefusedTyped == peer.SomeRefusedTyped {
+			refused = readRefused(p)
 		}
 		var outcomes []byte
 		if code != peer.BatchUnreadable && code&peer.HasOutcomes != 0 {
@@ -180,12 +180,8 @@ func (s *Set) Results(p *fields.Reader, onUnreadable func(mq.GroupID)) {
 	}
 }
 
-func readRefused(p *fields.Reader, code byte) []queue.Span {
-	parse := queue.ParseSpans
-	if code&peer.SomeRefusedTyped == peer.SomeRefusedTyped {
-		parse = queue.ParseTypedSpans
-	}
-	ranges, rest := parse(p.Rest())
+func readRefused(p *fields.Reader) []queue.Span {
+	ranges, rest := queue.ParseTypedSpans(p.Rest())
 	if rest == nil {
 		p.Fail()
 		return nil

@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -22,8 +21,7 @@ const (
 	electionWait = 5 * time.Second
 )
 
-// Notify sends a request without a caller. An older build refuses an unknown request silently, but would log an unknown
-// frame.
+// Notify sends a request without a caller.
 func Notify(lane Lane, to mq.NodeID, kind byte, g mq.GroupID, body []byte) {
 	lane.Send(to, append(appendCall(nil, 0, kind, g), body...))
 }
@@ -55,8 +53,7 @@ func (ps *Peers) Verify(ctx context.Context, g mq.GroupID) bool {
 		return false
 	}
 	_, err := ps.calls.call(ctx, leader.Node, CallVerify, g, fields.AppendUint(nil, 0), nil)
-	_, refused := errors.AsType[*mq.Error](err) // by an older build, which refuses the request only as the leader
-	return err == nil || refused
+	return err == nil
 }
 
 // Unavailable returns those of groups that are unavailable. It waits for elections until ctx ends, but not for

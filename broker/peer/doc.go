@@ -11,5 +11,6 @@
 //   - CallLeader may send a request more than once, so its handler must tolerate duplicates.
 //   - Request IDs and loan numbers start at random values, so that a restarted process does not mistake its
 //     predecessor's for its own.
-//   - Older builds ignore trailing fields, so new fields go at the end of a frame.
+//   - The previous release ignores trailing fields, so new fields go at the end of a frame.
+//   - The number of a frame or request that no longer exists is not used again.
 package peer

@@ -18,8 +18,7 @@ import (
 // frees that quarter. The lane and the receiver therefore hold at most one window per sender in addition to
 // the account.
 //
-// Any response frees the bytes, and so does the loss of the connection. An older node refuses the call at
-// once, which still limits the sender to the speed of the lane.
+// Any response frees the bytes, and so does the loss of the connection.
 const (
 	// The window is the receiver's account limit divided by windowsPerAccount, within the two bounds below.
 	windowsPerAccount = 8

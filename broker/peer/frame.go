@@ -25,8 +25,8 @@ const (
 	FrameCall                     // a request, which gets one response
 	FrameReply                    // the response to a FrameCall
 	FrameResend                   // leader to all: asks for unanswered batches again
-	FrameReject                   // home to leader: dead-letters unacknowledged messages
-	FrameAlarm                    // any to all: the sender's mq.Alarm; older nodes send only its text
+	_                             // was the reject of a client, which is now in a batch
+	FrameAlarm                    // any to all: the sender's mq.Alarm
 	FrameRecall                   // leader to home: revokes deliveries after a consumer timeout
 	FrameDirect                   // publisher's home to requester's home: a direct reply
 	FrameDirectTaken              // requester's home to publisher's home: the bytes of direct replies received
@@ -43,44 +43,40 @@ const (
 	FrameSuperseded               // leader to home: a consumer with a higher epoch has replaced one of the home's
 )
 
-// The frames of package fanout. They need meta.LevelMQTT.
+// The frames of package fanout.
 const (
 	FrameFilters    = 30 + iota // any to all: changes of the filters of the sender's transient MQTT sessions
 	FrameFiltersAck             // acknowledges a FrameFilters
 )
 
-// Frames that need feature level 21.
+// The frames of consumer timeouts and of lines for full queues.
 const (
 	FrameResponded = 32 + iota // home to leader: a consumer that had timed out has settled a delivery; see Response
 	FrameWait                  // a source's leader to a full queue's leader: a Wait
 	FramePlaces                // the reverse: Places
 )
 
-// The variants of FrameReturn for each mq.Ending. They need meta.LevelEndings.
+// The variants of FrameReturn for each mq.Ending.
 const (
 	FrameDetached = 35 + iota
 	FrameInterrupted
 )
 
-// The frames of package blocking, from any node to all. They need meta.LevelQuotas.
+// The frames of package blocking, from any node to all.
 const (
 	FrameDiskReport  = 37 + iota // the queues that fill the sender's disk
 	FrameQuotaReport             // what the vhosts with a quota hold in the groups that the sender leads
 )
 
-// SomeRefused is a flag in a result's code: queue.AppendSpans follows the result. With both of the bits in
-// SomeRefusedTyped, it is queue.AppendTypedSpans.
-const (
-	SomeRefused      = 0x80
-	SomeRefusedTyped = 0xC0
-)
+// SomeRefusedTyped is a flag of two bits in a result's code: queue.AppendTypedSpans follows the result.
+const SomeRefusedTyped = 0xC0
 
 // HasOutcomes is a flag in a result's code: queue.Result.Outcomes follows the result and its spans. Only a batch with
 // writes to compacted queues has it.
 const HasOutcomes = 0x20
 
 // A delivery in a FrameDeliver or FrameBodyRef has one byte of marks. It is 0 for a first delivery, and otherwise
-// 1 plus mq.Delivery.Note. Notes exist since meta.LevelMQTT.
+// 1 plus mq.Delivery.Note.
 
 // RedeliveryMarks returns the marks of a redelivery.
 func RedeliveryMarks(note uint8) byte { return 1 + note }
@@ -92,7 +88,7 @@ func NoteOfMarks(marks byte) uint8 { return max(marks, 1) - 1 }
 const StampShift = 32
 
 // AppendStampedQueue appends the queue ID of a delivery. If its stamp differs from the previous one in the frame,
-// a 0 and the stamp come first. Stamps exist since meta.LevelRecovery.
+// a 0 and the stamp come first.
 func AppendStampedQueue(f []byte, id mq.QueueID, stamp, previous uint32) []byte {
 	if stamp != previous {
 		f = fields.AppendUint(append(f, 0), uint64(stamp))
@@ -110,7 +106,7 @@ func ReadStampedQueue(p *fields.Reader, stamp *uint32) mq.QueueID {
 }
 
 // BatchUnreadable is a result code in addition to those of queue.Code. It means that the leader cannot decode
-// the batch. Nodes support it from meta.LevelFenced on.
+// the batch.
 const BatchUnreadable = 0x7f
 
 // ErrFrame is the error for a frame that cannot be decoded.
@@ -126,7 +122,7 @@ type Attachment struct {
 	// Served is true once the consumer has had a delivery. It identifies a single active consumer that holds
 	// no messages.
 	Served bool
-	// Latest is the consumer's most recent delivery, or zero if an older build sent the attachment. It
+	// Latest is the consumer's most recent delivery, or zero. It
 	// distinguishes the current single active consumer from one that was active earlier.
 	Latest dispatch.Latest
 }
@@ -155,17 +151,14 @@ func ReadAttachment(p *fields.Reader) (a Attachment) {
 // maxUnread bounds a peer's unread counts, so that link credit cannot overflow.
 const maxUnread = 1 << 40
 
-// AppendUnread encodes the unread counts. They come last in a frame: older builds do not write them,
-// and read no further.
+// AppendUnread encodes the unread counts.
 func (a *Attachment) AppendUnread(b []byte) []byte {
 	return fields.AppendUint(fields.AppendUint(b, uint64(a.UnreadMessages)), uint64(a.UnreadBytes))
 }
 
-// ReadUnread decodes the output of AppendUnread, if the frame has it.
+// ReadUnread decodes the output of AppendUnread.
 func (a *Attachment) ReadUnread(p *fields.Reader) {
-	if p.More() {
-		a.UnreadMessages, a.UnreadBytes = int(p.UpTo(maxUnread)), int(p.UpTo(maxUnread))
-	}
+	a.UnreadMessages, a.UnreadBytes = int(p.UpTo(maxUnread)), int(p.UpTo(maxUnread))
 }
 
 // MarkRead subtracts deliveries that were written to the client's socket from the unread counts.
@@ -228,36 +221,35 @@ func ReadUnacked(p *fields.Reader) []Unacked {
 }
 
 // ReadTimeouts reads the part of a resume that has the timeout, in milliseconds, of each consumer in held.
-// These may include cancelled consumers. An older build does not send this part.
+// These may include cancelled consumers.
 func ReadTimeouts(p *fields.Reader, held []Unacked) {
-	for i := 0; i < len(held) && p.More(); i++ {
+	for i := range held {
 		held[i].Timeout = timeoutUnits(p.Uint())
 	}
 }
 
-// ReadEpochs reads the part of a resume that has the epoch of each consumer, and of each holder in held. An older
-// build may omit it.
+// ReadEpochs reads the part of a resume that has the epoch of each consumer, and of each holder in held.
 func ReadEpochs(p *fields.Reader, consumers []Attachment, held []Unacked) {
-	for i := 0; i < len(consumers) && p.More(); i++ {
+	for i := range consumers {
 		consumers[i].Epoch = p.Uint()
 	}
-	for i := 0; i < len(held) && p.More(); i++ {
+	for i := range held {
 		held[i].Epoch = p.Uint()
 	}
 }
 
 // ReadTimeoutStates reads the last part of a resume: whether each consumer has timed out, the ages of each
-// holder's messages, and each consumer's number of overdue deliveries. Older builds omit some or all of it.
+// holder's messages, and each consumer's number of overdue deliveries.
 func ReadTimeoutStates(p *fields.Reader, consumers []Attachment, held []Unacked) {
-	for i := 0; i < len(consumers) && p.More(); i++ {
+	for i := range consumers {
 		consumers[i].TimedOut = p.Bool()
 	}
-	for i := 0; i < len(held) && p.More(); i++ {
+	for i := range held {
 		for range p.Count() {
 			held[i].Ages = append(held[i].Ages, uint32(p.UpTo(math.MaxUint32)))
 		}
 	}
-	for i := 0; i < len(consumers) && p.More(); i++ {
+	for i := range consumers {
 		consumers[i].Overdue = uint32(p.UpTo(math.MaxInt32))
 	}
 }
@@ -277,13 +269,11 @@ const (
 	GotLent    // a message with a reference to its body
 )
 
-// Urgent is a flag in a batch's node number, set if a client waits for one of the batch's settlements. An
-// older leader reads only 32 bits of that field. It ignores the flag, and commits the settlement after its
-// usual delay.
+// Urgent is a flag in a batch's node number, set if a client waits for one of the batch's settlements.
 const Urgent = 1 << 32
 
 // Deferrable is another such flag. It lets the leader keep a batch of acknowledgements for proposer.DeferWait. The node
-// resends the batch as Urgent if it comes to need the result. An older node would not do that, and never sets the flag.
+// resends the batch as Urgent if it comes to need the result.
 const Deferrable = 1 << 33
 
 // QueueStat holds a queue's counts.

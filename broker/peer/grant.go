@@ -17,17 +17,14 @@ func ReadGrant(p *fields.Reader) dispatch.Grant {
 	return dispatch.Grant{Version: p.Uint(), Limit: p.Uint(), Drain: p.Bool(), Echo: p.Bool()}
 }
 
-// AppendGrantState encodes the consumer's grant and how much of it is used. Only epochs follow it in an attach
-// request or a resume. It is omitted if no consumer in the frame has a grant or an epoch.
+// AppendGrantState encodes the consumer's grant and how much of it is used.
 func (a *Attachment) AppendGrantState(b []byte) []byte {
 	return fields.AppendUint(AppendGrant(b, a.Grant), a.Delivered)
 }
 
-// ReadGrantState decodes the output of AppendGrantState, if the frame has it.
+// ReadGrantState decodes the output of AppendGrantState.
 func (a *Attachment) ReadGrantState(p *fields.Reader) {
-	if p.More() {
-		a.Grant, a.Delivered = ReadGrant(p), p.Uint()
-	}
+	a.Grant, a.Delivered = ReadGrant(p), p.Uint()
 }
 
 // GrantReport is the content of a FrameGrantReport, after the group and the term.

@@ -11,7 +11,7 @@ import (
 
 // A large body is not sent in one frame, because it would delay all later frames. Its node sends the rest of
 // the message and lends the body under a loan number. The borrower fetches the body in pieces and then
-// releases it. Nodes support this from LevelParts on.
+// releases it.
 
 const (
 	// LendAbove is the size in bytes of the largest message that is sent in one frame. Larger ones are lent.

@@ -177,8 +177,7 @@ func appendCall(f []byte, id uint64, kind byte, g mq.GroupID) []byte {
 }
 
 // withdraw cancels request id. It returns when any response to that request has arrived, or after
-// withdrawTimeout. An older build refuses the CallWithdraw, but its refusal also arrives after all earlier
-// responses.
+// withdrawTimeout.
 func (c *calls) withdraw(to mq.NodeID, g mq.GroupID, q mq.QueueID, id uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
 	defer cancel()

@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-// Response ends a FrameResponded. An older node omits all or the end of it, and an older leader may not read it.
+// Response ends a FrameResponded.
 type Response struct {
 	Verdict     mq.Verdict // on Late
 	Overdue     uint32     // see dispatch.Response
@@ -25,19 +25,12 @@ func (r Response) Append(b []byte) []byte {
 	return fields.AppendUint(b, uint64(r.LastTimeout))
 }
 
-// ReadResponse decodes the output of Append, as far as the frame has it.
+// ReadResponse decodes the output of Append.
 func ReadResponse(p *fields.Reader) (r Response) {
-	if !p.More() {
-		return r
-	}
-
 	r.Verdict, r.Overdue = mq.Verdict(p.Byte()), uint32(p.UpTo(math.MaxInt32))
 	for range p.Count() {
 		r.Late = append(r.Late, mq.Seq(p.Uint()))
 	}
-
-	if p.More() {
-		r.LastTimeout = uint32(p.UpTo(math.MaxUint32))
-	}
+	r.LastTimeout = uint32(p.UpTo(math.MaxUint32))
 	return r
 }

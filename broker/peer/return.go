@@ -4,8 +4,8 @@ import "warren/internal/fields"
 
 // Return describes how a consumer returns messages.
 type Return struct {
-	Kind        byte   // FrameReturn or a variant of it, FrameFail, FrameReject or FrameUnsent
-	Annotations []byte // see mq.Settlement; from feature level 19 on
+	Kind        byte   // FrameReturn or a variant of it, FrameFail or FrameUnsent
+	Annotations []byte // see mq.Settlement
 }
 
 // returnAnnotated is set in the encoded Kind if annotations follow it.

@@ -21,7 +21,7 @@ type DiskLog interface {
 }
 
 // AwaitStored waits until all responsive replicas of the groups have stored what their leaders have applied. A disk
-// that gets a later entry of any group then has those entries too. It needs feature level 24.
+// that gets a later entry of any group then has those entries too.
 //
 // It returns the positions of the groups that have responded, also after an error.
 func (ps *Peers) AwaitStored(ctx context.Context, groups []mq.GroupID) ([]dependency.Need, error) {
@@ -30,8 +30,6 @@ func (ps *Peers) AwaitStored(ctx context.Context, groups []mq.GroupID) ([]depend
 
 // AskNeeds is like AwaitStored, but waits for no follower. Its result also has the dependency.LogNeed of each group, with
 // which the replicas order their own writes. The groups' leaders record that they rely on the entries in cause.
-//
-// Below feature level 26, a leader waits instead, and returns no LogNeed.
 func (ps *Peers) AskNeeds(ctx context.Context, groups []mq.GroupID, cause []dependency.Need) ([]dependency.Need, error) {
 	const atOnce = true
 	return ps.callStored(ctx, groups, fields.AppendBool(needsRequest(cause), atOnce))

@@ -32,7 +32,7 @@ type Wait struct {
 	// Round identifies a request for places, and is 0 without one. A source asks only while it has no message on
 	// the way to the queue, so the next message that arrives is its oldest.
 	Round uint64
-	// Overdue is set while some of the messages have waited long enough to be dropped. Older builds omit it.
+	// Overdue is set while some of the messages have waited long enough to be dropped.
 	Overdue bool
 }
 
@@ -52,7 +52,7 @@ func ReadWait(p *fields.Reader) Wait {
 		Queue: mq.QueueID(p.Uint()), Source: p.Uint(), Group: mq.GroupID(p.Uint()), Term: p.Uint(),
 		Messages: int64(p.UpTo(math.MaxInt32)), FirstBytes: int64(p.UpTo(math.MaxInt32)),
 		Since: time.Now().Add(-time.Duration(p.UpTo(math.MaxInt64))), Round: p.Uint(),
-		Overdue: p.More() && p.Bool(),
+		Overdue: p.Bool(),
 	}
 }
 
@@ -62,8 +62,8 @@ type Places struct {
 	Queue       mq.QueueID
 	Term, Round uint64
 	Count       int
-	Received    queue.Ticket // see queue.Queue.ReceivedUpTo; builds below feature level 25 omit it
-	Shared      bool         // the line has left places to publishers; older builds omit it
+	Received    queue.Ticket // see queue.Queue.ReceivedUpTo
+	Shared      bool         // the line has left places to publishers
 }
 
 // Answer returns the FramePlaces for the request in w.
@@ -77,12 +77,10 @@ func (w *Wait) Answer(count int64, received queue.Ticket, shared bool) []byte {
 
 // ReadPlaces decodes a FramePlaces after its group.
 func ReadPlaces(p *fields.Reader) Places {
-	places := Places{Queue: mq.QueueID(p.Uint()), Term: p.Uint(), Round: p.Uint(), Count: int(p.UpTo(math.MaxInt32))}
-	if p.More() {
-		places.Received = queue.Ticket(p.Uint())
+	return Places{
+		Queue: mq.QueueID(p.Uint()), Term: p.Uint(), Round: p.Uint(), Count: int(p.UpTo(math.MaxInt32)),
+		Received: queue.Ticket(p.Uint()), Shared: p.Bool(),
 	}
-	places.Shared = p.More() && p.Bool()
-	return places
 }
 
 // waitTable holds the latest Waits of the groups that this node leads.

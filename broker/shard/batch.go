@@ -18,7 +18,6 @@ type batchReceiver struct {
 	// partitioned for a long time may already have a later incarnation than the one in its batches.
 	senders           map[mq.NodeID]mq.IncarnationID
 	results           map[mq.NodeID][]byte // results of each node's batches, collected during one Apply
-	nBlockedQueues    int                  // see block
 	retryPending      bool                 // see deferBriefly
 	batchesBeforeOpen []batch              // batches deferred until the leader starts dispatching, in arrival order
 }
@@ -61,31 +60,15 @@ func (in *batchReceiver) mayDeferAcks(id mq.QueueID) bool {
 	return q != nil && in.l.keyOrders.queues[id] == nil && !q.dispatcher.NeedsPromptCommits()
 }
 
-// batchFormat returns the newest format that all nodes can read. The level never falls, so an old View is
-// safe.
-func batchFormat(v *meta.View) queue.BatchFormat {
-	switch level := v.Level(); {
-	case level >= meta.LevelClosing:
-		return queue.FormatTyped
-	case level >= meta.LevelRefusals:
-		return queue.FormatUntyped
-	}
-	return queue.FormatKeepingKeys
-}
-
-// reportUnreadable rejects a malformed batch, if its node understands that response. Without a response,
+// reportUnreadable rejects a malformed batch. Without a response,
 // the batch would block all later ones of that node. The node reports an unknown outcome to its clients,
 // and sends an empty batch under the same number. Settlements may be lost, so the node is suspended until
 // it has reported its unacknowledged messages again.
-func (in *batchReceiver) reportUnreadable(from mq.NodeID, o queue.Origin) bool {
-	if in.host.View().Level() < meta.LevelFenced {
-		return false
-	}
+func (in *batchReceiver) reportUnreadable(from mq.NodeID, o queue.Origin) {
 	in.l.homes.suspend(from)
 	f := fields.AppendUint([]byte{peer.FrameResults}, uint64(in.group))
 	f = fields.AppendUint(fields.AppendUint(fields.AppendUint(f, in.l.term), uint64(o.Incarnation)), o.Seq)
 	in.lane.Send(from, fields.AppendUint(append(f, peer.BatchUnreadable), 0))
-	return true
 }
 
 // deferBatch defers a batch that has messages for a blocked queue, or follows a deferred batch of its
@@ -107,7 +90,7 @@ func (in *batchReceiver) hitsBlockedQueue(ops []byte) (hit bool) {
 	err := queue.CheckOps(ops, func(op queue.Op) {
 		hit = hit || (op.Kind == queue.Settle || op.Kind == queue.Keep) && in.l.relocations.blockedQueues[op.Queue]
 		for _, id := range op.Queues {
-			if q := in.l.queues[id]; q != nil && (q.blocked || in.l.lengths.isCapacityUnknown(q)) || in.l.relocations.blockedQueues[id] {
+			if q := in.l.queues[id]; q != nil && in.l.lengths.isCapacityUnknown(q) || in.l.relocations.blockedQueues[id] {
 				hit = true
 			}
 		}
@@ -115,25 +98,8 @@ func (in *batchReceiver) hitsBlockedQueue(ops []byte) (hit bool) {
 	return hit && err == nil
 }
 
-// block makes batches with messages for a queue wait. Only deletions below feature level 15 need it.
-func (in *batchReceiver) block(q *leaderQueue) {
-	q.blocked = true
-	in.nBlockedQueues++
-}
-
-// unblock reverses block. If the queue was deleted, removeLeftovers drops the messages of the
-// deferred batches.
-func (in *batchReceiver) unblock(q *leaderQueue) {
-	if !q.blocked {
-		return
-	}
-	q.blocked = false
-	in.nBlockedQueues--
-	in.admitDeferred()
-}
-
 func (in *batchReceiver) anyBlocked() bool {
-	return in.nBlockedQueues+len(in.l.relocations.blockedQueues)+len(in.l.arrivals.awaitedNodes) > 0
+	return len(in.l.relocations.blockedQueues)+len(in.l.arrivals.awaitedNodes) > 0
 }
 
 func (in *batchReceiver) admitDeferred() {
@@ -191,13 +157,10 @@ func (in *batchReceiver) addResult(r *queue.Result) {
 	f = fields.AppendUint(f, uint64(r.Origin.Incarnation))
 	f = fields.AppendUint(f, r.Origin.Seq)
 	codeAt := len(f)
-	switch {
-	case len(r.Refused) == 0:
-		f = fields.AppendUint(append(f, byte(r.Code)), r.Last)
-	case queue.AreTyped(r.Refused):
-		f = queue.AppendTypedSpans(fields.AppendUint(append(f, byte(r.Code)|peer.SomeRefusedTyped), r.Last), r.Refused)
-	default:
-		f = queue.AppendSpans(fields.AppendUint(append(f, byte(r.Code)|peer.SomeRefused), r.Last), r.Refused)
+	f = fields.AppendUint(append(f, byte(r.Code)), r.Last)
+	if len(r.Refused) > 0 {
+		f[codeAt] |= peer.SomeRefusedTyped
+		f = queue.AppendTypedSpans(f, r.Refused)
 	}
 	if len(r.Outcomes) > 0 {
 		f[codeAt] |= peer.HasOutcomes

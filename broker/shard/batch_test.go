@@ -10,7 +10,7 @@ import (
 
 func TestDuplicateOfDeferredBatchIsDropped(t *testing.T) {
 	l := newLeader(&core{state: queue.New(), latestMs: wallclock.Local().LatestMs}, 1)
-	l.queues[7] = &leaderQueue{blocked: true}
+	l.relocations.blockedQueues[7] = true
 	for _, q := range []mq.QueueID{7, 8} {
 		ops := queue.AppendEnqueue(nil, []mq.QueueID{q}, 0, 0, 0, mq.NewContent("", "q", []byte{0, 0}, 0))
 		for range 3 {
@@ -24,7 +24,7 @@ func TestDuplicateOfDeferredBatchIsDropped(t *testing.T) {
 	if n := len(l.deferredBatches["n"]); n != 2 {
 		t.Errorf("deferred batches = %d, want 2", n)
 	}
-	if l.batches.deferBatch("m", queue.Origin{Node: 2, Incarnation: 1, Seq: 1}, queue.AppendSettle(nil, 7, 1, 1)) {
-		t.Error("a settlement was deferred")
+	if l.batches.deferBatch("m", queue.Origin{Node: 2, Incarnation: 1, Seq: 1}, queue.AppendSettle(nil, 8, 1, 1)) {
+		t.Error("a batch of another node was deferred")
 	}
 }

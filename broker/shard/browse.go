@@ -260,9 +260,6 @@ func (b *browser) appendMatches(chunk *segment.UncachedRead, msgs []browse.Messa
 	for i := range msgs {
 		m := &msgs[i]
 		m.Content = emptyContent
-		if !b.query.SupportsDue {
-			m.DueMs = 0
-		}
 		if !b.query.Bare {
 			m.Content = format.HideBlindKeys(chunk.Record(uint64(m.Seq)).Body)
 		}
@@ -308,7 +305,7 @@ func (b *browser) nextPosition() mq.Seq {
 // respondLarge responds with b. If b exceeds one frame, the response holds only a reference, and the
 // requester fetches b like a large message body.
 func (c *core) respondLarge(a peer.Request, b []byte) {
-	if len(b) <= c.maxInlineBytes() || !c.canLend(a.From) {
+	if len(b) <= c.maxInlineBytes() {
 		a.OK(append([]byte{peer.GotWhole}, b...))
 		return
 	}

@@ -133,8 +133,8 @@ func (cs *closings) describeEnd(q *leaderQueue, rec *meta.Queue) *queue.CloseOp 
 	return op
 }
 
-// closeInMemory handles a queue that has left the metadata without being closed: an exclusive queue, one whose
-// leader did not respond, or any queue below feature level 15. Only this leader knows its final dead letters.
+// closeInMemory handles a queue that has left the metadata without being closed: an exclusive queue, or one
+// whose leader did not respond. Only this leader knows its final dead letters.
 func (cs *closings) closeInMemory(rec *meta.Queue) {
 	op := cs.describeEnd(cs.l.queues[rec.ID], rec)
 	cs.countDeletedMessages(rec, "")
@@ -248,11 +248,10 @@ func (cs *closings) confirmDeletion(c meta.Current, q *leaderQueue, d *deletion)
 }
 
 // removeQueue removes the messages of a deleted queue, except those in a handover; it is called again when
-// the handovers end, and when those of its final dead letters have begun. If the handovers are in the log, the state keeps just their messages. If they exist only
-// in this leader's memory, the removal of the whole queue waits for them. The trash may keep the messages; see
+// the handovers end, and when those of its final dead letters have begun. The state keeps just the messages of
+// handovers, so the removal of the whole queue waits for older moves. The trash may keep the messages; see
 // trashedqueue.go.
 func (cs *closings) removeQueue(id mq.QueueID) {
-	cs.l.ensureRecording() // so that the messages are counted
 	remove := func() {
 		// The caller has seen the deletion, but a stream may have been restored since.
 		v := cs.host.View()
@@ -269,7 +268,7 @@ func (cs *closings) removeQueue(id mq.QueueID) {
 	}
 
 	switch {
-	case cs.hasFinalLetters(id), cs.l.sender.HasUnloggedHandovers(id):
+	case cs.hasFinalLetters(id), cs.l.sender.HasOlderMoves(id):
 	case cs.l.sender.HasUncommittedBegin(id): // wait for the Begin to commit, because the log may reject its entry and accept a later one
 		cs.l.proposer.AfterApplied(remove)
 	default:

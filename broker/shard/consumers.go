@@ -66,8 +66,11 @@ func (cs *consumers) pauseIfNoCredit(id mq.QueueID, p fields.Reader) {
 func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	incarnation := mq.IncarnationID(p.Uint())
 	at := peer.ReadAttachment(p)
-	isUpdate := p.More() && p.Bool()
-	if at.ReadGrantState(p); p.More() {
+	isUpdate := p.Bool()
+	if p.More() { // only a consumer with a grant or an epoch has these
+		at.ReadGrantState(p)
+	}
+	if p.More() {
 		at.Epoch = p.Uint()
 	}
 	if p.Err() != nil {
@@ -111,13 +114,8 @@ func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Read
 func (l *leader) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	k := dispatch.Key{Incarnation: mq.IncarnationID(p.Uint()), Consumer: mq.ConsumerID(p.Uint())}
 	requeue, wasAttached := p.Bool(), p.Bool()
-	failed := !p.More() || p.Bool() // an older build omits it
-	late := p.More() && p.Bool()
-	endIndex := l.host.View().Index() // default for requests that omit the index
-	if p.More() {
-		endIndex = p.Uint()
-	}
-	interrupted := p.More() && p.Bool()
+	failed, late := p.Bool(), p.Bool()
+	endIndex, interrupted := p.Uint(), p.Bool()
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return
@@ -288,7 +286,7 @@ const (
 )
 
 // allowsAutoDelete reports whether the end of a consumer that is unknown to this leader may trigger an
-// auto-deletion. Below meta.LevelRedeclare, declares are not logged. If the detach request is late, an
+// auto-deletion. Only the declares of durable queues are logged. If the detach request is late, an
 // earlier leader may therefore have accepted a declare, and confirmed messages, since the consumer ended.
 func (u lastUse) allowsAutoDelete(late bool) bool { return u == useConsume || u == useUnknown && !late }
 

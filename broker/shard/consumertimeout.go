@@ -7,7 +7,6 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/internal/ordered"
 	"warren/mq"
@@ -104,16 +103,13 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 		}
 		timedOut[k] = append(timedOut[k], seq)
 	})
-	beginsProbation := ts.host.View().Level() >= meta.LevelTimedOut
 	for k, seqs := range timedOut {
 		ts.stats.Returned += uint64(len(seqs))
 		ts.stats.Recalled += uint64(len(seqs))
 		ts.slog.Warn("consumer timed out; its unacknowledged messages were requeued", "vhost", q.rec.VHost, "queue", q.rec.Name,
 			"peer", ts.l.homes.nodeOf[k.Incarnation], "deliveries", len(seqs))
-		if beginsProbation {
-			q.dispatcher.RecordTimeout(k, len(seqs))
-		}
-		ts.sendRecall(q, k, seqs, beginsProbation, now)
+		q.dispatcher.RecordTimeout(k, len(seqs))
+		ts.sendRecall(q, k, seqs, now)
 		ts.applyLateVerdicts(q, seqs)
 		if q.rules.Retry.Returned { // otherwise the messages are ready at once, and nothing is proposed
 			ts.l.returns.proposeCounts(q, false, nil, func(each func(mq.Seq)) {
@@ -146,7 +142,8 @@ func (ts *timeouts) forget(q *leaderQueue) {
 	}
 }
 
-func (ts *timeouts) sendRecall(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, beginsProbation bool, now uint32) {
+func (ts *timeouts) sendRecall(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, now uint32) {
+	const beginsProbation = true
 	f := fields.AppendUint([]byte{peer.FrameRecall}, uint64(ts.group))
 	f = fields.AppendUint(f, ts.l.term)
 	f = fields.AppendUint(f, 1)

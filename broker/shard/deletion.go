@@ -15,10 +15,6 @@ import (
 // stops accepting consumers, gets and declares, which could falsify the condition. It waits until the queue's
 // dead letters are in the log, and checks the condition against current metadata. It then closes the queue in
 // the log (closing.go).
-//
-// Below feature level 15, the last step deletes the queue from the metadata instead, and for if-empty the
-// leader also defers the queue's batches. Both protections end with the term: if the deletion was already sent
-// to the metadata leader, it removes the messages that the next leader confirms.
 
 // deleteWait is how long a client's deletion waits for the metadata. After that the client gets a timeout,
 // and the outcome is unknown.
@@ -88,7 +84,7 @@ func (ds *deletions) serveDelete(a peer.Request, rec *meta.Queue, p *fields.Read
 // letters left, it is closed first, because a later leader would not find their address in the metadata.
 func (ds *deletions) prepareUnconditional(a peer.Request, rec *meta.Queue, response []byte) {
 	st := ds.state.Queue(rec.ID)
-	if st == nil || st.Count() == 0 || !arguments.RulesOf(rec).DeadLetter || ds.host.View().Level() < meta.LevelClosing {
+	if st == nil || st.Count() == 0 || !arguments.RulesOf(rec).DeadLetter {
 		a.OK(response)
 		return
 	}
@@ -124,22 +120,7 @@ func (ds *deletions) checkConditions(r *conditionalDelete) *mq.Error {
 // deleteQueue is the only way in which a leader decides a deletion. The caller has set q.deleting.
 func (ds *deletions) deleteQueue(q *leaderQueue, d *deletion) {
 	proceed := func() { ds.l.closings.closeIfValid(q, d) }
-	if ds.host.View().Level() < meta.LevelClosing {
-		if d.ifEmpty {
-			ds.l.batches.block(q)
-		}
-		proceed = func() { ds.deleteFromMetadataIfValid(q, d) }
-	}
 	ds.l.waiters.beforeDeletion(q, proceed, func() { go d.done(false, nil) })
-}
-
-// deleteFromMetadataIfValid deletes a queue below feature level 15.
-func (ds *deletions) deleteFromMetadataIfValid(q *leaderQueue, d *deletion) {
-	ds.host.Delete(q.id, d.timeout, func(c meta.Current) bool {
-		ds.mu.Lock()
-		defer ds.mu.Unlock()
-		return ds.l.closings.confirmDeletion(c, q, d) != nil
-	}, d.done)
 }
 
 // hasNoConsumers reports whether it is certain that a queue has no consumer.
@@ -161,10 +142,9 @@ func (ds *deletions) finishDelete(r *conditionalDelete, deleted bool, err error)
 	}
 }
 
-// endDeletion unblocks a queue whose deletion has succeeded or failed.
+// endDeletion is called when the deletion of a queue has succeeded or failed.
 func (ds *deletions) endDeletion(q *leaderQueue) {
 	q.deleting = false
-	ds.l.batches.unblock(q)
 	if ds.l.queues[q.id] == q {
 		ds.l.markDirty(q)
 		ds.l.queueTTL.restart(q)

@@ -10,7 +10,7 @@ import (
 // Consumers with grants speak AMQP 1.0, in which every message has a delivery-count. JMS takes 0 to mean that nobody
 // has processed the message, so every delivery raises the count unless its consumer releases it.
 //
-// The failures of these consumers are replicated in every queue. That is safe at any feature level, because replicas
+// The failures of these consumers are replicated in every queue. That is safe, because replicas
 // apply counts regardless of a queue's rules. Other endings, such as a timeout, must not count towards a delivery
 // limit, so only the leader remembers them. A new leader does not guess: JMS drops a message whose count is too high.
 

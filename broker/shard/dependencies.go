@@ -42,23 +42,22 @@ func newDependencies() *dependencies {
 func (d *dependencies) stop() { d.cancel() }
 
 // isEnabled needs no lock.
-func (d *dependencies) isEnabled() bool {
-	return d.diskLog != nil && d.host.View().Level() >= meta.LevelRecovery
-}
+func (d *dependencies) isEnabled() bool { return d.diskLog != nil }
 
 // appendUnrecorded begins an entry. Each entry repeats the records until one is applied, because the log may
-// reject an entry and accept a later one. The same holds for the operation that makes snapshots keep the order of
-// handovers, which must precede the first reject.
+// reject an entry and accept a later one. The same holds for the operation that starts the turns of handovers and the
+// counting of removals, in a new group or one of an older build. It precedes all that this leader decides.
 func (d *dependencies) appendUnrecorded(dst []byte) []byte {
+	if !d.state.KeepsTurns() {
+		dst = queue.AppendKeepTurns(dst)
+	}
 	if !d.isEnabled() {
 		return dst
 	}
+
 	v := d.host.View()
 	if v.Index() != d.viewIndex {
 		d.viewIndex, d.wanted.Recovery = v.Index(), v.LastRecovery()
-	}
-	if v.Level() >= meta.LevelOrderedHandovers && !d.state.KeepsTurns() {
-		dst = queue.AppendKeepTurns(dst)
 	}
 	return d.state.AppendDependencies(dst, &d.wanted)
 }
@@ -79,7 +78,7 @@ func (d *dependencies) serveStored(a peer.Request, p *fields.Reader) {
 	d.receive(p)
 	position := d.state.Position()
 	atOnce := p.More() && p.Bool()
-	if atOnce && d.replicasOrderWrites() {
+	if atOnce {
 		a.OK(fields.AppendUint(fields.AppendUint(position.AppendTo(nil), d.l.term), d.diskLog.ExpediteCommitted()))
 		return
 	}
@@ -92,10 +91,6 @@ func (d *dependencies) serveStored(a peer.Request, p *fields.Reader) {
 		}
 	}()
 }
-
-// replicasOrderWrites reports whether all replicas store an effect after its cause. An older one does not, so a
-// handover must wait for it.
-func (d *dependencies) replicasOrderWrites() bool { return d.host.View().Level() >= meta.LevelCauses }
 
 // asCause returns what another group records if it relies on the entries that this one has applied.
 func (d *dependencies) asCause() []dependency.Need {

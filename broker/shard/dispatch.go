@@ -156,7 +156,7 @@ func mustExist(rec segment.Record, ok bool) segment.Record {
 // deliver sends one message to its consumer's node. It keeps no reference to c.
 func (dv *deliveries) deliver(out *output, q *leaderQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) {
 	var bytes int
-	if dv.sendsByReference(c, out.node) {
+	if dv.sendsByReference(c) {
 		bytes = dv.sendBodyRef(out, q, k, seq, redelivered, dv.loadRecord(q, seq).Body)
 	} else {
 		bytes = dv.appendDelivery(out, q, k, seq, redelivered, dv.prepareContent(q, k, seq, redelivered, c))
@@ -265,7 +265,7 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 
 func (dv *deliveries) respondToGet(q *leaderQueue, a peer.Request, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) {
 	kind, content := byte(peer.GotWhole), mq.Content(nil)
-	if dv.sendsByReference(c, a.From) {
+	if dv.sendsByReference(c) {
 		kind, content = peer.GotLent, dv.prepareContent(q, k, seq, redelivered, c.Head())
 	} else {
 		content = dv.prepareContent(q, k, seq, redelivered, c)
@@ -292,13 +292,7 @@ func (dv *deliveries) respondToGet(q *leaderQueue, a peer.Request, k dispatch.Ke
 func (c *core) maxInlineBytes() int { return tuning.Lower(c.limits.LendAboveBytes, peer.LendAbove) }
 
 // sendsByReference reports whether a node gets a reference to a message's body instead of the body.
-func (c *core) sendsByReference(m mq.Content, to mq.NodeID) bool {
-	return len(m) > c.maxInlineBytes() && c.canLend(to)
-}
-
-func (c *core) canLend(to mq.NodeID) bool {
-	return to == c.lane.Self() || c.host.View().Level() >= meta.LevelParts
-}
+func (c *core) sendsByReference(m mq.Content) bool { return len(m) > c.maxInlineBytes() }
 
 // prepareContent returns a message as it is delivered: with the annotations and counts of its returns, and
 // without BCC keys.

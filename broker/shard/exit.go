@@ -84,22 +84,17 @@ func (xs *exits) isThrottled(q *leaderQueue) bool {
 	return n >= limit && (len(q.exits.undecided) >= limit || n-xs.countHandedOver(q) >= limit)
 }
 
-// countHandedOver returns how many withdrawn messages of a queue have a handover in the log or, below feature
-// level 9, wait for a blocked destination.
+// countHandedOver returns how many withdrawn messages of a queue have a handover in the log.
 func (xs *exits) countHandedOver(q *leaderQueue) int {
-	n := 0
-	if xs.l.sender.HasUnloggedHandovers(q.id) {
-		n = xs.l.sender.Blocked(q.id)
-	}
 	if st := xs.state.Queue(q.id); st != nil {
-		n = max(n, st.HandoverCount())
+		return st.HandoverCount()
 	}
-	return n
+	return 0
 }
 
 // pausesDeliveries reports whether rejected messages would accumulate in memory if deliveries continued.
 func (xs *exits) pausesDeliveries(q *leaderQueue) bool {
-	return xs.isThrottled(q) && (len(q.exits.undecided)-q.exits.nOverLimit >= xs.withdrawnMax() || xs.l.sender.HasUnloggedHandovers(q.id))
+	return xs.isThrottled(q) && len(q.exits.undecided)-q.exits.nOverLimit >= xs.withdrawnMax()
 }
 
 // remove records a removal that no policy affects, such as that of a message delivered without ack or deleted
@@ -128,14 +123,9 @@ func (xs *exits) proposeRemovals(id mq.QueueID, all []removal) {
 		return
 	}
 	var ops []byte
-	withReasons := xs.l.ensureRecording()
 	for _, r := range all {
 		ops = xs.l.keeping.appendTrash(ops, id, r.trashing)
-		if withReasons {
-			ops = queue.AppendRemove(ops, id, r.first, r.last, r.reason)
-		} else {
-			ops = queue.AppendDrop(ops, id, r.first, r.last)
-		}
+		ops = queue.AppendRemove(ops, id, r.first, r.last, r.reason)
 	}
 	awaited := xs.l.keyOrders.holdsBack(id) || id.IsTransactionQueue() // by the next message of a key, or by a commit
 	xs.l.proposer.Add(proposer.Part{Ops: ops, Own: true, Idle: !awaited})
@@ -149,7 +139,7 @@ func (xs *exits) decideBy(rec *meta.Queue, q *leaderQueue, confirmation uint64) 
 	var deadLetterSeqs []mq.Seq
 	send := func() {
 		if len(deadLetterSeqs) > 0 {
-			xs.l.sender.Send(q.id, to, deadLetterSeqs, xs.l.ensureRecording())
+			xs.l.sender.Send(q.id, to, deadLetterSeqs)
 		}
 		deadLetterSeqs = nil
 	}
@@ -225,20 +215,6 @@ func (e *queueExits) cancelOverLimit(seq mq.Seq) bool {
 		e.undecided, e.nOverLimit = slices.Delete(e.undecided, i, i+1), e.nOverLimit-1
 	}
 	return i >= 0
-}
-
-// ensureRecording reports whether the log may contain the operations of feature level 9: removal reasons and
-// handovers. An in-memory log always may, because no node of another build reads it. The first time that the
-// result is true, ensureRecording also proposes to start counting removals.
-func (l *leader) ensureRecording() bool {
-	if !l.recordsRemovals {
-		_, local := l.group.Local()
-		l.recordsRemovals = local || l.state.IsCountingRemovals() || l.host.View().Level() >= meta.LevelHandovers
-		if l.recordsRemovals && !l.state.IsCountingRemovals() {
-			l.proposer.Add(proposer.Part{Ops: queue.AppendStartCounting(nil), Own: true, Idle: true})
-		}
-	}
-	return l.recordsRemovals
 }
 
 // withdrawRefused withdraws a refused message for dead-lettering, unless it is checked out.

@@ -69,8 +69,7 @@ func (s *Replica) generationLocked(c standby.Cursor) uint64 {
 
 // ensureBranchName reports whether the lineage can be copied. Otherwise it proposes a name, and the caller retries.
 func (l *leader) ensureBranchName() bool {
-	isSupported := l.host.View().Level() >= meta.LevelRecovery || !l.state.Lineage().IsEmpty()
-	if !isSupported || !l.state.NeedsBranchName() {
+	if !l.state.NeedsBranchName() {
 		return true
 	}
 	l.proposer.Add(proposer.Part{Ops: queue.AppendNameBranch(nil, standby.NewBranchName()), Own: true})
@@ -101,8 +100,8 @@ func (s *Replica) CaptureChanges(since standby.Cursor, pause time.Duration) *sta
 	changes := s.state.Changes(generation)
 	c.Cursor = standby.Cursor{Token: s.cursorTokenLocked(), Generation: changes.Next}
 	c.Images = s.state.NewImages(changes.Complete)
-	c.MayPatch = view.Level() >= meta.LevelRecovery
-	c.MayDetach = view.Level() >= meta.LevelRecovery
+	c.MayPatch = true
+	c.MayDetach = true
 	for _, id := range changes.Deleted {
 		c.Images.AddDeleted(id)
 	}

@@ -19,7 +19,7 @@ import (
 type finalLetters struct {
 	address *address.Address // its reason is replaced for each message
 	seqs    seqList          // the messages whose handover has not begun
-	// busy is set while the messages are being collected, or a proposal for some of them is pending.
+	// busy is set until the handovers of all the messages have begun.
 	busy bool
 	// closedAtMs and held are the conditions of expiry, for backups.
 	closedAtMs int64
@@ -29,7 +29,7 @@ type finalLetters struct {
 // hasFinalLetters reports whether a deleted queue may have a dead letter whose handover has not begun.
 func (cs *closings) hasFinalLetters(id mq.QueueID) bool {
 	f := cs.finalLetters[id]
-	return f != nil && (f.busy || !f.seqs.isEmpty())
+	return f != nil && f.busy
 }
 
 // startFinalLetters starts to hand over the final dead letters of a queue, once per term. held lists, in
@@ -98,13 +98,9 @@ func (cs *closings) finalReason(id mq.QueueID, seq mq.Seq) address.Reason {
 	return address.TimedOut
 }
 
-// sendFinalLetters begins up to WithdrawnMax handovers, and continues when they are committed. Below feature
-// level 9 they are only in memory, so it continues when they have ended; see resumeFinalLetters.
+// sendFinalLetters begins up to WithdrawnMax handovers, and continues when they are committed.
 func (cs *closings) sendFinalLetters(id mq.QueueID, f *finalLetters) {
 	f.busy = false
-	if cs.l.sender.HasUnloggedHandovers(id) {
-		return
-	}
 	to := *f.address
 	var seqs []mq.Seq
 	for !f.seqs.isEmpty() && len(seqs) < cs.withdrawnMax() {
@@ -123,17 +119,9 @@ func (cs *closings) sendFinalLetters(id mq.QueueID, f *finalLetters) {
 	switch {
 	case len(seqs) > 0:
 		f.busy = true
-		cs.l.sender.Send(id, &to, seqs, cs.l.ensureRecording())
+		cs.l.sender.Send(id, &to, seqs)
 		cs.l.proposer.AfterApplied(func() { cs.sendFinalLetters(id, f) })
 	case cs.host.View().IsDeleted(id):
 		cs.removeQueue(id)
-	}
-}
-
-// resumeFinalLetters is called when a queue has no handovers left.
-func (cs *closings) resumeFinalLetters(id mq.QueueID) {
-	if f := cs.finalLetters[id]; f != nil && !f.busy && !f.seqs.isEmpty() {
-		f.busy = true
-		cs.l.proposer.AfterApplied(func() { cs.sendFinalLetters(id, f) })
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"warren/broker/route/address"
 	"warren/broker/route/loss"
 	"warren/broker/shard/handover"
-	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/sortby"
 	"warren/mq"
@@ -77,7 +76,7 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 	case outcome != handover.Arrived:
 		hs.stats.LettersDropped++
 		why = mq.Undelivered
-		if outcome == handover.Refused && hs.host.View().Level() >= meta.LevelClosing {
+		if outcome == handover.Refused {
 			why = mq.DestinationFull
 		}
 		if q := hs.l.queues[x.Source]; q != nil {
@@ -108,7 +107,6 @@ func (hs *handovers) Blocked(id mq.QueueID) { hs.l.markDirtyByID(id) }
 
 // Drained implements handover.Shard.
 func (hs *handovers) Drained(id mq.QueueID) {
-	hs.l.closings.resumeFinalLetters(id)
 	if hs.host.View().IsDeleted(id) {
 		hs.l.closings.removeQueue(id)
 	}

@@ -5,7 +5,6 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/shard/proposer"
-	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/tick"
 	"warren/internal/tuning"
@@ -181,14 +180,14 @@ func (hw *highWaters) isLocal() bool {
 	return local
 }
 
-// wantedMarks returns the marks for a reserve of the given size, in a form that all replicas can read.
+// wantedMarks returns the marks for a reserve of the given size.
 func (hw *highWaters) wantedMarks(q *leaderQueue, st *queue.Queue, deliveries int) queue.Marks {
 	marks := q.dispatcher.WantedMarks(st, st.Last(), deliveries)
 	if !marks.DiffersByRank() {
 		return marks
 	}
 
-	storesRanks := !hw.isLocal() && q.epoch.number == 0 && hw.host.View().Level() >= meta.LevelRankMarks
+	storesRanks := !hw.isLocal() && q.epoch.number == 0
 	if storesRanks && !q.areForeign(marks) {
 		return marks
 	}
@@ -233,7 +232,7 @@ func (hw *highWaters) reserveForFirstMessages(ids []mq.QueueID) {
 // lowerSurplus gives back the reserve beyond the given number of deliveries, if that is much too large. It returns false
 // if it must be called again later.
 func (hw *highWaters) lowerSurplus(q *leaderQueue, st *queue.Queue, deliveries int) (done bool) {
-	if hw.isLocal() || hw.host.View().Level() < meta.LevelUnreserve {
+	if hw.isLocal() {
 		return true
 	}
 	m := &q.marks

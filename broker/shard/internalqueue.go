@@ -160,7 +160,7 @@ func (iq *internalQueues) releaseDue(q *leaderQueue, st *queue.Queue) {
 // release hands over a message whose delay is over. No policy affects the handover.
 func (iq *internalQueues) release(q *leaderQueue, seq mq.Seq) {
 	q.dispatcher.Withdraw(seq)
-	iq.l.sender.Send(q.id, address.Delay(q.rec), []mq.Seq{seq}, iq.l.ensureRecording())
+	iq.l.sender.Send(q.id, address.Delay(q.rec), []mq.Seq{seq})
 }
 
 // listDelayed serves CallDelayed. Released messages are not listed.

@@ -153,7 +153,7 @@ func (kp *keeping) startKeepingAcks(q *leaderQueue) {
 	if st := kp.state.Queue(q.id); st != nil && st.KeepsAcks() || q.keeping.proposesAcks {
 		return
 	}
-	if kp.host.View().Level() < meta.LevelTrash || kp.l.relocations.isAway(q.id) {
+	if kp.l.relocations.isAway(q.id) {
 		return
 	}
 

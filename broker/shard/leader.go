@@ -27,7 +27,6 @@ type leader struct {
 	termEnded            bool
 	passive              bool // see passive.go
 	opened               bool // the nodes have resumed, so dispatch has begun
-	recordsRemovals      bool // see ensureRecording
 	queues               map[mq.QueueID]*leaderQueue
 	dirtyQueues          []*leaderQueue               // queues that need a dispatch
 	dispatchRetryPending bool                         // a timer will repeat the dispatch

@@ -41,7 +41,6 @@ type leaderQueue struct {
 	timeout          queueTimeout      // timeouts
 	expiry           queueExpiry       // expiries
 	length           queueLength       // lengthLimits
-	blocked          bool              // batchReceiver: batches for the queue are deferred
 	recordIndex      uint64            // pauses: rec is at least as new as this metadata index
 	refusedConsumers []refusedConsumer // consumers
 	use              queueUse          // consumers

@@ -22,16 +22,12 @@ func (l *leader) queueDeleted(rec *meta.Queue) {
 	if l.host.View().QueueByID(id) != nil {
 		return // a restored stream, or a replay of the metadata: a standby has discarded this ID, and copied it again
 	}
-	q := l.queues[id]
 	if !l.state.IsClosed(id) {
 		l.closings.closeInMemory(rec)
 	}
 	l.forgetQueue(id)
 	l.closings.removeQueue(id)
 	l.relocator.unblockQueue(id)
-	if q != nil {
-		l.batches.unblock(q)
-	}
 }
 
 // removeCancelledCopy removes the copy of a queue whose move to this group was cancelled.

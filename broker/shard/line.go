@@ -218,29 +218,21 @@ func (ls *lines) freePlaces(id mq.QueueID) (free capacity, known bool) {
 }
 
 // admit reserves a place for a message with the flag queue.WaitsInLine from a node, and reports whether it did.
-// position is the queue's index in op.
-func (ls *lines) admit(q *leaderQueue, r *capacity, from mq.NodeID, op *queue.Op, position int) bool {
+func (ls *lines) admit(q *leaderQueue, r *capacity, from mq.NodeID, op *queue.Op) bool {
 	id, bodyBytes := op.Identity(), r.limits.handoverBytes(op.BodyBytes())
 	e := ls.findEntry(q.id, id.Source)
 	admitted := false
 	switch {
 	case e == nil:
-		// Below feature level 25, Apply does not check whether an earlier leader has refused the previous handover.
-		inOrder := id.InOrder || q.length.inOrderSenders[id.Source] == from || ls.state.Queue(q.id).HasPredecessor(id, position)
-		admitted = inOrder && (r.line == nil || r.line.hasUnclaimedPlace(*r, bodyBytes)) && r.reserveUpTo(1, bodyBytes) == 1
+		admitted = (r.line == nil || r.line.hasUnclaimedPlace(*r, bodyBytes)) && r.reserveUpTo(1, bodyBytes) == 1
 	case e.node == from && e.offered > 0:
 		admitted = r.reserveUpTo(1, bodyBytes) == 1
 	}
 	if !admitted {
-		delete(q.length.inOrderSenders, id.Source)
 		ls.addRefused(q.id, id.Source, bodyBytes)
 		r.line = ls.byQueue[q.id]
 		return false
 	}
-	if q.length.inOrderSenders == nil {
-		q.length.inOrderSenders = map[uint64]mq.NodeID{}
-	}
-	q.length.inOrderSenders[id.Source] = from
 	if e != nil {
 		e.offered, e.admitted, e.Messages = e.offered-1, e.admitted+1, max(0, e.Messages-1)
 		e.inherited = max(0, e.inherited-1)

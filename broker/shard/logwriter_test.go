@@ -91,12 +91,12 @@ func (w *logGenerator) appendRandomPart(b []byte) []byte {
 	last := first + mq.Seq(w.rng.IntN(1+w.rng.IntN(40)))
 	switch w.rng.IntN(16) {
 	case 0:
-		return queue.AppendDrop(b, q, first, last)
+		return queue.AppendRemove(b, q, first, last, mq.Purged)
 	case 1:
 		return queue.AppendReserve(b, q, first)
 	case 2:
 		if w.oneIn(5) {
-			return queue.AppendPurge(b, q, last, []mq.Seq{first, w.randomSeq(q)}, 7)
+			return queue.AppendPurgeReady(b, q, last, []mq.Seq{first, w.randomSeq(q)}, 7)
 		}
 		return queue.AppendReserve(b, q, last)
 	case 3, 4:
@@ -104,8 +104,7 @@ func (w *logGenerator) appendRandomPart(b []byte) []byte {
 	case 5, 6:
 		return queue.AppendReturnDelayed(b, q, w.randomReturns(q, first, last))
 	case 7, 8:
-		ops, format := w.randomOps(), []queue.BatchFormat{queue.FormatKeepingKeys, queue.FormatTyped}[w.rng.IntN(2)]
-		return queue.AppendRefusalBatch(b, format, w.randomOrigin(), w.randomRefusals(), ops)
+		return queue.AppendBatch(b, w.randomOrigin(), w.randomOps(), w.randomRefusals()...)
 	default:
 		return queue.AppendBatch(b, w.randomOrigin(), w.randomOps())
 	}

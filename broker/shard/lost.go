@@ -20,8 +20,8 @@ type lostMessage struct {
 	seq   mq.Seq
 }
 
-// removeLost removes unreadable messages. The queue counts them as purged, because an older node could not take over
-// a queue with another counter. No reader gets past them before the commit, so they need not be withdrawn.
+// removeLost removes unreadable messages. The queue counts them as purged. No
+// reader gets past them before the commit, so they need not be withdrawn.
 func (xs *exits) removeLost(failure *segment.LostError) {
 	id := mq.QueueID(failure.Queue)
 	st := xs.state.Queue(id)

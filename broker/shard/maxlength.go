@@ -21,8 +21,6 @@ type queueLength struct {
 	admitted admittedCounts // messages admitted and not applied yet; kept only if the queue refuses publishes
 	capacity capacity       // scratch space for decideRefusals
 	arrivals int            // messages enqueued since the last dispatch; see dropHead
-	// inOrderSenders holds, by source, the node whose latest handover was admitted; see lines.admit.
-	inOrderSenders map[uint64]mq.NodeID
 }
 
 // excess is the amount by which a queue exceeds its limits.
@@ -140,8 +138,7 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			return
 		}
 		for position, id := range op.Queues {
-			// An untyped refusal is a nack. Only a link needs that for a deleted queue, to keep its message.
-			if ll.l.isDeleted(id) && (b.Format == queue.FormatTyped || op.HasClaim() || op.Flags&queue.RefuseIfDeleted != 0) {
+			if ll.l.isDeleted(id) {
 				refusals = append(refusals, queue.Refusal{Message: message, Queue: uint32(position), Result: queue.Closed})
 				continue
 			}
@@ -159,7 +156,7 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			if st := ll.state.Queue(id); st != nil && st.AlreadyAccepted(&op) {
 				continue
 			}
-			if ll.admit(q, o, &op, position) {
+			if ll.admit(q, o, &op) {
 				continue
 			}
 			// A link keeps a refused message itself and retries it, so a dead letter would be a second copy.
@@ -184,8 +181,8 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 	return refusals
 }
 
-// admit reserves a place for a message of a batch in the queue at a position of op, and reports whether it did.
-func (ll *lengthLimits) admit(q *leaderQueue, o queue.Origin, op *queue.Op, position int) bool {
+// admit reserves a place for a message of a batch in a queue, and reports whether it did.
+func (ll *lengthLimits) admit(q *leaderQueue, o queue.Origin, op *queue.Op) bool {
 	r := &q.length.capacity
 	if op.ExpiryMs == queue.ExpiresAtOnce && r.isEmpty() { // it expires at the head, and leaves its place to the next message
 		unchanged := *r
@@ -197,7 +194,7 @@ func (ll *lengthLimits) admit(q *leaderQueue, o queue.Origin, op *queue.Op, posi
 	if op.Flags&queue.WaitsInLine == 0 {
 		return r.tryReserve(r.limits.handoverBytes(op.BodyBytes()))
 	}
-	return ll.lines.admit(q, r, ll.l.homes.origins[o.Node], op, position)
+	return ll.lines.admit(q, r, ll.l.homes.origins[o.Node], op)
 }
 
 // refusingQueue returns the queue if it may refuse a message with these flags, or nil.

@@ -96,9 +96,10 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 	})
 	if err != nil {
 		in.slog.Error("rejected a batch that cannot be applied", "peer", from, "seq", o.Seq, "err", err)
+		in.reportUnreadable(from, o)
 		// In a stream group, the batch number stays unused until the node has dropped its later batches too.
 		// Otherwise their publishing IDs would make the resent messages of this batch look like duplicates.
-		if !in.reportUnreadable(from, o) || in.group.Streams() {
+		if in.group.Streams() {
 			return
 		}
 		x.Ops = queue.ValidPrefix(ops) // its settlements are already recorded
@@ -107,7 +108,6 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 		x.DeferrableAcks = acks
 	}
 	in.l.homes.origins[o.Node] = from
-	in.l.ensureRecording() // so that the batch is counted
 	if in.deferIfBlocked(from, o, x.Ops) || in.deferForLimits(from, &x, &limited) {
 		return
 	}
@@ -125,7 +125,6 @@ func (in *batchReceiver) propose(x batch) {
 		}
 		return
 	}
-	x.Format = batchFormat(in.host.View())
 	if x.hasLimitedQueue || x.hasDeletedQueue {
 		x.Refusals = in.l.lengths.decideRefusals(&x)
 	}

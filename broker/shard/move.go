@@ -8,7 +8,6 @@ import (
 	"warren/broker/peer"
 	"warren/broker/route/address"
 	"warren/broker/shard/handover"
-	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
@@ -71,9 +70,6 @@ func (mv *moves) serveMove(a peer.Request, q *leaderQueue, trashing *queue.Trash
 		return
 	case mv.repeatResponse(job.id, a):
 		return
-	case !deletes && to.Copy == 0 && mv.host.View().Level() < meta.LevelMoves: // older nodes could not read the log
-		a.Fail(mq.Errorf(mq.PreconditionFailed, "messages cannot be moved until all nodes are upgraded: copy and delete them instead"))
-		return
 	case !mv.l.opened || len(mv.activeJobs) >= concurrentMovesMax || q.deleting || q.dispatcher.Withdrawn()-mv.l.exits.countHandedOver(q) > max(0, mv.withdrawnMax()-MoveMax):
 		a.TryAgain()
 		return
@@ -128,44 +124,15 @@ func (mv *moves) deleteMessages(q *leaderQueue, job *moveJob, trashing *queue.Tr
 }
 
 func (mv *moves) moveMessages(q *leaderQueue, job *moveJob, to *browse.Destination) {
-	switch withdrawnSeqs := mv.withdraw(q, job, false); {
-	case len(withdrawnSeqs) == 0:
-	case mv.l.ensureRecording():
-		mv.l.sender.Send(q.id, address.Move(q.rec, *to), withdrawnSeqs, true)
-	default:
-		mv.l.proposer.Propose(queue.AppendMove(nil, q.id, to.Append(nil), withdrawnSeqs))
+	if withdrawnSeqs := mv.withdraw(q, job, false); len(withdrawnSeqs) > 0 {
+		mv.l.sender.Send(q.id, address.Move(q.rec, *to), withdrawnSeqs)
 	}
 }
 
 // copyMessages sends copies, and does not change the originals.
 func (mv *moves) copyMessages(q *leaderQueue, job *moveJob, to *browse.Destination) {
 	to.Copy = job.id
-	mv.l.sender.Send(q.id, address.Move(q.rec, *to), job.seqs, false)
-}
-
-// applyMoving handles, below feature level 9, the committed start or cancellation of a move.
-func (mv *moves) applyMoving(m *queue.Moving) {
-	if m.To == nil {
-		mv.l.sender.ApplySettled(m.Queue, m.Seq, m.Seq)
-		mv.applyCancelled(m.Queue, m.Seq)
-	} else if q := mv.l.queues[m.Queue]; q != nil { // otherwise inherit finds the move later
-		mv.l.sender.Send(q.id, loggedAddress(q, m), []mq.Seq{m.Seq}, false)
-	}
-}
-
-func loggedAddress(q *leaderQueue, m *queue.Moving) *address.Address {
-	p := fields.Read(m.To)
-	return address.Move(q.rec, browse.ReadDestination(&p))
-}
-
-// inherit resends the moves that an earlier leader began below feature level 9.
-func (mv *moves) inherit(q *leaderQueue) {
-	mv.state.EachMove(func(m queue.Moving) {
-		if m.Queue == q.id && !q.dispatcher.IsHeld(m.Seq) {
-			q.dispatcher.Withdraw(m.Seq)
-			mv.l.sender.Resend(q.id, loggedAddress(q, &m), m.Seq)
-		}
-	})
+	mv.l.sender.Send(q.id, address.Move(q.rec, *to), job.seqs)
 }
 
 // isMoving reports whether a move has withdrawn a message of a queue. Unlike a dead letter, that message
@@ -189,7 +156,7 @@ func (mv *moves) proposeCancel(x *handover.Transfer, outcome handover.Outcome) {
 	if x.Recorded {
 		ops = queue.AppendHandover(ops, &queue.HandoverOp{Stage: queue.Abandon, Queue: x.Source, Seqs: seqs, Ticket: x.Ticket})
 	} else {
-		ops = queue.AppendCancelMove(ops, x.Source, seqs)
+		ops = queue.AppendCancelMove(ops, x.Source, seqs) // see legacymove.go
 	}
 	mv.l.proposer.Propose(ops)
 }

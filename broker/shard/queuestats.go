@@ -272,7 +272,7 @@ func (s *Replica) SampledDepths() (all map[mq.QueueID]Depth) {
 func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	clusterCountsRemovals, nowMs := s.host.View().Level() >= meta.LevelHandovers, s.nowMs()
+	nowMs := s.nowMs()
 	for _, id := range ids {
 		if s.leader == nil {
 			if saved, ok := s.savedCounters.byID[id]; ok {
@@ -281,7 +281,7 @@ func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 			continue
 		}
 		x := s.leader.statistics.queueStats(id, nowMs)
-		s.leader.statistics.addRemovals(&x, clusterCountsRemovals)
+		s.leader.statistics.addRemovals(&x)
 		all = append(all, x)
 	}
 	if s.leader != nil {
@@ -314,11 +314,11 @@ func (sc *statistics) queueStats(id mq.QueueID, nowMs int64) QueueStats {
 	return x
 }
 
-// addRemovals fills in a queue's removal counters. They are unknown until the cluster's feature level enables
-// counting. They are also unknown while the queue moves between groups, because the counters move with it.
-func (sc *statistics) addRemovals(x *QueueStats, clusterCountsRemovals bool) {
+// addRemovals fills in a queue's removal counters. They are unknown while the queue moves between groups,
+// because the counters move with it.
+func (sc *statistics) addRemovals(x *QueueStats) {
 	q := sc.state.Queue(x.ID)
-	x.RemovalsKnown = clusterCountsRemovals && (q == nil || !q.IsFrozen() && !q.IsArriving())
+	x.RemovalsKnown = q == nil || !q.IsFrozen() && !q.IsArriving()
 	if x.RemovalsKnown && q != nil {
 		x.Removed, x.StoredCount = sc.state.Removals(x.ID), q.Count()
 	}

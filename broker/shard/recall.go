@@ -91,7 +91,7 @@ func (rc *recalls) beginHandovers(id mq.QueueID, hidden *queue.Queue, p *recallP
 	}
 
 	if len(seqs) > 0 {
-		rc.l.sender.Send(hidden.ID(), p.to, seqs, true)
+		rc.l.sender.Send(hidden.ID(), p.to, seqs)
 		rc.advanceAfterCommit(id, p)
 	}
 }

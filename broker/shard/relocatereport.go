@@ -140,11 +140,8 @@ type movedReturn struct {
 	how peer.Return
 }
 
-// parseReturns reads the returned messages at the end of a FrameRelocated. Older builds omit them.
+// parseReturns reads the returned messages of a FrameRelocated.
 func parseReturns(p *fields.Reader) (all []movedReturn) {
-	if !p.More() {
-		return nil
-	}
 	for range p.Count() {
 		how := peer.ReadReturn(p)
 		for _, u := range peer.ReadUnacked(p) {

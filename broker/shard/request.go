@@ -145,7 +145,11 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		a.TryAgain() // retried until the queue is deleted; a declare then creates a new queue
 		return
 	}
-	declares, deletes, passive := p.More() && p.Bool(), p.More() && p.Bool(), p.More() && p.Bool()
+	declares, deletes, passive := p.Bool(), p.Bool(), p.Bool()
+	if p.Err() != nil {
+		a.Fail(peer.ErrFrame)
+		return
+	}
 	if declares && !l.passive { // a declare counts as use of the queue, even if the request must be retried
 		q := l.ensureQueue(rec)
 		if !passive {
@@ -192,15 +196,10 @@ func (l *leader) servePurge(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		a.OK(fields.AppendUint(nil, 0))
 		return
 	}
-	l.ensureRecording() // so that the purge is counted
 	l.lastToken++
 	q := l.ensureQueue(rec)
 	q.lastPurgeToken = l.lastToken
 	l.requests.add(q.id, purgeRequest, request{Request: a, key: q.lastPurgeToken})
-	if l.host.View().Level() < meta.LevelClosing {
-		l.proposer.Propose(queue.AppendPurge(nil, q.id, st.Last(), q.dispatcher.HeldSeqs(), l.lastToken))
-		return
-	}
 	held := q.dispatcher.HeldSeqsFunc(func(seq mq.Seq) bool {
 		h, _ := st.Handover(seq)
 		return h.Address == nil

@@ -73,7 +73,7 @@ func (r *followerShard) enqueue(q mq.QueueID, first, last int) {
 }
 
 func (r *followerShard) drop(q mq.QueueID, first, last mq.Seq) {
-	r.apply(queue.AppendDrop(queue.AppendEntry(nil, 1, 0), q, first, last))
+	r.apply(queue.AppendRemove(queue.AppendEntry(nil, 1, 0), q, first, last, mq.Purged))
 }
 
 func (r *followerShard) apply(entry []byte) {

@@ -54,10 +54,7 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
 	consumers := parseAttachments(p)
 	held := peer.ReadUnacked(p)
-	reportIndex := uint64(0)
-	if p.More() { // an older build omits it
-		reportIndex = p.Uint()
-	}
+	reportIndex := p.Uint()
 	readUnread(p, consumers)
 	readServed(p, consumers)
 	peer.ReadTimeouts(p, held)
@@ -187,23 +184,22 @@ func readUnread(p *fields.Reader, consumers []peer.Attachment) {
 	}
 }
 
-// readServed reads, for each consumer, whether it has received a delivery. Older builds omit these flags.
+// readServed reads, for each consumer, whether it has received a delivery.
 func readServed(p *fields.Reader, consumers []peer.Attachment) {
 	for i := range consumers {
-		consumers[i].Served = p.More() && p.Bool()
+		consumers[i].Served = p.Bool()
 	}
 }
 
-// readLatest reads the latest delivery of each consumer. It is encoded as three lists, of which older builds
-// omit the later ones.
+// readLatest reads the latest delivery of each consumer. It is encoded as three lists.
 func readLatest(p *fields.Reader, consumers []peer.Attachment) {
-	for i := 0; i < len(consumers) && p.More(); i++ {
+	for i := range consumers {
 		consumers[i].Latest.Seq = mq.Seq(p.Uint())
 	}
-	for i := 0; i < len(consumers) && p.More(); i++ {
+	for i := range consumers {
 		consumers[i].Latest.Arrived, consumers[i].Latest.Term = p.Uint(), p.Uint()
 	}
-	for i := 0; i < len(consumers) && p.More(); i++ {
+	for i := range consumers {
 		consumers[i].Latest.Lapsed = p.Bool()
 	}
 }

@@ -3,7 +3,6 @@ package shard
 import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
-	"warren/broker/route/address"
 	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
@@ -73,8 +72,8 @@ func (ss *settlements) beginEarly(q *leaderQueue) {
 	delete(ss.earlySettlements, q.id)
 }
 
-// Returned handles a frame of messages that consumers return. They are requeued, except for FrameReject,
-// which removes them. FrameFail also counts a failed attempt. The frame may end with annotations.
+// Returned handles a frame of messages that consumers return. They are requeued, and FrameFail also
+// counts a failed attempt. The frame may end with annotations.
 func (s *Replica) Returned(kind byte, p *fields.Reader) {
 	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
 	held, how := peer.ReadUnacked(p), peer.Return{Kind: kind}
@@ -104,17 +103,14 @@ func (ss *settlements) applyFrame(how peer.Return, incarnation mq.IncarnationID,
 }
 
 func (ss *settlements) handleReturn(q *leaderQueue, how peer.Return, k dispatch.Key, seqs []mq.Seq) {
-	switch how.Kind {
-	case peer.FrameReject:
-		q.dispatcher.WithdrawFrom(k, seqs, func(seq mq.Seq) { ss.l.exits.withdraw(q, seq, address.Rejected) })
-	case peer.FrameUnsent: // the client never saw the messages, so no attempt is counted
+	if how.Kind == peer.FrameUnsent { // the client never saw the messages, so no attempt is counted
 		q.recordReturn(k, seqs, how.Kind)
 		q.dispatcher.ReturnUnsent(k, seqs)
-		ss.stats.Returned += uint64(len(seqs))
-	default:
+	} else {
 		ss.requeue(q, k, seqs, how)
-		ss.stats.Returned += uint64(len(seqs))
 	}
+
+	ss.stats.Returned += uint64(len(seqs))
 	ss.l.policies.commitExits(q)
 	ss.l.markDirty(q)
 }

@@ -20,7 +20,7 @@ type Stats struct {
 	Recalled                                                     uint64         // deliveries requeued after a consumer timeout
 	Deduplicated                                                 uint64         // duplicates dropped; counted per queue
 	Unreadable                                                   uint64         // messages of transient queues that were lost on disk
-	Removed                                                      mq.Removals    // by reason, from feature level 9 on
+	Removed                                                      mq.Removals    // by reason
 	Letters                                                      mq.DeadLetters // messages sent to a dead-letter exchange
 }
 
@@ -124,12 +124,8 @@ type Status struct {
 
 	Gathered, Urgent int // batches that wait for a log entry, and how many of them are urgent
 	GatheredBytes    int
-	// Blocked counts the queues with a conditional deletion in progress, and BlockedBatches the batches that
-	// wait for its outcome.
-	Blocked, BlockedBatches int
-	// DeadLettering counts the queues with pending dead letters, and DeadLettersDone the dead letters that
-	// have arrived but whose originals are not removed yet.
-	DeadLettering, DeadLettersDone int
+	BlockedBatches   int // batches that wait for a queue that is moving, or whose capacity is unknown
+	DeadLettering    int // queues with pending dead letters
 
 	Known       bool  // the leader has state for the queue
 	Gets        int   // pending basic.get requests
@@ -151,13 +147,12 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 	}
 	st = Status{
 		Open: l.opened, Resumed: slices.Sorted(maps.Keys(l.homes.resumedNodes)), HeldBack: len(l.batches.batchesBeforeOpen), Admitted: len(l.lengths.admissions),
-		Blocked: l.batches.nBlockedQueues,
 	}
 	st.Gathered, st.Urgent, st.GatheredBytes = l.proposer.Backlog()
 	for _, batches := range l.deferredBatches {
 		st.BlockedBatches += len(batches)
 	}
-	st.DeadLettering, st.DeadLettersDone = l.sender.Backlog()
+	st.DeadLettering = l.sender.Backlog()
 	dormant := idleTimer{deadline: l.queueTTL.dormant[id].deadline}
 	st.ExpiresAtMs = dormant.endMs(s.nowMs)
 	if q := l.queues[id]; q != nil {

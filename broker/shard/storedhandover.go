@@ -69,9 +69,6 @@ func (f *storedForwarder) send(batch []outgoingParcels) {
 	var source []dependency.Need
 	if len(groups) > 0 {
 		f.d.l.ifLeading(func() { source = f.d.asCause() })
-		if !f.d.replicasOrderWrites() {
-			f.d.diskLog.AwaitStored()
-		}
 	}
 	if f.d.ctx.Err() != nil {
 		return // the next leader sends them

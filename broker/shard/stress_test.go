@@ -272,7 +272,7 @@ func (p *stressGroup) publish() {
 			if r.IntN(3) == 0 {
 				first = mq.Seq(r.Uint64N(uint64(st.Last()) + 1))
 			}
-			entry = queue.AppendDrop(entry, id, first, first+[]mq.Seq{0, 0, 3, 3, 50, 50, 200, 200, 200, 1500, 1 << 40}[r.IntN(11)])
+			entry = queue.AppendRemove(entry, id, first, first+[]mq.Seq{0, 0, 3, 3, 50, 50, 200, 200, 200, 1500, 1 << 40}[r.IntN(11)], mq.Purged)
 		}
 	}
 	p.commit(entry)

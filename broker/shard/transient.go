@@ -41,7 +41,7 @@ func (l *leader) admitRemoteUse(a peer.Request, q *leaderQueue) bool {
 // of this node have ended, so their end must not delete an auto-delete queue.
 func (l *leader) admitDeclare(a peer.Request, q *leaderQueue, passive bool) bool {
 	admitted := l.admitRemoteUse(a, q)
-	if !admitted && !passive && l.host.View().Level() >= meta.LevelEvacuation {
+	if !admitted && !passive {
 		q.remoteUse.declareWaits = true
 	}
 	return admitted

@@ -41,7 +41,7 @@ func (c *core) deletionOf(v *meta.View, id mq.QueueID) *meta.TrashEntry {
 // appendTrashHeld appends the operation that keeps the messages that a closing takes from consumers. The metadata decide
 // later whether the queue is kept at all.
 func (cs *closings) appendTrashHeld(ops []byte, rec *meta.Queue, op *queue.CloseOp) []byte {
-	if len(op.Held) == 0 || !rec.IsKeptOnDeletion() || cs.host.View().Level() < meta.LevelTrash {
+	if len(op.Held) == 0 || !rec.IsKeptOnDeletion() {
 		return ops
 	}
 	return cs.l.keeping.appendTrash(ops, rec.ID, &queue.Trashing{Entry: queue.DeletionEntry})

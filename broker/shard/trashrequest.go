@@ -41,7 +41,7 @@ func (tr *trashRequests) serve(a peer.Request, id mq.QueueID, p *fields.Reader) 
 	case r.Action == trash.Inspect:
 		tr.serveInspect(a, id, &r)
 	case r.Action == trash.Recall:
-		tr.serveRecall(a, view, id, &r)
+		tr.serveRecall(a, id, &r)
 	case r.Action == trash.Erase:
 		tr.serveErase(a, id, &r)
 	default:
@@ -60,12 +60,7 @@ func (tr *trashRequests) holds(v *meta.View, id mq.QueueID) bool {
 	return rec.Group == tr.group && !tr.l.relocations.isInTransit(id) && (st == nil || !st.IsArriving())
 }
 
-func (tr *trashRequests) serveRecall(a peer.Request, v *meta.View, id mq.QueueID, r *trash.Request) {
-	if v.Level() < meta.LevelTrash {
-		a.Fail(peer.ErrFrame)
-		return
-	}
-
+func (tr *trashRequests) serveRecall(a peer.Request, id mq.QueueID, r *trash.Request) {
 	recall := queue.Recall{ID: r.Recall, IsReplay: r.Selection.IsAcked, Entry: r.Selection.Entry, Period: r.Selection.Period}
 	tr.commit(a, appendRecall(nil, id, r.VHost, r.Name, recall, r.Into), func() {
 		if st := tr.state.Queue(id); st != nil && st.IsFrozen() {

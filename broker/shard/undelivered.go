@@ -109,7 +109,7 @@ func (ul *undeliveredLists) encodeResignation() []byte {
 	return body
 }
 
-// Resigned receives the body of a peer.CallResigned, which is empty if an older build has sent it.
+// Resigned receives the body of a peer.CallResigned.
 func (s *Replica) Resigned(p *fields.Reader) {
 	r := resignation{term: p.Uint(), lists: map[mq.QueueID]undeliveredList{}}
 	for p.More() && p.Err() == nil {

@@ -52,11 +52,10 @@ func (ws *waiters) postpone(id mq.QueueID, a peer.Request, kind byte, body []byt
 		w.awaitDispatch = kind == peer.CallPurge && ws.l.isUpToDate() // consumers first get what they have credit for
 		if kind == peer.CallStat {
 			// Once a queue is deleted, a later leader cannot determine where its dead letters go, so their
-			// handovers must be committed first. An older build omits the flag that tells whether a deletion
-			// follows.
+			// handovers must be committed first.
 			p := fields.Read(body)
-			declares := p.More() && p.Bool()
-			w.awaitHandoverCommit, w.ignoreConfirmTimeout = !declares, p.More() && p.Bool()
+			declares, deletes := p.Bool(), p.Bool()
+			w.awaitHandoverCommit, w.ignoreConfirmTimeout = !declares, deletes
 		}
 		w.awaitSettlements = w.awaitHandoverCommit && q.dispatcher.SettlingCount() > 0 // rejects may be among them
 	case peer.CallBarrier: // its response must follow the deliveries for which consumers have credit
@@ -73,11 +72,10 @@ func (ws *waiters) postpone(id mq.QueueID, a peer.Request, kind byte, body []byt
 }
 
 // beforeDeletion calls proceed once every rejected message of a queue has been dropped or dead-lettered, and
-// every handover is in the log. If those decisions time out, it calls cancel instead, because publishes may
-// be waiting for the outcome of the deletion. For a blocked queue it also waits for the admitted batches.
-// Both functions run with mu held.
+// every handover is in the log. If those decisions time out, it calls cancel instead, because clients may
+// be waiting for the outcome of the deletion. Both functions run with mu held.
 func (ws *waiters) beforeDeletion(q *leaderQueue, proceed, cancel func()) {
-	w := &waiter{awaitSettlements: q.blocked || q.dispatcher.SettlingCount() > 0, awaitReturnsUpTo: q.pendingReturns.lastProposal, awaitExits: true, awaitHandoverCommit: true, cancel: cancel}
+	w := &waiter{awaitSettlements: q.dispatcher.SettlingCount() > 0, awaitReturnsUpTo: q.pendingReturns.lastProposal, awaitExits: true, awaitHandoverCommit: true, cancel: cancel}
 	w.proceed = func() {
 		if w.hasUndecidedExits(q) {
 			cancel()

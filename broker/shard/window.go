@@ -46,7 +46,7 @@ func (dv *deliveries) admitHead(q *leaderQueue, st *queue.Queue, node mq.NodeID)
 	rec, _ := dv.bodies.PeekNoTouch(uint64(q.id), uint64(seq))
 	to := dv.flow.To(node)
 	w := &to.Frames
-	if dv.sendsByReference(rec.Body, node) {
+	if dv.sendsByReference(rec.Body) {
 		w = &to.Loans
 	}
 	full, contended := w.State()

@@ -13,7 +13,7 @@ import (
 type Message struct {
 	Queue mq.QueueID
 	Seq   mq.Seq // of a chunk: its first offset plus 1
-	Stamp uint32 // see queue.Stamps; 0 for a chunk, and for a message from below feature level 24
+	Stamp uint32 // see queue.Stamps; 0 for a chunk, and for a message that is older than stamps
 	// Checksum covers the content. It is needed only without a Stamp.
 	Checksum uint32
 	TimeMs   int64 // of a chunk

@@ -10,8 +10,7 @@ import (
 )
 
 // A consumer may annotate a message that it returns or rejects (mq.Settlement.Annotations). The stored message
-// is immutable, so the annotations are part of its Note. The state machine does not interpret them. They need
-// feature level 19.
+// is immutable, so the annotations are part of its Note. The state machine does not interpret them.
 //
 // Annotations are in memory and in every snapshot, so their total size is limited. A message whose new
 // annotations do not fit keeps its old ones. The limits decide the state, so they must not change.

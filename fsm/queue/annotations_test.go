@@ -39,13 +39,6 @@ func TestAnnotationsStayWithTheirMessage(t *testing.T) {
 	wantAnnotations(t, restoreCopy(t, l.s), "", "two", "", "four", "")
 	l.applyBatch(AppendSettle(nil, 1, 2, 2))
 	wantAnnotations(t, restoreCopy(t, l.s), "", "", "", "four", "")
-	if v := l.s.AppendTo(nil)[0]; v != snapshotVersionAnnotations {
-		t.Errorf("version = %d, want snapshotVersionAnnotations", v)
-	}
-	l.applyBatch(AppendSettle(nil, 1, 4, 4))
-	if v := l.s.AppendTo(nil)[0]; v != snapshotVersionCounting {
-		t.Errorf("version = %d without annotations, want snapshotVersionCounting", v)
-	}
 }
 
 func TestDigestCoversAnnotations(t *testing.T) {

@@ -36,7 +36,7 @@ const (
 	claimKeyListID = 1
 )
 
-// ReferenceOwner is the mq.Claim.Owner of a stream's named publishers, since feature level 13. For a link,
+// ReferenceOwner is the mq.Claim.Owner of a stream's named publishers. For a link,
 // the owner is a hash of the user name.
 const ReferenceOwner = 1
 

@@ -87,7 +87,7 @@ func TestRefusedMessageLeavesNoClaim(t *testing.T) {
 	for _, result := range []EnqueueResult{Full, Buried} {
 		c := newLinkSender(t)
 		c.log.batch++
-		c.log.apply(AppendRefusalBatch(nil, FormatKeepingKeys, Origin{Node: 1, Incarnation: 1, Seq: c.log.batch}, []Refusal{{Result: result}}, c.enqueueOp(1)))
+		c.log.apply(appendOlderBatch(nil, partRefusalBatch, Origin{Node: 1, Incarnation: 1, Seq: c.log.batch}, []Refusal{{Result: result}}, c.enqueueOp(1)))
 		c.checkEnqueued(1, 1, 1)
 	}
 }

@@ -13,7 +13,7 @@ import (
 // A leader decides the deletion of a queue by closing it. The commit of that operation is the deletion: the
 // queue stores no later message, and every leader that finds it closed removes it from the metadata. The
 // operation is ordered with the enqueues, so it cannot remove a message that is stored after it, however late
-// the metadata follow. It needs feature level 15.
+// the metadata follow.
 
 // tombstonesMax is how many closed queues a group remembers after their state was deleted. A tombstone
 // refuses a late message under a leader whose View still has the queue. Other leaders refuse it themselves.

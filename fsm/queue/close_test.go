@@ -9,7 +9,7 @@ import (
 )
 
 func typedBatch(seq uint64, refusals []Refusal, ops []byte) []byte {
-	return AppendRefusalBatch(nil, FormatTyped, Origin{1, 1, seq}, refusals, ops)
+	return AppendBatch(nil, Origin{1, 1, seq}, ops, refusals...)
 }
 
 // restoreCopy returns the state that a snapshot of s restores, and checks that it has the same digest.

@@ -15,8 +15,7 @@ import (
 // write without content enqueues an empty message. Writes therefore share the ordering, the parts, the deduplication
 // and the refusals of other messages, and each has a seq, which serves as its version.
 //
-// The outcomes of a batch are kept like its refusals, so a resent batch gets the same ones. Compacted queues need
-// feature level 20.
+// The outcomes of a batch are kept like its refusals, so a resent batch gets the same ones.
 
 // Action is what a Write does. The values are stored in logs.
 type Action uint8

@@ -16,7 +16,7 @@ import (
 const recoveryTickets = 1 << (ticketTermBits + 16)
 
 // AppendDependencies appends a part that records what the state lacks of wanted, if anything. It must be the first
-// part of its entry, and needs feature level 24.
+// part of its entry.
 func (s *State) AppendDependencies(dst []byte, wanted *dependency.Set) []byte {
 	isLacking := func(n dependency.Need) bool { return !s.dependencies.Covers(n) }
 	if len(s.terms) > 0 && s.dependencies.Recovery >= wanted.Recovery && !slices.ContainsFunc(wanted.Needs, isLacking) {

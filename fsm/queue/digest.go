@@ -61,23 +61,23 @@ func (s *State) Digest() uint64 {
 	for i := range s.nodes {
 		d += s.nodes[i].digest()
 	}
-	for i := range s.moves { // added without a new DigestVersion, because older builds cannot read a state with moves
+	for i := range s.moves {
 		d += s.moves[i].digest()
 	}
-	if s.countsRemovals { // older builds cannot read a counting state either
+	if s.countsRemovals {
 		d += mix(mix(seedNode, s.sourceID), uint64(s.lastTicket))
 	}
-	if s.mirror != nil { // nor one that has been passive
+	if s.mirror != nil {
 		d += s.mirror.digest()
 	}
-	if !s.lineage.IsEmpty() { // nor one with a lineage
+	if !s.lineage.IsEmpty() {
 		position := s.lineage.Position()
 		d += mix(position.Branch, position.Length)
 	}
-	if len(s.terms) > 0 { // nor one with dependencies
+	if len(s.terms) > 0 {
 		d += s.dependenciesDigest()
 	}
-	for _, id := range s.tombstones { // nor one with a closed queue
+	for _, id := range s.tombstones {
 		d = mix(d, uint64(id))
 	}
 	return d
@@ -113,7 +113,6 @@ func (n *homeNode) digest() uint64 {
 		h = mix(h, n.refusedBatches[i].sum)
 	}
 	if buf := n.partialMessage; buf != nil {
-		// Added without a new DigestVersion, because older builds cannot read a state with a partial message.
 		h = mix(mix(mix(h, buf.total), uint64(len(buf.bytes))), uint64(buf.sum))
 	}
 	return h
@@ -146,10 +145,10 @@ func (q *Queue) digest() uint64 {
 	for _, r := range q.Stamps() {
 		h = mix(mix(mix(h, uint64(r.First)), uint64(r.Last)), uint64(r.Stamp))
 	}
-	if q.wasRelocated() { // added without a new DigestVersion, because older builds cannot read a relocated queue
+	if q.wasRelocated() {
 		h = mix(mix(h, q.Attempt()), uint64(q.phase))
 	}
-	if q.extra != nil { // below feature level 9, this leaves h unchanged
+	if q.extra != nil {
 		h = q.extra.digest(h)
 	}
 	return h
@@ -158,7 +157,7 @@ func (q *Queue) digest() uint64 {
 func (r *extraState) digest(h uint64) uint64 {
 	if r.removalCounts != nil && *r.removalCounts != (mq.Removals{}) {
 		for reason, n := range r.removalCounts {
-			if n > 0 || mq.Removal(reason) < mq.DestinationFull { // older builds lack the later reasons
+			if n > 0 || mq.Removal(reason) < mq.DestinationFull { // the later reasons have not changed the digests of states without them
 				h = mix(h, n)
 			}
 		}

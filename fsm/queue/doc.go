@@ -18,6 +18,5 @@
 //   - A purge, move, handover, freeze or closing takes effect only if it is logged in the term in which it was
 //     decided.
 //   - Equal states have equal snapshots and digests, regardless of how they were reached.
-//   - A snapshot uses the lowest format version that can represent the state. An operation that needs a newer
-//     version is proposed only at a feature level at which all nodes can read it.
+//   - A snapshot restores the state that wrote it, so a replica may use it in place of any prefix of the log.
 package queue

@@ -17,35 +17,19 @@ func TestApplyMalformedDueTime(t *testing.T) {
 	}
 }
 
-// A state without due times is written in a version that older builds can read.
-func TestSnapshotVersionWithDueTimes(t *testing.T) {
-	s := New()
-	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1)), AppendReturn(nil, 1, []Returned{{1, 1, 1, 1, 0}}))
-	if v := s.AppendTo(nil)[0]; v != snapshotVersionNotes {
-		t.Errorf("version = %d, want snapshotVersionNotes", v)
-	}
-	apply(t, s, AppendReturnDelayed(nil, 1, []Returned{{1, 2, 0, 1, 77}}))
-	if v := s.AppendTo(nil)[0]; v != snapshotVersionDue {
-		t.Errorf("version = %d, want snapshotVersionDue", v)
-	}
-	apply(t, s, AppendReturnDelayed(nil, 1, []Returned{{1, 2, 0, 2, 0}}))
-	if v := s.AppendTo(nil)[0]; v != snapshotVersionNotes {
-		t.Errorf("version = %d after the due time was cleared, want snapshotVersionNotes", v)
-	}
-}
-
 func TestRestoreRejectsDueTimeInOlderVersion(t *testing.T) {
 	s := New()
-	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(1, 1)), AppendReturnDelayed(nil, 1, []Returned{{1, 1, 0, 1, 77}}))
-	b := s.AppendTo(nil)
+	apply(t, s, appendPlainBatch(nil, Origin{1, 1, 1}, enqueueOps(1, 1)), AppendReturnDelayed(nil, 1, []Returned{{1, 1, 0, 1, 77}}))
+	const noNodes, oneQueue, noWindows = 0, 1, 0
+	q := s.Queue(1)
+	b := append(q.appendNotes(q.appendTo([]byte{versionDue, noNodes, oneQueue})), noWindows)
 	if err := New().Restore(b); err != nil {
 		t.Fatal(err)
 	}
-	for _, older := range []byte{snapshotVersionNotes, snapshotVersionWindows} {
-		b[0] = older
-		if New().Restore(b) == nil {
-			t.Errorf("Restore accepted a due time in version %d", older)
-		}
+
+	b[0] = versionWindows
+	if New().Restore(b) == nil {
+		t.Error("Restore accepted a due time in a version without them")
 	}
 }
 

@@ -18,47 +18,38 @@ const (
 	entryVersion = 1
 )
 
-// The opcodes of parts. Step defines more. The purges, partClose, partMove, partCancelMove,
+// The opcodes of parts. Step defines more, and legacyentry.go the older ones. The purges, partClose,
 // partHandover, partUnreserve, partUnreserveRanks and StepFreeze take effect only if they are logged in the term in
-// which the leader decided them. All other parts are idempotent and valid in any term. "Level" means the cluster's
-// feature level.
+// which the leader decided them. All other parts are idempotent and valid in any term.
 const (
-	partBatch              = 0x10 // uvarint node | uvarint incarnation | uvarint seq | operations
-	partRefusalBatch       = 0x12 // uvarint node | uvarint incarnation | uvarint seq | uvarint n | n x (uvarint message distance | uvarint queue<<1|bury) | operations
-	partDrop               = 0x24 // a range
-	partPurge              = 0x25 // uvarint queue | uvarint upTo | uvarint token | uvarint n | n x uvarint distance
-	partReserve            = 0x26 // uvarint queue | uvarint upTo
-	partDelete             = 0x27 // uvarint queue
-	partReturn             = 0x28 // uvarint queue | uvarint n | n x (uvarint seq distance | uvarint failed | uvarint acquired)
-	partReturnDelayed      = 0x29 // as partReturn, with a uvarint due time per message
-	partDiscardPartial     = 0x2A // uvarint node | uvarint incarnation. Since level 3, as EnqueuePart
-	partMove               = 0x2B // uvarint queue | uvarint len | destination | n x uvarint seq distance. Since level 5
-	partCancelMove         = 0x2C // uvarint queue | n x uvarint seq distance. Since level 5
-	partStartCounting      = 0x33 // no payload. Since level 9
-	partRemove             = 0x34 // u8 reason | a range. Since level 9
-	partHandover           = 0x35 // see AppendHandover. Since level 9
-	partRefusalBatchNoKeys = 0x3A // as partRefusalBatch; see FormatUntyped. Since level 12
-	partTypedBatch         = 0x3B // as partRefusalBatch, with uvarint queue<<2|result. Since level 15
-	partClose              = 0x3C // see AppendClose. Since level 15
-	partPurgeReady         = 0x3D // as partPurge; see AppendPurgeReady. Since level 15
-	partRequireView        = 0x48 // uvarint queue | uvarint metadata index. Since level 18
-	partAnnotate           = 0x49 // see AppendAnnotate. Since level 19
-	partEpoch              = 0x4A // uvarint queue | uvarint epoch. Since level 20
-	partUnreserve          = 0x4B // uvarint queue | uvarint upTo. Since level 20
-	partMirror             = 0x4C // see MirrorStep. Since level 23
-	partNameBranch         = 0x4D // uvarint name. Since level 24
-	partDependencies       = 0x50 // a dependency.Set. Since level 24
-	partStamp              = 0x53 // u32 stamp. Since level 24
-	partKeepTurns          = 0x54 // no payload. Since level 25
-	partReserveRanks       = 0x55 // uvarint queue | uvarint n | n x uvarint upTo. Since level 26
-	partUnreserveRanks     = 0x56 // as partReserveRanks. Since level 26
-	partTrash              = 0x57 // uvarint queue | Trashing. Since level 28, as the next six
-	partTrashQueue         = 0x58 // uvarint queue | uvarint delivered
-	partErase              = 0x59 // uvarint queue | uvarint entry | bool stops an undo
-	partKeepAcks           = 0x5A // uvarint queue | bool keeps
-	partEraseAcks          = 0x5B // uvarint queue | uvarint time
-	partRecall             = 0x5C // uvarint queue | Recall
-	partCancelRecall       = 0x5D // uvarint queue | uvarint ID
+	partReserve        = 0x26 // uvarint queue | uvarint upTo
+	partDelete         = 0x27 // uvarint queue
+	partReturn         = 0x28 // uvarint queue | uvarint n | n x (uvarint seq distance | uvarint failed | uvarint acquired)
+	partReturnDelayed  = 0x29 // as partReturn, with a uvarint due time per message
+	partDiscardPartial = 0x2A // uvarint node | uvarint incarnation
+	partRemove         = 0x34 // u8 reason | a range
+	partHandover       = 0x35 // see AppendHandover
+	partTypedBatch     = 0x3B // see AppendBatch
+	partClose          = 0x3C // see AppendClose
+	partPurgeReady     = 0x3D // uvarint queue | uvarint upTo | uvarint token | uvarint n | n x uvarint distance
+	partRequireView    = 0x48 // uvarint queue | uvarint metadata index
+	partAnnotate       = 0x49 // see AppendAnnotate
+	partEpoch          = 0x4A // uvarint queue | uvarint epoch
+	partUnreserve      = 0x4B // uvarint queue | uvarint upTo
+	partMirror         = 0x4C // see MirrorStep
+	partNameBranch     = 0x4D // uvarint name
+	partDependencies   = 0x50 // a dependency.Set
+	partStamp          = 0x53 // u32 stamp
+	partKeepTurns      = 0x54 // no payload
+	partReserveRanks   = 0x55 // uvarint queue | uvarint n | n x uvarint upTo
+	partUnreserveRanks = 0x56 // as partReserveRanks
+	partTrash          = 0x57 // uvarint queue | Trashing
+	partTrashQueue     = 0x58 // uvarint queue | uvarint delivered
+	partErase          = 0x59 // uvarint queue | uvarint entry | bool stops an undo
+	partKeepAcks       = 0x5A // uvarint queue | bool keeps
+	partEraseAcks      = 0x5B // uvarint queue | uvarint time
+	partRecall         = 0x5C // uvarint queue | Recall
+	partCancelRecall   = 0x5D // uvarint queue | uvarint ID
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
@@ -77,32 +68,10 @@ func EntryTime(entry []byte) int64 {
 	return ms
 }
 
-// AppendBatch appends a home node's batch of operations, which is applied once
-// however often it is proposed. ops must have passed CheckOps.
-func AppendBatch(dst []byte, o Origin, ops []byte) []byte {
-	n := uvarintLen(uint64(o.Node)) + uvarintLen(uint64(o.Incarnation)) + uvarintLen(o.Seq) + len(ops)
-	dst = append(dst, partBatch)
-	dst = binary.AppendUvarint(dst, uint64(n))
-	dst = binary.AppendUvarint(dst, uint64(o.Node))
-	dst = binary.AppendUvarint(dst, uint64(o.Incarnation))
-	dst = binary.AppendUvarint(dst, o.Seq)
-	return append(dst, ops...)
-}
-
-// AppendPurge appends a purge of the live messages of q up to and including upTo, apart from those in except.
-// If it is logged in a later term, it has no effect and adds nothing to Effects.Purged, because the set of
-// unacknowledged messages may have changed.
-func AppendPurge(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token uint64) []byte {
-	return appendPurge(dst, partPurge, q, upTo, except, token)
-}
-
-// AppendPurgeReady is like AppendPurge, but also keeps the messages whose handover has begun, which may be too
-// many to list. It needs feature level 15.
+// AppendPurgeReady appends a purge of the live messages of q up to and including upTo, apart from those in except
+// and those whose handover has begun, which may be too many to list. If it is logged in a later term, it has no effect
+// and adds nothing to Effects.Purged, because the set of unacknowledged messages may have changed.
 func AppendPurgeReady(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token uint64) []byte {
-	return appendPurge(dst, partPurgeReady, q, upTo, except, token)
-}
-
-func appendPurge(dst []byte, opcode byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token uint64) []byte {
 	if !slices.IsSorted(except) {
 		except = slices.Sorted(slices.Values(except))
 	}
@@ -112,7 +81,7 @@ func appendPurge(dst []byte, opcode byte, q mq.QueueID, upTo mq.Seq, except []mq
 		n += uvarintLen(uint64(seq - prev))
 		prev = seq
 	}
-	dst = append(dst, opcode)
+	dst = append(dst, partPurgeReady)
 	dst = binary.AppendUvarint(dst, uint64(n))
 	dst = binary.AppendUvarint(dst, uint64(q))
 	dst = binary.AppendUvarint(dst, uint64(upTo))
@@ -135,12 +104,6 @@ func AppendDelete(dst []byte, q mq.QueueID) []byte {
 	dst = append(dst, partDelete)
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(q))))
 	return binary.AppendUvarint(dst, uint64(q))
-}
-
-// AppendDrop appends the removal of first..last from q. Unlike AppendRemove it records no reason, for
-// clusters below feature level 9.
-func AppendDrop(dst []byte, q mq.QueueID, first, last mq.Seq) []byte {
-	return appendRange(dst, partDrop, q, first, last)
 }
 
 // parseEntryHeader returns the parts of an entry, without validating them.
@@ -180,12 +143,8 @@ func parseEntry(entry []byte) (decidedTerm uint64, parts []byte, err error) {
 
 func checkPart(opcode byte, payload []byte) error {
 	switch opcode {
-	case partBatch, partRefusalBatch, partRefusalBatchNoKeys, partTypedBatch:
-		batch, err := parseBatchPart(opcode, payload)
-		if err != nil {
-			return err
-		}
-		return checkOpsForApply(batch.ops)
+	case partTypedBatch:
+		return checkBatchPart(opcode, payload)
 	case partMirror:
 		_, err := ParseMirrorStep(payload)
 		return err
@@ -198,21 +157,15 @@ func checkPart(opcode byte, payload []byte) error {
 	case partStamp:
 		_, err := parseStamp(payload)
 		return err
-	case partDrop:
-		_, _, _, err := parseRange(payload)
-		return err
-	case partStartCounting, partKeepTurns:
-		if len(payload) > 0 {
-			return errors.New("part has an unexpected payload")
-		}
-		return nil
+	case partKeepTurns:
+		return checkNoPayload(payload)
 	case partRemove:
 		_, _, err := parseRemove(payload)
 		return err
 	case partHandover:
 		_, err := parseHandover(payload)
 		return err
-	case partPurge, partPurgeReady:
+	case partPurgeReady:
 		_, err := parsePurge(payload)
 		return err
 	case partClose:
@@ -246,14 +199,26 @@ func checkPart(opcode byte, payload []byte) error {
 	case partDiscardPartial:
 		_, _, err := parseDiscardPartial(payload)
 		return err
-	case partMove, partCancelMove:
-		_, err := parseMove(payload, opcode == partMove)
-		return err
 	case byte(StepPrepare), byte(StepCopy), byte(StepActivate), byte(StepFreeze), byte(StepUnfreeze), byte(StepDiscard):
 		_, err := parseStep(Step(opcode), payload)
 		return err
 	}
-	return fmt.Errorf("unknown part %#x in an entry", opcode)
+	return checkOlderPart(opcode, payload)
+}
+
+func checkBatchPart(opcode byte, payload []byte) error {
+	batch, err := parseBatchPart(opcode, payload)
+	if err != nil {
+		return err
+	}
+	return checkOpsForApply(batch.ops)
+}
+
+func checkNoPayload(payload []byte) error {
+	if len(payload) > 0 {
+		return errors.New("part has an unexpected payload")
+	}
+	return nil
 }
 
 func parseBatch(b []byte) (o Origin, ops []byte, err error) {
@@ -266,7 +231,7 @@ func parseBatch(b []byte) (o Origin, ops []byte, err error) {
 	return Origin{uint32(node), mq.IncarnationID(incarnation), seq}, b, nil
 }
 
-// purge is the payload of a partPurge. except is a sequence of valid uvarints, each the distance from the
+// purge is the payload of a purge. except is a sequence of valid uvarints, each the distance from the
 // previous seq.
 type purge struct {
 	queue  mq.QueueID

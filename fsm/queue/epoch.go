@@ -9,7 +9,7 @@ import (
 
 // A queue with an epoch belongs to one client, which resumes its deliveries on each new connection; see
 // mq.ConsumeSpec.Epoch. The state holds what must outlive both that connection and the leader: the highest epoch,
-// and how far each delivery has progressed. The operations of this file need feature level 20.
+// and how far each delivery has progressed.
 
 // AppendEpoch appends an operation that raises the Epoch of q to at least epoch.
 func AppendEpoch(dst []byte, q mq.QueueID, epoch uint64) []byte {
@@ -52,8 +52,7 @@ func (s *State) raiseEpoch(id mq.QueueID, epoch uint64) {
 	}
 }
 
-// keep applies a Keep. It ignores a queue without an epoch, so the epoch alone decides the
-// snapshot's version.
+// keep applies a Keep. It ignores a queue without an epoch.
 func (s *State) keep(id mq.QueueID, first, last mq.Seq, progress uint8) {
 	q := s.mutableQueue(id)
 	if q == nil || !q.hasEpoch() {

@@ -11,8 +11,8 @@ import (
 // with lower epochs. A destination queue would then drop new messages as duplicates, or refuse the link
 // forever as an outdated sender. To prevent both, a claim carries an mq.Evidence: the message's checksum,
 // whether the source delivered it for the first time (Fresh), and the number of the link's attempt (Round).
-// The rules in this file have no effect on a claim without these fields, so entries written at feature level
-// 11 replay with the same results.
+// The rules in this file have no effect on a claim without these fields, so older entries
+// replay with the same results.
 
 // findKey reports whether the window has already accepted the claim's message, and returns the key under
 // which to record it. That key includes the message's checksum. findKey also looks for the key without the

@@ -16,17 +16,14 @@ const ExplicitPriority uint8 = 4
 // skip the lookup for all other messages.
 const Refusable uint8 = 8
 
-// RefuseIfDeleted flags a link's message for a single queue below feature level 15, where a result cannot
-// report a queue as Closed. The leader then refuses the message if the queue is deleted.
-const RefuseIfDeleted uint8 = 16
+// Flag 16 is set in some messages of older builds, and has no meaning.
 
 // WaitsInLine flags a handover whose source waits in line if a queue refuses it. Only the leader's decision depends
-// on it. It needs feature level 21.
+// on it.
 const WaitsInLine uint8 = 32
 
 // FromFormerPrimary flags a message that was passed on after a standby's promotion, and predates it. The former
-// primary may have delivered it from this queue, or from any to which it is passed on later. The flag needs no feature
-// level, because replicas only store it: a leader of an older build merely does not pass it on.
+// primary may have delivered it from this queue, or from any to which it is passed on later.
 const FromFormerPrimary uint8 = 64
 
 // StreamCommand flags a message whose body is a command of package stream. It applies only to stream groups,

@@ -7,7 +7,7 @@ import (
 
 // AppendForkedStream adds a stream to the Piece of the step that promotes a stream group. The stream then continues
 // after a gap in its offsets. The step lists the streams, because the group does not know those that are still
-// empty. It needs feature level 24.
+// empty.
 func AppendForkedStream(piece []byte, id mq.QueueID) []byte {
 	return fields.AppendUint(piece, uint64(id))
 }

@@ -21,8 +21,6 @@ import (
 //   - routed: the address lists the destination queues, and the handover has a ticket. A leader sends the
 //     message only after this is committed, so every leader sends it to the same queues under the same
 //     identity (receipt.go).
-//
-// Handovers need feature level 9.
 
 // Ticket identifies a routed handover within a group. Tickets increase monotonically.
 type Ticket uint64
@@ -52,7 +50,7 @@ const (
 	Abandon               // ends a routed or begun handover: the message stays in its queue
 	Rejected              // appears in effects only: a Reject operation was applied
 	// Narrow revokes the ticket of a routed handover, and replaces its address by one with the queues that lack the
-	// message. Only builds of feature levels 15 to 24 propose it.
+	// message. Only older logs have it.
 	Narrow
 )
 
@@ -106,6 +104,16 @@ func parseHandover(b []byte) (op HandoverOp, err error) {
 		return op, errHandover
 	}
 	return op, nil
+}
+
+func appendSeqs(dst []byte, opcode byte, payload []byte, seqs []mq.Seq) []byte {
+	prev := mq.Seq(0)
+	for _, seq := range seqs {
+		payload = binary.AppendUvarint(payload, uint64(seq-prev))
+		prev = seq
+	}
+	dst = binary.AppendUvarint(append(dst, opcode), uint64(len(payload)))
+	return append(dst, payload...)
 }
 
 // parseSeqs decodes the seqs that appendSeqs wrote, which take all of b. b is nil after a failed read.
@@ -176,7 +184,7 @@ func (s *State) nextTurn() uint64 {
 // a snapshot. That is safe, because neither Apply nor a digest reads them.
 func (s *State) KeepsTurns() bool { return s.keepsTurns }
 
-// AppendKeepTurns appends the operation that sets State.KeepsTurns. It needs feature level 25.
+// AppendKeepTurns appends the operation that sets State.KeepsTurns.
 func AppendKeepTurns(dst []byte) []byte { return append(dst, partKeepTurns, 0) }
 
 // keepTurns first forgets the present turns, which may differ between replicas.
@@ -261,8 +269,7 @@ func (q *Queue) rangesBetweenHandovers() (ranges []Range) {
 
 // isKeyReleased reports whether deduplication key k of w is ignored because its message is being handed over.
 // A message with that key may then be published again, including by the handover itself. If the handover is
-// abandoned first, the key blocks duplicates again. The result depends only on replicated state, and is
-// always false below feature level 9, which has no handover records.
+// abandoned first, the key blocks duplicates again. The result depends only on replicated state.
 func (q *Queue) isKeyReleased(w *window, k Key) bool {
 	if w.id != OwnWindow {
 		return false

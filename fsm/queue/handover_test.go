@@ -39,10 +39,13 @@ func (l *testLog) applyStage(stage Stage, ticket Ticket, seqs ...mq.Seq) []Stage
 	return l.apply(AppendHandover(nil, &op)).Staged
 }
 
-// receive applies a handover from another group to queue 1, and reports whether the message was enqueued.
+// receive applies a handover from another group to queue 1, and reports whether the message was enqueued. It uses an
+// EnqueueHandover, so that the receipts alone decide.
 func (l *testLog) receive(ticket, after Ticket) bool {
 	id := &Identity{Source: 7, Ticket: ticket, After: []Ticket{after}}
-	return len(l.applyBatch(AppendEnqueueHandover(nil, id, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))).Enqueued) == 1
+	op := AppendEnqueueHandover(nil, id, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))
+	op[0] = byte(EnqueueHandover)
+	return len(l.applyBatch(op).Enqueued) == 1
 }
 
 func newLogWithMessages(t testingT, n int) *testLog {
@@ -108,13 +111,10 @@ func TestHandoverBlocksRelocation(t *testing.T) {
 	}
 }
 
-func TestRemovalCountingStartsAtLevel9(t *testing.T) {
-	l := newLogWithMessages(t, 10)
-	l.applyBatch(AppendSettle(nil, 1, 1, 3))
-	if version := l.s.AppendTo(nil)[0]; version >= snapshotVersionCounting {
-		t.Fatalf("version = %d before any operation of level 9, want less than snapshotVersionCounting", version)
-	}
-	l.apply(AppendRemove(nil, 1, 3, 5, mq.Expired), AppendRemove(nil, 1, 3, 5, mq.Expired), AppendPurge(nil, 1, 6, nil, 1))
+func TestRemovalsOfOlderPartsAreNotCounted(t *testing.T) {
+	l := &testLog{t: t, s: New(), term: 1, batch: 1}
+	l.apply(appendPlainBatch(nil, Origin{1, 1, 1}, AppendSettle(enqueueOps(10, 1), 1, 1, 3)))
+	l.apply(AppendRemove(nil, 1, 3, 5, mq.Expired), AppendRemove(nil, 1, 3, 5, mq.Expired), appendOlderPurge(nil, 1, 6, nil, 1))
 	l.applyBatch(AppendSettle(nil, 1, 7, 7))
 	if got, want := l.s.Removals(1), (mq.Removals{mq.Acknowledged: 1, mq.Expired: 2, mq.Purged: 1}); got != want {
 		t.Errorf("removals are %v, want %v", got, want)
@@ -198,7 +198,7 @@ func TestCorruptHandoverDataDoesNotPanic(t *testing.T) {
 		handoverOp := AppendEnqueueHandover(nil, &Identity{Source: 7, Ticket: 9, After: []Ticket{3, 4}}, 0, nil, []mq.QueueID{1, 2}, 0, 0, 0, mq.NewContent("", "", nil, 0))
 		entry := AppendBatch(AppendEntry(nil, 1, 0), Origin{Node: 2, Incarnation: 1, Seq: 1}, AppendReject(handoverOp, 1, 1, 2))
 		entry = AppendHandover(entry, &HandoverOp{Stage: Begin, Queue: 1, Seqs: []mq.Seq{1, 3}, Address: []byte("a")})
-		entry = AppendRemove(AppendStartCounting(entry), 1, 4, 4, mq.Expired)
+		entry = AppendRemove(appendStartCounting(entry), 1, 4, 4, mq.Expired)
 		before := l.s.Hash()
 		if err := l.s.Apply(1, corrupt(t, entry), &Effects{}); err != nil && l.s.Hash() != before {
 			t.Fatalf("a failed entry changed the state: %v", err)
@@ -213,10 +213,10 @@ func TestQueueAcceptsTicketOnlyAfterItsPredecessor(t *testing.T) {
 		ticket, after, wantReceived Ticket
 		want                        EnqueueResult
 	}{{5, 3, 0, OutOfOrder}, {3, 0, 3, Stored}, {9, 5, 3, OutOfOrder}, {5, 3, 5, Stored}, {3, 0, 5, Stored}, {12, 0, 12, Stored}} {
-		id := &Identity{Source: 7, Ticket: step.ticket, After: []Ticket{step.after}, InOrder: true}
+		id := &Identity{Source: 7, Ticket: step.ticket, After: []Ticket{step.after}}
 		op := AppendEnqueueHandover(nil, id, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))
 		got := Stored
-		for _, x := range l.apply(AppendRefusalBatch(nil, FormatTyped, Origin{Node: 1, Incarnation: 1, Seq: uint64(i + 1)}, nil, op)).Results[0].Refused {
+		for _, x := range l.apply(AppendBatch(nil, Origin{Node: 1, Incarnation: 1, Seq: uint64(i + 1)}, op)).Results[0].Refused {
 			got = x.Result
 		}
 		received := l.s.Queue(1).ReceivedUpTo(7)

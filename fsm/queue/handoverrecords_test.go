@@ -59,11 +59,11 @@ func TestHandoverRecordsMatchMap(t *testing.T) {
 		for range 4 << recordPageBits {
 			restored.push(&s.bitmaps)
 		}
-		encoded := q.appendHandovers(nil, snapshotVersionTurns)
-		if restored.restoreHandovers(encoded, snapshotVersionTurns) == nil || !reflect.DeepEqual(slices.Collect(restored.Handovers()), want) {
+		encoded := q.appendHandovers(nil, snapshotVersion)
+		if restored.restoreHandovers(encoded, snapshotVersion) == nil || !reflect.DeepEqual(slices.Collect(restored.Handovers()), want) {
 			t.Fatal("a snapshot does not restore the records")
 		}
-		if !slices.Equal(restored.appendHandovers(nil, snapshotVersionTurns), encoded) {
+		if !slices.Equal(restored.appendHandovers(nil, snapshotVersion), encoded) {
 			t.Fatal("equal records have different snapshots")
 		}
 	})

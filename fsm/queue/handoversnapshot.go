@@ -18,7 +18,7 @@ func (q *Queue) appendHandovers(dst []byte, version byte) []byte {
 	if !q.HasHandovers() {
 		return append(dst, 0)
 	}
-	if version < snapshotVersionTurns {
+	if version <= versionWithoutTurns {
 		return q.appendSingleHandovers(dst)
 	}
 	t, positions := q.extra.handovers, map[uint32]uint64{}
@@ -46,7 +46,7 @@ func (q *Queue) appendHandovers(dst []byte, version byte) []byte {
 
 // restoreHandovers reads the output of appendHandovers. It returns the rest of b, or nil if b is malformed.
 func (q *Queue) restoreHandovers(b []byte, version byte) []byte {
-	if version < snapshotVersionTurns {
+	if version <= versionWithoutTurns {
 		return q.restoreSingleHandovers(b)
 	}
 	var addresses []sharedAddress

@@ -127,12 +127,12 @@ func AppendReserve(dst []byte, q mq.QueueID, upTo mq.Seq) []byte {
 }
 
 // AppendUnreserve appends an operation that lowers the delivered high-water mark of q to at most upTo. It has no
-// effect if it is logged in a later term, because that term's leader may have delivered more. It needs feature level 20.
+// effect if it is logged in a later term, because that term's leader may have delivered more.
 func AppendUnreserve(dst []byte, q mq.QueueID, upTo mq.Seq) []byte {
 	return appendQueueNumber(dst, partUnreserve, q, uint64(upTo))
 }
 
-// AppendReserveMarks is AppendReserve for each rank. Marks that differ by rank need feature level 26.
+// AppendReserveMarks is AppendReserve for each rank.
 func AppendReserveMarks(dst []byte, q mq.QueueID, m Marks) []byte {
 	if !m.DiffersByRank() {
 		return AppendReserve(dst, q, m.highest)
@@ -140,7 +140,7 @@ func AppendReserveMarks(dst []byte, q mq.QueueID, m Marks) []byte {
 	return appendRankPart(dst, partReserveRanks, q, m)
 }
 
-// AppendUnreserveMarks is AppendUnreserve for each rank. Marks that differ by rank need feature level 26.
+// AppendUnreserveMarks is AppendUnreserve for each rank.
 func AppendUnreserveMarks(dst []byte, q mq.QueueID, m Marks) []byte {
 	if !m.DiffersByRank() {
 		return AppendUnreserve(dst, q, m.highest)
@@ -203,7 +203,7 @@ func (s *State) unreserve(id mq.QueueID, m Marks) {
 	}
 }
 
-// admitMarks sets the state that snapshotVersionRankMarks implies, if the marks need that version.
+// admitMarks sets the state that a snapshot with marks by rank implies.
 func (s *State) admitMarks(m Marks) {
 	if m.DiffersByRank() {
 		s.startCounting()

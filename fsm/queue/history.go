@@ -21,8 +21,8 @@ type DeliveryHistory struct {
 const (
 	historyDelivered   = 1
 	historyCounts      = 2
-	historyAnnotations = 4 // since feature level 19
-	historyAddress     = 8 // since feature level 21
+	historyAnnotations = 4
+	historyAddress     = 8
 )
 
 // Restored reports a message that was enqueued from a backup, together with its DeliveryHistory.

@@ -11,7 +11,7 @@ import (
 // its acknowledged messages (keptacks.go). Their bodies stay where they are, under their seqs. A recall sends them to a
 // queue as new messages (recall.go). A seq never becomes live again, so nothing kept can be delivered by mistake.
 //
-// A live or kept message is called stored. Kept sets need feature level 28.
+// A live or kept message is called stored.
 
 // kept holds the kept messages of one queue.
 type kept struct {

@@ -284,17 +284,3 @@ func TestTimesOfAcknowledgementsTakeBoundedSpaceAndKeepTheirPauses(t *testing.T)
 		t.Errorf("one millisecond has %d messages", n)
 	}
 }
-
-func TestSnapshotReturnsToItsOlderVersionWhenNothingIsKept(t *testing.T) {
-	p := newMirrorPair(t)
-	p.enqueue(10, 3)
-	p.apply(p.primary, trashedPurge(10, 1, 3))
-	if v := p.primary.version(); v != snapshotVersionKept {
-		t.Fatalf("version %d", v)
-	}
-
-	p.apply(p.primary, AppendErase(nil, 10, 1, false))
-	if v := p.primary.version(); v >= snapshotVersionKept {
-		t.Errorf("version %d", v)
-	}
-}

@@ -11,10 +11,8 @@ import (
 	"warren/mq"
 )
 
-// This file implements an operator's move of messages to another queue below feature level 9. From level 9
-// on, handover.go is used instead. A moved message is briefly in two groups. The source group first logs the
-// move and its destination. From then on no leader delivers the message, and every leader keeps sending it
-// until the destination has it.
+// Before there were handovers, the source group logged an operator's move as a partMove with its destination. No
+// leader delivers such a message, and every leader keeps sending it until the destination has it.
 
 const destinationBytesMax = 1 << 10
 
@@ -33,28 +31,10 @@ func (m *move) digest() uint64 {
 	return mix(mix(mix(seedNote, uint64(m.queue)), uint64(m.seq)), uint64(crc32.Checksum(m.destination, castagnoli))+1)
 }
 
-// AppendMove appends the start of a move for seqs of q, in ascending order. to is the destination, which only
-// leaders interpret. The part takes effect only in the term in which it was decided, because a later leader
-// may have delivered one of the messages to a consumer.
-func AppendMove(dst []byte, q mq.QueueID, to []byte, seqs []mq.Seq) []byte {
-	head := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(q)), uint64(len(to)))
-	return appendSeqs(dst, partMove, append(head, to...), seqs)
-}
-
 // AppendCancelMove appends the cancellation of moves. It takes effect only in the term in which it was decided,
 // because a later leader may already have sent the messages.
 func AppendCancelMove(dst []byte, q mq.QueueID, seqs []mq.Seq) []byte {
 	return appendSeqs(dst, partCancelMove, binary.AppendUvarint(nil, uint64(q)), seqs)
-}
-
-func appendSeqs(dst []byte, opcode byte, payload []byte, seqs []mq.Seq) []byte {
-	prev := mq.Seq(0)
-	for _, seq := range seqs {
-		payload = binary.AppendUvarint(payload, uint64(seq-prev))
-		prev = seq
-	}
-	dst = binary.AppendUvarint(append(dst, opcode), uint64(len(payload)))
-	return append(dst, payload...)
 }
 
 var errMove = errors.New("move is malformed")

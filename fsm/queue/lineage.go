@@ -10,7 +10,7 @@ import (
 // A group that a standby has copied counts its entries in a lineage, which travels with the images. A mirror
 // refuses the first record of a round that does not descend from what it has, so that round changes nothing.
 
-// AppendNameBranch appends a part that names the lineage's last branch, if it needs that. It needs feature level 24.
+// AppendNameBranch appends a part that names the lineage's last branch, if it needs that.
 func AppendNameBranch(dst []byte, name uint64) []byte {
 	return fields.AppendBytes(append(dst, partNameBranch), fields.AppendUint(nil, name))
 }
@@ -58,7 +58,7 @@ func (s *State) acceptLineage(primary lineage.Lineage) bool {
 	return !m.diverged
 }
 
-// appendImageLineage appends nothing for an empty lineage, as versions below level 24 do.
+// appendImageLineage appends nothing for an empty lineage.
 func (s *State) appendImageLineage(dst []byte, complete bool) []byte {
 	switch {
 	case s.lineage.IsEmpty():
@@ -67,10 +67,6 @@ func (s *State) appendImageLineage(dst []byte, complete bool) []byte {
 		return s.lineage.AppendTo(dst)
 	}
 	return s.lineage.LastBranch().AppendTo(dst)
-}
-
-func (s *State) hasLineage() bool {
-	return !s.lineage.IsEmpty() || (s.mirror != nil && s.mirror.received != lineage.Position{})
 }
 
 // appendLineage appends the lineage to a snapshot, and for a mirror: bool diverged | received.

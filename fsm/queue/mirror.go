@@ -31,14 +31,14 @@ const (
 	MirrorPromote                     // like MirrorResume, and marks all messages as possibly delivered
 	MirrorSalvage                     // like MirrorPromote, but keeps the uncommitted messages of an incomplete copy
 
-	// These need feature level 24, and follow the images of their round.
+	// These follow the images of their round.
 
 	MirrorPrune          // drops the uncommitted messages that the images do not have
 	MirrorPruneCommitted // like MirrorPrune, and also drops committed ones
 	MirrorReclaim        // only asks each replica to delete the files that its snapshots keep
 )
 
-// MirrorStep is an operation of a standby. It needs feature level 23. It is valid in any term, and has no
+// MirrorStep is an operation of a standby. It is valid in any term, and has no
 // effect if it is repeated, or if a later round has begun.
 type MirrorStep struct {
 	Action    MirrorAction

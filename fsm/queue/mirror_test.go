@@ -30,7 +30,7 @@ type mirrorPair struct {
 
 func newMirrorPair(t *testing.T) *mirrorPair {
 	p := &mirrorPair{t: t, primary: New(), standby: New(), pieceBytes: 1 << 20, copied: map[Want]bool{}}
-	p.apply(p.primary, AppendStartCounting(nil))
+	p.apply(p.primary, appendStartCounting(nil))
 	return p
 }
 

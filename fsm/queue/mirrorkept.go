@@ -38,8 +38,6 @@ func (s *State) dropSalvagedKept(id mq.QueueID, fx *Effects) {
 	}
 }
 
-func (m *mirror) hasKeptSeqs() bool { return m != nil && len(m.keptSeqs) > 0 }
-
 // appendKeptSeqs appends to a snapshot, if there is a mirror: uvarint n, each: uvarint queue | seqs
 func (m *mirror) appendKeptSeqs(dst []byte) []byte {
 	if m == nil {

@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// From feature level 24, both clusters keep the bytes of each large image of the last committed round, and the
+// Both clusters keep the bytes of each large image of the last committed round, and the
 // next image travels as a delta. That covers every list in an image, whatever its encoding. The index of a
 // compacted queue can be too large to encode in each round, so its changed entries follow the delta.
 //

@@ -17,7 +17,7 @@ const (
 	recordDeleted = 3 // uvarint queue
 	recordMessage = 4 // uvarint queue | uvarint seq | u8 flags | u8 priority | varint ExpiryMs | content
 
-	// Since feature level 24. The payload is that of a recordQueue, with an empty index.
+	// The payload is that of a recordQueue, with an empty index.
 	recordPatch   = 6 // uvarint queue | bytes delta of the payload | Index.appendChanges
 	recordPatched = 7 // bytes payload | Index.appendChanges. A standby stages a recordPatch in this form
 )
@@ -161,7 +161,7 @@ func parseImage(record []byte) (x image, ok bool) {
 
 // decodeMessages returns a queue with at least the stored messages of a recordQueue, or nil if it is malformed.
 func (x *image) decodeMessages() *Queue {
-	if x.version >= snapshotVersionKept {
+	if x.version >= snapshotVersion {
 		return x.decodeQueue()
 	}
 
@@ -175,8 +175,7 @@ func (x *image) decodeMessages() *Queue {
 // decodeQueue returns the queue of a recordQueue, or nil if it is malformed.
 func (x *image) decodeQueue() *Queue {
 	isFrozen := x.phase == phaseFrozen && x.attempt != 0 && len(x.closure) == 0
-	isKnown := x.version == snapshotVersionMirror || x.version == snapshotVersionRecovery || x.version == snapshotVersionKept
-	if !isKnown || !(x.phase == phaseResident || isFrozen) {
+	if !isImageVersion(x.version) || !(x.phase == phaseResident || isFrozen) {
 		return nil
 	}
 	indexing := indexNow

@@ -87,11 +87,11 @@ func (p modelPart) appendTo(dst []byte) []byte {
 	case partDiscardPartial:
 		return AppendDiscardPartial(dst, p.origin.Node, p.origin.Incarnation)
 	case partDrop:
-		return AppendDrop(dst, p.queues[0], p.first, p.last)
+		return appendDrop(dst, p.queues[0], p.first, p.last)
 	case partReserve:
 		return AppendReserve(dst, p.queues[0], p.last)
 	case partPurge:
-		return AppendPurge(dst, p.queues[0], p.last, p.except, 99)
+		return appendOlderPurge(dst, p.queues[0], p.last, p.except, 99)
 	case partDelete:
 		return AppendDelete(dst, p.queues[0])
 	case partReturn:
@@ -104,9 +104,9 @@ func (p modelPart) appendTo(dst []byte) []byte {
 		ops = op.appendTo(ops)
 	}
 	if p.kind == partRefusalBatch {
-		return AppendRefusalBatch(dst, FormatKeepingKeys, p.origin, p.refusals, ops)
+		return appendOlderBatch(dst, partRefusalBatch, p.origin, p.refusals, ops)
 	}
-	return AppendBatch(dst, p.origin, ops)
+	return appendPlainBatch(dst, p.origin, ops)
 }
 
 type modelSeq struct {

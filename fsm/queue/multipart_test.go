@@ -83,8 +83,8 @@ func TestMultipartEnqueuedOnCompletion(t *testing.T) {
 	if e := fx.Enqueued[0]; e.Flags != 1 || e.Priority != 2 || e.ExpiryMs != 3 {
 		t.Errorf("got %+v", e)
 	}
-	if x.s.AppendTo(nil)[0] != snapshotVersion {
-		t.Error("snapshot version is above 1, although there is no partial message")
+	if len(x.s.partialBuffers()) > 0 {
+		t.Error("a partial message remains")
 	}
 }
 
@@ -121,7 +121,7 @@ func TestIncompleteMultipartRefused(t *testing.T) {
 			if got := enqueuedContents(fx); !slices.Equal(got, []string{"before", "before"}) {
 				t.Errorf("got %q", got)
 			}
-			x.checkRefused(fx, Span{First: 1, Last: 1})
+			x.checkRefused(fx, Span{First: 1, Last: 1, Result: Incomplete})
 			x.send(slices.Concat(parts...))
 			if got := enqueuedContents(x.send(wholeOp(c, 1))); !slices.Equal(got, []string{string(c)}) {
 				t.Errorf("next message: got %q", got)
@@ -146,7 +146,7 @@ func TestMultipartWithRefusals(t *testing.T) {
 			y.send(slices.Concat(partOps(c, 10)...))
 			y.origin.Seq++
 			ops := append(wholeOp(c, 1, 2), AppendEnqueue(nil, []mq.QueueID{3}, 0, 0, 0, []byte("next"))...)
-			entry := AppendRefusalBatch(AppendEntry(nil, term, 0), FormatKeepingKeys, y.origin, x.refusals, ops)
+			entry := appendOlderBatch(AppendEntry(nil, term, 0), partRefusalBatch, y.origin, x.refusals, ops)
 			var fx Effects
 			if err := y.s.Apply(term, entry, &fx); err != nil {
 				t.Fatal(err)

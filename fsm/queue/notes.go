@@ -226,17 +226,11 @@ func (q *Queue) appendNotes(dst []byte) []byte {
 	return dst
 }
 
-func (q *Queue) restoreNotes(b []byte, version byte) ([]byte, error) {
-	knownBits := uint64(noteBuried | noteCounts)
-	if version >= snapshotVersionDue {
-		knownBits |= noteDue
-	}
-	if version >= snapshotVersionAnnotations {
-		knownBits |= noteAnnotations
-	}
-	if version >= snapshotVersionEpochs {
-		knownBits |= noteProgress
-	}
+// noteBits are all the flags of an encoded note.
+const noteBits = noteBuried | noteCounts | noteDue | noteAnnotations | noteProgress
+
+// restoreNotes reads the output of appendNotes. It returns nil if b is malformed.
+func (q *Queue) restoreNotes(b []byte, knownBits uint64) []byte {
 	n, b := uvarint(b)
 	seq := mq.Seq(0)
 	for range n {
@@ -244,20 +238,17 @@ func (q *Queue) restoreNotes(b []byte, version byte) ([]byte, error) {
 		distance, b = uvarint(b)
 		bits, b = uvarint(b)
 		if b == nil || distance == 0 || distance > uint64(q.lastSeq-seq) || bits == 0 || bits > knownBits {
-			return nil, errSnapshot
+			return nil
 		}
 		seq += mq.Seq(distance)
 		if !q.Live(seq) {
-			return nil, errSnapshot
+			return nil
 		}
 		if b = q.restoreNote(seq, bits, b); b == nil {
-			return nil, errSnapshot
+			return nil
 		}
 	}
-	if b == nil {
-		return nil, errSnapshot
-	}
-	return b, nil
+	return b
 }
 
 // restoreNote reads the fields that the flags in bits select into the note of seq. It returns nil if b is

@@ -15,34 +15,31 @@ const (
 	Enqueue     OpKind = 0x11 // adds a message to one or more queues
 	EnqueueOnce OpKind = 0x13 // an Enqueue with deduplication (AppendEnqueueOnce)
 	// EnqueueFenced is like EnqueueOnce, but the queue refuses the message if it has seen a later term of the
-	// sending group. It may be sent only at a feature level at which all nodes can read it.
+	// sending group.
 	EnqueueFenced OpKind = 0x14
 	// EnqueuePart carries part of a large message's content, and EnqueueWhole enqueues the assembled message
-	// (multipart.go). Both require feature level 3.
+	// (multipart.go).
 	EnqueuePart  OpKind = 0x15
 	EnqueueWhole OpKind = 0x16
-	// EnqueueHandover enqueues a message that another group hands over (receipt.go). It needs feature level
-	// 9.
+	// EnqueueHandover enqueues a message that another group hands over (receipt.go). Only older logs have it.
 	EnqueueHandover OpKind = 0x17
-	// EnqueueClaimed enqueues a link's message with its mq.Claim (claim.go). It needs feature level 11.
+	// EnqueueClaimed enqueues a link's message with its mq.Claim (claim.go).
 	EnqueueClaimed OpKind = 0x18
-	// EnqueueInOrder is an EnqueueHandover with Identity.InOrder. It needs feature level 25.
+	// EnqueueInOrder is an EnqueueHandover that a queue refuses until it has its predecessor.
 	EnqueueInOrder OpKind = 0x19
 	Settle         OpKind = 0x20 // acknowledges a range of one queue
-	// EnqueuedHistory carries the delivery history of the preceding message (history.go). It may be sent only
-	// at a feature level at which all nodes can read it.
+	// EnqueuedHistory carries the delivery history of the preceding message (history.go).
 	EnqueuedHistory OpKind = 0x21
-	// Reject records that a consumer rejected a range of one queue (handover.go). Since level 9.
+	// Reject records that a consumer rejected a range of one queue (handover.go).
 	Reject OpKind = 0x22
-	// RejectAnnotated is a Reject with annotations (annotations.go). Since level 19.
+	// RejectAnnotated is a Reject with annotations (annotations.go).
 	RejectAnnotated OpKind = 0x23
-	// Keep raises Note.Progress for a range of one queue (epoch.go). Since level 20.
+	// Keep raises Note.Progress for a range of one queue (epoch.go).
 	Keep OpKind = 0x2D
-	// EnqueuedFor adds the preceding message to an atomic transaction, and Commit decides one (transaction.go). Both
-	// need feature level 18.
+	// EnqueuedFor adds the preceding message to an atomic transaction, and Commit decides one (transaction.go).
 	EnqueuedFor OpKind = 0x40
 	Commit      OpKind = 0x41
-	// EnqueuedAs makes the preceding message a write to a compacted queue (compacted.go). It needs feature level 20.
+	// EnqueuedAs makes the preceding message a write to a compacted queue (compacted.go).
 	EnqueuedAs OpKind = 0x42
 )
 
@@ -101,7 +98,7 @@ func AppendEnqueue(dst []byte, queues []mq.QueueID, flags, priority uint8, expir
 	return append(dst, content...)
 }
 
-// AppendSettle appends an operation that removes first..last from q as acknowledged. Below feature level 9 it
+// AppendSettle appends an operation that removes first..last from q as acknowledged. In older logs it
 // also covers rejections. Seqs that are not live are ignored.
 //
 //	uvarint len | ...: uvarint queue | uvarint first | uvarint last-first

@@ -99,14 +99,14 @@ func TestPurgeIgnoredInOtherTerm(t *testing.T) {
 	before := s.AppendTo(nil)
 	var fx Effects
 	for _, decidedTerm := range []uint64{term - 1, term + 1} {
-		if err := s.Apply(term, AppendPurge(AppendEntry(nil, decidedTerm, 0), 1, 5, nil, 1), &fx); err != nil {
+		if err := s.Apply(term, appendOlderPurge(AppendEntry(nil, decidedTerm, 0), 1, 5, nil, 1), &fx); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if len(fx.Purged)+len(fx.Settled) != 0 || !bytes.Equal(before, s.AppendTo(nil)) {
 		t.Errorf("got %+v", fx)
 	}
-	got := apply(t, s, AppendPurge(nil, 1, 4, []mq.Seq{2}, 8))
+	got := apply(t, s, appendOlderPurge(nil, 1, 4, []mq.Seq{2}, 8))
 	if want := []Range{{1, 1, 1}, {1, 3, 4}}; !slices.Equal(got.Settled, want) || got.Purged[0] != (Purged{1, 8, 3}) {
 		t.Errorf("got %+v", got)
 	}
@@ -123,7 +123,7 @@ func TestPurgeExceptions(t *testing.T) {
 		{5, []mq.Seq{4, 2, 4}, []mq.Seq{2, 4}}, {math.MaxUint64, []mq.Seq{3, math.MaxUint64}, []mq.Seq{3}}, {5, []mq.Seq{0}, nil}, {0, []mq.Seq{0}, []mq.Seq{1, 2, 3, 4, 5}},
 	} {
 		s := New()
-		apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(5, 1)), AppendPurge(nil, 1, test.upTo, test.except, 0))
+		apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(5, 1)), appendOlderPurge(nil, 1, test.upTo, test.except, 0))
 		var got []mq.Seq
 		for seq, ok := s.Queue(1).Next(0); ok; seq, ok = s.Queue(1).Next(seq + 1) {
 			got = append(got, seq)
@@ -138,14 +138,14 @@ func TestSettleEdgeCaseRanges(t *testing.T) {
 	s := New()
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1)))
 	for _, r := range [][2]mq.Seq{{3, 2}, {0, 0}, {4, math.MaxUint64}, {math.MaxUint64, 0}} {
-		if fx := apply(t, s, AppendDrop(nil, 1, r[0], r[1])); len(fx.Settled) != 0 {
+		if fx := apply(t, s, appendDrop(nil, 1, r[0], r[1])); len(fx.Settled) != 0 {
 			t.Errorf("range %v settled %v, want nothing", r, fx.Settled)
 		}
 	}
-	if fx := apply(t, s, AppendDrop(nil, 1, 0, math.MaxUint64)); !slices.Equal(fx.Settled, []Range{{1, 1, 3}}) {
+	if fx := apply(t, s, appendDrop(nil, 1, 0, math.MaxUint64)); !slices.Equal(fx.Settled, []Range{{1, 1, 3}}) {
 		t.Errorf("full range settled %v, want 1..3", fx.Settled)
 	}
-	apply(t, s, AppendDrop(nil, 77, 1, 5))
+	apply(t, s, appendDrop(nil, 77, 1, 5))
 	if s.Queue(77) != nil {
 		t.Error("a settlement created a queue")
 	}
@@ -153,7 +153,7 @@ func TestSettleEdgeCaseRanges(t *testing.T) {
 
 func TestDeleteQueue(t *testing.T) {
 	s := New()
-	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1, 2)), AppendDrop(nil, 1, 2, 2))
+	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1, 2)), appendDrop(nil, 1, 2, 2))
 	fx := apply(t, s, AppendDelete(nil, 1), AppendDelete(nil, 5))
 	if !slices.Equal(fx.Settled, []Range{{1, 1, 1}, {1, 3, 3}}) || !slices.Equal(fx.Deleted, []mq.QueueID{1, 5}) {
 		t.Errorf("got %+v", fx)
@@ -166,7 +166,7 @@ func TestDeleteQueue(t *testing.T) {
 func TestApplyMalformedEntry(t *testing.T) {
 	good := AppendEntry(nil, term, 77)
 	good = AppendBatch(good, Origin{1, 1, 1}, enqueueOps(2, 1, 2))
-	good = AppendDelete(AppendPurge(AppendReserve(AppendDrop(good, 1, 1, 1), 1, 900), 2, 1, []mq.Seq{1, 2}, 3), 2)
+	good = AppendDelete(appendOlderPurge(AppendReserve(appendDrop(good, 1, 1, 1), 1, 900), 2, 1, []mq.Seq{1, 2}, 3), 2)
 	s := New()
 	want := s.AppendTo(nil)
 	var fx Effects
@@ -221,7 +221,7 @@ func TestCheckOps(t *testing.T) {
 
 func TestRestoreCorruptSnapshot(t *testing.T) {
 	s := New()
-	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3000, 1)), AppendBatch(nil, Origin{2, 1, 1}, enqueueOps(2, 2)), AppendDrop(nil, 1, 500, 1500))
+	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3000, 1)), AppendBatch(nil, Origin{2, 1, 1}, enqueueOps(2, 2)), appendDrop(nil, 1, 500, 1500))
 	good := s.AppendTo(nil)
 	r := New()
 	apply(t, r, AppendBatch(nil, Origin{9, 9, 1}, enqueueOps(1, 9)))
@@ -259,14 +259,14 @@ func TestMemoryFootprint(t *testing.T) {
 	if got := cap(q.chunks) * int(unsafe.Sizeof(chunk{})); got > 40_000 {
 		t.Errorf("a million messages take %d B", got)
 	}
-	if got := len(s.AppendTo(nil)); got > 40 {
+	if got := len(s.AppendTo(nil)); got > 48 {
 		t.Errorf("a million messages are %d B in a snapshot", got)
 	}
-	apply(t, s, AppendDrop(nil, 1, 1, q.Last()-1))
+	apply(t, s, appendDrop(nil, 1, 1, q.Last()-1))
 	if cap(q.chunks) > 64 {
 		t.Errorf("one message keeps %d chunks", cap(q.chunks))
 	}
-	apply(t, s, AppendDrop(nil, 1, 1, q.Last()))
+	apply(t, s, appendDrop(nil, 1, 1, q.Last()))
 	if cap(q.chunks) > 4 {
 		t.Errorf("an empty queue keeps %d chunks", cap(q.chunks))
 	}
@@ -357,7 +357,7 @@ func BenchmarkNext(b *testing.B) {
 		apply(b, s, AppendBatch(nil, Origin{1, 1, i + 1}, enqueueOps(1000, 1)))
 	}
 	for seq := mq.Seq(2); seq < 100_000; seq += 3 {
-		apply(b, s, AppendDrop(nil, 1, seq, seq))
+		apply(b, s, appendDrop(nil, 1, seq, seq))
 	}
 	q, seq := s.Queue(1), mq.Seq(1)
 	for b.Loop() {
@@ -386,7 +386,7 @@ func TestApplyMalformedRefusals(t *testing.T) {
 		"queues out of order": {{1, 2, Full}, {1, 1, Full}},
 	} {
 		s := New()
-		err := s.Apply(term, AppendRefusalBatch(AppendEntry(nil, term, 0), FormatKeepingKeys, o, refusals, enqueueOps(2, 1, 2, 3)), &Effects{})
+		err := s.Apply(term, appendOlderBatch(AppendEntry(nil, term, 0), partRefusalBatch, o, refusals, enqueueOps(2, 1, 2, 3)), &Effects{})
 		if err == nil || len(s.Queues()) != 0 {
 			t.Errorf("%s: applied, %v", name, err)
 		}
@@ -410,7 +410,7 @@ func TestRefusalRetention(t *testing.T) {
 	for seq := range uint64(n) {
 		// Batches without refusals do not count towards the limit.
 		apply(t, s,
-			AppendRefusalBatch(nil, FormatKeepingKeys, Origin{1, 1, 2*seq + 1}, []Refusal{{1, 0, Full}}, enqueueOps(3, 1)),
+			appendOlderBatch(nil, partRefusalBatch, Origin{1, 1, 2*seq + 1}, []Refusal{{1, 0, Full}}, enqueueOps(3, 1)),
 			AppendBatch(nil, Origin{1, 1, 2*seq + 2}, enqueueOps(1, 1)))
 	}
 	for seq := range uint64(n) {
@@ -430,13 +430,13 @@ func TestRefusalRetention(t *testing.T) {
 
 func TestSpansRoundTrip(t *testing.T) {
 	for _, runs := range [][]Span{nil, {{First: 0, Last: 0}}, {{First: 0, Last: math.MaxUint32}}, {{First: 3, Last: 4}, {First: 6, Last: 6}, {First: 100, Last: 1 << 31}}, {{First: math.MaxUint32, Last: math.MaxUint32}}} {
-		got, rest := ParseSpans(append(AppendSpans(nil, runs), 'x'))
+		got, rest := parseUntypedSpans(append(appendUntypedSpans(nil, runs), 'x'))
 		if !slices.Equal(got, runs) || string(rest) != "x" {
 			t.Errorf("%v: got %v and %q", runs, got, rest)
 		}
 	}
 	for _, b := range [][]byte{nil, {1}, {1, 0}, {2, 0, 0, 0, 0}, {2, 0, 0, 1, 0}, {200, 1, 0}, binary.AppendUvarint([]byte{1, 1}, math.MaxUint32), binary.AppendUvarint([]byte{1, 0}, math.MaxUint64)} {
-		if runs, rest := ParseSpans(b); rest != nil {
+		if runs, rest := parseUntypedSpans(b); rest != nil {
 			t.Errorf("%v was read as %v", b, runs)
 		}
 	}
@@ -452,18 +452,14 @@ func TestRestoreVersion1(t *testing.T) {
 	if err := s.Restore(old); err != nil {
 		t.Fatal(err)
 	}
-	if got := s.AppendTo(nil); !bytes.Equal(got, old) {
-		t.Errorf("snapshot without refusals = %x, want the version 1 bytes", got)
-	}
-	apply(t, s, AppendRefusalBatch(nil, FormatKeepingKeys, Origin{1, 1, 4}, []Refusal{{0, 0, Full}}, enqueueOps(1, 4096)))
-	if got := s.AppendTo(nil); got[0] != 2 {
-		t.Errorf("version = %d, want 2", got[0])
+	if got, want := s.Queues(), []mq.QueueID{4096, 8192, 12288}; !slices.Equal(got, want) {
+		t.Errorf("queues = %v, want %v", got, want)
 	}
 }
 
 func TestRestoreCorruptSnapshotWithNotes(t *testing.T) {
 	s := New()
-	apply(t, s, AppendRefusalBatch(nil, FormatKeepingKeys, Origin{1, 1, 1}, []Refusal{{0, 0, Buried}, {2, 0, Buried}, {2, 1, Full}}, enqueueOps(1500, 1, 2)),
+	apply(t, s, appendOlderBatch(nil, partRefusalBatch, Origin{1, 1, 1}, []Refusal{{0, 0, Buried}, {2, 0, Buried}, {2, 1, Full}}, enqueueOps(1500, 1, 2)),
 		AppendReturn(nil, 1, []Returned{{1, 1, 1, 2, 0}, {1, 1400, 0, 1, 0}}), AppendReturnDelayed(nil, 1, []Returned{{1, 3, 0, 1, 9}, {1, 1300, 0, 1, 1 << 50}}))
 	good := s.AppendTo(nil)
 	for n := range good {
@@ -508,7 +504,7 @@ func TestRefusedContentNotLogged(t *testing.T) {
 		{[]Refusal{{1, 0, Buried}}, 2},
 		{[]Refusal{{0, 0, Buried}, {0, 1, Full}, {1, 0, Full}}, 1},
 	} {
-		part := AppendRefusalBatch(nil, FormatKeepingKeys, Origin{1, 1, 1}, c.refusals, ops)
+		part := appendOlderBatch(nil, partRefusalBatch, Origin{1, 1, 1}, c.refusals, ops)
 		if got := bytes.Count(part, content); got != c.contents {
 			t.Errorf("%v: %d contents in the entry, want %d", c.refusals, got, c.contents)
 		}

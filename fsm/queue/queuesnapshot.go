@@ -9,104 +9,62 @@ import (
 
 // This file encodes and restores one queue. snapshot.go describes the format.
 
+// versionWithoutTurns is the snapshot version of most images. It lacks the turns of handovers and the marks by rank,
+// which are local to a cluster, and the kept messages.
+const versionWithoutTurns = 18
+
+// appendInVersion appends a queue in snapshotVersion or versionWithoutTurns. It begins with:
+//
+//	uvarint id | uvarint last seq | uvarint high water | uvarint live
+//	and, if any is live: uvarint front | runs of chunks, which cover front through the last seq
+//	run: uvarint n<<2 | kind, and for each of n bitmaps 16 x u64 little endian
 func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
-	dst = q.appendTo(dst)
-	if version >= snapshotVersionNotes {
-		dst = q.appendNotes(dst)
+	dst = q.appendWindows(q.appendNotes(q.appendTo(dst)))
+	dst = q.appendReceipts(q.appendRemovalCounts(dst))
+	dst = q.appendTransactions(q.appendClaims(q.appendHandovers(dst, version)))
+	dst = binary.AppendUvarint(dst, q.RequiredView())
+	dst = binary.AppendUvarint(dst, q.Epoch())
+	dst = binary.AppendUvarint(dst, uint64(q.promotedAt()))
+	dst = q.Stamps().AppendTo(dst)
+	if version == snapshotVersion {
+		dst = q.appendKept(q.Marks().appendRanks(dst))
 	}
-	if version >= snapshotVersionWindows {
-		dst = q.appendWindows(dst, version)
-	}
-	if version >= snapshotVersionCounting {
-		dst = q.appendHandovers(q.appendReceipts(q.appendRemovalCounts(dst)), version)
-	}
-	if version >= snapshotVersionClaims {
-		dst = q.appendClaims(dst)
-	}
-	if version >= snapshotVersionTransactions {
-		dst = q.appendTransactions(dst)
-	}
-	if version >= snapshotVersionRequiredView {
-		dst = binary.AppendUvarint(dst, q.RequiredView())
-	}
-	if version >= snapshotVersionEpochs {
-		dst = binary.AppendUvarint(dst, q.Epoch())
-	}
-	if version >= snapshotVersionMirror {
-		dst = binary.AppendUvarint(dst, uint64(q.promotedAt()))
-	}
-	if version >= snapshotVersionRecovery {
-		dst = q.Stamps().AppendTo(dst)
-	}
-	if version >= snapshotVersionRankMarks {
-		dst = q.Marks().appendRanks(dst)
-	}
-	if version >= snapshotVersionKept {
-		dst = q.appendKept(dst)
-	}
-	if version >= snapshotVersionCompacted {
-		dst = fields.AppendBool(dst, q.isCompacted()) // appendHead adds the index
-	}
-	return dst
+	return fields.AppendBool(dst, q.isCompacted()) // the caller adds the index
 }
 
-// restoreQueueInVersion reads what Queue.appendInVersion wrote.
+// restoreQueueInVersion reads a queue in any snapshot version.
 func restoreQueueInVersion(b []byte, version byte, indexing keyIndexing) (q *Queue, rest []byte, err error) {
 	q = &Queue{}
-	if b, err = q.restore(b); err == nil && version >= snapshotVersionNotes {
-		b, err = q.restoreNotes(b, version)
-	}
-	if err == nil && version >= snapshotVersionWindows {
-		b, err = q.restoreWindows(b, version, indexing)
-	}
-	if err == nil && version >= snapshotVersionCounting {
-		b = q.restoreHandovers(q.restoreReceipts(q.restoreRemovalCounts(b)), version)
-		if b == nil {
-			err = errSnapshot
-		}
-	}
-	if err == nil && version >= snapshotVersionClaims {
-		if b = q.restoreClaims(b); b == nil {
-			err = errSnapshot
-		}
-	}
-	if err == nil && version >= snapshotVersionTransactions {
-		if b = q.restoreTransactions(b); b == nil {
-			err = errSnapshot
-		}
-	}
-	if err == nil && version >= snapshotVersionRequiredView {
-		if b = q.restoreRequiredView(b); b == nil {
-			err = errSnapshot
-		}
-	}
-	if err == nil && version >= snapshotVersionEpochs {
-		if b = q.restoreEpoch(b); b == nil {
-			err = errSnapshot
-		}
-	}
-	if err == nil && version >= snapshotVersionMirror {
-		b = q.restorePromotion(b) // restoreIndex reports an error
-	}
-	if err == nil && version >= snapshotVersionRecovery {
-		b = q.restoreStamps(b)
-	}
-	if err == nil && version >= snapshotVersionRankMarks {
-		b = q.restoreRankMarks(b)
-	}
-	if err == nil && version >= snapshotVersionKept {
-		b = q.restoreKept(b)
-	}
-	if err == nil && version >= snapshotVersionCompacted {
-		if b = q.restoreIndex(b); b == nil {
-			err = errSnapshot
-		}
-	}
-	if err != nil {
+	if b, err = q.restore(b); err != nil {
 		return nil, nil, err
 	}
+
+	if version == snapshotVersion || version == versionWithoutTurns {
+		b = q.restoreDetails(b, version, indexing)
+	} else {
+		b = q.restoreOlderDetails(b, version, indexing)
+	}
+	if b == nil {
+		return nil, nil, errSnapshot
+	}
+
 	q.recomputeDigest()
 	return q, b, nil
+}
+
+// restoreDetails reads what appendInVersion writes after the live messages. Like each of its steps, it returns nil if b
+// is nil or malformed.
+func (q *Queue) restoreDetails(b []byte, version byte, indexing keyIndexing) []byte {
+	const hasTerms = true
+	b = q.restoreWindows(q.restoreNotes(b, noteBits), hasTerms, indexing)
+	b = q.restoreReceipts(q.restoreRemovalCounts(b))
+	b = q.restoreTransactions(q.restoreClaims(q.restoreHandovers(b, version)))
+	b = q.restoreEpoch(q.restoreRequiredView(b))
+	b = q.restoreStamps(q.restorePromotion(b))
+	if version == snapshotVersion {
+		b = q.restoreKept(q.restoreRankMarks(b))
+	}
+	return q.restoreIndex(b)
 }
 
 func (q *Queue) appendTo(dst []byte) []byte {

@@ -215,7 +215,7 @@ func (k *kept) appendRecall(dst []byte) []byte {
 	if k.recallQueue == nil {
 		return dst
 	}
-	return k.recallQueue.appendHandovers(k.recallQueue.appendTo(dst), snapshotVersionKept)
+	return k.recallQueue.appendHandovers(k.recallQueue.appendTo(dst), snapshotVersion)
 }
 
 // restoreRecall reads the output of appendRecall.
@@ -232,7 +232,7 @@ func (q *Queue) restoreRecall(p *fields.Reader) {
 	hidden := &Queue{}
 	rest, err := hidden.restore(p.Rest())
 	if err == nil {
-		rest = hidden.restoreHandovers(rest, snapshotVersionKept)
+		rest = hidden.restoreHandovers(rest, snapshotVersion)
 	}
 
 	lacksSet := !k.recall.IsReplay && k.findSet(k.recall.Entry) == nil

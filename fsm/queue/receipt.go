@@ -21,17 +21,16 @@ type Identity struct {
 	// After holds, for each queue of the operation, the highest lower ticket that may still be pending for
 	// that queue, or 0.
 	After []Ticket
-	// InOrder makes a queue refuse the message until it has the one in After.
-	InOrder bool
+	// anyOrder is set for an EnqueueHandover. Otherwise a queue refuses the message until it has the one in After.
+	anyOrder bool
 }
 
 // Receipt identifies a handover like Identity does, but covers all destination queues. The sender derives an
 // Identity from it for each operation.
 type Receipt struct {
-	Source  uint64
-	Ticket  Ticket
-	After   map[mq.QueueID]Ticket
-	InOrder bool
+	Source uint64
+	Ticket Ticket
+	After  map[mq.QueueID]Ticket
 }
 
 // Identity returns the identity for a subset of the queues, or nil if r is nil.
@@ -39,7 +38,7 @@ func (r *Receipt) Identity(queues []mq.QueueID) *Identity {
 	if r == nil {
 		return nil
 	}
-	id := &Identity{Source: r.Source, Ticket: r.Ticket, After: make([]Ticket, len(queues)), InOrder: r.InOrder}
+	id := &Identity{Source: r.Source, Ticket: r.Ticket, After: make([]Ticket, len(queues))}
 	for i, q := range queues {
 		id.After[i] = r.After[q]
 	}
@@ -64,7 +63,7 @@ func parseIdentity(b []byte, kind OpKind) (id *Identity, rest []byte) {
 	if b == nil || n > uint64(len(b)) {
 		return nil, nil
 	}
-	id = &Identity{Source: source, Ticket: Ticket(ticket), After: make([]Ticket, n), InOrder: kind == EnqueueInOrder}
+	id = &Identity{Source: source, Ticket: Ticket(ticket), After: make([]Ticket, n), anyOrder: kind == EnqueueHandover}
 	for i := range id.After {
 		var distance uint64
 		if distance, b = uvarint(b); distance == 0 || distance > ticket {
@@ -122,9 +121,9 @@ func (op *Op) Identity() *Identity {
 	return op.guard.identity
 }
 
-// HasPredecessor reports whether the queue has received the handover that precedes id, or none does. position is
+// hasPredecessor reports whether the queue has received the handover that precedes id, or none does. position is
 // the queue's index in the operation. q may be nil.
-func (q *Queue) HasPredecessor(id *Identity, position int) bool {
+func (q *Queue) hasPredecessor(id *Identity, position int) bool {
 	previous := Identity{Source: id.Source, Ticket: id.After[position]}
 	return previous.Ticket == 0 || q != nil && q.hasReceived(&previous)
 }
@@ -135,7 +134,7 @@ func (q *Queue) HasPredecessor(id *Identity, position int) bool {
 // from its oldest message, which has no predecessor. A repetition is never refused, because its source could conclude
 // that no queue has the message.
 func (q *Queue) isEarly(id *Identity, position int) bool {
-	return id != nil && id.InOrder && !q.HasPredecessor(id, position) && !q.hasReceived(id)
+	return id != nil && !id.anyOrder && !q.hasPredecessor(id, position) && !q.hasReceived(id)
 }
 
 // ReceivedUpTo returns the highest ticket up to which the queue needs no handover of a source. q may be nil.
@@ -223,9 +222,5 @@ func (q *Queue) restoreReceipts(b []byte) []byte {
 //	uvarint len | ...: identity | the payload of an EnqueueFenced
 func AppendEnqueueHandover(dst []byte, id *Identity, nowMs int64, windows []Window, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
 	head := appendWindows(id.appendTo(make([]byte, 0, 64)), nowMs, windows, true)
-	kind := EnqueueHandover
-	if id.InOrder {
-		kind = EnqueueInOrder
-	}
-	return appendGuarded(dst, kind, head, queues, flags, priority, expiryMs, content)
+	return appendGuarded(dst, EnqueueInOrder, head, queues, flags, priority, expiryMs, content)
 }

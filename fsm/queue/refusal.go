@@ -13,37 +13,23 @@ type Refusal struct {
 	Result  EnqueueResult // Full, Buried or Closed
 }
 
-// BatchFormat is the opcode with which a batch with refusals is logged. A leader uses the newest format that
-// the cluster's feature level allows. The older ones remain, because their logs must replay unchanged.
-type BatchFormat uint8
-
-const (
-	// FormatKeepingKeys records the exchange deduplication keys of a buried message, so that the queue discards
-	// the publisher's retry.
-	FormatKeepingKeys BatchFormat = partRefusalBatch
-	// FormatUntyped reports every refusal as Unspecified. It needs feature level 12.
-	FormatUntyped BatchFormat = partRefusalBatchNoKeys
-	// FormatTyped reports the result of each queue. It needs feature level 15.
-	FormatTyped BatchFormat = partTypedBatch
-)
-
-// AppendRefusalBatch is like AppendBatch, but some queues may refuse some of the messages. refusals must be
-// sorted by Message and then Queue, without duplicates. A message that no queue accepts is replaced by a
-// placeholder, so refused content does not grow the log.
-func AppendRefusalBatch(dst []byte, format BatchFormat, o Origin, refusals []Refusal, ops []byte) []byte {
-	switch {
-	case len(refusals) > 0:
+// AppendBatch appends a home node's batch of operations, which is applied once however often it is proposed. ops must
+// have passed CheckOps. refusals must be sorted by Message and then Queue, without duplicates. A message that no queue
+// accepts is replaced by a placeholder, so refused content does not grow the log.
+//
+//	uvarint node | uvarint incarnation | uvarint seq | uvarint n | n x (uvarint message distance | uvarint queue<<2|result) | operations
+func AppendBatch(dst []byte, o Origin, ops []byte, refusals ...Refusal) []byte {
+	if len(refusals) > 0 {
 		ops = stripRefusedMessages(ops, refusals)
-	case format != FormatTyped:
-		return AppendBatch(dst, o, ops)
 	}
+
 	n := uvarintLen(uint64(o.Node)) + uvarintLen(uint64(o.Incarnation)) + uvarintLen(o.Seq) + uvarintLen(uint64(len(refusals))) + len(ops)
 	prev := uint32(0)
 	for _, r := range refusals {
-		n += uvarintLen(uint64(r.Message-prev)) + uvarintLen(format.pack(r))
+		n += uvarintLen(uint64(r.Message-prev)) + uvarintLen(r.pack())
 		prev = r.Message
 	}
-	dst = append(dst, byte(format))
+	dst = append(dst, partTypedBatch)
 	dst = binary.AppendUvarint(dst, uint64(n))
 	dst = binary.AppendUvarint(dst, uint64(o.Node))
 	dst = binary.AppendUvarint(dst, uint64(o.Incarnation))
@@ -52,30 +38,14 @@ func AppendRefusalBatch(dst []byte, format BatchFormat, o Origin, refusals []Ref
 	prev = 0
 	for _, r := range refusals {
 		dst = binary.AppendUvarint(dst, uint64(r.Message-prev))
-		dst = binary.AppendUvarint(dst, format.pack(r))
+		dst = binary.AppendUvarint(dst, r.pack())
 		prev = r.Message
 	}
 	return append(dst, ops...)
 }
 
-// pack encodes a refusal's queue and result as one number. The older formats have one bit for the result,
-// which is set for Buried.
-func (f BatchFormat) pack(r Refusal) uint64 {
-	switch {
-	case f == FormatTyped:
-		return uint64(r.Queue)<<2 | uint64(r.Result)
-	case r.Result == Buried:
-		return uint64(r.Queue)<<1 | 1
-	}
-	return uint64(r.Queue) << 1
-}
-
-func (f BatchFormat) unpack(v uint64) (position uint64, result EnqueueResult) {
-	if f == FormatTyped {
-		return v >> 2, EnqueueResult(v & 3)
-	}
-	return v >> 1, Full + EnqueueResult(v&1)
-}
+// pack encodes a refusal's queue and result as one number.
+func (r Refusal) pack() uint64 { return uint64(r.Queue)<<2 | uint64(r.Result) }
 
 // stripRefusedMessages returns a copy of ops in which a message has neither queues nor content if all its
 // queues refuse it for one reason, and do not bury it.
@@ -139,7 +109,7 @@ func parseBatchPart(opcode byte, b []byte) (x batchPart, err error) {
 	if b == nil || n > uint64(len(b)) {
 		return x, errRefusals
 	}
-	x.refusals = refusalReader{format: BatchFormat(opcode), b: b, remaining: n}
+	x.refusals = refusalReader{opcode: opcode, b: b, remaining: n}
 	scan := x.refusals
 	for i := range n {
 		prev := scan.current
@@ -155,7 +125,7 @@ func parseBatchPart(opcode byte, b []byte) (x batchPart, err error) {
 
 // refusalReader iterates over the encoded refusals of a batch.
 type refusalReader struct {
-	format    BatchFormat
+	opcode    byte // of the batch
 	b         []byte
 	remaining uint64
 	current   Refusal
@@ -170,7 +140,10 @@ func (r *refusalReader) advance() {
 	distance, b := uvarint(r.b)
 	v, b := uvarint(b)
 	message := uint64(r.current.Message) + distance
-	position, result := r.format.unpack(v)
+	position, result := v>>2, EnqueueResult(v&3)
+	if r.opcode != partTypedBatch {
+		position, result = unpackUntyped(v)
+	}
 	r.valid = b != nil && max(distance, message, position) < 1<<32 && result != Unspecified
 	r.current, r.b = Refusal{uint32(message), uint32(position), result}, b
 }

@@ -3,7 +3,6 @@ package queue
 import (
 	"encoding/binary"
 	"errors"
-	"slices"
 
 	"warren/mq"
 )
@@ -14,8 +13,7 @@ import (
 // of an older attempt has no effect. A message is therefore never available in both groups, or lost between
 // them.
 
-// Step is the opcode of one step of a relocation attempt. All steps are idempotent. They need feature level
-// 7.
+// Step is the opcode of one step of a relocation attempt. All steps are idempotent.
 type Step uint8
 
 const (
@@ -79,33 +77,14 @@ func (s *State) AppendPartial(dst []byte, id mq.QueueID) []byte {
 }
 
 func (s *State) appendActivation(dst []byte, q *Queue) []byte {
-	version := byte(snapshotVersionTerms)
-	switch {
-	case q.HasKept():
-		version = snapshotVersionKept
-		q = q.withoutLocalState()
-	case q.hasRankMarks():
-		version = snapshotVersionRankMarks
-		q = q.withoutLocalState()
-	case q.wasPromoted(), q.hasStamps():
-		version = q.imageVersion()
-		q = q.withoutLocalState()
-	case q.hasEpoch():
-		version = snapshotVersionEpochs
-		q = q.withoutLocalState()
-	case q.hasAnnotations():
-		version = snapshotVersionAnnotations
-		q = q.withoutLocalState()
-	case q.hasClaims():
-		version = snapshotVersionClaims
-	case s.countsRemovals:
-		version = snapshotVersionCounting
+	q = q.withoutLocalState()
+	if !s.countsRemovals { // an older build has frozen the queue, and the version implies its counters
+		q.startCounting()
 	}
-	return q.appendInVersion(append(dst, version), version)
+	return q.appendInVersion(append(dst, snapshotVersion), snapshotVersion)
 }
 
-// withoutLocalState returns a copy of q without the state that the latest snapshot versions can hold, but that
-// does not move to another group.
+// withoutLocalState returns a copy of q without the state that does not move to another group.
 func (q *Queue) withoutLocalState() *Queue {
 	moved := *q
 	if q.extra != nil {
@@ -205,7 +184,7 @@ func (m *copiedMessage) next(b []byte) []byte {
 
 // restoreQueue reads what AppendQueue wrote.
 func restoreQueue(b []byte) (*Queue, error) {
-	if len(b) == 0 || !slices.Contains([]byte{snapshotVersionTerms, snapshotVersionCounting, snapshotVersionClaims, snapshotVersionAnnotations, snapshotVersionEpochs, snapshotVersionMirror, snapshotVersionRecovery, snapshotVersionRankMarks, snapshotVersionKept}, b[0]) {
+	if len(b) == 0 || !isActivationVersion(b[0]) {
 		return nil, errSnapshot
 	}
 	q, rest, err := restoreQueueInVersion(b[1:], b[0], indexNow)
@@ -217,11 +196,8 @@ func restoreQueue(b []byte) (*Queue, error) {
 
 func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 	x, _ := parseStep(kind, payload)
-	switch { // the two groups may differ in whether they count removals
-	case kind == StepActivate && x.payload[0] >= snapshotVersionCounting:
-		s.startCounting()
-	case kind == StepActivate && s.countsRemovals:
-		x.finalState.startCounting()
+	if kind == StepActivate {
+		s.alignCounting(x.finalState, x.payload[0])
 	}
 	q, done := s.Queue(x.queue), false
 	if q == nil && kind == StepFreeze { // the queue has never had a message

@@ -54,7 +54,7 @@ func TestRelocationPreservesQueue(t *testing.T) {
 				if q := source.Queue(1); q != nil && q.Last() > 0 {
 					first := mq.Seq(rapid.Uint64Range(1, uint64(q.Last())).Draw(t, "first"))
 					last := min(q.Last(), first+mq.Seq(rapid.IntRange(0, limit).Draw(t, "span")))
-					apply(t, source, AppendDrop(nil, 1, first, last), AppendReserve(nil, 1, last))
+					apply(t, source, appendDrop(nil, 1, first, last), AppendReserve(nil, 1, last))
 					if seq, ok := q.Next(last); ok {
 						apply(t, source, AppendReturn(nil, 1, []Returned{{Seq: seq, Failed: 1, Acquired: 2}}))
 					}
@@ -109,9 +109,9 @@ func TestFrozenQueueIgnoresChanges(t *testing.T) {
 	before := liveSeqs(s, 1)
 	applyStep(t, s, StepFreeze, 9, nil)
 	fx := apply(t, s, AppendBatch(nil, Origin{1, 1, 2}, append(enqueueOps(2, 2, 1), AppendSettle(nil, 1, 1, 2)...)),
-		AppendDrop(nil, 1, 3, 3), AppendPurge(nil, 1, 5, nil, 1), AppendReserve(nil, 1, 4), AppendReturn(nil, 1, []Returned{{Seq: 4, Failed: 1, Acquired: 1}}),
-		AppendMove(nil, 1, []byte("x"), []mq.Seq{4}))
-	if want := []Span{{First: 0, Last: 1}}; !slices.Equal(fx.Results[0].Refused, want) {
+		appendDrop(nil, 1, 3, 3), appendOlderPurge(nil, 1, 5, nil, 1), AppendReserve(nil, 1, 4), AppendReturn(nil, 1, []Returned{{Seq: 4, Failed: 1, Acquired: 1}}),
+		appendMove(nil, 1, []byte("x"), []mq.Seq{4}))
+	if want := []Span{{First: 0, Last: 1, Queue: 1, Result: Moved}}; !slices.Equal(fx.Results[0].Refused, want) {
 		t.Errorf("refused = %v, want %v", fx.Results[0].Refused, want)
 	}
 	if q := s.Queue(1); !slices.Equal(liveSeqs(s, 1), before) || q.HighWater() != 0 || q.HasNotes() || s.HasMoves(1) {
@@ -125,7 +125,7 @@ func TestFrozenQueueIgnoresChanges(t *testing.T) {
 			t.Error("StepUnfreeze failed")
 		}
 	}
-	if fx := apply(t, s, AppendDrop(nil, 1, 1, 5)); len(fx.Settled) != 1 {
+	if fx := apply(t, s, appendDrop(nil, 1, 1, 5)); len(fx.Settled) != 1 {
 		t.Error("settlement ignored after StepUnfreeze")
 	}
 }

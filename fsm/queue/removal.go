@@ -7,9 +7,8 @@ import (
 	"warren/mq"
 )
 
-// A group counts the messages that leave its queues, by reason. Counting starts with the first operation of
-// feature level 9 in the group's log. Before that, the log does not record reasons, and the state must stay
-// compatible with the snapshots and digests of older builds.
+// A group counts the messages that leave its queues, by reason. Counting starts with the first part of the log that
+// needs it. The older parts (legacyentry.go) record no reasons, and replay without counting.
 //
 // Acknowledgements are on the hot path, and are not counted individually. Their number is derived: all
 // assigned seqs, minus the live messages and the removals for other reasons.
@@ -24,9 +23,6 @@ type Removed struct {
 	Why   mq.Removal
 	Count uint64
 }
-
-// AppendStartCounting appends a part that starts counting. It is idempotent.
-func AppendStartCounting(dst []byte) []byte { return append(dst, partStartCounting, 0) }
 
 // AppendRemove appends the leader's removal of first..last. Messages that are not live are
 // ignored, so it may be applied twice.
@@ -44,10 +40,6 @@ func parseRemove(b []byte) (r Range, reason mq.Removal, err error) {
 	r.Queue, r.First, r.Last, err = parseRange(b[1:])
 	return r, mq.Removal(b[0]), err
 }
-
-// IsCountingRemovals reports whether the group counts removals, which it does from its first operation of
-// feature level 9.
-func (s *State) IsCountingRemovals() bool { return s.countsRemovals }
 
 func (s *State) startCounting() {
 	if s.countsRemovals {

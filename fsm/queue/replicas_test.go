@@ -46,10 +46,9 @@ func corrupt(t *rapid.T, entry []byte) []byte {
 	}
 }
 
-// snapshotRoundTrip restores s from a snapshot in a random version that can represent it. This covers the
-// versions that older builds write.
+// snapshotRoundTrip restores s from a snapshot.
 func snapshotRoundTrip(t *rapid.T, s *State) *State {
-	b := s.appendInVersion(nil, byte(rapid.IntRange(int(s.version()), max(snapshotVersionAttempts, int(s.version()))).Draw(t, "version")))
+	b := s.AppendTo(nil)
 	r := New()
 	if err := r.Restore(b); err != nil {
 		t.Fatal(err)
@@ -144,8 +143,8 @@ func sampleState(t testing.TB) *State {
 	ops := enqueueOps(2500, 1, 300)
 	ops = AppendEnqueueOnce(ops, 5, []Window{{ID: OwnWindow, Key: Key{1}}, {ID: 9, Keys: 4, ExpiresMs: 70, Key: Key{2}, Term: 6}}, []mq.QueueID{7}, 1, 2, 3, []byte("x"))
 	ops = AppendSettle(AppendSettle(AppendSettle(ops, 1, 1, 3), 1, 9, 9), 1, 1200, 1400)
-	entry := AppendBatch(nil, Origin{1, 2, 1}, ops)
-	entry = AppendRefusalBatch(entry, FormatKeepingKeys, Origin{3, 4, 1}, []Refusal{{0, 0, Buried}, {1, 0, Full}}, enqueueOps(3, 8))
+	entry := appendPlainBatch(nil, Origin{1, 2, 1}, ops)
+	entry = appendOlderBatch(entry, partRefusalBatch, Origin{3, 4, 1}, []Refusal{{0, 0, Buried}, {1, 0, Full}}, enqueueOps(3, 8))
 	entry = AppendReturnDelayed(entry, 1, []Returned{{1, 5, 1, 2, 1 << 40}, {1, 1500, 2, 3, 0}})
 	apply(t, s, AppendReserve(entry, 1, 1000))
 	return s
@@ -207,7 +206,7 @@ func BenchmarkAudit10MillionMessages(b *testing.B) {
 		apply(b, s, AppendBatch(nil, Origin{1, 1, i + 1}, enqueueOps(1000, 1)))
 	}
 	for seq := mq.Seq(2); seq < 10_000_000; seq += 500 {
-		apply(b, s, AppendDrop(nil, 1, seq, seq))
+		apply(b, s, appendDrop(nil, 1, seq, seq))
 	}
 	for b.Loop() {
 		if err := s.Audit(); err != nil {

@@ -14,8 +14,7 @@ import (
 // The index is not copied when the queue moves. The move then commits after the change, and no group serves a
 // queue before its leader's View has the move.
 
-// AppendRequireView appends an operation that raises RequiredView of q to at least index. It needs feature level
-// 18.
+// AppendRequireView appends an operation that raises RequiredView of q to at least index.
 func AppendRequireView(dst []byte, q mq.QueueID, index uint64) []byte {
 	dst = binary.AppendUvarint(append(dst, partRequireView), uint64(uvarintLen(uint64(q))+uvarintLen(index)))
 	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(q)), index)

@@ -13,7 +13,7 @@ func TestRequiredViewOnlyRisesAndSurvivesSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	apply(AppendStartCounting(AppendReserve(nil, 7, 0)))
+	apply(appendStartCounting(AppendReserve(nil, 7, 0)))
 	before, digestBefore := s.AppendTo(nil), s.Digest()
 	apply(AppendRequireView(AppendRequireView(nil, 7, 90), 7, 80))
 	if err := restored.Restore(s.AppendTo(nil)); err != nil {

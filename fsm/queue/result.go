@@ -16,7 +16,7 @@ const RefusalsKept = 32
 type EnqueueResult uint8
 
 const (
-	// Unspecified is the only refusal that a batch reports below feature level 15. At least one queue of the
+	// Unspecified is the only refusal of a batch in an older format (legacyentry.go). At least one queue of the
 	// message had one of the results below, other than Stored.
 	Unspecified EnqueueResult = iota
 	Full                      // the queue has reached its length limit
@@ -42,8 +42,8 @@ type Span struct {
 // AllQueues as Span.Queue stands for every queue of a message.
 const AllQueues mq.QueueID = 0
 
-// AreTyped reports whether spans need AppendTypedSpans.
-func AreTyped(spans []Span) bool { return len(spans) > 0 && spans[0].Result != Unspecified }
+// areTyped reports whether spans have their queues and results.
+func areTyped(spans []Span) bool { return len(spans) > 0 && spans[0].Result != Unspecified }
 
 // spanBuilder collects the spans of a batch, one message at a time.
 type spanBuilder struct {
@@ -122,103 +122,47 @@ func (s *State) HasSeenBatch(o Origin) bool {
 	return false
 }
 
-func (n *homeNode) hasTypedSpans() bool {
-	return slices.ContainsFunc(n.refusedBatches, func(b refusedBatch) bool { return AreTyped(b.spans) })
+// appendRefusedBatch appends to a snapshot: AppendTypedSpans | uvarint len | outcomes
+func appendRefusedBatch(dst []byte, r *refusedBatch) []byte {
+	return fields.AppendBytes(AppendTypedSpans(dst, r.spans), r.outcomes)
 }
 
-func (n *homeNode) hasOutcomes() bool {
-	return slices.ContainsFunc(n.refusedBatches, func(b refusedBatch) bool { return len(b.outcomes) > 0 })
+// restore reads the output of appendRefusedBatch. It returns nil if b is malformed.
+func (r *refusedBatch) restore(b []byte) []byte {
+	r.spans, b = ParseTypedSpans(b)
+	p := fields.Read(b)
+	r.outcomes = slices.Clone(p.Bytes())
+	if p.Err() != nil {
+		return nil
+	}
+	return b[len(b)-len(p.Rest()):]
 }
 
-// appendRefusedBatches appends a node's refusals in a snapshot version:
-//
-//	uvarint batches, each: uvarint seq | AppendSpans or, from snapshotVersionClosing, AppendTypedSpans
-//	                       | from snapshotVersionCompacted: uvarint len | outcomes
-func appendRefusedBatches(dst []byte, batches []refusedBatch, version byte) []byte {
-	appendSpans := AppendSpans
-	if version >= snapshotVersionClosing {
-		appendSpans = AppendTypedSpans
-	}
-	dst = binary.AppendUvarint(dst, uint64(len(batches)))
-	for _, batch := range batches {
-		dst = appendSpans(binary.AppendUvarint(dst, batch.seq), batch.spans)
-		if version >= snapshotVersionCompacted {
-			dst = fields.AppendBytes(dst, batch.outcomes)
-		}
-	}
-	return dst
-}
-
-func (n *homeNode) restoreRefusedBatches(b []byte, version byte) ([]byte, error) {
-	parseSpans := ParseSpans
-	if version >= snapshotVersionClosing {
-		parseSpans = ParseTypedSpans
-	}
+// restoreRefusedBatches reads a node's refusals in a snapshot. It returns nil if b is malformed.
+func (n *homeNode) restoreRefusedBatches(b []byte, restoreBatch func(*refusedBatch, []byte) []byte) []byte {
 	batches, b := uvarint(b)
-	if b == nil || batches > RefusalsKept {
-		return nil, errSnapshot
+	if batches > RefusalsKept {
+		return nil
 	}
+
 	for range batches {
 		var r refusedBatch
 		r.seq, b = uvarint(b)
 		if k := len(n.refusedBatches); b == nil || r.seq > n.lastBatch || k > 0 && n.refusedBatches[k-1].seq >= r.seq {
-			return nil, errSnapshot
+			return nil
 		}
-		if r.spans, b = parseSpans(b); version >= snapshotVersionCompacted {
-			p := fields.Read(b)
-			if r.outcomes = slices.Clone(p.Bytes()); p.Err() != nil {
-				return nil, errSnapshot
-			}
-			b = b[len(b)-len(p.Rest()):]
-		}
+
+		b = restoreBatch(&r, b)
 		if len(r.spans)+len(r.outcomes) == 0 {
-			return nil, errSnapshot
+			return nil
 		}
 		r.sum = r.digest()
 		n.refusedBatches = append(n.refusedBatches, r)
 	}
-	return b, nil
+	return b
 }
 
-// AppendSpans appends spans whose result is Unspecified. They must be ascending and not adjacent.
-//
-//	uvarint spans, each: uvarint distance from the previous span | uvarint last-first
-func AppendSpans(dst []byte, spans []Span) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(spans)))
-	next := uint32(0)
-	for _, r := range spans {
-		dst = binary.AppendUvarint(dst, uint64(r.First-next))
-		dst = binary.AppendUvarint(dst, uint64(r.Last-r.First))
-		next = r.Last
-	}
-	return dst
-}
-
-// ParseSpans reads what AppendSpans wrote. rest is nil if b is malformed.
-func ParseSpans(b []byte) (spans []Span, rest []byte) {
-	n, b := uvarint(b)
-	if b == nil || n > uint64(len(b))/2 {
-		return nil, nil
-	}
-	next := uint64(0)
-	for i := range n {
-		var distance, length uint64
-		distance, b = uvarint(b)
-		length, b = uvarint(b)
-		if b == nil || i > 0 && distance < 2 || distance > 1<<32-1 || length > 1<<32-1 {
-			return nil, nil
-		}
-		first := next + distance
-		next = first + length
-		if next > 1<<32-1 {
-			return nil, nil
-		}
-		spans = append(spans, Span{First: uint32(first), Last: uint32(next)})
-	}
-	return spans, b
-}
-
-// AppendTypedSpans is like AppendSpans, but includes the queues and results. It needs feature level 15.
+// AppendTypedSpans appends the spans of a batch.
 //
 //	uvarint spans, each: uvarint distance from the previous First | uvarint last-first | uvarint queue | uvarint result
 func AppendTypedSpans(dst []byte, spans []Span) []byte {
@@ -250,7 +194,7 @@ func ParseTypedSpans(b []byte) (spans []Span, rest []byte) {
 			return nil, nil
 		}
 		x := Span{uint32(first), uint32(first + length), mq.QueueID(id), EnqueueResult(result)}
-		if len(spans) > 0 && AreTyped(spans) != (x.Result != Unspecified) {
+		if len(spans) > 0 && areTyped(spans) != (x.Result != Unspecified) {
 			return nil, nil
 		}
 		spans = append(spans, x)

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
-	"slices"
 	"sort"
 
 	"warren/internal/fields"
@@ -66,7 +65,7 @@ func ReadStamps(p *fields.Reader) (s Stamps) {
 	return s
 }
 
-// AppendStamp appends a part that stamps the messages in the rest of its entry. It needs feature level 24.
+// AppendStamp appends a part that stamps the messages in the rest of its entry.
 func AppendStamp(dst []byte, stamp uint32) []byte {
 	return binary.BigEndian.AppendUint32(append(dst, partStamp, stampBytes), stamp)
 }
@@ -77,9 +76,6 @@ func parseStamp(payload []byte) (uint32, error) {
 	}
 	return binary.BigEndian.Uint32(payload), nil
 }
-
-// HasStamps reports whether any queue has had a stamped message.
-func (s *State) HasStamps() bool { return slices.ContainsFunc(s.sortedQueues, (*Queue).hasStamps) }
 
 // Stamps returns the stamps of all live messages, and of recent ones. They are valid until the next Apply.
 func (q *Queue) Stamps() Stamps {
@@ -128,11 +124,8 @@ func (q *Queue) restoreStamps(b []byte) []byte {
 
 // imageVersion returns the snapshot version of the queue's image.
 func (q *Queue) imageVersion() byte {
-	switch {
-	case q.HasKept():
-		return snapshotVersionKept
-	case q.hasStamps():
-		return snapshotVersionRecovery
+	if q.HasKept() {
+		return snapshotVersion
 	}
-	return snapshotVersionMirror
+	return versionWithoutTurns
 }

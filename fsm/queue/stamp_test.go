@@ -30,7 +30,7 @@ func TestQueueKeepsOnlyLiveAndRecentStamps(t *testing.T) {
 	p := newMirrorPair(t)
 	for i := range uint32(100) {
 		p.enqueueStamped(1 + i)
-		p.apply(p.primary, AppendDrop(nil, 1, 2, 100))
+		p.apply(p.primary, appendDrop(nil, 1, 2, 100))
 	}
 	if got := p.primary.Queue(1).Stamps(); len(got) != 1+recentStamps || got.Of(1) != 1 {
 		t.Errorf("stamps: %v", got)

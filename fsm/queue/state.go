@@ -18,11 +18,11 @@ type State struct {
 	bitmaps      bitmapPool
 	digestSum    uint64       // sum of the queues' digests, excluding changes to queues in dirty
 	dirty        []*Queue     // queues changed since the last Digest
-	moves        []move       // pending moves, sorted by queue and seq; only below level 9
+	moves        []move       // pending moves, sorted by queue and seq; see legacymove.go
 	tombstones   []mq.QueueID // the latest closed queues that were deleted, oldest first; see IsClosed
 
 	streamMode     bool   // see SetStreamMode
-	countsRemovals bool   // see IsCountingRemovals
+	countsRemovals bool   // see removal.go
 	sourceID       uint64 // see Source
 	lastTicket     Ticket
 	entryStamp     uint32 // of the entry that is being applied, and otherwise 0
@@ -92,28 +92,12 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 		case partNameBranch:
 			name, _ := parseNameBranch(payload)
 			s.nameBranch(name, term)
-		case partBatch, partRefusalBatch, partRefusalBatchNoKeys, partTypedBatch:
-			if opcode == partTypedBatch {
-				s.startCounting()
-			}
-			batch, _ := parseBatchPart(opcode, payload)
-			if uint64(batch.origin.Incarnation) < s.Fence() {
-				continue // its node drops it when it registers again
-			}
-			result, n := s.admitBatch(batch.origin)
-			if n != nil {
-				result.Refused, result.Outcomes = s.applyOps(n, batch.ops, &batch.refusals, fx)
-				n.recordResult(batch.origin.Seq, result.Refused, result.Outcomes)
-			}
-			fx.Results = append(fx.Results, result)
+		case partTypedBatch:
+			s.startCounting()
+			s.applyBatch(opcode, payload, fx)
 		case partStamp:
 			s.startCounting()
 			s.entryStamp, _ = parseStamp(payload)
-		case partDrop:
-			id, first, last, _ := parseRange(payload)
-			s.settle(id, first, last, mq.Acknowledged, fx)
-		case partStartCounting:
-			s.startCounting()
 		case partKeepTurns:
 			s.startCounting()
 			s.keepTurns()
@@ -126,10 +110,10 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			if op, _ := parseHandover(payload); decidedTerm == term {
 				s.applyHandover(&op, term, fx)
 			}
-		case partPurge, partPurgeReady:
+		case partPurgeReady:
 			if decidedTerm == term {
 				p, _ := parsePurge(payload)
-				s.purge(p, opcode == partPurgeReady, fx)
+				s.purge(p, true, fx)
 			}
 		case partClose:
 			if op, _ := parseClose(payload); decidedTerm == term {
@@ -160,11 +144,6 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			number, incarnation, _ := parseDiscardPartial(payload)
 			s.discardPartial(number, incarnation)
 			s.rollBackAll(incarnation, fx)
-		case partMove, partCancelMove:
-			if decidedTerm == term {
-				m, _ := parseMove(payload, opcode == partMove)
-				s.applyMove(m, opcode == partMove, fx)
-			}
 		case byte(StepPrepare), byte(StepCopy), byte(StepActivate), byte(StepFreeze), byte(StepUnfreeze), byte(StepDiscard):
 			if Step(opcode) != StepFreeze || decidedTerm == term {
 				s.applyRelocationStep(Step(opcode), payload, fx)
@@ -175,6 +154,8 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			continue // it applies to the next part
 		case partTrashQueue, partErase, partKeepAcks, partEraseAcks, partRecall, partCancelRecall:
 			s.applyKeptPart(opcode, payload, decidedTerm == term, fx)
+		default:
+			s.applyOlderPart(opcode, payload, decidedTerm == term, fx)
 		}
 
 		if s.nextRemoval.Queue != 0 {
@@ -184,6 +165,20 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 	}
 	s.entryStamp, s.entryMs, s.nextRemoval = 0, 0, trashOp{}
 	return nil
+}
+
+func (s *State) applyBatch(opcode byte, payload []byte, fx *Effects) {
+	batch, _ := parseBatchPart(opcode, payload)
+	if uint64(batch.origin.Incarnation) < s.Fence() {
+		return // its node drops it when it registers again
+	}
+
+	result, n := s.admitBatch(batch.origin)
+	if n != nil {
+		result.Refused, result.Outcomes = s.applyOps(n, batch.ops, &batch.refusals, fx)
+		n.recordResult(batch.origin.Seq, result.Refused, result.Outcomes)
+	}
+	fx.Results = append(fx.Results, result)
 }
 
 // admitBatch returns the result for a batch. It also returns the node if the batch is next in sequence and
@@ -215,7 +210,7 @@ func (s *State) admitBatch(o Origin) (Result, *homeNode) {
 // applyOps applies the operations of a batch from n, with the leader's refusals. It returns the results other
 // than Stored, and the outcomes of writes.
 func (s *State) applyOps(n *homeNode, ops []byte, refusals *refusalReader, fx *Effects) (_ []Span, outcomes []byte) {
-	results := spanBuilder{typed: refusals.format == FormatTyped}
+	results := spanBuilder{typed: refusals.opcode == partTypedBatch}
 	message, enqueuedStart := uint32(0), len(fx.Enqueued)
 	for len(ops) > 0 {
 		opcode, payload, rest, _ := nextPart(ops)
@@ -245,7 +240,7 @@ func (s *State) applyOps(n *homeNode, ops []byte, refusals *refusalReader, fx *E
 		fx.flushIfPriorityChanges(&e)
 		enqueuedStart = len(fx.Enqueued)
 		if guard != nil {
-			guard.omitBuriedKeys = refusals.format != FormatKeepingKeys
+			guard.omitBuriedKeys = !keepsBuriedKeys(refusals.opcode)
 		}
 		position := uint32(0)
 		for ids := e.queues; len(ids) > 0; position++ {

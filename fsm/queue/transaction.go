@@ -18,8 +18,7 @@ import (
 // handovers of the latter. Otherwise it drops the publishes.
 //
 // The decision is one step of one log, so it is all or nothing, and a message is settled by at most one
-// transaction. Dropping staged messages is always safe, because their Commit then fails. Transactions need
-// feature level 18.
+// transaction. Dropping staged messages is always safe, because their Commit then fails.
 
 // TransactionID identifies a transaction. Its home node chooses it randomly.
 type TransactionID uint64
@@ -48,7 +47,7 @@ type CommitOp struct {
 	Staged uint64 // the number of its publishes
 	// Acknowledged and Rejected are ascending, and have no seq in common.
 	Acknowledged, Rejected []mq.Seq
-	Annotated              []AnnotatedRejects // from feature level 19 on
+	Annotated              []AnnotatedRejects
 }
 
 // AnnotatedRejects holds the annotations that a commit prepends to those of some of its rejected messages.

@@ -55,7 +55,7 @@ func TestCommitThatFailsChangesNothing(t *testing.T) {
 		want   EnqueueResult
 	}{
 		"expired":           {AppendRemove(nil, source, 2, 2, mq.Expired), 1, Conflict},
-		"purged":            {AppendPurge(nil, source, 2, []mq.Seq{1}, 1), 1, Conflict},
+		"purged":            {appendOlderPurge(nil, source, 2, []mq.Seq{1}, 1), 1, Conflict},
 		"rejected":          {AppendBatch(nil, Origin{2, 2, 1}, AppendReject(nil, source, 2, 2)), 1, Conflict},
 		"being handed over": {AppendHandover(nil, &HandoverOp{Stage: Begin, Queue: source, Seqs: []mq.Seq{2}, Address: []byte("x")}), 1, Conflict},
 		"closed":            {AppendClose(nil, &CloseOp{Queue: source}), 1, Closed},
@@ -87,7 +87,7 @@ func TestTransactionEndsWithItsLastMessage(t *testing.T) {
 			t.Errorf("counted %v for a transaction queue", fx.Removed)
 		}
 	}
-	if s.HasTransaction(id, 7) || s.version() >= snapshotVersionTransactions {
+	if s.HasTransaction(id, 7) || slices.ContainsFunc(s.transactionQueues(), (*Queue).hasTransactions) {
 		t.Error("the transaction outlives its messages")
 	}
 }

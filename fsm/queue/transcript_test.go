@@ -122,7 +122,7 @@ func encodePart(t *testing.T, part string) []byte {
 	switch f[0] {
 	case "batch":
 		o, ops := parseBatchLine(t, part)
-		return AppendBatch(nil, o, ops)
+		return appendPlainBatch(nil, o, ops)
 	case "refuse":
 		var refusals []Refusal
 		for pair := range strings.SplitSeq(f[1], ",") {
@@ -132,7 +132,7 @@ func encodePart(t *testing.T, part string) []byte {
 			refusals = append(refusals, Refusal{uint32(parseNumber(t, message)), uint32(parseNumber(t, position)), result})
 		}
 		o, ops := parseBatchLine(t, strings.Replace(part, f[1], "", 1))
-		return AppendRefusalBatch(nil, FormatKeepingKeys, o, refusals, ops)
+		return appendOlderBatch(nil, partRefusalBatch, o, refusals, ops)
 	case "enq":
 		return AppendEnqueue(nil, parseNumbers[mq.QueueID](t, f[1]), Persistent, 0, 0, []byte(f[2]))
 	case "settle":
@@ -140,7 +140,7 @@ func encodePart(t *testing.T, part string) []byte {
 		return AppendSettle(nil, q(), first, last)
 	case "drop":
 		first, last := span()
-		return AppendDrop(nil, q(), first, last)
+		return appendDrop(nil, q(), first, last)
 	case "return":
 		return AppendReturn(nil, q(), parseReturns(t, q(), f[2]))
 	case "past":
@@ -155,11 +155,11 @@ func encodePart(t *testing.T, part string) []byte {
 		if len(f) > 4 {
 			except = parseNumbers[mq.Seq](t, f[4])
 		}
-		return AppendPurge(nil, q(), mq.Seq(parseNumber(t, f[2])), except, parseNumber(t, f[3]))
+		return appendOlderPurge(nil, q(), mq.Seq(parseNumber(t, f[2])), except, parseNumber(t, f[3]))
 	case "delete":
 		return AppendDelete(nil, q())
 	case "move":
-		return AppendMove(nil, q(), []byte(f[3]), parseNumbers[mq.Seq](t, f[2]))
+		return appendMove(nil, q(), []byte(f[3]), parseNumbers[mq.Seq](t, f[2]))
 	case "stay":
 		return AppendCancelMove(nil, q(), parseNumbers[mq.Seq](t, f[2]))
 	}

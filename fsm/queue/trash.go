@@ -28,7 +28,7 @@ const (
 	ByPurge
 	BySelection // an operator has deleted these messages
 	ByPolicy
-	ByChange // of the queue's arguments; from feature level 29 on
+	ByChange // of the queue's arguments
 )
 
 // Trashing describes a removal whose messages go to the trash.

@@ -37,7 +37,7 @@ type Window struct {
 	// highest that it has seen, because a deposed leader's message may arrive after its key was evicted. If
 	// Keys is 0, the window also refuses a second message with the highest term. Restoring a backup relies on
 	// that rule, by using each message's position as its Term. No build sent such windows before
-	// LevelBackups, so older logs replay unchanged.
+	// there were restores, so older logs replay unchanged.
 	Term uint64
 }
 
@@ -343,8 +343,7 @@ func (guard *enqueueGuard) hasDuplicateWindow() bool {
 
 // AppendEnqueueOnce appends an enqueue that skips each queue that has the key of any of windows. windows must
 // be non-empty, with distinct IDs. nowMs is the home node's clock; keys that have expired by then are
-// ignored. If a window has a Term, or OwnWindow has a limit, the operation is an EnqueueFenced, which older
-// versions cannot read.
+// ignored. If a window has a Term, or OwnWindow has a limit, the operation is an EnqueueFenced.
 //
 //	uvarint len | ...: varint NowMs | uvarint n | n x (uvarint id | uvarint keys | varint ExpiresMs | key) | enqueue
 //	EnqueueFenced: the same, with uvarint term before each key
@@ -433,16 +432,13 @@ func parseWindow(b []byte, withTerms bool) (w Window, rest []byte) {
 
 // appendWindows appends the queue's windows:
 //
-//	uvarint windows, each: uvarint id | uvarint keys, each: key | varint ExpiresMs | uvarint seq
-//	and, since snapshotVersionTerms, uvarint term after id
-func (q *Queue) appendWindows(dst []byte, version byte) []byte {
+//	uvarint windows, each: uvarint id | uvarint term | uvarint keys, each: key | varint ExpiresMs | uvarint seq
+func (q *Queue) appendWindows(dst []byte) []byte {
 	windows := q.windows()
 	dst = binary.AppendUvarint(dst, uint64(len(windows)))
 	for _, w := range windows {
 		dst = binary.AppendUvarint(dst, w.id)
-		if version >= snapshotVersionTerms {
-			dst = binary.AppendUvarint(dst, w.term)
-		}
+		dst = binary.AppendUvarint(dst, w.term)
 		dst = w.appendKeys(dst)
 	}
 	return dst
@@ -462,24 +458,25 @@ func (w *window) appendKeys(dst []byte) []byte {
 	return dst
 }
 
-func (q *Queue) restoreWindows(b []byte, version byte, indexing keyIndexing) ([]byte, error) {
+// restoreWindows reads the output of appendWindows. It returns nil if b is malformed.
+func (q *Queue) restoreWindows(b []byte, hasTerms bool, indexing keyIndexing) []byte {
 	n, b := uvarint(b)
 	if b == nil || n > windowsMax {
-		return nil, errSnapshot
+		return nil
 	}
 	for range n {
 		id, rest := uvarint(b)
 		term := uint64(0)
-		if version >= snapshotVersionTerms {
+		if hasTerms {
 			term, rest = uvarint(rest)
 		}
 		w := &window{id: id, term: term}
 		if b = w.restoreKeys(rest, q, indexing); b == nil || q.window(id) != nil {
-			return nil, errSnapshot
+			return nil
 		}
 		q.addWindow(w)
 	}
-	return b, nil
+	return b
 }
 
 // restoreKeys reads what appendKeys wrote. It returns nil if b is malformed.

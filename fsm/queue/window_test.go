@@ -57,7 +57,7 @@ func (l *dedupLog) resend() []Span {
 func (l *dedupLog) settle(first, last mq.Seq) {
 	l.t.Helper()
 	var fx Effects
-	if err := l.s.Apply(1, AppendDrop(AppendEntry(nil, 1, 0), 1, first, last), &fx); err != nil {
+	if err := l.s.Apply(1, appendDrop(AppendEntry(nil, 1, 0), 1, first, last), &fx); err != nil {
 		l.t.Fatal(err)
 	}
 }
@@ -223,22 +223,6 @@ func TestEnqueueOnceIgnoresOwnWindowLimit(t *testing.T) {
 	}
 }
 
-// A state without windows is written in a version that older builds can read.
-func TestSnapshotVersionWithWindows(t *testing.T) {
-	l := &dedupLog{t: t, s: New()}
-	if v := l.s.AppendTo(nil)[0]; v != snapshotVersion {
-		t.Errorf("version = %d, want snapshotVersion", v)
-	}
-	l.enqueue("a", 0, Window{ID: 7, Keys: 1})
-	if v := l.s.AppendTo(nil)[0]; v != snapshotVersionWindows {
-		t.Errorf("version = %d, want snapshotVersionWindows", v)
-	}
-	l.enqueue("b", 0, Window{ID: 7, Keys: 1, Term: 1})
-	if v := l.s.AppendTo(nil)[0]; v != snapshotVersionTerms {
-		t.Errorf("version = %d, want snapshotVersionTerms", v)
-	}
-}
-
 // A message that names a window twice could produce a snapshot that cannot be restored, so CheckOps rejects
 // it. Apply still accepts such a message if it is already in the log.
 func TestCheckOpsRejectsDuplicateWindow(t *testing.T) {
@@ -287,18 +271,18 @@ func TestCheckOpsMalformedEnqueueOnce(t *testing.T) {
 func TestBuriedMessageKeys(t *testing.T) {
 	exchange, source := Window{ID: 7, Keys: 10}, Window{ID: 2, Keys: 10, Term: 1}
 	for name, c := range map[string]struct {
-		format      BatchFormat
+		format      byte
 		window      Window
 		wantKeyKept bool
 	}{
-		"exchange window":            {FormatUntyped, exchange, false},
-		"own window":                 {FormatUntyped, Window{ID: OwnWindow}, false},
-		"source group window":        {FormatUntyped, source, true},
-		"exchange window, older log": {FormatKeepingKeys, exchange, true},
+		"exchange window":            {partRefusalBatchNoKeys, exchange, false},
+		"own window":                 {partRefusalBatchNoKeys, Window{ID: OwnWindow}, false},
+		"source group window":        {partRefusalBatchNoKeys, source, true},
+		"exchange window, older log": {partRefusalBatch, exchange, true},
 	} {
 		l := &dedupLog{t: t, s: New(), seq: 1}
 		ops := AppendEnqueueOnce(nil, 0, []Window{c.window}, []mq.QueueID{1}, 0, 0, 0, []byte("body"))
-		if err := l.s.Apply(1, AppendRefusalBatch(AppendEntry(nil, 1, 0), c.format, Origin{1, 1, 1}, []Refusal{{Result: Buried}}, ops), &Effects{}); err != nil {
+		if err := l.s.Apply(1, appendOlderBatch(AppendEntry(nil, 1, 0), c.format, Origin{1, 1, 1}, []Refusal{{Result: Buried}}, ops), &Effects{}); err != nil {
 			t.Fatal(err)
 		}
 		l.restart()

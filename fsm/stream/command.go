@@ -17,11 +17,11 @@ const (
 	commandTrim        = 4  // uvarint first offset
 	commandImport      = 5  // uvarint source | Part
 	commandRaiseOffset = 6  // name | uvarint offset
-	commandStage       = 7  // chunk. Since feature level 23
-	commandMirror      = 8  // see Stream.MirrorCommand. Since feature level 23
-	commandRescue      = 12 // chunk. Since feature level 24
+	commandStage       = 7  // chunk
+	commandMirror      = 8  // see Stream.MirrorCommand
+	commandRescue      = 12 // chunk
 
-	// These need feature level 28; see trash.go.
+	// See trash.go.
 	commandTrimObserved   = 13 // uvarint from | uvarint first offset
 	commandTrimToTrash    = 14 // uvarint first offset | uvarint stamp | queue.Trashing
 	commandUndo           = 15 // uvarint entry | uvarint into

@@ -16,7 +16,7 @@ import (
 // reader in a gap continues after it, so neither skips a new message.
 
 const (
-	// GapEndMin is the lowest offset that can follow a gap. No stream reaches it below feature level 24, so older
+	// GapEndMin is the lowest offset that can follow a gap. No stream reaches it without a gap, so older
 	// logs replay unchanged.
 	GapEndMin = 100_000_000_000_000
 	// fallbackGap is the size of a gap if the clock is behind the stream's offsets.

@@ -5,8 +5,7 @@ import (
 	"warren/mq/chunk"
 )
 
-// Rescue returns the command that appends the messages of a former primary's chunk at new offsets, reusing buf. It
-// needs feature level 24.
+// Rescue returns the command that appends the messages of a former primary's chunk at new offsets, reusing buf.
 func Rescue(buf []byte, c chunk.Chunk) mq.Content {
 	return append(beginCommand(buf, commandRescue), c...)
 }

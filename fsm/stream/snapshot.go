@@ -3,7 +3,6 @@ package stream
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"warren/internal/fields"
 	"warren/mq"
@@ -17,33 +16,14 @@ import (
 //	  | segments, each: first | term | index | first time | last time | end | bytes
 //	  | marks, each: offset | time | position
 //	  | imported: source | steps | next
-//	  | publishers | offsets
-const (
-	snapshotVersion = 1
-	// Version 2 adds the gaps at the end of each stream. It is written only if a stream has one (feature level 24).
-	snapshotVersionGaps = 2
-	// Version 3 then adds what Stream.appendTrash writes, likewise only if a stream has any (feature level 28).
-	snapshotVersionTrash = 3
-)
+//	  | publishers | offsets | Stream.appendGaps | Stream.appendTrash
+const snapshotVersion = 3
 
 // AppendTo appends the state.
 func (s *State) AppendTo(dst []byte) []byte {
-	version := byte(snapshotVersion)
-	if slices.ContainsFunc(s.sortedStreams, (*Stream).hasGaps) {
-		version = snapshotVersionGaps
-	}
-	if slices.ContainsFunc(s.sortedStreams, (*Stream).hasTrash) {
-		version = snapshotVersionTrash
-	}
-	dst = appendUints(append(dst, version), uint64(len(s.byID)))
+	dst = appendUints(append(dst, snapshotVersion), uint64(len(s.byID)))
 	for _, st := range s.sortedStreams {
-		dst = st.appendTo(dst)
-		if version >= snapshotVersionGaps {
-			dst = st.appendGaps(dst)
-		}
-		if version >= snapshotVersionTrash {
-			dst = st.appendTrash(dst)
-		}
+		dst = st.appendTrash(st.appendGaps(st.appendTo(dst)))
 	}
 	return dst
 }
@@ -79,8 +59,8 @@ func appendUints(dst []byte, values ...uint64) []byte {
 func Restore(b []byte) (*State, error) {
 	s, p := New(), fields.Read(b)
 	version := p.Byte()
-	if version < snapshotVersion || version > snapshotVersionTrash {
-		return nil, fmt.Errorf("restore streams: the state has version %d, but this version of Warren reads only up to %d", version, snapshotVersionTrash)
+	if version == 0 || version > snapshotVersion {
+		return nil, fmt.Errorf("restore streams: the state has version %d, but this version of Warren reads only up to %d", version, snapshotVersion)
 	}
 	for n := p.Count(); n > 0 && p.Err() == nil; n-- {
 		st := &Stream{id: mq.QueueID(p.Uint()), config: readConfig(&p), nextOffset: p.Uint(), lastChunk: p.Uint()}
@@ -88,11 +68,11 @@ func Restore(b []byte) (*State, error) {
 		st.importProgress = ImportProgress{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
 		st.publishers.restore(&p)
 		st.offsets.restore(&p)
-		if version >= snapshotVersionGaps {
+		if version == snapshotVersion {
 			st.restoreGaps(&p)
-		}
-		if version >= snapshotVersionTrash {
 			st.restoreTrash(&p)
+		} else {
+			st.restoreOlderEnd(&p, version)
 		}
 		if s.byID[st.id] != nil {
 			p.Fail()

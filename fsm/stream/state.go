@@ -121,7 +121,7 @@ func (s *State) Digest() (sum uint64) {
 		sum += mix(uint64(st.id), stats.First, stats.Next, stats.LastChunk, uint64(stats.LastMs), uint64(stats.Bytes), uint64(stats.Segments),
 			uint64(len(st.marks)), uint64(st.config.SegmentBytes), uint64(st.config.FilterBytes), st.publishers.sum, st.offsets.sum,
 			st.importProgress.Source, st.importProgress.Steps, st.importProgress.Next)
-		sum += st.resumeOffset + st.digestTrash() // 0 in the states that older builds can read
+		sum += st.resumeOffset + st.digestTrash()
 	}
 	return sum
 }

@@ -15,7 +15,7 @@ import (
 // stream is to have them, the group's leader appends them there instead, and records its progress in a Join.
 //
 // A deleted stream that the trash keeps is an ordinary stream here; only the metadata know of its deletion. All
-// commands of this file need feature level 28, and may be repeated.
+// commands of this file may be repeated.
 
 // KeptSet holds the segments that one policy has trimmed.
 type KeptSet struct {

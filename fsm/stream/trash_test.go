@@ -91,9 +91,24 @@ func TestDeletionRemovesKeptFiles(t *testing.T) {
 	}
 }
 
-func TestStateWithoutTrashKeepsItsFormat(t *testing.T) {
-	if version := sampleGroup(t).AppendTo(nil)[0]; version != snapshotVersion {
-		t.Errorf("the snapshot has version %d", version)
+func TestOlderSnapshotsRestoreTheSameState(t *testing.T) {
+	g := sampleGroup(t)
+	for _, version := range []byte{1, versionGaps} {
+		older := appendUints([]byte{version}, uint64(len(g.sortedStreams)))
+		for _, st := range g.sortedStreams {
+			older = st.appendTo(older)
+			if version == versionGaps {
+				older = st.appendGaps(older)
+			}
+		}
+
+		restored, err := Restore(older)
+		if err != nil {
+			t.Fatalf("version %d: %v", version, err)
+		}
+		if restored.Digest() != g.Digest() || !bytes.Equal(restored.AppendTo(nil), g.AppendTo(nil)) {
+			t.Errorf("version %d restores another state", version)
+		}
 	}
 }
 

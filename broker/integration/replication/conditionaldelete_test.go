@@ -108,8 +108,8 @@ func TestPublishDuringFailedConditionalDeleteIsKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		testwait.For(t, "confirm and delivery", func() bool { return acks.Outcome(1) == mq.Confirmed && len(in.All()) == 1 })
-		if st := shard.Status(0); st.Blocked+st.BlockedBatches > 0 {
-			t.Errorf("%d queues and %d batches are blocked, want none", st.Blocked, st.BlockedBatches)
+		if st := shard.Status(0); st.BlockedBatches > 0 {
+			t.Errorf("%d batches are blocked, want none", st.BlockedBatches)
 		}
 		m.Mu.Lock()
 		m.Failing = false
@@ -128,7 +128,7 @@ func TestIfEmptyCountsUncommittedMessage(t *testing.T) {
 	<-blocked // the message is proposed but not applied
 	done := brokertest.DeleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
 	shard := h.Nodes[0].Shard(1)
-	testwait.For(t, "the delete request", func() bool { return shard.Status(0).Blocked == 1 })
+	testwait.For(t, "the delete request", func() bool { return shard.Status(h.Nodes[0].View().Queue("/", "q").ID).Deleting })
 	release()
 	brokertest.WantCode(t, <-done, mq.PreconditionFailed, "not empty")
 	testwait.For(t, "confirm", func() bool { return acks.Outcome(1) == mq.Confirmed })

@@ -142,8 +142,8 @@ func TestLateAckDoesNotLeakHandoverSlot(t *testing.T) {
 		h.SetLeader(2, h.Nodes[2])
 		testwait.For(t, "dead letter", func() bool { return s.ReadyCount(t, "dead") == 1 })
 		testwait.For(t, "the batch result", func() bool { pending, _ := h.Nodes[0].PendingBytes(2, ""); return pending == 0 })
-		if n := shard.Status(0).DeadLettersDone; n != 0 {
-			t.Errorf("DeadLettersDone = %d, want 0", n)
+		if n := shard.Status(d.Queue).Withdrawn; n != 0 {
+			t.Errorf("Withdrawn = %d, want 0", n)
 		}
 	})
 }

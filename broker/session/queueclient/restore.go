@@ -118,7 +118,7 @@ func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, anyRefused bo
 
 func restoredMessage(q *meta.Queue, sourceID uint64, stored *mq.Stored) outbox.Message {
 	m := outbox.Message{
-		Flags: stored.Flags &^ (queue.Refusable | queue.RefuseIfDeleted | queue.WaitsInLine | queue.StreamCommand), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
+		Flags: stored.Flags &^ (queue.Refusable | queue.WaitsInLine | queue.StreamCommand), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
 		Windows: []queue.Window{{ID: sourceID | queue.RestoreWindowBit, Term: uint64(stored.Seq)}},
 	}
 	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(stored.Seq))

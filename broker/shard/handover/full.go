@@ -7,7 +7,6 @@ import (
 	"warren/broker/peer"
 	"warren/broker/route"
 	"warren/broker/route/address"
-	"warren/fsm/meta"
 	"warren/fsm/queue"
 )
 
@@ -62,14 +61,12 @@ func (c *Sender) noteCapacity(l *list, r *route.ParcelResult) {
 	case r.IsTaken():
 		l.arrived = l.reported
 	case r.Unknown || l.line != nil: // in line, a refusal means only that the message was larger than its place
-	case r.Result == queue.Full || r.Result == queue.Unspecified: // the only refusal below feature level 15
+	case r.Result == queue.Full:
 		c.markFull(l)
 	}
 }
 
-func (c *Sender) hasLines() bool {
-	return c.transit.Peers != nil && c.node.View().Level() >= meta.LevelLines
-}
+func (c *Sender) hasLines() bool { return c.transit.Peers != nil }
 
 // mustWaitInLine reports whether a list that waits gets its next places from the queue's leader. That leader
 // recognizes the messages by their ticket.
@@ -256,7 +253,6 @@ func (c *Sender) giveUp(entries []entry, outcome Outcome) {
 		l.entries.remove(orders[l])
 		l.ending++
 	}
-	c.upgrade.routed -= len(entries)
 	c.resumeHeldBack()
 	c.shard.Flush()
 	c.shard.AfterApplied(func() {

@@ -1,66 +1,51 @@
 package handover
 
 import (
-	"slices"
-
-	"warren/broker/route"
-	"warren/broker/topology/arguments"
-	"warren/fsm/meta"
-	"warren/fsm/queue"
+	"warren/broker/route/address"
 	"warren/mq"
 )
 
-// This file slows a Sender down where the cluster's feature level lacks a mechanism. It has no effect from
-// meta.LevelOrderedHandovers on.
+// The moves that an older build has logged have no ticket. A destination deduplicates them by a window of keys, so only
+// a limited number may be unfinished at a time.
 
-// oldBuildBatchesMax is how many full batches of waiting messages a group routes while an older build may become its
-// leader. Such a build takes about 600 bytes for each message.
-const oldBuildBatchesMax = 64
-
-type upgradeLimits struct {
+type olderMoves struct {
 	heldBack []*reader
-	routed   int // messages in lists
-	ended    int // unrecorded handovers whose outcome is not committed
+	ended    int // their outcome is not committed
 }
 
-// awaitsResults reports whether a list must wait for the results of what the outboxes have, because its destination
-// would not refuse a message that overtakes them.
-func (c *Sender) awaitsResults(l *list) bool {
-	if l.inFlight == 0 || c.node.View().Level() >= meta.LevelOrderedHandovers {
-		return false
-	}
-	return len(c.outgoing) == 0 || l.firstTag < c.outgoing[0].Tag
+// ResendOlderMove continues a move that the log has as a queue.Moving.
+func (c *Sender) ResendOlderMove(id mq.QueueID, to *address.Address, seq mq.Seq) {
+	c.ensureSource(id).begin(to.Append(nil, nil), []mq.Seq{seq}, false)
+	c.Lookup(id, seq).mayBeStored = true
+	c.schedule(&c.sources[id].reader)
 }
+
+// HasOlderMoves reports whether a queue has unfinished moves from ResendOlderMove.
+func (c *Sender) HasOlderMoves(id mq.QueueID) bool { return c.sourceOf(id).nUnrecorded > 0 }
 
 // holdBackSource reports whether a source must not route now. It then gets another turn when entries leave a list.
 func (c *Sender) holdBackSource(s *source) bool {
-	if s.nUnrecorded > 0 && c.sources[s.id] == s { // a source of copies is not in the map
-		return c.holdBackIf(&s.reader, c.mayExceedDedupWindow())
-	}
-	return c.holdBackIf(&s.reader, c.hasTooManyTickets(s))
-}
-
-func (c *Sender) hasTooManyTickets(s *source) bool {
-	return c.node.View().Level() < meta.LevelOrderedHandovers && c.upgrade.routed >= oldBuildBatchesMax*c.limits.window && s.hasBlockedList()
+	hasOlderMoves := s.nUnrecorded > 0 && c.sources[s.id] == s // a source of copies is not in the map
+	return hasOlderMoves && c.holdBackIf(&s.reader, c.mayExceedDedupWindow())
 }
 
 // holdBackList is like holdBackSource, for a list.
 func (c *Sender) holdBackList(l *list) bool {
-	return c.holdBackIf(&l.reader, c.upgrade.ended >= c.limits.window)
+	return c.holdBackIf(&l.reader, c.olderMoves.ended >= c.limits.window)
 }
 
 func (c *Sender) holdBackIf(r *reader, condition bool) bool {
 	if condition {
-		r.busy, c.upgrade.heldBack = true, append(c.upgrade.heldBack, r)
+		r.busy, c.olderMoves.heldBack = true, append(c.olderMoves.heldBack, r)
 	}
 	return condition
 }
 
 func (c *Sender) resumeHeldBack() {
-	for _, r := range c.upgrade.heldBack {
+	for _, r := range c.olderMoves.heldBack {
 		c.resume(r)
 	}
-	c.upgrade.heldBack = nil
+	c.olderMoves.heldBack = nil
 }
 
 // mayExceedDedupWindow reports whether more handovers without a ticket could make a destination forget one that a
@@ -71,15 +56,5 @@ func (c *Sender) mayExceedDedupWindow() bool {
 			return true
 		}
 	}
-	return c.upgrade.ended >= c.limits.window
-}
-
-// mayHaveBuried reports whether an untyped refusal, below feature level 15, may mean that one of the queues
-// has buried the message. If the metadata have changed since it was packed, the queues' rules are unknown.
-func (c *Sender) mayHaveBuried(m *message, r *route.ParcelResult) bool {
-	v := c.node.View()
-	return r.Result == queue.Unspecified && slices.ContainsFunc(r.Queues, func(id mq.QueueID) bool {
-		q := v.QueueByID(id)
-		return v.Index() != m.viewIndex || q == nil || arguments.RulesOf(q).DeadLetterRefused
-	})
+	return c.olderMoves.ended >= c.limits.window
 }

@@ -9,7 +9,6 @@ import (
 	"warren/broker/peer"
 	"warren/broker/route"
 	"warren/broker/route/address"
-	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
 )
@@ -47,7 +46,6 @@ type list struct {
 	inFlightBytes int
 	overdueBytes  int        // see markOverdue
 	group         mq.GroupID // to which they were sent
-	firstTag      uint64     // of the oldest parcel since none was in flight
 
 	timer      *time.Timer
 	retryDelay time.Duration
@@ -78,7 +76,6 @@ func (c *Sender) ensureList(id mq.QueueID) *list {
 // assignOrder prepares an entry that is about to join its lists.
 func (c *Sender) assignOrder(e entry) entry {
 	c.lastOrder++
-	c.upgrade.routed++
 	e.order, e.sinceMs = c.lastOrder, c.nowMs()
 	return e
 }
@@ -178,7 +175,6 @@ func (c *Sender) passHead(l *list) (n int) {
 		if e.isInList() {
 			c.shard.Blocked(e.path.source.id)
 		} else {
-			c.upgrade.routed--
 			c.finish(e)
 		}
 	}
@@ -200,7 +196,7 @@ func (e entry) isInList() bool {
 
 // countSendable moves list.next to the next entry that needs sending, and returns how many may be sent from there.
 func (c *Sender) countSendable(l *list) int {
-	if l.places == 0 || l.ending > 0 || l.inFlightBytes >= c.windowBytes() || c.awaitsResults(l) {
+	if l.places == 0 || l.ending > 0 || l.inFlightBytes >= c.windowBytes() {
 		return 0
 	}
 	for l.next < l.entries.count && l.entries.at(l.next).isDone() {
@@ -241,12 +237,10 @@ func (c *Sender) send(m *message) {
 
 // newReceipt returns the identity by which destinations order and deduplicate a message, or nil if it has none.
 func (c *Sender) newReceipt(m *message) *queue.Receipt {
-	level := c.node.View().Level()
-	_, inMemory := c.group.Local()
-	if m.ticket == 0 || inMemory && level < meta.LevelHandovers { // such a group has tickets before others can read them
+	if m.ticket == 0 {
 		return nil
 	}
-	return &queue.Receipt{Source: c.state.Source(), Ticket: m.ticket, After: map[mq.QueueID]queue.Ticket{}, InOrder: level >= meta.LevelOrderedHandovers}
+	return &queue.Receipt{Source: c.state.Source(), Ticket: m.ticket, After: map[mq.QueueID]queue.Ticket{}}
 }
 
 // takeSlot puts a message in flight for a list, which may be nil, if it is the next that the list may send.
@@ -263,7 +257,7 @@ func (c *Sender) takeSlot(l *list, g mq.GroupID, m *message, p *route.Parcel) bo
 		p.Receipt.After[l.queue] = l.previousTicket()
 	}
 	if l.inFlight == 0 {
-		l.group, l.firstTag = g, p.Tag
+		l.group = g
 	}
 	s := l.entries.at(l.next)
 	s.inFlight, s.bodyBytes = m, int64(len(p.Content.Body()))
@@ -316,7 +310,7 @@ func (c *Sender) handleResult(r *route.ParcelResult) {
 		c.charge(m, 0)
 	}
 	x := m.path.source.tracked[m.seq]
-	if x != nil && (r.IsTaken() || r.Unknown || c.mayHaveBuried(m, r)) {
+	if x != nil && (r.IsTaken() || r.Unknown) {
 		x.mayBeStored = true
 	}
 	for _, id := range r.Queues {

@@ -170,7 +170,7 @@ func (c *Sender) mayBeFull(id mq.QueueID) bool {
 // isRouting reports whether more messages are about to join the lists, from sources whose messages have waited.
 func (c *Sender) isRouting() bool {
 	for _, s := range c.sources {
-		if s.pending.count+len(s.routing) > 0 && (s.hadDrop || s.hasBlockedList()) && !c.hasTooManyTickets(s) {
+		if s.pending.count+len(s.routing) > 0 && (s.hadDrop || s.hasBlockedList()) {
 			return true
 		}
 	}

@@ -102,7 +102,8 @@ type Sender struct {
 	inFlight map[uint64]*message    // by tag
 	outgoing []route.Parcel         // in flight, and not passed to the outboxes yet
 	loader   loader
-	upgrade  upgradeLimits
+
+	olderMoves olderMoves
 
 	lastOrder uint64 // see entry.order
 	lastTag   uint64 // identifies a parcel, or a request for places

@@ -85,35 +85,33 @@ func (s *source) unroutedPath(encoded []byte, recorded bool) *path {
 	return s.ensurePath(s.unroutedPaths, encoded, recorded)
 }
 
-// Send begins the handover of seqs, which must be ascending and, unless they are copied, withdrawn from consumers. If
-// record is set, the handover is written to the log.
-func (c *Sender) Send(id mq.QueueID, to *address.Address, seqs []mq.Seq, record bool) {
-	var s *source
-	if to.Why == address.Copied { // the originals stay in their queue, and may have handovers of their own
-		s = c.newSource(id)
-	} else {
-		s = c.ensureSource(id)
-	}
+// Send begins the handover of seqs, which must be ascending and, unless they are copied, withdrawn from consumers.
+func (c *Sender) Send(id mq.QueueID, to *address.Address, seqs []mq.Seq) {
 	encoded := to.Append(nil, nil)
-	if record {
-		c.shard.Propose(queue.AppendHandover(nil, &queue.HandoverOp{Stage: queue.Begin, Queue: id, Seqs: seqs, Address: encoded}))
+	if to.Why == address.Copied { // the originals stay in their queue, and may have handovers of their own
+		s := c.newSource(id)
+		s.begin(encoded, seqs, false)
+		c.schedule(&s.reader)
+		return
 	}
-	p := s.unroutedPath(encoded, record)
+
+	s := c.ensureSource(id)
+	c.shard.Propose(queue.AppendHandover(nil, &queue.HandoverOp{Stage: queue.Begin, Queue: id, Seqs: seqs, Address: encoded}))
+	s.begin(encoded, seqs, true)
+	c.schedule(&s.reader)
+}
+
+// begin adds messages with an encoded address to those that are to be routed. recorded is Transfer.Recorded.
+func (s *source) begin(encoded []byte, seqs []mq.Seq, recorded bool) {
+	p := s.unroutedPath(encoded, recorded)
 	for _, seq := range seqs {
-		if record {
+		if recorded {
 			s.uncommitted[seq] = p
 		}
 		e := entry{path: p, seq: seq}
 		s.track(e)
 		s.pending.push(e)
 	}
-	c.schedule(&s.reader)
-}
-
-// Resend continues a move that an earlier leader logged below feature level 9.
-func (c *Sender) Resend(id mq.QueueID, to *address.Address, seq mq.Seq) {
-	c.Send(id, to, []mq.Seq{seq}, false)
-	c.Lookup(id, seq).mayBeStored = true
 }
 
 // Inherit continues the handovers of earlier leaders: those with a ticket in the order of tickets, and then the others

@@ -66,9 +66,6 @@ func (c *Sender) Blocked(id mq.QueueID) int {
 	if s == nil || s.unroutable.entries.count == 0 && !s.hasBlockedList() {
 		return 0
 	}
-	if s.nUnrecorded > 0 { // each takes much memory, so those that cannot be routed yet must throttle their queue
-		return c.countHandovers(s) - s.pending.count
-	}
 	return c.countHandovers(s)
 }
 
@@ -104,14 +101,10 @@ func (c *Sender) WasRefused(id mq.QueueID, seq mq.Seq) bool {
 // HasUncommittedBegin reports whether the Begin of some handover of a queue is not committed yet.
 func (c *Sender) HasUncommittedBegin(id mq.QueueID) bool { return len(c.sourceOf(id).uncommitted) > 0 }
 
-// HasUnloggedHandovers reports whether a queue has handovers that are in this leader's memory only.
-func (c *Sender) HasUnloggedHandovers(id mq.QueueID) bool { return c.sourceOf(id).nUnrecorded > 0 }
-
-// Backlog returns the number of queues with messages to route, and of unrecorded handovers whose outcome is not
-// committed.
-func (c *Sender) Backlog() (queues, ended int) {
+// Backlog returns the number of queues with messages to route.
+func (c *Sender) Backlog() (queues int) {
 	for _, s := range c.sources {
 		queues += min(1, s.pending.count)
 	}
-	return queues, c.upgrade.ended
+	return queues
 }

@@ -12,7 +12,7 @@ type Transfer struct {
 	Source mq.QueueID
 	Seq    mq.Seq
 	// Recorded is set if the handover is in the group's log (queue.Handover), so that a later leader finishes
-	// it. A copy, and any handover below feature level 9, exists only in this leader's memory.
+	// it. A copy exists only in this leader's memory; see also legacymove.go.
 	Recorded bool
 	Ticket   queue.Ticket // set when it ends, if it was routed
 	Cycle    string       // set when it ends; see route.Parcel
@@ -60,7 +60,7 @@ func (c *Sender) untrack(s *source, seq mq.Seq) {
 	}
 	s.nUnrecorded--
 	if x.ended {
-		c.upgrade.ended--
+		c.olderMoves.ended--
 		c.resumeHeldBack()
 	}
 }
@@ -98,7 +98,7 @@ func (c *Sender) endWithCycle(e entry, outcome Outcome, cycle string) {
 	case x == nil:
 		x = newTransfer(e)
 	case !x.Recorded:
-		c.upgrade.ended++
+		c.olderMoves.ended++
 	}
 	x.Ticket, x.Cycle, x.ended = e.ticket, cycle, true
 	s.progressMs = c.nowMs()

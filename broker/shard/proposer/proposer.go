@@ -70,8 +70,8 @@ type Options struct {
 	Prefix func(dst []byte) []byte
 	// Scarcity, if set, returns the share of entryPace that applies; see settings.Config.CPUScarcity.
 	Scarcity func() float64
-	Stamp    func() uint32 // if set, returns the stamp of new messages, or 0; see queue.AppendStamp
-	Resend   func()        // called after a failed proposal: the nodes must resend their unanswered batches
+	Stamp    uint32 // the stamp of new messages, or 0; see queue.AppendStamp
+	Resend   func() // called after a failed proposal: the nodes must resend their unanswered batches
 }
 
 // Proposer builds and proposes the entries of one term.
@@ -101,15 +101,14 @@ type Part struct {
 	Ops            []byte
 	Frame          []byte // the buffer that contains Ops; returned to the pool once Ops is copied into an entry; may be nil
 	Refusals       []queue.Refusal
-	After          []byte            // operations of the leader that follow a node's batch in its entry, and are not repeated
-	Format         queue.BatchFormat // of a node's batch
-	Own            bool              // the operations are the leader's
-	Idle           bool              // no client waits for the commit: the part has only settlements, or a high-water mark that is not needed yet
-	Passenger      bool              // the part is Own and Idle, and causes no entry of its own until ExpediteOwn
-	DeferrableAcks int               // if not 0, the part is Idle, only acknowledges that many messages, and may wait for an expected publish
-	Messages       int               // the messages that a node's batch adds to queues
-	Applied        func()            // for an Own part: called when it and all earlier parts are applied
-	Last           bool              // the part ends its entry: it is slow to apply, or it deletes a queue, and a deletion is unordered with the enqueues of the same entry
+	After          []byte // operations of the leader that follow a node's batch in its entry, and are not repeated
+	Own            bool   // the operations are the leader's
+	Idle           bool   // no client waits for the commit: the part has only settlements, or a high-water mark that is not needed yet
+	Passenger      bool   // the part is Own and Idle, and causes no entry of its own until ExpediteOwn
+	DeferrableAcks int    // if not 0, the part is Idle, only acknowledges that many messages, and may wait for an expected publish
+	Messages       int    // the messages that a node's batch adds to queues
+	Applied        func() // for an Own part: called when it and all earlier parts are applied
+	Last           bool   // the part ends its entry: it is slow to apply, or it deletes a queue, and a deletion is unordered with the enqueues of the same entry
 }
 
 // New returns a Proposer, which proposes nothing until Run is called.
@@ -262,7 +261,9 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	// can wait inside Raft while leadership is lost and won again.
 	entry = queue.AppendEntry(p.allocate(size+len(prefix)+32), p.o.Term, p.o.NowMs())
 	entry = append(entry, prefix...)
-	entry = p.appendStamp(entry)
+	if p.o.Stamp != 0 && len(p.batches) > 0 {
+		entry = queue.AppendStamp(entry, p.o.Stamp)
+	}
 	before := p.queued
 	for i := range p.parts[:n] {
 		x := &p.parts[i]
@@ -274,7 +275,7 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 			entry = append(entry, x.Ops...)
 			own = append(own, *x)
 		} else {
-			entry = queue.AppendRefusalBatch(entry, x.Format, x.Origin, x.Refusals, x.Ops)
+			entry = queue.AppendBatch(entry, x.Origin, x.Ops, x.Refusals...)
 		}
 		entry = append(entry, x.After...)
 		p.o.Buffers.Put(x.Frame) // if the proposal fails, the node resends the batch
@@ -290,16 +291,6 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	}
 	p.inFlight++
 	return entry, own
-}
-
-func (p *Proposer) appendStamp(entry []byte) []byte {
-	if p.o.Stamp == nil || len(p.batches) == 0 {
-		return entry
-	}
-	if stamp := p.o.Stamp(); stamp != 0 {
-		return queue.AppendStamp(entry, stamp)
-	}
-	return entry
 }
 
 // dropParts removes the first n parts. It moves the others only if they are few: each deletion of a

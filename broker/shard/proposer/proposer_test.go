@@ -18,7 +18,7 @@ import (
 func TestDeletionEndsItsEntry(t *testing.T) {
 	p := newProposer(1, nil)
 	del := Part{Ops: queue.AppendDelete(nil, 5), Own: true, Last: true}
-	drop := Part{Ops: queue.AppendDrop(nil, 6, 1, 1), Own: true}
+	drop := Part{Ops: queue.AppendRemove(nil, 6, 1, 1, mq.Purged), Own: true}
 	for _, x := range []Part{drop, del, drop, drop} {
 		p.Add(x)
 	}
@@ -179,7 +179,7 @@ func TestLargeBatchDoesNotWait(t *testing.T) {
 func TestOwnPartDoesNotWait(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		p := newPacedProposer(1, entryPace/4)
-		p.Add(Part{Ops: queue.AppendDrop(nil, 6, 1, 1), Own: true})
+		p.Add(Part{Ops: queue.AppendRemove(nil, 6, 1, 1, mq.Purged), Own: true})
 		if entry, _ := p.nextEntry(); entry == nil {
 			t.Fatal("the leader's own part was delayed to wait for batches")
 		}
@@ -240,7 +240,7 @@ func TestOwnPartsRetriedInOrder(t *testing.T) {
 			var inFlight [][]Part
 			for i := range pipeline.DepthMax + 1 {
 				added = append(added, i)
-				p.Add(Part{Ops: queue.AppendDrop(nil, 6, 1, 1), Own: true, Applied: func() { applied = append(applied, i) }})
+				p.Add(Part{Ops: queue.AppendRemove(nil, 6, 1, 1, mq.Purged), Own: true, Applied: func() { applied = append(applied, i) }})
 				if entry, own := p.nextEntry(); entry != nil {
 					inFlight = append(inFlight, own)
 				}

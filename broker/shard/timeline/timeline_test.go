@@ -40,7 +40,7 @@ func (r *replica) publish(ms int64, n int, queues ...mq.QueueID) {
 }
 
 func (r *replica) settle(ms int64, id mq.QueueID, first, last mq.Seq) {
-	r.apply(queue.AppendDrop(queue.AppendEntry(nil, 1, ms), id, first, last))
+	r.apply(queue.AppendRemove(queue.AppendEntry(nil, 1, ms), id, first, last, mq.Purged))
 }
 
 func (r *replica) wantTime(id mq.QueueID, seq mq.Seq, wantMs int64, wantExact bool) {

@@ -59,8 +59,6 @@ func ParseResponse(b []byte) (resp Response, err error) {
 	resp.Imported = stream.ImportProgress{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
 	resp.Stats.FirstMs, resp.Stats.LastMs, resp.Stats.Bytes = p.Int(), p.Int(), p.Int()
 	resp.HasSequence, resp.HasOffset = p.Bool(), p.Bool()
-	if p.More() { // older versions know no gaps
-		resp.Stats.LastGap = stream.ReadGaps(&p)
-	}
+	resp.Stats.LastGap = stream.ReadGaps(&p)
 	return resp, p.Err()
 }
