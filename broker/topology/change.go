@@ -208,7 +208,10 @@ func (t *Editor) recordFormerUse(ctx context.Context, q *meta.Queue, d *meta.Que
 // checkDeclaredFormer validates the declaration of a queue that begins with former declarations.
 func checkDeclaredFormer(d *meta.QueueDeclare, former []mq.FormerDeclaration) error {
 	q := meta.Queue{VHost: d.VHost, Name: d.Name, Former: former}
-	return q.CheckFormerCount()
+	if err := q.CheckFormerCount(); err != nil { // a nil *mq.Error is not a nil error
+		return err
+	}
+	return nil
 }
 
 // PlanChange is Editor.PlanChange for any queue.
