@@ -1,6 +1,7 @@
 package brokertest
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"math"
@@ -72,6 +73,7 @@ func BuildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 	t.Helper()
 	h := &Cluster{T: t, Groups: map[mq.GroupID]*Log{}}
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
+	level := meta.LevelNewest
 	for i := range n {
 		node := &Node{ID: mq.NodeID(fmt.Sprintf("node%d", i+1)), Cluster: h, ConnectedTo: map[mq.NodeID]bool{}, DisconnectedAt: map[mq.NodeID]time.Time{}}
 		node.Cond = sync.NewCond(&node.Mu)
@@ -84,6 +86,7 @@ func BuildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 		}
 		o := broker.Options{Clock: wallclock.Func(func() int64 { return time.Now().UnixMilli() }), Log: log.With("node", node.ID), TransientPager: node.TransientPager}
 		tune(i, &o)
+		level = min(level, cmp.Or(o.Level, level)) // a cluster has the level of its oldest build
 		node.Broker = broker.New(node, o)
 		h.Nodes = append(h.Nodes, node)
 	}
@@ -121,7 +124,7 @@ func BuildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 	for range groups {
 		clusterInit.Groups = append(clusterInit.Groups, replicas)
 	}
-	if _, err := h.Nodes[0].Propose(t.Context(), meta.SetLevel(meta.LevelNewest), clusterInit, meta.WantTrash()); err != nil {
+	if _, err := h.Nodes[0].Propose(t.Context(), meta.SetLevel(level), clusterInit, meta.WantTrash()); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range h.Nodes {

@@ -10,6 +10,7 @@ import (
 
 	"warren/internal/testwait"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -195,7 +196,13 @@ func WithHeaders(kv ...any) format.Properties {
 func (s *Client) PublishTo(t *testing.T, exchange, key, body string, ttlMs int64) {
 	t.Helper()
 	acks := NewConfirms()
-	content := append(mq.NewContent(exchange, key, []byte{0, 0}, len(body)), body...)
+
+	var properties basic.Properties
+	if ttlMs >= 0 { // the leader reads the TTL from the message, when it commits
+		properties = basic.Properties{Present: basic.HasExpiration, Expiration: strconv.FormatInt(ttlMs, 10)}
+	}
+
+	content := append(mq.NewContent(exchange, key, basic.Append(nil, properties), len(body)), body...)
 	o, err := s.Publish(t.Context(), &mq.Publish{Content: content, ExpirationMs: ttlMs, Confirm: acks, Tag: 1})
 	if err != nil || o != mq.Pending {
 		t.Fatalf("publish: %v, %v", o, err)

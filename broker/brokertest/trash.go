@@ -6,12 +6,16 @@ import (
 	"time"
 
 	"warren/broker/admin/trash"
+	"warren/fsm/meta"
 )
 
 // WithTrash runs a test in simulated time, on a NewRelocationCluster of three nodes with two groups.
 func WithTrash(t *testing.T, test func(t *testing.T, h *Cluster)) {
 	RunSimulated(t, func(t *testing.T) { test(t, NewRelocationCluster(t, 3, 2)) })
 }
+
+// TurnTrashOff sets the retention to 0. The trash keeps nothing more, and the nodes soon erase what it has.
+func (h *Cluster) TurnTrashOff() { h.Administer(meta.SetTrashRetention(0)) }
 
 // ListTrash returns the entries of the trash, newest first.
 func (n *Node) ListTrash(t *testing.T) []*trash.Entry {

@@ -112,7 +112,7 @@ func TestDelayedMessageRoutedToCC(t *testing.T) {
 	})
 }
 
-func TestDeadLetterRoutedToCCUnlessKeyReplaced(t *testing.T) {
+func TestDeadLetterRoutedToCCAndBCCUnlessKeyReplaced(t *testing.T) {
 	for _, replaced := range []bool{false, true} {
 		h := brokertest.NewCluster(t, 2, 2)
 		s := h.Nodes[0].Connect(t)
@@ -137,7 +137,7 @@ func TestDeadLetterRoutedToCCUnlessKeyReplaced(t *testing.T) {
 		testwait.For(t, "the dead letter", func() bool { got, _ = s.Drain(t, "other"); return len(got) == 1 })
 		ccBodies, _ := s.Drain(t, "cc")
 		bccBodies, _ := s.Drain(t, "bcc")
-		if want := 1; replaced && len(ccBodies) != 0 || !replaced && len(ccBodies) != want || len(bccBodies) != 0 {
+		if want := map[bool]int{false: 1, true: 0}[replaced]; len(ccBodies) != want || len(bccBodies) != want {
 			t.Errorf("key replaced=%v: wrong number of dead letters: %d by CC, %d by BCC", replaced, len(ccBodies), len(bccBodies))
 		}
 	}

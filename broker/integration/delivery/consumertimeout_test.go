@@ -87,9 +87,10 @@ func TestShortTimeoutAlongsideLongTimeout(t *testing.T) {
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: brokertest.Args("x-consumer-timeout", int32(3600_000))}, longTimeoutInbox)
 		s.PublishTo(t, "", "q", "kept", -1)
 		testwait.For(t, "the first delivery", func() bool { return len(longTimeoutInbox.All()) == 1 })
-		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: brokertest.Args("x-consumer-timeout", int32(200))}, shortTimeoutInbox)
+		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2, Args: brokertest.Args("x-consumer-timeout", int32(200))}, shortTimeoutInbox)
 		s.PublishTo(t, "", "q", "overdue", -1)
 		testwait.For(t, "the first recall", func() bool { return len(shortTimeoutInbox.recalled()) >= 1 })
+		s.PublishTo(t, "", "q", "also overdue", -1) // on probation, the consumer skips the first
 		testwait.For(t, "the second recall", func() bool { return len(shortTimeoutInbox.recalled()) >= 2 })
 		if len(longTimeoutInbox.recalled()) != 0 {
 			t.Error("recalled from a consumer with a long timeout")

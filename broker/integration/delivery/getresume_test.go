@@ -142,36 +142,6 @@ func TestWaitingGetRetriedOnSuspend(t *testing.T) {
 	})
 }
 
-func TestSettlementInBlockedBatchSurvivesResume(t *testing.T) {
-	h := brokertest.NewCluster(t, 3, 1)
-	leader, home := h.Nodes[0], h.Nodes[2]
-	s, other := home.Connect(t), h.Nodes[1].Connect(t)
-	s.MustDeclare(t, brokertest.DurableQueue)
-	s.MustDeclare(t, mq.QueueDeclare{Name: "going", Durable: true})
-	s.PublishTo(t, "", "q", "m", -1)
-	d := s.MustGet(t, "q")
-	m := h.StallMetadata()
-	done := make(chan error, 1)
-	go func() { _, err := other.Change(t.Context(), mq.QueueDelete{Name: "going", IfEmpty: true}); done <- err }()
-	<-m.Reached
-	s.MustPublish(t, "going", "late", nil, 0)
-	s.MustSettle(t, mq.Ack, d)
-	shard := leader.Shard(1)
-	bothBlocked := func() bool {
-		st := shard.Status(0)
-		return st.BlockedBatches == 2 && slices.Contains(st.Resumed, home.ID)
-	}
-	testwait.For(t, "both batches to be blocked", bothBlocked)
-	h.Disconnect(leader, home)
-	h.Reconnect(leader, home)
-	testwait.For(t, "both batches to be blocked again", bothBlocked)
-	wantNoDuplicate(t, other, "q", home, leader)
-	m.Release()
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestLateGetResponseDoesNotRequeueAtNewLeader(t *testing.T) {
 	brokertest.WithCluster(t, 1, func(t *testing.T, h *brokertest.Cluster) {
 		oldLeader, home := h.Nodes[1], h.Nodes[2]

@@ -304,42 +304,29 @@ func TestSweepDeletesOrphanedExclusiveQueue(t *testing.T) {
 	})
 }
 
-func TestPendingDeadLettersThrottleQueue(t *testing.T) {
+// A dead letter whose handover is in the log does not count towards shard.WithdrawnMax.
+func TestLoggedDeadLettersDoNotThrottleQueue(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 3, 2)
 		brokertest.SetUpDeadLettering(t, h)
 		h.RemoveLeader(2)
-		s := h.Nodes[0].Connect(t)
-		in, acks := brokertest.NewInbox(), brokertest.NewConfirms()
+		s, in := h.Nodes[0].Connect(t), brokertest.NewInbox()
 		const n = shard.WithdrawnMax + 1000
-		for i := range n {
-			s.MustPublish(t, "q", "m", acks, uint64(i+1))
-		}
-		testwait.For(t, "confirms", func() bool { return acks.Count() == n })
+		s.PublishNumbers(t, "q", n)
+
 		s.MustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 100}, in)
 		done := 0
-		reject := func() bool {
-			ds := in.All()
-			if done < len(ds) {
-				s.MustSettle(t, mq.Discard, ds[done:]...)
-				s.Drained(ds[0].Consumer, len(ds)-done, 0)
+		testwait.For(t, "all rejections", func() bool {
+			if ds := in.All()[done:]; len(ds) > 0 {
+				s.MustSettle(t, mq.Discard, ds...)
+				s.Drained(ds[0].Consumer, len(ds), 0)
+				done += len(ds)
 			}
-			done = len(ds)
-			return done >= shard.WithdrawnMax
-		}
-		testwait.For(t, "rejections", reject)
-		for range 50 {
-			h.Nodes[0].DrainInbox()
-			reject()
-		}
-		replica := h.Nodes[0].Shard(h.Nodes[0].View().Queue("/", "q").Group)
-		h.Nodes[0].DrainInbox()
-		withdrawn := replica.Status(h.Nodes[0].View().Queue("/", "q").ID).Withdrawn
-		if withdrawn > shard.WithdrawnMax+100 {
-			t.Errorf("withdrawn = %d, want about %d at most", withdrawn, shard.WithdrawnMax)
-		}
+			return done == n
+		})
+
 		h.SetLeader(2, h.Nodes[2])
-		testwait.For(t, "the remaining messages", func() bool { reject(); return done == n })
+		testwait.For(t, "the dead letters", func() bool { return s.ReadyCount(t, "dead") == n })
 	})
 }
 

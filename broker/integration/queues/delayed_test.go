@@ -215,6 +215,7 @@ func TestExchangeDeletionRemovesDelayedMessages(t *testing.T) {
 		s := h.Nodes[2].Connect(t)
 		s.PublishWithHeaders(t, "later", "k", "m", brokertest.Args(format.DelayHeader, int32(3600_000)))
 		s.MustChange(t, mq.ExchangeDelete{Name: "later"})
+		h.TurnTrashOff() // it keeps the messages
 		for _, n := range h.Nodes {
 			testwait.For(t, "the internal queue to be removed", func() bool { return len(n.State(t, 1).Queues()) == 0 })
 		}

@@ -77,6 +77,7 @@ func TestQueueBytes(t *testing.T) {
 func TestDeletedQueueCountersDropped(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 3, 1)
+		h.TurnTrashOff() // the snapshot must lack the queue
 		oldLeader, newLeader := h.Nodes[0], h.Nodes[1]
 		h.SetLeader(1, oldLeader)
 		s := h.Nodes[2].Connect(t)

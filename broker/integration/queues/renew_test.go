@@ -7,7 +7,6 @@ import (
 
 	"warren/broker/brokertest"
 	"warren/fsm/meta"
-	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -31,7 +30,7 @@ func (k *fakeToken) Until() time.Time            { return k.until }
 const expiredReason = "CONNECTION_FORCED - the credentials of user 'someone' have expired"
 
 func TestRenewReplacesRightsAndExpiry(t *testing.T) {
-	simtime.Test(t, func(t *testing.T) {
+	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 1, 1)
 		var client closeRecorder
 		login := func(exchange string) mq.User {
@@ -68,7 +67,7 @@ func TestRenewReplacesRightsAndExpiry(t *testing.T) {
 }
 
 func TestRefusedConnectionHasNoExpiry(t *testing.T) {
-	simtime.Test(t, func(t *testing.T) {
+	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 1, 1)
 		h.SetLimit(t, meta.VHostLimitsSetting("/"), `{"max-connections":0}`)
 		var client closeRecorder
@@ -96,7 +95,7 @@ func (k *slowToken) Use(vhost, kind, name, permission string) error {
 
 // The links of an AMQP 1.0 connection publish and renew concurrently.
 func TestRouteCheckedBeforeRenewalIsNotCached(t *testing.T) {
-	simtime.Test(t, func(t *testing.T) {
+	brokertest.RunSimulated(t, func(t *testing.T) {
 		first := &slowToken{fakeToken: fakeToken{exchanges: map[string]bool{"amq.direct": true}}}
 		s, err := brokertest.NewCluster(t, 1, 1).Nodes[0].Open(t.Context(), mq.User{Name: "someone", Rights: first}, "/", nil)
 		if err != nil {

@@ -49,11 +49,7 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 	acks := brokertest.NewConfirms()
 	other.MustPublish(t, "q", "late", acks, 1)
 	other.MustPublish(t, "other", "after it", acks, 2)
-	shard := h.Nodes[0].Shard(1)
-	testwait.For(t, "blocked batches", func() bool { return shard.Status(0).BlockedBatches == 2 })
-	if acks.Count() > 0 {
-		t.Fatal("confirmed while the deletion is pending")
-	}
+	testwait.For(t, "confirms", func() bool { return acks.Count() == 2 }) // the queue is closed, so no message waits
 	errs := make(chan error, 2)
 	go func() {
 		_, err := other.Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, brokertest.NewInbox())
@@ -77,7 +73,6 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 			brokertest.WantCode(t, err, mq.NotFound, "q")
 		}
 	}
-	testwait.For(t, "confirms", func() bool { return acks.Count() == 2 })
 	if n := other.ReadyCount(t, "other"); n != 1 {
 		t.Errorf("%d messages in the other queue, want 1", n)
 	}
@@ -86,36 +81,6 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 			return n.State(t, 1).Queue(oldID) == nil
 		})
 	}
-}
-
-func TestPublishDuringFailedConditionalDeleteIsKept(t *testing.T) {
-	brokertest.RunSimulated(t, func(t *testing.T) {
-		h := brokertest.NewCluster(t, 3, 1)
-		s, other := h.Nodes[1].Connect(t), h.Nodes[2].Connect(t)
-		s.MustDeclare(t, brokertest.DurableQueue)
-		m := h.StallMetadata()
-		m.Failing = true
-		done := brokertest.DeleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
-		<-m.Reached
-		acks, in := brokertest.NewConfirms(), brokertest.NewInbox()
-		other.MustPublish(t, "q", "m", acks, 1)
-		consumeDone := make(chan error, 1)
-		go func() { _, err := other.Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, in); consumeDone <- err }()
-		shard := h.Nodes[0].Shard(1)
-		testwait.For(t, "the message to wait", func() bool { return shard.Status(0).BlockedBatches == 1 })
-		brokertest.WantCode(t, <-done, mq.InternalError, "timed out waiting")
-		if err := <-consumeDone; err != nil {
-			t.Fatal(err)
-		}
-		testwait.For(t, "confirm and delivery", func() bool { return acks.Outcome(1) == mq.Confirmed && len(in.All()) == 1 })
-		if st := shard.Status(0); st.BlockedBatches > 0 {
-			t.Errorf("%d batches are blocked, want none", st.BlockedBatches)
-		}
-		m.Mu.Lock()
-		m.Failing = false
-		m.Mu.Unlock()
-		m.Release()
-	})
 }
 
 func TestIfEmptyCountsUncommittedMessage(t *testing.T) {

@@ -17,7 +17,6 @@ func TestLevelIsMinimumOfMembers(t *testing.T) {
 				o.Level = meta.LevelOldest
 			}
 		})
-		h.MustPropose(t, meta.SetLevel(meta.LevelOldest))
 		h.AwaitLevels(t)
 		first, old := h.Nodes[0], h.Nodes[2]
 		if ops := first.Metadata().RaiseLevel(); ops != nil {

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"testing"
+	"time"
 
 	"warren/broker/brokertest"
 	"warren/broker/route/address"
@@ -134,18 +135,14 @@ func TestOriginalKeptUntilDeadLetterCommits(t *testing.T) {
 		s.MustSettle(t, mq.Discard, in.All()[0])
 		s.PublishTo(t, "", "q", "next", -1)
 		testwait.For(t, "the next delivery", func() bool { return len(in.All()) == 2 })
-		// The destination group has no leader. The source leader, which alone knows of the reject, steps down, so
-		// the message is redelivered.
+
+		// The destination group has no leader. The reject is in the log, so the next leader sends the dead letter.
 		h.SetLeader(1, h.Nodes[1])
 		s.MustSettle(t, mq.Ack, in.All()[1])
-		testwait.For(t, "redelivery", func() bool { return len(in.All()) == 3 })
-		redelivery := in.All()[2]
-		if string(redelivery.Content.Body()) != "m" || !redelivery.Redelivered {
-			t.Fatalf("got %q, redelivered=%v; want m, redelivered", redelivery.Content.Body(), redelivery.Redelivered)
-		}
-		s.MustSettle(t, mq.Discard, redelivery)
+		in.ExpectDeliveries(t, 2)
+
 		h.SetLeader(2, h.Nodes[2])
-		testwait.For(t, "dead letter", func() bool { return s.ReadyCount(t, "dead") >= 1 })
+		brokertest.WantSameElements(t, s.GetUntilIdle(t, "dead"), []string{"m"})
 	})
 }
 
@@ -158,8 +155,10 @@ func TestExpiredCountedUntilDeadLettered(t *testing.T) {
 		h.RemoveLeader(2)
 		const n = 100
 		for i := range n {
-			s.PublishTo(t, "", "q", strconv.Itoa(i), 1)
+			s.PublishTo(t, "", "q", strconv.Itoa(i), 10_000)
 		}
+		h.RemoveLeader(1)
+		brokertest.AdvanceTime(time.Minute)
 		h.SetLeader(1, h.Nodes[1])
 		testwait.For(t, "expiry", func() bool { return h.Nodes[1].Shard(1).Stats().Expired == n })
 		if got := s.ReadyCount(t, "q"); got != n {
@@ -322,20 +321,16 @@ func TestSingleActiveNotBlockedByPendingDeadLetter(t *testing.T) {
 }
 
 // The first leader sends the dead letter and steps down before the original is removed. The next leader finds
-// the original expired and sends it again.
+// the handover in the log, and sends it again.
 func TestDeadLetterSentByTwoLeadersArrivesOnce(t *testing.T) {
 	brokertest.RunSimulated(t, func(t *testing.T) {
 		h := brokertest.NewCluster(t, 3, 2)
 		brokertest.SetUpDeadLettering(t, h, "x-message-ttl", int32(1))
 		s := h.Nodes[2].Connect(t)
+		entries := h.LogLength(2)
 		l := h.Groups[1]
 		l.Mu.Lock()
-		enqueued := false
-		l.ShouldFail = func() bool { // fail everything after the enqueue, including the removal
-			fail := enqueued
-			enqueued = true
-			return fail
-		}
+		l.ShouldFail = func() bool { return h.LogLength(2) > entries } // fails the removal, once the dead letter has arrived
 		l.Mu.Unlock()
 		s.PublishTo(t, "", "q", "m", -1)
 		testwait.For(t, "dead letter", func() bool { return s.ReadyCount(t, "dead") == 1 })

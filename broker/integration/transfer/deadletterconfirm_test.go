@@ -3,6 +3,7 @@ package transfer
 import (
 	"strconv"
 	"testing"
+	"time"
 
 	"warren/broker/brokertest"
 	"warren/broker/peer"
@@ -36,7 +37,7 @@ func TestDeadLetterWaitsForCapacity(t *testing.T) {
 		s.PublishAndReject(t, 5)
 		testwait.For(t, "the copies", func() bool { return s.ReadyCount(t, "copy") == 5 })
 		shard, q := h.Nodes[0].Shard(1), h.Nodes[0].View().Queue("/", "q").ID
-		testwait.For(t, "a second refusal", func() bool { return h.Nodes[1].Shard(2).Stats().Refused >= 6 })
+		brokertest.AdvanceTime(time.Second)
 		if st := shard.Stat(q); st.Unacked != 3 || st.Ready != 0 {
 			t.Fatalf("stat = %+v, want 3 unacked and none ready", st)
 		}

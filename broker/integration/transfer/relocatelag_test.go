@@ -207,6 +207,7 @@ func deleteDuringRelocation(t *testing.T, deleteVHost bool, block func(*brokerte
 	}
 	unblock()
 	brokertest.WantCode(t, <-relocationDone, mq.NotFound, "queue was deleted")
+	h.TurnTrashOff() // it keeps the queue in one group
 	testwait.For(t, "both groups to drop the queue", func() bool {
 		for _, n := range h.Nodes {
 			n.Sweep()

@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 	"time"
 
@@ -153,6 +154,39 @@ func TestStartingNodeDoesNotPauseMovedQueue(t *testing.T) {
 		delivered := len(in.All())
 		if delivered != brokertest.InitialMessageCount+1 {
 			t.Errorf("%d messages were delivered, want %d", delivered, brokertest.InitialMessageCount+1)
+		}
+	})
+}
+
+// A publish to the relocated queue waits for the third node's report, and an ack for another queue waits behind it.
+func TestSettlementInBlockedBatchSurvivesResume(t *testing.T) {
+	brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+		home, leader := h.Nodes[0], h.Nodes[1]
+		other := leader.Connect(t)
+		other.MustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
+		other.PublishTo(t, "", "other", "m", -1)
+
+		s, catchUp := relocateWithHeldMessage(t, h)
+		defer catchUp()
+		d := s.MustGet(t, "other")
+		s.MustPublish(t, "q", "waits", nil, 0)
+		brokertest.AdvanceTime(10 * time.Millisecond)
+		s.MustSettle(t, mq.Ack, d)
+
+		wantBothBlocked := func() {
+			t.Helper()
+			brokertest.AdvanceTime(100 * time.Millisecond)
+			if st := leader.Shard(2).Status(0); st.BlockedBatches != 2 || !slices.Contains(st.Resumed, home.ID) {
+				t.Fatalf("%d batches are blocked, and %v have resumed; want 2, and the client's node", st.BlockedBatches, st.Resumed)
+			}
+		}
+		wantBothBlocked()
+		h.Disconnect(leader, home)
+		h.Reconnect(leader, home)
+		wantBothBlocked()
+
+		if d, found, err := other.Get(t.Context(), "other", true); found || err != nil {
+			t.Errorf("redelivered: %q, %v", d.Content.Body(), err)
 		}
 	})
 }

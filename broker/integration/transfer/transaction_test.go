@@ -252,6 +252,8 @@ func TestCommittedMessageEndsWithItsDestination(t *testing.T) {
 		h.s.MustChange(t, mq.QueueDelete{Name: "full"}, mq.QueueDeclare{Name: "full", Durable: true}, mq.QueueDelete{Name: "in"})
 		h.wantCommitted(<-done)
 		h.wantQueue("full")
+		h.TurnTrashOff() // it keeps the source
+		brokertest.AdvanceTime(5 * time.Second)
 		h.Nodes[0].Sweep()
 		brokertest.AdvanceTime(time.Second)
 		if ids := h.Nodes[0].State(t, 1).Queues(); slices.ContainsFunc(ids, mq.QueueID.IsTransactionQueue) {

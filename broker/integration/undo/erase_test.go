@@ -101,6 +101,7 @@ func TestUpgradedClusterKeepsNothing(t *testing.T) {
 	for name, op := range removals {
 		t.Run(name, func(t *testing.T) {
 			brokertest.WithCluster(t, 2, func(t *testing.T, h *brokertest.Cluster) {
+				h.MustPropose(t, meta.SettingDelete{Name: meta.TrashRetentionSetting}) // old data has no retention
 				s, _ := fill(t, h, 10)
 				s.MustChange(t, op)
 				wantNothingKept(t, h)

@@ -1,13 +1,9 @@
 package arguments
 
 import (
-	"warren/broker/topology/exchange"
 	"warren/mq"
 	"warren/mq/queuearg"
 )
-
-// FederationExchange is the exchange type for federation.
-const FederationExchange = exchange.FederationUpstream
 
 // checkMaxHops checks the arguments of an exchange.FederationUpstream.
 func checkMaxHops(args mq.Table) error {
