@@ -100,8 +100,6 @@ func (s *Replica) CaptureChanges(since standby.Cursor, pause time.Duration) *sta
 	changes := s.state.Changes(generation)
 	c.Cursor = standby.Cursor{Token: s.cursorTokenLocked(), Generation: changes.Next}
 	c.Images = s.state.NewImages(changes.Complete)
-	c.MayPatch = true
-	c.MayDetach = true
 	for _, id := range changes.Deleted {
 		c.Images.AddDeleted(id)
 	}

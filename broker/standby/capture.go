@@ -19,8 +19,6 @@ type Capture struct {
 	Images    *queue.Images     // nil if nothing has changed
 	Bodies    *segment.View     // of a queue group that has changed
 	Streams   *streamlog.Export // of a stream group that has changed
-	MayPatch  bool              // the feature level lets images travel as changes
-	MayDetach bool              // the feature level ensures that the standby prunes the messages of failed rounds
 	// ReadRemaining reads a queue's next messages from the group instead of Bodies, or returns nil. Those after
 	// last are newer than the capture.
 	ReadRemaining func(id, seq uint64) (read *segment.UncachedRead, last uint64)

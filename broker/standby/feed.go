@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"warren/broker/peer"
-	"warren/fsm/meta"
 	"warren/internal/fields"
 )
 
@@ -50,6 +49,9 @@ func (s *Service) Serve(ctx context.Context, encoded []byte, w io.Writer) error 
 func (s *Service) prepareReply(ctx context.Context, q *request, r *reply) (body []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, serveTimeout)
 	defer cancel()
+	if err := q.checkLevel(); err != nil {
+		return nil, err
+	}
 	if q.Op == opImages || q.Op == opMessages {
 		r.Bytes, err = s.beginRead(ctx, q)
 		return nil, err
@@ -72,13 +74,10 @@ func (s *Service) prepareReply(ctx context.Context, q *request, r *reply) (body 
 	}
 	switch q.Op {
 	case opHello:
-		if q.Describe != "" && v.Level() >= meta.LevelRecovery {
+		if q.Describe != "" {
 			r.Site.Members, r.Site.Leaderless = s.describeMembers(ctx, v, MemberQuery{URL: q.Describe}), s.countLeaderless(v)
 		}
 	case opCut:
-		if q.Level < meta.LevelRecovery {
-			q.Report = s.outdatedReport(v, q.Cluster)
-		}
 		if !s.running.Load() {
 			return nil, refuse("this node is starting")
 		}

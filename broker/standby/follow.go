@@ -56,6 +56,9 @@ func (s *Service) Follow(ctx context.Context, o FollowOptions) error {
 		}
 		return refuse("cannot read the primary's feed: %v", err)
 	}
+	if err := primary.checkLevel(); err != nil {
+		return err
+	}
 	_, err = s.update(ctx, func(v *meta.View, st *state) error {
 		if primary.Cluster == v.ClusterID() {
 			return refuse("the URL leads to this cluster itself: run the command on the standby, with the URL of the primary")

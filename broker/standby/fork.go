@@ -20,8 +20,8 @@ type pendingFork struct {
 }
 
 // planFork makes the promotion of a standby record its fork. It must precede beginPromotion.
-func (st *state) planFork(v *meta.View, nowMs int64) {
-	if st.Role == meta.SiteStandby && !st.MustClear && v.Level() >= meta.LevelRecovery {
+func (st *state) planFork(nowMs int64) {
+	if st.Role == meta.SiteStandby && !st.MustClear {
 		st.Fork = &pendingFork{st.History, nowMs}
 	}
 }

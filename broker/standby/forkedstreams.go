@@ -8,7 +8,7 @@ import (
 
 // withForkedStreams returns the step that activates one group.
 func withForkedStreams(step queue.MirrorStep, v *meta.View, g mq.GroupID) *queue.MirrorStep {
-	if g.Streams() && v.Level() >= meta.LevelRecovery {
+	if g.Streams() {
 		for q := range v.QueuesOf(g) {
 			step.Piece = queue.AppendForkedStream(step.Piece, q.ID)
 		}

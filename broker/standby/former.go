@@ -23,19 +23,16 @@ func (st *state) forgetFormerPrimaries(selects func(partner) bool) {
 }
 
 // watch makes this cluster report it if p serves clients.
-func (st *state) watch(v *meta.View, p partner) {
-	if v.Level() < meta.LevelRecovery {
-		return
-	}
+func (st *state) watch(p partner) {
 	others := slices.DeleteFunc(slices.Clone(st.Watched), func(other partner) bool { return other.id() == p.id() })
 	st.Watched = append(others[max(0, len(others)+1-watchedMax):], p)
 }
 
 // onlyWatch replaces the calls to a former primary by those of watch, if there are any.
-func (st *state) onlyWatch(v *meta.View, p partner) {
+func (st *state) onlyWatch(p partner) {
 	if slices.ContainsFunc(slices.Concat(st.Supersedes, st.Watched), p.isSame) {
 		st.forgetFormerPrimaries(p.isSame)
-		st.watch(v, p)
+		st.watch(p)
 	}
 }
 
@@ -100,7 +97,7 @@ func (p *peerSite) follows(v *meta.View) bool {
 
 func (w *formerWatcher) ask(ctx context.Context, v *meta.View, op string, timeout time.Duration) (peerSite, error) {
 	q := request{Op: op}
-	if v.Level() >= meta.LevelRecovery && !v.IsPassive() && !IsTest(v) {
+	if !v.IsPassive() && !IsTest(v) {
 		q.Report = &report{Serves: true, URLs: w.ownAddresses(ctx, v, w.former)}
 	}
 	_, site, err := w.send(ctx, w.former, q, timeout)
@@ -150,7 +147,7 @@ func (w *formerWatcher) watchAs(ctx context.Context, cluster string) error {
 		if st.Role == meta.SitePromoting { // a promotion needs its revision until it ends
 			return errUnchanged
 		}
-		st.onlyWatch(v, p)
+		st.onlyWatch(p)
 		st.Problem = ""
 		return nil
 	})

@@ -137,7 +137,7 @@ func (s *Service) serveAccept(ctx context.Context, q *request, v *meta.View) err
 		st.cancelHandover(fmt.Sprintf("the standby could not serve (%s): repair that, or add --force", obstacle))
 	default:
 		st.Drained = false
-		st.MustCount = !st.Discard && v.Level() >= meta.LevelRecovery
+		st.MustCount = !st.Discard
 		st.Role, st.Offered, st.Successor = meta.SiteStopping, false, q.Cluster
 	}
 	return s.commit(ctx, &st, 0)
@@ -237,19 +237,20 @@ func (s *Service) serveComplete(ctx context.Context, q *request, v *meta.View) e
 
 // takeOver promotes a standby whose primary has completed a handover. The history continues.
 func (f *follower) takeOver(ctx context.Context, primary *peerSite) error {
-	if primary.Level >= meta.LevelRecovery && primary.FinalRevision != f.st.FinalRevision {
+	if primary.FinalRevision != f.st.FinalRevision {
 		return errLastRoundLost
 	}
 	next, v := f.st, f.Meta.View()
 	former := primaryOf(v, f.st)
 	former.Cluster = primary.Cluster
-	next.watch(v, former)
-	if primary.Level >= meta.LevelRecovery { // the new standby may stop before its first report
-		r := record{report: report{URLs: allWithoutCredentials(former.URLs)}, Cluster: former.Cluster, Pairing: former.Pairing}
-		if err := f.store(ctx, v, standbyPrefix, r); err != nil {
-			return err
-		}
+	next.watch(former)
+
+	// The new standby may stop before its first report.
+	r := record{report: report{URLs: allWithoutCredentials(former.URLs)}, Cluster: former.Cluster, Pairing: former.Pairing}
+	if err := f.store(ctx, v, standbyPrefix, r); err != nil {
+		return err
 	}
+
 	next.Role, next.Activate = meta.SitePromoting, queue.MirrorResume
 	next.Handovers++
 	next.URLs, next.Problem = nil, ""

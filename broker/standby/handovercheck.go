@@ -45,7 +45,7 @@ func (s *Service) transientLoss(ctx context.Context, v *meta.View) string {
 // obstacleOf returns why a standby could not serve this cluster's clients, or "".
 func (s *Service) obstacleOf(ctx context.Context, v *meta.View, standby *peerSite) string {
 	if len(standby.Members) == 0 {
-		return "" // below LevelRecovery, it does not describe itself
+		return "" // it has not answered
 	}
 	hasMQTTState := len(slices.Collect(v.CompactedQueues())) > 0
 	return findObstacle(s.describeMembers(ctx, v, MemberQuery{InUse: true}), hasMQTTState, standby)

@@ -49,12 +49,7 @@ func (h *heldCapture) beginImages() (bytes int, next queue.Baseline, _ error) {
 	if err := h.beginReadLocked(callImages); err != nil {
 		return 0, next, err
 	}
-	if h.MayPatch {
-		h.pending, next, bytes = h.Images.EncodeChanges(h.base)
-	} else {
-		h.pending = h.Images.Encode()
-		bytes = len(h.pending)
-	}
+	h.pending, next, bytes = h.Images.EncodeChanges(h.base)
 	h.Images, h.base = nil, queue.Baseline{}
 	return bytes, next, nil
 }

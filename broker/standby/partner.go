@@ -110,8 +110,15 @@ func (f *follower) connect(ctx context.Context) (err error) {
 		return ctx.Err()
 	}
 	f.workingURL.Store("")
-	f.url, _, err = f.reach(ctx, primaryOf(f.Meta.View(), f.st), request{Op: opHello}, helloTimeout)
-	return err
+
+	var primary peerSite
+	f.url, primary, err = f.reach(ctx, primaryOf(f.Meta.View(), f.st), request{Op: opHello}, helloTimeout)
+	if err != nil {
+		return err
+	}
+
+	// An old primary would pause its groups for a cut, so it is refused before the first one.
+	return primary.checkLevel()
 }
 
 // preferGivenURL leaves a learned URL when a given one works again.

@@ -21,9 +21,6 @@ const (
 
 // checkPins detaches a capture, or schedules its next check.
 func (s *Server) checkPins(held *heldCapture) {
-	if !held.MayDetach {
-		return
-	}
 	pinned := held.measurePins()
 	s.mu.Lock()
 	held.pinnedBytes = pinned

@@ -38,15 +38,14 @@ func viewOfRemovedMessage(t *testing.T) *segment.View {
 	return view
 }
 
-func TestCaptureIsDetachedOnlyForAStandbyThatPrunes(t *testing.T) {
-	for _, mayDetach := range []bool{false, true} {
-		s := NewServer(nil, nil, tuning.Limits{StandbySlackBytes: 1})
-		c := &Capture{Bodies: viewOfRemovedMessage(t), MayDetach: mayDetach}
-		s.captures[1] = &heldCapture{Capture: c, reader: &reader{}, turn: make(chan struct{}, 1)}
-		s.checkPins(s.captures[1])
-		if c.detached != mayDetach {
-			t.Errorf("detached is %t, want %t", c.detached, mayDetach)
-		}
-		c.releaseFiles()
+func TestCaptureThatPinsTooMuchIsDetached(t *testing.T) {
+	s := NewServer(nil, nil, tuning.Limits{StandbySlackBytes: 1})
+	c := &Capture{Bodies: viewOfRemovedMessage(t)}
+	defer c.releaseFiles()
+	s.captures[1] = &heldCapture{Capture: c, reader: &reader{}, turn: make(chan struct{}, 1)}
+
+	s.checkPins(s.captures[1])
+	if !c.detached {
+		t.Error("the capture still pins its files")
 	}
 }

@@ -38,7 +38,7 @@ func (s *Service) Promote(ctx context.Context, o PromoteOptions) (Status, error)
 	}
 	checked, status := stateOf(v), StatusOf(v, s.NowMs())
 	if o.Test {
-		err = checkTest(v, checked, o.Force)
+		err = checkTest(checked, o.Force)
 	} else {
 		err = s.checkPromotion(ctx, v, o.Force)
 	}
@@ -64,7 +64,7 @@ func (s *Service) Promote(ctx context.Context, o PromoteOptions) (Status, error)
 		default:
 			status = StatusOf(v, s.NowMs())
 			st.Test = o.Test
-			st.planFork(v, s.NowMs())
+			st.planFork(s.NowMs())
 			st.beginPromotion(v)
 		}
 		return nil
@@ -78,14 +78,14 @@ func (s *Service) Promote(ctx context.Context, o PromoteOptions) (Status, error)
 	return status, nil
 }
 
-func checkTest(v *meta.View, st state, force bool) error {
+func checkTest(st state, force bool) error {
 	switch {
 	case st.Role != meta.SiteStandby:
 		return refuse("only a standby can be promoted for a test, and this cluster's role is %s", st.Role)
 	case st.Round == 0 && !force:
 		return refuse("%s: wait for it, or add --force to test with the messages that have arrived", st.incompleteCopy())
 	}
-	return meta.CheckFeature(v, "a promotion for a test", meta.LevelRecovery)
+	return nil
 }
 
 func (s *Service) checkPromotion(ctx context.Context, v *meta.View, force bool) error {

@@ -124,10 +124,9 @@ func (s *Service) store(ctx context.Context, v *meta.View, prefix string, r reco
 	return s.writeSetting(ctx, v, prefix+r.Cluster, r)
 }
 
-// storeReport stores the report in a request, if it has one. Below LevelRecovery, the next reports could go to a
-// node that ignores them, and the sender would seem to have stopped.
+// storeReport stores the report in a request, if it has one.
 func (s *Service) storeReport(ctx context.Context, q *request, v *meta.View) error {
-	if q.Report == nil || q.Cluster == v.ClusterID() || v.Level() < meta.LevelRecovery || v.Site().Role == meta.SiteStandby {
+	if q.Report == nil || q.Cluster == v.ClusterID() || v.Site().Role == meta.SiteStandby {
 		return nil
 	}
 	r := record{report: *q.Report, Cluster: q.Cluster, Pairing: q.Pairing}
@@ -138,13 +137,4 @@ func (s *Service) storeReport(ctx context.Context, q *request, v *meta.View) err
 		return err
 	}
 	return s.store(ctx, v, standbyPrefix, r)
-}
-
-// outdatedReport stands in for the report of a standby that is too old to send one, and so to copy this cluster.
-func (s *Service) outdatedReport(v *meta.View, cluster string) *report {
-	r := &report{Problem: "it copies nothing, because it has a lower feature level: upgrade it"}
-	if old, found := readSetting[record](v, standbyPrefix+cluster); found {
-		r.LagMs = old.LagMs + s.NowMs() - old.AtMs
-	}
-	return r
 }

@@ -37,7 +37,7 @@ const (
 	callMessages        // wants; like callImages, and the end of the read releases the capture
 	callPage            // offset; an empty response ends the read
 	callDrain           // responds when the node's clients have ended
-	callSize            // goes to a leader; the response is the size of the messages. Since feature level 24
+	callSize            // goes to a leader; the response is the size of the messages
 )
 
 var errCaptureGone = errors.New("the primary has discarded the round, because a node restarted or the standby was too slow")

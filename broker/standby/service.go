@@ -32,7 +32,7 @@ const (
 // ErrRefused means that a server has answered, but does not serve the feed to this cluster.
 var ErrRefused = errors.New("the feed was refused")
 
-// ErrPassive accompanies the error of a server that says it serves no clients. Older versions do not say so.
+// ErrPassive accompanies the error of a server that says it serves no clients.
 var ErrPassive = errors.New("that cluster serves no clients")
 
 // Node connects a Service to other clusters. Its errors contain no credentials.

@@ -56,11 +56,9 @@ func FullSinceMs(v *meta.View, nowMs int64) (sinceMs int64) {
 	return sinceMs
 }
 
-func (r *round) canPrune() bool { return r.Meta.View().Level() >= meta.LevelRecovery }
-
 // prune drops the messages that the round's images no longer have, as far as the state allows.
 func (r *round) prune(ctx context.Context, transfers []*transfer) error {
-	if !r.canPrune() || r.pointMs-r.st.PointMs < pruneLag.Milliseconds() {
+	if r.pointMs-r.st.PointMs < pruneLag.Milliseconds() {
 		return nil
 	}
 	step := queue.MirrorStep{Action: queue.MirrorPrune, Round: r.number, Committed: r.st.Round}
@@ -100,7 +98,7 @@ func (t *transfer) awaitSpace(ctx context.Context, wantedBytes, lackingBytes int
 	if t.cutBytes < t.st.HeldBytes && wantedBytes <= small {
 		return nil
 	}
-	if t.LowOnDisk(t.group.ID) && t.canPrune() && !t.reclaimed.Swap(true) {
+	if t.LowOnDisk(t.group.ID) && !t.reclaimed.Swap(true) {
 		step := queue.MirrorStep{Action: queue.MirrorReclaim, Round: t.number, Committed: t.st.Round}
 		if err := t.stepAll(ctx, t.prepared, step); err != nil {
 			return err
@@ -124,7 +122,7 @@ func (t *transfer) awaitSpace(ctx context.Context, wantedBytes, lackingBytes int
 // prunes them, so no promotion can take the remainder for one instant.
 func (r *round) giveUpInstantIfFull(ctx context.Context, failure error) error {
 	cutFits := r.cutBytes < r.st.HeldBytes
-	if !errors.Is(failure, errDiskAlarm) || !cutFits || r.st.Round == 0 || !r.canPrune() {
+	if !errors.Is(failure, errDiskAlarm) || !cutFits || r.st.Round == 0 {
 		return failure
 	}
 	next := r.st

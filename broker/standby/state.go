@@ -122,9 +122,6 @@ func (s *Service) currentView(ctx context.Context) (*meta.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := meta.CheckFeature(c.View(), "a standby", meta.LevelStandby); err != nil {
-		return nil, err
-	}
 	return c.View(), nil
 }
 

@@ -13,7 +13,7 @@ import (
 func (s *Service) commitAfterGroups(ctx context.Context, st *state, primaryIndex uint64) error {
 	v := s.Meta.View()
 	isEmptyRound := st.Role == meta.SiteStandby && st.Round == v.Site().Round
-	if v.Level() < meta.LevelRecovery || isEmptyRound {
+	if isEmptyRound {
 		return s.commit(ctx, st, primaryIndex)
 	}
 	storedCtx, cancel := context.WithTimeout(ctx, stepTimeout)

@@ -25,7 +25,7 @@ func (s *Service) withdrawPromotion(ctx context.Context, urls []string) error {
 		if i < 0 {
 			i = len(st.Supersedes) - 1
 		}
-		st.onlyWatch(v, st.Supersedes[i])
+		st.onlyWatch(st.Supersedes[i])
 		return nil
 	})
 	return err

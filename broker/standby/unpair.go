@@ -25,9 +25,6 @@ func (s *Service) Unpair(ctx context.Context, cluster string) error {
 	if err != nil {
 		return err
 	}
-	if err := meta.CheckFeature(v, "ending a pairing", meta.LevelRecovery); err != nil {
-		return err
-	}
 	st := stateOf(v)
 	if err := st.checkSettled(); err != nil {
 		return err

@@ -29,7 +29,6 @@ func watchListOf(v *meta.View) (w watchList) {
 	st := stateOf(v)
 	w.supersedes = st.Supersedes
 	switch {
-	case v.Level() < meta.LevelRecovery:
 	case st.Test:
 		w.primary = st.Spared
 	case st.Role == meta.SitePrimary:
@@ -52,7 +51,7 @@ func (s *Service) watchPartners(ctx context.Context) {
 		}
 		list := watchListOf(v)
 		hasChanged := func(next *meta.View) bool {
-			isSame := next.Site() == v.Site() && next.Level() == v.Level() // saves decoding the state
+			isSame := next.Site() == v.Site() // saves decoding the state
 			return !isSame && !reflect.DeepEqual(list, watchListOf(next))
 		}
 		s.whileLeading(ctx, hasChanged, func(ctx context.Context) { s.watchAll(ctx, list) })
