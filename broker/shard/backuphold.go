@@ -44,12 +44,6 @@ func (s *Replica) ReleaseHandovers(number uint64) (wasHeld bool) {
 	return wasHeld
 }
 
-// HasLease implements backup.Group.
-func (s *Replica) HasLease() bool {
-	_, _, ok := s.LeasedTerm()
-	return ok
-}
-
 func (bh *backupHolds) add(timeout time.Duration, respond func(number uint64, err error)) {
 	number := rand.Uint64() | 1 // random, so that no other term or process has it
 	h := &backupHold{respond: respond, expiry: bh.l.after(timeout, func() { bh.remove(number) })}

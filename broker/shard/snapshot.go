@@ -70,7 +70,7 @@ func (s *Replica) Snapshot() (peer.LogSnapshot, error) {
 // certain to have all confirmed messages. The leader's View may be stale, so the capture includes every
 // complete queue that may belong to this group. If two groups include the same queue, the backup's reader
 // chooses between them using current metadata.
-func (s *Replica) Capture(withHandovers bool) (*backup.Capture, error) {
+func (s *Replica) Capture() (*backup.Capture, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.leader == nil || !s.log.Lease() {
@@ -92,9 +92,7 @@ func (s *Replica) Capture(withHandovers bool) (*backup.Capture, error) {
 	} else {
 		c = backup.NewCapture(s.applied, s.state, isResident, s.bodies, s.reportDamage)
 	}
-	if withHandovers {
-		c.AddHandovers(s.state, isResident, s.leader.closings.finalLettersForBackup(), v)
-	}
+	c.AddHandovers(s.state, isResident, s.leader.closings.finalLettersForBackup(), v)
 	return c, nil
 }
 

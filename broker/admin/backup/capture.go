@@ -23,13 +23,11 @@ type Capture struct {
 	Index   uint64
 	streams *streamlog.Export // set for a stream group, which has no bodies and queues
 
-	// hasHandovers is set by AddHandovers. Pages then have each message's record, and include buried messages.
-	hasHandovers bool
-	sourceID     uint64
-	summaries    []queueSummary // until summarize encodes them
-	view         *meta.View     // the leader's; nil after summarize
-	summary      []byte
-	addresses    addressCache
+	sourceID  uint64
+	summaries []queueSummary // until summarize encodes them
+	view      *meta.View     // the leader's; nil after summarize
+	summary   []byte
+	addresses addressCache
 
 	bodies  *segment.View
 	queues  map[mq.QueueID]queueState
@@ -171,7 +169,7 @@ func (c *Capture) isSelected(q mq.QueueID, seq mq.Seq) bool {
 	if c.which == selectDeparting || c.queues[q].isCompacted {
 		return c.isDeparting(q, seq)
 	}
-	return c.hasHandovers || !c.queues[q].notes[seq].Buried // without its record, it would be taken for a queued message
+	return true
 }
 
 // anyDeparting reports whether the current queue has a departing message in first..last.

@@ -18,7 +18,7 @@ const (
 	endsMax = 1024
 )
 
-// Holds reports for each message whether it is still in its queue or stream. It needs meta.LevelRecovery.
+// Holds reports for each message whether it is still in its queue or stream.
 func Holds(ctx context.Context, peers *peer.Peers, m Metadata, view func() *meta.View, messages []fork.Message) (held []bool, _ error) {
 	before, err := m.Located(ctx)
 	if err != nil {
@@ -99,8 +99,7 @@ func (s *Server) serveCompare(req peer.Request, g mq.GroupID, p *fields.Reader) 
 	})
 }
 
-// Ends returns the ends of the queues in a group that the promotion with a fence has not activated yet. It needs
-// meta.LevelRecovery.
+// Ends returns the ends of the queues in a group that the promotion with a fence has not activated yet.
 func Ends(ctx context.Context, peers *peer.Peers, g mq.GroupID, fence uint64) (ends []fork.End, _ error) {
 	for from := mq.QueueID(0); ; from = ends[len(ends)-1].Queue + 1 {
 		request := fields.AppendUint(fields.AppendUint([]byte{opEnds}, fence), uint64(from))

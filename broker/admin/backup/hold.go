@@ -81,14 +81,14 @@ func (r *Reader) tryCapture(ctx context.Context, groups []mq.GroupID, timeout ti
 	})
 	var transient []mq.GroupID
 	if err == nil {
-		transient, err = r.captureGroups(holdCtx, groups, opCaptureHeld)
+		transient, err = r.captureGroups(holdCtx, groups)
 	}
 	if err == nil {
 		// This follows the other captures: a transient queue that lacks a message now has not passed it on to
 		// any of them. One that does not respond is taken to lack it.
 		transientCtx, cancel := context.WithTimeout(holdCtx, transientTimeout)
 		defer cancel()
-		_, _ = r.captureGroups(transientCtx, transient, opCaptureHeld)
+		_, _ = r.captureGroups(transientCtx, transient)
 	}
 	timedOut := holdCtx.Err() != nil
 	intact := r.releaseHolds(ctx, sources, holds, timeout)
@@ -132,20 +132,15 @@ func inParallel(n int, f func(i int) error) error {
 	return errors.Join(errs...)
 }
 
-// serveHold handles opProbe, opHold and opReleaseHold. A repeated opHold adds a hold that expires, and a
+// serveHold handles opHold and opReleaseHold. A repeated opHold adds a hold that expires, and a
 // repeated opReleaseHold makes the Reader start again.
 func (s *Server) serveHold(req peer.Request, op byte, g mq.GroupID, p *fields.Reader) {
-	var arg uint64
-	if op != opProbe {
-		arg = p.Uint()
-	}
+	arg := p.Uint()
 	switch group := s.group(g); {
 	case p.Err() != nil:
 		req.Fail(peer.ErrFrame)
-	case group == nil, op == opProbe && !group.HasLease():
+	case group == nil:
 		req.NotLeader()
-	case op == opProbe:
-		req.OK(nil)
 	case op == opReleaseHold:
 		req.OK(fields.AppendBool(nil, group.ReleaseHandovers(arg)))
 	default:

@@ -23,8 +23,6 @@ type placement struct {
 	router       Router
 	current      meta.Current // from after the captures
 	capturedAtMs int64
-	// marksDeadLetters is set from meta.LevelSavedDeadLetters. Below it, the cluster could not restore the marks.
-	marksDeadLetters bool
 
 	sourceIDs map[mq.GroupID]uint64 // see queue.State.Source
 	receipts  map[mq.QueueID]queue.Receipts
@@ -82,7 +80,6 @@ func (r *Reader) loadPlacement(ctx context.Context, pl *placement, before *meta.
 			return peer.ErrFrame
 		}
 	}
-	pl.marksDeadLetters = before.Level() >= meta.LevelSavedDeadLetters
 	r.placement = pl
 	return nil
 }
@@ -155,14 +152,12 @@ func (pl *placement) progressOf(g mq.GroupID, x *record) (progress, error) {
 // staysInSource reports whether the backup has a message as work in the queue in which it was captured.
 func (pl *placement) staysInSource(id mq.QueueID, x *record, p *progress) bool {
 	isDeadLetter := x.rejected || p.address != nil && p.address.IsDeadLetter()
-	return !p.received && !x.hasLeft() && pl.hasQueue(id) && !(isDeadLetter && pl.marksDeadLetters)
+	return !p.received && !x.hasLeft() && pl.hasQueue(id) && !isDeadLetter
 }
 
 // waitingDeadLetter returns a dead letter in the form in which it is saved in its source.
-func (pl *placement) waitingDeadLetter(m mq.Stored, to *address.Address) mq.Stored {
-	if pl.marksDeadLetters {
-		m.DeadLetter = to.Stored()
-	}
+func waitingDeadLetter(m mq.Stored, to *address.Address) mq.Stored {
+	m.DeadLetter = to.Stored()
 	return m
 }
 
@@ -182,7 +177,7 @@ func (pl *placement) redirect(s *source, m *mq.Stored, x *record, f func(mq.Queu
 	}
 	canWait := !p.received && pl.hasQueue(s.id)
 	if canWait && !x.hasLeft() {
-		return f(s.id, pl.waitingDeadLetter(*m, p.address))
+		return f(s.id, waitingDeadLetter(*m, p.address))
 	}
 	// Like the Sender, Pack routes the message anew if all its destinations are deleted, and finds no target
 	// for a message that it cannot rewrite.
@@ -204,8 +199,8 @@ func (pl *placement) redirect(s *source, m *mq.Stored, x *record, f func(mq.Queu
 			saved = true
 		}
 	}
-	if !saved && canWait && p.address.AtLeastOnce && (pl.marksDeadLetters || len(parcel.Targets) == 0) {
-		return f(s.id, pl.waitingDeadLetter(*m, p.address)) // no other queue of the backup can keep it
+	if !saved && canWait && p.address.AtLeastOnce {
+		return f(s.id, waitingDeadLetter(*m, p.address)) // no other queue of the backup can keep it
 	}
 	return nil
 }

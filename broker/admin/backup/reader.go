@@ -34,9 +34,9 @@ const (
 type Reader struct {
 	peers       *peer.Peers
 	captures    []captureRef
-	unavailable []mq.GroupID       // the groups that were not captured
-	view        *meta.View         // selects the group whose capture of a queue is used
-	placement   *placement         // nil below meta.LevelBackupHolds
+	unavailable []mq.GroupID // the groups that were not captured
+	view        *meta.View   // selects the group whose capture of a queue is used
+	placement   *placement
 	origin      *fork.Message      // see Origin
 	stop        context.CancelFunc // nil until the captures are renewed
 	wg          sync.WaitGroup
@@ -71,22 +71,15 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, now
 	if err != nil {
 		return nil, err
 	}
-	if before.View().Level() < meta.LevelBackups {
-		return nil, mq.Errorf(mq.PreconditionFailed, "backups are unavailable until all nodes are upgraded")
-	}
 	for deletionRepeats := 0; ; {
 		if site := before.View().Site(); site.Role == meta.SiteStandby && site.Round == 0 {
 			return nil, mq.Errorf(mq.PreconditionFailed, "this standby has not completed its first copy, or is catching up after its disk was full: wait, or back up its primary")
 		}
-		// Leaders of older builds select the queues to capture by their own View.
+		// A leader judges the destinations of its handovers by its own View.
 		if err := m.AwaitVisible(ctx, before.View().Index()); err != nil {
 			return nil, err
 		}
-		capture, withHolds := captureAll, before.View().Level() >= meta.LevelBackupHolds
-		if withHolds {
-			capture = captureWithHolds
-		}
-		r, err := capture(ctx, peers, before.View(), partial)
+		r, err := captureWithHolds(ctx, peers, before.View(), partial)
 		if err != nil {
 			return nil, err
 		}
@@ -95,11 +88,10 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, now
 			err = checkComplete(after.View(), r.unavailable)
 		}
 		sameRound := err == nil && before.View().Site().Round == after.View().Site().Round // of a standby
-		if sameRound && !anyRelocated(before.View(), after.View()) && !(withHolds && anyGroupAdded(before.View(), after.View())) {
-			if r.view = after.View(); withHolds {
-				err = r.loadPlacement(ctx, &placement{router: router, current: after, capturedAtMs: nowMs()}, before.View())
-			}
-			if err == nil && !(withHolds && r.placement.sourceDeleted && deletionRepeats < deletionRepeatsMax) {
+		if sameRound && !anyRelocated(before.View(), after.View()) && !anyGroupAdded(before.View(), after.View()) {
+			r.view = after.View()
+			err = r.loadPlacement(ctx, &placement{router: router, current: after, capturedAtMs: nowMs()}, before.View())
+			if err == nil && !(r.placement.sourceDeleted && deletionRepeats < deletionRepeatsMax) {
 				return r, nil
 			}
 			deletionRepeats++
@@ -126,15 +118,11 @@ func anyGroupAdded(since, latest *meta.View) bool {
 	return slices.ContainsFunc(latest.Groups(), func(g meta.Group) bool { return since.Group(g.ID) == nil })
 }
 
-// View returns the metadata that the messages belong to. It has every queue and stream that the Reader reads,
-// except that Each may read deleted queues below meta.LevelBackupHolds.
+// View returns the metadata that the messages belong to. It has every queue and stream that the Reader reads.
 func (r *Reader) View() *meta.View { return r.view }
 
 // Stamps returns the stamps of the captured messages, by queue.
 func (r *Reader) Stamps() map[mq.QueueID]queue.Stamps {
-	if r.placement == nil {
-		return nil
-	}
 	return r.placement.stamps
 }
 
@@ -150,28 +138,12 @@ func newReader(ctx context.Context, peers *peer.Peers, v *meta.View, partial boo
 	return r, slices.DeleteFunc(groups, func(g mq.GroupID) bool { return slices.Contains(r.unavailable, g) }), err
 }
 
-// captureAll captures the groups without regard to their handovers.
-func captureAll(ctx context.Context, peers *peer.Peers, v *meta.View, partial bool) (*Reader, error) {
-	r, groups, err := newReader(ctx, peers, v, partial)
-	if err != nil {
-		return nil, err
-	}
-	captureCtx, cancel := context.WithTimeout(ctx, captureTimeout)
-	defer cancel()
-	if _, err := r.captureGroups(captureCtx, groups, opCapture); err != nil {
-		r.Close(ctx)
-		return nil, err
-	}
-	r.startKeepAlive(ctx)
-	return r, nil
-}
-
 // captureGroups adds the captures of some groups, as far as they succeed. It returns the in-memory groups
 // that their handovers go to.
-func (r *Reader) captureGroups(ctx context.Context, groups []mq.GroupID, op byte) (transient []mq.GroupID, _ error) {
+func (r *Reader) captureGroups(ctx context.Context, groups []mq.GroupID) (transient []mq.GroupID, _ error) {
 	responses := make([][]byte, len(groups))
 	err := inParallel(len(groups), func(i int) (err error) {
-		responses[i], err = r.peers.CallLeader(ctx, peer.CallBackup, groups[i], []byte{op})
+		responses[i], err = r.peers.CallLeader(ctx, peer.CallBackup, groups[i], []byte{opCapture})
 		return err
 	})
 	for i, b := range responses {
@@ -246,19 +218,17 @@ func (r *Reader) Each(ctx context.Context, f func(mq.QueueID, *mq.Stored) error)
 			return err
 		}
 		which := selectOnce
-		if pl != nil && slices.ContainsFunc(pl.sources, func(s source) bool { return s.capture == c }) {
+		if slices.ContainsFunc(pl.sources, func(s source) bool { return s.capture == c }) {
 			which = selectAll
 		}
 		if err := r.readMessages(ctx, c, 0, which, func(id mq.QueueID, m *mq.Stored, x *record) error {
 			if !c.isHomeOf(r.view, id) {
 				return nil // a copy of a queue that lives in another group
 			}
-			if pl != nil {
-				if p, err := pl.progressOf(c.group, x); err != nil || !pl.staysInSource(id, x, &p) {
-					return err
-				}
-				lastSeqs[id] = m.Seq
+			if p, err := pl.progressOf(c.group, x); err != nil || !pl.staysInSource(id, x, &p) {
+				return err
 			}
+			lastSeqs[id] = m.Seq
 			return f(id, m)
 		}); err != nil {
 			return err
@@ -334,10 +304,7 @@ func classifyError(err error) error {
 func (r *Reader) readPage(ctx context.Context, from mq.NodeID, response []byte, pos *position, f messageFunc) error {
 	var lastAddress []byte
 	for p := fields.Read(response); p.More(); {
-		var x record
-		if r.placement != nil {
-			x = readRecord(&p, &lastAddress)
-		}
+		x := readRecord(&p, &lastAddress)
 		q := mq.QueueID(p.Uint())
 		m, rest, ok := mq.ParseStored(p.Rest())
 		if !ok {

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"testing"
 
@@ -24,7 +23,7 @@ func (*viewSequence) AwaitVisible(context.Context, uint64) error { return nil }
 
 func standbyView(t *testing.T, round uint64) *meta.View {
 	s := meta.New()
-	level := meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(meta.LevelRecovery)}
+	level := meta.SetLevel(meta.LevelNewest)
 	if _, _, err := s.Apply(1, 1, meta.AppendEntry(nil, 1, 0, level, meta.SiteChange{Role: meta.SiteStandby, Round: round})); err != nil {
 		t.Fatal(err)
 	}

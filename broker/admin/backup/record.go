@@ -17,7 +17,7 @@ const (
 	selectAll                 // all queues, whose messages may be read again
 	selectQueue               // one queue
 	selectDeparting           // the departing messages of one queue
-	selectEntries             // the entries of one compacted queue; needs meta.LevelMQTT
+	selectEntries             // the entries of one compacted queue
 )
 
 // record is the state of a message's handover. The zero value means that it has none.

@@ -46,9 +46,6 @@ func (r *Reader) originOf(s *source, m *mq.Stored) fork.Message {
 // reads the messages from the captures each time, because there may be millions.
 func (r *Reader) eachRedirected(ctx context.Context, f func(mq.QueueID, redirected) error) error {
 	pl := r.placement
-	if pl == nil {
-		return nil
-	}
 	for i := range pl.sources {
 		s, which := &pl.sources[i], selectQueue
 		if pl.hasQueue(s.id) {

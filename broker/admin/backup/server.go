@@ -24,26 +24,21 @@ const (
 	pageBytes = peer.LendAbove
 )
 
-// The operations of a peer.CallBackup.
+// The operations of a peer.CallBackup. Numbers 0 and 4 are retired.
 const (
-	opCapture   = iota // to a leader; the response has its node ID and the capture's number
-	opPage             // uvarint number | uvarint queue | uvarint seq
-	opKeepAlive        // uvarint number
-	opRelease          // uvarint number
+	opPage         = 1 // uvarint number | uvarint queue | uvarint seq
+	opKeepAlive    = 2 // uvarint number
+	opRelease      = 3 // uvarint number
+	opSummary      = 8 // uvarint number | uvarint offset
+	opSelectedPage = 9 // like opPage, followed by: uvarint selection
 
-	// The following need meta.LevelBackupHolds. The first four go to a leader.
+	// The following go to a leader.
 
-	opProbe        // responds if the leader has its lease; only older builds send it
-	opHold         // uvarint timeout in ms; the response has the hold's number
-	opReleaseHold  // uvarint number of the hold; the response is a bool: the hold was still in effect
-	opCaptureHeld  // like opCapture, with handovers and unprepared; the response also lists in-memory destination groups
-	opSummary      // uvarint number | uvarint offset
-	opSelectedPage // like opPage, followed by: uvarint selection
-
-	// The following need meta.LevelRecovery, and go to a leader.
-
-	opCompare // fork.Messages of one queue; the response has a bool for each
-	opEnds    // uvarint fence | uvarint first queue; the response has fork.Ends
+	opHold        = 5  // uvarint timeout in ms; the response has the hold's number
+	opReleaseHold = 6  // uvarint number of the hold; the response is a bool: the hold was still in effect
+	opCapture     = 7  // the response has the leader's node ID, the capture's number, and the in-memory destination groups
+	opCompare     = 10 // fork.Messages of one queue; the response has a bool for each
+	opEnds        = 11 // uvarint fence | uvarint first queue; the response has fork.Ends
 )
 
 var (
@@ -53,10 +48,8 @@ var (
 
 // Group is this node's replica of a group.
 type Group interface {
-	// HasLease reports whether this node is certainly the leader.
-	HasLease() bool
 	// Capture captures the group, or returns ErrNotLeader.
-	Capture(withHandovers bool) (*Capture, error)
+	Capture() (*Capture, error)
 	// HoldHandovers suspends the handovers until ReleaseHandovers, the timeout or the end of the term. It calls
 	// respond once, when the state shows all earlier steps of the handovers, or with ErrNotLeader. respond must
 	// not block.
@@ -108,8 +101,8 @@ func NewServer(group func(mq.GroupID) Group, lentBodies *peer.Bodies, l tuning.L
 func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 	kind := p.Byte()
 	switch kind {
-	case opCapture, opCaptureHeld:
-		go s.serveCapture(req, g, kind == opCaptureHeld) // may block on disk I/O
+	case opCapture:
+		go s.serveCapture(req, g) // may block on disk I/O
 		return
 	case opCompare:
 		s.serveCompare(req, g, p)
@@ -117,7 +110,7 @@ func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 	case opEnds:
 		s.serveEnds(req, g, p)
 		return
-	case opProbe, opHold, opReleaseHold:
+	case opHold, opReleaseHold:
 		s.serveHold(req, kind, g, p)
 		return
 	}
@@ -130,8 +123,11 @@ func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 		q, seq, which = mq.QueueID(p.Uint()), mq.Seq(p.Uint()), selection(p.UpTo(uint64(selectEntries)))
 	case opSummary:
 		offset = p.Uint()
+	case opKeepAlive, opRelease:
+	default:
+		p.Fail()
 	}
-	if p.Err() != nil || kind > opSelectedPage {
+	if p.Err() != nil {
 		req.Fail(peer.ErrFrame)
 		return
 	}
@@ -163,7 +159,7 @@ func (s *Server) renewCapture(number uint64) *heldCapture {
 	return nil
 }
 
-func (s *Server) serveCapture(req peer.Request, g mq.GroupID, withHandovers bool) {
+func (s *Server) serveCapture(req peer.Request, g mq.GroupID) {
 	s.mu.Lock()
 	count := 0
 	for _, x := range s.captures {
@@ -181,7 +177,7 @@ func (s *Server) serveCapture(req peer.Request, g mq.GroupID, withHandovers bool
 		req.NotLeader()
 		return
 	}
-	c, err := group.Capture(withHandovers)
+	c, err := group.Capture()
 	switch {
 	case errors.Is(err, ErrNotLeader):
 		req.NotLeader()
@@ -190,14 +186,7 @@ func (s *Server) serveCapture(req peer.Request, g mq.GroupID, withHandovers bool
 		req.Fail(err)
 		return
 	}
-	var transient []mq.GroupID
-	if withHandovers {
-		transient = c.summarize()
-	} else if err := c.prepare(); err != nil {
-		c.release()
-		req.Fail(err)
-		return
-	}
+	transient := c.summarize()
 	var b [8]byte
 	rand.Read(b[:]) // never fails
 	number := binary.LittleEndian.Uint64(b[:])
@@ -245,7 +234,7 @@ func (s *Server) Close() {
 //
 //	uvarint queue | its mq.Stored without content | peer.GotWhole and its content, or peer.GotLent and a peer.Body
 //
-// If the capture has handovers, a record precedes each message. An empty response marks the end.
+// A record precedes each message. An empty response marks the end.
 func (s *Server) servePage(req peer.Request, held *heldCapture, q mq.QueueID, seq mq.Seq, which selection) {
 	held.lock()
 	defer held.unlock()
@@ -269,10 +258,8 @@ func (s *Server) servePage(req peer.Request, held *heldCapture, q mq.QueueID, se
 			held.capture.unread()
 			break
 		}
-		if held.capture.hasHandovers {
-			x := held.capture.recordOf(q, m.Seq)
-			out = x.append(out, &lastAddress)
-		}
+		x := held.capture.recordOf(q, m.Seq)
+		out = x.append(out, &lastAddress)
 		out = m.AppendHead(fields.AppendUint(out, uint64(q)))
 		if len(m.Content) <= s.lendAbove {
 			out = fields.AppendBytes(append(out, peer.GotWhole), m.Content)

@@ -38,7 +38,7 @@ type queueSummary struct {
 // AddHandovers adds the handover records and the receipts of the queues for which inGroup returns true. The
 // caller must still hold the lock under which it called NewCapture or NewStreamCapture.
 func (c *Capture) AddHandovers(state *queue.State, inGroup func(mq.QueueID) bool, final map[mq.QueueID]FinalLetters, v *meta.View) {
-	c.sourceID, c.view, c.hasHandovers = state.Source(), v, true
+	c.sourceID, c.view = state.Source(), v
 	for _, id := range state.Queues() {
 		if !inGroup(id) {
 			continue
@@ -84,7 +84,7 @@ func (a *addressCache) parse(encoded []byte) (*address.Address, []mq.QueueID, er
 //	uvarint source ID, then for each queue: uvarint ID | 4 x bool | bytes receipts | bytes final address, and
 //	if that is not empty: varint time | uvarint n | n x uvarint seq
 //
-// If a queue has stamps, which needs meta.LevelRecovery, a 0 and the stamps precede its ID.
+// If a queue has stamps, a 0 and the stamps precede its ID.
 func (c *Capture) summarize() (transient []mq.GroupID) {
 	b := fields.AppendUint(nil, c.sourceID)
 	for _, s := range c.summaries {

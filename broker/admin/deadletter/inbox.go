@@ -1,5 +1,5 @@
 // Package deadletter counts the dead letters in queues, grouped by origin queue and reason. It uses only the
-// browse request, so it changes no queue and works with older leaders. The caller checks permissions.
+// browse request, so it changes no queue. The caller checks permissions.
 package deadletter
 
 import (
@@ -57,7 +57,7 @@ type Report struct {
 	Complete bool
 	// Messages is the length of the queue, and Scanned is how many of its messages were examined. Unverified
 	// counts the scanned messages with an x-death header that the leader does not attribute to the broker: a
-	// publisher wrote it, the message was moved, or the leader runs an older version.
+	// publisher wrote it, or the message was moved.
 	Scanned, Messages, Unverified uint64
 	// Err is the reason why the queue is unavailable. Nothing is counted then.
 	Err error

@@ -21,8 +21,8 @@ import (
 // fakeQueues serves three queues from memory. "dead" and "silent" are dead-letter destinations, and "other"
 // is not. Browsing "silent" blocks until the context ends.
 type fakeQueues struct {
-	view        *meta.View
-	isOldLeader bool // ignores Query.Stored
+	view         *meta.View
+	arePublished bool // the messages were published with their x-death header
 
 	mu            sync.Mutex
 	messages      map[string][]browse.Message
@@ -82,7 +82,7 @@ func (l *fakeQueues) Browse(ctx context.Context, q *meta.Queue, query browse.Que
 		messages, page.Next = messages[:query.Count], messages[query.Count].Seq
 	}
 	for _, m := range messages {
-		m.DeadLetter = query.Stored && !l.isOldLeader
+		m.DeadLetter = query.Stored && !l.arePublished
 		page.Messages = append(page.Messages, m)
 	}
 	l.bodyBytes += query.BodyBytes * uint64(len(messages))
@@ -196,10 +196,10 @@ func TestOtherQueuesAreProbedOncePerMinute(t *testing.T) {
 	})
 }
 
-func TestDeadLettersFromOldLeaderAreUnverified(t *testing.T) {
+func TestPublishedDeadLettersAreUnverified(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		l := newFakeQueues(t)
-		l.isOldLeader = true
+		l.arePublished = true
 		l.addDeadLetters("dead", "a", "rejected", 2)
 		if r := l.scan(t, New(l), "dead")[0]; len(r.Groups) > 0 || r.Unverified != 2 {
 			t.Errorf("report = %+v, want no groups and 2 unverified messages", r)

@@ -19,7 +19,7 @@ type Order struct {
 	Search string      // only messages that contain this text; "" for all
 	// DeadLetters, if not nil, selects a group of dead letters instead. Expected is the number of messages
 	// that were counted in that group. This node applies the selection and sends only positions to the
-	// leader, so that an older leader cannot move other messages.
+	// leader.
 	DeadLetters *browse.DeadLetters
 	Expected    uint64
 

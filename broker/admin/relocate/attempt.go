@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"warren/broker/peer"
-	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
@@ -66,7 +65,7 @@ func (t *relocationAttempt) awaitStored() error {
 		_, inMemory := g.Local()
 		return inMemory
 	})
-	if len(onDisks) == 0 || v.Level() < meta.LevelRecovery {
+	if len(onDisks) == 0 {
 		return nil
 	}
 

@@ -91,9 +91,6 @@ func (e Evacuator) CountUnmoved() int { return len(e.plan()) }
 // loses nothing, and the metadata refuse a destination that has ended.
 func (e Evacuator) plan() (moves []evacuation) {
 	v := e.Relocator.host.View()
-	if v.Level() < meta.LevelEvacuation {
-		return nil
-	}
 	connected := e.Relocator.peers.Peers()
 	for _, q := range e.Shard.SharedQueues() {
 		if to := e.chooseDestination(v, q, connected); to != 0 {

@@ -85,9 +85,6 @@ func (s *Service) SetRetention(ctx context.Context, d time.Duration) error {
 // Their leaders would do this within seconds. But if a policy were set again before that, the messages would stay.
 func (s *Service) EraseUnwantedAcks(ctx context.Context, before *meta.View, vhosts []string) error {
 	v := s.o.Meta.View()
-	if v.Level() < meta.LevelTrash {
-		return nil
-	}
 
 	var queues []*meta.Queue
 	for _, vhost := range vhosts {

@@ -37,7 +37,7 @@ func (l *Listing) Err() error {
 	return err
 }
 
-// List returns the entries that can be undone, and those that are being undone. A cluster below meta.LevelTrash has none.
+// List returns the entries that can be undone, and those that are being undone.
 func (s *Service) List(ctx context.Context) (Listing, error) {
 	listing, err := s.list(ctx, 0)
 	listing.Entries = slices.DeleteFunc(listing.Entries, s.hasEnded)
@@ -82,7 +82,7 @@ func (s *Service) hasEnded(e *Entry) bool {
 // list returns all entries, or those that share queues with the given one.
 func (s *Service) list(ctx context.Context, id mq.TrashID) (Listing, error) {
 	c, err := s.o.Meta.Current(ctx)
-	if err != nil || c.View().Level() < meta.LevelTrash {
+	if err != nil {
 		return Listing{}, err
 	}
 

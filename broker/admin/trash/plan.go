@@ -45,7 +45,7 @@ type Transfer struct {
 
 // PlanUndo checks that an entry can be undone, and changes nothing.
 func (s *Service) PlanUndo(ctx context.Context, e *Entry, options UndoOptions) (*Plan, error) {
-	v, err := s.current(ctx, "the trash")
+	v, err := s.current(ctx)
 	if err != nil {
 		return nil, err
 	}

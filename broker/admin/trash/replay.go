@@ -35,7 +35,7 @@ type Replay struct {
 
 // PlanReplay counts the messages of a replay and checks their destination. It changes nothing.
 func (s *Service) PlanReplay(ctx context.Context, vhost, name string, options ReplayOptions) (*Replay, error) {
-	v, err := s.current(ctx, "a replay")
+	v, err := s.current(ctx)
 	if err != nil {
 		return nil, err
 	}

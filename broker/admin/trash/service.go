@@ -61,13 +61,13 @@ type Service struct {
 // New returns a Service. The node must run its EraseExpired.
 func New(o Options) *Service { return &Service{o: o} }
 
-// current returns current metadata, unless some node could not take part.
-func (s *Service) current(ctx context.Context, feature string) (*meta.View, error) {
+// current returns current metadata.
+func (s *Service) current(ctx context.Context) (*meta.View, error) {
 	c, err := s.o.Meta.Current(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return c.View(), meta.CheckFeature(c.View(), feature, meta.LevelTrash)
+	return c.View(), nil
 }
 
 // call sends a request about a queue to its leader. group is where the queue is if it has been deleted.
