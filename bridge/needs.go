@@ -9,8 +9,6 @@ type Needs struct {
 	Uses []Use
 	// Unsupported is why the link cannot run, although an earlier version may have stored its parameter.
 	Unsupported error
-	// NewerKey is a key that nodes below meta.LevelAMQP10Shovels refuse, or "".
-	NewerKey string
 }
 
 // KeyedURI is a URI with the parameter's key that it was given in, for error messages.

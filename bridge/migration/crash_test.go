@@ -28,7 +28,7 @@ func (n *crashingNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, e
 
 func TestEditPausesShovelAfterInterruptedImport(t *testing.T) {
 	n := &crashingNode{Node: &managementtest.Node{}}
-	n.AllowLinks()
+	n.Bootstrap()
 	poll := func(source string) error {
 		remoteDefs, err := parseDefinitions([]byte(`{"vhosts":[],"parameters":[{"vhost":"/","component":"shovel","name":"s",
 			"value":{"src-uri":"amqp://","dest-uri":"amqp://","dest-queue":"out",` + source + `}}]}`))
@@ -63,7 +63,7 @@ func (n *vhostLimitedNode) AdministerAll(ctx context.Context, ops []meta.Op) (in
 
 func TestShovelImportedAfterFailedVHostImport(t *testing.T) {
 	n := &vhostLimitedNode{Node: &managementtest.Node{}}
-	n.AllowLinks()
+	n.Bootstrap()
 	remoteDefs, err := parseDefinitions([]byte(`{"vhosts":[{"name":"new"}],"parameters":[{"vhost":"new","component":"shovel","name":"s",
 		"value":{"src-uri":"amqp:///new","src-exchange":"amq.fanout","dest-uri":"amqp:///new","dest-queue":"out"}}]}`))
 	if err != nil {
@@ -100,7 +100,7 @@ func TestPollReportsMissingRoutes(t *testing.T) {
 		{`"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"alternate-exchange":"x"}}]`, "policy 'p'", true},
 	} {
 		n := policyRejectingNode{&managementtest.Node{}}
-		n.AllowLinks()
+		n.Bootstrap()
 		remoteDefs, err := parseDefinitions([]byte(`{"vhosts":[],` + c.section + `}`))
 		if err != nil {
 			t.Fatal(err)
@@ -133,7 +133,7 @@ func (n *crashAfterPolicyNode) AdministerAll(ctx context.Context, ops []meta.Op)
 
 func TestRevertedLimitReimportedAfterCrash(t *testing.T) {
 	n := &crashAfterPolicyNode{Node: &managementtest.Node{}}
-	n.AllowLinks()
+	n.Bootstrap()
 	for _, limit := range []string{"1000", "1", "1000"} {
 		n.crashAfterPolicy, n.crashed = limit == "1", false
 		remoteDefs, err := parseDefinitions([]byte(`{"vhosts":[],"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"max-length":` + limit + `}}]}`))

@@ -22,7 +22,7 @@ import (
 
 const (
 	reconnectDelay = time.Second
-	// topicSuffix distinguishes a link's exchange from the fanout exchange that older nodes declare.
+	// topicSuffix distinguishes a link's exchange from the fanout exchange of a migration that an earlier release began.
 	topicSuffix = ".topic"
 )
 
@@ -281,7 +281,7 @@ func copyProgress(p *bridge.Progress, from rounds.Progress, watch *arrivals, clo
 	}
 }
 
-// remove deletes the link's exchange and ledger in RabbitMQ, and the exchanges that older nodes declare.
+// remove deletes the link's exchange and ledger in RabbitMQ, and the exchanges that an earlier release declared.
 func (l queueLink) remove(ctx context.Context, _ bridge.Host) error {
 	conn, err := l.service.dial(ctx, l.migration.Source, l.key.vhost, "cleanup")
 	if err != nil {

@@ -155,9 +155,6 @@ func (p *plan) refusal() error {
 	return api.Refused(api.ExitUnavailable, "%s", text)
 }
 
-// copiesStreams reports whether streams get links. An older node would run such a link as a queue's.
-func (p *plan) copiesStreams() bool { return p.view.Level() >= meta.LevelMigrationScope }
-
 // localOnlyUsers returns the users that this cluster has and RabbitMQ does not.
 func (p *plan) localOnlyUsers() (names []string) {
 	for u := range p.view.Users() {
@@ -169,12 +166,6 @@ func (p *plan) localOnlyUsers() (names []string) {
 }
 
 func (p *plan) checkCluster(nodes []remoteNode) {
-	if err := meta.CheckLinksLevel(p.view); err != nil {
-		p.block("%v", err)
-	}
-	if scopeOf(p.source).isPartial() && p.view.Level() < meta.LevelMigrationScope {
-		p.block("an older node would ignore --vhost and --exclude: upgrade all nodes, to reach feature level %d", meta.LevelMigrationScope)
-	}
 	if stateOf(p.view) != nil {
 		p.block("a migration is already running: finish or abandon it first")
 	}

@@ -70,10 +70,6 @@ func (p *plan) checkQueue(q remoteQueue, broker product, consumers []remoteConsu
 
 func (p *plan) checkStream(q remoteQueue, consumers int) {
 	key := q.objectKey()
-	if !p.copiesStreams() {
-		p.remarks.add(key, "streams are not copied until all of Warren's nodes are upgraded, so the messages stay in RabbitMQ")
-		return
-	}
 	if err := shovelObstacle(onlyLinks(p.remoteDefs.defs), key); err != nil {
 		p.remarks.add(key, err.Error())
 		return

@@ -40,7 +40,7 @@ func (a acceptedRisks) unlessAccepted(r risk) error {
 }
 
 // acceptedRisksOf reads a queue's accepted risks. They have a parameter of their own, which exists before the
-// queue's link and which older nodes never rewrite. A link on such a node ignores it, and waits.
+// queue's link.
 func acceptedRisksOf(v *meta.View, key objectKey) (a acceptedRisks) {
 	if p := v.Parameter(key.vhost, component, riskPrefix+shortName(key.name)); p != nil {
 		_ = json.Unmarshal([]byte(p.Value), &a) // cannot fail: storeOp encoded the value

@@ -78,7 +78,7 @@ func (s *Service) Start(ctx context.Context, source api.MigrationSource, cluster
 	}
 	st := state{
 		ID: strings.ToLower(rand.Text()[:12]), Source: p.source, OwnUsers: p.localOnlyUsers(),
-		CopiesStreams: p.copiesStreams(), MayHaveCompressedBatches: p.mayHaveCompressedBatches,
+		CopiesStreams: true, MayHaveCompressedBatches: p.mayHaveCompressedBatches,
 	}
 	if err := p.importPlan.Apply(ctx, importer); err != nil {
 		return result, err

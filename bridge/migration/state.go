@@ -104,8 +104,8 @@ type queueRecord struct {
 	// Stream is set if the link copies a stream. Side is then always this cluster.
 	Stream bool `json:"stream,omitempty"`
 
-	// An older coordinator drops the remaining fields. The next poll of a newer one restores them, except for the
-	// operator's choice in Independent. Without them a link at worst waits, or moves a retry queue's messages.
+	// The records of earlier releases lack the remaining fields until the next poll. Without them a link at worst
+	// waits, or moves a retry queue's messages.
 
 	// KeepsDeadLetters is set if, at the last poll, all of RabbitMQ's dead letters of a quorum queue were routed to
 	// queues that keep them.

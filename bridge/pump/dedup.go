@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"warren/amqp/client"
-	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
@@ -37,8 +36,7 @@ type dedupState struct {
 	enabled bool
 	scope   string // see dedupScope; empty if the source provides message identities
 
-	fenceRound     uint32 // incremented each time retryNacked confirms the host; 0 if the destination does not support mq.Evidence
-	checksums      bool   // send checksums; set only if every node that may host the link later sends them too
+	fenceRound     uint32 // incremented each time retryNacked confirms the host; 0 without deduplication
 	confirmingHost bool   // a call of Host.Confirm is running
 
 	// heldFrom and heldTo bound the numbers of the redeliveries that are held back until confirmRedeliveries
@@ -52,8 +50,7 @@ const hostConfirmBackoff = 500 * time.Millisecond
 
 // enableDedup enables deduplication if both ends allow it. It fails if DedupKey requires it and they do not.
 func (p *pump) enableDedup(ctx context.Context) error {
-	// A source below feature level 12 provides identities only to consumers, not for basic.get.
-	hasIdentities := isExtended(p.ends.Source) && (!p.Poll || p.ends.Source.AcceptsEvidence())
+	hasIdentities := isExtended(p.ends.Source)
 	switch {
 	case p.AtLeastOnce || p.AckMode != OnConfirm || !hasIdentities && p.DedupKey == "":
 		return nil
@@ -68,9 +65,7 @@ func (p *pump) enableDedup(ctx context.Context) error {
 		return destinationError(err)
 	}
 	p.dedup.enabled, p.source.transactional = true, true
-	if p.ends.Destination.AcceptsEvidence() {
-		p.dedup.fenceRound, p.dedup.checksums = 1, view.Level() >= meta.LevelRefusals
-	}
+	p.dedup.fenceRound = 1
 	if !hasIdentities {
 		p.dedup.scope = p.dedupScope()
 	} else if err := p.source.ch.RequestIdentities(ctx); err != nil {
@@ -103,7 +98,7 @@ func (p *pump) assignNumberAndKey(m *client.Publishing, d *client.Delivery) {
 		if d.Redelivered && p.dedup.enabled {
 			p.dedup.heldFrom, p.dedup.heldTo = cmp.Or(p.dedup.heldFrom, m.Number), m.Number
 		}
-		if p.dedup.checksums {
+		if p.dedup.enabled {
 			// Omit BCC, because its presence in a delivery depends on the source's version and bindings.
 			m.Evidence.Checksum = format.PropertiesChecksum(format.WithoutCopies(d.Content))
 		}
@@ -145,7 +140,7 @@ func dedupValue(c mq.Content, name string) (value any, ok bool) {
 // lost when the cluster was restored from a backup. The pump publishes nothing during the confirmation,
 // because all nacks must precede it.
 func (p *pump) retryNacked() {
-	if p.dedup.fenceRound == 0 || p.destination.backoff < hostConfirmBackoff {
+	if !p.dedup.enabled || p.destination.backoff < hostConfirmBackoff {
 		p.requeueNacked()
 		return
 	}

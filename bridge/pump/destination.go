@@ -152,9 +152,6 @@ func (p *pump) blockedReason() string {
 	if reason := p.ends.Destination.Blocked(); reason != "" {
 		return reason
 	}
-	if p.destination.backoff > 0 && p.dedup.enabled && p.dedup.fenceRound == 0 {
-		return "the destination rejects messages; a queue is full or unavailable, or this cluster was restored from a copy and the link must be renamed"
-	}
 	if p.destination.backoff > 0 {
 		return "the destination rejects messages; a queue is full or unavailable"
 	}

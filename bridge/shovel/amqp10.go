@@ -2,7 +2,6 @@ package shovel
 
 import (
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"warren/bridge"
 	"warren/bridge/jsonkey"
 	"warren/bridge/pump"
-	"warren/fsm/meta"
 )
 
 func (e *end) isAMQP10() bool { return e.protocol == protocol10 }
@@ -100,26 +98,4 @@ func (s *shovel) endpoint(h bridge.Host, e *end) pump.Endpoint {
 		terminus.LinkName = cmp.Or(s.consumerName, id)
 	}
 	return pump.Endpoint{URIs: e.uris, Terminus: terminus, ContainerID: id, Overrides: e.overrides}
-}
-
-// awaitFeatureLevel waits until every node can run the shovel, so that it does not start and stop as it moves between
-// nodes during an upgrade.
-func (s *shovel) awaitFeatureLevel(ctx context.Context, h bridge.Host) error {
-	if !s.source.isAMQP10() && !s.destination.isAMQP10() {
-		return nil
-	}
-	defer h.Report(func(p *bridge.Progress) { p.Blocked = "" })
-	for {
-		view, changed := h.View()
-		err := meta.CheckFeature(view, "a shovel with AMQP 1.0", meta.LevelAMQP10Shovels)
-		if err == nil {
-			return nil
-		}
-		h.Report(func(p *bridge.Progress) { p.Blocked = err.Error() })
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
 }

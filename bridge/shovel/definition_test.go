@@ -1,9 +1,7 @@
 package shovel
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"maps"
 	"reflect"
 	"strings"
@@ -12,7 +10,6 @@ import (
 
 	"warren/bridge"
 	"warren/bridge/pump"
-	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -105,30 +102,5 @@ func TestNeedsCoverLocalEndsWithoutLogin(t *testing.T) {
 		if needs, err := Check(Component, "/", definitionWith(t, changes)); err != nil || !reflect.DeepEqual(needs.Uses, want) {
 			t.Errorf("%s: got %v, %v; want %v", changes, needs.Uses, err, want)
 		}
-	}
-}
-
-// progressHost is a bridge.Host at the lowest feature level.
-type progressHost struct {
-	bridge.Host
-	blocked string
-}
-
-func (*progressHost) View() (*meta.View, <-chan struct{}) { return meta.New().View(), nil }
-
-func (h *progressHost) Report(update func(*bridge.Progress)) {
-	var p bridge.Progress
-	update(&p)
-	h.blocked += p.Blocked
-}
-
-func TestAMQP10ShovelWaitsForFeatureLevel(t *testing.T) {
-	value := definitionWith(t, `"dest-protocol": "amqp10", "dest-queue": "-", "dest-address": "out", "dest-properties": []`)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	var h progressHost
-	err := newLink(&meta.Parameter{VHost: "/", Name: "s", Value: string(value)}).Run(ctx, &h)
-	if !errors.Is(err, context.Canceled) || !strings.Contains(h.blocked, "upgrade all nodes") {
-		t.Errorf("Run returned %v, and reported %q", err, h.blocked)
 	}
 }

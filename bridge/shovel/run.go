@@ -24,9 +24,6 @@ type shovel struct {
 
 // run implements bridge.Link.Run.
 func (s *shovel) run(ctx context.Context, h bridge.Host) error {
-	if err := s.awaitFeatureLevel(ctx, h); err != nil {
-		return err
-	}
 	st, err := s.loadState(ctx, h)
 	if err != nil {
 		return err

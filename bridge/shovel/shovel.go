@@ -30,9 +30,6 @@ func Check(_, _ string, value []byte) (bridge.Needs, error) {
 // addNeeds adds the URIs of an end, and the permissions that it always uses. The permission to
 // declare a queue is checked only if the shovel has to declare it.
 func (e *end) addNeeds(needs *bridge.Needs, permission string) {
-	if e.capabilities != nil {
-		needs.NewerKey = e.prefix + "capabilities"
-	}
 	for _, u := range e.uris {
 		needs.URIs = append(needs.URIs, bridge.KeyedURI{Key: e.prefix + "uri", URI: u})
 		if !u.IsLocal() || u.HasLogin() {
@@ -62,11 +59,7 @@ func (e *end) addNeeds(needs *bridge.Needs, permission string) {
 // Links returns one link for each parameter.
 func Links(v *meta.View) (links []bridge.Link) {
 	for p := range v.Parameters(Component) {
-		link := newLink(p)
-		if link.KeepsEncoding && v.Level() < meta.LevelAMQP10Shovels {
-			link.Definition += " converting" // so that it reconnects when the level rises
-		}
-		links = append(links, link)
+		links = append(links, newLink(p))
 	}
 	return links
 }
@@ -89,8 +82,8 @@ func newLink(p *meta.Parameter) bridge.Link {
 	link.Run, link.ReconnectDelay = s.run, d.reconnectDelay
 	link.KeepsEncoding = d.source.protocol != protocol091 || d.destination.protocol != protocol091
 	if d.source.exchange != nil {
-		// Remove is used only if the link's record names no buffer, which is the case below
-		// meta.LevelRefusals. Otherwise CleanupLink provides the clean-up.
+		// Remove is used only if the link's record names no buffer, as in those that earlier releases
+		// stored. Otherwise CleanupLink provides the clean-up.
 		link.Remove = func(ctx context.Context, h bridge.Host) error { return removeBuffers(ctx, h, []*buffer{s.buffer(h)}) }
 	}
 	for _, e := range []*end{d.destination.resolved(), d.source.resolved()} {

@@ -30,14 +30,13 @@ func (s *shovel) sourceHash() string {
 	return fmt.Sprintf("%.16x", sha256.Sum256(text))
 }
 
-func (s *shovel) needsStartOffset(h bridge.Host, st *state) bool {
-	view, _ := h.View()
-	return s.source.queue != "" && st.StartedSourceHash != s.sourceHash() && view.Level() >= meta.LevelStreams
+func (s *shovel) needsStartOffset(st *state) bool {
+	return s.source.queue != "" && st.StartedSourceHash != s.sourceHash()
 }
 
 // storeStartOffsetEarly stores the start offset before the shovel dials its destination, which may be down.
 func (s *shovel) storeStartOffsetEarly(ctx context.Context, h bridge.Host, st *state) error {
-	if !s.needsStartOffset(h, st) {
+	if !s.needsStartOffset(st) {
 		return nil
 	}
 	c, _, err := h.Dial(ctx, s.source.uris)
@@ -54,7 +53,7 @@ func (s *shovel) storeStartOffsetEarly(ctx context.Context, h bridge.Host, st *s
 // storeStartOffset makes the source store the shovel's start offset, and records that in st. If the source refuses,
 // nothing is recorded, and the consumer later stores the offset or reports the error.
 func (s *shovel) storeStartOffset(ctx context.Context, h bridge.Host, st *state, source *client.Conn) error {
-	if !s.needsStartOffset(h, st) {
+	if !s.needsStartOffset(st) {
 		return nil
 	}
 	view, _ := h.View()

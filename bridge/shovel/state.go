@@ -22,13 +22,12 @@ type state struct {
 	Remaining  int64     `json:"remaining"` // a count, deleteNever or deleteAfterQueueLength
 	Deadline   time.Time `json:"deadline,omitzero"`
 	// StartedSourceHash is the sourceHash of the latest src-queue that has stored the shovel's start offset.
-	// It is set from meta.LevelStreams on.
 	StartedSourceHash string `json:"started,omitempty"`
 
 	Buffer        *buffer   `json:"buffer,omitempty"` // the buffer of the latest definition that has reached its source
 	FormerBuffers []*buffer `json:"former,omitempty"` // buffers that are not yet retired, oldest first
 	User          string    `json:"user,omitempty"`   // the user whose permissions apply to removing the buffers
-	// Binding is a copy of Buffer.Binding. Nodes at meta.LevelLinks store this field instead of Buffer.
+	// Binding is only read; see adoptLegacyBinding.
 	Binding binding `json:"binding,omitzero"`
 }
 
@@ -57,9 +56,7 @@ func (st *state) setBuffer(b *buffer) {
 		st.FormerBuffers = append(st.FormerBuffers, st.Buffer)
 	}
 	st.FormerBuffers = slices.DeleteFunc(st.FormerBuffers, b.equal)
-	if st.Buffer, st.Binding = b, (binding{}); b != nil {
-		st.Binding = b.Binding
-	}
+	st.Buffer, st.Binding = b, binding{}
 }
 
 // wasFilledWithDedupKey reports whether the state shows that all messages in b's queue arrived while b's DedupKey
@@ -85,14 +82,8 @@ func (s *shovel) loadState(ctx context.Context, h bridge.Host) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	if st.Buffer == nil && st.Binding.Exchange != "" {
-		st.FormerBuffers = append(st.FormerBuffers, &buffer{URIs: s.source.storedURIs(), Queue: s.bufferName(h), Binding: st.Binding, DedupKey: s.dedupKey})
-		st.Binding, st.User = binding{}, s.user
-		// Save at once. Until then only the definition tells where that queue is, and the definition may be
-		// edited before the source responds.
-		if err := st.save(ctx, h); err != nil {
-			return nil, err
-		}
+	if err := s.adoptLegacyBinding(ctx, h, st); err != nil {
+		return nil, err
 	}
 	if st.LimitsHash == "" {
 		s.inheritBuffer(h, st)

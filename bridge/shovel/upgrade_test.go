@@ -1,19 +1,13 @@
 package shovel_test
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"net"
 	"net/http"
-	"strconv"
 	"testing"
 	"time"
-
-	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/amqp/client"
 	"warren/bridge"
@@ -30,8 +24,6 @@ type fakeHost struct {
 	cluster    *linktest.Cluster
 	state      []byte
 	brokerDown bool
-	view       *meta.View              // nil means empty metadata
-	wrapConn   func(net.Conn) net.Conn // wraps each connection; may be nil
 }
 
 func (h *fakeHost) Dial(ctx context.Context, uris []uri.URI) (*client.Conn, uri.URI, error) {
@@ -41,9 +33,6 @@ func (h *fakeHost) Dial(ctx context.Context, uris []uri.URI) (*client.Conn, uri.
 	nc, err := h.cluster.DialAMQP(ctx, h.cluster.Node(0))
 	if err != nil {
 		return nil, uris[0], err
-	}
-	if h.wrapConn != nil {
-		nc = h.wrapConn(nc)
 	}
 	conn, err := client.Open(ctx, nc, client.Config{VHost: uris[0].VHost(), User: "guest", Password: "guest"})
 	return conn, uris[0], err
@@ -55,7 +44,7 @@ func (h *fakeHost) Save(_ context.Context, state []byte) error {
 }
 
 func (h *fakeHost) View() (*meta.View, <-chan struct{}) {
-	return cmp.Or(h.view, meta.New().View()), nil
+	return meta.New().View(), nil
 }
 
 func (h *fakeHost) State() []byte               { return h.state }
@@ -76,7 +65,7 @@ func (h *fakeHost) runShovel(t *testing.T, sourceKeys, destination string) {
 	t.Log(shovel.NewLink(&meta.Parameter{VHost: "/", Name: "s", Value: value}).Run(ctx, h))
 }
 
-// A state stored at meta.LevelLinks has no URI, so only the shovel's definition can locate the buffer.
+// A state stored at feature level 11 has no URI, so only the shovel's definition can locate the buffer.
 func TestUpgradeWithSourceDownKeepsBuffer(t *testing.T) {
 	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/vhosts/other", object{}, nil)
@@ -88,41 +77,12 @@ func TestUpgradeWithSourceDownKeepsBuffer(t *testing.T) {
 		if err := json.Unmarshal(h.state, &stored); err != nil {
 			t.Fatal(err)
 		}
-		h.state, _ = json.Marshal(object{"terms": stored["terms"], "remaining": -1, "binding": stored["binding"]})
+		h.state, _ = json.Marshal(object{"terms": stored["terms"], "remaining": -1, "binding": stored["buffer"].(map[string]any)["binding"]})
 
 		h.brokerDown = true
 		h.runExchangeShovel(t, "amqp://", "amqp://")
 		h.brokerDown = false
 		h.runExchangeShovel(t, "amqp:///other", "amqp://")
 		expectBodies(t, c.Drain("out", 0), "backlog")
-	})
-}
-
-// oldNodeConn simulates a node that does not store the start offset on a passive declare, by renaming the
-// offset in those frames.
-type oldNodeConn struct{ net.Conn }
-
-func (c oldNodeConn) Write(frames []byte) (int, error) {
-	const queueDeclare = "\x00\x32\x00\x0a"
-	if bytes.Contains(frames, []byte(queueDeclare)) {
-		frames = bytes.ReplaceAll(frames, []byte("shovel-"), []byte("unused-"))
-	}
-	return c.Conn.Write(frames)
-}
-
-func TestStreamStartWithOldSourceVersion(t *testing.T) {
-	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
-		metadata := meta.New()
-		level := meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelStreams)}
-		if _, _, err := metadata.Apply(1, 1, meta.AppendEntry(nil, 1, 0, level)); err != nil {
-			t.Fatal(err)
-		}
-		h := &fakeHost{cluster: c, view: metadata.View(), wrapConn: func(nc net.Conn) net.Conn { return oldNodeConn{nc} }}
-		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
-		c.Publish("", "in", "history")
-		h.runShovel(t, `"src-uri":"amqp://","src-queue":"in"`, "amqp:///missing")
-		c.Publish("", "in", "meanwhile")
-		h.runShovel(t, `"src-uri":"amqp://","src-queue":"in"`, "amqp://")
-		expectBodies(t, c.Drain("out", 0), "meanwhile")
 	})
 }

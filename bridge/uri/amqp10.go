@@ -93,13 +93,3 @@ func (u URI) Hostname() string {
 	}
 	return cmp.Or(u.Options().AMQP10.Hostname, u.host)
 }
-
-// NewerKey returns a query parameter that nodes below meta.LevelAMQP10Shovels cannot parse, or "".
-func (u URI) NewerKey() string {
-	for _, key := range u.Options().keys {
-		if optionSetters[key] == nil {
-			return key
-		}
-	}
-	return ""
-}

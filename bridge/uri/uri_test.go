@@ -133,8 +133,8 @@ func TestParametersOfOtherClients(t *testing.T) {
 	for _, key := range strings.Fields(`connection_attempts retry_delay socket_timeout blocked_connection_timeout locale frameMax name
 		connection_name amqp.idleTimeout jms.prefetchPolicy.all transfer_limit_margin idle_time_out hostname`) {
 		u := mustParse(t, "amqp://h?heartbeat=5&"+key+"=1")
-		if !slices.Equal(u.IgnoredKeys(), []string{key}) || u.CheckEffective() != nil || u.NewerKey() != key {
-			t.Errorf("%s: ignored %q, newer %q, error %v", key, u.IgnoredKeys(), u.NewerKey(), u.CheckEffective())
+		if !slices.Equal(u.IgnoredKeys(), []string{key}) || u.CheckEffective() != nil {
+			t.Errorf("%s: ignored %q, error %v", key, u.IgnoredKeys(), u.CheckEffective())
 		}
 	}
 	for _, query := range strings.Fields(`ssl_options=x ciphers=x crl_cache=x transport.verifyHost=true verfy=verify_peer cafile=x vhost=x

@@ -69,7 +69,7 @@ func (c *linkSetCache) forView(v *meta.View) *linkSet {
 
 func (s *linkSet) isOutdated(v *meta.View) bool {
 	rulesChanged, topologyChanged := meta.LinkChanges(s.view, v)
-	return rulesChanged || v.Level() != s.view.Level() || (topologyChanged && s.dependsOnTopology)
+	return rulesChanged || topologyChanged && s.dependsOnTopology
 }
 
 func (s *linkSet) deriveLinks(derive func(*meta.View) []bridge.Link) {

@@ -202,11 +202,6 @@ func (m *Manager) CheckParameter(p meta.Parameter, lenient bool) (uses []api.Lin
 	if err != nil {
 		return nil, err
 	}
-	if key := requirements.NewerKey; key != "" {
-		if err := meta.CheckFeature(m.cfg.Metadata.View(), key, meta.LevelAMQP10Shovels); err != nil {
-			return nil, mq.Errorf(mq.PreconditionFailed, "%v", err)
-		}
-	}
 	log := m.cfg.Log.With("component", p.Component, "vhost", p.VHost, "name", p.Name)
 	if err := requirements.Unsupported; err != nil {
 		if !lenient {
@@ -220,7 +215,7 @@ func (m *Manager) CheckParameter(p meta.Parameter, lenient bool) (uses []api.Lin
 			log.Warn("a link's URI has an option that cannot take effect", "key", u.Key, "error", ineffective)
 			ineffective = nil
 		}
-		if err := cmp.Or(ineffective, m.checkURILevel(u.URI), m.cfg.CheckURI(u.URI, p.User)); err != nil {
+		if err := cmp.Or(ineffective, m.cfg.CheckURI(u.URI, p.User)); err != nil {
 			return nil, mq.Errorf(mq.PreconditionFailed, "%s: %v", u.Key, err)
 		}
 		if ignored := u.URI.IgnoredKeys(); ignored != nil {
@@ -231,15 +226,6 @@ func (m *Manager) CheckParameter(p meta.Parameter, lenient bool) (uses []api.Lin
 		uses = append(uses, api.LinkUse(use))
 	}
 	return uses, nil
-}
-
-// checkURILevel refuses a URI that some node cannot parse. That node would regard the link as invalid.
-func (m *Manager) checkURILevel(u uri.URI) error {
-	key := u.NewerKey()
-	if key == "" {
-		return nil
-	}
-	return meta.CheckFeature(m.cfg.Metadata.View(), "the query parameter "+key, meta.LevelAMQP10Shovels)
 }
 
 // ownerNode returns the node that owns a link, or false if the link is free. record may be nil.

@@ -390,18 +390,3 @@ func TestLenientCheckLogsIneffectiveOption(t *testing.T) {
 		}
 	}
 }
-
-func TestParameterThatOlderNodesCannotParseNeedsFeatureLevel(t *testing.T) {
-	withFakeCluster(t, func(c *fakeCluster) {
-		m := New(Config{Metadata: c.nodes["n1"], Log: slog.New(slog.DiscardHandler), CheckURI: func(uri.URI, string) error { return nil }})
-		_, err := m.Check("federation-upstream", "/", []byte(`{"uri": "amqp://h?retry_delay=1"}`))
-		if err == nil || !strings.Contains(err.Error(), "retry_delay needs feature level") {
-			t.Errorf("got %v", err)
-		}
-		_, err = m.Check("shovel", "/", []byte(`{"src-uri": "amqp://", "src-queue": "q",
-			"dest-uri": "amqp://h", "dest-protocol": "amqp10", "dest-address": "q", "dest-capabilities": ["queue"]}`))
-		if err == nil || !strings.Contains(err.Error(), "dest-capabilities needs feature level") {
-			t.Errorf("got %v", err)
-		}
-	})
-}
