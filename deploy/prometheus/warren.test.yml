@@ -33,7 +33,7 @@ tests:
           - {labels: '{alertname="WarrenOldMessages",queue="slow"}', value: 1}
           - {labels: '{alertname="WarrenConsumersFallBehind",queue="slow"}', value: 1}
 
-  - name: unroutable messages raise their alert if they are an incident, or if the node is too old to tell
+  - name: unroutable messages raise their alert if they are an incident
     interval: 1m
     input_series:
       - {series: 'rabbitmq_global_messages_unroutable_dropped_total{job="warren",instance="events",protocol="amqp091"}', values: "0+60x30"}
@@ -42,12 +42,10 @@ tests:
       - {series: 'rabbitmq_global_messages_unroutable_dropped_total{job="warren",instance="lost",protocol="amqp091"}', values: "0+60x30"}
       - {series: 'rabbitmq_global_messages_unroutable_returned_total{job="warren",instance="lost",protocol="amqp091"}', values: "0x30"}
       - {series: 'warren_messages_misrouted_total{job="warren",instance="lost"}', values: "0+60x30"}
-      - {series: 'rabbitmq_global_messages_unroutable_dropped_total{job="warren",instance="old",protocol="amqp091"}', values: "0+60x30"}
-      - {series: 'rabbitmq_global_messages_unroutable_returned_total{job="warren",instance="old",protocol="amqp091"}', values: "0x30"}
     promql_expr_test:
       - expr: 'count by (instance) (ALERTS{alertname="WarrenMessagesReachNoQueue",alertstate="firing"})'
         eval_time: 25m
-        exp_samples: [{labels: '{instance="lost"}', value: 1}, {labels: '{instance="old"}', value: 1}]
+        exp_samples: [{labels: '{instance="lost"}', value: 1}]
 
   - name: three nodes that work raise nothing
     interval: 1m
@@ -55,8 +53,8 @@ tests:
       - {series: 'up{job="warren",instance="a"}', values: "1x90"}
       - {series: 'up{job="warren",instance="b"}', values: "1x90"}
       - {series: 'up{job="warren",instance="c"}', values: "1x90"}
-      - {series: 'warren_raft_leader{job="warren",instance="a",group="1"}', values: "1x90"}
-      - {series: 'warren_raft_leader{job="warren",instance="b",group="1"}', values: "0x90"}
+      - {series: 'warren_raft_leader_reachable{job="warren",instance="a",group="1"}', values: "1x90"}
+      - {series: 'warren_raft_leader_reachable{job="warren",instance="b",group="1"}', values: "1x90"}
       - {series: 'rabbitmq_raft_commit_index{job="warren",instance="a",group="1"}', values: "0+50000x90"}
       - {series: 'rabbitmq_raft_last_applied{job="warren",instance="a",group="1"}', values: "0+50000x90"}
       - {series: 'rabbitmq_raft_last_applied{job="warren",instance="b",group="1"}', values: "0+50000x90"}
@@ -66,6 +64,7 @@ tests:
       - {series: 'rabbitmq_consumers{job="warren",instance="a"}', values: "3x90"}
       - {series: 'rabbitmq_disk_space_available_bytes{job="warren",instance="a"}', values: "9000000000x90"}
       - {series: 'rabbitmq_disk_space_available_limit_bytes{job="warren",instance="a"}', values: "2000000000x90"}
+      - {series: 'warren_kept_bytes{job="warren",instance="a"}', values: "0x90"}
     promql_expr_test:
       - {expr: 'count(ALERTS) or vector(0)', eval_time: 80m, exp_samples: [{labels: "{}", value: 0}]}
 
@@ -81,11 +80,11 @@ tests:
         eval_time: 25h
         exp_samples: [{labels: '{queue="invoices"}', value: 1}]
 
-  - name: a healthy cluster does not hide another, whose nodes are of an older version
+  - name: a healthy cluster does not hide another
     interval: 1m
     input_series:
       - {series: 'warren_raft_leader_reachable{job="warren",cluster="a",group="1"}', values: "1x5"}
-      - {series: 'warren_raft_leader{job="warren",cluster="b",group="1"}', values: "0x5"}
+      - {series: 'warren_raft_leader_reachable{job="warren",cluster="b",group="1"}', values: "0x5"}
     promql_expr_test:
       - expr: 'count by (cluster) (ALERTS{alertname="WarrenGroupWithoutLeader",alertstate="firing"})'
         eval_time: 5m

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs warren with the given arguments, through the cluster port of CLUSTER_NODE if it can. That port is encrypted, and
-# depends on no setting of the HTTP API. An older image, or a network policy of your own, may leave only the HTTP API.
+# depends on no setting of the HTTP API. A network policy of your own may leave only the HTTP API.
 
 # through_cluster_port ARGUMENT... logs in only if the backups have a user of their own.
 through_cluster_port() {

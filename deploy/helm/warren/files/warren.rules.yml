@@ -44,11 +44,10 @@ groups:
             Without a majority of its replicas, the group's queues are unavailable. Bring a node back before you
             restart or upgrade another.
 
-      # Nodes of older versions have only the second metric.
       - alert: WarrenGroupWithoutLeader
         expr: >-
           max by (cluster, namespace, service, group)
-          (warren_raft_leader_reachable{job="warren"} or warren_raft_leader{job="warren"}) == 0
+          (warren_raft_leader_reachable{job="warren"}) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -128,11 +127,10 @@ groups:
             "warren ctl doctor" names, or enlarge the disk.
 
       - alert: WarrenDiskFillsUp
-        # Kept messages give way, so their space counts as free. Older nodes do not report it.
+        # Kept messages give way, so their space counts as free.
         expr: >-
           (predict_linear(rabbitmq_disk_space_available_bytes{job="warren"}[1h], 6 * 3600)
-            + predict_linear(warren_kept_bytes{job="warren"}[1h], 6 * 3600)
-            or predict_linear(rabbitmq_disk_space_available_bytes{job="warren"}[1h], 6 * 3600))
+            + predict_linear(warren_kept_bytes{job="warren"}[1h], 6 * 3600))
           < rabbitmq_disk_space_available_limit_bytes{job="warren"}
         for: 15m
         labels: {severity: warning}
@@ -261,7 +259,7 @@ groups:
             Read the last log lines before each restart. Common causes are a failing disk, running out of memory, and
             an invalid configuration.
 
-      # Events without subscribers and late replies do not count, except on older nodes, which lack the last metric.
+      # Events without subscribers and late replies do not count.
       - alert: WarrenMessagesReachNoQueue
         expr: >-
           sum without (protocol) (rate(rabbitmq_global_messages_unroutable_dropped_total{job="warren"}[10m])
