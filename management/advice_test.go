@@ -65,6 +65,9 @@ func TestBackupPathErrorAdvice(t *testing.T) {
 func TestRestoreWarnsAboutNonEmptyQueues(t *testing.T) {
 	file, target := createBackup(t, nodeWithMessages()), nodeWithMessages()
 	target.DeclareIn("other", 1)
+	for _, op := range meta.InheritOrigin("unrelated", "") { // a related cluster compares the messages instead
+		target.Apply(op)
+	}
 	for _, c := range []struct {
 		target  *managementtest.Node
 		options map[string]string

@@ -193,9 +193,6 @@ func (s *Server) serveCompare(w http.ResponseWriter, r *http.Request, _ *operato
 }
 
 func (s *Server) compareMessages(ctx context.Context, messages []fork.Message) ([]bool, error) {
-	if err := meta.CheckFeature(s.source.Metadata.View(), "comparing messages", meta.LevelRecovery); err != nil {
-		return nil, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
 	defer cancel()
 	held, err := s.source.Backups.Holds(ctx, messages)
@@ -248,11 +245,6 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 }
 
 func (s *Server) restorePiece(ctx context.Context, p *backup.ParsedPiece, target *meta.Queue, isRescue bool) (r api.Restored, err error) {
-	if p.NeedsAMQP10() {
-		if err := meta.CheckFeature(s.source.Metadata.View(), "restoring AMQP 1.0 messages", meta.LevelAMQP10); err != nil {
-			return r, err
-		}
-	}
 	source := binary.LittleEndian.Uint64(p.ID[:]) ^ p.Queue.ID
 	switch isStream := p.Queue.Kind == backup.KindStream; {
 	case isStream && !target.IsStream():

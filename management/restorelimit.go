@@ -48,8 +48,7 @@ func (s *Server) restoreMessages(ctx context.Context, p *backup.ParsedPiece, tar
 func (s *Server) countOverLength(ctx context.Context, id mq.QueueID) (n int64, isCounted bool) {
 	v := s.source.Metadata.View()
 	q := v.QueueByID(id)
-	mayHaveOlderLeader := v.Level() < meta.LevelQuotas // it would not count
-	if q == nil || mayHaveOlderLeader {
+	if q == nil {
 		return 0, false
 	}
 

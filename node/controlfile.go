@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/storage/vfs"
 )
@@ -26,7 +27,13 @@ func newControlSecret() string {
 // data directory that only the owner can read. If the disk is full, the node starts without the file and
 // retries in the background. The returned function deletes the file.
 func (n *Node) writeControlFile(web net.Addr) (remove func(), err error) {
-	b, err := json.Marshal(api.ControlFile{Node: n.cfg.Name, URL: "http://" + localDialAddr(web), Secret: n.controlSecret, Alias: n.source.Tunnels.Names().Alias})
+	b, err := json.Marshal(api.ControlFile{
+		Node:   n.cfg.Name,
+		URL:    "http://" + localDialAddr(web),
+		Secret: n.controlSecret,
+		Alias:  n.source.Tunnels.Names().Alias,
+		Level:  meta.LevelNewest,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -43,9 +43,6 @@ func HoursOf(unit string) (hours int64, ok bool) {
 
 // Alarms returns a member's Alarm with its resources.
 func (m *Member) Alarms() mq.Alarm {
-	if !m.MemoryAlarm && !m.DiskAlarm {
-		return mq.AlarmOfOlderNode(m.Alarm)
-	}
 	return mq.Alarm{Memory: m.MemoryAlarm, Disk: m.DiskAlarm, Text: m.Alarm}
 }
 

@@ -24,11 +24,10 @@ type Channel struct {
 	Unconfirmed   int    `json:"messages_unconfirmed"`
 	Prefetch      int    `json:"prefetch_count"`
 	GlobalLimit   int    `json:"global_prefetch_count"` // prefetch limit of the whole channel
-	// Uncommitted and AcksUncommitted count the publishes and acknowledgements in the open transaction. A
-	// node of an older version omits them.
+	// Uncommitted and AcksUncommitted count the publishes and acknowledgements in the open transaction.
 	Uncommitted     *int `json:"messages_uncommitted,omitempty"`
 	AcksUncommitted *int `json:"acks_uncommitted,omitempty"`
-	// Client is the connection's UserProvidedName. An older node omits it.
+	// Client is the connection's UserProvidedName.
 	Client string `json:"client,omitempty"`
 	// Messages counts since the channel was opened; local node only.
 	Messages mq.MessageStats `json:"-"`
@@ -47,12 +46,11 @@ type Consumer struct {
 	Prefetch    uint32          `json:"prefetch_count"`
 	Active      bool            `json:"active"`
 	Arguments   json.RawMessage `json:"arguments"` // encoded by the function Arguments
-	// An older node omits the remaining fields.
-	Exclusive *bool   `json:"exclusive,omitempty"`
-	TimeoutMs *uint64 `json:"consumer_timeout,omitempty"` // 0 means no timeout
-	Status    string  `json:"activity_status,omitempty"`  // "up", or for a single active consumer "single_active" or "waiting"
-	Client    string  `json:"client,omitempty"`           // the connection's UserProvidedName
-	Unacked   *int    `json:"messages_unacknowledged,omitempty"`
+	Exclusive   *bool           `json:"exclusive,omitempty"`
+	TimeoutMs   *uint64         `json:"consumer_timeout,omitempty"` // 0 means no timeout
+	Status      string          `json:"activity_status,omitempty"`  // "up", or for a single active consumer "single_active" or "waiting"
+	Client      string          `json:"client,omitempty"`           // the connection's UserProvidedName
+	Unacked     *int            `json:"messages_unacknowledged,omitempty"`
 }
 
 // ArgumentObject returns the arguments as a map.
@@ -78,7 +76,7 @@ type Connection struct {
 	VHost            string          `json:"vhost"`
 	Node             string          `json:"node"`     // name of the node that has the connection
 	NodeID           string          `json:"-"`        // ID of that node
-	Protocol         string          `json:"protocol"` // with its version; empty from an older node
+	Protocol         string          `json:"protocol"` // with its version
 	State            string          `json:"state"`
 	Channels         int             `json:"channels"`
 	PeerHost         string          `json:"peer_host"` // the client's address
@@ -93,11 +91,11 @@ type Connection struct {
 	ConnectedAt      int64           `json:"connected_at"` // Unix time in ms
 	RecvOct          uint64          `json:"recv_oct"`     // bytes received from the client
 	SendOct          uint64          `json:"send_oct"`
-	SendPend         *int            `json:"send_pend,omitempty"` // bytes queued for the socket; an older node omits it
+	SendPend         *int            `json:"send_pend,omitempty"` // bytes queued for the socket
 	ClientProperties json.RawMessage `json:"client_properties"`   // see Properties
 	// OutsideAdministrator is true if an external authentication backend gave the user the administrator tag.
 	OutsideAdministrator bool `json:"outside_administrator,omitempty"`
-	// SessionID and ImplicitConnect describe a STOMP connection. An older node omits them.
+	// SessionID and ImplicitConnect describe a STOMP connection.
 	SessionID       string `json:"session_id,omitempty"`
 	ImplicitConnect bool   `json:"implicit_connect,omitempty"`
 	// ContainerID is the name that a client of AMQP 1.0 gives itself.

@@ -88,8 +88,10 @@ type ControlFile struct {
 	Node   string `json:"node"`   // node name
 	URL    string `json:"url"`    // base URL of the HTTP API
 	Secret string `json:"secret"` // for Authorization: Bearer; regenerated at each start
-	// Alias is as in NodeNames. Older versions write none.
+	// Alias is as in NodeNames.
 	Alias string `json:"alias,omitempty"`
+	// Level is the highest feature level that the node supports. It is 0 up to release 994c2204.
+	Level int `json:"supported_feature_level,omitempty"`
 }
 
 // RabbitMQVersion re-exports mq.RabbitMQVersion for the CLI.

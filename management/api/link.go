@@ -39,7 +39,7 @@ type LinkStatus struct {
 	ID    LinkID `json:"id"`
 	Node  string `json:"node"` // the name of its node; empty if it has none
 	State string `json:"state"`
-	// At is when the status was taken. An older node omits it.
+	// At is when the status was taken.
 	At time.Time `json:"at,omitzero"`
 	// Reason is why the link is not running, if known.
 	Reason string `json:"reason,omitempty"`

@@ -100,7 +100,7 @@ type Move struct {
 	ID    string `json:"id"`
 	VHost string `json:"vhost"`
 	Queue string `json:"queue"`
-	// User is the user who started the move. It is empty if the move's node runs an older build.
+	// User is the user who started the move.
 	User string `json:"user,omitempty"`
 	// Node is the node that executes the move.
 	Node string `json:"node"`

@@ -12,7 +12,7 @@ type NodeInfo struct {
 	UptimeMs int64  `json:"uptime_ms"`
 	PID      int    `json:"pid"`
 	Version  string `json:"version"`
-	// Level is the cluster's feature level, and SupportedLevel the highest that the node supports. An older node omits them.
+	// Level is the cluster's feature level, and SupportedLevel the highest that the node supports.
 	Level          int `json:"feature_level,omitempty"`
 	SupportedLevel int `json:"supported_feature_level,omitempty"`
 
@@ -31,8 +31,8 @@ type NodeInfo struct {
 	SocketMemory uint64 `json:"socket_memory,omitempty"` // the kernel's bytes for client sockets; not part of Memory
 	Backstop     bool   `json:"backstop,omitempty"`      // the sum of both is near the total, so new work pauses
 
-	Unfit   *Unfit  `json:"unfit,omitempty"`  // nil if the node is fit to lead
-	Service Service `json:"service,omitzero"` // an older node omits it
+	Unfit   *Unfit  `json:"unfit,omitempty"` // nil if the node is fit to lead
+	Service Service `json:"service,omitzero"`
 
 	// DiskStallMs is for how long the oldest write has waited for the disk, or 0 if none has waited for a second.
 	DiskStallMs int64 `json:"disk_stall_ms,omitempty"`
@@ -57,7 +57,6 @@ type NodeInfo struct {
 	DataDir   string     `json:"data_dir"`
 	Warnings  []string   `json:"warnings,omitempty"` // security warnings about the cluster port
 
-	// An older node omits the remaining fields.
 	Scheduler        *Scheduler      `json:"scheduler,omitempty"`
 	Logins           *Logins         `json:"logins,omitempty"`
 	Mechanisms       []string        `json:"mechanisms,omitempty"` // AMQP authentication mechanisms
@@ -146,7 +145,7 @@ type QueueState struct {
 	HeadTimestamp *int64 `json:"h,omitempty"`
 	HeadUnread    bool   `json:"d,omitempty"`
 
-	Backlog *Backlog `json:"b,omitempty"` // nil if the queue is empty, or its leader runs an older version
+	Backlog *Backlog `json:"b,omitempty"` // nil if the queue is empty
 }
 
 // QueueBytes holds the body sizes of a queue's messages, and the number of messages in memory.

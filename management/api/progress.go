@@ -1,29 +1,11 @@
 package api
 
-import "warren/mq"
-
 // Progress is what a node has observed over time about its replicas and about the queues that it leads.
 type Progress struct {
 	Replicas      []ReplicaProgress `json:"replicas,omitempty"`
 	Stalls        []Stall           `json:"stalls,omitempty"` // the longest first
 	StallsOmitted int               `json:"stalls_omitted,omitempty"`
-	// An older node omits the remaining fields.
-	Losses     []Loss `json:"losses,omitempty"`       // only from older nodes; the timeline has the losses
-	LogWriteMs int64  `json:"log_write_ms,omitempty"` // the typical time of a recent write to the Raft log
-}
-
-// Loss counts the messages that a queue has dropped for one reason, since the last minute in which it dropped none.
-type Loss struct {
-	VHost    string     `json:"vhost"`
-	Name     string     `json:"name"`
-	Delayed  bool       `json:"delayed,omitempty"` // Name is that of a delayed exchange
-	Reason   mq.Removal `json:"reason"`
-	Messages uint64     `json:"messages"`
-	Acked    uint64     `json:"acked,omitempty"`     // the queue's acknowledgements during the same time
-	ByPolicy bool       `json:"by_policy,omitempty"` // a policy has set the TTL or the length limit
-	// WasAcked and WasAutoAcked tell how the queue has been consumed since its declaration.
-	WasAcked     bool `json:"was_acked,omitempty"`
-	WasAutoAcked bool `json:"was_auto_acked,omitempty"`
+	LogWriteMs    int64             `json:"log_write_ms,omitempty"` // the typical time of a recent write to the Raft log
 }
 
 // ReplicaProgress describes one node's replica of a Raft group.
@@ -53,7 +35,6 @@ const (
 	StallCommitted   StallKind = "committed"    // the messages of atomic transactions wait for their destination
 	StallMQTT        StallKind = "mqtt"         // wills or QoS 2 messages of MQTT wait for their destination
 	StallMoved       StallKind = "moved"        // messages that an operator moves wait for their destination
-	StallRefusing    StallKind = "refusing"     // only from older nodes: the queue is full, and has refused messages
 	StallRelocation  StallKind = "relocation"   // the queue's move to another group has not ended
 	StallKeyHeld     StallKind = "key_held"     // messages wait for an earlier one with their key, which does not leave
 	StallLookAhead   StallKind = "look_ahead"   // messages that wait for their key fill the queue's look-ahead
@@ -69,10 +50,9 @@ type Stall struct {
 	Messages  int       `json:"messages,omitempty"`
 	Consumers int       `json:"consumers,omitempty"`
 	ForMs     int64     `json:"for_ms"`
-	Key       string    `json:"key,omitempty"` // with StallKeyHeld and StallLookAhead: the key, quoted and escaped
-	// An older node omits the remaining fields.
-	Position uint64   `json:"position,omitempty"` // of the oldest message with Key
-	Holder   HolderID `json:"holder,omitzero"`    // the client that causes a StallHeld, StallKeyHeld or StallImbalance
+	Key       string    `json:"key,omitempty"`      // with StallKeyHeld and StallLookAhead: the key, quoted and escaped
+	Position  uint64    `json:"position,omitempty"` // of the oldest message with Key
+	Holder    HolderID  `json:"holder,omitzero"`    // the client that causes a StallHeld, StallKeyHeld or StallImbalance
 }
 
 // MessageSample counts some messages of a queue, from all parts of it.

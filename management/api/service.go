@@ -28,6 +28,3 @@ func ServiceStates() []ServiceState {
 
 // HealthierNodes begins the readiness error of a node that is in service, but leaves new clients to other nodes.
 const HealthierNodes = "other nodes serve clients better"
-
-// IsHealthierNodesError reports whether a readiness error, which may have arrived as text, is HealthierNodes.
-func IsHealthierNodesError(err error) bool { return hasCode(err, CodeHealthierNodes) }

@@ -89,8 +89,5 @@ type StandbyHandover struct {
 // Passive begins the readiness error of a node that would be ready if its cluster were a primary.
 const Passive = "the node runs, but serves no clients"
 
-// IsPassiveError reports whether a readiness error, which may have arrived as text, is Passive.
-func IsPassiveError(err error) bool { return hasCode(err, CodePassive) }
-
 // PassiveHeader marks the responses of the feed, including refused logins, while the cluster serves no clients.
 const PassiveHeader = "Warren-Passive"

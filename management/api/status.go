@@ -15,7 +15,7 @@ type Status struct {
 	Cluster     string   `json:"cluster"`
 	ClusterID   string   `json:"cluster_id"`
 	Version     string   `json:"version"`
-	Level       int      `json:"feature_level"` // supported by all builds in the cluster; 0 from an older node
+	Level       int      `json:"feature_level"` // supported by all builds in the cluster
 	UptimeMs    int64    `json:"uptime_ms"`
 	NotReady    string   `json:"not_ready,omitempty"` // the reason, if the node has not started or cannot serve anyone
 	Warnings    []string `json:"warnings,omitempty"`  // about this node's cluster port, and ReplacementWarnings
@@ -23,8 +23,8 @@ type Status struct {
 	Groups      []Group  `json:"groups"`              // sorted by ID
 	Queues      []Queue  `json:"queues"`              // sorted by vhost and name
 	QueuesTotal int      `json:"queues_total"`        // number of queues; Queues may be truncated
-	// Replicas is the cluster's setting for the number of replicas of a group, or 0 from an older node, which
-	// uses 3. A group has fewer if the nodes or their zones do not allow that many.
+	// Replicas is the cluster's setting for the number of replicas of a group.
+	// A group has fewer if the nodes or their zones do not allow that many.
 	Replicas int `json:"replicas,omitempty"`
 	// LevelHeld is set if a hold keeps Level from rising.
 	LevelHeld bool `json:"feature_level_held,omitempty"`
@@ -33,7 +33,7 @@ type Status struct {
 	// Space is set while a member has an alarm, if the request asks for queues.
 	Space *Space `json:"space,omitempty"`
 
-	// The remaining fields describe the responding node. A node of an older version omits them.
+	// The remaining fields describe the responding node.
 	Budget   []BudgetAccount `json:"memory_budget,omitempty"`
 	Files    int             `json:"fd_used,omitempty"`
 	FilesMax uint64          `json:"fd_total,omitempty"`
@@ -103,7 +103,7 @@ type Member struct {
 	Alarm   string `json:"alarm,omitempty"`          // the alarm that blocks publishers
 	Via     string `json:"via,omitempty"`            // ID of the relaying node, if the direct link is down
 
-	// These are the resources of Alarm. An older node omits them; see Alarms.
+	// These are the resources of Alarm.
 	MemoryAlarm bool `json:"memory_alarm,omitempty"`
 	DiskAlarm   bool `json:"disk_alarm,omitempty"`
 

@@ -39,7 +39,6 @@ type TailGap struct {
 // The values of TailGap.Reason.
 const (
 	GapUnreachable = "unreachable"
-	GapOldVersion  = "old_version"
 	GapLimit       = "limit"       // the node has too many tails
 	GapInterrupted = "interrupted" // tailing resumed on the node after a restart or a late poll
 )

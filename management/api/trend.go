@@ -38,12 +38,11 @@ type Trend struct {
 	// Past has one value per sampling interval (Range.Step), the latest first: a counter's increase during
 	// the interval, or a gauge's value at its end. It covers only the known history.
 	Past []int64 `json:"p,omitempty"`
-	// Late is a counter's increase since the end of the latest interval. An older node omits it.
+	// Late is a counter's increase since the end of the latest interval.
 	Late int64 `json:"l,omitempty"`
 	// Removals is set only in the Trend named RemovalsName, which has no other values.
 	Removals *Removals `json:"x,omitempty"`
-	// State is set only in a queue's "consumers" Trend. It is not sent under a name of its own, because a
-	// node of an older version would display that entry as a number.
+	// State is set only in a queue's "consumers" Trend.
 	State *QueueState `json:"q,omitempty"`
 	// Doubt records which of these values are incomplete because a node's report is missing. It is set by the
 	// node that sums the reports.
@@ -97,10 +96,6 @@ func (d Doubt) add(other Doubt) Doubt {
 // statistics so that all describe the same moment. They are sent only from feature level 9 on, when all nodes
 // can read them.
 const RemovalsName = "removals"
-
-// LateRepliesName is a key in an exchange's Trends. Its Now is how many of the latest unroutable messages were replies to
-// requesters that had left. It has no other values. Only older nodes report it.
-const LateRepliesName = "late_replies"
 
 // Increase returns the growth of a counter, in its samples and since the latest one.
 func (t Trend) Increase() int64 {

@@ -165,10 +165,10 @@ func TestOnlyPartialBackupNamesOmittedQueues(t *testing.T) {
 		t.Fatalf("Check = %+v, %v; want a partial backup that omits %v", c, err, omitted)
 	}
 	if v := binary.LittleEndian.Uint32(file[len(magic):]); v <= versionWithStreams {
-		t.Errorf("a partial backup has version %d, which older builds restore as if it were complete", v)
+		t.Errorf("a partial backup has version %d, which is that of a complete one", v)
 	}
 	if v := binary.LittleEndian.Uint32(NewPiece(&c.Header, &omitted[0]).Bytes()[len(magic):]); v != versionWithStreams {
-		t.Errorf("a piece has version %d, want one that older nodes accept", v)
+		t.Errorf("a piece has version %d, want that of a complete backup", v)
 	}
 	for name, file := range map[string][]byte{"complete with omissions": write(false, omitted), "partial without omissions": write(true, nil)} {
 		if _, err := Check(bytes.NewReader(file)); !errors.Is(err, errDamaged) {

@@ -25,13 +25,13 @@ type Answer struct {
 
 // Relate answers a Question without Messages.
 func Relate(v *meta.View, q *Question) Answer {
-	a := Answer{Related: q.Cluster == v.OriginID() && v.Level() >= meta.LevelRecovery}
+	a := Answer{Related: q.Cluster == v.OriginID()}
 	if !a.Related {
 		return a
 	}
 	for _, record := range v.Forks() {
 		f, err := fork.Parse(record)
-		// An older build names no history. It cannot be that of a cluster that has recorded a fork, so the oldest fits.
+		// The backup of an older build names no history. It cannot be that of a cluster that has recorded a fork, so the oldest fits.
 		if err == nil && (q.History == "" || f.IsOf(q.History)) {
 			a.Fork, a.Names = record, fork.NamesOf(v)
 			break

@@ -13,8 +13,6 @@ import (
 	"warren/fsm/stream"
 	"warren/internal/fields"
 	"warren/mq"
-	"warren/mq/chunk"
-	"warren/mq/format"
 )
 
 // docs/internals/backup-format.md specifies the format. Fixed-size integers are little endian, and all others
@@ -32,8 +30,7 @@ const (
 	IDBytes = 16
 )
 
-// A backup has the lowest version that can hold it. An older build therefore reads a complete backup, but refuses
-// a partial one, which it would restore without a warning.
+// The version also encodes the flags of the Header, so all of these are current.
 const (
 	versionWithoutStreams     = 1
 	versionWithStreams        = 2
@@ -55,22 +52,6 @@ const (
 	recordOmitted     = 7 // a Queue that was unavailable
 	recordOrigin      = 8 // the fork.Message of the next message or part
 )
-
-// messageNeedsAMQP10 reports whether a message needs feature level 19.
-func messageNeedsAMQP10(m *mq.Stored) bool { return m.Annotations != "" || format.IsAMQP10(m.Content) }
-
-// partNeedsAMQP10 reports whether a part of a stream needs feature level 19. Chunks of the stream protocol do not.
-func partNeedsAMQP10(p stream.Part) bool {
-	if p.Chunk == nil || p.Chunk.Header().Kind != chunk.Content {
-		return false
-	}
-	for _, e := range p.Chunk.Entries() {
-		if c, ok := mq.ParseContent(e.Data()); ok && format.IsAMQP10(c) {
-			return true
-		}
-	}
-	return false
-}
 
 // Header is the start of a backup.
 type Header struct {

@@ -3,7 +3,6 @@ package backup
 import (
 	"encoding/binary"
 	"hash/crc32"
-	"slices"
 
 	"warren/fsm/stream"
 	"warren/mq"
@@ -15,7 +14,6 @@ type Piece struct {
 	b        []byte
 	Messages int
 	Records  int // messages of a queue, or parts of a stream
-	notices  notices
 }
 
 const (
@@ -28,14 +26,13 @@ const (
 // NewPiece starts a piece for a queue's messages.
 func NewPiece(h *Header, q *Queue) *Piece {
 	header := *h
-	header.Partial = false // a piece omits nothing, so that a node of an older build accepts it
+	header.Partial = false // a piece omits nothing
 	header.MQTT = q.Kind == KindMQTT
 	return &Piece{b: appendRecord(header.append(nil), recordQueue, q.append)}
 }
 
 // Add adds the next message.
 func (p *Piece) Add(m *mq.Stored) {
-	p.b = p.notices.appendForMessage(p.b, m)
 	p.b = appendRecord(p.b, recordMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
 	p.Messages++
 	p.Records++
@@ -43,7 +40,6 @@ func (p *Piece) Add(m *mq.Stored) {
 
 // AddPart adds the next part of a stream.
 func (p *Piece) AddPart(part stream.Part) {
-	p.b = p.notices.appendForPart(p.b, part)
 	p.b = appendRecord(p.b, recordPart, part.Append)
 	p.Messages += part.Messages()
 	p.Records++
@@ -98,11 +94,6 @@ func ReadPiece(b []byte) (*ParsedPiece, error) {
 		b = b[end+checksumBytes:]
 	}
 	return piece, nil
-}
-
-// NeedsAMQP10 reports whether the piece can be restored only at feature level 19.
-func (p *ParsedPiece) NeedsAMQP10() bool {
-	return slices.ContainsFunc(p.Parts, partNeedsAMQP10) || slices.ContainsFunc(p.Messages, func(m mq.Stored) bool { return messageNeedsAMQP10(&m) })
 }
 
 // ShiftExpiry moves the expiry time of each message so that the message has the TTL that remained when the

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"warren/fsm/fork"
-	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -174,7 +173,7 @@ func (s *selection) hasReliableIdentity(c *candidate) bool {
 		return true
 	}
 	wasRecovered := source.History != "" && source.History != s.Fork.History
-	lacksOrigin := source.Level < meta.LevelRecovery && (s.recurs || c.Message.DeadLetter != nil)
+	lacksOrigin := source.HasOnlyPositions() && (s.recurs || c.Message.DeadLetter != nil)
 	return !wasRecovered && !lacksOrigin
 }
 

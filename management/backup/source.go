@@ -29,7 +29,7 @@ type Source struct {
 	Stamps map[mq.QueueID]queue.Stamps `json:"stamps,omitempty"`
 }
 
-// describedFile is the definitions record. Older builds ignore the Source in it, and so can restore the backup.
+// describedFile is the definitions record.
 type describedFile struct {
 	definitions.File
 	Source Source `json:"backup_source"`

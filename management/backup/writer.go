@@ -19,7 +19,6 @@ type Writer struct {
 	messages uint64
 	buf      []byte
 	err      error
-	notices  notices
 }
 
 // flushThresholdBytes is the buffer size at which the output is flushed.
@@ -53,20 +52,17 @@ func (w *Writer) Queue(q *Queue) error { return w.writeRecord(recordQueue, q.app
 
 // Origin identifies the next message or part, which was captured on its way out of a queue.
 func (w *Writer) Origin(m *fork.Message) error {
-	w.buf = w.notices.appendOnce(w.buf, originNotice)
 	return w.writeRecord(recordOrigin, m.AppendTo)
 }
 
 // Message adds the queue's next message.
 func (w *Writer) Message(m *mq.Stored) error {
-	w.buf = w.notices.appendForMessage(w.buf, m)
 	w.messages++
 	return w.writeRecord(recordMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
 }
 
 // Part adds the stream's next part.
 func (w *Writer) Part(p stream.Part) error {
-	w.buf = w.notices.appendForPart(w.buf, p)
 	w.messages += uint64(p.Messages())
 	return w.writeRecord(recordPart, p.Append)
 }

@@ -79,6 +79,7 @@ type Node struct {
 	Name, URL   string
 	Secret      string // from its data directory; "" if that is not accessible
 	Alias       string // from its data directory; see api.NodeNames
+	Level       int    // from its data directory; see api.ControlFile
 	Remote      bool   // it is reached through a tunnel or a Transport
 	searchedDir string // the directory in which no node was found, if URL is only the default address
 }
@@ -170,7 +171,7 @@ func localNodes(dir string) (nodes []Node, readErr error) {
 			readErr = fmt.Errorf("%s is not a valid control file", path)
 			continue
 		}
-		nodes = append(nodes, Node{Name: f.Node, URL: f.URL, Secret: f.Secret, Alias: f.Alias})
+		nodes = append(nodes, Node{Name: f.Node, URL: f.URL, Secret: f.Secret, Alias: f.Alias, Level: f.Level})
 	}
 	return nodes, readErr
 }

@@ -45,6 +45,11 @@ func errRefused(exit int, format string, args ...any) *Error {
 	return &Error{Exit: exit, Text: "Error:\n" + fmt.Sprintf(format, args...), refused: true}
 }
 
+// Refusal returns an Error for a request that is not sent, and that is not worth a retry.
+func Refusal(format string, args ...any) error {
+	return errRefused(api.ExitUnavailable, format, args...)
+}
+
 // RelayedError returns the Error that a Transport has received from a node.
 func RelayedError(exit int, text string, refused bool) error {
 	return &Error{Exit: exit, Text: text, refused: refused}

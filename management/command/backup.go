@@ -127,7 +127,7 @@ func (l *Line) reportStored(ctx context.Context, contents *backup.Contents) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, storedReportTimeout)
 	defer cancel()
-	_, _ = l.Nodes.Upload(ctx, api.BackupStoredPath, nil) // an older node lacks the route, and the backup is good anyway
+	_, _ = l.Nodes.Upload(ctx, api.BackupStoredPath, nil) // the backup is good anyway
 }
 
 // isCompleteBackup reports whether a file begins like a backup that omits nothing.

@@ -150,13 +150,12 @@ func printClusterStatus(ctx context.Context, l *Line) error {
 	}
 	text := fmt.Sprintf("Basics\n\nCluster name: %s\nCluster id: %s\n\nDisk Nodes\n\n%s\nRunning Nodes\n\n%s\nVersions\n\n%s",
 		output.Cell(row["cluster_name"]), output.Cell(row["cluster_id"]), formatLines(row["disk_nodes"]), formatLines(row["running_nodes"]), formatVersions(row))
-	if states, ok := row["maintenance_status"].(map[string]any); ok { // an older node omits it
-		text += "\nMaintenance status\n\n"
-		for _, name := range slices.Sorted(maps.Keys(states)) {
-			text += fmt.Sprintf("Node: %s, status: %s\n", output.Cell(name), output.Cell(states[name]))
-		}
-		text += "\nAlarms\n\n" + cmp.Or(formatLines(row["alarms"]), "(none)\n") + "\nNetwork Partitions\n\n(none)\n"
+	states, _ := row["maintenance_status"].(map[string]any)
+	text += "\nMaintenance status\n\n"
+	for _, name := range slices.Sorted(maps.Keys(states)) {
+		text += fmt.Sprintf("Node: %s, status: %s\n", output.Cell(name), output.Cell(states[name]))
 	}
+	text += "\nAlarms\n\n" + cmp.Or(formatLines(row["alarms"]), "(none)\n") + "\nNetwork Partitions\n\n(none)\n"
 	if warnings := formatLines(row["warnings"]); warnings != "" {
 		text += "\nWarnings\n\n" + warnings
 	}

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"warren/fsm/meta"
 	"warren/internal/textfile"
 	"warren/management/api"
 	"warren/management/backup"
@@ -132,9 +131,6 @@ func importDefinitionsFile(ctx context.Context, l *Line) error {
 	if err != nil {
 		return client.Fail(api.ExitData, "Failed to parse the definitions: %v", err)
 	}
-	if err := l.checkNodeUpdatesQueues(ctx); err != nil {
-		return err
-	}
 
 	l.Args = []string{text}
 	reply, err := l.send(ctx)
@@ -147,24 +143,6 @@ func importDefinitionsFile(ctx context.Context, l *Line) error {
 		l.Print.Summaryf("%s", reply.Message)
 	}
 	return nil
-}
-
-// checkNodeUpdatesQueues refuses --update for an older node, which would ignore the option and report success.
-func (l *Line) checkNodeUpdatesQueues(ctx context.Context) error {
-	if !l.Switch("update") {
-		return nil
-	}
-	status, err := l.FetchNodeStatus(ctx)
-	if err != nil {
-		return err
-	}
-
-	// The level of a new cluster takes a moment to rise, so the node's own one counts too.
-	isCapableNode := func(m api.Member) bool { return m.ID == status.NodeID && m.Level >= meta.LevelQueueChanges }
-	if status.Level >= meta.LevelQueueChanges || slices.ContainsFunc(status.Members, isCapableNode) {
-		return nil
-	}
-	return client.Fail(api.ExitUnavailable, "--update needs feature level %d. Upgrade all nodes first.\nNothing was changed.", meta.LevelQueueChanges)
 }
 
 // hashPassword prints a password hash in the format of definitions files. It contacts no node.

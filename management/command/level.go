@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,7 +9,6 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
-	"warren/management/client"
 	"warren/management/command/output"
 )
 
@@ -23,7 +21,6 @@ func levelCommands() []Command {
 			Examples: []string{"hold_feature_level"},
 			Do:       newAction(func(t *task, ctx context.Context) (api.Reply, error) { return t.commitChange(ctx, meta.HoldLevel()) }),
 			Banner:   bannerf("Holding the feature level"),
-			Local:    holdFeatureLevel,
 		},
 		{
 			Name: "release_feature_level", Group: GroupCluster,
@@ -37,16 +34,6 @@ func levelCommands() []Command {
 			Banner: bannerf("Releasing the feature level"),
 		},
 	}
-}
-
-// holdFeatureLevel sends the command, and names the alternative if the node is too old to know it.
-func holdFeatureLevel(ctx context.Context, l *Line) error {
-	_, err := l.send(ctx)
-	if e, ok := errors.AsType[*client.Error](err); ok && client.IsRefusal(e) && e.Exit == api.ExitUsage {
-		return client.Fail(e.Exit, "the node's version lacks this command. To hold the feature level, start each upgraded node with "+
-			"WARREN_HOLD_FEATURE_LEVEL=true, or with the key hold_feature_level = true")
-	}
-	return err
 }
 
 // memberVersions returns the versions of the running nodes, by name.
@@ -64,10 +51,7 @@ func memberVersions(st *api.Status) map[string]any {
 
 // formatVersions returns the section Versions of cluster_status.
 func formatVersions(row api.Row) string {
-	versions, ok := row["versions"].(map[string]any)
-	if !ok { // an older node knows only its own
-		return fmt.Sprintf("%s: Warren %s\n", output.Cell(row["node"]), output.Cell(row["version"]))
-	}
+	versions, _ := row["versions"].(map[string]any)
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(versions)) {
 		version, _ := versions[name].(map[string]any)

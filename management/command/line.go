@@ -29,6 +29,8 @@ type Line struct {
 	WarnsOnTerminal bool
 	// ReadPassword reads a password from In, without an echo on a terminal.
 	ReadPassword func(context.Context, io.Reader) (string, error)
+
+	isNodeChecked bool // see checkNodeBefore
 }
 
 // Run executes the command. An error is a client.Error if it has its own exit code.
@@ -166,6 +168,10 @@ func (l *Line) requestAnyVHost() *api.Request {
 
 // Call sends an arbitrary request to the node, and warns if the reply is stale.
 func (l *Line) Call(ctx context.Context, req *api.Request) (api.Reply, error) {
+	if err := l.checkNodeBefore(ctx, req); err != nil {
+		return api.Reply{}, err
+	}
+
 	reply, err := l.Nodes.Send(ctx, req)
 	if reply.Stale {
 		l.warn("the node cannot confirm its metadata with a majority of the cluster. This output may be stale.")

@@ -13,7 +13,7 @@ import (
 
 func TestShovelSetListDelete(t *testing.T) {
 	n := &managementtest.Node{}
-	n.AllowLinks()
+	n.Bootstrap()
 	if _, err := n.Execute(t.Context(), "set_parameter", "shovel", "s", `{"src-uri": amqp://u:s3cret@a}`); err == nil || strings.Contains(err.Error(), "s3cret") {
 		t.Errorf("invalid JSON: error = %v, want an error that omits the password", err)
 	}
@@ -34,7 +34,7 @@ func TestShovelSetListDelete(t *testing.T) {
 
 func TestRestartFederationLinkByID(t *testing.T) {
 	n := &managementtest.Node{}
-	n.AllowLinks()
+	n.Bootstrap()
 	failedID := api.LinkID{Kind: link.ExchangeFederation, VHost: "/", Name: "x", Upstream: "b"}
 	n.Links.All = []api.LinkStatus{
 		{ID: api.LinkID{Kind: link.Shovel, VHost: "/", Name: "s"}, State: api.LinkTerminated},

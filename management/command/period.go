@@ -14,7 +14,7 @@ func describeSearch(sinceMs, untilMs int64) string {
 	return "Searched " + timetext.FormatPeriod(sinceMs, untilMs) + "."
 }
 
-// showSearch prints the result of describeSearch. The reply of an older node has none.
+// showSearch prints the result of describeSearch.
 func (l *Line) showSearch(reply *api.Reply) {
 	if reply.Message != "" {
 		l.Print.Infof("%s", output.Printable(reply.Message))

@@ -155,7 +155,7 @@ func (t *task) parsePolicy() (p meta.Policy, err error) {
 	p = meta.Policy{
 		VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy(), Pattern: t.arg(1), ApplyTo: meta.ApplyToAll,
 	}
-	p.Definition, p.Given = definitions.PolicyDefinition(t.view.Unfiltered(), definition)
+	p.Definition, p.Given = definitions.PolicyDefinition(definition)
 	if applyTo := t.Options["apply-to"]; applyTo != "" {
 		p.ApplyTo = applyTo
 	}

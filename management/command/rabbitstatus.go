@@ -123,7 +123,7 @@ func SizeFormatter(unit string) (func(bytes float64) string, error) {
 const pluginsPerLine = 4
 
 // rabbitMQSections returns the lines of RabbitMQ's status that scripts search for. It returns "" for a status
-// without a login, and only the listeners for a node of an older version.
+// without a login.
 func rabbitMQSections(body []byte, unit string) (string, error) {
 	size, err := SizeFormatter(unit)
 	if err != nil {

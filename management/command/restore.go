@@ -1,7 +1,6 @@
 package command
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/client"
@@ -88,16 +86,6 @@ func restoreBackup(ctx context.Context, l *Line) error {
 	}
 	if err := l.awaitStartingNode(ctx); err != nil {
 		return err
-	}
-	if contents.Streams {
-		if err := l.awaitFeatureLevel(ctx, meta.LevelStreams, "streams"); err != nil {
-			return err
-		}
-	}
-	if contents.MQTT {
-		if err := l.awaitFeatureLevel(ctx, meta.LevelMQTT, "MQTT sessions or retained messages"); err != nil {
-			return err
-		}
 	}
 	r := restore{line: l, queueNames: l.Args[1:], allVHosts: len(l.Args) == 1 && !l.Explicit["vhost"]}
 	omitted := slices.DeleteFunc(contents.Omitted, func(q backup.Queue) bool { return !r.isSelected(&q) })
@@ -181,23 +169,6 @@ func (l *Line) awaitStartingNode(ctx context.Context) error {
 		return err
 	}
 	return nil
-}
-
-// awaitFeatureLevel waits for a new cluster to reach the level that some contents of the backup need. At a lower
-// level, the restore would skip them, or fail midway.
-func (l *Line) awaitFeatureLevel(ctx context.Context, level int, contents string) error {
-	waitCtx, cancel := context.WithTimeout(ctx, launchTimeout)
-	defer cancel()
-	var fetchErr error
-	err := Await(waitCtx, func() error {
-		var st api.Status
-		var text []byte
-		if text, fetchErr = l.fetchStatus(ctx, 0); fetchErr == nil && (json.Unmarshal(text, &st) != nil || st.Level < level) {
-			return client.Fail(api.ExitUnavailable, "The backup has %s, which are unavailable until all nodes are upgraded.\nNothing was changed.", contents)
-		}
-		return nil
-	})
-	return cmp.Or(fetchErr, err)
 }
 
 // checkLaunched fails while there is no node to send a request to. Other errors do not go away by waiting, and

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/client"
@@ -21,7 +22,7 @@ import (
 )
 
 // startUnreadyNode starts a fake node that fails the given number of readiness checks, and returns its URL.
-func startUnreadyNode(t *testing.T, reason string, failedChecks int32) (url string) {
+func startUnreadyNode(t *testing.T, code api.ReadinessCode, failedChecks int32) (url string) {
 	var probes atomic.Int32
 	srv := httptest.NewServer(clienttest.WithIdentity(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/readyz" {
@@ -29,7 +30,7 @@ func startUnreadyNode(t *testing.T, reason string, failedChecks int32) (url stri
 		}
 		if r.URL.Path != "/healthz" && failedChecks > 0 && probes.Load() <= failedChecks {
 			w.WriteHeader(http.StatusServiceUnavailable)
-			fmt.Fprintf(w, `{"reason":%q}`, reason)
+			fmt.Fprintf(w, `{"reason":"not ready","code":%q}`, code)
 			return
 		}
 		fmt.Fprint(w, "{}")
@@ -40,7 +41,7 @@ func startUnreadyNode(t *testing.T, reason string, failedChecks int32) (url stri
 
 func writeControlFile(t *testing.T, dir, url string) {
 	t.Helper()
-	b, err := json.Marshal(api.ControlFile{Node: "a", URL: url, Secret: "s"})
+	b, err := json.Marshal(api.ControlFile{Node: "a", URL: url, Secret: "s", Level: meta.LevelNewest})
 	if err == nil {
 		err = os.MkdirAll(dir, 0o700)
 	}
@@ -118,7 +119,7 @@ func TestRestoreActivatesLinksOnlyOnRequest(t *testing.T) {
 }
 
 func TestRestoreWaitsForDataDirectory(t *testing.T) {
-	dir, url := filepath.Join(t.TempDir(), "fresh"), startUnreadyNode(t, "the cluster is not formed", 2)
+	dir, url := filepath.Join(t.TempDir(), "fresh"), startUnreadyNode(t, api.CodeOther, 2)
 	out := &hookWriter{onFirstWrite: func() { writeControlFile(t, dir, url) }}
 	if err := restoreEmptyBackup(t.Context(), dir, out); err != nil || !strings.HasPrefix(out.text.String(), "Waiting up to ") {
 		t.Errorf("error = %v, output = %q; want success after a waiting notice", err, &out.text)
@@ -126,12 +127,12 @@ func TestRestoreWaitsForDataDirectory(t *testing.T) {
 }
 
 func TestRestoreDoesNotWaitForStartedNode(t *testing.T) {
-	for reason, failedChecks := range map[string]int32{"ready": 0, api.InMaintenance: 100, api.AppStopped: 100} {
+	for code, failedChecks := range map[api.ReadinessCode]int32{"ready": 0, api.CodeMaintenance: 100, api.CodeAppStopped: 100} {
 		dir, out := t.TempDir(), &hookWriter{}
-		writeControlFile(t, dir, startUnreadyNode(t, reason, failedChecks))
+		writeControlFile(t, dir, startUnreadyNode(t, code, failedChecks))
 		err := restoreEmptyBackup(t.Context(), dir, out)
 		if (err == nil) != (failedChecks == 0) || strings.Contains(out.text.String(), "Waiting") {
-			t.Errorf("%s: error = %v, output = %q; want a result without waiting", reason, err, &out.text)
+			t.Errorf("%s: error = %v, output = %q; want a result without waiting", code, err, &out.text)
 		}
 	}
 }

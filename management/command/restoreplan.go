@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/management/client"
@@ -35,7 +34,7 @@ func (r *restore) makePlan(ctx context.Context, c *backup.Contents) error {
 	return nil
 }
 
-// comparer returns nil if the backup or the cluster is too old for a comparison.
+// comparer returns nil if the backup is too old for a comparison.
 func (r *restore) comparer(ctx context.Context, source *backup.Source) (backup.Post, error) {
 	if source.Cluster == "" {
 		return nil, nil
@@ -49,9 +48,6 @@ func (r *restore) comparer(ctx context.Context, source *backup.Source) (backup.P
 			return nil, client.Fail(api.ExitData, "This cluster's role is %s. Run the restore on the primary.\nNothing was changed.", status.Standby.Role)
 		}
 		r.line.warn("this cluster's role is %s, so it would refuse the restore. Only a dry run on the primary shows what is missing there.", status.Standby.Role)
-	}
-	if status.Level < meta.LevelRecovery {
-		return nil, nil
 	}
 	return func(path string, body []byte) ([]byte, error) { return r.post(ctx, path, body) }, nil
 }
@@ -76,9 +72,9 @@ func (r *restore) announceRescue(source *backup.Source) error {
 	if f.PointMs == 0 {
 		l.warn("the copy was incomplete at the promotion, so copied messages that were consumed since are restored too.")
 	}
-	if source.Level < meta.LevelRecovery {
-		l.warn("the former primary was below feature level %d, so its messages are recognized by their positions alone. "+
-			"If it was recovered or started from restored disks, use --everything.", meta.LevelRecovery)
+	if source.HasOnlyPositions() {
+		l.warn("the backup is from an older version, so its messages are recognized by their positions alone. " +
+			"If the former primary was recovered or started from restored disks, use --everything.")
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command/output"
@@ -67,7 +66,7 @@ func standbyCommands() []Command {
 			},
 			Seconds: roleChangeSeconds,
 			Do:      newAction(standbyTask.promote), LongRunning: true,
-			Local: promoteStandby,
+			Local: showStandby("This cluster is now the primary. Changes after the replication point may be lost.\n"),
 		},
 		{
 			Name: "standby handover", Group: GroupStandby, Args: "[<url> ...]",
@@ -96,27 +95,6 @@ func standbyCommands() []Command {
 			Local: showStandby("The pairing has ended. If the other cluster still shows it in a minute, run this command there too.\n"),
 		},
 	}
-}
-
-func promoteStandby(ctx context.Context, l *Line) error {
-	if l.Switch("test") {
-		if err := l.checkTestIsKnown(ctx); err != nil {
-			return err
-		}
-	}
-	return showStandby("This cluster is now the primary. Changes after the replication point may be lost.\n")(ctx, l)
-}
-
-// checkTestIsKnown refuses a cluster that may have an older node. That would ignore --test, and stop the primary.
-func (l *Line) checkTestIsKnown(ctx context.Context) error {
-	st, err := l.FetchNodeStatus(ctx)
-	if err != nil {
-		return err
-	}
-	if st.Level < meta.LevelRecovery {
-		return client.Fail(api.ExitUnavailable, "a promotion for a test needs feature level %d, and this cluster has %d: upgrade all its nodes", meta.LevelRecovery, st.Level)
-	}
-	return nil
 }
 
 // showStandby returns the CLI's part of a command that takes URLs and replies with an api.Standby.

@@ -3,7 +3,6 @@ package command
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -74,10 +73,6 @@ func (l *Line) fetchStatus(ctx context.Context, queues int) ([]byte, error) {
 		return l.Nodes.Status(ctx, queues)
 	}
 	reply, err := l.Call(ctx, &api.Request{Verb: "status", VHost: l.vhost(), Options: map[string]string{"queues": strconv.Itoa(queues)}})
-	var cliErr *client.Error
-	if errors.As(err, &cliErr) && cliErr.Exit == api.ExitUsage { // a node of an older version has no such command
-		return l.Nodes.Status(ctx, queues)
-	}
 	if err != nil {
 		return nil, err
 	}

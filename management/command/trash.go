@@ -131,8 +131,6 @@ func (t trashTask) listTrash(ctx context.Context) (api.Reply, error) {
 // describeTrashGaps says why a list may lack what the operator is looking for.
 func (t trashTask) describeTrashGaps(list *api.TrashList) string {
 	switch {
-	case t.view.Level() < meta.LevelTrash:
-		return fmt.Sprintf("the trash needs feature level %d. Once all nodes are upgraded, 'set_trash_retention 24h' turns it on.", meta.LevelTrash)
 	case list.RetentionMs == 0:
 		return "the trash is off, so removals are permanent. To turn it on, use 'set_trash_retention 24h'."
 	case len(list.UnavailableGroups) > 0:

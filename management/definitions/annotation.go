@@ -102,19 +102,15 @@ func annotationJSON(values, annotation mq.Table) json.RawMessage {
 }
 
 // annotate returns the values of t in their stored form, and their annotation, which includes the valid
-// entries of fileAnnotation. Below meta.LevelGiven it returns no annotation, because older builds would
-// display it, and would export it in policies that they cannot import.
-func annotate(v *meta.View, t mq.Table, prefix string, fileAnnotation mq.Table) (values, annotation mq.Table) {
+// entries of fileAnnotation.
+func annotate(t mq.Table, prefix string, fileAnnotation mq.Table) (values, annotation mq.Table) {
 	values, annotation = normalizeIntegers(t, prefix)
-	if v.Level() < meta.LevelGiven {
-		return values, nil
-	}
 	return values, validAnnotations(values, append(annotation, fileAnnotation...))
 }
 
 // QueueArguments returns the arguments to declare a queue with, from those that an operator gave.
 func QueueArguments(v *meta.View, vhost string, args mq.Table) mq.Table {
-	return queueArguments(v, args, nil, defaultsToQuorum(v.VHost(vhost)))
+	return queueArguments(args, nil, defaultsToQuorum(v.VHost(vhost)))
 }
 
 func defaultsToQuorum(h *meta.VHost) bool { return h != nil && h.DefaultQueueType == "quorum" }
@@ -123,16 +119,16 @@ func defaultsToStream(h *meta.VHost) bool { return h != nil && h.DefaultQueueTyp
 
 // queueArguments returns the arguments to declare a queue with, including their annotation. addsDefaultType
 // is true if the broker adds a missing queue type.
-func queueArguments(v *meta.View, args, fileAnnotation mq.Table, addsDefaultType bool) mq.Table {
+func queueArguments(args, fileAnnotation mq.Table, addsDefaultType bool) mq.Table {
 	args, embeddedAnnotation := meta.CutGiven(args) // an older build exports the annotation among the arguments
-	values, annotation := annotate(v, args, "x-", append(fileAnnotation, embeddedAnnotation...))
-	if _, hasType := values.Get(queueTypeKey); addsDefaultType && !hasType && v.Level() >= meta.LevelGiven {
+	values, annotation := annotate(args, "x-", append(fileAnnotation, embeddedAnnotation...))
+	if _, hasType := values.Get(queueTypeKey); addsDefaultType && !hasType {
 		annotation = append(annotation, mq.Field{Key: queueTypeKey})
 	}
 	return meta.WithGiven(values, annotation)
 }
 
 // PolicyDefinition returns a policy's Definition and Given, from the definition that an operator gave.
-func PolicyDefinition(v *meta.View, definition mq.Table) (values, annotation mq.Table) {
-	return annotate(v, definition, "", nil)
+func PolicyDefinition(definition mq.Table) (values, annotation mq.Table) {
+	return annotate(definition, "", nil)
 }

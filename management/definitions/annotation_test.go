@@ -14,26 +14,6 @@ import (
 	"warren/mq"
 )
 
-func newNodeAtLevel(level int) *managementtest.Node {
-	n := &managementtest.Node{}
-	n.Bootstrap()
-	n.Apply(meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)})
-	return n
-}
-
-func TestNoAnnotationBelowFeatureLevel(t *testing.T) {
-	n := newNodeAtLevel(meta.LevelGiven - 1)
-	mustImport(t, n, `{"vhosts":[{"name":"/","default_queue_type":"quorum"}],
-		"policies":[{"name":"p","pattern":"","definition":{"max-length":"5","expires":9.0}}],
-		"queues":[{"name":"q","arguments":{"x-max-length":"5"}}]}`)
-	if got, want := strings.Join(n.DeclaredOps, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5}]}"; got != want {
-		t.Errorf("declared %s\nwant %s", got, want)
-	}
-	if got := string(api.Properties(definitions.GivenDefinition(n.View().Policy("/", "p")))); got != `{"expires":9,"max-length":5}` {
-		t.Errorf("policy = %s, want expires 9 and max-length 5", got)
-	}
-}
-
 func TestMismatchedAnnotationIgnored(t *testing.T) {
 	args := mq.Table{{Key: "x-max-length", Value: int64(5)}, {Key: "x-expires", Value: int64(9)}, {Key: "x-overflow", Value: "drop-head"}}
 	annotation := mq.Table{{Key: "x-max-length", Value: "6"}, {Key: "x-expires"}, {Key: "x-overflow", Value: "0"}, {Key: "x-message-ttl", Value: "1"}}
@@ -44,7 +24,7 @@ func TestMismatchedAnnotationIgnored(t *testing.T) {
 }
 
 func TestBackupPreservesAnnotation(t *testing.T) {
-	source, target := newNodeAtLevel(meta.LevelGiven), newNodeAtLevel(meta.LevelGiven)
+	source, target := new(managementtest.Node), new(managementtest.Node)
 	args := definitions.QueueArguments(source.View(), "/", mq.Table{{Key: "x-max-length", Value: "5"}})
 	source.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1, Args: args})
 	source.Apply(meta.PolicySet{Policy: meta.Policy{VHost: "/", Name: "p", ApplyTo: meta.ApplyToAll, Definition: mq.Table{{Key: "ha-mode", Value: "all"}}}})

@@ -80,7 +80,7 @@ func TestImportLenientParsing(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"durable by default":            {`{"queues":[{"name":"q"}]}`, "QueueDeclare{Name:q Durable:true}"},
 		"booleans as strings":           {`{"queues":[{"name":"q","vhost":"/","durable":"false","auto_delete":true}]}`, "QueueDeclare{Name:q AutoDelete:true}"},
-		"integers as floats or strings": {`{"queues":[{"name":"q","arguments":{"x-max-length":5.0,"x-message-ttl":"60000","x-other":"7"}}]}`, "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5} {x-message-ttl 60000} {x-other 7}]}"},
+		"integers as floats or strings": {`{"queues":[{"name":"q","arguments":{"x-max-length":5.0,"x-message-ttl":"60000","x-other":"7"}}]}`, "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5} {x-message-ttl 60000} {x-other 7} {x-warren-as-given [{x-message-ttl 60000}]}]}"},
 		"empty list as arguments":       {`{"exchanges":[{"name":"x","type":"fanout","arguments":[]}]}`, "ExchangeDeclare{Name:x Type:fanout Durable:true}"},
 		"numeric name":                  {`{"queues":[{"name":5}]}`, "QueueDeclare{Name:5 Durable:true}"},
 		"predeclared exchanges":         {`{"queues":[{"name":"q"}],"bindings":[{"source":"","destination":"q"}],"exchanges":[{"name":""},{"name":"amq.topic"}]}`, "QueueDeclare{Name:q Durable:true}"},
@@ -134,7 +134,7 @@ func TestQueueTypeSurvivesVHostDefault(t *testing.T) {
 	source.DeclareIn("old", 1)
 	source.Apply(meta.VHostPut{Name: "/", DefaultQueueType: "quorum"})
 	mustImport(t, target, exportJSON(t, source))
-	if got, want := strings.Join(target.DeclaredOps, " "), "QueueDeclare{Name:old Durable:true Args:[{x-queue-type classic}]}"; got != want {
+	if got, want := strings.Join(target.DeclaredOps, " "), "QueueDeclare{Name:old Durable:true Args:[{x-queue-type classic} {x-warren-as-given [{x-queue-type <nil>}]}]}"; got != want {
 		t.Errorf("declared %s\nwant %s", got, want)
 	}
 }
@@ -186,7 +186,7 @@ func TestImportReportsSkippedFeatures(t *testing.T) {
 	output := mustImport(t, n, `{"parameters":[{"component":"sharding","name":"s","value":{},"vhost":"/"}],
 "policies":[{"name":"ha","vhost":"/","pattern":"","definition":{"ha-mode":"all"}},
  {"name":"both","vhost":"/","pattern":"","definition":{"ha-mode":"all","max-length":5}}, {"name":"away","pattern":"","definition":{"consumer-disconnected-timeout":1}}],
-"queues":[{"name":"amq.gen-1"},{"name":"log","arguments":{"x-queue-type":"stream"}},{"name":"q"}],
+"queues":[{"name":"amq.gen-1"},{"name":"q"}],
 "bindings":[{"source":"amq.fanout","destination":"amq.gen-1"},{"source":"amq.fanout","destination":"nobody"},{"source":"amq.fanout","destination":"q"},
  {"source":"last","destination":"q"}],
 "exchanges":[{"name":"last","type":"x-lvc"}]}`)
@@ -197,7 +197,6 @@ Skipped: key 'ha-mode' of policy 'both' in vhost '/': Warren ignores this key; t
 Skipped: policy 'away' in vhost '/': Warren supports none of its keys: consumer-disconnected-timeout; policies of lower priority apply instead (line 3)
 Skipped: exchange 'last' in vhost '/': there are no exchanges of type 'x-lvc' here (line 7)
 Skipped: queue 'amq.gen-1' in vhost '/': the queue is server-named; its client will declare a new one (line 4)
-Skipped: queue 'log' in vhost '/': streams are unavailable until all nodes are upgraded (line 4)
 Skipped: binding from 'amq.fanout' to 'amq.gen-1' in vhost '/': 'amq.gen-1' does not exist and is not created by this import (line 5)
 Skipped: binding from 'amq.fanout' to 'nobody' in vhost '/': 'nobody' does not exist and is not created by this import (line 5)
 Skipped: binding from 'last' to 'q' in vhost '/': 'last' does not exist and is not created by this import (line 6)`

@@ -8,7 +8,7 @@ import (
 )
 
 // FormerField is the JSON key of the earlier declarations that a changed queue still accepts. It is beside the
-// arguments, where RabbitMQ and older releases ignore it.
+// arguments, where RabbitMQ ignores it.
 const FormerField = "former_declarations"
 
 type formerDefinition struct {
@@ -40,10 +40,6 @@ func (p *Plan) readFormer(r *record) (all []mq.FormerDeclaration) {
 
 	if len(all) > meta.FormerMax {
 		r.addTypeError(FormerField, fmt.Sprintf("a list of at most %d objects", meta.FormerMax))
-	}
-	if len(all) > 0 && p.view.Level() < meta.LevelQueueChanges {
-		p.recordSkipped(r, "the former declarations of %s: they are unavailable until all nodes are upgraded", r.description)
-		return nil
 	}
 	return all
 }

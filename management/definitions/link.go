@@ -53,9 +53,6 @@ func setLink(c Cluster, author *mq.User, vhost, component, name, value string, i
 		return meta.ParameterSet{}, mq.Errorf(mq.PreconditionFailed, "Validation failed\n\ncomponent %s not found: the components are %s and %s\n",
 			component, strings.Join(LinkComponents(), ", "), LimitsComponent)
 	}
-	if err := meta.CheckLinksLevel(c.View()); err != nil {
-		return meta.ParameterSet{}, err
-	}
 	parsed, err := readJSON(value)
 	if err != nil { // the parser's error could quote a password
 		return meta.ParameterSet{}, mq.Errorf(mq.PreconditionFailed, "Could not parse JSON document: the value is not valid JSON")
@@ -112,7 +109,7 @@ func (p *Plan) planLink(r *record, component, name string) {
 	}
 	op, err := setLink(p.cluster, nil, vhost, component, name, canonicalJSON(r.fields["value"]), true)
 	if err != nil {
-		if text := strings.Join(strings.Fields(errorReason(err)), " "); p.linkPolicy == skipInvalidLinks || p.view.Level() < meta.LevelLinks {
+		if text := strings.Join(strings.Fields(errorReason(err)), " "); p.linkPolicy == skipInvalidLinks {
 			p.SkippedLinks = append(p.SkippedLinks, r.description)
 			p.recordSkipped(r, "%s: %s", r.description, text)
 		} else {

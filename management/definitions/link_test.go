@@ -18,7 +18,7 @@ const linksFile = `{
 
 func TestLinksImportedLast(t *testing.T) {
 	n := &managementtest.Node{}
-	n.AllowLinks()
+	n.Bootstrap()
 	p, err := definitions.Read([]byte(linksFile), n, "/")
 	if err != nil {
 		t.Fatal(err)
@@ -31,7 +31,7 @@ func TestLinksImportedLast(t *testing.T) {
 
 func TestInvalidLinkFailsImportButNotStartup(t *testing.T) {
 	n, file := &managementtest.Node{}, []byte(strings.Replace(linksFile, "src-uri", "invalid", 1))
-	n.AllowLinks()
+	n.Bootstrap()
 	if _, err := definitions.Read(file, n, "/"); err == nil || !strings.Contains(err.Error(), "shovel 's' in vhost '/': invalid: unknown key (line 3)") {
 		t.Errorf("Read error = %v, want an unknown key in shovel 's' on line 3", err)
 	}
@@ -50,23 +50,9 @@ func TestInvalidLinkFailsImportButNotStartup(t *testing.T) {
 	}
 }
 
-// The first node of a rolling upgrade loads its definitions while the cluster is still at the old feature
-// level.
-func TestLinksSkippedBelowFeatureLevel(t *testing.T) {
-	n := &managementtest.Node{}
-	n.Bootstrap()
-	p, err := definitions.Import(t.Context(), n, []byte(linksFile))
-	if err != nil || len(p.SkippedLinks) != 2 || len(p.Skipped) != 3 {
-		t.Fatalf("plan = %+v, %v; want 2 skipped links and 3 skipped entries", p, err)
-	}
-	if got := n.View().Policy("/", "p").Definition; len(got) != 1 || definitions.Links(n.View(), "/") != nil {
-		t.Errorf("policy = %v, links = %v; want one policy key and no links", got, definitions.Links(n.View(), "/"))
-	}
-}
-
 func TestIneffectiveOptionIsRefusedOnlyInNewValue(t *testing.T) {
 	n, file := &managementtest.Node{}, []byte(strings.ReplaceAll(linksFile, "amqp://a", "amqp://a?frame_max=1"))
-	n.AllowLinks()
+	n.Bootstrap()
 	set := func(host string) error {
 		_, err := definitions.SetLink(n, nil, "/", "shovel", "s", `{"src-uri": "amqp://`+host+`?frame_max=1"}`)
 		return err

@@ -48,7 +48,7 @@ func ParseArguments(v *meta.View, text json.RawMessage) (mq.Table, error) {
 		return nil, err
 	}
 
-	args := queueArguments(v, o.Table("arguments"), nil, false)
+	args := queueArguments(o.Table("arguments"), nil, false)
 	return args, o.Err()
 }
 

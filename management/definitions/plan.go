@@ -36,9 +36,7 @@ type Plan struct {
 	Skipped []string
 	// SkippedLinks describes the links of the file that are not imported, for any reason.
 	SkippedLinks []string
-	// SkippedStreams is set if streams, or keys of their policies, are skipped because of the feature level.
-	SkippedStreams bool
-	errs           errorList
+	errs         errorList
 
 	adminChanges                    []plannedOp // users, vhosts, permissions, policies and global parameters
 	exchanges, queues, bindings     []plannedOp
@@ -386,17 +384,15 @@ func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, annotati
 		VHost: vhost, Name: name, Operator: operator, Pattern: r.requiredText("pattern"), ApplyTo: r.text("apply-to", meta.ApplyToAll),
 		Priority: r.integer("priority", 0),
 	}
-	policy.Definition, policy.Given = annotate(p.view, r.table("definition"), "", annotation)
+	policy.Definition, policy.Given = annotate(r.table("definition"), "", annotation)
 	var droppedKeys []string
 	policy.Definition = slices.DeleteFunc(policy.Definition, func(f mq.Field) bool {
 		// Mirroring keys ("ha-") are kept in a regular policy if the file comes from Warren, which accepts
 		// such policies. The keys have no effect, but the policy overrides policies of lower priority.
 		drop := isUnsupportedPolicyKey(f.Key) && (!p.fromWarren || operator || !strings.HasPrefix(f.Key, "ha-"))
 		if queuearg.PolicyKey(f.Key).Support == queuearg.StreamsOnly && !operator {
-			drop = p.view.Level() < meta.LevelStreams
-			p.SkippedStreams = p.SkippedStreams || drop
+			drop = false
 		}
-		drop = drop || strings.HasPrefix(f.Key, "federation-") && p.view.Level() < meta.LevelLinks // federation upstreams are skipped at this level too
 		if drop {
 			droppedKeys = append(droppedKeys, f.Key)
 		}
@@ -470,7 +466,7 @@ func (p *Plan) planQueue(r *record) {
 	}
 
 	h := cmp.Or(p.vhosts[key.vhost], p.view.VHost(key.vhost))
-	args := queueArguments(p.view, p.readArguments(r), r.table(annotationField), defaultsToQuorum(h))
+	args := queueArguments(p.readArguments(r), r.table(annotationField), defaultsToQuorum(h))
 	durable, autoDelete := r.flag("durable", true), r.flag("auto_delete", false)
 	if _, hasType := args.Get(queueTypeKey); !hasType && defaultsToStream(h) && durable && !autoDelete { // so that its arguments are checked as a stream's
 		args = append(mq.Table{{Key: queueTypeKey, Value: "stream"}}, args...)
@@ -479,9 +475,6 @@ func (p *Plan) planQueue(r *record) {
 	switch {
 	case serverNamed && !p.isBackup:
 		p.recordSkipped(r, "%s: the queue is server-named; its client will declare a new one", r.description)
-	case meta.DeclaresStream(args) && p.view.Level() < meta.LevelStreams:
-		p.SkippedStreams = true
-		p.recordSkipped(r, "%s: streams are unavailable until all nodes are upgraded", r.description)
 	default:
 		p.planDeclaration(r, &p.queues, p.plannedQueues, key, mq.QueueDeclare{
 			Name:       key.name,

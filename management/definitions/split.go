@@ -14,8 +14,7 @@ import (
 type Piece struct {
 	File []byte
 	// Queues are the names of the queues in the piece, for Subset and RestoreMarkers. A final empty name
-	// means that the next piece has more bindings of the last queue. A node of an older build rejects the
-	// empty name, so it cannot wrongly treat that queue as complete.
+	// means that the next piece has more bindings of the last queue.
 	Queues []string
 }
 

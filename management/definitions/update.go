@@ -66,7 +66,7 @@ func (p *Plan) readDeclarationOf(r *record, q *meta.Queue) mq.QueueDeclare {
 		return d
 	}
 
-	d.Args = queueArguments(p.view, p.readArguments(r), r.table(annotationField), false)
+	d.Args = queueArguments(p.readArguments(r), r.table(annotationField), false)
 
 	// JSON lacks some types of values. An export of the queue must still mean the queue as it is.
 	presentValues := map[string]any{}

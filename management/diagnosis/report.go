@@ -123,7 +123,7 @@ type Report struct {
 	Accepted []AcceptedFinding `json:"accepted,omitempty"`
 	// Queues are the deepest queues and, if few have messages, the busiest ones.
 	Queues []Load `json:"queues"`
-	// Space is nil in an anonymous Report, and in that of an older node.
+	// Space is nil in an anonymous Report.
 	Space *api.Space `json:"space,omitempty"`
 	// Anonymous marks a Report for a client that was not authenticated. It has aliases instead of node names.
 	Anonymous bool `json:"anonymous,omitempty"`

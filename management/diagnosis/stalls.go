@@ -113,8 +113,5 @@ func (s *State) awaitsScheduledTasks(q *Queue) bool {
 // showHeadCommand returns the command that shows the oldest message of a blocked key.
 func showHeadCommand(x *api.Stall) string {
 	q := Name{x.VHost, x.Name}
-	if x.Position == 0 { // from an older node
-		return q.command("list_messages")
-	}
 	return q.command("list_messages", "--from", strconv.FormatUint(x.Position, 10), "--count", "1")
 }

@@ -85,7 +85,7 @@ func (s *State) newGroupState(group *api.Group) groupState {
 		}
 		r := &n.Stats.Groups[at]
 		replicas[n.Stats.NodeID] = r
-		if n.Progress == nil { // an older node
+		if n.Progress == nil {
 			committed = max(committed, r.CommitIndex-min(r.CommitIndex, applySlack))
 			continue
 		}

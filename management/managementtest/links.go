@@ -3,7 +3,6 @@ package managementtest
 import (
 	"context"
 	"slices"
-	"strconv"
 	"strings"
 
 	"warren/fsm/meta"
@@ -41,10 +40,4 @@ func (n *Node) CheckLink(p meta.Parameter, lenient bool) (local string, err erro
 		local = "src-uri"
 	}
 	return local, nil
-}
-
-// AllowLinks initializes the cluster at the feature level of links.
-func (n *Node) AllowLinks() {
-	n.Bootstrap()
-	n.Apply(meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelLinks)})
 }

@@ -69,11 +69,12 @@ type Node struct {
 	CaptureErr     error           // returned after the last message of a capture
 }
 
-// Bootstrap initializes the metadata, once, with the user guest and the vhost "/".
+// Bootstrap initializes the metadata, once, at the newest feature level, with the user guest and the vhost "/".
 func (n *Node) Bootstrap() *meta.State {
 	if n.State == nil {
 		n.State = meta.New()
 		n.Apply(meta.ClusterInit{ClusterID: "c1", Groups: [][]mq.NodeID{{"a1"}}, DefaultUser: "guest", DefaultVHost: "/"})
+		n.Apply(meta.SetLevel(meta.LevelNewest))
 		n.Apply(meta.NodePut{ID: "a1", Name: "node1"})
 	}
 	return n.State

@@ -3,7 +3,6 @@ package managementtest
 import (
 	"context"
 	"slices"
-	"strconv"
 
 	"warren/fsm/meta"
 	"warren/management/api"
@@ -23,10 +22,9 @@ func (s *Streams) Clients(context.Context, string, string) []api.StreamClient {
 
 func (n *Node) LocalShares([]mq.QueueID) []api.StreamShare { return nil }
 
-// DeclareStream initializes the cluster at the feature level of streams, and adds a stream to the vhost "/".
+// DeclareStream initializes the cluster, and adds a stream to the vhost "/".
 func (n *Node) DeclareStream(name string) {
 	n.Bootstrap()
-	n.Apply(meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelStreams)})
 	n.Apply(meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"a1"}})
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: name, Durable: true, Group: mq.FirstStreamGroup, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}}})
 }

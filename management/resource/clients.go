@@ -294,15 +294,12 @@ func (q *request) consumerObject(c api.Consumer, channelTrends api.Trends) objec
 	return o
 }
 
-// addConsumerTags adds the tags of a queue's exclusive and single active consumer, unless a consumer is on an
-// older node.
+// addConsumerTags adds the tags of a queue's exclusive and single active consumer.
 func addConsumerTags(o object, consumers []api.Consumer) {
 	var exclusiveTag, singleActiveTag any
 	for _, c := range consumers {
 		switch {
-		case c.Exclusive == nil:
-			return
-		case *c.Exclusive:
+		case c.Exclusive != nil && *c.Exclusive:
 			exclusiveTag = c.Tag
 		case c.Status == "single_active":
 			singleActiveTag = c.Tag

@@ -82,9 +82,6 @@ func showShovel(q *request, s *api.LinkStatus) (any, error) {
 
 // deleteShovel deletes a shovel. As in RabbitMQ, it also succeeds if the shovel does not exist.
 func deleteShovel(q *request) (any, error) {
-	if q.view.Level() < meta.LevelLinks {
-		return nil, nil
-	}
 	return q.commitChange(meta.ParameterClear{VHost: q.PathValue("vhost"), Component: definitions.ShovelComponent, Name: q.PathValue("name")}, true)
 }
 

@@ -22,7 +22,7 @@ const (
 
 func newLinkNode() *managementtest.Node {
 	n := &managementtest.Node{}
-	n.AllowLinks()
+	n.Bootstrap()
 	n.Apply(meta.UserPut{Name: "maker", Tags: []string{"policymaker"}})
 	n.Apply(meta.PermissionSet{User: "maker", VHost: "/"})
 	return n

@@ -29,11 +29,9 @@ func moveRoutes() []route {
 }
 
 type moveBody struct {
-	Messages *[]uint64 `json:"messages"`
-	Search   string    `json:"search"`
-	QueueID  string    `json:"queue_id"`
-	// A node of an older version rejects this field as unknown, instead of ignoring it and moving all
-	// messages.
+	Messages    *[]uint64                `json:"messages"`
+	Search      string                   `json:"search"`
+	QueueID     string                   `json:"queue_id"`
 	DeadLetters *api.DeadLetterSelection `json:"dead_letters"`
 
 	To *struct {
@@ -161,8 +159,7 @@ func listMoves(q *request) (any, error) {
 	return moves, nil
 }
 
-// redactMove removes the details that the operator may not see from another user's move. It edits the
-// descriptive texts, because nodes of an older version send no structured fields.
+// redactMove removes the details that the operator may not see from another user's move.
 func redactMove(q *request, m *api.Move) {
 	if m.User == q.operator.Name || q.administers(m.VHost) {
 		return

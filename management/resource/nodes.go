@@ -170,7 +170,7 @@ func nodeObject(m member) object {
 	for _, key := range obsoleteStats {
 		o[key] = 0
 	}
-	if s := f.Scheduler; s != nil { // an older node omits these
+	if s := f.Scheduler; s != nil {
 		o["run_queue"], o["context_switches"] = s.Runnable, s.Switches
 		o["auth_mechanisms"], o["log_files"] = mechanismObjects(f.Mechanisms), append([]string{}, f.LogFiles...)
 	}

@@ -218,7 +218,7 @@ func addPersistentCounts(o object, x *meta.Queue) {
 const leaderQueryTimeout = 1500 * time.Millisecond
 
 // queryLeaders fetches the counts that are missing from trends. That happens if a queue's leader has just
-// changed, or runs an older build, which reports one queue at a time.
+// changed.
 func (q *request) queryLeaders(deadline time.Time, queues []*meta.Queue, trends []api.Trends) {
 	ctx, cancel := context.WithDeadline(q.ctx, deadline)
 	defer cancel()

@@ -50,7 +50,7 @@ func TestUnknownRemovalsOmitted(t *testing.T) {
 }
 
 // The fake node reports the same fields as an older build.
-func TestStatsMissingFromOlderLeaderOmitted(t *testing.T) {
+func TestStatsMissingFromLeaderOmitted(t *testing.T) {
 	n := newTestNode()
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
 	q := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/queues/%2F/q", "", 200).(object)

@@ -44,7 +44,7 @@ func (m *Message) IsRefused() bool { return m.User != "" }
 type RecordResult struct {
 	Records []Message `json:"records"`
 	More    bool      `json:"more"`
-	// IsPaged is false if the node's version knows only the ID, the vhost and the queue of a Search.
+	// IsPaged is always set, because release 994c2204 discards the cursors of a result without it.
 	IsPaged bool `json:"paged,omitempty"`
 	// Gaps are the events of messages without a record, of crashes, and those of the kind Omitted.
 	Gaps        []*Event `json:"gaps"`

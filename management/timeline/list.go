@@ -87,8 +87,8 @@ func ChangeOf(a meta.Audit) *Event {
 	}}
 }
 
-// withAudits adds the changes that only the metadata have: those made through a node that runs an older version, or
-// that crashed before it had passed them on.
+// withAudits adds the changes that only the metadata have: those made through a node that crashed
+// before it had passed them on.
 func withAudits(events []*Event, v role.View) []*Event {
 	type key struct {
 		Subject

@@ -60,7 +60,7 @@ func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Call
 			if depths[q.ID] > 0 || !q.Exclusive && len(queues) <= exhaustiveMax {
 				search(q, api.Browse{})
 			}
-			if keepsAcknowledged(v, q) {
+			if arguments.KeepAcksMs(q) > 0 {
 				keeping = append(keeping, q)
 			}
 		}
@@ -77,11 +77,6 @@ func (s *Service) searchQueues(ctx context.Context, v role.View, caller api.Call
 	f.addCaveatAbout(textUnsearched, unsearched)
 	f.addCaveatAbout(textUnsearchable, unsearchable)
 	return found, nil
-}
-
-// keepsAcknowledged is false below meta.LevelTrash, where a leader would answer with the queue's present messages.
-func keepsAcknowledged(v role.View, q *meta.Queue) bool {
-	return v.Level() >= meta.LevelTrash && arguments.KeepAcksMs(q) > 0
 }
 
 // delayingExchanges returns the visible exchanges in which messages wait.

@@ -81,7 +81,7 @@ var templates = map[string]string{
 // The caveats of a search. Each is a key in management/page/files/chinese/timeline.js.
 const (
 	TextMoreMatches  = "More messages match than are shown."
-	textSilentNodes  = "The records of {names} are missing: no response, or an older version."
+	textSilentNodes  = "The records of {names} are missing: no response."
 	textUnrecorded   = "No record was kept of {n} {n|message|messages} from {names}. The latest of them left at {time} ({reason})."
 	textNoQueue      = "Queue {name} was not found. Unless it has been deleted, check its name."
 	textDamaged      = "Some records are missing, because a file of the history is damaged."

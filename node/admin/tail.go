@@ -186,10 +186,7 @@ func (s Tails) readAllTaps(ctx context.Context, nodes []*meta.Node, r tail.Reque
 
 func (s Tails) readPeerTap(ctx context.Context, id mq.NodeID, r tail.Request) tapResponse {
 	response, err := readTap.Send(ctx, s.Peers, string(id), r)
-	switch {
-	case peers.IsUnknown(err):
-		return tapResponse{Gap: api.GapOldVersion}
-	case err != nil:
+	if err != nil {
 		return tapResponse{Gap: api.GapUnreachable}
 	}
 	return response

@@ -7,7 +7,6 @@ import (
 	"warren/broker"
 	"warren/broker/route/tail"
 	"warren/broker/session"
-	"warren/cluster/rpc"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/node/peers"
@@ -18,21 +17,17 @@ type failingTransport struct{ peers.Transport }
 
 func (failingTransport) Peers() []string { return []string{"old", "silent"} }
 
-func (failingTransport) Call(ctx context.Context, peer string, kind uint8, request []byte) ([]byte, error) {
-	if peer == "silent" {
-		return nil, context.DeadlineExceeded
-	}
-	_, err := rpc.NewHandlers().CallLocal(ctx, peer, kind, request)
-	return nil, &rpc.RemoteError{Text: err.Error()}
+func (failingTransport) Call(context.Context, string, uint8, []byte) ([]byte, error) {
+	return nil, context.DeadlineExceeded
 }
 
 func TestTailReportsUnobservedNodes(t *testing.T) {
 	s := Tails{ID: "self", Broker: &broker.Broker{Home: &session.Home{Tails: tail.New(nil)}}, Peers: peers.Network{Transport: failingTransport{}}}
-	got, err := s.readAllTaps(t.Context(), []*meta.Node{{ID: "old"}, {ID: "self"}, {ID: "silent"}, {ID: "down"}}, tail.Request{Close: true}, &cursor{})
+	got, err := s.readAllTaps(t.Context(), []*meta.Node{{ID: "self"}, {ID: "silent"}, {ID: "down"}}, tail.Request{Close: true}, &cursor{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []string{api.GapOldVersion, "", api.GapUnreachable, api.GapUnreachable} {
+	for i, want := range []string{"", api.GapUnreachable, api.GapUnreachable} {
 		if got[i].Gap != want {
 			t.Errorf("node %d has the gap %q, want %q", i, got[i].Gap, want)
 		}

@@ -160,34 +160,6 @@ func TestNodeThatLosesItsPeersIsUnchecked(t *testing.T) {
 	})
 }
 
-func TestNodeAmongOlderBuildsFollowsItsOwnClock(t *testing.T) {
-	withCluster(t, offsets{0, 0, 0}, func(c *testCluster) {
-		c.nodes[1].isOlder.Store(true)
-		c.nodes[2].isOlder.Store(true)
-		c.start(0, 1, 2)
-		c.settle()
-
-		c.setOffset(hours, 0, 1, 2)
-		c.settle()
-		c.expectTime(hours, 0)
-		if !c.clock(0).IsChecked() {
-			c.t.Fatal("the clock is unchecked")
-		}
-	})
-}
-
-func TestOlderBuildDoesNotExcuseAWrongClock(t *testing.T) {
-	withCluster(t, offsets{0, 0, 0}, func(c *testCluster) {
-		c.nodes[2].isOlder.Store(true)
-		c.start(0, 1, 2)
-		c.settle()
-
-		c.setOffset(hours, 0)
-		c.expectTimeThroughout(0, 0, 1)
-		c.expectStatus(0, Status{Offset: hours})
-	})
-}
-
 func TestStepIsAwaitedWithOrWithoutAMajority(t *testing.T) {
 	withRunningCluster(t, offsets{0, 0, 0}, func(c *testCluster) {
 		awaitStep := func() {

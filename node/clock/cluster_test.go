@@ -29,8 +29,7 @@ type testNode struct {
 	cluster *testCluster
 	id      string
 	offset  atomic.Int64
-	stall   atomic.Int64 // delays the responses that it receives
-	isOlder atomic.Bool
+	stall   atomic.Int64            // delays the responses that it receives
 	process atomic.Pointer[process] // nil while it is down
 }
 
@@ -102,7 +101,7 @@ func (c *testCluster) start(indexes ...int) {
 func (c *testCluster) probe(ctx context.Context, self *testNode, p *process) {
 	for await.For(ctx, 500*time.Millisecond) {
 		for _, n := range c.nodes {
-			if peer := n.process.Load(); n != self && peer != nil && !n.isOlder.Load() {
+			if peer := n.process.Load(); n != self && peer != nil {
 				p.Observe(n.id, peer.Report(), time.Now())
 			}
 		}
@@ -194,8 +193,6 @@ func (n *testNode) Call(ctx context.Context, id string, _ uint8, request []byte)
 	for _, peer := range n.cluster.nodes {
 		switch p := peer.process.Load(); {
 		case peer.id != id || p == nil:
-		case peer.isOlder.Load():
-			err = &rpc.RemoteError{Text: "the node does not know this kind of call"}
 		default:
 			response, err = p.handler(ctx, n.id, request)
 		}

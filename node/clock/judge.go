@@ -19,7 +19,6 @@ const (
 	basisMajority              // clocks of a majority that agree
 	basisFormer                // the time on which a majority last agreed, continued by monotonic clocks
 	basisDoubt                 // clocks that disagree; the time is somewhere between them
-	basisOwn                   // its own clock, because older builds do not tell theirs
 )
 
 // verdict is the time that a node uses.
@@ -43,7 +42,6 @@ type poll struct {
 	self    string
 	voters  []string
 	samples map[string]sample // including this node's
-	older   []string          // peers whose build does not tell its clock
 }
 
 func (p *poll) isMajority(has func(id string) bool) bool {
@@ -88,12 +86,6 @@ func (p *poll) judge() (_ verdict, found bool) {
 		return v, true
 	}
 
-	// Older builds follow their clocks when all step together. This node must too, unless another has not stepped.
-	own := p.samples[p.self]
-	isContradicted := slices.ContainsFunc(p.sortedSamples(), func(s sample) bool { return !s.wall.agreesWith(own.wall) })
-	if len(p.older) > 0 && !isContradicted {
-		return verdict{basis: basisOwn, time: own.wall}, true
-	}
 	if !p.hasEnoughResponses() {
 		return verdict{}, false
 	}
@@ -113,7 +105,7 @@ func (p *poll) judge() (_ verdict, found bool) {
 	// of one has stood still. That one is behind.
 	former := slices.MaxFunc(agreed, func(a, b span) int { return cmp.Compare(a.from, b.from) })
 	if slices.ContainsFunc(agreed, func(s span) bool { return !s.agreesWith(former) }) {
-		return verdict{basisDoubt, enclose(agreed), own.agreed}, true
+		return verdict{basisDoubt, enclose(agreed), p.samples[p.self].agreed}, true
 	}
 	return verdict{basisFormer, former, &former}, true
 }
@@ -128,6 +120,6 @@ func (p *poll) hasEnoughResponses() bool {
 	}
 	return p.isMajority(func(id string) bool {
 		_, responded := p.samples[id]
-		return responded || slices.Contains(p.older, id)
+		return responded
 	})
 }

@@ -128,11 +128,8 @@ func (c *Clock) poll(ctx context.Context) {
 		return c.sampleOf(r, sentAt), err
 	}
 	peers.CallAll(c.sources.Peers, ask, func(peer string, response sample, err error) {
-		switch {
-		case err == nil:
+		if err == nil {
 			p.samples[peer] = response
-		case peers.IsUnknown(err):
-			p.older = append(p.older, peer)
 		}
 		if v, found := p.findMajority(); found { // publishers do not wait for a slow peer
 			c.store(s.withVerdict(v))

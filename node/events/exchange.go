@@ -60,7 +60,7 @@ func (p *Publisher) exchangeExists(v *meta.View) bool {
 	return v.Exchange(p.vhost(), meta.EventExchange) != nil
 }
 
-// exchangeDeclareOp returns an operation that is idempotent and valid at every feature level.
+// exchangeDeclareOp returns an idempotent operation.
 func (p *Publisher) exchangeDeclareOp() meta.ExchangeDeclare {
 	return meta.ExchangeDeclare{VHost: p.vhost(), Name: meta.EventExchange, Type: "topic", Durable: true, Internal: true}
 }

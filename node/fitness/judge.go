@@ -34,25 +34,25 @@ type report struct {
 	Sync *time.Duration `json:"sync,omitempty"`
 	// Delays has the recurring delay of each peer's responses, by node ID.
 	Delays map[string]time.Duration `json:"delays,omitempty"`
-	// SyncPeak and DelayPeaks are the worst of the samples behind Sync and Delays. An older build omits them.
+	// SyncPeak and DelayPeaks are the worst of the samples behind Sync and Delays.
 	SyncPeak   time.Duration            `json:"sync_peak,omitempty"`
 	DelayPeaks map[string]time.Duration `json:"delay_peaks,omitempty"`
-	// CPUScarcity is the recent average of Sources.CPUScarcity. An older build omits it.
+	// CPUScarcity is the recent average of Sources.CPUScarcity.
 	CPUScarcity *float64 `json:"cpu_scarcity,omitempty"`
 	// Symptom is what is wrong with the node at this moment, and Unfit is its verdict.
 	Symptom api.UnfitReason `json:"symptom,omitempty"`
 	Unfit   api.UnfitReason `json:"unfit,omitempty"`
-	// DiskStalled is Sources.DiskStalled. An older build omits it.
+	// DiskStalled is Sources.DiskStalled.
 	DiskStalled bool `json:"disk_stalled,omitempty"`
-	// Service is what its clients experience at this moment. An older build omits it.
+	// Service is what its clients experience at this moment.
 	Service api.ServiceState `json:"service,omitempty"`
-	// Commits is Observation.Commits. An older build omits it.
+	// Commits is Observation.Commits.
 	Commits map[uint64]uint64 `json:"commits,omitempty"`
 	// HandedOver is set for handoverInterval after the node has given up a leadership because it was slow.
 	HandedOver bool `json:"handed_over,omitempty"`
 	// HandedOverForMemory is the same for a memory alarm.
 	HandedOverForMemory bool `json:"handed_over_for_memory,omitempty"`
-	// Clock lets the peers notice that the node's clock has changed. An older build omits it.
+	// Clock lets the peers notice that the node's clock has changed.
 	Clock *clock.Report `json:"clock,omitempty"`
 }
 
@@ -161,7 +161,7 @@ func findSuccessors(self string, voters, connected []string, reports map[string]
 	for _, id := range append(slices.Clone(connected), self) {
 		r, known := reports[id]
 		switch {
-		case !known: // the balancer of an older build would hand the group back
+		case !known: // its state is unknown until its first report
 			return nil
 		case r.HandedOver && !urgent && id != self:
 			return nil

@@ -163,8 +163,6 @@ func (m *Monitor) probe(ctx context.Context, id string, p *peer) {
 	switch {
 	case err == nil:
 		p.report = &r
-	case peers.IsUnknown(err):
-		p.report = nil
 	case roundTrip < probeInterval: // a quick failure shows neither a stall nor the distance
 		return
 	}

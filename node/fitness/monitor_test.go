@@ -203,7 +203,7 @@ func TestSuccessors(t *testing.T) {
 		"a memory alarm after others": {map[string]report{"a": short, "b": recovering, "c": recovering}, "bc"},
 		"a stall circles":             {map[string]report{"a": stalled, "b": {HandedOver: true}, "c": {}}, ""},
 		"followers cause a stall":     {map[string]report{"a": stalled, "b": full, "c": {}}, ""},
-		"an older build":              {map[string]report{"a": full, "b": {}}, ""},
+		"a peer without a report":     {map[string]report{"a": full, "b": {}}, ""},
 		"a disk alarm is urgent":      {map[string]report{"a": full, "b": recovering, "c": {HandedOver: true}}, "bc"},
 	} {
 		if got := strings.Join(findSuccessors("a", nodeIDs, nodeIDs[1:], c.reports), ""); got != c.want {

@@ -89,7 +89,7 @@ type serviceVerdict struct {
 // is better, so the best node in service is always ready.
 func (v *serviceVerdict) observe(state api.ServiceState, reason string, peers []api.ServiceState) {
 	states := api.ServiceStates()
-	better := states[:slices.Index(states, state)] // an older build reports none of them
+	better := states[:slices.Index(states, state)] // a silent peer has none of them
 	isWorse := slices.ContainsFunc(peers, func(s api.ServiceState) bool { return slices.Contains(better, s) })
 	if isWorse {
 		v.worseCount++

@@ -123,7 +123,6 @@ func (r *Recorder) startsOfMembers() (starts []*timeline.Event) {
 func outageOf(starts []*timeline.Event) (e timeline.Event, isKnown bool) {
 	e.Subject = timeline.Subject{Kind: timeline.Outage, Reason: timeline.AllDown, ObjectType: "cluster"}
 	e.Level, e.EndMs = diagnosis.Notice, math.MaxInt64
-	e.Phrase = new(e.Describe()) // for older versions
 
 	var firstBackMs int64 = math.MaxInt64
 	for _, start := range starts {

@@ -66,7 +66,7 @@ func appendLostBindings(events []timeline.Event, old *meta.View, x, current *met
 			break
 		}
 		if isOnlyInOld && isLasting(old, b) {
-			e := timeline.Event{VHostVersion: old.VHostVersion(x.VHost), Private: true} // an older version lists it
+			e := timeline.Event{VHostVersion: old.VHostVersion(x.VHost), Private: true}
 			e.Subject = timeline.Subject{Kind: lostBinding, VHost: x.VHost, ObjectType: "exchange", Object: x.Name}
 			e.Detail = fmt.Sprintf(lostBindingDetail, b.Key, b.Destination)
 			events = append(events, e)

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// Each node is asked for its own refusals, because older versions do not send theirs as events.
+	// Each node is asked for its own refusals, because it keeps those of strangers only in memory.
 	refusalsList = peers.List[api.Refusal](peers.Refusals)
 	// refusalsMax is how many refusals of a node are listed. The repeats of one count as one.
 	refusalsMax = 200

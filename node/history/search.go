@@ -87,25 +87,11 @@ func (r *Recorder) matchRecords(payload []byte, place uint64, q *timeline.Record
 	return records
 }
 
-// firstPlace returns the place of a file or an older node. It is arbitrary, so that it tells nothing about either.
+// firstPlace returns the place of a file. It is arbitrary, so that it tells nothing about the file.
 func firstPlace(nodeID, path string) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(nodeID + path))
 	return h.Sum64() >> 1
-}
-
-// adaptOldResult applies the parts of a query that an older version has ignored. It reports whether the result is complete.
-func adaptOldResult(nodeID string, q *timeline.RecordQuery, result *timeline.RecordResult) (isComplete bool) {
-	for i := range result.Records {
-		result.Records[i].Place = firstPlace(nodeID, "") + uint64(i)
-	}
-	result.Records = slices.DeleteFunc(result.Records, func(m timeline.Message) bool {
-		return !q.Reaches(m.Cursor()) || !q.SelectsObject(m.Subject)
-	})
-	result.Gaps = slices.DeleteFunc(result.Gaps, func(e *timeline.Event) bool { return e.Kind == timeline.Dropped && !q.SelectsObject(e.Subject) })
-
-	isComplete, result.More = !result.More, false
-	return isComplete
 }
 
 // SearchRecords implements timeline.Source.
@@ -115,7 +101,7 @@ func (r *Recorder) SearchRecords(ctx context.Context, q timeline.RecordQuery) (a
 	responded := map[string]bool{}
 	var horizon timeline.Cursor // older records may follow some that a node has not sent yet
 	merge := func(node string, result timeline.RecordResult, err error) {
-		responded[node] = err == nil && (result.IsPaged || adaptOldResult(node, &q, &result))
+		responded[node] = err == nil
 		if result.More && len(result.Records) > 0 && result.Records[0].Cursor().Compare(horizon) > 0 {
 			horizon = result.Records[0].Cursor()
 		}

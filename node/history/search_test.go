@@ -46,17 +46,3 @@ func (olderPeer) Call(context.Context, string, uint8, []byte) ([]byte, error) {
 		{"object_type":"queue","object":"q","time":2},
 		{"object_type":"exchange","object":"x","time":2}]}`), nil
 }
-
-func TestSearchIsAppliedToResultOfOlderVersion(t *testing.T) {
-	r := openRecorder(t.TempDir(), 1<<30)
-	r.cfg.Peers = olderPeer{}
-
-	q := timeline.RecordQuery{Search: timeline.Search{Exchange: "x", Limit: 1}}
-	for _, wantMs := range []int64{2, 1} {
-		page := r.SearchRecords(t.Context(), q)
-		if len(page.Records) != 1 || page.Records[0].TimeMs != wantMs || page.Records[0].Object != "x" || page.More != (wantMs == 2) {
-			t.Fatalf("got %+v, want the record of time %d", page, wantMs)
-		}
-		q.Before = page.Records[0].Cursor()
-	}
-}

@@ -27,7 +27,6 @@ type shareCursor struct {
 	// own and foreign are the values of eventSet.sequence up to which it has this node's events, and all others.
 	own, foreign uint64
 	caughtUp     bool // it has had all events since it last connected
-	isOld        bool // it runs a version without a timeline
 }
 
 // PeerChanged reports that a peer has connected or disconnected. It does not wait for I/O.
@@ -72,13 +71,11 @@ func (r *Recorder) shareWith(ctx context.Context, peer string) bool {
 	c, sequence := *stored, r.events.sequence
 	events := c.missingEvents(&r.events)
 	r.mu.Unlock()
-	if c.isOld || c.caughtUp && len(events) == 0 {
+	if c.caughtUp && len(events) == 0 {
 		return true
 	}
 	processID, err := r.sendEvents(ctx, peer, events)
 	switch {
-	case err != nil && peers.IsUnknown(err):
-		c.isOld = true
 	case err != nil:
 		return false
 	case c.own != 0 && processID != c.processID: // it has restarted, and may not have saved what it had received
@@ -91,14 +88,11 @@ func (r *Recorder) shareWith(ctx context.Context, peer string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	*stored = c // without effect if PeerChanged has replaced the cursor
-	return c.caughtUp || c.isOld
+	return c.caughtUp
 }
 
 func (c *shareCursor) missingEvents(s *eventSet) (events []*timeline.Event) {
 	since := c.foreign
-	if c.isOld {
-		return nil
-	}
 	if c.caughtUp {
 		since = c.own
 	}

@@ -23,17 +23,11 @@ const (
 	// follows 1.4 s later, unless the write has returned by then.
 	giveWayAfter = 2 * time.Second
 
-	judgeInterval = 50 * time.Millisecond
-)
-
-// exitRule says how long a write must wait, and how long the other disks must work meanwhile, before the node exits.
-type exitRule struct{ waited, othersWorked time.Duration }
-
-var (
+	// exitAfter is how long a write must wait, and how long the other disks must work meanwhile, before the node exits.
 	// The pauses of shared storage may begin and end this far apart on different nodes.
-	usualExit = exitRule{waited: 10 * time.Second, othersWorked: 10 * time.Second}
-	// An older build waits for a former leader's responses until that node exits, which it expects after 5 s.
-	exitBesideOlderBuild = exitRule{waited: 5 * time.Second, othersWorked: 3 * time.Second}
+	exitAfter = 10 * time.Second
+
+	judgeInterval = 50 * time.Millisecond
 )
 
 // Replica is this node's replica of a Raft group.
@@ -132,11 +126,7 @@ func (g *Guard) handleStall(ctx context.Context) {
 			gaveWay = gaveWay || givesWay
 		}
 
-		rule := usualExit
-		if disks.hasOlderBuild() {
-			rule = exitBesideOlderBuild
-		}
-		if waited >= rule.waited && isDispensable(replicas, disks, rule.othersWorked) {
+		if waited >= exitAfter && isDispensable(replicas, disks) {
 			g.sources.Exit(fmt.Errorf("%s: %w for %s, while those of the other nodes work", g.sources.DataDir, raftlog.ErrHung, waited))
 			break
 		}
@@ -153,8 +143,8 @@ func (g *Guard) handleStall(ctx context.Context) {
 
 // isDispensable reports whether each of this node's groups has had a majority of working disks for a period. Any other
 // group needs this node as soon as its disk responds, and an exit would only add the loss of the transient queues.
-func isDispensable(replicas []Replica, disks *survey, period time.Duration) bool {
-	hasWorked := func(id string) bool { return disks.workedFor(id) >= period }
+func isDispensable(replicas []Replica, disks *survey) bool {
+	hasWorked := func(id string) bool { return disks.workedFor(id) >= exitAfter }
 	for _, r := range replicas {
 		if !isMajority(r.Voters, hasWorked) {
 			return false

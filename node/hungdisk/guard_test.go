@@ -22,8 +22,8 @@ const testTime = 5 * time.Minute
 
 // behaviour describes a node. Its disk is paused in [from, to).
 type behaviour struct {
-	from, to            time.Duration
-	down, old, diskFull bool
+	from, to       time.Duration
+	down, diskFull bool
 }
 
 var (
@@ -48,10 +48,6 @@ func (n *testNode) Peers() []string {
 func (n *testNode) OnCall(_ uint8, h rpc.Handler) { n.handler = h }
 
 func (n *testNode) Call(ctx context.Context, peer string, kind uint8, request []byte) ([]byte, error) {
-	if n.nodes[peer].old {
-		_, err := new(rpc.Handlers).CallLocal(ctx, n.id, kind, request)
-		return nil, &rpc.RemoteError{Text: err.Error()}
-	}
 	return n.nodes[peer].handler(ctx, n.id, request)
 }
 
@@ -85,19 +81,17 @@ func TestGuardActsOnlyIfOthersAreBetter(t *testing.T) {
 		nodes           nodes
 		givesWay, exits bool
 	}{
-		"one hung disk":            {nodes{"a": paused, "b": well, "c": well}, true, true},
-		"two of five":              {nodes{"a": paused, "b": paused, "c": well, "d": well, "e": well}, true, true},
-		"others recover long ago":  {nodes{"a": paused, "b": {to: time.Minute}, "c": {to: time.Minute}}, true, true},
-		"others pause later":       {nodes{"a": paused, "b": {from: 8 * time.Second, to: testTime}, "c": {from: 9 * time.Second, to: testTime}}, true, false},
-		"others recover sooner":    {nodes{"a": paused, "b": {to: testTime - 9*time.Second}, "c": {to: testTime - 9*time.Second}}, true, false},
-		"a peer of an older build": {nodes{"a": paused, "b": well, "c": {old: true}}, true, true},
-		"a peer with a full disk":  {nodes{"a": paused, "b": well, "c": {diskFull: true}}, true, false},
-		"all paused":               {nodes{"a": paused, "b": paused, "c": paused}, false, false},
-		"a majority paused":        {nodes{"a": paused, "b": paused, "c": well}, false, false},
-		"paused beside an old one": {nodes{"a": paused, "b": paused, "c": {old: true}}, false, false},
-		"a peer is down":           {nodes{"a": paused, "b": well, "c": {down: true}}, false, false},
-		"two nodes":                {nodes{"a": paused, "b": well}, false, false},
-		"single node":              {nodes{"a": paused}, false, false},
+		"one hung disk":           {nodes{"a": paused, "b": well, "c": well}, true, true},
+		"two of five":             {nodes{"a": paused, "b": paused, "c": well, "d": well, "e": well}, true, true},
+		"others recover long ago": {nodes{"a": paused, "b": {to: time.Minute}, "c": {to: time.Minute}}, true, true},
+		"others pause later":      {nodes{"a": paused, "b": {from: 8 * time.Second, to: testTime}, "c": {from: 9 * time.Second, to: testTime}}, true, false},
+		"others recover sooner":   {nodes{"a": paused, "b": {to: testTime - 9*time.Second}, "c": {to: testTime - 9*time.Second}}, true, false},
+		"a peer with a full disk": {nodes{"a": paused, "b": well, "c": {diskFull: true}}, true, false},
+		"all paused":              {nodes{"a": paused, "b": paused, "c": paused}, false, false},
+		"a majority paused":       {nodes{"a": paused, "b": paused, "c": well}, false, false},
+		"a peer is down":          {nodes{"a": paused, "b": well, "c": {down: true}}, false, false},
+		"two nodes":               {nodes{"a": paused, "b": well}, false, false},
+		"single node":             {nodes{"a": paused}, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
@@ -121,24 +115,13 @@ func TestNodeStaysForGroupThatNeedsIt(t *testing.T) {
 	})
 }
 
-func TestNodeExitsSoonerBesideOlderBuild(t *testing.T) {
-	for name, c := range map[string]struct {
-		b, c behaviour
-		want time.Duration
-	}{
-		"none older": {well, well, 11 * time.Second},
-		"one older":  {well, behaviour{old: true}, 5 * time.Second},
-		"both older": {behaviour{old: true}, behaviour{old: true}, 5 * time.Second},
-	} {
-		t.Run(name, func(t *testing.T) {
-			simtime.Test(t, func(t *testing.T) {
-				_, got := runStall(t, map[string]behaviour{"a": paused, "b": c.b, "c": c.c}, []string{"a", "b", "c"})
-				if got.Truncate(time.Second) != c.want {
-					t.Errorf("exited after %v, want %v", got, c.want)
-				}
-			})
-		})
-	}
+func TestNodeExitsAfterOtherDisksHaveWorkedForTenSeconds(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		_, got := runStall(t, map[string]behaviour{"a": paused, "b": well, "c": well}, []string{"a", "b", "c"})
+		if want := 11 * time.Second; got.Truncate(time.Second) != want {
+			t.Errorf("exited after %v, want %v", got, want)
+		}
+	})
 }
 
 // runStall stalls a write of the node "a", which has a replica of each group, and returns what that node has done.

@@ -27,8 +27,6 @@ const (
 	diskStalled diskState = "stalled"
 	// diskUnknown means that the node responds, but cannot write the file.
 	diskUnknown diskState = "unknown"
-	// diskOfOlderBuild means that the node responds, but has no probes. It exits by itself if a write stalls for 5 s.
-	diskOfOlderBuild diskState = "older"
 )
 
 // prober tests this node's disk. It has at most one write in progress, however many peers ask.

@@ -67,10 +67,7 @@ func (s *survey) probe(id string) diskState {
 	ctx, cancel := context.WithTimeout(s.ctx, callTimeout)
 	defer cancel()
 	state, err := probeCall.Send(ctx, s.peers, id, struct{}{})
-	switch {
-	case peers.IsUnknown(err):
-		return diskOfOlderBuild
-	case err != nil:
+	if err != nil {
 		return diskStalled
 	}
 	return state
@@ -93,28 +90,16 @@ func (s *survey) mayWork(id string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	state := s.disks[id].state
-	return state == diskWorks || state == diskUnknown || state == diskOfOlderBuild
+	return state == diskWorks || state == diskUnknown
 }
 
-// workedFor returns for how long a peer's disk has passed every probe. An older build passes by responding.
+// workedFor returns for how long a peer's disk has passed every probe.
 func (s *survey) workedFor(id string) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := s.disks[id]
-	if d.state != diskWorks && d.state != diskOfOlderBuild {
+	if d.state != diskWorks {
 		return 0
 	}
 	return d.last.Sub(d.first)
-}
-
-// hasOlderBuild reports whether a peer without probes responds.
-func (s *survey) hasOlderBuild() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, d := range s.disks {
-		if d.state == diskOfOlderBuild {
-			return true
-		}
-	}
-	return false
 }

@@ -44,7 +44,7 @@ func FillPage(count int, item func(i int) any) (page []json.RawMessage, err erro
 // List is the request number for a list of T that is paged by position.
 type List[T any] uint8
 
-// Filter restricts a list to a vhost, or to one of its queues. Older builds ignore Queue.
+// Filter restricts a list to a vhost, or to one of its queues.
 type Filter struct {
 	VHost string `json:"vhost,omitempty"`
 	Queue string `json:"queue,omitempty"`

@@ -180,13 +180,10 @@ func (l *Loader) importFiles(ctx context.Context, files Files, needStreams bool)
 		if err != nil {
 			return fmt.Errorf("%s: %w", f.Path, err)
 		}
-		if plan.SkippedStreams && needStreams {
-			return errNoLevel
-		}
 		for _, what := range plan.Skipped {
 			l.Log.Warn("skipped part of the definitions", "file", f.Path, "skipped", what)
 		}
-		if len(plan.SkippedLinks) > 0 || plan.SkippedStreams {
+		if len(plan.SkippedLinks) > 0 {
 			digest = "" // the next start retries, at a higher feature level or with different keys for links
 		}
 		l.Log.Info("definitions loaded", "file", f.Path)

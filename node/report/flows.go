@@ -41,7 +41,7 @@ func (f Flows) HandlePeers() {
 		})
 }
 
-// List implements flowmap.Clients. An older node refuses the request, which makes the list incomplete.
+// List implements flowmap.Clients. A node that does not respond makes the list incomplete.
 func (f Flows) List(ctx context.Context, vhost string) ([]flowmap.Client, bool) {
 	ctx, cancel := context.WithTimeout(ctx, flowsTimeout)
 	defer cancel()

@@ -20,7 +20,7 @@ const (
 	labelBytesMax = 100
 )
 
-// Holders returns the holders that a query selects. It omits older nodes, and those that do not respond.
+// Holders returns the holders that a query selects. It omits the nodes that do not respond.
 func (cs *Clients) Holders(ctx context.Context, q api.HolderQuery) []api.Holder {
 	all := cs.localHolders(q)
 	peers.CallAll(cs.Peers, func(peer string) ([]api.Holder, error) {

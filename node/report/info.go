@@ -211,9 +211,7 @@ func (r *Reporter) Stats() api.Stats {
 	}
 	s.LeaderReachable = r.reachableLeaders(v, up)
 	s.QueuesWithoutLeader, s.EventsDropped = queuesWithoutLeader(v, s.LeaderReachable), r.EventsDropped()
-	if v.Level() >= meta.LevelHandovers {
-		s.Removed = &brokerStats.Shards.Removed
-	}
+	s.Removed = &brokerStats.Shards.Removed
 	s.AMQP10 = &api.Stats{Routed: brokerStats.Shards.EnqueuedAMQP10}
 	setClientStats(&s, &clientStats)
 	setClientStats(s.AMQP10, clientStats.Alternative)

@@ -46,7 +46,7 @@ type surveyCache struct {
 	latest *survey
 }
 
-// Space returns the reports of the nodes about some vhosts, or all if that is nil. It omits older nodes, and those that
+// Space returns the reports of the nodes about some vhosts, or all if that is nil. It omits the nodes that
 // do not respond.
 func (r *Reporter) Space(ctx context.Context, vhosts []string) []api.NodeSpace {
 	ctx, cancel := context.WithTimeout(ctx, spaceTimeout)

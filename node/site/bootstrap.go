@@ -23,7 +23,7 @@ const (
 
 // MarkCreatedAsStandby returns the operation that keeps a cluster from serving clients before it follows. It
 // belongs in the bootstrap entry, so that it binds all nodes whatever their configuration, and so that the key
-// cannot affect a cluster that has served. Every feature level supports it.
+// cannot affect a cluster that has served.
 func MarkCreatedAsStandby() meta.Op { return meta.SettingPut{Name: createdAsStandby, Value: "true"} }
 
 // Pending returns an error while a cluster that was created as a standby has not begun to follow.

@@ -1,10 +1,8 @@
 package statistics
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
 	"sync"
 	"time"
@@ -33,13 +31,11 @@ type History struct {
 type trendsRequest struct {
 	Refs   []api.ObjectRef `json:"things"`
 	Ranges api.Ranges      `json:"ranges"`
-	// Covered requests the node's coverage, which lists the nodes and groups that its samples account for.
-	// Older builds neither set nor read it.
+	// Covered is always set, because release 994c2204 omits its coverage otherwise.
 	Covered bool `json:"covered,omitempty"`
 }
 
-// nodeSample is one node's response to a trendsRequest. Without a coverage it is encoded as a plain list of
-// trends, which is the format of older nodes.
+// nodeSample is one node's response to a trendsRequest.
 type nodeSample struct {
 	node     string
 	isCopy   bool         // the sample has only history, from a copy of a process that has not responded
@@ -47,29 +43,7 @@ type nodeSample struct {
 	Coverage *coverage    `json:"coverage"`
 }
 
-// nodeSampleFields is a nodeSample with the default encoding.
-type nodeSampleFields nodeSample
-
-// MarshalJSON implements json.Marshaler.
-func (s nodeSample) MarshalJSON() ([]byte, error) {
-	if s.Coverage == nil {
-		return json.Marshal(s.Trends)
-	}
-	return json.Marshal(nodeSampleFields(s))
-}
-
-// UnmarshalJSON implements json.Unmarshaler.
-func (s *nodeSample) UnmarshalJSON(b []byte) error {
-	if bytes.HasPrefix(b, []byte("[")) {
-		return json.Unmarshal(b, &s.Trends)
-	}
-	return json.Unmarshal(b, (*nodeSampleFields)(s))
-}
-
 func (s *Sampler) localSample(r *trendsRequest) nodeSample {
-	if !r.Covered {
-		return nodeSample{Trends: s.Trends(r.Refs, &r.Ranges)}
-	}
 	// Read the coverage first, so that it includes no tick that the trends lack.
 	local := nodeSample{node: s.src.Node, Coverage: s.coverageFor(&r.Ranges)}
 	local.Trends = s.Trends(r.Refs, &r.Ranges)
@@ -112,7 +86,7 @@ func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges)
 		peers.CallAll(h.Peers, func(peer string) (nodeSample, error) {
 			return h.fetchTrends(ctx, peer, request)
 		}, func(peer string, remote nodeSample, err error) {
-			if err != nil || len(remote.Trends) != len(batch) {
+			if err != nil || remote.Coverage == nil || len(remote.Trends) != len(batch) {
 				h.Peers.Log.Debug("failed to fetch statistics from a peer", "peer", peer, "err", cmp.Or(err, peers.ErrMalformed))
 				return
 			}
@@ -123,11 +97,6 @@ func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges)
 		c := newCoverageCheck(h.Sampler.src.Broker.View(), samples, &r)
 		for i, ref := range batch {
 			all = append(all, c.merge(i, ref))
-		}
-	}
-	if len(refs) <= servedObjectsMax {
-		for i, ref := range refs {
-			h.Sampler.served.reconcile(ref, all[i], &r)
 		}
 	}
 	return all

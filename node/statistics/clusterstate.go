@@ -22,8 +22,7 @@ type clusterState struct {
 	Groups   []mq.GroupID `json:"g,omitempty"` // the replicated groups that had queues or a leader
 	Led      []mq.GroupID `json:"l,omitempty"` // the groups that the node led, whose queues its samples include
 
-	terms   map[mq.GroupID]uint64 // the term of each group in Led
-	leaders map[mq.GroupID]string // the leaders known to the node
+	terms map[mq.GroupID]uint64 // the term of each group in Led
 }
 
 // coverage describes which nodes and groups a nodeSample accounts for.
@@ -33,13 +32,13 @@ type coverage struct {
 	Last int64          `json:"t"`           // the latest tick
 	// Started is the latest tick before the node's process started.
 	Started int64 `json:"s"`
-	// Timeline identifies the samples. An older node omits it.
+	// Timeline identifies the samples.
 	Timeline uint64 `json:"i,omitempty"`
 }
 
 func (s *Sampler) currentState() clusterState {
 	v := s.src.Broker.View()
-	cs := clusterState{terms: s.ledTerms(), leaders: map[mq.GroupID]string{}}
+	cs := clusterState{terms: s.ledTerms()}
 	cs.Led = slices.Sorted(maps.Keys(cs.terms))
 	connected, members := s.src.Peers(), v.Nodes()
 	for _, n := range members {
@@ -49,10 +48,7 @@ func (s *Sampler) currentState() clusterState {
 	}
 	cs.Majority = len(cs.Up) > len(members)/2
 	for _, g := range v.Groups() {
-		leader, _, known := s.src.Broker.Leader(g.ID)
-		if known {
-			cs.leaders[g.ID] = string(leader)
-		}
+		_, _, known := s.src.Broker.Leader(g.ID)
 		if known || hasQueues(v, g.ID) {
 			cs.Groups = append(cs.Groups, g.ID)
 		}
@@ -88,7 +84,7 @@ func (cs *clusterState) dropEndedTerms(terms map[mq.GroupID]uint64) {
 
 func (cs *clusterState) equal(o *clusterState) bool {
 	return cs.Majority == o.Majority && slices.Equal(cs.Up, o.Up) && slices.Equal(cs.Groups, o.Groups) && slices.Equal(cs.Led, o.Led) &&
-		maps.Equal(cs.terms, o.terms) && maps.Equal(cs.leaders, o.leaders)
+		maps.Equal(cs.terms, o.terms)
 }
 
 // recordState records the current tick's cluster state, and an empty state for ticks skipped since
@@ -135,21 +131,4 @@ func (c *coverage) stateAt(tick int64) *clusterState {
 		return nil
 	}
 	return &c.Past[i]
-}
-
-// estimateForNode derives the coverage of an older node, which reports none, from the local coverage.
-func (c *coverage) estimateForNode(node string) *coverage {
-	estimateState := func(r clusterState) clusterState {
-		state := clusterState{From: r.From}
-		if slices.Contains(r.Up, node) {
-			state.Up, state.Majority, state.Groups = r.Up, r.Majority, r.Groups
-			state.Led = slices.DeleteFunc(slices.Clone(r.Groups), func(g mq.GroupID) bool { return r.leaders[g] != node })
-		}
-		return state
-	}
-	estimate := &coverage{Now: estimateState(c.Now), Last: c.Last}
-	for _, r := range c.Past {
-		estimate.Past = append(estimate.Past, estimateState(r))
-	}
-	return estimate
 }

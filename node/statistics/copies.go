@@ -210,7 +210,7 @@ func (h History) updateCopies(ctx context.Context) {
 	defer cancel()
 	peers.CallAll(h.Peers, func(peer string) ([]timelineInfo, error) {
 		return timelinesCall.Send(listCtx, h.Peers, peer, struct{}{})
-	}, func(peer string, remote []timelineInfo, _ error) { // an older node refuses the request
+	}, func(peer string, remote []timelineInfo, _ error) {
 		for _, x := range remote {
 			x.holder = peer
 			offers = append(offers, x)

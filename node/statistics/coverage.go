@@ -37,9 +37,6 @@ func newCoverageCheck(v *meta.View, samples []nodeSample, r *api.Ranges) *covera
 	c := &coverageCheck{view: v, samples: samples, ranges: r, byTick: map[int64]*tickCoverage{}, uncoveredQueues: map[string]int{}}
 	states := make([]*clusterState, len(samples))
 	for i := range samples {
-		if samples[i].Coverage == nil {
-			samples[i].Coverage = samples[0].Coverage.estimateForNode(samples[i].node)
-		}
 		if !samples[i].isCopy {
 			states[i] = &samples[i].Coverage.Now
 		}

@@ -9,8 +9,7 @@
 // otherwise (coverageCheck).
 //
 // A timeline ends with its process. Every node therefore copies the changes of all other timelines after each
-// tick (copySet), and merges the copies of the processes that do not respond. An older node offers no copy, so
-// a node also caches the complete values that it has served (servedCache).
+// tick (copySet), and merges the copies of the processes that do not respond.
 //
-// Lock order: Sampler.mu, then one of servedCache.mu, copySet.mu and the mu of a copy.
+// Lock order: Sampler.mu, then either copySet.mu or the mu of a copy.
 package statistics

@@ -1,7 +1,6 @@
 package statistics
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -92,9 +91,6 @@ func TestMergeMarksIncompleteSums(t *testing.T) {
 	cluster, root := api.ObjectRef{Kind: api.ObjectCluster}, api.ObjectRef{Kind: api.ObjectVHost, VHost: "/"}
 	lateSample := sampleFrom("b", readyTrend(3, 3, 3, 3, 3, 3), stateAt(0, "ab", 2))
 	lateSample.Coverage.Last--
-	newNodeSample := sampleFrom("a", readyTrend(4, 4, 4, 4, 4, 4), stateAt(0, "abc", 1))
-	newNodeSample.Coverage.Past[0].leaders = map[mq.GroupID]string{1: "a", 2: "b"}
-	newNodeSample.Coverage.Now = newNodeSample.Coverage.Past[0]
 	for _, tt := range []struct {
 		name    string
 		ref     api.ObjectRef
@@ -102,9 +98,6 @@ func TestMergeMarksIncompleteSums(t *testing.T) {
 		samples []nodeSample
 		want    string
 	}{
-		{"older nodes", cluster, "messages_ready", []nodeSample{
-			newNodeSample, {node: "b", Trends: []api.Trends{readyTrend(3, 3, 3, 3, 3, 3)}}, {node: "c", Trends: []api.Trends{readyTrend(0, 0, 0, 0, 0)}},
-		}, "7: 7 7 7 7 not_sampled"},
 		{"a leader is lost", cluster, "messages_ready", []nodeSample{
 			sampleFrom("a", readyTrend(7, 7, 7, 4, 4, 4), stateAt(0, "abc", 1), stateAt(102, "ab", 1), stateAt(103, "ab", 1, 2)),
 			sampleFrom("b", readyTrend(0, 0, 0, 0, 0, 0), stateAt(0, "abc"), stateAt(102, "ab")),
@@ -180,52 +173,6 @@ func TestLengthRateIsGapAfterFailover(t *testing.T) {
 		samples := []nodeSample{sampleFrom("a", readyTrend(7), stateAt(0, "ab", 1), stateAt(since, "ab", 1, 2)), sampleFrom("b", readyTrend(0), stateAt(0, "ab"))}
 		if got := newCoverageCheck(v, samples, &api.Ranges{}).merge(0, api.ObjectRef{Kind: api.ObjectCluster})["messages_ready"].Doubt.Rate; got != want {
 			t.Errorf("leader since tick %d: the rate's gap is %q, want %q", since, got, want)
-		}
-	}
-}
-
-func TestServedSamplesSurviveNodeLoss(t *testing.T) {
-	var s servedCache
-	r := fiveSampleRanges()
-	serve := func(gaps []api.Gap, past ...int64) string {
-		all := api.Trends{"messages_ready": {Past: past, Doubt: api.Doubt{Past: gaps}}}
-		s.reconcile(api.ObjectRef{Kind: api.ObjectCluster}, all, r)
-		return formatTrend(all["messages_ready"])
-	}
-	const down = api.NodeDown
-	serve([]api.Gap{0, 0, down, 0, 0}, 14, 13, 2, 11, 10)
-	r.Until += 2 * tickSeconds
-	if got, want := serve([]api.Gap{0, down, down, 0, down}, 16, 5, 4, 3, 2), "0: 16 node_down 14 13 node_down"; got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-	s.remove(func(_ servedKey, x *servedSamples) bool { return x.expired(lastTick + 20) })
-	if s.bytes != 0 || len(s.entries) != 0 {
-		t.Errorf("%d bytes remain after the last request", s.bytes)
-	}
-}
-
-func TestServedSamplesAreBounded(t *testing.T) {
-	var s servedCache
-	for id := range uint64(20_000) {
-		s.reconcile(api.ObjectRef{ID: id}, api.Trends{"publish": {Past: []int64{1}, Doubt: api.Doubt{Past: []api.Gap{0}}}}, fiveSampleRanges())
-		if s.bytes > servedBytes {
-			t.Fatalf("memory use of %d bytes exceeds the limit", s.bytes)
-		}
-	}
-}
-
-func TestNodeSampleEncodingIsBackwardCompatible(t *testing.T) {
-	var oldFormat []api.Trends
-	b, _ := json.Marshal(nodeSample{Trends: []api.Trends{readyTrend(3)}})
-	if err := json.Unmarshal(b, &oldFormat); err != nil || oldFormat[0]["messages_ready"].Now != 3 {
-		t.Fatalf("an older node cannot read %s: %v", b, err)
-	}
-	for _, sent := range []any{oldFormat, sampleFrom("a", readyTrend(3), stateAt(0, "ab"))} {
-		var got nodeSample
-		b, _ := json.Marshal(sent)
-		_, covered := sent.(nodeSample)
-		if err := json.Unmarshal(b, &got); err != nil || got.Trends[0]["messages_ready"].Now != 3 || (got.Coverage != nil) != covered {
-			t.Errorf("%s is read as %+v: %v", b, got, err)
 		}
 	}
 }

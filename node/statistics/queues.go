@@ -133,7 +133,7 @@ func (t *timeline) leaderTrends(q *meta.Queue, stats *shard.QueueStats, r *api.R
 		if j := indexAt(t.states, until-int64(i)*step); j < 0 || !slices.Contains(t.states[j].Led, q.Group) {
 			for _, name := range queueNames[:2] {
 				if past := all[name].Past; i < len(past) {
-					past[i] = 0 // an older node adds up the lengths of all nodes
+					past[i] = 0 // another node's samples cover that tick
 				}
 			}
 		}

@@ -53,7 +53,6 @@ type Sources struct {
 type Sampler struct {
 	src       Sources
 	startedAt time.Time
-	served    servedCache
 	copies    copySet
 
 	timeline                    // its mu also guards the fields below
@@ -79,7 +78,6 @@ func (s *Sampler) startTick() int64 {
 func (s *Sampler) reset(tick int64) {
 	s.clear(rand.Uint64(), tick, 1)
 	s.vhosts = map[string][]int64{}
-	s.served.remove(func(servedKey, *servedSamples) bool { return true })
 }
 
 // Metric names for the rows of each kind of object.
@@ -210,7 +208,6 @@ func (s *Sampler) recordTick(tick int64) {
 		s.objects.prune(tick)
 		s.pruneVHosts(s.src.Broker.View())
 		s.pruneLengths(s.src.Broker.View())
-		s.served.remove(func(_ servedKey, x *servedSamples) bool { return x.expired(tick) })
 	}
 }
 
@@ -289,7 +286,6 @@ func (s *Sampler) dropDeletedVHosts(v *meta.View) {
 		t.removeVHosts(deleted)
 		t.mu.Unlock()
 	}
-	s.served.remove(func(k servedKey, _ *servedSamples) bool { return deleted[k.VHost] })
 }
 
 // pruneVHosts discards the rows and traffic counters of vhosts that are not in v.

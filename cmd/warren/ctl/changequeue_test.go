@@ -43,26 +43,10 @@ func TestOptionsThatMoveQueuesRaiseTheDefaultTimeout(t *testing.T) {
 		"change_queue q --unset x-expires":      false,
 		"import_definitions":                    false,
 	} {
-		req, _ := requestOf(t, api.Reply{QueueChange: &api.QueueChange{}, Rows: []api.Row{{"feature_level": 29}}}, splitWords(line)...)
+		req, _ := requestOf(t, api.Reply{QueueChange: &api.QueueChange{}}, splitWords(line)...)
 		if (req.Seconds > timeoutSeconds) != isLong {
 			t.Errorf("%s has a timeout of %d seconds", line, req.Seconds)
 		}
-	}
-}
-
-func TestUpdateIsNotSentToANodeThatWouldIgnoreIt(t *testing.T) {
-	dir, _ := startMockNode(t, func(w http.ResponseWriter, r *http.Request) {
-		var req api.Request
-		_ = json.NewDecoder(r.Body).Decode(&req)
-		if req.Verb == "import_definitions" {
-			t.Error("the node has received the import")
-		}
-		_ = json.NewEncoder(w).Encode(api.Reply{Rows: []api.Row{{"feature_level": 28}}})
-	})
-
-	_, exit, errText := runCtl(t, "{}", "--data-dir", dir, "import_definitions", "--update")
-	if exit != api.ExitUnavailable || !strings.Contains(errText, "--update needs feature level 29") {
-		t.Errorf("exit %d, %s", exit, errText)
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"warren/cmd/warren/config"
+	"warren/fsm/meta"
 	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/management/client"
@@ -430,7 +431,7 @@ func TestPasswordFromStdin(t *testing.T) {
 
 func writeControlFile(t *testing.T, dir, name, url, secret string) {
 	t.Helper()
-	b, err := json.Marshal(api.ControlFile{Node: name, URL: url, Secret: secret})
+	b, err := json.Marshal(api.ControlFile{Node: name, URL: url, Secret: secret, Level: meta.LevelNewest})
 	if err == nil {
 		err = os.MkdirAll(dir, 0o700)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/client/clienttest"
 )
@@ -38,7 +39,7 @@ func startMockNode(t *testing.T, serve http.HandlerFunc) (dir, url string) {
 	srv := httptest.NewServer(clienttest.WithIdentity(serve))
 	t.Cleanup(srv.Close)
 	dir = t.TempDir()
-	b, err := json.Marshal(api.ControlFile{Node: "node1", URL: srv.URL, Secret: "s"})
+	b, err := json.Marshal(api.ControlFile{Node: "node1", URL: srv.URL, Secret: "s", Level: meta.LevelNewest})
 	if err == nil {
 		err = os.WriteFile(filepath.Join(dir, api.ControlFileName), b, 0o600)
 	}

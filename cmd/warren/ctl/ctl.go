@@ -122,7 +122,7 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	l := p.buildLine(in, out)
-	l.Nodes = p.resolve(ctx, l.Nodes, !c.NodeScoped && !l.Switch("local"))
+	l.Nodes = p.resolve(ctx, l.Nodes)
 	l.Options["node"] = cmp.Or(l.Nodes.Wanted, os.Getenv(nodeNameVariable)) // for banners
 	var warned sync.Map                                                     // the report command runs many commands that give the same warning
 	l.Warn = func(text string) {

@@ -1,14 +1,12 @@
 package ctl
 
 import (
-	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"warren/management/api"
 	"warren/management/client"
 )
 
@@ -63,12 +61,4 @@ func TestDataDirNeverAnswersForAnotherNode(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestHoldOnAnOlderNodeNamesTheKey(t *testing.T) {
-	dir, _ := startMockNode(t, func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusNotFound)
-		json.NewEncoder(w).Encode(api.Refused(api.ExitUsage, "Command 'hold_feature_level' not found."))
-	})
-	checkFails(t, "hold_feature_level --data-dir "+dir, api.ExitUsage, "hold_feature_level = true")
 }

@@ -11,8 +11,6 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/internal/simtime"
-	"warren/management/api"
-	"warren/node/membership"
 	"warren/node/settings"
 	"warren/test/harness"
 	"warren/test/harness/client"
@@ -194,9 +192,5 @@ func TestScriptReachesOtherNodesWithTheCookie(t *testing.T) {
 	a.ctl("await_online_nodes 2", 0, "")
 	if dirs := a.previousDirs(); len(dirs) > 0 {
 		t.Errorf("the local node was reset: %s", dirs)
-	}
-	send := membership.RemoteTransport(b.cfg.ClusterListen, []byte("cookie"))
-	if _, err := send(t.Context(), api.ControlPath, &api.Request{Verb: "list_users"}); err == nil {
-		t.Error("the cluster port ran a command that does not build a cluster")
 	}
 }

@@ -66,7 +66,7 @@ func (p *parser) awaitFirstStart(ctx context.Context) error {
 
 // readiness returns the readiness probe of the command's node.
 func (p *parser) readiness(ctx context.Context) func() error {
-	nodes := p.resolve(ctx, p.buildLine(nil, nil).Nodes, true)
+	nodes := p.resolve(ctx, p.buildLine(nil, nil).Nodes)
 	return func() error { return nodes.Ready(ctx) }
 }
 

@@ -82,7 +82,7 @@ func namesOtherNode(nodes client.Nodes) bool {
 // connect selects the node.
 func (t *pluginTool) connect(ctx context.Context) error {
 	p := &parser{flags: t.flags}
-	nodes := p.resolve(ctx, p.nodes(), false)
+	nodes := p.resolve(ctx, p.nodes())
 	found, err := nodes.Find()
 	isLocal := err == nil && found[0].Secret != ""
 	t.isElsewhere = !isLocal && namesOtherNode(nodes)

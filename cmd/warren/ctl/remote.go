@@ -14,12 +14,12 @@ const nodeNameVariable = "RABBITMQ_NODENAME"
 
 // ResolveForCluster returns a client for the node that n names, for requests that concern the whole cluster.
 func ResolveForCluster(ctx context.Context, n client.Nodes) client.Nodes {
-	return target.Resolve(ctx, n, target.Options{Secret: environmentSecret, ClusterWide: true})
+	return target.Resolve(ctx, n, target.Options{Secret: environmentSecret})
 }
 
 // resolve returns a client for the node that the command line or the environment names.
-func (p *parser) resolve(ctx context.Context, n client.Nodes, clusterWide bool) client.Nodes {
-	return target.Resolve(ctx, n, target.Options{DefaultName: os.Getenv(nodeNameVariable), Secret: p.secret, ClusterWide: clusterWide})
+func (p *parser) resolve(ctx context.Context, n client.Nodes) client.Nodes {
+	return target.Resolve(ctx, n, target.Options{DefaultName: os.Getenv(nodeNameVariable), Secret: p.secret})
 }
 
 func (p *parser) secret() ([]byte, error) {

@@ -166,16 +166,15 @@ func TestStopAppRefusesClientsUntilStartApp(t *testing.T) {
 	conn.Close()
 }
 
-func TestOldNodeRunsOnlyClusterWideCommandsForOtherMember(t *testing.T) {
+func TestMemberIsNotReachedThroughANodeWithoutTunnels(t *testing.T) {
 	dir := startFakeNode(t, map[string][]api.Row{
 		"status":   {{"node": "warren@a", "node_id": "1", "members": []api.Member{{ID: "1", Name: "warren@a"}, {ID: "2", Name: "warren@b", Alive: true}}}},
-		"stop_app": {}, "stop": {}, "drain": {}, "list_users": {},
+		"stop_app": {}, "stop": {}, "drain": {},
 	})
 	for _, name := range []string{"stop_app", "stop", "drain", "check_running"} {
-		(&ctlStep{"-q -t 1 -n rabbit@b " + name, 69, "Error:\nrabbit@b or the local node has a version..."}).check(t, dir)
+		(&ctlStep{"-q -t 1 -n rabbit@b " + name, 69, "Error:\nrabbit@b or the local node is too old..."}).check(t, dir)
 		(&ctlStep{"-q -n rabbit@a " + name, 0, ""}).check(t, dir)
 	}
-	(&ctlStep{"-q -n rabbit@b list_users", 0, ""}).check(t, dir)
 }
 
 func TestListQueuesShowsLeaderStats(t *testing.T) {

@@ -5,10 +5,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 )
 
@@ -37,28 +35,5 @@ func TestFamilyWithoutCommandListsItsMembers(t *testing.T) {
 	_, exit, errText := runCtl(t, "", "standby", "https://u:s3cret@east")
 	if exit != api.ExitUsage || !strings.Contains(errText, "follow, status, promote, handover") || strings.Contains(errText, "s3cret") {
 		t.Errorf("exit %d: %s", exit, errText)
-	}
-}
-
-func TestPromotionForATestIsNotSentToAnOlderNode(t *testing.T) {
-	for level, want := range map[int]bool{meta.LevelStandby: false, meta.LevelRecovery: true} {
-		var sent atomic.Bool
-		dir, _ := startMockNode(t, func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path != api.ControlPath {
-				return
-			}
-			var req api.Request
-			_ = json.NewDecoder(r.Body).Decode(&req)
-			if req.Verb == "status" {
-				_ = json.NewEncoder(w).Encode(api.Reply{Rows: []api.Row{{"feature_level": level}}})
-				return
-			}
-			sent.Store(true)
-			_ = json.NewEncoder(w).Encode(api.Reply{Rows: []api.Row{{"role": "primary"}}})
-		})
-		_, exit, errText := runCtl(t, "", "standby", "--data-dir", dir, "promote", "--test")
-		if sent.Load() != want || (exit == 0) != want {
-			t.Errorf("level %d: sent %v, exit %d: %s", level, sent.Load(), exit, errText)
-		}
 	}
 }

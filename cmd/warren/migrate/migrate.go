@@ -18,6 +18,7 @@ import (
 	"warren/internal/safetext"
 	"warren/management/api"
 	"warren/management/client"
+	"warren/management/command"
 )
 
 const (
@@ -184,7 +185,7 @@ func sendRequest[Result any](o *options, c *cobra.Command, action string, body a
 	var response []byte
 	if action == "" {
 		response, err = nodes.Get(ctx, api.MigrationPath)
-	} else {
+	} else if err = command.CheckNodeVersion(ctx, nodes); err == nil {
 		text, _ := json.Marshal(body) // cannot fail: body contains only strings and booleans
 		response, err = nodes.Upload(ctx, api.MigrationPath+"/"+action, text)
 	}

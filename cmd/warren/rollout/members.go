@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command"
@@ -54,6 +55,16 @@ func (l memberList) alive() memberList {
 	return slices.DeleteFunc(slices.Clone(l), func(m api.Member) bool { return !m.Alive })
 }
 
+// checkVersions refuses a rollout whose first new pod could not join the running members.
+func (l memberList) checkVersions() error {
+	for _, m := range l.alive() {
+		if m.Level > 0 && m.Level < meta.LevelOldest {
+			return fmt.Errorf("%s is too old for a rolling upgrade to this version: %s", m.Name, meta.UpgradeAdvice)
+		}
+	}
+	return nil
+}
+
 // pods returns the pod of each member. A pod that has lost its volume is up, although its former member is still listed.
 func (l memberList) pods() (pods []pod) {
 	for _, m := range l {
@@ -79,7 +90,7 @@ func (p Plan) checkSpare(ctx context.Context, members memberList) error {
 		node := p.clientFor(m.Address)
 		reply, err := node.Send(ctx, &api.Request{Verb: "check_if_node_is_quorum_critical"})
 
-		// An older member cannot answer. If a member has just failed, the others are critical.
+		// If a member has just failed, the others are critical.
 		if err != nil || len(reply.Rows) != 1 {
 			return nil
 		}

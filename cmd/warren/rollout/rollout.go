@@ -61,7 +61,7 @@ func (p Plan) Check(ctx context.Context, patience time.Duration) (reason string,
 }
 
 func (p Plan) checkOnce(ctx context.Context) (reason string, err error) {
-	// The members know more than the probes. But an older node, a network policy or a new secret closes the cluster port.
+	// The members know more than the probes. But a network policy or a new secret closes the cluster port.
 	members := p.askMembers(ctx)
 	pods := members.pods()
 	if members == nil {
@@ -71,6 +71,9 @@ func (p Plan) checkOnce(ctx context.Context) (reason string, err error) {
 	first := firstToStop(pods)
 	if first == nil {
 		return "no pod is ready or reachable, so the upgrade may be their repair", nil
+	}
+	if err := members.checkVersions(); err != nil {
+		return "", err
 	}
 	if down := p.findBypassed(pods, first); down != nil {
 		return "", fmt.Errorf("%s is down, and Kubernetes would stop %s without waiting for it", down.name, first.name)

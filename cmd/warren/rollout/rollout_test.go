@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 )
 
@@ -84,5 +85,17 @@ func TestOrderOfMembers(t *testing.T) {
 		if got != c.bypassed {
 			t.Errorf("%s: Kubernetes bypasses %q, want %q", c.name, got, c.bypassed)
 		}
+	}
+}
+
+func TestMemberFromBeforeTheLastReleaseIsRefused(t *testing.T) {
+	members := memberList{{Name: "a", Alive: true, Level: meta.LevelOldest}, {Name: "b", Level: meta.LevelOldest - 1}}
+	if err := members.checkVersions(); err != nil {
+		t.Errorf("while the old member is down: %v", err)
+	}
+
+	members[1].Alive = true
+	if err := members.checkVersions(); err == nil || !strings.Contains(err.Error(), meta.UpgradeAdvice) {
+		t.Errorf("got %v, want the ways to upgrade", err)
 	}
 }

@@ -140,8 +140,6 @@ func describeGap(g api.TailGap) string {
 	switch g.Reason {
 	case api.GapInterrupted:
 		return "the tail has resumed on node " + g.Node + ". It omits the messages from the interruption."
-	case api.GapOldVersion:
-		return "node " + g.Node + " runs an older version. The tail omits its messages until the upgrade."
 	case api.GapLimit:
 		return "node " + g.Node + " has too many live tails. The tail omits its messages until one is closed."
 	}

@@ -179,7 +179,6 @@ function notices(c, s) {
 	return s.gaps.map((g) => {
 		/** @type {Record<string, string>} */
 		const texts = {
-			old_version: t('{node} runs an older version. The tail omits its messages until the upgrade.', g),
 			limit: t('{node} has too many live tails. The tail omits its messages until one is closed.', g),
 		};
 		return h('p.tail-notice.warn', { key: g.node }, texts[g.reason] ?? t('{node} is unreachable. The tail omits its messages.', g));

@@ -28,7 +28,7 @@ func AddSelectedTrends(o object, t api.Trends, r *api.Ranges, selected Fields) {
 	}
 	stats, nonZero := object{}, false
 	for name, v := range withSums(t) {
-		if name == api.RemovalsName || name == api.LateRepliesName {
+		if name == api.RemovalsName {
 			continue // not a series
 		}
 		dst, needsDetails := o, selected.Has(name+"_details")

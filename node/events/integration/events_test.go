@@ -82,7 +82,6 @@ func withEventWatcher(t *testing.T, nodes int, keys string, test func(w *eventWa
 	}
 	linktest.RunWith(t, []int{nodes}, configure, func(t *testing.T, c []*linktest.Cluster) {
 		w := &eventWatcher{Cluster: c[0], t: t, ch: c[0].Channel(), lastHeaders: map[string]amqp091.Table{}}
-		<-time.After(5 * time.Second) // wait for the feature level to be raised
 		must(w.ch.QueueDeclare("events", true, false, false, false, nil))
 		for key := range strings.FieldsSeq(keys) {
 			check(w.ch.QueueBind("events", key, meta.EventExchange, false, nil))

@@ -14,7 +14,6 @@ import (
 
 	"github.com/rabbitmq/amqp091-go"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/command"
 	"warren/mq"
@@ -212,7 +211,6 @@ func TestBackupsAndExportsCarryAnUnfinishedChange(t *testing.T) {
 
 		for save, load := range map[string]string{"backup": "restore", "export_definitions": "import_definitions"} {
 			target, file := nodetest.StartAtPauseLevel(t, save), filepath.Join(t.TempDir(), save)
-			nodetest.Await(t, "the feature level", func() bool { return target.Broker.View().Level() >= meta.LevelQueueChanges })
 			source.ExpectCtl("", save, file)
 			target.ExpectCtl("", load, file)
 

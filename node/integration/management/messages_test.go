@@ -49,7 +49,6 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 		var startedMove struct {
 			ID string `json:"id"`
 		}
-		nodetest.Await(t, "the feature level to be raised", func() bool { return two.Broker.View().Level() >= 5 })
 		post(two, "/api/warren/queues/%2F/dead/moves", `{"to":{"origin":true}}`, 200, &startedMove)
 		var m api.Move
 		nodetest.Await(t, "the end of the move", func() bool {

@@ -29,7 +29,6 @@ type moveFixture struct {
 }
 
 func newMoveFixture(t *testing.T, n *nodetest.Node) *moveFixture {
-	nodetest.Await(t, "the feature level to be raised", func() bool { return n.Broker.View().Level() >= meta.LevelBCC })
 	b := &moveFixture{Node: n, t: t, guestCh: n.Channel(), password: "ann"}
 	nodetest.Declare(t, b.guestCh, "from")
 	nodetest.Declare(t, b.guestCh, "to")

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"warren/fsm/meta"
 	"warren/node/nodetest"
 	"warren/node/settings"
 )
@@ -71,25 +70,6 @@ func TestEachInterfaceSetsAQuota(t *testing.T) {
 				t.Errorf("a quota of %s: got %v, want a refusal", value, err)
 			}
 		}
-	})
-}
-
-func TestQuotaNeedsItsFeatureLevel(t *testing.T) {
-	nodetest.RunSimulated(t, func(t *testing.T) {
-		cfg := nodetest.SingleNodeConfig(t, "one")
-		cfg.HoldFeatureLevel = true
-		n := nodetest.Start(t, cfg).AwaitReady()
-		n.Propose(meta.SetLevel(meta.LevelQuotas - 1))
-		for name, set := range quotaSetters(n) {
-			if refusal := set(); !strings.Contains(refusal, "max-bytes needs feature level 27") {
-				t.Errorf("%s: got %q, want the feature level", name, refusal)
-			}
-		}
-		n.ExpectCtl("", "set_vhost_limits", `{"max-bytes":-1}`)
-
-		// An older release stored the key without knowing it.
-		n.Propose(meta.SettingPut{Name: meta.VHostLimitsSetting("/"), Value: `{"max-bytes":9}`})
-		n.API("guest").Do(t, http.MethodPut, "/api/vhost-limits/%2F/max-queues", map[string]any{"value": 3})
 	})
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/rabbitmq/amqp091-go"
 
-	"warren/fsm/meta"
 	"warren/mq"
 	"warren/node/nodetest"
 )
@@ -172,7 +171,6 @@ func TestEveryRemovalIsReportedWithItsReason(t *testing.T) {
 		cfg := nodetest.SingleNodeConfig(t, "one")
 		cfg.Tuning.Limits.RefusedMax, cfg.Tuning.Limits.RefusedWaitMs = 1, 1
 		one := nodetest.Start(t, cfg).AwaitReady()
-		nodetest.Await(t, "the feature level to be raised", func() bool { return one.Broker.View().Level() >= meta.LevelClosing })
 		queues := append(removeForEveryReason(t, one), dropForFullDestination(t, one))
 		nodes := []*nodetest.Node{one}
 		wantRemovals(t, nodes, queues)
@@ -190,7 +188,6 @@ func TestEveryRemovalIsReportedWithItsReason(t *testing.T) {
 func TestRemovalsConsistentAfterFailover(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		nodes, _ := nodetest.StartThreeVoters(t, 3)
-		nodetest.Await(t, "the feature level to be raised", func() bool { return nodes[0].Broker.View().Level() >= meta.LevelHandovers })
 		queues := removeForEveryReason(t, nodes[0])
 		wantRemovals(t, nodes, queues)
 

@@ -12,7 +12,6 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/node/internal/inspect"
 	"warren/node/nodetest"
@@ -27,7 +26,6 @@ func publishBytes(t *testing.T, ch *amqp091.Channel, exchange, key string, kib i
 // addTenant creates the vhost "shop" with the queues "cart" and "secret". The user ann sees both, and bob only the first.
 func addTenant(n *nodetest.Node) *amqp091.Channel {
 	t, admin := n.T, n.API("guest")
-	nodetest.Await(t, "the feature level", func() bool { return n.Broker.View().Level() == meta.LevelNewest })
 	n.ExpectCtl("", "add_vhost", "shop")
 	for user, access := range map[string][2]string{"ann": {"management", ".*"}, "bob": {"restricted-management", "^cart$"}} {
 		admin.Do(t, http.MethodPut, "/api/users/"+user, map[string]any{"password": user, "tags": access[0]})

@@ -38,7 +38,6 @@ func TestWaitingMessagesOfTransientQueue(t *testing.T) {
 func TestWaitingMessagesNameUnavailableGroups(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		_, nodes := nodetest.StartOnOwnHosts(t, 3)
-		nodetest.Await(t, "the feature level", func() bool { return nodes[0].Broker.View().Level() == meta.LevelNewest })
 		nodes[1].Kill()
 		nodes[2].Kill()
 		<-time.After(5 * time.Second)

@@ -14,7 +14,6 @@ import (
 	"warren/amqp/v10/v10test"
 	"warren/amqp/v10/wire"
 	"warren/broker/dispatch"
-	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/amqp10"
 	"warren/mq/amqp10/codec"
@@ -38,7 +37,6 @@ func withReceiver(t *testing.T, args amqp091.Table, messages int, test func(*tes
 
 func newReceiverFixture(t *testing.T, n *nodetest.Node, args amqp091.Table, messages int) *receiverFixture {
 	t.Helper()
-	nodetest.Await(t, "the feature level", func() bool { return n.Broker.View().Level() >= meta.LevelAMQP10 })
 	f := &receiverFixture{t: t, node: n, ch: n.Channel()}
 	all := amqp091.Table{"x-queue-type": "quorum"}
 	for key, value := range args {

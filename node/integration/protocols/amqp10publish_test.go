@@ -12,7 +12,6 @@ import (
 	"warren/amqp/v10/address"
 	"warren/amqp/v10/v10test"
 	"warren/amqp/v10/wire"
-	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/amqp10/codec"
 	"warren/node/nodetest"
@@ -21,7 +20,6 @@ import (
 // manage logs in with AMQP 1.0, and returns a session with management links.
 func manage(r *nodetest.Node, login v10test.Login) v10test.Management {
 	r.T.Helper()
-	nodetest.Await(r.T, "the feature level", func() bool { return r.Broker.View().Level() >= meta.LevelAMQP10 })
 	nc, err := r.DialTCP("tcp", r.AMQP)
 	if err != nil {
 		r.T.Fatal(err)

@@ -16,7 +16,6 @@ import (
 	"warren/amqp/v10/wire"
 	mqttwire "warren/frontend/mqtt/wire"
 	streamwire "warren/frontend/stream/wire"
-	"warren/fsm/meta"
 	"warren/management/timeline"
 	"warren/mq"
 	"warren/mq/chunk"
@@ -34,7 +33,6 @@ func startErringNode(t *testing.T) erringNode {
 	cfg.MQTT.Listen, cfg.STOMP.Listen, cfg.Stream.Listen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	cfg.MaxMessageBytes = messageBytesMax
 	n := nodetest.Start(t, cfg).AwaitReady()
-	nodetest.Await(t, "the feature level", func() bool { return n.Broker.View().Level() >= meta.LevelTrash })
 
 	nodetest.Declare(t, n.Channel(), "orders")
 	n.DeclareStream("offsets", amqp091.Table{})

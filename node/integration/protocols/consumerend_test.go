@@ -9,7 +9,6 @@ import (
 
 	"warren/amqp/amqptest"
 	"warren/amqp/wire"
-	"warren/fsm/meta"
 	"warren/mq/format"
 	"warren/node/nodetest"
 	"warren/test/harness/client"
@@ -145,7 +144,6 @@ func TestNoAckConsumerEndLosesNoMessages(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		one := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
 		two := nodetest.Start(t, nodetest.JoinConfig(t, "two", one)).AwaitReady()
-		nodetest.Await(t, "the feature level for fetching large bodies", func() bool { return one.Broker.View().Level() >= meta.LevelParts })
 		ch := one.Channel()
 		for name, endConsumer := range map[string]func(*amqptest.Client, *nodetest.Node) int{
 			"cancel": func(c *amqptest.Client, _ *nodetest.Node) int {

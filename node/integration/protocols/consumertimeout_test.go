@@ -10,7 +10,6 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/fsm/meta"
 	"warren/node/nodetest"
 )
 
@@ -41,7 +40,6 @@ func forEachJobQueue(t *testing.T, name string, test func(*testing.T, *jobQueue)
 		t.Run(name+"/"+kind, func(t *testing.T) {
 			nodetest.RunSimulated(t, func(t *testing.T) {
 				n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
-				nodetest.Await(t, "the newest feature level", func() bool { return n.Broker.View().Level() == meta.LevelNewest })
 				q := &jobQueue{t: t, node: n, ch: n.Channel(), runs: map[string]int{}}
 				q.isOrdered = kind == "single"
 				args["x-consumer-timeout"] = jobTimeout.Milliseconds()

@@ -33,7 +33,6 @@ func TestBootstrapWithPBKDF2(t *testing.T) {
 func TestOldPasswordValidUntilExpiry(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
-		nodetest.Await(t, "the feature level that supports old passwords", func() bool { return n.Broker.View().Level() >= meta.LevelPasswords })
 		newPassword := n.Metadata.Passwords().Hash("next")
 		expiry := time.Now().Add(5 * time.Second)
 		if _, err := n.Metadata.Administer(t.Context(), meta.PasswordRotate{Name: "guest", PasswordHash: newPassword.Hash, UntilMs: expiry.UnixMilli()}); err != nil {

@@ -16,7 +16,6 @@ func TestMoveFlagsNoNewMessageAsRedelivered(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			nodetest.RunSimulated(t, func(t *testing.T) {
 				n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
-				<-time.After(time.Minute) // until the feature level has risen
 				ch, worker := n.Channel(), n.Channel()
 				nodetest.DeclareFilledQueue(t, ch, "q", args, 0, 0)
 				for i, key := range []uint8{0, 0, 0, 1} {

@@ -58,7 +58,7 @@ func (c passwordCheck) run(ctx context.Context, l *command.Line) (string, error)
 		return "", err
 	}
 	var tags []string
-	for _, row := range reply.Rows { // an older node sends none
+	for _, row := range reply.Rows {
 		names, _ := row["tags"].([]any)
 		for _, name := range names {
 			tags = append(tags, atom(fmt.Sprint(name)))

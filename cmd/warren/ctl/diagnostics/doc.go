@@ -1,6 +1,5 @@
 // Package diagnostics implements the health checks and reports of rabbitmq-diagnostics. They run in the CLI
-// process and only evaluate a node's status and lists, so they change nothing and also work against nodes of
-// earlier releases.
+// process and only evaluate a node's status and lists, so they change nothing.
 package diagnostics
 
 import (

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/node/membership"
@@ -26,18 +27,9 @@ func (r *resolver) reachMember(ctx context.Context, c localCluster, m *api.Membe
 	if m.ID == c.localID {
 		return r.keep(r.wanting(c.node.Name))
 	}
-	n, err := r.useTunnel(ctx, byAddress, func(ctx context.Context) (net.Conn, error) {
+	return r.useTunnel(ctx, byAddress, func(ctx context.Context) (net.Conn, error) {
 		return c.node.OpenTunnel(ctx, url.Values{"member": {m.ID}})
 	})
-	switch {
-	case !errors.Is(err, client.ErrNoTunnels):
-		return n, err
-	case byAddress && !r.name.hasDefaultPrefix():
-		return nil, r.errOtherNode(m.Name)
-	case r.ClusterWide && m.Alive:
-		return r.keep(r.wanting(c.node.Name))
-	}
-	return r.reachOldNode(m.Address)
 }
 
 // reachHost returns a client for a node that is not known as a member.
@@ -68,9 +60,6 @@ func (r *resolver) reachClusterPort(ctx context.Context, c localCluster) (n *cli
 			}
 			return tunnel.Dial(ctx, address, secret)
 		})
-		if errors.Is(err, client.ErrNoTunnels) {
-			return r.reachOldNode(address)
-		}
 		if !isDown(err) {
 			break
 		}
@@ -91,8 +80,11 @@ type tunnelDialer struct {
 
 func (d tunnelDialer) DialContext(ctx context.Context, _, _ string) (net.Conn, error) {
 	conn, err := d.open(ctx)
-	if err == nil || errors.Is(err, client.ErrNoTunnels) || errors.Is(err, client.ErrNoSecret) {
+	if err == nil || errors.Is(err, client.ErrNoSecret) {
 		return conn, err
+	}
+	if errors.Is(err, client.ErrNoTunnels) {
+		return nil, client.Refusal("%s or the local node is too old for this version of ctl: %s", d.node, meta.UpgradeAdvice)
 	}
 	text := fmt.Sprintf("Error:\ncannot reach the node %s: %s", d.node, strings.TrimPrefix(err.Error(), "Error:\n"))
 	return nil, &client.Error{Exit: api.ExitUnavailable, Text: text, Down: isDown(err)}
@@ -125,22 +117,6 @@ func (r *resolver) errOtherNode(found string) error {
 	return client.Fail(api.ExitUnavailable, "the node on %s is %s, not %s", r.name.host, found, r.name.text)
 }
 
-// reachOldNode returns a client for the few requests that need no tunnel.
-func (r *resolver) reachOldNode(address string) (*client.Nodes, error) {
-	refusal := r.refusal("%s or the local node has a version that cannot pass this command on. Upgrade it", r.name.text)
-	secret, _ := r.Secret() // the refusal names the alternatives
-	if len(secret) == 0 {
-		return nil, refusal
-	}
-	send := membership.RemoteTransport(address, secret)
-	return r.keep(&client.Nodes{Wanted: r.name.text, Transport: func(ctx context.Context, path string, req *api.Request) (api.Reply, error) {
-		if isHealthCheck(path) || req != nil && membership.IsRemoteCommand(req.Verb) {
-			return send(ctx, path, req)
-		}
-		return api.Reply{}, refusal
-	}})
-}
-
 // healthChecksOnly returns a client for a host that cannot be verified, and so gets no credentials. With it, a script
 // can wait for a node that has no secret before it joins that node.
 func (r *resolver) healthChecksOnly(c localCluster) *client.Nodes {
@@ -160,7 +136,6 @@ func isHealthCheck(path string) bool { return path == "/healthz" || path == "/re
 
 // refusal returns an error that is not worth a retry. The text ends with a remedy, to which it adds the others.
 func (r *resolver) refusal(format string, args ...any) error {
-	text := fmt.Sprintf("Error:\n%s, run the command on that node's machine, or use --node %s:%d with --user and --password.",
+	return client.Refusal("%s, run the command on that node's machine, or use --node %s:%d with --user and --password.",
 		fmt.Sprintf(format, args...), cmp.Or(r.name.host, "HOST"), defaultHTTPPort)
-	return client.RelayedError(api.ExitUnavailable, text, true)
 }

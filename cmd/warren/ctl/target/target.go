@@ -23,8 +23,6 @@ type Options struct {
 	DefaultName string
 	// Secret returns the cluster secret, or nothing.
 	Secret func() ([]byte, error)
-	// ClusterWide marks a command that has the same result on all members.
-	ClusterWide bool
 }
 
 // Resolve returns a client for the node that n wants. It searches at its first request, and at later ones until it has
@@ -111,7 +109,7 @@ func (r *resolver) chooseLocal(local []client.Node) (*client.Nodes, error) {
 	first := api.NodeNames{Name: local[0].Name, Alias: local[0].Alias}
 	fits := r.name.fitsPrefixOf(first)
 	switch {
-	case r.given.Wanted == "" && (fits || first.Alias == ""): // an older node does not tell its RABBITMQ_NODENAME
+	case r.given.Wanted == "" && fits:
 		return r.keep(&r.given)
 	case fits && len(local) == 1:
 		return r.keep(r.wanting(first.Name))

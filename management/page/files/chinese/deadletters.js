@@ -28,7 +28,7 @@ export default {
 	'{queue} is unavailable, so its dead letters are unknown: {reason}': '{queue} 不可用，其中的死信未知：{reason}',
 	'{queue}: only the oldest {scanned} of {all} messages are counted.': '{queue}：仅统计了 {all} 条消息中最旧的 {scanned} 条。',
 	'{queue} is not counted yet.': '{queue} 尚未统计。',
-	'{queue}: {n} {n|message with an x-death header is|messages with an x-death header are} not counted. Such messages were published or moved there, or the leader runs an older version.': '{queue}：{n} 条带有 x-death 消息头的消息未计入。这些消息是被发布或移动到该队列的，或者领导者运行的是旧版本。',
+	'{queue}: {n} {n|message with an x-death header is|messages with an x-death header are} not counted. Such messages were published or moved there.': '{queue}：{n} 条带有 x-death 消息头的消息未计入。这些消息是被发布或移动到该队列的。',
 	'First {first}, last {last}. Held in': '最早 {first}，最近 {last}。所在队列：',
 	'Oldest messages': '最旧的消息',
 	'The origin queue has been deleted.': '来源队列已被删除。',

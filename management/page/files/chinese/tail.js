@@ -16,7 +16,6 @@ export default {
 	'Incomplete': '不完整',
 	'Live': '实时',
 	'Start a new tail': '重新跟踪',
-	'{node} runs an older version. The tail omits its messages until the upgrade.': '{node} 运行的是旧版本，升级前无法显示其消息。',
 	'{node} has too many live tails. The tail omits its messages until one is closed.': '{node} 上的实时跟踪过多，关闭其中一个后才能显示其消息。',
 	'{node} is unreachable. The tail omits its messages.': '{node} 不可达，无法显示其消息。',
 	'The tail is paused.': '跟踪已暂停。',

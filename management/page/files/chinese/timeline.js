@@ -70,7 +70,7 @@ export default {
 	'The trash has {n} {n|message|messages} from {names}. To bring {n|it|them} back: warren ctl undo {id}.': '回收站中有来自 {names} 的 {n} 条消息。恢复方法：warren ctl undo {id}。',
 	'Older entries of the trash also have such messages: see warren ctl list_trash.': '回收站中较早的条目也有此类消息：请查看 warren ctl list_trash。',
 	'More messages match than are shown.': '还有更多匹配的消息未显示。',
-	'The records of {names} are missing: no response, or an older version.': '缺少 {names} 的记录：节点未响应或版本较旧。',
+	'The records of {names} are missing: no response.': '缺少 {names} 的记录：节点未响应。',
 	'No record was kept of {n} {n|message|messages} from {names}. The latest of them left at {time} ({reason}).': '来自 {names} 的 {n} 条消息没有留下记录。最近一条于 {time} 离开（{reason}）。',
 	'Queue {name} was not found. Unless it has been deleted, check its name.': '未找到队列 {name}。如果它未被删除，请检查名称。',
 	'Some records are missing, because a file of the history is damaged.': '历史文件已损坏，部分记录缺失。',

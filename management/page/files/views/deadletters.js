@@ -82,7 +82,7 @@ function note(q) {
 		h(
 			'li.muted',
 			null,
-			t('{queue}: {n} {n|message with an x-death header is|messages with an x-death header are} not counted. Such messages were published or moved there, or the leader runs an older version.', v),
+			t('{queue}: {n} {n|message with an x-death header is|messages with an x-death header are} not counted. Such messages were published or moved there.', v),
 		)
 	);
 }

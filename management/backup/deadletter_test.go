@@ -27,9 +27,6 @@ func TestWaitingDeadLetterEncoding(t *testing.T) {
 		if _, err := w.End(); err != nil {
 			t.Fatal(err)
 		}
-		if n := strings.Count(file.String(), deadLetterNotice); n != 1 {
-			t.Errorf("%+v: the backup has %d notices, want 1", letter, n)
-		}
 		if _, err := Check(&file); (err == nil) != valid {
 			t.Errorf("%+v: Check = %v", letter, err)
 		}

@@ -1,0 +1,62 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/management/client"
+)
+
+// A node from before the last release ignores the options that it does not know, such as --test and --update, and
+// reports success. It is therefore sent no change of the cluster's state. Commands that only read, and those that
+// concern one node, are sent to a node of any version, because an operator needs them to back up and stop an old cluster.
+
+// checkNodeBefore calls CheckNodeVersion before the first request that changes the cluster's state.
+func (l *Line) checkNodeBefore(ctx context.Context, req *api.Request) error {
+	c := Find(req.Verb)
+	if l.isNodeChecked || c == nil || !c.changesCluster(req) {
+		return nil
+	}
+
+	// Other users may not see the status, and the node would record each attempt as a refusal.
+	mayBeOtherUser := l.Nodes.User != "" && (c.AllowedTo != AdministratorsOnly || c.AnyVHost)
+	if mayBeOtherUser {
+		return nil
+	}
+
+	err := CheckNodeVersion(ctx, l.Nodes)
+	l.isNodeChecked = err == nil
+	return err
+}
+
+func (c *Command) changesCluster(req *api.Request) bool {
+	return c.NeedsMajority() && c.ChangesBy(req) && !c.NodeScoped
+}
+
+// CheckNodeVersion refuses a node from before the last release. It sends a request only if the node's control file
+// does not tell. If that request fails, so will the caller's, with a more specific error.
+func CheckNodeVersion(ctx context.Context, nodes client.Nodes) error {
+	candidates, err := nodes.Find()
+	mayBeOld := func(n client.Node) bool { return n.Level < meta.LevelOldest }
+	if err != nil || !slices.ContainsFunc(candidates, mayBeOld) {
+		return nil
+	}
+
+	status, err := (&Line{Nodes: nodes}).FetchNodeStatus(ctx)
+	failure, isFailure := errors.AsType[*client.Error](err)
+	lacksCommand := isFailure && client.IsRefusal(err) && failure.Exit == api.ExitUsage
+	if lacksCommand || err == nil && status.isOfOldNode() {
+		return client.Refusal("the node is too old for this version of ctl: use the node's own version of ctl, or %s.\nNothing was changed.", meta.UpgradeAdvice)
+	}
+	return nil
+}
+
+// isOfOldNode is false for a node that is no member yet, because that does not tell its level.
+func (s *NodeStatus) isOfOldNode() bool {
+	// The level of a new cluster takes a moment to rise, so the node's own one counts too.
+	isOldSelf := func(m api.Member) bool { return m.ID == s.NodeID && m.Level < meta.LevelOldest }
+	return s.Level < meta.LevelOldest && slices.ContainsFunc(s.Members, isOldSelf)
+}
