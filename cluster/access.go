@@ -39,6 +39,9 @@ func (a *Access) Validate() error {
 	return nil
 }
 
+// secrets returns the current and the previous secret, which may be empty.
+func (a *Access) secrets() [][]byte { return [][]byte{a.Secret, a.PreviousSecret} }
+
 // Warnings returns a message for each setting that leaves the cluster port at listen less protected than a
 // strong secret would.
 func (a *Access) Warnings(listen string) (warnings []string) {

@@ -5,26 +5,31 @@ import (
 	"errors"
 	"net/netip"
 	"sync"
+	"time"
 
 	"warren/cluster/admission"
 	"warren/cluster/await"
 	"warren/cluster/rpc"
 )
 
+// passesRetryDelay is the delay after a failed exchange of passes.
+const passesRetryDelay = time.Second
+
 // openGate sets up the admission of peers that have no secret.
 func (c *Cluster) openGate() {
-	a := c.cfg.Access
-	policy := admission.Policy{Join: c.cfg.Join, AnyHost: a.AdmitAnyHost, Secret: len(a.Secret) > 0, Cookie: a.SecretIsCookie, Plain: a.PreviouslyNone}
-	c.gate = admission.Open(policy, c.identity, c.addresses.IsForgotten, c.log)
+	c.gate = admission.Open(c.cfg.admissionPolicy(), c.identity, c.addresses.IsForgotten, c.log)
 	c.handlers.On(rpc.KindPasses, c.onPasses)
 	c.handlers.On(rpc.KindAllow, c.onAllow)
+}
+
+func (c *Config) admissionPolicy() admission.Policy {
+	return admission.Policy{Join: c.Join, AnyHost: c.AdmitAnyHost, Secret: len(c.Secret) > 0, Cookie: c.SecretIsCookie, Plain: c.PreviouslyNone}
 }
 
 // exchangePasses sends this node's passes (the random tokens by which members without a secret recognize each
 // other) to a member, and merges the passes in the response. It retries while the lane is up, since one of
 // the two nodes may not know yet that the other is a member. Nodes that require a secret exchange passes too.
-// Otherwise, after a restart without that requirement, they would mistake members without passes for older
-// builds.
+// Otherwise, after a restart without that requirement, they would admit anyone who claims a member's id.
 func (c *Cluster) exchangePasses(ctx context.Context, id string) {
 	for id != c.id && c.lanes.IsUp(id) {
 		callCtx, cancel := context.WithTimeout(ctx, smallCallTimeout)
@@ -33,7 +38,7 @@ func (c *Cluster) exchangePasses(ctx context.Context, id string) {
 		if err == nil {
 			err = c.mergePasses(id, peerPasses)
 		}
-		if err == nil || rpc.IsUnknownCall(err) || !await.For(ctx, pingIntervalMax) {
+		if err == nil || !await.For(ctx, passesRetryDelay) {
 			return
 		}
 	}
@@ -70,7 +75,7 @@ func (c *Cluster) AllowJoin(ctx context.Context, hosts []netip.Addr) error {
 			calls.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, smallCallTimeout)
 				defer cancel()
-				if _, err := c.Call(ctx, id, rpc.KindAllow, host.AsSlice()); err != nil { // older builds admit any host
+				if _, err := c.Call(ctx, id, rpc.KindAllow, host.AsSlice()); err != nil {
 					c.log.Info("failed to forward allow_join to a member", "peer", id, "host", host, "err", err)
 				}
 			})

@@ -200,8 +200,8 @@ func TestMembersAreAdmittedAtNewAddresses(t *testing.T) {
 	})
 }
 
-// An older build has no pass, and leaves none in its data directory.
-func TestOlderBuildMembersAdmittedAtNewAddresses(t *testing.T) {
+// The data directory of an older release has no passes.
+func TestMembersWithoutPassesAdmittedAtNewAddresses(t *testing.T) {
 	runSimulated(t, func(t testing.TB) {
 		l := newLAN(t)
 		nodes := l.startJoinedCluster(2, Access{})

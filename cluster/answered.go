@@ -27,7 +27,7 @@ const ackedPeersFile = "answered"
 type ackedPeers struct {
 	dir string
 	// priorPeers lists the nodes that a previous process may have responded to recently. priorKnown is false
-	// if that list is unavailable, for example because an older build did not write the file.
+	// if that list is unavailable, for example because the disk was full.
 	priorPeers []string
 	priorKnown bool
 

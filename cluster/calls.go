@@ -3,12 +3,10 @@ package cluster
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net"
 	"time"
 
-	"warren/cluster/await"
 	"warren/cluster/identity"
 	"warren/cluster/lane"
 	"warren/cluster/port"
@@ -68,44 +66,10 @@ func (c *Cluster) OnCall(kind uint8, h rpc.Handler) {
 	c.handlers.On(kind, h)
 }
 
-const (
-	// smallCallTimeout limits calls with a tiny request and response.
-	smallCallTimeout = 2 * time.Second
-	// pingIntervalMin and pingIntervalMax bound the ping interval that a peer may report.
-	pingIntervalMin = 50 * time.Millisecond
-	pingIntervalMax = time.Second
-	// pingIntervalTries is the number of attempts to request a peer's ping interval. They are pingIntervalMax
-	// apart.
-	pingIntervalTries = 5
-)
+// smallCallTimeout limits calls with a tiny request and response.
+const smallCallTimeout = 2 * time.Second
 
-// requestPingInterval asks a peer how often it pings on its lane. Builds that do not support the call ping
-// once a second.
-func (c *Cluster) requestPingInterval(ctx context.Context, id string) {
-	for range pingIntervalTries {
-		callCtx, cancel := context.WithTimeout(ctx, smallCallTimeout)
-		b, err := c.Call(callCtx, id, rpc.KindPingInterval, nil)
-		cancel()
-		var remote *rpc.RemoteError
-		if errors.As(err, &remote) {
-			c.lanes.SetPingInterval(id, lane.DefaultSilenceMax/lane.PingsMissed)
-			return
-		}
-		if err == nil {
-			d := wire.Decode(b)
-			interval := time.Duration(d.Uint()) * time.Millisecond
-			if d.Err() == nil {
-				c.lanes.SetPingInterval(id, min(max(interval, pingIntervalMin), pingIntervalMax))
-			}
-			return
-		}
-		if !await.For(ctx, pingIntervalMax) {
-			return
-		}
-	}
-}
-
-// onPingInterval returns this node's ping interval in milliseconds.
+// onPingInterval returns this node's ping interval in milliseconds. Only the last release asks for it.
 func (c *Cluster) onPingInterval(context.Context, string, []byte) ([]byte, error) {
 	return binary.AppendUvarint(nil, uint64(lane.PingInterval.Milliseconds())), nil
 }

@@ -17,7 +17,7 @@ func Check(ctx context.Context, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return fmt.Errorf("cluster config: %w", err)
 	}
-	if err := identity.Check(cfg.DataDir, cfg.Level); err != nil {
+	if err := identity.Check(cfg.DataDir, cfg.Levels); err != nil {
 		return err
 	}
 	if _, _, err := cfg.checkLogStore(); err != nil && !identity.IsBeingReplaced(cfg.DataDir) {

@@ -7,11 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"warren/cluster/clustertest"
-	"warren/cluster/port"
-	"warren/cluster/rpc"
 )
 
 // corruptingProxy forwards connections to a node, and flips a bit in the test's message. flipsLeft is the
@@ -64,27 +61,6 @@ func (c *corruptingProxy) forward(t testing.TB, in net.Conn) {
 		if _, werr := out.Write(buf[:n]); werr != nil || err != nil {
 			return
 		}
-	}
-}
-
-// The hello of a node on an older build has no flags.
-func TestOlderDialerNeedsNoChecksums(t *testing.T) {
-	n := startNode(t, loopbackConfig(t), nil)
-	f := n.waitFormed(t)
-	req := rpc.NewFrame(rpc.Head{Type: rpc.TypeCall, Group: uint64(rpc.KindPingInterval), Correlation: 5}, nil, nil)
-	c, err := net.Dial("tcp", n.Advertised())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	c.SetDeadline(time.Now().Add(clustertest.Timeout))
-	c.Write(append(port.Hello{Role: port.RoleCall, ID: clustertest.NodeA, Target: n.id, ClusterID: f.ClusterID}.Append(nil), req.Head[:req.HeadBytes]...))
-	if _, err := io.ReadFull(c, make([]byte, 44)); err != nil { // the response to the hello
-		t.Fatal(err)
-	}
-	h, _, err := rpc.Read(c, rpc.CallBytesMax)
-	if err != nil || h.Correlation != 5 || h.Flags != rpc.FlagResponse {
-		t.Errorf("response = %+v, %v", h, err)
 	}
 }
 

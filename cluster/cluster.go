@@ -89,8 +89,8 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cfg.Level > 0 {
-		if err := id.CheckLevel(cfg.Level); err != nil {
+	if cfg.Levels.Newest > 0 {
+		if err := id.AdoptLevel(cfg.Levels); err != nil {
 			return nil, errors.Join(err, id.Close())
 		}
 	}
@@ -140,7 +140,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.lanes.OnUp = c.onLaneUp
 	c.lanes.OnDown = c.onLaneDown
 	c.bootstrapper = member.NewBootstrapper(id, cfg.BootstrapExpect, cfg.Join, c.Call, c.log)
-	c.bootstrapper.Level = cfg.Level
+	c.bootstrapper.Level = cfg.Levels.Newest
 	c.registerCalls()
 	return c, nil
 }
@@ -153,7 +153,6 @@ func (c *Cluster) onLaneUp(id string) {
 	c.work.Go(func() { c.paths.Watch(c.ctx, id) })
 	c.work.Go(func() { c.requestAddresses(c.ctx, id) })
 	c.work.Go(func() { c.exchangePasses(c.ctx, id) })
-	c.work.Go(func() { c.requestPingInterval(c.ctx, id) })
 	c.work.Go(func() {
 		if c.priorLeases.requestInvalidation(c.ctx, id) {
 			c.checkLeaders()
@@ -204,11 +203,8 @@ func (c *Cluster) openWAL() error {
 // RecordLevel durably records the cluster's feature level, so that older builds refuse to start here.
 func (c *Cluster) RecordLevel(used int) error { return c.identity.RecordLevel(used) }
 
-// usesShortLeases reports whether all leaders use this build's lease duration. It checks the feature level that
-// is stored on disk, so once it returns true, an older build cannot start on this node.
-func (c *Cluster) usesShortLeases() bool {
-	return c.cfg.ShortLeases > 0 && c.identity.Level() >= c.cfg.ShortLeases
-}
+// RecordedLevel returns the feature level of the data directory. Only members that support it can connect.
+func (c *Cluster) RecordedLevel() int { return c.identity.Level() }
 
 // ID returns the node's permanent id: 16 hex digits.
 func (c *Cluster) ID() string { return c.id }
@@ -226,14 +222,16 @@ func (c *Cluster) Handle(h lane.Handler) { c.lanes.Handler = h }
 // OnJoin sets the handler for join requests. Call it before Start.
 func (c *Cluster) OnJoin(h member.JoinHandler) { c.bootstrapper.OnJoin = h }
 
+// CheckPeersWith sets what a node without a cluster requires of each node that it finds. Call it before Start.
+func (c *Cluster) CheckPeersWith(check member.PeerCheck) { c.bootstrapper.CheckPeer = check }
+
 // Start opens the cluster port, and searches for other nodes until Close. ctx limits only the start. Use
 // WaitFormed to wait until this node belongs to a cluster. Start may be called again after a *net.DNSError.
 func (c *Cluster) Start(ctx context.Context) error {
 	if c.lanes.Handler == nil {
 		return errors.New("start cluster: no lane handler")
 	}
-	secrets := [][]byte{c.cfg.Secret, c.cfg.PreviousSecret}
-	clusterPort, err := port.Listen(ctx, c.cfg.Network, c.cfg.Listen, c.identity, secrets, c.gate, c.cfg.Fatal, c.log)
+	clusterPort, err := port.Listen(ctx, c.cfg.Network, c.cfg.Listen, c.identity, c.cfg.secrets(), c.gate, c.cfg.Fatal, c.log)
 	if err != nil {
 		return err
 	}
@@ -243,11 +241,12 @@ func (c *Cluster) Start(ctx context.Context) error {
 		return fmt.Errorf("find the advertised address: %w", err)
 	}
 	c.gate.Start()
+	clusterPort.Levels = c.cfg.Levels
 	clusterPort.Advertised.Store(&advertised)
 	c.serveRoles(clusterPort)
 	c.port = clusterPort
 	c.advertisedAddr.Store(&advertised) // publishes c.port too
-	self := member.Member{ID: c.id, Name: c.cfg.Name, Addr: advertised, Expect: c.cfg.BootstrapExpect, Level: c.cfg.Level, Zone: c.cfg.Zone}
+	self := member.Member{ID: c.id, Name: c.cfg.Name, Addr: advertised, Expect: c.cfg.BootstrapExpect, Level: c.cfg.Levels.Newest, Zone: c.cfg.Zone}
 	self.Version, self.HoldsLevel = c.cfg.Version, c.cfg.HoldsLevel
 	g, err := member.StartGossip(c.identity, self, clusterPort, ip, c.log)
 	if err != nil {

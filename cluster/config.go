@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"warren/cluster/identity"
 	"warren/cluster/member"
 	"warren/cluster/port"
 	"warren/cluster/transport"
@@ -41,19 +42,11 @@ type Config struct {
 	// BootstrapExpect is the number of fresh nodes that bootstrap a new cluster together, at most 255. With 0
 	// or 1, a fresh node with a join list waits to be admitted, and one without bootstraps its own cluster.
 	BootstrapExpect int
-	// Level is the newest feature level that this build supports. If a higher level is in use, the node
-	// neither opens the data directory nor is admitted to the cluster. Default: 0, unspecified.
-	Level int
+	// Levels bounds the feature levels of the data directory and of the other members. Default: none are checked.
+	Levels identity.Levels
 	// Version and HoldsLevel are announced to the other nodes, for display.
 	Version    string
 	HoldsLevel bool
-	// ShortLeases is the feature level at which all nodes use leader leases no longer than this build's. From
-	// that level on, a voter withholds its vote for a shorter time (transport.VotePromise). Default: 0,
-	// never.
-	ShortLeases int
-	// Stamps is the feature level from which all nodes can decode the timestamps in replication requests
-	// (transport.Pacer.Stamp). Default: 0, which disables the timestamps.
-	Stamps int
 	Access
 	// HeartbeatTimeout is Raft's heartbeat, election and leader lease timeout. The duration of a lease and
 	// the wait for a silent leader are fractions of it (transport.VotePromise). Default: 2 s.

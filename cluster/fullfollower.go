@@ -12,7 +12,7 @@ import (
 )
 
 // replacementRequest follows the group's number in a call of rpc.KindReplica, and precedes a
-// raftgroup.FullFollower. Older versions reject the call, and the follower then keeps its data.
+// raftgroup.FullFollower.
 const replacementRequest = positionRequest + 1
 
 // ReplaceFullFollowers starts the rebuild of the replicas that have no space to catch up, if that frees space. It does

@@ -131,7 +131,6 @@ func (t *groupTable) deregister(tr *transport.Transport) {
 func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt time.Time, snapshots *snapshot.Store, o raftgroup.Options) *transport.Transport {
 	endedAt, inThisProcess := c.groups.lastRun(gid, lockedAt)
 	p := transport.NewVotePromise(c.cfg.HeartbeatTimeout, endedAt, c.crashes.HasCrashed)
-	p.ShortLeases = c.usesShortLeases
 	if !inThisProcess {
 		p.PriorReleased = c.priorLeases.releasedSince
 	}
@@ -146,7 +145,6 @@ func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt ti
 		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers, Limits: c.cfg.Tuning.Limits,
 		FollowerReads:     o.FollowerReads,
 		HeartbeatInterval: c.cfg.HeartbeatTimeout / transport.HeartbeatsPerTimeout,
-		Stamps:            func() bool { return c.cfg.Stamps > 0 && c.identity.Level() >= c.cfg.Stamps },
 		Snapshots:         snapshots, Rate: c.bulkRate, Fetches: &c.fetches,
 		FreeBytes: c.freeBytes, FreeBytesMin: uint64(c.freeBytesMin()),
 		DialBulk: func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleBulk) },

@@ -35,19 +35,3 @@ func TestPriorPromiseStartsAtEndOfLastRun(t *testing.T) {
 		}
 	})
 }
-
-// Once the level is recorded, an older build cannot start on this data directory.
-func TestShortLeasesRequireRecordedLevel(t *testing.T) {
-	runSimulated(t, func(t testing.TB) {
-		n := startThreeNodes(t, func(c *Config) { c.ShortLeases = 8 })[0]
-		for _, c := range []struct {
-			level     int
-			wantShort bool
-		}{{7, false}, {8, true}} {
-			clustertest.Must(t, n.RecordLevel(c.level))
-			if got := n.usesShortLeases(); got != c.wantShort {
-				t.Errorf("at level %d: usesShortLeases = %v", c.level, got)
-			}
-		}
-	})
-}

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"warren/cluster/clustertest"
+	"warren/cluster/identity"
 	"warren/cluster/member"
-	"warren/cluster/rpc"
 )
 
 // startStandalone starts a single-node cluster.
@@ -149,7 +149,7 @@ func TestJoinRefusalIsFinal(t *testing.T) {
 		})
 		first.waitFormed(t)
 		cfg := loopbackConfig(t)
-		cfg.Join, cfg.Level = []string{first.Advertised()}, 7
+		cfg.Join, cfg.Levels = []string{first.Advertised()}, identity.Levels{Oldest: 6, Newest: 7}
 		n := startNode(t, cfg, nil)
 		if got := n.joinError(t); !strings.Contains(got, "it is too old") {
 			t.Errorf("got %q", got)
@@ -159,21 +159,6 @@ func TestJoinRefusalIsFinal(t *testing.T) {
 		}
 		if f := n.identity.Get(); f.ClusterID != "" {
 			t.Errorf("the refused node belongs to cluster %s", f.ClusterID)
-		}
-	})
-}
-
-func TestJoinFallsBackForOlderMember(t *testing.T) {
-	runSimulated(t, func(t testing.TB) {
-		first := startNode(t, loopbackConfig(t), func(c *Cluster) {
-			c.handlers.On(rpc.KindAdmit, nil)
-			c.OnJoin(func(context.Context, member.Joiner) error { return nil })
-		})
-		first.waitFormed(t)
-		cfg := loopbackConfig(t)
-		cfg.Join, cfg.Level = []string{first.Advertised()}, 7
-		if f := startNode(t, cfg, nil).waitFormed(t); !f.Join {
-			t.Errorf("formation %+v", f)
 		}
 	})
 }

@@ -51,7 +51,7 @@ func (c *Cluster) connectForEcho(ctx context.Context, id string, route mtu.Route
 	}
 	return func(ctx context.Context, payload []byte) bool {
 		_, err := callOnce(ctx, conn, id, rpc.KindEcho, payload)
-		return err == nil || rpc.IsUnknownCall(err) // an older build's refusal also shows that the payload arrived
+		return err == nil
 	}, nil
 }
 

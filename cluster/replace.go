@@ -21,7 +21,7 @@ func (c *Cluster) Probe(ctx context.Context, addr string) (node, cluster string,
 	if !c.HasOtherMembers() {
 		id = c.probeIdentity
 	}
-	conn, w, err := port.DialOnly(ctx, c.cfg.Network, addr, id, [][]byte{c.cfg.Secret, c.cfg.PreviousSecret}, c.gate)
+	conn, w, err := port.DialOnly(ctx, c.cfg.Network, addr, id, c.cfg.secrets(), c.gate)
 	switch {
 	case err == nil:
 		conn.Close()

@@ -244,7 +244,7 @@ func (in *inspector) learnForgotten(ctx context.Context, ids []string) {
 	}
 }
 
-// peerHasForgotten asks a peer whether it has forgotten a node. For an older build the result is false.
+// peerHasForgotten asks a peer whether it has forgotten a node.
 func (in *inspector) peerHasForgotten(ctx context.Context, peer, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, raftgroup.ReportTimeout)
 	defer cancel()

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -35,9 +34,6 @@ func (in *inspector) ReplicatingVoters(ctx context.Context, gid uint64, leader s
 	}
 	req := binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(nil, gid), r.Term), r.LastIndex())
 	b, err := in.call(ctx, leader, rpc.KindReplicating, req)
-	if rpc.IsUnknownCall(err) {
-		return r.Voters, in.votersUpToDate(ctx, gid, r), nil
-	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -90,22 +86,4 @@ func (in *inspector) onReplicating(ctx context.Context, _ string, req []byte) ([
 			return ids, nil
 		}
 	}
-}
-
-// votersUpToDate returns the voters that are in the leader's term and whose log is at least as long as the
-// leader's. It is the fallback for a leader on an older build, which does not record its followers' progress.
-func (in *inspector) votersUpToDate(ctx context.Context, gid uint64, leader raftgroup.Report) []string {
-	peers := append(in.peers(), in.id)
-	return slices.DeleteFunc(slices.Clone(leader.Voters), func(id string) bool {
-		for end := time.Now().Add(replicatingWait); slices.Contains(peers, id); {
-			r, err := in.fetchReport(ctx, id, gid)
-			if err == nil && r.Term == leader.Term && r.LastIndex() >= leader.LastIndex() {
-				return false
-			}
-			if err != nil || time.Now().After(end) || !await.For(ctx, replicatingPoll) {
-				break
-			}
-		}
-		return true
-	})
 }

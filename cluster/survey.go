@@ -3,22 +3,19 @@ package cluster
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"sync"
 	"time"
 
 	"warren/cluster/raftgroup"
 	"warren/cluster/rpc"
 	"warren/cluster/transport"
-	"warren/cluster/wire"
 )
 
 const (
 	// awaitNodesFraction is the fraction of the heartbeat timeout by which an unreachable node delays the first
 	// elections after a start.
 	awaitNodesFraction = 0.8
-	// positionRequest follows the group's number in a KindReplica call that asks for a raftgroup.Position. Older
-	// builds reject such a call as malformed.
+	// positionRequest follows the group's number in a KindReplica call that asks for a raftgroup.Position.
 	positionRequest = 1
 )
 
@@ -55,10 +52,6 @@ func (in *inspector) survey(ctx context.Context, gid uint64) map[string]raftgrou
 // requestPosition asks a connected node for its position.
 func (in *inspector) requestPosition(ctx context.Context, id string, gid uint64) (p raftgroup.Position) {
 	b, err := in.call(ctx, id, rpc.KindReplica, append(binary.BigEndian.AppendUint64(nil, gid), positionRequest))
-	var remote *rpc.RemoteError
-	if errors.As(err, &remote) && remote.Text == wire.ErrMalformed.Error() {
-		return raftgroup.Position{Presence: raftgroup.Ineligible}
-	}
 	if err != nil || p.Decode(b) != nil {
 		return raftgroup.Position{Presence: raftgroup.Opening}
 	}

@@ -12,7 +12,7 @@ import (
 // so after it has returned. Call OnTunnel before Start.
 func (c *Cluster) OnTunnel(serve func(net.Conn)) { c.onTunnel = serve }
 
-// DialTunnel opens a tunnel to a member. The error is port.ErrBadRole if the member's version has no tunnels.
+// DialTunnel opens a tunnel to a member.
 func (c *Cluster) DialTunnel(ctx context.Context, id string) (net.Conn, error) {
 	if c.advertisedAddr.Load() == nil {
 		return nil, errors.New("the local node has not opened its cluster port yet")

@@ -39,11 +39,11 @@ type priorLeases struct {
 
 // remainingLeaseTime returns how long a lease that depends on a previous process can still last.
 func (l *priorLeases) remainingLeaseTime() time.Duration {
-	return time.Until(l.identity.LockedAt.Add(transport.FractionOf(l.heartbeat, transport.OldPromiseFraction)))
+	return time.Until(l.identity.LockedAt.Add(transport.FractionOf(l.heartbeat, transport.PromiseFraction)))
 }
 
 // requestInvalidation asks a node to invalidate the responses of this node's previous processes, and reports
-// whether it has confirmed. Older builds do not support the request.
+// whether it has confirmed.
 func (l *priorLeases) requestInvalidation(ctx context.Context, id string) bool {
 	if l.remainingLeaseTime() <= 0 {
 		return false
@@ -81,8 +81,8 @@ func (l *priorLeases) awaitExpiry(ctx context.Context) {
 
 // releasedSince returns the time from which no lease in a group depends on a previous process of this node,
 // or false if that is unknown. The peers in l.ackedPeers must have confirmed the invalidation. The group's
-// voters and the cluster's members must have confirmed too, because an older build, which does not update
-// l.ackedPeers, may have run in the meantime.
+// voters and the cluster's members must have confirmed too, because l.ackedPeers is outdated in a
+// data directory that was restored from a copy.
 //
 // A leader acts shortly after it has checked its lease. The result therefore includes the usual margin
 // between the end of a lease and the end of the vote promises.

@@ -123,7 +123,7 @@ func TestInvalidateAcksAppliesToAllGroups(t *testing.T) {
 	})
 }
 
-func TestOlderBuildDoesNotConfirmInvalidation(t *testing.T) {
+func TestFailedCallDoesNotConfirmInvalidation(t *testing.T) {
 	runSimulated(t, func(t testing.TB) {
 		nodes := startThreeNodesWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindInvalidateAcks, nil) })
 		waitConnected(t, nodes)

@@ -14,8 +14,7 @@ import (
 const waitingGroupsMax = 1024
 
 // waitingPeers records the nodes that have sent requests to groups that are not open on this node. They are
-// notified when the group opens. Older builds ignore the notification, and detect the open group through
-// their heartbeats.
+// notified when the group opens.
 type waitingPeers struct {
 	mu      sync.Mutex
 	byGroup map[uint64][]string

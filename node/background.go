@@ -49,6 +49,11 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			if !n.mayReconcile() {
 				continue
 			}
+			n.raiseLevel(ctx)
+			if !n.hasLevel() {
+				continue
+			}
+
 			n.warnFailed("saving the addresses of members", n.raftMembers.TrackMembers())
 			n.warnFailed("recording this node's new address", n.recordAddress(ctx))
 			n.warnFailed("releasing the resources of nodes that are down", n.raftMembers.EndDeadIncarnations(ctx))
@@ -58,8 +63,6 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			n.members.WarnOfReplaced()
 			n.raftMembers.DropForgotten()
 			n.warnFailed("requiring the cluster secret", n.members.EnforceSecret(ctx))
-			n.warnFailed("raising the feature level", n.raftMembers.RaiseLevel(ctx))
-			n.recordLevel()
 			n.pager.SetTurn(n.compactionTurn())
 			n.warnFailed("placing groups", n.placer.Place(ctx, n.placementConfig()))
 			n.warnFailed("changing a group's members", n.raftMembers.Reconcile(ctx, n.placementConfig()))
@@ -171,12 +174,6 @@ func (n *Node) proposeAddress(ctx context.Context, c meta.Current) error {
 func (n *Node) hasOutdatedAddress(v *meta.View) bool {
 	self := v.NodeByID(mq.NodeID(n.cluster.ID()))
 	return self != nil && self.Addr != n.cluster.Advertised()
-}
-
-// recordLevel saves the cluster's feature level in the data directory. An older build then refuses to start,
-// before it reaches a log entry that it cannot read.
-func (n *Node) recordLevel() {
-	n.warnFailed("saving the feature level", n.cluster.RecordLevel(n.broker.View().Level()))
 }
 
 // compareReplicasLoop compares this node's replicas with those of other nodes until ctx is done. It is

@@ -81,7 +81,7 @@ func prepare(ctx context.Context, cfg settings.Config, log *slog.Logger) (*prepa
 	p := &preparedNode{node: n, logNames: logNames, cluster: cluster.Config{
 		DataDir: cfg.DataDir, Name: cfg.Name, Zone: cfg.Zone, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
 		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Access: cfg.Access, LogStore: cfg.LogStore, LogThread: cfg.LogThread, LogFileBytes: int64(cfg.LogFileBytes),
-		Recognize: wrongPortProbe(&cfg), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Stamps: meta.LevelStamps, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
+		Recognize: wrongPortProbe(&cfg), Levels: identity.Levels{Oldest: meta.LevelOldest, Newest: meta.LevelNewest}, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
 		Version: reportedVersion(), HoldsLevel: cfg.HoldFeatureLevel, Tuning: cfg.Tuning,
 	}}
 	for _, err := range []error{checkPortsAndLogFiles(ctx, &cfg), cluster.Check(ctx, p.cluster)} {
@@ -103,6 +103,9 @@ func prepare(ctx context.Context, cfg settings.Config, log *slog.Logger) (*prepa
 	}
 	p.advice = append(p.advice, listener.Warnings(cfg.Places())...)
 	if p.defaults, err = cfg.VHostDefaults(); err != nil {
+		return nil, err
+	}
+	if err := p.checkOlderData(ctx); err != nil {
 		return nil, err
 	}
 	n.logins, err = login.NewBackends(&cfg, n.slog)
@@ -171,6 +174,7 @@ func (p *preparedNode) build() (*Node, error) {
 	n.alarm.SocketBytes = n.clients.CheckSockets
 	c.Handle(frameHandler{n.broker, n.recorder, n.clock})
 	c.OnJoin(n.admitNode)
+	c.CheckPeersWith(n.checkPeer)
 	c.OnFullFollower(n.giveWayToFollower)
 	c.OnCall(peers.Applied, n.groups.OnApplied)
 	c.OnCall(peers.Outside, n.groups.OnNonMemberQuery)
@@ -220,7 +224,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	migrator := &migration.Service{Dialer: n.newDialer()}
 	n.links = n.newLinks(network, migrator)
 	n.metadata = admin.Metadata{Operator: b.Operator(), Broker: b, Links: n.links, Config: config, Time: n.clock}
-	n.loader = &preload.Loader{Target: n.metadata, Broker: b, Replicas: n.groups, Members: n.raftMembers, Config: config, Log: n.slog}
+	n.loader = &preload.Loader{Target: n.metadata, Broker: b, Replicas: n.groups, Config: config, Log: n.slog}
 	n.startup = groups.NewStartup(n.raftMembers, n.placementConfig)
 	n.recovery = &recovery.Finisher{Plan: plan, DataDir: n.cfg.DataDir, Cluster: c, Broker: b, Replicas: n.groups, Log: n.slog}
 	n.members = &membership.Manager{

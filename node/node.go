@@ -316,6 +316,7 @@ func (n *Node) serve(ctx context.Context) error {
 	_ = n.clock.AwaitCheck(ctx) // the next step starts the leaders, which would deliver expired messages without a time
 	startTask(n.broker.Restart.Run)
 	n.broker.Restart.AwaitDecision(ctx)
+	n.awaitLevel(ctx) // after the decision, which must precede any other change of restored metadata
 	err := n.broker.BeginIncarnation(ctx, n.cfg.Name, n.cluster.Advertised())
 
 	var serveWG sync.WaitGroup
@@ -364,10 +365,6 @@ func (n *Node) serve(ctx context.Context) error {
 
 // admitClients completes the steps that must precede the first client, and opens the client ports.
 func (n *Node) admitClients(ctx context.Context, startTask func(func(context.Context))) error {
-	// Raise the level now. Otherwise a new cluster would deny its first clients features that all of its
-	// nodes support.
-	n.warnFailed("raising the feature level", n.raftMembers.RaiseLevel(ctx))
-	n.recordLevel()
 	if err := n.site.FollowIfNew(ctx); err != nil {
 		return err
 	}
@@ -378,7 +375,6 @@ func (n *Node) admitClients(ctx context.Context, startTask func(func(context.Con
 	if postponed {
 		startTask(n.loadContentsOncePrimary)
 	}
-	poll.Until(ctx, pollInterval, func() bool { return n.broker.View().Initialized() }) // otherwise a new cluster would reject its default user
 	poll.Until(ctx, pollInterval, func() bool { return n.maintenance.EndExpiredDrain(ctx) == nil })
 	if err := ctx.Err(); err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"warren/broker/admin/trash"
-	"warren/broker/outbox/blocking"
 	"warren/broker/standby"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -25,11 +24,7 @@ func (n *Node) newShortageWatcher() *shortage.Watcher {
 		HasLimit:        n.hasLengthLimit,
 		Watermark:       n.alarm.Watermark,
 		RequestReclaim:  n.alarm.RequestReclaim,
-		Report: func(r blocking.DiskReport) {
-			if n.broker.View().Level() >= meta.LevelQuotas {
-				n.broker.Blocked.SetDiskReport(r)
-			}
-		},
+		Report:          n.broker.Blocked.SetDiskReport,
 	}, n.slog)
 }
 

@@ -3,12 +3,10 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"time"
 
 	"warren/broker/shard"
-	"warren/fsm/meta"
 	"warren/internal/budget"
 	"warren/internal/tuning"
 	"warren/storage/segment"
@@ -44,11 +42,6 @@ func (n *Node) newTransientPager(files vfs.FS) *segment.Pager {
 
 // checkTransientPageOut returns why transient queues must not be paged out, or nil.
 func (n *Node) checkTransientPageOut() error {
-	// Until then a drain may move a queue to an older node, which must hold all of it in memory.
-	if n.broker.View().Level() < meta.LevelQuotas {
-		return fmt.Errorf("the feature level is below %d", meta.LevelQuotas)
-	}
-
 	// They must not raise the disk alarm, because memory may still have room for them.
 	_, diskAlarm := n.alarm.Raised()
 	if diskAlarm || n.alarm.DiskHeadroom() <= transientHeadroomMin || !n.shortage.MayPageTransient() {

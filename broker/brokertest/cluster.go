@@ -124,7 +124,7 @@ func BuildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 	for range groups {
 		clusterInit.Groups = append(clusterInit.Groups, replicas)
 	}
-	if _, err := h.Nodes[0].Propose(t.Context(), meta.SetLevel(level), clusterInit, meta.WantTrash()); err != nil {
+	if _, err := h.Nodes[0].Propose(t.Context(), append(h.Nodes[0].View().PrepareCluster(level, nil), clusterInit)...); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range h.Nodes {

@@ -79,7 +79,7 @@ func (m *Replica) advanceVisibleIndex(index uint64) {
 // ReadIndex blocks until this node's View contains every change acknowledged to any client before the call.
 // Under a lease it returns immediately.
 func (m *Replica) ReadIndex(ctx context.Context) error {
-	if _, upToDate := m.Lease.Check(); upToDate {
+	if m.Lease.Check() {
 		return nil
 	}
 	return m.awaitLeaderIndex(ctx, nil)
@@ -119,7 +119,7 @@ func (m *Replica) Current(ctx context.Context) (meta.Current, error) {
 func (m *Replica) Located(ctx context.Context) (meta.Current, error) {
 	err := m.awaitLeaderIndex(ctx, fields.AppendUint(nil, readCommitted))
 	if err == nil && m.View().HasPendingRelocation() {
-		_, err = m.Propose(ctx) // it is applied after all committed entries, even by a leader without readCommitted
+		_, err = m.Propose(ctx) // it is applied after all committed entries
 	}
 	if err != nil {
 		return meta.Current{}, err
@@ -199,18 +199,6 @@ func (m *Replica) deleteIf(ctx context.Context, id mq.QueueID, confirm func(meta
 func (m *Replica) Leads() bool {
 	term, _ := m.leaderState()
 	return term != 0
-}
-
-// MayRoute blocks until this node may route the messages received so far. The caller must load the View
-// afterwards. If upToDate is true, an object missing from that View does not exist.
-func (m *Replica) MayRoute(ctx context.Context) (upToDate bool, err error) {
-	if ok, upToDate := m.Lease.CheckAndKeepAlive(); ok {
-		return upToDate, nil
-	}
-	if err := m.Lease.Await(ctx); err != nil {
-		return false, err
-	}
-	return true, nil
 }
 
 // IsGroupGone reports whether g was the in-memory group of an ended incarnation.

@@ -1,14 +1,9 @@
 package metadata
 
 import (
-	"strconv"
-
 	"warren/fsm/meta"
 	"warren/mq"
 )
-
-// stampsSinceSetting holds the time at which the cluster was raised to meta.LevelRecovery, in milliseconds.
-const stampsSinceSetting = "stamps_since_ms"
 
 // RaiseLevel returns the operations that raise the cluster's feature level to the highest that all members
 // support and that no hold forbids. It returns nil if the level cannot be raised or this node is not the leader.
@@ -17,39 +12,19 @@ func (m *Replica) RaiseLevel() []meta.Op {
 	if !m.Leads() || v == nil {
 		return nil
 	}
+
 	view := m.View()
 	nodes := append(m.peers.Peers(), m.peers.Self()) // includes connected nodes that are not members yet
 	for _, n := range view.Nodes() {
 		nodes = append(nodes, n.ID)
 	}
 	all := v.combineReports(nodes...)
+
 	level := min(all.level, view.LevelLimit(all.holds))
 	if level <= view.Level() {
 		return nil
 	}
-	var ops []meta.Op
-	if view.Level() < meta.LevelRecovery && level >= meta.LevelRecovery {
-		ops = append(ops, meta.SettingPut{Name: stampsSinceSetting, Value: strconv.FormatInt(m.clock.LatestMs(), 10)})
-	}
-	return append(ops, meta.SetLevel(level))
-}
-
-// ChunkStamp returns the mq.Delivery.Stamp of the messages in a stream's chunk. It is the chunk's time, because a
-// restored stream repeats offsets only later. A chunk from below meta.LevelRecovery has none, so its messages keep the
-// identities under which links have forwarded them.
-func (m *Replica) ChunkStamp(timeMs int64) uint32 {
-	view := m.View()
-	if view.Level() < meta.LevelRecovery {
-		return 0
-	}
-	var sinceMs int64
-	if text, ok := view.Setting(stampsSinceSetting); ok {
-		sinceMs, _ = strconv.ParseInt(text, 10, 64) // RaiseLevel has written it
-	}
-	if timeMs <= sinceMs {
-		return 0
-	}
-	return uint32(timeMs)
+	return []meta.Op{meta.SetLevel(level)}
 }
 
 // levelReport is what a node tells the leader about its build. One frame carries both fields, so the leader never
@@ -80,15 +55,8 @@ func (v *visibility) combineReports(nodes ...mq.NodeID) levelReport {
 	return all
 }
 
-// CheckLevel terminates the node if it does not support the cluster's level, and enables View leases if the
-// level requires them.
-func (m *Replica) CheckLevel() {
-	n := m.View().Level()
-	if n >= meta.LevelViewLeases {
-		m.Lease.enable()
-	}
-	m.exitIfUnsupported(n)
-}
+// CheckLevel terminates the node if it does not support the cluster's level.
+func (m *Replica) CheckLevel() { m.exitIfUnsupported(m.View().Level()) }
 
 // exitIfUnsupported terminates the node if it may be unable to read data written at level.
 func (m *Replica) exitIfUnsupported(level int) {

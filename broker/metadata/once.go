@@ -67,7 +67,7 @@ func (m *Replica) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Resul
 // withDisposal keeps what the operations remove out of the trash, if the request is for a permanent removal. It does so
 // even if the trash is off, because it may be turned on before they commit.
 func (m *Replica) withDisposal(ctx context.Context, ops []meta.Op) []meta.Op {
-	if !mq.DisposalOf(ctx).Permanent || m.View().Level() < meta.LevelTrash || !slices.ContainsFunc(ops, meta.MayTrash) {
+	if !mq.DisposalOf(ctx).Permanent || !slices.ContainsFunc(ops, meta.MayTrash) {
 		return ops
 	}
 	return append(slices.Clip(ops), meta.Unrecoverable{Count: uint64(len(ops))})
@@ -77,7 +77,7 @@ func (m *Replica) withDisposal(ctx context.Context, ops []meta.Op) []meta.Op {
 func (m *Replica) withAttribution(ctx context.Context, ops []meta.Op) []meta.Op {
 	author, known := mq.AuthorOf(ctx)
 	isWanted := m.editsWanted() || slices.ContainsFunc(ops, meta.MayTrash) && m.View().TrashRetentionMs() > 0
-	if !known || !isWanted || len(ops) >= meta.OpsMax || m.View().Level() < meta.LevelLinks {
+	if !known || !isWanted || len(ops) >= meta.OpsMax {
 		return ops
 	}
 	return append(slices.Clip(ops), meta.Attribution{User: author.User, Count: uint64(len(ops))})

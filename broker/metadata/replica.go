@@ -276,13 +276,9 @@ func (m *Replica) PeerDown(id mq.NodeID) {
 	}
 }
 
-// HandleApplied handles a FrameApplied: a node's applied index and levelReport. Older builds omit the later fields.
+// HandleApplied handles a FrameApplied: a node's applied index and levelReport.
 func (m *Replica) HandleApplied(from mq.NodeID, p *fields.Reader) {
-	index, level := p.Uint(), uint64(1)
-	if p.More() {
-		level = p.Uint()
-	}
-	holds := p.More() && p.Bool()
+	index, level, holds := p.Uint(), p.Uint(), p.Bool()
 	if _, v := m.leaderState(); v != nil && p.Err() == nil {
 		v.recordApplied(from, index, levelReport{int(min(level, math.MaxInt32)), holds})
 	}
@@ -310,7 +306,7 @@ func (m *Replica) Serve(req peer.Request, kind byte, p *fields.Reader) {
 	}
 }
 
-// Modes of CallReadIndex. An older build sends no mode, and takes an unknown one for readPlain.
+// Modes of CallReadIndex. A request without a mode is readPlain.
 const (
 	readPlain     = iota
 	readLease     // request a View lease; its milliseconds follow the index in the response

@@ -3,7 +3,6 @@ package metadata
 import (
 	"context"
 	"errors"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,10 +37,6 @@ const (
 	ViewLeaseIdleTimeout = 5 * time.Second
 )
 
-// leaseNotRequired is the value of ViewLease.validUntil below LevelViewLeases. Nodes then route without a
-// lease, and confirm failed lookups with the leader.
-const leaseNotRequired = math.MaxInt64
-
 // ErrNoView is returned when a lease cannot be obtained in time.
 var ErrNoView = errors.New("no contact with the metadata leader")
 
@@ -49,7 +44,7 @@ var ErrNoView = errors.New("no contact with the metadata leader")
 type ViewLease struct {
 	meta         *Replica
 	epoch        elapsed.Instant // origin of validUntil
-	validUntil   atomic.Int64    // nanoseconds since epoch, or leaseNotRequired
+	validUntil   atomic.Int64    // nanoseconds since epoch
 	usedRecently atomic.Bool     // the lease has been used since renewLoop last checked
 
 	wake chan struct{} // cap 1; wakes renewLoop for a waiter
@@ -67,34 +62,23 @@ type ViewLease struct {
 }
 
 func newViewLease(m *Replica) *ViewLease {
-	l := &ViewLease{meta: m, epoch: elapsed.Now(), wake: make(chan struct{}, 1), responded: make(chan struct{})}
-	l.validUntil.Store(leaseNotRequired)
-	return l
+	return &ViewLease{meta: m, epoch: elapsed.Now(), wake: make(chan struct{}, 1), responded: make(chan struct{})}
 }
 
 // now reads the lease's clock, which counts anything that may have been a suspension. Timeouts use the monotonic clock
 // instead, so that a step of the wall clock fails no publish.
 func (l *ViewLease) now() time.Duration { return elapsed.MaxSince(l.epoch) }
 
-// enable makes a lease required for routing.
-func (l *ViewLease) enable() { l.validUntil.CompareAndSwap(leaseNotRequired, 0) }
-
-// Check reports whether this node may route with its View, which the caller must load after the call. If
-// upToDate is true, an object missing from that View does not exist.
+// Check reports whether this node may route with its View, which the caller must load after the call. An object missing from that View does not exist.
 //
 // A stall after the call is harmless: the message being routed arrived earlier, while the View was valid.
-func (l *ViewLease) Check() (ok, upToDate bool) {
-	until := l.validUntil.Load()
-	if until == leaseNotRequired {
-		return true, false
-	}
-	ok = int64(l.now()) < until && l.meta.clock.IsChecked()
-	return ok, ok
+func (l *ViewLease) Check() bool {
+	return int64(l.now()) < l.validUntil.Load() && l.meta.clock.IsChecked()
 }
 
-// CheckAndKeepAlive returns the same results as Check, and marks the lease as used, so that a running
+// CheckAndKeepAlive returns the same result as Check, and marks the lease as used, so that a running
 // renewLoop keeps renewing it. It is called before a message is routed.
-func (l *ViewLease) CheckAndKeepAlive() (ok, upToDate bool) {
+func (l *ViewLease) CheckAndKeepAlive() bool {
 	if !l.usedRecently.Load() { // usually set already; skipping the store keeps the cache line shared
 		l.usedRecently.Store(true)
 	}
@@ -118,7 +102,7 @@ func (l *ViewLease) await(ctx context.Context, withDeadline bool) error {
 	l.waiters++
 	defer func() { l.waiters-- }()
 	for {
-		if ok, _ := l.Check(); ok || l.completedSeq > arrivalSeq {
+		if l.Check() || l.completedSeq > arrivalSeq {
 			return nil
 		}
 		remaining := peer.ResponseTimeout
@@ -167,15 +151,13 @@ func (l *ViewLease) startRenewingLocked() {
 // Leased, it never blocks. It requests or renews the lease in the background, so that the next call is likely
 // to succeed.
 func (m *Replica) Held() (meta.Current, bool) {
-	ok, upToDate := m.Lease.CheckAndKeepAlive()
-	if upToDate {
+	if m.Lease.CheckAndKeepAlive() {
 		return meta.Certify(m.View()), true
 	}
-	if !ok {
-		m.Lease.mu.Lock()
-		m.Lease.startRenewingLocked()
-		m.Lease.mu.Unlock()
-	}
+
+	m.Lease.mu.Lock()
+	defer m.Lease.mu.Unlock()
+	m.Lease.startRenewingLocked()
 	return meta.Current{}, false
 }
 
@@ -212,7 +194,7 @@ func (l *ViewLease) renewLoop() {
 	for {
 		start := time.Now()
 		err := l.renew()
-		valid, _ := l.Check()
+		valid := l.Check()
 		l.mu.Lock()
 		if l.usedRecently.Swap(false) || l.waiters > 0 {
 			lastUsed = time.Now()
@@ -248,7 +230,7 @@ func (l *ViewLease) sleep(timeout time.Duration, wake <-chan struct{}) {
 		case <-timer.C:
 			return
 		case <-wake:
-			if valid, _ := l.Check(); !valid {
+			if !l.Check() {
 				return
 			}
 		}
@@ -271,10 +253,8 @@ func (l *ViewLease) renew() error {
 		return err
 	}
 	p := fields.Read(r)
-	index, term := p.Uint(), time.Duration(0)
-	if p.More() {
-		term = time.Duration(min(p.Uint(), uint64(ViewLeaseTerm.Milliseconds()))) * time.Millisecond
-	}
+	index := p.Uint()
+	term := time.Duration(min(p.Uint(), uint64(ViewLeaseTerm.Milliseconds()))) * time.Millisecond
 	if p.Err() != nil {
 		return p.Err()
 	}

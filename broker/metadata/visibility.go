@@ -64,10 +64,8 @@ func newVisibility(lane peer.Lane, view *meta.View, log *slog.Logger) *visibilit
 		lane: lane, slog: log,
 		appliedIndex: map[mq.NodeID]uint64{}, levels: map[mq.NodeID]levelReport{}, excludedUntil: map[mq.NodeID]uint64{}, leases: map[mq.NodeID]grantedLease{},
 	}
-	if view.Level() >= meta.LevelViewLeases {
-		for _, n := range view.Nodes() {
-			v.leases[n.ID] = grantedLease{expiresAt: time.Now().Add(ViewLeaseTerm)}
-		}
+	for _, n := range view.Nodes() {
+		v.leases[n.ID] = grantedLease{expiresAt: time.Now().Add(ViewLeaseTerm)}
 	}
 	return v
 }

@@ -104,8 +104,8 @@ func (s *Session) outcomeWithoutLeader() mq.Outcome {
 
 // checkLease reports whether the session may route a message now. For upToDate, see route.
 func (s *Session) checkLease() (mayRoute, upToDate bool) {
-	leaseValid, upToDate := s.home.meta.Lease.CheckAndKeepAlive()
-	return leaseValid && !s.unrouted.nonEmpty.Load(), upToDate
+	leaseValid := s.home.meta.Lease.CheckAndKeepAlive()
+	return leaseValid && !s.unrouted.nonEmpty.Load(), leaseValid
 }
 
 // awaitRouting waits until a message with a confirm may be routed. It returns metadata.ErrNoView if a leader

@@ -159,7 +159,7 @@ func (s *Session) awaitRoutingOrHold(ctx context.Context, p *mq.Publish, waiter 
 			return false, nil
 		}
 	}
-	if ok, _ := lease.Check(); !ok {
+	if !lease.Check() {
 		held, err := s.holdMessage(ctx, p, waiter)
 		if held || err != nil {
 			return held, err

@@ -28,7 +28,7 @@ type Policy struct {
 	// AnyHost admits every host, unless the secret is required.
 	AnyHost bool
 	// Secret is true if the node has a secret. Cookie is true if that secret is the Erlang cookie, which
-	// older builds ignored.
+	// a cluster with secretUnknown did not use.
 	Secret, Cookie bool
 	// Plain lets a node with a secret also accept peers that have none.
 	Plain bool
@@ -110,7 +110,7 @@ func (g *Gate) Decide(ctx context.Context, peer port.Peer) port.Verdict {
 	case g.isKnown(peer.ID) && g.isPeerHost(peer.Host):
 		return port.Admit
 	case sameCluster && g.isMember(peer.ID) && g.Pass(peer.ID) == nil:
-		return port.Admit // the member runs an older build, which has no pass (see passes.go)
+		return port.Admit // the member has not sent its pass yet (see passes.go)
 	}
 	g.trustedHosts.refresh(ctx)
 	switch {

@@ -45,12 +45,8 @@ const (
 	lifelineExited // the peer's process has exited
 )
 
-// lifelineRetry is the delay after a failed dial. lifelineRetryUnsupported applies to an older build, which
-// has no lifelines.
-const (
-	lifelineRetry            = time.Second
-	lifelineRetryUnsupported = 10 * time.Second
-)
+// lifelineRetry is the delay after a failed dial.
+const lifelineRetry = time.Second
 
 // NewLifelines returns an empty Lifelines. The caller must set its function fields.
 func NewLifelines() *Lifelines {
@@ -86,11 +82,7 @@ func (l *Lifelines) runOnce(ctx context.Context, id string) (redial bool) {
 			l.setState(id, lifelineLost)
 		}
 	} else if l.LaneUp(id) {
-		wait := lifelineRetry
-		if errors.Is(err, port.ErrBadRole) {
-			wait = lifelineRetryUnsupported
-		}
-		await.For(ctx, wait)
+		await.For(ctx, lifelineRetry)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

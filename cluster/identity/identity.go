@@ -104,9 +104,9 @@ func lockDir(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// Check returns the error that Open or CheckLevel would return for dir. It writes nothing and takes no lock,
+// Check returns the error that Open or AdoptLevel would return for dir. It writes nothing and takes no lock,
 // so a node may be running there.
-func Check(dir string, supportedLevel int) error {
+func Check(dir string, levels Levels) error {
 	if err := vfs.CheckWritableDir(dir); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
@@ -116,7 +116,8 @@ func Check(dir string, supportedLevel int) error {
 	if _, _, err := readNodeFile(dir); err != nil {
 		return err
 	}
-	return (&Identity{Dir: dir}).CheckLevel(supportedLevel)
+	_, err := readLevel(dir, levels)
+	return err
 }
 
 // HasCluster reports whether the node in dir has bootstrapped or joined a cluster. That includes a node whose

@@ -17,10 +17,10 @@ func mustRecordLevel(t *testing.T, dir string, level int) {
 func TestCheckLevelRejectsNewerLevel(t *testing.T) {
 	dir := t.TempDir()
 	mustRecordLevel(t, dir, 7)
-	if err := (&Identity{Dir: dir}).CheckLevel(7); err != nil {
+	if err := Check(dir, Levels{Oldest: 6, Newest: 7}); err != nil {
 		t.Errorf("CheckLevel(7): %v", err)
 	}
-	if err := (&Identity{Dir: dir}).CheckLevel(6); err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "run a newer version of Warren") {
+	if err := Check(dir, Levels{Oldest: 5, Newest: 6}); err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "run a newer version of Warren") {
 		t.Errorf("CheckLevel(6): %v", err)
 	}
 }
@@ -39,7 +39,7 @@ func TestCheckLevelIgnoresCorruptFile(t *testing.T) {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := (&Identity{Dir: dir}).CheckLevel(3); err != nil {
+		if err := Check(dir, Levels{Oldest: 2, Newest: 3}); err != nil {
 			t.Errorf("file content %q: CheckLevel = %v", b, err)
 		}
 	}

@@ -35,7 +35,7 @@ func prepareReplacement(t *testing.T) (dir, oldID, newID string, plan *replaceme
 // checkNode opens dir, and compares its id, the owner of its passes and the presence of its groups.
 func checkNode(t *testing.T, dir, wantID string, wantGroups bool) {
 	t.Helper()
-	noError(t, Check(dir, 1))
+	noError(t, Check(dir, Levels{Oldest: 1, Newest: 1}))
 	i, err := Open(dir)
 	noError(t, err)
 	defer i.Close()

@@ -28,11 +28,10 @@ const (
 	// frameStepBytes limits the memory allocated for a frame before its data arrives.
 	frameStepBytes = 2 << 20
 	lanePing       = 1 << 31 // the length field of a ping
-	// PingInterval is how often each side of a lane sends a ping. The lane is closed after PingsMissed of the
-	// peer's intervals without data, or after DefaultSilenceMax if the peer has not reported its interval.
-	PingInterval      = 250 * time.Millisecond
-	PingsMissed       = 4
-	DefaultSilenceMax = 3 * time.Second
+	// PingInterval is how often each side of a lane sends a ping.
+	PingInterval = 250 * time.Millisecond
+	// silenceMax is how long a lane stays open without data.
+	silenceMax = 4 * PingInterval
 	// silenceSteps is the number of steps in which silence is measured; see timeoutReader.
 	silenceSteps = 3
 	redialMin    = 10 * time.Millisecond
@@ -95,7 +94,6 @@ type lane struct {
 	redial        chan struct{}                  // cap 1: the address may have changed
 	acceptedConns chan net.Conn                  // cap 1: the peer's newest connection
 	stop          context.CancelFunc
-	silenceMax    atomic.Int64 // read timeout in nanoseconds
 
 	mu            sync.Mutex
 	conn          net.Conn  // the current connection
@@ -118,7 +116,6 @@ func (ls *Lanes) Add(ctx context.Context, id string) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	l := &lane{id: id, owner: ls, redial: make(chan struct{}, 1), acceptedConns: make(chan net.Conn, 1), stop: cancel}
-	l.silenceMax.Store(int64(DefaultSilenceMax))
 	ls.peers.Set(id, l)
 	if id == ls.self {
 		ls.startLoopback(ctx)
@@ -274,13 +271,6 @@ func (ls *Lanes) Redial(id string) {
 	}
 }
 
-// SetPingInterval records a peer's ping interval.
-func (ls *Lanes) SetPingInterval(id string, interval time.Duration) {
-	if l := ls.get(id); l != nil {
-		l.silenceMax.Store(int64(PingsMissed * interval))
-	}
-}
-
 // Stats returns the counters of all lanes.
 func (ls *Lanes) Stats() Stats {
 	c := &ls.counters
@@ -433,7 +423,7 @@ func (l *lane) serve(ctx context.Context, c net.Conn) {
 func newSendQueue() *wire.SendQueue { return wire.NewSendQueue(math.MaxInt) }
 
 func (l *lane) read(c net.Conn) error {
-	r := bufio.NewReaderSize(&timeoutReader{conn: c, silenceMax: func() time.Duration { return time.Duration(l.silenceMax.Load()) }}, wire.ReadBytes)
+	r := bufio.NewReaderSize(&timeoutReader{conn: c}, wire.ReadBytes)
 	var head [4]byte
 	for {
 		if _, err := io.ReadFull(r, head[:]); err != nil {

@@ -23,16 +23,13 @@ func (u *stateHandler) Frame(string, []byte) {}
 
 func TestSilentPeerTimesOut(t *testing.T) {
 	for _, c := range []struct {
-		name             string
-		reportedInterval time.Duration // the ping interval that the peer reports; 0: none
-		actualInterval   time.Duration // its real ping interval; 0: no pings
-		min, max         time.Duration // when the lane is closed; 0: never
+		name           string
+		actualInterval time.Duration // the peer's ping interval; 0: no pings
+		min, max       time.Duration // when the lane is closed; 0: never
 	}{
-		{"silent", PingInterval, 0, 700 * time.Millisecond, time.Second},
-		{"pings on time", PingInterval, PingInterval, 0, 0},
-		{"pings late", PingInterval, 3 * PingInterval, 0, 0},
-		{"an older build", 0, time.Second, 0, 0},
-		{"an older build, silent", 0, 0, 2 * time.Second, 3 * time.Second},
+		{"silent", 0, 700 * time.Millisecond, time.Second},
+		{"pings on time", PingInterval, 0, 0},
+		{"pings late", 3 * PingInterval, 0, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			simtime.Test(t, func(t *testing.T) {
@@ -53,9 +50,6 @@ func TestSilentPeerTimesOut(t *testing.T) {
 				ls.OnLost = func(_ string, s bool) { timedOut = s }
 				ls.Add(t.Context(), "b")
 				defer ls.Close()
-				if c.reportedInterval > 0 {
-					ls.SetPingInterval("b", c.reportedInterval)
-				}
 				conns <- local
 				begin := time.Now()
 				for handler.state.Load() != 2 {
@@ -89,13 +83,12 @@ func (c pausedConn) Read(b []byte) (int, error) {
 }
 
 func TestReadAfterLongPauseFails(t *testing.T) {
-	const limit = 750 * time.Millisecond
 	for _, c := range []struct {
 		pause time.Duration
 		want  error
-	}{{limit / 2, nil}, {2 * limit, errPaused}} {
+	}{{silenceMax / 2, nil}, {2 * silenceMax, errPaused}} {
 		simtime.Test(t, func(t *testing.T) {
-			r := &timeoutReader{conn: pausedConn{pause: c.pause}, silenceMax: func() time.Duration { return limit }}
+			r := &timeoutReader{conn: pausedConn{pause: c.pause}}
 			if n, err := r.Read(make([]byte, 10)); err != c.want || n > 0 != (c.want == nil) {
 				t.Errorf("after %s: %d bytes, %v", c.pause, n, err)
 			}
@@ -117,7 +110,7 @@ func TestDisconnectedForIncludesPeerDelay(t *testing.T) {
 		err        error
 		delay      time.Duration
 	}{
-		{"reset, and the peer dials", "a", syscall.ECONNRESET, PingsMissed * PingInterval},
+		{"reset, and the peer dials", "a", syscall.ECONNRESET, silenceMax},
 		{"reset, and this node dials", "z", syscall.ECONNRESET, 0},
 		{"silent on both sides", "a", errSilent, 0},
 	} {
@@ -137,7 +130,6 @@ func TestDisconnectedForIncludesPeerDelay(t *testing.T) {
 				ls.Handler = new(stateHandler)
 				ls.Add(t.Context(), c.peer)
 				defer ls.Close()
-				ls.SetPingInterval(c.peer, PingInterval)
 				if conn := (failingConn{local, c.err}); c.peer < "m" {
 					ls.Accept(t.Context(), conn, c.peer)
 				} else {

@@ -16,9 +16,8 @@ import (
 // If this process was paused for longer than silenceMax, Read fails even if data has arrived. That data is
 // stale, because the peer has abandoned the connection and reassigned its messages.
 type timeoutReader struct {
-	conn       net.Conn
-	silenceMax func() time.Duration
-	deadline   time.Time
+	conn     net.Conn
+	deadline time.Time
 }
 
 var (
@@ -33,20 +32,20 @@ func (l *lane) peerNoticeDelay(err error) time.Duration {
 	if l.id > l.owner.self || errors.Is(err, errSilent) || errors.Is(err, errPaused) {
 		return 0
 	}
-	return time.Duration(l.silenceMax.Load())
+	return silenceMax
 }
 
 func (a *timeoutReader) Read(b []byte) (int, error) {
-	limit, began := a.silenceMax(), time.Now()
+	began := time.Now()
 	left := a.deadline.Sub(began)
-	if left <= limit/4 || left > limit/2 {
+	if left <= silenceMax/4 || left > silenceMax/2 {
 		// A deadline that was extended still wakes the process at its old time, so the first one falls on a tick.
-		a.setDeadline(began.Add(tick.RoundDown(limit / 2)))
+		a.setDeadline(began.Add(tick.RoundDown(silenceMax / 2)))
 	}
 	firstStep := a.deadline.Sub(began)
 	for step := 1; ; step++ {
 		n, err := a.conn.Read(b)
-		if n > 0 && time.Since(began) > limit {
+		if n > 0 && time.Since(began) > silenceMax {
 			return 0, errPaused
 		}
 		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -55,7 +54,7 @@ func (a *timeoutReader) Read(b []byte) (int, error) {
 		if step == silenceSteps {
 			return 0, errSilent
 		}
-		rest := max(a.silenceMax()-firstStep, a.silenceMax()/2) // the limit can fall meanwhile
+		rest := silenceMax - firstStep
 		a.setDeadline(time.Now().Add(rest / (silenceSteps - 1)))
 	}
 }

@@ -3,6 +3,8 @@ package member
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -50,7 +52,8 @@ type Bootstrapper struct {
 	Gossip    *Gossip
 	Discovery *Discovery
 	OnJoin    JoinHandler
-	Level     int // Joiner.Level of this node
+	CheckPeer PeerCheck // may be nil
+	Level     int       // Joiner.Level of this node
 
 	Done      chan struct{} // closed when formed
 	Formation Formation     // valid once Done is closed
@@ -68,7 +71,6 @@ func (f *Bootstrapper) Register(h *rpc.Handlers) {
 	h.On(rpc.KindPrepare, f.onPrepare)
 	h.On(rpc.KindCommit, f.onCommit)
 	h.On(rpc.KindStatus, f.onStatus)
-	h.On(rpc.KindJoin, f.onJoinCall)
 	h.On(rpc.KindAdmit, f.onAdmit)
 }
 
@@ -93,7 +95,14 @@ func (f *Bootstrapper) Run(ctx context.Context) {
 		}
 		members, changed := f.Gossip.Members()
 		f.lastWait.Store(f.describeWait(members))
+		checkErr := f.checkPeers(ctx, members)
+		if _, refused := errors.AsType[*Refusal](checkErr); refused {
+			f.Failed <- fmt.Errorf("cannot join: %w", checkErr)
+			return
+		}
 		switch now := time.Now(); {
+		case checkErr != nil:
+			f.log.Info("a peer could not be checked; retrying", "err", checkErr)
 		case self.Prepared != nil && self.Prepared.InitialMembers[0] == self.ID:
 			f.coordinateAttempt(ctx, self.Prepared)
 			continue
@@ -138,6 +147,27 @@ func (f *Bootstrapper) Run(ctx context.Context) {
 		}
 		t.Stop()
 	}
+}
+
+// PeerCheck decides whether a new node may share a cluster with a running peer. It returns a *Refusal if it may not,
+// and another error if it cannot tell yet.
+type PeerCheck func(ctx context.Context, peer Member) error
+
+// checkPeers returns the first error of CheckPeer for the running nodes.
+func (f *Bootstrapper) checkPeers(ctx context.Context, members []Member) error {
+	if f.CheckPeer == nil {
+		return nil
+	}
+
+	for _, m := range members {
+		if !m.Alive {
+			continue
+		}
+		if err := f.CheckPeer(ctx, m); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (f *Bootstrapper) finish(self *identity.File, joined bool) {

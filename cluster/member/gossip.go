@@ -47,11 +47,10 @@ type Member struct {
 	Incarnation uint32
 	Prepared    bool // it has prepared a bootstrap attempt
 	Expect      int  // its BootstrapExpect
-	// Level is the highest feature level that its build supports. A build below level 16 sends neither Level
-	// nor Zone.
-	Level int
-	Zone  string
-	// A build below level 22 sends neither of these.
+	// Level is the highest feature level that its build supports. It is 0 for a build that is too old to send
+	// it, which must still be seen in order to be refused.
+	Level      int
+	Zone       string
 	Version    string
 	HoldsLevel bool // its configuration holds the cluster's feature level
 

@@ -11,7 +11,7 @@ import (
 )
 
 // memberlist encrypts with one key for all peers, but while a secret changes, peers may have different
-// keys. The transport therefore does the encryption, in memberlist's formats, which older builds expect:
+// keys. The transport therefore does the encryption, in memberlist's formats, which the last release expects:
 //
 //	sealed:  version u8, nonce[12], ciphertext, tag[16] (AES-256-GCM)
 //	packet:  sealed

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Older builds let memberlist encrypt, so it must read what the transport seals, and the other way round.
+// The formats are those of memberlist, so it must read what the transport seals, and the other way round.
 func TestSealedGossipMatchesMemberlistFormat(t *testing.T) {
 	secret := bytes.Repeat([]byte{7}, 32)
 	block, err := aes.NewCipher(secret)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"warren/cluster/identity"
@@ -21,7 +20,7 @@ const joinTimeout = 30 * time.Second
 // Joiner is a node that wants to join.
 type Joiner struct {
 	ID, Name, Addr string
-	Level          int // the node's Config.Level; 0 if its build is too old to send it
+	Level          int // the highest feature level that its build supports
 }
 
 // JoinHandler decides whether a node may join, and makes it a member. It may be called again for the same
@@ -40,7 +39,7 @@ type Refusal struct{ Why string }
 
 func (r *Refusal) Error() string { return r.Why }
 
-// Responses to KindAdmit and KindJoin. joinRefused is sent only for KindAdmit.
+// Responses to KindAdmit.
 const (
 	joinAccepted = iota
 	joinRedirected
@@ -89,18 +88,13 @@ func (f *Bootstrapper) tryJoin(ctx context.Context, members []Member) (bool, err
 	return false, nil
 }
 
-// requestJoin sends KindAdmit to a member, or KindJoin if it runs an older build.
+// requestJoin sends KindAdmit to a member.
 func (f *Bootstrapper) requestJoin(ctx context.Context, id string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	self := f.Gossip.localMember()
 	req := fields.AppendString(fields.AppendString(nil, self.Name), self.Addr)
-	b, err := f.call(ctx, id, rpc.KindAdmit, binary.AppendUvarint(slices.Clone(req), uint64(f.Level)))
-	var remote *rpc.RemoteError
-	if errors.As(err, &remote) && remote.IsUnknownCall() {
-		return f.call(ctx, id, rpc.KindJoin, req)
-	}
-	return b, err
+	return f.call(ctx, id, rpc.KindAdmit, binary.AppendUvarint(req, uint64(f.Level)))
 }
 
 // saveMembership makes a granted membership durable.
@@ -120,15 +114,6 @@ func (f *Bootstrapper) saveMembership(clusterID string, incarnation uint32) bool
 	}
 	f.Gossip.announce()
 	return saved
-}
-
-func (f *Bootstrapper) onJoinCall(ctx context.Context, from string, req []byte) ([]byte, error) {
-	d := wire.Decode(req)
-	joiner := Joiner{ID: from, Name: d.Text(), Addr: d.Text()}
-	if err := d.End(); err != nil {
-		return nil, err
-	}
-	return f.decideJoin(ctx, joiner)
 }
 
 func (f *Bootstrapper) onAdmit(ctx context.Context, from string, req []byte) ([]byte, error) {

@@ -2,7 +2,7 @@ package member
 
 import "fmt"
 
-// Parts of a Wait.Reason. Commands of older versions look for them in a node's readiness error.
+// Parts of a Wait.Reason.
 const (
 	notFormed    = "the cluster has not formed yet: "
 	notJoined    = "this node has not joined the cluster yet: "

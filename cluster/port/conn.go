@@ -91,7 +91,7 @@ func (h *CloseNotifier) Close() error {
 }
 
 // RawTCP returns the TCP socket under c if c passes bytes through unchanged. It returns false if the
-// connection uses TLS or checksummed records (see flagChecksums), or is not a TCP connection.
+// connection uses TLS or checksummed records, or is not a TCP connection.
 func RawTCP(c net.Conn) (*net.TCPConn, bool) {
 	t, ok := wire.Unwrap(c).(*net.TCPConn)
 	return t, ok

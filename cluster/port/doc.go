@@ -3,8 +3,8 @@
 //
 // Every connection has one Role, and starts with a Hello and a HelloResponse. With a cluster secret they
 // are exchanged inside mutual TLS. Without one, a Gate decides whether the peer is admitted, and further
-// data is checksummed if both sides support that. The handshake rejects nodes of another cluster or
-// cluster incarnation, and a second process with the id of a running node.
+// data is checksummed. The handshake rejects nodes of another cluster or cluster incarnation, members
+// whose build is too old for the data, and a second process with the id of a running node.
 //
 // A Port tracks all connections that it has accepted or dialed, and Stop closes them. Its mutexes are
 // never nested, and are not held during I/O.

@@ -60,15 +60,15 @@ func (p *Port) checkAdmission(ctx context.Context, c net.Conn, peer Peer) error 
 	w := HelloResponse{status: helloNotAdmitted, ID: encodeHost(peer.Host)}
 	switch {
 	case verdict == Expelled:
-		sendRefusal(c, HelloResponse{status: helloExpelled, ID: undisclosedID})
+		p.sendRefusal(c, HelloResponse{status: helloExpelled, ID: undisclosedID})
 		return fmt.Errorf("node %s was removed from the cluster", peer.ID)
 	case verdict == RequireSecret:
-		sendRefusal(c, HelloResponse{status: helloWantsSecret, ID: undisclosedID})
+		p.sendRefusal(c, HelloResponse{status: helloWantsSecret, ID: undisclosedID})
 		return ErrNoSecret
 	case peer.ClusterID != "" && self.ClusterID != "" && peer.ClusterID != self.ClusterID:
 		w = HelloResponse{status: helloOtherCluster, ID: undisclosedID, ClusterID: undisclosedID} // allow_join would not help a node of another cluster
 	}
-	sendRefusal(c, w)
+	p.sendRefusal(c, w)
 	return notAdmittedError(peer.Host)
 }
 

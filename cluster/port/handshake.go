@@ -70,6 +70,7 @@ const (
 	helloNotAdmitted      // the Gate refuses the dialer; the id field holds its observed host
 	helloChallenge        // the dialer must prove that it has this node's pass; the cluster id field holds the nonce
 	helloExpelled         // the dialer was removed from the cluster
+	helloWantsLevel       // accepted, if the dialer now sends a feature level (u8) that is high enough
 )
 
 var (
@@ -94,7 +95,7 @@ var (
 	ErrExpelled     = errors.New("the peer reports that this node was removed from the cluster")
 )
 
-// flagChecksums in a hello or its response means that the node supports checksummed records; see
+// flagChecksums in a hello or its response is always set: without it, the last release would not use a
 // wire.ChecksumConn. The other bits hold the process's Incarnation.
 const flagChecksums = 1 << 0
 
@@ -164,9 +165,10 @@ func readHello(r io.Reader) (Hello, byte, error) {
 	return h, helloOK, nil
 }
 
-// HelloResponse is the response to a Hello. Format: magic[4], version u8, status u8, flags u16, id[16],
+// HelloResponse is the response to a Hello. Format: magic[4], feature level u8, status u8, flags u16, id[16],
 // cluster id[16], incarnation u32.
 type HelloResponse struct {
+	level       byte // see Level
 	status      byte
 	flags       uint16
 	ID          string
@@ -176,7 +178,7 @@ type HelloResponse struct {
 
 func (w HelloResponse) append(dst []byte) []byte {
 	dst = append(dst, helloMagic...)
-	dst = append(dst, helloVersion, w.status)
+	dst = append(dst, max(w.level, helloVersion), w.status)
 	dst = binary.BigEndian.AppendUint16(dst, w.flags)
 	dst = identity.AppendID(dst, w.ID)
 	dst = identity.AppendID(dst, w.ClusterID)
@@ -191,15 +193,15 @@ func readHelloResponse(r io.Reader) (HelloResponse, error) {
 	if string(b[:4]) != helloMagic {
 		return HelloResponse{}, fmt.Errorf("%w: it answered %q", errNotWarren, b[:4])
 	}
-	w := HelloResponse{status: b[5], flags: binary.BigEndian.Uint16(b[6:]), ID: identity.ReadID(b[8:]), ClusterID: identity.ReadID(b[24:]), incarnation: binary.BigEndian.Uint32(b[40:])}
-	return w, w.err(b[4])
+	w := HelloResponse{level: b[4], status: b[5], flags: binary.BigEndian.Uint16(b[6:]), ID: identity.ReadID(b[8:]), ClusterID: identity.ReadID(b[24:]), incarnation: binary.BigEndian.Uint32(b[40:])}
+	return w, w.err()
 }
 
 // err converts the status to the dialer's error.
-func (w HelloResponse) err(version byte) error {
+func (w HelloResponse) err() error {
 	reason := ""
 	switch w.status {
-	case helloOK:
+	case helloOK, helloWantsLevel:
 		if identity.ValidID(w.ID) {
 			return nil
 		}
@@ -209,7 +211,7 @@ func (w HelloResponse) err(version byte) error {
 	case helloBadRole:
 		return ErrBadRole
 	case helloBadVersion:
-		reason = fmt.Sprintf("the peer uses protocol version %d, this node uses %d", version, helloVersion)
+		reason = "the peer uses another version of the protocol"
 	case helloOtherNode:
 		reason = "a different node is listening at the address: " + w.ID
 	case helloOtherCluster:

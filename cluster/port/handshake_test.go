@@ -3,6 +3,7 @@ package port
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"testing"
@@ -116,15 +117,13 @@ func FuzzReadHello(f *testing.F) {
 }
 
 // An older node's response to a hello has no flags.
-func TestNoChecksumsWithOlderPeer(t *testing.T) {
+func TestPeerWithoutChecksumsIsRefused(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	got := make(chan string, 1)
 	go func() {
-		defer close(got)
 		c, err := ln.Accept()
 		if err != nil {
 			return
@@ -134,16 +133,9 @@ func TestNoChecksumsWithOlderPeer(t *testing.T) {
 			return
 		}
 		c.Write(HelloResponse{ID: clustertest.NodeA, ClusterID: clustertest.ClusterA}.append(nil))
-		b, _ := io.ReadAll(c)
-		got <- string(b)
 	}()
-	c, _, err := openPort(t).Dial(t.Context(), ln.Addr().String(), clustertest.NodeA, RoleCall, func() {})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.Write([]byte("as it is"))
-	c.Close()
-	if b := <-got; b != "as it is" {
-		t.Errorf("peer received %q, want the raw bytes", b)
+	_, _, err = openPort(t).Dial(t.Context(), ln.Addr().String(), clustertest.NodeA, RoleCall, func() {})
+	if !errors.Is(err, errOlderMember) {
+		t.Errorf("got %v", err)
 	}
 }

@@ -65,8 +65,8 @@ func newKeyring(secrets [][]byte, id string) (*keyring, error) {
 	return r, nil
 }
 
-// byServerName returns the key that a TLS client requests. Older builds send no name and get the oldest key.
-// A client with an unknown secret also gets that key, and then rejects the certificate.
+// byServerName returns the key that a TLS client requests. A client with an unknown secret gets the oldest key,
+// and then rejects the certificate.
 func (r *keyring) byServerName(name string) *secretKey {
 	for _, key := range r.secretKeys {
 		if key.name == name {

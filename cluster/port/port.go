@@ -47,6 +47,9 @@ type Port struct {
 	network      Network
 	listener     net.Listener
 
+	// Levels must be set before Serve and the first Dial. With the zero value, the port acts like that of the last release.
+	Levels identity.Levels
+
 	// Accept and OnHello must be set before Serve.
 	Accept  [RoleEnd]func(ctx context.Context, c net.Conn, h Hello) // handlers by role; each closes its connection
 	OnHello func(id, addr string)                                   // called with the address of an accepted peer
@@ -183,15 +186,22 @@ func (p *Port) serverHandshake(ctx context.Context, c net.Conn) (net.Conn, Hello
 	if err == nil && h.Role != RoleTunnel { // each command line has a new id, which must not be remembered
 		p.recordHandshake(peer, key) // before the response, after which the peer may send gossip
 	}
-	w := HelloResponse{status: status, flags: p.incarnations.own.flags(), ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}
+	requiredLevel := p.requiredLevel(h.Role)
+	if err == nil && requiredLevel > 0 {
+		status = helloWantsLevel
+	}
+	w := HelloResponse{level: byte(p.Levels.Newest), status: status, flags: p.incarnations.own.flags(), ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}
 	if _, werr := conn.Write(w.append(nil)); werr != nil && err == nil {
 		err = fmt.Errorf("answer hello: %w", werr)
+	}
+	if err == nil && requiredLevel > 0 {
+		err = receiveLevel(conn, requiredLevel)
 	}
 	if err != nil {
 		return nil, h, err
 	}
 	configureSocket(c, h.Role)
-	return &trackedConn{Conn: p.withChecksums(conn, h.Role, h.ID, h.flags), raw: c, port: p, key: key}, h, c.SetDeadline(time.Time{})
+	return &trackedConn{Conn: p.withChecksums(conn, h.Role, h.ID), raw: c, port: p, key: key}, h, c.SetDeadline(time.Time{})
 }
 
 // receiveHello reads the hello of an accepted connection, inside TLS if the peer starts with TLS. It returns
@@ -207,7 +217,7 @@ func (p *Port) receiveHello(ctx context.Context, c net.Conn) (conn net.Conn, key
 	case string(first) == wrongPortProbeStart:
 		return nil, nil, h, handshake.ErrProbe
 	case plain && !p.gate.AllowsPlain():
-		sendRefusal(c, HelloResponse{status: helloWantsSecret, ID: undisclosedID})
+		p.sendRefusal(c, HelloResponse{status: helloWantsSecret, ID: undisclosedID})
 		return nil, nil, h, ErrNoSecret
 	case !plain && len(p.keys.secretKeys) > 0:
 		t := tls.Server(&prefixedConn{Conn: socket.Wrap(c), prefix: first}, &tls.Config{
@@ -226,13 +236,14 @@ func (p *Port) receiveHello(ctx context.Context, c net.Conn) (conn net.Conn, key
 		status = helloHasNoSecret
 	}
 	if status != helloOK {
-		sendRefusal(conn, HelloResponse{status: status})
+		p.sendRefusal(conn, HelloResponse{status: status})
 	}
 	return conn, key, h, err
 }
 
 // sendRefusal sends a refusal, and lets the peer read it before the connection is reset.
-func sendRefusal(c net.Conn, w HelloResponse) {
+func (p *Port) sendRefusal(c net.Conn, w HelloResponse) {
+	w.level = byte(p.Levels.Newest)
 	c.Write(w.append(nil))
 	drain(c)
 }
@@ -248,7 +259,7 @@ func drain(c net.Conn) {
 func (p *Port) checkHello(conn net.Conn, self *identity.File, h Hello) (byte, error) {
 	refuse := func(status byte) (byte, error) {
 		return status, fmt.Errorf("%s from node %s: %w", h.Role, h.ID,
-			HelloResponse{status: status, ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}.err(helloVersion))
+			HelloResponse{status: status, ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}.err())
 	}
 	if t, ok := conn.(*tls.Conn); ok && !hasCertificateFor(t.ConnectionState(), h.ID) {
 		return helloOtherNode, fmt.Errorf("node %s presented the certificate of another node", h.ID)
@@ -371,10 +382,13 @@ func (p *Port) clientHandshake(ctx context.Context, raw net.Conn, key *secretKey
 		return nil, w, fmt.Errorf("node %s presented the certificate of another node", w.ID)
 	}
 	if target != "" && w.ID != target {
-		return nil, w, HelloResponse{status: helloOtherNode, ID: w.ID}.err(helloVersion)
+		return nil, w, HelloResponse{status: helloOtherNode, ID: w.ID}.err()
+	}
+	if err := p.exchangeLevels(conn, r, w); err != nil {
+		return nil, w, err
 	}
 	configureSocket(raw, r)
-	return p.withChecksums(conn, r, w.ID, w.flags), w, raw.SetDeadline(time.Time{})
+	return p.withChecksums(conn, r, w.ID), w, raw.SetDeadline(time.Time{})
 }
 
 // dialError translates a handshake failure into an error for the operator.
@@ -471,14 +485,14 @@ func (p *Port) DialRaw(ctx context.Context, addr string, r Role) (net.Conn, erro
 
 // usesChecksums reports whether a connection uses checksummed records. A relayed connection has them end to
 // end.
-func usesChecksums(conn net.Conn, r Role, peerFlags uint16) bool {
+func usesChecksums(conn net.Conn, r Role) bool {
 	_, encrypted := conn.(*tls.Conn)
-	return !encrypted && r != RoleRelay && peerFlags&flagChecksums != 0
+	return !encrypted && r != RoleRelay
 }
 
-// withChecksums wraps conn in checksummed records if both ends support them.
-func (p *Port) withChecksums(conn net.Conn, r Role, peer string, peerFlags uint16) net.Conn {
-	if !usesChecksums(conn, r, peerFlags) {
+// withChecksums wraps conn in checksummed records, if it uses them.
+func (p *Port) withChecksums(conn net.Conn, r Role, peer string) net.Conn {
+	if !usesChecksums(conn, r) {
 		return conn
 	}
 	return wire.NewChecksumConn(conn, func(err error) {

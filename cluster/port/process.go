@@ -31,7 +31,7 @@ const (
 // errDuplicate is returned to a process whose node is already running.
 var errDuplicate = errors.New("another process with this node's identity is connected to the peer")
 
-// Incarnation identifies one process of a node. It is 0 for a version that does not send it.
+// Incarnation identifies one process of a node. It is 0 for a dialer without a port.
 type Incarnation uint16
 
 func incarnationOf(flags uint16) Incarnation { return Incarnation(flags >> incarnationShift) }

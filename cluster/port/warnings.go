@@ -83,6 +83,8 @@ func (p *Port) warnDialError(addr string, err error) {
 		p.warn("cluster secret mismatch", addr, err)
 	case errors.Is(err, ErrForeignTLS):
 		p.warn("the address is not a cluster port", addr, err)
+	case errors.Is(err, errOlderMember):
+		p.warn("a member runs an older version", addr, err)
 	case errors.Is(err, ErrNotAdmitted):
 		p.warn("a peer refused to admit this node", addr, err)
 	}

@@ -16,7 +16,7 @@ func TestWarningsAreLimitedPerPeerAndCause(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		w := newWarnings()
 		refusal := func(r Role, status byte) error {
-			return fmt.Errorf("%s: %w", r, HelloResponse{status: status}.err(helloVersion))
+			return fmt.Errorf("%s: %w", r, HelloResponse{status: status}.err())
 		}
 		for i, c := range []struct {
 			peer string

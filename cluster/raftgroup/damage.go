@@ -202,13 +202,12 @@ func (w guardedLog) DeleteRange(first, last uint64) error {
 //
 //   - The candidate is stored before the vote's term. After a crash in between, the candidate is paired with
 //     the previous vote's term and has no effect, because Raft has already stored the new current term and
-//     grants no vote in an older term. No response has been sent yet, so the node may still vote. Older
-//     builds read this state the same way.
+//     grants no vote in an older term. No response has been sent yet, so the node may still vote.
 //   - A stored vote is reported as cast for noCandidate, since an older build may have left a partially
 //     written vote, which is undetectable. This is harmless, because a candidate asks only once per term.
 //   - Since the real candidate is never read, noCandidate is stored instead, and only with the first vote.
 //     This saves a sync in each later election, while clients wait. It is safe: as long as any candidate is
-//     stored, the vote's term alone makes Raft reject a second vote, also in older builds.
+//     stored, the vote's term alone makes Raft reject a second vote.
 type guardedStable struct {
 	raft.StableStore
 	group           *Group

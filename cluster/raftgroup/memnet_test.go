@@ -261,7 +261,6 @@ func (n *memNet) join(id string, s *transport.Health) *memTransport {
 	_, in := raft.NewInmemTransportWithTimeout(raft.ServerAddress(id), 500*time.Millisecond)
 	t := &memTransport{InmemTransport: in, net: n, id: id, health: s, rpcs: make(chan raft.RPC), closed: make(chan struct{}), injected: make(chan raft.RPC, 8)}
 	t.promise = transport.NewVotePromise(n.heartbeat, time.Time{}, n.hasExited)
-	t.promise.ShortLeases = func() bool { return true }
 	t.promise.PriorUntil = time.Now().Add(n.startPromise)
 	t.notifier.Send = t.sendNotice
 	go t.serve()

@@ -18,7 +18,7 @@ const (
 	Unreachable Presence = iota
 	// Opening means that the node runs, but cannot describe its replica yet.
 	Opening
-	// Ineligible means that the node has no replica that could lead, or runs an older build.
+	// Ineligible means that the node has no replica that could lead.
 	Ineligible
 	// started means that the replica can lead, and has had no leader since it was opened.
 	started

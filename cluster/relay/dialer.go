@@ -30,7 +30,6 @@ const (
 	unreachableMax = 2 * time.Second
 	// unsupportedFor is how long a peer is not asked again after its build turned out not to support
 	// relaying.
-	unsupportedFor = time.Minute
 
 	// probeInterval is how often a broken direct path is probed. The path must work for a hold time,
 	// initially holdMin, before connections return to it. The hold time doubles, up to holdMax, if the path
@@ -55,9 +54,8 @@ type Dialer struct {
 	ProbeInterval time.Duration                 // probeInterval by default
 	Hold          time.Duration                 // holdMin by default
 
-	mu               sync.Mutex
-	paths            map[string]*path
-	unsupportedSince map[string]time.Time // peers that cannot relay, and when that was learned
+	mu    sync.Mutex
+	paths map[string]*path
 }
 
 // path is the routing state for one peer. It is guarded by Dialer.mu.
@@ -93,7 +91,7 @@ func (c *dialedConn) Close() error {
 
 // NewDialer returns a Dialer. The caller must set its function fields.
 func NewDialer(log *slog.Logger) *Dialer {
-	return &Dialer{log: log, ProbeInterval: probeInterval, Hold: holdMin, paths: map[string]*path{}, unsupportedSince: map[string]time.Time{}}
+	return &Dialer{log: log, ProbeInterval: probeInterval, Hold: holdMin, paths: map[string]*path{}}
 }
 
 // pathTo returns the path to a peer, creating it if needed. d.mu must be held.
@@ -252,11 +250,6 @@ func (d *Dialer) dialViaRelay(ctx context.Context, id string, r port.Role) (net.
 	defer cancel()
 	c, n, err := raceDials(requestCtx, len(relays), func(ctx context.Context, n int) (net.Conn, error) {
 		c, err := d.Direct(ctx, relays[n], port.RoleRelay, func() {})
-		if errors.Is(err, port.ErrBadRole) {
-			d.mu.Lock()
-			d.unsupportedSince[relays[n]] = time.Now()
-			d.mu.Unlock()
-		}
 		if err != nil {
 			return nil, err
 		}
@@ -284,7 +277,7 @@ func (d *Dialer) relayCandidates(id string) (ids []string) {
 		return nil
 	}
 	for _, p := range peers {
-		if p != id && !d.pathTo(p).broken && time.Since(d.unsupportedSince[p]) > unsupportedFor {
+		if p != id && !d.pathTo(p).broken {
 			ids = append(ids, p)
 		}
 	}

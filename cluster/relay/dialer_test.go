@@ -27,7 +27,6 @@ type fakePeers struct {
 	dialsHang    atomic.Bool   // applies to b
 	dialsRefused bool          // applies to b
 	relayStatus  map[string]byte
-	olderBuild   map[string]bool
 	redials      atomic.Int32
 
 	mu       sync.Mutex
@@ -35,9 +34,9 @@ type fakePeers struct {
 }
 
 func newFakePeers(t *testing.T) *fakePeers {
-	f := &fakePeers{t: t, relayStatus: map[string]byte{"c": relayOpen, "d": relayUnreachable}, olderBuild: map[string]bool{}, requests: map[string]int{}}
+	f := &fakePeers{t: t, relayStatus: map[string]byte{"c": relayOpen, "d": relayUnreachable}, requests: map[string]int{}}
 	f.Dialer = &Dialer{
-		log: slog.New(slog.DiscardHandler), paths: map[string]*path{}, unsupportedSince: map[string]time.Time{}, ProbeInterval: probeInterval, Hold: holdMin,
+		log: slog.New(slog.DiscardHandler), paths: map[string]*path{}, ProbeInterval: probeInterval, Hold: holdMin,
 		Direct: f.connect,
 		Handshake: func(_ context.Context, relayed net.Conn, _ string, _ port.Role) (net.Conn, error) {
 			return relayed, nil
@@ -54,9 +53,6 @@ func (f *fakePeers) connect(ctx context.Context, id string, r port.Role, onConne
 		f.mu.Lock()
 		f.requests[id]++
 		f.mu.Unlock()
-		if f.olderBuild[id] {
-			return nil, port.ErrBadRole
-		}
 		local, remote := net.Pipe()
 		go func() {
 			io.ReadFull(remote, make([]byte, relayRequestBytes))
@@ -123,7 +119,7 @@ func TestRelayBackoffWhenPeerDown(t *testing.T) {
 func checkRelayBackoff(t *testing.T, refuses bool) {
 	f := newFakePeers(t)
 	f.dialsHang.Store(true)
-	f.relayStatus["c"], f.olderBuild["d"], f.dialsRefused = relayUnreachable, true, refuses
+	f.relayStatus["c"], f.relayStatus["d"], f.dialsRefused = relayUnreachable, relayUnreachable, refuses
 	var work sync.WaitGroup
 	for _, r := range []port.Role{port.RoleControl, port.RoleData, port.RoleLane, port.RoleCall} {
 		work.Go(func() {
@@ -139,9 +135,6 @@ func checkRelayBackoff(t *testing.T, refuses bool) {
 	work.Wait()
 	if f.requests["c"] == 0 || f.requests["c"] > 4*40 {
 		t.Errorf("another node was asked %d times in a minute", f.requests["c"])
-	}
-	if f.requests["d"] > 4 { // once per concurrent dial
-		t.Errorf("a node of an older build was asked %d times in a minute", f.requests["d"])
 	}
 }
 

@@ -37,8 +37,8 @@ const (
 	FlagResponse  = 1 << 0
 	FlagError     = 1 << 1 // the body is an error's text
 	FlagWorking   = 1 << 2 // keep-alive: the request is still being processed
-	FlagContinued = 1 << 3 // the group's next request follows at once; a hint, which older builds ignore
-	FlagLimited   = 1 << 4 // a block of a snapshot counts towards the receiver's rate limit; older builds neither set nor read it
+	FlagContinued = 1 << 3 // the group's next request follows at once; a hint
+	FlagLimited   = 1 << 4 // a block of a snapshot counts towards the receiver's rate limit
 )
 
 // PooledBytesMax is the size of the largest request body that Serve reads into a pooled buffer.

@@ -6,13 +6,13 @@ const (
 	KindPrepare
 	KindCommit
 	KindStatus
-	KindJoin
+	_ // retired
 	KindAddresses
 	KindReplica
 	KindOpen
 	KindPingInterval
 	KindInvalidateAcks
-	KindAdmit // KindJoin with the node's feature level
+	KindAdmit
 	KindForgotten
 	KindReplicating
 	KindPasses

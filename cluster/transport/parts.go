@@ -67,7 +67,7 @@ func splitRequest(a *raft.AppendEntriesRequest, partBytes int) []raft.AppendEntr
 		n := countFitting(rest, partBytes)
 		part.Entries, rest = rest[:n], rest[n:]
 		part.LeaderCommitIndex = a.LeaderCommitIndex
-		part.LeaderCommitIndex = safeCommit(&part) // older builds do not check this themselves
+		part.LeaderCommitIndex = safeCommit(&part)
 		parts = append(parts, part)
 		if len(rest) == 0 {
 			return parts

@@ -149,7 +149,6 @@ func TestWindowOfPartsTakesOneRoundTrip(t *testing.T) {
 func TestStampedPartIsSentAlone(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		p := newDistantPeer(t)
-		p.Stamps = func() bool { return true }
 		p.SetPacer(&Pacer{Stamp: func(uint64) time.Time { return time.Unix(1, 0) }})
 		if accepted, err := p.send(3, partBytesMax); !accepted {
 			t.Fatalf("not accepted: %v", err)

@@ -43,10 +43,10 @@ func isStamp(b []byte) bool { return len(b) == stampBytes && b[0] == 0 }
 func (t *Transport) addStamp(to string, a *raft.AppendEntriesRequest) {
 	*stampOf(a) = nil
 	p := t.pacer.Load()
-	if p == nil || p.Stamp == nil || t.Stamps == nil {
+	if p == nil || p.Stamp == nil {
 		return
 	}
-	if _, accepts := t.Progress(to, a.Term); !accepts && t.Stamps() {
+	if _, accepts := t.Progress(to, a.Term); !accepts {
 		setPrevStamp(a, p.Stamp(a.PrevLogEntry))
 	}
 }

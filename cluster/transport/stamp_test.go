@@ -25,19 +25,15 @@ func TestStampRoundTrip(t *testing.T) {
 	}
 }
 
-func TestStampOnlyUnmatchedFollowerIfSupported(t *testing.T) {
-	supported := false
-	tr := &Transport{Options: Options{Stamps: func() bool { return supported }}}
+func TestStampOnlyUnmatchedFollower(t *testing.T) {
+	tr := &Transport{}
 	tr.SetPacer(&Pacer{Stamp: func(index uint64) time.Time { return time.Unix(int64(index), 0) }})
 	a := sampleAppend()
 	isStamped := func() bool {
 		tr.addStamp("follower", a)
 		return prevStamp(a).Equal(time.Unix(int64(a.PrevLogEntry), 0))
 	}
-	if isStamped() {
-		t.Error("stamped although an older build may be in the cluster")
-	}
-	if supported = true; !isStamped() {
+	if !isStamped() {
 		t.Error("the first request has no stamp")
 	}
 	tr.recordProgress("follower", a, &raft.AppendEntriesResponse{Success: true}, nil)

@@ -96,9 +96,6 @@ type Options struct {
 	// HeartbeatInterval is the interval at which the heartbeats of all groups are sent together; see idle.go. If it is
 	// 0, each request is sent at once.
 	HeartbeatInterval time.Duration
-	// Stamps reports whether all nodes can decode the timestamp in a request (see stamp.go). Nil means that
-	// they cannot.
-	Stamps func() bool
 	// Buffers receives the buffers of requests whose entries are applied. If it is nil, none is reused.
 	Buffers *buffer.Pool
 	// Limits are lowered by tests.

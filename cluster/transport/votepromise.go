@@ -15,8 +15,7 @@ import (
 //
 // A leader has a lease while a majority has accepted requests that it sent within LeaseFraction of the heartbeat
 // timeout (raftgroup.Group.Lease). A voter grants a vote only when PromiseFraction of that timeout has passed
-// since the leader's last request, by which time none of its responses supports the lease. Older builds have
-// longer leases, so the promise lasts for OldPromiseFraction while such builds may be present (ShortLeases).
+// since the leader's last request, by which time none of its responses supports the lease.
 // Every electing majority intersects every majority that supports a lease, so the lease has expired when the
 // next leader starts. There are two exceptions. A leader whose process has exited (crash.Lifelines) needs no
 // lease. A leader that transfers leadership gives up its lease first, and the target of the transfer flags
@@ -31,9 +30,6 @@ type VotePromise struct {
 	// PriorReleased returns the time from which the promises of earlier runs are released, or false if that
 	// is unknown. It may be nil.
 	PriorReleased func(voters []string) (since time.Time, ok bool)
-	// ShortLeases reports whether no leader's lease, in any build, is longer than LeaseFraction. Nil means
-	// unknown.
-	ShortLeases func() bool
 
 	heartbeat       time.Duration
 	logFailureYield time.Duration             // how long this node yields after a log failure or a resignation
@@ -71,8 +67,6 @@ const (
 	// drift.
 	LeaseFraction   = 0.65
 	PromiseFraction = 0.7
-	// OldPromiseFraction is for builds whose leases lasted 0.75 of the heartbeat timeout.
-	OldPromiseFraction = 0.8
 	// transferClaimMax is how long after receiving TimeoutNow a node may flag its vote requests as a
 	// leadership transfer. This time plus the duration of a lease fits into leaseSuspension, during which the
 	// old leader has no lease. The voters may still trust a node that hung and therefore received TimeoutNow
@@ -100,18 +94,13 @@ type nodeEvent struct {
 func NewVotePromise(heartbeat time.Duration, lastRun time.Time, hasExited func(id string) bool) *VotePromise {
 	return &VotePromise{
 		start: time.Now(), eventsStart: elapsed.Now(),
-		PriorUntil: lastRun.Add(FractionOf(heartbeat, OldPromiseFraction)), HasExited: hasExited,
+		PriorUntil: lastRun.Add(FractionOf(heartbeat, PromiseFraction)), HasExited: hasExited,
 		heartbeat: heartbeat, logFailureYield: FractionOf(heartbeat, logFailureFraction),
 	}
 }
 
 // Duration returns how long the promise lasts after the leader's last request.
-func (p *VotePromise) Duration() time.Duration {
-	if p.ShortLeases != nil && p.ShortLeases() {
-		return FractionOf(p.heartbeat, PromiseFraction)
-	}
-	return FractionOf(p.heartbeat, OldPromiseFraction)
-}
+func (p *VotePromise) Duration() time.Duration { return FractionOf(p.heartbeat, PromiseFraction) }
 
 // FractionOf returns the given fraction of d.
 func FractionOf(d time.Duration, fraction float64) time.Duration {

@@ -78,20 +78,12 @@ func TestEarlyRequestCreatesPromise(t *testing.T) {
 	})
 }
 
-// Leaders of older builds have longer leases.
-func TestPromiseLongerWithOlderBuilds(t *testing.T) {
+func TestPromiseOutlastsTheLease(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
-		shortLeases := false
 		p := noPromise()
-		p.ShortLeases = func() bool { return shortLeases }
 		clustertest.Pause(time.Second)
 		p.Observe("leader", &raft.AppendEntriesRequest{Term: 1})
-		const oldLease = 750 * time.Millisecond // with a heartbeat timeout of one second
-		if remaining := p.Remaining("x"); remaining <= oldLease {
-			t.Errorf("an older leader may have a lease for %s, and the promise lasts %s", oldLease, remaining)
-		}
-		shortLeases = true
-		if remaining, lease := p.Remaining("x"), FractionOf(time.Second, LeaseFraction); remaining <= lease || remaining >= oldLease {
+		if remaining, lease := p.Remaining("x"), FractionOf(time.Second, LeaseFraction); remaining <= lease {
 			t.Errorf("leases last %s, and the promise lasts %s", lease, remaining)
 		}
 	})

@@ -13,7 +13,7 @@ import (
 )
 
 // Without a cluster secret there is no TLS, so only TCP's 16-bit checksum would protect replicated entries
-// from faulty network hardware. If both hellos set flagChecksums, all further data is therefore sent in
+// from faulty network hardware. All data after the hellos is therefore sent in
 // records: u16 length, u16 complement of the length, u32 CRC-32C of the payload, payload. A corrupt record
 // closes the connection before any of its data is delivered. Data in flight is resent, as after any lost
 // connection.

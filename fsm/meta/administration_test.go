@@ -228,26 +228,23 @@ func TestPolicyAffectsOnlyMatchingObjects(t *testing.T) {
 	}
 }
 
-// Upgrades depend on Restore reading version 1.
-func TestRestoreVersion1(t *testing.T) {
+// An older snapshot is the newest one without its last tables, and an empty table is one zero byte.
+func TestRestoreEveryVersion(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(durableQueue("q"))
 	current := l.state.AppendTo(nil)
-	const version2Tables = "\x00\x00\x00" // no topic permissions, policies, tracing
-	if string(current[len(current)-len(version2Tables):]) != version2Tables {
-		t.Fatalf("the snapshot ends with % x, want three empty tables", current[len(current)-len(version2Tables):])
-	}
-	old := slices.Clone(current[:len(current)-len(version2Tables)])
-	old[1] = 1
-	s := New()
-	if err := s.Restore(old); err != nil {
-		t.Fatal(err)
-	}
-	if s.Hash() != l.state.Hash() {
-		t.Error("the state restored from version 1 differs from the original")
-	}
-	if err := New().Restore(current[:len(current)-len(version2Tables)]); err == nil {
-		t.Error("Restore accepted a truncated version 2 snapshot")
+
+	for version, missingTables := range map[byte]int{1: 10, 2: 7, 3: 6, 4: 5, 5: 3, 6: 2, 7: 1} {
+		old := slices.Clone(current[:len(current)-missingTables])
+		if err := New().Restore(old); err == nil {
+			t.Errorf("Restore accepted a snapshot that lacks %d tables", missingTables)
+		}
+
+		old[1] = version
+		s := New()
+		if err := s.Restore(old); err != nil || s.Hash() != l.state.Hash() {
+			t.Errorf("the state restored from version %d differs from the original: %v", version, err)
+		}
 	}
 }
 

@@ -29,8 +29,7 @@ type Audit struct {
 // storedAudit is the JSON value of an audit's setting. A log entry has at most one.
 type storedAudit struct {
 	Audit
-	// Elsewhere summarizes the entry's changes in other vhosts, without time and author. Older releases
-	// ignore it.
+	// Elsewhere summarizes the entry's changes in other vhosts, without time and author.
 	Elsewhere []Audit `json:"elsewhere,omitempty"`
 }
 

@@ -22,7 +22,7 @@ func (s *State) clusterInit(op ClusterInit) Result {
 }
 
 // IfUninitialized is a condition that guards the next Count operations. It fails once a ClusterInit has been
-// applied. It needs LevelReplicaCount.
+// applied.
 type IfUninitialized struct{ Count uint64 }
 
 func (IfUninitialized) code() opcode                 { return opIfUninitialized }
@@ -42,22 +42,22 @@ func bootstrapMembersSetting(id mq.GroupID) string {
 	return "bootstrap_members/" + strconv.FormatUint(uint64(id), 10)
 }
 
-// RecordLayout returns the operations that must precede a ClusterInit whose groups the nodes cannot compute for
-// themselves. level is the highest that every initial member supports, and at least LevelReplicaCount.
+// PrepareCluster returns the operations that precede a ClusterInit in its entry. They give the new cluster the trash
+// and its feature level, the highest that every initial member supports. They are guarded, so that a duplicate of the
+// entry neither lowers a level that has risen since, nor resets the retention.
 //
-// All members of a group must bootstrap it with the same configuration, or they could elect two leaders. A
-// retried bootstrap may have chosen another layout, so only the entry whose ClusterInit takes effect records
-// one. The level keeps out older builds, which would ignore the record. It is not merely
-// LevelReplicaCount, which would undo a raise that is committed between v and this entry.
-func (v *View) RecordLayout(layout [][]mq.NodeID, level int) []Op {
-	ops := []Op{SetLevel(max(v.Level(), level))}
+// layout is nil if the nodes can compute the groups' members for themselves. All members of a group must bootstrap it
+// with the same configuration, or they could elect two leaders. A retried bootstrap may have chosen another layout, so
+// only the entry whose ClusterInit takes effect records one.
+func (v *View) PrepareCluster(level int, layout [][]mq.NodeID) []Op {
+	ops := []Op{SetLevel(max(v.Level(), level)), SetTrashRetention(DefaultTrashRetentionMs)}
 	for i, members := range layout {
 		ops = append(ops, SettingPut{Name: bootstrapMembersSetting(mq.GroupID(i + 1)), Value: formatNodeIDs(members)})
 	}
 	return append([]Op{IfUninitialized{Count: uint64(len(ops))}}, ops...)
 }
 
-// BootstrapMembers returns the members that RecordLayout recorded for a group, or nil.
+// BootstrapMembers returns the members that PrepareCluster recorded for a group, or nil.
 func (v *View) BootstrapMembers(id mq.GroupID) []mq.NodeID {
 	s, _ := v.Setting(bootstrapMembersSetting(id))
 	return parseNodeIDs(s)

@@ -102,8 +102,7 @@ func setEditHook[T any](s *State, t *table[*T]) {
 }
 
 // Attribution is an operation that names the user who requested the preceding Count operations. It is needed
-// because one entry may combine the requests of several users. It changes no state, and must not be proposed
-// below LevelLinks.
+// because one entry may combine the requests of several users. It changes no state.
 type Attribution struct {
 	User  string
 	Count uint64

@@ -111,8 +111,7 @@ func (d *decoder) queueID() mq.QueueID             { return mq.QueueID(d.Uint())
 
 // originalValuesKey is the key of an annotation that records a table's values as the client gave them, such as a
 // number given as text. The values themselves are stored normalized, and the annotation never affects the
-// result of an operation. It cannot make replicas diverge, because an older build stores the same bytes as an
-// unknown key.
+// result of an operation.
 const originalValuesKey = "x-warren-as-given"
 
 // WithGiven returns t with an annotation that holds originals, the values in the form that the client sent.

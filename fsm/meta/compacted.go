@@ -8,7 +8,7 @@ import (
 )
 
 // CompactedQueueDeclare creates an internal queue with RoleCompacted, unless it exists. The queue is deleted with its
-// vhost. The operation needs LevelMQTT.
+// vhost.
 type CompactedQueueDeclare struct {
 	VHost, Name string
 	Group       mq.GroupID

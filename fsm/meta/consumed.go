@@ -9,8 +9,7 @@ import (
 )
 
 // An auto-delete queue ends with its last consumer, but one that has never had a consumer stays. A new leader cannot tell
-// the two apart, so a setting marks each durable auto-delete queue that has had a consumer. Older builds store it and
-// ignore it.
+// the two apart, so a setting marks each durable auto-delete queue that has had a consumer.
 //
 // The value is Queue.Redeclared as it was while the consumer ran. A later declaration therefore voids the mark, however
 // late the mark is written. A mark that is missing or void can only keep a queue.

@@ -160,7 +160,7 @@ func (v *View) encodeDefinition(value any) []byte {
 			return nil
 		}
 		encoded := fields.AppendInt(fields.AppendUint(r.appendTo(nil), r.Redeclared), r.PausedMs)
-		if len(r.Former) == 0 { // the form that a standby below LevelQueueChanges reads
+		if len(r.Former) == 0 { // the form of the last release
 			return encoded
 		}
 		return appendFormer(encoded, r.Former)

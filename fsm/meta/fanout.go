@@ -9,7 +9,7 @@ import (
 
 // FanoutDeclare creates a queue with RoleFanout, unless it exists. That is an in-memory queue that takes an exchange's
 // messages to the transient MQTT sessions of one node. It has the name of the exchange, and ends with the exchange or
-// with its owner. The result's Value is a Declared. The operation needs LevelMQTT.
+// with its owner. The result's Value is a Declared.
 type FanoutDeclare struct {
 	VHost, Exchange string
 	Owner           mq.IncarnationID

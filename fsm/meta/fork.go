@@ -17,7 +17,7 @@ const (
 func isForkSetting(name string) bool { return strings.HasPrefix(name, forkPrefix) }
 
 // SaveFork returns the operations that store the record of the current promotion, and delete the oldest one. They
-// need LevelRecovery, may be repeated, and may be proposed one by one.
+// may be repeated, and may be proposed one by one.
 func (v *View) SaveFork(record []byte) (ops []Op) {
 	prefix := fmt.Sprintf("%s%016x/", forkPrefix, v.Site().Fence)
 	for piece := range slices.Chunk(record, forkPieceBytes) {

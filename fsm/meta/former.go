@@ -13,7 +13,7 @@ import (
 // FormerMax is the number of former declarations that a queue can have.
 const FormerMax = 16
 
-// Operations on former declarations. They need LevelQueueChanges, and may be repeated.
+// Operations on former declarations. They may be repeated.
 type (
 	// QueueAccept replaces the former declarations of a queue. Without any, it finishes the queue's changes.
 	QueueAccept struct {

@@ -6,8 +6,7 @@ import (
 )
 
 // A hold keeps the feature level from rising, so that the nodes can return to their previous build. An operator
-// sets it with a command, or in the configuration of any node. It is safe at every level: all builds store a
-// setting that they do not know, and only the leader's decision to raise the level reads this one.
+// sets it with a command, or in the configuration of any node. Only the leader's decision to raise the level reads it.
 
 // LevelHoldSetting is levelHeld after the command that holds the level. After a release, it is the level up to which
 // the nodes' configuration is overridden.
@@ -24,13 +23,13 @@ func ReleaseLevel(level int) Op {
 }
 
 // LevelLimit returns the level up to which the cluster may rise. configured says whether any node's configuration
-// asks for a hold. That does not keep a new cluster at level 1.
+// asks for a hold.
 func (v *View) LevelLimit(configured bool) int {
 	hold, _ := v.Setting(LevelHoldSetting)
 	switch {
 	case hold == levelHeld:
 		return v.Level()
-	case configured && v.Level() > 1:
+	case configured:
 		return max(v.Level(), parseLevel(hold))
 	}
 	return math.MaxInt

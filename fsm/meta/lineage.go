@@ -11,7 +11,7 @@ import (
 // has had a standby or a primary.
 const lineageSetting = "site/lineage"
 
-// NameBranch names the last branch of the lineage, if it needs that. It needs LevelRecovery.
+// NameBranch names the last branch of the lineage, if it needs that.
 type NameBranch struct{ Name uint64 }
 
 func (NameBranch) code() opcode { return opNameBranch }
@@ -22,9 +22,7 @@ func (o NameBranch) appendTo(dst []byte) []byte { return fields.AppendUint(dst, 
 func (v *View) Lineage() lineage.Lineage { return lineageOf(v.settings) }
 
 // NeedsBranchName reports whether NameBranch must be applied before a standby copies the definitions.
-func (v *View) NeedsBranchName() bool {
-	return v.Level() >= LevelRecovery && v.Lineage().NeedsName(v.IsPassive())
-}
+func (v *View) NeedsBranchName() bool { return v.Lineage().NeedsName(v.IsPassive()) }
 
 func lineageOf(settings tree[*Setting]) lineage.Lineage {
 	setting := findRecord(settings, []byte(lineageSetting))

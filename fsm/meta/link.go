@@ -27,7 +27,7 @@ type Link struct {
 // LinkStateBytesMax bounds the state of a link.
 const LinkStateBytesMax = 4 << 10
 
-// Operations on links. They must not be proposed below LevelLinks.
+// Operations on links.
 //
 // Each operation carries the Epoch that it expects the link's record to have. If the epochs differ, it
 // changes nothing, and the result's Value is false. A late or repeated operation therefore cannot undo an
@@ -146,8 +146,7 @@ func (s *State) linkDrop(op LinkDrop) Result {
 	return Result{Value: ok}
 }
 
-// DeletedShovel is the prefix of the state of a shovel whose parameter was removed. It is used from
-// LevelRefusals on.
+// DeletedShovel is the prefix of the state of a shovel whose parameter was removed.
 const DeletedShovel = "-"
 
 // resetLink discards a link's state and raises its epoch, after its parameter was removed. The parameter may
@@ -163,7 +162,7 @@ func (s *State) resetLink(id LinkID) {
 		return
 	}
 	reset := &Link{ID: id, Owner: l.Owner, Epoch: s.nextEpoch()}
-	if id.Kind == "shovel" && l.State != "" && s.level() >= LevelRefusals {
+	if id.Kind == "shovel" && l.State != "" && s.recordsDeletedShovels() {
 		reset.State = DeletedShovel + strings.TrimPrefix(l.State, DeletedShovel)
 	}
 	s.links.put(id.key(), reset)
@@ -207,7 +206,7 @@ func (o LinkFinish) appendTo(dst []byte) []byte {
 	return fields.AppendString(LinkDrop{o.ID, o.Epoch}.appendTo(dst), o.Expected)
 }
 
-// linkOp reads an operation of LevelLinks. It returns nil for an unknown code.
+// linkOp reads an operation on parameters or links. It returns nil for an unknown code.
 func (d *decoder) linkOp(code opcode) Op {
 	switch code {
 	case opParameterSet:

@@ -135,7 +135,7 @@ func TestRecreatedLinkInheritsNoState(t *testing.T) {
 
 func TestDeletedShovelKeepsMarkedState(t *testing.T) {
 	l, _ := newLogWithShovel(t)
-	l.mustApply(SettingPut{Name: LevelSetting, Value: fmt.Sprint(LevelRefusals)})
+	l.mustApply(SetLevel(LevelNewest))
 	for range 2 {
 		l.apply(ParameterClear{"/", "shovel", "s"}, ParameterSet{shovel("1")})
 		if got := l.link().State; got != DeletedShovel+"saved" {
@@ -164,11 +164,11 @@ func TestEpochIncreasesAcrossRecovery(t *testing.T) {
 	}
 }
 
-func TestSnapshotVersionWithLinks(t *testing.T) {
+func TestLinksSurviveSnapshot(t *testing.T) {
 	l, record := newLogWithShovel(t)
 	snapshot, restored := l.state.AppendTo(nil), New()
-	if err := restored.Restore(snapshot); err != nil || snapshot[1] != 5 || !bytes.Equal(restored.AppendTo(nil), snapshot) {
-		t.Fatalf("snapshot version = %d, Restore error = %v; want version 5 and an exact round trip", snapshot[1], err)
+	if err := restored.Restore(snapshot); err != nil || !bytes.Equal(restored.AppendTo(nil), snapshot) {
+		t.Fatalf("Restore error = %v; want an exact round trip", err)
 	}
 	if v := restored.View(); *v.Link(shovelID) != record || *v.Parameter("/", "shovel", "s") != shovel("1") {
 		t.Errorf("restored link = %+v, parameters = %+v; want the originals", v.Link(shovelID), slices.Collect(v.Parameters("")))

@@ -126,8 +126,8 @@ func (v *View) ForgetNode(id mq.NodeID) []Op {
 
 // DropForgotten returns the operations that remove permanently removed nodes from the member list and from
 // all groups. Such a node can reappear in two ways. A GroupSet lists all replicas unconditionally, so one
-// that was decided before the removal and committed after it restores the node's replica. A NodePut from a
-// leader on an older build restores its membership. A removal is never undone, so the returned operations are
+// that was decided before the removal and committed after it restores the node's replica. A NodePut in the
+// log of an older release restores its membership. A removal is never undone, so the returned operations are
 // valid in every later View.
 func (v *View) DropForgotten() (ops []Op) {
 	for _, n := range v.Nodes() {
@@ -246,7 +246,7 @@ func parseNodeIDs(s string) (ids []mq.NodeID) {
 
 // StreamGroupAdd adds a stream group whose initial members are Replicas. It has no effect if the group
 // exists, so any node may propose it at any time: a group never gets two sets of initial members, which could
-// each elect a leader. The result's Value is whether the group is new. It needs LevelStreams.
+// each elect a leader. The result's Value is whether the group is new.
 type StreamGroupAdd Group
 
 func (StreamGroupAdd) code() opcode                 { return opStreamGroupAdd }

@@ -18,7 +18,7 @@ type Parameter struct {
 	User string
 }
 
-// Operations on parameters. They must not be proposed below LevelLinks.
+// Operations on parameters.
 type (
 	// ParameterSet adds or replaces a parameter. The result's Value is true if it was added.
 	ParameterSet struct{ Parameter }
@@ -111,8 +111,7 @@ func (s *State) deleteParameters(vhost string) {
 }
 
 // markParameterUserDeleted renames the User of a deleted user's parameters, so that their links cannot log in as a
-// later user of the same name. Parameters exist only from LevelLinks on, so this cannot make older builds
-// diverge.
+// later user of the same name.
 func (s *State) markParameterUserDeleted(user string) {
 	for _, p := range s.parameters.list(nil) {
 		if p.User == user && user != "" {

@@ -16,8 +16,7 @@ const (
 	HashSHA256 = "rabbit_password_hashing_sha256"
 	HashSHA512 = "rabbit_password_hashing_sha512"
 	HashMD5    = "rabbit_password_hashing_md5" // for users created before RabbitMQ 3.6
-	// HashPBKDF2 is slow, which makes a stolen hash hard to crack. Nodes below LevelPasswords reject logins
-	// that use it.
+	// HashPBKDF2 is slow, which makes a stolen hash hard to crack.
 	HashPBKDF2 = "rabbit_password_hashing_pbkdf2_sha256"
 )
 

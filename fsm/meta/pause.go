@@ -6,7 +6,7 @@ import (
 )
 
 // QueuePause stops or, if Paused is false, resumes the deliveries of a queue. It is idempotent, and the result's
-// Value is whether it changed anything. It needs LevelPause.
+// Value is whether it changed anything.
 //
 // A queue's leader may have an older View. A change that must take effect before it is acknowledged is therefore
 // followed by queue.AppendRequireView in the log of the queue's group.

@@ -173,8 +173,7 @@ func KindOf(args mq.Table) string {
 }
 
 // AppliesToKind reports whether the policy is for a kind of queue, or for ApplyToExchanges. As in RabbitMQ, a
-// policy with a queue-only key does not apply to streams, and vice versa. Stream-only keys are not proposed
-// below LevelStreams.
+// policy with a queue-only key does not apply to streams, and vice versa.
 func (p *Policy) AppliesToKind(kind string) bool {
 	if kind == ApplyToStreams && p.hasQueueOnlyKeys || (kind == ApplyToClassic || kind == ApplyToQuorum) && p.hasStreamOnlyKeys {
 		return false

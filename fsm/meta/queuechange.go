@@ -13,7 +13,7 @@ import (
 
 // QueueChange replaces the arguments of a queue, and keeps its present declaration as a former one. The result's Value is
 // false if the queue no longer has the arguments Was, from which the proposer has derived and validated Args. The
-// operation may therefore arrive twice, or after another change. It needs LevelQueueChanges.
+// operation may therefore arrive twice, or after another change.
 //
 // Nothing else in the metadata depends on the arguments: the type selects the policies, and cannot change. The queue's
 // leader treats the new record like one with another policy.

@@ -10,7 +10,7 @@ import (
 
 func newLogWithChanges(t *testing.T) (*testLog, mq.QueueID) {
 	l := newLog(t)
-	l.mustApply(SetLevel(LevelQueueChanges))
+	l.mustApply(SetLevel(LevelNewest))
 	return l, l.mustApply(durableQueue("q")).Value.(Declared).Queue.ID
 }
 
@@ -77,10 +77,10 @@ func TestFormerDeclarationsSurviveSnapshot(t *testing.T) {
 	}
 }
 
-// An older replica refuses the operation, so this one must too.
+// The log of an older release must replay as it did there.
 func TestQueueStaysTransientBelowTheLevel(t *testing.T) {
 	l := newLog(t)
-	l.mustApply(SetLevel(LevelQueueChanges - 1))
+	l.mustApply(SetLevel(levelMadeDurable - 1))
 
 	if r := l.applyOne(QueueLeave{ID: l.declareTransient("t").ID, To: 1}); r.Err == nil {
 		t.Error("the queue may leave for a Raft group")

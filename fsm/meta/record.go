@@ -179,8 +179,7 @@ func (q *Queue) appendTo(dst []byte) []byte {
 	dst = fields.AppendUint(dst, uint64(q.ID))
 	dst = fields.AppendString(dst, q.VHost)
 	dst = fields.AppendString(dst, q.Name)
-	// The flags for Role, Leaving and Arrived are 0 in older records. Leaving and Arrived add fields that
-	// older builds cannot read, so QueueLeave needs a feature level. No flag is free, so the later roles set two.
+	// The flags for Role, Leaving and Arrived are 0 in older records. No flag is free, so the later roles set two.
 	compacted, fanout := q.Role == RoleCompacted, q.Role == RoleFanout
 	dst = appendFlags(dst, q.Durable, q.Exclusive, q.AutoDelete, q.Role == RoleDelayed || compacted, q.Role == RoleRecentHistory || compacted || fanout, q.Role == RoleDeduplication || fanout, q.Leaving != nil, q.Arrived != 0)
 	dst = appendTable(dst, q.Args)

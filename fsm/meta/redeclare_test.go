@@ -1,13 +1,11 @@
 package meta
 
 import (
-	"strconv"
 	"testing"
 )
 
 func TestRedeclareCancelsPendingDelete(t *testing.T) {
 	l := newLog(t)
-	l.mustApply(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelRedeclare)})
 	id := l.mustApply(durableQueue("q")).Value.(Declared).Queue.ID
 	newDeleteOp := func() Op { return Certify(l.state.View()).DeleteOp(l.state.View().QueueByID(id)) }
 	for range 2 { // the first deletion has Redeclared 0, and so uses the older opcode

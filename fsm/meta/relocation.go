@@ -13,12 +13,12 @@ import (
 // an attempt, which gives it a number, and then its outcome. The first outcome to be logged wins. The two
 // groups therefore agree on the queue's location without knowing each other's state.
 //
-// From LevelEvacuation on, a transient queue that is not exclusive can be relocated to the in-memory group of
+// A transient queue that is not exclusive can be relocated to the in-memory group of
 // another incarnation, which becomes its Owner. Group and Owner change in one step, and only while that
 // incarnation is live. The queue is therefore always in the group of a live incarnation, and is deleted when
-// that one ends. Older builds refuse the QueueLeave, and so does this one below the level.
+// that one ends.
 //
-// From LevelQueueChanges on, such a queue can also be relocated to a Raft group. The same step makes it durable, so no View
+// Such a queue can also be relocated to a Raft group. The same step makes it durable, so no View
 // has a durable queue whose messages are only in memory, and it keeps the transient declaration as a former one.
 
 // Leaving describes a queue's pending relocation: the target group and the number of the attempt.
@@ -82,7 +82,7 @@ func (v *View) HasPendingRelocation() bool {
 const (
 	// spreadSetting identifies the latest operator request to spread queues over groups.
 	spreadSetting = "spread_queues"
-	// spreadPendingSetting exists until that request is complete. Older builds neither set nor read it.
+	// spreadPendingSetting exists until that request is complete.
 	spreadPendingSetting = "spread_queues_pending"
 )
 
@@ -112,7 +112,7 @@ func (s *State) queueLeave(op QueueLeave) Result {
 	switch {
 	case q == nil:
 		return errResult(mq.Errorf(mq.NotFound, "queue was deleted"))
-	case q.Owner != 0 && (q.Exclusive || s.level() < LevelEvacuation) || q.Role != ClientQueue:
+	case q.Owner != 0 && (q.Exclusive || !s.relocatesTransientQueues()) || q.Role != ClientQueue:
 		return errResult(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' is not replicated: only durable queues belong to a group", q.Name, q.VHost))
 	case q.IsStream():
 		return errResult(q.StreamUnsupportedError(mq.PreconditionFailed, "moving to another group"))
@@ -138,7 +138,7 @@ func (s *State) checkDestination(q *Queue, to mq.GroupID) *mq.Error {
 	switch incarnation, local := to.Local(); {
 	case local && owner != 0:
 		owner = incarnation
-	case !local && s.level() >= LevelQueueChanges:
+	case !local && s.makesQueuesDurable():
 		owner = 0
 	}
 	return s.checkPlacement(to, owner, false)
@@ -197,24 +197,17 @@ type (
 	QueueDeleteIf struct {
 		Expected
 		ExpiresMs  int64
-		Redeclared uint64 // see Queue.Redeclared; 0 below LevelRedeclare
+		Redeclared uint64 // see Queue.Redeclared
 	}
 )
 
-// LeaveOp returns the operation that begins relocating q, a queue of this View. Below LevelExpectations the
-// operation cannot name the source group, so the proposer must check Queue.Group after it is applied.
+// LeaveOp returns the operation that begins relocating q, a queue of this View.
 func (c Current) LeaveOp(q *Queue, to mq.GroupID) Op {
-	if c.view.Level() < LevelExpectations {
-		return QueueLeave{ID: q.ID, To: to}
-	}
 	return QueueLeaveIf{q.location(), to}
 }
 
 // DeleteOp returns the operation with which a group's leader deletes q, a queue of this View.
 func (c Current) DeleteOp(q *Queue) Op {
-	if c.view.Level() < LevelExpectations {
-		return QueueDelete{IfID: q.ID}
-	}
 	return QueueDeleteIf{q.location(), q.expiresMs(), q.Redeclared}
 }
 

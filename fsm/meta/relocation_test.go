@@ -3,7 +3,6 @@ package meta
 import (
 	"bytes"
 	"slices"
-	"strconv"
 	"testing"
 
 	"warren/mq"
@@ -98,7 +97,6 @@ func TestConditionalOpsCheckExpectedState(t *testing.T) {
 		"policy cleared": {func(l *testLog, _ mq.QueueID) { l.mustApply(PolicyClear{VHost: "/", Name: "p"}) }, true, false},
 	} {
 		l := newLog(t)
-		l.mustApply(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelExpectations)})
 		l.mustApply(expiresPolicy)
 		q := l.mustApply(durableQueue("q")).Value.(Declared).Queue
 		decisionView := Certify(l.state.View())
@@ -114,16 +112,6 @@ func TestConditionalOpsCheckExpectedState(t *testing.T) {
 	}
 }
 
-func TestUnconditionalOpsBelowLevelExpectations(t *testing.T) {
-	l := newLog(t)
-	l.mustApply(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelExpectations - 1)})
-	q := l.mustApply(durableQueue("q")).Value.(Declared).Queue
-	c := Certify(l.state.View())
-	if leave, del := c.LeaveOp(q, 2), c.DeleteOp(q); leave != (QueueLeave{ID: q.ID, To: 2}) || del != (QueueDelete{IfID: q.ID}) {
-		t.Errorf("got %T and %T, want QueueLeave and QueueDelete", leave, del)
-	}
-}
-
 func TestTransientQueueRelocation(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(NodePut{ID: "n3", Name: "n3"})
@@ -132,9 +120,9 @@ func TestTransientQueueRelocation(t *testing.T) {
 	id := declare(QueueDeclare{VHost: "/", Name: "q", Owner: first, Group: mq.LocalGroup(first)})
 	queue := func() *Queue { return l.state.View().QueueByID(id) }
 	if l.applyOne(QueueLeave{id, mq.LocalGroup(second)}).Err == nil {
-		t.Error("a transient queue began to move below LevelEvacuation")
+		t.Error("a transient queue began to move in the log of an older release")
 	}
-	l.mustApply(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelEvacuation)})
+	l.mustApply(SetLevel(levelEvacuation))
 	for _, op := range []QueueLeave{
 		{id, 1}, {id, mq.LocalGroup(third + 100)},
 		{declare(exclusiveQueue("exclusive", first, 1)), mq.LocalGroup(second)},

@@ -32,10 +32,9 @@ func ParseReplicaCount(text string) (int, error) {
 // group.
 func SetReplicaCount(n int) Op { return SettingPut{Name: replicaCountSetting, Value: strconv.Itoa(n)} }
 
-// ReplicaCount returns the number of replicas that each queue group and stream group should have. The
-// setting takes effect at LevelReplicaCount.
+// ReplicaCount returns the number of replicas that each queue group and stream group should have.
 func (v *View) ReplicaCount() int {
-	if s, ok := v.Setting(replicaCountSetting); ok && v.Level() >= LevelReplicaCount {
+	if s, ok := v.Setting(replicaCountSetting); ok {
 		if n, err := ParseReplicaCount(s); err == nil {
 			return n
 		}

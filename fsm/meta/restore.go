@@ -11,7 +11,7 @@ import (
 )
 
 // After a stop of all nodes, the disks may have been restored from different instants. This file has the records
-// with which broker/metadata/restart checks that. Its operations need LevelRecovery.
+// with which broker/metadata/restart checks that.
 const (
 	skipsSetting    = "restore/skips"
 	mismatchSetting = "restore/mismatch"

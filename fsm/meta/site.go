@@ -107,7 +107,7 @@ func (v *View) MissingGroups() (ids []mq.GroupID) {
 	return ids
 }
 
-// Both operations need LevelStandby. They have no effect unless the Site has their Revision, so a late or
+// Both operations have no effect unless the Site has their Revision, so a late or
 // repeated one is harmless. The result's Value is whether it had.
 type (
 	// SiteStage keeps one piece of the output of DefinitionChanges until the next SiteChange.

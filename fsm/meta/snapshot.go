@@ -23,20 +23,11 @@ import (
 //	since version 7: the trash
 //	since version 8: former declarations
 //
-// Each table is a uvarint count followed by its records in key order. Tables that a version lacks are
-// restored as empty. Versions from 3 on are written only if their tables have records. Such records need a
-// feature level, so every member can read every snapshot during an upgrade.
+// Each table is a uvarint count followed by its records in key order. Only the newest version is written. Tables
+// that an older one lacks are restored as empty.
 const (
-	snapshotMagic               = 0xB5
-	snapshotVersion             = 2
-	snapshotVersionOldPasswords = 3
-	snapshotVersionRedeclared   = 4
-	snapshotVersionLinks        = 5
-	snapshotVersionPaused       = 6
-	snapshotVersionTrash        = 7
-	snapshotVersionFormer       = 8
-	snapshotVersionMax          = snapshotVersionFormer
-	snapshotVersionMin          = 1
+	snapshotMagic   = 0xB5
+	snapshotVersion = 8
 )
 
 // record is an element of a snapshot table.
@@ -59,23 +50,7 @@ func (v *View) WriteTo(w io.Writer) (written int64, _ error) {
 
 // encode appends a snapshot. After each record it calls emit, which returns the bytes that it has not consumed.
 func (v *View) encode(dst []byte, emit func([]byte) []byte) []byte {
-	version, redeclared, paused := byte(snapshotVersion), v.redeclaredQueues(), v.pausedQueues()
-	changing := v.changingQueues()
-	switch {
-	case len(changing) > 0:
-		version = snapshotVersionFormer
-	case v.TrashLen() > 0:
-		version = snapshotVersionTrash
-	case len(paused) > 0:
-		version = snapshotVersionPaused
-	case v.HasLinks():
-		version = snapshotVersionLinks
-	case len(redeclared) > 0:
-		version = snapshotVersionRedeclared
-	case sizeOf(&v.oldPasswords) > 0:
-		version = snapshotVersionOldPasswords
-	}
-	dst = append(dst, snapshotMagic, version)
+	dst = append(dst, snapshotMagic, snapshotVersion)
 	dst = fields.AppendUint(dst, v.index)
 	dst = binary.AppendVarint(dst, v.nowMs)
 	dst = fields.AppendString(dst, v.clusterID)
@@ -93,27 +68,19 @@ func (v *View) encode(dst []byte, emit func([]byte) []byte) []byte {
 	dst = appendRecords(dst, emit, v.topicPermissions)
 	dst = appendRecords(dst, emit, v.policies)
 	dst = appendRecords(dst, emit, v.tracing)
-	if version >= snapshotVersionOldPasswords {
-		dst = appendRecords(dst, emit, v.oldPasswords)
-	}
-	if version >= snapshotVersionRedeclared {
-		dst = fields.AppendUint(dst, uint64(len(redeclared)))
-		for _, q := range redeclared {
-			dst = fields.AppendUint(fields.AppendUint(dst, uint64(q.ID)), q.Redeclared)
-		}
-	}
-	if version >= snapshotVersionLinks {
-		dst = appendRecords(dst, emit, v.parameters)
-		dst = appendRecords(dst, emit, v.links)
-	}
-	if version >= snapshotVersionPaused {
-		dst = appendPaused(dst, paused)
-	}
-	if version >= snapshotVersionTrash {
-		dst = appendRecords(dst, emit, v.trash)
-	}
-	if version >= snapshotVersionFormer {
-		dst = appendChanging(dst, emit, changing)
+	dst = appendRecords(dst, emit, v.oldPasswords)
+	dst = appendRedeclared(dst, v.redeclaredQueues())
+	dst = appendRecords(dst, emit, v.parameters)
+	dst = appendRecords(dst, emit, v.links)
+	dst = appendPaused(dst, v.pausedQueues())
+	dst = appendRecords(dst, emit, v.trash)
+	return appendChanging(dst, emit, v.changingQueues())
+}
+
+func appendRedeclared(dst []byte, queues []*Queue) []byte {
+	dst = fields.AppendUint(dst, uint64(len(queues)))
+	for _, q := range queues {
+		dst = fields.AppendUint(fields.AppendUint(dst, uint64(q.ID)), q.Redeclared)
 	}
 	return dst
 }
@@ -129,7 +96,7 @@ func (v *View) redeclaredQueues() (queues []*Queue) {
 	return queues
 }
 
-// restoreRedeclared reads the table of Queue.Redeclared values, which was added in version 4.
+// restoreRedeclared reads the table of Queue.Redeclared values.
 func (s *State) restoreRedeclared(d *decoder) {
 	for range d.Count() {
 		q, index := s.queueByID(d.queueID()), d.Uint()
@@ -142,8 +109,6 @@ func (s *State) restoreRedeclared(d *decoder) {
 }
 
 // DigestVersion identifies the definition of Hash. Hashes of different versions must not be compared.
-// Snapshot versions from 3 on did not raise it, because their records cannot exist while an older build is a
-// member.
 const DigestVersion = snapshotVersion
 
 // Hash returns a checksum of the view, for comparing nodes.
@@ -161,7 +126,7 @@ func (s *State) Hash() uint64 { return s.View().Hash() }
 func (s *State) Restore(b []byte) error {
 	d := decoder{fields.Read(b)}
 	magic, version := d.Byte(), d.Byte()
-	if magic != snapshotMagic || version < snapshotVersionMin || version > snapshotVersionMax {
+	if magic != snapshotMagic || version < 1 || version > snapshotVersion {
 		return fmt.Errorf("metadata snapshot begins with %#x, version %d", magic, version)
 	}
 	restored := New()
@@ -188,27 +153,8 @@ func (s *State) Restore(b []byte) error {
 	})
 	restoreRecords(&d, (*decoder).group, func(g *Group) { restored.groups.put(numberKey(uint64(g.ID)), g) })
 	restoreRecords(&d, (*decoder).setting, func(x *Setting) { restored.settings.put([]byte(x.Name), x) })
-	if version >= 2 {
-		restored.restoreVersion2Tables(&d)
-	}
-	if version >= snapshotVersionOldPasswords {
-		restoreRecords(&d, (*decoder).oldPassword, func(p *OldPassword) { restored.oldPasswords.put([]byte(p.User), p) })
-	}
-	if version >= snapshotVersionRedeclared {
-		restored.restoreRedeclared(&d)
-	}
-	if version >= snapshotVersionLinks {
-		restoreRecords(&d, (*decoder).parameter, func(p *Parameter) { restored.parameters.put(p.key(), p) })
-		restoreRecords(&d, (*decoder).link, func(l *Link) { restored.links.put(l.ID.key(), l) })
-	}
-	if version >= snapshotVersionPaused {
-		restored.restorePaused(&d)
-	}
-	if version >= snapshotVersionTrash {
-		restoreRecords(&d, (*decoder).trashEntry, restored.putTrash)
-	}
-	if version >= snapshotVersionFormer {
-		restored.restoreChanging(&d)
+	for _, restoreTables := range tablesSinceVersion2[:version-1] {
+		restoreTables(restored, &d)
 	}
 	if d.Done() != nil {
 		return fmt.Errorf("metadata snapshot of %d bytes is malformed", len(b))
@@ -216,6 +162,28 @@ func (s *State) Restore(b []byte) error {
 	*s = *restored
 	return nil
 }
+
+// tablesSinceVersion2 has the reader of the tables that each version has added.
+var tablesSinceVersion2 = [snapshotVersion - 1]func(*State, *decoder){
+	(*State).restoreVersion2Tables,
+	(*State).restoreOldPasswords,
+	(*State).restoreRedeclared,
+	(*State).restoreLinks,
+	(*State).restorePaused,
+	(*State).restoreTrash,
+	(*State).restoreChanging,
+}
+
+func (s *State) restoreOldPasswords(d *decoder) {
+	restoreRecords(d, (*decoder).oldPassword, func(p *OldPassword) { s.oldPasswords.put([]byte(p.User), p) })
+}
+
+func (s *State) restoreLinks(d *decoder) {
+	restoreRecords(d, (*decoder).parameter, func(p *Parameter) { s.parameters.put(p.key(), p) })
+	restoreRecords(d, (*decoder).link, func(l *Link) { s.links.put(l.ID.key(), l) })
+}
+
+func (s *State) restoreTrash(d *decoder) { restoreRecords(d, (*decoder).trashEntry, s.putTrash) }
 
 // restoreVersion2Tables reads the tables of version 2, and recomputes the effective policies.
 func (s *State) restoreVersion2Tables(d *decoder) {

@@ -7,7 +7,7 @@ import (
 )
 
 // condition is an operation that guards a number of following operations. If it fails, they are skipped and
-// get its result. It needs LevelFreeNames.
+// get its result.
 type condition interface{ guardedCount() uint64 }
 
 // IfNamesFree is a condition that guards the next Count operations. It fails if the exchange or one of the
@@ -144,8 +144,7 @@ func (s *State) queueDeclare(op QueueDeclare, id mq.QueueID) Result {
 }
 
 // checkPlacement verifies that a new queue's location exists: a live incarnation, or a group of the right
-// kind (queues or streams). Older builds do not check the kind, but cannot diverge, because no node proposes
-// a stream or a stream group below LevelStreams.
+// kind (queues or streams).
 func (s *State) checkPlacement(g mq.GroupID, owner mq.IncarnationID, stream bool) *mq.Error {
 	switch {
 	case g.Streams() && !stream:

@@ -16,26 +16,18 @@ import (
 // the deletion, and is never created again.
 //
 // A policy or a QueueChange that tightens the limits of queues also leaves an entry, by which their leaders keep what they drop for it.
-// A purge leaves none: its messages describe themselves; see queue.TrashedSet. Entries need LevelTrash.
+// A purge leaves none: its messages describe themselves; see queue.TrashedSet.
 
 // DefaultTrashRetentionMs is how long a new cluster keeps what is removed: a day.
 const DefaultTrashRetentionMs = 24 * 60 * 60 * 1000
 
-const (
-	// TrashRetentionSetting holds the retention in milliseconds. A cluster without it has no trash.
-	TrashRetentionSetting = "trash_retention"
-	// newClusterSetting makes a cluster turn the trash on when it reaches LevelTrash. It is not the retention itself,
-	// because a standby of an older build would refuse to copy that.
-	newClusterSetting = "trash_wanted"
-)
+// TrashRetentionSetting holds the retention in milliseconds. A cluster without it has no trash.
+const TrashRetentionSetting = "trash_retention"
 
 // SetTrashRetention returns the operation that sets the retention. With 0, nothing is kept.
 func SetTrashRetention(ms int64) SettingPut {
 	return SettingPut{Name: TrashRetentionSetting, Value: strconv.FormatInt(ms, 10)}
 }
-
-// WantTrash returns the operation with which a new cluster gets the default retention. Builds of all levels can apply it.
-func WantTrash() Op { return SettingPut{Name: newClusterSetting, Value: "1"} }
 
 // TrashRetentionMs returns how long removed messages and objects are kept. It is 0 if the trash is off.
 func (v *View) TrashRetentionMs() int64 { return trashRetentionMs(v.settings) }
@@ -48,22 +40,6 @@ func trashRetentionMs(settings tree[*Setting]) int64 {
 
 	ms, _ := strconv.ParseInt(setting.Value, 10, 64)
 	return max(0, ms)
-}
-
-// startTrashIfWanted follows each change of a setting.
-func (s *State) startTrashIfWanted(changed string) {
-	if changed != LevelSetting && changed != newClusterSetting {
-		return
-	}
-	if _, wanted := s.settings.get([]byte(newClusterSetting)); !wanted || s.level() < LevelTrash {
-		return
-	}
-
-	s.settings.delete([]byte(newClusterSetting))
-	_, isSet := s.settings.get([]byte(TrashRetentionSetting))
-	if !isSet && s.site().Role == SitePrimary { // a standby has the retention of its primary
-		s.settingPut(SetTrashRetention(DefaultTrashRetentionMs))
-	}
 }
 
 // TrashKind says what an entry of the trash is about. The values are stored in snapshots.

@@ -10,7 +10,7 @@ import (
 
 func newLogWithTrash(t *testing.T) *testLog {
 	l := newLog(t)
-	l.apply(WantTrash(), SetLevel(LevelTrash))
+	l.apply(SetTrashRetention(DefaultTrashRetentionMs))
 	return l
 }
 
@@ -25,24 +25,6 @@ func TestTrashOpsRoundTrip(t *testing.T) {
 	ops := []Op{Unrecoverable{1}, TrashClaim{2, true, 3}, TrashUndo{4, "to"}, TrashStop{7}, TrashAddBindings{8, []Binding{{VHost: "v", Source: "x", Destination: "q"}}}, TrashErase{5, true, false}, TrashAmend{6, "ann", true}}
 	if got, err := ParseOps(AppendOps(nil, ops...)); err != nil || !reflect.DeepEqual(got, ops) {
 		t.Errorf("got %v, %v, want %v", got, err, ops)
-	}
-}
-
-func TestNewClusterGetsTheTrashOnlyAtItsLevel(t *testing.T) {
-	l := newLog(t)
-	l.apply(WantTrash(), SetLevel(LevelTrash-1))
-	if l.trashQueue("q") != nil || len(DefinitionChanges(newLog(t).state.View(), l.state.View())) > 0 {
-		t.Fatal("the state has something that an older node or standby cannot read")
-	}
-
-	l.apply(SetLevel(LevelTrash))
-	if ms := l.state.View().TrashRetentionMs(); ms != DefaultTrashRetentionMs {
-		t.Errorf("the retention is %d", ms)
-	}
-
-	l.apply(SetTrashRetention(0), WantTrash()) // the entry of a bootstrap can be repeated
-	if ms := l.state.View().TrashRetentionMs(); ms != 0 {
-		t.Errorf("the retention is %d again", ms)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-// Operations on the entries of the trash. They need LevelTrash, and may be repeated.
+// Operations on the entries of the trash. They may be repeated.
 //
 // An undo is a TrashClaim, the entry's Definitions, and a TrashUndo. Those of a large vhost take several log entries,
 // each with its own claim. Until the TrashUndo, the entry has all that is not back, so an interrupted undo can be repeated.

@@ -15,8 +15,7 @@ import (
 // policyEntriesMax is how many entries of policies a vhost has. The leaders need one only until its queues comply.
 const policyEntriesMax = 64
 
-// Unrecoverable is an operation that keeps what the preceding Count operations remove out of the trash. It needs
-// LevelTrash.
+// Unrecoverable is an operation that keeps what the preceding Count operations remove out of the trash.
 type Unrecoverable struct{ Count uint64 }
 
 func (Unrecoverable) code() opcode { return opUnrecoverable }

@@ -15,7 +15,7 @@ import (
 // it takes both the deletion and the lack of an entry from the same one; see View.KeepsStream.
 
 // TrashRestoreStreams is an operation that restores the streams of an entry of the trash, and takes them out of it. It
-// leaves out those whose names are taken, and those that an undo is appending to another stream. It needs LevelTrash.
+// leaves out those whose names are taken, and those that an undo is appending to another stream.
 type TrashRestoreStreams struct{ ID mq.TrashID }
 
 func (TrashRestoreStreams) code() opcode { return opTrashStreams }

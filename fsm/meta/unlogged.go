@@ -18,7 +18,7 @@ import (
 // A reservation also records the exchanges that are deleted while it lasts. A change that names one of them is
 // void, so it never attaches to a later exchange or vhost of the same name.
 //
-// Both are stored as settings, so the snapshot format is unchanged. The operations need LevelUnlogged.
+// Both are stored as settings, so the snapshot format is unchanged.
 const (
 	reservationPrefix     = "reservation/"
 	deletedExchangePrefix = "deleted_in_reservation/"

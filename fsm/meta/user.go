@@ -49,8 +49,8 @@ func (s *State) updateUser(name string, change func(*User)) Result {
 // userAbsentPrefix is the prefix of the settings that distinguish a user from a deleted user of the same
 // name; the User record has no field for that. A request that creates a user also stores, in such a setting,
 // a metadata index at which the name was unused. That value is true even if the creation fails, so an
-// existing user is never mistaken for a recreated one. Builds of every level can store settings, but a user
-// that an older build created has no such setting.
+// existing user is never mistaken for a recreated one. A user that an older release created has no such
+// setting.
 const userAbsentPrefix = "user-absent:"
 
 // UserAbsentSetting returns the name of a user's userAbsentPrefix setting. The user name is hashed to limit the
@@ -93,9 +93,6 @@ func NoVHost(name string) *mq.Error {
 
 // OldPassword is a second valid password, which lets clients switch to the current one gradually. It is
 // removed when the current password changes or the user is deleted.
-//
-// No OldPassword is created below LevelPasswords, so older logs replay unchanged and older builds never have
-// to read one.
 type OldPassword struct {
 	User string
 	Password

@@ -93,24 +93,16 @@ func TestPruneOldPasswords(t *testing.T) {
 	}
 }
 
-// Members that are not upgraded yet must be able to read the snapshots of the others.
-func TestSnapshotVersionWithOldPasswords(t *testing.T) {
+func TestOldPasswordsSurviveSnapshot(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(UserAdd{Name: "bob", PasswordHash: "a"})
-	if v := l.state.AppendTo(nil)[1]; v != 2 {
-		t.Errorf("snapshot version without old passwords = %d, want 2", v)
-	}
 	l.mustApply(PasswordRotate{Name: "bob", PasswordHash: "b", UntilMs: 100})
 	b := l.state.AppendTo(nil)
 	restored := New()
-	if err := restored.Restore(b); err != nil || b[1] != 3 || !bytes.Equal(restored.AppendTo(nil), b) {
-		t.Errorf("version %d does not round-trip: %v", b[1], err)
+	if err := restored.Restore(b); err != nil || !bytes.Equal(restored.AppendTo(nil), b) {
+		t.Errorf("the snapshot does not round-trip: %v", err)
 	}
 	if p := restored.View().OldPassword("bob", 99); p == nil || *p != (OldPassword{"bob", Password{Hash: "a"}, 100}) {
 		t.Errorf("restored old password = %+v, want hash a, valid until 100", p)
-	}
-	l.mustApply(OldPasswordPut{OldPassword{User: "bob"}})
-	if v := l.state.AppendTo(nil)[1]; v != 2 {
-		t.Errorf("snapshot version after removing the old password = %d, want 2", v)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"warren/cluster/member"
 	"warren/cluster/placement"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -49,8 +48,8 @@ func (r *Replicas) computedLayout(count int) [][]string {
 // InitialLayout returns the replicas of each group of a new cluster, and the operations that must precede its
 // ClusterInit. A replicaCount of 0 selects the default for the number of initial members.
 //
-// The groups have all their replicas, in the right zones, from the start. If gossip does not confirm that every
-// initial member supports that, they start with the computed layout, and the Placer corrects it.
+// The groups have all their replicas, in the right zones, from the start. If gossip does not show every
+// initial member, they start with the computed layout, and the Placer corrects it.
 func (r *Replicas) InitialLayout(c meta.Current, groupCount, replicaCount int) (layout [][]mq.NodeID, ops []meta.Op) {
 	if replicaCount == 0 && len(r.formation.InitialMembers) >= meta.LargeReplicaCount {
 		replicaCount = meta.LargeReplicaCount
@@ -58,26 +57,31 @@ func (r *Replicas) InitialLayout(c meta.Current, groupCount, replicaCount int) (
 	if replicaCount = cmp.Or(replicaCount, meta.DefaultReplicaCount); replicaCount != meta.DefaultReplicaCount {
 		ops = append(ops, meta.SetReplicaCount(replicaCount))
 	}
+
 	var nodes []placement.Node
 	level := meta.LevelNewest
 	for _, m := range r.cluster.Members() {
-		if r.supportsRecordedLayout(m) {
-			nodes = append(nodes, placement.Node{ID: m.ID, Zone: m.Zone, Alive: true})
-			level = min(level, m.Level)
-			if m.Zone != "" {
-				ops = append(ops, meta.SetZone(mq.NodeID(m.ID), m.Zone))
-			}
+		if !slices.Contains(r.formation.InitialMembers, m.ID) {
+			continue
+		}
+		nodes = append(nodes, placement.Node{ID: m.ID, Zone: m.Zone, Alive: true})
+		level = min(level, m.Level)
+		if m.Zone != "" {
+			ops = append(ops, meta.SetZone(mq.NodeID(m.ID), m.Zone))
 		}
 	}
-	if len(ops) == 0 || len(nodes) < len(r.formation.InitialMembers) {
-		return toNodeIDs(r.computedLayout(groupCount)), ops
+
+	// A member that gossip does not show may run the last release.
+	knowsAll := len(nodes) == len(r.formation.InitialMembers)
+	if !knowsAll || level < meta.LevelOldest {
+		level = meta.LevelOldest
+	}
+
+	if len(ops) == 0 || !knowsAll {
+		return toNodeIDs(r.computedLayout(groupCount)), append(c.View().PrepareCluster(level, nil), ops...)
 	}
 	layout = toNodeIDs(placement.Layout(nodes, groupCount, replicaCount))
-	return layout, append(c.View().RecordLayout(layout, level), ops...)
-}
-
-func (r *Replicas) supportsRecordedLayout(m member.Member) bool {
-	return m.Level >= meta.LevelReplicaCount && slices.Contains(r.formation.InitialMembers, m.ID)
+	return layout, append(c.View().PrepareCluster(level, layout), ops...)
 }
 
 func toNodeIDs(layout [][]string) (out [][]mq.NodeID) {

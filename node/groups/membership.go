@@ -1,7 +1,6 @@
 package groups
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -53,7 +52,7 @@ func (ms *Members) Admit(ctx context.Context, joiner member.Joiner) error {
 	if err != nil {
 		return err
 	}
-	if err := meta.CheckLevel(c.View().Level(), cmp.Or(joiner.Level, meta.LevelUnreported)); err != nil {
+	if err := meta.CheckLevel(c.View().Level(), joiner.Level); err != nil {
 		return &member.Refusal{Why: err.Error()}
 	}
 	servers, index, err := group.Servers()

@@ -59,7 +59,7 @@ func (p *Placer) Place(ctx context.Context, cfg PlacementConfig) error {
 				replacements = append(replacements, m)
 			}
 		}
-		if len(additions) > 0 || v.Level() < meta.LevelPlacement { // older builds do not delete the replicas that they lose
+		if len(additions) > 0 {
 			return p.groupSetOps(additions...), nil
 		}
 		allowed, err := p.allowedRemovals(ctx, v, removals)
@@ -200,7 +200,7 @@ const (
 // therefore also records when all initial members have bootstrapped.
 func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg PlacementConfig) []meta.Op {
 	nodes := p.placementNodes(v)
-	if !mayAddGroups(v, nodes) {
+	if !mayAddGroups(nodes) {
 		return nil
 	}
 	for _, g := range v.Groups() {
@@ -229,8 +229,8 @@ func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg PlacementCon
 	return append(meta.AddGroup(lastID+1, initialMembers), fillGroupOps(v, lastID+1)...)
 }
 
-func mayAddGroups(v *meta.View, nodes []placement.Node) bool {
-	return v.Level() >= meta.LevelPlacement && !slices.ContainsFunc(nodes, func(n placement.Node) bool { return !n.Alive || n.Cordoned })
+func mayAddGroups(nodes []placement.Node) bool {
+	return !slices.ContainsFunc(nodes, func(n placement.Node) bool { return !n.Alive || n.Cordoned })
 }
 
 func hasEnoughGroups(v *meta.View, cfg PlacementConfig, nodeCount int) bool {
@@ -243,7 +243,7 @@ func (p *Placer) IsSettled(cfg PlacementConfig) bool {
 	nodes := p.placementNodes(v)
 	changesReplicas := func(m placement.Move) bool { return m.Kind != placement.Transfer }
 	return !slices.ContainsFunc(placement.Plan(nodes, p.placementGroups(v), v.ReplicaCount()), changesReplicas) &&
-		(hasEnoughGroups(v, cfg, len(nodes)) || !mayAddGroups(v, nodes))
+		(hasEnoughGroups(v, cfg, len(nodes)) || !mayAddGroups(nodes))
 }
 
 // BlockingNodes returns the nodes that a leaving node must wait for, because they are down or in maintenance

@@ -75,7 +75,7 @@ func (s *Spreader) startNextMove(ctx context.Context, c meta.Current) []meta.Op 
 	v := c.View()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.moveInProgress || time.Now().Before(s.nextMoveAt) || v.Level() < meta.LevelRelocation || !s.allNodesAvailable() {
+	if s.moveInProgress || time.Now().Before(s.nextMoveAt) || !s.allNodesAvailable() {
 		return nil
 	}
 	if requestID := v.SpreadRequestID(); requestID != s.lastRequest { // older builds do not mark their request as pending
@@ -144,12 +144,12 @@ func (s *Spreader) startMoveLocked(ctx context.Context, q *meta.Queue, to mq.Gro
 }
 
 // fillGroupOps returns the request that gives a new group its part of the queues, if there are enough. It is the
-// request of an operator's rebalance, so builds that can move queues apply it alike, and it outlives this leader.
+// request of an operator's rebalance, so it outlives this leader.
 func fillGroupOps(v *meta.View, added mq.GroupID) []meta.Op {
 	count := countQueues(v, allQueues)
 	count[uint64(added)] = 0
 	_, _, isLarge := placement.Imbalance(count)
-	if !isLarge || v.Level() < meta.LevelRelocation || v.IsPassive() {
+	if !isLarge || v.IsPassive() {
 		return nil
 	}
 	return v.RequestSpread()

@@ -111,7 +111,7 @@ func (s *Startup) isLastResort(ctx context.Context) bool {
 	defer cancel()
 	started := filterParallel(s.cluster.Peers(), func(id string) bool {
 		hasStarted, err := startedCall.Send(ctx, s.cluster, id, struct{}{})
-		return hasStarted || peers.IsUnknown(err) // an older build has no such condition
+		return err == nil && hasStarted
 	})
 	return len(started) == 0
 }

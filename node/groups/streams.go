@@ -11,7 +11,7 @@ import (
 )
 
 // AddStreamGroups creates the cluster's first stream groups, even while nodes are down. Several nodes may
-// call it concurrently; see meta.StreamGroupAdd. The cluster must be at meta.LevelStreams.
+// call it concurrently; see meta.StreamGroupAdd.
 func (p *Placer) AddStreamGroups(ctx context.Context) error {
 	c, err := p.broker.Current(ctx)
 	if err != nil {

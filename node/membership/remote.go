@@ -54,7 +54,7 @@ func RemoteTransport(addr string, secret []byte) client.Transport {
 		}
 		switch {
 		case peers.IsUnknown(err):
-			return api.Reply{}, client.Fail(api.ExitUnavailable, "the node at %s is restarting, or too old to take commands from another machine", addr)
+			return api.Reply{}, client.Fail(api.ExitUnavailable, "the node at %s is restarting, or runs an older version", addr)
 		case err != nil:
 			return api.Reply{}, client.Fail(api.ExitUnavailable, "cannot reach the cluster port %s: %v", addr, err)
 		case response.Error != "" && path == "/readyz":

@@ -34,8 +34,6 @@ func (m *Manager) SetReplicaCount(ctx context.Context, count int) error {
 func (m *Manager) checkReplicaCount(v *meta.View, count int) error {
 	switch nodes := len(v.Nodes()); {
 	case count == meta.DefaultReplicaCount:
-	case v.Level() < meta.LevelReplicaCount:
-		return api.Refused(api.ExitUnavailable, "%d replicas need feature level %d, and the cluster is at level %d: upgrade all nodes", count, meta.LevelReplicaCount, v.Level())
 	case nodes < count:
 		return api.Refused(api.ExitData, "%d replicas need %d nodes, and the cluster has %d: add nodes first", count, count, nodes)
 	case m.Placer.Quota(count).Size < count:

@@ -34,8 +34,6 @@ func (m *Manager) Shrink(ctx context.Context, node string) error {
 		return api.Refused(api.ExitData, "several nodes are named %s: specify one by its ID", node)
 	case len(m.Cluster.Peers()) == 0:
 		return api.Refused(api.ExitUnavailable, "%s is the only running node: start another node to take over its replicas", node)
-	case m.Broker.View().Level() < meta.LevelPlacement:
-		return api.Refused(api.ExitUnavailable, "the cluster has a node with an older version: upgrade it first, or stop %s and use forget_cluster_node", node)
 	}
 	id := up[0]
 	if transient, err := m.checkBlockingNodes(id, node); !transient && err != nil {

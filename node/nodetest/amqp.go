@@ -12,7 +12,6 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/amqp/v10/v10test"
-	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/queuearg"
 	"warren/test/harness/client"
@@ -95,7 +94,6 @@ func (r *Node) ConnectAMQP10(preamble string, login v10test.Login) (*v10test.Cli
 // DeclareStream declares a stream and opens it.
 func (r *Node) DeclareStream(name string, args amqp091.Table) mq.Stream {
 	r.T.Helper()
-	Await(r.T, "the cluster to support streams", func() bool { return r.Broker.View().Level() >= meta.LevelStreams })
 	args["x-queue-type"] = "stream"
 	if _, err := r.Channel().QueueDeclare(name, true, false, false, false, args); err != nil {
 		r.T.Fatal(err)
@@ -143,7 +141,6 @@ func WithAtomicQueue(t *testing.T, test func(t *testing.T, n *Node, ch *amqp091.
 		cfg := SingleNodeConfig(t, "a")
 		cfg.STOMP.Listen = "127.0.0.1:0"
 		n := Start(t, cfg).AwaitReady()
-		Await(t, "the feature level", func() bool { return n.Broker.View().Level() == meta.LevelNewest })
 		ch := n.Channel()
 		Declare(t, ch, "out")
 		_, err := ch.QueueDeclare("in", true, false, false, false, amqp091.Table{queuearg.AtomicTransactions: true, "x-consumer-timeout": 1000})

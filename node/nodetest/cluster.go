@@ -91,8 +91,8 @@ func BootstrapConfigs(t *testing.T, names ...string) (configs []settings.Config)
 	return configs
 }
 
-// AddForgottenMember leaves a removed node in the member list. A leader of an older build does that if the
-// node starts while it is being removed.
+// AddForgottenMember leaves a removed node in the member list. A leader of an older release did that if the
+// node started while it is being removed.
 func (r *Node) AddForgottenMember(id mq.NodeID) {
 	r.T.Helper()
 	ops := r.Broker.View().ForgetNode(id)
@@ -106,7 +106,6 @@ func (r *Node) AddForgottenMember(id mq.NodeID) {
 func StartAtPauseLevel(t *testing.T, name string) *Node {
 	t.Helper()
 	n := Start(t, SingleNodeConfig(t, name)).AwaitReady()
-	Await(t, "the feature level", func() bool { return n.Broker.View().Level() >= meta.LevelPause })
 	return n
 }
 
@@ -158,7 +157,7 @@ func StartThreeVoters(t *testing.T, groupCount int) (nodes []*Node, configure fu
 				return false
 			}
 		}
-		return one.Broker.View().Level() >= meta.LevelPlacement
+		return true
 	})
 	return nodes, configure
 }

@@ -12,27 +12,16 @@ import (
 
 // Bootstrap commits a new cluster's initial metadata, if this node is responsible for that.
 func (l *Loader) Bootstrap(ctx context.Context) error {
-	var buildErr error
-	decide := func(c meta.Current) (ops []meta.Op, err error) {
+	return l.Broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
 		if ok, err := l.Replicas.ShouldInitialize(c); err != nil || !ok {
 			return nil, err
 		}
-		ops, buildErr = l.initialOps(c)
-		return ops, buildErr
-	}
-	err := l.Broker.Metadata().Decide(ctx, decide)
-	if buildErr == nil {
-		return err
-	}
-	if err := l.Members.RaiseLevel(ctx); err != nil { // the configured regular expressions may need a higher feature level
-		return err
-	}
-	return l.Broker.Metadata().Decide(ctx, decide)
+		return l.initialOps(c)
+	})
 }
 
 // initialOps returns the operations that bootstrap a cluster. They form one log entry, so no node sees only
-// part of them, and a duplicate of the entry changes nothing. Initial members may run any released build, so
-// only InitialLayout, which checks their levels, adds newer operations.
+// part of them, and a duplicate of the entry changes nothing.
 func (l *Loader) initialOps(current meta.Current) ([]meta.Op, error) {
 	c := l.Config()
 	layout, layoutOps := l.Replicas.InitialLayout(current, c.GroupCount(), c.Replicas)
@@ -59,7 +48,6 @@ func (l *Loader) initialOps(current meta.Current) ([]meta.Op, error) {
 	for _, op := range ops {
 		err = cmp.Or(err, l.Broker.Operator().CheckChange(op))
 	}
-	ops = append(ops, meta.WantTrash())
 	if c.Standby.Follow != "" {
 		ops = append(ops, site.MarkCreatedAsStandby())
 	}

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 
 	"warren/broker/topology"
 	"warren/cluster/identity"
@@ -19,7 +18,6 @@ import (
 
 // AssumedCluster describes the cluster that files are checked against.
 type AssumedCluster struct {
-	Level         int
 	Users, VHosts []string
 	Passwords     definitions.Passwords
 }
@@ -27,11 +25,9 @@ type AssumedCluster struct {
 // Check imports the files into temporary in-memory metadata, and returns the first error.
 func (all Files) Check(a AssumedCluster) error {
 	s := &dryRunCluster{state: meta.New(), passwords: a.Passwords}
-	if a.Level >= meta.LevelPasswords {
-		s.passwords.Algorithm = meta.HashSHA256 // avoid computing slow hashes that are discarded
-	}
+	s.passwords.Algorithm = meta.HashSHA256 // avoid computing slow hashes that are discarded
 	s.Operator.Catalog = catalog{state: s.state}
-	setup := []meta.Op{meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(a.Level)}}
+	setup := []meta.Op{meta.SetLevel(meta.LevelNewest)}
 	for _, name := range a.VHosts {
 		setup = append(setup, meta.VHostPut{Name: name})
 	}
@@ -104,7 +100,7 @@ func CheckConfigured(c *settings.Config) (advice []string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("load_definitions: %w", err)
 	}
-	newCluster := AssumedCluster{Level: meta.LevelNewest, VHosts: []string{c.DefaultVHost}, Passwords: c.Passwords}
+	newCluster := AssumedCluster{VHosts: []string{c.DefaultVHost}, Passwords: c.Passwords}
 	for _, u := range c.NewVHosts.Users {
 		newCluster.Users = append(newCluster.Users, u.Name)
 	}
@@ -125,7 +121,7 @@ func CheckConfigured(c *settings.Config) (advice []string, err error) {
 	// An existing cluster may have the users and vhosts that the files lack.
 	if _, statErr := os.Stat(filepath.Join(c.DataDir, identity.FileName)); statErr == nil || len(c.Join) > 0 {
 		advice = append(advice, "a new cluster would not start with these definitions, because they refer to users or vhosts that they do not define")
-		err = checkAtLevel(c, files, meta.LevelNewest)
+		err = checkWithAllNames(c, files)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("load_definitions: %w", err)
@@ -133,8 +129,8 @@ func CheckConfigured(c *settings.Config) (advice []string, err error) {
 	return advice, nil
 }
 
-// checkAtLevel checks files against a cluster that has all users and vhosts that they refer to.
-func checkAtLevel(c *settings.Config, files Files, level int) error {
+// checkWithAllNames checks files against a cluster that has all users and vhosts that they refer to.
+func checkWithAllNames(c *settings.Config, files Files) error {
 	names := files.Names()
-	return files.Check(AssumedCluster{Level: level, Users: names.Users, VHosts: append(names.VHosts, "/"), Passwords: c.Passwords})
+	return files.Check(AssumedCluster{Users: names.Users, VHosts: append(names.VHosts, "/"), Passwords: c.Passwords})
 }

@@ -3,17 +3,13 @@
 package preload
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 
-	"warren/fsm/meta"
 	"warren/management/definitions"
-	"warren/mq/queuearg"
 )
 
 // File is a definitions file.
@@ -71,28 +67,4 @@ func (all Files) Names() (sum definitions.Names) {
 		sum.Defined, sum.Users, sum.VHosts = append(sum.Defined, n.Defined...), append(sum.Users, n.Users...), append(sum.VHosts, n.VHosts...)
 	}
 	return sum
-}
-
-// requiredLevel returns the feature level below which an import may skip or refuse parts of the files.
-func (all Files) requiredLevel() int {
-	contains := func(text string) bool {
-		return slices.ContainsFunc(all, func(f File) bool { return bytes.Contains(f.Content, []byte(text)) })
-	}
-	switch {
-	case contains(definitions.FormerField):
-		return meta.LevelQueueChanges
-	case contains(`max-delivery-rate"`):
-		return meta.LevelDeliveryRate
-	case contains(`"paused"`):
-		return meta.LevelPause
-	case contains(queuearg.GroupHeader):
-		return meta.LevelKeyOrder
-	case contains(queuearg.AtomicTransactions):
-		return meta.LevelAtomicTransactions
-	case contains(`"stream`), contains(`"max-age"`), contains(`"initial-cluster-size"`):
-		return meta.LevelStreams
-	case contains(`"shovel"`), contains(`"federation-upstream`):
-		return meta.LevelLinks
-	}
-	return 0
 }

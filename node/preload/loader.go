@@ -32,17 +32,11 @@ const (
 	leadersWait = 3 * time.Second
 	// definitionsDigest is the setting that identifies the files of the last complete import.
 	definitionsDigest = meta.DefinitionsDigestSetting
-	// levelWait is how long an attempt waits for a higher feature level.
-	levelWait = 2 * time.Second
-	// initialLevelWait is how long the import of streams waits for a new cluster's first feature level.
-	initialLevelWait = time.Minute
-	pollInterval     = 50 * time.Millisecond
+	pollInterval      = 50 * time.Millisecond
 )
 
 // ErrPassive means that the import must wait until the cluster is a primary.
 var ErrPassive = errors.New("a passive cluster imports no definitions")
-
-var errNoLevel = errors.New("streams need a feature level, which requires all nodes to be running")
 
 // Broker is the part of the broker that a Loader uses.
 type Broker interface {
@@ -66,7 +60,6 @@ type Loader struct {
 	Target   definitions.Cluster
 	Broker   Broker
 	Replicas Replicas
-	Members  interface{ RaiseLevel(context.Context) error }
 	Config   func() *settings.Config
 	Log      *slog.Logger
 
@@ -78,7 +71,7 @@ type Loader struct {
 func (l *Loader) Progress() *string { return l.progress.Load() }
 
 // Import imports the configured definitions before the node accepts clients. It waits while the cluster is
-// unavailable or its feature level is too low, and fails if the cluster rejects the files. Every node may
+// unavailable, and fails if the cluster rejects the files. Every node may
 // import them at every start, so the next start completes an import that a crash interrupted.
 func (l *Loader) Import(ctx context.Context) error {
 	if l.Config().LoadDefinitions == "" {
@@ -91,18 +84,8 @@ func (l *Loader) Import(ctx context.Context) error {
 	l.progress.Store(new(NotLoaded))
 	defer l.progress.Store(nil)
 	l.awaitGroups(ctx)
-	// Links and streams need a feature level. A new cluster reaches it soon, so wait briefly. A cluster that
-	// is being upgraded cannot reach it until this node is ready, so after the wait the import proceeds and
-	// skips them.
-	if level := files.requiredLevel(); l.Broker.View().Level() < level {
-		l.awaitLevelAbove(ctx, level-1)
-	}
-	for refusals, start := 0, time.Now(); ; {
-		level := l.Broker.View().Level()
-		// A new cluster starts at level 1, which does not support streams. The import retries for a while
-		// instead of skipping them, because otherwise the first messages published to those streams would be
-		// dropped.
-		err := l.importFiles(ctx, files, level == 1 && time.Since(start) < initialLevelWait)
+	for refusals := 0; ; {
+		err := l.importFiles(ctx, files)
 		if err == nil {
 			return nil
 		}
@@ -110,11 +93,7 @@ func (l *Loader) Import(ctx context.Context) error {
 		switch {
 		case l.Broker.View().IsPassive():
 			return ErrPassive
-		case errors.Is(err, errNoLevel):
-			l.progress.Store(new(NotLoaded + ": " + err.Error()))
 		case !errors.As(err, &apiErr) || apiErr.Exit != api.ExitData:
-		case l.needsHigherLevel(files, level):
-			l.progress.Store(new(NotLoaded + ": they need a higher feature level, which requires all nodes to be upgraded and running"))
 		default:
 			refusals++
 			if refusals == importRefusalsMax {
@@ -125,29 +104,11 @@ func (l *Loader) Import(ctx context.Context) error {
 		if !await.For(ctx, importRetryDelay) {
 			return ctx.Err()
 		}
-		if level < meta.LevelNewest {
-			l.awaitLevelAbove(ctx, level)
-		}
 	}
 }
 
-// needsHigherLevel reports whether files that CheckConfigured has accepted are rejected at the given level.
-func (l *Loader) needsHigherLevel(files Files, level int) bool {
-	return level < meta.LevelNewest && checkAtLevel(l.Config(), files, level) != nil
-}
-
-// awaitLevelAbove waits up to levelWait for the feature level to exceed level.
-func (l *Loader) awaitLevelAbove(ctx context.Context, level int) {
-	ctx, cancel := context.WithTimeout(ctx, levelWait)
-	defer cancel()
-	l.throttle.WarnFailed(l.Log, "raising the feature level", l.Members.RaiseLevel(ctx))
-	await.Until(ctx, pollInterval, func() bool { return l.Broker.View().Level() > level })
-}
-
-// awaitGroups waits for the bootstrap entry, which would overwrite the user and vhost of an earlier import.
-// The first import then waits briefly for leaders, because new queues are placed in groups that have one.
+// awaitGroups makes the first import wait briefly for leaders, because new queues are placed in groups that have one.
 func (l *Loader) awaitGroups(ctx context.Context) {
-	await.Until(ctx, pollInterval, func() bool { return l.Broker.View().Initialized() })
 	if l.Broker.View().QueueCount() > 0 {
 		return
 	}
@@ -158,8 +119,8 @@ func (l *Loader) awaitGroups(ctx context.Context) {
 	})
 }
 
-// importFiles makes one attempt to import the files. If needStreams is set, skipping a stream is an error.
-func (l *Loader) importFiles(ctx context.Context, files Files, needStreams bool) error {
+// importFiles makes one attempt to import the files.
+func (l *Loader) importFiles(ctx context.Context, files Files) error {
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
 	defer cancel()
 	c, err := l.Broker.Current(ctx) // ensures that the import compares the files with current metadata
@@ -184,15 +145,14 @@ func (l *Loader) importFiles(ctx context.Context, files Files, needStreams bool)
 			l.Log.Warn("skipped part of the definitions", "file", f.Path, "skipped", what)
 		}
 		if len(plan.SkippedLinks) > 0 {
-			digest = "" // the next start retries, at a higher feature level or with different keys for links
+			digest = "" // the next start retries, perhaps with different keys for links
 		}
 		l.Log.Info("definitions loaded", "file", f.Path)
 	}
 	if lastDigest == digest || !recorded && !l.Config().SkipUnchangedDefinitions {
 		return nil
 	}
-	// The digest is written last, so that a node which finds it also finds all of the definitions. It is
-	// stored as a setting, which every feature level supports.
+	// The digest is written last, so that a node which finds it also finds all of the definitions.
 	return l.Replicas.Propose(ctx, meta.SettingPut{Name: definitionsDigest, Value: digest})
 }
 

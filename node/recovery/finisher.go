@@ -10,7 +10,6 @@ import (
 
 	"warren/broker"
 	"warren/cluster"
-	"warren/cluster/rpc"
 	"warren/fsm/meta"
 	"warren/node/groups"
 	"warren/node/peers"
@@ -121,9 +120,8 @@ func (f *Finisher) proposeAsFollower(ctx context.Context, ops ...meta.Op) error 
 	return f.Replicas.Propose(ctx, ops...)
 }
 
-// leaderLacksPlan reports whether the metadata leader has no plan or does not support the request. Older
-// builds discard a plan without lost nodes, finished or not, and write no marker to the metadata. Under such
-// a leader the plan would never be done.
+// leaderLacksPlan reports whether the metadata leader has no plan. Under such a leader this node's plan
+// would never be done.
 func (f *Finisher) leaderLacksPlan(ctx context.Context) bool {
 	leader, _, ok := f.Replicas.Get(groups.Metadata).Leader()
 	if !ok || leader == f.Cluster.ID() || len(f.Plan.Lost) > 0 {
@@ -132,6 +130,5 @@ func (f *Finisher) leaderLacksPlan(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	hasPlan, err := hasPlanCall.Send(ctx, f.Cluster, leader, struct{}{})
-	var remote *rpc.RemoteError
-	return err == nil && !hasPlan || errors.As(err, &remote) && remote.IsUnknownCall()
+	return err == nil && !hasPlan
 }

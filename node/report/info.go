@@ -36,6 +36,11 @@ func (r *Reporter) HandlePeers() {
 	})
 }
 
+// InfoOf asks one node for its NodeInfo.
+func InfoOf(ctx context.Context, t peers.Transport, peer string) (api.NodeInfo, error) {
+	return infoCall.Send(ctx, t, peer, struct{}{})
+}
+
 func (r *Reporter) infoWithProgress() api.NodeInfo {
 	info := r.Info()
 	info.Progress = r.progress()

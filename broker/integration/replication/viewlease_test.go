@@ -102,7 +102,7 @@ func TestLeaseEndsWithAnyJumpOfClock(t *testing.T) {
 			}
 
 			jump(time.Hour)
-			if held, _ := lease.Check(); held {
+			if lease.Check() {
 				t.Errorf("the lease has survived a %s", name)
 			}
 			if err := lease.Await(t.Context()); err != nil {
@@ -121,12 +121,12 @@ func TestChangeWaitsForLeaseOfDisconnectedNode(t *testing.T) {
 		publisher.PublishTo(t, "", "old", "m", -1)
 		defer h.Lag(mq.MetadataGroup, h.Nodes[2])()
 		h.Disconnect(h.Nodes[0], h.Nodes[2])
-		if held, _ := h.Nodes[2].Metadata().Lease.Check(); !held {
+		if !h.Nodes[2].Metadata().Lease.Check() {
 			t.Fatal("the lease ended with the connection")
 		}
 		began := time.Now()
 		declarer.MustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
-		if held, _ := h.Nodes[2].Metadata().Lease.Check(); held {
+		if h.Nodes[2].Metadata().Lease.Check() {
 			t.Error("the declare returned while a node holds a lease without the queue")
 		}
 		if took := time.Since(began); took > metadata.ViewLeaseTerm {
@@ -151,7 +151,7 @@ func TestNewMetadataLeaderWaitsForOldLeases(t *testing.T) {
 		h.Disconnect(h.Nodes[1], h.Nodes[2])
 		h.SetLeader(mq.MetadataGroup, h.Nodes[1])
 		declarer.MustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
-		if held, _ := h.Nodes[2].Metadata().Lease.Check(); held {
+		if h.Nodes[2].Metadata().Lease.Check() {
 			t.Error("the declare returned while a node holds a lease without the queue")
 		}
 	})
@@ -199,7 +199,7 @@ func TestMinorityPublishesNacked(t *testing.T) {
 		}
 		h.Reconnect(h.Nodes[0], h.Nodes[2])
 		h.Reconnect(h.Nodes[1], h.Nodes[2])
-		testwait.For(t, "lease", func() bool { held, _ := h.Nodes[2].Metadata().Lease.Check(); return held })
+		testwait.For(t, "lease", func() bool { return h.Nodes[2].Metadata().Lease.Check() })
 		s.PublishTo(t, "", "q", "m", -1)
 	})
 }

@@ -74,7 +74,7 @@ func TestBackupDuringUnacknowledgedRelocation(t *testing.T) {
 		delayedStep := h.DelayStep(queue.StepActivate)
 		relocationDone := h.StartRelocation(t, h.Nodes[0], 2)
 		deliver := <-delayedStep
-		if _, err := laggingNode.Metadata().MayRoute(t.Context()); err != nil { // takes a lease
+		if err := laggingNode.Metadata().Lease.Await(t.Context()); err != nil { // takes a lease
 			t.Fatal(err)
 		}
 		catchUp := h.Lag(mq.MetadataGroup, laggingNode)
@@ -94,7 +94,7 @@ func TestBackupDuringUnacknowledgedDeclaration(t *testing.T) {
 		laggingNode, declarer, publisher := h.Nodes[2], h.Nodes[0].Connect(t), h.Nodes[0].Connect(t)
 		h.SetLeader(1, h.Nodes[0])
 		h.AwaitLeaders(t)
-		_, err := laggingNode.Metadata().MayRoute(t.Context()) // takes a lease
+		err := laggingNode.Metadata().Lease.Await(t.Context()) // takes a lease
 		if err != nil {
 			t.Fatal(err)
 		}

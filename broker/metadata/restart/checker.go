@@ -8,7 +8,6 @@ package restart
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -179,10 +178,7 @@ func (c *Checker) poll(ctx context.Context) reports {
 
 // ask adopts what one node knows, and returns the rest of its response.
 func (c *Checker) ask(ctx context.Context, node mq.NodeID) fields.Reader {
-	response, err := c.Peers.Call(ctx, node, peer.CallChecked, nil)
-	if _, refused := errors.AsType[*mq.Error](err); refused {
-		c.advance(stageComplete) // the metadata leader is an older build, so nothing is recorded
-	}
+	response, _ := c.Peers.Call(ctx, node, peer.CallChecked, nil) // an empty response fails to decode
 	p := fields.Read(response)
 	lastRecovery, reached := p.Uint(), stage(p.UpTo(uint64(stageComplete)))
 	var checked []mq.GroupID

@@ -26,7 +26,7 @@ func (c *Checker) check(ctx context.Context) error {
 	case blocksLeaders(v):
 		c.advance(stageDecided)
 		return nil
-	case v.Level() < meta.LevelRecovery, len(v.Nodes()) < 2: // a sole node's disk has every committed entry
+	case len(v.Nodes()) < 2: // a sole node's disk has every committed entry
 		c.advance(stageComplete)
 		return nil
 	case !c.hasReached(stageSkipped):

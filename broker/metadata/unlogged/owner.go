@@ -49,7 +49,7 @@ type reservation struct {
 func (o *Overlay) beginLocked(owner mq.IncarnationID) {
 	v, connected := o.view(), append(o.lane.Peers(), o.lane.Self())
 	isAbsent := func(n *meta.Node) bool { return !slices.Contains(connected, n.ID) }
-	if v.Level() < meta.LevelUnlogged || time.Now().Before(o.pausedUntil) || slices.ContainsFunc(v.Nodes(), isAbsent) {
+	if time.Now().Before(o.pausedUntil) || slices.ContainsFunc(v.Nodes(), isAbsent) {
 		return
 	}
 	o.last = meta.Reserve{Owner: owner, Number: o.last.Number + 1}

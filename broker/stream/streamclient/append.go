@@ -94,7 +94,7 @@ func (s *Stream) admitAppend(ctx context.Context) error {
 			return err
 		}
 	}
-	if ok, _ := c.Meta.Lease.CheckAndKeepAlive(); !ok {
+	if !c.Meta.Lease.CheckAndKeepAlive() {
 		s.flush()
 		if err := c.Meta.Lease.Await(ctx); err != nil {
 			return err

@@ -141,9 +141,6 @@ func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
 func TestRestoreIgnoresVHostQueueLimit(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		source, target := nodetest.Start(t, nodetest.SingleNodeConfig(t, "full")).AwaitReady(), nodetest.Start(t, nodetest.SingleNodeConfig(t, "empty")).AwaitReady()
-		nodetest.Await(t, "both clusters to support backups", func() bool {
-			return min(source.Broker.View().Level(), target.Broker.View().Level()) >= meta.LevelBackups
-		})
 		ch := source.Channel()
 		for _, q := range []string{"a", "b", "c"} {
 			nodetest.Declare(t, ch, q)
@@ -176,7 +173,6 @@ func TestRestoreIgnoresVHostQueueLimit(t *testing.T) {
 func TestRestoreServerNamedDurableQueue(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
-		nodetest.Await(t, "the cluster to support backups", func() bool { return n.Broker.View().Level() >= meta.LevelBackups })
 		ch := n.Channel()
 		q, err := ch.QueueDeclare("", true, false, false, false, nil)
 		if err != nil {
@@ -203,7 +199,6 @@ func TestRestoreDefinitionsLargerThanRequest(t *testing.T) {
 	longtest.Require(t, "restores 70 MB of definitions")
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		target := nodetest.Start(t, nodetest.SingleNodeConfig(t, "empty")).AwaitReady()
-		nodetest.Await(t, "the cluster to support backups", func() bool { return target.Broker.View().Level() >= meta.LevelBackups })
 		const queues = 600
 		writeBackup := func(lastType string) string {
 			d := map[string][]map[string]any{
@@ -250,7 +245,6 @@ func TestRestoreDefinitionsLargerThanRequest(t *testing.T) {
 func TestInterruptedRestoreDoesNotBindRecreatedQueue(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
-		nodetest.Await(t, "the cluster to support backups", func() bool { return n.Broker.View().Level() >= meta.LevelBackups })
 		ch := n.Channel()
 		must := func(_ any, err error) {
 			t.Helper()

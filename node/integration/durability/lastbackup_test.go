@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/node/nodetest"
 )
@@ -27,7 +26,6 @@ func lastBackupMetric(t *testing.T, n *nodetest.Node) int64 {
 
 func startForBackups(t *testing.T) *nodetest.Node {
 	n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
-	nodetest.Await(t, "the cluster to support backups", func() bool { return n.Broker.View().Level() >= meta.LevelBackups })
 	return n
 }
 

@@ -11,14 +11,12 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/node/nodetest"
 )
 
 func startStampingPrimary(t *testing.T) *nodetest.Node {
 	n := startPrimary(t, nodetest.SingleNodeConfig(t, "east"))
-	nodetest.Await(t, "the feature level", func() bool { return n.Broker.View().Level() >= meta.LevelRecovery })
 	return n
 }
 

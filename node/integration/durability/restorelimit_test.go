@@ -1,7 +1,6 @@
 package durability
 
 import (
-	"io"
 	"strings"
 	"testing"
 	"time"
@@ -9,15 +8,11 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/broker/shard"
-	"warren/fsm/meta"
-	"warren/management/client"
-	"warren/management/command"
 	"warren/node/nodetest"
 )
 
 func startAtNewestLevel(t *testing.T) *nodetest.Node {
 	n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
-	nodetest.Await(t, "the feature level", func() bool { return n.Broker.View().Level() == meta.LevelNewest })
 	return n
 }
 
@@ -72,35 +67,6 @@ func TestRestoreDoesNotBlameALimitForRejects(t *testing.T) {
 
 		if out, err := n.RunCtl("restore", nil, file); err != nil || strings.Contains(out, "length limit") {
 			t.Errorf("got %v\n%s", err, out)
-		}
-	})
-}
-
-func TestRestoreWarnsIfAnOlderLeaderMayNotCount(t *testing.T) {
-	nodetest.RunSimulated(t, func(t *testing.T) {
-		cfg := nodetest.SingleNodeConfig(t, "one")
-		cfg.HoldFeatureLevel = true
-		n := nodetest.Start(t, cfg).AwaitReady()
-		n.Propose(meta.SetLevel(meta.LevelQuotas - 1))
-		for _, name := range []string{"invoices", "orders"} {
-			nodetest.DeclareFilledQueue(t, n.Channel(), name, amqp091.Table{"x-max-length": 10}, 3, 0)
-		}
-		file := backUp(n)
-		n.ExpectCtl("", "purge_queue", "invoices")
-		n.ExpectCtl("", "purge_queue", "orders")
-
-		var warnings []string
-		l := command.Line{
-			Command: command.Find("restore"),
-			Args:    []string{file},
-			Options: map[string]string{"vhost": "/"},
-			Nodes:   client.Nodes{DataDir: cfg.DataDir, Dialer: n},
-			Out:     io.Discard,
-			Warn:    func(text string) { warnings = append(warnings, text) },
-		}
-		nodetest.MustSucceed(t, l.Run(t.Context()))
-		if !strings.Contains(strings.Join(warnings, "\n"), "and 1 more could not be counted") {
-			t.Errorf("got the warnings %q", warnings)
 		}
 	})
 }

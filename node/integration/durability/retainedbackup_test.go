@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"warren/fsm/meta"
 	"warren/mq/mqtt"
 	"warren/node/nodetest"
 )
@@ -13,7 +12,6 @@ import (
 func TestRetainedMessagesAreRestoredElsewhere(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		source, target := nodetest.Start(t, nodetest.SingleNodeConfig(t, "full")).AwaitReady(), nodetest.Start(t, nodetest.SingleNodeConfig(t, "empty")).AwaitReady()
-		nodetest.Await(t, "the feature level", func() bool { return source.Broker.View().Level() >= meta.LevelMQTT })
 		m := mqtt.Message{Topic: "a/b", Payload: []byte("21"), Retain: true}
 		if err := source.Broker.Retained.Set(t.Context(), "/", m.Topic, m.Encode("amq.topic"), 0); err != nil {
 			t.Fatal(err)

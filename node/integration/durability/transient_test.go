@@ -12,7 +12,6 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/fsm/meta"
 	"warren/internal/tuning"
 	"warren/node/nodetest"
 	"warren/node/settings"
@@ -112,23 +111,6 @@ func TestTransientQueuesLeaveTheLastDiskSpace(t *testing.T) {
 		}
 
 		free.Store(transientDiskBytes)
-		awaitTransientPageOut(t, n)
-	})
-}
-
-func TestTransientQueuesStayInMemoryWhileAnOlderNodeMayTakeThem(t *testing.T) {
-	nodetest.RunSimulated(t, func(t *testing.T) {
-		cfg, _ := transientConfig(t)
-		cfg.HoldFeatureLevel = true
-		n := nodetest.Start(t, cfg).AwaitReady()
-		n.Propose(meta.SetLevel(meta.LevelQuotas - 1))
-		fillTransient(t, n.Channel(), "q")
-		nodetest.PassTime(t, 5*time.Second)
-		if paged := n.TransientPager.ScratchBytes(); paged > 0 {
-			t.Errorf("%d bytes are paged out", paged)
-		}
-
-		n.Propose(meta.SetLevel(meta.LevelQuotas))
 		awaitTransientPageOut(t, n)
 	})
 }

@@ -12,7 +12,6 @@ import (
 
 	"warren/frontend/mqtt/mqtttest"
 	"warren/frontend/mqtt/wire"
-	"warren/fsm/meta"
 	"warren/management/diagnosis"
 	"warren/management/timeline"
 	"warren/mq"
@@ -46,7 +45,6 @@ func startShiftedCluster(t *testing.T) *shiftedCluster {
 	for _, n := range c.nodes {
 		n.AwaitReady()
 	}
-	nodetest.Await(t, "the newest feature level", func() bool { return c.nodes[0].Broker.View().Level() == meta.LevelNewest })
 	return c
 }
 

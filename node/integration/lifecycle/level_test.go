@@ -1,70 +1,63 @@
 package lifecycle
 
 import (
-	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"warren/cluster/member"
 	"warren/fsm/meta"
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/nodetest"
+	"warren/node/settings"
 )
 
-func TestJoinRejectedBelowFeatureLevel(t *testing.T) {
+func TestNewClusterImportsAtTheNewestLevelDespiteAHold(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.Start(t, nodetest.SingleNodeConfig(t, "a"))
-		nodetest.Await(t, "the feature level to be raised", func() bool { return n.Broker.View().Level() == meta.LevelNewest })
-		for _, c := range []struct {
-			level    int
-			admitted bool
-		}{{0, false}, {meta.LevelNewest - 1, false}, {meta.LevelNewest, true}} {
-			err := n.RaftMembers.Admit(t.Context(), member.Joiner{ID: "00000000000000ab", Name: "b", Level: c.level})
-			var refusal *member.Refusal
-			if admitted := err == nil; admitted != c.admitted || !admitted && !errors.As(err, &refusal) {
-				t.Errorf("joiner with feature level %d: %v", c.level, err)
-			}
+		cfg := nodetest.SingleNodeConfig(t, "one")
+		cfg.NewVHosts.QueueType, cfg.HoldFeatureLevel = "stream", true
+		v := nodetest.Start(t, withDefinitions(t, cfg, `{"queues":[{"name":"s","vhost":"/"}]}`)).AwaitReady().Broker.View()
+
+		if v.Level() != meta.LevelNewest {
+			t.Errorf("the level is %d", v.Level())
+		}
+		if q := v.Queue("/", "s"); q == nil || !q.IsStream() {
+			t.Errorf("got %+v, want a stream", q)
 		}
 	})
 }
 
-// If the level were raised later, the first clients would be denied features that all nodes support.
-func TestFeatureLevelRaisedBeforeFirstClient(t *testing.T) {
+// olderData returns the configuration of a stopped node whose data looks like that of an older release. Its cluster
+// holds the level, and has a member that never responds.
+func olderData(t *testing.T) settings.Config {
+	cfg := nodetest.SingleNodeConfig(t, "one")
+	n := nodetest.Start(t, cfg).AwaitReady()
+	n.Propose(meta.NodePut{ID: "lost", Name: "lost"}, meta.HoldLevel(), meta.SetLevel(meta.LevelOldest-1))
+	n.Stop()
+
+	nodetest.MustSucceed(t, os.Remove(filepath.Join(cfg.DataDir, "feature_level")))
+	return cfg
+}
+
+func TestOlderDataIsMigratedBeforeTheNodeRegisters(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		levelAtStart := make(chan int, 1)
-		nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "a"), func(n *inspect.Parts) { n.Config.Served = func() { levelAtStart <- n.Broker.View().Level() } })
-		if got := <-levelAtStart; got != meta.LevelNewest {
-			t.Errorf("clients are admitted at feature level %d, want %d", got, meta.LevelNewest)
+		n := nodetest.Start(t, olderData(t))
+
+		nodetest.Await(t, "the node to serve", n.Serving.Load)
+		if level := n.Broker.View().Level(); level != meta.LevelNewest {
+			t.Errorf("the node serves at level %d", level)
 		}
 	})
 }
 
-// An older build that starts on this directory must find the level, however briefly the node ran.
-func TestFeatureLevelSavedBeforeFirstClient(t *testing.T) {
+func TestConfiguredHoldRefusesOlderData(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		cfg, saved := nodetest.SingleNodeConfig(t, "a"), make(chan string, 1)
-		cfg.Served = func() {
-			b, _ := os.ReadFile(filepath.Join(cfg.DataDir, "feature_level"))
-			saved <- string(b)
-		}
-		nodetest.Start(t, cfg)
-		if got := <-saved; !strings.HasPrefix(got, fmt.Sprint(meta.LevelNewest, " ")) {
-			t.Errorf("saved level = %q, want %d", got, meta.LevelNewest)
-		}
-	})
-}
+		cfg := olderData(t)
+		cfg.HoldFeatureLevel = true
 
-func TestDefaultUserExistsBeforeFirstClient(t *testing.T) {
-	nodetest.RunSimulated(t, func(t *testing.T) {
-		userExists := make(chan bool, 1)
-		nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "a"), func(n *inspect.Parts) {
-			n.Config.Served = func() { userExists <- n.Broker.View().User("guest") != nil }
-		})
-		if !<-userExists {
-			t.Error("clients are admitted before the default user exists")
+		_, err := node.Check(cfg)
+		if err == nil || !strings.Contains(err.Error(), "WARREN_HOLD_FEATURE_LEVEL") {
+			t.Errorf("got %v", err)
 		}
 	})
 }

@@ -273,7 +273,6 @@ func TestShrinkTwoNodesToOne(t *testing.T) {
 func TestGroupAddCompletesWithoutDepartedInitialMember(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		one := nodetest.Start(t, nodetest.SingleNodeConfig(t, "one")).AwaitReady()
-		nodetest.Await(t, "the feature level that allows adding groups", func() bool { return one.Broker.View().Level() >= meta.LevelPlacement })
 		id := mq.GroupID(9)
 		ops := append(meta.AddGroup(id, []mq.NodeID{"gone"}), meta.GroupSet{ID: id, Replicas: []mq.NodeID{mq.NodeID(one.Cluster.ID())}})
 		if err := one.Groups.Propose(t.Context(), ops...); err != nil {

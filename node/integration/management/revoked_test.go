@@ -95,7 +95,7 @@ func TestLoginWithoutMajorityReportsReason(t *testing.T) {
 		one, two := nodetest.StartTwoVoters(t, nodetest.SingleNodeConfig(t, "one"))
 		two.Stop()
 		nodetest.Await(t, "the metadata to have no leader", func() bool { return !one.Broker.Metadata().Leads() })
-		nodetest.Await(t, "the lease to end", func() bool { _, valid := one.Broker.Metadata().Lease.Check(); return !valid })
+		nodetest.Await(t, "the lease to end", func() bool { return !one.Broker.Metadata().Lease.Check() })
 		dialedAt := time.Now()
 		c, err := one.TryDial("guest:guest")
 		if err == nil {

@@ -1,0 +1,114 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"warren/cluster"
+	poll "warren/cluster/await"
+	"warren/cluster/member"
+	"warren/fsm/meta"
+	"warren/node/report"
+)
+
+// A node serves only at the feature level of the last release, or at its own. It refuses to run beside older nodes,
+// and migrates their data once they have all stopped. See ADR 110.
+
+// clusterLevelTimeout limits the question for the level of a cluster that this node is about to join.
+const clusterLevelTimeout = 5 * time.Second
+
+// checkOlderData returns why the data of an older release must not be migrated now. It writes nothing, so the old
+// version can still be started after a refusal.
+func (p *preparedNode) checkOlderData(ctx context.Context) error {
+	older, err := cluster.FindOlderData(ctx, p.cluster)
+	if older == nil || err != nil {
+		return err
+	}
+	problem := fmt.Sprintf("the data directory %s is below feature level %d", p.cluster.DataDir, meta.LevelOldest)
+
+	// Two nodes of this build would be a majority, and migrate for good in what the operator takes for a rolling upgrade.
+	if len(older.RunningMembers) > 0 {
+		return fmt.Errorf("%s, and an earlier version still runs at %s; nothing was changed: %s",
+			problem, strings.Join(older.RunningMembers, ", "), meta.UpgradeAdvice)
+	}
+
+	// The setting promises a way back, which a migration does not have.
+	if p.cluster.HoldsLevel {
+		return fmt.Errorf("%s, which this version cannot hold; nothing was changed: remove WARREN_HOLD_FEATURE_LEVEL or hold_feature_level, and %s",
+			problem, meta.UpgradeAdvice)
+	}
+
+	p.advice = append(p.advice, problem+": this version migrates it once a majority of the nodes runs, and no earlier version can open it again")
+	return nil
+}
+
+// checkPeer implements member.PeerCheck.
+func (n *Node) checkPeer(ctx context.Context, peer member.Member) error {
+	if peer.Level < meta.LevelOldest {
+		return &member.Refusal{Why: fmt.Sprintf("node %s at %s runs a version before %s: %s", peer.Name, peer.Addr, meta.LastRelease, meta.UpgradeAdvice)}
+	}
+
+	// Only the last release can serve below the oldest level, if that was held.
+	if peer.Level > meta.LevelOldest || peer.ClusterID == "" {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, clusterLevelTimeout)
+	defer cancel()
+	info, err := report.InfoOf(ctx, n.cluster, peer.ID)
+	if err != nil {
+		return fmt.Errorf("ask node %s for the feature level: %w", peer.Name, err)
+	}
+	if info.Level < meta.LevelOldest {
+		return &member.Refusal{Why: fmt.Sprintf("the cluster of node %s is at feature level %d: %s", peer.Name, info.Level, meta.UpgradeAdvice)}
+	}
+	return nil
+}
+
+// awaitLevel returns once the cluster is initialized and has a level at which this build serves. No leader or client
+// may start earlier, because none of them checks the level.
+func (n *Node) awaitLevel(ctx context.Context) {
+	poll.Until(ctx, pollInterval, func() bool {
+		n.raiseLevel(ctx)
+		return n.hasLevel()
+	})
+}
+
+func (n *Node) hasLevel() bool {
+	v := n.broker.View()
+	return v.Initialized() && !v.NeedsMigration()
+}
+
+// raiseLevel migrates older metadata, or raises the level as far as all members allow. It does nothing on a follower.
+func (n *Node) raiseLevel(ctx context.Context) {
+	switch v := n.broker.View(); {
+	case v.NeedsMigration():
+		n.warnFailed("migrating the metadata of an older release", n.migrate(ctx))
+	case v.Initialized():
+		n.warnFailed("raising the feature level", n.raftMembers.RaiseLevel(ctx))
+	}
+	n.recordLevel()
+}
+
+func (n *Node) migrate(ctx context.Context) error {
+	// A stream's messages are stamped from the time of the migration on.
+	if err := n.clock.AwaitCheck(ctx); err != nil {
+		return err
+	}
+
+	return n.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
+		ops := c.Migrate(n.cluster.RecordedLevel(), n.clock.LatestMs())
+		if len(ops) > 0 {
+			n.slog.Info("migrating the metadata of an older release", "from_level", c.View().Level())
+		}
+		return ops, nil
+	})
+}
+
+// recordLevel saves the cluster's feature level in the data directory. An older build then refuses to start,
+// before it reaches a log entry that it cannot read.
+func (n *Node) recordLevel() {
+	n.warnFailed("saving the feature level", n.cluster.RecordLevel(n.broker.View().Level()))
+}
