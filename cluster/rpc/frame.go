@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"time"
 
 	"warren/cluster/port"
@@ -68,9 +67,6 @@ var (
 type RemoteError struct{ Text string }
 
 func (e *RemoteError) Error() string { return e.Text }
-
-// IsUnknownCall reports whether the peer's build does not support the kind of call.
-func (e *RemoteError) IsUnknownCall() bool { return strings.HasPrefix(e.Text, errUnknownCall.Error()) }
 
 // Head is the header of a frame.
 type Head struct {

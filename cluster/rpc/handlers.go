@@ -61,7 +61,7 @@ type Handler func(ctx context.Context, from string, req []byte) ([]byte, error)
 
 var errUnknownCall = errors.New("the node does not know this kind of call")
 
-// IsUnknownCall reports whether err means that the peer's build does not support a kind of call.
+// IsUnknownCall reports whether err means that the peer has no handler for a kind of call.
 func IsUnknownCall(err error) bool {
 	var remote *RemoteError
 	return errors.As(err, &remote) && strings.HasPrefix(remote.Text, errUnknownCall.Error())

@@ -112,22 +112,6 @@ func (v *View) Quotas() iter.Seq2[string, int64] {
 	}
 }
 
-// CheckQuotaLevel refuses a setting that gives a vhost a quota while some nodes may not enforce it. Older releases
-// stored unknown limits without effect. Such a value passes unchanged, so that the other limits can be edited.
-func (v *View) CheckQuotaLevel(op SettingPut) error {
-	vhost, isVHostLimits := strings.CutPrefix(op.Name, vhostLimitsPrefix)
-	if !isVHostLimits {
-		return nil
-	}
-
-	bytes, limited := parseLimit(op.Value, MaxBytesLimit, QuotaBytesMax)
-	storedBytes, wasLimited := v.MaxBytes(vhost)
-	if !limited || wasLimited && bytes == storedBytes {
-		return nil
-	}
-	return CheckFeature(v, "the vhost limit "+MaxBytesLimit, LevelQuotas)
-}
-
 // UserConnectionLimit returns a user's connection limit, or false if there is none.
 func (v *View) UserConnectionLimit(user string) (int64, bool) {
 	return v.lookUpLimit(UserLimitsSetting(user), maxConnections)

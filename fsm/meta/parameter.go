@@ -4,7 +4,6 @@ import (
 	"iter"
 
 	"warren/internal/fields"
-	"warren/mq"
 )
 
 // Parameter is a named value that configures a component in a vhost, for example a shovel.
@@ -32,15 +31,6 @@ type (
 		Expected string
 	}
 )
-
-// CheckLinksLevel returns an error while the cluster may have nodes that cannot read parameters.
-func CheckLinksLevel(v *View) error {
-	if v.Level() >= LevelLinks {
-		return nil
-	}
-	return mq.Errorf(mq.PreconditionFailed, "shovels, federation and migration cannot be used until all nodes are upgraded: "+
-		"they need feature level %d, and the cluster is at level %d", LevelLinks, v.Level())
-}
 
 // Parameter returns a parameter, or nil if there is none.
 func (v *View) Parameter(vhost, component, name string) *Parameter {

@@ -67,9 +67,6 @@ func expandedSize(re *syntax.Regexp) int {
 	return size
 }
 
-// HasLookAround reports whether the expression uses look-around, which needs LevelLookAround.
-func (p *Pattern) HasLookAround() bool { return len(p.required)+len(p.forbidden) > 1 }
-
 // MatchString reports whether the expression matches anywhere in name. A nil Pattern matches nothing.
 func (p *Pattern) MatchString(name string) bool {
 	if p == nil || !strings.HasPrefix(name, p.prefix) {

@@ -31,9 +31,6 @@ func TestLookAroundMatchesPCRE(t *testing.T) {
 			t.Errorf("%s: %v", c.pattern, err)
 			continue
 		}
-		if !p.HasLookAround() {
-			t.Errorf("%s: look-around not reported", c.pattern)
-		}
 		for _, name := range c.matching {
 			if !p.MatchString(name) {
 				t.Errorf("%s does not match %q", c.pattern, name)

@@ -33,6 +33,7 @@ var rules = []struct {
 	{"stored properties", StoredProperties},
 	{"long tests", LongTests},
 	{"clocks", Clocks},
+	{"levels", Levels},
 }
 
 func TestTreeIsTidy(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"warren/cluster"
+	"warren/cluster/rpc"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/node/peers"
@@ -53,7 +54,7 @@ func RemoteTransport(addr string, secret []byte) client.Transport {
 			err = json.Unmarshal(b, &response)
 		}
 		switch {
-		case peers.IsUnknown(err):
+		case rpc.IsUnknownCall(err):
 			return api.Reply{}, client.Fail(api.ExitUnavailable, "the node at %s is restarting, or runs an older version", addr)
 		case err != nil:
 			return api.Reply{}, client.Fail(api.ExitUnavailable, "cannot reach the cluster port %s: %v", addr, err)

@@ -102,11 +102,10 @@ func (r *Node) AddForgottenMember(id mq.NodeID) {
 	}
 }
 
-// StartAtPauseLevel starts a single node, and waits until it can pause queues.
-func StartAtPauseLevel(t *testing.T, name string) *Node {
+// StartSingle starts a single node, and waits until it is ready.
+func StartSingle(t *testing.T, name string) *Node {
 	t.Helper()
-	n := Start(t, SingleNodeConfig(t, name)).AwaitReady()
-	return n
+	return Start(t, SingleNodeConfig(t, name)).AwaitReady()
 }
 
 // CountVotes returns the number of queue groups in which each node votes, and the total number of groups.

@@ -60,9 +60,6 @@ const (
 // ErrMalformed is the error for a request or a response that cannot be decoded.
 var ErrMalformed = errors.New("malformed request or response")
 
-// IsUnknown reports whether err means that the peer runs an older build that does not support the request.
-func IsUnknown(err error) bool { return rpc.IsUnknownCall(err) }
-
 // Transport carries requests between nodes. *cluster.Cluster implements it.
 type Transport interface {
 	Peers() []string

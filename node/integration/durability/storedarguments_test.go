@@ -16,7 +16,7 @@ import (
 // An older build has stored these arguments without checking them.
 func TestInvalidStoredArgumentsAreRestored(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		source, dir := nodetest.StartAtPauseLevel(t, "source"), t.TempDir()
+		source, dir := nodetest.StartSingle(t, "source"), t.TempDir()
 		nodetest.Declare(t, source.Channel(), "plain")
 		stored := []mq.Table{
 			{{Key: queuearg.GroupHeader, Value: int64(1)}},
@@ -29,7 +29,7 @@ func TestInvalidStoredArgumentsAreRestored(t *testing.T) {
 			nodetest.Publish(t, source.Channel(), fmt.Sprint(i), "m")
 		}
 		for save, load := range map[string]string{"backup": "restore", "export_definitions": "import_definitions"} {
-			target, file := nodetest.StartAtPauseLevel(t, save), filepath.Join(dir, save+".json")
+			target, file := nodetest.StartSingle(t, save), filepath.Join(dir, save+".json")
 			source.ExpectCtl("", save, file)
 			target.ExpectCtl("kept without effect", load, file)
 			for i := range stored {
@@ -45,7 +45,7 @@ func TestInvalidStoredArgumentsAreRestored(t *testing.T) {
 
 func TestImportRefusesOtherInvalidArguments(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		for product, argument := range map[string]string{"": queuearg.DeliveryRate, "Warren": "x-max-length"} {
 			queue := map[string]any{"vhost": "/", "name": "q", "arguments": map[string]any{argument: -1}}
 			if r := n.API("guest").Do(t, http.MethodPost, "/api/definitions", map[string]any{"product_name": product, "queues": []any{queue}}); r.StatusCode != http.StatusBadRequest {

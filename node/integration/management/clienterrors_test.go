@@ -34,7 +34,7 @@ func TestDoctorWarnsOfFailingClientUntilItIsCorrected(t *testing.T) {
 		},
 	} {
 		nodetest.RunSimulated(t, func(t *testing.T) {
-			n := nodetest.StartAtPauseLevel(t, "one")
+			n := nodetest.StartSingle(t, "one")
 			nodetest.Declare(t, n.Channel(), "q")
 			repeatOnNewChannels(t, n, fail)
 
@@ -56,7 +56,7 @@ func TestDoctorWarnsOfFailingClientUntilItIsCorrected(t *testing.T) {
 
 func TestErrorsThatAnswerQuestionsAreNoIncidents(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		leader := n.Channel()
 		_, err := leader.QueueDeclare("lock", false, false, true, false, nil)
 		nodetest.MustSucceed(t, err)
@@ -84,7 +84,7 @@ func TestErrorsThatAnswerQuestionsAreNoIncidents(t *testing.T) {
 
 func TestErrorsOfClientsAreOnlyForAdministrators(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		n.ExpectCtl("", "add_vhost", "other")
 		_, err := n.RunCtl("set_permissions", map[string]string{"vhost": "other"}, "guest", ".*", ".*", ".*")
 		nodetest.MustSucceed(t, err)
@@ -135,7 +135,7 @@ func TestErrorsOfClientsAreOnlyForAdministrators(t *testing.T) {
 func TestNamesInErrorsStayText(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		const name = "x\u202e\x1b[2J{user}\n"
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		_ = n.Channel().Publish(name, name, false, false, amqp091.Publishing{MessageId: "id", CorrelationId: name})
 		_, _ = n.TryDial("x%E2%80%AE%1B:wrong")
 		nodetest.PassTime(t, time.Second)
@@ -192,7 +192,7 @@ func TestFindMessageListsAllRecords(t *testing.T) {
 
 func TestDefaultTimelineOmitsRoutineOfTemporaryQueues(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		for i := range 4 {
 			c := n.Dial("requester")
 			ch, name := client.Open(t, c), fmt.Sprint("reply-", i)
@@ -252,7 +252,7 @@ func TestOnlyOutageOfAllNodesIsShownAsOne(t *testing.T) {
 
 func TestFailingLoginCanBeAccepted(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		repeatOnNewChannels(t, n, func(*amqp091.Channel) { _, _ = n.TryDial("guest:wrong") })
 		out, err := n.RunCtl("doctor", nil)
 		command := regexp.MustCompile(`accept_finding --for 1w client_errors --global (guest/login/\w+)`).FindStringSubmatch(out)
@@ -275,7 +275,7 @@ func TestFailingLoginCanBeAccepted(t *testing.T) {
 
 func TestRefusedMessageNeedsPermissionForItsExchange(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		n.ExpectCtl("", "add_user", "ann", "ann-secret")
 		n.ExpectCtl("", "set_user_tags", "ann", "administrator:/")
 		n.ExpectCtl("", "set_permissions", "ann", "^$", "^writable", "^readable")

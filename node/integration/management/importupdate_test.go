@@ -210,7 +210,7 @@ func TestBackupsAndExportsCarryAnUnfinishedChange(t *testing.T) {
 		want := api.FormerDeclarations(source.Broker.View().Queue("/", "q").Former)
 
 		for save, load := range map[string]string{"backup": "restore", "export_definitions": "import_definitions"} {
-			target, file := nodetest.StartAtPauseLevel(t, save), filepath.Join(t.TempDir(), save)
+			target, file := nodetest.StartSingle(t, save), filepath.Join(t.TempDir(), save)
 			source.ExpectCtl("", save, file)
 			target.ExpectCtl("", load, file)
 

@@ -14,7 +14,7 @@ import (
 // startWithPausedQueue starts a node whose queue "q" is paused, has a rate limit and holds one message.
 func startWithPausedQueue(t *testing.T, name string) *nodetest.Node {
 	t.Helper()
-	n := nodetest.StartAtPauseLevel(t, name)
+	n := nodetest.StartSingle(t, name)
 	ch := n.Channel()
 	nodetest.Declare(t, ch, "q")
 	nodetest.Publish(t, ch, "q", "m")
@@ -56,7 +56,7 @@ func TestBackupsAndDefinitionsKeepPauseAndRate(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		source, dir := startWithPausedQueue(t, "source"), t.TempDir()
 		for save, load := range map[string]string{"backup": "restore", "export_definitions": "import_definitions"} {
-			target, file := nodetest.StartAtPauseLevel(t, save), filepath.Join(dir, save+".json")
+			target, file := nodetest.StartSingle(t, save), filepath.Join(dir, save+".json")
 			source.ExpectCtl("", save, file)
 			target.ExpectCtl("", load, file)
 			target.ExpectCtl("max-delivery-rate", "list_queues", "effective_policy_definition")
@@ -76,7 +76,7 @@ func TestBackupsAndDefinitionsKeepPauseAndRate(t *testing.T) {
 
 func TestInvalidPausesAndRatesAreRefused(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		if _, err := n.Channel().QueueDeclare("s", true, false, false, false, amqp091.Table{"x-queue-type": "stream"}); err != nil {
 			t.Fatal(err)
 		}

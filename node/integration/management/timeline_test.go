@@ -36,7 +36,7 @@ func expectEvent(t *testing.T, n *nodetest.Node, text string) string {
 
 func TestFindMessageTellsEachFateAfterRestart(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		ch := n.Channel()
 		fates := []struct {
 			queue string
@@ -141,7 +141,7 @@ func TestTimelineShowsFindingsAndLivesOfQueues(t *testing.T) {
 
 func TestHistoryHonoursPermissions(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		ch := n.Channel()
 		for _, q := range []string{"readable", "writable", "hidden"} {
 			nodetest.DeclareWithArgs(t, ch, q, amqp091.Table{"x-max-length": 1})
@@ -177,7 +177,7 @@ func TestHistoryHonoursPermissions(t *testing.T) {
 
 func TestSearchDoesNotRevealHowMuchHiddenQueueDropped(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		ch := n.Channel()
 		nodetest.DeclareWithArgs(t, ch, "hidden", amqp091.Table{"x-max-length": 0})
 		for range timeline.MatchesMax + 10 {
@@ -211,7 +211,7 @@ func expectSearchToSay(t *testing.T, n *nodetest.Node, want string) {
 
 func TestSearchNamesStreamsAndDelayedExchanges(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		ch := n.Channel()
 		n.DeclareStream("events", amqp091.Table{})
 		for _, name := range []string{"empty", "later"} {
@@ -241,7 +241,7 @@ func TestLargeBodyIsNotReadForItsRecord(t *testing.T) {
 
 func TestRankingOfBacklogsSkipsEmptyQueues(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		ch := n.Channel()
 		for _, q := range []string{"drained", "full"} {
 			nodetest.Declare(t, ch, q)
@@ -259,7 +259,7 @@ func TestRankingOfBacklogsSkipsEmptyQueues(t *testing.T) {
 
 func TestDeadLetterCycleIsCalledCycle(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartAtPauseLevel(t, "one")
+		n := nodetest.StartSingle(t, "one")
 		ch := n.Channel()
 		for queue, next := range map[string]string{"retry": "wait", "wait": "jobs", "jobs": "retry"} {
 			nodetest.DeclareWithArgs(t, ch, queue, amqp091.Table{"x-message-ttl": 200, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": next})

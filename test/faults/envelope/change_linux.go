@@ -36,7 +36,7 @@ func (r *run) changeQueues() {
 	}
 	r.await(func() bool {
 		st, err := r.nodes[0].Site().Status()
-		return err == nil && st.Level >= meta.LevelQueueChanges
+		return err == nil && st.Level >= meta.LevelOldest
 	})
 
 	changed := newGate()

@@ -114,7 +114,7 @@ func startChangeRun(t *testing.T) *changeRun {
 	r := &changeRun{transientRun: startTransientRun(t, 3)}
 	harness.Await(t, "the cluster can change queues", func() bool {
 		st, err := r.cluster.Status(1)
-		return err == nil && st.Level >= meta.LevelQueueChanges
+		return err == nil && st.Level >= meta.LevelOldest
 	}, nil)
 
 	var watcher sync.WaitGroup

@@ -133,7 +133,7 @@ func (r *run) awaitStandbyReport() {
 			r.stallReason.Store(&Violation{Kind: "service", Detail: err.Error()})
 			return false
 		}
-		if st.Level < meta.LevelRecovery { // an older release gets no reports
+		if st.Level < meta.LevelOldest { // an older release gets no reports
 			return true
 		}
 		r.stallReason.Store(&Violation{Kind: "standby", Detail: fmt.Sprintf("the standby has caught up, but its primary shows %+v", st.Standby)})
