@@ -31,8 +31,7 @@ type alarmWaiter = func(ctx context.Context, awaitEnd func(context.Context) erro
 // PublishWith is like Publish, but leaves the wait for an alarm to waiter, unless that is nil. It returns an error of
 // waiter unchanged, and has then had no effect.
 func (s *Session) PublishWith(ctx context.Context, p *mq.Publish, waiter alarmWaiter) (mq.Outcome, error) {
-	mayRoute, upToDate := s.checkLease()
-	if !mayRoute {
+	if !s.mayRoute() {
 		held, err := s.awaitRoutingOrHold(ctx, p, waiter)
 		switch {
 		case errors.Is(err, metadata.ErrNoView):
@@ -40,9 +39,8 @@ func (s *Session) PublishWith(ctx context.Context, p *mq.Publish, waiter alarmWa
 		case held || err != nil:
 			return mq.Pending, err
 		}
-		upToDate = true
 	}
-	r, err := s.route(ctx, p, upToDate)
+	r, err := s.route(ctx, p)
 	if err != nil {
 		return 0, err
 	}
@@ -57,14 +55,13 @@ func (s *Session) PublishWith(ctx context.Context, p *mq.Publish, waiter alarmWa
 
 // TryPublish is like Publish, but returns mq.Postponed or mq.Throttled where that would wait.
 func (s *Session) TryPublish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	mayRoute, upToDate := s.checkLease()
-	if !mayRoute {
+	if !s.mayRoute() {
 		return s.outcomeWithoutLeader(), nil
 	}
 	var r routing
 	err := s.routeLocally(p, &r)
 	switch {
-	case needsLeader(p, &r, err, upToDate):
+	case needsLeader(err):
 		return s.outcomeWithoutLeader(), nil
 	case err != nil:
 		return 0, err
@@ -102,10 +99,9 @@ func (s *Session) outcomeWithoutLeader() mq.Outcome {
 	return mq.Postponed
 }
 
-// checkLease reports whether the session may route a message now. For upToDate, see route.
-func (s *Session) checkLease() (mayRoute, upToDate bool) {
-	leaseValid := s.home.meta.Lease.CheckAndKeepAlive()
-	return leaseValid && !s.unrouted.nonEmpty.Load(), leaseValid
+// mayRoute reports whether the session may route a message now.
+func (s *Session) mayRoute() bool {
+	return s.home.meta.Lease.CheckAndKeepAlive() && !s.unrouted.nonEmpty.Load()
 }
 
 // awaitRouting waits until a message with a confirm may be routed. It returns metadata.ErrNoView if a leader

@@ -19,12 +19,11 @@ type routing struct {
 	hasSpace   bool              // its outboxes have admitted it; see outbox.Message
 }
 
-// route routes a message, and first catches up with the metadata leader if that could change the result. upToDate is
-// the second result of ViewLease.CheckAndKeepAlive.
-func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (routing, error) {
+// route routes a message, and first catches up with the metadata leader if that could change the result.
+func (s *Session) route(ctx context.Context, p *mq.Publish) (routing, error) {
 	var r routing
 	err := s.routeLocally(p, &r)
-	if !needsLeader(p, &r, err, upToDate) {
+	if !needsLeader(err) {
 		return r, err
 	}
 	if err := s.home.meta.ReadIndex(ctx); err != nil {
@@ -34,14 +33,11 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (rout
 	return r, err
 }
 
-// needsLeader reports whether the metadata leader must confirm a result of routeLocally: that the exchange is missing,
-// or that a mandatory message is unroutable.
-func needsLeader(p *mq.Publish, r *routing, err error, upToDate bool) bool {
-	if err != nil {
-		refusal, isRefusal := errors.AsType[*mq.Error](err)
-		return isRefusal && refusal.Code == mq.NotFound
-	}
-	return len(r.Targets) == 0 && !upToDate && p.Mandatory && !isReply(p, r.senderKeys.Keys)
+// needsLeader reports whether an error of routeLocally says that the exchange is missing, which the metadata leader
+// must confirm.
+func needsLeader(err error) bool {
+	refusal, isRefusal := errors.AsType[*mq.Error](err)
+	return isRefusal && refusal.Code == mq.NotFound
 }
 
 // routeLocally routes a message by this node's View, and stores the result in r, which is too large to copy.

@@ -153,16 +153,14 @@ func (c *atomicCommit) begin(ctx context.Context) (err error) {
 // stage implements mq.StageFunc. It checks and routes a message like Publish.
 func (c *atomicCommit) stage(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
 	s := c.session
-	mayRoute, upToDate := s.checkLease()
-	if !mayRoute {
+	if !s.mayRoute() {
 		if err := s.awaitRouting(ctx); errors.Is(err, metadata.ErrNoView) {
 			return 0, errNoLeader
 		} else if err != nil {
 			return 0, err
 		}
-		upToDate = true
 	}
-	routed, err := s.route(ctx, p, upToDate)
+	routed, err := s.route(ctx, p)
 	switch {
 	case err != nil:
 		return 0, err

@@ -240,7 +240,7 @@ func (s *Session) publishHeld(p *mq.Publish) mq.Outcome {
 	var r routing
 	o, err := mq.Rejected, set.ctx.Err()
 	if err == nil {
-		r, err = s.route(set.ctx, p, true)
+		r, err = s.route(set.ctx, p)
 	}
 	if err == nil {
 		o, err = s.enqueue(set.ctx, p, &r) // ignore alarms: waiting would only keep the message in memory longer
