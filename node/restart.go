@@ -9,7 +9,6 @@ import (
 
 	"warren/cluster"
 	"warren/cluster/identity"
-	"warren/node/internal/inspect"
 	"warren/node/membership"
 	"warren/node/settings"
 )
@@ -18,7 +17,12 @@ import (
 // prevented the node from running. The commands reset and join_cluster restart the node without returning, so
 // they need no supervisor.
 func Run(ctx context.Context, cfg settings.Config, log *slog.Logger) error {
-	r := &runner{log: log}
+	return RunWithHook(ctx, cfg, log, func(*Parts) error { return nil })
+}
+
+// RunWithHook is like Run, and calls hook before each start.
+func RunWithHook(ctx context.Context, cfg settings.Config, log *slog.Logger, hook Hook) error {
+	r := &runner{log: log, hook: hook}
 	r.wrapHooks(&cfg)
 	for {
 		p, err := r.runOnce(ctx, cfg)
@@ -53,6 +57,7 @@ func (n *Node) restart() {
 // runner runs the successive nodes of one call to Run.
 type runner struct {
 	log         *slog.Logger
+	hook        Hook
 	reset       *membership.Reset                     // the latest, or nil
 	maintenance *membership.Maintenance               // of the latest node, or nil
 	reload      atomic.Pointer[func(settings.Config)] // of the latest node
@@ -94,7 +99,7 @@ func (r *runner) runOnce(ctx context.Context, cfg settings.Config) (*preparedNod
 		n.maintenance.Continue(r.maintenance)
 	}
 	r.maintenance = n.maintenance
-	if err := inspect.CallHook(ctx, n.parts(ports)); err != nil {
+	if err := r.hook(n.parts(ports)); err != nil {
 		n.closeCluster()
 		n.logins.Close()
 		return nil, err

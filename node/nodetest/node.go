@@ -14,7 +14,6 @@ import (
 	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/node"
-	"warren/node/internal/inspect"
 	"warren/node/listener"
 	"warren/node/settings"
 	"warren/test/sim/network"
@@ -36,7 +35,7 @@ func SingleNodeConfig(t *testing.T, name string) settings.Config {
 
 // Node is a running node. If it restarts itself, the test must call AwaitRestart.
 type Node struct {
-	*inspect.Parts
+	*node.Parts
 	T      *testing.T
 	AMQP   string
 	HTTP   string
@@ -44,35 +43,35 @@ type Node struct {
 	Cancel context.CancelFunc
 	RunErr chan error
 
-	built chan *inspect.Parts
+	built chan *node.Parts
 }
 
 // Start runs a node until Stop is called or the test ends.
 func Start(t *testing.T, cfg settings.Config) *Node {
 	t.Helper()
-	return StartWith(t, cfg, func(*inspect.Parts) {})
+	return StartWith(t, cfg, func(*node.Parts) {})
 }
 
 // StartWith is like Start, but calls change on the node before running it.
-func StartWith(t *testing.T, cfg settings.Config, change func(*inspect.Parts)) *Node {
+func StartWith(t *testing.T, cfg settings.Config, change func(*node.Parts)) *Node {
 	t.Helper()
 	return StartLogging(t, cfg, NewLog(t), change)
 }
 
 // StartLogging is like StartWith, for a node that writes to log.
-func StartLogging(t *testing.T, cfg settings.Config, log *slog.Logger, change func(*inspect.Parts)) *Node {
+func StartLogging(t *testing.T, cfg settings.Config, log *slog.Logger, change func(*node.Parts)) *Node {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &Node{T: t, Cancel: cancel, RunErr: make(chan error, 1)}
-	built, start := make(chan *inspect.Parts), make(chan struct{})
+	built, start := make(chan *node.Parts), make(chan struct{})
 	r.built = built
 	defer close(start)
-	ctx = inspect.WithHook(ctx, func(parts *inspect.Parts) error {
+	hook := func(parts *node.Parts) error {
 		built <- parts
 		<-start
 		return nil
-	})
-	go func() { r.RunErr <- node.Run(ctx, cfg, log) }()
+	}
+	go func() { r.RunErr <- node.RunWithHook(ctx, cfg, log, hook) }()
 	select {
 	case r.Parts = <-built:
 	case err := <-r.RunErr:
@@ -103,14 +102,14 @@ func (r *Node) readAddresses() {
 }
 
 // WithUnstarted builds a node, passes it to use, and closes it without having started it.
-func WithUnstarted(t *testing.T, cfg settings.Config, log *slog.Logger, use func(*inspect.Parts)) {
+func WithUnstarted(t *testing.T, cfg settings.Config, log *slog.Logger, use func(*node.Parts)) {
 	t.Helper()
 	errUsed := errors.New("the test has used the node")
-	ctx := inspect.WithHook(t.Context(), func(parts *inspect.Parts) error {
+	hook := func(parts *node.Parts) error {
 		use(parts)
 		return errUsed
-	})
-	if err := node.Run(ctx, cfg, log); !errors.Is(err, errUsed) {
+	}
+	if err := node.RunWithHook(t.Context(), cfg, log, hook); !errors.Is(err, errUsed) {
 		t.Fatal(err)
 	}
 }

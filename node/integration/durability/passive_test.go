@@ -22,7 +22,7 @@ import (
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/listener"
 	"warren/node/nodetest"
 )
@@ -178,7 +178,7 @@ func TestStandbyPostponesItsTasksUntilPromoted(t *testing.T) {
 			t.Fatal(err)
 		}
 		var logged nodetest.LogBuffer
-		west := awaitCopy(nodetest.StartLogging(t, cfg, slog.New(slog.NewTextHandler(&logged, nil)), func(*inspect.Parts) {}))
+		west := awaitCopy(nodetest.StartLogging(t, cfg, slog.New(slog.NewTextHandler(&logged, nil)), func(*node.Parts) {}))
 		<-time.After(10 * time.Second)
 		logged.Take()
 		<-time.After(time.Minute)

@@ -15,7 +15,7 @@ import (
 	"warren/cluster/port"
 	"warren/management/api"
 	"warren/management/managementtest"
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/nodetest"
 	"warren/node/settings"
 )
@@ -145,7 +145,7 @@ func TestStandbyNeverShowsItsPassword(t *testing.T) {
 		cfg := otherSiteConfig(east)
 		cfg.Audit = &shown
 		log := slog.New(slog.NewTextHandler(&shown, &slog.HandlerOptions{Level: slog.LevelDebug}))
-		west := follow(nodetest.StartLogging(t, cfg, log, func(*inspect.Parts) {}), feedURL(east))
+		west := follow(nodetest.StartLogging(t, cfg, log, func(*node.Parts) {}), feedURL(east))
 		mustCtl(east, "change_password", "copier", "another")
 		nodetest.Await(t, "the refusal to be reported", func() bool { return strings.Contains(west.Site.Status().Problem, "401") })
 		for _, line := range [][]string{

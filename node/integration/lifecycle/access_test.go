@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/nodetest"
 )
 
@@ -65,7 +65,7 @@ func TestSecretNotEnforcedOnStaleMetadata(t *testing.T) {
 
 func TestStatusWarnsOfMissingSecret(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "one"), func(n *inspect.Parts) { n.Config.ClusterListen = ":25672" }).AwaitReady() // the port itself stays on loopback
+		n := nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "one"), func(n *node.Parts) { n.Config.ClusterListen = ":25672" }).AwaitReady() // the port itself stays on loopback
 		if got := statusWarnings(t, n); !strings.Contains(got, "the cluster port :25672 has no secret") {
 			t.Errorf("status warnings = %q, want one about the missing secret", got)
 		}

@@ -11,7 +11,6 @@ import (
 
 	"warren/fsm/meta"
 	"warren/node"
-	"warren/node/internal/inspect"
 	"warren/node/nodetest"
 	"warren/node/settings"
 )
@@ -48,7 +47,7 @@ func TestInitialNodesAdmitClientsAfterImport(t *testing.T) {
 		viewsAtStart := make(chan *meta.View, 3)
 		for _, cfg := range nodetest.BootstrapConfigs(t, "one", "two", "three") {
 			cfg = withDefinitions(t, cfg, shopDefinitions, `{"queues":[{"name":"late","vhost":"shop"}]}`)
-			nodes = append(nodes, nodetest.StartWith(t, cfg, func(n *inspect.Parts) { n.Config.Served = func() { viewsAtStart <- n.Broker.View() } }))
+			nodes = append(nodes, nodetest.StartWith(t, cfg, func(n *node.Parts) { n.Config.Served = func() { viewsAtStart <- n.Broker.View() } }))
 		}
 		for _, n := range nodes {
 			n.AwaitReady()

@@ -11,7 +11,6 @@ import (
 	"warren/mq"
 	"warren/node"
 	"warren/node/groups"
-	"warren/node/internal/inspect"
 	"warren/node/membership"
 	"warren/node/nodetest"
 	"warren/node/settings"
@@ -115,7 +114,7 @@ func TestForgetInitialNodeLostBeforeServing(t *testing.T) {
 		configs := nodetest.BootstrapConfigs(t, "one", "two", "three")
 		one, two := nodetest.Start(t, configs[0]), nodetest.Start(t, configs[1])
 		var lostID string
-		nodetest.WithUnstarted(t, configs[2], nodetest.NewLog(t), func(lostNode *inspect.Parts) {
+		nodetest.WithUnstarted(t, configs[2], nodetest.NewLog(t), func(lostNode *node.Parts) {
 			if err := lostNode.Cluster.Start(t.Context()); err != nil {
 				t.Fatal(err)
 			}

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"warren/mq"
+	"warren/node"
 	"warren/node/groups"
-	"warren/node/internal/inspect"
 	"warren/node/nodetest"
 	"warren/node/peers"
 )
@@ -65,7 +65,7 @@ func TestNoLeadershipTransferToNodeWithLaggingMetadata(t *testing.T) {
 		}
 		var lagging atomic.Bool
 		lagging.Store(true)
-		two := nodetest.StartWith(t, nodetest.JoinConfig(t, "two", one), func(n *inspect.Parts) {
+		two := nodetest.StartWith(t, nodetest.JoinConfig(t, "two", one), func(n *node.Parts) {
 			n.Cluster.OnCall(peers.Applied, func(ctx context.Context, from string, req []byte) ([]byte, error) {
 				if binary.BigEndian.Uint64(req) == uint64(groups.Metadata) && lagging.Load() {
 					return make([]byte, 8), nil

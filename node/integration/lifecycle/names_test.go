@@ -8,8 +8,8 @@ import (
 
 	"warren/cluster/clustertest"
 	"warren/fsm/meta"
+	"warren/node"
 	"warren/node/groups"
-	"warren/node/internal/inspect"
 	"warren/node/nodetest"
 	"warren/node/settings"
 )
@@ -85,7 +85,7 @@ func TestJoinWithNameOfDownMember(t *testing.T) {
 		})
 		oldNode.Stop()
 		log := new(clustertest.LogBuffer)
-		replacement := nodetest.StartWith(t, configure(nodetest.JoinConfig(t, "three", one)), func(n *inspect.Parts) { n.Members.Log = slog.New(slog.NewTextHandler(log, nil)) }).AwaitReady()
+		replacement := nodetest.StartWith(t, configure(nodetest.JoinConfig(t, "three", one)), func(n *node.Parts) { n.Members.Log = slog.New(slog.NewTextHandler(log, nil)) }).AwaitReady()
 		const advice = "warren ctl forget_cluster_node three"
 		nodetest.Await(t, "the advice in the status and the log", func() bool { return strings.Contains(statusWarnings(t, one), advice) && log.Has(advice) })
 		replacement.Members.WarnOfReplaced()

@@ -17,7 +17,6 @@ import (
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/node"
-	"warren/node/internal/inspect"
 	"warren/node/listener"
 	"warren/node/nodetest"
 	"warren/node/settings"
@@ -269,7 +268,7 @@ func TestStartSucceedsWithMetricsPortInUse(t *testing.T) {
 
 func TestStatusAvailableBeforeClusterStarts(t *testing.T) {
 	cfg := nodetest.SingleNodeConfig(t, "early")
-	nodetest.WithUnstarted(t, cfg, nodetest.NewLog(t), func(n *inspect.Parts) {
+	nodetest.WithUnstarted(t, cfg, nodetest.NewLog(t), func(n *node.Parts) {
 		if f := n.Reporter.OwnFigures(); f.PID == 0 {
 			t.Errorf("node statistics = %+v, want a PID", f)
 		}

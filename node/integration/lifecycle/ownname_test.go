@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"warren/node"
-	"warren/node/internal/inspect"
 	"warren/node/listener"
 	"warren/node/nodetest"
 	"warren/node/settings"
@@ -120,14 +119,15 @@ func TestCtlStopsAMemberThatWaitsForAListenersName(t *testing.T) {
 // startWaiting is nodetest.Start for a node that cannot open all of its ports yet.
 func startWaiting(t *testing.T, cfg settings.Config) *nodetest.Node {
 	t.Helper()
-	built := make(chan *inspect.Parts, 1)
-	ctx, cancel := context.WithCancel(inspect.WithHook(context.Background(), func(parts *inspect.Parts) error {
+	built := make(chan *node.Parts, 1)
+	ctx, cancel := context.WithCancel(context.Background())
+	hook := func(parts *node.Parts) error {
 		built <- parts
 		return nil
-	}))
+	}
 	n := &nodetest.Node{T: t, Cancel: cancel, RunErr: make(chan error, 1)}
 	log := nodetest.NewLog(t)
-	go func() { n.RunErr <- node.Run(ctx, cfg, log) }()
+	go func() { n.RunErr <- node.RunWithHook(ctx, cfg, log, hook) }()
 	t.Cleanup(n.Stop)
 
 	nodetest.Await(t, "the node to be built", func() bool { return len(built) > 0 })

@@ -9,7 +9,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/nodetest"
 	"warren/test/harness/client"
 )
@@ -69,7 +69,7 @@ func TestReloadLogsChangedAndPendingKeys(t *testing.T) {
 	cfg := nodetest.SingleNodeConfig(t, "one")
 	cfg.Secret = []byte("0123456789abcdef")
 	var log nodetest.LogBuffer // the cluster writes to it concurrently
-	nodetest.WithUnstarted(t, cfg, slog.New(slog.NewTextHandler(&log, nil)), func(n *inspect.Parts) {
+	nodetest.WithUnstarted(t, cfg, slog.New(slog.NewTextHandler(&log, nil)), func(n *node.Parts) {
 		if err := n.Cluster.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}

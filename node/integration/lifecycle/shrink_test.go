@@ -12,8 +12,8 @@ import (
 
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/node"
 	"warren/node/groups"
-	"warren/node/internal/inspect"
 	"warren/node/membership"
 	"warren/node/nodetest"
 	"warren/node/peers"
@@ -31,7 +31,7 @@ func startThreeWithLaggingNode(t *testing.T) (nodes []*nodetest.Node, laggingID 
 	laggingID = new(atomic.Value)
 	startNode := func(cfg settings.Config) *nodetest.Node {
 		cfg.Groups, cfg.MoveReplicasAfter = 1, time.Hour
-		return nodetest.StartWith(t, cfg, func(n *inspect.Parts) {
+		return nodetest.StartWith(t, cfg, func(n *node.Parts) {
 			n.Cluster.OnCall(peers.Applied, func(ctx context.Context, from string, req []byte) ([]byte, error) {
 				if id := laggingID.Load(); id == n.Cluster.ID() || id == allNodes {
 					return make([]byte, 8), nil

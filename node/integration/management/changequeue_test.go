@@ -15,7 +15,7 @@ import (
 	"warren/management/api"
 	"warren/management/command"
 	"warren/mq"
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/nodetest"
 )
 
@@ -436,7 +436,7 @@ func (s slowChanger) ChangeQueue(ctx context.Context, caller api.Caller, vhost s
 
 func TestLongMoveOutlastsTheRequestTimeouts(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
-		n := nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "one"), func(p *inspect.Parts) {
+		n := nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "one"), func(p *node.Parts) {
 			p.Source.API.QueueChanger = slowChanger{p.Source.API.QueueChanger}
 			p.Source.Commands.QueueChanger = p.Source.API.QueueChanger
 		}).AwaitReady()

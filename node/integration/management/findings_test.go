@@ -13,7 +13,7 @@ import (
 
 	"warren/internal/longtest"
 	"warren/management/diagnosis"
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/nodetest"
 )
 
@@ -124,7 +124,7 @@ func TestOutageIsDiagnosedAndLoggedOnce(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		log := &nodetest.LogBuffer{}
 		cfg := nodetest.SingleNodeConfig(t, "one")
-		one := nodetest.StartLogging(t, cfg, slog.New(slog.NewTextHandler(log, nil)), func(*inspect.Parts) {}).AwaitReady()
+		one := nodetest.StartLogging(t, cfg, slog.New(slog.NewTextHandler(log, nil)), func(*node.Parts) {}).AwaitReady()
 		twoCfg, threeCfg := nodetest.JoinConfig(t, "two", one), nodetest.JoinConfig(t, "three", one)
 		two, three := nodetest.Start(t, twoCfg).AwaitReady(), nodetest.Start(t, threeCfg).AwaitReady()
 		twoCfg.ClusterListen, threeCfg.ClusterListen = two.Address(), three.Address()

@@ -17,7 +17,7 @@ import (
 	"warren/management/api"
 	"warren/management/command"
 	"warren/mq"
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/nodetest"
 )
 
@@ -110,7 +110,7 @@ func TestStoppedImportListsWhatItHasChanged(t *testing.T) {
 	const file = `{"queues":[{"name":"a","arguments":{"x-max-length":1}},{"name":"b","arguments":{"x-max-length":1}},{"name":"c","arguments":{"x-max-length":1}}]}`
 	for isLate, changed := range map[bool]int{false: 1, true: 2} {
 		nodetest.RunSimulated(t, func(t *testing.T) {
-			n := nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "one"), func(p *inspect.Parts) {
+			n := nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "one"), func(p *node.Parts) {
 				p.Source.Commands.QueueChanger = failingChanger{p.Source.Commands.QueueChanger, "b", isLate}
 			}).AwaitReady()
 			for _, queue := range []string{"a", "b", "c"} {

@@ -16,7 +16,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/internal/longtest"
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/listener"
 	"warren/node/nodetest"
 	"warren/node/settings"
@@ -24,7 +24,7 @@ import (
 
 func startWithLog(t *testing.T, cfg settings.Config) (*nodetest.Node, *nodetest.LogBuffer) {
 	log := &nodetest.LogBuffer{}
-	return nodetest.StartLogging(t, cfg, slog.New(slog.NewTextHandler(log, nil)), func(*inspect.Parts) {}).AwaitReady(), log
+	return nodetest.StartLogging(t, cfg, slog.New(slog.NewTextHandler(log, nil)), func(*node.Parts) {}).AwaitReady(), log
 }
 
 func TestLogNamesNodesAndClients(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/nodetest"
 )
 
@@ -110,7 +110,7 @@ func startWithHeadroom(t *testing.T) (*nodetest.Node, *atomic.Int64) {
 	cfg := nodetest.SingleNodeConfig(t, "one")
 	cfg.DiskFreeLimitBytes = limit
 	cfg.Tuning.DiskSpace = func() (free, size uint64) { return uint64(limit + headroom.Load()), 2 << 30 }
-	return nodetest.StartWith(t, cfg, func(p *inspect.Parts) { p.Alarm.Unwritten = nil }).AwaitReady(), headroom
+	return nodetest.StartWith(t, cfg, func(p *node.Parts) { p.Alarm.Unwritten = nil }).AwaitReady(), headroom
 }
 
 func TestFillingDiskNamesItsCause(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/nodetest"
 )
 
@@ -16,7 +16,7 @@ func TestBlockedReasonReflectsCurrentAlarms(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		var used, free atomic.Uint64
 		free.Store(100 << 30)
-		n := nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "one"), func(n *inspect.Parts) {
+		n := nodetest.StartWith(t, nodetest.SingleNodeConfig(t, "one"), func(n *node.Parts) {
 			n.Alarm.SetDiskFreeLimit(2 << 30)
 			if err := n.Alarm.SetMemoryHighWatermark(0, 600<<20); err != nil {
 				t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"warren/frontend/mqtt/mqtttest"
 	"warren/frontend/mqtt/wire"
 	"warren/internal/budget"
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/nodetest"
 )
 
@@ -43,7 +43,7 @@ func withLargeQueue(t *testing.T, test func(t *testing.T, n shortNode, ch *amqp0
 	})
 }
 
-func (n shortNode) measureDisk(p *inspect.Parts) {
+func (n shortNode) measureDisk(p *node.Parts) {
 	const limit = 2 << 30
 	p.Alarm.SetDiskFreeLimit(limit)
 	p.Alarm.Unwritten = nil

@@ -8,7 +8,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/node/internal/inspect"
+	"warren/node"
 	"warren/node/nodetest"
 )
 
@@ -44,7 +44,7 @@ func TestLogSaysThatARemovalWasPermanent(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		var log nodetest.LogBuffer
 		cfg := nodetest.SingleNodeConfig(t, "one")
-		s := siteOf(nodetest.StartLogging(t, cfg, slog.New(slog.NewTextHandler(&log, nil)), func(*inspect.Parts) {}).AwaitReady())
+		s := siteOf(nodetest.StartLogging(t, cfg, slog.New(slog.NewTextHandler(&log, nil)), func(*node.Parts) {}).AwaitReady())
 		s.fill("q", 1, nil)
 
 		s.ctl("purge_queue q")

@@ -1,6 +1,4 @@
-// Package inspect gives the tests of whole nodes access to a node's components. The hook is passed in the context
-// of node.Run, so that the stable package node exports nothing for tests.
-package inspect
+package node
 
 import (
 	"context"
@@ -28,7 +26,7 @@ import (
 	"warren/storage/segment"
 )
 
-// Parts are the components of one node.
+// Parts are the components of one node, for the tests of whole nodes.
 type Parts struct {
 	command.Process
 	Config            *settings.Config // the configuration at startup
@@ -59,22 +57,37 @@ type Parts struct {
 	ReconcileInterval time.Duration
 }
 
-// Hook receives a node that is built, but not started. If it returns an error, node.Run closes the node and
-// returns that error.
+// Hook receives a node that is built, but not started. If it returns an error, the node is closed.
 type Hook func(*Parts) error
 
-type hookKey struct{}
-
-// WithHook returns a context that makes node.Run call hook.
-func WithHook(ctx context.Context, hook Hook) context.Context {
-	return context.WithValue(ctx, hookKey{}, hook)
-}
-
-// CallHook calls the hook of ctx, if it has one.
-func CallHook(ctx context.Context, parts *Parts) error {
-	hook, ok := ctx.Value(hookKey{}).(Hook)
-	if !ok {
-		return nil
+func (n *Node) parts(ports *listener.Set) *Parts {
+	return &Parts{
+		Process:           n,
+		Config:            &n.cfg,
+		Ports:             ports,
+		Login:             clientBroker{n.broker, n.logins.Guard}.Login,
+		Cluster:           n.cluster,
+		Broker:            n.broker,
+		Pager:             n.pager,
+		TransientPager:    n.transientPager,
+		Alarm:             n.alarm,
+		Clients:           n.clients,
+		Groups:            n.groups,
+		Leaders:           n.leaders,
+		RaftMembers:       n.raftMembers,
+		Metadata:          n.metadata,
+		Loader:            n.loader,
+		Recovery:          n.recovery,
+		Members:           n.members,
+		Maintenance:       n.maintenance,
+		Links:             n.links,
+		Site:              n.site,
+		Reporter:          n.reporter,
+		History:           n.history,
+		Source:            &n.source,
+		Serving:           &n.serving,
+		Reload:            n.reload,
+		MetadataLedFor:    n.metadataLedFor,
+		ReconcileInterval: reconcileInterval,
 	}
-	return hook(parts)
 }
