@@ -16,6 +16,6 @@ func TestReturnRoundTrip(t *testing.T) {
 		}
 	}
 	if got := (Return{Kind: FrameFail}).Append(nil); !bytes.Equal(got, []byte{FrameFail}) {
-		t.Errorf("got %v without annotations, want only the kind, which older builds read", got)
+		t.Errorf("got %v without annotations, want only the kind", got)
 	}
 }

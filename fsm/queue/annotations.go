@@ -151,8 +151,6 @@ func (q *Queue) annotationsBytes() int {
 	return q.notes.annotationsBytes
 }
 
-func (q *Queue) hasAnnotations() bool { return q.annotationsBytes() > 0 }
-
 // Annotations returns the annotations that consumers have added to a message, or "".
 func (q *Queue) Annotations(seq mq.Seq) string {
 	if c, k := q.findNote(seq); c != nil {

@@ -2,7 +2,6 @@ package queue
 
 import (
 	"cmp"
-	"slices"
 
 	"warren/mq"
 )
@@ -51,12 +50,6 @@ func (q *Queue) setDueTime(seq mq.Seq, dueMs int64) {
 	if c.dueTimes != nil {
 		c.dueTimes[k] = dueMs
 	}
-}
-
-func (q *Queue) hasDueTimes() bool {
-	return q.notes != nil && slices.ContainsFunc(q.notes.chunks, func(c noteChunk) bool {
-		return slices.ContainsFunc(c.dueTimes, func(dueMs int64) bool { return dueMs != 0 })
-	})
 }
 
 // parseDueTime decodes a due time. rest is nil if b is malformed.

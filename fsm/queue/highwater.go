@@ -97,8 +97,6 @@ func (q *Queue) Marks() Marks {
 	return Marks{q.highWater, q.extra.rankMarks}
 }
 
-func (q *Queue) hasRankMarks() bool { return q.Marks().DiffersByRank() }
-
 func (q *Queue) setMarks(m Marks) {
 	q.highWater = m.highest
 	switch {

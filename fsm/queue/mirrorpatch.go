@@ -149,8 +149,6 @@ func (m *mirror) setBase(id mq.QueueID, base []byte) {
 	m.bases[id] = bytes.Clone(base)
 }
 
-func (m *mirror) hasBases() bool { return m != nil && len(m.bases) > 0 }
-
 // appendBases appends to a snapshot, if there is a mirror: uvarint n, each: uvarint queue | bytes base
 func (m *mirror) appendBases(dst []byte) []byte {
 	if m == nil {

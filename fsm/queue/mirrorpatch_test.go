@@ -82,7 +82,7 @@ func TestImagesOfLargeListsFollowTheChanges(t *testing.T) {
 				}
 			}
 			p.checkResumedQueue(1)
-			if p.standby.mirror.hasBases() {
+			if len(p.standby.mirror.bases) > 0 {
 				t.Error("an active group keeps bases")
 			}
 		})

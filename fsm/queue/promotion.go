@@ -20,8 +20,6 @@ func (q *Queue) promotedAt() mq.Seq {
 	return q.extra.promotedAt
 }
 
-func (q *Queue) wasPromoted() bool { return q.promotedAt() != 0 }
-
 // restorePromotion reads promotedAt in a snapshot. It returns nil if b is malformed.
 func (q *Queue) restorePromotion(b []byte) []byte {
 	seq, b := uvarint(b)

@@ -37,8 +37,6 @@ func (q *Queue) RequiredView() uint64 {
 	return q.extra.requiredView
 }
 
-func (q *Queue) requiresView() bool { return q.RequiredView() != 0 }
-
 func (s *State) requireView(id mq.QueueID, index uint64) {
 	s.startCounting() // implied by the snapshot's version
 	q := s.ensureQueue(id)

@@ -85,8 +85,6 @@ func (q *Queue) Stamps() Stamps {
 	return *q.stamps
 }
 
-func (q *Queue) hasStamps() bool { return q.stamps != nil }
-
 // stampLast stamps the message that was just pushed.
 func (q *Queue) stampLast(stamp uint32) {
 	all := q.Stamps()

@@ -356,8 +356,6 @@ func (q *Queue) transactions() []*transaction {
 	return q.extra.transactions.sorted
 }
 
-func (q *Queue) hasTransactions() bool { return len(q.transactions()) > 0 }
-
 func (q *Queue) findTransaction(id TransactionID) (int, bool) {
 	return slices.BinarySearchFunc(q.transactions(), id, func(t *transaction, id TransactionID) int { return cmp.Compare(t.id, id) })
 }

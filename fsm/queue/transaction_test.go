@@ -87,7 +87,7 @@ func TestTransactionEndsWithItsLastMessage(t *testing.T) {
 			t.Errorf("counted %v for a transaction queue", fx.Removed)
 		}
 	}
-	if s.HasTransaction(id, 7) || slices.ContainsFunc(s.transactionQueues(), (*Queue).hasTransactions) {
+	if s.HasTransaction(id, 7) || len(s.Queue(id).transactions()) > 0 {
 		t.Error("the transaction outlives its messages")
 	}
 }

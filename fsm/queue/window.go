@@ -276,10 +276,6 @@ func (q *Queue) alreadyAccepted(guard *enqueueGuard) bool {
 	return false
 }
 
-func (q *Queue) hasTerms() bool {
-	return slices.ContainsFunc(q.windows(), func(w *window) bool { return w.term != 0 })
-}
-
 // addWindow adds a window. At windowsMax it evicts the oldest one other than OwnWindow.
 func (q *Queue) addWindow(w *window) {
 	windows := q.windows()
