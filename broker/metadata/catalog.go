@@ -144,14 +144,12 @@ func (m *Replica) EndDeadIncarnations() []meta.Op {
 	return ops
 }
 
-// Delete asynchronously deletes a queue that this node leads, if confirm approves it against current
-// metadata. confirm is nil for a closed queue, whose deletion is decided. done receives whether the queue is
-// gone.
-func (m *Replica) Delete(id mq.QueueID, timeout time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error)) {
+// Delete asynchronously deletes a closed queue that this node leads. done receives whether the queue is gone.
+func (m *Replica) Delete(id mq.QueueID, timeout time.Duration, done func(gone bool, err error)) {
 	go func() { // bounded by timeout
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
-		err := m.deleteIf(ctx, id, confirm)
+		err := m.deleteClosed(ctx, id)
 		q := m.View().QueueByID(id)
 		if err != nil && q != nil && !m.isStopped() {
 			m.slog.Warn("failed to delete a queue", "vhost", q.VHost, "queue", q.Name, "err", err)
@@ -160,7 +158,7 @@ func (m *Replica) Delete(id mq.QueueID, timeout time.Duration, confirm func(meta
 	}()
 }
 
-func (m *Replica) deleteIf(ctx context.Context, id mq.QueueID, confirm func(meta.Current) bool) error {
+func (m *Replica) deleteClosed(ctx context.Context, id mq.QueueID) error {
 	c, err := m.Current(ctx)
 	if err != nil {
 		return err
@@ -172,26 +170,7 @@ func (m *Replica) deleteIf(ctx context.Context, id mq.QueueID, confirm func(meta
 	if q == nil {
 		return m.AwaitVisible(ctx, c.View().Index())
 	}
-	if confirm == nil {
-		_, err := m.Propose(ctx, meta.QueueDelete{IfID: id})
-		return err
-	}
-	if !confirm(c) {
-		return nil
-	}
-	// The request may wait a long time for a metadata leader, and meanwhile the queue may get another leader
-	// and be used. Each attempt therefore calls confirm again. If confirm fails, the attempt is sent without
-	// the operation. It is still applied after the earlier attempts, so the View then shows their outcome.
-	ops := []meta.Op{c.DeleteOp(q)}
-	response, err := m.peers.CallLeaderFunc(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
-		if ops != nil && !confirm(c) {
-			ops = nil
-		}
-		return meta.AppendOps(nil, ops...)
-	}, nil)
-	if err == nil {
-		_, err = m.awaitResults(ctx, response, len(ops))
-	}
+	_, err = m.Propose(ctx, meta.QueueDelete{IfID: id})
 	return err
 }
 

@@ -215,7 +215,7 @@ func (cs *closings) deleteFromMetadata(id mq.QueueID) {
 		}
 		return
 	}
-	cs.host.Delete(id, peer.ChangeWait, nil, func(deleted bool, err error) {
+	cs.host.Delete(id, peer.ChangeWait, func(deleted bool, err error) {
 		cs.l.ifLeading(func() {
 			cs.notifyWaiters(id, deleted, err)
 			if deleted {

@@ -38,9 +38,9 @@ type Host interface {
 	// ForDownstream masks the BCC routing keys of a message; see route.Router.ForDownstream. It must not
 	// block.
 	ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Content
-	// Delete deletes a queue on every node if confirm is nil or returns true. It calls done with the outcome, or with
-	// an error after timeout at the latest. Must not block.
-	Delete(id mq.QueueID, timeout time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error))
+	// Delete deletes a closed queue on every node. It calls done with the outcome, or with an error after timeout at
+	// the latest. Must not block.
+	Delete(id mq.QueueID, timeout time.Duration, done func(gone bool, err error))
 	// IsChecked reports whether a group is known to match the others; see broker/metadata/restart. It must not block.
 	IsChecked(g mq.GroupID) bool
 	// AwaitLoggedVisible waits until every live node has applied a metadata entry.
