@@ -70,7 +70,7 @@ func limitRows(l *DefaultLimits) []Row {
 		{Key: "max_queues", Value: intArgumentValue(&l.Limits, "max-queues", parsePositive), Effect: ForNewVHosts, Example: "1000",
 			Text: "The vhost's queue limit."},
 		{Key: "max_bytes", Value: intArgumentValue(&l.Limits, meta.MaxBytesLimit, parseBytes), Effect: ForNewVHosts, Example: "10GB",
-			Text: "The vhost's quota for the size of its messages. Below feature level 27, a vhost that would get it cannot be created."},
+			Text: "The vhost's quota for the size of its messages."},
 	}
 }
 
