@@ -51,9 +51,6 @@ func (m *outgoingMessage) size() int {
 	return len(m.head) + len(m.body) + len(m.footer) + m.spooledBytes
 }
 
-// widenID returns the delivery id that has the low bits n and is nearest to newest.
-func widenID(n uint32, newest uint64) uint64 { return newest + uint64(int32(n-uint32(newest))) }
-
 // sessionOutput is the state of a session's outgoing transfers. The encoder owns all but the atomic fields.
 type sessionOutput struct {
 	window         atomic.Uint64 // the client's next-incoming-id and incoming-window

@@ -241,12 +241,3 @@ func TestAlarmLetsAMessageUnderWayFinish(t *testing.T) {
 		}
 	})
 }
-
-func TestWidenID(t *testing.T) {
-	const newest = 2<<32 + 1
-	for n, want := range map[uint32]uint64{1: newest, 0: newest - 1, math.MaxUint32: newest - 2, 5: newest + 4} {
-		if got := widenID(n, newest); got != want {
-			t.Errorf("widenID(%d) = %#x, want %#x", n, got, want)
-		}
-	}
-}

@@ -72,18 +72,6 @@ func SplitShared(s string) (group, filter string, err error) {
 // HasWildcard reports whether a filter can match more than one topic.
 func HasWildcard(filter string) bool { return strings.ContainsAny(filter, wildcards) }
 
-// LiteralPrefix returns the longest string with which every topic that matches a filter begins.
-func LiteralPrefix(filter string) string {
-	switch i := strings.IndexAny(filter, wildcards); {
-	case i < 0:
-		return filter
-	case filter[i:] == anyLevels:
-		return filter[:max(0, i-1)] // "a/#" matches "a"
-	default:
-		return filter[:i]
-	}
-}
-
 // Match reports whether a valid filter matches a topic.
 func Match(filter, topic string) bool {
 	if isReserved(topic) && !isReserved(filter) {

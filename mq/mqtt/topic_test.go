@@ -30,9 +30,6 @@ func TestMatch(t *testing.T) {
 			if Match(c.filter, topic) != want {
 				t.Errorf("Match(%q, %q) = %v", c.filter, topic, !want)
 			}
-			if want && !strings.HasPrefix(topic, LiteralPrefix(c.filter)) {
-				t.Errorf("%q matches %q, but lacks its prefix %q", topic, c.filter, LiteralPrefix(c.filter))
-			}
 		}
 	}
 }
