@@ -111,7 +111,7 @@ func BuildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 		}
 	}
 	for _, n := range h.Nodes {
-		n.start()
+		n.Start()
 	}
 	t.Cleanup(h.close)
 	t.Cleanup(func() {

@@ -44,13 +44,10 @@ func FailRandomProposals(h *Cluster, seed uint64) {
 	l.Mu.Unlock()
 }
 
-// MetadataStall blocks metadata proposals until release is called. After the release, proposals fail while
-// Failing is set.
+// MetadataStall blocks metadata proposals until Release is called.
 type MetadataStall struct {
 	Reached <-chan struct{}
 	Release func()
-	Mu      sync.Mutex
-	Failing bool
 }
 
 // StallMetadata blocks proposals to the metadata log until the stall is released.
@@ -61,9 +58,7 @@ func (h *Cluster) StallMetadata() *MetadataStall {
 	l.Mu.Lock()
 	l.ShouldFail = func() bool {
 		waitAtGate()
-		m.Mu.Lock()
-		defer m.Mu.Unlock()
-		return m.Failing
+		return false
 	}
 	l.Mu.Unlock()
 	return m

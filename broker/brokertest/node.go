@@ -159,17 +159,17 @@ func (n *Node) EnqueueFrame(f Frame) {
 	n.Mu.Unlock()
 }
 
-// start runs the node's lane, and erases what expires in the trash, as a real node does.
-func (n *Node) start() {
+// Start runs the node's lane, and erases what expires in the trash, as a real node does.
+func (n *Node) Start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.stopTasks = cancel
 
-	n.Goroutines.Go(n.Run)
+	n.Goroutines.Go(n.run)
 	n.Goroutines.Go(func() { n.Trash().EraseExpired(ctx) })
 }
 
-// Run handles incoming frames until the node crashes.
-func (n *Node) Run() {
+// run handles incoming frames until the node crashes.
+func (n *Node) run() {
 	for {
 		n.Mu.Lock()
 		for len(n.Incoming) == 0 && !n.crashed {

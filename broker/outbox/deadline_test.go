@@ -10,6 +10,7 @@ import (
 	"warren/broker/peer/peertest"
 	"warren/fsm/queue"
 	"warren/internal/simtime"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -90,8 +91,9 @@ func TestUnsentMessagesTimeOut(t *testing.T) {
 func TestEnqueueOnFullOutboxTimesOut(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		b, acks := New(1, Origin{1, 1}, &peertest.Counting{}), newConfirmRecorder()
-		m := &Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, outboxBytes)}
-		m.Content = append(m.Content, make([]byte, outboxBytes)...)
+		const limit = PartBytes / 2 // so that one message fills the outbox, and is sent whole
+		b.Tune(tuning.Limits{OutboxBytes: limit})
+		m := &Message{Queues: []mq.QueueID{1}, Content: append(mq.NewContent("", "q", nil, limit), make([]byte, limit)...)}
 		if err := b.Enqueue(t.Context(), m, Waiter{Confirm: acks}); err != nil {
 			t.Fatal(err)
 		}

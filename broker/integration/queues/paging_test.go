@@ -83,6 +83,7 @@ func TestGetAndPurgePagedMessages(t *testing.T) {
 	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
 		t.Fatal(err)
 	}
+	h.TurnTrashOff() // it keeps the messages
 	for _, n := range h.Nodes {
 		testwait.For(t, "memory to be free", func() bool { return n.Pager.Stats().HotBytes == 0 })
 	}

@@ -19,6 +19,7 @@ func TestLateMessagesDoNotReuseDeletedStreamOffsets(t *testing.T) {
 
 func checkLateMessages(t *testing.T, staleLeader bool) {
 	brokertest.WithStreamCluster(t, func(t *testing.T, h *brokertest.StreamCluster) {
+		h.TurnTrashOff() // a stream in the trash keeps its messages and their offsets
 		h.AppendMessages(0, 3, 0)
 		finishedCursor, slowCursor := h.OpenCursor(2, fromFirst), h.OpenCursor(2, fromFirst)
 		wantOffsets(t, finishedCursor, 0, 3)

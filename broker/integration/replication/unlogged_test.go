@@ -357,7 +357,7 @@ func restartProcess(h *brokertest.Cluster, index int) *brokertest.Node {
 	defer l.Mu.Unlock()
 	l.Applied[n.ID] = 0
 	l.CatchUp(n)
-	n.Goroutines.Go(n.Run)
+	n.Start()
 	return n
 }
 
