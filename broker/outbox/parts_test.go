@@ -229,7 +229,7 @@ func TestUnreadablePartFailsOnlyItsMessage(t *testing.T) {
 		}
 		g.addMessage(2 * PartBytes)
 		g.applyAll()
-		want := map[uint64]mq.Outcome{0: mq.Refused, 1: mq.Confirmed, 2: mq.Confirmed}
+		want := map[uint64]mq.Outcome{0: mq.Rejected, 1: mq.Confirmed, 2: mq.Confirmed}
 		if unreadableFrame == 2 { // the small message's batch
 			want = map[uint64]mq.Outcome{0: mq.Confirmed, 1: mq.Rejected, 2: mq.Confirmed}
 		}

@@ -9,6 +9,7 @@ import (
 	"warren/fsm/queue"
 	"warren/internal/simtime"
 	"warren/internal/testwait"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -180,7 +181,8 @@ func TestHasSpaceNoticesEachObstacle(t *testing.T) {
 	queues := []mq.QueueID{1}
 	for name, obstruct := range map[string]func(*Sender) error{
 		"the outbox is full": func(b *Sender) error {
-			return b.Forward(&Message{Queues: queues, Content: make([]byte, outboxBytes)}, Waiter{})
+			b.Tune(tuning.Limits{OutboxBytes: PartBytes}) // a larger message would be sent in parts
+			return b.Forward(&Message{Queues: queues, Content: make([]byte, PartBytes)}, Waiter{})
 		},
 		"the queue is held":  func(b *Sender) error { return b.Hold(t.Context(), 1, 1) },
 		"the queue has left": func(b *Sender) error { b.QueueLeft(1); return nil },
