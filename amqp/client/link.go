@@ -96,6 +96,3 @@ func (p *Publishing) appendLinkMark(dst []byte, channel uint16, seq uint64) []by
 	}
 	return wire.AppendMark(dst, channel, wire.LinkMark{Key: p.Key, Number: cmp.Or(p.Number, seq), Queue: p.Queue, Evidence: p.Evidence})
 }
-
-// AcceptsEvidence is the same as Extended.
-func (c *Conn) AcceptsEvidence() bool { return c.hasLinkExtension }

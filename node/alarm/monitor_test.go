@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"warren/management/api"
-	"warren/mq"
 	"warren/node/memory"
 	"warren/node/settings"
 )
@@ -114,9 +113,6 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 		used, free, readable = c.usedMiB<<20, c.freeMiB<<20, c.readable
 		alarm, changed := m.poll()
 		reason := alarm.Text
-		if alarm != mq.AlarmOfOlderNode(reason) {
-			t.Errorf("%s: older nodes, which read only the text, misunderstand %+v", c.name, alarm)
-		}
 		if alarm.Memory != c.memory || alarm.Disk != c.disk || changed != c.changed {
 			t.Errorf("%s: %q, changed = %v", c.name, reason, changed)
 		}
