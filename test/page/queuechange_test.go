@@ -157,7 +157,6 @@ func TestChangeOfQueueOffersUndo(t *testing.T) {
 func TestChangeOfQueueNeedsPermission(t *testing.T) {
 	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
-	harness.Await(t, "the node uses its feature level", func() bool { return readTrash(t, n).RetentionMs > 0 }, nil)
 	apiRequest(t, n, "PUT", "users/max", object{"password": "max", "tags": "management"})
 	apiRequest(t, n, "PUT", "permissions/%2F/max", object{"configure": "^own$", "write": ".*", "read": ".*"})
 	for _, name := range []string{"own", "other"} {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/test/harness"
 	"warren/test/harness/client"
@@ -46,7 +45,6 @@ func TestEachArgumentChangesUnderLoad(t *testing.T) {
 	}
 
 	r := &rollout{T: t, cluster: harness.Start(t, 3, "--disk-ballast", "1MiB")}
-	r.awaitStatus("the cluster can change queues", func(st api.Status) bool { return st.Level >= meta.LevelOldest })
 	r.declareQueues()
 	stopPublisher := startPublisher(t, r.cluster.Node(home).URL(), r.queues)
 	r.restartBothAsNew()

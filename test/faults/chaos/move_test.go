@@ -48,10 +48,6 @@ func TestMoveIsExactlyOnceAcrossLeaderKills(t *testing.T) {
 	load.Declare(t, load.Channel(t, urls[0]), "from", nil)
 	load.Declare(t, load.Channel(t, urls[1]), "to", nil)
 	publishNumbered(t, urls[2], "from", count)
-	harness.Await(t, "the feature level allows moves", func() bool {
-		st, err := c.Status(3)
-		return err == nil && st.Level > 1
-	}, nil)
 	baseURL := c.Node(3).HTTP()
 	var newMove struct {
 		ID string `json:"id"`

@@ -4,11 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
-
-	"warren/fsm/meta"
 )
 
 const (
@@ -20,24 +17,10 @@ const (
 	redeclarerPauseMin  = 20 * time.Millisecond
 )
 
-// changesQueues is false for an older release, which lacks the command.
-func (r *run) changesQueues() bool {
-	if r.load.Change == none {
-		return false
-	}
-
-	help, err := r.nodes[0].Ctl("--help")
-	return err != nil || strings.Contains(help, "change_queue")
-}
-
 func (r *run) changeQueues() {
-	if !r.changesQueues() {
+	if r.load.Change == none {
 		return
 	}
-	r.await(func() bool {
-		st, err := r.nodes[0].Site().Status()
-		return err == nil && st.Level >= meta.LevelOldest
-	})
 
 	changed := newGate()
 	redeclarers := r.startRedeclarers(changed)
@@ -135,7 +118,7 @@ func (r *run) awaitFormerDeclaration() {
 
 // finishChanges comes after the drain, because a single active consumer would then refuse basic.get.
 func (r *run) finishChanges() {
-	if r.changesQueues() {
+	if r.load.Change != none {
 		r.postToQueues("finish-change", nil, r.load.deletesQueue)
 	}
 }

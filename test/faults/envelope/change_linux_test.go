@@ -12,7 +12,6 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/fsm/meta"
 	"warren/test/harness"
 	"warren/test/harness/client"
 )
@@ -112,10 +111,6 @@ func TestMillionMessagesChange(t *testing.T) {
 
 func startChangeRun(t *testing.T) *changeRun {
 	r := &changeRun{transientRun: startTransientRun(t, 3)}
-	harness.Await(t, "the cluster can change queues", func() bool {
-		st, err := r.cluster.Status(1)
-		return err == nil && st.Level >= meta.LevelOldest
-	}, nil)
 
 	var watcher sync.WaitGroup
 	watcher.Go(func() {

@@ -3,7 +3,6 @@ package envelope
 import (
 	"fmt"
 	"net/http"
-	"strings"
 
 	"warren/amqp/wire"
 )
@@ -126,13 +125,8 @@ func (r *run) replayAll() {
 	r.drain()
 }
 
-// emptyTrash first requires that what is kept raises no alarm. Older releases have no trash.
+// emptyTrash first requires that what is kept raises no alarm.
 func (r *run) emptyTrash() {
-	err := r.tryRequest(http.MethodGet, "warren/trash?limit=1", nil, nil)
-	if err != nil && strings.HasPrefix(err.Error(), "404") {
-		return
-	}
-
 	r.stallReason.Store(&Violation{Kind: "alarm", Detail: "an alarm stays with only kept messages"})
 	r.await(func() bool { return r.nodeWithAlarm() == "" })
 

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/test/harness"
 )
@@ -132,9 +131,6 @@ func (r *run) awaitStandbyReport() {
 		if err != nil {
 			r.stallReason.Store(&Violation{Kind: "service", Detail: err.Error()})
 			return false
-		}
-		if st.Level < meta.LevelOldest { // an older release gets no reports
-			return true
 		}
 		r.stallReason.Store(&Violation{Kind: "standby", Detail: fmt.Sprintf("the standby has caught up, but its primary shows %+v", st.Standby)})
 		return st.Standby != nil && slices.ContainsFunc(st.Standby.Standbys, hasCaughtUp)

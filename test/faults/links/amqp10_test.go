@@ -52,7 +52,6 @@ func startRoundTrip(t *testing.T, nodes int, p peer) *harness.Cluster {
 		flags = []string{"--join", ""}
 	}
 	c := harness.Start(t, nodes, flags...)
-	awaitLinkSupport(t, c)
 	p.shovelFrom(c, "amqp://")
 	awaitOwnerOf(t, c, "from")
 	p.shovelTo(c)

@@ -23,9 +23,6 @@ import (
 // target is 3 s, which node/links tests on a simulated clock.
 const gapMax = 8 * time.Second
 
-// levelLinks is the first feature level that supports links.
-const levelLinks = 11
-
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 func must[T any](v T, err error) T {
@@ -41,7 +38,6 @@ func TestShovelSurvivesNodeKill(t *testing.T) {
 	source, destination := harness.Start(t, 3), harness.Start(t, 1, "--join", "")
 	received := startConsumer(t, destination.Node(1).URL())
 	must(client.Channel(t, source.Node(1).URL()).QueueDeclare("in", true, false, false, false, nil))
-	awaitLinkSupport(t, source)
 	setShovel(source.Node(1), destination.Node(1).URL())
 
 	sent := 0
@@ -74,13 +70,6 @@ func TestShovelSurvivesNodeKill(t *testing.T) {
 		}
 	}
 	received.checkExactlyOnce(t, sent)
-}
-
-func awaitLinkSupport(t *testing.T, c *harness.Cluster) {
-	harness.Await(t, "the cluster's feature level supports links", func() bool {
-		status, err := c.Status(1)
-		return err == nil && status.Level >= levelLinks
-	}, nil)
 }
 
 // setShovel sets a shovel from the local queue "in" to the queue "out" at a URI.

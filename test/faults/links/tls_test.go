@@ -30,7 +30,6 @@ func TestAMQP10ShovelUsesTLS(t *testing.T) {
 amqp10_client.ssl_options.cacertfile = %[1]s/ca.pem
 links.files_dir = %[1]s
 `, dir)))
-	awaitLinkSupport(t, c)
 	uri := "amqps://" + address + "?sasl=external&certfile=guest.pem&keyfile=guest.key&versions=tlsv1.1,tlsv1.2"
 	peer{uri: uri + "&cacertfile=other.pem", address: "/queues/in"}.shovelTo(c)
 	awaitShovelStatus(t, c.Node(1), "certificate signed by unknown authority")
@@ -63,7 +62,6 @@ func TestFilesOfDefinitionsWorkOnEveryNode(t *testing.T) {
 	uri := fmt.Sprintf("amqps://%s?auth_mechanism=external&cacertfile=%[2]s/ca.pem&certfile=%[2]s/guest.pem&keyfile=%[2]s/guest.key", address, dir)
 	definitions := writeFile(t, fmt.Sprintf(`{"parameters": [{"component": "shovel", "vhost": "/", "name": "s", "value": %s}]}`, shovelTo(uri)))
 	c := harness.Start(t, 3)
-	awaitLinkSupport(t, c)
 	c.Node(3).Stop()
 	c.Node(3).Env("WARREN_LOAD_DEFINITIONS=" + definitions)
 	c.Node(3).Start()
@@ -86,7 +84,6 @@ amqp_client.ssl_options.certfile = %[1]s/guest.pem
 amqp_client.ssl_options.keyfile = %[1]s/guest.key
 links.allowed_hosts = %[2]s
 `, dir, address)))
-	awaitLinkSupport(t, c)
 	uri := "amqps://" + address + "?auth_mechanism=external"
 	setShovel(c.Node(1), uri)
 	awaitShovelOwner(t, c)
@@ -153,7 +150,6 @@ auth_mechanisms.2 = EXTERNAL
 links.files_dir = %[1]s
 `, dir, port), 0o600))
 	cluster := harness.Start(t, 1, "--join", "", "--config", inDir("warren.conf"))
-	awaitLinkSupport(t, cluster)
 	must(client.Channel(t, cluster.Node(1).URL()).QueueDeclare("in", true, false, false, false, nil))
 	return cluster.Node(1), dir, fmt.Sprintf("127.0.0.1:%d", port)
 }

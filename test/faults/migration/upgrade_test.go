@@ -1,20 +1,14 @@
 package migration
 
 import (
-	"strings"
 	"testing"
-
-	amqp "github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
 	"warren/test/harness"
 )
 
-// level16Revision is a version whose migrations have no scope, no accepted risks and no links for streams.
-const level16Revision = "16017af5"
-
 func TestMigrationContinuesThroughRollingUpgrade(t *testing.T) {
-	old, cluster := harness.BuildRevision(t, level16Revision), harness.New(t, 3)
+	old, cluster := harness.BuildRevision(t, harness.ReleasedRevision(t)), harness.New(t, 3)
 	for i := 1; i <= 3; i++ {
 		cluster.Node(i).SetExe(old)
 		cluster.Node(i).Start()
@@ -31,10 +25,6 @@ func TestMigrationContinuesThroughRollingUpgrade(t *testing.T) {
 	b.proxy.maxBytesBeforeCut = 1
 	source := b.connect(b.sourceAMQP[0].Host)
 	queues := declareQueuesWithBacklog(t, source, 4, 100)
-	ch := confirmChannel(t, source)
-	_, err := ch.QueueDeclare("events", true, false, false, false, amqp.Table{"x-queue-type": "stream"})
-	check(t, err)
-	check(t, ch.Publish("", "events", false, false, amqp.Publishing{}))
 	for _, q := range queues {
 		q.movePublisher(source)
 	}
@@ -43,9 +33,6 @@ func TestMigrationContinuesThroughRollingUpgrade(t *testing.T) {
 	b.awaitQueues("the links run", func(api.MigrationQueue) bool { return true })
 
 	upgrade(1)
-	if out, err := b.tryMigrate(append([]string{"plan", "--vhost", vhost}, b.sourceArgs()...)...); err == nil || !strings.Contains(out, "an older node would ignore") {
-		t.Errorf("the plan accepts a scope while older nodes run:\n%s", out)
-	}
 	warren := b.connect(cluster.Node(1).AMQP())
 	for _, q := range queues {
 		q.moveConsumer(warren)
@@ -61,7 +48,5 @@ func TestMigrationContinuesThroughRollingUpgrade(t *testing.T) {
 		}
 	}
 	source.Close()
-	if out := b.migrate("finish"); !strings.Contains(out, "is a stream that is not copied") || strings.Contains(out, "Stop RabbitMQ") {
-		t.Errorf("finish does not report the stream that stays:\n%s", out)
-	}
+	b.migrate("finish")
 }

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"warren/fsm/meta"
 	"warren/test/harness"
 	"warren/test/harness/load"
 )
@@ -93,10 +92,6 @@ func startCluster(t *testing.T, lastPrefix []string) *harness.Cluster {
 
 func restoreRepeatedly(t *testing.T, lastPrefix []string, rounds int) {
 	c := startCluster(t, lastPrefix)
-	harness.Await(t, "the newest feature level", func() bool {
-		st, err := c.Status(1)
-		return err == nil && st.Level == meta.LevelNewest
-	}, nil)
 	declareTopology(t, load.Channel(t, c.Node(1).URL()))
 	book := newLedger() // of all rounds, so that it also finds a duplicate that arrives late
 	for round := range rounds {

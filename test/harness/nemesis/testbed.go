@@ -87,16 +87,6 @@ func startTestbed(t *testing.T, n int, cfg testbedConfig) *Testbed {
 	}
 	b.Cluster.WaitReady()
 	harness.Await(t, "the cluster is healthy", func() bool { return b.healthProblem() == "" }, b.healthProblem)
-	// Some guarantees hold only after the feature level is first raised, which an immediate network fault
-	// would prevent.
-	harness.Await(t, "the feature level has risen", func() bool {
-		for i := 1; i <= n; i++ {
-			if st, err := b.Cluster.Status(i); err != nil || st.Level <= 1 {
-				return false
-			}
-		}
-		return true
-	}, func() string { return "a node is still at the initial feature level" })
 	b.recordEvent("cluster healthy")
 	return b
 }

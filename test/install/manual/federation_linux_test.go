@@ -20,7 +20,7 @@ func linkClusters(l *lab) {
 	l.sh("node1", "systemctl restart warren; warren ctl await_startup")
 
 	l.publish("node1", guestURL, "orders")
-	l.section("operate/shovels.md#move-a-queue").runUntilAccepted("node1") // a new cluster needs a moment for its feature level
+	l.section("operate/shovels.md#move-a-queue").run("node1")
 	l.awaitScript("node2", "warren ctl list_queues name messages | grep -E '^orders\\s+"+strconv.Itoa(batchSize)+"$'")
 	l.wantMessages(workstation, peerURL, "orders")
 
