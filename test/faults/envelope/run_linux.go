@@ -21,21 +21,10 @@ import (
 const (
 	pollPeriod  = 50 * time.Millisecond
 	retryPeriod = 250 * time.Millisecond
-
-	// A load is attempted up to attemptsMax times. It is repeated if another process took one of its ports,
-	// or if it timed out while the run's clock ran starvedFactor times slower than real time.
-	attemptsMax, starvedFactor = 3, 2
-	stalledDiskExit            = "exit status 75"
 )
 
 // Violation describes the first failed check of a run.
 type Violation struct{ Kind, Detail string }
-
-// isTimeout reports whether the violation may result from one of a node's own deadlines. Unlike the run's
-// clock, those deadlines are not extended when the machine is short of CPU time.
-func (v *Violation) isTimeout() bool {
-	return v.Kind == "service" || v.Kind == "crash" && strings.HasSuffix(v.Detail, stalledDiskExit)
-}
 
 // Result is the outcome of a run.
 type Result struct {
@@ -106,23 +95,18 @@ type run struct {
 
 // Run runs a load on nodes of a binary. After a violation, reportDir has the nodes' logs, metrics and profiles.
 func Run(t testing.TB, binary string, l Load, reportDir string) Result {
-	for attempt := 1; ; attempt++ {
-		r := &run{TB: t, load: l, messages: newMessageCodec(l), tracker: newMessageTracker(l), reportDir: reportDir,
-			publishGate: newGate(), consumeGate: newGate(), deleteStarted: newGate(), deleteDone: newGate(), drainGate: newGate(), releaseGate: newGate()}
-		r.ctx, r.stop = context.WithCancel(t.Context())
-		r.clientCtx, r.stopClients = context.WithCancel(r.ctx)
-		r.phase.Store(new("preparing"))
-		start := time.Now()
-		var wg sync.WaitGroup
-		wg.Go(func() { r.execute(binary) }) // Fatal ends this goroutine
-		wg.Wait()
-		starved := r.now() < time.Since(start)/starvedFactor
-		portConflict, v := r.finish(), r.violation.Load()
-		if v == nil || attempt == attemptsMax || !portConflict && !(starved && v.isTimeout()) {
-			return Result{Violation: v, CPU: time.Duration(r.cpu.Load()) - r.startCPU, PeakMemory: r.peakMemory.Load()}
-		}
-		fmt.Printf("running %q again, because other processes may have caused this: %s\n", l, v.Detail)
-	}
+	r := &run{TB: t, load: l, messages: newMessageCodec(l), tracker: newMessageTracker(l), reportDir: reportDir,
+		publishGate: newGate(), consumeGate: newGate(), deleteStarted: newGate(), deleteDone: newGate(), drainGate: newGate(), releaseGate: newGate()}
+	r.ctx, r.stop = context.WithCancel(t.Context())
+	r.clientCtx, r.stopClients = context.WithCancel(r.ctx)
+	r.phase.Store(new("preparing"))
+
+	var wg sync.WaitGroup
+	wg.Go(func() { r.execute(binary) }) // Fatal ends this goroutine
+	wg.Wait()
+	r.finish()
+
+	return Result{Violation: r.violation.Load(), CPU: time.Duration(r.cpu.Load()) - r.startCPU, PeakMemory: r.peakMemory.Load()}
 }
 
 func (r *run) execute(binary string) {
@@ -145,9 +129,8 @@ func (r *run) execute(binary string) {
 	}
 }
 
-// finish stops the clients and nodes. It reports whether a node failed because another process had taken its
-// port.
-func (r *run) finish() (portConflict bool) {
+// finish stops the clients and nodes.
+func (r *run) finish() {
 	if r.Failed() {
 		<-r.ctx.Done() // waits until run.fail has saved the nodes' state
 	}
@@ -159,12 +142,10 @@ func (r *run) finish() (portConflict bool) {
 	r.watchers.Wait()
 	for _, n := range r.allNodes() {
 		if log, err := os.ReadFile(filepath.Join(n.Dir(), harness.LogFile)); err == nil && r.Failed() {
-			portConflict = portConflict || strings.Contains(string(log), "address already in use")
 			_ = os.WriteFile(filepath.Join(r.reportDir, n.Name()+".log"), log, 0o600)
 		}
 	}
 	_ = os.RemoveAll(r.dir)
-	return portConflict
 }
 
 // fail records the first violation, saves the nodes' state while the clients are still connected, and ends the run.
