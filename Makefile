@@ -251,17 +251,4 @@ fixtures: build ## save the data directories of revision FROM=, which all later 
 landed: fixtures ## run make fixtures, and make FROM= the default revision of the upgrade tests
 	git rev-parse --short=7 '$(FROM)^{commit}' >test/faults/upgrade/testdata/landed
 
-# Other names for the variants.
-simulate-%:                                                    ; @$(MAKE) simulate WORKLOAD=$*
-bench-%:                                                       ; @$(MAKE) bench NAME=$*
-envelope-%:                                                    ; @$(MAKE) envelope NAME=$*
-test-%:                                                        ; @$(MAKE) test NAME=$*
-%-test:                                                        ; @$(MAKE) test NAME=$*
-clients-full:                                                  ; @$(MAKE) test NAME=clients
-stream-go-client:                                              ; @$(MAKE) test NAME=stream-go
-alerts ansible bitrot conform growth stream-js:                ; @$(MAKE) test NAME=$@
-amplification failover:                                        ; @$(MAKE) bench NAME=$@
-contract interop migration:                                    ; @$(MAKE) rabbitmq NAME=$@
-conform-rabbitmq simulate-rabbitmq stomp-rabbitmq: %-rabbitmq: ; @$(MAKE) rabbitmq NAME=$*
-
 .PHONY: help build test fresh nightly simulate replay mutants envelope ordinary chaos partition torture fuzz bench rabbitmq docs screenshot chart package fixtures landed
