@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs Warren's tests. The sections are defined in test/sections.sh.
+# Runs Warren's tests. This file selects and schedules the sections, which are defined in test/sections.sh.
 
 # This check must also work in the Bash 3.2 of macOS, and in sh.
 case ${BASH_VERSION:-none} in
@@ -21,6 +21,7 @@ Usage: ./test.sh [NAME...]
   ./test.sh ci         the sections that CI adds to the quick ones
   ./test.sh all        the quick, the ci and the long sections
   ./test.sh nightly    the searches and benchmarks that take hours
+  ./test.sh failed     only the tests that failed in earlier runs
   ./test.sh vet pika   only the named sections, with all their output
   ./test.sh --list     list all sections
 
@@ -30,11 +31,6 @@ END
 }
 
 SKIP=77 # the exit status of a section that cannot run on this machine
-FAILURE='^ *--- FAIL|^FAIL\b|^panic:|WARNING: DATA RACE|^(FAILED|ERROR) '
-ROUTINE=' level=(DEBUG|INFO|WARN) |^=== |^ *--- PASS|^ok  '
-TOTALS='^(=+ )?[0-9]+ (passed|failed|skipped)' # the last line of pytest and of test/harness/report
-PROGRESS_SECONDS=15 # between two lines of progress, if the output is no terminal
-SKIPS_SHOWN=5 # per section
 
 names=()
 declare -A group_of title_of niceness_of
@@ -50,6 +46,8 @@ background_section() { section "$@" && niceness_of[$2]=19; }
 
 # shellcheck source=test/sections.sh
 . test/sections.sh
+# shellcheck source=test/failures.sh
+. test/failures.sh
 
 list() {
 	local name group=''
@@ -61,12 +59,14 @@ list() {
 }
 
 # The arguments are checked before any section runs.
-declare -A requested
+declare -A requested=() repeated=()
 for argument in "${@:-quick}"; do
 	case $argument in
 	-h | --help) usage && exit ;;
 	--list) list && exit ;;
 	all) requested+=([quick]=yes [ci]=yes [long]=yes) RELEASE=1 ;;
+	unit) requested+=([core]=yes [unit]=yes) ;;
+	failed) select_failures ;;
 	*)
 		if ! printf '%s\n' "${names[@]}" "${group_of[@]}" | grep -Fx -e "$argument" >/dev/null; then
 			echo "test.sh: unknown section '$argument'; run ./test.sh --list to see the names" >&2
@@ -79,7 +79,21 @@ done
 
 is_named() { [ -n "${requested[$1]:-}" ]; }
 
-is_selected() { is_named "$1" || is_named "${group_of[$1]}"; }
+is_requested() { is_named "$1" || is_named "${group_of[$1]}"; }
+
+# A section that is also requested runs whole.
+is_repeated() { [ -n "${repeated[$1]:-}" ] && ! is_requested "$1"; }
+
+is_selected() { is_requested "$1" || is_repeated "$1"; }
+
+selected=()
+for name in "${names[@]}"; do
+	if is_selected "$name"; then selected+=("$name"); fi
+done
+if [ ${#selected[@]} -eq 0 ]; then
+	echo 'No section has failed.'
+	exit
+fi
 
 # As root on Linux, the script restarts itself in new PID and mount namespaces. When it exits
 # for any reason, the kernel kills all processes that the tests started and removes their mounts.
@@ -105,6 +119,8 @@ mkdir "$LOGS" "$TOOLS" "$SCRATCH" || exit 1
 
 # shellcheck source=test/tools.sh
 . test/tools.sh
+# shellcheck source=test/output.sh
+. test/output.sh
 
 missing=$(
 	check_go
@@ -120,77 +136,20 @@ record() {
 	if is_named "$1"; then tee "$LOGS/$1"; else cat >"$LOGS/$1"; fi
 }
 
-# outcome STATUS LOG prints the result of a section. Both pytest and test/harness/report write one
-# "SKIPPED name - reason" line for each skipped test, and "N passed" if any test passed.
-outcome() {
-	local skips
-	skips=$(grep -ac '^SKIPPED ' "$2")
-	if [ "$1" -ne 0 ] && [ "$1" -ne $SKIP ]; then
-		echo FAILED
-	elif [ "$1" -eq 0 ] && [ "$skips" -eq 0 ]; then
-		echo ok
-	elif grep -aqE '^[1-9][0-9]* passed' "$2"; then
-		echo "ok, $skips skipped"
-	else
-		echo skipped
-	fi
-}
-
-# show_skips LOG prints the first skipped tests of a section, with their reasons.
-show_skips() {
-	grep -a '^SKIPPED ' "$1" | awk -v shown=$SKIPS_SHOWN '
-		NR <= shown { sub(/^SKIPPED /, "    "); print }
-		END { if (NR > shown) printf "    and %d more, which the section lists if it runs by name\n", NR - shown }'
-}
-
-# explain LOG prints the failures of a section. It omits the nodes' routine log lines, which would separate
-# a failure from its message.
-explain() {
-	if grep -aqE "$FAILURE" "$1"; then
-		grep -avE "$ROUTINE" "$1" | grep -aE -B 40 -A 25 "$FAILURE" | tail -n 200
-	else
-		tail -n 60 "$1"
-	fi
-}
-
-# count_tests KIND LOG... prints the number of tests that passed, failed or were skipped.
-count_tests() { grep -ahE "$TOTALS" "${@:2}" | grep -oE "[0-9]+ $1" | awk '{ sum += $1 } END { print sum + 0 }'; }
-
-# On a terminal, each line replaces the line of progress.
-ERASE=''
-if [ -t 1 ]; then ERASE=$'\e[K'; fi
-
 # run_section NAME runs a section, records its output and its result, and prints its line.
 run_section() {
-	local TIMEFORMAT='%0R %0U %0S' log=$LOGS/$1 result elapsed user system tests
+	local TIMEFORMAT='%0R %0U %0S' log=$LOGS/$1 result
+	begin_steps "$1"
+
 	{ time ("section_$1" 2>&1 | record "$1"; exit "${PIPESTATUS[0]}"); } 2>"$log.times"
 	result=$(outcome $? "$log")
 	echo "$result" >"$log.result"
-	read -r elapsed user system < <(tail -n 1 "$log.times")
-	tests="$(count_tests '(passed|failed)' "$log") tests"
-	printf '%s%-15s %-7s %10s %4d s %5d s of CPU   %s\n' "$ERASE" "$1" "$result" "${tests#0 tests}" "$elapsed" "$((user + system))" "${title_of[$1]}"
-	show_skips "$log"
-}
 
-# running_sections prints the sections that run without showing their output.
-running_sections() {
-	local name packages separator=''
-	for name in "${names[@]}"; do
-		if [ ! -e "$LOGS/$name" ] || [ -e "$LOGS/$name.result" ] || is_named "$name"; then continue; fi
-		printf '%s%s' "$separator" "$name"
-		packages=$(grep -ac '^ok  ' "$LOGS/$name") && printf ' (packages done: %d)' "$packages"
-		separator=', '
-	done
-}
-
-# show_progress names the running sections until this script ends.
-show_progress() {
-	local period=$PROGRESS_SECONDS end=$'\n' running
-	if [ -t 1 ]; then period=1 end=$'\r'; fi
-	while sleep "$period" && kill -0 $$ 2>/dev/null; do
-		running=$(running_sections)
-		[ -z "$running" ] || printf '%s    after %d s: %s%s' "$ERASE" "$SECONDS" "$running" "$end"
-	done
+	case $result in
+	FAILED) keep_failure "$1" "$log" ;;
+	ok*) forget_failure "$1" ;;
+	esac
+	show_result "$1" "$result"
 }
 
 # start_job COMMAND... runs a command in a process group of its own, which ends with this script.
@@ -233,32 +192,8 @@ run_group() {
 	[ -z "$job" ] || wait "$job"
 }
 
-selected=()
-for name in "${names[@]}"; do
-	if is_selected "$name"; then selected+=("$name"); fi
-done
-
 echo "running: ${selected[*]}"
 start_job show_progress
 for group in quick ci long nightly; do run_group $group; done
 
-passed=0 skipped=0 failed=0
-for name in "${selected[@]}"; do
-	case $(cat "$LOGS/$name.result") in
-	ok*) passed=$((passed + 1)) ;;
-	skipped) skipped=$((skipped + 1)) ;;
-	*)
-		failed=$((failed + 1))
-		printf '\n== why %s failed; "./test.sh %s" repeats it with all output\n' "$name" "$name"
-		explain "$LOGS/$name"
-		;;
-	esac
-done
-
-logs=("${selected[@]/#/$LOGS/}")
-printf '\nsections: %d passed, %d failed, %d skipped\n' "$passed" "$failed" "$skipped"
-printf 'tests: %d passed, %d failed, %d skipped\n' \
-	"$(count_tests passed "${logs[@]}")" "$(count_tests failed "${logs[@]}")" "$(count_tests skipped "${logs[@]}")"
-echo "time: $SECONDS s"
-if is_selected core && ! is_selected unit; then echo 'To run the other unit tests too: ./test.sh unit'; fi
-[ "$failed" -eq 0 ] && [ "$passed" -gt 0 ]
+summarize "${selected[@]}"

@@ -231,7 +231,7 @@ section_promises() {
 	return $failed
 }
 
-section_simulate() { deterministic_test test/sim/scheduler && with_listed_seeds deterministic_test test/sim; }
+section_simulate() { deterministic_test ./test/sim/scheduler && with_listed_seeds deterministic_test ./test/sim; }
 
 section_race() { RAPID_SEED=1 race_test -short -timeout 30m "${UNIT_FLAGS[@]}" $(race_packages); }
 
@@ -367,7 +367,7 @@ section_fixtures() {
 	local failed=0
 	once build_warren && once build_report || return
 	(cd examples/testing/go && go vet . warren/warrentest && process_test .) || failed=1
-	pytest_in examples/testing/python -p no:cacheprovider || failed=1
+	pytest_in examples/testing/python || failed=1
 	return $failed
 }
 
@@ -469,7 +469,7 @@ section_exhaustive() {
 }
 
 section_seeds() {
-	MODEL_SEEDS=all with_listed_seeds deterministic_test -v test/sim &&
+	MODEL_SEEDS=all with_listed_seeds deterministic_test -v ./test/sim &&
 		SEED=300 SCHEDULES=11 SHRINK=0s race_test -v -count=1 -timeout 20m -run TestSchedules ./test/sim
 }
 
@@ -524,7 +524,7 @@ section_loads() {
 
 # The first seed is derived from the date, so that each night covers different schedules.
 section_search() {
-	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v test/sim -test.run 'Test(AMQP10|Block|Change|Clock|Handover|Interruption|Link|MQTT|Promise|Standby|Stream|Undo)?Schedules'
+	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} deterministic_test -v -run 'Test(AMQP10|Block|Change|Clock|Handover|Interruption|Link|MQTT|Promise|Standby|Stream|Undo)?Schedules' ./test/sim
 }
 
 section_differential() { SEED=${SEED:-$(date +%y%m%d)0000} pytest_in test/compat/differential --capture=no; }

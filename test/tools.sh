@@ -68,21 +68,35 @@ staticcheck() {
 build_report() { go build -o "$TOOLS/report" ./test/harness/report; }
 
 # go_test [-v] ARGUMENT... runs go test and reports its skipped tests. The vet section covers vet.
-go_test() (
+go_test() { test_with run_go_test "$@"; }
+
+# deterministic_test [-v] FLAG... PACKAGE is like go_test for one package, with the runtime of test/sim/overlay.
+deterministic_test() { test_with run_deterministic_test "$@"; }
+
+# test_with RUNNER [-v] ARGUMENT... runs Go tests as a step; see test/failures.sh.
+test_with() (
 	set -o pipefail
-	verbose=false
+	runner=$1 verbose=false
+	shift
 	if [ "$1" = -v ]; then verbose=true && shift; fi
-	once build_report && go test -json -vet=off "$@" | "$TOOLS/report" -v=$verbose
+	once build_report && step unpassed_tests "$runner" "$@"
 )
 
-# deterministic_test [-v] DIRECTORY FLAG... is like go_test for one package, with the runtime of test/sim/overlay.
-deterministic_test() (
-	set -o pipefail
-	verbose=false
-	if [ "$1" = -v ]; then verbose=true && shift; fi
-	binary=$TOOLS/${1##*/}.$BASHPID.test
-	once build_report && go run ./test/sim/build -package "./$1" -o "$binary" && cd "$1" &&
-		go tool test2json -p "warren/$1" "$binary" -test.v=test2json "${@:2}" | "$TOOLS/report" -v=$verbose
+report() { "$TOOLS/report" -v="$verbose" -passed "$STEP/passed"; }
+
+run_go_test() { go test -json -vet=off "$@" | report; }
+
+# It takes only the flags of go test that the test binary has too, each with a value.
+run_deterministic_test() (
+	package=$(go list "${!#}") || return
+	binary=$TOOLS/${package##*/}.$BASHPID.test flags=()
+	while [ $# -gt 1 ]; do
+		flags+=("-test.${1#-}" "$2")
+		shift 2
+	done
+
+	go run ./test/sim/build -package "$package" -o "$binary" && cd "${package#warren/}" &&
+		go tool test2json -p "$package" "$binary" -test.v=test2json "${flags[@]}" | report
 )
 
 # race_test ARGUMENT... runs go_test with the race detector, which would otherwise sleep for a second after each package.
@@ -152,9 +166,12 @@ optionally() { "$@" >"$SCRATCH/install.output" || [ $? -eq "$SKIP" ] || { cat "$
 
 # pytest_in DIRECTORY ARGUMENT... runs Python tests against bin/warren. With ISOLATED=1, they run in a network
 # namespace that has only loopback.
-pytest_in() {
+pytest_in() { once install_pika && once build_warren && step run_pytest "$@"; }
+
+# The cache is empty unless the step is repeated, and --last-failed then selects all tests.
+run_pytest() {
 	local prefix=()
 	[ -z "${ISOLATED:-}" ] || prefix=(unshare --map-root-user --net sh -c 'ip link set lo up && exec "$@"' sh)
-	once install_pika && once build_warren || return
-	(cd "$1" && "${prefix[@]}" "$PYTHON" -B -m pytest --no-fold-skipped --color=no -W 'ignore:BlockingConnection is deprecated' "${@:2}")
+	(cd "$1" && "${prefix[@]}" "$PYTHON" -B -m pytest --no-fold-skipped --color=no -W 'ignore:BlockingConnection is deprecated' \
+		-o cache_dir="$STEP/pytest" --last-failed --continue-on-collection-errors "${@:2}")
 }

@@ -36,8 +36,8 @@ type report struct {
 	skips          []string
 }
 
-// summarize reads events until the end of in, and writes the report to out.
-func summarize(in io.Reader, out io.Writer, verbose bool) error {
+// summarize reads events until the end of in, writes the report to out, and records what passed.
+func summarize(in io.Reader, out io.Writer, passed *record, verbose bool) error {
 	r := report{out: out, verbose: verbose, running: map[string]map[string]*test{}}
 	lines := bufio.NewReader(in)
 	for {
@@ -45,6 +45,7 @@ func summarize(in io.Reader, out io.Writer, verbose bool) error {
 		var e event
 		if json.Unmarshal(line, &e) == nil {
 			r.handle(e)
+			passed.handle(e)
 		} else {
 			fmt.Fprintf(out, "%s", line)
 		}

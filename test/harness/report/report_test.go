@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"io"
 	"strings"
 	"testing"
 )
@@ -71,7 +72,7 @@ func TestSummarize(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if err := summarize(strings.NewReader(in.String()), &out, c.verbose); err != nil || out.String() != c.want {
+			if err := summarize(strings.NewReader(in.String()), &out, newRecord(io.Discard), c.verbose); err != nil || out.String() != c.want {
 				t.Errorf("got %q, %v; want %q", out.String(), err, c.want)
 			}
 		})
@@ -81,7 +82,7 @@ func TestSummarize(t *testing.T) {
 func TestSummarizeKeepsLinesThatAreNotEvents(t *testing.T) {
 	var out strings.Builder
 	const line = "FAIL\tp [setup failed]\n"
-	if err := summarize(strings.NewReader(line), &out, false); err != nil || !strings.HasPrefix(out.String(), line) {
+	if err := summarize(strings.NewReader(line), &out, newRecord(io.Discard), false); err != nil || !strings.HasPrefix(out.String(), line) {
 		t.Errorf("output = %q, error = %v; want the line to be passed through", out.String(), err)
 	}
 }
