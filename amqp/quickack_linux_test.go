@@ -8,12 +8,14 @@ import (
 	"warren/amqp/amqptest"
 	"warren/amqp/wire"
 	"warren/frontend/frontendtest"
+	"warren/internal/longtest"
 	"warren/mq/format"
 )
 
 // With Nagle's algorithm, a request that follows a publish is held until TCP acknowledges the publish. A
 // publish has no response, and on an interactive connection the kernel delays that ACK by 40 ms.
 func TestQuickAckAfterPublish(t *testing.T) {
+	longtest.Require(t, "measures real time")
 	const (
 		delay  = 40 * time.Millisecond // Linux's minimum ACK delay
 		warmUp = 60                    // the kernel acknowledges the first segments of a connection immediately

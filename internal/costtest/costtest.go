@@ -10,6 +10,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"warren/internal/longtest"
 )
 
 const (
@@ -29,8 +31,12 @@ const (
 // Linear fails the test if one run of size n takes much more CPU time than many small runs of the same total
 // size. prepare sets up a run of the given size, and returns the work, which must stay on the calling goroutine.
 // n must be so large that a quadratic term would be over 15 times the linear one.
+//
+// It makes the test a long one, because other programs change CPU times through the caches that they share.
 func Linear(t testing.TB, n int, prepare func(n int) (work func())) {
 	t.Helper()
+	longtest.Require(t, "compares CPU times")
+
 	var smallSamples, largeSamples []time.Duration
 	for measured := time.Duration(0); measured < measuredMin && len(smallSamples) < samplesMax; {
 		var works [smallRuns]func()

@@ -12,6 +12,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/internal/costtest"
+	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/format"
@@ -128,6 +129,7 @@ func TestInvalidResendChangesNothing(t *testing.T) {
 
 // Editing the headers cannot be cancelled, and with quadratic complexity this edit would take minutes.
 func TestResendManyHeadersWithinTimeout(t *testing.T) {
+	longtest.Require(t, "measures CPU time")
 	fields := make([]string, 140_000)
 	for i := range fields {
 		fields[i] = fmt.Sprintf(`"%06d":0`, i)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/longtest"
 	"warren/internal/simtime"
 )
 
@@ -71,6 +72,7 @@ func saturateCPUs() {
 }
 
 func TestContentionRequiresAppliedEntries(t *testing.T) {
+	longtest.Require(t, "measures real time")
 	var applied atomic.Uint64
 	contended := Contention(applied.Load)
 	contended()
