@@ -124,7 +124,7 @@ mkdir "$LOGS" "$TOOLS" "$SCRATCH" || exit 1
 
 missing=$(
 	check_go
-	if is_selected tools || is_selected pika || is_selected protocols; then check_python; fi
+	if is_selected tools || is_selected pika; then check_python; fi
 )
 if [ -n "$missing" ]; then
 	echo "$missing" >&2

@@ -8,26 +8,26 @@ waiting_section quick pika 'pika on three real nodes, with a killed leader'
 section quick core 'unit tests of AMQP, the queue engine, the storage and the cluster'
 section quick model 'a short model check of every workload'
 
+# The verdict of a ci section must not depend on real time, or on an idle machine. Those that do are long sections.
 background_section ci vet 'go vet'
 background_section ci staticcheck 'staticcheck'
 background_section ci tidy 'the source rules of internal/tidy'
 background_section ci types 'a type check for linux/arm, macOS and Windows'
 section ci upgrade 'a rolling upgrade from the last release, and data directories of all releases'
 section ci crashes 'real nodes under kills and power loss at any write (needs strace)'
-section ci partition 'network faults between real nodes (needs root)'
-section ci ordinary 'ordinary applications get the right results, and no protection engages (some need root or strace)'
-section ci runaway 'a queue that fills a disk or a quota is blocked, and its neighbour goes on (the disk needs root)'
-section ci protocols 'one real client each for AMQP 1.0, MQTT, STOMP and streams'
-section ci recipes "pika with the manual's programs, TLS, a lost site and the features for work queues"
 section ci ruff 'ruff and mypy on the Python files'
 section ci eslint 'eslint and tsc on the JavaScript files'
-section ci unit 'the other unit tests, including clusters inside one process; by name, all of them'
-section ci promises "the manual's links, commands, keys and access rules"
+section ci unit 'the other unit tests, including clusters inside one process; by name, those of the core too'
+section ci promises "the manual's links, commands, excerpts and access rules"
 section ci simulate 'the model checker: the stored schedules, its most telling seeds, and that a seed repeats'
-section ci race 'unit tests with the race detector'
+section ci race 'a sample of the unit tests, with the race detector'
 
 background_section long systems 'build and vet for linux/arm, macOS and Windows'
 section long vulnerabilities 'govulncheck'
+section long races 'all unit tests with the race detector'
+section long partition 'network faults between real nodes (needs root)'
+section long ordinary 'ordinary applications get the right results, and no protection engages (some need root or strace)'
+section long recipes "pika with the manual's programs, TLS, a lost site and the features for work queues"
 section long pipe 'warren publish and warren consume, with real nodes'
 section long up 'warren up with one to seven nodes, temporary clusters, and warren local'
 section long image 'both container images, with health checks and volumes (needs root)'
@@ -88,8 +88,9 @@ GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
 CLIENTS=test/compat/clients
 OTHER_SYSTEMS=(linux/arm darwin/arm64 windows/amd64) # linux/arm64 has no code that linux/amd64 and linux/arm lack
 OLDER_RELEASES=(88c2523 16017af5 d688ae40 047a5a00 7ff4d343 5cda7a3c)
-COMPARED_RELEASES=d688ae40,047a5a00,7ff4d343,5cda7a3c # ordinary applications must be about as fast as on the best of these
-PLATFORM_RELEASE=7ff4d343                             # the package and the chart are upgraded from this one
+COMPARED_RELEASES=d688ae40,047a5a00,7ff4d343,5cda7a3c,994c2204 # ordinary applications must be about as fast as on the best of these
+PLATFORM_RELEASE=994c2204 # the package and the chart are upgraded from this one
+LINT_GOGC=400 # the linters allocate much and keep little
 TEST_TAGS=browser,external,fixtures,nightly
 # These tests are modules of their own, so that Warren does not require their tools. ./... omits them.
 TEST_MODULES=(internal/tidy test/compat/topology test/install/alerts test/install/up test/page)
@@ -117,17 +118,19 @@ unit_test() { RAPID_SEED=1 go_test -short -timeout 15m "${UNIT_FLAGS[@]}" "$@"; 
 # with_listed_seeds COMMAND... runs the model checker with the seeds of test/sim/seeds, and does not shrink failures.
 with_listed_seeds() { SEEDS=${MODEL_SEEDS:-} SEED='' SCHEDULES='' TIME='' SCHEDULE='' SHRINK=0s "$@"; }
 
-# lint COMMAND... runs a linter on all packages, with the tags that add tests. Packages to which the race
-# detector adds files are checked both ways.
-lint() {
+# lint COMMAND... runs a linter on all packages, with the tags that add tests.
+lint() (
+	export GOGC=$LINT_GOGC
 	"$@" -tags $TEST_TAGS ./... || return
-	local module
 	for module in "${TEST_MODULES[@]}"; do
 		(cd "$module" && "$@" -tags $TEST_TAGS ./...) || return
 	done
-	command -v "$(go env CC)" >/dev/null || return 0
-	CGO_ENABLED=1 GOFLAGS="$(go env GOFLAGS) -race" "$@" $(git grep -lE '^//go:build(.*[^!])\brace\b' '*.go' | sed 's|^|./|; s|/[^/]*$||' | sort -u)
-}
+
+	# The files of a race build are named one by one, because -race would analyse the standard library again.
+	for directory in $(git grep -lE '^//go:build(.*[^!])\brace\b' '*.go' | sed 's|/[^/]*$||' | sort -u); do
+		(cd "$directory" && "$@" $(go list -tags race -f '{{join .GoFiles " "}} {{join .TestGoFiles " "}}')) || return
+	done
+)
 
 install_python_clients() { install_requirements $CLIENTS 'aio_pika, celery, kombu, rstream'; }
 
@@ -157,45 +160,11 @@ section_vet() { lint go vet; }
 
 section_staticcheck() { lint staticcheck; }
 
-section_types() { go run -C internal/tidy ./typecheck "${OTHER_SYSTEMS[@]}"; }
+section_types() { GOGC=$LINT_GOGC go run -C internal/tidy ./typecheck "${OTHER_SYSTEMS[@]}"; }
 
 section_upgrade() { FROM='' process_test -timeout 20m ./test/faults/upgrade; }
 
 section_crashes() { installs strace strace && TORTURE_TIME=15s process_test -timeout 20m ./test/faults/torture; }
-
-# Runs the fixed cases, and starts schedules for 30 seconds. "make partition" and "make chaos" draw new seeds.
-section_partition() {
-	installs ip iproute2 && installs nft nftables || return
-	SEED=${SEED:-1} PARTITION_TIME=30s process_test -p 1 -timeout 30m ./test/harness/nemesis ./test/faults/partition
-}
-
-section_ordinary() {
-	optionally installs ip iproute2 && optionally installs strace strace || return
-	APPS='' SURROUNDINGS='' process_test -timeout 20m -parallel 4 -skip 'TestComparison|TestHealthyServices' ./test/ordinary
-}
-
-section_runaway() { process_test -parallel 1 -timeout 10m -run 'TestRunaways/^(durable|quota)-1$' ./test/faults/envelope; }
-
-# The long sections amqp10, mqtt, stomp and python run these clients too, among others.
-section_protocols() {
-	local failed=0
-	install_requirements test/compat/mqtt paho.mqtt && install_requirements test/compat/stomp 'stomp, websocket' &&
-		install_python_clients && installs openssl openssl && optionally npm_install test/compat/amqp10/drivers/rhea || return
-	pytest_in test/compat/amqp10 test_clients.py -k rhea || failed=1
-	pytest_in test/compat/mqtt test_clients.py -k paho_python || failed=1
-	pytest_in test/compat/stomp test_clients.py -k stomp.py || failed=1
-	pytest_in $CLIENTS test_rstream.py || failed=1
-	return $failed
-}
-
-section_recipes() {
-	local failed=0
-	pytest_in test/compat/pika --ignore test_tutorials.py || failed=1
-	pytest_in $CLIENTS test_pika_keys.py test_pika_pipeline.py || failed=1
-	install_python_clients && pytest_in $CLIENTS test_recipes.py test_examples.py::test_the_python_excerpts_match_their_files || failed=1
-	pytest_in test/compat/differential test_allowances.py || failed=1
-	return $failed
-}
 
 section_ruff() {
 	install_python_clients && pip_install -r test/lint-requirements.txt || return
@@ -212,12 +181,12 @@ section_eslint() {
 
 section_tidy() { in_module internal/tidy go_test -count=1 .; }
 
+# The long tests of cmd/warren/config check the manual's keys, so that package runs at full size.
 section_unit() {
-	if is_named unit; then
-		unit_test $(unit_packages)
-	else
-		unit_test $(unit_packages | grep -vxF "$(core_packages)")
-	fi
+	local failed=0
+	unit_test $(unit_packages | grep -vxF -e "$(core_packages)" -e warren/cmd/warren/config) || failed=1
+	go_test ./cmd/warren/config || failed=1
+	return $failed
 }
 
 # With -short, the suites run only their tests that start no nodes.
@@ -226,8 +195,9 @@ section_promises() {
 	in_module test/install/alerts go_test -short -count=1 . || failed=1
 	in_module test/install/up go_test -short -count=1 . || failed=1
 	go_test -short ./test/install/manual ./test/faults/envelope ./test/faults/balancer ./test/faults/changes || failed=1
-	go_test ./cmd/warren/config || failed=1
 	go_test -run TestRoleAccessMatchesDocs ./node/integration/management || failed=1
+	pytest_in test/compat/differential test_allowances.py || failed=1
+	install_python_clients && pytest_in $CLIENTS test_examples.py::test_the_python_excerpts_match_their_files || failed=1
 	return $failed
 }
 
@@ -261,6 +231,27 @@ section_vulnerabilities() {
 	fi
 	cat "$output"
 	return $status
+}
+
+section_races() { RAPID_SEED=1 race_test -short -timeout 30m "${UNIT_FLAGS[@]}" $(race_packages); }
+
+# Runs the fixed cases, and starts schedules for 30 seconds. "make partition" and "make chaos" draw new seeds.
+section_partition() {
+	installs ip iproute2 && installs nft nftables || return
+	SEED=${SEED:-1} PARTITION_TIME=30s process_test -p 1 -timeout 30m ./test/harness/nemesis ./test/faults/partition
+}
+
+section_ordinary() {
+	optionally installs ip iproute2 && optionally installs strace strace || return
+	APPS='' SURROUNDINGS='' process_test -timeout 20m -parallel 4 -skip 'TestComparison|TestHealthyServices' ./test/ordinary
+}
+
+section_recipes() {
+	local failed=0
+	pytest_in test/compat/pika --ignore test_tutorials.py || failed=1
+	pytest_in $CLIENTS test_pika_keys.py test_pika_pipeline.py || failed=1
+	install_python_clients && pytest_in $CLIENTS test_recipes.py || failed=1
+	return $failed
 }
 
 section_pipe() { PIPE_AMQP='' MESSAGES='' process_test -timeout 5m ./test/install/pipe; }
