@@ -50,16 +50,6 @@ func Refusal(format string, args ...any) error {
 	return errRefused(api.ExitUnavailable, format, args...)
 }
 
-// RelayedError returns the Error that a Transport has received from a node.
-func RelayedError(exit int, text string, refused bool) error {
-	return &Error{Exit: exit, Text: text, refused: refused}
-}
-
-// RelayedReadiness is like RelayedError, for a node that is not ready. An older node sends no code.
-func RelayedReadiness(exit int, text string, code api.ReadinessCode) error {
-	return &Error{Exit: exit, Text: text, notReady: api.NotReady(code, text)}
-}
-
 func (e *Error) Error() string { return e.Text }
 
 // Unwrap returns the api.ReadinessError of a node that is not ready, or nil.

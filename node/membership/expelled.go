@@ -74,7 +74,7 @@ func (m *Manager) isExpelled(ctx context.Context) bool {
 // HandlePeers registers the handlers that run remote commands, and that tell another node whether it was removed
 // from the cluster.
 func (m *Manager) HandlePeers() {
-	remoteCall.Handle(m.Cluster, m.onRemoteRequest)
+	oldCtlCall.Handle(m.Cluster, refuseOldCtl)
 	expelledCall.Handle(m.Cluster, func(_ context.Context, from string, _ struct{}) (bool, error) {
 		return m.Replicas.IsRemoved(mq.NodeID(from)), nil
 	})

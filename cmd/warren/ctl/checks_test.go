@@ -42,7 +42,7 @@ func startUnhealthyNode(t *testing.T) (dir string) {
 	return startFakeNode(t, map[string][]api.Row{
 		"status": {{
 			"node": "a", "node_id": "1", "not_ready": "group 1 has no leader",
-			"members": []api.Member{{ID: "1", Name: "a", Alive: true, Alarm: "low on disk"}, {ID: "2", Name: "b", Alarm: "low on memory"}},
+			"members": []api.Member{{ID: "1", Name: "a", Alive: true, Alarm: "low on disk", DiskAlarm: true}, {ID: "2", Name: "b", Alarm: "low on memory", MemoryAlarm: true}},
 			"groups":  []api.Group{{ID: 1, Leader: "2", Replicas: []string{"1", "2"}, Term: 3, CommitIndex: 5, AppliedIndex: 4}},
 			"listeners": []api.Row{{
 				"interface": "127.0.0.1", "port": json.Number(closedPort), "protocol": "amqp/ssl",

@@ -10,7 +10,10 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/cluster"
+	"warren/fsm/meta"
 	"warren/internal/simtime"
+	"warren/node/peers"
 	"warren/node/settings"
 	"warren/test/harness"
 	"warren/test/harness/client"
@@ -192,5 +195,12 @@ func TestScriptReachesOtherNodesWithTheCookie(t *testing.T) {
 	a.ctl("await_online_nodes 2", 0, "")
 	if dirs := a.previousDirs(); len(dirs) > 0 {
 		t.Errorf("the local node was reset: %s", dirs)
+	}
+
+	// A command line without tunnels sends its commands as calls.
+	oldRequest := []byte(`{"path":"/api/warren/control","command":{"verb":"stop_app"}}`)
+	response, err := cluster.NewCaller([]byte("cookie")).Call(t.Context(), b.cfg.ClusterListen, peers.Command, oldRequest)
+	if err != nil || !strings.Contains(string(response), meta.UpgradeAdvice) {
+		t.Errorf("an old command line got %s, %v; want the ways to upgrade", response, err)
 	}
 }
