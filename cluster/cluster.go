@@ -222,8 +222,8 @@ func (c *Cluster) Handle(h lane.Handler) { c.lanes.Handler = h }
 // OnJoin sets the handler for join requests. Call it before Start.
 func (c *Cluster) OnJoin(h member.JoinHandler) { c.bootstrapper.OnJoin = h }
 
-// CheckPeersWith sets what a node without a cluster requires of each node that it finds. Call it before Start.
-func (c *Cluster) CheckPeersWith(check member.PeerCheck) { c.bootstrapper.CheckPeer = check }
+// CheckPeersWith sets what a node without a cluster requires of the nodes that it finds. Call it before Start.
+func (c *Cluster) CheckPeersWith(check member.PeerCheck) { c.bootstrapper.CheckPeers = check }
 
 // Start opens the cluster port, and searches for other nodes until Close. ctx limits only the start. Use
 // WaitFormed to wait until this node belongs to a cluster. Start may be called again after a *net.DNSError.

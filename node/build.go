@@ -174,7 +174,7 @@ func (p *preparedNode) build() (*Node, error) {
 	n.alarm.SocketBytes = n.clients.CheckSockets
 	c.Handle(frameHandler{n.broker, n.recorder, n.clock})
 	c.OnJoin(n.admitNode)
-	c.CheckPeersWith(n.checkPeer)
+	c.CheckPeersWith(n.checkPeers)
 	c.OnFullFollower(n.giveWayToFollower)
 	c.OnCall(peers.Applied, n.groups.OnApplied)
 	c.OnCall(peers.Outside, n.groups.OnNonMemberQuery)

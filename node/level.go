@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	poll "warren/cluster/await"
 	"warren/cluster/member"
 	"warren/fsm/meta"
+	"warren/management/api"
 	"warren/node/report"
 )
 
@@ -44,27 +46,47 @@ func (p *preparedNode) checkOlderData(ctx context.Context) error {
 	return nil
 }
 
-// checkPeer implements member.PeerCheck.
-func (n *Node) checkPeer(ctx context.Context, peer member.Member) error {
-	if peer.Level < meta.LevelOldest {
-		return &member.Refusal{Why: fmt.Sprintf("node %s at %s runs a version before %s: %s", peer.Name, peer.Addr, meta.LastRelease, meta.UpgradeAdvice)}
+// checkPeers implements member.PeerCheck.
+func (n *Node) checkPeers(ctx context.Context, running []member.Member) error {
+	return checkLevelsOf(running, func(id string) (api.NodeInfo, error) {
+		ctx, cancel := context.WithTimeout(ctx, clusterLevelTimeout)
+		defer cancel()
+		return report.InfoOf(ctx, n.cluster, id)
+	})
+}
+
+// checkLevelsOf refuses nodes from before the last release, and a cluster that the last release holds at an older level.
+func checkLevelsOf(running []member.Member, ask func(id string) (api.NodeInfo, error)) error {
+	for _, m := range running {
+		if m.Level < meta.LevelOldest {
+			return &member.Refusal{Why: fmt.Sprintf("node %s at %s runs a version before %s: %s", m.Name, m.Addr, meta.LastRelease, meta.UpgradeAdvice)}
+		}
 	}
 
-	// Only the last release can serve below the oldest level, if that was held.
-	if peer.Level > meta.LevelOldest || peer.ClusterID == "" {
-		return nil
-	}
+	// A member knows only the level that it has applied. That never falls, so one member that has reached it is proof.
+	var refusal, doubt error
+	for _, m := range running {
+		if m.ClusterID == "" {
+			continue
+		}
+		if m.Level > meta.LevelOldest {
+			return nil
+		}
 
-	ctx, cancel := context.WithTimeout(ctx, clusterLevelTimeout)
-	defer cancel()
-	info, err := report.InfoOf(ctx, n.cluster, peer.ID)
-	if err != nil {
-		return fmt.Errorf("ask node %s for the feature level: %w", peer.Name, err)
+		info, err := ask(m.ID)
+		isStarting := info.Level <= 1 || info.Service.State == api.ServiceNone
+		switch {
+		case err != nil:
+			doubt = fmt.Errorf("node %s has not told its feature level: %w", m.Name, err)
+		case info.Level >= meta.LevelOldest:
+			return nil
+		case isStarting:
+			doubt = fmt.Errorf("node %s is at feature level %d, and this version needs %d", m.Name, info.Level, meta.LevelOldest)
+		default:
+			refusal = &member.Refusal{Why: fmt.Sprintf("the cluster of node %s is at feature level %d: %s", m.Name, info.Level, meta.UpgradeAdvice)}
+		}
 	}
-	if info.Level < meta.LevelOldest {
-		return &member.Refusal{Why: fmt.Sprintf("the cluster of node %s is at feature level %d: %s", peer.Name, info.Level, meta.UpgradeAdvice)}
-	}
-	return nil
+	return cmp.Or(refusal, doubt)
 }
 
 // awaitLevel returns once the cluster is initialized and has a level at which this build serves. No leader or client

@@ -49,11 +49,11 @@ type Bootstrapper struct {
 	lastWait atomic.Value // the result of Waiting
 
 	// The following fields must be set before Run.
-	Gossip    *Gossip
-	Discovery *Discovery
-	OnJoin    JoinHandler
-	CheckPeer PeerCheck // may be nil
-	Level     int       // Joiner.Level of this node
+	Gossip     *Gossip
+	Discovery  *Discovery
+	OnJoin     JoinHandler
+	CheckPeers PeerCheck // may be nil
+	Level      int       // Joiner.Level of this node
 
 	Done      chan struct{} // closed when formed
 	Formation Formation     // valid once Done is closed
@@ -102,7 +102,7 @@ func (f *Bootstrapper) Run(ctx context.Context) {
 		}
 		switch now := time.Now(); {
 		case checkErr != nil:
-			f.log.Info("a peer could not be checked; retrying", "err", checkErr)
+			f.lastWait.Store(Wait{Reason: notJoined + checkErr.Error()})
 		case self.Prepared != nil && self.Prepared.InitialMembers[0] == self.ID:
 			f.coordinateAttempt(ctx, self.Prepared)
 			continue
@@ -149,25 +149,16 @@ func (f *Bootstrapper) Run(ctx context.Context) {
 	}
 }
 
-// PeerCheck decides whether a new node may share a cluster with a running peer. It returns a *Refusal if it may not,
-// and another error if it cannot tell yet.
-type PeerCheck func(ctx context.Context, peer Member) error
+// PeerCheck decides whether a new node may share a cluster with the running nodes, which include itself. It returns a
+// *Refusal if it may not, and another error if it cannot tell yet.
+type PeerCheck func(ctx context.Context, running []Member) error
 
-// checkPeers returns the first error of CheckPeer for the running nodes.
 func (f *Bootstrapper) checkPeers(ctx context.Context, members []Member) error {
-	if f.CheckPeer == nil {
+	if f.CheckPeers == nil {
 		return nil
 	}
-
-	for _, m := range members {
-		if !m.Alive {
-			continue
-		}
-		if err := f.CheckPeer(ctx, m); err != nil {
-			return err
-		}
-	}
-	return nil
+	isDown := func(m Member) bool { return !m.Alive }
+	return f.CheckPeers(ctx, slices.DeleteFunc(slices.Clone(members), isDown))
 }
 
 func (f *Bootstrapper) finish(self *identity.File, joined bool) {
@@ -222,7 +213,7 @@ func (f *Bootstrapper) logWaiting(members []Member) {
 	case f.expectedNodes > 1 && !f.anyInCluster(members):
 		f.log.Info("waiting for the initial nodes to bootstrap the cluster", append(args, "expected", f.expectedNodes)...)
 	default:
-		f.log.Info("waiting to join the cluster", args...)
+		f.log.Info("waiting to join the cluster", append(args, "reason", f.Waiting().Reason)...)
 	}
 }
 
