@@ -107,7 +107,7 @@ type Options struct {
 	SpooledBytes func() int64
 	// VHosts are the defaults for vhosts created through this node.
 	VHosts     topology.VHostDefaults
-	Level      int            // 0 means the newest; a lower level emulates an older build
+	Level      int            // 0 means the newest; meta.LevelOldest emulates the last release
 	HoldsLevel bool           // the node's configuration holds the cluster's level
 	Fatal      func(error)    // terminates the process after an unrecoverable error
 	Note       func(mq.Event) // if set, called with each requested change and its requester

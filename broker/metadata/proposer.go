@@ -8,7 +8,6 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
-	"warren/mq"
 )
 
 // propose queues the operations of one request. They are committed in one entry with those of other requests,
@@ -28,26 +27,11 @@ func (m *Replica) propose(req peer.Request, ops []byte) {
 		req.Fail(fmt.Errorf("operations of node %s: %w", req.From, err))
 		return
 	}
-	if slices.ContainsFunc(parsed, func(op meta.Op) bool { return m.isStaleDeletion(req.From, op) }) {
-		req.TryAgain() // the requesting node checks the deletion's condition again
-		return
-	}
 	select {
 	case m.proposals <- proposal{req, parsed, len(ops)}:
 	default:
 		req.TryAgain() // the queue is full
 	}
-}
-
-// isStaleDeletion reports whether op is a deletion by a node that no longer leads the queue's group. The
-// request was delayed, and the next leader may have confirmed messages since.
-func (m *Replica) isStaleDeletion(from mq.NodeID, op meta.Op) bool {
-	deletion, ok := op.(meta.QueueDeleteIf)
-	if !ok {
-		return false
-	}
-	leader, known := m.peers.Leader(deletion.Group)
-	return known && leader.Node != from
 }
 
 // proposal is a request whose operations wait to be proposed.

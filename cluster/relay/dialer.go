@@ -28,8 +28,6 @@ const (
 	// probably down.
 	unreachableMin = 250 * time.Millisecond
 	unreachableMax = 2 * time.Second
-	// unsupportedFor is how long a peer is not asked again after its build turned out not to support
-	// relaying.
 
 	// probeInterval is how often a broken direct path is probed. The path must work for a hold time,
 	// initially holdMin, before connections return to it. The hold time doubles, up to holdMax, if the path

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 )
@@ -60,12 +59,6 @@ func (hs *Handlers) Wait() { hs.work.Wait() }
 type Handler func(ctx context.Context, from string, req []byte) ([]byte, error)
 
 var errUnknownCall = errors.New("the node does not know this kind of call")
-
-// IsUnknownCall reports whether err means that the peer has no handler for a kind of call.
-func IsUnknownCall(err error) bool {
-	var remote *RemoteError
-	return errors.As(err, &remote) && strings.HasPrefix(remote.Text, errUnknownCall.Error())
-}
 
 const (
 	// callWorkersMax limits the handlers that run concurrently.

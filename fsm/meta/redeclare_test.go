@@ -7,7 +7,7 @@ import (
 func TestRedeclareCancelsPendingDelete(t *testing.T) {
 	l := newLog(t)
 	id := l.mustApply(durableQueue("q")).Value.(Declared).Queue.ID
-	newDeleteOp := func() Op { return Certify(l.state.View()).DeleteOp(l.state.View().QueueByID(id)) }
+	newDeleteOp := func() Op { return olderDeletion(l.state.View().QueueByID(id)) }
 	for range 2 { // the first deletion has Redeclared 0, and so uses the older opcode
 		staleDelete := newDeleteOp()
 		if r := l.mustApply(QueueRedeclare{ID: id}); r.Value != true {
@@ -41,3 +41,6 @@ func TestSnapshotVersionWithRedeclare(t *testing.T) {
 		t.Errorf("the restored queue was redeclared at %d, want %d", got, want)
 	}
 }
+
+// olderDeletion returns the operation with which the leader of an older release deleted q.
+func olderDeletion(q *Queue) Op { return QueueDeleteIf{q.location(), q.expiresMs(), q.Redeclared} }

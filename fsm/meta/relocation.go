@@ -185,60 +185,23 @@ type Expected struct {
 	Arrived uint64 // see Queue.Arrived
 }
 
-type (
-	// QueueLeaveIf is a QueueLeave that applies only if the queue matches Expected. Otherwise the result's
-	// Value is false.
-	QueueLeaveIf struct {
-		Expected
-		To mq.GroupID
-	}
-	// QueueDeleteIf deletes a queue only if it matches Expected, its effective x-expires is ExpiresMs (-1 for
-	// none), and it has not been redeclared since. The result's Value is whether it was deleted.
-	QueueDeleteIf struct {
-		Expected
-		ExpiresMs  int64
-		Redeclared uint64 // see Queue.Redeclared
-	}
-)
+// QueueLeaveIf is a QueueLeave that applies only if the queue matches Expected. Otherwise the result's Value is false.
+type QueueLeaveIf struct {
+	Expected
+	To mq.GroupID
+}
 
 // LeaveOp returns the operation that begins relocating q, a queue of this View.
 func (c Current) LeaveOp(q *Queue, to mq.GroupID) Op {
 	return QueueLeaveIf{q.location(), to}
 }
 
-// DeleteOp returns the operation with which a group's leader deletes q, a queue of this View.
-func (c Current) DeleteOp(q *Queue) Op {
-	return QueueDeleteIf{q.location(), q.expiresMs(), q.Redeclared}
-}
-
 func (q *Queue) location() Expected { return Expected{q.ID, q.Group, q.Arrived} }
-
-func (q *Queue) expiresMs() int64 {
-	if ms, ok := q.EffectiveArgs().Int("x-expires"); ok {
-		return ms
-	}
-	return -1
-}
 
 func (QueueLeaveIf) code() opcode { return opQueueLeaveIf }
 
-func (o QueueDeleteIf) code() opcode {
-	if o.Redeclared != 0 {
-		return opDeleteRedeclared
-	}
-	return opQueueDeleteIf
-}
-
 func (o QueueLeaveIf) appendTo(dst []byte) []byte {
 	return fields.AppendUint(appendExpected(dst, o.Expected), uint64(o.To))
-}
-
-func (o QueueDeleteIf) appendTo(dst []byte) []byte {
-	dst = fields.AppendInt(appendExpected(dst, o.Expected), o.ExpiresMs)
-	if o.Redeclared != 0 {
-		dst = fields.AppendUint(dst, o.Redeclared)
-	}
-	return dst
 }
 
 func appendExpected(dst []byte, e Expected) []byte {
@@ -254,11 +217,4 @@ func (s *State) queueLeaveIf(op QueueLeaveIf) Result {
 		return Result{Value: false}
 	}
 	return s.queueLeave(QueueLeave{ID: op.ID, To: op.To})
-}
-
-func (s *State) queueDeleteIf(op QueueDeleteIf) Result {
-	if q := s.queueByID(op.ID); q == nil || q.location() != op.Expected || q.expiresMs() != op.ExpiresMs || q.Redeclared != op.Redeclared {
-		return Result{Value: false}
-	}
-	return s.queueDelete(QueueDelete{IfID: op.ID})
 }

@@ -105,7 +105,7 @@ func TestConditionalOpsCheckExpectedState(t *testing.T) {
 		if relocating := l.state.View().QueueByID(q.ID).Leaving != nil; relocating != c.wantRelocation {
 			t.Errorf("%s: relocation begun = %v, want %v", name, relocating, c.wantRelocation)
 		}
-		l.mustApply(decisionView.DeleteOp(q))
+		l.mustApply(olderDeletion(q))
 		if deleted := l.state.View().QueueByID(q.ID) == nil; deleted != c.wantDeleted {
 			t.Errorf("%s: deleted = %v, want %v", name, deleted, c.wantDeleted)
 		}

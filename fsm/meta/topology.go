@@ -189,8 +189,8 @@ func (s *State) nameTable(q *Queue) *table[*Queue] {
 	return &s.internalQueues
 }
 
-// queueRedeclare records the index of a declare in Queue.Redeclared. A QueueDeleteIf carries the value that
-// the group's leader saw, so a deletion that was decided before the declare has no effect. The operation can
+// queueRedeclare records the index of a declare in Queue.Redeclared. The group's leader compares it with
+// the value that it saw, so a deletion that was decided before the declare has no effect. The operation can
 // only prevent a deletion, so applying it twice is safe.
 func (s *State) queueRedeclare(op QueueRedeclare) Result {
 	q := s.queueByID(op.ID)

@@ -16,7 +16,7 @@ const oldestLevel = "LevelOldest"
 var refusingFiles = []string{
 	"node/level.go",                     // nodes
 	"node/groups/bootstrap.go",          // the initial members of a new cluster
-	"broker/standby/protocol.go",        // a primary or a standby
+	"broker/standby/level.go",           // a primary or a standby
 	"management/command/nodeversion.go", // the node of a command
 	"cmd/warren/rollout/members.go",     // the pods of a Helm release
 }

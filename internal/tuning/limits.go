@@ -75,7 +75,7 @@ type Limits struct {
 	// flight. It is also bounded by a quarter of KeysRemembered. Minimum: 1.
 	HandoversInFlight int
 	// KeysRemembered is how many handovers from one group a queue remembers in order to discard duplicates.
-	// It applies to copies, and to all handovers below feature level 9. Minimum: 8.
+	// It applies to copies. Minimum: 8.
 	KeysRemembered int
 
 	// RegroupPageBytes is how many bytes of a queue are copied at once when it moves to another group.

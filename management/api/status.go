@@ -107,7 +107,7 @@ type Member struct {
 	MemoryAlarm bool `json:"memory_alarm,omitempty"`
 	DiskAlarm   bool `json:"disk_alarm,omitempty"`
 
-	// These are as the node last announced them. Older versions announce no Version.
+	// These are as the node last announced them.
 	Version    string `json:"version,omitempty"`
 	Level      int    `json:"supported_feature_level,omitempty"`
 	HoldsLevel bool   `json:"holds_feature_level,omitempty"` // hold_feature_level is set

@@ -118,7 +118,6 @@ func (s *Snapshot) Write(ctx context.Context, out io.Writer) (messages uint64, e
 	return w.End()
 }
 
-// writeOrigin writes nothing while some node of the cluster could not read it.
 func (s *Snapshot) writeOrigin(w *Writer) {
 	if origin := s.captured.Origin(); origin != nil {
 		_ = w.Origin(origin) // the next record returns the same error

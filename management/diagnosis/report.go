@@ -112,9 +112,8 @@ const (
 
 // Report is a diagnosis.
 type Report struct {
-	Level    Level  `json:"level"`
-	Headline Phrase `json:"headline"`
-	// Tolerance is nil only in the Report of an older node.
+	Level     Level      `json:"level"`
+	Headline  Phrase     `json:"headline"`
 	Tolerance *Tolerance `json:"tolerance,omitempty"`
 	Findings  []Finding  `json:"findings"` // the worst first
 	// Omitted counts, for each kind, the findings that were dropped because of findingsPerKindMax.

@@ -70,7 +70,7 @@ func ParseSearch(id, vhost string, option func(name string) string) (s Search, e
 	return s, nil
 }
 
-// PageSize returns the number of records in a result. The query of an older version has no limit.
+// PageSize returns the number of records in a result.
 func (s *Search) PageSize() int {
 	if s.Limit < 1 {
 		return MatchesMax

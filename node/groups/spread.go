@@ -78,7 +78,7 @@ func (s *Spreader) startNextMove(ctx context.Context, c meta.Current) []meta.Op 
 	if s.moveInProgress || time.Now().Before(s.nextMoveAt) || !s.allNodesAvailable() {
 		return nil
 	}
-	if requestID := v.SpreadRequestID(); requestID != s.lastRequest { // older builds do not mark their request as pending
+	if requestID := v.SpreadRequestID(); requestID != s.lastRequest {
 		s.rebalancing = s.rebalancing || s.checkedOnce // a request seen in the first check was meant for the previous leader
 		s.lastRequest, s.requestedUpTo = requestID, newestQueue(v)
 	}

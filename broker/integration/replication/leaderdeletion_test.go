@@ -21,7 +21,7 @@ func isQueueDeleteRequest(p *fields.Reader) bool {
 		return false
 	}
 	switch ops[0].(type) {
-	case meta.QueueDeleteIf, meta.QueueDelete:
+	case meta.QueueDelete:
 		return true
 	}
 	return false

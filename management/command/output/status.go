@@ -112,7 +112,7 @@ func Status(out io.Writer, st api.Status, sections string) error {
 	return w.Flush()
 }
 
-// printBudget prints the use of the memory budget, unless the node is too old to report it.
+// printBudget prints the use of the memory budget.
 func printBudget(w io.Writer, accounts []api.BudgetAccount) {
 	if len(accounts) > 0 {
 		fmt.Fprintln(w, "\nMEMORY HOLDER\tUSED MiB\tLIMIT MiB\tWAITING")
