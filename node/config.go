@@ -8,12 +8,16 @@ import (
 	"strings"
 
 	"warren/broker/session"
+	"warren/cluster/identity"
 	"warren/management/api"
 	"warren/node/groups"
 	"warren/node/listener"
 	"warren/node/settings"
 	"warren/storage/vfs"
 )
+
+// InUse reports whether another process has locked a data directory.
+func InUse(dir string) bool { return identity.InUse(dir) }
 
 // placementConfig returns the settings for groups and their replicas.
 func (n *Node) placementConfig() groups.PlacementConfig {

@@ -17,8 +17,7 @@ var refusingFiles = []string{
 	"node/level.go",                     // nodes
 	"node/groups/bootstrap.go",          // the initial members of a new cluster
 	"broker/standby/level.go",           // a primary or a standby
-	"management/command/nodeversion.go", // the node of a command
-	"cmd/warren/rollout/members.go",     // the pods of a Helm release
+	"management/command/nodeversion.go", // the nodes of a command
 }
 
 // Levels reports checks of a feature level that every running cluster has. Only the readers of stored data, in files

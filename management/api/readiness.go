@@ -52,5 +52,5 @@ func ReadinessOf(err error) ReadinessCode {
 // Readiness returns the code of NotReady, or "" if there is no such reason.
 func (s *Status) Readiness() ReadinessCode { return ReadinessOf(NotReady(s.NotReadyCode, s.NotReady)) }
 
-// Cause returns Code, or derives it if the node is too old to report one. It is "" if there is no Reason.
+// Cause returns Code, or CodeOther if there is none. It is "" if there is no Reason.
 func (s Service) Cause() ReadinessCode { return ReadinessOf(NotReady(s.Code, s.Reason)) }

@@ -53,8 +53,7 @@ type Stats struct {
 	EventsDropped      uint64 // events dropped by the event exchange
 	LettersDropped     uint64 // dead letters that no queue accepted
 
-	// Removed counts the messages that left queues while this node led them. It is nil below
-	// feature level 9, where the logs do not record reasons.
+	// Removed counts the messages that left queues while this node led them.
 	Removed *mq.Removals `json:"-"`
 	// Letters counts the messages that queues led by this node sent to a dead-letter exchange. LettersTaken
 	// counts the dead letters that a destination queue accepted.

@@ -93,8 +93,7 @@ func (d Doubt) add(other Doubt) Doubt {
 }
 
 // RemovalsName is the key of a queue's Removals in its Trends. The Removals are sent with the other
-// statistics so that all describe the same moment. They are sent only from feature level 9 on, when all nodes
-// can read them.
+// statistics so that all describe the same moment.
 const RemovalsName = "removals"
 
 // Increase returns the growth of a counter, in its samples and since the latest one.

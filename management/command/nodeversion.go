@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"warren/fsm/meta"
@@ -59,4 +60,20 @@ func (s *NodeStatus) isOfOldNode() bool {
 	// The level of a new cluster takes a moment to rise, so the node's own one counts too.
 	isOldSelf := func(m api.Member) bool { return m.ID == s.NodeID && m.Level < meta.LevelOldest }
 	return s.Level < meta.LevelOldest && slices.ContainsFunc(s.Members, isOldSelf)
+}
+
+// RefuseNodeWithoutTunnels returns the refusal for a node whose version takes no commands from other machines.
+func RefuseNodeWithoutTunnels(node string) error {
+	return client.Refusal("%s or the local node is too old for this version of ctl: %s", node, meta.UpgradeAdvice)
+}
+
+// CheckMemberVersions refuses a rolling upgrade whose first new node could not join the running members.
+func CheckMemberVersions(members []api.Member) error {
+	for _, m := range members {
+		isTooOld := m.Level > 0 && m.Level < meta.LevelOldest
+		if m.Alive && isTooOld {
+			return fmt.Errorf("%s is too old for a rolling upgrade to this version: %s", m.Name, meta.UpgradeAdvice)
+		}
+	}
+	return nil
 }

@@ -48,18 +48,18 @@ func TestRenewReplacesRightsAndExpiry(t *testing.T) {
 		if !mayPublish("amq.direct") || mayPublish("amq.fanout") {
 			t.Error("the first login's rights are not in effect")
 		}
-		time.Sleep(50 * time.Second)
+		brokertest.AdvanceTime(50 * time.Second)
 		if err := s.Renew(login("amq.fanout")); err != nil {
 			t.Fatal(err)
 		}
 		if mayPublish("amq.direct") || !mayPublish("amq.fanout") {
 			t.Error("the second login's rights are not in effect")
 		}
-		time.Sleep(50 * time.Second)
+		brokertest.AdvanceTime(50 * time.Second)
 		if client.closedWith(expiredReason)() {
 			t.Error("the connection was closed before its expiry")
 		}
-		time.Sleep(11 * time.Second)
+		brokertest.AdvanceTime(11 * time.Second)
 		if !client.closedWith(expiredReason)() {
 			t.Errorf("close reasons after the expiry = %q", client.reasons)
 		}
@@ -75,7 +75,7 @@ func TestRefusedConnectionHasNoExpiry(t *testing.T) {
 		if _, err := h.Nodes[0].Open(t.Context(), user, "/", client.record); err == nil {
 			t.Fatal("a connection above the limit was accepted")
 		}
-		time.Sleep(2 * time.Minute)
+		brokertest.AdvanceTime(2 * time.Minute)
 		if client.closedWith(expiredReason)() {
 			t.Error("a refused connection was closed at its expiry")
 		}

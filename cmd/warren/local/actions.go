@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"warren/cluster/identity"
 	"warren/internal/process"
+	"warren/node"
 )
 
 // actionTimeout limits a request, including the wait for the nodes to become ready.
@@ -87,7 +87,7 @@ func (c *Cluster) restartNode(ctx context.Context, n *Process) error {
 	if err := c.stopNode(ctx, n); err != nil {
 		return err
 	}
-	if identity.InUse(n.DataDir) {
+	if node.InUse(n.DataDir) {
 		return fmt.Errorf("a process that \"warren up\" did not start is using %s: stop it first", n.DataDir)
 	}
 	next, err := c.startProcess(n.Node)

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"warren/cluster/identity"
+	"warren/node"
 	"warren/node/listener"
 )
 
@@ -173,7 +173,7 @@ func planNodes(o Options, assigned []ports, tls *TLS) []Node {
 // checkDataDirs returns an error if another process uses one of the data directories.
 func checkDataDirs(plan []Node) error {
 	for _, p := range plan {
-		if identity.InUse(p.DataDir) {
+		if node.InUse(p.DataDir) {
 			return fmt.Errorf("data directory %s is in use, probably by another \"warren up\": stop that process or choose a different --data-dir", p.DataDir)
 		}
 	}

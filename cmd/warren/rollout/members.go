@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/client"
 	"warren/management/command"
@@ -53,16 +52,6 @@ func (p Plan) fetchMembers(ctx context.Context, address string) memberList {
 
 func (l memberList) alive() memberList {
 	return slices.DeleteFunc(slices.Clone(l), func(m api.Member) bool { return !m.Alive })
-}
-
-// checkVersions refuses a rollout whose first new pod could not join the running members.
-func (l memberList) checkVersions() error {
-	for _, m := range l.alive() {
-		if m.Level > 0 && m.Level < meta.LevelOldest {
-			return fmt.Errorf("%s is too old for a rolling upgrade to this version: %s", m.Name, meta.UpgradeAdvice)
-		}
-	}
-	return nil
 }
 
 // pods returns the pod of each member. A pod that has lost its volume is up, although its former member is still listed.

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"warren/management/command"
 )
 
 // Patience is the time for which a check waits for an obstacle to pass. It covers the restart of a pod, and the usual
@@ -72,7 +74,7 @@ func (p Plan) checkOnce(ctx context.Context) (reason string, err error) {
 	if first == nil {
 		return "no pod is ready or reachable, so the upgrade may be their repair", nil
 	}
-	if err := members.checkVersions(); err != nil {
+	if err := command.CheckMemberVersions(members); err != nil {
 		return "", err
 	}
 	if down := p.findBypassed(pods, first); down != nil {

@@ -11,6 +11,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/api"
+	"warren/management/command"
 )
 
 // startPod serves the readiness probe of a standby's pod, and returns its address.
@@ -90,12 +91,12 @@ func TestOrderOfMembers(t *testing.T) {
 
 func TestMemberFromBeforeTheLastReleaseIsRefused(t *testing.T) {
 	members := memberList{{Name: "a", Alive: true, Level: meta.LevelOldest}, {Name: "b", Level: meta.LevelOldest - 1}}
-	if err := members.checkVersions(); err != nil {
+	if err := command.CheckMemberVersions(members); err != nil {
 		t.Errorf("while the old member is down: %v", err)
 	}
 
 	members[1].Alive = true
-	if err := members.checkVersions(); err == nil || !strings.Contains(err.Error(), meta.UpgradeAdvice) {
+	if err := command.CheckMemberVersions(members); err == nil || !strings.Contains(err.Error(), meta.UpgradeAdvice) {
 		t.Errorf("got %v, want the ways to upgrade", err)
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 
-	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/client"
+	"warren/management/command"
 	"warren/node/membership"
 	"warren/node/tunnel"
 )
@@ -84,7 +84,7 @@ func (d tunnelDialer) DialContext(ctx context.Context, _, _ string) (net.Conn, e
 		return conn, err
 	}
 	if errors.Is(err, client.ErrNoTunnels) {
-		return nil, client.Refusal("%s or the local node is too old for this version of ctl: %s", d.node, meta.UpgradeAdvice)
+		return nil, command.RefuseNodeWithoutTunnels(d.node)
 	}
 	text := fmt.Sprintf("Error:\ncannot reach the node %s: %s", d.node, strings.TrimPrefix(err.Error(), "Error:\n"))
 	return nil, &client.Error{Exit: api.ExitUnavailable, Text: text, Down: isDown(err)}
