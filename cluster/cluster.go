@@ -141,6 +141,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.lanes.OnDown = c.onLaneDown
 	c.bootstrapper = member.NewBootstrapper(id, cfg.BootstrapExpect, cfg.Join, c.Call, c.log)
 	c.bootstrapper.Level = cfg.Levels.Newest
+	c.bootstrapper.CheckPeers = func(ctx context.Context, running []member.Member) error { return cfg.CheckPeers(ctx, c, running) }
 	c.registerCalls()
 	return c, nil
 }
@@ -221,9 +222,6 @@ func (c *Cluster) Handle(h lane.Handler) { c.lanes.Handler = h }
 
 // OnJoin sets the handler for join requests. Call it before Start.
 func (c *Cluster) OnJoin(h member.JoinHandler) { c.bootstrapper.OnJoin = h }
-
-// CheckPeersWith sets what a node without a cluster requires of the nodes that it finds. Call it before Start.
-func (c *Cluster) CheckPeersWith(check member.PeerCheck) { c.bootstrapper.CheckPeers = check }
 
 // Start opens the cluster port, and searches for other nodes until Close. ctx limits only the start. Use
 // WaitFormed to wait until this node belongs to a cluster. Start may be called again after a *net.DNSError.

@@ -44,6 +44,9 @@ type Config struct {
 	BootstrapExpect int
 	// Levels bounds the feature levels of the data directory and of the other members. Default: none are checked.
 	Levels identity.Levels
+	// CheckPeers is the member.PeerCheck of a node without a cluster, including the one that Replace creates. It can
+	// call the peers through c. Default: accepts all.
+	CheckPeers func(ctx context.Context, c *Cluster, running []member.Member) error
 	// Version and HoldsLevel are announced to the other nodes, for display.
 	Version    string
 	HoldsLevel bool
@@ -124,6 +127,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Recognize == nil {
 		c.Recognize = func(context.Context, string) string { return "" }
+	}
+	if c.CheckPeers == nil {
+		c.CheckPeers = func(context.Context, *Cluster, []member.Member) error { return nil }
 	}
 	if c.Fatal == nil {
 		c.Fatal = func(err error) { panic(err) }

@@ -1,13 +1,17 @@
 package cluster
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"warren/cluster/clustertest"
 	"warren/cluster/identity"
+	"warren/cluster/member"
 )
 
 // A node without Levels has the handshake of the last release.
@@ -80,6 +84,30 @@ func TestFindOlderDataListsOnlyRunningOlderMembers(t *testing.T) {
 
 		if want := []string{older.Advertised()}; !slices.Equal(found.RunningMembers, want) {
 			t.Errorf("got %v, want %v", found.RunningMembers, want)
+		}
+	})
+}
+
+func TestReplaceJoinsNoClusterThatTheCheckRefuses(t *testing.T) {
+	runSimulated(t, func(t testing.TB) {
+		l := newLAN(t)
+		target := l.startJoinedCluster(1, Access{AdmitAnyHost: true})[0]
+		alone, _ := l.start(l.config(2))
+		alone.waitFormed(t)
+		alone.stop(t)
+
+		cfg := alone.cfg
+		refusal := &member.Refusal{Why: "it is too old"}
+		cfg.CheckPeers = func(_ context.Context, _ *Cluster, running []member.Member) error {
+			if len(running) > 1 {
+				return refusal
+			}
+			return nil
+		}
+		_, err := Replace(t.Context(), cfg, Replacement{Old: alone.id, Join: target.Advertised(), JoinTimeout: time.Minute}, clustertest.Log(t))
+
+		if !errors.Is(err, refusal) || !errors.Is(err, identity.ErrNotReplaced) {
+			t.Errorf("got %v", err)
 		}
 	})
 }

@@ -82,7 +82,7 @@ func prepare(ctx context.Context, cfg settings.Config, log *slog.Logger) (*prepa
 		DataDir: cfg.DataDir, Name: cfg.Name, Zone: cfg.Zone, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
 		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Access: cfg.Access, LogStore: cfg.LogStore, LogThread: cfg.LogThread, LogFileBytes: int64(cfg.LogFileBytes),
 		Recognize: wrongPortProbe(&cfg), Levels: identity.Levels{Oldest: meta.LevelOldest, Newest: meta.LevelNewest}, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
-		Version: reportedVersion(), HoldsLevel: cfg.HoldFeatureLevel, Tuning: cfg.Tuning,
+		CheckPeers: checkPeers, Version: reportedVersion(), HoldsLevel: cfg.HoldFeatureLevel, Tuning: cfg.Tuning,
 	}}
 	for _, err := range []error{checkPortsAndLogFiles(ctx, &cfg), cluster.Check(ctx, p.cluster)} {
 		if _, waits := n.awaitedName(err); waits {
@@ -174,7 +174,6 @@ func (p *preparedNode) build() (*Node, error) {
 	n.alarm.SocketBytes = n.clients.CheckSockets
 	c.Handle(frameHandler{n.broker, n.recorder, n.clock})
 	c.OnJoin(n.admitNode)
-	c.CheckPeersWith(n.checkPeers)
 	c.OnFullFollower(n.giveWayToFollower)
 	c.OnCall(peers.Applied, n.groups.OnApplied)
 	c.OnCall(peers.Outside, n.groups.OnNonMemberQuery)

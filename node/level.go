@@ -46,12 +46,12 @@ func (p *preparedNode) checkOlderData(ctx context.Context) error {
 	return nil
 }
 
-// checkPeers implements member.PeerCheck.
-func (n *Node) checkPeers(ctx context.Context, running []member.Member) error {
+// checkPeers implements cluster.Config.CheckPeers.
+func checkPeers(ctx context.Context, c *cluster.Cluster, running []member.Member) error {
 	return checkLevelsOf(running, func(id string) (api.NodeInfo, error) {
 		ctx, cancel := context.WithTimeout(ctx, clusterLevelTimeout)
 		defer cancel()
-		return report.InfoOf(ctx, n.cluster, id)
+		return report.InfoOf(ctx, c, id)
 	})
 }
 

@@ -52,8 +52,8 @@ type Bootstrapper struct {
 	Gossip     *Gossip
 	Discovery  *Discovery
 	OnJoin     JoinHandler
-	CheckPeers PeerCheck // may be nil
-	Level      int       // Joiner.Level of this node
+	CheckPeers PeerCheck
+	Level      int // Joiner.Level of this node
 
 	Done      chan struct{} // closed when formed
 	Formation Formation     // valid once Done is closed
@@ -154,9 +154,6 @@ func (f *Bootstrapper) Run(ctx context.Context) {
 type PeerCheck func(ctx context.Context, running []Member) error
 
 func (f *Bootstrapper) checkPeers(ctx context.Context, members []Member) error {
-	if f.CheckPeers == nil {
-		return nil
-	}
 	isDown := func(m Member) bool { return !m.Alive }
 	return f.CheckPeers(ctx, slices.DeleteFunc(slices.Clone(members), isDown))
 }
