@@ -50,10 +50,6 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 				continue
 			}
 			n.raiseLevel(ctx)
-			if !n.hasLevel() {
-				continue
-			}
-
 			n.warnFailed("saving the addresses of members", n.raftMembers.TrackMembers())
 			n.warnFailed("recording this node's new address", n.recordAddress(ctx))
 			n.warnFailed("releasing the resources of nodes that are down", n.raftMembers.EndDeadIncarnations(ctx))

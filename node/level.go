@@ -89,18 +89,14 @@ func checkLevelsOf(running []member.Member, ask func(id string) (api.NodeInfo, e
 	return cmp.Or(refusal, doubt)
 }
 
-// awaitLevel returns once the cluster is initialized and has a level at which this build serves. No leader or client
-// may start earlier, because none of them checks the level.
+// awaitLevel returns once the cluster is initialized and has a level at which this build serves. The node must not
+// register earlier, because the level decides what some changes of the metadata mean.
 func (n *Node) awaitLevel(ctx context.Context) {
 	poll.Until(ctx, pollInterval, func() bool {
 		n.raiseLevel(ctx)
-		return n.hasLevel()
+		v := n.broker.View()
+		return v.Initialized() && !v.NeedsMigration()
 	})
-}
-
-func (n *Node) hasLevel() bool {
-	v := n.broker.View()
-	return v.Initialized() && !v.NeedsMigration()
 }
 
 // raiseLevel migrates older metadata, or raises the level as far as all members allow. It does nothing on a follower.
@@ -115,6 +111,10 @@ func (n *Node) raiseLevel(ctx context.Context) {
 }
 
 func (n *Node) migrate(ctx context.Context) error {
+	if !n.broker.Metadata().Leads() {
+		return nil
+	}
+
 	// A stream's messages are stamped from the time of the migration on.
 	if err := n.clock.AwaitCheck(ctx); err != nil {
 		return err
