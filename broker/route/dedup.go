@@ -58,7 +58,8 @@ func (w *walk) windowsOf(q *meta.Queue, queueDedups bool) []queue.Window {
 	}
 	// The queue's own window never applies to a dead letter, whose original may still be in the queue that it
 	// returns to. A queue releases a message's key once the message's handover is in the log.
-	if !queueDedups || len(w.deaths) > 0 {
+	meetsOwnKey := x != nil && x.HoldsKey && x.Source == q.ID
+	if !queueDedups || len(w.deaths) > 0 || meetsOwnKey {
 		return windows
 	}
 	w.byKey = false

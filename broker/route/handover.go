@@ -30,6 +30,8 @@ type Handover struct {
 	// Delivered and ExpiryMs are used for a recall: a consumer may have received the message, and its stored expiry.
 	Delivered bool
 	ExpiryMs  int64
+	// HoldsKey is set if the source queue has not released the message's deduplication key.
+	HoldsKey bool
 	// Owed lists the destination queues. It is nil before routing.
 	Owed []mq.QueueID
 }

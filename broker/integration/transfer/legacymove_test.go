@@ -3,6 +3,7 @@ package transfer
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"warren/broker/brokertest"
 	"warren/broker/browse"
@@ -75,6 +76,27 @@ func TestOlderMoveWithoutDestinationIsCancelled(t *testing.T) {
 		testwait.For(t, "the cancellation", func() bool { return !h.Nodes[1].State(t, from.Group).HasMoves(from.ID) })
 		if n := s.ReadyCount(t, "from"); n != 5 {
 			t.Errorf("%d messages are ready, want 5", n)
+		}
+	})
+}
+
+func TestOlderMoveToItsOwnQueueIsNoDuplicateOfItself(t *testing.T) {
+	brokertest.RunSimulated(t, func(t *testing.T) {
+		h := brokertest.NewCluster(t, 3, 2)
+		h.AwaitLeaders(t)
+		s := h.Nodes[2].Connect(t)
+		h.Nodes[0].Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: brokertest.Args("x-message-deduplication", true)})
+		q := h.Nodes[2].View().Queue("/", "q")
+		s.PublishWithHeaders(t, "", "q", "job", brokertest.Args("x-deduplication-header", "k"))
+		logOlderMove(h, q, "q", 1)
+
+		h.SetLeader(q.Group, h.Nodes[1])
+		brokertest.AdvanceTime(time.Second)
+		if h.Nodes[1].State(t, q.Group).HasMoves(q.ID) {
+			t.Fatal("the move has not ended")
+		}
+		if n := s.ReadyCount(t, "q"); n != 1 {
+			t.Errorf("%d messages are ready, want 1", n)
 		}
 	})
 }

@@ -23,6 +23,12 @@ func (c *Sender) ResendOlderMove(id mq.QueueID, to *address.Address, seq mq.Seq)
 // HasOlderMoves reports whether a queue has unfinished moves from ResendOlderMove.
 func (c *Sender) HasOlderMoves(id mq.QueueID) bool { return c.sourceOf(id).nUnrecorded > 0 }
 
+// isOlderMove reports whether m is from ResendOlderMove. Its queue then keeps its deduplication key until the move ends.
+func (c *Sender) isOlderMove(m *message) bool {
+	s := m.path.source
+	return !m.path.recorded && c.sources[s.id] == s // a source of copies is not in the map
+}
+
 // holdBackSource reports whether a source must not route now. It then gets another turn when entries leave a list.
 func (c *Sender) holdBackSource(s *source) bool {
 	hasOlderMoves := s.nUnrecorded > 0 && c.sources[s.id] == s // a source of copies is not in the map

@@ -249,6 +249,7 @@ func (c *Sender) setBody(m *message, r segment.Record) {
 		Content:     r.Body,
 		Failed:      q.Note(m.seq).Failed,
 		Annotations: q.Annotations(m.seq),
+		HoldsKey:    c.isOlderMove(m),
 		Owed:        m.path.queues,
 		Delivered:   m.seq <= q.HighWater(),
 		ExpiryMs:    r.ExpiryMs,
