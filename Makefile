@@ -243,10 +243,10 @@ chart: ## generate deploy/kubernetes/warren.yaml from the Helm chart
 package: ## build packages, archives, images and checksums in dist/; VERSION=v1.2.3
 	VERSION='$(VERSION)' deploy/package/build
 
-fixtures: build ## save the data directories of revision FROM=, which all later versions must open
+fixtures: build ## save the data directories of revision FROM=, which all later versions must open; HELD_ON= adds a later revision that ran at its level
 	$(call require,FROM,main)
 	rev=$$(git rev-parse --short=7 --verify '$(FROM)^{commit}') && \
-		WARREN_BINARY=$(CURDIR)/bin/warren FIXTURES=$$rev $(GO_TEST) -tags fixtures -timeout 30m -run TestMakeFixtures ./test/faults/upgrade
+		WARREN_BINARY=$(CURDIR)/bin/warren FIXTURES=$$rev HELD_ON='$(HELD_ON)' $(GO_TEST) -tags fixtures -timeout 30m -run TestMakeFixtures ./test/faults/upgrade
 
 landed: fixtures ## run make fixtures, and make FROM= the default revision of the upgrade tests
 	git rev-parse --short=7 '$(FROM)^{commit}' >test/faults/upgrade/testdata/landed

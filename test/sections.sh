@@ -50,7 +50,7 @@ section long contract "the HTTP API, compared with RabbitMQ's recorded responses
 section long operations "Debian's Nagios plugins for RabbitMQ, RabbitMQ's node names and peer discovery"
 section long puppet "Puppet's RabbitMQ module, which must converge"
 section long manual 'the shell recipes of the manual and its programs for delays, on real nodes (needs root)'
-section long upgrades 'rolling upgrades from older releases'
+section long upgrades 'more rolling upgrades, refusals of older releases, and a kill at each write of a migration (needs strace)'
 section long migrate 'warren migrate between two Warren clusters, with cut connections and killed nodes'
 section long links 'shovels between real nodes and ActiveMQ Artemis, with killed nodes'
 section long deadletters 'a million dead letters wait for full queues, on nodes of 256 MiB'
@@ -87,7 +87,6 @@ section nightly mutants 'the model checker against planted faults, of which it m
 GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
 CLIENTS=test/compat/clients
 OTHER_SYSTEMS=(linux/arm darwin/arm64 windows/amd64) # linux/arm64 has no code that linux/amd64 and linux/arm lack
-OLDER_RELEASES=(88c2523 16017af5 d688ae40 047a5a00 7ff4d343 5cda7a3c)
 COMPARED_RELEASES=d688ae40,047a5a00,7ff4d343,5cda7a3c,994c2204 # ordinary applications must be about as fast as on the best of these
 PLATFORM_RELEASE=994c2204 # the package and the chart are upgraded from this one
 LINT_GOGC=400 # the linters allocate much and keep little
@@ -162,7 +161,7 @@ section_staticcheck() { lint staticcheck; }
 
 section_types() { GOGC=$LINT_GOGC go run -C internal/tidy ./typecheck "${OTHER_SYSTEMS[@]}"; }
 
-section_upgrade() { FROM='' process_test -timeout 20m ./test/faults/upgrade; }
+section_upgrade() { installs strace strace && FROM='' process_test -parallel 4 -timeout 20m -skip '^TestLong' ./test/faults/upgrade; }
 
 section_crashes() { installs strace strace && TORTURE_TIME=15s process_test -timeout 20m ./test/faults/torture; }
 
@@ -406,14 +405,7 @@ section_manual() {
 	return $failed
 }
 
-section_upgrades() {
-	local release failed=0
-	for release in "${OLDER_RELEASES[@]}"; do
-		FROM=$release process_test -timeout 20m -run TestUpgradeFromOlderRevision ./test/faults/upgrade || failed=1
-	done
-	FROM=047a5a00 process_test -run TestRolloutTakesNoSecondNodeDown ./test/faults/upgrade || failed=1 # it has no tunnels
-	return $failed
-}
+section_upgrades() { installs strace strace && FROM='' process_test -timeout 1h -run '^TestLong' ./test/faults/upgrade; }
 
 section_migrate() { RABBITMQ_URL='' QUEUES='' MESSAGES='' process_test -timeout 10m ./test/faults/migration; }
 

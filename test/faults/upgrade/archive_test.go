@@ -28,6 +28,10 @@ const (
 	killedFixture  = "killed"  // a data directory after a kill
 	backupFixture  = "backup"  // a backup, in backupFile
 	standbyFixture = "standby" // the data directory of the killed node's standby, after a kill
+
+	stoppedClusterFixture = "cluster-stopped" // the data directories of three nodes after a graceful stop
+	killedClusterFixture  = "cluster-killed"  // the same after kills that left unequal logs
+	heldClusterFixture    = "cluster-held"    // the same, after a later build has run at the revision's feature level
 )
 
 func fixturePath(rev, kind string) string {

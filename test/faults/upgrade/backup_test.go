@@ -13,7 +13,10 @@ const backupFile = "all.backup"
 func TestRestoreReleasedBackups(t *testing.T) {
 	harness.Binary(t) // skips unless long tests are enabled
 	for _, rev := range fixtureRevisions(t, backupFixture) {
-		t.Run(rev, func(t *testing.T) { checkBackup(t, fixturePath(rev, backupFixture)) })
+		t.Run(rev, func(t *testing.T) {
+			t.Parallel()
+			checkBackup(t, fixturePath(rev, backupFixture))
+		})
 	}
 }
 
@@ -21,7 +24,7 @@ func TestRestoreReleasedBackups(t *testing.T) {
 func checkBackup(t *testing.T, archive string) {
 	dir := t.TempDir()
 	unpack(t, archive, dir)
-	c := harness.New(t, 1, "--join", "")
+	c := newCluster(t, 1)
 	n := c.Node(1)
 	mqttAddress := enableMQTT(t, n)
 	n.Start()

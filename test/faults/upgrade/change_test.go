@@ -2,8 +2,6 @@ package upgrade
 
 import (
 	"errors"
-	"fmt"
-	"strings"
 	"testing"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -11,8 +9,6 @@ import (
 	"warren/test/harness"
 	"warren/test/harness/client"
 )
-
-const levelQueueChanges = 29
 
 // changedQueue is a queue whose change is not finished.
 type changedQueue struct {
@@ -64,40 +60,4 @@ func checkChangedQueue(t *testing.T, n *harness.Node, queue string, want changed
 		former.wantRefused(t, n, queue)
 	}
 	want.Present.wantAccepted(t, n, queue)
-}
-
-// testChangeInMixedCluster requires that a queue changes only after the last node's upgrade.
-func testChangeInMixedCluster(t *testing.T, oldBinary string) {
-	const queue = "orders"
-	change := []string{"change_queue", queue, "--set", "x-max-length=10"}
-	before := declaration{Durable: true}
-	after := declaration{Durable: true, Arguments: map[string]int64{"x-max-length": 10}}
-
-	c := startCluster(t, oldBinary)
-	before.wantAccepted(t, c.Node(1), queue)
-	upgrade := func(node int) {
-		c.Node(node).Stop()
-		c.Node(node).SetExe(harness.Binary(t))
-		c.Node(node).Start()
-		c.WaitReady()
-	}
-
-	upgrade(1)
-	upgrade(2)
-	out, err := c.Node(1).Ctl(change...)
-	if err == nil || !strings.Contains(out, fmt.Sprint("feature level ", levelQueueChanges)) {
-		t.Errorf("change_queue beside an older node: %v: %s; want a refusal that names the feature level", err, out)
-	}
-	for _, node := range c.Running() {
-		before.wantAccepted(t, c.Node(node), queue)
-		after.wantRefused(t, c.Node(node), queue)
-	}
-
-	upgrade(3)
-	awaitLevel(t, c, workingTreeLevel(t))
-	ctl(t, c.Node(1), change...)
-	for _, node := range c.Running() {
-		before.wantAccepted(t, c.Node(node), queue)
-		after.wantAccepted(t, c.Node(node), queue)
-	}
 }

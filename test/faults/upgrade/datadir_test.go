@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"path/filepath"
+	"slices"
 	"testing"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -36,41 +37,69 @@ func TestEachReleasedLevelHasFixtures(t *testing.T) {
 			}
 		}
 	}
+
+	for _, kind := range []string{stoppedClusterFixture, killedClusterFixture} {
+		isOfLastRelease := func(rev string) bool { return revisionLevel(t, rev) == released }
+		if !slices.ContainsFunc(fixtureRevisions(t, kind), isOfLastRelease) {
+			t.Errorf("the last release has no %s fixture; run make landed FROM=REV", kind)
+		}
+	}
 }
 
 func TestOpenReleasedDataDirectories(t *testing.T) {
 	harness.Binary(t) // skips unless long tests are enabled
 	for _, kind := range []string{stoppedFixture, killedFixture} {
 		for _, rev := range fixtureRevisions(t, kind) {
-			t.Run(rev+"."+kind, func(t *testing.T) { openFixture(t, fixturePath(rev, kind)).check(t) })
+			t.Run(rev+"."+kind, func(t *testing.T) {
+				t.Parallel()
+				openFixture(t, fixturePath(rev, kind)).check(t, 1)
+			})
 		}
 	}
 }
 
-// openedFixture is the build under test, running on a copy of an archived data directory.
+// openedFixture is the build under test, on a copy of the data directories in an archive.
 type openedFixture struct {
 	*harness.Cluster
-	mqttAddress string
-	expected    *manifest
+	mqttAddresses map[int]string // by node
+	expected      *manifest
+	level         int // of a cluster's archive
 }
 
-// openFixture starts a node with further lines of configuration, and does not wait for it.
-func openFixture(t *testing.T, archive string, settings ...string) openedFixture {
-	c := harness.New(t, 1, "--join", "")
-	n := c.Node(1)
-	unpack(t, archive, filepath.Dir(n.Dir()))
-	f := openedFixture{Cluster: c, mqttAddress: enableMQTT(t, n, settings...), expected: readManifest(t, filepath.Dir(n.Dir()))}
-	n.Start()
+// unpackFixture prepares nodes with further lines of configuration, and does not start them.
+func unpackFixture(t *testing.T, archive string, nodes int, settings ...string) openedFixture {
+	c := newCluster(t, nodes)
+	dir := filepath.Dir(c.Node(1).Dir())
+	unpack(t, archive, dir)
+
+	f := openedFixture{Cluster: c, mqttAddresses: map[int]string{}, expected: readManifest(t, dir)}
+	for i := 1; i <= nodes; i++ {
+		f.mqttAddresses[i] = enableMQTT(t, c.Node(i), settings...)
+	}
 	return f
 }
 
-// check compares the node's contents with the manifest.
-func (f openedFixture) check(t *testing.T) {
+// openFixture starts a single node with further lines of configuration, and does not wait for it.
+func openFixture(t *testing.T, archive string, settings ...string) openedFixture {
+	f := unpackFixture(t, archive, 1, settings...)
+	f.Node(1).Start()
+	return f
+}
+
+// check waits until the running nodes serve at the newest level, and calls checkAt.
+func (f openedFixture) check(t *testing.T, node int) {
 	f.WaitReady()
-	checkContents(t, f.Node(1), f.mqttAddress, f.expected)
-	checkEach(t, f.Node(1), f.expected.Trashed, checkTrashedQueue)
-	checkEach(t, f.Node(1), f.expected.Acknowledged, checkAcknowledged)
-	checkDeduplication(t, f.Node(1), f.expected.Seen)
+	awaitLevel(t, f.Cluster, workingTreeLevel(t))
+	f.checkAt(t, node)
+}
+
+// checkAt compares what the clients of a node find with the manifest. It consumes the messages.
+func (f openedFixture) checkAt(t *testing.T, node int) {
+	n := f.Node(node)
+	checkContents(t, n, f.mqttAddresses[node], f.expected)
+	checkEach(t, n, f.expected.Trashed, checkTrashedQueue)
+	checkEach(t, n, f.expected.Acknowledged, checkAcknowledged)
+	checkDeduplication(t, n, f.expected.Seen)
 }
 
 // checkDeduplication checks that the deduplication exchange remembers a key. Its queue must be empty.

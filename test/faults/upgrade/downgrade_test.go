@@ -10,11 +10,16 @@ import (
 	"warren/test/harness"
 )
 
-// tooOldPattern matches the error of a node that is too old for its cluster, in the wording of any version.
+// tooOldPattern matches the error of a node that is too old for its cluster.
 const tooOldPattern = `(start a newer one here|run a newer version of Warren)`
 
-// testOldNodeRejected starts an older build after the feature level has been raised.
-func testOldNodeRejected(t *testing.T, oldBinary string, oldLevel int) {
+// TestOlderBuildExitsOnceTheLevelHasRisen starts the build of the previous feature level.
+func TestOlderBuildExitsOnceTheLevelHasRisen(t *testing.T) {
+	oldBinary, oldLevel := baseRelease(t)
+	if oldLevel == workingTreeLevel(t) {
+		oldLevel--
+		oldBinary = binaryOf(t, revisionOfLevel(t, oldLevel))
+	}
 	newBinary := harness.Binary(t)
 	newLevel := workingTreeLevel(t)
 	c := harness.New(t, 2)

@@ -15,33 +15,76 @@ import (
 	"warren/test/harness"
 )
 
-// fixturesEnv names the revision to create fixtures for.
-const fixturesEnv = "FIXTURES"
+const (
+	fixturesEnv = "FIXTURES" // the revision to create fixtures for
+	heldOnEnv   = "HELD_ON"  // a later revision, which runs at the first one's feature level
+)
 
 // The feature levels from which a fixture has a feature. See fsm/meta/level.go.
 const (
-	levelStreams     = 13
-	levelDeadLetters = 15
-	levelPause       = 18
-	levelKeyOrder    = 18
-	levelAMQP10      = 19
-	levelMQTT        = 20
-	levelTrash       = 28
+	levelLoggedHandovers = 9
+	levelStreams         = 13
+	levelDeadLetters     = 15
+	levelPause           = 18
+	levelKeyOrder        = 18
+	levelAMQP10          = 19
+	levelMQTT            = 20
+	levelHold            = 23
+	levelTrash           = 28
+	levelQueueChanges    = 29
 )
 
-// TestMakeFixtures archives two data directories of a revision: one after a graceful stop and one after a
-// later kill. It also archives a backup, and the data directory of a standby.
+// TestMakeFixtures creates the archives that a revision lacks.
 func TestMakeFixtures(t *testing.T) {
 	rev := os.Getenv(fixturesEnv)
 	if rev == "" {
 		t.Fatalf("%s is not set; run make fixtures FROM=REV", fixturesEnv)
 	}
-	f := newFixtureBuilder(t, rev)
-	dir := filepath.Dir(f.n.Dir())
+	exe := harness.BuildRevision(t, rev, lowerSnapshotThreshold)
+
+	makeIfMissing := func(kind string, create func(t *testing.T)) {
+		t.Run(kind, func(t *testing.T) {
+			if _, err := os.Stat(fixturePath(rev, kind)); err == nil {
+				t.Skip("the archive exists, and stored archives never change")
+			}
+			create(t)
+		})
+	}
+	makeIfMissing(killedFixture, func(t *testing.T) { makeNodeFixtures(t, rev, exe) })
+	makeIfMissing(killedClusterFixture, func(t *testing.T) { makeClusterFixtures(t, rev, exe) })
+	if later := os.Getenv(heldOnEnv); later != "" {
+		makeIfMissing(heldClusterFixture, func(t *testing.T) { makeHeldFixture(t, rev, exe, later) })
+	}
+}
+
+// makeNodeFixtures archives two data directories of a single node: one after a graceful stop and one after a
+// later kill. It also archives a backup, and the data directory of a standby.
+func makeNodeFixtures(t *testing.T, rev, exe string) {
+	f := newFixtureBuilder(t, rev, exe, 1)
 	f.start()
 	if f.level >= levelStandby {
 		f.startStandby()
 	}
+	f.fillSnapshotsAndLogs()
+	f.writeManifest(f.dir)
+	f.n.Stop()
+	pack(t, f.dir, fixturePath(rev, stoppedFixture))
+
+	f.start()
+	f.addRound("third")
+	if f.level >= levelBackup {
+		f.packBackup(fixturePath(rev, backupFixture))
+	}
+	if f.standby != nil {
+		f.packStandby(fixturePath(rev, standbyFixture))
+	}
+	f.writeManifest(f.dir)
+	f.n.Kill()
+	pack(t, f.dir, fixturePath(rev, killedFixture))
+}
+
+// fillSnapshotsAndLogs stores everything twice: once in the snapshots, and once in the logs after them.
+func (f *fixtureBuilder) fillSnapshotsAndLogs() {
 	f.createAdminObjects()
 	f.addLevelFeatures("first")
 	f.exceedMetadataSnapshotThreshold()
@@ -52,26 +95,14 @@ func TestMakeFixtures(t *testing.T) {
 		f.standby.WaitCaughtUp()
 		f.awaitSnapshots(f.standby.Node(1))
 	}
-	f.publishRound("second") // these stay in the log after the snapshot
-	f.addLevelFeatures("second")
-	f.leaveUnacked()
-	f.writeManifest(dir)
-	f.n.Stop()
-	pack(t, dir, fixturePath(rev, stoppedFixture))
 
-	f.start()
-	f.publishRound("third")
-	f.addLevelFeatures("third")
+	f.addRound("second")
+}
+
+func (f *fixtureBuilder) addRound(round string) {
+	f.publishRound(round)
+	f.addLevelFeatures(round)
 	f.leaveUnacked()
-	if f.level >= levelBackup {
-		f.packBackup(fixturePath(rev, backupFixture))
-	}
-	if f.standby != nil {
-		f.packStandby(fixturePath(rev, standbyFixture))
-	}
-	f.writeManifest(dir)
-	f.n.Kill()
-	pack(t, dir, fixturePath(rev, killedFixture))
 }
 
 // lowerSnapshotThreshold edits the source to snapshot after 32 KiB of log instead of 256 MiB.
@@ -79,11 +110,13 @@ func lowerSnapshotThreshold(text string) string {
 	return strings.Replace(text, "SnapshotBytes = 256 << 20", "SnapshotBytes = 32 << 10", 1)
 }
 
-// fixtureBuilder populates a node and records the expected contents in a manifest.
+// fixtureBuilder populates a cluster through its first node, and records the expected contents in a manifest.
 type fixtureBuilder struct {
 	t           testing.TB
 	level       int // the revision's feature level
 	exe         string
+	dir         string // the parent of the data directories
+	nodes       []*harness.Node
 	cluster     *harness.Cluster
 	standby     *harness.Cluster // nil below levelStandby
 	n           *harness.Node
@@ -92,12 +125,13 @@ type fixtureBuilder struct {
 	manifest    *manifest
 }
 
-func newFixtureBuilder(t testing.TB, rev string) *fixtureBuilder {
-	c := harness.New(t, 1, "--join", "")
+func newFixtureBuilder(t testing.TB, rev, exe string, nodes int) *fixtureBuilder {
+	c := newCluster(t, nodes)
 	f := &fixtureBuilder{
 		t:       t,
 		level:   revisionLevel(t, rev),
-		exe:     harness.BuildRevision(t, rev, lowerSnapshotThreshold),
+		exe:     exe,
+		dir:     filepath.Dir(c.Node(1).Dir()),
 		cluster: c,
 		n:       c.Node(1),
 		manifest: &manifest{
@@ -113,17 +147,26 @@ func newFixtureBuilder(t testing.TB, rev string) *fixtureBuilder {
 			Acknowledged: map[string][]expectedMessage{},
 		},
 	}
-	f.n.SetExe(f.exe)
+	for i := 1; i <= nodes; i++ {
+		f.nodes = append(f.nodes, c.Node(i))
+		c.Node(i).SetExe(exe)
+		c.Node(i).Env(groupsSetting)
+	}
 	if f.level >= levelMQTT {
 		f.mqttAddress = enableMQTT(t, f.n)
+		for _, n := range f.nodes[1:] {
+			enableMQTT(t, n)
+		}
 	}
 	return f
 }
 
-// start starts the node, waits until it uses its highest feature level, and connects to it.
+// start starts the nodes, waits until they use the revision's feature level, and connects to the first.
 func (f *fixtureBuilder) start() {
 	f.t.Helper()
-	f.n.Start()
+	for _, n := range f.nodes {
+		n.Start()
+	}
 	f.cluster.WaitReady()
 	awaitLevel(f.t, f.cluster, f.level)
 	f.ch = connect(f.t, f.n.URL())
@@ -175,18 +218,26 @@ func (f *fixtureBuilder) exceedMetadataSnapshotThreshold() {
 	ctl(f.t, f.n, "set_global_parameter", "padding", `"`+strings.Repeat("p", 40<<10)+`"`)
 }
 
+// awaitSnapshots waits until each group of n's cluster that has contents has a snapshot on some node. Replicas take
+// turns, so the others may have only a log.
 func (f *fixtureBuilder) awaitSnapshots(n *harness.Node) {
 	f.t.Helper()
-	groupsWithoutSnapshot := func() (groups []string) {
-		groupDirs, _ := filepath.Glob(filepath.Join(n.Dir(), "groups", "*"))
-		for _, group := range groupDirs {
-			if found, _ := filepath.Glob(filepath.Join(group, "snapshots", "*")); len(found) == 0 {
-				groups = append(groups, group)
-			}
-		}
-		return groups
+	status, err := n.Site().Status()
+	if err != nil {
+		f.t.Fatal(err)
 	}
-	harness.Await(f.t, "each group has a snapshot", func() bool { return len(groupsWithoutSnapshot()) == 0 }, func() string { return fmt.Sprint("none in ", groupsWithoutSnapshot()) })
+
+	groups := []uint64{0}
+	for _, queue := range status.Queues {
+		groups = append(groups, queue.Group)
+	}
+	for _, group := range groups {
+		pattern := filepath.Join(filepath.Dir(n.Dir()), "*", "groups", fmt.Sprintf("%08x", group), "snapshots", "*")
+		harness.Await(f.t, fmt.Sprintf("group %d has a snapshot", group), func() bool {
+			found, _ := filepath.Glob(pattern)
+			return len(found) > 0
+		}, func() string { return fmt.Sprintf("%+v", status.Queues) })
+	}
 }
 
 // writeManifest adds the current definitions to the manifest, and writes it to dir.

@@ -13,8 +13,6 @@ import (
 )
 
 const (
-	// levelHandoverTests is the lowest feature level from which the tests of handovers upgrade.
-	levelHandoverTests = 23
 	// fullQueueLimit is the length limit of the queues whose names end in "full".
 	fullQueueLimit = 5
 	delayedType    = "x-delayed-message"
@@ -69,12 +67,4 @@ func (c handoverClient) awaitEmptyQueues() {
 	harness.Await(c.t, "all queues are empty", func() bool {
 		return !slices.ContainsFunc(c.queues(), func(q api.Queue) bool { return q.Ready+q.Unacked > 0 })
 	}, func() string { return fmt.Sprintf("%+v", c.queues()) })
-}
-
-func publishConfirmed(ch *amqp091.Channel, exchange, key string, p amqp091.Publishing) error {
-	confirm, err := ch.PublishWithDeferredConfirm(exchange, key, false, false, p)
-	if err == nil && !confirm.Wait() {
-		return fmt.Errorf("message %q was not confirmed", p.MessageId)
-	}
-	return err
 }

@@ -21,6 +21,9 @@ const manifestFile = "stock.json"
 // dedupeHeader holds the key of a message for the deduplication exchange.
 const dedupeHeader = "x-deduplication-header"
 
+// tailQueue is the destination of a message that only one log has.
+const tailQueue = "tail"
+
 // manifest describes the contents of a fixture. Stored manifests never change, so fields keep their names.
 type manifest struct {
 	Definitions json.RawMessage              // as exported by the original build
@@ -41,6 +44,10 @@ type manifest struct {
 	// A backup has neither of these.
 	Trashed      map[string][]expectedMessage
 	Acknowledged map[string][]expectedMessage
+
+	// Only a killed cluster has these. The numbers are those of nodes.
+	Behind int // lacks the last round
+	Ahead  int // alone has a message for tailQueue, which was never confirmed
 
 	promoted bool // the test has promoted the fixture, which was a standby
 }

@@ -15,6 +15,15 @@ import (
 	"warren/test/harness/client"
 )
 
+// newCluster creates nodes without starting them. A single node has no join list.
+func newCluster(t testing.TB, nodes int) *harness.Cluster {
+	t.Helper()
+	if nodes == 1 {
+		return harness.New(t, 1, "--join", "")
+	}
+	return harness.New(t, nodes)
+}
+
 // startCluster starts three nodes of a build, with the environment variables in env.
 func startCluster(t *testing.T, exe string, env ...string) *harness.Cluster {
 	t.Helper()
@@ -81,4 +90,12 @@ func awaitLevel(t testing.TB, c *harness.Cluster, level int) {
 		}
 		return true
 	}, nil)
+}
+
+func publishConfirmed(ch *amqp091.Channel, exchange, key string, p amqp091.Publishing) error {
+	confirm, err := ch.PublishWithDeferredConfirm(exchange, key, false, false, p)
+	if err == nil && !confirm.Wait() {
+		return fmt.Errorf("message %q was not confirmed", p.MessageId)
+	}
+	return err
 }

@@ -16,8 +16,9 @@ import (
 	"warren/test/harness"
 )
 
-// testPairUpgrade upgrades a standby and then its primary, node by node. Each message may travel only once.
-func testPairUpgrade(t *testing.T, oldBinary string, oldLevel int) {
+// TestLongRollingUpgradeOfAPair upgrades a standby and then its primary, node by node. Each message may travel only once.
+func TestLongRollingUpgradeOfAPair(t *testing.T) {
+	oldBinary, oldLevel := baseRelease(t)
 	const backlog, messageBytes = 100, 100_000
 	primary, standby := startCluster(t, oldBinary), startCluster(t, oldBinary)
 	awaitLevel(t, primary, oldLevel)

@@ -23,9 +23,9 @@ type keyedMessages struct {
 func checkQueue(t *testing.T, n *harness.Node, queue string, want []expectedMessage) {
 	ch := connect(t, n.URL())
 	awaitMessageCount(t, ch, queue, len(want)) // some messages are delayed
-	deliveries := consume(t, ch, queue, true, nil)
+	deliveries := consume(t, ch, queue, false, nil)
 	for _, w := range want {
-		checkMessage(t, receive(t, deliveries), w)
+		checkMessage(t, receiveAndAck(t, deliveries), w)
 	}
 }
 
@@ -55,10 +55,10 @@ func checkStream(t *testing.T, n *harness.Node, stream string, want []expectedMe
 // checkDeadLetters consumes a full queue, which makes room for the dead letters that wait. They may arrive in
 // any order.
 func checkDeadLetters(t *testing.T, n *harness.Node, queue string, want []expectedMessage) {
-	deliveries := consume(t, connect(t, n.URL()), queue, true, nil)
+	deliveries := consume(t, connect(t, n.URL()), queue, false, nil)
 	var got []string
 	for range want {
-		d := receive(t, deliveries)
+		d := receiveAndAck(t, deliveries)
 		if reason := d.Headers["x-first-death-reason"]; reason != "expired" {
 			t.Errorf("%s was dead-lettered for the reason %v, want expired", d.MessageId, reason)
 		}
@@ -139,6 +139,16 @@ func consume(t *testing.T, ch *amqp091.Channel, queue string, autoAck bool, args
 		t.Fatal(err)
 	}
 	return deliveries
+}
+
+// receiveAndAck replaces automatic acknowledgement, with which a change of the leader may lose or repeat a message.
+func receiveAndAck(t *testing.T, deliveries <-chan amqp091.Delivery) amqp091.Delivery {
+	t.Helper()
+	d := receive(t, deliveries)
+	if err := d.Ack(false); err != nil {
+		t.Fatal(err)
+	}
+	return d
 }
 
 func receive(t *testing.T, deliveries <-chan amqp091.Delivery) amqp091.Delivery {

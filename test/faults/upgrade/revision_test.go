@@ -60,12 +60,6 @@ func parseLevel(t testing.TB, source string) int {
 	return level
 }
 
-// ignoresCookie reports whether a revision predates the use of the Erlang cookie as the cluster secret.
-func ignoresCookie(t testing.TB, rev string) bool {
-	t.Helper()
-	return !revisionHasPath(t, rev, "cluster/admission")
-}
-
 func revisionHasPath(t testing.TB, rev, path string) bool {
 	t.Helper()
 	harness.RequireRevision(t, rev)

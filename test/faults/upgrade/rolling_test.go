@@ -2,7 +2,6 @@ package upgrade
 
 import (
 	"math/rand/v2"
-	"strings"
 	"testing"
 	"time"
 
@@ -56,14 +55,14 @@ func startRollingRun(t *testing.T, exe string, env ...string) *rollingRun {
 func (r *rollingRun) restart(node int, exe string) {
 	r.t.Helper()
 	n := r.cluster.Node(node)
-	r.runCtl(node, "await_online_quorum_plus_one")
+	ctl(r.t, n, "await_online_quorum_plus_one")
 	start := time.Now()
 	r.recordUnavailable(node, n.Name()+" is restarted")
 	n.Stop()
 	stoppedAt := time.Now()
 	n.SetExe(exe)
 	n.Start()
-	r.runCtl(node, "await_startup")
+	ctl(r.t, n, "await_startup")
 	r.recordUnavailable(0, n.Name()+" serves clients")
 	r.t.Logf("%s %s: stopped in %v, serves clients %v later; feature level %d", load.FormatTime(start), n.Name(),
 		stoppedAt.Sub(start).Round(time.Millisecond), time.Since(stoppedAt).Round(time.Millisecond), r.featureLevel(node))
@@ -77,19 +76,6 @@ func (r *rollingRun) recordUnavailable(node int, event string) {
 		nodes[node] = past.Draining
 	}
 	r.history.AddEvent(event, nodes, nil)
-}
-
-// runCtl runs a `warren ctl` command. For a build that lacks the command, it waits for readiness instead.
-func (r *rollingRun) runCtl(node int, command string) {
-	r.t.Helper()
-	n := r.cluster.Node(node)
-	if help, err := n.Ctl("--help"); err != nil || !strings.Contains(help, command) {
-		r.cluster.WaitReady()
-		return
-	}
-	if out, err := n.Ctl(command); err != nil {
-		r.t.Fatalf("%s ctl %s: %v\n%s", n.Name(), command, err, out)
-	}
 }
 
 func (r *rollingRun) featureLevel(node int) int {

@@ -36,8 +36,9 @@ type handoverRun struct {
 	received map[[2]string]int // by queue and message ID
 }
 
-// testRollingHandovers upgrades, downgrades and upgrades a cluster with its level held, and then releases the level.
-func testRollingHandovers(t *testing.T, oldBinary string, oldLevel int) {
+// TestLongRollingHandovers upgrades, downgrades and upgrades a cluster with its level held, and then releases the level.
+func TestLongRollingHandovers(t *testing.T) {
+	oldBinary, oldLevel := baseRelease(t)
 	c := startCluster(t, oldBinary, "WARREN_HOLD_FEATURE_LEVEL=true", fmt.Sprint("WARREN_GROUPS=", handoverGroups))
 	awaitLevel(t, c, oldLevel)
 	r := &handoverRun{rollingRun: &rollingRun{t: t, cluster: c, history: &past.Record{}}, received: map[[2]string]int{}}
@@ -52,7 +53,7 @@ func testRollingHandovers(t *testing.T, oldBinary string, oldLevel int) {
 		awaitLevel(t, c, oldLevel)
 	}
 	r.withClientsAt(c.Node(1), func() {
-		r.runCtl(1, "release_feature_level")
+		ctl(t, c.Node(1), "release_feature_level")
 		awaitLevel(t, c, workingTreeLevel(t))
 	})
 	r.check()

@@ -45,9 +45,8 @@ func awaitVerdict(t *testing.T, plan rollout.Plan, pattern string) {
 }
 
 func TestRolloutTakesNoSecondNodeDown(t *testing.T) {
-	// An older release may have no tunnels, and then only its probes are asked.
-	const healthy = "accepted: all (nodes are up|pods are ready)"
-	cluster, plan := startPods(t, harness.BinaryOf(t, harness.BaseRevision(t)))
+	const healthy = "accepted: all nodes are up"
+	cluster, plan := startPods(t, binaryOf(t, harness.BaseRevision(t)))
 	awaitVerdict(t, plan, healthy)
 
 	cluster.Node(1).Kill()

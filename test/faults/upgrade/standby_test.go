@@ -13,9 +13,10 @@ import (
 func TestPromoteReleasedStandbys(t *testing.T) {
 	for _, rev := range fixtureRevisions(t, standbyFixture) {
 		t.Run(rev, func(t *testing.T) {
+			t.Parallel()
 			standby := openStandby(t, rev, "none")
 			standby.promote(t)
-			standby.check(t)
+			standby.check(t, 1)
 		})
 	}
 }
@@ -23,6 +24,7 @@ func TestPromoteReleasedStandbys(t *testing.T) {
 func TestReleasedStandbysKeepFollowing(t *testing.T) {
 	for _, rev := range fixtureRevisions(t, standbyFixture) {
 		t.Run(rev, func(t *testing.T) {
+			t.Parallel()
 			primary := openFixture(t, fixturePath(rev, killedFixture))
 			primary.WaitReady()
 			standby := openStandby(t, rev, primary.HTTPAddresses()[0])
@@ -40,7 +42,7 @@ func TestReleasedStandbysKeepFollowing(t *testing.T) {
 			standby.WaitCaughtUp()
 			primary.Node(1).Kill()
 			standby.promote(t)
-			standby.check(t)
+			standby.check(t, 1)
 		})
 	}
 }

@@ -28,11 +28,18 @@ type storedHandovers struct {
 	waiting int
 }
 
+func TestLongStoredHandovers(t *testing.T) {
+	const releaseWithTickets = "047a5a00"
+	for _, rev := range []string{releaseWithTickets, olderRelease, harness.BaseRevision(t)} {
+		t.Run(rev, func(t *testing.T) { testStoredHandovers(t, binaryOf(t, rev), revisionLevel(t, rev)) })
+	}
+}
+
 // testStoredHandovers kills an older node while messages wait. The new build must deliver each once and in order.
 func testStoredHandovers(t *testing.T, oldBinary string, oldLevel int) {
 	for _, storage := range []string{"log", "snapshot"} {
 		t.Run(storage, func(t *testing.T) {
-			c := harness.New(t, 1, "--join", "")
+			c := newCluster(t, 1)
 			n := c.Node(1)
 			n.Env("WARREN_GROUPS=2")
 			n.SetExe(oldBinary)
