@@ -13,8 +13,8 @@ import (
 	"warren/frontend/frontendtest"
 	"warren/internal/costtest"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
-	"warren/mq/format"
 )
 
 // rawFrame builds a frame without validation.
@@ -144,7 +144,7 @@ func TestClosingChannelIgnoresFramesUntilCloseOk(t *testing.T) {
 	if closed.ReplyText != "NOT_FOUND - no queue 'missing' in vhost '/'" || closed.ClassID != 50 || closed.MethodID != 10 {
 		t.Errorf("close = %+v, want NOT_FOUND for queue.declare", closed)
 	}
-	c.Publish(1, wire.BasicPublish{Exchange: []byte("missing")}, format.Properties{}, "late")
+	c.Publish(1, wire.BasicPublish{Exchange: []byte("missing")}, basic.Properties{}, "late")
 	c.Send(1, &wire.QueueDeclare{Queue: "late"})
 	c.Send(1, &wire.BasicAck{DeliveryTag: 99})
 	c.ExpectNothing(2)
@@ -191,9 +191,9 @@ func TestChannelErrors(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	s.Dial(t).Open(1).Declare(1, "q")
-	publish := func(p format.Properties, m wire.BasicPublish) []byte {
+	publish := func(p basic.Properties, m wire.BasicPublish) []byte {
 		b := wire.AppendMethod(nil, 1, &m)
-		return wire.AppendHeader(b, 1, 60, 0, format.AppendProperties(nil, p))
+		return wire.AppendHeader(b, 1, 60, 0, basic.Append(nil, p))
 	}
 	encodeMethods := func(ms ...wire.Method) (b []byte) {
 		for _, m := range ms {
@@ -208,15 +208,15 @@ func TestChannelErrors(t *testing.T) {
 		code             mq.Code
 		text             string
 	}{
-		{"missing exchange", publish(format.Properties{}, wire.BasicPublish{Exchange: []byte("x")}), false, mq.NotFound, "no exchange 'x' in vhost '/'"},
-		{"immediate", publish(format.Properties{}, wire.BasicPublish{Immediate: true}), true, mq.NotImplemented, "immediate=true"},
-		{"non-numeric expiration", publish(format.Properties{Present: format.HasExpiration, Expiration: "1s"}, wire.BasicPublish{}), false, mq.PreconditionFailed, `invalid expiration '1s': {leftover_string,"s"}`},
-		{"a negative expiration", publish(format.Properties{Present: format.HasExpiration, Expiration: "-1"}, wire.BasicPublish{}), false, mq.PreconditionFailed, "invalid expiration '-1': {value_negative,-1}"},
-		{"an empty expiration", publish(format.Properties{Present: format.HasExpiration}, wire.BasicPublish{}), false, mq.PreconditionFailed, "invalid expiration '': no_integer"},
-		{"an expiration of eleven years", publish(format.Properties{Present: format.HasExpiration, Expiration: "0346896000000"}, wire.BasicPublish{}), false, mq.PreconditionFailed, "invalid expiration '0346896000000': {value_too_large,346896000000}"},
-		{"an expiration beyond 64 bits", publish(format.Properties{Present: format.HasExpiration, Expiration: "99999999999999999999"}, wire.BasicPublish{}), false, mq.PreconditionFailed, "{value_too_large,99999999999999999999}"},
+		{"missing exchange", publish(basic.Properties{}, wire.BasicPublish{Exchange: []byte("x")}), false, mq.NotFound, "no exchange 'x' in vhost '/'"},
+		{"immediate", publish(basic.Properties{}, wire.BasicPublish{Immediate: true}), true, mq.NotImplemented, "immediate=true"},
+		{"non-numeric expiration", publish(basic.Properties{Present: basic.HasExpiration, Expiration: "1s"}, wire.BasicPublish{}), false, mq.PreconditionFailed, `invalid expiration '1s': {leftover_string,"s"}`},
+		{"a negative expiration", publish(basic.Properties{Present: basic.HasExpiration, Expiration: "-1"}, wire.BasicPublish{}), false, mq.PreconditionFailed, "invalid expiration '-1': {value_negative,-1}"},
+		{"an empty expiration", publish(basic.Properties{Present: basic.HasExpiration}, wire.BasicPublish{}), false, mq.PreconditionFailed, "invalid expiration '': no_integer"},
+		{"an expiration of eleven years", publish(basic.Properties{Present: basic.HasExpiration, Expiration: "0346896000000"}, wire.BasicPublish{}), false, mq.PreconditionFailed, "invalid expiration '0346896000000': {value_too_large,346896000000}"},
+		{"an expiration beyond 64 bits", publish(basic.Properties{Present: basic.HasExpiration, Expiration: "99999999999999999999"}, wire.BasicPublish{}), false, mq.PreconditionFailed, "{value_too_large,99999999999999999999}"},
 		{"consumer priority as a string", encodeMethods(&wire.BasicConsume{Queue: "q", Arguments: mq.Table{{Key: "x-priority", Value: "1"}}}), false, mq.PreconditionFailed, "invalid arg 'x-priority' for queue 'q' in vhost '/': \"expected integer, got longstr\""},
-		{"missing exchange is reported before bad expiration", publish(format.Properties{Present: format.HasExpiration, Expiration: "x"}, wire.BasicPublish{Exchange: []byte("x")}), false, mq.NotFound, "no exchange 'x' in vhost '/'"},
+		{"missing exchange is reported before bad expiration", publish(basic.Properties{Present: basic.HasExpiration, Expiration: "x"}, wire.BasicPublish{Exchange: []byte("x")}), false, mq.NotFound, "no exchange 'x' in vhost '/'"},
 		{"an unknown delivery tag", encodeMethods(&wire.BasicAck{DeliveryTag: 1}), false, mq.PreconditionFailed, "unknown delivery tag 1"},
 		{"a nack of an unknown tag", encodeMethods(&wire.BasicNack{DeliveryTag: 3, Multiple: true}), false, mq.PreconditionFailed, "unknown delivery tag 3"},
 		{"a reject of an unknown tag", encodeMethods(&wire.BasicReject{DeliveryTag: 0}), false, mq.PreconditionFailed, "unknown delivery tag 0"},

@@ -17,7 +17,7 @@ import (
 	"warren/frontend/spool"
 	"warren/internal/budget"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // largeBytes exceeds the limit of every account in the smallest memory budget.
@@ -77,7 +77,7 @@ func TestLargeBodiesWaitForMemoryButSmallOnesDoNot(t *testing.T) {
 		sendPublishHeader(first, 1, largeBytes)
 		synctest.Wait()
 		sendPublishHeader(second, 1, largeBytes)
-		third.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, strings.Repeat("m", 100_000))
+		third.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, basic.Properties{}, strings.Repeat("m", 100_000))
 		f.checkReservedBytes(budget.Publishes, largeBytes)
 		if f.broker.Ready("q") != 1 {
 			t.Error("small message is blocked behind the large ones")
@@ -223,7 +223,7 @@ func TestChannelsOfConnectionShareOneBacklog(t *testing.T) {
 		var sentBytes atomic.Int64
 		go func() {
 			for i := range channels * rounds {
-				c.Publish(uint16(1+i%channels), wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, strings.Repeat("m", bodyBytes))
+				c.Publish(uint16(1+i%channels), wire.BasicPublish{RoutingKey: []byte("q")}, basic.Properties{}, strings.Repeat("m", bodyBytes))
 				sentBytes.Add(bodyBytes)
 			}
 		}()

@@ -10,7 +10,7 @@ import (
 	"warren/frontend/frontendtest"
 	"warren/internal/testwait"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // newConfirmClient returns a client with channel 1 in confirm mode, and declares the queue "q".
@@ -23,7 +23,7 @@ func newConfirmClient(t *testing.T, b *frontendtest.Broker) *amqptest.Client {
 }
 
 func publish(c *amqptest.Client, key, body string) {
-	c.Publish(1, wire.BasicPublish{RoutingKey: []byte(key)}, format.Properties{}, body)
+	c.Publish(1, wire.BasicPublish{RoutingKey: []byte(key)}, basic.Properties{}, body)
 }
 
 // As in RabbitMQ, tags start at 1 and consecutive outcomes are sent with "multiple". Out-of-order outcomes
@@ -63,7 +63,7 @@ func TestConfirmsAreCoalescedInTagOrder(t *testing.T) {
 func TestReturnPrecedesAck(t *testing.T) {
 	b := frontendtest.New()
 	c := newConfirmClient(t, b)
-	props := format.Properties{Present: format.HasMessageID, MessageID: "m1"}
+	props := basic.Properties{Present: basic.HasMessageID, MessageID: "m1"}
 	c.Publish(1, wire.BasicPublish{RoutingKey: []byte("nowhere"), Mandatory: true}, props, "body")
 	m, got := amqptest.ExpectContent[wire.BasicReturn](c)
 	if m.ReplyCode != mq.NoRoute || m.ReplyText != "NO_ROUTE" || string(m.RoutingKey) != "nowhere" || got.Body != "body" || got.Properties.MessageID != "m1" {
@@ -83,7 +83,7 @@ func TestNoConfirmsAfterChannelClose(t *testing.T) {
 	b.HoldConfirms()
 	c := newConfirmClient(t, b)
 	publish(c, "q", "1")
-	c.Publish(1, wire.BasicPublish{Exchange: []byte("missing")}, format.Properties{}, "")
+	c.Publish(1, wire.BasicPublish{Exchange: []byte("missing")}, basic.Properties{}, "")
 	c.ExpectClose(1, mq.NotFound)
 	b.Decide(1, mq.Confirmed)
 	c.ExpectNothing(2)

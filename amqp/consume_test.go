@@ -10,7 +10,7 @@ import (
 	"warren/frontend/frontendtest"
 	"warren/internal/testwait"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 func consume(c *amqptest.Client, m wire.BasicConsume) string {
@@ -242,7 +242,7 @@ func TestQueueNameHandling(t *testing.T) {
 	generated := amqptest.Expect[wire.QueueDeclareOk](c).Queue
 	c.Send(1, &wire.QueueBind{Exchange: "amq.direct"}) // defaults to the last declared queue, with its name as the key
 	amqptest.Expect[wire.QueueBindOk](c)
-	c.Publish(1, wire.BasicPublish{Exchange: []byte("amq.direct"), RoutingKey: []byte(generated)}, format.Properties{}, "x")
+	c.Publish(1, wire.BasicPublish{Exchange: []byte("amq.direct"), RoutingKey: []byte(generated)}, basic.Properties{}, "x")
 	c.Send(1, &wire.BasicGet{NoAck: true})
 	amqptest.Expect[wire.BasicGetOk](c)
 	c.Send(1, &wire.BasicGet{NoAck: true})

@@ -16,8 +16,8 @@ import (
 	"warren/internal/simtime"
 	"warren/internal/testwait"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
-	"warren/mq/format"
 )
 
 // Clients select features by these properties, so they must match RabbitMQ's (see also §4.2.2).
@@ -284,7 +284,7 @@ func TestBlockedSentOnlyToPublishers(t *testing.T) {
 	c := s.Dial(t).Open(1)
 	s.Block(mq.Alarm{Disk: true, Text: "low on disk"})
 	c.ExpectNothing(1)
-	c.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, "x")
+	c.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, basic.Properties{}, "x")
 	if m := amqptest.Expect[wire.ConnectionBlocked](c); m.Reason != "low on disk" {
 		t.Errorf("connection.blocked = %+v, want the alarm's reason", m)
 	}
@@ -301,7 +301,7 @@ func TestWaitingPublishSendsBlockedAndUnblocked(t *testing.T) {
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	c := s.Dial(t).Open(1)
 	for range 2 {
-		c.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, "x")
+		c.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, basic.Properties{}, "x")
 		if m := amqptest.Expect[wire.ConnectionBlocked](c); m.Reason != "low on disk elsewhere" {
 			t.Errorf("connection.blocked = %+v, want the alarm's reason", m)
 		}

@@ -12,7 +12,7 @@ import (
 	"warren/frontend"
 	"warren/internal/simtime"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // nullSession accepts and counts all operations. Methods that it does not define panic.
@@ -120,7 +120,7 @@ func decodeFrame(b []byte) wire.Frame {
 }
 
 func publishFrames(bodyBytes int) [3]wire.Frame {
-	props := format.AppendProperties(nil, format.Properties{Present: format.HasContentType | format.HasDeliveryMode, ContentType: "text/plain", DeliveryMode: 2})
+	props := basic.Append(nil, basic.Properties{Present: basic.HasContentType | basic.HasDeliveryMode, ContentType: "text/plain", DeliveryMode: 2})
 	return [3]wire.Frame{
 		methodFrame(&wire.BasicPublish{Exchange: []byte("amq.topic"), RoutingKey: []byte("a.routing.key.of.more.than.thirty-two.bytes")}),
 		decodeFrame(wire.AppendHeader(nil, 1, 60, uint64(bodyBytes), props)),

@@ -7,7 +7,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 const (
@@ -129,7 +129,7 @@ func (s *slot) handleHeader(payload []byte) error {
 	}
 	properties = stamped
 	msg := &s.incoming
-	deliveryMode, priority, expiration, _, _, err := format.PeekProperties(properties)
+	deliveryMode, priority, expiration, _, _, err := basic.PeekPublish(properties)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend/frontendtest"
 	"warren/internal/longtest"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // With Nagle's algorithm, a request that follows a publish is held until TCP acknowledges the publish. A
@@ -28,7 +28,7 @@ func TestQuickAckAfterPublish(t *testing.T) {
 	c.Declare(1, "q")
 	fastest := time.Hour
 	for i := 0; i < warmUp+rounds && fastest >= delay; i++ {
-		c.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, "m")
+		c.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, basic.Properties{}, "m")
 		start := time.Now()
 		c.Declare(1, "q")
 		if i >= warmUp {

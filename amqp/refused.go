@@ -4,7 +4,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 var (
@@ -15,7 +15,7 @@ var (
 
 // headOf returns the current message without its body. It is valid until the next frame.
 func (s *slot) headOf(properties []byte) mq.Content {
-	_, _, _, _, _, malformed := format.PeekProperties(properties)
+	_, _, _, _, _, malformed := basic.PeekPublish(properties)
 	if malformed != nil {
 		properties = nil
 	}

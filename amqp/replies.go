@@ -3,7 +3,7 @@ package amqp
 import (
 	"warren/amqp/wire"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // replyQueue is the pseudo-queue for direct replies to a channel (RabbitMQ, "Direct Reply-To").
@@ -33,11 +33,11 @@ func (s *slot) consumeReplies(m *wire.BasicConsume, k *consumer) error {
 // withReplyTo replaces a reply-to property that names replyQueue with the channel's reply address. Other
 // properties are unchanged. It returns an error if the channel has no reply consumer.
 func (s *slot) withReplyTo(properties []byte) (_ []byte, fault *mq.Error) {
-	if string(format.PeekReplyTo(properties)) != replyQueue {
+	if string(basic.Peek(properties, basic.HasReplyTo)) != replyQueue {
 		return properties, nil
 	}
 	if s.ch.replyConsumer == nil {
 		return properties, mq.Errorf(mq.PreconditionFailed, "fast reply consumer does not exist")
 	}
-	return format.WithReplyTo(properties, s.ch.replyTo), nil
+	return basic.WithReplyTo(properties, s.ch.replyTo), nil
 }

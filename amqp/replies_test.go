@@ -8,13 +8,13 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend/frontendtest"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 const replyQueue = "amq.rabbitmq.reply-to"
 
 func publishRequest(c *amqptest.Client, channel uint16, replyTo string) {
-	p := format.Properties{Present: format.HasContentType | format.HasCorrelationID | format.HasReplyTo, ContentType: "text", CorrelationID: "7", ReplyTo: replyTo}
+	p := basic.Properties{Present: basic.HasContentType | basic.HasCorrelationID | basic.HasReplyTo, ContentType: "text", CorrelationID: "7", ReplyTo: replyTo}
 	c.Publish(channel, wire.BasicPublish{RoutingKey: []byte("rpc")}, p, "question")
 }
 
@@ -30,7 +30,7 @@ func TestDirectReplyRoundTrip(t *testing.T) {
 	if !strings.HasPrefix(p.ReplyTo, replyQueue+".") || p.CorrelationID != "7" || p.ContentType != "text" || got.Body != "question" {
 		t.Fatalf("request has properties %+v and body %q, want only reply-to changed", p, got.Body)
 	}
-	c.Publish(1, wire.BasicPublish{RoutingKey: []byte(p.ReplyTo)}, format.Properties{}, "answer")
+	c.Publish(1, wire.BasicPublish{RoutingKey: []byte(p.ReplyTo)}, basic.Properties{}, "answer")
 	d, got := amqptest.ExpectContent[wire.BasicDeliver](c)
 	if d.ConsumerTag != tag || d.Redelivered || got.Body != "answer" {
 		t.Errorf("delivery = %+v, body = %q; want the reply", d, got.Body)

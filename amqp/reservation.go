@@ -6,7 +6,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // The connection's reader reserves the memory for a large body when it reads the content header, even if the
@@ -80,7 +80,7 @@ func (s *slot) messageHead(header []byte) mq.Content {
 	if err != nil || class != classBasic {
 		return nil
 	}
-	if _, _, _, _, _, err := format.PeekProperties(properties); err != nil {
+	if _, _, _, _, _, err := basic.PeekPublish(properties); err != nil {
 		return nil
 	}
 

@@ -14,7 +14,7 @@ import (
 	"warren/frontend/frontendtest"
 	"warren/frontend/spool"
 	"warren/internal/budget"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 func TestSpooledDeliveriesFreeMemoryAndReturnCreditOnceRead(t *testing.T) {
@@ -30,7 +30,7 @@ func TestSpooledDeliveriesFreeMemoryAndReturnCreditOnceRead(t *testing.T) {
 		amqptest.Expect[wire.BasicConsumeOk](stalledConsumer)
 		body := func(i int) string { return fmt.Sprint(i, strings.Repeat("m", 100_000)) }
 		for i := range messages {
-			publisher.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, body(i))
+			publisher.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, basic.Properties{}, body(i))
 		}
 		<-time.After(time.Second)
 		if account.Used() != 0 || b.Undrained() != messages {

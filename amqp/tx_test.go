@@ -10,7 +10,7 @@ import (
 	"warren/frontend/frontendtest"
 	"warren/internal/testwait"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // §1.9 (tx): nothing is published before the commit, and commit-ok waits for all outcomes.
@@ -137,11 +137,11 @@ func TestRollbackDiscardsPublishesAndAcks(t *testing.T) {
 func TestInvalidTxPublishFailsImmediately(t *testing.T) {
 	for _, bad := range []struct {
 		exchange string
-		p        format.Properties
+		p        basic.Properties
 		code     mq.Code
 	}{
-		{"missing", format.Properties{}, mq.NotFound},
-		{"", format.Properties{Present: format.HasExpiration, Expiration: "soon"}, mq.PreconditionFailed},
+		{"missing", basic.Properties{}, mq.NotFound},
+		{"", basic.Properties{Present: basic.HasExpiration, Expiration: "soon"}, mq.PreconditionFailed},
 	} {
 		b := frontendtest.New()
 		c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)

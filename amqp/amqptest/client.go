@@ -9,7 +9,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // ioTimeout is how long a read or write may take before the test fails.
@@ -26,7 +26,7 @@ type Client struct {
 // Content is a received method, with its properties and body if it has content.
 type Content struct {
 	Method     wire.Method
-	Properties format.Properties
+	Properties basic.Properties
 	Body       string
 }
 
@@ -52,10 +52,10 @@ func (c *Client) Send(channel uint16, m wire.Method) {
 }
 
 // Publish sends a message.
-func (c *Client) Publish(channel uint16, m wire.BasicPublish, p format.Properties, body string) {
+func (c *Client) Publish(channel uint16, m wire.BasicPublish, p basic.Properties, body string) {
 	c.T.Helper()
 	b := wire.AppendMethod(nil, channel, &m)
-	b = wire.AppendHeader(b, channel, 60, uint64(len(body)), format.AppendProperties(nil, p))
+	b = wire.AppendHeader(b, channel, 60, uint64(len(body)), basic.Append(nil, p))
 	c.Write(wire.AppendBody(b, channel, []byte(body), wire.FrameMin))
 }
 
@@ -88,7 +88,7 @@ func (c *Client) Next() (uint16, Content) {
 		h := c.Frame()
 		_, remaining, props, err := wire.ParseHeader(h.Payload)
 		if err == nil {
-			got.Properties, err = format.ParseProperties(props)
+			got.Properties, err = basic.Parse(props)
 		}
 		if err != nil {
 			c.T.Fatalf("content header: %v", err)

@@ -16,6 +16,7 @@ import (
 	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/amqp10"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -114,7 +115,7 @@ func withSender(t *testing.T, test func(*testing.T, fakePeer, *Sender)) {
 		}
 		go func() {
 			for err == nil {
-				_, err = l.Publish(t.Context(), Publishing{Content: format.Encode("", "", format.Properties{}, make([]byte, 600))})
+				_, err = l.Publish(t.Context(), Publishing{Content: format.Encode("", "", basic.Properties{}, make([]byte, 600))})
 			}
 		}()
 		test(t, peer, l)

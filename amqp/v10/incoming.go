@@ -8,6 +8,7 @@ import (
 	"warren/frontend"
 	"warren/frontend/spool"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -227,7 +228,7 @@ func (l *link) messageHead() mq.Publish {
 	if !isPublisher || p.node.Queue == "" {
 		return mq.Publish{}
 	}
-	return mq.Publish{Content: format.Encode("", p.node.Queue, format.Properties{}, nil)}
+	return mq.Publish{Content: format.Encode("", p.node.Queue, basic.Properties{}, nil)}
 }
 
 func (l *link) releaseInput() {

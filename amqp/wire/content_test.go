@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 func TestHotPathEncodersMatchAppendMethod(t *testing.T) {
@@ -57,8 +57,8 @@ func TestHotPathParsersMatchParseMethod(t *testing.T) {
 // publishFrames returns the method, header and body frames of a publish.
 func publishFrames() (publish, header, body []byte) {
 	publish = AppendMethod(nil, 1, &BasicPublish{Exchange: []byte("orders"), RoutingKey: []byte("eu.created")})
-	properties := format.AppendProperties(nil, format.Properties{
-		Present:     format.HasContentType | format.HasHeaders | format.HasDeliveryMode | format.HasPriority | format.HasExpiration | format.HasUserID,
+	properties := basic.Append(nil, basic.Properties{
+		Present:     basic.HasContentType | basic.HasHeaders | basic.HasDeliveryMode | basic.HasPriority | basic.HasExpiration | basic.HasUserID,
 		Headers:     mq.Table{{Key: "a", Value: "b"}, {Key: "n", Value: []any{int32(1), mq.Table{{Key: "x", Value: true}}}}},
 		ContentType: "application/json", DeliveryMode: 2, Priority: 5, Expiration: "60000", UserID: "guest",
 	})
@@ -91,7 +91,7 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 		"ParseNack":      func() { _ = ParseNack(nack, &n) },
 		"ParseReject":    func() { _ = ParseReject(reject, &r) },
 		"ParseHeader":    func() { _, _, _, _ = ParseHeader(payload(header)) },
-		"PeekProperties": func() { _, _, _, _, _, _ = format.PeekProperties(properties) },
+		"PeekProperties": func() { _, _, _, _, _, _ = basic.PeekPublish(properties) },
 		"MethodID":       func() { _, _, _ = MethodID(ack) },
 		"AppendDeliver":  func() { dst = AppendDeliver(dst[:0], 1, "ctag-1", 7, false, x, k) },
 		"AppendGetOk":    func() { dst = AppendGetOk(dst[:0], 1, 7, false, x, k, 3) },
@@ -136,7 +136,7 @@ func BenchmarkDecodePublish(b *testing.B) {
 			case FrameHeader:
 				var properties []byte
 				if _, _, properties, err = ParseHeader(f.Payload); err == nil {
-					_, _, _, _, _, err = format.PeekProperties(properties)
+					_, _, _, _, _, err = basic.PeekPublish(properties)
 				}
 			}
 			if err != nil {

@@ -3,7 +3,7 @@ package wire
 import (
 	"encoding/binary"
 
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // Frame types (AMQP 0-9-1 §4.2.3) and the octet that ends every frame.
@@ -110,7 +110,7 @@ func ParseHeader(payload []byte) (class uint16, bodyBytes uint64, properties []b
 	if err := d.finish("content header"); err != nil {
 		return 0, 0, nil, err
 	}
-	if err := format.CheckProperties(properties); err != nil {
+	if err := basic.Check(properties); err != nil {
 		return 0, 0, nil, err
 	}
 	return class, bodyBytes, properties, nil

@@ -10,6 +10,7 @@ import (
 
 	"warren/internal/costtest"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
 )
@@ -25,7 +26,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(append(append(bytes.Clone(publish), header...), body...))
 	f.Add(payload(header))
 	f.Add(payload(header)[12:])
-	f.Add(format.AppendProperties(nil, format.Properties{Present: format.HasHeaders, Headers: mq.Table{{Key: "a"}, {Key: "BCC"}, {Key: "b"}}}))
+	f.Add(basic.Append(nil, basic.Properties{Present: basic.HasHeaders, Headers: mq.Table{{Key: "a"}, {Key: "BCC"}, {Key: "b"}}}))
 	f.Add(nestedTable('F', 70))
 	f.Add(nestedTable('A', 3))
 	f.Add(unhex(f, "0000001b 0161 41 00000014 74ff 62fe 42fe 73fffe 75fffe 4cffffffffffffffff"))
@@ -138,8 +139,8 @@ func fuzzTable(t *testing.T, b []byte) {
 }
 
 func fuzzProperties(t *testing.T, b []byte) {
-	p, err := format.ParseProperties(b)
-	mode, priority, expiration, headers, userID, peekErr := format.PeekProperties(b)
+	p, err := basic.Parse(b)
+	mode, priority, expiration, headers, userID, peekErr := basic.PeekPublish(b)
 	if err != nil {
 		checkClientError(t, err)
 		if peekErr == nil && fieldtable.Check(headers) == "" {
@@ -148,26 +149,26 @@ func fuzzProperties(t *testing.T, b []byte) {
 		return
 	}
 	if peekErr != nil || mode != p.DeliveryMode || priority != p.Priority || string(expiration) != p.Expiration ||
-		string(userID) != p.UserID || p.Has(format.HasHeaders) != (headers != nil) {
+		string(userID) != p.UserID || p.Has(basic.HasHeaders) != (headers != nil) {
 		t.Fatalf("PeekProperties = %d, %d, %q, %x, %q, %v; want the values of %+v", mode, priority, expiration, headers, userID, peekErr, p)
 	}
 	fuzzPeekProperty(t, b, &p)
-	if first := format.AppendProperties(nil, p); len(first) != len(b) {
+	if first := basic.Append(nil, p); len(first) != len(b) {
 		t.Fatalf("decoded %d octets, re-encoded %d", len(b), len(first))
 	} else if headers == nil && !bytes.Equal(first, b) {
 		t.Fatalf("encoded %x, want %x", first, b)
 	}
 }
 
-func fuzzPeekProperty(t *testing.T, b []byte, p *format.Properties) {
+func fuzzPeekProperty(t *testing.T, b []byte, p *basic.Properties) {
 	c := mq.NewContent("", "", b, 0)
-	if got := format.MessageID(c); p.Has(format.HasMessageID) != (got != nil) || string(got) != p.MessageID {
+	if got := format.MessageID(c); p.Has(basic.HasMessageID) != (got != nil) || string(got) != p.MessageID {
 		t.Fatalf("MessageID = %q, want that of %+v", got, p)
 	}
 	want := *p
 	want.Headers = slices.DeleteFunc(slices.Clone(p.Headers), func(f mq.Field) bool { return f.Key == "BCC" })
 	got, err := format.Decode(format.HideBlindKeys(c))
-	if err != nil || !bytes.Equal(format.AppendProperties(nil, got), format.AppendProperties(nil, want)) {
+	if err != nil || !bytes.Equal(basic.Append(nil, got), basic.Append(nil, want)) {
 		t.Fatalf("without BCC: %+v, %v; want %+v", got, err, want)
 	}
 }
@@ -178,7 +179,7 @@ func fuzzHeader(t *testing.T, b []byte) {
 		checkClientError(t, err)
 		return
 	}
-	if _, err := format.ParseProperties(properties); err != nil {
+	if _, err := basic.Parse(properties); err != nil {
 		t.Fatalf("ParseHeader accepted invalid properties: %v", err)
 	}
 	b = bytes.Clone(b)

@@ -5,6 +5,7 @@ import (
 
 	"warren/bridge/pump"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -17,7 +18,7 @@ func (l *link) hopFields(address string, m *pump.Message) mq.Table {
 // the upstream is trusted.
 func (l *link) withHops(c mq.Content, latest mq.Table, earlier []any) mq.Content {
 	if !l.trustUserID {
-		c = format.WithoutProperty(c, format.HasUserID)
+		c = format.WithoutProperty(c, basic.HasUserID)
 	}
 	return format.WithHeader(c, format.ReceivedFrom, append([]any{latest}, earlier...))
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -13,7 +14,7 @@ func TestDedupValueIgnoresEmptyHeader(t *testing.T) {
 		true:  {"a", []byte{0}, []any{"a"}, mq.Table{{Key: "a"}}, int32(0)},
 	} {
 		for _, value := range values {
-			content := format.Encode("", "", format.Properties{Present: format.HasHeaders, Headers: mq.Table{{Key: "id", Value: value}}}, nil)
+			content := format.Encode("", "", basic.Properties{Present: basic.HasHeaders, Headers: mq.Table{{Key: "id", Value: value}}}, nil)
 			if _, got := dedupValue(content, "id"); got != identifies {
 				t.Errorf("%#v: got %t, want %t", value, got, identifies)
 			}

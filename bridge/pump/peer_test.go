@@ -18,6 +18,7 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/simtime"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -215,7 +216,7 @@ func withPump(t *testing.T, cfg Config, test func(f *fixture)) {
 }
 
 func newContent(body string, headers ...mq.Field) mq.Content {
-	return format.Encode("x", "k", format.Properties{Present: format.HasHeaders, Headers: headers}, []byte(body))
+	return format.Encode("x", "k", basic.Properties{Present: basic.HasHeaders, Headers: headers}, []byte(body))
 }
 
 func (f *fixture) deliverContent(c mq.Content, redelivered bool) {

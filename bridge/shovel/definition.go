@@ -15,6 +15,7 @@ import (
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/amqp10"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
 )
@@ -55,7 +56,7 @@ type definition struct {
 	// originalCluster is the id of the cluster that this one was restored from.
 	originalCluster string
 
-	properties                      format.Properties
+	properties                      basic.Properties
 	forwardHeaders, timestampHeader bool
 	deduplicate                     bool
 	dedupKey                        string
@@ -193,35 +194,35 @@ func (d *definition) parseDestination(o jsonkey.Object) {
 	}
 }
 
-func parseProperties(o jsonkey.Object) (p format.Properties) {
+func parseProperties(o jsonkey.Object) (p basic.Properties) {
 	for _, x := range []struct {
 		key      string
-		property format.Property
+		property basic.Property
 		field    *string
 	}{
-		{"content_type", format.HasContentType, &p.ContentType}, {"content_encoding", format.HasContentEncoding, &p.ContentEncoding},
-		{"correlation_id", format.HasCorrelationID, &p.CorrelationID}, {"reply_to", format.HasReplyTo, &p.ReplyTo},
-		{"expiration", format.HasExpiration, &p.Expiration}, {"message_id", format.HasMessageID, &p.MessageID},
-		{"type", format.HasType, &p.Type}, {"user_id", format.HasUserID, &p.UserID}, {"app_id", format.HasAppID, &p.AppID},
+		{"content_type", basic.HasContentType, &p.ContentType}, {"content_encoding", basic.HasContentEncoding, &p.ContentEncoding},
+		{"correlation_id", basic.HasCorrelationID, &p.CorrelationID}, {"reply_to", basic.HasReplyTo, &p.ReplyTo},
+		{"expiration", basic.HasExpiration, &p.Expiration}, {"message_id", basic.HasMessageID, &p.MessageID},
+		{"type", basic.HasType, &p.Type}, {"user_id", basic.HasUserID, &p.UserID}, {"app_id", basic.HasAppID, &p.AppID},
 	} {
 		if s := o.Text(x.key); s != nil {
 			p.Present, *x.field = p.Present|x.property, *s
 		}
 	}
-	if p.Has(format.HasExpiration) && format.TTL(format.Encode("", "", p, nil)) < 0 {
+	if p.Has(basic.HasExpiration) && format.TTL(format.Encode("", "", p, nil)) < 0 {
 		o.Fail("expiration", "must be a string with a number of milliseconds")
 	}
 	if s := o.Text("cluster_id"); s != nil {
 		p.SetClusterID(*s)
 	}
 	if n, ok := o.Integer("delivery_mode", 1, 2); ok {
-		p.Present, p.DeliveryMode = p.Present|format.HasDeliveryMode, uint8(n)
+		p.Present, p.DeliveryMode = p.Present|basic.HasDeliveryMode, uint8(n)
 	}
 	if n, ok := o.Integer("priority", 0, math.MaxUint8); ok {
-		p.Present, p.Priority = p.Present|format.HasPriority, uint8(n)
+		p.Present, p.Priority = p.Present|basic.HasPriority, uint8(n)
 	}
 	if n, ok := o.Integer("timestamp", 0, countMax); ok {
-		p.Present, p.Timestamp = p.Present|format.HasTimestamp, time.Unix(n, 0)
+		p.Present, p.Timestamp = p.Present|basic.HasTimestamp, time.Unix(n, 0)
 	}
 	o.Finish()
 	return p

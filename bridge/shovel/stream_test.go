@@ -19,6 +19,7 @@ import (
 	"warren/management/backup"
 	"warren/management/definitions"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/chunk"
 	"warren/mq/chunk/convert"
 	"warren/mq/format"
@@ -266,7 +267,7 @@ func publishWithOrderedHeaders(t *testing.T, c *linktest.Cluster, headers mq.Tab
 	defer conn.Close()
 	ch, err := conn.Channel(t.Context())
 	if err == nil {
-		_, err = ch.Publish(t.Context(), client.Publishing{Content: format.Encode("", "in", format.Properties{Present: format.HasHeaders, Headers: headers}, nil)})
+		_, err = ch.Publish(t.Context(), client.Publishing{Content: format.Encode("", "in", basic.Properties{Present: basic.HasHeaders, Headers: headers}, nil)})
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,6 @@ import (
 	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/basic"
-	"warren/mq/format"
 )
 
 // Confirms records publish outcomes.
@@ -125,7 +124,7 @@ func (s *Client) PublishAndReject(t *testing.T, n int) {
 func (s *Client) PublishWithHeaders(t *testing.T, exchange, key, body string, headers mq.Table) {
 	t.Helper()
 	acks := NewConfirms()
-	properties := format.AppendProperties(nil, format.Properties{Present: format.HasHeaders, Headers: headers})
+	properties := basic.Append(nil, basic.Properties{Present: basic.HasHeaders, Headers: headers})
 	content := append(mq.NewContent(exchange, key, properties, len(body)), body...)
 	o, err := s.Publish(t.Context(), &mq.Publish{Content: content, ExpirationMs: -1, Confirm: acks, Tag: 1})
 	if err != nil {
@@ -152,14 +151,14 @@ func (s *Client) Reply(t *testing.T, name, body string, mandatory bool) mq.Outco
 // Message is a message without its body.
 type Message struct {
 	Exchange, Key string
-	Properties    format.Properties
+	Properties    basic.Properties
 }
 
 // Publish publishes the message and waits for its confirm.
 func (p Message) Publish(t *testing.T, s *Client, body string) (mq.Outcome, error) {
 	t.Helper()
 	acks := NewConfirms()
-	properties := format.AppendProperties(nil, p.Properties)
+	properties := basic.Append(nil, p.Properties)
 	m := &mq.Publish{
 		Content:      append(mq.NewContent(p.Exchange, p.Key, properties, len(body)), body...),
 		ExpirationMs: -1, Confirm: acks,
@@ -183,8 +182,8 @@ func (p Message) MustPublish(t *testing.T, s *Client, body string) mq.Outcome {
 }
 
 // WithHeaders returns properties whose headers are the alternating keys and values.
-func WithHeaders(kv ...any) format.Properties {
-	p := format.Properties{Present: format.HasHeaders}
+func WithHeaders(kv ...any) basic.Properties {
+	p := basic.Properties{Present: basic.HasHeaders}
 	for i := 0; i < len(kv); i += 2 {
 		p.Headers = append(p.Headers, mq.Field{Key: kv[i].(string), Value: kv[i+1]})
 	}

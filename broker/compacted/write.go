@@ -9,6 +9,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -129,7 +130,7 @@ func (s *Store) submit(ctx context.Context, q *meta.Queue, w *Write, windows []q
 	m := outbox.Message{Queues: []mq.QueueID{q.ID}, Content: w.Content, Windows: windows, Stage: queue.AppendWrite(nil, w, to)}
 	if w.Content == nil {
 		m.Content = mq.NewContent("", "", nil, 0)
-	} else if mode, _, _, _, _, _ := format.PeekProperties(format.Properties091(w.Content)); mode == 2 {
+	} else if mode, _, _, _, _, _ := basic.PeekPublish(format.Properties091(w.Content)); mode == 2 {
 		m.Flags = queue.Persistent
 	}
 	sender, err := s.options.Outboxes.Open(q.Group)

@@ -9,6 +9,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -25,12 +26,12 @@ func deadLetterQueue(name string, extraArgs ...any) *meta.Queue {
 	return &meta.Queue{VHost: "/", Name: name, Args: args(append([]any{"x-dead-letter-exchange", "dlx"}, extraArgs...)...)}
 }
 
-func newContent(exchange, key string, p format.Properties) mq.Content {
-	return append(mq.NewContent(exchange, key, format.AppendProperties(nil, p), 4), "body"...)
+func newContent(exchange, key string, p basic.Properties) mq.Content {
+	return append(mq.NewContent(exchange, key, basic.Append(nil, p), 4), "body"...)
 }
 
-func withHeaders(kv ...any) format.Properties {
-	return format.Properties{Present: format.HasHeaders, Headers: args(kv...)}
+func withHeaders(kv ...any) basic.Properties {
+	return basic.Properties{Present: basic.HasHeaders, Headers: args(kv...)}
 }
 
 func TestBuildDeadLetter(t *testing.T) {
@@ -48,24 +49,24 @@ func TestBuildDeadLetter(t *testing.T) {
 		key     string
 		keys    []string
 		headers mq.Table
-		present format.Property
+		present basic.Property
 	}{
 		{
 			name: "first death", queue: deadLetterQueue("q"), why: address.Rejected,
-			content: newContent("x", "k", format.Properties{}),
+			content: newContent("x", "k", basic.Properties{}),
 			key:     "k", keys: []string{"k"},
 			headers: args(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(1, "rejected", "q", "x", "k")})...),
-			present: format.HasHeaders,
+			present: basic.HasHeaders,
 		},
 		{
 			name: "other properties stay, expiration is recorded", queue: deadLetterQueue("q"), why: address.TimedOut,
-			content: newContent("", "q", format.Properties{
-				Present: format.HasExpiration | format.HasHeaders | format.HasPriority, Expiration: "250", Priority: 3, Headers: args("mine", "yes"),
+			content: newContent("", "q", basic.Properties{
+				Present: basic.HasExpiration | basic.HasHeaders | basic.HasPriority, Expiration: "250", Priority: 3, Headers: args("mine", "yes"),
 			}),
 			key: "q", keys: []string{"q"},
 			headers: args(append(append([]any{"mine", "yes"}, firstDeathHeaders("q", "expired", "")...), "x-death",
 				[]any{append(args("original-expiration", "250"), deathEntry(1, "expired", "q", "", "q")...)})...),
-			present: format.HasHeaders | format.HasPriority,
+			present: basic.HasHeaders | basic.HasPriority,
 		},
 		{
 			name: "CC and BCC route, and x-death shows CC only", queue: deadLetterQueue("q"), why: address.MaxLength,
@@ -73,14 +74,14 @@ func TestBuildDeadLetter(t *testing.T) {
 			key:     "k", keys: []string{"k", "c1", "c2", "b"},
 			headers: args(append(append([]any{"CC", []any{"c1", "c2"}, "BCC", []any{"b"}}, firstDeathHeaders("q", "maxlen", "x")...), "x-death",
 				[]any{deathEntry(1, "maxlen", "q", "x", "k", "c1", "c2")})...),
-			present: format.HasHeaders,
+			present: basic.HasHeaders,
 		},
 		{
 			name: "dead-letter routing key replaces all keys", queue: deadLetterQueue("q", "x-dead-letter-routing-key", "dead"), why: address.Rejected,
 			content: newContent("x", "k", withHeaders("CC", []any{"c1"}, "BCC", []any{"b"})),
 			key:     "dead", keys: []string{"dead"},
 			headers: args(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(1, "rejected", "q", "x", "k", "c1")})...),
-			present: format.HasHeaders,
+			present: basic.HasHeaders,
 		},
 		{
 			name: "death in a second queue is listed first", queue: deadLetterQueue("r"), why: address.TimedOut, flags: trustedFlags,
@@ -89,7 +90,7 @@ func TestBuildDeadLetter(t *testing.T) {
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
 				"x-last-death-queue", "r", "x-last-death-reason", "expired", "x-last-death-exchange", "dlx",
 				"x-death", []any{deathEntry(1, "expired", "r", "dlx", "k"), deathEntry(2, "rejected", "q", "x", "k")}),
-			present: format.HasHeaders,
+			present: basic.HasHeaders,
 		},
 		{
 			name: "repeated death increments its count and moves to the front", queue: deadLetterQueue("q"), why: address.Rejected, flags: trustedFlags,
@@ -99,7 +100,7 @@ func TestBuildDeadLetter(t *testing.T) {
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
 				"x-last-death-queue", "q", "x-last-death-reason", "rejected", "x-last-death-exchange", "back",
 				"x-death", []any{deathEntry(3, "rejected", "q", "x", "k"), deathEntry(1, "expired", "r", "dlx", "k")}),
-			present: format.HasHeaders,
+			present: basic.HasHeaders,
 		},
 		{
 			name: "different reason in the same queue adds an entry", queue: deadLetterQueue("q"), why: address.TimedOut, flags: trustedFlags,
@@ -108,14 +109,14 @@ func TestBuildDeadLetter(t *testing.T) {
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
 				"x-last-death-queue", "q", "x-last-death-reason", "expired", "x-last-death-exchange", "x",
 				"x-death", []any{deathEntry(1, "expired", "q", "x", "k"), deathEntry(1, "rejected", "q", "x", "k")}),
-			present: format.HasHeaders,
+			present: basic.HasHeaders,
 		},
 		{
 			name: "client-supplied x-death is not trusted", queue: deadLetterQueue("q"), why: address.TimedOut,
 			content: newContent("x", "k", withHeaders("x-death", []any{deathEntry(9, "expired", "q", "x", "k")}, "x-first-death-queue", "forged", "x-last-death-queue", "forged")),
 			key:     "k", keys: []string{"k"},
 			headers: args(append(firstDeathHeaders("q", "expired", "x"), "x-death", []any{deathEntry(1, "expired", "q", "x", "k")})...),
-			present: format.HasHeaders,
+			present: basic.HasHeaders,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/budget"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -143,7 +144,7 @@ func (t *firehoseTracer) publish(e *traceEvent) error {
 		headers = append(headers, mq.Field{Key: "redelivered", Value: redelivered})
 	}
 	key = key[:min(len(key), arguments.ShortStringMax)]
-	return t.Forwarder.OfferExcept(t.lacksSpace, v, x, format.Encode(traceExchange, key, format.Properties{Present: format.HasHeaders, Headers: headers}, e.Content.Body()), 0)
+	return t.Forwarder.OfferExcept(t.lacksSpace, v, x, format.Encode(traceExchange, key, basic.Properties{Present: basic.HasHeaders, Headers: headers}, e.Content.Body()), 0)
 }
 
 func queueNames(v *meta.View, targets []route.Target) []any {

@@ -16,6 +16,7 @@ import (
 	"warren/internal/simtime"
 	"warren/internal/wallclock"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -77,7 +78,7 @@ func newFilledLeader(t *testing.T, queues, n int, expiryMs int64, arguments mq.T
 	log := &returnCountingLog{localLog: localLog{shard: s, term: 1}}
 	s.Start(log)
 	var ops []byte
-	content := format.Encode("", "q", format.Properties{Present: format.HasHeaders, Headers: args("key", "a")}, nil)
+	content := format.Encode("", "q", basic.Properties{Present: basic.HasHeaders, Headers: args("key", "a")}, nil)
 	for range n {
 		ops = queue.AppendEnqueue(ops, ids, 0, 0, expiryMs, content)
 	}

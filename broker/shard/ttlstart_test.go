@@ -6,6 +6,7 @@ import (
 	"warren/fsm/queue"
 	"warren/internal/simtime"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -33,7 +34,7 @@ func TestExpiryAfterCommit(t *testing.T) {
 				stale := *q.rec
 				q.rec = &stale
 			}
-			ex.startTTL(q, &queue.Enqueued{Seq: 2, ExpiryMs: c.storedMs, FromBackup: c.fromBackup, Content: format.Encode("", "q", format.Properties{}, nil)}, commit)
+			ex.startTTL(q, &queue.Enqueued{Seq: 2, ExpiryMs: c.storedMs, FromBackup: c.fromBackup, Content: format.Encode("", "q", basic.Properties{}, nil)}, commit)
 			if got := q.expiryOf(2, c.storedMs); got != c.wantMs {
 				t.Errorf("%s: expires at %d, want %d", name, got, c.wantMs)
 			}
@@ -43,7 +44,7 @@ func TestExpiryAfterCommit(t *testing.T) {
 
 func TestExtensionsAreBounded(t *testing.T) {
 	withTTLQueue(t, func(ex *expiries, q *leaderQueue) {
-		content := format.Encode("", "q", format.Properties{}, nil)
+		content := format.Encode("", "q", basic.Properties{}, nil)
 		for i := range int64(2 * extensionsMax) {
 			ex.startTTL(q, &queue.Enqueued{Seq: mq.Seq(i + 1), ExpiryMs: 1, Content: content}, commitTimes{i, i})
 		}

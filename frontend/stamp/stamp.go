@@ -8,7 +8,7 @@ import (
 
 	"warren/mq"
 	"warren/mq/amqp10"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // Mode selects whether a stamp is added, and what happens to one that the publisher has set.
@@ -31,16 +31,16 @@ type Options struct {
 
 // Apply returns a copy of encoded properties with the stamps.
 func (o Options) Apply(properties []byte, node string, now time.Time) ([]byte, error) {
-	p, err := format.ParseProperties(properties)
+	p, err := basic.Parse(properties)
 	if err != nil {
 		return nil, err
 	}
-	if o.Time == Overwrite || o.Time == Keep && !p.Has(format.HasTimestamp) {
-		p.Present, p.Timestamp = p.Present|format.HasTimestamp, now
+	if o.Time == Overwrite || o.Time == Keep && !p.Has(basic.HasTimestamp) {
+		p.Present, p.Timestamp = p.Present|basic.HasTimestamp, now
 	}
 	setHeader(&p, o.Time, "timestamp_in_ms", now.UnixMilli())
 	setHeader(&p, o.Node, routedByKey, node)
-	return format.AppendProperties(nil, p), nil
+	return basic.Append(nil, p), nil
 }
 
 // Annotate adds the stamps to an AMQP 1.0 message. Its bare message, and so its creation-time, is not changed.
@@ -53,10 +53,10 @@ func (o Options) Annotate(m *amqp10.Message, node string, now time.Time) {
 	}
 }
 
-func setHeader(p *format.Properties, mode Mode, key string, value any) {
+func setHeader(p *basic.Properties, mode Mode, key string, value any) {
 	if _, set := p.Headers.Get(key); mode == Off || mode == Keep && set {
 		return
 	}
-	p.Present |= format.HasHeaders
+	p.Present |= basic.HasHeaders
 	p.Headers = append(slices.DeleteFunc(p.Headers, func(f mq.Field) bool { return f.Key == key }), mq.Field{Key: key, Value: value})
 }

@@ -6,11 +6,12 @@ import (
 
 	"warren/mq"
 	"warren/mq/amqp10"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
 func TestAnnotate(t *testing.T) {
-	own := format.Properties{Present: format.HasHeaders, Headers: mq.Table{{Key: routedByKey, Value: "publisher"}}}
+	own := basic.Properties{Present: basic.HasHeaders, Headers: mq.Table{{Key: routedByKey, Value: "publisher"}}}
 	for mode, wantNode := range map[Mode]string{Keep: "publisher", Overwrite: "node"} {
 		var m amqp10.Message
 		if err := m.Parse(amqp10.AppendMessage(nil, format.Encode("", "q", own, nil))); err != nil {

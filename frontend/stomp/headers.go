@@ -9,7 +9,7 @@ import (
 
 	"warren/frontend/stomp/wire"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // headerValues reads typed values from a frame, and keeps the first error.
@@ -50,28 +50,28 @@ func (h *headerValues) integer(name string, minValue, maxValue int64) int64 {
 // textProperty is a text property of a message, and the header that carries it.
 type textProperty struct {
 	header string
-	flag   format.Property
+	flag   basic.Property
 	value  *string
 }
 
-func textProperties(p *format.Properties) [9]textProperty {
+func textProperties(p *basic.Properties) [9]textProperty {
 	return [...]textProperty{
-		{"content-type", format.HasContentType, &p.ContentType},
-		{"content-encoding", format.HasContentEncoding, &p.ContentEncoding},
-		{"correlation-id", format.HasCorrelationID, &p.CorrelationID},
-		{"reply-to", format.HasReplyTo, &p.ReplyTo},
-		{"expiration", format.HasExpiration, &p.Expiration},
-		{"amqp-message-id", format.HasMessageID, &p.MessageID},
-		{"type", format.HasType, &p.Type},
-		{"user-id", format.HasUserID, &p.UserID},
-		{"app-id", format.HasAppID, &p.AppID},
+		{"content-type", basic.HasContentType, &p.ContentType},
+		{"content-encoding", basic.HasContentEncoding, &p.ContentEncoding},
+		{"correlation-id", basic.HasCorrelationID, &p.CorrelationID},
+		{"reply-to", basic.HasReplyTo, &p.ReplyTo},
+		{"expiration", basic.HasExpiration, &p.Expiration},
+		{"amqp-message-id", basic.HasMessageID, &p.MessageID},
+		{"type", basic.HasType, &p.Type},
+		{"user-id", basic.HasUserID, &p.UserID},
+		{"app-id", basic.HasAppID, &p.AppID},
 	}
 }
 
 // propertiesOf converts the headers of a SEND. A header that is not a property stays a header.
 // As in RabbitMQ, that includes receipt, transaction and content-length.
-func propertiesOf(f *wire.Frame) (format.Properties, error) {
-	p := format.Properties{Present: format.HasHeaders}
+func propertiesOf(f *wire.Frame) (basic.Properties, error) {
+	p := basic.Properties{Present: basic.HasHeaders}
 	values := headerValues{frame: f}
 	for _, h := range f.Headers {
 		switch h.Name {
@@ -80,12 +80,12 @@ func propertiesOf(f *wire.Frame) (format.Properties, error) {
 			return p, rejection("Invalid header", "'message-id' is not allowed on 'SEND'.\n")
 		case "persistent":
 			if values.boolean(h.Name, false) {
-				p.Present, p.DeliveryMode = p.Present|format.HasDeliveryMode, 2
+				p.Present, p.DeliveryMode = p.Present|basic.HasDeliveryMode, 2
 			}
 		case "priority":
-			p.Present, p.Priority = p.Present|format.HasPriority, uint8(values.integer(h.Name, 0, math.MaxUint8))
+			p.Present, p.Priority = p.Present|basic.HasPriority, uint8(values.integer(h.Name, 0, math.MaxUint8))
 		case "timestamp":
-			p.Present, p.Timestamp = p.Present|format.HasTimestamp, time.Unix(values.integer(h.Name, 0, math.MaxInt64), 0)
+			p.Present, p.Timestamp = p.Present|basic.HasTimestamp, time.Unix(values.integer(h.Name, 0, math.MaxInt64), 0)
 		default:
 			if err := setProperty(&p, h); err != nil {
 				return p, err
@@ -96,7 +96,7 @@ func propertiesOf(f *wire.Frame) (format.Properties, error) {
 }
 
 // setProperty stores a header as a text property if it names one, and otherwise in the table of headers.
-func setProperty(p *format.Properties, h wire.Header) error {
+func setProperty(p *basic.Properties, h wire.Header) error {
 	for _, t := range textProperties(p) {
 		if t.header != h.Name {
 			continue
@@ -115,24 +115,24 @@ func setProperty(p *format.Properties, h wire.Header) error {
 }
 
 // appendProperties appends the properties and the headers of a message to the headers of its MESSAGE.
-func appendProperties(dst []wire.Header, p *format.Properties) []wire.Header {
-	add := func(flag format.Property, name, value string) {
+func appendProperties(dst []wire.Header, p *basic.Properties) []wire.Header {
+	add := func(flag basic.Property, name, value string) {
 		if p.Has(flag) {
 			dst = append(dst, wire.Header{Name: name, Value: value})
 		}
 	}
-	if p.Has(format.HasReplyTo) {
+	if p.Has(basic.HasReplyTo) {
 		p.ReplyTo = formatReplyTo(p.ReplyTo)
 	}
 	for _, t := range textProperties(p) {
 		add(t.flag, t.header, *t.value)
 	}
 	if p.DeliveryMode == 2 {
-		add(format.HasDeliveryMode, "persistent", "true")
+		add(basic.HasDeliveryMode, "persistent", "true")
 	}
-	add(format.HasPriority, "priority", strconv.Itoa(int(p.Priority)))
-	if p.Has(format.HasTimestamp) {
-		add(format.HasTimestamp, "timestamp", strconv.FormatInt(p.Timestamp.Unix(), 10))
+	add(basic.HasPriority, "priority", strconv.Itoa(int(p.Priority)))
+	if p.Has(basic.HasTimestamp) {
+		add(basic.HasTimestamp, "timestamp", strconv.FormatInt(p.Timestamp.Unix(), 10))
 	}
 	// Skip a publisher's header if a client could mistake it for one that the broker sets or validates. Some
 	// clients use the last of repeated headers, and some trim names as JavaScript does.
@@ -143,9 +143,9 @@ func appendProperties(dst []wire.Header, p *format.Properties) []wire.Header {
 			continue
 		}
 		if text, ok := field.Value.(string); ok {
-			add(format.HasHeaders, field.Key, text)
+			add(basic.HasHeaders, field.Key, text)
 		} else if n, ok := mq.Int(field.Value); ok {
-			add(format.HasHeaders, field.Key, strconv.FormatInt(n, 10))
+			add(basic.HasHeaders, field.Key, strconv.FormatInt(n, 10))
 		}
 	}
 	return dst

@@ -9,6 +9,7 @@ import (
 	"warren/frontend"
 	"warren/frontend/stomp/wire"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -24,8 +25,8 @@ func (c *connection) identify(f *wire.Frame) mq.Content {
 		d = destination{key: short("destination")}
 	}
 
-	properties := format.Properties{
-		Present:       format.HasMessageID | format.HasCorrelationID,
+	properties := basic.Properties{
+		Present:       basic.HasMessageID | basic.HasCorrelationID,
 		MessageID:     cmp.Or(short("amqp-message-id"), short("message-id")),
 		CorrelationID: short("correlation-id"),
 	}

@@ -7,6 +7,7 @@ import (
 	"warren/frontend"
 	"warren/frontend/stomp/wire"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -93,18 +94,18 @@ func (c *connection) republish(ctx context.Context, p *mq.Publish, f *wire.Frame
 }
 
 // buildPublish converts a SEND into a message, in pooled memory if the caller does not keep it.
-func (c *connection) buildPublish(p *mq.Publish, d destination, properties format.Properties, body []byte, pooled bool) (err error) {
+func (c *connection) buildPublish(p *mq.Publish, d destination, properties basic.Properties, body []byte, pooled bool) (err error) {
 	if properties.ReplyTo, err = c.resolveReplyTo(properties.ReplyTo); err != nil {
 		return err
 	}
-	c.propertyScratch = format.AppendProperties(c.propertyScratch[:0], properties)
+	c.propertyScratch = basic.Append(c.propertyScratch[:0], properties)
 	encoded, err := c.conn.Intercept(c.propertyScratch, uint64(len(body)))
 	if err != nil {
 		c.conn.RecordRefusedMessage(err, mq.NewContent(d.exchange, d.key, c.propertyScratch, 0))
 		return err
 	}
 	*p = mq.Publish{Persistent: properties.DeliveryMode == 2, Priority: properties.Priority, ExpirationMs: -1, Waits: c.onAlarm}
-	if properties.Has(format.HasExpiration) {
+	if properties.Has(basic.HasExpiration) {
 		p.ExpirationMs, p.Fault = frontend.ParseExpiration(append([]byte{}, properties.Expiration...))
 	}
 	size := mq.HeadBytes(d.exchange, d.key, encoded) + len(body)

@@ -20,6 +20,7 @@ import (
 	"warren/management/definitions"
 	"warren/management/textbody"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -142,7 +143,7 @@ func (q *request) parsePublish(exchange string) (*mq.Publish, error) {
 	}
 
 	key := b.Text("routing_key")
-	p, propsErr := editProperties(format.Properties{}, b.Object("properties"), nil)
+	p, propsErr := editProperties(basic.Properties{}, b.Object("properties"), nil)
 	if err := cmp.Or(b.Err(), propsErr); err != nil {
 		return nil, err
 	}
@@ -164,7 +165,7 @@ func decodePayload(text, encoding string) ([]byte, error) {
 }
 
 // newPublish encodes a message, and refuses one that an AMQP client could not publish.
-func newPublish(exchange, key string, p format.Properties, payload []byte) (_ *mq.Publish, err error) {
+func newPublish(exchange, key string, p basic.Properties, payload []byte) (_ *mq.Publish, err error) {
 	if len(key) > shortStringBytesMax {
 		return nil, badRequest("the routing key has more than %d bytes", shortStringBytesMax)
 	}
@@ -292,7 +293,7 @@ func (b *resendBody) applyEdits(original mq.Content) (*mq.Publish, error) {
 		return nil, badRequest("header %v", err)
 	}
 	if len(p.Headers) > 0 {
-		p.Present |= format.HasHeaders
+		p.Present |= basic.HasHeaders
 	}
 	// With a delay or deduplication header, a confirm does not prove that a queue has the message.
 	if _, delayed := format.Delay(p.Headers); delayed {
@@ -375,8 +376,8 @@ func (q *request) publishAndWait(c api.Client, m *mq.Publish) (mq.Outcome, error
 
 // editProperties removes some properties from p, and sets those of o, which are named as in RabbitMQ's API.
 // A value that does not fit into a message is an error.
-func editProperties(p format.Properties, o *definitions.Object, remove []string) (_ format.Properties, err error) {
-	editString := func(flag format.Property, key string, dst *string) {
+func editProperties(p basic.Properties, o *definitions.Object, remove []string) (_ basic.Properties, err error) {
+	editString := func(flag basic.Property, key string, dst *string) {
 		if slices.Contains(remove, key) {
 			*dst, p.Present = "", p.Present&^flag
 		}
@@ -388,7 +389,7 @@ func editProperties(p format.Properties, o *definitions.Object, remove []string)
 			err = badRequest("%s has more than %d bytes", key, shortStringBytesMax)
 		}
 	}
-	editOctet := func(flag format.Property, key string, fallback int64, dst *uint8) {
+	editOctet := func(flag basic.Property, key string, fallback int64, dst *uint8) {
 		if slices.Contains(remove, key) {
 			*dst, p.Present = 0, p.Present&^flag
 		}
@@ -401,26 +402,26 @@ func editProperties(p format.Properties, o *definitions.Object, remove []string)
 		}
 		p.Present |= flag
 	}
-	editString(format.HasContentType, "content_type", &p.ContentType)
-	editString(format.HasContentEncoding, "content_encoding", &p.ContentEncoding)
-	editString(format.HasCorrelationID, "correlation_id", &p.CorrelationID)
-	editString(format.HasReplyTo, "reply_to", &p.ReplyTo)
-	editString(format.HasExpiration, "expiration", &p.Expiration)
+	editString(basic.HasContentType, "content_type", &p.ContentType)
+	editString(basic.HasContentEncoding, "content_encoding", &p.ContentEncoding)
+	editString(basic.HasCorrelationID, "correlation_id", &p.CorrelationID)
+	editString(basic.HasReplyTo, "reply_to", &p.ReplyTo)
+	editString(basic.HasExpiration, "expiration", &p.Expiration)
 	p.Expiration = jsonnumber.Normalize(p.Expiration)
-	editString(format.HasMessageID, "message_id", &p.MessageID)
-	editString(format.HasType, "type", &p.Type)
-	editString(format.HasUserID, "user_id", &p.UserID)
-	editString(format.HasAppID, "app_id", &p.AppID)
+	editString(basic.HasMessageID, "message_id", &p.MessageID)
+	editString(basic.HasType, "type", &p.Type)
+	editString(basic.HasUserID, "user_id", &p.UserID)
+	editString(basic.HasAppID, "app_id", &p.AppID)
 	if o.Has("headers") {
-		p.Headers, p.Present = o.Table("headers"), p.Present|format.HasHeaders
+		p.Headers, p.Present = o.Table("headers"), p.Present|basic.HasHeaders
 	}
-	editOctet(format.HasDeliveryMode, "delivery_mode", 1, &p.DeliveryMode)
-	editOctet(format.HasPriority, "priority", 0, &p.Priority)
+	editOctet(basic.HasDeliveryMode, "delivery_mode", 1, &p.DeliveryMode)
+	editOctet(basic.HasPriority, "priority", 0, &p.Priority)
 	if slices.Contains(remove, "timestamp") {
-		p.Present &^= format.HasTimestamp
+		p.Present &^= basic.HasTimestamp
 	}
 	if o.Has("timestamp") {
-		p.Timestamp, p.Present = time.Unix(o.Int("timestamp", 0), 0), p.Present|format.HasTimestamp
+		p.Timestamp, p.Present = time.Unix(o.Int("timestamp", 0), 0), p.Present|basic.HasTimestamp
 	}
 	return p, err
 }

@@ -5,7 +5,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/definitions"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 func TestLimitWithDecimalPoint(t *testing.T) {
@@ -23,7 +23,7 @@ func TestExpirationWithDecimalPoint(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p, err := editProperties(format.Properties{}, o, nil); err != nil || p.Expiration != "60000" {
+	if p, err := editProperties(basic.Properties{}, o, nil); err != nil || p.Expiration != "60000" {
 		t.Errorf("the expiration is %q (%v), want 60000", p.Expiration, err)
 	}
 }

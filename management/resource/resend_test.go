@@ -15,6 +15,7 @@ import (
 	"warren/internal/longtest"
 	"warren/management/api"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -39,9 +40,9 @@ func (c *resendClient) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, 
 	return c.outcome, err
 }
 
-func originalProperties() format.Properties {
-	return format.Properties{
-		Present:      format.HasHeaders | format.HasDeliveryMode | format.HasPriority | format.HasMessageID | format.HasTimestamp | format.HasAppID,
+func originalProperties() basic.Properties {
+	return basic.Properties{
+		Present:      basic.HasHeaders | basic.HasDeliveryMode | basic.HasPriority | basic.HasMessageID | basic.HasTimestamp | basic.HasAppID,
 		DeliveryMode: 2, Priority: 3, MessageID: "m1", Timestamp: time.Unix(1700000000, 0).UTC(), AppID: "shop",
 		Headers: mq.Table{
 			{Key: "id", Value: int64(1234567890123456789)}, {Key: "small", Value: int8(5)}, {Key: "raw", Value: []byte{0xff, 0}},
@@ -77,7 +78,7 @@ func TestResendPreservesUneditedFields(t *testing.T) {
 	got := n.resend(t, "q 1", `,"payload":"new","properties":{"message_id":"m2"},"remove_properties":["app_id"],"remove_headers":["void"],`+
 		`"headers":{"small":6,"nested":{"at":5,"raw":"\ufffd","z":8},"added":9007199254740993}`, 200)
 	want := originalProperties()
-	want.MessageID, want.AppID, want.Present = "m2", "", want.Present&^format.HasAppID
+	want.MessageID, want.AppID, want.Present = "m2", "", want.Present&^basic.HasAppID
 	want.Headers[1].Value, want.Headers[6].Value.(mq.Table)[0].Value = int8(6), uint16(8)
 	want.Headers = append(slices.Delete(want.Headers, 5, 6), mq.Field{Key: "added", Value: int64(9007199254740993)})
 	sent := n.published[0]

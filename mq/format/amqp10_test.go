@@ -8,10 +8,11 @@ import (
 
 	"warren/mq"
 	"warren/mq/amqp10"
+	"warren/mq/basic"
 )
 
 // newAMQP10 returns a message in both encodings.
-func newAMQP10(t *testing.T, p Properties) (stored, converted mq.Content) {
+func newAMQP10(t *testing.T, p basic.Properties) (stored, converted mq.Content) {
 	t.Helper()
 	var m amqp10.Message
 	if err := m.Parse(amqp10.AppendMessage(nil, Encode("x", "k", p, []byte("body")))); err != nil {
@@ -22,8 +23,8 @@ func newAMQP10(t *testing.T, p Properties) (stored, converted mq.Content) {
 }
 
 func sampleAMQP10(t *testing.T) (stored, converted mq.Content) {
-	return newAMQP10(t, Properties{
-		Present:  HasHeaders | HasPriority | HasExpiration | HasMessageID | HasCorrelationID | HasUserID | HasTimestamp,
+	return newAMQP10(t, basic.Properties{
+		Present:  basic.HasHeaders | basic.HasPriority | basic.HasExpiration | basic.HasMessageID | basic.HasCorrelationID | basic.HasUserID | basic.HasTimestamp,
 		Priority: 3, Expiration: "70", MessageID: "urn:uuid:00010203-0405-0607-0809-0a0b0c0d0e0f", CorrelationID: "c", UserID: "guest",
 		Headers: makeTable("CC", keyList("cc"), "n", int32(42), "f", 1.5, DelayHeader, int32(5), mq.StreamFilterHeader, "v", DedupHeader, "d"),
 	})
@@ -77,7 +78,7 @@ func TestEditsAgreeOnBothEncodings(t *testing.T) {
 		"remove an annotation":  {func(c mq.Content) mq.Content { return WithoutHeader(c, DelayHeader) }, true},
 		"set another header":    {func(c mq.Content) mq.Content { return WithHeader(c, "n", "b") }, false},
 		"remove another header": {func(c mq.Content) mq.Content { return WithoutHeader(c, "n") }, false},
-		"WithoutProperty":       {func(c mq.Content) mq.Content { return WithoutProperty(c, HasUserID) }, false},
+		"WithoutProperty":       {func(c mq.Content) mq.Content { return WithoutProperty(c, basic.HasUserID) }, false},
 		"WithoutCopies":         {WithoutCopies, true},
 	} {
 		got, want := c.edit(stored), c.edit(converted)
@@ -96,20 +97,20 @@ func withSortedHeaders(t *testing.T, c mq.Content) mq.Content {
 		t.Fatal(err)
 	}
 	slices.SortFunc(p.Headers, func(a, b mq.Field) int { return bytes.Compare([]byte(a.Key), []byte(b.Key)) })
-	return withProperties(c, AppendProperties(nil, p))
+	return withProperties(c, basic.Append(nil, p))
 }
 
 // The conversion omits such an ID, but an AMQP 1.0 consumer receives it.
 func TestUserIDIncludesUnconvertibleID(t *testing.T) {
 	for _, id := range []string{"admin\x00", ""} {
-		if stored, _ := newAMQP10(t, Properties{Present: HasUserID, UserID: id}); UserID(stored) == nil || string(UserID(stored)) != id {
+		if stored, _ := newAMQP10(t, basic.Properties{Present: basic.HasUserID, UserID: id}); UserID(stored) == nil || string(UserID(stored)) != id {
 			t.Errorf("UserID = %q, want %q", UserID(stored), id)
 		}
 	}
 }
 
 func TestGroupIDIsKeyUnlessHeaderIsSet(t *testing.T) {
-	stored, _ := newAMQP10(t, Properties{Present: HasAppID | HasHeaders, AppID: "group", Headers: makeTable("set", "own", "empty", "")})
+	stored, _ := newAMQP10(t, basic.Properties{Present: basic.HasAppID | basic.HasHeaders, AppID: "group", Headers: makeTable("set", "own", "empty", "")})
 	for header, want := range map[string]string{"set": "own", "empty": "group", "absent": "group"} {
 		if key, _ := GroupKey(stored, header, new([]byte)); string(key) != want {
 			t.Errorf("key for the header %q = %q, want %q", header, key, want)

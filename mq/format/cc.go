@@ -30,7 +30,7 @@ func ReadSenderKeys(c mq.Content) (SenderKeys, error) {
 		h := amqp10.ReadHead(c)
 		return SenderKeys{Keys: h.AppendCC(nil)}, nil
 	}
-	headers := basic.Peek(b, HasHeaders)
+	headers := basic.Peek(b, basic.HasHeaders)
 	if !bytes.Contains(headers, []byte(ccHeader)) { // also matches BCC
 		return SenderKeys{}, nil
 	}
@@ -73,7 +73,7 @@ func HideBlindKeys(c mq.Content) mq.Content {
 // MayHaveBlindKeys cheaply reports whether a message may have a BCC header. It has no false negatives.
 func MayHaveBlindKeys(c mq.Content) bool {
 	b := c.Properties() // AMQP 1.0 has no BCC
-	return !amqp10.IsHead(b) && bytes.Contains(basic.Peek(b, HasHeaders), []byte(bccHeader))
+	return !amqp10.IsHead(b) && bytes.Contains(basic.Peek(b, basic.HasHeaders), []byte(bccHeader))
 }
 
 // BlindKeys returns the routing keys in the BCC header.

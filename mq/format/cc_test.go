@@ -5,17 +5,18 @@ import (
 	"testing"
 
 	"warren/mq"
+	"warren/mq/basic"
 )
 
 func TestReadSenderKeys(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		p      Properties
+		p      basic.Properties
 		keys   []string
 		hasBCC bool
 		err    string
 	}{
-		{"no headers", Properties{Present: HasType, Type: "CC"}, nil, false, ""},
+		{"no headers", basic.Properties{Present: basic.HasType, Type: "CC"}, nil, false, ""},
 		{"other headers", propertiesWithHeaders("a", "CC", "xCCx", keyList("k"), "cc", "k"), nil, false, ""},
 		{"both", propertiesWithHeaders("BCC", keyList("b"), "CC", keyList("c", "d")), []string{"c", "d", "b"}, true, ""},
 		{"no keys", propertiesWithHeaders("CC", []any(nil), "BCC", []any(nil)), nil, true, ""},
@@ -41,7 +42,7 @@ func TestReadSenderKeys(t *testing.T) {
 }
 
 func TestReadSenderKeysWithoutCCDoesNotAllocate(t *testing.T) {
-	for _, p := range []Properties{{}, {Present: HasDeliveryMode}, propertiesWithHeaders("a", "b", "trace-id", "0123456789")} {
+	for _, p := range []basic.Properties{{}, {Present: basic.HasDeliveryMode}, propertiesWithHeaders("a", "b", "trace-id", "0123456789")} {
 		b := Encode("", "", p, nil)
 		if n := testing.AllocsPerRun(100, func() {
 			if keys, err := ReadSenderKeys(b); err != nil || keys.Keys != nil {
@@ -53,8 +54,8 @@ func TestReadSenderKeysWithoutCCDoesNotAllocate(t *testing.T) {
 	}
 }
 
-func propertiesWithHeaders(kv ...any) Properties {
-	p := Properties{Present: HasHeaders}
+func propertiesWithHeaders(kv ...any) basic.Properties {
+	p := basic.Properties{Present: basic.HasHeaders}
 	for i := 0; i < len(kv); i += 2 {
 		p.Headers = append(p.Headers, mq.Field{Key: kv[i].(string), Value: kv[i+1]})
 	}

@@ -7,6 +7,7 @@ import (
 
 	"warren/mq"
 	"warren/mq/amqp10"
+	"warren/mq/basic"
 )
 
 // The headers that show a redelivered message's earlier deliveries.
@@ -34,8 +35,8 @@ func WithCounts(c mq.Content, failed, acquired uint32) mq.Content {
 		h = append(h, mq.Field{Key: deliveryCountHeader, Value: int64(failed)})
 	}
 	p.Headers = append(h, mq.Field{Key: acquiredCountHeader, Value: int64(acquired)})
-	p.Present |= HasHeaders
-	return withProperties(c, AppendProperties(nil, p))
+	p.Present |= basic.HasHeaders
+	return withProperties(c, basic.Append(nil, p))
 }
 
 // DeliveryCount returns the number of failed deliveries that WithCounts has recorded in a message, or 0.
@@ -60,9 +61,9 @@ func WithoutCounts(c mq.Content) mq.Content {
 		return c
 	}
 	if p.Headers = slices.DeleteFunc(p.Headers, isCountHeader); len(p.Headers) == 0 {
-		p.Present &^= HasHeaders
+		p.Present &^= basic.HasHeaders
 	}
-	return withProperties(c, AppendProperties(nil, p))
+	return withProperties(c, basic.Append(nil, p))
 }
 
 // PropertiesChecksum returns a checksum of a message's properties that is the same in each delivery.
@@ -73,9 +74,9 @@ func PropertiesChecksum(c mq.Content) uint32 {
 		return 0
 	}
 	if p.Headers = slices.DeleteFunc(p.Headers, isCountHeader); len(p.Headers) == 0 {
-		p.Present &^= HasHeaders
+		p.Present &^= basic.HasHeaders
 	}
-	return crc32.ChecksumIEEE(AppendProperties(make([]byte, 0, len(c.Properties())), p))
+	return crc32.ChecksumIEEE(basic.Append(make([]byte, 0, len(c.Properties())), p))
 }
 
 func isCountHeader(f mq.Field) bool {

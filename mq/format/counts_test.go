@@ -5,10 +5,11 @@ import (
 	"testing"
 
 	"warren/mq"
+	"warren/mq/basic"
 )
 
 func TestCountsReplaceClientHeaders(t *testing.T) {
-	p := Properties{Present: HasHeaders | HasMessageID, MessageID: "id", Headers: makeTable(deliveryCountHeader, "mine", "other", int32(1), acquiredCountHeader, int32(9))}
+	p := basic.Properties{Present: basic.HasHeaders | basic.HasMessageID, MessageID: "id", Headers: makeTable(deliveryCountHeader, "mine", "other", int32(1), acquiredCountHeader, int32(9))}
 	c := Encode("x", "key", p, []byte("body"))
 	for failed, headers := range map[uint32]mq.Table{
 		2: makeTable("other", int32(1), "x-delivery-count", int64(2), "x-acquired-count", int64(3)),
@@ -25,7 +26,7 @@ func TestCountsReplaceClientHeaders(t *testing.T) {
 }
 
 func TestWithCountsOnHeadMatchesWholeMessage(t *testing.T) {
-	c := Encode("x", "key", Properties{}, []byte("body"))
+	c := Encode("x", "key", basic.Properties{}, []byte("body"))
 	head, whole := WithCounts(c.Head(), 1, 2), WithCounts(c, 1, 2)
 	if !bytes.Equal(whole.Head(), head) || !bytes.Equal(whole.Body(), c.Body()) {
 		t.Errorf("edited head = %q, want the head of %q", head, whole)

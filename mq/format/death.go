@@ -6,6 +6,7 @@ import (
 
 	"warren/mq"
 	"warren/mq/amqp10"
+	"warren/mq/basic"
 )
 
 // Deaths is the x-death header, which records a message's dead-letterings: one entry for each queue and
@@ -105,7 +106,7 @@ func WithDeath(c mq.Content, d *Death) (DeadLetter, error) {
 		h = firstDeathHeaders.appendFrom(h, entry)
 	}
 	p.Headers = append(lastDeathHeaders.appendFrom(h, entry), mq.Field{Key: "x-death", Value: deaths})
-	p.Present = p.Present&^HasExpiration | HasHeaders
+	p.Present = p.Present&^basic.HasExpiration | basic.HasHeaders
 	return DeadLetter{Encode(d.Exchange, key, p, c.Body()), keys, deaths}, nil
 }
 
@@ -129,9 +130,9 @@ func (names *deathHeaders) appendFrom(h, entry mq.Table) mq.Table {
 }
 
 // newEntry returns a new x-death entry with a count of 1.
-func (d *Death) newEntry(c mq.Content, keys [][]byte, p *Properties) mq.Table {
+func (d *Death) newEntry(c mq.Content, keys [][]byte, p *basic.Properties) mq.Table {
 	var t mq.Table
-	if p.Has(HasExpiration) {
+	if p.Has(basic.HasExpiration) {
 		t = append(t, mq.Field{Key: "original-expiration", Value: p.Expiration})
 	}
 	keyValues := make([]any, len(keys))

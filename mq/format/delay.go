@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"warren/mq"
+	"warren/mq/basic"
 )
 
 // DelayHeader is the header that sets how long a delayed exchange keeps a message, in
@@ -64,7 +65,7 @@ func WithElapsedDelay(c mq.Content) (_ mq.Content, keys [][]byte, err error) {
 			p.Headers[i].Value = negateDelay(p.Headers[i].Value)
 		}
 	}
-	return withProperties(c, AppendProperties(nil, p)), appendHeaderKeys(RoutingKeys(c, p.Headers), p.Headers, bccHeader), nil
+	return withProperties(c, basic.Append(nil, p)), appendHeaderKeys(RoutingKeys(c, p.Headers), p.Headers, bccHeader), nil
 }
 
 // negateDelay changes the sign of a delay. A string stays a string, and a number becomes an integer.

@@ -65,7 +65,7 @@ func WithoutCopies(c mq.Content) mq.Content {
 }
 
 // WithoutProperty removes a set of properties.
-func WithoutProperty(c mq.Content, set Property) mq.Content {
+func WithoutProperty(c mq.Content, set basic.Property) mq.Content {
 	if !basic.Has(Properties091(c), set) {
 		return c
 	}
@@ -73,13 +73,13 @@ func WithoutProperty(c mq.Content, set Property) mq.Content {
 }
 
 // WithOverrides sets the properties that are present in p.
-func WithOverrides(c mq.Content, p Properties) mq.Content {
-	return mergeProperties(c, AppendProperties(nil, p), 0)
+func WithOverrides(c mq.Content, p basic.Properties) mq.Content {
+	return mergeProperties(c, basic.Append(nil, p), 0)
 }
 
 // lookupHeader returns one header. It decodes the headers only if their bytes contain the key.
 func lookupHeader(c mq.Content, key string) (any, bool) {
-	if !bytes.Contains(peek(c, HasHeaders), []byte(key)) {
+	if !bytes.Contains(peek(c, basic.HasHeaders), []byte(key)) {
 		return nil, false
 	}
 	return Headers(c).Get(key)
@@ -87,7 +87,7 @@ func lookupHeader(c mq.Content, key string) (any, bool) {
 
 // editHeaders removes headers, and then appends others.
 func editHeaders(c mq.Content, add mq.Table, remove ...string) mq.Content {
-	table := peek(c, HasHeaders)
+	table := peek(c, basic.HasHeaders)
 	if table == nil {
 		table = make([]byte, 4)
 	}
@@ -99,13 +99,13 @@ func editHeaders(c mq.Content, add mq.Table, remove ...string) mq.Content {
 	}
 	added := fieldtable.Append(nil, add)[4:]
 	size := len(table) - 4 + len(added)
-	list := binary.BigEndian.AppendUint16(make([]byte, 0, 2+4+size), uint16(HasHeaders))
+	list := binary.BigEndian.AppendUint16(make([]byte, 0, 2+4+size), uint16(basic.HasHeaders))
 	list = binary.BigEndian.AppendUint32(list, uint32(size))
 	return mergeProperties(c, append(append(list, table[4:]...), added...), 0)
 }
 
 // mergeProperties applies the encoded properties in overrides to a message, and removes those in drop.
-func mergeProperties(c mq.Content, overrides []byte, drop Property) mq.Content {
+func mergeProperties(c mq.Content, overrides []byte, drop basic.Property) mq.Content {
 	if merged := basic.Merge(Properties091(c), overrides, drop); merged != nil {
 		return withProperties(c, merged)
 	}
@@ -127,5 +127,5 @@ func WithAnnotations(c mq.Content, returned string) mq.Content {
 		_, isReplaced := slices.BinarySearchFunc(headers, f.Key, func(h mq.Field, key string) int { return strings.Compare(h.Key, key) })
 		return isReplaced
 	})
-	return WithOverrides(c, Properties{Present: HasHeaders, Headers: append(old, headers...)})
+	return WithOverrides(c, basic.Properties{Present: basic.HasHeaders, Headers: append(old, headers...)})
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"warren/mq"
+	"warren/mq/basic"
 )
 
 func TestEditsPreserveOtherFieldBytes(t *testing.T) {
@@ -16,8 +17,8 @@ func TestEditsPreserveOtherFieldBytes(t *testing.T) {
 		"WithHeader":      WithHeader(c, "new", "v"),
 		"WithHeaderEntry": WithHeaderEntry(c, "new", mq.Table{{Key: "k", Value: "v"}}),
 		"WithoutCopies":   WithoutCopies(WithHeader(c, "CC", []any{"q"})),
-		"WithoutProperty": WithoutProperty(c, HasUserID),
-		"WithOverrides":   WithOverrides(c, Properties{Present: HasPriority, Priority: 3}),
+		"WithoutProperty": WithoutProperty(c, basic.HasUserID),
+		"WithOverrides":   WithOverrides(c, basic.Properties{Present: basic.HasPriority, Priority: 3}),
 	} {
 		p, err := Decode(edited)
 		if err != nil || p.ContentType != "t" || !bytes.Contains(edited.Properties(), []byte(nonCanonical)) || string(edited.Body()) != "body" {
@@ -27,15 +28,15 @@ func TestEditsPreserveOtherFieldBytes(t *testing.T) {
 }
 
 func TestEditedProperties(t *testing.T) {
-	withHeaders := func(headers ...mq.Field) Properties {
-		return Properties{Present: HasHeaders | HasUserID, Headers: headers, UserID: "me"}
+	withHeaders := func(headers ...mq.Field) basic.Properties {
+		return basic.Properties{Present: basic.HasHeaders | basic.HasUserID, Headers: headers, UserID: "me"}
 	}
-	message := func(p Properties) mq.Content { return Encode("x", "k", p, []byte("body")) }
+	message := func(p basic.Properties) mq.Content { return Encode("x", "k", p, []byte("body")) }
 	field := func(key string, value any) mq.Field { return mq.Field{Key: key, Value: value} }
-	noHeaders, entry := message(Properties{Present: HasUserID, UserID: "me"}), mq.Table{field("k", "v")}
+	noHeaders, entry := message(basic.Properties{Present: basic.HasUserID, UserID: "me"}), mq.Table{field("k", "v")}
 	for name, x := range map[string]struct {
 		got  mq.Content
-		want Properties
+		want basic.Properties
 	}{
 		"first header":       {WithHeader(noHeaders, "a", "1"), withHeaders(field("a", "1"))},
 		"replaced header":    {WithHeader(message(withHeaders(field("a", "0"), field("b", "2"))), "a", "1"), withHeaders(field("b", "2"), field("a", "1"))},
@@ -43,9 +44,9 @@ func TestEditedProperties(t *testing.T) {
 		"second entry":       {WithHeaderEntry(message(withHeaders(field("a", []any{"old"}))), "a", entry), withHeaders(field("a", []any{entry, "old"}))},
 		"not an array":       {WithHeaderEntry(message(withHeaders(field("a", "old"))), "a", entry), withHeaders(field("a", []any{entry, "old"}))},
 		"CC and BCC removed": {WithoutCopies(message(withHeaders(field("CC", []any{"q"}), field("BCC", []any{"r"})))), withHeaders(field("x-original-cc", []any{"q"}))},
-		"user-id removed":    {WithoutProperty(noHeaders, HasUserID), Properties{}},
-		"overrides": {WithOverrides(noHeaders, Properties{Present: HasUserID | HasType, UserID: "you", Type: "t"}),
-			Properties{Present: HasUserID | HasType, UserID: "you", Type: "t"}},
+		"user-id removed":    {WithoutProperty(noHeaders, basic.HasUserID), basic.Properties{}},
+		"overrides": {WithOverrides(noHeaders, basic.Properties{Present: basic.HasUserID | basic.HasType, UserID: "you", Type: "t"}),
+			basic.Properties{Present: basic.HasUserID | basic.HasType, UserID: "you", Type: "t"}},
 	} {
 		if got, err := Decode(x.got); err != nil || !reflect.DeepEqual(got, x.want) {
 			t.Errorf("%s: got %+v, %v; want %+v", name, got, err, x.want)

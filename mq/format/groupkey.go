@@ -3,6 +3,7 @@ package format
 import (
 	"warren/mq"
 	"warren/mq/amqp10"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
 )
 
@@ -15,6 +16,6 @@ func GroupKey(c mq.Content, header string, scratch *[]byte) (key []byte, ok bool
 		key = h.GroupKey(header, scratch)
 		return key, len(key) > 0
 	}
-	key = fieldtable.Text(peek(c, HasHeaders), header, scratch)
+	key = fieldtable.Text(peek(c, basic.HasHeaders), header, scratch)
 	return key, len(key) > 0
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"warren/mq"
+	"warren/mq/basic"
 )
 
 func TestGroupKeyIgnoresTheType(t *testing.T) {
@@ -18,7 +19,7 @@ func TestGroupKeyIgnoresTheType(t *testing.T) {
 		"t\x01t\x00": {[]any{true, false}},
 	} {
 		for _, v := range values {
-			c := Encode("", "q", Properties{Present: HasHeaders, Headers: mq.Table{{Key: "other", Value: mq.Table{{Key: "k", Value: "x"}}}, {Key: "k", Value: v}}}, nil)
+			c := Encode("", "q", basic.Properties{Present: basic.HasHeaders, Headers: mq.Table{{Key: "other", Value: mq.Table{{Key: "k", Value: "x"}}}, {Key: "k", Value: v}}}, nil)
 			scratch := make([]byte, 0, 32)
 			if key, ok := GroupKey(c, "k", &scratch); string(key) != want || ok != (want != "") {
 				t.Errorf("GroupKey of %T %v = %q, %v, want %q", v, v, key, ok, want)
@@ -31,7 +32,7 @@ func TestGroupKeyIgnoresTheType(t *testing.T) {
 			}
 		}
 	}
-	if key, ok := GroupKey(Encode("", "q", Properties{}, nil), "k", new([]byte)); ok {
+	if key, ok := GroupKey(Encode("", "q", basic.Properties{}, nil), "k", new([]byte)); ok {
 		t.Errorf("GroupKey without headers = %q", key)
 	}
 }

@@ -18,7 +18,7 @@ func WithStreamOffset(c mq.Content, offset uint64) mq.Content {
 	if IsAMQP10(c) {
 		return amqp10.WithStreamOffset(c, offset)
 	}
-	if table := peek(c, HasHeaders); bytes.Contains(table, []byte(mq.StreamOffsetHeader)) || bytes.Contains(table, []byte(bccHeader)) {
+	if table := peek(c, basic.HasHeaders); bytes.Contains(table, []byte(mq.StreamOffsetHeader)) || bytes.Contains(table, []byte(bccHeader)) {
 		c = editHeaders(c, nil, mq.StreamOffsetHeader, bccHeader)
 	}
 	var field [len(offsetField) + 8]byte

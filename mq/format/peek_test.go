@@ -11,28 +11,28 @@ import (
 )
 
 func TestPeekEachProperty(t *testing.T) {
-	allProperties := Properties{
+	allProperties := basic.Properties{
 		Present: 0xfffc, ContentType: "ct", ContentEncoding: "ce", Headers: sampleTable, DeliveryMode: 2, Priority: 9,
 		CorrelationID: "ci", ReplyTo: "rt", Expiration: "100", MessageID: "mi",
 		Timestamp: time.Unix(5, 0).UTC(), Type: "ty", UserID: "ui", AppID: "ai",
 	}
-	want := map[Property]string{
-		HasContentType: "ct", HasContentEncoding: "ce", HasHeaders: string(fieldtable.Append(nil, sampleTable)), HasDeliveryMode: "\x02",
-		HasPriority: "\x09", HasCorrelationID: "ci", HasReplyTo: "rt", HasExpiration: "100", HasMessageID: "mi",
-		HasTimestamp: "\x00\x00\x00\x00\x00\x00\x00\x05", HasType: "ty", HasUserID: "ui", HasAppID: "ai",
+	want := map[basic.Property]string{
+		basic.HasContentType: "ct", basic.HasContentEncoding: "ce", basic.HasHeaders: string(fieldtable.Append(nil, sampleTable)), basic.HasDeliveryMode: "\x02",
+		basic.HasPriority: "\x09", basic.HasCorrelationID: "ci", basic.HasReplyTo: "rt", basic.HasExpiration: "100", basic.HasMessageID: "mi",
+		basic.HasTimestamp: "\x00\x00\x00\x00\x00\x00\x00\x05", basic.HasType: "ty", basic.HasUserID: "ui", basic.HasAppID: "ai",
 	}
 	for flag, text := range want {
-		if got := basic.Peek(AppendProperties(nil, allProperties), flag); string(got) != text {
+		if got := basic.Peek(basic.Append(nil, allProperties), flag); string(got) != text {
 			t.Errorf("%04x: got %q, want %q", flag, got, text)
 		}
 		withoutFlag := allProperties
 		withoutFlag.Present &^= flag
-		if got := basic.Peek(AppendProperties(nil, withoutFlag), flag); got != nil {
+		if got := basic.Peek(basic.Append(nil, withoutFlag), flag); got != nil {
 			t.Errorf("%04x: got %q for an absent property, want nil", flag, got)
 		}
 		onlyFlag := allProperties
 		onlyFlag.Present = flag
-		b := AppendProperties(nil, onlyFlag)
+		b := basic.Append(nil, onlyFlag)
 		if got := basic.Peek(b, flag); string(got) != text {
 			t.Errorf("%04x alone: got %q, want %q", flag, got, text)
 		}
@@ -53,11 +53,11 @@ func TestWithoutHeaderPreservesOtherBytes(t *testing.T) {
 		{headers("CC", "bcc"), headers("CC", "bcc")},
 		{nil, nil},
 	} {
-		p := Properties{Present: HasContentType | HasHeaders | HasAppID, ContentType: "t", Headers: c.input, AppID: "me"}
-		b := AppendProperties(nil, p)
+		p := basic.Properties{Present: basic.HasContentType | basic.HasHeaders | basic.HasAppID, ContentType: "t", Headers: c.input, AppID: "me"}
+		b := basic.Append(nil, p)
 		original := bytes.Clone(b)
 		p.Headers = c.want
-		if got, want := basic.WithoutHeader(b, "BCC"), AppendProperties(nil, p); !bytes.Equal(got, want) {
+		if got, want := basic.WithoutHeader(b, "BCC"), basic.Append(nil, p); !bytes.Equal(got, want) {
 			t.Errorf("%v: got %x, want %x", c.input, got, want)
 		}
 		if !bytes.Equal(b, original) {

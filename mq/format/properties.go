@@ -28,10 +28,10 @@ func convert(c mq.Content) []byte {
 func PropertiesBytes(c mq.Content) int { return len(c.Properties()) }
 
 // peek returns the bytes of one property, as basic.Peek does.
-func peek(c mq.Content, want Property) []byte { return basic.Peek(Properties091(c), want) }
+func peek(c mq.Content, want basic.Property) []byte { return basic.Peek(Properties091(c), want) }
 
 // Decode returns all properties of a message.
-func Decode(c mq.Content) (Properties, error) {
+func Decode(c mq.Content) (basic.Properties, error) {
 	if IsAMQP10(c) {
 		h := amqp10.ReadHead(c)
 		return h.Convert(), nil
@@ -41,9 +41,9 @@ func Decode(c mq.Content) (Properties, error) {
 
 // Encode returns a new message with a copy of body. Both names must be short strings. Longer text properties
 // and header names are truncated to that length.
-func Encode(exchange, key string, p Properties, body []byte) mq.Content {
+func Encode(exchange, key string, p basic.Properties, body []byte) mq.Content {
 	var scratch [1024]byte // most properties fit, and so need no allocation
-	return append(mq.NewContent(exchange, key, AppendProperties(scratch[:0], p), len(body)), body...)
+	return append(mq.NewContent(exchange, key, basic.Append(scratch[:0], p), len(body)), body...)
 }
 
 // withProperties returns a copy of a message with its properties replaced.

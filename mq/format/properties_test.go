@@ -10,11 +10,12 @@ import (
 	"time"
 
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
 )
 
 func TestPropertiesEncoding(t *testing.T) {
-	allProperties := Properties{
+	allProperties := basic.Properties{
 		Present:     0xfffc,
 		ContentType: "ct", ContentEncoding: "ce", Headers: sampleTable, DeliveryMode: 2, Priority: 9,
 		CorrelationID: "ci", ReplyTo: "rt", Expiration: "100", MessageID: "mi",
@@ -22,38 +23,38 @@ func TestPropertiesEncoding(t *testing.T) {
 	}
 	allProperties.SetClusterID("cl")
 	for name, c := range map[string]struct {
-		p     Properties
+		p     basic.Properties
 		bytes string
 	}{
-		"none": {Properties{}, "0000"},
+		"none": {basic.Properties{}, "0000"},
 		"all": {allProperties, "fffc 026374 026365 0000000e 036b6579 53 00000005 76616c7565 02 09" +
 			"026369 027274 03313030 026d69 000000006553f100 027479 027569 026169 02636c"},
-		"persistent":            {Properties{Present: HasDeliveryMode, DeliveryMode: 2}, "1000 02"},
-		"present but empty":     {Properties{Present: HasType | HasHeaders}, "2020 00000000 00"},
-		"first and last":        {Properties{Present: HasContentType | HasAppID, ContentType: "a", AppID: "b"}, "8008 0161 0162"},
-		"text that is not utf8": {Properties{Present: HasMessageID, MessageID: "\xc3\x28"}, "0080 02c328"},
+		"persistent":            {basic.Properties{Present: basic.HasDeliveryMode, DeliveryMode: 2}, "1000 02"},
+		"present but empty":     {basic.Properties{Present: basic.HasType | basic.HasHeaders}, "2020 00000000 00"},
+		"first and last":        {basic.Properties{Present: basic.HasContentType | basic.HasAppID, ContentType: "a", AppID: "b"}, "8008 0161 0162"},
+		"text that is not utf8": {basic.Properties{Present: basic.HasMessageID, MessageID: "\xc3\x28"}, "0080 02c328"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := unhex(t, c.bytes)
-			if got := AppendProperties(nil, c.p); !bytes.Equal(got, b) {
+			if got := basic.Append(nil, c.p); !bytes.Equal(got, b) {
 				t.Errorf("encoded %x, want %x", got, b)
 			}
-			got, err := ParseProperties(b)
+			got, err := basic.Parse(b)
 			if err != nil || !reflect.DeepEqual(got, c.p) {
 				t.Errorf("decoded %+v, %v", got, err)
 			}
-			mode, priority, expiration, headers, userID, err := PeekProperties(b)
+			mode, priority, expiration, headers, userID, err := basic.PeekPublish(b)
 			if err != nil || mode != c.p.DeliveryMode || priority != c.p.Priority ||
 				string(expiration) != c.p.Expiration || string(userID) != c.p.UserID {
 				t.Errorf("PeekProperties: mode = %d, priority = %d, expiration = %q, user ID = %q, err = %v", mode, priority, expiration, userID, err)
 			}
-			if c.p.Has(HasHeaders) != (headers != nil) || headers != nil && !bytes.Equal(headers, fieldtable.Append(nil, c.p.Headers)) {
+			if c.p.Has(basic.HasHeaders) != (headers != nil) || headers != nil && !bytes.Equal(headers, fieldtable.Append(nil, c.p.Headers)) {
 				t.Errorf("PeekProperties returned the wrong headers: %x", headers)
 			}
 			for n := range b {
-				_, err := ParseProperties(b[:n:n])
+				_, err := basic.Parse(b[:n:n])
 				checkError(t, err, mq.SyntaxError, "content properties")
-				_, _, _, _, _, err = PeekProperties(b[:n:n])
+				_, _, _, _, _, err = basic.PeekPublish(b[:n:n])
 				checkError(t, err, mq.SyntaxError, "content properties")
 			}
 		})
@@ -72,9 +73,9 @@ func TestMalformedProperties(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := unhex(t, c.bytes)
-			_, err := ParseProperties(b)
+			_, err := basic.Parse(b)
 			checkError(t, err, mq.SyntaxError, c.text)
-			_, _, _, _, _, err = PeekProperties(b)
+			_, _, _, _, _, err = basic.PeekPublish(b)
 			checkError(t, err, mq.SyntaxError, c.text)
 		})
 	}

@@ -21,7 +21,7 @@ func Headers(c mq.Content) mq.Table {
 		p, _ := Decode(c)
 		return p.Headers
 	}
-	raw := peek(c, HasHeaders)
+	raw := peek(c, basic.HasHeaders)
 	if raw == nil {
 		return nil
 	}
@@ -37,14 +37,14 @@ func UserID(c mq.Content) []byte {
 		h := amqp10.ReadHead(c)
 		return h.UserID()
 	}
-	return basic.Peek(b, HasUserID)
+	return basic.Peek(b, basic.HasUserID)
 }
 
 // MessageID returns the message-id property, or nil if it is absent. It may alias c.
-func MessageID(c mq.Content) []byte { return peek(c, HasMessageID) }
+func MessageID(c mq.Content) []byte { return peek(c, basic.HasMessageID) }
 
 // CorrelationID returns the correlation-id property, or nil if it is absent. It may alias c.
-func CorrelationID(c mq.Content) []byte { return peek(c, HasCorrelationID) }
+func CorrelationID(c mq.Content) []byte { return peek(c, basic.HasCorrelationID) }
 
 // HasPriorityProperty reports whether a message has the priority property.
 func HasPriorityProperty(c mq.Content) bool {
@@ -52,12 +52,12 @@ func HasPriorityProperty(c mq.Content) bool {
 	if amqp10.IsHead(b) {
 		return amqp10.ReadHead(c).HasPriority
 	}
-	return basic.Has(b, HasPriority)
+	return basic.Has(b, basic.HasPriority)
 }
 
 // Timestamp returns the timestamp property, in seconds since 1970.
 func Timestamp(c mq.Content) (seconds int64, ok bool) {
-	b := peek(c, HasTimestamp)
+	b := peek(c, basic.HasTimestamp)
 	if b == nil {
 		return 0, false
 	}
@@ -69,7 +69,7 @@ func TTL(c mq.Content) int64 {
 	if IsAMQP10(c) {
 		return amqp10.ReadHead(c).TTLMs
 	}
-	if b := peek(c, HasExpiration); b != nil {
+	if b := peek(c, basic.HasExpiration); b != nil {
 		if ms, err := strconv.ParseInt(string(b), 10, 64); err == nil && ms >= 0 {
 			return ms
 		}

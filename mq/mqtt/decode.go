@@ -8,6 +8,7 @@ import (
 
 	"warren/mq"
 	"warren/mq/amqp10"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -86,11 +87,11 @@ func Decode(c mq.Content) Message {
 }
 
 // readPayloadType sets the payload format and the content type.
-func (m *Message) readPayloadType(p *format.Properties, fields mq.Table) {
+func (m *Message) readPayloadType(p *basic.Properties, fields mq.Table) {
 	if indicator, ok := fields.Int(fieldPayloadFormat); ok {
 		m.HasPayloadFormat, m.PayloadFormat = true, uint8(indicator&1)
 	}
-	contentType, ok := p.ContentType, p.Has(format.HasContentType)
+	contentType, ok := p.ContentType, p.Has(basic.HasContentType)
 	if p.Type == encodedType {
 		contentType, ok = encodedContentType, true
 	} else if !ok {
@@ -102,7 +103,7 @@ func (m *Message) readPayloadType(p *format.Properties, fields mq.Table) {
 }
 
 // readRequest sets the response topic and the correlation data.
-func (m *Message) readRequest(exchange string, p *format.Properties, fields mq.Table) {
+func (m *Message) readRequest(exchange string, p *basic.Properties, fields mq.Table) {
 	key, ok := p.Headers.String(responseTopicHeader)
 	if !ok && p.ReplyTo != "" {
 		key, ok = amqp10.KeyOfAddress(p.ReplyTo, exchange)
@@ -112,7 +113,7 @@ func (m *Message) readRequest(exchange string, p *format.Properties, fields mq.T
 			m.ResponseTopic = topic
 		}
 	}
-	if p.Has(format.HasCorrelationID) {
+	if p.Has(basic.HasCorrelationID) {
 		m.CorrelationData = []byte(p.CorrelationID)
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"warren/mq"
 	"warren/mq/amqp10"
 	"warren/mq/amqp10/codec"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -59,7 +60,7 @@ func TestMessageSurvivesStorage(t *testing.T) {
 func TestPlainMessageHasNoHeaders(t *testing.T) {
 	m := Message{Topic: "a/b", QoS: 1, Payload: []byte("p")}
 	c := m.Encode("x")
-	if p, _ := format.Decode(c); p.Present != format.HasDeliveryMode || p.DeliveryMode != 2 || string(c.RoutingKey()) != "a.b" {
+	if p, _ := format.Decode(c); p.Present != basic.HasDeliveryMode || p.DeliveryMode != 2 || string(c.RoutingKey()) != "a.b" {
 		t.Errorf("got %+v with the key %q", p, c.RoutingKey())
 	}
 	scratch := make([]byte, 0, 8)
@@ -91,8 +92,8 @@ func TestHeaderDoesNotOutliveWhatItRefines(t *testing.T) {
 }
 
 func TestDecodeAMQP091(t *testing.T) {
-	got := Decode(format.Encode("x", "a.b", format.Properties{
-		Present: format.HasHeaders | format.HasExpiration | format.HasCorrelationID, Expiration: "1500", CorrelationID: "id",
+	got := Decode(format.Encode("x", "a.b", basic.Properties{
+		Present: basic.HasHeaders | basic.HasExpiration | basic.HasCorrelationID, Expiration: "1500", CorrelationID: "id",
 		Headers: mq.Table{
 			{Key: responseTopicHeader, Value: "r.s"}, {Key: "n", Value: int32(3)}, {Key: "void"}, {Key: "flag", Value: true},
 			{Key: "table", Value: mq.Table{}}, {Key: "binary", Value: "\xff"}, {Key: "long", Value: strings.Repeat("a", 1<<16)},

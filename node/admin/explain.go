@@ -6,6 +6,7 @@ import (
 	"warren/broker/topology"
 	"warren/management/api"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 	"warren/node/peers"
 )
@@ -24,7 +25,7 @@ func (e Explainer) Path(vhost, exchange, key string, headers mq.Table) (path []a
 	if len(exchange) > 255 || len(key) > 255 {
 		return nil, false, mq.Errorf(mq.PreconditionFailed, "exchange names and routing keys are limited to 255 bytes")
 	}
-	steps, more, err := e.Broker.Path(vhost, format.Encode(exchange, key, format.Properties{Present: format.HasHeaders, Headers: headers}, nil))
+	steps, more, err := e.Broker.Path(vhost, format.Encode(exchange, key, basic.Properties{Present: basic.HasHeaders, Headers: headers}, nil))
 	for _, s := range steps {
 		out := api.Step{Exchange: s.From.Name, Type: s.From.Type, Why: string(s.Why), Destination: s.To}
 		switch {

@@ -12,6 +12,7 @@ import (
 	"warren/management/api"
 	"warren/management/command"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -61,7 +62,7 @@ func routeDeadLetter(router *route.Router, v *meta.View, q *meta.Queue) command.
 		return command.RouteUnknown
 	}
 
-	result, byKey, err := router.Route(v, x, format.Encode(name, key, format.Properties{}, nil), [][]byte{[]byte(key)})
+	result, byKey, err := router.Route(v, x, format.Encode(name, key, basic.Properties{}, nil), [][]byte{[]byte(key)})
 	hasOtherQueue := func(t route.Target) bool { return !slices.Equal(t.Queues, []mq.QueueID{q.ID}) }
 	switch {
 	case err != nil || !byKey:

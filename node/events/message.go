@@ -12,6 +12,7 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/safetext"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
 )
@@ -37,8 +38,8 @@ func encode(key string, h headers, now time.Time) mq.Content {
 		table = append(table, mq.Field{Key: name, Value: redact(h[name])})
 	}
 	for truncated := false; ; truncated = true {
-		event := format.Encode(meta.EventExchange, key, format.Properties{
-			Present: format.HasHeaders | format.HasDeliveryMode | format.HasTimestamp, Headers: table, DeliveryMode: deliveryModePersistent, Timestamp: now,
+		event := format.Encode(meta.EventExchange, key, basic.Properties{
+			Present: basic.HasHeaders | basic.HasDeliveryMode | basic.HasTimestamp, Headers: table, DeliveryMode: deliveryModePersistent, Timestamp: now,
 		}, nil)
 		if len(event) <= eventBytesMax {
 			return event

@@ -13,6 +13,7 @@ import (
 	"warren/management/diagnosis"
 	"warren/management/timeline"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -26,7 +27,7 @@ func (r *Recorder) miss(user, action, exchange string) {
 }
 
 func (r *Recorder) refuseMessage(user, exchange, id string) {
-	r.NoteRefusedMessage("/", user, mq.NotFound, format.Encode(exchange, "", format.Properties{Present: format.HasMessageID, MessageID: id}, nil))
+	r.NoteRefusedMessage("/", user, mq.NotFound, format.Encode(exchange, "", basic.Properties{Present: basic.HasMessageID, MessageID: id}, nil))
 }
 
 // A client that keeps retrying must not evict the refusals of other clients.

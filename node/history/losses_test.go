@@ -10,13 +10,14 @@ import (
 	"warren/management/diagnosis"
 	"warren/management/timeline"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
 func TestHarmfulAndNewLossesPrecedeThousandsOfHarmlessOnes(t *testing.T) {
 	r := openRecorder(t.TempDir(), 1<<30)
 	lose := func(queue string, why mq.Removal) {
-		c := format.Encode("", queue, format.Properties{Present: format.HasMessageID, MessageID: queue}, nil)
+		c := format.Encode("", queue, basic.Properties{Present: basic.HasMessageID, MessageID: queue}, nil)
 		r.Losses.AddMessage(loss.Subject{VHost: "/", Name: queue, Reason: why.String()}, c)
 	}
 
@@ -64,7 +65,7 @@ func TestRejectionsAreNotJudgedWithoutTheQueuesCounts(t *testing.T) {
 		r := openRecorder(t.TempDir(), 1<<30)
 		r.cfg.Usage = func(string, string) Usage { return Usage{IsKnown: isKnown} }
 		for range failuresMin {
-			r.Losses.AddMessage(loss.Subject{VHost: "/", Name: "jobs", Reason: mq.Discarded.String()}, format.Encode("", "jobs", format.Properties{}, nil))
+			r.Losses.AddMessage(loss.Subject{VHost: "/", Name: "jobs", Reason: mq.Discarded.String()}, format.Encode("", "jobs", basic.Properties{}, nil))
 		}
 		r.flush(context.Background())
 

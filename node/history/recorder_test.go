@@ -16,6 +16,7 @@ import (
 	"warren/internal/simtime"
 	"warren/internal/wallclock"
 	"warren/management/timeline"
+	"warren/mq/basic"
 	"warren/mq/format"
 	"warren/node/peers"
 	"warren/storage/vfs"
@@ -46,7 +47,7 @@ func openRecorder(dir string, headroom uint64) *Recorder {
 }
 
 func (r *Recorder) expire(queue, id string, n int) {
-	c := format.Encode("", queue, format.Properties{Present: format.HasMessageID, MessageID: id}, nil)
+	c := format.Encode("", queue, basic.Properties{Present: basic.HasMessageID, MessageID: id}, nil)
 	for range n {
 		r.Losses.AddMessage(loss.Subject{VHost: "/", Name: queue, Reason: "expired"}, c)
 	}

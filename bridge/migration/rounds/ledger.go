@@ -8,6 +8,7 @@ import (
 
 	"warren/amqp/client"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -125,7 +126,7 @@ func (l *ledger) messagesOf(m manifest) []mq.Content {
 	const transient, persistent = 1, 2
 	body := m.encode()
 	message := func(mode uint8, headers mq.Table) mq.Content {
-		return format.Encode("", l.name, format.Properties{Present: format.HasDeliveryMode | format.HasHeaders, DeliveryMode: mode, Headers: headers}, body)
+		return format.Encode("", l.name, basic.Properties{Present: basic.HasDeliveryMode | basic.HasHeaders, DeliveryMode: mode, Headers: headers}, body)
 	}
 	if l.Extended() {
 		return []mq.Content{message(persistent, nil)}

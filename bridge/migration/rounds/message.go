@@ -9,6 +9,7 @@ import (
 
 	"warren/amqp/client"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -54,7 +55,7 @@ func newMessage(d client.Delivery) *message {
 	// Normalize the headers so that a redelivery has the same hash. When RabbitMQ adds a header, it sorts the
 	// table, or creates it if there was none.
 	slices.SortStableFunc(p.Headers, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
-	p.Present |= format.HasHeaders
+	p.Present |= basic.HasHeaders
 	hash := sha256.New()
 	hash.Write(format.Encode(string(d.Content.Exchange()), string(d.Content.RoutingKey()), p, nil))
 	hash.Write(d.Content.Body())

@@ -8,6 +8,7 @@ import (
 
 	"warren/amqp/client"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -143,7 +144,7 @@ func (s *session) publishToRemote(ctx context.Context, sending []*message) (err 
 		content := format.WithAddress(m.content, s.Exchange, string(m.content.RoutingKey()))
 		content = format.WithHeader(content, "BCC", []any{receiptKey})
 		if id := format.UserID(content); id != nil && !s.AllowsUserID(string(id)) {
-			content = format.WithoutProperty(content, format.HasUserID)
+			content = format.WithoutProperty(content, basic.HasUserID)
 		}
 		if m.seq, err = s.ledger.Publish(ctx, client.Publishing{Content: content, Spooled: m.lease.Spooled()}); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 
 	"warren/internal/simtime"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -175,8 +176,8 @@ func TestRoundFitsByteLimitWithProperties(t *testing.T) {
 		const limit, size = 1000, 300
 		sim := newModel()
 		for range 9 {
-			sim.enqueue(&sim.warren, format.Encode("", "", format.Properties{
-				Present: format.HasHeaders, Headers: mq.Table{{Key: "trace", Value: strings.Repeat("x", size)}},
+			sim.enqueue(&sim.warren, format.Encode("", "", basic.Properties{
+				Present: basic.HasHeaders, Headers: mq.Table{{Key: "trace", Value: strings.Repeat("x", size)}},
 			}, []byte("a")))
 		}
 		moved := 0
@@ -213,7 +214,7 @@ func TestUnknownLimitsBlockSending(t *testing.T) {
 		sim.onStep = func() {
 			if since := time.Since(start); !queued && since > 2*rulesMaxAge {
 				queued = true
-				sim.enqueue(&sim.warren, format.Encode("", "", format.Properties{}, []byte("a")))
+				sim.enqueue(&sim.warren, format.Encode("", "", basic.Properties{}, []byte("a")))
 			} else if since < outage && len(sim.rabbit.ready) > 0 {
 				t.Fatalf("a message moved at %v, while the limits were unknown", since)
 			}

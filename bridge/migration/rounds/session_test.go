@@ -9,6 +9,7 @@ import (
 	"warren/internal/longtest"
 	"warren/internal/simtime"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -17,7 +18,7 @@ import (
 const sampleBodies = "aaaaaaaaaabaab"
 
 func newContent(body string) mq.Content {
-	return format.Encode("events", "key", format.Properties{}, []byte(body))
+	return format.Encode("events", "key", basic.Properties{}, []byte(body))
 }
 
 // newFilledModel returns a model whose source queue holds sampleBodies, all marked as redelivered.
@@ -189,7 +190,7 @@ func TestOutwardKeepsRoutingKeyAndFiltersUserID(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		sim := newModel()
 		for _, id := range []string{"link", "other"} {
-			sim.enqueue(&sim.warren, format.Encode("events", "key", format.Properties{Present: format.HasUserID, UserID: id}, nil))
+			sim.enqueue(&sim.warren, format.Encode("events", "key", basic.Properties{Present: basic.HasUserID, UserID: id}, nil))
 		}
 		sim.moveAll(t, Outward)
 		first, second := sim.rabbit.ready[0].content, sim.rabbit.ready[1].content
@@ -309,7 +310,7 @@ func TestStaleEntriesDoNotDisplaceOpenRound(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		sim := newFilledModel(Outward)
 		stale := manifest{header: header{Direction: Outward}, unacked: make([]entry, recoveredMax)}
-		sim.enqueue(&sim.ledger, format.Encode("", ledgerName, format.Properties{}, stale.encode()))
+		sim.enqueue(&sim.ledger, format.Encode("", ledgerName, basic.Properties{}, stale.encode()))
 		sim.onStep = func() {
 			if sim.faults == nil && len(sim.rabbit.ready) > 0 {
 				sim.faults = map[int]faultKind{sim.steps: lostFrame}
@@ -349,7 +350,7 @@ func TestLevel11ManifestTrusted(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		sim := newFilledModel(Outward)
 		old := manifest{header: header{Direction: Outward, WrittenMs: time.Now().UnixMilli()}, sending: []entry{{ID: [16]byte{7: 1}}}}
-		sim.enqueue(&sim.ledger, format.Encode("", ledgerName, format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}, old.encode()))
+		sim.enqueue(&sim.ledger, format.Encode("", ledgerName, basic.Properties{Present: basic.HasDeliveryMode, DeliveryMode: 2}, old.encode()))
 		sim.enqueue(&sim.ledger, newContent("a"))
 		sim.enqueue(&sim.rabbit, newContent("a"))
 		sim.moveAll(t, Outward)

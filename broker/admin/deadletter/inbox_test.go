@@ -15,6 +15,7 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/simtime"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -56,7 +57,7 @@ func (l *fakeQueues) addDeadLetters(queue, origin, reason string, n int) {
 	for range n {
 		l.lastSeq++
 		death[2].Value = time.Unix(int64(l.lastSeq), 0)
-		c := format.Encode("", "k", format.Properties{Present: format.HasHeaders, Headers: mq.Table{{Key: "x-death", Value: []any{death}}}}, nil)
+		c := format.Encode("", "k", basic.Properties{Present: basic.HasHeaders, Headers: mq.Table{{Key: "x-death", Value: []any{death}}}}, nil)
 		l.messages[queue] = append(l.messages[queue], browse.Message{Seq: l.lastSeq, DeadLetter: true, Content: c})
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/testwait"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // countingSink is a Confirmer and Sink that does not allocate.
@@ -83,7 +83,7 @@ func TestCopiedPublishBufferNotRetained(t *testing.T) {
 	s.MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	s.MustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 	publishAndReportCopied := func(body string, headers mq.Table) bool {
-		properties := format.AppendProperties(nil, format.Properties{Present: format.HasHeaders, Headers: headers})
+		properties := basic.Append(nil, basic.Properties{Present: basic.HasHeaders, Headers: headers})
 		p := mq.Publish{Content: append(mq.NewContent("", "q", properties, len(body)), body...), ExpirationMs: -1}
 		if o, err := s.Publish(t.Context(), &p); err != nil || o != mq.Pending {
 			t.Fatalf("publish: %v, %v", o, err)

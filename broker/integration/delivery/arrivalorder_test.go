@@ -9,6 +9,7 @@ import (
 
 	"warren/broker/brokertest"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -16,7 +17,7 @@ import (
 func publishInOneBatch(t *testing.T, s *brokertest.Client, priorities ...uint8) {
 	t.Helper()
 	for _, p := range priorities {
-		content := format.Encode("", "q", format.Properties{Present: format.HasPriority, Priority: p}, []byte(strconv.Itoa(int(p))))
+		content := format.Encode("", "q", basic.Properties{Present: basic.HasPriority, Priority: p}, []byte(strconv.Itoa(int(p))))
 		if _, err := s.Publish(t.Context(), &mq.Publish{Content: content, Priority: p, ExpirationMs: -1}); err != nil {
 			t.Fatal(err)
 		}

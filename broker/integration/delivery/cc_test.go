@@ -9,6 +9,7 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/testwait"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -81,13 +82,13 @@ func TestCCDoesNotFanOutSingleQueueExchanges(t *testing.T) {
 func TestReturnedMessageOmitsBCC(t *testing.T) {
 	h := brokertest.NewCluster(t, 1, 1)
 	s := h.Nodes[0].Connect(t)
-	properties := format.AppendProperties(nil, brokertest.WithHeaders("BCC", brokertest.KeyList("nobody"), "a", "b"))
+	properties := basic.Append(nil, brokertest.WithHeaders("BCC", brokertest.KeyList("nobody"), "a", "b"))
 	p := &mq.Publish{Content: mq.NewContent("", "nowhere", properties, 0), Mandatory: true, ExpirationMs: -1}
 	o, err := s.Publish(t.Context(), p)
 	if err != nil || o != mq.Unroutable {
 		t.Fatal(o, err)
 	}
-	if want := format.AppendProperties(nil, brokertest.WithHeaders("a", "b")); string(p.Content.Properties()) != string(want) {
+	if want := basic.Append(nil, brokertest.WithHeaders("a", "b")); string(p.Content.Properties()) != string(want) {
 		t.Errorf("properties = %q, want them without BCC", p.Content.Properties())
 	}
 }
@@ -161,13 +162,13 @@ func TestPublishCheckOrder(t *testing.T) {
 	h.Nodes[0].Connect(t).MustChange(t, mq.ExchangeDeclare{Name: "closed", Type: "fanout"})
 	expirationFault := mq.Errorf(mq.PreconditionFailed, "the fault")
 	invalidProperties := brokertest.WithHeaders("CC", "no array")
-	invalidProperties.Present |= format.HasUserID
+	invalidProperties.Present |= basic.HasUserID
 	invalidProperties.UserID = "alice"
-	alice := format.Properties{Present: format.HasUserID, UserID: "alice"}
+	alice := basic.Properties{Present: basic.HasUserID, UserID: "alice"}
 	for _, c := range []struct {
 		s        *brokertest.Client
 		exchange string
-		p        format.Properties
+		p        basic.Properties
 		fault    *mq.Error
 		want     string // "" for none
 	}{
@@ -179,11 +180,11 @@ func TestPublishCheckOrder(t *testing.T) {
 		{bob, "may", invalidProperties, expirationFault, "PRECONDITION_FAILED - the fault"},
 		{bob, "may", invalidProperties, nil, `PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,"CC",longstr}`},
 		{bob, "may", alice, nil, "PRECONDITION_FAILED - user_id property set to 'alice' but authenticated user was 'bob'"},
-		{bob, "may", format.Properties{Present: format.HasUserID, UserID: "bob"}, nil, ""},
-		{bob, "may", format.Properties{Present: format.HasUserID}, nil, "PRECONDITION_FAILED - user_id property set to '' but authenticated user was 'bob'"},
+		{bob, "may", basic.Properties{Present: basic.HasUserID, UserID: "bob"}, nil, ""},
+		{bob, "may", basic.Properties{Present: basic.HasUserID}, nil, "PRECONDITION_FAILED - user_id property set to '' but authenticated user was 'bob'"},
 		{carol, "may", alice, nil, ""},
 	} {
-		m := &mq.Publish{Content: mq.NewContent(c.exchange, "k", format.AppendProperties(nil, c.p), 0), ExpirationMs: -1, Fault: c.fault}
+		m := &mq.Publish{Content: mq.NewContent(c.exchange, "k", basic.Append(nil, c.p), 0), ExpirationMs: -1, Fault: c.fault}
 		for range 2 { // with and without a cached route
 			_, err := c.s.Publish(t.Context(), m)
 			for what, err := range map[string]error{"publish": err, "check": c.s.Check(t.Context(), m)} {

@@ -9,7 +9,7 @@ import (
 
 	"warren/broker/brokertest"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 func TestHashExchangeConsistentAcrossNodes(t *testing.T) {
@@ -52,16 +52,16 @@ func TestKeyIndependentRoutesNotCached(t *testing.T) {
 	for _, c := range []struct {
 		kind         string
 		args         mq.Table
-		propertiesOf func(i int) format.Properties
+		propertiesOf func(i int) basic.Properties
 	}{
-		{"x-random", nil, func(int) format.Properties { return format.Properties{} }},
-		{"x-local-random", nil, func(int) format.Properties { return format.Properties{} }},
-		{"x-consistent-hash", mq.Table{{Key: "hash-header", Value: "user"}}, func(i int) format.Properties { return brokertest.WithHeaders("user", int32(i)) }},
-		{"x-consistent-hash", mq.Table{{Key: "hash-property", Value: "correlation_id"}}, func(i int) format.Properties {
-			return format.Properties{Present: format.HasCorrelationID, CorrelationID: strconv.Itoa(i)}
+		{"x-random", nil, func(int) basic.Properties { return basic.Properties{} }},
+		{"x-local-random", nil, func(int) basic.Properties { return basic.Properties{} }},
+		{"x-consistent-hash", mq.Table{{Key: "hash-header", Value: "user"}}, func(i int) basic.Properties { return brokertest.WithHeaders("user", int32(i)) }},
+		{"x-consistent-hash", mq.Table{{Key: "hash-property", Value: "correlation_id"}}, func(i int) basic.Properties {
+			return basic.Properties{Present: basic.HasCorrelationID, CorrelationID: strconv.Itoa(i)}
 		}},
-		{"x-consistent-hash", mq.Table{{Key: "hash-property", Value: "timestamp"}}, func(i int) format.Properties {
-			return format.Properties{Present: format.HasTimestamp, Timestamp: time.Unix(int64(i), 0).UTC()}
+		{"x-consistent-hash", mq.Table{{Key: "hash-property", Value: "timestamp"}}, func(i int) basic.Properties {
+			return basic.Properties{Present: basic.HasTimestamp, Timestamp: time.Unix(int64(i), 0).UTC()}
 		}},
 	} {
 		t.Run(fmt.Sprint(c.kind, c.args), func(t *testing.T) {

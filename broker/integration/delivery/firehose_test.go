@@ -8,6 +8,7 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/testwait"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -39,7 +40,7 @@ func TestFirehoseTracesPublishAndDeliver(t *testing.T) {
 	earlyClient.PublishTo(t, "", "q", "before", -1)
 	earlyClient.MustGet(t, "q")
 	h.Administer(meta.TracingSet{VHost: "/", On: true})
-	properties := format.AppendProperties(nil, format.Properties{Present: format.HasDeliveryMode | format.HasCorrelationID, DeliveryMode: 2, CorrelationID: "c"})
+	properties := basic.Append(nil, basic.Properties{Present: basic.HasDeliveryMode | basic.HasCorrelationID, DeliveryMode: 2, CorrelationID: "c"})
 	message := &mq.Publish{Content: append(mq.NewContent("", "q", properties, 3), "one"...), ExpirationMs: -1}
 	if _, err := earlyClient.Publish(t.Context(), message); err != nil {
 		t.Fatal(err)

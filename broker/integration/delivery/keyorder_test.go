@@ -14,6 +14,7 @@ import (
 	"warren/broker/topology/arguments"
 	"warren/internal/budget"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 	"warren/mq/queuearg"
 )
@@ -36,7 +37,7 @@ func newKeyedQueue(t *testing.T, h *brokertest.Cluster, more ...any) *keyedQueue
 func (q *keyedQueue) send(words string) {
 	acks := brokertest.NewConfirms()
 	for i, body := range strings.Fields(words) {
-		p := format.Properties{Present: format.HasHeaders | format.HasPriority, Priority: uint8(i), Headers: brokertest.Args("k", strings.Trim(body[:1], "-"))}
+		p := basic.Properties{Present: basic.HasHeaders | basic.HasPriority, Priority: uint8(i), Headers: brokertest.Args("k", strings.Trim(body[:1], "-"))}
 		if _, err := q.Publish(q.t.Context(), &mq.Publish{Content: format.Encode("", "q", p, []byte(body)), ExpirationMs: -1, Confirm: acks, Tag: uint64(i + 1)}); err != nil {
 			q.t.Fatal(err)
 		}

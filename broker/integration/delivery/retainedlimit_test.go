@@ -9,6 +9,7 @@ import (
 	"warren/broker/brokertest"
 	"warren/broker/compacted/retained"
 	"warren/internal/budget"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -28,7 +29,7 @@ func TestNewRetainedTopicsAreRefusedWithoutMemory(t *testing.T) {
 			{"b", "", nil},
 			{"a", "in the freed memory", nil},
 		} {
-			content := format.Encode("", step.topic, format.Properties{}, []byte(step.payload))
+			content := format.Encode("", step.topic, basic.Properties{}, []byte(step.payload))
 			if err := h.Nodes[0].Retained.Set(t.Context(), "/", step.topic, content, 0); !errors.Is(err, step.want) {
 				t.Errorf("retaining %s=%q: %v, want %v", step.topic, step.payload, err, step.want)
 			}

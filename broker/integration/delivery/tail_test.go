@@ -11,6 +11,7 @@ import (
 	"warren/broker/route/tail"
 	"warren/internal/testwait"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -81,7 +82,7 @@ func TestExchangeTailShowsRoutingOutcome(t *testing.T) {
 		outer, inner, later := exchangeTail("outer"), exchangeTail("inner"), exchangeTail("later")
 		otherVHost := openTail(t, h, tail.Subject{VHost: "other", Exchange: "outer"})
 		queue := openTail(t, h, tail.Subject{Queue: h.Nodes[1].View().Queue("/", "q").ID})
-		delay := format.Properties{Present: format.HasHeaders, Headers: mq.Table{{Key: "x-delay", Value: int32(10)}}}
+		delay := basic.Properties{Present: basic.HasHeaders, Headers: mq.Table{{Key: "x-delay", Value: int32(10)}}}
 		for i, to := range [][2]string{{"outer", "bound"}, {"outer", "bound"}, {"outer", "other"}, {"outer", "none"}, {"", "dying"}, {"later", ""}} {
 			p := &mq.Publish{Content: format.Encode(to[0], to[1], delay, fmt.Append(nil, i)), ExpirationMs: -1}
 			if _, err := s.Publish(t.Context(), p); err != nil {

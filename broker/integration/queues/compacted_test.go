@@ -17,6 +17,7 @@ import (
 	"warren/fsm/meta"
 	"warren/internal/testwait"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -24,7 +25,7 @@ func mapName() compacted.Name { return compacted.Name{VHost: "/", Queue: "map"} 
 
 // contentFor returns a message for the queue "q".
 func contentFor(body string) mq.Content {
-	return format.Encode("", "q", format.Properties{}, []byte(body))
+	return format.Encode("", "q", basic.Properties{}, []byte(body))
 }
 
 func mustWrite(t *testing.T, n *brokertest.Node, writes ...compacted.Write) []compacted.Outcome {

@@ -11,6 +11,7 @@ import (
 	"warren/broker/topology/arguments"
 	"warren/internal/testwait"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -35,7 +36,7 @@ func declareFullQueueBehindDedup(t *testing.T, h *brokertest.Cluster, durable bo
 func publishWithDedupKey(t *testing.T, s *brokertest.Client, body string, want mq.Outcome) {
 	t.Helper()
 	acks := brokertest.NewConfirms()
-	properties := format.AppendProperties(nil, format.Properties{Present: format.HasHeaders, Headers: brokertest.Args(format.DedupHeader, "k")})
+	properties := basic.Append(nil, basic.Properties{Present: basic.HasHeaders, Headers: brokertest.Args(format.DedupHeader, "k")})
 	content := append(mq.NewContent("once", "", properties, len(body)), body...)
 	if o, err := s.Publish(t.Context(), &mq.Publish{Content: content, ExpirationMs: -1, Confirm: acks, Tag: 1}); err != nil || o != mq.Pending {
 		t.Fatalf("publish: %v, %v", o, err)

@@ -17,6 +17,7 @@ import (
 	"warren/broker/topology/arguments"
 	"warren/internal/testwait"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -251,8 +252,8 @@ func TestDelayedMessageTTLStartsWhenDue(t *testing.T) {
 			mq.QueueDeclare{Name: "q", Durable: true},
 			mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Args: brokertest.Args(arguments.DelayedType, "fanout")},
 			mq.QueueBind{Exchange: "later", Queue: "q"})
-		properties := format.AppendProperties(nil, format.Properties{
-			Present: format.HasHeaders | format.HasExpiration, Headers: brokertest.Args(format.DelayHeader, int32(50)), Expiration: "10000",
+		properties := basic.Append(nil, basic.Properties{
+			Present: basic.HasHeaders | basic.HasExpiration, Headers: brokertest.Args(format.DelayHeader, int32(50)), Expiration: "10000",
 		})
 		acks := brokertest.NewConfirms()
 		if o, err := s.Publish(t.Context(), &mq.Publish{Content: mq.NewContent("later", "k", properties, 0), ExpirationMs: 10, Confirm: acks}); err != nil || o != mq.Pending {

@@ -10,13 +10,13 @@ import (
 	"warren/broker/shard"
 	"warren/internal/testwait"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 func publishWithTimestamp(t *testing.T, s *brokertest.Client, queue string, timestamp uint64) {
 	t.Helper()
 	acks := brokertest.NewConfirms()
-	properties := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, uint16(format.HasTimestamp)), timestamp)
+	properties := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, uint16(basic.HasTimestamp)), timestamp)
 	if o, err := s.Publish(t.Context(), &mq.Publish{Content: mq.NewContent("", queue, properties, 0), ExpirationMs: -1, Confirm: acks, Tag: 1}); err != nil || o != mq.Pending {
 		t.Fatal(o, err)
 	}

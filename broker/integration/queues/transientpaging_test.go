@@ -12,6 +12,7 @@ import (
 	"warren/broker/browse"
 	"warren/fsm/meta"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 	"warren/mq/queuearg"
 )
@@ -43,7 +44,7 @@ func (p pagedTransient) fill() {
 }
 
 // fillWith publishes numbered messages with the given properties.
-func (p pagedTransient) fillWith(properties func(n int) format.Properties) {
+func (p pagedTransient) fillWith(properties func(n int) basic.Properties) {
 	p.T.Helper()
 	acks := brokertest.NewConfirms()
 	for n := range transientBacklog {
@@ -90,7 +91,7 @@ func (p pagedTransient) evacuate() {
 	}
 }
 
-func keyedByTens(n int) format.Properties {
+func keyedByTens(n int) basic.Properties {
 	return brokertest.WithHeaders("k", fmt.Sprint(n/10))
 }
 
@@ -105,8 +106,8 @@ func TestPagedTransientQueueIsBrowsedAndDelivered(t *testing.T) {
 
 func TestPagedTransientQueueKeepsPriorities(t *testing.T) {
 	withTransientQueue(t, brokertest.Args("x-max-priority", int32(1)), func(t *testing.T, p pagedTransient) {
-		p.fillWith(func(n int) format.Properties {
-			return format.Properties{Present: format.HasPriority, Priority: uint8(n / (transientBacklog / 2))}
+		p.fillWith(func(n int) basic.Properties {
+			return basic.Properties{Present: basic.HasPriority, Priority: uint8(n / (transientBacklog / 2))}
 		})
 		got := p.drain("q")
 		brokertest.WantRange(t, "low after high", slices.Concat(got[len(got)/2:], got[:len(got)/2]), 0, transientBacklog-1)

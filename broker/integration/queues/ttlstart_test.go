@@ -8,6 +8,7 @@ import (
 
 	"warren/broker/brokertest"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -24,7 +25,7 @@ func TestWaitingConsumerGetsMessagesWithTTLShorterThanCommit(t *testing.T) {
 		"keys":       {append([]any{"x-group-header", "key"}, queueTTL...), publish},
 		"rate limit": {append([]any{"x-max-delivery-rate", int32(1000)}, queueTTL...), publish},
 		"expiration": {nil, func(t *testing.T, s *brokertest.Client) {
-			content := format.Encode("", "q", format.Properties{Present: format.HasExpiration, Expiration: "1"}, nil)
+			content := format.Encode("", "q", basic.Properties{Present: basic.HasExpiration, Expiration: "1"}, nil)
 			if _, err := s.Publish(t.Context(), &mq.Publish{Content: content, ExpirationMs: 1}); err != nil {
 				t.Fatal(err)
 			}

@@ -9,7 +9,7 @@ import (
 	"warren/broker/topology/arguments"
 	"warren/internal/testwait"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 func TestBackupIsPointInTime(t *testing.T) {
@@ -136,7 +136,7 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 func TestRestoreKeepsBCC(t *testing.T) {
 	n := brokertest.NewCluster(t, 1, 1).Nodes[0]
 	n.Connect(t).MustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	content := mq.NewContent("", "q", format.AppendProperties(nil, brokertest.WithHeaders("BCC", brokertest.KeyList("secret"))), 0)
+	content := mq.NewContent("", "q", basic.Append(nil, brokertest.WithHeaders("BCC", brokertest.KeyList("secret"))), 0)
 	if nRestored, err := n.Restore(t.Context(), n.View().Queue("/", "q"), 7, []mq.Stored{{Seq: 1, Content: content}}); nRestored != 1 || err != nil {
 		t.Fatalf("Restore = %d, %v, want 1, nil", nRestored, err)
 	}

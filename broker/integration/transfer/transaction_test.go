@@ -17,6 +17,7 @@ import (
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/amqp10"
+	"warren/mq/basic"
 	"warren/mq/format"
 	"warren/mq/mqtt"
 	"warren/mq/queuearg"
@@ -358,7 +359,7 @@ func TestAtomicCommitThroughDelayAndDeduplication(t *testing.T) {
 			mq.ExchangeDeclare{Name: "once", Type: "x-message-deduplication", Durable: true, Args: brokertest.Args("x-cache-size", int32(10))},
 			mq.QueueBind{Queue: "out", Exchange: "delay"}, mq.QueueBind{Queue: "out", Exchange: "once"})
 		message := func(exchange, body string, header ...any) mq.Content {
-			return append(mq.NewContent(exchange, "", format.AppendProperties(nil, brokertest.WithHeaders(header...)), len(body)), body...)
+			return append(mq.NewContent(exchange, "", basic.Append(nil, brokertest.WithHeaders(header...)), len(body)), body...)
 		}
 		h.wantCommitted(h.commit(h.worker.MustGet(t, "in"), message("delay", "late", "x-delay", int32(60_000)),
 			message("once", "first", "x-deduplication-header", "k"), message("once", "duplicate", "x-deduplication-header", "k")))
@@ -521,7 +522,7 @@ func TestFanoutReceivesForwardedMessages(t *testing.T) {
 			mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Durable: true, Args: brokertest.Args(arguments.DelayedType, "fanout")},
 			mq.ExchangeBind{Source: "later", Destination: "amq.topic"},
 			mq.QueueDeclare{Name: "dying", Durable: true, Args: brokertest.Args("x-message-ttl", int32(100), "x-dead-letter-exchange", "amq.topic", "x-dead-letter-routing-key", "dead.letter")})
-		headers := func(t mq.Table) format.Properties { return format.Properties{Present: format.HasHeaders, Headers: t} }
+		headers := func(t mq.Table) basic.Properties { return basic.Properties{Present: basic.HasHeaders, Headers: t} }
 		brokertest.Message{Exchange: "later", Key: "a.b", Properties: headers(brokertest.Args(mqtt.Header, brokertest.Args("topic", "a.b")))}.MustPublish(t, s, "")
 		brokertest.Message{Exchange: "later", Key: "delayed", Properties: headers(brokertest.Args("x-delay", int32(2000)))}.MustPublish(t, s, "")
 		brokertest.Message{Key: "dying"}.MustPublish(t, s, "")
@@ -530,7 +531,7 @@ func TestFanoutReceivesForwardedMessages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.wantCommitted(h.commit(d, format.Encode("amq.topic", "committed", format.Properties{}, nil)))
+		h.wantCommitted(h.commit(d, format.Encode("amq.topic", "committed", basic.Properties{}, nil)))
 		c.Want(t, "a/b", "dead/letter", "delayed", "committed")
 	})
 }

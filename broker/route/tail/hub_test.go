@@ -11,6 +11,7 @@ import (
 	"warren/fsm/queue"
 	"warren/internal/simtime"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -39,7 +40,7 @@ func (r *tapReader) read() Batch {
 }
 
 func newEnqueued(key, body string, headers mq.Table) []queue.Enqueued {
-	c := format.Encode("x", key, format.Properties{Present: format.HasHeaders, Headers: headers}, []byte(body))
+	c := format.Encode("x", key, basic.Properties{Present: basic.HasHeaders, Headers: headers}, []byte(body))
 	return []queue.Enqueued{{Queue: tailedQueue, Seq: 1, Content: c}}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -111,7 +112,7 @@ func (t *tap) atLimit() bool { return len(t.messages) >= batchMax || t.bytes >= 
 func visiblePart(c mq.Content) (part mq.Content, noProperties bool) {
 	body := c.Body()[:min(len(c.Body()), BodyBytesMax)]
 	if format.PropertiesBytes(c) > propertiesBytesMax {
-		return format.Encode(string(c.Exchange()), string(c.RoutingKey()), format.Properties{}, body), true
+		return format.Encode(string(c.Exchange()), string(c.RoutingKey()), basic.Properties{}, body), true
 	}
 	return format.HideBlindKeys(c[:len(c.Head())+len(body)]), false
 }

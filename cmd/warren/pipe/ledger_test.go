@@ -7,11 +7,12 @@ import (
 
 	"warren/amqp/client"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
 func withHeaders(body string, headers ...mq.Field) mq.Content {
-	return format.Encode("x", "k", format.Properties{Present: format.HasHeaders, Headers: headers}, []byte(body))
+	return format.Encode("x", "k", basic.Properties{Present: basic.HasHeaders, Headers: headers}, []byte(body))
 }
 
 func TestReportListsFailedAndUnconfirmedLines(t *testing.T) {

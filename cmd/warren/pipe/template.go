@@ -8,6 +8,7 @@ import (
 
 	"warren/cmd/warren/pipe/jsonline"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
 )
@@ -34,7 +35,7 @@ func (t *template) check() error {
 	if err := fieldtable.CheckLimits(t.headers); err != nil {
 		return fmt.Errorf("--header: %w", err)
 	}
-	return t.setProperties(new(format.Properties))
+	return t.setProperties(new(basic.Properties))
 }
 
 // addHeader parses NAME=TEXT or NAME:=JSON.
@@ -58,7 +59,7 @@ func withField(t mq.Table, field mq.Field) mq.Table {
 	return append(slices.DeleteFunc(t, func(f mq.Field) bool { return f.Key == field.Key }), field)
 }
 
-func (t *template) setProperties(p *format.Properties) error {
+func (t *template) setProperties(p *basic.Properties) error {
 	for _, flag := range t.properties {
 		name, text, found := strings.Cut(flag, "=")
 		if !found {
@@ -69,14 +70,14 @@ func (t *template) setProperties(p *format.Properties) error {
 		}
 	}
 	for _, f := range t.headers {
-		p.Present, p.Headers = p.Present|format.HasHeaders, withField(p.Headers, f)
+		p.Present, p.Headers = p.Present|basic.HasHeaders, withField(p.Headers, f)
 	}
 	return nil
 }
 
 // build returns the message for a body or a JSON line.
 func (t *template) build(text []byte) (_ mq.Content, err error) {
-	m := jsonline.Message{Body: text, Properties: format.Properties{Present: format.HasDeliveryMode, DeliveryMode: persistent}}
+	m := jsonline.Message{Body: text, Properties: basic.Properties{Present: basic.HasDeliveryMode, DeliveryMode: persistent}}
 	if t.json {
 		if m, err = jsonline.Parse(text); err != nil {
 			return nil, err

@@ -8,6 +8,7 @@ import (
 
 	"warren/mq"
 	"warren/mq/amqp10"
+	"warren/mq/basic"
 	"warren/mq/chunk"
 	"warren/mq/format"
 )
@@ -139,7 +140,7 @@ func escapeErrorHeader(c mq.Content) mq.Content {
 
 func newPlaceholder(stream string, reason error) mq.Content {
 	headers := mq.Table{{Key: ErrorHeader, Value: reason.Error()}}
-	return format.Encode("", stream, format.Properties{Present: format.HasHeaders, Headers: headers}, nil)
+	return format.Encode("", stream, basic.Properties{Present: basic.HasHeaders, Headers: headers}, nil)
 }
 
 // Unreadable reports whether a message delivered from a stream is a placeholder, and returns the reason.

@@ -24,6 +24,7 @@ import (
 	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/amqp10"
+	"warren/mq/basic"
 	"warren/mq/chunk"
 	"warren/mq/format"
 )
@@ -34,7 +35,7 @@ const (
 )
 
 func encodeMessage(body string) []byte {
-	return amqp10.AppendMessage(nil, format.Encode("", "s", format.Properties{}, []byte(body)))
+	return amqp10.AppendMessage(nil, format.Encode("", "s", basic.Properties{}, []byte(body)))
 }
 
 func encodeMessages(bodies ...string) (b []byte) {
@@ -298,7 +299,7 @@ func TestCheckEntry(t *testing.T) {
 }
 
 func TestContentChunks(t *testing.T) {
-	a, b := format.Encode("", "s", format.Properties{}, []byte("a")), format.Encode("", "s", format.Properties{}, []byte("b"))
+	a, b := format.Encode("", "s", basic.Properties{}, []byte("a")), format.Encode("", "s", basic.Properties{}, []byte("b"))
 	c := makeChunk(chunk.Content, a, b)
 	if got := readBodies(t, makeChunk(chunk.Content, a, []byte{9}, b)); !slices.Equal(got, []string{"a", "!", "b"}) {
 		t.Errorf("bodies = %q, want a placeholder between a and b", got)

@@ -9,7 +9,7 @@ import (
 
 	"warren/amqp/amqptest"
 	"warren/amqp/wire"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/node/nodetest"
 	"warren/test/harness/client"
 )
@@ -96,7 +96,7 @@ func TestCancelOrderedAfterEarlierPublishes(t *testing.T) {
 			c.Send(1, &wire.BasicConsume{Queue: queue, ConsumerTag: queue, NoAck: i%2 == 0})
 			amqptest.Expect[wire.BasicConsumeOk](c)
 			for range 10 {
-				c.Publish(1, wire.BasicPublish{RoutingKey: []byte(queue)}, format.Properties{}, "m")
+				c.Publish(1, wire.BasicPublish{RoutingKey: []byte(queue)}, basic.Properties{}, "m")
 			}
 			c.Send(1, &wire.BasicCancel{ConsumerTag: queue})
 			if got := countDeliveriesBefore[wire.BasicCancelOk](c); got != 10 {

@@ -11,7 +11,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 const classBasic = 60
@@ -102,9 +102,9 @@ func (c *amqpConn) parseMethodFrame(f wire.Frame) (wire.Method, error) {
 	return m, err
 }
 
-func appendPublishHead(dst []byte, exchange, key string, size int, p format.Properties) []byte {
+func appendPublishHead(dst []byte, exchange, key string, size int, p basic.Properties) []byte {
 	dst = wire.AppendMethod(dst, 1, &wire.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key)})
-	return wire.AppendHeader(dst, 1, classBasic, uint64(size), format.AppendProperties(nil, p))
+	return wire.AppendHeader(dst, 1, classBasic, uint64(size), basic.Append(nil, p))
 }
 
 type amqpSender struct {

@@ -10,7 +10,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 const (
@@ -70,7 +70,7 @@ func (r *run) fillTransientQueue(ctx context.Context) {
 func encodeMessage(queue string, size int) []byte {
 	body := make([]byte, size)
 	rand.Read(body)
-	return wire.AppendBody(appendPublishHead(nil, "", queue, size, format.Properties{}), 1, body, wire.FrameMaxDefault)
+	return wire.AppendBody(appendPublishHead(nil, "", queue, size, basic.Properties{}), 1, body, wire.FrameMaxDefault)
 }
 
 // startBacklog publishes to the queues in turn, as fast as the first node reads.

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -47,16 +48,16 @@ func (m messageCodec) priority(number int) uint8 {
 	return 0
 }
 
-func (m messageCodec) properties(priority uint8) format.Properties {
-	p := format.Properties{Present: format.HasDeliveryMode | format.HasMessageID, DeliveryMode: 2, MessageID: idTemplate}
+func (m messageCodec) properties(priority uint8) basic.Properties {
+	p := basic.Properties{Present: basic.HasDeliveryMode | basic.HasMessageID, DeliveryMode: 2, MessageID: idTemplate}
 	if priority > 0 {
-		p.Present, p.Priority = p.Present|format.HasPriority, priority
+		p.Present, p.Priority = p.Present|basic.HasPriority, priority
 	}
 	if m.load.Delay > 0 {
-		p.Present, p.Headers = p.Present|format.HasHeaders, mq.Table{{Key: format.DelayHeader, Value: int64(m.load.Delay)}}
+		p.Present, p.Headers = p.Present|basic.HasHeaders, mq.Table{{Key: format.DelayHeader, Value: int64(m.load.Delay)}}
 	}
 	if m.load.Keys > 0 {
-		p.Present, p.Headers = p.Present|format.HasHeaders, append(p.Headers, mq.Field{Key: keyHeader, Value: keyTemplate})
+		p.Present, p.Headers = p.Present|basic.HasHeaders, append(p.Headers, mq.Field{Key: keyHeader, Value: keyTemplate})
 	}
 	return p
 }

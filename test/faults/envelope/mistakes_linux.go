@@ -12,7 +12,7 @@ import (
 	"warren/amqp/wire"
 	"warren/cluster/identity"
 	"warren/management/timeline"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/harness"
 	"warren/test/harness/client"
 )
@@ -64,7 +64,7 @@ func (r *run) makeMistakes(ctx context.Context, node int) error {
 		case number%2 == 0:
 			err = c.expectChannelError(wire.AppendMethod(nil, 1, &wire.QueuePurge{Queue: name}))
 		default:
-			err = c.expectChannelError(appendPublishHead(nil, name, name, 0, format.Properties{Present: format.HasMessageID, MessageID: name}))
+			err = c.expectChannelError(appendPublishHead(nil, name, name, 0, basic.Properties{Present: basic.HasMessageID, MessageID: name}))
 		}
 		r.recordProgress()
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"warren/amqp/wire"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/harness/client"
 )
 
@@ -85,7 +85,7 @@ func (r *run) probe(index int) (outcome, error) {
 // sendThrough subscribes to a queue, publishes to it and waits for the confirm. Any probe may receive the message.
 func (c *amqpConn) sendThrough(queue string) error {
 	subscribe := wire.AppendMethod(nil, 1, &wire.BasicConsume{Queue: queue, NoAck: true})
-	_, err := c.Write(appendPublishHead(subscribe, "", queue, 0, format.Properties{}))
+	_, err := c.Write(appendPublishHead(subscribe, "", queue, 0, basic.Properties{}))
 	for err == nil {
 		var m wire.Method
 		m, err = c.nextMethod()

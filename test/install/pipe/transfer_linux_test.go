@@ -17,6 +17,7 @@ import (
 	"warren/amqp/client"
 	"warren/bridge/uri"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 	"warren/node/certificate"
 	"warren/test/harness"
@@ -34,8 +35,8 @@ func binaryMessage(queue string, i int) mq.Content {
 	if os.Getenv("PIPE_AMQP") != "" { // RabbitMQ fails on a header with NaN
 		special = math.MaxFloat64
 	}
-	p := format.Properties{
-		Present:     format.Property(n) &^ format.HasUserID,
+	p := basic.Properties{
+		Present:     basic.Property(n) &^ basic.HasUserID,
 		ContentType: string(noise(4)), ContentEncoding: "gzip", DeliveryMode: 2, CorrelationID: string(noise(20)), ReplyTo: "r",
 		Expiration: "3600000", MessageID: strconv.Itoa(i), Timestamp: time.Unix(int64(uint32(n)), 0), AppID: string(noise(3)),
 		Headers: mq.Table{

@@ -11,7 +11,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/sim/cluster"
 )
 
@@ -111,14 +111,14 @@ func (s *Session) Next() (wire.Method, error) {
 }
 
 // ReadContent reads the properties and the body that follow a basic.deliver.
-func (s *Session) ReadContent() (p format.Properties, body []byte, err error) {
+func (s *Session) ReadContent() (p basic.Properties, body []byte, err error) {
 	f, err := s.frames.Next()
 	if err != nil {
 		return p, nil, err
 	}
 	_, size, properties, err := wire.ParseHeader(f.Payload)
 	if err == nil {
-		p, err = format.ParseProperties(append([]byte(nil), properties...))
+		p, err = basic.Parse(append([]byte(nil), properties...))
 	}
 	for err == nil && uint64(len(body)) < size {
 		f, err = s.frames.Next()
@@ -128,9 +128,9 @@ func (s *Session) ReadContent() (p format.Properties, body []byte, err error) {
 }
 
 // Publish writes a message.
-func (s *Session) Publish(exchange, key string, p format.Properties, body []byte) {
+func (s *Session) Publish(exchange, key string, p basic.Properties, body []byte) {
 	frames := wire.AppendMethod(nil, 1, wire.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key)})
-	frames = wire.AppendHeader(frames, 1, classBasic, uint64(len(body)), format.AppendProperties(nil, p))
+	frames = wire.AppendHeader(frames, 1, classBasic, uint64(len(body)), basic.Append(nil, p))
 	s.WriteFrames(wire.AppendBody(frames, 1, body, frameMax))
 }
 

@@ -18,8 +18,8 @@ import (
 	mqttwire "warren/frontend/mqtt/wire"
 	streamwire "warren/frontend/stream/wire"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/chunk"
-	"warren/mq/format"
 	"warren/node/settings"
 	"warren/test/harness/fault"
 	"warren/test/sim/linktest"
@@ -71,7 +71,7 @@ func (f departureFixture) expectDropped(count int) {
 }
 
 func publishJob(c *amqptest.Client, body string) {
-	c.Publish(1, wire.BasicPublish{RoutingKey: []byte("jobs")}, format.Properties{}, body)
+	c.Publish(1, wire.BasicPublish{RoutingKey: []byte("jobs")}, basic.Properties{}, body)
 }
 
 // jobPublishers connect, and return their socket and a function that publishes without a confirm.
@@ -162,7 +162,7 @@ var unusualDepartures = map[string]func(departureFixture){
 		amqptest.Expect[wire.ConnectionBlocked](c)
 		c.Send(1, &wire.QueueBind{Queue: "jobs", Exchange: "amq.fanout", NoWait: true})
 		c.Write(wire.AppendAck(nil, 1, 0, true))
-		c.Publish(1, wire.BasicPublish{Exchange: []byte("amq.fanout")}, format.Properties{}, "2")
+		c.Publish(1, wire.BasicPublish{Exchange: []byte("amq.fanout")}, basic.Properties{}, "2")
 		c.Conn.Close()
 		<-time.After(frontend.OrphanTimeout + noticeTime)
 		f.expectReleased()
@@ -293,7 +293,7 @@ func TestRefusedOutputOfDepartedWorkerKeepsItsInput(t *testing.T) {
 			simulateDepartures(t, func(f departureFixture) {
 				f.mustRequest("PUT", "exchanges/%2F/deleted", `{"type":"fanout"}`)
 				c := f.blockedWorker()
-				c.Publish(1, wire.BasicPublish{Exchange: []byte(exchange)}, format.Properties{}, "refused")
+				c.Publish(1, wire.BasicPublish{Exchange: []byte(exchange)}, basic.Properties{}, "refused")
 				c.Write(wire.AppendAck(nil, 1, 1, false))
 				c.Conn.Close()
 				<-time.After(noticeTime)

@@ -10,6 +10,7 @@ import (
 	"warren/amqp/client"
 	"warren/bridge/pump"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 	"warren/test/harness/fault"
 	"warren/test/sim/linktest"
@@ -68,7 +69,7 @@ func addUser(c *linktest.Cluster, name, write string) {
 }
 
 func newContent(exchange, key string, headers ...mq.Field) mq.Content {
-	return format.Encode(exchange, key, format.Properties{Present: format.HasHeaders, Headers: headers}, []byte("body"))
+	return format.Encode(exchange, key, basic.Properties{Present: basic.HasHeaders, Headers: headers}, []byte("body"))
 }
 
 func TestRedeliveryKeepsIdentityAndDeliveryCount(t *testing.T) {

@@ -24,6 +24,7 @@ import (
 	"unicode/utf8"
 
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
 )
@@ -34,7 +35,7 @@ const base64Suffix = "_base64"
 type Message struct {
 	Exchange, RoutingKey string
 	HasAddress           bool // the line has an exchange or a routing key
-	Properties           format.Properties
+	Properties           basic.Properties
 	Body                 []byte
 }
 

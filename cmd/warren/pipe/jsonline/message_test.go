@@ -13,6 +13,7 @@ import (
 
 	"warren/internal/safetext"
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/format"
 )
 
@@ -53,13 +54,13 @@ func drawField(t *rapid.T, depth int) any {
 }
 
 func drawContent(t *rapid.T) mq.Content {
-	p := format.Properties{
+	p := basic.Properties{
 		ContentType: drawText(t), ContentEncoding: drawText(t), Headers: drawTable(t, 0), CorrelationID: drawText(t), ReplyTo: drawText(t),
 		DeliveryMode: rapid.Byte().Draw(t, "mode"), Priority: rapid.Byte().Draw(t, "priority"), Expiration: "0100",
 		MessageID: drawText(t), Timestamp: time.Unix(rapid.Int64().Draw(t, "time"), 0), Type: drawText(t), UserID: drawText(t), AppID: drawText(t),
 	}
 	p.SetClusterID(drawText(t))
-	p.Present = ^format.Property(rapid.Uint16().Draw(t, "absent"))
+	p.Present = ^basic.Property(rapid.Uint16().Draw(t, "absent"))
 	return format.Encode(drawText(t), drawText(t), p, []byte(drawText(t)))
 }
 
@@ -100,7 +101,7 @@ func TestRoundTrip(t *testing.T) {
 }
 
 func TestFormat(t *testing.T) {
-	p := format.Properties{Present: format.HasHeaders | format.HasMessageID | format.HasType, MessageID: "\xff", Headers: mq.Table{
+	p := basic.Properties{Present: basic.HasHeaders | basic.HasMessageID | basic.HasType, MessageID: "\xff", Headers: mq.Table{
 		{Key: "s", Value: "é\n"}, {Key: "n", Value: int64(1)}, {Key: "i", Value: int32(2)}, {Key: "f", Value: 2.0},
 		{Key: "a", Value: []any{0.5, mq.Table{{Key: "t", Value: time.Unix(9, 0)}}}}, {Key: "d", Value: mq.Decimal{Scale: 2, Value: 50}},
 	}}

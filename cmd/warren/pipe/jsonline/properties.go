@@ -10,7 +10,7 @@ import (
 
 	"warren/internal/jsonnumber"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // PropertyNames lists the properties other than the headers.
@@ -20,7 +20,7 @@ var PropertyNames = []string{
 }
 
 // appendProperties appends the present properties as an object, and returns the types of the headers.
-func appendProperties(dst []byte, p *format.Properties) (_, types []byte) {
+func appendProperties(dst []byte, p *basic.Properties) (_, types []byte) {
 	dst = append(dst, '{')
 	for _, f := range p.Table() {
 		switch v := f.Value.(type) {
@@ -38,7 +38,7 @@ func appendProperties(dst []byte, p *format.Properties) (_, types []byte) {
 	return append(dst, '}'), types
 }
 
-func parseProperties(v, headerTypes value) (p format.Properties, _ error) {
+func parseProperties(v, headerTypes value) (p basic.Properties, _ error) {
 	if v.isNull() {
 		return p, nil
 	}
@@ -50,7 +50,7 @@ func parseProperties(v, headerTypes value) (p format.Properties, _ error) {
 		name := strings.TrimSuffix(f.name, base64Suffix)
 		switch {
 		case f.name == "headers":
-			p.Present |= format.HasHeaders
+			p.Present |= basic.HasHeaders
 			p.Headers, err = parseHeaders(f.value, headerTypes)
 		case f.value.isString():
 			var text []byte
@@ -70,44 +70,44 @@ func parseProperties(v, headerTypes value) (p format.Properties, _ error) {
 }
 
 // SetProperty sets one of PropertyNames from its text.
-func SetProperty(p *format.Properties, name, text string) (err error) {
+func SetProperty(p *basic.Properties, name, text string) (err error) {
 	if !slices.Contains(PropertyNames, name) {
 		return fmt.Errorf("no such property: use a header, or one of %s", strings.Join(PropertyNames, ", "))
 	}
-	setText := func(property format.Property, field *string) { p.Present, *field = p.Present|property, text }
+	setText := func(property basic.Property, field *string) { p.Present, *field = p.Present|property, text }
 	switch name {
 	case "content_type":
-		setText(format.HasContentType, &p.ContentType)
+		setText(basic.HasContentType, &p.ContentType)
 	case "content_encoding":
-		setText(format.HasContentEncoding, &p.ContentEncoding)
+		setText(basic.HasContentEncoding, &p.ContentEncoding)
 	case "correlation_id":
-		setText(format.HasCorrelationID, &p.CorrelationID)
+		setText(basic.HasCorrelationID, &p.CorrelationID)
 	case "reply_to":
-		setText(format.HasReplyTo, &p.ReplyTo)
+		setText(basic.HasReplyTo, &p.ReplyTo)
 	case "expiration":
 		text = jsonnumber.Normalize(text)
-		setText(format.HasExpiration, &p.Expiration)
+		setText(basic.HasExpiration, &p.Expiration)
 		if _, err := strconv.ParseInt(text, 10, 64); err != nil {
 			return errors.New("must be a whole number of milliseconds")
 		}
 	case "message_id":
-		setText(format.HasMessageID, &p.MessageID)
+		setText(basic.HasMessageID, &p.MessageID)
 	case "type":
-		setText(format.HasType, &p.Type)
+		setText(basic.HasType, &p.Type)
 	case "user_id":
-		setText(format.HasUserID, &p.UserID)
+		setText(basic.HasUserID, &p.UserID)
 	case "app_id":
-		setText(format.HasAppID, &p.AppID)
+		setText(basic.HasAppID, &p.AppID)
 	case "cluster_id":
 		p.SetClusterID(text)
 	case "delivery_mode":
-		p.Present |= format.HasDeliveryMode
+		p.Present |= basic.HasDeliveryMode
 		p.DeliveryMode, err = parseInteger[uint8](text)
 	case "priority":
-		p.Present |= format.HasPriority
+		p.Present |= basic.HasPriority
 		p.Priority, err = parseInteger[uint8](text)
 	case "timestamp":
-		p.Present |= format.HasTimestamp
+		p.Present |= basic.HasTimestamp
 		p.Timestamp, err = parseTimestamp(text)
 	}
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/sim/link/model"
 	"warren/test/sim/link/ops"
 	"warren/test/sim/remote"
@@ -31,8 +31,8 @@ func (p *program) sendMessage(s *remote.Session, m *model.Message) {
 	if p.UsesExchange() {
 		exchange, key = ops.Source, m.Key
 	}
-	properties := format.Properties{
-		Present:   format.HasMessageID | format.HasDeliveryMode | format.HasPriority | format.HasHeaders,
+	properties := basic.Properties{
+		Present:   basic.HasMessageID | basic.HasDeliveryMode | basic.HasPriority | basic.HasHeaders,
 		MessageID: strconv.Itoa(m.ID), DeliveryMode: 2, Priority: uint8(m.Priority), Headers: mq.Table{{Key: "vhost", Value: p.vhost}},
 	}
 	s.Publish(exchange, key, properties, messageBody(m))

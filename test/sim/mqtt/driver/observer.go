@@ -7,7 +7,7 @@ import (
 
 	amqpwire "warren/amqp/wire"
 	"warren/frontend/mqtt/wire"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/sim/mqtt/model"
 	"warren/test/sim/mqtt/ops"
 	"warren/test/sim/remote"
@@ -32,7 +32,7 @@ func (p *program) publishAMQP(step ops.Step) error {
 		m := p.addMessageLocked(model.Message{Device: model.NoDevice, Topic: step.Topic, QoS: 1}, step.Bytes)
 		payload := p.payloads[m.ID]
 		p.mu.Unlock()
-		s.Publish(exchange, strings.ReplaceAll(m.Topic, "/", "."), format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}, payload)
+		s.Publish(exchange, strings.ReplaceAll(m.Topic, "/", "."), basic.Properties{Present: basic.HasDeliveryMode, DeliveryMode: 2}, payload)
 		err = remote.AwaitConfirms(s, map[uint64]*model.Message{tag: m}, func(m *model.Message, stored bool) {
 			p.mu.Lock()
 			defer p.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 
 	"warren/mq"
 	"warren/mq/amqp10/codec"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/harness/amqp10"
 	"warren/test/sim/queue/history"
 )
@@ -53,8 +53,8 @@ func appendBareMessage(dst []byte, m *history.Message, address string) []byte {
 
 // propertiesOfAMQP10 returns the AMQP 0-9-1 equivalents of the fields that the driver records. It omits the ID
 // of a message whose bare bytes have changed.
-func (d *Driver) propertiesOfAMQP10(m amqp10.Message) format.Properties {
-	p := format.Properties{MessageID: string(amqp10.Field(m.Properties, 0).Data), Priority: uint8(amqp10.Field(m.Header, 1).Uint64())}
+func (d *Driver) propertiesOfAMQP10(m amqp10.Message) basic.Properties {
+	p := basic.Properties{MessageID: string(amqp10.Field(m.Properties, 0).Data), Priority: uint8(amqp10.Field(m.Header, 1).Uint64())}
 	id, _ := strconv.Atoi(p.MessageID)
 	if address, ok := d.sentAddresses[id]; ok && !bytes.Equal(m.Bare, appendBareMessage(nil, d.history.Messages[id], address)) {
 		p.MessageID = ""

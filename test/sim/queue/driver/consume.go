@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"warren/amqp/wire"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/sim/queue/history"
 	"warren/test/sim/queue/ops"
 )
@@ -43,7 +43,7 @@ type unsettledDelivery struct {
 // incomingMessage is a message whose frames are arriving.
 type incomingMessage struct {
 	method     wire.Method
-	properties format.Properties
+	properties basic.Properties
 	size       uint64
 	body       []byte
 
@@ -150,7 +150,7 @@ func (ch *channel) handleContent(f wire.Frame) error {
 			return err
 		}
 		in.size = size
-		if in.properties, err = format.ParseProperties(properties); err != nil {
+		if in.properties, err = basic.Parse(properties); err != nil {
 			return err
 		}
 	}

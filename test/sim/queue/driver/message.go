@@ -7,7 +7,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/sim/queue/history"
 )
 
@@ -26,20 +26,20 @@ func messageBody(m *history.Message) []byte {
 
 func appendPublish(frames []byte, channel uint16, m *history.Message) []byte {
 	frames = wire.AppendMethod(frames, channel, wire.BasicPublish{Exchange: []byte(m.Exchange), RoutingKey: []byte(m.Key), Mandatory: m.Mandatory})
-	frames = wire.AppendHeader(frames, channel, classBasic, uint64(m.Bytes), format.AppendProperties(nil, messageProperties(m)))
+	frames = wire.AppendHeader(frames, channel, classBasic, uint64(m.Bytes), basic.Append(nil, messageProperties(m)))
 	return wire.AppendBody(frames, channel, messageBody(m), frameMax)
 }
 
-func messageProperties(m *history.Message) format.Properties {
-	p := format.Properties{Present: format.HasMessageID | format.HasDeliveryMode | format.HasHeaders, MessageID: strconv.Itoa(m.ID), DeliveryMode: 2}
+func messageProperties(m *history.Message) basic.Properties {
+	p := basic.Properties{Present: basic.HasMessageID | basic.HasDeliveryMode | basic.HasHeaders, MessageID: strconv.Itoa(m.ID), DeliveryMode: 2}
 	if m.Transient {
 		p.DeliveryMode = 1
 	}
 	if m.Priority > 0 {
-		p.Present, p.Priority = p.Present|format.HasPriority, uint8(m.Priority)
+		p.Present, p.Priority = p.Present|basic.HasPriority, uint8(m.Priority)
 	}
 	if m.TTLMs > 0 {
-		p.Present, p.Expiration = p.Present|format.HasExpiration, strconv.Itoa(m.TTLMs)
+		p.Present, p.Expiration = p.Present|basic.HasExpiration, strconv.Itoa(m.TTLMs)
 	}
 	p.Headers = toTable(m.Headers())
 	for i, f := range p.Headers {
@@ -51,7 +51,7 @@ func messageProperties(m *history.Message) format.Properties {
 }
 
 // identifyMessage returns the ID of a received message, or -1 if no such message was published.
-func identifyMessage(published []*history.Message, p *format.Properties, body []byte) int {
+func identifyMessage(published []*history.Message, p *basic.Properties, body []byte) int {
 	id, err := strconv.Atoi(p.MessageID)
 	if err != nil || id < 0 || id >= len(published) {
 		return -1
@@ -63,7 +63,7 @@ func identifyMessage(published []*history.Message, p *format.Properties, body []
 	return id
 }
 
-func parseDeaths(p *format.Properties) (deaths []history.Death) {
+func parseDeaths(p *basic.Properties) (deaths []history.Death) {
 	header, _ := p.Headers.Get("x-death")
 	entries, _ := header.([]any)
 	for _, e := range entries {

@@ -2,7 +2,7 @@ package driver
 
 import (
 	"warren/amqp/wire"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/sim/queue/history"
 )
 
@@ -22,7 +22,7 @@ func (ch *channel) requestReplyAddress(queue string) {
 	}
 	ch.lastConfirmTag++
 	frames := wire.AppendMethod(nil, ch.number, wire.BasicPublish{RoutingKey: []byte("nowhere"), Mandatory: true})
-	properties := format.AppendProperties(nil, format.Properties{Present: format.HasReplyTo, ReplyTo: queue})
+	properties := basic.Append(nil, basic.Properties{Present: basic.HasReplyTo, ReplyTo: queue})
 	ch.write(wire.AppendHeader(frames, ch.number, classBasic, 0, properties))
 }
 

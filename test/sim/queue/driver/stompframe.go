@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/sim/queue/history"
 	"warren/test/sim/remote"
 )
@@ -42,7 +42,7 @@ func sendHeaders(m *history.Message) []string {
 }
 
 // propertiesOf returns the properties of a MESSAGE frame that identifyMessage compares.
-func propertiesOf(f remote.STOMPFrame) format.Properties {
+func propertiesOf(f remote.STOMPFrame) basic.Properties {
 	priority, _ := strconv.Atoi(f.Headers["priority"])
-	return format.Properties{MessageID: f.Headers["amqp-message-id"], Priority: uint8(priority), Headers: mq.Table{{Key: "colour", Value: f.Headers["colour"]}}}
+	return basic.Properties{MessageID: f.Headers["amqp-message-id"], Priority: uint8(priority), Headers: mq.Table{{Key: "colour", Value: f.Headers["colour"]}}}
 }

@@ -7,7 +7,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/sim/remote"
 	"warren/test/sim/runner"
 	"warren/test/sim/standby/model"
@@ -33,8 +33,8 @@ func (w *workload) connect(step ops.Step, methods ...wire.Method) (c *client, ok
 // send publishes one message with the queue and the properties of a step.
 func (c *client) send(step ops.Step) *model.Message {
 	m := c.newMessage(step)
-	exchange, properties := "", format.Properties{
-		Present:   format.HasMessageID | format.HasPriority | format.HasHeaders,
+	exchange, properties := "", basic.Properties{
+		Present:   basic.HasMessageID | basic.HasPriority | basic.HasHeaders,
 		MessageID: strconv.Itoa(m.ID),
 		Priority:  uint8(m.Priority),
 		Headers:   mq.Table{{Key: keyHeader, Value: m.Key}},
@@ -43,7 +43,7 @@ func (c *client) send(step ops.Step) *model.Message {
 	case ops.Delayed:
 		exchange, properties.Headers = delayedExchange, mq.Table{{Key: "x-delay", Value: int64(step.DueMs)}}
 	case ops.Expiring:
-		properties.Present |= format.HasExpiration
+		properties.Present |= basic.HasExpiration
 		properties.Expiration = strconv.Itoa(step.DueMs)
 	}
 	c.session.Publish(exchange, m.Queue, properties, bodyOf(m))

@@ -6,7 +6,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/management/api"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/sim/remote"
 	"warren/test/sim/runner"
 	"warren/test/sim/standby/model"
@@ -35,7 +35,7 @@ func (w *workload) publishTransient(side int, step ops.Step) bool {
 	}
 	defer session.Close()
 	time.Sleep(runner.Milliseconds(step.GapMs))
-	session.Publish("", queue, format.Properties{}, nil)
+	session.Publish("", queue, basic.Properties{}, nil)
 	method, _ := session.Next()
 	_, confirmed := method.(*wire.BasicAck)
 	return confirmed

@@ -7,7 +7,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/sim/remote"
 	"warren/test/sim/runner"
 	"warren/test/sim/stream/model"
@@ -55,9 +55,9 @@ func sendMessage(s *remote.Session, m *model.Message) {
 	} else if m.Route == ops.DeadLetter {
 		key = expiringName
 	}
-	properties := format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}
+	properties := basic.Properties{Present: basic.HasDeliveryMode, DeliveryMode: 2}
 	if m.Filter != "" {
-		properties.Present |= format.HasHeaders
+		properties.Present |= basic.HasHeaders
 		properties.Headers = mq.Table{{Key: "x-stream-filter-value", Value: m.Filter}}
 	}
 	s.Publish(exchange, key, properties, messageBody(m))

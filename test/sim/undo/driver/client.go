@@ -8,7 +8,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 	"warren/test/sim/remote"
 	"warren/test/sim/runner"
 	"warren/test/sim/timeline"
@@ -62,20 +62,20 @@ func (p *program) publish(step ops.Step) {
 // send publishes a mandatory message, so that a missing queue is noticed. A delayed exchange would return each of those.
 func send(s *remote.Session, m *model.Message) {
 	method := wire.BasicPublish{RoutingKey: []byte(m.Queue), Mandatory: true}
-	properties := format.Properties{
-		Present:      format.HasMessageID | format.HasDeliveryMode | format.HasPriority,
+	properties := basic.Properties{
+		Present:      basic.HasMessageID | basic.HasDeliveryMode | basic.HasPriority,
 		MessageID:    strconv.Itoa(m.ID),
 		DeliveryMode: 2,
 		Priority:     uint8(m.Priority),
 	}
 	if m.Queue == ops.Delayed {
 		method = wire.BasicPublish{Exchange: []byte(ops.Delayed)}
-		properties.Present |= format.HasHeaders
+		properties.Present |= basic.HasHeaders
 		properties.Headers = mq.Table{{Key: "x-delay", Value: m.Delay.Milliseconds()}}
 	}
 
 	frames := wire.AppendMethod(nil, 1, method)
-	frames = wire.AppendHeader(frames, 1, classBasic, uint64(m.Bytes), format.AppendProperties(nil, properties))
+	frames = wire.AppendHeader(frames, 1, classBasic, uint64(m.Bytes), basic.Append(nil, properties))
 	s.WriteFrames(wire.AppendBody(frames, 1, bodyOf(m), frameMax))
 }
 
