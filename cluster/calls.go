@@ -7,7 +7,6 @@ import (
 	"net"
 	"time"
 
-	"warren/cluster/identity"
 	"warren/cluster/lane"
 	"warren/cluster/port"
 	"warren/cluster/rpc"
@@ -26,24 +25,6 @@ func (c *Cluster) Call(ctx context.Context, id string, kind uint8, req []byte) (
 	return c.client.Call(ctx, id, port.RoleCall, rpc.Head{Type: rpc.TypeCall, Group: uint64(kind)}, req, nil)
 }
 
-// Caller calls nodes from a process that is not a node but has the cluster secret.
-type Caller struct {
-	id     *identity.Identity // the same for all calls, because a node remembers the ids of its peers
-	secret []byte
-}
-
-// NewCaller returns a Caller with a new identity.
-func NewCaller(secret []byte) Caller { return Caller{identity.Unsaved(), secret} }
-
-// Call sends a request to the node at addr and waits for the response.
-func (c Caller) Call(ctx context.Context, addr string, kind uint8, req []byte) ([]byte, error) {
-	conn, w, err := port.DialOnly(ctx, port.System{}, addr, c.id, [][]byte{c.secret}, port.SecretOnly{})
-	if err != nil {
-		return nil, err
-	}
-	return callOnce(ctx, conn, w.ID, kind, req)
-}
-
 // callOnce makes one call on a connection to the node id, and closes the connection.
 func callOnce(ctx context.Context, conn net.Conn, id string, kind uint8, req []byte) ([]byte, error) {
 	defer conn.Close()
@@ -51,12 +32,6 @@ func callOnce(ctx context.Context, conn net.Conn, id string, kind uint8, req []b
 	defer client.Close()
 	return client.Call(ctx, id, port.RoleCall, rpc.Head{Type: rpc.TypeCall, Group: uint64(kind)}, req, nil)
 }
-
-type callerHasSecretKey struct{}
-
-// CallerHasSecret reports whether the call that a handler serves arrived on a connection with the current secret.
-// The caller's id proves nothing: while a cluster admits peers without a secret, they can claim any id.
-func CallerHasSecret(ctx context.Context) bool { return ctx.Value(callerHasSecretKey{}) == true }
 
 // OnCall registers the handler for a kind of call, which must be at least rpc.KindNode. Call it before Start.
 func (c *Cluster) OnCall(kind uint8, h rpc.Handler) {

@@ -306,7 +306,6 @@ func (c *Cluster) serveRoles(p *port.Port) {
 	c.relay.Connect = p.DialRaw
 	p.Accept[port.RoleRelay] = c.relay.Serve
 	p.Accept[port.RoleCall] = func(ctx context.Context, conn net.Conn, h port.Hello) {
-		ctx = context.WithValue(ctx, callerHasSecretKey{}, p.HasCurrentSecret(conn))
 		c.logConnError(h, rpc.Serve(conn, h, nil, func(q rpc.Request) { c.handlers.Handle(ctx, q) }))
 	}
 	p.Accept[port.RoleTunnel] = func(_ context.Context, conn net.Conn, h port.Hello) {

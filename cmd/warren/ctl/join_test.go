@@ -1,6 +1,8 @@
 package ctl
 
 import (
+	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,7 +12,9 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"warren/cluster"
+	"warren/cluster/identity"
+	"warren/cluster/port"
+	"warren/cluster/rpc"
 	"warren/fsm/meta"
 	"warren/internal/simtime"
 	"warren/node/peers"
@@ -199,7 +203,12 @@ func TestScriptReachesOtherNodesWithTheCookie(t *testing.T) {
 
 	// A command line without tunnels sends its commands as calls.
 	oldRequest := []byte(`{"path":"/api/warren/control","command":{"verb":"stop_app"}}`)
-	response, err := cluster.NewCaller([]byte("cookie")).Call(t.Context(), b.cfg.ClusterListen, peers.Command, oldRequest)
+	nodePort := rpc.NewClient(func(ctx context.Context, _ string, _ port.Role) (net.Conn, error) {
+		conn, _, err := port.DialOnly(ctx, port.System{}, b.cfg.ClusterListen, identity.Unsaved(), [][]byte{[]byte("cookie")}, port.SecretOnly{})
+		return conn, err
+	})
+	defer nodePort.Close()
+	response, err := nodePort.Call(t.Context(), "b", port.RoleCall, rpc.Head{Type: rpc.TypeCall, Group: uint64(peers.Command)}, oldRequest, nil)
 	if err != nil || !strings.Contains(string(response), meta.UpgradeAdvice) {
 		t.Errorf("an old command line got %s, %v; want the ways to upgrade", response, err)
 	}
