@@ -25,6 +25,7 @@ section ci race 'a sample of the unit tests, with the race detector'
 background_section long systems 'build and vet for linux/arm, macOS and Windows'
 section long vulnerabilities 'govulncheck'
 section long races 'all unit tests with the race detector'
+section long racereach "CI's sample for the race detector reaches the goroutines and locks"
 section long partition 'network faults between real nodes (needs root)'
 section long ordinary 'ordinary applications get the right results, and no protection engages (some need root or strace)'
 section long recipes "pika with the manual's programs, TLS, a lost site and the features for work queues"
@@ -84,6 +85,9 @@ section nightly differential 'random programs on Warren and on the RabbitMQ at R
 section nightly topology "the HTTP calls of RabbitMQ's Messaging Topology Operator, on real nodes"
 section nightly mutants 'the model checker against planted faults, of which it may miss one'
 
+# shellcheck source=test/race.sh
+. test/race.sh
+
 GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
 CLIENTS=test/compat/clients
 OTHER_SYSTEMS=(linux/arm darwin/arm64 windows/amd64) # linux/arm64 has no code that linux/amd64 and linux/arm lack
@@ -113,6 +117,8 @@ UNIT_FLAGS=(-p "$(($(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 1))" -par
 
 # unit_test PACKAGE... gives property tests a fixed seed, so that each run checks the same inputs.
 unit_test() { RAPID_SEED=1 go_test -short -timeout 15m "${UNIT_FLAGS[@]}" "$@"; }
+
+unit_race_test() { RAPID_SEED=1 race_test -short -timeout 30m "${UNIT_FLAGS[@]}" "$@"; }
 
 # with_listed_seeds COMMAND... runs the model checker with the seeds of test/sim/seeds, and does not shrink failures.
 with_listed_seeds() { SEEDS=${MODEL_SEEDS:-} SEED='' SCHEDULES='' TIME='' SCHEDULE='' SHRINK=0s "$@"; }
@@ -202,7 +208,13 @@ section_promises() {
 
 section_simulate() { deterministic_test ./test/sim/scheduler && with_listed_seeds deterministic_test ./test/sim; }
 
-section_race() { RAPID_SEED=1 race_test -short -timeout 30m "${UNIT_FLAGS[@]}" $(race_packages); }
+section_race() {
+	local failed=0
+	check_race_sample && needs_c_compiler || return
+	test_listed_tests unit_race_test || failed=1
+	test_whole_packages unit_race_test || failed=1
+	return $failed
+}
 
 # Long sections
 
@@ -232,7 +244,14 @@ section_vulnerabilities() {
 	return $status
 }
 
-section_races() { RAPID_SEED=1 race_test -short -timeout 30m "${UNIT_FLAGS[@]}" $(race_packages); }
+section_races() { unit_race_test $(race_packages); }
+
+section_racereach() {
+	check_race_sample &&
+		test_listed_tests cover_concurrent_packages "$SCRATCH/listed.cover" &&
+		test_whole_packages cover_concurrent_packages "$SCRATCH/whole.cover" &&
+		report_reach "$SCRATCH/listed.cover" "$SCRATCH/whole.cover"
+}
 
 # Runs the fixed cases, and starts schedules for 30 seconds. "make partition" and "make chaos" draw new seeds.
 section_partition() {

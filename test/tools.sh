@@ -99,10 +99,11 @@ run_deterministic_test() (
 		go tool test2json -p "$package" "$binary" -test.v=test2json "${flags[@]}" | report
 )
 
+needs_c_compiler() { command -v "$(go env CC)" >/dev/null || skip 'race detector' 'needs a C compiler; on Debian: apt-get install gcc'; }
+
 # race_test ARGUMENT... runs go_test with the race detector, which would otherwise sleep for a second after each package.
 race_test() {
-	command -v "$(go env CC)" >/dev/null || skip 'race detector' 'needs a C compiler; on Debian: apt-get install gcc' || return
-	once build_report && GORACE="atexit_sleep_ms=0 ${GORACE:-}" CGO_ENABLED=1 go_test "$@" -race
+	needs_c_compiler && once build_report && GORACE="atexit_sleep_ms=0 ${GORACE:-}" CGO_ENABLED=1 go_test "$@" -race
 }
 
 # process_test ARGUMENT... runs Go tests that start bin/warren.

@@ -13,7 +13,7 @@ import (
 // Kind is a kind of fault schedule. A seed determines its order and timing.
 type Kind struct {
 	Name string
-	// Long kinds are omitted unless the number of schedules is given explicitly, and so do not run in CI.
+	// Long kinds are omitted unless the number of schedules is given explicitly, as by make partition.
 	Long     bool
 	nodesMin int
 	run      func(*Run, *rand.Rand)
