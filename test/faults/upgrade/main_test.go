@@ -10,37 +10,31 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 
 	"warren/test/harness"
 )
 
-// builds holds the binaries of revisions, which the tests share.
-var builds struct {
-	sync.Mutex
-	dir string
-}
+// buildsEnv names the directory in which the tests share the binaries of revisions.
+const buildsEnv = "UPGRADE_BUILDS"
 
 func TestMain(m *testing.M) {
-	var err error
-	if builds.dir, err = os.MkdirTemp("", "warren-builds-"); err != nil {
+	dir, err := os.MkdirTemp("", "warren-builds-")
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+	os.Setenv(buildsEnv, dir)
 
 	code := harness.Main(m)
-	os.RemoveAll(builds.dir)
+	os.RemoveAll(dir)
 	os.Exit(code)
 }
 
-// binaryOf returns the binary of a revision. It is built once per run.
+// binaryOf returns the binary of a revision. It is built once per run, unless parallel tests ask for it.
 func binaryOf(t *testing.T, rev string) string {
 	t.Helper()
-	builds.Lock()
-	defer builds.Unlock()
-
-	exe := filepath.Join(builds.dir, "warren-"+url.PathEscape(rev))
+	exe := filepath.Join(os.Getenv(buildsEnv), "warren-"+url.PathEscape(rev))
 	if _, err := os.Stat(exe); err == nil {
 		return exe
 	}
