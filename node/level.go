@@ -89,14 +89,15 @@ func checkLevelsOf(running []member.Member, ask func(id string) (api.NodeInfo, e
 	return cmp.Or(refusal, doubt)
 }
 
-// awaitLevel returns once the cluster is initialized and has a level at which this build serves. The node must not
-// register earlier, because the level decides what some changes of the metadata mean.
-func (n *Node) awaitLevel(ctx context.Context) {
+// awaitLevel returns once the cluster is initialized and has a level at which this build serves. No client, link or
+// standby may start earlier, because the level decides what some of their changes of the metadata mean.
+func (n *Node) awaitLevel(ctx context.Context) error {
 	poll.Until(ctx, pollInterval, func() bool {
 		n.raiseLevel(ctx)
 		v := n.broker.View()
 		return v.Initialized() && !v.NeedsMigration()
 	})
+	return ctx.Err()
 }
 
 // raiseLevel migrates older metadata, or raises the level as far as all members allow. It does nothing on a follower.

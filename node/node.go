@@ -316,8 +316,10 @@ func (n *Node) serve(ctx context.Context) error {
 	_ = n.clock.AwaitCheck(ctx) // the next step starts the leaders, which would deliver expired messages without a time
 	startTask(n.broker.Restart.Run)
 	n.broker.Restart.AwaitDecision(ctx)
-	n.awaitLevel(ctx) // after the decision, which must precede any other change of restored metadata
 	err := n.broker.BeginIncarnation(ctx, n.cfg.Name, n.cluster.Advertised())
+	if err == nil {
+		err = n.awaitLevel(ctx) // only now, because a node that restored disks do not list gets no metadata before it registers
+	}
 
 	var serveWG sync.WaitGroup
 	defer serveWG.Wait()

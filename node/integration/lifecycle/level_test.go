@@ -39,7 +39,7 @@ func olderData(t *testing.T) settings.Config {
 	return cfg
 }
 
-func TestOlderDataIsMigratedBeforeTheNodeRegisters(t *testing.T) {
+func TestOlderDataIsMigratedBeforeTheNodeServes(t *testing.T) {
 	nodetest.RunSimulated(t, func(t *testing.T) {
 		n := nodetest.Start(t, olderData(t))
 
