@@ -3,14 +3,11 @@
 package linktest
 
 import (
-	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"warren/internal/simtime"
-	"warren/management/api"
-	"warren/node"
 	"warren/node/settings"
 	"warren/test/sim/cluster"
 	"warren/test/sim/network"
@@ -67,24 +64,8 @@ func RunConfigs(t *testing.T, configs []cluster.Config, test func(t *testing.T, 
 				}
 			}
 		}()
-		for _, c := range clusters {
-			c.awaitFeatureLevel()
-		}
 		test(t, clusters)
 	})
-}
-
-// awaitFeatureLevel waits until each member's feature level permits links. A follower can report that it is ready
-// before the feature level has been raised.
-func (c *Cluster) awaitFeatureLevel() {
-	for c.Via = range c.Size() {
-		c.Await("the newest feature level", func() bool {
-			var status api.Status
-			c.Do(http.MethodGet, "/api/warren/status", nil, &status)
-			return status.Level == node.FeatureLevel
-		})
-	}
-	c.Via = 0
 }
 
 // Await polls until ok returns true, for up to two simulated minutes.

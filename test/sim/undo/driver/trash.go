@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -60,15 +59,6 @@ func (p *program) recordEntry(h *model.History, listed *listedEntry, listedAt ti
 	if listed.Undoing {
 		e.LastUndoing = listedAt
 	}
-}
-
-// awaitTrash fails until a new cluster has reached the feature level of the trash.
-func (p *program) awaitTrash(node int) error {
-	l, err := p.listTrash(node)
-	if err == nil && l.RetentionMs == 0 {
-		return errors.New("the trash of a new cluster is off")
-	}
-	return err
 }
 
 // selectEntry returns the entry of an undo or an erasure, or nil if there is none.

@@ -55,12 +55,7 @@ func New(world *runner.World) runner.Workload {
 func (w *workload) Configure(int, *settings.Config) {}
 
 func (w *workload) SetUp() bool {
-	return w.runPhase(func(p *program) error {
-		if err := retry(p.awaitTrash); err != nil {
-			return err
-		}
-		return p.declare(0)
-	})
+	return w.runPhase(func(p *program) error { return p.declare(0) })
 }
 
 func (w *workload) Start(step schedule.Step) (wait func()) {
