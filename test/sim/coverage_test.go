@@ -45,7 +45,7 @@ func exemptions() map[string][]string {
 			"x-message-id", "x-opt-deaths", "x-opt-rabbitmq-received-time", "x-routing-key", "x-stream-error",
 			"x-original-stream-error",
 		},
-		"it is an annotation of the outcome modified, which the clients send without annotations": {"x-opt-delivery-time"},
+		"it is an annotation of the outcome modified, to which the clients add only their own": {"x-opt-delivery-time"},
 		"it is accepted and has no effect": {
 			"policy ha-mode", "policy ha-params", "policy ha-sync-mode", "policy ha-sync-batch-size",
 			"policy ha-promote-on-shutdown", "policy ha-promote-on-failure", "policy target-group-size", "command post_upgrade",

@@ -93,7 +93,7 @@ func generators() map[seeds.Workload]func(seed uint64) *schedule.Schedule {
 		seeds.MQTT:         schedule.WithMQTT,
 		seeds.Standby:      schedule.WithStandby,
 		seeds.Link:         func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Link) },
-		seeds.Stream:       func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Stream) },
+		seeds.Stream:       schedule.Streams,
 	}
 }
 

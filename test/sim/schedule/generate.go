@@ -165,6 +165,7 @@ func generate(seed uint64, workloads ...Workload) *generator {
 	if g.queues != nil {
 		g.withStream(suspensionStream).suspendLeader(g.queues, len(g.Steps)-len(deferred))
 	}
+	g.withStream(rejoinStream).addRejoins(len(setUp), len(g.Steps)-len(deferred))
 	g.withStream(requeuesStream).addUnfinishedRequeues()
 	g.withStream(replicationStream).lowerReplicationLimits()
 	return g

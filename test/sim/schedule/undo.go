@@ -8,6 +8,9 @@ import (
 	undoops "warren/test/sim/undo/ops"
 )
 
+// limitEvery is the interval between the seeds whose first program exceeds a limit.
+const limitEvery = 4
+
 // WithUndo returns a schedule in which mistakes are made, undone and erased. Most of its faults follow an undo, a replay
 // or a removal closely.
 func WithUndo(seed uint64) *Schedule {
@@ -21,6 +24,9 @@ func WithUndo(seed uint64) *Schedule {
 	var lists [][]Step
 	for i := range pick(g, 1, 2) {
 		program, steps := undoops.Generate(g.rnd, i)
+		if i == 0 && seed%limitEvery == 3 {
+			program, steps = undoops.AtLimit(g.rnd, i, int(seed/limitEvery%undoops.LimitScripts))
+		}
 		g.Undo, lists = append(g.Undo, program), append(lists, toSteps(steps))
 	}
 	g.mergeSteps(lists)

@@ -13,6 +13,9 @@ import (
 // unlimitedWindow stands for a prefetch count of 0.
 const unlimitedWindow = 1 << 20
 
+// markAnnotation carries history.Delivery.Mark.
+const markAnnotation = "x-opt-mark"
+
 // amqp10Consumer is the consuming side of an AMQP 1.0 connection.
 type amqp10Consumer struct {
 	receivers            []*receivingLink
@@ -225,6 +228,8 @@ func outcomeOf(h unsettledDelivery) amqp10.Described {
 	switch s := h.settlement; {
 	case s == ops.Ack:
 		return amqp10.Composite(amqp10.Accepted)
+	case h.record.Mark != 0:
+		return amqp10.Composite(amqp10.Modified, s != ops.Requeue, s == ops.Reject, amqp10.Map{amqp10.Symbol(markAnnotation), int64(h.record.Mark)})
 	case s == ops.Fail || h.record.Message%2 == 1:
 		return amqp10.Composite(amqp10.Modified, s != ops.Requeue, s == ops.Reject)
 	case s == ops.Requeue:

@@ -67,6 +67,9 @@ func (d *Driver) propertiesOfAMQP10(m amqp10.Message) basic.Properties {
 		})
 	}
 	p.Headers = mq.Table{{Key: "colour", Value: string(m.ApplicationProperties.Lookup("colour").Data)}, {Key: "x-death", Value: deaths}}
+	if mark, ok := m.Annotations.Lookup(markAnnotation).Integer(); ok {
+		p.Headers = append(p.Headers, mq.Field{Key: markAnnotation, Value: mark})
+	}
 	if failures := int64(amqp10.Field(m.Header, 4).Uint64()); failures > 0 {
 		p.Headers = append(p.Headers, mq.Field{Key: "x-delivery-count", Value: failures}, mq.Field{Key: "x-acquired-count", Value: failures})
 	}

@@ -169,6 +169,13 @@ func (ch *channel) handleMessage(in *incomingMessage) error {
 	}
 	d.DeliveryCount, _ = in.properties.Headers.Int("x-delivery-count")
 	_, d.HasCounts = in.properties.Headers.Get("x-acquired-count")
+	if ch.client.STOMP == "" {
+		mark, _ := in.properties.Headers.Int(markAnnotation)
+		d.SeenMark = new(int(mark))
+	}
+	if ch.client.Annotates {
+		d.Mark = len(h.Deliveries) + 1
+	}
 	switch m := in.method.(type) {
 	case *wire.BasicReturn:
 		if d.Message >= 0 {

@@ -231,6 +231,10 @@ type Delivery struct {
 	HasCounts     bool
 	// HeaderCount is the delivery-count of AMQP 1.0. It is nil in other protocols.
 	HeaderCount *uint64
+	// Mark is the annotation that the client adds if it returns or rejects the message, or 0. Later deliveries have higher ones.
+	Mark int
+	// SeenMark is the annotation that the message had, or 0. It is nil in STOMP.
+	SeenMark *int
 }
 
 // Tail is a live tail, with the messages that it has shown.

@@ -134,6 +134,7 @@ func Check(h *history.History, b Broker) []Violation {
 	m.checkTransactions()
 	m.checkOrder()
 	m.checkObligations()
+	m.checkAnnotations()
 	m.checkTimeouts()
 	m.checkHandovers()
 	m.checkLines()

@@ -47,6 +47,7 @@ func NewAMQP10Converter(rnd *rand.Rand, clients []Client) *AMQP10Converter {
 	for i, client := range clients {
 		if client.STOMP == "" && c.g.chance(0.7) {
 			client.AMQP10 = pick(c.g, Relay, Targets)
+			client.Annotates = !client.Transactional && i%3 != 0
 			c.pairs[i], c.Clients = len(c.Clients), append(c.Clients, client)
 		}
 	}

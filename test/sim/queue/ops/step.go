@@ -25,6 +25,8 @@ type Client struct {
 	STOMP string `json:",omitempty"`
 	// AMQP10 is Relay or Targets for a client of AMQP 1.0.
 	AMQP10 string `json:",omitempty"`
+	// Annotates makes a client of AMQP 1.0 return and reject messages with the outcome modified and an annotation.
+	Annotates bool `json:",omitempty"`
 }
 
 // Op is the kind of a step. Names with a dot are AMQP methods or other actions of a client. The

@@ -53,7 +53,7 @@ func (p *program) takeBackup(node int) error {
 			b.definitions = string(record.Definitions)
 		case record.Queue != nil:
 			q = record.Queue
-		case record.Part != nil && q.VHost == p.vhost:
+		case record.Part != nil && q.VHost == p.vhost && q.Name == streamName:
 			if n := len(b.pieces); n == 0 || b.pieces[n-1].Records == partsPerPiece {
 				b.pieces = append(b.pieces, backup.NewPiece(&reader.Header, q))
 			}

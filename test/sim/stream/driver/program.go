@@ -28,10 +28,11 @@ const (
 type program struct {
 	*workload
 	ops.Program
-	vhost     string
-	phaseErr  error // error of a set-up or verification phase
-	sequencer runner.Sequencer
-	backup    *savedBackup
+	vhost       string
+	phaseErr    error // error of a set-up or verification phase
+	sequencer   runner.Sequencer
+	backup      *savedBackup
+	sideStreams int // how many Rejoin steps have begun
 	// restoreSteps are the steps that run during the restore.
 	restoreSteps []ops.Step
 	// readers tracks the readers without a time limit. They run until readCtx ends.
@@ -121,6 +122,10 @@ func (p *program) perform(s ops.Step) error {
 		return p.redeclare(s)
 	case ops.Undelete:
 		return p.undelete(s)
+	case ops.Rejoin:
+		return p.rejoin(s)
+	case ops.StoreMany:
+		return p.storeMany(s)
 	case ops.Backup:
 		return p.takeBackup(s.Node)
 	}

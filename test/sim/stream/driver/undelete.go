@@ -12,6 +12,17 @@ import (
 	"warren/test/sim/stream/ops"
 )
 
+const trashPath = "/api/warren/trash"
+
+// The kinds of a stream's entries in the trash.
+const deletedQueue, trimmedByPolicy = "deleted_queue", "policy"
+
+type trashEntry struct {
+	ID, Kind, Name string
+	Messages       int
+	Undoing        bool
+}
+
 // undelete deletes the stream, and undoes that. The stream must then be the same, so this is no model.Break.
 func (p *program) undelete(s ops.Step) error {
 	var mayBeMissing bool
@@ -50,7 +61,7 @@ func (p *program) deleteAndUndo(s ops.Step, earlier []string) error {
 		ids, err := p.listDeletions(s.Node)
 		for _, id := range ids {
 			if !slices.Contains(earlier, id) {
-				return remote.Request(p.cluster, s.Node, http.MethodPost, "/api/warren/trash/"+id+"/undo", object{"force": true}, nil)
+				return remote.Request(p.cluster, s.Node, http.MethodPost, trashPath+"/"+id+"/undo", object{"force": true}, nil)
 			}
 		}
 		return err
@@ -62,15 +73,17 @@ func (p *program) deleteAndUndo(s ops.Step, earlier []string) error {
 
 // listDeletions returns the IDs of the stream's deletions in the trash.
 func (p *program) listDeletions(node int) (ids []string, err error) {
-	var listing struct {
-		Entries []struct{ ID, Kind, Name string }
-	}
-	err = remote.Request(p.cluster, node, http.MethodGet, "/api/warren/trash?vhost="+url.QueryEscape(p.vhost), nil, &listing)
-
-	for _, e := range listing.Entries {
-		if e.Kind == "deleted_queue" && e.Name == streamName {
+	entries, err := p.listTrash(node)
+	for _, e := range entries {
+		if e.Kind == deletedQueue && e.Name == streamName {
 			ids = append(ids, e.ID)
 		}
 	}
 	return ids, err
+}
+
+func (p *program) listTrash(node int) ([]trashEntry, error) {
+	var listing struct{ Entries []trashEntry }
+	err := remote.Request(p.cluster, node, http.MethodGet, trashPath+"?vhost="+url.QueryEscape(p.vhost), nil, &listing)
+	return listing.Entries, err
 }

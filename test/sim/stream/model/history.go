@@ -49,7 +49,8 @@ type Message struct {
 	Reference string
 	Sequence  uint64
 	// Resent is set if it was sent more than once.
-	Resent     bool
+	Resent bool
+	// RolledBack is set if its transaction was rolled back, or its entry in the trash was erased.
 	RolledBack bool
 	// Queued is set if a message of the route Fanout was found in the queue.
 	Queued bool
@@ -107,7 +108,8 @@ type NumberOp string
 // value.
 const (
 	Store         NumberOp = "store"
-	Reset         NumberOp = "reset" // stores 0
+	Reset         NumberOp = "reset"      // stores 0
+	StoreMany     NumberOp = "store many" // under as many new names as its value says
 	QueryOffset   NumberOp = "query offset"
 	QuerySequence NumberOp = "query sequence"
 )

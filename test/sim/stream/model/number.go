@@ -10,7 +10,7 @@ func (g *generation) checkOffsetAndSequenceQueries() {
 		if n.Op == QuerySequence {
 			g.checkSequence(n)
 		} else if n.Op == QueryOffset && !g.isPossibleValue(n) {
-			g.addViolation(Numbers, "the query at %v for the offset %q returned %d, which was replaced or never stored", n.From, n.Name, n.Value)
+			g.addViolation(Numbers, "the query at %v for the offset %q returned %d, which was replaced, evicted or never stored", n.From, n.Name, n.Value)
 		}
 	}
 }
@@ -42,7 +42,8 @@ func (g *generation) isPossibleValue(query *Number) bool {
 	}
 	return query.Value == 0 && notOverwritten(Span{From: -1, To: -1}) || slices.ContainsFunc(writes, func(n *Number) bool {
 		deleted := g.createdBy != nil && n.To < g.createdBy.From && !g.mayStartNonEmpty()
-		return n.Value == query.Value && n.From <= query.To && !deleted && notOverwritten(n.Span)
+		hasValue := n.Value == query.Value && !g.isEvicted(n, query) || query.Value == 0 && g.mayBeEvicted(n, query)
+		return hasValue && n.From <= query.To && !deleted && notOverwritten(n.Span)
 	})
 }
 

@@ -34,7 +34,10 @@ const (
 	ClearPolicy Op = "clear_policy"
 	Redeclare   Op = "redeclare" // deletes the stream, and declares it again
 	Undelete    Op = "undelete"  // deletes the stream, and undoes that
-	Backup      Op = "backup"    // the latest backup is restored at the end of the run
+	// Rejoin publishes Count messages to a side stream, deletes that, and undoes the deletion into the program's stream.
+	Rejoin    Op = "rejoin"
+	StoreMany Op = "store_many" // stores offsets under Count new names
+	Backup    Op = "backup"     // the latest backup is restored at the end of the run
 )
 
 // Route is the path by which a message enters the stream.
@@ -117,6 +120,7 @@ type Step struct {
 	HoldsRedeliveries bool `json:",omitempty"`
 
 	Retention Retention `json:",omitzero"`
+	Trim      Trim      `json:",omitempty"`
 }
 
 // Timing implements schedule.Step. A step that is deferred to the restore takes no time in the step loop.

@@ -57,6 +57,7 @@ func (c *checker) addPublished(f *family) {
 func (c *checker) addReplayed(f *family, replay *Command) {
 	original := c.originals[f.message.ID]
 	period := span(replay.Period.From-c.timestampError(), min(replay.Period.To, replay.To)+c.timestampError())
+	period = c.widenByMergedAcks(replay, period)
 	arrival, into := c.arrivalOf(replay), cmp.Or(replay.Step.ToQueue, replay.Step.Queue)
 
 	for _, source := range []*family{original, f} {
@@ -142,7 +143,7 @@ func (c *checker) enter(x *instance, queue string, cause any, arrival timeline.S
 
 func (c *checker) followRemoval(x *instance, s *stay, r *removal) {
 	from := max(r.From, s.arrival.From)
-	if r.isPermanent || r.dropsLater || c.mayErase(r, s.queue, from) {
+	if r.isPermanent || r.dropsLater || r.mayBeEvicted || c.mayErase(r, s.queue, from) {
 		x.mayBeLost = true
 	}
 	if !r.takesAll || r.Overlaps(s.arrival) {

@@ -23,6 +23,9 @@ type removal struct {
 	takesAll bool
 	// dropsLater is set for a limit that may also have done its ordinary work, which keeps nothing.
 	dropsLater bool
+	// mayBeEvicted is set if its entry may have exceeded the queue's limit. If evictedBy is not 0, the entry was gone by then.
+	mayBeEvicted bool
+	evictedBy    time.Duration
 }
 
 var kinds = map[ops.Op]string{
@@ -70,6 +73,10 @@ func (c *checker) listRemovals() {
 		if r.op == ops.Limit {
 			c.completeLimit(r)
 		}
+	}
+
+	for _, queue := range c.Program.Queues {
+		c.markEvictions(queue)
 	}
 }
 
@@ -188,6 +195,9 @@ func (c *checker) mayErase(r *removal, queue string, from time.Duration) bool {
 // isGoneBefore reports whether the messages of a removal had certainly left the entry of an undo when that began.
 func (c *checker) isGoneBefore(r *removal, undo *Command) bool {
 	if r.isPermanent && r.isDone && r.To < undo.From {
+		return true
+	}
+	if r.evictedBy != 0 && r.evictedBy < undo.From {
 		return true
 	}
 
