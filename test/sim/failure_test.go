@@ -38,7 +38,7 @@ func shrinkAndReport(t *testing.T, pool *search.Pool, s *schedule.Schedule, resu
 	budget := envDuration(t, "SHRINK", time.Minute)
 	if budget > 0 {
 		failed := f.countFailingOrders()
-		f.shrink(1+otherOrders-failed, budget)
+		s.Shrink(result.Violations[0], func(steps []schedule.Step) bool { return f.reduceTo(steps, 1+otherOrders-failed) }, budget)
 		fmt.Fprintf(&b, "    %d of %d other orders of goroutines fail too; shrunk from %d to %d steps\n", failed, otherOrders, len(s.Steps), len(f.schedule.Steps))
 	}
 	path := saveReport(t, &f.schedule, f.result, name)
@@ -81,29 +81,6 @@ func (f *failure) reduceTo(steps []schedule.Step, orders int) bool {
 		s.Order++
 	}
 	return false
-}
-
-// shrink removes whole programs, and then single steps, for as long as the schedule still fails.
-func (f *failure) shrink(orders int, budget time.Duration) {
-	start, whole := time.Now(), f.schedule
-	stepsOfPrograms := func(kept []schedule.Program) []schedule.Step {
-		return slices.DeleteFunc(slices.Clone(whole.Steps), func(step schedule.Step) bool {
-			p := whole.ProgramOf(step)
-			return p.Workload != "" && !slices.Contains(kept, p)
-		})
-	}
-	search.Shrink(programsOf(&whole), func(kept []schedule.Program) bool { return f.reduceTo(stepsOfPrograms(kept), orders) }, budget)
-	search.Shrink(f.schedule.Steps, func(kept []schedule.Step) bool { return f.reduceTo(kept, orders) }, budget-time.Since(start))
-}
-
-// programsOf returns the programs that have steps.
-func programsOf(s *schedule.Schedule) (programs []schedule.Program) {
-	for _, step := range s.Steps {
-		if p := s.ProgramOf(step); p.Workload != "" && !slices.Contains(programs, p) {
-			programs = append(programs, p)
-		}
-	}
-	return programs
 }
 
 // saveReport writes a schedule and its log to the directory REPORTS, and returns their path without a suffix.

@@ -6,6 +6,7 @@ import (
 
 	"warren/internal/longtest"
 	"warren/test/sim/scheduler"
+	"warren/test/sim/seeds"
 )
 
 // TestSeedsRepeat runs SCHEDULES seeds of each workload twice, with collections at different points.
@@ -15,13 +16,13 @@ func TestSeedsRepeat(t *testing.T) {
 		t.Skip("this binary has Go's own runtime")
 	}
 	pool, firstSeed := newPool(t), envNumber(t, "SEED", 1)
-	for w, generate := range generators() {
+	for _, w := range seeds.Workloads() {
 		for i := range envCount(t, "SCHEDULES", 1) {
 			seed := firstSeed + i
 			t.Run(fmt.Sprint(w.Name, "-", seed), func(t *testing.T) {
 				t.Parallel()
-				first := pool.Run(generate(uint64(seed)).Marshal())
-				second := pool.Run(generate(uint64(seed)).Marshal(), "GOGC=250")
+				first := pool.Run(w.Generate(uint64(seed)).Marshal())
+				second := pool.Run(w.Generate(uint64(seed)).Marshal(), "GOGC=250")
 				if len(first.Violations)+len(second.Violations) > 0 {
 					t.Errorf("violations: %s", formatViolations(append(first.Violations, second.Violations...)))
 				}

@@ -1,16 +1,11 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
-	"os"
-	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 
-	"warren/internal/longtest"
 	"warren/test/sim/schedule"
 	"warren/test/sim/scheduler"
 	"warren/test/sim/search"
@@ -78,25 +73,6 @@ func TestLinkSchedules(t *testing.T) { searchSeeds(t, seeds.Link) }
 
 func TestStreamSchedules(t *testing.T) { searchSeeds(t, seeds.Stream) }
 
-// generators returns the generator of each workload.
-func generators() map[seeds.Workload]func(seed uint64) *schedule.Schedule {
-	return map[seeds.Workload]func(uint64) *schedule.Schedule{
-		seeds.Queue:        schedule.Default,
-		seeds.AMQP10:       schedule.WithAMQP10,
-		seeds.Promises:     schedule.Promises,
-		seeds.Handover:     schedule.Handovers,
-		seeds.Interruption: schedule.Interruptions,
-		seeds.Block:        schedule.Blocks,
-		seeds.Change:       schedule.WithChanges,
-		seeds.Undo:         schedule.WithUndo,
-		seeds.Clock:        schedule.Clocks,
-		seeds.MQTT:         schedule.WithMQTT,
-		seeds.Standby:      schedule.WithStandby,
-		seeds.Link:         func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Link) },
-		seeds.Stream:       schedule.Streams,
-	}
-}
-
 // runOrders runs a schedule in several orders of goroutines, beginning with its own. It stops at one that fails, and
 // leaves that order in s.
 func runOrders(pool *search.Pool, s *schedule.Schedule, orders int) search.Result {
@@ -111,7 +87,7 @@ func runOrders(pool *search.Pool, s *schedule.Schedule, orders int) search.Resul
 
 // searchSeeds runs the schedules of the selected seeds, until FAILURES of them have failed.
 func searchSeeds(t *testing.T, w seeds.Workload) (_ *situation.Coverage, schedules int) {
-	pool, generate := newPool(t), generators()[w]
+	pool := newPool(t)
 	failuresMax, orders := envCount(t, "FAILURES", 1), envCount(t, "ORDERS", 1)
 	next, stop := iter.Pull(selectSeeds(t, w))
 	defer stop()
@@ -129,7 +105,7 @@ func searchSeeds(t *testing.T, w seeds.Workload) (_ *situation.Coverage, schedul
 	for range workerCount(t) {
 		wg.Go(func() {
 			for seed, ok := nextSeed(); ok; seed, ok = nextSeed() {
-				s := generate(uint64(seed))
+				s := w.Generate(uint64(seed))
 				result := runOrders(pool, s, orders)
 				t.Logf("%s-%d has the hash %016x", w.Name, seed, result.Hash)
 				total.add(result)
@@ -170,38 +146,5 @@ func (t *searchStats) add(r search.Result) {
 	t.erased, t.noticed = t.erased+r.Erased, t.noticed+r.Noticed
 	for _, share := range r.Replayed {
 		t.replayedPrograms, t.replayedShares = t.replayedPrograms+1, t.replayedShares+share
-	}
-}
-
-// TestStoredSchedules runs the shrunk schedules of past failures, or the file that SCHEDULE names.
-// Each runs RUNS times, first as it was saved, and then with the following seeds of the simulator.
-func TestStoredSchedules(t *testing.T) {
-	longtest.Require(t, "runs each schedule several times")
-	pool := newPool(t)
-	pattern := cmp.Or(os.Getenv("SCHEDULE"), "testdata/*.schedule")
-	paths, err := filepath.Glob(pattern)
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("no file matches %s", pattern)
-	}
-	for _, path := range paths {
-		name := strings.TrimSuffix(filepath.Base(path), ".schedule")
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			text, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			s, err := schedule.Parse(text)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for range envCount(t, "RUNS", 3) {
-				result := runOrders(pool, s, envCount(t, "ORDERS", 1))
-				if len(result.Violations) > 0 {
-					t.Fatal(shrinkAndReport(t, pool, s, result, name+"-again"))
-				}
-				s.Seed++
-			}
-		})
 	}
 }

@@ -12,11 +12,11 @@ import (
 
 // Paths from the root of the module.
 const (
-	dataDir     = "test/sim/mutants/testdata"
-	faultSuffix = ".fault"
-	markerEdits = dataDir + "/marker.edit"
-	switchText  = dataDir + "/mutant.go.txt"
-	switchDir   = "internal/mutant" // exists only in the overlay
+	dataDir        = "test/sim/mutants/testdata"
+	faultSuffix    = ".fault"
+	scheduleSuffix = ".schedule"
+	switchText     = dataDir + "/mutant.go.txt"
+	switchDir      = "internal/mutant" // exists only in the overlay
 )
 
 // edit replaces the only occurrence of a text in a file.
@@ -52,7 +52,7 @@ func plantFaults(module fs.FS) (faults []string, sources map[string]string, err 
 		return nil, nil, fmt.Errorf("no faults in %s; run the command in the root of the module", dataDir)
 	}
 	ed := editor{module, map[string]string{}, map[edit]bool{}}
-	errs := []error{ed.applyDataFile(markerEdits)}
+	var errs []error
 	for _, p := range paths {
 		faults = append(faults, strings.TrimSuffix(path.Base(p), faultSuffix))
 		errs = append(errs, ed.applyDataFile(p))

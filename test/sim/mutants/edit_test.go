@@ -2,14 +2,11 @@ package main
 
 import (
 	"io/fs"
-	"maps"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
-
-	"warren/test/sim/seeds"
 )
 
 // TestFaultsApply fails if the code that a fault edits has changed. Port the fault to the new code, with
@@ -26,17 +23,6 @@ func TestFaultsApply(t *testing.T) {
 		if marker := `mutant.Fires("` + name + `")`; err != nil || !strings.Contains(string(data), marker) {
 			t.Errorf("update %s: it cannot be killed without a call of %s", path, marker)
 		}
-	}
-}
-
-func TestEachFaultHasAnEntryInTheSeeds(t *testing.T) {
-	faults, _, err := plantFaults(os.DirFS("../../.."))
-	if err != nil {
-		t.Fatal(err)
-	}
-	slices.Sort(faults)
-	if listed := slices.Sorted(maps.Keys(seeds.Detecting)); !slices.Equal(listed, faults) {
-		t.Errorf("seeds.Detecting has the faults\n%v\nwant\n%v", listed, faults)
 	}
 }
 
@@ -71,9 +57,7 @@ func moduleWith(firstEdits, secondEdits string) fs.FS {
 	module := fstest.MapFS{}
 	for path, text := range map[string]string{
 		"a.go":                    "package a\nvar x, y = on, off\n",
-		"worker.go":               "package a\n",
 		switchText:                "package mutant\n",
-		markerEdits:               "A marker.\n" + formatEdit("worker.go", "package a", "package b"),
 		dataDir + "/first.fault":  "A fault.\n" + firstEdits,
 		dataDir + "/second.fault": "A fault.\n" + secondEdits,
 	} {

@@ -1,10 +1,12 @@
-// Mutants measures the model checker. It plants faults in a build of the broker, and reports which of them
-// the checker detects with the seeds that CI runs. Run it in the root of the module:
+// Mutants measures the model checker. It plants faults in a build of the broker, and replays for each the stored
+// schedule that must detect it. Run it in the root of the module:
 //
 //	go run ./test/sim/mutants [NAME...]
 //
-// SCHEDULES=n tries seeds 1 to n instead. The command fails if a named fault is not killed
-// or, without names, if more than one fault is not killed.
+// The command fails if a named fault is not killed or, without names, if more than one fault is not killed.
+//
+// With SCHEDULES=n, a fault that survives is tried on n generated schedules, from SEED=1 on. One that detects it, if possible in
+// several orders of goroutines, is shrunk for SHRINK=20s of CPU time, and stored as testdata/NAME.schedule. CI runs these files without the faults.
 //
 // Each fault is a file testdata/NAME.fault: a sentence that describes it, followed by edits of the form
 //
@@ -19,9 +21,8 @@
 // outcome; see testdata/mutant.go.txt. Edits are applied in the order of the names. Several faults can edit
 // the same place if each repeats the old text in its new text. Identical edits are applied once.
 //
-// A name that begins with amqp10-, change-, clock-, handover-, link-, mqtt-, promise-, standby-, stream- or undo- selects that workload.
-// One that begins with ack-, delay-, move- or reserve- selects the interruptions, and block- or paging- the blocks.
-// Each fault needs an entry in test/sim/seeds, from which CI takes its seeds.
+// A name that begins with amqp10-, change-, clock-, handover-, link-, mqtt-, promise-, standby-, stream- or undo- selects that workload
+// for the search. One that begins with ack-, delay-, move- or reserve- selects the interruptions, and block- or paging- the blocks.
 package main
 
 import (
@@ -31,9 +32,10 @@ import (
 	"os/signal"
 	"runtime"
 	"slices"
-	"strconv"
 	"sync"
 	"syscall"
+
+	"warren/test/sim/schedule"
 )
 
 // survivorsMax is the number of faults that a full run may fail to kill.
@@ -51,13 +53,11 @@ func main() {
 
 // measure runs the checker against the named faults, or against all faults if there are no names.
 func measure(ctx context.Context, names []string) error {
-	var c checker
-	if text := os.Getenv("SCHEDULES"); text != "" {
-		var err error
-		if c.schedules, err = strconv.Atoi(text); err != nil || c.schedules < 1 {
-			return fmt.Errorf("SCHEDULES is %q, want a positive number", text)
-		}
+	o, err := readOptions()
+	if err != nil {
+		return err
 	}
+
 	faults, sources, err := plantFaults(os.DirFS("."))
 	if err != nil {
 		return err
@@ -66,14 +66,19 @@ func measure(ctx context.Context, names []string) error {
 	if err != nil {
 		return err
 	}
-	if c.dir, err = os.MkdirTemp("", "warren-mutants-"); err != nil {
+
+	dir, err := os.MkdirTemp("", "warren-mutants-")
+	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(c.dir)
-	if err := c.build(ctx, sources); err != nil {
+	defer os.RemoveAll(dir)
+
+	run, err := buildChecker(ctx, sources, dir)
+	if err != nil {
 		return err
 	}
-	kills := countKills(ctx, c, selected)
+
+	kills := countKills(ctx, selected, func(fault string) verdict { return judge(ctx, run, fault, o) })
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -94,23 +99,44 @@ func selectFaults(faults, names []string) ([]string, error) {
 	return slices.Compact(slices.Sorted(slices.Values(names))), nil
 }
 
+// judge replays the fault's schedule. If the fault survives, it searches for another as far as the options allow.
+func judge(ctx context.Context, run checker, fault string, o options) verdict {
+	var v verdict
+	if stored, err := schedule.Load(schedulePath(fault)); err != nil {
+		v = survived("%v", err)
+	} else {
+		v = run.replay(ctx, fault, *stored)
+	}
+
+	if v.killed || o.schedules == 0 {
+		return v
+	}
+	return finder{run, fault, o.shrinkBudget}.findAndStore(ctx, o.candidates(fault), schedulePath(fault))
+}
+
+// workers returns the number of faults that run at a time.
+func workers() int { return runtime.GOMAXPROCS(0) }
+
 // countKills runs one fault per CPU at a time, and prints each result when it is known.
-func countKills(ctx context.Context, c checker, faults []string) (kills int) {
+func countKills(ctx context.Context, faults []string, judge func(fault string) verdict) (kills int) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	slots := make(chan struct{}, runtime.GOMAXPROCS(0))
+	slots := make(chan struct{}, workers())
 	for _, name := range faults {
 		slots <- struct{}{}
+		if ctx.Err() != nil {
+			break
+		}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			r := c.run(ctx, name)
+			v := judge(name)
 			if ctx.Err() != nil {
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			fmt.Printf("%-27s %v\n", name, r)
-			if r.verdict == killed {
+			fmt.Printf("%-43s %v\n", name, v)
+			if v.killed {
 				kills++
 			}
 		})

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 
 	linkops "warren/test/sim/link/ops"
 	mqttops "warren/test/sim/mqtt/ops"
@@ -66,6 +67,15 @@ func Parse(text []byte) (s *Schedule, err error) {
 		return nil, errors.New("the schedule is empty")
 	}
 	return s, nil
+}
+
+// Load parses the file at path.
+func Load(path string) (*Schedule, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(text)
 }
 
 func parseHeader(line []byte) (*Schedule, error) {

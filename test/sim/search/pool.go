@@ -25,9 +25,10 @@ const wallClockFactor = 10
 
 // Pool runs each job in a new copy of the test binary, with one CPU. No job can therefore affect a later one.
 type Pool struct {
-	args  []string
-	tick  time.Duration // the watchdog interval of the workers
-	slots chan struct{} // one for each worker that runs
+	binary string // empty for this one
+	args   []string
+	tick   time.Duration // the watchdog interval of the workers
+	slots  chan struct{} // one for each worker that runs
 }
 
 // NewPool returns a pool that runs the given number of workers at a time. The arguments select a test
@@ -37,6 +38,13 @@ func NewPool(workers int, args ...string) *Pool {
 	if f := flag.Lookup("test.gocoverdir"); f != nil && f.Value.String() != "" {
 		p.args = append(p.args, "-test.gocoverdir="+f.Value.String())
 	}
+	return p
+}
+
+// NewPoolOf is like NewPool, for the test binary at an absolute path.
+func NewPoolOf(binary string, workers int, args ...string) *Pool {
+	p := NewPool(workers, args...)
+	p.binary = binary
 	return p
 }
 
@@ -52,7 +60,7 @@ func (p *Pool) Run(job []byte, environment ...string) Result {
 }
 
 func (p *Pool) runWorker(job []byte, environment []string) (Result, error) {
-	binary, err := os.Executable()
+	self, err := os.Executable()
 	if err != nil {
 		return Result{}, err
 	}
@@ -67,7 +75,7 @@ func (p *Pool) runWorker(job []byte, environment []string) (Result, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	var output outputBuffer
-	cmd := exec.CommandContext(ctx, binary, p.args...)
+	cmd := exec.CommandContext(ctx, cmp.Or(p.binary, self), p.args...)
 	cmd.Dir = dir
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(job), &output, &output
 	cmd.Env = slices.Concat(os.Environ(), environment, []string{
@@ -81,11 +89,13 @@ func (p *Pool) runWorker(job []byte, environment []string) (Result, error) {
 		return Result{}, err
 	}
 	exit := cmd.Wait()
+	cpu := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	result, err := readResult(dir)
 	if err == nil {
+		result.CPU = cpu
 		return result, nil
 	}
-	result = Result{Log: output.text.String()}
+	result = Result{Log: output.text.String(), CPU: cpu}
 	if ctx.Err() != nil {
 		result.Add(Hang, fmt.Sprintf("the worker was killed after %v", limit))
 	} else {

@@ -29,6 +29,8 @@ type Result struct {
 	Replayed []float64
 	// Situations are those that the run has reached; see package situation.
 	Situations []string
+	// CPU is the CPU time of the worker. The pool sets it.
+	CPU time.Duration
 }
 
 // AddErasure counts one erased message, if there was one.

@@ -1,10 +1,10 @@
-// Package seeds lists the seeds that the model checker runs in each tier of the tests.
+// Package seeds lists the model checker's workloads, and the seeds that each tier of the tests runs.
 package seeds
 
 import (
-	"maps"
-	"slices"
 	"strings"
+
+	"warren/test/sim/schedule"
 )
 
 // quickSeed gives a short schedule in every workload.
@@ -12,8 +12,9 @@ const quickSeed = 2
 
 // Workload is a kind of schedule.
 type Workload struct {
-	Test string // the test in test/sim that runs it
-	Name string // for make simulate WORKLOAD=
+	Test     string // the test in test/sim that runs it
+	Name     string // for make simulate WORKLOAD=
+	Generate func(seed uint64) *schedule.Schedule
 
 	faultPrefixes string // of the planted faults that it is meant to detect, separated by spaces
 	ci, all       int    // the last seeds of these tiers
@@ -21,24 +22,31 @@ type Workload struct {
 
 // The workloads.
 var (
-	Queue        = Workload{Test: "TestSchedules", Name: "queue", ci: 6, all: 310}
-	AMQP10       = Workload{Test: "TestAMQP10Schedules", Name: "amqp10", faultPrefixes: "amqp10-", ci: 1, all: 60}
-	Promises     = Workload{Test: "TestPromiseSchedules", Name: "promises", faultPrefixes: "promise-", ci: 80, all: 150}
-	Handover     = Workload{Test: "TestHandoverSchedules", Name: "handovers", faultPrefixes: "handover-", ci: 10, all: 60}
-	Interruption = Workload{Test: "TestInterruptionSchedules", Name: "interruptions", faultPrefixes: "ack- delay- move- reserve-", ci: 10, all: 40}
-	Block        = Workload{Test: "TestBlockSchedules", Name: "blocks", faultPrefixes: "block- paging-", ci: 10, all: 60}
-	Change       = Workload{Test: "TestChangeSchedules", Name: "changes", faultPrefixes: "change-", ci: 6, all: 60}
-	Undo         = Workload{Test: "TestUndoSchedules", Name: "undo", faultPrefixes: "undo-", ci: 20, all: 100}
-	Clock        = Workload{Test: "TestClockSchedules", Name: "clocks", faultPrefixes: "clock-", ci: 20, all: 100}
-	Link         = Workload{Test: "TestLinkSchedules", Name: "links", faultPrefixes: "link-", ci: 1, all: 56}
-	MQTT         = Workload{Test: "TestMQTTSchedules", Name: "mqtt", faultPrefixes: "mqtt-", ci: 1, all: 50}
-	Stream       = Workload{Test: "TestStreamSchedules", Name: "streams", faultPrefixes: "stream-", ci: 1, all: 24}
-	Standby      = Workload{Test: "TestStandbySchedules", Name: "standby", faultPrefixes: "standby-", ci: 10, all: 100}
+	Queue        = Workload{Test: "TestSchedules", Name: "queue", Generate: schedule.Default, ci: 6, all: 310}
+	AMQP10       = Workload{Test: "TestAMQP10Schedules", Name: "amqp10", Generate: schedule.WithAMQP10, faultPrefixes: "amqp10-", ci: 1, all: 60}
+	Promises     = Workload{Test: "TestPromiseSchedules", Name: "promises", Generate: schedule.Promises, faultPrefixes: "promise-", ci: 36, all: 150}
+	Handover     = Workload{Test: "TestHandoverSchedules", Name: "handovers", Generate: schedule.Handovers, faultPrefixes: "handover-", ci: 10, all: 60}
+	Interruption = Workload{Test: "TestInterruptionSchedules", Name: "interruptions", Generate: schedule.Interruptions, faultPrefixes: "ack- delay- move- reserve-", ci: 10, all: 40}
+	Block        = Workload{Test: "TestBlockSchedules", Name: "blocks", Generate: schedule.Blocks, faultPrefixes: "block- paging-", ci: 10, all: 60}
+	Change       = Workload{Test: "TestChangeSchedules", Name: "changes", Generate: schedule.WithChanges, faultPrefixes: "change-", ci: 6, all: 60}
+	Undo         = Workload{Test: "TestUndoSchedules", Name: "undo", Generate: schedule.WithUndo, faultPrefixes: "undo-", ci: 20, all: 100}
+	Clock        = Workload{Test: "TestClockSchedules", Name: "clocks", Generate: schedule.Clocks, faultPrefixes: "clock-", ci: 20, all: 100}
+	Link         = Workload{Test: "TestLinkSchedules", Name: "links", Generate: links, faultPrefixes: "link-", ci: 1, all: 56}
+	MQTT         = Workload{Test: "TestMQTTSchedules", Name: "mqtt", Generate: schedule.WithMQTT, faultPrefixes: "mqtt-", ci: 1, all: 50}
+	Stream       = Workload{Test: "TestStreamSchedules", Name: "streams", Generate: schedule.Streams, faultPrefixes: "stream-", ci: 1, all: 24}
+	Standby      = Workload{Test: "TestStandbySchedules", Name: "standby", Generate: schedule.WithStandby, faultPrefixes: "standby-", ci: 10, all: 100}
 )
+
+func links(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Link) }
+
+// Workloads returns all workloads.
+func Workloads() []Workload {
+	return []Workload{Queue, AMQP10, Promises, Handover, Interruption, Block, Change, Undo, Clock, Link, MQTT, Stream, Standby}
+}
 
 // WorkloadOf returns the workload that is meant to detect a planted fault.
 func WorkloadOf(fault string) Workload {
-	for _, w := range []Workload{AMQP10, Promises, Handover, Interruption, Block, Change, Undo, Clock, Link, MQTT, Stream, Standby} {
+	for _, w := range Workloads() {
 		for prefix := range strings.FieldsSeq(w.faultPrefixes) {
 			if strings.HasPrefix(fault, prefix) {
 				return w
@@ -54,22 +62,8 @@ func (w Workload) Quick() []int { return []int{quickSeed} }
 // All returns the seeds of ./test.sh all.
 func (w Workload) All() []int { return UpTo(w.all) }
 
-// Required returns the seeds that CI runs whatever they reach, such as those that detect the workload's planted faults.
-func (w Workload) Required() []int {
-	chosen := map[int]bool{}
-	for _, seed := range UpTo(w.ci) {
-		chosen[seed] = true
-	}
-	for fault, seeds := range Detecting {
-		if WorkloadOf(fault) != w {
-			continue
-		}
-		for _, seed := range seeds {
-			chosen[seed] = true
-		}
-	}
-	return slices.Sorted(maps.Keys(chosen))
-}
+// Required returns the seeds that CI runs whatever they reach.
+func (w Workload) Required() []int { return UpTo(w.ci) }
 
 // UpTo returns the seeds from 1 to last.
 func UpTo(last int) []int {
