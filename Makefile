@@ -119,8 +119,11 @@ replay: ## run the saved schedule SCHEDULE=file in the model checker, in ORDERS=
 	@go run ./test/sim/build
 	cd test/sim && SCHEDULE=$(abspath $(SCHEDULE)) ../../bin/sim.test -test.v -test.run TestStoredSchedules
 
-mutants: ## count the planted faults that CI's seeds or SCHEDULES=n detect; FAULTS='ttl-halved …'
-	SCHEDULES=$(SCHEDULES) go run ./test/sim/mutants $(FAULTS)
+mutants: ## replay the schedule of each planted fault, or of FAULTS='ttl-halved …'; SCHEDULES=n finds one for a survivor
+	SEED=$(SEED) SCHEDULES=$(SCHEDULES) go run ./test/sim/mutants $(FAULTS)
+
+coverage: ## report the code and the operations of fsm that SCHEDULES=30 seeds of each workload do not reach
+	SCHEDULES=$(SCHEDULES) go run ./test/sim/coverage
 
 envelope: NAME = loads
 envelope: TIME = $(if $(LOADS)$(LOAD),,2m)
@@ -251,4 +254,4 @@ fixtures: build ## save the data directories of revision FROM=, which all later 
 landed: fixtures ## run make fixtures, and make FROM= the default revision of the upgrade tests
 	git rev-parse --short=7 '$(FROM)^{commit}' >test/faults/upgrade/testdata/landed
 
-.PHONY: help build test fresh nightly simulate replay mutants envelope ordinary chaos partition torture fuzz bench rabbitmq docs screenshot chart package fixtures landed
+.PHONY: help build test fresh nightly simulate replay mutants coverage envelope ordinary chaos partition torture fuzz bench rabbitmq docs screenshot chart package fixtures landed

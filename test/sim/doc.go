@@ -25,9 +25,9 @@
 // while a goroutine waits for a mutex, so no mutex may be held during I/O or a sleep. A seed determines
 // the schedule and the delays of the network and the disks. In the binary of command build, it determines the whole run.
 //
-// To add a workload, write its three packages, then add it to Run, to the models that internal/tidy lists,
+// To add a workload, write its three packages, then add it to Run, to package seeds, to the models that internal/tidy lists,
 // and in package schedule to Schedule, ProgramOf, Workloads, parseStep, validate, profileOf and Default.
 // Package scenarios holds hand-written tests on simulated clusters, and package linktest supports them.
-// Package seeds lists the seeds of each tier of the tests.
-// Command mutants measures the checker with planted faults.
+// Package seeds lists the workloads, and the seeds of each tier of the tests.
+// Command mutants measures the checker with planted faults, and command coverage shows what it does not reach.
 package sim

@@ -25,6 +25,8 @@ type Build struct {
 	Output  string
 	// Sources replaces or adds files of the module, by their paths.
 	Sources map[string]string
+	// Flags are further flags of go test.
+	Flags []string
 }
 
 // Run builds the binary with the deterministic runtime. If that does not fit, it prints why and uses Go's own.
@@ -48,7 +50,7 @@ func (b Build) Run(ctx context.Context) error {
 		return err
 	}
 	maps.Copy(sources, b.Sources)
-	return t.buildTest(ctx, sources, "-tags="+tags, "-o", b.Output, b.Package)
+	return t.buildTest(ctx, sources, slices.Concat(b.Flags, []string{"-tags=" + tags, "-o", b.Output, b.Package})...)
 }
 
 // toolchain is the installed Go. Its exported fields are variables of go env.
