@@ -38,8 +38,6 @@ func compileExclusion(pattern string) *regexp.Regexp {
 	return regexp.MustCompile("^" + literal + "$") // cannot fail: the pattern came from JSON, so it is valid UTF-8
 }
 
-func (s scope) isPartial() bool { return len(s.vhosts)+len(s.excluded) > 0 }
-
 func (s scope) hasVHost(name string) bool {
 	return len(s.vhosts) == 0 || slices.Contains(s.vhosts, name)
 }

@@ -12,7 +12,7 @@ import (
 // oldestLevel names the feature level of the last release. No node serves below it; see ADR 110.
 const oldestLevel = "LevelOldest"
 
-// refusingFiles may compare a level with oldestLevel, because they keep older peers out.
+// refusingFiles may check older levels, because they keep such peers out.
 var refusingFiles = []string{
 	"node/level.go",                     // nodes
 	"node/groups/bootstrap.go",          // the initial members of a new cluster
@@ -24,23 +24,20 @@ var refusingFiles = []string{
 // named legacy*.go, have a reason for one.
 func Levels(t *Tree) (violations []Violation) {
 	values := levelConstants(t)
-	oldest := values[oldestLevel]
+	isOldLevel := func(e ast.Expr) bool {
+		value, isNamed := values[nameOf(e)]
+		if !isNamed {
+			value = integerOf(e)
+		}
+		return value > 0 && value <= values[oldestLevel] // 0 stands for an unknown level
+	}
 
 	for _, f := range t.Files {
-		if f.isTestCode() || strings.HasPrefix(path.Base(f.Path), "legacy") {
+		readsOldData := strings.HasPrefix(path.Base(f.Path), "legacy")
+		if f.isTestCode() || readsOldData || slices.Contains(refusingFiles, f.Path) {
 			continue
 		}
 
-		isOldLevel := func(e ast.Expr) bool {
-			if nameOf(e) == oldestLevel {
-				return !slices.Contains(refusingFiles, f.Path)
-			}
-			value, isNamed := values[nameOf(e)]
-			if !isNamed {
-				value = integerOf(e)
-			}
-			return value > 0 && value <= oldest // 0 stands for an unknown level
-		}
 		ast.Inspect(f.AST, func(n ast.Node) bool {
 			if comparesLevel(n, isOldLevel) {
 				violations = append(violations, t.violation(n.Pos(), "checks a feature level that every running cluster has: delete the check, or move a reader of stored data to a legacy*.go file"))

@@ -18,5 +18,4 @@ func TestLevels(t *testing.T) {
 	}
 
 	wantViolations(t, check("node/level.go", "peer.Level < meta.LevelOldest"))
-	wantViolations(t, check("node/level.go", "peer.Level < meta.LevelStreams"), "checks a feature level")
 }

@@ -1,7 +1,6 @@
 package history
 
 import (
-	"context"
 	"strings"
 	"testing"
 
@@ -35,14 +34,4 @@ func TestPagesOfLargeRecordsOmitAndRepeatNothing(t *testing.T) {
 			t.Errorf("%d records in %d pages, want 2100 in pages that fit into a response", len(seen), pages)
 		}
 	})
-}
-
-// olderPeer ignores the exchange, the limit and the cursor of a search.
-type olderPeer struct{ respondingPeer }
-
-func (olderPeer) Call(context.Context, string, uint8, []byte) ([]byte, error) {
-	return []byte(`{"records":[
-		{"object_type":"exchange","object":"x","time":1},
-		{"object_type":"queue","object":"q","time":2},
-		{"object_type":"exchange","object":"x","time":2}]}`), nil
 }
