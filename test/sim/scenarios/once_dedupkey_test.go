@@ -17,7 +17,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// noExtensionNetwork hides the link capability, so that a node treats its peers as RabbitMQ.
+// noExtensionNetwork hides the capabilities of links and the version of Warren, so that a node treats its peers as RabbitMQ.
 type noExtensionNetwork struct{ port.Network }
 
 func (n noExtensionNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -32,8 +32,8 @@ type noExtensionConn struct{ net.Conn }
 
 func (c noExtensionConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if i := bytes.Index(p[:n], []byte(wire.LinkCapability)); i >= 0 {
-		p[i] = '_'
+	for _, key := range []string{wire.LinkCapability, "warren_version"} {
+		copy(p, bytes.ReplaceAll(p[:n], []byte(key), []byte("_"+key[1:])))
 	}
 	return n, err
 }
