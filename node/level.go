@@ -28,21 +28,23 @@ func (p *preparedNode) checkOlderData(ctx context.Context) error {
 	if older == nil || err != nil {
 		return err
 	}
-	problem := fmt.Sprintf("the data directory %s is below feature level %d", p.cluster.DataDir, meta.LevelOldest)
+	state := fmt.Sprintf("the data directory %s is below feature level %d", p.cluster.DataDir, meta.LevelOldest)
 
 	// Two nodes of this build would be a majority, and migrate for good in what the operator takes for a rolling upgrade.
+	var obstacles []string
 	if len(older.RunningMembers) > 0 {
-		return fmt.Errorf("%s, and an earlier version still runs at %s; nothing was changed: %s",
-			problem, strings.Join(older.RunningMembers, ", "), meta.UpgradeAdvice)
+		obstacles = append(obstacles, fmt.Sprintf("An earlier version still runs at %s: %s", strings.Join(older.RunningMembers, ", "), meta.UpgradeAdvice))
 	}
 
 	// The setting promises a way back, which a migration does not have.
 	if p.cluster.HoldsLevel {
-		return fmt.Errorf("%s, which this version cannot hold; nothing was changed: remove WARREN_HOLD_FEATURE_LEVEL or hold_feature_level, and %s",
-			problem, meta.UpgradeAdvice)
+		obstacles = append(obstacles, "This version cannot hold that level: to migrate the data for good, remove WARREN_HOLD_FEATURE_LEVEL or the configuration key hold_feature_level")
 	}
 
-	p.advice = append(p.advice, problem+": this version migrates it once a majority of the nodes runs, and no earlier version can open it again")
+	if len(obstacles) > 0 {
+		return fmt.Errorf("%s, and was not changed. %s", state, strings.Join(obstacles, ". "))
+	}
+	p.advice = append(p.advice, state+": once this version has started on it, no earlier version can open it")
 	return nil
 }
 

@@ -23,7 +23,7 @@ const LevelOldest = 29
 const LastRelease = "994c2204"
 
 // UpgradeAdvice ends each refusal of an older peer.
-const UpgradeAdvice = "upgrade to " + LastRelease + " first and let the feature level rise, or stop all nodes and then start this version on each"
+const UpgradeAdvice = "upgrade to " + LastRelease + " first and let the feature level rise (release_feature_level ends a hold), or stop all nodes and then start this version on each"
 
 // LevelSetting is the setting that holds the cluster's level. Builds of all levels can read it.
 const LevelSetting = "feature_level"

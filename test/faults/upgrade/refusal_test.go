@@ -38,7 +38,7 @@ func TestHoldRefusesOldData(t *testing.T) {
 			n := unpackOlderCluster(t).Node(1)
 			n.Env("WARREN_HOLD_FEATURE_LEVEL=true")
 			n.Flags(flags...)
-			wantRefusal(t, n, "remove WARREN_HOLD_FEATURE_LEVEL", meta.UpgradeAdvice)
+			wantRefusal(t, n, "to migrate the data for good, remove WARREN_HOLD_FEATURE_LEVEL")
 		})
 	}
 }
