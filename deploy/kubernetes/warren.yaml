@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: cdb3d04dfeb4dc3c41ec09bf22588a4a64b7bc4900d734817a9e45f8530111d4
+# Chart: 28865c3e99523bd5c83f4915222295a78beee0f9b1c53807f80d453d1236a119
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
