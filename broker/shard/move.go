@@ -156,7 +156,7 @@ func (mv *moves) proposeCancel(x *handover.Transfer, outcome handover.Outcome) {
 	if x.Recorded {
 		ops = queue.AppendHandover(ops, &queue.HandoverOp{Stage: queue.Abandon, Queue: x.Source, Seqs: seqs, Ticket: x.Ticket})
 	} else {
-		ops = queue.AppendCancelMove(ops, x.Source, seqs) // see legacymove.go
+		ops = queue.AppendCancelMove(ops, x.Source, seqs) // see fsm/queue/legacymove.go
 	}
 	mv.l.proposer.Propose(ops)
 }

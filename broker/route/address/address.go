@@ -5,6 +5,8 @@
 package address
 
 import (
+	"slices"
+
 	"warren/broker/browse"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
@@ -90,6 +92,11 @@ func Move(q *meta.Queue, to browse.Destination) *Address {
 
 // IsRecall reports whether the message is a kept one that an undo or a replay sends.
 func (a *Address) IsRecall() bool { return a.Why == Undone || a.Why == Replayed }
+
+// IsDeadLetterOrDelay reports whether the message leaves by a rule of its queue, and not by a request.
+func (a *Address) IsDeadLetterOrDelay() bool {
+	return slices.Contains([]Reason{Rejected, TimedOut, MaxLength, DeliveryLimit, DelayOver}, a.Why)
+}
 
 // OutlivesDestinations reports whether a message is routed again if all its destinations are deleted before one has it.
 func (a *Address) OutlivesDestinations() bool { return a.AtLeastOnce || a.To != nil }

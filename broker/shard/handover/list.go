@@ -225,9 +225,12 @@ func (c *Sender) send(m *message) {
 		c.charge(m, 0)
 		return
 	}
-	if !m.path.recorded {
+	if m.path.recorded {
+		p.Windows = c.olderWindow(m)
+	} else {
 		p.Windows = m.handover.Window(c.term, c.limits.dedupWindow)
-	} else if c.hasLines() && slices.ContainsFunc(p.Targets, route.Target.MayBeFull) {
+	}
+	if m.path.recorded && c.hasLines() && slices.ContainsFunc(p.Targets, route.Target.MayBeFull) {
 		p.Flags |= queue.WaitsInLine
 	}
 	c.lastTag = p.Tag

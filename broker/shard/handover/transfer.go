@@ -12,7 +12,7 @@ type Transfer struct {
 	Source mq.QueueID
 	Seq    mq.Seq
 	// Recorded is set if the handover is in the group's log (queue.Handover), so that a later leader finishes
-	// it. A copy exists only in this leader's memory; see also legacymove.go.
+	// it. A copy exists only in this leader's memory; see also legacyhandover.go.
 	Recorded bool
 	Ticket   queue.Ticket // set when it ends, if it was routed
 	Cycle    string       // set when it ends; see route.Parcel

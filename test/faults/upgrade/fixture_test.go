@@ -22,16 +22,15 @@ const (
 
 // The feature levels from which a fixture has a feature. See fsm/meta/level.go.
 const (
-	levelLoggedHandovers = 9
-	levelStreams         = 13
-	levelDeadLetters     = 15
-	levelPause           = 18
-	levelKeyOrder        = 18
-	levelAMQP10          = 19
-	levelMQTT            = 20
-	levelHold            = 23
-	levelTrash           = 28
-	levelQueueChanges    = 29
+	levelStreams      = 13
+	levelDeadLetters  = 15
+	levelPause        = 18
+	levelKeyOrder     = 18
+	levelAMQP10       = 19
+	levelMQTT         = 20
+	levelHold         = 23
+	levelTrash        = 28
+	levelQueueChanges = 29
 )
 
 // TestMakeFixtures creates the archives that a revision lacks.

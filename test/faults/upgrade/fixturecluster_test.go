@@ -11,7 +11,6 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
-	"warren/test/harness/load"
 )
 
 // makeClusterFixtures archives three nodes twice: after a graceful stop, and after later kills that leave unequal logs.
@@ -19,7 +18,6 @@ func makeClusterFixtures(t *testing.T, rev, exe string) {
 	f := newFixtureBuilder(t, rev, exe, clusterNodes)
 	f.start()
 	f.fillSnapshotsAndLogs()
-	f.awaitUnloggedHandovers()
 	f.writeManifest(f.dir)
 	f.stop()
 	pack(t, f.dir, fixturePath(rev, stoppedClusterFixture))
@@ -52,16 +50,6 @@ func makeHeldFixture(t *testing.T, rev, exe, laterRev string) {
 	pack(t, f.dir, fixturePath(rev, heldClusterFixture))
 }
 
-// awaitUnloggedHandovers waits for the delayed messages, if no log would show that one is on its way. Such a message
-// may arrive a second time after the migration.
-func (f *fixtureBuilder) awaitUnloggedHandovers() {
-	if f.level >= levelLoggedHandovers {
-		return
-	}
-	awaitMessageCount(f.t, f.ch, "late", len(f.manifest.Queues["late"]))
-	load.Pause(f.t.Context(), steadyTime) // no client can see when their removal is committed
-}
-
 func (f *fixtureBuilder) stop() {
 	for _, n := range f.nodes {
 		n.Stop()
@@ -76,7 +64,6 @@ func (f *fixtureBuilder) killUnequally() {
 	f.cluster.Node(clusterNodes).Kill()
 
 	f.addRound("third")
-	f.awaitUnloggedHandovers()
 	f.manifest.Ahead = f.cluster.Leader(1, tailQueue)
 	f.writeManifest(f.dir)
 

@@ -2,12 +2,30 @@ package handover
 
 import (
 	"warren/broker/route/address"
+	"warren/fsm/queue"
 	"warren/mq"
 )
 
-// The moves that an older build has logged have no ticket. A destination deduplicates them by a window of keys, so only
-// a limited number may be unfinished at a time.
+// Older builds handed messages over without a ticket, and a destination deduplicated them by a window of keys.
 
+// olderWindow returns the window in which a destination may already have the key of m, or nil.
+//
+// Such a build logged nothing for a dead letter or a delayed message until it had arrived. If it stopped in between,
+// this build begins the handover again, with a ticket that the destination has never seen. Only a message without a
+// stamp can be that old. The key is safe to record, because a message leaves its queue for these reasons only once.
+// The window has no term, because the ticket already stops the parcel of a deposed leader.
+func (c *Sender) olderWindow(m *message) []queue.Window {
+	if !m.path.IsDeadLetterOrDelay() {
+		return nil
+	}
+	q := c.state.Queue(m.path.source.id)
+	if q == nil || q.Stamps().Of(m.seq) != 0 {
+		return nil
+	}
+	return m.handover.Window(0, c.limits.dedupWindow)
+}
+
+// olderMoves limits how many moves without a ticket are unfinished at a time, so that their keys stay in the window.
 type olderMoves struct {
 	heldBack []*reader
 	ended    int // their outcome is not committed
