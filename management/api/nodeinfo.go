@@ -62,7 +62,7 @@ type NodeInfo struct {
 	Mechanisms       []string        `json:"mechanisms,omitempty"` // AMQP authentication mechanisms
 	LogFiles         []string        `json:"log_files,omitempty"`
 	Budget           []BudgetAccount `json:"budget,omitempty"`
-	Progress         *Progress       `json:"progress,omitempty"`
+	Progress         Progress        `json:"progress,omitzero"`
 	DefaultQueueType string          `json:"-"` // for new vhosts; local node only
 }
 

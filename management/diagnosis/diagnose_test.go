@@ -19,7 +19,7 @@ func healthyState(nodes int) *State {
 		id := fmt.Sprint("id", i)
 		ids = append(ids, id)
 		s.Members = append(s.Members, api.Member{ID: id, Name: fmt.Sprint("node", i), Alive: true})
-		s.Nodes = append(s.Nodes, api.NodeInfo{Stats: api.Stats{NodeID: id}, UptimeMs: 3600e3, Progress: &api.Progress{}})
+		s.Nodes = append(s.Nodes, api.NodeInfo{Stats: api.Stats{NodeID: id}, UptimeMs: 3600e3})
 	}
 	s.placeGroup(0, ids[:min(5, nodes)]...)
 	s.placeGroup(1, ids[:min(3, nodes)]...)

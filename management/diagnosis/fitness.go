@@ -40,7 +40,7 @@ const slowWriteMs = 100
 // slowDiskFindings reports a slow disk that does not make its node unfit, because no other node is faster.
 func slowDiskFindings(m *api.Member, n *api.NodeInfo) []Finding {
 	isUnfit := n.Unfit != nil && !n.Unfit.Recovering
-	if isUnfit || hasStalledDisk(n) || n.Progress == nil || n.Progress.LogWriteMs < slowWriteMs {
+	if isUnfit || hasStalledDisk(n) || n.Progress.LogWriteMs < slowWriteMs {
 		return nil
 	}
 	return []Finding{nodeFinding(m, SlowDisk, Warning, textSlowDisk, Values{"milliseconds": n.Progress.LogWriteMs}).withAdvice(adviceSlowDisk, "")}

@@ -13,7 +13,7 @@ func TestSlowDiskIsReportedOnce(t *testing.T) {
 		unfit   *api.Unfit
 		want    int
 	}{{20, nil, 0}, {200, nil, 1}, {200, &api.Unfit{Reason: api.UnfitSlowDisk}, 0}} {
-		got := slowDiskFindings(&api.Member{}, &api.NodeInfo{Unfit: c.unfit, Progress: &api.Progress{LogWriteMs: c.writeMs}})
+		got := slowDiskFindings(&api.Member{}, &api.NodeInfo{Unfit: c.unfit, Progress: api.Progress{LogWriteMs: c.writeMs}})
 		if len(got) != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}

@@ -14,9 +14,6 @@ import (
 func visibleStalls(nodes []api.NodeInfo, v role.View, vhost string) (stalls []api.Stall, complete bool) {
 	complete = true
 	for _, n := range nodes {
-		if n.Progress == nil {
-			continue
-		}
 		complete = complete && n.Progress.StallsOmitted == 0
 		for _, x := range n.Progress.Stalls {
 			isVisible := v.Visibility.Queue

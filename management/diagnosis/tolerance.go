@@ -85,10 +85,6 @@ func (s *State) newGroupState(group *api.Group) groupState {
 		}
 		r := &n.Stats.Groups[at]
 		replicas[n.Stats.NodeID] = r
-		if n.Progress == nil {
-			committed = max(committed, r.CommitIndex-min(r.CommitIndex, applySlack))
-			continue
-		}
 		for _, p := range n.Progress.Replicas {
 			if p.Group != group.ID || len(p.Voters) == 0 {
 				continue

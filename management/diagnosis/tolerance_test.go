@@ -46,7 +46,6 @@ func TestTolerance(t *testing.T) {
 		{"a replica that lacks old entries", 3, func(s *State) { s.Nodes[2].Stats.Groups[1].LastIndex = 7999 }, none},
 		{"a replica that lacks only recent entries", 3, func(s *State) { s.Nodes[2].Stats.Groups[1].LastIndex = 8000 }, one},
 		{"a replica that replays its log", 3, func(s *State) { s.Nodes[2].Stats.Groups[1].AppliedIndex = 100 }, none},
-		{"older nodes", 3, func(s *State) { s.Nodes[0].Progress, s.Nodes[1].Progress, s.Nodes[2].Progress = nil, nil, nil }, one},
 		{"a node that does not respond", 3, func(s *State) { s.Nodes = s.Nodes[:2] }, "0: Not all nodes responded. Without them, the cluster tolerates the loss of 0 nodes."},
 		{"no majority", 5, func(s *State) { s.stopNode(1, 9); s.stopNode(2, 9) }, "0: The cluster has lost more nodes than it tolerates."},
 		{"three zones", 6, func(s *State) { s.setZones("abcabc") }, "1 1: The cluster tolerates the loss of 1 node or 1 whole zone."},

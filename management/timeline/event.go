@@ -121,7 +121,6 @@ type Event struct {
 	Private      bool              `json:"private,omitempty"`   // see diagnosis.Summary
 	Phrase       *diagnosis.Phrase `json:"phrase,omitempty"`    // of a finding
 
-	// An older version drops the following fields, and Action, when it passes on the events of other nodes.
 	IsRefusal bool     `json:"refusal,omitempty"` // the list of refusals has this error
 	Downtime  Downtime `json:"downtime,omitzero"` // before the start of a node
 

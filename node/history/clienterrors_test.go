@@ -189,29 +189,6 @@ func TestNamesOfStrangersAreOnlyInMemory(t *testing.T) {
 	})
 }
 
-func TestOriginalReplacesCopyOfOlderVersion(t *testing.T) {
-	simtime.Test(t, func(t *testing.T) {
-		dir := t.TempDir()
-		r := openRecorder(dir, 1<<30)
-		stripped := timeline.Event{ID: 1, NodeID: "origin"}
-		stripped.Kind, stripped.EndMs = timeline.ClientError, nowMs()
-		full := stripped
-		full.Action = "basic.publish"
-
-		for _, sender := range []string{"old", "origin", "old"} {
-			e := map[string]*timeline.Event{"old": &stripped, "origin": &full}[sender]
-			_, _ = r.receiveEvents(t.Context(), sender, []*timeline.Event{e})
-			r.flush(t.Context())
-		}
-
-		for _, r := range []*Recorder{r, openRecorder(dir, 1<<30)} {
-			if got := r.events.byID[1].Action; got != full.Action {
-				t.Errorf("the action is %q", got)
-			}
-		}
-	})
-}
-
 func TestLimitThatStopsEverNewQueuesIsOneWarning(t *testing.T) {
 	simtime.Test(t, func(t *testing.T) {
 		r := openRecorder(t.TempDir(), 1<<30)

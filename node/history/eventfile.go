@@ -31,7 +31,7 @@ func (r *Recorder) loadEvents() error {
 	valid, err := readFrames(f.files, f.path, func(payload []byte) {
 		e := new(timeline.Event)
 		if json.Unmarshal(payload, e) == nil {
-			r.events.mergeOriginal(e) // a later frame may have restored its fields
+			r.events.store(e) // the last frame of an event is its current state
 		}
 	})
 	r.downtime, r.crashed = r.readDowntime()

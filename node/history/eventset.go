@@ -3,7 +3,6 @@ package history
 import (
 	"cmp"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"time"
 
@@ -74,17 +73,6 @@ func (s *eventSet) merge(e *timeline.Event) {
 	old, exists := s.byID[e.ID]
 	if !exists || old.Revision < e.Revision {
 		s.store(e)
-	}
-}
-
-// mergeOriginal is like merge, but e also replaces a different copy of its revision. An older version drops the fields
-// that it does not know from the events that it stores and passes on.
-func (s *eventSet) mergeOriginal(e *timeline.Event) {
-	old, exists := s.byID[e.ID]
-	if exists && old.Revision == e.Revision && !reflect.DeepEqual(old.Event, e) {
-		s.store(e)
-	} else {
-		s.merge(e)
 	}
 }
 

@@ -118,19 +118,16 @@ func (r *Recorder) sendEvents(ctx context.Context, peer string, events []*timeli
 	}
 }
 
-func (r *Recorder) receiveEvents(_ context.Context, sender string, events []*timeline.Event) (uint64, error) {
+func (r *Recorder) receiveEvents(_ context.Context, _ string, events []*timeline.Event) (uint64, error) {
 	if slices.Contains(events, nil) {
 		return 0, peers.ErrMalformed
 	}
 	r.update(func(s *eventSet) {
 		for _, e := range events {
 			isFromBeforeCrash := e.NodeID == s.nodeID && e.State == timeline.Ongoing && s.own[e.Series()] != e.ID
-			switch {
-			case isFromBeforeCrash:
+			if isFromBeforeCrash {
 				s.abandon(e, 0)
-			case e.NodeID == sender:
-				s.mergeOriginal(e)
-			default:
+			} else {
 				s.merge(e)
 			}
 		}

@@ -66,9 +66,9 @@ func (r *Reporter) WatchProgress(ctx context.Context) {
 	}
 }
 
-func (r *Reporter) progress() *api.Progress {
+func (r *Reporter) progress() api.Progress {
 	v := r.Broker.View()
-	p := &api.Progress{Replicas: r.tracker.describe(time.Now(), r.sampleReplicas(v))}
+	p := api.Progress{Replicas: r.tracker.describe(time.Now(), r.sampleReplicas(v))}
 	p.Stalls, p.StallsOmitted = r.tracker.lastStalls()
 	p.LogWriteMs = r.Fitness.LogWriteTime().Milliseconds()
 	return p

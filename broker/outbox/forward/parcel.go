@@ -91,8 +91,7 @@ func (t *targetConfirmer) Confirm(tag uint64, o mq.Outcome) {
 
 func (t *targetConfirmer) Refuse(tag uint64, refusals []queue.Span, _ mq.Content) {
 	if refusals[0].Queue == queue.AllQueues {
-		someMayHaveIt := refusals[0].Result == queue.Unspecified && len(t.queues) > 1
-		t.to.ConfirmParcel(route.ParcelResult{Tag: tag, Group: t.group, Queues: t.queues, Result: refusals[0].Result, Unknown: someMayHaveIt})
+		t.to.ConfirmParcel(route.ParcelResult{Tag: tag, Group: t.group, Queues: t.queues, Result: refusals[0].Result})
 		return
 	}
 	results := make(map[mq.QueueID]queue.EnqueueResult, len(refusals))

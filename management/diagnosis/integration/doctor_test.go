@@ -47,7 +47,7 @@ func (c *fakeCluster) Trends(_ context.Context, refs []api.ObjectRef, _ api.Rang
 
 func (c *fakeCluster) Figures(ctx context.Context) []api.NodeInfo {
 	nodes := c.Node.Figures(ctx)
-	nodes[0].Progress = &c.progress
+	nodes[0].Progress = c.progress
 	return nodes
 }
 
