@@ -19,7 +19,7 @@ section ci ruff 'ruff and mypy on the Python files'
 section ci eslint 'eslint and tsc on the JavaScript files'
 section ci unit 'the other unit tests, including clusters inside one process; by name, those of the core too'
 section ci promises "the manual's links, commands, excerpts and access rules"
-section ci simulate 'the model checker: the stored schedules, its most telling seeds, and that a seed repeats'
+section ci simulate 'the model checker: the stored schedules, and that a seed repeats'
 section ci race 'a sample of the unit tests, with the race detector'
 
 background_section long systems 'build and vet for linux/arm, macOS and Windows'
@@ -65,7 +65,7 @@ section long haproxy 'pika behind the shipped HAProxy configuration, while one n
 section long chaos 'real nodes that are killed, frozen and restarted'
 section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
 section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
-section long seeds 'the model checker: 1070 seeds, and some with the race detector'
+section long seeds 'the model checker: over a thousand seeds, and some with the race detector'
 
 section nightly slowrace 'unit tests at full size, with the race detector'
 section nightly transfer '100 000 messages through warren consume and warren publish'
@@ -471,7 +471,7 @@ section_exhaustive() {
 }
 
 section_seeds() {
-	MODEL_SEEDS=all with_listed_seeds deterministic_test -v ./test/sim &&
+	MODEL_SEEDS=all with_listed_seeds deterministic_test -v -skip 'TestStoredSchedules|TestDetectingSchedules' ./test/sim &&
 		SEED=300 SCHEDULES=11 SHRINK=0s race_test -v -count=1 -timeout 20m -run TestSchedules ./test/sim
 }
 

@@ -118,7 +118,7 @@ func searchSeeds(t *testing.T, w seeds.Workload) (_ *situation.Coverage, schedul
 		})
 	}
 	wg.Wait()
-	reportSituations(t, w, coverage)
+	fmt.Print(coverage.Report())
 	if total.erased > 0 {
 		fmt.Printf("the model noticed an erased message in %d of %d programs without lossy features\n", total.noticed, total.erased)
 	}

@@ -10,12 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"warren/internal/longtest"
 	"warren/test/sim/seeds"
 )
 
 // selectSeeds returns the seeds that the environment asks for: a range, or SEEDS, which is "all" or a list. The
-// default is the seeds of ./test.sh, or CI's if long tests are enabled.
+// default is the seeds of ./test.sh.
 func selectSeeds(t *testing.T, w seeds.Workload) iter.Seq[int] {
 	switch list := os.Getenv("SEEDS"); {
 	case os.Getenv("SEED")+os.Getenv("SCHEDULES")+os.Getenv("TIME") != "":
@@ -24,10 +23,8 @@ func selectSeeds(t *testing.T, w seeds.Workload) iter.Seq[int] {
 		return slices.Values(w.All())
 	case list != "":
 		return slices.Values(parseEnv(t, "SEEDS", nil, parseSeeds))
-	case !longtest.Enabled():
-		return slices.Values(w.Quick())
 	}
-	return slices.Values(w.CI())
+	return slices.Values(w.Quick())
 }
 
 // selectRange returns consecutive seeds from SEED, and ends after SCHEDULES of them or after TIME.

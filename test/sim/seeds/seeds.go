@@ -17,24 +17,24 @@ type Workload struct {
 	Generate func(seed uint64) *schedule.Schedule
 
 	faultPrefixes string // of the planted faults that it is meant to detect, separated by spaces
-	ci, all       int    // the last seeds of these tiers
+	all           int    // the last seed of ./test.sh all
 }
 
 // The workloads.
 var (
-	Queue        = Workload{Test: "TestSchedules", Name: "queue", Generate: schedule.Default, ci: 6, all: 310}
-	AMQP10       = Workload{Test: "TestAMQP10Schedules", Name: "amqp10", Generate: schedule.WithAMQP10, faultPrefixes: "amqp10-", ci: 1, all: 60}
-	Promises     = Workload{Test: "TestPromiseSchedules", Name: "promises", Generate: schedule.Promises, faultPrefixes: "promise-", ci: 36, all: 150}
-	Handover     = Workload{Test: "TestHandoverSchedules", Name: "handovers", Generate: schedule.Handovers, faultPrefixes: "handover-", ci: 10, all: 60}
-	Interruption = Workload{Test: "TestInterruptionSchedules", Name: "interruptions", Generate: schedule.Interruptions, faultPrefixes: "ack- delay- move- reserve-", ci: 10, all: 40}
-	Block        = Workload{Test: "TestBlockSchedules", Name: "blocks", Generate: schedule.Blocks, faultPrefixes: "block- paging-", ci: 10, all: 60}
-	Change       = Workload{Test: "TestChangeSchedules", Name: "changes", Generate: schedule.WithChanges, faultPrefixes: "change-", ci: 6, all: 60}
-	Undo         = Workload{Test: "TestUndoSchedules", Name: "undo", Generate: schedule.WithUndo, faultPrefixes: "undo-", ci: 20, all: 100}
-	Clock        = Workload{Test: "TestClockSchedules", Name: "clocks", Generate: schedule.Clocks, faultPrefixes: "clock-", ci: 20, all: 100}
-	Link         = Workload{Test: "TestLinkSchedules", Name: "links", Generate: links, faultPrefixes: "link-", ci: 1, all: 56}
-	MQTT         = Workload{Test: "TestMQTTSchedules", Name: "mqtt", Generate: schedule.WithMQTT, faultPrefixes: "mqtt-", ci: 1, all: 50}
-	Stream       = Workload{Test: "TestStreamSchedules", Name: "streams", Generate: schedule.Streams, faultPrefixes: "stream-", ci: 1, all: 24}
-	Standby      = Workload{Test: "TestStandbySchedules", Name: "standby", Generate: schedule.WithStandby, faultPrefixes: "standby-", ci: 10, all: 100}
+	Queue        = Workload{Test: "TestSchedules", Name: "queue", Generate: schedule.Default, all: 310}
+	AMQP10       = Workload{Test: "TestAMQP10Schedules", Name: "amqp10", Generate: schedule.WithAMQP10, faultPrefixes: "amqp10-", all: 60}
+	Promises     = Workload{Test: "TestPromiseSchedules", Name: "promises", Generate: schedule.Promises, faultPrefixes: "promise-", all: 150}
+	Handover     = Workload{Test: "TestHandoverSchedules", Name: "handovers", Generate: schedule.Handovers, faultPrefixes: "handover-", all: 60}
+	Interruption = Workload{Test: "TestInterruptionSchedules", Name: "interruptions", Generate: schedule.Interruptions, faultPrefixes: "ack- delay- move- reserve-", all: 40}
+	Block        = Workload{Test: "TestBlockSchedules", Name: "blocks", Generate: schedule.Blocks, faultPrefixes: "block- paging-", all: 60}
+	Change       = Workload{Test: "TestChangeSchedules", Name: "changes", Generate: schedule.WithChanges, faultPrefixes: "change-", all: 60}
+	Undo         = Workload{Test: "TestUndoSchedules", Name: "undo", Generate: schedule.WithUndo, faultPrefixes: "undo-", all: 100}
+	Clock        = Workload{Test: "TestClockSchedules", Name: "clocks", Generate: schedule.Clocks, faultPrefixes: "clock-", all: 100}
+	Link         = Workload{Test: "TestLinkSchedules", Name: "links", Generate: links, faultPrefixes: "link-", all: 56}
+	MQTT         = Workload{Test: "TestMQTTSchedules", Name: "mqtt", Generate: schedule.WithMQTT, faultPrefixes: "mqtt-", all: 50}
+	Stream       = Workload{Test: "TestStreamSchedules", Name: "streams", Generate: schedule.Streams, faultPrefixes: "stream-", all: 27}
+	Standby      = Workload{Test: "TestStandbySchedules", Name: "standby", Generate: schedule.WithStandby, faultPrefixes: "standby-", all: 100}
 )
 
 func links(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Link) }
@@ -61,9 +61,6 @@ func (w Workload) Quick() []int { return []int{quickSeed} }
 
 // All returns the seeds of ./test.sh all.
 func (w Workload) All() []int { return UpTo(w.all) }
-
-// Required returns the seeds that CI runs whatever they reach.
-func (w Workload) Required() []int { return UpTo(w.ci) }
 
 // UpTo returns the seeds from 1 to last.
 func UpTo(last int) []int {

@@ -62,36 +62,30 @@ func (c *Coverage) Possible() (situations []string) {
 	return situations
 }
 
-// Missed returns the possible situations that none of the given seeds has reached.
-func (c *Coverage) Missed(seeds []int) []string { return c.without(c.Possible(), seeds...) }
+// missed returns the possible situations that no schedule has reached, and the number of schedules.
+func (c *Coverage) missed() (situations []string, schedules int) {
+	situations = c.Possible()
 
-func (c *Coverage) without(situations []string, seeds ...int) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	reached := map[string]bool{}
-	for _, seed := range seeds {
-		for _, s := range c.reached[seed] {
+	for _, ofSeed := range c.reached {
+		for _, s := range ofSeed {
 			reached[s] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(situations), func(s string) bool { return reached[s] })
-}
-
-func (c *Coverage) seeds() []int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Sorted(maps.Keys(c.reached))
+	return slices.DeleteFunc(situations, func(s string) bool { return reached[s] }), len(c.reached)
 }
 
 // Report counts the situations that the search has reached. After a long search, it also names the others.
 func (c *Coverage) Report() string {
-	seeds, possible := c.seeds(), len(c.Possible())
-	missed := c.Missed(seeds)
+	possible := len(c.Possible())
+	missed, schedules := c.missed()
 	report := fmt.Sprintf("reached %d of %d situations\n", possible-len(missed), possible)
 	for _, state := range states {
 		report += c.describeState(state)
 	}
-	if len(seeds) < detailedFrom {
+	if schedules < detailedFrom {
 		return report
 	}
 	byKind := map[Kind][]string{}
@@ -133,24 +127,4 @@ func (c *Coverage) describeState(state string) string {
 		counts = append(counts, fmt.Sprintf("%s %d", k, c.Count(name(state, k))))
 	}
 	return fmt.Sprintf("    %d schedules had %s; during %s\n", c.Count(state), state, strings.Join(counts, ", "))
-}
-
-// Cover returns up to limit seeds that reach what the search has reached and the given seeds have not. Each is the
-// one that adds the most to those before it.
-func (c *Coverage) Cover(given []int, limit int) (chosen []int) {
-	missed := c.Missed(given)
-	for len(chosen) < limit {
-		best, fewest := 0, missed
-		for _, seed := range c.seeds() {
-			remaining := c.without(missed, seed)
-			if len(remaining) < len(fewest) {
-				best, fewest = seed, remaining
-			}
-		}
-		if len(fewest) == len(missed) {
-			break
-		}
-		chosen, missed = append(chosen, best), fewest
-	}
-	return chosen
 }

@@ -48,15 +48,6 @@ func coverageOf(reached ...[]Kind) *Coverage {
 	return c
 }
 
-func TestCoverChoosesTheSeedsThatAddMost(t *testing.T) {
-	c := coverageOf([]Kind{Failover}, []Kind{Freeze}, []Kind{Failover, Restart}, []Kind{Snapshot})
-	for limit, want := range map[int][]int{1: {2}, 9: {2, 1}} {
-		if got := c.Cover([]int{3}, limit); !slices.Equal(got, want) {
-			t.Errorf("at most %d seeds: got %v, want %v", limit, got, want)
-		}
-	}
-}
-
 func TestReportNamesWhatWasMissed(t *testing.T) {
 	got := strings.TrimSpace(coverageOf([]Kind{Failover, MetadataFailover, Snapshot}, []Kind{Restart, FullDisk}).Report())
 	if want := "reached 5 of 6 situations\n    never during a freeze: basic.get"; got != want {
