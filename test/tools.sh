@@ -9,13 +9,17 @@ export WARREN_BINARY="$PWD/bin/warren"
 export LONG_TESTS=1 # see internal/longtest; a section that omits the long tests passes -short
 export PIP_NO_CACHE_DIR=1 # pip must not write outside the checkout
 
+# The compiler, the linker and vet are short-lived, and spend a seventh of their time on collections that free little.
+GOFLAGS="$(go env GOFLAGS) '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'"
+export GOFLAGS
+
 # An ordinary run shares the build cache with "go run ./cmd/warren". With RELEASE=1, everything is compiled with the
 # settings of deploy/package/go-build instead, so the tests, the image and the packages share one compilation.
 GO_BUILD=(go build -ldflags '-s -w')
 if [ "${RELEASE:-}" = 1 ]; then
 	GO_BUILD=(deploy/package/go-build)
-	GOFLAGS="$(go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false"
-	export GOFLAGS CGO_ENABLED=0
+	GOFLAGS+=' -trimpath -gcflags=all=-dwarf=false'
+	export CGO_ENABLED=0
 fi
 
 # skip NAME REASON reports a test or a tool that cannot run here.
