@@ -38,10 +38,10 @@ declare -A group_of title_of niceness_of
 # section GROUP NAME TITLE registers the function section_NAME. Sections run in this order.
 section() { names+=("$2") group_of[$2]=$1 title_of[$2]=$3; }
 
-# A group can have a second sequence of sections, which runs beside the sections that are registered after it.
-# waiting_section adds one that mostly waits. background_section adds one that only computes: it has the lowest
-# priority, and so uses the CPU time that the others leave.
-waiting_section() { section "$@" && niceness_of[$2]=0; }
+# A group can have two more sequences of sections. Each runs beside the sections that are registered after its first.
+# side_section adds to the one with ordinary priority. background_section adds a section that only computes: it has
+# the lowest priority, and so uses the CPU time that the others leave.
+side_section() { section "$@" && niceness_of[$2]=0; }
 background_section() { section "$@" && niceness_of[$2]=19; }
 
 # shellcheck source=test/sections.sh
@@ -160,36 +160,37 @@ start_job() {
 }
 trap 'for job in $(jobs -p); do kill -- "-$job"; done 2>/dev/null; rm -rf "$RUN"' EXIT
 
-# A section that is named shows its output, so it runs in the first sequence.
-in_second_sequence() { [ -n "${niceness_of[$1]:-}" ] && ! is_named "$1"; }
+# sequence_of NAME prints the niceness of a section's sequence, or nothing for the first. A section that is named shows
+# its output, so it runs in the first.
+sequence_of() { is_named "$1" || echo "${niceness_of[$1]:-}"; }
 
-# run_second_sequence NAME... runs those of the sections that belong to it.
-run_second_sequence() {
+# run_sequence NICENESS NAME... runs those of the sections that belong to it.
+run_sequence() {
 	local name
-	for name in "$@"; do
-		in_second_sequence "$name" || continue
-		(
-			renice -n "${niceness_of[$name]}" -p "$BASHPID" >/dev/null 2>&1
-			run_section "$name"
-		)
+	renice -n "$1" -p "$BASHPID" >/dev/null 2>&1
+	for name in "${@:2}"; do
+		if [ "$(sequence_of "$name")" = "$1" ]; then (run_section "$name"); fi
 	done
 }
 
 # run_group GROUP runs the selected sections of a group.
 run_group() {
-	local name members=() job=''
+	local name sequence members=()
+	local -A job_of=()
 	for name in "${selected[@]}"; do
 		if [ "${group_of[$name]}" = "$1" ]; then members+=("$name"); fi
 	done
+
 	for name in "${members[@]}"; do
-		if ! in_second_sequence "$name"; then
+		sequence=$(sequence_of "$name")
+		if [ -z "$sequence" ]; then
 			run_section "$name"
-		elif [ -z "$job" ]; then
-			start_job run_second_sequence "${members[@]}"
-			job=$!
+		elif [ -z "${job_of[$sequence]:-}" ]; then
+			start_job run_sequence "$sequence" "${members[@]}"
+			job_of[$sequence]=$!
 		fi
 	done
-	[ -z "$job" ] || wait "$job"
+	[ ${#job_of[@]} -eq 0 ] || wait "${job_of[@]}"
 }
 
 echo "running: ${selected[*]}"

@@ -3,8 +3,8 @@
 # of test/tools.sh, and register it below. A section sets up everything that it needs, so it can run alone.
 
 section quick build 'bin/warren'
-waiting_section quick tools 'Go modules, and pika in .venv'
-waiting_section quick pika 'pika on three real nodes, with a killed leader'
+side_section quick tools 'Go modules, and pika in .venv'
+side_section quick pika 'pika on three real nodes, with a killed leader'
 section quick core 'unit tests of AMQP, the queue engine, the storage and the cluster'
 section quick model 'a short model check of every workload'
 
@@ -22,18 +22,31 @@ section ci promises "the manual's links, commands, excerpts and access rules"
 section ci simulate 'the model checker: the stored schedules, and that a seed repeats'
 section ci race 'a sample of the unit tests, with the race detector'
 
+# Both ordinary sequences end with the sections that need free CPUs. Only the first installs programs, because the
+# installers cannot run twice at once.
 background_section long systems 'build and vet for linux/arm, macOS and Windows'
-section long vulnerabilities 'govulncheck'
-section long races 'all unit tests with the race detector'
-section long racereach "CI's sample for the race detector reaches the goroutines and locks"
-section long partition 'network faults between real nodes (needs root)'
-section long ordinary 'ordinary applications get the right results, and no protection engages (some need root or strace)'
+background_section long chart "the Helm chart, with several sets of values and Kubernetes' schemas"
+background_section long vulnerabilities 'govulncheck'
+background_section long seeds 'the model checker: over a thousand seeds, and some with the race detector'
+
+side_section long races 'all unit tests with the race detector'
+side_section long racereach "CI's sample for the race detector reaches the goroutines and locks"
+side_section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
+side_section long migrate 'warren migrate between two Warren clusters, with cut connections and killed nodes'
+side_section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
+side_section long chaos 'real nodes that are killed, frozen and restarted'
+side_section long changes 'each argument of a queue changes under pika workers and killed nodes, and a million messages on nodes of 256 MiB'
+side_section long deadletters 'a million dead letters wait for full queues, on nodes of 256 MiB'
+side_section long transient 'transient queues of gigabytes, and 2000 stalled subscribers, on nodes of 256 MiB'
+side_section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
+side_section long runaways 'each kind of backlog beside a well-behaved application, on one node and on three (most need root)'
+side_section long keeping 'a million messages are purged and brought back on nodes of 256 MiB, and kept messages give way on small disks (needs root)'
+
+section long upgrades 'more rolling upgrades, refusals of older releases, and a kill at each write of a migration (needs strace)'
 section long recipes "pika with the manual's programs, TLS, a lost site and the features for work queues"
 section long pipe 'warren publish and warren consume, with real nodes'
 section long up 'warren up with one to seven nodes, temporary clusters, and warren local'
 section long image 'both container images, with health checks and volumes (needs root)'
-section long chart "the Helm chart, with several sets of values and Kubernetes' schemas"
-section long alerts 'each alert, with Prometheus, real nodes and its incident (some need root)'
 section long page 'the web UI in Chromium'
 section long windows "RabbitMQ's tutorials against warren.exe under Wine"
 section long node 'amqplib for Node.js'
@@ -51,21 +64,12 @@ section long contract "the HTTP API, compared with RabbitMQ's recorded responses
 section long operations "Debian's Nagios plugins for RabbitMQ, RabbitMQ's node names and peer discovery"
 section long puppet "Puppet's RabbitMQ module, which must converge"
 section long manual 'the shell recipes of the manual and its programs for delays, on real nodes (needs root)'
-section long upgrades 'more rolling upgrades, refusals of older releases, and a kill at each write of a migration (needs strace)'
-section long migrate 'warren migrate between two Warren clusters, with cut connections and killed nodes'
 section long links 'shovels between real nodes and ActiveMQ Artemis, with killed nodes'
-section long deadletters 'a million dead letters wait for full queues, on nodes of 256 MiB'
-section long transient 'transient queues of gigabytes, and 2000 stalled subscribers, on nodes of 256 MiB'
-section long envelope 'the load suite: two minutes from seed 1, on nodes of 256 MiB'
-section long runaways 'each kind of backlog beside a well-behaved application, on one node and on three (most need root)'
-section long keeping 'a million messages are purged and brought back on nodes of 256 MiB, and kept messages give way on small disks (needs root)'
-section long changes 'each argument of a queue changes under pika workers and killed nodes, and a million messages on nodes of 256 MiB'
-section long healthy 'twenty healthy applications and a rolling restart cause no warning and no incident (TIME=10m)'
+section long partition 'network faults between real nodes (needs root)'
+section long ordinary 'ordinary applications get the right results, and no protection engages (some need root or strace)'
 section long haproxy 'pika behind the shipped HAProxy configuration, while one node is ill (needs root)'
-section long chaos 'real nodes that are killed, frozen and restarted'
-section long volumes 'real nodes that are restored from volume snapshots of different instants (RESTORES=3)'
-section long exhaustive 'unit tests at full size: the long ones, more crash points and larger inputs'
-section long seeds 'the model checker: over a thousand seeds, and some with the race detector'
+section long alerts 'each alert, with Prometheus, real nodes and its incident (some need root)'
+section long healthy 'twenty healthy applications and a rolling restart cause no warning and no incident (TIME=10m)'
 
 section nightly slowrace 'unit tests at full size, with the race detector'
 section nightly transfer '100 000 messages through warren consume and warren publish'
